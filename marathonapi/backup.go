@@ -43,6 +43,9 @@ type VerifiedBackup struct {
 	Created        core.Timestamp
 	State          *state.View // the state in the backup
 	UnreadableRows int         // number of rows that cannot be decoded; they are restored but are missing from State
+	Warnings       []string    // sentences about differences between the backup and the server's settings
+	// CheckVacant returns a Conflict error unless the engines confirm that no other cluster controls the backup's tasks.
+	CheckVacant func(ctx context.Context) error
 	// Restore replaces the stored state and returns when the server is serving the restored state. After the restore
 	// has begun, canceling ctx has no effect. The tokens and sessions in the backup are restored only if withTokens is
 	// set.
@@ -107,17 +110,15 @@ func (s *Server) restoreBackup(r *request) error {
 		return err
 	}
 	current := &s.loop.Snapshot().View // Use the latest snapshot, because the state may have changed during the upload.
-	result, err := planRestore(current, backup)
+	result, err := PlanRestore(current, backup, withTokens, core.NewTimestamp(s.now()))
 	if err != nil {
 		return err
 	}
-	result.Warnings = append(result.Warnings, tokenWarnings(current, backup.State, withTokens, core.NewTimestamp(s.now()))...)
 	result.Warnings = append(result.Warnings, s.handoverWarnings(backup.State)...)
 	clusterWarnings, err := s.checkCluster(r, backup)
 	if err != nil {
 		return err
 	}
-	result.Warnings = append(result.Warnings, s.volumeWarnings(current, backup.State)...)
 	result.Warnings = append(result.Warnings, clusterWarnings...)
 	if !r.dryRun {
 		recordRestore(auth.AuditRecordFrom(ctx), result, withTokens)
@@ -131,14 +132,16 @@ func (s *Server) restoreBackup(r *request) error {
 }
 
 // checkCluster returns a Conflict error if a backup is from another cluster. If the request is forced, it returns a
-// warning instead.
+// warning instead, unless that cluster may still be running.
 func (s *Server) checkCluster(r *request, backup *VerifiedBackup) (warnings []string, err error) {
 	conflict := s.frameworkConflict(&s.loop.Snapshot().View, backup.State)
 	switch {
 	case conflict == "":
 		return nil, nil
-	case r.boolParam("force"):
+	case r.boolParam("force") && r.dryRun:
 		return []string{conflict}, nil
+	case r.boolParam("force"):
+		return []string{conflict}, backup.CheckVacant(r.Request().Context())
 	}
 	return nil, core.Errorf(core.Conflict, "%s Nothing was changed. Use force to restore it anyway.", conflict)
 }

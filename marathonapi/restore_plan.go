@@ -22,12 +22,16 @@ const (
 
 const maxSpecsInWarning = 5 // number of apps and pods that a warning names
 
-// planRestore describes the effects of replacing the current state with a backup.
-func planRestore(current *state.View, backup *VerifiedBackup) (types.RestoreResult, error) {
+// PlanRestore describes the effects of replacing the current state with a backup, whose Restore function it does not call. It
+// is the preview of every command that restores or recovers a cluster.
+func PlanRestore(current *state.View, backup *VerifiedBackup, withTokens bool, now core.Timestamp) (types.RestoreResult, error) {
 	changes, err := compareDefinitions(definitionsIn(current), definitionsIn(backup.State))
 	running, restored := launchedTasks(current), launchedTasks(backup.State)
-	result := types.RestoreResult{Created: backup.Created, Changes: changes, Warnings: []string{},
+	result := types.RestoreResult{Created: backup.Created, Changes: changes, Warnings: append([]string{}, backup.Warnings...),
 		KilledTasks: countMissing(running, restored), MissingTasks: countMissing(restored, running)}
+	if current.TreeVersion() > backup.State.TreeVersion() {
+		result.LastChange = current.TreeVersion()
+	}
 	restoredVolumes := volumeOwners(backup.State)
 	for id := range volumeOwners(current) {
 		if restoredVolumes[id] == nil {
@@ -47,6 +51,8 @@ func planRestore(current *state.View, backup *VerifiedBackup) (types.RestoreResu
 		result.Warnings = append(result.Warnings,
 			fmt.Sprintf("The compatibility version changes from %s to %s.", from, to))
 	}
+	result.Warnings = append(result.Warnings, tokenWarnings(current, backup.State, withTokens, now)...)
+	result.Warnings = append(result.Warnings, volumeWarnings(current, backup.State)...)
 	return result, err
 }
 
@@ -64,7 +70,7 @@ func volumeOwners(v *state.View) map[string]*core.Instance {
 }
 
 // volumeWarnings describes the risks of a restore for persistent volumes.
-func (s *Server) volumeWarnings(current, backup *state.View) (warnings []string) {
+func volumeWarnings(current, backup *state.View) (warnings []string) {
 	isInUse := func(v *state.View, i *core.Instance) bool {
 		if i == nil || i.IsOrphaned() {
 			return false
@@ -89,12 +95,9 @@ func (s *Server) volumeWarnings(current, backup *state.View) (warnings []string)
 		return format.List(slices.Compact(slices.Sorted(slices.Values(ids))), maxSpecsInWarning)
 	}
 	if len(orphaned) > 0 {
-		outlook := "until a user destroys it"
-		if s.cfg.OrphanRetention > 0 {
-			outlook = "for " + format.Duration(s.cfg.OrphanRetention) + " (--orphaned_volume_retention)"
-		}
-		warnings = append(warnings, fmt.Sprintf("The restore orphans %s that %s in use by %s. The data is kept %s.",
-			format.Count(len(orphaned), "persistent volume"), format.IsAre(len(orphaned)), listSpecs(orphaned), outlook))
+		warnings = append(warnings, fmt.Sprintf("The restore orphans %s that %s in use by %s. The data is kept until "+
+			"a user destroys it.",
+			format.Count(len(orphaned), "persistent volume"), format.IsAre(len(orphaned)), listSpecs(orphaned)))
 	}
 	if len(missing) > 0 {
 		warnings = append(warnings, fmt.Sprintf("The backup lists %s of %s that may have been destroyed since. An instance "+

@@ -205,7 +205,6 @@ func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) { // behaviour 1.11
 	inUse.PutInstance(used)
 	withOrphan := state.New()
 	withOrphan.PutInstance(orphaned("/group-0/app-0", "u-1"))
-	s, _ := staticServer(inUse)
 	const orphans = "The restore orphans 2 persistent volumes that are in use by /group-0/app-0."
 	for name, c := range map[string]struct {
 		current, backup *state.State
@@ -217,7 +216,7 @@ func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) { // behaviour 1.11
 		"destroyed since":        {state.New(), inUse, "The backup lists 2 persistent volumes of /group-0/app-0"},
 		"orphaned by a rollback": {withOrphan, inUse, ""},
 	} {
-		got := strings.Join(s.volumeWarnings(&c.current.View, &c.backup.View), " ")
+		got := strings.Join(volumeWarnings(&c.current.View, &c.backup.View), " ")
 		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: warnings = %q, want %q", name, got, c.want)
 		}

@@ -13,7 +13,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/server"
+	"stadion/cmd/stadion/setup"
 	"stadion/core/store"
 	"stadion/leader"
 )
@@ -64,7 +66,7 @@ func runBackup(ctx context.Context, f *flags.Values) error {
 	if err := checkOutputFile(f); err != nil {
 		return err
 	}
-	s := store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix})
+	s := store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix, ReadInstallation: installation.BackupReader(client)})
 	if empty, err := s.IsEmpty(ctx); err != nil {
 		return exitWith(exitStoreLost, "%w", err)
 	} else if empty {
@@ -110,10 +112,17 @@ func runRestore(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)
 	}
+	archive.WithTokens = f.Bool("with_tokens")
+	current, err := s.Archive(ctx)
+	if err == nil {
+		err = setup.PrintPreview(ctx, os.Stdout, current, archive)
+	}
+	if err != nil { // A restore is the remedy for data that cannot be loaded.
+		fmt.Printf("Warning: cannot compare the backup with the data in etcd: %v\n", err)
+	}
 	if !empty && !f.Bool("force") {
 		return exitWith(exitFlag, "etcd already has data below %s; replace it with --force", o.Prefix)
 	}
-	archive.WithTokens = f.Bool("with_tokens")
 	kept, err := s.Restore(ctx, archive)
 	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)

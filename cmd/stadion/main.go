@@ -17,6 +17,7 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/server"
+	"stadion/cmd/stadion/setup"
 	"stadion/cmd/stadion/version"
 	"stadion/core/envproxy"
 	"stadion/marathonapi/types"
@@ -34,6 +35,7 @@ var hiddenCommands = map[string]func(args []string) (code int){
 
 	installation.EtcdCommand:    serviceMain(runEtcdMember),
 	installation.MachineCommand: serviceMain(runMachineService),
+	setup.CheckEnginesCommand:   serviceMain(runCheckEngines),
 }
 
 func main() {

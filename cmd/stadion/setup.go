@@ -12,12 +12,12 @@ import (
 	"syscall"
 
 	"go.uber.org/zap"
+	"golang.org/x/term"
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
 	"stadion/cmd/stadion/version"
-	"stadion/core/store"
 	"stadion/offers/mesos"
 )
 
@@ -49,13 +49,12 @@ func runSetup(ctx context.Context, f *flags.Values) error {
 		if f.IsSet("join") || f.IsSet("takeover_from") {
 			return exitWith(exitFlag, "--restore cannot be used with --join or --takeover_from, which get the state from elsewhere")
 		}
-		archive, err := store.ReadBackupFile(f.String("restore"))
-		if err != nil {
-			return withSetupExitCode(err)
+		o.Restore = &setup.Restore{File: f.String("restore"), KeyFile: f.String("backup_key"), HasNewKeys: f.Bool("new_keys")}
+		if term.IsTerminal(int(os.Stdin.Fd())) { // Unlike a recovery, this replaces no data, so a script need not confirm it.
+			o.Restore.Confirm = confirmOnlyServer(ctx, f, "restore")
 		}
-		o.Restore = func(ctx context.Context, cluster *installation.Cluster) error {
-			return restoreIntoNewEtcd(ctx, cluster, archive)
-		}
+	} else if f.IsSet("backup_key") || f.Bool("new_keys") {
+		return exitWith(exitFlag, "--backup_key and --new_keys require --restore")
 	}
 	return withSetupExitCode(setup.Run(ctx, o))
 }

@@ -6,18 +6,23 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"stadion/cmd/stadion/flags"
-	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
+	"stadion/core"
+	"stadion/core/state"
 	"stadion/core/store"
-	"stadion/leader"
+	"stadion/offers/fence"
+	"stadion/offers/mesos"
 )
 
 // setupCommand returns "stadion setup" with its subcommands for a running cluster.
@@ -34,58 +39,91 @@ func setupCommand() *cobra.Command {
 	}
 	add(flags.SetupRemove, func(ctx context.Context, f *flags.Values) error { return m.Remove(ctx, f.Operand(), false) })
 	add(flags.SetupReplace, func(ctx context.Context, f *flags.Values) error { return m.Remove(ctx, f.Operand(), true) })
-	add(flags.SetupRecover, func(ctx context.Context, f *flags.Values) error { return runRecover(ctx, m, f) })
+	add(flags.SetupRecover, func(ctx context.Context, f *flags.Values) error {
+		return m.Recover(ctx, setup.Recovery{Backup: f.Operand(), Confirm: confirmOnlyServer(ctx, f, "recover")})
+	})
 	add(flags.SetupUser, func(ctx context.Context, f *flags.Values) error {
 		return m.SetUser(ctx, f.Operand(), f.String("allow"), func() (string, error) { return readNewPassword(ctx) })
 	})
 	return parent
 }
 
-// runRecover implements stadion setup recover.
-func runRecover(ctx context.Context, m setup.Maintenance, f *flags.Values) error {
-	confirm := func() error {
-		if f.Bool("yes") {
-			return nil
-		}
-		fmt.Print("This machine will become the only server. The other servers must be lost or stay switched off, because two\n" +
-			"clusters would otherwise control the same tasks. Type \"recover\" to continue: ")
+// confirmOnlyServer returns a function that prompts the operator to type a word. It returns nil if --yes is set.
+func confirmOnlyServer(ctx context.Context, f *flags.Values, word string) func() error {
+	if f.Bool("yes") {
+		return nil
+	}
+	return func() error {
+		fmt.Printf("\nThis machine will become the only server. The other servers must be lost or stay switched off.\n"+
+			"Type %q to continue: ", word)
 		answer, err := readInputLine(ctx, false)
-		if err != nil || answer != "recover" {
+		if err != nil || answer != word {
 			return errors.New("the recovery was not confirmed, and nothing was changed; use --yes in a script")
 		}
 		return nil
 	}
-	if f.Operand() == "" {
-		return m.Recover(ctx, nil, confirm)
-	}
-	archive, err := store.ReadBackupFile(f.Operand())
-	if err != nil {
-		return err
-	}
-	return m.Recover(ctx, func(cluster *installation.Cluster) error { return restoreIntoNewEtcd(ctx, cluster, archive) }, confirm)
 }
 
-// restoreIntoNewEtcd writes a backup below the prefix that this machine's server uses.
-func restoreIntoNewEtcd(ctx context.Context, cluster *installation.Cluster, archive *store.Archive) error {
-	settings, err := cluster.Layout.ServerSettings()
+// runCheckEngines implements setup.CheckEnginesCommand.
+func runCheckEngines(ctx context.Context) error {
+	f, err := flags.Server.Parse(nil, os.Environ())
 	if err != nil {
 		return err
 	}
-	serverFlags, err := flags.Server.Parse(nil, settings.List())
+	archive, err := store.ReadBackup(os.Stdin)
 	if err != nil {
 		return err
 	}
-	o, err := storeOptions(serverFlags)
+	restored, _, err := archive.Load(ctx)
 	if err != nil {
 		return err
 	}
-	leadership, err := leader.New(cluster.Etcd, leader.Options{Prefix: o.Prefix, Exclusive: true}).Campaign(ctx, "recovery")
+	fmt.Printf("The selected data is intact. Apps and pods: %d. Jobs: %d.\n", len(slices.Collect(restored.SpecsBelow(core.Root))),
+		len(slices.Collect(restored.Jobs(""))))
+	err = printNewerTasks(ctx, f, &restored.View)
+	if err != nil {
+		fmt.Printf("Warning: cannot compare the data with the tasks on Mesos: %v\n", err)
+	}
+	fmt.Println("Checking that no other server controls the tasks. This can take half a minute.")
+	err = checkNoLiveScheduler(ctx, f, &restored.View)
+	switch {
+	case errors.Is(err, fence.ErrOccupied):
+		return fmt.Errorf("%w; the cluster is not lost, so repair the connection to it, or stop all its servers first", err)
+	case err != nil:
+		return fmt.Errorf("%w; the cluster may still be running, so repair the connection to the engine first", err)
+	}
+	return nil
+}
+
+// printNewerTasks lists the tasks on Mesos that a state lacks. They are the only evidence of changes on the lost machines.
+func printNewerTasks(ctx context.Context, f *flags.Values, restored *state.View) error {
+	const timeout = 15 * time.Second
+	framework := restored.Connection(core.Mesos).FrameworkID
+	if f.Mesos.Master == "" || framework == "" {
+		return nil
+	}
+	master, err := masterAccess(f, f.Mesos.Master)
 	if err != nil {
 		return err
 	}
-	s := store.New(cluster.Etcd, store.Fence{Key: leadership.Key, Rev: leadership.Rev}, store.Options{Prefix: o.Prefix})
-	_, err = s.Restore(ctx, archive)
-	return errors.Join(err, leadership.Resign(ctx))
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	newer, err := mesos.ActiveTasks(ctx, master, framework)
+	if err != nil {
+		return err
+	}
+	for i := range restored.Instances() {
+		for _, task := range i.Tasks {
+			delete(newer, task.ID)
+		}
+	}
+	if len(newer) > 0 {
+		fmt.Println("These tasks on Mesos are newer than the selected data. They keep running, but their definitions may be lost:")
+	}
+	for _, id := range slices.Sorted(maps.Keys(newer)) {
+		fmt.Printf("  %s\n", id)
+	}
+	return nil
 }
 
 // readNewPassword prompts twice for a password. Without a terminal, it reads one line from stdin.

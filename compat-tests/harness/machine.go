@@ -52,7 +52,8 @@ func StartHub(t *testing.T) {
 	}
 	RequireProgram(t, "ip")
 	RequireProgram(t, "curl")
-	shell(t, "ip link add hub type bridge; ip address add "+HubHost+"/24 dev hub; ip link set hub up")
+	// Without a fixed MAC address, the bridge would change its address when a machine is destroyed.
+	shell(t, "ip link add hub address 02:00:00:00:00:fe type bridge; ip address add "+HubHost+"/24 dev hub; ip link set hub up")
 	t.Cleanup(func() { shell(t, "ip link delete hub") })
 }
 
@@ -117,6 +118,30 @@ func (m *Machine) Destroy() {
 	_, _ = m.Try("ip link delete eth0")
 	_ = m.init.Process.Kill()
 	_ = m.init.Wait()
+}
+
+// PowerOff kills the machine's processes without notice to its peers. Unlike a real power failure, it loses no unsynced writes.
+func (m *Machine) PowerOff() {
+	m.t.Helper()
+	m.Run("ip link set eth0 down; kill -9 -1; rm -f /run/units/*.pid /run/units/*.failed")
+}
+
+// PowerOn connects the machine and starts its enabled units.
+func (m *Machine) PowerOn() {
+	m.t.Helper()
+	m.Run("ip link set eth0 up; shopt -s nullglob; cd /run/units; for unit in *.enabled; do systemctl start ${unit%.enabled}; done")
+}
+
+// DropPacketsTo silently discards the machine's packets to a host, until Reconnect or PowerOff is called.
+func (m *Machine) DropPacketsTo(host string) {
+	m.t.Helper()
+	m.Run("ip neighbor replace " + host + " lladdr 02:00:00:00:00:00 dev eth0 nud permanent")
+}
+
+// Reconnect undoes all calls of DropPacketsTo.
+func (m *Machine) Reconnect() {
+	m.t.Helper()
+	m.Run("ip neighbor flush dev eth0 nud all")
 }
 
 // Try runs a shell script as root and returns its output.

@@ -52,14 +52,15 @@ func TestReplaceRenewAndRecover(t *testing.T) {
 
 	second.Destroy()
 	spare.Destroy()
-	first.Await("! stadion setup recover 2>&1 </dev/null | grep -q 'has a quorum'")
+	first.Await("stadion setup recover 2>&1 </dev/null | grep -q 'was not confirmed'")
 	first.Run("stadion setup recover --yes")
 	expectNoLoss()
 
-	first.Run(cli + "backup /run/backup" + trust + "; systemctl stop stadion-etcd.service")
-	first.ExpectFailure("stadion setup recover /run/backup --yes", "newer than any backup")
+	first.Run(cli + "backup /run/backup" + trust + "; echo newer | stadion setup user alice; systemctl stop stadion-etcd.service")
+	first.ExpectFailure("stadion setup recover /run/backup --yes", "newer than the backup")
 	first.Run("rm -r /var/lib/stadion/etcd; stadion setup recover /run/backup --yes")
 	expectNoLoss()
+	first.Run("curl -fsS --cacert /var/lib/stadion/ca.crt -u alice:newer https://127.0.0.1:8443/v2/apps")
 }
 
 // TestLostMachinesReturnAfterARecovery checks that two machines of the old cluster cannot control the tasks again. One of
@@ -76,7 +77,7 @@ func TestLostMachinesReturnAfterARecovery(t *testing.T) {
 	const units = " stadion.service stadion-machine.service stadion-etcd.service"
 	rebooted.Run("systemctl stop" + units)
 	disconnected.Run("ip link set eth0 down")
-	survivor.Await("! stadion setup recover 2>&1 </dev/null | grep -q 'has a quorum'")
+	survivor.Await("stadion setup recover 2>&1 </dev/null | grep -q 'was not confirmed'")
 	output = survivor.Run("stadion setup recover --yes")
 
 	// The recovered cluster has precedence only after it has taken the framework.
@@ -91,37 +92,6 @@ func TestLostMachinesReturnAfterARecovery(t *testing.T) {
 	disconnected.Run(joinCommand(t, rebooted.Run(joinCommand(t, output))))
 	survivor.Await("STADION_USER=admin STADION_PASSWORD=" + password + " stadion cluster --ca-file /var/lib/stadion/ca.crt " +
 		"--server https://" + survivor.Host + ":8443")
-}
-
-// TestRecoverAfterLosingAllMachines follows the manual with a copy of a backup and of the shared files.
-func TestRecoverAfterLosingAllMachines(t *testing.T) {
-	needLong(t)
-	startNetwork(t)
-	lost := harness.StartMachine(t)
-	fresh := harness.StartMachine(t)
-	saved := t.TempDir()
-	password := find(t, lost.Run(create), `Password +(\w+)`)
-	cli := "STADION_USER=admin STADION_PASSWORD=" + password + " stadion --server https://127.0.0.1:8443 --ca-file /var/lib/stadion/ca.crt "
-	lost.Await(curl(lost, password, "/v2/apps") + ` -H 'Content-Type: application/json' -d '{"id":"/web","cmd":"sleep 1000","mem":16}'`)
-	lost.Await(curl(lost, password, "/v2/tasks") + " | grep TASK_RUNNING")
-	task := lost.Run(cli + "task list -o name")
-	lost.Run(cli + "backup " + saved + "/backup; cp -r /etc/stadion/shared " + saved)
-	lost.Destroy()
-
-	restore := create + " --restore " + saved + "/backup --http_credentials_file " + saved + "/shared/users"
-	fresh.ExpectFailure(create+" --restore "+saved+"/shared/users", "backup")
-	fresh.Run(untouched)
-	runWithKills(t, fresh, restore+" --http_permissions_file "+saved+"/shared/permissions", func() {})
-	fresh.Await(cli + "cluster")
-	if restored := fresh.Run(cli + "task list -o name"); restored != task {
-		t.Errorf("the tasks are %q, want %q", restored, task)
-	}
-
-	// Another run must not return to the backup.
-	fresh.Run(cli + "scale /web 0; " + restore + "; " + curl(fresh, password, "/v2/apps/web") + ` | grep '"instances":0'`)
-
-	fresh.Run("cp " + saved + "/shared/trusted-cas.crt /etc/stadion/shared/")
-	fresh.ExpectFailure("echo secret | stadion setup user alice", "must contain the cluster's CA")
 }
 
 func TestRemovedAndPurgedMachinesStartOver(t *testing.T) {

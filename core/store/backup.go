@@ -45,6 +45,17 @@ type Manifest struct {
 	Prefix   string    `json:"prefix"`
 	Revision int64     `json:"revision"` // etcd revision at which all keys were read
 	Created  time.Time `json:"created"`
+	Defaults Defaults  `json:"defaults,omitzero"`
+	// Installation is nil unless "stadion setup" has created the cluster. Restore ignores it.
+	Installation *Installation `json:"installation,omitempty"`
+}
+
+// Installation is the part of a backup that lies outside the prefix.
+type Installation struct {
+	CA          string   `json:"ca"`          // the digest of the CA certificate, which identifies the installation
+	EtcdCluster uint64   `json:"etcdCluster"` // the ID of the etcd cluster to which Manifest.Revision refers
+	Servers     []string `json:"servers"`     // hosts
+	Encrypted   []byte   `json:"encrypted"`   // the keys, users and settings, in the format of age
 }
 
 // Archive is a backup that has been read into memory and verified.
@@ -102,6 +113,13 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) (m Manifest, keys, skip
 		return m, 0, 0, fmt.Errorf("backup: %w", err)
 	}
 	m.Revision = first.rev
+	m.Defaults, err = s.Defaults(ctx)
+	if err == nil && s.opts.ReadInstallation != nil {
+		m.Installation, err = s.opts.ReadInstallation(ctx, m.Revision)
+	}
+	if err != nil {
+		return m, 0, 0, fmt.Errorf("backup: %w", err)
+	}
 	manifest, err := json.Marshal(m)
 	if err == nil {
 		err = writeEntry(backupManifest, manifest)
@@ -333,6 +351,9 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	err = s.markRestored(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
+	}
+	if a.Defaults != (Defaults{}) {
+		pairs[keyDefaults], _ = json.Marshal(a.Defaults) // Strings can always be encoded.
 	}
 	batch := &encodedBatch{}
 	for key := range current {

@@ -6,8 +6,10 @@ import (
 	"cmp"
 	"compress/gzip"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -60,31 +62,45 @@ func CheckBackupFile(file string) error {
 // CheckReplacesOnlyBackup returns an error unless the file is missing or is a backup. It rejects symbolic links, because
 // writing a backup would replace the link itself.
 func CheckReplacesOnlyBackup(file string) error {
-	info, err := os.Lstat(file)
+	_, err := os.Lstat(file)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil
 	case err != nil:
 		return fmt.Errorf("backup to %s: %w", file, err)
-	case !info.Mode().IsRegular() || !hasBackupManifest(file):
+	case ReadManifest(file) == nil:
 		return fmt.Errorf("backup to %s: the file exists and is not a Stadion backup; choose another name", file)
 	}
 	return nil
 }
 
-// hasBackupManifest reports whether a file is readable and begins like a backup.
-func hasBackupManifest(file string) bool {
+// ReadManifest returns the manifest of a backup without verifying the rest. It returns nil unless the file is a readable,
+// regular file that begins like a backup. It does not follow a symbolic link.
+func ReadManifest(file string) *Manifest {
+	info, err := os.Lstat(file)
+	if err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
 	in, err := os.Open(file)
 	if err != nil {
-		return false
+		return nil
 	}
 	defer in.Close()
 	unzipped, err := gzip.NewReader(in)
 	if err != nil {
-		return false
+		return nil
 	}
-	first, err := tar.NewReader(unzipped).Next()
-	return err == nil && first.Name == backupManifest
+	entries := tar.NewReader(io.LimitReader(unzipped, maxBackupBytes))
+	first, err := entries.Next()
+	if err != nil || first.Name != backupManifest {
+		return nil
+	}
+	var m Manifest
+	err = json.NewDecoder(entries).Decode(&m)
+	if err != nil {
+		return nil
+	}
+	return &m
 }
 
 // ReadBackupFile reads and verifies a backup file. An empty backup is an error, because restoring it would delete

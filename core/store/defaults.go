@@ -8,8 +8,8 @@ import (
 	"stadion/core"
 )
 
-// Defaults records what the last leader chose for definitions that name no engine or no provider of secrets. Like the
-// flags that it stands in for, it is not part of a backup, and a restore does not change it.
+// Defaults records what the last leader chose for definitions that name no engine or no provider of secrets. A restore
+// writes the defaults of the backup, because its definitions depend on them.
 type Defaults struct {
 	Engine          core.Engine `json:"engine,omitempty"`
 	SecretsProvider string      `json:"secretsProvider,omitempty"` // empty if no provider has been in use

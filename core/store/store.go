@@ -30,6 +30,8 @@ type Options struct {
 	PageSize    int           // rows per range read while loading
 	// Now returns the time of a restore. If it is nil, time.Now is used.
 	Now func() time.Time
+	// ReadInstallation returns Manifest.Installation for a backup at a revision of etcd. It may be nil.
+	ReadInstallation func(ctx context.Context, revision int64) (*Installation, error)
 }
 
 // Defaults and limits.

@@ -32,8 +32,8 @@ var restoreCommand = command{
 	use: "restore FILE", short: "Replace the cluster's whole state with a backup",
 	bind: withOptions((*invocation).restore), hasOutput: true, needs: onlyStadion,
 	long: `A restore replaces all apps, pods, groups and jobs, and requires all
-permissions. Tasks that started after the backup are killed, and their
-persistent volumes are kept. Use - as FILE to read from stdin.
+permissions. Tasks that the backup lacks keep running until you run
+"stadion task kill-unknown". Use - as FILE to read from stdin.
 
 A restore keeps the current API tokens and sessions. --with-tokens adds those
 in the backup, including tokens that have been revoked since.
@@ -124,11 +124,11 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 	case o.dryRun && c.output != "":
 		return c.printRestoreResult(result)
 	case o.dryRun:
-		c.printRestorePlan(c.out, result)
+		printRestorePlan(c.out, result, c.now())
 		c.out.printLine("This was a dry run. Nothing was changed.")
 		return nil
 	}
-	c.printRestorePlan(c.log, result)
+	printRestorePlan(c.log, result, c.now())
 	if err := o.confirm(c, "Replace the whole state", c.clusterName()); err != nil {
 		return err
 	}
@@ -196,9 +196,17 @@ func (c *invocation) printRestoreResult(result types.RestoreResult) error {
 	return c.printResponse(result, ids...)
 }
 
-// printRestorePlan lists the effects of a restore.
-func (c *invocation) printRestorePlan(out *stream, plan types.RestoreResult) {
-	out.printLine("The backup was taken %s (%s).", c.formatAge(plan.Created), plan.Created.Time().UTC().Format(time.RFC3339))
+// PrintRestorePlan lists the effects of a restore for the commands that restore without a server.
+func PrintRestorePlan(w io.Writer, plan types.RestoreResult, now core.Timestamp) {
+	printRestorePlan(newStream(w), plan, now)
+}
+
+func printRestorePlan(out *stream, plan types.RestoreResult, now core.Timestamp) {
+	out.printLine("The backup was taken %s (%s).", format.Ago(plan.Created, now), plan.Created.Time().UTC().Format(time.RFC3339))
+	if plan.LastChange != 0 {
+		out.printLine("The current definitions are newer. They were last changed %s, and the changes since the backup will be lost.",
+			format.Ago(plan.LastChange, now))
+	}
 	t := &table{}
 	for _, change := range plan.Changes {
 		t.addRow(change.Action, change.Kind, change.ID, strings.Join(change.Fields, ", "))
@@ -207,7 +215,8 @@ func (c *invocation) printRestorePlan(out *stream, plan types.RestoreResult) {
 		out.printLine("Its apps, pods, groups and jobs match the current ones.")
 	}
 	if n := plan.KilledTasks; n > 0 {
-		out.printLine("%s not in the backup and will be killed.", countWithVerb(n, "running task"))
+		out.printLine(`%s not in the backup and will be left running without traffic. See "stadion task unknown" afterwards.`,
+			countWithVerb(n, "running task"))
 	}
 	if n := plan.MissingTasks; n > 0 {
 		out.printLine("%s in the backup but no longer running. Apps and pods will start replacements.",

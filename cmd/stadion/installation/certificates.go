@@ -31,7 +31,7 @@ const (
 	keyBlock         = "PRIVATE KEY"
 )
 
-// CreateCA writes CAKeyFile and CAFile unless they exist.
+// CreateCA writes CAKeyFile, BackupKeyFile and CAFile unless they exist.
 func (l Layout) CreateCA(now time.Time) error {
 	if l.Has(CAFile) {
 		return nil
@@ -41,6 +41,9 @@ func (l Layout) CreateCA(now time.Time) error {
 		return err
 	}
 	err = l.Write(CAKeyFile, keyPEM, RootOnly)
+	if err == nil {
+		err = l.createBackupKey()
+	}
 	if err != nil {
 		return err
 	}

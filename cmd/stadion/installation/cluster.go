@@ -23,6 +23,7 @@ const (
 	machinesPrefix = keyPrefix + "machines/"
 	tokensPrefix   = keyPrefix + "join-tokens/"
 	removedPrefix  = keyPrefix + "removed/" // followed by the host of a machine that an operator has removed
+	escrowKey      = keyPrefix + "escrow"
 	takeoverKey    = keyPrefix + "takeover-confirmed"
 )
 

@@ -17,6 +17,12 @@
 // The server can write every key in etcd, and its user owns the member's data and the backups. Code that runs as root must
 // not trust any of them. The manual's page "Security" has the threat model.
 //
+// # Backups
+//
+// A backup includes the shared files, the records of the machines and the CA, encrypted with age to the key in BackupKeyFile.
+// The server writes the backups but can read neither that key nor the CA's. Setup therefore stores the public key and an
+// encrypted copy of the CA's key in etcd.
+//
 // # Joining
 //
 // A [Token] holds a server's host, the SHA-256 digest of the CA certificate and a secret. etcd stores only a keyed digest

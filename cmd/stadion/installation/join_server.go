@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log"
 	"maps"
 	"net"
@@ -60,7 +61,8 @@ func (r JoinRequest) claimant() string {
 type JoinResponse struct {
 	Directory Directory `json:"directory"`
 	CA        []byte    `json:"ca"`
-	CAKey     []byte    `json:"caKey,omitempty"` // only in the response to a server's claim
+	CAKey     []byte    `json:"caKey,omitempty"`     // only in the response to a server's claim
+	BackupKey []byte    `json:"backupKey,omitempty"` // only in the response to a server's claim
 	// IsMember is true if the cluster already has a voting member on the request's host.
 	IsMember bool `json:"isMember"`
 	// Listeners holds the settings that select the ports of a server.
@@ -226,6 +228,12 @@ func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error
 	}
 	if r.IsServer {
 		response.CAKey, err = c.Layout.Read(CAKeyFile)
+		if err == nil {
+			response.BackupKey, err = c.Layout.Read(BackupKeyFile)
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("%w; put a copy of that file back on the server", err)
+		}
 		return response, err
 	}
 	err = c.Register(ctx, Record{Host: r.Host, HasGateway: true, ReportedAt: time.Now(), SecretDigest: digest([]byte(r.MachineSecret))})

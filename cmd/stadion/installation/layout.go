@@ -19,6 +19,7 @@ const (
 	MachineFile     = ConfigDir + "/machine.json"   // the Machine
 	MachineEnvFile  = ConfigDir + "/machine.env"    // the server's settings that differ between machines
 	CAKeyFile       = ConfigDir + "/ca.key"         // only on server machines
+	BackupKeyFile   = ConfigDir + "/backup.key"     // decrypts the installation in a backup; only on server machines
 	CertificateFile = ConfigDir + "/machine.pem"    // one file for certificate and key, so that a renewal is atomic
 	EndpointsFile   = ConfigDir + "/etcd-endpoints" // the client URLs of the voting members, one per line
 	PasswordFile    = ConfigDir + "/admin-password" // only on the first machine
@@ -41,15 +42,16 @@ const (
 	GatewayCAsFile         = GatewayDir + "/trusted-cas.crt"
 	GatewayServersFile     = GatewayDir + "/servers" // the URLs of the servers, one per line
 
-	StateDir        = "/var/lib/stadion"
-	CAFile          = StateDir + "/ca.crt" // every user can read it
-	EtcdDir         = StateDir + "/etcd"
-	BackupDir       = StateDir + "/backups"
-	GatewayStateDir = StateDir + "/gateway"
-	PrivateDir      = StateDir + "/setup"    // only root can read it
-	SecretFile      = PrivateDir + "/secret" // identifies this machine to the servers
-	syncStateFile   = PrivateDir + "/synced.json"
-	syncLockFile    = PrivateDir + "/sync.lock"
+	StateDir         = "/var/lib/stadion"
+	CAFile           = StateDir + "/ca.crt" // every user can read it
+	EtcdDir          = StateDir + "/etcd"
+	BackupDir        = StateDir + "/backups"
+	GatewayStateDir  = StateDir + "/gateway"
+	PrivateDir       = StateDir + "/setup"    // only root can read it
+	SecretFile       = PrivateDir + "/secret" // identifies this machine to the servers
+	syncStateFile    = PrivateDir + "/synced.json"
+	syncPositionFile = PrivateDir + "/position.json" // the Position of SharedDir
+	syncLockFile     = PrivateDir + "/sync.lock"
 
 	// SetupLockFile is locked by the process that sets up, recovers or erases the machine.
 	SetupLockFile = "/run/stadion-setup.lock"

@@ -63,6 +63,7 @@ func TestRebuildKeepsDataInANewCluster(t *testing.T) {
 	})
 	failOnError(t, err)
 	oldData, err := l.RebuildEtcd(t.Context(), m, func(c *Cluster) error {
+		failOnError(t, c.CopyOldKeys(t.Context(), m))
 		all, err := c.Etcd.Get(t.Context(), "/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 		if err == nil && (all.Count != keys || all.Header.ClusterId == firstID) {
 			t.Errorf("the new cluster has %d keys and the ID %x, want %d keys and a new ID", all.Count, all.Header.ClusterId, keys)
@@ -120,7 +121,7 @@ func TestRebuildDoesNotFollowLinksOfTheServersUser(t *testing.T) {
 	link := l.Path(EtcdDir + "/member/wal/0.tmp")
 	failOnError(t, os.RemoveAll(link))
 	failOnError(t, os.Symlink(l.Path("/victim"), link))
-	_, err = l.RebuildEtcd(t.Context(), m, addNothing)
+	_, err = l.RebuildEtcd(t.Context(), m, func(c *Cluster) error { return c.CopyOldKeys(t.Context(), m) })
 	if err == nil || l.Has("/victim") {
 		t.Errorf("RebuildEtcd() returned %v, and the link's target exists = %t; want an error and no target", err, l.Has("/victim"))
 	}

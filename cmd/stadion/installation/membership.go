@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -54,6 +55,17 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	}
 	return fmt.Errorf(`%w, because the cluster at %s has removed it or has been recovered without it; %s, and run that `+
 		"command on this machine", ErrNotMember, endpoints[n], NewTokenAdvice)
+}
+
+// CheckInControl returns an error unless the cluster of the member on a host has taken control of an engine.
+func (l Layout) CheckInControl(ctx context.Context, host string) error {
+	config, configErr := l.ClientTLS()
+	settings, settingsErr := l.ServerSettings()
+	err := errors.Join(configErr, settingsErr)
+	if err == nil && queryMembership(ctx, ClientURL(host), config, host, settings.EtcdPrefix()) != included {
+		return errors.New("the server has not taken control of the tasks")
+	}
+	return err
 }
 
 // verdict is a cluster's view of a machine.
@@ -107,11 +119,12 @@ func retireRemovedMachine(ctx context.Context, c *Cluster, m Machine) error {
 	if err != nil || member != nil || !m.IsComplete {
 		return err
 	}
-	err = Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit)
-	if err != nil {
-		return err
+	// The response may have come from a machine that was recovered while it was cut off, so it needs a confirmation.
+	removal := c.checkNotRemoved(ctx, m.Host)
+	if !errors.Is(removal, errRemoved) && (removal != nil || !errors.Is(c.Layout.CheckMembership(ctx, m.Host), ErrNotMember)) {
+		return removal
 	}
-	err = c.checkNotRemoved(ctx, m.Host)
+	err = cmp.Or(Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit), removal)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 
+	"stadion/core/atomicfile"
 	"stadion/leader"
 )
 
@@ -27,44 +28,70 @@ const (
 	copyBatchBytes = 512 << 10
 )
 
-// CheckRecovery returns an error if etcd has a quorum, or if another running member has more data than this machine.
-func (l Layout) CheckRecovery(ctx context.Context, host string) error {
+// CheckQuorumLost returns an error if etcd has a quorum, with or without this machine. Otherwise, it returns the other servers
+// by host, each with the position of its member's data. The position is zero if the member does not respond, and has no time.
+func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Position, error) {
+	err := l.CheckMembership(ctx, host)
+	if err != nil {
+		return nil, err
+	}
 	config, err := l.ClientTLS()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	endpoints, err := l.Read(EndpointsFile)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	client, err := leader.NewClient(strings.Fields(string(endpoints)), config)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer client.Close()
 	// If no member responds, there is no quorum and no better machine. The wait also lets an election finish.
 	members, _ := leader.ReadMembers(ctx, client, 2*statusTimeout)
-	if leader.HasQuorum(members) {
-		return errors.New(`the cluster has a quorum and needs no recovery; use "stadion setup replace" for a lost machine, ` +
-			`or "stadion restore" to return to a backup`)
-	}
-	var ownIndex uint64
-	for _, m := range members {
-		if m.Name == host && m.Status != nil {
-			ownIndex = m.Status.RaftIndex
-		}
+	others := map[string]Position{}
+	for _, other := range l.ServerHosts() {
+		others[other] = Position{}
 	}
 	for _, m := range members {
-		if m.Status != nil && !m.IsLearner && m.Status.RaftIndex > ownIndex {
-			return fmt.Errorf("the member on %s has newer data than this machine; run the command there", m.Name)
+		// One member with a leader is enough, because this machine may be cut off from the rest of the majority.
+		if m.IsHealthy() {
+			return nil, errors.New(`the cluster has a quorum and needs no recovery; use "stadion setup replace" for a lost machine, ` +
+				`or "stadion restore" to return to a backup`)
+		}
+		if m.Status != nil && !m.IsLearner {
+			others[m.Name] = Position{EtcdCluster: m.Status.Header.ClusterId, Revision: m.Status.Header.Revision}
 		}
 	}
-	return ctx.Err()
+	delete(others, host)
+	return others, ctx.Err()
 }
 
-// RebuildEtcd replaces the data in EtcdDir with a new cluster whose only member is this machine. The new cluster gets the keys
-// of the old data, if there is any, and is then passed to fill. RebuildEtcd returns the directory to which it has moved the
-// old data, or "". The member must be stopped. After an error or an interruption, the old data is still in EtcdDir.
+// ReadEtcdData calls read with a private copy of the data in EtcdDir. The member must be stopped or have no quorum.
+func (l Layout) ReadEtcdData(ctx context.Context, m Machine, read func(*Cluster) error) (err error) {
+	dir := l.Path(recoveryDir + "/old")
+	err = errors.Join(os.RemoveAll(dir), os.MkdirAll(l.Path(recoveryDir), 0o700))
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	err = copyWithoutLinks(dir, l.Path(EtcdDir))
+	if err != nil {
+		return fmt.Errorf("copy %s: %w", EtcdDir, err)
+	}
+	defer func() {
+		damage := recover() // etcd panics if its files are damaged.
+		if damage != nil {
+			err = fmt.Errorf("open the data of etcd: %v", damage)
+		}
+	}()
+	return l.withPrivateEtcd(ctx, m, dir, true, func(source *clientv3.Client) error { return read(&Cluster{Etcd: source, Layout: l}) })
+}
+
+// RebuildEtcd replaces the data in EtcdDir with a new cluster whose only member is this machine. The new cluster is empty
+// when it is passed to fill. RebuildEtcd returns the directory to which it has moved the old data, or "". The member must be
+// stopped. After an error or an interruption, the old data is still in EtcdDir.
 func (l Layout) RebuildEtcd(ctx context.Context, m Machine, fill func(*Cluster) error) (oldData string, err error) {
 	scratch := l.Path(recoveryDir)
 	err = errors.Join(os.RemoveAll(scratch), os.Mkdir(scratch, 0o700))
@@ -75,10 +102,6 @@ func (l Layout) RebuildEtcd(ctx context.Context, m Machine, fill func(*Cluster) 
 	newDir := l.Path(EtcdDir + ".before-recovery-" + time.Now().UTC().Format("20060102T150405Z"))
 	built := filepath.Join(scratch, "new")
 	err = l.withPrivateEtcd(ctx, m, built, false, func(target *clientv3.Client) error {
-		err := l.copyOldKeys(ctx, m, filepath.Join(scratch, "old"), target)
-		if err != nil {
-			return err
-		}
 		return fill(&Cluster{Etcd: target, Layout: l})
 	})
 	if err != nil {
@@ -103,28 +126,21 @@ func (l Layout) RebuildEtcd(ctx context.Context, m Machine, fill func(*Cluster) 
 		return "", err
 	}
 	if !l.Has(EtcdDir) {
-		return "", os.Rename(built, l.Path(EtcdDir))
+		return "", errors.Join(os.Rename(built, l.Path(EtcdDir)), atomicfile.SyncDir(l.Path(StateDir)))
 	}
 	err = os.Rename(built, newDir)
 	if err != nil {
 		return "", err
 	}
-	return newDir, exchangeDirs(newDir, l.Path(EtcdDir))
+	return newDir, errors.Join(exchangeDirs(newDir, l.Path(EtcdDir)), atomicfile.SyncDir(l.Path(StateDir)))
 }
 
-// copyOldKeys copies the keys of the member's data to target, using dir as scratch space. It omits keys with a lease, which
-// belong to processes and join tokens of the old cluster.
-func (l Layout) copyOldKeys(ctx context.Context, m Machine, dir string, target *clientv3.Client) error {
-	if !l.HasEtcdData() {
-		return nil
-	}
-	err := copyWithoutLinks(dir, l.Path(EtcdDir))
-	if err != nil {
-		return fmt.Errorf("copy %s: %w", EtcdDir, err)
-	}
-	return l.withPrivateEtcd(ctx, m, dir, true, func(source *clientv3.Client) error {
+// CopyOldKeys copies the keys in EtcdDir to the new cluster of RebuildEtcd. It omits keys with a lease, which belong to processes
+// and join tokens of the old cluster, and the orders to erase machines, which may be outdated.
+func (c *Cluster) CopyOldKeys(ctx context.Context, m Machine) error {
+	return c.Layout.ReadEtcdData(ctx, m, func(source *Cluster) error {
 		for from := "\x00"; ; {
-			page, err := source.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithLimit(copyBatchKeys))
+			page, err := source.Etcd.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithLimit(copyBatchKeys))
 			if err != nil || len(page.Kvs) == 0 {
 				return err
 			}
@@ -136,11 +152,11 @@ func (l Layout) copyOldKeys(ctx context.Context, m Machine, dir string, target *
 					break
 				}
 				from = string(kv.Key) + "\x00"
-				if kv.Lease == 0 {
+				if kv.Lease == 0 && !strings.HasPrefix(string(kv.Key), removedPrefix) {
 					puts = append(puts, clientv3.OpPut(string(kv.Key), string(kv.Value)))
 				}
 			}
-			_, err = target.Txn(ctx).Then(puts...).Commit()
+			_, err = c.Etcd.Txn(ctx).Then(puts...).Commit()
 			if err != nil {
 				return fmt.Errorf("write to the new etcd: %w", err)
 			}

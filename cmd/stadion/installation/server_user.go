@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"path/filepath"
 	"strconv"
 	"syscall"
 )
@@ -17,15 +18,39 @@ func BecomeServerUser() error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
-	account, err := user.Lookup(ServerUser)
-	if err != nil {
-		return fmt.Errorf("switch to the user %s: %w", ServerUser, err)
-	}
-	uid, _ := strconv.Atoi(account.Uid) // IDs are always numbers on Linux.
-	gid, _ := strconv.Atoi(account.Gid)
-	err = errors.Join(syscall.Setgroups(nil), syscall.Setgid(gid), syscall.Setuid(uid))
+	uid, gid := UnprivilegedIDs()
+	err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(gid), syscall.Setuid(uid))
 	if err != nil {
 		return fmt.Errorf("switch to the user %s: %w", ServerUser, err)
 	}
 	return nil
+}
+
+// unallocatedID is a user and group ID that Debian reserves and systemd does not use.
+const unallocatedID = 65533
+
+// UnprivilegedIDs returns the IDs of ServerUser. Before setup has created that user, it returns IDs that no account has.
+func UnprivilegedIDs() (uid, gid int) {
+	account, err := user.Lookup(ServerUser)
+	if err != nil {
+		return unallocatedID, unallocatedID
+	}
+	uid, _ = strconv.Atoi(account.Uid) // IDs are always numbers on Linux.
+	gid, _ = strconv.Atoi(account.Gid)
+	return uid, gid
+}
+
+// StageFiles writes shared files to a new directory in memory that only root and UnprivilegedIDs can read. The caller must
+// remove the directory, even after an error.
+func StageFiles(files map[string][]byte) (dir string, err error) {
+	dir, err = os.MkdirTemp("/run", "stadion-")
+	if err != nil {
+		return "", err
+	}
+	for name, contents := range files {
+		file := filepath.Join(dir, name)
+		err = errors.Join(err, os.WriteFile(file, contents, 0o600), os.Chmod(file, 0o644))
+	}
+	_, gid := UnprivilegedIDs()
+	return dir, errors.Join(err, os.Chown(dir, 0, gid), os.Chmod(dir, 0o750))
 }

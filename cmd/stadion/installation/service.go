@@ -231,7 +231,8 @@ func defragment(ctx context.Context, c *Cluster, m Machine) error { return c.Def
 
 func (s *Service) updateDirectory(ctx context.Context, c *Cluster, m Machine) error {
 	d, err := c.Directory(ctx)
-	if err != nil {
+	// A list without this machine may come from a machine that was recovered while it was cut off.
+	if err != nil || m.IsComplete && !slices.Contains(d.Hosts, m.Host) {
 		return err
 	}
 	return s.Layout.SaveDirectory(m, d)

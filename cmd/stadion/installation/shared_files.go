@@ -56,14 +56,61 @@ func (c *Cluster) Files(ctx context.Context) (map[string][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the shared files from etcd: %w", err)
 	}
+	return sharedFilesIn(response), nil
+}
+
+func sharedFilesIn(response *clientv3.GetResponse) map[string][]byte {
 	files := map[string][]byte{}
 	for _, kv := range response.Kvs {
-		name := strings.TrimPrefix(string(kv.Key), filesPrefix)
-		if sharedName.MatchString(name) {
+		name, isFile := strings.CutPrefix(string(kv.Key), filesPrefix)
+		if isFile && sharedName.MatchString(name) {
 			files[name] = kv.Value
 		}
 	}
+	return files
+}
+
+// NewestFiles merges this machine's shared files with another copy of them, which has the given position. A local file wins if
+// it is newer or if the operator has edited it. The error names an edited file that validate rejects.
+func (l Layout) NewestFiles(other map[string][]byte, at Position, validate func(string) error) (map[string][]byte, error) {
+	entries, err := os.ReadDir(l.Path(SharedDir))
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{}
+	maps.Copy(files, other)
+	synced := l.syncedDigests()
+	isLocalNewer := l.SharedFilesPosition().Compare(at) > 0
+	for _, entry := range entries {
+		name := entry.Name()
+		if !sharedName.MatchString(name) || !entry.Type().IsRegular() {
+			continue
+		}
+		local, err := l.Read(SharedDir + "/" + name)
+		if err != nil {
+			return nil, err
+		}
+		isEdited := digest(local) != synced[name]
+		if isEdited {
+			err = validate(l.Path(SharedDir + "/" + name))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s/%s is invalid: %w; correct it first", SharedDir, name, err)
+		}
+		if len(local) <= MaxSharedFileBytes && (isLocalNewer || isEdited || other[name] == nil) {
+			files[name] = local
+		}
+	}
 	return files, nil
+}
+
+// syncedDigests returns the digest of each shared file at its last synchronization. If that record is unreadable, every
+// difference counts as a local change, which loses nothing.
+func (l Layout) syncedDigests() map[string]string {
+	digests := map[string]string{}
+	contents, _ := l.Read(syncStateFile)
+	_ = json.Unmarshal(contents, &digests)
+	return digests
 }
 
 // SyncOptions controls which local changes Cluster.SyncFiles publishes.
@@ -85,10 +132,11 @@ func (c *Cluster) SyncFiles(ctx context.Context, o SyncOptions) (problems []stri
 		return nil, err
 	}
 	defer lock.Close()
-	remote, err := c.Files(ctx)
+	response, err := c.Etcd.Get(ctx, filesPrefix, clientv3.WithPrefix())
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("read the shared files from etcd: %w", err)
 	}
+	remote := sharedFilesIn(response)
 	entries, err := os.ReadDir(c.Layout.Path(SharedDir))
 	if err != nil {
 		return nil, err
@@ -100,21 +148,18 @@ func (c *Cluster) SyncFiles(ctx context.Context, o SyncOptions) (problems []stri
 		}
 	}
 	slices.Sort(names)
-	s := &fileSync{cluster: c, options: o, remote: remote, synced: map[string]string{}}
-	// Without the state, every difference counts as a conflict, which loses nothing.
-	state, _ := c.Layout.Read(syncStateFile)
-	_ = json.Unmarshal(state, &s.synced)
+	s := &fileSync{cluster: c, options: o, remote: remote, synced: c.Layout.syncedDigests()}
 	for _, name := range names {
 		err := s.syncFile(ctx, name)
 		if err != nil {
 			problems = append(problems, fmt.Sprintf("%s/%s differs from the other servers: %v", SharedDir, name, err))
 		}
 	}
-	state, err = json.Marshal(s.synced)
+	state, err := json.Marshal(s.synced)
 	if err != nil {
 		return problems, err
 	}
-	return problems, c.Layout.Write(syncStateFile, state, RootOnly)
+	return problems, errors.Join(c.Layout.saveSharedFilesPosition(response), c.Layout.Write(syncStateFile, state, RootOnly))
 }
 
 // fileSync is one run of SyncFiles.

@@ -13,8 +13,10 @@ import (
 	"stadion/cmd/stadion/takeover"
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/state"
 	"stadion/core/store"
 	"stadion/marathonapi"
+	"stadion/offers/fence"
 )
 
 // A restore through the API replaces the state while the leader process keeps running. The leader stops its scheduler
@@ -76,6 +78,11 @@ func (c *currentTerm) VerifyBackup(ctx context.Context, r io.Reader) (*marathona
 	if err != nil {
 		return nil, invalidBackup(err)
 	}
+	if archive.Defaults != (store.Defaults{}) && archive.Defaults != t.opts.defaults {
+		backup.Warnings = append(backup.Warnings, fmt.Sprintf("The backup has the default engine %q and the default provider of "+
+			"secrets %q, but the servers keep %q and %q. To change them, set --default_engine and --secrets_provider.",
+			archive.Defaults.Engine, archive.Defaults.SecretsProvider, t.opts.defaults.Engine, t.opts.defaults.SecretsProvider))
+	}
 	backup.Restore = func(ctx context.Context, withTokens bool) ([]string, error) {
 		archive.WithTokens = withTokens
 		return c.restore(ctx, t, archive)
@@ -106,7 +113,25 @@ func (t *term) loadBackup(ctx context.Context, archive *store.Archive) (*maratho
 	// The plan of the restore must not count the tasks that will be adopted.
 	st.ContinueAfterRestore(&t.loop.Snapshot().View, core.NewTimestamp(time.Now()))
 	return &marathonapi.VerifiedBackup{Created: core.NewTimestamp(archive.Created), State: &st.View,
-		UnreadableRows: len(inMemory.Quarantined())}, nil
+		UnreadableRows: len(inMemory.Quarantined()),
+		CheckVacant:    func(ctx context.Context) error { return t.checkBackupVacant(ctx, &st.View) }}, nil
+}
+
+// checkBackupVacant implements marathonapi.VerifiedBackup.CheckVacant. Only on Mesos can a backup select another cluster's
+// tasks. On Kubernetes, the server keeps the namespace that it already controls.
+func (t *term) checkBackupVacant(ctx context.Context, backup *state.View) error {
+	framework := backup.Connection(core.Mesos).FrameworkID
+	for _, e := range t.opts.Engines {
+		if e.Name != core.Mesos || framework == t.loop.Snapshot().Connection(core.Mesos).FrameworkID {
+			continue
+		}
+		err := fence.CheckVacant(ctx, e.HolderReader(framework))
+		if err != nil {
+			return core.Errorf(core.Conflict, "The backup's cluster may still be running: %v. Nothing was changed. Stop its "+
+				"servers, and check the connection to Mesos.", err)
+		}
+	}
+	return nil
 }
 
 // restore passes an archive to term t, and waits until the next term serves the restored state.

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/installation"
 	"stadion/core/store"
 	"stadion/leader"
 	"stadion/marathonapi/jobs/workflows"
@@ -56,7 +57,8 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	if failpoint != nil {
 		client.KV = failpointKV{client.KV, failpoint}
 	}
-	unfenced := store.New(client, store.Fence{}, store.Options{Prefix: o.Store.Prefix})
+	unfenced := store.New(client, store.Fence{},
+		store.Options{Prefix: o.Store.Prefix, ReadInstallation: installation.BackupReader(client)})
 	if err := checkTakeoverRecord(ctx, unfenced, o.Takeover); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"stadion/cmd/stadion/controllers/capacity"
 	"stadion/cmd/stadion/controllers/usage"
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core"
 	"stadion/core/loop"
@@ -236,7 +237,8 @@ func (t *term) prepare(serving context.Context) error {
 	t.phases = newPhaseTimes()
 	t.fatal, t.abdicate = make(chan error, 1), make(chan struct{}, 1)
 	t.store = store.New(t.client, store.Fence{Key: t.lease.Key, Rev: t.lease.Rev},
-		store.Options{Prefix: t.opts.Store.Prefix, MaxTxnOps: t.opts.Store.MaxTxnOps})
+		store.Options{Prefix: t.opts.Store.Prefix, MaxTxnOps: t.opts.Store.MaxTxnOps,
+			ReadInstallation: installation.BackupReader(t.client)})
 	t.storeRestoredState(ctx)
 	defaultsErr := t.store.PutDefaults(ctx, t.opts.defaults)
 	if defaultsErr != nil {

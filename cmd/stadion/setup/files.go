@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,7 +28,14 @@ type file struct {
 	create func() error
 }
 
-func (r *run) add(files ...file) { r.files = append(r.files, files...) }
+// add plans those files that are not planned yet.
+func (r *run) add(files ...file) {
+	for _, f := range files {
+		if !slices.ContainsFunc(r.files, func(planned file) bool { return planned.name == f.name }) {
+			r.files = append(r.files, f)
+		}
+	}
+}
 
 // planFiles lists the machine's files in the order in which they must be created, and sets r.settings.
 func (r *run) planFiles(ctx context.Context) error {

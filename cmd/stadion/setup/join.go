@@ -75,7 +75,8 @@ func (r *run) claimToken(ctx context.Context) error {
 		return err
 	}
 	if r.machine.IsServer {
-		err = r.Layout.Write(installation.CAKeyFile, response.CAKey, installation.RootOnly)
+		err = errors.Join(r.Layout.Write(installation.CAKeyFile, response.CAKey, installation.RootOnly),
+			r.Layout.Write(installation.BackupKeyFile, response.BackupKey, installation.RootOnly))
 		if err != nil {
 			return err
 		}

@@ -68,6 +68,10 @@ func (r *run) printSummary(ctx context.Context) error {
 		fmt.Fprintf(r.Out, "The cluster needs %d servers to survive the loss of a machine.\n", MinServers)
 	}
 	r.printLogin(d)
+	if r.machine.IsFounder {
+		fmt.Fprintf(r.Out, "\nCopy %s to a safe place outside the cluster. After the loss of all machines,\n"+
+			"a backup restores the CA, the users and the settings only with this key.\n", installation.BackupKeyFile)
+	}
 	r.printWeaknesses()
 	ownFlags := ""
 	if r.settings.Flag("ssl_cert_file") != installation.CertificateFile {

@@ -47,6 +47,12 @@ func (r *run) plan(ctx context.Context) error {
 			return err
 		}
 	}
+	if r.Restore != nil {
+		err = r.readBackup()
+		if err != nil {
+			return err
+		}
+	}
 	err = r.planFiles(ctx)
 	if err != nil {
 		return err
@@ -55,7 +61,16 @@ func (r *run) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.checkDiskSpace()
+	err = r.checkDiskSpace()
+	if err != nil || r.Restore == nil || !r.isCreatingSettings() {
+		return err
+	}
+	return r.previewRestore(ctx)
+}
+
+// isCreatingSettings reports whether this run writes the first settings of a new cluster.
+func (r *run) isCreatingSettings() bool {
+	return r.machine.IsFounder && !r.machine.IsComplete && !r.Layout.Has(installation.SettingsFile)
 }
 
 // checkFlags rejects the flags that setup cannot honor.

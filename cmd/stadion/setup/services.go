@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -48,30 +49,13 @@ func (r *run) startEtcd(ctx context.Context) error {
 	})
 }
 
-// restoreBackup restores the backup unless a server may have run. No server starts before the settings have been shared.
-func (r *run) restoreBackup(ctx context.Context) error {
-	err := r.connect(ctx)
-	if err != nil {
-		return err
-	}
-	_, isShared, err := r.cluster.ReadFile(ctx, installation.SettingsFile)
-	if err != nil {
-		return err
-	}
-	if isShared {
-		fmt.Fprintln(r.Out, `  Ignoring --restore, because the cluster already exists. "stadion restore" replaces its state.`)
-		return nil
-	}
-	return r.Restore(ctx, r.cluster)
-}
-
 // shareFiles publishes the shared files of the first machine, and fetches them on every other machine.
 func (r *run) shareFiles(ctx context.Context) error {
 	err := r.connect(ctx)
 	if err != nil {
 		return err
 	}
-	err = r.syncFiles(ctx)
+	err = errors.Join(r.cluster.EnableBackups(ctx), r.syncFiles(ctx))
 	if err != nil {
 		return err
 	}

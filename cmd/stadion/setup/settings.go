@@ -46,7 +46,8 @@ func (r *run) planServerFiles(ctx context.Context) error {
 	if r.machine.IsFounder {
 		endpoints.contents = installation.Directory{Hosts: []string{r.machine.Host}}.Endpoints()
 	}
-	r.add(endpoints, file{name: installation.CAKeyFile, access: installation.RootOnly, preview: "(the key of the cluster's CA)"})
+	r.add(endpoints, file{name: installation.CAKeyFile, access: installation.RootOnly, preview: "(the key of the cluster's CA)"},
+		file{name: installation.BackupKeyFile, access: installation.RootOnly, preview: "(the key that decrypts backups)"})
 	r.settings, err = r.Layout.ReadEnvironment(installation.PackageEnvFile, installation.SettingsFile)
 	if err != nil {
 		return err
@@ -54,7 +55,9 @@ func (r *run) planServerFiles(ctx context.Context) error {
 	switch {
 	case r.join != nil:
 		err = r.planJoinedSettings(local)
-	case r.machine.IsFounder && !r.machine.IsComplete && !r.Layout.Has(installation.SettingsFile):
+	case r.isCreatingSettings() && r.restored.Files != nil:
+		err = r.planRestoredSettings()
+	case r.isCreatingSettings():
 		err = r.planFirstSettings(ctx, local)
 	default:
 		r.printIgnoredFlags()
@@ -272,6 +275,12 @@ func (r *run) planTrustedCAs() error {
 	if err != nil {
 		return err
 	}
+	r.addTrustedCAs(operators)
+	return r.checkOwnCertificate([]byte(operators))
+}
+
+// addTrustedCAs plans TrustedCAsFile with the cluster's CA and the operator's CAs, which are in PEM format.
+func (r *run) addTrustedCAs(operators string) {
 	create := func() error {
 		own, err := r.Layout.Read(installation.CAFile)
 		if err != nil {
@@ -281,7 +290,6 @@ func (r *run) planTrustedCAs() error {
 	}
 	r.add(file{name: installation.TrustedCAsFile, access: installation.ForServer, create: create,
 		preview: "(the cluster's CA, and the CAs in --ssl_ca_file)"})
-	return r.checkOwnCertificate([]byte(operators))
 }
 
 // readGiven returns the contents of the file that a flag names, ending with a line break. It returns "" if the flag is not set.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/core/store"
 )
 
 const (
@@ -34,9 +35,8 @@ type Options struct {
 	ServerFlags map[string]string
 	// Inspect checks the engines before the first machine is changed. It returns the Marathon to replace, or nil.
 	Inspect func(ctx context.Context) (*Marathon, error)
-	// Restore writes a backup to the etcd of a new cluster. It is nil if the cluster starts empty.
-	Restore func(ctx context.Context, cluster *installation.Cluster) error
-	Version string // of this binary
+	Restore *Restore // nil if the cluster starts empty
+	Version string   // of this binary
 	Out     io.Writer
 }
 
@@ -57,6 +57,9 @@ type run struct {
 	// ports.
 	settings installation.Environment
 	password string // of the administrator; empty unless this machine has created it
+
+	backup   *store.Archive      // nil unless the run restores a backup
+	restored installation.Backup // zero unless the run has decrypted the backup
 
 	join *join // nil unless the run uses a token
 	// hasStaleData is true if the machine has the etcd data of a membership that has ended.
@@ -84,6 +87,8 @@ func (r *run) steps() []step {
 		{"Sharing users and settings", m.IsServer, r.shareFiles},
 		{"Starting the machine service", true, r.startMachineService},
 		{"Starting the server", m.IsServer, r.startServer},
+		{"Waiting for the server to take control of the tasks", r.Restore != nil && m.IsFounder && !m.IsComplete,
+			func(ctx context.Context) error { return awaitControl(ctx, r.Layout, m.Host) }},
 		{"Starting the gateway", m.HasGateway, r.startGateway},
 		{"Promoting the etcd member", isJoiningServer, r.promoteLearner},
 		{"Finishing", true, r.finish},

@@ -9,7 +9,7 @@ rm -rf /etc/stadion /etc/stadion-gateway
 if [ -d /var/lib/stadion/setup ] || [ -e /etc/systemd/system/stadion-machine.service ]; then
 	for name in /var/lib/stadion/*; do
 		case $name in
-		*/etcd* | */ca.crt | */gateway | */recovery | */setup) rm -rf "$name" ;;
+		*/etcd* | */ca.crt | */exits | */gateway | */recovery | */setup) rm -rf "$name" ;;
 		*/backups) echo "Keeping $name. Delete it when you no longer need it." ;;
 		esac
 	done

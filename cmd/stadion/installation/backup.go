@@ -1,0 +1,204 @@
+package installation
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"regexp"
+	"strings"
+
+	"filippo.io/age"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/core/store"
+)
+
+// escrow is the value of escrowKey. It lets a server back up the CA's key without being able to read it.
+type escrow struct {
+	Recipient      string `json:"recipient"` // the public half of BackupKeyFile
+	CA             []byte `json:"ca"`
+	EncryptedCAKey []byte `json:"encryptedCAKey"`
+}
+
+// Backup is the decrypted installation in a backup. A server has written it, so root must not act on its settings.
+type Backup struct {
+	CA       []byte            `json:"ca"`       // the contents of CAFile
+	CAKey    []byte            `json:"caKey"`    // the contents of CAKeyFile; encrypted a second time in the backup
+	Files    map[string][]byte `json:"files"`    // the shared files by their base names
+	Gateways []Record          `json:"gateways"` // the machines that run only a gateway
+}
+
+func (l Layout) createBackupKey() error {
+	if l.Has(BackupKeyFile) {
+		return nil
+	}
+	identity, err := age.GenerateX25519Identity()
+	if err != nil {
+		return err
+	}
+	return l.Write(BackupKeyFile, []byte(identity.String()+"\n"), RootOnly)
+}
+
+func parseBackupKey(contents []byte) (*age.X25519Identity, error) {
+	identity, err := age.ParseX25519Identity(strings.TrimSpace(string(contents)))
+	if err != nil { // The error can quote parts of the key.
+		return nil, fmt.Errorf("invalid backup key: expected the line from %s, which begins with AGE-SECRET-KEY", BackupKeyFile)
+	}
+	return identity, nil
+}
+
+// EnableBackups makes all later backups include the installation, unless they already do.
+func (c *Cluster) EnableBackups(ctx context.Context) error {
+	return c.update(ctx, escrowKey, func(current []byte) ([]byte, error) {
+		if current != nil {
+			return current, nil
+		}
+		// A missing key must not block a recovery.
+		createErr := c.Layout.createBackupKey()
+		key, keyErr := c.Layout.Read(BackupKeyFile)
+		identity, identityErr := parseBackupKey(key)
+		ca, caErr := c.Layout.Read(CAFile)
+		caKey, caKeyErr := c.Layout.Read(CAKeyFile)
+		err := cmp.Or(createErr, keyErr, identityErr, caErr, caKeyErr)
+		if err != nil {
+			return nil, err
+		}
+		e := escrow{Recipient: identity.Recipient().String(), CA: ca}
+		e.EncryptedCAKey, err = encrypt(caKey, e.Recipient)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(e)
+	})
+}
+
+// BackupReader returns the function for store.Options.ReadInstallation. Its result is nil unless setup has created the cluster.
+func BackupReader(etcd *clientv3.Client) func(context.Context, int64) (*store.Installation, error) {
+	return func(ctx context.Context, revision int64) (*store.Installation, error) {
+		ctx, cancel := context.WithTimeout(ctx, taskTimeout)
+		defer cancel()
+		response, err := etcd.Get(ctx, keyPrefix, clientv3.WithPrefix(), clientv3.WithRev(revision))
+		if errors.Is(err, rpctypes.ErrPermissionDenied) { // The etcd of setup has no permissions.
+			return nil, nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read the users and settings: %w", err)
+		}
+		return encryptInstallation(response)
+	}
+}
+
+func encryptInstallation(keys *clientv3.GetResponse) (*store.Installation, error) {
+	result := &store.Installation{EtcdCluster: keys.Header.ClusterId}
+	backup := Backup{Files: sharedFilesIn(keys)}
+	var e escrow
+	for _, kv := range keys.Kvs {
+		var record Record
+		var err error
+		switch {
+		case string(kv.Key) == escrowKey:
+			err = json.Unmarshal(kv.Value, &e)
+		case strings.HasPrefix(string(kv.Key), machinesPrefix):
+			err = json.Unmarshal(kv.Value, &record)
+		}
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("decode %s: %w", kv.Key, err)
+		case record.IsServer:
+			result.Servers = append(result.Servers, record.Host)
+		case record.HasGateway:
+			backup.Gateways = append(backup.Gateways, record)
+		}
+	}
+	if e.Recipient == "" {
+		return nil, nil
+	}
+	backup.CA = e.CA
+	backup.CAKey = e.EncryptedCAKey
+	plain, err := json.Marshal(backup)
+	if err != nil {
+		return nil, err
+	}
+	result.CA = digest(decodePEM(certificateBlock, e.CA))
+	result.Encrypted, err = encrypt(plain, e.Recipient)
+	return result, err
+}
+
+// DecryptBackup returns the installation in a backup. The key is the contents of the cluster's BackupKeyFile.
+func DecryptBackup(m store.Manifest, key []byte) (*Backup, error) {
+	if m.Installation == nil {
+		return nil, errors.New(`the backup has no keys, users or settings, because "stadion setup" has not created its cluster`)
+	}
+	identity, err := parseBackupKey(key)
+	if err != nil {
+		return nil, err
+	}
+	plain, err := decrypt(m.Installation.Encrypted, identity)
+	if err != nil {
+		return nil, err
+	}
+	var b Backup
+	err = json.Unmarshal(plain, &b)
+	if err != nil {
+		return nil, fmt.Errorf("decode the installation in the backup: %w", err)
+	}
+	b.CAKey, err = decrypt(b.CAKey, identity)
+	if err != nil {
+		return nil, err
+	}
+	_, err = tls.X509KeyPair(b.CA, b.CAKey)
+	if err != nil {
+		return nil, fmt.Errorf("load the CA in the backup: %w", err)
+	}
+	maps.DeleteFunc(b.Files, func(name string, _ []byte) bool { return !sharedName.MatchString(name) })
+	return &b, nil
+}
+
+// RevokeMachines removes everything that the machines of the backup's cluster could use to authenticate: the CA, the trust in
+// it, and the gateways with their users.
+func (b *Backup) RevokeMachines() {
+	var others []byte
+	for block, rest := pem.Decode(b.Files[path.Base(TrustedCAsFile)]); block != nil; block, rest = pem.Decode(rest) {
+		if !bytes.Equal(block.Bytes, decodePEM(certificateBlock, b.CA)) {
+			others = append(others, pem.EncodeToMemory(block)...)
+		}
+	}
+	b.Files[path.Base(TrustedCAsFile)] = others
+	gatewayLines := regexp.MustCompile(`(?m)^` + gatewayUser("") + `.*\n?`)
+	for _, name := range []string{path.Base(UsersFile), path.Base(PermissionsFile)} {
+		b.Files[name] = gatewayLines.ReplaceAll(b.Files[name], nil)
+	}
+	*b = Backup{Files: b.Files}
+}
+
+func encrypt(plain []byte, publicKey string) ([]byte, error) {
+	recipient, err := age.ParseX25519Recipient(publicKey)
+	if err != nil {
+		return nil, fmt.Errorf("encrypt the backup: %w", err)
+	}
+	var encrypted bytes.Buffer
+	w, err := age.Encrypt(&encrypted, recipient)
+	if err != nil {
+		return nil, fmt.Errorf("encrypt the backup: %w", err)
+	}
+	_, err = w.Write(plain)
+	err = errors.Join(err, w.Close())
+	return encrypted.Bytes(), err
+}
+
+func decrypt(encrypted []byte, identity age.Identity) ([]byte, error) {
+	r, err := age.Decrypt(bytes.NewReader(encrypted), identity)
+	if err != nil {
+		return nil, fmt.Errorf("decrypt the backup: %w; use the %s of the cluster that has saved it", err, BackupKeyFile)
+	}
+	return io.ReadAll(r)
+}

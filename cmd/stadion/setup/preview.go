@@ -1,0 +1,178 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"stadion/cmd/stadion/cli"
+	"stadion/cmd/stadion/installation"
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/store"
+	"stadion/marathonapi"
+)
+
+// A restore and a recovery share two steps before they change anything. printSources compares the available copies of the
+// state and lists what would be lost, and checkEngines rejects the operation while the cluster is still running.
+
+// source is one copy of a cluster's state.
+type source struct {
+	name    string // a backup file, or installation.EtcdDir
+	archive *store.Archive
+}
+
+func (s source) position() installation.Position {
+	return installation.BackupPosition(s.archive.Manifest)
+}
+
+// newestSource returns the source with the newest data. Of equal sources, it returns the first.
+func newestSource(sources []source) source {
+	return slices.MaxFunc(sources, func(a, b source) int { return a.position().Compare(b.position()) })
+}
+
+// withNewestBackup adds the newest intact backup in a directory to the sources. It considers only the backups of the
+// installation whose CA has the digest pin.
+func withNewestBackup(out io.Writer, sources []source, dir, pin string) []source {
+	entries, _ := os.ReadDir(dir) // An unreadable directory has no available backup.
+	positions := map[string]installation.Position{}
+	for _, entry := range entries {
+		name := filepath.Join(dir, entry.Name())
+		m := store.ReadManifest(name)
+		if m != nil && m.Installation != nil && m.Installation.CA == pin {
+			positions[name] = installation.BackupPosition(*m)
+		}
+	}
+	for _, name := range slices.SortedFunc(maps.Keys(positions), func(a, b string) int { return positions[b].Compare(positions[a]) }) {
+		if slices.ContainsFunc(sources, func(s source) bool { return filepath.Clean(s.name) == name }) {
+			break
+		}
+		archive, err := store.ReadBackupFile(name)
+		if err == nil {
+			return append(sources, source{name, archive})
+		}
+		fmt.Fprintln(out, "Warning:", err)
+	}
+	return sources
+}
+
+// printSources prints the age of each source, and the changes that are lost by continuing from the chosen one.
+func printSources(ctx context.Context, out io.Writer, sources []source, chosen source) error {
+	newest := newestSource(append([]source{chosen}, sources...))
+	fmt.Fprintln(out, "Available data:")
+	for _, s := range sources {
+		note := ""
+		if s == newest {
+			note += ", newest"
+		}
+		if s == chosen {
+			note += ", selected"
+		}
+		fmt.Fprintf(out, "  %s: %s%s\n", s.name, formatAge(s.archive.Created), note)
+	}
+	fmt.Fprintln(out, "All changes that are newer than the selected data will be lost.")
+	if newest == chosen {
+		return nil
+	}
+	fmt.Fprintf(out, "Compared with the newer data in %s:\n", newest.name)
+	return PrintPreview(ctx, out, newest.archive, chosen.archive)
+}
+
+func formatAge(t time.Time) string {
+	if t.IsZero() {
+		return "age unknown"
+	}
+	return fmt.Sprintf("%s (%s)", format.Ago(core.NewTimestamp(t), core.NewTimestamp(time.Now())), t.UTC().Format(time.RFC3339))
+}
+
+// PrintPreview prints the same preview as "stadion restore --dry-run" for replacing the current state with a backup. It returns
+// an error if either cannot be loaded.
+func PrintPreview(ctx context.Context, out io.Writer, current, backup *store.Archive) error {
+	before, _, err := current.Load(ctx)
+	if err != nil {
+		return err
+	}
+	after, unreadable, err := backup.Load(ctx)
+	if err != nil {
+		return err
+	}
+	now := core.NewTimestamp(time.Now())
+	after.ContinueAfterRestore(&before.View, now)
+	verified := &marathonapi.VerifiedBackup{Created: core.NewTimestamp(backup.Created), State: &after.View, UnreadableRows: len(unreadable)}
+	plan, err := marathonapi.PlanRestore(&before.View, verified, backup.WithTokens, now)
+	if err != nil {
+		return err
+	}
+	if current.Len() == 0 { // An empty store says nothing about the tasks.
+		plan.MissingTasks = 0
+	}
+	cli.PrintRestorePlan(out, plan, now)
+	return nil
+}
+
+// CheckEnginesCommand is the hidden subcommand that checkEngines runs. It has the server's settings in its environment and a
+// backup on stdin.
+const CheckEnginesCommand = "check-engines"
+
+// checkEngines returns an error unless the engines confirm that no scheduler controls the tasks in an archive. The settings are
+// those in the given shared files. A server may have written them, so a process without privileges acts on them.
+func checkEngines(ctx context.Context, l installation.Layout, out io.Writer, archive *store.Archive, files map[string][]byte) error {
+	settings, err := settingsWith(l, files)
+	if err != nil {
+		return err
+	}
+	var backup bytes.Buffer
+	_, _, _, err = archive.Open().Backup(ctx, &backup)
+	if err != nil {
+		return err
+	}
+	dir, err := installation.StageFiles(files)
+	defer os.RemoveAll(dir)
+	if err != nil {
+		return fmt.Errorf("copy the settings to a temporary directory: %w", err)
+	}
+	var failure strings.Builder
+	child := exec.CommandContext(ctx, "/proc/self/exe", CheckEnginesCommand)
+	child.Dir = dir
+	child.Stdin = &backup
+	child.Stdout = struct{ io.Writer }{out} // The child gets a pipe instead of root's terminal.
+	child.Stderr = &failure
+	uid, gid := installation.UnprivilegedIDs()
+	child.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
+	child.Env = []string{"PATH=" + os.Getenv("PATH")}
+	for _, variable := range settings.List() {
+		child.Env = append(child.Env, strings.ReplaceAll(variable, installation.SharedDir, dir))
+	}
+	err = child.Run()
+	if err != nil {
+		reason := strings.TrimPrefix(strings.TrimSpace(failure.String()), "stadion: ")
+		return fmt.Errorf("%s; nothing was changed", cmp.Or(reason, err.Error()))
+	}
+	return nil
+}
+
+// settingsWith returns the environment that this machine's server would have with the given shared files.
+func settingsWith(l installation.Layout, files map[string][]byte) (installation.Environment, error) {
+	settings, packageErr := l.ReadEnvironment(installation.PackageEnvFile)
+	shared, sharedErr := installation.ParseEnvironment(files[path.Base(installation.SettingsFile)])
+	local, localErr := l.ReadEnvironment(installation.MachineEnvFile)
+	err := errors.Join(packageErr, sharedErr, localErr)
+	if err != nil {
+		return nil, fmt.Errorf("read the server's settings: %w", err)
+	}
+	maps.Copy(settings, shared)
+	maps.Copy(settings, local)
+	return settings, nil
+}

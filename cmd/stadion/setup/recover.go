@@ -1,0 +1,236 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"stadion/cmd/stadion/installation"
+	"stadion/core/store"
+)
+
+// Recovery describes one run of "stadion setup recover".
+type Recovery struct {
+	Backup string // the file to continue from, or "" for the newest data on this machine
+	// Confirm is called after the preview, and an error cancels the recovery. It is nil if the operator has confirmed in advance.
+	Confirm func() error
+}
+
+// recoveryPlan holds the data with which the cluster will continue.
+type recoveryPlan struct {
+	source
+	files    map[string][]byte     // the shared files by their base names
+	gateways []installation.Record // from a backup
+}
+
+// Recover makes this machine the only server of a cluster that has lost its quorum. It prints a preview first, and changes
+// nothing if the cluster may still be running or if an etcd member has newer data.
+func (m Maintenance) Recover(ctx context.Context, r Recovery) error {
+	err := m.onServer(func(machine installation.Machine) error {
+		plan, err := m.planRecovery(ctx, machine, r.Backup)
+		if err != nil {
+			return err
+		}
+		if r.Confirm != nil {
+			err = r.Confirm()
+			if err != nil {
+				return err
+			}
+			// The other machines may have returned while the operator was reading. The data can only have become newer.
+			plan, err = Maintenance{Layout: m.Layout, Out: io.Discard}.planRecovery(ctx, machine, r.Backup)
+			if err != nil {
+				return err
+			}
+		}
+		err = m.rebuild(ctx, machine, plan)
+		if err != nil || m.Layout.Has(installation.TakeoverHoldFile) {
+			return err
+		}
+		fmt.Fprintln(m.Out, "Waiting for the server to take control of the tasks ...")
+		return awaitControl(ctx, m.Layout, machine.Host)
+	})
+	if err != nil {
+		return err
+	}
+	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, host string) error {
+		fmt.Fprintln(m.Out, `Recovered the cluster. Check it with "stadion cluster".`)
+		return m.printNextStep(ctx, cluster, host, true, "")
+	})
+}
+
+// planRecovery selects the data, prints the preview and checks that the recovery is safe.
+func (m Maintenance) planRecovery(ctx context.Context, machine installation.Machine, backup string) (*recoveryPlan, error) {
+	others, err := m.Layout.CheckQuorumLost(ctx, machine.Host)
+	if err != nil {
+		return nil, err
+	}
+	sources, err := m.findSources(ctx, machine, backup)
+	if err != nil {
+		return nil, err
+	}
+	newest := newestSource(sources)
+	plan := &recoveryPlan{source: newest}
+	if backup != "" {
+		plan.source = sources[0]
+	}
+	plan.archive.WithTokens = true
+	err = printSources(ctx, m.Out, sources, plan.source)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range sources {
+		if s.name == installation.EtcdDir && s.position().Compare(plan.position()) > 0 {
+			return nil, fmt.Errorf("the data in %s is newer than the backup; run the command without a backup, or move that "+
+				"directory away if it is damaged", s.name)
+		}
+	}
+	for _, host := range slices.Sorted(maps.Keys(others)) {
+		switch p := others[host]; {
+		case p.Revision == 0:
+			fmt.Fprintf(m.Out, "The etcd member on %s does not respond. It may have newer data.\n", host)
+		case p.EtcdCluster != newest.position().EtcdCluster || p.Compare(newest.position()) > 0:
+			return nil, fmt.Errorf("the member on %s has data that this machine lacks; run the command there", host)
+		}
+	}
+	err = m.selectFiles(plan, newest)
+	if err != nil {
+		return nil, err
+	}
+	return plan, checkEngines(ctx, m.Layout, m.Out, plan.archive, plan.files)
+}
+
+// findSources returns the named backup, the member's data and the newest scheduled backup, in this order, as far as they exist.
+func (m Maintenance) findSources(ctx context.Context, machine installation.Machine, backup string) ([]source, error) {
+	var sources []source
+	if backup != "" {
+		archive, err := store.ReadBackupFile(backup)
+		if err != nil {
+			return nil, err
+		}
+		sources = append(sources, source{backup, archive})
+	}
+	pin, pinErr := m.Layout.Pin()
+	settings, settingsErr := m.Layout.ServerSettings()
+	err := errors.Join(pinErr, settingsErr)
+	if err != nil {
+		return nil, err
+	}
+	if m.Layout.HasEtcdData() {
+		err = m.Layout.ReadEtcdData(ctx, machine, func(c *installation.Cluster) error {
+			archive, err := archiveOldData(ctx, c, settings.EtcdPrefix())
+			sources = append(sources, source{installation.EtcdDir, archive})
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("%w; if %s is damaged, move it away to recover from a backup", err, installation.EtcdDir)
+		}
+	}
+	sources = withNewestBackup(m.Out, sources, m.Layout.Path(cmp.Or(settings.Flag("backup_dir"), installation.BackupDir)), pin)
+	if len(sources) == 0 {
+		return nil, fmt.Errorf("this machine has no data in %s and no backup; run the command on another server, or name a backup",
+			installation.EtcdDir)
+	}
+	return sources, nil
+}
+
+// archiveOldData returns a member's data as a backup. etcd records no times, so the backup is dated by the machines' last reports.
+func archiveOldData(ctx context.Context, c *installation.Cluster, prefix string) (*store.Archive, error) {
+	o := store.Options{Prefix: prefix, ReadInstallation: installation.BackupReader(c.Etcd)}
+	archive, err := store.New(c.Etcd, store.Fence{}, o).Archive(ctx)
+	if err != nil {
+		return nil, err
+	}
+	records, err := c.Records(ctx)
+	archive.Created = time.Time{}
+	for _, r := range records {
+		if r.ReportedAt.After(archive.Created) {
+			archive.Created = r.ReportedAt
+		}
+	}
+	return archive, err
+}
+
+// selectFiles gives a plan the newest users and settings, even if its state is older, so that no replaced password works again.
+func (m Maintenance) selectFiles(plan *recoveryPlan, newest source) error {
+	key, readErr := m.Layout.Read(installation.BackupKeyFile)
+	saved, err := installation.DecryptBackup(newest.archive.Manifest, key)
+	if err != nil {
+		fmt.Fprintf(m.Out, "Warning: cannot read the users and settings in %s: %v\n", newest.name, cmp.Or(readErr, err))
+		saved = &installation.Backup{}
+	}
+	plan.gateways = saved.Gateways
+	plan.files, err = m.Layout.NewestFiles(saved.Files, newest.position(), ValidateSharedFile)
+	for _, name := range slices.Sorted(maps.Keys(plan.files)) {
+		if !bytes.Equal(plan.files[name], saved.Files[name]) {
+			fmt.Fprintf(m.Out, "This machine has the newest version of %s/%s, which is kept.\n", installation.SharedDir, name)
+		}
+	}
+	return err
+}
+
+func (m Maintenance) rebuild(ctx context.Context, machine installation.Machine, plan *recoveryPlan) error {
+	// The check of the engines takes long enough for a machine to boot.
+	_, err := m.Layout.CheckQuorumLost(ctx, machine.Host)
+	if err != nil {
+		return err
+	}
+	units := []string{installation.EtcdUnit, installation.MachineUnit, installation.ServerUnit}
+	err = installation.Systemctl(ctx, "stop", installation.ServerUnit, installation.MachineUnit, installation.EtcdUnit)
+	if err != nil {
+		return err
+	}
+	oldData, err := m.Layout.RebuildEtcd(ctx, machine, func(c *installation.Cluster) error { return plan.fill(ctx, c, machine) })
+	if err == nil && oldData != "" {
+		fmt.Fprintf(m.Out, "The previous data is in %s. Delete it when the cluster works again.\n", oldData)
+	}
+	return errors.Join(err, installation.Systemctl(context.WithoutCancel(ctx), append([]string{"enable", "--now"}, units...)...))
+}
+
+// fill writes the plan to the empty etcd of the recovered cluster.
+func (p *recoveryPlan) fill(ctx context.Context, c *installation.Cluster, machine installation.Machine) error {
+	var err error
+	if p.name == installation.EtcdDir {
+		err = errors.Join(c.CopyOldKeys(ctx, machine), forgetOtherServers(ctx, c, machine.Host))
+	} else {
+		// A backup exists only if a server has run, so a takeover must have been confirmed.
+		err = c.ConfirmTakeover(ctx)
+	}
+	for name, contents := range p.files {
+		err = cmp.Or(err, c.UpdateFile(ctx, name, func([]byte) ([]byte, error) { return contents, nil }))
+	}
+	if err != nil {
+		return err
+	}
+	_, err = c.SyncFiles(ctx, installation.SyncOptions{})
+	err = cmp.Or(err, c.EnableBackups(ctx))
+	if err != nil {
+		return err
+	}
+	if p.name != installation.EtcdDir {
+		return restoreState(ctx, c, p.archive, p.gateways)
+	}
+	// The member's data can be outdated too. Restoring it onto itself applies the precautions for task IDs and volumes. It is
+	// read again, because the member was still running during the preview.
+	copied, err := archiveOldData(ctx, c, p.archive.Prefix)
+	if err != nil || copied.Len() == 0 { // The store must stay empty until a takeover is confirmed.
+		return err
+	}
+	return restoreState(ctx, c, copied, nil)
+}
+
+// forgetOtherServers deletes the records of the lost servers. Their gateways keep their users, because they may still run.
+func forgetOtherServers(ctx context.Context, cluster *installation.Cluster, host string) error {
+	records, err := cluster.Records(ctx)
+	for _, r := range records {
+		if r.IsServer && r.Host != host {
+			err = errors.Join(err, cluster.DeleteRecord(ctx, r.Host))
+		}
+	}
+	return err
+}

@@ -1,0 +1,206 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"stadion/cmd/stadion/installation"
+	"stadion/core/store"
+	"stadion/leader"
+)
+
+// Restore describes the backup from which a new cluster continues a lost one.
+type Restore struct {
+	File string
+	// KeyFile is a copy of the lost cluster's installation.BackupKeyFile. Without it, the CA, the users and the settings are new.
+	KeyFile string
+	// HasNewKeys locks out the old machines. The cluster gets a new CA and backup key, and no gateways, tokens or sessions.
+	HasNewKeys bool
+	// Confirm is called after the preview, and an error cancels the run. It may be nil.
+	Confirm func() error
+}
+
+// readBackup sets r.backup and r.restored, and plans the restored keys.
+func (r *run) readBackup() error {
+	var err error
+	r.backup, err = store.ReadBackupFile(r.Restore.File)
+	if err != nil || !r.machine.IsFounder || r.machine.IsComplete {
+		return err
+	}
+	r.backup.WithTokens = !r.Restore.HasNewKeys
+	if r.Restore.HasNewKeys && r.Layout.Has(installation.BackupKeyFile) && !r.Layout.Has(installation.MachineFile) {
+		return fmt.Errorf("--new_keys replaces %s; move that file to another directory", installation.BackupKeyFile)
+	}
+	if r.Restore.KeyFile == "" {
+		return nil
+	}
+	key, err := os.ReadFile(r.Restore.KeyFile)
+	if err != nil {
+		return fmt.Errorf("--backup_key: %w", err)
+	}
+	restored, err := installation.DecryptBackup(r.backup.Manifest, key)
+	if err != nil {
+		return fmt.Errorf("--backup_key: %w", err)
+	}
+	r.restored = *restored
+	existing, err := r.Layout.Read(installation.CAKeyFile)
+	if err == nil && bytes.Equal(existing, restored.CAKey) == r.Restore.HasNewKeys {
+		return errors.New("an earlier run with other flags has written the CA's key; " + startOver)
+	}
+	if r.Restore.HasNewKeys {
+		r.restored.RevokeMachines()
+		return nil
+	}
+	r.add(file{name: installation.CAKeyFile, access: installation.RootOnly, contents: restored.CAKey, preview: fromBackup},
+		file{name: installation.BackupKeyFile, access: installation.RootOnly, contents: key, preview: "(a copy of --backup_key)"},
+		file{name: installation.CAFile, access: installation.Public, contents: restored.CA, preview: fromBackup})
+	return nil
+}
+
+const fromBackup = "(from the backup)"
+
+// planRestoredSettings is like planFirstSettings for the shared files in a backup. The operator's flags override its settings.
+func (r *run) planRestoredSettings() error {
+	for _, name := range mergedFlags {
+		if r.ServerFlags[name] != "" {
+			return fmt.Errorf("--%s cannot be used with --backup_key, which restores the users and the trusted CAs; edit the "+
+				"files in %s afterwards", name, installation.SharedDir)
+		}
+	}
+	overrides := environmentOf(withoutFlags(r.ServerFlags, machineFlags))
+	err := r.planReferencedFiles(overrides)
+	if err != nil {
+		return err
+	}
+	files := r.restored.Files
+	trusted := files[path.Base(installation.TrustedCAsFile)]
+	if r.Restore.HasNewKeys {
+		r.addTrustedCAs(string(trusted))
+	}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if name != path.Base(installation.SettingsFile) {
+			r.add(file{name: installation.SharedDir + "/" + name, access: installation.ForServer,
+				contents: append([]byte{}, files[name]...), preview: fromBackup})
+		}
+	}
+	var contents []byte
+	for line := range bytes.Lines(files[path.Base(installation.SettingsFile)]) {
+		variable, _, _ := strings.Cut(string(line), "=")
+		_, isOverridden := overrides[strings.TrimSpace(variable)]
+		if !isOverridden {
+			contents = append(contents, line...)
+		}
+	}
+	contents = append(appendLine(contents, ""), overrides.Encode()...)
+	settings, err := installation.ParseEnvironment(contents)
+	if err != nil {
+		return fmt.Errorf("read the settings in the backup: %w", err)
+	}
+	r.add(file{name: installation.SettingsFile, access: installation.ForServer, contents: contents, preview: masked(settings).Encode()})
+	maps.Copy(r.settings, settings)
+	return r.checkOwnCertificate(trusted)
+}
+
+// previewRestore prints the preview of a new cluster's restore and checks that the restore is safe. A dry run only prints the
+// result of that check, so that a backup can be tested while its cluster is running.
+func (r *run) previewRestore(ctx context.Context) error {
+	sources := []source{{r.Restore.File, r.backup}}
+	saved := cmp.Or(r.backup.Installation, &store.Installation{})
+	err := printSources(ctx, r.Out, withNewestBackup(r.Out, sources, filepath.Dir(r.Restore.File), saved.CA), sources[0])
+	if err != nil {
+		return err
+	}
+	r.printSurvivors(ctx, saved.Servers)
+	switch {
+	case r.Restore.KeyFile == "":
+		fmt.Fprintf(r.Out, "Warning: without --backup_key, the CA, the users and the settings are not restored. That flag takes a "+
+			"copy of the lost cluster's %s.\n", installation.BackupKeyFile)
+	case r.Restore.HasNewKeys:
+		fmt.Fprintln(r.Out, "The users and settings will be restored. The old CA, gateways, API tokens and sessions will stop working.")
+	default:
+		fmt.Fprintln(r.Out, "The CA, users, API tokens and settings will be restored, including credentials revoked since the backup.")
+	}
+	files := map[string][]byte{}
+	for _, f := range r.files {
+		if path.Dir(f.name) == installation.SharedDir {
+			files[path.Base(f.name)] = f.contents
+		}
+	}
+	err = checkEngines(ctx, r.Layout, r.Out, r.backup, files)
+	if r.IsDryRun && err != nil {
+		fmt.Fprintf(r.Out, "A real restore would stop here: %v\n\n", err)
+		return nil
+	}
+	if err != nil || r.IsDryRun || r.Restore.Confirm == nil {
+		return err
+	}
+	return r.Restore.Confirm()
+}
+
+// printSurvivors warns about each server of the backup's cluster that accepts connections on etcd's port.
+func (r *run) printSurvivors(ctx context.Context, hosts []string) {
+	for _, host := range hosts {
+		dialCtx, cancel := context.WithTimeout(ctx, time.Second)
+		err := dial(dialCtx, net.JoinHostPort(host, strconv.Itoa(installation.EtcdClientPort)))
+		cancel()
+		if err == nil {
+			fmt.Fprintf(r.Out, "Warning: the server %s of the backup's cluster still runs etcd, and probably has newer data.\n", host)
+		}
+	}
+}
+
+// restoreBackup restores the backup unless a server may have run. No server starts before the settings have been shared.
+func (r *run) restoreBackup(ctx context.Context) error {
+	err := r.connect(ctx)
+	if err != nil {
+		return err
+	}
+	_, isShared, err := r.cluster.ReadFile(ctx, installation.SettingsFile)
+	if err != nil {
+		return err
+	}
+	if isShared {
+		fmt.Fprintln(r.Out, `  Ignoring --restore, because the cluster already exists. "stadion restore" replaces its state.`)
+		return nil
+	}
+	// The restored settings may name a Marathon, whose takeover was confirmed before the backup.
+	return errors.Join(r.cluster.ConfirmTakeover(ctx), restoreState(ctx, r.cluster, r.backup, r.restored.Gateways))
+}
+
+// restoreState writes a backup below the prefix that this machine's server uses, and registers the machines of the gateways.
+func restoreState(ctx context.Context, c *installation.Cluster, archive *store.Archive, gateways []installation.Record) error {
+	settings, err := c.Layout.ServerSettings()
+	for _, gateway := range gateways {
+		err = cmp.Or(err, c.Register(ctx, gateway))
+	}
+	if err != nil {
+		return err
+	}
+	leadership, err := leader.New(c.Etcd, leader.Options{Prefix: settings.EtcdPrefix(), Exclusive: true}).Campaign(ctx, "recovery")
+	if err != nil {
+		return err
+	}
+	s := store.New(c.Etcd, store.Fence{Key: leadership.Key, Rev: leadership.Rev}, store.Options{Prefix: settings.EtcdPrefix()})
+	_, err = s.Restore(ctx, archive)
+	return errors.Join(err, leadership.Resign(ctx))
+}
+
+// awaitControl waits until the restored or recovered server on a host controls an engine. The server repeats the check of
+// checkEngines, and exits if the old cluster has returned in the meantime.
+func awaitControl(ctx context.Context, l installation.Layout, host string) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	return await(ctx, installation.ServerUnit, func(ctx context.Context) error { return l.CheckInControl(ctx, host) })
+}
