@@ -40,3 +40,14 @@ func WithCanary(spec RunSpec, c *Canary) RunSpec {
 	info.Canary = c
 	return spec.WithVersion(spec.SpecVersion(), info)
 }
+
+// StableOf returns the stable version of an unpromoted spec. It returns spec itself if that is released or nil, or if
+// the stable version is not stored.
+func StableOf(tree Tree, spec RunSpec) RunSpec {
+	if c := UnpromotedCanary(spec); c != nil {
+		if stable, isStored := tree.SpecAt(spec.SpecID(), c.Stable); isStored {
+			return stable
+		}
+	}
+	return spec
+}

@@ -185,6 +185,20 @@ type Instance struct {
 	// BoundTo is the target task that was assigned at the last launch if the app is bound (see LabelBoundTo). Otherwise
 	// it is empty.
 	BoundTo TaskID
+	// IsReady is set once the current launch has passed its readiness check. It is not used without such a check.
+	IsReady bool
+	// WasAvailable is set if the current launch was Available earlier. To save a write per launch, it may remain unset
+	// for as long as the launch stays available.
+	WasAvailable bool
+}
+
+// ResetLaunch clears the fields that describe the previous launch. Call it only on a clone.
+func (i *Instance) ResetLaunch() {
+	i.Healthy = HealthUnknown
+	i.ActiveSince = 0
+	i.KillReason = ""
+	i.IsReady = false
+	i.WasAvailable = false
 }
 
 // Clone returns a copy of the instance that may be modified. The tasks are copied, but the values that they point to

@@ -68,7 +68,7 @@ func nextCanary(v *SpecView) Decision {
 	oldNeeded := max(0, minHealthy-r.available) // healthy instances that the canaries cannot stand in for yet
 	stableCount := max(wantStable, min(countInstances(stable, isLive), oldNeeded))
 
-	isServing := func(i *core.Instance) bool { return isLive(i) && v.isHealthy(i) }
+	isServing := func(i *core.Instance) bool { return isLive(i) && v.isAvailable(i) }
 	stableServing := countInstances(stable, isServing)
 	weight := v.Canary.Weight
 	mayServe := func(i *core.Instance) bool {
@@ -131,7 +131,7 @@ func withdrawnCanaries(v *SpecView) (withdrawn []core.InstanceID) {
 		if w := v.WithdrawnWeight(i); w != nil {
 			weight = *w
 			withdrawn = append(withdrawn, i.ID)
-		} else if v.isHealthy(i) {
+		} else if v.isAvailable(i) {
 			others++
 		}
 	}

@@ -37,7 +37,7 @@ type DaemonView struct {
 func CheckDaemon(v *SpecView) []core.InstanceID {
 	agents, surplus := groupByAgent(v)
 	for _, a := range agents {
-		if a.instance != nil && v.isHealthy(a.instance) {
+		if a.instance != nil && v.isAvailable(a.instance) {
 			surplus = appendInstanceIDs(surplus, a.ordinary)
 		}
 	}
@@ -95,7 +95,7 @@ func (v *SpecView) daemonRank(i *core.Instance) int {
 	switch {
 	case !i.IsLaunched():
 		return 0
-	case !v.isHealthy(i):
+	case !v.isAvailable(i):
 		return 1
 	case !v.Target.SpecVersionInfo().IsUpToDate(i.Version):
 		return 2

@@ -18,8 +18,9 @@ const (
 	rankUnreachable                   // may already be gone
 	rankStaging
 	rankStarting
-	rankUnhealthy
+	rankUnhealthy  // has never been available
 	rankUnready    // healthy, but not ready yet
+	rankLapsed     // was available, and may still serve if no other instance is available
 	rankConstraint // removing it keeps a GROUP_BY constraint balanced
 	rankHealthy
 )
@@ -46,8 +47,12 @@ func candidateOf(i *core.Instance, healthy bool) candidate {
 	case core.Starting:
 		c.rank, c.at = rankStarting, i.Since
 	case core.Running:
-		c.rank = rankHealthy
-		if !healthy {
+		switch {
+		case healthy:
+			c.rank = rankHealthy
+		case i.WasAvailable:
+			c.rank = rankLapsed
+		default:
 			c.rank = rankUnhealthy
 		}
 	default: // scheduled, or terminated and waiting to be relaunched
@@ -69,7 +74,8 @@ func stagedAt(i *core.Instance) (latest core.Timestamp) {
 //   - instances named in a kill request
 //   - instances that are not launched
 //   - instances that are not running, in Marathon's order of conditions
-//   - unhealthy instances
+//   - instances that have never passed their health checks, and then their readiness check
+//   - instances that have become unhealthy
 //   - instances whose removal keeps GROUP_BY constraints balanced
 //   - all other instances
 //

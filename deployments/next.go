@@ -80,6 +80,9 @@ func (v *SpecView) isReady(i *core.Instance) bool {
 	return i.Condition == core.Running && (v.Ready == nil || v.Ready(i))
 }
 
+// isAvailable reports whether an instance is running, healthy and ready. Only such an instance counts as capacity.
+func (v *SpecView) isAvailable(i *core.Instance) bool { return v.isHealthy(i) && v.isReady(i) }
+
 // progress counts the unfinished instances of an action by stage, in order to report what the action is waiting for.
 type progress struct {
 	waiting   int // waiting for an offer

@@ -166,7 +166,7 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 		r.inactive = append(r.inactive, i.ID)
 	default:
 		r.old++
-		if v.isHealthy(i) {
+		if v.isAvailable(i) {
 			r.oldHealthy++
 		} else {
 			r.oldUnhealthy++
@@ -177,7 +177,7 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 // wasHealthy reports whether an instance that is being killed was healthy when the kill began. The result affects only
 // the rate at which unhealthy instances are killed.
 func wasHealthy(v *SpecView, i *core.Instance) bool {
-	return v.isHealthy(i) || i.Condition == core.Killing && i.ActiveSince != 0 && i.Healthy != core.Unhealthy
+	return v.isAvailable(i) || i.Condition == core.Killing && i.ActiveSince != 0 && i.Healthy != core.Unhealthy
 }
 
 // killBudget returns the number of old instances that may be stopped now.
@@ -218,13 +218,7 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 		case i.Goal != core.GoalRunning || i.Condition == core.UnreachableInactive:
 		case !r.isOld(i):
 			if surplus > 0 {
-				c := rankCandidate(v, i, killRequested, nil)
-				if c.rank == rankHealthy && !v.isReady(i) {
-					// Prefer unhealthy instances to unready ones. A new action discards all readiness results, so an
-					// unready instance may be fine.
-					c.rank = rankUnready
-				}
-				newVictims.add(c)
+				newVictims.add(rankCandidate(v, i, killRequested, nil))
 			}
 		case i.Condition.IsActive() && i.Condition != core.Unreachable:
 			if kill > 0 {

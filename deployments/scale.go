@@ -121,6 +121,8 @@ func rankCandidate(v *SpecView, i *core.Instance, killRequested func(core.Instan
 	switch {
 	case killRequested != nil && killRequested(i.ID):
 		c.rank = rankKillRequested
+	case c.rank == rankHealthy && !v.isReady(i):
+		c.rank = rankUnready
 	case c.rank == rankHealthy && byConstraint[i.ID]:
 		c.rank = rankConstraint
 	}

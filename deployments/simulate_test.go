@@ -69,11 +69,11 @@ func (w *world) isOld(i *core.Instance) bool {
 	return i.Version < w.target.SpecVersionInfo().LastConfigChangeAt
 }
 
-// healthyCount counts the instances that are not being stopped and are healthy. New instances must also be ready.
+// healthyCount counts the instances that are not being stopped and are healthy and ready.
 func (w *world) healthyCount() (n int) {
 	for _, i := range w.insts {
 		if i.Goal == core.GoalRunning && i.Condition == core.Running && !w.unhealthy[i.ID] &&
-			(w.isOld(i) || !w.unready[i.ID]) {
+			!w.unready[i.ID] {
 			n++
 		}
 	}

@@ -95,7 +95,7 @@ var mayImport = map[string][]string{
 	"cmd/stadion/controllers/capacity": {"core", "core/explain", "core/format", "core/state", "offers", "offers/inspect",
 		"marathonapi/client", "marathonapi/notify", "marathonapi/types"},
 	"cmd/stadion/takeover/importer": {"core", "core/state", "deployments", "marathonapi/client", "marathonapi/compat",
-		"marathonapi/definitions", "offers", "offers/mesos"},
+		"marathonapi/definitions", "marathonapi/types", "offers", "offers/mesos"},
 	"cmd/stadion/setup": {"cmd/stadion/installation", "cmd/stadion/flags", "cmd/stadion/packaging", "core/cafile",
 		"marathonapi/auth", "marathonapi/client", "offers/kubernetes",
 		"cmd/stadion/cli", "core", "core/format", "core/store", "leader", "marathonapi"},

@@ -336,7 +336,7 @@ func (s *situation) groupInstances() {
 			s.unconfirmed.add(i)
 		case !observation.Healthy(i):
 			s.unhealthy.add(i)
-		case s.inCurrentStep && !observation.Ready(i):
+		case !observation.Ready(i):
 			s.unready.add(i)
 		}
 	}

@@ -69,7 +69,7 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 			return core.StatusBlocked
 		}
 		return core.StatusWaiting
-	case !c.isHealthy(i), c.IsAwaitingReadiness(i):
+	case observed.AvailabilityOf(c.view, i) != core.Available:
 		return core.StatusStarting
 	}
 	if spec, ok := c.view.SpecOf(i); ok && spec.HasHealthChecks() {
@@ -99,14 +99,9 @@ func (c *Classifier) isBlocked(i *core.Instance) bool {
 	return blocked
 }
 
-// IsAwaitingReadiness reports whether an instance is healthy but its latest readiness check failed. Readiness results
-// exist only while a deployment or a drain is starting the instance.
+// IsAwaitingReadiness reports whether an instance is healthy but has not passed its readiness check.
 func (c *Classifier) IsAwaitingReadiness(i *core.Instance) bool {
-	if len(i.Tasks) == 0 {
-		return false
-	}
-	r, ok := c.view.Readiness(i.Tasks[0].ID)
-	return ok && !r.Ready && c.isHealthy(i)
+	return c.isHealthy(i) && observed.AvailabilityOf(c.view, i) != core.Available
 }
 
 // lastFailedLaunch returns the latest failed launch that had the instance's configuration. It also returns the
@@ -307,7 +302,7 @@ func DeploymentStatusOf(d *core.Deployment, worst core.Status) core.Status {
 
 // isSettled reports whether the counters alone show that all desired instances are serving.
 func isSettled(v *state.View, spec core.RunSpec) bool {
-	if mightBeWaiting(v, spec) || !v.AllConnected() ||
+	if mightBeWaiting(v, spec) || !v.AllConnected() || spec.HasReadinessChecks() ||
 		spec.HasHealthChecks() && v.Counts(spec.SpecID()).Healthy != v.DesiredInstances(spec) {
 		return false
 	}

@@ -170,7 +170,7 @@ func (m *Machine) adoptLaunch(i *core.Instance, l *runningLaunch) bool {
 			HostPorts: ports[container]})
 	}
 	adopted.Condition, adopted.Since, adopted.Incarnation = core.Staging, m.now, max(l.idParts.Incarnation, i.Incarnation, 1)
-	adopted.Healthy, adopted.ActiveSince, adopted.KillReason = core.HealthUnknown, 0, ""
+	adopted.ResetLaunch()
 	m.stopProbes(i)
 	m.st.PutHealth(i.ID, nil)
 	m.st.DropLastAlive(i.ID)

@@ -115,7 +115,7 @@ func (m *Machine) trackHealthyTime(i *core.Instance, app *core.App, check int, b
 	case remainingMs < 1000*int64(app.HealthChecks[check].IntervalSeconds):
 		first := len(m.b.Probes)
 		delete(m.activeProbes, probeKey{instance: i.ID, check: check})
-		m.startHealthProbes(i)
+		m.startProbes(i)
 		for n := range m.b.Probes[first:] {
 			m.b.Probes[first+n].InitialDelayMs = remainingMs
 		}

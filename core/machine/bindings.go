@@ -176,13 +176,6 @@ func (m *Machine) indexTargetChange(old, i *core.Instance) {
 	}
 }
 
-// markTargetDirty marks a spec for reconciliation if any app is bound to it, so that its available tasks are updated.
-func (m *Machine) markTargetDirty(id core.PathID) {
-	if m.bindings.targets[id] != nil {
-		m.markDirty(id)
-	}
-}
-
 // holdBoundApps is called when a target has no available task. It makes the launch queue reevaluate the bound apps, so
 // that the queue stops requesting offers for them.
 func (m *Machine) holdBoundApps(t *targetApp) {

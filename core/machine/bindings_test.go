@@ -152,7 +152,7 @@ func TestBoundAppUsesContainerAddress(t *testing.T) {
 	}
 }
 
-// Launches are spread evenly, prefer the current configuration, and are never rebalanced.
+// Launches are spread evenly, prefer the current configuration unless it is a candidate, and are never rebalanced.
 func TestChoiceOfTargetTask(t *testing.T) {
 	r := newRig(t)
 	first, _ := r.runPool(plainServer, 3)
@@ -169,7 +169,16 @@ func TestChoiceOfTargetTask(t *testing.T) {
 	canary := r.otherInstances("/server", []core.InstanceID{first, second})[0]
 	r.put(workers(14))
 	r.launchAndRun("/worker", "b")
-	r.wantBindings(map[core.TaskID]int{r.taskOf(first): 4, r.taskOf(second): 4, r.taskOf(canary): 6})
+	r.wantBindings(map[core.TaskID]int{r.taskOf(first): 7, r.taskOf(second): 7})
+
+	r.force(`{"id":"/server","instances":2,` + waitLong + `}`)
+	r.status(canary, "TASK_KILLED")
+	r.force(`{"id":"/server","instances":2,"cmd":"newer","backoffSeconds":5,"upgradeStrategy":{"minimumHealthCapacity":1,"maximumOverCapacity":0.5}}`)
+	r.launchAndRun("/server", "a")
+	updated := r.otherInstances("/server", []core.InstanceID{first, second})[0]
+	r.put(workers(24))
+	r.launchAndRun("/worker", "b")
+	r.wantBindings(map[core.TaskID]int{r.taskOf(first): 7, r.taskOf(second): 7, r.taskOf(updated): 10})
 }
 
 // The events that stop bound instances, and those that do not.

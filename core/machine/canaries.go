@@ -177,7 +177,6 @@ func (m *Machine) holdCanaries(spec core.RunSpec, d *core.Deployment) {
 	v.Canary.Count = min(v.Canary.Count, existing)
 	dec := m.nextDecision(a, v)
 	m.applyDecision(a, v, dec)
-	m.startReadinessProbes(a, v)
 	m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)
 }
 

@@ -44,7 +44,6 @@ type specWork struct {
 	dirty              btree.Set[core.PathID] // specs that Settle must reconcile
 	lastReconciled     map[core.PathID]core.Timestamp
 	needsOutdatedCount map[core.PathID]bool // specs to check for outdated instances
-	leavingDrained     map[core.PathID]bool // specs whose instances are moving off drained agents
 	scheduledInSettle  int                  // number of instances that the current Settle has scheduled
 	// surplusKeptUntil holds a deadline for each spec whose deployment was deleted by force. Until the deadline, the
 	// scale check kills none of the spec's instances. The entry is removed earlier if a new deployment of the spec
@@ -54,7 +53,7 @@ type specWork struct {
 
 func newSpecWork() specWork {
 	return specWork{lastReconciled: make(map[core.PathID]core.Timestamp), needsOutdatedCount: make(map[core.PathID]bool),
-		leavingDrained: make(map[core.PathID]bool), surplusKeptUntil: make(map[core.PathID]core.Timestamp)}
+		surplusKeptUntil: make(map[core.PathID]core.Timestamp)}
 }
 
 // deploymentProgress holds the progress of the current step of each running deployment.
@@ -123,7 +122,6 @@ func (m *Machine) settleSpec(id core.PathID) {
 	if d, isLocked := m.st.DeploymentOf(id); isLocked && m.st.HasFinished(d, id) {
 		if a, isCurrent := d.CurrentActionOn(id); isCurrent {
 			m.completeAction(d, a)
-			m.probeFinishedSpec(id)
 			m.advanceDeployment(d.ID)
 		}
 	}
@@ -134,7 +132,6 @@ func (m *Machine) settleSpec(id core.PathID) {
 		m.scaleCheck(id)
 		return
 	}
-	m.finishDrainMove(id)
 	delete(m.specs.surplusKeptUntil, id)
 	if a, ok := d.CurrentActionOn(id); ok {
 		m.runAction(d, a)
@@ -157,7 +154,6 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	v := m.specView(a, d)
 	dec := m.nextDecision(a, v)
 	m.applyDecision(a, v, dec)
-	m.startReadinessProbes(a, v)
 	m.trackProgress(d, a, v, dec)
 	m.rollBackStalledMove(d, a, dec)
 	if !dec.Done {
@@ -328,12 +324,6 @@ func (m *Machine) advanceDeployment(id string) {
 		return
 	}
 	m.publishDeployment("deployment_step_success", d, stepEventBody(d))
-	for _, a := range d.CurrentActions() {
-		// A spec that finished earlier may now have probes of a drain or of the autoscaler's deployment.
-		if holder, isHeld := m.st.HolderOf(a.Spec); (!isHeld || holder.ID == id) && !m.specs.leavingDrained[a.Spec] {
-			m.stopReadinessProbes(a.Spec, id)
-		}
-	}
 	if !isLastStep {
 		m.beginStep(d, d.CurrentStep+1)
 		return

@@ -80,54 +80,37 @@ func (m *Machine) recheckInstancesOn(agentIDs map[string]bool) {
 // deployment, so it does not lock the spec. It waits while a deployment holds the spec.
 func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 	id := spec.SpecID()
-	since, isDraining := m.drainedSince(id)
-	if !isDraining {
-		m.finishDrainMove(id)
+	if !m.mustLeaveDrainedAgents(id) {
 		return false
 	}
-	m.specs.leavingDrained[id] = true
 	a := core.Action{Kind: core.ActionRestart, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
 	v := m.specView(a, nil)
 	v.IsDraining = func(i *core.Instance) bool { return m.st.DrainOf(i) != nil }
-	ready := v.Ready // only replacements have to pass readiness checks
-	v.Ready = func(i *core.Instance) bool {
-		return i.ActiveSince < since || !a.CountsTowardTarget(spec, i) || ready(i)
-	}
 	dec := deployments.Next(a, v)
 	if m.stopInstances(id, dec.Stop, "Draining", false) && dec.Start > 0 {
 		m.scheduleInstances(spec, dec.Start)
 	}
-	m.startReadinessProbes(a, v)
 	if dec.RecheckAt != 0 {
 		m.timers.setIfEarlier(timerSpec, string(id), dec.RecheckAt)
 	}
 	return true
 }
 
-// drainedSince returns the start time of the oldest drain that affects an instance of a spec, or false if there is no
-// such drain. It also returns false if one of the drained agents belongs to an engine in safe mode, so that the
-// instances are moved only after safe mode has ended.
-func (m *Machine) drainedSince(id core.PathID) (since core.Timestamp, found bool) {
+// mustLeaveDrainedAgents reports whether a drain affects an instance of a spec. It returns false if one of the drained
+// agents belongs to an engine in safe mode, so that the instances are moved only after safe mode has ended.
+func (m *Machine) mustLeaveDrainedAgents(id core.PathID) (found bool) {
 	if !m.st.HasDrains() {
-		return 0, false
+		return false
 	}
 	m.batchLimit.Spend(m.st.Counts(id).Instances / instancesPerEffort)
 	for i := range m.st.InstancesOf(id) {
-		switch d := m.st.DrainOf(i); {
-		case d == nil:
-		case m.st.InSafeMode(i.Agent.Engine):
-			return 0, false
-		case !found || d.Since < since:
-			since, found = d.Since, true
+		if m.st.DrainOf(i) == nil {
+			continue
 		}
+		if m.st.InSafeMode(i.Agent.Engine) {
+			return false
+		}
+		found = true
 	}
-	return since, found
-}
-
-// finishDrainMove stops the readiness checks that moveOffDrainedAgents started.
-func (m *Machine) finishDrainMove(id core.PathID) {
-	if m.specs.leavingDrained[id] {
-		delete(m.specs.leavingDrained, id)
-		m.stopReadinessProbes(id, "")
-	}
+	return found
 }

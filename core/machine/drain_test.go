@@ -51,8 +51,8 @@ func TestDrainStartsReplacementFirst(t *testing.T) {
 		r.get(old).KillReason != "Draining" {
 		t.Fatalf("kills: %v", kills(b))
 	}
-	if r.status(old, "TASK_KILLED"); len(r.ids("/web")) != 1 || len(r.m.specs.leavingDrained) > 0 {
-		t.Errorf("left: %v, %v", r.ids("/web"), r.m.specs.leavingDrained)
+	if r.status(old, "TASK_KILLED"); len(r.ids("/web")) != 1 {
+		t.Errorf("left: %v", r.ids("/web"))
 	}
 }
 

@@ -2,11 +2,11 @@ package machine
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
 	"stadion/core"
 	"stadion/core/explain"
+	"stadion/core/observed"
 	"stadion/offers"
 )
 
@@ -90,7 +90,7 @@ func TestFinishedAppKeepsReadinessResults(t *testing.T) {
 		for _, id := range r.launchAndRun("/api", "a") {
 			r.do(ReadinessReport{Instance: id, Task: r.get(id).Tasks[0].ID, Name: "gate", Ready: true})
 		}
-		if got := len(slices.Collect(r.m.st.ReadinessOf("/api"))); got != want {
+		if got := len(observed.ReadinessResults(&r.m.st.View, "/api")); got != want {
 			t.Fatalf("%d readiness results, want %d", got, want)
 		}
 	}
@@ -100,5 +100,5 @@ func TestFinishedAppKeepsReadinessResults(t *testing.T) {
 	}
 	answerProbes(3)
 	r.crash()
-	answerProbes(2) // the instances of the current version
+	answerProbes(3)
 }

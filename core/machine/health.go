@@ -29,13 +29,13 @@ func (m *Machine) appFor(i *core.Instance) (*core.App, bool) {
 	return a, ok
 }
 
-// startHealthProbes starts the health checks that the server runs against a running instance.
-func (m *Machine) startHealthProbes(i *core.Instance) {
+// startProbes starts the health and readiness checks that the server runs against a running instance.
+func (m *Machine) startProbes(i *core.Instance) {
 	app, ok := m.appFor(i)
-	if !ok || len(app.HealthChecks) == 0 {
+	if !ok {
 		return
 	}
-	if m.st.Health(i.ID) == nil {
+	if len(app.HealthChecks) > 0 && m.st.Health(i.ID) == nil {
 		m.st.PutHealth(i.ID, &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))})
 	}
 	for n, hc := range app.HealthChecks {
@@ -54,6 +54,9 @@ func (m *Machine) startHealthProbes(i *core.Instance) {
 		// For an instance that was already running, as after a failover, spread the first probes over the interval.
 		if m.now.Sub(i.ActiveSince) > ms(p.IntervalMs) && p.IntervalMs > 0 {
 			p.InitialDelayMs = m.rnd.Int64N(p.IntervalMs)
+			if m.availabilityOf(i) == core.Unproven { // The instance cannot serve before this probe.
+				p.InitialDelayMs %= firstProbeMs
+			}
 		}
 		m.activeProbes[key] = true
 		if _, checked := m.st.LastAlive(i.ID); checked {
@@ -63,6 +66,7 @@ func (m *Machine) startHealthProbes(i *core.Instance) {
 		}
 		m.b.Probes = append(m.b.Probes, p)
 	}
+	m.startReadinessProbes(i, app)
 }
 
 // retargetProbes restarts the probes of an instance whose IP address has changed. This is needed because an agent may
@@ -78,8 +82,7 @@ func (m *Machine) retargetProbes(i *core.Instance) {
 	for n := range app.ReadinessChecks {
 		delete(m.activeProbes, probeKey{instance: i.ID, check: n, readiness: true})
 	}
-	m.startHealthProbes(i)
-	m.markDirty(i.Spec) // restarts the readiness checks, if an action needs them
+	m.startProbes(i)
 }
 
 // probeNow runs the health and readiness checks of an instance at once, unless they have already passed. It is called
@@ -196,7 +199,9 @@ func (m *Machine) handleHealthReport(r HealthReport) {
 		return
 	}
 	m.trackCheck(i, probeKey{instance: i.ID, check: r.Check}, r.Outcome)
+	before := m.availabilityOf(i)
 	m.recordHealthResult(i, app, r.Check, r.Outcome, r.Cause)
+	m.recordAvailability(i.ID, before)
 }
 
 // recordHealthResult records the result of one health check, publishes the resulting events, and kills the instance if
@@ -257,8 +262,8 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 				RunSpecVersion: i.Version})
 		m.markDirty(i.Spec)
 	}
-	if _, alive := results.Summary(); hc.IsRunByServer() {
-		m.st.SetLastAlive(i.ID, alive)
+	if slices.ContainsFunc(app.HealthChecks, core.HealthCheck.IsRunByServer) {
+		m.st.SetLastAlive(i.ID, results.Aggregate() == core.Healthy)
 	}
 	if n := hc.MaxConsecutiveFailures; !healthy && hc.IsRunByServer() && n > 0 && r.ConsecutiveFailures >= n &&
 		!m.isFirstCheckInterval(hc) && m.canKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc, outcome) {

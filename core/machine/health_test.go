@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/observed"
 )
 
 const checked = `{"id":"/web","healthChecks":[{"gracePeriodSeconds":30,"maxConsecutiveFailures":3}]}`
@@ -88,7 +89,7 @@ func TestHealthResults(t *testing.T) {
 	look(t, r, id, r.probe(id, ProbeFailed, "again"), want{})
 	look(t, r, id, r.probe(id, ProbeHealthy),
 		want{alive: true, first: true, last: true,
-			events: "health_status_changed_event instance_health_changed_event deployment_step_success deployment_success"})
+			events: "health_status_changed_event instance_health_changed_event instance_availability_event deployment_step_success deployment_success"})
 	first := r.m.st.Health(id).Results[0].FirstSuccess
 	r.now += 1000
 	look(t, r, id, r.probe(id, ProbeHealthy), want{alive: true, first: true, last: true}) // row 1
@@ -98,7 +99,7 @@ func TestHealthResults(t *testing.T) {
 	look(t, r, id, r.probe(id, ProbeFailed, "503 Service Unavailable"),
 		want{first: true, last: true, failures: 1, failure: true,
 			// rows 4 and 6
-			events: "failed_health_check_event health_status_changed_event instance_health_changed_event"})
+			events: "failed_health_check_event health_status_changed_event instance_health_changed_event instance_availability_event"})
 	if got := r.m.st.Health(id).Results[0].LastFailureCause; got != "503 Service Unavailable" {
 		t.Errorf("cause %q", got)
 	}
@@ -106,7 +107,7 @@ func TestHealthResults(t *testing.T) {
 		want{first: true, last: true, failures: 2, failure: true, events: "failed_health_check_event"})
 	look(t, r, id, r.probe(id, ProbeHealthy),
 		want{alive: true, first: true, last: true, failure: true,
-			events: "health_status_changed_event instance_health_changed_event"})
+			events: "health_status_changed_event instance_health_changed_event instance_availability_event"})
 	r.status(id, "TASK_KILLING") // row 2: a task that is not running keeps its last result
 	if b := r.probe(id, ProbeFailed, "x"); len(b.Events) > 0 || !r.m.st.Health(id).Results[0].Alive {
 		t.Errorf("row 2: events = %+v, want none and the instance still alive", b.Events)
@@ -305,7 +306,7 @@ func TestCheckRegistration(t *testing.T) {
 	}
 }
 
-// TestReadinessOfAnAction checks that only instances started by the running action are probed (behaviour 8.8.1, 8.8.6,
+// TestReadinessOfAnAction checks that only instances that have not been ready are probed (behaviour 8.8.1, 8.8.6,
 // 8.8.7). No result is listed before an instance's first response or after the step completes.
 func TestReadinessOfAnAction(t *testing.T) {
 	const app = `{"id":"/web","instances":2,"portDefinitions":[{"name":"http","protocol":"tcp"}],
@@ -320,7 +321,7 @@ func TestReadinessOfAnAction(t *testing.T) {
 		return out
 	}
 	listed := func() (out []core.InstanceID) {
-		for x := range r.m.st.ReadinessOf("/web") {
+		for _, x := range observed.ReadinessResults(&r.m.st.View, "/web") {
 			out = append(out, x.Instance)
 		}
 		return out
@@ -369,7 +370,7 @@ func TestReadinessOfAnAction(t *testing.T) {
 	stopped := slices.ContainsFunc(b.Probes, func(p Probe) bool {
 		return p.Stop && p.Readiness && p.Instance == fresh[1]
 	})
-	if !stopped || len(listed()) != 0 {
+	if stopped || len(listed()) != 0 {
 		t.Errorf("after the cancellation: stopped %v, listed %v", stopped, listed())
 	}
 }

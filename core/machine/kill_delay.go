@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/observed"
 )
 
 // assumeSubscribersMs is the time at the start of a term during which kills are delayed even if no event stream
@@ -59,9 +58,9 @@ func (m *Machine) publishStop(i *core.Instance) {
 	m.gateways.lastStop = core.EventPosition{Batch: m.b.Seq, Index: uint32(len(m.b.Events))}
 }
 
-// mayReceiveTraffic reports whether a running instance has ports and is not known to be unhealthy.
+// mayReceiveTraffic reports whether a running instance has ports and is available.
 func (m *Machine) mayReceiveTraffic(i *core.Instance) bool {
-	if i.Healthy == core.Unhealthy || m.st.Health(i.ID).Aggregate() == core.Unhealthy || i.KillReason == core.KilledUnhealthy {
+	if m.availabilityOf(i) != core.Available || i.KillReason == core.KilledUnhealthy {
 		return false
 	}
 	spec, ok := m.specFor(i)
@@ -83,18 +82,17 @@ func (m *Machine) killDelayOf(i *core.Instance) (delay time.Duration) {
 			delay = ms(m.cfg.KillDelayMs)
 		}
 	}
-	if m.cfg.EndpointDelayMs > 0 && m.isBehindService(i) {
+	if m.cfg.EndpointDelayMs > 0 && m.mayHaveService(spec) {
 		delay = max(delay, ms(m.cfg.EndpointDelayMs))
 	}
 	return delay
 }
 
-// isBehindService reports whether the Kubernetes Service of an instance's app lists the instance as ready. It checks
-// the app's current definition instead of the instance's version, because the Service is built from the current
-// definition.
-func (m *Machine) isBehindService(i *core.Instance) bool {
-	current, ok := m.st.Spec(i.Spec)
-	return ok && current.SpecLabels()[core.LabelService] != core.ServiceNone && observed.PassesHealthChecks(&m.st.View, i)
+// mayHaveService reports whether a Kubernetes Service may list the instances of a version. The Service is built from
+// that version or from a later one.
+func (m *Machine) mayHaveService(spec core.RunSpec) bool {
+	current, ok := m.st.Spec(spec.SpecID())
+	return ok && (current.SpecLabels()[core.LabelService] != core.ServiceNone || spec.SpecLabels()[core.LabelService] != core.ServiceNone)
 }
 
 // onKillDelayTimer queues the kill of an instance whose delay has expired.

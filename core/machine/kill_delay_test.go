@@ -26,8 +26,9 @@ func TestKillDelay(t *testing.T) {
 		}},
 		{name: "label", app: `{"id":"/web","labels":{"STADION_KILL_DELAY_SECONDS":"7"}}`, want: 7 * time.Second},
 		{name: "label of 0", app: `{"id":"/web","labels":{"STADION_KILL_DELAY_SECONDS":"0"}}`},
+		{name: "not healthy yet", app: `{"id":"/web","healthChecks":[{"gracePeriodSeconds":300}]}`},
 		{name: "no ports", app: `{"id":"/web","portDefinitions":[]}`},
-		{name: "unhealthy", app: web, prepare: func(r *rig, id core.InstanceID) {
+		{name: "unhealthy", app: `{"id":"/web","healthChecks":[{"protocol":"MESOS_HTTP"}]}`, prepare: func(r *rig, id core.InstanceID) {
 			r.status(id, "TASK_RUNNING", health(core.Unhealthy))
 		}},
 	} {
@@ -63,7 +64,6 @@ func TestEndpointDelay(t *testing.T) {
 		`"labels":{"STADION_KILL_DELAY_SECONDS":"1"}`: 3 * time.Second,
 		`"labels":{"STADION_KILL_DELAY_SECONDS":"7"}`: 7 * time.Second,
 		`"labels":{"STADION_SERVICE":"none"}`:         200 * time.Millisecond,
-		`"healthChecks":[{"gracePeriodSeconds":300}]`: 200 * time.Millisecond, // not healthy yet
 	} {
 		r := newRig(t, withKillDelay, func(c *Config) { c.EndpointDelayMs = 3000 })
 		_, b, _ := r.request(KillInstances{IDs: r.deployRunning(`{"id":"/web",` + fields + `}`)})

@@ -54,13 +54,14 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 	}
 	m.measure(OfferMatched, i.QueuedAt)
 	placed.Condition, placed.Since, placed.Incarnation = core.Provisioned, m.now, res.Incarnation
-	placed.Healthy, placed.ActiveSince, placed.KillReason = core.HealthUnknown, 0, ""
+	placed.ResetLaunch()
 	placed.BoundTo = res.BoundTo
 	for _, t := range i.Tasks {
 		m.st.DropReadiness(t.ID)
 	}
 	if len(i.Tasks) > 0 {
 		m.st.PutHealth(i.ID, nil)
+		m.st.DropLastAlive(i.ID)
 	}
 	placed.Tasks = make([]core.Task, len(res.TaskIDs))
 	for k, id := range res.TaskIDs {

@@ -257,7 +257,7 @@ func (m *Machine) resumeInstance(i *core.Instance) {
 	m.armUnreachable(i)
 	if i.Condition == core.Running {
 		m.restoreHealth(i)
-		m.startHealthProbes(i)
+		m.startProbes(i)
 	}
 }
 

@@ -250,6 +250,8 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 		i.Reservation = &r
 	}
 	spec, known := m.specFor(i)
+	availability := m.availabilityOf(old)
+	i.WasAvailable = availability != core.Unproven
 	m.updateBackoff(old, i, u)
 	if i.Condition == core.Running && old.Condition != core.Running && old.ActiveSince == 0 {
 		m.measure(TaskRunning, i.Tasks[0].StagedAt)
@@ -282,6 +284,9 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 	}
 	published := len(m.b.Events)
 	m.recordExecutorHealth(old, i, k, u)
+	if known && (spec.HasHealthChecks() || spec.HasReadinessChecks()) {
+		m.recordAvailability(i.ID, availability)
+	}
 	switch {
 	case allTerminated && i.Goal == core.GoalDecommissioned && i.Reservation == nil:
 		m.expunge(i)
@@ -315,7 +320,7 @@ func (m *Machine) updateProbes(old, i *core.Instance, k int) {
 		if old.Condition.IsUnreachable() && m.st.Health(i.ID) == nil { // it became unreachable in an earlier term
 			m.restoreHealth(i)
 		}
-		m.startHealthProbes(i)
+		m.startProbes(i)
 	case i.Condition == core.Running && !slices.Equal(old.Tasks[k].IPs, i.Tasks[k].IPs):
 		m.retargetProbes(i)
 	case i.Condition.IsTerminal() && !old.Condition.IsTerminal():

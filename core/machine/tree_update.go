@@ -307,7 +307,6 @@ func (m *Machine) abandonDeployment(id string, outcome deploymentOutcome) {
 	m.publishDeployment("deployment_failed", d,
 		core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: cancelledReason})
 	for _, a := range d.AffectedSpecs() {
-		m.stopReadinessProbes(a.Spec, id)
 		m.recheckOutdated(a.Spec)
 	}
 }

@@ -45,8 +45,8 @@ func HasWaitingCanaries(st *state.View, id core.PathID) bool {
 	return isHeld && !d.Paused() && core.UnpromotedCanary(spec) != nil
 }
 
-// addCanaryView sets v.Canary if the target of v has not been promoted. The deployment d may be nil.
-func addCanaryView(st *state.View, v *deployments.SpecView, d *core.Deployment) {
+// addCanaryView sets v.Canary if the target of v has not been promoted.
+func addCanaryView(st *state.View, v *deployments.SpecView) {
 	c := core.UnpromotedCanary(v.Target)
 	if c == nil {
 		return
@@ -61,24 +61,24 @@ func addCanaryView(st *state.View, v *deployments.SpecView, d *core.Deployment) 
 		IsDrained: func(i *core.Instance) bool { return st.DrainOf(i) != nil && !st.InSafeMode(i.Agent.Engine) },
 	}
 	v.Canary.StableSpec, _ = StableVersion(st, v.Target)
+}
 
-	// Readiness results exist only for the instances that the deployment has launched.
-	isReady := v.Ready
-	info := v.Target.SpecVersionInfo()
-	v.Ready = func(i *core.Instance) bool {
-		return d == nil || !info.IsUpToDate(i.Version) && i.Tasks[0].StagedAt < d.StartedAt || isReady(i)
+// lastWithdrawnCanary returns the canary state of the newest unpromoted version whose configuration differs from that of
+// spec, or nil if there is none.
+func lastWithdrawnCanary(st *state.View, spec core.RunSpec) (last *core.Canary) {
+	info := spec.SpecVersionInfo()
+	for _, version := range st.SpecVersions(spec.SpecID()) {
+		if c := core.UnpromotedCanary(version); c != nil && !info.IsUpToDate(version.SpecVersion()) {
+			last = c
+		}
 	}
+	return last
 }
 
 // addWithdrawnWeight sets v.WithdrawnWeight if the last release before the target of v had a weight and was not promoted.
 func addWithdrawnWeight(st *state.View, v *deployments.SpecView) {
 	info := v.Target.SpecVersionInfo()
-	var last *core.Canary
-	for _, version := range st.SpecVersions(v.Target.SpecID()) {
-		if c := core.UnpromotedCanary(version); c != nil && !info.IsUpToDate(version.SpecVersion()) {
-			last = c
-		}
-	}
+	last := lastWithdrawnCanary(st, v.Target)
 	if last == nil || last.Weight == nil {
 		return
 	}

@@ -1,5 +1,5 @@
-// Package observed builds the view of a spec's instances that deployments.Next uses for its decisions. Deployments, dry
-// runs and core/explain share this view, so they agree on which instances are healthy and ready.
+// Package observed decides which instances may serve and which definition governs their routes. It also builds the view
+// of a spec's instances that deployments.Next uses. Deployments, load balancers and core/explain all read these decisions.
 package observed
 
 import (
@@ -23,7 +23,7 @@ func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deplo
 	}
 	v := SpecView(st, a.Spec, spec, killRequested)
 	v.Now = now
-	addCanaryView(st, v, d)
+	addCanaryView(st, v)
 	if a.Kind == core.ActionRestart && spec != nil {
 		addWithdrawnWeight(st, v)
 	}
@@ -57,7 +57,7 @@ func SpecView(st *state.View, id core.PathID, target core.RunSpec, killRequested
 		Instances: slices.AppendSeq(make([]*core.Instance, 0, st.Counts(id).Instances), st.InstancesOf(id)),
 		SpecOf:    specOf,
 		Healthy:   func(i *core.Instance) bool { return isHealthy(st, specOf, i) },
-		Ready:     func(i *core.Instance) bool { return isReady(st, specOf, i) }}
+		Ready:     func(i *core.Instance) bool { return isReady(specOf, i) }}
 	if target == nil {
 		return v
 	}
@@ -107,9 +107,12 @@ func cachedSpecOf(st *state.View) func(*core.Instance) (core.RunSpec, bool) {
 
 // isHealthy reports whether an instance is running and passes all health checks of its own version.
 func isHealthy(st *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
-	if i.Condition != core.Running {
-		return false
-	}
+	return i.Condition == core.Running && passesHealthChecks(st, specOf, i)
+}
+
+// passesHealthChecks reports whether the last results of all health checks of an instance were successful. Until the
+// checks have results in this term, it uses the stored health status.
+func passesHealthChecks(st *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
 	s, ok := specOf(i)
 	if !ok || !s.HasHealthChecks() {
 		return true
@@ -119,7 +122,17 @@ func isHealthy(st *state.View, specOf func(*core.Instance) (core.RunSpec, bool),
 	}
 	// An engine may run its own copy of the server's check, and routes no traffic to the instance until that copy has
 	// passed. The instance therefore does not count as healthy while the engine reports it as unhealthy.
-	return i.Healthy != core.Unhealthy && st.Health(i.ID).Aggregate() == core.Healthy
+	if i.Healthy == core.Unhealthy {
+		return false
+	}
+	if results := st.Health(i.ID); results != nil {
+		return results.Aggregate() == core.Healthy
+	}
+	if alive, isKnown := st.LastAlive(i.ID); isKnown {
+		return alive
+	}
+	return !slices.ContainsFunc(s.(*core.App).HealthChecks, core.HealthCheck.IsRunByServer) &&
+		len(i.Tasks) > 0 && i.Tasks[0].Status != nil && i.Tasks[0].Status.Healthy == core.Healthy
 }
 
 // isPodHealthy reports whether every container that has a health check is healthy. It skips containers that have
@@ -142,14 +155,7 @@ func isPodHealthy(pod *core.Pod, i *core.Instance) bool {
 }
 
 // isReady reports whether an instance has passed its readiness check or has none.
-func isReady(st *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
+func isReady(specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
 	s, ok := specOf(i)
-	if !ok || !s.HasReadinessChecks() {
-		return true
-	}
-	if len(i.Tasks) == 0 {
-		return false
-	}
-	r, ok := st.Readiness(i.Tasks[0].ID)
-	return ok && r.Ready
+	return i.IsReady || !ok || !s.HasReadinessChecks()
 }

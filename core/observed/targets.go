@@ -9,28 +9,19 @@ import (
 )
 
 // AvailableTargets yields the instances of an app that a bound instance may use as its target, each with its task's
-// address. Such an instance is running and healthy, is not waiting for a readiness check, is not being killed, and has
+// address. Such an instance is running and available, runs a released version, is not being killed, and has
 // a known address. The sequence is empty if the ID belongs to a pod or a group.
 func AvailableTargets(st *state.View, id core.PathID) iter.Seq2[*core.Instance, *offers.TargetTask] {
 	return func(yield func(*core.Instance, *offers.TargetTask) bool) {
 		specOf := cachedSpecOf(st)
-		var checkedSince *core.Timestamp // computed on first use, because few apps have readiness checks
-		for i := range st.InstancesOf(id) {
-			if i.Condition != core.Running || i.IsTerminating() || len(i.Tasks) == 0 {
+		for i, verdict := range Verdicts(st, id) {
+			if i.Condition != core.Running || i.IsTerminating() || verdict.Availability != core.Available || verdict.IsUnpromoted {
 				continue
 			}
 			spec, _ := specOf(i)
 			app, isApp := spec.(*core.App)
-			if !isApp || !passesHealthChecks(st, specOf, i) {
+			if !isApp {
 				continue
-			}
-			if app.HasReadinessChecks() {
-				if checkedSince == nil {
-					checkedSince = new(readinessCheckedSince(st, id))
-				}
-				if isAwaitingReadiness(st, app, i, *checkedSince) {
-					continue
-				}
 			}
 			if task := targetTaskOf(app, i); task != nil && !yield(i, task) {
 				return

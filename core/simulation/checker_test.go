@@ -18,6 +18,7 @@ type checker struct {
 	w               *World
 	versions        map[string]core.RunSpec // every version that was ever stored (E.1.3)
 	completed       map[string]bool         // deployments whose completion is durable (E.1.14)
+	ready           map[core.TaskID]bool    // tasks that have passed a readiness probe
 	vouched         map[core.InstanceID]core.TaskID
 	everUnreachable map[core.InstanceID]bool // instances that were unreachable at some time
 	allowed         map[core.PathID]int      // launch limit at the last check (R5)
@@ -29,6 +30,7 @@ type checker struct {
 
 func newChecker(w *World) *checker {
 	j := &checker{w: w, versions: map[string]core.RunSpec{}, completed: map[string]bool{},
+		ready:           map[core.TaskID]bool{},
 		vouched:         map[core.InstanceID]core.TaskID{},
 		everUnreachable: map[core.InstanceID]bool{}, allowed: map[core.PathID]int{},
 		volumes: newVolumeLedger(), gates: newGateLedger(), lostAgents: map[core.ConfigRef][]*agent{}}

@@ -20,10 +20,9 @@ type history struct {
 	seen    map[core.InstanceID]core.Condition // includes expunged instances, which may return
 	phase   map[string]string                  // phase of each deployment according to its events
 	passing map[core.TaskID]uint8              // one bit for each health check whose last probe has passed
-	ready   map[core.TaskID]bool
-	plans   map[string]bool          // kind and spec of the actions that the batch announces
-	unacked map[string]int           // updates received but not yet acknowledged
-	loaded  map[core.InstanceID]bool // instances that the term has loaded
+	plans   map[string]bool                    // kind and spec of the actions that the batch announces
+	unacked map[string]int                     // updates received but not yet acknowledged
+	loaded  map[core.InstanceID]bool           // instances that the term has loaded
 
 	// The following times are true times.
 	prevAt       core.Timestamp                 // when the previous batch was closed
@@ -36,7 +35,7 @@ func newHistory(l *server, st *state.State) *history {
 	b := &history{prev: st.Snapshot(0, 0, 0), seen: map[core.InstanceID]core.Condition{}, phase: map[string]string{},
 		passing: map[core.TaskID]uint8{}, prevAt: l.w.clock.now, watchedMs: map[string]int64{},
 		unansweredAt: map[core.PathID]core.Timestamp{}, loaded: map[core.InstanceID]bool{},
-		ready: map[core.TaskID]bool{}, plans: map[string]bool{}, unacked: map[string]int{}}
+		plans: map[string]bool{}, unacked: map[string]int{}}
 	for i := range st.Instances() {
 		b.seen[i.ID] = i.Condition
 		b.loaded[i.ID] = true
@@ -375,9 +374,8 @@ func runsConfig(v *state.View, i *core.Instance, wanted core.RunSpec) bool {
 // checkMinCapacity checks that an upgrade keeps the minimum number of healthy instances (R7, I5, E.1.9). A resident spec may
 // drop one below it.
 //
-// New instances beyond the desired count are killed immediately (12.2: "surplus"). When a forced request takes over an
-// upgrade, readiness is checked again (8.8). All new instances then appear unready, so previously ready ones may be
-// chosen. Therefore only health counts when nothing but surplus is killed. Surplus instances that a client asked to
+// New instances beyond the desired count are killed immediately (12.2: "surplus"). Instances that were never ready
+// provide no capacity. Surplus instances that a client asked to
 // kill are exempt (D-08).
 func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.Instance) {
 	now := l.m.State()
@@ -387,6 +385,13 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 	}
 	if s == nil {
 		j.w.fail("R6: an upgrade of %s kills instances, but the spec does not exist", id)
+		return
+	}
+	victims = slices.DeleteFunc(victims, func(i *core.Instance) bool {
+		own, _ := now.SpecOf(i)
+		return own.HasReadinessChecks() && !i.IsReady
+	})
+	if len(victims) == 0 {
 		return
 	}
 	fresh := func(i *core.Instance) bool { return runsConfig(&now.View, i, s) }
@@ -404,7 +409,7 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 			return
 		}
 	}
-	healthy, good, left := 0, 0, 0
+	good, left := 0, 0
 	for i := range now.InstancesOf(id) {
 		if i.Goal != core.GoalRunning {
 			continue
@@ -413,8 +418,7 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 			left++
 		}
 		if l.history.isHealthy(now, i) {
-			healthy++
-			if !fresh(i) || !s.HasReadinessChecks() || l.history.ready[i.Tasks[0].ID] {
+			if own, _ := now.SpecOf(i); !own.HasReadinessChecks() || j.ready[i.Tasks[0].ID] {
 				good++
 			}
 		}
@@ -438,7 +442,6 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		}) {
 			return
 		}
-		good = healthy
 	}
 	least := int(math.Ceil(float64(s.InstanceCount()) * float64(s.UpgradePolicy().MinimumHealthCapacity)))
 	if s.IsResident() {

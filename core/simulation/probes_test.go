@@ -47,7 +47,7 @@ func (l *server) runProbe(p *probe) {
 		}
 		if p.Readiness {
 			ready := up && w.clock.now >= t.unready
-			l.history.ready[p.Task] = l.history.ready[p.Task] || ready
+			w.checker.ready[p.Task] = w.checker.ready[p.Task] || ready
 			l.step(machine.ReadinessReport{Instance: p.Instance, Task: p.Task, Name: p.Name, Ready: ready,
 				Status: map[bool]int{true: 200, false: 503}[ready]})
 		} else {

@@ -83,6 +83,7 @@ func (s *State) adoptInstances(spec core.RunSpec, current *View) {
 			}
 		case restored.Goal != core.GoalRunning:
 		case len(restored.Tasks) > 0 && restored.Tasks[0].ID == i.Tasks[0].ID:
+			s.keepPassedChecks(restored, i, current)
 			isAlive[i.ID] = true
 		default:
 			restoredSpec, _ := s.SpecOf(restored)
@@ -144,5 +145,24 @@ func (s *State) adoptInstance(i *core.Instance, version core.Timestamp, current 
 	s.DropLastAlive(i.ID)
 	if alive, known := current.LastAlive(i.ID); known {
 		s.SetLastAlive(i.ID, alive)
+	}
+}
+
+// keepPassedChecks records the checks that a launch has passed since the backup, so that it keeps serving. The arguments
+// restored and i are the rows of the same launch in the two states.
+func (s *State) keepPassedChecks(restored, i *core.Instance, current *View) {
+	kept := restored.Clone()
+	kept.IsReady = restored.IsReady || i.IsReady
+	kept.WasAvailable = restored.WasAvailable || i.WasAvailable
+	if i.Condition == core.Running && i.Since > restored.Since {
+		kept.Tasks = i.Tasks
+		kept.Condition = i.Condition
+		kept.Healthy = i.Healthy
+		kept.Since = i.Since
+		kept.ActiveSince = i.ActiveSince
+	}
+	s.PutInstance(kept)
+	if alive, _ := current.LastAlive(i.ID); alive {
+		s.SetLastAlive(i.ID, true)
 	}
 }

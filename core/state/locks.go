@@ -52,6 +52,9 @@ func (s *State) lockSpecs(d *core.Deployment) {
 	// Later steps come first, so that a spec with remaining work is already held when its earlier actions are visited.
 	for n := len(d.Steps); n >= 1; n-- {
 		for _, a := range d.Steps[n-1].Actions {
+			if n == d.CurrentStep || n == d.CurrentStep-1 {
+				s.markChanged(a.Spec) // The API shows readiness results only during the spec's step.
+			}
 			if holder, _ := s.locks.Get(a.Spec); holder == d.ID {
 				continue
 			}

@@ -360,20 +360,6 @@ func (v *View) Stats(spec core.PathID) *QueueStats {
 // Readiness returns the last readiness result of a task.
 func (v *View) Readiness(t core.TaskID) (Readiness, bool) { return v.readiness.Get(t) }
 
-// ReadinessOf iterates over the readiness results of a spec's tasks.
-func (v *View) ReadinessOf(spec core.PathID) iter.Seq[Readiness] {
-	if v.readiness.Len() == 0 {
-		return func(func(Readiness) bool) {}
-	}
-	return func(yield func(Readiness) bool) {
-		for r := range valuesWithPrefix(&v.readiness, spec.SafePath()+".") {
-			if r.Instance.Spec() == spec && !yield(r) {
-				return
-			}
-		}
-	}
-}
-
 // Stall returns the stall of a deployment, if it is stalled.
 func (v *View) Stall(deployment string) (Stall, bool) { return v.stalls.Get(deployment) }
 

@@ -20,8 +20,10 @@ func visibleState(s *Snapshot, id core.PathID) string {
 	for i := range s.InstancesOf(id) {
 		text += fmt.Sprintf(" %p %p", i, s.Health(i.ID))
 	}
-	for r := range s.ReadinessOf(id) {
-		text += fmt.Sprintf(" %+v", r)
+	for r := range valuesWithPrefix(&s.readiness, id.SafePath()+".") {
+		if r.Instance.Spec() == id {
+			text += fmt.Sprintf(" %+v", r)
+		}
 	}
 	return text
 }

@@ -34,6 +34,9 @@ type instanceRow struct {
 	Reservation *reservationRow `json:"res,omitempty"`
 	KillReason  string          `json:"why,omitempty"`
 	BoundTo     core.TaskID     `json:"bound,omitempty"`
+
+	IsReady      bool `json:"ready,omitempty"`
+	WasAvailable bool `json:"avail,omitempty"`
 }
 
 type agentRow struct {
@@ -104,6 +107,8 @@ func instanceToRow(i *core.Instance) instanceRow {
 		Cond: i.Condition.String(), Active: toOffset(i.ActiveSince, i.Since), Queued: toOffset(i.QueuedAt, i.Since),
 		Healthy: i.Healthy, Incarnation: i.Incarnation, KillReason: i.KillReason}
 	r.BoundTo = i.BoundTo
+	r.IsReady = i.IsReady
+	r.WasAvailable = i.WasAvailable
 	if i.Goal != core.GoalRunning {
 		r.Goal = i.Goal.String()
 	}
@@ -167,7 +172,7 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 	i := &core.Instance{ID: id, Spec: id.Spec(), Pod: r.Pod, Version: core.Timestamp(r.Version), Role: r.Role,
 		Since:       since,
 		ActiveSince: fromOffset(r.Active, since), QueuedAt: fromOffset(r.Queued, since), Healthy: r.Healthy,
-		Incarnation: r.Incarnation, KillReason: r.KillReason, BoundTo: r.BoundTo}
+		Incarnation: r.Incarnation, KillReason: r.KillReason, BoundTo: r.BoundTo, IsReady: r.IsReady, WasAvailable: r.WasAvailable}
 	if i.Spec == "" {
 		return nil, fmt.Errorf("invalid instance ID %q", id)
 	}

@@ -99,6 +99,12 @@ func (c *coder) instance(i *core.Instance, cache *decodeCache) {
 	} else {
 		m.has(false)
 	}
+	if m.has(i.IsReady) && c.decoding {
+		i.IsReady = true
+	}
+	if m.has(i.WasAvailable) && c.decoding {
+		i.WasAvailable = true
+	}
 	m.end()
 }
 

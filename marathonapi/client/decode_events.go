@@ -39,6 +39,7 @@ var eventBodies = map[string]func([]byte) (any, error){
 	core.EventAlertStarted:              decodeAs[core.Alert],
 	core.EventAlertEnded:                decodeAs[core.Alert],
 	core.EventInstanceStopping:          decodeAs[core.InstanceStopping],
+	core.EventInstanceAvailability:      decodeAs[core.AvailabilityChanged],
 	core.EventDeploymentWeight:          decodeAs[core.DeploymentWeight],
 }
 

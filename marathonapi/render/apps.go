@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/observed"
 	"stadion/core/state"
 )
 
@@ -87,7 +88,7 @@ func (e *Encoder) counts(c state.Counts) {
 func (e *Encoder) readiness(snap *state.Snapshot, id core.PathID) {
 	e.Raw("[")
 	first := true
-	for r := range snap.ReadinessOf(id) {
+	for _, r := range observed.ReadinessResults(&snap.View, id) {
 		e.Comma(&first)
 		e.StrField(`{"name":`, r.Name)
 		e.StrField(`,"taskId":`, string(r.Task))

@@ -54,8 +54,7 @@ type Config struct {
 
 // Collector measures the running instances of apps and pods. It is safe for concurrent use.
 type Collector struct {
-	cfg       Config
-	createdAt core.Timestamp // health results from before this time are unknown
+	cfg Config
 
 	mu        sync.RWMutex
 	instances map[core.InstanceID]*record
@@ -79,7 +78,7 @@ type record struct {
 
 // New returns a Collector without samples. Call Run to start collecting.
 func New(cfg Config) *Collector {
-	return &Collector{cfg: cfg, createdAt: cfg.Now(), instances: map[core.InstanceID]*record{}, specs: map[core.PathID]*history{}}
+	return &Collector{cfg: cfg, instances: map[core.InstanceID]*record{}, specs: map[core.PathID]*history{}}
 }
 
 // Run collects usage until ctx is done. Each engine has its own goroutine, so a slow engine does not delay the others.
@@ -137,14 +136,14 @@ func (c *Collector) instancesByUrgency(engine core.Engine) []*core.Instance {
 		}
 		if i.Spec != specID {
 			specID, headStart = i.Spec, 0
-			if spec, ok := view.Spec(i.Spec); ok && spec.SpecLabels()[labelAutoscale] != "" {
+			if spec, ok := view.Spec(i.Spec); ok && core.StableOf(view, spec).SpecLabels()[labelAutoscale] != "" {
 				headStart = autoscaleHeadStart
 			}
 		}
 		c.mu.Lock()
 		r := c.recordOf(i.ID, now)
 		if r.start.readyAt == 0 || r.start.incarnation != i.Incarnation {
-			r.start = launchStart{i.Incarnation, c.firstReadyAt(view, i, now)}
+			r.start = launchStart{i.Incarnation, firstReadyAt(view, i, now)}
 		}
 		entries = append(entries, entry{i, r.queriedAt.Add(-headStart)})
 		c.mu.Unlock()

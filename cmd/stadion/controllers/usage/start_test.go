@@ -52,32 +52,34 @@ func TestStartWithHealthChecks(t *testing.T) {
 
 	overloaded := state.HealthResult{Reported: true, FirstSuccess: l.now + 1000, LastFailure: l.now + 2000}
 	l.setHealth(overloaded, overloaded)
+	l.instance.WasAvailable = true
 	l.checkRounds("healthy only between two rounds", true, false, false)
 
 	l.instance = l.instance.Clone()
 	l.instance.Incarnation++
+	l.instance.WasAvailable = false
 	l.state.PutInstance(l.instance)
 	l.state.PutHealth(l.instance.ID, nil)
 	l.checkRounds("relaunched", true, true)
 }
 
-// A new leader does not know whether an unhealthy instance was healthy before.
+// A new leader knows from the stored instance whether an unhealthy instance was healthy before.
 func TestStartAfterFailover(t *testing.T) {
 	l := newLaunch(t, core.App{HealthChecks: make([]core.HealthCheck, 1)}, time.Minute)
 	l.setHealth(state.HealthResult{Reported: true, GraceCause: "connection refused"})
 	l.checkRounds("within the grace period", true, true)
 	l.setHealth(state.HealthResult{Reported: true, LastFailure: l.now})
-	l.checkRounds("after the grace period", true, false)
+	l.checkRounds("after the grace period", true, true)
+	l.instance.WasAvailable = true
+	l.checkRounds("available in an earlier term", true, false)
 }
 
 func TestStartWithReadinessCheck(t *testing.T) {
 	l := newLaunch(t, core.App{ReadinessChecks: make([]core.ReadinessCheck, 1)}, 0)
-	l.state.PutDeployment(&core.Deployment{ID: "d", CurrentStep: 1,
-		Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionScale, Spec: "/web"}}}}})
 	l.checkRounds("no result", true, true)
 	l.state.SetReadiness(state.Readiness{Instance: l.instance.ID})
 	l.checkRounds("not ready", true, true)
-	l.state.SetReadiness(state.Readiness{Instance: l.instance.ID, Ready: true})
+	l.instance.IsReady = true
 	l.checkRounds("ready", true, false)
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/marathonapi/types"
 )
 
 // deploymentJSON is a deployment in the response of /v2/deployments. Marathon 1.4 to 1.11 use the same form.
@@ -17,7 +18,8 @@ type deploymentJSON struct {
 	Version core.Timestamp
 	Steps   []struct{ Actions []core.WireAction }
 	// CurrentStep counts from 1. It is 0 if Marathon has not started the deployment yet.
-	CurrentStep int
+	CurrentStep    int
+	CurrentActions []struct{ ReadinessCheckResults []types.ReadinessResult }
 }
 
 // readDeployments stores Marathon's running deployments. They need no record of their progress within a step, because
@@ -69,8 +71,33 @@ func (b *builder) addDeployment(running deploymentJSON) {
 	slices.SortFunc(d.Specs, func(x, y core.SpecChange) int { return cmp.Compare(x.ID, y.ID) })
 	d.Groups = b.groupChangesOf(d)
 	b.st.PutDeployment(d)
+	b.resetReadiness(d, running)
 	b.addItem(Item{Kind: KindDeployment, ID: d.ID, Outcome: Kept, Reason: fmt.Sprintf(
 		"Stadion continues it at step %d of %d for %s", d.CurrentStep, len(d.Steps), summarize(affected))})
+}
+
+// resetReadiness marks the instances that a deployment waits for as not ready, unless Marathon reports them as ready.
+func (b *builder) resetReadiness(d *core.Deployment, running deploymentJSON) {
+	isReady := make(map[core.TaskID]bool)
+	for _, a := range running.CurrentActions {
+		for _, result := range a.ReadinessCheckResults {
+			isReady[result.TaskID] = result.Ready
+		}
+	}
+	for _, a := range d.CurrentActions() {
+		spec, exists := b.st.Spec(a.Spec)
+		if !exists || !spec.HasReadinessChecks() {
+			continue
+		}
+		for _, i := range slices.Collect(b.st.InstancesOf(a.Spec)) {
+			if i.IsReady && i.Version == a.Version && !isReady[i.Tasks[0].ID] {
+				unready := i.Clone()
+				unready.IsReady = false
+				unready.WasAvailable = false
+				b.st.PutInstance(unready)
+			}
+		}
+	}
 }
 
 // summarize joins the first few names and counts the others.

@@ -50,7 +50,8 @@ type taskJSON struct {
 	Role         string           `json:"role"`
 	Volumes      []volumeJSON     `json:"localVolumes"`
 	HealthChecks []*struct {
-		Alive bool `json:"alive"`
+		Alive        bool    `json:"alive"`
+		FirstSuccess *string `json:"firstSuccess"`
 	} `json:"healthCheckResults"`
 }
 
@@ -115,6 +116,12 @@ func (b *builder) addAppInstance(t *taskJSON) error {
 	i.Reservation = b.reservation(reservationLabel(t.ID, name), t.Volumes)
 	if launchedSpec, ok := b.st.SpecOf(i); ok {
 		i.Tasks[0].HostPorts = hostPortsByMapping(launchedSpec, t.Ports)
+	}
+	// Marathon serves a task regardless of its readiness, unless a deployment waits for it. See resetReadiness.
+	i.IsReady = t.StartedAt != 0
+	i.WasAvailable = len(t.HealthChecks) > 0
+	for _, h := range t.HealthChecks {
+		i.WasAvailable = i.WasAvailable && h != nil && (h.Alive || h.FirstSuccess != nil)
 	}
 	if stored, err := b.addInstance(i); !stored {
 		return err
