@@ -2,15 +2,25 @@ package deployments
 
 import "stadion/core"
 
-// setScalingInfo sets the fields of a new version's VersionInfo that concern autoscaling.
-func (p *preparer) setScalingInfo(s core.RunSpec, info *core.VersionInfo) {
-	info.ReleasedInstances, info.ManuallyScaledAt = 0, 0
-	if !core.IsAutoscaled(s) {
-		return
+// withScalingInfo returns the new version s with the fields of its VersionInfo that concern autoscaling. Until a
+// promotion, the policy of the stable version applies, so a candidate without a policy does not set the instance count.
+func (p *preparer) withScalingInfo(s core.RunSpec) core.RunSpec {
+	info := s.SpecVersionInfo()
+	info.ReleasedInstances = 0
+	info.ManuallyScaledAt = 0
+	isAutoscaled := func(spec core.RunSpec) bool {
+		return core.IsAutoscaled(spec) || core.IsAutoscaled(core.StableOf(p.current, spec))
 	}
-	if old, ok := p.current.Spec(s.SpecID()); ok && core.IsAutoscaled(old) {
-		previous := old.SpecVersionInfo()
-		info.ReleasedInstances, info.ManuallyScaledAt = previous.ReleasedInstances, previous.ManuallyScaledAt
+	if !isAutoscaled(s) {
+		return s.WithVersion(p.version, info)
+	}
+	if old, ok := p.current.Spec(s.SpecID()); ok && isAutoscaled(old) {
+		info.ReleasedInstances = old.SpecVersionInfo().ReleasedInstances
+		info.ManuallyScaledAt = old.SpecVersionInfo().ManuallyScaledAt
+		if kept := s.WithInstances(old.InstanceCount()); !core.IsAutoscaled(s) && !kept.SameDefinition(old) {
+			info.ReleasedInstances = s.InstanceCount()
+			s = kept
+		}
 		if by := p.change.By; old.InstanceCount() != s.InstanceCount() && !by.IsAutoscaler() && by.Client != core.ClientServer {
 			info.ManuallyScaledAt = p.version
 		}
@@ -18,6 +28,7 @@ func (p *preparer) setScalingInfo(s core.RunSpec, info *core.VersionInfo) {
 	if n, ok := p.change.ReleasedCounts[s.SpecID()]; ok {
 		info.ReleasedInstances = n
 	}
+	return s.WithVersion(p.version, info)
 }
 
 // KeepCountsInRevert adjusts the change that reverts a deployment, so that it does not undo the scaling of later

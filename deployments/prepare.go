@@ -235,8 +235,7 @@ func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.Ru
 		}
 	}
 	info.Canary = p.canaryFor(s, info)
-	p.setScalingInfo(s, &info)
-	return s.WithVersion(p.version, info)
+	return p.withScalingInfo(s.WithVersion(p.version, info))
 }
 
 // ownerAfter returns the owner that a spec has after the change. A deleted spec that is restored keeps its last owner.

@@ -32,7 +32,7 @@ var autoscaleRoutes = []Route{{
 func (s *Server) listAutoscalers(r *request) error {
 	list := types.AutoscalerList{Autoscalers: []types.Autoscaler{}}
 	for spec := range r.snap.SpecsBelow(core.Root) {
-		if _, isSet := spec.SpecLabels()[core.LabelAutoscale]; !isSet || !r.mayView(spec.SpecID()) {
+		if _, isSet := core.StableOf(r.snap, spec).SpecLabels()[core.LabelAutoscale]; !isSet || !r.mayView(spec.SpecID()) {
 			continue
 		}
 		if a := s.autoscalerOf(r, spec.SpecID()); a != nil {
@@ -49,12 +49,13 @@ func (s *Server) autoscalerOf(r *request, id core.PathID) *types.Autoscaler {
 	if !exists {
 		return nil
 	}
-	policy, hasPolicy := core.AutoscalePolicyOf(app)
+	stable := core.StableOf(r.snap, app)
+	policy, hasPolicy := core.AutoscalePolicyOf(stable)
 	if !hasPolicy {
 		return nil
 	}
 	a := &types.Autoscaler{ID: id, Min: policy.Min, Max: policy.Max, Targets: policy.Targets, Version: app.SpecVersion(),
-		DryRun: core.IsAutoscaleDryRun(app), Instances: app.InstanceCount()}
+		DryRun: core.IsAutoscaleDryRun(stable), Instances: app.InstanceCount()}
 	if core.UnpromotedCanary(app) == nil {
 		a.Outdated = deployments.CountOutdated(app, r.snap.InstancesOf(id))
 	}

@@ -21,6 +21,7 @@ var appEmbedValues = map[string]func(*render.Embeds){
 	"readiness":       func(e *render.Embeds) { e.Readiness = true },
 	"lastTaskFailure": func(e *render.Embeds) { e.Failure = true },
 	"taskStats":       func(e *render.Embeds) { e.Stats = true },
+	"serving":         func(e *render.Embeds) { e.Serving = true },
 	"stopping":        func(e *render.Embeds) { e.Stopping = true },
 }
 

@@ -153,6 +153,9 @@ func (s *Server) getPodStatus(r *request) error {
 // podStatus returns the status of a pod. With embed=stopping, it marks the instances that are about to be killed.
 func (r *request) podStatus(p *core.Pod) types.PodStatus {
 	status := render.PodStatus(r.snap, p)
+	if r.hasEmbed("serving") {
+		status.Serving = render.Serving(r.snap, p)
+	}
 	if !r.hasEmbed("stopping") {
 		return status
 	}

@@ -6,7 +6,7 @@ import "stadion/core"
 type Endpoint struct {
 	Host       string // host name or IP address of the agent
 	IPs        []core.IPAddress
-	Ports      []TaskPort // from the instance's own version of the definition
+	Ports      []TaskPort // in the order of the definition that governs the routes; zero if the instance lacks a port
 	IsEligible bool       // the instance's health and readiness allow it to receive traffic
 	IsStopping bool       // the instance is about to be killed and must receive no new connections
 }

@@ -109,6 +109,8 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 				cfg.Log, cfg.Address, cfg.Gate, cfg.Extend, cfg.Specs = l.Log, l.Address, l.Gate, l.Extend, l.Specs
 				cfg.Waiting, cfg.MesosEndpoints = l.Waiting, l.MesosEndpoints
 				cfg.Revisions = l.Revisions
+				cfg.RouteDefinition = l.RouteDefinition
+				cfg.Admissions = l.Admissions
 				cfg.HasDefinition = l.HasDefinition
 				cfg.Jobs = l.Jobs
 				return kubernetes.New(cfg, sink)

@@ -227,10 +227,58 @@ func awaitServices(ctx context.Context, api *client.Client) (serviceList, error)
 	}
 }
 
+// replaceCandidates replaces each definition that waits for promotion with its stable version, keeping the instance count.
+func replaceCandidates(ctx context.Context, api *client.Client, specs []core.RunSpec) error {
+	running, err := api.Deployments(ctx)
+	if err != nil {
+		return err
+	}
+	var deploying []core.PathID
+	for _, d := range running {
+		deploying = slices.Concat(deploying, d.AffectedApps, d.AffectedPods)
+	}
+	for n, spec := range specs {
+		if !slices.Contains(deploying, spec.SpecID()) {
+			continue
+		}
+		stable, err := readStableVersion(ctx, api, spec)
+		if err != nil {
+			return fmt.Errorf("read the stable version of %s: %w", spec.SpecID(), err)
+		}
+		if stable != spec {
+			fmt.Fprintf(os.Stderr, "warning: %s has not been promoted; using its stable version\n", spec.SpecID())
+			specs[n] = stable.WithInstances(spec.InstanceCount())
+		}
+	}
+	return nil
+}
+
+// readStableVersion returns the stable version of an app or pod, or spec itself if it does not wait for promotion.
+func readStableVersion(ctx context.Context, api *client.Client, spec core.RunSpec) (core.RunSpec, error) {
+	if spec.IsPod() {
+		status, err := api.PodStatus(ctx, spec.SpecID(), "serving")
+		if err != nil || status.Serving == nil || status.Serving.StableVersion == 0 {
+			return spec, err
+		}
+		pod, err := api.PodVersion(ctx, spec.SpecID(), status.Serving.StableVersion)
+		return &pod, err
+	}
+	status, err := api.App(ctx, spec.SpecID(), "app.serving")
+	if err != nil || status.Serving == nil || status.Serving.StableVersion == 0 {
+		return spec, err
+	}
+	app, err := api.AppVersion(ctx, spec.SpecID(), status.Serving.StableVersion)
+	return &app, err
+}
+
 // selectDefinitions divides the apps, pods and jobs into those that an ID selects and all others. As in stadion move,
 // a group includes the jobs that are named after it.
 func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error {
 	specs, err := cli.Find(ctx, e.api, core.Root)
+	if err != nil {
+		return err
+	}
+	err = replaceCandidates(ctx, e.api, specs)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ var mayImport = map[string][]string{
 	"core/format":    {"core"},
 	"marathonapi/status": {"core", "core/state", "core/explain", "core/format", "core/observed", "deployments", "offers",
 		"marathonapi/types", "marathonapi/specdiff"},
-	"core/observed":          {"core", "core/state", "offers", "deployments"},
+	"core/observed":          {"core", "core/discovery", "core/state", "offers", "deployments"},
 	"core/machine":           {"core", "core/format", "core/state", "core/observed", "offers", "offers/queue", "deployments"},
 	"core/explain":           {"core", "core/format", "core/state", "core/observed", "offers", "deployments"},
 	"core/store":             {"core", "core/state"},
@@ -124,7 +124,7 @@ var mayImport = map[string][]string{
 	"cmd/stadion/gateway/traefik":    {"core", "cmd/stadion/gateway/routing"},
 
 	"cmd/stadion/gateway/proxy":   {"core", "cmd/stadion/gateway/routing"},
-	"cmd/stadion/gateway/routing": {"core", "marathonapi/types"},
+	"cmd/stadion/gateway/routing": {"core", "core/discovery", "marathonapi/types"},
 	"cmd/stadion/gateway/watch":   {"core", "marathonapi/client", "marathonapi/types", "cmd/stadion/gateway/routing"},
 	"cmd/stadion/gateway": {"core", "core/format", "marathonapi/client", "marathonapi/types", "cmd/stadion/flags",
 		"cmd/stadion/gateway/routing", "cmd/stadion/gateway/watch", "cmd/stadion/gateway/proxy",

@@ -129,3 +129,11 @@ func TestCandidateIsNeitherRouteNorTarget(t *testing.T) {
 		}
 	}
 }
+
+func TestCandidateWithoutPolicyKeepsAutoscaledCount(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web","cmd":"old","instances":3,"labels":{"STADION_AUTOSCALE":"3-9 cpu=70%"}}`)
+	r.put(`{"id":"/web","cmd":"new","instances":1,"labels":{"STADION_CANARY":"1"}}`)
+	r.converge("b", "/web")
+	r.wantCommands("before the promotion", "/web", "map[new:1 old:3]")
+}

@@ -1,7 +1,10 @@
 package observed
 
 import (
+	"iter"
+
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -13,6 +16,7 @@ import (
 // the app. In that case, the lapsed and unreachable instances are eligible too.
 func Endpoints(st *state.View, id core.PathID, engine core.Engine) (endpoints []offers.Endpoint) {
 	specOf := cachedSpecOf(st)
+	portsOf := routePortsOf(st, id)
 	var fallbacks []int // indexes of the endpoints that are eligible if no instance is available
 	hasAvailable := false
 	for i, verdict := range Verdicts(st, id) {
@@ -31,8 +35,15 @@ func Endpoints(st *state.View, id core.PathID, engine core.Engine) (endpoints []
 		if isAdmitted {
 			fallbacks = append(fallbacks, len(endpoints))
 		}
+		own := offers.InstancePorts(spec, i)
+		ports := make([]offers.TaskPort, len(portsOf(spec)))
+		for n, at := range portsOf(spec) {
+			if at >= 0 {
+				ports[n] = own[at]
+			}
+		}
 		endpoints = append(endpoints, offers.Endpoint{Host: i.Agent.Host, IPs: i.Tasks[0].IPs,
-			Ports: offers.InstancePorts(spec, i), IsEligible: isEligible, IsStopping: isStopping})
+			Ports: ports, IsEligible: isEligible, IsStopping: isStopping})
 	}
 	if !hasAvailable {
 		for _, n := range fallbacks {
@@ -40,4 +51,56 @@ func Endpoints(st *state.View, id core.PathID, engine core.Engine) (endpoints []
 		}
 	}
 	return endpoints
+}
+
+// Admissions yields the first task of each running instance on one engine that has passed its checks, and whether a
+// load balancer that identifies ports by their position may use it. That is not the case if the instance is withheld, or
+// if its ports are ordered differently from those of the RouteDefinition.
+func Admissions(st *state.View, id core.PathID, engine core.Engine) iter.Seq2[core.TaskID, bool] {
+	return func(yield func(core.TaskID, bool) bool) {
+		specOf := cachedSpecOf(st)
+		portsOf := routePortsOf(st, id)
+		for i, verdict := range Verdicts(st, id) {
+			spec, isKnown := specOf(i)
+			if !isKnown || i.Agent.Engine != engine || i.Condition != core.Running || verdict.Availability == core.Unproven {
+				continue
+			}
+			isAdmitted := !verdict.IsWithheld
+			for n, at := range portsOf(spec) {
+				isAdmitted = isAdmitted && (at == n || at < 0)
+			}
+			if !yield(i.Tasks[0].ID, isAdmitted) {
+				return
+			}
+		}
+	}
+}
+
+// routePortsOf returns a function that maps the ports of a spec's RouteDefinition to those of another version. Its
+// result holds an index for each port of the RouteDefinition, or -1 if the version has no corresponding port.
+func routePortsOf(st *state.View, id core.PathID) func(version core.RunSpec) []int {
+	byVersion := make(map[core.RunSpec][]int)
+	return func(version core.RunSpec) []int {
+		indexes, isKnown := byVersion[version]
+		if isKnown {
+			return indexes
+		}
+		own := portNames(version)
+		routed := own
+		if current, exists := st.Spec(id); exists {
+			routed = portNames(RouteDefinition(st, current))
+		}
+		for n := range routed {
+			indexes = append(indexes, discovery.MatchPort(own, routed, n))
+		}
+		byVersion[version] = indexes
+		return indexes
+	}
+}
+
+func portNames(spec core.RunSpec) (names []string) {
+	for _, port := range offers.DeclaredPorts(spec) {
+		names = append(names, port.Name)
+	}
+	return names
 }

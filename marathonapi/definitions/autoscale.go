@@ -104,7 +104,7 @@ func KeepAutoscaledCounts(tree core.Tree, ch core.Change, hasCounts bool) core.C
 			count = spec.SpecVersionInfo().ReleasedInstances
 		}
 		switch {
-		case !exists || !core.IsAutoscaled(old):
+		case !exists || !core.IsAutoscaled(core.StableOf(tree, old)):
 			ch.SetReleasedCount(spec, count)
 		case isRestored || isRelease && core.IsAutoscaled(spec) && (hasCounts || count != old.InstanceCount()):
 			ch.SetReleasedCount(spec, count)
@@ -138,6 +138,6 @@ func changesDefinitions(tree core.Tree, ch core.Change) bool {
 func involvesAutoscaling(tree core.Tree, ch core.Change) bool {
 	return slices.ContainsFunc(ch.Put, func(spec core.RunSpec) bool {
 		old, exists := tree.Spec(spec.SpecID())
-		return core.IsAutoscaled(spec) || exists && core.IsAutoscaled(old)
+		return core.IsAutoscaled(spec) || exists && core.IsAutoscaled(core.StableOf(tree, old))
 	})
 }

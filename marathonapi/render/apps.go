@@ -11,8 +11,8 @@ import (
 
 // Embeds holds the optional parts of an app or group response that the embed parameter selects.
 type Embeds struct {
-	Tasks, Counts, Deployments, Readiness, Failure, Stats, Stopping bool
-	Groups, Apps, Pods                                              bool // apply only to groups
+	Tasks, Counts, Deployments, Readiness, Failure, Stats, Stopping, Serving bool
+	Groups, Apps, Pods                                                       bool // apply only to groups
 }
 
 // WriteApps writes a comma-separated list of AppInfo objects.
@@ -63,6 +63,10 @@ func (c *Cache) encodeApp(e *Encoder, snap *state.Snapshot, a *core.App, embed E
 			e.FlushIfFull()
 		}
 		e.Raw("]")
+	}
+	if embed.Serving {
+		e.Raw(`,"serving":`)
+		e.JSON(Serving(snap, a))
 	}
 	if embed.Failure {
 		if f, ok := snap.Failure(a.ID); ok {

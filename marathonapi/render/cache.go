@@ -219,13 +219,14 @@ const (
 	formFailure
 	formStats
 	formStopping
+	formServing
 	formTaskList     // only the app's tasks, in the format of a task list
 	formServicePorts // the tasks in a task list include their service ports
 )
 
 // form returns the appForm that represents this combination of embedded parts in cache keys.
 func (m *Embeds) form() (f appForm) {
-	for n, has := range [...]bool{m.Tasks, m.Counts, m.Deployments, m.Readiness, m.Failure, m.Stats, m.Stopping} {
+	for n, has := range [...]bool{m.Tasks, m.Counts, m.Deployments, m.Readiness, m.Failure, m.Stats, m.Stopping, m.Serving} {
 		if has {
 			f |= formTasks << n
 		}

@@ -6,6 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/explain"
+	"stadion/core/observed"
 	"stadion/marathonapi/types"
 )
 
@@ -32,7 +33,7 @@ func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID, withHis
 	out := &types.SpecUsage{ID: id}
 	classifier := explain.NewClassifier(r.View, &r.Offers, id, r.Now)
 	var listed []types.InstanceUsage
-	for i := range r.View.InstancesOf(id) {
+	for i, verdict := range observed.Verdicts(r.View, id) {
 		usage, ok := r.instanceUsage(i)
 		if !ok {
 			continue
@@ -40,10 +41,11 @@ func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID, withHis
 		status := classifier.Status(i)
 		isReady := status == core.StatusHealthy || status == core.StatusRunning
 		addUsage(&out.All, usage)
-		if isReady {
+		// A withheld canary receives no traffic, so its usage says nothing about the load.
+		if isReady && !verdict.IsWithheld {
 			addUsage(&out.Ready, usage)
 		}
-		if (isReady || status == core.StatusUnhealthy) && r.Usage != nil && !r.Usage.IsStarting(i) {
+		if (isReady || status == core.StatusUnhealthy) && !verdict.IsWithheld && r.Usage != nil && !r.Usage.IsStarting(i) {
 			addUsage(&out.Started, usage)
 		}
 		if onlyInstance == "" || onlyInstance == i.ID {

@@ -17,6 +17,7 @@ type App struct {
 	Readiness       []ReadinessResult `json:"readinessCheckResults,omitempty"` // only during a deployment
 	Tasks           []Task            `json:"tasks,omitempty"`
 	LastTaskFailure *core.TaskFailure `json:"lastTaskFailure,omitempty"`
+	Serving         *Serving          `json:"serving,omitempty"`
 }
 
 // UnmarshalJSON decodes an app from Stadion or from Marathon 1.4 and newer. It converts the network fields of Marathon

@@ -12,6 +12,7 @@ type PodStatus struct {
 	History     []PodTermination `json:"terminationHistory"`
 	LastUpdated core.Timestamp   `json:"lastUpdated"`
 	LastChanged core.Timestamp   `json:"lastChanged"`
+	Serving     *Serving         `json:"serving,omitempty"`
 }
 
 // PodInstance is the state of one instance of a pod. SpecReference is the URL path of the pod version that the instance

@@ -43,6 +43,11 @@ type Config struct {
 	HasDefinition func(id core.PathID, job core.JobKey) bool
 	// MesosEndpoints returns the instances of an app or pod that run on Mesos. They are added to its Service.
 	MesosEndpoints func(core.PathID) []offers.Endpoint
+	// RouteDefinition returns the definition that governs the Service of an app or pod, given its current definition.
+	RouteDefinition func(core.RunSpec) core.RunSpec
+	// Admissions yields the first task of each of an app's instances on this engine that has passed its checks, and whether
+	// the app's Service may use the instance.
+	Admissions func(core.PathID) iter.Seq2[core.TaskID, bool]
 
 	// WaitingNamespace is the namespace for placeholder pods, which trigger the cluster autoscaler when instances fit
 	// on no node. If it is empty, no placeholders are created.

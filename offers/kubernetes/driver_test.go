@@ -37,6 +37,8 @@ func newRealDriver(t *testing.T, edit func(*Config)) *realDriver {
 	c.Address = "here:8080"
 	c.Specs = func() iter.Seq[core.RunSpec] { return func(func(core.RunSpec) bool) {} }
 	c.Revisions = func() iter.Seq2[core.RunSpec, uint64] { return func(func(core.RunSpec, uint64) bool) {} }
+	c.RouteDefinition = func(spec core.RunSpec) core.RunSpec { return spec }
+	c.Admissions = func(core.PathID) iter.Seq2[core.TaskID, bool] { return func(func(core.TaskID, bool) bool) {} }
 	c.MesosEndpoints = func(core.PathID) []offers.Endpoint { return nil }
 	if edit != nil {
 		edit(c)

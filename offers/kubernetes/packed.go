@@ -20,6 +20,7 @@ type packedPod struct {
 	uid                          types.UID
 	pending, terminated, deleted bool
 	hasFinalizer                 bool           // the pod has the driver's finalizer
+	isAdmitted                   bool           // see labelAdmitted
 	changedAt                    core.Timestamp // see lastReadinessChange
 	data                         []byte
 }
@@ -38,7 +39,7 @@ func packPod(o *corev1.Pod) *packedPod {
 	return &packedPod{name: o.Name, version: o.ResourceVersion, namespace: unique.Make(o.Namespace),
 		owner: unique.Make(owner), uid: o.UID, pending: o.Status.Phase == corev1.PodPending, terminated: isTerminated(o),
 		deleted: o.DeletionTimestamp != nil, hasFinalizer: slices.Contains(o.Finalizers, finalizer),
-		changedAt: lastReadinessChange(o), data: data}
+		changedAt: lastReadinessChange(o), isAdmitted: o.Labels[labelAdmitted] == "true", data: data}
 }
 
 // GetObjectMeta returns the metadata by which client-go's caches identify the pod.

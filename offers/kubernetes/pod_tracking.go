@@ -114,6 +114,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 		}
 		c.applyClaimLayouts(wanted)
 		wanted.Annotations[annotationLaunch] = encodeLaunch(op)
+		setInitialAdmission(wanted, op.Spec)
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}
 		c.pods[p.name], n.ownPods[p.name], p.claims = p, p, claimsOf(wanted)
 		c.setClaimsInUse(p, true)

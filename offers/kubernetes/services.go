@@ -113,6 +113,7 @@ func (c *serviceController) reconcile(ctx context.Context) {
 	handovers := c.publishHandovers(existing, time.Now())
 	var specs []core.RunSpec
 	for spec := range c.d.cfg.Specs() {
+		spec = c.d.cfg.RouteDefinition(spec)
 		if wantsService(spec) && len(portsOfService(spec)) > 0 {
 			specs = append(specs, spec)
 		}
@@ -197,6 +198,7 @@ func (c *serviceController) write(ctx context.Context, name string, spec core.Ru
 	labels, annotations := c.d.appMetadata(spec.SpecID(), spec.SpecVersion())
 	s := applycorev1.Service(name, c.d.cfg.Namespace).WithLabels(labels).WithAnnotations(annotations).
 		WithSpec(applycorev1.ServiceSpec().WithSelector(labels).WithPorts(c.d.cfg.servicePorts(spec)...))
+	s.Spec.Selector[labelAdmitted] = "true"
 	if isHeadless(spec) {
 		s.Spec.WithClusterIP(corev1.ClusterIPNone)
 	}

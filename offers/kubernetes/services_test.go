@@ -107,6 +107,7 @@ func TestFailingServiceWritesAreLimited(t *testing.T) {
 	for n := range 3 * maxServiceFailures {
 		specs = append(specs, appWithService(core.PathID(fmt.Sprint("/app", n)), "", 80))
 	}
+	config.RouteDefinition = func(spec core.RunSpec) core.RunSpec { return spec }
 	config.Specs = func() iter.Seq[core.RunSpec] { return slices.Values(specs) }
 	d := New(*config, nil)
 	restConfig, err := config.restConfig()

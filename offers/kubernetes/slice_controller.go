@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -46,15 +45,19 @@ type sliceController struct {
 	servicesListed chan struct{} // closed when the services cache is complete
 	slices         cache.Indexer
 	hosts          *hostCache
+	admission      admissionController
 	onSpecChange   func() // called when a definition is added, changed or removed
 
 	truncated sync.Map // names of the Services that need too many slices; prevents repeated warnings
 }
 
 func newSliceController(d *Driver, onSpecChange func()) *sliceController {
-	c := &sliceController{d: d, onSpecChange: onSpecChange, servicesListed: make(chan struct{}),
-		queue: workqueue.NewTypedRateLimitingQueue(
-			workqueue.NewTypedItemExponentialFailureRateLimiter[string](50*time.Millisecond, 30*time.Second))}
+	newQueue := func() workqueue.TypedRateLimitingInterface[string] {
+		return workqueue.NewTypedRateLimitingQueue(
+			workqueue.NewTypedItemExponentialFailureRateLimiter[string](50*time.Millisecond, 30*time.Second))
+	}
+	c := &sliceController{d: d, onSpecChange: onSpecChange, servicesListed: make(chan struct{}), queue: newQueue(),
+		admission: admissionController{d: d, queue: newQueue()}}
 	c.hosts = newHostCache(d.cfg.Log, c.queue.Add)
 	return c
 }
@@ -63,6 +66,7 @@ func newSliceController(d *Driver, onSpecChange func()) *sliceController {
 // still runs apps if its Role does not grant access to EndpointSlices yet.
 func (c *sliceController) run(ctx context.Context, wg *sync.WaitGroup) {
 	defer c.queue.ShutDown()
+	defer c.admission.queue.ShutDown()
 	w := &watches{d: c.d, wg: wg}
 	// The slices that Kubernetes creates inherit the labels of their Service, including the framework label. The
 	// selector therefore also checks the managed-by label.
@@ -77,6 +81,9 @@ func (c *sliceController) run(ctx context.Context, wg *sync.WaitGroup) {
 		return
 	}
 	wg.Go(func() { c.watchRevisions(ctx) })
+	for range sliceWorkers {
+		wg.Go(func() { runWorker(c.admission.queue, func(app string) error { return c.admission.sync(ctx, app) }) })
+	}
 	warning := time.AfterFunc(slicesListTimeout, func() {
 		c.d.cfg.Log.Warn("cannot list EndpointSlices, so Services omit the instances on Mesos; " +
 			"grant access to endpointslices as in the Role of stadion.yaml")
@@ -112,6 +119,7 @@ func (c *sliceController) restoreHosts() {
 func (c *sliceController) watchRevisions(ctx context.Context) {
 	type seen struct {
 		version  core.Timestamp
+		routed   core.Timestamp // version that governs the Service
 		revision uint64
 		round    int
 	}
@@ -122,20 +130,28 @@ func (c *sliceController) watchRevisions(ctx context.Context) {
 		count := 0
 		for spec, revision := range c.d.cfg.Revisions() {
 			last, isKnown := apps[spec.SpecID()]
-			if last.version != spec.SpecVersion() {
-				c.onSpecChange()
-			}
-			if !isKnown || last.revision != revision {
+			routed := last.routed
+			if !isKnown || last.revision != revision || last.version != spec.SpecVersion() {
+				routed = c.d.cfg.RouteDefinition(spec).SpecVersion()
+				if routed != last.routed {
+					c.onSpecChange()
+				}
+				c.admission.queue.Add(string(spec.SpecID()))
 				services, _ := c.services.ByIndex(indexParent, string(spec.SpecID()))
 				for _, s := range services {
 					c.queue.Add(s.(*corev1.Service).Name)
 				}
 			}
-			apps[spec.SpecID()] = seen{spec.SpecVersion(), revision, round}
+			apps[spec.SpecID()] = seen{spec.SpecVersion(), routed, revision, round}
 			count++
 		}
 		if count < len(apps) {
-			maps.DeleteFunc(apps, func(_ core.PathID, s seen) bool { return s.round != round })
+			for id, s := range apps {
+				if s.round != round {
+					delete(apps, id)
+					c.admission.known.Delete(string(id))
+				}
+			}
 			c.onSpecChange()
 		}
 		select {

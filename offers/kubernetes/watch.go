@@ -150,7 +150,7 @@ func trimContainers(in []corev1.Container) []corev1.Container {
 // trimPod reduces one of the framework's pods to its resources and the fields that determine the statuses of its tasks.
 // The probes are kept, because health is reported only for containers that have a probe.
 func trimPod(o *corev1.Pod) {
-	o.ManagedFields, o.Labels = nil, map[string]string{labelApp: o.Labels[labelApp]}
+	o.ManagedFields, o.Labels = nil, map[string]string{labelApp: o.Labels[labelApp], labelAdmitted: o.Labels[labelAdmitted]}
 	maps.DeleteFunc(o.Annotations, func(name, _ string) bool {
 		return name != annotationApp && !strings.HasPrefix(name, annotationTask)
 	})

@@ -63,8 +63,9 @@ func (t *term) startAutoscaler(ctx context.Context) {
 
 // hasAutoscaleLabels reports whether any definition has the label that requests autoscaling.
 func (t *term) hasAutoscaleLabels() bool {
-	for spec := range t.loop.Snapshot().SpecsBelow(core.Root) {
-		if _, isSet := spec.SpecLabels()[core.LabelAutoscale]; isSet {
+	snap := t.loop.Snapshot()
+	for spec := range snap.SpecsBelow(core.Root) {
+		if _, isSet := core.StableOf(snap, spec).SpecLabels()[core.LabelAutoscale]; isSet {
 			return true
 		}
 	}

@@ -82,6 +82,11 @@ type Leadership struct {
 	HasDefinition func(id core.PathID, job core.JobKey) bool
 	// MesosEndpoints returns the endpoints of the instances of an app or pod that run on Mesos.
 	MesosEndpoints func(core.PathID) []offers.Endpoint
+	// RouteDefinition returns the definition that governs the Service of an app or pod, given its current definition.
+	RouteDefinition func(core.RunSpec) core.RunSpec
+	// Admissions yields the first task of each of an app's instances on this engine that has passed its checks, and whether
+	// the app's Service may use the instance.
+	Admissions func(core.PathID) iter.Seq2[core.TaskID, bool]
 }
 
 // Driver connects the scheduler to an engine.
@@ -162,6 +167,10 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 		}
 		l.MesosEndpoints = func(id core.PathID) []offers.Endpoint {
 			return observed.Endpoints(&t.loop.Snapshot().View, id, core.Mesos)
+		}
+		l.RouteDefinition = func(spec core.RunSpec) core.RunSpec { return observed.RouteDefinition(&t.loop.Snapshot().View, spec) }
+		l.Admissions = func(id core.PathID) iter.Seq2[core.TaskID, bool] {
+			return observed.Admissions(&t.loop.Snapshot().View, id, e.Name)
 		}
 		driver := e.New(l, func(ev offers.Event) { t.onEvent(e.Name, ev) })
 		t.drivers[e.Name] = driver

@@ -73,7 +73,7 @@ func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 			records.tasks = append(records.tasks, newTaskRecords(task, records.names))
 		}
 	}
-	records.listed.tasks = selectTasks(records.tasks, app.HasHealthChecks)
+	records.listed.tasks = selectTasks(records.tasks)
 	records.listed.addrs = sync.OnceValue(func() *addrSets {
 		var sets addrSets
 		for kind := range addrKinds {
@@ -90,6 +90,7 @@ func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 // hasSameRecords compares the fields of two tasks that this package uses.
 func hasSameRecords(a, b *routing.Task) bool {
 	return a.ID == b.ID && a.AgentID == b.AgentID && a.Healthy == b.Healthy && a.Draining == b.Draining &&
+		a.Eligible == b.Eligible && a.Withheld == b.Withheld &&
 		a.Unreachable == b.Unreachable && slices.Equal(a.Ports, b.Ports) && slices.Equal(a.Addrs, b.Addrs) &&
 		slices.Equal(a.AgentAddrs, b.AgentAddrs) && slices.Equal(a.ContainerAddrs, b.ContainerAddrs)
 }
@@ -114,28 +115,30 @@ func newTaskRecords(task *routing.Task, appNames []string) *taskRecords {
 	return records
 }
 
-// selectTasks returns the tasks that are listed under the app's name. These are normally the healthy tasks on reachable
-// agents. If there are none, it returns all tasks, so that the members of a clustered app can find each other before
-// they become healthy. Draining tasks are listed only if the app has no others, because they may still serve, and
-// resolvers would cache the absence of an address.
-func selectTasks(tasks []*taskRecords, hasHealthChecks bool) []*taskRecords {
-	var running, healthy []*taskRecords
-	for _, task := range tasks {
-		if task.Draining {
-			continue
+// selectTasks returns the tasks that are listed under the app's name, which are those of the first of these classes that
+// is not empty. Withheld canaries are never listed.
+//
+//  1. Healthy tasks on reachable agents.
+//  2. Other tasks that have passed their checks at some time.
+//  3. Such tasks that are draining. They may still serve, and resolvers would cache the absence of an address.
+//  4. Tasks that have never passed, so that the members of a clustered app can find each other in order to become healthy.
+func selectTasks(tasks []*taskRecords) (selected []*taskRecords) {
+	for _, isInClass := range []func(*taskRecords) bool{
+		func(t *taskRecords) bool { return t.Healthy && !t.Unreachable && !t.Draining },
+		func(t *taskRecords) bool { return t.Eligible && !t.Draining },
+		func(t *taskRecords) bool { return t.Eligible },
+		func(t *taskRecords) bool { return !t.Withheld && !t.Draining },
+	} {
+		for _, task := range tasks {
+			if isInClass(task) {
+				selected = append(selected, task)
+			}
 		}
-		running = append(running, task)
-		if (task.Healthy || !hasHealthChecks) && !task.Unreachable {
-			healthy = append(healthy, task)
+		if len(selected) > 0 {
+			break
 		}
 	}
-	if len(running) == 0 {
-		return tasks
-	}
-	if len(healthy) == 0 {
-		return running
-	}
-	return healthy
+	return selected
 }
 
 // appendEndpoints appends an endpoint for each port of the task that matches service. For agentAddrs, it appends the

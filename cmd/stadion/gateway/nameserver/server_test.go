@@ -231,29 +231,32 @@ func TestRecordsAreShuffledAndHaveTheTTL(t *testing.T) {
 
 // T-33, T-66.
 func TestTaskSelection(t *testing.T) {
-	unhealthy := func(task *routing.Task) { task.Healthy = false }
+	lapsed := func(task *routing.Task) { task.Healthy = false }
+	unhealthy := func(task *routing.Task) { lapsed(task); task.Eligible = false }
+	withheld := func(task *routing.Task) { unhealthy(task); task.Withheld = true }
 	draining := func(task *routing.Task) { task.Draining = true }
 	unreachable := func(task *routing.Task) { task.Unreachable = true }
 	malformed := func(task *routing.Task) { task.Addrs = []netip.Addr{{}} }
 	healthy := func(*routing.Task) {}
 	for name, test := range map[string]struct {
-		hasHealthChecks bool
-		first, second   func(*routing.Task)
-		want            string
+		first, second func(*routing.Task)
+		want          string
 	}{
-		"one unhealthy":          {true, unhealthy, healthy, "127.0.1.2"},
-		"all unhealthy":          {true, unhealthy, unhealthy, "127.0.1.1 127.0.1.2"},
-		"no health checks":       {false, unhealthy, healthy, "127.0.1.1 127.0.1.2"},
-		"draining and unhealthy": {true, draining, unhealthy, "127.0.1.2"},
-		"all draining":           {false, draining, draining, "127.0.1.1 127.0.1.2"},
-		"one unreachable":        {false, unreachable, healthy, "127.0.1.2"},
-		"all unreachable":        {false, unreachable, unreachable, "127.0.1.1 127.0.1.2"},
-		"malformed address":      {false, healthy, malformed, "127.0.1.1"},
+		"one unhealthy":          {unhealthy, healthy, "127.0.1.2"},
+		"all unhealthy":          {unhealthy, unhealthy, "127.0.1.1 127.0.1.2"},
+		"lapsed":                 {unhealthy, lapsed, "127.0.1.2"},
+		"withheld":               {withheld, unhealthy, "127.0.1.2"},
+		"draining and unhealthy": {draining, unhealthy, "127.0.1.1"},
+		"all draining":           {draining, draining, "127.0.1.1 127.0.1.2"},
+		"one unreachable":        {unreachable, healthy, "127.0.1.2"},
+		"all unreachable":        {unreachable, unreachable, "127.0.1.1 127.0.1.2"},
+		"malformed address":      {healthy, malformed, "127.0.1.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			table := newTestTable()
 			app := table.Apps[3]
-			app.HasHealthChecks = test.hasHealthChecks
+			app.Tasks[0].Eligible = true
+			app.Tasks[1].Eligible = true
 			test.first(&app.Tasks[0])
 			test.second(&app.Tasks[1])
 			checkAnswers(t, startServer(t, Config{}, table), map[string]string{

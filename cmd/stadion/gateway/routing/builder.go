@@ -29,11 +29,10 @@ type Builder struct {
 
 // entry holds the state of an app, together with the part of the table that was computed from that state.
 type entry struct {
-	state     *AppState   // lacks the changes that are still in editor
-	editor    *TaskEditor // nil until a task is edited
-	group     string      // key of the blue/green deployment group, if there is one
-	isStale   bool
-	expiresAt core.Timestamp // if set, the entry becomes stale at this time
+	state   *AppState   // lacks the changes that are still in editor
+	editor  *TaskEditor // nil until a task is edited
+	group   string      // key of the blue/green deployment group, if there is one
+	isStale bool
 
 	app      *App
 	services []*service
@@ -129,17 +128,8 @@ func (b *Builder) resolve(e *entry, host string) []netip.Addr {
 	return b.hosts[host]
 }
 
-// HasExpired reports whether an entry of the last table has expired, which happens when a task's grace period ends. The
-// table must then be rebuilt even if no app has changed.
-func (b *Builder) HasExpired(now time.Time) bool {
-	return slices.ContainsFunc(b.sorted, func(e *entry) bool { return e.hasExpired(core.NewTimestamp(now)) })
-}
-
-func (e *entry) hasExpired(now core.Timestamp) bool { return e.expiresAt != 0 && now >= e.expiresAt }
-
 // Build returns the table for the current state.
-func (b *Builder) Build(at time.Time) *Table {
-	now := core.NewTimestamp(at)
+func (b *Builder) Build(time.Time) *Table {
 	changes := newPatch()
 	b.rebuiltTasks = 0
 	if b.sorted == nil {
@@ -151,17 +141,16 @@ func (b *Builder) Build(at time.Time) *Table {
 	groups := make(map[string][]*entry)
 	for _, e := range b.sorted {
 		e.currentState()
-		isStale := e.isStale || e.hasExpired(now)
 		if e.group != "" {
 			groups[e.group] = append(groups[e.group], e)
-			b.staleGroups[e.group] = b.staleGroups[e.group] || isStale
-		} else if isStale {
-			b.rebuild([]*entry{e}, now, changes)
+			b.staleGroups[e.group] = b.staleGroups[e.group] || e.isStale
+		} else if e.isStale {
+			b.rebuild([]*entry{e}, changes)
 		}
 	}
 	for key, members := range groups {
 		if b.staleGroups[key] {
-			b.rebuild(members, now, changes)
+			b.rebuild(members, changes)
 		}
 	}
 	clear(b.staleGroups)
@@ -180,12 +169,12 @@ func (b *Builder) RebuiltTasks() int { return b.rebuiltTasks }
 
 // rebuild recomputes a single app, or all members of a deployment group. In a group, the marathon-lb labels of the
 // oldest member apply to the tasks of all members. The differences from the previous values are recorded in changes.
-func (b *Builder) rebuild(members []*entry, now core.Timestamp, changes *patch) {
+func (b *Builder) rebuild(members []*entry, changes *patch) {
 	before := make(map[*entry]entry, len(members))
 	for _, e := range members {
 		before[e] = *e
 		*e = entry{state: e.state, editor: e.editor, group: e.group}
-		b.buildApp(e, now)
+		b.buildApp(e)
 		b.rebuiltTasks += len(e.state.Tasks)
 	}
 	sortOldestFirst(members)

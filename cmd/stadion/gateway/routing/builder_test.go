@@ -124,17 +124,35 @@ func TestBuildReusesUnchangedApps(t *testing.T) {
 	checkTargets(t, after.Routes[0].Backend) // T-27
 }
 
-// T-03: A task without results becomes eligible when its grace period ends.
-func TestGracePeriod(t *testing.T) {
+// T-03: A task without results is not eligible, however old it is.
+func TestTaskWithoutResults(t *testing.T) {
 	app := newApp("/a", 1, "0_VHOST=a")
-	app.Definition.HealthChecks, app.Definition.GracePeriod = 1, time.Minute
-	b := newBuilder(Options{}, app)
-	checkTargets(t, b.Build(testTime).Routes[0].Backend)
-	end := testTime.Add(time.Minute)
-	if b.HasExpired(end.Add(-time.Second)) || !b.HasExpired(end) {
-		t.Error("HasExpired does not change at the end of the grace period")
+	app.Definition.HealthChecks = 1
+	app.Tasks[0].StartedAt = 1
+	checkTargets(t, build(Options{}, app).Routes[0].Backend)
+}
+
+// T-04: A task of another version serves a route on the port with the same host, name or position.
+func TestPortsOfOtherVersions(t *testing.T) {
+	for name, test := range map[string]struct {
+		second PortDefinition
+		want   string
+	}{
+		"host":     {PortDefinition{Route: "a"}, "10.0.0.1:2"},
+		"name":     {PortDefinition{Name: "web"}, "10.0.0.1:2"},
+		"position": {PortDefinition{Name: "admin"}, "10.0.0.1:1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			app := newApp("/a", 1, "0_VHOST=a")
+			app.Definition.Ports[0].Name = "web"
+			app.Definition.setRoutes(app.Labels)
+			test.second.HasHostPort = true
+			app.OldDefinitions = map[core.Timestamp]*Definition{1: {Ports: []PortDefinition{{HasHostPort: true}, test.second}}}
+			app.Tasks[0].Version = 1
+			app.Tasks[0].HostPorts = []int{1, 2}
+			checkTargets(t, build(Options{}, app).Routes[0].Backend, test.want)
+		})
 	}
-	checkTargets(t, b.Build(end).Routes[0].Backend, "10.0.0.1:1")
 }
 
 // T-03: Tasks that were healthy earlier are used only if no healthy task accepts traffic.

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
@@ -24,6 +23,7 @@ func NewPodState(pod *types.PodStatus, deployments []types.Deployment) *AppState
 		s.Tasks = append(s.Tasks, newPodTask(&pod.Instances[n], spec))
 	}
 	s.sortTasks()
+	s.applyVerdicts(pod.Serving)
 	return s
 }
 
@@ -34,7 +34,6 @@ func NewPodDefinition(pod *core.Pod) *Definition {
 		check := container.HealthCheck
 		if check != nil {
 			d.HealthChecks++
-			d.GracePeriod = max(d.GracePeriod, time.Duration(check.GracePeriodSeconds)*time.Second)
 		}
 		for _, endpoint := range container.Endpoints {
 			port := newPortDefinition(endpoint.Name, endpoint.Protocol, endpoint.Labels)
@@ -44,6 +43,7 @@ func NewPodDefinition(pod *core.Pod) *Definition {
 			d.Ports = append(d.Ports, port)
 		}
 	}
+	d.setRoutes(pod.Labels)
 	return d
 }
 
@@ -65,40 +65,18 @@ func newPodTask(instance *types.PodInstance, spec *core.Pod) TaskState {
 			}
 		}
 	}
-	t.HostPorts = podHostPorts(instance, spec)
-	t.SetHealth(podHealth(instance))
-	return t
-}
-
-// podHostPorts returns the host ports of an instance, ordered like the endpoints in the pod definition. The status may
-// list them in a different order.
-func podHostPorts(instance *types.PodInstance, spec *core.Pod) []int {
-	allocated := make(map[string]int)
-	var names []string
+	t.EndpointPorts = make(map[string]int)
 	for _, container := range instance.Containers {
+		t.Launch = max(t.Launch, container.ContainerID)
 		for _, endpoint := range container.Endpoints {
 			if endpoint.HostPort != nil {
-				allocated[endpoint.Name] = *endpoint.HostPort
-				names = append(names, endpoint.Name)
+				t.EndpointPorts[endpoint.Name] = *endpoint.HostPort
+				t.HostPorts = append(t.HostPorts, *endpoint.HostPort)
 			}
 		}
 	}
-	var ordered []string
-	for _, port := range NewPodDefinition(spec).Ports {
-		if port.HasHostPort {
-			ordered = append(ordered, port.Name)
-		}
-	}
-	// An instance of an older version may have endpoints that the current definition lacks. In that case, keep the
-	// order in which the status lists them.
-	if !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(ordered, name) }) {
-		names = ordered
-	}
-	var ports []int
-	for _, name := range names {
-		ports = append(ports, allocated[name])
-	}
-	return ports
+	t.SetHealth(podHealth(instance))
+	return t
 }
 
 // podInstanceState combines the container states of a pod instance. The result is TASK_RUNNING if every unfinished

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
@@ -14,6 +13,8 @@ import (
 // AppState holds all the data about an app or pod that is needed to build the table. The gateway can safely save it to
 // disk, because it contains no environment variables apart from the names and tags for Consul. It must not be modified
 // after it has been passed to a Builder.
+//
+// Version, ConfigChangedAt, Labels and Definition describe the version that governs the routes.
 type AppState struct {
 	ID              core.PathID
 	IsPod           bool
@@ -23,12 +24,16 @@ type AppState struct {
 	Instances       int
 	Labels          map[string]string
 	Definition      *Definition
-	// OldDefinitions holds the definitions of the tasks that were launched before ConfigChangedAt, by version.
+	// OldDefinitions holds the definitions of the tasks that run other configurations, by version.
 	OldDefinitions map[core.Timestamp]*Definition
 	Tasks          []TaskState // sorted by ID
 	HasDeployment  bool
 	Canary         *Canary // set while a weighted canary is waiting for promotion
 	ClusterIPs     []netip.Addr
+	// HasVerdicts is set if the server decides which tasks may serve. Marathon does not.
+	HasVerdicts bool `json:",omitempty"`
+	// HasPendingRoutes is set if the app has a newer definition that does not govern its routes yet.
+	HasPendingRoutes bool `json:",omitempty"`
 	// IsHandedOver marks an app that runs on plain Kubernetes. Its tasks represent its Service.
 	IsHandedOver bool `json:",omitempty"`
 }
@@ -38,7 +43,6 @@ type Definition struct {
 	HasContainerNetwork bool
 	Ports               []PortDefinition
 	HealthChecks        int
-	GracePeriod         time.Duration // the longest grace period of the health checks
 	HasReadinessChecks  bool
 	ConsulServices      []ConsulService `json:",omitempty"`
 }
@@ -53,6 +57,7 @@ type PortDefinition struct {
 	CheckProtocol string // protocol of the first health check that applies to the port; "" if there is none
 	HasHTTPCheck  bool   // the port's health check makes HTTP the default mode
 	Labels        map[string]string
+	Route         string `json:",omitempty"` // the hosts and paths in the port's marathon-lb labels
 }
 
 // Health summarizes the health check results of a task.
@@ -76,10 +81,20 @@ type TaskState struct {
 	StartedAt  core.Timestamp // 0 if the task has never run
 	IPs        []netip.Addr
 	HostPorts  []int // one for each port that has a host port
-	Health     Health
-	WasHealthy bool // the task has passed its health checks at some time
-	IsReady    bool // the task has no pending readiness check
-	IsStopping bool // the server has announced that it will kill the task
+	// EndpointPorts holds the host ports of a pod instance by endpoint name.
+	EndpointPorts map[string]int `json:",omitempty"`
+	// Launch distinguishes the launches of a pod instance, which all have the same ID.
+	Launch core.TaskID `json:",omitempty"`
+
+	// Availability, IsCanary and IsWithheld are the server's verdict. See AppState.HasVerdicts.
+	Availability core.Availability `json:",omitempty"`
+	IsCanary     bool              `json:",omitempty"`
+	IsWithheld   bool              `json:",omitempty"`
+
+	Health     Health // used only without a verdict, like WasHealthy
+	WasHealthy bool   // the task has passed its health checks at some time
+	IsReady    bool   // the task waits neither for a readiness check of Marathon nor for a read of its verdict
+	IsStopping bool   // the server has announced that it will kill the task
 	// IsRetained marks a task that was missing from the last app list, but is kept because that list was implausibly
 	// incomplete. Such a task is used only while it accepts connections.
 	IsRetained bool
@@ -100,7 +115,7 @@ func (t *TaskState) IsRunning() bool {
 	return t.State == core.TaskRunning || (t.State == core.TaskKilling || t.IsUnreachable()) && t.StartedAt != 0
 }
 
-// IsUnready reports whether the task is running and will receive traffic once its readiness checks pass.
+// IsUnready reports whether the task is running and will receive traffic only after the app has been read again.
 func (t *TaskState) IsUnready() bool {
 	return t.State == core.TaskRunning && !t.IsReady && !t.IsStopping && !t.IsRetained
 }
@@ -123,7 +138,7 @@ func (s *AppState) DefinitionAt(version core.Timestamp) (definition *Definition,
 	if old := s.OldDefinitions[version]; old != nil {
 		return old, true
 	}
-	return s.Definition, s.ConfigChangedAt <= version && version <= s.Version
+	return s.Definition, s.IsRouteVersion(version)
 }
 
 // NewAppState converts an app, including its embedded tasks and readiness results, to an AppState. The caller must fill
@@ -151,6 +166,7 @@ func NewAppState(app *types.App, deployments []types.Deployment) *AppState {
 		s.Tasks = append(s.Tasks, t)
 	}
 	s.sortTasks()
+	s.applyVerdicts(app.Serving)
 	return s
 }
 
@@ -232,9 +248,9 @@ func NewAppDefinition(app *core.App) *Definition {
 			d.Ports = append(d.Ports, port)
 		}
 	}
+	d.setRoutes(app.Labels)
 	d.ConsulServices = consulServices(app, d.Ports)
 	for _, check := range app.HealthChecks {
-		d.GracePeriod = max(d.GracePeriod, time.Duration(check.GracePeriodSeconds)*time.Second)
 		for n := range d.Ports {
 			isForPort := check.Protocol != "COMMAND" && (valueOf(check.Port) != 0 || valueOf(check.PortIndex) == n)
 			if port := &d.Ports[n]; isForPort && port.CheckProtocol == "" {

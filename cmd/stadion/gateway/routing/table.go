@@ -42,10 +42,9 @@ type Cluster struct {
 
 // App is an app or a Marathon pod with its running tasks.
 type App struct {
-	ID              core.PathID
-	HasHealthChecks bool
-	Tasks           []Task       // running tasks, sorted by ID
-	ClusterIPs      []netip.Addr // addresses of the app's Kubernetes Service; set only with --in_cluster
+	ID         core.PathID
+	Tasks      []Task       // running tasks, sorted by ID
+	ClusterIPs []netip.Addr // addresses of the app's Kubernetes Service; set only with --in_cluster
 }
 
 // Task is a running task and the addresses at which it can be reached.
@@ -64,12 +63,16 @@ type Task struct {
 	Ports          []TaskPort
 	ConsulServices []ConsulService
 
-	Healthy bool // passes its health and readiness checks
+	Healthy bool // available and not withheld
 	// Eligible means that the task may receive traffic. Healthy tasks are eligible. If the app has no healthy task, the
 	// tasks that were healthy earlier are eligible instead.
 	Eligible    bool
 	Draining    bool // about to be killed, so the task receives no new traffic
 	Unreachable bool // the engine cannot see the agent, although the task may still be running
+	Withheld    bool // a canary with the weight 0, which must not be listed anywhere
+
+	isCanary   bool
+	routePorts []int // see Definition.matchPorts; nil if the task runs the definition that governs the routes
 }
 
 // TaskPort is one port of a task.

@@ -12,12 +12,13 @@ import (
 )
 
 // buildApp computes the tasks of an entry, with their addresses and eligibility.
-func (b *Builder) buildApp(e *entry, now core.Timestamp) {
+func (b *Builder) buildApp(e *entry) {
 	s := e.state
-	e.app = &App{ID: s.ID, HasHealthChecks: s.Definition.HealthChecks > 0, ClusterIPs: s.ClusterIPs,
+	e.app = &App{ID: s.ID, ClusterIPs: s.ClusterIPs,
 		Tasks: make([]Task, 0, len(s.Tasks))}
 	hasHealthyTask, unroutable := false, 0
 	versions := map[core.Timestamp]string{}
+	routePorts := map[*Definition][]int{}
 	for n := range s.Tasks {
 		t := &s.Tasks[n]
 		if !t.IsRunning() {
@@ -26,15 +27,24 @@ func (b *Builder) buildApp(e *entry, now core.Timestamp) {
 		definition, _ := s.DefinitionAt(t.Version)
 		if versions[t.Version] == "" {
 			versions[t.Version] = t.Version.String()
+			if definition != s.Definition {
+				routePorts[definition] = definition.matchPorts(s.Definition)
+			}
 		}
 		task := Task{ID: t.ID, AgentID: t.AgentID, Host: t.Host, Version: versions[t.Version],
 			AgentAddrs: b.resolve(e, t.Host), ContainerAddrs: t.IPs, Unreachable: t.IsUnreachable(),
-			Draining: t.IsStopping || t.State == core.TaskKilling, ConsulServices: definition.ConsulServices}
-		task.Healthy = e.checkHealth(t, definition, now) && t.IsReady
-		task.Eligible = task.Healthy || t.WasHealthy && t.IsReady
+			Draining: t.IsStopping || t.State == core.TaskKilling, ConsulServices: definition.ConsulServices,
+			Withheld: t.IsWithheld, routePorts: routePorts[definition],
+			isCanary: t.IsCanary || !s.HasVerdicts && t.Version >= s.ConfigChangedAt}
+		availability := s.AvailabilityOf(t)
+		task.Healthy = availability == core.Available && !t.IsWithheld
+		task.Eligible = availability != core.Unproven && !t.IsWithheld
 		hasHealthyTask = hasHealthyTask || task.Healthy && !task.Draining
 		if !b.options.setAddresses(&task, t, definition) {
 			unroutable++
+		}
+		if t.IsCanary {
+			task.adoptConsulServices(s.Definition, definition)
 		}
 		e.app.Tasks = append(e.app.Tasks, task)
 	}
@@ -49,33 +59,15 @@ func (b *Builder) buildApp(e *entry, now core.Timestamp) {
 	}
 }
 
-// checkHealth reports whether a task is considered healthy. If the result will change at the end of the task's grace
-// period, it sets e.expiresAt so that the entry is rebuilt then.
-func (e *entry) checkHealth(t *TaskState, definition *Definition, now core.Timestamp) bool {
-	switch {
-	case definition.HealthChecks == 0:
-		return true
-	case t.Health != NoResults:
-		return t.Health == Passing
-	case t.WasHealthy:
-		return true
-	}
-	// The task has no health results, which is normal just after a leader change. Assume that it is healthy if it has
-	// outlived its grace period, because the previous leader would have killed it otherwise.
-	graceEnd := t.StartedAt.Add(definition.GracePeriod)
-	if t.StartedAt != 0 && now < graceEnd && (e.expiresAt == 0 || graceEnd < e.expiresAt) {
-		e.expiresAt = graceEnd
-	}
-	return t.StartedAt != 0 && now >= graceEnd
-}
-
 // setAddresses sets the addresses and ports of a task. It returns false if callers cannot reach the task.
 func (o *Options) setAddresses(task *Task, t *TaskState, definition *Definition) bool {
 	isDirect := definition.HasContainerNetwork && len(t.IPs) > 0 && !slices.ContainsFunc(t.IPs, o.isUnroutable)
 	hostPorts := t.HostPorts
 	for _, p := range definition.Ports {
 		port := TaskPort{Name: p.Name, TCP: p.TCP, UDP: p.UDP}
-		if p.HasHostPort && len(hostPorts) > 0 {
+		if t.EndpointPorts != nil {
+			port.HostPort = toPort(t.EndpointPorts[p.Name])
+		} else if p.HasHostPort && len(hostPorts) > 0 {
 			port.HostPort, hostPorts = toPort(hostPorts[0]), hostPorts[1:]
 		}
 		port.Port = port.HostPort
@@ -109,11 +101,10 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 	var targets []Target
 	for _, e := range members {
 		targets = slices.Grow(targets, len(e.app.Tasks))
-		firstNewVersion := e.state.ConfigChangedAt.String() // Versions have a fixed width, so they sort as strings.
 		for n := range e.app.Tasks {
 			task, port := &e.app.Tasks[n], s.targetPort
-			if port == 0 && s.portIndex < len(task.Ports) {
-				port = task.Ports[s.portIndex].Port
+			if at := task.portIndex(s.portIndex); port == 0 && at >= 0 {
+				port = task.Ports[at].Port
 			}
 			if port == 0 || len(task.Addrs) == 0 {
 				continue
@@ -124,7 +115,7 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 			}
 			addr := netip.AddrPortFrom(task.Addrs[0], port)
 			target := Target{Name: serverName(task.Host, addr), Addr: addr, App: e.app.ID, Version: task.Version,
-				State: Down, Weight: max(s.targetWeight, 1), IsCanary: task.Version >= firstNewVersion,
+				State: Down, Weight: max(s.targetWeight, 1), IsCanary: task.isCanary,
 				Unreachable: task.Unreachable}
 			if task.Draining || drained[task.ID] {
 				target.State = Draining

@@ -24,6 +24,12 @@ func decodeEvent(data []byte, body any) error {
 		e.InstanceID = core.InstanceID(event.Get("instanceId").Str)
 		e.Alive = event.Get("alive").Bool()
 		return nil
+	case *core.AvailabilityChanged:
+		event := gjson.ParseBytes(data)
+		e.AppID = core.PathID(event.Get("appId").Str)
+		e.TaskID = core.TaskID(event.Get("taskId").Str)
+		e.Availability = core.Availability(strings.Clone(event.Get("availability").Str))
+		return nil
 	case *core.InstanceHealthChanged:
 		e.RunSpecID = core.PathID(gjson.GetBytes(data, "runSpecId").Str)
 		return nil

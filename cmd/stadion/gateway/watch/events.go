@@ -44,6 +44,7 @@ var eventHandlers = map[string]func(*Watcher, []byte) error{
 	"health_status_changed_event":   decodeFor((*Watcher).onHealthChange),
 	"instance_health_changed_event": decodeFor((*Watcher).onInstanceHealthChange),
 	"instance_stopping_event":       decodeFor((*Watcher).onInstanceStopping),
+	"instance_availability_event":   decodeFor((*Watcher).onAvailabilityChange),
 	"api_post_event":                decodeFor(func(w *Watcher, e *types.AppPosted) { w.scheduleRead(e.App.ID) }),
 	"app_terminated_event":          decodeFor(func(w *Watcher, e *core.AppTerminated) { w.scheduleRead(e.AppID) }),
 	"group_change_success":          decodeFor((*Watcher).onGroupChange),
@@ -264,6 +265,8 @@ func (w *Watcher) onStatusUpdate(e *core.StatusUpdated) {
 		// The server may have killed this task because its replacement has become ready. Marathon sends no event when a
 		// task becomes ready, so read the app.
 		w.scheduleRead(e.AppID)
+	} else if app := tasks.App(); isTerminal && app.HasVerdicts && len(app.OldDefinitions) > 0 && app.IsRouteVersion(e.Version) {
+		w.scheduleRead(e.AppID) // Without this task, another version may govern the routes.
 	}
 }
 
@@ -296,6 +299,10 @@ func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
 		definition, isKnown := state.DefinitionAt(version)
 		t = routing.TaskState{ID: string(e.TaskID), Version: version,
 			InstanceID: routing.InstanceOf(e.TaskID), IsReady: isKnown && !definition.HasReadinessChecks}
+		if state.HasVerdicts {
+			t.Availability = core.Unproven
+			t.IsReady = state.IsRouteVersion(version)
+		}
 	}
 	if step := stateOrder[e.TaskStatus]; step != 0 && step < stateOrder[t.State] {
 		return
@@ -310,12 +317,47 @@ func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
 		t.IPs = routing.ParseIPAddresses(e.IPAddresses)
 	}
 	if t.State == core.TaskRunning {
+		definition, isKnown := state.DefinitionAt(t.Version)
+		if state.HasVerdicts && isKnown && definition.HealthChecks == 0 && !definition.HasReadinessChecks {
+			w.setAvailability(state, &t, core.Available) // The server sends no event for a task without checks.
+		}
 		if t.StartedAt = cmp.Or(t.StartedAt, core.NewTimestamp(time.Now())); !t.IsReady {
 			w.scheduleRead(state.ID)
 		}
 	}
 	tasks.Put(t)
 	w.isChanged = true
+}
+
+func (w *Watcher) onAvailabilityChange(e *core.AvailabilityChanged) {
+	if tasks := w.builder.EditTasks(e.AppID); tasks != nil && tasks.App().IsPod {
+		w.scheduleRead(e.AppID)
+		return
+	}
+	w.applyTaskEvent(e.AppID, func() {
+		tasks := w.builder.EditTasks(e.AppID)
+		if tasks == nil {
+			return
+		}
+		t, found := tasks.Get(string(e.TaskID))
+		if !found {
+			w.scheduleRead(e.AppID)
+			return
+		}
+		w.setAvailability(tasks.App(), &t, e.Availability)
+		tasks.Put(t)
+		w.isChanged = true
+	})
+}
+
+// setAvailability records the server's verdict on a task. The first available task of another version may change the
+// app's routes and restrictions, so such a task serves only after the app has been read again.
+func (w *Watcher) setAvailability(state *routing.AppState, t *routing.TaskState, availability core.Availability) {
+	if t.Availability == core.Unproven && !state.IsRouteVersion(t.Version) {
+		t.IsReady = false
+		w.scheduleRead(state.ID)
+	}
+	t.Availability = availability
 }
 
 func (w *Watcher) onHealthChange(e *core.HealthStatusChanged) {
@@ -326,7 +368,7 @@ func (w *Watcher) onHealthChange(e *core.HealthStatusChanged) {
 			// failing, so read the app.
 			state := w.builder.EditTasks(e.AppID).App()
 			definition, _ := state.DefinitionAt(t.Version)
-			needsRead = definition.HealthChecks > 1 || state.IsPod
+			needsRead = !state.HasVerdicts && (definition.HealthChecks > 1 || state.IsPod)
 			if !e.Alive {
 				t.SetHealth(routing.Failing)
 			} else if !needsRead || t.Health != routing.Failing {
@@ -347,7 +389,7 @@ func (w *Watcher) onInstanceHealthChange(e *core.InstanceHealthChanged) {
 }
 
 // onInstanceStopping drains an instance. The server may be stopping the instance because a replacement has become ready
-// or healthy. If the app is a pod or has an unready task, the gateway can learn that only by reading the app. In these
+// or healthy, or was promoted. For a pod and an app with an unready task or pending routes, only a read shows that. In these
 // cases, the drain is deferred until the read finishes, so that the app is never left without a target. If the read fails,
 // the drain is deferred further only if the kill waits for this gateway.
 func (w *Watcher) onInstanceStopping(e *instanceStopping) {
@@ -359,7 +401,7 @@ func (w *Watcher) onInstanceStopping(e *instanceStopping) {
 	if r.hasGap {
 		w.scheduleList(0)
 	}
-	mayBeStale := tasks != nil && (tasks.HasUnreadyTask() || tasks.App().IsPod)
+	mayBeStale := tasks != nil && (tasks.HasUnreadyTask() || tasks.App().IsPod || tasks.App().HasPendingRoutes)
 	mayWait := w.readError == nil || w.isAwaited()
 	if !hasGap && (!mayBeStale || !mayWait) || len(r.pending.stops) >= maxReplayEvents {
 		w.applyTaskEvent(e.AppID, func() { w.markStopping(e) })

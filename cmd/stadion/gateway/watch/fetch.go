@@ -20,10 +20,11 @@ import (
 const (
 	defaultFramework   = "marathon"
 	concurrentRequests = 4
-	podEmbed           = "stopping"
 )
 
-var embeds = []string{"apps.tasks", "apps.readiness", "apps.stopping", "apps.deployments"}
+var embeds = []string{"apps.tasks", "apps.readiness", "apps.stopping", "apps.deployments", "apps.serving"}
+
+var podEmbeds = []string{"stopping", "serving"}
 
 // request selects the parts of the API that one read covers.
 type request struct {
@@ -92,7 +93,7 @@ func (f *fetcher) fetchList(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list apps: %w", err)
 	}
-	pods, err := f.client.PodStatuses(ctx, podEmbed)
+	pods, err := f.client.PodStatuses(ctx, podEmbeds...)
 	if err != nil && !isAbsent(err) {
 		return fmt.Errorf("list pods: %w", err)
 	}
@@ -112,7 +113,7 @@ func (f *fetcher) fetchApps(ctx context.Context, wanted map[core.PathID]bool) {
 		app, err := f.fetchApp(ctx, id)
 		var pod types.PodStatus
 		if hasKind(err, core.NotFound) {
-			pod, err = f.client.PodStatus(ctx, id, podEmbed)
+			pod, err = f.client.PodStatus(ctx, id, podEmbeds...)
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
@@ -332,19 +333,26 @@ func (w *Watcher) applyApps(res *result, replay []taskEvent) {
 	}
 }
 
-// inheritHistory copies WasHealthy, IsReady and IsStopping from the previous state of each task, because the API may no
-// longer report them. IsStopping is not copied after a full listing, because the listing may come from a new leader that
+// inheritHistory copies the check results of each task from its previous state, because the API may no longer
+// report them. A new Marathon leader has no health results, and a restored or imported state may lack the checks that a
+// task has passed. IsStopping is not copied after a full listing, because the listing may come from a new leader that
 // no longer intends to kill the task.
 func inheritHistory(state, previous *routing.AppState, isList bool) {
 	for n := range state.Tasks {
 		task := &state.Tasks[n]
-		if at, found := previous.FindTask(task.ID); found {
-			old := &previous.Tasks[at]
-			task.WasHealthy = task.WasHealthy || old.WasHealthy
-			task.IsReady = task.IsReady || old.IsReady
-			// A pod instance keeps its ID when it is relaunched, so inherit the flag only while the instance stays running.
-			isSameLaunch := !state.IsPod || task.IsRunning() && old.IsRunning()
-			task.IsStopping = task.IsStopping || old.IsStopping && isSameLaunch && !isList
+		at, found := previous.FindTask(task.ID)
+		if !found || previous.Tasks[at].Launch != task.Launch {
+			continue
 		}
+		old := &previous.Tasks[at]
+		if task.Availability == core.Unproven && previous.AvailabilityOf(old) != core.Unproven {
+			task.Availability = core.Lapsed
+		}
+		task.Health = cmp.Or(task.Health, old.Health)
+		task.WasHealthy = task.WasHealthy || old.WasHealthy
+		task.IsReady = task.IsReady || old.IsReady
+		// A pod status may lack task IDs, so inherit the flag only while the instance stays running.
+		isSameLaunch := !state.IsPod || task.IsRunning() && old.IsRunning()
+		task.IsStopping = task.IsStopping || old.IsStopping && isSameLaunch && !isList
 	}
 }

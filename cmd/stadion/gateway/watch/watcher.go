@@ -43,8 +43,7 @@ type intervals struct {
 	newLeader time.Duration // maximum delay from a leader change to the next listing
 	marathon  time.Duration // time between listings if the server sends no event IDs
 	stadion   time.Duration // time between listings if the server sends event IDs
-	// readiness is the poll interval for apps with an unready task. The server sends no event when a task becomes
-	// ready.
+	// readiness is the poll interval for apps with an unready task. Marathon sends no event when a task becomes ready.
 	readiness time.Duration
 	// unreachable is the poll interval for apps with an unreachable task. The server sends no event when it expunges
 	// such a task.
@@ -193,7 +192,6 @@ func (w *Watcher) Run(ctx context.Context) {
 		case <-w.refresh:
 			w.scheduleList(0)
 		case now := <-ticker.C:
-			w.isChanged = w.isChanged || w.builder.HasExpired(now)
 			w.schedulePolls(now)
 			w.startLookups(ctx, now)
 			w.startProbes(ctx, now)

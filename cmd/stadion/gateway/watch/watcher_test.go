@@ -321,3 +321,33 @@ func TestLimits(t *testing.T) {
 		t.Error("the set of terminated tasks does not hold the most recent ones only")
 	}
 }
+
+// T-03: The server's verdicts decide which tasks serve, and a new version's routes arrive together with its first task.
+func TestVerdicts(t *testing.T) {
+	app := func(second string) object {
+		app := newApp("/a", 1, 2, 3)
+		taskOf(app, 0)["version"] = oldVersion
+		app["serving"] = object{"instances": []object{{"id": instanceID(1), "availability": "available"},
+			{"id": instanceID(2), "availability": second}, {"id": instanceID(3), "availability": "available", "withheld": true}}}
+		return app
+	}
+	stable := newApp("/a")
+	stable["version"] = oldVersion
+	stable["labels"] = object{"HAPROXY_0_VHOST": "stable"}
+	pending := app("unproven")
+	pending["serving"].(object)["routeApp"] = stable
+	api := newFakeAPI(t, pending)
+	w := startWatcher(t, api)
+	w.waitFor("/a 1")
+	if host := w.latest.Load().Routes[0].Host; host != "stable" {
+		t.Errorf("host before the release is available = %q, want stable", host)
+	}
+	api.setApps(app("available"))
+	api.send("instance_availability_event", object{"appId": "/a", "taskId": taskID(2), "availability": "available"})
+	api.send("instance_stopping_event", object{"appId": "/a", "instanceId": instanceID(1)})
+	w.waitFor("/a 2")
+	w.checkNeverPublished("/a")
+	if w.latest.Load().Routes[0].Host == "stable" {
+		t.Error("the new task serves under the host of the previous version")
+	}
+}

@@ -51,7 +51,7 @@ rules:
     resources: [pods, podtemplates]
     verbs: [get, list, watch, create, delete]
   - apiGroups: [""]
-    resources: [pods] # to take the finalizer from pods of jobs
+    resources: [pods] # to admit pods to their Service, and to take the finalizer from pods of jobs
     verbs: [patch]
   - apiGroups: [""]
     resources: [pods/log]

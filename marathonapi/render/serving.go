@@ -1,0 +1,26 @@
+package render
+
+import (
+	"stadion/core"
+	"stadion/core/observed"
+	"stadion/core/state"
+	"stadion/marathonapi/types"
+)
+
+// Serving returns the leader's decision about the traffic of an app or pod, given its current definition.
+func Serving(snap *state.Snapshot, spec core.RunSpec) *types.Serving {
+	out := &types.Serving{}
+	if routed := observed.RouteDefinition(&snap.View, spec); routed.SpecVersion() != spec.SpecVersion() {
+		out.RouteApp, _ = routed.(*core.App)
+		out.RoutePod, _ = routed.(*core.Pod)
+	}
+	if c := core.UnpromotedCanary(spec); c != nil {
+		out.StableVersion = c.Stable
+		out.CanaryWeight = c.Weight
+	}
+	for i, verdict := range observed.Verdicts(&snap.View, spec.SpecID()) {
+		out.Instances = append(out.Instances, types.ServingInstance{ID: i.ID, Availability: verdict.Availability,
+			Canary: verdict.IsCanary, Withheld: verdict.IsWithheld})
+	}
+	return out
+}

@@ -1,0 +1,25 @@
+package types
+
+import "stadion/core"
+
+// Serving is the leader's decision about the traffic of an app or pod. It is returned only with embed=serving.
+type Serving struct {
+	// RouteApp or RoutePod is the definition that governs the routes of all instances. Both are omitted if that is the
+	// current definition.
+	RouteApp *core.App `json:"routeApp,omitempty"`
+	RoutePod *core.Pod `json:"routePod,omitempty"`
+	// StableVersion is set while the current definition waits for promotion.
+	StableVersion core.Timestamp `json:"stableVersion,omitzero"`
+	// CanaryWeight is the percentage of the traffic for the canaries. Without it, they are treated like other instances.
+	CanaryWeight *int `json:"canaryWeight,omitempty"`
+	// Instances lists the launched instances, sorted by ID.
+	Instances []ServingInstance `json:"instances,omitempty"`
+}
+
+// ServingInstance is the leader's decision about the traffic of one instance.
+type ServingInstance struct {
+	ID           core.InstanceID   `json:"id"`
+	Availability core.Availability `json:"availability"`
+	Canary       bool              `json:"canary,omitempty"`
+	Withheld     bool              `json:"withheld,omitempty"` // it is unpromoted and has the weight 0, so it must not serve
+}
