@@ -224,7 +224,7 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 			if kill > 0 {
 				c := rankCandidate(v, i, killRequested, nil)
 				if proven != 0 && v.configOf(i) > proven {
-					c.rank = min(c.rank, rankUnready) // The instance of an unfinished release may be about to crash.
+					c.rank = min(c.rank, rankLapsed) // The instance of an unfinished release may be about to crash.
 				}
 				oldVictims.add(c)
 			}

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
@@ -235,7 +234,7 @@ func routeRequests(apps ...*core.App) map[string]destination {
 		appState.Instances = 1
 		builder.SetApp(appState)
 	}
-	table := builder.Build(time.Time{})
+	table := builder.Build()
 	destinations := map[string]destination{}
 	for _, host := range []string{"a.example", "b.example"} {
 		for _, path := range []string{"/", "/x", "/X", "/x/y", "/z"} {

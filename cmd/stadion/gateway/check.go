@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/traefik"
@@ -73,7 +72,7 @@ func findProblems(apps []*routing.AppState, options routing.Options, provider *t
 		for _, app := range apps {
 			builder.SetApp(app)
 		}
-		table := builder.Build(time.Now())
+		table := builder.Build()
 		problems = append(problems, table.Problems...)
 		if provider != nil {
 			_, untranslated := traefik.Translate(table, *provider)

@@ -72,7 +72,7 @@ func TestMarathonLBRecording(t *testing.T) {
 		// The app's own listener keeps other programs from taking this port number on all addresses.
 		builder.SetApp(newRecordedApp("/app", appPort, c.Labels, c.HasCheck))
 		builder.SetApp(newRecordedApp("/other", otherPort, map[string]string{"VHOST": c.OtherHost}, c.HasCheck))
-		table := builder.Build(time.Now())
+		table := builder.Build()
 		for n, port := range table.ServicePorts {
 			table.ServicePorts[n].Addr = cmp.Or(port.Addr, netip.MustParseAddr(recordedAddress))
 		}

@@ -82,5 +82,5 @@ func (c *gatewayCase) buildTable(t *testing.T) *routing.Table {
 		}
 		builder.SetApp(state)
 	}
-	return builder.Build(now)
+	return builder.Build()
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
-	"time"
 
 	"stadion/cmd/stadion/gateway/routing"
 )
@@ -13,7 +12,7 @@ func tableOfTraefikLabels(labels map[string]string) *routing.Table {
 	builder := routing.NewBuilder(routing.Options{Groups: []string{routing.AllGroups}, Traefik: true})
 	builder.SetApp(&routing.AppState{ID: "/web", Instances: 1, Labels: labels,
 		Definition: &routing.Definition{Ports: []routing.PortDefinition{{TCP: true}}}})
-	return builder.Build(time.Time{})
+	return builder.Build()
 }
 
 // T-12: The expectations follow the source of Traefik 1.7.

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"time"
 
 	"stadion/core"
 )
@@ -129,7 +128,7 @@ func (b *Builder) resolve(e *entry, host string) []netip.Addr {
 }
 
 // Build returns the table for the current state.
-func (b *Builder) Build(time.Time) *Table {
+func (b *Builder) Build() *Table {
 	changes := newPatch()
 	b.rebuiltTasks = 0
 	if b.sorted == nil {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
@@ -49,7 +48,7 @@ func newBuilder(options Options, apps ...*AppState) *Builder {
 }
 
 func build(options Options, apps ...*AppState) *Table {
-	return newBuilder(options, apps...).Build(testTime)
+	return newBuilder(options, apps...).Build()
 }
 
 // checkRoutes checks the app that serves each request of the form host/path. The app "" means that there is no route.
@@ -111,11 +110,11 @@ func TestBuildReusesUnchangedApps(t *testing.T) {
 		app.Definition.Ports[0].Labels = map[string]string{"VIP_0": "/db:1"}
 	}
 	b := newBuilder(Options{}, apps...)
-	before := b.Build(testTime)
+	before := b.Build()
 	changed := apps[0].Clone()
 	changed.Tasks[0].IsStopping = true
 	b.SetApp(changed)
-	after := b.Build(testTime)
+	after := b.Build()
 	if after.Apps[1] != before.Apps[1] || after.Routes[1].Backend != before.Routes[1].Backend ||
 		after.VIPs[0].Backend != before.VIPs[0].Backend {
 		t.Error("Build replaced the values of unchanged apps")
@@ -221,13 +220,13 @@ func TestHostNames(t *testing.T) {
 	app := newApp("/a", 1, "0_VHOST=a")
 	app.Tasks[0].Host = "agent.example"
 	b := newBuilder(Options{}, app, newApp("/b", 2, "0_VHOST=b", "0_BACKEND_SERVER_OPTIONS=server s meta.example:80"))
-	checkTargets(t, b.Build(testTime).Routes[0].Backend)
+	checkTargets(t, b.Build().Routes[0].Backend)
 	if names := b.HostNames(); len(names) != 2 {
 		t.Errorf("HostNames() = %v, want two names", names)
 	}
 	b.SetHost("agent.example", []netip.Addr{netip.MustParseAddr("10.0.0.7")})
 	b.SetHost("meta.example", []netip.Addr{netip.MustParseAddr("169.254.169.254")})
-	table := b.Build(testTime)
+	table := b.Build()
 	if got, want := table.Routes[0].Backend.Targets[0].Name, "agent_example_10_0_0_7_1"; got != want {
 		t.Errorf("target name = %q, want %q", got, want)
 	}
@@ -314,7 +313,7 @@ func TestBlueGreen(t *testing.T) {
 	green := newApp("/green", 2, "0_VHOST=new", "HAPROXY_DEPLOYMENT_GROUP=/g", labelStartedAt+"=2026-01-02T00:00:00")
 	blue.ScaledAt = 5
 	b := newBuilder(Options{}, blue, green)
-	table := b.Build(testTime)
+	table := b.Build()
 	checkRoutes(t, table, map[string]core.PathID{"old/": "/blue", "new/": ""})
 	checkTargets(t, table.ByAppID["/g"], "10.0.0.1:2")
 
@@ -322,7 +321,7 @@ func TestBlueGreen(t *testing.T) {
 	checkTargets(t, build(Options{}, blue, green).ByAppID["/g"], "10.0.0.1:1")
 
 	b.RemoveApp("/blue")
-	checkRoutes(t, b.Build(testTime), map[string]core.PathID{"old/": "", "new/": "/green"})
+	checkRoutes(t, b.Build(), map[string]core.PathID{"old/": "", "new/": "/green"})
 }
 
 // T-13: Addresses are stable across releases, and collisions are reported.
@@ -350,9 +349,9 @@ func BenchmarkTaskChange(b *testing.B) {
 		}
 		builder.SetApp(large)
 	}
-	builder.Build(testTime)
+	builder.Build()
 	for b.Loop() {
 		builder.SetApp(large.Clone())
-		builder.Build(testTime)
+		builder.Build()
 	}
 }

@@ -107,7 +107,7 @@ func (c *gatewayCase) build(t *testing.T) *Table {
 		}
 		b.SetApp(state)
 	}
-	return b.Build(testTime)
+	return b.Build()
 }
 
 func (c *gatewayCase) checkReports(t *testing.T, table *Table) {

@@ -20,7 +20,7 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 	options := Options{Traefik: true, Reservations: []Reservation{{"/team", "*.test"}}}
 	random := rand.New(rand.NewPCG(1, 2))
 	b := newBuilder(options)
-	previous, previousWant := b.Build(testTime), build(options)
+	previous, previousWant := b.Build(), build(options)
 	for step := range 3000 {
 		for range 1 + random.IntN(2) {
 			id := ids[random.IntN(len(ids))]
@@ -46,7 +46,7 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 		for app := range b.Apps() {
 			fresh.SetApp(app)
 		}
-		got, want := b.Build(testTime), fresh.Build(testTime)
+		got, want := b.Build(), fresh.Build()
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: Build() = %+v, want %+v", step, got, want)
 		}
@@ -61,11 +61,11 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 func TestTaskChangeKeepsOtherRoutes(t *testing.T) {
 	changed := newApp("/a", 1, "0_VHOST=a")
 	b := newBuilder(Options{}, changed, newApp("/b", 2, "0_VHOST=b"))
-	before := b.Build(testTime)
+	before := b.Build()
 	changed = changed.Clone()
 	changed.Tasks = nil
 	b.SetApp(changed)
-	if after := b.Build(testTime); after.Routes[1] != before.Routes[1] {
+	if after := b.Build(); after.Routes[1] != before.Routes[1] {
 		t.Error("Build() created a new route for the unchanged app, want the previous route")
 	}
 }

@@ -57,7 +57,7 @@ func TestStaticServersExcludeOwnEndpoints(t *testing.T) {
 			VIPNetwork: netip.MustParsePrefix("11.0.0.0/8")},
 			newApp("/a", 1, "0_VHOST=a", "0_BACKEND_SERVER_OPTIONS=server s "+server), other)
 		b.SetHost("local.example", []netip.Addr{netip.MustParseAddr("127.0.0.2")})
-		table := b.Build(testTime)
+		table := b.Build()
 		if got := len(table.Routes[0].Backend.Targets) > 0; got != isUsed || got == (len(table.Problems) > 0) {
 			t.Errorf("server %s: used = %v with the problems %v, want used = %v", server, got, table.Problems, isUsed)
 		}
@@ -68,17 +68,17 @@ func TestStaticServersExcludeOwnEndpoints(t *testing.T) {
 func TestFixedPortExcludesOwnEndpoints(t *testing.T) {
 	options := Options{Traefik: true, OwnPorts: []uint16{9092}, OwnAddrs: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}
 	b := newBuilder(options, newApp("/a", 1, "traefik.frontend.rule=Host:a", "traefik.port=10002"))
-	checkProblems(t, b.Build(testTime))
+	checkProblems(t, b.Build())
 	b.SetApp(newApp("/b", 10002))
 	for range 2 { // The second table is an incremental update.
-		table := b.Build(testTime)
+		table := b.Build()
 		checkProblems(t, table, "/a : The server 10.0.0.1:10002 is not used")
 		if targets := table.Routes[0].Backend.Targets; len(targets) > 0 {
 			t.Errorf("Targets = %v, want none", targets)
 		}
 	}
 	b.RemoveApp("/b")
-	checkProblems(t, b.Build(testTime))
+	checkProblems(t, b.Build())
 }
 
 // An app that moves to a container network needs no permission for a fixed port, but its old tasks are still on the agent.

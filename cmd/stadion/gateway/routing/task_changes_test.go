@@ -49,7 +49,7 @@ func TestEditedTasksEqualReplacedTasks(t *testing.T) {
 		if editor.HasUnreadyTask() != hasUnready || !slices.Equal(slices.Sorted(slices.Values(editor.TaskIDs("0"))), ofInstance) {
 			t.Fatalf("step %d: the indexes of the editor do not match the tasks %+v", step, want)
 		}
-		if !reflect.DeepEqual(b.Build(testTime), newBuilder(Options{}, complete).Build(testTime)) {
+		if !reflect.DeepEqual(b.Build(), newBuilder(Options{}, complete).Build()) {
 			t.Fatalf("step %d: the tasks are %+v, want %+v", step, b.App("/a").Tasks, complete.Tasks)
 		}
 		if !reflect.DeepEqual(before.Tasks, beforeTasks) {

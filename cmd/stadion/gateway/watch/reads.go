@@ -347,6 +347,11 @@ func inheritHistory(state, previous *routing.AppState, isList bool) {
 		old := &previous.Tasks[at]
 		if task.Availability == core.Unproven && previous.AvailabilityOf(old) != core.Unproven {
 			task.Availability = core.Lapsed
+			if task.State == core.TaskStaging { // An adopted task is listed as staging until its engine reports it.
+				task.State = old.State
+				task.StartedAt = old.StartedAt
+				task.IPs = old.IPs
+			}
 		}
 		task.Health = cmp.Or(task.Health, old.Health)
 		task.WasHealthy = task.WasHealthy || old.WasHealthy

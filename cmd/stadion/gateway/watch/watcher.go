@@ -219,7 +219,7 @@ func (w *Watcher) publish(ctx context.Context) {
 	isNew := w.hasState && w.isChanged && !now.Before(w.rebuildAt)
 	if isNew {
 		w.removeSupersededTasks()
-		w.table, w.isChanged, w.saving.isDirty = w.builder.Build(now), false, true
+		w.table, w.isChanged, w.saving.isDirty = w.builder.Build(), false, true
 		w.rebuildAt = time.Now().Add(min(time.Duration(w.builder.RebuiltTasks())*rebuildPausePerTask, maxRebuildPause))
 		w.trackHosts()
 		w.startLookups(ctx, now)
