@@ -77,7 +77,7 @@ touch /usr/local/bin/stadion
 mount --bind "$1" /usr/local/bin/stadion
 hostname machine
 echo booted
-while :; do sleep 1000 & wait; done
+while :; do sleep 1000 & wait; done 2>/dev/null
 `
 
 var machineCount int
