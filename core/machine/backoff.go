@@ -2,12 +2,13 @@ package machine
 
 import (
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/offers"
 )
 
-// Tasks that are reported gone within goneWindowMs of each other count as a single failure. They most likely
-// disappeared together with their agent.
-const goneWindowMs = 1000
+// relaunchWindowMs is the time after a launch delay in which tasks of an earlier round cannot start another delay. The
+// waiting instances need this time to receive offers.
+const relaunchWindowMs = 5000
 
 // updateBackoff updates the launch delay after a status update has changed an instance. Marathon postpones the reset of
 // the delay whenever a launch makes progress, but Stadion does not (D-10).
@@ -29,10 +30,14 @@ func (m *Machine) updateBackoff(old, updated *core.Instance, u offers.StatusUpda
 	if old.Condition.IsTerminal() || !updated.Condition.IncreasesBackoff() {
 		return
 	}
-	if d, ok := m.st.Delay(ref); ok && updated.Condition == core.Gone && m.now < d.LastFailureAt+goneWindowMs {
-		return
+	// The delay grows once per round of launches, whereas Marathon multiplies it for every failed task (D-67). A task of
+	// an earlier round does not extend a running delay either, because a slow wave of failures would block all launches.
+	switch delay, hasFailed := m.st.Delay(ref); {
+	case !hasFailed || updated.Tasks[0].StagedAt > delay.IncreasedAt:
+		m.increaseBackoff(ref, spec.BackoffPolicy())
+	case m.now >= delay.Deadline()+relaunchWindowMs:
+		m.startDelay(ref, delay)
 	}
-	m.increaseBackoff(ref, spec.BackoffPolicy())
 }
 
 func (m *Machine) increaseBackoff(ref core.ConfigRef, policy core.Backoff) {
@@ -43,7 +48,14 @@ func (m *Machine) increaseBackoff(ref core.ConfigRef, policy core.Backoff) {
 	} else {
 		delay.Current = min(policy.Seconds*1000, limit)
 	}
-	delay.LastFailureAt, delay.Max = m.now, limit
+	delay.Max = limit
+	delay.IncreasedAt = m.now
+	m.startDelay(ref, delay)
+}
+
+// startDelay postpones the launches of a configuration by delay.Current from now.
+func (m *Machine) startDelay(ref core.ConfigRef, delay state.Delay) {
+	delay.LastFailureAt = m.now
 	m.st.SetDelay(ref, delay)
 	m.timers.set(timerBackoff, string(ref.Spec)+"@"+ref.ConfigChange.String(), delay.Deadline())
 }

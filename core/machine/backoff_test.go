@@ -49,21 +49,33 @@ func TestBackoffDelays(t *testing.T) {
 	}
 }
 
-// TestAgentLossIncreasesBackoffOnce checks that tasks that are lost with their agent increase the backoff only once (D-67).
-func TestAgentLossIncreasesBackoffOnce(t *testing.T) {
+// The delay grows once per round of launches, however many instances fail and however slowly (D-67).
+func TestBackoffGrowsOncePerRound(t *testing.T) {
+	for _, taskState := range []string{"TASK_GONE", "TASK_FAILED", "TASK_FINISHED"} {
+		for _, gap := range []time.Duration{0, 3 * time.Second} {
+			r := newRig(t)
+			r.put(`{"id":"/web","instances":15,"backoffFactor":2}`)
+			for _, want := range []float64{1000, 2000, 4000} {
+				for _, id := range r.launchAndRun("/web", "a") {
+					r.wait(gap)
+					r.status(id, taskState)
+				}
+				if got, _ := r.delay("/web"); got != want {
+					t.Errorf("%s every %v: delay = %v ms, want %v", taskState, gap, got, want)
+				}
+				r.wait(time.Minute)
+			}
+		}
+	}
+}
+
+func TestSlowWaveOfFailuresDoesNotPostponeLaunches(t *testing.T) {
 	r := newRig(t)
-	ids := r.deployRunning(`{"id":"/web","instances":15}`)
-	for _, id := range ids[:14] {
-		r.status(id, "TASK_GONE")
+	for _, id := range r.deployRunning(`{"id":"/web","instances":4}`) {
+		r.wait(600 * time.Millisecond)
+		r.status(id, "TASK_FAILED")
 	}
-	if got, _ := r.delay("/web"); got != 1000 {
-		t.Errorf("after 14 tasks that were gone together: %v ms", got)
-	}
-	r.wait(2 * time.Second)
-	r.status(ids[14], "TASK_GONE")
-	if got, _ := r.delay("/web"); got != 1150 {
-		t.Errorf("after one more, later: %v ms", got)
-	}
+	r.wantLaunches(4)
 }
 
 // A stored launch that never reached an agent is not a failure. The master's reconciliation response, which has no

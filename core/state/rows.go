@@ -89,6 +89,7 @@ func (b *HealthResults) Summary() (reported, alive bool) {
 // Delay is the launch delay of one configuration. Current and Max are in milliseconds.
 type Delay struct {
 	LastFailureAt core.Timestamp
+	IncreasedAt   core.Timestamp // only the failure of a later launch increases Current again
 	Current       float64
 	Max           float64
 }
