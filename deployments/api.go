@@ -75,6 +75,12 @@ type SpecView struct {
 	// ConstraintKills selects up to n instances whose removal keeps GROUP_BY constraints balanced. Its first argument
 	// is sorted in kill order. The function may be nil, and is called only when instances have to be stopped.
 	ConstraintKills func(live []*core.Instance, n int) []core.InstanceID
+	// CanLaunch returns false if a version is known not to launch at the moment. No instance is then stopped to make room
+	// for that version. The function may be nil, and is called only when instances would be stopped.
+	CanLaunch func(core.RunSpec) bool
+	// IsInMassLoss reports whether the engine of an unreachable instance has lost most of its instances, which suggests
+	// that they are still serving. The function may be nil.
+	IsInMassLoss func(*core.Instance) bool
 	// Canary is set if the target has not been promoted.
 	Canary *CanaryView
 	// WithdrawnWeight returns the canary weight that applied to an instance of an unpromoted version that is no longer

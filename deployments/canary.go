@@ -67,6 +67,10 @@ func nextCanary(v *SpecView) Decision {
 
 	oldNeeded := max(0, minHealthy-r.available) // healthy instances that the canaries cannot stand in for yet
 	stableCount := max(wantStable, min(countInstances(stable, isLive), oldNeeded))
+	if kept := min(countInstances(stable, isLive), desired-r.available); kept > stableCount && !v.canLaunchTarget() {
+		stableCount = kept
+		r.progress.waiting = max(1, r.progress.waiting)
+	}
 
 	isServing := func(i *core.Instance) bool { return isLive(i) && v.isAvailable(i) }
 	stableServing := countInstances(stable, isServing)

@@ -318,6 +318,10 @@ func (r *daemonRollout) replace(d *Decision) {
 	if v.Canary != nil {
 		allowed = min(allowed, v.Canary.Count-len(r.canaries))
 	}
+	if allowed > 0 && len(r.old)+len(r.crowded) > 0 && !v.canLaunchTarget() {
+		r.blocked++
+		return
+	}
 	// A waiting instance serves no traffic, so it is replaced at once unless the target version must not spread.
 	maySpread := v.Canary == nil && len(r.lost) < r.allowance()
 	var candidates []*core.Instance

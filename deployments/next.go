@@ -83,6 +83,9 @@ func (v *SpecView) isReady(i *core.Instance) bool {
 // isAvailable reports whether an instance is running, healthy and ready. Only such an instance counts as capacity.
 func (v *SpecView) isAvailable(i *core.Instance) bool { return v.isHealthy(i) && v.isReady(i) }
 
+// canLaunchTarget reports whether instances may be stopped to make room for the target version.
+func (v *SpecView) canLaunchTarget() bool { return v.CanLaunch == nil || v.CanLaunch(v.Target) }
+
 // progress counts the unfinished instances of an action by stage, in order to report what the action is waiting for.
 type progress struct {
 	waiting   int // waiting for an offer

@@ -21,7 +21,8 @@ import (
 // The following rules apply in addition:
 //
 //   - Old instances that are waiting for an offer or are unreachable are stopped immediately. They provide no capacity
-//     and must not return with the old definition.
+//     and must not return with the old definition. In a mass loss, the unreachable ones are stopped last instead.
+//   - While the target version cannot launch, only old instances that have already been replaced are stopped.
 //   - An instance no longer counts as stopping once its engine has accepted its deletion, provided that a replacement
 //     may overlap with it. The upgrade can therefore finish while such instances are still terminating. See MayOverlap.
 //   - A new instance that has failed keeps its goal and is relaunched. It counts as started, but not as healthy.
@@ -37,6 +38,9 @@ import (
 func nextRestart(v *SpecView) Decision {
 	r := countRollout(v)
 	d := Decision{Stop: r.inactive, RecheckAt: cmp.Or(r.watch.recheckAt, r.minReady.recheckAt)}
+	if r.ready >= r.desired {
+		d.Stop = append(d.Stop, r.massLost...)
+	}
 	kill := r.killBudget()
 	d.Start = r.startBudget()
 	if r.isDone() && len(d.Stop) == 0 {
@@ -54,6 +58,10 @@ func nextRestart(v *SpecView) Decision {
 		} else {
 			d.Start = 1 // exceed the capacity by one
 		}
+	}
+	if replaced := max(0, r.old+r.available-r.desired); kill > replaced && !v.canLaunchTarget() {
+		kill = replaced
+		r.progress.waiting = max(1, r.progress.waiting)
 	}
 	if kill > 0 || surplus > 0 {
 		d.Stop = r.pickVictims(v, kill, surplus, killRequested, d.Stop)
@@ -83,6 +91,7 @@ type rolloutCounts struct {
 	stopping          int // old and new instances that are being stopped
 	stoppingUnhealthy int // stopping instances that are old and were unhealthy
 	inactive          []core.InstanceID
+	massLost          []core.InstanceID // old instances that are unreachable in a mass loss
 	progress          progress
 }
 
@@ -162,6 +171,8 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 		if ready && v.isWatched() {
 			r.watch.add(v, i)
 		}
+	case i.Condition == core.Unreachable && i.Reservation == nil && v.IsInMassLoss != nil && v.IsInMassLoss(i):
+		r.massLost = append(r.massLost, i.ID)
 	case !i.Condition.IsActive() || i.Condition == core.Unreachable:
 		r.inactive = append(r.inactive, i.ID)
 	default:

@@ -159,7 +159,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 	switch reason := s.WaitingFor; {
 	case reason == "connection", reason == "safe-mode":
 		return withReasonText(core.Advice{Label: "Show cluster", Verb: core.AdviceShowCluster})
-	case reason == "target":
+	case reason == "target" && s.Target != nil:
 		return s.diagnoseTarget()
 	case reason == "role":
 		return withReasonText(s.newAdvice("Edit role", core.AdviceEdit, "role"))

@@ -172,6 +172,10 @@ type situation struct {
 	inCurrentStep bool                 // the current step has an unfinished action for the spec
 	next          deployments.Decision // the next decision for that action
 
+	// obstacle is set if the action keeps old instances because their replacements cannot launch.
+	obstacle     WaitingFor
+	obstacleText string
+
 	blocker *situation // another spec that the current step is waiting for
 
 	firstWaiting    *core.Instance // first instance that waits for an offer
@@ -288,11 +292,23 @@ func (s *situation) findDeployment() {
 			b.Specs = append(b.Specs, a.Spec)
 		}
 		if a.Spec == s.Spec {
-			s.next = deployments.Next(a, observed.ActionView(s.view, s.now, a, d))
+			v := observed.ActionView(s.view, s.now, a, d)
+			v.CanLaunch = s.canLaunch
+			s.next = deployments.Next(a, v)
 			s.inCurrentStep = !s.next.Done
 		}
 	}
 	s.BlockedBy = b
+}
+
+// canLaunch implements SpecView.CanLaunch, and records the obstacle.
+func (s *situation) canLaunch(spec core.RunSpec) bool {
+	reason, text := observed.LaunchObstacle(s.view, &s.cfg, spec)
+	if reason != "" {
+		s.obstacle = WaitingFor(reason)
+		s.obstacleText = "the running instances are kept because their replacements cannot launch: " + text
+	}
+	return reason == ""
 }
 
 // groupInstances sorts the instances into the instanceGroup fields of s. While a deployment step is acting on the spec,

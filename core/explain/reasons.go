@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/observed"
 	"stadion/core/redact"
 	"stadion/core/state"
 	"stadion/deployments"
@@ -80,7 +81,11 @@ func Reasons() (names []WaitingFor) {
 // findWaitReason sets WaitingFor and Text from the first reason that applies.
 func (s *situation) findWaitReason() {
 	for _, r := range waitReasons() {
-		if text := r.describe(s); text != "" {
+		text := r.describe(s)
+		if text == "" && r.name == s.obstacle && s.firstWaiting == nil {
+			text = s.obstacleText
+		}
+		if text != "" {
 			s.WaitingFor, s.Text = r.name, text
 			// Always mention outdated instances, even if another reason takes precedence. They are not reported
 			// anywhere else.
@@ -154,12 +159,6 @@ func (s *situation) isBlockedBy(mode state.SafeMode) bool {
 		return affects(s.unconfirmed) || affects(s.unreachable) || affects(s.terminating) || affects(s.unhealthy) ||
 			needsEngine && slices.Equal(s.Engines, []string{mode.Engine.String()})
 	}
-	if s.inCurrentStep {
-		a, _ := s.deployment.CurrentActionOn(s.Spec)
-		if a.Kind == core.ActionRestart && s.view.PausesUpgrade(mode, s.Spec) {
-			return true
-		}
-	}
 	if mode.Cause == state.CauseHealthChecks {
 		return affects(s.unhealthy)
 	}
@@ -179,10 +178,9 @@ func (s *situation) quotaExhausted() string {
 	if s.firstWaiting == nil || s.firstWaiting.Reservation != nil || s.launchSpec == nil || !s.canRunOn(core.Mesos) {
 		return ""
 	}
-	const precision = 0.0005 // Mesos rounds amounts to three decimal places.
 	requested := core.RequestedResources(s.launchSpec)
 	for _, q := range s.view.Connection(core.Mesos).Quotas[s.Role] {
-		if needed := *requested.Field(q.Resource); needed > 0 && q.Consumed+needed > q.Limit+precision {
+		if needed := *requested.Field(q.Resource); needed > 0 && q.Consumed+needed > q.Limit+observed.QuotaPrecision {
 			return fmt.Sprintf("the Mesos quota of role %s limits %s to %s, of which %s is in use, and an instance needs %s; "+
 				"raise the quota or use fewer resources in this role, because more agents would not help", s.Role, q.Resource,
 				offers.FormatScalar(q.Limit), offers.FormatScalar(q.Consumed), offers.FormatScalar(needed))

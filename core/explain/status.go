@@ -265,7 +265,7 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusPaused, tally
 	case isWaiting:
 		return core.StatusWaiting, tally
-	case tally.Waiting > 0:
+	case tally.Waiting > 0, isDeploying && isUpgradeBlocked(v, cfg, d, spec, now):
 		return core.StatusBlocked, tally
 	case isDeploying && core.UnpromotedCanary(spec) != nil && isReadyToPromote(v, d, id, now):
 		if tally.Starting > 0 { // instances of the stable version
@@ -317,6 +317,23 @@ func isSettled(v *state.View, spec core.RunSpec) bool {
 func isReadyToPromote(v *state.View, d *core.Deployment, id core.PathID, now core.Timestamp) bool {
 	a, isCurrent := d.CurrentActionOn(id)
 	return isCurrent && !d.Paused() && deployments.Next(a, observed.ActionView(v, now, a, d)).Waiting == deployments.ForPromotion
+}
+
+// isUpgradeBlocked reports whether a deployment keeps the old instances of a spec because their replacements cannot
+// launch. The first read of a secret gets the same grace period as a wait for offers.
+func isUpgradeBlocked(v *state.View, cfg *offers.Config, d *core.Deployment, spec core.RunSpec, now core.Timestamp) bool {
+	a, _ := d.CurrentActionOn(spec.SpecID())
+	if a.Kind != core.ActionRestart || now.Sub(d.StepStartedAt) < offerGracePeriod {
+		return false
+	}
+	if reason, _ := observed.LaunchObstacle(v, cfg, spec); reason == "" {
+		return false
+	}
+	s := situation{view: v, cfg: *cfg}
+	view := observed.ActionView(v, now, a, d)
+	view.CanLaunch = s.canLaunch
+	deployments.Next(a, view)
+	return s.obstacle != ""
 }
 
 func isStalledOn(v *state.View, d *core.Deployment, id core.PathID) bool {

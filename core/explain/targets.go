@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 
 	"stadion/core"
@@ -77,7 +78,7 @@ func (s *situation) unavailableTarget() string {
 
 // diagnoseTarget returns the diagnosis for a bound app that waits for its target.
 func (s *situation) diagnoseTarget() core.Diagnosis {
-	d := core.Diagnosis{Sentence: format.Sentence(s.unavailableTarget()),
+	d := core.Diagnosis{Sentence: format.Sentence(cmp.Or(s.unavailableTarget(), s.obstacleText)),
 		Outlook: "It will start automatically when a task of that app is available."}
 	switch id := string(s.Target.ID); s.Target.State {
 	case TargetUnavailable, TargetSuspended:

@@ -10,7 +10,7 @@ const (
 
 // checkTracker tracks the health checks that the server runs against the tasks of one engine. Its purpose is to
 // distinguish failing tasks from an outage, in which the leader cannot reach the tasks. A check is silent if its last
-// probe got no response at all. A check is tracked only after its first response, so a new version that hangs does not
+// probe could not reach the host. A check is tracked only after its first response, so a new version that hangs does not
 // look like an outage.
 //
 // The checks are counted by group, because a user can create any number of checks, instances and apps.
@@ -171,10 +171,13 @@ func (m *Machine) updateCheckOutage(c *connection) {
 func (m *Machine) canKillUnhealthy(i *core.Instance, k probeKey, hc core.HealthCheck, outcome ProbeOutcome) bool {
 	c := m.connectionOf(i)
 	t := &c.checks
+	spec, _ := m.specFor(i)
 	switch {
 	case !c.canKill(): // the kill would be sent later, when the task may be healthy again
 		return false
 	case m.inMassLoss(c) && m.st.HasWaiting(i.Spec): // the remaining agents may have no room for a replacement
+		return false
+	case !m.canLaunch(m.withCurrentEngine(spec, i)): // the task may still recover
 		return false
 	case outcome != ProbeUnanswered:
 		return true

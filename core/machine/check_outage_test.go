@@ -119,14 +119,14 @@ func TestOrdinaryFailuresAreNotAnOutage(t *testing.T) {
 	})
 }
 
-func TestCheckOutagePausesUpgrade(t *testing.T) {
+func TestCheckOutageDoesNotHoldUpgrade(t *testing.T) {
 	r := newRig(t)
 	ids := r.healthyApps(3)
 	r.probeRounds(1, ids, ProbeUnanswered)
 	r.change(core.Change{Restart: []core.PathID{"/web"}})
-	r.wantLaunches(0)
-	r.probeRounds(1, ids, ProbeHealthy)
 	r.wantLaunches(4)
+	r.wantKills(r.probeRounds(5, ids, ProbeUnanswered), 0)
+	r.wantSafeModes("mesos health-checks")
 }
 
 // A kill that cannot be sent is not saved for later, when the task may be healthy again.
@@ -180,11 +180,11 @@ func TestSilenceOfOneAgentIsNotAnOutage(t *testing.T) {
 	r.wantSafeModes("")
 }
 
-func TestCheckOutageDoesNotPauseAppWithoutChecks(t *testing.T) {
+func TestSafeModePausesOnlyAutomaticDrains(t *testing.T) {
 	r := newRig(t)
-	r.deployRunning(`{"id":"/plain"}`)
 	r.probeRounds(1, r.healthyApps(3), ProbeUnanswered)
-	r.wantSafeModes("mesos health-checks")
-	r.change(core.Change{Restart: []core.PathID{"/plain"}})
-	r.wantLaunches(1)
+	r.mustRequest(BeginDrain{core.Drain{AgentID: "S-a", By: core.Author{User: core.CapacityUser}}})
+	r.wantLaunches(0)
+	r.mustRequest(BeginDrain{core.Drain{AgentID: "S-a"}})
+	r.wantLaunches(8)
 }

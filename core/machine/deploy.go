@@ -42,6 +42,7 @@ const (
 // specWork holds the pending work of reconciling apps and pods with their definitions.
 type specWork struct {
 	dirty              btree.Set[core.PathID] // specs that Settle must reconcile
+	unlaunchable       btree.Set[core.PathID] // specs for which canLaunch was false since their last reconciliation
 	lastReconciled     map[core.PathID]core.Timestamp
 	needsOutdatedCount map[core.PathID]bool // specs to check for outdated instances
 	scheduledInSettle  int                  // number of instances that the current Settle has scheduled
@@ -91,6 +92,7 @@ func (m *Machine) settleSpecs() {
 				return
 			}
 			m.specs.dirty.Delete(id)
+			m.specs.unlaunchable.Delete(id)
 			if !m.isRateLimited(id) {
 				m.batchLimit.Spend(reconcileEffort)
 				m.settleSpec(id)
@@ -183,15 +185,10 @@ func (m *Machine) completeAction(d *core.Deployment, a core.Action) {
 	m.deploys.completedActions[d.ID][a.Spec] = true
 }
 
-// nextDecision returns the decision of deployments.Next. If safe mode has paused the upgrade, the decision starts and
-// stops no instances.
+// nextDecision returns the decision of deployments.Next, which stops no instance whose replacement cannot launch.
 func (m *Machine) nextDecision(a core.Action, v *deployments.SpecView) deployments.Decision {
-	dec := deployments.Next(a, v)
-	if a.Kind == core.ActionRestart && m.isUpgradePaused(a.Spec) {
-		// Start no instances either, because the decision's starts assume that its stops are carried out.
-		dec.Stop, dec.Replace, dec.Start = nil, nil, 0
-	}
-	return dec
+	v.CanLaunch = m.canLaunch
+	return deployments.Next(a, v)
 }
 
 // applyDecision stops and schedules instances as a decision specifies.

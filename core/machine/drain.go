@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"stadion/core"
-	"stadion/deployments"
 )
 
 // maxDrains is the maximum number of stored drains. A limit is needed because drains can accumulate. If an agent never
@@ -85,8 +84,8 @@ func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 	}
 	a := core.Action{Kind: core.ActionRestart, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
 	v := m.specView(a, nil)
-	v.IsDraining = func(i *core.Instance) bool { return m.st.DrainOf(i) != nil }
-	dec := deployments.Next(a, v)
+	v.IsDraining = m.st.MustLeaveAgent
+	dec := m.nextDecision(a, v)
 	if m.stopInstances(id, dec.Stop, "Draining", false) && dec.Start > 0 {
 		m.scheduleInstances(spec, dec.Start)
 	}
@@ -96,21 +95,17 @@ func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 	return true
 }
 
-// mustLeaveDrainedAgents reports whether a drain affects an instance of a spec. It returns false if one of the drained
-// agents belongs to an engine in safe mode, so that the instances are moved only after safe mode has ended.
-func (m *Machine) mustLeaveDrainedAgents(id core.PathID) (found bool) {
+// mustLeaveDrainedAgents reports whether a drain affects an instance of a spec. It ignores the drains that safe mode has
+// paused.
+func (m *Machine) mustLeaveDrainedAgents(id core.PathID) bool {
 	if !m.st.HasDrains() {
 		return false
 	}
 	m.batchLimit.Spend(m.st.Counts(id).Instances / instancesPerEffort)
 	for i := range m.st.InstancesOf(id) {
-		if m.st.DrainOf(i) == nil {
-			continue
+		if m.st.MustLeaveAgent(i) {
+			return true
 		}
-		if m.st.InSafeMode(i.Agent.Engine) {
-			return false
-		}
-		found = true
 	}
-	return found
+	return false
 }

@@ -166,14 +166,14 @@ func (m *Machine) rollBackFailedMove(i *core.Instance, status *core.TaskStatus) 
 }
 
 // rollBackStalledMove rolls a move back if one of its actions has made no progress within the timeout. The timeout does
-// not run while old instances are terminating or while safe mode pauses the upgrade, because a rollback would not help
+// not run while old instances are terminating or while an engine is in safe mode, because a rollback would not help
 // in those cases.
 func (m *Machine) rollBackStalledMove(d *core.Deployment, a core.Action, dec deployments.Decision) {
 	if !d.IsMove() || dec.Done {
 		return
 	}
 	progress := m.deploys.stalls[stallKey{d.ID, a.Spec}]
-	if dec.Waiting == deployments.ForKill || m.isUpgradePaused(a.Spec) {
+	if dec.Waiting == deployments.ForKill || slices.ContainsFunc(m.appendEnginesOf(nil, a.Spec), m.st.InSafeMode) {
 		progress.timeoutRestartedAt = m.now
 	}
 	if m.now < max(progress.since, progress.timeoutRestartedAt).Add(ms(d.Move.WatchMs+d.Move.TimeoutMs)) {

@@ -17,7 +17,7 @@ import (
 //	mass loss (mass_loss.go)          replacing unreachable instances     on recovery, or after SafeModeTimeoutMs
 //	silent checks (check_outage.go)   killing tasks that do not respond   on recovery, or after SafeModeTimeoutMs
 //
-// The last two causes also pause upgrades, and all three pause drains.
+// The last two causes also pause automatic drains. They never hold a change that a user requested, which may be the fix.
 
 const (
 	confirmTimeoutMs      = 5000   // time allowed for confirming a master before safe mode is reported
@@ -44,6 +44,7 @@ func (m *Machine) unconfirmMaster(c *connection, isNewFramework bool) {
 	c.master.unconfirmed, c.master.agents = !isNewFramework, make(map[string]bool)
 	c.master.atRisk, c.losses.accepted = m.inMassLoss(c), false // the tasks of a mass loss may still be running
 	m.timers.set(timerSafeMode, string(c.engine), m.now+confirmTimeoutMs)
+	m.recheckUnlaunchable()
 }
 
 // confirmMaster marks the master as belonging to the right cluster. The tasks that it did not know are reconciled
@@ -220,9 +221,4 @@ func (m *Machine) leaveSafeMode(id uint64, cmd LeaveSafeMode) {
 	}
 	m.publishSafeModes()
 	m.reply(id, nil, nil)
-}
-
-// isUpgradePaused reports whether safe mode pauses the rolling upgrades of a spec.
-func (m *Machine) isUpgradePaused(spec core.PathID) bool {
-	return slices.ContainsFunc(m.st.SafeModes(), func(s state.SafeMode) bool { return m.st.PausesUpgrade(s, spec) })
 }

@@ -232,8 +232,8 @@ func TestMassLossOverFailover(t *testing.T) {
 	}
 }
 
-// TestNoUpgradeInMassLoss checks that surviving instances are not stopped while their replacements cannot be launched.
-func TestNoUpgradeInMassLoss(t *testing.T) {
+// An upgrade continues in a mass loss. It stops the unreachable instances last, because they may still be serving.
+func TestUpgradeInMassLoss(t *testing.T) {
 	r := newRig(t)
 	r.resident(db)
 	for _, id := range r.deployRunning(`{"id":"/web","instances":30}`) {
@@ -241,14 +241,12 @@ func TestNoUpgradeInMassLoss(t *testing.T) {
 	}
 	before := r.ids("/web")
 	_, b := r.change(core.Change{Restart: []core.PathID{"/db", "/web"}})
-	if now := r.ids("/web"); !slices.Equal(now, before) {
-		t.Errorf("found %d instances in addition to the %d that were not stopped", len(now)-len(before), len(before))
-	}
-	if b.add(r.wait(time.Minute)); len(kills(b)) > 0 || r.explain("/db").WaitingFor != "safe-mode" {
-		t.Errorf("kills %v; %s", kills(b), r.explain("/db").Text)
-	}
-	if _, b, _ = r.request(LeaveSafeMode{}); !slices.Contains(kills(b), r.get(r.ids("/db")[0]).Tasks[0].ID) {
-		t.Errorf("kills afterwards: %v", kills(b))
+	r.wantKills(len(kills(b)), 1)
+	r.wantKills(len(kills(r.status(before[0], "TASK_RUNNING"))), 0)
+	r.wantSafeModes("mesos mass-loss")
+	r.launchAndRun("/web", "b")
+	if goal := r.get(before[1]).Goal; goal != core.GoalDecommissioned {
+		t.Errorf("goal of a replaced instance = %v, want Decommissioned", goal)
 	}
 }
 

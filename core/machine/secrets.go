@@ -49,6 +49,7 @@ func (m *Machine) handleSecretReport(r SecretReport) {
 	}
 	if status, _ := m.st.SecretStatus(source); r.IsEvicted || status.IsAvailable != old.IsAvailable {
 		m.queue.RecheckSecrets()
+		m.recheckUnlaunchable()
 	}
 }
 
@@ -96,6 +97,7 @@ func (m *Machine) setAccess(c *connection, access *core.MesosAccess) {
 		return
 	}
 	m.queue.RecheckSecrets()
+	m.recheckUnlaunchable()
 	if access != nil && after != "" {
 		m.log(true, "", "%s", after)
 	}

@@ -58,7 +58,7 @@ func addCanaryView(st *state.View, v *deployments.SpecView) {
 			spec, _ := specOf(i)
 			return core.UnpromotedCanary(spec) == nil
 		},
-		IsDrained: func(i *core.Instance) bool { return st.DrainOf(i) != nil && !st.InSafeMode(i.Agent.Engine) },
+		IsDrained: st.MustLeaveAgent,
 	}
 	v.Canary.StableSpec, _ = StableVersion(st, v.Target)
 }

@@ -7,9 +7,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"stadion/core/machine"
@@ -55,8 +57,8 @@ func probeTCP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, 
 	return machine.ProbeHealthy, ""
 }
 
-// outcomeOfError classifies an error that occurred before an HTTP response arrived. Apart from a timeout and a failure
-// to find the host, every error was caused by data from the other side, such as a reset or an invalid TLS handshake.
+// outcomeOfError classifies an error that occurred before a connection was established. A refusal or a reset proves
+// that the host is reachable.
 func outcomeOfError(err error) machine.ProbeOutcome {
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
 		return machine.ProbeFailed
@@ -86,8 +88,17 @@ func (p *Prober) get(ctx context.Context, probe *machine.Probe) (*http.Response,
 // probeHTTP runs an HTTP or HTTPS health check. Status codes from 200 to 399 are healthy. The body must also arrive
 // within the timeout.
 func (p *Prober) probeHTTP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
-	res, _, err := p.get(ctx, probe)
+	var isConnected atomic.Bool
+	trace := &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
+		if err == nil {
+			isConnected.Store(true)
+		}
+	}}
+	res, _, err := p.get(httptrace.WithClientTrace(ctx, trace), probe)
 	if err != nil {
+		if isConnected.Load() { // An accepted connection proves that the network works.
+			return machine.ProbeFailed, err.Error()
+		}
 		return outcomeOfError(err), err.Error()
 	}
 	defer res.Body.Close()

@@ -208,6 +208,9 @@ type Connection struct {
 	rejectedRoles map[string]string            // error message by rejected role; replaced, never modified
 }
 
+// RoleRejection returns the reason why the engine rejects a role, or "" if it does not.
+func (c Connection) RoleRejection(role string) string { return c.rejectedRoles[role] }
+
 // Gauges holds the machine's values for gauge metrics.
 type Gauges struct {
 	Kills, KillAttempts int            // instances being killed, and the kill attempts for them

@@ -40,10 +40,10 @@ func (s SafeMode) Describe(now core.Timestamp) string {
 		return message + "Nothing is launched or killed there. Check --master, or confirm that this is the right " +
 			"cluster with DELETE /v2/safemode, which launches all tasks again"
 	case CauseMassLoss:
-		message += "Unreachable instances are not replaced, and upgrades and drains are paused. " +
+		message += "Unreachable instances are not replaced, but deployments continue. " +
 			"Safe mode ends when most of the instances return"
 	case CauseHealthChecks:
-		message += "Unhealthy tasks are not killed, and upgrades and drains are paused. " +
+		message += "Tasks that cannot be reached are not killed, but deployments continue. " +
 			"Safe mode ends when most of the agents respond again"
 	}
 	return message + fmt.Sprintf(", in %v at the latest, or with DELETE /v2/safemode", remaining)
@@ -74,26 +74,18 @@ func (v *View) InSafeMode(e core.Engine) bool {
 	return slices.ContainsFunc(v.safeModes, func(s SafeMode) bool { return s.Engine == e })
 }
 
-// PausesUpgrade reports whether a safe mode pauses the rolling upgrades of a spec. Upgrades are paused if the spec has
-// a task on the affected engine. For CauseHealthChecks, the task must also have a check that the server runs.
-// CauseWrongCluster never pauses upgrades, because it already blocks all launches and kills.
-func (v *View) PausesUpgrade(s SafeMode, spec core.PathID) bool {
-	if s.Cause == CauseWrongCluster {
-		return false
-	}
-	for i := range v.InstancesOf(spec) {
-		if i.IsLaunched() && i.Agent != nil && i.Agent.Engine == s.Engine &&
-			(s.Cause != CauseHealthChecks || v.isCheckedByServer(i)) {
-			return true
-		}
-	}
-	return false
+// IsDrainPaused reports whether safe mode pauses a drain. A drain that a user requested is paused only while the
+// cluster may be the wrong one.
+func (v *View) IsDrainPaused(d *core.Drain) bool {
+	return slices.ContainsFunc(v.safeModes, func(s SafeMode) bool {
+		return s.Engine == d.Engine && (d.IsAutomatic() || s.Cause == CauseWrongCluster)
+	})
 }
 
-func (v *View) isCheckedByServer(i *core.Instance) bool {
-	spec, _ := v.SpecAt(i.Spec, i.Version)
-	app, isApp := spec.(*core.App)
-	return isApp && slices.ContainsFunc(app.HealthChecks, func(hc core.HealthCheck) bool { return hc.IsRunByServer() })
+// MustLeaveAgent reports whether a drain that is not paused is moving an instance off its agent.
+func (v *View) MustLeaveAgent(i *core.Instance) bool {
+	d := v.DrainOf(i)
+	return d != nil && !v.IsDrainPaused(d)
 }
 
 // MassLoss returns the mass loss that keeps an engine in safe mode, or nil.

@@ -1,0 +1,82 @@
+package observed
+
+import (
+	"cmp"
+	"fmt"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+// LaunchObstacle explains why a version of an app or pod could not be launched now, even on an empty agent. It returns
+// the name of a wait reason of package explain and a clause that starts in lower case. Both are empty if no obstacle is
+// known. A secret that has not been read yet is an obstacle.
+func LaunchObstacle(st *state.View, cfg *offers.Config, spec core.RunSpec) (reason, text string) {
+	engine, role, inst := launchPlace(st, cfg, spec)
+	if defect := offers.Compile(cfg, spec).Unsupported(inst); defect != "" {
+		return "definition", defect
+	}
+	connection := st.Connection(engine)
+	if !connection.Connected {
+		return "connection", "there is no connection to " + engine.String()
+	}
+	for _, mode := range st.SafeModes() {
+		if mode.Engine == engine && mode.Cause == state.CauseWrongCluster {
+			return "safe-mode", "safe mode is active: " + mode.Reason
+		}
+	}
+	if rejection := connection.RoleRejection(role); rejection != "" {
+		return "role", fmt.Sprintf("the master rejects role %s: %s", role, rejection)
+	}
+	requested := core.RequestedResources(spec)
+	for _, q := range connection.Quotas[role] {
+		if inst.Reservation == nil && *requested.Field(q.Resource) > q.Limit+QuotaPrecision {
+			return "quota", fmt.Sprintf("one instance needs more %s than the whole quota of role %s", q.Resource, role)
+		}
+	}
+	if problem := secretObstacle(st, cfg.Secrets, spec, engine); problem != "" {
+		return "secret", problem
+	}
+	if IsWaitingForTarget(st, spec) {
+		target, _ := core.TargetOf(spec)
+		return "target", fmt.Sprintf("it is bound to %s, which has no running, healthy and ready task", target)
+	}
+	return "", ""
+}
+
+// QuotaPrecision is the tolerance for comparisons with a quota. Mesos rounds amounts to three decimal places.
+const QuotaPrecision = 0.0005
+
+// launchPlace returns the engine and role of the next launch of a spec, and an instance that represents the launch. An
+// instance with volumes keeps its engine and role.
+func launchPlace(st *state.View, cfg *offers.Config, spec core.RunSpec) (core.Engine, string, *core.Instance) {
+	if spec.IsResident() {
+		for i := range st.InstancesOf(spec.SpecID()) {
+			if i.Goal == core.GoalRunning && i.HoldsData() {
+				return i.Agent.Engine, i.Role, i
+			}
+		}
+	}
+	return cfg.EngineOf(spec), spec.SpecRole(), &core.Instance{}
+}
+
+// secretObstacle explains why the secrets of a spec cannot be delivered, or returns "". The policy may be nil.
+func secretObstacle(st *state.View, policy *offers.SecretPolicy, spec core.RunSpec, engine core.Engine) string {
+	secrets := offers.SecretsOf(spec)
+	if policy == nil || len(secrets) == 0 {
+		return ""
+	}
+	if v := policy.CheckLaunch(spec.SpecID(), spec, engine == core.Mesos); len(v) > 0 {
+		return v[0].Path + ": " + v[0].Errors[0]
+	}
+	if problem := policy.CheckMesos(st.Connection(engine).Access); engine == core.Mesos && problem != "" {
+		return problem
+	}
+	for name, source := range policy.ReadSources(secrets) {
+		if status, _ := st.SecretStatus(source.String()); !status.IsAvailable {
+			return fmt.Sprintf("the secret %s (%s) is unavailable: %s", name, source, cmp.Or(status.Error, "it has not been read yet"))
+		}
+	}
+	return ""
+}
