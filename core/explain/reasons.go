@@ -49,6 +49,7 @@ func waitReasons() []waitReason {
 		{"reservation", (*situation).volumesGone},
 		{"definition", (*situation).invalidDefinition},
 		{"quota", (*situation).quotaExhausted},
+		{"resources", (*situation).yieldsToService},
 		{"offers", (*situation).noOffers},
 		{"resources", (*situation).noMatchingAgent},
 		{"reconciliation", (*situation).unknownToMaster},
@@ -277,6 +278,26 @@ func (s *situation) invalidDefinition() string {
 		return ""
 	}
 	return "its definition cannot be launched: " + s.defect
+}
+
+// yieldsToService reports that a job run would fit on an agent whose resources a waiting app or pod has claimed.
+func (s *situation) yieldsToService() string {
+	if !s.Spec.IsRun() || len(s.FittingHosts) == 0 {
+		return ""
+	}
+	for _, last := range s.view.Stats(s.Spec).LastRejected() {
+		o, isOffer := last.Offer.(*offers.Offer)
+		if !isOffer || last.ClaimedBy == "" || o.Agent.Host != s.FittingHosts[0] {
+			continue
+		}
+		service := "another app or pod"
+		if s.canView(last.ClaimedBy) {
+			service = string(last.ClaimedBy)
+		}
+		return fmt.Sprintf("the free resources of %s are held for a waiting instance of %s, because services come before new runs",
+			o.Agent.Host, service)
+	}
+	return ""
 }
 
 func (s *situation) noOffers() string {

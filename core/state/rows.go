@@ -181,6 +181,8 @@ type LastOffer struct {
 	Reasons []uint8
 	At      core.Timestamp
 	Number  int // sequence number among the rejections of the class
+	// ClaimedBy is a waiting app or pod for which resources of the offer were kept from job runs. It may be empty.
+	ClaimedBy core.PathID
 }
 
 // Readiness is the last readiness result of a task in a running deployment.

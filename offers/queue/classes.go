@@ -146,7 +146,7 @@ func (q *Queue) rejectForClass(class *schedulingClass, held *heldOffer, rej *rej
 		class.stats.LastOffers = make(map[string]state.LastOffer)
 	}
 	storeLastOffer(class.stats.LastOffers, state.LastOffer{Offer: held.remainder(), Reasons: rej.reasons, At: q.planner.Now(),
-		Number: class.rejections}, held.offer.Agent.ID)
+		Number: class.rejections, ClaimedBy: held.claims.spec}, held.offer.Agent.ID)
 	class.dirty, q.dirty = true, true
 }
 

@@ -86,6 +86,7 @@ func (q *Queue) launchDaemon(d *daemon, need *offers.Need, held *heldOffer, isNe
 	}
 	if len(res.Operations) == 0 {
 		q.recordMisfit(need, held, res.Reasons)
+		held.claims.daemons = append(held.claims.daemons, claimant{inst: inst, need: need})
 		return false
 	}
 	q.st.DropDaemonMisfit(inst.ID)

@@ -15,6 +15,8 @@ of them (spread.go).
 Daemons are matched before these three steps. Each instance of a daemon belongs to one agent and is created when that
 agent first sends an offer (daemons.go, daemons_match.go).
 
+Job runs do not get the resources that a waiting app or pod needs (claims.go).
+
 Launch tokens limit the launch rate (launch_rate_limit.go). Agents on which launches fail are avoided for a while (penalty.go). An
 instance may wait briefly for an agent whose GROUP_BY value no other instance uses (unused_values.go). Rejections are
 counted for /v2/queue (stats.go). The queue requests no offers for instances that are waiting for a secret (secrets.go)

@@ -24,6 +24,7 @@ type heldOffer struct {
 	reservationIDs   []string // IDs of this framework's reservations in the offer
 	free             []offers.Resource
 	rejections       map[*schedulingClass]*rejection // rejections by classes with a placement strategy
+	claims           offerClaims
 	ops              []offers.Operation
 	skippedBy        []turn // the candidates that may still need the offer if no better agent has room
 }

@@ -29,6 +29,7 @@ func (q *Queue) Match() {
 	}
 	q.tryHeldOffers(scoringDone)
 	q.answerHeldOffers()
+	q.claimants = claimants{}
 }
 
 // tryHeldOffers matches as many held offers as the batch allows.
@@ -63,7 +64,7 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 
 // answerHeldOffers accepts the offers that have operations, and declines those that no waiting spec can use.
 func (q *Queue) answerHeldOffers() {
-	var unused []*heldOffer
+	var unused, claimed []*heldOffer
 	kept := q.held[:0]
 	for _, held := range q.held {
 		switch {
@@ -71,6 +72,8 @@ func (q *Queue) answerHeldOffers() {
 			q.recordLastOffer(held.offer, held.free)
 			q.planner.AddCall(held.engine, offers.Accept{OfferIDs: []string{held.offer.ID}, AgentID: held.offer.Agent.ID,
 				Operations: held.ops})
+		case held.isTried && len(held.skippedBy) == 0 && held.claims.spec != "":
+			claimed = append(claimed, held)
 		case held.isTried && len(held.skippedBy) == 0:
 			unused = append(unused, held)
 		default:
@@ -80,6 +83,9 @@ func (q *Queue) answerHeldOffers() {
 	}
 	clear(q.held[len(kept):])
 	q.held = kept
+	if len(claimed) > 0 {
+		q.decline(claimed, new(claimedDeclineSeconds))
+	}
 	if q.daemons.Len() > 0 {
 		unused = q.declineIdle(unused)
 	}
@@ -188,8 +194,13 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 		q.prefersOtherAgent(p, inst, need, held) {
 		return nil, false
 	}
+	free := held.free
+	isRun := p.template != nil
+	if isRun {
+		free = q.unclaimed(held)
+	}
 	need.Instance = inst
-	res := offers.TryMatch(held.config, q.planner.Now(), q.rnd, held.offer, held.free, need)
+	res := offers.TryMatch(held.config, q.planner.Now(), q.rnd, held.offer, free, need)
 	q.batchLimit.Spend(need.Compiled.TakeCost())
 	if res.Problem != "" && q.planner.Now() >= p.warnedAt+warnIntervalMs {
 		p.warnedAt = q.planner.Now()
@@ -201,6 +212,10 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 		return reasons, false
 	}
 	q.markStatsDirty(p)
+	if !isRun {
+		p.claimUse = claimUse{}
+		held.claims.isCurrent = false
+	}
 	p.stats.Processed++
 	p.stats.LastUsed = q.planner.Now()
 	held.ops = append(held.ops, res.Operations...)

@@ -192,7 +192,7 @@ func (a *placement) scoreOffers(pending *pendingSpec) scoredOffers {
 	}
 	ranked := scoredOffers{accumulate: offers.AccumulatesScores(pending.strategy), score: func(held *heldOffer) float64 {
 		if pending.strategy == offers.PlaceWithRuns {
-			return float64(q.runs.onAgent[held.offer.Agent.ID])
+			return float64(q.runs.onAgent[held.offer.Agent.ID].count())
 		}
 		return offers.Score(pending.strategy, q.rnd, held.offer, held.free, needs[held.offer.Role])
 	}}

@@ -69,6 +69,7 @@ type Queue struct {
 	planner    Planner
 
 	waiting         btree.Map[core.PathID, *pendingSpec] // all specs with a waiting instance
+	services        btree.Map[core.PathID, *pendingSpec] // the waiting specs that are not job runs
 	ready           int                                  // number of waiting specs that have an undelayed instance
 	lastServed      core.PathID                          // last spec served by the round robin
 	classes         btree.Map[string, *schedulingClass]  // ready specs, grouped by their requirements
@@ -86,6 +87,7 @@ type Queue struct {
 	haveSecretsChanged bool // see RecheckSecrets
 
 	runs       runCounts
+	claimants  claimants
 	daemons    btree.Map[core.PathID, *daemon] // daemons are tracked here instead of in the waiting field
 	templates  map[templateKey]*runTemplate
 	penalties  map[penaltyKey]*agentPenalty
@@ -98,6 +100,7 @@ type Queue struct {
 // New returns an empty queue. Call UpdateInstance to fill it. The queue writes only statistics and penalties to st.
 func New(cfg Config, st *state.State, batchLimit *state.BatchLimit, rnd *rand.Rand, p Planner) *Queue {
 	return &Queue{cfg: cfg, st: st, batchLimit: batchLimit, rnd: rnd, planner: p, tokens: cfg.LaunchTokens,
+		runs:      runCounts{agentOf: make(map[core.InstanceID]string), onAgent: make(map[string]*agentRuns)},
 		penalties: make(map[penaltyKey]*agentPenalty), agents: make(map[string]knownAgent),
 		templates: make(map[templateKey]*runTemplate), agentCounts: make(map[core.PathID]*agentCounts)}
 }
@@ -139,6 +142,7 @@ type pendingSpec struct {
 	agentSearch   agentSearch                       // see awaitsUnusedValue
 	limit         agentLimit                        // see prefersOtherAgent
 	stats         state.QueueStats                  // rejected offers since the spec entered the queue
+	claimUse      claimUse
 	dirty         bool
 	publishedAt   core.Timestamp
 	warnedAt      core.Timestamp // when a matching problem was last logged
@@ -175,6 +179,9 @@ func (q *Queue) updateWaiting(old, inst *core.Instance) {
 		pending = newPendingSpec(inst.Spec, q.strategyOf(inst.Spec))
 		pending.rank = q.rank(inst.Spec)
 		q.waiting.Set(inst.Spec, pending)
+		if !inst.Spec.IsRun() {
+			q.services.Set(inst.Spec, pending)
+		}
 		q.DropStats(inst.Spec) // a new launch attempt starts with empty statistics
 		q.planner.DropStatsAt(inst.Spec, 0)
 	case !isWaiting && queued:
@@ -206,6 +213,7 @@ func (q *Queue) updateWaiting(old, inst *core.Instance) {
 // remove takes a spec out of the queue. Its statistics remain visible for statsRetentionMs.
 func (q *Queue) remove(pending *pendingSpec) {
 	q.waiting.Delete(pending.spec)
+	q.services.Delete(pending.spec)
 	pending.removed = true
 	q.releaseAgentCounts(pending.spec)
 	q.releaseTemplate(pending)

@@ -1,32 +1,82 @@
 package queue
 
-import "stadion/core"
+import (
+	"github.com/tidwall/btree"
 
-// runCounts tracks how many runs each agent has, for offers.PlaceWithRuns. It stays empty unless agents are dedicated to
-// runs.
+	"stadion/core"
+)
+
+// minRunPatienceMs is the age up to which every run is expected to finish soon.
+const minRunPatienceMs = 30000
+
+// runCounts tracks the launched runs of each agent.
 type runCounts struct {
 	agentOf map[core.InstanceID]string // agent ID of each launched run
-	onAgent map[string]int             // by agent ID; has no zero entries
+	onAgent map[string]*agentRuns      // by agent ID; has no entries without runs
 }
 
-// countRun updates the number of runs on an agent after an instance has changed or has been removed.
+// agentRuns holds the launched runs of one agent.
+type agentRuns struct {
+	runs      btree.Map[core.InstanceID, *launchedRun]
+	longestMs core.Timestamp // duration of the longest run that has finished since the agent last had no runs
+}
+
+type launchedRun struct {
+	instance  *core.Instance
+	resources core.Resources // zero until expectedFromRuns needs it
+}
+
+// count returns the number of runs. The receiver may be nil.
+func (a *agentRuns) count() int {
+	if a == nil {
+		return 0
+	}
+	return a.runs.Len()
+}
+
+// countRun updates the runs of an agent after an instance has changed or has been removed.
 func (q *Queue) countRun(inst *core.Instance, isLaunched bool) {
-	if !q.cfg.Offers.ShortWorkAgents.IsEnabled() || !inst.Spec.IsRun() {
+	if !inst.Spec.IsRun() {
 		return
 	}
 	c := &q.runs
-	if agent, isCounted := c.agentOf[inst.ID]; isCounted {
+	switch agent, isCounted := c.agentOf[inst.ID]; {
+	case isCounted && !isLaunched:
+		a := c.onAgent[agent]
+		run, _ := a.runs.Delete(inst.ID)
+		a.longestMs = max(a.longestMs, q.planner.Now()-run.instance.Tasks[0].StagedAt)
 		delete(c.agentOf, inst.ID)
-		if c.onAgent[agent]--; c.onAgent[agent] == 0 {
+		if a.count() == 0 {
 			delete(c.onAgent, agent)
 		}
+	case !isCounted && isLaunched && inst.Agent != nil && len(inst.Tasks) > 0:
+		agent = inst.Agent.ID
+		if c.onAgent[agent] == nil {
+			c.onAgent[agent] = &agentRuns{}
+		}
+		c.agentOf[inst.ID] = agent
+		c.onAgent[agent].runs.Set(inst.ID, &launchedRun{instance: inst})
 	}
-	if !isLaunched || inst.Agent == nil {
-		return
+}
+
+// expectedFromRuns returns the resources of the runs on an agent that are expected to finish. A run that is twice as old
+// as the longest finished run may never finish, and waiting for it would block all other jobs.
+func (q *Queue) expectedFromRuns(agent string) (sum core.Resources) {
+	a := q.runs.onAgent[agent]
+	if a == nil {
+		return sum
 	}
-	if c.agentOf == nil {
-		c.agentOf, c.onAgent = make(map[core.InstanceID]string), make(map[string]int)
-	}
-	c.agentOf[inst.ID] = inst.Agent.ID
-	c.onAgent[inst.Agent.ID]++
+	oldest := q.planner.Now() - max(minRunPatienceMs, 2*a.longestMs)
+	a.runs.Scan(func(_ core.InstanceID, run *launchedRun) bool {
+		if run.instance.Tasks[0].StagedAt < oldest {
+			return true
+		}
+		if run.resources == (core.Resources{}) {
+			spec, _ := q.planner.Spec(run.instance)
+			run.resources = core.RequestedResources(spec)
+		}
+		sum = sum.Plus(run.resources)
+		return true
+	})
+	return sum
 }

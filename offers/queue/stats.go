@@ -19,8 +19,8 @@ const (
 func (q *Queue) recordRejectedOffer(p *pendingSpec, held *heldOffer, rej *rejection) {
 	q.markStatsDirty(p)
 	tallyOffer(&p.stats.OfferTally, q.planner.Now(), rej)
-	storeLastOffer(p.stats.LastOffers, state.LastOffer{Offer: held.remainder(), Reasons: rej.reasons, At: q.planner.Now()},
-		held.offer.Agent.ID)
+	storeLastOffer(p.stats.LastOffers, state.LastOffer{Offer: held.remainder(), Reasons: rej.reasons, At: q.planner.Now(),
+		ClaimedBy: held.claims.spec}, held.offer.Agent.ID)
 }
 
 func tallyOffer(t *state.OfferTally, now core.Timestamp, rej *rejection) {
