@@ -10,7 +10,7 @@ const (
 	// NoDestroyRequest applies to rollbacks and to everything that the scheduler does by itself.
 	NoDestroyRequest DestroyRequest = iota
 	SpecDeleted                     // a user deleted the app or pod
-	InstanceWiped                   // a user killed the instance with wipe=true
+	InstanceWiped                   // a user killed the instance with wipe=true, and named it if it was orphaned
 	VolumeDeleted                   // a user deleted one orphaned volume, which is marked with Volume.DeleteRequested
 	RetentionExpired                // an operator set a retention for orphaned volumes, and the leader watched it expire
 )
@@ -22,7 +22,9 @@ func (r DestroyRequest) Destroys(i *Instance) bool {
 		return true
 	}
 	switch r {
-	case SpecDeleted, InstanceWiped:
+	case InstanceWiped:
+		return !i.IsRetained()
+	case SpecDeleted:
 		// Orphaned volumes need a request of their own. They may be older than the app, or hold its only data.
 		return !i.IsOrphaned()
 	case VolumeDeleted:

@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/marathonapi/auth"
 	"stadion/marathonapi/render"
 )
 
@@ -35,7 +36,10 @@ func (s *Server) killAppTasks(r *request) error {
 		if hasHost && host != "*" && (i.Agent == nil || i.Agent.Host != host && i.Address() != host) {
 			continue
 		}
-		if wipe && !i.IsRetained() || len(i.Tasks) > 0 && (!scale || i.IsLaunched()) {
+		if wipe && i.IsOrphaned() { // It may hold the app's only data, so a wipe must name it.
+			continue
+		}
+		if wipe || len(i.Tasks) > 0 && (!scale || i.IsLaunched()) {
 			instances = append(instances, i)
 		}
 	}
@@ -116,8 +120,20 @@ func (s *Server) killAndList(r *request, instances []*core.Instance, wipe bool) 
 }
 
 // kill kills instances without changing the instance count, so the scheduler replaces them. In a dry run, it sends the
-// preview and returns errResponseSent.
+// preview and returns errResponseSent. Wiping an orphan requires the same permission as deleting its volumes.
 func (s *Server) kill(r *request, instances []*core.Instance, wipe bool) error {
+	cmd := machine.KillInstances{IDs: instanceIDs(instances), Wipe: wipe}
+	for _, i := range instances {
+		if wipe && i.IsOrphaned() {
+			if err := checkPermission(r.actor, auth.Delete, i.Spec); err != nil {
+				return err
+			}
+			cmd.Orphans = append(cmd.Orphans, i.ID)
+		}
+	}
+	if err := cmd.Check(&r.snap.View); err != nil {
+		return err
+	}
 	if r.dryRun {
 		return s.dryRunKill(r, instances, wipe)
 	}
@@ -125,7 +141,7 @@ func (s *Server) kill(r *request, instances []*core.Instance, wipe bool) error {
 	if len(instances) == 0 {
 		return nil
 	}
-	_, err := submit[machine.KillResult](s, r, machine.KillInstances{IDs: instanceIDs(instances), Wipe: wipe})
+	_, err := submit[machine.KillResult](s, r, cmd)
 	return err
 }
 

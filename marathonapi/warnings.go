@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/explain"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -48,6 +49,11 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (war
 		checkDependencies(spec.SpecID(), spec.DependsOn())
 		if w, ok := missingTargetWarning(target, spec); ok && r.mayView(w.Dependency) && len(warnings) < maxWarnings {
 			warnings = append(warnings, w)
+		}
+		for i := range r.snap.InstancesOf(spec.SpecID()) {
+			if i.IsOrphaned() && !i.IsRetained() && !offers.FitsOrphan(spec, i) && len(warnings) < maxWarnings {
+				warnings = append(warnings, types.Warning{ID: i.Spec, Message: string(i.Spec) + ": " + explain.DescribeOrphan(spec, i)})
+			}
 		}
 		if w, ok := overriddenLabelWarning(target, spec); ok && len(warnings) < maxWarnings {
 			warnings = append(warnings, w)

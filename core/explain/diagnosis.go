@@ -204,7 +204,9 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 	case reason == "kill":
 		i := s.terminating.first
 		return core.Diagnosis{Sentence: fmt.Sprintf("Instance %s on %s was asked to stop but is still running.",
-			format.ShortID(i.ID), i.Agent.Host), Outlook: "The agent will kill it when its grace period expires.",
+			format.ShortID(i.ID), i.Agent.Host),
+			Outlook: "Stadion holds a kill until the gateways have removed the instance and the kill delay has passed. " +
+				"The agent will kill it when its grace period expires.",
 			Advice: append([]core.Advice{{Label: "Kill now", Verb: core.AdviceKill, Target: string(i.ID)}},
 				logAdvice(i)...)}
 	case reason == "update":

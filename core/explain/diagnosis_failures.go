@@ -49,6 +49,10 @@ func DescribeTermination(e *core.EndedInstance) string {
 		return "was killed for failing its health check" + after
 	case e.KillReason == core.KilledWithTarget:
 		return "was stopped together with its target task" + after
+	case e.KillReason == core.KilledOverdue:
+		return "was killed because it did not start in time (--task_launch_timeout)"
+	case !e.Failed() && killCauses[e.KillReason] != "":
+		return "was stopped" + after + " because " + killCauses[e.KillReason]
 	case !e.Failed():
 		return "was stopped" + after
 	case e.Reason == reasonOutOfMemory:

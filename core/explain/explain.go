@@ -49,6 +49,8 @@ type Explanation struct {
 	Funnel        []offers.FunnelRow `json:"funnel"`
 	NearestMiss   *NearMiss          `json:"nearestMiss,omitempty"`
 	LastFailure   *core.TaskFailure  `json:"lastTaskFailure,omitempty"`
+	// Notes holds sentences about the server's own holds and recent kills, and about orphaned volumes.
+	Notes []string `json:"notes,omitempty"`
 	// OrphanedVolumes lists the persistence IDs of the spec's orphaned volumes.
 	OrphanedVolumes []string `json:"orphanedVolumes,omitempty"`
 	// Service is the name of the spec's Kubernetes Service. ServiceNote explains why the Service has a fallback name,
@@ -129,11 +131,14 @@ func explain(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Times
 	s := inspectSpec(v, cfg, spec, now, canView, brief)
 	s.findWaitReason()
 	s.diagnose()
+	if !brief && !s.Spec.IsRun() {
+		s.addNotes()
+	}
 	return s.Explanation
 }
 
 // Summarize is a cheaper form of Explain for long lists. It assumes that rejected offers still do not fit, so it does
-// not match them again. It does not set NearestMiss.
+// not match them again. It does not set NearestMiss or Notes.
 func Summarize(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Timestamp,
 	canView func(core.PathID) bool) *Explanation {
 	return explain(v, cfg, spec, now, canView, true)

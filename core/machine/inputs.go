@@ -117,6 +117,8 @@ type UpdateResult struct {
 type KillInstances struct {
 	IDs  []core.InstanceID
 	Wipe bool
+	// Orphans lists the IDs that the caller knows to be orphaned. A wipe of any other orphan is rejected.
+	Orphans []core.InstanceID
 }
 
 // KillResult lists the instances that were found, in their state before the kill.

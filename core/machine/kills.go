@@ -1,9 +1,12 @@
 package machine
 
 import (
+	"slices"
+
 	"github.com/tidwall/btree"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/offers"
 )
 
@@ -217,8 +220,24 @@ func (m *Machine) killToRestart(i *core.Instance, reason string) {
 	m.connectionOf(i).kills.add(i)
 }
 
+// Check returns a Conflict error if the command is a wipe that must not destroy the volumes of one of its instances.
+func (cmd KillInstances) Check(v *state.View) error {
+	for _, id := range cmd.IDs {
+		i, exists := v.Instance(id)
+		if exists && cmd.Wipe && i.IsOrphaned() && (i.IsRetained() || !slices.Contains(cmd.Orphans, id)) {
+			return core.Errorf(core.Conflict, "Nothing was wiped, because the volumes of %s are orphaned or retained. "+
+				"To destroy them, use DELETE /v2/volumes/{id}.", id)
+		}
+	}
+	return nil
+}
+
 // killInstances handles a KillInstances command.
 func (m *Machine) killInstances(requestID uint64, cmd KillInstances) {
+	if err := cmd.Check(&m.st.View); err != nil {
+		m.reply(requestID, nil, err)
+		return
+	}
 	res := KillResult{}
 	w := pendingWipe{requestID: requestID, remaining: make(map[core.InstanceID]bool)}
 	for _, instanceID := range cmd.IDs {

@@ -20,7 +20,8 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	if !ok {
 		return r.groupOrMissingDetail(id), nil
 	}
-	d := &types.StatusDetail{Row: r.specRow(spec), Diagnosis: r.diagnose(spec), Resident: spec.IsResident()}
+	e := r.explain(spec, r.CanView)
+	d := &types.StatusDetail{Row: r.specRow(spec), Diagnosis: r.diagnosisOf(e), Notes: e.Notes, Resident: spec.IsResident()}
 	d.Version = format.Version(spec)
 	if d.Diagnosis != nil {
 		d.Sentence, d.Cause = d.Diagnosis.Sentence, r.lastConfigChange(spec)

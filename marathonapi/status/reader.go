@@ -79,7 +79,11 @@ func (r *Reader) explain(spec core.RunSpec, canView func(core.PathID) bool) *exp
 
 // diagnose returns the diagnosis for a spec, or nil if it is running as desired.
 func (r *Reader) diagnose(spec core.RunSpec) *core.Diagnosis {
-	e := r.explain(spec, r.CanView)
+	return r.diagnosisOf(r.explain(spec, r.CanView))
+}
+
+// diagnosisOf completes the diagnosis of an explanation with the facts that are not part of the state.
+func (r *Reader) diagnosisOf(e *explain.Explanation) *core.Diagnosis {
 	e.AddAgentsNeeded(r.AgentsNeeded)
 	if d := e.Diagnosis; d != nil && d.Reason == string(deployments.ForOffers) && r.IsStoreUnavailable {
 		return &core.Diagnosis{Headline: d.Headline, HasProblem: true,

@@ -265,6 +265,9 @@ func (c *invocation) why(args []string) error {
 		return err
 	}
 	c.printDiagnosis(d.Diagnosis, d.Cause)
+	for _, note := range d.Notes {
+		c.out.printLine("%s", note)
+	}
 	if link := c.manualLink(d.Diagnosis.ManualPath()); link != "" {
 		c.out.printLine("%s", link)
 	}
