@@ -22,7 +22,8 @@ import (
 //
 //   - Old instances that are waiting for an offer or are unreachable are stopped immediately. They provide no capacity
 //     and must not return with the old definition. In a mass loss, the unreachable ones are stopped last instead.
-//   - While the target version cannot launch, only old instances that have already been replaced are stopped.
+//   - While the target version cannot launch, only old instances that have already been replaced are stopped. An old
+//     instance that crashes is relaunched.
 //   - An instance no longer counts as stopping once its engine has accepted its deletion, provided that a replacement
 //     may overlap with it. The upgrade can therefore finish while such instances are still terminating. See MayOverlap.
 //   - A new instance that has failed keeps its goal and is relaunched. It counts as started, but not as healthy.
@@ -41,6 +42,11 @@ func nextRestart(v *SpecView) Decision {
 	if r.ready >= r.desired {
 		d.Stop = append(d.Stop, r.massLost...)
 	}
+	areCrashedKept := len(r.crashed) > 0 && r.ready < r.desired && !v.canLaunchTarget()
+	if areCrashedKept {
+		return Decision{Stop: d.Stop, Waiting: ForOffers, Missing: len(r.crashed)}
+	}
+	d.Stop = append(d.Stop, r.crashed...)
 	kill := r.killBudget()
 	d.Start = r.startBudget()
 	if r.isDone() && len(d.Stop) == 0 {
@@ -91,6 +97,7 @@ type rolloutCounts struct {
 	stopping          int // old and new instances that are being stopped
 	stoppingUnhealthy int // stopping instances that are old and were unhealthy
 	inactive          []core.InstanceID
+	crashed           []core.InstanceID // old instances that have run and are waiting for a relaunch
 	massLost          []core.InstanceID // old instances that are unreachable in a mass loss
 	progress          progress
 }
@@ -171,6 +178,8 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 		if ready && v.isWatched() {
 			r.watch.add(v, i)
 		}
+	case i.IsScheduled() && i.ActiveSince != 0:
+		r.crashed = append(r.crashed, i.ID)
 	case i.Condition == core.Unreachable && i.Reservation == nil && v.IsInMassLoss != nil && v.IsInMassLoss(i):
 		r.massLost = append(r.massLost, i.ID)
 	case !i.Condition.IsActive() || i.Condition == core.Unreachable:

@@ -399,5 +399,13 @@ func (c *changeBuilder) kill() error {
 	if c.Verb == "kill-scale" {
 		return c.s.killAndScale(c.r, instances)
 	}
-	return c.s.killAndList(c.r, instances, c.Verb == "wipe")
+	// The command line expands an app to all of its instances, so the user may not have named an orphan.
+	owned := slices.DeleteFunc(slices.Clone(instances), (*core.Instance).IsOrphaned)
+	if len(owned) == 0 {
+		cmd := machine.KillInstances{IDs: instanceIDs(instances), Wipe: c.Verb == "wipe"}
+		if err := cmd.Check(&c.r.snap.View); err != nil {
+			return err
+		}
+	}
+	return c.s.killAndList(c.r, owned, c.Verb == "wipe")
 }

@@ -89,6 +89,25 @@ func TestVolumes(t *testing.T) {
 	}
 }
 
+// A wipe of all tasks neither lists nor destroys an orphan. A wipe that names its task does both.
+func TestWipeReportsOnlyDestroyedVolumes(t *testing.T) {
+	const tasks = "/v2/apps/group-0/app-0/tasks"
+	db := populatedState(1, 0)
+	i := orphaned("/group-0/app-0", "u-0")
+	i.ID = core.NewInstanceID(i.Spec, "0ab6b7c1-9a3b-11ea-8d8e-000000000000")
+	i.Tasks = []core.Task{{ID: i.ID.TaskID("_app", 1), Condition: core.Killed}}
+	db.PutInstance(i)
+	s, _ := staticServer(db)
+	if w := send(s, "DELETE", tasks+"?wipe=true", ""); w.Body.String() != `{"tasks":[]}` {
+		t.Errorf("wipe of all tasks = %d %s, want no tasks", w.Code, w.Body)
+	}
+	var p preview
+	w := send(s, "DELETE", tasks+"/"+string(i.Tasks[0].ID)+"?wipe=true&dryRun=true", "")
+	if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || len(p.Changes) != 1 || len(p.Changes[0].Destroyed) == 0 {
+		t.Errorf("preview of a wipe by name = %d %s, want destroyed volumes", w.Code, w.Body)
+	}
+}
+
 // A dry run lists the volumes that a change would destroy, including those of instances that were stopped by scaling
 // down. Orphaned volumes survive the removal of their app and a wipe of its instances.
 func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18

@@ -19,7 +19,7 @@ func TestTerminationDescription(t *testing.T) {
 		{core.EndedInstance{Condition: core.Killed, Message: "Container exited with status 137"},
 			"was stopped after 0 s"},
 		{core.EndedInstance{Condition: core.Killed, Failures: 1, KillReason: core.KilledOverdue},
-			"could not be started: Overdue"},
+			"was killed because it did not start in time (--task_launch_timeout)"},
 		{core.EndedInstance{Condition: core.Dropped, Failures: 1, Message: "Failed to create executor directory '" +
 			path + "': Failed to chown directory to 'app': No such user 'app'"},
 			"could not be started: No such user 'app'"},

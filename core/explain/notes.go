@@ -132,17 +132,17 @@ func (s *situation) noteRecentKills() {
 				format.Ago(e.EndedAt, s.now), cause))
 		}
 	}
-	rollback := ""
 	for d := range s.view.EndedDeploymentsOf(s.Spec) {
 		if d.Result != core.ResultRolledBack || d.EndedBy.Client != core.ClientServer || s.now.Sub(d.EndedAt) > killNoteWindow {
 			continue
 		}
-		rollback = "Stadion rolled back a deployment " + format.Ago(d.EndedAt, s.now)
+		rollback := "Stadion rolled back a deployment " + format.Ago(d.EndedAt, s.now)
 		if !slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool { return !s.canView(c.ID) }) {
 			rollback += ": " + d.Reason // The reason may name any spec of the deployment.
 		}
+		s.addNote(rollback)
+		break
 	}
-	s.addNote(rollback)
 }
 
 // noteOrphans reports the spec's own orphaned volumes. If the spec lacks resources, it also reports those of other specs

@@ -133,7 +133,9 @@ func TestOrphanIsKeptUntilDeleted(t *testing.T) {
 		t.Errorf("alert = %+v, want it for /db and its receiver", alert)
 	}
 	r.wait(week + time.Hour)
-	r.mustRequest(KillInstances{IDs: []core.InstanceID{id}, Wipe: true})
+	if _, _, err := r.request(KillInstances{IDs: []core.InstanceID{id}, Wipe: true}); err == nil {
+		t.Error("a wipe that keeps the orphan succeeded, want an error")
+	}
 	r.wantDestroyed(offer, false)
 	r.mustRequest(DeleteVolume{id, r.get(id).Reservation.Volumes[0].ID})
 	r.wantDestroyed(offer, true)

@@ -189,7 +189,7 @@ func TestDrainResumesAfterSafeMode(t *testing.T) {
 	r.put(`{"id":"/shop"}`)
 	r.launchAndRun("/shop", "c")
 	r.wait(time.Minute)
-	r.drain("c")
+	r.mustRequest(BeginDrain{core.Drain{AgentID: "S-c", By: core.Author{User: core.CapacityUser}}})
 	r.wantLaunches(0)
 	r.report(tasks, "TASK_RUNNING")
 	r.wantLaunches(1)

@@ -78,3 +78,13 @@ func TestDrainAndHealthCheckKeepInstanceWithoutSecret(t *testing.T) {
 	}
 	r.wantKills(len(kills(r.do(SecretReport{Source: dbSecret}))), 1)
 }
+
+func TestBlockedUpgradeRelaunchesOldInstance(t *testing.T) {
+	r := newRig(t)
+	r.enableSecrets()
+	id := r.deployRunning(`{"id":"/web"}`)[0]
+	r.put(appWithSecret)
+	r.status(id, "TASK_FAILED")
+	r.wait(time.Minute)
+	r.wantLaunches(1)
+}

@@ -81,7 +81,7 @@ func TestHealthVerdicts(t *testing.T) {
 		"404":       {target(t, status(404)), machine.ProbeFailed, "404 Not Found"},
 		"500":       {target(t, status(500)), machine.ProbeFailed, "500 Internal Server Error"},
 		"trickle":   {slow, machine.ProbeFailed, "deadline exceeded"},
-		"silent":    {silent, machine.ProbeUnanswered, "deadline exceeded"},
+		"silent":    {silent, machine.ProbeFailed, "deadline exceeded"},
 		"no server": {refusedHTTP, machine.ProbeFailed, "refused"},
 		"not TLS":   {notTLS, machine.ProbeFailed, "HTTPS"},
 		"closed":    {closed, machine.ProbeFailed, "EOF"},

@@ -10,7 +10,7 @@ app:
     acceptedResourceRoles: &acceptedRoles >-
       The roles whose resources instances may use, where "*" stands for unreserved resources.
     args: The program and its arguments, which run without a shell, as an alternative to cmd.
-    backoffFactor: &backoffFactor The factor by which the launch delay grows after each failure.
+    backoffFactor: &backoffFactor The factor by which the launch delay grows after each round of failed launches.
     backoffSeconds: &backoff The launch delay in seconds after the first failure.
     check:
       doc: A check whose result is reported with the task but never causes a restart.
