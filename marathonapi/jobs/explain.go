@@ -43,6 +43,8 @@ func (r *Reader) Explain(job *state.JobEntry) Explanation {
 	}
 	if n := slices.IndexFunc(x.Runs, func(run types.Run) bool { return run.WaitsFor != "" }); n >= 0 {
 		x.Text = fmt.Sprintf("Run %s: %s. %s", x.Runs[n].ID, strings.TrimSuffix(x.Runs[n].WaitsFor, "."), x.Text)
+	} else {
+		x.Text = r.describeWaitingElement(job) + x.Text
 	}
 	if s := job.Schedule; s != nil && s.HasUnknownZone() {
 		x.Text += fmt.Sprintf(" Chronos does not know the time zone %q, so the schedule uses UTC.", s.Zone)
@@ -51,6 +53,24 @@ func (r *Reader) Explain(job *state.JobEntry) Explanation {
 		x.Text += fmt.Sprintf(" The run scheduled for %s was skipped because %s.", s.Last, skipReasons[s.Reason])
 	}
 	return x
+}
+
+// describeWaitingElement returns a sentence, followed by a space, about the first element of a workflow that waits for
+// an offer. It returns "" if there is no such element.
+func (r *Reader) describeWaitingElement(job *state.JobEntry) string {
+	if job.Workflow == nil {
+		return ""
+	}
+	for _, run := range job.Active() {
+		for _, step := range job.Workflow.Steps {
+			for element := range r.View.Elements(r.View.Step(run, step.ID)) {
+				if i := r.View.InstanceOfRun(element); i != nil && i.IsScheduled() {
+					return fmt.Sprintf("Run %s, step %s: %s. ", run.ID, step.ID, r.describeWait(element))
+				}
+			}
+		}
+	}
+	return ""
 }
 
 var skipReasons = map[string]string{
