@@ -34,7 +34,7 @@ func (v *SpecView) specOf(i *core.Instance) core.RunSpec {
 // old instance, or if minimumHealthCapacity is 0.
 func (r *rolloutCounts) keepFormerDaemon(v *SpecView) {
 	isOldDaemon := func(i *core.Instance) bool {
-		return i.Goal == core.GoalRunning && !r.versionInfo.IsUpToDate(i.Version) && core.IsDaemon(v.specOf(i))
+		return i.Goal == core.GoalRunning && i.Condition.IsActive() && !r.versionInfo.IsUpToDate(i.Version) && core.IsDaemon(v.specOf(i))
 	}
 	if r.old == 0 || r.minHealthy == 0 || !slices.ContainsFunc(v.Instances, isOldDaemon) || isOnePerAgent(v.Target) {
 		return

@@ -242,11 +242,11 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 			}
 		case i.Condition.IsActive() && i.Condition != core.Unreachable:
 			if kill > 0 {
-				c := rankCandidate(v, i, killRequested, nil)
+				victim := rankCandidate(v, i, killRequested, nil)
 				if proven != 0 && v.configOf(i) > proven {
-					c.rank = min(c.rank, rankLapsed) // The instance of an unfinished release may be about to crash.
+					victim.rank = min(victim.rank, rankLapsed) // The instance of an unfinished release may be about to crash.
 				}
-				oldVictims.add(c)
+				oldVictims.add(victim)
 			}
 		}
 	}
