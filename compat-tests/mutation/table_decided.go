@@ -89,7 +89,7 @@ var decided = []mutation{
 	{"forget what was healthy at a failover", "D-45 R7", "core/machine/health.go",
 		"\t\tm.seedHealth(i, alive)\n", "\t\t_ = alive\n", []string{machine, simulation}},
 	{"let an upgrade's surplus go without regard to what was named", "D-08", "deployments/restart.go",
-		"c := rankCandidate(v, i, killRequested, nil)", "c := rankCandidate(v, i, nil, nil)", []string{plans}},
+		"newVictims.add(rankCandidate(v, i, killRequested, nil))", "newVictims.add(rankCandidate(v, i, nil, nil))", []string{plans}},
 	{"take the unready for the unhealthy", "D-08 R7", "deployments/restart.go",
 		"c.rank = rankUnready", "c.rank = rankUnhealthy", []string{plans}},
 	{"count named ones that go for old ones", "D-08 R7", "deployments/restart.go",
