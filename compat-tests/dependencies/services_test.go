@@ -10,7 +10,9 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
+	"net/http/httputil"
 	"net/textproto"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -173,7 +175,8 @@ func startVault(t *testing.T, via func(string) string) work {
 		}
 	})
 	s := startServer(t, []string{"VAULT_ADDR=http://" + via(vault)}, "--enable_features", "secrets", "--secrets_provider", "vault",
-		"--vault_path", "secret", "--vault_token_file", writeFile(t, password), "--secrets_on_open_mesos")
+		"--vault_path", "secret", "--vault_token_file", writeFile(t, password), "--secrets_on_open_mesos",
+		"--secrets_in_process_arguments")
 	return func(name string) func() (bool, string) {
 		return func() (bool, string) {
 			return s.runApp(name, `,"env":{"KEY":{"secret":"key"}},"secrets":{"key":{"source":"`+name+`/key"}}`)
@@ -288,19 +291,28 @@ func startIdentityProvider(t *testing.T, via func(string) string) work {
 	direct := provider.Server.Addr
 	provider.Server.Addr = via(direct) // The issuer and the endpoints are derived from this field.
 	s := startServer(t, nil, provider.Flags(t, "ann@example.com view /")...)
+	target, err := url.Parse(s.URL)
+	must(t, err)
+	balancer := httptest.NewTLSServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(target)
+		r.SetXForwarded()
+		r.Out.Host = r.In.Host
+	}})
+	t.Cleanup(balancer.Close)
 	logIn := func() (bool, string) {
 		jar, err := cookiejar.New(nil)
 		must(t, err)
-		browser := &http.Client{Jar: jar, Timeout: recoveryTimeout, CheckRedirect: func(r *http.Request, _ []*http.Request) error {
+		browser := &http.Client{Jar: jar, Timeout: recoveryTimeout, Transport: balancer.Client().Transport}
+		browser.CheckRedirect = func(r *http.Request, _ []*http.Request) error {
 			if r.URL.Host == provider.Server.Addr {
 				provider.Queue("ann@example.com")
 				r.URL.Host = direct
 			}
 			return nil
-		}}
+		}
 		seen := ""
 		for _, path := range []string{"/auth/start", "/v2/apps"} {
-			response, err := browser.Get(s.URL + path)
+			response, err := browser.Get(balancer.URL + path)
 			if err != nil {
 				return false, err.Error()
 			}

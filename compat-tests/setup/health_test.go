@@ -48,6 +48,8 @@ func TestClusterDiagnosesItselfBehindAProxy(t *testing.T) {
 		m.Run("ip route delete" + route)
 	}
 
+	first.Await("stadion cluster")
+
 	clone := harness.StartMachine(t)
 	image := t.TempDir() + "/image"
 	third.Run("tar -cPf " + image + " /etc/passwd /etc/group /etc/stadion /etc/systemd/system /var/lib/stadion/ca.crt")
