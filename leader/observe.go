@@ -60,6 +60,19 @@ func (e *Election) Candidates(ctx context.Context) ([]string, error) {
 	return out, nil
 }
 
+// Candidacies returns the candidacy of the leader and of each standby by identity, for PeerCheck.Probe.
+func (e *Election) Candidacies(ctx context.Context) (map[string]string, error) {
+	resp, err := e.get(ctx, e.dir, clientv3.WithPrefix())
+	if err != nil {
+		return nil, fmt.Errorf("list candidates: %w", err)
+	}
+	candidacies := make(map[string]string)
+	for _, kv := range resp.Kvs {
+		candidacies[string(kv.Value)] = strings.TrimPrefix(string(kv.Key), e.dir)
+	}
+	return candidacies, nil
+}
+
 // LastKnownCandidates is like Candidates, but it also works without a quorum. The result may be outdated and is not
 // sorted.
 func (e *Election) LastKnownCandidates(ctx context.Context) ([]string, error) {

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -54,4 +55,17 @@ func TestClusterReportsProblemsWithoutLeaderOrQuorum(t *testing.T) {
 	members[1].Stop()
 	first.signal(syscall.SIGKILL)
 	awaitHealth(t, standby, 1, "etcd has no quorum", first.addr+" down", standby.addr+" standby", "No server is the leader")
+}
+
+// The leader's address leads to a server of another cluster, as the address of a clone leads to the original machine.
+func TestLeaderResignsIfItsAddressLeadsElsewhere(t *testing.T) {
+	t.Parallel()
+	port := newCluster(t, 60, 1).servers[0].port()
+	c := newCluster(t, 60, 0)
+	misplaced := launch(t, "the misplaced server", "server", "--master", c.master, "--etcd_endpoints", c.endpoint,
+		"--etcd_lease_ttl", "60", "--hostname", "127.0.0.1", "--http_address", "127.0.0.2", "--http_port", strconv.Itoa(port))
+	eventually(t, atMost, "the misplaced server leads", func() bool { return strings.Contains(misplaced.log(), "ready:") })
+	standby := c.start(etcdtest.FreePort(t))
+	eventually(t, atMost, "the leader resigns", func() bool { return strings.Contains(misplaced.log(), "cannot be reached") })
+	eventually(t, atMost, "the standby leads", func() bool { return strings.Contains(standby.log(), "ready:") })
 }

@@ -2,6 +2,7 @@ package installation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -71,7 +72,7 @@ func (exitHook) OnWrite(entry *zapcore.CheckedEntry, fields []zap.Field) {
 			reason += fmt.Sprint(": ", field.Interface)
 		}
 	}
-	RecordExit(fmt.Errorf("etcd: %s", reason))
+	RecordExit(errors.New(reason))
 	os.Exit(1)
 }
 

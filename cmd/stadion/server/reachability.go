@@ -58,7 +58,7 @@ func (h *healthCheck) watchReachability(ctx context.Context) {
 
 // compareCandidates runs one round of probes. It returns why another candidate would be a better leader, or "".
 func (h *healthCheck) compareCandidates(ctx context.Context) string {
-	candidates, err := h.election.Candidates(ctx)
+	candidates, err := h.election.Candidacies(ctx)
 	if err != nil || len(candidates) < 2 {
 		h.reach.Store(nil)
 		return ""
@@ -69,7 +69,7 @@ func (h *healthCheck) compareCandidates(ctx context.Context) string {
 	all := map[string]reachability{}
 	reports, _ := h.readReports(ctx)
 	for address, report := range reports {
-		if report != nil && report.Reach != nil && slices.Contains(candidates, address) {
+		if report != nil && report.Reach != nil && candidates[address] != "" {
 			all[address] = *report.Reach
 		}
 	}
@@ -93,7 +93,7 @@ func (h *healthCheck) redundancyKey() string {
 	return leader.ReportsDir(h.opts.Store.Prefix) + "several"
 }
 
-func (h *healthCheck) measureReachability(ctx context.Context, candidates []string) reachability {
+func (h *healthCheck) measureReachability(ctx context.Context, candidates map[string]string) reachability {
 	ctx, cancel := context.WithTimeout(ctx, reachInterval)
 	defer cancel()
 	result := reachability{Engines: map[string]bool{}, Servers: map[string]bool{}}
@@ -107,13 +107,17 @@ func (h *healthCheck) measureReachability(ctx context.Context, candidates []stri
 	for _, engine := range h.opts.Engines {
 		probes.Go(func() { record(result.Engines, engine.Name.String(), engine.Probe(ctx)) })
 	}
-	for _, address := range candidates {
+	for address, candidacy := range candidates {
 		if address == h.identity {
 			continue
 		}
 		probes.Go(func() {
 			s := observedServer{address: address}
 			h.probe(ctx, &s)
+			if s.err == nil {
+				// The address of a clone leads to the original machine.
+				s.err = h.listeners.peerCheck().Probe(ctx, address, candidacy)
+			}
 			// A server that accepts the connection and responds late may be overloaded. That load would follow the leadership.
 			if !s.isHostUp || !errors.Is(s.err, context.DeadlineExceeded) {
 				record(result.Servers, address, s.err)

@@ -136,13 +136,18 @@ func connectEtcd(ctx context.Context, o leader.EtcdConfig, log *zap.Logger) (*cl
 func electionOptions(o Store, l *Listeners) leader.Options {
 	out := leader.Options{Prefix: o.Prefix, TTL: o.LeaseTTL, Exclusive: o.Exclusive}
 	if o.EarlyTakeover {
-		peers := leader.PeerCheck{}
-		if l.scheme == "https" {
-			peers.TLS = l.leaderTLS
-		}
-		out.Probe, out.ListenID = peers.Probe, listenID(l.listeners)
+		out.Probe = l.peerCheck().Probe
+		out.ListenID = listenID(l.listeners)
 	}
 	return out
+}
+
+// peerCheck returns a check of other servers that uses the scheme of these listeners.
+func (l *Listeners) peerCheck() leader.PeerCheck {
+	if l.scheme == "https" {
+		return leader.PeerCheck{TLS: l.leaderTLS}
+	}
+	return leader.PeerCheck{}
 }
 
 // campaign waits until this server is elected. It returns a nil term and a nil error if ctx is canceled first.
