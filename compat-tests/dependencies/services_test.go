@@ -297,6 +297,7 @@ func startIdentityProvider(t *testing.T, via func(string) string) work {
 		r.SetURL(target)
 		r.SetXForwarded()
 		r.Out.Host = r.In.Host
+		r.Out.Header.Set("Sec-Fetch-Site", "same-origin") // The API accepts the session cookie only from its own pages.
 	}})
 	t.Cleanup(balancer.Close)
 	logIn := func() (bool, string) {
