@@ -90,7 +90,7 @@ var decided = []mutation{
 		"\t\tm.seedHealth(i, alive)\n", "\t\t_ = alive\n", []string{machine, simulation}},
 	{"let an upgrade's surplus go without regard to what was named", "D-08", "deployments/restart.go",
 		"newVictims.add(rankCandidate(v, i, killRequested, nil))", "newVictims.add(rankCandidate(v, i, nil, nil))", []string{plans}},
-	{"take the unready for the unhealthy", "D-08 R7", "deployments/restart.go",
+	{"take the unready for the unhealthy", "D-08 R7", "deployments/scale.go",
 		"c.rank = rankUnready", "c.rank = rankUnhealthy", []string{plans}},
 	{"count named ones that go for old ones", "D-08 R7", "deployments/restart.go",
 		"\t\tkill = 0 //", "\t\t_ = 0 //", []string{plans}},
