@@ -221,7 +221,7 @@ func TestRestoreRejectsUnusableFiles(t *testing.T) { // behaviour 1.11
 	lead.wantApps("/foreign")
 }
 
-// The leader is killed before the nth transaction of a restore. The first one commits the redo log, and the others
+// The leader is killed before the nth transaction of a restore. The second one commits the redo log, and the later ones
 // write its rows. The successor must load either the old or the restored state.
 func TestKillDuringRestoreKeepsOneState(t *testing.T) { // behaviour 1.11
 	c := newCluster(t, 60, 1, "--test_settings", "etcd_max_txn_ops=8")
@@ -233,7 +233,7 @@ func TestKillDuringRestoreKeepsOneState(t *testing.T) { // behaviour 1.11
 	}
 	file := filepath.Join(t.TempDir(), "backup.tar.gz")
 	lead.wantCommand("backup "+file, 0)
-	for _, transaction := range []int{1, 2, 4} {
+	for _, transaction := range []int{2, 3, 5} {
 		lead.mustCall("DELETE", "/v2/groups?force=true", "")
 		lead.mustCall("POST", "/v2/apps?force=true", testApp("/old", 0))
 		t.Setenv("STADION_FAILPOINT", fmt.Sprint("inside a restore:", transaction))
@@ -245,7 +245,7 @@ func TestKillDuringRestoreKeepsOneState(t *testing.T) { // behaviour 1.11
 
 		victim.wantCommand("restore --yes "+file, 6, "never a mixture")
 		eventually(t, atMost, "the successor leads", func() bool { return lead.reportedLeader() == lead.addr })
-		if transaction == 1 {
+		if transaction == 2 {
 			lead.wantApps("/old")
 		} else {
 			lead.wantApps(restored...)

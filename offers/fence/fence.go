@@ -132,6 +132,8 @@ func (g *Gate) NextClaim() Claim {
 		f.heartbeats.Add(1)
 	}
 	c := Claim{Installation: g.Installation(), Address: f.cfg.Address, Term: f.term, Seq: f.cfg.Seq(), Heartbeat: f.heartbeats.Load()}
+	terms := f.record.Load().Terms
+	c.Retakes = terms[len(terms)-1].Retakes
 	if g.isEstablished() {
 		c.Seniority = age
 	}
@@ -178,7 +180,10 @@ func (g *Gate) Admit(ctx context.Context, read Reader) error {
 			zap.String("scheduler", h.Address))
 		g.displacedTerm = h.Term
 		g.needsProbation = true
-		return g.fence.update(ctx, func(r *Record) { r.Engines[g.engine] = false })
+		return g.fence.update(ctx, func(r *Record) {
+			r.Engines[g.engine] = false
+			r.Terms[len(r.Terms)-1].Retakes++
+		})
 	case g.hasEntered && h.Presence == Connected && h.Term != "":
 		return g.yield(ctx, "the scheduler at "+h.Address)
 	}

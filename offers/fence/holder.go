@@ -33,6 +33,7 @@ type Claim struct {
 	Address      string `json:"address"`      // host:port of the leader
 	Term         string `json:"term"`         // random ID of the leader's term
 	Seq          uint64 `json:"seq"`          // number of the last durable batch
+	Retakes      int    `json:"retakes"`      // see Term
 	Heartbeat    uint64 `json:"heartbeat"`    // increases with each renewal while etcd has a quorum
 	// Seniority is how long etcd has had a quorum without interruption. It is 0 until the installation has controlled the engine.
 	Seniority time.Duration `json:"seniorityNanos"`

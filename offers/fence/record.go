@@ -25,6 +25,8 @@ type Record struct {
 type Term struct {
 	ID       string `json:"id"`
 	StartSeq uint64 `json:"startSeq"` // number of the last batch before the term
+	// Retakes counts how often the term has taken an engine back. It separates the original from a clone with the same batches.
+	Retakes int `json:"retakes,omitempty"`
 }
 
 // ParseRecord decodes the record of a store. It returns the record of a new installation if the data is missing or
@@ -53,5 +55,5 @@ func (r *Record) IsInControl() bool { return len(r.Engines) > 0 && r.Yielded == 
 // contains reports whether the store has all changes that the author of a claim had committed.
 func (r *Record) contains(c Claim) bool {
 	n := slices.IndexFunc(r.Terms, func(t Term) bool { return t.ID == c.Term })
-	return n >= 0 && (n == len(r.Terms)-1 || c.Seq <= r.Terms[n+1].StartSeq)
+	return n >= 0 && c.Retakes <= r.Terms[n].Retakes && (n == len(r.Terms)-1 || c.Seq <= r.Terms[n+1].StartSeq)
 }

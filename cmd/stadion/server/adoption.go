@@ -31,7 +31,7 @@ type taskLister interface {
 func (t *term) withRunningTasks(engine core.Engine, e offers.Subscribed) offers.Subscribed {
 	snap := t.loop.Snapshot()
 	stored := snap.Connection(engine)
-	if t.gates[engine].IsReviewed() && !(engine == core.Mesos && snap.IsAdoptionPending()) {
+	if t.gates[engine].IsReviewed() && (engine != core.Mesos || !snap.IsAdoptionPending()) {
 		e.IsColdStart = t.isColdStart && stored.MasterURL == "" // The URL is set by the term's first subscription.
 		return e
 	}
