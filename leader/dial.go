@@ -75,6 +75,11 @@ func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 		PermitWithoutStream: true, DialOptions: []grpc.DialOption{grpc.WithConnectParams(reconnectParams), grpc.WithNoProxy(),
 			grpc.WithChainUnaryInterceptor(requireLeaderUnary), grpc.WithChainStreamInterceptor(requireLeaderStream),
 			grpc.WithInitialWindowSize(streamWindow), grpc.WithInitialConnWindowSize(connWindow)}}
+	if file != "" {
+		cfg.DialOptions = append(cfg.DialOptions, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			return dialOwnCluster(ctx, file, address, e.TLS)
+		}))
+	}
 	endpoints := strings.Join(e.Endpoints, ", ")
 	c, err := clientv3.New(cfg)
 	if err != nil {

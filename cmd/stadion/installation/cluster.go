@@ -52,7 +52,8 @@ func (l Layout) Connect(ctx context.Context) (*Cluster, error) {
 // the file.
 func (l Layout) ServerHosts() (hosts []string) {
 	contents, _ := l.Read(EndpointsFile)
-	for endpoint := range strings.FieldsSeq(string(contents)) {
+	endpoints, _ := leader.ParseEndpoints(contents)
+	for _, endpoint := range endpoints {
 		u, err := url.Parse(endpoint)
 		if err == nil {
 			hosts = append(hosts, u.Hostname())
@@ -103,6 +104,7 @@ func (c *Cluster) Member(ctx context.Context, host string) (*Member, error) {
 // Directory lists the servers of a cluster for the machines that connect to them.
 type Directory struct {
 	Hosts      []string `json:"hosts"`      // the hosts of the voting members
+	ClusterID  uint64   `json:"clusterId"`  // the ID of the etcd cluster; 0 if it is not known yet
 	HTTPSPort  string   `json:"httpsPort"`  // the port of the API
 	TrustedCAs []byte   `json:"trustedCAs"` // the contents of TrustedCAsFile
 }
@@ -119,6 +121,11 @@ func (c *Cluster) Directory(ctx context.Context) (Directory, error) {
 			d.Hosts = append(d.Hosts, m.Host)
 		}
 	}
+	list, err := c.Etcd.MemberList(ctx)
+	if err != nil {
+		return d, fmt.Errorf("read the ID of the etcd cluster: %w", err)
+	}
+	d.ClusterID = list.Header.ClusterId
 	settings, err := c.Settings(ctx)
 	if err != nil {
 		return d, err
@@ -142,6 +149,9 @@ func (d Directory) Endpoints() []byte {
 	var lines []byte
 	for _, host := range d.Hosts {
 		lines = append(lines, ClientURL(host)+"\n"...)
+	}
+	if d.ClusterID != 0 {
+		lines = fmt.Appendf(lines, "%s%x\n", leader.ClusterIDPrefix, d.ClusterID)
 	}
 	return lines
 }

@@ -14,7 +14,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-
 )
 
 const maxResponseBytes = 2 << 20

@@ -21,7 +21,7 @@ const (
 	CAKeyFile       = ConfigDir + "/ca.key"         // only on server machines
 	BackupKeyFile   = ConfigDir + "/backup.key"     // decrypts the installation in a backup; only on server machines
 	CertificateFile = ConfigDir + "/machine.pem"    // one file for certificate and key, so that a renewal is atomic
-	EndpointsFile   = ConfigDir + "/etcd-endpoints" // the client URLs of the voting members, one per line
+	EndpointsFile   = ConfigDir + "/etcd-endpoints" // the client URLs of the voting members, and their cluster ID
 	PasswordFile    = ConfigDir + "/admin-password" // only on the first machine
 	// OwnCertificateFile and OwnKeyFile are the copies of the operator's own certificate for the API.
 	OwnCertificateFile = ConfigDir + "/api.crt"

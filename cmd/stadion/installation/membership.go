@@ -42,7 +42,7 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	endpoints := strings.Fields(string(contents))
+	endpoints, _ := leader.ParseEndpoints(contents)
 	verdicts := make([]verdict, len(endpoints))
 	var queries sync.WaitGroup
 	for n, endpoint := range endpoints {
@@ -129,5 +129,25 @@ func retireRemovedMachine(ctx context.Context, c *Cluster, m Machine) error {
 		return err
 	}
 	// This unit comes last, because stopping it terminates this process.
+	return Systemctl(ctx, "disable", "--now", MachineUnit)
+}
+
+// retireSupersededMachine stops and disables the services of a machine that a recovery has left behind. The connection of
+// retireRemovedMachine never reaches the recovered cluster.
+func (s *Service) retireSupersededMachine(ctx context.Context, m Machine) error {
+	if !m.IsComplete || !errors.Is(s.Layout.CheckMembership(ctx, m.Host), ErrNotMember) {
+		return nil
+	}
+	own, err := s.Layout.Connect(ctx)
+	if err == nil {
+		defer own.Close()
+		if errors.Is(own.checkNotRemoved(ctx, m.Host), errRemoved) {
+			return nil // retireRemovedMachine also erases the machine.
+		}
+	}
+	err = Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit)
+	if err != nil {
+		return err
+	}
 	return Systemctl(ctx, "disable", "--now", MachineUnit)
 }

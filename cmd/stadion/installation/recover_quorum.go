@@ -39,11 +39,12 @@ func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Po
 	if err != nil {
 		return nil, err
 	}
-	endpoints, err := l.Read(EndpointsFile)
+	contents, err := l.Read(EndpointsFile)
 	if err != nil {
 		return nil, err
 	}
-	client, err := leader.NewClient(strings.Fields(string(endpoints)), config)
+	endpoints, _ := leader.ParseEndpoints(contents)
+	client, err := leader.NewClient(endpoints, config)
 	if err != nil {
 		return nil, err
 	}

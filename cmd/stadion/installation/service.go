@@ -81,6 +81,7 @@ func (s *Service) tasks(m Machine) []task {
 		{"renew the certificate", syncInterval, taskTimeout, s.renewCertificate},
 		{"defragment etcd", time.Minute, defragmentTimeout, s.withCluster(defragment)},
 		{"stop the services after a removal", syncInterval, taskTimeout, s.withCluster(retireRemovedMachine)},
+		{"stop the services after a recovery", membershipInterval, taskTimeout, s.retireSupersededMachine},
 		{"update the list of servers", syncInterval, taskTimeout, s.withCluster(s.updateDirectory)},
 		{"synchronize the shared files", syncInterval, taskTimeout, s.withCluster(s.syncFiles)},
 		{"start a confirmed takeover", syncInterval, taskTimeout, s.withCluster(s.startConfirmedTakeover)},
