@@ -510,7 +510,13 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 			if c.last[p] != id {
 				continue
 			}
-			if asked, ok := want[p]; ok && read != asked {
+			asked, ok := want[p]
+			// While the stable version is autoscaled, the count of a candidate without a policy is only recorded.
+			if s, exists := l.snap.Spec(p); exists && !core.IsAutoscaled(s) && core.IsAutoscaled(core.StableOf(l.snap, s)) &&
+				s.SpecVersionInfo().ReleasedInstances == asked.instances {
+				asked.instances = read.instances
+			}
+			if ok && read != asked {
 				w.fail("R11: the change of %s was acknowledged, but a read returns %+v, want %+v", p, read, asked)
 			}
 			c.known[p] = read

@@ -112,7 +112,9 @@ func (j *checker) checkDrains(l *server, old, i *core.Instance) {
 			left++
 		}
 	}
-	if s.IsResident() || l.history.isHealthy(now, i) && s.UpgradePolicy().MaximumOverCapacity > 0 && left < s.InstanceCount() {
+	own, _ := now.SpecOf(i)
+	wasServing := l.history.isHealthy(now, i) && (!own.HasReadinessChecks() || old.IsReady)
+	if s.IsResident() || wasServing && s.UpgradePolicy().MaximumOverCapacity > 0 && left < s.InstanceCount() {
 		j.w.fail("U-25: %s is moved, and %d of %d serve", i.ID, left, s.InstanceCount())
 	}
 }
