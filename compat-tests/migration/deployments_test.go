@@ -141,6 +141,7 @@ func TestRestoreRepeatsNoTaskID(t *testing.T) {
 
 	for n, prefix := range []string{"/first-restore", "/second-restore"} {
 		server.Stop()
+		harness.KillTask(c, c.workDir, awaitLaunches(2 + n)[1+n]) // A running task would be adopted.
 		c.expectExit(0, []string{"restore", "--etcd_endpoints", c.etcd.Endpoint, "--etcd_prefix", prefix, file})
 		server = harness.Start(t, c.serverArgs(c.ports.Next(t), "--etcd_prefix", prefix, "--reconciliation_initial_delay", "100")...)
 		ids := awaitLaunches(3 + n)

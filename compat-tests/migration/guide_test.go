@@ -169,7 +169,9 @@ func testGuideTakeOver(c *cluster) {
 func (c *cluster) startPlainMarathon(port int) (*harness.Process, *harness.API) {
 	p := harness.Start(c, c.serverArgs(port, "--etcd_prefix", "/marathons-state", "--mesos_leader_ui_url",
 		"http://"+c.master, "--reconciliation_initial_delay", "100")...)
-	return p, harness.NewAPI(c, p.Ready())
+	address := p.Ready()
+	go c.killUnknownTasks(p, address)
+	return p, harness.NewAPI(c, address)
 }
 
 func TestGuideImportAndRestore(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/go-zookeeper/zk"
 
@@ -171,7 +172,31 @@ func (m *marathon) startScheduler() (*harness.Process, error) {
 	}
 	target, err := url.Parse(address)
 	m.scheduler.Store(target)
+	go c.killUnknownTasks(p, address)
 	return p, err
+}
+
+// killUnknownTasks makes a stand-in's scheduler kill the tasks that it does not know, as Marathon does. It returns when the
+// scheduler has exited.
+func (c *cluster) killUnknownTasks(scheduler *harness.Process, address string) {
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: c.tls, DisableKeepAlives: true}}
+	send := func(method, path string, result any) {
+		request, _ := http.NewRequest(method, address+"/v2/unknowntasks"+path, nil)
+		request.SetBasicAuth(user, c.password)
+		response, err := client.Do(request)
+		if err == nil { // The next round repeats a failed request.
+			_ = json.NewDecoder(response.Body).Decode(result)
+			_ = response.Body.Close()
+		}
+	}
+	for !scheduler.HasExited() {
+		var unknown struct{ Tasks []struct{ ID string } }
+		send(http.MethodGet, "", &unknown)
+		for _, task := range unknown.Tasks {
+			send(http.MethodDelete, "/"+task.ID, &struct{}{})
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
 }
 
 func (m *marathon) serve(w http.ResponseWriter, r *http.Request) {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	operator "github.com/mesos/mesos-go/api/v1/lib/master"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
@@ -39,6 +40,10 @@ func (c *cluster) startReconciler() *reconciler {
 			w.WriteHeader(http.StatusAccepted)
 			return
 		}
+		if request.URL.Path == "/api/v1" && isTaskListing(request) { // Marathon adopts no tasks.
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
 		proxy.ServeHTTP(w, request)
 	}))
 	c.Cleanup(func() {
@@ -48,6 +53,14 @@ func (c *cluster) startReconciler() *reconciler {
 	r.address = server.Listener.Addr().String()
 	c.reconciler = r
 	return r
+}
+
+// isTaskListing reports whether a request to the operator API is GET_TASKS.
+func isTaskListing(request *http.Request) bool {
+	body, _ := io.ReadAll(request.Body)
+	request.Body = io.NopCloser(bytes.NewReader(body))
+	var call operator.Call
+	return call.Unmarshal(body) == nil && call.Type == operator.Call_GET_TASKS
 }
 
 // masterForMarathon returns the --master of the stand-in's scheduler.
