@@ -6,6 +6,9 @@ package core
 type Adoption struct {
 	// Until is the end of the period. It is zero between an import and the first subscription to Mesos.
 	Until Timestamp `json:"until,omitzero"`
+	// MayLackApps is set after a restore or recovery on Mesos. Tasks of undefined apps are then left running even after
+	// the period, because a restarted master cannot list the tasks of an agent that is still away.
+	MayLackApps bool `json:"mayLackApps,omitempty"`
 }
 
 // ReasonUnknownVolume is the KillReason of an orphaned instance whose volumes were missing from the state. Such volumes

@@ -129,7 +129,8 @@ type Subscribed struct {
 	IsUnfamiliar bool
 	// IsColdStart is set if the server has just been started, and so cannot rule out that etcd was rolled back.
 	IsColdStart bool
-	// Running lists the framework's active tasks if IsUnfamiliar is set and the engine could list them.
+	// Running lists the framework's active tasks if IsUnfamiliar is set and the engine could list them. It is
+	// otherwise nil.
 	Running []RunningTask
 }
 

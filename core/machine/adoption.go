@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -24,7 +25,13 @@ func (m *Machine) beginAdoption(c *connection, e offers.Subscribed) {
 		return
 	}
 	if isImport || !m.st.IsAdoptionPending() {
-		m.st.SetAdoption(core.Adoption{Until: m.now + adoptionPeriodMs})
+		period := *cmp.Or(m.st.Adoption(), &core.Adoption{Until: m.now})
+		isEmptyNamespace := c.engine != core.Mesos && e.Running != nil && len(e.Running) == 0
+		if !isEmptyNamespace {
+			period.Until = m.now + adoptionPeriodMs
+		}
+		period.MayLackApps = period.MayLackApps || c.engine == core.Mesos && !isImport
+		m.st.SetAdoption(period)
 	}
 	running := e.Running
 	alive := map[core.InstanceID]bool{} // instances whose stored tasks still run

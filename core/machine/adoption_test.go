@@ -273,6 +273,9 @@ func TestUnfamiliarTasksAreAdoptedOrListed(t *testing.T) {
 	if len(kills(b)) > 0 || !r.m.hasTask(ids[0], relaunched.ID) || !slices.Equal(r.unknownTasks(), []core.TaskID{stranger, changed.ID}) {
 		t.Errorf("kills %v, unknown %v, instance %+v", kills(b), r.unknownTasks(), r.get(ids[0]))
 	}
+	if len(kills(r.reportTask("late."+strangerUUID, "TASK_RUNNING"))) > 0 {
+		t.Error("killed the task of an undefined app whose agent returned after the adoption period")
+	}
 	if n := r.get(ids[1]).Incarnation; n < 1000 {
 		t.Errorf("the instance without a task continues at number %d, which a lost launch may have used", n)
 	}

@@ -28,13 +28,15 @@ func (m *Machine) isAdopting(c *connection, task core.TaskID) bool {
 	if _, expunged := m.st.EndedTask(task); expunged {
 		return false
 	}
-	if period := m.st.Adoption(); period != nil && (period.Until == 0 || m.now < period.Until) {
+	name, _ := core.ParseTaskID(task)
+	_, isDefined := m.st.Spec(name.Spec)
+	period := m.st.Adoption()
+	if period != nil && (period.Until == 0 || m.now < period.Until || period.MayLackApps && !isDefined && !name.Spec.IsRun()) {
 		return true
 	}
 	if !c.isColdStart || m.now >= c.registeredAt+coldStartMs {
 		return false
 	}
-	name, _ := core.ParseTaskID(task)
 	i, isKnown := m.st.Instance(name.Instance)
 	return !isKnown || name.Incarnation > lastIncarnation(i)
 }
@@ -71,7 +73,7 @@ func (m *Machine) recordUnknownTask(c *connection, id core.TaskID, agentID, host
 		// There is no room for a record. Extend the adoption period, so that the task is not killed when the next
 		// reconciliation reports it again.
 		if until := m.now.Add(ms(m.cfg.ReconcileIntervalMs)) + adoptionPeriodMs; until > m.st.Adoption().Until {
-			m.st.SetAdoption(core.Adoption{Until: until})
+			m.st.SetAdoption(core.Adoption{Until: until, MayLackApps: m.st.Adoption().MayLackApps})
 		}
 		return
 	}

@@ -70,6 +70,7 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 		n.update(&d.cfg, &nodes.Items[i])
 		agents[n.agent.ID] = n.agent
 	}
+	running = []offers.RunningTask{}
 	options := metav1.ListOptions{LabelSelector: labelFramework + "=" + d.framework, Limit: podsPerPage}
 	for {
 		page, err := d.api.CoreV1().Pods(d.cfg.Namespace).List(ctx, options)
@@ -78,8 +79,9 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 		}
 		for i := range page.Items {
 			o := &page.Items[i]
-			agent := agents[cmp.Or(o.Spec.NodeName, chosenNode(o))]
-			if agent != nil && d.owns(o) && !isTerminated(o) && o.DeletionTimestamp == nil {
+			name := cmp.Or(o.Spec.NodeName, chosenNode(o))
+			agent := cmp.Or(agents[name], &core.AgentInfo{ID: name}) // The node may have been deleted.
+			if d.owns(o) && !isTerminated(o) && o.DeletionTimestamp == nil {
 				running = append(running, runningTasksOf(o, agent)...)
 			}
 		}
@@ -95,7 +97,7 @@ func runningTasksOf(o metav1.Object, agent *core.AgentInfo) (tasks []offers.Runn
 	_ = json.Unmarshal([]byte(o.GetAnnotations()[annotationLaunch]), &record) // Without a record, no definition matches.
 	for name, id := range o.GetAnnotations() {
 		if strings.HasPrefix(name, annotationTask) {
-			tasks = append(tasks, offers.RunningTask{ID: core.TaskID(id), Agent: agent,
+			tasks = append(tasks, offers.RunningTask{ID: core.TaskID(id), Agent: agent, IsUnreachable: agent.Host == "",
 				HostPorts:   append([]int{}, record.HostPorts[id]...),
 				DiffersFrom: func(spec core.RunSpec) bool { return configDigest(spec) != record.Config }})
 		}
