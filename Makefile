@@ -107,7 +107,7 @@ test-containers: build
 		$(MAKE) test-docker test-kubernetes; code=$$?; wait $$! && exit $$code
 
 # .github/workflows/long.yml runs each of these targets in its own job.
-LONG ?= test-dependencies test-setup-long test-race-slow test-race-binary test-cover-binary test-reproducible soak soak-processes \
+LONG ?= test-dependencies test-setup-long test-race-slow test-race-binary test-cover-binary test-reproducible soak soak-releases soak-processes \
 	soak-kubernetes soak-churn soak-everything overload overload-budgets gateway-traffic fuzz mutation
 test-long: ## Run the soak, overload, fuzz and mutation tests; takes hours
 	.ci/setup long

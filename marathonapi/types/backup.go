@@ -13,10 +13,10 @@ const BackupContentType = "application/gzip"
 
 // RestoreResult is the response of POST /v2/restore. It compares the backup with the state at the time of the request.
 type RestoreResult struct {
-	Created core.Timestamp  `json:"created"` // when the backup was taken
+	Created core.Timestamp `json:"created"` // when the backup was taken
 	// LastChange is the time of the newest change to an app, pod or group that the restore replaces. It is omitted if there is none.
-	LastChange core.Timestamp `json:"lastChange,omitzero"`
-	Changes []RestoreChange `json:"changes"` // sorted by kind and ID
+	LastChange core.Timestamp  `json:"lastChange,omitzero"`
+	Changes    []RestoreChange `json:"changes"` // sorted by kind and ID
 	// KilledTasks counts the current tasks that the backup does not contain. They become unknown tasks, which run until
 	// an operator kills them.
 	KilledTasks int `json:"killedTasks"`

@@ -34,7 +34,7 @@ var Setup = define(func(s *Settings) Command {
 	}
 	first.Flags = append(first.Flags, String("restore", "", "Backup file of a lost cluster, whose apps and tasks this cluster continues"),
 		String("backup_key", "", "Copy of the lost cluster's /etc/stadion/backup.key, with which --restore "+
-"keeps its CA, users and settings"),
+			"keeps its CA, users and settings"),
 		Bool("new_keys", false, "Lock out the old machines: --restore creates a new CA and omits API tokens, sessions and gateways"),
 		Bool("yes", false, "Do not prompt for confirmation of --restore"))
 	return Command{Name: "setup", Summary: "Create a production cluster, or add this machine to one",
