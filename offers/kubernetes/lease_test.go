@@ -32,8 +32,9 @@ func TestRenewalDetectsAnotherHolder(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			stored := &coordinationv1.Lease{
-				ObjectMeta: metav1.ObjectMeta{Name: leaseName, Annotations: map[string]string{fence.Key: fence.Claim{Term: test.term}.String()}},
-				Spec:       coordinationv1.LeaseSpec{HolderIdentity: &test.holder},
+				ObjectMeta: metav1.ObjectMeta{Name: leaseName,
+					Annotations: map[string]string{fence.Key: fence.Claim{Term: test.term}.String()}},
+				Spec: coordinationv1.LeaseSpec{HolderIdentity: &test.holder},
 			}
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.Method != http.MethodGet {
