@@ -133,6 +133,7 @@ func serverWithDeployment(current int) *Server {
 		r := state.Readiness{Name: "ready", Task: i.Tasks[0].ID, Instance: i.ID}
 		if n++; n == 1 {
 			r.Ready, r.LastStatus, r.ContentType, r.Body = true, 200, "text/plain", "fine"
+			i.IsReady = true
 		}
 		st.SetReadiness(r)
 	}
