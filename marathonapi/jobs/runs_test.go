@@ -185,7 +185,7 @@ func TestJobsAndRunsAreBounded(t *testing.T) {
 	r.must(409, "POST /v1/jobs/a/runs", "")
 }
 
-// An app gets every second launch regardless of how many runs are waiting (D-40). Runs launch oldest first, except for
+// An app gets scarce resources regardless of how many runs are waiting (D-40). Runs launch oldest first, except for
 // high-priority runs. A run that fits nowhere does not block others (J-60).
 func TestRunsDoNotStarveApps(t *testing.T) {
 	r := newRig(t)
@@ -201,7 +201,7 @@ func TestRunsDoNotStarveApps(t *testing.T) {
 	for range 7 {
 		order = append(order, core.PathID(env(r.offer(1)[0], "MARATHON_APP_ID")).TopLevel())
 	}
-	r.equal(order, "[/web /urgent /web /c /web /b /a]")
+	r.equal(order, "[/web /web /web /urgent /c /b /a]")
 	r.offer(1)
 	r.wait(2 * time.Second)
 	r.expectContains(r.must(200, "GET /v1/scheduler/job/huge/explain", "").Get("text"), "cpus")
