@@ -2,7 +2,9 @@ package server
 
 import (
 	"errors"
+	"flag"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"strings"
@@ -18,6 +20,14 @@ import (
 // The new leader keeps leading if it cannot write the backup that its predecessor requested. It skips the restore that
 // was to follow, which would overwrite the only copy of the state.
 func TestBackupOnFullDisk(t *testing.T) { // behaviour 1.11
+	// The limit on file sizes applies to the whole process, including the log that "go test" keeps for its cache.
+	if flag.Lookup("test.testlogfile").Value.String() != "" {
+		output, err := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$").CombinedOutput()
+		if err != nil {
+			t.Errorf("the test failed in its own process: %v\n%s", err, output)
+		}
+		return
+	}
 	m, dir := store.NewMemory(), t.TempDir()
 	s := m.Open(store.Options{})
 	if _, err := s.Load(t.Context()); err != nil {

@@ -13,7 +13,7 @@ import (
 // processVariables are read from the environment of the binary. They are neither labels nor variables of tasks.
 var processVariables = []string{"STADION_URL", "STADION_USER", "STADION_PASSWORD", "STADION_CONFIG",
 	"STADION_TOKEN", "STADION_TOKEN_FILE",
-	"STADION_FAILPOINT", "STADION_FETCH_KEEP_MODES"}
+	"STADION_EXIT_FILE", "STADION_FAILPOINT", "STADION_FETCH_KEEP_MODES"}
 
 // formerLabels are still read, but the manual mentions them only with their replacements.
 var formerLabels = []string{"STADION_ROLLBACK_ON_FAILURES", "STADION_DEPLOYMENT_DEADLINE_SECONDS", "STADION_AUTOSCALE_DRY_RUN"}
