@@ -73,6 +73,16 @@ var alwaysZero = map[string]string{
 	"stadion.jobs.skipped.disabled.counter":             "no job is disabled",
 	"stadion.jobs.skipped.limit.counter":                "no job has a hundred runs",
 	"stadion.jobs.skipped.no-leader.counter":            "there always is a leader",
+	"stadion.problems.backup.gauge":                     "the cluster has no such problem",
+	"stadion.problems.certificate.gauge":                "the cluster has no such problem",
+	"stadion.problems.clone.gauge":                      "the cluster has no such problem",
+	"stadion.problems.configuration.gauge":              "the cluster has no such problem",
+	"stadion.problems.disk.gauge":                       "the cluster has no such problem",
+	"stadion.problems.machine.gauge":                    "the cluster has no such problem",
+	"stadion.problems.redundancy.gauge":                 "the cluster has no such problem",
+	"stadion.problems.scheduler.gauge":                  "the cluster has no such problem",
+	"stadion.problems.too-few-servers.gauge":            "the cluster has no such problem",
+	"stadion.problems.vault.gauge":                      "the cluster has no such problem",
 }
 
 type object = map[string]any
