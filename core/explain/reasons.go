@@ -44,6 +44,7 @@ func waitReasons() []waitReason {
 		{"launches", (*situation).rateLimited},
 		{"penalty", (*situation).avoidingAgent},
 		{"delay", (*situation).betweenAttempts},
+		{"reservation", (*situation).volumesInUse},
 		{"agent", (*situation).volumeAgentAbsent},
 		{"reservation", (*situation).notReserved},
 		{"reservation", (*situation).volumesGone},
@@ -251,6 +252,22 @@ func (s *situation) volumeAgentAbsent() string {
 	}
 	return fmt.Sprintf("agent %s holds its volumes but is sending no offers; restore the agent, "+
 		"or abandon the volumes with %s", s.ReservedOn, s.firstWaiting.WipeRequest())
+}
+
+// volumesInUse reports that an unknown task may hold the instance's volumes, as after a restore. Such volumes are missing
+// from the offers although they exist, so this reason must precede those that suggest a wipe.
+func (s *situation) volumesInUse() string {
+	i := s.firstWaiting
+	if i == nil || i.Reservation == nil || i.Agent == nil {
+		return ""
+	}
+	for task := range s.view.UnknownTasks() {
+		if task.Spec == i.Spec && (task.AgentID == "" || task.AgentID == i.Agent.ID) {
+			return fmt.Sprintf(`an unknown task of %s may be using its volumes; list such tasks with "stadion task unknown", `+
+				`and stop them with "stadion task kill-unknown", which keeps the data`, i.Spec)
+		}
+	}
+	return ""
 }
 
 // volumesGone reports that the agent no longer has the instance's reservation, as can happen after a backup is
