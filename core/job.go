@@ -2,6 +2,7 @@ package core
 
 import (
 	"encoding/json"
+	"strconv"
 	"strings"
 	"time"
 
@@ -76,6 +77,7 @@ type Job struct {
 	ForbidConcurrent bool    `json:"forbid,omitempty"`       // no automatic start while a run is active
 	SoftError        bool    `json:"softError,omitempty"`    // dependent jobs also start after a failure
 	HighPriority     bool    `json:"highPriority,omitempty"` // its runs get offers before other runs
+	IsChronos2       bool    `json:"chronos2,omitempty"`     // defined through the API of Chronos 2; see Rules
 }
 
 // CatchUp is the policy that decides which missed scheduled times of a job still start a run.
@@ -105,6 +107,9 @@ type JobTask struct {
 	Container    *Container          `json:"container,omitempty"`
 	Networks     []Network           `json:"networks,omitempty"`
 	GraceSeconds *int                `json:"graceSeconds,omitempty"`
+
+	// DefaultArguments are the trailing words of Cmd or Args that the arguments of a manual run replace.
+	DefaultArguments []string `json:"defaultArguments,omitempty"`
 
 	Executor string `json:"executor,omitempty"` // shell command of a custom Mesos executor
 	Data     string `json:"data,omitempty"`     // data passed to the custom executor
@@ -143,6 +148,8 @@ type Timing struct {
 	Interval string    `json:"interval,omitempty"` // ISO 8601 repeating interval
 	Zone     string    `json:"zone,omitempty"`
 	Since    Timestamp `json:"since,omitzero"` // start time for an interval that specifies none
+	// IsBounded makes the count of an interval limit its scheduled times instead of its runs.
+	IsBounded bool `json:"bounded,omitempty"`
 }
 
 // Schedule is a job's time-based trigger. Compile must be called before the schedule is used. UnmarshalJSON calls it
@@ -150,7 +157,7 @@ type Timing struct {
 type Schedule struct {
 	ID string `json:"id,omitempty"`
 	Timing
-	DeadlineMs int64 `json:"deadlineMs,omitempty"` // how late a run may be launched; 0 for no limit
+	DeadlineMs int64 `json:"deadlineMs,omitempty"` // how late a run may start; 0 for no limit
 
 	Calendar calendar.Calendar `json:"-"`
 }
@@ -162,8 +169,13 @@ func (s *Schedule) Compile() (err error) {
 		if s.Zone != "" {
 			zone, _ = calendar.LoadChronosZone(s.Zone)
 		}
-		s.Calendar, err = calendar.ParseInterval(s.Interval, zone, s.Since.Time())
-		return err
+		interval, err := calendar.ParseInterval(s.Interval, zone, s.Since.Time())
+		if err != nil {
+			return err
+		}
+		interval.IsBounded = s.IsBounded
+		s.Calendar = interval
+		return nil
 	}
 	if zone, err = calendar.LoadZone(s.Zone); err != nil {
 		return err
@@ -209,6 +221,49 @@ func (s *Schedule) NextDue(st *JobState) Timestamp {
 	return s.Next(st.HandledUntil)
 }
 
+// Remaining returns the part of an interval that has not been handled, in the form R<runs left>/<next time>/<period>. It
+// returns "" for a cron schedule.
+func (s *Schedule) Remaining(st *JobState) string {
+	i, ok := s.Calendar.(*calendar.Interval)
+	if !ok {
+		return ""
+	}
+	passed := i.CountUntil(st.HandledUntil.Time())
+	next := i.Occurrence(passed)
+	count := ""
+	switch {
+	case s.NextDue(st) == 0:
+		count = "0"
+	case i.Count == calendar.Forever:
+	case i.IsBounded:
+		count = strconv.Itoa(i.Count - passed)
+	default:
+		count = strconv.Itoa(i.Count - st.ScheduledRuns)
+	}
+	return "R" + count + "/" + next.Format(calendar.StartLayout) + s.Interval[strings.LastIndexByte(s.Interval, '/'):]
+}
+
+// AssumeRuns advances st to the given time, as if every scheduled time until then had started a run. It returns the
+// last of these times, or zero if there is none.
+func (s *Schedule) AssumeRuns(st *JobState, until Timestamp) Timestamp {
+	due := s.NextDue(st)
+	if due == 0 || due > until {
+		return 0
+	}
+	last := s.Last(st.HandledUntil, until)
+	if i, ok := s.Calendar.(*calendar.Interval); ok {
+		handled := i.CountUntil(st.HandledUntil.Time())
+		runs := i.CountUntil(last.Time()) - handled
+		if i.Count != calendar.Forever {
+			runs = min(runs, i.Count-st.ScheduledRuns)
+		}
+		st.ScheduledRuns += runs
+		last = NewTimestamp(i.Occurrence(handled + runs - 1))
+	}
+	st.HandledUntil = last
+	return last
+}
+
 func timestampOrZero(t time.Time) Timestamp {
 	if t.IsZero() {
 		return 0
@@ -243,7 +298,29 @@ type JobState struct {
 	Scope Scope `json:"scope,omitempty"`
 	// Engine is the name of the job's stored engine, or empty if there is none. See VersionInfo.Engine.
 	Engine string `json:"engine,omitempty"`
+	// Stage is the job's place in a migration. Resuming the job clears it.
+	Stage JobStage `json:"stage,omitempty"`
+	// SucceededParents lists the parents that succeeded in the old scheduler after the job's last run there.
+	SucceededParents []JobKey `json:"succeededParents,omitempty"`
 }
+
+// JobStage records whether Stadion or the old scheduler, Metronome or Chronos, holds the current state of a migrated
+// job. It is empty for a job that belongs to Stadion.
+type JobStage string
+
+// The stages of a migration.
+const (
+	StageDisabled JobStage = "disabled" // a copy of a job that a user has disabled in the old scheduler
+	StageCopied   JobStage = "copied"   // a copy of a job that the old scheduler runs
+	StageHeldOld  JobStage = "heldOld"  // suspended by a handover; the old scheduler has the current state
+	StageHeldNew  JobStage = "heldNew"  // suspended by a handover; Stadion has the current state
+)
+
+// IsHeld reports whether a handover has suspended the job and still has to enable it in one of the schedulers.
+func (s JobStage) IsHeld() bool { return s == StageHeldOld || s == StageHeldNew }
+
+// IsCopy reports whether the old scheduler holds the job's current state.
+func (s JobStage) IsCopy() bool { return s == StageDisabled || s == StageCopied || s == StageHeldOld }
 
 // IsAheadOf reports whether HandledUntil is more than a minute later than now. That happens only if a leader's clock
 // was wrong.
@@ -264,6 +341,7 @@ const (
 	SkipLimit       = "limit"
 	SkipDisabled    = "disabled"
 	SkipNoLeader    = "no_leader"
+	SkipMigration   = "migration"
 )
 
 // The event types whose body is a *JobEvent.

@@ -40,7 +40,7 @@ type Run struct {
 	By          string    `json:"by,omitempty"` // name of the user who started the run (see Author.Name); set only with ByUser
 	ScheduledAt Timestamp `json:"scheduled,omitzero"`
 	CreatedAt   Timestamp `json:"created"`
-	Arguments   string    `json:"arguments,omitempty"` // appended to the job's arguments
+	Arguments   string    `json:"arguments,omitempty"` // replace JobTask.DefaultArguments
 
 	EndedAt     Timestamp `json:"ended,omitzero"`
 	Result      RunState  `json:"result,omitempty"`

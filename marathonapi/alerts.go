@@ -48,7 +48,7 @@ func (s *Server) listAlerts(r *request) error {
 // listAlertConditions handles GET /v2/alerts/conditions.
 func (s *Server) listAlertConditions(r *request) error {
 	apps := s.statusReader(r)
-	runs := jobs.Reader{View: apps.View, CanView: apps.CanView}
+	runs := jobs.Reader{View: apps.View, Now: apps.Now, CanView: apps.CanView}
 	conditions := append(apps.AlertConditions(), runs.AlertConditions()...)
 	conditions = s.appendProblemConditions(r, conditions)
 	return r.respond(http.StatusOK, types.AlertConditions{Stale: apps.IsStoreUnavailable,

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"time"
 
 	"stadion/core"
 	"stadion/core/machine"
@@ -50,6 +51,12 @@ var jobRoutes = []Route{
 		Summary: "import a job's counters and runs from another scheduler", Success: []int{204},
 		Body: schemaOf(reflect.TypeFor[types.JobHistory](), false), Needs: needAny,
 		handle: withJob(auth.Update, importRuns),
+	},
+	{
+		Method: "PUT", Pattern: jobPattern + "/progress", Consumes: typeJSON, Section: "18",
+		Summary: "record the progress of a job's migration", Success: []int{204},
+		Body: schemaOf(reflect.TypeFor[types.JobProgress](), false), Needs: needAny,
+		handle: withJob(auth.Update, setJobProgress),
 	},
 	{
 		Method: "POST", Pattern: jobPattern + "/runs", Produces: jsonOnly, Section: "18", Summary: "run a job now",
@@ -138,6 +145,28 @@ func importRuns(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
 		_, err = c.SubmitRunCommand("import-history", e.Key,
 			machine.ImportHistory{Job: e.Key, Counters: h.JobCounters, Runs: rows})
 	}
+	return c.NoBody(http.StatusNoContent, err)
+}
+
+func setJobProgress(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
+	body, err := c.Body()
+	if err != nil {
+		return err
+	}
+	var p types.JobProgress
+	err = json.Unmarshal(body, &p)
+	switch {
+	case err != nil:
+		return badRequest("Invalid JSON: " + err.Error())
+	case !p.Stage.IsCopy() && !p.Stage.IsHeld():
+		return core.NewValidationError("/stage", "must be disabled, copied, heldOld or heldNew")
+	case p.HandledUntil < 0 || p.HandledUntil > c.Now.Add(time.Minute):
+		return core.NewValidationError("/handledUntil", "must be between 1970 and now; check the clocks of both schedulers")
+	case len(p.SucceededParents) > len(e.Parents):
+		return core.NewValidationError("/succeededParents", "must list only parents of the job")
+	}
+	_, err = c.SubmitRunCommand("import-progress", e.Key,
+		machine.SetJobStage{Job: e.Key, Stage: p.Stage, HandledUntil: p.HandledUntil, SucceededParents: p.SucceededParents})
 	return c.NoBody(http.StatusNoContent, err)
 }
 

@@ -109,6 +109,10 @@ func (c *cluster) verify(file string) {
 	for n := range *count {
 		d := awaitJob(c.t, c.api, fmt.Sprint("chronos/j", n), func(d *types.JobDetail) bool { return d.Active == 0 })
 		slices.SortFunc(d.Runs, func(a, b types.Run) int { return int(a.ScheduledAt - b.ScheduledAt) })
+		// Pausing the job has stopped the runs that were still waiting.
+		stored := len(d.Runs)
+		d.Runs = slices.DeleteFunc(d.Runs, func(r types.Run) bool { return r.Message == "the job was disabled" && r.Attempts == 0 })
+		d.Skipped += stored - len(d.Runs)
 		gaps := 0
 		for k, r := range d.Runs {
 			if due[fmt.Sprintf("%s@%d", d.Name, r.ScheduledAt)] = 1; r.State != core.StateSucceeded {

@@ -72,6 +72,7 @@ var alwaysZero = map[string]string{
 	"stadion.jobs.skipped.deadline.counter":             "no run is late",
 	"stadion.jobs.skipped.disabled.counter":             "no job is disabled",
 	"stadion.jobs.skipped.limit.counter":                "no job has a hundred runs",
+	"stadion.jobs.skipped.migration.counter":            "no job is migrated",
 	"stadion.jobs.skipped.no-leader.counter":            "there always is a leader",
 	"stadion.problems.backup.gauge":                     "the cluster has no such problem",
 	"stadion.problems.certificate.gauge":                "the cluster has no such problem",

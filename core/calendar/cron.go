@@ -91,8 +91,10 @@ func normalizeFields(fields []string) {
 	for n, field := range fields {
 		items := strings.Split(field, ",")
 		for k, item := range items {
-			if item == "*/1" {
+			if item == "*/1" || item == "/1" {
 				items[k] = "*"
+			} else if strings.HasPrefix(item, "/") {
+				items[k] = "*" + item
 			} else if item == "7" && n == weekdayField {
 				items[k] = "0"
 			}

@@ -27,7 +27,7 @@ var periodPattern = regexp.MustCompile(
 	`^P(?:(\d+)Y)?(?:(\d+)M)?(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
 
 // ParsePeriod parses a duration such as P1DT12H. "P" alone is a duration of zero. It returns an error if the duration
-// exceeds 200 years.
+// exceeds 10,000 years, or if its hours, minutes and seconds exceed 200 years.
 func ParsePeriod(s string) (Period, error) {
 	m := periodPattern.FindStringSubmatch(strings.ReplaceAll(strings.ToUpper(s), ",", "."))
 	if m == nil {
@@ -38,28 +38,35 @@ func ParsePeriod(s string) (Period, error) {
 		fields[k], _ = strconv.ParseFloat(m[k+1], 64) // an absent field yields 0 and an overflow yields +Inf
 	}
 	months, days, seconds := 12*fields[0]+fields[1], 7*fields[2]+fields[3], 3600*fields[4]+60*fields[5]+fields[6]
-	if months*month.Seconds()+days*day.Seconds()+seconds > maxPeriod.Seconds() {
-		return Period{}, fmt.Errorf("%q is longer than 200 years", s)
+	if months*month.Seconds()+days*day.Seconds() > 12*(lastYear+1)*month.Seconds() || seconds > maxPeriod.Seconds() {
+		return Period{}, fmt.Errorf("%q is too long; use a period of at most 200 years", s)
 	}
 	return Period{int(months), int(days), time.Duration(seconds * float64(time.Second)).Round(time.Millisecond)}, nil
 }
 
-// Duration returns the length of the period, assuming days and months of average length.
+// Duration returns the length of the period, assuming days and months of average length. It is capped at 200 years.
 func (p Period) Duration() time.Duration {
+	if float64(p.Months)*month.Seconds()+float64(p.Days)*day.Seconds()+p.Elapsed.Seconds() > maxPeriod.Seconds() {
+		return maxPeriod
+	}
 	return time.Duration(p.Months)*month + time.Duration(p.Days)*day + p.Elapsed
 }
 
 // Forever is the Count of an interval that repeats without end.
 const Forever = -1
 
-// Interval is an ISO 8601 repeating interval, written R<count>/<start>/<period>. Next ignores Count, so the caller must
-// enforce it. As in Chronos, Count limits the number of runs that were started, not the number of scheduled times that
-// have passed.
+// StartLayout is the format in which Chronos writes the start of an interval.
+const StartLayout = "2006-01-02T15:04:05.000Z07:00"
+
+// Interval is an ISO 8601 repeating interval, written R<count>/<start>/<period>.
 type Interval struct {
-	Count  int
-	Start  time.Time // in the zone of the interval
-	wall   time.Time // the date and time of the start as written, stored as UTC
-	period Period
+	Count int
+	// IsBounded makes Next return only the first Count times, as in Chronos 2. Otherwise, Count limits the number of
+	// runs, as in Chronos 3, and the caller must enforce it.
+	IsBounded bool
+	Start     time.Time // in the zone of the interval
+	wall      time.Time // the date and time of the start as written, stored as UTC
+	period    Period
 }
 
 var intervalPattern = regexp.MustCompile(`^R(\d{0,18})/([^/]*)/([^/]*)$`)
@@ -110,11 +117,12 @@ func fromWallClock(wall time.Time, zone *time.Location) time.Time {
 	return atOldOffset
 }
 
-// occurrence returns the k-th scheduled time. It is computed from the start instead of from the previous scheduled
+// Occurrence returns the k-th scheduled time, counted from 0. A negative k extends the interval into the past.
+// The time is computed from the start instead of from the previous scheduled
 // time. A monthly schedule that starts on 31 January therefore runs on 28 February and then on 31 March.
-func (i *Interval) occurrence(k int) time.Time {
+func (i *Interval) Occurrence(k int) time.Time {
 	t, p := i.Start, i.period
-	if k > 0 && p.Months+p.Days > 0 {
+	if k != 0 && p.Months+p.Days > 0 {
 		wall := i.wall.AddDate(0, k*p.Months, 0)
 		if wall.Day() != i.wall.Day() { // the month is too short for this day, so use its last day
 			wall = wall.AddDate(0, 0, -wall.Day())
@@ -124,21 +132,28 @@ func (i *Interval) occurrence(k int) time.Time {
 	return time.UnixMilli(t.UnixMilli() + int64(k)*p.Elapsed.Milliseconds()).In(t.Location())
 }
 
-// Next implements Calendar in constant time. The result is in the interval's zone.
-func (i *Interval) Next(after time.Time) time.Time {
-	if after.Before(i.Start) {
-		return i.Start
+// CountUntil returns the number of scheduled times up to and including t, regardless of Count.
+func (i *Interval) CountUntil(t time.Time) int {
+	if t.Before(i.Start) {
+		return 0
 	}
 	length := i.period.Duration()
 	if length == 0 {
-		return time.Time{}
+		return 1
 	}
-	k := max(0, int(after.Sub(i.Start)/length)-1)
-	for !i.occurrence(k).After(after) {
+	k := max(0, int(t.Sub(i.Start)/length)-1)
+	for !i.Occurrence(k).After(t) {
 		k++
 	}
-	if next := i.occurrence(k); next.Year() <= lastYear {
-		return next
+	return k
+}
+
+// Next implements Calendar in constant time. The result is in the interval's zone.
+func (i *Interval) Next(after time.Time) time.Time {
+	k := i.CountUntil(after)
+	next := i.Occurrence(k)
+	if !next.After(after) || next.Year() > lastYear || i.IsBounded && i.Count != Forever && k >= i.Count {
+		return time.Time{}
 	}
-	return time.Time{}
+	return next
 }

@@ -170,7 +170,16 @@ func (m *Machine) startIfParentsSucceeded(key core.JobKey) {
 		m.timers.setIfEarlier(timerJob, string(key), m.now+budgetRetryMs)
 	case m.skipReason(e) == "":
 		m.startRun(key, core.Run{Reason: core.ByParents})
+	case m.st.BlockingRun(e) != nil && !m.isStartPostponed(e):
+		m.updateJobState(key, m.forgetParentSuccesses)
+		m.recordSkip(key, core.Skip{Reason: core.SkipConcurrency, First: m.now, Last: m.now, Count: 1}, 0)
 	}
+}
+
+// forgetParentSuccesses makes a job wait for a new success of each parent.
+func (m *Machine) forgetParentSuccesses(st *core.JobState) {
+	st.StartedTick = m.jobs.tick()
+	st.SucceededParents = nil
 }
 
 // startDependents starts the jobs that depend on a job whose run has finished. They must start in the same batch,
@@ -241,8 +250,7 @@ func (m *Machine) settleHistory() {
 // schedule or failed too often.
 func (m *Machine) countRunResult(key core.JobKey, id string, result core.RunState) {
 	e := m.job(key)
-	chronos := key.Dialect() == core.Chronos
-	if chronos && result == core.StateStopped {
+	if !e.Rules().CountsStops && result == core.StateStopped {
 		return
 	}
 	st, succeeded := e.State, result == core.StateSucceeded
@@ -256,8 +264,9 @@ func (m *Machine) countRunResult(key core.JobKey, id string, result core.RunStat
 	}
 	m.st.PutJobState(key, st)
 	switch limit := m.cfg.Jobs.ChronosDisableAfter; {
-	case !chronos || e.Paused:
-	case succeeded && e.Schedule != nil && st.ScheduledRuns > 0 && e.Schedule.NextDue(&st) == 0:
+	case !e.Rules().DisablesItself || e.Paused:
+	case succeeded && e.Schedule != nil && st.ScheduledRuns > 0 && e.Schedule.NextDue(&st) == 0 &&
+		!slices.ContainsFunc(e.Active(), func(r *core.Run) bool { return !r.AwaitingReport }):
 		m.disableJob(e.Job, "its schedule has no runs left")
 	case limit > 0 && st.ConsecutiveFailures >= limit:
 		m.disableJob(e.Job, fmt.Sprintf("%d runs in a row have failed", st.ConsecutiveFailures))
@@ -267,9 +276,19 @@ func (m *Machine) countRunResult(key core.JobKey, id string, result core.RunStat
 func (m *Machine) disableJob(j *core.Job, reason string) {
 	c := *j
 	c.Paused = true
-	m.st.PutJob(&c)
+	m.storeJob(&c)
 	m.publishJob(core.JobDisabled, j.Key, core.JobEvent{Message: reason})
 	m.log(false, j.Key.Path(), "job %s is disabled: %s", j.Key, reason)
+}
+
+// storeJob stores a job's definition, and queues the runs that the change can affect.
+func (m *Machine) storeJob(j *core.Job) {
+	m.st.PutJob(j)
+	if j.Rules().FollowsJob {
+		for _, r := range m.job(j.Key).Live {
+			m.jobs.runs.add(r.Path())
+		}
+	}
 }
 
 func (m *Machine) publishJob(kind string, key core.JobKey, body core.JobEvent) {

@@ -45,19 +45,30 @@ type StartRun struct {
 // StopRun stops a run, or all runs of a job if ID is empty. A workflow run executes its cleanup steps before it
 // finishes. A second StopRun also stops the cleanup steps. The result is the last *core.Run that was stopped.
 type StopRun struct {
-	Job core.JobKey
-	ID  string
+	Job         core.JobKey
+	ID          string
+	OnlyWaiting bool // spares the runs that have a task
 }
 
 // MarkSucceeded records a success for a job without running it. It has no result.
 type MarkSucceeded struct{ Job core.JobKey }
 
 // ImportHistory sets a job's counters and run history to those from another scheduler. It replaces the data of an
-// earlier import. The job must not have run on this cluster yet. The command has no result.
+// earlier import. The job must be a copy, or must not have run on this cluster yet. The command has no result.
 type ImportHistory struct {
 	Job      core.JobKey
 	Counters core.JobCounters
 	Runs     []*core.Run // finished runs
+}
+
+// SetJobStage records the stage of a job's migration. It has no result.
+type SetJobStage struct {
+	Job   core.JobKey
+	Stage core.JobStage
+	// HandledUntil and SucceededParents replace the job's progress, unless HandledUntil is 0. See core.JobState. The job
+	// must be paused, and must not have run since its history was imported.
+	HandledUntil     core.Timestamp
+	SucceededParents []core.JobKey
 }
 
 // ReportTask carries a report from the latest task of a run. It has no result.
@@ -76,6 +87,7 @@ func (StartRun) command()      {}
 func (StopRun) command()       {}
 func (MarkSucceeded) command() {}
 func (ImportHistory) command() {}
+func (SetJobStage) command()   {}
 func (ReportTask) command()    {}
 
 // Errors for jobs and runs that do not exist.
@@ -155,20 +167,24 @@ func (m *Machine) putJob(j core.Job, ch *JobChange) {
 	kind, old, st := core.JobCreated, &core.Job{Created: m.now}, core.JobState{JobCounters: ch.Counters}
 	if e, ok := m.st.Job(j.Key); ok {
 		m.runSchedule(j.Key) // times that are already due belong to the old definition
+		if e.Paused && !j.Paused {
+			m.skipMigratedTimes(e)
+		}
 		kind, old, st = core.JobUpdated, e.Job, m.job(j.Key).State
 	} else {
 		st.Engine = core.InheritedEngine(&m.st.View, j.Apps()[0])
 	}
 	j.Created, j.Version = old.Created, old.Version
 	rewound := m.rewindSchedule(old, &j, &st, ch.Resume)
-	if !rewound && reflect.DeepEqual(&j, old) {
+	if !rewound && reflect.DeepEqual(&j, old) && (j.Paused || st.Stage == "") {
 		return
 	}
 	j.Version = max(m.now, old.Version+1)
-	// If this change removes another job, j may have inherited that job's schedule. Do not repeat the latest run of the
-	// inherited schedule.
-	m.resetTriggers(old, &j, &st, ch.Remove == nil)
-	m.st.PutJob(&j)
+	m.resetTriggers(old, &j, &st, ch)
+	if !j.Paused {
+		st.Stage = ""
+	}
+	m.storeJob(&j)
 	m.st.PutJobState(j.Key, st)
 	m.publishJob(kind, j.Key, core.JobEvent{Definition: j.Definition})
 	m.jobs.jobs.add(j.Key)
@@ -224,7 +240,7 @@ func (c StopRun) apply(m *Machine) (any, error) {
 	}
 	var stopped *core.Run
 	for _, r := range e.Active() {
-		if r.ID == cmp.Or(c.ID, r.ID) {
+		if r.ID == cmp.Or(c.ID, r.ID) && (!c.OnlyWaiting || m.st.IsWaiting(r)) {
 			stopped = m.stopRun(*r)
 		}
 	}
@@ -249,7 +265,7 @@ func (c ImportHistory) apply(m *Machine) (any, error) {
 	if !ok {
 		return nil, ErrJobNotFound
 	}
-	if e.State.LatestRunID != "" || e.Workflow != nil {
+	if e.State.LatestRunID != "" && !e.State.Stage.IsCopy() || e.Workflow != nil {
 		return nil, conflictError("History can be imported only for a job that has not run on this cluster yet.")
 	}
 	size := 0
@@ -260,13 +276,44 @@ func (c ImportHistory) apply(m *Machine) (any, error) {
 		return nil, err
 	}
 	for _, r := range e.History {
-		m.st.RemoveRun(r)
+		if r.Reason == core.ByImport {
+			m.st.RemoveRun(r)
+		}
 	}
 	for _, r := range c.Runs {
-		m.st.PutRun(r)
+		if _, exists := m.job(c.Job).Run(r.ID); !exists {
+			m.st.PutRun(r)
+		}
 	}
-	m.updateJobState(c.Job, func(st *core.JobState) { st.JobCounters = c.Counters })
+	m.updateJobState(c.Job, func(st *core.JobState) {
+		st.JobCounters = c.Counters
+		st.LatestRunID = ""
+		st.SucceededTick = 0
+	})
 	m.jobs.jobs.add(c.Job)
+	return nil, nil
+}
+
+func (c SetJobStage) apply(m *Machine) (any, error) {
+	e, ok := m.st.Job(c.Job)
+	if !ok {
+		return nil, ErrJobNotFound
+	}
+	if !e.Paused && (c.Stage.IsCopy() || c.HandledUntil != 0) || c.HandledUntil != 0 && e.State.LatestRunID != "" {
+		return nil, conflictError("The job is in use on this cluster. Pause it and import its history first.")
+	}
+	st := e.State
+	st.Stage = c.Stage
+	if c.HandledUntil != 0 {
+		st.HandledUntil = c.HandledUntil
+		st.SucceededParents = nil
+		for _, parent := range e.Parents {
+			if slices.Contains(c.SucceededParents, parent) {
+				st.SucceededParents = append(st.SucceededParents, parent)
+			}
+		}
+	}
+	m.st.PutJobState(c.Job, st)
 	return nil, nil
 }
 

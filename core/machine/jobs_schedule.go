@@ -28,6 +28,9 @@ func (m *Machine) runSchedule(key core.JobKey) {
 			m.timers.set(timerJob, string(key), due)
 			return
 		case !m.runOrSkipDue(e, due):
+			if next := e.Schedule.Next(m.now); next != 0 {
+				m.timers.set(timerJob, string(key), next)
+			}
 			return
 		}
 	}
@@ -51,6 +54,9 @@ func (m *Machine) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
 		m.batchLimit.Spend(state.MaxEffort / 4)
 		return from, core.SkipLimit
 	}
+	if m.st.BlockingRun(e) != nil && s.Next(handledUntil) >= m.termStartedAt {
+		return s.Last(handledUntil, m.now), core.SkipConcurrency
+	}
 	return s.Last(handledUntil, m.now), core.SkipNoLeader
 }
 
@@ -65,27 +71,60 @@ func (m *Machine) countScheduledTimes(s *core.Schedule, after, until core.Timest
 
 // resetTriggers updates a job's state so that new or resumed triggers apply only to the future.
 //
-// There is one exception, as in Chronos: a run can start immediately for the most recent scheduled time of a new
-// interval. This happens if runLatest is set and the interval's start is in the past but later than st.HandledUntil.
-func (m *Machine) resetTriggers(old, j *core.Job, st *core.JobState, runLatest bool) {
-	resumed := old.Paused && !j.Paused
-	if st.StartedTick == 0 || resumed || len(old.Parents) == 0 && len(j.Parents) > 0 {
+// As in Chronos, the latest scheduled time still runs if a new interval starts after st.HandledUntil, or if a new
+// definition enables the job.
+func (m *Machine) resetTriggers(old, j *core.Job, st *core.JobState, ch *JobChange) {
+	resumed := old.Paused && !j.Paused && st.Stage != core.StageHeldNew
+	switch {
+	case resumed && (st.Stage == core.StageCopied || st.Stage == core.StageHeldOld):
 		st.StartedTick = m.jobs.tick()
+	case st.StartedTick == 0 || resumed || len(old.Parents) == 0 && len(j.Parents) > 0:
+		m.forgetParentSuccesses(st)
 	}
 	s := j.Schedule
 	if s == nil {
 		return
 	}
-	from := m.now
-	if old.Schedule == nil || old.Schedule.Timing != s.Timing {
+	var runsLatest bool
+	switch {
+	case old.Schedule == nil || old.Schedule.Timing != s.Timing:
 		st.ScheduledRuns = 0
-		if runLatest && s.Interval != "" && s.Next(0) > st.HandledUntil && s.Next(0) <= m.now {
-			from = s.Last(0, m.now) - 1
-		}
-	} else if !resumed {
+		// If this change removes another job, j may have inherited that job's schedule, whose latest time has run.
+		runsLatest = ch.Remove == nil && s.Interval != "" && s.Next(0) > st.HandledUntil
+	case resumed:
+		runsLatest = j.Rules().CatchesUpWhenEnabled && !ch.Resume
+	default:
 		return
 	}
+	from := m.now
+	if runsLatest && !st.Stage.IsCopy() {
+		latest := s.Last(st.HandledUntil, m.now)
+		if latest != 0 && (s.DeadlineMs == 0 || m.now < latest.Add(ms(s.DeadlineMs))) {
+			from = latest - 1
+		}
+	}
 	st.HandledUntil = max(st.HandledUntil, from)
+}
+
+// skipMigratedTimes handles the scheduled times that passed while a job was paused for a migration. If the old scheduler
+// may have run them, they count as repetitions. After a handover, the latest one stays due.
+func (m *Machine) skipMigratedTimes(e *state.JobEntry) {
+	s := e.Schedule
+	if s == nil || s.NextDue(&e.State) == 0 {
+		return
+	}
+	st := e.State
+	var last core.Timestamp
+	switch st.Stage {
+	case core.StageCopied, core.StageHeldOld:
+		last = s.AssumeRuns(&st, m.now)
+	case core.StageHeldNew:
+		last = s.Last(st.HandledUntil, m.now) - 1
+	}
+	if last >= s.NextDue(&e.State) {
+		m.st.PutJobState(e.Key, st)
+		m.skipUntil(e, last, core.SkipMigration)
+	}
 }
 
 // rewindSchedule repairs a job whose schedule was advanced into the future by a leader with a wrong clock, and reports

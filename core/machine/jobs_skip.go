@@ -10,12 +10,28 @@ import (
 // skipReason returns the reason why a job may not start automatically now, or "" if it may.
 func (m *Machine) skipReason(e *state.JobEntry) string {
 	switch {
-	case e.ForbidConcurrent && e.BlockingRun() != nil:
+	case m.st.BlockingRun(e) != nil:
 		return core.SkipConcurrency
 	case len(e.Live) >= m.cfg.Jobs.MaxRuns, !m.hasBudgetFor(e, acceptedPercent):
 		return core.SkipLimit
 	}
 	return ""
+}
+
+// isStartPostponed reports whether an automatic start waits for the job's blocking run instead of being skipped. The job
+// must have a blocking run.
+func (m *Machine) isStartPostponed(e *state.JobEntry) bool {
+	r := m.st.BlockingRun(e)
+	isWaiting := m.st.IsWaiting(r)
+	switch {
+	case isWaiting && r.Attempts > 0 && e.Rules().WaitsForRetry:
+		return true
+	case e.Schedule == nil:
+		return false
+	case e.Rules().StaysDue:
+		return !isWaiting || r.Reason != core.BySchedule // a queued scheduled run also represents the later times
+	}
+	return e.CatchUp == core.CatchUpAll
 }
 
 func (m *Machine) manualSkipReason(e *state.JobEntry) (reason string) {
@@ -41,7 +57,7 @@ func (m *Machine) runOrSkipDue(e *state.JobEntry, due core.Timestamp) bool {
 		return true
 	}
 	switch reason := m.skipReason(e); {
-	case reason == core.SkipConcurrency && e.CatchUp == core.CatchUpAll:
+	case reason == core.SkipConcurrency && m.isStartPostponed(e):
 		return false
 	case reason != "":
 		m.skipUntil(e, due, reason)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -39,7 +40,12 @@ func (m *Machine) startRun(key core.JobKey, r core.Run) *core.Run {
 			_, taken = m.st.LiveRun(r.Path())
 		}
 	}
-	m.updateJobState(key, func(st *core.JobState) { st.LatestRunID, st.StartedTick, st.SucceededTick = r.ID, started, 0 })
+	m.updateJobState(key, func(st *core.JobState) {
+		st.LatestRunID = r.ID
+		st.StartedTick = started
+		st.SucceededTick = 0
+		st.SucceededParents = nil
+	})
 	m.publishRun(core.RunStarted, &r, core.JobEvent{})
 	if e.Workflow != nil {
 		m.pinTasks(e.Workflow, &r)
@@ -79,13 +85,46 @@ func (m *Machine) settleRun(path core.PathID) {
 		if t.TimeoutMs > 0 && i.Condition == core.Running && m.hasTimePassed(r, i.ActiveSince.Add(ms(t.TimeoutMs))) {
 			m.killToRestart(i, killReasonTimeLimit)
 		}
-	case r.Reason == core.BySchedule && r.Attempts == 0 && j.Schedule != nil && j.Schedule.DeadlineMs > 0 &&
+	case j.Rules().FollowsJob && m.job(r.Job).Paused:
+		m.stopDisabledRun(r, j)
+	case j.Rules().FollowsJob && r.Version != m.job(r.Job).Version:
+		m.updateWaitingRun(*r, t)
+	case j.Rules().ExpiresWaitingRuns && r.Reason == core.BySchedule && r.Attempts == 0 && j.Schedule != nil && j.Schedule.DeadlineMs > 0 &&
 		m.hasTimePassed(r, r.ScheduledAt.Add(ms(j.Schedule.DeadlineMs))):
 		m.finishRun(*r, core.StateFailed,
 			fmt.Sprintf("it was not launched within its starting deadline of %v", ms(j.Schedule.DeadlineMs)))
 	case i == nil:
 		m.enqueueRun(r, t)
 	}
+}
+
+// stopDisabledRun stops a waiting run of a paused job. The argument j is the run's version of the job.
+func (m *Machine) stopDisabledRun(r *core.Run, j *core.Job) {
+	e := m.job(r.Job)
+	if e.Rules().StaysDue && r.Reason == core.BySchedule && r.Attempts == 0 && e.State.ScheduledRuns > 0 &&
+		e.Schedule != nil && j.Schedule != nil && e.Schedule.Timing == j.Schedule.Timing {
+		m.updateJobState(r.Job, func(st *core.JobState) {
+			st.HandledUntil-- // the latest scheduled time is due again, because no task was launched for it
+			st.ScheduledRuns--
+		})
+	}
+	m.finishRun(*r, core.StateStopped, "the job was disabled")
+}
+
+// updateWaitingRun switches a waiting run from the task old to the current version of its job.
+func (m *Machine) updateWaitingRun(r core.Run, old *core.JobTask) {
+	e := m.job(r.Job)
+	// Arguments are part of the command, and their author's permissions were checked only against the old task.
+	privileges := func(t *core.JobTask) []any { return []any{t.User, t.Container, t.Networks, t.Executor, t.Fetch} }
+	if r.Arguments != "" && !reflect.DeepEqual(privileges(old), privileges(e.Task)) {
+		m.finishRun(r, core.StateStopped, "the job's user, container, executor or files changed; start it again with the arguments")
+		return
+	}
+	if i := m.st.InstanceOfRun(&r); i != nil {
+		m.setGoal(i, core.GoalDecommissioned, killReasonStopped)
+	}
+	r.Version = e.Version
+	m.putRun(r)
 }
 
 // hasTimePassed reports whether the given time has come. If not, it sets a timer to reconcile the run at that time.
@@ -279,7 +318,11 @@ func (m *Machine) finishedAttempt(i *core.Instance, t *core.JobTask) core.Attemp
 
 func (m *Machine) retryPolicy(r *core.Run, t *core.JobTask) core.Retry {
 	p := t.Retry
-	if r.Job.Dialect() == core.Chronos {
+	e := m.job(r.Job)
+	if e.Rules().FollowsJob {
+		p = e.Task.Retry
+	}
+	if e.Rules().HasFixedRetryDelay {
 		p.DelayMs, p.MaxDelayMs = m.cfg.Jobs.ChronosRetryMs, m.cfg.Jobs.ChronosRetryMs
 	}
 	return p
@@ -290,7 +333,7 @@ func (m *Machine) retryPolicy(r *core.Run, t *core.JobTask) core.Retry {
 func (m *Machine) failAttempt(r core.Run, t *core.JobTask, reason string, lost bool) {
 	policy := m.retryPolicy(&r, t)
 	r.RetryAt, r.AwaitingReport, r.ReportedStatus, r.Message = m.now, false, nil, reason
-	if policy.DelayMs > 0 && (!lost || r.Job.Dialect() == core.Chronos) {
+	if policy.DelayMs > 0 && (!lost || m.job(r.Job).Rules().HasFixedRetryDelay) {
 		delay := float64(policy.DelayMs) * math.Pow(max(policy.Factor, 1), float64(r.Failures))
 		r.RetryAt += core.Timestamp(min(delay, float64(policy.MaxDelayMs)))
 	}

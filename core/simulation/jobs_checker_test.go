@@ -23,11 +23,11 @@ type jobChecker struct {
 
 type trackedJob struct {
 	*core.Job
-	decided             core.Timestamp
-	successes, failures int
-	started, succeeded  int // event sequence numbers
-	live                []*trackedRun
-	tasks               []*Task
+	decided                     core.Timestamp
+	successes, failures         int
+	started, succeeded, skipped int // event sequence numbers
+	live                        []*trackedRun
+	tasks                       []*Task
 }
 
 type trackedRun struct {
@@ -36,6 +36,7 @@ type trackedRun struct {
 	order          int
 	createdAt      core.Timestamp
 	ended          bool
+	maxAttempts    int                // the highest limit of the later definitions
 	tasks          map[string][]*Task // by step and item
 }
 
@@ -62,7 +63,8 @@ func (c *jobChecker) recordBatch(b *machine.Batch) {
 			}
 		case *core.Instance:
 			r := c.runs[v.Spec.Name()]
-			if r != nil && r.Reason == core.BySchedule && v.Incarnation == 1 && v.Condition == core.Provisioned &&
+			if r != nil && r.Dialect != core.Chronos && r.Reason == core.BySchedule &&
+				v.Incarnation == 1 && v.Condition == core.Provisioned &&
 				v.Tasks[0].StagedAt >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs) {
 				c.w.fail("%s is launched after its deadline", v.Spec)
 			}
@@ -93,12 +95,20 @@ func (c *jobChecker) event(kind string, at core.Timestamp, e *core.JobEvent) {
 		c.checkRunStarted(j, at, e)
 	case kind == core.RunSkipped && e.Scheduled != 0:
 		c.checkSkip(j, at, e.Skipped)
+	case kind == core.RunSkipped && e.Reason == core.SkipConcurrency && key == childJob && c.isDue(j):
+		if len(j.live) == 0 {
+			c.w.fail("JI-7: %s skips the success of its parent without an active run", key)
+		}
+		j.skipped = c.order
 	case kind == core.RunFinished, kind == core.RunFailed:
 		c.checkRunFinished(j, at, e)
 	}
 }
 
 func (c *jobChecker) allDecided(j *trackedJob, until core.Timestamp) {
+	if j.Key == parentJob && len(j.live) > 0 { // the latest time waits for the active run
+		until -= intervalMs
+	}
 	if j.Schedule != nil && !j.Paused && c.next(j.Schedule, j.decided) <= until {
 		c.w.fail("JI-1: %s of %s is not decided at %s", c.next(j.Schedule, j.decided), j.Key, until)
 	}
@@ -111,12 +121,23 @@ func (c *jobChecker) changed(j *trackedJob, at core.Timestamp, to *core.Job) {
 		j.started = c.order
 	}
 	if to.Schedule != nil && (anew || to.Schedule.Timing != j.Schedule.Timing) {
-		if j.decided < at || j.decided > at+60_000 { // a user's change repairs the effect of a clock that was ahead
+		from := at
+		if to.Key == parentJob { // Chronos immediately runs the latest scheduled time of a new or enabled job
+			from = c.next(to.Schedule, at-intervalMs) - 1
+		}
+		switch {
+		case j.decided > at+60_000: // a user's change repairs the effect of a clock that was ahead
 			j.decided = at
+		case j.decided <= from:
+			j.decided = from
+		default:
+			j.decided = max(j.decided, at)
 		}
 	}
-	if j.Key == "" && to.Key == parentJob { // Chronos immediately runs the latest scheduled time of a new job
-		j.decided = c.next(to.Schedule, at-intervalMs) - 1
+	if to.Key.Dialect() == core.Chronos { // active runs follow the new definition
+		for _, r := range j.live {
+			r.maxAttempts = max(r.maxAttempts, to.Task.Retry.MaxAttempts)
+		}
 	}
 	j.Job = to
 }
@@ -174,12 +195,16 @@ func (c *jobChecker) checkRunFinished(j *trackedJob, at core.Timestamp, e *core.
 		j.failures++
 		good = j.Workflow != nil ||
 			slices.ContainsFunc(tasks, func(t *Task) bool { return !isFinished(t) || t.wasUnreachable }) ||
-			r.Reason == core.BySchedule && at >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs) &&
+			e.Dialect != core.Chronos && r.Reason == core.BySchedule && at >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs) &&
 				e.Attempt == 0 ||
 			strings.Contains(e.Message, "time limit") || c.w.checker.wasUnreachable(e)
 	default:
 		if e.Dialect != core.Chronos {
 			j.failures++
+		}
+		if e.Message == "the job was disabled" && r.Reason == core.BySchedule && e.Attempt == 0 {
+			j.decided-- // the time is due again, which is safe only if no task has run
+			good = !slices.ContainsFunc(tasks, isFinished)
 		}
 	}
 	if !good || r.ended {
@@ -211,7 +236,7 @@ func (c *jobChecker) checkLaunch(t *Task, info *offers.TaskInfo) {
 		c.w.fail("JI-3: %s was launched while a conflicting task is alive", t.ID)
 	case slices.ContainsFunc(r.tasks[place], func(x *Task) bool { return isFinished(x) && !x.wasUnreachable && !x.timedOut }):
 		c.w.fail("JI-6, JI-9: %s repeats a task that has already succeeded", t.ID)
-	case place == "" && len(begun) >= r.Job.Task.Retry.MaxAttempts:
+	case place == "" && len(begun) >= max(r.maxAttempts, r.Job.Task.Retry.MaxAttempts):
 		c.w.fail("JI-2: %s is an attempt too many", t.ID)
 	case place == "b" && slices.ContainsFunc([]string{"a0", "a1", "a2"}, func(before string) bool {
 		return !slices.ContainsFunc(r.tasks[before], isFinished)
@@ -239,7 +264,7 @@ func (c *jobChecker) checkFinalState(st *state.State) {
 		if len(j.live) > 0 && j.live[0].createdAt < c.w.clock.now-core.Timestamp(c.w.opt.Quiet) {
 			c.w.fail("JI-5: run %s of %s does not end", j.live[0].RunID, j.Key)
 		}
-		if e.Key == childJob && !j.Paused && len(j.live) == 0 && c.isDue(j) {
+		if e.Key == childJob && !j.Paused && len(j.live) == 0 && c.isDue(j) && c.jobs[parentJob].succeeded > j.skipped {
 			c.w.fail("JI-7: %s does not start after the success of its parent", j.Key)
 		}
 		if len(e.History) > 2*historyCount {

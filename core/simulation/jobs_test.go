@@ -84,7 +84,7 @@ func (c *jobClient) define(key core.JobKey) *core.Job {
 	case jobKeys[0]:
 		j.CatchUp = []core.CatchUp{core.CatchUpLatest, core.CatchUpAll}[rnd.IntN(2)]
 	case parentJob:
-		j.Schedule.Timing, j.Schedule.DeadlineMs = core.Timing{Interval: "R/2000-01-01/PT20S"}, 5000
+		j.Schedule.Timing, j.Schedule.DeadlineMs = core.Timing{Interval: "R/2000-01-01/PT20S"}, 0
 	case childJob:
 		j.Schedule, j.Parents = nil, []core.JobKey{parentJob}
 		return j

@@ -83,13 +83,24 @@ func (v *View) Jobs(d core.Dialect) iter.Seq[*JobEntry] {
 	return valuesWithPrefix(&v.jobs.entries, string(d))
 }
 
-// BlockingRun returns a run that would block a new run if the job forbids concurrent runs, or nil if there is none. A
-// run that is only waiting for the report of an asynchronous task does not block, as in Chronos 2.
-func (e *JobEntry) BlockingRun() *core.Run {
-	if n := slices.IndexFunc(e.Live, func(r *core.Run) bool { return !r.AwaitingReport }); n >= 0 {
-		return e.Live[n]
+// BlockingRun returns the oldest run that keeps a job from starting automatically, or nil if there is none. A run that is
+// only waiting for the report of an asynchronous task does not block, as in Chronos 2.
+func (v *View) BlockingRun(e *JobEntry) *core.Run {
+	rules := e.Rules()
+	isExclusive := e.ForbidConcurrent || rules.SerializesChildren && len(e.Parents) > 0
+	for _, r := range e.Live {
+		if isExclusive && !r.AwaitingReport || rules.QueuesOneRun && r.Reason != core.ByUser && r.Attempts == 0 && v.IsWaiting(r) {
+			return r
+		}
 	}
 	return nil
+}
+
+// IsWaiting reports whether a run or element waits for an agent or for its next attempt. It does not apply to the run of
+// a workflow, which has no task.
+func (v *View) IsWaiting(r *core.Run) bool {
+	i := v.InstanceOfRun(r)
+	return r.EndedAt == 0 && !r.AwaitingReport && (i == nil || !i.IsLaunched())
 }
 
 // childKey returns a key for the jobTables.children index. The separator cannot occur in a job name.
@@ -116,7 +127,8 @@ func (v *View) Children(parent core.JobKey) []core.JobKey {
 func (v *View) MissingParents(e *JobEntry) (missing []core.JobKey) {
 	for _, key := range e.Parents {
 		p, ok := v.Job(key)
-		if !ok || p.State.SucceededTick <= e.State.StartedTick ||
+		isImported := ok && slices.Contains(e.State.SucceededParents, key) && (p.State.LatestRunID == "" || p.State.SucceededTick > 0)
+		if !ok || !isImported && p.State.SucceededTick <= e.State.StartedTick ||
 			slices.ContainsFunc(p.Live, func(r *core.Run) bool { return r.Terminating }) {
 			missing = append(missing, key)
 		}

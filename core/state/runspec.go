@@ -105,9 +105,10 @@ func (v *View) AppOfRun(i *core.Instance) *core.App {
 		v.setElementEnv(j.Workflow, r, set)
 	}
 	if r.Arguments != "" && a.Cmd != nil {
-		a.Cmd = new(*a.Cmd + " " + r.Arguments)
+		command := strings.TrimSuffix(*a.Cmd, strings.Join(t.DefaultArguments, " "))
+		a.Cmd = new(strings.TrimSuffix(command, " ") + " " + r.Arguments)
 	} else if r.Arguments != "" {
-		a.Args = slices.Concat(a.Args, strings.Fields(r.Arguments))
+		a.Args = slices.Concat(a.Args[:len(a.Args)-len(t.DefaultArguments)], strings.Fields(r.Arguments))
 	}
 	return a
 }

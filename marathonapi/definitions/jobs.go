@@ -1,6 +1,11 @@
 package definitions
 
-import "stadion/core"
+import (
+	"slices"
+	"strings"
+
+	"stadion/core"
+)
 
 // CheckTask checks the task of a job against the app rules that protect the server and the agents. These rules cover
 // size limits, constraints and the cost of their patterns, fetch URIs, and Stadion's control labels. The returned
@@ -9,6 +14,10 @@ func (c *Config) CheckTask(t *core.JobTask) core.Violations {
 	var v violations
 	a := appUnderCheck{App: t.App(core.JobsRoot)}
 	ruleSizes(c, a, &v)
+	a.Fetch = slices.Clone(a.Fetch)
+	for n, f := range a.Fetch { // Unlike Marathon, Metronome and Chronos accept spaces.
+		a.Fetch[n].URI = strings.ReplaceAll(f.URI, " ", "%20")
+	}
 	ruleFetch(c, a, &v)
 	c.checkControlLabels(a.Labels, &v)
 	checkJobDaemon(a.Labels, &v)

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"encoding/json"
+	"time"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -10,10 +11,11 @@ import (
 
 // AlertConditions returns the current problems of all jobs that the client may view: failed runs and missed runs.
 func (r *Reader) AlertConditions() (conditions []types.AlertCondition) {
-	add := func(e *state.JobEntry, name core.AlertName, summary string) {
+	add := func(e *state.JobEntry, name core.AlertName, summary string, forSeconds int) {
 		if path := e.Key.Path(); r.CanView(path) {
-			conditions = append(conditions, types.AlertCondition{Alert: core.Alert{Name: name, Path: path, Job: e.Key,
-				Severity: core.SeverityWarning, Summary: summary, Receivers: core.ReceiversInLabels(labelsOf(e.Job))}})
+			conditions = append(conditions, types.AlertCondition{ForSeconds: forSeconds,
+				Alert: core.Alert{Name: name, Path: path, Job: e.Key,
+					Severity: core.SeverityWarning, Summary: summary, Receivers: core.ReceiversInLabels(labelsOf(e.Job))}})
 		}
 	}
 	for e := range r.View.Jobs("") {
@@ -22,21 +24,34 @@ func (r *Reader) AlertConditions() (conditions []types.AlertCondition) {
 			if n := len(e.History); n > 0 && e.History[n-1].Result == core.StateFailed && e.History[n-1].Message != "" {
 				summary = "The latest run failed: " + e.History[n-1].Message
 			}
-			add(e, core.AlertJobFailed, summary)
+			add(e, core.AlertJobFailed, summary, 0)
 		}
-		if skip := e.State.LastSkip; skip != nil && e.Schedule != nil && skip.Last == e.State.HandledUntil {
-			if cause, isMissed := missedRunCauses[skip.Reason]; isMissed {
-				add(e, core.AlertJobMissed, "The run scheduled for "+skip.Last.String()+" was skipped because "+cause+".")
-			}
+		if run := r.obstructingRun(e); run != nil && r.isStuck(e, run) {
+			add(e, core.AlertJobMissed, describeObstruction(e, run), int(usualOfferWait.Seconds()))
+		} else if summary := r.describeMissedRuns(e); summary != "" {
+			add(e, core.AlertJobMissed, summary, 0)
 		}
 	}
 	return conditions
+}
+
+// describeMissedRuns returns the summary of the alert about a job's missed runs, or "" if there is no such alert.
+func (r *Reader) describeMissedRuns(e *state.JobEntry) string {
+	skip := e.State.LastSkip
+	switch {
+	case e.Paused && e.State.Stage.IsHeld() && r.isDue(e, r.Now.Add(-time.Minute)):
+		return heldMessage
+	case skip != nil && e.Schedule != nil && skip.Last == e.State.HandledUntil && missedRunCauses[skip.Reason] != "":
+		return "The run scheduled for " + skip.Last.String() + " was skipped because " + missedRunCauses[skip.Reason] + "."
+	}
+	return ""
 }
 
 // missedRunCauses maps the skip reasons that raise an alert to their descriptions.
 var missedRunCauses = map[string]string{
 	core.SkipDeadline: "its starting deadline had passed",
 	core.SkipNoLeader: "there was no leader",
+	core.SkipLimit:    "too many runs were active or the state budget was exhausted",
 }
 
 // labelsOf returns the labels of a job or workflow.

@@ -36,6 +36,9 @@ func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 			r.chronos("team.x", `,"async":true,"dataProcessingJobType":true`)
 			task = r.launch(1)[0].TaskID
 			body = `{"name":"team.new","command":"work","statusCode":0,"numAdditionalElementsProcessed":1}`
+			if has("task/all") {
+				r.chronos("team.queued", "")
+			}
 			if has("dependency") {
 				body = `{"name":"team.new","command":"work","parents":["team.x"]}`
 			}
@@ -48,6 +51,8 @@ func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 			r.create("team.x", map[bool]string{true: eachMinute("")}[has("{schedule}")], "")
 			if has("/runs") || has("queue") {
 				run = filepath.Base(r.start("team.x"))
+			} else if has("/progress") {
+				body = `{"stage":"heldNew"}`
 			} else if has("/schedules") {
 				body = `{"id":"s1","cron":"1 * * * *"}`
 			}
@@ -188,7 +193,7 @@ func TestInvalidJobs(t *testing.T) {
 		r.equal(r.must(422, "POST /v1/jobs", body).Get("details.#.path"), fmt.Sprintf("[%q]", path))
 	}
 	for field, value := range map[string]string{"constraints": `[["a","UNIQUE"]]`, "cpus": `"NaN"`, "command": `""`,
-		"lastError": `"then"`, "container": `{"image":"i","network":"USER"}`, "epsilon": `"1"`, "name": "null"} {
+		"schedule": "null", "container": `{"image":"i","network":"USER"}`, "epsilon": `"1"`, "name": "null"} {
 		r.expectContains(r.must(400, "POST /scheduler/iso8601", `{"name":"a","command":"work","`+field+`":`+value+`}`), field)
 	}
 }

@@ -28,7 +28,7 @@ func (r *rig) chronos(name, fields string) {
 func TestFiniteSchedule(t *testing.T) {
 	r := newRig(t)
 	const schedule = `,"schedule":"R3/2014-03-08T20:00:00Z/PT1H","scheduleTimeZone":"CET"`
-	r.chronos("A_b", schedule)
+	r.chronos3("A_b", schedule)
 	for n := range 3 {
 		task := r.launch(1)[0]
 		r.equal(task.Name+" "+env(task, "CHRONOS_JOB_RUN_TIME", "CHRONOS_JOB_RUN_ATTEMPT", "mesos_task_id"),
@@ -36,8 +36,8 @@ func TestFiniteSchedule(t *testing.T) {
 		r.expectField("/scheduler/job/A_b", "schedule", fmt.Sprintf("R%d/2024-01-05T%02d:00:00.000+01:00/PT1H", 2-n, 9+n))
 		r.failOver(0)
 		before := r.writes
-		r.chronos("A_b", schedule)
-		r.must(204, "POST /scheduler/iso8601", r.must(200, "GET /scheduler/jobs", "").Get("0").Raw)
+		r.chronos3("A_b", schedule)
+		r.must(204, "POST /v1/scheduler/iso8601", r.must(200, "GET /scheduler/jobs", "").Get("0").Raw)
 		r.equal(r.writes, before)
 		r.sendStatus("FINISHED", task)
 		r.wait(time.Hour)
@@ -66,7 +66,7 @@ func TestOnceNowCanBeRepeated(t *testing.T) {
 // TestEpsilon checks how a job's epsilon limits late starts (J-70).
 func TestEpsilon(t *testing.T) {
 	r := newRig(t)
-	r.chronos("patient", `,"schedule":"R/2024-01-06/P1D"`)
+	r.chronos3("patient", `,"schedule":"R/2024-01-06/P1D"`)
 	r.chronos("strict", `,"schedule":"R/2024-01-06/P1D","epsilon":"PT30M"`)
 	r.failOver(72 * time.Hour)
 	r.equal(env(r.launch(1)[0], "CHRONOS_JOB_NAME"), "patient")
@@ -130,10 +130,11 @@ func TestStartWithEmptyArguments(t *testing.T) {
 // TestCommands checks how a job's command and arguments are passed to its task (J-56).
 func TestCommands(t *testing.T) {
 	for fields, want := range map[string]string{
-		``:               `true "work a b/c d" []`,
-		`,"shell":false`: `false "work" [work a b/c d]`,
-		`,"command":"http://files.example.org/x.sh"`:            `true "./x.sh a b/c d" []`,
-		`,"shell":false,"command":"","container":{"image":"i"}`: `false "" [a b/c d]`,
+		``:               `true "work b/c d" []`,
+		`,"shell":false`: `false "work" [work b/c d]`,
+		`,"command":"http://files.example.org/x.sh"`:            `true "./x.sh b/c d" []`,
+		`,"shell":false,"command":"","container":{"image":"i"}`: `false "" [b/c d]`,
+		`,"command":""`: `true " b/c d" []`,
 	} {
 		r := newRig(t)
 		r.chronos("a", never+`,"arguments":["a"],"constraints":[["hostname","EQUALS","host"]]`+fields)
@@ -217,7 +218,7 @@ func TestZonesAndStartsOfChronos(t *testing.T) {
 // TestDeletedParents checks what happens to a dependent job when its parents are deleted (J-55).
 func TestDeletedParents(t *testing.T) {
 	r := newRig(t)
-	r.chronos("a", `,"schedule":"R/2024-01-01/P1D"`)
+	r.chronos3("a", `,"schedule":"R/2024-01-01/P1D"`)
 	r.finish("FINISHED")
 	r.chronos("b", never)
 	r.chronos("middle", `,"parents":["a"]`)

@@ -52,6 +52,9 @@ func (r *Reader) Explain(job *state.JobEntry) Explanation {
 	if s := x.LastSkip; s != nil {
 		x.Text += fmt.Sprintf(" The run scheduled for %s was skipped because %s.", s.Last, skipReasons[s.Reason])
 	}
+	if run := r.obstructingRun(job); run != nil {
+		x.Text += " " + describeObstruction(job, run)
+	}
 	return x
 }
 
@@ -79,10 +82,14 @@ var skipReasons = map[string]string{
 	core.SkipLimit:       "too many runs were due or still active",
 	core.SkipDisabled:    "the job was disabled",
 	core.SkipNoLeader:    "there was no leader at that time",
+	core.SkipMigration:   "the job was being migrated",
 }
 
 func (r *Reader) describeNextStart(job *state.JobEntry) string {
+	blocking := r.View.BlockingRun(job)
 	switch missing := r.View.MissingParents(job); {
+	case job.Paused && job.State.Stage.IsHeld():
+		return heldMessage
 	case job.Schedule != nil && job.Schedule.NextDue(&job.State) == 0:
 		return "The schedule has no more runs."
 	case job.Paused:
@@ -90,8 +97,8 @@ func (r *Reader) describeNextStart(job *state.JobEntry) string {
 	case job.Schedule != nil && job.State.IsAheadOf(r.Now):
 		return fmt.Sprintf("The job will not start before %s, because an earlier leader's clock was ahead. "+
 			"Resume the job to schedule it from the current time.", nextRunAt(job))
-	case job.Schedule != nil && job.ForbidConcurrent && job.BlockingRun() != nil:
-		return fmt.Sprintf("The next run starts at %s, if run %s has finished.", nextRunAt(job), job.BlockingRun().ID)
+	case job.Schedule != nil && blocking != nil:
+		return fmt.Sprintf("The next run starts at %s, if run %s has finished.", nextRunAt(job), blocking.ID)
 	case job.Schedule != nil:
 		return fmt.Sprintf("The next run starts at %s.", nextRunAt(job))
 	case len(missing) > 0:

@@ -122,8 +122,18 @@ func (r *Reader) Detail(e *state.JobEntry, p Page) types.JobDetail {
 	all := RunsNewestFirst(e)
 	children := slices.DeleteFunc(r.View.Children(e.Key), func(k core.JobKey) bool { return !r.CanView(k.Path()) })
 	return types.JobDetail{JobSummary: r.Summary(e), Text: r.describeNextStart(e), Definition: e.Definition,
-		Children: Names(children),
-		Skipped:  e.State.Skipped, LastSkip: e.State.LastSkip, TotalRuns: len(all), Runs: r.Runs(Paginate(all, p))}
+		Children: Names(children), Progress: r.progress(e),
+		Skipped: e.State.Skipped, LastSkip: e.State.LastSkip, TotalRuns: len(all), Runs: r.Runs(Paginate(all, p))}
+}
+
+func (r *Reader) progress(e *state.JobEntry) types.JobProgress {
+	missing := r.View.MissingParents(e)
+	p := types.JobProgress{Stage: e.State.Stage, HandledUntil: e.State.HandledUntil,
+		SucceededParents: slices.DeleteFunc(slices.Clone(e.Parents), func(k core.JobKey) bool { return slices.Contains(missing, k) })}
+	if e.Schedule != nil {
+		p.Remaining = e.Schedule.Remaining(&e.State)
+	}
+	return p
 }
 
 // RunSummary returns a run's ID, state and times.

@@ -146,6 +146,8 @@ var table = []Metric{
 		"Number of runs skipped because their job had too many active runs."},
 	{"stadion.jobs.skipped.disabled.counter", CounterKind,
 		"Number of manual runs skipped because their job was disabled."},
+	{"stadion.jobs.skipped.migration.counter", CounterKind,
+		"Number of runs skipped because their job was being migrated."},
 	{"stadion.jobs.skipped.no-leader.counter", CounterKind,
 		"Number of runs skipped because there was no leader at their scheduled time."},
 	{"stadion.store.rows.counter", CounterKind, "Number of rows written to etcd."},

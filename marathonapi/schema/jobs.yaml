@@ -210,7 +210,7 @@ chronos-job:
       fields:
         name: The name of the variable.
         value: The value of the variable.
-    epsilon: The ISO 8601 duration by which a run may be late before it is skipped, such as PT15M.
+    epsilon: The maximum age of a missed time that still runs, such as PT15M. It applies only to Chronos 2.
     errorCount: The number of failed runs.
     errorsSinceLastSuccess: The number of failed runs since the last successful one.
     executor: The command of a custom Mesos executor.

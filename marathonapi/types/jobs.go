@@ -51,8 +51,18 @@ type JobDetail struct {
 	Children   []string        `json:"children,omitempty"`
 	Skipped    int             `json:"skippedCount"`
 	LastSkip   *core.Skip      `json:"lastSkip,omitempty"`
+	Progress   JobProgress     `json:"progress"`
 	TotalRuns  int             `json:"totalRuns"` // number of stored runs on all pages
 	Runs       []Run           `json:"runs"`      // one page of runs, in the same order as Recent
+}
+
+// JobProgress is the state of a job's triggers that a migration carries over. It is also the body of
+// PUT /v2/jobs/{dialect}/{name}/progress, which changes only the stage if HandledUntil is omitted.
+type JobProgress struct {
+	Stage            core.JobStage  `json:"stage,omitempty"`
+	HandledUntil     core.Timestamp `json:"handledUntil,omitzero"`      // all scheduled times up to this one were run or skipped
+	SucceededParents []core.JobKey  `json:"succeededParents,omitempty"` // parents that have succeeded since the job last started
+	Remaining        string         `json:"remaining,omitempty"`        // the ISO 8601 interval after HandledUntil; read-only
 }
 
 // Run is one run of a job. Steps and Parameters are set only in the response to a request for a single workflow run.

@@ -181,6 +181,9 @@ func (p *page) saveJob(e *jobEditor, job definition, isDryRun bool) error {
 	}
 	if e.Summary = "Creates " + key.Name() + "."; e.Job != nil {
 		e.Summary = "Replaces the definition of " + key.Name() + ". Active runs keep the previous definition."
+		if key.Dialect() == core.Chronos {
+			e.Summary = "Replaces the definition of " + key.Name() + ". Waiting runs and retries use the new definition."
+		}
 	}
 	method, path := jobfile.SaveRequest(job, e.Job != nil)
 	return p.api.Do(p.r.Context(), method, fmt.Sprint(path, "?dryRun=", isDryRun), job, nil)

@@ -43,6 +43,8 @@ func (m *manifest) setPlacement(s *corev1.PodSpec) {
 				MatchLabelKeys: sameVersion})
 		case (c.Operator == "IS" || c.Operator == "CLUSTER") && c.Value != "" && len(validation.IsValidLabelValue(c.Value)) == 0:
 			require(corev1.NodeSelectorOpIn, c.Value)
+		case c.Operator == core.Like && c.Value == ".*":
+			require(corev1.NodeSelectorOpExists)
 		case c.Operator == core.Like && match != nil:
 			require(corev1.NodeSelectorOpIn, strings.Split(match[1], "|")...)
 		case c.Operator == core.Unlike && match != nil:

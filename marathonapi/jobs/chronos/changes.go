@@ -2,6 +2,7 @@ package chronos
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -9,6 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"stadion/core"
 	"stadion/core/calendar"
@@ -23,8 +26,8 @@ type mutableFields struct {
 	Successes         int      `json:"successCount" min:"0"`
 	Errors            int      `json:"errorCount" min:"0"`
 	ConsecutiveErrors int      `json:"errorsSinceLastSuccess" min:"0"`
-	LastSuccess       string   `json:"lastSuccess"`
-	LastError         string   `json:"lastError"`
+	LastSuccess       string   `json:"lastSuccess" max:"100"`
+	LastError         string   `json:"lastError" max:"100"`
 	Disabled          bool     `json:"disabled"`
 	Schedule          string   `json:"schedule,omitempty" max:"200"`
 	Zone              *string  `json:"scheduleTimeZone,omitempty" max:"100"`
@@ -37,6 +40,14 @@ type job struct {
 	mutableFields
 }
 
+// storedJob is the content of core.Job.Definition.
+type storedJob struct {
+	definition
+	// These fields hold submitted values that are not times, such as "null". Chronos returns them until a run has finished.
+	LastSuccess string `json:"lastSuccess,omitempty"`
+	LastError   string `json:"lastError,omitempty"`
+}
+
 // RequestType is the struct that a job is decoded into. The JSON Schema is derived from it.
 var RequestType = reflect.TypeFor[job]()
 
@@ -46,6 +57,12 @@ var (
 	chronos2Name = regexp.MustCompile(`^[\w .#-]+$`)
 	chronos3Name = regexp.MustCompile(`^[\w.-]+$`)
 )
+
+// DefaultEpsilon is the epsilon of a Chronos 2 job that sets none.
+const DefaultEpsilon = "PT60S"
+
+// IsChronos3Name reports whether Chronos 3 accepts the name for a new job.
+func IsChronos3Name(name string) bool { return chronos3Name.MatchString(name) }
 
 // isChronos3 reports whether a request uses the routes of Chronos 3.
 func isChronos3(c *dialect.Call) bool { return strings.HasPrefix(c.Request.URL.Path, "/v1/") }
@@ -68,17 +85,28 @@ func (cfg *Config) putScheduled(c *dialect.Call) error {
 		return dialect.ErrMediaType
 	}
 	in := &job{}
+	c.Body = sync.OnceValues(c.Body)
 	if err := c.DecodeLenient(in); err != nil {
 		return err
 	}
 	if len(in.Parents) > 0 {
 		return badRequest("A job with parents must be sent to /v1/scheduler/dependency")
 	}
+	if in.Schedule == "" && hasScheduleField(c) {
+		return badRequest("Cannot parse schedule ''. To run the job once, omit the field.")
+	}
 	return cfg.put(c, in, func(v *state.View, now core.Timestamp, j *core.Job) (err error) {
 		old, _ := v.Job(j.Key)
-		j.Schedule, err = in.parseSchedule(old, now)
+		j.Schedule, err = in.parseSchedule(old, j.Rules(), now)
 		return err
 	})
+}
+
+// hasScheduleField reports whether the request has the field schedule, even if it is empty or null.
+func hasScheduleField(c *dialect.Call) bool {
+	var fields map[string]json.RawMessage
+	body, err := c.Body()
+	return err == nil && json.Unmarshal(body, &fields) == nil && fields["schedule"] != nil
 }
 
 func (cfg *Config) putDependent(c *dialect.Call) error {
@@ -115,7 +143,12 @@ func appendUnique(list []core.JobKey, more ...core.JobKey) []core.JobKey {
 func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, core.Timestamp, *core.Job) error) error {
 	key := core.Chronos.Key(in.Name)
 	if isChronos3(c) {
-		in.Async = nil // Chronos 3 has no asynchronous jobs and ignores the field
+		// Chronos 3 ignores these fields.
+		in.Async = nil
+		in.Epsilon = ""
+	} else {
+		in.Async = cmp.Or(in.Async, new(false))
+		in.Epsilon = cmp.Or(in.Epsilon, DefaultEpsilon)
 	}
 	switch {
 	case !isValidName(c, in.Name):
@@ -131,15 +164,17 @@ func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, co
 	}
 	var violations core.Violations
 	submitted := core.Job{Key: key, Task: in.toTask(cfg, &violations), Paused: in.Disabled, ForbidConcurrent: !in.Concurrent,
-		SoftError: in.SoftError, HighPriority: in.HighPriority}
+		SoftError: in.SoftError, HighPriority: in.HighPriority, IsChronos2: !isChronos3(c)}
 	for _, d := range c.Definitions.CheckTask(submitted.Task) {
 		violations.Add(appToJobPaths.Replace(d.Path), d.Errors...)
 	}
+	stored := storedJob{definition: in.definition}
 	counters := core.JobCounters{Successes: in.Successes, Failures: in.Errors, ConsecutiveFailures: in.ConsecutiveErrors,
-		LastSuccess: parseTime(in.LastSuccess, "/lastSuccess", &violations),
-		LastFailure: parseTime(in.LastError, "/lastError", &violations)}
+		LastSuccess: parseTime(in.LastSuccess, &stored.LastSuccess),
+		LastFailure: parseTime(in.LastError, &stored.LastError)}
 	var err error
-	if submitted.Definition, err = core.EncodeJSON(in.definition); err != nil || len(violations) > 0 {
+	submitted.Definition, err = core.EncodeJSON(stored)
+	if err != nil || len(violations) > 0 {
 		return cmp.Or(err, violations.Err(core.ValidationFailedMessage))
 	}
 	_, err = c.Edit(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
@@ -149,10 +184,12 @@ func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, co
 	return c.NoBody(http.StatusNoContent, err)
 }
 
-func parseTime(value, path string, violations *core.Violations) core.Timestamp {
+// parseTime parses the time of a result. If the value is not a time, it returns 0 and stores the value in invalid.
+func parseTime(value string, invalid *string) core.Timestamp {
 	t, err := core.ParseTimestamp(value)
-	if err != nil && value != "" {
-		violations.Add(path, "must be a time like 2024-01-05T07:00:04.120Z")
+	if err != nil {
+		*invalid = value
+		return 0
 	}
 	return t
 }
@@ -162,8 +199,8 @@ func parseTime(value, path string, violations *core.Violations) core.Timestamp {
 // If the client resends the current schedule, the schedule keeps its progress instead of starting over. The client may
 // send it either as originally written or as shown in responses. This matters because synchronization tools resend all
 // jobs on every run.
-func (in *job) parseSchedule(old *state.JobEntry, now core.Timestamp) (*core.Schedule, error) {
-	s := &core.Schedule{Timing: core.Timing{Interval: in.Schedule}}
+func (in *job) parseSchedule(old *state.JobEntry, rules core.JobRules, now core.Timestamp) (*core.Schedule, error) {
+	s := &core.Schedule{Timing: core.Timing{Interval: in.Schedule, IsBounded: rules.HasEpsilon}}
 	if in.Schedule == "" {
 		s.Interval = "R1/" + now.String() + "/PT24H"
 	} else if in.Zone != nil {
@@ -182,14 +219,14 @@ func (in *job) parseSchedule(old *state.JobEntry, now core.Timestamp) (*core.Sch
 		return nil, badRequest("Cannot parse schedule '%s': %v", in.Schedule, err)
 	}
 	if intervalOf(s).Start.Year() < 1970 {
-		return nil, badRequest("Scheduled start date '%s' is before 1970!", intervalOf(s).Start.Format(startLayout))
+		return nil, badRequest("Scheduled start date '%s' is before 1970!", intervalOf(s).Start.Format(calendar.StartLayout))
 	}
-	if in.Epsilon != "" {
+	if rules.HasEpsilon {
 		p, err := calendar.ParsePeriod(in.Epsilon)
 		if err != nil {
 			return nil, badRequest("Cannot parse epsilon: %v", err)
 		}
-		s.DeadlineMs = p.Duration().Milliseconds()
+		s.DeadlineMs = max(p.Duration(), time.Second).Milliseconds() // even a punctual run is a few milliseconds late
 	}
 	return s, nil
 }
@@ -223,7 +260,7 @@ func deleteJob(c *dialect.Call, found *state.JobEntry) error {
 }
 
 func runJob(c *dialect.Call, e *state.JobEntry) error {
-	// Arguments are appended to the job's shell command, so passing them needs the same permission as setting a
+	// Arguments become part of the job's shell command, so passing them needs the same permission as setting a
 	// command.
 	if c.Query("arguments") != "" {
 		if err := c.Actor.CheckCommand(e.Key.Path(), e.Task.App(e.Key.Path())); err != nil {
@@ -231,13 +268,31 @@ func runJob(c *dialect.Call, e *state.JobEntry) error {
 		}
 	}
 	_, err := c.SubmitRunCommand("start-run", e.Key, machine.StartRun{Job: e.Key, SkipIfBusy: true,
-		Arguments: strings.ReplaceAll(c.Query("arguments"), ";", "")})
+		Arguments: strings.TrimSpace(strings.ReplaceAll(c.Query("arguments"), ";", ""))})
 	return c.NoBody(http.StatusNoContent, err)
 }
 
 func killTasks(c *dialect.Call, e *state.JobEntry) error {
 	_, err := c.SubmitRunCommand("stop-run", e.Key, machine.StopRun{Job: e.Key})
 	return c.NoBody(http.StatusNoContent, err)
+}
+
+// purgeQueue stops the waiting runs of all jobs that the client may update.
+func purgeQueue(c *dialect.Call) error {
+	allowed := slices.DeleteFunc(c.Jobs(core.Chronos), func(e *state.JobEntry) bool { return !c.Allowed(auth.Update, e.Key) })
+	if len(allowed) == 0 && c.Actor.IsRestricted() {
+		return dialect.ErrForbidden
+	}
+	for _, e := range allowed {
+		if !slices.ContainsFunc(e.Live, c.View.IsWaiting) {
+			continue
+		}
+		_, err := c.SubmitRunCommand("stop-run", e.Key, machine.StopRun{Job: e.Key, OnlyWaiting: true})
+		if err != nil && !errors.Is(err, machine.ErrJobNotFound) {
+			return err
+		}
+	}
+	return c.NoBody(http.StatusNoContent, nil)
 }
 
 func markSuccess(c *dialect.Call) error {

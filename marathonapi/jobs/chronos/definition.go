@@ -22,7 +22,7 @@ type definition struct {
 	Executor          string     `json:"executor"`
 	ExecutorFlags     string     `json:"executorFlags"`
 	TaskInfoData      string     `json:"taskInfoData"`
-	Retries           int        `json:"retries" default:"2" min:"0"`
+	Retries           int        `json:"retries" default:"2"`
 	Owner             string     `json:"owner" max:"4096"`
 	OwnerName         string     `json:"ownerName" max:"4096"`
 	Description       string     `json:"description" max:"65536"`
@@ -102,7 +102,7 @@ func (d *definition) allArtifacts() []fetch {
 func (d *definition) toTask(cfg *Config, violations *core.Violations) *core.JobTask {
 	d.CPUs, d.Mem, d.Disk = cmp.Or(d.CPUs, cfg.CPUs), cmp.Or(d.Mem, cfg.Mem), cmp.Or(d.Disk, cfg.Disk)
 	t := &core.JobTask{CPUs: d.CPUs, Mem: d.Mem, Disk: d.Disk, Env: d.environment(), Async: d.Async != nil && *d.Async,
-		Retry: core.Retry{MaxAttempts: d.Retries + 1}, TimeoutMs: 1000 * int64(d.MaxCompletionTime)}
+		Retry: core.Retry{MaxAttempts: max(d.Retries, 0) + 1}, TimeoutMs: 1000 * int64(d.MaxCompletionTime)}
 	if d.RunAsUser = cmp.Or(d.RunAsUser, cfg.User); d.RunAsUser != cfg.User {
 		t.User = nilIfEmpty(d.RunAsUser)
 	}
@@ -122,6 +122,11 @@ func (d *definition) toTask(cfg *Config, violations *core.Violations) *core.JobT
 		// strings.
 		if !constraint.HasPattern() {
 			constraint.Operator, constraint.Value = core.Like, regexp.QuoteMeta(c[2])
+		} else {
+			constraint.Value = matchWholeNumbers(c[2])
+		}
+		if c[1] == core.Unlike && c[0] != "hostname" { // Unlike Marathon, Chronos requires the agent to have the attribute.
+			t.Constraints = append(t.Constraints, core.Constraint{Field: c[0], Operator: core.Like, Value: ".*", HasValue: true})
 		}
 		t.Constraints = append(t.Constraints, constraint)
 	}
@@ -137,6 +142,17 @@ func (d *definition) toTask(cfg *Config, violations *core.Violations) *core.JobT
 	return t
 }
 
+var wholeNumbersPattern = regexp.MustCompile(`^(\(?(\d|\\d|\[[\d-]+\]|[+*]|\([\d|]+\))+\\?\.0\)?(\||$))+$`)
+
+// matchWholeNumbers extends a pattern for whole numbers, such as 2.0 or [2-4]\.0, to the same numbers without a fraction.
+// Chronos formats the scalar attribute 2 as 2.0, whereas the matcher formats it as 2.
+func matchWholeNumbers(pattern string) string {
+	if !wholeNumbersPattern.MatchString(pattern) {
+		return pattern
+	}
+	return pattern + "|" + strings.NewReplacer(`\.0`, "", ".0", "").Replace(pattern)
+}
+
 func nilIfEmpty(s string) *string {
 	if s == "" {
 		return nil
@@ -149,6 +165,7 @@ var remoteCommand = regexp.MustCompile(`^(http|ftp)s?://`)
 // setCommand sets the task's command, arguments and executor. If the command starts with a URL, the task fetches that
 // file and runs it.
 func (d *definition) setCommand(t *core.JobTask) {
+	t.DefaultArguments = slices.Concat(d.Arguments)
 	args := slices.Concat(d.Arguments)
 	if uri, rest, _ := strings.Cut(d.Command, " "); remoteCommand.MatchString(uri) {
 		file, _, _ := strings.Cut(uri, "?")
@@ -158,7 +175,7 @@ func (d *definition) setCommand(t *core.JobTask) {
 	} else if d.Command != "" {
 		args = slices.Insert(args, 0, d.Command)
 	}
-	if d.Shell && d.Command != "" {
+	if d.Shell && len(args) > 0 {
 		t.Cmd = new(strings.Join(args, " "))
 	} else {
 		t.Args = args
@@ -171,11 +188,12 @@ func (d *definition) setCommand(t *core.JobTask) {
 // environment returns the environment variables that are the same for all runs of the job.
 func (d *definition) environment() map[string]core.EnvValue {
 	env := map[string]core.EnvValue{}
-	for _, v := range slices.Concat(d.Env, []variable{{"CHRONOS_JOB_NAME", d.Name}, {"CHRONOS_JOB_OWNER", d.Owner},
+	for _, v := range slices.Concat([]variable{{"CHRONOS_JOB_NAME", d.Name}, {"CHRONOS_JOB_OWNER", d.Owner},
 		{"CHRONOS_RESOURCE_CPU", formatNum(d.CPUs)}, {"CHRONOS_RESOURCE_MEM", formatNum(d.Mem)},
-		{"CHRONOS_RESOURCE_DISK", formatNum(d.Disk)}}) {
+		{"CHRONOS_RESOURCE_DISK", formatNum(d.Disk)}}, d.Env) {
+		_, isSet := env[v.Name] // the first variable with a name wins
 		// These two variables are set at launch and cannot be overridden.
-		if v.Name != "HOST" && v.Name != "MESOS_TASK_ID" {
+		if !isSet && v.Name != "HOST" && v.Name != "MESOS_TASK_ID" {
 			env[v.Name] = core.EnvValue{Value: v.Value}
 		}
 	}
@@ -218,7 +236,7 @@ func (c *container) applyTo(t *core.JobTask, violations *core.Violations) {
 		}
 	}
 	switch docker := t.Container.Type == "DOCKER"; {
-	case c.Network == "BRIDGE" && (docker || len(infos) == 0):
+	case c.Network == "BRIDGE" && docker:
 		t.Networks = []core.Network{{Mode: core.NetworkBridge}}
 	case c.Network == "HOST" && docker:
 		t.Networks, t.Container.PortMappings = nil, nil

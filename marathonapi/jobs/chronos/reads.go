@@ -7,7 +7,6 @@ import (
 	"math"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -19,12 +18,11 @@ import (
 )
 
 const (
-	startLayout = "2006-01-02T15:04:05.000Z07:00"
 	statLayout  = "01/02/06 15:04:05"
 	searchLimit = 10
 )
 
-func definitionOf(j *core.Job) (d definition) {
+func definitionOf(j *core.Job) (d storedJob) {
 	// Ignore the error, because the definition was encoded from this type. If a field's type has changed since then,
 	// that field stays empty.
 	_ = json.Unmarshal(j.Definition, &d)
@@ -43,14 +41,7 @@ func formatSchedule(e *state.JobEntry) string {
 	if e.State.ScheduledRuns == 0 {
 		return s.Interval
 	}
-	interval, remaining := intervalOf(s), ""
-	next := interval.Next(e.State.HandledUntil.Time())
-	if next.IsZero() {
-		next, remaining = interval.Start, "0"
-	} else if interval.Count != calendar.Forever {
-		remaining = strconv.Itoa(interval.Count - e.State.ScheduledRuns)
-	}
-	return "R" + remaining + "/" + next.Format(startLayout) + s.Interval[strings.LastIndexByte(s.Interval, '/'):]
+	return s.Remaining(&e.State)
 }
 
 func formatTime(t core.Timestamp) string {
@@ -62,9 +53,10 @@ func formatTime(t core.Timestamp) string {
 
 func jobResponse(e *state.JobEntry) job {
 	c := e.State.JobCounters
-	j := job{definitionOf(e.Job), mutableFields{Successes: c.Successes, Errors: c.Failures,
-		ConsecutiveErrors: c.ConsecutiveFailures, LastSuccess: formatTime(c.LastSuccess),
-		LastError: formatTime(c.LastFailure), Disabled: e.Paused, Schedule: formatSchedule(e),
+	stored := definitionOf(e.Job)
+	j := job{stored.definition, mutableFields{Successes: c.Successes, Errors: c.Failures,
+		ConsecutiveErrors: c.ConsecutiveFailures, LastSuccess: cmp.Or(formatTime(c.LastSuccess), stored.LastSuccess),
+		LastError: cmp.Or(formatTime(c.LastFailure), stored.LastError), Disabled: e.Paused, Schedule: formatSchedule(e),
 		Parents: jobs.Names(e.Parents)}}
 	if e.Schedule != nil {
 		j.Zone = &e.Schedule.Zone

@@ -52,7 +52,7 @@ func Routes(cfg Config) (all []dialect.Route) {
 			{Method: "GET", Pattern: p + "/graph/csv", Handle: graphCSV},
 		}...)
 	}
-	return all
+	return append(all, dialect.Route{Method: "DELETE", Pattern: "/scheduler/task/all", Handle: purgeQueue})
 }
 
 type object = map[string]any

@@ -183,8 +183,17 @@ func (d *decoder) decodeFields(src map[string]any, dst reflect.Value, path strin
 	return allowsUnknown
 }
 
-// coerce converts a string, number or boolean to the given kind. If that is not possible, it returns x unchanged.
+// emptyValues holds the value that an empty string represents for each kind.
+var emptyValues = map[reflect.Kind]any{reflect.Int: json.Number("0"), reflect.Float64: json.Number("0"), reflect.Bool: false,
+	reflect.Slice: []any{}, reflect.Struct: map[string]any{}}
+
+// coerce converts a string, number, boolean or empty object to the given kind. If that is not possible, it returns x
+// unchanged.
 func coerce(x any, kind reflect.Kind) any {
+	object, isObject := x.(map[string]any)
+	if empty, ok := emptyValues[kind]; ok && (x == "" || isObject && len(object) == 0 && kind == reflect.Slice) {
+		return empty
+	}
 	if k := reflect.ValueOf(x).Kind(); k != reflect.String && k != reflect.Bool {
 		return x
 	}

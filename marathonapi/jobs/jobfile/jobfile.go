@@ -88,19 +88,26 @@ func Complete(d editable.Definition) editable.Definition {
 // SaveRequest returns the method and path of the request that creates the job, or replaces it if it exists. A Metronome
 // job keeps its schedule unless the definition has a "schedules" field.
 func SaveRequest(d editable.Definition, exists bool) (method, path string) {
-	// Use the Chronos 2 routes, because they accept the jobs of both versions, including async jobs and names with
-	// spaces.
 	switch key := Key(d); {
 	case key.Dialect() == core.Chronos && len(Parents(d)) > 0:
-		return http.MethodPost, "/scheduler/dependency"
+		return http.MethodPost, chronosPrefix(d) + "/dependency"
 	case key.Dialect() == core.Chronos:
-		return http.MethodPost, "/scheduler/iso8601"
+		return http.MethodPost, chronosPrefix(d) + "/iso8601"
 	case !exists:
 		return http.MethodPost, apis[key.Dialect()].path
 	case key.Dialect() == core.Metronome && d.Has("schedules"):
 		return http.MethodPut, "/v0/scheduled-jobs/" + url.PathEscape(key.Name())
 	}
 	return http.MethodPut, Path(Key(d))
+}
+
+// chronosPrefix returns the path prefix of the Chronos version whose rules apply to a definition. That is version 3,
+// unless the definition has a field or a name that only version 2 supports.
+func chronosPrefix(d editable.Definition) string {
+	if d.Has("epsilon") || d.Get("async").Bool() || !chronos.IsChronos3Name(Key(d).Name()) {
+		return "/scheduler"
+	}
+	return "/v1/scheduler"
 }
 
 // Decode completes a definition and returns the job that a server would store, or the error with which a server would

@@ -18,7 +18,7 @@ type Schedule struct {
 	Cron     string `json:"cron" need:""`
 	Zone     string `json:"timezone" max:"100"`
 	CLIZone  string `json:"timeZone,omitempty" max:"100"` // alternative spelling, used by the DC/OS CLI
-	Deadline int    `json:"startingDeadlineSeconds" default:"900"`
+	Deadline int    `json:"startingDeadlineSeconds" default:"900" min:"1"`
 	Policy   string `json:"concurrencyPolicy" default:"ALLOW" enum:"ALLOW|FORBID"`
 	Enabled  bool   `json:"enabled" default:"true"`
 }
@@ -56,8 +56,6 @@ func (t Trigger) ApplyTo(j *core.Job) {
 	j.Schedule, j.ForbidConcurrent, j.Paused = t.schedule, t.forbid, t.paused
 }
 
-const minDeadlineSeconds = 60
-
 var errNoSchedule = core.Errorf(core.NotFound, "Schedule not found")
 
 // Compile converts a schedule to a Trigger. It adds invalid fields to violations, with path as the prefix. A cron
@@ -74,9 +72,6 @@ func (s *Schedule) Compile(c *dialect.Call, key core.JobKey, id, path string, vi
 		violations.Add(path+"/cron", fmt.Sprintf("Can not read cron expression %.100q: %v", s.Cron, err))
 	} else if out.Next(c.Now) == 0 && !(exists && old.Schedule != nil && old.Schedule.Timing == out.Timing) {
 		violations.Add(path+"/cron", fmt.Sprintf("Can not read cron expression %q: it matches no future time", s.Cron))
-	}
-	if s.Deadline < minDeadlineSeconds {
-		violations.Add(path+"/startingDeadlineSeconds", fmt.Sprintf("got %d seconds, expected 1 minute or more", s.Deadline))
 	}
 	return Trigger{out, s.Policy == "FORBID", !s.Enabled}
 }

@@ -1,0 +1,78 @@
+package jobs
+
+import (
+	"fmt"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+)
+
+const heldMessage = `A handover has suspended the job in both schedulers. If "stadion job handover" is no longer running, repeat it.`
+
+// minHungDuration is the minimum age at which a run with a running task counts as stuck.
+const minHungDuration = time.Hour
+
+// isDue reports whether a job has an unhandled scheduled time at or before the given time, or all its parents have succeeded.
+func (r *Reader) isDue(e *state.JobEntry, at core.Timestamp) bool {
+	if e.Schedule == nil {
+		return len(e.Parents) > 0 && len(r.View.MissingParents(e)) == 0
+	}
+	due := e.Schedule.NextDue(&e.State)
+	return due != 0 && due <= at
+}
+
+// obstructingRun returns the live run because of which a later run was skipped or is postponed, or nil if there is none.
+func (r *Reader) obstructingRun(e *state.JobEntry) *core.Run {
+	if e.Paused || len(e.Live) == 0 {
+		return nil
+	}
+	run := r.View.BlockingRun(e)
+	skip := e.State.LastSkip
+	switch {
+	case run != nil && (r.isDue(e, r.Now) || skip != nil && skip.Last >= run.CreatedAt):
+		return run
+	case skip == nil || skip.Last < e.Live[len(e.Live)-1].CreatedAt:
+	case skip.Reason == core.SkipLimit:
+		return e.Live[0]
+	case skip.Reason == core.SkipConcurrency && r.View.IsWaiting(e.Live[len(e.Live)-1]):
+		return e.Live[len(e.Live)-1] // a queued Chronos run blocks manual starts even if runs may overlap
+	}
+	return nil
+}
+
+// isStuck reports whether a live run is waiting, has failed an attempt, or takes twice as long as any stored successful run.
+func (r *Reader) isStuck(e *state.JobEntry, run *core.Run) bool {
+	limit := minHungDuration
+	for _, past := range e.History {
+		if past.Result == core.StateSucceeded {
+			limit = max(limit, 2*past.EndedAt.Sub(past.CreatedAt))
+		}
+	}
+	if run.Paused || run.Terminating || r.Now.Sub(run.CreatedAt) > limit {
+		return true
+	}
+	isWorking := func(run *core.Run) bool {
+		i := r.View.InstanceOfRun(run)
+		return i != nil && i.IsLaunched() && i.Condition != core.Unreachable && run.Failures == 0
+	}
+	for element := range r.View.LiveRunsBelow(run.Path()) {
+		if isWorking(element) {
+			return false
+		}
+	}
+	return !isWorking(run)
+}
+
+// describeObstruction names the run that blocks a job, and the command that frees the job.
+func describeObstruction(e *state.JobEntry, run *core.Run) string {
+	text := fmt.Sprintf("Run %s blocks later runs", run.ID)
+	if run.Terminating {
+		return text + " until its agent confirms that its task was killed. Check the agent: stadion agent list"
+	}
+	if run.Version != e.Version {
+		text += " and uses an earlier version of the job"
+	}
+	return fmt.Sprintf("%s. To free the job, stop that run: stadion job kill %s %s", text, format.ShellQuote(string(e.Key)), run.ID)
+}
