@@ -175,10 +175,9 @@ var situations = map[string]func(*follower){
 		f.follow("stadion job schedule chronos/report none", "Pause the job instead")
 		f.run("stadion job run huge", 0)
 		f.follow("stadion logs huge", "Find out why")
-		old := oldScheduler(f.T, map[string]string{"/scheduler/jobs": `[{"name":"imported","command":"true",
-			"schedule":"R/2099-01-01T00:00:00Z/P1D"}]`})
+		old := startChronos(f.T, "", `{"name":"imported","schedule":"R/2099-01-01T00:00:00Z/P1D"}`).url
 		f.follow("stadion job import --from http://127.0.0.1:1", "try again", "URL", old)
-		f.follow("stadion job import --force --from "+old, "resume the listed jobs", "JOB…", "imported")
+		f.follow("stadion job import --force --from "+old, "Hand them over", "URL", old)
 	},
 	"first start": func(f *follower) {
 		ports := harness.NewPorts(f.T)

@@ -210,7 +210,7 @@ chronos-job:
       fields:
         name: The name of the variable.
         value: The value of the variable.
-    epsilon: The maximum age of a missed time that still runs, such as PT15M. It applies only to Chronos 2.
+    epsilon: The maximum age of a missed time that still runs in Chronos 2, such as PT15M.
     errorCount: The number of failed runs.
     errorsSinceLastSuccess: The number of failed runs since the last successful one.
     executor: The command of a custom Mesos executor.

@@ -55,16 +55,31 @@ func (c *invocation) fetchJobIfExists(key core.JobKey) (job *types.JobDetail, er
 func (c *invocation) putJob(d definition, exists, dryRun bool) error {
 	var r request
 	r.method, r.path = jobfile.SaveRequest(d, exists)
-	d = jobfile.Complete(d)
-	// Omit the parents in a dry run. They may be defined in the same files, and since a dry run does not create them,
-	// the server would reject the job.
-	if dryRun {
-		d.Set("parents", nil)
-		d.Set("dependencies", nil)
-	}
-	r.body = d
+	r.body = jobfile.Complete(d)
 	_, err := c.send(r, fmt.Sprint("dryRun=", dryRun))
 	return err
+}
+
+// withoutParents removes the previewed parents from a definition. A dry run has not created them, so the server would
+// reject the job.
+func withoutParents(d definition, previewed map[core.JobKey]bool) definition {
+	var names []string
+	var dependencies []map[string]string
+	for _, key := range jobfile.Parents(d) {
+		if !previewed[key] {
+			names = append(names, key.Name())
+			dependencies = append(dependencies, map[string]string{"id": key.Name()})
+		}
+	}
+	switch {
+	case len(names) == len(jobfile.Parents(d)):
+	case d.Has("dependencies"):
+		d.Set("dependencies", dependencies)
+	case d.Has("parents"):
+		d.Set("parents", names)
+		d.Set("schedule", nil)
+	}
+	return d
 }
 
 // splitJobs separates the definitions of jobs from those of apps, pods and groups.
@@ -116,11 +131,13 @@ func (c *invocation) saveJobs(jobs []document, dryRun bool) (keys []string, err 
 		defs = append(defs, d.definition)
 		sources[d.jobKey()] = d
 	}
+	previewed := map[core.JobKey]bool{}
 	for _, d := range sortParentsFirst(defs) {
 		key := jobfile.Key(d)
 		old, err := c.fetchJobIfExists(key)
 		if err == nil {
-			err = c.putJob(d, old != nil, dryRun)
+			err = c.putJob(withoutParents(d, previewed), old != nil, dryRun)
+			previewed[key] = dryRun
 		}
 		if err != nil {
 			source := sources[key]
@@ -198,12 +215,14 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 func pauseOrResumeJobs(action string) func(*invocation, []string) error {
 	return func(c *invocation, names []string) (err error) {
 		keys := make([]core.JobKey, len(names))
+		before := make([]*types.JobDetail, len(names))
 		for n, name := range names {
-			if keys[n], _, err = c.findJob(name, 1); err != nil {
+			keys[n], before[n], err = c.findJob(name, 1)
+			if err != nil {
 				return err
 			}
 		}
-		for _, key := range keys {
+		for n, key := range keys {
 			var summary types.JobSummary
 			if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/"+action, nil, &summary); err != nil {
 				return err
@@ -212,9 +231,32 @@ func pauseOrResumeJobs(action string) func(*invocation, []string) error {
 			if action == "resume" && summary.Schedule != "" && summary.NextRunAt == 0 {
 				c.log.printLine("Its schedule has no future runs, so the job will not start automatically.")
 			}
+			if action == "resume" && before[n].Progress.Stage != "" {
+				err = c.reportResumedCopy(key, before[n].Progress)
+			}
+			if err != nil {
+				return err
+			}
 		}
 		return nil
 	}
+}
+
+// reportResumedCopy names the runs whose fate is unknown because an imported job was resumed without a handover.
+func (c *invocation) reportResumedCopy(key core.JobKey, before types.JobProgress) error {
+	_, job, err := c.findJob(string(key), 1)
+	if err != nil {
+		return err
+	}
+	if skip := job.LastSkip; skip != nil && skip.Last > before.HandledUntil {
+		c.log.printLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. "+
+			"If it did not, use \"stadion job run %s\".",
+			key, describeRuns(skip.First, skip.Last), format.ShellQuote(string(key)))
+	}
+	if len(job.Parents) > 1 && before.Stage == core.StageCopied {
+		c.log.printLine("%s: successes of its parents since the import are unknown. %s", key, job.Text)
+	}
+	return nil
 }
 
 // checkJobIsIdle returns an error if a job has active runs, unless force is set.

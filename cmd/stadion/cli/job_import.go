@@ -1,22 +1,19 @@
 package cli
 
 import (
-	"encoding/json"
+	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
-	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/core/calendar"
 	"stadion/core/format"
-	"stadion/marathonapi/client"
-	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/types"
 )
-
-// jobListPaths holds the paths at which Metronome, Chronos 3 and Chronos 2 list their jobs.
-var jobListPaths = []string{"/v1/jobs?embed=schedules", "/v1/scheduler/jobs", "/scheduler/jobs"}
 
 type importOptions struct {
 	from          string
@@ -33,18 +30,27 @@ func (o *importOptions) addFlags(f *pflag.FlagSet) {
 // schedulers. If the server rejects a job, the import continues with the other jobs, although jobs that depend on the
 // rejected job are rejected too.
 func (c *invocation) importJobs(o *importOptions, _ []string) error {
-	source, defs, err := c.fetchSourceJobs(o)
+	old, err := c.connectOldScheduler("stadion job import", "--from", o.from)
 	if err != nil {
 		return err
 	}
-	imported, skipped, rejected := 0, 0, 0
-	for _, d := range sortParentsFirst(defs) {
-		key := jobfile.Key(d)
-		enabled := disableJob(&d)
-		old, err := c.fetchJobIfExists(key)
-		skip := old != nil && (!o.force || isJobInUse(old))
+	var imported, skipped, rejected int
+	previewed := map[core.JobKey]bool{}
+	for _, key := range old.keys {
+		d := old.jobs[key]
+		existing, err := c.fetchJobIfExists(key)
+		skip := existing != nil && (!o.force || isJobInUse(existing) || existing.Progress.Stage.IsHeld())
+		var job *jobCopy
 		if err == nil && !skip {
-			err = c.importJob(o, source, d, old != nil)
+			job, err = old.copyJob(d, old.now())
+		}
+		switch {
+		case job == nil:
+		case o.dryRun:
+			err = c.putJob(withoutParents(job.pausedDefinition(existing), previewed), existing != nil, true)
+			previewed[key] = err == nil
+		default:
+			err = c.storeCopy(job, existing)
 		}
 		switch {
 		case err != nil && toError(err).Code >= exitNoServer:
@@ -58,8 +64,10 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 			c.log.printLine("%s already exists and was skipped.", key)
 		default:
 			imported++
+			c.log.printLine("%s: %s", key, job.describeNextRun(old.now()))
+			c.warnAboutDifferences(d)
 		}
-		if enabled {
+		if isJobEnabled(d) {
 			c.out.printLine("%s", format.ShellQuote(string(key))) // quoted so that xargs can handle names with spaces
 		}
 	}
@@ -70,7 +78,7 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 			withHint("Fix the jobs in the old scheduler and try again: stadion job import --from URL")
 	}
 	if imported > 0 && !o.dryRun {
-		c.suggest("Stop the old scheduler, then resume the listed jobs: stadion job resume JOB…")
+		c.suggest("The old scheduler still runs the jobs. Hand them over: stadion job handover --from URL")
 	}
 	return nil
 }
@@ -78,107 +86,112 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 // isJobInUse reports whether a job starts automatically on this server or has already run on it. An import must not
 // overwrite such a job, because that would pause it.
 func isJobInUse(j *types.JobDetail) bool {
+	if j.Progress.Stage != "" {
+		return !j.Progress.Stage.IsCopy()
+	}
 	return !j.Paused && (j.Schedule != "" || len(j.Parents) > 0) || len(j.Runs) > 0 && j.Runs[0].Reason != core.ByImport
 }
 
-// fetchSourceJobs lists the jobs of the scheduler at --from. It sends only the credentials in that URL, never those of
-// the current context.
-func (c *invocation) fetchSourceJobs(o *importOptions) (source *client.Client, defs []definition, err error) {
-	from, err := parseEndpoint(o.from)
+// jobCopy is the state of a job in the old scheduler at one instant.
+type jobCopy struct {
+	definition definition
+	history    types.JobHistory
+	progress   types.JobProgress
+	// isTriggered is set if all parents have succeeded since the job's last result. That run belongs to the old scheduler.
+	isTriggered bool
+}
+
+// copyJob collects the state of a job, whose scheduled times up to the given time belong to the old scheduler.
+func (o *oldScheduler) copyJob(d definition, at core.Timestamp) (job *jobCopy, err error) {
+	job = &jobCopy{definition: d, progress: types.JobProgress{Stage: core.StageDisabled, HandledUntil: at}}
+	if isJobEnabled(d) {
+		job.progress.Stage = core.StageCopied
+		if overdueSince(d, at) != 0 { // Chronos 3 still uses one repetition for the past times.
+			job.progress.HandledUntil = scheduleOf(d, at).Last(0, at) - 1
+		}
+	}
+	job.history, err = o.readHistory(d)
 	if err != nil {
-		return nil, nil, exitErrorf(exitUsage, "--from must be the URL of a Metronome or Chronos server.")
+		return nil, err
 	}
-	from.CAFile = c.endpoint.CAFile
-	if source, err = from.newClient(); err != nil {
-		return nil, nil, err
+	succeeded, err := o.readSucceededParents(d, lastResultAt(job.history.JobCounters))
+	if err != nil {
+		return nil, err
 	}
-	for _, path := range jobListPaths {
-		list, err := getJSON(c.ctx, source, path)
-		if err != nil && !isNotFound(err) {
-			return nil, nil, toError(err).
-				withHint("The request to the old scheduler failed. Check it and try again: stadion job import --from URL")
-		}
-		for _, job := range list.Array() {
-			d, err := editable.Parse([]byte(job.Raw))
-			if err != nil || jobfile.Key(d).Name() == "" {
-				return nil, nil, exitErrorf(exitFailed, "%s%s did not return a list of jobs.", from.Server, path)
-			}
-			defs = append(defs, d)
-		}
+	job.isTriggered = len(succeeded) > 0 && len(succeeded) == len(jobfile.Parents(d))
+	if !job.isTriggered {
+		job.progress.SucceededParents = succeeded
 	}
-	if workflows, err := getJSON(c.ctx, source, "/v1/workflows"); err == nil && workflows.Get("0.steps").Exists() {
-		c.log.printLine("%s also has workflows, which are not imported. Use a backup to copy them.", from.Server)
-	}
-	if len(defs) == 0 {
-		return nil, nil, exitErrorf(exitFailed, "%s has no Metronome or Chronos jobs that you can view.", from.Server)
-	}
-	return source, defs, nil
+	return job, nil
 }
 
-// disableJob turns off a job's schedules and reports whether the job was enabled before.
-func disableJob(d *definition) bool {
-	enabled := d.Get("disabled").Raw != "true"
-	if jobfile.Key(*d).Dialect() == core.Chronos {
-		d.Set("disabled", true)
+// pausedDefinition returns the definition that Stadion stores. The argument is the job that it replaces, or nil.
+func (j *jobCopy) pausedDefinition(existing *types.JobDetail) definition {
+	d := j.definition
+	setJobEnabled(&d, false)
+	if !d.Has("schedules.0") && existing != nil && existing.Schedule == "" {
+		d.Set("schedules", nil) // an empty list would resume the job
 	}
-	d.EditEach("schedules", func(schedule *definition) {
-		enabled = schedule.Get("enabled").Raw != "false"
-		schedule.Set("enabled", false)
-	})
-	return enabled
+	return d
 }
 
-func (c *invocation) importJob(o *importOptions, source *client.Client, d definition, exists bool) error {
-	key := jobfile.Key(d)
-	history := chronosHistory(d.JSON())
-	// Fetch the history for one job at a time, because all histories together can take gigabytes.
-	if key.Dialect() == core.Metronome {
-		job, err := getJSON(c.ctx, source, jobfile.Path(key)+"?embed=history")
-		if err != nil {
-			return err
-		}
-		history = metronomeHistory(job.Get("history"))
+// storeCopy stores a job in a paused state. The argument existing is the job that it replaces, or nil.
+func (c *invocation) storeCopy(j *jobCopy, existing *types.JobDetail) error {
+	key := jobfile.Key(j.definition)
+	err := c.putJob(j.pausedDefinition(existing), existing != nil, false)
+	if err == nil && key.Dialect() == core.Metronome { // Metronome's format can disable only schedules.
+		err = c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/pause", nil, nil)
 	}
-	if err := c.putJob(d, exists, o.dryRun); err != nil || o.dryRun {
+	if err == nil {
+		err = c.api.Do(c.ctx, http.MethodPut, jobPath(key)+"/history", j.history, nil)
+	}
+	if err != nil {
 		return err
 	}
-	// Metronome's format can disable only schedules, and a job with parents has none. Pause such a job with a separate
-	// request.
-	if len(jobfile.Parents(d)) > 0 {
-		if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/pause", nil, nil); err != nil {
-			return err
-		}
-	}
-	return c.api.Do(c.ctx, http.MethodPut, jobPath(key)+"/history", history, nil)
+	return c.putProgress(key, j.progress)
 }
 
-func chronosHistory(data json.RawMessage) types.JobHistory {
-	job := gjson.ParseBytes(data)
-	return types.JobHistory{JobCounters: core.JobCounters{Successes: int(job.Get("successCount").Int()),
-		Failures: int(job.Get("errorCount").Int()), ConsecutiveFailures: int(job.Get("errorsSinceLastSuccess").Int()),
-		LastSuccess: parseTimestamp(job.Get("lastSuccess")), LastFailure: parseTimestamp(job.Get("lastError"))}}
+func (c *invocation) putProgress(key core.JobKey, p types.JobProgress) error {
+	return c.api.Do(c.ctx, http.MethodPut, jobPath(key)+"/progress", p, nil)
 }
 
-func metronomeHistory(from gjson.Result) types.JobHistory {
-	h := types.JobHistory{JobCounters: core.JobCounters{Successes: int(from.Get("successCount").Int()),
-		Failures: int(from.Get("failureCount").Int()), LastSuccess: parseTimestamp(from.Get("lastSuccessAt")),
-		LastFailure: parseTimestamp(from.Get("lastFailureAt"))}}
-	addRuns := func(list string, state core.RunState) {
-		for _, r := range firstN(from.Get(list).Array(), types.MaxImportedRuns/2) {
-			created := parseTimestamp(r.Get("createdAt"))
-			run := types.Run{RunSummary: types.RunSummary{ID: r.Get("id").Str, State: state, CreatedAt: created,
-				// Keep the end time from being earlier than the start time. The two may have been recorded by different
-				// Metronome leaders whose clocks disagree.
-				EndedAt: max(created, parseTimestamp(r.Get("finishedAt")))}}
-			for _, task := range r.Get("tasks").Array() {
-				run.Tasks = append(run.Tasks, core.Attempt{TaskID: core.TaskID(task.Str)})
-			}
-			if h.Runs = append(h.Runs, run); state == core.StateFailed && run.EndedAt > h.LastSuccess {
-				h.ConsecutiveFailures++
-			}
+// describeNextRun describes when Stadion would run the job if it took the job over now.
+func (j *jobCopy) describeNextRun(now core.Timestamp) string {
+	d := j.definition
+	s := scheduleOf(d, now)
+	switch {
+	case !isJobEnabled(d):
+		return "no next run, because it is disabled."
+	case len(jobfile.Parents(d)) > 0:
+		missing := slices.DeleteFunc(jobfile.Parents(d), func(k core.JobKey) bool { return slices.Contains(j.progress.SucceededParents, k) })
+		text := "next run after " + strings.Join(toStrings(missing), " and ") + "."
+		if j.isTriggered {
+			text += " The old scheduler has no result for the run after the latest success. Stadion will not start that run."
+		}
+		return text
+	case s == nil:
+		return "no next run, because it has no schedule."
+	}
+	st := core.JobState{HandledUntil: j.progress.HandledUntil}
+	overdue := s.AssumeRuns(&st, now)
+	text := "no next run, because its schedule has expired."
+	if next := s.NextDue(&st); next != 0 {
+		text = fmt.Sprintf("next run at %s.", next)
+	}
+	if overdue != 0 {
+		text += fmt.Sprintf(" The run for %s is still due in the old scheduler.", overdue)
+	}
+	return text
+}
+
+// warnAboutDifferences prints the ways in which Stadion deliberately runs a job differently from the old scheduler.
+func (c *invocation) warnAboutDifferences(d definition) {
+	if s := scheduleOf(d, c.now()); s != nil {
+		for _, difference := range calendar.Differences(s.Calendar, c.now().Time()) {
+			c.log.printLine("warning: %s: the schedule %q may run at different times. %s", jobfile.Key(d), s.Cron+s.Interval, difference)
 		}
 	}
-	addRuns("successfulFinishedRuns", core.StateSucceeded)
-	addRuns("failedFinishedRuns", core.StateFailed)
-	return h
+	if d.Has("run.volumes.0") && !d.Has("run.docker") && !d.Has("run.ucr") {
+		c.log.printLine("warning: %s: Stadion mounts the volumes of a job without an image, whereas Metronome ignores them.", jobfile.Key(d))
+	}
 }

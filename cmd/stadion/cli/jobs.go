@@ -43,12 +43,18 @@ such as R/START/P1D for a Chronos job. Use "none" to remove the schedule.`},
 		{use: "import --from URL", short: "Import jobs from a running Metronome or Chronos",
 			bind: withOptions((*invocation).importJobs), long: `This copies definitions, schedules and counters, and from Metronome also the
 most recent runs. It does not change the source, and all imported jobs are
-paused. Existing jobs are skipped. The command prints the jobs that are
-enabled in the source, so that you can resume them later:
+paused. Existing jobs are skipped. The command shows each job's next run, and
+prints the names of the jobs that are enabled in the source. To let Stadion
+run the jobs, use "stadion job handover".`},
+		{use: "handover --from URL|--to URL", short: "Take over from Metronome or Chronos, or go back",
+			bind: withOptions((*invocation).handOverJobs),
+			long: `This disables each job in one scheduler, waits for its active runs, and enables
+it in the other scheduler. Both schedulers must be running. Remaining
+repetitions, counters and the progress of dependencies carry over.
 
-  stadion job import --from http://metronome:9000 > enabled
-  # stop Metronome
-  xargs stadion job resume < enabled`},
+The command prints each run that was skipped or whose fate is unknown, and never
+repeats such a run. If the command is interrupted, run it again. For a preview,
+use "stadion job import --dry-run".`},
 	}}
 
 func jobPath(key core.JobKey) string { return urlPath("/v2/jobs/", core.PathID(key)) }

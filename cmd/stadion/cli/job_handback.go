@@ -1,0 +1,288 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/jobs/jobfile"
+)
+
+// returnJobs moves the jobs that both schedulers know back to the old scheduler.
+func (h *jobHandover) returnJobs() error {
+	families, err := h.findFamilies()
+	if err != nil {
+		return err
+	}
+	err = h.repeat(func() error {
+		for _, family := range families {
+			if h.jobs[family[0].key] == nil || family[0].hasFailed {
+				continue
+			}
+			err := h.returnFamily(family)
+			for _, j := range family {
+				h.failOn(j, err)
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		h.log.printLine("%s: returned %s to the old scheduler. Paused jobs stay disabled.", h.clusterName(), format.Count(h.moved, "job"))
+	}
+	return err
+}
+
+// findFamilies fills h.jobs, and returns the sets of jobs that are connected by dependencies, each with parents first.
+func (h *jobHandover) findFamilies() (families [][]*movingJob, err error) {
+	list, err := h.fetchJobs("")
+	if err != nil {
+		return nil, err
+	}
+	var defs []definition
+	for _, summary := range list.Jobs {
+		j := &movingJob{key: jobKeyOf(summary)}
+		_, isKnown := h.old.jobs[j.key]
+		for _, name := range summary.Parents {
+			if _, isParentKnown := h.old.jobs[summary.Dialect.Key(name)]; isParentKnown != isKnown {
+				return nil, exitErrorf(exitFailed, "The old scheduler has only one of %s and its parent %s. "+
+					"Create the other job there in a disabled state. Nothing was changed.", j.key, name)
+			}
+		}
+		if !isKnown {
+			if summary.Dialect == h.old.keys[0].Dialect() {
+				h.log.printLine("%s stays in Stadion, because the old scheduler does not have it.", j.key)
+			}
+			continue
+		}
+		d, err := h.fetchJobDefinition(j.key)
+		if err == nil {
+			err = h.reload(j)
+		}
+		if err != nil {
+			return nil, err
+		}
+		h.jobs[j.key] = j
+		defs = append(defs, d)
+	}
+	for _, d := range sortParentsFirst(defs) {
+		parents := jobfile.Parents(d)
+		var merged []*movingJob
+		var others [][]*movingJob
+		for _, family := range families {
+			if slices.ContainsFunc(family, func(j *movingJob) bool { return slices.Contains(parents, j.key) }) {
+				merged = append(merged, family...)
+			} else {
+				others = append(others, family)
+			}
+		}
+		families = append(others, append(merged, h.jobs[jobfile.Key(d)]))
+	}
+	return families, nil
+}
+
+// returnFamily performs the next step of a family's return. Stadion finishes the chains that it has started, and the old
+// scheduler enables children before their parents, so that no success of a parent is missed.
+func (h *jobHandover) returnFamily(family []*movingJob) error {
+	isDrained, err := h.drainFamily(family)
+	if err != nil || !isDrained {
+		return err
+	}
+	owned := slices.DeleteFunc(slices.Clone(family), func(j *movingJob) bool { return j.stored.Progress.Stage.IsCopy() })
+	err = h.restoreDependencies(family)
+	if err != nil {
+		return err
+	}
+	for _, j := range owned {
+		err = h.exportJob(j)
+		if err != nil {
+			return err
+		}
+	}
+	for _, j := range slices.Backward(family) {
+		p := j.stored.Progress
+		if len(owned) > 0 && p.Stage != core.StageDisabled && len(p.SucceededParents) >= max(1, len(j.stored.Parents)) {
+			h.report(j.key, "the handover skipped the runs after the successes of its parents since it last ran.")
+		}
+		if p.Stage == core.StageHeldOld {
+			err = h.enableOldJob(j)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, j := range family {
+		delete(h.jobs, j.key)
+	}
+	return nil
+}
+
+// drainFamily pauses each job whose parents are paused and idle, and reports whether all jobs are paused and idle.
+func (h *jobHandover) drainFamily(family []*movingJob) (bool, error) {
+	busy := map[string]bool{}
+	for _, j := range family {
+		if slices.ContainsFunc(j.stored.Parents, func(name string) bool { return busy[name] }) {
+			busy[j.key.Name()] = true
+			continue
+		}
+		err := h.reload(j)
+		if err == nil && j.stored.Progress.Stage.IsCopy() {
+			continue
+		}
+		// Pausing a Chronos job stops its waiting runs, so give them time to finish.
+		if err == nil && j.suspendedAt == 0 && (j.stored.Active == 0 || j.waited() > handoverPatience) {
+			err = h.pauseJob(j)
+		}
+		if err != nil {
+			return false, err
+		}
+		// Metronome would repeat the last run if its clock had not passed that time yet.
+		isTooEarly := j.key.Dialect() == core.Metronome && h.old.now() <= j.stored.Progress.HandledUntil.Add(timerTolerance)
+		if j.suspendedAt == 0 || j.stored.Active > 0 || isTooEarly {
+			busy[j.key.Name()] = true
+		}
+	}
+	return len(busy) == 0, nil
+}
+
+// pauseJob pauses a job in Stadion. It first disables the job in the old scheduler, which also proves that the old
+// scheduler accepts changes.
+func (h *jobHandover) pauseJob(j *movingJob) error {
+	err := h.old.write(h.old.jobs[j.key], false)
+	if err == nil && !j.stored.Paused {
+		err = h.setStage(j, core.StageHeldNew)
+	}
+	if err != nil {
+		return err
+	}
+	j.suspendedAt = h.now()
+	err = h.api.Do(h.ctx, http.MethodPost, jobPath(j.key)+"/pause", nil, nil)
+	return errors.Join(err, h.reload(j))
+}
+
+// restoreDependencies makes Chronos know which parents of each job have succeeded. Chronos counts a success for all children
+// of a job at once, so the successes are replayed in order, and each child is reset before the first one that counts for it.
+func (h *jobHandover) restoreDependencies(family []*movingJob) error {
+	children := slices.DeleteFunc(slices.Clone(family), func(j *movingJob) bool {
+		return len(j.stored.Parents) < 2 || j.stored.Progress.Stage != core.StageHeldNew
+	})
+	// A replayed success would start a child that is enabled in the old scheduler.
+	if family[0].key.Dialect() != core.Chronos ||
+		slices.ContainsFunc(family, func(j *movingJob) bool { return j.suspendedAt == 0 && isJobEnabled(h.old.jobs[j.key]) }) {
+		for _, j := range children {
+			h.report(j.key, "the old scheduler cannot be given the progress of its parents. These have succeeded since its last run: %s.",
+				cmp.Or(strings.Join(toStrings(j.stored.Progress.SucceededParents), ", "), "none"))
+		}
+		return nil
+	}
+	isReset := map[*movingJob]bool{}
+	for _, parent := range slices.SortedFunc(slices.Values(family), func(a, b *movingJob) int {
+		return cmp.Compare(lastResultAt(a.stored.JobCounters), lastResultAt(b.stored.JobCounters))
+	}) {
+		waiting := slices.DeleteFunc(slices.Clone(children), func(j *movingJob) bool {
+			return !slices.Contains(j.stored.Progress.SucceededParents, parent.key)
+		})
+		err := h.resetOldChildren(waiting, isReset)
+		if err == nil && len(waiting) > 0 {
+			_, err = h.old.send(http.MethodPut, h.old.chronosPrefix+"/job/success/"+url.PathEscape(parent.key.Name()), nil)
+			err = errors.Join(err, h.old.write(h.old.jobs[parent.key], false)) // restores the counters
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return h.resetOldChildren(children, isReset)
+}
+
+// resetOldChildren makes Chronos forget the successes of each job's parents, by removing the dependencies and adding them
+// again. It skips the jobs in isReset and adds the others to it.
+func (h *jobHandover) resetOldChildren(children []*movingJob, isReset map[*movingJob]bool) error {
+	for _, j := range children {
+		if isReset[j] {
+			continue
+		}
+		isReset[j] = true
+		d, err := h.fetchJobDefinition(j.key)
+		if err != nil {
+			return err
+		}
+		independent := d
+		independent.Set("parents", nil)
+		independent.Set("schedule", "R0//P1D")
+		err = errors.Join(h.old.write(independent, false), h.old.write(d, false))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// exportJob makes the old scheduler hold a job's current state. The job stays disabled there.
+func (h *jobHandover) exportJob(j *movingJob) error {
+	p := j.stored.Progress
+	if j.key.Dialect() == core.Chronos {
+		d, err := h.fetchJobDefinition(j.key)
+		if err != nil {
+			return err
+		}
+		if p.Remaining != "" {
+			d.Set("schedule", p.Remaining)
+		}
+		err = h.old.write(d, false)
+		if err != nil {
+			return err
+		}
+	}
+	if p.Stage != core.StageHeldNew {
+		return h.setStage(j, core.StageDisabled)
+	}
+	for _, run := range j.stored.Runs {
+		isRecent := run.EndedAt >= j.suspendedAt.Add(-timerTolerance) || run.ID == j.stored.Runs[0].ID
+		if run.State == core.StateStopped && isRecent && run.ScheduledAt <= p.HandledUntil {
+			h.report(j.key, "the run %s for %s was stopped before it succeeded.", run.ID, cmp.Or(run.ScheduledAt, run.CreatedAt))
+		}
+	}
+	return h.setStage(j, core.StageHeldOld)
+}
+
+// enableOldJob enables a job in the old scheduler, and names the scheduled times that it will not catch up on.
+func (h *jobHandover) enableOldJob(j *movingJob) error {
+	d, err := h.old.readJob(j.key)
+	if err != nil {
+		return err
+	}
+	if !isJobEnabled(d) {
+		err = h.old.write(d, true)
+		if err != nil {
+			return err
+		}
+		h.reportMissedTimes(j, d)
+	}
+	h.moved++
+	return h.setStage(j, core.StageCopied)
+}
+
+func (h *jobHandover) reportMissedTimes(j *movingJob, d definition) {
+	now := h.old.now()
+	s := scheduleOf(d, now)
+	if s == nil {
+		return
+	}
+	after := j.stored.Progress.HandledUntil
+	first := s.NextDue(&core.JobState{HandledUntil: after})
+	last := s.Last(after, now)
+	if last != 0 && rulesOf(d).StaysDue {
+		last = s.Last(after, last-1)
+	}
+	switch {
+	case first == 0 || last == 0:
+	case rulesOf(d).HasEpsilon:
+		h.report(j.key, "the old scheduler catches up on %s only within the job's epsilon.", describeRuns(first, last))
+	default:
+		h.report(j.key, "the handover skipped %s.", describeRuns(first, last))
+	}
+}

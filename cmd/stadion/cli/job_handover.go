@@ -1,0 +1,442 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"stadion/core"
+	"stadion/core/calendar"
+	"stadion/core/format"
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/types"
+)
+
+const (
+	handoverPoll     = 200 * time.Millisecond
+	handoverPatience = 15 * time.Second // how long to wait for a job to become idle before suspending it anyway
+	handoverSettle   = time.Second      // how long a disabled job must stay idle before its state counts as final
+	handoverBatch    = 10               // jobs that are suspended per round, so that no job stays suspended for long
+	maxHandoverSkew  = 10 * time.Second // maximum difference between the clocks of the schedulers
+	timerTolerance   = 2 * time.Second  // how early Metronome starts a run
+	chronos2Horizon  = time.Minute      // how early Chronos 2 advances a schedule (its --schedule_horizon)
+)
+
+type jobHandoverOptions struct{ from, to string }
+
+func (o *jobHandoverOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.from, "from", "", "`URL` of the Metronome or Chronos that runs the jobs now")
+	f.StringVar(&o.to, "to", "", "`URL` of the Metronome or Chronos to go back to")
+}
+
+// jobHandover moves jobs between Stadion and the old scheduler. A job is never enabled in both. Each job's
+// core.JobStage is stored before the job is suspended, so that a later command can finish or undo the handover.
+type jobHandover struct {
+	*invocation
+	old   *oldScheduler
+	jobs  map[core.JobKey]*movingJob // the jobs that have not arrived yet
+	slots int                        // jobs that may still be suspended in this round
+	moved int
+	named int // reports about runs
+}
+
+// movingJob is a job during a handover.
+type movingJob struct {
+	key         core.JobKey
+	stored      *types.JobDetail // the job in Stadion, as last read
+	hasFailed   bool
+	firstTried  time.Time
+	suspendedAt core.Timestamp // on the clock of the scheduler that the job leaves; 0 until then
+
+	// These fields are for the move to Stadion.
+	idleSince     time.Time
+	lastRunningAt core.Timestamp
+}
+
+// waited returns the time since its first call for the job.
+func (j *movingJob) waited() time.Duration {
+	if j.firstTried.IsZero() {
+		j.firstTried = time.Now()
+	}
+	return time.Since(j.firstTried)
+}
+
+func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
+	if (o.from == "") == (o.to == "") {
+		return exitErrorf(exitUsage, "Specify either --from or --to.")
+	}
+	h := &jobHandover{invocation: c, jobs: map[core.JobKey]*movingJob{}}
+	flag := "--from"
+	move := h.takeJobs
+	if o.to != "" {
+		flag = "--to"
+		move = h.returnJobs
+	}
+	var err error
+	h.old, err = c.connectOldScheduler("stadion job handover", flag, o.from+o.to)
+	if err != nil {
+		return err
+	}
+	if skew := h.old.now().Sub(c.now()).Abs(); skew > maxHandoverSkew {
+		return exitErrorf(exitFailed, "The clocks of the schedulers differ by %s. Correct them first.", format.Duration(skew))
+	}
+	err = move()
+	if h.named > 0 {
+		c.log.printLine("Check the output of the listed jobs, and start a job manually if its work is missing.")
+	}
+	if err != nil {
+		return toError(err).withHint("The handover is incomplete. Fix the problem and try again: stadion job handover %s URL", flag)
+	}
+	return nil
+}
+
+// repeat calls round until every job has arrived or failed.
+func (h *jobHandover) repeat(round func() error) error {
+	for reported := time.Now(); ; {
+		h.slots = handoverBatch
+		err := round()
+		if err != nil {
+			return err
+		}
+		var waiting []string
+		for key, j := range h.jobs {
+			if !j.hasFailed {
+				waiting = append(waiting, string(key))
+			}
+		}
+		switch {
+		case len(h.jobs) == 0:
+			return nil
+		case len(waiting) == 0:
+			return exitErrorf(exitFailed, "%s could not be handed over, and may run in neither scheduler.",
+				format.Count(len(h.jobs), "job"))
+		case time.Since(reported) > handoverPatience:
+			slices.Sort(waiting)
+			h.log.printLine("Waiting for the active runs of %s.", format.List(waiting, handoverBatch))
+			reported = time.Now()
+		}
+		err = h.sleep(handoverPoll)
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// failOn abandons a job if err is not nil. The other jobs continue, so that they do not stay suspended.
+func (h *jobHandover) failOn(j *movingJob, err error) {
+	if err != nil && h.ctx.Err() == nil {
+		j.hasFailed = true
+		h.log.printLine("%s: %v", j.key, toError(err).Err)
+	}
+}
+
+// report names runs about which the operator has to decide.
+func (h *jobHandover) report(key core.JobKey, message string, args ...any) {
+	h.named++
+	h.out.printLine("%s: %s", key, fmt.Sprintf(message, args...))
+}
+
+func describeRuns(first, last core.Timestamp) string {
+	if first == last {
+		return fmt.Sprintf("the run for %s", first)
+	}
+	return fmt.Sprintf("the runs from %s to %s", first, last)
+}
+
+func (h *jobHandover) reload(j *movingJob) error {
+	var stored types.JobDetail
+	err := h.api.Get(h.ctx, jobPath(j.key), &stored)
+	if err == nil {
+		j.stored = &stored
+	}
+	return err
+}
+
+func (h *jobHandover) setStage(j *movingJob, stage core.JobStage) error {
+	j.stored.Progress.Stage = stage
+	return h.putProgress(j.key, types.JobProgress{Stage: stage})
+}
+
+// takeJobs moves all jobs to Stadion. It changes the old scheduler only after Stadion has accepted every job.
+func (h *jobHandover) takeJobs() error {
+	_, err := h.old.readActivity()
+	if err != nil {
+		return err
+	}
+	for _, key := range h.old.keys {
+		rejection := h.prepareCopy(key)
+		if rejection != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", key, toError(rejection).Err))
+		}
+	}
+	if err != nil {
+		return exitErrorf(exitFailed, "%w\nThe old scheduler was not changed.", err)
+	}
+	err = h.repeat(h.takeRound)
+	if err != nil {
+		return err
+	}
+	defs, err := h.old.readJobs()
+	if err != nil {
+		return err
+	}
+	if n := slices.IndexFunc(defs, needsDisabling); n >= 0 {
+		return exitErrorf(exitFailed, "%s was enabled in the old scheduler during the handover.", jobfile.Key(defs[n]))
+	}
+	h.log.printLine("%s: took over %s. You can now stop the old scheduler.", h.clusterName(), format.Count(h.moved, "job"))
+	return nil
+}
+
+// prepareCopy stores a paused copy of a job if necessary, and adds the job to h.jobs if it has to move.
+func (h *jobHandover) prepareCopy(key core.JobKey) error {
+	d := h.old.jobs[key]
+	existing, err := h.fetchJobIfExists(key)
+	switch {
+	case err != nil:
+		return err
+	case existing == nil:
+	case needsDisabling(d) && isJobInUse(existing):
+		return errors.New("the job is in use in both schedulers; disable it in the old scheduler or delete it in Stadion")
+	case existing.Progress.Stage.IsHeld():
+		h.jobs[key] = &movingJob{key: key, stored: existing}
+		return nil
+	case existing.Progress.Stage == "" && !needsDisabling(d):
+		return nil
+	}
+	job, err := h.old.copyJob(d, h.old.now())
+	if err == nil {
+		err = h.storeCopy(job, existing)
+	}
+	if err != nil || !isJobEnabled(d) {
+		return err
+	}
+	h.warnAboutDifferences(d)
+	h.jobs[key] = &movingJob{key: key}
+	return h.reload(h.jobs[key])
+}
+
+func (h *jobHandover) takeRound() error {
+	// Read the activity first, so that the definition of an idle job includes the result of its last run.
+	activity, err := h.old.readActivity()
+	if err == nil {
+		_, err = h.old.readJobs()
+	}
+	if err != nil {
+		return err
+	}
+	readAt := time.Now()
+	for _, key := range h.old.keys {
+		if j := h.jobs[key]; j != nil && !j.hasFailed {
+			h.failOn(j, h.takeJob(j, activity[key], readAt))
+		}
+	}
+	return nil
+}
+
+// takeJob performs the next step of a job's move to Stadion. A dependent job moves after its parents, so that the old
+// scheduler finishes the chains that it has started.
+func (h *jobHandover) takeJob(j *movingJob, activity string, readAt time.Time) error {
+	d, exists := h.old.jobs[j.key]
+	if !exists || activity == "" {
+		return errors.New("the old scheduler does not report the job's state")
+	}
+	for _, key := range jobfile.Parents(d) {
+		if parent := h.jobs[key]; parent != nil && parent.hasFailed {
+			return fmt.Errorf("its parent %s was not handed over", key)
+		} else if parent != nil {
+			return nil
+		}
+	}
+	switch {
+	case j.stored.Progress.Stage == core.StageHeldNew:
+		return h.resumeJob(j)
+	case j.suspendedAt == 0 || needsDisabling(d): // Chronos enables a job again when its run fails.
+		return h.disableOldJob(j, d, activity)
+	case activity != activityIdle && activity != activityQueued:
+		j.idleSince = time.Time{}
+		j.lastRunningAt = h.old.now().Add(-time.Since(readAt) - handoverSettle)
+	case activity == activityQueued && h.old.now().Sub(j.suspendedAt) < 2*handoverPatience: // only an offer clears the queue
+		j.idleSince = time.Time{}
+	case j.idleSince.IsZero():
+		j.idleSince = readAt
+	case readAt.Sub(j.idleSince) >= handoverSettle:
+		return h.adoptJob(j, d, activity)
+	}
+	return nil
+}
+
+// disableOldJob disables a job in the old scheduler. It prefers a moment at which this job is neither active nor due,
+// because the request overwrites Chronos's record of a simultaneous launch or result.
+func (h *jobHandover) disableOldJob(j *movingJob, d definition, activity string) error {
+	if h.slots == 0 {
+		return nil
+	}
+	isBadMoment := func(d definition) bool {
+		return isJobEnabled(d) && (activity != activityIdle && j.waited() < handoverPatience ||
+			isAboutToStart(d, h.old.now()) && j.waited() < 2*handoverPatience)
+	}
+	if isBadMoment(d) {
+		return nil
+	}
+	h.slots--
+	if isJobEnabled(d) && !j.stored.Progress.Stage.IsHeld() {
+		err := h.setStage(j, core.StageHeldOld)
+		if err != nil {
+			return err
+		}
+	}
+	d, err := h.old.readJob(j.key)
+	if err != nil || isBadMoment(d) {
+		return err
+	}
+	if needsDisabling(d) {
+		err = h.old.write(d, false)
+	}
+	j.suspendedAt = h.old.now()
+	j.idleSince = time.Time{}
+	return err
+}
+
+// isAboutToStart reports whether the old scheduler may start a scheduled run while a request is in progress.
+func isAboutToStart(d definition, now core.Timestamp) bool {
+	if rulesOf(d).StaysDue {
+		return overdueSince(d, now.Add(2*handoverPoll)) != 0
+	}
+	s := scheduleOf(d, now)
+	return s != nil && s.Last(now.Add(-2*timerTolerance), now.Add(2*timerTolerance)) != 0
+}
+
+// adoptJob copies the final state of a disabled job, names the runs with an unknown fate, and resumes the job in Stadion.
+func (h *jobHandover) adoptJob(j *movingJob, d definition, activity string) error {
+	until := j.suspendedAt
+	if j.key.Dialect() == core.Metronome {
+		until = until.Add(timerTolerance)
+	}
+	job, err := h.old.copyJob(d, until)
+	if err != nil {
+		return err
+	}
+	if !j.stored.Progress.Stage.IsHeld() { // the old scheduler has disabled the job, for example after its last repetition
+		err = h.storeCopy(job, j.stored)
+		if err == nil {
+			delete(h.jobs, j.key)
+		}
+		return err
+	}
+	s := scheduleOf(d, until)
+	if due := overdueSince(d, until); due != 0 {
+		h.report(j.key, "it is unknown whether the old scheduler started %s.", describeRuns(due, s.Last(0, until)))
+		job.definition.Set("schedule", s.Remaining(&core.JobState{HandledUntil: until, ScheduledRuns: 1}))
+	}
+	first, last := job.findRunsWithoutResult(s, j.stored.Progress.HandledUntil.Add(-time.Minute), until)
+	switch {
+	case last != 0:
+		h.report(j.key, "the old scheduler has no result for %s.", describeRuns(first, last))
+	case job.isTriggered:
+		h.report(j.key, "the old scheduler has no result for the run after the latest success of its parents.")
+	case activity != activityIdle || j.lastRunningAt > lastResultAt(job.history.JobCounters):
+		h.report(j.key, "the old scheduler has no result for the run that was active at %s.", j.suspendedAt)
+	}
+	job.progress.Stage = core.StageHeldNew
+	err = h.storeCopy(job, j.stored)
+	if err != nil {
+		return err
+	}
+	j.stored.Progress = job.progress
+	return h.resumeJob(j)
+}
+
+// findRunsWithoutResult returns the range of scheduled times that the old scheduler has consumed without a result, or
+// zeros. Such a run may have been dropped, killed or waiting for a retry. Where the schedule does not show the consumed
+// times, they are those in (since, until].
+func (j *jobCopy) findRunsWithoutResult(s *core.Schedule, since, until core.Timestamp) (first, last core.Timestamp) {
+	if s == nil {
+		return 0, 0
+	}
+	rules := rulesOf(j.definition)
+	known := lastResultAt(j.history.JobCounters)
+	interval, isInterval := s.Calendar.(*calendar.Interval)
+	if !isInterval {
+		known = 0
+		for _, run := range j.history.Runs {
+			known = max(known, run.CreatedAt.Add(timerTolerance))
+		}
+	}
+	last = s.Last(max(known, since), until)
+	if last != 0 && !rules.StaysDue {
+		return s.Next(max(known, since)), last
+	}
+	if !isInterval || !strings.Contains(s.Interval, interval.Start.Format(calendar.StartLayout)) {
+		return 0, 0 // Chronos has not advanced the schedule
+	}
+	if rules.HasEpsilon {
+		until = until.Add(chronos2Horizon)
+	}
+	last = core.NewTimestamp(interval.Occurrence(-1))
+	if last <= known || last > until {
+		return 0, 0
+	}
+	first = last
+	for k := -2; rules.HasEpsilon; k-- {
+		earlier := core.NewTimestamp(interval.Occurrence(k))
+		if earlier <= max(known, since) || earlier >= first {
+			break
+		}
+		first = earlier
+	}
+	return first, last
+}
+
+// resumeJob resumes a suspended job in Stadion, which catches up with one run. It names the other runs that were due.
+func (h *jobHandover) resumeJob(j *movingJob) error {
+	before := j.stored.Progress
+	err := h.api.Do(h.ctx, http.MethodPost, jobPath(j.key)+"/resume", nil, nil)
+	if err == nil {
+		err = h.reload(j)
+	}
+	if err != nil {
+		return err
+	}
+	s := scheduleOf(h.old.jobs[j.key], before.HandledUntil)
+	if skip := j.stored.LastSkip; s != nil && skip != nil && skip.Last > before.HandledUntil {
+		h.report(j.key, "the handover skipped %s.", describeRuns(s.Next(before.HandledUntil), skip.Last))
+	}
+	triggers, err := h.countTriggers(j.key, before.SucceededParents)
+	if err != nil {
+		return err
+	}
+	if triggers > 1 {
+		h.report(j.key, "the handover skipped up to %s, because its parents ran in the meantime.", format.Count(triggers-1, "run"))
+	}
+	h.moved++
+	delete(h.jobs, j.key)
+	return nil
+}
+
+// countTriggers returns how often all parents of a job have run since they moved to Stadion. Each
+// parent in succeeded has one more success from the old scheduler.
+func (h *jobHandover) countTriggers(key core.JobKey, succeeded []core.JobKey) (triggers int, err error) {
+	for n, parentKey := range jobfile.Parents(h.old.jobs[key]) {
+		parent := &movingJob{key: parentKey}
+		old, err := h.old.readHistory(h.old.jobs[parentKey])
+		if err == nil {
+			err = h.reload(parent)
+		}
+		if err != nil {
+			return 0, err
+		}
+		runs := parent.stored.Successes + parent.stored.Failures + parent.stored.Active - old.Successes - old.Failures
+		if slices.Contains(succeeded, parentKey) {
+			runs++
+		}
+		if n == 0 || runs < triggers {
+			triggers = runs
+		}
+	}
+	return triggers, nil
+}

@@ -1,0 +1,327 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/editable"
+	"stadion/marathonapi/jobs/chronos"
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/types"
+)
+
+const chronos2Prefix = "/scheduler"
+
+// oldScheduler is a client of the Metronome or Chronos that jobs are migrated from.
+type oldScheduler struct {
+	ctx           context.Context
+	api           *client.Client
+	isMetronome   bool
+	chronosPrefix string         // path prefix of the Chronos API, or empty
+	skew          *time.Duration // by how much its clock is at least ahead of the local clock; nil if unknown
+
+	keys []core.JobKey              // the jobs at the time of connecting, parents first
+	jobs map[core.JobKey]definition // the definitions that were read last
+}
+
+// connectOldScheduler detects the scheduler at a URL and reads its jobs. It sends only the credentials in that URL, never
+// those of the current context. The command and its flag appear in errors.
+func (c *invocation) connectOldScheduler(command, flag, address string) (*oldScheduler, error) {
+	from, err := parseEndpoint(address)
+	if err != nil {
+		return nil, exitErrorf(exitUsage, "%s must be the URL of a Metronome or Chronos server.", flag)
+	}
+	from.CAFile = c.endpoint.CAFile
+	old := &oldScheduler{ctx: c.ctx}
+	old.api, err = from.newClient()
+	if err != nil {
+		return nil, err
+	}
+	defs, err := old.detect()
+	if err != nil {
+		return nil, toError(err).
+			withHint("The request to the old scheduler failed. Check it and try again: %s %s URL", command, flag)
+	}
+	workflows, err := getJSON(c.ctx, old.api, "/v1/workflows")
+	if err == nil && workflows.Get("0.steps").Exists() {
+		c.log.printLine("%s also has workflows, which are not imported. Use a backup to copy them.", from.Server)
+	}
+	if len(defs) == 0 {
+		return nil, exitErrorf(exitFailed, "%s has no Metronome or Chronos jobs that you can view.", from.Server)
+	}
+	for _, d := range sortParentsFirst(defs) {
+		old.keys = append(old.keys, jobfile.Key(d))
+	}
+	return old, nil
+}
+
+// detect finds the APIs that the scheduler serves, and returns its jobs.
+func (o *oldScheduler) detect() ([]definition, error) {
+	_, err := o.send(http.MethodGet, "/v1/jobs?embed=schedules", nil)
+	if err != nil && !isNotFound(err) {
+		return nil, err
+	}
+	o.isMetronome = err == nil
+	for _, prefix := range chronos.Prefixes {
+		_, err = o.send(http.MethodGet, prefix+"/jobs", nil)
+		if err == nil {
+			o.chronosPrefix = prefix
+			break
+		}
+		if !isNotFound(err) {
+			return nil, err
+		}
+	}
+	return o.readJobs()
+}
+
+func (o *oldScheduler) send(method, path string, body any) ([]byte, error) {
+	res, err := o.api.Send(o.ctx, method, path, body)
+	if err != nil {
+		return nil, err
+	}
+	// The header is rounded down to a second, so the largest difference is the most accurate one.
+	date, err := http.ParseTime(res.Header.Get("Date"))
+	if skew := time.Until(date); err == nil && (o.skew == nil || skew > *o.skew) {
+		o.skew = &skew
+	}
+	return res.Body, res.Err()
+}
+
+// now returns the current time on the old scheduler's clock.
+func (o *oldScheduler) now() core.Timestamp {
+	if o.skew == nil || *o.skew < 0 && *o.skew > -2*time.Second { // the difference can be rounding and latency
+		return core.NewTimestamp(time.Now())
+	}
+	return core.NewTimestamp(time.Now().Add(*o.skew))
+}
+
+// readJobs reads all definitions into o.jobs and returns them.
+func (o *oldScheduler) readJobs() (defs []definition, err error) {
+	var paths []string
+	if o.isMetronome {
+		paths = append(paths, "/v1/jobs?embed=schedules")
+	}
+	if o.chronosPrefix != "" {
+		paths = append(paths, o.chronosPrefix+"/jobs")
+	}
+	jobs := map[core.JobKey]definition{}
+	for _, path := range paths {
+		list, err := o.send(http.MethodGet, path, nil)
+		if err != nil {
+			return nil, err
+		}
+		for _, job := range gjson.ParseBytes(list).Array() {
+			d, err := o.parseJob([]byte(job.Raw))
+			if err != nil {
+				return nil, err
+			}
+			defs = append(defs, d)
+			jobs[jobfile.Key(d)] = d
+		}
+	}
+	o.jobs = jobs
+	return defs, nil
+}
+
+// parseJob parses a definition. A Chronos job has an epsilon exactly if it comes from Chronos 2.
+func (o *oldScheduler) parseJob(data []byte) (definition, error) {
+	d, err := editable.Parse(data)
+	if err != nil || jobfile.Key(d).Name() == "" {
+		return "", exitErrorf(exitFailed, "The old scheduler did not return a list of jobs.")
+	}
+	if len(d.List("fetch")) > 0 && len(d.List("uris")) == len(d.List("fetch")) {
+		d.Set("uris", []string{}) // Chronos lists each file in both fields.
+	}
+	switch {
+	case jobfile.Key(d).Dialect() != core.Chronos:
+	case o.chronosPrefix == chronos2Prefix:
+		d.Set("epsilon", cmp.Or(d.Get("epsilon").Str, chronos.DefaultEpsilon))
+	case !o.isMetronome: // another Stadion serves both APIs and can have jobs of both versions
+		d.Set("epsilon", nil)
+		d.Set("async", nil)
+	}
+	return d, nil
+}
+
+// readJob returns the current definition of one job.
+func (o *oldScheduler) readJob(key core.JobKey) (definition, error) {
+	path := jobfile.Path(key)
+	switch {
+	case key.Dialect() == core.Metronome:
+		path += "?embed=schedules"
+	case o.chronosPrefix == chronos2Prefix: // Chronos 2 cannot return a single job.
+		_, err := o.readJobs()
+		if err != nil {
+			return "", err
+		}
+		return o.parseJob([]byte(o.jobs[key]))
+	}
+	data, err := o.send(http.MethodGet, path, nil)
+	if err != nil {
+		return "", err
+	}
+	return o.parseJob(data)
+}
+
+// The activities of a job in the old scheduler. Any other value means that the job is running.
+const (
+	activityIdle   = "idle"
+	activityQueued = "queued" // in Chronos, also while the task is starting
+)
+
+// readActivity returns the current activity of each job.
+func (o *oldScheduler) readActivity() (map[core.JobKey]string, error) {
+	activity := map[core.JobKey]string{}
+	if o.isMetronome {
+		list, err := o.send(http.MethodGet, "/v1/jobs?embed=activeRuns", nil)
+		if err != nil {
+			return nil, err
+		}
+		for _, job := range gjson.ParseBytes(list).Array() {
+			activity[core.Metronome.Key(job.Get("id").Str)] = cmp.Or(job.Get("activeRuns.0.status").Str, activityIdle)
+		}
+	}
+	if o.chronosPrefix == "" {
+		return activity, nil
+	}
+	graph, err := o.send(http.MethodGet, o.chronosPrefix+"/graph/csv", nil)
+	for line := range strings.Lines(string(graph)) {
+		if fields := strings.Split(strings.TrimSpace(line), ","); len(fields) == 4 && fields[0] == "node" {
+			activity[core.Chronos.Key(fields[1])] = fields[3]
+		}
+	}
+	return activity, err
+}
+
+// write enables or disables a job. Chronos can only replace the whole job, including its schedule and counters.
+func (o *oldScheduler) write(d definition, isEnabled bool) (err error) {
+	setJobEnabled(&d, isEnabled)
+	key := jobfile.Key(d)
+	switch schedule := d.Get("schedules.0"); {
+	case key.Dialect() == core.Chronos && len(jobfile.Parents(d)) > 0:
+		_, err = o.send(http.MethodPost, o.chronosPrefix+"/dependency", d)
+	case key.Dialect() == core.Chronos:
+		_, err = o.send(http.MethodPost, o.chronosPrefix+"/iso8601", d)
+	case schedule.Exists():
+		body := editable.From(schedule)
+		body.Set("nextRunAt", nil)
+		_, err = o.send(http.MethodPut, jobfile.Path(key)+"/schedules/"+url.PathEscape(schedule.Get("id").Str), body)
+	}
+	if err != nil {
+		return fmt.Errorf("change the job in the old scheduler: %w", err)
+	}
+	return nil
+}
+
+func isJobEnabled(d definition) bool {
+	return d.Get("disabled").Raw != "true" && d.Get("schedules.0.enabled").Raw != "false"
+}
+
+// needsDisabling reports whether a job is enabled and can be disabled. Metronome can disable only schedules.
+func needsDisabling(d definition) bool {
+	return isJobEnabled(d) && (jobfile.Key(d).Dialect() == core.Chronos || d.Has("schedules.0"))
+}
+
+func setJobEnabled(d *definition, isEnabled bool) {
+	if jobfile.Key(*d).Dialect() == core.Chronos {
+		d.Set("disabled", !isEnabled)
+	}
+	d.EditEach("schedules", func(schedule *definition) { schedule.Set("enabled", isEnabled) })
+}
+
+func rulesOf(d definition) core.JobRules {
+	return (&core.Job{Key: jobfile.Key(d), IsChronos2: d.Has("epsilon")}).Rules()
+}
+
+// scheduleOf returns a job's schedule, or nil if it has no valid one. An interval without a start begins at now.
+func scheduleOf(d definition, now core.Timestamp) *core.Schedule {
+	s := &core.Schedule{Timing: core.Timing{Cron: d.Get("schedules.0.cron").Str, Interval: d.Get("schedule").Str,
+		Zone: cmp.Or(d.Get("schedules.0.timezone").Str, d.Get("scheduleTimeZone").Str), Since: now, IsBounded: rulesOf(d).HasEpsilon}}
+	if len(jobfile.Parents(d)) > 0 || s.Compile() != nil {
+		return nil
+	}
+	return s
+}
+
+// overdueSince returns the first scheduled time up to now for which Chronos 3 has not launched a task, or zero. Chronos 3
+// advances the start of a schedule with each launch.
+func overdueSince(d definition, now core.Timestamp) core.Timestamp {
+	s := scheduleOf(d, now)
+	if s == nil || !rulesOf(d).StaysDue || s.NextDue(&core.JobState{}) > now {
+		return 0
+	}
+	return s.NextDue(&core.JobState{})
+}
+
+// readHistory returns a job's counters, and from Metronome also its runs. It reads one job at a time, because all
+// histories together can take gigabytes.
+func (o *oldScheduler) readHistory(d definition) (types.JobHistory, error) {
+	key := jobfile.Key(d)
+	if key.Dialect() == core.Chronos {
+		return chronosHistory(d.JSON()), nil
+	}
+	job, err := o.send(http.MethodGet, jobfile.Path(key)+"?embed=history", nil)
+	return metronomeHistory(gjson.GetBytes(job, "history")), err
+}
+
+func lastResultAt(c core.JobCounters) core.Timestamp { return max(c.LastSuccess, c.LastFailure) }
+
+// readSucceededParents returns the parents of a job whose latest run succeeded after the given time.
+func (o *oldScheduler) readSucceededParents(d definition, after core.Timestamp) (keys []core.JobKey, err error) {
+	for _, key := range jobfile.Parents(d) {
+		parent, exists := o.jobs[key]
+		if !exists {
+			continue
+		}
+		h, err := o.readHistory(parent)
+		if err != nil {
+			return nil, err
+		}
+		if at := lastResultAt(h.JobCounters); at > after && (at == h.LastSuccess || parent.Get("softError").Bool()) {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
+}
+
+func chronosHistory(data json.RawMessage) types.JobHistory {
+	job := gjson.ParseBytes(data)
+	return types.JobHistory{JobCounters: core.JobCounters{Successes: int(job.Get("successCount").Int()),
+		Failures: int(job.Get("errorCount").Int()), ConsecutiveFailures: int(job.Get("errorsSinceLastSuccess").Int()),
+		LastSuccess: parseTimestamp(job.Get("lastSuccess")), LastFailure: parseTimestamp(job.Get("lastError"))}}
+}
+
+func metronomeHistory(from gjson.Result) types.JobHistory {
+	h := types.JobHistory{JobCounters: core.JobCounters{Successes: int(from.Get("successCount").Int()),
+		Failures: int(from.Get("failureCount").Int()), LastSuccess: parseTimestamp(from.Get("lastSuccessAt")),
+		LastFailure: parseTimestamp(from.Get("lastFailureAt"))}}
+	addRuns := func(list string, state core.RunState) {
+		for _, r := range firstN(from.Get(list).Array(), types.MaxImportedRuns/2) {
+			created := parseTimestamp(r.Get("createdAt"))
+			run := types.Run{RunSummary: types.RunSummary{ID: r.Get("id").Str, State: state, CreatedAt: created,
+				// Keep the end time from being earlier than the start time. The two may have been recorded by different
+				// Metronome leaders whose clocks disagree.
+				EndedAt: max(created, parseTimestamp(r.Get("finishedAt")))}}
+			for _, task := range r.Get("tasks").Array() {
+				run.Tasks = append(run.Tasks, core.Attempt{TaskID: core.TaskID(task.Str)})
+			}
+			if h.Runs = append(h.Runs, run); state == core.StateFailed && run.EndedAt > h.LastSuccess {
+				h.ConsecutiveFailures++
+			}
+		}
+	}
+	addRuns("successfulFinishedRuns", core.StateSucceeded)
+	addRuns("failedFinishedRuns", core.StateFailed)
+	return h
+}
