@@ -61,8 +61,8 @@ type Client struct {
 }
 
 // New returns a client for the servers of one cluster. Each URL has the form http(s)://[user:password@]host:port.
-// Instead, urls can be a single file://PATH, which names a file that lists URLs without credentials and may change. New does
-// not connect to a server.
+// Instead, urls can be a single file://PATH, which names a file that lists URLs and may change. Credentials in such a URL,
+// even empty ones, replace those in opts. New does not connect to a server.
 func New(urls []string, opts Options) (*Client, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("no server URL specified")
@@ -83,11 +83,13 @@ func New(urls []string, opts Options) (*Client, error) {
 			// Do not quote the URL, because it may contain a password.
 			return nil, errors.New("invalid server URL: expected http(s)://host:port")
 		}
-		if c.user == "" && c.password == "" && u.User != nil {
+		if c.user == "" && c.password == "" && u.User != nil && c.serverFile == "" {
 			c.user = u.User.Username()
 			c.password, _ = u.User.Password()
 		}
-		u.User = nil
+		if c.serverFile == "" {
+			u.User = nil
+		}
 		c.servers = append(c.servers, u.String())
 	}
 	if c.http == nil {
@@ -230,6 +232,12 @@ func (c *Client) SwitchServer() { c.current.Add(1) }
 func (c *Client) authenticate(req *http.Request) error {
 	switch {
 	case req.Header.Get("Authorization") != "":
+	case req.URL.User != nil:
+		if user := req.URL.User; user.Username() != "" {
+			password, _ := user.Password()
+			req.SetBasicAuth(user.Username(), password)
+		}
+		req.URL.User = nil
 	case c.token != nil:
 		token, err := c.token()
 		if err != nil {

@@ -142,8 +142,9 @@ func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
 	if via[0].URL.Scheme == "https" && req.URL.Scheme != "https" {
 		return errors.New("the server redirected an HTTPS request to HTTP")
 	}
-	if req.URL.Path == eventsPath && req.URL.Scheme == via[0].URL.Scheme {
-		return c.authenticate(req)
+	credentials := via[0].Header.Get("Authorization")
+	if req.URL.Path == eventsPath && req.URL.Scheme == via[0].URL.Scheme && credentials != "" {
+		req.Header.Set("Authorization", credentials)
 	}
 	return nil
 }

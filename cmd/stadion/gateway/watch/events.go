@@ -230,7 +230,9 @@ func (w *Watcher) onWeightChange(*struct{}) {
 // applyTaskEvent applies an event immediately. If a read is in progress, it also saves the event, so that the event can
 // be applied again to the result of that read.
 func (w *Watcher) applyTaskEvent(app core.PathID, apply func()) {
-	apply()
+	if !w.handBack.held[app] {
+		apply()
+	}
 	switch r := &w.reads; {
 	case !r.isRunning:
 	case len(r.eventsToReplay) >= maxReplayEvents:

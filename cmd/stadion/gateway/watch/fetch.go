@@ -46,6 +46,8 @@ type result struct {
 	cluster    *routing.Cluster
 	clusterIPs map[core.PathID][]netip.Addr      // nil if the Services were not read
 	handedOver map[core.PathID]*routing.AppState // set together with clusterIPs
+	handBack   handBack                          // updated only by a listing
+	needsList  bool                              // Marathon has replaced Stadion, so single apps were not accepted
 	err        error
 }
 
@@ -74,8 +76,14 @@ func (f *fetcher) fetch(ctx context.Context, r request) {
 		}
 	} else if len(r.apps) > 0 {
 		f.fetchApps(ctx, r.apps)
+		if f.hasLeftStadion() {
+			f.result = result{needsList: true}
+		}
 	}
 	forEach(f.apps, concurrentRequests, func(state *routing.AppState) { f.fetchOldDefinitions(ctx, state) })
+	if r.isList {
+		f.holdRoutes(ctx)
+	}
 	if r.hasCluster {
 		f.err = cmp.Or(f.err, f.fetchCluster(ctx))
 	}

@@ -89,7 +89,7 @@ func (w *Watcher) scheduleList(delay time.Duration) {
 func (w *Watcher) scheduleRead(id core.PathID) {
 	pending := &w.reads.pending
 	switch {
-	case id == "" || pending.apps[id]:
+	case id == "" || pending.apps[id] || w.handBack.held[id]:
 	case len(pending.apps) >= maxSingleReads:
 		w.scheduleList(0)
 	case pending.apps == nil:
@@ -148,7 +148,7 @@ func (w *Watcher) startRead(ctx context.Context) {
 		return
 	}
 	f := &fetcher{client: w.config.Client, lookupHost: w.config.LookupHost, inCluster: w.config.InCluster,
-		known: make(map[core.PathID]*routing.AppState)}
+		known: make(map[core.PathID]*routing.AppState), result: result{handBack: w.handBack}}
 	if req.isList {
 		r.listAt, req.hasCluster, req.hasServices = time.Time{}, true, w.config.InCluster
 		for state := range w.builder.Apps() {
@@ -207,6 +207,9 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 	if res.clusterIPs != nil {
 		w.setHandedOver(res.handedOver)
 		w.setClusterIPs(res)
+	}
+	if res.needsList {
+		w.scheduleList(0)
 	}
 	if res.hasList {
 		w.applyList(ctx, res, replay)
@@ -277,7 +280,15 @@ func (w *Watcher) setClusterIPs(res *result) {
 
 // applyList replaces the state of all apps with the result of a full listing.
 func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent) {
-	previous := slices.DeleteFunc(slices.Collect(w.builder.Apps()), func(s *routing.AppState) bool { return w.handedOver[s.ID] != nil })
+	w.handBack = res.handBack
+	previous := slices.DeleteFunc(slices.Collect(w.builder.Apps()), func(s *routing.AppState) bool {
+		return w.handedOver[s.ID] != nil || w.handBack.held[s.ID]
+	})
+	for n, state := range previous {
+		if state.HasVerdicts && !w.handBack.since.IsZero() { // Marathon is expected to omit Stadion's tasks.
+			previous[n] = &routing.AppState{ID: state.ID, Definition: state.Definition}
+		}
+	}
 	w.applyApps(res, replay)
 	w.reconcileOmissions(previous, res.apps)
 
@@ -286,6 +297,8 @@ func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent
 		r.position = listed
 	}
 	switch {
+	case len(w.handBack.held) > 0:
+		w.scheduleList(w.intervals.probe)
 	case w.status.RetainedTargets > 0:
 		w.scheduleList(jitter(w.intervals.unreachable))
 	case res.eventID == "":
@@ -314,6 +327,9 @@ func (w *Watcher) applyApps(res *result, replay []taskEvent) {
 	}
 	isRead := make(map[core.PathID]bool, len(res.apps))
 	for _, state := range res.apps {
+		if w.handBack.held[state.ID] {
+			continue
+		}
 		isRead[state.ID] = true
 		delete(w.retention.unlistedApps, state.ID)
 		previous := w.builder.App(state.ID)
@@ -352,6 +368,9 @@ func inheritHistory(state, previous *routing.AppState, isList bool) {
 				task.StartedAt = old.StartedAt
 				task.IPs = old.IPs
 			}
+		}
+		if old.Availability == core.Available && !state.HasVerdicts {
+			task.SetHealth(cmp.Or(task.Health, routing.Passing))
 		}
 		task.Health = cmp.Or(task.Health, old.Health)
 		task.WasHealthy = task.WasHealthy || old.WasHealthy

@@ -167,6 +167,9 @@ func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
 			w.abandonRead()
 		}
 	}
+	if hasNewLeader && expected.term == 0 { // Marathon may have replaced Stadion.
+		w.scheduleList(0)
+	}
 	stream := &w.stream
 	if receipt.Expected == "" || stream.cancel == nil {
 		return

@@ -137,6 +137,7 @@ type Watcher struct {
 	hosts     map[string]*hostState
 	lookups   int // number of host lookups in progress
 	retention retentionState
+	handBack  handBack
 	saving    saveProgress
 }
 
@@ -238,7 +239,7 @@ func (w *Watcher) setApp(state *routing.AppState) {
 }
 
 func (w *Watcher) removeApp(id core.PathID) {
-	if w.builder.App(id) != nil && w.handedOver[id] == nil {
+	if w.builder.App(id) != nil && w.handedOver[id] == nil && !w.handBack.held[id] {
 		w.builder.RemoveApp(id)
 		w.isChanged = true
 	}
