@@ -91,7 +91,7 @@ var mayImport = map[string][]string{
 	"cmd/stadion/manual":  {"marathonapi/ui"},
 	"cmd/stadion/pkitest": {},
 	"cmd/stadion/takeover": {"cmd/stadion/takeover/latch", "core", "core/observed", "core/state", "core/store",
-		"core/format", "offers/mesos",
+		"core/format", "offers/mesos", "offers/fence", "marathonapi/definitions",
 		"marathonapi", "marathonapi/client", "marathonapi/compat", "cmd/stadion/takeover/importer"},
 	"cmd/stadion/controllers/capacity": {"core", "core/explain", "core/format", "core/state", "offers", "offers/inspect",
 		"marathonapi/client", "marathonapi/notify", "marathonapi/types"},

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core/format"
@@ -127,7 +128,10 @@ func checkRehearsal(r *takeover.Rehearsal) error {
 }
 
 // runRevert implements stadion takeover revert.
-func runRevert(ctx context.Context, f *flags.Values) error {
+func runRevert(ctx context.Context, f *flags.Values) error { return revertTakeover(ctx, f, false) }
+
+// revertTakeover withdraws the confirmation of a takeover, and then calls takeover.Revert.
+func revertTakeover(ctx context.Context, f *flags.Values, onlyCancel bool) error {
 	err := useMachineSettings(f, flags.Revert)
 	if err != nil {
 		return err
@@ -141,6 +145,18 @@ func runRevert(ctx context.Context, f *flags.Values) error {
 		return err
 	}
 	defer client.Close()
+	state := store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix})
+	cluster := &installation.Cluster{Etcd: client}
+	isManaged, err := cluster.IsManaged(ctx)
+	if err == nil && !f.Bool("dry_run") {
+		_, err = client.Delete(ctx, state.TakeoverConfirmationKey())
+	}
+	if err != nil {
+		return exitWith(exitStoreUnreachable, "withdraw the confirmation of the takeover: %w", err)
+	}
+	confirm := func(ctx context.Context) bool {
+		return f.Bool("yes") || promptYes(ctx, "Hand the cluster back to Marathon?")
+	}
 	campaign := func(ctx context.Context) (func(), error) {
 		host, _ := os.Hostname()
 		election := leader.New(client, leader.Options{Prefix: o.Prefix, TTL: o.LeaseTTL})
@@ -150,6 +166,6 @@ func runRevert(ctx context.Context, f *flags.Values) error {
 	}
 	return server.TakeoverError(takeover.Revert(ctx, takeover.RevertOptions{
 		Source: takeover.Source{URL: f.String("to"), CAFile: f.String("to_ca_file"), ZooKeeper: f.ZooKeeperURL},
-		Store:  store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix}), Campaign: campaign,
+		Store:  state, Campaign: campaign, Confirm: confirm, HandBack: cluster.HandBack, IsManaged: isManaged, OnlyCancel: onlyCancel,
 		Mesos: master, DryRun: f.Bool("dry_run"), Force: f.Bool("force"), Out: os.Stdout}))
 }

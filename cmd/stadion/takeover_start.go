@@ -4,8 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"slices"
 	"strings"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
@@ -13,19 +18,51 @@ import (
 	"stadion/cmd/stadion/takeover"
 	"stadion/core/format"
 	"stadion/core/store"
+	"stadion/leader"
 )
 
 const (
 	takeoverTimeout      = 15 * time.Minute
-	takeoverPollInterval = 250 * time.Millisecond
+	takeoverPollInterval = 500 * time.Millisecond
+	// confirmationSeconds is how long a confirmation outlives a command that was killed.
+	confirmationSeconds = 10
+	// serversTimeout is how long the command waits for the other servers after the takeover.
+	serversTimeout  = 90 * time.Second
+	withdrawTimeout = 3 * time.Minute
 )
+
+// takeoverStart is one run of stadion takeover start.
+type takeoverStart struct {
+	flags    *flags.Values
+	etcd     *clientv3.Client
+	state    *store.Store
+	election *leader.Election
+	cluster  *installation.Cluster // nil if the servers were set up manually
+	hosts    []string              // the servers of cluster
+	question string
+}
 
 // runTakeoverStart implements stadion takeover start.
 func runTakeoverStart(ctx context.Context, f *flags.Values) error {
-	return withSetupExitCode(startTakeover(ctx, f))
+	s := &takeoverStart{flags: f, question: "The next server that starts with --takeover_from will take over from Marathon."}
+	err := s.connect(ctx)
+	if s.etcd != nil {
+		defer s.etcd.Close()
+	}
+	if err == nil {
+		err = s.run(ctx)
+	}
+	return withSetupExitCode(err)
 }
 
-func startTakeover(ctx context.Context, f *flags.Values) error {
+func (s *takeoverStart) connect(ctx context.Context) error {
+	if s.flags.IsSet("etcd_endpoints") {
+		storage, client, err := dialStore(ctx, s.flags)
+		if err == nil {
+			s.open(client, storage.Prefix)
+		}
+		return err
+	}
 	layout := installation.Layout{}
 	machine, err := layout.Machine()
 	if err != nil {
@@ -47,48 +84,76 @@ func startTakeover(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return err
 	}
-	cluster, err := layout.Connect(ctx)
+	s.cluster, err = layout.Connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer cluster.Close()
-	state := store.New(cluster.Etcd, store.Fence{}, store.Options{Prefix: storage.Prefix})
-	isDone, err := takeover.IsActive(ctx, state)
+	s.open(s.cluster.Etcd, storage.Prefix)
+	// An edit that was made just before this command must reach the other machines before their servers start.
+	problems, err := s.cluster.SyncFiles(ctx, installation.SyncOptions{Validate: setup.ValidateSharedFile})
 	if err != nil {
 		return err
 	}
-	if !isDone {
-		err = confirmTakeover(ctx, f, cluster, takeover.WithoutCredentials(serverFlags.Takeover.URL))
-		if err != nil {
-			return err
-		}
-		err = awaitTakeover(ctx, state)
-		if err != nil {
-			return err
-		}
+	if len(problems) > 0 {
+		return errors.New(problems[0])
 	}
-	fmt.Println(`Stadion has taken over, and Marathon's standbys forward requests to it. To go back, run "stadion takeover revert".`)
-	return nil
+	d, err := s.cluster.Directory(ctx)
+	s.hosts = d.Hosts
+	s.question = fmt.Sprintf("The servers on %s will take over from the Marathon at %s.", strings.Join(d.Hosts, ", "),
+		takeover.WithoutCredentials(serverFlags.Takeover.URL))
+	return err
 }
 
-// confirmTakeover checks the cluster, prompts the operator, and makes all machines start their servers.
-func confirmTakeover(ctx context.Context, f *flags.Values, cluster *installation.Cluster, marathonURL string) error {
-	d, err := cluster.Directory(ctx)
-	if err != nil {
-		return err
+func (s *takeoverStart) open(client *clientv3.Client, prefix string) {
+	s.etcd = client
+	s.state = store.New(client, store.Fence{}, store.Options{Prefix: prefix})
+	s.election = leader.New(client, leader.Options{Prefix: prefix})
+}
+
+func (s *takeoverStart) run(ctx context.Context) error {
+	isDone, err := takeover.IsActive(ctx, s.state)
+	if err == nil && !isDone {
+		err = s.takeOver(ctx)
 	}
-	if len(d.Hosts) < setup.MinServers && !f.Bool("force") {
+	if err == nil {
+		err = s.awaitServers(ctx)
+	}
+	if err == nil {
+		fmt.Println(`Stadion has taken over, and Marathon's standbys forward requests to it. To go back, run "stadion takeover revert".`)
+	}
+	return err
+}
+
+// takeOver prompts the operator and makes one attempt. Unless the attempt succeeds, it is canceled.
+func (s *takeoverStart) takeOver(ctx context.Context) error {
+	if s.cluster != nil && len(s.hosts) < setup.MinServers && !s.flags.Bool("force") {
 		return fmt.Errorf(`the cluster has %s and would not survive the loss of a machine; add machines with "stadion setup --join" `+
-			"until it has %d, or add --force", format.Count(len(d.Hosts), "server"), setup.MinServers)
+			"until it has %d, or add --force", format.Count(len(s.hosts), "server"), setup.MinServers)
 	}
-	fmt.Printf("The servers on %s will take over from the Marathon at %s.\n"+
-		"Tasks keep running. Pause deployment pipelines and autoscalers first.\n", strings.Join(d.Hosts, ", "), marathonURL)
-	if !f.Bool("yes") && !promptYes(ctx, "Start the takeover?") {
+	fmt.Println(s.question + "\nTasks keep running. Pause deployment pipelines and autoscalers first.")
+	if !s.flags.Bool("yes") && !promptYes(ctx, "Start the takeover?") {
 		return errors.New("the takeover was not confirmed, so nothing has been changed; answer yes, or add --yes")
 	}
-	// awaitTakeover must not see the failure of an earlier attempt. The command fails if the unit has never been started.
-	_ = installation.Systemctl(ctx, "reset-failed", installation.ServerUnit)
-	return cluster.ConfirmTakeover(ctx)
+	failure := s.attempt(ctx)
+	if failure == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
+	defer cancel()
+	revertFlags, err := flags.Revert.Parse(nil, nil)
+	if err == nil {
+		err = setKnownFlags(revertFlags, flags.Revert, s.flags.Given())
+	}
+	if err == nil {
+		err = revertTakeover(ctx, revertFlags, true)
+	}
+	switch {
+	case errors.Is(err, takeover.ErrActive):
+		return nil
+	case err != nil:
+		return fmt.Errorf("%w\ncancel the takeover: %w; run \"stadion takeover revert\"", failure, err)
+	}
+	return fmt.Errorf("%w\nThe confirmation has been withdrawn. To try again, repeat this command", failure)
 }
 
 // promptYes prints a question and reports whether the next line of standard input is "y" or "yes".
@@ -99,21 +164,73 @@ func promptYes(ctx context.Context, question string) bool {
 	return err == nil && (answer == "y" || answer == "yes")
 }
 
-func awaitTakeover(ctx context.Context, state *store.Store) error {
-	fmt.Println("Waiting for the takeover ...")
+// attempt holds the confirmation until the takeover has finished or failed. The confirmation has a lease, so it also
+// disappears if this process is killed.
+func (s *takeoverStart) attempt(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
+	session, err := concurrency.NewSession(s.etcd, concurrency.WithTTL(confirmationSeconds), concurrency.WithContext(ctx))
+	if err != nil {
+		return fmt.Errorf("confirm the takeover: %w", err)
+	}
+	defer session.Close()
+	_, err = s.etcd.Put(ctx, s.state.TakeoverConfirmationKey(), "true", clientv3.WithLease(session.Lease()))
+	if err == nil && s.cluster != nil {
+		s.cluster.Layout.ForgetExit(ctx, installation.ServerUnit)
+		err = s.cluster.StartServers(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("confirm the takeover: %w", err)
+	}
+	fmt.Println("Waiting for the takeover. Press Ctrl-C to cancel it.")
+	lastReason := ""
 	for {
-		isDone, _ := takeover.IsActive(ctx, state) // The next round repeats a failed read.
+		isDone, _ := takeover.IsActive(ctx, s.state) // The next round repeats a failed read.
+		isConfirmed, err := s.state.IsTakeoverConfirmed(ctx)
+		hasFailed := false
+		reason := ""
+		if s.cluster != nil {
+			hasFailed = installation.Systemctl(ctx, "is-failed", "--quiet", installation.ServerUnit) == nil
+			reason = s.cluster.Layout.ExitReason(ctx, installation.ServerUnit)
+		}
 		switch {
 		case isDone:
 			return nil
-		case installation.Systemctl(ctx, "is-failed", "--quiet", installation.ServerUnit) == nil:
-			return errors.New(`the server on this machine has rejected the takeover; see "journalctl -u stadion" for the cause, ` +
-				"fix it, and run this command again")
 		case ctx.Err() != nil:
-			return errors.New(`the takeover has not finished, and the servers keep trying; see "journalctl -u stadion" on each of them`)
+			return errors.New(`the takeover was interrupted or has timed out; see "journalctl -u stadion" on each server`)
+		case err == nil && !isConfirmed:
+			return errors.New(`the confirmation has expired, or "stadion takeover revert" has withdrawn it`)
+		case hasFailed:
+			return fmt.Errorf(`the server on this machine has rejected the takeover: %s (see "journalctl -u stadion")`, reason)
+		case reason != "" && reason != lastReason:
+			fmt.Println("The server on this machine is retrying after this error:", reason)
+			lastReason = reason
 		}
 		time.Sleep(takeoverPollInterval)
 	}
+}
+
+// awaitServers starts the server of every machine, and waits until all of them take part in the election.
+func (s *takeoverStart) awaitServers(ctx context.Context) error {
+	if s.cluster == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, serversTimeout)
+	defer cancel()
+	missing := s.hosts
+	for ctx.Err() == nil {
+		candidates, err := s.election.Candidates(ctx)
+		if err == nil {
+			missing = slices.DeleteFunc(slices.Clone(s.hosts), func(host string) bool {
+				return slices.ContainsFunc(candidates, func(c string) bool { return strings.HasPrefix(c, net.JoinHostPort(host, "")) })
+			})
+		}
+		if len(missing) == 0 {
+			return nil
+		}
+		_ = s.cluster.StartServers(ctx) // The next round repeats a failed request.
+		time.Sleep(takeoverPollInterval)
+	}
+	return fmt.Errorf(`the takeover has finished, but no server runs on %s; run "sudo stadion cluster" there, fix the cause, `+
+		"and repeat this command", strings.Join(missing, ", "))
 }

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,6 +47,7 @@ type cluster struct {
 	zkLink          *harness.Link // the address of ZooKeeper that Marathon reports
 	zkPath          string
 	conn            *zk.Conn
+	terms           atomic.Int32 // of all Marathons together
 	stopMarathons   []func()
 	reconciler      *reconciler // if set before Marathon starts, it delays Marathon's reconciliation
 }

@@ -68,6 +68,7 @@ func (g *guide) run(prefix string) string {
 	block := g.next(prefix)
 	cmd := exec.Command("bash", "-euo", "pipefail", "-c", block)
 	cmd.Dir, cmd.Env = g.dir, append(os.Environ(), g.path())
+	cmd.Stdin = strings.NewReader("yes\n")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		g.Fatalf("running %s: %v\n%s", block, err, out)
@@ -151,7 +152,8 @@ func testGuideTakeOver(c *cluster) {
 	if second.HasExited() || c.fence() == "" {
 		c.Fatal("the dry run has stopped the server or removed the fence")
 	}
-	c.expectPhrases(g.run("stadion takeover revert"), "Marathon is in charge again")
+	c.expectPhrases(g.run("stadion takeover revert"), "app /shop/db (1 desired, 0 healthy", "Resume the paused",
+		"Marathon is in charge again")
 	second.AwaitExit(limit)
 	if got := c.fence(); got != "" {
 		c.Errorf("after the revert the fence names %q", got)
@@ -200,7 +202,7 @@ func TestGuideImportAndRestore(t *testing.T) {
 
 	changeDefinitions(t, api)
 	changed := definitions(t, api)
-	revert := g.start(g.next("stadion takeover revert"), 0)
+	revert := g.start("<<<yes "+g.next("stadion takeover revert"), 0)
 	server.AwaitExit(limit)
 	_, old = c.startPlainMarathon(marathonPort)
 	if code := revert.AwaitExit(limit); code != 0 {

@@ -39,6 +39,8 @@ type marathon struct {
 	// Each hook runs once: afterRead when a client reads the pod statuses, beforeExit before the leader exits.
 	afterRead, beforeExit atomic.Pointer[func()]
 	rejectsAbdication     atomic.Bool
+	busyWrites            atomic.Int32 // number of further PUT requests that fail with 500, as on an overloaded Marathon
+	hasHealthResults      atomic.Bool
 	rejectsApp            atomic.Value // string: the ID of an app whose definition fails validation
 }
 
@@ -163,6 +165,7 @@ func (m *marathon) watchLeader() (string, <-chan zk.Event, error) {
 func (m *marathon) startScheduler() (*harness.Process, error) {
 	c := m.cluster
 	m.terms.Add(1)
+	c.terms.Add(1)
 	p := harness.Start(c, c.serverArgs(m.schedulerPort, "--etcd_prefix", "/marathons-state",
 		"--mesos_leader_ui_url", "http://"+c.master, "--reconciliation_initial_delay", "100",
 		"--master", c.masterForMarathon())...)
@@ -235,6 +238,8 @@ func (m *marathon) serveAsLeader(w http.ResponseWriter, r *http.Request) bool {
 		case m.abdicate <- struct{}{}:
 		default:
 		}
+	case r.Method == http.MethodPut && m.busyWrites.Add(-1) >= 0:
+		http.Error(w, `{"message":"Ask timed out"}`, http.StatusInternalServerError)
 	case rejected != "" && bytes.Contains(body, []byte(`"id":"`+rejected+`"`)),
 		r.Method == http.MethodPut && strings.TrimSuffix(r.URL.Path, "/") == "/v2/groups" && m.terms.Load() > 1:
 		http.Error(w, `{"message":"Object is not valid"}`, http.StatusUnprocessableEntity)
@@ -253,6 +258,12 @@ func (m *marathon) completeResponse(res *http.Response) error {
 		return err
 	case path == "/v2/pods/::status":
 		runOnce(&m.afterRead)
+	case path == "/v2/apps" && c.terms.Load() > 1 && !m.hasHealthResults.Swap(true):
+		// A new leader lists its tasks without results at first, even those of checks that Mesos runs.
+		body, err := io.ReadAll(res.Body)
+		res.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte(`"healthCheckResults"`), []byte(`"hidden"`))))
+		res.Header.Del("Content-Length")
+		return err
 	case path == "/v2/info":
 		var info object
 		if err := json.NewDecoder(res.Body).Decode(&info); err != nil {

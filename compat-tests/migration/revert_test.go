@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"stadion/compat-tests/harness"
 )
 
@@ -154,4 +156,41 @@ func testRevertAfterFailover(c *cluster) {
 
 	c.expectExit(0, c.revertArgs(), "Marathon is in charge again")
 	c.expectNoRestart(m.API, before, 1)
+}
+
+// testSecondTakeover reverts to a busy Marathon, and then takes over again with the same store.
+func testSecondTakeover(c *cluster) {
+	m, args, _ := c.prepareTakeover()
+	first := harness.Start(c, args...)
+	api := harness.NewAPI(c, first.Ready())
+	api.Must(http.MethodPost, "/v1/jobs", object{"id": "report", "run": object{"cmd": "true", "cpus": 0.1, "mem": 32, "disk": 0}})
+	api.Must(http.MethodPut, "/v2/apps/first", object{"cmd": "exec sleep 2000"})
+	awaitIdle(c.T, api)
+	m.busyWrites.Store(2)
+	c.expectExit(0, c.revertArgs(), "Ask timed out", "Marathon is in charge again")
+	first.AwaitExit(limit)
+	before := c.processes(1)
+
+	confirm := func() *harness.Process {
+		p := harness.Start(c, "takeover", "start", "--yes", "--etcd_endpoints", c.etcd.Endpoint)
+		harness.Await(c, limit, "the takeover is confirmed", func() (bool, string) {
+			keys, err := c.etcd.Client.Get(c.Context(), "/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
+			return err == nil && strings.Contains(fmt.Sprint(keys.Kvs), "takeover-confirmed"), p.Stderr()
+		})
+		return p
+	}
+	withdrawn := confirm()
+	c.expectExit(0, c.revertArgs())
+	if withdrawn.AwaitExit(limit) == 0 {
+		c.Error("the withdrawn takeover reports success")
+	}
+	c.expectExit(exitFlag, args, "no takeover is confirmed")
+
+	start := confirm()
+	harness.Start(c, args...).Ready()
+	if code := start.AwaitExit(limit); code != 0 {
+		c.Fatalf("the second takeover exited with code %d", code)
+	}
+	api.Must(http.MethodGet, "/v1/jobs/report", nil)
+	c.expectNoRestart(api, before, 1)
 }

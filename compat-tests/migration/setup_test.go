@@ -66,7 +66,8 @@ func testTakeoverThroughSetup(c *cluster) {
 	c.expectNoRestart(m.API, before, 3)
 
 	// A revert replaces the task that Stadion has launched, so only the earlier tasks must survive.
-	machines[leader].Run("stadion takeover revert")
+	machines[leader].ExpectFailure("stadion takeover revert", "not confirmed")
+	machines[leader].Run("echo yes | stadion takeover revert")
 	c.awaitLeader(m.API, m.address)
 	m.Must(http.MethodGet, "/v2/apps/after-failover", nil)
 	awaitIdle(c.T, m.API)

@@ -42,6 +42,7 @@ func TestTakeover(t *testing.T) {
 		{"revert_of_resident_task_1.4", oldVersion, "", testRevertOfResidentTask},
 		{"revert_of_extensions", newVersion, "", testRevertOfExtensions},
 		{"revert_after_failover_1.4", oldVersion, "", testRevertAfterFailover},
+		{"second_takeover", newVersion, "", testSecondTakeover},
 		{"passwords_and_https_1.4", oldVersion, "secret", testPasswordsAndHTTPS},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -79,7 +80,7 @@ func (c *cluster) killAfter(step string, args []string) {
 }
 
 func (c *cluster) revertArgs(flags ...string) []string {
-	return append([]string{"takeover", "revert", "--etcd_endpoints", c.etcd.Endpoint}, flags...)
+	return append([]string{"takeover", "revert", "--yes", "--etcd_endpoints", c.etcd.Endpoint}, flags...)
 }
 
 // testKilledAtEachStep also deploys an app after each interruption that leaves Marathon in charge, and finally switches
@@ -168,7 +169,8 @@ func testUnfinishedTakeover(c *cluster) {
 	c.killAfter("placed the fence", args)
 	c.expectExit(exitFlag, args[:len(args)-2], "has not finished")
 	m.Must(http.MethodPut, "/v2/apps/first", object{"instances": 2})
-	c.expectExit(0, c.revertArgs(), "Nothing has changed", "Marathon is in charge again")
+	c.expectExit(0, c.revertArgs(), "has been canceled")
+	c.expectExit(exitFlag, args, "no takeover is confirmed")
 	c.expectNoRestart(m.API, before, 2)
 	if n := m.terms.Load(); n != 1 || c.fence() != "" {
 		c.Errorf("Marathon has been the leader %d times and the fence is %q, want 1 and none", n, c.fence())
@@ -194,7 +196,7 @@ func testRevertWithLosses(c *cluster) {
 	c.expectExit(104, c.revertArgs("--force"), "update app /rejected", `"cmd":"exec sleep 1000"`,
 		"run this command again")
 	m.Must(http.MethodGet, "/v2/apps/resident", nil)
-	c.expectExit(exitFlag, args, "handed back to Marathon")
+	c.expectExit(exitFlag, args, "the revert has not finished")
 
 	m.rejectsApp.Store("")
 	c.expectExit(0, c.revertArgs(), "Marathon is in charge again")

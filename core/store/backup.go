@@ -65,6 +65,9 @@ type Archive struct {
 	// WithTokens makes Restore add the archive's API tokens and sessions to the current ones. They are omitted by
 	// default, because an old backup would reactivate tokens that have been revoked.
 	WithTokens bool
+	// IsTakeover marks the state of a running Marathon, which is newer than the store. Restore then keeps the store's jobs,
+	// and none of the tasks and volumes of its apps.
+	IsTakeover bool
 	pairs      map[string][]byte // values by key, relative to the root
 }
 
@@ -343,8 +346,13 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	if s.opts.Now != nil {
 		now = core.NewTimestamp(s.opts.Now())
 	}
-	pairs, volumes := keepVolumes(a.pairsToRestore(current), current, now)
-	pairs, err = continueAfterRestore(ctx, pairs, current, now)
+	var pairs map[string][]byte
+	if a.IsTakeover {
+		pairs, err = continueAfterRestore(ctx, a.withJobs(current), nil, now)
+	} else {
+		pairs, volumes = keepVolumes(a.pairsToRestore(current), current, now)
+		pairs, err = continueAfterRestore(ctx, pairs, current, now)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
 	}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
+	"stadion/core"
 	"stadion/core/state"
 )
 
@@ -16,6 +18,45 @@ const (
 	keyTakeover = dirTakeover + "record"
 	dirBaseline = dirTakeover + "baseline/"
 )
+
+// TakeoverConfirmationKey returns the etcd key that exists while an operator confirms a takeover. Backups omit it.
+func (s *Store) TakeoverConfirmationKey() string {
+	return s.root + dirInstallation + "takeover-confirmed"
+}
+
+// IsTakeoverConfirmed reports whether TakeoverConfirmationKey exists. It needs no fence.
+func (s *Store) IsTakeoverConfirmed(ctx context.Context) (bool, error) {
+	key := s.TakeoverConfirmationKey()
+	p, err := s.db.scan(ctx, key, key+"\x00", 0, 1)
+	if err != nil {
+		return false, fmt.Errorf("read the confirmation of the takeover: %w", err)
+	}
+	return len(p.pairs) > 0, nil
+}
+
+// withJobs returns the keys of the archive, and the current keys that Marathon has no equivalent for.
+func (a *Archive) withJobs(current map[string][]byte) map[string][]byte {
+	pairs := a.pairsToRestore(current)
+	for key, value := range current {
+		_, isReplaced := pairs[key]
+		row := strings.TrimPrefix(key, dirParts)
+		isKept := isInTable(row, state.TableJob, state.TableJobVersion, state.TableJobState, state.TableRun, state.TableStep) ||
+			strings.HasPrefix(key, keyFramework) || isInstanceOfRun(key, value)
+		if isKept && !isReplaced {
+			pairs[key] = value
+		}
+	}
+	return pairs
+}
+
+func isInstanceOfRun(key string, value []byte) bool {
+	if !strings.HasPrefix(key, dirInstances) {
+		return false
+	}
+	w, _, _ := decodeRow(key, value, nil) // An unreadable row has no value.
+	i, ok := w.Value.(*core.Instance)
+	return ok && i.Spec.IsRun()
+}
 
 // ErrTakeoverChanged is returned by SwapTakeover when another process has changed the takeover record.
 var ErrTakeoverChanged = errors.New("another process has changed the takeover record")

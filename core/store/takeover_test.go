@@ -48,6 +48,37 @@ func TestImportedStateKeepsItsTakeoverKeysThroughARestore(t *testing.T) {
 	}
 }
 
+// The state from before a revert is older than Marathon's, so its dead task must not replace Marathon's live one.
+func TestTakeoverAdoptsNoTaskOfTheStore(t *testing.T) {
+	const instance = "web.instance-00000000-0000-0000-0000-000000000001"
+	ctx := t.Context()
+	s := NewMemory().Open(Options{})
+	for _, task := range []core.TaskID{instance + "._app.7", instance + "._app.2"} {
+		st := state.New()
+		st.SetFrameworkID(core.Mesos, "framework")
+		st.PutSpec(&core.App{ID: "/web", Version: 1, Instances: 1})
+		st.PutInstance(&core.Instance{ID: instance, Spec: "/web", Version: 1, Goal: core.GoalRunning, Condition: core.Running,
+			Agent: &core.AgentInfo{ID: "a", Host: "a"}, Tasks: []core.Task{{ID: task, Condition: core.Running}}})
+		imported, err := NewImported(ctx, st, []byte("record"), []byte("{}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		archive, err := imported.Archive(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		archive.IsTakeover = true
+		_, restoreErr := s.Restore(ctx, archive)
+		st, err = s.Load(ctx)
+		if err != nil || restoreErr != nil {
+			t.Fatal(restoreErr, err)
+		}
+		if i, ok := st.Instance(instance); !ok || i.Tasks[0].ID != task {
+			t.Errorf("the instance is %+v, want the task %s", i, task)
+		}
+	}
+}
+
 func TestSwapTakeoverRejectsStaleWriters(t *testing.T) {
 	ctx, memory := t.Context(), NewMemory()
 	s := memory.Open(Options{})

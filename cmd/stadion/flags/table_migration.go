@@ -44,7 +44,8 @@ var revertFlags = Group{Name: "Revert", Flags: []Flag{
 	String("to_ca_file", "", "PEM file with additional CAs for Marathon's certificate"),
 	String("master", "", "Address of the Mesos masters (default: Marathon's --master)").Secret(),
 	Bool("dry_run", false, "Only list what would be interrupted, killed or destroyed"),
-	Bool("force", false, "Continue even if Marathon would destroy persistent volumes or start duplicates of tasks"),
+	Bool("yes", false, "Do not prompt for confirmation"),
+	Bool("force", false, "Continue even if Marathon would destroy persistent volumes, reject definitions or start duplicates of tasks"),
 }}
 
 var importFlags = Group{Name: "Import", Flags: []Flag{

@@ -42,11 +42,13 @@ var Setup = define(func(s *Settings) Command {
 })
 
 // TakeoverStart describes stadion takeover start.
-var TakeoverStart = Command{Name: "takeover start", Summary: `Start the takeover that "stadion setup" has prepared`,
-	Groups: []Group{{Name: "Takeover", Flags: []Flag{
-		Bool("yes", false, "Do not prompt for confirmation"),
-		Bool("force", false, "Start even if fewer than three servers have joined"),
-	}}}}
+var TakeoverStart = define(func(s *Settings) Command {
+	return Command{Name: "takeover start", Summary: `Start the takeover that "stadion setup" has prepared`,
+		Groups: []Group{{Name: "Takeover", Flags: []Flag{
+			Bool("yes", false, "Do not prompt for confirmation"),
+			Bool("force", false, "Start even if fewer than three servers have joined"),
+		}}, etcdClientFlags(s)}}
+})
 
 // Given returns the values of the flags that are set, by name. A Boolean flag has the value true or false.
 func (v *Values) Given() map[string]string {

@@ -24,7 +24,8 @@ const (
 	tokensPrefix   = keyPrefix + "join-tokens/"
 	removedPrefix  = keyPrefix + "removed/" // followed by the host of a machine that an operator has removed
 	escrowKey      = keyPrefix + "escrow"
-	takeoverKey    = keyPrefix + "takeover-confirmed"
+	takeoverKey    = keyPrefix + "servers-started"
+	marathonKey    = keyPrefix + "marathon" // the URL that the gateways follow after a revert
 )
 
 // Cluster is the connection of a server machine to the cluster's etcd. Its methods wait for a quorum until their context
@@ -107,6 +108,8 @@ type Directory struct {
 	ClusterID  uint64   `json:"clusterId"`  // the ID of the etcd cluster; 0 if it is not known yet
 	HTTPSPort  string   `json:"httpsPort"`  // the port of the API
 	TrustedCAs []byte   `json:"trustedCAs"` // the contents of TrustedCAsFile
+	// Marathon is the URL, with credentials, that replaces the servers for the gateways after a revert. Otherwise it is empty.
+	Marathon string `json:"marathon,omitempty"`
 }
 
 // Directory returns the current servers.
@@ -131,6 +134,11 @@ func (c *Cluster) Directory(ctx context.Context) (Directory, error) {
 		return d, err
 	}
 	d.HTTPSPort = cmp.Or(settings.Flag("https_port"), "8443")
+	marathon, _, err := c.read(ctx, marathonKey)
+	if err != nil {
+		return d, err
+	}
+	d.Marathon = string(marathon)
 	d.TrustedCAs, _, err = c.ReadFile(ctx, TrustedCAsFile)
 	return d, err
 }
@@ -171,7 +179,7 @@ func (l Layout) SaveDirectory(m Machine, d Directory) error {
 	if err != nil {
 		return err
 	}
-	return l.Write(GatewayServersFile, []byte(strings.Join(d.URLs(), "\n")+"\n"), ForGateway)
+	return l.Write(GatewayServersFile, []byte(cmp.Or(d.Marathon, strings.Join(d.URLs(), "\n"))+"\n"), ForGateway)
 }
 
 // Record is the latest report of a machine.
@@ -284,24 +292,4 @@ func (c *Cluster) update(ctx context.Context, key string, change func([]byte) ([
 			return nil
 		}
 	}
-}
-
-// ConfirmTakeover makes every machine start its server, which begins the takeover. A later call starts the servers that
-// have exited since.
-func (c *Cluster) ConfirmTakeover(ctx context.Context) error {
-	_, err := c.Etcd.Put(ctx, takeoverKey, time.Now().UTC().Format(time.RFC3339))
-	if err != nil {
-		return fmt.Errorf("confirm the takeover: %w", err)
-	}
-	return nil
-}
-
-// AwaitsTakeover reports whether the cluster was set up to replace a Marathon and ConfirmTakeover has never been called.
-func (c *Cluster) AwaitsTakeover(ctx context.Context) (bool, error) {
-	settings, err := c.Settings(ctx)
-	if err != nil || settings.Flag("takeover_from") == "" {
-		return false, err
-	}
-	_, revision, err := c.read(ctx, takeoverKey)
-	return revision == 0, err
 }

@@ -247,21 +247,23 @@ func (s *Service) syncFiles(ctx context.Context, c *Cluster, _ Machine) error {
 	return err
 }
 
-// startConfirmedTakeover starts the server once for each call of Cluster.ConfirmTakeover. After a restart of the service,
+// startConfirmedTakeover starts the server once for each call of Cluster.StartServers. After a restart of the service,
 // an earlier confirmation starts only a server that is still on hold, and not one that the operator has stopped.
-func (s *Service) startConfirmedTakeover(ctx context.Context, c *Cluster, _ Machine) error {
+func (s *Service) startConfirmedTakeover(ctx context.Context, c *Cluster, m Machine) error {
 	_, revision, err := c.read(ctx, takeoverKey)
 	if err != nil {
 		return err
 	}
 	isNew := s.takeoverRevision != nil && *s.takeoverRevision != revision
 	if revision != 0 && (isNew || s.Layout.Has(TakeoverHoldFile)) {
+		// The server must start with the settings that were confirmed. The task for the files reports their problems.
+		_ = s.syncFiles(ctx, c, m)
 		err = os.Remove(s.Layout.Path(TakeoverHoldFile))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		s.Log.Info("the takeover is confirmed; starting the server")
-		err = Systemctl(ctx, "start", ServerUnit)
+		err = Systemctl(ctx, "enable", "--now", ServerUnit)
 		if err != nil {
 			return err
 		}

@@ -38,8 +38,10 @@ func ExitRecord(reason string) []byte {
 
 // RecordExit records why this process is about to exit, or clears the record if reason is nil. It does nothing outside a unit.
 // It ignores failures, because the reason is also logged.
-func RecordExit(reason error) {
-	file, err := os.OpenFile(os.Getenv(ExitFileVariable), os.O_WRONLY, 0)
+func RecordExit(reason error) { writeExit(os.Getenv(ExitFileVariable), reason) }
+
+func writeExit(path string, reason error) {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return
 	}
@@ -100,7 +102,7 @@ func (l Layout) InspectUnits(ctx context.Context, m Machine) (exits []UnitExit) 
 	for _, unit := range units {
 		err := Systemctl(ctx, "is-active", unit)
 		exit := UnitExit{Name: unit, IsActive: err == nil}
-		reason := l.exitReason(ctx, unit)
+		reason := l.ExitReason(ctx, unit)
 		switch {
 		case unit == ServerUnit && l.Has(TakeoverHoldFile):
 			exit.Problem = unit + ` waits until you run "sudo stadion takeover start".`
@@ -121,8 +123,15 @@ func (l Layout) InspectUnits(ctx context.Context, m Machine) (exits []UnitExit) 
 	return exits
 }
 
-// exitReason returns the first line of a unit's file, or else a failure that only systemd has seen, such as "oom-kill".
-func (l Layout) exitReason(ctx context.Context, unit string) string {
+// ForgetExit clears the record of a unit's last exit, so that a later failure can be recognized. It ignores errors, which
+// occur if the unit has never been started.
+func (l Layout) ForgetExit(ctx context.Context, unit string) {
+	_ = Systemctl(ctx, "reset-failed", unit)
+	writeExit(l.Path(ExitsDir+"/"+unit), nil)
+}
+
+// ExitReason returns the first line of a unit's file, or else a failure that only systemd has seen, such as "oom-kill".
+func (l Layout) ExitReason(ctx context.Context, unit string) string {
 	file, err := os.Open(l.Path(ExitsDir + "/" + unit))
 	if err == nil {
 		defer file.Close()

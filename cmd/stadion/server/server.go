@@ -59,6 +59,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	}
 	unfenced := store.New(client, store.Fence{},
 		store.Options{Prefix: o.Store.Prefix, ReadInstallation: installation.BackupReader(client)})
+	o.Takeover.IsManaged = (&installation.Cluster{Etcd: client}).IsManaged
 	if err := checkTakeoverRecord(ctx, unfenced, o.Takeover); err != nil {
 		return err
 	}

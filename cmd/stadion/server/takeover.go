@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"go.uber.org/zap"
+
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core/store"
 )
@@ -47,6 +50,7 @@ func (t *term) takeoverServer() takeover.Server {
 func (t *term) startTakeoverMaintenance(ctx context.Context) {
 	go takeover.MaintainFence(ctx, t.takeoverServer(), t.opts.Takeover, t.lease.Confirm)
 	go func() {
+		t.reclaimGateways(ctx)
 		if err := takeover.WatchRecord(ctx, t.store); err != nil {
 			select {
 			case t.fatal <- TakeoverError(err):
@@ -54,4 +58,16 @@ func (t *term) startTakeoverMaintenance(ctx context.Context) {
 			}
 		}
 	}()
+}
+
+// reclaimGateways makes the gateways follow the servers again after a second takeover. If that fails, Marathon's standbys
+// forward the gateways' requests until the next term.
+func (t *term) reclaimGateways(ctx context.Context) {
+	if t.opts.Takeover.URL == "" {
+		return
+	}
+	err := (&installation.Cluster{Etcd: t.client}).ReclaimGateways(ctx)
+	if err != nil {
+		t.log.Warn("the gateways may still follow Marathon's address", zap.Error(err))
+	}
 }

@@ -199,7 +199,7 @@ func (p *recoveryPlan) fill(ctx context.Context, c *installation.Cluster, machin
 		err = errors.Join(c.CopyOldKeys(ctx, machine), forgetOtherServers(ctx, c, machine.Host))
 	} else {
 		// A backup exists only if a server has run, so a takeover must have been confirmed.
-		err = c.ConfirmTakeover(ctx)
+		err = c.StartServers(ctx)
 	}
 	for name, contents := range p.files {
 		err = cmp.Or(err, c.UpdateFile(ctx, name, func([]byte) ([]byte, error) { return contents, nil }))

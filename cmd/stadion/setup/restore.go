@@ -176,7 +176,7 @@ func (r *run) restoreBackup(ctx context.Context) error {
 		return nil
 	}
 	// The restored settings may name a Marathon, whose takeover was confirmed before the backup.
-	return errors.Join(r.cluster.ConfirmTakeover(ctx), restoreState(ctx, r.cluster, r.backup, r.restored.Gateways))
+	return errors.Join(r.cluster.StartServers(ctx), restoreState(ctx, r.cluster, r.backup, r.restored.Gateways))
 }
 
 // restoreState writes a backup below the prefix that this machine's server uses, and registers the machines of the gateways.

@@ -38,8 +38,15 @@ Marathon kills every task that it does not know at its first reconciliation, so 
 apps are interrupted:
 
  1. In phase stopping, stop the tasks that cannot run twice, and wait for their executors to exit.
- 2. Remove the fence and reapply the changed definitions.
- 3. Name the terminated tasks that Marathon believes to be running, so that it starts their replacements at once.
- 4. Wait until Marathon has finished its deployments and has killed Stadion's remaining tasks.
+ 2. Remove the fence.
+ 3. Compare each app, pod and group in the baseline, in Stadion and in Marathon. Send Stadion's change only if Marathon
+    still has the baseline, and record the item as settled. Each app gets its own deployment.
+ 4. Name the terminated tasks that Marathon believes to be running, so that it starts their replacements at once.
+ 5. Repeat steps 3 and 4 until Marathon runs every app and pod as defined and has killed Stadion's remaining tasks.
+
+# Confirmation
+
+In a cluster of "stadion setup", and after every revert, a server places the fence only while "stadion takeover start"
+holds a key with a lease. A second takeover replaces the apps in the same store, and keeps its jobs and tokens.
 */
 package takeover

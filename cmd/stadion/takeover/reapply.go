@@ -1,129 +1,363 @@
 package takeover
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"reflect"
 	"slices"
+	"strings"
 
 	"stadion/core"
-	"stadion/marathonapi/client"
+	"stadion/core/format"
 	"stadion/marathonapi/compat"
+	"stadion/marathonapi/definitions"
 )
 
-// replaceQuery is the query string that makes a PUT replace the whole definition and cancel conflicting deployments.
-const replaceQuery = "?force=true&partialUpdate=false"
+// maxDeployments limits the deployments that a revert runs at a time. It is half of Marathon's default limit.
+const maxDeployments = 50
 
-// reapply sends Marathon the changes that have been made to definitions since the takeover. It continues after a
-// rejected change and returns all errors. Every request is idempotent. The root group is never sent as a whole, because
-// Marathon 1.11 rejects such a request.
-func reapply(ctx context.Context, marathon *client.Client, p *revertPlan, version core.CompatVersion) error {
-	r := &reapplier{marathon: marathon, version: version}
-	for _, d := range p.deleted {
-		path := "/v2/" + d.kind + "s" + string(d.id) + "?force=true"
-		if err := marathon.Do(ctx, http.MethodDelete, path, nil, nil); !hasKind(err, core.NotFound) {
-			r.recordError(err, "delete %s %s", d.kind, d.id)
+// progress is the stored result of the revert for one app, pod or group.
+type progress string
+
+const (
+	// progressSettled means that Marathon has accepted the change or has a newer one. The item is never written again.
+	progressSettled progress = "settled"
+	// progressReported means that the operator has been shown why Marathon lacks the change.
+	progressReported progress = "reported"
+)
+
+// conflictError means that an item was changed in both schedulers, and that Marathon lacks one of the changes.
+type conflictError struct{ error }
+
+// isRefusal reports whether Marathon has rejected a change for a reason that waiting does not resolve.
+func isRefusal(err error) bool {
+	return isDenied(err) || hasKind(err, core.Invalid) || hasKind(err, core.BadRequest) || hasKind(err, core.TooLarge) ||
+		hasKind(err, core.Conflict)
+}
+
+// reapply makes one attempt at each change that has not been settled. It returns the changes that are worth another
+// attempt, each with its obstacle. The error means that the progress cannot be stored.
+func (c *converger) reapply(ctx context.Context, m *marathonState) (waiting []string, err error) {
+	running := 0
+	for _, d := range m.deployments {
+		if slices.ContainsFunc(slices.Concat(d.AffectedApps, d.AffectedPods), func(id core.PathID) bool { return c.isWritten[id] }) {
+			running++
 		}
 	}
-	for _, g := range p.createdGroups {
-		r.recordError(r.createGroup(ctx, g), "create group %s", g.ID)
-	}
-	for _, g := range p.changedGroups {
-		r.recordError(r.updateGroup(ctx, g), "update group %s", g.ID)
-	}
-	var apps []core.RunSpec
-	for _, spec := range p.changedSpecs {
-		if spec.IsPod() {
-			r.recordError(r.putSpec(ctx, spec), "update pod %s", spec.SpecID())
+	for _, it := range c.plan.changes {
+		if c.isSettled(it) || c.failures[it] != nil {
+			continue
+		}
+		if running >= maxDeployments {
+			waiting = append(waiting, it.String()+" (queued)")
+			continue
+		}
+		if it.kind == kindGroup {
+			err = c.reapplyGroup(ctx, it)
 		} else {
-			apps = append(apps, spec)
+			err = c.reapplySpec(ctx, it, m)
+		}
+		_, isConflict := errors.AsType[conflictError](err)
+		switch {
+		case err == nil:
+			running++
+			c.settle(it)
+		case isConflict, isRefusal(err) && !isDeploymentLimit(err):
+			c.failures[it] = err
+		default:
+			waiting = append(waiting, fmt.Sprintf("%s (%v)", it, err))
+		}
+		// Only the record distinguishes an item that has not been created from one that a user has deleted again.
+		if err == nil && c.plan.before[it] == nil {
+			err = c.saveProgress(ctx)
+			if err != nil {
+				return nil, err
+			}
 		}
 	}
-	// Send all apps in one request, so that Marathon respects their dependencies and apps can swap service ports. If
-	// Marathon rejects that request, send each app separately. This applies the valid apps and identifies the invalid
-	// apps.
-	if len(apps) > 0 && r.putApps(ctx, apps) != nil {
-		for _, app := range apps {
-			r.recordError(r.putSpec(ctx, app), "update app %s", app.SpecID())
-		}
+	if len(waiting) == 0 {
+		c.reapplyTogether(ctx)
 	}
-	return errors.Join(r.errs...)
+	return waiting, c.saveProgress(ctx)
 }
 
-type reapplier struct {
-	marathon *client.Client
-	version  core.CompatVersion
-	errs     []error
+func isDeploymentLimit(err error) bool {
+	return hasKind(err, core.Forbidden) && strings.Contains(err.Error(), "running deployments")
 }
 
-// recordError records err together with the operation, unless err is nil.
-func (r *reapplier) recordError(err error, format string, args ...any) {
+func (c *converger) isSettled(it item) bool { return c.record.Progress[it.String()] == progressSettled }
+
+// settle marks an item as finished. Rejected changes get another attempt, because the item may have been their obstacle,
+// for example by holding a service port.
+func (c *converger) settle(it item) {
+	c.record.Progress[it.String()] = progressSettled
+	c.hasProgressed = true
+	c.hasTriedTogether = false
+	maps.DeleteFunc(c.failures, func(_ item, err error) bool { return isRefusal(err) })
+}
+
+func (c *converger) saveProgress(ctx context.Context) error {
+	c.record.IsReapplied = !slices.ContainsFunc(c.plan.changes, func(it item) bool { return !c.isSettled(it) })
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	return c.record.saveIfChanged(ctx, c.Store)
+}
+
+// isUntouched reports whether an app or pod in Marathon is as it was at the takeover. The spec is nil if it is absent.
+func (c *converger) isUntouched(it item, spec *marathonSpec) bool {
+	before := c.plan.before[it]
+	if before == nil || spec == nil {
+		return before == nil && spec == nil
+	}
+	return before.SpecVersion() == spec.version
+}
+
+// reapplySpec sends Stadion's change of an app or pod, unless the item has also changed in Marathon.
+//
+// Marathon has no conditional writes. The item is therefore read immediately before the write, and the write is not forced,
+// so that the deployment of a concurrent change makes it fail.
+func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) error {
+	wanted := c.plan.wanted[it]
+	versions := c.listVersions(ctx, it)
+	current, err := readSpec(ctx, c.marathon, it)
 	if err != nil {
-		r.errs = append(r.errs, fmt.Errorf("%s in Marathon: %w", fmt.Sprintf(format, args...), err))
-	}
-}
-
-// hasEnforceRole reports whether Marathon accepts the field enforceRole for a group.
-func (r *reapplier) hasEnforceRole(g core.Group) bool {
-	return r.version.AtLeast(core.Compat1_9) && g.ID.Parent() == core.Root
-}
-
-func (r *reapplier) createGroup(ctx context.Context, g core.Group) error {
-	body := map[string]any{"id": g.ID, "dependencies": append([]core.PathID{}, g.Dependencies...)}
-	if r.hasEnforceRole(g) {
-		body["enforceRole"] = enforcesRole(g)
-	}
-	err := r.marathon.Do(ctx, http.MethodPost, "/v2/groups?force=true", body, nil)
-	if hasKind(err, core.Conflict) { // An earlier attempt may have created the group.
-		return r.updateGroup(ctx, g)
-	}
-	return err
-}
-
-// updateGroup sends only the fields that differ, because Marathon 1.11 rejects most PUT requests for groups.
-func (r *reapplier) updateGroup(ctx context.Context, g core.Group) error {
-	path := "/v2/groups" + string(g.ID)
-	var current core.Group
-	if err := r.marathon.Get(ctx, path+"?embed=group.groups", &current); err != nil {
 		return err
 	}
-	if r.hasEnforceRole(g) && enforcesRole(current) != enforcesRole(g) {
-		body := map[string]any{"enforceRole": enforcesRole(g)}
-		if err := r.marathon.Do(ctx, http.MethodPatch, path, body, nil); err != nil {
+	if !c.isUntouched(it, current) {
+		wanted, err = c.resolve(it, current)
+		if wanted == nil {
 			return err
 		}
 	}
-	if haveSameElements(current.Dependencies, g.Dependencies) {
+	// Marathon resumes the deployments from before the takeover, which Stadion's change has superseded.
+	d := m.deploymentOf(it.id)
+	if d != nil && !c.plan.known.Deployments[d.ID] {
+		return fmt.Errorf("locked by deployment %s", d.ID)
+	}
+	query := "?partialUpdate=false"
+	if d != nil {
+		query += "&force=true"
+	}
+	isRetry := c.isWritten[it.id]
+	c.isWritten[it.id] = true
+	if wanted == nil {
+		return c.marathon.Do(ctx, http.MethodDelete, fmt.Sprint(it.path(), "?force=", d != nil), nil, nil)
+	}
+	surplus := c.terminatedSurplus(it, wanted, current)
+	var written struct{ Version core.Timestamp }
+	switch body := compat.Definition(wanted, c.record.Version); {
+	case it.kind == kindApp && len(surplus) > 0 && d == nil:
+		return c.marathon.Do(ctx, http.MethodPost, "/v2/tasks/delete?scale=true", map[string]any{"ids": surplus}, nil)
+	case len(surplus) > 0 && d == nil:
+		// Marathon cannot scale a pod by naming instances. It prefers to kill the replacements, which have not started yet.
+		return cmp.Or(killInstances(ctx, c.marathon, it, surplus), errors.New("replacing terminated instances"))
+	case it.kind == kindPod && current == nil:
+		return c.marathon.Do(ctx, http.MethodPost, "/v2/pods", body, nil)
+	case it.kind == kindPod:
+		return c.marathon.Do(ctx, http.MethodPut, fmt.Sprint(it.path(), "?force=", d != nil), body, nil)
+	default:
+		err = c.marathon.Do(ctx, http.MethodPut, it.path()+query, body, &written)
+	}
+	if err != nil || isRetry || versions == nil || current == nil { // A failed attempt can leave a version behind.
+		return err
+	}
+	for _, version := range c.listVersions(ctx, it) {
+		if version < written.Version && version > current.version && !slices.Contains(versions, version) {
+			return conflictError{fmt.Errorf("version %s arrived just before the revert's change, which has replaced it; "+
+				`to restore it, send {"version":"%[1]s"} to PUT %s`, version, it.path())}
+		}
+	}
+	return nil
+}
+
+// listVersions returns the stored versions of an app, or nil if they cannot be read.
+func (c *converger) listVersions(ctx context.Context, it item) []core.Timestamp {
+	var list struct{ Versions []core.Timestamp }
+	if it.kind == kindApp {
+		_ = c.marathon.Get(ctx, it.path()+"/versions", &list)
+	}
+	return list.Versions
+}
+
+// terminatedSurplus returns the instances that Stadion has removed by only scaling an item down. Marathon believes that they
+// still run, so it might otherwise keep them and kill the live ones.
+func (c *converger) terminatedSurplus(it item, wanted core.RunSpec, current *marathonSpec) []string {
+	if current == nil || wanted.InstanceCount() == 0 || !wanted.SameConfig(c.plan.before[it]) {
 		return nil
 	}
-	body := map[string]any{"dependencies": append([]core.PathID{}, g.Dependencies...)}
-	return r.marathon.Do(ctx, http.MethodPut, path+"?force=true", body, nil)
+	surplus := current.desired - wanted.InstanceCount()
+	terminated := c.listTerminated(current)
+	if surplus <= 0 || len(terminated) < surplus {
+		return nil
+	}
+	return terminated[:surplus]
+}
+
+// resolve decides about an app or pod that has changed in both schedulers. Marathon's change is the newer one and stays.
+// If Marathon has only scaled the item, resolve returns Stadion's definition with Marathon's number of instances. Otherwise
+// it returns nil, and a conflictError if Marathon's definition undoes a part of Stadion's change.
+func (c *converger) resolve(it item, current *marathonSpec) (core.RunSpec, error) {
+	before := c.plan.before[it]
+	wanted := c.plan.wanted[it]
+	if wanted != nil && current != nil && c.record.Progress[it.String()] != progressReported {
+		imported, err := c.record.parseDefinition(it, current.definition)
+		if err != nil {
+			return nil, conflictError{fmt.Errorf("its newer definition in Marathon cannot be compared: %s", err.Error())}
+		}
+		actual := c.fieldsOf(imported.Spec)
+		if reflect.DeepEqual(actual, c.fieldsOf(wanted)) {
+			return nil, nil
+		}
+		if before != nil && before.InstanceCount() != current.desired && !wanted.SameConfig(before) &&
+			reflect.DeepEqual(actual, c.fieldsOf(before.WithInstances(current.desired))) {
+			return wanted.WithInstances(current.desired), nil
+		}
+		lost := listLostFields(c.fieldsOf(before), c.fieldsOf(wanted), actual)
+		if len(lost) > 0 {
+			return nil, conflictError{fmt.Errorf("its newer definition in Marathon has been kept, but lacks Stadion's changes of %s",
+				format.List(lost, maxListedItems))}
+		}
+	}
+	if wanted != nil || current != nil {
+		fmt.Fprintf(c.Out, "Keeping the newer change of %s in Marathon.\n", it)
+	}
+	return nil, nil
+}
+
+// parseDefinition reads an app or pod from a response of Marathon.
+func (r *record) parseDefinition(it item, data []byte) (definitions.Imported, error) {
+	config := definitions.Config{MesosRole: r.role()}
+	if it.kind == kindPod {
+		return config.ImportPod(data)
+	}
+	return config.ImportApp(data)
+}
+
+// fieldsOf returns a definition as Marathon would receive it, or nil for a nil spec.
+func (c *converger) fieldsOf(spec core.RunSpec) (fields map[string]any) {
+	if spec != nil {
+		_ = json.Unmarshal(compat.Definition(spec, c.record.Version), &fields) // A definition is a valid object.
+	}
+	return fields
+}
+
+// listLostFields returns the paths of the fields that differ between before and wanted, and have the old value in actual.
+func listLostFields(before, wanted, actual map[string]any) (paths []string) {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(wanted))
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		switch {
+		case reflect.DeepEqual(before[key], wanted[key]):
+		case reflect.DeepEqual(before[key], actual[key]):
+			paths = append(paths, key)
+		default:
+			b, _ := before[key].(map[string]any)
+			w, _ := wanted[key].(map[string]any)
+			a, _ := actual[key].(map[string]any)
+			for _, nested := range listLostFields(b, w, a) {
+				paths = append(paths, key+"."+nested)
+			}
+		}
+	}
+	return paths
+}
+
+// reapplyTogether sends all rejected apps in one request, because apps that have swapped their service ports are valid only
+// together. If that fails too, their individual errors remain.
+func (c *converger) reapplyTogether(ctx context.Context) {
+	if c.hasTriedTogether || len(c.failures) < 2 {
+		return
+	}
+	m, err := readMarathon(ctx, c.marathon)
+	if err != nil {
+		return
+	}
+	c.hasTriedTogether = true
+	apps := map[item]json.RawMessage{}
+	for it, failure := range c.failures {
+		if it.kind == kindApp && c.plan.wanted[it] != nil && isRefusal(failure) && c.isUntouched(it, m.specs[it]) {
+			apps[it] = compat.Definition(c.plan.wanted[it], c.record.Version)
+		}
+	}
+	if len(apps) < 2 {
+		return
+	}
+	err = c.marathon.Do(ctx, http.MethodPut, "/v2/apps?partialUpdate=false", slices.Collect(maps.Values(apps)), nil)
+	if err != nil {
+		return
+	}
+	for it := range apps {
+		c.settle(it)
+	}
+}
+
+// marathonGroup is a group in Marathon's responses.
+type marathonGroup struct {
+	ID           core.PathID
+	Dependencies []core.PathID
+	EnforceRole  bool
+	Apps, Pods   []struct{ ID core.PathID }
+	Groups       []marathonGroup
+}
+
+// reapplyGroup sends Stadion's change of a group. It compares the fields, because a group's version changes with its apps.
+// It sends only the fields that differ, because Marathon 1.11 rejects most PUT requests for groups.
+func (c *converger) reapplyGroup(ctx context.Context, it item) error {
+	before, existed := c.plan.known.Groups[it.id]
+	wanted, isWanted := c.plan.wantedGroups[it.id]
+	hasEnforceRole := c.record.Version.AtLeast(core.Compat1_9) && it.id.Parent() == core.Root
+	body := map[string]any{"dependencies": append([]core.PathID{}, wanted.Dependencies...)}
+	var current marathonGroup
+	err := c.marathon.Get(ctx, it.path()+"?embed=group.groups&embed=group.apps&embed=group.pods", &current)
+	switch {
+	case hasKind(err, core.NotFound) && existed:
+		return nil
+	case hasKind(err, core.NotFound):
+		body["id"] = it.id
+		if hasEnforceRole {
+			body["enforceRole"] = enforcesRole(wanted)
+		}
+		return c.marathon.Do(ctx, http.MethodPost, "/v2/groups", body, nil)
+	case err != nil:
+		return err
+	case !isWanted:
+		return c.deleteGroup(ctx, it, current)
+	}
+	if hasEnforceRole && current.EnforceRole == enforcesRole(before) && current.EnforceRole != enforcesRole(wanted) {
+		err = c.marathon.Do(ctx, http.MethodPatch, it.path(), map[string]any{"enforceRole": enforcesRole(wanted)}, nil)
+	}
+	if err != nil || !haveSameElements(current.Dependencies, before.Dependencies) ||
+		haveSameElements(current.Dependencies, wanted.Dependencies) {
+		return err
+	}
+	return c.marathon.Do(ctx, http.MethodPut, it.path(), body, nil)
+}
+
+// deleteGroup deletes a group once its apps and pods have been deleted, unless a user has added or changed anything in it.
+func (c *converger) deleteGroup(ctx context.Context, it item, current marathonGroup) error {
+	for _, other := range c.plan.changes {
+		if other != it && other.id.IsBelow(it.id) && !c.isSettled(other) && c.failures[other] == nil {
+			return fmt.Errorf("it still contains %s", other)
+		}
+	}
+	if c.isInUse(current) {
+		fmt.Fprintf(c.Out, "Keeping %s, which is in use in Marathon.\n", it)
+		return nil
+	}
+	return c.marathon.Do(ctx, http.MethodDelete, it.path(), nil, nil)
+}
+
+func (c *converger) isInUse(g marathonGroup) bool {
+	before, existed := c.plan.known.Groups[g.ID]
+	return !existed || len(g.Apps)+len(g.Pods) > 0 || !haveSameElements(g.Dependencies, before.Dependencies) ||
+		g.EnforceRole != enforcesRole(before) || slices.ContainsFunc(g.Groups, c.isInUse)
 }
 
 func haveSameElements(a, b []core.PathID) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
-}
-
-func (r *reapplier) putApps(ctx context.Context, apps []core.RunSpec) error {
-	definitions := make([]json.RawMessage, len(apps))
-	for n, app := range apps {
-		definitions[n] = compat.Definition(app, r.version)
-	}
-	return r.marathon.Do(ctx, http.MethodPut, "/v2/apps"+replaceQuery, definitions, nil)
-}
-
-// putSpec creates or replaces one app or pod. If Marathon rejects the definition, the error includes the definition as
-// JSON. The operator has no other way to retrieve the definition, because the Stadion servers have stopped.
-func (r *reapplier) putSpec(ctx context.Context, spec core.RunSpec) error {
-	body, collection := compat.Definition(spec, r.version), "/v2/"+kindOf(spec.IsPod())+"s"
-	err := r.marathon.Do(ctx, http.MethodPut, collection+string(spec.SpecID())+replaceQuery, body, nil)
-	if spec.IsPod() && hasKind(err, core.NotFound) {
-		err = r.marathon.Do(ctx, http.MethodPost, collection+"?force=true", body, nil)
-	}
-	if hasKind(err, core.Invalid) || hasKind(err, core.BadRequest) {
-		return fmt.Errorf("%w\n  %s", err, body)
-	}
-	return err
 }

@@ -34,12 +34,25 @@ type record struct {
 	URL      string             `json:"marathonUrl"`
 	Identity Identity           `json:"identity"`
 	Fence    *fenceRecord       `json:"fence,omitempty"` // nil after "stadion import" and after a revert
-	// IsReapplied is true once a revert has sent all definitions. Repeating the revert must not overwrite the changes
-	// that have been made in Marathon since then.
-	IsReapplied bool `json:"reapplied,omitempty"`
+	// Progress holds the results of a revert, by the kind and ID of each item. IsReapplied is true once all are settled.
+	Progress    map[string]progress `json:"progress,omitempty"`
+	IsReapplied bool                `json:"reapplied,omitempty"`
+	IsCanceled  bool                `json:"canceled,omitempty"` // the takeover was called off before Stadion had scheduled
+	IsRepeated  bool                `json:"repeated,omitempty"` // the takeover follows a revert or a cancellation
 
 	stored []byte // the value in etcd; nil if the record has not been stored
 }
+
+// role returns Marathon's --mesos_role.
+func (r *record) role() string { return *cmp.Or(r.Identity.Role, new("*")) }
+
+// isHandedBack reports whether Marathon has all of Stadion's changes, so that another takeover would lose none.
+func (r *record) isHandedBack() bool {
+	return r.Phase == phaseReverted || r.Phase == phaseReverting && r.IsReapplied
+}
+
+// isRepeated reports whether a takeover on this record follows a revert or a cancellation. The record may be nil.
+func (r *record) isRepeated() bool { return r != nil && (r.IsRepeated || r.isHandedBack()) }
 
 // fenceRecord holds what a server needs to continue an interrupted takeover.
 type fenceRecord struct {
@@ -58,11 +71,18 @@ type Identity struct {
 	Principal     *string `json:"principal,omitempty"` // empty if the framework has no principal
 	// Master is Marathon's --master without credentials. It is only the default for a revert and is never compared.
 	Master string `json:"master,omitempty"`
+	// Features is Marathon's --enable_features. Only the plan of a revert uses it.
+	Features []string `json:"features"`
 }
 
 // identityOf returns the identity of the Marathon that src was read from.
 func identityOf(src *importer.Source, info importer.Info) Identity {
 	id := Identity{Role: new(cmp.Or(info.Role, "*")), Master: masterOf(info.Raw, info.MesosURL)}
+	var reported struct {
+		Config struct{ Features []string } `json:"marathon_config"`
+	}
+	_ = json.Unmarshal(info.Raw, &reported) // An invalid response leaves the features unknown.
+	id.Features = reported.Config.Features
 	if info.FrameworkName != "" {
 		id.FrameworkName = &info.FrameworkName
 	}
@@ -148,22 +168,34 @@ func (r *record) setPhase(ctx context.Context, s *store.Store, p phase) error {
 	return nil
 }
 
+// saveIfChanged stores the record if it differs from the stored one.
+func (r *record) saveIfChanged(ctx context.Context, s *store.Store) error {
+	encoded, err := json.Marshal(r)
+	if err != nil || string(encoded) == string(r.stored) {
+		return err
+	}
+	return r.setPhase(ctx, s, r.Phase)
+}
+
 // checkNotReverted returns an error if a revert has begun. From then on, no server may schedule tasks.
 func (r *record) checkNotReverted() error {
-	switch r.Phase {
-	case phaseStopping:
+	switch {
+	case r.Phase == phaseStopping:
 		return ErrStopping
-	case phaseReverting, phaseReverted:
+	case r.isHandedBack():
 		return rejectf("this cluster has been handed back to Marathon, so the state in etcd is out of date. To take " +
-			"it over again, use --takeover_from with a new --etcd_prefix")
+			`it over again, run "stadion takeover start"`)
+	case r.Phase == phaseReverting:
+		return rejectf("the revert has not finished, so Marathon may lack changes that were made in Stadion; " +
+			`run "stadion takeover revert" again`)
 	}
 	return nil
 }
 
-// IsActive reports whether a takeover has finished. It returns an error if the cluster has been handed back to Marathon.
+// IsActive reports whether a takeover has finished. It returns an error if an unfinished revert prevents another takeover.
 func IsActive(ctx context.Context, s *store.Store) (bool, error) {
 	r, err := readRecord(ctx, s)
-	if err != nil || r == nil {
+	if err != nil || r == nil || r.isHandedBack() {
 		return false, err
 	}
 	return r.Phase == phaseActive, r.checkNotReverted()
@@ -193,6 +225,8 @@ func readAndCheckRecord(ctx context.Context, s *store.Store, o Options) (r *reco
 	case r == nil:
 		return nil, rejectf("--takeover_from needs an empty store, but etcd already holds the state of another " +
 			"cluster; use a different --etcd_prefix")
+	case r.isHandedBack() && o.URL != "":
+		return r, checkConfirmed(ctx, s, o, r)
 	case r.Phase == phasePending && o.URL == "":
 		return nil, rejectf("the takeover from %s has not finished; start this server with --takeover_from to "+
 			`continue it, or run "stadion takeover revert" to cancel it`, r.URL)

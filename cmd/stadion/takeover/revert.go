@@ -7,7 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
+	"slices"
+	"strings"
 	"time"
 
 	"stadion/cmd/stadion/takeover/latch"
@@ -15,6 +16,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/store"
 	"stadion/marathonapi/client"
+	"stadion/offers/fence"
 	"stadion/offers/mesos"
 )
 
@@ -35,23 +37,54 @@ type RevertOptions struct {
 	Mesos mesos.Config
 	// Campaign blocks until the caller has won Stadion's leader election. It returns a function that resigns.
 	Campaign func(context.Context) (resign func(), err error)
-	DryRun   bool // only print the plan
-	Force    bool // accept the loss of volumes and the duplication of tasks
-	Out      io.Writer
+	// Confirm prompts the operator after the plan has been printed.
+	Confirm func(context.Context) bool
+	// HandBack notifies the machines that Marathon is in charge. The URL is the one for their gateways, or "" to leave them.
+	HandBack   func(ctx context.Context, marathonURL string) error
+	IsManaged  bool // "stadion setup" has created the cluster
+	OnlyCancel bool // return ErrActive instead of reverting a takeover that has finished
+	DryRun     bool // only print the plan
+	Force      bool // accept the loss of volumes and definitions, and the duplication of tasks
+	Out        io.Writer
 }
 
-// Revert hands the cluster back to Marathon. If it fails or is interrupted, it can be called again.
+// ErrActive means that a takeover has finished before it could be canceled.
+var ErrActive = errors.New("the takeover has finished")
+
+// Revert hands the cluster back to Marathon, or cancels a takeover that has not finished. The caller must withdraw the
+// takeover's confirmation first. If Revert fails or is interrupted, it can be called again.
 func Revert(ctx context.Context, o RevertOptions) error {
 	r, err := readRecord(ctx, o.Store)
 	switch {
 	case err != nil:
 		return err
+	case r == nil && !o.IsManaged && !o.OnlyCancel:
+		return rejectf("etcd holds no state that was taken over from Marathon; check --etcd_prefix. To cancel a takeover " +
+			"that has not read Marathon yet, stop the servers")
 	case r == nil:
-		return rejectf("etcd holds no state that was taken over from Marathon; check --etcd_prefix")
-	case r.Phase == phaseReverted:
+		fmt.Fprintln(o.Out, "Stadion has not taken over, so Marathon remains in charge.")
+	case r.Phase == phaseReverted, o.OnlyCancel && r.isHandedBack():
 		fmt.Fprintln(o.Out, "The cluster has already been handed back to Marathon.")
-		return nil
+	case r.Phase != phasePending && !r.IsCanceled && o.OnlyCancel:
+		return ErrActive
+	case r.Phase != phasePending && !r.IsCanceled:
+		return revertActive(ctx, o, r)
+	case o.DryRun:
+		fmt.Fprintln(o.Out, "The takeover has not finished, so the revert would only cancel it.")
+	default:
+		err = (&reverter{RevertOptions: o, record: r}).cancelTakeover(ctx)
+		if errors.Is(err, store.ErrTakeoverChanged) { // A server has advanced the takeover in the meantime.
+			return Revert(ctx, o)
+		}
 	}
+	if err != nil || o.DryRun {
+		return err
+	}
+	return o.HandBack(ctx, "")
+}
+
+// revertActive reverts a takeover after which Stadion has scheduled.
+func revertActive(ctx context.Context, o RevertOptions, r *record) (err error) {
 	o.URL = cmp.Or(o.URL, r.URL)
 	o.Mesos.Master = cmp.Or(o.Mesos.Master, r.Identity.Master)
 	o.Mesos.Framework.Name = *cmp.Or(r.Identity.FrameworkName, new("marathon"))
@@ -59,7 +92,7 @@ func Revert(ctx context.Context, o RevertOptions) error {
 	o.Mesos.Framework.FailoverTimeout = failoverTimeout.Seconds()
 	o.Mesos.Framework.Checkpoint = true
 	o.Mesos.Framework.Capabilities = []string{"PARTITION_AWARE", "REGION_AWARE", "MULTI_ROLE"}
-	rv := &reverter{RevertOptions: o, record: r, isCancellation: r.Phase == phasePending}
+	rv := &reverter{RevertOptions: o, record: r}
 	if err := rv.updatePlan(ctx); err != nil {
 		return err
 	}
@@ -72,12 +105,16 @@ func Revert(ctx context.Context, o RevertOptions) error {
 		}
 		defer rv.latch.Close()
 	}
-	if err := errors.Join(rv.checkPlan(), rv.checkMarathon(ctx), rv.checkMesos(ctx)); err != nil {
+	if err := errors.Join(rv.checkPlan(), rv.checkMarathon(ctx), rv.checkMesos(ctx), rv.checkOwnFramework(ctx)); err != nil {
 		return rv.cancel(ctx, err)
 	}
 	if o.DryRun {
 		fmt.Fprintln(o.Out, "This was a dry run, so nothing has been changed.")
 		return nil
+	}
+	err = rv.confirm(ctx)
+	if err != nil {
+		return rv.cancel(ctx, err)
 	}
 	return rv.run(ctx)
 }
@@ -89,8 +126,20 @@ type reverter struct {
 	frameworkID string
 	marathon    *client.Client
 	latch       *latch.Latch // nil if there is no fence to remove
-	// isCancellation is true if Stadion has never scheduled, so Marathon has nothing to catch up on.
-	isCancellation bool
+	confirmed   *revertPlan  // the plan that the operator has confirmed; nil before that
+	printed     string       // the plan that was printed last
+}
+
+// confirm prompts the operator, unless a confirmed plan covers every interruption or Stadion is no longer in charge.
+func (rv *reverter) confirm(ctx context.Context) error {
+	if !rv.isStadionInCharge() || rv.confirmed != nil && rv.confirmed.covers(rv.plan) {
+		return nil
+	}
+	if !rv.Confirm(ctx) {
+		return rejectf("the revert was not confirmed, so no task has been changed; answer yes, or add --yes")
+	}
+	rv.confirmed = rv.plan
+	return nil
 }
 
 // updatePlan computes the plan from the stored state, and prints it if it differs from the previous plan.
@@ -109,25 +158,26 @@ func (rv *reverter) updatePlan(ctx context.Context) error {
 	}
 	var known baseline
 	encoded, err := archive.TakeoverBaseline()
-	if err == nil && encoded != nil { // A takeover that was interrupted early has neither a baseline nor a state.
+	if err == nil {
 		err = json.Unmarshal(encoded, &known)
 	}
 	if err != nil {
 		return fmt.Errorf("decode the takeover baseline: %w", err)
 	}
-	plan := planRevert(known, &st.View, rv.record.Version, rv.role())
-	if !reflect.DeepEqual(plan, rv.plan) {
-		if rv.plan != nil {
+	rv.plan = planRevert(known, &st.View, rv.record)
+	rv.frameworkID = st.Connection(core.Mesos).FrameworkID
+	var text strings.Builder
+	rv.plan.print(&text)
+	rv.plan.printRouting(&text, rv.IsManaged)
+	if text.String() != rv.printed {
+		if rv.printed != "" {
 			fmt.Fprint(rv.Out, "The cluster changed while the servers were stopping. This is the new plan.\n\n")
 		}
-		plan.print(rv.Out)
+		rv.printed = text.String()
+		fmt.Fprint(rv.Out, rv.printed)
 	}
-	rv.plan, rv.frameworkID = plan, st.Connection(core.Mesos).FrameworkID
 	return nil
 }
-
-// role returns Marathon's --mesos_role.
-func (rv *reverter) role() string { return *cmp.Or(rv.record.Identity.Role, new("*")) }
 
 // isStadionInCharge reports whether Stadion is in charge of the cluster, or can still be put back in charge.
 func (rv *reverter) isStadionInCharge() bool {
@@ -146,14 +196,6 @@ func (rv *reverter) checkMarathon(ctx context.Context) error {
 	if rv.latch == nil || rv.record.Phase == phaseReverting {
 		return nil
 	}
-	if rv.record.Phase == phasePending {
-		address, err := rv.latch.Fence()
-		if err == nil && address != "" && address != rv.record.Fence.PlacedBy {
-			return rejectf("Marathon has been taken over by another Stadion cluster at %s; check --etcd_prefix",
-				address)
-		}
-		return err
-	}
 	participants, err := rv.latch.Participants()
 	if err != nil {
 		return err
@@ -163,7 +205,7 @@ func (rv *reverter) checkMarathon(ctx context.Context) error {
 	}
 	// A Marathon standby forwards this request to Stadion, so the request fails with a 5xx status if Stadion is down.
 	// Ignore that failure, because the response still shows that Marathon is reachable.
-	if _, err := getInfo(ctx, rv.marathon); err != nil && !hasKind(err, core.Unavailable) {
+	if _, err := getInfo(ctx, rv.marathon); err != nil && !hasKind(err, core.Unavailable) && !hasKind(err, core.Internal) {
 		return fmt.Errorf("%w; check --to", err)
 	}
 	return rv.latch.CheckWritable()
@@ -187,6 +229,45 @@ func (rv *reverter) checkMesos(ctx context.Context) error {
 	return nil
 }
 
+// checkOwnFramework returns an error if another installation of Stadion controls the tasks. This store is then an outdated
+// copy, and the revert would start Marathon beside the other scheduler.
+func (rv *reverter) checkOwnFramework(ctx context.Context) error {
+	if rv.Mesos.Master == "" || !rv.isStadionInCharge() && rv.latch == nil {
+		return nil
+	}
+	read := mesos.HolderReader(rv.Mesos, rv.frameworkID)
+	holder, err := read(ctx)
+	if err != nil || holder.Term == "" { // The loss of Stadion's access to Mesos is a reason for a revert.
+		return nil
+	}
+	data, _, err := rv.Store.Installation(ctx)
+	var own fence.Record
+	_ = json.Unmarshal(data, &own) // A missing record has no terms.
+	if err != nil || slices.ContainsFunc(own.Terms, func(t fence.Term) bool { return t.ID == holder.Term }) {
+		return err
+	}
+	err = fence.CheckVacant(ctx, read)
+	if err != nil {
+		return rejectf("%w; run the revert in the installation that controls the tasks", err)
+	}
+	return nil
+}
+
+// stopServers waits until the caller has won Stadion's leader election, and returns a function that resigns.
+func (rv *reverter) stopServers(ctx context.Context) (resign func(), err error) {
+	fmt.Fprintln(rv.Out, "Waiting for the Stadion servers to stop. Tasks keep running.")
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	leave, err := rv.Campaign(ctx)
+	if err != nil {
+		cancel()
+		return nil, fmt.Errorf("wait for the Stadion servers to stop: %w", err)
+	}
+	return func() {
+		leave()
+		cancel()
+	}, nil
+}
+
 // stopTasks stops the tasks that cannot run twice. It subscribes as Marathon's framework, so it does nothing once
 // Marathon may be the leader. The phase changes only afterwards, so the tasks have been stopped in that case.
 func (rv *reverter) stopTasks(ctx context.Context) error {
@@ -196,7 +277,7 @@ func (rv *reverter) stopTasks(ctx context.Context) error {
 	fmt.Fprintf(rv.Out, "Stopping %s that cannot run twice.\n", format.Count(len(rv.plan.stoppedFirst), "task"))
 	ctx, cancel := context.WithTimeout(ctx, stopTasksTimeout)
 	defer cancel()
-	err := mesos.StopTasks(ctx, rv.Mesos, rv.frameworkID, rv.role(), rv.plan.stoppedFirst)
+	err := mesos.StopTasks(ctx, rv.Mesos, rv.frameworkID, rv.record.role(), rv.plan.stoppedFirst)
 	if err != nil {
 		return fmt.Errorf("stop the tasks that cannot run twice: %w", err)
 	}
@@ -223,17 +304,17 @@ func (rv *reverter) run(ctx context.Context) error {
 	if err := rv.record.setPhase(ctx, rv.Store, next); err != nil {
 		return err
 	}
-	fmt.Fprintln(rv.Out, "Waiting for the Stadion servers to stop. Tasks keep running.")
-	stopping, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
-	resign, err := rv.Campaign(stopping)
+	resign, err := rv.stopServers(ctx)
 	if err != nil {
-		return rv.cancel(ctx, fmt.Errorf("wait for the Stadion servers to stop: %w", err))
+		return rv.cancel(ctx, err)
 	}
 	defer resign()
 	err = rv.updatePlan(ctx)
 	if err == nil {
 		err = errors.Join(rv.checkPlan(), rv.checkMesos(ctx))
+	}
+	if err == nil {
+		err = rv.confirm(ctx)
 	}
 	if err == nil {
 		err = rv.stopTasks(ctx)
@@ -245,19 +326,23 @@ func (rv *reverter) run(ctx context.Context) error {
 		return err
 	}
 	if err := rv.handOver(ctx); err != nil {
-		return fmt.Errorf("%w\nStadion has stopped scheduling; run this command again to finish the revert", err)
+		return fmt.Errorf("%w\nStadion has stopped scheduling; run this command again at once to finish the revert", err)
 	}
 	if err := rv.record.setPhase(ctx, rv.Store, phaseReverted); err != nil {
 		return err
 	}
 	printList(rv.Out, "Tasks that are still running because of --force and have to be stopped by hand", rv.plan.unmanagedTasks)
-	fmt.Fprintln(rv.Out, "Marathon is in charge again. Disable the Stadion servers.")
+	fmt.Fprintln(rv.Out, `Marathon is in charge again and runs every app and pod. To take over again, run "stadion takeover start".`)
 	return nil
 }
 
 // handOver removes the fence, waits for Marathon to become the leader, reapplies the changed definitions, and waits
 // until Marathon has replaced Stadion's tasks.
 func (rv *reverter) handOver(ctx context.Context) error {
+	err := rv.HandBack(ctx, rv.URL)
+	if err != nil {
+		return err
+	}
 	if rv.latch != nil {
 		if err := rv.latch.RemoveFence(); err != nil {
 			return err
@@ -275,31 +360,15 @@ func (rv *reverter) handOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if rv.isCancellation {
-		return nil
-	}
 	delay := time.Duration(info.Config.ReconciliationDelay) * time.Millisecond
 	if len(rv.plan.stadionTasks) > 0 {
 		fmt.Fprintf(rv.Out, "Marathon is the leader. It kills Stadion's remaining tasks %s after its election.\n", delay)
 	}
-	if delay < rv.plan.safeDelay {
+	if delay < rv.plan.safeDelay-startMargin/2 { // The recommendation may have grown a little since the dry run.
 		fmt.Fprintf(rv.Out, "Warning: this is less than the recommended %s, so apps that start slowly will be interrupted.\n",
 			rv.plan.safeDelay)
 	}
-	if !rv.record.IsReapplied {
-		err = reapply(ctx, rv.marathon, rv.plan, rv.record.Version)
-		if err != nil {
-			// One rejected definition must not delay the replacement of the other apps' tasks.
-			_, replaceErr := rv.advance(ctx, map[core.TaskID]bool{})
-			return errors.Join(err, replaceErr)
-		}
-		rv.record.IsReapplied = true
-		err = rv.record.setPhase(ctx, rv.Store, phaseReverting)
-		if err != nil {
-			return err
-		}
-	}
-	return rv.awaitFinish(ctx, delay)
+	return newConverger(rv).converge(ctx, delay)
 }
 
 // awaitMarathon waits until the Marathon that was taken over responds as the leader, and returns its /v2/info.

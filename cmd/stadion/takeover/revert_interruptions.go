@@ -10,8 +10,11 @@ import (
 	"stadion/core/state"
 )
 
-// startMargin is added to the start time of an app. It covers reapplying the definitions and waiting for offers.
+// startMargin is added to the start time of an app. It covers waiting for offers and notifying the gateways.
 const startMargin = time.Minute
+
+// writeTime is the time that a newly elected Marathon needs to accept one change.
+const writeTime = time.Second
 
 // mustRunOnce reports whether two tasks for the same instance of spec must never run at the same time. Marathon does not
 // know the tasks that Stadion has launched, so it would start the replacement beside such a task. In addition, Marathon
@@ -52,7 +55,7 @@ func (p *revertPlan) addInterruptions(v *state.View) {
 		if !exists || spec.InstanceCount() == 0 {
 			continue
 		}
-		line := fmt.Sprintf("%s %s: %d of %d instances", kindOf(spec.IsPod()), id, len(replaced[id]), countLaunched(v, id))
+		line := fmt.Sprintf("%s: %d of %d instances", itemOf(spec), len(replaced[id]), countLaunched(v, id))
 		if mustRunOnce(spec) {
 			p.interrupted = append(p.interrupted, line)
 			continue

@@ -31,13 +31,13 @@ func TestRevertPlanForInterruptions(t *testing.T) {
 	known.Tasks = map[core.TaskID]bool{"slow.instance-a._app.2": true, "slow.instance-b._app.1": true,
 		"untouched.instance-a._app.2": true}
 
-	p := planRevert(known, &s.View, core.CompatNewest, "")
+	p := planRevert(known, &s.View, &record{Version: core.CompatNewest})
 	var got strings.Builder
 	p.print(&got)
 	for _, want := range []string{
 		"cannot run twice (2):\n  app /external: 1 of 1 instances\n  app /single: 1 of 1 instances\n",
 		"first reconciliation (2):\n  app /daemon: 3 of 3 instances\n  app /slow: 1 of 2 instances\n",
-		"--reconciliation_initial_delay 105000 ",
+		"--reconciliation_initial_delay 106000 ",
 		"app /daemon: instances 3\n",
 	} {
 		if !strings.Contains(got.String(), want) {
@@ -50,9 +50,40 @@ func TestRevertPlanForInterruptions(t *testing.T) {
 	if len(p.terminatedTasks) != 1 || !p.terminatedTasks["slow.instance-b._app.1"] {
 		t.Errorf("the terminated tasks are %v, want only the first task of slow.instance-b", p.terminatedTasks)
 	}
-	daemon := p.changedSpecs[0]
-	if len(p.changedSpecs) != 1 || len(daemon.SpecLabels()) > 0 || len(daemon.PlacementConstraints()) != 1 {
-		t.Errorf("the revert reapplies %+v, want only the daemon with a constraint instead of its label", p.changedSpecs)
+	daemon := p.wanted[p.changes[0]]
+	if len(p.changes) != 1 || len(daemon.SpecLabels()) > 0 || len(daemon.PlacementConstraints()) != 1 {
+		t.Errorf("the revert reapplies %+v, want only the daemon with a constraint instead of its label", p.changes)
+	}
+}
+
+func TestRevertPlanForUnknownTasks(t *testing.T) {
+	s := state.New()
+	s.PutUnknownTask(core.UnknownTask{ID: "marathons", Host: "a"})
+	s.PutUnknownTask(core.UnknownTask{ID: "held", Host: "a"})
+	p := planRevert(baseline{Tasks: map[core.TaskID]bool{"marathons": true}}, &s.View, &record{})
+	if !slices.Equal(p.unknownTasks, []string{"held on a"}) || len(p.terminatedTasks) > 0 {
+		t.Errorf("the plan announces the kill of %q and replaces %v, want only the held task", p.unknownTasks, p.terminatedTasks)
+	}
+}
+
+func TestRevertPlanNamesRejections(t *testing.T) {
+	const is = `"constraints":[["hostname","IS","a"]]`
+	const volume = `"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"size":1}}]}`
+	for _, test := range []struct {
+		version             core.CompatVersion
+		before, after, want string
+	}{
+		{core.Compat1_4, `"mem":1`, is, "constraint hostname IS"},
+		{core.Compat1_6, `"mem":1`, is, ""},
+		{core.Compat1_6, `"mem":1`, `"secrets":{"a":{"source":"b"}}`, "--enable_features secrets"},
+		{core.Compat1_6, volume, volume + `,"mem":1`, "differ from those at the takeover"},
+		{core.Compat1_6, volume, volume + `,"instances":2`, ""},
+	} {
+		p := planForApp(t, &record{Version: test.version, Identity: Identity{Features: []string{}}}, test.before, test.after)
+		got := strings.Join(p.rejected, "\n")
+		if (p.check() == nil) != (test.want == "") || !strings.Contains(got, test.want) {
+			t.Errorf("Marathon %s with %s: the plan names %q, want %q", test.version, test.after, got, test.want)
+		}
 	}
 }
 

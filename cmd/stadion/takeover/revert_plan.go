@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -12,31 +11,46 @@ import (
 	"stadion/core"
 	"stadion/core/observed"
 	"stadion/core/state"
-	"stadion/marathonapi/compat"
 )
 
 // baseline describes Marathon's stored state at the time of the takeover. After a revert, Marathon resumes from exactly
 // this state.
 type baseline struct {
-	Groups  map[core.PathID]core.Group   `json:"groups"`
-	Specs   map[core.PathID]baselineSpec `json:"specs"`
-	Tasks   map[core.TaskID]bool         `json:"tasks"`
-	Volumes map[string]core.PathID       `json:"volumes"` // maps each persistence ID to its app or pod
+	Groups      map[core.PathID]core.Group `json:"groups"`
+	Apps        []*core.App                `json:"apps"`
+	Pods        []*core.Pod                `json:"pods"`
+	Deployments map[string]bool            `json:"deployments"`
+	Tasks       map[core.TaskID]bool       `json:"tasks"`
+	Volumes     map[string]core.PathID     `json:"volumes"` // maps each persistence ID to its app or pod
 }
 
-type baselineSpec struct {
-	Version core.Timestamp `json:"version"`
-	IsPod   bool           `json:"pod,omitempty"`
+func (b *baseline) specs() map[item]core.RunSpec {
+	specs := map[item]core.RunSpec{}
+	for _, app := range b.Apps {
+		specs[itemOf(app)] = app
+	}
+	for _, pod := range b.Pods {
+		specs[itemOf(pod)] = pod
+	}
+	return specs
 }
 
 func baselineOf(v *state.View) baseline {
-	b := baseline{Groups: map[core.PathID]core.Group{}, Specs: map[core.PathID]baselineSpec{},
+	b := baseline{Groups: map[core.PathID]core.Group{}, Deployments: map[string]bool{},
 		Tasks: map[core.TaskID]bool{}, Volumes: map[string]core.PathID{}}
 	for g := range v.GroupsBelow(core.Root) {
 		b.Groups[g.ID] = g
 	}
 	for spec := range v.SpecsBelow(core.Root) {
-		b.Specs[spec.SpecID()] = baselineSpec{spec.SpecVersion(), spec.IsPod()}
+		switch s := spec.(type) {
+		case *core.App:
+			b.Apps = append(b.Apps, s)
+		case *core.Pod:
+			b.Pods = append(b.Pods, s)
+		}
+	}
+	for d := range v.Deployments() {
+		b.Deployments[d.ID] = true
 	}
 	for i := range v.Instances() {
 		for _, task := range i.Tasks {
@@ -68,31 +82,56 @@ type revertPlan struct {
 	droppedCanaries  []string
 	unfinished       []string // apps and pods with a running deployment
 	formerDaemons    []string
+	rejected         []string // changed definitions that Marathon would reject, each with the reason
+	degraded         []string // apps and pods that lack available instances under Stadion
+	unknownTasks     []string // tasks that Stadion keeps running without an instance
+	gateways         []string
 
-	stadionTasks    map[core.TaskID]bool // the IDs of killedTasks
+	stadionTasks    map[core.TaskID]bool // the IDs of killedTasks and unknownTasks
 	stoppedFirst    []core.TaskID        // tasks that are stopped before Marathon becomes the leader
 	terminatedTasks map[core.TaskID]bool // tasks in the baseline that no longer run when Marathon becomes the leader
 	safeDelay       time.Duration        // the recommended --reconciliation_initial_delay; 0 if atRisk is empty
 
-	deleted       []deletion // apps and pods first, then groups
-	createdGroups []core.Group
-	changedGroups []core.Group
-	changedSpecs  []core.RunSpec // changed and newly created apps and pods
+	known          baseline
+	before, wanted map[item]core.RunSpec // the definitions at the takeover and in Stadion
+	wantedGroups   map[core.PathID]core.Group
+	specs          []item        // the keys of before and wanted, sorted
+	changes        []item        // the items that differ from the baseline, in the order in which they are sent
+	isChanged      map[item]bool // the elements of changes
+	proven         map[item]int  // the number of available instances of the apps and pods in degraded
 }
 
-// deletion is an app, pod or group that has been deleted since the takeover.
-type deletion struct {
-	kind string // app, pod or group
+// item identifies an app, a pod or a group.
+type item struct {
+	kind string
 	id   core.PathID
 }
 
-// planRevert compares the current state with the baseline. The version and role arguments are Marathon's version and
-// its --mesos_role.
-func planRevert(known baseline, v *state.View, version core.CompatVersion, role string) *revertPlan {
-	p := &revertPlan{}
+const (
+	kindApp   = "app"
+	kindPod   = "pod"
+	kindGroup = "group"
+)
+
+func itemOf(spec core.RunSpec) item {
+	if spec.IsPod() {
+		return item{kindPod, spec.SpecID()}
+	}
+	return item{kindApp, spec.SpecID()}
+}
+
+func (it item) String() string { return it.kind + " " + string(it.id) }
+
+// path returns the item's path in Marathon's API.
+func (it item) path() string { return "/v2/" + it.kind + "s" + string(it.id) }
+
+// planRevert compares the current state with the baseline.
+func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 	current := baselineOf(v)
+	p := &revertPlan{known: known, before: known.specs(), wanted: current.specs(), wantedGroups: current.Groups,
+		stadionTasks: map[core.TaskID]bool{}, isChanged: map[item]bool{}, proven: map[item]int{}}
 	for i := range v.Instances() {
-		p.addInstance(known, i, version)
+		p.addInstance(known, i, r.Version)
 		if !i.IsRetained() {
 			continue
 		}
@@ -106,37 +145,73 @@ func planRevert(known baseline, v *state.View, version core.CompatVersion, role 
 	p.addInterruptions(v)
 	p.terminatedTasks = findTerminatedTasks(known, v)
 	for _, id := range slices.Sorted(maps.Keys(known.Volumes)) {
-		if _, exists := current.Volumes[id]; !exists && current.Specs[known.Volumes[id]].Version != 0 {
+		_, isDefined := v.Spec(known.Volumes[id])
+		if _, exists := current.Volumes[id]; !exists && isDefined {
 			p.missingVolumes = append(p.missingVolumes, id)
 		}
 	}
 	for job := range v.Jobs("") {
 		p.stoppedJobs = append(p.stoppedJobs, string(job.Key))
 	}
-	for _, id := range slices.Sorted(maps.Keys(known.Specs)) {
-		if spec, exists := current.Specs[id]; !exists || spec.IsPod != known.Specs[id].IsPod {
-			p.deleted = append(p.deleted, deletion{kindOf(known.Specs[id].IsPod), id})
+	for t := range v.UnknownTasks() {
+		line := fmt.Sprintf("%s on %s", t.ID, t.Host)
+		switch {
+		case known.Tasks[t.ID]:
+			delete(p.terminatedTasks, t.ID)
+		case t.Engine != core.Mesos || ignoresTask(r.Version, t.ID):
+			p.unmanagedTasks = append(p.unmanagedTasks, line)
+		default:
+			p.unknownTasks = append(p.unknownTasks, line)
+			p.stadionTasks[t.ID] = true
+			if spec, exists := v.Spec(t.Spec); exists && mustRunOnce(spec) {
+				p.stoppedFirst = append(p.stoppedFirst, t.ID)
+			}
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(known.Groups)) {
-		_, exists := current.Groups[id]
+	for g := range v.Gateways() {
+		p.gateways = append(p.gateways, g.ID)
+	}
+	p.addChanges(v, r)
+	if p.safeDelay > 0 {
+		p.safeDelay = p.safeDelay*time.Duration(1+len(p.changes)/maxDeployments) + time.Duration(len(p.changes))*writeTime
+	}
+	return p
+}
+
+func (p *revertPlan) addChange(it item) {
+	p.changes = append(p.changes, it)
+	p.isChanged[it] = true
+}
+
+// addChanges lists the differences from the baseline. Deletions come first, because they release IDs and service ports.
+func (p *revertPlan) addChanges(v *state.View, r *record) {
+	all := maps.Clone(p.before)
+	maps.Copy(all, p.wanted)
+	p.specs = slices.SortedFunc(maps.Keys(all), func(a, b item) int { return strings.Compare(a.String(), b.String()) })
+	for _, it := range p.specs {
+		if p.wanted[it] == nil {
+			p.addChange(it)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(p.known.Groups)) {
+		_, exists := p.wantedGroups[id]
 		if _, parentExists := v.Group(id.Parent()); !exists && parentExists {
-			p.deleted = append(p.deleted, deletion{"group", id})
+			p.addChange(item{kindGroup, id})
 		}
 	}
 	for g := range v.GroupsBelow(core.Root) {
-		if old, exists := known.Groups[g.ID]; !exists {
-			p.createdGroups = append(p.createdGroups, g)
-		} else if !slices.Equal(old.Dependencies, g.Dependencies) || enforcesRole(old) != enforcesRole(g) {
-			p.changedGroups = append(p.changedGroups, g)
+		old, exists := p.known.Groups[g.ID]
+		if !exists || !slices.Equal(old.Dependencies, g.Dependencies) || enforcesRole(old) != enforcesRole(g) {
+			p.addChange(item{kindGroup, g.ID})
 		}
 	}
 	for spec := range v.SpecsBelow(core.Root) {
-		isChanged := known.Specs[spec.SpecID()] != current.Specs[spec.SpecID()]
+		it := itemOf(spec)
+		isChanged := p.before[it] == nil || p.before[it].SpecVersion() != spec.SpecVersion()
 		if core.UnpromotedCanary(spec) != nil {
-			p.droppedCanaries = append(p.droppedCanaries, kindOf(spec.IsPod())+" "+string(spec.SpecID()))
-		} else if _, isDeploying := v.HolderOf(spec.SpecID()); isDeploying {
-			p.unfinished = append(p.unfinished, kindOf(spec.IsPod())+" "+string(spec.SpecID()))
+			p.droppedCanaries = append(p.droppedCanaries, it.String())
+		} else if _, isDeploying := v.HolderOf(it.id); isDeploying {
+			p.unfinished = append(p.unfinished, it.String())
 		}
 		// Marathon has no canaries, so it would put an unpromoted version on every instance.
 		if stable, ok := observed.StableVersion(v, spec); ok {
@@ -145,16 +220,41 @@ func planRevert(known baseline, v *state.View, version core.CompatVersion, role 
 		if core.IsEnabledDaemon(spec) {
 			spec = daemonAsApp(v, spec.(*core.App))
 			isChanged = true
-			p.formerDaemons = append(p.formerDaemons, fmt.Sprintf("app %s: instances %d", spec.SpecID(), spec.InstanceCount()))
+			p.formerDaemons = append(p.formerDaemons, fmt.Sprintf("%s: instances %d", it, spec.InstanceCount()))
 		}
+		p.wanted[it] = spec
 		if isChanged {
-			p.changedSpecs = append(p.changedSpecs, spec)
-			for _, field := range compat.Unsupported(spec, version, role) {
-				p.droppedFields = append(p.droppedFields, fmt.Sprintf("%s: %s", spec.SpecID(), field))
-			}
+			p.addChange(it)
+			p.addRejections(it, r)
+		}
+		if proven := countProven(v, it.id); proven < spec.InstanceCount() {
+			p.proven[it] = proven
+			p.degraded = append(p.degraded, fmt.Sprintf("%s: %d of %d instances", it, proven, spec.InstanceCount()))
 		}
 	}
-	return p
+}
+
+// countProven returns the number of instances of an app or pod that have passed their checks.
+func countProven(v *state.View, id core.PathID) (n int) {
+	for i := range v.InstancesOf(id) {
+		if i.Condition == core.Running && observed.AvailabilityOf(v, i) != core.Unproven {
+			n++
+		}
+	}
+	return n
+}
+
+// covers reports whether a later plan interrupts only the apps, pods and runs that p interrupts too.
+func (p *revertPlan) covers(later *revertPlan) bool {
+	subjects := func(p *revertPlan) (names []string) {
+		for _, line := range slices.Concat(p.interrupted, p.atRisk, p.killedRuns, p.destroyedVolumes, p.rejected) {
+			name, _, _ := strings.Cut(line, ":")
+			names = append(names, name)
+		}
+		return names
+	}
+	confirmed := subjects(p)
+	return !slices.ContainsFunc(subjects(later), func(name string) bool { return !slices.Contains(confirmed, name) })
 }
 
 // findTerminatedTasks returns the tasks that were in the baseline and have terminated since, or nil if there are none.
@@ -175,13 +275,6 @@ func findTerminatedTasks(known baseline, v *state.View) map[core.TaskID]bool {
 
 func enforcesRole(g core.Group) bool { return g.EnforceRole != nil && *g.EnforceRole }
 
-func kindOf(isPod bool) string {
-	if isPod {
-		return "pod"
-	}
-	return "app"
-}
-
 // addInstance adds an instance's tasks and volumes to the plan if they are not in the baseline.
 func (p *revertPlan) addInstance(known baseline, i *core.Instance, version core.CompatVersion) {
 	if i.Agent == nil {
@@ -199,17 +292,16 @@ func (p *revertPlan) addInstance(known baseline, i *core.Instance, version core.
 				fmt.Sprintf("%s (Marathon %s cannot parse this ID)", line, version))
 		default:
 			p.killedTasks = append(p.killedTasks, line)
-			if p.stadionTasks == nil {
-				p.stadionTasks = map[core.TaskID]bool{}
-			}
 			p.stadionTasks[task.ID] = true
 		}
 	}
 	if !isOnMesos || i.Reservation == nil || i.Goal == core.GoalDecommissioned {
 		return
 	}
+	// Deleting an app in Marathon also destroys the volumes that Stadion has kept as orphans.
+	isDeleted := i.IsOrphaned() && p.wanted[item{kindApp, i.Spec}] == nil && p.wanted[item{kindPod, i.Spec}] == nil
 	for _, volume := range i.Reservation.Volumes {
-		if _, isKnown := known.Volumes[volume.ID]; !isKnown && !volume.DeleteRequested {
+		if _, isKnown := known.Volumes[volume.ID]; (!isKnown || isDeleted) && !volume.DeleteRequested {
 			p.destroyedVolumes = append(p.destroyedVolumes, fmt.Sprintf("%s on %s", volume.ID, i.Agent.Host))
 		}
 	}
@@ -235,6 +327,9 @@ func (p *revertPlan) check() error {
 	if n := len(p.unmanagedTasks); n > 0 {
 		losses = append(losses, fmt.Sprintf("start duplicates of %d tasks (scale their apps to 0 first)", n))
 	}
+	if len(p.rejected) > 0 {
+		losses = append(losses, "reject the definitions that are listed above (change them first)")
+	}
 	if len(losses) == 0 {
 		return nil
 	}
@@ -244,26 +339,28 @@ func (p *revertPlan) check() error {
 
 func (p *revertPlan) print(out io.Writer) {
 	var deleted, changed []string
-	for _, d := range p.deleted {
-		deleted = append(deleted, d.kind+" "+string(d.id))
+	for _, it := range p.changes {
+		_, isGroup := p.wantedGroups[it.id]
+		if p.wanted[it] != nil || it.kind == kindGroup && isGroup {
+			changed = append(changed, it.String())
+		} else {
+			deleted = append(deleted, it.String())
+		}
 	}
-	for _, g := range slices.Concat(p.createdGroups, p.changedGroups) {
-		changed = append(changed, "group "+string(g.ID))
-	}
-	for _, spec := range p.changedSpecs {
-		changed = append(changed, kindOf(spec.IsPod())+" "+string(spec.SpecID()))
-	}
+	printList(out, "Definitions that Marathon would reject", p.rejected)
 	printList(out, "Volumes that Marathon will destroy", p.destroyedVolumes)
 	printList(out, "Volumes with outdated data that Marathon will use again", p.outdatedVolumes)
 	printList(out, "Tasks that Marathon will kill", p.killedTasks)
+	printList(out, "Unknown tasks that Marathon will kill without replacing them", p.unknownTasks)
 	printList(out, "Tasks that will keep running without a scheduler", p.unmanagedTasks)
 	printList(out, "Deleted volumes that Marathon will wait for until their instances are wiped", p.missingVolumes)
-	printList(out, "Scheduled jobs that will no longer run", p.stoppedJobs)
+	printList(out, "Scheduled jobs that will not run until the next takeover", p.stoppedJobs)
 	printList(out, "Definitions that will be reapplied", changed)
 	printList(out, "Fields that this version of Marathon does not support", p.droppedFields)
 	printList(out, "Definitions that will be deleted again", deleted)
 	printList(out, "Canaries that will be replaced by the stable version (promote them first to keep them)", p.droppedCanaries)
 	printList(out, "Unfinished deployments that can cause an outage (let them finish or roll them back first)", p.unfinished)
+	printList(out, "Apps and pods that lack healthy instances (the revert fails unless they recover or are scaled to 0)", p.degraded)
 	printList(out, "Daemons that will become ordinary apps with one instance per current agent", p.formerDaemons)
 	printList(out, "Job runs that will be killed (suspend their jobs and let the runs finish to avoid this)", p.killedRuns)
 	printList(out, "Apps and pods that will be interrupted, because their instances cannot run twice", p.interrupted)
@@ -276,13 +373,27 @@ func (p *revertPlan) print(out io.Writer) {
 		fmt.Fprintf(out, "Marathon kills these instances at its first reconciliation, by default 15 seconds after it\n"+
 			"becomes the leader, even if their replacements are not ready. To avoid an outage, restart every\n"+
 			"Marathon standby with --reconciliation_initial_delay %d before the revert, or with a\n"+
-			"higher value if these apps need longer to start. The agents need room for both sets of instances.\n"+
-			"A load balancer that reads Marathon's API routes only to the replacements.\n\n",
+			"higher value if these apps need longer to start. The agents need room for both sets of instances.\n\n",
 			p.safeDelay.Milliseconds())
 	}
-	if reflect.ValueOf(*p).IsZero() {
+	if len(p.changes)+len(p.stadionTasks)+len(p.terminatedTasks)+len(p.unmanagedTasks)+len(p.outdatedVolumes) == 0 {
 		fmt.Fprint(out, "Nothing has changed since the takeover, so no task will restart.\n\n")
 	}
+}
+
+// printRouting explains how to keep the routes until Marathon's instances are healthy.
+func (p *revertPlan) printRouting(out io.Writer, isManaged bool) {
+	printList(out, "Gateways that will keep their routes until Marathon's instances are healthy", p.gateways)
+	if len(p.gateways) > 0 {
+		if isManaged {
+			fmt.Fprint(out, "The gateways of \"stadion setup\" will follow Marathon, and get the password in its URL if there is one.\n")
+		}
+		fmt.Fprint(out, "A gateway that you have started yourself needs Marathon's address in --marathon, and credentials\n"+
+			"that Marathon accepts. Otherwise it keeps routing to Stadion's tasks after they have been killed.\n\n")
+	}
+	fmt.Fprint(out, "At first, Marathon lists its old tasks without health results. Before you continue, pause every other\n"+
+		"load balancer that reads Marathon's API, and the deployments of its apps. For marathon-lb, stop\n"+
+		"marathon_lb.py and leave HAProxy running. This command prints when to resume them.\n\n")
 }
 
 // printList prints a heading and one indented line per item. It prints nothing for an empty list.

@@ -48,6 +48,8 @@ type Options struct {
 	Identity          Identity // this server's framework name, role and principal
 	SkipIdentityCheck bool
 	SkipFenceUpdates  bool // do not connect to ZooKeeper after the takeover
+	// IsManaged reports whether "stadion setup" has created the cluster, whose takeovers all need a confirmation. It may be nil.
+	IsManaged func(context.Context) (bool, error)
 	// Mesos is the configuration of this server's Mesos driver. It is needed only if URL is set.
 	Mesos mesos.Config
 }
@@ -76,7 +78,7 @@ func Run(ctx context.Context, server Server, o Options) error {
 			return nil
 		case IsRejected(err), errors.Is(err, store.ErrFenced), ctx.Err() != nil, time.Now().After(deadline):
 			return err
-		case r == nil && !t.hasReadMarathon:
+		case (r == nil || r.Phase != phasePending) && !t.hasReadMarathon:
 			// Marathon has never been read, so the URL may be wrong. Fail instead of retrying.
 			return err
 		case err.Error() != lastLogged:
@@ -96,9 +98,9 @@ type takeover struct {
 }
 
 // attempt makes one attempt at the takeover. If the fence of a pending takeover is in place, it continues that
-// takeover. Otherwise, it starts from the beginning. The pending argument is nil if no record has been stored yet.
+// takeover. Otherwise, it starts from the beginning. The pending argument is the stored record, or nil.
 func (t *takeover) attempt(ctx context.Context, pending *record) error {
-	if pending != nil {
+	if pending != nil && pending.Phase == phasePending {
 		l, _, err := t.options.dialLatch(ctx, pending.Fence.ZooKeeper)
 		if err != nil {
 			return err
@@ -112,6 +114,10 @@ func (t *takeover) attempt(ctx context.Context, pending *record) error {
 			t.server.Log.Info("continuing the takeover; Marathon is already fenced off")
 			return t.finish(ctx, l, pending)
 		}
+	}
+	err := checkConfirmed(ctx, t.server.Store, t.options, pending)
+	if err != nil {
+		return err
 	}
 	marathon, err := t.options.newClient(t.options.URL)
 	if err != nil {
@@ -131,6 +137,11 @@ func (t *takeover) attempt(ctx context.Context, pending *record) error {
 		return err
 	}
 	r, err := t.storeState(ctx, marathon, info, e, pending)
+	if err != nil {
+		return err
+	}
+	// The record is stored by now, so a command that withdraws the confirmation after this check finds it and removes the fence.
+	err = checkConfirmed(ctx, t.server.Store, t.options, r)
 	if err != nil {
 		return err
 	}
@@ -179,6 +190,7 @@ func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info
 	r := &record{Version: version, URL: WithoutCredentials(t.options.URL), Identity: snapshot.identity, Fence: &e.fence}
 	if pending != nil {
 		r.stored = pending.stored
+		r.IsRepeated = pending.isRepeated()
 	}
 	if err := t.write(ctx, r, snapshot); err != nil {
 		return nil, err
@@ -235,6 +247,7 @@ func (t *takeover) write(ctx context.Context, r *record, snapshot *marathonSnaps
 	if err != nil {
 		return rejectf("encode the state: %w", err)
 	}
+	archive.IsTakeover = true
 	if _, err := t.server.Store.Restore(ctx, archive); err != nil {
 		return err
 	}

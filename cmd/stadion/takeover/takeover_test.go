@@ -113,7 +113,7 @@ func TestRevertPlanForNewInstances(t *testing.T) {
 		if test.volume != "" {
 			i.Reservation = &core.Reservation{Volumes: []core.Volume{{ID: test.volume}}}
 		}
-		p := &revertPlan{}
+		p := &revertPlan{stadionTasks: map[core.TaskID]bool{}}
 		p.addInstance(baseline{Tasks: map[core.TaskID]bool{"known": true},
 			Volumes: map[string]core.PathID{"known": "/db"}}, i, test.version)
 		if expectError(t, name, p.check(), test.want); len(p.killedTasks) != test.killed {
@@ -131,13 +131,15 @@ func TestRevertPlanForRetainedVolume(t *testing.T) {
 	s.PutInstance(&core.Instance{ID: "db.instance-1", Spec: "/db", Goal: core.GoalStopped, Agent: &core.AgentInfo{Host: "node-1"},
 		Reservation: &core.Reservation{Volumes: []core.Volume{{ID: "data"}}, OrphanedAt: 1, IsRetained: true}})
 
-	p := planRevert(known, &s.View, core.CompatNewest, "")
+	p := planRevert(known, &s.View, &record{Version: core.CompatNewest})
 	expectError(t, "check()", p.check(), "outdated data of 1 volumes")
 	var got strings.Builder
 	p.print(&got)
 	if want := "Volumes with outdated data that Marathon will use again (1):\n  data on node-1\n\n"; got.String() != want {
 		t.Errorf("the plan is\n%s\nwant\n%s", &got, want)
 	}
+	s.RemoveSpec("/db")
+	expectError(t, "check() without the app", planRevert(known, &s.View, &record{}).check(), "destroy 1 persistent volumes")
 }
 
 func TestRevertPlanForDefinitions(t *testing.T) {
@@ -150,13 +152,13 @@ func TestRevertPlanForDefinitions(t *testing.T) {
 	}
 	after.PutSpec(&core.App{ID: "/same", Version: 1})
 	after.PutSpec(&core.App{ID: "/changed", Version: 2})
-	after.PutSpec(&core.Pod{ID: "/now-a-pod", Version: 2})
+	after.PutSpec((&core.Pod{ID: "/now-a-pod", Version: 2}).WithInstances(0))
 	after.PutGroup(&core.Group{ID: "/kept", Dependencies: []core.PathID{"/same"}})
 	known := baselineOf(&before.View)
 	known.Volumes = map[string]core.PathID{"wiped": "/same", "of a deleted app": "/deleted"}
 
 	var got strings.Builder
-	planRevert(known, &after.View, core.CompatNewest, "").print(&got)
+	planRevert(known, &after.View, &record{Version: core.CompatNewest}).print(&got)
 	const want = `Deleted volumes that Marathon will wait for until their instances are wiped (1):
   wiped
 

@@ -1,0 +1,284 @@
+package takeover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/compat"
+	"stadion/offers/mesos"
+)
+
+const (
+	// finishTimeout is how long the revert waits for Marathon after Marathon's first reconciliation is due.
+	finishTimeout = 15 * time.Minute
+	roundInterval = time.Second
+	// stalledRounds is the number of rounds for which an app must be wrong without a deployment before it is restarted.
+	stalledRounds  = 10
+	maxRestarts    = 3 // per app and run
+	maxListedItems = 5 // per list in a message
+)
+
+// converger makes Marathon catch up with Stadion. Each round compares the baseline, Stadion's state and Marathon's current
+// state, so a failed request needs no handling beyond the next round.
+type converger struct {
+	*reverter
+	failures  map[item]error          // the changes that need the operator
+	isWritten map[core.PathID]bool    // the apps and pods to which this run has sent a change
+	isKilled  map[string]bool         // the terminated instances that Marathon has been asked to replace
+	verified  map[item]core.Timestamp // the version in which each app or pod has run as defined
+	stalled   map[item]int            // consecutive rounds without a deployment and with the wrong instances
+	restarts  map[item]int
+
+	hasProgressed     bool // an item has been settled in this round
+	hasTriedTogether  bool // reapplyTogether has run since the last item was settled
+	hasReleasedRoutes bool // the operator has been told to resume the load balancers
+}
+
+func newConverger(rv *reverter) *converger {
+	if rv.record.Progress == nil {
+		rv.record.Progress = map[string]progress{}
+	}
+	return &converger{reverter: rv, failures: map[item]error{}, isWritten: map[core.PathID]bool{}, isKilled: map[string]bool{},
+		verified: map[item]core.Timestamp{}, stalled: map[item]int{}, restarts: map[item]int{}}
+}
+
+// converge returns nil when Marathon runs every app and pod in its current version and number, and Stadion's tasks are
+// gone. The delay argument is Marathon's --reconciliation_initial_delay.
+func (c *converger) converge(ctx context.Context, delay time.Duration) error {
+	start := time.Now()
+	defer func() {
+		if !c.hasReleasedRoutes {
+			fmt.Fprintln(c.Out, "A paused load balancer must be running again before Marathon's reconciliation delay is over.")
+		}
+	}()
+	lastPrinted := ""
+	for {
+		waiting, err := c.runRound(ctx)
+		status := format.List(waiting, maxListedItems)
+		if time.Since(start) > delay && len(c.plan.atRisk) > 0 {
+			c.releaseRoutes("Marathon's reconciliation delay is over.")
+		}
+		switch {
+		case err != nil:
+		case len(waiting) == 0:
+			return c.reportFailures(ctx)
+		case time.Since(start) > delay+finishTimeout:
+			err = fmt.Errorf("timed out after %s while waiting for %s; fix these items in Marathon, or scale them to 0",
+				delay+finishTimeout, status)
+		default:
+			if status != lastPrinted {
+				fmt.Fprintf(c.Out, "Waiting for %s.\n", status)
+				lastPrinted = status
+			}
+			err = sleep(ctx, roundInterval)
+		}
+		if err != nil {
+			return errors.Join(err, c.reportFailures(ctx))
+		}
+	}
+}
+
+func (c *converger) releaseRoutes(reason string) {
+	if !c.hasReleasedRoutes {
+		c.hasReleasedRoutes = true
+		fmt.Fprintln(c.Out, reason, "Resume the paused load balancers now.")
+	}
+}
+
+// reportFailures returns an error for each change that Marathon lacks. It includes the definitions, which the operator
+// cannot retrieve from the stopped servers.
+func (c *converger) reportFailures(ctx context.Context) error {
+	var errs []error
+	for _, it := range c.plan.changes {
+		err := c.failures[it]
+		switch {
+		case err != nil:
+			c.record.Progress[it.String()] = progressReported
+		case c.isSettled(it) || ctx.Err() != nil:
+			continue
+		default:
+			err = errors.New("the change has not been accepted yet")
+		}
+		if wanted := c.plan.wanted[it]; wanted != nil {
+			err = fmt.Errorf("%w\n  Stadion's definition: %s", err, compat.Definition(wanted, c.record.Version))
+		}
+		errs = append(errs, fmt.Errorf("update %s in Marathon: %w", it, err))
+	}
+	if len(errs) == 0 {
+		return nil
+	}
+	return errors.Join(append(errs, errors.New("correct these items in Marathon; the next run keeps your changes"), c.saveProgress(ctx))...)
+}
+
+// runRound compares the three states once, sends the necessary requests, and describes everything that has not finished.
+// It returns an error only if further rounds are useless.
+func (c *converger) runRound(ctx context.Context) (waiting []string, err error) {
+	m, err := readMarathon(ctx, c.marathon)
+	if isDenied(err) {
+		return nil, err
+	}
+	if err != nil {
+		return []string{"a response (" + err.Error() + ")"}, nil
+	}
+	// The checks come before the writes, because m is outdated afterwards.
+	isServing := true
+	for _, it := range c.plan.specs {
+		if c.plan.isChanged[it] && !c.isSettled(it) {
+			continue
+		}
+		problem := c.checkSpec(ctx, it, m)
+		if problem != "" {
+			waiting = append(waiting, fmt.Sprintf("%s (%s)", it, problem))
+			isServing = isServing && c.isNoWorse(it, m.specs[it])
+		}
+	}
+	c.hasProgressed = false
+	unsent, err := c.reapply(ctx, m)
+	if c.hasProgressed {
+		unsent = append(unsent, "Marathon to deploy the changes")
+	}
+	switch {
+	case err != nil || len(unsent) > 0:
+		return append(unsent, waiting...), err
+	case len(c.failures) > 0:
+		// The operator must be able to correct the failures before Marathon kills Stadion's tasks.
+		return nil, nil
+	case isServing:
+		c.releaseRoutes("Marathon's instances are healthy.")
+	}
+	if len(waiting) > 0 {
+		return waiting, nil
+	}
+	return c.checkStadionTasks(ctx, m), nil
+}
+
+// isNoWorse reports whether an app or pod lacked instances under Stadion too, and has as many healthy ones in Marathon.
+func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
+	missing, wasDegraded := c.plan.proven[it]
+	for _, i := range spec.instances {
+		if i.isHealthy && !c.plan.terminatedTasks[i.task] {
+			missing--
+		}
+	}
+	return wasDegraded && missing <= 0
+}
+
+// listTerminated returns the IDs of the instances that Marathon believes to be alive, although they terminated under Stadion.
+func (c *converger) listTerminated(spec *marathonSpec) (ids []string) {
+	for _, i := range spec.instances {
+		if c.plan.terminatedTasks[i.task] {
+			ids = append(ids, i.id)
+		}
+	}
+	return ids
+}
+
+// checkSpec returns the reason why Marathon does not run an app or pod as defined, or "". It also starts the repair.
+func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) string {
+	spec := m.specs[it]
+	d := m.deploymentOf(it.id)
+	stalled := c.stalled[it] + 1
+	delete(c.stalled, it)
+	// A release that follows a successful check does not belong to the revert. A busy pipeline would otherwise block it.
+	if spec == nil || c.verified[it] != 0 && c.verified[it] != spec.version {
+		return ""
+	}
+	// Marathon resolves a task ID to its instance, so naming a task that it has already replaced would kill the replacement.
+	terminated := c.listTerminated(spec)
+	if len(terminated) > 0 && (d == nil || !d.isRestarting(it.id)) {
+		ids := slices.DeleteFunc(terminated, func(id string) bool { return c.isKilled[id] })
+		err := killInstances(ctx, c.marathon, it, ids)
+		if err != nil {
+			return err.Error()
+		}
+		for _, id := range ids {
+			c.isKilled[id] = true
+		}
+		return "replacing terminated instances"
+	}
+	if d != nil {
+		return "deployment " + d.ID
+	}
+	var launched, healthy, outdated int
+	for _, i := range spec.instances {
+		if i.isUnreachable {
+			continue
+		}
+		launched++
+		if c.isOutdated(it, spec, i) {
+			outdated++
+		} else if i.isHealthy {
+			healthy++
+		}
+	}
+	if launched == spec.desired && healthy == launched {
+		c.verified[it] = spec.version
+		return ""
+	}
+	// A forced change cancels the deployments of other apps too, and Marathon does not resume them. A wrong number of instances
+	// is left to Marathon's periodic scaling if a restart would interrupt the app or kill a target of a paused load balancer.
+	isRouted := slices.ContainsFunc(spec.instances, func(i marathonInstance) bool { return c.plan.known.Tasks[i.task] })
+	canRestart := launched == 0 || c.plan.wanted[it] != nil && !mustRunOnce(c.plan.wanted[it]) && !isRouted
+	isAbandoned := outdated > 0 || launched != spec.desired && !c.isUntouched(it, spec) && canRestart
+	if isAbandoned && it.kind == kindApp && c.restarts[it] < maxRestarts {
+		c.stalled[it] = stalled
+	}
+	if c.stalled[it] >= stalledRounds {
+		err := c.marathon.Do(ctx, http.MethodPost, it.path()+"/restart", nil, nil)
+		if err != nil {
+			return err.Error()
+		}
+		fmt.Fprintf(c.Out, "Restarting %s, because no deployment is correcting its instances.\n", it)
+		c.restarts[it]++
+		delete(c.verified, it)
+		delete(c.stalled, it)
+	}
+	return fmt.Sprintf("%d desired, %d healthy, %d in an old version", spec.desired, healthy, outdated)
+}
+
+// isOutdated reports whether an instance runs an earlier configuration than it should.
+func (c *converger) isOutdated(it item, spec *marathonSpec, i marathonInstance) bool {
+	before := c.plan.before[it]
+	switch {
+	case c.isUntouched(it, spec) && c.plan.known.Tasks[i.task]:
+		return false // The instance has run unchanged under both schedulers.
+	case it.kind == kindApp:
+		return i.version < spec.configChangedAt
+	case before == nil || i.version > before.SpecVersion() || i.version == spec.version:
+		return false
+	}
+	current, err := c.record.parseDefinition(it, spec.definition)
+	return err != nil || !current.Spec.SameConfig(before)
+}
+
+// checkStadionTasks describes the tasks that Stadion has launched and Marathon has not killed yet.
+func (c *converger) checkStadionTasks(ctx context.Context, m *marathonState) (waiting []string) {
+	if len(c.plan.stadionTasks) == 0 {
+		return nil
+	}
+	active, err := mesos.ActiveTasks(ctx, c.Mesos, c.frameworkID)
+	if err != nil {
+		return []string{"a response (" + err.Error() + ")"}
+	}
+	for _, spec := range m.specs {
+		for _, i := range spec.instances {
+			delete(active, i.task)
+		}
+	}
+	remaining := 0
+	for id := range c.plan.stadionTasks {
+		if active[id] {
+			remaining++
+		}
+	}
+	if remaining == 0 {
+		return nil
+	}
+	return []string{"Marathon to kill " + format.Count(remaining, "task") + " that Stadion launched"}
+}

@@ -1,0 +1,177 @@
+package takeover
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/core/store"
+	"stadion/marathonapi/client"
+)
+
+// planForApp returns the plan for the app /a with the given JSON fields at the takeover and in Stadion. The app is absent
+// if its fields are empty.
+func planForApp(t *testing.T, r *record, before, after string) *revertPlan {
+	t.Helper()
+	states := []*state.State{state.New(), state.New()}
+	for n, fields := range []string{before, after} {
+		if fields == "" {
+			continue
+		}
+		app, err := r.parseDefinition(item{kindApp, "/a"}, []byte(`{"id":"/a",`+fields+`}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		states[n].PutSpec(app.Spec.WithVersion(core.Timestamp(n+1), core.VersionInfo{}))
+	}
+	return planRevert(baselineOf(&states[0].View), &states[1].View, r)
+}
+
+// fakeMarathon serves the app /a and records the writes without applying them.
+type fakeMarathon struct {
+	app         string // JSON fields; empty if the app is absent
+	version     core.Timestamp
+	deployments string
+	status      int // of writes; 0 accepts them
+	writes      []string
+}
+
+func (m *fakeMarathon) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	switch {
+	case r.Method != http.MethodGet && m.status != 0:
+		w.WriteHeader(m.status)
+	case r.Method != http.MethodGet:
+		var body struct {
+			Cmd       string
+			Instances int
+			IDs       []string
+		}
+		_ = json.NewDecoder(r.Body).Decode(&body)
+		m.writes = append(m.writes, fmt.Sprint(r.Method, " ", r.URL.RequestURI(), " ", body))
+		fmt.Fprint(w, "{}")
+	case r.URL.Path == "/v2/apps" && m.app == "":
+		fmt.Fprint(w, `{"apps":[]}`)
+	case r.URL.Path == "/v2/apps":
+		fmt.Fprintf(w, `{"apps":[{"id":"/a","version":"%s",%s}]}`, m.version, m.app)
+	case r.URL.Path == "/v2/deployments":
+		fmt.Fprint(w, "["+m.deployments+"]")
+	default:
+		fmt.Fprint(w, "[]")
+	}
+	return w.Result(), nil
+}
+
+func newTestReverter(t *testing.T, m *fakeMarathon, before, after string) *reverter {
+	t.Helper()
+	marathon, err := client.New([]string{"http://marathon"}, client.Options{HTTP: &http.Client{Transport: m}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &record{Phase: phaseReverting, Version: core.CompatNewest}
+	return &reverter{RevertOptions: RevertOptions{Store: store.NewMemory().Open(store.Options{}), Out: io.Discard},
+		record: r, marathon: marathon, plan: planForApp(t, r, before, after)}
+}
+
+// runRounds simulates one run of the command. The next run knows only the stored record.
+func runRounds(t *testing.T, rv *reverter, rounds int) (waiting []string, failures error) {
+	t.Helper()
+	c := newConverger(rv)
+	var err error
+	for range rounds {
+		waiting, err = c.runRound(t.Context())
+		expectError(t, "runRound", err, "")
+	}
+	failures = c.reportFailures(t.Context())
+	rv.record, err = readRecord(t.Context(), rv.Store)
+	expectError(t, "readRecord", err, "")
+	return waiting, failures
+}
+
+const (
+	oldRelease = `"cmd":"v1","instances":1`
+	newRelease = `"cmd":"v2","instances":1`
+)
+
+func TestRevertComparesThreeStates(t *testing.T) {
+	const put = "PUT /v2/apps/a?partialUpdate=false"
+	for name, test := range map[string]struct {
+		before, after  string
+		marathon       fakeMarathon
+		write, failure string
+	}{
+		"untouched":           {oldRelease, newRelease, fakeMarathon{app: oldRelease, version: 1}, put + " {v2 1 []}", ""},
+		"scaled":              {oldRelease, newRelease, fakeMarathon{app: `"cmd":"v1","instances":4`, version: 3}, put + " {v2 4 []}", ""},
+		"newer release":       {oldRelease, newRelease, fakeMarathon{app: `"cmd":"v3"`, version: 3}, "", ""},
+		"old release patched": {oldRelease, newRelease, fakeMarathon{app: oldRelease + `,"mem":1`, version: 3}, "", "changes of cmd"},
+		"deleted in Marathon": {oldRelease, newRelease, fakeMarathon{}, "", ""},
+		"deleted in Stadion":  {oldRelease, "", fakeMarathon{app: oldRelease, version: 1}, "DELETE /v2/apps/a?force=false { 0 []}", ""},
+		"ID used again":       {oldRelease, "", fakeMarathon{app: oldRelease, version: 3}, "", ""},
+		"created and deleted": {"", newRelease, fakeMarathon{}, put + " {v2 1 []}", ""},
+		"locked by a user": {oldRelease, newRelease,
+			fakeMarathon{app: oldRelease, version: 1, deployments: `{"id":"new","affectedApps":["/a"]}`}, "", "not been accepted"},
+		"resumed deployment": {oldRelease, newRelease,
+			fakeMarathon{app: oldRelease, version: 1, deployments: `{"id":"old","affectedApps":["/a"]}`}, put + "&force=true {v2 1 []}", ""},
+	} {
+		rv := newTestReverter(t, &test.marathon, test.before, test.after)
+		rv.plan.known.Deployments["old"] = true
+		_, failures := runRounds(t, rv, 2)
+		expectError(t, name, failures, test.failure)
+		_, _ = runRounds(t, rv, 2)
+		if got := strings.Join(test.marathon.writes, "\n"); got != test.write {
+			t.Errorf("%s: two runs sent %q, want %q", name, got, test.write)
+		}
+	}
+}
+
+func TestRevertKeepsTheRepairOfARejectedDefinition(t *testing.T) {
+	m := &fakeMarathon{app: oldRelease, version: 1, status: http.StatusUnprocessableEntity}
+	rv := newTestReverter(t, m, oldRelease, newRelease)
+	_, failures := runRounds(t, rv, 1)
+	expectError(t, "first run", failures, `"cmd":"v2"`)
+	*m = fakeMarathon{app: `"cmd":"v1","instances":0`, version: 3}
+	waiting, failures := runRounds(t, rv, 2)
+	if failures != nil || len(waiting)+len(m.writes) > 0 {
+		t.Errorf("the second run sent %q, waits for %q and fails with %v", m.writes, waiting, failures)
+	}
+}
+
+func runningTask(id string, version core.Timestamp) string {
+	return fmt.Sprintf(`{"id":%q,"state":"TASK_RUNNING","version":"%s"}`, id, version)
+}
+
+func TestRevertChecksTheInstances(t *testing.T) {
+	for name, test := range map[string]struct {
+		fields   string
+		isDone   bool
+		restarts int
+	}{
+		"current":          {`"tasks":[` + runningTask("t", 3) + `]`, true, 0},
+		"old version":      {`"tasks":[` + runningTask("t", 1) + `]`, false, 1},
+		"missing":          {`"tasks":[]`, false, 1},
+		"no health result": {`"healthChecks":[{}],"tasks":[` + runningTask("t", 3) + `]`, false, 0},
+	} {
+		m := &fakeMarathon{app: newRelease + "," + test.fields, version: 3}
+		waiting, _ := runRounds(t, newTestReverter(t, m, oldRelease, newRelease), stalledRounds+2)
+		if (len(waiting) == 0) != test.isDone || len(m.writes) != test.restarts {
+			t.Errorf("%s: the revert waits for %q and sent %q", name, waiting, m.writes)
+		}
+	}
+}
+
+func TestRevertScalesDownByTheTerminatedInstance(t *testing.T) {
+	const two = `"cmd":"v1","instances":2`
+	m := &fakeMarathon{app: two + `,"tasks":[` + runningTask("live", 1) + "," + runningTask("dead", 1) + "]", version: 1}
+	rv := newTestReverter(t, m, two, oldRelease)
+	rv.plan.terminatedTasks = map[core.TaskID]bool{"dead": true}
+	_, _ = runRounds(t, rv, 1)
+	if got := strings.Join(m.writes, "\n"); got != "POST /v2/tasks/delete?scale=true { 0 [dead]}" {
+		t.Errorf("the revert sent %q", got)
+	}
+}
