@@ -2,6 +2,9 @@ module stadion
 
 go 1.26.8
 
+// Health checks must accept the negative serial numbers that old tools put into certificates.
+godebug x509negativeserial=1
+
 require (
 	filippo.io/age v1.3.2
 	github.com/GehirnInc/crypt v0.0.0-20230320061759-8cc1b52080c5

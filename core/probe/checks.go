@@ -4,22 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"slices"
-	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 
 	"stadion/core/machine"
 )
-
-// maxBodyBytes is the maximum number of bytes that are read from a response body. It also limits the size of the body
-// that a readiness check with preserveLastResponse keeps.
-const maxBodyBytes = 64 << 10
 
 const (
 	noAddressMessage = "UnsupportedOperationException: Health check failed: unable to get the task's effective IP address"
@@ -27,10 +19,15 @@ const (
 )
 
 // runProbe runs one probe and returns its result as a HealthReport or a ReadinessReport.
-func (p *Prober) runProbe(ctx context.Context, probe *machine.Probe) machine.Input {
+func runProbe(ctx context.Context, probe *machine.Probe) machine.Input {
 	if probe.Readiness {
-		return p.probeReadiness(ctx, probe)
+		return probeReadiness(ctx, probe)
 	}
+	return CheckHealth(ctx, probe)
+}
+
+// CheckHealth runs a health check once. The deadline of ctx is the timeout of the check.
+func CheckHealth(ctx context.Context, probe *machine.Probe) machine.HealthReport {
 	report := machine.HealthReport{Instance: probe.Instance, Task: probe.Task, Check: probe.Check, Outcome: machine.ProbeUnanswered}
 	switch {
 	case probe.Host == "":
@@ -40,14 +37,14 @@ func (p *Prober) runProbe(ctx context.Context, probe *machine.Probe) machine.Inp
 	case probe.Protocol == "TCP":
 		report.Outcome, report.Cause = probeTCP(ctx, probe)
 	default:
-		report.Outcome, report.Cause = p.probeHTTP(ctx, probe)
+		report.Outcome, report.Cause = probeHTTP(ctx, probe)
 	}
 	return report
 }
 
 func probeTCP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
 	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(probe.Host, strconv.Itoa(probe.Port)))
+	c, err := d.DialContext(ctx, "tcp", addressOf(probe))
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return machine.ProbeFailed, "ConnectException: Connection refused (Connection refused)" // Marathon's message
 	} else if err != nil {
@@ -71,52 +68,25 @@ func outcomeOfError(err error) machine.ProbeOutcome {
 	return machine.ProbeFailed
 }
 
-func (p *Prober) get(ctx context.Context, probe *machine.Probe) (*http.Response, string, error) {
-	path := probe.Path
-	if !strings.HasPrefix(path, "/") {
-		path = "/" + path
-	}
-	url := strings.ToLower(probe.Protocol) + "://" + net.JoinHostPort(probe.Host, strconv.Itoa(probe.Port)) + path
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, url, err
-	}
-	res, err := p.client.Do(req)
-	return res, url, err
-}
-
-// probeHTTP runs an HTTP or HTTPS health check. Status codes from 200 to 399 are healthy. The body must also arrive
-// within the timeout.
-func (p *Prober) probeHTTP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
-	var isConnected atomic.Bool
-	trace := &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
-		if err == nil {
-			isConnected.Store(true)
-		}
-	}}
-	res, _, err := p.get(httptrace.WithClientTrace(ctx, trace), probe)
-	if err != nil {
-		if isConnected.Load() { // An accepted connection proves that the network works.
-			return machine.ProbeFailed, err.Error()
-		}
-		return outcomeOfError(err), err.Error()
-	}
-	defer res.Body.Close()
-	if _, err := io.Copy(io.Discard, io.LimitReader(res.Body, maxBodyBytes)); err != nil {
-		return machine.ProbeFailed, err.Error()
-	}
+// probeHTTP runs an HTTP or HTTPS health check. Status codes from 200 to 399 are healthy.
+func probeHTTP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
+	res, err := get(ctx, probe)
 	switch {
-	case res.StatusCode >= 200 && res.StatusCode < 400:
+	case err != nil && res.isConnected: // An accepted connection proves that the network works.
+		return machine.ProbeFailed, err.Error()
+	case err != nil:
+		return outcomeOfError(err), err.Error()
+	case res.status >= 200 && res.status < 400:
 		return machine.ProbeHealthy, ""
-	case res.StatusCode < 200 && probe.Ignore1xx:
+	case res.status < 200 && probe.Ignore1xx:
 		return machine.ProbeIgnored, ""
 	}
-	return machine.ProbeFailed, fmt.Sprintf("%d %s", res.StatusCode, http.StatusText(res.StatusCode))
+	return machine.ProbeFailed, fmt.Sprintf("%d %s", res.status, http.StatusText(res.status))
 }
 
 // probeReadiness runs a readiness check. The task is ready if the status code is one of those in
 // probe.ReadyStatusCodes. As in Marathon, a failed request is recorded as a synthetic 504 response.
-func (p *Prober) probeReadiness(ctx context.Context, probe *machine.Probe) machine.Input {
+func probeReadiness(ctx context.Context, probe *machine.Probe) machine.Input {
 	report := machine.ReadinessReport{Instance: probe.Instance, Task: probe.Task, Name: probe.Name}
 	fail := func(url, reason string) machine.Input {
 		if probe.PreserveResponse {
@@ -128,18 +98,14 @@ func (p *Prober) probeReadiness(ctx context.Context, probe *machine.Probe) machi
 	if probe.Host == "" || probe.Port == 0 {
 		return fail(strings.ToLower(probe.Protocol)+"://?"+probe.Path, "the task has no such port or no address")
 	}
-	res, url, err := p.get(ctx, probe)
+	res, err := get(ctx, probe)
 	if err != nil {
-		return fail(url, err.Error())
+		return fail(urlOf(probe), err.Error())
 	}
-	defer res.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(res.Body, maxBodyBytes))
-	if err != nil {
-		return fail(url, err.Error())
-	}
-	report.Ready = slices.Contains(probe.ReadyStatusCodes, res.StatusCode)
-	if probe.PreserveResponse {
-		report.Status, report.Body = res.StatusCode, string(body) // Marathon leaves the content type empty
+	report.Ready = slices.Contains(probe.ReadyStatusCodes, res.status)
+	if probe.PreserveResponse { // Marathon leaves the content type empty.
+		report.Status = res.status
+		report.Body = string(res.body)
 	}
 	return report
 }

@@ -3,9 +3,7 @@ package probe
 import (
 	"container/heap"
 	"context"
-	"crypto/tls"
 	"math/rand/v2"
-	"net/http"
 	"sync"
 	"time"
 
@@ -61,7 +59,6 @@ func (r *entry) nextInterval() time.Duration {
 // Prober runs probes. Create it with New and stop it with Close.
 type Prober struct {
 	post   func(machine.Input)
-	client *http.Client
 	slots  int
 	wake   chan struct{}
 	cancel context.CancelFunc
@@ -84,14 +81,6 @@ func New(post func(machine.Input), slots int) *Prober {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &Prober{post: post, slots: slots, wake: make(chan struct{}, 1), ctx: ctx, cancel: cancel,
 		entries: make(map[probeKey]*entry), inFlight: make(map[*attempt]struct{})}
-	p.client = &http.Client{
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{
-			// As in Marathon, the certificates and host names of tasks are not verified.
-			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
-			DisableKeepAlives: true, DisableCompression: true, Proxy: nil,
-		},
-	}
 	p.wg.Add(1)
 	go p.run()
 	return p
@@ -225,7 +214,7 @@ func (p *Prober) startAttempt(r *entry, now time.Time) {
 	a := &attempt{entry: r, started: now, cancel: cancel}
 	r.attempt, p.inFlight[a] = a, struct{}{}
 	p.wg.Go(func() {
-		result := p.runProbe(ctx, &r.Probe)
+		result := runProbe(ctx, &r.Probe)
 		cancel()
 		isValid := p.finishAttempt(a)
 		p.wakeUp()

@@ -51,7 +51,7 @@ func TestHealthVerdicts(t *testing.T) {
 	status := func(code int) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
 	}
-	trickle := func(w http.ResponseWriter, r *http.Request) { // D-27: a trickling server times out
+	trickle := func(w http.ResponseWriter, r *http.Request) { // As in Marathon, only the status counts.
 		for r.Context().Err() == nil {
 			_, _ = w.Write([]byte("."))
 			w.(http.Flusher).Flush()
@@ -61,7 +61,6 @@ func TestHealthVerdicts(t *testing.T) {
 	// Nothing listens on port 1 (tcpmux).
 	refused := machine.Probe{Protocol: "TCP", Host: "127.0.0.1", Port: 1, TimeoutMs: patience}
 	slow := target(t, trickle)
-	slow.TimeoutMs = 300
 	silent := target(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	silent.TimeoutMs = 100
 	refusedHTTP := refused
@@ -80,7 +79,7 @@ func TestHealthVerdicts(t *testing.T) {
 		"302":       {target(t, status(302)), machine.ProbeHealthy, ""},
 		"404":       {target(t, status(404)), machine.ProbeFailed, "404 Not Found"},
 		"500":       {target(t, status(500)), machine.ProbeFailed, "500 Internal Server Error"},
-		"trickle":   {slow, machine.ProbeFailed, "deadline exceeded"},
+		"trickle":   {slow, machine.ProbeHealthy, ""},
 		"silent":    {silent, machine.ProbeFailed, "deadline exceeded"},
 		"no server": {refusedHTTP, machine.ProbeFailed, "refused"},
 		"not TLS":   {notTLS, machine.ProbeFailed, "HTTPS"},
