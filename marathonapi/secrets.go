@@ -43,11 +43,9 @@ func (s *Server) checkSecrets(tree core.Tree, ch core.Change) error {
 
 // checkSecretsAfterMove returns an error if a stored definition could not get its secrets on its new engine.
 func (s *Server) checkSecretsAfterMove(owner core.PathID, moved core.RunSpec) error {
-	if policy := s.cfg.Offers.Secrets; policy != nil {
-		if v := policy.CheckLaunch(owner, moved, s.cfg.Offers.EngineOf(moved) == core.Mesos); len(v) > 0 {
-			return core.NewValidationError("/engine",
-				fmt.Sprintf("%s cannot be moved: %s: %s", owner, v[0].Path, v[0].Errors[0]))
-		}
+	v := s.cfg.Offers.Secrets.CheckLaunch(owner, moved, s.cfg.Offers.EngineOf(moved) == core.Mesos)
+	if len(v) > 0 {
+		return core.NewValidationError("/engine", fmt.Sprintf("%s cannot be moved: %s: %s", owner, v[0].Path, v[0].Errors[0]))
 	}
 	return nil
 }

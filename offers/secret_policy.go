@@ -64,8 +64,16 @@ func (c *Config) CheckSecrets(owner core.PathID, spec core.RunSpec) core.Violati
 //
 // Unlike CheckSecrets, CheckLaunch allows references to Kubernetes Secrets outside the owner's scope. Such references
 // also work without a provider, so configuring a provider must not break them.
-func (p *SecretPolicy) CheckLaunch(owner core.PathID, spec core.RunSpec, isOnMesos bool) core.Violations {
-	return p.check(owner, spec, isOnMesos, false)
+//
+// A nil policy has no provider, so it allows no secrets on Mesos.
+func (p *SecretPolicy) CheckLaunch(owner core.PathID, spec core.RunSpec, isOnMesos bool) (v core.Violations) {
+	if p != nil {
+		return p.check(owner, spec, isOnMesos, false)
+	}
+	if isOnMesos && len(SecretsOf(spec)) > 0 {
+		v.Add("/secrets", "no provider of secrets is configured; start the servers with --secrets_dir or --vault_path")
+	}
+	return v
 }
 
 func (p *SecretPolicy) check(owner core.PathID, spec core.RunSpec, isOnMesos, isNew bool) (v core.Violations) {

@@ -101,9 +101,12 @@ func isInvalidInSecretPath(r rune) bool {
 }
 
 // ReadSources yields the name and source of each secret whose value the server reads, ordered by name. It omits
-// invalid sources and references to Kubernetes Secrets.
+// invalid sources and references to Kubernetes Secrets. A nil policy yields nothing.
 func (p *SecretPolicy) ReadSources(secrets map[string]core.Secret) iter.Seq2[string, SecretSource] {
 	return func(yield func(string, SecretSource) bool) {
+		if p == nil {
+			return
+		}
 		for _, name := range slices.Sorted(maps.Keys(secrets)) {
 			source, err := p.Parse(secrets[name].Source)
 			if err == nil && source.Provider != ProviderKubernetes && !yield(name, source) {

@@ -17,7 +17,7 @@ type SecretWait struct {
 
 // launchSecrets returns the secrets that the first waiting instance needs from a provider.
 func (s *situation) launchSecrets() map[string]core.Secret {
-	if s.firstWaiting == nil || s.cfg.Secrets == nil {
+	if s.firstWaiting == nil {
 		return nil
 	}
 	return offers.SecretsOf(s.launchSpec)

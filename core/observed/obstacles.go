@@ -64,7 +64,7 @@ func launchPlace(st *state.View, cfg *offers.Config, spec core.RunSpec) (core.En
 // secretObstacle explains why the secrets of a spec cannot be delivered, or returns "". The policy may be nil.
 func secretObstacle(st *state.View, policy *offers.SecretPolicy, spec core.RunSpec, engine core.Engine) string {
 	secrets := offers.SecretsOf(spec)
-	if policy == nil || len(secrets) == 0 {
+	if len(secrets) == 0 {
 		return ""
 	}
 	if v := policy.CheckLaunch(spec.SpecID(), spec, engine == core.Mesos); len(v) > 0 {

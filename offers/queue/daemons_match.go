@@ -140,7 +140,7 @@ func (q *Queue) mayLaunchDaemon(d *daemon, need *offers.Need, held *heldOffer) b
 
 // hasDaemonSecrets reports whether the secrets of need.Instance are available, and requests the missing ones.
 func (q *Queue) hasDaemonSecrets(need *offers.Need) bool {
-	return q.cfg.Offers.Secrets == nil || len(offers.SecretsOf(need.Spec)) == 0 || q.planner.RequestSecrets(need.Instance, need)
+	return len(offers.SecretsOf(need.Spec)) == 0 || q.planner.RequestSecrets(need.Instance, need)
 }
 
 // withholdForDaemon sets aside the resources that a daemon needs if the daemon cannot use the offer now. This prevents

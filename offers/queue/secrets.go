@@ -7,7 +7,7 @@ import (
 
 // lacksSecrets reports whether an instance must wait for the values of its secrets, and requests the missing ones.
 func (q *Queue) lacksSecrets(p *pendingSpec, inst *core.Instance, need *offers.Need) bool {
-	if q.cfg.Offers.Secrets == nil || len(offers.SecretsOf(need.Spec)) == 0 {
+	if len(offers.SecretsOf(need.Spec)) == 0 {
 		return false
 	}
 	p.usesSecrets = true

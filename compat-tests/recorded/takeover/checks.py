@@ -208,7 +208,7 @@ class Checks:
 
     def an_app_can_be_upgraded(self):
         def is_plain(app):
-            special = [app.get(field) for field in ("healthChecks", "requirePorts", "constraints")]
+            special = [app.get(field) for field in ("healthChecks", "requirePorts", "constraints", "secrets")]
             return app["tasksRunning"] and not any(special) and not (app.get("container") or {}).get("volumes")
 
         plain = [i for i, app in sorted(self.apps.items()) if is_plain(app) and "/v2/apps" + i in self.files]
@@ -231,7 +231,8 @@ class Checks:
         # Apps with fixed ports go first, or a dynamic port could take a fixed one that has just become free.
         for fixed_ports in (True, False):
             victims = {i: min(running(i)) for i, app in self.apps.items()
-                       if i not in self.resident_apps and bool(app.get("requirePorts")) == fixed_ports and running(i)}
+                       if i not in self.resident_apps and bool(app.get("requirePorts")) == fixed_ports and running(i)
+                       and not app.get("secrets")}  # The server has no provider of secrets.
             for app_id, task in victims.items():
                 yield from self.send("DELETE", f"/v2/apps{app_id}/tasks/{task}")
             wait_until(lambda: not not_replaced(victims))
