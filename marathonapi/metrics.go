@@ -130,7 +130,12 @@ func (s *Server) setGauges() {
 // metricsJSON handles GET /metrics. The response has the layout of Marathon's metrics reporter, which consists of a
 // version field and one map for each of the five metric types.
 func (s *Server) metricsJSON(r *request) error {
-	return r.respond(http.StatusOK, s.stats.registry.JSON())
+	all := s.stats.registry.JSON()
+	version, _ := versionFor(r.Request(), r.snap) // handleTranslated has already rejected an invalid header.
+	if version.Before(core.Compat1_8) {
+		s.stats.registry.AddLegacyGauges(all)
+	}
+	return r.respond(http.StatusOK, all)
 }
 
 func (s *Server) metricsPrometheus(r *request) error {

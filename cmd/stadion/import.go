@@ -3,12 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/takeover"
 	"stadion/cmd/stadion/takeover/importer"
+	"stadion/core"
+	"stadion/offers"
 	"stadion/offers/mesos"
 )
 
@@ -26,7 +30,7 @@ func runImport(ctx context.Context, f *flags.Values) error {
 		return err
 	}
 	fetcher, err := importer.NewFetcher(importer.Options{From: f.String("from"), CAFile: f.String("from_ca_file"),
-		Mesos: master, Principal: master.Framework.Principal})
+		TokenFile: f.Takeover.TokenFile, Mesos: master, Principal: master.Framework.Principal})
 	if err != nil {
 		return exitWith(exitFlag, "invalid --from or --from_ca_file: %w", err)
 	}
@@ -38,9 +42,22 @@ func runImport(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return exitWith(exitFlag, "cannot import this Marathon: %w", err)
 	}
-	if err := report.Err(); err != nil && !f.Bool("force") {
+	err = report.Err()
+	for _, line := range report.Extensions.Describe(false) {
+		err = errors.Join(err, errors.New(line))
+	}
+	if err != nil && !f.Bool("force") {
 		return exitWith(exitFlag, "cannot import this Marathon without loss; fix these problems, or accept them with "+
 			"--force:\n%w", err)
+	}
+	if master.Framework.Principal == "" && report.Info.Principal != "" {
+		report.Warnings = append(report.Warnings, fmt.Sprintf("Marathon registered with the principal %s; start the server with "+
+			"--mesos_authentication_principal %[1]s, or Mesos rejects it", report.Info.Principal))
+	}
+	for spec := range st.SpecsBelow(core.Root) {
+		if len(offers.SecretsOf(spec)) > 0 {
+			report.Unsupported.Add("", spec.SpecID(), "no new task starts until the servers find its secrets in --secrets_dir or Vault")
+		}
 	}
 	// The operator stops Marathon next, so this is the last chance to learn that the server cannot replace it.
 	if src.Mesos != nil {
@@ -62,7 +79,8 @@ func runImport(ctx context.Context, f *flags.Values) error {
 
 // printImportReport writes warnings, losses and running deployments to standard error, and a summary to standard output.
 func printImportReport(file string, report *importer.Report) {
-	for _, w := range report.Warnings {
+	for _, w := range slices.Concat(report.Warnings, report.Extensions.Describe(true), report.Unsupported.Describe(true),
+		report.Forgotten) {
 		fmt.Fprintln(os.Stderr, "warning:", w)
 	}
 	for _, item := range report.Items {

@@ -33,6 +33,9 @@ import (
 var knownFeatures = map[string]bool{"vips": true, "task_killing": true, "external_volumes": true, "secrets": true,
 	"gpu_resources": true}
 
+// maintenanceFeature is the value of --enable_features that --maintenance_mode has replaced. That flag is on by default.
+const maintenanceFeature = "maintenance_mode"
+
 // serverOptions completes the options that the flags have set: it reads files, checks combinations of flags, and adds
 // the derived settings. Its errors name the invalid flag and have the exit code exitFlag.
 func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
@@ -79,6 +82,7 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 	if err = chooseEngines(f, &o.Machine.Offers, o.Engines); err != nil {
 		return o, err
 	}
+	o.Takeover.Launch = launchSettings(f, o.Machine.Offers, o.Secrets)
 	o.IsDefaultEngineSet = isDefaultEngineSet(f)
 	if o.Capacity, err = server.ReadCapacityFile(f.CapacityFile, &o.Machine.Offers); err != nil {
 		return o, err
@@ -211,6 +215,9 @@ func machineConfig(f *flags.Values) (machine.Config, error) {
 	}
 	c.Features = map[string]bool{}
 	for _, feature := range f.Features {
+		if feature == maintenanceFeature {
+			continue
+		}
 		if !knownFeatures[feature] {
 			return c, exitWith(exitFlag, "invalid value %q of --enable_features: "+
 				"valid features are vips, task_killing, external_volumes, secrets, gpu_resources", feature)
@@ -219,6 +226,9 @@ func machineConfig(f *flags.Values) (machine.Config, error) {
 	}
 	if c.Offers.Secrets != nil {
 		c.Features["secrets"] = true
+	}
+	if c.Offers.GPUBehavior == "undefined" { // This was the default before Marathon 1.8.
+		c.Offers.GPUBehavior = "unrestricted"
 	}
 	c.Offers.Principal = f.Mesos.Framework.Principal
 	c.Offers.AcceptedRolesDefault = acceptedRolesDefault(f)

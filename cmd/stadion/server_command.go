@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/takeover"
+	"stadion/core"
 )
 
 // inheritedFlags lists the settings that a rehearsal copies from Marathon's /v2/info to the server command that it
@@ -21,15 +23,30 @@ var inheritedFlags = []string{"master", "framework_name", "mesos_role", "mesos_u
 	"webui_url", "enable_features", "default_network_name", "mesos_bridge_name", "env_vars_prefix", "executor",
 	"local_port_min", "local_port_max", "new_group_enforce_role", "maintenance_mode", "access_control_allow_origin",
 	"decline_offer_duration", "reconciliation_interval", "scale_apps_interval", "task_launch_confirm_timeout",
-	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions"}
+	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions", "gpu_scheduling_behavior"}
 
-const unreportedFlagsNote = "Marathon does not report --accepted_resource_roles_default_behavior or --gpu_scheduling_behavior. " +
-	"Add them if Marathon uses them."
+// unreportedFlagsNote asks about the flags that affect scheduling and that a version of Marathon omits from /v2/info.
+func unreportedFlagsNote(marathonVersion string) string {
+	version, _ := core.ParseCompatVersion(marathonVersion) // The rehearsal reports an unsupported version.
+	names := []string{"--default_accepted_resource_roles"}
+	if version.AtLeast(core.Compat1_9) {
+		names = append(names, "--accepted_resource_roles_default_behavior")
+	}
+	if version.AtLeast(core.Compat1_5) {
+		names = append(names, "--gpu_scheduling_behavior", "--draining_seconds", "--max_running_deployments")
+	}
+	return fmt.Sprintf("Does Marathon run with %s or --kill_chunk_size? Marathon %s does not report these flags, so look at its "+
+		"command line, its environment and /etc/marathon/conf, and add those that it has. Otherwise, tasks may move to reserved agents.",
+		strings.Join(names, ", "), marathonVersion)
+}
+
+const tokenNote = "Stadion does not accept DC/OS tokens from clients. Give the clients users with --http_credentials_file."
 
 // serverCommand is the "stadion server" command line that a rehearsal prints for the real takeover. It contains no
 // credentials.
 type serverCommand struct {
 	flags         [][]string // each flag with its value, if it has one
+	inherited     int        // number of leading flags that describe Marathon; the operator has given the others
 	etcdEndpoints string     // empty if the operator has not specified any
 	notes         []string   // instructions for settings that the operator must add
 }
@@ -46,6 +63,9 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 	c := &serverCommand{etcdEndpoints: rehearsal.String("etcd_endpoints")}
 	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.String("from")))
 	c.add("ssl_ca_file", rehearsal.String("from_ca_file"))
+	given := rehearsal.Given()
+	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
+	features := strings.Split(formatFlagValue(info.Marathon["features"]), ",")
 	for _, name := range inheritedFlags {
 		value := formatFlagValue(cmp.Or(info.Marathon[name], info.ZooKeeper[name]))
 		switch name {
@@ -54,8 +74,18 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 		case "new_group_enforce_role":
 			value = strings.ToLower(value)
 		case "enable_features":
-			value = strings.Join(slices.DeleteFunc(strings.Split(formatFlagValue(info.Marathon["features"]), ","),
-				func(feature string) bool { return !knownFeatures[feature] }), ",")
+			value = strings.Join(slices.DeleteFunc(slices.Clone(features), func(f string) bool { return !knownFeatures[f] }), ",")
+		case "maintenance_mode":
+			if value == "" && version.Before(core.Compat1_8) {
+				value = strconv.FormatBool(slices.Contains(features, maintenanceFeature))
+			}
+		case "gpu_scheduling_behavior":
+			if version.Before(core.Compat1_8) && slices.Contains(features, "gpu_resources") {
+				value = "unrestricted" // the default of these releases
+			}
+		}
+		if override, isGiven := given[name]; isGiven && name != "master" {
+			value = override
 		}
 		c.add(name, value)
 	}
@@ -64,8 +94,26 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 	}
 	c.add("mesos_authentication", strconv.FormatBool(rehearsal.MesosAuth.IsEnabled))
 	c.add("mesos_authentication_secret_file", rehearsal.MesosAuth.SecretFile)
+	c.inherited = len(c.flags)
+	c.addGiven(given)
 	c.addNotes(r, rehearsal)
 	return c, nil
+}
+
+// addGiven appends the other server flags that the operator has given to the rehearsal, except for credentials.
+func (c *serverCommand) addGiven(given map[string]string) {
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		flag, isServerFlag := flags.Server.Lookup(name)
+		isHandled := slices.Contains(inheritedFlags, name) || slices.Contains(c.args(), "--"+name) ||
+			slices.Contains([]string{"zk", "etcd_endpoints", "hostname", "mesos_authentication_secret"}, name)
+		switch {
+		case !isServerFlag || isHandled || flag.Support == flags.NoEffect:
+		case flag.IsSecret:
+			c.notes = append(c.notes, "Add --"+name+", whose value is not printed.")
+		default:
+			c.add(name, given[name])
+		}
+	}
 }
 
 // formatFlagValue formats a decoded JSON value as a flag value. It returns "" for null.
@@ -115,7 +163,9 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 		}
 	}
 	note(c.etcdEndpoints == "", "Set ETCD_ENDPOINTS to the URLs of your etcd.")
-	note(r.RequiresPassword, "Marathon requires a password. Add user:password@ to --takeover_from, and give Stadion "+
+	hasToken := rehearsal.Takeover.TokenFile != ""
+	note(hasToken, tokenNote)
+	note(r.RequiresPassword && !hasToken, "Marathon requires a password. Add user:password@ to --takeover_from, and give Stadion "+
 		"the same users with --http_credentials_file.")
 	note(r.ZooKeeper.Redacted || rehearsal.IsSet("zk"), "Add --zk with Marathon's ZooKeeper URL, including its "+
 		"credentials.")
@@ -125,11 +175,12 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 		"--mesos_authentication_principal.")
 	note(rehearsal.IsSet("mesos_authentication_secret"), "Add the Mesos secret with --mesos_authentication_secret_file.")
 	note(os.Getenv("LIBPROCESS_SSL_ENABLED") != "", "Give the servers the same LIBPROCESS_SSL_* variables as this command.")
-	note(true, unreportedFlagsNote)
+	c.notes = append(c.notes, rehearsal.Warnings()...)
+	note(true, unreportedFlagsNote(r.Info.Version))
 }
 
 // args returns the arguments that come from Marathon's configuration.
-func (c *serverCommand) args() []string { return slices.Concat(c.flags...) }
+func (c *serverCommand) args() []string { return slices.Concat(c.flags[:c.inherited]...) }
 
 func (c *serverCommand) print(out io.Writer) {
 	endpoints := `"$ETCD_ENDPOINTS"`

@@ -51,3 +51,25 @@ Note: Marathon's --master contains credentials.`
 		t.Errorf("a server rejects the command: %v", err)
 	}
 }
+
+func TestServerCommandForAnOldMarathon(t *testing.T) {
+	rehearsal, err := flags.Rehearse.Parse([]string{"--secrets_dir", "/secrets", "--http_credentials", "user:hunter2",
+		"--reporter_graphite", "tcp://graphite:2003"}, []string{"MARATHON_CMD_MESOS_USER=www"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	info := importer.Info{Version: "1.4.13", Raw: []byte(`{"marathon_config": {"mesos_user": "root", "features": ["gpu_resources"]}}`)}
+	command, err := newServerCommand(&takeover.Rehearsal{Info: info}, rehearsal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var printed strings.Builder
+	command.print(&printed)
+	for phrase, want := range map[string]bool{"--secrets_dir /secrets": true, "--mesos_user www": true, "--metrics_statsd": true,
+		"--disable_maintenance_mode": true, "--gpu_scheduling_behavior unrestricted": true, "--default_accepted_resource_roles": true,
+		"--accepted_resource_roles_default_behavior": false, "hunter2": false} {
+		if strings.Contains(printed.String(), phrase) != want {
+			t.Errorf("the output contains %q: %v, want %v:\n%s", phrase, !want, want, &printed)
+		}
+	}
+}

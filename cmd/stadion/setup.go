@@ -5,11 +5,13 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/term"
@@ -17,12 +19,16 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
+	"stadion/cmd/stadion/takeover"
 	"stadion/cmd/stadion/version"
 	"stadion/offers/mesos"
 )
 
 // exitSetupFailed is the exit code of "stadion setup" and "stadion takeover start" after any failure except an invalid flag.
 const exitSetupFailed = 1
+
+// joinRehearsalTimeout is shorter than the timeout of the step of setup that runs the rehearsal.
+const joinRehearsalTimeout = 2 * time.Minute
 
 // withSetupExitCode gives an error the code exitSetupFailed, unless it already has a code.
 func withSetupExitCode(err error) error {
@@ -45,6 +51,7 @@ func runSetup(ctx context.Context, f *flags.Values) error {
 	o := setup.Options{Token: f.String("join"), HasGateway: f.Bool("gateway"),
 		IsGatewayOnly: f.Bool("gateway_only"), IsDryRun: f.Bool("dry_run"), ServerFlags: serverFlags, Out: os.Stdout,
 		Version: version.String(), Inspect: func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) }}
+	o.Rehearse = rehearseOnJoin
 	if f.IsSet("restore") {
 		if f.IsSet("join") || f.IsSet("takeover_from") {
 			return exitWith(exitFlag, "--restore cannot be used with --join or --takeover_from, which get the state from elsewhere")
@@ -112,20 +119,50 @@ func inspectKubernetes(ctx context.Context, f *flags.Values) error {
 	return nil
 }
 
-// inspectMarathon rehearses the takeover, and applies Marathon's settings to the flags that the operator has not set.
-func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, error) {
+// rehearseServer rehearses the takeover that a server with the given flags would perform.
+func rehearseServer(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Rehearsal, *serverCommand, error) {
 	given := f.Given()
 	given["from"] = f.Takeover.URL
 	given["from_ca_file"] = f.HTTP.LeaderCAs
 	rehearsalFlags, err := flags.Rehearse.Parse(nil, nil)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	err = setKnownFlags(rehearsalFlags, flags.Rehearse, given)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	r, command, err := rehearse(ctx, rehearsalFlags)
+	return rehearse(ctx, rehearsalFlags, out)
+}
+
+// rehearseOnJoin returns an error if a joining server could not run the health checks or read the secrets of Marathon's apps.
+// An outage of Marathon causes only a warning, so that it cannot prevent the repair of a cluster.
+func rehearseOnJoin(ctx context.Context, settings installation.Environment) error {
+	f, err := flags.Server.Parse(nil, settings.List())
+	for key, value := range settings {
+		if !strings.HasPrefix(key, "MARATHON_") {
+			err = errors.Join(err, os.Setenv(key, value))
+		}
+	}
+	if err == nil {
+		_, err = secretOptions(f, zap.NewNop())
+	}
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, joinRehearsalTimeout)
+	defer cancel()
+	r, _, err := rehearseServer(ctx, f, io.Discard)
+	if err != nil {
+		fmt.Println("  Warning: the health checks could not be run from this machine:", err)
+		return nil
+	}
+	return r.MachineErr()
+}
+
+// inspectMarathon rehearses the takeover, and applies Marathon's settings to the flags that the operator has not set.
+func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, error) {
+	r, command, err := rehearseServer(ctx, f, os.Stdout)
 	_, isUnknownCA := errors.AsType[x509.UnknownAuthorityError](err)
 	if isUnknownCA {
 		return nil, fmt.Errorf("%w; pass the CA of Marathon's certificate as --ssl_ca_file", err)
@@ -141,7 +178,12 @@ func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, err
 	if err != nil {
 		return nil, err
 	}
-	fmt.Printf("The rehearsal found no problems.\n%s\n\n", unreportedFlagsNote)
+	notes := append(f.Warnings(), unreportedFlagsNote(r.Info.Version),
+		"After setup, add flags to "+installation.SettingsFile+" as MARATHON_<NAME>=value.")
+	if f.Takeover.TokenFile != "" {
+		notes = append(notes, tokenNote)
+	}
+	fmt.Printf("The rehearsal found no problems.\n%s\n\n", strings.Join(notes, "\n"))
 	marathon := &setup.Marathon{Flags: inherited.Given(), RequiresPassword: r.RequiresPassword, ForwardsHTTPS: r.ForwardsHTTPS}
 	return marathon, f.SetDefaults(marathon.Flags)
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 
 	"github.com/spf13/cobra"
+	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
@@ -16,6 +18,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/store"
 	"stadion/leader"
+	"stadion/offers"
 	"stadion/offers/mesos"
 )
 
@@ -38,6 +41,10 @@ func takeoverOptions(f *flags.Values, host string) (takeover.Options, error) {
 	var err error
 	o.Mesos, err = mesosConfig(f, host, nil)
 	return o, err
+}
+
+func launchSettings(f *flags.Values, cfg offers.Config, secrets server.Secrets) takeover.LaunchSettings {
+	return takeover.LaunchSettings{Offers: cfg, User: mesosUser(f), Providers: secrets.Providers()}
 }
 
 // masterAccess returns the settings with which a server, a rehearsal, a revert or an import connects to the Mesos master
@@ -72,7 +79,7 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 	if f.String("from") == "" {
 		return exitWith(exitFlag, "flag --from is required; set it to the URL of Marathon")
 	}
-	r, command, err := rehearse(ctx, f)
+	r, command, err := rehearse(ctx, f, os.Stdout)
 	if err != nil {
 		return err
 	}
@@ -87,13 +94,13 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 
 // rehearse reads Marathon with the flags of a rehearsal, and prints the summary and the comparison of the responses. It
 // returns the result and the server command that would take over.
-func rehearse(ctx context.Context, f *flags.Values) (*takeover.Rehearsal, *serverCommand, error) {
+func rehearse(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Rehearsal, *serverCommand, error) {
 	master, err := masterAccess(f, f.String("master"))
 	if err != nil {
 		return nil, nil, err
 	}
 	r, err := takeover.Rehearse(ctx, takeover.Source{URL: f.String("from"), CAFile: f.String("from_ca_file"),
-		ZooKeeper: f.String("zk")}, master)
+		TokenFile: f.Takeover.TokenFile, ZooKeeper: f.String("zk")}, master)
 	if err != nil {
 		return nil, nil, server.TakeoverError(err)
 	}
@@ -109,13 +116,42 @@ func rehearse(ctx context.Context, f *flags.Values) (*takeover.Rehearsal, *serve
 	if err != nil {
 		return nil, nil, err
 	}
-	fmt.Printf("Marathon %s, framework %s\n\n", r.Info.Version, r.Info.FrameworkID)
+	err = verifyRehearsal(ctx, r, f, serverFlags.Given())
+	if err != nil {
+		return nil, nil, err
+	}
+	fmt.Fprintf(out, "Marathon %s, framework %s\n\n", r.Info.Version, r.Info.FrameworkID)
 	r.IsVerbose = f.Bool("verbose")
-	r.PrintSummary(os.Stdout)
-	if err := r.PrintComparison(ctx, os.Stdout, o.API); err != nil {
+	r.PrintSummary(out)
+	if err := r.PrintComparison(ctx, out, o.API); err != nil {
 		return nil, nil, server.TakeoverError(err)
 	}
 	return r, command, nil
+}
+
+// verifyRehearsal verifies the launches of a server that has the flags of the rehearsal, and otherwise the inherited ones.
+func verifyRehearsal(ctx context.Context, r *takeover.Rehearsal, f *flags.Values, inherited map[string]string) error {
+	err := f.SetDefaults(inherited)
+	if err != nil {
+		return err
+	}
+	m, err := machineConfig(f)
+	if err != nil {
+		return err
+	}
+	secrets, err := secretOptions(f, zap.NewNop())
+	if err != nil {
+		return err
+	}
+	if policy := m.Offers.Secrets; policy != nil && policy.Default == "" {
+		if len(secrets.Providers()) > 1 {
+			return exitWith(exitFlag, "--secrets_provider is required with several providers; set it to file or vault")
+		}
+		policy.Default = policy.Providers[0]
+	}
+	f.Takeover.Launch = launchSettings(f, m.Offers, secrets)
+	r.Verify(ctx, f.Takeover)
+	return ctx.Err()
 }
 
 // checkRehearsal prints the problems that would stop the takeover, and returns an error if there are any.
@@ -165,7 +201,8 @@ func revertTakeover(ctx context.Context, f *flags.Values, onlyCancel bool) error
 		return func() { _ = term.Resign(context.WithoutCancel(ctx)) }, err
 	}
 	return server.TakeoverError(takeover.Revert(ctx, takeover.RevertOptions{
-		Source: takeover.Source{URL: f.String("to"), CAFile: f.String("to_ca_file"), ZooKeeper: f.ZooKeeperURL},
-		Store:  state, Campaign: campaign, Confirm: confirm, HandBack: cluster.HandBack, IsManaged: isManaged, OnlyCancel: onlyCancel,
+		Source: takeover.Source{URL: f.String("to"), CAFile: f.String("to_ca_file"), ZooKeeper: f.ZooKeeperURL,
+			TokenFile: f.Takeover.TokenFile},
+		Store: state, Campaign: campaign, Confirm: confirm, HandBack: cluster.HandBack, IsManaged: isManaged, OnlyCancel: onlyCancel,
 		Mesos: master, DryRun: f.Bool("dry_run"), Force: f.Bool("force"), Out: os.Stdout}))
 }

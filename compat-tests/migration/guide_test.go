@@ -186,7 +186,7 @@ func TestGuideImportAndRestore(t *testing.T) {
 	g := c.openGuide("Import and restore", old.URL)
 
 	if out := g.run("stadion import"); strings.Contains(out, "not taken over") ||
-		!strings.Contains(out, " 5 apps, 2 pods, 7 tasks") {
+		!strings.Contains(out, " 5 apps, 2 pods, 7 tasks") || !strings.Contains(out, "--mesos_authentication_principal "+principal) {
 		t.Errorf("the import prints %s", out)
 	}
 	marathon.Stop()

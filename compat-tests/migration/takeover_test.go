@@ -34,6 +34,7 @@ func TestTakeover(t *testing.T) {
 		{"guide", newVersion, "", testGuideTakeOver},
 		{"killed_at_each_step", newVersion, "", testKilledAtEachStep},
 		{"killed_at_each_step_1.4", oldVersion, "", testKilledAtEachStep},
+		{"differences", newVersion, "", testDifferencesStopTheTakeover},
 		{"concurrent_changes", newVersion, "", testConcurrentChanges},
 		{"unfinished_1.4", oldVersion, "", testUnfinishedTakeover},
 		{"revert_with_losses", newVersion, "", testRevertWithLosses},
@@ -68,6 +69,19 @@ func (c *cluster) prepareTakeover() (m *marathon, args []string, address string)
 	m.Must(http.MethodPost, "/v2/apps", sleeper("/first", 1, nil))
 	awaitIdle(c.T, m.API)
 	return m, c.serverArgs(port, "--takeover_from", "http://"+m.address), fmt.Sprint("127.0.0.1:", port)
+}
+
+func testDifferencesStopTheTakeover(c *cluster) {
+	m, args, address := c.prepareTakeover()
+	before := c.processes(1)
+	args = append(args, "--env_vars_prefix", "NEW_")
+	c.expectExit(exitFlag, append(args, "--takeover_accept", "launch:env.PORT0"), "[launch:env.HOST] /first")
+	if c.fence() != "" {
+		c.Fatal("Marathon was fenced off despite a difference")
+	}
+	harness.Start(c, append(args, "--takeover_accept", "launch")...).Ready()
+	c.awaitLeader(m.API, address)
+	c.expectNoRestart(m.API, before, 1)
 }
 
 // killAfter runs a server until it kills itself after the given step of the takeover.

@@ -29,6 +29,19 @@ func (m *Machine) appFor(i *core.Instance) (*core.App, bool) {
 	return a, ok
 }
 
+// HealthProbe returns the probe for the health check with index n of a running instance.
+func HealthProbe(app *core.App, i *core.Instance, n int) Probe {
+	hc := &app.HealthChecks[n]
+	host, port := observed.ProbeAddress(app, i, hc.PortIndex, hc.Port)
+	p := Probe{Instance: i.ID, Task: i.Tasks[0].ID, Check: n, Protocol: hc.Protocol, Host: host, Port: port,
+		IntervalMs: int64(hc.IntervalSeconds) * 1000, TimeoutMs: int64(hc.TimeoutSeconds) * 1000,
+		Ignore1xx: hc.IgnoreHTTP1xx != nil && *hc.IgnoreHTTP1xx}
+	if hc.Path != nil {
+		p.Path = *hc.Path
+	}
+	return p
+}
+
 // startProbes starts the health and readiness checks that the server runs against a running instance.
 func (m *Machine) startProbes(i *core.Instance) {
 	app, ok := m.appFor(i)
@@ -43,13 +56,7 @@ func (m *Machine) startProbes(i *core.Instance) {
 		if !hc.IsRunByServer() || m.activeProbes[key] {
 			continue
 		}
-		host, port := observed.ProbeAddress(app, i, hc.PortIndex, hc.Port)
-		p := Probe{Instance: i.ID, Task: i.Tasks[0].ID, Check: n, Protocol: hc.Protocol, Host: host, Port: port,
-			IntervalMs: int64(hc.IntervalSeconds) * 1000, TimeoutMs: int64(hc.TimeoutSeconds) * 1000,
-			Ignore1xx: hc.IgnoreHTTP1xx != nil && *hc.IgnoreHTTP1xx}
-		if hc.Path != nil {
-			p.Path = *hc.Path
-		}
+		p := HealthProbe(app, i, n)
 		p.InitialDelayMs = min(p.IntervalMs, firstProbeMs)
 		// For an instance that was already running, as after a failover, spread the first probes over the interval.
 		if m.now.Sub(i.ActiveSince) > ms(p.IntervalMs) && p.IntervalMs > 0 {

@@ -32,6 +32,7 @@ type Options struct {
 	// Token returns the API token, session token or ID token to send with a request. It takes precedence over a
 	// password. See StaticToken and TokenFromFile.
 	Token         func() (string, error)
+	TokenPrefix   string // precedes the token in the Authorization header; default: "Bearer "
 	CAFile        string // PEM file with CAs to trust in addition to the system's CAs
 	UserAgent     string // default: Go's user agent
 	CompatVersion string // value of CompatVersionHeader; default: the cluster's version
@@ -53,6 +54,7 @@ type Client struct {
 	current        atomic.Uint32 // index of the server to try first, modulo len(servers)
 	user, password string
 	token          func() (string, error)
+	tokenPrefix    string
 	userAgent      string
 	compatVersion  string
 	http           *http.Client
@@ -68,7 +70,8 @@ func New(urls []string, opts Options) (*Client, error) {
 		return nil, errors.New("no server URL specified")
 	}
 	c := &Client{user: opts.User, password: opts.Password, token: opts.Token, userAgent: opts.UserAgent, http: opts.HTTP,
-		idleTimeout: cmp.Or(opts.StreamTimeout, defaultIdleTimeout), compatVersion: opts.CompatVersion}
+		idleTimeout: cmp.Or(opts.StreamTimeout, defaultIdleTimeout), compatVersion: opts.CompatVersion,
+		tokenPrefix: cmp.Or(opts.TokenPrefix, "Bearer ")}
 	if len(urls) == 1 && strings.HasPrefix(urls[0], "file://") {
 		c.serverFile = strings.TrimPrefix(urls[0], "file://")
 		var err error
@@ -79,6 +82,9 @@ func New(urls []string, opts Options) (*Client, error) {
 	}
 	for _, rawURL := range urls {
 		u, err := url.Parse(strings.TrimSuffix(rawURL, "/"))
+		if strings.Contains(rawURL, "@") && (err != nil || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@")) {
+			return nil, errors.New("invalid server URL: percent-encode special characters in the password, such as %23 for #")
+		}
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 			// Do not quote the URL, because it may contain a password.
 			return nil, errors.New("invalid server URL: expected http(s)://host:port")
@@ -243,7 +249,7 @@ func (c *Client) authenticate(req *http.Request) error {
 		if err != nil {
 			return err
 		}
-		req.Header.Set("Authorization", "Bearer "+token)
+		req.Header.Set("Authorization", c.tokenPrefix+token)
 	case c.user != "" || c.password != "":
 		req.SetBasicAuth(c.user, c.password)
 	}

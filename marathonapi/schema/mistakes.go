@@ -47,6 +47,9 @@ type Warning struct {
 type Mistakes struct {
 	// Warnings describes the unknown fields and misleading values, ordered by line. It has at most maxMistakes entries.
 	Warnings []Warning
+	// UnknownFields lists the paths of all unknown fields, including comments, without list indexes. It has at most
+	// maxMistakes entries.
+	UnknownFields []string
 
 	kind       Kind
 	location   *Location
@@ -137,7 +140,12 @@ func (m *Mistakes) checkObject(object map[string]any, f *Field, path []step, out
 	}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		at := append(slices.Clip(path), step{name: name})
-		switch known := f.Field(name); {
+		known := f.Field(name)
+		if known == nil && f.Values == nil && len(f.Fields) > 0 && len(m.UnknownFields) < maxMistakes {
+			names := slices.DeleteFunc(slices.Clone(at), func(s step) bool { return s.isIndex })
+			m.UnknownFields = append(m.UnknownFields, displayPath(names))
+		}
+		switch {
 		case known != nil:
 			m.checkValue(object[name], known, at, outer)
 		case f.Values != nil:

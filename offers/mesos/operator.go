@@ -1,6 +1,7 @@
 package mesos
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -85,7 +86,13 @@ func (e endpoint) get(ctx context.Context, path string, query url.Values, out an
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(data, out)
+	return json.Unmarshal(withoutInfinity(data), out)
+}
+
+// withoutInfinity turns the response of an unversioned endpoint into valid JSON. Mesos writes an unlimited resource limit
+// of a task as a bare Infinity.
+func withoutInfinity(data []byte) []byte {
+	return bytes.ReplaceAll(data, []byte(`":Infinity`), []byte(`":1e308`))
 }
 
 type protoMessage interface {

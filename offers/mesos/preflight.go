@@ -25,6 +25,7 @@ const credentialsHint = "set --mesos_authentication, --mesos_authentication_prin
 
 // masterResponse is a complete response from the leading master.
 type masterResponse struct {
+	scheme string
 	host   string
 	status int
 	body   []byte
@@ -84,7 +85,7 @@ func (c *client) followRedirects(ctx context.Context, method, address string, bo
 			return nil, fmt.Errorf("read the response of %s: %w", target.Host, err)
 		}
 		if resp.StatusCode != http.StatusTemporaryRedirect {
-			return &masterResponse{host: target.Host, status: resp.StatusCode, body: data}, nil
+			return &masterResponse{scheme: target.Scheme, host: target.Host, status: resp.StatusCode, body: data}, nil
 		}
 		leader, err := resolveRedirect(target, resp.Header.Get("Location"))
 		if err != nil {
@@ -111,7 +112,7 @@ func ReadMaster(ctx context.Context, cfg Config, path string) ([]byte, error) {
 	if res.status != http.StatusOK {
 		return nil, res.err()
 	}
-	return res.body, nil
+	return withoutInfinity(res.body), nil
 }
 
 // CheckFramework returns an error if the master would not let this configuration act as an existing framework. It does

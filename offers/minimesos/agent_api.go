@@ -78,21 +78,29 @@ func (n *node) handleCall(call *api.Call) (*api.Response, httpResult) {
 	return nil, httpResult{http.StatusNotImplemented, "The call " + call.Type.String() + " is not supported"}
 }
 
-// listExecutors returns the IDs of the executors that have a task or are still exiting.
+// listExecutors returns the executors that have a task or are still exiting. An exiting executor has only its IDs.
 func (n *node) listExecutors() *api.Response_GetExecutors {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	keys := maps.Clone(n.exitingCommandExecutors)
 	maps.Copy(keys, n.exitingDefaultExecutors)
+	infos := map[taskKey]mesos.ExecutorInfo{}
 	for key, t := range n.tasks {
 		if t.executor != nil {
 			key.task = t.executor.ExecutorID.Value
+			infos[key] = *t.executor
+		} else { // A command executor inherits these fields from its task.
+			command := &mesos.CommandInfo{URIs: t.info.Command.GetURIs(), Environment: t.info.Command.GetEnvironment()}
+			infos[key] = mesos.ExecutorInfo{Command: command, Container: t.info.Container, Labels: t.info.Labels,
+				Discovery: t.info.Discovery}
 		}
 		keys[key] = true
 	}
 	list := &api.Response_GetExecutors{}
 	for key := range keys {
-		info := mesos.ExecutorInfo{ExecutorID: mesos.ExecutorID{Value: key.task}, FrameworkID: &mesos.FrameworkID{Value: key.framework}}
+		info := infos[key]
+		info.ExecutorID = mesos.ExecutorID{Value: key.task}
+		info.FrameworkID = &mesos.FrameworkID{Value: key.framework}
 		list.Executors = append(list.Executors, api.Response_GetExecutors_Executor{ExecutorInfo: info})
 	}
 	return list

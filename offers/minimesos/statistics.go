@@ -131,7 +131,7 @@ func (n *node) runningExecutors(timestamp float64) ([]*executorEntry, map[taskKe
 	return entries, byTask
 }
 
-// listenForSimulatedAgents serves /monitor/statistics for all simulated agents. The agents share one port, because
+// listenForSimulatedAgents serves the statistics and the API of all simulated agents. The agents share one port, because
 // there may be more agents than file descriptors. As in mesos-local, each agent has its own process name, such as
 // slave(2), and the request path starts with that name.
 func (c *Cluster) listenForSimulatedAgents() error {
@@ -145,13 +145,18 @@ func (c *Cluster) listenForSimulatedAgents() error {
 		byProcess[n.process] = n
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("/{process}/monitor/statistics", func(w http.ResponseWriter, r *http.Request) {
-		if n := byProcess[r.PathValue("process")]; n != nil {
-			n.handleStatistics(w, r)
-		} else {
-			notFound(w, r)
-		}
-	})
+	for path, handle := range map[string]func(*node, http.ResponseWriter, *http.Request){
+		"/monitor/statistics": (*node).handleStatistics,
+		"/api/v1":             (*node).handleV1,
+	} {
+		mux.HandleFunc("/{process}"+path, func(w http.ResponseWriter, r *http.Request) {
+			if n := byProcess[r.PathValue("process")]; n != nil {
+				handle(n, w, r)
+			} else {
+				notFound(w, r)
+			}
+		})
+	}
 	c.simulatedAgents = &http.Server{Handler: RejectBrowserRequests(mux), ReadHeaderTimeout: time.Minute}
 	go func() {
 		if err := c.simulatedAgents.Serve(l); !errors.Is(err, http.ErrServerClosed) {

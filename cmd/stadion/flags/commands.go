@@ -62,7 +62,7 @@ var Backup = define(func(s *Settings) Command {
 // Import describes stadion import.
 var Import = define(func(s *Settings) Command {
 	return Command{Name: "import", Operand: "FILE", Summary: "Save a running Marathon's state as a backup file",
-		Groups: []Group{importFlags, masterCredentialFlags(s)}}
+		Groups: []Group{importFlags, marathonCredentialFlags(s), masterCredentialFlags(s)}}
 })
 
 // Restore describes the form of stadion restore that connects to etcd.
@@ -77,16 +77,24 @@ var Restore = define(func(s *Settings) Command {
 		}}
 })
 
-// Rehearse describes stadion takeover rehearse.
+// Rehearse describes stadion takeover rehearse. It accepts the flags of the server, because they affect the launches.
 var Rehearse = define(func(s *Settings) Command {
-	return Command{Name: "takeover rehearse", Summary: "Check a takeover without changing anything",
-		Groups: []Group{rehearseFlags, masterCredentialFlags(s)}}
+	c := Command{Name: "takeover rehearse", Summary: "Check a takeover without changing anything",
+		Groups: []Group{rehearseFlags, marathonCredentialFlags(s), masterCredentialFlags(s)}}
+	own := c.Flags()
+	for _, group := range serverGroups(s) {
+		group.Flags = slices.DeleteFunc(slices.Clone(group.Flags), func(f Flag) bool {
+			return slices.ContainsFunc(own, func(o Flag) bool { return o.Name == f.Name })
+		})
+		c.ServerGroups = append(c.ServerGroups, group)
+	}
+	return c
 })
 
 // Revert describes stadion takeover revert.
 var Revert = define(func(s *Settings) Command {
 	return Command{Name: "takeover revert", Summary: "Hand the cluster back to Marathon",
-		Groups: []Group{revertFlags, masterCredentialFlags(s), etcdClientFlags(s, "etcd_lease_ttl")}}
+		Groups: []Group{revertFlags, marathonCredentialFlags(s), masterCredentialFlags(s), etcdClientFlags(s, "etcd_lease_ttl")}}
 })
 
 // ExportKubernetes describes stadion export kubernetes. It includes the server's flags that control how apps are

@@ -143,6 +143,7 @@ func (v *Values) parseEnvironment(environ []string) error {
 	for _, variable := range environ {
 		key, value, _ := strings.Cut(variable, "=")
 		name, hasPrefix := strings.CutPrefix(key, "MARATHON_")
+		name = strings.TrimPrefix(name, "CMD_") // Marathon 1.4 reads MARATHON_CMD_<NAME>.
 		f := v.set.Lookup(strings.ToLower(name))
 		if !hasPrefix || strings.HasPrefix(name, "APP_") {
 			continue

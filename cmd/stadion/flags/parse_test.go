@@ -75,14 +75,18 @@ func TestInvalidNumbers(t *testing.T) {
 	}
 }
 
-// TestMarathonsFlags checks that every Marathon 1.11 flag is accepted on the command line and as MARATHON_<NAME>. A
+// TestMarathonsFlags checks that every flag of Marathon 1.4 to 1.11 is accepted on the command line and as MARATHON_<NAME>. A
 // flag that behaves differently produces a warning.
 func TestMarathonsFlags(t *testing.T) {
 	list, err := os.ReadFile("testdata/marathon-1.11-flags.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range strings.Fields(string(list)) {
+	older, err := os.ReadFile("testdata/marathon-older-flags.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range strings.Fields(string(list) + "\n" + string(older)) {
 		f, isKnown := Server.Lookup(strings.TrimPrefix(name, disablePrefix))
 		if !isKnown {
 			t.Errorf("Lookup(%q) found no flag", name)

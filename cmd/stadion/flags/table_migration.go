@@ -5,13 +5,26 @@ func takeoverFlags(s *Settings) Group {
 		StringVar(&s.Takeover.URL, "takeover_from", "",
 			"URL of a running Marathon to take over, as http(s)://[user:password@]host:port. Ignored after the "+
 				"takeover").Secret().Common(),
-		BoolVar(&s.Takeover.Force, "takeover_force", false, "Take over even if a task, definition or change would be lost"),
+		BoolVar(&s.Takeover.Force, "takeover_force", false,
+			"Take over despite all differences, and even if a task or definition would be lost"),
+		ListVar(&s.Takeover.Accepted, "takeover_accept", "",
+			"Comma-separated differences from Marathon to accept, as the rehearsal names them, such as plugin:vault. "+
+				"The part before the colon accepts all differences of that kind"),
+		takeoverTokenFlag(s),
 		NegatedBoolVar(&s.Takeover.SkipIdentityCheck, "takeover_identity_check", true,
 			"Refuse to start if the role, principal or framework name differs from that of the Marathon that was "+
 				"replaced"),
 		NegatedBoolVar(&s.Takeover.SkipFenceUpdates, "takeover_fence_updates", true,
 			"Keep the node in Marathon's ZooKeeper pointing at the leader; disable this after retiring Marathon"),
 	}}
+}
+
+func takeoverTokenFlag(s *Settings) Flag {
+	return StringVar(&s.Takeover.TokenFile, "takeover_token_file", "", "File with the DC/OS authentication token to send to Marathon")
+}
+
+func marathonCredentialFlags(s *Settings) Group {
+	return Group{Name: "Marathon credentials", Flags: []Flag{takeoverTokenFlag(s)}}
 }
 
 var rehearseFlags = Group{Name: "Rehearsal", Flags: []Flag{

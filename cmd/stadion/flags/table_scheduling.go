@@ -26,8 +26,8 @@ func appFlags(s *Settings) Group {
 		IntVar(&s.Machine.MaxRunningDeployments, "max_running_deployments", 100,
 			"Maximum number of concurrent deployments. Additional deployments are rejected with status 403"),
 		StringVar(&s.Machine.Offers.GPUBehavior, "gpu_scheduling_behavior", "restricted",
-			"Whether agents with GPUs are kept for tasks that need GPUs (restricted) or run any task (unrestricted)").
-			Keyword().OneOf("restricted", "unrestricted"),
+			"Whether agents with GPUs are kept for tasks that need GPUs (restricted) or run any task (unrestricted or undefined)").
+			Keyword().OneOf("restricted", "unrestricted", "undefined"),
 		BoolVar(&s.Machine.Offers.MaintenanceMode, "maintenance_mode", true,
 			"Decline offers from agents that are in a maintenance window"),
 		SecondsVar(&s.Machine.Offers.DrainingSeconds, "draining_seconds", 0,

@@ -24,7 +24,7 @@ var Setup = define(func(s *Settings) Command {
 				f.Help = "URL of the Marathon to replace, as http(s)://[user:password@]host:port. The takeover waits for " +
 					`"stadion takeover start"`
 				first.Flags = append(first.Flags, f)
-			case slices.Contains([]string{"master", "kubeconfig"}, f.Name):
+			case slices.Contains([]string{"master", "kubeconfig", "takeover_accept", "takeover_token_file"}, f.Name):
 				first.Flags = append(first.Flags, f)
 			default:
 				rest.Flags = append(rest.Flags, f)

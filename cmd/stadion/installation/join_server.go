@@ -67,6 +67,8 @@ type JoinResponse struct {
 	IsMember bool `json:"isMember"`
 	// Listeners holds the settings that select the ports of a server.
 	Listeners Environment `json:"listeners"`
+	// ReplacesMarathon is true if the cluster was set up for a takeover.
+	ReplacesMarathon bool `json:"replacesMarathon"`
 	// NeedsOwnCertificate is true if the responding server uses a certificate of the operator for its API.
 	NeedsOwnCertificate bool     `json:"needsOwnCertificate"`
 	SharedFiles         []string `json:"sharedFiles"` // base names
@@ -196,6 +198,12 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 		return response, err
 	}
 	response.NeedsOwnCertificate = settings.Flag("ssl_cert_file") != CertificateFile
+	response.ReplacesMarathon = settings.Flag("takeover_from") != ""
+	// The joining machine does not get this machine's own settings.
+	settings, err = c.Layout.ReadEnvironment(PackageEnvFile, SettingsFile)
+	if err != nil {
+		return response, err
+	}
 	response.Listeners = Environment{}
 	for _, flag := range []string{"http", "http_port", "https_port", "metronome_port", "chronos_port"} {
 		if settings.Flag(flag) != "" {

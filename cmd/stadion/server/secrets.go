@@ -32,12 +32,8 @@ type Secrets struct {
 	Stale   time.Duration
 }
 
-// newSecretCache returns the term's cache of secret values, or nil if no provider is configured.
-func (t *term) newSecretCache() *secrets.Cache {
-	o, policy := t.opts.Secrets, t.opts.Machine.Offers.Secrets
-	if policy == nil {
-		return nil
-	}
+// Providers returns the configured providers whose values the server reads, by name.
+func (o Secrets) Providers() map[string]secrets.Provider {
 	providers := make(map[string]secrets.Provider)
 	if o.Dir != "" {
 		providers[offers.ProviderFile] = secrets.Files(o.Dir)
@@ -45,7 +41,16 @@ func (t *term) newSecretCache() *secrets.Cache {
 	if o.Vault != nil {
 		providers[offers.ProviderVault] = o.Vault
 	}
-	return secrets.NewCache(secrets.Config{Providers: providers, Refresh: o.Refresh, Stale: o.Stale, Log: t.log,
+	return providers
+}
+
+// newSecretCache returns the term's cache of secret values, or nil if no provider is configured.
+func (t *term) newSecretCache() *secrets.Cache {
+	o, policy := t.opts.Secrets, t.opts.Machine.Offers.Secrets
+	if policy == nil {
+		return nil
+	}
+	return secrets.NewCache(secrets.Config{Providers: o.Providers(), Refresh: o.Refresh, Stale: o.Stale, Log: t.log,
 		InUse:  func() iter.Seq[offers.SecretSource] { return slices.Values(sourcesInUse(t.loop.Snapshot(), policy)) },
 		Report: func(r machine.SecretReport) { t.loop.Post(r) },
 		CountRead: func(hasFailed bool) {

@@ -46,7 +46,7 @@ func (r *run) planUsers(marathon *Marathon) error {
 		}
 	}
 	source, err := url.Parse(r.ServerFlags["takeover_from"])
-	if err == nil && marathon != nil && marathon.RequiresPassword {
+	if err == nil && marathon != nil && marathon.RequiresPassword && source.User != nil {
 		password, _ = source.User.Password()
 		users, err = withUser(users, source.User.Username(), password)
 		if err != nil {

@@ -129,6 +129,24 @@ func (r *run) checkPorts(ctx context.Context) error {
 	return nil
 }
 
+// avoidTakenPort sets a flag in values to the next free port if the port in the settings is in use, as it is on Marathon's
+// machines. It does not change a port that the operator has chosen.
+func (r *run) avoidTakenPort(values map[string]string, flag string, settings installation.Environment) {
+	wanted, err := strconv.Atoi(flagValue(flags.Server, settings, flag))
+	if err != nil || r.ServerFlags[flag] != "" {
+		return
+	}
+	free := wanted
+	for isTaken("tcp", ":"+strconv.Itoa(free)) {
+		free++
+	}
+	if free != wanted {
+		values[flag] = strconv.Itoa(free)
+		fmt.Fprintf(r.Out, "Port %d is in use, so the server gets --%s %d. Marathon's machines must be able to reach that port.\n",
+			wanted, flag, free)
+	}
+}
+
 func isTaken(network, address string) bool {
 	if network == "udp" {
 		socket, err := net.ListenPacket(network, address)

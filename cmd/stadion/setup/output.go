@@ -111,6 +111,9 @@ func (r *run) printLogin(d installation.Directory) {
 		login += " --ca-file FILE" // The operator has added a private CA.
 	}
 	fmt.Fprintf(r.Out, "  Log in    %s\n", login)
+	if r.Layout.Has(installation.TakeoverHoldFile) {
+		fmt.Fprintln(r.Out, "            The URL and the login work only after the takeover.")
+	}
 }
 
 // printWeaknesses names the settings that are less secure than those of a new cluster, and how to tighten them.

@@ -116,6 +116,13 @@ func (r *run) startServer(ctx context.Context) error {
 			return err
 		}
 	}
+	if isOnHold && !r.machine.IsComplete && !r.machine.IsFounder {
+		fmt.Fprintln(r.Out, "  Rehearsing the health checks and the secrets from this machine.")
+		err = r.Rehearse(ctx, r.settings)
+		if err != nil {
+			return err
+		}
+	}
 	if r.Layout.Has(installation.TakeoverHoldFile) {
 		fmt.Fprintln(r.Out, "  The server waits until you confirm the takeover.")
 		return installation.Systemctl(ctx, "enable", installation.ServerUnit)

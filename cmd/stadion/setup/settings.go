@@ -91,6 +91,10 @@ func (r *run) planMachineSettings() (installation.Environment, error) {
 			return nil, fmt.Errorf("--ssl_cert_file and --ssl_key_file: %w", err)
 		}
 	}
+	if r.join != nil && r.join.cluster.ReplacesMarathon && servesHTTP(r.join.cluster.Listeners) &&
+		!r.Layout.Has(installation.MachineEnvFile) {
+		r.avoidTakenPort(values, "http_port", r.join.cluster.Listeners)
+	}
 	maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
 	local := environmentOf(values)
 	header := "# Settings of this machine's server. They take precedence over " + installation.SettingsFile + ".\n"
@@ -182,6 +186,10 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 		}
 		maps.Copy(values, withoutFlags(marathon.Flags, mergedFlags))
 		values["http"] = fmt.Sprint(!marathon.ForwardsHTTPS)
+		r.avoidTakenPort(values, "https_port", r.settings)
+		if !marathon.ForwardsHTTPS {
+			r.avoidTakenPort(values, "http_port", r.settings)
+		}
 	} else if r.ServerFlags["master"] != "" {
 		values["mesos_authentication_principal"] = "stadion" // Persistent volumes require a principal.
 	}

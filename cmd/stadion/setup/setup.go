@@ -35,9 +35,11 @@ type Options struct {
 	ServerFlags map[string]string
 	// Inspect checks the engines before the first machine is changed. It returns the Marathon to replace, or nil.
 	Inspect func(ctx context.Context) (*Marathon, error)
-	Restore *Restore // nil if the cluster starts empty
-	Version string   // of this binary
-	Out     io.Writer
+	// Rehearse checks that a server which joins before a takeover could look after Marathon's tasks.
+	Rehearse func(ctx context.Context, settings installation.Environment) error
+	Restore  *Restore // nil if the cluster starts empty
+	Version  string   // of this binary
+	Out      io.Writer
 }
 
 // Marathon describes the Marathon that the cluster will replace.

@@ -16,9 +16,6 @@ import (
 	"stadion/marathonapi"
 )
 
-// maxShownValue is the number of characters of a differing value that a rehearsal prints.
-const maxShownValue = 80
-
 // PrintComparison prints the fields in which Marathon's responses differ from Stadion's. Stadion's responses are
 // computed for a server with the given configuration, immediately after the takeover. Unless r.IsVerbose, it only
 // counts the fields.
@@ -176,13 +173,19 @@ func idOf(v any) string {
 	return id
 }
 
+// formatValue describes a decoded JSON value. It hides strings and the contents of objects and lists, which may be secret.
 func formatValue(v any) string {
-	if _, isAbsent := v.(absent); isAbsent {
+	switch v.(type) {
+	case absent:
 		return "no value"
+	case nil:
+		return "null"
+	case string:
+		return "a string"
+	case []any:
+		return "a list"
+	case map[string]any:
+		return "an object"
 	}
-	encoded, _ := json.Marshal(v) // cannot fail, because v was decoded from JSON
-	if text := []rune(string(encoded)); len(text) > maxShownValue {
-		return string(text[:maxShownValue]) + "…"
-	}
-	return string(encoded)
+	return fmt.Sprint(v)
 }

@@ -142,7 +142,7 @@ type marathonSnapshot struct {
 // readSnapshot builds a state from the responses of Marathon and of the given Mesos master. The configured principal is
 // used for reservations.
 func (s Source) readSnapshot(ctx context.Context, master mesos.Config) (*marathonSnapshot, error) {
-	fetcher, err := importer.NewFetcher(importer.Options{From: s.URL, CAFile: s.CAFile, Mesos: master,
+	fetcher, err := importer.NewFetcher(importer.Options{From: s.URL, CAFile: s.CAFile, TokenFile: s.TokenFile, Mesos: master,
 		Principal: master.Framework.Principal})
 	if err != nil {
 		return nil, RejectedError{err}

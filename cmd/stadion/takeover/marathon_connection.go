@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"stadion/cmd/stadion/takeover/importer"
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
 	"stadion/marathonapi/client"
@@ -22,6 +23,7 @@ import (
 type Source struct {
 	URL       string // http(s)://[user:password@]host:port of any Marathon server or of a load balancer
 	CAFile    string // PEM file with additional CAs
+	TokenFile string // file with a DC/OS token, which is sent instead of a password
 	ZooKeeper string // overrides the zk:// URL in Marathon's /v2/info, where credentials are masked
 }
 
@@ -62,7 +64,7 @@ func (i marathonInfo) forwardingScheme() string {
 
 // newClient returns a client for the given URL with the source's credentials and CAs.
 func (s Source) newClient(address string) (*client.Client, error) {
-	o := client.Options{CAFile: s.CAFile, IsInCluster: true}
+	o := importer.ClientOptions(s.CAFile, s.TokenFile)
 	if u, err := url.Parse(s.URL); err == nil && u.User != nil {
 		o.User = u.User.Username()
 		o.Password, _ = u.User.Password()
@@ -115,7 +117,7 @@ func getInfo(ctx context.Context, marathon *client.Client) (info marathonInfo, e
 	switch err = marathon.Get(ctx, "/v2/info", &info); {
 	case isDenied(err):
 		return info, rejectf("Marathon denied GET /v2/info: %w; put the user and password of an administrator into "+
-			"the URL", err)
+			"the URL, or a valid DC/OS token into --takeover_token_file", err)
 	case err != nil:
 		return info, fmt.Errorf("read Marathon's /v2/info: %w", err)
 	}

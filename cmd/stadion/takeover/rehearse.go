@@ -28,13 +28,16 @@ type Rehearsal struct {
 	ForwardsHTTPS bool
 	// ZooKeeper is Marathon's ZooKeeper URL. Its Redacted field is true if Marathon uses credentials.
 	ZooKeeper latch.URL
-	// Problems joins the errors for all problems that would stop the takeover. It is nil if there are none.
-	Problems error
 	// IsVerbose makes the print methods list every object and every difference. The caller sets it.
 	IsVerbose bool
 
-	snapshot *marathonSnapshot
-	marathon *client.Client
+	snapshot  *marathonSnapshot
+	marathon  *client.Client
+	master    mesos.Config
+	obstacles error   // problems that the operator cannot accept
+	risks     error   // losses, which only --takeover_force accepts
+	options   Options // set by Verify
+	verdict   verdict
 }
 
 // Rehearse reads Marathon, Mesos and ZooKeeper, and runs those checks of a takeover that do not depend on the server's
@@ -56,11 +59,27 @@ func Rehearse(ctx context.Context, s Source, master mesos.Config) (*Rehearsal, e
 		return nil, err
 	}
 	r := &Rehearsal{Info: snapshot.report.Info, Identity: snapshot.identity, ForwardsHTTPS: info.forwardingScheme() == "https",
-		snapshot: snapshot, marathon: marathon}
-	r.Problems = errors.Join(checkMesos(ctx, master, info.FrameworkID), rehearseFence(ctx, s, info), snapshot.risks(info))
+		snapshot: snapshot, marathon: marathon, master: master, risks: snapshot.risks(info)}
+	r.obstacles = errors.Join(checkMesos(ctx, master, info.FrameworkID), rehearseFence(ctx, s, info))
 	r.ZooKeeper, _ = latch.ParseURL(info.ZooKeeper.URL) // rehearseFence reports an invalid URL
 	r.RequiresPassword, err = s.requiresPassword(ctx)
 	return r, err
+}
+
+// Verify checks the secrets, the next launch and the health checks of every app, as a server with the given options would on
+// this machine. It uses only the options Launch, Accepted and Force. The print methods report the result.
+func (r *Rehearsal) Verify(ctx context.Context, o Options) {
+	r.options = o
+	r.verdict = *r.snapshot.verify(ctx, r.marathon, r.master, o.Launch)
+}
+
+// MachineErr returns an error if Verify has found problems that may be specific to this machine and that are not accepted.
+func (r *Rehearsal) MachineErr() error {
+	open, _ := r.snapshot.findings(&r.verdict, append([]string{"plugin", "field", "unsupported", "launch"}, r.options.Accepted...))
+	if r.options.Force {
+		return nil
+	}
+	return findingsError(open)
 }
 
 // WithoutMasterCredentials returns a master's address without the user and password. Marathon masks them, and the
@@ -90,14 +109,14 @@ func rehearseFence(ctx context.Context, s Source, info marathonInfo) error {
 }
 
 // maxSummaryLines is the number of entries of each list that a rehearsal prints unless all details are requested.
-const maxSummaryLines = 10
+const maxSummaryLines = 25
 
 // shorten returns the first lines of a list and a line that counts the others. It returns all lines if r.IsVerbose.
 func (r *Rehearsal) shorten(lines []string) []string {
 	if r.IsVerbose || len(lines) <= maxSummaryLines+1 {
 		return lines
 	}
-	rest := fmt.Sprintf("… and %d more; add --verbose to list them", len(lines)-maxSummaryLines)
+	rest := fmt.Sprintf("… and %d more; add --verbose to \"stadion takeover rehearse\" to list them", len(lines)-maxSummaryLines)
 	return append(slices.Clone(lines[:maxSummaryLines]), rest)
 }
 
@@ -117,7 +136,10 @@ func (r *Rehearsal) PrintSummary(out io.Writer) {
 	} else {
 		fmt.Fprintln(out, "Add --verbose to list them.")
 	}
-	fmt.Fprintln(out)
+	fmt.Fprintf(out, "\nCompared the next launch of %d of %s with Marathon's tasks, and ran %s from this machine.\n\n",
+		r.verdict.launches, format.Count(report.CountKept(importer.KindApp), "app"), format.Count(r.verdict.probes, "health check"))
+	r.printSection(out, "Could not verify", r.verdict.unverified.Describe(r.IsVerbose))
+	r.printSection(out, "Unreachable tasks", report.Forgotten)
 	var deployments []string
 	for _, item := range report.Items {
 		if item.Kind == importer.KindDeployment && item.Outcome == importer.Kept {
@@ -130,12 +152,27 @@ func (r *Rehearsal) PrintSummary(out io.Writer) {
 
 // PrintProblems prints the problems that would stop the takeover, and returns their number.
 func (r *Rehearsal) PrintProblems(out io.Writer) int {
-	if r.Problems == nil {
-		return 0
+	open, accepted := r.snapshot.findings(&r.verdict, r.options.Accepted)
+	problems := linesOf(r.obstacles)
+	acceptable := append(linesOf(r.risks), open.Describe(r.IsVerbose)...)
+	if r.options.Force {
+		r.printSection(out, "Accepted with --takeover_force", acceptable)
+	} else {
+		problems = append(problems, acceptable...)
 	}
-	lines := strings.Split(r.Problems.Error(), "\n")
-	r.printSection(out, "Problems", lines)
-	return len(lines)
+	r.printSection(out, "Accepted with --takeover_accept", accepted.Describe(r.IsVerbose))
+	r.printSection(out, "Problems", problems)
+	if len(open) > 0 && !r.options.Force {
+		fmt.Fprintf(out, "%s\n\n", acceptAdvice(open))
+	}
+	return len(problems)
+}
+
+func linesOf(err error) []string {
+	if err == nil {
+		return nil
+	}
+	return strings.Split(err.Error(), "\n")
 }
 
 func (r *Rehearsal) printSection(out io.Writer, heading string, lines []string) {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
@@ -16,15 +15,14 @@ import (
 	"stadion/offers/mesos"
 )
 
-// serveRecording starts a Marathon that gives the responses of a recording, and returns its URL.
-func serveRecording(t *testing.T, name string) string {
+func readRecording(t *testing.T, name string) *estate {
 	t.Helper()
 	file, err := os.Open("../../../compat-tests/recorded/takeover/" + name + ".json.gz")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	var recording struct{ Answers map[string]json.RawMessage }
+	var recording estate
 	text, err := gzip.NewReader(file)
 	if err == nil {
 		err = json.NewDecoder(text).Decode(&recording)
@@ -32,19 +30,13 @@ func serveRecording(t *testing.T, name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if body, ok := recording.Answers[r.URL.Path]; ok {
-			_, _ = w.Write(body)
-		} else {
-			http.NotFound(w, r)
-		}
-	}))
-	t.Cleanup(server.Close)
-	return server.URL
+	return &recording
 }
 
 func TestRehearsalShowsHealthyAppsAndPodsAsHealthy(t *testing.T) {
-	url := serveRecording(t, "1.11-processes")
+	server := httptest.NewServer(readRecording(t, "1.11-processes"))
+	defer server.Close()
+	url := server.URL
 	// The invalid ZooKeeper URL spares the test the connection timeout.
 	r, err := Rehearse(t.Context(), Source{URL: url, ZooKeeper: "none"}, mesos.Config{Master: url})
 	if err != nil {
@@ -55,7 +47,7 @@ func TestRehearsalShowsHealthyAppsAndPodsAsHealthy(t *testing.T) {
 	if err := r.PrintComparison(t.Context(), &out, marathonapi.Config{}); err != nil {
 		t.Fatal(err)
 	}
-	if got := out.String(); !strings.Contains(got, "GET /v2/apps: identical") || strings.Contains(got, "DEGRADED") {
+	if got := out.String(); !strings.Contains(got, "GET /v2/apps: identical") || strings.Contains(got, "[].status (") {
 		t.Errorf("the comparison reports a loss of health:\n%s", got)
 	}
 }
@@ -67,7 +59,7 @@ func TestRehearsalOfALargeClusterIsShort(t *testing.T) {
 		id := fmt.Sprint("/app-", n)
 		report.Items = append(report.Items, importer.Item{Kind: importer.KindApp, ID: id, Outcome: importer.Kept})
 		report.Warnings = append(report.Warnings, "warning about "+id)
-		r.Problems = errors.Join(r.Problems, errors.New("problem with "+id))
+		r.risks = errors.Join(r.risks, errors.New("problem with "+id))
 	}
 	output := func() string {
 		var out strings.Builder
@@ -76,8 +68,8 @@ func TestRehearsalOfALargeClusterIsShort(t *testing.T) {
 		return out.String()
 	}
 	got := output()
-	if strings.Count(got, "\n") > 40 || !strings.Contains(got, " apps") || !strings.Contains(got, "problem with /app-0") ||
-		!strings.Contains(got, "990 more; add --verbose") {
+	if strings.Count(got, "\n") > 70 || !strings.Contains(got, " apps") || !strings.Contains(got, "problem with /app-0") ||
+		!strings.Contains(got, "975 more; add --verbose") {
 		t.Errorf("the summary is\n%s", got)
 	}
 	r.IsVerbose = true

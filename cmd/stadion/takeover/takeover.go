@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -21,6 +22,7 @@ const (
 	subscribeTimeout = 30 * time.Second // how long to wait for Mesos to confirm the first subscription
 	exitTimeout      = 2 * time.Minute  // how long to wait for Marathon's leader to exit
 	removeTimeout    = 20 * time.Second // how long to try to remove the fence after a failure
+	maxSnapshotAge   = 5 * time.Second  // Marathon is read again if the verification takes longer
 	pollInterval     = 100 * time.Millisecond
 )
 
@@ -45,6 +47,8 @@ type Options struct {
 	// Source describes how to reach Marathon. Its URL is empty if the server does not start a takeover.
 	Source
 	Force             bool     // accept the risks that the checks report
+	Accepted          []string // names and kinds of the findings that the operator accepts
+	Launch            LaunchSettings
 	Identity          Identity // this server's framework name, role and principal
 	SkipIdentityCheck bool
 	SkipFenceUpdates  bool // do not connect to ZooKeeper after the takeover
@@ -95,6 +99,7 @@ type takeover struct {
 	server          Server
 	options         Options
 	hasReadMarathon bool
+	verdict         *verdict // nil until an attempt has verified the launches
 }
 
 // attempt makes one attempt at the takeover. If the fence of a pending takeover is in place, it continues that
@@ -179,6 +184,14 @@ func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info
 	}
 	t.hasReadMarathon = true
 	t.server.AfterStep(stepRead)
+	// Only the first attempt verifies, because a busy Marathon would change during every verification.
+	if t.verdict == nil {
+		started := time.Now()
+		t.verdict = snapshot.verify(ctx, marathon, t.options.Mesos, t.options.Launch)
+		if time.Since(started) > maxSnapshotAge {
+			return t.storeState(ctx, marathon, info, e, pending)
+		}
+	}
 	// Look for concurrent changes first, because they could make t.check report spurious problems.
 	if err := checkUnchanged(); err != nil {
 		return nil, err
@@ -207,14 +220,18 @@ func (t *takeover) check(ctx context.Context, info marathonInfo, snapshot *marat
 	if err := snapshot.identity.check(t.options.Identity); err != nil && !t.options.SkipIdentityCheck {
 		return err
 	}
-	for _, warning := range snapshot.report.Warnings {
+	for _, warning := range slices.Concat(snapshot.report.Warnings, snapshot.report.Forgotten) {
 		t.server.Log.Warn("takeover warning", zap.String("warning", warning))
 	}
 	requiresPassword, err := t.options.requiresPassword(ctx)
 	if err != nil {
 		return err
 	}
-	risks := snapshot.risks(info)
+	for _, line := range t.verdict.unverified.Describe(false) {
+		t.server.Log.Warn("not verified before the takeover", zap.String("subject", line))
+	}
+	open, _ := snapshot.findings(t.verdict, t.options.Accepted)
+	risks := errors.Join(snapshot.risks(info), findingsError(open))
 	switch {
 	case requiresPassword && !t.server.RequiresPassword:
 		risks = errors.Join(risks, errors.New("unlike Marathon, this server would accept requests without a "+

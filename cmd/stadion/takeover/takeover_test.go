@@ -78,9 +78,9 @@ func TestCompareJSON(t *testing.T) {
 		[]byte(`{"apps":[{"id":"/a","cmd":null,"ports":[1,2]},{"id":"/b","cmd":null,"env":{}},{"id":"/c"}]}`),
 		[]byte(`{"apps":[{"id":"/b","env":[]},{"id":"/a","ports":[1,3]}]}`))
 	want := []string{
-		`.apps[] (1): /c has {"id":"/c"} in Marathon and no value in Stadion`,
+		`.apps[] (1): /c has an object in Marathon and no value in Stadion`,
 		`.apps[].cmd (2): /a has null in Marathon and no value in Stadion`,
-		`.apps[].env (1): /b has {} in Marathon and [] in Stadion`,
+		`.apps[].env (1): /b has an object in Marathon and a list in Stadion`,
 		`.apps[].ports[] (1): /a has 2 in Marathon and 3 in Stadion`,
 	}
 	if err != nil || !slices.Equal(got, want) {

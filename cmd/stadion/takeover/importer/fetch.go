@@ -29,8 +29,9 @@ const (
 
 // Options configures a Fetcher.
 type Options struct {
-	From   string // URL of Marathon, http(s)://[user:password@]host:port
-	CAFile string // PEM file with additional CAs for Marathon's certificate
+	From      string // URL of Marathon, http(s)://[user:password@]host:port
+	CAFile    string // PEM file with additional CAs for Marathon's certificate
+	TokenFile string // file with a DC/OS token for Marathon
 	// Mesos holds the address, the credentials and the TLS settings with which the master is read. The default address
 	// is the URL in Marathon's /v2/info.
 	Mesos     mesos.Config
@@ -42,6 +43,7 @@ type Source struct {
 	Info, Groups, Tasks, Deployments []byte
 	Pods, PodStatuses                []byte // empty if this Marathon has no pod API
 	EventSubscriptions               []byte // empty unless this Marathon has event callbacks enabled
+	Plugins                          []byte // nil if /v2/plugins was not found
 	// Versions holds earlier definitions of each app and pod.
 	Versions map[core.PathID]map[core.Timestamp][]byte
 	// Trees holds the versions of the root group, oldest first.
@@ -64,9 +66,15 @@ type Fetcher struct {
 	marathon *client.Client
 }
 
+// ClientOptions returns the options of a client for Marathon. Both file names may be empty. The token is read for each
+// request, and is sent in the form that DC/OS requires.
+func ClientOptions(caFile, tokenFile string) client.Options {
+	return client.Options{CAFile: caFile, IsInCluster: true, Token: client.TokenFromFile(tokenFile), TokenPrefix: "token="}
+}
+
 // NewFetcher returns a Fetcher. It does not connect, so an error means that the options are invalid.
 func NewFetcher(o Options) (*Fetcher, error) {
-	marathon, err := client.New([]string{o.From}, client.Options{CAFile: o.CAFile, IsInCluster: true})
+	marathon, err := client.New([]string{o.From}, ClientOptions(o.CAFile, o.TokenFile))
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +109,7 @@ func (f *Fetcher) Fetch(ctx context.Context) (*Source, error) {
 	master := mesosMaster{config: f.options.Mesos, framework: info.FrameworkID}
 	master.config.Master = cmp.Or(master.config.Master, info.MesosURL)
 	// The error can be ignored, because master.view fails too if the problem persists.
-	before, _ := master.runningTasks(ctx)
+	before, _, _ := master.listTasks(ctx)
 	if err := f.fetchCurrent(ctx, src); err != nil {
 		return nil, err
 	}
@@ -119,6 +127,7 @@ func (f *Fetcher) fetchCurrent(ctx context.Context, src *Source) (err error) {
 		required bool
 	}{
 		{"/v2/info", &src.Info, true},
+		{"/v2/plugins", &src.Plugins, false},
 		{"/v2/deployments", &src.Deployments, true},
 		{"/v2/groups?embed=group.groups&embed=group.apps", &src.Groups, true},
 		{"/v2/pods", &src.Pods, false},

@@ -90,6 +90,9 @@ func TestRecordedMarathonsLoseNothing(t *testing.T) {
 			if report.Err() != nil || report.CountKept(KindTask) != len(r.Mesos.Tasks) {
 				t.Errorf("%d of %d tasks are kept: %v", report.CountKept(KindTask), len(r.Mesos.Tasks), report.Err())
 			}
+			if len(report.Extensions) > 0 {
+				t.Errorf("an ordinary Marathon has the extensions %q", report.Extensions)
+			}
 			t.Log(strings.Join(report.Warnings, "\n"))
 			for spec := range st.SpecsBelow(core.Root) {
 				ref, versions := specRef{spec.SpecID(), spec.IsPod()}, 0

@@ -13,6 +13,7 @@ import (
 	"stadion/core/state"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/schema"
 )
 
 // Build creates a state from a source. It returns an error only if the source is unusable. Definitions and tasks that
@@ -21,7 +22,7 @@ func Build(src *Source) (*state.State, *Report, error) {
 	b := &builder{src: src, st: state.New(), report: &Report{}, agents: map[string]*core.AgentInfo{},
 		reportedTasks: map[core.TaskID]bool{}, groups: map[core.PathID]*core.Group{}}
 	for _, step := range []func() error{
-		b.readInfo, b.readGroups, b.readPods, b.finishTree, b.readAgents, b.readTasks,
+		b.readInfo, b.readPlugins, b.readGroups, b.readPods, b.finishTree, b.readAgents, b.readTasks,
 		b.readPodStatuses, b.readDeployments,
 	} {
 		if err := step(); err != nil {
@@ -34,7 +35,9 @@ func Build(src *Source) (*state.State, *Report, error) {
 	}
 	b.reportUnlistedTasks()
 	b.acceptDeletions()
-	b.report.Warnings = append(b.report.Warnings, compat.Warnings(src.Info, src.EventSubscriptions, &b.st.View)...)
+	for _, warning := range compat.Warnings(src.Info, src.EventSubscriptions, &b.st.View) {
+		b.report.Unsupported.Add("unsupported:api", "", "%s", warning)
+	}
 	return b.st, b.report, nil
 }
 
@@ -79,10 +82,6 @@ func (b *builder) readInfo() error {
 	}
 	if b.src.Mesos != nil {
 		info.Principal = cmp.Or(b.src.Mesos.Principal, info.Principal)
-	}
-	if b.src.Principal == "" && info.Principal != "" {
-		b.warn("Marathon registered with the principal %s; start the server with "+
-			"--mesos_authentication_principal %[1]s, or Mesos rejects it", info.Principal)
 	}
 	info.Principal = cmp.Or(b.src.Principal, info.Principal)
 	b.report.Info, b.report.CompatVersion = info, b.compatVersion(info.Version)
@@ -140,6 +139,7 @@ func (b *builder) readGroups() error {
 	if err := decode("/v2/groups", b.src.Groups, &root); err != nil {
 		return err
 	}
+	b.reportUnknownFields(schema.Group, b.src.Groups)
 	for _, g := range root.flatten() {
 		b.newestVersion = max(b.newestVersion, g.Version)
 		b.groups[g.ID] = g.group()
@@ -149,6 +149,7 @@ func (b *builder) readGroups() error {
 		}
 		for _, data := range g.Apps {
 			b.addSpec(KindApp, data)
+			b.reportUnknownFields(schema.App, data)
 		}
 	}
 	return nil
@@ -164,6 +165,7 @@ func (b *builder) readPods() error {
 	}
 	for _, data := range list {
 		b.addSpec(KindPod, data)
+		b.reportUnknownFields(schema.Pod, data)
 	}
 	return nil
 }
@@ -213,26 +215,26 @@ func (b *builder) addSpec(kind Kind, data []byte) {
 		b.warn("%s %s is imported unchanged, although a new %[1]s like it would be rejected: %[3]s", kind, raw.ID,
 			describeError(def.Violations))
 	}
-	b.warnAboutPatterns(kind, def.Spec)
+	b.reportPatterns(def.Spec)
 	if len(raw.StoreURLs) > 0 {
-		b.warn("app %s uses storeUrls, which Stadion does not support; add these URLs to fetch before a task is "+
-			"relaunched: %s", raw.ID, strings.Join(raw.StoreURLs, " "))
+		b.report.Unsupported.Add("unsupported:storeUrls", def.Spec.SpecID(), "Stadion does not support storeUrls; "+
+			"add these URLs to fetch before a task is relaunched")
 	}
 	b.st.PutSpec(def.Spec)
 	b.newestVersion = max(b.newestVersion, def.Spec.SpecVersion())
 	b.addItem(Item{Kind: kind, ID: string(def.Spec.SpecID()), Outcome: Kept})
 }
 
-// warnAboutPatterns warns about each LIKE or UNLIKE pattern of a spec that Stadion cannot compile.
-func (b *builder) warnAboutPatterns(kind Kind, spec core.RunSpec) {
+// reportPatterns reports each LIKE or UNLIKE pattern of a spec that Stadion cannot compile.
+func (b *builder) reportPatterns(spec core.RunSpec) {
 	constraints := slices.Clone(spec.PlacementConstraints())
 	for _, v := range core.PersistentVolumes(spec) {
 		constraints = append(constraints, v.Constraints...)
 	}
 	for _, c := range constraints {
 		if c.HasPattern() && errors.Is(new(core.PatternBudget).Add(c.Value), core.ErrInvalidPattern) {
-			b.warn("%s %s has the pattern %s, which Stadion does not support; its tasks keep running, but no new "+
-				"task can be placed until you change the constraint", kind, spec.SpecID(), c.Value)
+			b.report.Unsupported.Add("unsupported:pattern", spec.SpecID(), "Stadion does not support the pattern %s; "+
+				"the tasks keep running, but no new task can be placed until you change the constraint", c.Value)
 		}
 	}
 }

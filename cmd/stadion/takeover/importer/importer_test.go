@@ -245,19 +245,16 @@ func TestCompatVersionFollowsMarathon(t *testing.T) {
 }
 
 // Mesos rejects a framework that subscribes again with another principal.
-func TestWarnsAboutPrincipalThatWasNotGiven(t *testing.T) { // UP3
-	for name, c := range map[string]struct {
-		given, master, info string
-		warned              bool
-	}{
-		"given": {"p", "p", "p", false}, "none": {"", "", "", false},
-		"from the master": {"", "p", "", true}, "from Marathon": {"", "", "p", true},
+func TestPrincipalIsFound(t *testing.T) { // UP3
+	for name, c := range map[string]struct{ given, master, info, want string }{
+		"given": {"p", "q", "r", "p"}, "none": {"", "", "", ""},
+		"from the master": {"", "q", "r", "q"}, "from Marathon": {"", "", "r", "r"},
 	} {
 		src := newSource(`"marathon_config":{`, `"marathon_config":{"mesos_authentication_principal":"`+c.info+`",`)
 		src.Principal, src.Mesos.Principal = c.given, c.master
 		_, report := mustBuild(t, src)
-		if c.warned != strings.Contains(fmt.Sprint(report.Warnings), "--mesos_authentication_principal p") {
-			t.Errorf("%s: warnings %q", name, report.Warnings)
+		if report.Info.Principal != c.want {
+			t.Errorf("%s: the principal is %q, want %q", name, report.Info.Principal, c.want)
 		}
 	}
 }

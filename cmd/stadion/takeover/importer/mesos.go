@@ -16,6 +16,8 @@ type MesosView struct {
 	// Running holds the tasks that were running on Mesos both before and after Marathon's task list was fetched.
 	// Marathon's list should therefore contain all of these tasks.
 	Running map[core.TaskID]bool
+	// Unreachable lists the tasks whose agents have lost contact with the master.
+	Unreachable []core.TaskID
 }
 
 // mesosMaster queries the master about one framework.
@@ -25,9 +27,9 @@ type mesosMaster struct {
 }
 
 // view returns the master's view of the framework. If runningBefore is not nil, it must be an earlier result of
-// runningTasks. The view then includes only the tasks that were running at both times.
+// listTasks. The view then includes only the tasks that were running at both times.
 func (m mesosMaster) view(ctx context.Context, runningBefore map[core.TaskID]bool) (*MesosView, error) {
-	running, err := m.runningTasks(ctx)
+	running, unreachable, err := m.listTasks(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +40,7 @@ func (m mesosMaster) view(ctx context.Context, runningBefore map[core.TaskID]boo
 	if err != nil {
 		return nil, err
 	}
-	return &MesosView{Principal: m.principal(ctx), Agents: agents, Running: running}, nil
+	return &MesosView{Principal: m.principal(ctx), Agents: agents, Running: running, Unreachable: unreachable}, nil
 }
 
 // get requests a path and decodes the response.
@@ -66,8 +68,8 @@ func (m mesosMaster) principal(ctx context.Context) string {
 	return ""
 }
 
-// runningTasks returns the framework's staging, starting and running tasks.
-func (m mesosMaster) runningTasks(ctx context.Context) (map[core.TaskID]bool, error) {
+// listTasks returns the framework's staging, starting and running tasks, and its unreachable tasks.
+func (m mesosMaster) listTasks(ctx context.Context) (running map[core.TaskID]bool, unreachable []core.TaskID, err error) {
 	var list struct {
 		Tasks []struct {
 			ID        core.TaskID    `json:"id"`
@@ -78,14 +80,17 @@ func (m mesosMaster) runningTasks(ctx context.Context) (map[core.TaskID]bool, er
 	const all = "1000000" // overrides the master's default limit of 100 tasks
 	path := "/master/tasks?limit=" + all + "&framework_id=" + url.QueryEscape(m.framework)
 	if err := m.get(ctx, path, &list); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	running := map[core.TaskID]bool{}
+	running = map[core.TaskID]bool{}
 	for _, t := range list.Tasks {
-		if t.Framework == m.framework &&
-			(t.State == core.TaskRunning || t.State == core.TaskStarting || t.State == core.TaskStaging) {
+		switch {
+		case t.Framework != m.framework:
+		case t.State == core.TaskRunning || t.State == core.TaskStarting || t.State == core.TaskStaging:
 			running[t.ID] = true
+		case t.State == core.TaskUnreachable:
+			unreachable = append(unreachable, t.ID)
 		}
 	}
-	return running, nil
+	return running, unreachable, nil
 }

@@ -178,11 +178,18 @@ func (b *builder) reportUnlistedTasks() {
 			"tasks: %v", b.src.MesosErr)
 		return
 	}
+	for _, id := range b.src.Mesos.Unreachable {
+		if !b.reportedTasks[id] && !b.src.Mesos.Running[id] {
+			b.report.Forgotten = append(b.report.Forgotten, fmt.Sprintf("task %s is unreachable, and Marathon has forgotten it; "+
+				"if its agent returns, it keeps running as an unknown task until you kill it", id))
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(b.src.Mesos.Running)) {
 		if !b.reportedTasks[id] {
 			name, _ := core.ParseTaskID(id)
 			b.reportUnmanaged(id, name.Spec, "",
-				errors.New("it runs on Mesos, but Marathon does not list it; use an account that may view every app"))
+				errors.New("it runs on Mesos, but Marathon does not list it; use an account that may view every app, "+
+					"or try again if the task is just starting"))
 		}
 	}
 }

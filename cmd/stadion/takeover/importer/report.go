@@ -18,6 +18,7 @@ type Info struct {
 	FrameworkID   string
 	FrameworkName string
 	Role          string // --mesos_role; empty if it was not set
+	User          string // default user of tasks; empty if Marathon does not report it
 	// Principal is the first value found in the options, on the Mesos master or in /v2/info. It is empty if none of
 	// them names a principal.
 	Principal string
@@ -40,6 +41,7 @@ func parseInfo(data []byte) (Info, error) {
 		Config      struct {
 			Name      string `json:"framework_name"`
 			Role      string `json:"mesos_role"`
+			User      string `json:"mesos_user"`
 			Principal string `json:"mesos_authentication_principal"`
 			MesosURL  string `json:"mesos_leader_ui_url"`
 			Network   string `json:"default_network_name"`
@@ -52,7 +54,7 @@ func parseInfo(data []byte) (Info, error) {
 	}
 	c := info.Config
 	return Info{Raw: data, Version: info.Version, FrameworkID: info.FrameworkID, FrameworkName: c.Name, Role: c.Role,
-		Principal: c.Principal, MesosURL: strings.TrimPrefix(c.MesosURL, "http://"),
+		User: c.User, Principal: c.Principal, MesosURL: strings.TrimPrefix(c.MesosURL, "http://"),
 		defaultNetwork: c.Network, bridgeName: c.Bridge,
 		firstServicePort: cmp.Or(c.PortMin, defaultFirstServicePort)}, nil
 }
@@ -117,6 +119,12 @@ type Report struct {
 	// MesosErr is the reason why the Mesos master could not be read, or nil.
 	MesosErr error
 	Warnings []string
+	// Extensions lists the plugins and the unknown fields. Callers must stop unless the operator accepts them.
+	Extensions Findings
+	// Unsupported lists the features of Marathon that are in use and that Stadion lacks.
+	Unsupported Findings
+	// Forgotten describes each unreachable task that Mesos knows and Marathon does not.
+	Forgotten []string
 }
 
 // CountKept returns the number of items of a kind that are kept.

@@ -17,16 +17,16 @@ func TestEventCallbacksCauseAWarning(t *testing.T) {
 	}
 	src.Info, src.EventSubscriptions = info, []byte(`{"callbackUrls":["http://subscriber/"]}`)
 	_, report := mustBuild(t, src)
-	if !slices.ContainsFunc(report.Warnings, func(w string) bool { return strings.Contains(w, "http://subscriber/") }) {
-		t.Errorf("no warning names the subscriber: %q", report.Warnings)
+	if !slices.ContainsFunc(report.Unsupported.Describe(true), func(w string) bool { return strings.Contains(w, "http://subscriber/") }) {
+		t.Errorf("no warning names the subscriber: %q", report.Unsupported.Describe(true))
 	}
 }
 
 func TestUnsupportedPatternCausesAWarning(t *testing.T) {
 	for pattern, want := range map[string]bool{`a\\h`: true, `(?!b)a.*`: false} {
 		_, report := mustBuild(t, newSource(`"cmd":`, `"constraints":[["hostname","LIKE","`+pattern+`"]],"cmd":`))
-		if got := strings.Contains(strings.Join(report.Warnings, "\n"), "no new task"); got != want {
-			t.Errorf("%s: got the warnings %q", pattern, report.Warnings)
+		if got := strings.Contains(strings.Join(report.Unsupported.Describe(true), "\n"), "no new task"); got != want {
+			t.Errorf("%s: got the warnings %q", pattern, report.Unsupported.Describe(true))
 		}
 	}
 }

@@ -1,0 +1,123 @@
+package importer
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/schema"
+)
+
+// Finding is a way in which Stadion would behave differently from Marathon, or a check that was not possible.
+type Finding struct {
+	// Name has the form KIND:SUBJECT, such as plugin:vault. The operator accepts a finding by its name or its kind.
+	Name    string
+	Message string        // the difference and its remedy, without values that may be secret
+	Specs   []core.PathID // the affected apps, pods and groups; may be empty
+}
+
+// Describe returns the finding as one line. Unless isVerbose is set, the line names only the first few specs.
+func (f Finding) Describe(isVerbose bool) string {
+	const maxSpecs = 5
+	var specs []string
+	for n, id := range f.Specs {
+		if n == maxSpecs && !isVerbose {
+			specs = append(specs, fmt.Sprintf("and %d more", len(f.Specs)-n))
+			break
+		}
+		specs = append(specs, string(id))
+	}
+	line := f.Message
+	if len(specs) > 0 {
+		line = strings.Join(specs, ", ") + ": " + line
+	}
+	if f.Name != "" {
+		line = "[" + f.Name + "] " + line
+	}
+	return line
+}
+
+// Findings is a list in which equal findings of several specs share an entry.
+type Findings []Finding
+
+// unsafeInName matches the characters that would need quoting in a list of names on a command line.
+var unsafeInName = regexp.MustCompile(`[^\w:./-]`)
+
+// Add records a finding. The name and the spec may be empty.
+func (list *Findings) Add(name string, spec core.PathID, format string, args ...any) {
+	added := Finding{Name: unsafeInName.ReplaceAllString(name, "_"), Message: fmt.Sprintf(format, args...)}
+	n := slices.IndexFunc(*list, func(f Finding) bool { return f.Name == added.Name && f.Message == added.Message })
+	if n < 0 {
+		n = len(*list)
+		*list = append(*list, added)
+	}
+	f := &(*list)[n]
+	if spec != "" && !slices.Contains(f.Specs, spec) {
+		f.Specs = append(f.Specs, spec)
+	}
+}
+
+// Describe returns one line per finding.
+func (list Findings) Describe(isVerbose bool) (lines []string) {
+	for _, f := range list {
+		lines = append(lines, f.Describe(isVerbose))
+	}
+	return lines
+}
+
+// pluginRemedies holds the advice for each package of Marathon's plugin interfaces.
+var pluginRemedies = map[string]string{
+	"auth":       "give Stadion the same users and rules with --http_credentials_file or --oidc_issuer, and --http_permissions_file",
+	"task":       "put its changes to tasks into the definitions, and its secrets into --secrets_dir or --vault_path",
+	"scheduler":  "express its placement rules as constraints",
+	"validation": "enforce its rules in your pipelines or with --http_permissions_file",
+	"http":       "serve its endpoints from another program",
+}
+
+// readPlugins reports each of Marathon's plugins.
+func (b *builder) readPlugins() error {
+	if b.src.Plugins == nil {
+		return nil
+	}
+	var list struct {
+		Plugins []struct{ ID, Plugin, Implementation string }
+	}
+	err := decode("/v2/plugins", b.src.Plugins, &list)
+	for _, p := range list.Plugins {
+		kind, _, _ := strings.Cut(strings.TrimPrefix(p.Plugin, "mesosphere.marathon.plugin."), ".")
+		remedy, isKnown := pluginRemedies[kind]
+		if !isKnown {
+			remedy = "check that nothing depends on it"
+		}
+		b.report.Extensions.Add("plugin:"+p.ID, "", "Stadion does not run the plugin %s (%s); %s", p.ID, p.Implementation, remedy)
+	}
+	return err
+}
+
+// reportUnknownFields reports the fields of a definition that no release of Marathon has. For a group, it includes the
+// nested groups, but not the apps and pods.
+func (b *builder) reportUnknownFields(kind schema.Kind, data []byte) {
+	var definition map[string]any
+	var head struct {
+		ID     core.PathID
+		Groups []json.RawMessage
+	}
+	// The callers report malformed definitions.
+	_ = json.Unmarshal(data, &definition)
+	_ = json.Unmarshal(data, &head)
+	if kind == schema.Group {
+		for _, child := range head.Groups {
+			b.reportUnknownFields(kind, child)
+		}
+		for _, name := range []string{"apps", "pods", "groups"} {
+			delete(definition, name)
+		}
+	}
+	for _, path := range schema.FindMistakes(kind, definition, nil).UnknownFields {
+		b.report.Extensions.Add("field:"+path, head.ID, "Stadion does not know the field %s and would drop it; "+
+			"this Marathon may be patched, so check that nothing depends on the field", path)
+	}
+}
