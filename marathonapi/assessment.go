@@ -101,7 +101,7 @@ func (r *request) assessedDefinitions(ids []core.PathID, target core.Engine) (de
 		}
 		d := assess.FromSpec(spec, inherited)
 		if spec.IsResident() {
-			d.Volumes = r.volumeState(spec.SpecID(), target)
+			d.HasNoData = !r.hasVolumesOutside(spec.SpecID(), target)
 		}
 		add(d, slices.ContainsFunc(ids, d.Path.IsWithin))
 	}
@@ -117,17 +117,12 @@ func (r *request) assessedDefinitions(ids []core.PathID, target core.Engine) (de
 	return definitions
 }
 
-// volumeState returns the state of the persistent volumes that an app or pod has outside the target engine.
-func (r *request) volumeState(id core.PathID, target core.Engine) assess.VolumeState {
-	state := assess.VolumesAbsent
+// hasVolumesOutside reports whether an app or pod has persistent volumes outside the target engine.
+func (r *request) hasVolumesOutside(id core.PathID, target core.Engine) bool {
 	for i := range r.snap.InstancesOf(id) {
-		switch {
-		case i.Reservation == nil || i.Agent == nil || i.Agent.Engine == target:
-		case i.Goal == core.GoalRunning:
-			return assess.VolumesInUse
-		default:
-			state = assess.VolumesIdle
+		if i.Reservation != nil && i.Agent != nil && i.Agent.Engine != target {
+			return true
 		}
 	}
-	return state
+	return false
 }

@@ -41,20 +41,10 @@ type Definition struct {
 	// IsHidden marks a definition with IsContext whose ID must not appear in the result.
 	IsHidden bool
 
-	Volumes   VolumeState      // applies to an app or pod with persistent volumes
+	HasNoData bool             // the app or pod is known to have no persistent volumes on Mesos
 	Objects   []inspect.Object // Secrets and volume claims that the specs use; nil if they were not looked up
 	Rejection string           // the reason that the API server rejected a dry run, or empty
 }
-
-// VolumeState describes the persistent volumes that an app or pod has on Mesos.
-type VolumeState int8
-
-// The states of persistent volumes. VolumesInUse is assumed if the instances are unknown.
-const (
-	VolumesInUse VolumeState = iota
-	VolumesIdle              // the instances that own the volumes are stopped
-	VolumesAbsent
-)
 
 // FromSpec returns the Definition of an app or pod.
 func FromSpec(spec core.RunSpec, groupDependencies []core.PathID) Definition {
@@ -176,6 +166,8 @@ func (env *Environment) assumptions() []string {
 	if !env.HasNodes {
 		list = append(list, "The cluster's nodes are unknown, so constraints, roles and resources were not matched.")
 	}
+	list = append(list, "Images were not pulled. An image that exists only on the Mesos agents cannot be checked; "+
+		"push it to a registry that the nodes can reach.")
 	for _, remark := range env.Remarks {
 		list = append(list, sanitize(remark))
 	}
@@ -214,8 +206,8 @@ func (e *entry) assess(env *Environment, g *graph) types.AssessedItem {
 		return severityRank[a.Severity] - severityRank[b.Severity]
 	})
 	item.Verdict = verdictOf(item.Findings)
-	e.needsVolumeMove = item.Verdict == types.CannotMove && !slices.ContainsFunc(item.Findings, func(f types.Finding) bool {
-		return f.Severity == blocker && f.Name != "persistent-volume"
+	e.needsVolumeMove = item.Verdict != types.CannotMove && slices.ContainsFunc(item.Findings, func(f types.Finding) bool {
+		return f.Name == "persistent-volume"
 	})
 	return item
 }

@@ -157,18 +157,15 @@ func checkRejection(in *inspection) {
 }
 
 func checkPersistentVolumes(in *inspection) {
-	if in.entry.Volumes == VolumesAbsent {
+	if in.entry.HasNoData {
 		return
 	}
-	severity, field := blocker, "container.volumes"
-	if in.entry.Volumes == VolumesIdle {
-		severity = attention
-	}
+	field := "container.volumes"
 	if in.spec.IsPod() {
 		field = "volumes"
 	}
 	for _, volume := range core.PersistentVolumes(in.spec) {
-		in.report(severity, field, fmt.Sprintf("The data of the persistent volume %s stays on its Mesos agent.", volume.Name),
+		in.report(attention, field, fmt.Sprintf("The data of the persistent volume %s stays on its Mesos agent.", volume.Name),
 			"Stop the app and run stadion volume move. See \"Move a stateful app to Kubernetes\" in the manual.")
 	}
 }

@@ -66,7 +66,7 @@ type entry struct {
 	calls, callers  []*entry // including dependencies; either list can contain duplicates
 	callersByKind   map[nameKind][]*entry
 	verdict         types.Verdict // empty until the entry has been assessed
-	needsVolumeMove bool          // its persistent volumes are its only blockers
+	needsVolumeMove bool          // it can move, but only by copying its persistent volumes
 }
 
 // graph holds all definitions, linked by the names that they use and by their dependencies.

@@ -32,7 +32,10 @@ var (
 	// nonHostSuffix matches the text after an assigned key, the scheme of a URL, or the user name in a URL.
 	nonHostSuffix = regexp.MustCompile(`^(=|://|(:[^\s/@,]{0,256})?@)`)
 	portSuffix    = regexp.MustCompile(`^:(\d{1,5}\b|\$)`)
-	hostVariable  = regexp.MustCompile(
+	// portAndPath matches the rest of host:8080/path, but not of a port with its protocol, such as dns:53/udp.
+	portAndPath  = regexp.MustCompile(`^:\d{2,5}/($|[^tu]|t[^c]|u[^d])`)
+	addressStart = regexp.MustCompile(`(^|[\s=,;"'@(])$`)
+	hostVariable = regexp.MustCompile(
 		`(host|hostname|addr|address|server|endpoint|url|uri|node|broker|peer|seed|upstream)(s|es)?$`)
 	// nonHostVariable matches variables whose value is often the name of a service without being its host name.
 	nonHostVariable = regexp.MustCompile(
@@ -83,15 +86,17 @@ var (
 	nonHostWords = strings.Fields("localhost any auto default false none null true")
 )
 
-// isShortHost reports whether the word is a host name without a domain, either in a URL or as the value of a variable
-// such as DB_HOST.
+// isShortHost reports whether the word is a host name without a domain, in a URL, in an address such as
+// host:8080/path, or as the value of a variable such as DB_HOST.
 func (w word) isShortHost() bool {
 	isContinued := strings.IndexAny(w.after, "${%`") == 0
 	if isContinued || !singleLabel.MatchString(w.name) || slices.Contains(nonHostWords, w.name) || !w.mayBeHost() {
 		return false
 	}
 	isValue := w.before == "" && w.after == portSuffix.FindString(w.after)
-	return urlStart.MatchString(w.before) ||
+	hasAddress := portAndPath.MatchString(w.after) && !strings.Contains(w.variable, "image") && addressStart.MatchString(w.before) ||
+		isValue && w.after != "" && hostVariable.MatchString(w.variable) && !strings.HasSuffix(w.variable, "virtual_host")
+	return urlStart.MatchString(w.before) || hasAddress ||
 		isValue && strings.HasSuffix(w.variable, "_host") && !strings.HasSuffix(w.variable, "virtual_host")
 }
 

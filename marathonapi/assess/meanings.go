@@ -4,7 +4,7 @@ package assess
 var meanings = map[string]string{
 	"invalid-definition":  "The file or definition is invalid.",
 	"unsupported":         "A setting has no equivalent in Kubernetes.",
-	"rejected-by-cluster": "A quota, policy or webhook rejected the dry run of the pod.",
+	"rejected-by-cluster": "A quota, policy or webhook rejected the dry run of one of its objects.",
 	"persistent-volume":   "The data stays on the Mesos agent until you copy it.",
 	"mesos-api":           "The program is a framework, or uses the Mesos masters, agents or their ZooKeeper.",
 	"docker-socket":       "The container mounts Docker's socket, files or client, or connects to the daemon on its agent.",

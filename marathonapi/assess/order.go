@@ -57,7 +57,9 @@ func (g *graph) proposeOrder() [][]string {
 	return slices.AppendSeq(order, slices.Chunk(sortedSet(stateful), waveSize))
 }
 
-func (e *entry) isMovable() bool { return !e.IsContext && e.verdict != types.CannotMove }
+func (e *entry) isMovable() bool {
+	return !e.IsContext && e.verdict != types.CannotMove && !e.needsVolumeMove
+}
 
 // ordering holds the state of Tarjan's algorithm. The algorithm finds the strongly connected components of the call
 // graph, and completes callees before their callers.
