@@ -147,6 +147,10 @@ func (h *healthCheck) ownReport(now time.Time) serverReport {
 	for _, file := range slices.Compact(slices.Sorted(slices.Values(h.opts.Certificates))) {
 		add(types.AlertCertificateExpiring, checkExpiry(file, now))
 	}
+	if h.listeners.isOpen {
+		add(types.AlertMachineProblem, "The API accepts requests from other machines without a password, so any task or pod can "+
+			"run commands on the cluster. Set --http_credentials_file, or set --http_address 127.0.0.1.")
+	}
 	if h.invalidFiles.Load() > 0 {
 		add(types.AlertServersDiffer, "A changed configuration file is invalid, so its previous contents are still in use. "+
 			"Correct the file that the server's log names.")

@@ -53,6 +53,7 @@ type Listeners struct {
 	scheme       string             // http, or https if plain HTTP is disabled
 	port         int                // the main port, which uses that scheme
 	exposedAddrs []string           // addresses that other machines can reach without a client certificate
+	isOpen       bool               // other machines can use the API without any credentials
 	files        []reloader         // certificate files to watch for changes
 	leaderTLS    func() *tls.Config // used by a standby to connect to the leader
 	servers      []*http.Server

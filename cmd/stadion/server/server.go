@@ -28,7 +28,8 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 		return err
 	}
 	defer access.close()
-	if len(l.exposedAddrs) > 0 && access.users.get() == nil && access.provider == nil {
+	l.isOpen = len(l.exposedAddrs) > 0 && access.users.get() == nil && access.provider == nil
+	if l.isOpen {
 		o.Log.Warn("listening without a password, so anyone who can connect can run commands on the cluster; "+
 			"set --http_credentials_file, or set --http_address 127.0.0.1 to allow only local connections",
 			zap.Strings("addresses", l.exposedAddrs))
