@@ -231,7 +231,7 @@ soak-processes: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./cluster -v -cluster.for $(RAGE) -timeout 24h
 
 # Tests disaster recovery on a real Kubernetes: a 10-minute outage of the API server, and restoring Stadion or Kubernetes
-# from an old backup. It also tests the deployment manifest, metrics-server, and a complete move from Mesos under traffic,
+# from an old backup. It also tests apps beside native workloads, metrics-server, and a complete move from Mesos under traffic,
 # up to the handover to plain Kubernetes, whose command and leader it also kills at each step.
 # It compares generated definitions, and those in the absolute path DEFINITIONS, between the engines.
 soak-kubernetes: build

@@ -26,3 +26,21 @@ type AvailabilityChanged struct {
 	TaskID       TaskID       `json:"taskId"` // first task of the launch
 	Availability Availability `json:"availability"`
 }
+
+// NotReadyStatus returns the status in which the engine reports that it sends no traffic to the instance, or nil if it
+// does not report that.
+func (i *Instance) NotReadyStatus() *TaskStatus {
+	for n := range i.Tasks {
+		s := i.Tasks[n].Status
+		if s != nil && s.Reason == ReasonNotReady {
+			return s
+		}
+	}
+	return nil
+}
+
+// Rejection describes a write that an engine keeps rejecting, other than the launch of a task.
+type Rejection struct {
+	Message    string // names the object and quotes the engine
+	IsBlocking bool   // instances on that engine cannot start or cannot receive traffic until the write succeeds
+}

@@ -71,6 +71,13 @@ type TaskStatus struct {
 // ReasonDeleting is the Reason of a TASK_KILLING status when the engine has durably accepted the deletion of the task.
 const ReasonDeleting = "TASK_DELETING"
 
+// ReasonNotReady is the status reason of a running task to which its engine sends no traffic. The message of such a status
+// starts with NotReadyPrefix, because Marathon's events have no field for the reason.
+const (
+	ReasonNotReady = "POD_NOT_READY"
+	NotReadyPrefix = "Kubernetes reports that the pod is not ready"
+)
+
 // Task is one task of an instance. An app instance has a single task, and a pod instance has one per container.
 type Task struct {
 	ID        TaskID

@@ -15,7 +15,7 @@ const (
 	StatusUnhealthy Status = "Unhealthy" // an instance fails its health check or is unreachable
 	StatusWaiting   Status = "Waiting"   // no agent can take an instance
 	StatusStalled   Status = "Stalled"   // the deployment has stopped making progress on this app or pod
-	StatusBlocked   Status = "Blocked"   // another app or a secret must become available first
+	StatusBlocked   Status = "Blocked"   // another app, a secret or the engine must allow it first
 	StatusPaused    Status = "Paused"    // a user has paused the deployment
 	StatusOutdated  Status = "Outdated"  // instances run an old version, and no deployment is replacing them
 	StatusCanary    Status = "Canary"    // the canaries are ready to promote

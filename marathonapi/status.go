@@ -169,6 +169,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 			c.Problems = append(c.Problems,
 				"Not connected to "+engine.Name.String()+", so its tasks cannot be started or stopped.")
 		}
+		c.Problems = append(c.Problems, rejectionProblems(r, conn.Rejections)...)
 		exposure := s.cfg.Offers.Secrets.CheckMesos(conn.Access)
 		if conn.Access != nil && exposure != "" {
 			c.Problems = append(c.Problems, format.Sentence(exposure))
@@ -237,4 +238,21 @@ func (s *clusterSamples) lastHour(snap *state.Snapshot, now core.Timestamp) []ty
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.list)
+}
+
+// rejectionProblems returns at most one sentence about the visible apps and pods whose objects an engine rejects.
+func rejectionProblems(r *request, rejections map[core.PathID][]core.Rejection) []string {
+	const maxListed = 3
+	var ids []string
+	for id := range rejections {
+		_, exists := r.snap.Spec(id)
+		if exists && r.mayView(id) {
+			ids = append(ids, string(id))
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	slices.Sort(ids)
+	return []string{"Kubernetes does not accept objects of " + format.List(ids, maxListed) + `. Run "stadion why ID" for its reason.`}
 }

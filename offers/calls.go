@@ -166,11 +166,18 @@ type StatusUpdate struct {
 	// IsServing is set in a TASK_RUNNING update if the engine's own readiness probe has passed and the engine routes
 	// traffic to the task.
 	IsServing bool
+	// Agent describes the agent with AgentID. It is set only by an engine that can override the scheduler's choice.
+	Agent *core.AgentInfo `json:"-"`
 }
 
 // LaunchFailed is the status reason of a task that could not be started. If the state is not terminal, the engine
 // retries the start.
 const LaunchFailed = "CONTAINER_LAUNCH_FAILED"
+
+// LaunchPostponed is the status reason of a task that the engine does not admit or place at present, for example because
+// of a quota. The engine retries while the state is TASK_STAGING. TASK_DROPPED returns the instance to the launch queue, and
+// does not count as a failure. The engine must therefore limit the rate of such updates itself.
+const LaunchPostponed = "LAUNCH_POSTPONED"
 
 // InverseOffers asks the framework to vacate an agent.
 type InverseOffers struct{ IDs []string }
@@ -215,10 +222,14 @@ type AccessChecked struct {
 // Cordons reports all agents that the engine's administrators have cordoned. It replaces the previous report.
 type Cordons struct{ AgentIDs []string }
 
+// Rejections reports the writes that the engine rejects, by app or pod. It replaces the previous report.
+type Rejections map[core.PathID][]core.Rejection
+
 // PoliciesChanged reports that Config.PolicyOf may return different results from now on.
 type PoliciesChanged struct{}
 
 func (Cordons) event()         {}
+func (Rejections) event()      {}
 func (Quotas) event()          {}
 func (AccessChecked) event()   {}
 func (PoliciesChanged) event() {}

@@ -197,6 +197,7 @@ func (t *attempt) rejectReasons(f *resourceFilter, protectGPUs bool) (reasons re
 		reasons.add(UnfulfilledRole)
 	}
 	if !t.regionFits() || !t.c.RunsOn(t.offer.Agent.Engine, t.inst) || t.c.IsSeparatedFrom(t.offer.Agent, t.inst) ||
+		t.c.policy.Excludes(t.offer.Agent) ||
 		len(t.c.constraints) > 0 && t.c.violatesConstraints(t.offer.Agent, t.counts(), t.targetInstances()) {
 		reasons.add(UnfulfilledConstraint)
 	}

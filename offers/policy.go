@@ -29,13 +29,29 @@ func (t Toleration) Tolerates(taint Taint) bool {
 	return t.Key == taint.Key && (t.IsWildcard || t.Value == taint.Value) && (t.Effect == "" || t.Effect == taint.Effect)
 }
 
-// Policy holds the operator's settings for the specs of one group on one engine. These settings affect the agents on
-// which the specs fit. A Policy is immutable.
+// Policy holds the settings that an operator or an engine adds to a spec on that engine. These settings affect the agents
+// on which the spec fits. A Policy is immutable.
 type Policy struct {
 	Engine      core.Engine
 	Tolerations []Toleration
 	Overhead    core.Resources // resources that the engine adds to each instance, such as those of sidecars
 	Minimum     core.Resources // minimum resources that an instance occupies, such as those of init containers
+
+	CanPreempt bool // the spec may use the resources of workloads whose priority is below Priority
+	Priority   int32
+	Excluded   map[string]bool // IDs of the agents on which the engine would not place the spec
+	Exclusion  string          // the engine's reason for the latest exclusion
+}
+
+// Preemptible holds the resources of a workload that the engine evicts in favor of a higher priority.
+type Preemptible struct {
+	Priority  int32
+	Resources core.Resources
+}
+
+// Excludes reports whether the engine would not place the spec on an agent. A nil policy excludes no agent.
+func (p *Policy) Excludes(agent *core.AgentInfo) bool {
+	return p != nil && p.Engine == agent.Engine && p.Excluded[agent.ID]
 }
 
 // Untolerated returns the taints that the policy does not tolerate. A nil policy tolerates no taints.
@@ -73,12 +89,20 @@ func (t *attempt) overhead() scalars {
 		max(added.disk, least.disk-own.disk), max(added.gpus, least.gpus-own.gpus)}
 }
 
-// requiredWithOverhead returns all resources that the instance will occupy on the agent.
+// requiredWithOverhead returns the resources that the offer must contain. These are the resources that the instance will
+// occupy, and those of the workloads that it may not preempt.
 func (t *attempt) requiredWithOverhead() scalars {
-	if t.c.policy == nil {
-		return t.required
+	required := t.required
+	p := t.c.policy
+	for _, other := range t.offer.Preemptible {
+		if t.inst.Reservation == nil && (p == nil || !p.CanPreempt || p.Priority <= other.Priority) {
+			required = required.plus(scalarsOf(other.Resources))
+		}
 	}
-	return t.required.plus(t.overhead())
+	if p == nil {
+		return required
+	}
+	return required.plus(t.overhead())
 }
 
 // consumeOverhead adds the overhead to m.Consumed. The resources of the tasks do not include the overhead.

@@ -92,6 +92,8 @@ type Offer struct {
 	Taints         []Taint // a spec may use the offer only if its Policy tolerates all of these taints
 	ReceivedAt     core.Timestamp
 	ExecutorIDs    []string
+	// Preemptible lists the parts of Resources that other workloads still occupy.
+	Preemptible []Preemptible `json:"-"`
 	// Attributes holds the agent's attributes with their types, for display. It is shared and read-only.
 	Attributes []Attribute
 }

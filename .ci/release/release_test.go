@@ -73,7 +73,7 @@ func runIn(t *testing.T, directory, program string, args ...string) string {
 
 func TestChecksumsCoverAllArtifacts(t *testing.T) {
 	verified := runIn(t, buildRelease(t), "sha256sum", "--check", checksumFile)
-	want := []string{"stadion.yaml", "stadion-gateway.yaml", "_darwin_arm64.tar.gz", "_windows_amd64.zip"}
+	want := []string{"stadion-roles.yaml", "stadion-gateway.yaml", "_darwin_arm64.tar.gz", "_windows_amd64.zip"}
 	for _, extension := range []string{".tar.gz", ".deb", ".rpm", ".oci.tar"} {
 		want = append(want, "_linux_amd64"+extension, "_linux_arm64"+extension)
 	}
@@ -134,12 +134,12 @@ func checkImage(t *testing.T, image v1.Image, arch string) {
 	}
 }
 
-// manifestImage returns the image that the manifest names for the servers. The fetcher must use the same image.
+// manifestImage returns the image that the gateway's manifest names.
 func manifestImage(t *testing.T, output string) string {
 	t.Helper()
-	manifest := string(must(os.ReadFile(filepath.Join(output, "stadion.yaml"))))
-	image := regexp.MustCompile(`--kubernetes_image=(\S+)`).FindStringSubmatch(manifest)[1]
-	if !strings.Contains(manifest, "image: "+image+"\n") || strings.Contains(manifest, placeholderImage) {
+	manifest := string(must(os.ReadFile(filepath.Join(output, "stadion-gateway.yaml"))))
+	image := regexp.MustCompile(`image: (\S+)`).FindStringSubmatch(manifest)[1]
+	if strings.Contains(manifest, placeholderImage) {
 		t.Errorf("manifest does not use %s everywhere:\n%s", image, manifest)
 	}
 	return image

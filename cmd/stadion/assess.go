@@ -119,6 +119,10 @@ func surveyCluster(ctx context.Context, cfg kubernetes.Config, dnsAddress string
 		dryRun = func(context.Context, core.RunSpec) error { return nil }
 		env.Remarks = append(env.Remarks, fmt.Sprintf("Quotas and policies were not checked: %v.", err))
 	}
+	if survey.IsBaseline(ctx) {
+		env.Remarks = append(env.Remarks, "The namespace enforces the Pod Security level baseline, so pods get no host ports. "+
+			"Servers, gateways, load balancers and callers on Mesos must be able to reach pod IPs.")
+	}
 	for n := range definitions {
 		d := &definitions[n]
 		for _, spec := range d.Specs {

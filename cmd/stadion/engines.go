@@ -97,12 +97,13 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 		cfg.ShortWorkAgents = m.Offers.ShortWorkAgents
 		cfg.Recover = f.Mesos.Recover
 		cfg.Patches = patches
+		cfg.Hints = &kubernetes.PlacementHints{}
 		if err := cfg.Validate(); err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
 		}
 		out = append(out, server.Engine{Name: kubernetes.EngineName,
 			Unsupported: cfg.Checker(), DryRun: cfg.DryRunner(), Probe: cfg.Prober(),
-			PolicyOf: cfg.Patches.PolicyOf, PolicyFile: f.Kubernetes.PatchFile, LoadPolicies: cfg.Patches.Load,
+			PolicyOf: cfg.PolicyOf, PolicyFile: f.Kubernetes.PatchFile, LoadPolicies: cfg.Patches.Load,
 			HolderReader: func(string) fence.Reader { return kubernetes.HolderReader(cfg) },
 			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
 				cfg := cfg
@@ -179,24 +180,17 @@ func serviceStopDelay(f *flags.Values) time.Duration {
 	return max(f.Kubernetes.StopDelay, time.Duration(f.Machine.KillDelayMs)*time.Millisecond)
 }
 
-// inCluster is the value of --kubeconfig for a server that runs inside the Kubernetes cluster.
-const inCluster = "in-cluster"
-
 // serverKubernetesConfig returns the Kubernetes settings of a server. Tasks get the same default user as on Mesos,
 // which is --mesos_user or else the user of this process.
-//
-// A server that runs inside the cluster without Mesos does not fall back to the user of this process, because that
-// account exists only in the server's own image.
 func serverKubernetesConfig(f *flags.Values) (kubernetes.Config, error) {
 	cfg, err := kubernetesConfig(f)
 	if err != nil {
 		return cfg, err
 	}
-	if f.Kubeconfig != inCluster {
-		cfg.Kubeconfig = f.Kubeconfig
-	}
+	cfg.Kubeconfig = f.Kubeconfig
 	cfg.EnvPrefix = f.Machine.Offers.EnvPrefix
-	if cfg.Secrets, err = secretPolicy(f); err != nil || f.Kubeconfig == inCluster && f.Mesos.Master == "" {
+	cfg.Secrets, err = secretPolicy(f)
+	if err != nil {
 		return cfg, err
 	}
 	if err := cfg.SetDefaultUser(mesosUser(f)); err != nil {

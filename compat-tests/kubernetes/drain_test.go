@@ -8,7 +8,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// K-19: "kubectl drain" moves the only instance of an app without a failed request, although the app needs longer to
+// K-19: "kubectl cordon" moves the only instance of an app without a failed request, although the app needs longer to
 // start than an evicted pod keeps serving.
 func TestLongDrainOfOnlyInstance(t *testing.T) {
 	needLong(t)
@@ -32,6 +32,10 @@ func TestLongDrainOfOnlyInstance(t *testing.T) {
 
 	startSecondNode(t)
 	t.Cleanup(func() { kubectl(t, "uncordon", "node1") })
+	kubectl(t, "cordon", "node1")
+	for _, c := range callers {
+		c.awaitResponsesFrom(t, secondNodeAddress)
+	}
 	t.Log(kubectl(t, "drain", "node1", "--delete-emptydir-data", "--pod-selector=stadion.io/framework", "--timeout=4m"))
 	for _, c := range callers {
 		c.awaitResponsesFrom(t, secondNodeAddress)

@@ -25,13 +25,14 @@ var seed = flag.Uint64("kubernetes.seed", 0, "seed for the kills in TestKills; 0
 type server struct {
 	*harness.API
 	*harness.Process
-	t         *testing.T
-	args      []string
-	namespace string
-	deployed  map[string]object // desired app definitions by ID
+	t          *testing.T
+	args       []string
+	namespace  string
+	kubeconfig string            // a copy that only this server uses
+	deployed   map[string]object // desired app definitions by ID
 }
 
-func startServer(t *testing.T) *server {
+func startServer(t *testing.T, flags ...string) *server {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-kubernetes")
@@ -39,9 +40,11 @@ func startServer(t *testing.T) *server {
 	ports := harness.NewPorts(t)
 	s := &server{t: t, namespace: fmt.Sprintf("kills-%d", time.Now().UnixNano()), deployed: make(map[string]object)}
 	port := strconv.Itoa(ports.Next(t))
-	s.args = []string{"server", "--kubeconfig", os.Getenv("KUBECONFIG"), "--kubernetes_namespace", s.namespace,
+	s.kubeconfig = writeFile(t, t.TempDir(), "kubeconfig", kubectl(t, "config", "view", "--raw"))
+	s.args = []string{"server", "--kubeconfig", s.kubeconfig, "--kubernetes_namespace", s.namespace,
 		"--kubernetes_default_image", "busybox", "--etcd_endpoints", harness.StartEtcd(t, ports).Endpoint,
 		"--http_address", "127.0.0.1", "--hostname", "127.0.0.1", "--http_port", port}
+	s.args = append(s.args, flags...)
 	t.Cleanup(func() { kubectl(t, "delete", "namespace", s.namespace, "--wait=false") })
 	s.API = harness.NewAPI(t, "http://127.0.0.1:"+port)
 	s.start()

@@ -13,7 +13,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-const manifest = "../../cmd/stadion/packaging/kubernetes/stadion.yaml"
+const manifest = "../../cmd/stadion/packaging/kubernetes/stadion-roles.yaml"
 
 func kubectl(t *testing.T, args ...string) string {
 	t.Helper()
@@ -38,8 +38,16 @@ func TestLeastPrivilege(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-kubernetes")
 	}
+	kubectl(t, "create", "namespace", "marathon")
 	kubectl(t, "apply", "-f", manifest)
-	t.Cleanup(func() { kubectl(t, "delete", "--wait=false", "-f", manifest) })
+	t.Cleanup(func() {
+		kubectl(t, "delete", "--wait=false", "-f", manifest)
+		phase := kubectl(t, "get", "namespace", "marathon", "-o", "jsonpath={.status.phase}")
+		if phase != "Active" {
+			t.Errorf("after the manifest was deleted, the namespace of the apps is %s, want Active", phase)
+		}
+		kubectl(t, "delete", "namespace", "marathon", "--wait=false")
+	})
 	config := filepath.Join(t.TempDir(), "kubeconfig")
 	cluster := kubectl(t, "config", "view", "--raw", "--minify", "-o", "jsonpath={.clusters[0].cluster.server}")
 	authority := kubectl(t, "config", "view", "--raw", "--minify", "-o",

@@ -155,7 +155,7 @@ func (s *shop) replaceGatewayBlock(block string) {
 // A shop that has always run on Kubernetes leaves Stadion under traffic. This is the last part of TestLongShopMigration.
 func TestLongShopHandover(t *testing.T) {
 	needLong(t)
-	s := startShop(t)
+	s := startShop(t, false)
 	createVolumes(t, 1)
 	s.restartServers("--kubeconfig", s.prepareCluster(), "--kubernetes_namespace", shopNamespace, "--kill_delay", "6s")
 	installGateway(t, shopServers)

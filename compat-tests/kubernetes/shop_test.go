@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -34,20 +35,27 @@ const (
 // shop is an installation with two servers, an etcd, a gateway and an emulated Mesos, all on the Mesos side of the network.
 type shop struct {
 	page
-	dir      string
-	mesos    *harness.Process
-	servers  [2]*harness.Process
-	gateway  *harness.Process
-	corefile string
+	dir         string
+	mesos       *harness.Process
+	servers     [2]*harness.Process
+	gateway     *harness.Process
+	corefile    string
+	hasPolicies bool // the namespace has the Pod Security level baseline, a quota and an injected sidecar
 }
 
 // startShop starts the network, the second node, etcd and the gateway. The caller starts the servers.
-func startShop(t *testing.T) *shop {
+func startShop(t *testing.T, hasPolicies bool) *shop {
 	corefile := startClusterNetwork(t)
 	createMesosNetwork(t)
 	startSecondNode(t)
 	s := &shop{page: openPage(t, &harness.Server{API: &harness.API{URL: shopServers}}), dir: t.TempDir()}
 	s.corefile = corefile
+	s.hasPolicies = hasPolicies
+	unroutable := podNetwork
+	if hasPolicies { // Without host ports, the Mesos side needs routes to the pods of both nodes.
+		unroutable = ""
+		run(t, "", "sh", "-ec", `for pods in "$0" 10.87.0.0/16; do ip -n mesos route add "$pods" via 10.90.0.1; done`, podNetwork)
+	}
 	err := os.Mkdir(s.dir+"/secrets", 0o755)
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +70,7 @@ func startShop(t *testing.T) *shop {
 		"--unsafe-no-fsync", "--log-level", "error")
 	s.gateway = startOnMesosSide(t, "gateway", "--marathon", shopServers, "--group", "external", "--dns", mesosAddress+":53",
 		"--http", shopFrontEnd, "--https=", "--appid=", "--service_ports=false", "--state_dir=", "--vip_network", vipNetwork,
-		"--unroutable_networks", podNetwork)
+		"--unroutable_networks="+unroutable)
 	return s
 }
 
@@ -176,7 +184,11 @@ func (s *shop) expect(command string, shouldSucceed bool, want string, flags ...
 // expectCluster checks that the output of stadion cluster contains a string. Repeated spaces count as one.
 func (s *shop) expectCluster(want string) {
 	s.Helper()
-	out := run(s.T, "", harness.Binary(s), "cluster", "--server", shopServers)
+	output, err := exec.Command(harness.Binary(s), "cluster", "--server", shopServers).CombinedOutput()
+	out := string(output)
+	if err == nil || !strings.Contains(out, "without a password") {
+		s.Errorf("stadion cluster returned %v, want it to report that the shop's servers have no users", err)
+	}
 	s.Logf("$ stadion cluster\n%s", out)
 	if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 		s.Errorf("the output of stadion cluster lacks %q", want)
@@ -189,6 +201,12 @@ func (s *shop) prepareCluster() string {
 	kubectl(s.T, "create", "namespace", shopNamespace)
 	s.Cleanup(func() { kubectl(s.T, "delete", "namespace", shopNamespace, "--wait=false") })
 	kubectl(s.T, "label", "namespace", shopNamespace, "pod-security.kubernetes.io/enforce=privileged")
+	if s.hasPolicies {
+		policies := &namespacePolicies{s.T, shopNamespace}
+		policies.enforce("baseline")
+		policies.limit("pods=30,requests.cpu=8,requests.memory=4Gi,services=30,persistentvolumeclaims=3")
+		policies.injectNativeSidecar()
+	}
 	shipped, err := os.ReadFile(manifest)
 	if err != nil {
 		s.Fatal(err)
@@ -337,9 +355,14 @@ func (s *shop) listPods() []string {
 // A shop moves from Mesos to Kubernetes under traffic, by the commands of kubernetes.md. It is then deployed again from its
 // unchanged files, Mesos is switched off, and apps are restarted. Finally, the shop is handed over to plain Kubernetes,
 // and Stadion is uninstalled. No request to a stateless service fails, and no row is lost.
-func TestLongShopMigration(t *testing.T) {
+func TestLongShopMigration(t *testing.T) { migrateShop(t, false) }
+
+// The same journey succeeds in a namespace with the Pod Security level baseline, a quota and an injected sidecar.
+func TestLongShopMigrationUnderPolicies(t *testing.T) { migrateShop(t, true) }
+
+func migrateShop(t *testing.T, hasPolicies bool) {
 	needLong(t)
-	s := startShop(t)
+	s := startShop(t, hasPolicies)
 	s.startMesos()
 	s.restartServers("--master", "127.0.0.1:5050")
 	createVolumes(t, 1)
@@ -348,7 +371,7 @@ func TestLongShopMigration(t *testing.T) {
 	s.awaitResponse("/", "web@mesos api@mesos api@mesos cache@mesos")
 	traffic := startCustomers(t)
 
-	s.expect("stadion assess --gateway --kubeconfig ~/.kube/config", true, "1 cannot move")
+	s.expect("stadion assess --gateway --kubeconfig ~/.kube/config", true, "0 cannot move")
 	master := []string{"--master", "127.0.0.1:5050"}
 	flags := []string{"--kubeconfig", s.prepareCluster(), "--kubernetes_namespace", shopNamespace, "--task_exec"}
 	installGateway(t, shopServers)

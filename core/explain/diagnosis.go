@@ -13,8 +13,8 @@ import (
 
 // diagnose sets the spec's status. If the spec is waiting or needs attention, it also sets the diagnosis.
 //
-// Four wait reasons are diagnosed first: a disconnected engine, safe mode, an unavailable secret and an unavailable
-// target. Otherwise, a failing, unreachable or unhealthy instance takes precedence over the wait reason.
+// Five wait reasons are diagnosed first: a disconnected engine, safe mode, an unavailable secret or target, and a
+// postponed launch. Otherwise, a failing, unreachable or unhealthy instance takes precedence over the wait reason.
 func (s *situation) diagnose() {
 	var tally core.Tally
 	s.Status, tally = StatusOf(s.view, &s.cfg, s.spec, s.now)
@@ -37,7 +37,8 @@ func (s *situation) diagnose() {
 	reason := s.WaitingFor
 	failedCheck := FirstWithFailedCheck(s.view, s.Spec, s.now)
 	switch {
-	case s.WaitingFor == "connection", s.WaitingFor == "safe-mode", s.WaitingFor == "secret", s.WaitingFor == "target":
+	case s.WaitingFor == "connection", s.WaitingFor == "safe-mode", s.WaitingFor == "secret", s.WaitingFor == "target",
+		s.WaitingFor == "admission" && s.postponement != "":
 		a = s.diagnoseWait()
 	case s.WaitingFor == "agent" && len(s.next.Lost) > 0:
 		a = s.diagnoseLostAgents()
@@ -45,6 +46,9 @@ func (s *situation) diagnose() {
 		a, reason = s.diagnoseFailure(classifier, firstByStatus[core.StatusFailing]), "delay"
 	case firstByStatus[core.StatusUnreachable] != nil:
 		a, reason = s.diagnoseUnreachable(firstByStatus[core.StatusUnreachable]), "agent"
+	case firstByStatus[core.StatusUnhealthy] != nil && classifier.isHealthy(firstByStatus[core.StatusUnhealthy]):
+		a = s.diagnoseReadiness(firstByStatus[core.StatusUnhealthy])
+		reason = "readiness"
 	case firstByStatus[core.StatusUnhealthy] != nil:
 		a, reason = s.diagnoseHealth(firstByStatus[core.StatusUnhealthy]), "health"
 	case s.Status == core.StatusDeploying && failedCheck != nil && classifier.isHealthy(failedCheck):
@@ -122,6 +126,9 @@ func (s *situation) headline(serving, oldServing int) string {
 	case core.StatusStalled:
 		return "The deployment is not making progress."
 	case core.StatusBlocked:
+		if s.deployment == nil && s.WaitingFor == "admission" {
+			return "Its instances are running, but callers may not reach them."
+		}
 		return "The deployment is blocked."
 	case core.StatusPaused:
 		return "The deployment is paused."
@@ -161,6 +168,10 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		return withReasonText(core.Advice{Label: "Show cluster", Verb: core.AdviceShowCluster})
 	case reason == "target" && s.Target != nil:
 		return s.diagnoseTarget()
+	case reason == "admission":
+		d := withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
+		d.Outlook = "Stadion retries until Kubernetes allows it."
+		return d
 	case reason == "role":
 		return withReasonText(s.newAdvice("Edit role", core.AdviceEdit, "role"))
 	case reason == "secret" && s.Secret == nil: // Only an operator can change the flags of Mesos or of the server.

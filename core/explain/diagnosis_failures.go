@@ -215,6 +215,9 @@ func (s *situation) diagnoseHealth(i *core.Instance) core.Diagnosis {
 }
 
 func (s *situation) diagnoseReadiness(i *core.Instance) core.Diagnosis {
+	if status := i.NotReadyStatus(); status != nil {
+		return s.diagnoseCheck(i, cleanEngineMessage(status.Message), i.Since)
+	}
 	text := "its readiness check has not passed"
 	if r, ok := s.view.Readiness(i.Tasks[0].ID); ok && r.LastStatus != 0 {
 		text = fmt.Sprintf("its readiness check returns %d", r.LastStatus)

@@ -181,6 +181,8 @@ type situation struct {
 	obstacle     WaitingFor
 	obstacleText string
 
+	postponement string // why the engine has not admitted a launch yet, or ""
+
 	blocker *situation // another spec that the current step is waiting for
 
 	firstWaiting    *core.Instance // first instance that waits for an offer
@@ -353,6 +355,9 @@ func (s *situation) groupInstances() {
 			s.unreachable.add(i)
 		case c.IsLaunching():
 			s.starting.add(i)
+			if s.postponement == "" {
+				s.postponement = Postponement(i)
+			}
 		case slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return s.view.IsUnconfirmed(t.ID) }):
 			s.unconfirmed.add(i)
 		case !observation.Healthy(i):

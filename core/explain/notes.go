@@ -46,6 +46,7 @@ func (s *situation) addNotes() {
 		}
 	}
 	s.addNote(s.describeHeldDrain())
+	s.noteRejections()
 	s.noteRecentKills()
 	s.noteOrphans()
 }

@@ -40,6 +40,7 @@ func waitReasons() []waitReason {
 		{"secret", (*situation).exposedSecret},
 		{"secret", (*situation).unavailableSecret},
 		{"target", (*situation).unavailableTarget},
+		{"admission", (*situation).notAdmitted},
 		{"delay", (*situation).delayed},
 		{"launches", (*situation).rateLimited},
 		{"penalty", (*situation).avoidingAgent},
@@ -67,6 +68,7 @@ func waitReasons() []waitReason {
 		{"resources", (*situation).daemonLacksRoom},
 		{"start", (*situation).aboutToSchedule},
 		{"update", (*situation).outdatedWithoutDeployment},
+		{"admission", (*situation).objectRejected},
 	}
 }
 
@@ -440,6 +442,10 @@ func (s *situation) notHealthy() string {
 func (s *situation) notReady() string {
 	if s.unready.count == 0 {
 		return ""
+	}
+	if status := s.unready.first.NotReadyStatus(); status != nil {
+		return fmt.Sprintf("%s receive no traffic, including %s: %s", s.countOfDesired(&s.unready), describeFirst(&s.unready),
+			cleanEngineMessage(status.Message))
 	}
 	text := fmt.Sprintf("%s have not passed their readiness check, including %s", s.countOfDesired(&s.unready),
 		describeFirst(&s.unready))

@@ -58,12 +58,16 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 	case i.Condition == core.Unreachable, i.Condition == core.UnreachableInactive,
 		i.IsLaunched() && i.Agent != nil && !c.view.Connection(i.Agent.Engine).Connected:
 		return core.StatusUnreachable
+	case Postponement(i) != "":
+		return core.StatusBlocked
 	case c.Failure(i) != nil, launchError(i) != "":
 		return core.StatusFailing
 	case c.isFailingCheck(i):
 		return core.StatusUnhealthy
 	case i.IsTerminating():
 		return core.StatusStopping
+	case i.NotReadyStatus() != nil && c.isHealthy(i) && (i.WasAvailable || c.now.Sub(i.Since) >= usualStartTime):
+		return core.StatusUnhealthy
 	case i.IsScheduled() && (c.now.Sub(max(i.QueuedAt, c.lastPlacedAt)) >= offerGracePeriod || hasFullAgent(c.view, i)):
 		if c.isBlocked(i) {
 			return core.StatusBlocked
@@ -187,7 +191,7 @@ func FirstWithFailedCheck(v *state.View, id core.PathID, now core.Timestamp) *co
 		if health := v.Health(i.ID); health != nil && slices.ContainsFunc(health.Results, hasFailed) {
 			return i
 		}
-		if r, ok := v.Readiness(i.Tasks[0].ID); ok && !r.Ready {
+		if r, ok := v.Readiness(i.Tasks[0].ID); ok && !r.Ready || i.NotReadyStatus() != nil && isHealthy(i) {
 			return i
 		}
 		if spec, ok := v.SpecOf(i); ok && !isHealthy(i) && isAgentCheckOverdue(spec, now.Sub(i.ActiveSince)) {
@@ -282,6 +286,8 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusDeploying, tally
 	case isDaemonWithoutAgents(spec, desired):
 		return core.StatusWaiting, tally
+	case blockingRejection(v, cfg, spec) != "":
+		return core.StatusBlocked, tally
 	case desired == 0:
 		return core.StatusSuspended, tally
 	}

@@ -120,7 +120,7 @@ func (w *waitingSpec) logLine(e *Explanation, now core.Timestamp) (WaitLine, boo
 func mightBeWaiting(v *state.View, spec core.RunSpec) bool {
 	id, desired := spec.SpecID(), v.DesiredInstances(spec)
 	counts := v.Counts(id)
-	if counts.Waiting > 0 || counts.Unhealthy > 0 || counts.Terminating > 0 || counts.Instances != desired ||
+	if counts.Waiting > 0 || counts.Unhealthy > 0 || counts.NotReady > 0 || counts.Terminating > 0 || counts.Instances != desired ||
 		counts.Running != desired || v.OutdatedCount(id) > 0 || isDaemonWithoutAgents(spec, desired) {
 		return true
 	}

@@ -82,6 +82,8 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 		m.log(true, "", "the master rejected roles %v: %s", e.Roles, e.Message)
 	case offers.Cordons:
 		m.setCordons(c, e.AgentIDs)
+	case offers.Rejections:
+		m.st.SetRejections(c.engine, e)
 	case offers.Quotas:
 		m.st.SetQuotas(c.engine, e)
 	case offers.AccessChecked:

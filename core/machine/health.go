@@ -205,10 +205,39 @@ func (m *Machine) handleHealthReport(r HealthReport) {
 	if !ok || r.Check >= len(app.HealthChecks) {
 		return
 	}
-	m.trackCheck(i, probeKey{instance: i.ID, check: r.Check}, r.Outcome)
+	if r.Check == 0 && m.passesEngineCheck(i) {
+		r.Outcome = ProbeHealthy
+		m.untrackCheck(probeKey{instance: i.ID}) // The result says nothing about the leader's network.
+	} else {
+		m.trackCheck(i, probeKey{instance: i.ID, check: r.Check}, r.Outcome)
+	}
 	before := m.availabilityOf(i)
 	m.recordHealthResult(i, app, r.Check, r.Outcome, r.Cause)
 	m.recordAvailability(i.ID, before)
+}
+
+// passesEngineCheck reports whether the engine runs a copy of the instance's first health check, and that copy passes. It
+// then overrides the server's probe, which a network policy or a service mesh may block. During a move it does not, because
+// the server's probe is the only evidence that callers outside the new engine can reach the instance.
+func (m *Machine) passesEngineCheck(i *core.Instance) bool {
+	if i.Agent.Engine == core.Mesos || i.Healthy != core.Healthy || i.NotReadyStatus() != nil || !m.connectionOf(i).connected {
+		return false
+	}
+	d, isDeploying := m.st.DeploymentOf(i.Spec)
+	if isDeploying && d.IsMove() && i.Version >= d.Version {
+		return false
+	}
+	app, isApp := m.appFor(i)
+	return isApp && app.HasHealthChecks() &&
+		!slices.ContainsFunc(app.HealthChecks, func(h core.HealthCheck) bool { return !h.IsRunByServer() })
+}
+
+// recordEngineCheck records a success of the engine's copy of a health check, without waiting for the server's probe.
+func (m *Machine) recordEngineCheck(i *core.Instance) {
+	if m.passesEngineCheck(i) {
+		app, _ := m.appFor(i)
+		m.recordHealthResult(i, app, 0, ProbeHealthy, "")
+	}
 }
 
 // recordHealthResult records the result of one health check, publishes the resulting events, and kills the instance if

@@ -44,6 +44,11 @@ var inConnection = []situationCase{
 		r.put(`{"id":"/web","role":"team","cpus":1}`)
 		r.do(EngineEvent{Event: offers.Quotas{"team": {{Resource: "cpus", Limit: 2.5, Consumed: 2}}}})
 	}, "quota", "quota of role team limits cpus to 2.5, of which 2"},
+	{"postponed launch", func(r *rig) {
+		r.put(`{"id":"/web"}`)
+		r.offer("a")
+		r.status(r.ids("/web")[0], "TASK_STAGING", reason(offers.LaunchPostponed), message("exceeded quota"))
+	}, "admission", "exceeded quota"},
 	{"sufficient quota", func(r *rig) {
 		r.put(`{"id":"/web","role":"team","cpus":0.1}`)
 		r.do(EngineEvent{Event: offers.Quotas{"team": {{Resource: "cpus", Limit: 0.3, Consumed: 0.2}, {Resource: "gpus", Consumed: 1}},

@@ -152,6 +152,12 @@ func (m *Machine) updateTask(conn *connection, i *core.Instance, k int, u offers
 	}
 	updated, status := i.CloneWithStatus()
 	t := &updated.Tasks[k]
+	if u.Agent != nil && u.Agent.ID != i.Agent.ID {
+		updated.Agent = u.Agent
+	}
+	if isPostponed(old) && u.Reason != offers.LaunchPostponed {
+		t.StagedAt = m.now // The launch timeout starts when the engine has admitted the task.
+	}
 	t.Condition = cond
 	t.Status = m.retainStatus(status, old.Status, u, cond)
 	if len(u.IPs) > 0 && !isTerminating(cond) {
@@ -174,8 +180,18 @@ func isStaleUpdate(t core.Task, u offers.StatusUpdate, cond core.Condition) bool
 
 // neverReachedAgent reports whether a launch was stored but never reached an agent.
 func neverReachedAgent(t core.Task, u offers.StatusUpdate) bool {
-	return t.Status == nil &&
+	return u.Reason == offers.LaunchPostponed || (t.Status == nil || isPostponed(t)) &&
 		(u.Reason == "RECONCILIATION" || u.Reason == "MASTER_DISCONNECTED" || u.Reason == offers.ReasonSecretUnavailable)
+}
+
+// isPostponed reports whether the engine has not admitted a task yet.
+func isPostponed(t core.Task) bool {
+	return t.Status != nil && t.Status.Reason == offers.LaunchPostponed
+}
+
+// isLastingReason reports whether a status reason describes a situation that can begin and end within one task state.
+func isLastingReason(reason string) bool {
+	return reason == offers.LaunchPostponed || reason == core.ReasonNotReady
 }
 
 // isTerminating reports whether a task in this condition is being killed or has terminated. The IP addresses in the
@@ -187,6 +203,9 @@ func isTerminating(c core.Condition) bool { return c == core.Killing || c.IsTerm
 func changesTask(t core.Task, u offers.StatusUpdate, cond core.Condition) bool {
 	if t.Condition != cond || t.Status == nil || t.Status.State != u.State ||
 		(u.Reason == offers.LaunchFailed || u.IsDeleting) && t.Status.Reason != u.Reason {
+		return true
+	}
+	if (isLastingReason(u.Reason) || isLastingReason(t.Status.Reason)) && (u.Reason != t.Status.Reason || u.Message != t.Status.Message) {
 		return true
 	}
 	if u.Healthy != core.HealthUnknown && u.Healthy != t.Status.Healthy ||
@@ -215,6 +234,9 @@ func (m *Machine) retainStatus(s, old *core.TaskStatus, u offers.StatusUpdate, c
 			s.Check = old.Check
 		}
 	}
+	if cond == core.Unreachable && old != nil && old.Reason == core.ReasonNotReady {
+		s.Reason = old.Reason // Losing its agent must not make the instance available.
+	}
 	if cond == core.Unreachable {
 		// The engine's clock may differ from the leader's, so use only the difference between the engine's two
 		// timestamps.
@@ -232,7 +254,8 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 	i.Condition = core.AggregateCondition(i.Tasks)
 	i.Healthy = core.AggregateHealth(i.Tasks)
 	i.ActiveSince = activeSince(i.Tasks)
-	if i.Condition != old.Condition || i.Healthy != old.Healthy {
+	hasReadinessChanged := (i.NotReadyStatus() == nil) != (old.NotReadyStatus() == nil)
+	if i.Condition != old.Condition || i.Healthy != old.Healthy || hasReadinessChanged {
 		i.Since = m.now
 	}
 	if i.Spec.IsRun() {
@@ -279,12 +302,13 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 		m.recordLostAgent(i.Agent.ID)
 	}
 	m.updateProbes(old, i, k)
-	if u.IsServing && old.Healthy != core.Healthy {
+	if u.IsServing && (old.Healthy != core.Healthy || hasReadinessChanged) {
 		m.probeNow(i)
 	}
 	published := len(m.b.Events)
 	m.recordExecutorHealth(old, i, k, u)
-	if known && (spec.HasHealthChecks() || spec.HasReadinessChecks()) {
+	m.recordEngineCheck(i)
+	if known && (hasReadinessChanged || spec.HasHealthChecks() || spec.HasReadinessChecks()) {
 		m.recordAvailability(i.ID, availability)
 	}
 	switch {

@@ -142,7 +142,7 @@ func (m *Machine) killOverdue() {
 		if i.Condition == core.Provisioned {
 			limit = m.cfg.LaunchConfirmMs
 		}
-		if m.now >= i.Tasks[0].StagedAt+core.Timestamp(limit) && !m.connectionOf(i).master.unconfirmed {
+		if m.now >= i.Tasks[0].StagedAt+core.Timestamp(limit) && !m.connectionOf(i).master.unconfirmed && !isPostponed(i.Tasks[0]) {
 			m.launches.overdue++
 			m.killToRestart(i, core.KilledOverdue)
 		}

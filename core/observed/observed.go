@@ -157,8 +157,8 @@ func isPodHealthy(pod *core.Pod, i *core.Instance) bool {
 	return true
 }
 
-// isReady reports whether an instance has passed its readiness check or has none.
+// isReady reports whether an instance has passed its readiness check or has none, and its engine sends it traffic.
 func isReady(specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
 	s, ok := specOf(i)
-	return i.IsReady || !ok || !s.HasReadinessChecks()
+	return (i.IsReady || !ok || !s.HasReadinessChecks()) && i.NotReadyStatus() == nil
 }

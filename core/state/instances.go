@@ -110,6 +110,9 @@ func (s *State) countsOf(i *core.Instance) Counts {
 	if len(i.Tasks) == 0 || i.Agent == nil || i.Condition.IsTerminal() || i.Condition == core.Scheduled {
 		return c
 	}
+	if i.NotReadyStatus() != nil {
+		c.NotReady = 1
+	}
 	st := i.Tasks[0].Status
 	switch {
 	case st == nil || st.State == core.TaskStaging:
@@ -139,6 +142,7 @@ func (s *State) updateCounts(spec core.PathID, before, after Counts) {
 	c.Running += after.Running - before.Running
 	c.Healthy += after.Healthy - before.Healthy
 	c.Unhealthy += after.Unhealthy - before.Unhealthy
+	c.NotReady += after.NotReady - before.NotReady
 	c.Terminating += after.Terminating - before.Terminating
 	if spec.IsRun() {
 		s.jobs.totals.Waiting += after.Waiting - before.Waiting

@@ -15,6 +15,7 @@ type Counts struct {
 	Running     int // last status is TASK_RUNNING
 	Healthy     int // has health results, and all of them are alive
 	Unhealthy   int // has health results, and at least one is not alive
+	NotReady    int // the engine sends it no traffic; see core.Instance.NotReadyStatus
 	Terminating int // being killed or terminating; see core.Instance.IsTerminating
 }
 
@@ -205,9 +206,10 @@ type Connection struct {
 	ObservedSince core.Timestamp // time of the last registration or jump of the clock
 	MasterURL     string
 	HomeRegion    string
-	Quotas        map[string][]core.QuotaLimit // by role; replaced, never modified
-	Access        *core.MesosAccess            // nil until the current master and agents have been checked
-	rejectedRoles map[string]string            // error message by rejected role; replaced, never modified
+	Quotas        map[string][]core.QuotaLimit     // by role; replaced, never modified
+	Access        *core.MesosAccess                // nil until the current master and agents have been checked
+	Rejections    map[core.PathID][]core.Rejection // by app or pod; replaced, never modified
+	rejectedRoles map[string]string                // error message by rejected role; replaced, never modified
 }
 
 // RoleRejection returns the reason why the engine rejects a role, or "" if it does not.

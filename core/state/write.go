@@ -295,6 +295,11 @@ func (s *State) SetObservedSince(e core.Engine, since core.Timestamp) {
 	s.mutableConnection(e).ObservedSince = since
 }
 
+// SetRejections records the writes that an engine rejects. The value is volatile.
+func (s *State) SetRejections(e core.Engine, rejections map[core.PathID][]core.Rejection) {
+	s.mutableConnection(e).Rejections = rejections
+}
+
 // SetQuotas records the quota limits of an engine by role. The value is volatile.
 func (s *State) SetQuotas(e core.Engine, quotas map[string][]core.QuotaLimit) {
 	s.mutableConnection(e).Quotas = quotas

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/explain"
+	"stadion/core/redact"
 	"stadion/core/state"
 	"stadion/marathonapi/types"
 )
@@ -121,6 +123,8 @@ func (r *Reader) describeWait(run *core.Run) string {
 		return "it was stopped and is waiting for its cleanup steps"
 	case run.AwaitingReport:
 		return "its task has exited but has not reported its result"
+	case i == nil && run.RetryAt != 0 && run.Attempts == 0 && run.Message != "":
+		return "the next launch starts at " + run.RetryAt.String() + "; " + redact.String(run.Message)
 	case i == nil && run.RetryAt != 0:
 		return "the next attempt starts at " + run.RetryAt.String()
 	case i == nil:
@@ -128,7 +132,7 @@ func (r *Reader) describeWait(run *core.Run) string {
 		return fmt.Sprintf("agent %s has been unreachable since %s; the task may still be running", i.Agent.Host,
 			i.UnreachableSince())
 	case i.Condition.IsLaunching():
-		return "its task is starting on " + i.Agent.Host
+		return cmp.Or(explain.Postponement(i), "its task is starting on "+i.Agent.Host)
 	case i.IsScheduled():
 		if x := r.explainOffers(i); x != nil && (x.WaitingFor != "offers" || r.Now.Sub(i.QueuedAt) >= usualOfferWait) {
 			return x.Text

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -12,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 
 	"stadion/core"
@@ -59,6 +61,7 @@ func (c *admissionController) sync(ctx context.Context, app string) (failure err
 		}
 		after[task] = wanted
 	}
+	c.d.recordWrite(core.PathID(app), writeAdmission, failure)
 	if len(after) > 0 {
 		c.known.Store(app, after)
 	}
@@ -82,4 +85,38 @@ func (c *admissionController) writeLabel(ctx context.Context, task core.TaskID, 
 		}
 		return err
 	})
+}
+
+// indexUnadmitted is the name of the cache index that finds the ready pods of an app that its Service does not select.
+const indexUnadmitted = "unadmitted"
+
+func unadmittedKeys(o any) ([]string, error) {
+	p, isPacked := o.(*packedPod)
+	if !isPacked || p.isAdmitted || !p.isReady || p.deleted {
+		return nil, nil
+	}
+	return []string{p.app.Value()}, nil
+}
+
+var errAdmissionPending = errors.New("a new pod of the app has not been added to its Service yet")
+
+// checkAdmissions returns an error if the named pod serves while another pod of its app still waits for its label. The
+// scheduler already counts that pod as available, so a slow or rejected label would leave the Service without endpoints.
+func (o *appObjects) checkAdmissions(name string) error {
+	prefix := o.d.cfg.Namespace + "/"
+	found, _, _ := o.pods.GetByKey(prefix + name)
+	p, exists := found.(*packedPod)
+	if !exists || !p.isAdmitted || !p.isReady {
+		return nil
+	}
+	waiting, _ := o.pods.(cache.Indexer).IndexKeys(indexUnadmitted, p.app.Value())
+	if len(waiting) == 0 {
+		return nil
+	}
+	for task, isWanted := range o.d.cfg.Admissions(core.PathID(p.app.Value())) {
+		if isWanted && slices.Contains(waiting, prefix+podName(task)) {
+			return errAdmissionPending
+		}
+	}
+	return nil
 }

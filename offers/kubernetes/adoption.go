@@ -22,13 +22,14 @@ const (
 
 // launchRecord holds the facts that a server with an older state needs to adopt a pod.
 type launchRecord struct {
-	Config    string           `json:"config"`    // see configDigest
-	HostPorts map[string][]int `json:"hostPorts"` // by task ID
+	Config          string           `json:"config"`                 // see configDigest
+	HostPorts       map[string][]int `json:"hostPorts"`              // by task ID
+	HasPrivatePorts bool             `json:"privatePorts,omitempty"` // see core.AgentInfo
 }
 
 // encodeLaunch returns the value of annotationLaunch.
-func encodeLaunch(op *offers.Operation) string {
-	record := launchRecord{Config: configDigest(op.Spec), HostPorts: map[string][]int{}}
+func encodeLaunch(op *offers.Operation, hasPrivatePorts bool) string {
+	record := launchRecord{Config: configDigest(op.Spec), HostPorts: map[string][]int{}, HasPrivatePorts: hasPrivatePorts}
 	for _, t := range op.Tasks() {
 		for _, p := range t.Ports {
 			record.HostPorts[t.TaskID] = append(record.HostPorts[t.TaskID], p.Host)
@@ -92,9 +93,17 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 	}
 }
 
-func runningTasksOf(o metav1.Object, agent *core.AgentInfo) (tasks []offers.RunningTask) {
-	var record launchRecord
+func launchRecordOf(o metav1.Object) (record launchRecord) {
 	_ = json.Unmarshal([]byte(o.GetAnnotations()[annotationLaunch]), &record) // Without a record, no definition matches.
+	return record
+}
+
+func runningTasksOf(o metav1.Object, agent *core.AgentInfo) (tasks []offers.RunningTask) {
+	record := launchRecordOf(o)
+	if record.HasPrivatePorts != agent.HasPrivatePorts {
+		agent = new(*agent)
+		agent.HasPrivatePorts = record.HasPrivatePorts
+	}
 	for name, id := range o.GetAnnotations() {
 		if strings.HasPrefix(name, annotationTask) {
 			tasks = append(tasks, offers.RunningTask{ID: core.TaskID(id), Agent: agent, IsUnreachable: agent.Host == "",

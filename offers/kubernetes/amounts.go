@@ -16,6 +16,10 @@ type amounts struct {
 	pods   int64
 }
 
+func (a amounts) plus(b amounts) amounts {
+	return amounts{a.cpus + b.cpus, a.memory + b.memory, a.disk + b.disk, a.gpus + b.gpus, a.pods + b.pods}
+}
+
 func (a amounts) minus(b amounts) amounts {
 	return amounts{a.cpus - b.cpus, a.memory - b.memory, a.disk - b.disk, a.gpus - b.gpus, a.pods - b.pods}
 }

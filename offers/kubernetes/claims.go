@@ -209,7 +209,8 @@ func (c *cluster) reofferReservation(r *reservation) {
 func (c *cluster) nodeFor(r *reservation) *node {
 	now := time.Now()
 	suitable := func(n *node) bool {
-		return n != nil && c.isOfferable(n, now) && c.cfg.isTolerated(n, r.app(), r.Role) && c.canMount(n, r)
+		return n != nil && c.isOfferable(n, now) && c.cfg.isTolerated(n, r.app(), r.Role) && c.canMount(n, r) &&
+			!c.cfg.PolicyOf(r.app()).Excludes(n.agent)
 	}
 	if last := c.nodes[r.Node]; suitable(last) {
 		return last
@@ -326,12 +327,13 @@ func (c *cluster) sweepClaims(now time.Time) {
 // from the persistence ID, so an existing claim must come from an earlier attempt.
 func (w *writer) createClaim(claim *corev1.PersistentVolumeClaim) {
 	w.enqueue("create claim "+claim.Name, func(ctx context.Context) error {
-		if err := w.checkLeadership(ctx); err != nil {
+		err := w.d.writeAsLeader(ctx, func(ctx context.Context) error {
+			_, err := w.claims().Create(ctx, claim, metav1.CreateOptions{})
 			return err
-		}
-		_, err := w.claims().Create(ctx, claim, metav1.CreateOptions{})
-		if apierrors.IsAlreadyExists(err) {
-			return nil
+		})
+		w.d.recordWrite(core.PathID(claim.Annotations[annotationApp]), writeClaim, err)
+		if apierrors.IsAlreadyExists(err) || isRejection(err) {
+			return nil // After a rejection, the reservation times out, and the scheduler requests another claim.
 		}
 		return err
 	})
@@ -397,10 +399,7 @@ func (w *writer) deleteClaim(name string) {
 // function receives the claim's UID and must make that UID a precondition of its request. A claim that a handover
 // keeps is released instead, so that deleting the app leaves the data to the exported workload.
 func (w *writer) changeClaim(action, name string, write func(context.Context, types.UID) error) {
-	w.enqueue(action+name, func(ctx context.Context) error {
-		if err := w.checkLeadership(ctx); err != nil {
-			return err
-		}
+	change := func(ctx context.Context) error {
 		claim, err := w.claims().Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err
@@ -413,5 +412,14 @@ func (w *writer) changeClaim(action, name string, write func(context.Context, ty
 			return err
 		}
 		return write(ctx, claim.UID)
+	}
+	w.enqueue(action+name, func(ctx context.Context) error {
+		err := w.d.writeAsLeader(ctx, change)
+		if isRejection(err) && !isRetryable(err) {
+			// The next sweep or offer repeats the decision. A retry could destroy a volume that has been rescued since.
+			w.d.cfg.Log.Warn("failed to release a volume", zap.String("claim", name), zap.Error(err))
+			return nil
+		}
+		return err
 	})
 }

@@ -1,8 +1,10 @@
 package kubernetes
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -37,6 +39,7 @@ type cluster struct {
 	clock  *remoteclock.Clock // clock of the API server
 	writer interface {
 		create(*corev1.Pod)
+		finishCreate(name string)
 		delete(name string, uid types.UID, grace *int64) // grace is in seconds; nil uses the pod's own
 		fetchPod(name string)                            // reads the current state of a pod
 		createClaim(*corev1.PersistentVolumeClaim)
@@ -44,18 +47,19 @@ type cluster struct {
 		removeFinalizer(pod string)
 		deleteClaim(name string)
 	}
-	framework string
-	connected bool
+	writeEvent func(app core.PathID, kind writeKind, message string)
+	framework  string
+	connected  bool
 
 	nodes         map[string]*node
 	pods          map[string]*pod // this framework's pods, by name
 	dirtyNodes    map[string]bool // nodes whose offers must be recomputed
 	nodeByOffer   map[string]*node
-	cordons       map[string]time.Time // when this server first saw that a node is cordoned, by name
-	offerCount    int                  // number of offers made so far
-	lastSweep     time.Time            // time of the last sweep for finished pods
-	firstReadyAt  time.Time            // when the first usable node became ready; zero until then
-	offerIDPrefix string               // prefix that makes offer IDs unique to a connection
+	cordons       map[string]bool // names of the cordoned nodes
+	offerCount    int             // number of offers made so far
+	lastSweep     time.Time       // time of the last sweep for finished pods
+	firstReadyAt  time.Time       // when the first usable node became ready; zero until then
+	offerIDPrefix string          // prefix that makes offer IDs unique to a connection
 
 	reservations map[string]*reservation // by reservation ID
 	claimUsers   map[string]int          // number of active pods per claim name
@@ -69,15 +73,22 @@ type cluster struct {
 	roles      []string
 	suppressed map[string]bool
 
-	patches *patchSet // the pod patches at the time of the last PoliciesChanged event
+	patches      *patchSet // the pod patches at the time of the last PoliciesChanged event
+	hasNewHints  bool      // a hint has changed since that event
+	preemptBelow int32     // offers include the resources of the pods with a lower priority
+	needsQuota   bool      // a quota that also counts finished pods has rejected a pod since the last sweep
 }
 
 func newCluster(cfg *Config, emit func(offers.Event), framework string, roles, suppressed []string) cluster {
 	c := cluster{cfg: cfg, emit: emit, framework: framework, nodes: make(map[string]*node),
 		pods: make(map[string]*pod), dirtyNodes: make(map[string]bool), nodeByOffer: make(map[string]*node),
 		reservations: make(map[string]*reservation), claimUsers: make(map[string]int),
-		markedClaims: make(map[string]time.Time), cordons: make(map[string]time.Time),
+		markedClaims: make(map[string]time.Time), cordons: make(map[string]bool),
 		persistentVolumes: make(map[string]*corev1.PersistentVolume), clock: remoteclock.New(cfg.Log)}
+	c.writeEvent = func(core.PathID, writeKind, string) {}
+	c.preemptBelow = math.MinInt32
+	cfg.Hints = cmp.Or(cfg.Hints, &PlacementHints{})
+	cfg.Hints.reset()
 	c.setRoles(roles, suppressed)
 	return c
 }
@@ -99,11 +110,12 @@ func (c *cluster) onNodeUpdate(o *corev1.Node) {
 	labels, taints, role := n.labels, n.taints, n.role
 	n.update(c.cfg, o)
 	if !maps.Equal(labels, n.labels) || !slices.Equal(taints, n.taints) || role != n.role { // other specs may fit now
+		c.retryNode(o.Name)
 		c.rescind(n)
 		clear(n.filters)
 	}
 	n.updateReadiness(o, c.clock, time.Now())
-	c.recordCordon(o.Name, o.Spec.Unschedulable, time.Now())
+	c.recordCordon(o.Name, o.Spec.Unschedulable)
 	if n.ready && n.schedulable && len(n.taints) == 0 && (c.firstReadyAt.IsZero() || n.readySince.Before(c.firstReadyAt)) {
 		c.firstReadyAt = n.readySince
 	}
@@ -123,7 +135,7 @@ func (c *cluster) checkNodeLost(n *node, now time.Time) {
 func (c *cluster) onNodeDelete(name string) {
 	n := c.ensureNode(name)
 	n.readySince = time.Time{}
-	c.recordCordon(name, false, time.Now())
+	c.recordCordon(name, false)
 	if n.exists = false; !n.unresponsive {
 		n.unresponsiveSince = time.Now()
 	}
@@ -150,6 +162,9 @@ func (c *cluster) onForeignPodUpdate(p *corev1.Pod) {
 // onForeignPodDelete handles the termination or deletion of a pod that does not belong to this framework.
 func (c *cluster) onForeignPodDelete(p *corev1.Pod) {
 	n := c.ensureNode(p.Spec.NodeName)
+	if n.foreignPods[p.UID].priority < c.preemptBelow { // The offered amounts stay the same, but all specs may use them now.
+		clear(n.filters)
+	}
 	delete(n.foreignPods, p.UID)
 	c.dirtyNodes[p.Spec.NodeName] = true
 	c.removeNodeIfUnused(p.Spec.NodeName, n)
@@ -237,7 +252,7 @@ func (c *cluster) sendOffers(now time.Time) {
 	var created []offers.Offer
 	for name := range c.dirtyNodes {
 		n := c.nodes[name]
-		free := n.available()
+		free, preemptible := c.offerable(n)
 		if n.offer != nil {
 			if !c.isOfferable(n, now) || !free.covers(n.offer.resources) {
 				c.rescind(n)
@@ -246,7 +261,9 @@ func (c *cluster) sendOffers(now time.Time) {
 			}
 		}
 		if role, ok := c.nextRole(n, free, now); ok {
-			created = append(created, c.newOffer(n, role, free, now))
+			offer := c.newOffer(n, role, free, now)
+			offer.Preemptible = preemptible
+			created = append(created, offer)
 		}
 	}
 	clear(c.dirtyNodes)
@@ -339,6 +356,7 @@ func (c *cluster) declineOffer(n *node, now time.Time, seconds float64) {
 // tick handles the changes that depend only on the passage of time.
 func (c *cluster) tick(now time.Time) {
 	c.checkPatchesChanged()
+	c.updateHints(now)
 	wantsOffers := slices.ContainsFunc(c.roles, func(role string) bool { return !c.suppressed[role] })
 	for name, n := range c.nodes {
 		if wantsOffers && n.offer == nil && n.exists {
@@ -349,9 +367,10 @@ func (c *cluster) tick(now time.Time) {
 	for _, p := range c.pods {
 		c.checkStuckPod(p, now)
 	}
-	if now.Sub(c.lastSweep) >= sweepInterval {
+	if c.needsQuota || now.Sub(c.lastSweep) >= sweepInterval {
 		c.lastSweep = now
 		c.sweepPods(now)
+		c.needsQuota = false
 		c.sweepClaims(now)
 	}
 }

@@ -43,6 +43,8 @@ func (s *fakeCluster) delete(name string, _ types.UID, grace *int64) {
 	s.deleted = append(s.deleted, text)
 }
 
+func (s *fakeCluster) finishCreate(string) {}
+
 func (s *fakeCluster) fetchPod(name string) { s.deleted = append(s.deleted, name+"?") }
 
 func (s *fakeCluster) createClaim(o *corev1.PersistentVolumeClaim) { s.claims = append(s.claims, o) }
@@ -405,16 +407,16 @@ func TestTimedOutPodIsFetchedAgain(t *testing.T) {
 	}
 }
 
-// K-18: the API server's reason for rejecting a pod becomes the task's final status message.
+// K-18: the API server's reason for rejecting a malformed pod becomes the task's final status message.
 func TestRejectedPod(t *testing.T) {
 	s := newFakeCluster(t, "web")
 	s.onNodeUpdate(aNode("n1", "4"))
 	s.markConnected("")
 	pod := s.launchApp(oneCPU)
-	s.cluster.onCreateResult(pod.Name, nil, fmt.Errorf("exceeded quota"))
+	s.cluster.onCreateResult(pod.Name, nil, fmt.Errorf("invalid value"))
 	got := takeEvents[offers.StatusUpdate](s)
 	if len(got) != 1 || got[0].State != "TASK_FAILED" ||
-		got[0].Message != "Kubernetes rejected the pod: exceeded quota" {
+		got[0].Message != "Kubernetes rejected the pod: invalid value" {
 		t.Errorf("unexpected status updates %+v", got)
 	}
 }

@@ -24,7 +24,7 @@ import (
 
 // Config holds the connection settings and the operator's policies for a Kubernetes cluster.
 type Config struct {
-	Kubeconfig string      // path of a kubeconfig; empty uses the in-cluster configuration
+	Kubeconfig string      // path of a kubeconfig
 	Address    string      // address of this server, as host:port
 	Gate       *fence.Gate // decides whether the driver may take the Lease; if nil, it replaces any other server
 	Recover    bool        // register again, instead of exiting, if the stored framework is from another cluster
@@ -77,6 +77,10 @@ type Config struct {
 	// Restricted makes pods comply with the Pod Security level "restricted". Such pods use neither the node's network
 	// nor its ports, and clients connect to the pods' own IP addresses.
 	Restricted bool
+	// isBaseline is set after the namespace has rejected the node's network or ports. Pods then use the network as in the
+	// restricted mode, but keep their users and capabilities.
+	isBaseline bool
+	Hints      *PlacementHints // shares the cluster's placement decisions with the scheduler; may be nil
 
 	StopDelay   time.Duration // delay before SIGTERM, so that proxies can remove the instance
 	StopTimeout time.Duration // maximum time to finish pending writes at shutdown
@@ -95,10 +99,8 @@ func DefaultConfig() Config {
 // restConfig returns the client configuration for the API server. Client-side rate limiting is disabled, because the
 // driver relies on the API server's flow control.
 func (c *Config) restConfig() (*rest.Config, error) {
-	out, err := rest.InClusterConfig()
-	if c.Kubeconfig != "" {
-		out, err = clientcmd.BuildConfigFromFlags("", c.Kubeconfig)
-	}
+	loader := &clientcmd.ClientConfigLoadingRules{ExplicitPath: c.Kubeconfig}
+	out, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(loader, &clientcmd.ConfigOverrides{}).ClientConfig()
 	if err != nil {
 		return nil, fmt.Errorf("load Kubernetes client configuration: %w", err)
 	}

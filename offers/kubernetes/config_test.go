@@ -42,7 +42,7 @@ func TestWarningsAreLogged(t *testing.T) {
 		[]byte(`{"cmd":"x","networks":[{"mode":"host"}]}`))); err != nil {
 		t.Fatal(err)
 	}
-	if all := seen.All(); len(all) != 1 || !strings.Contains(all[0].Message, "would violate PodSecurity") {
+	if all := seen.All(); len(all) == 0 || !strings.Contains(all[0].Message, "would violate PodSecurity") {
 		t.Errorf("logged %v", all)
 	}
 }

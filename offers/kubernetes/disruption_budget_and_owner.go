@@ -1,12 +1,14 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +37,9 @@ const (
 	// ownerRetention is how long an owner (the PodTemplate of an app) is protected from deletion after it was assigned
 	// to a pod. This gives the informers time to see the new pod.
 	ownerRetention = time.Minute
+	// maxEvictionDelay is how long a disruption budget may allow no eviction at all. Without a limit, an app whose
+	// replacement fits nowhere would block the maintenance of its nodes forever.
+	maxEvictionDelay = 5 * time.Minute
 )
 
 // appObjects manages the objects that accompany an app's pods. These are a PodDisruptionBudget and a PodTemplate, which
@@ -43,16 +48,16 @@ const (
 type appObjects struct {
 	d                        *Driver
 	pods, templates, budgets cache.Store
-	claims                   cache.Store       // persistent volumes of all apps
-	placeholders             cache.Store       // placeholder pods; nil if they are disabled
-	lastErrors               map[string]string // last error per object, so that it is logged only once
+	claims                   cache.Store          // persistent volumes of all apps
+	placeholders             cache.Store          // placeholder pods; nil if they are disabled
+	lastErrors               map[string]string    // last error per object, so that it is logged only once
+	exhaustedSince           map[string]time.Time // since when each budget has allowed no eviction, by name
 
 	secrets        appSecrets
 	ownerCreations singleflight.Group // lets concurrent launches of an app share one request to create its owner
 
-	mu      sync.Mutex
-	owners  map[string]ownerUse // by name
-	overdue map[string]bool     // see cluster.overdueOwners
+	mu     sync.Mutex
+	owners map[string]ownerUse // by name
 }
 
 // ownerUse tracks the recent use of an owner. It prevents a new pod from getting an owner that is being deleted,
@@ -63,7 +68,8 @@ type ownerUse struct {
 }
 
 func newAppObjects(d *Driver) *appObjects {
-	return &appObjects{d: d, lastErrors: make(map[string]string), owners: make(map[string]ownerUse)}
+	return &appObjects{d: d, lastErrors: make(map[string]string), owners: make(map[string]ownerUse),
+		exhaustedSince: make(map[string]time.Time)}
 }
 
 // reconcileLoop reconciles the objects periodically until the driver stops.
@@ -110,14 +116,15 @@ func (o *appObjects) reconcile(ctx context.Context) {
 			wanted["budget "+budget.GetName()] = true
 		}
 	}
+	maps.DeleteFunc(o.exhaustedSince, func(name string, _ time.Time) bool { return !wanted["budget "+name] })
 	o.deleteUnwanted(ctx, "budget", o.budgets.List(), wanted, o.d.api.PolicyV1().PodDisruptionBudgets(namespace).Delete)
 	o.syncPlaceholders(ctx)
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if o.d.writer.checkLeadership(ctx) == nil { // a former leader's list of apps may be outdated
+	// A former leader's list of apps may be outdated. The next reconciliation repeats a write that fails.
+	_ = o.d.writeAsLeader(ctx, func(ctx context.Context) error {
 		o.sweepSecrets(ctx, specs, time.Now())
 		o.deleteUnwanted(ctx, "owner", o.markUnusedOwners(wanted), wanted, o.d.api.CoreV1().PodTemplates(namespace).Delete)
-	}
+		return nil
+	})
 }
 
 // ensureBudget creates or updates the PodDisruptionBudget of an app. It returns true if the app needs the budget with
@@ -125,31 +132,54 @@ func (o *appObjects) reconcile(ctx context.Context) {
 // administrator created.
 func (o *appObjects) ensureBudget(ctx context.Context, name string, spec core.RunSpec) bool {
 	b := o.budget(spec)
-	if b == nil || spec.InstanceCount() == 1 && o.isOverdue(name) {
+	if b == nil {
 		return false
 	}
 	existing, owned := o.lookup(o.budgets, name, spec)
-	if owned && o.d.isCurrent(existing, spec) {
-		return true
-	}
 	if owned {
+		current := existing.(*policyv1.PodDisruptionBudget)
+		limit := intstr.FromInt32(min(b.Spec.MinAvailable.IntVal, o.maxProtected(current, time.Now())))
+		if o.d.isCurrent(existing, spec) && current.Spec.MinAvailable != nil && *current.Spec.MinAvailable == limit {
+			return true
+		}
+		b.Spec.WithMinAvailable(limit)
 		b.WithUID(existing.GetUID())
 	}
 	err := o.d.writeObject(ctx, o.d.api.PolicyV1().RESTClient(), "poddisruptionbudgets", name, b, owned)
 	o.logWriteError("budget", name, err)
+	o.d.recordWrite(spec.SpecID(), writeBudget, err)
 	return owned || existing == nil
 }
 
-func (o *appObjects) setOverdue(owners map[string]bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.overdue = owners
+// maxProtected returns the highest minAvailable that a budget may have now. A rejected eviction leaves no trace, so the wait
+// is limited without knowing of one: a budget that has been exhausted for maxEvictionDelay releases one more pod. It rises
+// again as pods become ready.
+func (o *appObjects) maxProtected(b *policyv1.PodDisruptionBudget, now time.Time) int32 {
+	if b.Spec.MinAvailable == nil {
+		return math.MaxInt32
+	}
+	current := b.Spec.MinAvailable.IntVal
+	healthy := b.Status.CurrentHealthy
+	if healthy == 0 || healthy > current {
+		delete(o.exhaustedSince, b.Name)
+		return max(current, healthy-1)
+	}
+	since := cmp.Or(o.exhaustedSince[b.Name], now)
+	if now.Sub(since) < maxEvictionDelay {
+		o.exhaustedSince[b.Name] = since
+		return current
+	}
+	delete(o.exhaustedSince, b.Name)
+	return healthy - 1
 }
 
-func (o *appObjects) isOverdue(owner string) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.overdue[owner]
+// appOfPod returns the ID of a cached pod's app, or "" if the pod is unknown.
+func (o *appObjects) appOfPod(name string) core.PathID {
+	found, exists, _ := o.pods.GetByKey(o.d.cfg.Namespace + "/" + name)
+	if !exists {
+		return ""
+	}
+	return core.PathID(found.(*packedPod).app.Value())
 }
 
 // lookup returns the cached object with the given name, or nil if there is none. It also reports whether this
@@ -171,7 +201,7 @@ func (d *Driver) writeObject(ctx context.Context, api rest.Interface, resource, 
 	if update {
 		request = api.Patch(types.MergePatchType).Name(name)
 	}
-	err = request.Namespace(d.cfg.Namespace).Resource(resource).Timeout(requestTimeout).Body(body).Do(ctx).Error()
+	err = request.Namespace(d.cfg.Namespace).Resource(resource).Timeout(writeTimeout).Body(body).Do(ctx).Error()
 	if apierrors.IsAlreadyExists(err) {
 		return errNameTaken("object", resource+"/"+name)
 	}
@@ -252,6 +282,29 @@ func (d *Driver) appMetadata(app core.PathID, version core.Timestamp) (labels, a
 			annotationInstallation: d.cfg.Gate.Installation()}
 }
 
+// setOwner sets the controller reference of a new pod. A Deployment needs no PodTemplate, so a rejected PodTemplate must not
+// stop an app either. The pod then refers to the namespace kube-system, which satisfies "kubectl drain" and is never
+// deleted. An app with a Secret has to wait, because only the PodTemplate's deletion removes that Secret.
+func (o *appObjects) setOwner(ctx context.Context, p *corev1.Pod) error {
+	app := core.PathID(p.Annotations[annotationApp])
+	owner, err := o.ownerReference(ctx, p)
+	o.d.recordWrite(app, writeOwner, err)
+	o.secrets.mu.Lock()
+	hasSecret := o.secrets.byApp[app] != nil
+	o.secrets.mu.Unlock()
+	switch {
+	case err == nil:
+	case hasSecret || !notNowPattern.MatchString(err.Error()) && !strings.Contains(err.Error(), "failed calling webhook"):
+		return err
+	default:
+		cluster, _, _ := strings.Cut(o.d.framework, ".")
+		owner = &metav1.OwnerReference{APIVersion: "v1", Kind: "Namespace", Name: metav1.NamespaceSystem, UID: types.UID(cluster),
+			Controller: new(true)}
+	}
+	p.OwnerReferences = []metav1.OwnerReference{*owner}
+	return nil
+}
+
 // ownerReference returns the controller reference for the pods of an app. Draining a node requires every pod to have a
 // controller. The driver uses a PodTemplate as the controller, because Kubernetes never creates or deletes pods on
 // behalf of a PodTemplate. The PodTemplate is created before the app's first pod and is never replaced.
@@ -294,14 +347,12 @@ func (o *appObjects) createOwner(ctx context.Context, name string, app core.Path
 }
 
 // budget returns the PodDisruptionBudget of a spec, or nil if it needs none. The budget allows as many unavailable
-// instances as the upgrade strategy does, and at least one, so that administrators can drain nodes. An only instance is
-// protected only if the scheduler replaces it when its node is cordoned.
+// instances as the upgrade strategy does, and at least one, so that administrators can drain nodes. An only instance has
+// no budget, because node autoscalers would never remove its node.
 func (o *appObjects) budget(spec core.RunSpec) *applypolicyv1.PodDisruptionBudgetApplyConfiguration {
 	n := spec.InstanceCount()
 	minAvailable := min(n-1, int(math.Ceil(float64(n)*float64(spec.UpgradePolicy().MinimumHealthCapacity))))
-	if core.LeavesCordonedAgent(spec) {
-		minAvailable = 1
-	} else if n < 2 {
+	if n < 2 {
 		return nil
 	}
 	labels, annotations := o.d.appMetadata(spec.SpecID(), spec.SpecVersion())

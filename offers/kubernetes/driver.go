@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -11,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/rest"
+	"k8s.io/client-go/transport"
 
 	"stadion/core"
 	"stadion/offers"
@@ -31,15 +30,16 @@ const (
 // Driver runs a framework on a Kubernetes cluster. Create one for each term of leadership, because Start and Stop work
 // only once.
 type Driver struct {
-	cfg        Config
-	sink       func(offers.Event)
-	api        kubernetes.Interface
-	restConfig *rest.Config
-	ctx        context.Context
-	cancel     context.CancelFunc
-	done       chan struct{} // closed when all goroutines have exited
+	cfg    Config
+	sink   func(offers.Event)
+	api    kubernetes.Interface
+	server string // URL of the API server
+	ctx    context.Context
+	cancel context.CancelFunc
+	done   chan struct{} // closed when all goroutines have exited
 
-	lease *leaseKeeper
+	lease      *leaseKeeper
+	rejections rejectionLog
 
 	inputs chan func() // cluster changes and API responses, executed by run
 
@@ -196,16 +196,20 @@ func (d *Driver) run(wg *sync.WaitGroup) error {
 	if err != nil {
 		return err
 	}
-	rest.Wrap(func(next http.RoundTripper) http.RoundTripper { return clockTransport{next, d.clock} })
-	if d.api, err = kubernetes.NewForConfig(rest); err != nil {
-		return fmt.Errorf("create Kubernetes client: %w", err)
+	d.server = rest.Host
+	timed := d.cfg
+	timed.wrapTransport = transport.Wrappers(d.cfg.wrapTransport,
+		func(next http.RoundTripper) http.RoundTripper { return clockTransport{next, d.clock} })
+	d.api, err = timed.newClient(0)
+	if err != nil {
+		return err
 	}
-	d.restConfig = rest
 	if err := d.register(); err != nil {
 		return err
 	}
 	d.writer, d.objects = newWriter(d), newAppObjects(d)
 	d.cluster.writer = d.writer
+	d.cluster.writeEvent = d.reportProblem
 	wg.Go(d.writer.run)
 	wg.Go(func() { d.lease.renewLoop(d.ctx) })
 	wg.Go(func() { d.startInformers(wg) })
@@ -220,7 +224,7 @@ func (d *Driver) run(wg *sync.WaitGroup) error {
 			d.runQueuedCalls()
 		case <-tick.C:
 			d.tick(time.Now())
-			d.objects.setOverdue(d.overdueOwners(time.Now()))
+			d.publishRejections(time.Now())
 		case <-d.ctx.Done():
 			return d.ctx.Err()
 		}
@@ -311,8 +315,8 @@ func (d *Driver) handleCall(c offers.Call) {
 func (d *Driver) onConnected() {
 	d.lastResponse, d.synced = time.Now(), true
 	d.online.Store(true)
-	d.cfg.Log.Info("connected to Kubernetes", zap.String("server", d.restConfig.Host), zap.String("framework", d.framework))
-	d.markConnected(d.restConfig.Host)
+	d.cfg.Log.Info("connected to Kubernetes", zap.String("server", d.server), zap.String("framework", d.framework))
+	d.markConnected(d.server)
 }
 
 // onLeaseRenewal handles the result of a Lease renewal, which serves as the heartbeat. The driver counts as

@@ -287,7 +287,7 @@ func TestBudgets(t *testing.T) {
 	o := &appObjects{d: New(*testConfig(), nil)}
 	for text, want := range map[string]int32{
 		`{"instances":1,"upgradeStrategy":{"minimumHealthCapacity":0}}`: 0, `{"instances":0}`: 0,
-		`{"instances":1,"upgradeStrategy":{"minimumHealthCapacity":0.5}}`:  1,
+		`{"instances":1,"upgradeStrategy":{"minimumHealthCapacity":0.5}}`:  0,
 		`{"instances":2,"upgradeStrategy":{"minimumHealthCapacity":1}}`:    1,
 		`{"instances":10,"upgradeStrategy":{"minimumHealthCapacity":1}}`:   9,
 		`{"instances":10,"upgradeStrategy":{"minimumHealthCapacity":0.5}}`: 5,

@@ -2,48 +2,130 @@ package kubernetes
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
+	"strings"
 	"sync"
-	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 
 	"stadion/core"
+	"stadion/offers"
 )
 
-const dryRunTimeout = 10 * time.Second // admission webhooks may take this long
+var dryRunOptions = metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
 
-// DryRunner returns a function that submits a definition's pod to the API server as a dry run. Quotas, policies and
-// webhooks can then reject the pod before anything is deployed. The function returns the reason for a rejection as its
+// DryRunner returns a function that submits the objects of a definition to the API server as a dry run. Quotas, policies and
+// webhooks can then reject them before anything is deployed. The function returns the reasons for all rejections as its
 // error, and is safe for concurrent use.
 func (c Config) DryRunner() func(context.Context, core.RunSpec) error {
-	connect := sync.OnceValues(func() (kubernetes.Interface, error) {
-		restConfig, err := c.restConfig()
-		if err != nil {
-			return nil, err
-		}
-		return kubernetes.NewForConfig(restConfig)
-	})
+	connect := sync.OnceValues(func() (kubernetes.Interface, error) { return c.newClient(writeTimeout) })
 	return func(ctx context.Context, spec core.RunSpec) error {
-		op := c.sampleLaunch(spec)
-		if op == nil {
-			return nil // the spec fits no node on any engine, which is reported elsewhere
-		}
-		pod, err := c.buildPod(sampleName, sampleName, op)
-		if err != nil {
-			return err
-		}
 		api, err := connect()
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(c.withLogger(ctx), dryRunTimeout)
-		defer cancel()
-		dryRun := metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
-		if _, err := api.CoreV1().Pods(c.Namespace).Create(ctx, pod, dryRun); err != nil {
-			return fmt.Errorf("the Kubernetes API server rejected the pod: %w", err)
+		ctx = c.withLogger(ctx)
+		pod, err := c.dryRunPod(ctx, api, spec)
+		if err != nil || pod == nil {
+			return err
 		}
-		return c.checkNodePorts(ctx, api, pod)
+		objects := c.sampleObjects(api, spec, pod)
+		failures := make([]error, len(objects))
+		var wg sync.WaitGroup
+		for n, o := range objects {
+			wg.Go(func() { failures[n] = o.dryRun(ctx, c.Namespace, spec.SpecID()) })
+		}
+		wg.Wait()
+		return errors.Join(append(failures, c.checkNodePorts(ctx, api, pod))...)
 	}
+}
+
+// dryRunPod returns a definition's pod as admission control has changed it. The pod is nil if the spec fits no node on any
+// engine, which is reported elsewhere.
+func (c *Config) dryRunPod(ctx context.Context, api kubernetes.Interface, spec core.RunSpec) (*corev1.Pod, error) {
+	op := c.sampleLaunch(spec)
+	if op == nil {
+		return nil, nil
+	}
+	pod, err := c.buildPod(sampleName, sampleName, op)
+	if err != nil {
+		return nil, err
+	}
+	request, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	admitted, err := api.CoreV1().Pods(c.Namespace).Create(request, pod, dryRunOptions)
+	adapted := c.adaptToBaseline(err)
+	if adapted != nil {
+		return adapted.dryRunPod(ctx, api, spec)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the Kubernetes API server rejected the pod: %w", err)
+	}
+	return admitted, nil
+}
+
+// sampleObject is an object that the driver would create beside a pod.
+type sampleObject struct {
+	api    rest.Interface
+	kind   string
+	object any
+}
+
+// sampleObjects returns the objects that accompany the sample pod of a definition.
+func (c *Config) sampleObjects(api kubernetes.Interface, spec core.RunSpec, pod *corev1.Pod) []sampleObject {
+	d := &Driver{cfg: *c, cluster: cluster{cfg: c, framework: sampleName}}
+	id := spec.SpecID()
+	v1 := api.CoreV1().RESTClient()
+	meta := metav1.ObjectMeta{Name: objectName(id, string(id))}
+	meta.Labels, meta.Annotations = d.appMetadata(id, 0)
+	objects := []sampleObject{{v1, "PodTemplate", &corev1.PodTemplate{ObjectMeta: meta, Template: corev1.PodTemplateSpec{Spec: pod.Spec}}}}
+	if budget := newAppObjects(d).budget(spec); budget != nil {
+		objects = append(objects, sampleObject{api.PolicyV1().RESTClient(), "PodDisruptionBudget", budget})
+	}
+	if wantsService(spec) && len(portsOfService(spec)) > 0 {
+		name := d.planServices([]core.RunSpec{spec}, nil)[0].name
+		slice := &discoveryv1.EndpointSlice{ObjectMeta: meta, AddressType: discoveryv1.AddressTypeIPv4}
+		objects = append(objects, sampleObject{v1, "Service", d.buildService(name, spec)},
+			sampleObject{api.DiscoveryV1().RESTClient(), "EndpointSlice", slice})
+	}
+	for _, v := range core.PersistentVolumes(spec) {
+		claim := d.newClaim(&offers.Resource{Value: float64(v.Size), Disk: &offers.DiskInfo{}}, "")
+		claim.ObjectMeta = meta
+		objects = append(objects, sampleObject{v1, "PersistentVolumeClaim", claim})
+	}
+	if c.Secrets != nil && len(maps.Collect(c.Secrets.ReadSources(offers.SecretsOf(spec)))) > 0 {
+		meta.Name = appSecretName(id)
+		objects = append(objects, sampleObject{v1, "Secret", &corev1.Secret{ObjectMeta: meta}})
+	}
+	return objects
+}
+
+// dryRun returns the reason why the API server rejects the object, unless the app already has an object of that kind.
+func (o sampleObject) dryRun(ctx context.Context, namespace string, app core.PathID) error {
+	body, err := json.Marshal(o.object)
+	if err != nil {
+		return err
+	}
+	resource := strings.ToLower(o.kind) + "s"
+	err = o.api.Post().Namespace(namespace).Resource(resource).Param("dryRun", metav1.DryRunAll).
+		SetHeader("Content-Type", runtime.ContentTypeJSON).Body(body).Do(ctx).Error()
+	if err == nil || apierrors.IsAlreadyExists(err) {
+		return nil
+	}
+	existing, listErr := o.api.Get().Namespace(namespace).Resource(resource).
+		Param("labelSelector", labelApp+"="+shortHash(string(app))).Do(ctx).Get()
+	if listErr == nil && apimeta.LenList(existing) > 0 {
+		return nil
+	}
+	return fmt.Errorf("the Kubernetes API server rejected the %s: %w", o.kind, err)
 }

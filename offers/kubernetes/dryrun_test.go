@@ -22,7 +22,9 @@ func TestDryRunMeetsQuota(t *testing.T) {
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: c.Namespace}}, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	ask, app := c.DryRunner(), definition(t, []byte(`{"cmd":"x","networks":[{"mode":"host"}]}`))
+	ask, app := c.DryRunner(), definition(t, []byte(`{"cmd":"x","networks":[{"mode":"host"}],"instances":2,
+		"portDefinitions":[{"port":10000,"protocol":"tcp"}],
+		"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"type":"root","size":1}}]}}`))
 	answers := func(want string) { // polls until the controllers have caught up
 		t.Helper()
 		var last error
@@ -37,6 +39,16 @@ func TestDryRunMeetsQuota(t *testing.T) {
 	}
 	answers("")
 	quotas := b.api.CoreV1().ResourceQuotas(c.Namespace)
+	for _, name := range []string{"podtemplates", "services", "persistentvolumeclaims", "poddisruptionbudgets.policy",
+		"endpointslices.discovery.k8s.io"} {
+		_, err := quotas.Create(b.ctx, &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Name: name},
+			Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{corev1.ResourceName("count/" + name): resource.MustParse("0")}}},
+			metav1.CreateOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		answers("exceeded quota: " + name)
+	}
 	if _, err := quotas.Create(b.ctx, &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Name: "none"},
 		Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{corev1.ResourcePods: resource.MustParse("0")}}},
 		metav1.CreateOptions{}); err != nil {

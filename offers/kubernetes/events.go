@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"go.uber.org/zap"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -33,6 +34,10 @@ func (d *Driver) ReportWaiting(app core.PathID, message string) {
 	}
 	d.writer.enqueue("write an Event for "+string(app), func(ctx context.Context) error {
 		_, err := d.api.CoreV1().Events(d.cfg.Namespace).Create(ctx, event, metav1.CreateOptions{})
+		if isRejection(err) {
+			d.cfg.Log.Warn("failed to write a Kubernetes Event", zap.Error(err))
+			return nil // A later Event reports the current state.
+		}
 		return err
 	})
 }

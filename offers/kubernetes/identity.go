@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -29,7 +30,7 @@ func (d *Driver) identifyCluster(ctx context.Context) error {
 			"namespace has the UID %s); connect to the original cluster, or pass --recover_framework to "+
 			"register a new framework here", d.framework, cluster)
 	}
-	// As in stadion.yaml, the namespace has the Pod Security level "privileged" by default, because the other levels
+	// The namespace has the Pod Security level "privileged" by default, because the other levels
 	// reject host ports and host networking.
 	level := "privileged"
 	if d.cfg.Restricted {
@@ -44,12 +45,15 @@ func (d *Driver) identifyCluster(ctx context.Context) error {
 	return nil
 }
 
-// isTransient reports whether an error may disappear on a retry, without any action by an operator.
+// notNowPattern matches the rejections by quotas, webhooks and admission policies, which have no status code of their own.
+var notNowPattern = regexp.MustCompile(`quota: |denied (the )?request`)
+
+// isTransient reports whether an error may disappear on a retry, without a restart of the server.
 func isTransient(err error) bool {
 	var status apierrors.APIStatus
 	var netErr net.Error
 	if errors.As(err, &status) {
-		return isRetryable(err)
+		return isRetryable(err) || apierrors.IsUnauthorized(err) || notNowPattern.MatchString(err.Error())
 	}
 	return errors.As(err, &netErr)
 }

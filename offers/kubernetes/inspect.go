@@ -117,7 +117,11 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	execURL := d.api.CoreV1().RESTClient().Get().Namespace(d.cfg.Namespace).Resource("pods").Name(podName(t.ID)).
 		SubResource("exec").VersionedParams(&corev1.PodExecOptions{Container: c.Name, Command: p.Command,
 		Stdin: p.Stdin != nil, Stdout: true, Stderr: !p.TTY, TTY: p.TTY}, scheme.ParameterCodec).URL()
-	executor, err := remotecommand.NewWebSocketExecutor(d.restConfig, http.MethodGet, execURL.String())
+	config, err := d.cfg.restConfig() // The credentials may have been rotated.
+	if err != nil {
+		return 0, err
+	}
+	executor, err := remotecommand.NewWebSocketExecutor(config, http.MethodGet, execURL.String())
 	if err != nil {
 		return 0, err
 	}

@@ -49,13 +49,9 @@ func (e *replacedError) Error() string {
 // HolderReader returns a function that reads the holder of the namespace's Lease without changing anything.
 func HolderReader(cfg Config) fence.Reader {
 	return func(ctx context.Context) (fence.Holder, error) {
-		rest, err := cfg.restConfig()
+		api, err := cfg.newClient(0)
 		if err != nil {
 			return fence.Holder{}, err
-		}
-		api, err := kubernetes.NewForConfig(rest)
-		if err != nil {
-			return fence.Holder{}, fmt.Errorf("create Kubernetes client: %w", err)
 		}
 		lease, err := getLease(ctx, api, cfg.Namespace)
 		return holderOf(lease), err
@@ -228,7 +224,7 @@ func (r *leaseKeeper) renewLoop(ctx context.Context) {
 			continue
 		}
 		renewedAt = time.Now()
-		request, cancel := context.WithTimeout(ctx, renewInterval)
+		request, cancel := context.WithTimeout(ctx, writeTimeout)
 		err := r.renew(request)
 		cancel()
 		if _, isReplaced := errors.AsType[*replacedError](err); isReplaced && r.d.cfg.Gate != nil {

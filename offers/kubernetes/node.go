@@ -50,7 +50,8 @@ type node struct {
 // podUsage is the resources and host ports that a pod occupies on its node.
 type podUsage struct {
 	amounts
-	ports []int32
+	ports    []int32
+	priority int32 // math.MaxInt32 until admission control has set it
 }
 
 // outstandingOffer is an offer that has been neither accepted nor declined.
@@ -88,7 +89,7 @@ func (n *node) update(c *Config, o *corev1.Node) {
 		}
 	}
 	n.attributes, n.labels = labelAttributes(o.Labels), o.Labels
-	n.agent = &core.AgentInfo{Engine: EngineName, ID: o.Name, Host: c.hostname(o), HasPrivatePorts: c.Restricted,
+	n.agent = &core.AgentInfo{Engine: EngineName, ID: o.Name, Host: c.hostname(o), HasPrivatePorts: c.hasPrivatePorts(),
 		Region: o.Labels[corev1.LabelTopologyRegion], Zone: o.Labels[corev1.LabelTopologyZone]}
 	for _, a := range n.attributes {
 		n.agent.Attributes = append(n.agent.Attributes, core.Attribute{Name: a.Name, Value: *a.Text})
@@ -107,7 +108,7 @@ func (n *node) taintsFor(role string) []offers.Taint {
 
 // isTolerated reports whether the spec with the given ID and role tolerates the taints of a node.
 func (c *Config) isTolerated(n *node, id core.PathID, role string) bool {
-	return len(c.Patches.PolicyOf(id).Untolerated(n.taintsFor(role))) == 0
+	return len(c.PolicyOf(id).Untolerated(n.taintsFor(role))) == 0
 }
 
 // updateReadiness updates the node from its Ready condition. If this server observes a transition, it records the local
@@ -172,16 +173,25 @@ func labelAttributes(labels map[string]string) []offers.Attribute {
 	return out
 }
 
+// usages yields the usage of each pod that occupies the node.
+func (n *node) usages(yield func(podUsage) bool) {
+	for _, usage := range n.foreignPods {
+		if !yield(usage) {
+			return
+		}
+	}
+	for _, p := range n.ownPods {
+		if p.usesResources() && !yield(p.usage) {
+			return
+		}
+	}
+}
+
 // available returns the resources that are free for new pods.
 func (n *node) available() amounts {
 	free := n.allocatable
-	for _, usage := range n.foreignPods {
+	for usage := range n.usages {
 		free = free.minus(usage.amounts)
-	}
-	for _, p := range n.ownPods {
-		if p.usesResources() {
-			free = free.minus(p.usage.amounts)
-		}
 	}
 	return free
 }
@@ -219,7 +229,7 @@ func (n *node) offerResources(c *Config, role string, free amounts, taken []int3
 	ports(false, c.HostPorts)
 	out = append(out, offers.Resource{Name: "disk", Type: offers.Scalar, Value: claimDiskSize, AllocationRole: role,
 		Reservations: reserved, Disk: &offers.DiskInfo{Source: &offers.DiskSource{Type: "CLAIM"}}})
-	if c.Restricted { // node ports cannot collide with the ports inside a pod
+	if c.hasPrivatePorts() { // node ports cannot collide with the ports inside a pod
 		freeNodePorts = []offers.Range{{Begin: FirstNodePort, End: math.MaxUint16}}
 	}
 	ports(true, append([]offers.Range{{Begin: 1, End: c.HostPorts.Begin - 1},
@@ -234,13 +244,8 @@ func (n *node) takenPorts() []int32 {
 		return nil
 	}
 	var out []int32
-	for _, usage := range n.foreignPods {
+	for usage := range n.usages {
 		out = append(out, usage.ports...)
-	}
-	for _, p := range n.ownPods {
-		if p.usesResources() {
-			out = append(out, p.usage.ports...)
-		}
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
@@ -267,7 +272,10 @@ func subtractPorts(ranges []offers.Range, taken []int32) []offers.Range {
 
 // usageOf returns a pod's resource requests and the host ports of its containers.
 func (c *Config) usageOf(p *corev1.Pod) podUsage {
-	usage := podUsage{amounts: c.podRequests(p)}
+	usage := podUsage{amounts: c.podRequests(p), priority: math.MaxInt32}
+	if p.Spec.Priority != nil {
+		usage.priority = *p.Spec.Priority
+	}
 	for _, list := range [][]corev1.Container{p.Spec.InitContainers, p.Spec.Containers} {
 		for i := range list {
 			for _, port := range list[i].Ports {

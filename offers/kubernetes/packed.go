@@ -16,11 +16,12 @@ import (
 // empty fields.
 type packedPod struct {
 	name, version                string
-	namespace, owner             unique.Handle[string] // interned, because many pods share them
+	namespace, owner, app        unique.Handle[string] // interned, because many pods share them
 	uid                          types.UID
 	pending, terminated, deleted bool
 	hasFinalizer                 bool           // the pod has the driver's finalizer
 	isAdmitted                   bool           // see labelAdmitted
+	isReady                      bool           // the pod has the condition Ready
 	changedAt                    core.Timestamp // see lastReadinessChange
 	data                         []byte
 }
@@ -39,7 +40,8 @@ func packPod(o *corev1.Pod) *packedPod {
 	return &packedPod{name: o.Name, version: o.ResourceVersion, namespace: unique.Make(o.Namespace),
 		owner: unique.Make(owner), uid: o.UID, pending: o.Status.Phase == corev1.PodPending, terminated: isTerminated(o),
 		deleted: o.DeletionTimestamp != nil, hasFinalizer: slices.Contains(o.Finalizers, finalizer),
-		changedAt: lastReadinessChange(o), isAdmitted: o.Labels[labelAdmitted] == "true", data: data}
+		changedAt: lastReadinessChange(o), isAdmitted: o.Labels[labelAdmitted] == "true", data: data,
+		app: unique.Make(o.Annotations[annotationApp]), isReady: podCondition(o, corev1.PodReady).Status == corev1.ConditionTrue}
 }
 
 // GetObjectMeta returns the metadata by which client-go's caches identify the pod.

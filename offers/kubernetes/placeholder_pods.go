@@ -45,6 +45,7 @@ func (o *appObjects) syncPlaceholders(ctx context.Context) {
 					continue // the pod will appear in the watch soon
 				}
 				o.logWriteError("waiting", p.Name, err)
+				o.d.recordWrite(spec.SpecID(), writePlaceholder, err)
 				found = created
 			}
 			if current, _ := found.(*corev1.Pod); current != nil && podCondition(current, corev1.PodScheduled).Status == "" {

@@ -96,11 +96,13 @@ func (c *Config) translate(framework, node string, op *offers.Operation) *transl
 
 // applyOperatorSettings applies the restricted mode and the patch of the pod's group.
 func (t *translation) applyOperatorSettings() {
+	if t.hasPrivatePorts() {
+		t.usePodNetwork()
+	}
 	if !t.Restricted {
 		t.applyPatch()
 		return
 	}
-	t.usePodNetwork()
 	t.setRestrictedDefaults()
 	t.applyPatch()
 	t.enforceRestricted()

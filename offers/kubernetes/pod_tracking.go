@@ -35,6 +35,9 @@ type pod struct {
 	usage       podUsage   // resources that it occupies on its node
 	deleting    bool       // its deletion has been requested
 
+	postponement string // why the pod has not been created yet
+	failure      string // why the driver has deleted the pod although its tasks were running
+
 	stage      startStage
 	stageSince time.Time // when this server first saw the pod in that stage
 
@@ -49,6 +52,7 @@ type reportedStatus struct {
 	task    core.TaskID
 	state   core.TaskState // empty if nothing has been reported
 	reason  string
+	message string // set only for a lasting reason
 	healthy core.Health
 	ips     []core.IPAddress
 
@@ -57,6 +61,36 @@ type reportedStatus struct {
 
 func (t *reportedStatus) record(u *offers.StatusUpdate) {
 	t.state, t.reason, t.healthy, t.ips, t.isDeleting = u.State, u.Reason, u.Healthy, u.IPs, u.IsDeleting
+	t.message = lastingMessage(u)
+}
+
+// lastingMessage returns the message of a status whose reason can begin and end within one task state, and otherwise "".
+func lastingMessage(u *offers.StatusUpdate) string {
+	if u.Reason == offers.LaunchPostponed || u.Reason == core.ReasonNotReady {
+		return u.Message
+	}
+	return ""
+}
+
+// app returns the ID of the pod's app, Marathon pod or job run.
+func (p *pod) app() core.PathID {
+	if len(p.tasks) == 0 {
+		return ""
+	}
+	instance, _ := p.tasks[0].Instance()
+	return instance.Spec()
+}
+
+// withFailure turns the deletion of a pod with an exited sidecar into a failure, so that the backoff applies.
+func (p *pod) withFailure(u offers.StatusUpdate) offers.StatusUpdate {
+	if p.failure != "" && (u.State == core.TaskKilling || u.State == core.TaskKilled) {
+		u.IsDeleting = false // An early replacement would bypass the backoff.
+		u.Message = p.failure
+		if u.State == core.TaskKilled {
+			u.State = core.TaskFailed
+		}
+	}
+	return u
 }
 
 // lastReported returns the last reported status of a task of the pod, and creates an empty entry if there is none.
@@ -113,7 +147,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			continue
 		}
 		c.applyClaimLayouts(wanted)
-		wanted.Annotations[annotationLaunch] = encodeLaunch(op)
+		wanted.Annotations[annotationLaunch] = encodeLaunch(op, c.cfg.hasPrivatePorts())
 		setInitialAdmission(wanted, op.Spec)
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}
 		c.pods[p.name], n.ownPods[p.name], p.claims = p, p, claimsOf(wanted)
@@ -121,7 +155,8 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 		c.writer.create(wanted)
 	}
 	if n != nil && a.RefuseSeconds > 0 {
-		n.addFilter(n.lastRole, now, a.RefuseSeconds, n.available())
+		free, _ := c.offerable(n)
+		n.addFilter(n.lastRole, now, a.RefuseSeconds, free)
 	}
 }
 
@@ -163,6 +198,14 @@ func (c *cluster) onPodUpdate(observed *packedPod) {
 	if stage := startStageOf(o); p.observed == nil || stage != p.stage {
 		p.stage, p.stageSince = stage, time.Now()
 	}
+	if p.postponement != "" { // An attempt without a response may have succeeded.
+		p.postponement = ""
+		c.writer.finishCreate(p.name)
+	}
+	if chosen := c.nodes[p.node]; chosen != nil && o.Spec.NodeName != "" && o.Spec.NodeName != p.node {
+		delete(chosen.ownPods, p.name) // A webhook has replaced the pod's affinity.
+		c.dirtyNodes[p.node] = true
+	}
 	p.uid, p.observed = observed.uid, observed
 	if p.node = cmp.Or(o.Spec.NodeName, p.node, chosenNode(o)); p.node != "" {
 		n := c.ensureNode(p.node)
@@ -175,18 +218,29 @@ func (c *cluster) onPodUpdate(observed *packedPod) {
 	if !p.deleting && hasOnlySidecarsLeft(o) {
 		c.deletePod(p, nil)
 	}
+	// Kubernetes does not restart the containers of this pod, so it would never be ready again. A run needs no traffic.
+	if exit := describeExitedSidecar(o); exit != "" && !p.deleting && !p.app().IsRun() {
+		p.failure = exit
+		c.writeEvent(p.app(), writeDeletion, exit)
+		c.deletePod(p, nil)
+	}
 }
 
 // chosenNode returns the node to which a pod's affinity restricts it, or "" if there is none.
 func chosenNode(o *corev1.Pod) string {
-	if o.Spec.Affinity == nil || o.Spec.Affinity.NodeAffinity == nil {
+	terms := requiredNodeTerms(o)
+	if len(terms) != 1 || len(terms[0].MatchFields) != 1 {
 		return ""
 	}
-	required := o.Spec.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution
-	if required == nil || len(required.NodeSelectorTerms) != 1 || len(required.NodeSelectorTerms[0].MatchFields) != 1 {
-		return ""
+	return terms[0].MatchFields[0].Values[0]
+}
+
+func requiredNodeTerms(o *corev1.Pod) []corev1.NodeSelectorTerm {
+	a := o.Spec.Affinity
+	if a == nil || a.NodeAffinity == nil || a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution == nil {
+		return nil
 	}
-	return required.NodeSelectorTerms[0].MatchFields[0].Values[0]
+	return a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms
 }
 
 func isTerminated(o *corev1.Pod) bool {
@@ -246,7 +300,10 @@ func (c *cluster) statuses(p *pod) []offers.StatusUpdate {
 		out := make([]offers.StatusUpdate, len(p.tasks))
 		for i, id := range p.tasks {
 			out[i] = offers.StatusUpdate{TaskID: id, AgentID: p.node, State: core.TaskStaging, Source: "MASTER",
-				Timestamp: core.NewTimestamp(time.Now())}
+				Timestamp: core.NewTimestamp(time.Now()), Message: p.postponement}
+			if p.postponement != "" {
+				out[i].Reason = offers.LaunchPostponed
+			}
 		}
 		return out
 	}
@@ -270,15 +327,25 @@ func (c *cluster) statusesOf(p *pod, o *corev1.Pod) []offers.StatusUpdate {
 	return out
 }
 
+// completeStatus adds the facts that the Pod object lacks.
+func (c *cluster) completeStatus(p *pod, u offers.StatusUpdate) offers.StatusUpdate {
+	u.AgentID = p.node // set even if the pod is not bound yet
+	if n := c.nodes[p.node]; n != nil {
+		u.Agent = n.agent
+	}
+	return p.withFailure(u)
+}
+
 // emitIfChanged emits a status unless it equals the last reported status or the task has already terminated. The check
 // for termination is needed because a pod keeps changing after its tasks have terminated.
 func (c *cluster) emitIfChanged(p *pod, u offers.StatusUpdate) {
+	u = c.completeStatus(p, u)
 	last := p.lastReported(u.TaskID)
 	if isTerminal(last.state) || last.state == u.State && last.healthy == u.Healthy && slices.Equal(last.ips, u.IPs) &&
-		last.isDeleting == u.IsDeleting && (last.reason == u.Reason || u.Reason != offers.LaunchFailed) {
+		last.isDeleting == u.IsDeleting && last.message == lastingMessage(&u) &&
+		(last.reason == u.Reason || u.Reason != offers.LaunchFailed) {
 		return
 	}
-	u.AgentID = p.node // set even if the pod is not bound yet
 	last.record(&u)
 	if c.connected {
 		c.emit(p.withAckUUID(u))
@@ -314,7 +381,7 @@ func (c *cluster) reconcile(tasks []offers.TaskRef) {
 
 // emitReconciled emits a status in response to a reconciliation, even if it has not changed.
 func (c *cluster) emitReconciled(p *pod, u offers.StatusUpdate) {
-	u.AgentID = p.node // set even if the pod is not bound yet
+	u = c.completeStatus(p, u)
 	p.lastReported(u.TaskID).record(&u)
 	u.Reason = cmp.Or(u.Reason, "RECONCILIATION")
 	c.emit(p.withAckUUID(u))
@@ -364,6 +431,9 @@ func (c *cluster) onPodFetched(o *corev1.Pod, now time.Time) {
 		return
 	}
 	if failures := timedOutStatuses(o, now.Sub(p.stageSince)); len(failures) > 0 {
+		if failures[0].Reason == offers.LaunchPostponed {
+			c.excludeNodes(p, o, failures[0].Message, now)
+		}
 		for _, u := range failures {
 			c.emitIfChanged(p, u)
 		}
@@ -397,7 +467,7 @@ func (p *pod) preStopSeconds() int64 {
 }
 
 // sweepPods deletes finished pods. It keeps the most recent ones of each app, so that users can read their logs.
-// It keeps none of a deleted job.
+// It keeps none of a deleted job, and none at all if they use up a quota.
 func (c *cluster) sweepPods(now time.Time) {
 	var finished []*pod
 	for _, p := range c.pods {
@@ -422,7 +492,7 @@ func (c *cluster) sweepPods(now time.Time) {
 				limit = 0
 			}
 		}
-		if kept < maxFinishedPods && keptPerApp[app] < limit &&
+		if !c.needsQuota && kept < maxFinishedPods && keptPerApp[app] < limit &&
 			c.clock.Age(p.observed.changedAt.Time(), now) < finishedRetention {
 			kept++
 			keptPerApp[app]++

@@ -2,32 +2,40 @@ package kubernetes
 
 import (
 	"fmt"
+	"os/exec"
 
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
 // PortableKubeconfig returns a kubeconfig that works on another machine. It contains only the current context of the given
-// file, with the certificates and keys embedded. It returns an error if the context gets its credentials from a program or
-// from a token file, which the other machine may lack.
-func PortableKubeconfig(file string) ([]byte, error) {
-	config, err := clientcmd.LoadFromFile(file)
+// file, with the certificates and keys embedded. If the context gets its credentials from an exec plugin or a token
+// file, dependency is the absolute path of that file, which the other machine needs too.
+func PortableKubeconfig(file string) (contents []byte, dependency string, err error) {
+	config, err := (&clientcmd.ClientConfigLoadingRules{ExplicitPath: file}).Load()
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	err = clientcmdapi.MinifyConfig(config)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
+	if err == nil {
+		err = clientcmdapi.FlattenConfig(config)
 	}
-	err = clientcmdapi.FlattenConfig(config)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
+		return nil, "", fmt.Errorf("%s: %w", file, err)
 	}
-	for name, user := range config.AuthInfos {
-		if user.Exec != nil || user.TokenFile != "" {
-			return nil, fmt.Errorf("the user %s in %s needs a program or a token file; use a kubeconfig that contains a token "+
-				"or a client certificate", name, file)
+	for _, user := range config.AuthInfos {
+		dependency = user.TokenFile
+		if user.Exec == nil {
+			continue
 		}
+		// A service has another PATH than the operator, and no terminal.
+		dependency, err = exec.LookPath(user.Exec.Command)
+		if err != nil {
+			return nil, "", fmt.Errorf("find the exec plugin of %s: %w", file, err)
+		}
+		user.Exec.Command = dependency
+		user.Exec.InteractiveMode = clientcmdapi.NeverExecInteractiveMode
 	}
-	return clientcmd.Write(*config)
+	contents, err = clientcmd.Write(*config)
+	return contents, dependency, err
 }

@@ -98,7 +98,7 @@ func (c *containerBuilder) checkPort(h *core.HealthCheck, a *core.App) int {
 	index := 0
 	isBridge := len(a.Networks) > 0 && a.Networks[0].Mode == core.NetworkBridge && !usesHostNetwork(a)
 	switch {
-	case h.Port != nil && isBridge && c.Restricted:
+	case h.Port != nil && isBridge && c.hasPrivatePorts():
 		return a.ContainerPortOf(*h.Port)
 	case h.Port != nil && isBridge: // the port is a host port
 		index = slices.IndexFunc(c.task.Ports, func(p offers.TaskPort) bool { return p.Host == *h.Port })

@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -27,7 +28,7 @@ func (t *translation) usePodNetwork() {
 	for _, c := range allContainers(t.pod) {
 		for n, p := range c.Ports {
 			if p.HostPort != 0 && p.HostPort != p.ContainerPort { // only a Docker parameter can still map a port
-				t.reject(parametersField, "publish: host port %d is not opened with --kubernetes_restricted; "+
+				t.reject(parametersField, "publish: host port %d is not opened under the Pod Security levels baseline and restricted; "+
 					"use container.portMappings instead", p.HostPort)
 			}
 			c.Ports[n].HostPort, c.Ports[n].HostIP = 0, ""
@@ -133,3 +134,20 @@ func (c *Config) completePlaceholder(placeholder, sample *corev1.Pod) {
 		}
 	}
 }
+
+// hasPrivatePorts reports whether pods use neither the node's network nor its ports.
+func (c *Config) hasPrivatePorts() bool { return c.Restricted || c.isBaseline }
+
+// adaptToBaseline returns a copy of the configuration whose pods do not use the node's network, if err shows that the Pod
+// Security level "baseline" forbids that. Otherwise, it returns nil. The rejection is more reliable than the namespace's
+// label, because a cluster can also have a default level and exemptions.
+func (c *Config) adaptToBaseline(err error) *Config {
+	if err == nil || c.hasPrivatePorts() || !baselineViolation.MatchString(err.Error()) {
+		return nil
+	}
+	adapted := *c
+	adapted.isBaseline = true
+	return &adapted
+}
+
+var baselineViolation = regexp.MustCompile(`violates PodSecurity "baseline:.*(hostNetwork=true|hostPort)`)

@@ -68,6 +68,8 @@ func newServiceController(w *watches) *serviceController {
 // indexersFor returns the cache indexes for a kind of object, or nil if it needs none.
 func indexersFor(kind runtime.Object) cache.Indexers {
 	switch kind.(type) {
+	case *corev1.Pod:
+		return cache.Indexers{indexUnadmitted: unadmittedKeys}
 	case *corev1.Service:
 		return cache.Indexers{indexParent: func(o any) ([]string, error) {
 			return []string{o.(*corev1.Service).Annotations[annotationApp]}, nil
@@ -162,7 +164,9 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 			if old == nil || !c.d.isCurrent(old, p.spec) || !hasPorts(old, portsOfService(p.spec)) ||
 				old.Spec.Selector[labelFramework] != c.d.framework {
 				writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
-					return c.write(ctx, name, p.spec, old)
+					err := c.write(ctx, name, p.spec, old)
+					c.d.recordWrite(p.spec.SpecID(), writeService, err)
+					return err
 				}})
 			}
 		}
@@ -193,15 +197,21 @@ func hasPorts(s *corev1.Service, ports []servicePort) bool {
 	})
 }
 
-// write creates the Service of an app, or updates it if old is not nil.
-func (c *serviceController) write(ctx context.Context, name string, spec core.RunSpec, old *corev1.Service) error {
-	labels, annotations := c.d.appMetadata(spec.SpecID(), spec.SpecVersion())
-	s := applycorev1.Service(name, c.d.cfg.Namespace).WithLabels(labels).WithAnnotations(annotations).
-		WithSpec(applycorev1.ServiceSpec().WithSelector(labels).WithPorts(c.d.cfg.servicePorts(spec)...))
+// buildService returns the Service of an app.
+func (d *Driver) buildService(name string, spec core.RunSpec) *applycorev1.ServiceApplyConfiguration {
+	labels, annotations := d.appMetadata(spec.SpecID(), spec.SpecVersion())
+	s := applycorev1.Service(name, d.cfg.Namespace).WithLabels(labels).WithAnnotations(annotations).
+		WithSpec(applycorev1.ServiceSpec().WithSelector(labels).WithPorts(d.cfg.servicePorts(spec)...))
 	s.Spec.Selector[labelAdmitted] = "true"
 	if isHeadless(spec) {
 		s.Spec.WithClusterIP(corev1.ClusterIPNone)
 	}
+	return s
+}
+
+// write creates the Service of an app, or updates it if old is not nil.
+func (c *serviceController) write(ctx context.Context, name string, spec core.RunSpec, old *corev1.Service) error {
+	s := c.d.buildService(name, spec)
 	if old != nil {
 		s.WithUID(old.UID)
 	}
@@ -242,17 +252,6 @@ func (d *Driver) Services() (map[core.PathID]inspect.Service, error) {
 		return *known, nil
 	}
 	return nil, errors.New("the Services have not been listed yet")
-}
-
-// writeAsLeader sends a write request only if this server is certain to remain the leader until the request completes.
-// A former leader must not write, because its definitions and instances may be outdated.
-func (d *Driver) writeAsLeader(ctx context.Context, request requestFunc) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if err := d.writer.checkLeadership(ctx); err != nil {
-		return err
-	}
-	return request(ctx)
 }
 
 // deleteObject deletes an object. It succeeds if the object is already gone or has been replaced.

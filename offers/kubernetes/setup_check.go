@@ -6,21 +6,15 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
 )
 
 // HasManagedPods reports whether the namespace has pods that a Stadion server manages. A server with an empty store would kill
 // them. HasManagedPods returns an error if the cluster does not respond or rejects the first request that a server sends.
 func (c *Config) HasManagedPods(ctx context.Context) (bool, error) {
 	const timeout = 15 * time.Second
-	rest, err := c.restConfig()
+	api, err := c.newClient(timeout)
 	if err != nil {
 		return false, err
-	}
-	rest.Timeout = timeout
-	api, err := kubernetes.NewForConfig(rest)
-	if err != nil {
-		return false, fmt.Errorf("create Kubernetes client: %w", err)
 	}
 	_, err = api.CoreV1().Namespaces().Get(ctx, metav1.NamespaceSystem, metav1.GetOptions{})
 	if err != nil {

@@ -86,7 +86,7 @@ func (c *sliceController) run(ctx context.Context, wg *sync.WaitGroup) {
 	}
 	warning := time.AfterFunc(slicesListTimeout, func() {
 		c.d.cfg.Log.Warn("cannot list EndpointSlices, so Services omit the instances on Mesos; " +
-			"grant access to endpointslices as in the Role of stadion.yaml")
+			"grant access to endpointslices as in the Role of stadion-roles.yaml")
 	})
 	isSynced := cache.WaitForCacheSync(ctx.Done(), w.synced...)
 	if warning.Stop(); !isSynced {
@@ -201,6 +201,9 @@ func (c *sliceController) sync(ctx context.Context, service string) error {
 		send(func(ctx context.Context) error { return deleteObject(ctx, unwanted, api.Delete) })
 	}
 	err := writes.Wait()
+	if s, ok := found.(*corev1.Service); ok && c.d.owns(s) {
+		c.d.recordWrite(core.PathID(s.Annotations[annotationApp]), writeSlices, err)
+	}
 	if err != nil && c.queue.NumRequeues(service) == failuresBeforeWarning {
 		c.d.cfg.Log.Warn("failed to write the EndpointSlices of a Service; retrying",
 			zap.String("service", service), zap.Error(err))

@@ -1,7 +1,9 @@
 package kubernetes
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,7 +17,9 @@ import (
 const (
 	// scheduleTimeout is how long a pod may stay pending while the Kubernetes scheduler refuses to bind it to the
 	// chosen node.
-	scheduleTimeout = 10 * time.Second
+	scheduleTimeout = 3 * time.Second
+	// bindTimeout replaces scheduleTimeout for a pod with claims, which may still be waiting for their volumes.
+	bindTimeout = 10 * time.Second
 	// startTimeout is how long a pod may wait with an error, such as a missing image.
 	startTimeout = 60 * time.Second
 	// signalExitBase is the offset that a shell adds to a signal number to form the exit code.
@@ -62,7 +66,13 @@ func timedOutStatuses(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate
 	u := offers.StatusUpdate{State: core.TaskFailed, Reason: offers.LaunchFailed, Timestamp: lastReadinessChange(p).Add(waited)}
 	switch waitErr := waitingError(p); {
 	case scheduled.Reason == corev1.PodReasonUnschedulable && p.Status.NominatedNodeName == "":
-		u.State, u.Reason, u.Message, timeout = core.TaskDropped, "INVALID_OFFERS", scheduled.Message, scheduleTimeout
+		u.State = core.TaskDropped
+		u.Reason = offers.LaunchPostponed
+		u.Message = "Kubernetes cannot schedule the pod: " + scheduled.Message
+		timeout = scheduleTimeout
+		if len(claimsOf(p)) > 0 {
+			timeout = bindTimeout
+		}
 	case waitErr != "":
 		u.Message = waitErr
 	case podCondition(p, corev1.PodReadyToStartContainers).Status == corev1.ConditionFalse:
@@ -153,17 +163,64 @@ func runningStatus(p *corev1.Pod, c *corev1.Container, s *corev1.ContainerStatus
 		}
 		u.IPs = append(u.IPs, core.IPAddress{Address: ip.IP, Protocol: protocol})
 	}
+	if !isPodReady(p) {
+		u.Reason = core.ReasonNotReady
+		u.Message = describeNotReady(p)
+	}
 	if c.ReadinessProbe == nil {
 		return u
 	}
 	changed := toTimestamp(podCondition(p, corev1.ContainersReady).LastTransitionTime)
 	if s.Ready {
-		u.Healthy, u.IsServing = core.Healthy, true
+		u.Healthy = core.Healthy
+		u.IsServing = u.Reason == ""
 	} else if c.StartupProbe == nil || changed > u.Timestamp {
 		u.Healthy = core.Unhealthy
 	}
 	u.Timestamp = max(u.Timestamp, changed)
 	return u
+}
+
+// isPodReady reports whether a pod has the condition Ready. A Marathon pod may continue after one of its containers has
+// finished, which Kubernetes never counts as ready. The remaining containers decide in that case.
+func isPodReady(p *corev1.Pod) bool {
+	hasFinishedTask := false
+	areOthersReady := true
+	for _, s := range p.Status.ContainerStatuses {
+		if s.State.Terminated != nil && p.Annotations[annotationTask+s.Name] != "" {
+			hasFinishedTask = true
+		} else {
+			areOthersReady = areOthersReady && s.Ready
+		}
+	}
+	return podCondition(p, corev1.PodReady).Status == corev1.ConditionTrue || hasFinishedTask && areOthersReady
+}
+
+// describeNotReady quotes the reasons why a pod is not ready.
+func describeNotReady(p *corev1.Pod) string {
+	ready := podCondition(p, corev1.PodReady)
+	parts := []string{core.NotReadyPrefix, cmp.Or(ready.Message, ready.Reason)}
+	for _, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
+		parts = append(parts, containerWaitError(&s))
+	}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
+}
+
+// describeExitedSidecar describes an added container that has terminated while its pod should still run, or returns "".
+func describeExitedSidecar(p *corev1.Pod) string {
+	_, isStopping := stopStatus(p)
+	if isStopping || isTerminated(p) {
+		return ""
+	}
+	for _, s := range p.Status.ContainerStatuses {
+		isRestarted := slices.ContainsFunc(p.Spec.Containers, func(c corev1.Container) bool {
+			return c.Name == s.Name && c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
+		})
+		if t := s.State.Terminated; t != nil && !isRestarted && p.Annotations[annotationTask+s.Name] == "" {
+			return fmt.Sprintf("The sidecar %s exited with status %d (%s)", s.Name, t.ExitCode, t.Reason)
+		}
+	}
+	return ""
 }
 
 // exitedStatus returns the status of a container that has terminated or could not be started.

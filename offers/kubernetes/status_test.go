@@ -37,10 +37,10 @@ type podScenario struct {
 var podLives = []podScenario{
 	{name: "scheduler away", pod: func(p *corev1.Pod) { p.Spec.SchedulerName = "nobody" }, wantUpdates: "STAGING"},
 	{name: "no room", pod: requests("cpu", "100"), wantUpdates: "STAGING",
-		late: "10 DROPPED/INVALID_OFFERS", message: "1 Insufficient cpu"}, // K-16
+		late: "3 DROPPED/LAUNCH_POSTPONED", message: "1 Insufficient cpu"}, // K-16
 	{name: "claim missing", pod: volume(corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{
 		ClaimName: "none"}}), wantUpdates: "STAGING",
-		late: "10 DROPPED/INVALID_OFFERS", message: `persistentvolumeclaim "none" not found`},
+		late: "10 DROPPED/LAUNCH_POSTPONED", message: `persistentvolumeclaim "none" not found`},
 	{name: "image missing", pod: func(p *corev1.Pod) { p.Spec.Containers[0].Image = "registry.invalid/none:1" },
 		wantUpdates: "STAGING STARTING STARTING/CONTAINER_LAUNCH_FAILED", late: "60 FAILED/CONTAINER_LAUNCH_FAILED",
 		message: "registry.invalid/none:1"},
@@ -80,10 +80,10 @@ var podLives = []podScenario{
 		message: "Command exited with status 137; the kubelet may have killed the task because its health check failed"},
 	{name: "ready", pod: func(p *corev1.Pod) { // K-11
 		p.Spec.Containers[0].ReadinessProbe = check(told, 1)
-	}, wantUpdates: "STAGING STARTING RUNNING- RUNNING+ RUNNING-"},
+	}, wantUpdates: "STAGING STARTING RUNNING-/POD_NOT_READY RUNNING+ RUNNING-/POD_NOT_READY"},
 	{name: "ready after start", pod: func(p *corev1.Pod) { // K-11
 		p.Spec.Containers[0].StartupProbe, p.Spec.Containers[0].ReadinessProbe = check(told, 99), check(told, 1)
-	}, wantUpdates: "STAGING STARTING RUNNING RUNNING+ RUNNING-"},
+	}, wantUpdates: "STAGING STARTING RUNNING/POD_NOT_READY RUNNING+ RUNNING-/POD_NOT_READY"},
 
 	// K-05
 	{name: "deleted", when: "RUNNING", then: (*testbed).delete, wantUpdates: "STAGING STARTING RUNNING KILLING KILLED"},
@@ -256,7 +256,7 @@ func (w *updateRecorder) timeoutUpdate() string {
 	for s := range 100 {
 		if u := timedOutStatuses(w.last, time.Duration(s)*time.Second); len(u) > 0 {
 			w.message = u[0].Message
-			return fmt.Sprint(s/10*10, " ", summarizeUpdate(u[0])) // rounded, as binding may take a few seconds
+			return fmt.Sprint(s, " ", summarizeUpdate(u[0]))
 		}
 	}
 	return ""

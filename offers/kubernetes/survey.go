@@ -37,14 +37,7 @@ type Survey struct {
 
 // NewSurvey returns a Survey of the configured cluster. It connects on first use.
 func (c Config) NewSurvey() *Survey {
-	return &Survey{cfg: c, connect: sync.OnceValues(func() (kubernetes.Interface, error) {
-		restConfig, err := c.restConfig()
-		if err != nil {
-			return nil, err
-		}
-		restConfig.Timeout = surveyTimeout
-		return kubernetes.NewForConfig(restConfig)
-	})}
+	return &Survey{cfg: c, connect: sync.OnceValues(func() (kubernetes.Interface, error) { return c.newClient(surveyTimeout) })}
 }
 
 // Nodes returns the nodes that match the node selector, without their resource usage.
@@ -153,8 +146,8 @@ func (s *Survey) lookUp(ctx context.Context, o inspect.Object) inspect.ObjectSta
 	return inspect.ObjectFound
 }
 
-// CanDryRun returns an error if the API server would reject a dry run of any pod, because the namespace does not exist
-// or the client may not create pods in it.
+// CanDryRun returns an error if the API server would reject a dry run of any app, because the namespace does not exist
+// or the client may not create its objects.
 func (s *Survey) CanDryRun(ctx context.Context) error {
 	api, err := s.connect()
 	if err != nil {
@@ -164,13 +157,32 @@ func (s *Survey) CanDryRun(ctx context.Context) error {
 	if _, err := api.CoreV1().Namespaces().Get(ctx, s.cfg.Namespace, metav1.GetOptions{}); apierrors.IsNotFound(err) {
 		return fmt.Errorf("the namespace %s does not exist", s.cfg.Namespace)
 	}
-	review, err := api.AuthorizationV1().SelfSubjectAccessReviews().Create(ctx, &authorizationv1.SelfSubjectAccessReview{
-		Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &authorizationv1.ResourceAttributes{
-			Namespace: s.cfg.Namespace, Verb: "create", Resource: "pods"}}}, metav1.CreateOptions{})
-	if err == nil && !review.Status.Allowed {
-		return fmt.Errorf("the kubeconfig does not allow creating pods in the namespace %s", s.cfg.Namespace)
+	for _, name := range []string{"pods", "podtemplates", "services", "persistentvolumeclaims", "secrets",
+		"poddisruptionbudgets.policy", "endpointslices.discovery.k8s.io"} {
+		resource, group, _ := strings.Cut(name, ".")
+		review, err := api.AuthorizationV1().SelfSubjectAccessReviews().Create(ctx, &authorizationv1.SelfSubjectAccessReview{
+			Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &authorizationv1.ResourceAttributes{
+				Namespace: s.cfg.Namespace, Verb: "create", Group: group, Resource: resource}}}, metav1.CreateOptions{})
+		if err != nil {
+			return err
+		}
+		if !review.Status.Allowed {
+			return fmt.Errorf("the kubeconfig does not allow creating %s in the namespace %s", resource, s.cfg.Namespace)
+		}
 	}
-	return err
+	return nil
+}
+
+// IsBaseline reports whether the namespace rejects the node's network because of the Pod Security level "baseline".
+func (s *Survey) IsBaseline(ctx context.Context) bool {
+	api, err := s.connect()
+	if err != nil {
+		return false
+	}
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{GenerateName: sampleName},
+		Spec: corev1.PodSpec{HostNetwork: true, Containers: []corev1.Container{{Name: sampleName, Image: sampleName}}}}
+	_, err = api.CoreV1().Pods(s.cfg.Namespace).Create(s.cfg.withLogger(ctx), pod, dryRunOptions)
+	return s.cfg.adaptToBaseline(err) != nil
 }
 
 // Zones reports for each DNS zone whether pods can resolve names in that zone. The names argument lists sample names by

@@ -105,7 +105,7 @@ func (c *Config) sampleLaunch(spec core.RunSpec) *offers.Operation {
 	spec = withoutPlacement(spec)
 	inst := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), sampleUUID),
 		Spec: spec.SpecID(), Role: spec.SpecRole()}
-	offer := &offers.Offer{Agent: &core.AgentInfo{ID: sampleName, Host: sampleName, HasPrivatePorts: c.Restricted},
+	offer := &offers.Offer{Agent: &core.AgentInfo{ID: sampleName, Host: sampleName, HasPrivatePorts: c.hasPrivatePorts()},
 		Role: spec.SpecRole(), Resources: c.unlimitedResources(spec.SpecRole())}
 	m := offers.TryMatch(cfg, 0, nil, offer, offer.Resources, &offers.Need{Spec: spec, Instance: inst})
 	if m.Reservation != nil { // match again to launch on the reserved resources

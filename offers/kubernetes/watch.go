@@ -61,6 +61,7 @@ func (d *Driver) startInformers(wg *sync.WaitGroup) {
 		services.publishHandovers(services.listServices(), time.Now()) // before any pod is created or claim is deleted
 		d.enqueue(d.onConnected)                                       // queued after all events of the initial lists
 		wg.Go(func() { services.run(d.ctx) })
+		wg.Go(func() { d.previewWaiting(d.ctx) })
 		d.objects.reconcileLoop(d.ctx)
 	}
 }
@@ -125,11 +126,11 @@ func trimNode(o *corev1.Node) *corev1.Node {
 	return o
 }
 
-// trimForeignPod reduces a pod that this framework does not manage to its identity, node name, ports and resource
-// requests.
+// trimForeignPod reduces a pod that this framework does not manage to its identity, node name, priority, ports and
+// resource requests.
 func trimForeignPod(o *corev1.Pod) {
 	meta := metav1.ObjectMeta{Name: o.Name, Namespace: o.Namespace, UID: o.UID, ResourceVersion: o.ResourceVersion}
-	spec := corev1.PodSpec{NodeName: o.Spec.NodeName, Overhead: o.Spec.Overhead, Resources: o.Spec.Resources,
+	spec := corev1.PodSpec{NodeName: o.Spec.NodeName, Priority: o.Spec.Priority, Overhead: o.Spec.Overhead, Resources: o.Spec.Resources,
 		InitContainers: trimContainers(o.Spec.InitContainers), Containers: trimContainers(o.Spec.Containers)}
 	o.ObjectMeta, o.Spec, o.Status = meta, spec, corev1.PodStatus{}
 }
@@ -154,7 +155,7 @@ func trimPod(o *corev1.Pod) {
 	maps.DeleteFunc(o.Annotations, func(name, _ string) bool {
 		return name != annotationApp && !strings.HasPrefix(name, annotationTask)
 	})
-	spec := corev1.PodSpec{NodeName: o.Spec.NodeName, InitContainers: trimContainers(o.Spec.InitContainers),
+	spec := corev1.PodSpec{NodeName: o.Spec.NodeName, Priority: o.Spec.Priority, InitContainers: trimContainers(o.Spec.InitContainers),
 		Containers: trimContainers(o.Spec.Containers)}
 	for _, v := range o.Spec.Volumes {
 		if v.PersistentVolumeClaim != nil {
@@ -179,7 +180,7 @@ func trimStatus(s *corev1.PodStatus) {
 	*s = corev1.PodStatus{Phase: s.Phase, Reason: s.Reason, Message: s.Message, NominatedNodeName: s.NominatedNodeName,
 		PodIPs: s.PodIPs, InitContainerStatuses: s.InitContainerStatuses, ContainerStatuses: s.ContainerStatuses,
 		Conditions: slices.DeleteFunc(s.Conditions, func(c corev1.PodCondition) bool {
-			return c.Type == corev1.PodReady || s.Phase != corev1.PodPending &&
+			return s.Phase != corev1.PodPending &&
 				(c.Type == corev1.PodScheduled || c.Type == corev1.PodReadyToStartContainers)
 		})}
 	for _, list := range [][]corev1.ContainerStatus{s.InitContainerStatuses, s.ContainerStatuses} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/flowcontrol"
 	"k8s.io/client-go/util/workqueue"
 )
 
@@ -19,26 +21,35 @@ const (
 	// createWorkers and deleteWorkers are the numbers of concurrent create and delete requests. The two kinds have
 	// separate workers, so that kills never wait for launches.
 	createWorkers, deleteWorkers = 64, 16
-	// requestTimeout is the timeout of one write. It is also passed to the API server, which enforces it.
-	requestTimeout  = 5 * time.Second
-	minGraceSeconds = 1 // minimum grace period; with 0, a pod would be removed before its processes exit
+	// requestTimeout is the timeout of a read. The etcd lease must also last this long when a write begins.
+	requestTimeout = 5 * time.Second
+	// writeTimeout is the timeout of one write. The API server allows a write and its admission webhooks 34 s.
+	writeTimeout = 35 * time.Second
+	// maxPostponement is how long the creation of a pod is retried before the launch returns to the scheduler, which then
+	// uses the current nodes, patches and secrets.
+	maxPostponement          = time.Minute
+	rejectedRetriesPerSecond = 20
+	minGraceSeconds          = 1 // minimum grace period; with 0, a pod would be removed before its processes exit
 )
 
-// writer creates and deletes pods. It retries each write until the write succeeds, is rejected or is no longer needed.
+// writer creates and deletes pods. It retries a rejected write too, because quotas, policies and credentials change.
 type writer struct {
 	d            *Driver
 	createQueue  workqueue.TypedRateLimitingInterface[string]
 	deleteQueue  workqueue.TypedRateLimitingInterface[string]
 	requestQueue workqueue.TypedRateLimitingInterface[string]
 
+	rejectedRetries flowcontrol.RateLimiter // limits the load that rejected pods put on the admission webhooks
+
 	leaseMu    sync.Mutex
 	leaseUntil time.Time // no other server can become the leader before this time
 
-	mu       sync.Mutex
-	toCreate map[string]*packedPod  // pods to create, by name
-	toDelete map[string]deletion    // pods to delete, by name
-	requests map[string]requestFunc // other writes, by description
-	done     sync.Cond              // signaled when a write finishes or is abandoned
+	mu        sync.Mutex
+	toCreate  map[string]*packedPod  // pods to create, by name
+	postponed map[string]time.Time   // time of the first rejection of each pod in toCreate that has had one
+	toDelete  map[string]deletion    // pods to delete, by name
+	requests  map[string]requestFunc // other writes, by description
+	done      sync.Cond              // signaled when a write finishes or is abandoned
 }
 
 // requestFunc is a write that can be retried.
@@ -57,6 +68,8 @@ func newWriter(d *Driver) *writer {
 	w := &writer{d: d, createQueue: workqueue.NewTypedRateLimitingQueue(limit()),
 		deleteQueue: workqueue.NewTypedRateLimitingQueue(limit()), requestQueue: workqueue.NewTypedRateLimitingQueue(limit()),
 		toCreate: make(map[string]*packedPod), toDelete: make(map[string]deletion), requests: make(map[string]requestFunc)}
+	w.postponed = make(map[string]time.Time)
+	w.rejectedRetries = flowcontrol.NewTokenBucketRateLimiter(rejectedRetriesPerSecond, createWorkers)
 	w.done.L = &w.mu
 	return w
 }
@@ -157,12 +170,12 @@ func (w *writer) runRequest(desc string) error {
 	if request == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(w.d.ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(w.d.ctx, writeTimeout)
 	defer cancel()
 	err := request(ctx)
 	if err != nil {
 		w.d.cfg.Log.Warn("Kubernetes request failed", zap.String("request", desc), zap.Error(err))
-		if isRetryable(err) {
+		if !isFinal(err) && !apierrors.IsNotFound(err) {
 			return err
 		}
 	}
@@ -177,30 +190,63 @@ func (w *writer) createOne(name string) error {
 	w.mu.Lock()
 	p := w.toCreate[name]
 	_, killed := w.toDelete[name]
-	if killed {
-		delete(w.toCreate, name)
-		w.done.Broadcast()
-	}
+	postponedAt, isPostponed := w.postponed[name]
 	w.mu.Unlock()
 	if p == nil || killed {
+		w.finishCreate(name)
 		return nil
 	}
+	isExpired := isPostponed && time.Since(postponedAt) >= maxPostponement
+	if isPostponed && !isExpired && !w.rejectedRetries.TryAccept() {
+		return errCreatePending
+	}
+	created, err := w.postPod(w.d.ctx, p.unpack())
+	if err == nil || isFinal(err) {
+		w.finishCreate(name)
+		w.d.enqueue(func() { w.d.onCreateResult(name, created, err) })
+		return nil
+	}
+	if (isExpired && isRejection(err) || needsNewLaunch(p, err)) && w.isAbsent(name) {
+		w.finishCreate(name)
+		w.d.enqueue(func() { w.d.onCreateAbandoned(name, err) })
+		return nil
+	}
+	if !isPostponed {
+		w.d.cfg.Log.Warn("failed to create a pod; retrying", zap.String("pod", name), zap.Error(err))
+	}
+	if !isPostponed && isRejection(err) {
+		w.mu.Lock()
+		w.postponed[name] = time.Now()
+		w.mu.Unlock()
+	}
+	if !apierrors.IsTooManyRequests(err) {
+		w.d.enqueue(func() { w.d.onCreatePostponed(name, err) })
+	}
+	return err
+}
+
+// needsNewLaunch reports whether the Pod Security level has rejected a pod that a new launch would build without the node's
+// network.
+func needsNewLaunch(p *packedPod, err error) bool {
+	return baselineViolation.MatchString(err.Error()) && !launchRecordOf(p.unpack()).HasPrivatePorts
+}
+
+// finishCreate stops the attempts to create a pod.
+func (w *writer) finishCreate(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.toCreate, name)
+	delete(w.postponed, name)
+	w.done.Broadcast()
+}
+
+// isAbsent reports whether a pod is known not to exist. A rejection does not prove that, because the API server runs
+// admission control before it notices that an earlier attempt has succeeded.
+func (w *writer) isAbsent(name string) bool {
 	ctx, cancel := context.WithTimeout(w.d.ctx, requestTimeout)
 	defer cancel()
-	if err := w.checkLeadership(ctx); err != nil {
-		return err
-	}
-	created, err := w.postPod(ctx, p.unpack())
-	if err != nil && isRetryable(err) {
-		w.d.cfg.Log.Warn("failed to create a pod; retrying", zap.String("pod", name), zap.Error(err))
-		return err
-	}
-	w.mu.Lock()
-	delete(w.toCreate, name)
-	w.done.Broadcast()
-	w.mu.Unlock()
-	w.d.enqueue(func() { w.d.onCreateResult(name, created, err) })
-	return nil
+	_, err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
+	return apierrors.IsNotFound(err)
 }
 
 // postPod creates a pod, its owner and its Secret. If this installation already has a pod of that name, postPod returns
@@ -211,23 +257,28 @@ func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error
 	if err != nil {
 		return nil, err
 	}
-	owner, err := w.d.objects.ownerReference(ctx, p)
+	err = w.d.writeAsLeader(ctx, func(ctx context.Context) error { return w.d.objects.setOwner(ctx, p) })
 	if err != nil {
 		return nil, err
 	}
-	if err := w.d.objects.writeSecret(ctx, p, *owner); err != nil {
+	err = w.d.writeAsLeader(ctx, func(ctx context.Context) error { return w.d.objects.writeSecret(ctx, p, p.OwnerReferences[0]) })
+	if err != nil {
 		return nil, err
 	}
-	p.OwnerReferences = []metav1.OwnerReference{*owner}
-	created, api := &corev1.Pod{}, w.d.api.CoreV1()
-	err = api.RESTClient().Post().Namespace(p.Namespace).Resource("pods").Timeout(requestTimeout).Body(p).Do(ctx).
-		Into(created)
-	if apierrors.IsAlreadyExists(err) {
-		created, err = api.Pods(p.Namespace).Get(ctx, p.Name, metav1.GetOptions{})
-		if err == nil && !w.d.owns(created) {
-			return nil, errNameTaken("pod", p.Name)
+	w.d.objects.markOwnerUsed(p.OwnerReferences[0].Name) // The previous writes may have been slow.
+	pods := w.d.api.CoreV1().Pods(p.Namespace)
+	var created *corev1.Pod
+	err = w.d.writeAsLeader(ctx, func(ctx context.Context) (err error) {
+		created, err = pods.Create(ctx, p, metav1.CreateOptions{})
+		if !apierrors.IsAlreadyExists(err) {
+			return err
 		}
-	}
+		created, err = pods.Get(ctx, p.Name, metav1.GetOptions{})
+		if err == nil && !w.d.owns(created) {
+			return errNameTaken("pod", p.Name)
+		}
+		return err
+	})
 	return created, err
 }
 
@@ -262,12 +313,19 @@ func (w *writer) deleteOne(name string) error {
 		return nil
 	}
 	if creating {
+		w.createQueue.Add(name)
 		return errCreatePending // createOne will see the deletion and cancel the creation
 	}
-	ctx, cancel := context.WithTimeout(w.d.ctx, requestTimeout)
+	err := w.d.objects.checkAdmissions(name)
+	if err != nil {
+		return err
+	}
+	app := w.d.objects.appOfPod(name)
+	ctx, cancel := context.WithTimeout(w.d.ctx, writeTimeout)
 	defer cancel()
-	err := w.deletePod(ctx, name, del)
-	if err != nil && isRetryable(err) {
+	err = w.deletePod(ctx, name, del)
+	w.d.recordWrite(app, writeDeletion, err)
+	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 		w.d.cfg.Log.Warn("failed to delete a pod; retrying", zap.String("pod", name), zap.Error(err))
 		return err
 	}
@@ -283,7 +341,35 @@ func (w *writer) deleteOne(name string) error {
 	return nil
 }
 
-// checkLeadership returns an error unless this server is certain to remain the leader for the duration of a request.
+// writeAsLeader sends a write request, and cancels it before this server can lose the leadership. A former leader must not
+// write, because its definitions and instances may be outdated. A slow webhook can outlast the etcd lease, so the lease is
+// extended for as long as the request runs.
+func (d *Driver) writeAsLeader(ctx context.Context, request requestFunc) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	err := d.writer.checkLeadership(ctx)
+	if err != nil {
+		return err
+	}
+	expiry := time.AfterFunc(requestTimeout, cancel)
+	go func() {
+		defer expiry.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(tickInterval):
+			}
+			err := d.writer.checkLeadership(ctx)
+			if err == nil {
+				expiry.Reset(requestTimeout)
+			}
+		}
+	}()
+	return request(ctx)
+}
+
+// checkLeadership returns an error unless this server is certain to remain the leader for requestTimeout.
 // Without this check, a pod could be created after the next leader has already listed the pods.
 func (w *writer) checkLeadership(ctx context.Context) error {
 	err := w.d.lease.verify(ctx)
@@ -309,7 +395,26 @@ var errShortLease = fmt.Errorf("the etcd lease must last longer than %s; increas
 
 var errCreatePending = errors.New("the pod is still being created")
 
-// isRetryable reports whether a request should be retried after err. The outcome of a request that timed out is unknown,
+// isFinal reports whether repeating a write cannot help, because the object is malformed or because the driver itself
+// forbids the write.
+func isFinal(err error) bool {
+	status, hasStatus := errors.AsType[*apierrors.StatusError](err)
+	if !hasStatus || notNowPattern.MatchString(err.Error()) {
+		return false
+	}
+	isOwnVeto := status.ErrStatus.Code == http.StatusConflict && status.ErrStatus.Reason == ""
+	return isOwnVeto || apierrors.IsInvalid(err) && hasInvalidFields(status) || apierrors.IsRequestEntityTooLargeError(err)
+}
+
+// isRejection reports whether the API server has responded that it will not perform a write. It excludes overload and
+// races with other writes.
+func isRejection(err error) bool {
+	_, hasStatus := errors.AsType[*apierrors.StatusError](err)
+	return hasStatus && !apierrors.IsTooManyRequests(err) && !apierrors.IsTimeout(err) && !apierrors.IsServerTimeout(err) &&
+		!apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) && !apierrors.IsNotFound(err)
+}
+
+// isRetryable reports whether err is an outage of the API server. The outcome of a request that timed out is unknown,
 // but retrying is safe because object names are deterministic.
 func isRetryable(err error) bool {
 	var status apierrors.APIStatus

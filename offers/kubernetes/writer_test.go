@@ -6,9 +6,11 @@ import (
 	"net/http"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/cache"
 )
 
 // Looking up a pod never deletes it, even if the lookup is repeated. A kill that arrives during a lookup is not lost.
@@ -29,6 +31,8 @@ func TestLookupDeletesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	w = newWriter(d)
+	d.objects = newAppObjects(d)
+	d.objects.pods = cache.NewStore(cache.MetaNamespaceKeyFunc)
 	run := func() {
 		t.Helper()
 		if err := errors.Join(w.runRequest("get pod web"), w.deleteOne("web")); err != nil {
@@ -69,6 +73,7 @@ func TestFormerLeaderChangesNoClaim(t *testing.T) {
 	}
 	d.api = kubernetes.NewForConfigOrDie(restConfig)
 	w := newWriter(d)
+	d.writer = w
 	w.markClaimForDeletion("data")
 	w.deleteClaim("data")
 	for _, request := range []string{"mark claim data", "delete claim data"} {
@@ -76,4 +81,22 @@ func TestFormerLeaderChangesNoClaim(t *testing.T) {
 			t.Errorf("runRequest(%q) = %v, want %v", request, err, errShortLease)
 		}
 	}
+}
+
+// K-25: a write that a webhook delays is canceled when the etcd lease can no longer be extended.
+func TestSlowWriteEndsWithLeadership(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testConfig()
+		end := time.Now().Add(20 * time.Second)
+		c.Extend = func(context.Context) (time.Time, error) { return end, nil }
+		d := New(*c, nil)
+		d.writer = &writer{d: d}
+		_ = d.writeAsLeader(t.Context(), func(ctx context.Context) error {
+			<-ctx.Done()
+			return nil
+		})
+		if left := time.Until(end); left < 0 || left > tickInterval {
+			t.Errorf("the write was canceled %v before the end of the lease, want 0 to %v", left, tickInterval)
+		}
+	})
 }

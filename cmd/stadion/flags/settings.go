@@ -38,7 +38,7 @@ type Settings struct {
 	Features             []string
 	InitialCompatVersion string
 	KeystorePath         string
-	Kubeconfig           string // a file or "in-cluster"; empty disables Kubernetes
+	Kubeconfig           string // a file; empty disables Kubernetes
 	LoggingLevel         string
 	MoveAssumptions      []string
 	NewGroupEnforceRole  string

@@ -204,7 +204,7 @@ func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, 
 			if !snap.HasWaiting(spec.SpecID()) || core.IsDaemon(spec) { // A new node would not help a daemon.
 				continue
 			}
-			if _, delayed := snap.Delay(core.ConfigRefOf(spec)); delayed {
+			if delay, exists := snap.Delay(core.ConfigRefOf(spec)); exists && now.Sub(delay.Deadline()) < noCapacityAfter {
 				continue // the spec is waiting for its backoff delay, not for capacity
 			}
 			if observed.IsWaitingForTarget(&snap.View, spec) {

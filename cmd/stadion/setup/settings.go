@@ -260,7 +260,12 @@ func (r *run) planReferencedFiles(settings installation.Environment) error {
 		case source == "" || slices.Contains(mergedFlags, name) || slices.Contains(unsharedFileFlags, name):
 		case name == "kubeconfig":
 			var contents []byte
-			contents, err = kubernetes.PortableKubeconfig(source)
+			var dependency string
+			contents, dependency, err = kubernetes.PortableKubeconfig(source)
+			if dependency != "" {
+				fmt.Fprintf(r.Out, "Note: the kubeconfig needs %s on every server. It must work for the user stadion, who cannot "+
+					"read /home, /root or /tmp.\n", dependency)
+			}
 			r.add(file{name: shared, access: installation.ForServer, contents: contents,
 				preview: "(the current context of " + source + ")"})
 			settings[key] = shared

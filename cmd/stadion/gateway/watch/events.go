@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -320,7 +321,8 @@ func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
 	}
 	if t.State == core.TaskRunning {
 		definition, isKnown := state.DefinitionAt(t.Version)
-		if state.HasVerdicts && isKnown && definition.HealthChecks == 0 && !definition.HasReadinessChecks {
+		if state.HasVerdicts && isKnown && definition.HealthChecks == 0 && !definition.HasReadinessChecks &&
+			!strings.HasPrefix(e.Message, core.NotReadyPrefix) {
 			w.setAvailability(state, &t, core.Available) // The server sends no event for a task without checks.
 		}
 		if t.StartedAt = cmp.Or(t.StartedAt, core.NewTimestamp(time.Now())); !t.IsReady {

@@ -10,7 +10,7 @@
 apiVersion: v1
 kind: Namespace
 metadata:
-  name: stadion-gateway # separate from the servers' namespace, whose pods can reach etcd
+  name: stadion-gateway
   labels:
     pod-security.kubernetes.io/enforce: restricted
 ---
