@@ -21,6 +21,8 @@ type Move struct {
 	Environment assess.Environment // has no nodes; they are queried from the running engine for each request
 	// Objects looks up the Kubernetes Secrets and PersistentVolumeClaims that a definition uses.
 	Objects func(context.Context, core.RunSpec) []inspect.Object
+	// IsBaseline queries the cluster for assess.Environment.IsBaseline. It may be nil.
+	IsBaseline func(context.Context) bool
 }
 
 // objectLookupTimeout limits the time that one request spends looking up Kubernetes objects. Objects that have not been
@@ -57,6 +59,7 @@ func (s *Server) getAssessment(r *request) error {
 		}
 	}
 	env := m.Environment
+	env.IsBaseline = m.IsBaseline != nil && m.IsBaseline(r.Request().Context())
 	if engine := s.inspectors()[m.Engine]; engine != nil && r.snap.Connection(m.Engine).Connected {
 		cache, _ := s.agents.LoadOrStore(m.Engine, &agentCache{})
 		if nodes, err := cache.(*agentCache).get(engine, s.now); err == nil {

@@ -119,10 +119,7 @@ func surveyCluster(ctx context.Context, cfg kubernetes.Config, dnsAddress string
 		dryRun = func(context.Context, core.RunSpec) error { return nil }
 		env.Remarks = append(env.Remarks, fmt.Sprintf("Quotas and policies were not checked: %v.", err))
 	}
-	if survey.IsBaseline(ctx) {
-		env.Remarks = append(env.Remarks, "The namespace enforces the Pod Security level baseline, so pods get no host ports. "+
-			"Servers, gateways, load balancers and callers on Mesos must be able to reach pod IPs.")
-	}
+	env.IsBaseline = survey.IsBaseline(ctx)
 	for n := range definitions {
 		d := &definitions[n]
 		for _, spec := range d.Specs {
@@ -168,6 +165,7 @@ func moveConfig(f *flags.Values, patches *kubernetes.PodPatches) (*marathonapi.M
 		Environment: assess.Environment{Unsupported: cfg.Unsupported, Warnings: cfg.Warnings, PolicyOf: patches.PolicyOf,
 			Secrets: cfg.Secrets, Network: network, Installed: network, HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
 			HasFetchImage: cfg.HelperImage != ""},
-		Objects: func(ctx context.Context, spec core.RunSpec) []inspect.Object { return survey.Objects(ctx, spec, false) },
+		IsBaseline: survey.IsBaseline,
+		Objects:    func(ctx context.Context, spec core.RunSpec) []inspect.Object { return survey.Objects(ctx, spec, false) },
 	}, nil
 }

@@ -36,7 +36,7 @@ type faultRig struct {
 
 func startFaultRig(t *testing.T, volumeCount int) *faultRig {
 	needLong(t)
-	r := &faultRig{shop: startShop(t)}
+	r := &faultRig{shop: startShop(t, false)}
 	r.volumes = createVolumes(t, volumeCount)
 	r.flags = []string{"--kubeconfig", r.prepareCluster(), "--kubernetes_namespace", shopNamespace,
 		"--kubernetes_default_image", "busybox", "--kubernetes_volume_retention", "0"}

@@ -18,7 +18,7 @@ func createVolumes(t *testing.T, n int) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	for i := range n {
-		name := fmt.Sprintf("%s-%d", strings.ToLower(t.Name()), i)
+		name := fmt.Sprintf("%s-%d", strings.NewReplacer("/", "-", "_", "-").Replace(strings.ToLower(t.Name())), i)
 		run(t, dir, "mkdir", "-p", fmt.Sprint(i, "/lost+found"))
 		apply := exec.Command("kubectl", "apply", "-f", "-")
 		apply.Stdin = strings.NewReader(fmt.Sprintf(`{apiVersion: v1, kind: PersistentVolume, metadata: {name: %s}, spec:

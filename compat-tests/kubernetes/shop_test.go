@@ -376,7 +376,11 @@ func migrateShop(t *testing.T, hasPolicies bool) {
 	flags := []string{"--kubeconfig", s.prepareCluster(), "--kubernetes_namespace", shopNamespace, "--task_exec"}
 	installGateway(t, shopServers)
 	t.Cleanup(traffic.stop) // before the gateway is removed
-	flags = append(flags, "--move_assumes", "gateway", "--kill_delay", "6s")
+	assumed := "gateway"
+	if hasPolicies {
+		assumed += ",routed_containers"
+	}
+	flags = append(flags, "--move_assumes", assumed, "--kill_delay", "6s")
 	s.restartServers(slices.Concat(master, flags)...)
 	s.awaitResponse("/rows", "report@mesos")
 

@@ -112,6 +112,9 @@ type Environment struct {
 	// Secrets describes the server's providers of secrets, whose values need no Kubernetes Secret. It may be nil.
 	Secrets *offers.SecretPolicy
 
+	// IsBaseline is set if the namespace enforces the Pod Security level baseline, so that pods get no host ports.
+	IsBaseline bool
+
 	HasNodes bool            // the cluster's nodes are known, even if there are none
 	Nodes    []inspect.Agent // the nodes that may run apps
 	// PolicyOf returns the tolerations and the additional resources that a pod patch adds to a spec's pods (see
@@ -162,6 +165,9 @@ func (env *Environment) assumptions() []string {
 	}
 	if env.IsRouted {
 		list = append(list, "Mesos containers and pods can reach each other's addresses.")
+	}
+	if env.IsBaseline {
+		list = append(list, "The namespace enforces the Pod Security level baseline, so pods keep their users but get no host ports.")
 	}
 	if !env.HasNodes {
 		list = append(list, "The cluster's nodes are unknown, so constraints, roles and resources were not matched.")

@@ -341,6 +341,16 @@ func TestChecksUsePodPatches(t *testing.T) {
 	}
 }
 
+func TestBaselineNeedsRoutesToPods(t *testing.T) {
+	for _, isRouted := range []bool{false, true} {
+		env := Environment{IsBaseline: true, Network: Network{IsRouted: isRouted}}
+		got := summary(Assess([]Definition{app(t, "/web", `"labels": {"HAPROXY_GROUP": "external"}`)}, env), "/web")
+		if strings.Contains(got, "container-address!") == isRouted {
+			t.Errorf("Assess() with IsRouted=%t found %q, want container-address only without routes", isRouted, got)
+		}
+	}
+}
+
 func TestChecksAgainstLookups(t *testing.T) {
 	const secret = `"secrets": {"s": {"source": "db/password"}}`
 	const login = `"fetch": [{"uri": "file:///.dockercfg"}]`

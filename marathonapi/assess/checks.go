@@ -221,13 +221,20 @@ func checkFixedHostPorts(in *inspection) {
 	}
 }
 
-func checkLoadBalancerLabels(in *inspection) {
+// loadBalancerLabel returns the first label that publishes the subject through a load balancer, or "".
+func (in *inspection) loadBalancerLabel() string {
 	for _, key := range slices.Sorted(maps.Keys(in.spec.SpecLabels())) {
 		if strings.HasPrefix(key, "HAPROXY_") || strings.HasPrefix(key, "traefik.") {
-			in.report(note, "labels."+key, "A load balancer routes to this service. It finds the new instances through "+
-				"the API.", "Make sure that the load balancer can reach the host ports of the nodes.")
-			return
+			return key
 		}
+	}
+	return ""
+}
+
+func checkLoadBalancerLabels(in *inspection) {
+	if key := in.loadBalancerLabel(); key != "" {
+		in.report(note, "labels."+key, "A load balancer routes to this service. It finds the new instances through "+
+			"the API.", "Make sure that the load balancer can reach the host ports of the nodes.")
 	}
 }
 

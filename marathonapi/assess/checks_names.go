@@ -301,6 +301,9 @@ func checkContainerAddresses(in *inspection) {
 	callers := in.describeCallers(mesosName, vipName, consulName)
 	switch {
 	case in.entry.Kind == KindJob:
+	case in.env.IsBaseline && !in.env.IsRouted && (registration != "" || callers != "" || in.loadBalancerLabel() != ""):
+		in.report(attention, "", "The Pod Security level baseline forbids host ports, so load balancers and callers on Mesos "+
+			"would have to reach its pod address."+callers, "Route the pod network to them, and add routed_containers to --move_assumes.")
 	case in.isOverlay:
 		report("networks", "It leaves its container network and gets a pod address, which callers on Mesos "+
 			"may not be able to reach."+callers)

@@ -30,12 +30,12 @@ func (t setting) words() iter.Seq[word] {
 
 var (
 	// nonHostSuffix matches the text after an assigned key, the scheme of a URL, or the user name in a URL.
-	nonHostSuffix = regexp.MustCompile(`^(=|://|(:[^\s/@,]{0,256})?@)`)
-	portSuffix    = regexp.MustCompile(`^:(\d{1,5}\b|\$)`)
-	// portAndPath matches the rest of host:8080/path, but not of a port with its protocol, such as dns:53/udp.
-	portAndPath  = regexp.MustCompile(`^:\d{2,5}/($|[^tu]|t[^c]|u[^d])`)
-	addressStart = regexp.MustCompile(`(^|[\s=,;"'@(])$`)
-	hostVariable = regexp.MustCompile(
+	nonHostSuffix   = regexp.MustCompile(`^(=|://|(:[^\s/@,]{0,256})?@)`)
+	portSuffix      = regexp.MustCompile(`^:(\d{1,5}\b|\$)`)
+	portAndPath     = regexp.MustCompile(`^:\d{2,5}/`)
+	portAndProtocol = regexp.MustCompile(`^:\d+/(tcp|udp)\b`)
+	addressStart    = regexp.MustCompile(`(^|[\s=,;"'@(])$`)
+	hostVariable    = regexp.MustCompile(
 		`(host|hostname|addr|address|server|endpoint|url|uri|node|broker|peer|seed|upstream)(s|es)?$`)
 	// nonHostVariable matches variables whose value is often the name of a service without being its host name.
 	nonHostVariable = regexp.MustCompile(
@@ -94,7 +94,8 @@ func (w word) isShortHost() bool {
 		return false
 	}
 	isValue := w.before == "" && w.after == portSuffix.FindString(w.after)
-	hasAddress := portAndPath.MatchString(w.after) && !strings.Contains(w.variable, "image") && addressStart.MatchString(w.before) ||
+	hasAddress := portAndPath.MatchString(w.after) && !portAndProtocol.MatchString(w.after) &&
+		!strings.Contains(w.variable, "image") && addressStart.MatchString(w.before) ||
 		isValue && w.after != "" && hostVariable.MatchString(w.variable) && !strings.HasSuffix(w.variable, "virtual_host")
 	return urlStart.MatchString(w.before) || hasAddress ||
 		isValue && strings.HasSuffix(w.variable, "_host") && !strings.HasSuffix(w.variable, "virtual_host")

@@ -135,7 +135,7 @@ func (c *cluster) onCreatePostponed(name string, err error) {
 	c.writeEvent(p.app(), writePod, p.postponement)
 	if isRejection(err) && !isRetryable(err) {
 		// A rejected app must not keep other apps off the node. If they fill it, this pod will be placed again.
-		p.usage.amounts = amounts{pods: 1}
+		p.usage.amounts = amounts{}
 		c.dirtyNodes[p.node] = true
 	}
 	if strings.Contains(err.Error(), "exceeded quota") && strings.Contains(err.Error(), "count/") {
