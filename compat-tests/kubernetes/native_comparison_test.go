@@ -51,7 +51,8 @@ var clusterConditions = []clusterCondition{
 	{name: "lasting quota", before: withQuota("pods=0"), reason: "exceeded quota", flags: []string{"--task_launch_timeout", "30000"}},
 	{name: "quota on finished pods", before: withQuota("count/pods=4"), after: (*pairing).runAgain},
 	{name: "quota on CPUs", before: withQuota("requests.cpu=1m"), reason: "exceeded quota"},
-	{name: "quota on PodTemplates", before: withQuota("count/podtemplates=0"), after: (*pairing).awaitQuotaReport},
+	{name: "quota on PodTemplates", before: withQuota("count/podtemplates=0"),
+		after: func(p *pairing) { p.awaitEvent("web", "exceeded quota") }},
 	{name: "quota on Services", before: withQuota("services=0"), reason: "exceeded quota", blocksOnlyApp: true},
 	{name: "quota on budgets", after: (*pairing).awaitQuotaReport, before: func(p *pairing) {
 		p.limit("count/poddisruptionbudgets.policy=0")
