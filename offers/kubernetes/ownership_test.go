@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
 	"stadion/offers"
@@ -173,6 +174,9 @@ func TestForeignPodsAndClaimsAreLeftAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := newWriter(d)
+	d.writer = w
+	d.objects = newAppObjects(d)
+	d.objects.pods = cache.NewStore(cache.MetaNamespaceKeyFunc)
 	w.delete("web", "", nil)
 	w.deleteClaim("web")
 	w.markClaimForDeletion("web")
