@@ -236,10 +236,6 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.auditAccessibility("configuration")
 	v.click("More actions", "Copy as a new app")
 	v.expectText("Creates /hello-copy.")
-	v.click("Start from")
-	v.fill("A docker run command", "docker run -p 80 nginx:1.27")
-	v.click("Fill in the form")
-	v.expectText("Creates /nginx.")
 }
 
 // TestActions clicks the buttons for deployments (U-55), instances and lists.

@@ -32,9 +32,6 @@ type editor struct {
 	Problem     *problem
 	Warnings    []string            // likely mistakes that do not prevent saving
 	OtherChange *types.HistoryEvent // a concurrent change by another user
-	Source      string              // docker run command or Compose file to convert
-	Notes       []string            // messages from that conversion
-	Services    []string            // service names in the Compose file
 }
 
 type section struct {
@@ -58,7 +55,7 @@ func blankDefinition(id string) definition {
 	return d
 }
 
-// serveCreate shows the form for a new app. The form starts blank, as a copy of another app, or from a pasted source.
+// serveCreate shows the form for a new app. The form starts blank or as a copy of another app.
 func (p *page) serveCreate(string) error {
 	if !p.MayBelow("create", core.Root) {
 		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("create", nil, "a group")}
@@ -71,15 +68,6 @@ func (p *page) serveCreate(string) error {
 			return err
 		}
 		d = copyDefinition(original)
-	}
-	if p.r.PostForm.Has("source") {
-		e.Source = p.r.PostForm.Get("source")
-		converted, err := convertSource(e.Source, p.r.PostForm.Get("service"), group)
-		if e.Notes, e.Services = converted.notes, converted.services; err != nil {
-			e.Notes = []string{format.Sentence(err.Error())}
-		} else {
-			d = converted.definition
-		}
 	}
 	return p.serveEditor(e, d, "Create app")
 }

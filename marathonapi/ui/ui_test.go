@@ -56,9 +56,6 @@ func TestTextLimits(t *testing.T) {
 	if checkJSON("{}"+strings.Repeat(" ", maxDefinitionBytes)) == nil {
 		t.Error("JSON over the size limit was accepted")
 	}
-	if _, err := convertSource("docker run x "+strings.Repeat("y", maxSourceBytes), "", "/"); err == nil {
-		t.Error("a source over the size limit was accepted")
-	}
 	if d := definition("{}"); portList(&d).write(&d, strings.Repeat("1\n", maxListEntries+1)) == nil {
 		t.Error("a list over the entry limit was accepted")
 	}
@@ -107,23 +104,6 @@ func TestFields(t *testing.T) {
 		if d := definition("{}"); byName[name].write(&d, text) == nil || d != "{}" {
 			t.Errorf("%s accepted %q, want an error and no change: %s", name, text, d)
 		}
-	}
-}
-
-func TestStartFrom(t *testing.T) { // U-54
-	const want = `{"id":"/shop/my-web","instances":1,"cpus":0.5,"mem":1024,"env":{"A":"b c"},"args":["serve","-x"],
-		"networks":[{"mode":"container/bridge"}],
-		"container":{"type":"DOCKER","docker":{"image":"web:1"},"portMappings":[{"containerPort":80}]}}`
-	for _, source := range []string{
-		"docker run -d --rm --name My_Web -p8080:80 \\\n -e 'A=b c' --cpus=0.5 -m 1g --dns 1.1.1.1 web:1 serve -x",
-		`services: {db: {image: db}, my_web: {image: "web:1", ports: ["8080:80"], environment: {A: b c}, dns: 1.1.1.1, ` +
-			`command: [serve, -x], deploy: {resources: {limits: {cpus: "0.5", memory: 1G}}}}}`,
-	} {
-		d, err := convertSource(source, "my_web", "/shop/")
-		if err != nil || !slices.Equal(d.notes, []string{"Not converted: dns."}) {
-			t.Errorf("startFrom error = %v, notes = %v; want nil and \"Not converted: dns.\"", err, d.notes)
-		}
-		sameJSON(t, d.definition, want)
 	}
 }
 
