@@ -77,7 +77,7 @@ func TestIndependentAppsAreDeployedSeparately(t *testing.T) {
 	s.run("stadion scale /a 2"+wait, 0)
 }
 
-// I6: --rollback never destroys the volumes of a new database. Stadion keeps them, and Marathon is not asked to roll back.
+// I6: --rollback never destroys the volumes of a new database.
 func TestRollbackKeepsData(t *testing.T) {
 	t.Parallel()
 	server := harness.Dev(t).URL
@@ -91,10 +91,6 @@ func TestRollbackKeepsData(t *testing.T) {
 	s.write("db.json", app("/stateful/db", resident))
 	s.run("stadion deploy web.json db.json --rollback", 1, `The change was rolled back`, `1 persistent volume is kept as orphaned`)
 	s.run("stadion volume list", 0, `/db .* orphaned`, `stadion volume delete VOLUME`)
-
-	s = newShell(t, startMarathonOnlyProxy(t, server))
-	s.write("db.json", app("/stateful/other", resident+nowhere))
-	s.run("stadion deploy db.json --rollback --timeout 1s", 1, `requires Stadion`)
 }
 
 // U-31, U-34, U-35: every exit code, including when other users interfere with a deployment that a command is waiting

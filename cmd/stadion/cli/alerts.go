@@ -9,7 +9,7 @@ import (
 )
 
 var alertsCommand = command{use: "alerts [ID]", short: "List the firing alerts, critical ones first",
-	run: (*invocation).listAlerts, hasOutput: true, needs: onlyStadion, complete: completeApps,
+	run: (*invocation).listAlerts, hasOutput: true, complete: completeApps,
 	long: "ID is the full ID of an app, pod or group, the name of a job, or a path of jobs\nsuch as /jobs/shop."}
 
 // listAlerts implements stadion cluster alerts.

@@ -9,7 +9,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-var autoscaleCommand = command{use: "autoscale", short: "Inspect the autoscaling of apps", needs: onlyStadion,
+var autoscaleCommand = command{use: "autoscale", short: "Inspect the autoscaling of apps",
 	long: `To autoscale an app, give it a label with a range of instances and a target:
 
   stadion set /shop/web 'labels.STADION_AUTOSCALE=2-20 cpu=70%'`,

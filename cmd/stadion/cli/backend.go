@@ -1,31 +1,20 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"math"
 	"net/http"
 	"net/url"
 	"strconv"
 
+	"github.com/tidwall/gjson"
+
 	"stadion/core"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
-
-// backend is the set of operations that commands need from a server, which may be Stadion or Marathon. The limit
-// parameters set the maximum number of rows to return, and 0 means all rows.
-type backend interface {
-	listApps(search, sort string, limit int) (*types.StatusList, error)
-	getDetail(id core.PathID, version string) (*types.StatusDetail, error)
-	// listInstances lists instances, filtered by app or pod ID and by host. An empty id or host disables that filter.
-	listInstances(id core.PathID, host string, limit int) (*types.InstanceList, error)
-	getInstance(id string) (*types.InstanceStatus, error)
-	getHistory(id core.PathID, limit int) (*types.History, error)
-	listDeployments() (*types.DeploymentList, error)
-	getDeployment(prefix string) (*types.DeploymentStatus, error)
-	// buildRequest builds the HTTP request that applies a change.
-	buildRequest(types.Change) (request, error)
-}
 
 // request is an HTTP request that modifies the cluster. The query field holds all query parameters except force and
 // dryRun.
@@ -35,20 +24,20 @@ type request struct {
 	query        string
 }
 
-// stadionBackend is the backend for a Stadion server, which serves /v2/status.
-type stadionBackend struct {
+// backend reads the views below /v2/status. The limit parameters set the maximum number of rows, and 0 means all rows.
+type backend struct {
 	ctx context.Context
 	api *client.Client
 }
 
-func getAs[T any](s stadionBackend, path string, query url.Values) (*T, error) {
+func getAs[T any](s backend, path string, query url.Values) (*T, error) {
 	response := new(T)
 	return response, s.api.Get(s.ctx, path+"?"+query.Encode(), response)
 }
 
 // getAllPages reads a paginated list and merges the rows of all pages into the first page. The limit argument is the
 // maximum number of rows, and 0 means all rows.
-func getAllPages[T, R any](s stadionBackend, path string, query url.Values, limit int, rows func(*T) *[]R) (*T, error) {
+func getAllPages[T, R any](s backend, path string, query url.Values, limit int, rows func(*T) *[]R) (*T, error) {
 	if limit == 0 {
 		limit = math.MaxInt
 	}
@@ -72,12 +61,12 @@ func getAllPages[T, R any](s stadionBackend, path string, query url.Values, limi
 	return all, nil
 }
 
-func (s stadionBackend) listApps(search, sort string, limit int) (*types.StatusList, error) {
+func (s backend) listApps(search, sort string, limit int) (*types.StatusList, error) {
 	return getAllPages(s, "/v2/status/apps", url.Values{"q": {search}, "sort": {sort}, "flat": {"true"}}, limit,
 		func(l *types.StatusList) *[]types.Row { return &l.Rows })
 }
 
-func (s stadionBackend) getDetail(id core.PathID, version string) (*types.StatusDetail, error) {
+func (s backend) getDetail(id core.PathID, version string) (*types.StatusDetail, error) {
 	if id == core.Root {
 		list, err := getAs[types.StatusList](s, "/v2/status/apps", url.Values{"limit": {"1"}})
 		return &types.StatusDetail{Row: list.Sum}, err
@@ -85,30 +74,52 @@ func (s stadionBackend) getDetail(id core.PathID, version string) (*types.Status
 	return getAs[types.StatusDetail](s, urlPath("/v2/status/apps", id), url.Values{"version": {version}})
 }
 
-func (s stadionBackend) listInstances(id core.PathID, host string, limit int) (*types.InstanceList, error) {
+// listInstances lists instances, filtered by app or pod ID and by host. An empty id or host disables that filter.
+func (s backend) listInstances(id core.PathID, host string, limit int) (*types.InstanceList, error) {
 	query := url.Values{"app": {string(id)}, "host": {host}, "embed": {"usage"}}
 	return getAllPages(s, "/v2/status/instances", query, limit,
 		func(l *types.InstanceList) *[]types.InstanceStatus { return &l.Rows })
 }
 
-func (s stadionBackend) getInstance(id string) (*types.InstanceStatus, error) {
+func (s backend) getInstance(id string) (*types.InstanceStatus, error) {
 	return getAs[types.InstanceStatus](s, "/v2/status/instances/"+url.PathEscape(id), url.Values{"embed": {"usage"}})
 }
 
-func (s stadionBackend) getHistory(id core.PathID, limit int) (*types.History, error) {
+func (s backend) getHistory(id core.PathID, limit int) (*types.History, error) {
 	return getAllPages(s, urlPath("/v2/status/history", id), url.Values{}, limit,
 		func(h *types.History) *[]types.HistoryEvent { return &h.Events })
 }
 
-func (s stadionBackend) listDeployments() (*types.DeploymentList, error) {
+func (s backend) listDeployments() (*types.DeploymentList, error) {
 	return getAllPages(s, "/v2/status/deployments", url.Values{}, 0,
 		func(l *types.DeploymentList) *[]types.DeploymentStatus { return &l.Rows })
 }
 
-func (s stadionBackend) getDeployment(prefix string) (*types.DeploymentStatus, error) {
+func (s backend) getDeployment(prefix string) (*types.DeploymentStatus, error) {
 	return getAs[types.DeploymentStatus](s, "/v2/status/deployments/"+url.PathEscape(prefix), nil)
 }
 
-func (s stadionBackend) buildRequest(ch types.Change) (request, error) {
-	return request{method: http.MethodPost, path: "/v2/changes", body: ch}, nil
+func changeRequest(ch types.Change) request {
+	return request{method: http.MethodPost, path: "/v2/changes", body: ch}
 }
+
+func getJSON(ctx context.Context, api *client.Client, path string) (gjson.Result, error) {
+	var data json.RawMessage
+	err := api.Get(ctx, path, &data)
+	return gjson.ParseBytes(data), err
+}
+
+func parseTimestamp(v gjson.Result) core.Timestamp {
+	t, _ := core.ParseTimestamp(v.Str) // A missing value yields the zero timestamp.
+	return t
+}
+
+func decodeSpec(data string, isPod bool) (core.RunSpec, error) {
+	spec := core.RunSpec(&core.App{})
+	if isPod {
+		spec = &core.Pod{}
+	}
+	return spec, json.Unmarshal([]byte(data), spec)
+}
+
+func firstN[T any](all []T, limit int) []T { return all[:min(len(all), cmp.Or(limit, len(all)))] }

@@ -20,7 +20,7 @@ import (
 
 var backupCommand = command{
 	use: "backup FILE", short: "Save the cluster's whole state to a file",
-	bind: withOptions((*invocation).backup), needs: onlyStadion,
+	bind: withOptions((*invocation).backup),
 	long: `The backup includes secrets in environment variables, so it requires all
 permissions, and only you can read the file. Use - as FILE to write to stdout.
 
@@ -30,7 +30,7 @@ If no server is running, read the state directly from etcd:
 
 var restoreCommand = command{
 	use: "restore FILE", short: "Replace the cluster's whole state with a backup",
-	bind: withOptions((*invocation).restore), hasOutput: true, needs: onlyStadion,
+	bind: withOptions((*invocation).restore), hasOutput: true,
 	long: `A restore replaces all apps, pods, groups and jobs, and requires all
 permissions. Tasks that the backup lacks keep running until you run
 "stadion task kill-unknown". Use - as FILE to read from stdin.

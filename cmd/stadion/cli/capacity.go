@@ -6,7 +6,7 @@ import (
 	"stadion/core/format"
 )
 
-var capacityCommand = command{use: "capacity", short: "Show how many agents to add or remove", needs: onlyStadion,
+var capacityCommand = command{use: "capacity", short: "Show how many agents to add or remove",
 	run: (*invocation).showCapacity, hasOutput: true,
 	long: `Shows the recommendation for each rule in the server's --capacity_file.
 Another system starts and terminates the machines.`}

@@ -126,13 +126,9 @@ func (c *invocation) send(r request, query string) (*client.Response, error) {
 	return res, res.Err()
 }
 
-// fetchPreview requests a dry run of a change. If the server is Marathon, it sends no request and returns a preview
-// with only a title, because Marathon would ignore the dryRun parameter and apply the change.
+// fetchPreview requests a dry run of a change.
 func (c *invocation) fetchPreview(ch change, withWarnings bool) (*preview, error) {
 	title := format.List(toStrings(ch.ids), 3)
-	if c.isMarathon() {
-		return &preview{Plan: types.Plan{Title: ch.verb + " " + title}}, nil
-	}
 	query := "dryRun=true&embed=plan&embed=changes"
 	if withWarnings {
 		query += "&embed=warnings"
@@ -189,16 +185,8 @@ func printConflicts(out *stream, p *preview) {
 
 // applyChange previews a change, prompts for confirmation if necessary, sends the request and follows the deployment.
 func (c *invocation) applyChange(o *changeOptions, ch change) error {
-	if o.dryRun && c.isMarathon() {
-		return unsupportedError("--dry-run")
-	}
-	if o.canaries > 0 && c.isMarathon() {
-		return unsupportedError("--canary")
-	} else if o.canaries > 0 {
+	if o.canaries > 0 {
 		ch.query += fmt.Sprint("&canary=", o.canaries)
-	}
-	if o.rollsBack() && c.isMarathon() {
-		return unsupportedError("--rollback")
 	}
 	if o.rollsBack() {
 		ch.query += "&rollback=" + url.QueryEscape(o.rollback)
@@ -308,8 +296,7 @@ func (p *preview) deletesSpecs() bool {
 }
 
 // confirmPlan prompts for confirmation if a change stops instances, deletes apps or destroys data. It reports whether
-// it prompted. A Marathon server returns no plan, so confirmPlan assumes that every change sent to Marathon stops
-// instances.
+// it prompted.
 func (c *invocation) confirmPlan(o *changeOptions, ch change, p *preview) (prompted bool, err error) {
 	nameToType := ""
 	if ch.irreversible || p.Plan.Destroys > 0 || ch.documents != nil && p.deletesSpecs() {
@@ -318,7 +305,7 @@ func (c *invocation) confirmPlan(o *changeOptions, ch change, p *preview) (promp
 			nameToType = string(ch.ids[0])
 		}
 	}
-	if o.yes || nameToType == "" && (!c.isInteractive() || p.Plan.Stops == 0 && !c.isMarathon()) {
+	if o.yes || nameToType == "" && (!c.isInteractive() || p.Plan.Stops == 0) {
 		return false, nil
 	}
 	c.printPlan(c.log, p)

@@ -77,9 +77,7 @@ func (c *invocation) showCluster([]string) error {
 
 func (c *invocation) clusterFacts(health clusterHealth) []types.Fact {
 	facts := []types.Fact{{Name: "server", Text: c.endpoint.Server}}
-	if c.isMarathon() {
-		facts = append(facts, types.Fact{Name: "version", Text: "Marathon " + health.Version})
-	} else if health.Version != "" {
+	if health.Version != "" {
 		facts = append(facts, types.Fact{Name: "version", Text: "Stadion " + health.Version})
 	}
 	standbys := strings.Join(health.Standbys, ", ")
@@ -168,7 +166,7 @@ func isOutage(err error) bool {
 func (c *invocation) readHealth() (clusterHealth, error) {
 	var installation types.Installation
 	err := c.withHealthTimeout(func() error { return c.api.Get(c.ctx, types.InstallationPath, &installation) })
-	// Marathon and older servers lack the route, and most users lack the permission. Any other error recurs below.
+	// Most users lack the permission. Any other error recurs below.
 	if isOutage(err) {
 		return clusterHealth{}, err
 	}
@@ -186,8 +184,8 @@ func (c *invocation) readHealth() (clusterHealth, error) {
 
 // readLeaderStatus stores the detailed status of the cluster in c.cluster.
 func (c *invocation) readLeaderStatus() error {
-	err := c.identifyBackend()
-	if err != nil || c.isMarathon() {
+	err := c.readStatus()
+	if err != nil {
 		return err
 	}
 	// Reset c.cluster first, because decoding would keep the old values of fields that the response omits.

@@ -39,7 +39,7 @@ With --diff, the exit code is 0 if there are no differences, and 1 otherwise:
 	{use: "why ID", short: "Explain a problem and how to fix it", run: (*invocation).why, hasOutput: true,
 		complete: completeAppsAndJobs},
 	{use: "logs ID [RUN]", short: "Print the logs of an app, pod, task or job", bind: withOptions((*invocation).logs),
-		needs: onlyStadion, complete: completeAppsAndJobs,
+		complete: completeAppsAndJobs,
 		long: `For an app, this prints the logs of up to 10 instances, least healthy first.
 With -f, it waits for the first instance and also follows those that start
 later. Use --ended to read the logs of a task that has terminated.
@@ -106,7 +106,7 @@ deployment has created.`},
 	{use: "delete ID…", short: "Delete apps, pods, groups or jobs", bind: withOptions((*invocation).delete),
 		hasOutput: true, complete: completeAppsAndJobs},
 	{use: "move ID --to ENGINE", short: "Move apps and jobs between Mesos and Kubernetes",
-		bind: withOptions((*invocation).move), needs: onlyStadion, complete: completeAppsAndJobs,
+		bind: withOptions((*invocation).move), complete: completeAppsAndJobs,
 		long: `ID is an app, pod or group, the name of a job, or a path such as /jobs/reports.
 A group includes the jobs that are named after it, such as shop.report in /shop.
 
@@ -128,7 +128,7 @@ var clusterCommands = []command{
 deployment affects, such as /shop/web. To undo a deployment, give its ID to
 "stadion rollback".`},
 	jobCommand,
-	{use: "agent", short: "Inspect and drain agents", needs: onlyStadion, subcommands: []command{
+	{use: "agent", short: "Inspect and drain agents", subcommands: []command{
 		{use: "list [WORD…]", short: "List agents and their resource usage", run: (*invocation).listAgents, hasOutput: true},
 		{use: "show NODE", short: "Show an agent and the instances that run on it", run: (*invocation).showAgent,
 			hasOutput: true, complete: completeAgents},
@@ -161,7 +161,7 @@ var taskCommands = []command{
 	{use: "show TASK", short: "Show a task's recent logs, history and environment", run: (*invocation).showTask,
 		hasOutput: true, complete: completeTasks},
 	{use: "exec ID [COMMAND…]", short: "Run a command or a shell in a task", bind: withOptions((*invocation).exec),
-		needs: onlyStadion, complete: completeApps,
+		complete: completeApps,
 		long: `ID is an app, a pod or a task. Put flags before ID, because everything after it
 is part of COMMAND. The exit code is that of COMMAND.`},
 	{use: "kill TASK…", short: "Kill tasks", bind: withOptions((*invocation).killTasks), hasOutput: true,
@@ -171,13 +171,13 @@ give its full ID, such as /shop/web.`},
 	{use: "retry ID", short: "Skip an app's backoff delay and launch tasks now", run: (*invocation).retry,
 		complete: completeApps},
 	{use: "files TASK [DIR]", short: "List the files in a task's sandbox", bind: withOptions((*invocation).listFiles),
-		hasOutput: true, needs: onlyStadion, complete: completeTasks},
+		hasOutput: true, complete: completeTasks},
 	{use: "download TASK FILE", short: "Write a file from a task's sandbox to stdout",
-		bind: withOptions((*invocation).download), needs: onlyStadion, complete: completeTasks},
+		bind: withOptions((*invocation).download), complete: completeTasks},
 	{use: "unknown", short: "List tasks that a takeover or restore left running", run: (*invocation).listUnknownTasks,
-		hasOutput: true, needs: onlyStadion},
+		hasOutput: true},
 	{use: "kill-unknown TASK…", short: "Kill tasks that a takeover or restore left running",
-		bind: withOptions((*invocation).killUnknownTasks), needs: onlyStadion},
+		bind: withOptions((*invocation).killUnknownTasks)},
 }
 
 var deploymentCommands = []command{
@@ -188,13 +188,13 @@ var deploymentCommands = []command{
 	{use: "wait DEPLOYMENT", short: "Wait for a deployment to finish", bind: withOptions((*invocation).waitForDeployment),
 		complete: completeDeployments},
 	{use: "pause DEPLOYMENT", short: "Pause a deployment", run: (*invocation).pauseDeployment,
-		needs: onlyStadion, complete: completeDeployments},
+		complete: completeDeployments},
 	{use: "resume DEPLOYMENT", short: "Resume a paused deployment", bind: withOptions((*invocation).resumeDeployment),
-		needs: onlyStadion, complete: completeDeployments},
+		complete: completeDeployments},
 	{use: "promote DEPLOYMENT", short: "Promote the canaries of one app or a deployment",
-		bind: withOptions((*invocation).promoteDeployment), needs: onlyStadion, complete: completeDeployments},
+		bind: withOptions((*invocation).promoteDeployment), complete: completeDeployments},
 	{use: "weight DEPLOYMENT N", short: "Send N percent of the traffic to the canaries",
-		run: (*invocation).setCanaryWeight, needs: onlyStadion, complete: completeDeployments},
+		run: (*invocation).setCanaryWeight, complete: completeDeployments},
 	{use: "stop DEPLOYMENT", short: "Cancel a deployment without rolling it back", run: (*invocation).stopDeployment,
 		complete: completeDeployments},
 }

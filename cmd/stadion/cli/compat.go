@@ -8,7 +8,7 @@ import (
 
 var compatCommand = command{
 	use: "compat-version [VERSION]", short: "Show or raise the Marathon version that clients see",
-	bind: withOptions((*invocation).compatVersion), hasOutput: true, needs: onlyStadion,
+	bind: withOptions((*invocation).compatVersion), hasOutput: true,
 	long: `The compatibility version is the Marathon release that the cluster imitates,
 from 1.4 to 1.11. It determines the shape of responses and events, the defaults
 for omitted fields, and the form of new task IDs. Changing it restarts no task.`,

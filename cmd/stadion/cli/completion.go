@@ -83,7 +83,7 @@ var completeApps = withConnection(func(c *invocation, begun string) (all []strin
 // completeAppsAndJobs completes the IDs of apps, pods and groups, and the names of jobs.
 func completeAppsAndJobs(c *invocation, begun string) ([]string, error) {
 	apps, err := completeApps(c, begun)
-	if err != nil || c.isMarathon() || begun == "" {
+	if err != nil || begun == "" {
 		return apps, err
 	}
 	jobs, err := completeJobs(c, begun)

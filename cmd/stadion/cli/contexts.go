@@ -194,11 +194,11 @@ func (c *invocation) login(o *loginOptions, args []string) (err error) {
 		return c.loginWithSSO(o.callbackPort)
 	}
 	if o.user == "" {
-		err = c.detectBackend()
+		err = c.connectToEndpoint()
 	}
 	if o.user != "" || isKind(err, core.Unauthorized) && c.isInteractive() {
 		if err = c.promptCredentials(o); err == nil {
-			err = c.detectBackend()
+			err = c.connectToEndpoint()
 		}
 	}
 	if isKind(err, core.Unauthorized) {

@@ -16,16 +16,15 @@ import (
 func (c *invocation) deploymentTable(rows ...types.DeploymentStatus) *table {
 	t := &table{header: "DEPLOYMENT TARGET STATUS PROGRESS STARTED DETAILS"}
 	for _, d := range rows {
-		progress, details := "-", d.Text
+		progress := formatRatio(d.Ready, d.Desired)
+		details := d.Text
 		if d.Ended != 0 {
 			progress = format.Duration(d.Ended.Sub(d.Started.At))
-		} else if d.Status != "" {
-			progress = formatRatio(d.Ready, d.Desired)
 		}
 		if d.Diagnosis != nil {
 			details += ". " + d.Diagnosis.Sentence
 		}
-		t.addRow(shortID(d.ID), d.Title, cmp.Or(d.Status, "-"), progress, c.formatChanged(d.Started), details)
+		t.addRow(shortID(d.ID), d.Title, d.Status, progress, c.formatChanged(d.Started), details)
 	}
 	return t
 }
@@ -123,9 +122,7 @@ func (c *invocation) showDeployment(args []string) error {
 	summary.Diagnosis = nil
 	c.out.printTable(c.deploymentTable(summary))
 	c.printDiagnosis(d.Diagnosis, nil)
-	if !c.isMarathon() {
-		c.out.printSection(stepTable(d))
-	}
+	c.out.printSection(stepTable(d))
 	c.out.printSection(c.eventTable(d.Events))
 	return nil
 }

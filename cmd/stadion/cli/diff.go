@@ -92,9 +92,6 @@ func (c *invocation) diffFiles(files []string) (*types.Diff, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.isMarathon() {
-		return nil, unsupportedError("--diff")
-	}
 	if _, jobs := splitJobs(docs); len(jobs) > 0 {
 		return nil, exitErrorf(exitUsage, "%s defines the %s, and --diff cannot compare jobs.", jobs[0].file, jobs[0].title()).
 			withHint("Check the job: stadion deploy %s --dry-run", format.ShellQuote(jobs[0].argument()))

@@ -1,13 +1,12 @@
 /*
-Package cli implements the commands that talk to a running Stadion or Marathon server. They use only the HTTP API.
+Package cli implements the commands that talk to a running server. They use only the HTTP API.
 The user guide is ../docs/command-line.md, and rules U-30 to U-36 specify the behavior.
 
 	commands.go              the table of commands, shared by help and completion
 	removed.go               the replacements of removed commands
 	flags.go                 how a command gets its own flags, which are declared next to its code
 	connection.go            the flags that select a server
-	backend.go, marathon.go  server queries; Stadion responds with the types of marathonapi/types, and
-	                         Marathon's responses are converted to those types as far as possible
+	backend.go               server queries, whose responses have the types of marathonapi/types
 	change.go                the steps of every change: preview, conflict check, confirmation, request
 	wait.go                  the --wait flag
 	console.go               output for terminals and pipelines: tables, redrawn lines, prompts

@@ -28,7 +28,7 @@ func formatRatio(n, total int) string { return fmt.Sprintf("%d of %d", n, total)
 func (c *invocation) appTable(rows []types.Row) *table {
 	t := &table{header: "APP STATUS INSTANCES VERSION CHANGED WHY"}
 	for _, r := range rows {
-		t.addRow(r.ID, cmp.Or(r.Status, "-"), formatRatio(r.Serving, r.Desired), r.Version, c.formatChanged(r.Changed), r.Sentence)
+		t.addRow(r.ID, r.Status, formatRatio(r.Serving, r.Desired), r.Version, c.formatChanged(r.Changed), r.Sentence)
 	}
 	return t
 }
@@ -56,8 +56,6 @@ func (c *invocation) list(o *listOptions, args []string) error {
 			return err
 		}
 		return c.listGroups()
-	case o.watch && c.isMarathon():
-		return unsupportedError("--watch")
 	case o.watch:
 		if err := c.rejectFlags("with --watch", "limit", "output"); err != nil {
 			return err
@@ -254,8 +252,6 @@ func (c *invocation) why(args []string) error {
 	switch {
 	case err != nil:
 		return err
-	case c.isMarathon():
-		return cmp.Or[error](c.printLaunchQueue(d), unsupportedError("why"))
 	case c.output != "":
 		return c.printResponse(d, string(d.ID))
 	}
@@ -273,30 +269,6 @@ func (c *invocation) why(args []string) error {
 	}
 	c.printAutoscaler(d.Autoscaler)
 	return nil
-}
-
-// printLaunchQueue prints the launch queue entry and the last failure of an app. Marathon offers no other explanation of why
-// an app is not running.
-func (c *invocation) printLaunchQueue(d *types.StatusDetail) error {
-	c.printTitle(d)
-	queue, err := getJSON(c.ctx, c.api, "/v2/queue")
-	t := &table{}
-	for _, item := range queue.Get("queue").Array() {
-		id := core.PathID(item.Get("[app.id,pod.id].0").Str)
-		if !id.IsWithin(d.ID) {
-			continue
-		}
-		t.addRow(id, fmt.Sprintf("%s in the queue, delay %s s", item.Get("count"), item.Get("delay.timeLeftSeconds")))
-		for _, r := range item.Get("processedOffersSummary.rejectSummaryLastOffers.#(declined>0)#").Array() {
-			t.addRow("", fmt.Sprintf("%s: %s of %s offers", r.Get("reason"), r.Get("declined"), r.Get("processed")))
-		}
-	}
-	// Ignore the error, because this request always fails for a group.
-	if list, err := c.backend.listInstances(d.ID, "", 1); err == nil && len(list.Ended) > 0 {
-		t.addRow(c.formatAge(list.Ended[0].Since), list.Ended[0].Note)
-	}
-	c.out.printTable(t)
-	return err
 }
 
 // printDiagnosis prints the explanation of a problem, the evidence, the change that caused the problem, and the
@@ -471,13 +443,8 @@ func (c *invocation) pagePath(job core.JobKey, args []string) (string, error) {
 		return path, nil
 	}
 	d, err := c.resolve(args[0])
-	switch {
-	case err != nil:
+	if err != nil {
 		return "", err
-	case !c.isMarathon():
-		return urlPath("/ui/apps", d.ID), nil
-	case d.Kind == types.KindGroup:
-		return "/ui/#/group/" + url.PathEscape(string(d.ID)), nil
 	}
-	return "/ui/#/apps/" + url.PathEscape(string(d.ID)), nil
+	return urlPath("/ui/apps", d.ID), nil
 }

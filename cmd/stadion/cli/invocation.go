@@ -50,52 +50,35 @@ func newInvocation(command *cobra.Command, flags commonFlags) *invocation {
 		out: newStream(command.OutOrStdout()), log: newStream(command.ErrOrStderr())}
 }
 
-// connect resolves the server's address and detects whether the server is Stadion or Marathon.
+// connect resolves the server's address and reads the status of the cluster.
 func (c *invocation) connect() (err error) {
 	if c.endpoint, err = c.servers.resolve(); err != nil {
 		return err
 	}
-	return c.detectBackend()
+	return c.connectToEndpoint()
 }
 
-func (c *invocation) detectBackend() (err error) {
+func (c *invocation) connectToEndpoint() (err error) {
 	if c.api, err = c.endpoint.newClient(); err != nil {
 		return err
 	}
-	return c.identifyBackend()
+	return c.readStatus()
 }
 
-// identifyBackend requests the cluster's status with the current client, and selects the backend for the server.
-func (c *invocation) identifyBackend() error {
+// readStatus stores the status of the cluster in c.cluster. It rejects a server that is not Stadion. This check must precede
+// every change, because Marathon would execute a dry run.
+func (c *invocation) readStatus() error {
+	c.backend = backend{c.ctx, c.api}
 	err := c.api.Get(c.ctx, "/v2/status", &c.cluster)
-	// Marathon has no /v2/status, and it responds to an unknown path with one of these two errors.
-	if !isKind(err, core.NotFound, core.Internal) {
-		c.backend = stadionBackend{c.ctx, c.api}
-		if err == nil {
-			c.clockSkew = time.Until(c.cluster.Now.Time())
-		}
-		return err
+	if err == nil {
+		c.clockSkew = time.Until(c.cluster.Now.Time())
 	}
-	c.backend = marathonBackend{c.ctx, c.api}
-	if err = c.api.Get(c.ctx, "/v2/info", &c.cluster); isNotFound(err) {
-		return exitErrorf(exitNoServer, "The server at %s is neither Stadion nor Marathon.", c.endpoint.Server).
-			withHint("Use another server: stadion login URL")
+	// Marathon responds to an unknown path with one of these two errors.
+	if isKind(err, core.NotFound, core.Internal) {
+		return exitErrorf(exitNoServer, "This command requires Stadion, but %s does not serve /v2/status: %w", c.endpoint.Server, err).
+			withHint("Use another server: stadion login URL   Migrate from Marathon: stadion takeover --help")
 	}
-	// Marathon reports its framework name here. That name is usually the same in every cluster, so it cannot serve as
-	// the cluster's name.
-	c.cluster.Name = ""
 	return err
-}
-
-func (c *invocation) isMarathon() bool {
-	_, ok := c.backend.(marathonBackend)
-	return ok
-}
-
-// requiresStadionError returns the error for an operation that a Marathon server does not support.
-func (c *invocation) requiresStadionError(operation string) *Error {
-	return exitErrorf(exitFailed, "`%s` requires Stadion, but the server is Marathon %s.", operation, c.cluster.Version).
-		withHint("Migrate without restarting tasks: stadion takeover --help")
 }
 
 // commandName returns the command's path without the program name, such as "task kill".

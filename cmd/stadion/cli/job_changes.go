@@ -111,9 +111,6 @@ func checkJobNames(jobs []document) error {
 // checkJobs returns an error if a job is invalid, so that the mistake is reported before anything is changed. The server
 // can still reject a job, for example because its parent does not exist.
 func (c *invocation) checkJobs(o *deployOptions, jobs []document) error {
-	if c.isMarathon() {
-		return unsupportedError("deploy JOB")
-	}
 	for _, d := range jobs {
 		if err := d.validate(); err != nil {
 			return exitErrorf(exitUsage, "%s: %s: %w", d.file, d.title(), toError(err).Err).

@@ -41,7 +41,7 @@ func (c *invocation) printExampleJob(o *initOptions, name string) error {
 // matchingJobs returns the first page of jobs whose names contain all words of a search. The result is used only for a
 // hint, so it returns an empty list if the request fails.
 func (c *invocation) matchingJobs(search string) (list types.JobList) {
-	if search == "" || c.isMarathon() || c.api.Get(c.ctx, "/v2/jobs?q="+url.QueryEscape(search), &list) != nil {
+	if search == "" || c.api.Get(c.ctx, "/v2/jobs?q="+url.QueryEscape(search), &list) != nil {
 		return types.JobList{}
 	}
 	return list

@@ -15,7 +15,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-var jobCommand = command{use: "job", short: "List, run and schedule jobs and workflows", needs: onlyStadion,
+var jobCommand = command{use: "job", short: "List, run and schedule jobs and workflows",
 	long: `The commands deploy, show, why, logs, history and delete work for jobs too. To
 try an example, run: stadion init --job | stadion deploy -
 
@@ -77,7 +77,7 @@ var completeJobs = withConnection(func(c *invocation, _ string) (all []string, _
 })
 
 func (c *invocation) fetchJobs(search string) (*types.JobList, error) {
-	return getAllPages(stadionBackend{c.ctx, c.api}, "/v2/jobs", url.Values{"q": {search}}, 0,
+	return getAllPages(backend{c.ctx, c.api}, "/v2/jobs", url.Values{"q": {search}}, 0,
 		func(l *types.JobList) *[]types.JobSummary { return &l.Jobs })
 }
 
@@ -89,7 +89,7 @@ func (c *invocation) lookUpJobs(ref string, maxRuns int) (found []*types.JobDeta
 		return nil, err
 	}
 	for _, key := range keys {
-		d, err := getAllPages(stadionBackend{c.ctx, c.api}, jobPath(key), url.Values{}, maxRuns,
+		d, err := getAllPages(backend{c.ctx, c.api}, jobPath(key), url.Values{}, maxRuns,
 			func(d *types.JobDetail) *[]types.Run { return &d.Runs })
 		if err == nil {
 			found = append(found, d)
@@ -140,7 +140,7 @@ func (c *invocation) findJob(ref string, maxRuns int) (core.JobKey, *types.JobDe
 // resolveJob decides whether the argument of a command that accepts both apps and jobs is a job. It returns the job's key,
 // or "" if the argument names no job. It returns an error if the argument names several jobs, or both a job and an app.
 func (c *invocation) resolveJob(ref string) (core.JobKey, error) {
-	if c.isMarathon() || strings.Contains(ref, "@") {
+	if strings.Contains(ref, "@") {
 		return "", nil
 	}
 	found, err := c.lookUpJobs(ref, 1)

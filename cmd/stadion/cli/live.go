@@ -97,7 +97,7 @@ func (c *invocation) top(o *listOptions, args []string) error {
 }
 
 func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows int) error {
-	list, err := stadionBackend{c.ctx, c.api}.listAppsWithUsage(strings.Join(search, " "), cmp.Or(o.sort, "status"), rows)
+	list, err := backend{c.ctx, c.api}.listAppsWithUsage(strings.Join(search, " "), cmp.Or(o.sort, "status"), rows)
 	if err != nil {
 		return err
 	}

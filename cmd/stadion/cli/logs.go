@@ -35,7 +35,7 @@ const (
 // logExcerpt returns the last lines of a task's log, to be shown with a diagnosis. It returns nil if the log is
 // unavailable, because the diagnosis is useful without it.
 func (c *invocation) logExcerpt(task core.TaskID) (lines []string) {
-	if task == "" || c.isMarathon() {
+	if task == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, logExcerptTimeout)

@@ -13,7 +13,7 @@ var inputGuides = map[string]string{"restore": "/docs/backup", "job schedule": "
 // manualLink returns a line that links to a page of the manual on the connected server. It returns "" if manualPath is
 // empty, or if the command is not connected to a Stadion server.
 func (c *invocation) manualLink(manualPath string) string {
-	if manualPath == "" || c.backend == nil || c.isMarathon() {
+	if manualPath == "" || c.api == nil {
 		return ""
 	}
 	if guide, ok := inputGuides[c.commandName()]; ok && manualPath == core.Invalid.ManualPath() {

@@ -137,3 +137,18 @@ func TestRunWithoutAttemptsShowsNoCount(t *testing.T) {
 		t.Errorf("attempts in runTable() = %q, want %q", got, "- 2")
 	}
 }
+
+// U-33: Marathon would execute a dry run, so it must receive nothing but the request for the status.
+func TestMarathonIsRejected(t *testing.T) {
+	isolateConfig(t)
+	marathon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v2/status" {
+			t.Errorf("Marathon received %s %s", r.Method, r.URL)
+		}
+		http.NotFound(w, r)
+	}))
+	defer marathon.Close()
+	for _, line := range []string{"deploy - --dry-run", "deploy - --diff", "validate -", "scale /web 0", "list"} {
+		expectOutput(t, `{"id": "/web", "cmd": "run"}`, line+" --server "+marathon.URL, exitNoServer, "requires Stadion")
+	}
+}

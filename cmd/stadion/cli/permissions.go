@@ -16,7 +16,7 @@ import (
 // Set needsForce if the same change was allowed without the force parameter. The missing permission is then "force".
 func (c *invocation) explainDenial(err error, ch change, needsForce bool) error {
 	denial, ok := asGenericDenial(err)
-	if !ok || c.isMarathon() {
+	if !ok {
 		return err
 	}
 	target := format.List(toStrings(ch.ids), 3)

@@ -14,12 +14,11 @@ import (
 	"stadion/core"
 )
 
-// serverRequirement specifies the kind of server that a command must connect to before it runs.
+// serverRequirement specifies whether a command is connected to a server before it runs.
 type serverRequirement int
 
 const (
-	anyServer   serverRequirement = iota // Stadion or Marathon
-	onlyStadion                          // Marathon has no equivalent
+	autoConnect serverRequirement = iota
 	manualConnect
 	noServer
 )
@@ -32,11 +31,11 @@ type command struct {
 	use         string
 	short       string
 	long        string
-	hasOutput   bool              // the command has the flag --output
-	needs       serverRequirement // inherited by subcommands, unless the run field is set
-	run         runFunc           // implements a command that has no flags of its own
-	bind        binder            // implements a command that has flags of its own
-	complete    completer         // completes the first argument; if nil, file names are completed
+	hasOutput   bool // the command has the flag --output
+	needs       serverRequirement
+	run         runFunc   // implements a command that has no flags of its own
+	bind        binder    // implements a command that has flags of its own
+	complete    completer // completes the first argument; if nil, file names are completed
 	subcommands []command
 	// suggestFor lists the names that other tools use for this command. If the user types one, the error suggests this
 	// command.
@@ -116,9 +115,6 @@ func (row command) build() *cobra.Command {
 	c := &cobra.Command{Use: row.use, Short: row.short, Long: row.long, Args: cobra.ArbitraryArgs, SuggestFor: row.suggestFor}
 	c.SetFlagErrorFunc(flagError)
 	for _, sub := range row.subcommands {
-		if row.run == nil {
-			sub.needs = cmp.Or(sub.needs, row.needs)
-		}
 		c.AddCommand(sub.build())
 	}
 	if row.run == nil && row.bind == nil {
@@ -173,22 +169,16 @@ func (row command) execute(c *invocation, args []string) error {
 	if c.output != "" && !slices.Contains(outputFormats, c.output) {
 		return exitErrorf(exitUsage, "Invalid output format %q. Use json, yaml or name.", c.output)
 	}
-	if row.needs <= onlyStadion {
+	if row.needs == autoConnect {
 		if err := c.connect(); err != nil {
 			return err
 		}
-	}
-	if row.needs == onlyStadion && c.isMarathon() {
-		return unsupportedError(c.commandName())
 	}
 	return row.run(c, args)
 }
 
 // userError converts any error from a command to the Error that is shown to the user.
 func (c *invocation) userError(err error) *Error {
-	if operation, ok := errors.AsType[unsupportedError](err); ok {
-		return c.requiresStadionError(string(operation))
-	}
 	if _, isCLIError := errors.AsType[*Error](err); !isCLIError && isKind(err, core.Unauthorized) && c.endpoint.Token != "" {
 		return exitErrorf(exitNotAllowed, "The token is invalid, or it has expired, been revoked or been suspended.").
 			withHint(`Use another token, or run "stadion login" to log in again.`)

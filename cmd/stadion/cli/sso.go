@@ -83,7 +83,7 @@ func (c *invocation) loginWithSSO(callbackPort int) error {
 	c.endpoint.User, c.endpoint.Password, c.endpoint.Token = result.User, "", result.Token
 	// A user without permissions gets a 403 response here. Save the session anyway, because it becomes useful once the
 	// user is granted permissions.
-	if err := c.detectBackend(); err != nil && !isKind(err, core.Forbidden) {
+	if err := c.connectToEndpoint(); err != nil && !isKind(err, core.Forbidden) {
 		return err
 	}
 	return c.saveContext()

@@ -14,14 +14,8 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// shortName returns the abbreviated ID of an instance. If the server is Marathon, i.ID holds a task ID. Task IDs in
-// Marathon's legacy format are returned in full.
-func shortName(i types.InstanceStatus) string {
-	if !i.ID.IsLegacy() && !strings.Contains(string(i.ID), ".instance-") {
-		return string(i.ID)
-	}
-	return format.ShortID(i.ID)
-}
+// shortName returns the abbreviated ID of an instance.
+func shortName(i types.InstanceStatus) string { return format.ShortID(i.ID) }
 
 // taskName returns the full ID that identifies an instance in commands. This is the task ID if the instance has a
 // single task or has terminated, and the instance ID otherwise.
@@ -193,9 +187,7 @@ func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
 		return exitErrorf(exitUsage, "No matching tasks were found.").withHint("List all tasks: stadion task list")
 	}
 	ch.ids = slices.Compact(slices.Sorted(slices.Values(ch.ids)))
-	if ch.request, err = c.backend.buildRequest(body); err != nil {
-		return err
-	}
+	ch.request = changeRequest(body)
 	return c.applyChange(&o.changeOptions, ch)
 }
 

@@ -15,7 +15,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-var tokenCommand = command{use: "token", short: "Create, list and revoke API tokens", needs: onlyStadion,
+var tokenCommand = command{use: "token", short: "Create, list and revoke API tokens",
 	long: `To use a token, set STADION_TOKEN to it, or STADION_TOKEN_FILE to a file that
 contains it.`,
 	subcommands: []command{
@@ -155,9 +155,6 @@ func (c *invocation) resolveTokenID(ref string) (string, error) {
 func (c *invocation) whoAmI([]string) error {
 	if err := c.connect(); err != nil && !isKind(err, core.Forbidden) {
 		return err
-	}
-	if c.isMarathon() {
-		return unsupportedError(c.commandName())
 	}
 	user, err := c.api.WhoAmI(c.ctx)
 	if err != nil {

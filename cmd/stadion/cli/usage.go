@@ -13,7 +13,7 @@ import (
 
 // listAppsWithUsage is like listApps, but adds the measured usage. Sorting by "cpus" or "mem" uses the measured usage
 // instead of the requested amount.
-func (s stadionBackend) listAppsWithUsage(search, sort string, limit int) (*types.StatusList, error) {
+func (s backend) listAppsWithUsage(search, sort string, limit int) (*types.StatusList, error) {
 	if column := strings.TrimPrefix(sort, "-"); column == "cpus" || column == "mem" {
 		sort = strings.Replace(sort, column, "used-"+column, 1)
 	}

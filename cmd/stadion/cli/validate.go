@@ -327,7 +327,7 @@ func (c *invocation) connectIfPossible(o *validateOptions) (isOnline bool, err e
 	defer cancel()
 	probe := *c
 	probe.ctx = ctx
-	if err = probe.connect(); err == nil && !probe.isMarathon() {
+	if err = probe.connect(); err == nil {
 		return true, c.connect()
 	}
 	if err != nil && (c.servers.commandArgs() != "" || c.ctx.Err() != nil) {

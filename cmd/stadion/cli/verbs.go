@@ -19,7 +19,7 @@ import (
 )
 
 // buildDeployChange returns a single change that deploys all of the documents. Stadion starts separate deployments for
-// documents that do not depend on each other. Marathon starts one, because it could not validate several requests together.
+// documents that do not depend on each other.
 func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
 	ch.verb, ch.documents = "Deploy", docs
 	body := types.Change{Verb: "deploy", Separately: len(docs) > 1}
@@ -43,8 +43,8 @@ func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
 		ch.request = request{method: http.MethodPut, path: urlPath("/v2/groups", ch.ids[0]), body: group[0]}
 		return ch, err
 	}
-	ch.request, err = c.backend.buildRequest(body)
-	return ch, err
+	ch.request = changeRequest(body)
+	return ch, nil
 }
 
 // invalidIDError returns the error for a definition whose ID is missing or invalid.
@@ -137,9 +137,7 @@ func (c *invocation) applyVerb(o *changeOptions, label, verb, value string, name
 		}
 		ch.ids = append(ch.ids, d.ID)
 	}
-	if ch.request, err = c.backend.buildRequest(types.Change{Verb: verb, Value: value, IDs: toStrings(ch.ids)}); err != nil {
-		return err
-	}
+	ch.request = changeRequest(types.Change{Verb: verb, Value: value, IDs: toStrings(ch.ids)})
 	return c.applyChange(o, ch)
 }
 

@@ -14,7 +14,7 @@ import (
 	"stadion/core/format"
 )
 
-var volumeCommand = command{use: "volume", short: "List persistent volumes and move their data", needs: onlyStadion,
+var volumeCommand = command{use: "volume", short: "List persistent volumes and move their data",
 	subcommands: []command{
 		{use: "list [ID]", short: "List all volumes, or those of an app or group", run: (*invocation).listVolumes,
 			hasOutput: true, complete: completeApps},

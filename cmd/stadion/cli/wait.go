@@ -294,9 +294,7 @@ func progressOf(d *types.DeploymentStatus) *progress {
 	} else if d.Diagnosis != nil && d.Diagnosis.Reason == "offers" {
 		// The app is a daemon for which no agents have been found yet.
 		p.text = "looking for agents to run " + string(d.Title)
-	} else if d.Status != "" {
-		// The deployment only stops instances. The status is checked because Marathon, which reports no status, never
-		// reports instance counts either.
+	} else {
 		p.text = "waiting for the instances of " + string(d.Title) + " to stop"
 	}
 	if d.Diagnosis != nil && (d.Diagnosis.HasProblem || d.Diagnosis.Reason == "health" && d.Ready == d.Desired) {
@@ -367,7 +365,7 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 		}
 		w.reported[i.Tasks[0]], s.servingSince, w.canariesReadyAt = true, time.Time{}, time.Time{}
 		s.failures++
-		failureCount := s.failures // Marathon does not count failures per instance, so default to the app's total.
+		failureCount := s.failures
 		if task, err := core.ParseTaskID(i.Tasks[0]); err == nil && i.Failures > 0 {
 			// Count per instance, so that the wait is not aborted when many instances each fail once.
 			failureCount = min(task.Incarnation, i.Failures)
