@@ -44,6 +44,15 @@ const JobsRoot PathID = "/jobs"
 // reports.daily.
 func (k JobKey) Path() PathID { return JobsRoot + k.relativePath() }
 
+// PathInGroup converts the path of a job to the ID that an app with the same name would have, for example /jobs/shop/report to
+// /shop/report. The permissions and secrets of that ID also apply to the job. Any other path is returned unchanged.
+func PathInGroup(job PathID) PathID {
+	if !job.IsBelow(JobsRoot) || job.IsWithin(JobsRoot+JobsRoot) {
+		return job
+	}
+	return job[len(JobsRoot):]
+}
+
 // jobPathReplacer replaces the characters that are valid in the name of a Chronos job but not in a path.
 var jobPathReplacer = strings.NewReplacer("_", "-", " ", "-", "#", "-")
 

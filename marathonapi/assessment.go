@@ -52,7 +52,7 @@ func (s *Server) getAssessment(r *request) error {
 	definitions := r.assessedDefinitions(ids, m.Engine)
 	for n := range definitions {
 		// A lookup reveals which Kubernetes objects exist, so it requires the same permission as a move.
-		if d := &definitions[n]; !d.IsContext && r.actor.Allowed(auth.Update, d.Path) {
+		if d := &definitions[n]; !d.IsContext && r.isAllowed(auth.Update, d.Path) {
 			for _, spec := range d.Specs {
 				d.Objects = append(d.Objects, m.Objects(ctx, spec)...)
 			}

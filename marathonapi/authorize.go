@@ -1,8 +1,10 @@
 package marathonapi
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/observed"
@@ -21,6 +23,7 @@ const (
 	// With scopeSubtree, the client needs the permission on the ID in the path or on any ID below it. The handler then
 	// checks or filters the individual IDs.
 	scopeSubtree
+	scopeSubtreeOrJobs // like scopeSubtree, but the ID may also be a path of jobs
 	scopeServer        // the client needs the permission on the server itself
 	scopeAdministrator // the client needs every permission, on the server and on the root group
 )
@@ -43,7 +46,8 @@ var (
 	needCreate         = Requirement{auth.Create, scopeSubtree}
 	needCreateOrUpdate = Requirement{auth.Create | auth.Update, scopeID}
 	needUpdate         = Requirement{auth.Update, scopeID}
-	needUpdateBelow    = Requirement{auth.Update, scopeSubtree}
+	needViewEngine     = Requirement{auth.View, scopeSubtreeOrJobs}
+	needUpdateEngine   = Requirement{auth.Update, scopeSubtreeOrJobs}
 	needDelete         = Requirement{auth.Delete, scopeID}
 	needChangeBelow    = Requirement{auth.Create | auth.Update | auth.Delete, scopeSubtree}
 	needSystem         = Requirement{auth.System, scopeServer}
@@ -54,30 +58,26 @@ var (
 	needAdministrator = Requirement{auth.All, scopeAdministrator}
 )
 
-// authorize returns errForbidden if the client does not meet the route's requirement.
+// authorize returns an error that names the missing permission if the client does not meet the route's requirement.
 func (r *request) authorize(need Requirement) error {
-	ok := true
-	switch need.scope {
-	case scopeAny:
-		ok = r.actor.HasAny()
-	case scopeID:
-		id, _ := r.id()
-		ok = r.actor.Allowed(need.Permission, id)
-	case scopeSubtree:
-		id, _ := r.id()
-		ok = r.actor.AllowedBelow(need.Permission, id)
-	case scopeServer:
-		ok = r.actor.AllowedOnServer(need.Permission)
-	case scopeAdministrator:
-		ok = r.actor.IsAdministrator()
+	if !r.actor.IsRestricted() {
+		return nil
 	}
-	if !ok {
-		return errForbidden
+	id, _ := r.id()
+	switch perm := need.Permission; {
+	case need.scope == scopeAny && !r.actor.HasAny():
+		return auth.Denied(auth.View, "at least one ID")
+	case need.scope == scopeID && !r.actor.Allowed(perm, id),
+		need.scope == scopeSubtree && !r.actor.AllowedBelow(perm, id),
+		need.scope == scopeSubtreeOrJobs && !r.actor.AllowedBelow(perm, id) && !r.actor.AllowedOnJob(perm, id):
+		return auth.Denied(perm, cmp.Or(strings.TrimSuffix(string(id), "/"), "the affected IDs"))
+	case need.scope == scopeServer && !r.actor.AllowedOnServer(perm):
+		return auth.Denied(perm, "the server")
+	case need.scope == scopeAdministrator && !r.actor.IsAdministrator():
+		return auth.Denied(perm, "/")
 	}
 	return nil
 }
-
-var errForbidden = &core.Error{Kind: core.Forbidden, Message: "Not Authorized to perform this action!"}
 
 // checkPermission returns an error unless the actor has the permission on id. The error names the ID only if the actor
 // may view it.
@@ -86,10 +86,9 @@ func checkPermission(actor *auth.Actor, perm auth.Permission, id core.PathID) er
 		return nil
 	}
 	if !actor.Allowed(auth.View, id) {
-		return errForbidden
+		return auth.Denied(perm, "every affected ID")
 	}
-	return &core.Error{Kind: core.Forbidden, Message: errForbidden.Message,
-		Details: []core.Detail{{Path: string(id), Errors: []string{"may not be changed by this user"}}}}
+	return auth.Denied(perm, string(id))
 }
 
 // authorizeChange checks the client's permissions on every ID that a change affects, regardless of whether the ID came
@@ -205,7 +204,18 @@ func (r *request) mayViewDeployment(d *core.Deployment) bool {
 
 // mayView reports whether the client may view an app, pod, group or job. It returns false for the path of a job run.
 // Permissions are granted on jobs, so a run is visible only through its job.
-func (r *request) mayView(id core.PathID) bool { return !id.IsRun() && r.actor.Allowed(auth.View, id) }
+func (r *request) mayView(id core.PathID) bool { return !id.IsRun() && r.isAllowed(auth.View, id) }
+
+// isAllowed reports whether the client has a permission on an ID, which may be the path of a job. If an app, pod or group has
+// the same ID as the job, the permissions of the job's group do not count.
+func (r *request) isAllowed(perm auth.Permission, id core.PathID) bool {
+	if id.IsBelow(core.JobsRoot) && !isInTree(r.snap, id) && len(r.snap.SpecVersions(id)) == 0 {
+		for range r.snap.JobsAt(id) {
+			return r.actor.AllowedOnJob(perm, id)
+		}
+	}
+	return r.actor.Allowed(perm, id)
+}
 
 // visibleApps returns the apps below a group that the client may view. If the list had to be filtered, its revisions
 // are set to 0 so that it bypasses the list cache. That cache is reserved for the common case of clients that may view

@@ -6,6 +6,7 @@ import (
 	"stadion/core"
 	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
 
@@ -14,7 +15,7 @@ import (
 // is new.
 func (r *request) authorizeBinding(old, spec core.RunSpec) error {
 	target, isBound := core.TargetOf(spec)
-	if !isBound || r.mayView(target) {
+	if !isBound || !target.IsRun() && r.actor.Allowed(auth.View, target) {
 		return nil
 	}
 	if old != nil {
@@ -25,7 +26,7 @@ func (r *request) authorizeBinding(old, spec core.RunSpec) error {
 	var details core.Violations
 	details.Add("/labels/"+core.LabelBoundTo,
 		fmt.Sprintf("binding %s requires the permission \"view\" on %s", spec.SpecID(), target))
-	return &core.Error{Kind: core.Forbidden, Message: errForbidden.Message, Details: details}
+	return &core.Error{Kind: core.Forbidden, Message: auth.DeniedMessage, Details: details}
 }
 
 // missingTargetWarning returns a warning and true if a definition is bound to an ID that is not an app in the given

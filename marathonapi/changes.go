@@ -117,7 +117,7 @@ func (c *changeBuilder) parseIDs(perm auth.Permission) (ids []core.PathID, err e
 			return nil, core.NewValidationError(fmt.Sprintf("/ids(%d)", n), "is not a valid app, pod or group ID")
 		}
 		if !c.r.actor.Allowed(perm, id) {
-			return nil, errForbidden
+			return nil, auth.Denied(perm, string(id))
 		}
 		if !slices.ContainsFunc(ids, id.IsWithin) {
 			ids = append(slices.DeleteFunc(ids, func(inner core.PathID) bool { return inner.IsBelow(id) }), id)
@@ -365,7 +365,7 @@ func (c *changeBuilder) parseDefinition(tree core.Tree, definition []byte) (spec
 			"must be a path of lowercase letters, digits, hyphens and dots, such as /shop/web")
 	}
 	if !c.r.actor.Allowed(auth.Create|auth.Update, id) {
-		return nil, errForbidden
+		return nil, auth.Denied(auth.Create|auth.Update, string(id))
 	}
 	countField := "instances"
 	if isPod(definition) {

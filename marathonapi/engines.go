@@ -33,17 +33,17 @@ func engineRoutesAt(pattern, subject string) []Route {
 		{
 			Method: "GET", Pattern: pattern, Produces: jsonOnly, Section: "18",
 			Summary:  "get the engine of " + subject + " (extension)",
-			Response: schemaOf(reflect.TypeFor[types.EngineStatus](), true), Needs: needViewBelow, handle: (*Server).getEngine,
+			Response: schemaOf(reflect.TypeFor[types.EngineStatus](), true), Needs: needViewEngine, handle: (*Server).getEngine,
 		},
 		{
 			Method: "PUT", Pattern: pattern, Query: query, Consumes: typeJSON, Produces: jsonOnly, Section: "18",
 			Summary: "move " + subject + " to an engine and store the choice (extension)",
-			Body:    schemaOf(reflect.TypeFor[types.EngineRequest](), false), Response: result, Needs: needUpdateBelow,
+			Body:    schemaOf(reflect.TypeFor[types.EngineRequest](), false), Response: result, Needs: needUpdateEngine,
 			handle: (*Server).putEngine,
 		},
 		{
 			Method: "DELETE", Pattern: pattern, Query: query, Produces: jsonOnly, Section: "18",
-			Summary: "remove the stored engine of " + subject + " (extension)", Response: result, Needs: needUpdateBelow,
+			Summary: "remove the stored engine of " + subject + " (extension)", Response: result, Needs: needUpdateEngine,
 			handle: (*Server).deleteEngine,
 		},
 	}
@@ -371,7 +371,7 @@ func (s *Server) checkSupportedOnEngine(r *request, id core.PathID, target core.
 func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Move) error {
 	for _, e := range jobs {
 		for _, app := range e.Apps() {
-			if err := checkMayMove(r.actor, e.Key.Path(), app); err != nil {
+			if err := r.actor.CheckJobCommand(auth.Update, e.Key.Path(), app); err != nil {
 				return err
 			}
 		}

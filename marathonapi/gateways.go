@@ -138,7 +138,7 @@ func (s *Server) submitGatewayReport(r *request, command machine.ReportGateway) 
 // removeGateway handles DELETE /v2/gateways/{gateway}. A gateway that still runs registers again with its next report.
 func (s *Server) removeGateway(r *request) error {
 	if !r.actor.IsGateway() {
-		return errForbidden
+		return auth.Denied(auth.Gateway, `the server, and "view" on /`)
 	}
 	id := r.vars["gateway"]
 	_, isKnown := r.snap.Gateway(id)

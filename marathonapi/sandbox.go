@@ -65,7 +65,7 @@ func withSandbox(perm auth.Permission,
 		if err != nil {
 			return err
 		}
-		if !r.actor.Allowed(perm, box.spec) {
+		if !r.isAllowed(perm, box.spec) {
 			return core.Errorf(core.Forbidden, "Running commands in %s requires the exec permission.", box.spec)
 		}
 		if box.engine = s.inspectors()[box.agent.Engine]; box.engine == nil {

@@ -62,10 +62,7 @@ func (r *request) checkExec(box sandbox) error {
 	}
 	if i.Spec.IsRun() {
 		owner, app := r.snap.SecretOwner(i), r.snap.AppOfRun(i)
-		if !r.actor.Allowed(auth.Exec, owner) {
-			return core.Errorf(core.Forbidden, "Running commands in %s requires the exec permission.", owner)
-		}
-		return cmp.Or(r.actor.CheckCommand(box.spec, app), r.actor.CheckCommand(owner, app))
+		return cmp.Or(r.actor.CheckJobCommand(auth.Exec, owner, app), r.actor.CheckJobCommand(auth.Exec, box.spec, app))
 	}
 	spec, ok := r.snap.SpecAt(i.Spec, i.Version)
 	if !ok {

@@ -50,8 +50,8 @@ func (p *SecretPolicy) CheckMesos(access *core.MesosAccess) string {
 }
 
 // CheckSecrets returns the violations of the secret policy in a new or changed definition. The owner argument is the ID
-// of an app or pod. For a job, it is the path against which the job's permissions are checked. If no secret provider is
-// configured, there are no violations.
+// of an app or pod. For a job, it is the path against which the job's permissions are checked, and the secrets of the
+// job's group are allowed too. If no secret provider is configured, there are no violations.
 func (c *Config) CheckSecrets(owner core.PathID, spec core.RunSpec) core.Violations {
 	if c.Secrets == nil || len(SecretsOf(spec)) == 0 {
 		return nil
@@ -86,12 +86,13 @@ func (p *SecretPolicy) check(owner core.PathID, spec core.RunSpec, isOnMesos, is
 		field := "/secrets/" + name + "/source"
 		source, err := p.Parse(secrets[name].Source)
 		isKubernetes := source.Provider == ProviderKubernetes
+		isOfJobsGroup := owner != spec.SpecID() && source.IsInScopeOf(core.PathInGroup(owner))
 		switch {
 		case err != nil:
 			v.Add(field, err.Error())
 		case isKubernetes && isOnMesos:
 			v.Add(field, "a task on Mesos cannot use a Kubernetes Secret; start the source with file: or vault:")
-		case !source.IsInScopeOf(owner) && (isNew || !isKubernetes):
+		case !source.IsInScopeOf(owner) && !isOfJobsGroup && (isNew || !isKubernetes):
 			v.Add(field, fmt.Sprintf("the secret is in the directory %s; %s can use only secrets in its own directory, "+
 				"in the directory of a parent group, or outside any directory", source.directory(), owner))
 		}

@@ -23,7 +23,7 @@ func (a *Actor) CheckSpec(old, spec core.RunSpec, ownerOf VolumeOwner) error {
 	if needs.isEmpty() || old != nil && isOnlyScaled(old, spec) {
 		return nil
 	}
-	return a.checkRequirements(spec.SpecID(), specRequirements(old), needs, ownerOf)
+	return a.checkRequirements(spec.SpecID(), spec.SpecID(), specRequirements(old), needs, ownerOf)
 }
 
 // CheckJob is like CheckSpec for a job or workflow. Changes that leave its tasks unchanged, such as pausing it or
@@ -39,7 +39,36 @@ func (a *Actor) CheckJob(old, job *core.Job, ownerOf VolumeOwner) error {
 	if old != nil {
 		previous = jobRequirements(old)
 	}
-	return a.checkRequirements(job.Key.Path(), previous, needs, ownerOf)
+	path := job.Key.Path()
+	return cmp.Or(a.checkRequirements(path, core.PathInGroup(path), previous, needs, ownerOf),
+		a.checkSecretsOfJob(Create|Update, path, needs))
+}
+
+// CheckJobCommand checks that the actor has a permission on a job, and may use it to run arbitrary commands in the job's task.
+func (a *Actor) CheckJobCommand(perm Permission, job core.PathID, task *core.App) error {
+	err := cmp.Or(a.CheckOnJob(perm, job), a.CheckJobSecrets(perm, job, task))
+	if err != nil || a.AllowedOnJob(Privileged, job) {
+		return err
+	}
+	return a.CheckCommand(job, task)
+}
+
+// CheckJobSecrets returns a core.Forbidden error if a job's task has a secret that is beyond the actor's permission.
+func (a *Actor) CheckJobSecrets(perm Permission, job core.PathID, task *core.App) error {
+	return a.checkSecretsOfJob(perm, job, specRequirements(task))
+}
+
+// checkSecretsOfJob requires the permission on the path through which a job gets each secret. Otherwise, a permission on
+// /jobs would expose the secrets of every group.
+func (a *Actor) checkSecretsOfJob(perm Permission, job core.PathID, needs requirements) error {
+	for _, id := range []core.PathID{job, core.PathInGroup(job)} {
+		for _, ref := range needs.references {
+			if !ref.isVolume && !a.Allowed(perm, id) && a.allRules.mayBelongTo(id.TopLevel(), ref.name) {
+				return Denied(perm, fmt.Sprintf("the owner of the secret %q, which is %s", ref.name, id))
+			}
+		}
+	}
+	return nil
 }
 
 // CheckCommand checks that the actor may run arbitrary commands in the tasks of spec. It returns a core.Forbidden error
@@ -54,18 +83,18 @@ func (a *Actor) CheckCommand(id core.PathID, spec core.RunSpec) error {
 // PrivilegedSpecFields returns the paths of the fields in a stored app or pod that require the Privileged permission.
 // The result includes the fields that refer to a secret or volume whose name belongs to another group.
 func (rs *Rules) PrivilegedSpecFields(spec core.RunSpec) []string {
-	return rs.privilegedFields(spec.SpecID(), specRequirements(spec))
+	return rs.privilegedFields(spec.SpecID(), spec.SpecID(), specRequirements(spec))
 }
 
 // PrivilegedJobFields is like PrivilegedSpecFields for a job or workflow.
 func (rs *Rules) PrivilegedJobFields(job *core.Job) []string {
-	return rs.privilegedFields(job.Key.Path(), jobRequirements(job))
+	return rs.privilegedFields(job.Key.Path(), core.PathInGroup(job.Key.Path()), jobRequirements(job))
 }
 
-func (rs *Rules) privilegedFields(id core.PathID, needs requirements) []string {
+func (rs *Rules) privilegedFields(id, inGroup core.PathID, needs requirements) []string {
 	fields := needs.privileged
 	for _, ref := range needs.references {
-		if !rs.isInScope(id, ref) {
+		if !rs.isInScope(id, ref) && (ref.isVolume || !rs.isInScope(inGroup, ref)) {
 			fields = append(fields, ref.field)
 		}
 	}
@@ -76,15 +105,16 @@ func (r *requirements) isEmpty() bool { return len(r.privileged)+len(r.reference
 
 // checkRequirements compares the requirements of a new definition with the actor's permissions. No user can add a
 // reference to another group's secret or volume, but a privileged user can keep such a reference if the stored
-// definition already has it.
-func (a *Actor) checkRequirements(id core.PathID, previous, needs requirements, ownerOf VolumeOwner) error {
-	if err := a.checkPrivileged(id, needs.privileged); err != nil {
+// definition already has it. For a job, inGroup is its core.PathInGroup. For an app or pod, it equals id.
+func (a *Actor) checkRequirements(id, inGroup core.PathID, previous, needs requirements, ownerOf VolumeOwner) error {
+	isPrivileged := a.Allowed(Privileged, id) || a.Allowed(Privileged, inGroup)
+	if err := a.checkPrivileged(id, needs.privileged); err != nil && !isPrivileged {
 		return err
 	}
 	var violations core.Violations
 	for _, ref := range needs.references {
 		same := func(old reference) bool { return old.name == ref.name && old.isVolume == ref.isVolume }
-		if a.Allowed(Privileged, id) && slices.ContainsFunc(previous.references, same) {
+		if isPrivileged && slices.ContainsFunc(previous.references, same) || !ref.isVolume && a.allRules.isInScope(inGroup, ref) {
 			continue
 		}
 		allowed, err := a.allRules.mayUse(id, ref, ownerOf)
@@ -115,7 +145,7 @@ func (a *Actor) checkPrivileged(id core.PathID, fields []string) error {
 	for _, field := range fields {
 		details.Add(field, fmt.Sprintf("requires the permission \"privileged\" on %s", id))
 	}
-	return &core.Error{Kind: core.Forbidden, Message: "Not Authorized to perform this action!", Details: details}
+	return &core.Error{Kind: core.Forbidden, Message: DeniedMessage, Details: details}
 }
 
 // isOnlyScaled reports whether spec would run the same containers as old. A service port of 0 in spec matches any port

@@ -42,6 +42,16 @@ func (rs *Rules) isNameInScope(id core.PathID, name string) bool {
 	return owner == "" || hasAncestor(id, "-", owner)
 }
 
+// mayBelongTo reports whether any provider could take a secret's source for a secret of a top-level group.
+func (rs *Rules) mayBelongTo(group core.PathID, source string) bool {
+	if provider, rest, ok := strings.Cut(source, ":"); ok && !strings.ContainsAny(provider, "/@") {
+		source = rest
+	}
+	name, _ := core.KubernetesSecret("kubernetes:" + source)
+	return strings.HasPrefix(strings.ReplaceAll(strings.TrimLeft(source, "/"), "@", "/"), group.Name()+"/") ||
+		strings.HasPrefix(name, group.Name()+".") || strings.HasPrefix(rs.longestOwnerPrefix(name)+"-", group.Name()+"-")
+}
+
 // parseSecretSource parses the source of a secret. If the source has the form NAME/KEY, it returns NAME, which is the
 // name of a Kubernetes Secret, and true. Every other source has the form [PROVIDER:]PATH[@KEY]. For such a source, it
 // returns PATH as a clean absolute path, and false.

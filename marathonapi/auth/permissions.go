@@ -1,5 +1,12 @@
 package auth
 
+import (
+	"fmt"
+	"strings"
+
+	"stadion/core"
+)
+
 // NamedPermission pairs a permission with its name in the permissions file and its description.
 type NamedPermission struct {
 	Name       string
@@ -48,4 +55,21 @@ func (r Permission) Names() (names []string) {
 		}
 	}
 	return names
+}
+
+// DeniedMessage is Marathon's message for a request that lacks a permission.
+const DeniedMessage = "Not Authorized to perform this action!"
+
+// Denied returns the core.Forbidden error for a request that needs one of the permissions in perm. The target is an ID, or a
+// phrase such as "the server". It must not reveal an ID that the user neither sent nor may view.
+func Denied(perm Permission, target string) error {
+	names := strings.Join(perm.Names(), `" or "`)
+	if perm == All {
+		names = "*"
+	}
+	detail := core.Detail{Errors: []string{fmt.Sprintf(`requires the permission "%s" on %s`, names, target)}}
+	if strings.HasPrefix(target, "/") {
+		detail.Path = target
+	}
+	return &core.Error{Kind: core.Forbidden, Message: DeniedMessage, Details: []core.Detail{detail}}
 }

@@ -192,6 +192,9 @@ func (a *Actor) Scope() core.Scope {
 	for _, r := range a.rules {
 		if r.perms&(Create|Update) != 0 {
 			paths = append(paths, r.subtree)
+			if !r.subtree.IsWithin(core.JobsRoot) {
+				paths = append(paths, core.JobsRoot+r.subtree)
+			}
 		}
 	}
 	return core.NewScope(paths)
@@ -211,6 +214,20 @@ func (a *Actor) Allowed(perm Permission, id core.PathID) bool {
 		}
 	}
 	return false
+}
+
+// AllowedOnJob is like Allowed for the path of a job. The permissions on the job's group count too. They must not count for
+// an app that happens to be below /jobs.
+func (a *Actor) AllowedOnJob(perm Permission, job core.PathID) bool {
+	return a.Allowed(perm, job) || a.Allowed(perm, core.PathInGroup(job))
+}
+
+// CheckOnJob returns the error of Denied unless AllowedOnJob is true.
+func (a *Actor) CheckOnJob(perm Permission, job core.PathID) error {
+	if a.AllowedOnJob(perm, job) {
+		return nil
+	}
+	return Denied(perm, string(core.PathInGroup(job)))
 }
 
 // AllowedBelow reports whether the actor has any of the given permissions on an ID or on an ID below it. For example, a

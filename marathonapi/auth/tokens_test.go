@@ -265,7 +265,7 @@ func TestTokenFollowsItsOwner(t *testing.T) {
 func TestTokenUsesItsOwnersBudget(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		r.users, _ = ReadUsers("ann:secret", writeTempFile(t, "admin:"+hashed(t, "x")))
-		for user, want := range map[string]core.Scope{"ann": "/shop", "admin": "/shop/web"} {
+		for user, want := range map[string]core.Scope{"ann": "/jobs/shop /shop", "admin": "/jobs/shop/web /shop/web"} {
 			token, _ := r.create(r.passwordUser(user), "update /shop/web")
 			if got := r.actorOf(token).Scope(); got != want {
 				r.Errorf("Scope() of a token of %s = %q, want %q", user, got, want)

@@ -61,6 +61,7 @@ type subject struct {
 	specs    []core.PathID // the specs that a deployment affects
 	attached *stream       // for event_stream_attached, the stream that connected
 	isGroup  bool          // id is a group; any user who may view a part of it may see the event
+	isJob    bool          // id is the path of a job
 	unknown  bool          // specs was dropped to save memory, so the event is visible to every stream
 }
 
@@ -68,6 +69,8 @@ func subjectOf(e *core.Event) subject {
 	switch b := e.Body.(type) {
 	case core.GroupChanged:
 		return subject{id: b.GroupID, isGroup: true}
+	case *core.JobEvent:
+		return subject{id: e.Spec, isJob: true}
 	case core.DeploymentStep:
 		return subject{specs: specsOf(b.Plan)}
 	case core.DeploymentEnd:
@@ -95,6 +98,8 @@ func (s *subject) isVisibleTo(actor *auth.Actor, receiver *stream) bool {
 	switch {
 	case !actor.IsRestricted(), s.unknown, s.attached != nil && s.attached == receiver:
 		return true
+	case s.isJob:
+		return actor.AllowedOnJob(auth.View, s.id)
 	case s.isGroup:
 		return actor.AllowedBelow(auth.View, s.id)
 	case s.specs != nil:

@@ -84,8 +84,8 @@ func (p *page) serveCreateJob(dialect string) error {
 	switch {
 	case !ok:
 		return &core.Error{Kind: core.NotFound, Message: "Page not found."}
-	case !p.MayBelow("create", core.JobsRoot):
-		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("create", nil, string(core.JobsRoot))}
+	case !p.MayBelow("create", core.Root):
+		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("create", nil, "a group")}
 	}
 	return p.serveJobEditor(&jobEditor{}, start, "Create "+cmp.Or(dialect, "job"))
 }

@@ -146,7 +146,7 @@ func (p *page) May(permission string, id core.PathID) bool {
 	if id == "" {
 		return p.actor.AllowedOnServer(auth.ParsePermission(permission))
 	}
-	return p.actor.Allowed(auth.ParsePermission(permission), id)
+	return p.actor.AllowedOnJob(auth.ParsePermission(permission), id) // The API rejects the request if id is not a job after all.
 }
 
 // MayBelow reports whether the user has a permission on anything in a group.

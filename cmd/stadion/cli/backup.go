@@ -62,7 +62,7 @@ func (c *invocation) backup(o *backupOptions, args []string) error {
 	}
 	backup, err := c.api.Backup(c.ctx)
 	if err != nil {
-		return explainBackupDenial(err)
+		return err
 	}
 	if file == "-" {
 		_, err := c.out.Write(backup)
@@ -120,7 +120,7 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 	case isKind(err, core.TooLarge):
 		return toError(err).withHint("Stop the servers, and restore the file directly with --etcd_endpoints.")
 	case err != nil:
-		return explainBackupDenial(err)
+		return err
 	case o.dryRun && c.output != "":
 		return c.printRestoreResult(result)
 	case o.dryRun:

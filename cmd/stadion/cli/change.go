@@ -135,7 +135,7 @@ func (c *invocation) fetchPreview(ch change, withWarnings bool) (*preview, error
 	}
 	res, err := c.send(ch.request, query)
 	if err != nil {
-		return nil, c.explainDenial(err, ch, false)
+		return nil, err
 	}
 	p := &preview{raw: res.Body}
 	err = json.Unmarshal(res.Body, p)
@@ -224,7 +224,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	if err != nil && toError(err).Code == exitNoServer {
 		return toError(err).withHint("The change may still have been applied. Check: stadion deployment list")
 	} else if err != nil {
-		return c.explainDenial(err, ch, force)
+		return err
 	}
 	c.isApplied = true
 	w.recordResponse(res)

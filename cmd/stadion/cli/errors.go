@@ -15,6 +15,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/auth"
 )
 
 // Exit codes, as documented in ../docs/pipelines.md.
@@ -122,7 +123,7 @@ func fromAPIError(apiErr *core.Error) *Error {
 		if strings.HasPrefix(message, "Max number") {
 			return exitErrorf(exitConflict, "%s", message).withHint("List active deployments: stadion deployment list")
 		}
-		return exitErrorf(exitNotAllowed, "Permission denied: %s", message).
+		return exitErrorf(exitNotAllowed, "Permission denied: %s", strings.TrimPrefix(message, auth.DeniedMessage+"\n  ")).
 			withHint("Log in as another user: stadion login --user NAME")
 	case core.Locked:
 		return exitErrorf(exitConflict, "Another deployment conflicts with this change. Nothing was changed.").

@@ -45,16 +45,6 @@ func TestDeploymentCommandsAcceptIDWithoutSlash(t *testing.T) {
 	expectOutput(t, "", "promote web", exitUsage, "Did you mean stadion deployment promote?")
 }
 
-func TestDeniedBackupNamesPermission(t *testing.T) {
-	startFakeServer(t, `{}`, func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusForbidden)
-		fmt.Fprint(w, `{"message": "Not Authorized to perform this action!"}`)
-	})
-	const want = "you need the * permission (all permissions) on /."
-	expectOutput(t, "", "backup -", exitNotAllowed, want)
-	expectOutput(t, string(gzipMagic), "restore - --yes", exitNotAllowed, want)
-}
-
 func TestLoginReportsReplacedUser(t *testing.T) {
 	serveByPath(t, nil)
 	for range 2 {

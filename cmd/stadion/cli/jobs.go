@@ -82,20 +82,26 @@ func (c *invocation) fetchJobs(search string) (*types.JobList, error) {
 }
 
 // lookUpJobs returns the jobs that a reference matches. The reference is a name, DIALECT/NAME, or a path below /jobs. Each
-// job includes at most maxRuns runs, or all runs if maxRuns is 0. A job that the user may not view is treated as missing.
+// job includes at most maxRuns runs, or all runs if maxRuns is 0. If there is no match, the error may be a denial.
 func (c *invocation) lookUpJobs(ref string, maxRuns int) (found []*types.JobDetail, err error) {
 	keys, err := c.candidateJobKeys(ref)
 	if err != nil {
 		return nil, err
 	}
+	var denial error
 	for _, key := range keys {
 		d, err := getAllPages(backend{c.ctx, c.api}, jobPath(key), url.Values{}, maxRuns,
 			func(d *types.JobDetail) *[]types.Run { return &d.Runs })
 		if err == nil {
 			found = append(found, d)
-		} else if !isKind(err, core.NotFound, core.Forbidden) {
+		} else if isKind(err, core.Forbidden) {
+			denial = err
+		} else if !isNotFound(err) {
 			return nil, err
 		}
+	}
+	if len(found) == 0 {
+		return nil, denial
 	}
 	return found, nil
 }
@@ -144,6 +150,14 @@ func (c *invocation) resolveJob(ref string) (core.JobKey, error) {
 		return "", nil
 	}
 	found, err := c.lookUpJobs(ref, 1)
+	if isKind(err, core.Forbidden) { // The argument may still name an app or a task that the user may view.
+		_, appErr := c.resolve(ref)
+		_, taskErr := core.ParseTaskID(core.TaskID(ref))
+		_, isInstance := core.ParseInstanceID(ref)
+		if appErr == nil || taskErr == nil || isInstance || !strings.ContainsAny(ref, "./") {
+			return "", nil
+		}
+	}
 	if err != nil || len(found) == 0 {
 		return "", err
 	}

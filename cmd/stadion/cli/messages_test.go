@@ -57,31 +57,6 @@ func TestUntrustedCertificateSuggestsCAFile(t *testing.T) {
 		"one of the names in the certificate")
 }
 
-func TestDeniedDeployNamesPermissionAndID(t *testing.T) {
-	const deniedID = `[{"path": "/web", "errors": ["may not be changed by this user"]}]`
-	for _, c := range []struct {
-		kind          types.Kind
-		details, want string
-		allowsDryRun  bool
-	}{
-		{types.KindNone, `[]`, "the create (if new) or update permission on /web.", false},
-		{types.KindNone, deniedID, "the create permission on /web.", false},
-		{types.KindApp, deniedID, "the update permission on /web.", false},
-		{types.KindApp, deniedID, "the force permission on /web.", true},
-		{types.KindApp, `[{"path": "/user", "errors": ["requires the permission privileged"]}]`, "privileged", false},
-	} {
-		startFakeServer(t, `{}`, func(w http.ResponseWriter, r *http.Request) {
-			if r.Method == http.MethodGet || c.allowsDryRun && r.URL.Query().Has("dryRun") {
-				fmt.Fprintf(w, `{"kind": %q}`, c.kind)
-				return
-			}
-			w.WriteHeader(http.StatusForbidden)
-			fmt.Fprintf(w, `{"message": "Not Authorized to perform this action!", "details": %s}`, c.details)
-		})
-		expectOutput(t, `{"id": "/web", "cmd": "run"}`, "deploy - --force", exitNotAllowed, c.want)
-	}
-}
-
 func TestPollPrintsFixOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var output strings.Builder

@@ -76,23 +76,23 @@ func (t *term) startSecrets(ctx context.Context) {
 // sourcesInUse returns the sources of the secrets that all apps, pods and jobs declare. It omits a source if the
 // definition that declares it is not allowed to use it.
 func sourcesInUse(snap *state.Snapshot, policy *offers.SecretPolicy) (all []offers.SecretSource) {
-	add := func(owner core.PathID, declared map[string]core.Secret) {
+	add := func(declared map[string]core.Secret, owners ...core.PathID) {
 		if len(declared) == 0 || len(declared) > offers.MaxSecrets {
 			return
 		}
 		for _, source := range policy.ReadSources(declared) {
-			if source.IsInScopeOf(owner) {
+			if slices.ContainsFunc(owners, source.IsInScopeOf) {
 				all = append(all, source)
 			}
 		}
 	}
 	addTask := func(job core.JobKey, task *core.JobTask) {
 		if task != nil && task.Secrets != nil {
-			add(job.Path(), task.Secrets)
+			add(task.Secrets, job.Path(), core.PathInGroup(job.Path()))
 		}
 	}
 	for spec := range snap.SpecsBelow(core.Root) {
-		add(spec.SpecID(), offers.SecretsOf(spec))
+		add(offers.SecretsOf(spec), spec.SpecID())
 	}
 	for job := range snap.Jobs("") {
 		addTask(job.Key, job.Task)

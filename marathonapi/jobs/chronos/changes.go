@@ -154,7 +154,7 @@ func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, co
 	case !isValidName(c, in.Name):
 		return badRequest(`the job's name is invalid. Allowed names: '([\w\.-]+)'`)
 	case !c.Allowed(auth.Create|auth.Update, key):
-		return dialect.ErrForbidden
+		return c.Authorize(auth.Create|auth.Update, key)
 	case len(in.URIs) > 0 && slices.Equal(in.URIs, urisOf(in.Fetch)):
 		// The job list shows the same artifacts in both uris and fetch. A client may send such a job back, so accept
 		// the duplicate and keep only fetch.
@@ -263,7 +263,7 @@ func runJob(c *dialect.Call, e *state.JobEntry) error {
 	// Arguments become part of the job's shell command, so passing them needs the same permission as setting a
 	// command.
 	if c.Query("arguments") != "" {
-		if err := c.Actor.CheckCommand(e.Key.Path(), e.Task.App(e.Key.Path())); err != nil {
+		if err := c.Actor.CheckJobCommand(auth.Update, e.Key.Path(), e.Task.App(e.Key.Path())); err != nil {
 			return err
 		}
 	}

@@ -35,9 +35,6 @@ type HTTPError struct {
 
 func (r *HTTPError) Error() string { return fmt.Sprint(r.Body) }
 
-// ErrForbidden is returned when the client lacks a permission.
-var ErrForbidden = core.Errorf(core.Forbidden, "Not Authorized to perform this action!")
-
 // Call holds the state of one request.
 type Call struct {
 	jobs.Reader
@@ -136,14 +133,19 @@ func (x ExtendedDefinition) MarshalJSON() ([]byte, error) {
 
 // Allowed reports whether the client has at least one of the permissions in perm on a job.
 func (c *Call) Allowed(perm auth.Permission, key core.JobKey) bool {
-	return !c.Actor.IsRestricted() || c.Actor.Allowed(perm, key.Path())
+	return !c.Actor.IsRestricted() || c.Actor.AllowedOnJob(perm, key.Path())
 }
 
-// Job returns the job with the given key. It returns ErrForbidden if the client lacks the permission, and
+// Authorize returns a core.Forbidden error that names the permission unless Allowed is true.
+func (c *Call) Authorize(perm auth.Permission, key core.JobKey) error {
+	return c.Actor.CheckOnJob(perm, key.Path())
+}
+
+// Job returns the job with the given key. It returns a Forbidden error if the client lacks the permission, and
 // machine.ErrJobNotFound if the job does not exist.
 func (c *Call) Job(perm auth.Permission, key core.JobKey) (*state.JobEntry, error) {
-	if !c.Allowed(perm, key) {
-		return nil, ErrForbidden
+	if err := c.Authorize(perm, key); err != nil {
+		return nil, err
 	}
 	if e, ok := c.View.Job(key); ok {
 		return e, nil
@@ -164,8 +166,8 @@ func (c *Call) Jobs(d core.Dialect) (list []*state.JobEntry) {
 // SubmitRunCommand submits a command that acts on a job's runs, and records it in the audit log under the given action.
 // It requires the update permission on the job. It returns the command's result if that is a run, and otherwise nil.
 func (c *Call) SubmitRunCommand(action string, key core.JobKey, cmd machine.Command) (*core.Run, error) {
-	if !c.Allowed(auth.Update, key) {
-		return nil, ErrForbidden
+	if err := c.Authorize(auth.Update, key); err != nil {
+		return nil, err
 	}
 	if start, isStart := cmd.(machine.StartRun); isStart {
 		start.By = c.Author.Name()

@@ -17,8 +17,8 @@ import (
 func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
 	checked := machine.EditJobs(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
 		ch, err := edit(v, now)
-		if err == nil && !c.mayChange(v, ch) {
-			err = ErrForbidden
+		if err == nil {
+			err = c.authorizeChange(v, ch)
 		}
 		if err == nil {
 			err = c.checkDefinitions(v, ch)
@@ -40,8 +40,8 @@ func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
 
 // Update calls Edit to modify one existing job. The change function receives a shallow copy of the job.
 func (c *Call) Update(key core.JobKey, change func(v *state.View, j *core.Job) error) (*core.Job, error) {
-	if !c.Allowed(auth.Update, key) {
-		return nil, ErrForbidden
+	if err := c.Authorize(auth.Update, key); err != nil {
+		return nil, err
 	}
 	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
 		e, ok := v.Job(key)
@@ -57,23 +57,23 @@ func (c *Call) Update(key core.JobKey, change func(v *state.View, j *core.Job) e
 	return ch.Put[0], nil
 }
 
-// mayChange reports whether the client has the permissions for a change. Deleting a job also modifies the jobs that
+// authorizeChange checks that the client has the permissions for a change. Deleting a job also modifies the jobs that
 // depend on it, but the client needs no permission on those dependent jobs. Otherwise, anyone who may view a job could
 // block its deletion by adding a dependent job.
-func (c *Call) mayChange(v *state.View, ch machine.JobChange) bool {
+func (c *Call) authorizeChange(v *state.View, ch machine.JobChange) error {
 	if ch.Remove != nil {
-		return c.Allowed(auth.Delete, ch.Remove.Key)
+		return c.Authorize(auth.Delete, ch.Remove.Key)
 	}
 	for _, j := range ch.Put {
 		perm := auth.Create
 		if _, exists := v.Job(j.Key); exists {
 			perm = auth.Update
 		}
-		if !c.Allowed(perm, j.Key) {
-			return false
+		if err := c.Authorize(perm, j.Key); err != nil {
+			return err
 		}
 	}
-	return true
+	return nil
 }
 
 // checkDefinitions checks the privileged features, secrets and volumes of the jobs that a change stores.

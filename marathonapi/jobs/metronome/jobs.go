@@ -83,8 +83,8 @@ func checkTriggers(c *dialect.Call, v *state.View, j *core.Job) error {
 
 // Create stores a new job. It returns a Conflict error if the job's key is already in use.
 func Create(c *dialect.Call, j *core.Job) error {
-	if !c.Allowed(auth.Create, j.Key) {
-		return dialect.ErrForbidden
+	if err := c.Authorize(auth.Create, j.Key); err != nil {
+		return err
 	}
 	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
 		if _, exists := v.Job(j.Key); exists {
@@ -135,8 +135,8 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !c.Allowed(auth.Delete, key) {
-		return nil, dialect.ErrForbidden
+	if err := c.Authorize(auth.Delete, key); err != nil {
+		return nil, err
 	}
 	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch machine.JobChange, err error) {
 		e, ok := v.Job(key)

@@ -1,7 +1,6 @@
 package metronome
 
 import (
-	"errors"
 	"net/http"
 	"slices"
 
@@ -137,7 +136,7 @@ func stopRun(c *dialect.Call, key core.JobKey) error {
 
 func listRuns(c *dialect.Call, key core.JobKey) error {
 	e, err := c.Job(auth.View, key)
-	if errors.Is(err, dialect.ErrForbidden) {
+	if !c.Allowed(auth.View, key) {
 		return c.JSON(http.StatusOK, []run{})
 	}
 	if err != nil {

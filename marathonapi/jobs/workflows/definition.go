@@ -151,8 +151,12 @@ func (s *step) compile(c *dialect.Call, labels map[string]string, path string, v
 		out.Task = s.Run.ToTask(c.Definitions, labels, path+"/run", violations)
 	default:
 		out.Job = core.Metronome.Key(string(s.Job))
-		if _, err := c.Job(auth.Update, out.Job); err != nil && !c.IsOffline {
-			violations.Add(path+"/job", "must name a job in /v1/jobs that you have permission to start")
+		job, err := c.Job(auth.Update, out.Job)
+		if err == nil { // The workflow's parameters become variables of the job's task.
+			err = c.Actor.CheckJobSecrets(auth.Update, out.Job.Path(), job.Apps()[0])
+		}
+		if err != nil && !c.IsOffline {
+			violations.Add(path+"/job", "must name a job in /v1/jobs that you have permission to start (update)")
 		}
 	}
 	if len(s.After) == 0 && (s.Trigger == core.AnyFailed || s.Trigger == core.AnySucceeded) {
