@@ -21,3 +21,16 @@ func EditDistance(a, b string) int {
 	}
 	return row[len(b)]
 }
+
+// NearestName returns the first of the known names with the fewest edits from name, and the number of edits. The list must not
+// be empty. Only the start of a very long name is compared.
+func NearestName(name string, known []string) (nearest string, edits int) {
+	const maxLength = 100
+	for n, candidate := range known {
+		if d := EditDistance(name[:min(len(name), maxLength)], candidate); n == 0 || d < edits {
+			nearest = candidate
+			edits = d
+		}
+	}
+	return nearest, edits
+}

@@ -2,12 +2,15 @@ package marathonapi
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 
 	"stadion/core"
 	"stadion/core/explain"
 	"stadion/core/state"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 
@@ -65,6 +68,11 @@ func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 	explanation.IgnoredLabels = append(explanation.IgnoredLabels, definitions.IgnoredBindingLabel(spec)...)
 	explanation.IgnoredLabels = append(explanation.IgnoredLabels, s.unavailableReceivers(spec)...)
 	explanation.IgnoredLabels = append(explanation.IgnoredLabels, definitions.IgnoredAutoscaleLabel(spec)...)
+	for _, name := range slices.Sorted(maps.Keys(spec.SpecLabels())) {
+		if warning := schema.LabelWarning(schema.App, name); warning != "" && len(explanation.IgnoredLabels) < maxWarnings {
+			explanation.IgnoredLabels = append(explanation.IgnoredLabels, warning)
+		}
+	}
 	for _, problem := range explanation.IgnoredLabels {
 		explanation.Text += "; a label is ignored: " + problem
 	}

@@ -139,5 +139,6 @@ func parseAndRun(c *cobra.Command, spec flags.Command, args []string, moreHelp s
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
+	cli.WarnAboutEnvironment(c.ErrOrStderr(), values.VariableWarning)
 	return run(c.Context(), values)
 }

@@ -81,6 +81,9 @@ func (w schemaWriter) write(f *Field) map[string]any {
 	if f.Values != nil {
 		s["additionalProperties"] = w.write(f.Values)
 	}
+	if f.labelsOf != "" {
+		w.addLabels(s, f.labelsOf)
+	}
 	if f.Items != nil {
 		s["items"] = w.write(f.Items)
 	}

@@ -10,8 +10,9 @@ import (
 
 // Location is the position of a value in a JSON or YAML file. A nil Location represents an unknown position.
 type Location struct {
-	line     int
-	children map[string]*Location // by field name or list index
+	line       int
+	children   map[string]*Location // by field name or list index
+	isRepeated bool                 // the object has an earlier field with the same name
 }
 
 // Line returns the line number of the value. For a field, this is the line of the field's name. Line returns 0 if the
@@ -132,7 +133,9 @@ func (s *jsonScanner) locate(first json.Token, line, depth int) *Location {
 			step, _ = token.(string)
 			token = s.next()
 		}
-		l.children[step] = s.locate(token, childLine, depth+1)
+		child := s.locate(token, childLine, depth+1)
+		child.isRepeated = l.children[step] != nil
+		l.children[step] = child
 	}
 	s.next()
 	return l

@@ -28,7 +28,7 @@ func KindOf(definition map[string]any) Kind {
 		return Workflow
 	case hasRun:
 		return Job
-	case has("name") && !has("id") && (has("schedule") || has("parents")):
+	case has("name") && !has("id") && (has("schedule") || has("parents") || has("command")):
 		return ChronosJob
 	}
 	return App
@@ -112,6 +112,9 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 	if f.Ref != "" {
 		f, outer = Of(f.Ref), nil
 	}
+	if pods, _ := value.([]any); f.Name == "pods" && len(pods) > 0 {
+		m.warnAboutValue(namesOf(path), "the pods of a group are ignored; deploy each pod as a separate definition")
+	}
 	if f.ReadOnly || len(path) > 4*core.MaxPathDepth {
 		return
 	}
@@ -123,6 +126,9 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 			m.checkValue(value[n], f.Items, append(slices.Clip(path), step{strconv.Itoa(n), true}), outer)
 		}
 	case string:
+		for _, match := range variableReference.FindAllStringSubmatch(value, maxMistakes) {
+			m.warnAboutValue(namesOf(path), VariableWarning(match[1]))
+		}
 		if f.Name == "cron" {
 			m.warnAboutValue(namesOf(path), CronWarning(value))
 		}
@@ -140,6 +146,9 @@ func (m *Mistakes) checkObject(object map[string]any, f *Field, path []step, out
 	}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		at := append(slices.Clip(path), step{name: name})
+		if l := m.location.At(namesOf(at)...); l != nil && l.isRepeated && !commentName.MatchString(name) {
+			m.warnAboutValue(namesOf(at), fmt.Sprintf("the field %q is repeated, and only its last value is used", displayPath(at)))
+		}
 		known := f.Field(name)
 		if known == nil && f.Values == nil && len(f.Fields) > 0 && len(m.UnknownFields) < maxMistakes {
 			names := slices.DeleteFunc(slices.Clone(at), func(s step) bool { return s.isIndex })
@@ -149,6 +158,7 @@ func (m *Mistakes) checkObject(object map[string]any, f *Field, path []step, out
 		case known != nil:
 			m.checkValue(object[name], known, at, outer)
 		case f.Values != nil:
+			m.warnAboutValue(namesOf(at), keyWarning(f, name))
 			m.checkValue(object[name], f.Values, at, outer)
 		case len(f.Fields) == 0, len(m.Warnings) == maxMistakes:
 		case m.kind.ignoresUnknownFields() && commentName.MatchString(name):

@@ -64,6 +64,8 @@ type Field struct {
 	Values *Field   // values of an object whose keys the user chooses
 	Items  *Field   // elements of a list
 	Ref    Kind     // set if the value is a definition of that kind; use Of to get its fields
+
+	labelsOf Kind // set if the field holds the top-level labels of that kind of definition
 }
 
 // Field returns the field of an object with the given name, or nil if there is none.
@@ -125,6 +127,9 @@ var allKinds = sync.OnceValue(func() map[Kind]*Field {
 		for kind, a := range annotations {
 			a.applyTo(all[kind])
 		}
+	}
+	for _, kind := range []Kind{App, Pod, Job, Workflow} {
+		all[kind].Field("labels").labelsOf = kind
 	}
 	constraints := all[Pod].Field("scheduling").Field("placement").Field("constraints")
 	constraints.Items.Field("operator").Enum = offers.Operators()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"net/url"
@@ -20,6 +21,7 @@ import (
 	"stadion/core/atomicfile"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 
@@ -115,11 +117,16 @@ type config struct {
 	file     string              // empty if the user has no home directory
 }
 
-func readConfig() (*config, error) {
-	cfg := &config{file: os.Getenv("STADION_CONFIG")}
-	if dir, err := os.UserConfigDir(); cfg.file == "" && err == nil {
-		cfg.file = filepath.Join(dir, "stadion", "config.yaml")
+func configFile() string {
+	file := os.Getenv("STADION_CONFIG")
+	if dir, err := os.UserConfigDir(); file == "" && err == nil {
+		return filepath.Join(dir, "stadion", "config.yaml")
 	}
+	return file
+}
+
+func readConfig() (*config, error) {
+	cfg := &config{file: configFile()}
 	data, err := os.ReadFile(cfg.file)
 	if err == nil {
 		err = yaml.Unmarshal(data, cfg)
@@ -132,6 +139,38 @@ func readConfig() (*config, error) {
 		cfg.Contexts = map[string]endpoint{}
 	}
 	return cfg, nil
+}
+
+// WarnAboutEnvironment prints a warning for each unknown STADION_* variable. The function check returns the
+// command's own warning for the name of a variable, which takes precedence, or "".
+func WarnAboutEnvironment(w io.Writer, check func(name string) string) {
+	for _, variable := range os.Environ() {
+		name, _, _ := strings.Cut(variable, "=")
+		if warning := cmp.Or(check(name), schema.VariableWarning(name)); warning != "" && !slices.Contains(schema.ProcessVariables, name) {
+			fmt.Fprintln(w, "warning:", warning)
+		}
+	}
+}
+
+// warnAboutSettings prints a warning for each unknown key in the file of contexts. Connecting reports an unreadable file.
+func (c *invocation) warnAboutSettings() {
+	var raw struct {
+		Contexts map[string]map[string]any `yaml:"contexts"`
+		Others   map[string]any            `yaml:",inline"`
+	}
+	data, _ := os.ReadFile(configFile())
+	_ = yaml.Unmarshal(data, &raw)
+	check := func(settings map[string]any, known ...string) {
+		for _, name := range slices.Sorted(maps.Keys(settings)) {
+			if nearest, edits := core.NearestName(name, known); edits > 0 {
+				c.log.printLine("warning: %s: unknown setting %q; did you mean %q?", configFile(), name, nearest)
+			}
+		}
+	}
+	check(raw.Others, "current", "contexts")
+	for _, settings := range raw.Contexts {
+		check(settings, "server", "user", "password", "token", "caFile")
+	}
 }
 
 // write replaces the configuration file atomically. Only the owner can read the new file.

@@ -61,16 +61,9 @@ func (e *Estate) readFiles(source string) error {
 		e.addDocuments(stdinName, data, err)
 		return nil
 	}
-	if _, err := os.Stat(source); err != nil {
-		return exitErrorf(exitUsage, "%w", err)
-	}
-	var files []string
-	for _, dir := range findDefinitionDirs(source) {
-		files = append(files, expandDirectory(dir)...)
-	}
-	if len(files) == 0 {
-		return exitErrorf(exitUsage, "Directory %s contains no definition files (%s).", source,
-			strings.Join(definitionExtensions, ", "))
+	files, err := findFiles([]string{source}, newStream(os.Stderr))
+	if err != nil {
+		return err
 	}
 	for _, file := range files {
 		data, err := os.ReadFile(file)

@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/editable"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
@@ -97,18 +98,56 @@ func keepInstanceCounts(b backend, defs []definition) error {
 
 var definitionExtensions = []string{".json", ".yaml", ".yml"}
 
-// expandDirectory returns the JSON and YAML files in the directory name. If name is not a directory, it returns name itself.
-func expandDirectory(name string) (files []string) {
-	entries, err := os.ReadDir(name)
-	if err != nil {
-		return []string{name} // Any error is reported when the file is read.
+// findFiles expands the arguments of every command that reads definitions. It replaces each directory with the JSON and YAML
+// files in it and in its subdirectories, and reports the entries that it skips. It follows symbolic links, and returns each
+// file once. A missing argument, an unreadable directory and an argument without definition files are errors.
+func findFiles(names []string, log *stream) (files []string, err error) {
+	var skipped []string
+	counts := map[string]int{} // number of definition files at or below each visited real path
+	var visit func(name string, isArgument bool) (int, error)
+	visit = func(name string, isArgument bool) (int, error) {
+		info, err := os.Stat(name)
+		hasExtension := slices.Contains(definitionExtensions, strings.ToLower(filepath.Ext(name)))
+		if !isArgument && (filepath.Base(name)[0] == '.' || err == nil && !info.IsDir() && !hasExtension) {
+			skipped = append(skipped, name)
+			return 0, nil
+		}
+		if err != nil && name != "-" {
+			return 0, err
+		}
+		resolved, _ := filepath.EvalSymlinks(name) // A pipe has no real path.
+		resolved, _ = filepath.Abs(cmp.Or(resolved, name))
+		if count, isVisited := counts[resolved]; isVisited {
+			return count, nil
+		}
+		if name == "-" || !info.IsDir() {
+			files = append(files, name)
+			counts[resolved] = 1
+			return 1, nil
+		}
+		counts[resolved] = 0
+		entries, err := os.ReadDir(name)
+		for _, entry := range entries {
+			count, entryErr := visit(filepath.Join(name, entry.Name()), false)
+			counts[resolved] += count
+			err = cmp.Or(err, entryErr)
+		}
+		return counts[resolved], err
 	}
-	for _, e := range entries {
-		if !e.IsDir() && !strings.HasPrefix(e.Name(), ".") && slices.Contains(definitionExtensions, filepath.Ext(e.Name())) {
-			files = append(files, filepath.Join(name, e.Name()))
+	for _, name := range names {
+		count, err := visit(name, true)
+		if err != nil {
+			return nil, exitErrorf(exitUsage, "%w", err)
+		}
+		if count == 0 {
+			return nil, exitErrorf(exitUsage, "Directory %s contains no definition files (%s).", name,
+				strings.Join(definitionExtensions, ", "))
 		}
 	}
-	return files
+	if len(skipped) > 0 {
+		log.printLine("Skipped files that are hidden or neither JSON nor YAML: %s.", format.List(skipped, 20))
+	}
+	return files, nil
 }
 
 func (c *invocation) readFile(name string) ([]byte, error) {
@@ -125,46 +164,42 @@ func (c *invocation) readFile(name string) ([]byte, error) {
 // readDocuments reads definitions from files and directories, and from stdin for "-". An empty input is an error,
 // because it usually means that an earlier step of a pipeline failed.
 func (c *invocation) readDocuments(names []string) (docs []document, err error) {
-	for _, name := range names {
-		files := expandDirectory(name)
-		if len(files) == 0 {
-			return nil, exitErrorf(exitUsage, "Directory %s contains no definition files (%s).", name,
-				strings.Join(definitionExtensions, ", "))
+	files, err := findFiles(names, c.log)
+	if err != nil {
+		return nil, err
+	}
+	for _, file := range files {
+		data, err := c.readFile(file)
+		if err != nil {
+			return nil, err
 		}
-		for _, file := range files {
-			data, err := c.readFile(file)
-			if err != nil {
-				return nil, err
-			}
-			if file == "-" {
-				file = stdinName
-			}
-			data = bytes.TrimPrefix(data, []byte("\ufeff"))
-			defs, err := parseDefinitions(data)
-			if err != nil {
-				return nil, exitErrorf(exitUsage, "%s: %w", file, err).withHint("Print an example: stadion init")
-			}
-			locations := schema.Locate(data)
-			if len(locations) != len(defs) {
-				locations = make([]*schema.Location, len(defs))
-			}
-			for n, d := range defs {
-				docs = append(docs, document{d, file, schema.KindOf(d.Map()), locations[n]})
-			}
+		if file == "-" {
+			file = stdinName
+		}
+		data = bytes.TrimPrefix(data, []byte("\ufeff"))
+		defs, err := parseDefinitions(data)
+		if err != nil {
+			return nil, exitErrorf(exitUsage, "%s: %w", file, err).withHint("Print an example: stadion init")
+		}
+		locations := schema.Locate(data)
+		if len(locations) != len(defs) {
+			locations = make([]*schema.Location, len(defs))
+		}
+		for n, d := range defs {
+			docs = append(docs, document{d, file, schema.KindOf(d.Map()), locations[n]})
 		}
 	}
 	return docs, nil
 }
 
-// ReadDefinitions reads files and directories like the deploy command, but includes subdirectories. It calls visit with
+// ReadDefinitions reads files and directories like the deploy command. It calls visit with
 // the JSON of each app and pod, including those inside groups. The ID in that JSON is absolute.
 func ReadDefinitions(ctx context.Context, names []string, visit func(file string, isPod bool, text []byte)) error {
-	var expanded []string
-	for _, name := range names {
-		expanded = append(expanded, findDefinitionDirs(name)...)
-	}
-	documents, err := (&invocation{ctx: ctx, in: os.Stdin, log: newStream(os.Stderr)}).readDocuments(expanded)
+	documents, err := (&invocation{ctx: ctx, in: os.Stdin, log: newStream(os.Stderr)}).readDocuments(names)
 	for _, doc := range documents {
+		if doc.schemaKind.IsJob() {
+			continue
+		}
 		specs := map[core.PathID]definition{}
 		editSpecs(&doc.definition, core.Root, func(id core.PathID, spec *definition) { specs[id] = *spec })
 		for _, id := range slices.Sorted(maps.Keys(specs)) {
@@ -176,27 +211,6 @@ func ReadDefinitions(ctx context.Context, names []string, visit func(file string
 		}
 	}
 	return err
-}
-
-// findDefinitionDirs walks the given path and returns the directories that contain definition files. If there are none,
-// it returns the path itself.
-func findDefinitionDirs(name string) (dirs []string) {
-	_ = filepath.WalkDir(name, func(path string, entry os.DirEntry, err error) error {
-		switch {
-		case err != nil || !entry.IsDir():
-		case path != name && strings.HasPrefix(entry.Name(), "."):
-			return filepath.SkipDir
-		case len(expandDirectory(path)) > 0:
-			// expandDirectory also returns a result for an unreadable directory, so that the error is reported when it
-			// is read.
-			dirs = append(dirs, path)
-		}
-		return nil
-	})
-	if len(dirs) == 0 {
-		return []string{name}
-	}
-	return dirs
 }
 
 var yamlSeparator = regexp.MustCompile(`(?m)^---(?:\s|$)`)

@@ -85,8 +85,7 @@ func withoutParents(d definition, previewed map[core.JobKey]bool) definition {
 // splitJobs separates the definitions of jobs from those of apps, pods and groups.
 func splitJobs(docs []document) (apps, jobs []document) {
 	for _, d := range docs {
-		isUnscheduledChronosJob := d.Has("name") && d.Has("command") && !d.Has("id")
-		if d.schemaKind.IsJob() || isUnscheduledChronosJob {
+		if d.schemaKind.IsJob() {
 			d.schemaKind = jobfile.Kind(d.definition)
 			jobs = append(jobs, d)
 		} else {

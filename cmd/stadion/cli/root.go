@@ -169,6 +169,8 @@ func (row command) execute(c *invocation, args []string) error {
 	if c.output != "" && !slices.Contains(outputFormats, c.output) {
 		return exitErrorf(exitUsage, "Invalid output format %q. Use json, yaml or name.", c.output)
 	}
+	WarnAboutEnvironment(c.log, func(string) string { return "" })
+	c.warnAboutSettings()
 	if row.needs == autoConnect {
 		if err := c.connect(); err != nil {
 			return err

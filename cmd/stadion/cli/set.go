@@ -50,6 +50,7 @@ func (c *invocation) set(o *setOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+	knownMistakes := schema.FindMistakes(schema.Kind(d.Kind), def.Map(), nil).Warnings
 	changed, isPartial := map[string]bool{}, d.Kind == types.KindApp
 	for _, argument := range args[1:] {
 		edit, err := parseEdit(def, argument)
@@ -63,6 +64,11 @@ func (c *invocation) set(o *setOptions, args []string) error {
 		changed[edit.path[0]] = true
 		// Removing a top-level field requires a full update, because a partial update leaves omitted fields unchanged.
 		isPartial = isPartial && def.Has(edit.path[0])
+	}
+	for _, w := range schema.FindMistakes(schema.Kind(d.Kind), def.Map(), nil).Warnings {
+		if !slices.Contains(knownMistakes, w) {
+			c.warn(string(d.ID), 0, w.Message)
+		}
 	}
 	put := request{method: http.MethodPut, path: urlPath("/v2/"+string(d.Kind)+"s", d.ID), body: def}
 	if isPartial {

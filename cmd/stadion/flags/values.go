@@ -2,11 +2,14 @@ package flags
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"stadion/core"
 )
 
 // Values holds the parsed flags of one command. The server's flags are in the fields of Settings. The getters read the
@@ -150,4 +153,28 @@ func (v *Values) Warnings() []string {
 		}
 	}
 	return warnings
+}
+
+// otherVariable matches the variables with Marathon's prefix that are meant for clients or are set in tasks.
+var otherVariable = regexp.MustCompile(`^MARATHON_(URL$|APP_|CONTAINER_)`)
+
+// VariableWarning returns a warning if an environment variable seems to be meant for a flag but sets none. Otherwise, it
+// returns "". The variables of the server cause no warning in other commands, which may share its environment.
+func (v *Values) VariableWarning(key string) string {
+	prefix, name, _ := strings.Cut(key, "_")
+	isFlag := v.set.Lookup(strings.ToLower(name)) != nil
+	if prefix == "STADION" && isFlag {
+		return fmt.Sprintf("unknown variable %q; did you mean %q?", key, "MARATHON_"+name)
+	}
+	if prefix != "MARATHON" || isFlag || otherVariable.MatchString(key) {
+		return ""
+	}
+	var known []string
+	for _, set := range []*pflag.FlagSet{v.set, newValues(Server).set} {
+		set.VisitAll(func(f *pflag.Flag) { known = append(known, "MARATHON_"+strings.ToUpper(f.Name)) })
+	}
+	if nearest, edits := core.NearestName(key, known); edits > 0 {
+		return fmt.Sprintf("unknown variable %q; did you mean %q?", key, nearest)
+	}
+	return ""
 }

@@ -8,12 +8,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-)
 
-// processVariables are read from the environment of the binary. They are neither labels nor variables of tasks.
-var processVariables = []string{"STADION_URL", "STADION_USER", "STADION_PASSWORD", "STADION_CONFIG",
-	"STADION_TOKEN", "STADION_TOKEN_FILE",
-	"STADION_EXIT_FILE", "STADION_FAILPOINT", "STADION_FETCH_KEEP_MODES"}
+	"stadion/marathonapi/schema"
+)
 
 // formerLabels are still read, but the manual mentions them only with their replacements.
 var formerLabels = []string{"STADION_ROLLBACK_ON_FAILURES", "STADION_DEPLOYMENT_DEADLINE_SECONDS", "STADION_AUTOSCALE_DRY_RUN"}
@@ -27,7 +24,7 @@ func namesInSources(t *testing.T) map[string]string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (file == "compat-tests" || file == "cmd/stadion/manual" || file == ".git"):
+		case entry.IsDir() && (file == "compat-tests" || file == "cmd/stadion/manual" || file == "marathonapi/schema" || file == ".git"):
 			return fs.SkipDir
 		case path.Ext(file) != ".go" || strings.HasSuffix(file, "_test.go"):
 			return nil
@@ -46,18 +43,18 @@ func namesInSources(t *testing.T) map[string]string {
 
 func TestAllNamesAreDocumented(t *testing.T) {
 	var documented []string
-	for _, group := range labelGroups {
-		for _, l := range group.labels {
-			documented = append(documented, l.name)
+	for _, group := range schema.LabelGroups {
+		for _, l := range group.Labels {
+			documented = append(documented, l.Name)
 		}
 	}
-	for _, variable := range taskVariables {
+	for _, variable := range schema.TaskVariables {
 		documented = append(documented, variable[0])
 	}
 	used := namesInSources(t)
 	for name, file := range used {
-		if !slices.Contains(slices.Concat(documented, processVariables, formerLabels), name) {
-			t.Errorf("%s uses %s; add it to labelGroups, taskVariables or processVariables", file, name)
+		if !slices.Contains(slices.Concat(documented, schema.ProcessVariables, formerLabels), name) {
+			t.Errorf("%s uses %s; add it to schema.LabelGroups, schema.TaskVariables or schema.ProcessVariables", file, name)
 		}
 	}
 	for _, name := range documented {

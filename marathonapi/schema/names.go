@@ -1,0 +1,111 @@
+package schema
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/offers"
+)
+
+const namePrefix = "STADION_"
+
+var (
+	variableReference = regexp.MustCompile(`\$\{?(STADION_\w+)`)
+	// foreignVariable matches the variables that Kubernetes sets for a Service named stadion, and those of the test suites.
+	foreignVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT|PORT_\d)|^STADION_(PORT$|BINARY$|MESOS$|TEST_)`)
+	// sharedLabels lists the labels of apps that jobs may have too.
+	sharedLabels = []string{core.LabelAlert, core.LabelEngine, core.LabelPriorityClass, offers.LabelPlacement, format.LabelVersion,
+		"STADION_KEEP_NODE"}
+	labelNames, variableNames = knownNames()
+)
+
+func knownNames() (labels, variables []string) {
+	for _, group := range LabelGroups {
+		for _, l := range group.Labels {
+			labels = append(labels, l.Name)
+		}
+	}
+	for _, v := range TaskVariables {
+		variables = append(variables, v[0])
+	}
+	return labels, append(variables, ProcessVariables...)
+}
+
+// hasLabel reports whether a known label applies to this kind of definition.
+func (k Kind) hasLabel(name string) bool {
+	return strings.HasPrefix(name, "STADION_JOB_") == k.IsJob() || slices.Contains(sharedLabels, name)
+}
+
+// describeUnknown returns a warning with the nearest known name. It returns "" if the name is known, or if it neither has
+// Stadion's prefix nor is a misspelling of a known name.
+func describeUnknown(noun, name string, known []string) string {
+	upper := strings.ToUpper(name)
+	if !isTypo(upper[:min(len(upper), len(namePrefix))], namePrefix) || slices.Contains(known, name) {
+		return ""
+	}
+	nearest, edits := core.NearestName(upper, known)
+	if !strings.HasPrefix(upper, namePrefix) && edits > 2 {
+		return ""
+	}
+	// An omitted ending, such as _SECONDS, takes many edits.
+	if n := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, upper) }); n >= 0 && edits > 2 {
+		nearest = known[n]
+	}
+	return fmt.Sprintf("unknown %s %.100q; did you mean %q?", noun, name, nearest)
+}
+
+// LabelWarning returns a warning if a label looks like one of Stadion's but has no effect on this kind of definition.
+// Otherwise, it returns "".
+func LabelWarning(kind Kind, name string) string {
+	if slices.Contains(labelNames, name) && !kind.hasLabel(name) {
+		return fmt.Sprintf("the label %q has no effect on this %s", name, kind)
+	}
+	return describeUnknown("label", name, labelNames)
+}
+
+// VariableWarning returns a warning if an environment variable looks like one of Stadion's, but Stadion neither reads nor
+// sets it. Otherwise, it returns "".
+func VariableWarning(name string) string {
+	switch {
+	case slices.Contains(labelNames, name):
+		return fmt.Sprintf("%q has no effect as a variable; put it in the labels of the definition", name)
+	case foreignVariable.MatchString(name), strings.TrimRight(name, "0123456789") == "STADION_BOUND_PORT":
+		return ""
+	}
+	return describeUnknown("variable", name, variableNames)
+}
+
+// keyWarning returns the warning for a key of the map f, or "" if there is none.
+func keyWarning(f *Field, name string) string {
+	switch {
+	case f.labelsOf != "":
+		return LabelWarning(f.labelsOf, name)
+	case f.Name == "labels" && strings.HasPrefix(name, namePrefix):
+		return fmt.Sprintf("the label %.100q has no effect here; move it to the top-level labels", name)
+	case f.Name == "env", f.Name == "environment":
+		return VariableWarning(name)
+	}
+	return ""
+}
+
+// addLabels adds Stadion's labels to the JSON Schema of a definition's labels.
+func (w schemaWriter) addLabels(s map[string]any, kind Kind) {
+	properties := map[string]any{}
+	for _, group := range LabelGroups {
+		for _, l := range group.Labels {
+			if kind.hasLabel(l.Name) {
+				properties[l.Name] = map[string]any{"type": typeString, "description": l.Values + ". " + l.Description}
+			}
+		}
+	}
+	s["properties"] = properties
+	if w.isStrict {
+		s["propertyNames"] = map[string]any{"anyOf": []map[string]any{{"enum": slices.Sorted(maps.Keys(properties))},
+			{"not": map[string]any{"pattern": "^" + namePrefix}}}}
+	}
+}
