@@ -34,6 +34,7 @@ type preview struct {
 
 	rolledBack []string        // IDs of the deployments that the change replaces even without force
 	warnings   []types.Warning // copied into Plan
+	unchecked  []core.PathID   // copied into Plan
 	groups     status.GroupEffects
 }
 
@@ -116,7 +117,8 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 		out.Changes, out.Locks = nil, nil
 	}
 	if r.hasEmbed("warnings") {
-		out.warnings = s.findWarnings(r, ch, update.Target)
+		out.warnings, out.unchecked = s.placeInstances(r, ch, update.Target)
+		out.warnings = append(s.findWarnings(r, ch, update.Target), out.warnings...)
 	}
 	return s.respondDryRun(r, out, update.Target)
 }
@@ -208,6 +210,7 @@ func (s *Server) respondDryRun(r *request, out preview, target core.Tree) error 
 		}
 		out.Plan = s.statusReader(r).Plan(effects, out.groups, locks, out.rolledBack)
 		out.Plan.Warnings = out.warnings
+		out.Plan.Unchecked = out.unchecked
 	}
 	if err := r.respond(http.StatusOK, out); err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxWarnings = 50 // maximum number of warnings in one plan
+	maxWarnings = 50 // maximum number of warnings about placement, and of other warnings, in one plan
 	// maxFitEffort limits the work that one request spends checking whether definitions fit on agents. Comparing one
 	// definition with one agent costs 1 unit, and each microsecond of matching constraint patterns costs 1 more unit.
 	// Once the limit is reached, the remaining definitions are not checked.
@@ -44,7 +44,6 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (war
 	}
 	shared := s.sharedNameWarnings(r, specs)
 	warnings = append(warnings, shared[:min(len(shared), maxWarnings-len(warnings))]...)
-	agents, effort := s.currentAgents(r), 0
 	for _, spec := range specs {
 		checkDependencies(spec.SpecID(), spec.DependsOn())
 		if w, ok := missingTargetWarning(target, spec); ok && r.mayView(w.Dependency) && len(warnings) < maxWarnings {
@@ -57,15 +56,6 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (war
 		}
 		if w, ok := overriddenLabelWarning(target, spec); ok && len(warnings) < maxWarnings {
 			warnings = append(warnings, w)
-		}
-		spec = core.WithEngine(spec, storedEngine(target, spec.SpecID()))
-		if spec.InstanceCount() == 0 || effort > maxFitEffort || len(warnings) == maxWarnings {
-			continue
-		}
-		compiled := offers.Compile(&s.cfg.Offers, spec)
-		if field, reason := explainNoFit(spec, compiled, agents, &effort); reason != "" {
-			warnings = append(warnings, types.Warning{ID: spec.SpecID(), Field: field,
-				Message: fmt.Sprintf("%s fits no agent: %s", spec.SpecID(), reason)})
 		}
 	}
 	return warnings

@@ -387,6 +387,9 @@ type Plan struct {
 	// Warnings lists likely mistakes, such as missing dependencies and definitions that do not fit on any agent. It is
 	// set only with embed=warnings.
 	Warnings []Warning `json:"warnings,omitempty"`
+	// Unchecked lists the apps and pods whose instances were not placed, because no agents are known or the change is too
+	// large. It is set only with embed=warnings.
+	Unchecked []core.PathID `json:"unchecked,omitempty"`
 }
 
 // NeedsForce reports whether the change is rejected unless it is forced.

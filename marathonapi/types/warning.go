@@ -13,6 +13,8 @@ type Warning struct {
 	Message string      `json:"message"`         // starts with the ID and has no final period
 	// Dependency is set if the warning is about a missing dependency. It is the ID that does not exist.
 	Dependency core.PathID `json:"dependency,omitempty"`
+	// Unplaced is the number of instances that would not fit on the agents.
+	Unplaced int `json:"unplaced,omitempty"`
 }
 
 // MissingDependency returns the warning for an app or group that depends on an ID that does not exist.

@@ -127,13 +127,9 @@ func (c *invocation) send(r request, query string) (*client.Response, error) {
 }
 
 // fetchPreview requests a dry run of a change.
-func (c *invocation) fetchPreview(ch change, withWarnings bool) (*preview, error) {
+func (c *invocation) fetchPreview(ch change) (*preview, error) {
 	title := format.List(toStrings(ch.ids), 3)
-	query := "dryRun=true&embed=plan&embed=changes"
-	if withWarnings {
-		query += "&embed=warnings"
-	}
-	res, err := c.send(ch.request, query)
+	res, err := c.send(ch.request, "dryRun=true&embed=plan&embed=changes&embed=warnings")
 	if err != nil {
 		return nil, err
 	}
@@ -199,6 +195,10 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	if err := c.enforceStrict(ch.isStrict); err != nil {
 		return err
 	}
+	if o.dryRun && len(p.Plan.Unchecked) > 0 {
+		c.log.printLine("The placement of %s was not checked, because no agents are known or the change is too large.",
+			format.List(toStrings(p.Plan.Unchecked), 3))
+	}
 	if o.dryRun && c.output != "" {
 		return c.printResponse(p.raw, toStrings(ch.ids)...)
 	} else if o.dryRun {
@@ -248,7 +248,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 // previewUnlessBlocked returns the preview of a change. If the change conflicts with a deployment that only --force can
 // replace, it returns an error unless the user has set that flag.
 func (c *invocation) previewUnlessBlocked(o *changeOptions, ch change) (*preview, error) {
-	p, err := c.fetchPreview(ch, ch.documents != nil || c.watchesBriefly(o))
+	p, err := c.fetchPreview(ch)
 	if err != nil {
 		return nil, err
 	}

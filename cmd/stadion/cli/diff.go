@@ -100,7 +100,7 @@ func (c *invocation) diffFiles(files []string) (*types.Diff, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.fetchPreview(ch, false)
+	p, err := c.fetchPreview(ch)
 	if err != nil {
 		return nil, err
 	}

@@ -266,8 +266,13 @@ func definedIDs(all []document) map[string]bool {
 	return ids
 }
 
-// printWarnings prints the server's warnings, each with the file and line that it refers to.
+// printWarnings prints the server's warnings, each with the file and line that it refers to if there are files.
 func (c *invocation) printWarnings(all []document, warnings []types.Warning) {
+	if all == nil {
+		for _, w := range warnings {
+			c.log.printLine("warning: %s", w.Message)
+		}
+	}
 	for _, d := range all {
 		for _, m := range d.members(core.Root) {
 			for _, w := range warnings {
@@ -346,7 +351,7 @@ func (c *invocation) fetchWarnings(d document) ([]types.Warning, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.fetchPreview(ch, true)
+	p, err := c.fetchPreview(ch)
 	if err != nil {
 		return nil, err
 	}
