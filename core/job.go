@@ -87,6 +87,23 @@ type Job struct {
 	SoftError        bool    `json:"softError,omitempty"`    // dependent jobs also start after a failure
 	HighPriority     bool    `json:"highPriority,omitempty"` // its runs get offers before other runs
 	IsChronos2       bool    `json:"chronos2,omitempty"`     // defined through the API of Chronos 2; see Rules
+
+	Edits []JobEdit `json:"edits,omitempty"` // the latest changes by users, newest first
+}
+
+// JobEdit records that a user created or changed a job.
+type JobEdit struct {
+	At     Timestamp     `json:"at"`
+	By     Author        `json:"by"`
+	Text   string        `json:"text"`             // such as "changed 2 fields"
+	Fields []FieldChange `json:"fields,omitempty"` // with secret values hidden
+}
+
+// FieldChange is a value that differs between two definitions. From or To is empty if that definition lacks the value.
+type FieldChange struct {
+	Name string `json:"name"` // such as "image", "env.PORT" or "healthChecks[0].path"
+	From string `json:"from,omitempty"`
+	To   string `json:"to,omitempty"`
 }
 
 // CatchUp is the policy that decides which missed scheduled times of a job still start a run.

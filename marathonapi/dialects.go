@@ -1,6 +1,7 @@
 package marathonapi
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"stadion/marathonapi/jobs/metronome"
 	"stadion/marathonapi/jobs/workflows"
 	"stadion/marathonapi/types"
+	"stadion/offers"
 )
 
 // dialectOf returns the API that a path belongs to: Chronos, Metronome, or "" for Marathon.
@@ -58,8 +60,36 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 			}
 			return result, err
 		}
+		c.SecretPattern = s.cfg.SecretPattern
+		if r.dryRun && r.hasEmbed("plan") {
+			return s.previewJob(r, c, handle)
+		}
 		return handle(c)
 	}
+}
+
+// previewJob responds with the plan of a dry run that saves a job. With anyway=true, the jobs that it refers to need not exist.
+func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Call) error) error {
+	c.IsOffline = r.boolParam(paramAnyway)
+	job, differences, err := c.Preview(handle)
+	if err != nil || job == nil {
+		return cmp.Or(err, badRequest("Only a request that saves a job supports embed=plan."))
+	}
+	plan := &types.Plan{Title: string(job.Key), Effects: []string{}, Differences: differences}
+	engine := core.InheritedEngine(c.View, job.Apps()[0])
+	if stored, exists := c.View.Job(job.Key); exists {
+		engine = stored.State.Engine
+	}
+	agents := s.currentAgents(r)
+	effort := 0
+	for _, app := range job.Apps() {
+		spec := core.WithEngine(app, engine)
+		if _, reason := explainNoFit(spec, offers.Compile(&s.cfg.Offers, spec), agents, &effort); reason != "" {
+			plan.Warnings = []types.Warning{{ID: job.Key.Path(), Message: job.Key.Name() + " fits no agent: " + reason, Unplaced: 1}}
+			break
+		}
+	}
+	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
 }
 
 // findRoute is like router.find, but it also covers the routes of the job APIs. As in Metronome, a Metronome route

@@ -167,7 +167,8 @@ func (m *Machine) admitJobChange(ch JobChange) error {
 	for _, j := range ch.Put {
 		d.written += state.RowSize(j)
 		if e, ok := m.st.Job(j.Key); ok {
-			replaced += state.RowSize(e.Job)
+			// The list of edits has its own limit. Its growth must not keep a user from pausing a job.
+			replaced += state.RowSize(e.Job) + core.Footprint(j.Edits) - core.Footprint(e.Edits)
 		}
 	}
 	// The replaced version is kept while runs still need it, so an edit never counts as freeing space.

@@ -122,7 +122,7 @@ func (r *Reader) Detail(e *state.JobEntry, p Page) types.JobDetail {
 	all := RunsNewestFirst(e)
 	children := slices.DeleteFunc(r.View.Children(e.Key), func(k core.JobKey) bool { return !r.CanView(k.Path()) })
 	return types.JobDetail{JobSummary: r.Summary(e), Text: r.describeNextStart(e), Definition: e.Definition,
-		Children: Names(children), Progress: r.progress(e),
+		Children: Names(children), Progress: r.progress(e), Edits: e.Edits,
 		Skipped: e.State.Skipped, LastSkip: e.State.LastSkip, TotalRuns: len(all), Runs: r.Runs(Paginate(all, p))}
 }
 

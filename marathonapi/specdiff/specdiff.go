@@ -46,6 +46,10 @@ func Values(definition []byte) (values []types.Fact) {
 			for name, inner := range v.ForEach {
 				walk(strings.TrimPrefix(path+"."+name.Str, "."), inner)
 			}
+		case path == "environmentVariables": // A secret of a Chronos job is recognized only if its name is in the path.
+			for _, variable := range v.Array() {
+				walk(path+"."+variable.Get("name").Str, variable.Get("value"))
+			}
 		case v.IsArray() && v.Get("0").Type == gjson.JSON:
 			for n, inner := range v.Array() {
 				walk(fmt.Sprintf("%s[%d]", path, n), inner)

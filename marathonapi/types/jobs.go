@@ -52,8 +52,9 @@ type JobDetail struct {
 	Skipped    int             `json:"skippedCount"`
 	LastSkip   *core.Skip      `json:"lastSkip,omitempty"`
 	Progress   JobProgress     `json:"progress"`
-	TotalRuns  int             `json:"totalRuns"` // number of stored runs on all pages
-	Runs       []Run           `json:"runs"`      // one page of runs, in the same order as Recent
+	TotalRuns  int             `json:"totalRuns"`       // number of stored runs on all pages
+	Runs       []Run           `json:"runs"`            // one page of runs, in the same order as Recent
+	Edits      []core.JobEdit  `json:"edits,omitempty"` // the latest changes, newest first
 }
 
 // JobProgress is the state of a job's triggers that a migration carries over. It is also the body of

@@ -167,11 +167,7 @@ type History struct {
 }
 
 // Field is a value that differs between two definitions. An empty From or To means that the value is not set.
-type Field struct {
-	Name string `json:"name"` // such as "image", "env.PORT" or "healthChecks[0].path"
-	From string `json:"from,omitempty"`
-	To   string `json:"to,omitempty"`
-}
+type Field = core.FieldChange
 
 // Difference lists the fields in which two definitions differ. A and B are the IDs of the definitions. If one of the
 // IDs is empty, the definition exists on only one side of the comparison.

@@ -25,8 +25,6 @@ type changeOptions struct {
 	waitOptions
 	dryRun, force bool
 
-	// replacesInstances is set by the commands that watch their new instances for a few seconds by default.
-	replacesInstances bool
 	// Only releaseOptions has flags for these fields.
 	canaries int
 	rollback string              // the policy as the server receives it
@@ -46,11 +44,10 @@ func (o *changeOptions) rollsBack() bool { return o.policy != core.RollbackPolic
 type releaseOptions struct{ changeOptions }
 
 func (o *releaseOptions) addFlags(f *pflag.FlagSet) {
-	o.replacesInstances = true
 	o.changeOptions.addFlags(f)
 	f.IntVar(&o.canaries, "canary", 0, "Start `N` new instances first and wait for a promotion, like the label "+
 		deployments.LabelCanary)
-	f.StringVar(&o.rollback, "rollback", "", "Wait, and roll back on failure, like the label "+deployments.LabelRollback+
+	f.StringVar(&o.rollback, "rollback", "", "Roll back on failure, like the label "+deployments.LabelRollback+
 		". The `POLICY` is optional, as in --rollback=failures=5,timeout=10m")
 	f.Lookup("rollback").NoOptDefVal = "true"
 }
@@ -67,11 +64,8 @@ func (o *releaseOptions) validate(f *pflag.FlagSet) error {
 		o.policy = policy
 	}
 	if o.rollsBack() {
-		if err := o.addWaitFlagsToPolicy(f); err != nil {
-			return err
-		}
+		return o.addWaitFlagsToPolicy(f)
 	}
-	o.wait = o.wait || o.rollsBack() // --rollback implies --wait.
 	return o.waitOptions.validate(f)
 }
 
@@ -104,6 +98,8 @@ type change struct {
 	cancels      string        // the ID of the deployment that the change cancels, if any
 	documents    []document    // the definitions to deploy, if they come from files
 	isStrict     bool          // warnings about the documents are errors
+	changesJobs  bool          // the same command also changes jobs
+	kills        []core.TaskID // the tasks that the change kills
 }
 
 // preview is the response to a dry run.
@@ -113,6 +109,7 @@ type preview struct {
 		ID     core.PathID `json:"id"`
 		Change string      `json:"change"` // create, update, restart, remove, kill or none
 		Fields []string    `json:"fields"`
+		Start  int         `json:"start"` // number of instances to start
 	} `json:"changes"`
 	raw json.RawMessage
 }
@@ -228,6 +225,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	}
 	c.isApplied = true
 	w.recordResponse(res)
+	w.ignoreUnchanged(ch, p)
 	w.recordParts(res, p)
 	c.log.timestamps = o.wait && !c.log.ansi
 	if !prompted {

@@ -45,7 +45,7 @@ With -f, it waits for the first instance and also follows those that start
 later. Use --ended to read the logs of a task that has terminated.
 
 For a job, this prints the logs of RUN. The default is the latest run.`},
-	{use: "history [ID]", short: "Show past changes or runs, or follow events", bind: withOptions((*invocation).history),
+	{use: "history [ID]", short: "Show past changes and runs, or follow events", bind: withOptions((*invocation).history),
 		hasOutput: true, complete: completeAppsAndJobs},
 }
 
@@ -57,10 +57,11 @@ server accepts all apps and pods or none. Apps that do not depend on each other
 are deployed and rolled back separately. Omitted fields are reset, except the
 number of instances. A failing or waiting deployment of the apps is replaced.
 
-Without --wait, the command waits up to 8 seconds for the new instances, watches
-them for 5 more, and fails if one of them exits, fits no agent, or is unhealthy
-after its grace period. Use --wait=false to return immediately. With canaries,
-it returns when they are ready to promote.
+A directory includes its subdirectories. The command waits until everything that
+it changed is deployed, or until the canaries are ready to promote. It fails if
+a new instance exits, does not fit, or is unhealthy after its grace period. With
+an explicit --wait or --timeout, it keeps waiting until an instance has failed
+three times. Use --wait=false to return immediately.
 
 A group file deletes the apps that it omits. That requires a confirmation, or
 --yes if there is no terminal.

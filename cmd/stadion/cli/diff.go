@@ -84,18 +84,22 @@ func (c *invocation) printDiff(d *types.Diff, labels []string) error {
 }
 
 // diffFiles returns the changes that deploying the files would make.
-func (c *invocation) diffFiles(files []string) (*types.Diff, error) {
-	docs, err := c.readDocuments(files)
-	if err == nil {
-		err = c.connect()
+func (c *invocation) diffFiles(files []string, isStrict bool) (*types.Diff, error) {
+	apps, jobs, err := c.prepareDeploy(files)
+	d := &types.Diff{}
+	if len(apps) > 0 {
+		d, err = c.diffApps(apps)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if _, jobs := splitJobs(docs); len(jobs) > 0 {
-		return nil, exitErrorf(exitUsage, "%s defines the %s, and --diff cannot compare jobs.", jobs[0].file, jobs[0].title()).
-			withHint("Check the job: stadion deploy %s --dry-run", format.ShellQuote(jobs[0].argument()))
+	for _, job := range jobs {
+		d.Rows = append(d.Rows, job.differences...)
 	}
+	return d, c.enforceStrict(isStrict)
+}
+
+func (c *invocation) diffApps(docs []document) (*types.Diff, error) {
 	ch, err := c.buildDeployChange(docs)
 	if err != nil {
 		return nil, err
@@ -104,6 +108,7 @@ func (c *invocation) diffFiles(files []string) (*types.Diff, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.printWarnings(docs, p.Plan.Warnings)
 	d := &types.Diff{}
 	for _, s := range p.Changes {
 		row := types.Difference{A: s.ID, B: s.ID}
@@ -125,8 +130,30 @@ func (c *invocation) diffFiles(files []string) (*types.Diff, error) {
 	return d, nil
 }
 
+// jobStateField matches the fields of a job's response that are not settings.
+var jobStateField = regexp.MustCompile(`^(name|successCount|errorCount|errorsSinceLastSuccess|lastSuccess|lastError)$|\.nextRunAt$`)
+
 func (c *invocation) diffIDs(refA, refB string) (*types.Diff, error) {
 	left, right := *c, *c
+	refA, jobA, errA := left.connectForDiff(refA)
+	refB, jobB, errB := right.connectForDiff(refB)
+	switch {
+	case errA != nil || errB != nil:
+		return nil, cmp.Or(errA, errB)
+	case (jobA == "") != (jobB == ""):
+		return nil, exitErrorf(exitUsage, "Only one of %s and %s is a job. Compare a job with another job.", refA, refB)
+	case jobA != "":
+		a, errA := left.fetchJobDefinition(jobA)
+		b, errB := right.fetchJobDefinition(jobB)
+		fields := slices.DeleteFunc(specdiff.DiffFields(a.JSON(), b.JSON()), func(f types.Field) bool {
+			return jobStateField.MatchString(f.Name)
+		})
+		d := &types.Diff{}
+		if len(fields) > 0 {
+			d.Rows = []types.Difference{{A: core.PathID(jobA), B: core.PathID(jobB), Fields: maskSecrets(fields)}}
+		}
+		return d, cmp.Or(errA, errB)
+	}
 	rootA, a, err := left.resolveDiffArg(refA)
 	if err != nil {
 		return nil, err
@@ -143,20 +170,25 @@ func (c *invocation) diffIDs(refA, refB string) (*types.Diff, error) {
 	return d, nil
 }
 
-// resolveDiffArg resolves one side of a comparison, which has the form ID, ID@VERSION, ID@CONTEXT or ID@VERSION@CONTEXT. It
-// connects to the server that the argument selects, and returns the resolved ID and the apps and pods at or below that
-// ID.
-func (c *invocation) resolveDiffArg(ref string) (core.PathID, []core.RunSpec, error) {
+// connectForDiff connects to the server for one side of a comparison, which has the form ID, ID@VERSION, ID@CONTEXT or
+// ID@VERSION@CONTEXT. It returns the argument without the context, and the key of the job if the argument names one.
+func (c *invocation) connectForDiff(ref string) (string, core.JobKey, error) {
 	cfg, err := readConfig()
 	if err != nil {
-		return "", nil, err
+		return "", "", err
 	}
 	if at := strings.LastIndex(ref, "@"); at >= 0 && slices.Contains(cfg.names(), ref[at+1:]) {
 		ref, c.servers = ref[:at], Connection{context: ref[at+1:]}
 	}
 	if err := c.connect(); err != nil {
-		return "", nil, err
+		return "", "", err
 	}
+	key, err := c.resolveJob(ref)
+	return ref, key, err
+}
+
+// resolveDiffArg resolves ID or ID@VERSION, and returns the ID and the apps and pods at or below it.
+func (c *invocation) resolveDiffArg(ref string) (core.PathID, []core.RunSpec, error) {
 	d, err := c.resolveExisting(ref)
 	if err != nil {
 		return "", nil, err
@@ -168,7 +200,7 @@ func (c *invocation) resolveDiffArg(ref string) (core.PathID, []core.RunSpec, er
 	// A known context has already been removed from ref, and groups have no named versions. Any remaining suffix is
 	// therefore reported as an unknown context.
 	if _, name, hasSuffix := strings.Cut(ref, "@"); hasSuffix {
-		_, err := cfg.lookup(name)
+		_, err := new(config).lookup(name)
 		return "", nil, err
 	}
 	specs, err := Find(c.ctx, c.api, d.ID)

@@ -61,7 +61,7 @@ type waitOptions struct {
 
 // addWaitFlags adds --wait with the given help, and --timeout.
 func (o *waitOptions) addWaitFlags(f *pflag.FlagSet, help string) {
-	f.BoolVar(&o.wait, "wait", false, help)
+	f.BoolVar(&o.wait, "wait", true, help)
 	o.addTimeoutFlag(f)
 }
 
@@ -75,7 +75,7 @@ func (o *waitOptions) addSteadyFlag(f *pflag.FlagSet) {
 
 func (o *waitOptions) validate(f *pflag.FlagSet) error {
 	if f.Lookup("wait") != nil && !o.wait && (f.Changed("timeout") || f.Changed("steady")) {
-		return exitErrorf(exitUsage, "--timeout and --steady require --wait.")
+		return exitErrorf(exitUsage, "--timeout and --steady cannot be used with --wait=false.")
 	}
 	return nil
 }

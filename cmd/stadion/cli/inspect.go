@@ -149,7 +149,7 @@ type showOptions struct {
 
 func (o *showOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.definition, "definition", false, "Print only the definition, in deployable form")
-	f.StringVar(&o.diff, "diff", "", "Print only the differences from the app, pod or group `OTHER`")
+	f.StringVar(&o.diff, "diff", "", "Print only the differences from the app, pod, group or job `OTHER`")
 	f.BoolVar(&o.web, "web", false, "Open the page of the web UI in a browser")
 }
 

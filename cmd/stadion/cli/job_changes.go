@@ -82,76 +82,6 @@ func withoutParents(d definition, previewed map[core.JobKey]bool) definition {
 	return d
 }
 
-// splitJobs separates the definitions of jobs from those of apps, pods and groups.
-func splitJobs(docs []document) (apps, jobs []document) {
-	for _, d := range docs {
-		if d.schemaKind.IsJob() {
-			d.schemaKind = jobfile.Kind(d.definition)
-			jobs = append(jobs, d)
-		} else {
-			apps = append(apps, d)
-		}
-	}
-	return apps, jobs
-}
-
-func checkJobNames(jobs []document) error {
-	seen := make(map[core.JobKey]bool)
-	for _, d := range jobs {
-		if seen[d.jobKey()] || d.jobKey().Name() == "" {
-			return exitErrorf(exitUsage, `%s: each job needs a unique "id" together with "run" or "steps", `+
-				`or a unique "name" for a Chronos job.`, d.file)
-		}
-		seen[d.jobKey()] = true
-	}
-	return nil
-}
-
-// checkJobs returns an error if a job is invalid, so that the mistake is reported before anything is changed. The server
-// can still reject a job, for example because its parent does not exist.
-func (c *invocation) checkJobs(o *deployOptions, jobs []document) error {
-	for _, d := range jobs {
-		if err := d.validate(); err != nil {
-			return exitErrorf(exitUsage, "%s: %s: %w", d.file, d.title(), toError(err).Err).
-				withHint("Nothing was changed. Fix the definition and try again: %s", c.commandLine())
-		}
-	}
-	return c.enforceStrict(o.strict)
-}
-
-// saveJobs creates or replaces jobs one at a time, parents first. It returns the keys of the jobs.
-func (c *invocation) saveJobs(jobs []document, dryRun bool) (keys []string, err error) {
-	var defs []definition
-	sources := make(map[core.JobKey]document)
-	for _, d := range jobs {
-		defs = append(defs, d.definition)
-		sources[d.jobKey()] = d
-	}
-	previewed := map[core.JobKey]bool{}
-	for _, d := range sortParentsFirst(defs) {
-		key := jobfile.Key(d)
-		old, err := c.fetchJobIfExists(key)
-		if err == nil {
-			err = c.putJob(withoutParents(d, previewed), old != nil, dryRun)
-			previewed[key] = dryRun
-		}
-		if err != nil {
-			source := sources[key]
-			e := toError(source.explain(err))
-			e.Err = fmt.Errorf("%s: %s: %w", source.file, source.title(), e.Err)
-			if e.Code == exitUsage && c.isApplied { // exitUsage would imply that nothing was changed.
-				e.Code = exitFailed
-			}
-			return nil, e
-		}
-		c.isApplied = !dryRun
-		keys = append(keys, string(key))
-		c.log.printLine("%s: %s %s %s.", c.clusterName(), key, map[bool]string{false: "is", true: "would be"}[dryRun],
-			map[bool]string{false: "created", true: "replaced"}[old != nil])
-	}
-	return keys, nil
-}
-
 type scheduleOptions struct{ zone string }
 
 func (o *scheduleOptions) addFlags(f *pflag.FlagSet) {
@@ -358,8 +288,8 @@ func (c *invocation) retryRun(o *runOptions, args []string) error {
 		map[string]any{"from": args[2:]})
 }
 
-// startRun sends a request that starts a run, and prints the run's ID. With --wait, it then waits for the run to
-// finish.
+// startRun sends a request that starts a run, and prints the run's ID. It then waits for the run to finish,
+// unless the user has set --wait=false.
 func (c *invocation) startRun(o *runOptions, key core.JobKey, path string, body any) error {
 	var run types.Run
 	if err := c.api.Do(c.ctx, http.MethodPost, path, body, &run); err != nil {

@@ -327,7 +327,7 @@ func stepTasks(run types.Run) (attempts []core.Attempt) {
 }
 
 func (c *invocation) whyJob(key core.JobKey) error {
-	_, d, err := c.findJob(string(key), 1)
+	_, d, err := c.findJob(string(key), types.MaxRecentRuns)
 	if err != nil {
 		return err
 	}
@@ -338,9 +338,52 @@ func (c *invocation) whyJob(key core.JobKey) error {
 	if c.output != "" {
 		return c.printResponse(json.RawMessage(explanation.Raw), string(key))
 	}
+	c.printLatestFailure(d)
 	c.out.printLine("%s", explanation.Get("text").Str)
-	c.out.printSection(c.runTable(d.Runs...))
+	c.out.printSection(c.runTable(firstN(d.Runs, 1)...))
 	return nil
+}
+
+// printLatestFailure prints the cause and the log of a job's latest failure, unless a later run has succeeded. It adds the edit
+// that preceded the failure if the job has not succeeded since that edit.
+func (c *invocation) printLatestFailure(d *types.JobDetail) {
+	n := slices.IndexFunc(d.Runs, func(r types.Run) bool {
+		isRetrying := r.EndedAt == 0 && r.Message != ""
+		return isRetrying || r.State == core.StateFailed || r.State == core.StateSucceeded
+	})
+	if n < 0 || d.Runs[n].State == core.StateSucceeded {
+		return
+	}
+	key := jobKeyOf(d.JobSummary)
+	run, err := c.fetchRun(key, d.Runs[n].ID) // Only this response has the steps of a workflow.
+	if err != nil {
+		run = d.Runs[n]
+	}
+	diagnosis := &core.Diagnosis{Headline: "Run " + run.ID + " failed.", Sentence: format.Sentence(run.Message)}
+	if run.EndedAt == 0 {
+		diagnosis.Headline = "An attempt of run " + run.ID + " failed."
+	}
+	if run.State == core.StateRunning && len(run.Tasks) > 1 {
+		run.Tasks = run.Tasks[:len(run.Tasks)-1]
+	}
+	for _, a := range firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), 1) {
+		diagnosis.Task = a.TaskID
+	}
+	var cause *types.HistoryEvent
+	for _, edit := range slices.Backward(editEvents(d)) {
+		if edit.At > d.LastSuccess && edit.At <= run.CreatedAt && len(edit.Fields) > 0 {
+			cause = &edit
+		}
+	}
+	c.printDiagnosis(diagnosis, cause)
+}
+
+func editEvents(d *types.JobDetail) (events []types.HistoryEvent) {
+	for _, e := range d.Edits {
+		events = append(events, types.HistoryEvent{Text: e.Text, Fields: e.Fields,
+			ChangeInfo: types.ChangeInfo{At: e.At, By: e.By.Name(), With: string(e.By.Client), Reason: e.By.Reason}})
+	}
+	return events
 }
 
 func (c *invocation) jobHistory(key core.JobKey, maxRuns int) error {
@@ -348,7 +391,11 @@ func (c *invocation) jobHistory(key core.JobKey, maxRuns int) error {
 	if err != nil {
 		return err
 	}
-	return c.printList(d.Runs, c.runTable(d.Runs...), "The job has not run yet. Run it now: stadion job run "+string(key))
+	err = c.printList(d.Runs, c.runTable(d.Runs...), "The job has not run yet. Run it now: stadion job run "+string(key))
+	if c.output == "" {
+		c.out.printSection(c.historyTable(firstN(editEvents(d), maxRuns)))
+	}
+	return err
 }
 
 func (c *invocation) jobQueue(args []string) error {

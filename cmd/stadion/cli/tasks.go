@@ -181,6 +181,7 @@ func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
 		}
 		for _, i := range instances {
 			body.IDs, ch.ids = append(body.IDs, taskName(i)), append(ch.ids, i.Spec)
+			ch.kills = append(ch.kills, i.Tasks...)
 		}
 	}
 	if len(body.IDs) == 0 {

@@ -79,6 +79,9 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 			valid = append(valid, d)
 		}
 	}
+	if err := checkUniqueIDs(docs); err != nil {
+		c.warn(strings.Join(args, " "), 0, err.Error())
+	}
 	if err := c.warnAboutCluster(o, valid, definedIDs(docs)); err != nil {
 		return err
 	}
@@ -204,14 +207,14 @@ func (c *invocation) enforceStrict(isStrict bool) error {
 }
 
 // checkValueTypes rejects values of the wrong JSON type, such as a number in quotes, because the server's error message for
-// such values is misleading.
+// such values is misleading. It validates jobs completely.
 func (c *invocation) checkValueTypes(all []document) error {
 	for _, d := range all {
-		if !d.mistakes().HasWrongTypes() {
+		if !d.mistakes().HasWrongTypes() && !d.schemaKind.IsJob() {
 			continue
 		}
 		if err := d.validate(); err != nil {
-			return exitErrorf(exitUsage, "%s: %w", d.file, toError(err).Err).
+			return exitErrorf(exitUsage, "%s: %s: %w", d.file, d.title(), toError(err).Err).
 				withHint("Nothing was changed. Fix the definition and try again: %s", c.commandLine())
 		}
 	}
@@ -299,7 +302,7 @@ func (c *invocation) warnAboutCluster(o *validateOptions, all []document, define
 		var warnings []types.Warning
 		switch {
 		case isOnline && d.schemaKind.IsJob():
-			err = c.warnAboutParents(d, defined)
+			_, err = c.planJob(d, defined)
 		case isOnline:
 			warnings, err = c.fetchWarnings(d)
 		case d.schemaKind == schema.Group:

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"os"
 	"slices"
@@ -17,114 +16,6 @@ import (
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/types"
 )
-
-// buildDeployChange returns a single change that deploys all of the documents. Stadion starts separate deployments for
-// documents that do not depend on each other.
-func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
-	ch.verb, ch.documents = "Deploy", docs
-	body := types.Change{Verb: "deploy", Separately: len(docs) > 1}
-	for _, d := range docs {
-		id := d.ID(core.Root)
-		if id == "" {
-			return ch, d.invalidIDError()
-		}
-		if kindOf(d.definition) == types.KindGroup && len(docs) > 1 {
-			return ch, exitErrorf(exitUsage, "%s: a group cannot be deployed together with other definitions.", d.file).
-				withHint("Deploy the group separately: stadion deploy %s", format.ShellQuote(d.file))
-		}
-		d.Set("id", id)
-		// A definition saved from the API has a version field, which would request a rollback.
-		d.Set("version", nil)
-		ch.ids, body.Definitions = append(ch.ids, id), append(body.Definitions, d.JSON())
-	}
-	if kindOf(docs[0].definition) == types.KindGroup {
-		group := []definition{definition(body.Definitions[0])}
-		err = keepInstanceCounts(c.backend, group)
-		ch.request = request{method: http.MethodPut, path: urlPath("/v2/groups", ch.ids[0]), body: group[0]}
-		return ch, err
-	}
-	ch.request = changeRequest(body)
-	return ch, nil
-}
-
-// invalidIDError returns the error for a definition whose ID is missing or invalid.
-func (d document) invalidIDError() error {
-	problem := d.file + ": the definition has no ID"
-	if id := d.Get("id").Str; id != "" {
-		problem = fmt.Sprintf("%s: the ID %q is not valid", filePosition(d.file, d.location.At("id").Line()), id)
-	}
-	return exitErrorf(exitUsage, "%s. An ID consists of lowercase letters, digits, hyphens and dots, such as /shop/web.",
-		problem).withHint("Print an example: stadion init")
-}
-
-type deployOptions struct {
-	releaseOptions
-	strict, diff bool
-}
-
-func (o *deployOptions) addFlags(f *pflag.FlagSet) {
-	o.releaseOptions.addFlags(f)
-	f.BoolVar(&o.strict, "strict", false, "Fail if there are warnings, such as unknown fields")
-	f.BoolVar(&o.diff, "diff", false, "Only print the differences from the cluster, and exit with 1 if there are any")
-}
-
-// deploy implements "stadion deploy". Jobs are saved last, because they may call the apps.
-func (c *invocation) deploy(o *deployOptions, args []string) error {
-	if o.diff {
-		d, err := c.diffFiles(args)
-		return c.reportDiff(d, err, "the cluster", "the files")
-	}
-	docs, err := c.readDocuments(args)
-	if err != nil {
-		return err
-	}
-	apps, jobs := splitJobs(docs)
-	for _, d := range slices.Concat(apps, jobs) {
-		c.warnAboutMistakes(d)
-	}
-	if err := cmp.Or(c.checkValueTypes(apps), checkJobNames(jobs)); err != nil {
-		return err
-	}
-	if c.api == nil {
-		if err := c.connect(); err != nil {
-			return err
-		}
-	}
-	if len(jobs) > 0 {
-		if err := c.checkJobs(o, jobs); err != nil {
-			return err
-		}
-	}
-	if len(apps) > 0 {
-		if err := c.deployApps(o, apps); err != nil {
-			if len(jobs) > 0 {
-				c.log.printLine("The jobs were not saved.")
-			}
-			return err
-		}
-	}
-	saved, err := c.saveJobs(jobs, o.dryRun)
-	if err == nil && len(apps) == 0 && c.output != "" {
-		return c.printResponse(map[string]any{"jobs": saved}, saved...)
-	}
-	return err
-}
-
-func (c *invocation) deployApps(o *deployOptions, docs []document) error {
-	ch, err := c.buildDeployChange(docs)
-	if err != nil {
-		return err
-	}
-	ch.isStrict = o.strict
-	err = c.applyChange(&o.changeOptions, ch)
-	if !isKind(err, core.Invalid, core.BadRequest) {
-		return err
-	}
-	if len(docs) == 1 {
-		err = docs[0].explain(err)
-	}
-	return toError(err).withHint("Nothing was changed. Fix the definition and try again: %s", c.commandLine())
-}
 
 // applyVerb applies an action, such as "restart" or "scale", to the named apps, pods and groups. The verb and value
 // arguments are those of types.Change. The label argument describes the action in the confirmation prompt.
@@ -208,7 +99,6 @@ func (c *invocation) rollback(o *changeOptions, args []string) error {
 			return c.rollBackDeployment(o, args[0])
 		}
 	}
-	o.replacesInstances = true
 	err := c.applyVerb(o, "Roll back", "rollback", optionalArg(args, 1), args[:1])
 	if !isNotFound(err) {
 		return err

@@ -20,9 +20,8 @@ import (
 
 const (
 	maxInstanceFailures = 3 // the wait is aborted once a new instance has failed this many times
-	// Without --wait, a deploy waits up to briefWait for the new instances, and then watches them for briefSteady.
-	briefWait    = 8 * time.Second
-	briefSteady  = 5 * time.Second
+	// stuckAfter is the time after which checkUnfinished may fail a change.
+	stuckAfter   = 8 * time.Second
 	maxAddresses = 10
 	// deadlineMargin is how long the command waits for the server to act on the timeout of a rollback policy.
 	deadlineMargin = 10 * time.Second
@@ -39,7 +38,10 @@ type changeWatcher struct {
 	since      core.Timestamp
 	created    bool // the change only creates apps or pods
 	unchanged  bool
-	isBrief    bool // the user did not pass --wait, so the first failure ends the watch
+	// failsFast is set if the user has passed none of --wait, --timeout and --rollback. The wait then ends at the first failure,
+	// and when more time is unlikely to help.
+	failsFast bool
+	kills     []core.TaskID // the tasks that must have terminated
 
 	planWarnings []types.Warning
 
@@ -70,15 +72,21 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		specs:    map[core.PathID]*watchedSpec{},
 		reported: map[core.TaskID]bool{}, unchanged: p.raw != nil && len(p.Changes) == 0}
 	w.planWarnings = p.Plan.Warnings
-	// Also watch the apps that the change leaves unchanged. If a CI job is rerun with the same broken definition, it
-	// must fail again.
+	w.kills = ch.kills
 	for _, id := range ch.ids {
 		w.specs[id] = &watchedSpec{}
 	}
 	w.created = len(p.Changes) > 0
+	starts := 0
 	for _, s := range p.Changes {
 		w.specs[s.ID] = &watchedSpec{}
 		w.created = w.created && s.Change == "create"
+		starts += s.Start
+	}
+	flags := c.command.Flags()
+	w.failsFast = p.raw != nil && !flags.Changed("wait") && !flags.Changed("timeout") && !o.rollsBack()
+	if w.failsFast && starts == 0 && !w.created && !flags.Changed("steady") {
+		w.steady = 0
 	}
 	return w
 }
@@ -113,57 +121,19 @@ func (w *changeWatcher) resumeCommand() string {
 
 func (w *changeWatcher) ids() []core.PathID { return slices.Sorted(maps.Keys(w.specs)) }
 
-// follow runs after the change has been accepted. It waits for the result if --wait or --rollback is set. Without these
-// flags, a command that replaces instances watches the new instances for a few seconds. Any other command only suggests
-// how to follow the deployment.
+// follow runs after the change has been accepted. It waits for the result, unless the user has set --wait=false.
 func (w *changeWatcher) follow() error {
 	switch {
+	case len(w.specs) == 0:
 	case w.wait:
 		err := w.await()
 		if err != nil && w.rollsBack() {
 			w.reportOrphans()
 		}
 		return err
-	case w.watchesBriefly(w.changeOptions):
-		return w.watchBriefly()
 	case w.deployment != "":
 		w.suggest("Follow it: %s", w.resumeCommand())
 	}
-	return nil
-}
-
-// watchBriefly watches the new instances for a few seconds and returns an error if one of them fails. If the deployment
-// is still running after that time, watchBriefly reports it as unfinished. It returns an error for an unfinished
-// deployment only if waiting longer would not help (see checkUnfinished).
-func (w *changeWatcher) watchBriefly() error {
-	if w.isBrief, w.steady = true, briefSteady; w.unchanged {
-		w.steady = 0
-	}
-	start := time.Now()
-	var unfinished *progress
-	err := w.poll(0, w.resumeCommand(), func() (*progress, error) {
-		p, err := w.checkProgress()
-		switch isLate := time.Since(start) >= briefWait; {
-		case isLate && err != nil && toError(err).Code == exitNoServer:
-			p, err = &progress{text: "cannot reach the server"}, nil
-			fallthrough
-		case isLate && p != nil && !p.isSettling:
-			unfinished, p = p, nil
-		}
-		return p, err
-	})
-	if err != nil {
-		return err
-	}
-	if unfinished == nil {
-		return w.printSuccess()
-	}
-	if err := w.checkUnfinished(); err != nil {
-		return err
-	}
-	w.log.printLine("Not finished after %s: %s", format.Duration(time.Since(start)), unfinished)
-	w.log.printLine("The change may still fail. In a script, use --wait to get its result as the exit code.")
-	w.suggest("%s", strings.TrimSpace(unfinished.fix+"   Follow it: "+w.resumeCommand()))
 	return nil
 }
 
@@ -218,6 +188,11 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 	for _, id := range w.ids() {
 		if current == nil {
 			current = w.steadyProgress(w.specs[id])
+		}
+	}
+	if w.failsFast && current != nil && !current.isSettling && w.now().Sub(w.since) >= stuckAfter {
+		if err := w.checkUnfinished(); err != nil {
+			return nil, err
 		}
 	}
 	return current, nil
@@ -327,7 +302,13 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 			withHint("See who changed it: stadion history %s", id)
 	}
 	s.StatusDetail = d
-	if d.Serving < d.Attainable() || d.Deployment != "" && (w.onlyApp == "" || w.running) {
+	isKilling, err := w.hasTasksToKill(id)
+	if err != nil {
+		return err
+	}
+	// A kill does not wait for another change's deployment, and no command waits for a promotion that it did not request.
+	isOfOtherChange := w.onlyApp != "" || len(w.kills) > 0 || w.stopsAtCanaries && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil
+	if isKilling || d.Serving < d.Attainable() || d.Deployment != "" && (w.running || !isOfOtherChange) {
 		s.servingSince = time.Time{}
 	} else if s.servingSince.IsZero() {
 		s.servingSince = time.Now()
@@ -349,7 +330,7 @@ func (w *changeWatcher) watchMembers(group core.PathID) error {
 }
 
 // checkFailures prints each new failure. It returns an error once an instance has failed maxInstanceFailures times. If
-// isBrief is set, it returns an error at the first failure. With --rollback, the server decides while the deployment runs.
+// failsFast is set, it returns an error at the first failure. With --rollback, the server decides while the deployment runs.
 //
 // Failures from before the change are ignored. The exception is the latest such failure, which counts if the app is
 // still failing.
@@ -375,7 +356,7 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 			text += fmt.Sprintf(", %d times", failureCount)
 		}
 		w.log.printLine("%s", text)
-		isFatal := failureCount >= maxInstanceFailures || w.isBrief
+		isFatal := failureCount >= maxInstanceFailures || w.failsFast
 		isLeftToServer := w.isProtected() && w.running
 		if isFatal && !isLeftToServer {
 			return w.startFailureError(s.StatusDetail, i)
@@ -435,6 +416,9 @@ func (w *changeWatcher) printSuccess() error {
 	}
 	serving, unchecked := 0, 0
 	for _, s := range w.specs {
+		if promote := s.Diagnosis.FindAdvice(core.AdvicePromote); promote != nil {
+			w.suggest("The canaries of %s keep waiting. %s", s.ID, suggestionOf(promote))
+		}
 		if serving += s.Serving; !hasHealthCheck(s.Definition) {
 			unchecked += s.Serving
 		}

@@ -1,22 +1,55 @@
 package cli
 
 import (
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
 
 // defaultGracePeriod applies to a health check without gracePeriodSeconds.
 const defaultGracePeriod = 300 * time.Second
 
-// watchesBriefly reports whether the command should watch its new instances for a few seconds. This applies to commands
-// that replace instances, unless the user has set --wait (to true or false) or --rollback.
-func (c *invocation) watchesBriefly(o *changeOptions) bool {
-	return o.replacesInstances && !o.wait && !c.command.Flags().Changed("wait")
+// ignoreUnchanged stops watching the definitions that a deploy leaves unchanged, and warns about those that have a problem.
+//
+// A deploy that changes nothing is usually the rerun of a build, which must not pass while its release is unfinished. It keeps
+// watching its only definition, or else the definitions that are still being deployed.
+func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
+	isRerun := len(p.Changes) == 0 && !ch.changesJobs
+	if ch.documents == nil || len(ch.documents) == 1 && !ch.changesJobs || !w.wait {
+		return
+	}
+	unchanged := maps.Clone(w.specs)
+	for _, s := range p.Changes {
+		delete(unchanged, s.ID)
+	}
+	for _, id := range slices.Sorted(maps.Keys(unchanged)) {
+		d, err := w.backend.getDetail(id, "")
+		if isRerun && (err != nil || d.Deployment != "") {
+			continue
+		}
+		delete(w.specs, id)
+		if err == nil && d.Status.NeedsAttention() {
+			w.suggest("warning: %s is unchanged, but its status is %s. Details: stadion why %[1]s", id, d.Status)
+		}
+	}
+	w.title = format.List(toStrings(w.ids()), 3)
+}
+
+// hasTasksToKill reports whether an app or pod still has one of the tasks that the change kills.
+func (w *changeWatcher) hasTasksToKill(id core.PathID) (bool, error) {
+	if len(w.kills) == 0 {
+		return false, nil
+	}
+	list, err := w.backend.listInstances(id, "", 0)
+	return err == nil && slices.ContainsFunc(list.Rows, func(i types.InstanceStatus) bool {
+		return i.Status != core.StatusEnded && len(i.Tasks) > 0 && slices.Contains(w.kills, i.Tasks[0])
+	}), err
 }
 
 // checkUnfinished returns an error if an unfinished change is unlikely to succeed with more time. This is the case if
@@ -28,7 +61,7 @@ func (w *changeWatcher) checkUnfinished() error {
 			continue
 		}
 		problem := ""
-		isMisfit := func(warning types.Warning) bool { return warning.ID == id && warning.Dependency == "" }
+		isMisfit := func(warning types.Warning) bool { return warning.ID == id && warning.Unplaced > 0 }
 		if n := slices.IndexFunc(w.planWarnings, isMisfit); n >= 0 && s.Tally.Waiting > 0 {
 			problem = w.planWarnings[n].Message + "."
 		} else if w.isUnhealthyAfterGracePeriod(s.StatusDetail) {

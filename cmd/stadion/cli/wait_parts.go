@@ -72,7 +72,7 @@ func (w *changeWatcher) deploymentIDs() (ids []string) {
 }
 
 // checkParts returns the progress of the first unfinished part that has a problem, or else of the first unfinished part.
-// It returns nil once every part has succeeded or failed. During a brief watch, the first failure is an error.
+// It returns nil once every part has succeeded or failed.
 func (w *changeWatcher) checkParts() (*progress, error) {
 	var shown *watchedPart
 	unfinished := 0
@@ -80,9 +80,8 @@ func (w *changeWatcher) checkParts() (*progress, error) {
 		if part.isDone {
 			continue
 		}
-		part.isBrief = w.isBrief
 		current, err := part.checkProgress()
-		if err != nil && (w.isBrief || toError(err).Code != exitFailed) {
+		if err != nil && toError(err).Code != exitFailed {
 			return nil, err
 		}
 		part.progress = current

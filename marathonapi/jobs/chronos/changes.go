@@ -281,7 +281,7 @@ func killTasks(c *dialect.Call, e *state.JobEntry) error {
 func purgeQueue(c *dialect.Call) error {
 	allowed := slices.DeleteFunc(c.Jobs(core.Chronos), func(e *state.JobEntry) bool { return !c.Allowed(auth.Update, e.Key) })
 	if len(allowed) == 0 && c.Actor.IsRestricted() {
-		return dialect.ErrForbidden
+		return auth.Denied(auth.Update, "at least one job")
 	}
 	for _, e := range allowed {
 		if !slices.ContainsFunc(e.Live, c.View.IsWaiting) {

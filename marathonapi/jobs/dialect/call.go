@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 
@@ -38,16 +39,17 @@ func (r *HTTPError) Error() string { return fmt.Sprint(r.Body) }
 // Call holds the state of one request.
 type Call struct {
 	jobs.Reader
-	Request     *http.Request
-	Response    http.ResponseWriter
-	Vars        map[string]string // values of the pattern's variables
-	Actor       *auth.Actor
-	Author      core.Author // sender of the request
-	DryRun      bool
-	IsOffline   bool // true if there is no server; View is then empty, and referenced jobs are assumed to exist
-	Definitions *definitions.Config
-	VolumeOwner auth.VolumeOwner
-	Body        func() ([]byte, error)
+	Request       *http.Request
+	Response      http.ResponseWriter
+	Vars          map[string]string // values of the pattern's variables
+	Actor         *auth.Actor
+	Author        core.Author // sender of the request
+	DryRun        bool
+	IsOffline     bool // referenced jobs are assumed to exist; set only in a dry run
+	Definitions   *definitions.Config
+	SecretPattern *regexp.Regexp // matches the names of fields whose values are hidden in differences
+	VolumeOwner   auth.VolumeOwner
+	Body          func() ([]byte, error)
 	// CheckNewJob returns an error if a job with this key must not be created. It may be nil.
 	CheckNewJob func(core.JobKey) error
 	// ReserveMemory waits until there is memory to encode a response.

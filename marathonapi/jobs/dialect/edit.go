@@ -23,6 +23,11 @@ func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
 		if err == nil {
 			err = c.checkDefinitions(v, ch)
 		}
+		if err == nil && !c.DryRun {
+			for n, j := range ch.Put {
+				ch.Put[n] = c.withEdit(v, *j, now)
+			}
+		}
 		return ch, err
 	})
 	if c.DryRun {
@@ -121,14 +126,19 @@ func addAuditEntries(record *auth.AuditRecord, before *state.View, ch machine.Jo
 	}
 }
 
-func auditFields(j *core.Job) (fields map[string]json.RawMessage) {
-	data, err := ExtendedDefinition{j.Definition, struct {
+// encodeJob returns a job's definition together with its triggers. Encoding these types cannot fail.
+func encodeJob(j *core.Job) []byte {
+	data, _ := ExtendedDefinition{j.Definition, struct {
 		Schedule *core.Schedule `json:"schedule,omitempty"`
 		Parents  []string       `json:"parents,omitempty"`
 		Paused   bool           `json:"paused"`
 		Forbid   bool           `json:"forbidConcurrency"`
 	}{j.Schedule, jobs.Names(j.Parents), j.Paused, j.ForbidConcurrent}}.MarshalJSON()
-	if err != nil || json.Unmarshal(data, &fields) != nil {
+	return data
+}
+
+func auditFields(j *core.Job) (fields map[string]json.RawMessage) {
+	if json.Unmarshal(encodeJob(j), &fields) != nil {
 		return nil
 	}
 	return fields

@@ -1,0 +1,240 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/types"
+)
+
+type deployOptions struct {
+	releaseOptions
+	strict, diff bool
+}
+
+func (o *deployOptions) addFlags(f *pflag.FlagSet) {
+	o.releaseOptions.addFlags(f)
+	f.BoolVar(&o.strict, "strict", false, "Fail if there are warnings, such as unknown fields")
+	f.BoolVar(&o.diff, "diff", false, "Only print the differences from the cluster, and exit with 1 if there are any")
+}
+
+// deploy implements "stadion deploy". Jobs are saved last, because they may call the apps.
+func (c *invocation) deploy(o *deployOptions, args []string) error {
+	if o.diff {
+		d, err := c.diffFiles(args, o.strict)
+		return c.reportDiff(d, err, "the cluster", "the files")
+	}
+	apps, jobs, err := c.prepareDeploy(args)
+	if err != nil {
+		return err
+	}
+	changesJobs := slices.ContainsFunc(jobs, func(j plannedJob) bool { return len(j.differences) > 0 })
+	if changesJobs && (o.canaries > 0 || o.rollsBack()) {
+		c.log.printLine("--canary and --rollback do not apply to jobs.")
+	}
+	if len(apps) > 0 {
+		err = c.deployApps(o, apps, changesJobs)
+	} else {
+		err = c.enforceStrict(o.strict)
+	}
+	if err != nil {
+		if changesJobs {
+			c.log.printLine("The jobs were not saved.")
+		}
+		return err
+	}
+	saved, err := c.saveJobs(jobs, o.dryRun)
+	if err == nil && len(apps) == 0 && c.output != "" {
+		return c.printResponse(map[string]any{"jobs": saved}, saved...)
+	}
+	return err
+}
+
+// prepareDeploy reads and checks the files, and connects to the server. It previews the jobs, so that a job that the server
+// rejects stops the command before anything is changed. The jobs are returned with parents first.
+func (c *invocation) prepareDeploy(files []string) (apps []document, jobs []plannedJob, err error) {
+	docs, err := c.readDocuments(files)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, d := range docs {
+		c.warnAboutMistakes(d)
+	}
+	err = cmp.Or(c.checkValueTypes(docs), checkUniqueIDs(docs))
+	if err == nil && c.api == nil {
+		err = c.connect()
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	var defs []definition
+	sources := map[core.JobKey]document{}
+	for _, d := range docs {
+		if d.schemaKind.IsJob() {
+			defs = append(defs, d.definition)
+			sources[d.jobKey()] = d
+		} else {
+			apps = append(apps, d)
+		}
+	}
+	changed := map[string]bool{}
+	for _, def := range sortParentsFirst(defs) {
+		d := sources[jobfile.Key(def)]
+		job, err := c.planJob(d, changed)
+		if err != nil {
+			return nil, nil, c.jobError(d, err)
+		}
+		changed[string(d.jobKey())] = len(job.differences) > 0
+		jobs = append(jobs, job)
+	}
+	return apps, jobs, nil
+}
+
+// checkUniqueIDs returns an error if two documents define the same app, pod, group or job.
+func checkUniqueIDs(docs []document) error {
+	files := map[string]string{}
+	for _, d := range docs {
+		id := string(d.ID(core.Root))
+		if d.schemaKind.IsJob() {
+			id = string(d.jobKey())
+		}
+		if first := files[id]; first != "" && id != "" {
+			return exitErrorf(exitUsage, "%s is defined in both %s and %s. Remove one of the definitions.", id, first, d.file)
+		}
+		files[id] = d.file
+	}
+	return nil
+}
+
+// plannedJob is a job that the server has accepted in a dry run.
+type plannedJob struct {
+	document
+	exists      bool
+	differences []types.Difference // empty if the job is unchanged
+}
+
+// planJob requests a dry run for a job and prints its warnings. The pending argument holds the keys of the jobs that would be
+// saved before it, which the server does not know yet.
+func (c *invocation) planJob(d document, pending map[string]bool) (plannedJob, error) {
+	old, err := c.fetchJobIfExists(d.jobKey())
+	if err != nil && !isKind(err, core.Forbidden) { // The dry run names the permission that saving needs.
+		return plannedJob{}, err
+	}
+	r := request{body: jobfile.Complete(d.definition), query: "dryRun=true&embed=plan"}
+	r.method, r.path = jobfile.SaveRequest(d.definition, old != nil)
+	hasPendingParent := slices.ContainsFunc(jobfile.Parents(d.definition), func(k core.JobKey) bool { return pending[string(k)] })
+	res, err := c.send(r, fmt.Sprint("anyway=", hasPendingParent))
+	if err != nil {
+		return plannedJob{}, err
+	}
+	var p preview
+	err = json.Unmarshal(res.Body, &p)
+	for _, w := range p.Plan.Warnings {
+		c.warn(d.file, 0, w.Message)
+	}
+	if err == nil && hasPendingParent {
+		err = c.warnAboutParents(d, pending)
+	}
+	return plannedJob{d, old != nil, p.Plan.Differences}, err
+}
+
+// saveJobs creates or replaces jobs one at a time. It returns the keys of the jobs.
+func (c *invocation) saveJobs(jobs []plannedJob, dryRun bool) (keys []string, err error) {
+	for _, job := range jobs {
+		verb := "would be"
+		if !dryRun {
+			err := c.putJob(job.definition, job.exists, false)
+			if err != nil {
+				return nil, c.jobError(job.document, err)
+			}
+			c.isApplied = true
+			verb = "is"
+		}
+		result := "replaced"
+		if !job.exists {
+			result = "created"
+		} else if len(job.differences) == 0 {
+			result = "unchanged"
+		}
+		c.log.printLine("%s: %s %s %s.", c.clusterName(), job.jobKey(), verb, result)
+		for _, d := range job.differences {
+			c.log.printTable(fieldTable(d.Fields))
+		}
+		keys = append(keys, string(job.jobKey()))
+	}
+	return keys, nil
+}
+
+// jobError adds a job's file and name to the error with which the server rejected the job.
+func (c *invocation) jobError(d document, err error) error {
+	e := toError(d.explain(err))
+	e.Err = fmt.Errorf("%s: %s: %w", d.file, d.title(), e.Err)
+	if e.Code == exitUsage && c.isApplied { // exitUsage would imply that nothing was changed.
+		e.Code = exitFailed
+	}
+	return e
+}
+
+func (c *invocation) deployApps(o *deployOptions, docs []document, changesJobs bool) error {
+	ch, err := c.buildDeployChange(docs)
+	if err != nil {
+		return err
+	}
+	ch.isStrict = o.strict
+	ch.changesJobs = changesJobs
+	err = c.applyChange(&o.changeOptions, ch)
+	if !isKind(err, core.Invalid, core.BadRequest) {
+		return err
+	}
+	if len(docs) == 1 {
+		err = docs[0].explain(err)
+	}
+	return toError(err).withHint("Nothing was changed. Fix the definition and try again: %s", c.commandLine())
+}
+
+// buildDeployChange returns a single change that deploys all of the documents. Stadion starts separate deployments for
+// documents that do not depend on each other.
+func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
+	ch.verb, ch.documents = "Deploy", docs
+	body := types.Change{Verb: "deploy", Separately: len(docs) > 1}
+	for _, d := range docs {
+		id := d.ID(core.Root)
+		if id == "" {
+			return ch, d.invalidIDError()
+		}
+		if kindOf(d.definition) == types.KindGroup && len(docs) > 1 {
+			return ch, exitErrorf(exitUsage, "%s: a group cannot be deployed together with other definitions.", d.file).
+				withHint("Deploy the group separately: stadion deploy %s", format.ShellQuote(d.file))
+		}
+		d.Set("id", id)
+		// A definition saved from the API has a version field, which would request a rollback.
+		d.Set("version", nil)
+		ch.ids, body.Definitions = append(ch.ids, id), append(body.Definitions, d.JSON())
+	}
+	if kindOf(docs[0].definition) == types.KindGroup {
+		group := []definition{definition(body.Definitions[0])}
+		err = keepInstanceCounts(c.backend, group)
+		ch.request = request{method: http.MethodPut, path: urlPath("/v2/groups", ch.ids[0]), body: group[0]}
+		return ch, err
+	}
+	ch.request = changeRequest(body)
+	return ch, nil
+}
+
+// invalidIDError returns the error for a definition whose ID is missing or invalid.
+func (d document) invalidIDError() error {
+	problem := d.file + ": the definition has no ID"
+	if id := d.Get("id").Str; id != "" {
+		problem = fmt.Sprintf("%s: the ID %q is not valid", filePosition(d.file, d.location.At("id").Line()), id)
+	}
+	return exitErrorf(exitUsage, "%s. An ID consists of lowercase letters, digits, hyphens and dots, such as /shop/web.",
+		problem).withHint("Print an example: stadion init")
+}

@@ -1,0 +1,65 @@
+package dialect
+
+import (
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/types"
+)
+
+const (
+	maxEdits      = 20 // edits that are kept for each job
+	maxEditFields = 10 // fields that are kept for each edit
+	maxNameLength = 100
+)
+
+// Preview runs the handler of a dry run and discards its response. It returns the job that would be stored, which is nil if the
+// request stores none, and its differences from the stored job.
+func (c *Call) Preview(handle func(*Call) error) (*core.Job, []types.Difference, error) {
+	c.Response = discardedResponse{}
+	err := handle(c)
+	if err != nil || len(c.previewed.Put) == 0 || c.previewed.Remove != nil {
+		return nil, nil, err
+	}
+	job := c.previewed.Put[0]
+	id := core.PathID(job.Key)
+	old, exists := c.View.Job(job.Key)
+	if !exists {
+		return job, []types.Difference{{B: id}}, nil
+	}
+	err = c.Authorize(auth.View, job.Key)
+	if fields := specdiff.DiffFields(encodeJob(old.Job), encodeJob(job)); err == nil && len(fields) > 0 {
+		return job, []types.Difference{{A: id, B: id, Fields: c.maskFields(fields)}}, nil
+	}
+	return job, nil, err
+}
+
+// withEdit returns the job with the edits of its stored version, preceded by a new edit if the two versions differ.
+func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job {
+	edit := core.JobEdit{At: now, By: c.Author, Text: "created it"}
+	if old, exists := v.Job(j.Key); exists {
+		j.Edits = old.Edits
+		fields := specdiff.DiffFields(encodeJob(old.Job), encodeJob(&j))
+		if len(fields) == 0 {
+			return &j
+		}
+		edit.Text = "changed " + format.Count(len(fields), "field")
+		edit.Fields = c.maskFields(fields[:min(len(fields), maxEditFields)])
+	}
+	j.Edits = append([]core.JobEdit{edit}, j.Edits[:min(len(j.Edits), maxEdits-1)]...)
+	return &j
+}
+
+// maskFields hides secret values. It copies the strings, which would otherwise keep both definitions in memory.
+func (c *Call) maskFields(fields []types.Field) (masked []types.Field) {
+	for _, f := range fields {
+		masked = append(masked, types.Field{Name: strings.Clone(format.Truncate(f.Name, maxNameLength)),
+			From: strings.Clone(specdiff.DisplayValue(c.SecretPattern, f.Name, f.From)),
+			To:   strings.Clone(specdiff.DisplayValue(c.SecretPattern, f.Name, f.To))})
+	}
+	return masked
+}
