@@ -32,17 +32,30 @@ func dialectOf(path string) core.Dialect {
 // dialectRoutes returns the routes of the job APIs. Their handlers check permissions per job.
 func dialectRoutes(cfg chronos.Config) []Route {
 	all := []Route{
-		{Method: "GET", Pattern: "/v1/metrics", Needs: needSystem, handle: (*Server).metronomeMetrics},
-		{Method: "GET", Pattern: types.JobEventsPath, Needs: needAny, handle: (*Server).streamEvents},
+		{Method: "GET", Pattern: "/v1/metrics", Summary: "get metrics as in Metronome", Needs: needSystem, handle: (*Server).metronomeMetrics},
+		{Method: "GET", Pattern: types.JobEventsPath, Summary: "subscribe to job events", Needs: needAny, handle: (*Server).streamEvents},
 	}
 	for _, prefix := range append([]string{""}, chronos.Prefixes...) {
-		all = append(all, Route{Method: "GET", Pattern: prefix + "/leader", Needs: needAny,
+		all = append(all, Route{Method: "GET", Pattern: prefix + "/leader", Summary: "get the current leader", Needs: needAny,
 			handle: (*Server).getLeader})
 	}
 	for _, r := range slices.Concat(metronome.Routes(), chronos.Routes(cfg), workflows.Routes()) {
-		all = append(all, Route{Method: r.Method, Pattern: r.Pattern, Query: r.Query, handle: dialectHandler(r.Handle)})
+		all = append(all, Route{Method: r.Method, Pattern: r.Pattern, Query: r.Query, handle: dialectHandler(r.Handle),
+			Summary: r.Summary, Body: schemaByName(r.Body), Response: schemaByName(r.Response),
+			Success: []int{cmp.Or(r.Status, http.StatusOK)}})
 	}
 	return all
+}
+
+// schemaByName returns the schema for a name in a dialect.Route, or nil for "".
+func schemaByName(name string) object {
+	if element, isList := strings.CutPrefix(name, "[]"); isList {
+		return arrayOf(ref(element))
+	}
+	if name == "" {
+		return nil
+	}
+	return ref(name)
 }
 
 // dialectHandler adapts a job API handler, which does not depend on this package, to a route handler.

@@ -3,11 +3,14 @@ package marathonapi
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
 	"stadion/core"
+	"stadion/marathonapi/jobs/chronos"
+	"stadion/marathonapi/jobs/workflows"
 	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )
@@ -50,7 +53,7 @@ func init() { openAPIDocument = sync.OnceValues(buildOpenAPI) }
 
 func buildOpenAPI() ([]byte, error) {
 	paths := object{}
-	for _, r := range Routes() {
+	for _, r := range slices.Concat(Routes(), dialectRoutes(chronos.Config{})) {
 		path, params := openAPIPath(r)
 		item, ok := paths[path].(object)
 		if !ok {
@@ -62,12 +65,15 @@ func buildOpenAPI() ([]byte, error) {
 	return json.MarshalIndent(object{
 		"openapi": "3.1.0",
 		"info": object{"title": "Stadion", "version": "1.11",
-			"description": "Stadion's implementation of the Marathon API. App, group and pod IDs in paths " +
-				"may contain slashes, including repeated slashes and %2F. These labels enable extensions, which are " +
-				"off by default: STADION_PLACEMENT (first, spread, binpack, random), " +
-				"STADION_ENGINE, STADION_CANARY, STADION_ROLLBACK."},
-		"paths":      paths,
-		"components": object{"schemas": schemas()},
+			"description": "Stadion's Marathon, Metronome and Chronos APIs. App, group and pod IDs in paths " +
+				"may contain slashes, including repeated slashes and %2F. A server without users needs no credentials.",
+			"license": object{"name": "Apache License 2.0", "identifier": "Apache-2.0"}},
+		"servers":  []object{{"url": "/"}},
+		"security": []object{{"password": []string{}}, {"token": []string{}}},
+		"paths":    paths,
+		"components": object{"schemas": schemas(), "securitySchemes": object{
+			"password": object{"type": "http", "scheme": "basic"},
+			"token":    object{"type": "http", "scheme": "bearer", "description": "An API token."}}},
 	}, "", " ")
 }
 
@@ -81,17 +87,38 @@ func openAPIPath(r Route) (string, []object) {
 		return "{" + name + "}"
 	})
 	for _, q := range r.Query {
-		schema := object{"type": "string"}
-		if q == "embed" || q == "event_type" || q == "status[]" {
-			schema = arrayOf(object{"type": "string"})
-		}
-		params = append(params, object{"name": q, "in": "query", "required": false, "schema": schema})
+		params = append(params, object{"name": q, "in": "query", "required": false, "schema": querySchema(q)})
 	}
 	return path, params
 }
 
+func querySchema(name string) object {
+	switch {
+	case boolParams[name], slices.Contains([]string{"all", "flat", "follow", "tty", "stopCurrentJobRuns"}, name):
+		return object{"type": "boolean"}
+	case slices.Contains([]string{paramCanary, "offset", "limit", "tail", "rows", "columns"}, name):
+		return object{"type": "integer", "minimum": 0}
+	case slices.Contains([]string{"embed", "event_type", "status[]", "command"}, name):
+		return arrayOf(stringSchema)
+	}
+	return stringSchema
+}
+
+// operationID derives a stable name from a route's method and path, such as getV2AppsByIdTasks.
+func operationID(r Route) string {
+	id := strings.ToLower(r.Method)
+	path := strings.NewReplacer("{", "by/", "*", "all").Replace(r.Pattern)
+	for word := range strings.FieldsFuncSeq(path, func(c rune) bool { return strings.ContainsRune("/}+:.-", c) }) {
+		id += strings.ToUpper(word[:1]) + word[1:]
+	}
+	return id
+}
+
 func openAPIOperation(r Route, params []object) object {
-	op := object{"summary": r.Summary, "x-section": r.Section}
+	op := object{"operationId": operationID(r), "summary": r.Summary}
+	if r.Pattern == workflows.OutputPath {
+		op["security"] = []object{} // The token in the query authenticates the task.
+	}
 	if len(params) > 0 {
 		op["parameters"] = params
 	}
@@ -104,8 +131,15 @@ func openAPIOperation(r Route, params []object) object {
 	if codes == nil {
 		codes = []int{http.StatusOK}
 	}
-	responses := object{"default": object{"description": "Error",
-		"content": object{typeJSON: object{"schema": ref("Error")}}}}
+	errorSchema := ref("Error")
+	if dialectOf(r.Pattern) != "" {
+		errorSchema = object{"type": "object", "properties": object{"message": stringSchema}}
+	}
+	responses := object{}
+	for code, description := range map[string]string{"401": "Missing or invalid credentials", "403": "Missing permission",
+		"default": "Error"} {
+		responses[code] = object{"description": description, "content": object{typeJSON: object{"schema": errorSchema}}}
+	}
 	for _, c := range codes {
 		res := object{"description": http.StatusText(c)}
 		if r.Response != nil && c != http.StatusAccepted && c != http.StatusNoContent {

@@ -20,8 +20,13 @@ import (
 // Route is one API endpoint.
 type Route struct {
 	Method, Pattern string   // {x} matches one path segment
-	Query           []string // query parameters that a write route accepts; include "dryRun" to support dry runs
+	Query           []string // query parameters that the route accepts; include "dryRun" to support dry runs
 	Handle          func(*Call) error
+
+	// The remaining fields describe the route in the OpenAPI document.
+	Summary        string
+	Body, Response string // names of schemas, such as "Job" or "[]Job"; empty if there is no JSON
+	Status         int    // the status on success; 0 means 200
 }
 
 // DryRunQuery is the Query for routes that support dry runs. Such a route must make all of its changes through
