@@ -32,7 +32,8 @@ func dialectOf(path string) core.Dialect {
 // dialectRoutes returns the routes of the job APIs. Their handlers check permissions per job.
 func dialectRoutes(cfg chronos.Config) []Route {
 	all := []Route{
-		{Method: "GET", Pattern: "/v1/metrics", Summary: "get metrics as in Metronome", Needs: needSystem, handle: (*Server).metronomeMetrics},
+		{Method: "GET", Pattern: "/v1/metrics", Summary: "get metrics as in Metronome", Needs: needSystem,
+			handle: (*Server).metronomeMetrics},
 		{Method: "GET", Pattern: types.JobEventsPath, Summary: "subscribe to job events", Needs: needAny, handle: (*Server).streamEvents},
 	}
 	for _, prefix := range append([]string{""}, chronos.Prefixes...) {

@@ -3,12 +3,14 @@ package marathonapi
 import (
 	"bytes"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/tidwall/gjson"
 )
 
 // apiSchemas compiles the schemas of the document once.
@@ -97,6 +99,24 @@ func TestOpenAPI(t *testing.T) {
 	c, err := apiSchemas()
 	if err != nil {
 		t.Fatal(err)
+	}
+	ids := map[string]bool{"": true}
+	for path, item := range gjson.Get(got.body, "paths").ForEach {
+		for method, operation := range item.ForEach {
+			id := operation.Get("operationId").Str
+			if ids[id] || operation.Get("summary").Str == "" {
+				t.Errorf("%s %s lacks a summary or a unique operation ID", method, path)
+			}
+			ids[id] = true
+		}
+	}
+	for _, match := range regexp.MustCompile(`#/components/schemas/(\w+)`).FindAllStringSubmatch(got.body, -1) {
+		if !strings.Contains(got.body, `"`+match[1]+`": {`) {
+			t.Errorf("the schema %s is not defined", match[1])
+		}
+	}
+	if kind := gjson.Get(got.body, `paths./v1/jobs.post.parameters.#(name=="dryRun").schema.type`).Str; kind != "boolean" {
+		t.Errorf("type of dryRun in POST /v1/jobs = %q, want boolean", kind)
 	}
 	for name := range schemas() {
 		if _, err := c.Compile("openapi.json#/components/schemas/" + name); err != nil {

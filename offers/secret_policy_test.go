@@ -127,3 +127,13 @@ func TestLaunchRequiresSecretsInScope(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyJobsGetTheSecretsOfTheirGroup(t *testing.T) {
+	key := core.Metronome.Key("shop.report")
+	for id, isAllowed := range map[core.PathID]bool{key.RunPath("run"): true, key.Path(): false} {
+		app := &core.App{ID: id, Secrets: map[string]core.Secret{"s": {Source: "shop/db"}}}
+		if got := testSecretPolicy().CheckLaunch(key.Path(), app, true); (got == nil) != isAllowed {
+			t.Errorf("CheckLaunch() of %s = %v, want it to be allowed: %t", id, got, isAllowed)
+		}
+	}
+}

@@ -82,7 +82,7 @@ var mayImport = map[string][]string{
 		"cmd/stadion/gateway/routing",
 		"marathonapi/definitions", "offers", "marathonapi/types", "marathonapi/specdiff", "marathonapi/schema"},
 	"marathonapi/jobs":           {"core", "core/format", "core/state", "core/explain", "offers", "marathonapi/types"},
-	"marathonapi/jobs/dialect":   ofDialects,
+	"marathonapi/jobs/dialect":   append([]string{"core/format", "marathonapi/specdiff", "marathonapi/types"}, ofDialects...),
 	"marathonapi/jobs/metronome": ofDialects,
 	"marathonapi/jobs/chronos":   append([]string{"marathonapi/notify"}, ofDialects...),
 	"marathonapi/jobs/workflows": append([]string{"marathonapi/jobs/metronome"}, ofDialects...),

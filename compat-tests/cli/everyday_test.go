@@ -31,7 +31,7 @@ func TestFollowWaitsForFirstInstanceAndKeepsLongLines(t *testing.T) {
 	s.run("stadion deploy web.json"+wait, 0)
 	s.run("stadion logs /web", 1, `No instance of /web has run yet`)
 	logs := s.start("stadion logs -f /web").await("Waiting for the first instance")
-	s.run("stadion scale /web 1", 0)
+	s.run("stadion scale /web 1"+noWait, 0)
 	if out := logs.await("finished").all.String(); !strings.Contains(out, " "+strings.Repeat("0", length)+"\n") {
 		t.Errorf("stadion logs -f printed %d lines, want one with %d digits", strings.Count(out, "\n"), length)
 	}

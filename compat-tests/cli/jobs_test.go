@@ -29,7 +29,7 @@ run: {cpus: 0.01, mem: 9999999, disk: 0, cmd: "true"}
 func TestJobs(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("jobs.yaml", threeDialects)
-	s.run("stadion deploy jobs.yaml && stadion deploy jobs.yaml", 0, `workflow/flow is created`, `after is replaced`)
+	s.run("stadion deploy jobs.yaml && stadion deploy jobs.yaml", 0, `workflow/flow is created`, `after is unchanged`)
 	s.run("stadion job run report", 2, `metronome/report or chronos/report`)
 	s.run("stadion job run metronome/report --wait && stadion logs metronome/report", 0, `Succeeded`, `^reported`)
 	s.run("stadion job run chronos/report --wait", 1, `Failed`, `\| no disk`)
@@ -95,7 +95,7 @@ func TestImportJobs(t *testing.T) {
 		`also has workflows`)
 	s.run(chronos, 1, `chronos/bad: .*soon`, `2 jobs imported`)
 	s.run(metronome+" > enabled && stadion job list | grep -c paused", 0, `^5$`)
-	s.run(metronome+" --force && stadion history on | wc -l", 0, `3 jobs imported`, `^ *2$`)
+	s.run(metronome+" --force && stadion history on -o name | wc -l", 0, `3 jobs imported`, `^ *1$`)
 	s.run("stadion show on && stadion show on -o yaml", 0, `^20240229020000aB3dE +Succeeded .* 9 s`, `successCount: 41`)
 	s.run("xargs stadion job resume < enabled && "+metronome+" --force && stadion job list", 0, `2 skipped`,
 		`/on +Succeeded +■ +in `, `/off .*paused`, `/child +- +- `)

@@ -7,14 +7,9 @@ func TestDeployReportsOnlyWhatItChecked(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("bad.json", `{"id":"/web","cmd":"sleep 2; exit 1","cpus":0.01,"mem":16,"backoffSeconds":250}`)
 	s.write("good.json", app("/web", ""))
-	// On a slow machine the brief watch may end first. The command must then not claim success.
-	const failsOrIsUnfinished = `stadion deploy bad.json 2>&1; echo "exit $?"`
-	const noSuccess = `(?s)exited with code 1.*exit 1|Not finished after.*Follow it`
-	s.run(failsOrIsUnfinished, 0, noSuccess, `!Done`)
-	s.run("stadion deploy good.json --force", 0,
-		`1 instance of /web running for 5 s \(no health check\)|Not finished after`)
-	s.until("stadion list", `Running`)
-	s.run(failsOrIsUnfinished, 0, noSuccess, `!Done`)
+	s.run("stadion deploy bad.json --steady 1m", 1, `exited with code 1`, `!Done`)
+	s.run("stadion deploy good.json --force --steady 1s", 0, `1 instance of /web running for 1 s \(no health check\)`)
+	s.run("stadion deploy bad.json --steady 1m", 1, `exited with code 1`, `!Done`)
 }
 
 // The server undoes a release that crashes after its start, even if the command that requested the rollback has exited.

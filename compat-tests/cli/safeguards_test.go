@@ -14,11 +14,11 @@ func TestPromoteRequiresReadyCanaries(t *testing.T) {
 	s.run("stadion deployment promote web", 2, `Did you mean /shop/web\?`, `stadion deployment promote /shop/web$`)
 	s.run("stadion deployment promote /shop/web", 1, `not ready`, `promote /shop/web --force$`, `!is promoted`)
 	s.until("stadion logs /shop/web --stream stdout", `(?s)The stdout log of \w+ is empty.*stadion task exec`)
-	s.run("stadion deployment promote /shop/web --force", 0, `is promoted`)
+	s.run("stadion deployment promote /shop/web --force"+noWait, 0, `is promoted`)
 }
 
-// U-31: without --wait, a command fails if more time will not help, but tolerates a slow start.
-func TestBriefWatchFailsHopelessChanges(t *testing.T) {
+// U-31: without --wait, a command fails if more time will not help. An unfinished change is never a success.
+func TestDefaultWaitFailsHopelessChanges(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("nowhere.json", app("/nowhere", nowhere))
 	s.write("slow.json", app("/slow", failingCheck+`300}]`))
@@ -26,15 +26,13 @@ func TestBriefWatchFailsHopelessChanges(t *testing.T) {
 	s.write("web.json", app("/web", ""))
 	s.run("stadion deploy web.json"+wait+" && stadion deploy sick.json"+noWait, 0)
 	s.until("stadion list /sick", `Unhealthy`)
-	misfit, slow := s.start("stadion deploy nowhere.json"), s.start("stadion deploy slow.json")
+	misfit, slow := s.start("stadion deploy nowhere.json"), s.start("stadion deploy slow.json --timeout 9s")
 	sick, large := s.start("stadion deploy sick.json"), s.start("stadion set /web mem=99999999")
 	misfit.expectExit(1, `^error: /nowhere fits no agent`)
-	slow.expectExit(0, `Not finished`, `may still fail`, `!Done`)
+	slow.expectExit(3, `The operation continues`, `!Done`)
 	sick.expectExit(1, `/sick is unhealthy after its grace period`)
 	large.expectExit(1, `^error: /web fits no agent`, `Roll back to v1`)
-	restart := s.start("stadion restart /slow --force")
-	s.run("stadion rollback /web v1", 0, `^Done after|^Not finished`)
-	restart.expectExit(0, `^Not finished`)
+	s.run("stadion rollback /web v1", 0, `Done after`)
 }
 
 func TestWaitDoesNotJudgeLaterVersion(t *testing.T) {
@@ -60,7 +58,7 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 	s.write("bad.json", `{"id": "nightly_report", "cmd": "date", "run": {"mem": 32}}`)
 	s.run("stadion deploy bad.json", 2, `^error: bad.json: job nightly_report: `, `lowercase letters`,
 		`^  .*the field "cpus" is required`, `unknown fields are not allowed: 'cmd'`, `!metronome/`, `!a-z`)
-	s.run("stadion init --job report | stadion deploy - && stadion job run report", 0,
+	s.run("stadion init --job report | stadion deploy - && stadion job run report"+noWait, 0,
 		`stadion show metronome/report \w+ `)
 	s.run("stadion job schedule report never", 2, `/docs/jobs#change-the-schedule$`)
 	s.run("stadion backup b.tgz && head -c 100 b.tgz > cut.tgz && stadion restore cut.tgz --yes", 2, `/docs/backup$`)

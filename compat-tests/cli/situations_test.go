@@ -57,7 +57,7 @@ var situations = map[string]func(*follower){
 		f.run("stadion set deaf mem=17", 5, `connection refused`, `cannot finish while its health check fails`,
 			`^Override it: stadion set deaf mem=17 --force +Wait for`)
 		f.run("stadion deployment show deaf", 0, `connection refused`)
-		f.follow("stadion why /deaf", "Edit health check")
+		f.follow("stadion why /deaf", "Edit health check", "--edit", "--edit"+noWait)
 		f.follow("stadion list /deaf", "Roll back to v1")
 		f.awaitRunning("/deaf", "v4")
 	},
@@ -121,13 +121,13 @@ var situations = map[string]func(*follower){
 		f.follow("stadion logs /locked/a", "Find out why")
 		f.follow("stadion why /locked/a", "Edit placement")
 		f.deploy(noWait+" --force", app("/locked/a", nowhere), app("/locked/b", dependent+`,"instances":2`))
-		f.follow("stadion scale /locked/a 0", "Override it")
+		f.follow("stadion scale /locked/a 0"+noWait, "Override it")
 	},
 	"task that ignores SIGTERM": func(f *follower) {
 		f.deploy(wait, `{"id":"/stubborn","cmd":"trap '' TERM; echo up; sleep 1000","cpus":0.01,"mem":16,
 			"taskKillGracePeriodSeconds":20}`)
 		f.until("stadion logs /stubborn", `^up`)
-		f.run("stadion scale /stubborn 0", 0)
+		f.run("stadion scale /stubborn 0"+noWait, 0)
 		f.follow("stadion why /stubborn", "Kill now")
 	},
 	"deleted app": func(f *follower) {
@@ -173,7 +173,7 @@ var situations = map[string]func(*follower){
 		f.follow("stadion logs metronome/report", "Run it now")
 		f.follow("stadion job run chronos/report --wait", "Show the logs")
 		f.follow("stadion job schedule chronos/report none", "Pause the job instead")
-		f.run("stadion job run huge", 0)
+		f.run("stadion job run huge"+noWait, 0)
 		f.follow("stadion logs huge", "Find out why")
 		old := startChronos(f.T, "", `{"name":"imported","schedule":"R/2099-01-01T00:00:00Z/P1D"}`).url
 		f.follow("stadion job import --from http://127.0.0.1:1", "try again", "URL", old)
@@ -216,7 +216,9 @@ var situations = map[string]func(*follower){
 		f.follow("stadion volume delete nothing", "List all volumes")
 	},
 	"Marathon server": func(f *follower) {
-		f.useServer(startMarathonOnlyProxy(f.T, f.url))
+		marathon := httptest.NewServer(http.NotFoundHandler())
+		defer marathon.Close()
+		f.useServer(marathon.URL)
 		f.follow("stadion agent list", "Migrate")
 	},
 	"lost agent and master": func(f *follower) {
@@ -229,14 +231,14 @@ var situations = map[string]func(*follower){
 			"--etcd_lease_ttl", "60").Ready())
 		f.deploy(wait, app("/lost", `,"unreachableStrategy":{"inactiveAfterSeconds":600,"expungeAfterSeconds":600}`))
 		f.write("job.yaml", "id: busy\nrun: {cpus: 0.01, mem: 32, disk: 0, cmd: sleep 1000}")
-		f.run("stadion deploy job.yaml && stadion job run busy", 0)
+		f.run("stadion deploy job.yaml && stadion job run busy"+noWait, 0)
 		draining := f.start("stadion agent drain 127.0.0.1 -y --wait")
 		f.until("stadion agent list", `Draining`)
 		f.run("stadion agent drain 127.0.0.1 --end", 0)
 		f.write("screen", draining.expectExit(1).screen())
 		f.follow("cat screen", "Show the agent")
 		harness.NewAPI(f.T, "http://127.0.0.1:"+faultsPort).Must("POST", "/lose_agent?host=127.0.0.1", nil, 200)
-		f.follow("stadion why /lost", "Replace now")
+		f.follow("stadion why /lost", "Replace now", "--wipe", "--wipe"+noWait)
 		f.follow("stadion agent list nowhere", "Check the cluster")
 		mesos.Kill()
 		f.run(f.suggestion("stadion why /lost", "Show cluster"), 1) // The lost master is a problem.

@@ -47,9 +47,6 @@ func TestFirstApp(t *testing.T) {
 	began := time.Now()
 	p := s.start("stadion init | stadion deploy -").expectExit(0)
 	address := strings.TrimSpace(p.stdout.String())
-	if _, next, slow := strings.Cut(p.all.String(), "Follow it: "); slow && time.Since(began) >= 8*time.Second {
-		address = s.run(next, 0)
-	}
 	res, err := http.Get(address)
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +87,7 @@ func TestTenTasks(t *testing.T) {
 	s.env = append(s.env, "STADION_URL=")
 	s.run("echo s3cret | stadion login -u ben "+url+" && stadion login "+staging.URL, 0, `is now staging`)
 	s.write("web.json", app("/shop/web", `,"env":{"DB_PASSWORD":"other"}`))
-	s.run("stadion deploy web.json", 0, `^staging: `)
+	s.run("stadion deploy web.json"+noWait, 0, `^staging: `)
 	s.run("stadion show /shop@staging --diff /shop@production", 1, `/shop/checkout is only in /shop@production`,
 		`instances +1 → 3`, `DB_PASSWORD +\(hidden\)`, `!port`)
 	s.run("stadion show /shop@staging --diff /shop", 0)
@@ -138,7 +135,7 @@ func TestFiles(t *testing.T) {
 			many.WriteString(app(fmt.Sprintf("/many/%d/%d", part, n), `,"instances":0`))
 		}
 		s.write("many", many.String())
-		s.run("stadion deploy many", 0)
+		s.run("stadion deploy many"+noWait, 0)
 	}
 	s.run("stadion list many -o name | sort -u | wc -l", 0, `^ *1001$`)
 }

@@ -20,7 +20,7 @@ func TestWarningsAboutMistakes(t *testing.T) {
 	}
 	s.run("stadion validate web.yaml --offline --strict", 2, typo, `Found 1 warning`)
 	s.run("stadion validate web.yaml db.json && stadion list", 0, typo, dependency, `no apps yet`)
-	s.run("stadion deploy web.yaml db.json", 0, typo, dependency)
+	s.run("stadion deploy web.yaml db.json"+wait, 0, typo, dependency)
 	s.run("stadion validate web.yaml --strict", 2, dependency, `Found 2 warnings`)
 	s.run(`stadion cluster api '/v2/groups/shop?embed=group.apps&embed=group.apps.tasks&embed=group.apps.counts&`+
 		`embed=group.apps.taskStats&embed=group.apps.deployments' | stadion validate - --strict`, 2, `Found 1 warning`)
@@ -56,7 +56,7 @@ func TestJobFiles(t *testing.T) {
 		`child.yaml:3: child depends on the job reports.daily, which does not`)
 	s.run("stadion deploy job.json child.yaml && stadion show child --definition", 0, `"disk": 0`)
 	s.run("stadion cluster api '/v1/jobs/child?embed=history,activeRuns' | stadion deploy - --strict", 0,
-		`child is replaced`)
+		`child is unchanged`)
 	s.run("stadion list report", 0, `matches 1 job: stadion job list report`)
 	s.run("stadion show /reports/daily", 2, `stadion show reports.daily`)
 	s.run("stadion logs reports.daily", 1, `reports.daily has not run yet`)

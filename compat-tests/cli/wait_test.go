@@ -104,13 +104,13 @@ func TestExitCodes(t *testing.T) {
 	s.run("stadion scale /shop/a 3x", 5, `ben is deploying /shop \(0 of 2 ready\). Nothing was changed.`,
 		`Override it: stadion scale /shop/a 3x --force$`)
 	s.run("stadion deployment pause /shop/a && stadion deployment show /shop/a", 0, `Paused by ben`)
-	s.run("stadion deployment resume /shop/a && stadion deployment list a", 0, `/shop `, `!Paused`)
-	for _, end := range [][2]string{{"scale /shop/a 3x --force", "replaced"},
-		{"rollback $(stadion deployment list -o name)", "rolled back"}, {"deployment stop /shop/a", "stopped"}} {
+	s.run("stadion deployment resume /shop/a --wait=false && stadion deployment list a", 0, `/shop `, `!Paused`)
+	for _, end := range [][2]string{{"scale /shop/a 3x --force" + noWait, "replaced"},
+		{"rollback $(stadion deployment list -o name)" + noWait, "rolled back"}, {"deployment stop /shop/a", "stopped"}} {
 		waiting := s.start("stadion deployment wait /shop/a").await(" 0 of ")
 		s.run("stadion "+end[0], 0)
 		waiting.expectExit(1, "did not complete: ben "+end[1])
-		s.run("stadion scale /shop/a +1 --force", 0)
+		s.run("stadion scale /shop/a +1 --force"+noWait, 0)
 	}
 	s.terminal("exec stadion deployment wait /shop/a").await("Ctrl-C to stop").press(ctrlC).expectExit(130, `Follow it`)
 	s.run("stadion deployment list -o json", 0, `"running": 1`)
@@ -120,7 +120,7 @@ func TestExitCodes(t *testing.T) {
 	s.run("stadion list --server http://ben:s3cret@127.0.0.1:1", 6, `stadion dev`)
 
 	s.write("c.json", app("/c", `,"instances":3,"labels":{"STADION_CANARY":"1"}`))
-	s.run("stadion deploy c.json"+wait+" && stadion restart /c", 0)
+	s.run("stadion deploy c.json"+wait+" && stadion restart /c"+noWait, 0)
 	s.until("stadion why c", `stadion deployment promote`)
 	s.run("stadion deployment promote /c"+wait, 0, `3 instances of /c running`)
 }
@@ -178,7 +178,7 @@ func TestLeaderDies(t *testing.T) {
 	s.run("stadion deploy ."+wait+" && stadion delete /old -y --wait", 0)
 	waiting := s.start("stadion restart /web --wait=false && stadion deployment wait /web --steady 0s").await("1 of 2 new instances ready")
 	leader.Kill()
-	s.until("stadion deployment promote /web", `is promoted`)
+	s.until("stadion deployment promote /web"+noWait, `is promoted`)
 	waiting.expectExit(0, `2 instances of /web running`)
 	s.until("stadion task list web --ended", `Ended`)
 

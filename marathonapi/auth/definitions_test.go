@@ -161,3 +161,25 @@ func TestStoredDefinitionsCanBeScaledButNotChanged(t *testing.T) {
 		}
 	}
 }
+
+// A job must not give a user a secret that the user could not put into an app.
+func TestSecretsOfAJobsGroup(t *testing.T) {
+	rules, err := ReadRules(writeTempFile(t, "alice * /shop\nbatch * /jobs\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for source, users := range map[string]string{"shop/db": "alice", "file:shop@db": "alice", "vault:/shop/db@key": "alice",
+		"kubernetes:shop.db/key": "alice", "shop-db/key": "alice", "/jobs/db": "batch", "shared": "alice batch", "/bank/db": ""} {
+		job := &core.Job{Key: "metronome/shop.report", Task: &core.JobTask{Secrets: map[string]core.Secret{"s": {Source: source}}}}
+		for _, user := range []string{"alice", "batch"} {
+			actor := rules.ActorFor(user)
+			want := strings.Contains(users, user)
+			if err := actor.CheckJob(nil, job, nil); (err == nil) != want {
+				t.Errorf("CheckJob() for %s with %s = %v, want it to be allowed: %t", user, source, err, want)
+			}
+			if err := actor.CheckJobCommand(Exec, job.Key.Path(), job.Apps()[0]); users != "" && (err == nil) != want {
+				t.Errorf("CheckJobCommand() for %s with %s = %v, want it to be allowed: %t", user, source, err, want)
+			}
+		}
+	}
+}

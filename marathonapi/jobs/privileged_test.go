@@ -41,3 +41,20 @@ func TestPrivilegedJobsNeedThePermission(t *testing.T) {
 	r.must(403, "PUT /scheduler/job/shop.c?arguments=$(id)", "")
 	r.must(204, "PUT /scheduler/job/shop.c", "")
 }
+
+func TestJobsBelongToTheirGroup(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "permissions")
+	r := newRig(t)
+	r.check(os.WriteFile(file, []byte("alice view,create,update /shop\n"), 0o600))
+	rules, err := auth.ReadRules(file)
+	r.check(err)
+	r.actor = rules.ActorFor("alice")
+	const run = `"run":{"cpus":0.1,"mem":32,"disk":0,"cmd":"true"}}`
+	r.must(201, "POST /v1/jobs", `{"id":"shop.report",`+run)
+	r.must(201, "POST /v1/jobs/shop.report/runs", "")
+	r.expectContains(r.must(200, "GET /v2/jobs", ""), "shop.report")
+	r.expectContains(r.must(403, "POST /v1/jobs", `{"id":"bank.report",`+run), `\"create\" on /bank/report`)
+	r.expectContains(r.must(403, "DELETE /v1/jobs/shop.report", ""), `\"delete\" on /shop/report`)
+	r.expectContains(r.must(403, "POST /v2/apps", `{"id":"/jobs/shop/app","cmd":"true"}`), `\"create\"`)
+	r.expectContains(r.must(403, "GET /config", ""), `\"system\" on the server`)
+}

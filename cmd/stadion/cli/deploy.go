@@ -128,6 +128,9 @@ func (c *invocation) planJob(d document, pending map[string]bool) (plannedJob, e
 	if err != nil && !isKind(err, core.Forbidden) { // The dry run names the permission that saving needs.
 		return plannedJob{}, err
 	}
+	if err := c.warnAboutParents(d, pending); err != nil && !isKind(err, core.Forbidden) {
+		return plannedJob{}, err
+	}
 	r := request{body: jobfile.Complete(d.definition), query: "dryRun=true&embed=plan"}
 	r.method, r.path = jobfile.SaveRequest(d.definition, old != nil)
 	hasPendingParent := slices.ContainsFunc(jobfile.Parents(d.definition), func(k core.JobKey) bool { return pending[string(k)] })
@@ -139,9 +142,6 @@ func (c *invocation) planJob(d document, pending map[string]bool) (plannedJob, e
 	err = json.Unmarshal(res.Body, &p)
 	for _, w := range p.Plan.Warnings {
 		c.warn(d.file, 0, w.Message)
-	}
-	if err == nil && hasPendingParent {
-		err = c.warnAboutParents(d, pending)
 	}
 	return plannedJob{d, old != nil, p.Plan.Differences}, err
 }

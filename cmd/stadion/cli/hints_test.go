@@ -40,8 +40,8 @@ func TestBlockedChangeRecommendsForceIfHealthCheckFails(t *testing.T) {
 func TestDeploymentCommandsAcceptIDWithoutSlash(t *testing.T) {
 	serveByPath(t, map[string]string{"/v2/status/apps/web": webStatus, "/v2/deployments/d1/promote": `{}`,
 		"/v2/status/deployments/d1": `{"id": "d1", "title": "/web"}`})
-	expectOutput(t, "", "deployment promote web", 0, "deployment d1 of /web is promoted")
-	expectOutput(t, "", "deployment promote d1", 0, "deployment d1 of /web is promoted")
+	expectOutput(t, "", "deployment promote web --wait=false", 0, "deployment d1 of /web is promoted")
+	expectOutput(t, "", "deployment promote d1 --wait=false", 0, "deployment d1 of /web is promoted")
 	expectOutput(t, "", "promote web", exitUsage, "Did you mean stadion deployment promote?")
 }
 

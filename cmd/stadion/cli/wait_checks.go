@@ -53,7 +53,7 @@ func (w *changeWatcher) hasTasksToKill(id core.PathID) (bool, error) {
 }
 
 // checkUnfinished returns an error if an unfinished change is unlikely to succeed with more time. This is the case if
-// an instance fits on no agent or is still unhealthy after its grace period.
+// an instance does not fit or is still unhealthy after its grace period.
 func (w *changeWatcher) checkUnfinished() error {
 	for _, id := range w.ids() {
 		s := w.specs[id]
@@ -62,7 +62,7 @@ func (w *changeWatcher) checkUnfinished() error {
 		}
 		problem := ""
 		isMisfit := func(warning types.Warning) bool { return warning.ID == id && warning.Unplaced > 0 }
-		if n := slices.IndexFunc(w.planWarnings, isMisfit); n >= 0 && s.Tally.Waiting > 0 {
+		if n := slices.IndexFunc(w.planWarnings, isMisfit); n >= 0 && s.Tally.Waiting > 0 && s.Status.NeedsAttention() {
 			problem = w.planWarnings[n].Message + "."
 		} else if w.isUnhealthyAfterGracePeriod(s.StatusDetail) {
 			problem = joinWords(string(id)+" is unhealthy after its grace period.", s.Sentence)

@@ -170,3 +170,13 @@ func TestTablesAreValid(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownVariablesNameTheNearestFlag(t *testing.T) {
+	v := newValues(Server)
+	for key, isUnknown := range map[string]bool{"MARATHON_HTTP_PROT": true, "STADION_HTTP_PORT": true, "MARATHON_HTTP_PORT": false,
+		"MARATHON_URL": false, "MARATHON_APP_ID": false, "HTTP_PORT": false} {
+		if got := v.VariableWarning(key); isUnknown && !strings.Contains(got, `"MARATHON_HTTP_PORT"?`) || !isUnknown && got != "" {
+			t.Errorf("VariableWarning(%s) = %q, want a suggestion: %t", key, got, isUnknown)
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestDirectoriesAreReadCompletely(t *testing.T) {
+	isolateConfig(t)
+	t.Chdir(t.TempDir())
+	err := errors.Join(os.MkdirAll("apps/a", 0o700), os.Mkdir("other", 0o700), os.Symlink("../other", "apps/link"),
+		os.Symlink("..", "apps/a/loop"))
+	for file, id := range map[string]string{"apps/a/x.JSON": "x", "other/y.yml": "y", "apps/z.jsn": "z", "copy.json": "x"} {
+		err = errors.Join(err, os.WriteFile(file, []byte(`{"cmd": "run", "id": "`+id+`"}`), 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"/x is valid", "/y is valid", "nor YAML: apps/z.jsn."} {
+		expectOutput(t, "", "validate --offline --strict apps apps/a", 0, want)
+	}
+	expectOutput(t, "", "deploy apps copy.json", exitUsage, "/x is defined in both")
+}
+
+func TestIgnoredInputCausesAWarning(t *testing.T) {
+	isolateConfig(t)
+	const validate = "validate --offline --strict -"
+	for fields, want := range map[string]string{
+		`"labels": {"STADION_ROLBACK": "true"}`:                       `did you mean "STADION_ROLLBACK"`,
+		`"labels": {"stadoin_canary": "1"}`:                           `did you mean "STADION_CANARY"`,
+		`"labels": {"STADION_KILL_DELAY": "1"}`:                       `did you mean "STADION_KILL_DELAY_SECONDS"`,
+		`"labels": {"STADION_JOB_CATCH_UP": "all"}`:                   `no effect on this app`,
+		`"portDefinitions": [{"labels": {"STADION_MAX_BODY": "1m"}}]`: `top-level labels`,
+		`"env": {"STADION_CANARY": "1"}`:                              `no effect as a variable`,
+		`"env": {"A": "$STADION_BOUND_HST"}`:                          `did you mean "STADION_BOUND_HOST"`,
+		`"mem": 64, "mem": 32`:                                        `"mem" is repeated`,
+	} {
+		expectOutput(t, `{"id": "a", "cmd": "run", `+fields+`}`, validate, exitUsage, want)
+	}
+	const valid = `{"id": "a", "cmd": "run $STADION_BOUND_PORT1", "labels": {"STATION_NAME": "a", "STADION_CANARY": "1"}}`
+	t.Setenv("STADION_TOKN", "a")
+	expectOutput(t, valid, validate, 0, `did you mean "STADION_TOKEN"`)
+	t.Setenv("STADION_CONFIG", filepath.Join(t.TempDir(), "config"))
+	if err := os.WriteFile(configFile(), []byte("contexts: {a: {cafile: x}}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expectOutput(t, valid, validate, 0, `did you mean "caFile"`)
+}
