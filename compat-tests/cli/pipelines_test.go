@@ -35,7 +35,9 @@ func TestDirectoryWithAppsAndJobs(t *testing.T) {
 
 func TestDryRunCountsInstancesThatDoNotFit(t *testing.T) {
 	s, _ := startServerAndShell(t, "--simulated", "--agents", "2", "--resources", "cpus:4;mem:1000;ports:[31000-31099]")
-	sized := func(id, more string) string { return `{"id":"` + id + `","cmd":"x","cpus":0.1,"mem":400,` + more + `}` }
+	sized := func(id, more string) string {
+		return `{"id":"` + id + `","cmd":"run","cpus":0.1,"mem":400,` + more + `}`
+	}
 	for definitions, want := range map[string]string{
 		sized("a", `"instances":7`):                                                        `/a: 3 of 7 instances would not fit`,
 		sized("a", `"instances":3,"constraints":[["hostname","UNIQUE"]]`):                  `/a: 1 of 3 `,
@@ -50,5 +52,5 @@ func TestDryRunCountsInstancesThatDoNotFit(t *testing.T) {
 	s.run("stadion deploy a.json --strict"+wait, 0)
 	s.until("stadion deploy b.json --dry-run 2>&1", `/b: 1 of 2 `)
 	s.run("stadion scale /a 6 --dry-run", 0, `/a: 2 of 6 `)
-	s.run("stadion deploy a.json --dry-run && stadion set /a cmd=y instances=4 --dry-run", 0, `!warning`)
+	s.run("stadion deploy a.json --dry-run && stadion set /a cmd=other instances=4 --dry-run", 0, `!warning`)
 }

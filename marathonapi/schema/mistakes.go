@@ -112,7 +112,8 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 	if f.Ref != "" {
 		f, outer = Of(f.Ref), nil
 	}
-	if pods, _ := value.([]any); f.Name == "pods" && len(pods) > 0 {
+	// In a response, each element of pods is a status with the field spec.
+	if pods, _ := value.([]any); f.Name == "pods" && len(pods) > 0 && valueAt(pods[0], "spec") == nil {
 		m.warnAboutValue(namesOf(path), "the pods of a group are ignored; deploy each pod as a separate definition")
 	}
 	if f.ReadOnly || len(path) > 4*core.MaxPathDepth {

@@ -86,7 +86,7 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 	case !o.wait:
 		return nil
 	case app == "" || len(waiting) == 0 && !hasLaterCanaries:
-		return c.awaitDeployment(o.waitOptions, d.ID)
+		return c.awaitDeployment(o.waitOptions, d.ID, true)
 	}
 	w := c.newWatcher(&changeOptions{waitOptions: o.waitOptions}, change{ids: []core.PathID{app}}, &preview{})
 	w.deployment = d.ID

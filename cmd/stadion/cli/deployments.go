@@ -149,11 +149,12 @@ func (o *waitForDeploymentOptions) addFlags(f *pflag.FlagSet) {
 }
 
 func (c *invocation) waitForDeployment(o *waitForDeploymentOptions, args []string) error {
-	return c.awaitDeployment(o.waitOptions, args[0])
+	return c.awaitDeployment(o.waitOptions, args[0], false)
 }
 
-// awaitDeployment waits until a deployment has finished and its instances are steady.
-func (c *invocation) awaitDeployment(wait waitOptions, ref string) error {
+// awaitDeployment waits until a deployment has finished and its instances are steady. If stopsAtCanaries is set, it also
+// returns when canaries are ready to promote.
+func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanaries bool) error {
 	o := &changeOptions{waitOptions: wait}
 	c.log.timestamps = !c.log.ansi
 	name := c.addLeadingSlash(ref)
@@ -176,6 +177,7 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string) error {
 	}
 	w := c.newWatcher(o, change{}, &preview{})
 	w.title, w.deployment = string(d.Title), d.ID
+	w.stopsAtCanaries = stopsAtCanaries
 	w.watchSteps(d)
 	return w.await()
 }
@@ -188,7 +190,7 @@ func (c *invocation) controlDeployment(o waitOptions, d *types.DeploymentStatus,
 	}
 	c.log.printLine("%s: deployment %s of %s is %sd.", c.clusterName(), shortID(d.ID), d.Title, action)
 	if o.wait {
-		return c.awaitDeployment(o, d.ID)
+		return c.awaitDeployment(o, d.ID, true)
 	}
 	return nil
 }

@@ -39,6 +39,7 @@ func TestIgnoredInputCausesAWarning(t *testing.T) {
 	} {
 		expectOutput(t, `{"id": "a", "cmd": "run", `+fields+`}`, validate, exitUsage, want)
 	}
+	expectOutput(t, `{"id": "g", "apps": [], "pods": [{"id": "p"}]}`, validate, exitUsage, "pods of a group are ignored")
 	const valid = `{"id": "a", "cmd": "run $STADION_BOUND_PORT1", "labels": {"STATION_NAME": "a", "STADION_CANARY": "1"}}`
 	t.Setenv("STADION_TOKN", "a")
 	expectOutput(t, valid, validate, 0, `did you mean "STADION_TOKEN"`)

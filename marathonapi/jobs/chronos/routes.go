@@ -63,7 +63,8 @@ func Routes(cfg Config) (all []dialect.Route) {
 			{Method: "GET", Pattern: p + "/graph/csv", Handle: graphCSV, Summary: "get the dependency graph as CSV"},
 		}...)
 	}
-	return append(all, dialect.Route{Method: "DELETE", Pattern: "/scheduler/task/all", Handle: purgeQueue})
+	return append(all, dialect.Route{Method: "DELETE", Pattern: "/scheduler/task/all", Handle: purgeQueue,
+		Summary: "stop all waiting runs", Status: 204})
 }
 
 type object = map[string]any
