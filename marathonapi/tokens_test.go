@@ -15,15 +15,16 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// The names of the subtests in which testActor uses API tokens.
+// The names of the subtests in which testActor uses API tokens or sessions.
 const (
 	limitedByOwner = "LimitedByOwner"
 	limitedByToken = "LimitedByToken"
+	withSession    = "WithSession"
 )
 
 // testActor returns an actor with the permissions of a user. It is a password user, except below the subtest
 // limitedByOwner, where it is the user's token for all permissions, and below limitedByToken, where it is the
-// administrator's token for the user's permissions. Below withIDToken, it is a user of an identity provider.
+// administrator's token for the user's permissions. Below withSession, it is a user of an identity provider.
 func testActor(t *testing.T, rules *auth.Rules, user string) *auth.Actor {
 	withToken := func(owner string, permissions []string) *auth.Actor {
 		a := rules.ActorOf(auth.Identity{Name: owner, Method: auth.MethodAPIToken,
@@ -32,8 +33,8 @@ func testActor(t *testing.T, rules *auth.Rules, user string) *auth.Actor {
 		return a
 	}
 	switch {
-	case strings.Contains(t.Name(), withIDToken):
-		return rules.ActorOf(idTokenIdentity(t, user))
+	case strings.Contains(t.Name(), withSession):
+		return rules.ActorOf(auth.Identity{Name: user, Method: auth.MethodSession, Account: state.AccountExternal})
 	case strings.Contains(t.Name(), limitedByOwner):
 		return withToken(user, []string{"* /"})
 	case strings.Contains(t.Name(), limitedByToken):
@@ -52,11 +53,12 @@ func permissionTests() map[string]func(*testing.T) {
 	}
 }
 
-// TestPermissionsWithAPITokens repeats the permission tests with API tokens (S5).
+// TestPermissionsWithAPITokens repeats the permission tests with API tokens and sessions (S5).
 func TestPermissionsWithAPITokens(t *testing.T) {
 	for name, test := range permissionTests() {
 		t.Run(limitedByOwner+" "+name, test)
 		t.Run(limitedByToken+" "+name, test)
+		t.Run(withSession+" "+name, test)
 	}
 }
 

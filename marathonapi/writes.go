@@ -199,9 +199,13 @@ func (r *request) respondDeployment(status int, res machine.UpdateResult) error 
 	return r.respond(status, deploymentResult{res.Version, res.Deployment})
 }
 
-// setLocation sets the Location header to id, resolved against the server's base URL.
+// setLocation sets the Location header to id, resolved against the URL of the listener that received the request.
 func (s *Server) setLocation(r *request, id string) {
-	r.Response().Header().Set("Location", s.cfg.Scheme+"://"+r.Request().Host+id)
+	scheme := s.cfg.Scheme
+	if r.Request().TLS != nil {
+		scheme = "https"
+	}
+	r.Response().Header().Set("Location", scheme+"://"+r.Request().Host+id)
 }
 
 // createdApp is the response to POST /v2/apps. As in Marathon, it contains the app as the client sent it, without

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,6 +19,8 @@ type IdentityProvider struct {
 	*mockoidc.MockOIDC
 	SecretFile string
 	IsDown     atomic.Bool // makes the provider respond with 503 and the text "maintenance"
+	// RejectedScope holds the name of a scope for which a login fails with invalid_scope, as in Keycloak.
+	RejectedScope atomic.Value
 }
 
 // StartIdentityProvider runs mockoidc until the test finishes.
@@ -32,6 +35,11 @@ func StartIdentityProvider(t testing.TB) *IdentityProvider {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if p.IsDown.Load() {
 				http.Error(w, "maintenance", http.StatusServiceUnavailable)
+				return
+			}
+			query := r.URL.Query()
+			if scope, isSet := p.RejectedScope.Load().(string); isSet && strings.Contains(query.Get("scope"), scope) {
+				http.Redirect(w, r, query.Get("redirect_uri")+"?error=invalid_scope&state="+query.Get("state"), http.StatusFound)
 				return
 			}
 			mu.Lock()

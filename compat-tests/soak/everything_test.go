@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"flag"
@@ -9,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +23,7 @@ import (
 	"time"
 
 	"github.com/oauth2-proxy/mockoidc"
+	"golang.org/x/oauth2"
 
 	"stadion/compat-tests/harness"
 	"stadion/marathonapi/types"
@@ -76,7 +79,7 @@ func TestEverything(t *testing.T) {
 	gateway := in.startGateway()
 	steadyTasks := in.taskIDs("/steady/")
 
-	in.run(in.killLeader, in.loseNode, in.recordChanges, in.killTargets, in.useIDTokens,
+	in.run(in.killLeader, in.loseNode, in.recordChanges, in.killTargets, in.useSessions,
 		func(ctx context.Context) { in.sendTraffic(ctx, gateway) })
 
 	in.verifyJobs()
@@ -259,14 +262,13 @@ func (in *installation) sendTraffic(ctx context.Context, gateway string) {
 	}
 }
 
-// useIDTokens reads the views of the optional features as a user of the identity provider.
-func (in *installation) useIDTokens(ctx context.Context) {
+// useSessions reads the views of the optional features as a user of the identity provider.
+func (in *installation) useSessions(ctx context.Context) {
 	paths := []string{"/v2/alerts", "/v2/autoscalers", "/v2/usage/steady/web-mesos?embed=history", "/v2/status/apps?embed=usage"}
 	succeeded := map[string]bool{}
 	var lastErr error
 	in.every(ctx, time.Second, func(n int) {
-		session := &mockoidc.Session{Scopes: []string{"openid", "email", "groups"}, User: mockoidc.DefaultUser()}
-		token, err := session.IDToken(in.provider.Config(), in.provider.Keypair, time.Now())
+		token, err := in.logIn(ctx)
 		if path := paths[n%len(paths)]; err == nil {
 			err = request(in.Nodes[0].URL+path, "Authorization", "Bearer "+token)
 			succeeded[path] = succeeded[path] || err == nil
@@ -277,9 +279,38 @@ func (in *installation) useIDTokens(ctx context.Context) {
 	})
 	for _, path := range paths {
 		if !succeeded[path] {
-			in.Errorf("GET %s with an ID token never succeeded; the last error was: %v", path, lastErr)
+			in.Errorf("GET %s with a session never succeeded; the last error was: %v", path, lastErr)
 		}
 	}
+}
+
+// logIn runs the loopback login of the command line and returns the session.
+func (in *installation) logIn(ctx context.Context) (string, error) {
+	post := func(path string, body, result any) error {
+		encoded, _ := json.Marshal(body) // Plain values cannot fail.
+		response, err := http.Post(in.Nodes[0].URL+path, "application/json", bytes.NewReader(encoded))
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		return json.NewDecoder(response.Body).Decode(result)
+	}
+	verifier := oauth2.GenerateVerifier()
+	var login types.LoopbackLogin
+	start := types.LoopbackRequest{Port: 1, State: "state", CodeChallenge: oauth2.S256ChallengeFromVerifier(verifier)}
+	err := post(types.LoopbackLoginPath, start, &login)
+	if err != nil || login.AuthorizationURL == "" {
+		return "", err
+	}
+	redirect := httptest.NewRecorder()
+	in.provider.Authorize(redirect, httptest.NewRequestWithContext(ctx, http.MethodGet, login.AuthorizationURL, nil))
+	callback, err := url.Parse(redirect.Header().Get("Location"))
+	if err != nil {
+		return "", err
+	}
+	var result types.LoginResult
+	err = post(types.SessionPath, types.SessionRequest{Code: callback.Query().Get("code"), CodeVerifier: verifier, Port: 1}, &result)
+	return result.Token, err
 }
 
 // killLeader kills the current leader with SIGKILL.

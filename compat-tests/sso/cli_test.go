@@ -76,7 +76,6 @@ func TestLoopbackLoginAndLogout(t *testing.T) {
 	b.expect(404, "", "GET "+strings.Replace(callback, "state=", "state=forged", 1))
 	b.expect(200, "", "GET "+callback)
 	c.expectExit(login, 0, "Logged in as bob@example.com")
-	c.expectExit(login, 0, "only your user name grants permissions")
 	token := c.savedToken()
 	if info, err := os.Stat(c.config); err != nil || info.Mode().Perm() != 0o600 || strings.Contains(login.Stderr(), token) {
 		t.Errorf("the context file = %v, %v, want mode 0600 and a token that is not printed", info, err)
@@ -113,7 +112,7 @@ func TestDeviceLoginWithGlewlwyd(t *testing.T) {
 		"--oidc_client_secret_file", filepath.Join(dir, "secret"), "--http_permissions_file", filepath.Join(dir, "permissions"))
 	c, api := newTerminal(t), plainBrowser(t, s.URL)
 	login, page := c.startLogin(s.URL)
-	api.expect(403, "rejected the login", `POST /auth/session {"deviceCode": "unknown"}`)
+	api.expect(403, "rejected the login", `POST /auth/session {"deviceCode": "verifier.unknown"}`)
 
 	ann := plainBrowser(t, provider).withoutRedirects()
 	ann.expect(200, "", `POST /auth/ {"username": "ann", "password": "ann-password"}`)
@@ -123,4 +122,21 @@ func TestDeviceLoginWithGlewlwyd(t *testing.T) {
 	c.expectExit(login, 0, "Logged in as ann@example.com")
 	api.expect(201, "", createApp("/shop/web"), bearer(c.savedToken()))
 	api.expect(403, "", createApp("/blog/web"), bearer(c.savedToken()))
+}
+
+func TestRejectedScopeIsRetriedOnce(t *testing.T) {
+	t.Parallel()
+	provider := harness.StartIdentityProvider(t)
+	s, lb := startDev(t, provider)
+	for scope, want := range map[string]struct {
+		status, exitCode int
+		text             string
+	}{"groups": {200, 0, "jane.doe@example.com"}, "profile": {403, 4, "invalid_scope"}} {
+		provider.RejectedScope.Store(scope)
+		lb.newBrowser(t).expect(want.status, want.text, "GET /auth/start")
+		c := newTerminal(t)
+		login, page := c.startLogin(s.URL)
+		plainBrowser(t, s.URL).expect(200, "You can close this page", "GET "+page)
+		c.expectExit(login, want.exitCode, want.text)
+	}
 }

@@ -27,13 +27,6 @@ func startDev(t *testing.T, provider *harness.IdentityProvider, flags ...string)
 	return s, startBalancer(t, s.URL)
 }
 
-func idToken(t *testing.T, provider *harness.IdentityProvider, email string, lifetime time.Duration, groups ...string) string {
-	token, err := provider.Keypair.SignJWT(jwt.MapClaims{"iss": provider.Issuer(), "aud": provider.ClientID, "sub": email,
-		"exp": time.Now().Add(lifetime).Unix(), "email": email, "email_verified": true, "groups": groups})
-	must(t, err)
-	return token
-}
-
 // TestLoginThroughStandby uses two servers without passwords. The login starts at the leader, continues at the standby and
 // survives a failover.
 func TestLoginThroughStandby(t *testing.T) {
@@ -59,9 +52,7 @@ func TestLoginThroughStandby(t *testing.T) {
 	callback := b.callbackURL("/ui/jobs")
 
 	lb.target.Store(standbyURL)
-	token := bearer(idToken(t, provider, "ann@example.com", time.Hour, "shop"))
-	api.await(200, "", "GET /v2/apps", token)
-	api.expect(401, "", "GET /metrics?local=true", token)
+	api.await(403, "rejected the login", `POST /auth/session {"code": "a", "codeVerifier": "b", "port": 1}`)
 	done := b.withoutRedirects().expect(303, "", "GET "+callback)
 	wantCookie := regexp.MustCompile(sessionCookie + `=\S+; Path=/; Max-Age=28800; HttpOnly; Secure; SameSite=Lax`)
 	if !wantCookie.MatchString(fmt.Sprint(done.Header["Set-Cookie"])) || done.Header.Get("Location") != "./../ui/jobs" {
@@ -124,34 +115,38 @@ func TestAttacksOnBrowserLogin(t *testing.T) {
 	for _, name := range []string{"root", "bot:deploy", "stadion:autoscale", "*", "@sso:shop"} {
 		provider.Queue(name, "shop")
 		attacker.expect(403, "The user name", "GET /auth/start")
-		attacker.expect(401, "", "GET /v2/apps", bearer(idToken(t, provider, name, time.Hour)))
 	}
 	if got := attacker.session(); got != "" {
 		t.Errorf("the attacker's session = %q, want none", got)
 	}
 }
 
-func TestIDTokensAndWarnings(t *testing.T) {
+func TestSessionsAreTheOnlyCredentialsOfExternalUsers(t *testing.T) {
 	t.Parallel()
 	provider := harness.StartIdentityProvider(t)
 	_, lb := startDev(t, provider)
 	api := lb.newBrowser(t)
 	api.expect(201, "", createApp("/public/web"), asRoot)
-	token := idToken(t, provider, "ann@example.com", time.Hour, "shop")
+	idToken, err := provider.Keypair.SignJWT(jwt.MapClaims{"iss": provider.Issuer(), "aud": provider.ClientID, "sub": "eve",
+		"exp": time.Now().Add(time.Hour).Unix(), "email": "ann@example.com", "email_verified": true, "groups": "shop"})
+	must(t, err)
+	api.expect(401, "", "GET /v2/apps", bearer(idToken))
+
+	provider.Queue("ann@example.com", "shop")
+	ann := lb.newBrowser(t)
+	ann.expect(200, "", "GET /auth/start")
+	token := ann.session()
 	api.expect(201, "", createApp("/shop/web"), bearer(token))
 	api.expect(200, "", "GET /v2/apps/shop/web", "Authorization: token="+token)
 	if apps := api.expect(200, "/shop/web", "GET /v2/apps", bearer(token)).text; strings.Contains(apps, "/public") {
 		t.Errorf("GET /v2/apps = %s, want no app that only * may view", apps)
 	}
-	unknown := api.expect(401, "", "GET /v2/apps", bearer("unknown"))
-	expired := api.expect(401, "", "GET /v2/apps", bearer(idToken(t, provider, "ann@example.com", -time.Hour, "shop")))
-	describe := func(r response) string { return fmt.Sprint(r.text, r.Header["Www-Authenticate"]) }
-	if describe(expired) != describe(unknown) {
-		t.Errorf("the response to an expired token = %s, want %s as for an unknown one", describe(expired), describe(unknown))
-	}
 
 	provider.Queue("bob@example.com")
-	lb.newBrowser(t).expect(200, "only your user name grants permissions", "GET /auth/start")
+	bob := lb.newBrowser(t)
+	bob.withoutRedirects().expect(303, "", "GET "+bob.callbackURL("/ui/"))
+	provider.Queue("joe@example.com")
+	lb.newBrowser(t).expect(200, "does not send the claim", "GET /auth/start")
 	provider.Queue("eve@example.com", "guests")
 	eve := lb.newBrowser(t)
 	eve.expect(200, "You have no permissions", "GET /auth/start")
@@ -203,11 +198,8 @@ func TestLoginsAreAuditedWithoutSecrets(t *testing.T) {
 	provider.Queue("ann@example.com", "shop")
 	b.expect(200, "", "GET /auth/start")
 	b.expect(201, "", createApp("/shop/web"), ownPage)
-	token := idToken(t, provider, "ann@example.com", time.Hour, "shop")
-	b.expect(201, "", createApp("/shop/db"), bearer(token))
 	session := b.session()
-	search := harness.NewSecretSearch(t, []string{provider.ClientSecret, session[strings.LastIndex(session, "_")+1:],
-		token[strings.LastIndex(token, ".")+1:]})
+	search := harness.NewSecretSearch(t, []string{provider.ClientSecret, session[strings.LastIndex(session, "_")+1:]})
 
 	var api struct{ Paths map[string]map[string]any }
 	must(t, json.Unmarshal([]byte(b.expect(200, "", "GET /v2/openapi.json", asRoot).text), &api))

@@ -18,7 +18,6 @@ type Method string
 // The authentication methods.
 const (
 	MethodPassword   Method = "password"
-	MethodIDToken    Method = "id-token"
 	MethodSession    Method = "session"
 	MethodAPIToken   Method = "api-token"
 	MethodController Method = "controller"

@@ -162,9 +162,9 @@ func (s *TokenService) recordUse(t *state.Token) {
 	}()
 }
 
-// CheckExternalName returns a core.Forbidden error if a user of the identity provider cannot have this name. A name is
+// checkExternalName returns a core.Forbidden error if a user of the identity provider cannot have this name. A name is
 // rejected if it could be mistaken for a password user, a service account, a controller or a group.
-func (s *TokenService) CheckExternalName(name string) error {
+func (s *TokenService) checkExternalName(name string) error {
 	isUnusable := func(c rune) bool { return c == ':' || unicode.IsSpace(c) || !unicode.IsPrint(c) }
 	switch {
 	case name == "" || len(name) > maxUserNameBytes:
@@ -183,7 +183,7 @@ func (s *TokenService) CheckExternalName(name string) error {
 // argument, such as "browser", becomes the session's name.
 func (s *TokenService) CreateSession(ctx context.Context, user string, groups []string, client string,
 	lifetime time.Duration) (token string, stored *state.Token, err error) {
-	if err := s.CheckExternalName(user); err != nil {
+	if err := s.checkExternalName(user); err != nil {
 		return "", nil, err
 	}
 	if size := len(strings.Join(groups, ",")); size > maxGroupsBytes {

@@ -317,7 +317,7 @@ func TestCreateAPIToken(t *testing.T) {
 		}{
 			"require authentication":  {r.rules.ActorOf(Identity{}), TokenSpec{Name: "x", Permissions: shop}},
 			"cannot create other":     {r.actorOf(all), TokenSpec{Name: "x", Permissions: shop}},
-			"Log in with a password":  {r.rules.ActorOf(Identity{Name: "ann", Method: MethodIDToken}), TokenSpec{}},
+			"Log in with a password":  {r.rules.ActorOf(Identity{Name: "ann", Method: MethodController}), TokenSpec{}},
 			"requires the permission": {ann, TokenSpec{Name: "x", Owner: "bot:deploy", Permissions: shop}},
 			"PREFIX:NAME":             {admin, TokenSpec{Name: "x", Owner: "ann", Permissions: shop}},
 			"is reserved":             {admin, TokenSpec{Name: "x", Owner: "stadion:secrets", Permissions: shop}},

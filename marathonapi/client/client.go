@@ -29,7 +29,7 @@ const (
 // Options holds the optional settings of a Client. The zero value creates a client without credentials.
 type Options struct {
 	User, Password string // if empty, the credentials come from the first URL that contains any
-	// Token returns the API token, session token or ID token to send with a request. It takes precedence over a
+	// Token returns the API token or session token to send with a request. It takes precedence over a
 	// password. See StaticToken and TokenFromFile.
 	Token         func() (string, error)
 	TokenPrefix   string // precedes the token in the Authorization header; default: "Bearer "

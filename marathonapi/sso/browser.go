@@ -27,6 +27,9 @@ const (
 	loginCookie   = "__Host-stadion-login" // holds the state of a login in progress
 )
 
+// retryPrefix marks the state of a login whose first attempt failed with invalid_scope.
+const retryPrefix = "retry-"
+
 // loginTimeout is the time that a user has to log in at the provider.
 const loginTimeout = 15 * time.Minute
 
@@ -73,7 +76,7 @@ func (s *Service) showLoginPage(w http.ResponseWriter, r *http.Request) {
 	s.render(w, page, nil)
 }
 
-// startBrowserLogin stores the state of a new login in a cookie and redirects to the provider.
+// startBrowserLogin redirects to the provider if the request may start a login.
 func (s *Service) startBrowserLogin(w http.ResponseWriter, r *http.Request) {
 	page := loginPage{Next: safePage(r.URL.Query().Get("next"))}
 	// A provider may log the user in without a prompt, so other sites must not be able to start a login.
@@ -86,8 +89,14 @@ func (s *Service) startBrowserLogin(w http.ResponseWriter, r *http.Request) {
 			"Behind a proxy, an administrator must set the header X-Forwarded-Proto or the flag --external_url."))
 		return
 	}
-	state, verifier := rand.Text(), oauth2.GenerateVerifier()
-	target, err := s.Provider.authorizationURL(r.Context(), s.redirectURL(r), state, oauth2.S256ChallengeFromVerifier(verifier))
+	s.redirectToProvider(w, r, page, rand.Text())
+}
+
+// redirectToProvider stores the state of a login in a cookie and redirects to the provider.
+func (s *Service) redirectToProvider(w http.ResponseWriter, r *http.Request, page loginPage, state string) {
+	verifier := oauth2.GenerateVerifier()
+	isRetry := strings.HasPrefix(state, retryPrefix)
+	target, err := s.Provider.authorizationURL(r.Context(), s.redirectURL(r), state, oauth2.S256ChallengeFromVerifier(verifier), isRetry)
 	if err != nil {
 		s.render(w, page, s.rejectLogin(r, browserSession, "", err))
 		return
@@ -103,8 +112,13 @@ func (s *Service) finishBrowserLogin(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	state, verifier, next := readLoginCookie(r)
 	page := loginPage{Next: next}
+	isOwnLogin := state != "" && subtle.ConstantTimeCompare([]byte(state), []byte(query.Get("state"))) == 1
+	if isOwnLogin && query.Get("error") == "invalid_scope" && !strings.HasPrefix(state, retryPrefix) {
+		s.redirectToProvider(w, r, page, retryPrefix+rand.Text())
+		return
+	}
 	result, err := s.logIn(r, browserSession, func() (user, error) {
-		if state == "" || subtle.ConstantTimeCompare([]byte(state), []byte(query.Get("state"))) != 1 {
+		if !isOwnLogin {
 			return user{}, core.Errorf(core.BadRequest, "The login has expired or was started elsewhere. Log in again.")
 		}
 		deleteCookie(w, loginCookie)

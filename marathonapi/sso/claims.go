@@ -25,7 +25,6 @@ type user struct {
 	groups         []string
 	hasGroupsClaim bool
 	nonce          string
-	validUntil     time.Time // expiry of the ID token, including clockTolerance
 }
 
 // verify checks an ID token and returns its user. It contacts the provider only if the token cannot be verified with
@@ -39,12 +38,12 @@ func (p *Provider) verify(ctx context.Context, rawToken string) (user, error) {
 	if err := token.Claims(&claims); err != nil {
 		return user{}, invalidTokenError(err.Error())
 	}
-	u := user{nonce: token.Nonce, validUntil: token.Expiry.Add(clockTolerance)}
+	u := user{nonce: token.Nonce}
 	if json.Unmarshal(claims[p.cfg.UsernameClaim], &u.name) != nil || u.name == "" {
 		return user{}, core.Errorf(core.Forbidden, "The ID token has no claim %q. An administrator must add it in the "+
 			"identity provider, or change --oidc_username_claim.", p.cfg.UsernameClaim)
 	}
-	if err := p.checkValidity(claims, u.validUntil); err != nil {
+	if err := p.checkValidity(claims, token.Expiry.Add(clockTolerance)); err != nil {
 		return u, err
 	}
 	// Some providers, such as Amazon Cognito, encode the boolean as a string.

@@ -36,7 +36,7 @@ func (s *Service) startLoopbackLogin(w http.ResponseWriter, r *http.Request) {
 		writeError(w, err)
 		return
 	}
-	page, err := s.Provider.authorizationURL(r.Context(), loopbackURL(request.Port), request.State, request.CodeChallenge)
+	page, err := s.Provider.authorizationURL(r.Context(), loopbackURL(request.Port), request.State, request.CodeChallenge, request.IsRetry)
 	if err != nil {
 		err = s.rejectLogin(r, cliSession, "", err)
 	}

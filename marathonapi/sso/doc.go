@@ -9,7 +9,7 @@ Package sso implements single sign-on with an OpenID Connect provider. The manua
 	browser.go        the login page and the cookies
 	origin.go         the checks of a request's origin and of redirect targets
 	cli.go            the routes for "stadion login"
-	authenticator.go  ID tokens and session cookies as credentials for the API
+	authenticator.go  session cookies as credentials for the API
 
 The server keeps no state about a login in progress. A browser holds that state in a cookie, and the command line holds it
 in memory. Any server can therefore continue a login, and anonymous requests cannot exhaust the server's memory.

@@ -29,8 +29,7 @@ var (
 )
 
 func (p *Provider) oauthConfig(m *metadata, redirectURL string) *oauth2.Config {
-	return &oauth2.Config{ClientID: p.cfg.ClientID, ClientSecret: p.clientSecret(), Endpoint: m.endpoint,
-		RedirectURL: redirectURL, Scopes: m.scopes}
+	return &oauth2.Config{ClientID: p.cfg.ClientID, ClientSecret: p.clientSecret(), Endpoint: m.endpoint, RedirectURL: redirectURL}
 }
 
 // nonceFor derives the nonce of a login from its PKCE challenge. redeemCode checks the ID token's nonce against the
@@ -41,12 +40,14 @@ func nonceFor(codeChallenge string) string {
 
 // authorizationURL returns the URL of the provider's page that starts the authorization code flow. It first checks that
 // the provider is available, so that during an outage the user sees the cause instead of a browser error.
-func (p *Provider) authorizationURL(ctx context.Context, redirectURL, state, codeChallenge string) (string, error) {
+func (p *Provider) authorizationURL(ctx context.Context, redirectURL, state, codeChallenge string, isRetry bool) (string, error) {
 	m, err := p.refresh(ctx)
 	if err != nil {
 		return "", err
 	}
-	return p.oauthConfig(m, redirectURL).AuthCodeURL(state, oidc.Nonce(nonceFor(codeChallenge)),
+	config := p.oauthConfig(m, redirectURL)
+	config.Scopes = m.scopes(isRetry)
+	return config.AuthCodeURL(state, oidc.Nonce(nonceFor(codeChallenge)),
 		oauth2.SetAuthURLParam("code_challenge", codeChallenge), oauth2.SetAuthURLParam("code_challenge_method", "S256")), nil
 }
 
@@ -92,10 +93,17 @@ func (p *Provider) startDeviceLogin(ctx context.Context) (types.DeviceLogin, err
 		return types.DeviceLogin{}, core.Errorf(core.NotImplemented, "The identity provider does not support the device flow.")
 	}
 	var device oauth2.DeviceAuthResponse
-	err = p.postForm(ctx, m.endpoint.DeviceAuthURL, url.Values{"scope": {strings.Join(m.scopes, " ")}}, &device)
+	verifier := oauth2.GenerateVerifier()
+	form := url.Values{"code_challenge": {oauth2.S256ChallengeFromVerifier(verifier)}, "code_challenge_method": {"S256"}}
+	form.Set("scope", strings.Join(m.scopes(false), " "))
+	err = p.postForm(ctx, m.endpoint.DeviceAuthURL, form, &device)
+	if kindOf(err) == core.Forbidden && m.hasGroupsScope {
+		form.Set("scope", strings.Join(m.scopes(true), " "))
+		err = p.postForm(ctx, m.endpoint.DeviceAuthURL, form, &device)
+	}
 	if err != nil {
-		if kindOf(err) == core.Forbidden {
-			err = core.Errorf(core.NotImplemented, "The device flow is not available. %s", err)
+		if kindOf(err) == core.Forbidden { // If the client's credentials are wrong, the loopback login reports that.
+			err = core.Errorf(core.NotImplemented, "The identity provider does not offer the device flow to Stadion.")
 		}
 		return types.DeviceLogin{}, err
 	}
@@ -103,7 +111,8 @@ func (p *Provider) startDeviceLogin(ctx context.Context) (types.DeviceLogin, err
 	if err := CheckProviderURL(page); err != nil {
 		return types.DeviceLogin{}, unavailableError(fmt.Errorf("invalid verification_uri: %w", err))
 	}
-	return types.DeviceLogin{DeviceCode: device.DeviceCode, UserCode: device.UserCode, VerificationURL: page,
+	// The server keeps no state, so the client holds the PKCE verifier as a part of its device code.
+	return types.DeviceLogin{DeviceCode: verifier + "." + device.DeviceCode, UserCode: device.UserCode, VerificationURL: page,
 		IntervalSeconds: cmp.Or(int(max(device.Interval, 0)), defaultPollSeconds)}, nil
 }
 
@@ -119,7 +128,8 @@ func (p *Provider) redeemDeviceCode(ctx context.Context, deviceCode string) (use
 	var response struct {
 		IDToken string `json:"id_token"`
 	}
-	form := url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "device_code": {deviceCode}}
+	verifier, code, _ := strings.Cut(deviceCode, ".")
+	form := url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "device_code": {code}, "code_verifier": {verifier}}
 	if err := p.postForm(ctx, m.endpoint.TokenURL, form, &response); err != nil {
 		return user{}, err
 	}
@@ -187,7 +197,7 @@ var remedies = map[string]string{
 	"expired_token":       "The login took too long. Log in again.",
 	"invalid_client":      "An administrator must check --oidc_client_id and --oidc_client_secret_file.",
 	"invalid_grant":       "The code has expired or was already used. Log in again.",
-	"invalid_scope":       "An administrator must allow the scopes openid, email, profile and groups for this client.",
+	"invalid_scope":       "An administrator must allow the scopes openid, email and profile for this client.",
 	"unauthorized_client": "An administrator must check the client's credentials and allowed flows.",
 }
 

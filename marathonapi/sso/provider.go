@@ -63,9 +63,9 @@ type Provider struct {
 
 // metadata holds the endpoints and keys of a provider. It is immutable.
 type metadata struct {
-	endpoint oauth2.Endpoint
-	scopes   []string // scopes to request
-	verifier *oidc.IDTokenVerifier
+	endpoint       oauth2.Endpoint
+	hasGroupsScope bool // the provider lists the non-standard scope "groups"
+	verifier       *oidc.IDTokenVerifier
 }
 
 // NewProvider returns a Provider. It sends no requests. The function clientSecret returns the current secret, or "" for
@@ -201,7 +201,7 @@ func (p *Provider) discover(ctx context.Context) (*metadata, error) {
 	// withdrawn key by itself. The library's expiry check is skipped, because checkValidity checks the token's times.
 	verifier := oidc.NewVerifier(p.cfg.Issuer, &oidc.StaticKeySet{PublicKeys: keys},
 		&oidc.Config{ClientID: p.cfg.ClientID, SupportedSigningAlgs: signingAlgorithms, SkipExpiryCheck: true})
-	return &metadata{endpoint: provider.Endpoint(), scopes: chooseScopes(document.Scopes), verifier: verifier}, nil
+	return &metadata{endpoint: provider.Endpoint(), hasGroupsScope: slices.Contains(document.Scopes, "groups"), verifier: verifier}, nil
 }
 
 // signingAlgorithms lists the accepted algorithms. All of them are asymmetric.
@@ -243,11 +243,11 @@ func (p *Provider) send(request *http.Request) (status int, body []byte, err err
 	return response.StatusCode, body, err
 }
 
-// chooseScopes returns the scopes to request. Some providers reject unknown scopes, so the non-standard scope "groups" is
-// requested only if the provider lists it.
-func chooseScopes(supported []string) []string {
+// scopes returns the scopes to request. Dex and Okta send groups only for the scope "groups". Keycloak lists the scopes of
+// all clients and rejects those of other clients, so every login responds to invalid_scope with a retry without that scope.
+func (m *metadata) scopes(isRetry bool) []string {
 	scopes := []string{oidc.ScopeOpenID, "email", "profile"}
-	if slices.Contains(supported, "groups") {
+	if m.hasGroupsScope && !isRetry {
 		scopes = append(scopes, "groups")
 	}
 	return scopes

@@ -211,7 +211,7 @@ func TestOutageKeepsCachedKeys(t *testing.T) {
 	} {
 		p.replace(mockoidc.DiscoveryEndpoint, handler)
 		p.advance(minRefreshInterval)
-		_, err = p.authorizationURL(t.Context(), "https://stadion.example/auth/callback", "state", "challenge")
+		_, err = p.authorizationURL(t.Context(), "https://stadion.example/auth/callback", "state", "challenge", false)
 		expectError(t, "authorizationURL during an outage", err, want)
 		_, err = p.verify(t.Context(), p.sign(nil))
 		expectError(t, "verify during an outage", err, "")
@@ -220,7 +220,7 @@ func TestOutageKeepsCachedKeys(t *testing.T) {
 
 // authorize logs in at mockoidc and returns the authorization code. The function change can alter the request.
 func (p *testProvider) authorize(verifier string, change func(url.Values)) string {
-	page, err := p.authorizationURL(p.t.Context(), loopbackURL(1), "state", oauth2.S256ChallengeFromVerifier(verifier))
+	page, err := p.authorizationURL(p.t.Context(), loopbackURL(1), "state", oauth2.S256ChallengeFromVerifier(verifier), false)
 	must(p.t, err)
 	request, err := http.NewRequest(http.MethodGet, page, nil)
 	must(p.t, err)
@@ -299,4 +299,29 @@ func TestDevicePollResponses(t *testing.T) {
 		_, err := p.redeemDeviceCode(t.Context(), "code")
 		expectError(t, "redeemDeviceCode with the response "+c.body, err, c.want)
 	}
+}
+
+// The provider behaves like a Keycloak that requires PKCE and has a scope "groups" for another client.
+func TestDeviceLoginUsesPKCEAndRetriesWithoutGroups(t *testing.T) {
+	p := newTestProvider(t)
+	m, err := p.refresh(t.Context())
+	must(t, err)
+	m.endpoint.DeviceAuthURL = p.mock.UserinfoEndpoint()
+	p.replace(mockoidc.UserinfoEndpoint, func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.FormValue("scope"), "groups") {
+			http.Error(w, `{"error": "invalid_scope"}`, http.StatusBadRequest)
+			return
+		}
+		_, _ = fmt.Fprintf(w, `{"device_code": "a.%s", "verification_uri": "https://id.example"}`, r.FormValue("code_challenge"))
+	})
+	token := p.sign(nil)
+	p.replace(mockoidc.TokenEndpoint, func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("device_code") == "a."+oauth2.S256ChallengeFromVerifier(r.FormValue("code_verifier")) {
+			_, _ = fmt.Fprintf(w, `{"id_token": %q}`, token)
+		}
+	})
+	login, err := p.startDeviceLogin(t.Context())
+	must(t, err)
+	_, err = p.redeemDeviceCode(t.Context(), login.DeviceCode)
+	must(t, err)
 }

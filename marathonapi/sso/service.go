@@ -34,7 +34,7 @@ var (
 	cliSession     = sessionKind{"cli", 12 * time.Hour}
 )
 
-// Service serves the routes below /auth/ and authenticates requests with ID tokens and session cookies.
+// Service serves the routes below /auth/ and authenticates requests with session cookies.
 type Service struct {
 	Provider     *Provider
 	Tokens       *auth.TokenService
@@ -120,15 +120,16 @@ func (s *Service) rejectLogin(r *http.Request, kind sessionKind, name string, er
 	return err
 }
 
-// warningsFor returns the reasons why a user may have fewer permissions than expected.
-func (s *Service) warningsFor(u user) (warnings []string) {
-	if !u.hasGroupsClaim {
-		warnings = append(warnings, fmt.Sprintf("The identity provider sent no claim %q, so only your user name grants "+
-			"permissions.", s.Provider.cfg.GroupsClaim))
+// warningsFor returns the reasons why a user has no permissions. A missing groups claim alone is no cause for a warning,
+// because Keycloak omits the claim for a user without groups.
+func (s *Service) warningsFor(u user) []string {
+	if s.Rules().ActorOf(u.identity()).HasAny() {
+		return nil
 	}
-	if !s.Rules().ActorOf(u.identity()).HasAny() {
-		warnings = append(warnings, "You have no permissions. Ask an administrator to add you or one of your groups to the "+
-			"permissions file.")
+	warnings := []string{"You have no permissions. Ask an administrator to add you or one of your groups to the permissions file."}
+	if !u.hasGroupsClaim {
+		warnings = append(warnings, fmt.Sprintf("You are in no group, or the identity provider does not send the claim %q.",
+			s.Provider.cfg.GroupsClaim))
 	}
 	return warnings
 }

@@ -30,7 +30,8 @@ type DeviceLogin struct {
 type LoopbackRequest struct {
 	Port          int    `json:"port"` // port on 127.0.0.1 at which the client receives the redirect to /callback
 	State         string `json:"state"`
-	CodeChallenge string `json:"codeChallenge"` // PKCE challenge for the method S256
+	CodeChallenge string `json:"codeChallenge"`     // PKCE challenge for the method S256
+	IsRetry       bool   `json:"isRetry,omitempty"` // the provider has rejected the scopes of the first attempt
 }
 
 // LoopbackLogin is the response to POST /auth/loopback.

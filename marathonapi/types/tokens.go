@@ -48,7 +48,7 @@ type TokenList struct {
 // CurrentUser is the response of GET /v2/whoami.
 type CurrentUser struct {
 	Name   string   `json:"name"`             // empty if authentication is disabled
-	Method string   `json:"method"`           // password, session, api-token, id-token or none
+	Method string   `json:"method"`           // password, session, api-token or none
 	Groups []string `json:"groups,omitempty"` // the user's groups at the identity provider
 	// Permissions lists the permissions that the request's credentials grant, in the format of
 	// TokenRequest.Permissions.

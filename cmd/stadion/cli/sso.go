@@ -15,6 +15,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"stadion/core"
@@ -95,7 +96,7 @@ func (c *invocation) loginWithDevice(ctx context.Context, api *client.Client) (r
 	if err := api.Do(ctx, http.MethodPost, types.DeviceLoginPath, struct{}{}, &device); err != nil {
 		return result, err
 	}
-	c.openLoginPage("Open this page and confirm the code "+oneLine(device.UserCode)+":", device.VerificationURL)
+	c.openLoginPage("Open this page, and confirm the code "+oneLine(device.UserCode)+" if the page asks for it:", device.VerificationURL)
 	interval := time.Duration(max(device.IntervalSeconds, 1)) * time.Second
 	for failures := 0; ; {
 		select {
@@ -127,18 +128,24 @@ func (c *invocation) loginWithLoopback(ctx context.Context, api *client.Client,
 		return result, exitErrorf(exitFailed, "Cannot receive the identity provider's redirect: %w", err).
 			withHint("Choose another port with --callback-port.")
 	}
+	defer listener.Close()
 	port, state, verifier := listener.Addr().(*net.TCPAddr).Port, rand.Text(), rand.Text()+rand.Text()
-	redirects := make(chan url.Values, 1)
-	server := &http.Server{Handler: newCallbackHandler(state, redirects), ReadHeaderTimeout: time.Minute}
-	go func() { _ = server.Serve(listener) }() // returns when the server is closed
-	defer server.Close()
-
 	challenge := sha256.Sum256([]byte(verifier))
 	request := types.LoopbackRequest{Port: port, State: state, CodeChallenge: base64.RawURLEncoding.EncodeToString(challenge[:])}
-	var login types.LoopbackLogin
-	if err := api.Do(ctx, http.MethodPost, types.LoopbackLoginPath, request, &login); err != nil {
+	var login, retry types.LoopbackLogin
+	err = api.Do(ctx, http.MethodPost, types.LoopbackLoginPath, request, &login)
+	if err != nil {
 		return result, err
 	}
+	request.IsRetry = true
+	err = api.Do(ctx, http.MethodPost, types.LoopbackLoginPath, request, &retry)
+	if err != nil {
+		return result, err
+	}
+	redirects := make(chan url.Values, 1)
+	server := &http.Server{Handler: newCallbackHandler(state, retry.AuthorizationURL, redirects), ReadHeaderTimeout: time.Minute}
+	go func() { _ = server.Serve(listener) }() // returns when the server is closed
+	defer server.Close()
 	c.openLoginPage("Open this page in a browser on this machine:", login.AuthorizationURL)
 	select {
 	case <-ctx.Done():
@@ -156,12 +163,18 @@ func (c *invocation) loginWithLoopback(ctx context.Context, api *client.Client,
 
 // newCallbackHandler returns a handler for the identity provider's redirect. The handler sends the query parameters to
 // the redirects channel. It ignores requests with the wrong "state" parameter, because any local process or web page
-// can send a request to this port.
-func newCallbackHandler(state string, redirects chan<- url.Values) http.Handler {
+// can send a request to this port. The first time that the provider rejects the scopes, it sends the browser to retryURL.
+func newCallbackHandler(state, retryURL string, redirects chan<- url.Values) http.Handler {
+	var hasRetried atomic.Bool
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
 		if r.URL.Path != "/callback" || subtle.ConstantTimeCompare([]byte(query.Get("state")), []byte(state)) != 1 {
 			http.NotFound(w, r)
+			return
+		}
+		if query.Get("error") == "invalid_scope" && !hasRetried.Load() {
+			hasRetried.Store(true)
+			http.Redirect(w, r, retryURL, http.StatusSeeOther)
 			return
 		}
 		const text = "You can close this page. The terminal shows the result of the login.\n"
