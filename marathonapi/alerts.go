@@ -6,6 +6,7 @@ import (
 	"reflect"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/types"
 )
@@ -77,7 +78,7 @@ func (s *Server) checkAlertReceivers(tree core.Tree, ch core.Change) error {
 		if old, exists := tree.Spec(spec.SpecID()); exists && old.SpecLabels()[core.LabelAlert] == value {
 			continue
 		}
-		if problems := s.unavailableReceivers(spec); len(problems) > 0 {
+		if problems := s.unavailableReceivers(spec.SpecLabels()); len(problems) > 0 {
 			path := "/labels/" + core.LabelAlert
 			if len(ch.Put) > 1 {
 				path = string(spec.SpecID()) + path
@@ -88,13 +89,26 @@ func (s *Server) checkAlertReceivers(tree core.Tree, ch core.Change) error {
 	return nil
 }
 
-// unavailableReceivers checks the alert receivers in a spec's labels. It returns one message for each receiver that the
+// checkJobAlertReceivers is like checkAlertReceivers, but for a job or workflow.
+func (s *Server) checkJobAlertReceivers(_ *state.View, old, job *core.Job) error {
+	labels := jobs.LabelsOf(job)
+	value, isSet := labels[core.LabelAlert]
+	if !isSet || old != nil && jobs.LabelsOf(old)[core.LabelAlert] == value {
+		return nil
+	}
+	if problems := s.unavailableReceivers(labels); len(problems) > 0 {
+		return core.NewValidationError("/labels/"+core.LabelAlert, problems[0])
+	}
+	return nil
+}
+
+// unavailableReceivers checks the alert receivers in labels. It returns one message for each receiver that the
 // server cannot deliver to.
-func (s *Server) unavailableReceivers(spec core.RunSpec) (problems []string) {
+func (s *Server) unavailableReceivers(labels map[string]string) (problems []string) {
 	if s.cfg.AlertReceivers == nil {
 		return nil
 	}
-	for _, receiver := range core.ReceiversInLabels(spec.SpecLabels()) {
+	for _, receiver := range core.ReceiversInLabels(labels) {
 		if err := s.cfg.AlertReceivers.Check(receiver); err != nil {
 			problems = append(problems, err.Error())
 		}

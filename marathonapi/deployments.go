@@ -55,7 +55,7 @@ func (s *Server) cancelDeployment(r *request) error {
 		return err
 	}
 	if !force { // A forced cancellation does not roll back any definitions.
-		if err := s.checkRevert(r, r.vars["id"]); err != nil {
+		if err := s.admitRollback(r, r.vars["id"]); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/machine"
+	"stadion/core/state"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"
@@ -66,7 +67,7 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 			Reader: jobs.Reader{View: &r.snap.View, Offers: s.cfg.Offers, Now: core.NewTimestamp(s.now()),
 				CanView: r.mayView, AgentsNeeded: s.agentsNeeded},
 			Definitions: &s.definitions, Body: r.readBody, ReserveMemory: r.memory().reserveForEncoding,
-			VolumeOwner: s.volumeOwner, Author: r.author(), CheckNewJob: s.checkJobNotHandedOver}
+			Author: r.author(), Admit: func(v *state.View, job *core.Job) error { return s.admitJob(r, v, job) }}
 		c.Submit = func(cmd machine.Command) (any, error) {
 			result, err := s.loop.Submit(c.Request.Context(), r.withBudgetScope(cmd))
 			if snap := s.loop.Snapshot(); snap != nil && snap.Term == r.snap.Term {

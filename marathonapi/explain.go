@@ -66,7 +66,7 @@ func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 	explanation.IgnoredLabels = definitions.InvalidLabels(spec.SpecLabels())
 	explanation.IgnoredLabels = append(explanation.IgnoredLabels, definitions.IgnoredDaemonLabel(spec)...)
 	explanation.IgnoredLabels = append(explanation.IgnoredLabels, definitions.IgnoredBindingLabel(spec)...)
-	explanation.IgnoredLabels = append(explanation.IgnoredLabels, s.unavailableReceivers(spec)...)
+	explanation.IgnoredLabels = append(explanation.IgnoredLabels, s.unavailableReceivers(spec.SpecLabels())...)
 	explanation.IgnoredLabels = append(explanation.IgnoredLabels, definitions.IgnoredAutoscaleLabel(spec)...)
 	for _, name := range slices.Sorted(maps.Keys(spec.SpecLabels())) {
 		if warning := schema.LabelWarning(schema.App, name); warning != "" && len(explanation.IgnoredLabels) < maxWarnings {

@@ -81,9 +81,9 @@ func (s *Server) checkNotHandedOver(tree core.Tree, ch core.Change) error {
 
 // checkJobNotHandedOver rejects a new job that already runs as a CronJob. Without this check, it would run twice if its
 // engine is Mesos.
-func (s *Server) checkJobNotHandedOver(key core.JobKey) error {
+func (s *Server) checkJobNotHandedOver(_ *state.View, old, job *core.Job) error {
 	for _, h := range s.knownHandovers() {
-		if h.Job != "" && h.ID == key.Path() {
+		if old == nil && h.Job != "" && h.ID == job.Key.Path() {
 			return errHandedOver(&h)
 		}
 	}

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/observed"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/ownership"
 	"stadion/offers/inspect"
 )
 
@@ -31,25 +30,6 @@ func (s *Server) checkDefinitions(r *request, tree core.Tree, ch core.Change) er
 		}
 	}
 	return nil
-}
-
-// checkRevert checks the definitions that would be restored if a deployment were rolled back.
-func (s *Server) checkRevert(r *request, id string) error {
-	d, ok := r.snap.Deployment(id)
-	if !ok || !r.actor.IsRestricted() && len(s.knownHandovers()) == 0 {
-		return nil
-	}
-	ch, err := observed.Revert(&r.snap.View, d)
-	if err != nil {
-		return err
-	}
-	if r.actor.IsRestricted() {
-		err = s.checkDefinitions(r, r.snap, ch)
-		if err != nil {
-			return err
-		}
-	}
-	return s.checkNotHandedOver(r.snap, ch)
 }
 
 // checkExec checks that the user may run a command in a task. It uses the version of the definition that the task was
@@ -97,35 +77,15 @@ func specsWithNewServiceName(tree core.Tree, ch core.Change) (specs []core.RunSp
 	return specs
 }
 
-// checkServiceNames rejects a change that requests a Kubernetes Service name that another definition already uses. An
-// earlier release may have stored duplicate names. Such duplicates do not block unrelated changes.
+// checkServiceNames rejects a change that requests a Kubernetes Service name that another app or pod holds. Even an
+// administrator cannot share such a name. Imported duplicates do not block unrelated changes.
 func checkServiceNames(tree core.Tree, ch core.Change) error {
 	added := specsWithNewServiceName(tree, ch)
 	if len(added) == 0 {
 		return nil
 	}
-	names := make(map[core.PathID]string)
-	for _, spec := range slices.Concat(slices.Collect(tree.SpecsBelow(core.Root)), ch.Put) {
-		if name := core.RequestedServiceName(spec); name != "" {
-			names[spec.SpecID()] = name
-		} else {
-			delete(names, spec.SpecID())
-		}
-	}
-	for _, id := range ch.Remove {
-		delete(names, id)
-	}
-	for _, spec := range added { // a change may remove an ID and add it again
-		names[spec.SpecID()] = core.RequestedServiceName(spec)
-	}
-	requests := make(map[string]int)
-	for _, name := range names {
-		requests[name]++
-	}
-	for _, spec := range added {
-		if requests[core.RequestedServiceName(spec)] > 1 {
-			return errServiceNameTaken(spec)
-		}
+	if spec := ownership.FindServiceConflict(readWholeState(tree), added); spec != nil {
+		return errServiceNameTaken(spec)
 	}
 	return nil
 }
@@ -158,6 +118,6 @@ func (s *Server) checkServicesInCluster(ctx context.Context, tree core.Tree, ch 
 // may not be allowed to view.
 func errServiceNameTaken(spec core.RunSpec) error {
 	return core.NewValidationError("/labels/"+core.LabelService, fmt.Sprintf(
-		"the Service name %q is already in use; choose another name for %s", core.RequestedServiceName(spec),
-		spec.SpecID()))
+		"the Service name %q is already in use, or a rollback can still restore it; choose another name for %s",
+		core.RequestedServiceName(spec), spec.SpecID()))
 }

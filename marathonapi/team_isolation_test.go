@@ -103,7 +103,7 @@ func TestTakenNamesAreRejected(t *testing.T) {
 	}
 	r.expect(422, "mate", "PUT /v2/apps", "["+app("/team/a", "twice")+","+app("/team/b", "twice")+"]")
 	r.expect(200, "mate", "PUT /v2/apps", "["+app("/team/a", "none")+","+app("/team/b", "none")+"]")
-	r.expect(200, "admin", "PUT /v2/apps?force=true", "["+app("/other/api", "old")+","+app("/team/a", "api")+"]")
+	r.expect(422, "admin", "PUT /v2/apps?force=true", "["+app("/other/api", "old")+","+app("/team/a", "api")+"]")
 	r.expect(422, "mate", "POST /v2/apps", `{"id":"/team/thief","container":{"type":"DOCKER",
 		"docker":{"image":"a","parameters":[{"key":"volume","value":"data:/d"}]}}}`)
 }

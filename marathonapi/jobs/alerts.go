@@ -15,7 +15,7 @@ func (r *Reader) AlertConditions() (conditions []types.AlertCondition) {
 		if path := e.Key.Path(); r.CanView(path) {
 			conditions = append(conditions, types.AlertCondition{ForSeconds: forSeconds,
 				Alert: core.Alert{Name: name, Path: path, Job: e.Key,
-					Severity: core.SeverityWarning, Summary: summary, Receivers: core.ReceiversInLabels(labelsOf(e.Job))}})
+					Severity: core.SeverityWarning, Summary: summary, Receivers: core.ReceiversInLabels(LabelsOf(e.Job))}})
 		}
 	}
 	for e := range r.View.Jobs("") {
@@ -54,8 +54,8 @@ var missedRunCauses = map[string]string{
 	core.SkipLimit:    "too many runs were active or the state budget was exhausted",
 }
 
-// labelsOf returns the labels of a job or workflow.
-func labelsOf(j *core.Job) map[string]string {
+// LabelsOf returns the labels of a job or workflow.
+func LabelsOf(j *core.Job) map[string]string {
 	if j.Task != nil {
 		return j.Task.Labels
 	}

@@ -122,3 +122,23 @@ func (x *Index) Conflicts(view *state.View, rules *auth.Rules, specs []core.RunS
 	}
 	return conflicts
 }
+
+// FindServiceConflict returns the first of specs whose requested Service name belongs to another app or pod, or nil. Each
+// of specs must request a name. One change cannot pass a name from one app to another, because the apps can be rolled
+// back separately.
+func FindServiceConflict(view *state.View, specs []core.RunSpec) core.RunSpec {
+	holders := map[string][]core.PathID{}
+	for spec := range heldVersions(view) {
+		if name := core.RequestedServiceName(spec); name != "" {
+			holders[name] = append(holders[name], spec.SpecID())
+		}
+	}
+	for _, spec := range specs {
+		name := core.RequestedServiceName(spec)
+		if slices.ContainsFunc(holders[name], func(id core.PathID) bool { return id != spec.SpecID() }) {
+			return spec
+		}
+		holders[name] = append(holders[name], spec.SpecID())
+	}
+	return nil
+}

@@ -53,10 +53,9 @@ type Call struct {
 	IsOffline     bool // referenced jobs are assumed to exist; set only in a dry run
 	Definitions   *definitions.Config
 	SecretPattern *regexp.Regexp // matches the names of fields whose values are hidden in differences
-	VolumeOwner   auth.VolumeOwner
 	Body          func() ([]byte, error)
-	// CheckNewJob returns an error if a job with this key must not be created. It may be nil.
-	CheckNewJob func(core.JobKey) error
+	// Admit returns an error if a job must not be stored. It is nil if there is no server.
+	Admit func(*state.View, *core.Job) error
 	// ReserveMemory waits until there is memory to encode a response.
 	ReserveMemory func(response any) error
 	// Submit submits a command and waits until its result is durable. Afterwards, View includes the change.

@@ -81,23 +81,14 @@ func (c *Call) authorizeChange(v *state.View, ch machine.JobChange) error {
 	return nil
 }
 
-// checkDefinitions checks the privileged features, secrets and volumes of the jobs that a change stores.
+// checkDefinitions applies the server's admission rules to the jobs that a change stores.
 func (c *Call) checkDefinitions(v *state.View, ch machine.JobChange) error {
+	if c.IsOffline {
+		return nil
+	}
 	for _, j := range ch.Put {
-		var old *core.Job
-		if e, ok := v.Job(j.Key); ok {
-			old = e.Job
-		}
-		if err := c.Actor.CheckJob(old, j, c.VolumeOwner); err != nil {
-			return err
-		}
-		if old == nil && c.CheckNewJob != nil {
-			err := c.CheckNewJob(j.Key)
-			if err != nil {
-				return err
-			}
-		}
-		if err := checkSecrets(&c.Offers, v, j); err != nil {
+		err := c.Admit(v, j)
+		if err != nil {
 			return err
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"stadion/offers"
 )
 
-// checkSecrets checks the tasks of a job or workflow against the secret policy. If the stored job already violates the
+// CheckSecrets checks the tasks of a job or workflow against the secret policy. If the stored job already violates the
 // policy, a change is still allowed as long as the job's secrets and violations stay the same. Such a job can therefore
 // always be paused.
-func checkSecrets(cfg *offers.Config, v *state.View, job *core.Job) error {
+func CheckSecrets(cfg *offers.Config, v *state.View, job *core.Job) error {
 	if cfg.Secrets == nil {
 		return nil
 	}

@@ -22,8 +22,8 @@ func TestStoredJobCannotGainSecretsOutsideItsScope(t *testing.T) {
 	for source, isAllowed := range map[string]bool{
 		"bank.db/user": true, "jobs.shop.db/user": true, "bank.db/password": false, "bank.tls/key": false,
 	} {
-		if err := checkSecrets(cfg, &st.View, jobWith(source)); (err == nil) != isAllowed {
-			t.Errorf("checkSecrets() with the source %s = %v, want allowed = %t", source, err, isAllowed)
+		if err := CheckSecrets(cfg, &st.View, jobWith(source)); (err == nil) != isAllowed {
+			t.Errorf("CheckSecrets() with the source %s = %v, want allowed = %t", source, err, isAllowed)
 		}
 	}
 }
