@@ -13,9 +13,6 @@ import (
 // The labels that configure autoscaling.
 const (
 	LabelAutoscale = "STADION_AUTOSCALE" // see ParseAutoscalePolicy
-	// LabelAutoscaleDryRun is the former way to ask for a dry run. Stored definitions may still have it with the value
-	// "true".
-	LabelAutoscaleDryRun = "STADION_AUTOSCALE_DRY_RUN"
 )
 
 // AutoscaleUser is the user name of the autoscaler. No other user can have it, because it contains a colon.
@@ -109,7 +106,7 @@ func AutoscalePolicyOf(spec RunSpec) (AutoscalePolicy, bool) {
 // IsAutoscaleDryRun reports whether the autoscaler must record its decisions for a spec without applying them.
 func IsAutoscaleDryRun(spec RunSpec) bool {
 	p, _ := AutoscalePolicyOf(spec)
-	return p.IsDryRun || spec.SpecLabels()[LabelAutoscaleDryRun] == "true"
+	return p.IsDryRun
 }
 
 // IsAutoscaled reports whether the autoscaler controls the instance count of a spec. It returns false for a dry run.

@@ -36,7 +36,6 @@ func TestAutoscaleDryRun(t *testing.T) {
 	}{
 		{map[string]string{LabelAutoscale: "1-3 cpu=50%"}, false},
 		{map[string]string{LabelAutoscale: "1-3 cpu=50% dry-run"}, true},
-		{map[string]string{LabelAutoscale: "1-3 cpu=50%", LabelAutoscaleDryRun: "true"}, true},
 	} {
 		app := &App{Labels: c.labels}
 		if _, hasPolicy := AutoscalePolicyOf(app); !hasPolicy || IsAutoscaleDryRun(app) != c.want {

@@ -73,16 +73,9 @@ type Deployment struct {
 	Autoscaled []PathID `json:"autoscaled,omitempty"`
 	// IsCanceled is set if the deployment only keeps the canaries of a canceled deployment waiting. See YieldsTo.
 	IsCanceled bool `json:"canceled,omitempty"`
-	// Format is the DeploymentFormat of the server that created the record.
-	Format int `json:"format,omitempty"`
-	// LegacyKillRequested is KillRequested under the name that it had in format 0.
-	LegacyKillRequested []InstanceID `json:"sentenced,omitempty"`
 	// DestroyRequest decides what happens to the volumes of the removed specs. See Change.DestroyRequest.
 	DestroyRequest DestroyRequest `json:"destroy,omitempty"`
 }
-
-// DeploymentFormat is the format of new deployment records. In format 0, the record held the state of the canaries.
-const DeploymentFormat = 1
 
 // RollbackPolicy says when the server rolls a deployment back. Zero disables a condition.
 type RollbackPolicy struct {
@@ -100,11 +93,6 @@ type Rollout struct {
 
 	// Policy is the policy that was requested with the change. If it is zero, the labels of the specs apply.
 	Policy RollbackPolicy `json:"policy,omitzero"`
-
-	// PromotedStep and Weight occur only in format 0. They are the number of the last step whose canaries were promoted,
-	// and the canary weight that overrode the labels.
-	PromotedStep int  `json:"promoted,omitempty"`
-	Weight       *int `json:"weight,omitempty"`
 
 	PausedBy Author    `json:"pausedBy,omitzero"`
 	PausedAt Timestamp `json:"pausedAt,omitzero"`

@@ -18,11 +18,6 @@ const (
 	LabelCanary = "STADION_CANARY"
 	// LabelRollback is the policy for automatic rollbacks. See ParseRollbackPolicy.
 	LabelRollback = "STADION_ROLLBACK"
-
-	// LabelDeadline and LabelFailures are the former labels for the two conditions of LabelRollback. They apply only to a
-	// spec without that label. Unlike it, they also roll back a deployment that only creates specs.
-	LabelDeadline = "STADION_DEPLOYMENT_DEADLINE_SECONDS"
-	LabelFailures = "STADION_ROLLBACK_ON_FAILURES"
 )
 
 // defaultRollbackFailures is the number of failures of a policy that does not state one.
@@ -96,12 +91,11 @@ func withDefaultHealthyTime(policy core.RollbackPolicy) core.RollbackPolicy {
 // takes precedence over the spec's labels. The result is zero if the deployment only creates specs, because a rollback
 // would delete them.
 func RollbackPolicyOf(d *core.Deployment, spec core.RunSpec) core.RollbackPolicy {
-	policy, isCurrentLabel := labeledRollbackPolicy(spec)
-	isRequested := hasRequestedPolicy(d)
-	if isRequested {
+	policy := RolloutOf(spec).Rollback
+	if hasRequestedPolicy(d) {
 		policy = d.Rollout.Policy
 	}
-	if (isRequested || isCurrentLabel) && !slices.ContainsFunc(d.Specs, changesExistingSpec) {
+	if policy == (core.RollbackPolicy{}) || !slices.ContainsFunc(d.Specs, changesExistingSpec) {
 		return core.RollbackPolicy{}
 	}
 	return policy
@@ -131,20 +125,6 @@ func InheritedPolicy(replaced *core.Deployment, u *Update, current Cluster) core
 	return core.RollbackPolicy{}
 }
 
-// labeledRollbackPolicy returns the policy in a spec's labels, and whether it comes from LabelRollback.
-func labeledRollbackPolicy(spec core.RunSpec) (policy core.RollbackPolicy, isCurrentLabel bool) {
-	labels := spec.SpecLabels()
-	if len(labels) == 0 {
-		return policy, false
-	}
-	if policy, err := ParseRollbackPolicy(labels[LabelRollback]); err == nil {
-		return policy, true
-	}
-	policy.Failures, _ = ParseRolloutLabel(labels[LabelFailures])
-	policy.TimeoutSeconds, _ = ParseRolloutLabel(labels[LabelDeadline])
-	return withDefaultHealthyTime(policy), false
-}
-
 // RolloutSettings holds the values of a spec's rollout labels. Zero disables a setting.
 type RolloutSettings struct {
 	Canary   int                 // see LabelCanary
@@ -161,8 +141,8 @@ func ParseRolloutLabel(value string) (n int, ok bool) {
 }
 
 // RolloutOf returns the rollout settings of a spec. An invalid label counts as 0. The API rejects such values, but
-// earlier releases may have stored them. Canaries that were requested with the change take precedence over the label.
+// imported definitions may have them. Canaries that were requested with the change take precedence over the label.
 func RolloutOf(spec core.RunSpec) RolloutSettings {
-	policy, _ := labeledRollbackPolicy(spec)
+	policy, _ := ParseRollbackPolicy(spec.SpecLabels()[LabelRollback])
 	return RolloutSettings{Canary: cmp.Or(spec.SpecVersionInfo().Canaries, labeledCanaries(spec)), Rollback: policy}
 }

@@ -15,7 +15,7 @@ const RestartOnChange = "restart"
 
 // serverLabels lists the labels that configure only the server and have no effect on tasks. Changing one of these
 // labels creates a new version, but does not restart any instance.
-var serverLabels = []string{core.LabelAlert, core.LabelAutoscale, core.LabelAutoscaleDryRun, core.LabelCanaryWeight,
+var serverLabels = []string{core.LabelAlert, core.LabelAutoscale, core.LabelCanaryWeight,
 	LabelSecretsChanged}
 
 // HasSameConfig reports whether a change between two definitions requires no restart.

@@ -111,7 +111,6 @@ func TestOwnershipOfInstanceCount(t *testing.T) {
 		{"suspend", "PUT", web + whole, release("v1", 0, ""), "v1", 0, false},
 
 		{"label removed", "PUT", web + whole, `{"cmd":"v1","instances":3}`, "v1", 3, false},
-		{"dry run enabled", "PUT", web, release("v1", 3, `,"STADION_AUTOSCALE_DRY_RUN":"true"`), "v1", 3, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newAutoscaleRig(t)
@@ -171,7 +170,7 @@ func TestCanceledDeploymentsOfAutoscaledApp(t *testing.T) {
 
 // A deadline rolls back a release without changing the count, and never rolls back the autoscaler.
 func TestAutomaticRollbackOfAutoscaledApp(t *testing.T) {
-	const deadline = `,"STADION_DEPLOYMENT_DEADLINE_SECONDS":"1"`
+	const deadline = `,"STADION_ROLLBACK":"failures=0 timeout=1s"`
 	r := newAutoscaleRig(t)
 	r.loop.Post(machine.EngineEvent{Event: offers.Subscribed{FrameworkID: "fw"}}) // deadlines run only while connected
 	r.must(200, "PUT", "/v2/apps/shop/web", release("v1", 2, deadline))
@@ -264,7 +263,6 @@ func TestAutoscaleLabelValidation(t *testing.T) {
 		{"/v2/apps", app + `"cpus":0,` + policy + `"2-20 cpu=70%"}}`, "does not request"},
 		{"/v2/apps", app + `"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0},` + policy +
 			`"1-2 cpu=70%","MARATHON_SINGLE_INSTANCE_APP":"true"}}`, "single-instance app"},
-		{"/v2/apps", app + `"labels":{"STADION_AUTOSCALE_DRY_RUN":"yes"}}`, "must be true or false"},
 		{"/v2/groups", `{"id":"/g","apps":[{"id":"a","cmd":"sleep x",` + policy + `"0-2 cpu=70%"}}]}`, "at least 1"},
 		{"/v2/pods", pod + policy + `"2-20 cpu=70%"}}`, "only for apps"},
 	} {

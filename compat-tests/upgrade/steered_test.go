@@ -83,11 +83,11 @@ func TestCanary(t *testing.T) {
 // keeps serving clients and has all its instances again at the end.
 func TestAutomaticRollback(t *testing.T) {
 	const n = 2
-	for name, c := range map[string]struct{ label, value, cmd string }{
+	for name, c := range map[string]struct{ policy, cmd string }{
 		// This version has no check, so it briefly looks fine while it is running. No old instance may be stopped
 		// because of that (R7).
-		"failures, without any check": {"STADION_ROLLBACK_ON_FAILURES", "6", "sleep 0.05; exit 7"},
-		"deadline":                    {"STADION_DEPLOYMENT_DEADLINE_SECONDS", "3", "sleep 1000"},
+		"failures, without any check": {"failures=6", "sleep 0.05; exit 7"},
+		"deadline":                    {"failures=0 timeout=3s", "sleep 1000"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -96,10 +96,10 @@ func TestAutomaticRollback(t *testing.T) {
 			w.awaitIdle()
 			before := w.awaitHealthy(n)
 			load := w.load(false)
-			bad := w.web("bad", n, object{"labels": object{c.label: c.value},
+			bad := w.web("bad", n, object{"labels": object{"STADION_ROLLBACK": c.policy},
 				"upgradeStrategy": object{"minimumHealthCapacity": 1, "maximumOverCapacity": 1}})
 			bad["cmd"] = c.cmd
-			if c.label == "STADION_ROLLBACK_ON_FAILURES" {
+			if name != "deadline" {
 				bad["healthChecks"] = []any{}
 			}
 			id := w.put(bad, "")

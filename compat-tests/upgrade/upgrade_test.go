@@ -60,7 +60,7 @@ func TestCrashingVersion(t *testing.T) {
 		w.awaitIdle()
 		w.awaitHealthy(n)
 		load := w.load(true)
-		w.put(w.crashing(n, object{"labels": object{"STADION_ROLLBACK_ON_FAILURES": "2"}}), "")
+		w.put(w.crashing(n, object{"labels": object{"STADION_ROLLBACK": "failures=2"}}), "")
 		w.awaitFailure()
 		w.awaitIdle()
 		w.awaitHealthy(n)

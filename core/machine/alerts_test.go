@@ -161,7 +161,7 @@ func TestLaunchDelayIsNotWaitingTime(t *testing.T) {
 func TestRollbackConditionLastsUntilTheNextDeployment(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/web","instances":1}`)
-	r.put(`{"id":"/web","instances":1,"mem":50,"labels":{"STADION_DEPLOYMENT_DEADLINE_SECONDS":"60"}}`)
+	r.put(`{"id":"/web","instances":1,"mem":50,"labels":{"STADION_ROLLBACK":"failures=0 timeout=60s"}}`)
 	r.wait(2 * time.Minute)
 	r.crash()
 	r.wantCondition(core.AlertDeploymentStuck, "warning: The latest deployment was rolled back automatically.")

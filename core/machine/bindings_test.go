@@ -294,7 +294,7 @@ func TestBoundKillsAreNotFailures(t *testing.T) {
 func TestBoundKillsDoNotRollBack(t *testing.T) {
 	r := newRig(t)
 	server := r.deployRunning(plainServer)[0]
-	res, _ := r.put(`{"id":"/worker","labels":{"STADION_BOUND_TO":"/server","` + deployments.LabelFailures + `":"1"}}`)
+	res, _ := r.put(`{"id":"/worker","labels":{"STADION_BOUND_TO":"/server","` + deployments.LabelRollback + `":"failures=1"}}`)
 	r.wantLaunches(1)
 	r.status(server, "TASK_FAILED")
 	r.status(r.ids("/worker")[0], "TASK_FAILED")

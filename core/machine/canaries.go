@@ -179,36 +179,3 @@ func (m *Machine) holdCanaries(spec core.RunSpec, d *core.Deployment) {
 	m.applyDecision(a, v, dec)
 	m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)
 }
-
-// convertDeployment converts a deployment of format 0. It gives a canary state to the specs that wait for promotion,
-// because such a deployment derived that state from the specs' labels and from its own record.
-func (m *Machine) convertDeployment(d *core.Deployment) {
-	if d.Format > 0 {
-		return
-	}
-	converted := *d
-	converted.Format = core.DeploymentFormat
-	converted.KillRequested = d.LegacyKillRequested
-	converted.LegacyKillRequested = nil
-	m.st.PutDeployment(&converted)
-	if d.IsRecovery() || d.Move != nil {
-		return
-	}
-	rollout := cmp.Or(d.Rollout, &core.Rollout{})
-	for _, step := range d.Steps[max(d.CurrentStep-1, rollout.PromotedStep, 0):] {
-		for _, a := range step.Actions {
-			spec, exists := m.st.Spec(a.Spec)
-			if !exists || a.Kind != core.ActionRestart {
-				continue
-			}
-			c := &core.Canary{Count: deployments.RolloutOf(spec).Canary, Weight: rollout.Weight,
-				Stable: observed.OldestRunningVersion(&m.st.View, a.Spec, spec.SpecVersion())}
-			if percent, isSet := core.ParsePercent(spec.SpecLabels()[core.LabelCanaryWeight]); isSet && c.Weight == nil {
-				c.Weight = &percent
-			}
-			if c.Count > 0 && !spec.SpecVersionInfo().IsUpToDate(c.Stable) {
-				m.updateCanary(spec, func(core.RunSpec) *core.Canary { return c })
-			}
-		}
-	}
-}

@@ -334,36 +334,6 @@ func TestChangesThatCannotKeepCanariesAreRejected(t *testing.T) {
 	}
 }
 
-func TestCanariesOfFormatZeroKeepWaiting(t *testing.T) {
-	r, _ := newCanaryRig(t)
-	d := *r.deploymentOf("/web")
-	d.Format = 0
-	d.Rollout = &core.Rollout{Weight: new(7)}
-	r.m.st.PutDeployment(&d)
-	r.m.st.PutSpec(core.WithCanary(r.currentApp("/web"), nil))
-	r.crash()
-	r.converge("c", "/web")
-	r.wantCommands("after the upgrade", "/web", "map[new:1 old:3]")
-	if got := observed.CanaryWeights(&r.m.st.View, &d)["/web"]; got != 7 {
-		t.Errorf("weight = %d, want 7", got)
-	}
-}
-
-func TestKillRequestsOfFormatZeroAreKept(t *testing.T) {
-	r, _ := newCanaryRig(t)
-	d := *r.deploymentOf("/web")
-	err := json.Unmarshal([]byte(`{"format":0,"sentenced":["web.instance-1"]}`), &d)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.m.st.PutDeployment(&d)
-	r.crash()
-	got := r.deploymentOf("/web").KillRequested
-	if len(got) != 1 || got[0] != "web.instance-1" {
-		t.Errorf("KillRequested = %v, want [web.instance-1]", got)
-	}
-}
-
 // R7: a restart replaces both the canaries and the stable instances. The minimum health capacity applies to their sum.
 func TestRestartOfBothVersionsKeepsTheMinimum(t *testing.T) {
 	const fields = `"id":"/web","instances":3,"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0}`

@@ -488,8 +488,8 @@ func TestAutomaticRollback(t *testing.T) {
 	labels := func(l string) string { return `{"id":"/web","cmd":"new","labels":{` + l + `}}` }
 	t.Run("deadline", func(t *testing.T) {
 		r := newRig(t)
-		r.deployRunning(`{"id":"/web","labels":{"STADION_DEPLOYMENT_DEADLINE_SECONDS":"600"}}`)
-		r.put(labels(`"STADION_DEPLOYMENT_DEADLINE_SECONDS":"600"`))
+		r.deployRunning(`{"id":"/web","labels":{"STADION_ROLLBACK":"failures=0 timeout=600s"}}`)
+		r.put(labels(`"STADION_ROLLBACK":"failures=0 timeout=600s"`))
 		r.wait(300 * time.Second)
 		r.crash() // the new leader restarts the deadline
 		if r.wait(599 * time.Second); command(r) != "new" {
@@ -510,7 +510,7 @@ func TestAutomaticRollback(t *testing.T) {
 	t.Run("failures, over a failover", func(t *testing.T) {
 		r := newRig(t)
 		old := r.deployRunning(`{"id":"/web"}`)
-		r.put(labels(`"STADION_ROLLBACK_ON_FAILURES":"3"`))
+		r.put(labels(`"STADION_ROLLBACK":"failures=3"`))
 		for n := range 3 {
 			if command(r) != "new" {
 				t.Fatalf("after %d", n)
@@ -528,7 +528,7 @@ func TestAutomaticRollback(t *testing.T) {
 	t.Run("kills for failed health checks", func(t *testing.T) {
 		r := newRig(t)
 		old := r.deployRunning(`{"id":"/web"}`)
-		r.put(`{"id":"/web","cmd":"new","labels":{"STADION_ROLLBACK_ON_FAILURES":"1"},
+		r.put(`{"id":"/web","cmd":"new","labels":{"STADION_ROLLBACK":"failures=1"},
 			"healthChecks":[{"gracePeriodSeconds":0,"maxConsecutiveFailures":1}]}`)
 		r.offer("b")
 		ids := r.otherInstances("/web", old)
@@ -541,7 +541,7 @@ func TestAutomaticRollback(t *testing.T) {
 	t.Run("a launch that never reached an agent does not count", func(t *testing.T) {
 		r := newRig(t)
 		old := r.deployRunning(`{"id":"/web"}`)
-		r.put(labels(`"STADION_ROLLBACK_ON_FAILURES":"1"`))
+		r.put(labels(`"STADION_ROLLBACK":"failures=1"`))
 		r.offer("b")
 		id := r.otherInstances("/web", old)[0]
 		if r.wait(ms(r.m.cfg.LaunchConfirmMs + 2*overdueIntervalMs)); r.get(id).KillReason != core.KilledOverdue {
@@ -554,7 +554,7 @@ func TestAutomaticRollback(t *testing.T) {
 	t.Run("the old ones do not count, nor does anything without a label", func(t *testing.T) {
 		r := newRig(t)
 		old := r.deployRunning(`{"id":"/web","instances":2}`)
-		r.put(`{"id":"/web","instances":2,"cmd":"new","labels":{"STADION_ROLLBACK_ON_FAILURES":"1"}}`)
+		r.put(`{"id":"/web","instances":2,"cmd":"new","labels":{"STADION_ROLLBACK":"failures=1"}}`)
 		r.status(old[0], "TASK_FAILED")
 		if command(r) != "new" {
 			t.Error("the deployment was rolled back because of an old instance")
@@ -562,7 +562,7 @@ func TestAutomaticRollback(t *testing.T) {
 		for _, unreadable := range []string{"soon", "-1", "9223372036854775807"} { // older releases stored such values
 			r = newRig(t)
 			r.deployRunning(`{"id":"/web"}`)
-			r.put(labels(`"STADION_DEPLOYMENT_DEADLINE_SECONDS":"` + unreadable + `"`))
+			r.put(labels(`"STADION_ROLLBACK":"timeout=` + unreadable + `"`))
 			if r.wait(3 * time.Hour); command(r) != "new" {
 				t.Errorf("%s: the deployment was rolled back although it has no deadline", unreadable)
 			}

@@ -195,7 +195,6 @@ func (m *Machine) beginTerm(e Begin) {
 		m.recheckOutdated(s.SpecID())
 	}
 	for _, d := range slices.Collect(m.st.Deployments()) {
-		m.convertDeployment(d)
 		m.markActionsDirty(d)
 		m.armDeadline(d)
 	}

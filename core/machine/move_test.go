@@ -98,7 +98,7 @@ func TestMoveKeepsAllInstancesRunning(t *testing.T) {
 		`"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}`:     4,
 		`"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0.1}`: 4,
 		`"labels":{"STADION_CANARY":"1"}`:                                           6,
-		`"labels":{"STADION_DEPLOYMENT_DEADLINE_SECONDS":"30"}`:                     6,
+		`"labels":{"STADION_ROLLBACK":"failures=0 timeout=30s"}`:                    6,
 	} {
 		r := newMoveRig(t)
 		r.deployRunning(`{"id":"/web","instances":3,` + settings + `}`)

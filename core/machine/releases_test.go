@@ -93,7 +93,7 @@ func TestCanariesLeaveAnOldInstance(t *testing.T) {
 func TestRestoredVersionIgnoresRolloutLabels(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/web","cmd":"good","instances":3,
-		"labels":{"STADION_CANARY":"1","STADION_DEPLOYMENT_DEADLINE_SECONDS":"10"}}`)
+		"labels":{"STADION_CANARY":"1","STADION_ROLLBACK":"failures=0 timeout=10s"}}`)
 	good := r.currentApp("/web")
 	r.change(core.Change{Remove: []core.PathID{"/web"}})
 	bad, _ := r.force(`{"id":"/web","cmd":"bad","instances":3}`)

@@ -14,7 +14,7 @@ func TestRevertOfHalfARollout(t *testing.T) {
 	app := func(cmd string, instances int, labels string) string {
 		return fmt.Sprintf(`{"id":"/web","cmd":%q,"instances":%d,"labels":{%s}}`, cmd, instances, labels)
 	}
-	const canary, failures = `"STADION_CANARY":"1"`, `"STADION_ROLLBACK_ON_FAILURES":"3"`
+	const canary, failures = `"STADION_CANARY":"1"`, `"STADION_ROLLBACK":"failures=3"`
 	for name, c := range map[string]struct {
 		labels string
 		over   func(r *rig) string // starts the deployment that replaces the rollout of "new"

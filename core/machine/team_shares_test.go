@@ -121,7 +121,7 @@ func TestAutomaticRollbackUsesOwnersShare(t *testing.T) {
 	r := newRig(t)
 	r.mustPutAs("alice", `{"id":"/alice/web","cmd":"old"}`)
 	r.launchAndRun("/alice/web", "a")
-	r.mustPutAs("alice", `{"id":"/alice/web","cmd":"new","instances":2,"labels":{"STADION_ROLLBACK_ON_FAILURES":"1"}}`)
+	r.mustPutAs("alice", `{"id":"/alice/web","cmd":"new","instances":2,"labels":{"STADION_ROLLBACK":"failures=1"}}`)
 	for _, task := range launches(r.offer("a"))[:1] {
 		r.report([]core.TaskID{task}, "TASK_FAILED")
 	}

@@ -57,7 +57,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		ch.RollbackPolicy = cmp.Or(ch.RollbackPolicy, deployments.InheritedPolicy(other, u, &m.st.View))
 	}
 	d := &core.Deployment{ID: m.newUUID(), Version: u.Version, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
-		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move, Format: core.DeploymentFormat,
+		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move,
 		DestroyRequest: ch.DestroyRequest}
 	if ch.Rollback || ch.Restores || ch.RollbackPolicy != (core.RollbackPolicy{}) {
 		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores, Policy: ch.RollbackPolicy}

@@ -271,59 +271,42 @@ func TestRecreatedAppWaitsForVolumes(t *testing.T) {
 
 // TestRollbackKeepsVolumes checks that rolling back the creation of an app orphans its volumes, however old they are.
 func TestRollbackKeepsVolumes(t *testing.T) {
-	labeled := func(label string) string { return strings.Replace(db, `{`, `{"labels":{"`+label+`":"1"},`, 1) }
-	for how, c := range map[string]struct {
-		app  string
-		back func(r *rig, id core.InstanceID, deployment string)
-	}{
-		"by a client": {db, func(r *rig, id core.InstanceID, deployment string) {
-			r.mustRequest(CancelDeployment{ID: deployment})
-			r.status(id, "TASK_KILLED")
-		}},
-		"by failures": {labeled("STADION_ROLLBACK_ON_FAILURES"), func(r *rig, id core.InstanceID, _ string) {
-			r.status(id, "TASK_FAILED")
-		}},
-		"by a deadline": {labeled("STADION_DEPLOYMENT_DEADLINE_SECONDS"), func(r *rig, id core.InstanceID, _ string) {
-			r.wait(2 * time.Second)
-			r.status(id, "TASK_KILLED")
-		}},
+	for origin, before := range map[string]func(*rig){
+		"new": func(*rig) {},
+		"orphaned": func(r *rig) {
+			offer := r.dbOffer("a", r.resident(db))
+			r.loseState()
+			r.sendOffers(offer)
+		},
+		"of an app that is being removed": func(r *rig) {
+			r.resident(db)
+			r.change(deletion("/db"))
+		},
 	} {
-		for origin, before := range map[string]func(*rig){
-			"new": func(*rig) {},
-			"orphaned": func(r *rig) {
-				offer := r.dbOffer("a", r.resident(db))
-				r.loseState()
-				r.sendOffers(offer)
-			},
-			"of an app that is being removed": func(r *rig) {
-				r.resident(db)
-				r.change(deletion("/db"))
-			},
-		} {
-			t.Run(how+", "+origin, func(t *testing.T) {
-				r := newRig(t)
-				before(r)
-				r.wait(time.Second)
-				res, _ := r.force(c.app)
-				id := r.ids("/db")[0]
-				if r.get(id).IsLaunched() {
-					r.status(id, "TASK_KILLED")
-				}
-				r.sendOffers(r.dbOffer("a"))
-				offer := r.dbOffer("a", id)
-				if len(launches(r.sendOffers(offer))) != 1 {
-					t.Fatalf("not launched: %+v", r.get(id))
-				}
-				c.back(r, id, res.Deployment)
-				if _, there := r.m.st.Spec("/db"); there || r.m.st.DeploymentCount() > 0 {
-					t.Fatal("the deployment of /db was not rolled back")
-				}
-				kept := r.get(id).IsOrphaned()
-				if d, _ := countReleased(r.sendOffers(offer)); !kept || d > 0 {
-					t.Errorf("kept %v, %d destroyed", kept, d)
-				}
-			})
-		}
+		t.Run(origin, func(t *testing.T) {
+			r := newRig(t)
+			before(r)
+			r.wait(time.Second)
+			res, _ := r.force(db)
+			id := r.ids("/db")[0]
+			if r.get(id).IsLaunched() {
+				r.status(id, "TASK_KILLED")
+			}
+			r.sendOffers(r.dbOffer("a"))
+			offer := r.dbOffer("a", id)
+			if len(launches(r.sendOffers(offer))) != 1 {
+				t.Fatalf("not launched: %+v", r.get(id))
+			}
+			r.mustRequest(CancelDeployment{ID: res.Deployment})
+			r.status(id, "TASK_KILLED")
+			if _, there := r.m.st.Spec("/db"); there || r.m.st.DeploymentCount() > 0 {
+				t.Fatal("the deployment of /db was not rolled back")
+			}
+			kept := r.get(id).IsOrphaned()
+			if d, _ := countReleased(r.sendOffers(offer)); !kept || d > 0 {
+				t.Errorf("kept %v, %d destroyed", kept, d)
+			}
+		})
 	}
 }
 

@@ -51,7 +51,7 @@ func rollbackVersion(st *state.View, c core.SpecChange, d *core.Deployment) core
 	if !repeated && !hasPolicy && d.By.Client != core.ClientCommand && deployments.RolloutOf(from) == (deployments.RolloutSettings{}) {
 		return c.From
 	}
-	oldest := OldestRunningVersion(st, c.ID, c.From) // identifies the last configuration that was not fully replaced
+	oldest := oldestRunningVersion(st, c.ID, c.From) // identifies the last configuration that was not fully replaced
 	if from.SpecVersionInfo().IsUpToDate(oldest) {
 		return c.From
 	}
@@ -65,9 +65,9 @@ func rollbackVersion(st *state.View, c core.SpecChange, d *core.Deployment) core
 	return target
 }
 
-// OldestRunningVersion returns the oldest version that a running instance of a spec has. It returns limit if no running
+// oldestRunningVersion returns the oldest version that a running instance of a spec has. It returns limit if no running
 // instance is older than that.
-func OldestRunningVersion(st *state.View, id core.PathID, limit core.Timestamp) core.Timestamp {
+func oldestRunningVersion(st *state.View, id core.PathID, limit core.Timestamp) core.Timestamp {
 	oldest := limit
 	for i := range st.InstancesOf(id) {
 		if i.Condition == core.Running && i.Goal == core.GoalRunning {

@@ -148,18 +148,12 @@ func (c *client) releaseSpec(l *server, current core.RunSpec) {
 			spec.SpecLabels()[deployments.LabelCanary] = strconv.Itoa(canaries)
 		}
 	}
-	// The policy that the spec's labels state may instead be given in the single label or with the request. The choice uses
+	// The policy that the spec's labels state may instead be given with the request. The choice uses
 	// no random number, so that it leaves the course of the other operations unchanged.
 	policy := deployments.RolloutOf(spec).Rollback
-	if policy != (core.RollbackPolicy{}) && ch.Force {
-		delete(spec.SpecLabels(), deployments.LabelDeadline)
-		delete(spec.SpecLabels(), deployments.LabelFailures)
-		if spec.InstanceCount()%2 == 0 {
-			ch.RollbackPolicy = policy
-		} else {
-			spec.SpecLabels()[deployments.LabelRollback] = fmt.Sprintf("failures=%d timeout=%ds", policy.Failures,
-				policy.TimeoutSeconds)
-		}
+	if policy != (core.RollbackPolicy{}) && ch.Force && spec.InstanceCount()%2 == 0 {
+		delete(spec.SpecLabels(), deployments.LabelRollback)
+		ch.RollbackPolicy = policy
 	}
 	c.change(l, ch, map[core.PathID]expectedSpec{spec.SpecID(): readSpec(spec, true)})
 }
@@ -200,13 +194,11 @@ func (c *client) nextVersion(current core.RunSpec) core.RunSpec {
 func (c *client) setRollbackLabels(labels map[string]string) {
 	r := c.w.rnd
 	delete(labels, deployments.LabelRollback)
-	delete(labels, deployments.LabelDeadline)
-	delete(labels, deployments.LabelFailures)
 	if c.w.opt.Deadlines && r.IntN(2) == 0 {
-		labels[deployments.LabelDeadline] = strconv.Itoa(30 + r.IntN(90))
+		labels[deployments.LabelRollback] = "failures=0 timeout=" + strconv.Itoa(30+r.IntN(90)) + "s"
 	}
 	if c.w.opt.Rollbacks && r.IntN(3) == 0 {
-		labels[deployments.LabelFailures] = strconv.Itoa(1 + r.IntN(3))
+		labels[deployments.LabelRollback] += " failures=" + strconv.Itoa(1+r.IntN(3))
 	}
 }
 

@@ -21,14 +21,11 @@ var controlLabels = []struct {
 		_, err := deployments.ParseRollbackPolicy(value)
 		return err == nil
 	}},
-	{deployments.LabelDeadline, msgNonNegative, isValidRolloutValue},
-	{deployments.LabelFailures, msgNonNegative, isValidRolloutValue},
 	{core.LabelBoundTo, "must be the absolute ID of an app, such as /pool/server", func(value string) bool {
 		_, ok := core.ParseTargetID(value)
 		return ok
 	}},
 	{core.LabelDaemon, "must be true or false", func(value string) bool { return value == "true" || value == "false" }},
-	{core.LabelAutoscaleDryRun, "must be true or false", func(value string) bool { return value == "true" || value == "false" }},
 	{core.LabelService, msgServiceName, core.IsServiceName},
 	{core.LabelKillDelay, fmt.Sprintf("must be a whole number of seconds between 0 and %d", core.MaxKillDelaySeconds),
 		func(value string) bool {

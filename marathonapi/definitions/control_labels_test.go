@@ -12,15 +12,12 @@ func TestControlLabels(t *testing.T) { // http-api.md 18
 	const number, strategy = "must be a non-negative integer (0 disables it)",
 		"must be one of first, spread, binpack, random"
 	const percent = "must be an integer between 0 and 100"
-	numbers := []string{"STADION_CANARY", "STADION_DEPLOYMENT_DEADLINE_SECONDS", "STADION_ROLLBACK_ON_FAILURES"}
 	cases := map[string]map[string]string{"STADION_PLACEMENT": {"spread": "", "first": "", "Spread": strategy,
 		"": strategy},
 		"STADION_CANARY_WEIGHT": {"0": "", "100": "", "101": percent, "5%": percent},
 		"STADION_OWNER":         {"5%": ""}, "team": {"one": ""}} // not Stadion's labels
-	for _, name := range numbers {
-		cases[name] = map[string]string{"0": "", "1": "", "600": "", " 1": number, "one": number, "25%": number,
-			"2m": number, "-1": number, "1.5": number, "": number, "9223372036854775807": number}
-	}
+	cases["STADION_CANARY"] = map[string]string{"0": "", "1": "", "600": "", " 1": number, "one": number, "25%": number,
+		"2m": number, "-1": number, "1.5": number, "": number, "9223372036854775807": number}
 	for name, values := range cases {
 		for value, want := range values {
 			labels := fmt.Sprintf(`"labels":{%q:%q}`, name, value)

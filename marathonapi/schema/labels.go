@@ -26,9 +26,7 @@ var LabelGroups = []LabelGroup{
 			{"STADION_ROLLBACK", "`true`, `false`, or conditions such as `failures=5 timeout=10m`",
 				"The server [rolls a deployment back](deployments.md#roll-back-automatically) when a condition is met. " +
 					"The default is 3 failures of new instances and no timeout. A new instance counts after it has " +
-					"stayed healthy for 10 seconds, or for the time in `healthy=DURATION`. The label replaces the labels " +
-					"`STADION_ROLLBACK_ON_FAILURES` and `STADION_DEPLOYMENT_DEADLINE_SECONDS`. Those still work in an " +
-					"app without this label, and they also roll back its first deployment, which deletes the app."},
+					"stayed healthy for 10 seconds, or for the time in `healthy=DURATION`."},
 			{"STADION_SECRETS_CHANGED", "`restart`",
 				"Apps only. A rolling restart starts when one of the app's [secrets](secrets.md) changes. Adding or " +
 					"removing this label restarts nothing."},

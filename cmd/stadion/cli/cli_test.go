@@ -220,17 +220,3 @@ func TestNamesFromOtherToolsSuggestList(t *testing.T) {
 		}
 	}
 }
-
-func TestRemovedCommandsNameTheirReplacements(t *testing.T) {
-	for name, replacement := range removedCommands {
-		text, code := run(t, "", append(strings.Fields(name), "/web", "--wait")...)
-		if code != exitUsage || strings.Count(text, "\n") != 1 || !strings.Contains(text, "stadion "+replacement) {
-			t.Errorf("stadion %s = exit code %d with %q, want one line that names the replacement", name, code, text)
-		}
-		for line := range strings.SplitSeq("stadion "+replacement, ", or ") {
-			if name != "version" { // Package version adds --version.
-				checkCommandExists(t, line)
-			}
-		}
-	}
-}

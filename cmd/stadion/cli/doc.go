@@ -3,7 +3,6 @@ Package cli implements the commands that talk to a running server. They use only
 The user guide is ../docs/command-line.md, and rules U-30 to U-36 specify the behavior.
 
 	commands.go              the table of commands, shared by help and completion
-	removed.go               the replacements of removed commands
 	flags.go                 how a command gets its own flags, which are declared next to its code
 	connection.go            the flags that select a server
 	backend.go               server queries, whose responses have the types of marathonapi/types

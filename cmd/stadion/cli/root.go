@@ -210,13 +210,8 @@ func runWithoutSubcommand(c *cobra.Command, args []string) error {
 	return UnknownCommand(c, args[0])
 }
 
-// UnknownCommand returns the *Error for a name that is not a subcommand of parent. The error names the replacement of a
-// removed command, and otherwise suggests similar commands.
+// UnknownCommand returns the *Error for a name that is not a subcommand of parent. The error suggests similar commands.
 func UnknownCommand(parent *cobra.Command, name string) error {
-	path := parent.CommandPath() + " " + name
-	if replacement, isRemoved := removedCommands[strings.TrimPrefix(path, "stadion ")]; isRemoved {
-		return exitErrorf(exitUsage, "%q has been removed. Use: stadion %s", path, replacement)
-	}
 	message := joinWords(fmt.Sprintf("Unknown command %q.", name), didYouMean(suggestCommands(parent, name)))
 	return exitErrorf(exitUsage, "%s", message).withHint("See: %s --help", parent.CommandPath())
 }

@@ -9,6 +9,7 @@ import (
 
 func TestCommands(t *testing.T) {
 	for line, want := range map[string]string{
+		"version":              "stadion " + version.String() + " (",
 		"--version":            "stadion " + version.String() + " (",
 		"deploy --help":        "--wait",
 		"backup --help":        "Save the cluster's whole state",

@@ -83,18 +83,3 @@ func TestInvalidValuesAreRejected(t *testing.T) {
 		}
 	}
 }
-
-func TestRemovedFlagsNameTheirReplacement(t *testing.T) {
-	for name, replacement := range Removed {
-		for _, c := range []struct{ args, environ []string }{
-			{args: []string{"--" + name, "1"}},
-			{args: []string{"--" + strings.ReplaceAll(name, "_", "-") + "=1"}},
-			{args: []string{"--disable_" + name}},
-			{environ: []string{"MARATHON_" + strings.ToUpper(name) + "=1"}},
-		} {
-			if _, err := Server.Parse(c.args, c.environ); err == nil || !strings.Contains(err.Error(), replacement) {
-				t.Errorf("Parse(%q, %q) = %v, want an error with %q", c.args, c.environ, err, replacement)
-			}
-		}
-	}
-}

@@ -15,8 +15,7 @@ same rows:
 		}}
 	}
 
-A row names the field of [Settings] that receives the value, and the values that are valid. A flag that is removed gets
-a row in removed.go, which tells its users what to do instead.
+A row names the field of [Settings] that receives the value, and the values that are valid.
 
 To add flags for a feature, declare a group in a new table_*.go file and add it to a command in commands.go. Add a new
 subcommand to [Commands] as well, so that the manual lists it.

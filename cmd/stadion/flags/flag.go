@@ -53,6 +53,7 @@ type Flag struct {
 	IsRepeatable bool
 	// IsCommon reports whether the short help lists the flag. See Command.Help.
 	IsCommon bool
+	IsHidden bool // appears neither in the help nor in the manual
 
 	isList bool                     // check applies to each comma-separated element
 	check  func(value string) error // validates a value other than the default; may be nil

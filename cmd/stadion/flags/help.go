@@ -35,7 +35,7 @@ func (c Command) Help(width int, all bool) string {
 	for _, group := range groups {
 		heading := "\n" + group.Name + "\n"
 		for _, f := range group.Flags {
-			if all || f.Support != NoEffect {
+			if !f.IsHidden && (all || f.Support != NoEffect) {
 				fmt.Fprintf(&b, "%s  %s\n%s", heading, f.Syntax(), wrap(f.description(), helpIndent, width))
 				heading, listed = "", append(listed, f)
 			}
@@ -52,7 +52,7 @@ func (c Command) footer(listed []Flag) string {
 		notes += " A DURATION is a plain number in the flag's unit, or a value such as 500ms, 30s, 5m or 24h."
 	}
 	switch {
-	case len(listed) == len(c.Flags()):
+	case len(listed) == len(slices.DeleteFunc(c.Flags(), func(f Flag) bool { return f.IsHidden })):
 	case c.HasShortHelp:
 		notes += " Marathon's flags are also accepted. Use --help-all to list all flags by topic, or read " +
 			"/docs/reference-flags on any server."

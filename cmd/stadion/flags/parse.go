@@ -107,8 +107,6 @@ func (v *Values) parseArguments(args []string) error {
 		return ErrHelp
 	case isUnknown && strings.ReplaceAll(unknown.GetSpecifiedName(), "_", "-") == "help-all":
 		return ErrHelpAll
-	case isUnknown && checkRemoved(unknown.GetSpecifiedName()) != nil:
-		return checkRemoved(unknown.GetSpecifiedName())
 	case isUnknown:
 		return fmt.Errorf("invalid command line: %w; %s", err, v.suggestFlag(unknown.GetSpecifiedName()))
 	case err != nil:
@@ -138,7 +136,7 @@ func (v *Values) suggestFlag(unknown string) string {
 
 // parseEnvironment applies the MARATHON_<NAME> variables. It then applies the variables in fallbackEnv to flags that
 // are still unset. An empty value turns a Boolean flag on. Unknown variables are ignored, because they may belong to
-// other software, but the variable of a removed flag is an error.
+// other software.
 func (v *Values) parseEnvironment(environ []string) error {
 	for _, variable := range environ {
 		key, value, _ := strings.Cut(variable, "=")
@@ -149,9 +147,6 @@ func (v *Values) parseEnvironment(environ []string) error {
 			continue
 		}
 		if f == nil {
-			if err := checkRemoved(strings.ToLower(name)); err != nil {
-				return fmt.Errorf("%s is set, but %w", key, err)
-			}
 			continue
 		}
 		if f.Changed {

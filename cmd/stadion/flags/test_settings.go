@@ -17,8 +17,10 @@ var testSettings = map[string]func(s *Settings, n int){
 }
 
 func testSettingsFlag(s *Settings) Flag {
-	return ListVar(&s.TestSettings, "test_settings", "",
-		"Comma-separated NAME=NUMBER pairs with which Stadion's own tests change constants. Do not set it in production")
+	f := ListVar(&s.TestSettings, "test_settings", "",
+		"Comma-separated NAME=NUMBER pairs with which Stadion's own tests change constants")
+	f.IsHidden = true
+	return f
 }
 
 func (s *Settings) applyTestSettings() error {

@@ -58,11 +58,16 @@ func summary() string {
 }
 
 // AddFlags adds the flags --version and --sbom to the root command, which must have a RunE function.
+// The subcommand "version" is a synonym of the flag.
 func AddFlags(root *cobra.Command) {
 	root.Version = summary()
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.Flags().Bool("version", false, "Print the version")
 	wantsSBOM := root.Flags().Bool("sbom", false, "Print the software bill of materials (CycloneDX)")
+	root.AddCommand(&cobra.Command{Use: "version", Hidden: true, Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error {
+		_, err := fmt.Fprintln(c.OutOrStdout(), root.Version)
+		return err
+	}})
 	run := root.RunE
 	root.RunE = func(c *cobra.Command, args []string) error {
 		if *wantsSBOM && len(args) == 0 {

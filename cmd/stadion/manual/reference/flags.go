@@ -1,7 +1,6 @@
 package reference
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -18,7 +17,7 @@ func writeFlags(d *document) {
 			if command.Name == flags.Server.Name {
 				heading = "### " + group.Name
 			}
-			writeFlagTable(d, heading, slices.DeleteFunc(slices.Clone(group.Flags), hasNoEffect))
+			writeFlagTable(d, heading, slices.DeleteFunc(slices.Clone(group.Flags), isUnlisted))
 		}
 		if changed := changedDefaults(command); len(changed) > 0 {
 			writeFlagTable(d, "The command also accepts the flags of `stadion server`. These have other defaults:",
@@ -34,14 +33,9 @@ func writeFlags(d *document) {
 			d.row(code("--"+f.Name), sentence(f.Help))
 		}
 	}
-	d.block("## Removed flags")
-	d.block("Earlier builds of Stadion had these flags. The server does not start if one of them is set.")
-	d.table("Flag", "Replacement")
-	for _, name := range slices.Sorted(maps.Keys(flags.Removed)) {
-		replacement := flags.Removed[name]
-		d.row(code("--"+name), sentence(strings.ToUpper(replacement[:1])+replacement[1:]))
-	}
 }
+
+func isUnlisted(f flags.Flag) bool { return f.IsHidden || hasNoEffect(f) }
 
 func hasNoEffect(f flags.Flag) bool { return f.Support == flags.NoEffect }
 

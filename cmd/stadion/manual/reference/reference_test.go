@@ -12,9 +12,6 @@ import (
 	"stadion/marathonapi/schema"
 )
 
-// formerLabels are still read, but the manual mentions them only with their replacements.
-var formerLabels = []string{"STADION_ROLLBACK_ON_FAILURES", "STADION_DEPLOYMENT_DEADLINE_SECONDS", "STADION_AUTOSCALE_DRY_RUN"}
-
 // namesInSources returns the STADION_* string literals of the product, each with a file that contains it.
 func namesInSources(t *testing.T) map[string]string {
 	t.Helper()
@@ -53,7 +50,7 @@ func TestAllNamesAreDocumented(t *testing.T) {
 	}
 	used := namesInSources(t)
 	for name, file := range used {
-		if !slices.Contains(slices.Concat(documented, schema.ProcessVariables, formerLabels), name) {
+		if !slices.Contains(slices.Concat(documented, schema.ProcessVariables), name) {
 			t.Errorf("%s uses %s; add it to schema.LabelGroups, schema.TaskVariables or schema.ProcessVariables", file, name)
 		}
 	}

@@ -43,7 +43,7 @@ func (b *builder) readDeployments() error {
 // addDeployment stores one deployment with Marathon's ID, steps and current step.
 func (b *builder) addDeployment(running deploymentJSON) {
 	d := &core.Deployment{ID: running.ID, Version: running.Version, CurrentStep: 1, StartedAt: running.Version,
-		StepStartedAt: b.src.ReadAt, Format: core.DeploymentFormat}
+		StepStartedAt: b.src.ReadAt}
 	for n, step := range running.Steps {
 		var actions []core.Action
 		for _, wire := range step.Actions {
