@@ -52,7 +52,7 @@ func (r *release) archiveFiles(b binary) ([]file, error) {
 	case "linux":
 		paths = append(paths, r.packagingPath("stadion.service"), r.packagingPath("stadion.default"))
 	}
-	files := []file{{directory + programName, 0o755, program}}
+	files := []file{{directory + programName, 0o755, program}, {directory + noticesFile, 0o644, b.notices}}
 	for _, path := range paths {
 		data, err := os.ReadFile(path)
 		if err != nil {

@@ -28,7 +28,7 @@ import (
 const placeholderImage = "stadion:latest"
 
 // imageFiles returns the file system of the image. Time zones are compiled into the binary.
-func imageFiles(program []byte) []file {
+func imageFiles(program, notices []byte) []file {
 	var certificates []byte
 	for root := range bundle.Roots() {
 		if root.Constraint == nil { // A PEM file cannot express that a root is only partly trusted.
@@ -46,6 +46,7 @@ func imageFiles(program []byte) []file {
 		{"usr/", 0o755, nil},
 		{"usr/bin/", 0o755, nil},
 		{"usr/bin/stadion", 0o755, program},
+		{noticesFile, 0o644, notices},
 	}
 }
 
@@ -56,7 +57,7 @@ func (r *release) buildImage(b binary) (v1.Image, error) {
 		return nil, err
 	}
 	var compressed bytes.Buffer
-	if err := r.writeTarGzip(&compressed, imageFiles(program)); err != nil {
+	if err := r.writeTarGzip(&compressed, imageFiles(program, b.notices)); err != nil {
 		return nil, err
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(compressed.Bytes())), nil }

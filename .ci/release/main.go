@@ -30,6 +30,7 @@ const checksumFile = "SHA256SUMS"
 type binary struct {
 	os, arch string // GOOS and GOARCH
 	path     string
+	notices  []byte // licenses of the modules in the binary
 }
 
 // release holds the inputs of all artifacts.
@@ -114,7 +115,11 @@ func (r *release) configure(image string, binaries []string) (err error) {
 		if !hasPath || !hasArch {
 			return fmt.Errorf("invalid argument %q; use OS/ARCH=FILE", arg)
 		}
-		r.binaries = append(r.binaries, binary{os: goos, arch: goarch, path: path})
+		notices, err := r.collectNotices(goos)
+		if err != nil {
+			return err
+		}
+		r.binaries = append(r.binaries, binary{os: goos, arch: goarch, path: path, notices: notices})
 	}
 	if len(r.binaries) == 0 {
 		return errors.New("no binaries were given; add arguments of the form OS/ARCH=FILE")

@@ -31,9 +31,14 @@ func (r *release) writePackages(packager nfpm.Packager, extension, useradd strin
 		return err
 	}
 	for _, b := range r.servers() {
-		info := r.packageInfo(b, unitPath)
+		noticesPath := filepath.Join(scratch, noticesFile)
+		err := os.WriteFile(noticesPath, b.notices, 0o644)
+		if err != nil {
+			return err
+		}
+		info := r.packageInfo(b, unitPath, noticesPath)
 		info.Depends = []string{useradd}
-		err := r.writeArtifact(r.baseName(b)+extension, func(w io.Writer) error { return packager.Package(info, w) })
+		err = r.writeArtifact(r.baseName(b)+extension, func(w io.Writer) error { return packager.Package(info, w) })
 		if err != nil {
 			return err
 		}
@@ -51,7 +56,7 @@ func (r *release) writePackagedUnit(path string) error {
 	return os.WriteFile(path, bytes.ReplaceAll(unit, []byte("/usr/local/bin/"), []byte("/usr/bin/")), 0o644)
 }
 
-func (r *release) packageInfo(b binary, unitPath string) *nfpm.Info {
+func (r *release) packageInfo(b binary, unitPath, noticesPath string) *nfpm.Info {
 	content := func(source, destination, kind string, mode fs.FileMode) *files.Content {
 		return &files.Content{Source: source, Destination: destination, Type: kind,
 			FileInfo: &files.ContentFileInfo{Mode: mode, MTime: r.modTime}}
@@ -75,6 +80,7 @@ func (r *release) packageInfo(b binary, unitPath string) *nfpm.Info {
 				// The configuration may contain passwords. systemd reads it as root.
 				content(r.packagingPath("stadion.default"), "/etc/default/stadion", files.TypeConfigNoReplace, 0o600),
 				content(filepath.Join(r.source, "LICENSE"), "/usr/share/doc/stadion/copyright", files.TypeFile, 0o644),
+				content(noticesPath, "/usr/share/doc/stadion/"+noticesFile, files.TypeFile, 0o644),
 			},
 			Scripts: nfpm.Scripts{
 				PostInstall: r.packagingPath("scripts/postinstall.sh"),

@@ -101,6 +101,10 @@ func TestArchivesContainTheirBinary(t *testing.T) {
 	}
 	archive := must(zip.OpenReader(filepath.Join(output, "stadion_1.2.3+abc_windows_amd64.zip")))
 	defer archive.Close()
+	notices := string(must(fs.ReadFile(archive, "stadion_1.2.3+abc_windows_amd64/"+noticesFile)))
+	if !strings.Contains(notices, "github.com/spf13/cobra") || !strings.Contains(notices, "Apache License") {
+		t.Errorf("%s = %.200q, want the license of cobra", noticesFile, notices)
+	}
 	if data := must(fs.ReadFile(archive, "stadion_1.2.3+abc_windows_amd64/stadion.exe")); string(data) != "windows/amd64" {
 		t.Errorf("stadion.exe contains %q, want the binary for windows/amd64", data)
 	}
