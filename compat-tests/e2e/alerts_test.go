@@ -142,6 +142,7 @@ func TestAlertsAreDeliveredDirectly(t *testing.T) {
 	ports, hook := harness.NewPorts(t), newWebhook(t)
 	smtp, inbox := fmt.Sprint("127.0.0.1:", ports.Next(t)), fmt.Sprint("127.0.0.1:", ports.Next(t))
 	startCounterpart(t, "http://"+inbox+"/readyz", "mailpit", "--smtp", smtp, "--listen", inbox, "--smtp-disable-rdns",
+		"--smtp-tls-cert", "sans:relay.example", "--smtp-tls-key", "sans:relay.example", "--smtp-require-starttls",
 		"--disable-version-check", "--database", filepath.Join(t.TempDir(), "mail.db"))
 	const config, secret = "mailDomains: [example.com]\nwebhooks: {shop: {url: '%s/%s'}}", "Zq7kX2vB9mWc4TnR8yHs"
 	file := writeConfig(t, filepath.Join(t.TempDir(), "alerts.yaml"), config, "http://127.0.0.1:1", secret)

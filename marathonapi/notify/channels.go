@@ -1,17 +1,15 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"maps"
-	"mime"
 	"net"
-	"net/mail"
-	"net/smtp"
 	"strings"
-	"time"
+
+	"github.com/wneessen/go-mail"
 )
 
 func newChatSender(url string) func(context.Context, *Message, string) error {
@@ -31,52 +29,44 @@ func (n *Notifier) sendMail(ctx context.Context, msg *Message, owner string) err
 	if !strings.Contains(owner, "@") { // The owner is empty or is a name rather than an email address.
 		return nil
 	}
-	to, err := mail.ParseAddress(owner)
+	message := mail.NewMsg(mail.WithNoDefaultUserAgent())
+	err := errors.Join(message.From(n.cfg.MailFrom), message.To(owner))
 	if err != nil {
 		return err
 	}
-	from, err := mail.ParseAddress(n.cfg.MailFrom)
+	message.Subject(msg.Subject)
+	message.SetBodyString(mail.TypeTextPlain, msg.Text)
+	client, err := n.newMailClient(ctx)
 	if err != nil {
 		return err
 	}
-	c, err := n.dialMail(ctx)
-	if err != nil {
-		return err
+	err = client.DialAndSendWithContext(ctx, message)
+	if message.IsDelivered() {
+		return nil // A failure to close the session must not cause a second delivery.
 	}
-	if err := errors.Join(c.Mail(from.Address), c.Rcpt(to.Address)); err != nil {
-		return err
-	}
-	w, err := c.Data()
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(w, "From: %s\nTo: %s\nSubject: %s\nDate: %s\nContent-Type: text/plain; charset=utf-8\n\n%s\n",
-		from, to, mime.QEncoding.Encode("utf-8", msg.Subject), time.Now().Format(time.RFC1123Z), msg.Text)
-	err = errors.Join(err, w.Close())
-	_ = c.Quit() // The server has already accepted or rejected the message.
 	return err
 }
 
-// dialMail opens an SMTP session, which is closed when ctx is done.
-func (n *Notifier) dialMail(ctx context.Context) (*smtp.Client, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", n.cfg.MailServer)
-	if err != nil {
-		return nil, err
-	}
+// newMailClient returns an SMTP client whose connection is closed when ctx is done. It uses STARTTLS if the server offers it.
+func (n *Notifier) newMailClient(ctx context.Context) (*mail.Client, error) {
 	host, _, _ := net.SplitHostPort(n.cfg.MailServer)
-	tlsConfig := &tls.Config{ServerName: host}
-	if n.cfg.MailTLS {
-		conn = tls.Client(conn, tlsConfig)
-	}
-	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	c, err := smtp.NewClient(conn, host)
-	if err != nil || n.cfg.MailUser == "" {
-		return c, err
-	}
-	if supported, _ := c.Extension("STARTTLS"); supported {
-		if err := c.StartTLS(tlsConfig); err != nil {
+	// Without a password or required TLS, the alternative to an unverified connection is plain text (RFC 7435). Local relays
+	// usually have a self-signed certificate.
+	tlsConfig := &tls.Config{ServerName: host, InsecureSkipVerify: !n.cfg.MailTLS && n.cfg.MailUser == ""}
+	dial := func(dialCtx context.Context, network, _ string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(dialCtx, network, n.cfg.MailServer)
+		if err != nil {
 			return nil, err
 		}
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+		if n.cfg.MailTLS {
+			return tls.Client(conn, tlsConfig), nil
+		}
+		return conn, nil
 	}
-	return c, c.Auth(smtp.PlainAuth("", n.cfg.MailUser, n.cfg.MailPassword, host))
+	options := []mail.Option{mail.WithDialContextFunc(dial), mail.WithTLSConfig(tlsConfig), mail.WithTLSPolicy(mail.TLSOpportunistic)}
+	if n.cfg.MailUser != "" {
+		options = append(options, mail.WithSMTPAuth(mail.SMTPAuthPlain), mail.WithUsername(n.cfg.MailUser), mail.WithPassword(n.cfg.MailPassword))
+	}
+	return mail.NewClient(cmp.Or(host, "localhost"), options...)
 }
