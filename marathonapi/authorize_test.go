@@ -131,6 +131,7 @@ var routeRights = map[string][2]string{
 	"GET /ping":                   {"nvwoa", "nvwoa"},
 	"GET /metrics":                {"oa", "oa"},
 	"GET /metrics/prometheus":     {"oa", "oa"},
+	"GET /debug/pprof/{profile}":  {"oa", "oa"},
 	"GET /logging":                {"oa", "oa"},
 	"POST /logging":               {"oa", "oa"},
 	"GET /v2/status/installation": {"oa", "oa"},
@@ -318,7 +319,7 @@ func routePath(r *Route, team string) string {
 		task = "team_web.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000001._app.1"
 	}
 	return strings.NewReplacer("{id+}", spec, "{id}", "d"+team, "{task}", task, "{version}", start.String(), "{file+}",
-		"x", "{path+}", "x", "{kind}", "app", "{agent}", "4f1f-S0",
+		"x", "{path+}", "x", "{kind}", "app", "{profile}", "threadcreate", "{agent}", "4f1f-S0",
 		"{instance}", team+"_pod.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000009").Replace(r.Pattern)
 }
 

@@ -102,6 +102,10 @@ var systemRoutes = []Route{
 		Difference: "includes additional metrics", Needs: needSystem, handle: (*Server).metricsPrometheus,
 	},
 	{
+		Method: "GET", Pattern: "/debug/pprof/{profile}", Section: "3.4", Summary: "get a runtime profile of this server (extension)",
+		Needs: needSystem, handle: serveProfile,
+	},
+	{
 		Method: "GET", Pattern: "/logging", Produces: jsonOnly, Section: "3.5", Summary: "get the log levels",
 		Difference: "there is only one logger", Needs: needSystem, handle: (*Server).getLogging,
 	},

@@ -11,6 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/profiles"
 	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )
@@ -228,4 +229,9 @@ func (s *Server) setLogging(r *request) error {
 		return fmt.Errorf("set level of %s: %w", change.Logger, err)
 	}
 	return r.respond(http.StatusOK, change)
+}
+
+func serveProfile(_ *Server, r *request) error {
+	profiles.Serve(r.Response(), r.Request())
+	return nil
 }

@@ -74,6 +74,7 @@ var mayImport = map[string][]string{
 	"marathonapi/specdiff":    {"core", "core/format", "marathonapi/types"},
 	"marathonapi/forward":     {"marathonapi/types"},
 	"marathonapi/notify":      {"core"},
+	"marathonapi/profiles":    {},
 	"marathonapi/metrics":     {},
 	"marathonapi/definitions": {"core", "offers", "deployments", "core/format"},
 	"cmd/stadion/cli": {"core/calendar", "marathonapi/jobs/chronos",
@@ -136,7 +137,7 @@ var mayImport = map[string][]string{
 }
 
 // utilities are small packages without state that every package may import.
-var utilities = []string{"core/atomicfile", "core/discovery", "core/envproxy", "core/fair", "core/redact"}
+var utilities = []string{"core/atomicfile", "core/discovery", "core/envproxy", "core/fair", "core/redact", "marathonapi/profiles"}
 
 var ofDialects = []string{"core", "core/calendar", "core/state", "core/machine", "marathonapi/auth",
 	"marathonapi/definitions", "marathonapi/jobs/dialect", "marathonapi/jobs", "offers"}

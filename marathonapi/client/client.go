@@ -230,6 +230,16 @@ func (c *Client) send(ctx context.Context, httpClient *http.Client, method, path
 	}
 }
 
+// StatusAs returns the HTTP status of a GET request with the given Authorization header, which may be empty. It never sends
+// the client's own credentials.
+func (c *Client) StatusAs(ctx context.Context, authorization, path string) (int, error) {
+	res, err := c.send(ctx, c.http, http.MethodGet, path, http.Header{"Authorization": {cmp.Or(authorization, "none")}}, nil)
+	if err != nil {
+		return 0, err
+	}
+	return res.StatusCode, res.Body.Close()
+}
+
 // SwitchServer makes subsequent requests try the next server first. Call it when a server accepts connections but fails
 // to serve requests.
 func (c *Client) SwitchServer() { c.current.Add(1) }

@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/marathonapi/profiles"
 	"stadion/marathonapi/types"
 )
 
@@ -233,9 +234,10 @@ func (p *Handler) isElected() bool {
 }
 
 // isLocalPath reports whether a standby serves the request itself. That applies to /ping, to the health check of
-// the installation, and to metrics with local=true.
+// the installation, to profiles, and to metrics with local=true.
 func isLocalPath(r *http.Request) bool {
-	return r.URL.Path == pingPath || r.URL.Path == types.InstallationPath || isLocalMetricsRequest(r)
+	return r.URL.Path == pingPath || r.URL.Path == types.InstallationPath || isLocalMetricsRequest(r) ||
+		strings.HasPrefix(r.URL.Path, profiles.Path)
 }
 
 func isLocalMetricsRequest(r *http.Request) bool {

@@ -402,6 +402,7 @@ func TestProxyServesLocalRoutes(t *testing.T) { // D-44
 	})
 	base, l := standby(t, leader)
 	for path, want := range map[string]string{"/ping": "local /ping", "/metrics": "leader /metrics",
+		"/debug/pprof/heap":              "local /debug/pprof/heap",
 		"/metrics?local=true":            "local /metrics",
 		"/metrics/prometheus?local=true": "local /metrics/prometheus",
 		"/metrics/prometheus":            "leader /metrics/prometheus",

@@ -90,7 +90,7 @@ func (g *Gateway) open() (err error) {
 
 // adminSources returns the components that the admin port reports on.
 func (g *Gateway) adminSources() admin.Sources {
-	sources := admin.Sources{Proxy: g.proxy, Watcher: g.watcher}
+	sources := admin.Sources{Proxy: g.proxy, Watcher: g.watcher, StatusAs: g.config.Client.StatusAs}
 	if g.dns != nil {
 		sources.DNS = g.dns
 	}

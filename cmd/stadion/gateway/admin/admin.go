@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -12,6 +13,7 @@ import (
 	"stadion/cmd/stadion/gateway/proxy"
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/watch"
+	"stadion/marathonapi/profiles"
 )
 
 // The paths that clients outside private networks may request.
@@ -51,6 +53,8 @@ type Sources struct {
 	DNS     DNS // nil if the gateway has no DNS server
 	// TraefikProblems lists the labels that Traefik does not support. It is nil if the Traefik provider is disabled.
 	TraefikProblems func() []routing.Problem
+	// StatusAs returns the status with which the servers respond to a GET request with an Authorization header.
+	StatusAs func(ctx context.Context, authorization, path string) (int, error)
 }
 
 // problems returns the problems reported by the routing table, the proxy and the Traefik provider.
@@ -69,6 +73,7 @@ func (s Sources) Handler() http.Handler {
 	mux.HandleFunc(readinessPath, s.serveReadiness)
 	mux.HandleFunc("GET /{$}", s.ServeStatusPage)
 	mux.Handle("GET /metrics", s.metricsHandler())
+	mux.HandleFunc("GET "+profiles.Path, s.serveProfile)
 	mux.HandleFunc("GET /_haproxy_getpids", func(w http.ResponseWriter,
 		_ *http.Request) {
 		fmt.Fprintln(w, os.Getpid())
@@ -100,6 +105,25 @@ func (s Sources) Handler() http.Handler {
 		}
 		mux.ServeHTTP(w, r)
 	})
+}
+
+// serveProfile serves a runtime profile to a client that may read the servers' profiles.
+func (s Sources) serveProfile(w http.ResponseWriter, r *http.Request) {
+	// The admin port is not encrypted, and clients of other machines could use it to guess passwords in the gateway's name.
+	peer, err := netip.ParseAddrPort(r.RemoteAddr)
+	if err != nil || !peer.Addr().IsLoopback() {
+		http.Error(w, "Profiles are available only on the gateway's machine, at 127.0.0.1.", http.StatusForbidden)
+		return
+	}
+	status, err := s.StatusAs(r.Context(), r.Header.Get("Authorization"), profiles.Path+"threadcreate")
+	switch {
+	case err != nil:
+		http.Error(w, "Cannot reach a server to check the credentials.", http.StatusServiceUnavailable)
+	case status != http.StatusOK:
+		http.Error(w, "Profiles require the credentials of a Stadion user with the permission system.", status)
+	default:
+		profiles.Serve(w, r)
+	}
 }
 
 // serveHealthCheck reports whether the proxy can serve. Stale routes do not fail this check, because an outage of the
