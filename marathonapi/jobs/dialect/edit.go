@@ -83,7 +83,7 @@ func (c *Call) authorizeChange(v *state.View, ch machine.JobChange) error {
 
 // checkDefinitions applies the server's admission rules to the jobs that a change stores.
 func (c *Call) checkDefinitions(v *state.View, ch machine.JobChange) error {
-	if c.IsOffline {
+	if c.Admit == nil {
 		return nil
 	}
 	for _, j := range ch.Put {
