@@ -285,7 +285,7 @@ gateway-traffic: build
 # on the commit alone. Add each failing input to the seeds when you fix it.
 FUZZTIME ?= 10m
 FUZZERS  := $(addprefix marathonapi/definitions/,FuzzApp FuzzUpdate FuzzGroup FuzzPod) offers/mesos/FuzzDecode \
-	offers/minimesos/FuzzFastHeader cmd/stadion/gateway/nameserver/FuzzPacket cmd/stadion/gateway/routing/FuzzLabels
+	offers/minimesos/FuzzFastHeader cmd/stadion/gateway/nameserver/FuzzPacket marathonapi/routing/FuzzLabels
 fuzz:
 	@for f in $(FUZZERS); do $(GO) test "./$${f%/*}" -run '^$$' -fuzz "^$${f##*/}\$$" -fuzztime $(FUZZTIME) || exit 1; done
 

@@ -15,11 +15,11 @@ import (
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/core/secrets"
 	"stadion/marathonapi/assess"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/routing"
 	"stadion/offers"
 	"stadion/offers/inspect"
 	"stadion/offers/kubernetes"

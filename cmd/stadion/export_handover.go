@@ -15,10 +15,10 @@ import (
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 	"stadion/offers/kubernetes"

@@ -13,11 +13,11 @@ import (
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/gateway"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/watch"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/version"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/routing"
 )
 
 const exitProblems = 1 // exitProblems is the exit code of "stadion gateway check" when it has found problems.

@@ -63,8 +63,8 @@ var mayImport = map[string][]string{
 	"marathonapi/schema": {"core", "core/format", "offers", "marathonapi/jobs/chronos", "marathonapi/jobs/metronome",
 		"marathonapi/jobs/workflows"},
 	"marathonapi/assess":      {"core", "core/discovery", "core/format", "offers", "offers/inspect", "marathonapi/types"},
-	"marathonapi/ownership":   {"core", "core/state", "marathonapi/auth", "cmd/stadion/gateway/routing"},
-	"marathonapi/auth":        {"cmd/stadion/gateway/routing", "core", "core/state", "marathonapi/types"},
+	"marathonapi/ownership":   {"core", "core/state", "marathonapi/auth", "marathonapi/routing"},
+	"marathonapi/auth":        {"marathonapi/routing", "core", "core/state", "marathonapi/types"},
 	"marathonapi/sso":         {"core", "core/state", "marathonapi/auth", "marathonapi/types", "marathonapi/ui"},
 	"marathonapi/client":      {"core", "core/cafile", "marathonapi/types"},
 	"marathonapi/compat":      {"core", "core/state", "marathonapi/auth", "marathonapi/definitions"},
@@ -80,7 +80,7 @@ var mayImport = map[string][]string{
 	"cmd/stadion/cli": {"core/calendar", "marathonapi/jobs/chronos",
 		"marathonapi/editable", "marathonapi/jobs/jobfile", "marathonapi/assess",
 		"core", "core/format", "deployments", "marathonapi/client", "marathonapi/auth",
-		"cmd/stadion/gateway/routing",
+		"marathonapi/routing",
 		"marathonapi/definitions", "offers", "marathonapi/types", "marathonapi/specdiff", "marathonapi/schema"},
 	"marathonapi/jobs":           {"core", "core/format", "core/state", "core/explain", "offers", "marathonapi/types"},
 	"marathonapi/jobs/dialect":   append([]string{"core/format", "marathonapi/specdiff", "marathonapi/types"}, ofDialects...),
@@ -120,19 +120,19 @@ var mayImport = map[string][]string{
 		"marathonapi/types"},
 	"cmd/stadion/controllers/autoscale": {"core", "core/format", "marathonapi/client", "marathonapi/types"},
 
-	"cmd/stadion/gateway/consul":     {"core", "core/discovery", "marathonapi/client", "cmd/stadion/gateway/routing"},
+	"cmd/stadion/gateway/consul":     {"core", "core/discovery", "marathonapi/client", "marathonapi/routing"},
 	"cmd/stadion/gateway/interop":    {},
-	"cmd/stadion/gateway/nameserver": {"core", "cmd/stadion/gateway/routing"},
-	"cmd/stadion/gateway/traefik":    {"core", "cmd/stadion/gateway/routing"},
+	"cmd/stadion/gateway/nameserver": {"core", "marathonapi/routing"},
+	"cmd/stadion/gateway/traefik":    {"core", "marathonapi/routing"},
 
-	"cmd/stadion/gateway/proxy":   {"core", "cmd/stadion/gateway/routing"},
-	"cmd/stadion/gateway/routing": {"core", "core/discovery", "marathonapi/types"},
-	"cmd/stadion/gateway/watch":   {"core", "marathonapi/client", "marathonapi/types", "cmd/stadion/gateway/routing"},
+	"cmd/stadion/gateway/proxy": {"core", "marathonapi/routing"},
+	"marathonapi/routing":       {"core", "core/discovery", "marathonapi/types"},
+	"cmd/stadion/gateway/watch": {"core", "marathonapi/client", "marathonapi/types", "marathonapi/routing"},
 	"cmd/stadion/gateway": {"core", "core/format", "marathonapi/client", "marathonapi/types", "cmd/stadion/flags",
-		"cmd/stadion/gateway/routing", "cmd/stadion/gateway/watch", "cmd/stadion/gateway/proxy",
+		"marathonapi/routing", "cmd/stadion/gateway/watch", "cmd/stadion/gateway/proxy",
 		"cmd/stadion/gateway/nameserver", "cmd/stadion/gateway/traefik", "cmd/stadion/gateway/admin",
 		"cmd/stadion/gateway/consul"},
-	"cmd/stadion/gateway/admin": {"core/format", "cmd/stadion/gateway/routing", "cmd/stadion/gateway/watch",
+	"cmd/stadion/gateway/admin": {"core/format", "marathonapi/routing", "cmd/stadion/gateway/watch",
 		"cmd/stadion/gateway/proxy", "cmd/stadion/gateway/nameserver"},
 }
 
@@ -181,7 +181,7 @@ var onlyIn = map[string][]string{
 
 // pure lists the packages that must not use a clock, their own randomness, the network or a context (design.md 2.1).
 var pure = []string{"core", "core/state", "core/machine", "core/observed", "core/explain", "offers", "offers/queue",
-	"deployments", "cmd/stadion/gateway/routing", "marathonapi/assess"}
+	"deployments", "marathonapi/routing", "marathonapi/assess"}
 
 var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand", "math/rand", "log", "log/slog",
 	"go.uber.org/zap", "stadion/core/atomicfile"}

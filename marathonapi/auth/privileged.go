@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // requirements lists the parts of a definition that access resources outside its own containers.

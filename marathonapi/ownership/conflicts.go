@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/routing"
 )
 
 // maxConflicts limits the conflicts that one call returns.

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/routing"
 )
 
 func readRules(t testing.TB) *auth.Rules {

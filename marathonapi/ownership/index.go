@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/routing"
 )
 
 // Index finds the apps and pods that hold a name. It is a cache that each method first brings up to date with the given

@@ -3,7 +3,7 @@ package schema
 // LabelGroup is a section of the label reference page.
 type LabelGroup struct {
 	Title, Introduction string
-	Labels            []Label
+	Labels              []Label
 }
 
 // Label documents one label. The values and the description are Markdown.
@@ -94,7 +94,6 @@ var TaskVariables = [][2]string{
 	{"STADION_BOUND_PORTS", "In a bound app, the ports of the target task, separated by commas."},
 	{"STADION_BOUND_PORT", "Followed by an index from 0, as in `STADION_BOUND_PORT0`: one of those ports."},
 }
-
 
 // ProcessVariables lists the variables that the binary reads from its own environment.
 var ProcessVariables = []string{"STADION_URL", "STADION_USER", "STADION_PASSWORD", "STADION_CONFIG", "STADION_TOKEN",

@@ -3,9 +3,9 @@ package cli
 import (
 	"fmt"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/schema"
 )
 

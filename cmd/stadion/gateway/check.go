@@ -6,10 +6,10 @@ import (
 	"io"
 	"slices"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/traefik"
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
 

@@ -15,10 +15,10 @@ import (
 	"stadion/cmd/stadion/gateway/consul"
 	"stadion/cmd/stadion/gateway/nameserver"
 	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/traefik"
 	"stadion/cmd/stadion/gateway/watch"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/routing"
 )
 
 // shutdownDelay gives upstream load balancers time to notice the failing health check.

@@ -20,10 +20,10 @@ import (
 	"stadion/cmd/stadion/gateway/consul"
 	"stadion/cmd/stadion/gateway/nameserver"
 	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/traefik"
 	"stadion/cmd/stadion/gateway/watch"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // The timeouts of the gateway's own HTTP listeners.

@@ -18,8 +18,8 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 func parseFlags(t *testing.T, command flags.Command, args ...string) *flags.Values {

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // recording is the output of testdata/record_marathon_lb.py.

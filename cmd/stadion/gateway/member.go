@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/watch"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
 

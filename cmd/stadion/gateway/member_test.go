@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 func TestReportedURLsAreLimited(t *testing.T) {

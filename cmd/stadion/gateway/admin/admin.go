@@ -11,9 +11,9 @@ import (
 
 	"stadion/cmd/stadion/gateway/nameserver"
 	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/watch"
 	"stadion/marathonapi/profiles"
+	"stadion/marathonapi/routing"
 )
 
 // The paths that clients outside private networks may request.

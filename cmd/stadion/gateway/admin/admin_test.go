@@ -15,9 +15,9 @@ import (
 
 	"stadion/cmd/stadion/gateway/nameserver"
 	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/watch"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 type fakeGateway struct {

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // csvColumns holds the names of the first columns of HAProxy's statistics. They keep HAProxy's order, because some

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core/format"
+	"stadion/marathonapi/routing"
 )
 
 // A certificate is reported as expiring if it expires within expiryWarning.

@@ -17,10 +17,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/routing"
 )
 
 const (

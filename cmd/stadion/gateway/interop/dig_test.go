@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/gateway/nameserver"
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 type dnsCase struct {

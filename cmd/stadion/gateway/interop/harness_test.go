@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/gateway/traefik"
+	"stadion/marathonapi/routing"
 )
 
 const (

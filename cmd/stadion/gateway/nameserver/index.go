@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/marathonapi/routing"
 )
 
 const dcosZone = "thisdcos.directory."

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core/discovery"
+	"stadion/marathonapi/routing"
 )
 
 // addrKind selects one of a task's sets of addresses.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // testTimeout is long enough for a heavily loaded machine.

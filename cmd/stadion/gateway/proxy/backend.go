@@ -10,8 +10,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // maxAttempts is the number of targets that the proxy tries to connect to for one request or connection.

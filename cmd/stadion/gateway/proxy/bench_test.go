@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // BenchmarkUpdate measures one change in a table of 10,000 targets, of which one app has 1,000 (T-01).

@@ -20,8 +20,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 const maxCertFileBytes = 1 << 20

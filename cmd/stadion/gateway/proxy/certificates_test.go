@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/cmd/stadion/pkitest"
+	"stadion/marathonapi/routing"
 )
 
 func servedName(t *testing.T, address, serverName string) string {

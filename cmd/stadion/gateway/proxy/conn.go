@@ -17,9 +17,9 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/core/fair"
+	"stadion/marathonapi/routing"
 )
 
 // clientConn is a connection from a client. It is tracked in a connectionSet until it is closed.

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // lingerTimeout is how long net/http may spend discarding the unread part of a request body before it closes the

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // patience limits every wait. It is reached only if a test fails.

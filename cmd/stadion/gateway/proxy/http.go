@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 const (

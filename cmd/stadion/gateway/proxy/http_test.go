@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // T-17, T-40: the first matching route handles a request, even if it has no targets.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // T-18: The routing table decides which passwords the routes of an app have.

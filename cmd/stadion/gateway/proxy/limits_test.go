@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 const shortTimeout = 50 * time.Millisecond

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // secretHashes holds hashes of the password "secret" that the C library has generated.

@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"strings"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // isAmbiguous reports whether an app could read a different host or path from the request than the proxy does. This is

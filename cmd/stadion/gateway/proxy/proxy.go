@@ -19,7 +19,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // Config holds the settings of a Proxy.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 const stickyCookieName = "mesosphere_server_id"

@@ -11,7 +11,7 @@ import (
 	"net/url"
 	"testing"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // T-18: No spelling of a protected host or path reaches the app without the password.

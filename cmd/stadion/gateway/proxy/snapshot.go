@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // Kind is the purpose of a port.

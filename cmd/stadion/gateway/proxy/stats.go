@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // LatencyBounds holds the inclusive upper bounds of Counts.LatencyBuckets.

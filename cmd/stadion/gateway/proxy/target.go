@@ -16,7 +16,7 @@ import (
 	"github.com/pires/go-proxyproto"
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 const (

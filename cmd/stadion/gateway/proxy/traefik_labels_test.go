@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"testing"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 func tableOfTraefikLabels(labels map[string]string) *routing.Table {

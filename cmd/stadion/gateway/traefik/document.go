@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // maxNameLength limits the readable part of a name. Traefik parses the document as YAML, which limits the length of

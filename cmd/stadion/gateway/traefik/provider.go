@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // DefaultEntryPoints is the default value of --traefik_entrypoints.

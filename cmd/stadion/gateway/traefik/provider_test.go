@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // The tests in the package interop send requests through a real Traefik.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // guards is an ordered list of redirects or passwords, each of which is called a guard. Only the first guard that

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 // reservedCharacters holds the characters that stay percent-encoded when Traefik matches a path.

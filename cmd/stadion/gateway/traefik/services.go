@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"stadion/cmd/stadion/gateway/routing"
+	"stadion/marathonapi/routing"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"sync"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // After "stadion takeover revert", Marathon resumes with its state from before the takeover. It lists old definitions and

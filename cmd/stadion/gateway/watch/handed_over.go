@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"slices"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // handover is an entry of GET /v2/services that describes an app that runs on plain Kubernetes.

@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 const (

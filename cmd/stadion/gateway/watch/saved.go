@@ -14,9 +14,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/core/atomicfile"
+	"stadion/marathonapi/routing"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/routing"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/routing"
 )
 
 // StreamTimeout is the value for client.Options.StreamTimeout. It is long enough to tolerate two missed heartbeats.
