@@ -157,19 +157,3 @@ func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 	}
 	return nil
 }
-
-// RemainingCanaries returns the part of a canceled deployment that must continue: its actions on the specs whose
-// canaries are waiting and that no other deployment holds. It returns nil if there are none. The caller must set the ID
-// of the result.
-func RemainingCanaries(d *core.Deployment, current Cluster) *core.Deployment {
-	rest := remainder(d, func(id core.PathID) bool {
-		spec, _ := current.Spec(id)
-		_, isHeld := current.DeploymentOf(id)
-		return core.UnpromotedCanary(spec) != nil && !isHeld
-	})
-	if rest != nil {
-		rest.KillRequested = nil
-		rest.IsCanceled = true
-	}
-	return rest
-}

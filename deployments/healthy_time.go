@@ -13,18 +13,15 @@ import (
 // the policy was requested with that change.
 func HealthyTimeOf(d *core.Deployment, a core.Action, target core.RunSpec) core.Timestamp {
 	seconds := RollbackPolicyOf(d, target).HealthySeconds
-	if seconds == 0 || d.Move != nil || !slices.ContainsFunc(d.Specs, changesExistingSpec) {
+	if seconds == 0 || d.Move != nil || d.IsRecovery() {
 		return 0
 	}
 	n, found := slices.BinarySearchFunc(d.Specs, a.Spec, func(c core.SpecChange, id core.PathID) int { return cmp.Compare(c.ID, id) })
 	if !found {
 		return 0
 	}
-	change := d.Specs[n]
-	// The rollback of one app continues the releases of the other apps in its deployment, which remain unproven.
-	isRestored := d.IsRecovery() && (d.Rollout.IsRollback || change.From != change.To)
-	isRelease := a.Kind == core.ActionRestart || change.From == 0 || hasRequestedPolicy(d)
-	if isRestored || !isRelease {
+	isRelease := a.Kind == core.ActionRestart || d.Specs[n].From == 0 || hasRequestedPolicy(d)
+	if !isRelease {
 		return 0
 	}
 	return 1000 * core.Timestamp(seconds)

@@ -22,6 +22,29 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 	return rest
 }
 
+// RemainingReleases returns the part of a canceled deployment that must continue, or nil if there is none. Waiting
+// canaries always continue. If a change of other specs replaced the deployment, the releases with a rollback policy
+// continue too, because nothing else would roll them back. Specs that another deployment holds never continue. The
+// caller must set the ID of the result.
+func RemainingReleases(d *core.Deployment, current Cluster, isReplaced bool) *core.Deployment {
+	continues := make(map[core.PathID]bool, len(d.Specs))
+	for _, c := range d.Specs {
+		spec, exists := current.Spec(c.ID)
+		_, isHeld := current.DeploymentOf(c.ID)
+		if !exists || isHeld {
+			continue
+		}
+		isUnchanged := spec.SpecVersionInfo().IsUpToDate(c.To) && !slices.Contains(d.Autoscaled, c.ID)
+		continues[c.ID] = core.UnpromotedCanary(spec) != nil || isReplaced && isUnchanged && IsProtected(d, spec)
+	}
+	rest := remainder(d, func(id core.PathID) bool { return continues[id] })
+	if rest != nil {
+		rest.KillRequested = nil
+		rest.IsCanceled = true
+	}
+	return rest
+}
+
 // remainder returns a copy of a deployment that is restricted to the specs that continue, or nil if it would have no
 // action. The specs keep their order, and the current step is the first one that has not finished.
 func remainder(d *core.Deployment, continues func(core.PathID) bool) *core.Deployment {

@@ -24,6 +24,8 @@ import (
 //     and must not return with the old definition. In a mass loss, the unreachable ones are stopped last instead.
 //   - While the target version cannot launch, only old instances that have already been replaced are stopped. An old
 //     instance that crashes is relaunched.
+//   - An old instance that has served is also relaunched if the minimum health capacity needs it, and new instances have
+//     been launched but none of them works. A release that never becomes healthy would otherwise drain the spec.
 //   - An instance no longer counts as stopping once its engine has accepted its deletion, provided that a replacement
 //     may overlap with it. The upgrade can therefore finish while such instances are still terminating. See MayOverlap.
 //   - A new instance that has failed keeps its goal and is relaunched. It counts as started, but not as healthy.
@@ -46,7 +48,14 @@ func nextRestart(v *SpecView) Decision {
 	if areCrashedKept {
 		return Decision{Stop: d.Stop, Waiting: ForOffers, Missing: len(r.crashed)}
 	}
-	d.Stop = append(d.Stop, r.crashed...)
+	needsOld := r.hasLaunchedNew && r.ready == 0 && r.oldHealthy < r.minHealthy && r.isDraining == nil && !v.Target.IsResident()
+	for _, i := range r.crashed {
+		if needsOld && i.WasAvailable {
+			r.old++
+		} else {
+			d.Stop = append(d.Stop, i.ID)
+		}
+	}
 	kill := r.killBudget()
 	d.Start = r.startBudget()
 	if r.isDone() && len(d.Stop) == 0 {
@@ -97,7 +106,8 @@ type rolloutCounts struct {
 	stopping          int // old and new instances that are being stopped
 	stoppingUnhealthy int // stopping instances that are old and were unhealthy
 	inactive          []core.InstanceID
-	crashed           []core.InstanceID // old instances that have run and are waiting for a relaunch
+	hasLaunchedNew    bool              // a new instance has found room at least once
+	crashed           []*core.Instance  // old instances that have run and are waiting for a relaunch
 	massLost          []core.InstanceID // old instances that are unreachable in a mass loss
 	progress          progress
 }
@@ -170,6 +180,7 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 			return
 		}
 		r.updated++
+		r.hasLaunchedNew = r.hasLaunchedNew || i.Incarnation > 0
 		ready := r.progress.add(v, i)
 		if ready {
 			r.ready++
@@ -178,8 +189,8 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 		if ready && v.isWatched() {
 			r.watch.add(v, i)
 		}
-	case i.IsScheduled() && i.ActiveSince != 0:
-		r.crashed = append(r.crashed, i.ID)
+	case i.IsScheduled() && (i.ActiveSince != 0 || i.WasAvailable):
+		r.crashed = append(r.crashed, i)
 	case i.Condition == core.Unreachable && i.Reservation == nil && v.IsInMassLoss != nil && v.IsInMassLoss(i):
 		r.massLost = append(r.massLost, i.ID)
 	case !i.Condition.IsActive() || i.Condition == core.Unreachable:

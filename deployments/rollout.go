@@ -101,6 +101,11 @@ func RollbackPolicyOf(d *core.Deployment, spec core.RunSpec) core.RollbackPolicy
 	return policy
 }
 
+// IsProtected reports whether a failure of the spec can make the server roll the deployment back under a rollback policy.
+func IsProtected(d *core.Deployment, spec core.RunSpec) bool {
+	return d.Move == nil && !d.IsRecovery() && !d.By.IsAutoscaler() && RollbackPolicyOf(d, spec) != core.RollbackPolicy{}
+}
+
 func changesExistingSpec(c core.SpecChange) bool { return c.From != 0 }
 
 func hasRequestedPolicy(d *core.Deployment) bool {

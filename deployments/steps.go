@@ -72,7 +72,9 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 		}
 		kind := core.ActionKind("")
 		d, held := p.current.DeploymentOf(id)
-		if p.change.Rollback || held && (slices.Contains(p.change.Replaces, d.ID) || slices.Contains(conflicts, d.ID)) {
+		// A return to an earlier version is never rolled back, so a protected release continues in RemainingReleases instead.
+		isTakenOver := held && (slices.Contains(p.change.Replaces, d.ID) && !IsProtected(d, s) || slices.Contains(conflicts, d.ID))
+		if p.change.Rollback || isTakenOver {
 			kind = core.ActionScale
 		} else if held {
 			continue // repeating a definition that is being deployed is not a conflict

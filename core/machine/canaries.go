@@ -115,10 +115,10 @@ func (m *Machine) publishWeightChange(id core.PathID, before core.RunSpec) {
 	m.publish(core.EventDeploymentWeight, id, body)
 }
 
-// continueCanaries starts a deployment for the waiting canaries that a canceled deployment has left behind, so that
-// users can still promote them or roll them back.
-func (m *Machine) continueCanaries(canceled *core.Deployment) {
-	rest := deployments.RemainingCanaries(canceled, &m.st.View)
+// continueReleases starts a deployment for the waiting canaries and the protected releases that a canceled deployment has
+// left behind, so that they can still be promoted or rolled back. See deployments.RemainingReleases.
+func (m *Machine) continueReleases(canceled *core.Deployment, isReplaced bool) {
+	rest := deployments.RemainingReleases(canceled, &m.st.View, isReplaced)
 	if rest == nil {
 		return
 	}

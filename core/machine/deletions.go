@@ -18,7 +18,7 @@ func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
 	}
 	m.setGoal(i, core.GoalDecommissioned, i.KillReason)
 	replacement := &core.Instance{ID: core.NewInstanceIDFor(i.Spec, i.Pod, m.newUUID(), m.st.CompatVersion()),
-		Spec: i.Spec, Pod: i.Pod, Version: i.Version, Role: i.Role, Incarnation: i.Incarnation,
+		Spec: i.Spec, Pod: i.Pod, Version: i.Version, Role: i.Role, Incarnation: i.Incarnation, WasAvailable: i.WasAvailable,
 		Goal: core.GoalRunning, Condition: core.Scheduled, Since: m.now, QueuedAt: m.now}
 	m.putInstance(replacement)
 	m.publishInstanceChanged(replacement)

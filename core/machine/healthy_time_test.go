@@ -145,3 +145,63 @@ func TestEarlyCrashOfDaemonReachesOneAgent(t *testing.T) {
 	c.checkCount("v3", 3)
 	c.checkDeployments(0)
 }
+
+func TestProtectedReleaseGovernsRoutesOnlyAfterReplacingTheOldVersion(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web","cmd":"old"}`)
+	r.put(`{"id":"/web","cmd":"new",` + rollbackLabel + `}`)
+	r.launchAndRun("/web", "b")
+	r.wait(9 * time.Second)
+	r.wantRoutesOf("during the healthy time", "old")
+	r.wait(time.Second)
+	r.wantRoutesOf("after the healthy time", "new")
+}
+
+func TestCrashingVersionGovernsNoRouteAfterItsDeploymentIsCanceled(t *testing.T) {
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/web","cmd":"old"}`)
+	r.put(`{"id":"/web","cmd":"new","instances":2,"labels":{"STADION_ROLLBACK":"failures=99"}}`)
+	r.crashEarly(old)
+	r.launchAndRun("/web", "b")
+	r.mustRequest(CancelDeployment{ID: r.deploymentOf("/web").ID, Force: true})
+	r.wantRoutesOf("after the cancellation", "old")
+}
+
+func TestReleaseStaysProtectedWhenItsSiblingChanges(t *testing.T) {
+	for _, name := range []string{"forced change", "rollback"} {
+		r := newRig(t)
+		old := r.deployRunning(`{"id":"/web","cmd":"good"}`)
+		r.deployRunning(`{"id":"/api","cmd":"good"}`)
+		r.wait(time.Second)
+		r.change(core.Change{RollbackPolicy: core.RollbackPolicy{Failures: 3, HealthySeconds: 10},
+			Put: []core.RunSpec{testApp(t, `{"id":"/api","cmd":"new"}`), testApp(t, `{"id":"/web","cmd":"bad"}`)}})
+		change := core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/api","cmd":"good"}`)}, Force: name == "forced change"}
+		if name == "rollback" {
+			change.Restores = true
+			change.Replaces = []string{r.deploymentOf("/api").ID}
+			change.Unchanged = []core.PathID{"/web"}
+		}
+		r.change(change)
+		r.crashEarly(old)
+		r.wantKept(name, old[0], true)
+		for _, id := range []core.PathID{"/web", "/api"} {
+			if got := *r.currentApp(id).Cmd; got != "good" {
+				t.Errorf("%s: command of %s = %s, want good", name, id, got)
+			}
+		}
+	}
+}
+
+func TestOldInstanceIsRelaunchedWhileTheReleaseDoesNotWork(t *testing.T) {
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/web","cmd":"old"}`)
+	r.put(`{"id":"/web","cmd":"new","healthChecks":[{}]}`)
+	r.launchAndRun("/web", "b")
+	r.status(old[0], "TASK_FAILED")
+	r.wait(5 * time.Second)
+	r.launchAndRun("/web", "a")
+	r.wantAvailability("after the crash", old[0], core.Available)
+	r.wantRoutesOf("after the crash", "old")
+	r.probe(r.otherInstances("/web", old)[0], ProbeHealthy)
+	r.wantKept("after the release became healthy", old[0], false)
+}

@@ -101,7 +101,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	}
 	m.stopRequestedInstances(ch.KillRequested)
 	for _, other := range canceled {
-		m.continueCanaries(other)
+		m.continueReleases(other, other.ID != reverts.deploymentID)
 	}
 	for _, c := range u.Changes {
 		before, _ := m.st.SpecAt(c.ID, c.From)
@@ -323,7 +323,7 @@ func (m *Machine) cancelDeployment(id uint64, c CancelDeployment) {
 	}
 	if c.Force && !d.IsMove() {
 		m.abandonDeployment(c.ID, deploymentOutcome{result: core.ResultStopped, by: c.By})
-		m.continueCanaries(d)
+		m.continueReleases(d, false)
 		for _, a := range d.AffectedSpecs() {
 			if _, exists := m.st.Spec(a.Spec); exists {
 				m.specs.surplusKeptUntil[a.Spec] = m.now.Add(ms(m.cfg.ScaleIntervalMs))

@@ -6,6 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/deployments"
 )
 
 // AvailabilityOf decides whether an instance may serve. All its evidence is stored, so the decision depends neither on
@@ -79,14 +80,27 @@ func releaseVerdict(st *state.View, i *core.Instance) (v Verdict) {
 // spec, given its current definition. That is the newest released version whose configuration runs on an instance that
 // has passed its checks. Neither a candidate nor a release that never works can therefore change a route. If there is no
 // such instance, the result is the stable version.
+//
+// A version that crashes can pass its checks first. The oldest working version therefore keeps the routes against
+// instances that have been relaunched, and against a release that may still be rolled back automatically.
 func RouteDefinition(st *state.View, current core.RunSpec) core.RunSpec {
 	info := current.SpecVersionInfo()
 	isReleased := core.UnpromotedCanary(current) == nil
+	d, isHeld := st.HolderOf(current.SpecID())
+	mayRollBack := isHeld && info.Canary == nil && deployments.IsProtected(d, current)
 	specOf := cachedSpecOf(st)
 	var proven []core.Timestamp
+	var oldest *core.Instance
 	for i := range st.InstancesOf(current.SpecID()) {
 		if i.Goal != core.GoalRunning || !i.IsLaunched() || slices.Contains(proven, i.Version) ||
 			availabilityOf(st, specOf, i) == core.Unproven {
+			continue
+		}
+		if oldest == nil || i.Version < oldest.Version {
+			oldest = i
+		}
+		isRelaunched := i.Incarnation > 1 && i.Reservation == nil // An upgrade reuses an instance that has a reservation.
+		if mayRollBack || isRelaunched {
 			continue
 		}
 		if isReleased && info.IsUpToDate(i.Version) {
@@ -94,9 +108,13 @@ func RouteDefinition(st *state.View, current core.RunSpec) core.RunSpec {
 		}
 		proven = append(proven, i.Version)
 	}
-	if len(proven) == 0 {
+	if oldest == nil {
 		return core.StableOf(st, current)
 	}
+	if isReleased && info.IsUpToDate(oldest.Version) {
+		return current
+	}
+	proven = append(proven, oldest.Version)
 	for _, spec := range slices.Backward(st.SpecVersions(current.SpecID())) {
 		runsSpec := func(v core.Timestamp) bool { return v <= spec.SpecVersion() && spec.SpecVersionInfo().IsUpToDate(v) }
 		if core.UnpromotedCanary(spec) == nil && spec.IsPod() == current.IsPod() && slices.ContainsFunc(proven, runsSpec) {
