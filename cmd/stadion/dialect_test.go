@@ -21,7 +21,12 @@ func allCommands() []*cobra.Command {
 	for n := 0; n < len(all); n++ {
 		all = append(all, all[n].Commands()...)
 	}
-	return all
+	return slices.DeleteFunc(all, isVersionSynonym)
+}
+
+// isVersionSynonym reports whether c is the command that is a synonym of the flag --version.
+func isVersionSynonym(c *cobra.Command) bool {
+	return c.CommandPath() == "stadion version"
 }
 
 // execute runs a command with more arguments, without the contexts of the user who runs the test.
@@ -129,7 +134,7 @@ func TestHelpFitsOnOneScreenAndNamesEveryCommand(t *testing.T) {
 		t.Errorf("stadion --help printed %d lines, want at most 35; error: %v", lines, err)
 	}
 	full, _ := execute(t, root, "--help-all")
-	for _, c := range root.Commands() {
+	for _, c := range slices.DeleteFunc(slices.Clone(root.Commands()), isVersionSynonym) {
 		if !slices.Contains(strings.Fields(help), c.Name()) || !strings.Contains(full, c.Short) {
 			t.Errorf("stadion --help does not name %s, or --help-all does not describe it", c.Name())
 		}

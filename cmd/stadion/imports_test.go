@@ -137,7 +137,8 @@ var mayImport = map[string][]string{
 }
 
 // utilities are small packages without state that every package may import.
-var utilities = []string{"core/atomicfile", "core/discovery", "core/envproxy", "core/fair", "core/redact", "marathonapi/profiles"}
+var utilities = []string{"core/format",
+	"core/atomicfile", "core/discovery", "core/envproxy", "core/fair", "core/redact", "marathonapi/profiles"}
 
 var ofDialects = []string{"core", "core/calendar", "core/state", "core/machine", "marathonapi/auth",
 	"marathonapi/definitions", "marathonapi/jobs/dialect", "marathonapi/jobs", "offers"}

@@ -148,9 +148,9 @@ func TestCountdownsCountWatchedTime(t *testing.T) {
 	const before = 60 * time.Second
 	starts := map[string]func(*rig) (hasExpired func() bool){
 		"deadline": func(r *rig) func() bool {
-			r.put(`{"id":"/web","instances":0}`)
-			r.put(`{"id":"/web","instances":1,"cmd":"new","labels":{"STADION_ROLLBACK":"failures=0 timeout=100s"}}`)
-			return func() bool { return r.currentApp("/web").InstanceCount() == 0 }
+			r.put(`{"id":"/late","instances":0}`)
+			r.put(`{"id":"/late","instances":1,"cmd":"new","labels":{"STADION_ROLLBACK":"failures=0 timeout=100s"}}`)
+			return func() bool { return r.currentApp("/late").InstanceCount() == 0 }
 		},
 		"retention": func(r *rig) func() bool {
 			id := r.resident(db)

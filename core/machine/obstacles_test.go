@@ -68,9 +68,13 @@ func TestUpgradeKeepsInstancesIfReplacementCannotLaunch(t *testing.T) {
 
 func TestDrainAndHealthCheckKeepInstanceWithoutSecret(t *testing.T) {
 	r := newRig(t)
-	ids := r.deployRunning(`{"id":"/web","healthChecks":[{"maxConsecutiveFailures":1}],` + stopsFirst + "," + usesSecret + "}")
-	r.probeRounds(1, ids, ProbeHealthy)
 	r.enableSecrets()
+	r.put(`{"id":"/web","healthChecks":[{"maxConsecutiveFailures":1}],` + stopsFirst + "," + usesSecret + "}")
+	r.offer("a")
+	r.do(SecretReport{Source: dbSecret})
+	ids := r.launchAndRun("/web", "a")
+	r.crash() // The next leader does not have the secret.
+	r.probeRounds(1, ids, ProbeHealthy)
 	r.mustRequest(BeginDrain{core.Drain{AgentID: "S-a"}})
 	r.probeRounds(5, ids, ProbeFailed)
 	if i := r.get(ids[0]); i.IsTerminating() {

@@ -117,9 +117,9 @@ func TestStoredDefinitionsGetNoForbiddenSecrets(t *testing.T) {
 	}
 }
 
-// A run has the scope of its job's permission path.
+// A run has the scope of its job's permission path and of its group.
 func TestRunsUseTheSecretsOfTheirJob(t *testing.T) {
-	for path, want := range map[string]int{"jobs/shop/db": 1, "shop/db": 0} {
+	for path, want := range map[string]int{"jobs/shop/db": 1, "shop/db": 1, "bank/db": 0} {
 		r, key := newRig(t), core.Metronome.Key("shop.report")
 		r.enableSecrets()
 		task := &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32, Secrets: map[string]core.Secret{"pw": {Source: path}}}
