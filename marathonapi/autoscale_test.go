@@ -186,7 +186,8 @@ func TestAutomaticRollbackOfAutoscaledApp(t *testing.T) {
 		}
 	}
 	// The deadline of /later comes after the one that the autoscaler's deployment would have.
-	awaitRollback(r.must(201, "POST", "/v2/apps", `{"id":"/later","cmd":"sleep x","labels":{`+deadline[1:]+`}}`).
+	r.must(201, "POST", "/v2/apps", `{"id":"/later","cmd":"sleep x"}`)
+	awaitRollback(r.must(200, "PUT", "/v2/apps/later?force=true", `{"cmd":"sleep y","labels":{`+deadline[1:]+`}}`).
 		Header.Get(deploymentHeader))
 	r.wantScaledApp("v1", 12, false)
 	// The release needs no force, although the autoscaler's deployment is still running.

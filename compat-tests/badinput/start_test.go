@@ -52,7 +52,6 @@ func TestFlags(t *testing.T) {
 		{base + "--placement_strategy best", "", "--placement_strategy"},
 		{base + "--short_work_agents pool=batch", "", "--short_work_agents"},
 		{base + "--capacity_file /dev/null", "", "--capacity_file"},
-		{base + "--capacity_webhook_file /dev/null", "", "set webhookurl in --capacity_file"},
 		{base + "--local_port_min 20 --local_port_max 10", "", "--local_port_min"},
 		{base + "--etcd_lease_ttl soon", "", "--etcd_lease_ttl"},
 		{base + "--etcd_prefix nowhere", "", "--etcd_prefix"},

@@ -69,7 +69,7 @@ var decided = []mutation{
 	{"drop the limit on replacements", "F16 D-61", "core/machine/replacement_limit.go",
 		"if limiter.remaining == 0 {\n\t\treturn false", "if limiter.remaining < 0 {\n\t\treturn false", []string{machine}},
 	{"count a launch that never left as a failure", "F1", "core/machine/task_status.go",
-		"return t.Status == nil && (", "return t.Status == nil && u.UUID != nil && (", []string{machine, simulation}},
+		"(t.Status == nil || isPostponed(t)) &&", "(t.Status == nil || isPostponed(t)) && u.UUID != nil &&", []string{machine, simulation}},
 	{"let late updates turn the clock back", "F20", "core/machine/task_status.go",
 		"return t.Status != nil && u.Timestamp <= t.Status.At", "return t.Status != nil && u.Timestamp < 0", []string{machine, simulation}},
 	{"let an ended task live again", "I10 F20", "core/machine/task_status.go",

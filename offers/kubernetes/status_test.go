@@ -301,12 +301,17 @@ func TestStatuses(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			created := testPod(l.name)
+			if l.pod != nil {
+				l.pod(created)
+			}
 			w := newUpdateRecorder(t)
 			for line := range bytes.Lines(text) {
 				var e event
 				if err := json.Unmarshal(line, &e); err != nil {
 					t.Fatal(err)
 				}
+				e.Object.Spec.Volumes = created.Spec.Volumes // The recordings omit them.
 				w.observe(t, e.Type, e.Object)
 			}
 			if l.check(t, w); w.all() != l.wantUpdates {
