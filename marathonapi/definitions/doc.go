@@ -18,8 +18,8 @@ normalized, so no other package has to handle deprecated fields.
  2. Implement its effect: in package offers if it affects a task or offer matching, and in package deployments if it
     affects upgrades. Each engine (offers/mesos, offers/kubernetes) must translate a new property of a task. A field that
     affects matching must also be part of the scheduling class (offers/class.go).
- 3. Add the field to testdata/every_app.json (or every_pod.json), which all field tests use. Also add it to the table of
-    fields in http-api.md, and describe it in marathonapi/schema/apps.yaml.
+ 3. Add the field to testdata/every_app.json (or every_pod.json), which all field tests use. Also describe it in
+    marathonapi/schema/apps.yaml.
 
 # Design rules
 
