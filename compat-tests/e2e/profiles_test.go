@@ -21,7 +21,8 @@ func TestProfilesNeedThePermissionSystem(t *testing.T) {
 		}
 	}
 	grant("root * /\n")
-	s := harness.Dev(t, "--http_credentials", "root:pw", "--http_permissions_file", permissions, "--gateway_admin", gateway)
+	s := harness.Dev(t, "--http_credentials", "root:pw", "--http_permissions_file", permissions, "--gateway_admin", gateway,
+		"--gateway_http", "127.0.0.1:0")
 	expect := func(profile, password string, want int) {
 		t.Helper()
 		for _, base := range []string{s.URL, "http://" + gateway} {
