@@ -24,8 +24,8 @@ import (
 //     and must not return with the old definition. In a mass loss, the unreachable ones are stopped last instead.
 //   - While the target version cannot launch, only old instances that have already been replaced are stopped. An old
 //     instance that crashes is relaunched.
-//   - An old instance that has served is also relaunched if the minimum health capacity needs it, and new instances have
-//     been launched but none of them works. A release that never becomes healthy would otherwise drain the spec.
+//   - An old instance that has served is also relaunched if the minimum health capacity needs it, no new instance works,
+//     and the release is in doubt. A release that never becomes healthy would otherwise drain the spec.
 //   - An instance no longer counts as stopping once its engine has accepted its deletion, provided that a replacement
 //     may overlap with it. The upgrade can therefore finish while such instances are still terminating. See MayOverlap.
 //   - A new instance that has failed keeps its goal and is relaunched. It counts as started, but not as healthy.
@@ -48,7 +48,7 @@ func nextRestart(v *SpecView) Decision {
 	if areCrashedKept {
 		return Decision{Stop: d.Stop, Waiting: ForOffers, Missing: len(r.crashed)}
 	}
-	needsOld := r.hasLaunchedNew && r.ready == 0 && r.oldHealthy < r.minHealthy && r.isDraining == nil && !v.Target.IsResident()
+	needsOld := r.isInDoubt && r.ready == 0 && r.oldHealthy < r.minHealthy && r.isDraining == nil && !v.Target.IsResident()
 	for _, i := range r.crashed {
 		if needsOld && i.WasAvailable {
 			r.old++
@@ -106,7 +106,7 @@ type rolloutCounts struct {
 	stopping          int // old and new instances that are being stopped
 	stoppingUnhealthy int // stopping instances that are old and were unhealthy
 	inactive          []core.InstanceID
-	hasLaunchedNew    bool              // a new instance has found room at least once
+	isInDoubt         bool              // see raisesDoubt
 	crashed           []*core.Instance  // old instances that have run and are waiting for a relaunch
 	massLost          []core.InstanceID // old instances that are unreachable in a mass loss
 	progress          progress
@@ -180,7 +180,7 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 			return
 		}
 		r.updated++
-		r.hasLaunchedNew = r.hasLaunchedNew || i.Incarnation > 0
+		r.isInDoubt = r.isInDoubt || v.raisesDoubt(i)
 		ready := r.progress.add(v, i)
 		if ready {
 			r.ready++
@@ -203,6 +203,20 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 			r.oldUnhealthy++
 		}
 	}
+}
+
+// slowStartMs is the time after which a new instance that is still unavailable suggests a bad release.
+const slowStartMs = 60000
+
+// raisesDoubt reports whether an unavailable new instance suggests that its release may never work. An instance that has
+// not found room does not, because it may need the room of an old instance. Until there is doubt, an old instance that
+// exits is replaced in the new version, as in Marathon.
+func (v *SpecView) raisesDoubt(i *core.Instance) bool {
+	if i.Incarnation == 0 {
+		return false
+	}
+	hasFailed := i.Incarnation > 1 || i.IsScheduled()
+	return v.HealthyTimeMs > 0 || hasFailed || i.ActiveSince != 0 && v.Now >= i.ActiveSince+slowStartMs
 }
 
 // wasHealthy reports whether an instance that is being killed was healthy when the kill began. The result affects only

@@ -197,6 +197,7 @@ func TestOldInstanceIsRelaunchedWhileTheReleaseDoesNotWork(t *testing.T) {
 	old := r.deployRunning(`{"id":"/web","cmd":"old"}`)
 	r.put(`{"id":"/web","cmd":"new","healthChecks":[{}]}`)
 	r.launchAndRun("/web", "b")
+	r.wait(time.Minute)
 	r.status(old[0], "TASK_FAILED")
 	r.wait(5 * time.Second)
 	r.launchAndRun("/web", "a")
