@@ -34,13 +34,13 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 	if err != nil {
 		return err
 	}
-	cfg.Kubeconfig = f.String("kubeconfig")
+	cfg.Kubeconfig = f.Kubeconfig
 	if err := cfg.Validate(); err != nil {
 		return exitWith(exitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
 	}
 	env := assess.Environment{Remarks: estate.Remarks, LacksPullSecrets: cfg.Kubeconfig != "" && len(cfg.ImagePullSecrets) == 0,
-		Network: assess.Network{Framework: f.String("framework_name"), HasGateway: f.Bool("gateway"),
-			HasConsul: f.Bool("gateway") && f.Bool("gateway_consul"), IsRouted: f.Bool("routed_containers")}}
+		Network: assess.Network{Framework: f.Mesos.Framework.Name, HasGateway: f.Assess.HasGateway,
+			HasConsul: f.Assess.HasGateway && f.Assess.HasConsul, IsRouted: f.Assess.IsRouted}}
 	installed, _ := estate.Settings["move_assumes"].(string)
 	env.Installed = assumedNetwork(strings.Fields(strings.ReplaceAll(installed, ",", " ")))
 	env.HasPullSecrets = len(cfg.ImagePullSecrets) > 0
@@ -57,7 +57,7 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 	cfg.Secrets = assumedSecretPolicy(estate)
 	env.Unsupported, env.Warnings, env.Secrets = cfg.Unsupported, cfg.Warnings, cfg.Secrets
 	if cfg.Kubeconfig != "" {
-		if err := surveyCluster(ctx, cfg, f.String("cluster_dns"), hasPullSecrets, estate.Definitions, &env); err != nil {
+		if err := surveyCluster(ctx, cfg, f.Assess.ClusterDNS, hasPullSecrets, estate.Definitions, &env); err != nil {
 			return err
 		}
 	}
@@ -136,7 +136,7 @@ func surveyCluster(ctx context.Context, cfg kubernetes.Config, dnsAddress string
 }
 
 func writeAssessment(f *flags.Values, a *types.Assessment) error {
-	switch f.String("output") {
+	switch f.OutputFormat {
 	case "html":
 		return assess.WriteHTML(os.Stdout, a, time.Now())
 	case "json":
@@ -144,7 +144,7 @@ func writeAssessment(f *flags.Values, a *types.Assessment) error {
 		encoder.SetIndent("", "  ")
 		return encoder.Encode(a)
 	}
-	return assess.WriteText(os.Stdout, a, f.Bool("notes"))
+	return assess.WriteText(os.Stdout, a, f.Assess.PrintsNotes)
 }
 
 // moveConfig returns the settings for the checks that a server runs before it moves an app to Kubernetes. It

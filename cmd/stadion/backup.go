@@ -46,7 +46,7 @@ func directEtcdCommand(args []string) *cobra.Command {
 
 // checkOutputFile rejects an output file that cannot be written. It also rejects an existing file unless --force is given.
 func checkOutputFile(f *flags.Values) error {
-	if _, err := os.Stat(f.Operand()); err == nil && !f.Bool("force") {
+	if _, err := os.Stat(f.Operand()); err == nil && !f.Force {
 		return exitWith(exitFlag, "%s already exists; overwrite it with --force", f.Operand())
 	}
 	if err := store.CheckBackupFile(f.Operand()); err != nil {
@@ -112,7 +112,7 @@ func runRestore(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)
 	}
-	archive.WithTokens = f.Bool("with_tokens")
+	archive.WithTokens = f.RestoresTokens
 	current, err := s.Archive(ctx)
 	if err == nil {
 		err = setup.PrintPreview(ctx, os.Stdout, current, archive)
@@ -120,7 +120,7 @@ func runRestore(ctx context.Context, f *flags.Values) error {
 	if err != nil { // A restore is the remedy for data that cannot be loaded.
 		fmt.Printf("Warning: cannot compare the backup with the data in etcd: %v\n", err)
 	}
-	if !empty && !f.Bool("force") {
+	if !empty && !f.Force {
 		return exitWith(exitFlag, "etcd already has data below %s; replace it with --force", o.Prefix)
 	}
 	kept, err := s.Restore(ctx, archive)

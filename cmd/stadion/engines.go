@@ -121,7 +121,7 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 }
 
 func mesosConfig(f *flags.Values, host string, enabled map[string]bool) (mesos.Config, error) {
-	cfg, err := masterAccess(f, f.Mesos.Master)
+	cfg, err := masterAccess(f)
 	if err != nil {
 		return cfg, err
 	}

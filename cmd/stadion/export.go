@@ -54,11 +54,11 @@ func runExportKubernetes(ctx context.Context, f *flags.Values, connection cli.Co
 	if err != nil {
 		return err
 	}
-	if f.Bool("hand_over") {
+	if f.Export.IsHandover {
 		return e.handOver(ctx, f)
 	}
 	var missing []core.PathID
-	if dir := f.String("output_dir"); dir != "" {
+	if dir := f.Export.Directory; dir != "" {
 		missing, err = e.config.ExportToDirectory(dir, e.selected, &e.options)
 	} else {
 		missing, err = e.printManifests()
@@ -84,16 +84,16 @@ func (e *exportJob) printManifests() (missing []core.PathID, err error) {
 
 // checkExportFlags rejects combinations of flags that make no sense.
 func checkExportFlags(f *flags.Values) error {
-	isHandover := f.Bool("hand_over")
-	hasDirectory := f.String("output_dir") != ""
+	isHandover := f.Export.IsHandover
+	hasDirectory := f.Export.Directory != ""
 	switch {
-	case f.Bool("namespace_per_group") && isHandover:
+	case f.Export.NamespacePerGroup && isHandover:
 		return exitWith(exitFlag, "--hand_over keeps the Services and claims in their namespace; remove --namespace_per_group")
-	case f.Bool("namespace_per_group") && !hasDirectory:
+	case f.Export.NamespacePerGroup && !hasDirectory:
 		return exitWith(exitFlag, "--namespace_per_group requires --output_dir")
-	case isHandover && (!hasDirectory || f.String("kubeconfig") == "" || f.Operand() == ""):
+	case isHandover && (!hasDirectory || f.Export.Kubeconfig == "" || f.Operand() == ""):
 		return exitWith(exitFlag, "--hand_over requires an ID, --kubeconfig and --output_dir")
-	case !isHandover && f.String("kubeconfig") != "":
+	case !isHandover && f.Export.Kubeconfig != "":
 		return exitWith(exitFlag, "--kubeconfig has no effect without --hand_over")
 	}
 	return nil
@@ -106,8 +106,8 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 	if err != nil {
 		return nil, exitWith(exitFlag, "%w", err)
 	}
-	e := &exportJob{options: kubernetes.ExportOptions{NamespacePerGroup: f.Bool("namespace_per_group")}}
-	e.options.IngressClasses, err = parseIngressClasses(f.List("ingress_classes"))
+	e := &exportJob{options: kubernetes.ExportOptions{NamespacePerGroup: f.Export.NamespacePerGroup}}
+	e.options.IngressClasses, err = parseIngressClasses(f.Export.IngressClasses)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 	if err != nil {
 		return nil, err
 	}
-	if f.Bool("secret_values") {
+	if f.Export.HasSecretValues {
 		e.options.ReadSecret = e.readSecret
 	}
 	e.api, err = connection.Connect()
@@ -149,7 +149,7 @@ func (e *exportJob) readConfig(f *flags.Values) error {
 	e.config, err = kubernetesConfig(f)
 	e.config.EnvPrefix, _ = e.estate.Settings["env_vars_prefix"].(string)
 	e.config.Secrets = assumedSecretPolicy(e.estate)
-	e.config.Kubeconfig = f.String("kubeconfig")
+	e.config.Kubeconfig = f.Export.Kubeconfig
 	return err
 }
 

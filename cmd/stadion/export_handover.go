@@ -37,8 +37,8 @@ func (e *exportJob) handOver(ctx context.Context, f *flags.Values) error {
 		return nil
 	}
 	server := &handoverServer{api: e.api, jobs: make(map[core.JobKey]string)}
-	options := &kubernetes.HandoverOptions{ExportOptions: e.options, Server: server, Directory: f.String("output_dir"),
-		ReadProvider: e.readSecret, Timeout: f.Duration("hand_over_timeout"), Log: os.Stderr}
+	options := &kubernetes.HandoverOptions{ExportOptions: e.options, Server: server, Directory: f.Export.Directory,
+		ReadProvider: e.readSecret, Timeout: f.Export.HandoverTimeout, Log: os.Stderr}
 	members, err := e.readMembers(ctx, server, options)
 	done := 0
 	if err == nil {

@@ -186,9 +186,9 @@ func TestFallbackVariables(t *testing.T) { // http-api 1.1
 	if err != nil {
 		t.Fatal(err)
 	}
-	if cert, key := certFiles(f); f.String("http_credentials") != "a:b" || cert != "given" || key != "given" {
+	if cert, key := certFiles(f); f.Access.Credentials != "a:b" || cert != "given" || key != "given" {
 		t.Errorf("http_credentials = %s, ssl_keystore_path = %s; want a:b, and \"given\" as certificate and key",
-			f.String("http_credentials"), f.String("ssl_keystore_path"))
+			f.Access.Credentials, f.KeystorePath)
 	}
 	if v, there := f.WithoutSecrets()["http_credentials"]; there { // S4
 		t.Errorf("the password is shown: %v", v)

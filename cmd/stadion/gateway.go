@@ -31,7 +31,7 @@ func gatewayCommand() *cobra.Command {
 
 // runGateway implements stadion gateway.
 func runGateway(ctx context.Context, f *flags.Values, connection cli.Connection) error {
-	log, err := newLogger(f.String("logging_level"))
+	log, err := newLogger(f.LoggingLevel)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func runGateway(ctx context.Context, f *flags.Values, connection cli.Connection)
 			return err
 		}
 	}
-	config, err := gateway.ParseConfig(f, api)
+	config, err := gateway.ParseConfig(f.Gateway, api)
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
@@ -80,11 +80,11 @@ func resolveGatewayAPI(f *flags.Values, connection cli.Connection) (gateway.API,
 
 // runGatewayCheck implements stadion gateway check.
 func runGatewayCheck(ctx context.Context, f *flags.Values, connection cli.Connection) error {
-	options, err := gateway.ParseRoutingOptions(f)
+	options, err := gateway.ParseRoutingOptions(f.Gateway)
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
-	provider, err := gateway.ParseTraefikConfig(f)
+	provider, err := gateway.ParseTraefikConfig(f.Gateway)
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
@@ -93,7 +93,7 @@ func runGatewayCheck(ctx context.Context, f *flags.Values, connection cli.Connec
 		return err
 	}
 	report := gateway.Check(apps, options, provider)
-	if f.String("output") == "json" {
+	if f.OutputFormat == "json" {
 		err = report.WriteJSON(os.Stdout)
 	} else {
 		err = report.WriteText(os.Stdout)
@@ -115,7 +115,7 @@ func readAppsToCheck(ctx context.Context, f *flags.Values,
 		if err != nil {
 			return nil, 0, err
 		}
-		api, err := gateway.NewClient(f, selected)
+		api, err := gateway.NewClient(f.Gateway, selected)
 		if err != nil {
 			return nil, 0, exitWith(exitFlag, "%w", err)
 		}
@@ -144,8 +144,7 @@ func readAppsToCheck(ctx context.Context, f *flags.Values,
 // also updates o so that the server reports each app's gateway URL. The returned function stops the gateway and waits
 // for it to exit.
 func startDevGateway(ctx context.Context, f *flags.Values, l *server.Listeners, o *server.Options) (func(), error) {
-	if f.String("gateway_http")+f.String("gateway_https")+f.String("gateway_dns") == "" &&
-		!f.Bool("gateway_service_ports") {
+	if f.Gateway.HTTP+f.Gateway.HTTPS+f.Gateway.DNS == "" && !f.Gateway.ServicePorts {
 		return func() {}, nil
 	}
 	if !f.HTTP.Plain || f.Access.CredentialsFile != "" && f.Access.Credentials == "" {
@@ -153,7 +152,7 @@ func startDevGateway(ctx context.Context, f *flags.Values, l *server.Listeners, 
 			"run stadion gateway separately")
 		return func() {}, nil
 	}
-	config, err := gateway.DevConfig(f, "http://"+l.Addr().String())
+	config, err := flags.DevGatewayConfig(f, "http://"+l.Addr().String())
 	if err != nil {
 		return nil, exitWith(exitFlag, "%w", err)
 	}

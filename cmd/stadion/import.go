@@ -19,17 +19,17 @@ import (
 // runImport implements stadion import FILE. It reads a running Marathon and writes its state as a backup for stadion
 // restore. It changes nothing in Marathon or Mesos.
 func runImport(ctx context.Context, f *flags.Values) error {
-	if f.String("from") == "" {
+	if f.Migration.URL == "" {
 		return exitWith(exitFlag, "flag --from is required; set it to the URL of Marathon")
 	}
 	if err := checkOutputFile(f); err != nil {
 		return err
 	}
-	master, err := masterAccess(f, f.String("mesos_url"))
+	master, err := masterAccess(f)
 	if err != nil {
 		return err
 	}
-	fetcher, err := importer.NewFetcher(importer.Options{From: f.String("from"), CAFile: f.String("from_ca_file"),
+	fetcher, err := importer.NewFetcher(importer.Options{From: f.Migration.URL, CAFile: f.Migration.CAFile,
 		TokenFile: f.Takeover.TokenFile, Mesos: master, Principal: master.Framework.Principal})
 	if err != nil {
 		return exitWith(exitFlag, "invalid --from or --from_ca_file: %w", err)
@@ -46,7 +46,7 @@ func runImport(ctx context.Context, f *flags.Values) error {
 	for _, line := range report.Extensions.Describe(false) {
 		err = errors.Join(err, errors.New(line))
 	}
-	if err != nil && !f.Bool("force") {
+	if err != nil && !f.Force {
 		return exitWith(exitFlag, "cannot import this Marathon without loss; fix these problems, or accept them with "+
 			"--force:\n%w", err)
 	}
@@ -66,7 +66,7 @@ func runImport(ctx context.Context, f *flags.Values) error {
 			report.Warnings = append(report.Warnings, "a server with these settings could not subscribe to Mesos: "+err.Error())
 		}
 	}
-	s, err := takeover.NewImport(ctx, f.String("from"), src, st, report.Info)
+	s, err := takeover.NewImport(ctx, f.Migration.URL, src, st, report.Info)
 	if err != nil {
 		return fmt.Errorf("write the state: %w", err)
 	}

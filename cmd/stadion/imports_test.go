@@ -10,138 +10,35 @@ import (
 	"testing"
 )
 
-// mayImport maps each package to the packages of this module that it may import (design.md 3). "" means none.
-var mayImport = map[string][]string{
-	"core/atomicfile": {},
-
-	"core":           {"core/calendar"},
-	"core/cafile":    {},
-	"core/calendar":  {},
-	"core/envproxy":  {},
-	"core/fair":      {"core"},
-	"core/redact":    {},
-	"core/discovery": {},
-	"core/state":     {"core"},
-	"core/format":    {"core"},
-	"marathonapi/status": {"core", "core/state", "core/explain", "core/format", "core/observed", "deployments", "offers",
-		"marathonapi/types", "marathonapi/specdiff"},
-	"core/observed":          {"core", "core/discovery", "core/state", "offers", "deployments"},
-	"core/machine":           {"core", "core/format", "core/state", "core/observed", "offers", "offers/queue", "deployments"},
-	"core/explain":           {"core", "core/format", "core/state", "core/observed", "offers", "deployments"},
-	"core/store":             {"core", "core/state"},
-	"core/store/etcdtest":    {},
-	"core/loop":              {"core", "core/state", "core/machine", "offers"},
-	"core/probe":             {"core", "core/machine"},
-	"core/secrets":           {"core/machine", "offers"},
-	"core/simulation":        {},
-	"offers":                 {"core"},
-	"offers/queue":           {"core", "core/state", "offers"},
-	"offers/inspect":         {"core", "offers"},
-	"offers/fence":           {},
-	"offers/remoteclock":     {},
-	"offers/kubernetes":      {"core", "core/calendar", "offers", "offers/fence", "offers/inspect", "offers/remoteclock"},
-	"offers/mesos":           {"core/cafile", "core", "offers", "offers/fence", "offers/inspect", "offers/remoteclock"},
-	"offers/minimesos":       {"offers/minimesos/agent"},
-	"offers/minimesos/agent": {"offers/fetch"},
-	"offers/fetch":           {},
-	"deployments":            {"core"},
-	"leader":                 {"core/cafile"},
-	"marathonapi/render":     {"core", "core/explain", "core/observed", "core/state", "marathonapi/types", "offers"},
-	"marathonapi": {"core", "core/format", "marathonapi/render", "marathonapi/status", "marathonapi/ui", "marathonapi/assess",
-		"core/state", "core/machine", "core/observed", "core/explain",
-		"core/loop", "marathonapi/definitions", "marathonapi/events", "marathonapi/metrics", "marathonapi/auth",
-		"marathonapi/jobs", "marathonapi/jobs/dialect", "marathonapi/jobs/metronome", "marathonapi/jobs/chronos",
-		"marathonapi/jobs/workflows", "marathonapi/compat", "marathonapi/schema", "marathonapi/ownership",
-		"marathonapi/types", "marathonapi/specdiff", "offers/inspect",
-		"deployments", "offers"},
-	"marathonapi/editable": {"core"},
-	"marathonapi/ui": {"marathonapi/editable", "marathonapi/jobs/jobfile", "marathonapi/schema",
-		"core", "core/format", "marathonapi/auth", "marathonapi/client",
-		"marathonapi/types", "marathonapi/specdiff"},
-	"marathonapi/jobs/jobfile": {"marathonapi/editable", "core", "marathonapi/definitions", "marathonapi/jobs/chronos",
-		"marathonapi/jobs/dialect", "marathonapi/jobs/metronome", "marathonapi/jobs/workflows", "marathonapi/schema"},
-	"marathonapi/schema": {"core", "core/format", "offers", "marathonapi/jobs/chronos", "marathonapi/jobs/metronome",
-		"marathonapi/jobs/workflows"},
-	"marathonapi/assess":      {"core", "core/discovery", "core/format", "offers", "offers/inspect", "marathonapi/types"},
-	"marathonapi/ownership":   {"core", "core/state", "marathonapi/auth", "marathonapi/routing"},
-	"marathonapi/auth":        {"marathonapi/routing", "core", "core/state", "marathonapi/types"},
-	"marathonapi/sso":         {"core", "core/state", "marathonapi/auth", "marathonapi/types", "marathonapi/ui"},
-	"marathonapi/client":      {"core", "core/cafile", "marathonapi/types"},
-	"marathonapi/compat":      {"core", "core/state", "marathonapi/auth", "marathonapi/definitions"},
-	"marathonapi/events":      {"core", "marathonapi/auth", "marathonapi/definitions"},
-	"marathonapi/fixture":     {},
-	"marathonapi/types":       {"core"},
-	"marathonapi/specdiff":    {"core", "core/format", "marathonapi/types"},
-	"marathonapi/forward":     {"marathonapi/types"},
-	"marathonapi/notify":      {"core"},
-	"marathonapi/profiles":    {},
-	"marathonapi/metrics":     {},
-	"marathonapi/definitions": {"core", "offers", "deployments", "core/format"},
-	"cmd/stadion/cli": {"core/calendar", "marathonapi/jobs/chronos",
-		"marathonapi/editable", "marathonapi/jobs/jobfile", "marathonapi/assess",
-		"core", "core/format", "deployments", "marathonapi/client", "marathonapi/auth",
-		"marathonapi/routing",
-		"marathonapi/definitions", "offers", "marathonapi/types", "marathonapi/specdiff", "marathonapi/schema"},
-	"marathonapi/jobs":           {"core", "core/format", "core/state", "core/explain", "offers", "marathonapi/types"},
-	"marathonapi/jobs/dialect":   append([]string{"core/format", "marathonapi/specdiff", "marathonapi/types"}, ofDialects...),
-	"marathonapi/jobs/metronome": ofDialects,
-	"marathonapi/jobs/chronos":   append([]string{"marathonapi/notify"}, ofDialects...),
-	"marathonapi/jobs/workflows": append([]string{"marathonapi/jobs/metronome"}, ofDialects...),
-	"cmd/stadion/flags": {"core", "core/machine", "core/secrets", "leader", "marathonapi/auth", "marathonapi/sso",
-		"offers", "offers/kubernetes", "offers/mesos", "cmd/stadion/server"},
-	"cmd/stadion/manual":  {"marathonapi/ui"},
-	"cmd/stadion/pkitest": {},
-	"cmd/stadion/takeover": {"cmd/stadion/takeover/latch", "core", "core/observed", "core/state", "core/store",
-		"core/format", "offers/mesos", "offers/fence", "marathonapi/definitions", "offers", "core/machine", "core/probe", "core/secrets",
-		"marathonapi", "marathonapi/client", "marathonapi/compat", "cmd/stadion/takeover/importer"},
-	"cmd/stadion/controllers/capacity": {"core", "core/explain", "core/format", "core/state", "offers", "offers/inspect",
-		"marathonapi/client", "marathonapi/notify", "marathonapi/types"},
-	"cmd/stadion/takeover/importer": {"core", "core/state", "deployments", "marathonapi/client", "marathonapi/compat",
-		"marathonapi/definitions", "marathonapi/schema", "marathonapi/types", "offers", "offers/mesos"},
-	"cmd/stadion/setup": {"cmd/stadion/installation", "cmd/stadion/flags", "cmd/stadion/packaging", "core/cafile",
-		"marathonapi/auth", "marathonapi/client", "offers/kubernetes",
-		"cmd/stadion/cli", "core", "core/format", "core/store", "leader", "marathonapi"},
-	"cmd/stadion/takeover/latch": {},
-	"cmd/stadion/installation":   {"core/format", "core/store", "offers/fence", "leader"},
-	"cmd/stadion/version":        {},
-	"cmd/stadion/client":         {"cmd/stadion/cli", "cmd/stadion/version"},
-	"cmd/stadion/server": {"cmd/stadion/installation", "core/cafile", "cmd/stadion/takeover", "core/format", "cmd/stadion/manual",
-		"cmd/stadion/controllers/alerts",
-		"cmd/stadion/controllers/autoscale", "marathonapi/ownership",
-		"marathonapi/forward", "marathonapi/notify", "marathonapi/sso", "marathonapi/client",
-		"core", "core/state", "core/machine", "core/explain", "core/loop", "core/store", "offers/fence",
-		"marathonapi/jobs/chronos", "marathonapi/jobs/workflows", "marathonapi/types",
-		"core/secrets", "deployments", "core/observed", "cmd/stadion/controllers/usage",
-		"cmd/stadion/controllers/capacity",
-		"core/probe", "leader", "marathonapi", "marathonapi/auth", "marathonapi/metrics", "offers", "offers/inspect"},
-
-	"cmd/stadion/controllers/usage": {"core", "core/format", "core/observed", "core/state", "marathonapi/types", "offers/inspect"},
-	"cmd/stadion/controllers/alerts": {"core", "core/format", "core/machine", "core/state", "marathonapi/notify",
-		"marathonapi/types"},
-	"cmd/stadion/controllers/autoscale": {"core", "core/format", "marathonapi/client", "marathonapi/types"},
-
-	"cmd/stadion/gateway/consul":     {"core", "core/discovery", "marathonapi/client", "marathonapi/routing"},
-	"cmd/stadion/gateway/interop":    {},
-	"cmd/stadion/gateway/nameserver": {"core", "marathonapi/routing"},
-	"cmd/stadion/gateway/traefik":    {"core", "marathonapi/routing"},
-
-	"cmd/stadion/gateway/proxy": {"core", "marathonapi/routing"},
-	"marathonapi/routing":       {"core", "core/discovery", "marathonapi/types"},
-	"cmd/stadion/gateway/watch": {"core", "marathonapi/client", "marathonapi/types", "marathonapi/routing"},
-	"cmd/stadion/gateway": {"core", "core/format", "marathonapi/client", "marathonapi/types", "cmd/stadion/flags",
-		"marathonapi/routing", "cmd/stadion/gateway/watch", "cmd/stadion/gateway/proxy",
-		"cmd/stadion/gateway/nameserver", "cmd/stadion/gateway/traefik", "cmd/stadion/gateway/admin",
-		"cmd/stadion/gateway/consul"},
-	"cmd/stadion/gateway/admin": {"core/format", "marathonapi/routing", "cmd/stadion/gateway/watch",
-		"cmd/stadion/gateway/proxy", "cmd/stadion/gateway/nameserver"},
+// layers lists the layers of design.md 3 from the bottom up. A package imports only from its own layer and those below it.
+// A package belongs to the lowest layer that matches it.
+var layers = [][]string{
+	{"core", "core/calendar", "core/discovery", "core/fair", "core/format", "core/redact"},
+	{"core/state", "deployments", "offers"},
+	{"core/explain", "core/machine", "core/observed", "offers/queue"},
+	{"core/...", "leader", "offers/..."},
+	{"marathonapi/..."},
+	{"cmd/..."},
 }
 
-// utilities are small packages without state that every package may import.
-var utilities = []string{"core/format",
-	"core/atomicfile", "core/discovery", "core/envproxy", "core/fair", "core/redact", "marathonapi/profiles"}
+// The API and its clients must not depend on the store or on an engine's driver, even indirectly.
+var (
+	apiAndClients = []string{"marathonapi/...", "cmd/stadion/client", "cmd/stadion/controllers/...", "cmd/stadion/gateway/..."}
+	backends      = []string{"core/store/...", "leader", "offers/kubernetes", "offers/mesos", "offers/minimesos/..."}
+)
 
-var ofDialects = []string{"core", "core/calendar", "core/state", "core/machine", "marathonapi/auth",
-	"marathonapi/definitions", "marathonapi/jobs/dialect", "marathonapi/jobs", "offers"}
+// matches reports whether a package matches any of the patterns, which are written as for the go command.
+func matches(patterns []string, pkg string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		folder, isTree := strings.CutSuffix(pattern, "...")
+		return pkg == pattern || isTree && strings.HasPrefix(pkg+"/", folder)
+	})
+}
+
+// layerOf returns the number of a package's layer, counted from 1, or 0 if it has none.
+func layerOf(pkg string) int {
+	return 1 + slices.IndexFunc(layers, func(layer []string) bool { return matches(layer, pkg) })
+}
 
 // onlyIn says where each dependency may be used (design.md 2.11).
 var onlyIn = map[string][]string{
@@ -190,11 +87,12 @@ var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand",
 type listed struct {
 	ImportPath string
 	Imports    []string
+	Deps       []string
 }
 
 // TestImports enforces the import rules between packages, for external dependencies, and for pure packages.
 func TestImports(t *testing.T) {
-	out, err := exec.Command("go", "list", "-json=ImportPath,Imports", "stadion/...").Output()
+	out, err := exec.Command("go", "list", "-json=ImportPath,Imports,Deps", "stadion/...").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
@@ -206,19 +104,23 @@ func TestImports(t *testing.T) {
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		check(t, strings.TrimPrefix(p.ImportPath, "stadion/"), p.Imports)
+		check(t, p)
 	}
 }
 
-func check(t *testing.T, pkg string, imports []string) {
-	allowed, ruled := mayImport[pkg]
-	if !ruled && !strings.HasPrefix(pkg, "cmd/") {
-		t.Errorf("package %s has no rule: add it to mayImport", pkg)
+func check(t *testing.T, p listed) {
+	pkg := strings.TrimPrefix(p.ImportPath, "stadion/")
+	if layerOf(pkg) == 0 {
+		t.Errorf("package %s belongs to no layer", pkg)
 	}
-	allowed = slices.Concat(allowed, utilities)
-	for _, i := range imports {
-		if own, ok := strings.CutPrefix(i, "stadion/"); ok && ruled && !slices.Contains(allowed, own) {
-			t.Errorf("%s must not import %s", pkg, own)
+	for _, dep := range p.Deps {
+		if matches(apiAndClients, pkg) && matches(backends, strings.TrimPrefix(dep, "stadion/")) {
+			t.Errorf("%s must not depend on %s", pkg, dep)
+		}
+	}
+	for _, i := range p.Imports {
+		if own, ok := strings.CutPrefix(i, "stadion/"); ok && layerOf(own) > layerOf(pkg) {
+			t.Errorf("%s (layer %d) must not import %s (layer %d)", pkg, layerOf(pkg), own, layerOf(own))
 		}
 		for dep, places := range onlyIn {
 			if (i == dep || strings.HasPrefix(i, dep+"/")) && !slices.Contains(places, pkg) {

@@ -60,9 +60,9 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 	if err := json.Unmarshal(r.Info.Raw, &info); err != nil {
 		return nil, fmt.Errorf("decode Marathon's /v2/info: %w", err)
 	}
-	c := &serverCommand{etcdEndpoints: rehearsal.String("etcd_endpoints")}
-	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.String("from")))
-	c.add("ssl_ca_file", rehearsal.String("from_ca_file"))
+	c := &serverCommand{etcdEndpoints: rehearsal.Migration.EtcdEndpoints}
+	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.Migration.URL))
+	c.add("ssl_ca_file", rehearsal.Migration.CAFile)
 	given := rehearsal.Given()
 	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
 	features := strings.Split(formatFlagValue(info.Marathon["features"]), ",")
@@ -70,7 +70,7 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 		value := formatFlagValue(cmp.Or(info.Marathon[name], info.ZooKeeper[name]))
 		switch name {
 		case "master":
-			value = c.withoutMasterCredentials(cmp.Or(rehearsal.String("master"), value, r.Info.MesosURL))
+			value = c.withoutMasterCredentials(cmp.Or(rehearsal.Mesos.Master, value, r.Info.MesosURL))
 		case "new_group_enforce_role":
 			value = strings.ToLower(value)
 		case "enable_features":

@@ -40,7 +40,7 @@ func withSetupExitCode(err error) error {
 
 // runSetup implements stadion setup.
 func runSetup(ctx context.Context, f *flags.Values) error {
-	if f.IsSet("join") && f.String("join") == "" {
+	if f.IsSet("join") && f.Setup.JoinToken == "" {
 		return exitWith(exitFlag, "--join requires a token; %s", installation.NewTokenAdvice)
 	}
 	serverFlags := f.Given()
@@ -48,19 +48,19 @@ func runSetup(ctx context.Context, f *flags.Values) error {
 		_, isServerFlag := flags.Server.Lookup(name)
 		return !isServerFlag
 	})
-	o := setup.Options{Token: f.String("join"), HasGateway: f.Bool("gateway"),
-		IsGatewayOnly: f.Bool("gateway_only"), IsDryRun: f.Bool("dry_run"), ServerFlags: serverFlags, Out: os.Stdout,
+	o := setup.Options{Token: f.Setup.JoinToken, HasGateway: f.Setup.HasGateway,
+		IsGatewayOnly: f.Setup.IsGatewayOnly, IsDryRun: f.IsDryRun, ServerFlags: serverFlags, Out: os.Stdout,
 		Version: version.String(), Inspect: func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) }}
 	o.Rehearse = rehearseOnJoin
 	if f.IsSet("restore") {
 		if f.IsSet("join") || f.IsSet("takeover_from") {
 			return exitWith(exitFlag, "--restore cannot be used with --join or --takeover_from, which get the state from elsewhere")
 		}
-		o.Restore = &setup.Restore{File: f.String("restore"), KeyFile: f.String("backup_key"), HasNewKeys: f.Bool("new_keys")}
+		o.Restore = &setup.Restore{File: f.Setup.BackupFile, KeyFile: f.Setup.BackupKeyFile, HasNewKeys: f.Setup.HasNewKeys}
 		if term.IsTerminal(int(os.Stdin.Fd())) { // Unlike a recovery, this replaces no data, so a script need not confirm it.
 			o.Restore.Confirm = confirmOnlyServer(ctx, f, "restore")
 		}
-	} else if f.IsSet("backup_key") || f.Bool("new_keys") {
+	} else if f.IsSet("backup_key") || f.Setup.HasNewKeys {
 		return exitWith(exitFlag, "--backup_key and --new_keys require --restore")
 	}
 	return withSetupExitCode(setup.Run(ctx, o))
@@ -90,7 +90,7 @@ func inspectEngines(ctx context.Context, f *flags.Values) (*setup.Marathon, erro
 	if err != nil || f.Mesos.Master == "" {
 		return marathon, err
 	}
-	master, err := masterAccess(f, f.Mesos.Master)
+	master, err := masterAccess(f)
 	if err != nil {
 		return nil, err
 	}

@@ -43,14 +43,14 @@ func setupCommand() *cobra.Command {
 		return m.Recover(ctx, setup.Recovery{Backup: f.Operand(), Confirm: confirmOnlyServer(ctx, f, "recover")})
 	})
 	add(flags.SetupUser, func(ctx context.Context, f *flags.Values) error {
-		return m.SetUser(ctx, f.Operand(), f.String("allow"), func() (string, error) { return readNewPassword(ctx) })
+		return m.SetUser(ctx, f.Operand(), f.Setup.Permissions, func() (string, error) { return readNewPassword(ctx) })
 	})
 	return parent
 }
 
 // confirmOnlyServer returns a function that prompts the operator to type a word. It returns nil if --yes is set.
 func confirmOnlyServer(ctx context.Context, f *flags.Values, word string) func() error {
-	if f.Bool("yes") {
+	if f.IsConfirmed {
 		return nil
 	}
 	return func() error {
@@ -102,7 +102,7 @@ func printNewerTasks(ctx context.Context, f *flags.Values, restored *state.View)
 	if f.Mesos.Master == "" || framework == "" {
 		return nil
 	}
-	master, err := masterAccess(f, f.Mesos.Master)
+	master, err := masterAccess(f)
 	if err != nil {
 		return err
 	}

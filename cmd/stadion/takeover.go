@@ -47,11 +47,9 @@ func launchSettings(f *flags.Values, cfg offers.Config, secrets server.Secrets) 
 	return takeover.LaunchSettings{Offers: cfg, User: mesosUser(f), Providers: secrets.Providers()}
 }
 
-// masterAccess returns the settings with which a server, a rehearsal, a revert or an import connects to the Mesos master
-// at an address.
-func masterAccess(f *flags.Values, address string) (mesos.Config, error) {
+// masterAccess returns the settings with which a server, a rehearsal, a revert or an import connects to the Mesos master.
+func masterAccess(f *flags.Values) (mesos.Config, error) {
 	cfg := f.Mesos
-	cfg.Master = address
 	fileSecret, err := readSecretFile("mesos_authentication_secret_file", f.MesosAuth.SecretFile)
 	if err != nil {
 		return cfg, err
@@ -76,7 +74,7 @@ other machines, and then run "stadion takeover start".`}
 
 // runRehearse implements stadion takeover rehearse. It returns an error if the real takeover would fail.
 func runRehearse(ctx context.Context, f *flags.Values) error {
-	if f.String("from") == "" {
+	if f.Migration.URL == "" {
 		return exitWith(exitFlag, "flag --from is required; set it to the URL of Marathon")
 	}
 	r, command, err := rehearse(ctx, f, os.Stdout)
@@ -95,12 +93,12 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 // rehearse reads Marathon with the flags of a rehearsal, and prints the summary and the comparison of the responses. It
 // returns the result and the server command that would take over.
 func rehearse(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Rehearsal, *serverCommand, error) {
-	master, err := masterAccess(f, f.String("master"))
+	master, err := masterAccess(f)
 	if err != nil {
 		return nil, nil, err
 	}
-	r, err := takeover.Rehearse(ctx, takeover.Source{URL: f.String("from"), CAFile: f.String("from_ca_file"),
-		TokenFile: f.Takeover.TokenFile, ZooKeeper: f.String("zk")}, master)
+	r, err := takeover.Rehearse(ctx, takeover.Source{URL: f.Migration.URL, CAFile: f.Migration.CAFile,
+		TokenFile: f.Takeover.TokenFile, ZooKeeper: f.ZooKeeperURL}, master)
 	if err != nil {
 		return nil, nil, server.TakeoverError(err)
 	}
@@ -121,7 +119,7 @@ func rehearse(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Re
 		return nil, nil, err
 	}
 	fmt.Fprintf(out, "Marathon %s, framework %s\n\n", r.Info.Version, r.Info.FrameworkID)
-	r.IsVerbose = f.Bool("verbose")
+	r.IsVerbose = f.Migration.IsVerbose
 	r.PrintSummary(out)
 	if err := r.PrintComparison(ctx, out, o.API); err != nil {
 		return nil, nil, server.TakeoverError(err)
@@ -172,7 +170,7 @@ func revertTakeover(ctx context.Context, f *flags.Values, onlyCancel bool) error
 	if err != nil {
 		return err
 	}
-	master, err := masterAccess(f, f.String("master"))
+	master, err := masterAccess(f)
 	if err != nil {
 		return err
 	}
@@ -184,14 +182,14 @@ func revertTakeover(ctx context.Context, f *flags.Values, onlyCancel bool) error
 	state := store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix})
 	cluster := &installation.Cluster{Etcd: client}
 	isManaged, err := cluster.IsManaged(ctx)
-	if err == nil && !f.Bool("dry_run") {
+	if err == nil && !f.IsDryRun {
 		_, err = client.Delete(ctx, state.TakeoverConfirmationKey())
 	}
 	if err != nil {
 		return exitWith(exitStoreUnreachable, "withdraw the confirmation of the takeover: %w", err)
 	}
 	confirm := func(ctx context.Context) bool {
-		return f.Bool("yes") || promptYes(ctx, "Hand the cluster back to Marathon?")
+		return f.IsConfirmed || promptYes(ctx, "Hand the cluster back to Marathon?")
 	}
 	campaign := func(ctx context.Context) (func(), error) {
 		host, _ := os.Hostname()
@@ -201,8 +199,8 @@ func revertTakeover(ctx context.Context, f *flags.Values, onlyCancel bool) error
 		return func() { _ = term.Resign(context.WithoutCancel(ctx)) }, err
 	}
 	return server.TakeoverError(takeover.Revert(ctx, takeover.RevertOptions{
-		Source: takeover.Source{URL: f.String("to"), CAFile: f.String("to_ca_file"), ZooKeeper: f.ZooKeeperURL,
+		Source: takeover.Source{URL: f.Migration.URL, CAFile: f.Migration.CAFile, ZooKeeper: f.ZooKeeperURL,
 			TokenFile: f.Takeover.TokenFile},
 		Store: state, Campaign: campaign, Confirm: confirm, HandBack: cluster.HandBack, IsManaged: isManaged, OnlyCancel: onlyCancel,
-		Mesos: master, DryRun: f.Bool("dry_run"), Force: f.Bool("force"), Out: os.Stdout}))
+		Mesos: master, DryRun: f.IsDryRun, Force: f.Force, Out: os.Stdout}))
 }

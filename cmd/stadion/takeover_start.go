@@ -126,12 +126,12 @@ func (s *takeoverStart) run(ctx context.Context) error {
 
 // takeOver prompts the operator and makes one attempt. Unless the attempt succeeds, it is canceled.
 func (s *takeoverStart) takeOver(ctx context.Context) error {
-	if s.cluster != nil && len(s.hosts) < setup.MinServers && !s.flags.Bool("force") {
+	if s.cluster != nil && len(s.hosts) < setup.MinServers && !s.flags.Force {
 		return fmt.Errorf(`the cluster has %s and would not survive the loss of a machine; add machines with "stadion setup --join" `+
 			"until it has %d, or add --force", format.Count(len(s.hosts), "server"), setup.MinServers)
 	}
 	fmt.Println(s.question + "\nTasks keep running. Pause deployment pipelines and autoscalers first.")
-	if !s.flags.Bool("yes") && !promptYes(ctx, "Start the takeover?") {
+	if !s.flags.IsConfirmed && !promptYes(ctx, "Start the takeover?") {
 		return errors.New("the takeover was not confirmed, so nothing has been changed; answer yes, or add --yes")
 	}
 	failure := s.attempt(ctx)

@@ -87,6 +87,12 @@ func bindDuration[T durationField](field *T, f Flag) Flag {
 	return f
 }
 
+// recordSet returns f with a field that reports whether the flag is set. See Values.IsSet.
+func (f Flag) recordSet(field *bool) Flag {
+	f.isSet = field
+	return f
+}
+
 // parseNumber returns the value of a numeric flag, which normalize has already validated.
 func parseNumber(value string) float64 {
 	n, _ := strconv.ParseFloat(value, 64)

@@ -33,13 +33,23 @@ func TestFlagsSetTheirFields(t *testing.T) {
 }
 
 // If two rows named the same field, the later row would overwrite the value of the earlier one.
-func TestEachServerFlagHasItsOwnField(t *testing.T) {
+func TestEachFlagHasItsOwnField(t *testing.T) {
+	for _, command := range Commands {
+		t.Run(command.Name, func(t *testing.T) { checkOwnFields(t, command) })
+	}
+}
+
+func checkOwnFields(t *testing.T, command Command) {
+	operand := ""
+	if command.Operand != "" {
+		operand = "operand"
+	}
 	withoutField := []string{"mesos_leader_ui_url", "zk_session_timeout"} // The server only reports their values.
-	for _, f := range Server.Flags() {
+	for _, f := range command.Flags() {
 		if f.Support == NoEffect || slices.Contains(withoutField, f.Name) {
 			continue
 		}
-		changed := mustParse(t, Server, "")
+		changed := mustParse(t, command, operand)
 		for _, other := range changed.command.Flags() {
 			switch {
 			case other.assign == nil:
@@ -51,7 +61,7 @@ func TestEachServerFlagHasItsOwnField(t *testing.T) {
 				other.assign("4321")
 			}
 		}
-		unchanged := mustParse(t, Server, "")
+		unchanged := mustParse(t, command, operand)
 		unchanged.Kubernetes.Log = changed.Kubernetes.Log
 		if reflect.DeepEqual(changed.Settings, unchanged.Settings) {
 			t.Errorf("--%s changes no field", f.Name)

@@ -41,7 +41,7 @@ func serverGroups(s *Settings) []Group {
 // Dev describes stadion dev.
 var Dev = define(func(s *Settings) Command {
 	return Command{Name: "dev", Summary: "Run a local server with etcd and an emulated Mesos", HasShortFlags: true,
-		Groups: []Group{devFlags(s), devGatewayFlags}, ServerGroups: devServerGroups(s)}
+		Groups: []Group{devFlags(s), devGatewayFlags(s)}, ServerGroups: devServerGroups(s)}
 })
 
 // Minimesos describes stadion minimesos.
@@ -54,7 +54,7 @@ var Minimesos = define(func(s *Settings) Command {
 var Backup = define(func(s *Settings) Command {
 	return Command{Name: "backup", Operand: "FILE", Summary: "Back up the state in etcd to a file",
 		Groups: []Group{
-			{Name: "Backup", Flags: []Flag{Bool("force", false, "Overwrite an existing file"), unusedLoggingLevel}},
+			{Name: "Backup", Flags: []Flag{BoolVar(&s.Force, "force", false, "Overwrite an existing file"), unusedLoggingLevel}},
 			etcdClientFlags(s),
 		}}
 })
@@ -62,15 +62,16 @@ var Backup = define(func(s *Settings) Command {
 // Import describes stadion import.
 var Import = define(func(s *Settings) Command {
 	return Command{Name: "import", Operand: "FILE", Summary: "Save a running Marathon's state as a backup file",
-		Groups: []Group{importFlags, marathonCredentialFlags(s), masterCredentialFlags(s)}}
+		Groups: []Group{importFlags(s), marathonCredentialFlags(s), masterCredentialFlags(s)}}
 })
 
 // Restore describes the form of stadion restore that connects to etcd.
 var Restore = define(func(s *Settings) Command {
 	return Command{Name: "restore", Operand: "FILE", Summary: "Replace the state in etcd with a backup",
 		Groups: []Group{
-			{Name: "Restore", Flags: []Flag{Bool("force", false, "Overwrite existing data in etcd"),
-				Bool("with_tokens", false, "Restore API tokens and sessions, including those revoked since the backup"),
+			{Name: "Restore", Flags: []Flag{BoolVar(&s.Force, "force", false, "Overwrite existing data in etcd"),
+				BoolVar(&s.RestoresTokens, "with_tokens", false,
+					"Restore API tokens and sessions, including those revoked since the backup"),
 				Bool("yes", false, "A restore directly to etcd never prompts for confirmation").Ignored(),
 				unusedLoggingLevel}},
 			etcdClientFlags(s, "etcd_lease_ttl"),
@@ -80,7 +81,7 @@ var Restore = define(func(s *Settings) Command {
 // Rehearse describes stadion takeover rehearse. It accepts the flags of the server, because they affect the launches.
 var Rehearse = define(func(s *Settings) Command {
 	c := Command{Name: "takeover rehearse", Summary: "Check a takeover without changing anything",
-		Groups: []Group{rehearseFlags, marathonCredentialFlags(s), masterCredentialFlags(s)}}
+		Groups: []Group{rehearseFlags(s), marathonCredentialFlags(s), masterCredentialFlags(s)}}
 	own := c.Flags()
 	for _, group := range serverGroups(s) {
 		group.Flags = slices.DeleteFunc(slices.Clone(group.Flags), func(f Flag) bool {
@@ -94,7 +95,7 @@ var Rehearse = define(func(s *Settings) Command {
 // Revert describes stadion takeover revert.
 var Revert = define(func(s *Settings) Command {
 	return Command{Name: "takeover revert", Summary: "Hand the cluster back to Marathon",
-		Groups: []Group{revertFlags, marathonCredentialFlags(s), masterCredentialFlags(s), etcdClientFlags(s, "etcd_lease_ttl")}}
+		Groups: []Group{revertFlags(s), marathonCredentialFlags(s), masterCredentialFlags(s), etcdClientFlags(s, "etcd_lease_ttl")}}
 })
 
 // ExportKubernetes describes stadion export kubernetes. It includes the server's flags that control how apps are
@@ -104,15 +105,20 @@ var ExportKubernetes = define(func(s *Settings) Command {
 		Summary: "Export manifests that run apps without Stadion, or hand the apps over",
 		Groups: []Group{
 			{Name: "Export", Flags: []Flag{
-				String("output_dir", "", "Directory to write the manifests to, for Kustomize (default: standard output)"),
-				Bool("namespace_per_group", false, "Put stateless apps into a namespace per top-level group"),
-				Bool("secret_values", false, "Write the values of secrets into the manifests"),
-				String("ingress_classes", "", "Ingress classes of load balancer groups, as comma-separated GROUP=CLASS pairs "+
-					"(default: the name of the group)")}},
+				StringVar(&s.Export.Directory, "output_dir", "",
+					"Directory to write the manifests to, for Kustomize (default: standard output)"),
+				BoolVar(&s.Export.NamespacePerGroup, "namespace_per_group", false,
+					"Put stateless apps into a namespace per top-level group"),
+				BoolVar(&s.Export.HasSecretValues, "secret_values", false, "Write the values of secrets into the manifests"),
+				ListVar(&s.Export.IngressClasses, "ingress_classes", "",
+					"Ingress classes of load balancer groups, as comma-separated GROUP=CLASS pairs "+
+						"(default: the name of the group)")}},
 			{Name: "Handover", Flags: []Flag{
-				Bool("hand_over", false, "Apply the manifests, move the traffic, and delete the apps from Stadion"),
-				String("kubeconfig", "", "Kubeconfig file with which the manifests are applied"),
-				Seconds("hand_over_timeout", 600, "Seconds that the pods of an app may take to become ready").AtLeast(1)}},
+				BoolVar(&s.Export.IsHandover, "hand_over", false,
+					"Apply the manifests, move the traffic, and delete the apps from Stadion"),
+				StringVar(&s.Export.Kubeconfig, "kubeconfig", "", "Kubeconfig file with which the manifests are applied"),
+				SecondsVar(&s.Export.HandoverTimeout, "hand_over_timeout", 600,
+					"Seconds that the pods of an app may take to become ready").AtLeast(1)}},
 			secretAccessFlags(s),
 			translationFlags(s),
 		}}

@@ -58,6 +58,7 @@ type Flag struct {
 	isList bool                     // check applies to each comma-separated element
 	check  func(value string) error // validates a value other than the default; may be nil
 	assign func(value string)       // stores a valid value in the flag's field; nil if the flag has no field
+	isSet  *bool                    // receives whether the flag is set; may be nil
 }
 
 // String returns a flag whose value is any string.

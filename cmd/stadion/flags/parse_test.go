@@ -57,7 +57,10 @@ func TestDurations(t *testing.T) {
 	} {
 		for _, v := range []*Values{mustParse(t, Server, "--"+c.name+" "+c.value),
 			mustParse(t, Server, "", "MARATHON_"+strings.ToUpper(c.name)+"="+c.value)} {
-			if got, number := v.Duration(c.name), v.WithoutSecrets()[c.name]; got != c.want || number != c.wantNumber {
+			f, _ := Server.Lookup(c.name)
+			number, _ := v.WithoutSecrets()[c.name].(int)
+			got := time.Duration(number) * f.durationUnit()
+			if got != c.want || number != c.wantNumber {
 				t.Errorf("--%s %s = %v (%v), want %v (%d)", c.name, c.value, got, number, c.want, c.wantNumber)
 			}
 		}
@@ -121,8 +124,8 @@ func TestMarathonCommandLines(t *testing.T) {
 		{"-a UNRESERVED", "accepted_resource_roles_default_behavior", "unreserved"},
 		{"--gpu_scheduling_behavior Unrestricted", "gpu_scheduling_behavior", "unrestricted"},
 	} {
-		if v := mustParse(t, Server, c.args); v.String(c.flag) != c.want || !v.IsSet(c.flag) {
-			t.Errorf("%s: --%s is %q, want it set to %q", c.args, c.flag, v.String(c.flag), c.want)
+		if v := mustParse(t, Server, c.args); v.Given()[c.flag] != c.want {
+			t.Errorf("%s: --%s is %q, want it set to %q", c.args, c.flag, v.Given()[c.flag], c.want)
 		}
 	}
 }

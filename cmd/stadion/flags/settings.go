@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"time"
 
+	"stadion/cmd/stadion/gateway"
 	"stadion/cmd/stadion/server"
 	"stadion/core/machine"
 	"stadion/core/secrets"
@@ -29,6 +30,18 @@ type Settings struct {
 	StatsD       MetricsTarget
 	Datadog      MetricsTarget
 	Emulator     Emulator
+	Gateway      gateway.Flags
+	Assess       AssessSettings
+	Export       ExportSettings
+	Migration    MigrationSettings
+	Setup        SetupSettings
+
+	// The flags of commands other than the server.
+	Force          bool
+	IsConfirmed    bool // --yes
+	IsDryRun       bool
+	OutputFormat   string
+	RestoresTokens bool
 
 	CapacityFile         string
 	DefaultAcceptedRoles string
@@ -48,6 +61,45 @@ type Settings struct {
 	ShortWorkAgents      string
 	TestSettings         []string // each element is NAME=NUMBER
 	ZooKeeperURL         string
+}
+
+// AssessSettings holds the flags of stadion assess.
+type AssessSettings struct {
+	PrintsNotes bool
+	HasGateway  bool
+	HasConsul   bool // applies only with HasGateway
+	IsRouted    bool
+	ClusterDNS  string // HOST:PORT
+}
+
+// ExportSettings holds the flags of stadion export kubernetes.
+type ExportSettings struct {
+	Directory         string // empty for standard output
+	NamespacePerGroup bool
+	HasSecretValues   bool
+	IngressClasses    []string // each element is GROUP=CLASS
+	IsHandover        bool
+	HandoverTimeout   time.Duration
+	Kubeconfig        string // unlike Settings.Kubeconfig, it enables no provider of secrets
+}
+
+// MigrationSettings holds the flags of the commands that import a Marathon, or rehearse or revert its takeover.
+type MigrationSettings struct {
+	URL           string // Marathon's URL, which may contain credentials
+	CAFile        string
+	EtcdEndpoints string // only for the command that a rehearsal prints
+	IsVerbose     bool
+}
+
+// SetupSettings holds the flags of stadion setup and its subcommands.
+type SetupSettings struct {
+	JoinToken     string
+	HasGateway    bool
+	IsGatewayOnly bool
+	BackupFile    string
+	BackupKeyFile string
+	HasNewKeys    bool
+	Permissions   string // --allow
 }
 
 // MesosAuth holds the flags that give the secret for Mesos.

@@ -6,15 +6,20 @@ var Assess = define(func(s *Settings) Command {
 		Summary: "Check which apps can move to Kubernetes",
 		Groups: []Group{
 			{Name: "Assessment", Flags: []Flag{
-				String("output", "table", "Format of the report: table, json or html").Keyword().OneOf("table", "json", "html"),
-				Bool("notes", false, "Also print the findings that do not affect a verdict. JSON and HTML always include them"),
-				Bool("gateway", false, "Assume that the gateway is installed on both engines"),
-				Bool("gateway_consul", true, "With --gateway, also assume that a gateway runs with --consul and that pods resolve "+
-					"Consul's names"),
-				Bool("routed_containers", false, "Assume that Mesos containers and pods can reach each other's addresses"),
-				String("kubeconfig", "", "Kubeconfig file of the cluster to check the definitions against"),
-				String("cluster_dns", "", "Address of the cluster's DNS server as HOST:PORT (default: the Service kube-dns)"),
-				String("framework_name", "marathon", "Framework name in the DNS names of the apps"),
+				StringVar(&s.OutputFormat, "output", "table",
+					"Format of the report: table, json or html").Keyword().OneOf("table", "json", "html"),
+				BoolVar(&s.Assess.PrintsNotes, "notes", false,
+					"Also print the findings that do not affect a verdict. JSON and HTML always include them"),
+				BoolVar(&s.Assess.HasGateway, "gateway", false, "Assume that the gateway is installed on both engines"),
+				BoolVar(&s.Assess.HasConsul, "gateway_consul", true,
+					"With --gateway, also assume that a gateway runs with --consul and that pods resolve "+
+						"Consul's names"),
+				BoolVar(&s.Assess.IsRouted, "routed_containers", false,
+					"Assume that Mesos containers and pods can reach each other's addresses"),
+				StringVar(&s.Kubeconfig, "kubeconfig", "", "Kubeconfig file of the cluster to check the definitions against"),
+				StringVar(&s.Assess.ClusterDNS, "cluster_dns", "",
+					"Address of the cluster's DNS server as HOST:PORT (default: the Service kube-dns)"),
+				StringVar(&s.Mesos.Framework.Name, "framework_name", "marathon", "Framework name in the DNS names of the apps"),
 			}},
 			translationFlags(s),
 		}}

@@ -27,15 +27,17 @@ func marathonCredentialFlags(s *Settings) Group {
 	return Group{Name: "Marathon credentials", Flags: []Flag{takeoverTokenFlag(s)}}
 }
 
-var rehearseFlags = Group{Name: "Rehearsal", Flags: []Flag{
-	String("from", "", "URL of Marathon, http(s)://[user:password@]host:port").Secret(),
-	String("from_ca_file", "", "PEM file with additional CAs for Marathon's certificate"),
-	String("zk", "",
-		"Marathon's ZooKeeper URL, needed if it contains credentials (default: the URL that Marathon reports)"),
-	String("master", "", "Mesos masters for the server (default: Marathon's --master)"),
-	String("etcd_endpoints", "", "etcd URLs to include in the printed server command"),
-	Bool("verbose", false, "List every app, pod, task and volume, and every difference in the responses"),
-}}
+func rehearseFlags(s *Settings) Group {
+	return Group{Name: "Rehearsal", Flags: []Flag{
+		StringVar(&s.Migration.URL, "from", "", "URL of Marathon, http(s)://[user:password@]host:port").Secret(),
+		StringVar(&s.Migration.CAFile, "from_ca_file", "", "PEM file with additional CAs for Marathon's certificate"),
+		StringVar(&s.ZooKeeperURL, "zk", "",
+			"Marathon's ZooKeeper URL, needed if it contains credentials (default: the URL that Marathon reports)"),
+		StringVar(&s.Mesos.Master, "master", "", "Mesos masters for the server (default: Marathon's --master)"),
+		StringVar(&s.Migration.EtcdEndpoints, "etcd_endpoints", "", "etcd URLs to include in the printed server command"),
+		BoolVar(&s.Migration.IsVerbose, "verbose", false, "List every app, pod, task and volume, and every difference in the responses"),
+	}}
+}
 
 // masterCredentialFlags are the server's flags for authenticating to Mesos, for the commands that read Marathon.
 func masterCredentialFlags(s *Settings) Group {
@@ -50,22 +52,28 @@ func masterCredentialFlags(s *Settings) Group {
 	}}
 }
 
-var revertFlags = Group{Name: "Revert", Flags: []Flag{
-	String("to", "",
-		"URL of Marathon, http(s)://[user:password@]host:port (default: the takeover's URL without "+
-			"credentials)").Secret(),
-	String("to_ca_file", "", "PEM file with additional CAs for Marathon's certificate"),
-	String("master", "", "Address of the Mesos masters (default: Marathon's --master)").Secret(),
-	Bool("dry_run", false, "Only list what would be interrupted, killed or destroyed"),
-	Bool("yes", false, "Do not prompt for confirmation"),
-	Bool("force", false, "Continue even if Marathon would destroy persistent volumes, reject definitions or start duplicates of tasks"),
-}}
+func revertFlags(s *Settings) Group {
+	return Group{Name: "Revert", Flags: []Flag{
+		StringVar(&s.Migration.URL, "to", "",
+			"URL of Marathon, http(s)://[user:password@]host:port (default: the takeover's URL without "+
+				"credentials)").Secret(),
+		StringVar(&s.Migration.CAFile, "to_ca_file", "", "PEM file with additional CAs for Marathon's certificate"),
+		StringVar(&s.Mesos.Master, "master", "", "Address of the Mesos masters (default: Marathon's --master)").Secret(),
+		BoolVar(&s.IsDryRun, "dry_run", false, "Only list what would be interrupted, killed or destroyed"),
+		BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation"),
+		BoolVar(&s.Force, "force", false,
+			"Continue even if Marathon would destroy persistent volumes, reject definitions or start duplicates of tasks"),
+	}}
+}
 
-var importFlags = Group{Name: "Import", Flags: []Flag{
-	String("from", "", "URL of the Marathon to import, http(s)://[user:password@]host:port").Secret(),
-	String("from_ca_file", "", "PEM file with additional CAs to trust when Marathon uses HTTPS"),
-	String("mesos_url", "", "Mesos masters, in any form of the server's --master (default: the leader that Marathon reports)").Secret(),
-	Bool("force", false,
-		"Overwrite an existing file, and import even if data would be lost"),
-	unusedLoggingLevel,
-}}
+func importFlags(s *Settings) Group {
+	return Group{Name: "Import", Flags: []Flag{
+		StringVar(&s.Migration.URL, "from", "", "URL of the Marathon to import, http(s)://[user:password@]host:port").Secret(),
+		StringVar(&s.Migration.CAFile, "from_ca_file", "", "PEM file with additional CAs to trust when Marathon uses HTTPS"),
+		StringVar(&s.Mesos.Master, "mesos_url", "",
+			"Mesos masters, in any form of the server's --master (default: the leader that Marathon reports)").Secret(),
+		BoolVar(&s.Force, "force", false,
+			"Overwrite an existing file, and import even if data would be lost"),
+		unusedLoggingLevel,
+	}}
+}

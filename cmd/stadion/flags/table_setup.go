@@ -5,10 +5,11 @@ import "slices"
 // Setup describes stadion setup. It accepts all flags of the server, and writes them to the cluster's settings.
 var Setup = define(func(s *Settings) Command {
 	own := Group{Name: "Setup", Flags: []Flag{
-		String("join", "", "Token with which this machine joins a cluster. Setup prints it on the cluster's servers").Secret(),
-		Bool("gateway", false, "Also run a gateway on this machine"),
-		Bool("gateway_only", false, "Run only a gateway on this machine. This requires --join"),
-		Bool("dry_run", false, "Check the machine and print every file, but change nothing"),
+		StringVar(&s.Setup.JoinToken, "join", "",
+			"Token with which this machine joins a cluster. Setup prints it on the cluster's servers").Secret(),
+		BoolVar(&s.Setup.HasGateway, "gateway", false, "Also run a gateway on this machine"),
+		BoolVar(&s.Setup.IsGatewayOnly, "gateway_only", false, "Run only a gateway on this machine. This requires --join"),
+		BoolVar(&s.IsDryRun, "dry_run", false, "Check the machine and print every file, but change nothing"),
 	}}
 	first := Group{Name: "First machine"}
 	var others []Group
@@ -32,11 +33,14 @@ var Setup = define(func(s *Settings) Command {
 		}
 		others = append(others, rest)
 	}
-	first.Flags = append(first.Flags, String("restore", "", "Backup file of a lost cluster, whose apps and tasks this cluster continues"),
-		String("backup_key", "", "Copy of the lost cluster's /etc/stadion/backup.key, with which --restore "+
-			"keeps its CA, users and settings"),
-		Bool("new_keys", false, "Lock out the old machines: --restore creates a new CA and omits API tokens, sessions and gateways"),
-		Bool("yes", false, "Do not prompt for confirmation of --restore"))
+	first.Flags = append(first.Flags, StringVar(&s.Setup.BackupFile, "restore", "",
+		"Backup file of a lost cluster, whose apps and tasks this cluster continues"),
+		StringVar(&s.Setup.BackupKeyFile, "backup_key", "",
+			"Copy of the lost cluster's /etc/stadion/backup.key, with which --restore "+
+				"keeps its CA, users and settings"),
+		BoolVar(&s.Setup.HasNewKeys, "new_keys", false,
+			"Lock out the old machines: --restore creates a new CA and omits API tokens, sessions and gateways"),
+		BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation of --restore"))
 	return Command{Name: "setup", Summary: "Create a production cluster, or add this machine to one",
 		Groups: []Group{first, own}, ServerGroups: others}
 })
@@ -45,8 +49,8 @@ var Setup = define(func(s *Settings) Command {
 var TakeoverStart = define(func(s *Settings) Command {
 	return Command{Name: "takeover start", Summary: `Start the takeover that "stadion setup" has prepared`,
 		Groups: []Group{{Name: "Takeover", Flags: []Flag{
-			Bool("yes", false, "Do not prompt for confirmation"),
-			Bool("force", false, "Start even if fewer than three servers have joined"),
+			BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation"),
+			BoolVar(&s.Force, "force", false, "Start even if fewer than three servers have joined"),
 		}}, etcdClientFlags(s)}}
 })
 
@@ -55,10 +59,10 @@ func (v *Values) Given() map[string]string {
 	given := map[string]string{}
 	for _, f := range v.command.Flags() {
 		switch {
-		case f.Kind == KindBool && v.IsSet(disablePrefix+f.Name) && !v.Bool(f.Name):
+		case f.Kind == KindBool && v.IsSet(disablePrefix+f.Name) && !v.isOn(f):
 			given[f.Name] = "false"
 		case v.IsSet(f.Name):
-			given[f.Name] = v.String(f.Name)
+			given[f.Name] = v.value(f)
 		}
 	}
 	return given

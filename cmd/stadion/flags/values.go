@@ -5,15 +5,13 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/pflag"
 
 	"stadion/core"
 )
 
-// Values holds the parsed flags of one command. The server's flags are in the fields of Settings. The getters read the
-// other flags by name, and panic if the command has no such flag.
+// Values holds the parsed flags of one command. Their values are in the fields of Settings.
 type Values struct {
 	*Settings
 	command Command
@@ -26,39 +24,13 @@ func (v *Values) Operand() string { return v.set.Arg(0) }
 // Operands returns all positional arguments.
 func (v *Values) Operands() []string { return v.set.Args() }
 
-// String returns the value of a flag of any kind.
-func (v *Values) String(name string) string {
-	f := v.set.Lookup(name)
-	if f == nil {
-		panic(fmt.Sprintf("stadion %s has no flag --%s", v.command.Name, name))
-	}
-	return f.Value.String()
+// value returns the value of one of the command's flags, as it is written on the command line.
+func (v *Values) value(f Flag) string { return v.set.Lookup(f.Name).Value.String() }
+
+// isOn returns the value of a Boolean flag. --disable_NAME takes precedence over --NAME.
+func (v *Values) isOn(f Flag) bool {
+	return v.value(f) == "true" && v.set.Lookup(disablePrefix+f.Name).Value.String() != "true"
 }
-
-// Float returns the value of a numeric flag.
-func (v *Values) Float(name string) float64 {
-	return parseNumber(v.String(name))
-}
-
-// Int returns the value of an integer flag, or the value of a duration flag in its unit.
-func (v *Values) Int(name string) int { return int(v.Float(name)) }
-
-// Int64 is like Int, but returns an int64.
-func (v *Values) Int64(name string) int64 { return int64(v.Float(name)) }
-
-// Duration returns the value of a duration flag.
-func (v *Values) Duration(name string) time.Duration {
-	f, _ := v.command.Lookup(name)
-	return time.Duration(v.Int64(name)) * f.durationUnit()
-}
-
-// Bool returns the value of a Boolean flag. --disable_NAME takes precedence over --NAME.
-func (v *Values) Bool(name string) bool {
-	return v.String(name) == "true" && v.String(disablePrefix+name) != "true"
-}
-
-// List returns the comma-separated elements of a flag, with whitespace trimmed and empty elements removed.
-func (v *Values) List(name string) []string { return splitList(v.String(name)) }
 
 func splitList(list string) []string {
 	var elements []string
@@ -84,7 +56,7 @@ func (v *Values) Set(name, value string) error {
 
 // apply normalizes and validates the current value of a flag, and stores it in the flag's field.
 func (v *Values) apply(f Flag) error {
-	value, err := f.normalize(v.String(f.Name))
+	value, err := f.normalize(v.value(f))
 	if err != nil {
 		return err
 	}
@@ -98,7 +70,10 @@ func (v *Values) apply(f Flag) error {
 		}
 	}
 	if f.Kind == KindBool {
-		value = strconv.FormatBool(v.Bool(f.Name))
+		value = strconv.FormatBool(v.isOn(f))
+	}
+	if f.isSet != nil {
+		*f.isSet = v.IsSet(f.Name)
 	}
 	if f.assign != nil {
 		f.assign(value)
@@ -126,13 +101,13 @@ func (v *Values) WithoutSecrets() map[string]any {
 		switch {
 		case f.IsSecret:
 		case f.Kind == KindBool:
-			values[f.Name] = v.Bool(f.Name)
+			values[f.Name] = v.isOn(f)
 		case f.Kind == KindInt || f.Kind == KindDuration:
-			values[f.Name] = v.Int(f.Name)
-		case v.String(f.Name) == "" && f.Name != "enable_features":
+			values[f.Name] = int(parseNumber(v.value(f)))
+		case v.value(f) == "" && f.Name != "enable_features":
 			values[f.Name] = nil
 		default:
-			values[f.Name] = v.String(f.Name)
+			values[f.Name] = v.value(f)
 		}
 	}
 	return values

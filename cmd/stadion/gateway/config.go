@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/gateway/consul"
 	"stadion/cmd/stadion/gateway/nameserver"
 	"stadion/cmd/stadion/gateway/proxy"
@@ -28,6 +27,50 @@ const shutdownDelay = 5 * time.Second
 // lease, so the gateway is already looking for the next leader when that leader starts to kill tasks.
 var apiDialer = &net.Dialer{Timeout: 3 * time.Second,
 	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3}}
+
+// Flags holds the unvalidated flags of stadion gateway, whose help describes them. ParseConfig converts them to a Config.
+type Flags struct {
+	MarathonURLs    []string
+	Credentials     string // user:password
+	CredentialsFile string
+	TokenFile       string
+	CAFile          string
+
+	// The addresses of the listeners. An empty address disables the listener.
+	HTTP, HTTPS, AppID, Admin, DNS, DNSHTTP, TraefikProvider string
+	// These fields report whether the user has set HTTP and HTTPS. With TraefikProvider, their defaults do not apply.
+	IsHTTPSet, IsHTTPSSet bool
+
+	Groups             []string
+	StrictMode         bool
+	Traefik            bool
+	Domain             string
+	Hosts              []string
+	VIPNetwork         string
+	UnroutableNetworks []string
+	CertDir            string
+
+	ServicePorts       bool
+	ReservedPorts      []string
+	CertPaths          []string
+	TrustedProxies     []string
+	AcceptProxy        bool
+	ResponseTimeout    time.Duration
+	MaxConnections     int
+	TraefikEntryPoints string
+
+	DNSDomain string
+	DNSTTL    time.Duration
+	Resolvers []string
+	MesosDNS  []string
+	ConsulURL string
+	InCluster bool
+
+	Hostname     string
+	StateDir     string
+	AccessLog    string
+	DrainTimeout time.Duration
+}
 
 // Config holds the settings of a gateway.
 type Config struct {
@@ -50,26 +93,26 @@ type Config struct {
 	IsEmbedded bool
 }
 
-// ParseConfig validates the flags of flags.Gateway. Its errors name the invalid flag.
-func ParseConfig(f *flags.Values, api API) (Config, error) {
-	c := Config{AdminAddr: f.String("admin"), StateDir: f.String("state_dir"), AccessLog: f.String("access_log"),
-		DrainTimeout: f.Duration("drain_timeout"), Hostname: f.String("hostname"),
-		DNS: nameserver.Config{Addr: f.String("dns"), TTL: f.Duration("dns_ttl"), Resolvers: f.List("resolvers"),
-			ResolvConf: "/etc/resolv.conf", MesosDNS: f.List("mesos_dns"), InCluster: f.Bool("in_cluster")}}
-	for _, name := range listenerFlags {
-		if _, _, err := net.SplitHostPort(f.String(name)); err != nil && f.String(name) != "" {
-			return c, fmt.Errorf("invalid value %q of --%s: expected HOST:PORT or :PORT", f.String(name), name)
+// ParseConfig validates the flags of a gateway. Its errors name the invalid flag.
+func ParseConfig(f Flags, api API) (Config, error) {
+	c := Config{AdminAddr: f.Admin, StateDir: f.StateDir, AccessLog: f.AccessLog,
+		DrainTimeout: f.DrainTimeout, Hostname: f.Hostname,
+		DNS: nameserver.Config{Addr: f.DNS, TTL: f.DNSTTL, Resolvers: f.Resolvers,
+			ResolvConf: "/etc/resolv.conf", MesosDNS: f.MesosDNS, InCluster: f.InCluster}}
+	for _, l := range f.listeners() {
+		if _, _, err := net.SplitHostPort(l.addr); err != nil && l.addr != "" {
+			return c, fmt.Errorf("invalid value %q of --%s: expected HOST:PORT or :PORT", l.addr, l.name)
 		}
 	}
 	var err error
 	if c.Client, err = NewClient(f, api); err != nil {
 		return c, err
 	}
-	c.DNS.Domain, err = routing.ParseDomain(strings.TrimSuffix(f.String("dns_domain"), "."))
+	c.DNS.Domain, err = routing.ParseDomain(strings.TrimSuffix(f.DNSDomain, "."))
 	if err != nil {
 		return c, fmt.Errorf("--dns_domain: %w", err)
 	}
-	c.Consul = consul.Config{URL: f.String("consul"), Token: os.Getenv("CONSUL_HTTP_TOKEN"), Client: c.Client}
+	c.Consul = consul.Config{URL: f.ConsulURL, Token: os.Getenv("CONSUL_HTTP_TOKEN"), Client: c.Client}
 	if url := c.Consul.URL; url != "" && !strings.HasPrefix(url, "http://") && !strings.HasPrefix(url, "https://") {
 		return c, errors.New("invalid value of --consul: expected a URL such as http://127.0.0.1:8500")
 	}
@@ -80,25 +123,30 @@ func ParseConfig(f *flags.Values, api API) (Config, error) {
 	c.Routing.OwnAddrs = machineAddrs()
 	if c.DNS.InCluster {
 		c.Routing.Groups = nil
-		return c, checkServerNames(f.List("marathon"), c.DNS.Domain)
+		return c, checkServerNames(f.MarathonURLs, c.DNS.Domain)
 	}
 	if len(c.Routing.Groups) == 0 {
 		return c, errors.New("flag --group is required; name the HAPROXY_GROUP to serve, or '*' for all apps")
 	}
-	c.DNSHTTPAddr = f.String("dns_http")
+	c.DNSHTTPAddr = f.DNSHTTP
 	if c.Proxy, err = parseProxyConfig(f); err != nil {
 		return c, err
 	}
 	return c, c.parseTraefikFlags(f)
 }
 
-// listenerFlags lists the flags whose values are addresses on which the gateway listens.
-var listenerFlags = []string{"http", "https", "appid", "admin", "dns", "dns_http", "traefik_provider"}
+type listenerFlag struct{ name, addr string }
 
-func listenerPorts(f *flags.Values) []uint16 {
+// listeners returns the flags whose values are addresses on which the gateway listens.
+func (f Flags) listeners() []listenerFlag {
+	return []listenerFlag{{"http", f.HTTP}, {"https", f.HTTPS}, {"appid", f.AppID}, {"admin", f.Admin}, {"dns", f.DNS},
+		{"dns_http", f.DNSHTTP}, {"traefik_provider", f.TraefikProvider}}
+}
+
+func listenerPorts(f Flags) []uint16 {
 	var ports []uint16
-	for _, name := range listenerFlags {
-		addr, err := net.ResolveTCPAddr("tcp", f.String(name))
+	for _, l := range f.listeners() {
+		addr, err := net.ResolveTCPAddr("tcp", l.addr)
 		if err == nil && addr.Port != 0 {
 			ports = append(ports, uint16(addr.Port))
 		}
@@ -121,16 +169,16 @@ func machineAddrs() []netip.Addr {
 
 // parseTraefikFlags enables the provider endpoint if --traefik_provider is set. In that case, it also configures the
 // built-in proxy not to open the ports that Traefik listens on.
-func (c *Config) parseTraefikFlags(f *flags.Values) error {
+func (c *Config) parseTraefikFlags(f Flags) error {
 	provider, err := ParseTraefikConfig(f)
 	if provider == nil {
 		return err
 	}
-	c.Traefik, c.TraefikAddr = *provider, f.String("traefik_provider")
-	if !f.IsSet("http") {
+	c.Traefik, c.TraefikAddr = *provider, f.TraefikProvider
+	if !f.IsHTTPSet {
 		c.Proxy.HTTP = ""
 	}
-	if !f.IsSet("https") {
+	if !f.IsHTTPSSet {
 		c.Proxy.HTTPS = ""
 	}
 	if c.Proxy.ServesPort != nil {
@@ -140,34 +188,34 @@ func (c *Config) parseTraefikFlags(f *flags.Values) error {
 }
 
 // ParseTraefikConfig returns the settings of the provider endpoint, or nil without --traefik_provider.
-func ParseTraefikConfig(f *flags.Values) (*traefik.Config, error) {
-	if f.String("traefik_provider") == "" {
+func ParseTraefikConfig(f Flags) (*traefik.Config, error) {
+	if f.TraefikProvider == "" {
 		return nil, nil
 	}
-	entryPoints, err := traefik.ParseEntryPoints(f.String("traefik_entrypoints"))
+	entryPoints, err := traefik.ParseEntryPoints(f.TraefikEntryPoints)
 	if err != nil {
 		return nil, fmt.Errorf("--traefik_entrypoints: %w", err)
 	}
-	return &traefik.Config{EntryPoints: entryPoints, ResponseTimeout: f.Duration("response_timeout")}, nil
+	return &traefik.Config{EntryPoints: entryPoints, ResponseTimeout: f.ResponseTimeout}, nil
 }
 
-func parseProxyConfig(f *flags.Values) (proxy.Config, error) {
-	c := proxy.Config{HTTP: f.String("http"), HTTPS: f.String("https"), AppID: f.String("appid"),
-		AcceptProxy: f.Bool("accept_proxy"), VIPs: f.String("vip_network") != "", CertPaths: f.List("ssl_certs"),
-		CertDir: f.String("cert_dir"), ResponseTimeout: f.Duration("response_timeout"),
-		MaxConnections: f.Int("max_connections"), ShutdownDelay: shutdownDelay}
+func parseProxyConfig(f Flags) (proxy.Config, error) {
+	c := proxy.Config{HTTP: f.HTTP, HTTPS: f.HTTPS, AppID: f.AppID,
+		AcceptProxy: f.AcceptProxy, VIPs: f.VIPNetwork != "", CertPaths: f.CertPaths,
+		CertDir: f.CertDir, ResponseTimeout: f.ResponseTimeout,
+		MaxConnections: f.MaxConnections, ShutdownDelay: shutdownDelay}
 	if pem := os.Getenv("HAPROXY_SSL_CERT"); pem != "" {
 		c.CertPEM = []byte(pem)
 	}
-	if f.Bool("service_ports") {
+	if f.ServicePorts {
 		c.ServesPort = func(routing.ServicePort) bool { return true }
 	}
 	var err error
-	c.ReservedPorts, err = parseReservedPorts(f.List("reserved_ports"))
+	c.ReservedPorts, err = parseReservedPorts(f.ReservedPorts)
 	if err != nil {
 		return c, err
 	}
-	c.TrustedProxies, err = parseNetworks(f, "trusted_proxies")
+	c.TrustedProxies, err = parseNetworks("trusted_proxies", f.TrustedProxies)
 	return c, err
 }
 
@@ -216,9 +264,9 @@ type API struct {
 
 // NewClient returns the client for an API. The flags that are compatible with marathon-lb supply the URLs if api has none,
 // and they take precedence for the credentials and the CA file.
-func NewClient(f *flags.Values, api API) (*client.Client, error) {
-	credentials, source := f.String("auth_credentials"), "--auth_credentials"
-	if file := f.String("marathon_auth_credential_file"); file != "" {
+func NewClient(f Flags, api API) (*client.Client, error) {
+	credentials, source := f.Credentials, "--auth_credentials"
+	if file := f.CredentialsFile; file != "" {
 		content, err := os.ReadFile(file)
 		if err != nil {
 			return nil, fmt.Errorf("read --marathon_auth_credential_file: %w", err)
@@ -229,7 +277,7 @@ func NewClient(f *flags.Values, api API) (*client.Client, error) {
 	if !hasPassword && (credentials != "" || source != "--auth_credentials") {
 		return nil, fmt.Errorf("invalid credentials in %s: expected user:password", source)
 	}
-	token := client.TokenFromFile(f.String("auth_token_file"))
+	token := client.TokenFromFile(f.TokenFile)
 	if token != nil {
 		if hasPassword {
 			return nil, fmt.Errorf("--auth_token_file cannot be used together with the credentials in %s", source)
@@ -244,10 +292,10 @@ func NewClient(f *flags.Values, api API) (*client.Client, error) {
 		api.Token = token
 	}
 	if api.URLs == nil {
-		api.URLs = f.List("marathon")
+		api.URLs = f.MarathonURLs
 	}
 	c, err := client.New(api.URLs, client.Options{User: api.User, Password: api.Password, Token: api.Token,
-		CAFile: cmp.Or(f.String("marathon_ca_cert"), api.CAFile), UserAgent: "stadion-gateway",
+		CAFile: cmp.Or(f.CAFile, api.CAFile), UserAgent: "stadion-gateway",
 		StreamTimeout: watch.StreamTimeout, Dialer: apiDialer, IsInCluster: true})
 	if err != nil {
 		return nil, fmt.Errorf("--marathon: %w", err)
@@ -256,21 +304,21 @@ func NewClient(f *flags.Values, api API) (*client.Client, error) {
 }
 
 // ParseRoutingOptions validates the flags that affect the routing table.
-func ParseRoutingOptions(f *flags.Values) (routing.Options, error) {
-	o := routing.Options{Groups: f.List("group"), StrictMode: f.Bool("strict_mode"), Traefik: f.Bool("traefik"),
-		CertDir: f.String("cert_dir")}
+func ParseRoutingOptions(f Flags) (routing.Options, error) {
+	o := routing.Options{Groups: f.Groups, StrictMode: f.StrictMode, Traefik: f.Traefik,
+		CertDir: f.CertDir}
 	var err error
-	if domain := f.String("domain"); domain != "" {
+	if domain := f.Domain; domain != "" {
 		if o.Domain, err = routing.ParseDomain(domain); err != nil {
 			return o, fmt.Errorf("--domain: %w", err)
 		}
 	}
-	if network := f.String("vip_network"); network != "" {
+	if network := f.VIPNetwork; network != "" {
 		if o.VIPNetwork, err = routing.ParseNetwork(network); err != nil {
 			return o, fmt.Errorf("--vip_network: %w", err)
 		}
 	}
-	for _, value := range f.List("hosts") {
+	for _, value := range f.Hosts {
 		// A value without "=" belongs to the previous owner, as in /team=a.example,b.example.
 		if n := len(o.Reservations); n > 0 && !strings.Contains(value, "=") {
 			value = string(o.Reservations[n-1].Owner) + "=" + value
@@ -281,13 +329,13 @@ func ParseRoutingOptions(f *flags.Values) (routing.Options, error) {
 		}
 		o.Reservations = append(o.Reservations, reservation)
 	}
-	o.UnroutableNetworks, err = parseNetworks(f, "unroutable_networks")
+	o.UnroutableNetworks, err = parseNetworks("unroutable_networks", f.UnroutableNetworks)
 	return o, err
 }
 
-func parseNetworks(f *flags.Values, name string) ([]netip.Prefix, error) {
+func parseNetworks(name string, values []string) ([]netip.Prefix, error) {
 	var networks []netip.Prefix
-	for _, value := range f.List(name) {
+	for _, value := range values {
 		network, err := routing.ParseNetwork(value)
 		if err != nil {
 			return nil, fmt.Errorf("--%s: %w", name, err)
@@ -295,24 +343,4 @@ func parseNetworks(f *flags.Values, name string) ([]netip.Prefix, error) {
 		networks = append(networks, network)
 	}
 	return networks, nil
-}
-
-// DevConfig returns the settings of the gateway embedded in stadion dev, given the parsed values of flags.Dev.
-func DevConfig(dev *flags.Values, serverURL string) (Config, error) {
-	args := []string{"--marathon", serverURL, "--auth_credentials", dev.String("http_credentials"), "--group",
-		routing.AllGroups, "--domain=localhost", "--appid=", "--dns_http=", "--state_dir=", "--drain_timeout=0",
-		fmt.Sprint("--service_ports=", dev.Bool("gateway_service_ports"))}
-	for _, name := range []string{"http", "https", "dns", "admin"} {
-		args = append(args, "--"+name, dev.String("gateway_"+name))
-	}
-	f, err := flags.Gateway.Parse(args, nil)
-	if err != nil {
-		return Config{}, err
-	}
-	c, err := ParseConfig(f, API{})
-	if err != nil {
-		return c, errors.New(strings.Replace(err.Error(), " of --", " of --gateway_", 1))
-	}
-	c.IsEmbedded, c.Proxy.ShutdownDelay = true, 0
-	return c, nil
 }

@@ -1,4 +1,4 @@
-package gateway
+package gateway_test
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/gateway"
 	"stadion/core"
 	"stadion/marathonapi/routing"
 )
@@ -34,7 +35,7 @@ func parseFlags(t *testing.T, command flags.Command, args ...string) *flags.Valu
 func TestParseConfigAcceptsMarathonLBFlags(t *testing.T) {
 	f := parseFlags(t, flags.Gateway, strings.Fields("--sse --haproxy-map --strict-mode --group a --group b,c "+
 		"--hosts /x=a.example,b.example --hosts /y=*.y --trusted-proxies 10.0.0.1")...)
-	c, err := ParseConfig(f, API{})
+	c, err := gateway.ParseConfig(f.Gateway, gateway.API{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +66,7 @@ func TestParseConfigErrors(t *testing.T) {
 		"--vip_network 11.0.0.0/33":                                     "--vip_network",
 		"--in_cluster --marathon http://ann:secret@marathon.mesos:8080": "must not use the name marathon.mesos", // T-62
 	} {
-		_, err := ParseConfig(parseFlags(t, flags.Gateway, strings.Fields(args)...), API{})
+		_, err := gateway.ParseConfig(parseFlags(t, flags.Gateway, strings.Fields(args)...).Gateway, gateway.API{})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("ParseConfig(%s) = %v, want an error with %q and without the password", args, err, want)
 		}
@@ -74,8 +75,8 @@ func TestParseConfigErrors(t *testing.T) {
 
 // T-70, T-72: Traefik takes over the shared ports and the service ports of its entry points.
 func TestTraefikListeners(t *testing.T) {
-	c, err := ParseConfig(parseFlags(t, flags.Gateway, "--group=a", "--traefik_provider=:9092", "--https=:8443",
-		"--traefik_entrypoints=http=web,10001=pg"), API{})
+	c, err := gateway.ParseConfig(parseFlags(t, flags.Gateway, "--group=a", "--traefik_provider=:9092", "--https=:8443",
+		"--traefik_entrypoints=http=web,10001=pg").Gateway, gateway.API{})
 	if p := c.Proxy; err != nil || p.HTTP != "" || p.HTTPS != ":8443" ||
 		p.ServesPort(routing.ServicePort{Port: 10001}) || !p.ServesPort(routing.ServicePort{Port: 10002}) {
 		t.Errorf("ParseConfig(--traefik_provider) = %+v, %v, want the proxy on 8443 and 10002 only", c, err)
@@ -84,7 +85,7 @@ func TestTraefikListeners(t *testing.T) {
 
 // T-62: In a cluster, only DNS and the admin port are open.
 func TestInClusterListeners(t *testing.T) {
-	c, err := ParseConfig(parseFlags(t, flags.Gateway, "--in_cluster", "--vip_network", "11.0.0.0/8"), API{})
+	c, err := gateway.ParseConfig(parseFlags(t, flags.Gateway, "--in_cluster", "--vip_network", "11.0.0.0/8").Gateway, gateway.API{})
 	if p := c.Proxy; err != nil || p.HTTP+p.HTTPS+p.AppID+c.DNSHTTPAddr != "" || p.ServesPort != nil || p.VIPs {
 		t.Errorf("ParseConfig(--in_cluster) = %+v, %v, want no proxy listeners", c, err)
 	}
@@ -109,17 +110,17 @@ func TestEmbeddedGateway(t *testing.T) {
 		}
 	}))
 	defer api.Close()
-	config, err := DevConfig(parseFlags(t, flags.Dev, "--http_credentials=ann:secret", "--gateway_http=127.0.0.1:0",
+	config, err := flags.DevGatewayConfig(parseFlags(t, flags.Dev, "--http_credentials=ann:secret", "--gateway_http=127.0.0.1:0",
 		"--gateway_dns", app.Listener.Addr().String()), api.URL)
 	if err != nil {
 		t.Fatal(err)
 	}
 	standalone := config
 	standalone.IsEmbedded = false
-	if _, err := New(standalone, zap.NewNop()); err == nil || !strings.Contains(err.Error(), "--dns") {
+	if _, err := gateway.New(standalone, zap.NewNop()); err == nil || !strings.Contains(err.Error(), "--dns") {
 		t.Errorf("New() with a port in use = %v, want an error that names --dns", err)
 	}
-	g, err := New(config, zap.NewNop())
+	g, err := gateway.New(config, zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,11 +150,11 @@ func TestEmbeddedGateway(t *testing.T) {
 
 // T-51: The check suggests --traefik if it has skipped Traefik labels.
 func TestCheckSuggestsTraefik(t *testing.T) {
-	app := StateOf(&core.App{ID: "/a", PortDefinitions: []core.PortDefinition{{}},
+	app := gateway.StateOf(&core.App{ID: "/a", PortDefinitions: []core.PortDefinition{{}},
 		Labels: map[string]string{"traefik.frontend.rule": "Host:a"}})
 	for _, isSet := range []bool{false, true} {
 		var text strings.Builder
-		err := Check([]*routing.AppState{app}, routing.Options{Traefik: isSet}, nil).WriteText(&text)
+		err := gateway.Check([]*routing.AppState{app}, routing.Options{Traefik: isSet}, nil).WriteText(&text)
 		if err != nil || strings.Contains(text.String(), "Add --traefik") == isSet {
 			t.Errorf("WriteText() with --traefik=%t = %q, %v", isSet, text.String(), err)
 		}
@@ -163,15 +164,15 @@ func TestCheckSuggestsTraefik(t *testing.T) {
 // T-51: Without --group, each group is checked separately, and every definition of an ID is checked.
 func TestCheck(t *testing.T) {
 	app := func(id core.PathID, group, balance string) *routing.AppState {
-		return StateOf(&core.App{ID: id, Instances: 1, PortDefinitions: []core.PortDefinition{{}},
+		return gateway.StateOf(&core.App{ID: id, Instances: 1, PortDefinitions: []core.PortDefinition{{}},
 			Labels: map[string]string{"HAPROXY_GROUP": group, "HAPROXY_0_VHOST": "shop.example",
 				"HAPROXY_0_BALANCE": balance}})
 	}
 	apps := []*routing.AppState{app("/a", "external", "first"), app("/b", "internal", "first")}
-	if report := Check(apps, routing.Options{}, nil); report.HasProblems() {
+	if report := gateway.Check(apps, routing.Options{}, nil); report.HasProblems() {
 		t.Errorf("Check() of apps in different groups = %+v, want no problems", report)
 	}
-	report := Check(append(apps, app("/a", "external", "fast"), app("/c", "internal", "first")), routing.Options{}, nil)
+	report := gateway.Check(append(apps, app("/a", "external", "fast"), app("/c", "internal", "first")), routing.Options{}, nil)
 	var text strings.Builder
 	if err := report.WriteText(&text); err != nil {
 		t.Fatal(err)
