@@ -24,9 +24,9 @@ ARGS    ?=
 export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dwarf=false
 
-# These black-box tests need tools other than Go, so they belong to test-e2e.
-NEED_TOOLS := browser cli clients e2e gateway jobs manual mesosproto metrics migration packages proxies recorded/behavior \
-	recorded/takeover recorded/versions setup sso stateful upgrade zookeeper
+# A package of black-box tests belongs to test-tools if its package comment has this line, and otherwise to test.
+TOOL_TESTS = $(patsubst %/doc.go,stadion/%,$(sort $(shell grep -rlxF --include=doc.go \
+	'// These tests need tools other than Go.' compat-tests)))
 # The cache of "go test" does not know that these tests depend on the binary, hence -count=1. They mostly wait for
 # processes, so more packages run at once than there are cores.
 BLACK_BOX  := STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -C compat-tests -count=1 -p 3 -timeout 30m
@@ -84,7 +84,7 @@ test-unit: ## Run the unit tests of the scheduling logic
 # The unit tests use the same timeout in both targets, so that "go test" reuses their cached results.
 test: test-unit build ## Run all tests that need only Go; installs nothing
 	$(GO) test -timeout 30m ./...
-	$(BLACK_BOX) $$($(GO) list -C compat-tests ./... | grep -vxF $(NEED_TOOLS:%=-e stadion/compat-tests/%))
+	$(BLACK_BOX) $$($(GO) list -C compat-tests ./... | grep -vxF $(TOOL_TESTS:%=-e %))
 
 test-e2e: ## Run the tests with clients, a browser, Docker and Kubernetes; needs root and installs packages
 	$(MAKE) test-tools
@@ -95,7 +95,7 @@ test-e2e: ## Run the tests with clients, a browser, Docker and Kubernetes; needs
 test-tools: build
 	.ci/setup
 	$(GO) test -C .ci/release -count=1 .
-	$(BLACK_BOX) $(NEED_TOOLS:%=./%)
+	$(BLACK_BOX) $(TOOL_TESTS)
 	$(MAKE) test-interop
 
 # The Docker and Kubernetes tests leave the CPU idle half of the time, so the builds for Windows and for the race
