@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"stadion/core"
@@ -25,10 +26,9 @@ func (c *Client) SetEngine(ctx context.Context, id core.PathID, req types.Engine
 	return result, err
 }
 
-// ResetEngine removes the stored engine of an app, pod, job or group. The labels of each definition and the server's
-// flags then select the engine again, and instances that run on another engine start moving. ResetEngine returns
-// without waiting for the move.
-func (c *Client) ResetEngine(ctx context.Context, id core.PathID) (result types.EngineResult, err error) {
-	err = c.Do(ctx, http.MethodDelete, enginePath(id), nil, &result)
-	return result, err
+// Assessment reports whether the given apps, pods, jobs or groups can move to Kubernetes. The error is a conflict if the
+// server has no Kubernetes engine.
+func (c *Client) Assessment(ctx context.Context, ids ...string) (a types.Assessment, err error) {
+	err = c.Get(ctx, requestURI("/v2/assessment", url.Values{"id": ids}), &a)
+	return a, err
 }

@@ -217,7 +217,8 @@ func requestAction(method, path, effect string) func(*page, *dialog, bool) error
 
 // loadDeployment fetches the deployment that a dialog refers to, and sets the dialog's heading and full ID.
 func (p *page) loadDeployment(q *dialog) (d types.DeploymentStatus, err error) {
-	if err = p.get("/v2/status/deployments/"+q.IDs[0], &d); err == nil {
+	d, err = p.api.DeploymentStatus(p.r.Context(), q.IDs[0], "")
+	if err == nil {
 		q.Heading, q.IDs = fmt.Sprintf("%s the deployment of %s?", q.Label, d.Title), []string{d.ID}
 	}
 	return d, err

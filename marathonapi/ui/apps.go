@@ -217,8 +217,8 @@ func (p *page) serveDeployments(id string) error {
 		}
 		return p.render("deployments", "Deployments", list)
 	}
-	var d types.DeploymentStatus
-	if err := p.get("/v2/status/deployments/"+id, &d); err != nil {
+	d, err := p.api.DeploymentStatus(p.r.Context(), id, "")
+	if err != nil {
 		return err
 	}
 	return p.render("deployment", "Deployment of "+string(d.Title), struct {

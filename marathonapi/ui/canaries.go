@@ -3,7 +3,6 @@ package ui
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"strings"
 
 	"stadion/core"
@@ -26,13 +25,8 @@ func (p *page) loadCanaries(q *dialog) (d types.DeploymentStatus, app core.PathI
 		app = detail.ID
 		id = detail.Deployment
 	}
-	err = p.get("/v2/status/deployments/"+id, &d, "app", string(app))
+	d, err = p.api.DeploymentStatus(p.r.Context(), id, app)
 	return d, app, err
-}
-
-func (p *page) postToCanaries(deployment, action string, app core.PathID, body any) error {
-	query := encodeQuery(url.Values{}, []string{"app", string(app)})
-	return p.api.Do(p.r.Context(), "POST", "/v2/deployments/"+deployment+"/"+action+query, body, nil)
 }
 
 func promoteCanaries(p *page, q *dialog, dryRun bool) error {
@@ -41,7 +35,7 @@ func promoteCanaries(p *page, q *dialog, dryRun bool) error {
 		return err
 	}
 	if !dryRun {
-		return p.postToCanaries(d.ID, "promote", app, nil)
+		return p.api.Promote(p.r.Context(), d.ID, app)
 	}
 	ids, steps := d.Promotion(app)
 	q.Heading = fmt.Sprintf("Promote %s?", cmp.Or(app, d.Title))
@@ -73,5 +67,5 @@ func setCanaryWeight(p *page, q *dialog, dryRun bool) error {
 		q.Effects = []string{fmt.Sprintf("The gateway sends %d%% of the traffic to the canaries. No instance is replaced.", percent)}
 		return nil
 	}
-	return p.postToCanaries(d.ID, "weight", app, map[string]int{"percent": percent})
+	return p.api.SetCanaryWeight(p.r.Context(), d.ID, app, percent)
 }

@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,8 +15,8 @@ const maxAssessedInDialog = 20
 // moveAction moves apps to another engine. Before a move to Kubernetes, its dialog lists the findings of the assessment.
 func moveAction(p *page, q *dialog, dryRun bool) error {
 	if dryRun && q.Value == "kubernetes" {
-		var a types.Assessment
-		if err := p.api.Get(p.r.Context(), "/v2/assessment?"+url.Values{"id": q.IDs}.Encode(), &a); err != nil {
+		a, err := p.api.Assessment(p.r.Context(), q.IDs...)
+		if err != nil {
 			return err
 		}
 		q.setAssessment(&a)

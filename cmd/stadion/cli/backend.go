@@ -95,8 +95,9 @@ func (s backend) listDeployments() (*types.DeploymentList, error) {
 		func(l *types.DeploymentList) *[]types.DeploymentStatus { return &l.Rows })
 }
 
-func (s backend) getDeployment(prefix string) (*types.DeploymentStatus, error) {
-	return getAs[types.DeploymentStatus](s, "/v2/status/deployments/"+url.PathEscape(prefix), nil)
+func (s backend) getDeployment(prefix string, app core.PathID) (*types.DeploymentStatus, error) {
+	d, err := s.api.DeploymentStatus(s.ctx, prefix, app)
+	return &d, err
 }
 
 func changeRequest(ch types.Change) request {

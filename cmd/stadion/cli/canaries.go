@@ -2,8 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -25,21 +23,8 @@ func (c *invocation) findCanaries(name string) (d *types.DeploymentStatus, app c
 	if err != nil {
 		return nil, "", err
 	}
-	d, err = c.getDeploymentOf(d.ID, app)
+	d, err = c.backend.getDeployment(d.ID, app)
 	return d, app, err
-}
-
-// getDeploymentOf returns a deployment whose diagnosis and steps cover the given app or pod.
-func (c *invocation) getDeploymentOf(id string, app core.PathID) (*types.DeploymentStatus, error) {
-	d := &types.DeploymentStatus{}
-	return d, c.api.Get(c.ctx, "/v2/status/deployments/"+id+appQuery(app), d)
-}
-
-func appQuery(app core.PathID) string {
-	if app == "" {
-		return ""
-	}
-	return "?app=" + url.QueryEscape(string(app))
 }
 
 type promoteOptions struct {
@@ -73,7 +58,7 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 	if err := o.confirm(c, "Promote", ""); err != nil {
 		return err
 	}
-	err = c.api.Do(c.ctx, http.MethodPost, "/v2/deployments/"+d.ID+"/promote"+appQuery(app), nil, nil)
+	err = c.api.Promote(c.ctx, d.ID, app)
 	if err != nil {
 		return err
 	}
@@ -98,9 +83,9 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 // counts as finished when that part has finished.
 func (w *changeWatcher) getWatchedDeployment() (*types.DeploymentStatus, error) {
 	if w.onlyApp == "" {
-		return w.backend.getDeployment(w.deployment)
+		return w.backend.getDeployment(w.deployment, "")
 	}
-	d, err := w.getDeploymentOf(w.deployment, w.onlyApp)
+	d, err := w.backend.getDeployment(w.deployment, w.onlyApp)
 	d.Steps = slices.DeleteFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Spec != w.onlyApp })
 	for _, s := range d.Steps {
 		d.Ready = min(s.New.Serving, s.Desired)
@@ -142,7 +127,7 @@ func (c *invocation) setCanaryWeight(args []string) error {
 	if err != nil {
 		return err
 	}
-	err = c.api.Do(c.ctx, http.MethodPost, "/v2/deployments/"+d.ID+"/weight"+appQuery(app), map[string]int{"percent": percent}, nil)
+	err = c.api.SetCanaryWeight(c.ctx, d.ID, app, percent)
 	if err != nil {
 		return err
 	}

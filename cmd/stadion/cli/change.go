@@ -265,7 +265,7 @@ func (c *invocation) blockedError(conflict types.Conflict) *Error {
 	wait := "Wait for the deployment: stadion deployment wait " + shortID(conflict.Deployment)
 	override := "Override it: " + c.commandLine() + " --force"
 	// This request fails if the user may not view the deployment. The error then gives the default advice.
-	d, err := c.backend.getDeployment(conflict.Deployment)
+	d, err := c.backend.getDeployment(conflict.Deployment, "")
 	if err != nil || !hasFailingHealthCheck(d.Diagnosis) {
 		return exitErrorf(exitConflict, "%s Nothing was changed.", conflict.Sentence).withHint("%s   %s", wait, override)
 	}

@@ -90,7 +90,7 @@ func (c *invocation) findDeployment(name string) (*types.DeploymentStatus, error
 				withHint("List active deployments: stadion deployment list")
 		}
 	}
-	d, err := c.backend.getDeployment(name)
+	d, err := c.backend.getDeployment(name, "")
 	if isNotFound(err) {
 		if target, err := c.resolveExisting(name); err == nil {
 			return nil, exitErrorf(exitUsage, "There is no deployment %s. Did you mean %s?", name, target.ID).

@@ -380,8 +380,8 @@ func (m *mover) awaitDeployment(ctx context.Context, id string) (d types.Deploym
 	tick := time.NewTicker(m.pollInterval)
 	defer tick.Stop()
 	for {
-		d = types.DeploymentStatus{}
-		switch err := m.api.Get(ctx, "/v2/status/deployments/"+id, &d); {
+		d, err = m.api.DeploymentStatus(ctx, id, "")
+		switch {
 		case isNotFound(err) || err == nil && d.Ended != 0:
 			return d, diagnosis, nil
 		case isKind(err, core.Forbidden):

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"net/url"
 
 	"stadion/core"
 	"stadion/marathonapi/assess"
@@ -22,7 +21,8 @@ func (c *invocation) fetchMoveGate(o *moveOptions, id core.PathID) (moveGate, er
 	if o.to == kubernetesEngine {
 		// Ignore a conflict, which means that the server has no Kubernetes engine. The request for the move reports
 		// that error later.
-		err := c.api.Get(c.ctx, "/v2/assessment?id="+url.QueryEscape(string(id)), &a)
+		var err error
+		a, err = c.api.Assessment(c.ctx, string(id))
 		if err != nil && !isKind(err, core.Conflict) {
 			return moveGate{}, err
 		}
