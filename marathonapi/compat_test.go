@@ -122,8 +122,6 @@ func TestUnchangedDefinitionsRestartNothingInAnyVersion(t *testing.T) {
 				}
 				r.expectNoChange("latest", "POST", "/v2/changes?force=true",
 					`{"verb":"deploy","definitions":[`+file+`]}`)
-				r.expectNoChange("", "PUT", "/v2/groups?force=true",
-					string(compat.GroupDefinition(r.loop.Snapshot(), core.Root, version)))
 				r.send("", "DELETE", "/v2/apps/g/a?force=true", "")
 			}
 			r.send("", "POST", "/v2/pods?force=true", oldPod)

@@ -76,7 +76,7 @@ func (s *Server) eachVolume(snap *state.Snapshot, i *core.Instance, yield func(v
 }
 
 // definedSize returns the size in MiB that the definition requests for a volume. It is the fallback for volumes that
-// older Stadion releases stored without a size.
+// are stored without a size, such as imported volumes.
 func definedSize(snap *state.Snapshot, i *core.Instance, path string) core.Num {
 	spec, ok := snap.SpecAt(i.Spec, i.Version)
 	if !ok {

@@ -64,8 +64,8 @@ func TestResident(t *testing.T) {
 }
 
 // K-12: a user other than root finds a new claim empty and writable, although the kubelet creates its directory as
-// root. A claim of an earlier release is still mounted at its root.
-func TestClaimLayouts(t *testing.T) {
+// root.
+func TestClaimLayout(t *testing.T) {
 	s := dev(t)
 	dir := t.TempDir()
 	run(t, dir, "sh", "-ec", "chmod 755 .; mkdir -m 700 lost+found")
@@ -79,19 +79,8 @@ func TestClaimLayouts(t *testing.T) {
 		"cmd": `found=$(ls -A data); echo $(id -u) found $found. > data/report; exec sleep 1000`,
 		"container": object{"type": "MESOS", "volumes": []any{
 			object{"containerPath": "data", "mode": "RW", "persistent": object{"size": 10}}}}}, 201)
-	awaitReport := func(path, want string) {
-		t.Helper()
-		harness.Await(t, moveLimit, fmt.Sprintf("%s contains %q", path, want), func() (bool, string) {
-			got, err := os.ReadFile(filepath.Join(dir, path))
-			return strings.TrimSpace(string(got)) == want, fmt.Sprint(string(got), err)
-		})
-	}
-	awaitReport("data/report", "65534 found .")
-
-	claim := strings.Fields(kubectl(t, "get", "pv", "claim-layouts", "-o", "jsonpath={.spec.claimRef.namespace} {.spec.claimRef.name}"))
-	record := kubectl(t, "get", "-n", claim[0], "pvc", claim[1], "-o", `jsonpath={.metadata.annotations.stadion\.io/volume-in-directory}`)
-	kubectl(t, "annotate", "-n", claim[0], "pvc", claim[1], "stadion.io/volume-in-directory-", "stadion.io/volume="+record)
-	// The server can start a pod before it has seen the annotation, so every pod exits and is started again.
-	s.Must("PUT", "/v2/apps/team/db?force=true", object{"cmd": `echo $(id -u) found $(ls -d data/lost+found). > data/report`}, 200)
-	awaitReport("report", "65534 found data/lost+found.")
+	harness.Await(t, moveLimit, "the task reports an empty volume", func() (bool, string) {
+		got, err := os.ReadFile(filepath.Join(dir, "data/report"))
+		return strings.TrimSpace(string(got)) == "65534 found .", fmt.Sprint(string(got), err)
+	})
 }

@@ -10,8 +10,8 @@ func TestIsAdministrator(t *testing.T) {
 	const onTree = "view,create,update,delete,force,exec,privileged"
 	for file, want := range map[string]bool{
 		"u * /": true,
-		"u " + onTree + " /\nu drain,system,leader,logging,tokens":     true,
-		"u " + onTree + " /team\nu drain,system,leader,logging,tokens": false,
+		"u " + onTree + " /\nu drain,system,leader,logging,tokens,gateway":     true,
+		"u " + onTree + " /team\nu drain,system,leader,logging,tokens,gateway": false,
 		"u " + onTree + " /": false,
 		"u view /\nu leader": false,
 		"other * /":          false,

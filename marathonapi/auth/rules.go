@@ -147,12 +147,11 @@ func (a *Actor) IsAdministrator() bool {
 			held |= r.perms
 		}
 	}
-	// Gateway is optional, because permissions files and tokens that list all permissions by name may predate it.
-	return held|Gateway == All
+	return held == All
 }
 
-// GatewayAccount is the service account that acts as a gateway without the Gateway permission. Its tokens may predate
-// that permission, and only a user with the Tokens permission can create them.
+// GatewayAccount is the service account that acts as a gateway without the Gateway permission. Only a user with the
+// Tokens permission can create its tokens.
 const GatewayAccount = "bot:gateway"
 
 // IsGateway reports whether the actor may register and remove gateways. Permission to view everything is not enough,

@@ -38,33 +38,6 @@ func Definition(spec core.RunSpec, version core.CompatVersion) json.RawMessage {
 	return json.RawMessage(o.String())
 }
 
-// GroupDefinition returns a group with its apps and subgroups as the body of a PUT request to a real Marathon of the
-// given release. It omits pods, because no release accepts them in a group. The result is nil if the group does not
-// exist. Note that Marathon 1.11 rejects a PUT for the root or for an existing nested group.
-func GroupDefinition(tree core.Tree, id core.PathID, version core.CompatVersion) json.RawMessage {
-	group, ok := tree.Group(id)
-	if !ok {
-		return nil
-	}
-	return json.RawMessage(groupDefinition(group, childrenByGroup(tree, id, nil), version))
-}
-
-func groupDefinition(group core.Group, all map[core.PathID]children, version core.CompatVersion) string {
-	var apps, groups []string
-	for _, app := range all[group.ID].apps {
-		apps = append(apps, string(Definition(app, version)))
-	}
-	for _, child := range all[group.ID].groups {
-		groups = append(groups, groupDefinition(child, all, version))
-	}
-	o := object{{"id", encode(group.ID)}, {"apps", joinList(apps)}, {"groups", joinList(groups)},
-		{"dependencies", encodeDependencies(group)}}
-	if group.EnforceRole != nil && version.AtLeast(core.Compat1_9) {
-		o.set("enforceRole", encode(*group.EnforceRole))
-	}
-	return o.String()
-}
-
 // Unsupported returns the paths of the fields that an app or pod uses but the given release does not support.
 // defaultRole is that Marathon's --mesos_role. Before 1.9, Marathon cannot use any other role.
 func Unsupported(spec core.RunSpec, version core.CompatVersion, defaultRole string) (paths []string) {

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// annotationVolume holds the claimRecord of a claim that keeps its files in its root, as JSON.
-	annotationVolume = "stadion.io/volume"
+	// annotationVolume holds the claimRecord of a claim that keeps its files in dataDirectory, as JSON.
+	annotationVolume = "stadion.io/volume-in-directory"
 	// annotationMarkedForDeletion holds the time at which a claim was marked for deletion.
 	annotationMarkedForDeletion = "stadion.io/unwanted"
 	// claimDiskSize is the size of the disk that is offered for persistent volumes, in MiB. It is effectively
@@ -101,7 +101,7 @@ func (c *cluster) newClaim(v *offers.Resource, record string) *corev1.Persistent
 	app, _ := core.Volume{ID: v.Disk.PersistenceID}.Owner()
 	out := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: claimName(v.Disk.PersistenceID),
 		Namespace: c.cfg.Namespace, Labels: map[string]string{labelFramework: c.framework, labelApp: shortHash(string(app))},
-		Annotations: map[string]string{annotationApp: string(app), annotationVolumeInDirectory: record}}}
+		Annotations: map[string]string{annotationApp: string(app), annotationVolume: record}}}
 	out.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	out.Spec.Resources.Requests = corev1.ResourceList{
 		corev1.ResourceStorage: *resource.NewQuantity(int64(v.Value*mebibyte), resource.BinarySI)}

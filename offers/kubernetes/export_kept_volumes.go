@@ -40,7 +40,7 @@ func (m *manifest) statefulSetsWithKeptVolumes(op *offers.Operation) (sets []any
 				continue
 			}
 			v.PersistentVolumeClaim.ClaimName = claim.Name
-			mountDirectory(&t.Spec, v.Name, claimDirectory(claim))
+			mountDataDirectory(&t.Spec, v.Name)
 			m.reportNotExported("the PersistentVolumeClaim %s: it is left out, so that pruning never deletes the data", claim.Name)
 		}
 		selector := m.selector()

@@ -140,7 +140,7 @@ func (m *manifest) extractClaims(op *offers.Operation, t *corev1.PodTemplateSpec
 		return true
 	})
 	for _, claim := range out {
-		mountDirectory(&t.Spec, claim.Name, dataDirectory)
+		mountDataDirectory(&t.Spec, claim.Name)
 	}
 	if len(out) > 0 {
 		m.reportNotExported("persistent volume data: the volumes are new and empty; --hand_over keeps the existing claims")

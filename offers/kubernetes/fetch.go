@@ -76,8 +76,6 @@ func (c *containerBuilder) fetcher(artifacts string) corev1.Container {
 	if limit, ok := f.Resources.Limits[corev1.ResourceMemory]; ok && limit.Value() < minFetchMemoryMiB*mebibyte {
 		f.Resources.Limits[corev1.ResourceMemory] = *resource.NewQuantity(minFetchMemoryMiB*mebibyte, resource.BinarySI)
 	}
-	// Use an environment variable, because the image may be from an earlier release that would reject an unknown
-	// argument.
 	if c.keepFileModes {
 		f.Env = []corev1.EnvVar{{Name: "STADION_FETCH_KEEP_MODES", Value: "true"}}
 	}

@@ -27,7 +27,7 @@ type nodePorts struct {
 }
 
 // watchNodePorts starts the informer for all Services in the cluster. The driver connects without waiting for this
-// informer, because the ClusterRole of an earlier release lacks the permission to list Services. Ports at or above
+// informer, because its ClusterRole may lack the permission to list Services. Ports at or above
 // FirstNodePort are not offered until the informer has synced.
 func (d *Driver) watchNodePorts(wg *sync.WaitGroup) {
 	w := &watches{d: d, wg: wg}

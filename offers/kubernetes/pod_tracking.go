@@ -146,7 +146,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			c.deletePod(other, nil)
 			continue
 		}
-		c.applyClaimLayouts(wanted)
+		c.applyClaimLayout(wanted)
 		wanted.Annotations[annotationLaunch] = encodeLaunch(op, c.cfg.hasPrivatePorts())
 		setInitialAdmission(wanted, op.Spec)
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}

@@ -14,7 +14,7 @@ import (
 // usable. Several apps can have the same label, and a label that starts with a digit is not a valid Service name.
 func defaultServiceName(app core.PathID) string { return discovery.ToDNSLabel(app.Hostname()) }
 
-// fallbackServiceName returns a Service name that is valid and unique to an app. Earlier releases used it for all apps.
+// fallbackServiceName returns a Service name that is valid and unique to an app.
 func fallbackServiceName(app core.PathID) string { return objectName(app, string(app)) }
 
 // servicePlan lists the Services that an app must have.

@@ -189,8 +189,8 @@ func (c *serviceController) canUpdate(s *corev1.Service, spec core.RunSpec) bool
 	return c.d.ownsForApp(s, spec.SpecID()) && (s.Spec.ClusterIP == corev1.ClusterIPNone) == isHeadless(spec)
 }
 
-// hasPorts reports whether a Service has the given ports. An earlier release may have chosen other ports for the same
-// definition.
+// hasPorts reports whether a Service has the given ports. They can differ even if the definition is the same, for
+// example after a manual edit.
 func hasPorts(s *corev1.Service, ports []servicePort) bool {
 	return slices.EqualFunc(s.Spec.Ports, ports, func(have corev1.ServicePort, want servicePort) bool {
 		return have.Name == want.name && int(have.Port) == want.number && have.Protocol == want.protocol

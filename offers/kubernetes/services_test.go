@@ -138,8 +138,8 @@ func (r *ownershipRig) awaitValue(description, want string, get func() string) {
 	}
 }
 
-// T-63: a Service of an earlier release keeps its name and address, and follows its app until an operator deletes it.
-func TestRealServiceOfEarlierReleaseStays(t *testing.T) {
+// T-63: a Service with the fallback name keeps its name and address, and follows its app until an operator deletes it.
+func TestRealFallbackServiceStays(t *testing.T) {
 	t.Parallel()
 	r := newOwnershipRig(t)
 	services, former := r.api.CoreV1().Services(r.cfg.Namespace), fallbackServiceName("/shop/web")

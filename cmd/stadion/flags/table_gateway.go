@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"stadion/cmd/stadion/gateway"
+	"stadion/cmd/stadion/gateway/traefik"
 	"stadion/marathonapi/routing"
 )
 
@@ -107,7 +108,7 @@ func gatewayTraefikFlags(s *Settings) Group {
 		StringVar(&s.Gateway.TraefikProvider, "traefik_provider", "",
 			"Address at which Traefik's HTTP provider reads the routes, such as "+
 				"127.0.0.1:9092. It turns --http and --https off unless they are set"),
-		StringVar(&s.Gateway.TraefikEntryPoints, "traefik_entrypoints", "http=web,https=websecure",
+		StringVar(&s.Gateway.TraefikEntryPoints, "traefik_entrypoints", traefik.DefaultEntryPoints,
 			"Traefik's entry points for the shared ports and for service ports, such as http=web,10001=pg,10002/udp=dns"),
 	}}
 }

@@ -106,7 +106,7 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 		r.omitUntil = time.Now().Add(w.intervals.stadion)
 		return 0
 	case isRejection(err):
-		// Marathon and older servers have no such route, and a proxy may allow only reads.
+		// Marathon has no such route, and a proxy may allow only reads.
 		r.setRejection(err.Error())
 		w.post(ctx, func() { w.onReceipt(types.GatewayReceipt{}, sentAt) })
 		return w.intervals.marathon
