@@ -17,8 +17,7 @@ const (
 	ClientServer  Client = "server" // the server itself, in an automatic rollback
 )
 
-// Author identifies who made a change. It is zero for imported definitions, and for definitions that were stored before
-// Stadion recorded authors.
+// Author identifies who made a change. It is zero for imported definitions.
 type Author struct {
 	User    string `json:"user,omitempty"` // empty if the server has no user accounts
 	Address string `json:"address,omitempty"`

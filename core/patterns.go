@@ -17,7 +17,7 @@ const (
 	// MaxPatternSteps is the maximum total compiled size, in steps (see PatternSteps). Each character of a pattern
 	// takes about one step per repetition.
 	MaxPatternSteps = 20000
-	// storedLimitFactor is the factor by which stored patterns may exceed both limits. An earlier release may have
+	// storedLimitFactor is the factor by which stored patterns may exceed both limits. Marathon may have
 	// accepted larger patterns, and the apps that use them must keep running.
 	storedLimitFactor = 4
 	// backtrackingSteps is the fixed cost of a pattern that RE2 does not support. The pattern's length is added to it.

@@ -312,15 +312,7 @@ func canonicalPod(p Pod) Pod {
 	p.Labels, p.Environment, p.Secrets = nilIfEmptyMap(p.Labels), nilIfEmptyMap(p.Environment), nilIfEmptyMap(p.Secrets)
 	p.Volumes, p.Networks = nilIfEmpty(p.Volumes), nilIfEmpty(p.Networks)
 	p.Scheduling.Placement.AcceptedResourceRoles = sortedSet(p.Scheduling.Placement.AcceptedResourceRoles)
-	p.Containers, p.Volumes = slices.Clone(p.Containers), slices.Clone(p.Volumes)
-	for i := range p.Containers {
-		// Fill in the default scheme, which earlier releases did not store.
-		if h := p.Containers[i].HealthCheck; h != nil && h.HTTP != nil && h.HTTP.Scheme == nil {
-			check, http := *h, *h.HTTP
-			http.Scheme, check.HTTP = new("HTTP"), &http
-			p.Containers[i].HealthCheck = &check
-		}
-	}
+	p.Volumes = slices.Clone(p.Volumes)
 	for i := range p.Volumes {
 		p.Volumes[i].Persistent = canonicalPersistent(p.Volumes[i].Persistent)
 	}

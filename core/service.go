@@ -22,8 +22,7 @@ var serviceNamePattern = regexp.MustCompile(`^[a-z]([-a-z0-9]{0,61}[a-z0-9])?$`)
 func IsServiceName(name string) bool { return serviceNamePattern.MatchString(name) }
 
 // RequestedServiceName returns the Service name that a definition requests with LabelService, or "" if it requests
-// none. An invalid name is ignored. A stored definition can contain one, because earlier releases did not validate the
-// label.
+// none. An invalid name is ignored. An imported definition can contain one.
 func RequestedServiceName(spec RunSpec) string {
 	name := spec.SpecLabels()[LabelService]
 	if name == "" || name == ServiceHeadless || name == ServiceNone || !IsServiceName(name) {

@@ -65,7 +65,7 @@ func TestOnlyRequestDestroysVolume(t *testing.T) {
 			r.m.setGoal(r.get(id), core.GoalDecommissioned, "Returned")
 			r.change(core.Change{Remove: []core.PathID{"/db"}})
 		}, false},
-		"decommissioning by an older release": {func(r *rig, id core.InstanceID) {
+		"decommissioning without a recorded request": {func(r *rig, id core.InstanceID) {
 			r.change(core.Change{Remove: []core.PathID{"/db"}})
 			r.m.storeGoal(r.get(id), core.GoalDecommissioned, "DeletingApp")
 		}, false},

@@ -44,7 +44,7 @@ func (m *Machine) discoverOrphans(o *offers.Offer) {
 		}
 		i, known := m.instanceOfReservation(id, r.Volumes)
 		if known && i.IsExpunged() && !i.IsDestructionDue() {
-			// An older release decommissioned the instance without recording who asked for that.
+			// No request to destroy the volumes is recorded, so they become orphans.
 			m.expunge(i)
 			known = false
 		}

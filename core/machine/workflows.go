@@ -259,7 +259,7 @@ func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepC
 	}
 	switch {
 	case len(operands) == 1 && len(operands[0]) > core.MaxOperandBytes:
-		// An earlier release accepted parameters of this size, so a stored run may still have one.
+		// The API rejects such parameters. This check protects the loop even if one is stored.
 		s.State, s.Message = core.StateFailed, fmt.Sprintf("%s is larger than %d bytes", c.Reference, core.MaxOperandBytes)
 	case !m.batchLimit.HasCapacity():
 		s.State = core.StateWaiting

@@ -3,7 +3,7 @@ package state
 import "stadion/core"
 
 // numberVersions assigns a VersionInfo.Number to each loaded version that has none. Such versions were imported from
-// Marathon or stored by an earlier release. Each number is derived from the preceding version, so every leader computes
+// Marathon. Each number is derived from the preceding version, so every leader computes
 // the same numbers without rewriting the whole history. saveNumberAfter keeps the numbers stable when a preceding
 // version is deleted.
 func (s *State) numberVersions() {

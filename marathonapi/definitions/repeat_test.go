@@ -212,16 +212,3 @@ func TestRepeatedPodRestartsNothing(t *testing.T) {
 		}
 	})
 }
-
-// TestPodStoredWithoutSchemeIsUnchanged covers pods from releases that did not fill in the default scheme.
-func TestPodStoredWithoutSchemeIsUnchanged(t *testing.T) {
-	body := []byte(pod(`,"endpoints":[{"name":"e"}],"healthCheck":{"http":{"endpoint":"e"}}`, ``))
-	stored, err := allFeatures().CreatePod(body, newTree())
-	if err != nil {
-		t.Fatal(err)
-	}
-	stored.Containers[0].HealthCheck.HTTP.Scheme = nil
-	if again, err := allFeatures().CreatePod(body, newTree()); err != nil || !again.SameDefinition(stored) {
-		t.Errorf("%s differs from %s: %v", mustJSON(again), mustJSON(stored), err)
-	}
-}
