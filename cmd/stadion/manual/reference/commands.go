@@ -1,6 +1,7 @@
 package reference
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,19 +12,41 @@ import (
 	"stadion/cmd/stadion/flags"
 )
 
+// commonFlagUses is the number of commands from which a flag is described only once.
+const commonFlagUses = 3
+
+// flagRow describes a flag. Its syntax and description are Markdown.
+type flagRow struct{ name, syntax, description string }
+
+func countFlags(c *cobra.Command, uses map[flagRow]int) {
+	for _, row := range flagRows(c) {
+		uses[row]++
+	}
+	for _, subcommand := range c.Commands() {
+		countFlags(subcommand, uses)
+	}
+}
+
 func writeCommands(d *document, root *cobra.Command) {
+	common := map[flagRow]int{}
+	countFlags(root, common)
+	maps.DeleteFunc(common, func(_ flagRow, uses int) bool { return uses < commonFlagUses })
+	d.block("## Common flags")
+	writeFlagRows(d, slices.SortedFunc(maps.Keys(common), func(a, b flagRow) int {
+		return strings.Compare(a.name+a.description, b.name+b.description)
+	}))
 	for _, group := range root.Groups() {
 		d.block("## %s", group.ID)
 		for _, command := range root.Commands() {
 			if command.GroupID == group.ID {
-				writeCommand(d, command)
+				writeCommand(d, command, common)
 			}
 		}
 	}
 }
 
 // writeCommand writes the help of a command and of its subcommands.
-func writeCommand(d *document, c *cobra.Command) {
+func writeCommand(d *document, c *cobra.Command, common map[flagRow]int) {
 	if c.Hidden {
 		return
 	}
@@ -33,16 +56,17 @@ func writeCommand(d *document, c *cobra.Command) {
 	if c.HasSubCommands() && usage == c.Name() && !c.HasAvailableLocalFlags() {
 		usage += " COMMAND"
 	}
-	d.block("```sh\n%s %s\n```", c.Parent().CommandPath(), usage)
+	if usage != c.Name() {
+		d.block("```sh\n%s %s\n```", c.Parent().CommandPath(), usage)
+	}
 	writeLongHelp(d, c.Long)
-	writeCommandFlags(d, c)
+	writeCommandFlags(d, c, common)
 	name := strings.TrimPrefix(c.CommandPath(), "stadion ")
 	if slices.ContainsFunc(flags.Commands, func(spec flags.Command) bool { return spec.Name == name }) {
-		d.block("See [the flags of `%s`](reference-flags.md#%s).", c.CommandPath(),
-			strings.ReplaceAll(c.CommandPath(), " ", "-"))
+		d.block("See the flags of %s.", flagsLink(name))
 	}
 	for _, subcommand := range c.Commands() {
-		writeCommand(d, subcommand)
+		writeCommand(d, subcommand, common)
 	}
 }
 
@@ -57,15 +81,35 @@ func writeLongHelp(d *document, help string) {
 	}
 }
 
-func writeCommandFlags(d *document, c *cobra.Command) {
-	isFirst := true
+func writeCommandFlags(d *document, c *cobra.Command, common map[flagRow]int) {
+	var own []flagRow
+	var names []string
+	for _, row := range flagRows(c) {
+		if common[row] > 0 {
+			names = append(names, row.name)
+		} else {
+			own = append(own, row)
+		}
+	}
+	writeFlagRows(d, own)
+	if len(names) > 0 {
+		d.block("[Common flags](#common-flags): %s.", code(names...))
+	}
+}
+
+func writeFlagRows(d *document, rows []flagRow) {
+	if len(rows) > 0 {
+		d.table("Flag", "Description")
+	}
+	for _, row := range rows {
+		d.row(row.syntax, row.description)
+	}
+}
+
+func flagRows(c *cobra.Command) (rows []flagRow) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || cli.IsConnectionFlag(f.Name) { // The introduction of the page describes the connection flags.
 			return
-		}
-		if isFirst {
-			d.table("Flag", "Description")
-			isFirst = false
 		}
 		operand, usage := pflag.UnquoteUsage(f)
 		names := []string{strings.TrimSpace("--" + f.Name + " " + operand)}
@@ -76,6 +120,7 @@ func writeCommandFlags(d *document, c *cobra.Command) {
 		if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
 			description += " The default is " + code(f.DefValue) + "."
 		}
-		d.row(code(names...), description)
+		rows = append(rows, flagRow{"--" + f.Name, code(names...), description})
 	})
+	return rows
 }

@@ -15,44 +15,74 @@ var kindTitles = map[schema.Kind]string{schema.App: "App", schema.Pod: "Pod", sc
 // writeFields writes a section for each kind of definition. In each section, one table lists the top-level fields, and
 // each field that has nested fields gets a subsection.
 func writeFields(d *document) {
+	described := map[string]string{}
 	for _, kind := range schema.Kinds {
 		definition := schema.Of(kind)
 		d.block("## %s", kindTitles[kind])
 		d.block("%s", prose(definition.Description))
 		d.table(fieldColumns...)
+		subsections := &document{}
 		for _, f := range definition.Fields {
-			writeField(d, f.Name, f)
-		}
-		for _, f := range definition.Fields {
-			if !f.ReadOnly {
-				writeNestedFields(d, kindTitles[kind], f)
+			w := fieldWriter{kindTitle: kindTitles[kind], section: f.Name, described: described}
+			w.write(d, f.Name, f)
+			if w.nested.Len() > 0 {
+				subsections.block("### %s %s", w.kindTitle, code(f.Name))
+				subsections.table(fieldColumns...)
+				subsections.WriteString(w.nested.String())
 			}
 		}
+		d.WriteString(subsections.String())
 	}
 }
 
 var fieldColumns = []string{"Field", "Type", "Default", "Description"}
 
-func writeNestedFields(d *document, kindTitle string, parent *schema.Field) {
-	isFirst := true
-	(&schema.Field{Fields: []*schema.Field{parent}}).Walk(func(path string, f *schema.Field) {
-		if f == parent && path == parent.Name {
-			return
-		}
-		if isFirst {
-			d.block("### %s %s", kindTitle, code(parent.Name))
-			d.table(fieldColumns...)
-			isFirst = false
-		}
-		writeField(d, path, f)
-	})
+// fieldWriter writes one top-level field and collects the rows of its nested fields.
+type fieldWriter struct {
+	kindTitle string
+	section   string // the name of the top-level field
+	nested    document
+	described map[string]string // maps the rows of an object's fields to a link to the first such object
 }
 
-// writeField writes the row of a field, unless the field appears only in responses.
-func writeField(d *document, path string, f *schema.Field) {
+// write adds the row of a field to d, and the rows of its nested fields to w.nested. If an earlier object has the same
+// nested fields, the row links to that object instead.
+func (w *fieldWriter) write(d *document, path string, f *schema.Field) {
 	if f.ReadOnly {
 		return
 	}
+	if f.Deprecated { // The JSON Schema describes the parts of deprecated fields.
+		writeField(d, path, f, "")
+		return
+	}
+	rows := &document{}
+	f.Walk(func(path string, child *schema.Field) { writeField(rows, path, child, "") })
+	if link := w.described[rows.String()]; link != "" {
+		writeField(d, path, f, " See "+link+".")
+		return
+	}
+	if rows.Len() > 0 {
+		anchor := strings.ToLower(strings.ReplaceAll(w.kindTitle, " ", "-") + "-" + w.section)
+		w.described[rows.String()] = fmt.Sprintf("[%s %s](#%s)", w.kindTitle, code(path), anchor)
+	}
+	writeField(d, path, f, "")
+	w.writeChildren(path, f)
+}
+
+func (w *fieldWriter) writeChildren(path string, f *schema.Field) {
+	for _, child := range f.Fields {
+		w.write(&w.nested, path+"."+child.Name, child)
+	}
+	if f.Items != nil {
+		w.writeChildren(path+"[]", f.Items)
+	}
+	if f.Values != nil {
+		w.writeChildren(path+".*", f.Values)
+	}
+}
+
+// writeField writes the row of a field, with a note in Markdown after its description.
+func writeField(d *document, path string, f *schema.Field, note string) {
 	description := prose(f.Description)
 	if f.Deprecated {
 		description = "**Deprecated.** " + description
@@ -62,7 +92,7 @@ func writeField(d *document, path string, f *schema.Field) {
 	} else if len(f.Enum) > 0 {
 		description += " One of " + code(f.Enum...) + "."
 	}
-	d.row(code(path), typeName(f), defaultValue(f), description+limits(f))
+	d.row(code(path), typeName(f), defaultValue(f), description+limits(f)+note)
 }
 
 func typeName(f *schema.Field) string {
