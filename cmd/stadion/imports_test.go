@@ -64,6 +64,7 @@ var onlyIn = map[string][]string{
 	"github.com/pires/go-proxyproto": {"cmd/stadion/gateway/proxy"},
 	"github.com/GehirnInc/crypt":     {"cmd/stadion/gateway/proxy"},
 	"github.com/yuin/goldmark":       {"cmd/stadion/manual"},
+	"github.com/blevesearch":         {"cmd/stadion/manual"},
 	"k8s.io":                         {"offers/kubernetes"},
 	"google.golang.org/grpc":         {"leader"}, // settings of the etcd client's connection
 	"go.uber.org/zap": {"marathonapi/forward", "cmd/stadion/gateway/consul",

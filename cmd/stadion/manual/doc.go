@@ -9,6 +9,9 @@ a page is an entry. Headings get the same anchors as on GitHub, so links work bo
 A page may link to other pages, to images in its directory, to files in ../packaging and to absolute URLs. The rest of
 the repository is not embedded. All served links are relative, so the manual works behind a proxy with a path prefix.
 
+The search ranks sections by their words, with stemming and the synonyms in words.go. If readers know a section's topic
+by other terms, list them in a line "<!-- search: TERMS -->" below the heading.
+
 To add a page, write it and list it in README.md. The tests of this package check the index and all links, and
 compat-tests/manual runs the commands on the page. The subpackage reference generates the reference pages.
 */

@@ -102,18 +102,20 @@ $ echo <a>
 }
 
 func TestSearch(t *testing.T) {
-	s, err := loadSite(sampleFiles("# Guide\nA canary.\n## Roll back\nUndo it.\n## Roll back\nUndo it."))
+	s, err := loadSite(sampleFiles("# Guide\n<!-- search: bird -->\nA canary.\n## Roll back\nUndo it.\n## Roll back\nUndo it."))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for query, want := range map[string][]string{
-		"--http_port":  {"ports#row---http_port", "ports#host-ports"},
-		"HOST PORTS":   {"ports#host-ports"},
-		"canary":       {"guide", "ports"},
-		"canaries use": {"ports"},
-		"rollback":     {"guide#roll-back"},
-		"canary host":  nil,
-		"(*":           nil,
+		"--http_port":                {"ports#row---http_port", "ports#host-ports", "ports"},
+		"HOST PORTS":                 {"ports#host-ports", "ports", "ports#row---http_port"},
+		"canary":                     {"guide", "ports"},
+		"birds":                      {"guide"},
+		"cana":                       {"guide", "ports"},
+		"rollback":                   {"guide#roll-back"},
+		"How do I revert a mistake?": {"guide#roll-back"},
+		"how do I":                   nil,
+		"(*":                         nil,
 	} {
 		results, _ := s.search(query)
 		var got []string

@@ -83,6 +83,11 @@ func (p *page) indexBlocks() {
 			section = p.addPassage(title, anchor)
 		case *extensionast.Table:
 			p.indexTable(block, section)
+		case *ast.HTMLBlock:
+			aliases, found := strings.CutPrefix(string(block.Lines().Value(p.source)), "<!-- search:")
+			if found {
+				section.aliases = aliases
+			}
 		default:
 			section.text += p.plainText(block) + " "
 		}

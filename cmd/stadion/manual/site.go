@@ -13,9 +13,10 @@ const indexPage = "README"
 
 // site is the rendered manual. It does not change after loadSite.
 type site struct {
+	searchIndex
+
 	pages      map[string]*page // by name
 	navigation []navigationGroup
-	passages   []*passage // the passages of all listed pages, in navigation order
 }
 
 type navigationGroup struct {
@@ -26,6 +27,8 @@ type navigationGroup struct {
 type navigationEntry struct {
 	Label string
 	Page  *page
+
+	summary string // the text of the page's item in the index
 }
 
 // loadSite renders all pages in the "docs" directory of the given file system.
@@ -55,13 +58,14 @@ func loadSite(files fs.FS) (*site, error) {
 
 // indexPassages builds the search index. It omits duplicate passages, such as a flag that several commands share.
 func (s *site) indexPassages() {
+	s.searchIndex = searchIndex{stems: map[string]string{}, postings: map[string][]posting{}}
 	seen := map[[2]string]bool{}
 	for _, entry := range s.entries() {
+		s.addWords(entry.Page.passages[0], keywords(entry.summary), titleWeight)
 		for _, p := range entry.Page.passages {
 			if key := [2]string{p.heading, p.text}; !seen[key] {
 				seen[key] = true
-				p.prepare()
-				s.passages = append(s.passages, p)
+				s.add(p)
 			}
 		}
 	}
@@ -90,7 +94,7 @@ func (s *site) linkedPages(index *page, list ast.Node) (entries []navigationEntr
 		}
 		if link, ok := item.FirstChild().FirstChild().(*ast.Link); ok {
 			if target := s.pages[strings.TrimSuffix(string(link.Destination), ".md")]; target != nil {
-				entries = append(entries, navigationEntry{index.plainText(link), target})
+				entries = append(entries, navigationEntry{index.plainText(link), target, index.plainText(item)})
 			}
 		}
 	}
