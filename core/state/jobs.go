@@ -193,6 +193,9 @@ func (v *View) RunOfTask(id core.TaskID) (*core.Run, core.Attempt, bool) {
 	instance, _ := id.Instance()
 	if path := instance.Spec(); path.IsRun() {
 		for _, r := range v.runsAt(path) {
+			if r.Reason == core.ByImport {
+				continue // A client has chosen these task IDs, so they must not give access to a sandbox.
+			}
 			for _, a := range v.Attempts(r) {
 				if a.TaskID == id {
 					return r, a, true

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"stadion/core"
 	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/chronos"
@@ -216,4 +217,14 @@ func TestListAndImport(t *testing.T) {
 	r.expectField("/v2/jobs?q=B", "jobs.#.dialect", `["chronos"]`)
 	r.must(201, "POST /v2/jobs/metronome/c/runs", "")
 	r.must(409, "PUT /v2/jobs/metronome/c/history", `{}`)
+}
+
+func TestImportedRunGivesNoAccessToASandbox(t *testing.T) {
+	r := newRig(t)
+	r.create("c", "", "")
+	run := &core.Run{ID: "20230101000000aBcDe", Job: core.Metronome.Key("c")}
+	task := string(core.NewInstanceID(run.Path(), "04b03f88-5b12-4949-b938-5bb7900bb9c4")) + "._app.1"
+	r.must(204, "PUT /v2/jobs/metronome/c/history", `{"runs":[{"id":"`+run.ID+`","state":"FAILED",
+		"createdAt":"2023-01-01T00:00:00Z","endedAt":"2023-01-01T00:01:00Z","tasks":[{"id":"`+task+`"}]}]}`)
+	r.must(404, "GET /v2/tasks/"+task+"/files", "")
 }
