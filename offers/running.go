@@ -1,6 +1,8 @@
 package offers
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 
 	"stadion/core"
@@ -21,6 +23,27 @@ type RunningTask struct {
 	DiffersFrom func(core.RunSpec) bool
 	// IsUnreachable is set if the engine has lost the task's agent. Only the IDs of the task and the agent are then known.
 	IsUnreachable bool
+}
+
+// ConfigDigest returns a hash of a definition that neither scaling nor a restart changes. The drivers store it with each
+// task, so that a server with an older state can recognize the tasks that run its definitions.
+func ConfigDigest(spec core.RunSpec) string {
+	var config any
+	switch s := spec.(type) {
+	case *core.App:
+		app := *s
+		app.Instances = 0
+		app.Version = 0
+		app.VersionInfo = nil
+		config = &app
+	case *core.Pod:
+		pod := *s.WithInstances(0).(*core.Pod)
+		pod.Version = 0
+		config = &pod
+	}
+	encoded, _ := core.EncodeJSON(config) // The definition has been stored in this encoding.
+	sum := sha256.Sum256(encoded)
+	return hex.EncodeToString(sum[:8])
 }
 
 // AnnouncedPort is a port in the discovery info of a task. A port with two protocols appears twice.

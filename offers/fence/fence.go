@@ -31,6 +31,7 @@ type Config struct {
 	Save    func(context.Context, []byte) error // stores the Record; fails unless this server is the leader
 	Confirm func(context.Context) error         // fails unless this server is the leader
 	Seq     func() uint64                       // returns the number of the last durable batch
+	IsEmpty func() bool                         // returns Claim.IsEmpty
 	// Quorum returns how long etcd has had a quorum without interruption, and whether it has one now.
 	Quorum func() (age time.Duration, isCurrent bool)
 	Log    *zap.Logger
@@ -56,7 +57,7 @@ func Begin(ctx context.Context, cfg Config, r Record) (*Fence, error) {
 	f := &Fence{cfg: cfg, term: rand.Text()}
 	f.record.Store(&r)
 	return f, f.update(ctx, func(r *Record) {
-		r.Terms = append(r.Terms[max(0, len(r.Terms)-maxTerms+1):], Term{ID: f.term, StartSeq: cfg.Seq()})
+		r.Terms = append(r.Terms[max(0, len(r.Terms)-maxTerms+1):], Term{ID: f.term, Installation: r.ID, StartSeq: cfg.Seq()})
 	})
 }
 
@@ -132,12 +133,19 @@ func (g *Gate) NextClaim() Claim {
 		f.heartbeats.Add(1)
 	}
 	c := Claim{Installation: g.Installation(), Address: f.cfg.Address, Term: f.term, Seq: f.cfg.Seq(), Heartbeat: f.heartbeats.Load()}
+	c.IsEmpty = f.cfg.IsEmpty()
 	terms := f.record.Load().Terms
 	c.Retakes = terms[len(terms)-1].Retakes
 	if g.isEstablished() {
 		c.Seniority = age
 	}
 	return c
+}
+
+// HasQuorum reports whether etcd has a quorum. A leader without a quorum must not send heartbeats.
+func (g *Gate) HasQuorum() bool {
+	_, hasQuorum := g.fence.cfg.Quorum()
+	return hasQuorum
 }
 
 // isEstablished reports whether the installation has controlled the engine with its current state.
@@ -166,7 +174,7 @@ func (g *Gate) Admit(ctx context.Context, read Reader) error {
 		g.silent = nil
 		return err
 	}
-	if g.isOwn(h) || g.silent != nil && *g.silent == h {
+	if g.isOwn(h) || g.isStillSilent(ctx, h) {
 		return nil
 	}
 	g.fence.disputes.Add(1)
@@ -184,7 +192,7 @@ func (g *Gate) Admit(ctx context.Context, read Reader) error {
 			r.Engines[g.engine] = false
 			r.Terms[len(r.Terms)-1].Retakes++
 		})
-	case g.hasEntered && h.Presence == Connected && h.Term != "":
+	case g.hasEntered && h.Presence == Connected && h.Term != "", g.isReplacedBy(h):
 		return g.yield(ctx, "the scheduler at "+h.Address)
 	}
 	return g.succeed(ctx, read, h)
@@ -196,8 +204,26 @@ func (g *Gate) isOwn(h Holder) bool {
 	return h.Presence == Vacant || h.Term == "" && g.isEstablished() || g.fence.record.Load().contains(h.Claim)
 }
 
+// isStillSilent reports whether the holder that Admit has found dead is unchanged.
+func (g *Gate) isStillSilent(ctx context.Context, h Holder) bool {
+	if g.silent == nil {
+		return false
+	}
+	h, err := h.withHeartbeats(ctx)
+	return err == nil && h.Presence == g.silent.Presence && h.isSilentSince(*g.silent)
+}
+
+// isReplacedBy reports whether another installation has controlled the engine after this one. That installation has the newer
+// state even while it is stopped. An empty installation has nothing to lose, and a restarted master may show an outdated claim.
+func (g *Gate) isReplacedBy(h Holder) bool {
+	return g.isEstablished() && !h.IsEmpty && h.Presence != Recovering && !g.fence.record.Load().hasHadID(h.Installation)
+}
+
 // outranks reports whether this installation wins against a holder that may be alive.
 func (g *Gate) outranks(h Holder) bool {
+	if h.Presence == Recovering && !g.hasEntered {
+		return false // The holder's seniority is unknown until it connects again.
+	}
 	isOutdatedCopy := h.Installation == g.Installation() && !g.hasEntered
 	age, _ := g.fence.cfg.Quorum()
 	if h.Term == g.displacedTerm {
@@ -210,6 +236,7 @@ func (g *Gate) outranks(h Holder) bool {
 func (g *Gate) succeed(ctx context.Context, read Reader, h Holder) error {
 	g.fence.cfg.Log.Info("checking whether the previous scheduler is alive", zap.String("engine", g.engine),
 		zap.String("scheduler", h.Address))
+	wasRecovering := h.Presence == Recovering
 	h, err := awaitSilence(ctx, read, h, func(h Holder) time.Duration {
 		switch {
 		case g.fence.record.Load().contains(h.Claim):
@@ -227,6 +254,8 @@ func (g *Gate) succeed(ctx context.Context, read Reader, h Holder) error {
 	switch {
 	case confirmErr != nil:
 		return confirmErr
+	case err != nil && wasRecovering && g.outranks(h):
+		return g.Admit(ctx, read)
 	case err != nil && g.isEstablished() && h.Term != "":
 		return g.yield(ctx, "the scheduler at "+h.Address)
 	case err != nil:

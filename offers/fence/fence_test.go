@@ -19,6 +19,7 @@ type site struct {
 	seq       uint64
 	since     time.Time // start of the quorum
 	hasQuorum bool
+	isEmpty   bool
 	gate      *Gate
 }
 
@@ -45,8 +46,9 @@ func (s *site) elect() error {
 			}
 			return nil
 		},
-		Seq:    func() uint64 { return s.seq },
-		Quorum: func() (time.Duration, bool) { return time.Since(s.since), s.hasQuorum },
+		IsEmpty: func() bool { return s.isEmpty },
+		Seq:     func() uint64 { return s.seq },
+		Quorum:  func() (time.Duration, bool) { return time.Since(s.since), s.hasQuorum },
 	}, ParseRecord(s.record, s.store))
 	if err == nil {
 		s.gate = f.NewGate("mesos")
@@ -63,11 +65,13 @@ func (s *site) want(got, want error) {
 
 // alive is the Reader of an engine at which the site renews its claim.
 func (s *site) alive(context.Context) (Holder, error) {
-	return Holder{ParseClaim(s.gate.NextClaim().String()), Connected}, nil
+	return Holder{Claim: ParseClaim(s.gate.NextClaim().String()), Presence: Connected}, nil
 }
 
 // silent returns the Reader of an engine that keeps the site's current claim.
-func (s *site) silent(p Presence) Reader { return showing(Holder{s.gate.NextClaim(), p}) }
+func (s *site) silent(p Presence) Reader {
+	return showing(Holder{Claim: s.gate.NextClaim(), Presence: p})
+}
 
 func showing(h Holder) Reader { return func(context.Context) (Holder, error) { return h, nil } }
 
@@ -164,6 +168,53 @@ func TestFence(t *testing.T) {
 			recovered := live.copyTo("recovered")
 			recovered.take(live.silent(Connected), silenceTimeout, true)
 			live.copyTo(live.store).wantYield(recovered.alive)
+		},
+		"lost machines also yield to a stopped successor": func(_ context.Context, live *site) {
+			recovered := live.copyTo("recovered")
+			recovered.take(live.silent(Connected), silenceTimeout, true)
+			live.copyTo(live.store).wantYield(recovered.silent(Disconnected))
+			live.copyTo(live.store).wantYield(recovered.silent(Connected))
+			recovered.isEmpty = true
+			live.copyTo(live.store).take(recovered.silent(Disconnected), failoverTimeout, true)
+		},
+		"a rolled-back store takes its second engine": func(ctx context.Context, live *site) {
+			live.want(live.gate.fence.NewGate("kubernetes").MarkReviewed(ctx), nil)
+			old := live.copyTo(live.store)
+			live.seq++
+			old.take(live.silent(Disconnected), failoverTimeout, true)
+			old.gate = old.gate.fence.NewGate("kubernetes")
+			old.take(live.silent(Connected), silenceTimeout, true)
+		},
+		"a restarted master does not change the winner": func(_ context.Context, live *site) {
+			recovered := live.copyTo("recovered")
+			outdated := recovered.silent(Recovering)
+			recovered.take(live.silent(Connected), silenceTimeout, true)
+			returning := func() Reader {
+				start := time.Now()
+				return func(ctx context.Context) (Holder, error) {
+					if time.Since(start) < time.Second {
+						return outdated(ctx)
+					}
+					return recovered.alive(ctx)
+				}
+			}
+			lost := live.copyTo(live.store)
+			time.Sleep(time.Second)
+			lost.wantYield(returning())
+			live.want(live.elect(), nil)
+			live.take(returning(), time.Second, true)
+		},
+		"a counter is the heartbeat of a constant claim": func(ctx context.Context, live *site) {
+			h := Holder{Claim: live.gate.NextClaim(), Presence: Connected}
+			drill := live.copyTo("drill")
+			h.CountHeartbeats = func(context.Context) (uint64, error) { return 7, nil }
+			drill.want(drill.gate.Admit(ctx, showing(h)), nil)
+			h.CountHeartbeats = func(context.Context) (uint64, error) { return uint64(time.Now().Unix()), nil }
+			drill.want(drill.gate.Admit(ctx, showing(h)), ErrOccupied)
+			h.CountHeartbeats = func(context.Context) (uint64, error) { return 0, io.EOF }
+			drill.want(CheckVacant(ctx, showing(h)), io.EOF)
+			live.want(live.elect(), nil)
+			live.take(showing(h), 0, false)
 		},
 		"a copy that is displaced on probation yields": func(ctx context.Context, live *site) {
 			drill := live.copyTo("drill")

@@ -11,7 +11,7 @@ import (
 // Key is the name of the framework label and of the Lease annotation that hold a Claim.
 const Key = "stadion.io/claim"
 
-// HeartbeatInterval is the maximum time between two renewals of a claim.
+// HeartbeatInterval is the maximum time between two heartbeats.
 const HeartbeatInterval = 10 * time.Second
 
 const (
@@ -37,6 +37,7 @@ type Claim struct {
 	Heartbeat    uint64 `json:"heartbeat"`    // increases with each renewal while etcd has a quorum
 	// Seniority is how long etcd has had a quorum without interruption. It is 0 until the installation has controlled the engine.
 	Seniority time.Duration `json:"seniorityNanos"`
+	IsEmpty   bool          `json:"empty,omitempty"` // the state has no app, pod or job
 }
 
 // ParseClaim is the inverse of Claim.String. It returns the zero value if the string is not a claim.
@@ -71,6 +72,25 @@ const (
 type Holder struct {
 	Claim
 	Presence Presence
+	// CountHeartbeats reads the counter of an engine on which heartbeats do not renew the claim, and is otherwise nil. It is
+	// separate from the Reader, so that an ordinary failover does not depend on it.
+	CountHeartbeats func(context.Context) (uint64, error)
+}
+
+// withHeartbeats returns the holder with the engine's counter added to Heartbeat.
+func (h Holder) withHeartbeats(ctx context.Context) (Holder, error) {
+	if h.CountHeartbeats == nil {
+		return h, nil
+	}
+	count, err := h.CountHeartbeats(ctx)
+	h.Heartbeat += count
+	h.CountHeartbeats = nil
+	return h, err
+}
+
+// isSilentSince reports whether there was no sign of life between two results of withHeartbeats.
+func (h Holder) isSilentSince(earlier Holder) bool {
+	return h.Term == earlier.Term && h.Heartbeat == earlier.Heartbeat
 }
 
 // Reader reads the holder of an engine without disturbing it.
@@ -109,6 +129,10 @@ func CheckVacant(ctx context.Context, read Reader) error {
 
 // awaitSilence returns the holder once it has been silent for its timeout. Only successful reads count as silence.
 func awaitSilence(ctx context.Context, read Reader, first Holder, timeout func(Holder) time.Duration) (Holder, error) {
+	first, err := first.withHeartbeats(ctx)
+	if err != nil {
+		return first, err
+	}
 	start := time.Now()
 	h := first
 	for readAt := start; readAt.Sub(start) < timeout(h); {
@@ -118,10 +142,13 @@ func awaitSilence(ctx context.Context, read Reader, first Holder, timeout func(H
 		}
 		readAt = time.Now()
 		h, err = read(ctx)
+		if err == nil {
+			h, err = h.withHeartbeats(ctx)
+		}
 		if err != nil {
 			return h, err
 		}
-		if h.Presence == Connected && (h.Term != first.Term || h.Heartbeat != first.Heartbeat) {
+		if h.Presence == Connected && !h.isSilentSince(first) {
 			return h, h.occupiedError()
 		}
 	}

@@ -23,8 +23,9 @@ type Record struct {
 
 // Term is one term of leadership in the history of a store.
 type Term struct {
-	ID       string `json:"id"`
-	StartSeq uint64 `json:"startSeq"` // number of the last batch before the term
+	ID           string `json:"id"`
+	Installation string `json:"installation"` // Record.ID at the start of the term
+	StartSeq     uint64 `json:"startSeq"`     // number of the last batch before the term
 	// Retakes counts how often the term has taken an engine back. It separates the original from a clone with the same batches.
 	Retakes int `json:"retakes,omitempty"`
 }
@@ -56,4 +57,9 @@ func (r *Record) IsInControl() bool { return len(r.Engines) > 0 && r.Yielded == 
 func (r *Record) contains(c Claim) bool {
 	n := slices.IndexFunc(r.Terms, func(t Term) bool { return t.ID == c.Term })
 	return n >= 0 && c.Retakes <= r.Terms[n].Retakes && (n == len(r.Terms)-1 || c.Seq <= r.Terms[n+1].StartSeq)
+}
+
+// hasHadID reports whether an ID is the installation's current ID or that of one of its recent terms.
+func (r *Record) hasHadID(id string) bool {
+	return id == r.ID || slices.ContainsFunc(r.Terms, func(t Term) bool { return t.Installation == id })
 }

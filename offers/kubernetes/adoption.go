@@ -22,14 +22,14 @@ const (
 
 // launchRecord holds the facts that a server with an older state needs to adopt a pod.
 type launchRecord struct {
-	Config          string           `json:"config"`                 // see configDigest
+	Config          string           `json:"config"`                 // see offers.ConfigDigest
 	HostPorts       map[string][]int `json:"hostPorts"`              // by task ID
 	HasPrivatePorts bool             `json:"privatePorts,omitempty"` // see core.AgentInfo
 }
 
 // encodeLaunch returns the value of annotationLaunch.
 func encodeLaunch(op *offers.Operation, hasPrivatePorts bool) string {
-	record := launchRecord{Config: configDigest(op.Spec), HostPorts: map[string][]int{}, HasPrivatePorts: hasPrivatePorts}
+	record := launchRecord{Config: offers.ConfigDigest(op.Spec), HostPorts: map[string][]int{}, HasPrivatePorts: hasPrivatePorts}
 	for _, t := range op.Tasks() {
 		for _, p := range t.Ports {
 			record.HostPorts[t.TaskID] = append(record.HostPorts[t.TaskID], p.Host)
@@ -37,25 +37,6 @@ func encodeLaunch(op *offers.Operation, hasPrivatePorts bool) string {
 	}
 	encoded, _ := json.Marshal(record) // Plain values cannot fail.
 	return string(encoded)
-}
-
-// configDigest returns a hash of a definition that neither scaling nor a restart changes.
-func configDigest(spec core.RunSpec) string {
-	var config any
-	switch s := spec.(type) {
-	case *core.App:
-		app := *s
-		app.Instances = 0
-		app.Version = 0
-		app.VersionInfo = nil
-		config = &app
-	case *core.Pod:
-		pod := *s.WithInstances(0).(*core.Pod)
-		pod.Version = 0
-		config = &pod
-	}
-	encoded, _ := core.EncodeJSON(config) // The definition has been stored in this encoding.
-	return shortHash(string(encoded))
 }
 
 // RunningTasks returns the tasks of the framework's pods that have not terminated and are not being deleted. It reads
@@ -108,7 +89,7 @@ func runningTasksOf(o metav1.Object, agent *core.AgentInfo) (tasks []offers.Runn
 		if strings.HasPrefix(name, annotationTask) {
 			tasks = append(tasks, offers.RunningTask{ID: core.TaskID(id), Agent: agent, IsUnreachable: agent.Host == "",
 				HostPorts:   append([]int{}, record.HostPorts[id]...),
-				DiffersFrom: func(spec core.RunSpec) bool { return configDigest(spec) != record.Config }})
+				DiffersFrom: func(spec core.RunSpec) bool { return offers.ConfigDigest(spec) != record.Config }})
 		}
 	}
 	return tasks

@@ -64,6 +64,7 @@ func TestRenewalDetectsAnotherHolder(t *testing.T) {
 func newGate(t *testing.T) *fence.Gate {
 	t.Helper()
 	f, err := fence.Begin(t.Context(), fence.Config{Log: zap.NewNop(),
+		IsEmpty: func() bool { return false },
 		Save:    func(context.Context, []byte) error { return nil },
 		Confirm: func(context.Context) error { return nil },
 		Seq:     func() uint64 { return 0 },

@@ -128,6 +128,7 @@ func (e *encoder) operation(o *offers.Operation) (op mesos.Offer_Operation, err 
 	default:
 		return op, fmt.Errorf("the operation is empty")
 	}
+	e.addDigest(&op, o.Spec)
 	addSecrets(&op, o)
 	return op, err
 }
@@ -173,6 +174,7 @@ type subscription struct {
 	id         string
 	roles      []string
 	suppressed []string
+	claim      fence.Claim // constant during a stream, because the agents store each change of the FrameworkInfo
 }
 
 // suppressedRoles returns the suppressed roles to send to the master. It omits the roles that the framework does not
@@ -204,7 +206,7 @@ func (c *Config) frameworkInfo(sub subscription) *mesos.FrameworkInfo {
 		list = append(list, offers.Label{Key: k, Value: v})
 	}
 	if c.Gate != nil {
-		list = append(list, offers.Label{Key: fence.Key, Value: c.Gate.NextClaim().String()})
+		list = append(list, offers.Label{Key: fence.Key, Value: sub.claim.String()})
 	}
 	if len(list) > 0 {
 		sort.Slice(list, func(i, j int) bool { return list[i].Key < list[j].Key })

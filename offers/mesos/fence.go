@@ -9,7 +9,9 @@ import (
 	"strings"
 	"time"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	operator "github.com/mesos/mesos-go/api/v1/lib/master"
+	scheduler "github.com/mesos/mesos-go/api/v1/lib/scheduler"
 	"go.uber.org/zap"
 
 	"stadion/offers"
@@ -37,7 +39,10 @@ func (d *Driver) holderReaderAt(base string) fence.Reader {
 	})
 }
 
-func newHolderReader(frameworkID string, send func(context.Context, []byte) (*masterResponse, error)) fence.Reader {
+// operatorSender sends an encoded call to the operator API of the leading master.
+type operatorSender func(context.Context, []byte) (*masterResponse, error)
+
+func newHolderReader(frameworkID string, send operatorSender) fence.Reader {
 	return func(ctx context.Context) (fence.Holder, error) {
 		if frameworkID == "" {
 			return fence.Holder{Presence: fence.Vacant}, nil
@@ -58,11 +63,43 @@ func newHolderReader(frameworkID string, send func(context.Context, []byte) (*ma
 			// A failover must also work if the principal may use only the scheduler API.
 			return fence.Holder{Presence: fence.Unknown}, nil
 		}
-		return holderIn(response.GetFrameworks, frameworkID), nil
+		h := holderIn(response.GetFrameworks, frameworkID, res.date)
+		if h.Presence == fence.Connected && h.Term != "" {
+			h.CountHeartbeats = func(ctx context.Context) (uint64, error) { return countHeartbeats(ctx, send, frameworkID) }
+		}
+		return h, nil
 	}
 }
 
-func holderIn(list *operator.Response_GetFrameworks, frameworkID string) fence.Holder {
+// countHeartbeats returns the number of REQUEST calls of a framework. If the master has no metrics per framework, as before
+// Mesos 1.7, it counts those of all frameworks. A dead scheduler can then seem alive, but a live one never seems dead.
+func countHeartbeats(ctx context.Context, send operatorSender, frameworkID string) (uint64, error) {
+	// The timeout omits the gauges of a busy allocator. Counters are always included.
+	options := &operator.Call_GetMetrics{Timeout: &mesos.DurationInfo{Nanoseconds: time.Second.Nanoseconds()}}
+	call, err := (&operator.Call{Type: operator.Call_GET_METRICS, GetMetrics: options}).Marshal()
+	if err != nil {
+		return 0, err
+	}
+	res, err := send(ctx, call)
+	if err != nil {
+		return 0, fmt.Errorf("read the metrics of Mesos: %w", err)
+	}
+	var response operator.Response
+	if res.status == http.StatusOK && response.Unmarshal(res.body) == nil {
+		for _, suffix := range []string{"/" + frameworkID + "/calls/request", "master/messages_resource_request"} {
+			for _, metric := range response.GetMetrics.GetMetrics() {
+				if strings.HasSuffix(metric.Name, suffix) {
+					return uint64(metric.GetValue()), nil
+				}
+			}
+		}
+	}
+	return 0, fmt.Errorf("the response to GET_METRICS (status %d) does not show whether the connected scheduler is alive; "+
+		"allow that call, or wait until Mesos shows the framework as disconnected", res.status)
+}
+
+// holderIn returns the holder of a framework. The argument date is the master's time, truncated to seconds.
+func holderIn(list *operator.Response_GetFrameworks, frameworkID string, date time.Time) fence.Holder {
 	hasID := func(f operator.Response_GetFrameworks_Framework) bool {
 		return f.FrameworkInfo.ID.GetValue() == frameworkID
 	}
@@ -85,6 +122,10 @@ func holderIn(list *operator.Response_GetFrameworks, frameworkID string) fence.H
 		if label.Key == fence.Key {
 			h.Claim = fence.ParseClaim(label.GetValue())
 		}
+	}
+	if h.Term != "" && !framework.Recovered { // The claim has the seniority at the time of the subscription.
+		subscribedAt := max(framework.RegisteredTime.GetNanoseconds(), framework.ReregisteredTime.GetNanoseconds())
+		h.Seniority += max(0, date.Add(time.Second).Sub(time.Unix(0, subscribedAt)))
 	}
 	return h
 }
@@ -134,7 +175,7 @@ func (s *session) verifyStream() error {
 	return err
 }
 
-// heartbeat is the call that renews the claim in the framework's labels.
+// heartbeat is the call that shows other installations that this scheduler is alive.
 type heartbeat struct{ offers.Call }
 
 // scheduleHeartbeat queues the next heartbeat after the interval. The queue of an ended stream ignores it.
@@ -144,18 +185,24 @@ func (s *session) scheduleHeartbeat() {
 	}
 }
 
-// sendHeartbeat renews the claim without changing the roles. An error means that the stream is no longer usable.
+// sendHeartbeat sends an empty REQUEST call, which the master counts and otherwise ignores. An error means that the stream
+// is no longer usable.
+//
+// A heartbeat must not change the FrameworkInfo. The agents store each change on disk, and abort if that fails.
 func (s *session) sendHeartbeat(p *pipeline) error {
-	s.d.mu.Lock()
-	// The list may anticipate SUPPRESS and REVIVE calls that are still queued. They lead to the same result.
-	suppressed := s.d.subscription.suppressed
-	s.d.mu.Unlock()
-	rejection, err := s.sendUpdate(p, subscription{id: s.subscription.id, roles: s.roles, suppressed: suppressed})
-	if rejection != nil {
-		s.d.cfg.Log.Info("Mesos does not accept heartbeats, so a copy of this installation notices it only after subscribing",
-			zap.Error(rejection))
+	s.scheduleHeartbeat()
+	if !s.d.cfg.Gate.HasQuorum() {
+		return nil
+	}
+	call := scheduler.Call{Type: scheduler.Call_REQUEST, FrameworkID: &mesos.FrameworkID{Value: s.subscription.id},
+		Request: &scheduler.Call_Request{}}
+	body, err := call.Marshal()
+	if err != nil {
 		return err
 	}
-	s.scheduleHeartbeat()
+	rejection, err := p.exchangeOne(s.ctx, body)
+	if rejection != nil {
+		s.d.cfg.Log.Warn("Mesos rejected a heartbeat", zap.Error(rejection))
+	}
 	return err
 }

@@ -196,6 +196,7 @@ func describeLaunch(t *mesos.Task, executor *mesos.ExecutorInfo) Launch {
 	for path, part := range parts {
 		l.Fields.add(path, reflect.ValueOf(part))
 	}
+	delete(l.Fields, "discovery.version") // After a revert, Marathon has tasks with the digest of addDigest.
 	amounts := map[string]float64{}
 	for _, r := range t.Resources {
 		l.Role = cmp.Or(l.Role, r.AllocationInfo.GetRole())

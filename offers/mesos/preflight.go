@@ -29,6 +29,7 @@ type masterResponse struct {
 	host   string
 	status int
 	body   []byte
+	date   time.Time // the master's time, or the local time if a proxy has removed the Date header
 }
 
 // requestMaster sends one request to the leading master without subscribing. It follows the redirects of standby
@@ -85,7 +86,11 @@ func (c *client) followRedirects(ctx context.Context, method, address string, bo
 			return nil, fmt.Errorf("read the response of %s: %w", target.Host, err)
 		}
 		if resp.StatusCode != http.StatusTemporaryRedirect {
-			return &masterResponse{scheme: target.Scheme, host: target.Host, status: resp.StatusCode, body: data}, nil
+			date, err := http.ParseTime(resp.Header.Get("Date"))
+			if err != nil {
+				date = time.Now()
+			}
+			return &masterResponse{scheme: target.Scheme, host: target.Host, status: resp.StatusCode, body: data, date: date}, nil
 		}
 		leader, err := resolveRedirect(target, resp.Header.Get("Location"))
 		if err != nil {

@@ -82,6 +82,7 @@ func (d *Driver) nextSubscription() subscription {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	sub := d.subscription
+	sub.claim = d.cfg.Gate.NextClaim()
 	if d.subscribesToChangeRoles {
 		sub.roles = d.roles.propose(sub.roles)
 	} else {
@@ -120,7 +121,7 @@ func (s *session) updateRoles(p *pipeline, c offers.UpdateFramework) error {
 	wanted := c.Roles
 	for {
 		d.mu.Lock()
-		proposal := subscription{id: s.subscription.id, roles: d.roles.propose(wanted), suppressed: c.Suppressed}
+		proposal := subscription{id: s.subscription.id, roles: d.roles.propose(wanted), suppressed: c.Suppressed, claim: s.subscription.claim}
 		d.mu.Unlock()
 		rejection, err := s.sendUpdate(p, proposal)
 		switch {

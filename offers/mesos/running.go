@@ -67,9 +67,34 @@ func (d *Driver) RunningTasks(ctx context.Context) ([]offers.RunningTask, error)
 	return running, nil
 }
 
-// differsFrom reports whether the task of an app has other resources, other labels or another image than a definition.
-// The master shows neither the command nor the environment.
+// addDigest stores the digest of a definition as the discovery version of an operation's tasks. Marathon leaves that field
+// empty. A label would also appear in the tags that service discovery tools derive from labels.
+func (e *encoder) addDigest(op *mesos.Offer_Operation, spec core.RunSpec) {
+	if spec == nil {
+		return
+	}
+	if spec != e.lastSpec {
+		e.lastSpec = spec
+		e.lastDigest = new(offers.ConfigDigest(spec))
+	}
+	tasks := op.Launch.GetTaskInfos()
+	if op.LaunchGroup != nil {
+		tasks = op.LaunchGroup.TaskGroup.Tasks
+	}
+	for n := range tasks {
+		if tasks[n].Discovery != nil {
+			tasks[n].Discovery.Version = e.lastDigest
+		}
+	}
+}
+
+// differsFrom reports whether a task runs another configuration than a definition. A task that Marathon launched has no
+// digest, so only the resources, labels and image of an app are compared. The master shows no command or environment.
 func differsFrom(t *mesos.Task, spec core.RunSpec) bool {
+	digest := t.Discovery.GetVersion()
+	if digest != "" {
+		return digest != offers.ConfigDigest(spec)
+	}
 	app, isApp := spec.(*core.App)
 	if !isApp {
 		return false

@@ -5,6 +5,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"stadion/core"
 	"stadion/offers"
 )
 
@@ -13,6 +14,9 @@ type encoder struct {
 	frameworkID string
 	refinement  bool // the framework has RESERVATION_REFINEMENT
 	hasCSI      bool // the call contains a CSI volume, so it needs relocateCSI
+
+	lastSpec   core.RunSpec // the definition of the last launch
+	lastDigest *string      // offers.ConfigDigest of lastSpec
 }
 
 func (e *encoder) task(t *offers.TaskInfo) (mesos.TaskInfo, error) {

@@ -28,6 +28,9 @@ func (m *master) serveCall(call *scheduler.Call, principal, streamID string) htt
 	if fw == nil {
 		return badRequest("Framework cannot be found")
 	}
+	if call.Type == scheduler.Call_REQUEST {
+		fw.requests++
+	}
 	if msg := principalMismatch(principal, fw.info.Principal); msg != "" {
 		return badRequest("%s", msg)
 	}

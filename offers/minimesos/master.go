@@ -98,6 +98,7 @@ type framework struct {
 	capabilities   capabilities
 	stream         *stream // nil while disconnected
 	recovered      bool    // agents reported the framework, but it has not resubscribed yet
+	requests       int     // number of REQUEST calls, including rejected ones
 	registeredAt   time.Time
 	reregisteredAt time.Time
 	disconnectedAt time.Time

@@ -2,6 +2,7 @@ package minimesos
 
 import (
 	"fmt"
+	"net/url"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -172,6 +173,7 @@ func (m *master) metrics() []mesos.Metric {
 	states := map[mesos.TaskState]int{}
 	connected, used := 0, totals{}
 	for _, fw := range m.frameworks {
+		put("master/frameworks/"+url.PathEscape(fw.info.Name)+"/"+fw.id+"/calls/request", float64(fw.requests))
 		for _, t := range fw.tasks {
 			states[t.state]++
 		}

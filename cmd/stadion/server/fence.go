@@ -74,7 +74,7 @@ func (t *term) beginFence(ctx context.Context) error {
 		record.Reset()
 	}
 	cfg := fence.Config{Address: t.address, Save: t.store.PutInstallation, Confirm: t.lease.Confirm, Quorum: t.front.quorum.age,
-		Seq: t.store.Seq, Log: t.log}
+		Seq: t.store.Seq, IsEmpty: t.isStateEmpty, Log: t.log}
 	t.fence, err = fence.Begin(ctx, cfg, record)
 	if err != nil {
 		return err
@@ -86,6 +86,15 @@ func (t *term) beginFence(ctx context.Context) error {
 		t.gates[e.Name] = t.fence.NewGate(e.Name.String())
 	}
 	return nil
+}
+
+// isStateEmpty implements fence.Config.IsEmpty. The loop must be running.
+func (t *term) isStateEmpty() bool {
+	snap := t.loop.Snapshot()
+	for range snap.Jobs("") {
+		return false
+	}
+	return snap.SpecCount() == 0
 }
 
 // checkEnginesVacant returns an error if the state is new to an engine that another installation controls. It keeps a
