@@ -65,6 +65,11 @@ func (s *Server) killOneTask(r *request) error {
 		return err
 	}
 	id := core.TaskID(r.vars["task"])
+	// An instance that has volumes but has never been launched has no task ID, so a wipe can name the instance.
+	named, isInstance := r.snap.Instance(core.InstanceID(id))
+	if wipe && isInstance && named.Spec == a.ID && len(named.Tasks) == 0 {
+		return s.killAndList(r, []*core.Instance{named}, wipe)
+	}
 	i := render.InstanceOfTask(r.snap, id)
 	if i != nil && i.Spec != a.ID {
 		i = nil

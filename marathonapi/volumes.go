@@ -143,6 +143,10 @@ func (s *Server) freeVolume(r *request) error {
 	case !i.IsOrphaned():
 		return machine.VolumeInUse(i, v.ID)
 	case r.dryRun:
+		err := machine.CheckNoUnknownUser(&r.snap.View, i)
+		if err != nil {
+			return err
+		}
 		instanceCopy, reservation, volume := *i, *i.Reservation, *v
 		volume.DeleteRequested = true
 		reservation.Volumes = []core.Volume{volume}

@@ -241,3 +241,26 @@ func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) { // behaviour 1.11
 		}
 	}
 }
+
+func TestAdvisedWipeSparesSiblingsAndUnknownTasks(t *testing.T) {
+	db := populatedState(1, 0)
+	var i *core.Instance
+	for n := range 2 {
+		i = orphaned("/group-0/app-0", fmt.Sprint("u-", n))
+		i.ID = core.NewInstanceID(i.Spec, fmt.Sprint("0ab6b7c1-9a3b-11ea-8d8e-00000000000", n))
+		i.Reservation.OrphanedAt = 0
+		db.PutInstance(i)
+	}
+	method, path, _ := strings.Cut(state.WipeRequest(i), " ")
+	s, _ := staticServer(db)
+	body := send(s, method, path+"&dryRun=true", "").Body.String()
+	if !strings.Contains(body, "u-1") || strings.Contains(body, "u-0") {
+		t.Errorf("preview = %s, want the volume u-1 without u-0", body)
+	}
+	db.PutUnknownTask(core.UnknownTask{ID: i.ID.TaskID(core.AppContainer, 1), Spec: i.Spec})
+	s, _ = staticServer(db)
+	w := send(s, method, path, "")
+	if w.Code != http.StatusConflict {
+		t.Errorf("wipe beside an unknown task = %d %s, want 409", w.Code, w.Body)
+	}
+}

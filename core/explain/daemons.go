@@ -193,7 +193,7 @@ func (s *situation) upgradeLostAgents() string {
 		return ""
 	}
 	return fmt.Sprintf("%s; deploy a fix, or roll back with DELETE /v2/deployments/%s; if the new version is not the cause, "+
-		"continue without the agent using %s", s.describeLostAgents(), s.deployment.ID, s.next.Lost[0].WipeRequest())
+		"continue without the agent using %s", s.describeLostAgents(), s.deployment.ID, state.WipeRequest(s.next.Lost[0]))
 }
 
 // diagnoseLostAgents returns the diagnosis for an upgrade whose allowance is used up by lost instances.

@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/observed"
+	"stadion/core/state"
 	"stadion/offers"
 )
 
@@ -185,7 +186,7 @@ func DescribeOrphan(spec core.RunSpec, orphan *core.Instance) string {
 			text += "; it is not reused because the definition needs more resources, other volumes or ports, or another agent"
 		}
 		if len(orphan.Tasks) > 0 && orphan.Pod == spec.IsPod() {
-			request = orphan.WipeRequest()
+			request = state.WipeRequest(orphan)
 		}
 	}
 	return text + "; " + request + " releases it and destroys the data"

@@ -253,23 +253,18 @@ func (s *situation) volumeAgentAbsent() string {
 		return fmt.Sprintf("agent %s holds its volumes but was drained; put the agent back into service", s.ReservedOn)
 	}
 	return fmt.Sprintf("agent %s holds its volumes but is sending no offers; restore the agent, "+
-		"or abandon the volumes with %s", s.ReservedOn, s.firstWaiting.WipeRequest())
+		"or abandon the volumes with %s", s.ReservedOn, state.WipeRequest(s.firstWaiting))
 }
 
 // volumesInUse reports that an unknown task may hold the instance's volumes, as after a restore. Such volumes are missing
 // from the offers although they exist, so this reason must precede those that suggest a wipe.
 func (s *situation) volumesInUse() string {
 	i := s.firstWaiting
-	if i == nil || i.Reservation == nil || i.Agent == nil {
+	if i == nil || len(s.view.UnknownVolumeUsers(i)) == 0 {
 		return ""
 	}
-	for task := range s.view.UnknownTasks() {
-		if task.Spec == i.Spec && (task.AgentID == "" || task.AgentID == i.Agent.ID) {
-			return fmt.Sprintf(`an unknown task of %s may be using its volumes; list such tasks with "stadion task unknown", `+
-				`and stop them with "stadion task kill-unknown", which keeps the data`, i.Spec)
-		}
-	}
-	return ""
+	return fmt.Sprintf(`an unknown task of %s may be using its volumes; list such tasks with "stadion task unknown", `+
+		`and stop them with "stadion task kill-unknown", which keeps the data`, i.Spec)
 }
 
 // volumesGone reports that the agent no longer has the instance's reservation, as can happen after a backup is
@@ -279,7 +274,7 @@ func (s *situation) volumesGone() string {
 		return ""
 	}
 	return fmt.Sprintf("agent %s no longer has its reservation; if this persists, its volumes were destroyed, "+
-		"and you can start it with new volumes using %s", s.ReservedOn, s.firstWaiting.WipeRequest())
+		"and you can start it with new volumes using %s", s.ReservedOn, state.WipeRequest(s.firstWaiting))
 }
 
 // notReserved reports a requested reservation that has not appeared in an offer. This is the only sign that Mesos has
@@ -345,7 +340,7 @@ func (s *situation) noMatchingAgent() string {
 	}
 	if m := s.NearestMiss; m != nil && s.firstWaiting.HoldsData() {
 		return fmt.Sprintf("its volumes are on %s, where it does not fit: %s; or abandon the volumes with %s",
-			m.Host, cmp.Or(m.Change, m.allFixes), s.firstWaiting.WipeRequest())
+			m.Host, cmp.Or(m.Change, m.allFixes), state.WipeRequest(s.firstWaiting))
 	}
 	text := fmt.Sprintf("no agent matches (%d checked)", s.Agents)
 	if m := s.NearestMiss; m != nil {
@@ -417,7 +412,7 @@ func (s *situation) volumeAgentUnreachable() string {
 	if i.Goal == core.GoalDecommissioned {
 		return text + " so that the volumes can be released"
 	}
-	return text + ", or abandon the volumes with " + i.WipeRequest()
+	return text + ", or abandon the volumes with " + state.WipeRequest(i)
 }
 
 func (s *situation) notHealthy() string {

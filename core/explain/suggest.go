@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/offers"
 )
 
@@ -297,7 +298,7 @@ func (x *offerMatcher) describeHeldPort(port int, holder *core.Instance) string 
 	case holder.Goal != core.GoalStopped || !holder.HoldsData():
 		return fmt.Sprintf("port %d is in use by %s; free the port", port, holder.Spec)
 	}
-	request := holder.WipeRequest()
+	request := state.WipeRequest(holder)
 	if holder.IsOrphaned() {
 		request = "DELETE /v2/volumes/" + url.PathEscape(holder.Reservation.Volumes[0].ID)
 	}

@@ -224,7 +224,14 @@ func (m *Machine) killToRestart(i *core.Instance, reason string) {
 func (cmd KillInstances) Check(v *state.View) error {
 	for _, id := range cmd.IDs {
 		i, exists := v.Instance(id)
-		if exists && cmd.Wipe && i.IsOrphaned() && (i.IsRetained() || !slices.Contains(cmd.Orphans, id)) {
+		if !exists || !cmd.Wipe {
+			continue
+		}
+		err := CheckNoUnknownUser(v, i)
+		if err != nil {
+			return err
+		}
+		if i.IsOrphaned() && (i.IsRetained() || !slices.Contains(cmd.Orphans, id)) {
 			return core.Errorf(core.Conflict, "Nothing was wiped, because the volumes of %s are orphaned or retained. "+
 				"To destroy them, use DELETE /v2/volumes/{id}.", id)
 		}

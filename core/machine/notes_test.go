@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/state"
 )
 
 func (r *rig) wantNote(id core.PathID, phrase string) {
@@ -43,7 +44,7 @@ func TestOrphanIsReportedAndWipedOnlyByName(t *testing.T) {
 	larger := testApp(t, db)
 	larger.Mem *= 2
 	r.change(core.Change{Put: []core.RunSpec{larger}})
-	r.wantNote("/db", r.get(id).WipeRequest())
+	r.wantNote("/db", state.WipeRequest(r.get(id)))
 
 	wipe := KillInstances{IDs: []core.InstanceID{id}, Wipe: true}
 	if _, _, err := r.request(wipe); err == nil || !r.get(id).IsOrphaned() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/offers"
 )
 
@@ -217,6 +218,11 @@ func (m *Machine) deleteVolume(id uint64, cmd DeleteVolume) {
 		m.reply(id, nil, VolumeInUse(i, cmd.Volume))
 		return
 	}
+	err := CheckNoUnknownUser(&m.st.View, i)
+	if err != nil {
+		m.reply(id, nil, err)
+		return
+	}
 	updated := i.WithDeleteRequested(func(v core.Volume) bool { return v.DeleteRequested || v.ID == cmd.Volume })
 	m.putInstance(updated)
 	m.retire(updated, core.VolumeDeleted, "VolumeDeleted")
@@ -224,12 +230,24 @@ func (m *Machine) deleteVolume(id uint64, cmd DeleteVolume) {
 	m.reply(id, updated, nil)
 }
 
+// CheckNoUnknownUser returns a Conflict error if an unknown task may be using the volumes of an instance. A task whose kill
+// has been requested does not count, because a lost agent would never confirm that kill.
+func CheckNoUnknownUser(v *state.View, i *core.Instance) error {
+	for _, t := range v.UnknownVolumeUsers(i) {
+		if !t.KillRequested {
+			return core.Errorf(core.Conflict, "Nothing was deleted, because an unknown task may be using the volumes of %s. "+
+				`Stop it first with "stadion task kill-unknown %s", which keeps the data.`, i.ID, t.ID)
+		}
+	}
+	return nil
+}
+
 // VolumeInUse returns the error for a request to delete a volume that an instance uses. The message includes the
 // request that wipes the instance.
 func VolumeInUse(i *core.Instance, volume string) error {
 	return &core.Error{Kind: core.Conflict, Message: "Volume '" + volume + "' belongs to instance " + string(i.ID) +
 		" of " + string(i.Spec) +
-		". To delete the volume and its data, send " + i.WipeRequest()}
+		". To delete the volume and its data, send " + state.WipeRequest(i)}
 }
 
 // startVolumeSearch starts a search for orphaned volumes. During the next volumeSearchMs, offers are requested for

@@ -46,6 +46,24 @@ func (v *View) UnknownTasks() iter.Seq[*core.UnknownTask] {
 	return valuesWithPrefix(&v.unknownTasks, "")
 }
 
+// UnknownVolumeUsers returns the unknown tasks that may be using the persistent volumes of an instance.
+func (v *View) UnknownVolumeUsers(i *core.Instance) (tasks []*core.UnknownTask) {
+	if i.Reservation == nil || i.Agent == nil {
+		return nil
+	}
+	for t := range v.UnknownTasks() {
+		if t.Spec != i.Spec || t.AgentID != "" && t.AgentID != i.Agent.ID {
+			continue
+		}
+		// A launched instance holds its volumes itself, unless the unknown task has replaced that launch.
+		name, _ := core.ParseTaskID(t.ID)
+		if !i.IsLaunched() || name.Instance == i.ID {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
+}
+
 // UnknownTaskCount returns the number of unknown tasks.
 func (v *View) UnknownTaskCount() int { return v.unknownTasks.Len() }
 
