@@ -129,8 +129,8 @@ type Subscribed struct {
 	IsUnfamiliar bool
 	// IsColdStart is set if the server has just been started, and so cannot rule out that etcd was rolled back.
 	IsColdStart bool
-	// Running lists the framework's active tasks if IsUnfamiliar is set and the engine could list them. It is
-	// otherwise nil.
+	// Running lists the framework's active tasks if IsUnfamiliar is set, and after a cold start on Mesos. It is
+	// nil in other cases, and if the engine could not list them.
 	Running []RunningTask
 }
 
@@ -213,6 +213,12 @@ type RoleRejected struct {
 // Quotas reports the quota limits of all roles that have any, by role. It replaces the previous report.
 type Quotas map[string][]core.QuotaLimit
 
+// KnownAgents reports the agents in a master's registry, including those that have not returned since its restart.
+type KnownAgents struct {
+	MasterURL string // as in Subscribed
+	IDs       map[string]bool
+}
+
 // AccessChecked reports whether a master and its agents require credentials.
 type AccessChecked struct {
 	MasterURL string // the master that was checked, as in Subscribed
@@ -230,6 +236,7 @@ type PoliciesChanged struct{}
 
 func (Cordons) event()         {}
 func (Rejections) event()      {}
+func (KnownAgents) event()     {}
 func (Quotas) event()          {}
 func (AccessChecked) event()   {}
 func (PoliciesChanged) event() {}

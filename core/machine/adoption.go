@@ -21,7 +21,8 @@ type runningLaunch struct {
 // launched after the state was imported or saved, and records all other tasks as unknown tasks.
 func (m *Machine) beginAdoption(c *connection, e offers.Subscribed) {
 	isImport := c.engine == core.Mesos && m.st.IsAdoptionPending()
-	if !isImport && !e.IsUnfamiliar {
+	isRolledBack := e.IsColdStart && slices.ContainsFunc(e.Running, m.isSignOfRollback)
+	if !isImport && !e.IsUnfamiliar && !isRolledBack {
 		return
 	}
 	if isImport || !m.st.IsAdoptionPending() {
@@ -77,6 +78,26 @@ func (m *Machine) beginAdoption(c *connection, e offers.Subscribed) {
 		m.skipUsedTaskNumbers(c, alive)
 	}
 }
+
+// isSignOfRollback reports whether a task runs although the state has no record of its launch.
+func (m *Machine) isSignOfRollback(t offers.RunningTask) bool {
+	name, err := core.ParseTaskID(t.ID)
+	if err != nil || t.IsUnreachable || m.cfg.UnreadableInstances[name.Instance] || !m.isNewerThanState(name) {
+		return false
+	}
+	_, isExpunged := m.st.EndedTask(t.ID)
+	_, isListed := m.st.UnknownTask(t.ID)
+	return !isExpunged && !isListed
+}
+
+// isNewerThanState reports whether a task belongs to an unknown instance, or to a later launch than the stored one.
+func (m *Machine) isNewerThanState(name core.TaskIDParts) bool {
+	i, isKnown := m.st.Instance(name.Instance)
+	return !isKnown || name.Incarnation > lastIncarnation(i)
+}
+
+// isJustAdopted reports whether a task has had no status update since adoptLaunch.
+func isJustAdopted(t *core.Task) bool { return t.Condition == core.Staging && t.Status == nil }
 
 // skipUsedTaskNumbers ensures that an instance without a running task does not repeat the ID of a launch that the state lacks.
 func (m *Machine) skipUsedTaskNumbers(c *connection, alive map[core.InstanceID]bool) {

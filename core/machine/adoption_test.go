@@ -290,3 +290,60 @@ func TestColdStartListsTasksThatTheStateNeverHad(t *testing.T) {
 		t.Errorf("kills %v, unknown %v", kills(b), r.unknownTasks())
 	}
 }
+
+func TestColdStartAdoptsOnlyAfterARollback(t *testing.T) {
+	r := newRig(t)
+	id := r.deployRunning(twoPorts)[0]
+	for _, incarnation := range []int{1, 2} {
+		task := r.runningTask(id.TaskID(core.AppContainer, incarnation), "a", 3, 4)
+		r.reload()
+		r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsColdStart: true, Running: []offers.RunningTask{task}}})
+		if !r.m.hasTask(id, task.ID) || (r.m.st.Adoption() != nil) != (incarnation == 2) {
+			t.Errorf("launch %d: instance %+v, adoption period %v", incarnation, r.get(id), r.m.st.Adoption())
+		}
+	}
+}
+
+func TestAdoptedTaskIsCheckedAtOnce(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/web","portDefinitions":[{"port":0}],"healthChecks":[{"protocol":"HTTP","portIndex":0,"intervalSeconds":60}]}`)
+	task := r.launchAndRun("/web", "a")[0].TaskID(core.AppContainer, 2)
+	r.takeOver(r.runningTask(task, "a", 3))
+	probes := r.reportTask(task, "TASK_RUNNING").Probes
+	if len(probes) == 0 || probes[len(probes)-1].InitialDelayMs != 0 {
+		t.Errorf("probes = %+v, want no delay", probes)
+	}
+}
+
+func TestWipeSparesVolumesOfUnknownTasks(t *testing.T) {
+	r := newRig(t)
+	ids := r.runResident(2)
+	changed := r.runningTask(ids[0].TaskID(core.AppContainer, 2), "a")
+	changed.DiffersFrom = func(core.RunSpec) bool { return true }
+	r.reload()
+	r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsUnfamiliar: true, Running: []offers.RunningTask{changed}}})
+	mayWipe := func(id core.InstanceID) bool {
+		return KillInstances{IDs: []core.InstanceID{id}, Wipe: true}.Check(&r.m.st.View) == nil
+	}
+	for _, status := range []string{"TASK_RUNNING", "TASK_GONE"} {
+		r.status(ids[0], status)
+		if mayWipe(ids[0]) || !mayWipe(ids[1]) {
+			t.Errorf("after %s: may wipe the instance %t, and its running sibling %t", status, mayWipe(ids[0]), mayWipe(ids[1]))
+		}
+	}
+	spec, _ := r.m.st.Spec("/db")
+	r.m.st.PutSpec(spec.WithInstances(1)) // The app would otherwise reuse the orphan.
+	orphan := r.m.asOrphan(r.get(ids[0]))
+	r.m.putInstance(orphan)
+	deletion := DeleteVolume{ids[0], orphan.Reservation.Volumes[0].ID}
+	_, _, err := r.request(deletion)
+	if err == nil {
+		t.Error("deleted the orphaned volume of an unknown task")
+	}
+	for _, command := range []Command{KillUnknownTask{ID: changed.ID}, deletion} {
+		_, _, err = r.request(command)
+		if err != nil {
+			t.Errorf("%T: %v", command, err)
+		}
+	}
+}

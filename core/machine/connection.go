@@ -90,6 +90,8 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 		if e.MasterURL == m.st.Connection(c.engine).MasterURL {
 			m.setAccess(c, &e.Access)
 		}
+	case offers.KnownAgents:
+		m.confirmByAgents(c, e)
 	case offers.PoliciesChanged:
 		m.queue.RebuildAllNeeds()
 	case offers.Failure, offers.FatalError:

@@ -75,6 +75,20 @@ func (m *Machine) confirmIfNothingAtRisk(c *connection) {
 	}
 }
 
+// confirmByAgents confirms a master that knows the agent of an instance. A restarted master sends neither offers nor status
+// updates for an agent until that agent has registered again.
+func (m *Machine) confirmByAgents(c *connection, e offers.KnownAgents) {
+	if !c.master.unconfirmed || e.MasterURL != m.st.Connection(c.engine).MasterURL {
+		return
+	}
+	for i := range m.st.Instances() {
+		if i.Agent != nil && i.Agent.Engine == c.engine && e.IDs[i.Agent.ID] {
+			m.confirmMaster(c)
+			return
+		}
+	}
+}
+
 // recordOffer records the agent of an offer from a confirmed master. After the next registration, an offer from the
 // same agent confirms the master again.
 func (d *masterCheck) recordOffer(agent string) {

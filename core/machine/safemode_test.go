@@ -294,3 +294,15 @@ func TestWrongClusterWaitsForOperator(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveredAgentConfirmsARestartedMaster(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web"}`)
+	r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", MasterURL: "current"}})
+	r.do(EngineEvent{Event: offers.KnownAgents{MasterURL: "current", IDs: map[string]bool{"S-other": true}}})
+	r.do(EngineEvent{Event: offers.KnownAgents{MasterURL: "previous", IDs: map[string]bool{"S-a": true}}})
+	r.wait(10 * time.Second)
+	r.wantSafeModes("mesos wrong-cluster")
+	r.do(EngineEvent{Event: offers.KnownAgents{MasterURL: "current", IDs: map[string]bool{"S-a": true}}})
+	r.wantSafeModes("")
+}

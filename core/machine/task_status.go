@@ -302,7 +302,7 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 		m.recordLostAgent(i.Agent.ID)
 	}
 	m.updateProbes(old, i, k)
-	if u.IsServing && (old.Healthy != core.Healthy || hasReadinessChanged) {
+	if u.IsServing && (old.Healthy != core.Healthy || hasReadinessChanged) || isJustAdopted(&old.Tasks[k]) {
 		m.probeNow(i)
 	}
 	published := len(m.b.Events)

@@ -11,7 +11,7 @@ const (
 	// scheduler, so it is killed as usual.
 	adoptionPeriodMs = 15 * minuteMs
 	// coldStartMs is the time after a cold start in which a task that the state has never had counts as a sign of a
-	// rolled-back etcd. The fence misses a rollback to a point after the last heartbeat.
+	// rolled-back etcd. The fence misses a rollback to a point after the last claim.
 	coldStartMs = minuteMs
 	// maxUnknownTasks limits the number of stored unknown tasks. Tasks over the limit also keep running, but are not
 	// listed until other records have been removed.
@@ -34,11 +34,7 @@ func (m *Machine) isAdopting(c *connection, task core.TaskID) bool {
 	if period != nil && (period.Until == 0 || m.now < period.Until || period.MayLackApps && !isDefined && !name.Spec.IsRun()) {
 		return true
 	}
-	if !c.isColdStart || m.now >= c.registeredAt+coldStartMs {
-		return false
-	}
-	i, isKnown := m.st.Instance(name.Instance)
-	return !isKnown || name.Incarnation > lastIncarnation(i)
+	return c.isColdStart && m.now < c.registeredAt+coldStartMs && m.isNewerThanState(name)
 }
 
 // leaveRunning records the task of a status update as an unknown task that may keep running, and returns true. Outside

@@ -121,7 +121,8 @@ func (s *session) updateRoles(p *pipeline, c offers.UpdateFramework) error {
 	wanted := c.Roles
 	for {
 		d.mu.Lock()
-		proposal := subscription{id: s.subscription.id, roles: d.roles.propose(wanted), suppressed: c.Suppressed, claim: s.subscription.claim}
+		proposal := subscription{id: s.subscription.id, roles: d.roles.propose(wanted), suppressed: c.Suppressed,
+			claim: s.subscription.claim}
 		d.mu.Unlock()
 		rejection, err := s.sendUpdate(p, proposal)
 		switch {

@@ -242,6 +242,32 @@ func (t *term) onEvent(engine core.Engine, e offers.Event) {
 	}
 	if subscribed, ok := e.(offers.Subscribed); ok {
 		e = t.withRunningTasks(engine, subscribed)
+		if engine == core.Mesos {
+			go t.reportKnownAgents(subscribed.MasterURL)
+		}
 	}
 	t.loop.Post(machine.EngineEvent{Engine: engine, Event: e})
+}
+
+// knownAgentsDelay keeps the list of agents from slowing a failover. It is shorter than the time after which the scheduler
+// reports a wrong cluster.
+const knownAgentsDelay = 2 * time.Second
+
+// reportKnownAgents sends the scheduler the agents of the Mesos master to which it has just subscribed.
+func (t *term) reportKnownAgents(masterURL string) {
+	select {
+	case <-t.finished:
+		return
+	case <-time.After(knownAgentsDelay):
+	}
+	agents, err := t.drivers[core.Mesos].Agents(context.Background())
+	if err != nil {
+		t.log.Debug("cannot list the agents, so only an offer or a status update can confirm the master", zap.Error(err))
+		return
+	}
+	known := offers.KnownAgents{MasterURL: masterURL, IDs: make(map[string]bool)}
+	for _, a := range agents {
+		known.IDs[a.ID] = true
+	}
+	t.loop.Post(machine.EngineEvent{Engine: core.Mesos, Event: known})
 }

@@ -95,6 +95,7 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 	go func() { loopDone <- t.loop.Run(leading) }()
 	<-t.loop.Ready()
 	st := t.loop.Snapshot()
+	unreviewed := t.enginesToAdoptFrom(st)
 	t.drivers.start(st, t.opts.Machine.MesosRole)
 	go t.watchEtcdSpace(leading)
 	go t.watchSubscribers(leading)
@@ -105,6 +106,7 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 	if t.usage = t.newUsageCollector(); t.usage != nil {
 		go t.usage.Run(leading)
 	}
+	t.awaitAdoption(leading, unreviewed)
 	t.front.startLeading(t)
 	t.startControllers(leading)
 	t.reportRestore(nil)
