@@ -169,6 +169,7 @@ func testGuideTakeOver(c *cluster) {
 
 // startPlainMarathon starts a Stadion server in place of a Marathon that needs no election.
 func (c *cluster) startPlainMarathon(port int) (*harness.Process, *harness.API) {
+	c.must(c.resetStandInIdentity())
 	p := harness.Start(c, c.serverArgs(port, "--etcd_prefix", "/marathons-state", "--mesos_leader_ui_url",
 		"http://"+c.master, "--reconciliation_initial_delay", "100")...)
 	address := p.Ready()

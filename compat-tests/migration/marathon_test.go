@@ -162,10 +162,23 @@ func (m *marathon) watchLeader() (string, <-chan zk.Event, error) {
 	}
 }
 
+// resetStandInIdentity marks the stand-in's state as restored. Unlike Marathon, the stand-in would otherwise refuse to
+// start after another installation has controlled the framework.
+func (c *cluster) resetStandInIdentity() error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	_, err := c.etcd.Client.Put(ctx, "/marathons-state/v1/installation/restored", "true")
+	return err
+}
+
 func (m *marathon) startScheduler() (*harness.Process, error) {
 	c := m.cluster
 	m.terms.Add(1)
 	c.terms.Add(1)
+	err := c.resetStandInIdentity()
+	if err != nil {
+		return nil, err
+	}
 	p := harness.Start(c, c.serverArgs(m.schedulerPort, "--etcd_prefix", "/marathons-state",
 		"--mesos_leader_ui_url", "http://"+c.master, "--reconciliation_initial_delay", "100",
 		"--master", c.masterForMarathon())...)
