@@ -2,7 +2,11 @@ package deployments
 
 import (
 	"cmp"
+	"math"
 	"slices"
+	"strings"
+
+	"github.com/google/uuid"
 
 	"stadion/core"
 )
@@ -80,10 +84,14 @@ func stagedAt(i *core.Instance) (latest core.Timestamp) {
 //   - all other instances
 //
 // Ties are broken by killSelection and then by ID. An instance whose candidate.at is zero comes first, regardless of
-// killSelection.
+// killSelection. The age of an instance with persistent volumes is that of its volumes, which a restart does not change.
 func compareVictims(a, b candidate, sel core.KillSelection) int {
 	if a.rank != b.rank {
 		return cmp.Compare(a.rank, b.rank)
+	}
+	order := compareVolumeAges(a.inst, b.inst, sel)
+	if order != 0 {
+		return order
 	}
 	if a.at != b.at {
 		switch {
@@ -97,6 +105,46 @@ func compareVictims(a, b candidate, sel core.KillSelection) int {
 		return cmp.Compare(b.at, a.at)
 	}
 	return cmp.Compare(a.inst.ID, b.inst.ID)
+}
+
+// compareVolumeAges orders instances by the creation time of their volumes, beginning with the one that sel stops first.
+func compareVolumeAges(a, b *core.Instance, sel core.KillSelection) int {
+	if a.Reservation == nil && b.Reservation == nil {
+		return 0
+	}
+	if sel == core.OldestFirst {
+		return cmp.Compare(volumeTime(a), volumeTime(b))
+	}
+	return cmp.Compare(volumeTime(b), volumeTime(a))
+}
+
+// volumeTime returns the creation time of an instance's volumes. As in Marathon, a persistence ID ends with a time-based
+// UUID. An instance without volumes is younger than all others, and one with another form of ID is older.
+func volumeTime(i *core.Instance) uuid.Time {
+	if i.Reservation == nil || len(i.Reservation.Volumes) == 0 {
+		return math.MaxInt64
+	}
+	name := i.Reservation.Volumes[0].ID
+	id, err := uuid.Parse(name[strings.LastIndexByte(name, '#')+1:])
+	if err != nil || id.Version() != 1 {
+		return 0
+	}
+	return id.Time()
+}
+
+// SortForRestart sorts stopped instances in the order in which their volumes are used again. Those that an upgrade has
+// stopped come first, because the volumes that scaling left behind are out of date. Otherwise, the order is the reverse
+// of the kill order, so that scaling up and rolling back returns to the original volumes.
+func SortForRestart(stopped []*core.Instance, sel core.KillSelection) {
+	rank := func(i *core.Instance) int {
+		if i.KillReason == KilledForUpgrade && !i.IsOrphaned() {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(stopped, func(a, b *core.Instance) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), compareVolumeAges(b, a, sel))
+	})
 }
 
 // KillOrder returns a copy of the instances, sorted in the order in which they would be stopped. The healthy function

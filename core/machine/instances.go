@@ -2,6 +2,7 @@ package machine
 
 import (
 	"stadion/core"
+	"stadion/deployments"
 )
 
 // scheduleInstances adds n instances of a spec to the launch queue. It restarts stopped instances that hold a
@@ -64,11 +65,13 @@ func (m *Machine) countStoppingResidents(id core.PathID) (n int) {
 func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
 	var stopped []*core.Instance
 	for i := range m.st.InstancesOf(spec.SpecID()) {
-		if len(stopped) < n && i.Reservation != nil && !i.IsLaunched() && i.Goal == core.GoalStopped &&
+		if i.Reservation != nil && !i.IsLaunched() && i.Goal == core.GoalStopped &&
 			(!i.IsOrphaned() || !i.IsRetained() && canRestartOrphan(spec, i)) {
 			stopped = append(stopped, i)
 		}
 	}
+	deployments.SortForRestart(stopped, spec.KillPolicy())
+	stopped = stopped[:min(n, len(stopped))]
 	for _, i := range stopped {
 		updated := i.Clone()
 		updated.Goal, updated.Condition, updated.Version = core.GoalRunning, core.Scheduled, spec.SpecVersion()

@@ -676,3 +676,45 @@ func TestStepCompletesOnceAcrossBatches(t *testing.T) {
 		t.Errorf("events %v", ends)
 	}
 }
+
+// settleResidents confirms the kills of /db and runs its waiting instances, each on an agent of its own, a few times over.
+func (r *rig) settleResidents() {
+	for range 6 {
+		for _, id := range r.ids("/db") {
+			r.wait(5 * time.Second)
+			i := r.get(id)
+			switch {
+			case i.IsLaunched() && i.Goal != core.GoalRunning:
+				r.status(id, "TASK_KILLED")
+			case i.IsScheduled() && i.Reservation == nil:
+				r.sendOffers(r.dbOffer("b"))
+			case i.IsScheduled():
+				r.sendOffers(r.dbOffer(strings.TrimPrefix(i.Agent.ID, "S-"), id))
+				r.status(id, "TASK_RUNNING")
+			}
+		}
+	}
+}
+
+func TestAppReturnsToItsOriginalVolume(t *testing.T) {
+	for _, steps := range []string{"2b 1a", "2a 2b 1b", "2a 1a 1b", "2a 0a 1a"} { // counts and commands
+		for skipped := range 4 {
+			r := newRig(t)
+			for range skipped { // The order of the instance IDs must not matter.
+				r.m.newUUID()
+			}
+			define := func(step string) string {
+				return `{"id":"/db","instances":` + step[:1] + `,"cmd":"` + step[1:] + `",` + volume + `}`
+			}
+			original := r.resident(define("1a"))
+			for step := range strings.FieldsSeq(steps) {
+				r.wait(time.Minute)
+				r.put(define(step))
+				r.settleResidents()
+			}
+			if i := r.get(original); i.Condition != core.Running || len(r.ids("/db")) != 2 {
+				t.Errorf("after %s, the original of %d instances is %v, want Running", steps, len(r.ids("/db")), i.Condition)
+			}
+		}
+	}
+}
