@@ -140,6 +140,11 @@ const ResidentCanaryMessage = "canaries cannot be combined with persistent volum
 // checkCanaries rejects the changes that cannot be combined with canaries.
 func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 	for _, s := range changed {
+		candidate := p.bypassedCandidate(s)
+		if candidate != "" {
+			return core.Errorf(core.Conflict, "a new version of %[1]s waits for the promotion of %[2]s, and forced scaling would "+
+				"release it; promote %[2]s or roll back %[1]s first", s.SpecID(), candidate)
+		}
 		if core.UnpromotedCanary(s) == nil || p.change.Rollback {
 			continue
 		}
@@ -156,4 +161,27 @@ func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 		}
 	}
 	return nil
+}
+
+// bypassedCandidate returns the spec whose promotion the new version of s is waiting for, if the change only scales s by
+// force. Such a change would take s out of its deployment and upgrade it at once. Otherwise, the result is "".
+func (p *preparer) bypassedCandidate(s core.RunSpec) core.PathID {
+	id := s.SpecID()
+	d, isHeld := p.current.DeploymentOf(id)
+	old, exists := p.current.Spec(id)
+	if !isHeld || !exists || !p.change.Force || p.change.Rollback || core.UnpromotedCanary(s) != nil {
+		return ""
+	}
+	_, hasBegun := d.CurrentActionOn(id)
+	if hasBegun || s.InstanceCount() == 0 || actionFor(old, s) != core.ActionScale || CountOutdated(s, p.current.InstancesOf(id)) == 0 {
+		return ""
+	}
+	for _, a := range d.CurrentActions() {
+		before, _ := p.current.Spec(a.Spec)
+		after, _ := p.target.Spec(a.Spec)
+		if core.UnpromotedCanary(before) != nil && core.UnpromotedCanary(after) != nil && HasSameConfig(before, after) {
+			return a.Spec
+		}
+	}
+	return ""
 }

@@ -206,3 +206,17 @@ func TestOldInstanceIsRelaunchedWhileTheReleaseDoesNotWork(t *testing.T) {
 	r.probe(r.otherInstances("/web", old)[0], ProbeHealthy)
 	r.wantKept("after the release became healthy", old[0], false)
 }
+
+func TestForcedScalingReleasesNoVersionThatWaitsForAPromotion(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/api","cmd":"old"}`)
+	r.deployRunning(`{"id":"/web","cmd":"old"}`)
+	web := testApp(t, `{"id":"/web","cmd":"new","dependencies":["/api"]}`)
+	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/api","cmd":"new","labels":{"STADION_CANARY":"1"}}`), web}})
+	for count, wantError := range map[int]bool{3: true, 0: false} {
+		_, err := r.m.prepareChange(core.Change{Put: []core.RunSpec{web.WithInstances(count)}, Force: true})
+		if (err != nil) != wantError {
+			t.Errorf("scaling to %d: error = %v, want an error: %t", count, err, wantError)
+		}
+	}
+}
