@@ -92,14 +92,14 @@ func (o *releaseOptions) addWaitFlagsToPolicy(f *pflag.FlagSet) error {
 // change describes a modification that a command is about to request.
 type change struct {
 	request
-	verb         string        // the action as shown in the prompt, such as "Roll back"
-	ids          []core.PathID // the apps, pods and groups that the change targets
-	irreversible bool          // the user must type the name to confirm
-	cancels      string        // the ID of the deployment that the change cancels, if any
-	documents    []document    // the definitions to deploy, if they come from files
-	isStrict     bool          // warnings about the documents are errors
-	changesJobs  bool          // the same command also changes jobs
-	kills        []core.TaskID // the tasks that the change kills
+	verb              string        // the action as shown in the prompt, such as "Roll back"
+	ids               []core.PathID // the apps, pods and groups that the change targets
+	irreversible      bool          // the user must type the name to confirm
+	cancels           string        // the ID of the deployment that the change cancels, if any
+	documents         []document    // the definitions to deploy, if they come from files
+	isStrict          bool          // warnings about the documents are errors
+	mayChangeOnlyJobs bool          // the command has changed jobs, so it is not a rerun even if no app changes
+	kills             []core.TaskID // the tasks that the change kills
 }
 
 // preview is the response to a dry run.

@@ -189,7 +189,8 @@ func (c *invocation) deployApps(o *deployOptions, docs []document, changesJobs b
 		return err
 	}
 	ch.isStrict = o.strict
-	ch.changesJobs = changesJobs
+	// A failed release saves no job, so its rerun looks like a change of jobs only. With --rollback, that must not pass.
+	ch.mayChangeOnlyJobs = changesJobs && !o.rollsBack()
 	err = c.applyChange(&o.changeOptions, ch)
 	if !isKind(err, core.Invalid, core.BadRequest) {
 		return err

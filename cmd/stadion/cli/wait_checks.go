@@ -20,8 +20,8 @@ const defaultGracePeriod = 300 * time.Second
 // A deploy that changes nothing is usually the rerun of a build, which must not pass while its release is unfinished. It keeps
 // watching its only definition, or else the definitions that are still being deployed.
 func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
-	isRerun := len(p.Changes) == 0 && !ch.changesJobs
-	if ch.documents == nil || len(ch.documents) == 1 && !ch.changesJobs || !w.wait {
+	isRerun := len(p.Changes) == 0 && !ch.mayChangeOnlyJobs
+	if ch.documents == nil || len(ch.documents) == 1 && !ch.mayChangeOnlyJobs || !w.wait {
 		return
 	}
 	unchanged := maps.Clone(w.specs)
@@ -34,7 +34,7 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 			continue
 		}
 		delete(w.specs, id)
-		if err == nil && d.Status.NeedsAttention() {
+		if err == nil && (d.Status.NeedsAttention() || d.Deployment != "") {
 			w.suggest("warning: %s is unchanged, but its status is %s. Details: stadion why %[1]s", id, d.Status)
 		}
 	}
