@@ -335,18 +335,6 @@ type TaskFailure struct {
 	SlaveID   string    `json:"slaveId,omitempty"`
 }
 
-// WipeRequest returns the HTTP method and URL of the request that deletes this instance together with its volumes.
-func (i *Instance) WipeRequest() string {
-	switch {
-	case i.Pod:
-		return "DELETE /v2/pods" + string(i.Spec) + "::instances/" + string(i.ID) + "?wipe=true"
-	case len(i.Tasks) > 0:
-		return "DELETE /v2/apps" + string(i.Spec) + "/tasks/" + string(i.Tasks[0].ID) + "?wipe=true"
-	}
-	// The instance has no task ID, so the request selects it by host.
-	return "DELETE /v2/apps" + string(i.Spec) + "/tasks?wipe=true&host=" + i.Agent.Host
-}
-
 // IsPlaced reports whether the instance's location counts toward constraints. Unlike in Marathon, an instance that only
 // holds a reservation counts too (D-34).
 func (i *Instance) IsPlaced() bool {

@@ -101,7 +101,8 @@ func TestRandomApps(t *testing.T) {
 			return
 		}
 		// The deprecated field ipAddress accepts network names that the field networks rejects.
-		if len(a.Networks) == 1 && m["ipAddress"] != nil && a.Networks[0].Name != nil && !networkNamePattern.MatchString(*a.Networks[0].Name) {
+		if len(a.Networks) == 1 && m["ipAddress"] != nil && a.Networks[0].Name != nil &&
+			!networkNamePattern.MatchString(*a.Networks[0].Name) {
 			return
 		}
 		accepted++

@@ -66,7 +66,8 @@ func (n *Notifier) newMailClient(ctx context.Context) (*mail.Client, error) {
 	}
 	options := []mail.Option{mail.WithDialContextFunc(dial), mail.WithTLSConfig(tlsConfig), mail.WithTLSPolicy(mail.TLSOpportunistic)}
 	if n.cfg.MailUser != "" {
-		options = append(options, mail.WithSMTPAuth(mail.SMTPAuthPlain), mail.WithUsername(n.cfg.MailUser), mail.WithPassword(n.cfg.MailPassword))
+		options = append(options, mail.WithSMTPAuth(mail.SMTPAuthPlain),
+			mail.WithUsername(n.cfg.MailUser), mail.WithPassword(n.cfg.MailPassword))
 	}
 	return mail.NewClient(cmp.Or(host, "localhost"), options...)
 }

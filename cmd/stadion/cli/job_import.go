@@ -163,7 +163,9 @@ func (j *jobCopy) describeNextRun(now core.Timestamp) string {
 	case !isJobEnabled(d):
 		return "no next run, because it is disabled."
 	case len(jobfile.Parents(d)) > 0:
-		missing := slices.DeleteFunc(jobfile.Parents(d), func(k core.JobKey) bool { return slices.Contains(j.progress.SucceededParents, k) })
+		missing := slices.DeleteFunc(jobfile.Parents(d), func(k core.JobKey) bool {
+			return slices.Contains(j.progress.SucceededParents, k)
+		})
 		text := "next run after " + strings.Join(toStrings(missing), " and ") + "."
 		if j.isTriggered {
 			text += " The old scheduler has no result for the run after the latest success. Stadion will not start that run."
@@ -192,6 +194,7 @@ func (c *invocation) warnAboutDifferences(d definition) {
 		}
 	}
 	if d.Has("run.volumes.0") && !d.Has("run.docker") && !d.Has("run.ucr") {
-		c.log.printLine("warning: %s: Stadion mounts the volumes of a job without an image, whereas Metronome ignores them.", jobfile.Key(d))
+		c.log.printLine("warning: %s: Stadion mounts the volumes of a job without an image, whereas Metronome ignores them.",
+			jobfile.Key(d))
 	}
 }

@@ -221,14 +221,6 @@ func (c *invocation) checkValueTypes(all []document) error {
 	return nil
 }
 
-// argument returns the document's file as a command-line argument, which is "-" for stdin.
-func (d document) argument() string {
-	if d.file == stdinName {
-		return "-"
-	}
-	return d.file
-}
-
 // member is an app, pod or group in a document.
 type member struct {
 	document
