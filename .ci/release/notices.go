@@ -21,7 +21,8 @@ func (r *release) collectNotices(goos string) ([]byte, error) {
 	if goos != "linux" {
 		program += "/client"
 	}
-	list := exec.Command("go", "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}", program)
+	list := exec.Command("go", "list", "-deps", "-f",
+		"{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}", program)
 	list.Dir = r.source
 	list.Env = append(os.Environ(), "GOOS="+goos)
 	list.Stderr = os.Stderr
