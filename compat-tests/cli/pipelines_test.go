@@ -18,6 +18,7 @@ func TestDirectoryWithAppsAndJobs(t *testing.T) {
 	s.run(`sed -i -e 's/echo reported/echo broken; exit 7/' -e 's/parents:/environmentVariables: [{name: PASSWORD, value: hunter2}], &/' apps/batch/jobs.yaml`, 0)
 	const edit = `run.cmd +echo reported → echo broken`
 	s.run("stadion deploy apps --diff", 1, edit, `PASSWORD .*hidden`, `!hunter2`, `!workflow/flow`)
+	s.run("stadion deploy apps --rollback --timeout 1s", 3, `jobs were not saved`)
 	s.run("stadion deploy apps && stadion deploy apps --diff", 0)
 	s.run("stadion job run metronome/report", 1)
 	s.run("stadion why metronome/report", 0, `\ARun \w+ failed.* 7(?s:.*)\| broken(?s:.*)ben changed`)

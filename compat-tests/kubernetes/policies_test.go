@@ -68,13 +68,19 @@ func (p *namespacePolicies) register(w webhook) {
 	const loaded = "the webhook is loaded"
 	server := httptest.NewTLSServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		var review struct{ Request struct{ UID, Name string } }
+		var review struct {
+			Request struct {
+				UID, Name string
+				Kind      struct{ Kind string }
+			}
+		}
 		_ = json.Unmarshal(body, &review) // The API server rejects a response without the UID.
 		response := object{"uid": review.Request.UID, "allowed": w.rejection == "", "status": object{"message": w.rejection}}
 		switch {
 		case review.Request.Name == "probe":
 			response["allowed"] = false
 			response["status"] = object{"message": loaded}
+		case review.Request.Kind.Kind == "Role": // The webhook receives Roles only for the probe.
 		case w.isBroken:
 			out.WriteHeader(http.StatusInternalServerError)
 			return

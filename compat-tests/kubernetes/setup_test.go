@@ -26,12 +26,14 @@ func TestSetupRejectsAnUnusableCluster(t *testing.T) {
 	const credential = `{"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": {"token": "admin"}}`
 	plugin := writeFile(t, t.TempDir(), "kubeconfig", strings.Replace(string(contents), "token: admin",
 		"exec: {apiVersion: client.authentication.k8s.io/v1, interactiveMode: IfAvailable, command: echo, args: ['"+credential+"']}", 1))
-	preview := run(t, "", harness.Binary(t), "setup", "--dry-run", "--hostname", "127.0.0.1", "--kubeconfig", plugin,
-		"--kubernetes_namespace", "unused")
-	if !strings.Contains(preview, "/echo on every server") {
+	// The dry run may fail after the check of Kubernetes, because the test cluster's etcd occupies a port that setup needs.
+	preview, _ := exec.Command(harness.Binary(t), "setup", "--dry-run", "--hostname", "127.0.0.1", "--kubeconfig", plugin,
+		"--kubernetes_namespace", "unused").CombinedOutput()
+	if !strings.Contains(string(preview), "/echo on every server") {
 		t.Errorf("setup does not name the exec plugin:\n%s", preview)
 	}
-	for kubeconfig, want := range map[string]string{valid: "has pods of another Stadion cluster", wrongToken: "Unauthorized"} {
+	const occupied = "has pods of another Stadion cluster"
+	for kubeconfig, want := range map[string]string{valid: occupied, plugin: occupied, wrongToken: "Unauthorized"} {
 		output, err := exec.Command(harness.Binary(t), "setup", "--dry-run", "--hostname", "127.0.0.1", "--kubeconfig", kubeconfig,
 			"--kubernetes_namespace", s.namespace).CombinedOutput()
 		if err == nil || !strings.Contains(string(output), want) {
