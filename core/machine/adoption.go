@@ -34,6 +34,7 @@ func (m *Machine) beginAdoption(c *connection, e offers.Subscribed) {
 		period.MayLackApps = period.MayLackApps || c.engine == core.Mesos && !isImport
 		m.st.SetAdoption(period)
 	}
+	m.keepOrphans(c)
 	running := e.Running
 	alive := map[core.InstanceID]bool{} // instances whose stored tasks still run
 	launches := map[core.InstanceID]*runningLaunch{}

@@ -135,3 +135,41 @@ func TestRestoreAdoptsUnchangedTasks(t *testing.T) {
 		})
 	}
 }
+
+func TestOrphanOfAnOutdatedStateNeverExpires(t *testing.T) {
+	for name, goBack := range map[string]func(*rig){
+		"restore":  func(r *rig) { r.continueFrom(r.m.st.DurableRows(), r.m.st) },
+		"recovery": func(r *rig) { r.takeOver() },
+	} {
+		r := newRig(t, func(c *Config) { c.OrphanRetentionMs = minuteMs })
+		id := r.resident(db)
+		r.change(core.Change{Remove: []core.PathID{"/db"}})
+		r.status(id, "TASK_KILLED")
+		goBack(r)
+		r.wait(5 * time.Minute)
+		if r.get(id).IsDestructionDue() {
+			t.Errorf("the volume has expired after a %s", name)
+		}
+	}
+}
+
+func TestRestoreRepeatsNoScheduledRun(t *testing.T) {
+	r := newRig(t)
+	job := &core.Job{Key: core.Metronome.Key("invoice"), Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32},
+		Schedule: &core.Schedule{Timing: core.Timing{Cron: "* * * * *", Zone: "UTC"}}}
+	err := job.Schedule.Compile()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.mustRequest(EditJobs(func(*state.View, core.Timestamp) (JobChange, error) {
+		return JobChange{Put: []*core.Job{job}}, nil
+	}))
+	backup := r.m.st.DurableRows()
+	r.wait(time.Minute)
+	r.wantLaunches(1)
+	r.continueFrom(backup, r.m.st)
+	r.wait(time.Second)
+	r.wantLaunches(0)
+	r.wait(time.Minute)
+	r.wantLaunches(1)
+}

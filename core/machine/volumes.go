@@ -172,6 +172,20 @@ func (m *Machine) inheritReservations(spec core.RunSpec) {
 	}
 }
 
+// keepOrphans ends the retention period of an engine's orphaned volumes, so that only a user can destroy them. It is
+// called when the state may be out of date, because an app may have used the volumes again.
+func (m *Machine) keepOrphans(c *connection) {
+	for _, id := range slices.Sorted(maps.Keys(m.orphaned.volumeCounts)) {
+		i, exists := m.st.Instance(id)
+		if exists && m.connectionOf(i) == c && i.KillReason != core.ReasonUnknownVolume {
+			kept := i.Clone()
+			kept.KillReason = core.ReasonUnknownVolume
+			m.putInstance(kept)
+			m.cancelCountdown(timerOrphan, string(id))
+		}
+	}
+}
+
 // onOrphanTimer releases the volumes of an orphaned instance whose retention period has expired.
 func (m *Machine) onOrphanTimer(id core.InstanceID) {
 	i, ok := m.st.Instance(id)

@@ -14,12 +14,16 @@ func (s *State) ContinueAfterRestore(current *View, now core.Timestamp) {
 		s.adoptInstances(spec, current)
 	}
 	s.listUnknownTasks(current, now)
+	s.keepScheduleProgress(current, now)
 	// The current state cannot say which numbers were used, because it may be lost or outdated too. It only protects
 	// against a clock that is behind the clock of an earlier restore.
 	last := max(core.IncarnationAt(now), s.highestIncarnation(), current.highestIncarnation())
 	for _, i := range slices.Collect(s.Instances()) {
 		skipped := i.Clone()
 		skipped.Incarnation = last
+		if i.IsOrphaned() && !i.IsRetained() {
+			skipped.KillReason = core.ReasonUnknownVolume // An app may have used the volumes since the backup.
+		}
 		s.PutInstance(skipped)
 	}
 	for _, r := range slices.Collect(s.LiveRunsBelow(core.Root)) {
@@ -28,6 +32,22 @@ func (s *State) ContinueAfterRestore(current *View, now core.Timestamp) {
 			skipped.Launches = last
 			s.PutRun(&skipped)
 		}
+	}
+}
+
+// keepScheduleProgress prevents restored jobs from repeating the scheduled times that the current state has handled.
+func (s *State) keepScheduleProgress(current *View, now core.Timestamp) {
+	for _, restored := range slices.Collect(s.Jobs("")) {
+		e, exists := current.Job(restored.Key)
+		if !exists || restored.Schedule == nil || e.Schedule == nil || e.State.HandledUntil <= restored.State.HandledUntil {
+			continue
+		}
+		st := restored.State
+		st.HandledUntil = max(st.HandledUntil, min(e.State.HandledUntil, now))
+		if e.Schedule.Timing == restored.Schedule.Timing {
+			st.ScheduledRuns = max(st.ScheduledRuns, e.State.ScheduledRuns)
+		}
+		s.PutJobState(restored.Key, st)
 	}
 }
 
