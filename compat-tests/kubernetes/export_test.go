@@ -147,4 +147,15 @@ func TestHandoverByTeam(t *testing.T) {
 	handOver("admin", "/other", "1 handed over")
 	handOver("alice", "/team", "1 handed over")
 	run(t, dir, "grep", "CNAME web-other[.]", "manifests/dns.rules.yaml")
+
+	get := func(kind, name, field string) string {
+		return kubectl(t, "get", kind, "-A", "--field-selector", "metadata.name="+name, "-o", "jsonpath={.items[-1].spec."+field+"}")
+	}
+	selector := get("services", "web-team", "selector")
+	labels := get("deployments", "team-web", "template.metadata.labels")
+	for label := range strings.SplitSeq(strings.Trim(selector, "{}"), ",") {
+		if label == "" || !strings.Contains(labels, label) {
+			t.Errorf("the Service selects %s, but the exported pods have the labels %s", selector, labels)
+		}
+	}
 }

@@ -242,12 +242,14 @@ func (h *handover) openOwnServices(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the app's Services: %w", err)
 	}
-	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"selector": map[string]any{labelFramework: nil}, "ports": h.ports}})
+	// The whole selector is replaced, because the exported pods have none of the labels that only Stadion sets.
+	patch, err := json.Marshal([]map[string]any{{"op": "add", "path": "/spec/selector", "value": h.serviceSelector()},
+		{"op": "add", "path": "/spec/ports", "value": h.ports}})
 	if err != nil {
 		return err
 	}
 	for n := range list.Items {
-		_, err = h.guard.api.Patch(ctx, list.Items[n].Name, types.MergePatchType, patch, metav1.PatchOptions{})
+		_, err = h.guard.api.Patch(ctx, list.Items[n].Name, types.JSONPatchType, patch, metav1.PatchOptions{})
 		if err != nil {
 			return fmt.Errorf("change the Service %s: %w", list.Items[n].Name, err)
 		}
