@@ -75,6 +75,7 @@ printf %s "$2" >/usr/local/bin/systemctl
 chmod 755 /usr/local/bin/systemctl
 touch /usr/local/bin/stadion
 mount --bind "$1" /usr/local/bin/stadion
+install -D -m 600 /dev/null /etc/default/stadion # as the package does
 hostname machine
 echo booted
 while :; do sleep 1000 & wait; done 2>/dev/null

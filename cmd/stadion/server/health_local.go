@@ -58,9 +58,12 @@ func CheckLocally(ctx context.Context, l installation.Layout, m installation.Mac
 	units := l.InspectUnits(ctx, m)
 	var result types.Installation
 	var cluster types.Cluster
-	err := installation.BecomeServerUser()
+	settings, err := l.ServerSettings() // Only root can read the package's file.
 	if err == nil {
-		result, cluster, err = checkFromMachine(ctx, l, m.Host)
+		err = installation.BecomeServerUser()
+	}
+	if err == nil {
+		result, cluster, err = checkFromMachine(ctx, l, settings, m.Host)
 	}
 	if err != nil {
 		result.Problems = append(result.Problems, format.Sentence(err.Error()))
@@ -87,12 +90,13 @@ func CheckLocally(ctx context.Context, l installation.Layout, m installation.Mac
 	return result, cluster
 }
 
-func checkFromMachine(ctx context.Context, l installation.Layout, host string) (_ types.Installation, cluster types.Cluster, _ error) {
+func checkFromMachine(ctx context.Context, l installation.Layout, settings installation.Environment,
+	host string) (_ types.Installation, cluster types.Cluster, _ error) {
 	etcdTLS, err := l.ClientTLS()
 	if err != nil {
 		return types.Installation{}, cluster, err
 	}
-	h, err := newLocalCheck(l, host, etcdTLS)
+	h, err := newLocalCheck(l, settings, host, etcdTLS)
 	if err != nil {
 		return types.Installation{}, cluster, err
 	}
@@ -121,11 +125,7 @@ func checkFromMachine(ctx context.Context, l installation.Layout, host string) (
 
 // newLocalCheck returns a check that connects as this machine's server does. It reads single settings instead of parsing all
 // flags, because an invalid flag may be the reason why the server has exited.
-func newLocalCheck(l installation.Layout, host string, etcdTLS *tls.Config) (*healthCheck, error) {
-	settings, err := l.ServerSettings()
-	if err != nil {
-		return nil, err
-	}
+func newLocalCheck(l installation.Layout, settings installation.Environment, host string, etcdTLS *tls.Config) (*healthCheck, error) {
 	cert := settings.Flag("ssl_cert_file")
 	apiTLS, err := leaderTLS(cert, cmp.Or(settings.Flag("ssl_key_file"), cert), settings.Flag("ssl_ca_file"),
 		strings.EqualFold(settings.Flag("leader_proxy_ssl_ignore_hostname"), "true"))
