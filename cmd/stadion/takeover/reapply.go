@@ -139,29 +139,30 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 	if d != nil && !c.plan.known.Deployments[d.ID] {
 		return fmt.Errorf("locked by deployment %s", d.ID)
 	}
-	query := "?partialUpdate=false"
 	if d != nil {
-		query += "&force=true"
+		// A forced write would also cancel a user's deployment that has replaced this one in the meantime.
+		err = c.marathon.Do(ctx, http.MethodDelete, "/v2/deployments/"+d.ID+"?force=true", nil, nil)
+		return cmp.Or(err, fmt.Errorf("canceling the superseded deployment %s", d.ID))
 	}
 	isRetry := c.isWritten[it.id]
 	c.isWritten[it.id] = true
 	if wanted == nil {
-		return c.marathon.Do(ctx, http.MethodDelete, fmt.Sprint(it.path(), "?force=", d != nil), nil, nil)
+		return c.marathon.Do(ctx, http.MethodDelete, it.path(), nil, nil)
 	}
 	surplus := c.terminatedSurplus(it, wanted, current)
 	var written struct{ Version core.Timestamp }
 	switch body := compat.Definition(wanted, c.record.Version); {
-	case it.kind == kindApp && len(surplus) > 0 && d == nil:
+	case it.kind == kindApp && len(surplus) > 0:
 		return c.marathon.Do(ctx, http.MethodPost, "/v2/tasks/delete?scale=true", map[string]any{"ids": surplus}, nil)
-	case len(surplus) > 0 && d == nil:
+	case len(surplus) > 0:
 		// Marathon cannot scale a pod by naming instances. It prefers to kill the replacements, which have not started yet.
 		return cmp.Or(killInstances(ctx, c.marathon, it, surplus), errors.New("replacing terminated instances"))
 	case it.kind == kindPod && current == nil:
 		return c.marathon.Do(ctx, http.MethodPost, "/v2/pods", body, nil)
 	case it.kind == kindPod:
-		return c.marathon.Do(ctx, http.MethodPut, fmt.Sprint(it.path(), "?force=", d != nil), body, nil)
+		return c.marathon.Do(ctx, http.MethodPut, it.path(), body, nil)
 	default:
-		err = c.marathon.Do(ctx, http.MethodPut, it.path()+query, body, &written)
+		err = c.marathon.Do(ctx, http.MethodPut, it.path()+"?partialUpdate=false", body, &written)
 	}
 	if err != nil || isRetry || versions == nil || current == nil { // A failed attempt can leave a version behind.
 		return err

@@ -18,6 +18,8 @@ const (
 	// finishTimeout is how long the revert waits for Marathon after Marathon's first reconciliation is due.
 	finishTimeout = 15 * time.Minute
 	roundInterval = time.Second
+	// resumeMargin is the time that the operator gets to resume the load balancers before Marathon kills Stadion's tasks.
+	resumeMargin = 15 * time.Second
 	// stalledRounds is the number of rounds for which an app must be wrong without a deployment before it is restarted.
 	stalledRounds  = 10
 	maxRestarts    = 3 // per app and run
@@ -61,8 +63,8 @@ func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 	for {
 		waiting, err := c.runRound(ctx)
 		status := format.List(waiting, maxListedItems)
-		if time.Since(start) > delay && len(c.plan.atRisk) > 0 {
-			c.releaseRoutes("Marathon's reconciliation delay is over.")
+		if time.Since(start) > delay-min(resumeMargin, delay/4) && len(c.plan.atRisk) > 0 {
+			c.releaseRoutes("Marathon's reconciliation delay is almost over.")
 		}
 		switch {
 		case err != nil:
@@ -158,15 +160,23 @@ func (c *converger) runRound(ctx context.Context) (waiting []string, err error) 
 	return c.checkStadionTasks(ctx, m), nil
 }
 
-// isNoWorse reports whether an app or pod lacked instances under Stadion too, and has as many healthy ones in Marathon.
+// isNoWorse reports whether an app or pod has as many healthy instances in Marathon as it needs, or as it had under Stadion
+// if it lacked some there. Surplus instances, which Marathon may keep for minutes, are no reason to hold the routes.
 func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
 	missing, wasDegraded := c.plan.proven[it]
+	if !wasDegraded {
+		missing = spec.desired
+	}
 	for _, i := range spec.instances {
-		if i.isHealthy && !c.plan.terminatedTasks[i.task] {
+		isStale := c.plan.terminatedTasks[i.task] || c.isOutdated(it, spec, i)
+		if isStale && !wasDegraded {
+			return false
+		}
+		if i.isHealthy && !i.isUnreachable && !c.plan.terminatedTasks[i.task] {
 			missing--
 		}
 	}
-	return wasDegraded && missing <= 0
+	return missing <= 0
 }
 
 // listTerminated returns the IDs of the instances that Marathon believes to be alive, although they terminated under Stadion.

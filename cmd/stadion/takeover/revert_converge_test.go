@@ -55,6 +55,9 @@ func (m *fakeMarathon) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		_ = json.NewDecoder(r.Body).Decode(&body)
 		m.writes = append(m.writes, fmt.Sprint(r.Method, " ", r.URL.RequestURI(), " ", body))
+		if strings.HasPrefix(r.URL.Path, "/v2/deployments/") {
+			m.deployments = ""
+		}
 		fmt.Fprint(w, "{}")
 	case r.URL.Path == "/v2/apps" && m.app == "":
 		fmt.Fprint(w, `{"apps":[]}`)
@@ -111,13 +114,14 @@ func TestRevertComparesThreeStates(t *testing.T) {
 		"newer release":       {oldRelease, newRelease, fakeMarathon{app: `"cmd":"v3"`, version: 3}, "", ""},
 		"old release patched": {oldRelease, newRelease, fakeMarathon{app: oldRelease + `,"mem":1`, version: 3}, "", "changes of cmd"},
 		"deleted in Marathon": {oldRelease, newRelease, fakeMarathon{}, "", ""},
-		"deleted in Stadion":  {oldRelease, "", fakeMarathon{app: oldRelease, version: 1}, "DELETE /v2/apps/a?force=false { 0 []}", ""},
+		"deleted in Stadion":  {oldRelease, "", fakeMarathon{app: oldRelease, version: 1}, "DELETE /v2/apps/a { 0 []}", ""},
 		"ID used again":       {oldRelease, "", fakeMarathon{app: oldRelease, version: 3}, "", ""},
 		"created and deleted": {"", newRelease, fakeMarathon{}, put + " {v2 1 []}", ""},
 		"locked by a user": {oldRelease, newRelease,
 			fakeMarathon{app: oldRelease, version: 1, deployments: `{"id":"new","affectedApps":["/a"]}`}, "", "not been accepted"},
 		"resumed deployment": {oldRelease, newRelease,
-			fakeMarathon{app: oldRelease, version: 1, deployments: `{"id":"old","affectedApps":["/a"]}`}, put + "&force=true {v2 1 []}", ""},
+			fakeMarathon{app: oldRelease, version: 1, deployments: `{"id":"old","affectedApps":["/a"]}`},
+			"DELETE /v2/deployments/old?force=true { 0 []}\n" + put + " {v2 1 []}", ""},
 	} {
 		rv := newTestReverter(t, &test.marathon, test.before, test.after)
 		rv.plan.known.Deployments["old"] = true
@@ -173,5 +177,19 @@ func TestRevertScalesDownByTheTerminatedInstance(t *testing.T) {
 	_, _ = runRounds(t, rv, 1)
 	if got := strings.Join(m.writes, "\n"); got != "POST /v2/tasks/delete?scale=true { 0 [dead]}" {
 		t.Errorf("the revert sent %q", got)
+	}
+}
+
+func TestSurplusInstanceDoesNotHoldTheRoutes(t *testing.T) {
+	for version, want := range map[core.Timestamp]bool{3: true, 1: false} {
+		m := &fakeMarathon{app: newRelease + `,"tasks":[` + runningTask("t", 3) + "," + runningTask("u", version) + "]", version: 3}
+		rv := newTestReverter(t, m, oldRelease, newRelease)
+		clear(rv.plan.proven)
+		var output strings.Builder
+		rv.Out = &output
+		waiting, _ := runRounds(t, rv, 2)
+		if len(waiting) == 0 || strings.Contains(output.String(), "Resume the paused") != want {
+			t.Errorf("surplus of version %d: the revert waits for %q and printed %q", version, waiting, output.String())
+		}
 	}
 }
