@@ -134,8 +134,8 @@ func TestLongStadionRestored(t *testing.T) {
 	s.start()
 	var unknown struct{ Tasks []struct{ ID string } }
 	harness.Await(t, quietLimit, "the newer tasks are listed", func() (bool, string) {
-		body := s.Must("GET", "/v2/unknowntasks", nil).Body
-		return json.Unmarshal(body, &unknown) == nil && len(unknown.Tasks) > 0, string(body)
+		res, err := s.Try("GET", "/v2/unknowntasks", nil)
+		return err == nil && json.Unmarshal(res.Body, &unknown) == nil && len(unknown.Tasks) > 0, string(res.Body)
 	})
 	for _, task := range unknown.Tasks {
 		s.Must("DELETE", "/v2/unknowntasks/"+task.ID, nil)
