@@ -96,6 +96,7 @@ func (c *converger) isSettled(it item) bool { return c.record.Progress[it.String
 // for example by holding a service port.
 func (c *converger) settle(it item) {
 	c.record.Progress[it.String()] = progressSettled
+	delete(c.stalled, it)
 	c.hasProgressed = true
 	c.hasTriedTogether = false
 	maps.DeleteFunc(c.failures, func(_ item, err error) bool { return isRefusal(err) })
@@ -149,7 +150,10 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 	if wanted == nil {
 		return c.marathon.Do(ctx, http.MethodDelete, it.path(), nil, nil)
 	}
-	surplus := c.terminatedSurplus(it, wanted, current)
+	surplus, err := c.listSurplus(it, wanted, current)
+	if err != nil {
+		return err
+	}
 	var written struct{ Version core.Timestamp }
 	switch body := compat.Definition(wanted, c.record.Version); {
 	case it.kind == kindApp && len(surplus) > 0:
@@ -185,18 +189,30 @@ func (c *converger) listVersions(ctx context.Context, it item) []core.Timestamp 
 	return list.Versions
 }
 
-// terminatedSurplus returns the instances that Stadion has removed by only scaling an item down. Marathon believes that they
-// still run, so it might otherwise keep them and kill the live ones.
-func (c *converger) terminatedSurplus(it item, wanted core.RunSpec, current *marathonSpec) []string {
+// listSurplus returns the instances to remove if Stadion has only scaled an item down. These are the terminated instances
+// that Marathon believes to be alive, or their replacements. Marathon might otherwise kill the instances that are serving.
+// It does so too while a replacement is waiting for its launch, so the function then returns an error for some rounds.
+func (c *converger) listSurplus(it item, wanted core.RunSpec, current *marathonSpec) ([]string, error) {
 	if current == nil || wanted.InstanceCount() == 0 || !wanted.SameConfig(c.plan.before[it]) {
-		return nil
+		return nil, nil
 	}
 	surplus := current.desired - wanted.InstanceCount()
-	terminated := c.listTerminated(current)
-	if surplus <= 0 || len(terminated) < surplus {
-		return nil
+	ids := c.listTerminated(current)
+	for _, i := range current.instances {
+		if it.kind == kindApp && !c.plan.known.Tasks[i.task] && !c.plan.terminatedTasks[i.task] {
+			ids = append(ids, i.id)
+		}
 	}
-	return terminated[:surplus]
+	switch {
+	case surplus <= 0:
+	case len(ids) >= surplus:
+		return ids[:surplus], nil
+	case it.kind == kindApp && len(current.instances) > len(ids) && len(current.instances) < current.desired &&
+		c.stalled[it] < stalledRounds:
+		c.stalled[it]++
+		return nil, errors.New("replacing terminated instances")
+	}
+	return nil, nil
 }
 
 // resolve decides about an app or pod that has changed in both schedulers. Marathon's change is the newer one and stays.

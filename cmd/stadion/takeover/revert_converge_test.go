@@ -193,3 +193,17 @@ func TestSurplusInstanceDoesNotHoldTheRoutes(t *testing.T) {
 		}
 	}
 }
+
+// Marathon's health checks can find the terminated instance before the revert reaches its app.
+func TestRevertScalesDownByTheReplacementOfATerminatedInstance(t *testing.T) {
+	const two = `"cmd":"v1","instances":2`
+	m := &fakeMarathon{app: two + `,"tasks":[` + runningTask("live", 1) + "]", version: 1}
+	rv := newTestReverter(t, m, two, oldRelease)
+	rv.plan.known.Tasks["live"] = true
+	_, _ = runRounds(t, rv, 2)
+	m.app = two + `,"tasks":[` + runningTask("live", 1) + "," + runningTask("replacement", 1) + "]"
+	_, _ = runRounds(t, rv, 1)
+	if got := strings.Join(m.writes, "\n"); got != "POST /v2/tasks/delete?scale=true { 0 [replacement]}" {
+		t.Errorf("the revert sent %q", got)
+	}
+}
