@@ -157,7 +157,9 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 	var written struct{ Version core.Timestamp }
 	switch body := compat.Definition(wanted, c.record.Version); {
 	case it.kind == kindApp && len(surplus) > 0:
-		return c.marathon.Do(ctx, http.MethodPost, "/v2/tasks/delete?scale=true", map[string]any{"ids": surplus}, nil)
+		// Marathon subtracts only the instances that are still active, so the next round checks the count.
+		err = c.marathon.Do(ctx, http.MethodPost, "/v2/tasks/delete?scale=true", map[string]any{"ids": surplus}, nil)
+		return cmp.Or(err, errors.New("scaling down"))
 	case len(surplus) > 0:
 		// Marathon cannot scale a pod by naming instances. It prefers to kill the replacements, which have not started yet.
 		return cmp.Or(killInstances(ctx, c.marathon, it, surplus), errors.New("replacing terminated instances"))
