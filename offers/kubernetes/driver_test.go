@@ -143,8 +143,9 @@ func TestRealCreationIsRepeated(t *testing.T) {
 	d.state(id, "TASK_RUNNING")
 	d.Send([]offers.Call{offers.Kill{TaskID: id, GraceMillis: new(int64(1000))}})
 	d.state(id, "TASK_KILLED")
-	if n := tries.Load(); n < 3 {
-		t.Errorf("%d creations", n)
+	// There is no third attempt if the watch reports the pod first.
+	if n := tries.Load(); n < 2 {
+		t.Errorf("%d attempts to create the pod, want at least 2", n)
 	}
 }
 
