@@ -69,8 +69,11 @@ func (d *Driver) RunningTasks(ctx context.Context) ([]offers.RunningTask, error)
 
 // addDigest stores the digest of a definition as the discovery version of an operation's tasks. Marathon leaves that field
 // empty. A label would also appear in the tags that service discovery tools derive from labels.
+//
+// The digest identifies releases that are newer than a backup's definition. The first configuration of an app or pod is
+// not such a release, so it is launched exactly as in Marathon.
 func (e *encoder) addDigest(op *mesos.Offer_Operation, spec core.RunSpec) {
-	if spec == nil {
+	if spec == nil || spec.SpecVersionInfo().Number == 1 {
 		return
 	}
 	if spec != e.lastSpec {
@@ -88,8 +91,8 @@ func (e *encoder) addDigest(op *mesos.Offer_Operation, spec core.RunSpec) {
 	}
 }
 
-// differsFrom reports whether a task runs another configuration than a definition. A task that Marathon launched has no
-// digest, so only the resources, labels and image of an app are compared. The master shows no command or environment.
+// differsFrom reports whether a task runs another configuration than a definition. If the task has no
+// digest, only the resources, labels and image of an app are compared. The master shows no command or environment.
 func differsFrom(t *mesos.Task, spec core.RunSpec) bool {
 	digest := t.Discovery.GetVersion()
 	if digest != "" {
