@@ -20,7 +20,7 @@ func commandsInManual(t *testing.T, page, heading string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	section := find(t, string(text), `(?s)# `+heading+`\n(.*?)\n##`)
+	section := find(t, string(text), `(?s)# `+heading+`\n(.*?)(?:\n##|$)`)
 	var blocks []string
 	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, strings.TrimSpace(strings.ReplaceAll(match[1], "sudo ", "")))
