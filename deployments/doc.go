@@ -52,7 +52,5 @@ The tests verify these properties:
   - An upgrade never starts instances beyond the maximum capacity. The exception is a spec whose minimum and maximum are
     equal, which may get one extra instance.
   - An action never waits for something that does not exist, and every action finishes once failures stop.
-
-marathon.md lists the cases in Marathon's own tests and the corresponding tests in this package.
 */
 package deployments

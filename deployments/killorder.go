@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 
@@ -124,8 +123,9 @@ func volumeTime(i *core.Instance) uuid.Time {
 	if i.Reservation == nil || len(i.Reservation.Volumes) == 0 {
 		return math.MaxInt64
 	}
-	name := i.Reservation.Volumes[0].ID
-	id, err := uuid.Parse(name[strings.LastIndexByte(name, '#')+1:])
+	// Volume.CreatedAt rounds to milliseconds, which would leave the volumes of one batch without a fixed order.
+	_, rawUUID := i.Reservation.Volumes[0].Owner()
+	id, err := uuid.Parse(rawUUID)
 	if err != nil || id.Version() != 1 {
 		return 0
 	}

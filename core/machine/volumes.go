@@ -172,7 +172,7 @@ func (m *Machine) inheritReservations(spec core.RunSpec) {
 	}
 }
 
-// keepOrphans ends the retention period of an engine's orphaned volumes, so that only a user can destroy them. It is
+// keepOrphans cancels the expiry of an engine's orphaned volumes, so that only a user can destroy them. It is
 // called when the state may be out of date, because an app may have used the volumes again.
 func (m *Machine) keepOrphans(c *connection) {
 	for _, id := range slices.Sorted(maps.Keys(m.orphaned.volumeCounts)) {
