@@ -38,7 +38,8 @@ func TestLeastPrivilege(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-kubernetes")
 	}
-	kubectl(t, "create", "namespace", "marathon")
+	// The tests of the driver share this cluster and may have created the namespace.
+	runKubectl(t, `{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "marathon"}}`, "apply -f -")
 	kubectl(t, "apply", "-f", manifest)
 	t.Cleanup(func() {
 		kubectl(t, "delete", "--wait=false", "-f", manifest)
