@@ -32,7 +32,8 @@ func TestFlagsMeanTheSameAsLabels(t *testing.T) {
 	const broken = `stadion set /web env.BROKEN=1 cmd='echo no config; exit 9' `
 	s.run(broken+"--rollback=failures=1", 1, `exited with code 9`, `\| no config`, `The change was rolled back`)
 	s.run(broken+"labels.STADION_ROLLBACK=failures=1 --wait", 1, `exited with code 9`, `\| no config`, `rolled back`)
-	s.run("stadion deployment wait /web --steady 0s && stadion deploy web.json --diff", 0)
+	s.run("stadion deployment wait /web --steady 0s", 1, `rolled`)
+	s.run("stadion deploy web.json --diff", 0)
 	s.run("stadion set /web mem=9999999 --rollback=timeout=1s", 1, `deadline has passed`, `The change was rolled back`)
 
 	for _, request := range []string{"env.A=1 --canary 1", "labels.STADION_CANARY=1"} {

@@ -225,6 +225,9 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	}
 	c.isApplied = true
 	w.recordResponse(res)
+	if w.unchanged && (o.rollsBack() || o.canaries > 0) {
+		c.log.printLine("This command starts no deployment, so --rollback and --canary do not apply.")
+	}
 	w.ignoreUnchanged(ch, p)
 	w.recordParts(res, p)
 	c.log.timestamps = o.wait && !c.log.ansi

@@ -149,7 +149,16 @@ func (o *waitForDeploymentOptions) addFlags(f *pflag.FlagSet) {
 }
 
 func (c *invocation) waitForDeployment(o *waitForDeploymentOptions, args []string) error {
-	return c.awaitDeployment(o.waitOptions, args[0], false)
+	name := c.addLeadingSlash(args[0])
+	err := c.awaitDeployment(o.waitOptions, name, false)
+	if err != nil || name[0] != '/' {
+		return err
+	}
+	target, err := c.backend.getDetail(core.PathID(name), "")
+	if err != nil || target.Kind == types.KindGroup || target.Kind == types.KindNone {
+		return err
+	}
+	return c.checkNotRolledBack(target.ID)
 }
 
 // awaitDeployment waits until a deployment has finished and its instances are steady. If stopsAtCanaries is set, it also

@@ -27,7 +27,7 @@ func taskName(i types.InstanceStatus) string {
 }
 
 func formatAddress(i types.InstanceStatus) string {
-	return strings.TrimSuffix(i.Host+":"+strings.ReplaceAll(strings.Trim(fmt.Sprint(i.Ports), "[]"), " ", ","), ":")
+	return strings.TrimSuffix(cmp.Or(i.Address, i.Host)+":"+strings.ReplaceAll(strings.Trim(fmt.Sprint(i.Ports), "[]"), " ", ","), ":")
 }
 
 func (c *invocation) instanceTable(rows []types.InstanceStatus, name func(types.InstanceStatus) string) *table {

@@ -439,7 +439,8 @@ func (w *changeWatcher) printSuccess() error {
 	if list, err := w.backend.listInstances(s.ID, "", maxAddresses); err == nil {
 		for _, i := range list.Rows {
 			if len(i.Ports) > 0 && !i.Outdated && i.Status != core.StatusStopping {
-				w.out.printLine("%s%s", schemeFromHealthChecks(s.Definition), net.JoinHostPort(i.Host, strconv.Itoa(i.Ports[0])))
+				address := net.JoinHostPort(cmp.Or(i.Address, i.Host), strconv.Itoa(i.Ports[0]))
+				w.out.printLine("%s%s", schemeFromHealthChecks(s.Definition), address)
 			}
 		}
 	}

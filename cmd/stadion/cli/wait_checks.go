@@ -18,7 +18,8 @@ const defaultGracePeriod = 300 * time.Second
 // ignoreUnchanged stops watching the definitions that a deploy leaves unchanged, and warns about those that have a problem.
 //
 // A deploy that changes nothing is usually the rerun of a build, which must not pass while its release is unfinished. It keeps
-// watching its only definition, or else the definitions that are still being deployed.
+// watching its only definition, or else the definitions that are still being deployed. A failed release saves no job, so its
+// rerun changes only jobs. Such a deploy keeps watching the definitions that are being deployed over an earlier version.
 func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 	isRerun := len(p.Changes) == 0 && !ch.mayChangeOnlyJobs
 	if ch.documents == nil || len(ch.documents) == 1 && !ch.mayChangeOnlyJobs || !w.wait {
@@ -30,7 +31,8 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(unchanged)) {
 		d, err := w.backend.getDetail(id, "")
-		if isRerun && (err != nil || d.Deployment != "") {
+		isUnfinished := err != nil || d.Deployment != ""
+		if isUnfinished && (isRerun || len(p.Changes) == 0 && w.hasPreviousVersion(id)) {
 			continue
 		}
 		delete(w.specs, id)
@@ -39,6 +41,30 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 		}
 	}
 	w.title = format.List(toStrings(w.ids()), 3)
+}
+
+// hasPreviousVersion reports whether an app or pod has had another configuration. It returns true if that is unknown.
+func (w *changeWatcher) hasPreviousVersion(id core.PathID) bool {
+	h, err := w.backend.getHistory(id, 0)
+	if err != nil {
+		return true
+	}
+	versions := slices.DeleteFunc(h.Events, func(e types.HistoryEvent) bool { return e.Stamp == 0 })
+	return slices.ContainsFunc(versions, func(e types.HistoryEvent) bool { return e.Version != versions[0].Version })
+}
+
+// checkNotRolledBack returns an error if the latest change of an app or pod is the server's rollback of a release.
+func (c *invocation) checkNotRolledBack(id core.PathID) error {
+	h, err := c.backend.getHistory(id, 0)
+	if err != nil {
+		return err
+	}
+	n := slices.IndexFunc(h.Events, func(e types.HistoryEvent) bool { return e.Stamp != 0 })
+	if n < 0 || h.Events[n].With != string(core.ClientServer) {
+		return nil
+	}
+	return exitErrorf(exitFailed, "The last change of %s failed, and the server rolled it back %s.", id, c.formatAge(h.Events[n].At)).
+		withHint("Details: stadion history %s", id)
 }
 
 // hasTasksToKill reports whether an app or pod still has one of the tasks that the change kills.
