@@ -24,7 +24,7 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 		cfg.Engines = nil
 	}
 	for _, e := range engines {
-		cfg.Engines = append(cfg.Engines, offers.Engine{Name: e.Name, Unsupported: e.Unsupported})
+		cfg.Engines = append(cfg.Engines, offers.Engine{Name: e.Name, Unsupported: e.Unsupported, Preflight: e.Preflight})
 		if e.PolicyOf != nil {
 			cfg.PolicyOf = e.PolicyOf
 		}
@@ -102,7 +102,7 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 			return nil, exitWith(exitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
 		}
 		out = append(out, server.Engine{Name: kubernetes.EngineName,
-			Unsupported: cfg.Checker(), DryRun: cfg.DryRunner(), Probe: cfg.Prober(),
+			Unsupported: cfg.Checker(), DryRun: cfg.DryRunner(), Preflight: cfg.Preflight(), Probe: cfg.Prober(),
 			PolicyOf: cfg.PolicyOf, PolicyFile: f.Kubernetes.PatchFile, LoadPolicies: cfg.Patches.Load,
 			HolderReader: func(string) fence.Reader { return kubernetes.HolderReader(cfg) },
 			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {

@@ -42,6 +42,8 @@ var clusterConditions = []clusterCondition{
 	{name: "failing webhook", before: withWebhook(webhook{isBroken: true}), reason: "failed calling webhook"},
 	{name: "rejecting webhook", before: withWebhook(webhook{rejection: deniedByPolicy}), reason: deniedByPolicy},
 	{name: "rejected deletion", after: (*pairing).rejectDeletion},
+	{name: "rejected release", after: (*pairing).rejectRelease},
+	{name: "canary under a full quota", after: (*pairing).deleteStablePodUnderQuota},
 	{name: "rejected label", after: (*pairing).rejectLabel},
 	{name: "native sidecar", before: (*pairing).injectNativeSidecar},
 	{name: "sidecar that exits", isSampled: true, hangsJob: true, after: (*pairing).crashSidecars,
@@ -312,6 +314,32 @@ func (p *pairing) rejectDeletion() {
 	p.awaitWhy("/web", deniedByPolicy)
 	p.removeWebhook()
 	p.awaitDeletion(old)
+}
+
+// rejectRelease starts a release that would stop the old instance first.
+func (p *pairing) rejectRelease() {
+	before := p.readyEndpoints()
+	p.register(webhook{rejection: deniedByPolicy})
+	p.server.deploy("/web", object{"mem": 33, "upgradeStrategy": object{"minimumHealthCapacity": 0, "maximumOverCapacity": 0}})
+	p.awaitWhy("/web", deniedByPolicy)
+	if after := p.readyEndpoints(); !slices.Equal(after, before) {
+		p.Errorf("the endpoints changed from %v to %v", before, after)
+	}
+	p.removeWebhook()
+}
+
+// deleteStablePodUnderQuota checks that the stable version gets its place back although a canary is waiting for one.
+func (p *pairing) deleteStablePodUnderQuota() {
+	p.limit("pods=2")
+	p.server.deploy("/web", object{"labels": object{"STADION_CANARY": "1", "STADION_CANARY_WEIGHT": "0"}})
+	p.awaitWhy("/web", "exceeded quota")
+	for range 4 {
+		p.kubectl("delete", "pod", p.podsOf("web")[0])
+		harness.Await(p, quietLimit, "the stable version serves", func() (bool, string) { return len(p.readyEndpoints()) == 1, "" })
+	}
+	p.kubectl("delete", "quota", "--all")
+	p.awaitWhy("/web", "ready to promote")
+	run(p.T, "", harness.Binary(p), "deployment", "promote", "/web", "--yes", "--wait=false", "--server", p.server.URL)
 }
 
 // rejectLabel upgrades to a version whose pods join the Service only through a later write.

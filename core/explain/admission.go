@@ -58,3 +58,12 @@ func (s *situation) noteRejections() {
 		}
 	}
 }
+
+// describePostponedOld explains why an instance of an earlier version, such as the stable one, has not been admitted.
+func (s *situation) describePostponedOld(i *core.Instance) string {
+	reason := Postponement(i)
+	if reason == "" || i.Goal != core.GoalRunning || !s.isOutdated(i) {
+		return ""
+	}
+	return "an instance of the previous version cannot start: " + reason
+}

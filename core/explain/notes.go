@@ -38,7 +38,7 @@ func (s *situation) addNotes() {
 		s.addNote(s.obstacleText)
 	}
 	s.addNote(s.describeHeldDeadline())
-	for _, describe := range []func(*core.Instance) string{s.describeHeldKill, s.describeStop} {
+	for _, describe := range []func(*core.Instance) string{s.describeHeldKill, s.describeStop, s.describePostponedOld} {
 		for i := range s.view.InstancesOf(s.Spec) {
 			if text := describe(i); text != "" {
 				s.addNote(text)

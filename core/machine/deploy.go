@@ -187,7 +187,7 @@ func (m *Machine) completeAction(d *core.Deployment, a core.Action) {
 
 // nextDecision returns the decision of deployments.Next, which stops no instance whose replacement cannot launch.
 func (m *Machine) nextDecision(a core.Action, v *deployments.SpecView) deployments.Decision {
-	v.CanLaunch = m.canLaunch
+	v.CanLaunch = m.canRelease
 	return deployments.Next(a, v)
 }
 

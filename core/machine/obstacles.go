@@ -6,6 +6,21 @@ import (
 	"stadion/offers"
 )
 
+// preflightRecheckMs is the interval at which a deployment checks for the response of an engine's admission control.
+const preflightRecheckMs = 100
+
+// canRelease is like canLaunch, but also waits for the engine's admission control, because working instances are at stake.
+func (m *Machine) canRelease(spec core.RunSpec) bool {
+	isPending := observed.IsPreflightPending(&m.st.View, &m.cfg.Offers, spec) // first, because the response can arrive at any time
+	if !m.canLaunch(spec) {
+		return false
+	}
+	if isPending {
+		m.timers.setIfEarlier(timerSpec, string(spec.SpecID()), m.now+preflightRecheckMs)
+	}
+	return !isPending
+}
+
 // canLaunch reports whether nothing is known to prevent the launch of a version. It must be true before an instance is
 // stopped in favor of that version. If it is false, the spec is reconciled again later.
 func (m *Machine) canLaunch(spec core.RunSpec) bool {

@@ -42,7 +42,18 @@ func LaunchObstacle(st *state.View, cfg *offers.Config, spec core.RunSpec) (reas
 		target, _ := core.TargetOf(spec)
 		return "target", fmt.Sprintf("it is bound to %s, which has no running, healthy and ready task", target)
 	}
+	rejection, _ := cfg.Preflight(engine, spec)
+	if rejection != "" {
+		return "admission", rejection
+	}
 	return "", ""
+}
+
+// IsPreflightPending reports whether LaunchObstacle lacks the response of the engine's admission control.
+func IsPreflightPending(st *state.View, cfg *offers.Config, spec core.RunSpec) bool {
+	engine, _, _ := launchPlace(st, cfg, spec)
+	_, isKnown := cfg.Preflight(engine, spec)
+	return !isKnown
 }
 
 // QuotaPrecision is the tolerance for comparisons with a quota. Mesos rounds amounts to three decimal places.

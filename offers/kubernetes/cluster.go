@@ -38,7 +38,7 @@ type cluster struct {
 	emit   func(offers.Event)
 	clock  *remoteclock.Clock // clock of the API server
 	writer interface {
-		create(*corev1.Pod)
+		create(p *corev1.Pod, config core.Timestamp) // config is the time of the pod's configuration
 		finishCreate(name string)
 		delete(name string, uid types.UID, grace *int64) // grace is in seconds; nil uses the pod's own
 		fetchPod(name string)                            // reads the current state of a pod

@@ -34,7 +34,7 @@ func newFakeCluster(t *testing.T, roles ...string) *fakeCluster {
 	return s
 }
 
-func (s *fakeCluster) create(p *corev1.Pod) { s.made = append(s.made, p) }
+func (s *fakeCluster) create(p *corev1.Pod, _ core.Timestamp) { s.made = append(s.made, p) }
 func (s *fakeCluster) delete(name string, _ types.UID, grace *int64) {
 	text := name
 	if grace != nil {

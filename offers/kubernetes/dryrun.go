@@ -61,9 +61,7 @@ func (c *Config) dryRunPod(ctx context.Context, api kubernetes.Interface, spec c
 	if err != nil {
 		return nil, err
 	}
-	request, cancel := context.WithTimeout(ctx, writeTimeout)
-	defer cancel()
-	admitted, err := api.CoreV1().Pods(c.Namespace).Create(request, pod, dryRunOptions)
+	admitted, err := submitDryRun(ctx, api, pod)
 	adapted := c.adaptToBaseline(err)
 	if adapted != nil {
 		return adapted.dryRunPod(ctx, api, spec)
@@ -72,6 +70,15 @@ func (c *Config) dryRunPod(ctx context.Context, api kubernetes.Interface, spec c
 		return nil, fmt.Errorf("the Kubernetes API server rejected the pod: %w", err)
 	}
 	return admitted, nil
+}
+
+// submitDryRun creates a pod as a dry run. It gives the pod an owner, because some policies reject pods without one.
+func submitDryRun(ctx context.Context, api kubernetes.Interface, pod *corev1.Pod) (*corev1.Pod, error) {
+	pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "PodTemplate", Name: sampleName, UID: sampleUUID,
+		Controller: new(true)}}
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	return api.CoreV1().Pods(pod.Namespace).Create(ctx, pod, dryRunOptions)
 }
 
 // sampleObject is an object that the driver would create beside a pod.

@@ -152,7 +152,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}
 		c.pods[p.name], n.ownPods[p.name], p.claims = p, p, claimsOf(wanted)
 		c.setClaimsInUse(p, true)
-		c.writer.create(wanted)
+		c.writer.create(wanted, op.Spec.SpecVersionInfo().LastConfigChangeAt)
 	}
 	if n != nil && a.RefuseSeconds > 0 {
 		free, _ := c.offerable(n)

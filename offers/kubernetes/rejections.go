@@ -41,11 +41,16 @@ var (
 
 // describe returns the message for users about a failed write.
 func (k writeKind) describe(err error) string {
-	message := "Kubernetes has not accepted " + k.object + ": " + format.Truncate(redact.String(err.Error()), maxRejectionLength)
+	message := "Kubernetes has not accepted " + k.object + ": " + quoteError(err)
 	if strings.Contains(message, `violates PodSecurity "restricted:`) {
 		message += "; this level requires the server flag --kubernetes_restricted"
 	}
 	return message
+}
+
+// quoteError returns a response of the API server in a form that users may see.
+func quoteError(err error) string {
+	return format.Truncate(redact.String(err.Error()), maxRejectionLength)
 }
 
 // rejectionLog holds the latest rejection of each kind of write for each app. The zero value is ready for concurrent use.
@@ -138,7 +143,7 @@ func (c *cluster) onCreatePostponed(name string, err error) {
 		p.usage.amounts = amounts{}
 		c.dirtyNodes[p.node] = true
 	}
-	if strings.Contains(err.Error(), "exceeded quota") && strings.Contains(err.Error(), "count/") {
+	if exceedsQuota(err) && strings.Contains(err.Error(), "count/") {
 		c.needsQuota = true
 	}
 }

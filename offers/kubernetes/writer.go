@@ -15,6 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/flowcontrol"
 	"k8s.io/client-go/util/workqueue"
+
+	"stadion/core"
 )
 
 const (
@@ -45,8 +47,9 @@ type writer struct {
 	leaseUntil time.Time // no other server can become the leader before this time
 
 	mu        sync.Mutex
-	toCreate  map[string]*packedPod  // pods to create, by name
+	toCreate  map[string]*creation   // pods to create, by name
 	postponed map[string]time.Time   // time of the first rejection of each pod in toCreate that has had one
+	overQuota map[string]*creation   // for each app, the entry of toCreate with the oldest configuration that a quota has rejected
 	toDelete  map[string]deletion    // pods to delete, by name
 	requests  map[string]requestFunc // other writes, by description
 	done      sync.Cond              // signaled when a write finishes or is abandoned
@@ -54,6 +57,12 @@ type writer struct {
 
 // requestFunc is a write that can be retried.
 type requestFunc func(context.Context) error
+
+// creation is a pending creation of a pod.
+type creation struct {
+	*packedPod                // packed, because tens of thousands may be queued
+	config     core.Timestamp // time of the pod's configuration
+}
 
 // deletion is a pending deletion of a pod.
 type deletion struct {
@@ -67,8 +76,9 @@ func newWriter(d *Driver) *writer {
 	}
 	w := &writer{d: d, createQueue: workqueue.NewTypedRateLimitingQueue(limit()),
 		deleteQueue: workqueue.NewTypedRateLimitingQueue(limit()), requestQueue: workqueue.NewTypedRateLimitingQueue(limit()),
-		toCreate: make(map[string]*packedPod), toDelete: make(map[string]deletion), requests: make(map[string]requestFunc)}
+		toCreate: make(map[string]*creation), toDelete: make(map[string]deletion), requests: make(map[string]requestFunc)}
 	w.postponed = make(map[string]time.Time)
+	w.overQuota = make(map[string]*creation)
 	w.rejectedRetries = flowcontrol.NewTokenBucketRateLimiter(rejectedRetriesPerSecond, createWorkers)
 	w.done.L = &w.mu
 	return w
@@ -124,10 +134,10 @@ func (w *writer) flush(ctx context.Context) error {
 }
 
 // create queues the creation of a pod.
-func (w *writer) create(p *corev1.Pod) {
-	compact := packPod(p) // packed, because tens of thousands may be queued
+func (w *writer) create(p *corev1.Pod, config core.Timestamp) {
+	pending := &creation{packPod(p), config}
 	w.mu.Lock()
-	w.toCreate[p.Name] = compact
+	w.toCreate[p.Name] = pending
 	w.mu.Unlock()
 	w.createQueue.Add(p.Name)
 }
@@ -200,16 +210,22 @@ func (w *writer) createOne(name string) error {
 	if isPostponed && !isExpired && !w.rejectedRetries.TryAccept() {
 		return errCreatePending
 	}
+	if w.yieldToOlderPod(p) {
+		return errCreatePending
+	}
 	created, err := w.postPod(w.d.ctx, p.unpack())
 	if err == nil || isFinal(err) {
 		w.finishCreate(name)
 		w.d.enqueue(func() { w.d.onCreateResult(name, created, err) })
 		return nil
 	}
-	if (isExpired && isRejection(err) || needsNewLaunch(p, err)) && w.isAbsent(name) {
+	if (isExpired && isRejection(err) || needsNewLaunch(p.packedPod, err)) && w.isAbsent(name) {
 		w.finishCreate(name)
 		w.d.enqueue(func() { w.d.onCreateAbandoned(name, err) })
 		return nil
+	}
+	if exceedsQuota(err) {
+		w.recordOverQuota(p)
 	}
 	if !isPostponed {
 		w.d.cfg.Log.Warn("failed to create a pod; retrying", zap.String("pod", name), zap.Error(err))
@@ -225,6 +241,34 @@ func (w *writer) createOne(name string) error {
 	return err
 }
 
+// recordOverQuota records that a quota has rejected a pod.
+func (w *writer) recordOverQuota(p *creation) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	oldest := w.overQuota[p.app.Value()]
+	if w.toCreate[p.name] == p && (oldest == nil || p.config < oldest.config) {
+		w.overQuota[p.app.Value()] = p
+	}
+}
+
+// yieldToOlderPod gives free room in a quota to a waiting pod with an older configuration of the same app, and reports
+// whether it has done so. A canary or a bad release would otherwise take the place of an evicted stable pod. An older pod
+// that still does not fit holds nothing up, because the release may be the fix for that.
+func (w *writer) yieldToOlderPod(p *creation) bool {
+	w.mu.Lock()
+	older := w.overQuota[p.app.Value()]
+	w.mu.Unlock()
+	if older == nil || older.config >= p.config {
+		return false
+	}
+	_, err := submitDryRun(w.d.ctx, w.d.api, older.unpack())
+	if err != nil {
+		return false
+	}
+	w.createQueue.Add(older.name)
+	return true
+}
+
 // needsNewLaunch reports whether the Pod Security level has rejected a pod that a new launch would build without the node's
 // network.
 func needsNewLaunch(p *packedPod, err error) bool {
@@ -235,6 +279,10 @@ func needsNewLaunch(p *packedPod, err error) bool {
 func (w *writer) finishCreate(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	p := w.toCreate[name]
+	if p != nil && w.overQuota[p.app.Value()] == p {
+		delete(w.overQuota, p.app.Value())
+	}
 	delete(w.toCreate, name)
 	delete(w.postponed, name)
 	w.done.Broadcast()
