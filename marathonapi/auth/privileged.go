@@ -67,6 +67,11 @@ func (r *requirements) addApp(a *core.App) {
 	r.addLabels(a.Labels)
 	r.addSecrets(a.Secrets)
 	r.addArtifacts(a.Fetch, "/fetch")
+	for i, n := range a.Networks { // Mesos passes the name to Docker, and the deprecated fields and jobs do not validate it.
+		if n.Name != nil && !isUnprivilegedParameter(core.Parameter{Key: "network", Value: *n.Name}) {
+			r.needPrivileged("/networks(%d)/name", i)
+		}
+	}
 	c := a.Container
 	if c == nil {
 		return
@@ -189,9 +194,10 @@ func (r *requirements) addExternalVolume(v *core.ExternalVolume, path string) {
 }
 
 // addVolumeName records the source of a volume. Docker treats a source that starts with "/" or "." as a host path, so
-// such a source needs privileges.
+// such a source needs privileges. So does a source with options, such as "size=1,name=db", because only the volume driver
+// knows which volume it selects.
 func (r *requirements) addVolumeName(name, path string) {
-	if strings.HasPrefix(name, "/") || strings.HasPrefix(name, ".") {
+	if strings.HasPrefix(name, "/") || strings.HasPrefix(name, ".") || strings.ContainsAny(name, "=,") {
 		r.needPrivileged("%s", path)
 		return
 	}

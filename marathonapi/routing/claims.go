@@ -50,6 +50,7 @@ type Name struct {
 	port  uint16 // the number of a service port, or the port of an address
 
 	path          Match // the path of a route; the Host field is not set
+	pathLength    int   // the length of the path as the label spells it, which determines the precedence
 	isForAllHosts bool
 	weight        int
 	scheme        string // see Route.Scheme
@@ -248,7 +249,7 @@ func (c *claimList) addService(s *service) {
 
 func (c *claimList) addRule(s *service, r rule, guard string) {
 	name := Name{kind: routeName, value: r.Host, path: r.Match, isForAllHosts: r.isForAllHosts, weight: r.weight, scheme: r.scheme,
-		guard: guard}
+		guard: guard, pathLength: len(r.Path)}
 	name.path.Host = ""
 	if prefix, isDefault := strings.CutSuffix(r.Host, c.domain); isDefault {
 		name.value = prefix + anyDomain
@@ -261,6 +262,15 @@ func (c *claimList) addRule(s *service, r rule, guard string) {
 		field = "/id"
 	case r.label == "":
 		field = c.servicePortField(s.portIndex)
+	}
+	c.add(name, field)
+	if !strings.Contains(r.Path, "%") {
+		return
+	}
+	// Traefik matches the decoded path, and folds letters such as the Kelvin sign to ASCII.
+	name.path = name.path.Unescaped()
+	if name.path.IgnoreCase {
+		name.path.Path = strings.ToLower(strings.ToUpper(name.path.Path))
 	}
 	c.add(name, field)
 }
@@ -389,7 +399,7 @@ func (c *Claim) addsNothingTo(own, held *Claim) bool {
 	return own.Name == c.Name
 }
 
-func (c *Claim) rank() rank { return rank{hostRank(c.value), c.weight, len(c.path.Path), c.ID} }
+func (c *Claim) rank() rank { return rank{hostRank(c.value), c.weight, c.pathLength, c.ID} }
 
 func (c *Claim) precedes(other *Claim) bool { return c.rank().compare(other.rank()) < 0 }
 

@@ -3,6 +3,7 @@ package routing
 import (
 	"cmp"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"stadion/core"
@@ -11,8 +12,12 @@ import (
 
 const maxHostLength = 253 // maximum length of a DNS name
 
+// reservedCharacters holds the characters that stay percent-encoded when Traefik matches a path.
+const reservedCharacters = ":/?#[]@!$&'()*+,;=%"
+
 var (
-	hostPattern = regexp.MustCompile(`^(\*\.)?[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
+	escapePattern = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)
+	hostPattern   = regexp.MustCompile(`^(\*\.)?[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
 	// pathPattern accepts the characters that a client can send in a path without escaping them.
 	pathPattern = regexp.MustCompile(`^/[A-Za-z0-9._~!$&'()*+,;=:@%/\[\]|-]*$`)
 )
@@ -21,6 +26,19 @@ var (
 // request path, without the query.
 func (m Match) Matches(host, path string) bool {
 	return matchesHost(m.Host, host) && m.matchesPath(path)
+}
+
+// Unescaped returns m with the percent-escapes in its path decoded, in the same way as Traefik decodes request paths before
+// matching. Otherwise, a password on a path such as /my%20admin would never apply there.
+func (m Match) Unescaped() Match {
+	m.Path = escapePattern.ReplaceAllStringFunc(m.Path, func(escape string) string {
+		code, _ := strconv.ParseUint(escape[1:], 16, 8)
+		if strings.IndexByte(reservedCharacters, byte(code)) >= 0 {
+			return strings.ToUpper(escape)
+		}
+		return string([]byte{byte(code)})
+	})
+	return m
 }
 
 // Covers reports whether m matches every request that other matches.

@@ -18,7 +18,7 @@ type guards struct {
 
 func (g *guards) add(m routing.Match, middleware string) {
 	if isValidMatch(m) {
-		g.matchIndex.add(normalize(m))
+		g.matchIndex.add(m.Unescaped())
 		g.middlewares = append(g.middlewares, middleware)
 	}
 }
@@ -97,7 +97,7 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 			backend = t.addHTTPBackend(route.Backend)
 			backends[route.Backend] = backend
 		}
-		addRouters(normalize(route.Match), route.Scheme, passwords[route.App], backend.service, t.routeMiddlewares(backend, route))
+		addRouters(route.Unescaped(), route.Scheme, passwords[route.App], backend.service, t.routeMiddlewares(backend, route))
 	}
 	// Send unmatched requests to a service without servers, so that Traefik returns 503 instead of 404.
 	unmatched := t.add(routing.HTTP, "services", "unmatched", object{"loadBalancer": object{"passHostHeader": true}})

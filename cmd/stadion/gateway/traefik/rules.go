@@ -10,13 +10,7 @@ import (
 	"stadion/marathonapi/routing"
 )
 
-// reservedCharacters holds the characters that stay percent-encoded when Traefik matches a path.
-const reservedCharacters = ":/?#[]@!$&'()*+,;=%"
-
-var (
-	escapePattern = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)
-	hostPattern   = regexp.MustCompile(`^((\*\.)?[a-z0-9_.-]+)?$`)
-)
+var hostPattern = regexp.MustCompile(`^((\*\.)?[a-z0-9_.-]+)?$`)
 
 // isValidMatch reports whether Traefik accepts the host and path of m. This is a safeguard, because the label parser
 // already rejects invalid hosts and paths.
@@ -24,20 +18,7 @@ func isValidMatch(m routing.Match) bool {
 	return hostPattern.MatchString(m.Host) && (m.Path == "" || m.Path[0] == '/')
 }
 
-// normalize decodes the percent-escapes in m.Path in the same way as Traefik decodes request paths before matching.
-// Otherwise, a password on a path such as /my%20admin would never apply.
-func normalize(m routing.Match) routing.Match {
-	m.Path = escapePattern.ReplaceAllStringFunc(m.Path, func(escape string) string {
-		code, _ := strconv.ParseUint(escape[1:], 16, 8)
-		if strings.IndexByte(reservedCharacters, byte(code)) >= 0 {
-			return strings.ToUpper(escape)
-		}
-		return string([]byte{byte(code)})
-	})
-	return m
-}
-
-// buildRule returns a Traefik rule that combines the matches with AND. The matches must be normalized.
+// buildRule returns a Traefik rule that combines the matches with AND. The matches must be unescaped.
 func buildRule(matches []routing.Match) string {
 	var conditions []string
 	for _, m := range matches {
