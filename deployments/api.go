@@ -78,9 +78,6 @@ type SpecView struct {
 	// CanLaunch returns false if a version is known not to launch at the moment. No instance is then stopped to make room
 	// for that version. The function may be nil, and is called only when instances would be stopped.
 	CanLaunch func(core.RunSpec) bool
-	// IsInMassLoss reports whether the engine of an unreachable instance has lost most of its instances, which suggests
-	// that they are still serving. The function may be nil.
-	IsInMassLoss func(*core.Instance) bool
 	// Canary is set if the target has not been promoted.
 	Canary *CanaryView
 	// WithdrawnWeight returns the canary weight that applied to an instance of an unpromoted version that is no longer

@@ -20,8 +20,8 @@ import (
 //
 // The following rules apply in addition:
 //
-//   - Old instances that are waiting for an offer or are unreachable are stopped immediately. They provide no capacity
-//     and must not return with the old definition. In a mass loss, the unreachable ones are stopped last instead.
+//   - Old instances that are waiting for an offer or are unreachable provide no capacity, and are stopped immediately. An
+//     unreachable instance that has served may return, so it is kept until the others provide the minimum health capacity.
 //   - While the target version cannot launch, only old instances that have already been replaced are stopped. An old
 //     instance that crashes is relaunched.
 //   - An old instance that has served is also relaunched if the minimum health capacity needs it, no new instance works,
@@ -41,8 +41,12 @@ import (
 func nextRestart(v *SpecView) Decision {
 	r := countRollout(v)
 	d := Decision{Stop: r.inactive, RecheckAt: cmp.Or(r.watch.recheckAt, r.minReady.recheckAt)}
-	if r.ready >= r.desired {
-		d.Stop = append(d.Stop, r.massLost...)
+	if r.oldHealthy+r.available >= r.minHealthy || r.ready >= r.desired {
+		d.Stop = append(d.Stop, r.unreachable...)
+		r.unreachable = nil
+	}
+	if v.Target.IsResident() {
+		r.old += len(r.unreachable) // Their replacements need the same volumes.
 	}
 	areCrashedKept := len(r.crashed) > 0 && r.ready < r.desired && !v.canLaunchTarget()
 	if areCrashedKept {
@@ -66,11 +70,14 @@ func nextRestart(v *SpecView) Decision {
 		kill = 0 // the kill request may name a healthy new instance, so do not kill old instances yet
 	}
 	if kill == 0 && d.Start == 0 && surplus == 0 && r.isStuck() { // no progress is possible
-		if r.oldUnhealthy > 0 || v.Target.IsResident() {
+		switch {
+		case r.oldUnhealthy == 0 && v.Target.IsResident() && len(r.unreachable) > 0:
+			d.Stop = append(d.Stop, r.unreachable[0])
+		case r.oldUnhealthy > 0 || v.Target.IsResident():
 			// Kill an unhealthy instance if there is one. A resident spec cannot start an extra instance, so if all of
 			// its instances are healthy, one of them is killed and the spec drops below the minimum.
 			kill, killRequested = 1, nil
-		} else {
+		default:
 			d.Start = 1 // exceed the capacity by one
 		}
 	}
@@ -108,7 +115,7 @@ type rolloutCounts struct {
 	inactive          []core.InstanceID
 	isInDoubt         bool              // see raisesDoubt
 	crashed           []*core.Instance  // old instances that have run and are waiting for a relaunch
-	massLost          []core.InstanceID // old instances that are unreachable in a mass loss
+	unreachable       []core.InstanceID // old instances that have served and may return
 	progress          progress
 }
 
@@ -191,8 +198,8 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 		}
 	case i.IsScheduled() && (i.ActiveSince != 0 || i.WasAvailable):
 		r.crashed = append(r.crashed, i)
-	case i.Condition == core.Unreachable && i.Reservation == nil && v.IsInMassLoss != nil && v.IsInMassLoss(i):
-		r.massLost = append(r.massLost, i.ID)
+	case i.WasAvailable && (i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive && i.Reservation == nil):
+		r.unreachable = append(r.unreachable, i.ID)
 	case !i.Condition.IsActive() || i.Condition == core.Unreachable:
 		r.inactive = append(r.inactive, i.ID)
 	default:

@@ -198,6 +198,15 @@ func TestUpgradeDetails(t *testing.T) {
 			t.Errorf("stop order = %v, want Scheduled, Failed, Unreachable, UnreachableInactive", got)
 		}
 	})
+	t.Run("a partition does not spread a bad release to another volume", func(t *testing.T) {
+		k := newCluster(persistent(upgrade(3, 0.5, 0)))
+		k.add(2, core.Staging)
+		k.add(1, core.Running)
+		k.add(1, core.Unreachable).WasAvailable = true
+		if d := Next(core.Action{Kind: core.ActionRestart}, k.view()); d.Start != 0 || len(d.Stop) > 0 {
+			t.Errorf("decision = %+v, want no start and no stop", d)
+		}
+	})
 	t.Run("12.2, D-08: unhealthy old ones first, then killSelection", func(t *testing.T) {
 		k := newCluster(upgrade(6, 0.34, 0))
 		k.addMany(6, 1, core.Running)

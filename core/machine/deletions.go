@@ -7,16 +7,19 @@ import (
 
 // replaceDeletedInstance replaces an instance as soon as the engine begins to delete its tasks, instead of relaunching
 // the instance after it has terminated. It does nothing if the old and the new launch must not overlap.
-//
-// An instance has only one launch at a time, so the replacement gets a new ID. The replacement keeps the version, the
-// role and the launch count. It is therefore equivalent to a relaunch, and is allowed even while a deployment locks the
-// spec.
 func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
 	target, isDefined := m.st.Spec(i.Spec)
 	if i.Goal != core.GoalRunning || !isDefined || !deployments.MayOverlap(spec, target) {
 		return
 	}
 	m.setGoal(i, core.GoalDecommissioned, i.KillReason)
+	m.scheduleReplacement(i)
+}
+
+// scheduleReplacement queues an instance with a new ID, because an instance has only one launch at a time. The replacement
+// keeps the version, the role and the launch count. It is therefore equivalent to a relaunch, and is allowed even while a
+// deployment locks the spec.
+func (m *Machine) scheduleReplacement(i *core.Instance) {
 	replacement := &core.Instance{ID: core.NewInstanceIDFor(i.Spec, i.Pod, m.newUUID(), m.st.CompatVersion()),
 		Spec: i.Spec, Pod: i.Pod, Version: i.Version, Role: i.Role, Incarnation: i.Incarnation, WasAvailable: i.WasAvailable,
 		Goal: core.GoalRunning, Condition: core.Scheduled, Since: m.now, QueuedAt: m.now}

@@ -207,6 +207,36 @@ func TestOldInstanceIsRelaunchedWhileTheReleaseDoesNotWork(t *testing.T) {
 	r.wantKept("after the release became healthy", old[0], false)
 }
 
+func TestOldInstanceSurvivesAPartitionDuringARelease(t *testing.T) {
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/web","cmd":"old","unreachableStrategy":{"inactiveAfterSeconds":300,"expungeAfterSeconds":600}}`)
+	r.put(`{"id":"/web","cmd":"new","healthChecks":[{}]}`)
+	r.launchAndRun("/web", "b")
+	tasks := r.makeUnreachable(old)
+	r.wait(10 * time.Second)
+	r.report(tasks, "TASK_RUNNING")
+	r.wantKept("after the partition", old[0], true)
+	r.makeUnreachable(old)
+	r.probe(r.otherInstances("/web", old)[0], ProbeHealthy)
+	r.wantKept("after the release became healthy", old[0], false)
+}
+
+func TestLostOldInstanceIsReplacedWhileTheReleaseDoesNotWork(t *testing.T) {
+	const strategy = `"unreachableStrategy":{"inactiveAfterSeconds":0,"expungeAfterSeconds":0}`
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/web","cmd":"old",` + strategy + `}`)
+	version := r.get(old[0]).Version
+	r.put(`{"id":"/web","cmd":"new","healthChecks":[{}],` + strategy + `}`)
+	r.launchAndRun("/web", "a")
+	r.wait(time.Minute)
+	r.makeUnreachable(r.ids("/web"))
+	r.launchAndRun("/web", "b")
+	ids := r.ids("/web")
+	if len(ids) != 2 || (r.get(ids[0]).Version == version) == (r.get(ids[1]).Version == version) {
+		t.Errorf("instances = %v, want one of each version", ids)
+	}
+}
+
 func TestForcedScalingReleasesNoVersionThatWaitsForAPromotion(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/api","cmd":"old"}`)

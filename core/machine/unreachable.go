@@ -107,9 +107,28 @@ func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) 
 		}
 		m.rememberExpunged(i)
 		m.expunge(i)
+		if m.isLostDuringUpgrade(i) {
+			m.scheduleReplacement(i)
+		}
 		return
 	}
 	m.armUnreachable(i)
+}
+
+// isLostDuringUpgrade reports whether the loss of an instance must be treated like a crash, because no scale check would
+// replace it. An upgrade then decides whether it still needs the old version. A new instance that has never served is included,
+// so that its loss does not erase the doubt about its release.
+func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
+	target, exists := m.st.Spec(i.Spec)
+	d, isHeld := m.st.HolderOf(i.Spec)
+	if !exists || !isHeld || i.Goal != core.GoalRunning || core.IsDaemon(target) || core.UnpromotedCanary(target) != nil {
+		return false
+	}
+	if !target.SpecVersionInfo().IsUpToDate(i.Version) {
+		return i.WasAvailable
+	}
+	a, _ := d.CurrentActionOn(i.Spec)
+	return a.Kind == core.ActionRestart && !i.WasAvailable
 }
 
 func (m *Machine) onUnreachableTimer(id core.InstanceID) {

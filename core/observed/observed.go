@@ -61,9 +61,6 @@ func SpecView(st *state.View, id core.PathID, target core.RunSpec, killRequested
 	if target == nil {
 		return v
 	}
-	if len(st.SafeModes()) > 0 {
-		v.IsInMassLoss = func(i *core.Instance) bool { return st.MassLoss(i.Agent.Engine) != nil }
-	}
 	v.MayOverlap = func(i *core.Instance) bool {
 		current, ok := specOf(i)
 		return ok && deployments.MayOverlap(current, target)
