@@ -73,9 +73,8 @@ image: $(if $(IMAGE),bin/release $(SERVERS:%=bin/platforms/%/stadion)) ## Push t
 # Checks that the client compiles for macOS and Windows. One architecture of each is enough.
 check-clients: bin/platforms/darwin/arm64/stadion bin/platforms/windows/amd64/stadion
 
-docs: ## Regenerate the reference pages of the manual and the route table of the API specification
+docs: ## Regenerate the reference pages of the manual
 	$(GO) test ./cmd/stadion -run TestReferencePagesAreCurrent -rewrite
-	$(GO) test ./marathonapi -run TestRoutesAreListed -rewrite
 
 test-unit: ## Run the unit tests of the scheduling logic
 	$(GO) test -timeout 30m ./core ./core/calendar ./core/explain ./core/fair ./core/machine ./core/state \

@@ -10,12 +10,11 @@ Package marathonapi serves Marathon's HTTP API, as specified in http-api.md, on 
 # Adding an endpoint
 
  1. Add a row to routes.go with the pattern, the query parameters, the required permission, and the schemas of the
-    request and the response. Routing, OPTIONS, authorization, dry runs, the OpenAPI document and the route table in
-    http-api.md are all derived from that row.
+    request and the response. Routing, OPTIONS, authorization, dry runs, the OpenAPI document and the API reference
+    are all derived from that row.
  2. Write the handler. A read encodes its response from r.snap (see package render), and a write builds a core.Change.
  3. List who may call the endpoint in routeRights (authorize_test.go).
- 4. Run "go test ./marathonapi -run TestRoutesAreListed -rewrite" to regenerate the table in http-api.md. The tests
-    validate every response against its schema.
+ 4. Run "make docs" to regenerate the API reference. The tests validate every response against its schema.
 
 # Design rules
 

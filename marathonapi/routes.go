@@ -14,7 +14,7 @@ const (
 	typeEventStream = "text/event-stream"
 )
 
-// Route defines one endpoint. The route table in http-api.md and the OpenAPI document are generated from these
+// Route defines one endpoint. The manual's API reference and the OpenAPI document are generated from these
 // definitions.
 type Route struct {
 	Method     string

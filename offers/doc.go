@@ -32,7 +32,7 @@ that fits is used, as in Marathon.
 
  1. Add a row to operators (operator.go), and write the functions that the row refers to. The row also
     determines the API's validation and messages, and the choice of instances to kill.
- 2. Specify the operator in behaviour.md, and list its tests in rules.md.
+ 2. Specify the operator in behaviour.md.
  3. Update the two fixtures in marathonapi/testdata that quote the error for an unknown operator, which lists
     all operators.
  4. If Kubernetes has an equivalent, add a case to kubernetes/export_place.go. Otherwise, the export reports

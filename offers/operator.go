@@ -10,8 +10,8 @@ import (
 	"stadion/core"
 )
 
-// operator defines one constraint operator. To add an operator, add a row to the operators table, and list its
-// tests in rules.md. The API's validation and messages are derived from the row. An operator that takes a regular
+// operator defines one constraint operator. To add an operator, add a row to the operators table.
+// The API's validation and messages are derived from the row. An operator that takes a regular
 // expression must also be added to core.Constraint.HasPattern, which limits the cost of patterns.
 type operator struct {
 	name string
