@@ -47,8 +47,7 @@ func secretOptions(f *flags.Values, log *zap.Logger) (server.Secrets, error) {
 	}
 	vault := f.Vault
 	vault.Log = log
-	logins := slices.DeleteFunc([]string{vault.TokenFile, vault.RoleIDFile, vault.KubernetesRole},
-		func(value string) bool { return value == "" })
+	logins := slices.DeleteFunc([]string{vault.TokenFile, vault.RoleIDFile}, func(value string) bool { return value == "" })
 	switch {
 	case (vault.RoleIDFile == "") != (vault.SecretIDFile == ""):
 		return o, exitWith(exitFlag, "--vault_role_id_file and --vault_secret_id_file must be set together")
@@ -57,8 +56,8 @@ func secretOptions(f *flags.Values, log *zap.Logger) (server.Secrets, error) {
 	case strings.Trim(vault.Path, "/") == "":
 		return o, exitWith(exitFlag, "Vault requires --vault_path, such as secret/stadion")
 	case len(logins) != 1:
-		return o, exitWith(exitFlag, "--vault_path requires exactly one of --vault_token_file, --vault_role_id_file and "+
-			"--vault_kubernetes_role; the variable VAULT_TOKEN is not used")
+		return o, exitWith(exitFlag, "--vault_path requires exactly one of --vault_token_file and --vault_role_id_file; "+
+			"the variable VAULT_TOKEN is not used")
 	}
 	var err error
 	if o.Vault, err = secrets.NewVault(vault); err != nil {

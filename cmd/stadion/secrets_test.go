@@ -23,19 +23,19 @@ func TestSecretFlags(t *testing.T) {
 	t.Setenv("VAULT_TOKEN", "t")
 	const on, vault = "--enable_features secrets ", "--vault_path kv --vault_token_file DIR/token "
 	for args, want := range map[string]string{
-		on:                                       "policy <nil>",
-		on + "--secrets_dir DIR":                 "policy &{[file]  false false}",
-		on + vault:                               "policy &{[vault]  false false}",
-		on + vault + "--kubeconfig x":            "policy &{[vault kubernetes]  false false}",
-		on + vault + "--secrets_dir DIR":         "policy &{[file vault]  false false}",
-		on + vault + "--secrets_provider file":   `invalid value "file" of --secrets_provider`,
-		"--secrets_dir DIR":                      "policy &{[file]  false false}",
-		on + "--secrets_dir DIR/token":           "expected an existing directory",
-		on + "--vault_path kv":                   "VAULT_TOKEN is not used",
-		on + "--vault_token_file DIR/token":      "requires --vault_path",
-		on + vault + "--vault_kubernetes_role r": "exactly one of",
-		on + "--vault_path kv --vault_role_id_file DIR/token": "must be set together",
-		on + "--vault_path kv --vault_token_file DIR/missing": "read --vault_token_file: no such file",
+		on:                                     "policy <nil>",
+		on + "--secrets_dir DIR":               "policy &{[file]  false false}",
+		on + vault:                             "policy &{[vault]  false false}",
+		on + vault + "--kubeconfig x":          "policy &{[vault kubernetes]  false false}",
+		on + vault + "--secrets_dir DIR":       "policy &{[file vault]  false false}",
+		on + vault + "--secrets_provider file": `invalid value "file" of --secrets_provider`,
+		"--secrets_dir DIR":                    "policy &{[file]  false false}",
+		on + "--secrets_dir DIR/token":         "expected an existing directory",
+		on + "--vault_path kv":                 "VAULT_TOKEN is not used",
+		on + "--vault_token_file DIR/token":    "requires --vault_path",
+		on + vault + "--vault_role_id_file r --vault_secret_id_file s": "exactly one of",
+		on + "--vault_path kv --vault_role_id_file DIR/token":          "must be set together",
+		on + "--vault_path kv --vault_token_file DIR/missing":          "read --vault_token_file: no such file",
 	} {
 		f := parseServerFlags(t, strings.Fields(strings.ReplaceAll(args, "DIR", dir)))
 		_, optionsErr := secretOptions(f, zap.NewNop())

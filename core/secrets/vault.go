@@ -24,14 +24,12 @@ const (
 )
 
 // VaultConfig configures the Vault provider. The address, the namespace and TLS come from the standard VAULT_*
-// environment variables. Exactly one of TokenFile, RoleIDFile and KubernetesRole must be set.
+// environment variables. Exactly one of TokenFile and RoleIDFile must be set.
 type VaultConfig struct {
 	Path                     string // a KV secrets engine or a path in it, such as secret/stadion
 	TokenFile                string
 	RoleIDFile, SecretIDFile string // credentials for AppRole
-	KubernetesRole           string
-	KubernetesTokenFile      string // token of the server's service account
-	AuthPath                 string // mount path of the auth method; empty selects approle or kubernetes
+	AuthPath                 string // mount path of the auth method; empty selects approle
 	Log                      *zap.Logger
 }
 

@@ -141,11 +141,7 @@ func (v *Vault) requestToken(ctx context.Context) (vaultLogin, error) {
 		lifetime, err := response.TokenTTL()
 		return vaultLogin{token: token, credentials: credentials, lifetime: lifetime}, err
 	}
-	method := "approle"
-	if v.cfg.KubernetesRole != "" {
-		method = "kubernetes"
-	}
-	response, err := v.request(ctx, "", http.MethodPut, path.Join("auth", cmp.Or(v.cfg.AuthPath, method), "login"), credentials)
+	response, err := v.request(ctx, "", http.MethodPut, path.Join("auth", cmp.Or(v.cfg.AuthPath, "approle"), "login"), credentials)
 	if err != nil {
 		return vaultLogin{}, err
 	}
@@ -162,13 +158,9 @@ func (v *Vault) readCredentials() (map[string]string, error) {
 	type credentialFile struct{ field, description, name string }
 	credentials := make(map[string]string)
 	files := []credentialFile{{"token", "--vault_token_file", v.cfg.TokenFile}}
-	switch {
-	case v.cfg.RoleIDFile != "":
+	if v.cfg.RoleIDFile != "" {
 		files = []credentialFile{{"role_id", "--vault_role_id_file", v.cfg.RoleIDFile},
 			{"secret_id", "--vault_secret_id_file", v.cfg.SecretIDFile}}
-	case v.cfg.KubernetesRole != "":
-		credentials["role"] = v.cfg.KubernetesRole
-		files = []credentialFile{{"jwt", "the service account token", v.cfg.KubernetesTokenFile}}
 	}
 	for _, f := range files {
 		content, err := os.ReadFile(f.name)

@@ -200,9 +200,7 @@ func TestVaultLoginMethods(t *testing.T) {
 	for want, cfg := range map[string]VaultConfig{
 		"": {TokenFile: file("static")},
 		`auth/approle/login {"role_id":"r","secret_id":"s"}`: appRoleConfig(t),
-		`auth/kubernetes/login {"jwt":"j","role":"stadion"}`: {KubernetesRole: "stadion", KubernetesTokenFile: file("j")},
-		`auth/east/login {"jwt":"j","role":"r"}`: {KubernetesRole: "r", KubernetesTokenFile: file("j"),
-			AuthPath: "east"},
+		`auth/east/login {"role_id":"r","secret_id":"s"}`:    {RoleIDFile: file("r"), SecretIDFile: file("s"), AuthPath: "east"},
 	} {
 		fake, v := startVault(t, cfg)
 		wantPassword(t, v)

@@ -175,6 +175,5 @@ func defaultSettings() *Settings {
 	s.Store.MaxTxnOps = etcdDefaultTxnOps
 	s.Store.EarlyTakeover = true
 	s.Secrets.Stale = 24 * time.Hour
-	s.Vault.KubernetesTokenFile = "/var/run/secrets/kubernetes.io/serviceaccount/token"
 	return s
 }

@@ -20,8 +20,7 @@ func secretFlags(s *Settings) Group {
 			"File that contains the role ID for Vault's AppRole authentication"),
 		StringVar(&s.Vault.SecretIDFile, "vault_secret_id_file", "",
 			"File that contains the secret ID for Vault's AppRole authentication"),
-		StringVar(&s.Vault.KubernetesRole, "vault_kubernetes_role", "", "Role for Vault's Kubernetes authentication"),
 		StringVar(&s.Vault.AuthPath, "vault_auth_path", "",
-			"Mount path of Vault's authentication method (default: approle or kubernetes)"),
+			"Mount path of Vault's AppRole authentication (default: approle)"),
 	}}
 }
