@@ -26,24 +26,24 @@ const (
 
 var agentRoutes = []Route{
 	{
-		Method: "GET", Pattern: "/v2/agents", Query: []string{"q", "offset", "limit"}, Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: "/v2/agents", Query: []string{"q", "offset", "limit"}, Produces: jsonOnly, IsExtension: true,
 		Summary: "list the agents of all engines with their free resources (extension)", Response: ref("AgentList"),
 		Needs:  needAny,
 		handle: (*Server).listAgents,
 	},
 	{
-		Method: "GET", Pattern: "/v2/agents/{agent}", Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: "/v2/agents/{agent}", Produces: jsonOnly, IsExtension: true,
 		Summary: "get an agent by ID or host name (extension)", Response: ref("Agent"), Needs: needAny,
 		handle: (*Server).getAgent,
 	},
 	{
-		Method: "POST", Pattern: "/v2/agents/{agent}/drain", Query: []string{"dryRun"}, Produces: jsonOnly, Section: "18",
+		Method: "POST", Pattern: "/v2/agents/{agent}/drain", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
 		Summary: "drain an agent, moving its instances to other agents (extension)", Response: ref("DrainResult"),
 		Needs: needDrain, handle: (*Server).setDrain,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/agents/{agent}/drain", Query: []string{"dryRun"}, Produces: jsonOnly,
-		Section: "18", Summary: "stop draining an agent (extension)", Response: ref("DrainResult"),
+		IsExtension: true, Summary: "stop draining an agent (extension)", Response: ref("DrainResult"),
 		Needs: needDrain, handle: (*Server).setDrain,
 	},
 }
@@ -52,9 +52,10 @@ var agentRoutes = []Route{
 // records for that agent.
 type agentRow struct {
 	inspect.Agent
-	missingDaemons []*core.Instance // waiting instances of the daemons that do not fit on the agent
-	instances      []*core.Instance
-	drain          *types.Drain
+	missingDaemons  []*core.Instance // waiting instances of the daemons that do not fit on the agent
+	instances       []*core.Instance
+	drain           *types.Drain
+	hasUnknownTasks bool // set only if there is a drain
 }
 
 // agentRows returns the agents that the engines list, plus any unlisted agent that has instances or a drain. Agents
@@ -125,6 +126,13 @@ func (a *agentRow) updateDrainProgress(snap *state.Snapshot, requested *core.Dra
 		case i.Goal == core.GoalRunning || i.IsTerminating():
 			a.drain.Moving++
 			a.drain.Finishing++
+		}
+	}
+	for t := range snap.UnknownTasks() {
+		if t.AgentID == a.ID {
+			a.drain.Moving++
+			a.drain.Finishing++
+			a.hasUnknownTasks = true
 		}
 	}
 }
@@ -346,6 +354,9 @@ func describeDrain(a *agentRow, all []*agentRow) string {
 	}
 	if n := a.drain.Finishing; n > 0 {
 		sentence += fmt.Sprintf(" The drain waits for %s to finish.", format.Count(n, "instance"))
+	}
+	if a.hasUnknownTasks {
+		sentence += ` That includes the tasks in "stadion task unknown", which only an operator can kill.`
 	}
 	if n := a.drain.Staying; n > 0 {
 		sentence += fmt.Sprintf(" %s with persistent volumes will stay.", format.Count(n, "instance"))

@@ -13,12 +13,12 @@ import (
 
 var alertRoutes = []Route{
 	{
-		Method: "GET", Pattern: "/v2/alerts", Query: []string{"id", "offset", "limit"}, Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: "/v2/alerts", Query: []string{"id", "offset", "limit"}, Produces: jsonOnly, IsExtension: true,
 		Summary: "list the firing alerts (extension)", Response: schemaOf(reflect.TypeFor[types.AlertList](), true),
 		Needs: needFilter, handle: (*Server).listAlerts,
 	},
 	{
-		Method: "GET", Pattern: "/v2/alerts/conditions", Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: "/v2/alerts/conditions", Produces: jsonOnly, IsExtension: true,
 		Summary:  "list the current problems from which alerts are derived (extension)",
 		Response: schemaOf(reflect.TypeFor[types.AlertConditions](), true), Needs: needFilter,
 		handle: (*Server).listAlertConditions,

@@ -30,7 +30,7 @@ type Move struct {
 const objectLookupTimeout = 10 * time.Second
 
 var assessmentRoutes = []Route{{
-	Method: "GET", Pattern: "/v2/assessment", Query: []string{"id"}, Produces: jsonOnly, Section: "18",
+	Method: "GET", Pattern: "/v2/assessment", Query: []string{"id"}, Produces: jsonOnly, IsExtension: true,
 	Summary:  "check whether apps, pods and jobs can move to Kubernetes (extension)",
 	Response: schemaOf(reflect.TypeFor[types.Assessment](), true), Needs: needFilter, handle: (*Server).getAssessment,
 }}

@@ -23,7 +23,7 @@ type Autoscaler interface {
 }
 
 var autoscaleRoutes = []Route{{
-	Method: "GET", Pattern: "/v2/autoscalers", Produces: jsonOnly, Section: "18",
+	Method: "GET", Pattern: "/v2/autoscalers", Produces: jsonOnly, IsExtension: true,
 	Summary:  "list the autoscaled apps and the autoscaler's decisions (extension)",
 	Response: schemaOf(reflect.TypeFor[types.AutoscalerList](), true), Needs: needFilter, handle: (*Server).listAutoscalers,
 }}

@@ -18,12 +18,12 @@ import (
 
 var backupRoutes = []Route{
 	{
-		Method: "POST", Pattern: types.BackupPath, Section: "18",
+		Method: "POST", Pattern: types.BackupPath, IsExtension: true,
 		Summary: "download a backup of the state (extension)", Needs: needAdministrator, handle: (*Server).createBackup,
 	},
 	{
 		Method: "POST", Pattern: types.RestorePath, Query: []string{"force", paramDryRun, paramWithTokens},
-		Consumes: types.BackupContentType, Produces: jsonOnly, Section: "18",
+		Consumes: types.BackupContentType, Produces: jsonOnly, IsExtension: true,
 		Summary:  "replace the state with an uploaded backup (extension)",
 		Response: ref("RestoreResult"), Needs: needAdministrator, handle: (*Server).restoreBackup,
 	},

@@ -17,7 +17,7 @@ type CapacitySignals interface {
 
 var capacityRoutes = []Route{
 	{
-		Method: "GET", Pattern: "/v2/capacity", Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: "/v2/capacity", Produces: jsonOnly, IsExtension: true,
 		Summary: "get the recommendations for adding and removing agents (extension)", Response: ref("CapacityReport"),
 		Needs: needAny, handle: (*Server).getCapacity,
 	},

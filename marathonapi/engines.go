@@ -31,18 +31,18 @@ func engineRoutesAt(pattern, subject string) []Route {
 	query := []string{"force", paramDryRun, paramAnyway}
 	return []Route{
 		{
-			Method: "GET", Pattern: pattern, Produces: jsonOnly, Section: "18",
+			Method: "GET", Pattern: pattern, Produces: jsonOnly, IsExtension: true,
 			Summary:  "get the engine of " + subject + " (extension)",
 			Response: schemaOf(reflect.TypeFor[types.EngineStatus](), true), Needs: needViewEngine, handle: (*Server).getEngine,
 		},
 		{
-			Method: "PUT", Pattern: pattern, Query: query, Consumes: typeJSON, Produces: jsonOnly, Section: "18",
+			Method: "PUT", Pattern: pattern, Query: query, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 			Summary: "move " + subject + " to an engine and store the choice (extension)",
 			Body:    schemaOf(reflect.TypeFor[types.EngineRequest](), false), Response: result, Needs: needUpdateEngine,
 			handle: (*Server).putEngine,
 		},
 		{
-			Method: "DELETE", Pattern: pattern, Query: query, Produces: jsonOnly, Section: "18",
+			Method: "DELETE", Pattern: pattern, Query: query, Produces: jsonOnly, IsExtension: true,
 			Summary: "remove the stored engine of " + subject + " (extension)", Response: result, Needs: needUpdateEngine,
 			handle: (*Server).deleteEngine,
 		},

@@ -25,17 +25,17 @@ const (
 
 var gatewayRoutes = []Route{
 	{
-		Method: "GET", Pattern: types.GatewaysPath, Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: types.GatewaysPath, Produces: jsonOnly, IsExtension: true,
 		Summary: "list the gateways and how current they are (extension)", Response: schemaOf(reflect.TypeFor[types.GatewayList](), true),
 		Needs: needView, handle: (*Server).listGateways,
 	},
 	{
-		Method: "POST", Pattern: types.GatewaysPath, Consumes: typeJSON, Produces: jsonOnly, Section: "18",
+		Method: "POST", Pattern: types.GatewaysPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary: "report the progress of a gateway (extension)", Body: schemaOf(reflect.TypeFor[types.GatewayReport](), false),
 		Response: schemaOf(reflect.TypeFor[types.GatewayReceipt](), true), Needs: needAny, handle: (*Server).receiveGatewayReport,
 	},
 	{
-		Method: "DELETE", Pattern: types.GatewaysPath + "/{gateway}", Section: "18", Success: []int{204},
+		Method: "DELETE", Pattern: types.GatewaysPath + "/{gateway}", IsExtension: true, Success: []int{204},
 		Summary: "remove a gateway that no longer runs (extension)", Needs: needAny, handle: (*Server).removeGateway,
 	},
 }

@@ -28,47 +28,47 @@ var (
 var jobRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/jobs", Query: []string{"q", "dialect", "offset", "limit"}, Produces: jsonOnly,
-		Section: "18", Summary: "list the jobs of all dialects, failed jobs first",
+		IsExtension: true, Summary: "list the jobs of all dialects, failed jobs first",
 		Response: schemaOf(reflect.TypeFor[types.JobList](), true), Needs: needFilter, handle: dialectHandler(listJobs),
 	},
 	{
-		Method: "GET", Pattern: jobPattern, Query: []string{"offset", "limit"}, Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: jobPattern, Query: []string{"offset", "limit"}, Produces: jsonOnly, IsExtension: true,
 		Summary: "get a job with its runs", Response: schemaOf(reflect.TypeFor[types.JobDetail](), true), Needs: needAny,
 		handle: withJob(auth.View, getJob),
 	},
 	{
-		Method: "POST", Pattern: jobPattern + "/pause", Query: dialect.DryRunQuery, Produces: jsonOnly, Section: "18",
+		Method: "POST", Pattern: jobPattern + "/pause", Query: dialect.DryRunQuery, Produces: jsonOnly, IsExtension: true,
 		Summary: "pause a job, so that it does not start automatically", Response: jobSchema, Needs: needAny,
 		handle: withJob(auth.Update, pauseJob(true)),
 	},
 	{
-		Method: "POST", Pattern: jobPattern + "/resume", Query: dialect.DryRunQuery, Produces: jsonOnly, Section: "18",
+		Method: "POST", Pattern: jobPattern + "/resume", Query: dialect.DryRunQuery, Produces: jsonOnly, IsExtension: true,
 		Summary: "resume a job, skipping the runs that it missed", Response: jobSchema, Needs: needAny,
 		handle: withJob(auth.Update, pauseJob(false)),
 	},
 	{
-		Method: "PUT", Pattern: jobPattern + "/history", Consumes: typeJSON, Section: "18",
+		Method: "PUT", Pattern: jobPattern + "/history", Consumes: typeJSON, IsExtension: true,
 		Summary: "import a job's counters and runs from another scheduler", Success: []int{204},
 		Body: schemaOf(reflect.TypeFor[types.JobHistory](), false), Needs: needAny,
 		handle: withJob(auth.Update, importRuns),
 	},
 	{
-		Method: "PUT", Pattern: jobPattern + "/progress", Consumes: typeJSON, Section: "18",
+		Method: "PUT", Pattern: jobPattern + "/progress", Consumes: typeJSON, IsExtension: true,
 		Summary: "record the progress of a job's migration", Success: []int{204},
 		Body: schemaOf(reflect.TypeFor[types.JobProgress](), false), Needs: needAny,
 		handle: withJob(auth.Update, setJobProgress),
 	},
 	{
-		Method: "POST", Pattern: jobPattern + "/runs", Produces: jsonOnly, Section: "18", Summary: "run a job now",
+		Method: "POST", Pattern: jobPattern + "/runs", Produces: jsonOnly, IsExtension: true, Summary: "run a job now",
 		Response: runSchema, Success: []int{201}, Needs: needAny, handle: withJob(auth.Update, startRun),
 	},
 	{
 		Method: "GET", Pattern: jobPattern + "/runs/{run}", Query: []string{"offset", "limit"}, Produces: jsonOnly,
-		Section: "18", Summary: "get a run with its tasks or steps", Response: runSchema, Needs: needAny,
+		IsExtension: true, Summary: "get a run with its tasks or steps", Response: runSchema, Needs: needAny,
 		handle: withJob(auth.View, getRun),
 	},
 	{
-		Method: "POST", Pattern: jobPattern + "/runs/{run}/stop", Produces: jsonOnly, Section: "18",
+		Method: "POST", Pattern: jobPattern + "/runs/{run}/stop", Produces: jsonOnly, IsExtension: true,
 		Summary: "stop a run", Response: runSchema, Needs: needAny, handle: withJob(auth.Update, stopRun),
 	},
 }

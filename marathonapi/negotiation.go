@@ -129,7 +129,7 @@ func (r *request) checkContentType(route *Route) error {
 		return nil
 	}
 	given, want := parseMediaRange(values[0]), route.Consumes
-	isMarathon := route.Section != "18" && strings.HasPrefix(route.Pattern, "/v2/")
+	isMarathon := !route.IsExtension && strings.HasPrefix(route.Pattern, "/v2/")
 	switch {
 	case !isMarathon && req.ContentLength == 0:
 		return nil

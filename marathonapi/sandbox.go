@@ -24,21 +24,21 @@ const maxTaskStreams = 512
 var sandboxRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/tasks/{task}/logs", Query: []string{"container", "stream", "tail", "follow"},
-		Section: "18", Summary: "get a task's log as plain text (extension)", Needs: needAny,
+		IsExtension: true, Summary: "get a task's log as plain text (extension)", Needs: needAny,
 		handle: withSandbox(auth.View, (*Server).taskLog),
 	},
 	{
 		Method: "GET", Pattern: "/v2/tasks/{task}/files", Query: []string{"container", "path"}, Produces: jsonOnly,
-		Section: "18", Summary: "list a directory in a task's sandbox (extension)", Response: ref("Directory"),
+		IsExtension: true, Summary: "list a directory in a task's sandbox (extension)", Response: ref("Directory"),
 		Needs: needAny, handle: withSandbox(auth.View, (*Server).taskFiles),
 	},
 	{
-		Method: "GET", Pattern: "/v2/tasks/{task}/files/{path+}", Query: []string{"container"}, Section: "18",
+		Method: "GET", Pattern: "/v2/tasks/{task}/files/{path+}", Query: []string{"container"}, IsExtension: true,
 		Summary: "download a file from a task's sandbox (extension)", Needs: needAny,
 		handle: withSandbox(auth.View, (*Server).taskDownload),
 	},
 	{
-		Method: "GET", Pattern: "/v2/tasks/{task}/exec", Section: "18",
+		Method: "GET", Pattern: "/v2/tasks/{task}/exec", IsExtension: true,
 		Query:   []string{"container", "command", "tty", "rows", "columns"},
 		Summary: "run a command in a task's container over a WebSocket (extension)", Success: []int{101},
 		Needs: needAny, handle: withSandbox(auth.Exec, (*Server).taskExec),

@@ -263,3 +263,13 @@ func BenchmarkAgents(b *testing.B) {
 		}
 	}
 }
+
+func TestDrainWaitsForUnknownTasks(t *testing.T) {
+	st, e := agentsWithApps(1, 0)
+	st.PutUnknownTask(core.UnknownTask{ID: "web.1", AgentID: "S0"})
+	st.PutDrain(&core.Drain{AgentID: "S0", Host: "node-0", Since: start})
+	a := decodeResponse[types.Agent](t, guardedServer(t, serverWith(st, e)), "admin", "GET", "/v2/agents/node-0")
+	if a.State != types.AgentDraining {
+		t.Errorf("state = %s, want %s", a.State, types.AgentDraining)
+	}
+}

@@ -76,19 +76,19 @@ var statusRoutes = []Route{
 			return in.Diff(r.QueryParam("a"), r.QueryParam("b"))
 		}, "a", "b", "offset", "limit"),
 	{
-		Method: "GET", Pattern: "/v2/health", Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: "/v2/health", Produces: jsonOnly, IsExtension: true,
 		Summary:  "check that the leader can store changes; 503 if it cannot (extension)",
 		Response: schemaOf(reflect.TypeFor[types.Health](), true), Needs: needAny, handle: (*Server).getHealth,
 	},
 	{
-		Method: "GET", Pattern: types.InstallationPath, Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: types.InstallationPath, Produces: jsonOnly, IsExtension: true,
 		Summary:  "check the servers and etcd members, even without a leader (extension)",
 		Response: schemaOf(reflect.TypeFor[types.Installation](), true), Needs: needSystem, handle: (*Server).getInstallation,
 	},
 	{
 		Method: "POST", Pattern: "/v2/changes",
 		Query:    []string{"force", "dryRun", "embed", paramCanary, paramRollback, paramAnyway},
-		Consumes: typeJSON, Produces: jsonOnly, Section: "18",
+		Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary:  "apply an action to apps, pods and groups in one deployment (extension)",
 		Body:     schemaOf(reflect.TypeFor[types.Change](), false),
 		Response: changedSchema, Needs: needChangeBelow,
@@ -99,7 +99,7 @@ var statusRoutes = []Route{
 // statusRoute returns a GET route below /v2/status that responds with the result of read.
 func statusRoute[T any](path, summary string, read func(*Server, *request, *status.Reader) (*T, error),
 	query ...string) Route {
-	return Route{Method: "GET", Pattern: "/v2/status" + path, Query: query, Produces: jsonOnly, Section: "18",
+	return Route{Method: "GET", Pattern: "/v2/status" + path, Query: query, Produces: jsonOnly, IsExtension: true,
 		Summary: summary + " (extension)", Response: schemaOf(reflect.TypeFor[T](), true), Needs: needAny,
 		handle: func(s *Server, r *request) (err error) {
 			reader := s.statusReader(r)

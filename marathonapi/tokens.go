@@ -20,22 +20,22 @@ import (
 // revoke their own tokens, because those tokens would work again if the user regained the permissions.
 var tokenRoutes = []Route{
 	{
-		Method: "GET", Pattern: types.WhoAmIPath, Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: types.WhoAmIPath, Produces: jsonOnly, IsExtension: true,
 		Summary: "get the current user and their permissions (extension)", Response: ref("CurrentUser"),
 		Needs: needNothing, handle: (*Server).getCurrentUser,
 	},
 	{
-		Method: "GET", Pattern: types.TokensPath, Query: []string{"all"}, Produces: jsonOnly, Section: "18",
+		Method: "GET", Pattern: types.TokensPath, Query: []string{"all"}, Produces: jsonOnly, IsExtension: true,
 		Summary: "list API tokens and sessions (extension)", Response: objectWith("tokens", arrayOf(ref("Token"))),
 		Needs: needNothing, handle: withTokens((*Server).listTokens),
 	},
 	{
-		Method: "POST", Pattern: types.TokensPath, Consumes: typeJSON, Produces: jsonOnly, Section: "18",
+		Method: "POST", Pattern: types.TokensPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary: "create an API token (extension)", Body: ref("TokenRequest"), Response: ref("Token"), Success: []int{201},
 		Needs: needAny, handle: withTokens((*Server).createToken),
 	},
 	{
-		Method: "DELETE", Pattern: types.TokensPath + "/{token}", Produces: jsonOnly, Section: "18",
+		Method: "DELETE", Pattern: types.TokensPath + "/{token}", Produces: jsonOnly, IsExtension: true,
 		Summary: "revoke an API token or a session (extension)", Response: ref("Token"),
 		Needs: needNothing, handle: withTokens((*Server).revokeToken),
 	},

@@ -15,7 +15,7 @@ type UsageSource = status.UsageSource
 var usageRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/usage/{id+}", Query: []string{"embed", "instance", "offset", "limit"},
-		Produces: jsonOnly, Section: "18", Summary: "get the measured CPU and memory usage of an app or pod (extension)",
+		Produces: jsonOnly, IsExtension: true, Summary: "get the measured CPU and memory usage of an app or pod (extension)",
 		Response: schemaOf(reflect.TypeFor[types.SpecUsage](), true), Needs: needView, handle: (*Server).getUsage,
 	},
 }

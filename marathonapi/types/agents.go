@@ -66,7 +66,7 @@ type Drain struct {
 	// Moving is the number of instances that have yet to leave the agent. The drain is complete when it is 0.
 	Moving int `json:"moving"`
 	// Finishing is the number of instances in Moving that will not be replaced on another agent. It counts the
-	// instances of job runs. It also counts terminating instances that have persistent volumes or whose app was
+	// instances of job runs and the unknown tasks. It also counts terminating instances that have persistent volumes or whose app was
 	// deleted.
 	Finishing int `json:"finishing"`
 	// Staying is the number of instances that keep running on the agent because their persistent volumes are there.
