@@ -167,7 +167,7 @@ func (m *team) killTask(t *testing.T) {
 	m.call(t, m.name, "DELETE", "/v2/apps"+s.id+"/tasks/"+task, nil)
 	await(t, "the task is replaced", func() (bool, string) {
 		body := m.call(t, m.name, "GET", "/v2/apps"+s.id+"/tasks", nil)
-		return !strings.Contains(body, task) && strings.Count(body, `"alive":true`) == instances, body
+		return !strings.Contains(body, task+`"`) && strings.Count(body, `"alive":true`) == instances, body
 	})
 	s.awaitOnly(t, s.stable, instances)
 }
