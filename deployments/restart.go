@@ -45,14 +45,14 @@ func nextRestart(v *SpecView) Decision {
 		d.Stop = append(d.Stop, r.unreachable...)
 		r.unreachable = nil
 	}
-	if v.Target.IsResident() {
-		r.old += len(r.unreachable) // Their replacements need the same volumes.
-	}
 	areCrashedKept := len(r.crashed) > 0 && r.ready < r.desired && !v.canLaunchTarget()
 	if areCrashedKept {
 		return Decision{Stop: d.Stop, Waiting: ForOffers, Missing: len(r.crashed)}
 	}
 	needsOld := r.isInDoubt && r.ready == 0 && r.oldHealthy < r.minHealthy && r.isDraining == nil && !v.Target.IsResident()
+	if needsOld || v.Target.IsResident() { // New instances must not take their places, or would need their volumes.
+		r.old += len(r.unreachable)
+	}
 	for _, i := range r.crashed {
 		if needsOld && i.WasAvailable {
 			r.old++

@@ -4,6 +4,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"stadion/core"
+	"stadion/deployments"
 )
 
 const (
@@ -117,17 +118,29 @@ func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) 
 
 // isLostDuringUpgrade reports whether the loss of an instance must be treated like a crash, because no scale check would
 // replace it. An upgrade then decides whether it still needs the old version. A new instance that has never served is included,
-// so that its loss does not erase the doubt about its release.
+// so that its loss does not erase the doubt about its release. An instance whose place is already taken is excluded.
 func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 	target, exists := m.st.Spec(i.Spec)
 	d, isHeld := m.st.HolderOf(i.Spec)
 	if !exists || !isHeld || i.Goal != core.GoalRunning || core.IsDaemon(target) || core.UnpromotedCanary(target) != nil {
 		return false
 	}
+	a, _ := d.CurrentActionOn(i.Spec)
+	capacity := target.InstanceCount()
+	if a.Kind == core.ActionRestart {
+		_, capacity = deployments.UpgradeLimits(target)
+	}
+	for other := range m.st.InstancesOf(i.Spec) {
+		if other.Goal == core.GoalRunning && other.Condition != core.UnreachableInactive {
+			capacity--
+		}
+	}
+	if capacity <= 0 {
+		return false
+	}
 	if !target.SpecVersionInfo().IsUpToDate(i.Version) {
 		return i.WasAvailable
 	}
-	a, _ := d.CurrentActionOn(i.Spec)
 	return a.Kind == core.ActionRestart && !i.WasAvailable
 }
 
