@@ -153,10 +153,10 @@ func TestOrphanOfAnOutdatedStateNeverExpires(t *testing.T) {
 	}
 }
 
-func TestRestoreRepeatsNoScheduledRun(t *testing.T) {
+func newRigWithMinutelyJob(t *testing.T, forbidConcurrent bool) *rig {
 	r := newRig(t)
 	job := &core.Job{Key: core.Metronome.Key("invoice"), Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32},
-		Schedule: &core.Schedule{Timing: core.Timing{Cron: "* * * * *", Zone: "UTC"}}}
+		Schedule: &core.Schedule{Timing: core.Timing{Cron: "* * * * *", Zone: "UTC"}}, ForbidConcurrent: forbidConcurrent}
 	err := job.Schedule.Compile()
 	if err != nil {
 		t.Fatal(err)
@@ -164,6 +164,47 @@ func TestRestoreRepeatsNoScheduledRun(t *testing.T) {
 	r.mustRequest(EditJobs(func(*state.View, core.Timestamp) (JobChange, error) {
 		return JobChange{Put: []*core.Job{job}}, nil
 	}))
+	return r
+}
+
+func TestUnknownTaskBlocksItsExclusiveJob(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec                         core.PathID
+		forbids, isBlocked, isKilled bool
+	}{
+		"run":              {"/invoice/20260101000000Abcde", true, true, false},
+		"element":          {"/invoice/20260101000000Abcde/step/20260101000000Fghij", true, true, false},
+		"lost agent":       {"/invoice/20260101000000Abcde", true, true, true},
+		"overlaps allowed": {"/invoice/20260101000000Abcde", false, false, false},
+		"other job":        {"/invoice/eu/20260101000000Abcde", true, false, false},
+		"app":              {"/invoice/web", true, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRigWithMinutelyJob(t, c.forbids)
+			r.wait(time.Minute) // The run starts before the engine lists its tasks.
+			task := core.NewInstanceID(c.spec, r.m.newUUID()).TaskID(core.AppContainer, 1)
+			r.takeOver(r.runningTask(task, "a"))
+			if c.isBlocked {
+				r.wantLaunches(0)
+				r.crash()
+				r.wait(2 * time.Minute)
+				r.wantLaunches(0)
+			}
+			if c.isKilled {
+				r.mustRequest(KillUnknownTask{ID: task})
+				r.reportTask(task, "TASK_KILLING")
+				r.wantLaunches(0)
+				r.reportTask(task, "TASK_UNREACHABLE")
+			} else if c.isBlocked {
+				r.reportTask(task, "TASK_FINISHED")
+			}
+			r.wantLaunches(1)
+		})
+	}
+}
+
+func TestRestoreRepeatsNoScheduledRun(t *testing.T) {
+	r := newRigWithMinutelyJob(t, false)
 	backup := r.m.st.DurableRows()
 	r.wait(time.Minute)
 	r.wantLaunches(1)

@@ -93,6 +93,10 @@ func (m *Machine) settleRun(path core.PathID) {
 		m.hasTimePassed(r, r.ScheduledAt.Add(ms(j.Schedule.DeadlineMs))):
 		m.finishRun(*r, core.StateFailed,
 			fmt.Sprintf("it was not launched within its starting deadline of %v", ms(j.Schedule.DeadlineMs)))
+	case m.st.BlockingTask(r.Job) != "":
+		if i != nil {
+			m.setGoal(i, core.GoalDecommissioned, killReasonStopped)
+		}
 	case i == nil:
 		m.enqueueRun(r, t)
 	}

@@ -75,8 +75,19 @@ func (m *Machine) recordUnknownTask(c *connection, id core.TaskID, agentID, host
 	}
 	m.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, Engine: c.engine, AgentID: agentID, Host: host, Since: m.now,
 		KillRequested: recorded && old.KillRequested})
+	m.queueRunsOfSameJob(name.Spec)
 	m.log(true, name.Spec, "task %s belongs to no instance and is left running; "+
 		`run "stadion task unknown" to review it`, id)
+}
+
+// queueRunsOfSameJob queues the runs that an unknown task with the given spec can block. See state.View.BlockingTask.
+func (m *Machine) queueRunsOfSameJob(spec core.PathID) {
+	// The path of a workflow's element is two levels below the path of its run.
+	for path := spec; path.IsRun(); path = path.Parent().Parent() {
+		for r := range m.st.LiveRunsBelow(path.Parent()) {
+			m.jobs.runs.add(r.Path())
+		}
+	}
 }
 
 // updateUnknownTask applies a status update to a recorded unknown task. It returns false for any other task.
@@ -85,7 +96,11 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 	if !recorded {
 		return false
 	}
-	switch cond := conditionOf(u); {
+	cond := conditionOf(u)
+	if !isAlive(cond) && cond != core.Killing {
+		m.queueRunsOfSameJob(t.Spec)
+	}
+	switch {
 	case cond == core.Unknown && (c.master.unconfirmed || m.now < c.registeredAt.Add(ms(m.cfg.UnknownGraceMs))):
 		// The task's agent may not have registered with this master yet.
 		c.reconciling.pending.Set(t.ID, t.AgentID)

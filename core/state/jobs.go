@@ -87,13 +87,33 @@ func (v *View) Jobs(d core.Dialect) iter.Seq[*JobEntry] {
 // only waiting for the report of an asynchronous task does not block, as in Chronos 2.
 func (v *View) BlockingRun(e *JobEntry) *core.Run {
 	rules := e.Rules()
-	isExclusive := e.ForbidConcurrent || rules.SerializesChildren && len(e.Parents) > 0
 	for _, r := range e.Live {
-		if isExclusive && !r.AwaitingReport || rules.QueuesOneRun && r.Reason != core.ByUser && r.Attempts == 0 && v.IsWaiting(r) {
+		if e.isExclusive() && !r.AwaitingReport || rules.QueuesOneRun && r.Reason != core.ByUser && r.Attempts == 0 && v.IsWaiting(r) {
 			return r
 		}
 	}
 	return nil
+}
+
+func (e *JobEntry) isExclusive() bool {
+	return e.ForbidConcurrent || e.Rules().SerializesChildren && len(e.Parents) > 0
+}
+
+// BlockingTask returns an unknown task of a job whose runs must not overlap, or "" if there is none. The job launches no task
+// in the meantime. A task whose kill has been requested does not count, because a lost agent would never confirm that kill.
+func (v *View) BlockingTask(key core.JobKey) core.TaskID {
+	e, exists := v.Job(key)
+	if !exists || !e.isExclusive() || v.UnknownTaskCount() == 0 {
+		return ""
+	}
+	prefix := key.RunPath("")
+	for t := range valuesWithPrefix(&v.unknownTasks, prefix.SafePath()) {
+		run, _, _ := strings.Cut(strings.TrimPrefix(string(t.Spec), string(prefix)), "/")
+		if key.RunPath(run).IsRun() && !t.KillRequested {
+			return t.ID
+		}
+	}
+	return ""
 }
 
 // IsWaiting reports whether a run or element waits for an agent or for its next attempt. It does not apply to the run of

@@ -27,7 +27,7 @@ func (r *Reader) AlertConditions() (conditions []types.AlertCondition) {
 			add(e, core.AlertJobFailed, summary, 0)
 		}
 		if run := r.obstructingRun(e); run != nil && r.isStuck(e, run) {
-			add(e, core.AlertJobMissed, describeObstruction(e, run), int(usualOfferWait.Seconds()))
+			add(e, core.AlertJobMissed, r.describeObstruction(e, run), int(usualOfferWait.Seconds()))
 		} else if summary := r.describeMissedRuns(e); summary != "" {
 			add(e, core.AlertJobMissed, summary, 0)
 		}

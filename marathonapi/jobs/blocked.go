@@ -66,13 +66,20 @@ func (r *Reader) isStuck(e *state.JobEntry, run *core.Run) bool {
 }
 
 // describeObstruction names the run that blocks a job, and the command that frees the job.
-func describeObstruction(e *state.JobEntry, run *core.Run) string {
+func (r *Reader) describeObstruction(e *state.JobEntry, run *core.Run) string {
 	text := fmt.Sprintf("Run %s blocks later runs", run.ID)
 	if run.Terminating {
 		return text + " until its agent confirms that its task was killed. Check the agent: stadion agent list"
+	}
+	if r.View.BlockingTask(e.Key) != "" {
+		return text + " while it waits for " + r.describeBlockingTask(e.Key)
 	}
 	if run.Version != e.Version {
 		text += " and uses an earlier version of the job"
 	}
 	return fmt.Sprintf("%s. To free the job, stop that run: stadion job kill %s %s", text, format.ShellQuote(string(e.Key)), run.ID)
+}
+
+func (r *Reader) describeBlockingTask(key core.JobKey) string {
+	return fmt.Sprintf(`an unknown task of the job, which you can stop with "stadion task kill-unknown %s"`, r.View.BlockingTask(key))
 }

@@ -55,7 +55,7 @@ func (r *Reader) Explain(job *state.JobEntry) Explanation {
 		x.Text += fmt.Sprintf(" The run scheduled for %s was skipped because %s.", s.Last, skipReasons[s.Reason])
 	}
 	if run := r.obstructingRun(job); run != nil {
-		x.Text += " " + describeObstruction(job, run)
+		x.Text += " " + r.describeObstruction(job, run)
 	}
 	return x
 }
@@ -123,6 +123,8 @@ func (r *Reader) describeWait(run *core.Run) string {
 		return "it was stopped and is waiting for its cleanup steps"
 	case run.AwaitingReport:
 		return "its task has exited but has not reported its result"
+	case i == nil && r.View.BlockingTask(run.Job) != "":
+		return "it is waiting for " + r.describeBlockingTask(run.Job)
 	case i == nil && run.RetryAt != 0 && run.Attempts == 0 && run.Message != "":
 		return "the next launch starts at " + run.RetryAt.String() + "; " + redact.String(run.Message)
 	case i == nil && run.RetryAt != 0:
