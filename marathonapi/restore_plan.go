@@ -87,7 +87,7 @@ func volumeWarnings(current, backup *state.View) (warnings []string) {
 		}
 	}
 	for id, i := range after {
-		if isInUse(backup, i) && before[id] == nil {
+		if before[id] == nil {
 			missing = append(missing, string(i.Spec))
 		}
 	}

@@ -178,6 +178,9 @@ func DescribeOrphan(spec core.RunSpec, orphan *core.Instance) string {
 	r := orphan.Reservation
 	text := fmt.Sprintf("the orphaned volume %s on %s holds data and reserves %s CPUs and %s of memory", r.Volumes[0].ID,
 		orphan.Agent.Host, format.Number(r.Resources.CPUs), format.Size(r.Resources.Mem))
+	if orphan.KillReason == core.ReasonUnknownVolume { // An outdated state can list a volume that has been destroyed.
+		text += ", if it still exists"
+	}
 	request := "DELETE /v2/volumes/" + url.PathEscape(r.Volumes[0].ID)
 	if orphan.Spec == spec.SpecID() {
 		if offers.FitsOrphan(spec, orphan) {

@@ -274,7 +274,7 @@ func (s *situation) volumesGone() string {
 		return ""
 	}
 	return fmt.Sprintf("agent %s no longer has its reservation; if this persists, its volumes were destroyed, "+
-		"and you can start it with new volumes using %s", s.ReservedOn, state.WipeRequest(s.firstWaiting))
+		"and you can start it with orphaned or new volumes using %s", s.ReservedOn, state.WipeRequest(s.firstWaiting))
 }
 
 // notReserved reports a requested reservation that has not appeared in an offer. This is the only sign that Mesos has

@@ -204,7 +204,7 @@ var inLaunching = []situationCase{
 		r.status(r.resident(db), "TASK_KILLED")
 		r.sendOffers(r.dbOffer("a"))
 	}, "reservation", "agent a no longer has its reservation; if this persists, its volumes were destroyed, " +
-		"and you can start it with new volumes using DELETE /v2/apps/db/tasks/db.instance-"},
+		"and you can start it with orphaned or new volumes using DELETE /v2/apps/db/tasks/db.instance-"},
 	{"volumes that an unknown task uses", func(r *rig) {
 		r.status(r.resident(db), "TASK_KILLED")
 		r.m.st.PutUnknownTask(core.UnknownTask{ID: "db.newer", Spec: "/db"})

@@ -2,10 +2,12 @@ package machine
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"stadion/core"
+	"stadion/core/explain"
 	"stadion/core/state"
 )
 
@@ -213,4 +215,21 @@ func TestRestoreRepeatsNoScheduledRun(t *testing.T) {
 	r.wantLaunches(0)
 	r.wait(time.Minute)
 	r.wantLaunches(1)
+}
+
+// The restored state cannot distinguish a destroyed volume from an absent one, so it must not switch to other data by itself.
+func TestAppWaitsForARestoredOrphanThatWasDestroyed(t *testing.T) {
+	r := newRig(t)
+	destroyed := r.resident(db)
+	r.change(core.Change{Remove: []core.PathID{"/db"}})
+	r.status(destroyed, "TASK_KILLED")
+	r.takeOver()
+	if note := explain.DescribeOrphan(testApp(t, db), r.get(destroyed)); !strings.Contains(note, "if it still exists") {
+		t.Errorf("the note %q claims that the volume exists", note)
+	}
+	r.put(db)
+	r.sendOffers(r.dbOffer("a"))
+	if e := r.explain("/db"); len(r.ids("/db")) != 1 || !strings.Contains(e.Text, "its volumes were destroyed") {
+		t.Errorf("the app has the instances %v and the diagnosis %q, want it to wait for its volume", r.ids("/db"), e.Text)
+	}
 }
