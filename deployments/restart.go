@@ -222,7 +222,7 @@ func (v *SpecView) raisesDoubt(i *core.Instance) bool {
 	if i.Incarnation == 0 {
 		return false
 	}
-	hasFailed := i.Incarnation > 1 || i.IsScheduled()
+	hasFailed := IsRelaunched(i) || i.IsScheduled()
 	return v.HealthyTimeMs > 0 || hasFailed || i.ActiveSince != 0 && v.Now >= i.ActiveSince+slowStartMs
 }
 

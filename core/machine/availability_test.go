@@ -114,6 +114,8 @@ func TestReleaseGovernsRoutesOnceItIsAvailable(t *testing.T) {
 	r.wantRoutesOf("before the readiness check", "old")
 	r.reportReady(r.otherInstances("/web", old)[0])
 	r.wantRoutesOf("after the readiness check", "new")
+	r.continueFrom(r.m.st.DurableRows(), r.m.st)
+	r.wantRoutesOf("after a restore", "new")
 }
 
 func TestCandidateIsNeitherRouteNorTarget(t *testing.T) {

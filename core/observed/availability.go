@@ -99,7 +99,7 @@ func RouteDefinition(st *state.View, current core.RunSpec) core.RunSpec {
 		if oldest == nil || i.Version < oldest.Version {
 			oldest = i
 		}
-		isRelaunched := i.Incarnation > 1 && i.Reservation == nil // An upgrade reuses an instance that has a reservation.
+		isRelaunched := deployments.IsRelaunched(i) && i.Reservation == nil // An upgrade reuses an instance that has a reservation.
 		if mayRollBack || isRelaunched {
 			continue
 		}
