@@ -114,6 +114,7 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	m.unconfirmMaster(c, storedID != "" && storedID != e.FrameworkID)
 	if storedID != e.FrameworkID {
 		m.st.SetFrameworkID(c.engine, e.FrameworkID)
+		m.keepOrphans(c) // A new framework begins no adoption, even if the state has been restored.
 		m.publish("scheduler_registered_event", "",
 			core.SchedulerRegistered{FrameworkID: e.FrameworkID, Master: e.MasterURL})
 	} else {

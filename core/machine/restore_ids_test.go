@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/explain"
 	"stadion/core/state"
+	"stadion/offers"
 )
 
 // loadRows returns the state that a leader would load from the rows.
@@ -140,14 +141,17 @@ func TestRestoreAdoptsUnchangedTasks(t *testing.T) {
 
 func TestOrphanOfAnOutdatedStateNeverExpires(t *testing.T) {
 	for name, goBack := range map[string]func(*rig){
-		"restore":  func(r *rig) { r.continueFrom(r.m.st.DurableRows(), r.m.st) },
-		"recovery": func(r *rig) { r.takeOver() },
+		"restore":       func(r *rig) { r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsUnfamiliar: true}}) },
+		"new framework": func(r *rig) { r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "other"}}) },
+		"takeover":      func(r *rig) { r.takeOver() },
 	} {
 		r := newRig(t, func(c *Config) { c.OrphanRetentionMs = minuteMs })
 		id := r.resident(db)
 		r.change(core.Change{Remove: []core.PathID{"/db"}})
 		r.status(id, "TASK_KILLED")
+		r.reload()
 		goBack(r)
+		r.m.confirmMaster(r.m.connections[0])
 		r.wait(5 * time.Minute)
 		if r.get(id).IsDestructionDue() {
 			t.Errorf("the volume has expired after a %s", name)

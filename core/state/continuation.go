@@ -21,9 +21,6 @@ func (s *State) ContinueAfterRestore(current *View, now core.Timestamp) {
 	for _, i := range slices.Collect(s.Instances()) {
 		skipped := i.Clone()
 		skipped.Incarnation = last
-		if i.IsOrphaned() && !i.IsRetained() {
-			skipped.KillReason = core.ReasonUnknownVolume // An app may have used the volumes since the backup.
-		}
 		s.PutInstance(skipped)
 	}
 	for _, r := range slices.Collect(s.LiveRunsBelow(core.Root)) {
