@@ -174,12 +174,25 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 		return err
 	}
 	for _, version := range c.listVersions(ctx, it) {
-		if version < written.Version && version > current.version && !slices.Contains(versions, version) {
+		if version < written.Version && version > current.version && !slices.Contains(versions, version) &&
+			!c.isWantedVersion(ctx, it, version, wanted) {
 			return conflictError{fmt.Errorf("version %s arrived just before the revert's change, which has replaced it; "+
 				`to restore it, send {"version":"%[1]s"} to PUT %s`, version, it.path())}
 		}
 	}
 	return nil
+}
+
+// isWantedVersion reports whether a stored version of an app is known to equal the wanted definition. Marathon can
+// finish the write of an interrupted revert after the next run has read the app.
+func (c *converger) isWantedVersion(ctx context.Context, it item, version core.Timestamp, wanted core.RunSpec) bool {
+	var data json.RawMessage
+	err := getWithRetries(ctx, c.marathon, it.path()+"/versions/"+version.String(), &data)
+	if err != nil {
+		return false
+	}
+	stored, err := c.record.parseDefinition(it, data)
+	return err == nil && reflect.DeepEqual(c.fieldsOf(stored.Spec), c.fieldsOf(wanted))
 }
 
 // listVersions returns the stored versions of an app, or nil if they cannot be read.

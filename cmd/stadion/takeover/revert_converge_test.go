@@ -38,7 +38,8 @@ type fakeMarathon struct {
 	app         string // JSON fields; empty if the app is absent
 	version     core.Timestamp
 	deployments string
-	status      int // of writes; 0 accepts them
+	racing      string // JSON fields of the version 2, which arrives just before the first write
+	status      int    // of writes; 0 accepts them
 	writes      []string
 }
 
@@ -58,7 +59,11 @@ func (m *fakeMarathon) RoundTrip(r *http.Request) (*http.Response, error) {
 		if strings.HasPrefix(r.URL.Path, "/v2/deployments/") {
 			m.deployments = ""
 		}
-		fmt.Fprint(w, "{}")
+		fmt.Fprintf(w, `{"version":"%s"}`, core.Timestamp(3))
+	case r.URL.Path == "/v2/apps/a/versions" && m.racing != "":
+		fmt.Fprintf(w, `{"versions":["%s"]}`, core.Timestamp(1+len(m.writes)))
+	case r.URL.Path == "/v2/apps/a/versions/"+core.Timestamp(2).String():
+		fmt.Fprintf(w, `{"id":"/a",%s}`, m.racing)
 	case r.URL.Path == "/v2/apps" && m.app == "":
 		fmt.Fprint(w, `{"apps":[]}`)
 	case r.URL.Path == "/v2/apps":
@@ -205,5 +210,13 @@ func TestRevertScalesDownByTheReplacementOfATerminatedInstance(t *testing.T) {
 	_, _ = runRounds(t, rv, 1)
 	if got := strings.Join(m.writes, "\n"); got != "POST /v2/tasks/delete?scale=true { 0 [replacement]}" {
 		t.Errorf("the revert sent %q", got)
+	}
+}
+
+func TestRevertReportsAnOverwrittenVersionUnlessItIsItsOwn(t *testing.T) {
+	for racing, want := range map[string]string{newRelease: "", `"cmd":"v3"`: "arrived just before"} {
+		m := &fakeMarathon{app: oldRelease, version: 1, racing: racing}
+		_, failures := runRounds(t, newTestReverter(t, m, oldRelease, newRelease), 1)
+		expectError(t, racing, failures, want)
 	}
 }
