@@ -161,7 +161,7 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 		err = c.marathon.Do(ctx, http.MethodPost, "/v2/tasks/delete?scale=true", map[string]any{"ids": surplus}, nil)
 		return cmp.Or(err, errors.New("scaling down"))
 	case len(surplus) > 0:
-		// Marathon cannot scale a pod by naming instances. It prefers to kill the replacements, which have not started yet.
+		// Marathon cannot scale a pod by naming instances. By default, it later kills the replacements, which are the youngest.
 		return cmp.Or(killInstances(ctx, c.marathon, it, surplus), errors.New("replacing terminated instances"))
 	case it.kind == kindPod && current == nil:
 		return c.marathon.Do(ctx, http.MethodPost, "/v2/pods", body, nil)
@@ -206,7 +206,8 @@ func (c *converger) listVersions(ctx context.Context, it item) []core.Timestamp 
 
 // listSurplus returns the instances to remove if Stadion has only scaled an item down. These are the terminated instances
 // that Marathon believes to be alive, or their replacements. Marathon might otherwise kill the instances that are serving.
-// It does so too while a replacement is waiting for its launch, so the function then returns an error for some rounds.
+// It does so too while a replacement is waiting for its launch, so the function then returns an error. For an app, it
+// does that only for some rounds.
 func (c *converger) listSurplus(it item, wanted core.RunSpec, current *marathonSpec) ([]string, error) {
 	if current == nil || wanted.InstanceCount() == 0 || !wanted.SameConfig(c.plan.before[it]) {
 		return nil, nil
@@ -220,6 +221,11 @@ func (c *converger) listSurplus(it item, wanted core.RunSpec, current *marathonS
 	}
 	switch {
 	case surplus <= 0:
+	case it.kind == kindPod && len(ids) > 0:
+		return ids, nil
+	case it.kind == kindPod && len(current.instances) > 0 && len(current.instances) < current.desired:
+		return nil, fmt.Errorf("scaling down would kill running instances before waiting ones; "+
+			"if there is no room for %d instances, scale the pod to %d in Marathon", current.desired, wanted.InstanceCount())
 	case len(ids) >= surplus:
 		return ids[:surplus], nil
 	case it.kind == kindApp && len(current.instances) > len(ids) && len(current.instances) < current.desired &&

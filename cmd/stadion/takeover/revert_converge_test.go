@@ -38,6 +38,7 @@ type fakeMarathon struct {
 	app         string // JSON fields; empty if the app is absent
 	version     core.Timestamp
 	deployments string
+	pods        string // elements of /v2/pods/::status
 	racing      string // JSON fields of the version 2, which arrives just before the first write
 	status      int    // of writes; 0 accepts them
 	writes      []string
@@ -68,6 +69,8 @@ func (m *fakeMarathon) RoundTrip(r *http.Request) (*http.Response, error) {
 		fmt.Fprint(w, `{"apps":[]}`)
 	case r.URL.Path == "/v2/apps":
 		fmt.Fprintf(w, `{"apps":[{"id":"/a","version":"%s",%s}]}`, m.version, m.app)
+	case r.URL.Path == "/v2/pods/::status":
+		fmt.Fprint(w, "["+m.pods+"]")
 	case r.URL.Path == "/v2/deployments":
 		fmt.Fprint(w, "["+m.deployments+"]")
 	default:
@@ -218,5 +221,38 @@ func TestRevertReportsAnOverwrittenVersionUnlessItIsItsOwn(t *testing.T) {
 		m := &fakeMarathon{app: oldRelease, version: 1, racing: racing}
 		_, failures := runRounds(t, newTestReverter(t, m, oldRelease, newRelease), 1)
 		expectError(t, racing, failures, want)
+	}
+}
+
+// When Marathon scales down, it kills running instances before those that are waiting for an offer.
+func TestRevertScalesAPodDownAfterItsReplacementsHaveLaunched(t *testing.T) {
+	m := &fakeMarathon{}
+	rv := newTestReverter(t, m, "", "")
+	definition := fmt.Sprintf(`{"id":"/p","version":"%s","scaling":{"kind":"fixed","instances":3},`+
+		`"containers":[{"name":"c","resources":{"cpus":1,"mem":32},"exec":{"command":{"shell":"serve"}}}]}`, core.Timestamp(1))
+	pod, err := rv.record.parseDefinition(item{kindPod, "/p"}, []byte(definition))
+	if err != nil {
+		t.Fatal(err)
+	}
+	st := state.New()
+	st.PutSpec(pod.Spec.WithVersion(1, core.VersionInfo{}))
+	known := baselineOf(&st.View)
+	st.PutSpec(pod.Spec.WithInstances(1).WithVersion(2, core.VersionInfo{}))
+	rv.plan = planRevert(known, &st.View, rv.record)
+	rv.plan.terminatedTasks = map[core.TaskID]bool{"dead": true}
+	for _, step := range []struct{ tasks, write string }{
+		{"live new dead", "DELETE /v2/pods/p::instances { 0 []}"},
+		{"live new", ""},
+		{"live new newer", "PUT /v2/pods/p { 0 []}"},
+	} {
+		var instances []string
+		for task := range strings.FieldsSeq(step.tasks) {
+			instances = append(instances, fmt.Sprintf(`{"id":%q,"containers":[{"containerId":%[1]q,"status":"TASK_RUNNING"}]}`, task))
+		}
+		*m = fakeMarathon{pods: `{"id":"/p","spec":` + definition + `,"instances":[` + strings.Join(instances, ",") + `]}`}
+		_, _ = runRounds(t, rv, 1)
+		if got := strings.Join(m.writes, "\n"); got != step.write {
+			t.Fatalf("with the tasks %q, the revert sent %q, want %q", step.tasks, got, step.write)
+		}
 	}
 }
