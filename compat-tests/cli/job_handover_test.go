@@ -104,6 +104,8 @@ func TestHandOverChronosJobs(t *testing.T) {
 	}
 	s.run("stadion job handover --from "+old.url+" && stadion why child && stadion show lost --definition", 0, `took over 4 jobs`,
 		`run of evening\.`, `R2/2120-01-01`)
+	s.run("stadion delete lost --yes --force && stadion job handover --from "+old.url, 0, `lost was skipped`, `took over 0 jobs`)
+	s.run("stadion job list", 0, `!lost`)
 }
 
 func TestRejectedJobPreventsTheHandover(t *testing.T) {

@@ -168,8 +168,12 @@ func (h *jobHandover) takeJobs() error {
 	if err != nil {
 		return err
 	}
+	isRepeated, err := h.hasBegun()
+	if err != nil {
+		return err
+	}
 	for _, key := range h.old.keys {
-		rejection := h.prepareCopy(key)
+		rejection := h.prepareCopy(key, isRepeated)
 		if rejection != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", key, toError(rejection).Err))
 		}
@@ -192,13 +196,34 @@ func (h *jobHandover) takeJobs() error {
 	return nil
 }
 
+// hasBegun reports whether an earlier handover has suspended or moved a job. That handover has copied all jobs first.
+func (h *jobHandover) hasBegun() (bool, error) {
+	for _, key := range h.old.keys {
+		if needsDisabling(h.old.jobs[key]) {
+			continue
+		}
+		existing, err := h.fetchJobIfExists(key)
+		if err != nil {
+			return false, err
+		}
+		if existing != nil && (isJobInUse(existing) || existing.Progress.Stage.IsHeld()) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
 // prepareCopy stores a paused copy of a job if necessary, and adds the job to h.jobs if it has to move.
-func (h *jobHandover) prepareCopy(key core.JobKey) error {
+func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
 	d := h.old.jobs[key]
 	existing, err := h.fetchJobIfExists(key)
 	switch {
 	case err != nil:
 		return err
+	case existing == nil && isRepeated && !needsDisabling(d):
+		h.log.printLine("%s was skipped, because it may have been deleted since an earlier handover. "+
+			`To move it, run "stadion job import --from URL" and repeat the handover.`, key)
+		return nil
 	case existing == nil:
 	case needsDisabling(d) && isJobInUse(existing):
 		return errors.New("the job is in use in both schedulers; disable it in the old scheduler or delete it in Stadion")
