@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/installation"
 	"stadion/core/format"
 	"stadion/core/store"
 )
@@ -37,6 +38,8 @@ type backupScheduler struct {
 	schedule BackupSchedule
 	store    *store.Store
 	log      *zap.Logger
+	// isForeign holds the names of the backups of other installations, which are neither counted nor deleted.
+	isForeign map[string]bool
 
 	mu      sync.Mutex
 	newest  time.Time // time of the newest backup; zero if there is none
@@ -47,6 +50,10 @@ type backupScheduler struct {
 func (b *backupScheduler) run(ctx context.Context) {
 	if b.schedule.Dir == "" {
 		return
+	}
+	pin, err := installation.Layout{}.Pin()
+	if err == nil { // Only a machine from "stadion setup" has a CA.
+		b.isForeign = findForeignBackups(b.schedule.Dir, pin)
 	}
 	for {
 		delay := backupCheckInterval
@@ -64,6 +71,18 @@ func (b *backupScheduler) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// findForeignBackups returns the names of the backups whose CA does not have the given digest. A machine that is set up
+// again still has the backups of its previous cluster.
+func findForeignBackups(dir, pin string) map[string]bool {
+	isForeign := map[string]bool{}
+	entries, _ := os.ReadDir(dir) // saveIfDue reports an unreadable directory.
+	for _, entry := range entries {
+		m := store.ReadManifest(filepath.Join(dir, entry.Name()))
+		isForeign[entry.Name()] = m != nil && m.Installation != nil && m.Installation.CA != pin
+	}
+	return isForeign
 }
 
 // saveIfDue saves a backup if the newest one is older than the interval. It deletes the backups that exceed the
@@ -117,7 +136,7 @@ func (b *backupScheduler) listBefore(now time.Time) ([]time.Time, error) {
 	var times []time.Time
 	for _, entry := range entries {
 		created, err := time.Parse(backupNameLayout, entry.Name())
-		if err == nil && !created.After(now) {
+		if err == nil && !created.After(now) && !b.isForeign[entry.Name()] {
 			times = append(times, created)
 		}
 	}

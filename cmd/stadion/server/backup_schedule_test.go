@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -73,5 +74,28 @@ func TestScheduledBackupsFollowIntervalAndRetention(t *testing.T) {
 	_, problem = b.status(start.Add(10 * time.Hour))
 	if !strings.Contains(problem, "The newest backup is from 2020-01-01T02:30:00Z") {
 		t.Errorf("status() of an old backup = %q, want its date", problem)
+	}
+}
+
+func TestBackupsOfAPreviousClusterAreNeitherCountedNorDeleted(t *testing.T) {
+	client := etcdtest.Start(t).Client(t)
+	_, err := client.Put(t.Context(), "/marathon/v1/framework-id", "framework")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	for minute, pin := range []string{"previous", "current", "current"} {
+		read := func(context.Context, int64) (*store.Installation, error) { return &store.Installation{CA: pin}, nil }
+		b := &backupScheduler{schedule: BackupSchedule{Dir: dir, Interval: time.Hour, Retention: 1}, log: zap.NewNop(),
+			store:     store.New(client, store.Fence{}, store.Options{Prefix: "/marathon", ReadInstallation: read}),
+			isForeign: findForeignBackups(dir, pin)}
+		err = b.saveIfDue(t.Context(), time.Date(2020, 1, 1, 0, minute, 0, 0, time.UTC))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	entries, _ := os.ReadDir(dir)
+	if len(entries) != 2 {
+		t.Errorf("backups = %v, want one of each cluster", entries)
 	}
 }
