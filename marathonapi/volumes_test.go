@@ -233,6 +233,7 @@ func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) { // behaviour 1.11
 		"created since":          {inUse, state.New(), orphans},
 		"reused since":           {inUse, withOrphan, orphans},
 		"destroyed since":        {state.New(), inUse, "The backup lists 2 persistent volumes of /group-0/app-0"},
+		"orphan destroyed since": {state.New(), withOrphan, "The backup lists 2 persistent volumes of /group-0/app-0"},
 		"orphaned by a rollback": {withOrphan, inUse, ""},
 	} {
 		got := strings.Join(volumeWarnings(&c.current.View, &c.backup.View), " ")
