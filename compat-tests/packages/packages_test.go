@@ -106,20 +106,22 @@ func TestPackageLifecycle(t *testing.T) {
 	}
 }
 
-// testLifecycle installs and configures a package, deploys an app, upgrades the package and removes it.
+// testLifecycle installs and configures a package, deploys an app, upgrades the package, removes it and installs it again.
 func testLifecycle(t *testing.T, manager packageManager) {
 	m := newMachine(t)
-	install := func(version string) {
+	install := func(version string, callsPerUnit ...string) {
 		name := fmt.Sprintf("stadion_%s_linux_%s.%s", version, runtime.GOARCH, manager.format)
 		m.run(manager.install + filepath.Join(harness.BuildRelease(t, version, manager.format), name))
 		m.expect(manager.printVersion, version)
 		calls := []string{"daemon-reload"}
 		for _, unit := range units {
-			calls = append(calls, "is-active --quiet "+unit, "try-restart "+unit)
+			for _, call := range callsPerUnit {
+				calls = append(calls, call+" "+unit)
+			}
 		}
 		m.expectSystemctl(calls...)
 	}
-	install("1.0.0")
+	install("1.0.0", "is-active --quiet", "try-restart")
 	m.expect("stat -c '%a %U:%G' /etc/default/stadion /etc/stadion", "600 root:root\n750 root:stadion")
 	// The unit does not restart the server after this exit code.
 	if code := m.startServer().Wait(); code != 112 {
@@ -139,7 +141,7 @@ func testLifecycle(t *testing.T, manager packageManager) {
 	server.Stop()
 	m.expect("test $(id -u stadion) -gt 0 && test $(id -u stadion) -lt 1000 && echo system user", "system user")
 
-	install("1.1.0")
+	install("1.1.0", "is-active --quiet", "try-restart")
 	m.expect("cat /etc/default/stadion", configuration)
 	server = m.startServer()
 	if after := harness.NewAPI(t, server.Ready()).RunningTasks(t, "/web", 1); after[0] != before[0] {
@@ -150,7 +152,10 @@ func testLifecycle(t *testing.T, manager packageManager) {
 	m.run(manager.remove + "; test ! -e /usr/bin/stadion")
 	var calls []string
 	for _, unit := range slices.Backward(units) {
-		calls = append(calls, "cat "+unit, "disable --now "+unit)
+		calls = append(calls, "cat "+unit, "is-enabled --quiet "+unit, "disable --now "+unit)
 	}
 	m.expectSystemctl(calls...)
+
+	install("1.1.0", "enable --now --no-block")
+	m.expect("ls /etc/stadion", "")
 }

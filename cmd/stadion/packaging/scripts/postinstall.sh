@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs after the deb or rpm package is installed or upgraded. It does not enable the service, which needs to be
-# configured first.
+# Runs after the deb or rpm package is installed or upgraded. It enables only the units that a removal of the package has
+# disabled, because a new service needs to be configured first.
 set -e
 
 getent group stadion >/dev/null || groupadd --system stadion
@@ -13,7 +13,10 @@ if [ -d /run/systemd/system ]; then
 	# Restart a running server, so that it uses the new binary. Its tasks keep running.
 	# The other units exist only after "stadion setup". They are restarted one at a time, beginning with etcd.
 	for unit in stadion-etcd stadion-machine stadion stadion-gateway; do
-		if systemctl is-active --quiet $unit.service; then
+		if [ -e /etc/stadion/$unit.was-enabled ]; then
+			rm /etc/stadion/$unit.was-enabled
+			systemctl enable --now --no-block $unit.service || true
+		elif systemctl is-active --quiet $unit.service; then
 			systemctl try-restart $unit.service || true
 		fi
 	done
