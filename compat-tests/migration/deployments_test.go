@@ -101,7 +101,7 @@ func testDeploymentThatNeverFinishes(c *cluster) {
 	m := c.startMarathon()
 	u := c.startStuckUpgrades(m.API)
 	c.expectExit(0, []string{"takeover", "rehearse", "--from", "http://" + m.address},
-		"Running deployments (2)", u.appDeployment, "found no problems")
+		"Running deployments (2)", u.appDeployment, "a revert would resume", "found no problems")
 	c.expectUpgradesContinue(c.takeOverAsRehearsed(m), u)
 }
 

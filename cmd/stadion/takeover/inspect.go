@@ -155,6 +155,7 @@ func (s Source) readSnapshot(ctx context.Context, master mesos.Config) (*maratho
 	if err != nil {
 		return nil, rejectf("read Marathon: %w", err)
 	}
+	report.Warnings = append(listRevertWarnings(&st.View), report.Warnings...)
 	return &marathonSnapshot{source: src, state: st, report: report, identity: identityOf(src, report.Info)}, nil
 }
 

@@ -20,6 +20,8 @@ const (
 	roundInterval = time.Second
 	// resumeMargin is the time that the operator gets to resume the load balancers before Marathon kills Stadion's tasks.
 	resumeMargin = 15 * time.Second
+	// reconciliationTime is the time that Marathon gets to process the results of its first reconciliation.
+	reconciliationTime = 10 * time.Second
 	// stalledRounds is the number of rounds for which an app must be wrong without a deployment before it is restarted.
 	stalledRounds  = 10
 	maxRestarts    = 3 // per app and run
@@ -34,7 +36,7 @@ type converger struct {
 	isWritten map[core.PathID]bool    // the apps and pods to which this run has sent a change
 	isKilled  map[string]bool         // the terminated instances that Marathon has been asked to replace
 	verified  map[item]core.Timestamp // the version in which each app or pod has run as defined
-	stalled   map[item]int            // consecutive rounds without a deployment and with the wrong instances
+	stalled   map[item]int            // consecutive rounds with wrong instances that no deployment is replacing
 	restarts  map[item]int
 
 	hasProgressed     bool // an item has been settled in this round
@@ -62,6 +64,9 @@ func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 	lastPrinted := ""
 	for {
 		waiting, err := c.runRound(ctx)
+		if c.plan.hasUnreachable && len(c.failures) == 0 && time.Since(start) < delay+reconciliationTime {
+			waiting = append(waiting, "Marathon's first reconciliation, before which it shows unreachable tasks as running")
+		}
 		status := format.List(waiting, maxListedItems)
 		if time.Since(start) > delay-min(resumeMargin, delay/4) && len(c.plan.atRisk) > 0 {
 			c.releaseRoutes("Marathon's reconciliation delay is almost over.")
@@ -151,6 +156,8 @@ func (c *converger) runRound(ctx context.Context) (waiting []string, err error) 
 	case len(c.failures) > 0:
 		// The operator must be able to correct the failures before Marathon kills Stadion's tasks.
 		return nil, nil
+	case isServing && len(c.plan.degraded) > 0:
+		c.releaseRoutes("The apps and pods that were healthy under Stadion are healthy in Marathon.")
 	case isServing:
 		c.releaseRoutes("Marathon's instances are healthy.")
 	}
@@ -176,7 +183,7 @@ func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
 			missing--
 		}
 	}
-	return missing <= 0
+	return missing <= 0 && c.plan.checkVolumes(it, spec) == ""
 }
 
 // listTerminated returns the IDs of the instances that Marathon believes to be alive, although they terminated under Stadion.
@@ -213,7 +220,19 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		return "replacing terminated instances"
 	}
 	if d != nil {
+		blocking := c.listBlocking(it, spec)
+		if len(blocking) > 0 && stalled < stalledRounds {
+			c.stalled[it] = stalled
+			blocking = nil
+		}
+		err := killInstances(ctx, c.marathon, it, blocking)
+		if err != nil {
+			return err.Error()
+		}
 		return "deployment " + d.ID
+	}
+	if problem := c.plan.checkVolumes(it, spec); problem != "" {
+		return problem
 	}
 	var launched, healthy, outdated int
 	for _, i := range spec.instances {
@@ -250,6 +269,23 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		delete(c.stalled, it)
 	}
 	return fmt.Sprintf("%d desired, %d healthy, %d in an old version", spec.desired, healthy, outdated)
+}
+
+// listBlocking returns the instances that keep the deployment of a reapplied definition from starting. Without spare capacity,
+// Marathon waits forever for old instances that are unhealthy. Tasks that have run since the takeover are never returned.
+func (c *converger) listBlocking(it item, spec *marathonSpec) (ids []string) {
+	if !c.plan.isReconfigured(it) || !mustRunOnce(c.plan.wanted[it]) {
+		return nil
+	}
+	for _, i := range spec.instances {
+		if !c.isOutdated(it, spec, i) {
+			return nil
+		}
+		if !i.isHealthy && !i.isUnreachable && (c.plan.terminatedTasks[i.task] || !c.plan.known.Tasks[i.task]) {
+			ids = append(ids, i.id)
+		}
+	}
+	return ids
 }
 
 // isOutdated reports whether an instance runs an earlier configuration than it should.

@@ -28,12 +28,16 @@ func mustRunOnce(spec core.RunSpec) bool {
 }
 
 // addInterruptions decides how each task that Marathon does not know will be stopped, and lists the consequences for
-// its app, pod or job.
+// its app, pod or job. It also lists the instances that cannot run twice and that Marathon itself will restart.
 func (p *revertPlan) addInterruptions(v *state.View) {
 	isKilled := func(t core.Task) bool { return p.stadionTasks[t.ID] }
 	replaced := map[core.PathID][]*core.Instance{}
 	for i := range v.Instances() {
 		if !slices.ContainsFunc(i.Tasks, isKilled) {
+			spec, exists := v.Spec(i.Spec)
+			if exists && mustRunOnce(spec) && p.isReplacedByMarathon(i) {
+				replaced[i.Spec] = append(replaced[i.Spec], i)
+			}
 			continue
 		}
 		if i.Spec.IsRun() {

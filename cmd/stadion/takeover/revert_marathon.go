@@ -38,7 +38,11 @@ type marathonInstance struct {
 	version       core.Timestamp
 	isHealthy     bool // the instance runs and has passed all of its health checks
 	isUnreachable bool
+	volumes       []marathonVolume
 }
+
+// marathonVolume is a persistent volume of an instance.
+type marathonVolume struct{ PersistenceID string }
 
 // marathonDeployment is an element of /v2/deployments.
 type marathonDeployment struct {
@@ -135,6 +139,7 @@ func (m *marathonState) readApps(ctx context.Context, marathon *client.Client, f
 				State              core.TaskState
 				Version            core.Timestamp
 				HealthCheckResults []result
+				LocalVolumes       []marathonVolume
 			}
 		}
 		err = json.Unmarshal(raw, &app)
@@ -147,7 +152,8 @@ func (m *marathonState) readApps(ctx context.Context, marathon *client.Client, f
 			hasPassed := len(t.HealthCheckResults) >= len(app.HealthChecks) && !slices.Contains(t.HealthCheckResults, result{})
 			if isAlive(t.State) {
 				spec.instances = append(spec.instances, marathonInstance{id: string(t.ID), task: t.ID, version: t.Version,
-					isHealthy: t.State == core.TaskRunning && hasPassed, isUnreachable: t.State == core.TaskUnreachable})
+					isHealthy: t.State == core.TaskRunning && hasPassed, isUnreachable: t.State == core.TaskUnreachable,
+					volumes: t.LocalVolumes})
 			}
 		}
 		m.specs[item{kindApp, app.ID}] = spec
@@ -161,6 +167,7 @@ func (m *marathonState) readPods(ctx context.Context, marathon *client.Client) e
 		Spec      json.RawMessage
 		Instances []struct {
 			ID, Status, SpecReference string
+			LocalVolumes              []marathonVolume
 			Containers                []struct {
 				ContainerID core.TaskID
 				Status      core.TaskState
@@ -186,7 +193,7 @@ func (m *marathonState) readPods(ctx context.Context, marathon *client.Client) e
 			for _, c := range i.Containers {
 				if isAlive(c.Status) {
 					spec.instances = append(spec.instances, marathonInstance{id: i.ID, task: c.ContainerID, version: version,
-						isHealthy: i.Status == "STABLE", isUnreachable: c.Status == core.TaskUnreachable})
+						isHealthy: i.Status == "STABLE", isUnreachable: c.Status == core.TaskUnreachable, volumes: i.LocalVolumes})
 					break
 				}
 			}

@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -22,6 +23,9 @@ type baseline struct {
 	Deployments map[string]bool            `json:"deployments"`
 	Tasks       map[core.TaskID]bool       `json:"tasks"`
 	Volumes     map[string]core.PathID     `json:"volumes"` // maps each persistence ID to its app or pod
+	// Unsettled holds the apps and pods with a deployment, a missing instance or an instance in an old configuration.
+	Unsettled map[core.PathID]bool     `json:"unsettled"`
+	Replacing map[core.InstanceID]bool `json:"replacing"` // true for the old instances of running deployments
 }
 
 func (b *baseline) specs() map[item]core.RunSpec {
@@ -37,11 +41,13 @@ func (b *baseline) specs() map[item]core.RunSpec {
 
 func baselineOf(v *state.View) baseline {
 	b := baseline{Groups: map[core.PathID]core.Group{}, Deployments: map[string]bool{},
-		Tasks: map[core.TaskID]bool{}, Volumes: map[string]core.PathID{}}
+		Tasks: map[core.TaskID]bool{}, Volumes: map[string]core.PathID{},
+		Unsettled: map[core.PathID]bool{}, Replacing: map[core.InstanceID]bool{}}
 	for g := range v.GroupsBelow(core.Root) {
 		b.Groups[g.ID] = g
 	}
 	for spec := range v.SpecsBelow(core.Root) {
+		b.addPendingWork(v, spec)
 		switch s := spec.(type) {
 		case *core.App:
 			b.Apps = append(b.Apps, s)
@@ -74,9 +80,12 @@ type revertPlan struct {
 	destroyedVolumes []string // volumes that are unknown to Marathon
 	outdatedVolumes  []string // volumes in the baseline that were retained when their app moved to Kubernetes
 	missingVolumes   []string // volumes in the baseline that no longer exist
+	spareVolumes     []string // apps and pods, each with the unused volumes that Marathon may choose
+	resumed          []string // apps and pods that Marathon's pending work endangers, each with the remedy
+	superseded       []string // other apps and pods whose pending work is outdated
 	stoppedJobs      []string
 	droppedFields    []string // fields of changed definitions that this Marathon version does not support
-	interrupted      []string // apps and pods whose tasks are in stoppedFirst
+	interrupted      []string // apps and pods that cannot run twice and will be restarted
 	atRisk           []string // apps and pods that are interrupted if Marathon reconciles before safeDelay has passed
 	killedRuns       []string // tasks of job runs
 	droppedCanaries  []string
@@ -91,6 +100,8 @@ type revertPlan struct {
 	stoppedFirst    []core.TaskID        // tasks that are stopped before Marathon becomes the leader
 	terminatedTasks map[core.TaskID]bool // tasks in the baseline that no longer run when Marathon becomes the leader
 	safeDelay       time.Duration        // the recommended --reconciliation_initial_delay; 0 if atRisk is empty
+	usedVolumes     map[item][]string    // the volumes in the baseline that are in use under Stadion
+	hasUnreachable  bool                 // a task in the baseline is unreachable
 
 	known          baseline
 	before, wanted map[item]core.RunSpec // the definitions at the takeover and in Stadion
@@ -129,7 +140,7 @@ func (it item) path() string { return "/v2/" + it.kind + "s" + string(it.id) }
 func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 	current := baselineOf(v)
 	p := &revertPlan{known: known, before: known.specs(), wanted: current.specs(), wantedGroups: current.Groups,
-		stadionTasks: map[core.TaskID]bool{}, isChanged: map[item]bool{}, proven: map[item]int{}}
+		stadionTasks: map[core.TaskID]bool{}, isChanged: map[item]bool{}, proven: map[item]int{}, usedVolumes: map[item][]string{}}
 	for i := range v.Instances() {
 		p.addInstance(known, i, r.Version)
 		if !i.IsRetained() {
@@ -142,7 +153,6 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 			}
 		}
 	}
-	p.addInterruptions(v)
 	p.terminatedTasks = findTerminatedTasks(known, v)
 	for _, id := range slices.Sorted(maps.Keys(known.Volumes)) {
 		_, isDefined := v.Spec(known.Volumes[id])
@@ -154,7 +164,7 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 		p.stoppedJobs = append(p.stoppedJobs, string(job.Key))
 	}
 	for t := range v.UnknownTasks() {
-		line := fmt.Sprintf("%s on %s", t.ID, t.Host)
+		line := fmt.Sprintf("%s on %s", t.ID, cmp.Or(t.Host, t.AgentID, "an unknown agent"))
 		switch {
 		case known.Tasks[t.ID]:
 			delete(p.terminatedTasks, t.ID)
@@ -172,6 +182,8 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 		p.gateways = append(p.gateways, g.ID)
 	}
 	p.addChanges(v, r)
+	p.addInterruptions(v)
+	p.addStaleState(v)
 	if p.safeDelay > 0 {
 		p.safeDelay = p.safeDelay*time.Duration(1+len(p.changes)/maxDeployments) + time.Duration(len(p.changes))*writeTime
 	}
@@ -247,7 +259,8 @@ func countProven(v *state.View, id core.PathID) (n int) {
 // covers reports whether a later plan interrupts only the apps, pods and runs that p interrupts too.
 func (p *revertPlan) covers(later *revertPlan) bool {
 	subjects := func(p *revertPlan) (names []string) {
-		for _, line := range slices.Concat(p.interrupted, p.atRisk, p.killedRuns, p.destroyedVolumes, p.rejected) {
+		for _, line := range slices.Concat(p.interrupted, p.atRisk, p.killedRuns, p.destroyedVolumes, p.rejected,
+			p.spareVolumes, p.resumed) {
 			name, _, _ := strings.Cut(line, ":")
 			names = append(names, name)
 		}
@@ -324,6 +337,12 @@ func (p *revertPlan) check() error {
 	if n := len(p.outdatedVolumes); n > 0 {
 		losses = append(losses, fmt.Sprintf("use the outdated data of %d volumes (copy the current data from Kubernetes first)", n))
 	}
+	if len(p.spareVolumes) > 0 {
+		losses = append(losses, "choose between current and outdated volumes (see above)")
+	}
+	if len(p.resumed) > 0 {
+		losses = append(losses, "resume work that was unfinished at the takeover (see above)")
+	}
 	if n := len(p.unmanagedTasks); n > 0 {
 		losses = append(losses, fmt.Sprintf("start duplicates of %d tasks (scale their apps to 0 first)", n))
 	}
@@ -350,6 +369,15 @@ func (p *revertPlan) print(out io.Writer) {
 	printList(out, "Definitions that Marathon would reject", p.rejected)
 	printList(out, "Volumes that Marathon will destroy", p.destroyedVolumes)
 	printList(out, "Volumes with outdated data that Marathon will use again", p.outdatedVolumes)
+	printList(out, "Unused volumes that Marathon may choose instead of the current ones", p.spareVolumes)
+	if len(p.spareVolumes) > 0 {
+		fmt.Fprint(out, "Save this list, and scale these apps and pods to 0. After the revert, wipe the instances with these\n"+
+			"volumes in Marathon, which destroys their data, and scale up again. GET /v2/tasks and\n"+
+			"GET /v2/pods/::status show the volumes. Wipe with POST /v2/tasks/delete?wipe=true or\n"+
+			"DELETE /v2/pods/POD::instances/INSTANCE?wipe=true.\n\n")
+	}
+	printList(out, "Deployments and launches from before the takeover that Marathon will resume", p.resumed)
+	printList(out, "Apps and pods that Marathon may briefly start in their version from the takeover", p.superseded)
 	printList(out, "Tasks that Marathon will kill", p.killedTasks)
 	printList(out, "Unknown tasks that Marathon will kill without replacing them", p.unknownTasks)
 	printList(out, "Tasks that will keep running without a scheduler", p.unmanagedTasks)
@@ -365,8 +393,10 @@ func (p *revertPlan) print(out io.Writer) {
 	printList(out, "Job runs that will be killed (suspend their jobs and let the runs finish to avoid this)", p.killedRuns)
 	printList(out, "Apps and pods that will be interrupted, because their instances cannot run twice", p.interrupted)
 	if len(p.interrupted) > 0 {
-		fmt.Fprint(out, "These instances stop before Marathon becomes the leader, and Marathon then starts them again.\n"+
-			"This cannot be avoided, so choose a time at which they may be down.\n\n")
+		fmt.Fprint(out, "These instances stop, and Marathon then starts them again.\n"+
+			"This cannot be avoided, so choose a time at which they may be down.\n"+
+			"Marathon starts their version from the takeover if it reconciles before it has received the changes,\n"+
+			"so give every Marathon standby a --reconciliation_initial_delay of at least a minute.\n\n")
 	}
 	printList(out, "Apps and pods that will be interrupted unless Marathon delays its first reconciliation", p.atRisk)
 	if len(p.atRisk) > 0 {
@@ -376,7 +406,8 @@ func (p *revertPlan) print(out io.Writer) {
 			"higher value if these apps need longer to start. The agents need room for both sets of instances.\n\n",
 			p.safeDelay.Milliseconds())
 	}
-	if len(p.changes)+len(p.stadionTasks)+len(p.terminatedTasks)+len(p.unmanagedTasks)+len(p.outdatedVolumes) == 0 {
+	if len(p.changes)+len(p.stadionTasks)+len(p.terminatedTasks)+len(p.unmanagedTasks)+len(p.outdatedVolumes)+
+		len(p.resumed)+len(p.interrupted) == 0 {
 		fmt.Fprint(out, "Nothing has changed since the takeover, so no task will restart.\n\n")
 	}
 }

@@ -1,0 +1,107 @@
+package takeover
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// stateWithTasks returns a state with the app /a in a version. Each character of launches describes one instance of
+// version 1: a digit is the incarnation of its running task, and "-" is a stopped instance.
+func stateWithTasks(t *testing.T, isResident bool, version core.Timestamp, launches string) *state.State {
+	t.Helper()
+	fields := fmt.Sprintf(`"cmd":"v%d","instances":%d`, int(version), len(launches)-strings.Count(launches, "-"))
+	if isResident {
+		fields += `,"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"size":1}}]}`
+	}
+	app, err := (&record{}).parseDefinition(item{kindApp, "/a"}, []byte(`{"id":"/a",`+fields+`}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := state.New()
+	s.PutSpec(app.Spec.WithVersion(version, core.VersionInfo{LastConfigChangeAt: version}))
+	for n, launch := range launches {
+		i := &core.Instance{ID: core.InstanceID(fmt.Sprint("a.instance-", n)), Spec: "/a", Version: 1, Goal: core.GoalStopped,
+			Condition: core.Killed, Agent: &core.AgentInfo{}}
+		if launch != '-' {
+			i.Goal = core.GoalRunning
+			i.Condition = core.Running
+			i.Tasks = []core.Task{{ID: i.ID.TaskID(core.AppContainer, int(launch-'0')), Condition: core.Running}}
+		}
+		if isResident {
+			i.Reservation = &core.Reservation{Volumes: []core.Volume{{ID: fmt.Sprint("volume-", n)}}}
+		}
+		s.PutInstance(i)
+	}
+	return s
+}
+
+func TestRevertRejectsAnUncertainChoiceOfVolumes(t *testing.T) {
+	const rejected = "current and outdated volumes"
+	for _, test := range []struct{ before, after, want string }{
+		{"1-", "-2", rejected}, {"--", "2-", rejected}, {"11", "2-", rejected},
+		{"1-", "1-", ""}, {"11", "-1", ""}, {"1-", "22", ""}, {"1-", "--", ""}, {"-", "2", ""},
+	} {
+		before := stateWithTasks(t, true, 1, test.before)
+		p := planRevert(baselineOf(&before.View), &stateWithTasks(t, true, 1, test.after).View, &record{Version: core.CompatNewest})
+		expectError(t, test.before+" to "+test.after, p.check(), test.want)
+		warnings := listRevertWarnings(&before.View)
+		if hasSpare := test.before[1:] == "-"; hasSpare != (len(warnings) > 0) {
+			t.Errorf("the takeover of %s has the warnings %q", test.before, warnings)
+		}
+	}
+}
+
+func TestRevertPlanForAResumedDeployment(t *testing.T) {
+	for name, test := range map[string]struct {
+		isResident, isRejected bool
+		version                core.Timestamp
+		after, want            string
+	}{
+		"still running":             {false, true, 2, "1", "may kill the serving instances"},
+		"rolled back":               {false, true, 1, "1", "stadion restart /a"},
+		"rolled back and restarted": {false, false, 1, "2", "may briefly start"},
+		"resident, finished":        {true, false, 2, "2", "cannot run twice (1)"},
+		"resident, rolled back":     {true, true, 1, "1", "cannot run twice (1)"},
+		"resident, suspended":       {true, true, 2, "-", "on the current data"},
+	} {
+		before := stateWithTasks(t, test.isResident, 2, "1")
+		before.PutDeployment(&core.Deployment{ID: "d", CurrentStep: 1,
+			Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionRestart, Spec: "/a", Version: 2}}}}})
+		after := stateWithTasks(t, test.isResident, test.version, test.after)
+		p := planRevert(baselineOf(&before.View), &after.View, &record{Version: core.CompatNewest})
+		var got strings.Builder
+		p.print(&got)
+		if (p.check() != nil) != test.isRejected || !strings.Contains(got.String(), test.want) {
+			t.Errorf("%s: check() = %v, want rejection %t and %q in the plan:\n%s", name, p.check(), test.isRejected, test.want, &got)
+		}
+	}
+}
+
+func TestRevertVerifiesVolumes(t *testing.T) {
+	for volume, want := range map[string]int{"current": 0, "stale": 1} {
+		m := &fakeMarathon{version: 3, app: newRelease + fmt.Sprintf(
+			`,"tasks":[{"id":"t","state":"TASK_RUNNING","version":"%s","localVolumes":[{"persistenceId":%q}]}]`, core.Timestamp(3), volume)}
+		rv := newTestReverter(t, m, oldRelease, newRelease)
+		rv.plan.usedVolumes[item{kindApp, "/a"}] = []string{"current"}
+		waiting, _ := runRounds(t, rv, 2)
+		if len(waiting) != want {
+			t.Errorf("on the %s volume, the revert waits for %q", volume, waiting)
+		}
+	}
+}
+
+func TestRevertKillsAnOldInstanceThatBlocksItsDeployment(t *testing.T) {
+	const single = `,"labels":{"MARATHON_SINGLE_INSTANCE_APP":"true"}`
+	for version, want := range map[core.Timestamp]string{1: "POST /v2/tasks/delete { 0 [t]}", 3: ""} {
+		m := &fakeMarathon{version: 3, deployments: `{"id":"new","affectedApps":["/a"]}`,
+			app: newRelease + single + fmt.Sprintf(`,"tasks":[{"id":"t","state":"TASK_STARTING","version":"%s"}]`, version)}
+		_, _ = runRounds(t, newTestReverter(t, m, oldRelease+single, newRelease+single), stalledRounds+2)
+		if got := strings.Join(m.writes, "\n"); got != want {
+			t.Errorf("for a task of version %s, the revert sent %q, want %q", version, got, want)
+		}
+	}
+}
