@@ -2,6 +2,8 @@ package deployments
 
 import (
 	"fmt"
+	"iter"
+	"slices"
 
 	"stadion/core"
 )
@@ -47,4 +49,32 @@ func (p *preparer) checkTargets(v *core.Violations, hasCycle bool) {
 				fmt.Sprintf("%s cannot be bound to the %s %s; use the ID of an app", s.SpecID(), kind, id))
 		}
 	}
+}
+
+// CheckRemovedTargets returns a Conflict error if an update deletes the previous target of one of the apps before the app's
+// instances have left that target. They would all stop before their replacements serve. Rollbacks are exempt because they must
+// not fail, and an app that the author cannot view does not block the deletion.
+func CheckRemovedTargets(current Cluster, ch core.Change, u *Update, apps iter.Seq[core.RunSpec]) error {
+	if ch.Rollback || len(u.Removed) == 0 {
+		return nil
+	}
+	for app := range apps {
+		id := app.SpecID()
+		next, remains := u.Target.Spec(id)
+		if !remains || next.InstanceCount() == 0 || ch.MayView != nil && !ch.MayView(id) {
+			continue
+		}
+		nextTarget, _ := core.TargetOf(next)
+		for i := range current.InstancesOf(id) {
+			version, isStored := current.SpecAt(id, i.Version)
+			if !isStored || i.Goal != core.GoalRunning || !i.IsLaunched() && core.UnpromotedCanary(next) == nil {
+				continue
+			}
+			if target, isBound := core.TargetOf(version); isBound && target != nextTarget && slices.Contains(u.Removed, target) {
+				return core.Errorf(core.Conflict, "deleting %[1]s would stop the instances of %[2]s that are still bound to it; "+
+					"keep %[1]s until the new version of %[2]s has replaced them, and delete it afterwards", target, id)
+			}
+		}
+	}
+	return nil
 }

@@ -140,10 +140,9 @@ const ResidentCanaryMessage = "canaries cannot be combined with persistent volum
 // checkCanaries rejects the changes that cannot be combined with canaries.
 func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 	for _, s := range changed {
-		candidate := p.bypassedCandidate(s)
-		if candidate != "" {
-			return core.Errorf(core.Conflict, "a new version of %[1]s waits for the promotion of %[2]s, and forced scaling would "+
-				"release it; promote %[2]s or roll back %[1]s first", s.SpecID(), candidate)
+		err := p.checkHeldRelease(s)
+		if err != nil {
+			return err
 		}
 		if core.UnpromotedCanary(s) == nil || p.change.Rollback {
 			continue
@@ -163,25 +162,33 @@ func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 	return nil
 }
 
-// bypassedCandidate returns the spec whose promotion the new version of s is waiting for, if the change only scales s by
-// force. Such a change would take s out of its deployment and upgrade it at once. Otherwise, the result is "".
-func (p *preparer) bypassedCandidate(s core.RunSpec) core.PathID {
+// checkHeldRelease rejects a change that only scales or restarts s while a new version of s is held back. Such a change would
+// take s out of its deployment and upgrade it at once.
+func (p *preparer) checkHeldRelease(s core.RunSpec) error {
 	id := s.SpecID()
 	d, isHeld := p.current.DeploymentOf(id)
 	old, exists := p.current.Spec(id)
-	if !isHeld || !exists || !p.change.Force || p.change.Rollback || core.UnpromotedCanary(s) != nil {
-		return ""
+	if !isHeld || !exists || !p.change.Force && !d.YieldsTo(p.change.By) || p.change.Rollback || core.UnpromotedCanary(s) != nil {
+		return nil
 	}
-	_, hasBegun := d.CurrentActionOn(id)
-	if hasBegun || s.InstanceCount() == 0 || actionFor(old, s) != core.ActionScale || CountOutdated(s, p.current.InstancesOf(id)) == 0 {
-		return ""
+	isScalingOrRestart := actionFor(old, s) == core.ActionScale || p.restart[id]
+	if s.InstanceCount() == 0 || !isScalingOrRestart || CountOutdated(old, p.current.InstancesOf(id)) == 0 {
+		return nil
+	}
+	if isPausedRemainder(d) {
+		return core.Errorf(core.Conflict, "a new version of %[1]s waits in a paused deployment, and this change would "+
+			"release it; resume the deployment or roll back %[1]s first", id)
+	}
+	if _, hasBegun := d.CurrentActionOn(id); hasBegun {
+		return nil
 	}
 	for _, a := range d.CurrentActions() {
 		before, _ := p.current.Spec(a.Spec)
 		after, _ := p.target.Spec(a.Spec)
 		if core.UnpromotedCanary(before) != nil && core.UnpromotedCanary(after) != nil && HasSameConfig(before, after) {
-			return a.Spec
+			return core.Errorf(core.Conflict, "a new version of %[1]s waits for the promotion of %[2]s, and this change would "+
+				"release it; promote %[2]s or roll back %[1]s first", id, a.Spec)
 		}
 	}
-	return ""
+	return nil
 }

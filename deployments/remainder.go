@@ -23,19 +23,24 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 }
 
 // RemainingReleases returns the part of a canceled deployment that must continue, or nil if there is none. Waiting
-// canaries always continue. If a change of other specs replaced the deployment, the releases with a rollback policy
-// continue too, because nothing else would roll them back. Specs that another deployment holds never continue. The
-// caller must set the ID of the result.
+// canaries always continue, and so do the steps behind them. If a change of other specs replaced the deployment, the
+// releases for which those steps wait continue too, as do the releases with a rollback policy, because nothing else would
+// roll them back. Specs that another deployment holds never continue. The caller must set the ID of the result.
 func RemainingReleases(d *core.Deployment, current Cluster, isReplaced bool) *core.Deployment {
+	taken := make(map[core.PathID]bool, len(d.Specs))
+	for _, c := range d.Specs {
+		_, taken[c.ID] = current.DeploymentOf(c.ID)
+	}
+	waiting := behindCanaries(d, current, taken)
 	continues := make(map[core.PathID]bool, len(d.Specs))
 	for _, c := range d.Specs {
 		spec, exists := current.Spec(c.ID)
-		_, isHeld := current.DeploymentOf(c.ID)
-		if !exists || isHeld {
+		if !exists || taken[c.ID] {
 			continue
 		}
 		isUnchanged := spec.SpecVersionInfo().IsUpToDate(c.To) && !slices.Contains(d.Autoscaled, c.ID)
-		continues[c.ID] = core.UnpromotedCanary(spec) != nil || isReplaced && isUnchanged && IsProtected(d, spec)
+		continues[c.ID] = core.UnpromotedCanary(spec) != nil || waiting[c.ID] ||
+			isReplaced && isUnchanged && (len(waiting) > 0 || isPausedRemainder(d) || IsProtected(d, spec))
 	}
 	rest := remainder(d, func(id core.PathID) bool { return continues[id] })
 	if rest != nil {

@@ -59,22 +59,14 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 	// the spec's lock from the reverted deployment. A change that replaces a deployment needs such actions for the same
 	// reason. A scale action to the current count is harmless, because it only starts missing instances and stops
 	// surplus instances.
-	//
-	// Separately deployed files also take over the work that a conflicting deployment has left for their unchanged specs.
-	// The fix for a failing spec can then replace a deployment in which other specs wait for it.
-	var conflicts []string
-	if p.change.Separately {
-		conflicts = Conflicts(appendLayers(nil, layers, false), p.current.DeploymentOf)
-	}
+	takesOver := p.planTakeover(appendLayers(appendLayers(nil, stops, true), layers, false))
 	for id, s := range p.unchanged {
 		if _, changed := p.target.specs[id]; changed {
 			continue
 		}
 		kind := core.ActionKind("")
 		d, held := p.current.DeploymentOf(id)
-		// A return to an earlier version is never rolled back, so a protected release continues in RemainingReleases instead.
-		isTakenOver := held && (slices.Contains(p.change.Replaces, d.ID) && !IsProtected(d, s) || slices.Contains(conflicts, d.ID))
-		if p.change.Rollback || isTakenOver {
+		if p.change.Rollback || held && takesOver(d, s) {
 			kind = core.ActionScale
 		} else if held {
 			continue // repeating a definition that is being deployed is not a conflict
@@ -88,6 +80,29 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 		out = append(out, core.Step{Actions: starts})
 	}
 	return appendLayers(out, layers, false), nil
+}
+
+// planTakeover returns a function that reports whether a change with the given steps takes over a deployment's work on a
+// spec that the change repeats. The fix for a failing spec can then replace a deployment in which other specs wait for it.
+//
+// A return to an earlier version leaves two kinds of work to RemainingReleases: protected releases, because it is never rolled
+// back itself, and deployments whose later steps still wait for a promotion.
+func (p *preparer) planTakeover(steps []core.Step) func(*core.Deployment, core.RunSpec) bool {
+	taken := SpecsIn(steps)
+	conflicts := Conflicts(steps, p.current.DeploymentOf)
+	decisions := make(map[string]bool) // by deployment ID
+	return func(d *core.Deployment, s core.RunSpec) bool {
+		isReturn := slices.Contains(p.change.Replaces, d.ID)
+		_, isDecided := decisions[d.ID]
+		switch {
+		case isDecided:
+		case isReturn:
+			decisions[d.ID] = len(behindCanaries(d, p.current, taken)) == 0
+		case slices.Contains(conflicts, d.ID):
+			decisions[d.ID] = p.change.Separately || len(FollowersToPause(d, p.current, taken, false)) > 0
+		}
+		return decisions[d.ID] && (!isReturn || !IsProtected(d, s))
+	}
 }
 
 // actionFor returns the action for a spec that exists in both the current and the target tree, or "" if none is needed.

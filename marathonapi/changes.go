@@ -15,6 +15,7 @@ import (
 	"stadion/core/explain"
 	"stadion/core/machine"
 	"stadion/core/observed"
+	"stadion/deployments"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/specdiff"
@@ -292,14 +293,26 @@ func countAfterRollback(current, old core.RunSpec) int {
 // replaceDeploymentOf makes the rollback ch replace the deployment that locks the spec id, provided that the client may
 // cancel that deployment. The slice restored lists all specs that are rolled back. The rollback takes over the
 // deployment's work on the remaining specs, unless the deployment is paused or is a move, which continues on its own.
+// Specs that were waiting for a restored spec are rolled back too. If they are new, the scheduler pauses their deployment.
 func (c *changeBuilder) replaceDeploymentOf(id core.PathID, restored []core.PathID, ch *core.Change) {
 	d, isLocked := c.r.snap.DeploymentOf(id)
 	if !isLocked || slices.Contains(ch.Replaces, d.ID) || c.r.authorizeDeployment(d.ID, false) != nil {
 		return
 	}
 	ch.Replaces = append(ch.Replaces, d.ID)
+	taken := make(map[core.PathID]bool, len(restored))
+	for _, spec := range restored {
+		taken[spec] = true
+	}
+	followers := deployments.Followers(d, c.r.snap, taken)
+	revert, _ := observed.Revert(&c.r.snap.View, d) // After an error, all followers are paused.
+	for _, old := range revert.Put {
+		if followers[old.SpecID()] {
+			ch.Put = append(ch.Put, old)
+		}
+	}
 	for _, a := range d.AffectedSpecs() {
-		if !d.Paused() && !d.IsMove() && !slices.Contains(restored, a.Spec) {
+		if !d.Paused() && !d.IsMove() && !taken[a.Spec] && !followers[a.Spec] {
 			ch.Unchanged = append(ch.Unchanged, a.Spec)
 		}
 	}

@@ -75,6 +75,9 @@ var errResponseSent = errors.New("response already sent")
 func (s *Server) dryRun(r *request, ch core.Change) error {
 	version := max(core.NewTimestamp(s.now()), r.snap.TreeVersion()+1)
 	update, err := deployments.Prepare(r.snap, ch, version, s.cfg.Plan)
+	if err == nil {
+		err = deployments.CheckRemovedTargets(r.snap, ch, update, r.snap.SpecsBelow(core.Root))
+	}
 	if err != nil {
 		return err
 	}
@@ -202,7 +205,7 @@ func (s *Server) respondDryRun(r *request, out preview, target core.Tree) error 
 			to, _ := target.Spec(c.ID)
 			effects = append(effects, status.Effect{ID: c.ID, To: to, Rolling: c.Restart, Start: c.Start,
 				Stopped: c.Stopped, BoundStops: c.BoundStop, Destroyed: len(c.Destroyed), Orphaned: len(c.Orphaned),
-				Unsupported: c.Unsupported})
+				Unsupported: c.Unsupported, HasAction: c.Action != ""})
 		}
 		var locks []string
 		for _, l := range out.Locks {

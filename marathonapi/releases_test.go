@@ -148,3 +148,40 @@ func TestCanariesWithPersistentVolumesAreRejected(t *testing.T) {
 	reject("PUT", "/v2/pods/db/pod?force=true&canary=1", pod+`,"environment":{"A":"1"}}`)
 	reject("POST", "/v2/changes?force=true&canary=1&dryRun=true", `{"verb":"restart","ids":["/db/app"]}`)
 }
+
+// /ui waits for /web. Interrupting the release of /web must not start the release of /ui.
+func TestInterruptedReleaseDoesNotReleaseItsFollowers(t *testing.T) {
+	const (
+		canary    = `,"labels":{"STADION_CANARY":"1"}`
+		protected = `,"labels":{"STADION_ROLLBACK":"true"}`
+		ui        = `{"id":"/ui","cmd":"new","dependencies":["/web"]`
+		fix       = `{"verb":"deploy","definitions":[{"id":"/web","cmd":"fix"}`
+		other     = `{"verb":"rollback","ids":["/pay"],"value":"v1"}`
+	)
+	for name, c := range map[string]struct{ web, ui, change, cmd, apps string }{
+		"rollback of a canary":  {canary, protected, rollBackWeb, "old", `["/pay","/ui","/web"]`},
+		"rollback of a release": {"", "", rollBackWeb, "old", `["/pay","/ui","/web"]`},
+		"rollback of a sibling": {canary, protected, other, "new", `["/web","/ui"]`},
+		"new candidate":         {canary, "", fix + "]}", "new", `["/ui"]`},
+		"forced fix":            {"", protected, fix + "]}", "new", `["/ui"]`},
+		"fix with the follower": {canary, "", fix + "," + ui + "}]}", "new", `["/web","/ui"]`},
+		"deletion":              {canary, "", `{"verb":"delete","ids":["/web"]}`, "new", `["/ui"]`},
+		"forced Marathon app":   {"", "", fix + "]}", "new", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := uiRig(t)
+			r.deployApps(`{"id":"/web","cmd":"old"},{"id":"/pay","cmd":"old"},{"id":"/ui","cmd":"old"}`)
+			r.deployApps(`{"id":"/web","cmd":"new"` + c.web + `},{"id":"/pay","cmd":"new"},` + ui + c.ui + `}`)
+			plan := r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan", c.change)
+			r.apply(200, c.change)
+			app := r.must(200, "GET", "/v2/apps/ui", "").expectField(t, "app.cmd", c.cmd)
+			id := gjson.Get(app.body, "app.deployments.0.id").Str
+			r.must(200, "GET", "/v2/deployments", "").expectField(t, `#(id=="`+id+`").affectedApps`, c.apps)
+			if c.apps == `["/ui"]` {
+				plan.expectText(t, "stadion deployment resume /ui")
+				r.must(200, "GET", "/v2/status/deployments/"+id, "").expectField(t, "status", "Paused")
+				r.apply(409, `{"verb":"scale","ids":["/ui"],"value":"2"}`)
+			}
+		})
+	}
+}

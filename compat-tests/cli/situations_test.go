@@ -83,7 +83,7 @@ var situations = map[string]func(*follower){
 		f.deploy(noWait, release...)
 		f.follow("stadion why /pair/db", "Roll back to v3")
 		f.awaitRunning("/pair/db", "v5")
-		f.awaitRunning("/pair/api", "v4")
+		f.awaitRunning("/pair/api", "v5")
 	},
 	"canary": func(f *follower) {
 		f.deploy(wait, app("/canary", ""))

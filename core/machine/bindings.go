@@ -2,7 +2,9 @@ package machine
 
 import (
 	"cmp"
+	"iter"
 	"maps"
+	"slices"
 
 	"github.com/tidwall/btree"
 
@@ -247,6 +249,21 @@ func (m *Machine) sweepTargets() {
 		}
 		return t.boundApps.Len() == 0
 	})
+}
+
+// appsBoundTo returns the apps that may have instances that are bound to one of the targets.
+func (m *Machine) appsBoundTo(targets []core.PathID) iter.Seq[core.RunSpec] {
+	var apps []core.RunSpec
+	for _, target := range targets {
+		if t := m.bindings.targets[target]; t != nil {
+			for _, id := range t.boundApps.Keys() {
+				if app, exists := m.st.Spec(id); exists {
+					apps = append(apps, app)
+				}
+			}
+		}
+	}
+	return slices.Values(apps)
 }
 
 // isBoundTo reports whether an app is bound to the given target. It checks the app's current definition, and the

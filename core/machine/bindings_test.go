@@ -462,3 +462,26 @@ func TestBindingIndexIsReleased(t *testing.T) {
 		t.Errorf("index = %+v, want it empty", b)
 	}
 }
+
+func TestPreviousTargetStaysUntilItsWorkersHaveLeft(t *testing.T) {
+	r := newRig(t)
+	r.runPool(plainServer, 1)
+	r.deployRunning(`{"id":"/next"}`)
+	rebound := []core.RunSpec{core.WithLabel(r.currentApp("/worker"), core.LabelBoundTo, "/next")}
+	remove := []core.PathID{"/server"}
+	wantRejected := func(ch core.Change) {
+		t.Helper()
+		_, _, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(), Change: ch})
+		if err == nil || !strings.Contains(err.Error(), "still bound") {
+			t.Fatalf("UpdateTree(%+v) = %v, want an error about the bound instances", ch, err)
+		}
+	}
+	wantRejected(core.Change{Put: rebound, Remove: remove})
+	r.change(core.Change{Put: rebound, Canaries: 1})
+	r.crash()
+	wantRejected(core.Change{Remove: remove, Force: true})
+	r.converge("b", "/worker")
+	r.mustRequest(ControlDeployment{ID: r.deploymentOf("/worker").ID, Action: "promote"})
+	r.converge("b", "/worker")
+	r.change(core.Change{Remove: remove})
+}

@@ -118,7 +118,11 @@ func (m *Machine) publishWeightChange(id core.PathID, before core.RunSpec) {
 // continueReleases starts a deployment for the waiting canaries and the protected releases that a canceled deployment has
 // left behind, so that they can still be promoted or rolled back. See deployments.RemainingReleases.
 func (m *Machine) continueReleases(canceled *core.Deployment, isReplaced bool) {
-	rest := deployments.RemainingReleases(canceled, &m.st.View, isReplaced)
+	m.startRemainder(canceled, deployments.RemainingReleases(canceled, &m.st.View, isReplaced))
+}
+
+// startRemainder starts a part of a canceled deployment as a new deployment. It does nothing if rest is nil.
+func (m *Machine) startRemainder(canceled, rest *core.Deployment) {
 	if rest == nil {
 		return
 	}

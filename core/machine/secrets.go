@@ -68,6 +68,18 @@ func (m *Machine) storeSecretVersion(source string, r SecretReport) {
 	}
 }
 
+// rereadSecrets makes launches wait until the cached secrets of a spec have been read again, because users restart an app
+// in order to apply a value that they have just changed.
+func (m *Machine) rereadSecrets(spec core.RunSpec) {
+	for _, source := range m.cfg.Offers.Secrets.ReadSources(offers.SecretsOf(spec)) {
+		if status, _ := m.st.SecretStatus(source.String()); status.IsAvailable {
+			m.st.SetSecretStatus(source.String(), state.SecretStatus{Since: m.now})
+			m.b.Secrets = append(m.b.Secrets, source)
+			m.queue.RecheckSecrets()
+		}
+	}
+}
+
 // sweepSecretVersions deletes the stored versions of the secrets that are no longer in use.
 func (m *Machine) sweepSecretVersions() {
 	if m.now.Sub(m.termStartedAt) < secretVersionRetention {

@@ -180,3 +180,17 @@ func TestRotationLabelRestartsNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartWaitsForCurrentSecrets(t *testing.T) {
+	r := newRig(t)
+	r.enableSecrets()
+	r.do(SecretReport{Source: dbSecret})
+	r.deployRunning(appWithSecret)
+	_, b := r.change(core.Change{Restart: []core.PathID{"/web"}})
+	if len(b.Secrets) != 1 {
+		t.Fatalf("requested secrets = %v, want %v", b.Secrets, dbSecret)
+	}
+	r.wantLaunches(0)
+	r.do(SecretReport{Source: dbSecret, Change: SecretUnchanged})
+	r.wantLaunches(1)
+}

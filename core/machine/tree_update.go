@@ -45,15 +45,21 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	}
 	ch.Owner = m.newOwner(ch)
 	prepared, err := m.prepareChange(ch)
+	if err == nil {
+		err = deployments.CheckRemovedTargets(&m.st.View, ch, prepared.Update, m.appsBoundTo(prepared.Removed))
+	}
 	if err != nil {
 		m.publishFailedChange(groupID, err.Error())
 		return UpdateResult{}, err
 	}
 	u := prepared.Update
 	var canceled []*core.Deployment
+	taken := deployments.SpecsIn(u.Steps)
+	toPause := make(map[string]map[core.PathID]bool)
 	for _, id := range prepared.conflicts {
 		other, _ := m.st.Deployment(id)
 		canceled = append(canceled, other)
+		toPause[id] = deployments.FollowersToPause(other, &m.st.View, taken, slices.Contains(ch.Replaces, id))
 		ch.RollbackPolicy = cmp.Or(ch.RollbackPolicy, deployments.InheritedPolicy(other, u, &m.st.View))
 	}
 	d := &core.Deployment{ID: m.newUUID(), Version: u.Version, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
@@ -101,6 +107,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	}
 	m.stopRequestedInstances(ch.KillRequested)
 	for _, other := range canceled {
+		m.startRemainder(other, deployments.PausedRemainder(other, toPause[other.ID], ch.By, m.now))
 		m.continueReleases(other, other.ID != reverts.deploymentID)
 	}
 	for _, c := range u.Changes {
@@ -211,6 +218,10 @@ func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 			m.inheritReservations(s)
 		}
 		m.st.PutSpec(s)
+		if s.SpecVersionInfo().RestartedAt == u.Version {
+			m.rereadSecrets(s)
+			m.rereadSecrets(core.StableOf(&m.st.View, s))
+		}
 		m.registerDaemon(s)
 		if !core.IsDaemon(old) && core.IsDaemon(s) {
 			m.checkEarlierTasks(s.SpecID())

@@ -22,6 +22,7 @@ const (
 	maxCacheBytes    = 64 << 20 // total size of the cached values
 	readsPerProvider = 8        // concurrent reads
 	readTimeout      = 10 * time.Second
+	rereadTimeout    = 2 * time.Second // how long launches wait for a requested read before they use the cached value
 	tickInterval     = time.Second
 	maxRetryDelay    = 30 * time.Second // the delay after a failed read doubles from tickInterval up to this value
 	scanInterval     = 30 * time.Second // interval between calls of Config.InUse
@@ -67,6 +68,7 @@ type entry struct {
 	usedAt    time.Time // when the secret was last requested or found in a definition
 	readAt    time.Time // when the last read succeeded
 	dueAt     time.Time // when the next read is due
+	reportBy  time.Time // deadline of the report for a requested read of a cached value, or zero
 	isPending bool      // a read is queued or in progress
 	failures  int       // consecutive failed reads
 	lastError string    // the error that was last reported; empty while the cache holds a value
@@ -96,8 +98,8 @@ func NewCache(cfg Config) *Cache {
 	return c
 }
 
-// Request schedules the first read of the given secrets. The provider of each source must be configured. Request never
-// waits for a provider.
+// Request schedules a read of the given secrets. A cached value is reported again, even if it is unchanged or the provider is
+// unavailable. The provider of each source must be configured. Request never waits for a provider.
 func (c *Cache) Request(sources []offers.SecretSource) {
 	c.mu.Lock()
 	c.requested = append(c.requested, sources...)
@@ -165,7 +167,18 @@ func (c *Cache) addRequested() {
 	for _, source := range requested {
 		if e, q := c.markUsed(source), c.queues[source.Provider]; e != nil {
 			q.urgent = append(q.urgent, e)
+		} else if c.values[source] != nil {
+			c.reread(c.entries[source], q)
 		}
+	}
+}
+
+// reread queues an urgent read of a cached value, and sets the deadline for its report.
+func (c *Cache) reread(e *entry, q *readQueue) {
+	e.reportBy = time.Now().Add(rereadTimeout)
+	if !e.isPending {
+		e.isPending = true
+		q.urgent = append(q.urgent, e)
 	}
 }
 
@@ -219,6 +232,10 @@ func (c *Cache) checkEntries(now time.Time) {
 			} else {
 				c.withdraw(e, errors.New("the provider has been unavailable for too long to use the cached value"))
 			}
+		}
+		if !e.reportBy.IsZero() && !now.Before(e.reportBy) {
+			e.reportBy = time.Time{}
+			c.cfg.Report(machine.SecretReport{Source: source, Version: e.version, Change: machine.SecretUnchanged})
 		}
 		if q := c.queues[source.Provider]; !e.isPending && !now.Before(e.dueAt) {
 			e.isPending, q.background = true, append(q.background, e)
@@ -285,7 +302,7 @@ func (c *Cache) finishRead(r readResult) {
 	}
 }
 
-// store caches a value. It calls Config.Report if the value or its version is new.
+// store caches a value. It calls Config.Report if the value or its version is new, or if the read was requested.
 func (c *Cache) store(e *entry, value Value) {
 	report := machine.SecretReport{Source: e.source, Version: value.Version}
 	if old, hadValue := c.values[e.source]; hadValue && bytes.Equal(old, value.Data) {
@@ -297,7 +314,8 @@ func (c *Cache) store(e *entry, value Value) {
 		c.cfg.Log.Info("a secret is readable again", zap.Stringer("source", e.source))
 	}
 	c.setValue(e.source, append([]byte{}, value.Data...))
-	if report.Change != machine.SecretUnchanged || e.version != value.Version {
+	if report.Change != machine.SecretUnchanged || e.version != value.Version || !e.reportBy.IsZero() {
+		e.reportBy = time.Time{}
 		c.cfg.Report(report)
 	}
 	e.version, e.failures, e.lastError = value.Version, 0, ""
@@ -308,6 +326,7 @@ func (c *Cache) store(e *entry, value Value) {
 // time.
 func (c *Cache) withdraw(e *entry, err error) {
 	c.setValue(e.source, nil)
+	e.reportBy = time.Time{}
 	if e.lastError != err.Error() {
 		e.lastError = err.Error()
 		c.cfg.Report(machine.SecretReport{Source: e.source, Error: e.lastError})

@@ -114,7 +114,6 @@ func (r *cacheRig) want(value string, reports ...machine.SecretReport) {
 func TestSecretsAreReadOncePerInterval(t *testing.T) {
 	withCache(t, []offers.SecretSource{dbSecret, dbSecret}, func(r *cacheRig) {
 		r.want("one", machine.SecretReport{Version: 1})
-		r.Request([]offers.SecretSource{dbSecret})
 		r.respond("two", 2, nil, 5*time.Minute-time.Second)
 		r.want("one")
 		r.respond("two", 2, nil, time.Second)
@@ -218,6 +217,20 @@ func TestUnusedSecretsAreLimited(t *testing.T) {
 		}
 		if _, ok := r.Value(dbSecret); !ok {
 			r.t.Error("Value() of a secret in use is missing, want it to stay in the cache")
+		}
+	})
+}
+
+func TestRequestReadsCachedValueAgain(t *testing.T) {
+	withCache(t, []offers.SecretSource{dbSecret}, func(r *cacheRig) {
+		r.want("one", machine.SecretReport{Version: 1})
+		change := machine.SecretChanged
+		for _, err := range []error{nil, nil, errors.New("sealed"), errHang} {
+			r.respond("two", 2, err, 0)
+			r.Request([]offers.SecretSource{dbSecret})
+			r.respond("two", 2, err, rereadTimeout+tickInterval)
+			r.want("two", machine.SecretReport{Version: 2, Change: change})
+			change = machine.SecretUnchanged
 		}
 	})
 }

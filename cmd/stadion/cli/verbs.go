@@ -88,12 +88,26 @@ func (c *invocation) scale(o *changeOptions, args []string) error {
 	return c.applyVerb(o, label, "scale", count, args[:len(args)-1])
 }
 
+// rollBackGroup rolls back the only running deployment within a group.
+func (c *invocation) rollBackGroup(o *changeOptions, group core.PathID) error {
+	list, err := c.backend.listDeployments()
+	if err != nil {
+		return err
+	}
+	running := slices.DeleteFunc(list.Rows, func(d types.DeploymentStatus) bool { return d.Ended != 0 || !d.Title.IsWithin(group) })
+	if len(running) != 1 {
+		return exitErrorf(exitUsage, "The group %s has %d running deployments. Roll back an app or a deployment.", group, len(running)).
+			withHint("List active deployments: stadion deployment list")
+	}
+	return c.rollBackDeployment(o, running[0].ID)
+}
+
 // rollback implements "stadion rollback". An app or pod takes precedence over a deployment whose ID starts with its name.
 func (c *invocation) rollback(o *changeOptions, args []string) error {
 	d, _ := c.resolveExact(args[0]) // applyVerb reports the error.
 	if d != nil && len(args) == 1 {
-		if d.Kind == types.KindGroup && d.Deployment != "" {
-			return c.rollBackDeployment(o, d.Deployment)
+		if d.Kind == types.KindGroup {
+			return c.rollBackGroup(o, d.ID)
 		}
 		if d.Kind == types.KindNone && d.Deleted == nil && deploymentRefPattern.MatchString(args[0]) {
 			return c.rollBackDeployment(o, args[0])

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -82,11 +83,11 @@ func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) 
 		if isDeploying || now < r.notBefore[id] || last < r.startedAt && now.Sub(last) < minRestartInterval {
 			continue
 		}
-		name := r.changedSecret(snap, spec, spec.SpecVersionInfo().LastConfigChangeAt)
+		name := r.changedSecret(snap, spec, 0)
 		if c := core.UnpromotedCanary(spec); c != nil && name == "" {
 			// The stable version may use other secrets, and a new candidate does not restart it.
 			if stable, ok := observed.StableVersion(&snap.View, spec); ok {
-				name = r.changedSecret(snap, stable, max(stable.SpecVersionInfo().LastConfigChangeAt, c.RestartedAt))
+				name = r.changedSecret(snap, stable, c.RestartedAt)
 			}
 		}
 		if name == "" || ctx.Err() != nil {
@@ -109,8 +110,7 @@ func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) 
 // changedSecret returns the name of a secret that changed after a task of the app was launched, or "" if there is none.
 // It also returns "" while any of the app's secrets is unavailable, because new tasks could not start.
 //
-// A secret that changed before the time since is ignored. That is the time of the last configuration change or restart, so
-// a restart that was rolled back or canceled is not repeated.
+// A secret that changed before the time since is ignored.
 func (r *rotation) changedSecret(snap *state.Snapshot, app core.RunSpec, since core.Timestamp) (changed string) {
 	changedAt := since
 	for name, source := range r.policy.ReadSources(offers.SecretsOf(app)) {
@@ -124,10 +124,26 @@ func (r *rotation) changedSecret(snap *state.Snapshot, app core.RunSpec, since c
 	if changed == "" {
 		return ""
 	}
+	info := app.SpecVersionInfo()
 	for i := range snap.InstancesOf(app.SpecID()) {
-		if i.Goal == core.GoalRunning && i.IsLaunched() && len(i.Tasks) > 0 && i.Tasks[0].StagedAt <= changedAt {
+		if changedAt <= info.LastConfigChangeAt && !info.IsUpToDate(i.Version) {
+			continue // A restart would resume the stopped release that has left this instance behind.
+		}
+		if i.Goal == core.GoalRunning && i.IsLaunched() && len(i.Tasks) > 0 && i.Tasks[0].StagedAt < changedAt {
+			if wasRestartedSince(snap, app, changedAt) {
+				return ""
+			}
 			return changed
 		}
 	}
 	return ""
+}
+
+// wasRestartedSince reports whether a restart of the app's configuration was requested at or after the given time. Such a
+// restart is not repeated if it was rolled back, because the new value may be the cause.
+func wasRestartedSince(snap *state.Snapshot, app core.RunSpec, since core.Timestamp) bool {
+	return slices.ContainsFunc(snap.SpecVersions(app.SpecID()), func(v core.RunSpec) bool {
+		at := v.SpecVersionInfo().RestartedAt
+		return at >= since && at == v.SpecVersion() && deployments.HasSameConfig(v, app)
+	})
 }

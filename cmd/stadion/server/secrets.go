@@ -93,6 +93,9 @@ func sourcesInUse(snap *state.Snapshot, policy *offers.SecretPolicy) (all []offe
 	}
 	for spec := range snap.SpecsBelow(core.Root) {
 		add(offers.SecretsOf(spec), spec.SpecID())
+		if core.UnpromotedCanary(spec) != nil {
+			add(offers.SecretsOf(core.StableOf(snap, spec)), spec.SpecID())
+		}
 	}
 	for job := range snap.Jobs("") {
 		addTask(job.Key, job.Task)

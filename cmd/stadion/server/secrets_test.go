@@ -106,6 +106,19 @@ func TestRotation(t *testing.T) {
 	want("unavailable secret", minute(14), 0)
 	st.SetSecretStatus("file:db", state.SecretStatus{IsAvailable: true})
 	want("10 minutes after the restart", minute(14), 1)
+	release := func(at, restartedAt core.Timestamp, kept ...core.Timestamp) {
+		st.PutSpec(appWithSecret("db").WithVersion(at,
+			core.VersionInfo{LastConfigChangeAt: at, RestartedAt: restartedAt, SameConfigAs: kept}))
+	}
+	change(minute(25))
+	release(minute(26), minute(14))
+	want("stopped release", minute(27), 0)
+	release(minute(28), minute(14), minute(14))
+	want("release that was rolled back", minute(29), 1)
+	change(minute(40))
+	release(minute(41), minute(41))
+	release(minute(42), minute(29), minute(29))
+	want("restart that was rolled back", minute(43), 0)
 	want("no further change", minute(60), 0)
 
 	change(minute(61))
