@@ -241,6 +241,9 @@ func (t *term) onEvent(engine core.Engine, e offers.Event) {
 	}
 	if _, ok := e.(offers.StatusUpdate); ok {
 		t.failpoint.hit("after an update")
+		if engine == core.Mesos {
+			t.front.health.hasMesosUpdate.Store(true)
+		}
 	}
 	if subscribed, ok := e.(offers.Subscribed); ok {
 		e = t.withRunningTasks(engine, subscribed)

@@ -47,6 +47,9 @@ type healthCheck struct {
 
 	key string // see serverReport.Key
 
+	// hasMesosUpdate is set if a status update from Mesos has arrived during the current round of probes.
+	hasMesosUpdate atomic.Bool
+
 	reach    atomic.Pointer[reachability] // nil while there is no other candidate
 	handicap atomic.Pointer[handicap]     // why another server should lead; nil if none is better
 	clonedAt atomic.Int64                 // Unix time at which another process was last seen to use this server's identity

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"stadion/core"
 	"stadion/leader"
 )
 
@@ -104,8 +105,16 @@ func (h *healthCheck) measureReachability(ctx context.Context, candidates map[st
 		results[name] = err == nil
 	}
 	var probes sync.WaitGroup
+	h.hasMesosUpdate.Store(false)
 	for _, engine := range h.opts.Engines {
-		probes.Go(func() { record(result.Engines, engine.Name.String(), engine.Probe(ctx)) })
+		probes.Go(func() {
+			err := engine.Probe(ctx)
+			// A timeout while updates arrive indicates overload. That load would follow the leadership.
+			isOverloaded := ctx.Err() != nil && engine.Name == core.Mesos && h.hasMesosUpdate.Load()
+			if !isOverloaded {
+				record(result.Engines, engine.Name.String(), err)
+			}
+		})
 	}
 	for address, candidacy := range candidates {
 		if address == h.identity {

@@ -1,8 +1,10 @@
 package server
 
 import (
+	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"pgregory.net/rapid"
 )
@@ -46,6 +48,23 @@ func TestLeadershipCannotCircle(t *testing.T) {
 		}
 		if !slices.ContainsFunc(addresses, func(address string) bool { return findHandicap(all, address) == "" }) {
 			t.Fatal("every server would resign")
+		}
+	})
+}
+
+func TestProbeOfAnOverloadedLeaderIsInconclusive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, receivesUpdates := range []bool{true, false} {
+			h := &healthCheck{}
+			h.opts.Engines = []Engine{{Probe: func(ctx context.Context) error {
+				h.hasMesosUpdate.Store(receivesUpdates)
+				<-ctx.Done()
+				return ctx.Err()
+			}}}
+			_, isKnown := h.measureReachability(t.Context(), nil).Engines["mesos"]
+			if isKnown == receivesUpdates {
+				t.Errorf("with updates: %t, the result is known: %t", receivesUpdates, isKnown)
+			}
 		}
 	})
 }
