@@ -48,7 +48,9 @@ func KeepCountsInRevert(d *core.Deployment, current core.Tree, ch *core.Change) 
 		count := app.InstanceCount()
 		from, hasFrom := current.SpecAt(id, changes[id].From)
 		to, hasTo := current.SpecAt(id, changes[id].To)
-		isScaled := hasTo && to.InstanceCount() != count
+		// A forced scaling continues a protected release in a new deployment. The release has failed, and not the scaling.
+		continuesRelease := hasFrom && hasTo && IsProtected(d, to) && HasSameConfig(from, to) && !HasSameConfig(restored, to)
+		isScaled := hasTo && (to.InstanceCount() != count || continuesRelease && from.InstanceCount() < count)
 		restoresStable := core.UnpromotedCanary(from) != nil || core.UnpromotedCanary(to) != nil
 		if !isScaled && !core.IsAutoscaled(app) && !restoresStable {
 			continue

@@ -2,6 +2,7 @@ package deployments
 
 import (
 	"maps"
+	"slices"
 
 	"stadion/core"
 )
@@ -55,15 +56,14 @@ func Followers(d *core.Deployment, tree core.Tree, taken map[core.PathID]bool) m
 	return followers
 }
 
-// FollowersToPause returns the Followers that wait in a paused deployment after a change has replaced d. It omits those that
-// need a promotion of their own. Unless the change is a rollback, it also omits those that neither canaries nor a rollback
-// policy protect, because Marathon abandons them.
+// FollowersToPause returns the Followers that wait in a paused deployment after a change has replaced d. Unless the change is a
+// rollback, it omits those that neither canaries nor a rollback policy protect, because Marathon abandons them.
 func FollowersToPause(d *core.Deployment, tree core.Tree, taken map[core.PathID]bool, isRollback bool) map[core.PathID]bool {
 	followers := Followers(d, tree, taken)
 	wasHeld := behindCanaries(d, tree, nil)
 	maps.DeleteFunc(followers, func(id core.PathID, _ bool) bool {
 		spec, _ := tree.Spec(id)
-		return core.UnpromotedCanary(spec) != nil || !isRollback && !wasHeld[id] && !IsProtected(d, spec)
+		return !isRollback && !wasHeld[id] && core.UnpromotedCanary(spec) == nil && !IsProtected(d, spec)
 	})
 	return followers
 }
@@ -85,3 +85,62 @@ func PausedRemainder(d *core.Deployment, specs map[core.PathID]bool, by core.Aut
 
 // isPausedRemainder reports whether a deployment holds releases of a canceled deployment until a user resumes it.
 func isPausedRemainder(d *core.Deployment) bool { return d.IsCanceled && d.Paused() }
+
+// checkReleaseOrder rejects a plan that would upgrade a spec ahead of a dependency whose new version may still be withdrawn.
+// The two releases belong together if they share a deployment, or if the change repeats the dependency's definition.
+func (p *preparer) checkReleaseOrder(steps []core.Step) error {
+	if p.change.Rollback || len(p.change.Replaces) > 0 || p.change.Move != nil {
+		return nil
+	}
+	pending := p.pendingReleases(steps)
+	if len(pending) == 0 {
+		return nil
+	}
+	sets := &dependentSets{tree: p.target, parent: pending, reached: make(map[core.PathID]core.PathID)}
+	for _, id := range slices.Sorted(maps.Keys(SpecsIn(steps))) {
+		s, exists := p.target.Spec(id)
+		if !exists || s.InstanceCount() == 0 || CountOutdated(s, p.current.InstancesOf(id)) == 0 {
+			continue
+		}
+		dependency := sets.visit(id)
+		if dependency == "" {
+			continue
+		}
+		remedy := "change " + string(id) + " in a request of its own"
+		if _, isHeld := p.current.DeploymentOf(id); isHeld {
+			remedy = "roll back " + string(id) + " first"
+		}
+		return core.Errorf(core.Conflict, "this change would release a new version of %s before that of its dependency %s; "+
+			"finish the dependency's release, or %s", id, dependency, remedy)
+	}
+	return nil
+}
+
+// pendingReleases returns the related specs outside a plan that wait for a promotion or may be rolled back automatically. It
+// maps each ID to itself, as dependentSets requires.
+func (p *preparer) pendingReleases(steps []core.Step) map[core.PathID]core.PathID {
+	planned := SpecsIn(steps)
+	related := slices.Collect(maps.Keys(p.unchanged))
+	isListed := make(map[string]bool) // by deployment ID
+	for id := range planned {
+		d, isHeld := p.current.DeploymentOf(id)
+		if isHeld && !isListed[d.ID] && (p.change.Force || d.YieldsTo(p.change.By)) {
+			isListed[d.ID] = true
+			related = slices.AppendSeq(related, maps.Keys(SpecsIn(d.Steps)))
+		}
+	}
+	pending := make(map[core.PathID]core.PathID)
+	for _, id := range related {
+		d, isHeld := p.current.DeploymentOf(id)
+		s, exists := p.target.Spec(id)
+		if !isHeld || !exists || planned[id] {
+			continue
+		}
+		a, _ := d.CurrentActionOn(id)
+		isUnfinished := a.Kind == core.ActionRestart || CountOutdated(s, p.current.InstancesOf(id)) > 0
+		if core.UnpromotedCanary(s) != nil || isUnfinished && IsProtected(d, s) {
+			pending[id] = id
+		}
+	}
+	return pending
+}

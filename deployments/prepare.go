@@ -45,6 +45,10 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 		if err != nil {
 			return nil, err
 		}
+		err = p.checkReleaseOrder(steps)
+		if err != nil {
+			return nil, err
+		}
 		u.Steps = steps
 		p.addUnchangedSpecs(u)
 		if n := len(steps) * len(u.Changes); n > MaxPlanSize && len(ch.Put) > 0 && !ch.Rollback {

@@ -159,14 +159,15 @@ func TestInterruptedReleaseDoesNotReleaseItsFollowers(t *testing.T) {
 		other     = `{"verb":"rollback","ids":["/pay"],"value":"v1"}`
 	)
 	for name, c := range map[string]struct{ web, ui, change, cmd, apps string }{
-		"rollback of a canary":  {canary, protected, rollBackWeb, "old", `["/pay","/ui","/web"]`},
-		"rollback of a release": {"", "", rollBackWeb, "old", `["/pay","/ui","/web"]`},
-		"rollback of a sibling": {canary, protected, other, "new", `["/web","/ui"]`},
-		"new candidate":         {canary, "", fix + "]}", "new", `["/ui"]`},
-		"forced fix":            {"", protected, fix + "]}", "new", `["/ui"]`},
-		"fix with the follower": {canary, "", fix + "," + ui + "}]}", "new", `["/web","/ui"]`},
-		"deletion":              {canary, "", `{"verb":"delete","ids":["/web"]}`, "new", `["/ui"]`},
-		"forced Marathon app":   {"", "", fix + "]}", "new", ""},
+		"rollback of a canary":   {canary, protected, rollBackWeb, "old", `["/pay","/ui","/web"]`},
+		"rollback of a release":  {"", "", rollBackWeb, "old", `["/pay","/ui","/web"]`},
+		"rollback of a sibling":  {canary, protected, other, "new", `["/web","/ui"]`},
+		"new candidate":          {canary, "", fix + "]}", "new", `["/ui"]`},
+		"follower with canaries": {canary, canary, fix + "]}", "new", `["/ui"]`},
+		"forced fix":             {"", protected, fix + "]}", "new", `["/ui"]`},
+		"fix with the follower":  {canary, "", fix + "," + ui + "}]}", "new", `["/web","/ui"]`},
+		"deletion":               {canary, "", `{"verb":"delete","ids":["/web"]}`, "new", `["/ui"]`},
+		"forced Marathon app":    {"", "", fix + "]}", "new", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := uiRig(t)
@@ -180,8 +181,24 @@ func TestInterruptedReleaseDoesNotReleaseItsFollowers(t *testing.T) {
 			if c.apps == `["/ui"]` {
 				plan.expectText(t, "stadion deployment resume /ui")
 				r.must(200, "GET", "/v2/status/deployments/"+id, "").expectField(t, "status", "Paused")
+			}
+			if c.apps == `["/ui"]` && c.ui != canary {
 				r.apply(409, `{"verb":"scale","ids":["/ui"],"value":"2"}`)
 			}
 		})
+	}
+}
+
+func TestNoChangeOvertakesTheReleaseOfADependency(t *testing.T) {
+	for _, label := range []string{`"STADION_CANARY":"1"`, `"STADION_ROLLBACK":"true"`} {
+		r := uiRig(t)
+		r.deployApps(`{"id":"/web","cmd":"old"},{"id":"/ui","cmd":"old"}`)
+		release := `{"id":"/web","cmd":"new","labels":{` + label + `}},{"id":"/ui","cmd":"new","dependencies":["/web"]}`
+		r.deployApps(release)
+		r.must(409, "PUT", "/v2/apps/ui?force=true", `{"instances":2}`).expectText(t, "roll back /ui first")
+		r.must(409, "PUT", "/v2/apps/ui?force=true", `{"mem":80}`).expectText(t, "roll back /ui first")
+		r.apply(200, `{"verb":"rollback","ids":["/ui"],"value":"v1"}`)
+		r.must(200, "PUT", "/v2/apps/ui?force=true", `{"instances":2}`)
+		r.apply(409, `{"verb":"deploy","definitions":[`+release+`]}`)
 	}
 }

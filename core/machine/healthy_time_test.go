@@ -250,3 +250,16 @@ func TestForcedScalingReleasesNoVersionThatWaitsForAPromotion(t *testing.T) {
 		}
 	}
 }
+
+func TestAutomaticRollbackKeepsAForcedScaleUp(t *testing.T) {
+	const release = `{"id":"/web","cmd":"new","labels":{"STADION_ROLLBACK":"timeout=1m"}`
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web","cmd":"old"}`)
+	r.put(release + `}`)
+	r.force(release + `,"instances":3}`)
+	r.wait(2 * time.Minute)
+	spec, _ := r.m.st.Spec("/web")
+	if spec.InstanceCount() != 3 || len(spec.SpecLabels()) > 0 {
+		t.Errorf("definition = %+v, want the old version with 3 instances", spec)
+	}
+}

@@ -108,7 +108,8 @@ func TestPrivilegedFeaturesNeedThePermission(t *testing.T) {
 
 // A definition can use the secrets and volumes of its own groups, and shared ones.
 func TestSecretsAndVolumesBelongToGroups(t *testing.T) {
-	cases := map[string]string{}
+	cases := map[string]string{
+		volume(`"external":{"name":"v","options":{"capability":{},"nodeStageSecret":{"key":"bank/db"}}}`): "422"}
 	for want, sources := range map[string]string{
 		"<nil>": "shop.db/key shop.web.tls/key shop-db/key shop/key registry/key banking/key key /shop/db shop/web/key " +
 			"vault:shop/db@key",

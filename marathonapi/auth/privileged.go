@@ -190,6 +190,13 @@ func (r *requirements) addExternalVolume(v *core.ExternalVolume, path string) {
 	if v.Options.DVDI["dvdi/driver"] == "local" && len(v.Options.DVDI) > 1 {
 		r.needPrivileged("%s/options", path)
 	}
+	if csi := v.Options.CSI; csi != nil {
+		for _, secrets := range []map[string]string{csi.NodeStageSecret, csi.NodePublishSecret} {
+			for _, name := range slices.Sorted(maps.Values(secrets)) {
+				r.references = append(r.references, reference{field: r.prefix + path + "/options", name: name})
+			}
+		}
+	}
 	r.addVolumeName(v.Name, path+"/name")
 }
 
