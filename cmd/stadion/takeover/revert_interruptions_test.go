@@ -87,6 +87,15 @@ func TestRevertPlanNamesRejections(t *testing.T) {
 	}
 }
 
+func TestMarathon14NeedsTheNetworksOfAPod(t *testing.T) {
+	it := item{kindPod, "/pod"}
+	p := &revertPlan{wanted: map[item]core.RunSpec{it: &core.Pod{ID: it.id}}}
+	p.addRejections(it, &record{Version: core.Compat1_4})
+	if !strings.Contains(strings.Join(p.rejected, "\n"), "requires networks") {
+		t.Errorf("rejections = %q, want the missing networks", p.rejected)
+	}
+}
+
 func TestMasterOfOmitsCredentials(t *testing.T) {
 	for master, want := range map[string]string{
 		"zk://user:secret@a:2181,b:2181/mesos": "zk://a:2181,b:2181/mesos",

@@ -150,7 +150,8 @@ func (m *marathonState) readApps(ctx context.Context, marathon *client.Client, f
 			configChangedAt: cmp.Or(app.VersionInfo.LastConfigChangeAt, app.Version)}
 		for _, t := range app.Tasks {
 			hasPassed := len(t.HealthCheckResults) >= len(app.HealthChecks) && !slices.Contains(t.HealthCheckResults, result{})
-			if isAlive(t.State) {
+			isOnlyReserved := t.State == core.TaskStaging && t.Version == 0 // as Marathon 1.4 shows a stopped resident instance
+			if isAlive(t.State) && !isOnlyReserved {
 				spec.instances = append(spec.instances, marathonInstance{id: string(t.ID), task: t.ID, version: t.Version,
 					isHealthy: t.State == core.TaskRunning && hasPassed, isUnreachable: t.State == core.TaskUnreachable,
 					volumes: t.LocalVolumes})

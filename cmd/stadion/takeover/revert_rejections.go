@@ -25,6 +25,9 @@ func (p *revertPlan) addRejections(it item, r *record) {
 			p.droppedFields = append(p.droppedFields, string(it.id)+": "+field)
 		}
 	}
+	if pod, isPod := spec.(*core.Pod); isPod && len(pod.Networks) == 0 && r.Version == core.Compat1_4 {
+		reject(`Marathon 1.4 requires networks; set them to [{"mode":"host"}]`)
+	}
 	constraints := slices.Clone(spec.PlacementConstraints())
 	for _, v := range core.PersistentVolumes(spec) {
 		constraints = append(constraints, v.Constraints...)

@@ -222,3 +222,19 @@ func TestTokenIsSentAsDCOSRequires(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The task has the fields that Marathon 1.4.13 returns for a suspended resident app.
+func TestReservationWithoutTaskIsNotAlive(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte(`{"apps":[{"id":"/db","tasks":[{"id":"db.1.2","state":"TASK_STAGING","localVolumes":[{}]}]}]}`))
+	}))
+	defer server.Close()
+	marathon, err := Source{}.newClient(server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, err := readSpec(t.Context(), marathon, item{kindApp, "/db"})
+	if err != nil || len(spec.instances) > 0 {
+		t.Errorf("readSpec() = %+v, %v; want no instance", spec, err)
+	}
+}
