@@ -53,7 +53,26 @@ func PlanRestore(current *state.View, backup *VerifiedBackup, withTokens bool, n
 	}
 	result.Warnings = append(result.Warnings, tokenWarnings(current, backup.State, withTokens, now)...)
 	result.Warnings = append(result.Warnings, volumeWarnings(current, backup.State)...)
+	result.Warnings = append(result.Warnings, singletonWarnings(current, backup.State)...)
 	return result, err
+}
+
+// singletonWarnings names the apps and pods that must not run twice, but whose running task a restore would not adopt.
+func singletonWarnings(current, backup *state.View) []string {
+	var ids []string
+	for restored := range backup.SpecsBelow(core.Root) {
+		id := restored.SpecID()
+		spec, exists := current.Spec(id)
+		isSingleton := core.StopsBeforeMoving(restored) && !restored.IsResident()
+		if isSingleton && exists && current.Counts(id).Running > 0 && !spec.SameConfig(restored) {
+			ids = append(ids, string(id))
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s would run twice, because the restored version starts beside the running task. "+
+		"Scale to 0 before the restore.", format.List(ids, maxSpecsInWarning))}
 }
 
 // volumeOwners returns the instance of each volume that holds data and is not being destroyed, by persistence ID.

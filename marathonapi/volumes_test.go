@@ -265,3 +265,20 @@ func TestAdvisedWipeSparesSiblingsAndUnknownTasks(t *testing.T) {
 		t.Errorf("wipe beside an unknown task = %d %s, want 409", w.Code, w.Body)
 	}
 }
+
+func TestRestorePreviewNamesSingletonsThatWouldRunTwice(t *testing.T) {
+	withMemory := func(mem core.Num) *state.View {
+		app := testApp("/one", 1)
+		app.Mem = mem
+		app.UpgradeStrategy = core.UpgradeStrategy{}
+		st := state.New()
+		st.PutSpec(app)
+		st.PutInstance(runningInstance(app, 0))
+		return &st.View
+	}
+	for mem, want := range map[core.Num]int{32: 0, 64: 1} {
+		if got := singletonWarnings(withMemory(mem), withMemory(32)); len(got) != want {
+			t.Errorf("warnings with %v MiB = %q, want %d", mem, got, want)
+		}
+	}
+}

@@ -113,6 +113,7 @@ func TestUnusedSecondReservationIsNotOrphaned(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
 	r.status(id, "TASK_GONE_BY_OPERATOR")
+	id = r.ids("/db")[0]
 	r.wait(2 * time.Second)
 	r.sendOffers(r.dbOffer("b"))
 	offer := r.dbOffer("b", id)

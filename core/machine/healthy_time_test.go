@@ -237,6 +237,20 @@ func TestLostOldInstanceIsReplacedWhileTheReleaseDoesNotWork(t *testing.T) {
 	}
 }
 
+func TestStoppedReleaseDoesNotReplaceALostInstance(t *testing.T) {
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/web","cmd":"old","unreachableStrategy":{"inactiveAfterSeconds":0,"expungeAfterSeconds":0}}`)
+	version := r.get(old[0]).Version
+	r.put(`{"id":"/web","cmd":"new"}`)
+	d, _ := r.m.st.DeploymentOf("/web")
+	r.mustRequest(CancelDeployment{ID: d.ID, Force: true})
+	r.wait(10 * time.Minute)
+	r.makeUnreachable(old)
+	if ids := r.ids("/web"); len(ids) != 1 || r.get(ids[0]).Version != version {
+		t.Errorf("instances = %v, want one of the old version", ids)
+	}
+}
+
 func TestForcedScalingReleasesNoVersionThatWaitsForAPromotion(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/api","cmd":"old"}`)

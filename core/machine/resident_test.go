@@ -352,6 +352,10 @@ func TestGoneByOperator(t *testing.T) {
 	id := r.resident(db)
 	r.status(id, "TASK_UNREACHABLE")
 	r.status(id, "TASK_GONE_BY_OPERATOR")
+	if !r.isExpunged(id) {
+		t.Fatal("the instance kept its ID, so its next reservation would have the ID of the abandoned one")
+	}
+	id = r.ids("/db")[0]
 	if i := r.get(id); i.Reservation != nil || i.Agent != nil || !i.IsScheduled() {
 		t.Fatalf("instance = %+v, want it scheduled without a reservation or an agent", i)
 	}
@@ -578,17 +582,19 @@ func TestAgentGoneLater(t *testing.T) {
 	if b := r.crash(); asked(b) != 1 {
 		t.Fatalf("calls after the crash = %+v, want 1 reconciled task", b.Calls)
 	}
+	tasks := r.tasksOf([]core.InstanceID{id})
 	r.status(id, "TASK_GONE") // the agent still exists
 	if i := r.get(id); i.Reservation == nil || i.Agent == nil {
 		t.Fatalf("instance = %+v, want it to keep its reservation and agent", i)
 	}
 	r.status(id, "TASK_GONE_BY_OPERATOR")
+	id = r.ids("/db")[0]
 	if i := r.get(id); i.Reservation != nil || i.Agent != nil || !i.IsScheduled() {
 		t.Errorf("instance = %+v, want it scheduled without a reservation or an agent", i)
 	}
 	r.wait(2 * time.Second)
 	r.sendOffers(r.dbOffer("b"))
-	r.status(id, "TASK_GONE_BY_OPERATOR", func(u *offers.StatusUpdate) { u.AgentID = "S-a" })
+	r.report(tasks, "TASK_GONE_BY_OPERATOR")
 	if i := r.get(id); i.Reservation == nil || i.Agent.Host != "b" {
 		t.Errorf("instance = %+v, want it to keep its new reservation after losing its old agent", i)
 	}

@@ -377,18 +377,6 @@ func isGoneByOperator(i *core.Instance) bool {
 	})
 }
 
-// abandonReservation drops an instance's reservation on an agent that an operator has marked as gone. If the instance's
-// goal is Running, the instance will reserve a new volume on another agent. Otherwise, it is expunged.
-func (m *Machine) abandonReservation(i *core.Instance) {
-	if i.Goal != core.GoalRunning {
-		m.expunge(i)
-		return
-	}
-	c := i.Clone()
-	c.Reservation, c.Agent, c.Since, c.QueuedAt = nil, nil, m.now, m.now
-	m.putInstance(c)
-}
-
 func activeSince(tasks []core.Task) (earliest core.Timestamp) {
 	for _, t := range tasks {
 		if t.StartedAt != 0 && (earliest == 0 || t.StartedAt < earliest) {
@@ -441,4 +429,14 @@ func (m *Machine) recordFailure(old, i *core.Instance, k int, u offers.StatusUpd
 		failure.Host = i.Agent.Host
 	}
 	m.st.PutFailure(failure)
+}
+
+// abandonReservation expunges an instance whose reservation is on an agent that an operator has marked as gone. The
+// replacement gets a new ID, because a restored state could not tell two reservations with the same ID apart. If the spec has
+// orphaned volumes, which a restore may have left, the scale check chooses the replacement as it does after a wipe.
+func (m *Machine) abandonReservation(i *core.Instance) {
+	m.expunge(i)
+	if i.Goal == core.GoalRunning && len(m.st.OrphanedVolumes(i.Spec)) == 0 {
+		m.scheduleReplacement(i)
+	}
 }

@@ -116,16 +116,25 @@ func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) 
 	m.armUnreachable(i)
 }
 
-// isLostDuringUpgrade reports whether the loss of an instance must be treated like a crash, because no scale check would
-// replace it. An upgrade then decides whether it still needs the old version. A new instance that has never served is included,
-// so that its loss does not erase the doubt about its release. An instance whose place is already taken is excluded.
+// isLostDuringUpgrade reports whether the loss of an instance must be treated like a crash, so that an unfinished or stopped
+// release does not take its place. A running upgrade then decides whether it still needs the old version. A new instance that
+// has never served is included, so that its loss does not erase the doubt about its release.
 func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 	target, exists := m.st.Spec(i.Spec)
-	d, isHeld := m.st.HolderOf(i.Spec)
-	if !exists || !isHeld || i.Goal != core.GoalRunning || core.IsDaemon(target) || core.UnpromotedCanary(target) != nil {
+	if !exists || i.Goal != core.GoalRunning || core.IsDaemon(target) || core.UnpromotedCanary(target) != nil {
 		return false
 	}
-	a, _ := d.CurrentActionOn(i.Spec)
+	var a core.Action
+	d, isHeld := m.st.HolderOf(i.Spec)
+	if isHeld {
+		a, _ = d.CurrentActionOn(i.Spec)
+	}
+	isOld := !target.SpecVersionInfo().IsUpToDate(i.Version)
+	isProvenOld := isOld && i.WasAvailable
+	isUnprovenNew := !isOld && !i.WasAvailable && a.Kind == core.ActionRestart
+	if !isProvenOld && !isUnprovenNew {
+		return false
+	}
 	capacity := target.InstanceCount()
 	if a.Kind == core.ActionRestart {
 		_, capacity = deployments.UpgradeLimits(target)
@@ -135,13 +144,7 @@ func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 			capacity--
 		}
 	}
-	if capacity <= 0 {
-		return false
-	}
-	if !target.SpecVersionInfo().IsUpToDate(i.Version) {
-		return i.WasAvailable
-	}
-	return a.Kind == core.ActionRestart && !i.WasAvailable
+	return capacity > 0
 }
 
 func (m *Machine) onUnreachableTimer(id core.InstanceID) {

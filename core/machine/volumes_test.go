@@ -125,6 +125,7 @@ func TestAgentComesBack(t *testing.T) {
 	old := r.dbOffer("a", id)
 	r.status(id, "TASK_UNREACHABLE")
 	r.status(id, "TASK_GONE_BY_OPERATOR")
+	id = r.ids("/db")[0]
 	r.wait(2 * time.Second)
 	r.sendOffers(r.dbOffer("b"))
 	r.sendOffers(r.dbOffer("b", id))
