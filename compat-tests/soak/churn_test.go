@@ -36,7 +36,9 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 // TestChurn runs the workload, samples resource use and checks it for growth.
 func TestChurn(t *testing.T) {
-	w := newWorld(t, agents, []string{"--simulated", "--resources", "cpus:64;mem:65536;disk:100000;ports:[10000-20000]"}, nil)
+	// The workers start about 25 deployments per second, so a stall of a few seconds would reach the default limit.
+	w := newWorld(t, agents, []string{"--simulated", "--resources", "cpus:64;mem:65536;disk:100000;ports:[10000-20000]"},
+		[]string{"--max_running_deployments", "250"})
 	w.deployAll(app)
 	w.run(w.handOver)
 }
