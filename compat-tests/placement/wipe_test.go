@@ -121,7 +121,7 @@ func TestWipeLost(t *testing.T) {
 
 	s.operator("MARK_AGENT_GONE", before.SlaveID)
 	after := s.awaitMovedOff("/moves", 1, before.SlaveID)[0]
-	if want := strings.TrimSuffix(before.ID, ".1") + ".2"; after.ID != want {
-		t.Errorf("%s was replaced by %s, want %s", before.ID, after.ID, want)
+	if strings.HasPrefix(after.ID, strings.TrimSuffix(before.ID, ".1")) {
+		t.Errorf("%s was replaced by %s, want a new instance for the new reservation", before.ID, after.ID)
 	}
 }

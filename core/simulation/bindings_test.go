@@ -124,7 +124,7 @@ func (j *checker) checkFinalBindings(st *state.State) {
 		return t != nil && t.Alive()
 	}
 	for i := range st.Instances() {
-		if i.BoundTo != "" && isAlive(i.Tasks[0].ID) && !isAlive(i.BoundTo) {
+		if i.BoundTo != "" && len(i.Tasks) > 0 && isAlive(i.Tasks[0].ID) && !isAlive(i.BoundTo) {
 			j.w.fail("task %s is alive, although its target task %s has terminated", i.Tasks[0].ID, i.BoundTo)
 		}
 	}
