@@ -24,6 +24,7 @@ const (
 	rankUnhealthy  // has never been available
 	rankUnready    // healthy, but not ready yet
 	rankLapsed     // was available, and may still serve if no other instance is available
+	rankUnproven   // healthy, but its release is unfinished, so it may be about to crash
 	rankConstraint // removing it keeps a GROUP_BY constraint balanced
 	rankHealthy
 )

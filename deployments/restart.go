@@ -276,7 +276,7 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 			if kill > 0 {
 				victim := rankCandidate(v, i, killRequested, nil)
 				if proven != 0 && v.configOf(i) > proven {
-					victim.rank = min(victim.rank, rankLapsed) // The instance of an unfinished release may be about to crash.
+					victim.rank = min(victim.rank, rankUnproven)
 				}
 				oldVictims.add(victim)
 			}

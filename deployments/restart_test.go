@@ -596,3 +596,27 @@ func TestOneDecisionStopsAllStuckInstances(t *testing.T) {
 		t.Errorf("decision = %+v, want 3 stops and no starts", d)
 	}
 }
+
+// R7: a healthy instance of an unfinished release stops before the proven instances, but after the unhealthy ones.
+func TestUnhealthyInstanceStopsBeforeAnUnprovenOne(t *testing.T) {
+	k := newCluster(upgrade(3, 1, 0))
+	k.add(1, core.Running)
+	lapsed := k.add(1, core.Running)
+	lapsed.WasAvailable = true
+	unproven := k.add(1, core.Running)
+	unproven.ActiveSince = lapsed.ActiveSince + 1
+	v := k.view()
+	v.HealthyTimeMs = 1
+	v.Healthy = func(i *core.Instance) bool { return i != lapsed }
+	v.SpecOf = func(i *core.Instance) (core.RunSpec, bool) {
+		info := core.VersionInfo{LastConfigChangeAt: 1}
+		if i == unproven {
+			info.LastConfigChangeAt = 2
+		}
+		return v.Target.WithVersion(i.Version, info), true
+	}
+	got := countRollout(v).pickVictims(v, 2, 0, nil, nil)
+	if want := []core.InstanceID{lapsed.ID, unproven.ID}; !slices.Equal(got, want) {
+		t.Errorf("victims = %v, want %v", got, want)
+	}
+}

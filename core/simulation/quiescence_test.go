@@ -124,8 +124,8 @@ func (j *checker) checkReservations() {
 		if i.Reservation == nil {
 			continue
 		}
-		if a := w.agent(i.Agent.ID); a.gone && i.Reservation.IsUnused && i.Goal == core.GoalDecommissioned {
-			continue // no task can report that the agent is gone, so the instance is expunged later
+		if a := w.agent(i.Agent.ID); a.gone && (i.Reservation.IsUnused || len(i.Tasks) == 0) && i.Goal == core.GoalDecommissioned {
+			continue // no task can report that the agent is gone, so the record remains
 		}
 		key := i.Agent.ID + " " + i.Reservation.ID
 		if _, exists := held[key]; !exists {
