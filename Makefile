@@ -124,10 +124,11 @@ test-dependencies: build
 test-race-slow:
 	$(MAKE) test-race RACY='$(SLOW_RACY)'
 
-# The next two targets run black-box tests against an instrumented binary. SUITES omits the tests that measure memory or
+# The next two targets run black-box tests against an instrumented binary. They omit the tests that measure memory or
 # time, and those that build their own binary or start it without the environment.
 SUITES ?= badinput cli cluster crash e2e gateway jobs launch metrics migration placement rolling scenarios sso stateful zookeeper
-INSTRUMENTED = STADION_BINARY=$(CURDIR)/bin/$(1)/stadion $(GO) test -C compat-tests -count=1 -p 1 -timeout 2h $(SUITES:%=./%) $(ARGS)
+INSTRUMENTED = STADION_BINARY=$(CURDIR)/bin/$(1)/stadion $(GO) test -C compat-tests -count=1 -p 1 -timeout 2h -skip TestUsageOfProcess \
+	$(SUITES:%=./%) $(ARGS)
 
 # The tests kill most processes and ignore their output, so the race detector writes its reports to files.
 test-race-binary:
