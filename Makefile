@@ -77,7 +77,7 @@ docs: ## Regenerate the reference pages of the manual
 	$(GO) test ./cmd/stadion -run TestReferencePagesAreCurrent -rewrite
 
 test-unit: ## Run the unit tests of the scheduling logic
-	$(GO) test -timeout 30m ./core ./core/calendar ./core/explain ./core/fair ./core/machine ./core/state \
+	$(GO) test -timeout 30m ./core ./core/calendar ./marathonapi/explain ./core/fair ./leader/machine ./core/state \
 		./deployments ./offers ./offers/queue ./marathonapi/definitions
 
 # The unit tests use the same timeout in both targets, so that "go test" reuses their cached results.
@@ -218,7 +218,7 @@ SEEDS       ?= 100000
 WORLD_SEEDS ?= 10000
 FIRST       ?= 1
 soak:
-	$(GO) test ./core/simulation -first $(FIRST) -swarm $(SEEDS) -seeds $(WORLD_SEEDS) -timeout 24h -v
+	$(GO) test ./leader/simulation -first $(FIRST) -swarm $(SEEDS) -seeds $(WORLD_SEEDS) -timeout 24h -v
 
 # Runs long fault tests with real processes: every crash point in every workload, and a cluster with random faults
 # for the duration RAGE.

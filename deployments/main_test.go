@@ -7,7 +7,7 @@ import (
 )
 
 // schedules is the default number of random schedules per property, which -rapid.checks overrides. Together with the
-// worlds of core/simulation, each test run covers more than ten thousand.
+// worlds of leader/simulation, each test run covers more than ten thousand.
 const schedules = "5000"
 
 func TestMain(m *testing.M) {

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/format"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"

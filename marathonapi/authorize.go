@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/observed"
 	"stadion/deployments"
+	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/render"
 )

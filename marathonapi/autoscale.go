@@ -8,8 +8,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/core/observed"
 	"stadion/deployments"
+	"stadion/leader/observed"
 	"stadion/marathonapi/types"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"stadion/core"
-	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/types"

@@ -12,8 +12,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/types"

@@ -4,9 +4,9 @@ import (
 	"net/http"
 
 	"stadion/core"
-	"stadion/core/explain"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"

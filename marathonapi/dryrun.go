@@ -13,10 +13,10 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/core/machine"
-	"stadion/core/observed"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/machine"
+	"stadion/leader/observed"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
 	"stadion/offers"

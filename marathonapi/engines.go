@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/assess"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 	"stadion/offers"

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/state"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )

@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/machine"
 	"stadion/offers"
 )
 

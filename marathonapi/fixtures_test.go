@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/marathonapi/fixture"
 )
 

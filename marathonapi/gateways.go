@@ -10,8 +10,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/events"
 	"stadion/marathonapi/types"

@@ -21,9 +21,9 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
-	"stadion/core/loop"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
 )
 
 // Request bodies are never decompressed, regardless of Content-Encoding (F25).

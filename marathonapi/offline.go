@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 )
 
 // Offline renders the responses that a server would give for a state. It needs no listener, store or scheduler. The

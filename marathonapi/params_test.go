@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 )
 
 // changeRoutes returns the mutating routes, with paths that exist in the state filled(1, 3) plus the deployment d.

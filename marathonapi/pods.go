@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"

@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"stadion/core/loop"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 )
 

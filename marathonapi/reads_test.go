@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/fixture"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 )
 
 // submitted returns the tree update that a request submits, or false if the request is rejected.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 )
 
 // safeMode is the response of /v2/safemode (extension).

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"

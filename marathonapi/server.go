@@ -13,9 +13,9 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/core/loop"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
 	"stadion/marathonapi/definitions"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )

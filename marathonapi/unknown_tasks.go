@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 )
 

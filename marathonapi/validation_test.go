@@ -10,7 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 )
 
 func newRigWithFeatures(t *testing.T) *rig {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/machine"
 )
 
 // orphaned returns an instance that holds orphaned volumes. The first volume has the given ID.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/format"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 )
 
 // setCanaryWeight handles POST /v2/deployments/{id}/weight. It responds with the deployment and its weights.

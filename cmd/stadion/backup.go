@@ -16,8 +16,8 @@ import (
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/setup"
-	"stadion/core/store"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/store"
 )
 
 // directEtcdCommand returns the variant of "backup" or "restore" that connects directly to etcd. It returns nil unless
@@ -93,15 +93,15 @@ func runRestore(ctx context.Context, f *flags.Values) error {
 		return err
 	}
 	defer client.Close()
-	election := leader.New(client, leader.Options{Prefix: o.Prefix, TTL: o.LeaseTTL})
-	if err := awaitServersStopped(ctx, election, o.LeaseTTL); err != nil {
+	elector := election.New(client, election.Options{Prefix: o.Prefix, TTL: o.LeaseTTL})
+	if err := awaitServersStopped(ctx, elector, o.LeaseTTL); err != nil {
 		return err
 	}
 	host, err := os.Hostname()
 	if err != nil {
 		host = "unknown"
 	}
-	term, err := election.Campaign(ctx, "restore@"+host+":"+strconv.Itoa(os.Getpid()))
+	term, err := elector.Campaign(ctx, "restore@"+host+":"+strconv.Itoa(os.Getpid()))
 	if err != nil {
 		return exitWith(exitStoreLost, "acquire leadership: %w", err)
 	}
@@ -145,7 +145,7 @@ const leaseGracePeriod = 10 * time.Second
 
 // awaitServersStopped returns an error if a server is running. A killed server remains a candidate in the election
 // until its lease expires. If no candidate responds, awaitServersStopped therefore waits for their leases to expire.
-func awaitServersStopped(ctx context.Context, e *leader.Election, ttl time.Duration) error {
+func awaitServersStopped(ctx context.Context, e *election.Election, ttl time.Duration) error {
 	candidates, err := e.Candidates(ctx)
 	if err != nil {
 		return exitWith(exitStoreLost, "list the running servers: %w", err)
@@ -154,7 +154,7 @@ func awaitServersStopped(ctx context.Context, e *leader.Election, ttl time.Durat
 		return nil
 	}
 	for _, server := range candidates {
-		if (leader.PeerCheck{}).Probe(ctx, server, "") == nil {
+		if (election.PeerCheck{}).Probe(ctx, server, "") == nil {
 			return exitWith(exitFlag, "the server %s is running; stop all servers first, or omit the etcd flags "+
 				"to restore through its API", server)
 		}
@@ -178,7 +178,7 @@ func dialStore(ctx context.Context, f *flags.Values) (server.Store, *clientv3.Cl
 	if err != nil {
 		return o, nil, err
 	}
-	client, err := leader.Dial(ctx, o.Etcd)
+	client, err := election.Dial(ctx, o.Etcd)
 	if err != nil {
 		return o, nil, exitWith(exitStoreUnreachable, "cannot connect to etcd: %w", err)
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"stadion/cmd/stadion/server"
-	"stadion/core/store"
-	"stadion/core/store/etcdtest"
+	"stadion/leader/store"
+	"stadion/leader/store/etcdtest"
 )
 
 // run executes a subcommand against the cluster's store and returns its exit code and output.

@@ -19,7 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
-	"stadion/core/store/etcdtest"
+	"stadion/leader/store/etcdtest"
 )
 
 // beMain makes the test binary behave as stadion itself, so that tests can kill, stop and restart real processes.

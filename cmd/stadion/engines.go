@@ -11,7 +11,7 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/offers"
 	"stadion/offers/fence"
 	"stadion/offers/kubernetes"

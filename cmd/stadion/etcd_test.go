@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"stadion/cmd/stadion/pkitest"
-	"stadion/core/store/etcdtest"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/store/etcdtest"
 )
 
 // secureEtcd starts an etcd that requires TLS, client certificates and user authentication.
@@ -35,12 +35,12 @@ func TestSecureEtcd(t *testing.T) {
 	a, stranger := pkitest.New(t), pkitest.New(t)
 	member, mine := a.Issue("member", time.Hour, "127.0.0.1"), a.Issue("mine", time.Hour)
 	endpoint := secureEtcd(t, a, member)
-	tls, err := (leader.TLSFiles{CA: a.File, Cert: mine, Key: mine}).Config()
+	tls, err := (election.TLSFiles{CA: a.File, Cert: mine, Key: mine}).Config()
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx := etcdtest.Context(t)
-	admin, err := leader.Dial(ctx, leader.EtcdConfig{Endpoints: []string{endpoint}, TLS: tls})
+	admin, err := election.Dial(ctx, election.EtcdConfig{Endpoints: []string{endpoint}, TLS: tls})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +194,7 @@ func TestUnreadableRowsAreReported(t *testing.T) { // F14
 		t.Fatal(err)
 	}
 	<-lead.exited
-	client, err := leader.Dial(context.Background(), leader.EtcdConfig{Endpoints: []string{c.endpoint}})
+	client, err := election.Dial(context.Background(), election.EtcdConfig{Endpoints: []string{c.endpoint}})
 	if err != nil {
 		t.Fatal(err)
 	}

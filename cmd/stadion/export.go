@@ -16,7 +16,7 @@ import (
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
 	"stadion/core"
-	"stadion/core/secrets"
+	"stadion/leader/secrets"
 	"stadion/marathonapi/assess"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/routing"

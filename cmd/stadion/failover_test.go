@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/server"
-	"stadion/core/store/etcdtest"
+	"stadion/leader/store/etcdtest"
 )
 
 // Of three servers on one etcd, one leads and the others proxy requests. Abdication and SIGTERM hand over cleanly.

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stadion/cmd/stadion/flags"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/offers/fence"
 	"stadion/offers/kubernetes"
 )

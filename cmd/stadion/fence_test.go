@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"stadion/core/store/etcdtest"
+	"stadion/leader/store/etcdtest"
 )
 
 // A restored copy does not start beside the original. After the original has stopped, the copy adopts a relaunched task

@@ -11,7 +11,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 
-	"stadion/core/store/etcdtest"
+	"stadion/leader/store/etcdtest"
 )
 
 // awaitHealth repeats "stadion cluster" until it exits with the wanted code and prints all wanted strings. Repeated

@@ -10,21 +10,14 @@ import (
 	"testing"
 )
 
-// layers lists the layers of design.md 3 from the bottom up. A package imports only from its own layer and those below it.
-// A package belongs to the lowest layer that matches it.
-var layers = [][]string{
-	{"core", "core/calendar", "core/discovery", "core/fair", "core/format", "core/redact"},
-	{"core/state", "deployments", "offers"},
-	{"core/explain", "core/machine", "core/observed", "offers/queue"},
-	{"core/...", "leader", "offers/..."},
-	{"marathonapi/..."},
-	{"cmd/..."},
-}
+// layers lists the top-level folders from the bottom up (design.md 3). A package imports only from its own folder and
+// from the folders in lower layers.
+var layers = [][]string{{"core"}, {"deployments", "offers"}, {"leader"}, {"marathonapi"}, {"cmd"}}
 
 // The API and its clients must not depend on the store or on an engine's driver, even indirectly.
 var (
 	apiAndClients = []string{"marathonapi/...", "cmd/stadion/client", "cmd/stadion/controllers/...", "cmd/stadion/gateway/..."}
-	backends      = []string{"core/store/...", "leader", "offers/kubernetes", "offers/mesos", "offers/minimesos/..."}
+	backends      = []string{"leader/store/...", "leader/election", "offers/kubernetes", "offers/mesos", "offers/minimesos/..."}
 )
 
 // matches reports whether a package matches any of the patterns, which are written as for the go command.
@@ -37,16 +30,22 @@ func matches(patterns []string, pkg string) bool {
 
 // layerOf returns the number of a package's layer, counted from 1, or 0 if it has none.
 func layerOf(pkg string) int {
-	return 1 + slices.IndexFunc(layers, func(layer []string) bool { return matches(layer, pkg) })
+	return 1 + slices.IndexFunc(layers, func(layer []string) bool { return slices.Contains(layer, folderOf(pkg)) })
+}
+
+// folderOf returns the top-level folder of a package.
+func folderOf(pkg string) string {
+	folder, _, _ := strings.Cut(pkg, "/")
+	return folder
 }
 
 // onlyIn says where each dependency may be used (design.md 2.11).
 var onlyIn = map[string][]string{
 	"github.com/labstack/echo/v4":            {"marathonapi"},
 	"github.com/go-playground/validator/v10": {"marathonapi", "marathonapi/definitions"},
-	"go.etcd.io/etcd/client/v3": {"core/store", "core/store/etcdtest", "leader", "cmd/stadion",
+	"go.etcd.io/etcd/client/v3": {"leader/store", "leader/store/etcdtest", "leader/election", "cmd/stadion",
 		"cmd/stadion/server", "cmd/stadion/installation"},
-	"go.etcd.io/etcd/server/v3/embed": {"cmd/stadion", "cmd/stadion/installation", "core/store/etcdtest"},
+	"go.etcd.io/etcd/server/v3/embed": {"cmd/stadion", "cmd/stadion/installation", "leader/store/etcdtest"},
 	"github.com/mesos/mesos-go": {"offers/mesos", "offers/minimesos", "offers/minimesos/agent",
 		"marathonapi/compat"},
 	"github.com/docker":              {"offers/minimesos/agent", "offers/kubernetes", "marathonapi/ui"},
@@ -55,7 +54,7 @@ var onlyIn = map[string][]string{
 	"github.com/coder/websocket":     {"marathonapi", "marathonapi/client"},
 	"github.com/dlclark/regexp2":     {"core"},
 	"github.com/netresearch/go-cron": {"core/calendar"},
-	"github.com/hashicorp/vault/api": {"core/secrets"},
+	"github.com/hashicorp/vault/api": {"leader/secrets"},
 	"github.com/coreos/go-oidc":      {"marathonapi/sso"},
 	"filippo.io/age":                 {"cmd/stadion/installation"},
 	"github.com/go-jose":             {"marathonapi/sso"},
@@ -66,24 +65,28 @@ var onlyIn = map[string][]string{
 	"github.com/yuin/goldmark":       {"cmd/stadion/manual"},
 	"github.com/blevesearch":         {"cmd/stadion/manual"},
 	"k8s.io":                         {"offers/kubernetes"},
-	"google.golang.org/grpc":         {"leader"}, // settings of the etcd client's connection
+	"google.golang.org/grpc":         {"leader/election"}, // settings of the etcd client's connection
 	"go.uber.org/zap": {"marathonapi/forward", "cmd/stadion/gateway/consul",
 		"cmd/stadion/controllers/alerts",
 		"cmd/stadion/gateway/proxy", "cmd/stadion/gateway/watch", "cmd/stadion/gateway",
-		"cmd/stadion", "cmd/stadion/server", "core/loop", "core/store", "core/probe", "offers/fence",
-		"offers/remoteclock", "cmd/stadion/gateway/nameserver", "core/secrets", "cmd/stadion/controllers/usage",
+		"cmd/stadion", "cmd/stadion/server", "leader/loop", "leader/store", "leader/probe", "offers/fence",
+		"offers/remoteclock", "cmd/stadion/gateway/nameserver", "leader/secrets", "cmd/stadion/controllers/usage",
 		"cmd/stadion/controllers/capacity",
 		"cmd/stadion/controllers/autoscale",
-		"leader", "marathonapi", "marathonapi/auth", "offers/kubernetes", "offers/mesos", "offers/minimesos",
-		"core/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation"},
+		"leader/election", "marathonapi", "marathonapi/auth", "offers/kubernetes", "offers/mesos", "offers/minimesos",
+		"leader/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation"},
 }
 
 // pure lists the packages that must not use a clock, their own randomness, the network or a context (design.md 2.1).
-var pure = []string{"core", "core/state", "core/machine", "core/observed", "core/explain", "offers", "offers/queue",
+var pure = []string{"core", "core/state", "leader/machine", "leader/observed", "marathonapi/explain", "offers", "offers/queue",
 	"deployments", "marathonapi/routing", "marathonapi/assess"}
 
 var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand", "math/rand", "log", "log/slog",
-	"go.uber.org/zap", "stadion/core/atomicfile"}
+	"go.uber.org/zap"}
+
+// withoutIO lists the other packages that a pure package may import. They may use locks or mention network types.
+var withoutIO = []string{"core/calendar", "core/discovery", "core/fair", "core/format", "core/redact", "marathonapi/types",
+	"offers/inspect"}
 
 type listed struct {
 	ImportPath string
@@ -120,7 +123,8 @@ func check(t *testing.T, p listed) {
 		}
 	}
 	for _, i := range p.Imports {
-		if own, ok := strings.CutPrefix(i, "stadion/"); ok && layerOf(own) > layerOf(pkg) {
+		own, isOwn := strings.CutPrefix(i, "stadion/")
+		if isOwn && folderOf(own) != folderOf(pkg) && layerOf(own) >= layerOf(pkg) {
 			t.Errorf("%s (layer %d) must not import %s (layer %d)", pkg, layerOf(pkg), own, layerOf(own))
 		}
 		for dep, places := range onlyIn {
@@ -128,7 +132,8 @@ func check(t *testing.T, p listed) {
 				t.Errorf("%s must not use %s", pkg, dep)
 			}
 		}
-		if slices.Contains(pure, pkg) && slices.Contains(impure, i) {
+		mayDoIO := slices.Contains(impure, i) || isOwn && !slices.Contains(pure, own) && !slices.Contains(withoutIO, own)
+		if slices.Contains(pure, pkg) && mayDoIO {
 			t.Errorf("%s is pure and must not import %s", pkg, i)
 		}
 	}

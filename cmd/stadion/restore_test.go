@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/core/store/etcdtest"
+	"stadion/leader/store/etcdtest"
 )
 
 // wantCommand runs a command against the API of s and checks its exit code and that its output contains all texts.

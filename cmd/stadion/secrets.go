@@ -9,7 +9,7 @@ import (
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
-	"stadion/core/secrets"
+	"stadion/leader/secrets"
 	"stadion/offers"
 )
 

@@ -20,7 +20,7 @@ import (
 	"stadion/cmd/stadion/setup"
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/offers/fence"
 	"stadion/offers/mesos"
 )

@@ -10,7 +10,7 @@ import (
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
-	"stadion/core/store/etcdtest"
+	"stadion/leader/store/etcdtest"
 )
 
 // startBehindLink starts a leader with a single-instance app, and a standby. Both reach etcd through the returned proxy.

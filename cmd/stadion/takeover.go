@@ -16,8 +16,8 @@ import (
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core/format"
-	"stadion/core/store"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/store"
 	"stadion/offers"
 	"stadion/offers/mesos"
 )
@@ -193,8 +193,8 @@ func revertTakeover(ctx context.Context, f *flags.Values, onlyCancel bool) error
 	}
 	campaign := func(ctx context.Context) (func(), error) {
 		host, _ := os.Hostname()
-		election := leader.New(client, leader.Options{Prefix: o.Prefix, TTL: o.LeaseTTL})
-		term, err := election.Campaign(ctx, "revert@"+cmp.Or(host, "unknown")+":"+strconv.Itoa(os.Getpid()))
+		elector := election.New(client, election.Options{Prefix: o.Prefix, TTL: o.LeaseTTL})
+		term, err := elector.Campaign(ctx, "revert@"+cmp.Or(host, "unknown")+":"+strconv.Itoa(os.Getpid()))
 		// If resigning fails, the lease expires by itself.
 		return func() { _ = term.Resign(context.WithoutCancel(ctx)) }, err
 	}

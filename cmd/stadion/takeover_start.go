@@ -17,8 +17,8 @@ import (
 	"stadion/cmd/stadion/setup"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core/format"
-	"stadion/core/store"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/store"
 )
 
 const (
@@ -36,7 +36,7 @@ type takeoverStart struct {
 	flags    *flags.Values
 	etcd     *clientv3.Client
 	state    *store.Store
-	election *leader.Election
+	election *election.Election
 	cluster  *installation.Cluster // nil if the servers were set up manually
 	hosts    []string              // the servers of cluster
 	question string
@@ -107,7 +107,7 @@ func (s *takeoverStart) connect(ctx context.Context) error {
 func (s *takeoverStart) open(client *clientv3.Client, prefix string) {
 	s.etcd = client
 	s.state = store.New(client, store.Fence{}, store.Options{Prefix: prefix})
-	s.election = leader.New(client, leader.Options{Prefix: prefix})
+	s.election = election.New(client, election.Options{Prefix: prefix})
 }
 
 func (s *takeoverStart) run(ctx context.Context) error {

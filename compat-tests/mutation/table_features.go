@@ -4,7 +4,7 @@ const (
 	importer   = "./cmd/stadion/takeover/importer"
 	kubernetes = "./offers/kubernetes"
 	proxy      = "./cmd/stadion/gateway/proxy"
-	secrets    = "./core/secrets"
+	secrets    = "./leader/secrets"
 	sso        = "./marathonapi/sso"
 	takeover   = "./cmd/stadion/takeover"
 	watch      = "./cmd/stadion/gateway/watch"
@@ -64,11 +64,11 @@ var transferred = []mutation{
 
 // concealed lists bugs that expose secrets or keep them in use after they were withdrawn.
 var concealed = []mutation{
-	{"follow links out of the secrets directory", "secrets", "core/secrets/files.go",
+	{"follow links out of the secrets directory", "secrets", "leader/secrets/files.go",
 		"root.OpenFile(path,", `os.OpenFile(string(f)+"/"+path,`, []string{secrets}},
-	{"keep using a withdrawn secret", "secrets", "core/secrets/cache.go",
+	{"keep using a withdrawn secret", "secrets", "leader/secrets/cache.go",
 		"if !hasValue || isWithdrawn(err) {", "if !hasValue {", []string{secrets}},
-	{"use a stale secret forever", "secrets", "core/secrets/cache.go",
+	{"use a stale secret forever", "secrets", "leader/secrets/cache.go",
 		"if now.Sub(e.readAt) < c.cfg.Stale {", "if true {", []string{secrets}},
 	{"give an app the secrets of other groups", "secrets", "offers/secret_source.go",
 		"return owner.IsWithin(s.directory())", "return true", []string{offers}},

@@ -182,7 +182,7 @@ func (w *world) schema() string {
 func TestRollingUpgradeAndBack(t *testing.T) {
 	t.Parallel()
 	now := harness.Binary(t)
-	next := harness.Build(t, "stadion/cmd/stadion/version.linked=next", "stadion/core/store.layoutVersion=3")
+	next := harness.Build(t, "stadion/cmd/stadion/version.linked=next", "stadion/leader/store.layoutVersion=3")
 	w := newWorld(t, now)
 	for n := range fixedApps {
 		w.sendToAny(http.MethodPut, fmt.Sprintf("/v2/apps/fixed/app-%d", n),

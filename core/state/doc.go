@@ -21,7 +21,7 @@ one tree instead of one per index, and the accessors are typed.
   - Add its map to View and copy it in State.Snapshot (state.go). TestSnapshotCopiesEveryMap fails if the copy is
     missing.
   - If the table is durable, declare it in tables.go. The store then saves its values, which must be pointers, as JSON
-    under <name>/<key>, loads them and includes them in backups. core/store/doc.go lists the key prefixes.
+    under <name>/<key>, loads them and includes them in backups. leader/store/doc.go lists the key prefixes.
   - Add accessors, following the example of drains.go.
   - If users control the size or number of its rows, add a case to ownerOf (usage.go) so that the rows count against the
     state budget.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 // withJobs returns a rig with n jobs. The benchmarks in this file measure the targets in jobs.md 12 that need days of

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 )
 
 const never = `,"schedule":"R0//P1D"`

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/redact"
 	"stadion/core/state"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 )
 
 // chronos3 creates or replaces a scheduled job with the rules of Chronos 3.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/state"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

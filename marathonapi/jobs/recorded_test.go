@@ -18,7 +18,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/offers"
 )
 

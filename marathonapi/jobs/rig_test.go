@@ -12,9 +12,9 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
-	"stadion/core/store"
+	"stadion/leader/machine"
+	"stadion/leader/store"
 	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
 	"stadion/offers"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
-	"stadion/core/store"
+	"stadion/leader/machine"
+	"stadion/leader/store"
 )
 
 const onFailure = `,"restart":{"policy":"ON_FAILURE"}`

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 )
 
 // A run starts at its scheduled time (J-01). A leader whose clock is behind repeats no run, and waiting causes no

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"stadion/core"
-	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/leader/observed"
 )
 
 // Embeds holds the optional parts of an app or group response that the embed parameter selects.

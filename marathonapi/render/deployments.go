@@ -2,9 +2,9 @@ package render
 
 import (
 	"stadion/core"
-	"stadion/core/explain"
-	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/leader/observed"
+	"stadion/marathonapi/explain"
 	"stadion/offers"
 )
 

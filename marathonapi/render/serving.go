@@ -2,8 +2,8 @@ package render
 
 import (
 	"stadion/core"
-	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/leader/observed"
 	"stadion/marathonapi/types"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 

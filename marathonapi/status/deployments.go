@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/format"
-	"stadion/core/observed"
 	"stadion/deployments"
+	"stadion/leader/observed"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 

@@ -12,6 +12,6 @@ Package status builds the views that the web UI, the command line and /v2/status
 	plan.go         the preview of a change
 
 Every result is a pure function of a snapshot, the current time and the client's permissions. Statuses, explanations and
-advice come from core/explain. The response types are defined in marathonapi/types.
+advice come from marathonapi/explain. The response types are defined in marathonapi/types.
 */
 package status

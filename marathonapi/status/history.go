@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/format"
-	"stadion/core/observed"
+	"stadion/leader/observed"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/format"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 

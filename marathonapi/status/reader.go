@@ -4,9 +4,9 @@ import (
 	"regexp"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

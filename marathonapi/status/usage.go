@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"stadion/core"
-	"stadion/core/explain"
-	"stadion/core/observed"
+	"stadion/leader/observed"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 

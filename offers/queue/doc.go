@@ -22,6 +22,6 @@ instance may wait briefly for an agent whose GROUP_BY value no other instance us
 counted for /v2/queue (stats.go). The queue requests no offers for instances that are waiting for a secret (secrets.go)
 or for a task of the app to which they are bound (bindings.go).
 
-Most of these rules are tested together with the instance lifecycle, in core/machine and core/simulation.
+Most of these rules are tested together with the instance lifecycle, in leader/machine and leader/simulation.
 */
 package queue

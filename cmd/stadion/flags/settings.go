@@ -6,9 +6,9 @@ import (
 
 	"stadion/cmd/stadion/gateway"
 	"stadion/cmd/stadion/server"
-	"stadion/core/machine"
-	"stadion/core/secrets"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/machine"
+	"stadion/leader/secrets"
 	"stadion/marathonapi/auth"
 	"stadion/offers"
 	"stadion/offers/kubernetes"
@@ -26,7 +26,7 @@ type Settings struct {
 	Kubernetes   Kubernetes
 	Vault        secrets.VaultConfig
 	SecretPolicy offers.SecretPolicy // shared by all its users, because the server completes it
-	EtcdTLS      leader.TLSFiles
+	EtcdTLS      election.TLSFiles
 	StatsD       MetricsTarget
 	Datadog      MetricsTarget
 	Emulator     Emulator

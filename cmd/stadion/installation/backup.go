@@ -19,7 +19,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 // escrow is the value of escrowKey. It lets a server back up the CA's key without being able to read it.

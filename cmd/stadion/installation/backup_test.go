@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 func putFile(t *testing.T, c *Cluster, name, contents string) {

@@ -13,7 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"stadion/leader"
+	"stadion/leader/election"
 )
 
 // The keys of the installation in etcd. They have no leading slash, so they are outside of every --etcd_prefix.
@@ -36,13 +36,13 @@ type Cluster struct {
 }
 
 // Connect connects to the members in EndpointsFile, and follows the changes of that file. It returns an error if no
-// quorum responds within leader.DefaultDialTimeout.
+// quorum responds within election.DefaultDialTimeout.
 func (l Layout) Connect(ctx context.Context) (*Cluster, error) {
 	config, err := l.ClientTLS()
 	if err != nil {
 		return nil, err
 	}
-	client, err := leader.Dial(ctx, leader.EtcdConfig{Endpoints: []string{"file://" + l.Path(EndpointsFile)}, TLS: config})
+	client, err := election.Dial(ctx, election.EtcdConfig{Endpoints: []string{"file://" + l.Path(EndpointsFile)}, TLS: config})
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (l Layout) Connect(ctx context.Context) (*Cluster, error) {
 // the file.
 func (l Layout) ServerHosts() (hosts []string) {
 	contents, _ := l.Read(EndpointsFile)
-	endpoints, _ := leader.ParseEndpoints(contents)
+	endpoints, _ := election.ParseEndpoints(contents)
 	for _, endpoint := range endpoints {
 		u, err := url.Parse(endpoint)
 		if err == nil {
@@ -159,7 +159,7 @@ func (d Directory) Endpoints() []byte {
 		lines = append(lines, ClientURL(host)+"\n"...)
 	}
 	if d.ClusterID != 0 {
-		lines = fmt.Appendf(lines, "%s%x\n", leader.ClusterIDPrefix, d.ClusterID)
+		lines = fmt.Appendf(lines, "%s%x\n", election.ClusterIDPrefix, d.ClusterID)
 	}
 	return lines
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"stadion/core/store/etcdtest"
+	"stadion/leader/store/etcdtest"
 )
 
 func startCluster(t *testing.T) *Cluster {

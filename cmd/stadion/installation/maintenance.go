@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"stadion/leader"
+	"stadion/leader/election"
 )
 
 const (
@@ -35,12 +35,12 @@ func (l Layout) RenewCertificate(host string, now time.Time) error {
 // members are healthy, so that members are paused one at a time. Unlike a lock, that also works while etcd is full. Once
 // no member is left to shrink, Defragment lets a full etcd accept writes again.
 func (c *Cluster) Defragment(ctx context.Context, host string) error {
-	members, err := leader.ReadMembers(ctx, c.Etcd, statusTimeout)
+	members, err := election.ReadMembers(ctx, c.Etcd, statusTimeout)
 	if err != nil {
 		return err
 	}
-	own := slices.IndexFunc(members, func(m leader.Member) bool { return m.Name == host && m.IsLeader() })
-	if own < 0 || slices.ContainsFunc(members, func(m leader.Member) bool { return !m.IsHealthy() || m.IsLearner }) {
+	own := slices.IndexFunc(members, func(m election.Member) bool { return m.Name == host && m.IsLeader() })
+	if own < 0 || slices.ContainsFunc(members, func(m election.Member) bool { return !m.IsHealthy() || m.IsLearner }) {
 		return nil
 	}
 	alarms, err := c.Etcd.AlarmList(ctx)
@@ -53,7 +53,7 @@ func (c *Cluster) Defragment(ctx context.Context, host string) error {
 		_, _ = c.Etcd.Compact(ctx, members[own].Status.Header.Revision, clientv3.WithCompactPhysical())
 	}
 	// A member updates its free space only when it writes, so the free space of a full member is not known.
-	shouldShrink := func(m leader.Member) bool { return isFragmented(m.Status) || len(full) > 0 && isNearlyFull(m.Status) }
+	shouldShrink := func(m election.Member) bool { return isFragmented(m.Status) || len(full) > 0 && isNearlyFull(m.Status) }
 	for _, m := range members {
 		if !m.IsLeader() && shouldShrink(m) {
 			return c.defragmentMember(ctx, m)
@@ -83,7 +83,7 @@ func isFragmented(s *clientv3.StatusResponse) bool {
 	return free > minReclaimableBytes && free > s.DbSize/2 || s.DbSize > s.DbSizeQuota/10*8 && free > s.DbSize/10
 }
 
-func (c *Cluster) defragmentMember(ctx context.Context, m leader.Member) error {
+func (c *Cluster) defragmentMember(ctx context.Context, m election.Member) error {
 	_, err := c.Etcd.Defragment(ctx, m.Endpoint)
 	if err != nil {
 		return fmt.Errorf("%s: %w; check that its disk has room for a copy of the database", m.Name, err)
@@ -91,7 +91,7 @@ func (c *Cluster) defragmentMember(ctx context.Context, m leader.Member) error {
 	return nil
 }
 
-func (c *Cluster) moveLeader(ctx context.Context, from, to leader.Member) error {
+func (c *Cluster) moveLeader(ctx context.Context, from, to election.Member) error {
 	// Only the current leader accepts the request.
 	connection, err := c.Etcd.Dial(from.Endpoint)
 	if err != nil {

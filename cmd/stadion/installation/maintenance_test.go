@@ -10,8 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 
-	"stadion/core/store/etcdtest"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/store/etcdtest"
 )
 
 func failOnError(t *testing.T, err error) {
@@ -88,20 +88,20 @@ func TestFullEtcdIsDefragmentedOneMemberAtATime(t *testing.T) {
 		}
 	}
 	for shrunk := 0; ; {
-		members, err := leader.ReadMembers(ctx, c.Etcd, time.Minute)
+		members, err := election.ReadMembers(ctx, c.Etcd, time.Minute)
 		failOnError(t, err)
-		own := slices.IndexFunc(members, leader.Member.IsLeader)
-		if own < 0 || slices.ContainsFunc(members, func(m leader.Member) bool { return m.Status == nil }) {
+		own := slices.IndexFunc(members, election.Member.IsLeader)
+		if own < 0 || slices.ContainsFunc(members, func(m election.Member) bool { return m.Status == nil }) {
 			continue // An election is in progress.
 		}
-		isLarge := func(m leader.Member) bool { return m.Status.DbSize > quota/2 }
+		isLarge := func(m election.Member) bool { return m.Status.DbSize > quota/2 }
 		small := slices.DeleteFunc(slices.Clone(members), isLarge)
 		if len(small) > shrunk+1 {
 			t.Fatalf("%d members were defragmented in one step, want at most 1", len(small)-shrunk)
 		}
 		shrunk = len(small)
 		_, err = c.Etcd.Put(ctx, "key", "small")
-		if err == nil && !slices.ContainsFunc(members, func(m leader.Member) bool { return m.Status.DbSize > quota/10*8 }) {
+		if err == nil && !slices.ContainsFunc(members, func(m election.Member) bool { return m.Status.DbSize > quota/10*8 }) {
 			return
 		}
 		err = c.Defragment(ctx, members[own].Name)

@@ -14,8 +14,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"stadion/core/store"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/store"
 	"stadion/offers/fence"
 )
 
@@ -42,7 +42,7 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	endpoints, _ := leader.ParseEndpoints(contents)
+	endpoints, _ := election.ParseEndpoints(contents)
 	verdicts := make([]verdict, len(endpoints))
 	var queries sync.WaitGroup
 	for n, endpoint := range endpoints {
@@ -87,7 +87,7 @@ func (e Environment) EtcdPrefix() string {
 func queryMembership(ctx context.Context, endpoint string, config *tls.Config, host, prefix string) verdict {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), statusTimeout)
 	defer cancel()
-	client, err := leader.NewClient([]string{endpoint}, config)
+	client, err := election.NewClient([]string{endpoint}, config)
 	if err != nil {
 		return undecided
 	}

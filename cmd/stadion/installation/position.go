@@ -8,7 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 // Position is the point in the history of an installation up to which a copy of its data is complete.

@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 
 	"stadion/core/atomicfile"
-	"stadion/leader"
+	"stadion/leader/election"
 )
 
 // A recovery copies the keys into a new etcd cluster instead of forcing the old one to forget its members. The new cluster
@@ -43,14 +43,14 @@ func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Po
 	if err != nil {
 		return nil, err
 	}
-	endpoints, _ := leader.ParseEndpoints(contents)
-	client, err := leader.NewClient(endpoints, config)
+	endpoints, _ := election.ParseEndpoints(contents)
+	client, err := election.NewClient(endpoints, config)
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
 	// If no member responds, there is no quorum and no better machine. The wait also lets an election finish.
-	members, _ := leader.ReadMembers(ctx, client, 2*statusTimeout)
+	members, _ := election.ReadMembers(ctx, client, 2*statusTimeout)
 	others := map[string]Position{}
 	for _, other := range l.ServerHosts() {
 		others[other] = Position{}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"stadion/leader"
+	"stadion/leader/election"
 )
 
 // RemoveMachine removes a machine's etcd member, its join token, its record and the user of its gateway. It changes nothing and
@@ -20,11 +20,11 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 	}
 	isKnown := slices.ContainsFunc(records, func(r Record) bool { return r.Host == host })
 	for {
-		members, err := leader.ReadMembers(ctx, c.Etcd, statusTimeout)
+		members, err := election.ReadMembers(ctx, c.Etcd, statusTimeout)
 		if err != nil {
 			return err
 		}
-		n := slices.IndexFunc(members, func(m leader.Member) bool { return m.Name == host })
+		n := slices.IndexFunc(members, func(m election.Member) bool { return m.Name == host })
 		if n < 0 && !isKnown {
 			return fmt.Errorf(`the cluster has no machine %q; "stadion cluster" lists the machines`, host)
 		}
@@ -58,8 +58,8 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 	}
 }
 
-func checkRemainingQuorum(remaining []leader.Member) error {
-	if leader.HasQuorum(remaining) {
+func checkRemainingQuorum(remaining []election.Member) error {
+	if election.HasQuorum(remaining) {
 		return nil
 	}
 	var down []string

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/core/explain"
+	"stadion/marathonapi/explain"
 )
 
 func TestEveryReasonHasASection(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 

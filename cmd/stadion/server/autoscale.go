@@ -9,7 +9,7 @@ import (
 
 	"stadion/cmd/stadion/controllers/autoscale"
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/marathonapi"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core/format"
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 const (

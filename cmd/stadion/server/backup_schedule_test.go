@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/core/store"
-	"stadion/core/store/etcdtest"
+	"stadion/leader/store"
+	"stadion/leader/store/etcdtest"
 )
 
 func TestScheduledBackupsFollowIntervalAndRetention(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 // The new leader keeps leading if it cannot write the backup that its predecessor requested. It skips the restore that

@@ -6,8 +6,8 @@ import (
 
 	"stadion/cmd/stadion/controllers/capacity"
 	"stadion/core"
-	"stadion/core/loop"
 	"stadion/core/state"
+	"stadion/leader/loop"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 	"stadion/offers"

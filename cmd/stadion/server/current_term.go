@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/loop"
-	"stadion/core/machine"
 	"stadion/core/state"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
 	"stadion/marathonapi"
 	"stadion/marathonapi/metrics"
 )
@@ -26,7 +26,7 @@ const (
 // marathonapi.Leadership.
 type currentTerm struct {
 	identity string // host:port of this server
-	election *leader.Election
+	election *election.Election
 	metrics  *metrics.Registry
 	term     atomic.Pointer[term] // nil while this server is not the leader
 	latest   atomic.Pointer[term] // the most recent term, even if it has ended
@@ -34,7 +34,7 @@ type currentTerm struct {
 	outage   atomic.Pointer[outage]
 }
 
-func newCurrentTerm(identity string, e *leader.Election, m *metrics.Registry) *currentTerm {
+func newCurrentTerm(identity string, e *election.Election, m *metrics.Registry) *currentTerm {
 	c := &currentTerm{identity: identity, election: e, metrics: m}
 	c.outage.Store(newOutage())
 	return c

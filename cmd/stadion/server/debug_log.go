@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"stadion/core"
-	"stadion/core/explain"
-	"stadion/core/loop"
+	"stadion/leader/loop"
+	"stadion/marathonapi/explain"
 	"stadion/offers"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/offers"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/offers"
 )
 

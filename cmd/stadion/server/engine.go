@@ -8,10 +8,10 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/loop"
-	"stadion/core/machine"
-	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
+	"stadion/leader/observed"
 	"stadion/offers"
 	"stadion/offers/fence"
 	"stadion/offers/inspect"

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/core/machine"
-	"stadion/core/store"
+	"stadion/leader/machine"
+	"stadion/leader/store"
 	"stadion/marathonapi/types"
 )
 

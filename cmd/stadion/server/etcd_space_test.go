@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"stadion/core/machine"
-	"stadion/core/store"
+	"stadion/leader/machine"
+	"stadion/leader/store"
 )
 
 func TestCapacity(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 
 	"stadion/cmd/stadion/takeover"
 	"stadion/core"
-	"stadion/core/loop"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
 	"stadion/offers"
 )
 

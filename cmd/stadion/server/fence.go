@@ -10,7 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/offers/fence"
 )
 

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/leader"
+	"stadion/leader/election"
 	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/forward"
@@ -37,7 +37,7 @@ type frontend struct {
 	memoryLimit func() int // in bytes
 }
 
-func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a *accessControl, health *healthCheck) *frontend {
+func newFrontend(o Options, identity string, l *Listeners, e *election.Election, a *accessControl, health *healthCheck) *frontend {
 	f := &frontend{metrics: metrics.New(o.Metrics.Prefix, nonMesosEngineNames(o.Engines)...), log: o.Log, health: health}
 	f.notifier = notify.New(o.Notifications, func(err error) {
 		o.Log.Warn("cannot deliver a job notification; dropping it", zap.Error(err))

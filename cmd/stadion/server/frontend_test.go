@@ -9,10 +9,10 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/loop"
-	"stadion/core/machine"
 	"stadion/core/state"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
 )
 
 // A read that is admitted during a leadership term but served just after it returns the term's final state. An empty
@@ -22,7 +22,7 @@ func TestReadAfterLeadershipEnds(t *testing.T) { // R11, F6
 	if err != nil {
 		t.Fatal(err)
 	}
-	front := newFrontend(Options{Log: zap.NewNop()}, "here:1", &Listeners{}, leader.New(nil, leader.Options{}), a, &healthCheck{})
+	front := newFrontend(Options{Log: zap.NewNop()}, "here:1", &Listeners{}, election.New(nil, election.Options{}), a, &healthCheck{})
 	st := state.New()
 	st.SetFrameworkID(core.Mesos, "kept")
 	front.startLeading(&term{loop: loop.New(loop.Config{Machine: machine.New(machine.Config{}, st)})})

@@ -20,7 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/leader"
+	"stadion/leader/election"
 	"stadion/marathonapi/types"
 )
 
@@ -39,7 +39,7 @@ type healthCheck struct {
 	identity     string
 	client       *clientv3.Client
 	listeners    *Listeners
-	election     *leader.Election
+	election     *election.Election
 	backups      *backupScheduler
 	settings     map[string]string
 	credentials  func() string // returns the digest of --http_credentials
@@ -61,7 +61,7 @@ type healthCheck struct {
 	checkedAt time.Time
 }
 
-func newHealthCheck(o Options, identity string, client *clientv3.Client, l *Listeners, e *leader.Election,
+func newHealthCheck(o Options, identity string, client *clientv3.Client, l *Listeners, e *election.Election,
 	backups *backupScheduler) *healthCheck {
 	return &healthCheck{opts: o, identity: identity, client: client, listeners: l, election: e, backups: backups, key: rand.Text(),
 		settings:    digestSettings(o.API.Flags),
@@ -73,7 +73,7 @@ type observations struct {
 	hostname   string // of the server that observes
 	leader     string // empty if there is none
 	servers    []observedServer
-	members    []leader.Member
+	members    []election.Member
 	membersErr error
 	vaultErr   error
 	machines   []installation.Record // empty unless "stadion setup" has created the cluster
@@ -129,7 +129,7 @@ func (h *healthCheck) observe(ctx context.Context) observations {
 	seen := observations{hostname: h.opts.Hostname, now: time.Now()}
 	var checks sync.WaitGroup
 	checks.Go(func() { seen.servers, seen.redundancyKey = h.observeServers(ctx) })
-	checks.Go(func() { seen.members, seen.membersErr = leader.ReadMembers(ctx, h.client, healthTimeout) })
+	checks.Go(func() { seen.members, seen.membersErr = election.ReadMembers(ctx, h.client, healthTimeout) })
 	checks.Go(func() {
 		recordsCtx, cancel := context.WithTimeout(ctx, healthTimeout)
 		defer cancel()
@@ -170,12 +170,12 @@ func (h *healthCheck) observeServers(ctx context.Context) (_ []observedServer, r
 // etcd member responds, which the check of the members reports. The second result is observations.redundancyKey.
 func (h *healthCheck) readReports(ctx context.Context) (reports map[string]*serverReport, redundancyKey string) {
 	reports = make(map[string]*serverReport)
-	candidates, _ := leader.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.LastKnownCandidates)
+	candidates, _ := election.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.LastKnownCandidates)
 	for _, address := range candidates {
 		reports[address] = nil
 	}
-	dir := leader.ReportsDir(h.opts.Store.Prefix)
-	stored, err := leader.ReadFromAnyMember(ctx, h.client, healthTimeout, func(ctx context.Context) (*clientv3.GetResponse, error) {
+	dir := election.ReportsDir(h.opts.Store.Prefix)
+	stored, err := election.ReadFromAnyMember(ctx, h.client, healthTimeout, func(ctx context.Context) (*clientv3.GetResponse, error) {
 		return h.client.Get(ctx, dir, clientv3.WithPrefix(), clientv3.WithSerializable())
 	})
 	if err != nil {

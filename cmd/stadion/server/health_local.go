@@ -19,7 +19,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core/format"
-	"stadion/leader"
+	"stadion/leader/election"
 	"stadion/marathonapi/types"
 )
 
@@ -105,8 +105,8 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 	if seen.membersErr != nil {
 		seen.observePeerPorts(ctx, l.ServerHosts(), etcdTLS)
 	}
-	if leader.HasQuorum(seen.members) {
-		candidates, _ := leader.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.Candidates)
+	if election.HasQuorum(seen.members) {
+		candidates, _ := election.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.Candidates)
 		if len(candidates) > 0 {
 			seen.leader = candidates[0]
 		}
@@ -136,13 +136,13 @@ func newLocalCheck(l installation.Layout, settings installation.Environment, hos
 	if strings.EqualFold(settings.Flag("http"), "false") {
 		listeners.scheme = "https"
 	}
-	client, err := leader.NewClient(strings.Fields(string(installation.Directory{Hosts: l.ServerHosts()}.Endpoints())), etcdTLS)
+	client, err := election.NewClient(strings.Fields(string(installation.Directory{Hosts: l.ServerHosts()}.Endpoints())), etcdTLS)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the members in %s: %w", installation.EndpointsFile, err)
 	}
 	prefix := settings.EtcdPrefix()
 	return &healthCheck{opts: Options{Hostname: host, Store: Store{Prefix: prefix}}, client: client, listeners: listeners,
-		election: leader.New(client, leader.Options{Prefix: prefix})}, nil
+		election: election.New(client, election.Options{Prefix: prefix})}, nil
 }
 
 // observePeerPorts finds the running members when none serves clients. A member that starts without a quorum responds only on
@@ -164,7 +164,7 @@ func (o *observations) observePeerPorts(ctx context.Context, hosts []string, con
 	probes.Wait()
 	o.membersErr = nil
 	for n, host := range hosts {
-		member := leader.Member{ID: uint64(n + 1), Name: host}
+		member := election.Member{ID: uint64(n + 1), Name: host}
 		if errs[n] == nil {
 			member.Status = &clientv3.StatusResponse{}
 		} else if errors.Is(errs[n], syscall.ECONNREFUSED) {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"stadion/core/format"
-	"stadion/core/secrets"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/secrets"
 	"stadion/marathonapi/types"
 )
 
@@ -43,7 +43,7 @@ func (o observations) diagnose() types.Installation {
 // hasMemberPerServer reports whether each machine runs a server and an etcd member of the same name, as it does after
 // "stadion setup". The members are then also the list of the servers that must run.
 func (o observations) hasMemberPerServer() bool {
-	return slices.ContainsFunc(o.members, func(m leader.Member) bool { return m.Name == o.hostname })
+	return slices.ContainsFunc(o.members, func(m election.Member) bool { return m.Name == o.hostname })
 }
 
 func (o observations) diagnoseMembers(out *types.Installation) {
@@ -52,7 +52,7 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 			"the network and --etcd_endpoints.", o.hostname))
 		return
 	}
-	if !leader.HasQuorum(o.members) {
+	if !election.HasQuorum(o.members) {
 		out.AddProblems(types.AlertRedundancyLost, o.quorumProblem())
 	}
 	if o.hasMemberPerServer() && len(o.members) == 2 {
@@ -77,8 +77,8 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 // a machine is lost, so a recovery is mentioned only if the members that respond confirm that they have no leader, and if too few
 // machines show any sign of life to form a majority.
 func (o observations) quorumProblem() string {
-	isResponding := func(m leader.Member) bool { return m.Status != nil }
-	if !slices.ContainsFunc(o.members, isResponding) || slices.ContainsFunc(o.members, leader.Member.IsHealthy) {
+	isResponding := func(m election.Member) bool { return m.Status != nil }
+	if !slices.ContainsFunc(o.members, isResponding) || slices.ContainsFunc(o.members, election.Member.IsHealthy) {
 		return "Most etcd members do not respond to " + o.hostname + ", so it is unknown whether etcd has a quorum. Check the " +
 			"network, and repeat this check on the other servers."
 	}
@@ -102,7 +102,7 @@ func (s observedServer) host() string {
 	return host
 }
 
-func memberRole(m leader.Member) string {
+func memberRole(m election.Member) string {
 	switch {
 	case m.Status == nil:
 		return types.RoleDown
@@ -117,19 +117,19 @@ func memberRole(m leader.Member) string {
 }
 
 // memberProblem returns the rest of a sentence about a member, or "" if the member has no problem of its own.
-func (o observations) memberProblem(m leader.Member) string {
+func (o observations) memberProblem(m election.Member) string {
 	switch {
 	case m.IsLearner && o.hasMemberPerServer():
 		return fmt.Sprintf(`has not finished joining. Repeat "stadion setup --join" on that machine, or run `+
 			`"sudo stadion setup remove %s" on another.`, m.Name)
-	case m.Status == nil && o.hasMemberPerServer() && !leader.HasQuorum(o.members):
+	case m.Status == nil && o.hasMemberPerServer() && !election.HasQuorum(o.members):
 		return `is not responding. Run "sudo stadion cluster" on that machine to see why.`
 	case m.Status == nil && o.hasMemberPerServer():
 		return fmt.Sprintf(`is not responding. Run "sudo systemctl start stadion-etcd" on that machine. If the machine is `+
 			`lost, run "sudo stadion setup replace %s" on another.`, m.Name)
 	case m.Status == nil:
 		return "is not responding. Start it, or replace it with etcdctl."
-	case !m.IsHealthy() && leader.HasQuorum(o.members):
+	case !m.IsHealthy() && election.HasQuorum(o.members):
 		return "cannot reach the other members. Check the network and the firewall between them."
 	}
 	return ""
@@ -140,7 +140,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 	hasLeader := false
 	for _, s := range o.servers {
 		host := s.host()
-		isMember := slices.ContainsFunc(o.members, func(m leader.Member) bool { return m.Name == host })
+		isMember := slices.ContainsFunc(o.members, func(m election.Member) bool { return m.Name == host })
 		if s.err != nil && o.hasMemberPerServer() && !isMember {
 			continue // The machine has been removed.
 		}
@@ -167,7 +167,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 	}
 	for _, m := range o.members {
 		// Without any report, as when no member serves reads, the servers are unknown.
-		if (len(o.servers) > 0 || leader.HasQuorum(o.members)) && o.hasMemberPerServer() && !m.IsLearner &&
+		if (len(o.servers) > 0 || election.HasQuorum(o.members)) && o.hasMemberPerServer() && !m.IsLearner &&
 			!slices.Contains(hosts, m.Name) {
 			out.Servers = append(out.Servers, types.ServerStatus{Address: m.Name, Role: types.RoleDown})
 			out.AddProblems(types.AlertRedundancyLost, fmt.Sprintf(`No server is running on %s. Run "sudo systemctl start stadion" `+

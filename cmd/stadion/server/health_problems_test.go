@@ -12,8 +12,8 @@ import (
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/pkitest"
 	"stadion/core"
-	"stadion/core/secrets"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/secrets"
 	"stadion/marathonapi/types"
 )
 
@@ -22,7 +22,7 @@ func healthyObservations() observations {
 	for n, host := range []string{"a", "b", "c"} {
 		settings := digestSettings(map[string]any{"hostname": host, "ssl_cert_file": host + ".pem", "mesos_role": "shop"})
 		o.servers = append(o.servers, observedServer{address: host + ":8443", report: &serverReport{Settings: settings}})
-		o.members = append(o.members, leader.Member{ID: uint64(n + 1), Name: host, Status: &clientv3.StatusResponse{Leader: 1}})
+		o.members = append(o.members, election.Member{ID: uint64(n + 1), Name: host, Status: &clientv3.StatusResponse{Leader: 1}})
 	}
 	return o
 }

@@ -18,7 +18,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
-	"stadion/leader"
+	"stadion/leader/election"
 	"stadion/marathonapi/types"
 )
 
@@ -94,7 +94,7 @@ func (h *healthCheck) publishReports(ctx context.Context, stopRequested <-chan s
 func (h *healthCheck) detectReplacedReport(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	stored, err := h.client.Get(ctx, leader.ReportsDir(h.opts.Store.Prefix)+h.identity)
+	stored, err := h.client.Get(ctx, election.ReportsDir(h.opts.Store.Prefix)+h.identity)
 	if err != nil || len(stored.Kvs) == 0 {
 		return err == nil
 	}
@@ -122,7 +122,7 @@ func (h *healthCheck) writeReport(ctx context.Context, lease clientv3.LeaseID, r
 		}
 		lease = granted.ID
 	}
-	_, err := h.client.Put(ctx, leader.ReportsDir(h.opts.Store.Prefix)+h.identity, report, clientv3.WithLease(lease))
+	_, err := h.client.Put(ctx, election.ReportsDir(h.opts.Store.Prefix)+h.identity, report, clientv3.WithLease(lease))
 	return lease, err
 }
 

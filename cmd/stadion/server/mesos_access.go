@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/offers"
 )
 

@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/loop"
-	"stadion/core/machine"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
 	"stadion/marathonapi/metrics"
 	"stadion/offers"
 )

@@ -8,9 +8,9 @@ import (
 
 	"stadion/cmd/stadion/manual"
 	"stadion/cmd/stadion/takeover"
-	"stadion/core/machine"
-	"stadion/core/store"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/machine"
+	"stadion/leader/store"
 	"stadion/marathonapi"
 	"stadion/marathonapi/forward"
 	"stadion/marathonapi/metrics"
@@ -54,7 +54,7 @@ type Options struct {
 
 // Store holds the settings for storing the state in etcd.
 type Store struct {
-	Etcd      leader.EtcdConfig
+	Etcd      election.EtcdConfig
 	Prefix    string        // prefix of all keys
 	MaxTxnOps int           // maximum number of operations per transaction
 	LeaseTTL  time.Duration // time until a failed leader is replaced

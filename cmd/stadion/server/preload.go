@@ -8,7 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 // maxPreloadWait limits how long the history delays the start of a server, so that a liveness probe does not kill it.

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/offers"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/leader"
+	"stadion/leader/election"
 )
 
 // A leader that cannot work makes way for a standby that can. Every candidate probes the engines and the other candidates, and
@@ -91,7 +91,7 @@ func (h *healthCheck) recordRedundancy(ctx context.Context) {
 
 // redundancyKey returns the key that exists once the cluster has had several servers at the same time.
 func (h *healthCheck) redundancyKey() string {
-	return leader.ReportsDir(h.opts.Store.Prefix) + "several"
+	return election.ReportsDir(h.opts.Store.Prefix) + "several"
 }
 
 func (h *healthCheck) measureReachability(ctx context.Context, candidates map[string]string) reachability {

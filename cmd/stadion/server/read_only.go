@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/core/loop"
+	"stadion/leader/loop"
 )
 
 var errEtcdUnresponsive = errors.New("etcd is not responding")

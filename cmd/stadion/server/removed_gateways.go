@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 )
 
 // removedGatewayInterval is the time between the checks for gateways on removed machines, and the timeout of each check.

@@ -14,7 +14,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/marathonapi"
 	"stadion/offers/fence"
 )

@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/observed"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/client"
 	"stadion/offers"

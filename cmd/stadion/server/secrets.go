@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/loop"
-	"stadion/core/machine"
-	"stadion/core/secrets"
 	"stadion/core/state"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
+	"stadion/leader/secrets"
 	"stadion/offers"
 )
 

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/core/store"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/store"
 	"stadion/marathonapi/jobs/workflows"
 )
 
@@ -70,16 +70,16 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	}
 	identity := net.JoinHostPort(o.Hostname, strconv.Itoa(l.port))
 	o.Machine.Jobs.OutputURL = cmp.Or(o.Machine.Jobs.OutputURL, l.scheme+"://"+identity+workflows.OutputPath)
-	election := leader.New(client, electionOptions(o.Store, l))
+	elector := election.New(client, electionOptions(o.Store, l))
 	backups := &backupScheduler{schedule: o.Backups, store: unfenced, log: o.Log}
-	health := newHealthCheck(o, identity, client, l, election, backups)
-	front := newFrontend(o, identity, l, election, access, health)
+	health := newHealthCheck(o, identity, client, l, elector, backups)
+	front := newFrontend(o, identity, l, elector, access, health)
 	front.autoscaling.queries = queries
 	registerProcessGauges(front.metrics)
 	reportMetrics(ctx, o.Metrics, front.metrics, o.Log)
 	backgroundCtx, stopBackground := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
-	background.Go(func() { election.Observe(backgroundCtx) })
+	background.Go(func() { elector.Observe(backgroundCtx) })
 	background.Go(func() { front.quorum.run(backgroundCtx, client, o.Store.Prefix) })
 	background.Go(func() { manageMemory(backgroundCtx, front.memoryLimit) })
 	background.Go(func() { backups.run(backgroundCtx) })
@@ -104,30 +104,30 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	preloadCtx, stopPreloader := context.WithCancel(ctx)
 	defer stopPreloader()
 	preloader := startPreloader(preloadCtx, &background, client, o)
-	l.serve(election.Handler(front.serveLocalChecks(access.guard(o, front))), o.Log)
+	l.serve(elector.Handler(front.serveLocalChecks(access.guard(o, front))), o.Log)
 	// Deferred calls run after the term has ended, so the remaining requests are forwarded to the next leader during
 	// this grace period.
 	defer l.stop(min(o.StopTimeout, requestGracePeriod))
-	lease, err := campaign(ctx, election, identity, o.Log)
+	lease, err := campaign(ctx, elector, identity, o.Log)
 	if lease == nil {
 		return err
 	}
 	t := &term{opts: o, failpoint: failpoint, client: client, lease: lease, front: front, log: o.Log, listeners: l,
 		address: identity, access: access, id: lease.Rev, preloader: preloader}
 	err = t.lead(ctx)
-	if rollbackErr := election.RolledBack(); rollbackErr != nil {
+	if rollbackErr := elector.RolledBack(); rollbackErr != nil {
 		return rolledBackError(rollbackErr)
 	}
 	return err
 }
 
 // connectEtcd connects to etcd. It logs a warning if a user name is configured but etcd does not require authentication.
-func connectEtcd(ctx context.Context, o leader.EtcdConfig, log *zap.Logger) (*clientv3.Client, error) {
-	client, err := leader.Dial(ctx, o)
+func connectEtcd(ctx context.Context, o election.EtcdConfig, log *zap.Logger) (*clientv3.Client, error) {
+	client, err := election.Dial(ctx, o)
 	if err != nil {
 		return nil, Errorf(ExitStoreUnreachable, "cannot connect to etcd: %w", err)
 	}
-	if o.Username != "" && leader.IsAuthDisabled(ctx, client) {
+	if o.Username != "" && election.IsAuthDisabled(ctx, client) {
 		log.Warn("--etcd_username is set, but authentication is disabled in etcd, so anyone who can connect " +
 			"can change the state; run etcdctl auth enable")
 	}
@@ -135,8 +135,8 @@ func connectEtcd(ctx context.Context, o leader.EtcdConfig, log *zap.Logger) (*cl
 }
 
 // electionOptions returns this server's settings for the leader election.
-func electionOptions(o Store, l *Listeners) leader.Options {
-	out := leader.Options{Prefix: o.Prefix, TTL: o.LeaseTTL, Exclusive: o.Exclusive}
+func electionOptions(o Store, l *Listeners) election.Options {
+	out := election.Options{Prefix: o.Prefix, TTL: o.LeaseTTL, Exclusive: o.Exclusive}
 	if o.EarlyTakeover {
 		out.Probe = l.peerCheck().Probe
 		out.ListenID = listenID(l.listeners)
@@ -145,15 +145,15 @@ func electionOptions(o Store, l *Listeners) leader.Options {
 }
 
 // peerCheck returns a check of other servers that uses the scheme of these listeners.
-func (l *Listeners) peerCheck() leader.PeerCheck {
+func (l *Listeners) peerCheck() election.PeerCheck {
 	if l.scheme == "https" {
-		return leader.PeerCheck{TLS: l.leaderTLS}
+		return election.PeerCheck{TLS: l.leaderTLS}
 	}
-	return leader.PeerCheck{}
+	return election.PeerCheck{}
 }
 
 // campaign waits until this server is elected. It returns a nil term and a nil error if ctx is canceled first.
-func campaign(ctx context.Context, e *leader.Election, identity string, log *zap.Logger) (*leader.Term, error) {
+func campaign(ctx context.Context, e *election.Election, identity string, log *zap.Logger) (*election.Term, error) {
 	log.Info("campaigning for leadership", zap.String("identity", identity))
 	term, err := e.Campaign(ctx, identity)
 	switch {
@@ -161,10 +161,10 @@ func campaign(ctx context.Context, e *leader.Election, identity string, log *zap
 		return term, nil
 	case ctx.Err() != nil:
 		return nil, nil
-	case errors.Is(err, leader.ErrDuplicate):
+	case errors.Is(err, election.ErrDuplicate):
 		return nil, Errorf(ExitStoreUnreachable, "another server has the same --hostname and port %s: %w",
 			identity, err)
-	case errors.Is(err, leader.ErrRolledBack):
+	case errors.Is(err, election.ErrRolledBack):
 		return nil, rolledBackError(err)
 	}
 	return nil, Errorf(ExitStoreUnreachable, "campaign for leadership: %w", err)

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"stadion/leader"
+	"stadion/leader/election"
 )
 
 // freshness tracks when etcd last confirmed that this server is the leader. The state is known to have been current at
@@ -24,7 +24,7 @@ const (
 
 // confirmPeriodically checks with etcd at every confirmInterval that this server is still the leader, until ctx is
 // canceled.
-func (f *freshness) confirmPeriodically(ctx context.Context, term *leader.Term) {
+func (f *freshness) confirmPeriodically(ctx context.Context, term *election.Term) {
 	start := time.Now()
 	f.confirmedAt.Store(&start)
 	tick := time.NewTicker(confirmInterval)

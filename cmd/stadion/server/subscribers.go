@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"stadion/core/machine"
+	"stadion/leader/machine"
 )
 
 // watchSubscribers reports to the scheduler whether any event stream has asked to be notified before tasks are killed.

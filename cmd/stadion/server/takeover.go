@@ -8,7 +8,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/takeover"
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 // TakeoverError adds an exit code to an error from package takeover. It returns nil if err is nil. Errors that only the

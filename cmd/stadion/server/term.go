@@ -16,13 +16,13 @@ import (
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core"
-	"stadion/core/loop"
-	"stadion/core/machine"
-	"stadion/core/probe"
-	"stadion/core/secrets"
 	"stadion/core/state"
-	"stadion/core/store"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
+	"stadion/leader/probe"
+	"stadion/leader/secrets"
+	"stadion/leader/store"
 	"stadion/offers/fence"
 )
 
@@ -43,7 +43,7 @@ type term struct {
 	opts          Options
 	failpoint     *failpoint // nil except in tests
 	client        *clientv3.Client
-	lease         *leader.Term
+	lease         *election.Term
 	front         *frontend
 	access        *accessControl
 	listeners     *Listeners

@@ -3,8 +3,8 @@ package server
 import (
 	"context"
 
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 )
 

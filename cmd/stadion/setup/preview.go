@@ -21,7 +21,7 @@ import (
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/marathonapi"
 )
 

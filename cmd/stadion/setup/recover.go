@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 // Recovery describes one run of "stadion setup recover".

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/core/store"
-	"stadion/leader"
+	"stadion/leader/election"
+	"stadion/leader/store"
 )
 
 // Restore describes the backup from which a new cluster continues a lost one.
@@ -188,7 +188,7 @@ func restoreState(ctx context.Context, c *installation.Cluster, archive *store.A
 	if err != nil {
 		return err
 	}
-	leadership, err := leader.New(c.Etcd, leader.Options{Prefix: settings.EtcdPrefix(), Exclusive: true}).Campaign(ctx, "recovery")
+	leadership, err := election.New(c.Etcd, election.Options{Prefix: settings.EtcdPrefix(), Exclusive: true}).Campaign(ctx, "recovery")
 	if err != nil {
 		return err
 	}

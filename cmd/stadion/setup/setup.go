@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 const (

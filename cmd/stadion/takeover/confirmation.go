@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 // checkConfirmed returns an error if the takeover needs a confirmation and "stadion takeover start" is not running. On a

@@ -13,7 +13,7 @@ import (
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/core/store"
+	"stadion/leader/store"
 )
 
 // phase indicates which scheduler is in charge of the cluster.

@@ -14,7 +14,7 @@ import (
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/marathonapi/client"
 	"stadion/offers/fence"
 	"stadion/offers/mesos"

@@ -11,7 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/marathonapi/client"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/leader/observed"
 )
 
 // baseline describes Marathon's stored state at the time of the takeover. After a revert, Marathon resumes from exactly

@@ -11,7 +11,7 @@ import (
 
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
-	"stadion/core/store"
+	"stadion/leader/store"
 	"stadion/marathonapi/client"
 	"stadion/offers/mesos"
 )

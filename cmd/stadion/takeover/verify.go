@@ -13,7 +13,7 @@ import (
 
 	"stadion/cmd/stadion/takeover/importer"
 	"stadion/core"
-	"stadion/core/secrets"
+	"stadion/leader/secrets"
 	"stadion/marathonapi/client"
 	"stadion/offers"
 	"stadion/offers/mesos"

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stadion/core"
-	"stadion/core/machine"
-	"stadion/core/probe"
+	"stadion/leader/machine"
+	"stadion/leader/probe"
 	"stadion/marathonapi/client"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/agent"
 	"github.com/mesos/mesos-go/api/v1/lib/master"
 
-	"stadion/core/secrets"
+	"stadion/leader/secrets"
 	"stadion/offers"
 	"stadion/offers/mesos"
 )

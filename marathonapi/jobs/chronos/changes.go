@@ -15,8 +15,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/calendar"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
 )

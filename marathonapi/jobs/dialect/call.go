@@ -10,8 +10,8 @@ import (
 	"strconv"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/jobs"

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"

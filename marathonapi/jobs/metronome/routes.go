@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/marathonapi/jobs/dialect"
 )
 

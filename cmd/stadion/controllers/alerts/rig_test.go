@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/types"
 )
 

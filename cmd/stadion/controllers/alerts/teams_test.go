@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/marathonapi/types"
 )
 

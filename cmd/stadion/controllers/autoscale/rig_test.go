@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/loop"
-	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/leader/loop"
+	"stadion/leader/machine"
 	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/client"

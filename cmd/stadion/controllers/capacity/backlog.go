@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/explain"
 	"stadion/core/state"
+	"stadion/marathonapi/explain"
 	"stadion/offers"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/machine"
+	"stadion/leader/machine"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

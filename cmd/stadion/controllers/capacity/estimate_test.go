@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/explain"
-	"stadion/core/machine"
+	"stadion/leader/machine"
+	"stadion/marathonapi/explain"
 	"stadion/offers"
 )
 

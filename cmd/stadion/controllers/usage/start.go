@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"stadion/core"
-	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/leader/observed"
 )
 
 // launchStart records when a launch of an instance finished starting.

@@ -1,0 +1,129 @@
+package election
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// Member is an etcd member and its current status.
+type Member struct {
+	ID        uint64
+	Name      string // the host of the peer URL if the member has never started
+	IsLearner bool
+	Endpoint  string                   // URL at which the member has responded; empty if Status is nil
+	Status    *clientv3.StatusResponse // nil if the member did not respond
+}
+
+// IsHealthy reports whether the member has responded and has a Raft leader.
+func (m Member) IsHealthy() bool { return m.Status != nil && m.Status.Leader != 0 }
+
+// IsLeader reports whether the member is the Raft leader.
+func (m Member) IsLeader() bool { return m.Status != nil && m.Status.Leader == m.ID }
+
+// HasQuorum reports whether a majority of the voting members is healthy.
+func HasQuorum(members []Member) bool {
+	margin := 0
+	for _, m := range members {
+		switch {
+		case m.IsLearner:
+		case m.IsHealthy():
+			margin++
+		default:
+			margin--
+		}
+	}
+	return margin > 0
+}
+
+// ReadMembers returns the members of etcd, sorted by name. It needs no quorum. It waits at most timeout for the list,
+// and as long again for the status of the members. It returns an error only if no member returns the list.
+func ReadMembers(ctx context.Context, c *clientv3.Client, timeout time.Duration) ([]Member, error) {
+	ctx = WithoutQuorum(ctx)
+	list, err := ReadFromAnyMember(ctx, c, timeout, func(ctx context.Context) (*clientv3.MemberListResponse, error) {
+		return c.MemberList(ctx, clientv3.WithSerializable())
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list the etcd members: %w", err)
+	}
+	// The URL that a member advertises may be unreachable from here, so the configured endpoints are also tried.
+	endpoints := slices.Clone(c.Endpoints())
+	var members []Member
+	for _, m := range list.Members {
+		endpoints = append(endpoints, m.ClientURLs...)
+		name := m.Name
+		if name == "" && len(m.PeerURLs) > 0 {
+			name = hostOfURL(m.PeerURLs[0])
+		}
+		members = append(members, Member{ID: m.ID, Name: name, IsLearner: m.IsLearner})
+	}
+	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	slices.Sort(endpoints)
+
+	statusCtx, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	var mu sync.Mutex
+	var requests sync.WaitGroup
+	for _, endpoint := range slices.Compact(endpoints) {
+		requests.Go(func() {
+			status, err := c.Status(statusCtx, endpoint)
+			if err != nil || status.Header.ClusterId != list.Header.ClusterId {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			n := slices.IndexFunc(members, func(m Member) bool { return m.ID == status.Header.MemberId })
+			if n >= 0 {
+				members[n].Endpoint = endpoint
+				members[n].Status = status
+			}
+			if !slices.ContainsFunc(members, func(m Member) bool { return m.Status == nil }) {
+				stop()
+			}
+		})
+	}
+	requests.Wait()
+	return members, nil
+}
+
+// ReadFromAnyMember sends a read once for each endpoint, without requiring a quorum, and returns the first success or else
+// the last error. A single request could go to a machine that has just lost power, and would hang until the timeout.
+func ReadFromAnyMember[T any](ctx context.Context, c *clientv3.Client, timeout time.Duration,
+	read func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(WithoutQuorum(ctx), timeout)
+	defer cancel()
+	type result struct {
+		value T
+		err   error
+	}
+	attempts := max(len(c.Endpoints()), 1)
+	results := make(chan result, attempts)
+	for range attempts {
+		go func() {
+			value, err := read(ctx)
+			results <- result{value, err}
+		}()
+	}
+	var last result
+	for range attempts {
+		last = <-results
+		if last.err == nil {
+			break
+		}
+	}
+	return last.value, last.err
+}
+
+func hostOfURL(raw string) string {
+	u, err := url.Parse(raw)
+	if err != nil {
+		return raw
+	}
+	return u.Hostname()
+}

@@ -1,0 +1,32 @@
+package machine
+
+import (
+	"stadion/core"
+	"stadion/leader/observed"
+)
+
+func (m *Machine) availabilityOf(i *core.Instance) core.Availability {
+	return observed.AvailabilityOf(&m.st.View, i)
+}
+
+// recordAvailability must follow every input that can change the availability of a running instance with checks. It
+// publishes the change, and stores that the instance was available if it no longer is. The argument before is the
+// availability before the input.
+func (m *Machine) recordAvailability(id core.InstanceID, before core.Availability) {
+	i, exists := m.st.Instance(id)
+	if !exists || i.Condition != core.Running {
+		return
+	}
+	after := m.availabilityOf(i)
+	if after == before {
+		return
+	}
+	if after == core.Unproven {
+		after = core.Lapsed
+		i = i.Clone()
+		i.WasAvailable = true
+		m.putInstance(i)
+	}
+	m.publish(core.EventInstanceAvailability, i.Spec,
+		core.AvailabilityChanged{AppID: i.Spec, InstanceID: i.ID, TaskID: i.Tasks[0].ID, Availability: after})
+}

@@ -1,0 +1,300 @@
+package machine
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/observed"
+	"stadion/offers"
+)
+
+// A bound app depends on another app, its target (see core.LabelBoundTo). The instances that are bound to a task of the
+// target are called that task's followers. Only Instance.BoundTo is stored. The index in this file is derived from the
+// instances, so a new leader reaches the same decisions as the previous leader.
+//
+// Launches and kills use different conditions. A bound instance is launched only when a target task is available, and
+// availability depends on health results. A bound instance is killed only when its target task is lost, and this
+// depends only on the target's stored row. Missing or failed health results therefore never stop a bound instance.
+
+// bindingIndex holds the bindings between instances and target tasks. It is empty unless an app is bound.
+type bindingIndex struct {
+	targets   map[core.PathID]*targetApp
+	followers map[core.TaskID]*btree.Set[core.InstanceID] // instances with an active binding, by target task
+	toKill    map[core.PathID]*btree.Set[core.InstanceID] // instances whose target task is lost, by bound app
+}
+
+func newBindingIndex() bindingIndex {
+	return bindingIndex{targets: make(map[core.PathID]*targetApp), followers: make(map[core.TaskID]*btree.Set[core.InstanceID]),
+		toKill: make(map[core.PathID]*btree.Set[core.InstanceID])}
+}
+
+// targetApp holds the available tasks of a target and the apps that are bound to it. The target app need not exist.
+type targetApp struct {
+	boundApps btree.Set[core.PathID]
+	available map[core.TaskID]targetChoice
+	ranking   *btree.BTreeG[targetChoice] // the values of available, best choice first
+}
+
+// targetChoice is an available task together with the values that determine its rank.
+type targetChoice struct {
+	task       *offers.TargetTask
+	isOutdated bool // the task does not run the current configuration of its app
+	followers  int
+}
+
+func isBetterChoice(a, b targetChoice) bool {
+	if a.isOutdated != b.isOutdated {
+		return b.isOutdated
+	}
+	return cmp.Or(cmp.Compare(a.followers, b.followers), cmp.Compare(a.task.ID, b.task.ID)) < 0
+}
+
+func (t *targetApp) addChoice(c targetChoice) {
+	t.available[c.task.ID] = c
+	t.ranking.Set(c)
+}
+
+func (t *targetApp) removeChoice(id core.TaskID) (c targetChoice, wasAvailable bool) {
+	if c, wasAvailable = t.available[id]; wasAvailable {
+		delete(t.available, id)
+		t.ranking.Delete(c)
+	}
+	return c, wasAvailable
+}
+
+// ChooseTargetTask returns the best available task of a target, or nil if there is none.
+func (m planner) ChooseTargetTask(app, target core.PathID) *offers.TargetTask {
+	best, _ := m.trackTarget(app, target).ranking.Min()
+	return best.task
+}
+
+// trackTarget records that an app is bound to a target, and returns the target's entry.
+func (m *Machine) trackTarget(app, target core.PathID) *targetApp {
+	t := m.bindings.targets[target]
+	if t == nil {
+		t = &targetApp{}
+		m.bindings.targets[target] = t
+		m.rankTargetTasks(target, t)
+	}
+	t.boundApps.Insert(app)
+	return t
+}
+
+// rankTargetTasks rebuilds the set of available tasks of a target. It reports whether any task has become available.
+func (m *Machine) rankTargetTasks(id core.PathID, t *targetApp) (hasNewTask bool) {
+	m.batchLimit.Spend(m.st.Counts(id).Instances)
+	before := t.available
+	t.available = make(map[core.TaskID]targetChoice, len(before))
+	t.ranking = btree.NewBTreeGOptions(isBetterChoice, btree.Options{NoLocks: true})
+	spec, isDefined := m.st.Spec(id)
+	for i, task := range observed.AvailableTargets(&m.st.View, id) {
+		t.addChoice(targetChoice{task: task, followers: m.countFollowers(task.ID),
+			isOutdated: !isDefined || !spec.SpecVersionInfo().IsUpToDate(i.Version)})
+		_, wasAvailable := before[task.ID]
+		hasNewTask = hasNewTask || !wasAvailable
+	}
+	return hasNewTask
+}
+
+func (m *Machine) countFollowers(task core.TaskID) int {
+	if followers := m.bindings.followers[task]; followers != nil {
+		return followers.Len()
+	}
+	return 0
+}
+
+// indexBindings updates the index after an instance has changed. The instance may be a bound instance, a target, or
+// both. The argument old is nil for a new or loaded instance, and i is nil for an expunged instance.
+func (m *Machine) indexBindings(old, i *core.Instance) {
+	if old != nil && observed.HasActiveBinding(old) {
+		removeFromSet(m.bindings.followers, old.BoundTo, old.ID)
+		removeFromSet(m.bindings.toKill, old.Spec, old.ID)
+		m.updateTargetRank(old)
+	}
+	if i != nil && observed.HasActiveBinding(i) {
+		addToSet(m.bindings.followers, i.BoundTo, i.ID)
+		m.updateTargetRank(i)
+		if m.hasLostTarget(i) {
+			m.requestBoundKill(i.ID)
+		}
+	}
+	if old != nil && len(m.bindings.targets) > 0 && len(old.Tasks) > 0 {
+		m.indexTargetChange(old, i)
+	}
+}
+
+// updateTargetRank updates the rank of the task to which an instance is bound. It is called when the number of that
+// task's followers has changed.
+func (m *Machine) updateTargetRank(bound *core.Instance) {
+	name, err := core.ParseTaskID(bound.BoundTo)
+	if err != nil {
+		return
+	}
+	t := m.trackTarget(bound.Spec, name.Spec)
+	if c, isAvailable := t.removeChoice(bound.BoundTo); isAvailable {
+		c.followers = m.countFollowers(bound.BoundTo)
+		t.addChoice(c)
+	}
+}
+
+// hasLostTarget reports whether the task to which an instance is bound is lost.
+func (m *Machine) hasLostTarget(bound *core.Instance) bool {
+	name, _ := core.ParseTaskID(bound.BoundTo)
+	target, _ := m.st.Instance(name.Instance)
+	return isTaskLost(target, bound.BoundTo)
+}
+
+// isTaskLost reports whether a task has terminated, is being killed, or has been replaced as unreachable. The argument i
+// is the current row of the task's instance, or nil if there is none.
+func isTaskLost(i *core.Instance, task core.TaskID) bool {
+	return i == nil || len(i.Tasks) == 0 || i.Tasks[0].ID != task || i.Goal != core.GoalRunning || i.KillReason != "" ||
+		!i.Condition.IsActive() || i.Condition == core.Killing
+}
+
+// indexTargetChange updates the index after a change of an instance that may belong to a target. A task that has
+// stopped running is removed from the available tasks immediately. This cannot be left to the reconciliation of the
+// target app, which may be postponed until after the next launch of a bound instance.
+func (m *Machine) indexTargetChange(old, i *core.Instance) {
+	t, task := m.bindings.targets[old.Spec], old.Tasks[0].ID
+	if t == nil {
+		return
+	}
+	isLost := isTaskLost(i, task)
+	if followers := m.bindings.followers[task]; isLost && followers != nil {
+		for _, id := range followers.Keys() {
+			m.requestBoundKill(id)
+		}
+	}
+	if !isLost && i.Condition == core.Running {
+		m.markDirty(i.Spec)
+	} else if _, wasAvailable := t.removeChoice(task); wasAvailable && len(t.available) == 0 {
+		m.holdBoundApps(t)
+	}
+}
+
+// holdBoundApps is called when a target has no available task. It makes the launch queue reevaluate the bound apps, so
+// that the queue stops requesting offers for them.
+func (m *Machine) holdBoundApps(t *targetApp) {
+	for _, app := range t.boundApps.Keys() {
+		m.queue.RebuildNeeds(app)
+	}
+}
+
+// requestBoundKill queues a bound instance for killBoundInstances.
+func (m *Machine) requestBoundKill(id core.InstanceID) {
+	addToSet(m.bindings.toKill, id.Spec(), id)
+	m.markDirty(id.Spec())
+}
+
+// settleBindings kills the instances of a spec that have lost their target task. If the spec is itself a target,
+// settleBindings also updates its available tasks. When a task becomes available, the launch delay of the bound apps is
+// reset, because their instances may have crashed only because the target was missing.
+func (m *Machine) settleBindings(id core.PathID) {
+	m.killBoundInstances(id)
+	t := m.bindings.targets[id]
+	if t == nil {
+		return
+	}
+	hadTask := len(t.available) > 0
+	if m.rankTargetTasks(id, t) {
+		for _, app := range t.boundApps.Keys() {
+			m.resetBackoff(app)
+		}
+	} else if hadTask && len(t.available) == 0 {
+		m.holdBoundApps(t)
+	}
+}
+
+// killBoundInstances kills up to maxStopsPerBatch instances of an app that have lost their target task. For an
+// unreachable instance, it only sets the kill reason, and the instance is killed if it becomes reachable again. The
+// unreachable strategy and safe mode decide when such an instance is replaced.
+func (m *Machine) killBoundInstances(app core.PathID) {
+	toKill := m.bindings.toKill[app]
+	if toKill == nil {
+		return
+	}
+	for n := 0; toKill.Len() > 0; n++ {
+		if n == maxStopsPerBatch {
+			m.markDirty(app)
+			m.batchLimit.Spend(state.MaxEffort)
+			return
+		}
+		id, _ := toKill.Min()
+		i, _ := m.st.Instance(id)
+		if !m.hasLostTarget(i) { // the task has returned, or safe mode has restored it
+			removeFromSet(m.bindings.toKill, app, id)
+			continue
+		}
+		killed := i.Clone()
+		killed.KillReason = core.KilledWithTarget
+		m.putInstance(killed) // removes the instance from toKill
+		m.connectionOf(killed).kills.add(killed)
+	}
+}
+
+// sweepTargets removes from each target the apps that are no longer bound to it. It then deletes the targets that have
+// no bound apps.
+func (m *Machine) sweepTargets() {
+	maps.DeleteFunc(m.bindings.targets, func(target core.PathID, t *targetApp) bool {
+		for _, app := range t.boundApps.Keys() {
+			if !m.isBoundTo(app, target) {
+				t.boundApps.Delete(app)
+			}
+		}
+		return t.boundApps.Len() == 0
+	})
+}
+
+// appsBoundTo returns the apps that may have instances that are bound to one of the targets.
+func (m *Machine) appsBoundTo(targets []core.PathID) iter.Seq[core.RunSpec] {
+	var apps []core.RunSpec
+	for _, target := range targets {
+		if t := m.bindings.targets[target]; t != nil {
+			for _, id := range t.boundApps.Keys() {
+				if app, exists := m.st.Spec(id); exists {
+					apps = append(apps, app)
+				}
+			}
+		}
+	}
+	return slices.Values(apps)
+}
+
+// isBoundTo reports whether an app is bound to the given target. It checks the app's current definition, and the
+// definition and target task of each of its instances.
+func (m *Machine) isBoundTo(app, target core.PathID) bool {
+	namesTarget := func(spec core.RunSpec, ok bool) bool {
+		return ok && spec.SpecLabels()[core.LabelBoundTo] == string(target)
+	}
+	if namesTarget(m.st.Spec(app)) {
+		return true
+	}
+	for i := range m.st.InstancesOf(app) {
+		if name, _ := core.ParseTaskID(i.BoundTo); name.Spec == target || namesTarget(m.specFor(i)) {
+			return true
+		}
+	}
+	return false
+}
+
+func addToSet[K comparable](sets map[K]*btree.Set[core.InstanceID], key K, id core.InstanceID) {
+	if sets[key] == nil {
+		sets[key] = &btree.Set[core.InstanceID]{}
+	}
+	sets[key].Insert(id)
+}
+
+// removeFromSet removes an ID from the set with the given key, and deletes the set if it becomes empty.
+func removeFromSet[K comparable](sets map[K]*btree.Set[core.InstanceID], key K, id core.InstanceID) {
+	if set := sets[key]; set != nil {
+		if set.Delete(id); set.Len() == 0 {
+			delete(sets, key)
+		}
+	}
+}

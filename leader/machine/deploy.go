@@ -1,0 +1,366 @@
+package machine
+
+import (
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/leader/observed"
+)
+
+const (
+	largeSpecInstances     = 500 // instance count from which reconciling a spec is rate limited
+	minReconcileIntervalMs = 5   // minimum interval between reconciliations of such a spec
+	// A large spec's reconcile interval grows by one millisecond for every instancesPerIntervalMs instances. The cost
+	// of reconciling is proportional to the instance count, so the spec's share of the CPU stays constant.
+	instancesPerIntervalMs = 100
+	// maxRounds is the maximum number of passes over the dirty specs per batch. Several passes may be needed, because
+	// reconciling a spec can mark it as dirty again.
+	maxRounds = 20
+	// maxCreatesPerBatch is the maximum number of instances that are scheduled per batch. The last spec in a batch may
+	// exceed it.
+	maxCreatesPerBatch = 2000
+	// createDivisor raises that limit for a very large spec, which may add 1/createDivisor of its instance count per
+	// batch.
+	createDivisor = 8
+	// maxStopsPerBatch is the maximum number of instances that one decision stops in one batch. A batch with that many
+	// stops may be larger than one etcd transaction.
+	maxStopsPerBatch = 2000
+	actionRecheckMs  = 5000 // maximum interval between reconciliations of a running action
+)
+
+// Estimated costs, in the unit of state.MaxEffort.
+const (
+	reconcileEffort    = 3  // cost of reconciling one spec
+	stepEffort         = 2  // cost of starting a step, per spec and per step of the deployment
+	instancesPerEffort = 20 // number of instances that can be listed in one microsecond
+)
+
+// specWork holds the pending work of reconciling apps and pods with their definitions.
+type specWork struct {
+	dirty              btree.Set[core.PathID] // specs that Settle must reconcile
+	unlaunchable       btree.Set[core.PathID] // specs for which canLaunch was false since their last reconciliation
+	lastReconciled     map[core.PathID]core.Timestamp
+	needsOutdatedCount map[core.PathID]bool // specs to check for outdated instances
+	scheduledInSettle  int                  // number of instances that the current Settle has scheduled
+	// surplusKeptUntil holds a deadline for each spec whose deployment was deleted by force. Until the deadline, the
+	// scale check kills none of the spec's instances. The entry is removed earlier if a new deployment of the spec
+	// starts or one of its instances terminates.
+	surplusKeptUntil map[core.PathID]core.Timestamp
+}
+
+func newSpecWork() specWork {
+	return specWork{lastReconciled: make(map[core.PathID]core.Timestamp), needsOutdatedCount: make(map[core.PathID]bool),
+		surplusKeptUntil: make(map[core.PathID]core.Timestamp)}
+}
+
+// deploymentProgress holds the progress of the current step of each running deployment.
+type deploymentProgress struct {
+	completedActions map[string]map[core.PathID]bool // by deployment ID and spec
+	stalls           map[stallKey]*actionProgress    // the last progress of each action, for detecting stalls
+}
+
+func newDeploymentProgress() deploymentProgress {
+	return deploymentProgress{completedActions: make(map[string]map[core.PathID]bool),
+		stalls: make(map[stallKey]*actionProgress)}
+}
+
+// reachedCreateLimit reports whether this Settle has reached its limit of new instances, and if so requests another
+// batch. New instances are not stored, so the row limit does not apply to them. Without a separate limit, creating a
+// million instances at once could block the loop until the leader's lease expires.
+func (m *Machine) reachedCreateLimit() bool {
+	if m.specs.scheduledInSettle < maxCreatesPerBatch {
+		return false
+	}
+	m.batchLimit.RequestNextBatch()
+	return true
+}
+
+// settleSpecs reconciles every dirty spec. If a deployment holds the spec, the deployment's current action is run.
+// Otherwise, the spec gets a scale check.
+func (m *Machine) settleSpecs() {
+	for round := 0; m.specs.dirty.Len() > 0; round++ {
+		if round == maxRounds {
+			m.batchLimit.RequestNextBatch()
+			return
+		}
+		for _, id := range m.specs.dirty.Keys() {
+			if !m.batchLimit.HasCapacity() || m.reachedCreateLimit() {
+				return
+			}
+			m.specs.dirty.Delete(id)
+			m.specs.unlaunchable.Delete(id)
+			if !m.isRateLimited(id) {
+				m.batchLimit.Spend(reconcileEffort)
+				m.settleSpec(id)
+				m.settleBindings(id)
+			}
+		}
+	}
+}
+
+// isRateLimited reports whether the reconciliation of a large spec must be postponed because the spec was reconciled
+// very recently. If so, it sets a timer. The rate limit keeps the cost of a burst of status updates low.
+func (m *Machine) isRateLimited(id core.PathID) bool {
+	n := m.st.Counts(id).Instances
+	if n < largeSpecInstances {
+		delete(m.specs.lastReconciled, id)
+		return false
+	}
+	interval := core.Timestamp(max(minReconcileIntervalMs, n/instancesPerIntervalMs))
+	if last, ok := m.specs.lastReconciled[id]; ok && m.now < last+interval {
+		m.timers.setIfEarlier(timerSpec, string(id), last+interval)
+		return true
+	}
+	m.specs.lastReconciled[id] = m.now
+	return false
+}
+
+func (m *Machine) settleSpec(id core.PathID) {
+	// The spec may have finished its part under the previous leader, or its step may be waiting to be closed.
+	if d, isLocked := m.st.DeploymentOf(id); isLocked && m.st.HasFinished(d, id) {
+		if a, isCurrent := d.CurrentActionOn(id); isCurrent {
+			m.completeAction(d, a)
+			m.advanceDeployment(d.ID)
+		}
+	}
+	d, locked := m.st.HolderOf(id)
+	m.settleOutdated(id, locked)
+	m.updateDaemonTarget(id)
+	if !locked {
+		m.scaleCheck(id)
+		return
+	}
+	delete(m.specs.surplusKeptUntil, id)
+	if a, ok := d.CurrentActionOn(id); ok {
+		m.runAction(d, a)
+		m.advanceDeployment(d.ID)
+	} else if spec, _ := m.st.Spec(id); core.UnpromotedCanary(spec) != nil {
+		m.holdCanaries(spec, d)
+	}
+}
+
+// runAction starts and stops the instances that one action of the current step requires, and records when the action is
+// complete.
+func (m *Machine) runAction(d *core.Deployment, a core.Action) {
+	if m.deploys.completedActions[d.ID][a.Spec] {
+		return
+	}
+	if d.Paused() {
+		m.markPausedAsStalled(d, a)
+		return
+	}
+	v := m.specView(a, d)
+	dec := m.nextDecision(a, v)
+	m.applyDecision(a, v, dec)
+	m.trackProgress(d, a, v, dec)
+	m.rollBackStalledMove(d, a, dec)
+	if !dec.Done {
+		m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)
+		if dec.RecheckAt != 0 {
+			m.timers.setIfEarlier(timerSpec, string(a.Spec), dec.RecheckAt)
+		}
+		return
+	}
+	if a.Kind == core.ActionStop {
+		m.finishSpecRemoval(a.Spec)
+	}
+	m.completeAction(d, a)
+	if !hasLaterAction(d, a.Spec) {
+		m.st.FinishSpec(d, a)
+	}
+	if m.st.HasFinished(d, a.Spec) {
+		m.markDirty(a.Spec) // for the scale check, which also resumes drains
+	}
+}
+
+// completeAction records that an action of the current step is complete.
+func (m *Machine) completeAction(d *core.Deployment, a core.Action) {
+	if m.deploys.completedActions[d.ID] == nil {
+		m.deploys.completedActions[d.ID] = make(map[core.PathID]bool)
+	}
+	m.deploys.completedActions[d.ID][a.Spec] = true
+}
+
+// nextDecision returns the decision of deployments.Next, which stops no instance whose replacement cannot launch.
+func (m *Machine) nextDecision(a core.Action, v *deployments.SpecView) deployments.Decision {
+	v.CanLaunch = m.canRelease
+	return deployments.Next(a, v)
+}
+
+// applyDecision stops and schedules instances as a decision specifies.
+func (m *Machine) applyDecision(a core.Action, v *deployments.SpecView, dec deployments.Decision) {
+	reason := map[core.ActionKind]string{core.ActionStop: "DeletingApp", core.ActionScale: "DeploymentScaling",
+		core.ActionRestart: deployments.KilledForUpgrade}[a.Kind]
+	hasStoppedAll := m.stopInstances(a.Spec, dec.Stop, reason, a.Kind == core.ActionStop)
+	if len(dec.Replace) > 0 {
+		m.replaceDaemonInstances(v.Target, dec.Replace)
+	} else if hasStoppedAll && dec.Start > 0 && v.Target != nil {
+		m.scheduleInstances(v.Target, dec.Start)
+	}
+	if hasStoppedAll && dec.StartStable > 0 && v.Canary.StableSpec != nil {
+		m.scheduleInstances(v.Canary.StableSpec, dec.StartStable)
+	}
+}
+
+// stopInstances stops the given instances and reports whether it stopped all of them. It stops at most maxStopsPerBatch
+// instances. If more remain, the spec is reconciled again in the next batch. That limit is deliberately higher than the
+// number of rows in one transaction. Every reconciliation examines all instances, so a low limit would make the total
+// cost quadratic.
+func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, reason string, permanent bool) (all bool) {
+	for n, id := range victims {
+		if n == maxStopsPerBatch {
+			m.markDirty(spec)
+			delete(m.specs.lastReconciled, spec)
+			m.batchLimit.Spend(state.MaxEffort)
+			return false
+		}
+		if i, ok := m.st.Instance(id); ok {
+			m.stopInstance(i, reason, permanent)
+		}
+	}
+	return true
+}
+
+// specView builds the input for deployments.Next and charges its cost to the batch's budget.
+func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecView {
+	m.batchLimit.Spend(m.st.Counts(a.Spec).Instances / instancesPerEffort)
+	v := observed.ActionView(&m.st.View, m.now, a, d)
+	if v.Target != nil && d != nil && d.IsMove() {
+		v.ObservedSince = m.observedSince(v.Target)
+	}
+	if core.IsDaemon(v.Target) {
+		m.completeDaemonView(v)
+	}
+	return v
+}
+
+// scaleCheck starts or stops instances until a spec has its desired instance count. It is used for specs that are not
+// held by a deployment.
+func (m *Machine) scaleCheck(id core.PathID) {
+	spec, ok := m.st.Spec(id)
+	if !ok {
+		m.stopOrphans(id)
+		return
+	}
+	if core.UnpromotedCanary(spec) != nil && !core.IsDaemon(spec) {
+		m.holdCanaries(spec, nil)
+		return
+	}
+	if core.IsDaemon(spec) {
+		m.checkDaemon(spec)
+		return
+	}
+	if m.moveOffDrainedAgents(spec) {
+		return
+	}
+	counts, desired := m.st.Counts(id), m.st.DesiredInstances(spec)
+	if counts.Instances == desired && counts.Instances == counts.Running+counts.Waiting+counts.Staged &&
+		counts.Waiting == 0 {
+		return
+	}
+	a := core.Action{Kind: core.ActionScale, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
+	v := m.specView(a, nil)
+	dec := deployments.ScaleCheck(desired, v)
+	if until := m.specs.surplusKeptUntil[id]; m.now < until {
+		m.timers.setIfEarlier(timerSpec, string(id), until)
+		dec.Stop = nil
+	} else {
+		delete(m.specs.surplusKeptUntil, id)
+	}
+	if m.stopInstances(id, dec.Stop, "OverCapacity", false) && dec.Start > 0 {
+		m.scheduleInstances(spec, dec.Start)
+	}
+}
+
+// beginStep starts step n (counted from 1) of a deployment and publishes deployment_info.
+func (m *Machine) beginStep(d *core.Deployment, n int) {
+	m.batchLimit.Spend(stepEffort * (len(d.Specs) + len(d.Steps)))
+	updated := *d
+	updated.CurrentStep, updated.StepStartedAt = n, m.now
+	m.st.PutDeployment(&updated)
+	delete(m.deploys.completedActions, d.ID)
+	m.publishDeployment("deployment_info", &updated, stepEventBody(&updated))
+	m.publishCheckEvents(&updated)
+	for _, a := range updated.CurrentActions() {
+		if a.Kind == core.ActionRestart {
+			m.resetBackoff(a.Spec) // a restart is not delayed by earlier failures
+		}
+	}
+	m.markActionsDirty(&updated)
+}
+
+func (m *Machine) markActionsDirty(d *core.Deployment) {
+	for _, a := range d.CurrentActions() {
+		m.markDirty(a.Spec)
+		delete(m.specs.lastReconciled, a.Spec)
+	}
+}
+
+func stepEventBody(d *core.Deployment) core.DeploymentStep {
+	return core.DeploymentStep{Plan: core.PlanOf(d), CurrentStep: core.WireSteps([]core.Step{d.Steps[d.CurrentStep-1]})[0]}
+}
+
+// advanceDeployment starts the next step once all actions of the current step are complete. After the last step it
+// finishes the deployment.
+func (m *Machine) advanceDeployment(id string) {
+	d, ok := m.st.Deployment(id)
+	if !ok {
+		return
+	}
+	// Comparing the counts is enough, because a step has at most one action per spec.
+	if len(m.deploys.completedActions[id]) < len(d.CurrentActions()) {
+		return
+	}
+	isLastStep := d.CurrentStep == len(d.Steps)
+	if isLastStep && !m.releaseRemovedVolumes(d) {
+		m.markActionsDirty(d)
+		return
+	}
+	m.publishDeployment("deployment_step_success", d, stepEventBody(d))
+	if !isLastStep {
+		m.beginStep(d, d.CurrentStep+1)
+		return
+	}
+	m.st.RemoveDeployment(id)
+	m.forgetDeployment(d)
+	m.finishMove(d)
+	m.recordEndedDeployment(d, deploymentOutcome{result: core.ResultDone})
+	m.publishDeployment("deployment_success", d, core.DeploymentEnd{ID: id, Plan: core.PlanOf(d)})
+	for _, a := range d.AffectedSpecs() {
+		m.markDirty(a.Spec)
+	}
+}
+
+// releaseRemovedVolumes destroys or orphans the volumes of the specs that a deployment has removed. That happens only
+// when the deployment finishes, because a rollback would need the volumes. The result is false if the batch became full
+// before all volumes were handled.
+func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
+	for _, a := range d.AffectedSpecs() {
+		if a.Kind != core.ActionStop {
+			continue
+		}
+		for _, i := range slices.Collect(m.st.InstancesOf(a.Spec)) {
+			if i.Pod != a.Pod || i.Goal != core.GoalStopped || i.IsOrphaned() {
+				continue
+			}
+			if !m.batchLimit.HasCapacity() {
+				return false
+			}
+			m.retire(i, d.DestroyRequest, "DeletingApp")
+		}
+	}
+	return true
+}
+
+// finishSpecRemoval cleans up after the last instance of a removed spec has terminated, and publishes
+// app_terminated_event.
+func (m *Machine) finishSpecRemoval(id core.PathID) {
+	m.st.RemoveFailure(id)
+	m.resetBackoff(id)
+	m.st.SetStats(id, nil)
+	m.publish("app_terminated_event", id, core.AppTerminated{AppID: id})
+}

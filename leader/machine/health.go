@@ -1,0 +1,417 @@
+package machine
+
+import (
+	"cmp"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/observed"
+	"stadion/offers"
+)
+
+const firstProbeMs = 5000 // maximum delay before the first health probe, as in Marathon
+
+// probeKey identifies a running probe.
+type probeKey struct {
+	instance  core.InstanceID
+	check     int
+	readiness bool
+}
+
+// appFor returns the definition that an instance runs. It returns false for a pod or an unknown spec.
+func (m *Machine) appFor(i *core.Instance) (*core.App, bool) {
+	s, ok := m.specFor(i)
+	if !ok {
+		return nil, false
+	}
+	a, ok := s.(*core.App)
+	return a, ok
+}
+
+// HealthProbe returns the probe for the health check with index n of a running instance.
+func HealthProbe(app *core.App, i *core.Instance, n int) Probe {
+	hc := &app.HealthChecks[n]
+	host, port := observed.ProbeAddress(app, i, hc.PortIndex, hc.Port)
+	p := Probe{Instance: i.ID, Task: i.Tasks[0].ID, Check: n, Protocol: hc.Protocol, Host: host, Port: port,
+		IntervalMs: int64(hc.IntervalSeconds) * 1000, TimeoutMs: int64(hc.TimeoutSeconds) * 1000,
+		Ignore1xx: hc.IgnoreHTTP1xx != nil && *hc.IgnoreHTTP1xx}
+	if hc.Path != nil {
+		p.Path = *hc.Path
+	}
+	return p
+}
+
+// startProbes starts the health and readiness checks that the server runs against a running instance.
+func (m *Machine) startProbes(i *core.Instance) {
+	app, ok := m.appFor(i)
+	if !ok {
+		return
+	}
+	if len(app.HealthChecks) > 0 && m.st.Health(i.ID) == nil {
+		m.st.PutHealth(i.ID, &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))})
+	}
+	for n, hc := range app.HealthChecks {
+		key := probeKey{instance: i.ID, check: n}
+		if !hc.IsRunByServer() || m.activeProbes[key] {
+			continue
+		}
+		p := HealthProbe(app, i, n)
+		p.InitialDelayMs = min(p.IntervalMs, firstProbeMs)
+		// For an instance that was already running, as after a failover, spread the first probes over the interval.
+		if m.now.Sub(i.ActiveSince) > ms(p.IntervalMs) && p.IntervalMs > 0 {
+			p.InitialDelayMs = m.rnd.Int64N(p.IntervalMs)
+			if m.availabilityOf(i) == core.Unproven { // The instance cannot serve before this probe.
+				p.InitialDelayMs %= firstProbeMs
+			}
+		}
+		m.activeProbes[key] = true
+		if _, checked := m.st.LastAlive(i.ID); checked {
+			// Assume that the check got responses under the previous leader. Only such checks are tracked, so a leader
+			// that cannot reach any task would otherwise never detect the outage.
+			m.markResponding(i, key)
+		}
+		m.b.Probes = append(m.b.Probes, p)
+	}
+	m.startReadinessProbes(i, app)
+}
+
+// retargetProbes restarts the probes of an instance whose IP address has changed. This is needed because an agent may
+// report the address only after the task has started running.
+func (m *Machine) retargetProbes(i *core.Instance) {
+	app, ok := m.appFor(i)
+	if !ok {
+		return
+	}
+	for n := range app.HealthChecks {
+		delete(m.activeProbes, probeKey{instance: i.ID, check: n})
+	}
+	for n := range app.ReadinessChecks {
+		delete(m.activeProbes, probeKey{instance: i.ID, check: n, readiness: true})
+	}
+	m.startProbes(i)
+}
+
+// probeNow runs the health and readiness checks of an instance at once, unless they have already passed. It is called
+// when the engine reports that the instance is serving, so that a deployment does not wait for the next interval.
+func (m *Machine) probeNow(i *core.Instance) {
+	if i.Condition != core.Running || m.st.Health(i.ID).Aggregate() == core.Healthy && !m.isAwaitingReadiness(i) {
+		return
+	}
+	first := len(m.b.Probes)
+	m.retargetProbes(i)
+	for n := range m.b.Probes[first:] {
+		m.b.Probes[first+n].InitialDelayMs = 0
+	}
+}
+
+// isAwaitingReadiness reports whether a readiness probe of the instance is active.
+func (m *Machine) isAwaitingReadiness(i *core.Instance) bool {
+	return m.activeProbes[probeKey{instance: i.ID, readiness: true}]
+}
+
+// restoreHealth restores the health that an instance had in the previous term or before it became unreachable.
+// Otherwise, an upgrade would treat the instance as unhealthy and kill it first.
+func (m *Machine) restoreHealth(i *core.Instance) {
+	if alive, known := m.st.LastAlive(i.ID); known {
+		m.seedHealth(i, alive)
+	}
+	m.seedExecutorHealth(i)
+}
+
+// stopProbes stops all probes of an instance. The last results stay visible while its task is being killed or is
+// unreachable.
+func (m *Machine) stopProbes(i *core.Instance) {
+	app, ok := m.appFor(i)
+	if !ok {
+		return
+	}
+	for n := range app.HealthChecks {
+		m.stopProbe(probeKey{instance: i.ID, check: n})
+	}
+	for n := range app.ReadinessChecks {
+		m.stopProbe(probeKey{instance: i.ID, check: n, readiness: true})
+	}
+}
+
+// dropPassedChecks removes the successful health check results of a terminated task, so that load balancers do not
+// consider the task alive. Failed results are kept until the next launch.
+func (m *Machine) dropPassedChecks(i *core.Instance) {
+	m.st.DropLastAlive(i.ID)
+	old := m.st.Health(i.ID)
+	if old == nil {
+		return
+	}
+	failed := &state.HealthResults{Results: make([]state.HealthResult, len(old.Results))}
+	for n, r := range old.Results {
+		if !r.Alive {
+			failed.Results[n] = r
+		}
+	}
+	m.st.PutHealth(i.ID, failed)
+}
+
+func (m *Machine) stopProbe(k probeKey) {
+	if m.activeProbes[k] {
+		delete(m.activeProbes, k)
+		m.untrackCheck(k)
+		m.b.Probes = append(m.b.Probes, Probe{Stop: true, Readiness: k.readiness, Instance: k.instance, Check: k.check})
+	}
+}
+
+// seedHealth initializes an instance's health results with its last known health, for example from the previous term.
+// The next probe replaces these results.
+func (m *Machine) seedHealth(i *core.Instance, alive bool) {
+	app, ok := m.appFor(i)
+	if !ok || len(app.HealthChecks) == 0 || i.Condition != core.Running {
+		return
+	}
+	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks)), Seeded: true}
+	for n := range results.Results {
+		results.Results[n] = state.HealthResult{Reported: true, Alive: alive}
+	}
+	m.st.PutHealth(i.ID, results)
+}
+
+// seedExecutorHealth restores the results of the executor's health checks from the task's last status. The executor
+// reports only changes, so a new leader would otherwise have no results until the health changes.
+func (m *Machine) seedExecutorHealth(i *core.Instance) {
+	app, ok := m.appFor(i)
+	if !ok || i.Tasks[0].Status == nil || i.Tasks[0].Status.Healthy == core.HealthUnknown {
+		return
+	}
+	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks)), Seeded: true}
+	if old := m.st.Health(i.ID); old != nil {
+		copy(results.Results, old.Results)
+	}
+	for n, hc := range app.HealthChecks {
+		if !hc.IsRunByServer() {
+			results.Results[n] = state.HealthResult{Reported: true, Alive: i.Tasks[0].Status.Healthy == core.Healthy}
+		}
+	}
+	if len(app.HealthChecks) > 0 {
+		m.st.PutHealth(i.ID, results)
+	}
+}
+
+// handleHealthReport records the result of a probe. It ignores a result that arrives after the task has stopped
+// running.
+func (m *Machine) handleHealthReport(r HealthReport) {
+	i, ok := m.st.Instance(r.Instance)
+	if !ok || i.Condition != core.Running || i.Tasks[0].ID != r.Task {
+		return
+	}
+	app, ok := m.appFor(i)
+	if !ok || r.Check >= len(app.HealthChecks) {
+		return
+	}
+	if r.Check == 0 && m.passesEngineCheck(i) {
+		r.Outcome = ProbeHealthy
+		m.untrackCheck(probeKey{instance: i.ID}) // The result says nothing about the leader's network.
+	} else {
+		m.trackCheck(i, probeKey{instance: i.ID, check: r.Check}, r.Outcome)
+	}
+	before := m.availabilityOf(i)
+	m.recordHealthResult(i, app, r.Check, r.Outcome, r.Cause)
+	m.recordAvailability(i.ID, before)
+}
+
+// passesEngineCheck reports whether the engine runs a copy of the instance's first health check, and that copy passes. It
+// then overrides the server's probe, which a network policy or a service mesh may block. During a move it does not, because
+// the server's probe is the only evidence that callers outside the new engine can reach the instance.
+func (m *Machine) passesEngineCheck(i *core.Instance) bool {
+	if i.Agent.Engine == core.Mesos || i.Healthy != core.Healthy || i.NotReadyStatus() != nil || !m.connectionOf(i).connected {
+		return false
+	}
+	d, isDeploying := m.st.DeploymentOf(i.Spec)
+	if isDeploying && d.IsMove() && i.Version >= d.Version {
+		return false
+	}
+	app, isApp := m.appFor(i)
+	return isApp && app.HasHealthChecks() &&
+		!slices.ContainsFunc(app.HealthChecks, func(h core.HealthCheck) bool { return !h.IsRunByServer() })
+}
+
+// recordEngineCheck records a success of the engine's copy of a health check, without waiting for the server's probe.
+func (m *Machine) recordEngineCheck(i *core.Instance) {
+	if m.passesEngineCheck(i) {
+		app, _ := m.appFor(i)
+		m.recordHealthResult(i, app, 0, ProbeHealthy, "")
+	}
+}
+
+// recordHealthResult records the result of one health check, publishes the resulting events, and kills the instance if
+// the check has failed too often.
+func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int, outcome ProbeOutcome, cause string) {
+	healthy := outcome == ProbeHealthy
+	hc := app.HealthChecks[check]
+	old := m.st.Health(i.ID)
+	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))}
+	if old != nil {
+		copy(results.Results, old.Results)
+		results.Seeded = old.Seeded
+	}
+	prev := results.Results[check]
+	r := prev
+	seeded := results.Seeded
+	if seeded && prev.LastSuccess == 0 && prev.LastFailure == 0 {
+		r = state.HealthResult{Alive: prev.Alive}
+	}
+	switch {
+	case healthy:
+		if r.FirstSuccess == 0 {
+			r.FirstSuccess = m.now
+		}
+		r.PassingSince = min(cmp.Or(r.PassingSince, m.now), m.now)
+		r.LastSuccess, r.ConsecutiveFailures, r.GraceCause, r.Alive = m.now, 0, "", true
+	case outcome == ProbeIgnored, r.FirstSuccess == 0 && !(seeded && prev.Alive) &&
+		m.now < i.ActiveSince.Add(ms(int64(hc.GracePeriodSeconds)*1000)):
+		if prev.Reported && (outcome == ProbeIgnored || prev.GraceCause == cause) {
+			return
+		}
+		r = prev // As in Marathon, a first result that is ignored still creates a record, which is empty and not alive.
+		r.GraceCause = cause
+	default:
+		m.publish("failed_health_check_event", i.Spec,
+			core.HealthCheckFailed{AppID: i.Spec, TaskID: i.ID, HealthCheck: hc})
+		r.LastFailure, r.LastFailureCause, r.GraceCause, r.Alive = m.now, cause, "", false
+		r.ConsecutiveFailures++
+		r.PassingSince = 0
+	}
+	r.Reported, r.ByEngine = true, !hc.IsRunByServer()
+	results.Results[check] = r
+	before := old.Aggregate()
+	m.st.PutHealth(i.ID, results)
+	if healthy && hc.IsRunByServer() {
+		m.trackHealthyTime(i, app, check, prev, r)
+	}
+	if prev.Alive != r.Alive {
+		m.publish("health_status_changed_event", i.Spec,
+			core.HealthStatusChanged{AppID: i.Spec, InstanceID: i.ID, Version: i.Version, Alive: r.Alive})
+	}
+	if after := results.Aggregate(); after != before {
+		if after == core.Healthy && prev.FirstSuccess == 0 && !seeded {
+			m.measure(TaskHealthy, i.ActiveSince)
+		}
+		m.publish("instance_health_changed_event", i.Spec,
+			core.InstanceHealthChanged{InstanceID: i.ID, RunSpecID: i.Spec, Healthy: after.Ptr(),
+				RunSpecVersion: i.Version})
+		m.markDirty(i.Spec)
+	}
+	if slices.ContainsFunc(app.HealthChecks, core.HealthCheck.IsRunByServer) {
+		m.st.SetLastAlive(i.ID, results.Aggregate() == core.Healthy)
+	}
+	if n := hc.MaxConsecutiveFailures; !healthy && hc.IsRunByServer() && n > 0 && r.ConsecutiveFailures >= n &&
+		!m.isFirstCheckInterval(hc) && m.canKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc, outcome) {
+		m.killUnhealthy(i, cmp.Or(prev.LastFailureCause, cause))
+	}
+}
+
+// isFirstCheckInterval reports whether less than one interval of the check has passed since this server became the
+// leader. No instance is killed for failed checks in that period, because the failures may be caused by a problem of
+// the new leader.
+func (m *Machine) isFirstCheckInterval(hc core.HealthCheck) bool {
+	return m.now < m.termStartedAt.Add(ms(int64(hc.IntervalSeconds)*1000))
+}
+
+// killUnhealthy kills an instance whose health check has failed too often. The instance is then relaunched.
+func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
+	if m.connectionOf(i).kills.isPending(i.ID) {
+		return
+	}
+	if cause == "" {
+		cause = "unknown"
+	}
+	t := i.Tasks[0]
+	ev := core.UnhealthyKill{AppID: i.Spec, TaskID: t.ID, InstanceID: i.ID, Version: i.Version, Reason: cause}
+	failure := &core.TaskFailure{AppID: i.Spec, Message: "Task was killed since health check failed. Reason: " + cause,
+		State:  core.TaskKilled,
+		TaskID: t.ID, Timestamp: m.now, Version: i.Version}
+	if i.Agent != nil {
+		ev.Host, ev.SlaveID, failure.Host, failure.SlaveID = i.Agent.Host, i.Agent.ID, i.Agent.Host, i.Agent.ID
+	}
+	m.publish("unhealthy_instance_kill_event", i.Spec, ev)
+	m.st.PutFailure(failure)
+	m.killToRestart(i, core.KilledUnhealthy)
+}
+
+// recordExecutorHealth records the result of the executor's health checks from a status update, if the result has
+// changed.
+func (m *Machine) recordExecutorHealth(old, updated *core.Instance, taskIndex int, u offers.StatusUpdate) {
+	if u.Healthy == core.HealthUnknown || updated.Condition != core.Running {
+		return
+	}
+	if s := old.Tasks[taskIndex].Status; s != nil && s.Healthy == u.Healthy && old.Condition == core.Running {
+		return
+	}
+	app, ok := m.appFor(updated)
+	if !ok { // pods have no health results
+		return
+	}
+	for n, hc := range app.HealthChecks {
+		if !hc.IsRunByServer() {
+			outcome := ProbeFailed
+			if u.Healthy == core.Healthy {
+				outcome = ProbeHealthy
+			}
+			m.recordHealthResult(updated, app, n, outcome, u.Message)
+		}
+	}
+}
+
+// publishCheckEvents publishes add_health_check_event for the versions that the current step introduces, and
+// remove_health_check_event for the apps that it stops.
+func (m *Machine) publishCheckEvents(d *core.Deployment) {
+	for _, a := range d.CurrentActions() {
+		if a.Kind == core.ActionStop {
+			m.publishRemovedChecks(a.Spec)
+			continue
+		}
+		if hasEarlierAction(d, a.Spec) {
+			continue
+		}
+		s, ok := m.st.SpecAt(a.Spec, a.Version)
+		if !ok {
+			continue
+		}
+		if app, ok := s.(*core.App); ok {
+			for _, hc := range app.HealthChecks {
+				m.publish("add_health_check_event", a.Spec,
+					core.HealthCheckAdded{AppID: a.Spec, HealthCheck: hc, Version: a.Version})
+			}
+		}
+	}
+}
+
+// publishRemovedChecks publishes remove_health_check_event for a removed app, once per check and version. It includes
+// the versions whose checks Marathon would still be running. These are the newest version, the versions that have
+// instances, and the versions that were replaced since the last periodic task reconciliation.
+func (m *Machine) publishRemovedChecks(id core.PathID) {
+	versions := m.st.SpecVersions(id)
+	if !slices.ContainsFunc(versions, core.RunSpec.HasHealthChecks) {
+		return
+	}
+	inUse := make(map[core.Timestamp]bool)
+	for i := range m.st.InstancesOf(id) {
+		inUse[i.Version] = true
+	}
+	reconciledAt := max(m.termStartedAt, m.now.Add(-ms(m.cfg.ReconcileIntervalMs)))
+	for n, spec := range versions {
+		app, isApp := spec.(*core.App)
+		if isApp && (n == len(versions)-1 || inUse[app.Version] || versions[n+1].SpecVersion() > reconciledAt) {
+			for range app.HealthChecks {
+				m.publish("remove_health_check_event", id, core.HealthCheckRemoved{AppID: id})
+			}
+		}
+	}
+}
+
+// hasEarlierAction reports whether an earlier step of the deployment has an action on the spec.
+func hasEarlierAction(d *core.Deployment, id core.PathID) bool {
+	for _, s := range d.Steps[:d.CurrentStep-1] {
+		if _, touched := s.ActionOn(id); touched {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,52 @@
+package machine
+
+import (
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/observed"
+)
+
+// startReadinessProbes starts the readiness checks of a running instance that has not passed them. Unlike in Marathon,
+// the checks do not depend on a deployment, because an instance must not serve just because its deployment is gone.
+func (m *Machine) startReadinessProbes(i *core.Instance, app *core.App) {
+	for n, rc := range app.ReadinessChecks {
+		key := probeKey{instance: i.ID, check: n, readiness: true}
+		if i.IsReady || m.activeProbes[key] {
+			continue
+		}
+		m.activeProbes[key] = true
+		host, port := readinessTarget(app, i, rc.PortName)
+		m.b.Probes = append(m.b.Probes, Probe{Readiness: true, Instance: i.ID, Task: i.Tasks[0].ID, Check: n,
+			Name: rc.Name, Protocol: rc.Protocol,
+			Host: host, Port: port, Path: rc.Path, ReadyStatusCodes: rc.HTTPStatusCodesForReady,
+			PreserveResponse: rc.PreserveLastResponse,
+			IntervalMs:       int64(rc.IntervalSeconds) * 1000, TimeoutMs: int64(rc.TimeoutSeconds) * 1000})
+	}
+}
+
+// readinessTarget returns the host and port number for a named port. The port number is 0 if there is no such port.
+func readinessTarget(app *core.App, i *core.Instance, name string) (string, int) {
+	if n := app.PortIndex(name); n >= 0 {
+		return observed.ProbeAddress(app, i, &n, nil)
+	}
+	return "", 0
+}
+
+// handleReadinessReport records the result of a readiness probe. Probing stops at the first ready result.
+func (m *Machine) handleReadinessReport(r ReadinessReport) {
+	key := probeKey{instance: r.Instance, check: 0, readiness: true}
+	i, ok := m.st.Instance(r.Instance)
+	if !ok || !m.activeProbes[key] || len(i.Tasks) == 0 || i.Tasks[0].ID != r.Task {
+		return
+	}
+	m.st.SetReadiness(state.Readiness{Name: r.Name, Task: r.Task, Instance: r.Instance, Ready: r.Ready, At: m.now,
+		LastStatus: r.Status, ContentType: r.ContentType, Body: r.Body})
+	if !r.Ready {
+		return
+	}
+	m.stopProbe(key)
+	ready := i.Clone()
+	ready.IsReady = true
+	m.putInstance(ready)
+	m.recordAvailability(i.ID, m.availabilityOf(i))
+}

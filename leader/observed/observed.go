@@ -1,0 +1,161 @@
+// Package observed decides which instances may serve and which definition governs their routes. It also builds the view
+// of a spec's instances that deployments.Next uses. Deployments, load balancers and marathonapi/explain all read these decisions.
+package observed
+
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/offers"
+)
+
+// ActionView returns the view that deployments.Next needs for an action's spec. The deployment d may be nil.
+func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deployment) *deployments.SpecView {
+	var spec core.RunSpec
+	if a.Kind != core.ActionStop {
+		spec = ActionTarget(st, a.Spec, a.Version)
+	}
+	var killRequested []core.InstanceID
+	if d != nil {
+		killRequested = d.KillRequested
+	}
+	v := SpecView(st, a.Spec, spec, killRequested)
+	v.Now = now
+	addCanaryView(st, v)
+	if a.Kind == core.ActionRestart && spec != nil {
+		addWithdrawnWeight(st, v)
+	}
+	if d != nil {
+		addHealthyTime(st, v, d, a)
+		v.Move = deployments.MoveOf(d, st, a)
+		if d.StepStartedAt <= now { // Ignore a future time, which comes from a leader whose clock was ahead.
+			v.Daemon.DiscoverySince = d.StepStartedAt
+		}
+	}
+	return v
+}
+
+// ActionTarget returns the definition that a running deployment brings a spec to, given the version in its plan. That
+// is the current definition if the release has canaries, because the spec can be scaled and restarted while they wait.
+// The result is nil if the spec has neither definition.
+func ActionTarget(st *state.View, id core.PathID, planned core.Timestamp) core.RunSpec {
+	current, exists := st.Spec(id)
+	spec, isStored := st.SpecAt(id, planned)
+	if !isStored || exists && spec.SpecVersionInfo().Canary != nil {
+		return current
+	}
+	return spec
+}
+
+// SpecView returns the view that deployments.Next needs to bring a spec to the target definition. The target is nil if
+// the spec is being removed. Dry runs use the same view as real deployments, so that their predictions match.
+func SpecView(st *state.View, id core.PathID, target core.RunSpec, killRequested []core.InstanceID) *deployments.SpecView {
+	specOf := cachedSpecOf(st)
+	v := &deployments.SpecView{Target: target,
+		Instances: slices.AppendSeq(make([]*core.Instance, 0, st.Counts(id).Instances), st.InstancesOf(id)),
+		SpecOf:    specOf,
+		Healthy:   func(i *core.Instance) bool { return isHealthy(st, specOf, i) },
+		Ready:     func(i *core.Instance) bool { return isReady(specOf, i) }}
+	if target == nil {
+		return v
+	}
+	v.MayOverlap = func(i *core.Instance) bool {
+		current, ok := specOf(i)
+		return ok && deployments.MayOverlap(current, target)
+	}
+	if core.IsDaemon(target) {
+		v.Daemon.FullSince = func(i *core.Instance) core.Timestamp {
+			misfit, _ := st.DaemonMisfit(i.ID)
+			return misfit.Since
+		}
+	}
+	if len(killRequested) > 0 {
+		requested := make(map[core.InstanceID]bool, len(killRequested))
+		for _, id := range killRequested {
+			requested[id] = true
+		}
+		v.KillRequested = func(id core.InstanceID) bool { return requested[id] }
+	}
+	v.ConstraintKills = func(live []*core.Instance, n int) []core.InstanceID {
+		return offers.SelectInstancesToKill(target, live, n)
+	}
+	return v
+}
+
+// HealthPredicate returns a predicate that reports whether an instance is running and passes all of its health checks.
+func HealthPredicate(st *state.View) func(*core.Instance) bool {
+	specOf := cachedSpecOf(st)
+	return func(i *core.Instance) bool { return isHealthy(st, specOf, i) }
+}
+
+// cachedSpecOf returns a version of SpecOf that caches its last result. Consecutive instances of a spec nearly always
+// have the same version.
+func cachedSpecOf(st *state.View) func(*core.Instance) (core.RunSpec, bool) {
+	var last *core.Instance
+	var spec core.RunSpec
+	var known bool
+	return func(i *core.Instance) (core.RunSpec, bool) {
+		if last == nil || last.Version != i.Version || last.Spec != i.Spec {
+			last = i
+			spec, known = st.SpecOf(i)
+		}
+		return spec, known
+	}
+}
+
+// isHealthy reports whether an instance is running and passes all health checks of its own version.
+func isHealthy(st *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
+	return i.Condition == core.Running && passesHealthChecks(st, specOf, i)
+}
+
+// passesHealthChecks reports whether the last results of all health checks of an instance were successful. Until the
+// checks have results in this term, it uses the stored health status.
+func passesHealthChecks(st *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
+	s, ok := specOf(i)
+	if !ok || !s.HasHealthChecks() {
+		return true
+	}
+	if pod, ok := s.(*core.Pod); ok {
+		return isPodHealthy(pod, i)
+	}
+	// An engine may run its own copy of the server's check, and routes no traffic to the instance until that copy has
+	// passed. The instance therefore does not count as healthy while the engine reports it as unhealthy.
+	if i.Healthy == core.Unhealthy {
+		return false
+	}
+	if results := st.Health(i.ID); results != nil {
+		return results.Aggregate() == core.Healthy
+	}
+	if alive, isKnown := st.LastAlive(i.ID); isKnown {
+		return alive
+	}
+	return !slices.ContainsFunc(s.(*core.App).HealthChecks, core.HealthCheck.IsRunByServer) &&
+		len(i.Tasks) > 0 && i.Tasks[0].Status != nil && i.Tasks[0].Status.Healthy == core.Healthy
+}
+
+// isPodHealthy reports whether every container that has a health check is healthy. It skips containers that have
+// finished while other containers still run, because a final status contains no health result.
+func isPodHealthy(pod *core.Pod, i *core.Instance) bool {
+	for n := range pod.Containers {
+		c := &pod.Containers[n]
+		if c.HealthCheck == nil {
+			continue
+		}
+		k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.Container == c.Name })
+		if k >= 0 && i.Tasks[k].Condition == core.Finished {
+			continue
+		}
+		if k < 0 || i.Tasks[k].Status == nil || i.Tasks[k].Status.Healthy != core.Healthy {
+			return false
+		}
+	}
+	return true
+}
+
+// isReady reports whether an instance has passed its readiness check or has none, and its engine sends it traffic.
+func isReady(specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
+	s, ok := specOf(i)
+	return (i.IsReady || !ok || !s.HasReadinessChecks()) && i.NotReadyStatus() == nil
+}

@@ -1,0 +1,111 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"syscall"
+
+	"stadion/leader/machine"
+)
+
+const (
+	noAddressMessage = "UnsupportedOperationException: Health check failed: unable to get the task's effective IP address"
+	noPortMessage    = "UnsupportedOperationException: Health check failed: unable to get the task's effectivePort"
+)
+
+// runProbe runs one probe and returns its result as a HealthReport or a ReadinessReport.
+func runProbe(ctx context.Context, probe *machine.Probe) machine.Input {
+	if probe.Readiness {
+		return probeReadiness(ctx, probe)
+	}
+	return CheckHealth(ctx, probe)
+}
+
+// CheckHealth runs a health check once. The deadline of ctx is the timeout of the check.
+func CheckHealth(ctx context.Context, probe *machine.Probe) machine.HealthReport {
+	report := machine.HealthReport{Instance: probe.Instance, Task: probe.Task, Check: probe.Check, Outcome: machine.ProbeUnanswered}
+	switch {
+	case probe.Host == "":
+		report.Cause = noAddressMessage
+	case probe.Port == 0:
+		report.Cause = noPortMessage
+	case probe.Protocol == "TCP":
+		report.Outcome, report.Cause = probeTCP(ctx, probe)
+	default:
+		report.Outcome, report.Cause = probeHTTP(ctx, probe)
+	}
+	return report
+}
+
+func probeTCP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
+	var d net.Dialer
+	c, err := d.DialContext(ctx, "tcp", addressOf(probe))
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return machine.ProbeFailed, "ConnectException: Connection refused (Connection refused)" // Marathon's message
+	} else if err != nil {
+		return outcomeOfError(err), "ConnectException: " + err.Error()
+	}
+	_ = c.Close()
+	return machine.ProbeHealthy, ""
+}
+
+// outcomeOfError classifies an error that occurred before a connection was established. A refusal or a reset proves
+// that the host is reachable.
+func outcomeOfError(err error) machine.ProbeOutcome {
+	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
+		return machine.ProbeFailed
+	}
+	operation, isOperation := errors.AsType[*net.OpError](err)
+	netErr, isNetErr := errors.AsType[net.Error](err)
+	if isOperation && operation.Op == "dial" || isNetErr && netErr.Timeout() {
+		return machine.ProbeUnanswered
+	}
+	return machine.ProbeFailed
+}
+
+// probeHTTP runs an HTTP or HTTPS health check. Status codes from 200 to 399 are healthy.
+func probeHTTP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
+	res, err := get(ctx, probe)
+	switch {
+	case err != nil && res.isConnected: // An accepted connection proves that the network works.
+		return machine.ProbeFailed, err.Error()
+	case err != nil:
+		return outcomeOfError(err), err.Error()
+	case res.status >= 200 && res.status < 400:
+		return machine.ProbeHealthy, ""
+	case res.status < 200 && probe.Ignore1xx:
+		return machine.ProbeIgnored, ""
+	}
+	return machine.ProbeFailed, fmt.Sprintf("%d %s", res.status, http.StatusText(res.status))
+}
+
+// probeReadiness runs a readiness check. The task is ready if the status code is one of those in
+// probe.ReadyStatusCodes. As in Marathon, a failed request is recorded as a synthetic 504 response.
+func probeReadiness(ctx context.Context, probe *machine.Probe) machine.Input {
+	report := machine.ReadinessReport{Instance: probe.Instance, Task: probe.Task, Name: probe.Name}
+	fail := func(url, reason string) machine.Input {
+		if probe.PreserveResponse {
+			report.Status, report.ContentType, report.Body = http.StatusGatewayTimeout, "text/plain",
+				fmt.Sprintf("Marathon could not query %s: %s", url, reason)
+		}
+		return report
+	}
+	if probe.Host == "" || probe.Port == 0 {
+		return fail(strings.ToLower(probe.Protocol)+"://?"+probe.Path, "the task has no such port or no address")
+	}
+	res, err := get(ctx, probe)
+	if err != nil {
+		return fail(urlOf(probe), err.Error())
+	}
+	report.Ready = slices.Contains(probe.ReadyStatusCodes, res.status)
+	if probe.PreserveResponse { // Marathon leaves the content type empty.
+		report.Status = res.status
+		report.Body = string(res.body)
+	}
+	return report
+}

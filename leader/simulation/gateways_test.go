@@ -1,0 +1,22 @@
+package simulation
+
+import (
+	"fmt"
+
+	"stadion/leader/machine"
+)
+
+// changeGateway registers a gateway, reports that it has caught up, or removes it. Between these reports the gateway is
+// silent, so kills also run into the timeout.
+func (c *client) changeGateway() {
+	l := c.leader()
+	if l == nil {
+		return
+	}
+	id := fmt.Sprint("edge-", c.w.rnd.IntN(2))
+	if c.w.rnd.IntN(4) == 0 {
+		c.submit(l, machine.RemoveGateway{ID: id}, nil, nil)
+		return
+	}
+	c.submit(l, machine.ReportGateway{ID: id, Applied: new(l.snap.Gauges().LastStop)}, nil, nil)
+}

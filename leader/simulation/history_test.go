@@ -1,0 +1,561 @@
+package simulation
+
+import (
+	"cmp"
+	"encoding/json"
+	"math"
+	"math/bits"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/leader/machine"
+	"stadion/offers"
+)
+
+// history records the inputs and the published events of one server.
+type history struct {
+	prev    *state.Snapshot                    // state after the previous batch
+	seen    map[core.InstanceID]core.Condition // includes expunged instances, which may return
+	phase   map[string]string                  // phase of each deployment according to its events
+	passing map[core.TaskID]uint8              // one bit for each health check whose last probe has passed
+	plans   map[string]bool                    // kind and spec of the actions that the batch announces
+	unacked map[string]int                     // updates received but not yet acknowledged
+	loaded  map[core.InstanceID]bool           // instances that the term has loaded
+
+	// The following times are true times.
+	prevAt       core.Timestamp                 // when the previous batch was closed
+	watchedMs    map[string]int64               // how long each deployment has run in this term outside safe mode
+	orphanSince  map[string]core.Timestamp      // since when this term has listed each volume as an orphan
+	unansweredAt map[core.PathID]core.Timestamp // when a health probe of each spec last got no response
+}
+
+func newHistory(l *server, st *state.State) *history {
+	b := &history{prev: st.Snapshot(0, 0, 0), seen: map[core.InstanceID]core.Condition{}, phase: map[string]string{},
+		passing: map[core.TaskID]uint8{}, prevAt: l.w.clock.now, watchedMs: map[string]int64{},
+		unansweredAt: map[core.PathID]core.Timestamp{}, loaded: map[core.InstanceID]bool{},
+		plans: map[string]bool{}, unacked: map[string]int{}}
+	for i := range st.Instances() {
+		b.seen[i.ID] = i.Condition
+		b.loaded[i.ID] = true
+		if alive, ok := st.LastAlive(i.ID); ok && alive && len(i.Tasks) > 0 &&
+			l.w.checker.vouched[i.ID] == i.Tasks[0].ID {
+			b.passing[i.Tasks[0].ID] = math.MaxUint8 // D-45
+		}
+	}
+	for d := range st.Deployments() {
+		b.phase[d.ID] = "info"
+	}
+	return b
+}
+
+func (b *history) recordUpdate(u offers.StatusUpdate) { b.unacked[string(u.UUID)]++ }
+
+func (b *history) recordProbe(p *probe, out machine.ProbeOutcome) {
+	b.passing[p.Task] &^= 1 << p.Check
+	if out == machine.ProbeHealthy {
+		b.passing[p.Task] |= 1 << p.Check
+	}
+}
+
+// passesProbes reports whether the last probe of each health check of an app's instance has passed.
+func (b *history) passesProbes(now *state.State, i *core.Instance) bool {
+	spec, _ := now.SpecOf(i)
+	app, isApp := spec.(*core.App)
+	return isApp && bits.TrailingZeros8(^b.passing[i.Tasks[0].ID]) >= len(app.HealthChecks)
+}
+
+// checkBatch checks the changes and the events of a batch when it is closed.
+func (j *checker) checkBatch(l *server, b *machine.Batch) {
+	j.checkSafeModes(l)
+	j.checkBindings(l)
+	j.watchDeployments(l)
+	j.watchOrphans(l)
+	k, now := l.history, l.m.State()
+	if j.w.opt.Trace {
+		j.trace(l, b)
+	}
+	for _, n := range b.Events {
+		j.checkEvent(l, n)
+	}
+	launches := map[core.PathID]bool{}
+	victims := map[core.PathID][]*core.Instance{} // healthy instances that upgrades kill
+	var specs []core.PathID
+	for _, wr := range b.Writes {
+		switch wr.Table {
+		case state.TableInstance:
+			id := core.InstanceID(wr.Key)
+			old, _ := k.prev.Instance(id)
+			i, _ := wr.Value.(*core.Instance)
+			if i == nil {
+				continue
+			}
+			if i.Spec.IsRun() {
+				j.w.jobs.decided(i)
+				continue
+			}
+			j.checkInstanceChange(l, old, i)
+			j.checkDrains(l, old, i)
+			if i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation) && !launches[i.Spec] {
+				launches[i.Spec] = true
+				specs = append(specs, i.Spec)
+			}
+			if old != nil && old.Goal == core.GoalRunning && i.Goal != core.GoalRunning &&
+				i.KillReason == "Upgrading" && k.isHealthy(now, i) {
+				if victims[i.Spec] == nil {
+					specs = append(specs, i.Spec)
+				}
+				victims[i.Spec] = append(victims[i.Spec], i)
+				j.recordDaemonUpgrade(l, i)
+				j.checkDaemonLabel(l, i)
+			}
+		case state.TableEndedDeployment:
+			if ended, ok := wr.Value.(*core.EndedDeployment); ok {
+				j.checkAutomaticRollback(l, ended)
+			}
+		case state.TableDeployment:
+			if p := k.phase[wr.Key]; (wr.Value == nil) != (p == "end") {
+				j.w.fail("E.1.14: deployment %s is at %q and its row is %v", wr.Key, p, wr.Value)
+			}
+		}
+	}
+	for _, id := range specs {
+		if j.w.opt.Daemons && involvesDaemon(id, &k.prev.View, &now.View) {
+			continue
+		}
+		if launches[id] {
+			j.checkMaxCapacity(l, id)
+		}
+		if victims[id] != nil {
+			j.checkMinCapacity(l, id, victims[id])
+		}
+	}
+	for d := range now.Deployments() {
+		for _, a := range d.CurrentActions() {
+			if a.Kind == core.ActionRestart {
+				j.launchLimit(l, a.Spec)
+			}
+		}
+	}
+	if now.HasDrains() {
+		for id := range now.AllCounts() {
+			if l.isDraining(id) {
+				j.launchLimit(l, id)
+			}
+		}
+	}
+	if _, timer := l.m.NextTimer(); now.DeploymentCount() > 0 && !timer {
+		j.w.fail("I11: deployments are running, but the machine has no timer set")
+	}
+	for _, m := range j.w.masters {
+		for _, c := range callsTo(b, m.engine) {
+			if a, ok := c.(offers.Acknowledge); ok {
+				if k.unacked[string(a.UUID)]--; k.unacked[string(a.UUID)] < 0 {
+					j.w.fail("I9: %s was acknowledged more often than it was delivered", a.UUID)
+				}
+			}
+			if !l.streams[m].ownsOffers(c) { // an offer of an earlier stream is possible only after the batch is durable
+				j.w.fail("I8: %+v refers to an offer that was never sent on this stream", c)
+			}
+		}
+	}
+	k.prev = l.next
+	k.prevAt = j.w.clock.now
+	clear(k.plans)
+}
+
+// checkEvent checks that conditions follow the transition table (I10) and that a deployment's events are in order (E.1.14).
+func (j *checker) checkEvent(l *server, n core.Event) {
+	k := l.history
+	if body, ok := n.Body.(*core.InstanceChanged); ok {
+		c, known := core.ParseCondition(body.Condition)
+		was, seen := k.seen[body.InstanceID]
+		switch {
+		case !known:
+			j.w.fail("I10: condition %q", body.Condition)
+		case j.w.isPod(body.RunSpecID): // a pod's condition is aggregated from its tasks, see moved
+		case !seen && c == core.Provisioned && j.w.opt.Compat: // up to Marathon 1.7, a relaunch gets a new instance ID
+		case !seen && c != core.Scheduled && !j.everUnreachable[body.InstanceID], seen && !was.CanTransitionTo(c):
+			j.w.fail("I10: instance %s has an invalid transition from %s to %s", body.InstanceID, was, c)
+		}
+		k.seen[body.InstanceID] = c
+	}
+	if n.Deployment == "" {
+		return
+	}
+	if body, ok := n.Body.(core.DeploymentStep); ok {
+		for _, s := range body.Plan.Steps {
+			for _, a := range s.Actions {
+				k.plans[a.Action+string(cmp.Or(a.App, a.Pod))] = true
+			}
+		}
+	}
+	at := k.phase[n.Deployment]
+	fits := map[string]bool{"deployment_info": at == "" || at == "step", "deployment_step_success": at == "info",
+		"deployment_success": at == "step" || at == "", "deployment_failed": at != "end"}[n.Type]
+	if !fits {
+		j.w.fail("E.1.14: %s of deployment %s after %q", n.Type, n.Deployment, at)
+	}
+	k.phase[n.Deployment] = map[string]string{"deployment_info": "info", "deployment_step_success": "step"}[n.Type]
+	if k.phase[n.Deployment] == "" {
+		k.phase[n.Deployment] = "end"
+	}
+}
+
+// checkInstanceChange checks the goal (E.1.5), incarnation (E.1.6) and kill reason (R6) of a changed instance, and that its condition
+// was published in an event (R10).
+func (j *checker) checkInstanceChange(l *server, old, i *core.Instance) {
+	w := j.w
+	if i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive {
+		j.everUnreachable[i.ID] = true
+	}
+	if old == nil && i.IsOrphaned() { // The record of a discovered volume never had a task to report.
+		l.history.seen[i.ID] = i.Condition
+	}
+	if told, ok := l.history.seen[i.ID]; !ok || told != i.Condition {
+		w.fail("R10: instance %s is %s, but the events report %s", i.ID, i.Condition, told)
+	}
+	if old == nil {
+		return
+	}
+	for _, t := range i.Tasks {
+		if was := taskOf(old, t.ID); was != nil && !was.Condition.CanTransitionTo(t.Condition) {
+			w.fail("I10: task %s has an invalid transition from %s to %s", t.ID, was.Condition, t.Condition)
+		}
+	}
+	if !old.Goal.CanTransitionTo(i.Goal) || i.Incarnation < old.Incarnation || i.Incarnation > old.Incarnation+1 {
+		w.fail("E.1.5, E.1.6: instance %s has an invalid transition from %s, %d to %s, %d",
+			i.ID, old.Goal, old.Incarnation, i.Goal,
+			i.Incarnation)
+	}
+	if old.Reservation != nil && i.Reservation == nil && !w.agent(old.Agent.ID).gone {
+		w.fail("I6: instance %s dropped its reservation on %s, although the agent is not gone", i.ID, old.Agent.ID)
+	}
+	// An instance that is replaced while it is being deleted keeps a reason that was checked earlier.
+	isNewKill := old.KillReason != i.KillReason || old.Goal != i.Goal && !i.IsBeingDeleted()
+	if i.KillReason != "" && isNewKill && !j.isKillJustified(l, old, i) {
+		w.fail("R6: instance %s is to end for %q without a cause", i.ID, i.KillReason)
+	}
+}
+
+// isKillJustified reports whether an instance's kill reason is justified.
+func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
+	now, before := l.m.State(), l.history.prev
+	works := func(kind core.ActionKind) bool {
+		if l.history.plans[string(kind)+"Application"+string(i.Spec)] || l.history.plans[string(kind)+"Pod"+string(i.Spec)] {
+			return true
+		}
+		for _, v := range []*state.View{&before.View, &now.View} {
+			for d := range v.Deployments() {
+				for _, s := range d.Steps {
+					for _, a := range s.Actions {
+						if a.Spec == i.Spec && a.Kind == kind {
+							return true
+						}
+					}
+				}
+			}
+		}
+		return false
+	}
+	switch i.KillReason {
+	case "Upgrading":
+		return works(core.ActionRestart)
+	case "AgentLost": // This reason only marks a waiting instance of a daemon.
+		return i.IsScheduled() && works(core.ActionRestart)
+	case core.KilledWithTarget:
+		return j.isBoundKillJustified(l, i)
+	case "Draining":
+		return l.isDraining(i.Spec)
+	case "DeploymentScaling":
+		return works(core.ActionScale) || j.w.client.killRequested[i.ID]
+	case "DeletingApp":
+		return works(core.ActionStop)
+	case "Orphaned":
+		_, there := now.Spec(i.Spec)
+		return !there
+	case "OverCapacity":
+		s, ok := now.Spec(i.Spec)
+		n := 0
+		for x := range now.InstancesOf(i.Spec) {
+			if x.Goal == core.GoalRunning && x.Condition != core.UnreachableInactive {
+				n++
+			}
+		}
+		return ok && n >= s.InstanceCount()
+	case "FailedHealthChecks":
+		return len(old.Tasks) > 0 && !l.history.passesProbes(now, old)
+	case "ReservationTimeout":
+		if old.Reservation == nil || !old.Reservation.IsUnused {
+			return false
+		}
+		// A new term restarts the timeout, because the stored deadline may come from a clock that was ahead.
+		timeoutMs := machine.DefaultConfig().Offers.ReservationTimeoutMs
+		return l.now() >= old.Reservation.Deadline ||
+			l.history.loaded[old.ID] && hasElapsed(int64(j.w.clock.now-l.startedAt), int64(timeoutMs))
+	case "Wiped", "KillingTasksViaApi":
+		return j.w.client.killRequested[i.ID]
+	case "VolumeDeleted", "OrphanExpired": // checkDestroy checks the cause
+		return old.IsOrphaned()
+	case "Returned": // an instance that had been replaced returned (D-61)
+		return !old.IsLaunched()
+	case "Overdue":
+		return len(old.Tasks) > 0 && l.now() >= old.Tasks[0].StagedAt+60_000
+	}
+	return false
+}
+
+// isHealthy reports whether an instance is running and healthy according to the results that the server received.
+func (b *history) isHealthy(now *state.State, i *core.Instance) bool {
+	if i.Condition != core.Running {
+		return false
+	}
+	s, ok := now.SpecAt(i.Spec, i.Version)
+	if !ok || !s.HasHealthChecks() {
+		return true
+	}
+	if p, ok := s.(*core.Pod); ok {
+		for n := range p.Containers {
+			t := i.Tasks[n] // in the order of the definition
+			if p.Containers[n].HealthCheck != nil && (t.Status == nil || t.Status.Healthy != core.Healthy) {
+				return false
+			}
+		}
+		return true
+	}
+	if s.(*core.App).HealthChecks[0].IsRunByServer() {
+		return b.passesProbes(now, i)
+	}
+	return i.Tasks[0].Status != nil && i.Tasks[0].Status.Healthy == core.Healthy
+}
+
+// restartTarget returns the definition to which a spec is being upgraded, or nil if there is none. A spec with waiting
+// canaries counts as being upgraded even before its step has begun.
+func restartTarget(v *state.View, id core.PathID) core.RunSpec {
+	spec, _ := v.Spec(id)
+	if isRestarting(v, id) || core.UnpromotedCanary(spec) != nil {
+		return spec
+	}
+	return nil
+}
+
+// isRestarting reports whether the current step of a deployment has a Restart action on a spec.
+func isRestarting(v *state.View, id core.PathID) bool {
+	d, isLocked := v.DeploymentOf(id)
+	if !isLocked {
+		return false
+	}
+	a, _ := d.CurrentActionOn(id)
+	return a.Kind == core.ActionRestart
+}
+
+// isMoving reports whether a spec is part of a move, or is returning to its previous engine because a forced change has
+// superseded a move.
+func isMoving(v *state.View, id core.PathID) bool {
+	d, ok := v.DeploymentOf(id)
+	return ok && (d.Move != nil || slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool {
+		from, hasFrom := v.SpecAt(c.ID, c.From)
+		to, hasTo := v.SpecAt(c.ID, c.To)
+		return c.ID == id && hasFrom && hasTo && from.SpecVersionInfo().Engine != to.SpecVersionInfo().Engine
+	}))
+}
+
+// runsConfig reports whether an instance was launched with the wanted configuration and no restart was requested since.
+// An instance that was launched with another stored engine counts only if the move has kept it.
+func runsConfig(v *state.View, i *core.Instance, wanted core.RunSpec) bool {
+	own, ok := v.SpecAt(i.Spec, i.Version)
+	if info := wanted.SpecVersionInfo(); ok && own.SpecVersionInfo().Engine != info.Engine && !info.IsUpToDate(i.Version) {
+		return false
+	}
+	return ok && deployments.HasSameConfig(own, wanted) && own.SpecVersionInfo().RestartedAt >= wanted.SpecVersionInfo().RestartedAt
+}
+
+// checkMinCapacity checks that an upgrade keeps the minimum number of healthy instances (R7, I5, E.1.9). A resident spec may
+// drop one below it.
+//
+// New instances beyond the desired count are killed immediately (12.2: "surplus"). Instances that were never ready
+// provide no capacity. Surplus instances that a client asked to
+// kill are exempt (D-08).
+func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.Instance) {
+	now := l.m.State()
+	s := restartTarget(&now.View, id)
+	if s == nil {
+		s = restartTarget(&l.history.prev.View, id)
+	}
+	if s == nil {
+		j.w.fail("R6: an upgrade of %s kills instances, but the spec does not exist", id)
+		return
+	}
+	victims = slices.DeleteFunc(victims, func(i *core.Instance) bool {
+		own, _ := now.SpecOf(i)
+		return own.HasReadinessChecks() && !i.IsReady
+	})
+	if len(victims) == 0 {
+		return
+	}
+	fresh := func(i *core.Instance) bool { return runsConfig(&now.View, i, s) }
+	hasWeight := func(version core.RunSpec) bool {
+		c := core.UnpromotedCanary(version)
+		return c != nil && c.Weight != nil
+	}
+	if slices.ContainsFunc(now.SpecVersions(id), hasWeight) {
+		// The canaries of an earlier candidate must stop at once, because they would get more traffic than the weight.
+		victims = slices.DeleteFunc(victims, func(i *core.Instance) bool {
+			own, _ := now.SpecOf(i)
+			return !fresh(i) && core.UnpromotedCanary(own) != nil
+		})
+		if len(victims) == 0 {
+			return
+		}
+	}
+	good, left := 0, 0
+	for i := range now.InstancesOf(id) {
+		if i.Goal != core.GoalRunning {
+			continue
+		}
+		if fresh(i) {
+			left++
+		}
+		if l.history.isHealthy(now, i) {
+			if own, _ := now.SpecOf(i); !own.HasReadinessChecks() || j.ready[i.Tasks[0].ID] {
+				good++
+			}
+		}
+	}
+	d, _ := now.DeploymentOf(id)
+	wanted := s.InstanceCount()
+	if core.UnpromotedCanary(s) != nil {
+		wanted = deployments.PlannedCanaries(s)
+	}
+	for _, i := range victims {
+		if fresh(i) && left < wanted && !isLeaving(&now.View, i) && (d == nil || !slices.Contains(d.KillRequested, i.ID)) {
+			j.w.fail("D-58: an upgrade of %s stops %s, which already runs the target version", id, describeInstance(i))
+		}
+	}
+	if left >= wanted && !slices.ContainsFunc(victims, func(i *core.Instance) bool { return !fresh(i) }) {
+		if core.UnpromotedCanary(s) != nil { // surplus canaries must stop even if the stable version is unhealthy
+			return
+		}
+		if d != nil && !slices.ContainsFunc(victims, func(i *core.Instance) bool {
+			return !slices.Contains(d.KillRequested, i.ID)
+		}) {
+			return
+		}
+	}
+	least := int(math.Ceil(float64(s.InstanceCount()) * float64(s.UpgradePolicy().MinimumHealthCapacity)))
+	if s.IsResident() {
+		least--
+	} else if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) && core.UnpromotedCanary(s) == nil { // K-39
+		least = s.InstanceCount()
+	}
+	if good < least {
+		j.w.fail("R7: an upgrade of %s leaves %d healthy instances, at least %d must stay", id, good, least)
+	}
+}
+
+// checkMaxCapacity checks that launches do not exceed the capacity that the upgrade strategy allows (R5, I5, E.1.8). Unreachable
+// instances may return in addition, and instances of an abandoned upgrade stay until they are replaced.
+func (j *checker) checkMaxCapacity(l *server, id core.PathID) {
+	now := l.m.State()
+	n := 0
+	for i := range now.InstancesOf(id) {
+		if i.Goal == core.GoalRunning && i.Condition.IsActive() && !j.everUnreachable[i.ID] {
+			n++
+		}
+	}
+	if bound := j.launchLimit(l, id); n > bound {
+		j.w.fail("R5: %s is launched %d times, at most %d are allowed", id, n, bound)
+	}
+}
+
+// launchLimit returns the number of instances of a spec that may currently be launched.
+func (j *checker) launchLimit(l *server, id core.PathID) int {
+	now, bound := l.m.State(), 0
+	if s, ok := now.Spec(id); ok {
+		bound = s.InstanceCount()
+	}
+	if d, ok := now.DeploymentOf(id); ok {
+		for _, c := range d.Specs { // the spec's step may not have started yet
+			if s, ok := now.SpecAt(id, c.From); ok && c.ID == id {
+				bound = max(bound, s.InstanceCount())
+			}
+		}
+	}
+	s := restartTarget(&now.View, id)
+	if s == nil && l.isDraining(id) {
+		s, _ = now.Spec(id)
+	}
+	if s != nil {
+		n, up := s.InstanceCount(), s.UpgradePolicy()
+		most := int(math.Trunc(float64(n) * (1 + float64(up.MaximumOverCapacity))))
+		least := int(math.Ceil(float64(n) * float64(up.MinimumHealthCapacity)))
+		if l.isDraining(id) && up.MaximumOverCapacity > 0 {
+			least = n
+		}
+		if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) { // K-39
+			least = n
+		}
+		if least >= most && !s.IsResident() {
+			most++ // otherwise the upgrade could not progress
+		}
+		bound = max(bound, n, most+extraBesideCanaries(l, s))
+	}
+	there := 0
+	for i := range now.InstancesOf(id) {
+		if i.Goal == core.GoalRunning {
+			there++
+		}
+	}
+	j.allowed[id] = max(bound, min(there, j.allowed[id]))
+	return j.allowed[id]
+}
+
+// extraBesideCanaries returns the number of instances by which a spec with waiting canaries may exceed its capacity. The
+// canaries may have used all of the extra capacity. During a restart or drain, the stable version therefore has the
+// whole capacity to itself. The canaries of an earlier candidate and those on drained agents do not count while they
+// are being replaced.
+func extraBesideCanaries(l *server, spec core.RunSpec) (extra int) {
+	c := core.UnpromotedCanary(spec)
+	if c == nil {
+		return 0
+	}
+	if c.RestartedAt != 0 || l.isDraining(spec.SpecID()) {
+		extra = max(1, deployments.PlannedCanaries(spec))
+	}
+	now := l.m.State()
+	for i := range now.InstancesOf(spec.SpecID()) {
+		own, _ := now.SpecOf(i)
+		if core.UnpromotedCanary(own) != nil && (!spec.SpecVersionInfo().IsUpToDate(i.Version) || isLeaving(&now.View, i)) {
+			extra++
+		}
+	}
+	return extra
+}
+
+// trace records the effects of a batch, for debugging failures and for I14.
+func (j *checker) trace(l *server, b *machine.Batch) {
+	for _, wr := range b.Writes {
+		switch v := wr.Value.(type) {
+		case *core.Instance:
+			j.w.tracef("%d.%d row %s", l.number, b.Seq, describeInstance(v))
+		case *core.Deployment:
+			j.w.tracef("%d.%d row deployment %s step %d of %v", l.number, b.Seq, v.ID, v.CurrentStep, v.Steps)
+		default:
+			j.w.tracef("%d.%d row %s/%s gone %v", l.number, b.Seq, wr.Table, wr.Key, v == nil)
+		}
+	}
+	for c := range b.AllCalls() {
+		text, err := json.Marshal(c)
+		if err != nil {
+			j.w.fail("call %T: %v", c, err)
+		}
+		j.w.tracef("%d.%d call %T %s", l.number, b.Seq, c, text)
+	}
+	for _, n := range b.Events {
+		j.w.tracef("%d.%d notice %s of %s %s", l.number, b.Seq, n.Type, n.Spec, n.Deployment)
+	}
+	for _, p := range b.Probes {
+		j.w.tracef("%d.%d probe stop %v readiness %v %s", l.number, b.Seq, p.Stop, p.Readiness, p.Task)
+	}
+}

@@ -1,0 +1,349 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/deployments"
+	"stadion/leader/observed"
+)
+
+// diagnose sets the spec's status. If the spec is waiting or needs attention, it also sets the diagnosis.
+//
+// Five wait reasons are diagnosed first: a disconnected engine, safe mode, an unavailable secret or target, and a
+// postponed launch. Otherwise, a failing, unreachable or unhealthy instance takes precedence over the wait reason.
+func (s *situation) diagnose() {
+	var tally core.Tally
+	s.Status, tally = StatusOf(s.view, &s.cfg, s.spec, s.now)
+	if s.WaitingFor == "" && !s.Status.NeedsAttention() {
+		return
+	}
+	classifier := NewClassifier(s.view, &s.cfg, s.Spec, s.now)
+	firstByStatus, oldServing := map[core.Status]*core.Instance{}, 0
+	for i := range s.view.InstancesOf(s.Spec) {
+		status := classifier.Status(i)
+		// The problems of the current version matter more than those of the version that it replaces.
+		if first := firstByStatus[status]; first == nil || s.isOutdated(first) && !s.isOutdated(i) {
+			firstByStatus[status] = i
+		}
+		if status.IsServing() && s.isOutdated(i) {
+			oldServing++
+		}
+	}
+	var a core.Diagnosis
+	reason := s.WaitingFor
+	failedCheck := FirstWithFailedCheck(s.view, s.Spec, s.now)
+	switch {
+	case s.WaitingFor == "connection", s.WaitingFor == "safe-mode", s.WaitingFor == "secret", s.WaitingFor == "target",
+		s.WaitingFor == "admission" && s.postponement != "":
+		a = s.diagnoseWait()
+	case s.WaitingFor == "agent" && len(s.next.Lost) > 0:
+		a = s.diagnoseLostAgents()
+	case firstByStatus[core.StatusFailing] != nil:
+		a, reason = s.diagnoseFailure(classifier, firstByStatus[core.StatusFailing]), "delay"
+	case firstByStatus[core.StatusUnreachable] != nil:
+		a, reason = s.diagnoseUnreachable(firstByStatus[core.StatusUnreachable]), "agent"
+	case firstByStatus[core.StatusUnhealthy] != nil && classifier.isHealthy(firstByStatus[core.StatusUnhealthy]):
+		a = s.diagnoseReadiness(firstByStatus[core.StatusUnhealthy])
+		reason = "readiness"
+	case firstByStatus[core.StatusUnhealthy] != nil:
+		a, reason = s.diagnoseHealth(firstByStatus[core.StatusUnhealthy]), "health"
+	case s.Status == core.StatusDeploying && failedCheck != nil && classifier.isHealthy(failedCheck):
+		a, reason = s.diagnoseReadiness(failedCheck), "readiness"
+	case s.Status == core.StatusDeploying && failedCheck != nil:
+		a, reason = s.diagnoseHealth(failedCheck), "health"
+	default:
+		a = s.diagnoseWait()
+	}
+	s.Cause = a.Sentence
+	if a.FindAdvice(core.AdviceRetry) != nil {
+		a.Sentence += " Retrying in " + format.Duration(millis(max(s.DelayLeftMs, 1000))) + "."
+	}
+	a.Sentence += s.describeCanaryWeight()
+	a.Reason = string(reason)
+	a.Headline = s.headline(tally.Serving, oldServing)
+	a.HasProblem = s.Status.NeedsAttention() || failedCheck != nil
+	if i := firstByStatus[core.StatusUnreachable]; i != nil && !s.view.Connection(i.Agent.Engine).Connected {
+		a.Headline = "The state of its instances is unknown."
+	}
+	s.Diagnosis = &a
+}
+
+func (s *situation) isOutdated(i *core.Instance) bool {
+	return !s.spec.SpecVersionInfo().IsUpToDate(i.Version)
+}
+
+// describeTask returns the subject of a sentence about an instance's task. If the instance is outdated, the subject
+// names its version, so that users do not attribute the problem to the current version.
+func (s *situation) describeTask(i *core.Instance) string {
+	if spec, ok := s.view.SpecOf(i); ok && s.isOutdated(i) {
+		return "the task of the old version " + format.Version(spec)
+	}
+	return "the task"
+}
+
+// isStoppedRelease reports whether an instance runs a new configuration whose deployment was stopped before it had
+// replaced all old instances.
+func (s *situation) isStoppedRelease(i *core.Instance) bool {
+	return s.deployment == nil && s.view.OutdatedCount(s.Spec) > 0 && !s.isOutdated(i)
+}
+
+// headline summarizes the impact of the problem, which mostly depends on how many instances are still available.
+func (s *situation) headline(serving, oldServing int) string {
+	switch {
+	case !s.isDefined():
+		return "It is being deleted."
+	case s.spec.InstanceCount() == 0:
+		return "It is being suspended."
+	case s.Status == core.StatusCanary:
+		return "The new version is waiting for a promotion."
+	case s.Daemon != nil && (s.Running < s.Instances || s.Instances == 0):
+		return s.describeCoverage()
+	case oldServing >= s.Instances && s.Status == core.StatusFailing:
+		return "The new version fails to start. The old version is still available."
+	case oldServing >= s.Instances && oldServing == serving && s.Status == core.StatusUnhealthy:
+		return "The new version is unhealthy. The old version is still available."
+	case oldServing >= s.Instances && oldServing == serving:
+		return "The new version is not ready yet. The old version is still available."
+	case serving == 0 && s.Status == core.StatusDeploying:
+		return "No instances are available yet."
+	case serving == 0:
+		return "No instances are available."
+	case serving < s.Instances:
+		return fmt.Sprintf("%d of %d instances %s available.", serving, s.Instances, format.IsAre(serving))
+	}
+	// Enough instances are available, so the headline names the reason for showing a diagnosis.
+	switch s.Status {
+	case core.StatusFailing:
+		return "An additional instance is failing."
+	case core.StatusUnhealthy:
+		return "An additional instance is unhealthy."
+	case core.StatusWaiting:
+		return "An additional instance has no agent."
+	case core.StatusStalled:
+		return "The deployment is not making progress."
+	case core.StatusBlocked:
+		if s.deployment == nil && s.WaitingFor == "admission" {
+			return "Its instances are running, but callers may not reach them."
+		}
+		return "The deployment is blocked."
+	case core.StatusPaused:
+		return "The deployment is paused."
+	case core.StatusOutdated:
+		return "Some instances still run an old version."
+	}
+	if s.deployment != nil {
+		return "The deployment has not finished yet."
+	}
+	return "A change of its instances is still in progress."
+}
+
+func (s *situation) elapsedSince(t core.Timestamp) string { return format.Duration(s.now.Sub(t)) }
+
+// newAdvice returns advice to perform an action on the spec.
+func (s *situation) newAdvice(label string, verb core.AdviceVerb, value string) core.Advice {
+	a := core.Advice{Label: label, Verb: verb, Target: string(s.Spec), Value: value}
+	if s.deployment != nil && (verb == core.AdviceEdit || verb == core.AdviceSet || verb == core.AdviceRestart) {
+		a.NeedsForce = s.hasSharedDeployment() || !s.Status.NeedsAttention()
+	}
+	return a
+}
+
+// hasSharedDeployment reports whether the spec is locked by a deployment that also affects other specs.
+func (s *situation) hasSharedDeployment() bool {
+	return s.deployment != nil && len(s.deployment.Specs) > 1
+}
+
+// diagnoseWait returns the diagnosis for the wait reason in s.WaitingFor. For problems that only an operator can
+// resolve, the diagnosis repeats the technical description from waitReasons.
+func (s *situation) diagnoseWait() core.Diagnosis {
+	withReasonText := func(a ...core.Advice) core.Diagnosis {
+		return core.Diagnosis{Sentence: format.Sentence(s.Text), Advice: a}
+	}
+	switch reason := s.WaitingFor; {
+	case reason == "connection", reason == "safe-mode":
+		return withReasonText(core.Advice{Label: "Show cluster", Verb: core.AdviceShowCluster})
+	case reason == "target" && s.Target != nil:
+		return s.diagnoseTarget()
+	case reason == "admission":
+		d := withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
+		d.Outlook = "Stadion retries until Kubernetes allows it."
+		return d
+	case reason == "role":
+		return withReasonText(s.newAdvice("Edit role", core.AdviceEdit, "role"))
+	case reason == "secret" && s.Secret == nil: // Only an operator can change the flags of Mesos or of the server.
+		return withReasonText()
+	case reason == "definition", reason == "secret", reason == "quota":
+		return withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
+	case reason == "resources" && s.Daemon != nil:
+		return s.diagnoseFullAgents()
+	case reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
+		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdvice()...)...)
+	case reason == "resources":
+		return s.withDrainNote(s.diagnosePlacement())
+	case reason == "offers" && s.Status == core.StatusDeploying && s.Daemon == nil:
+		return core.Diagnosis{Sentence: "Looking for agents to run " + format.Count(s.Waiting, "instance") + "."}
+	case reason == "offers":
+		return s.withDrainNote(withReasonText(core.Advice{Label: "Show agents", Verb: core.AdviceShowAgent}))
+	case reason == "agent" && s.agentAbsent && wasDrained(s.firstWaiting):
+		return core.Diagnosis{
+			Sentence: fmt.Sprintf("Its volumes are on agent %s, which was drained %s ago.", s.ReservedOn,
+				s.elapsedSince(s.firstWaiting.QueuedAt)),
+			Outlook: "It will start automatically when that agent is back in service.",
+			Advice:  []core.Advice{{Label: "Show " + s.ReservedOn, Verb: core.AdviceShowAgent, Target: s.ReservedOn}},
+		}
+	case reason == "agent" && s.agentAbsent:
+		return core.Diagnosis{
+			Sentence: fmt.Sprintf("Its volumes are on agent %s, which has sent no offers for %s.", s.ReservedOn,
+				s.elapsedSince(s.firstWaiting.QueuedAt)),
+			Outlook: "It will start automatically when that agent is back and has free resources.",
+			Advice: []core.Advice{{Label: "Show " + s.ReservedOn, Verb: core.AdviceShowAgent, Target: s.ReservedOn},
+				{Label: "Wipe its data", Verb: core.AdviceWipe, Target: string(s.firstWaiting.ID)}},
+		}
+	case reason == "start" && s.starting.count > 0:
+		i := s.starting.first
+		return core.Diagnosis{Sentence: fmt.Sprintf("Starting %s. Instance %s has been starting on %s for %s.",
+			format.Count(s.starting.count, "instance"), format.ShortID(i.ID), i.Agent.Host, s.elapsedSince(i.Since)),
+			Advice: logAdvice(i)}
+	case reason == "health" && s.unhealthy.count > 0:
+		return s.diagnoseHealth(s.unhealthy.first)
+	case reason == "readiness":
+		return s.diagnoseReadiness(s.unready.first)
+	case reason == "kill":
+		i := s.terminating.first
+		return core.Diagnosis{Sentence: fmt.Sprintf("Instance %s on %s was asked to stop but is still running.",
+			format.ShortID(i.ID), i.Agent.Host),
+			Outlook: "Stadion holds a kill until the gateways have removed the instance and the kill delay has passed. " +
+				"The agent will kill it when its grace period expires.",
+			Advice: append([]core.Advice{{Label: "Kill now", Verb: core.AdviceKill, Target: string(i.ID)}},
+				logAdvice(i)...)}
+	case reason == "update":
+		n := s.view.OutdatedCount(s.Spec)
+		return core.Diagnosis{Sentence: fmt.Sprintf("%s %s running an outdated version, and no deployment is in progress.",
+			format.Count(n, "instance"), format.IsAre(n)),
+			Advice: append([]core.Advice{s.newAdvice("Restart", core.AdviceRestart, "")}, s.rollbackAdvice()...)}
+	case reason == "deployment" && s.blocker == nil:
+		return core.Diagnosis{Sentence: "Waiting for other apps in the same deployment."}
+	case reason == "resume", reason == "promotion", s.blocker != nil:
+		return s.diagnoseDeployment()
+	}
+	return withReasonText(s.newAdvice("Show history", core.AdviceShowHistory, ""))
+}
+
+// diagnoseDeployment returns the diagnosis for a deployment that is paused, waits for another spec or waits for
+// promotion.
+func (s *situation) diagnoseDeployment() core.Diagnosis {
+	d := s.deployment
+	if d.Paused() {
+		return core.Diagnosis{Sentence: fmt.Sprintf("Paused by %s %s.",
+			cmp.Or(d.Rollout.PausedBy.Name(), "an unknown user"),
+			format.Ago(cmp.Or(d.Rollout.PausedAt, d.StartedAt), s.now)),
+			Advice: []core.Advice{{Label: "Resume", Verb: core.AdviceResume, Target: d.ID}}}
+	}
+	if blocker := s.blocker; blocker != nil {
+		blocker.diagnose()
+		a := core.Diagnosis{Sentence: fmt.Sprintf("Waiting for %s.", blocker.Spec),
+			Advice: []core.Advice{blocker.newAdvice("Show "+string(blocker.Spec), core.AdviceShow, "")}}
+		if blocker.Diagnosis != nil {
+			a.Sentence = fmt.Sprintf("Waiting for %s: %s", blocker.Spec, blocker.Diagnosis.Sentence)
+		}
+		return a
+	}
+	return s.diagnosePromotion()
+}
+
+// diagnosePromotion returns the diagnosis for canaries that are ready to promote.
+func (s *situation) diagnosePromotion() core.Diagnosis {
+	a := core.Diagnosis{
+		Sentence: fmt.Sprintf("%s %s ready to promote.", format.Count(s.updated, "canary instance"), format.IsAre(s.updated)),
+		Advice:   append([]core.Advice{{Label: "Promote", Verb: core.AdvicePromote, Target: string(s.Spec)}}, s.rollbackAdvice()...),
+	}
+	if deployments.PlannedCanaries(s.spec) == 0 {
+		a.Sentence = "The new version needs a promotion, but the instance count and maximumOverCapacity leave no room for a canary."
+	}
+	if held := observed.HeldByCanaries(s.view, s.deployment); len(held) > 0 {
+		a.Sentence += fmt.Sprintf(" After this step, the deployment continues with %s.", format.Count(len(held), "other app"))
+	}
+	return a
+}
+
+// describeCanaryWeight returns a sentence about the traffic of the spec's canaries, or "" if they have no weight.
+func (s *situation) describeCanaryWeight() string {
+	c := core.UnpromotedCanary(s.spec)
+	if c == nil || c.Weight == nil {
+		return ""
+	}
+	return fmt.Sprintf(" The canary weight is %d%%.", *c.Weight)
+}
+
+// rollbackAdvice returns advice to roll back to the last good version, or nil if there is none. If the deployment
+// includes other specs, the advice also offers to roll back the whole deployment.
+func (s *situation) rollbackAdvice() []core.Advice {
+	good, ok := LastGoodVersion(s.view, s.spec)
+	if !ok {
+		return nil
+	}
+	label := "Roll back to " + format.Version(good)
+	advice := []core.Advice{s.newAdvice(label, core.AdviceRollback, s.versionArgument(good))}
+	if s.hasSharedDeployment() && !s.deployment.IsRecovery() {
+		advice = append(advice, core.Advice{Label: "Roll back the whole deployment", Verb: core.AdviceRevert,
+			Target: s.deployment.ID})
+	}
+	return advice
+}
+
+// versionArgument returns the argument that selects a stored version in a rollback. This is normally the version's
+// number, such as "v3". If a user has named another version "v3", the number is ambiguous, so the result is the
+// version's timestamp.
+func (s *situation) versionArgument(version core.RunSpec) string {
+	number := format.VersionNumber(version.SpecVersionInfo().Number)
+	for _, other := range s.view.SpecVersions(s.Spec) {
+		if format.VersionName(other) == number && !other.SameConfig(version) {
+			return version.SpecVersion().String()
+		}
+	}
+	return number
+}
+
+func logAdvice(i *core.Instance) []core.Advice {
+	if len(i.Tasks) == 0 {
+		return nil
+	}
+	return []core.Advice{{Label: "Show log", Verb: core.AdviceShowLog, Target: string(i.Tasks[0].ID)}}
+}
+
+func (s *situation) diagnoseUnreachable(i *core.Instance) core.Diagnosis {
+	if engine := i.Agent.Engine; !s.view.Connection(engine).Connected {
+		return core.Diagnosis{Sentence: "There is no connection to " + engine.String() + ".",
+			Outlook: "Its instances are probably still running, but cannot be started or stopped until it reconnects.",
+			Advice:  []core.Advice{{Label: "Show cluster", Verb: core.AdviceShowCluster}}}
+	}
+	a := core.Diagnosis{Sentence: fmt.Sprintf("Agent %s has been unreachable for %s.", i.Agent.Host,
+		s.elapsedSince(i.UnreachableSince())),
+		Advice: []core.Advice{{Label: "Show " + i.Agent.Host, Verb: core.AdviceShowAgent, Target: i.Agent.Host}}}
+	strategy := s.spec.UnreachablePolicy()
+	remaining := i.UnreachableSince().Add(time.Duration(strategy.InactiveAfterSeconds) * time.Second).Sub(s.now)
+	switch {
+	case s.Daemon != nil:
+		a.Sentence += " The instances of a daemon are not replaced on other agents."
+		return a
+	case i.Condition == core.UnreachableInactive:
+		a.Sentence += " Its instances are considered lost."
+		return a
+	case strategy.Disabled:
+		a.Sentence += " Its instances will not be replaced, because unreachableStrategy is disabled."
+	case remaining > 0:
+		a.Sentence += " Its instances will be replaced in " + format.Duration(remaining) + "."
+	default:
+		a.Sentence += " Replacement is postponed because too many instances are unreachable at once."
+	}
+	// Wiping an instance destroys its volumes, so suggest it only if the instance has no reservation.
+	if i.Reservation == nil {
+		a.Advice = append([]core.Advice{{Label: "Replace now", Verb: core.AdviceWipe, Target: string(i.ID)}},
+			a.Advice...)
+	}
+	return a
+}

@@ -1,0 +1,196 @@
+package explain
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/leader/observed"
+	"stadion/offers"
+)
+
+const (
+	killNoteWindow = time.Hour // how long a kill is reported
+	maxOrphanNotes = 3
+)
+
+// killCauses explains the kills that the server decides by itself, by kill reason.
+var killCauses = map[string]string{
+	core.KilledOverdue: "it did not start within --task_launch_timeout " +
+		"(or --task_launch_confirm_timeout, if the agent never confirmed the launch)",
+	core.KilledUnhealthy:  "its health check reached maxConsecutiveFailures",
+	core.KilledWithTarget: "the task that it was bound to was lost",
+	"OverCapacity":        "there were more instances than desired",
+	"Draining":            "its agent was being drained",
+	"AgentExcluded":       "its agent no longer qualified for the daemon",
+	"Replaced":            "a task that was already running took its place",
+	"Orphaned":            "it belonged to a definition that had been removed",
+}
+
+// addNotes reports the server's own holds and recent kills, and the orphaned volumes. Unlike the wait reason, all notes
+// that apply are reported, even if the spec is running as desired.
+func (s *situation) addNotes() {
+	if s.obstacle != "" && (s.Diagnosis == nil || s.Cause != format.Sentence(s.obstacleText)) {
+		s.addNote(s.obstacleText)
+	}
+	s.addNote(s.describeHeldDeadline())
+	for _, describe := range []func(*core.Instance) string{s.describeHeldKill, s.describeStop, s.describePostponedOld} {
+		for i := range s.view.InstancesOf(s.Spec) {
+			if text := describe(i); text != "" {
+				s.addNote(text)
+				break
+			}
+		}
+	}
+	s.addNote(s.describeHeldDrain())
+	s.noteRejections()
+	s.noteRecentKills()
+	s.noteOrphans()
+}
+
+func (s *situation) addNote(text string) {
+	if text != "" {
+		s.Notes = append(s.Notes, format.Sentence(text))
+	}
+}
+
+func (s *situation) describeHeldDeadline() string {
+	for _, mode := range s.view.SafeModes() {
+		if s.deployment != nil && s.canRunOn(mode.Engine) {
+			return "safe mode is active, so the deployment is not rolled back for exceeding a timeout"
+		}
+	}
+	return ""
+}
+
+// describeHeldKill explains why an instance is not being killed although a health check has reached its limit.
+func (s *situation) describeHeldKill(i *core.Instance) string {
+	if i.Condition != core.Running || i.IsTerminating() {
+		return ""
+	}
+	c, isFailing := findFailingCheck(s.view, i)
+	limit := c.check.MaxConsecutiveFailures
+	if !isFailing || !c.check.IsRunByServer() || limit == 0 || c.result.ConsecutiveFailures < limit {
+		return ""
+	}
+	text := fmt.Sprintf("the kill of the unhealthy instance %s is held because ", format.ShortID(i.ID))
+	if _, obstacle := observed.LaunchObstacle(s.view, &s.cfg, c.app); obstacle != "" {
+		return text + "its replacement cannot launch: " + obstacle
+	}
+	if s.view.InSafeMode(i.Agent.Engine) {
+		return text + "safe mode is active"
+	}
+	return text + "the leader's own network may be at fault; the hold ends when other health checks reach their tasks, " +
+		"or after --safe_mode_timeout"
+}
+
+// describeHeldDrain explains why an instance stays on a drained agent.
+func (s *situation) describeHeldDrain() string {
+	for i := range s.view.InstancesOf(s.Spec) {
+		d := s.view.DrainOf(i)
+		if d == nil || i.IsTerminating() {
+			continue
+		}
+		text := "the drain of " + i.Agent.Host + " is held because "
+		switch _, obstacle := observed.LaunchObstacle(s.view, &s.cfg, s.spec); {
+		case s.view.IsDrainPaused(d):
+			return text + "safe mode is active"
+		case obstacle != "":
+			return text + "replacements cannot launch: " + obstacle
+		case s.deployment != nil && core.UnpromotedCanary(s.spec) == nil:
+			return text + "a deployment must finish first"
+		}
+		break
+	}
+	return ""
+}
+
+// describeStop explains a kill that is in progress.
+func (s *situation) describeStop(i *core.Instance) string {
+	cause := killCauses[i.KillReason]
+	if cause == "" || !i.IsTerminating() {
+		return ""
+	}
+	return fmt.Sprintf("Stadion is killing instance %s because %s", format.ShortID(i.ID), cause)
+}
+
+// noteRecentKills reports the latest kill for each cause, and the latest automatic rollback.
+func (s *situation) noteRecentKills() {
+	var reported []string
+	for _, e := range s.view.EndedInstances(s.Spec) {
+		verb := "killed"
+		cause := killCauses[e.KillReason]
+		if e.Condition.IsUnreachable() && !e.WasKillRequested() {
+			verb = "expunged"
+			cause = "it was unreachable for longer than unreachableStrategy allows"
+		}
+		if cause != "" && s.now.Sub(e.EndedAt) <= killNoteWindow && !slices.Contains(reported, cause) {
+			reported = append(reported, cause)
+			s.addNote(fmt.Sprintf("Stadion %s instance %s on %s %s because %s", verb, format.ShortID(e.ID), e.Host,
+				format.Ago(e.EndedAt, s.now), cause))
+		}
+	}
+	for d := range s.view.EndedDeploymentsOf(s.Spec) {
+		if d.Result != core.ResultRolledBack || d.EndedBy.Client != core.ClientServer || s.now.Sub(d.EndedAt) > killNoteWindow {
+			continue
+		}
+		rollback := "Stadion rolled back a deployment " + format.Ago(d.EndedAt, s.now)
+		if !slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool { return !s.canView(c.ID) }) {
+			rollback += ": " + d.Reason // The reason may name any spec of the deployment.
+		}
+		s.addNote(rollback)
+		break
+	}
+}
+
+// noteOrphans reports the spec's own orphaned volumes. If the spec lacks resources, it also reports those of other specs
+// on the agents that come closest to fitting.
+func (s *situation) noteOrphans() {
+	if s.view.Gauges().OrphanedVolumes == 0 {
+		return
+	}
+	var orphans []*core.Instance
+	for i := range s.view.InstancesOf(s.Spec) {
+		if i.IsOrphaned() && !i.IsRetained() {
+			orphans = append(orphans, i)
+		}
+	}
+	if s.WaitingFor == "resources" {
+		for i := range s.view.Instances() {
+			isNear := func(m *NearMiss) bool { return m.Host == i.Agent.Host }
+			if i.IsOrphaned() && i.Spec != s.Spec && s.canView(i.Spec) && slices.ContainsFunc(s.nearMisses, isNear) {
+				orphans = append(orphans, i)
+			}
+		}
+	}
+	for _, i := range orphans[:min(len(orphans), maxOrphanNotes)] {
+		s.addNote(DescribeOrphan(s.spec, i))
+	}
+}
+
+// DescribeOrphan returns a clause that names an orphaned instance's volume and reserved resources, says whether spec can
+// reuse them, and gives the request that releases them.
+func DescribeOrphan(spec core.RunSpec, orphan *core.Instance) string {
+	r := orphan.Reservation
+	text := fmt.Sprintf("the orphaned volume %s on %s holds data and reserves %s CPUs and %s of memory", r.Volumes[0].ID,
+		orphan.Agent.Host, format.Number(r.Resources.CPUs), format.Size(r.Resources.Mem))
+	if orphan.KillReason == core.ReasonUnknownVolume { // An outdated state can list a volume that has been destroyed.
+		text += ", if it still exists"
+	}
+	request := "DELETE /v2/volumes/" + url.PathEscape(r.Volumes[0].ID)
+	if orphan.Spec == spec.SpecID() {
+		if offers.FitsOrphan(spec, orphan) {
+			text += "; the next new instance will reuse it"
+		} else {
+			text += "; it is not reused because the definition needs more resources, other volumes or ports, or another agent"
+		}
+		if len(orphan.Tasks) > 0 && orphan.Pod == spec.IsPod() {
+			request = state.WipeRequest(orphan)
+		}
+	}
+	return text + "; " + request + " releases it and destroys the data"
+}

@@ -1,0 +1,540 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/redact"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/leader/observed"
+	"stadion/offers"
+)
+
+// WaitingFor names the reason why a spec is waiting. It appears in GET /v2/apps/{id}/explain, in the stall reports of
+// GET /v2/deployments and in the log.
+type WaitingFor string
+
+// waitReason is an entry in the table of reasons why a spec may be waiting.
+type waitReason struct {
+	name     WaitingFor
+	describe func(*situation) string // describes the problem and its fix; "" if it does not apply
+}
+
+// waitReasons returns the wait reasons in order of precedence. A spec waits for the first reason that applies. To add a
+// reason, add an entry here, add a case to TestReasons, and give it a heading in cmd/stadion/docs/troubleshooting.md.
+func waitReasons() []waitReason {
+	return []waitReason{
+		{"connection", (*situation).disconnected},
+		{"safe-mode", (*situation).inSafeMode},
+		{WaitingFor(deployments.ForResume), (*situation).paused},
+		{WaitingFor(deployments.ForAgent), (*situation).upgradeLostAgents},
+		{"role", (*situation).roleRejected},
+		{"principal", (*situation).noPrincipal},
+		{"definition", (*situation).forbiddenSecret},
+		{"secret", (*situation).exposedSecret},
+		{"secret", (*situation).unavailableSecret},
+		{"target", (*situation).unavailableTarget},
+		{"admission", (*situation).notAdmitted},
+		{"delay", (*situation).delayed},
+		{"launches", (*situation).rateLimited},
+		{"penalty", (*situation).avoidingAgent},
+		{"delay", (*situation).betweenAttempts},
+		{"reservation", (*situation).volumesInUse},
+		{"agent", (*situation).volumeAgentAbsent},
+		{"reservation", (*situation).notReserved},
+		{"reservation", (*situation).volumesGone},
+		{"definition", (*situation).invalidDefinition},
+		{"quota", (*situation).quotaExhausted},
+		{"resources", (*situation).yieldsToService},
+		{"offers", (*situation).noOffers},
+		{"resources", (*situation).noMatchingAgent},
+		{"reconciliation", (*situation).unknownToMaster},
+		{"start", (*situation).notStarted},
+		{"agent", (*situation).agentUnreachable},
+		{"agent", (*situation).volumeAgentUnreachable},
+		{WaitingFor(deployments.ForHealth), (*situation).notHealthy},
+		{WaitingFor(deployments.ForReadiness), (*situation).notReady},
+		{WaitingFor(deployments.ForKill), (*situation).notTerminated},
+		{WaitingFor(deployments.ForHealth), (*situation).notStableYet},
+		{WaitingFor(deployments.ForPromotion), (*situation).notPromoted},
+		{"offers", (*situation).daemonAwaitsOffers},
+		{"deployment", (*situation).blockedByOthers},
+		{"resources", (*situation).daemonLacksRoom},
+		{"start", (*situation).aboutToSchedule},
+		{"update", (*situation).outdatedWithoutDeployment},
+		{"admission", (*situation).objectRejected},
+	}
+}
+
+// Reasons returns all possible values of WaitingFor.
+func Reasons() (names []WaitingFor) {
+	for _, r := range waitReasons() {
+		if !slices.Contains(names, r.name) {
+			names = append(names, r.name)
+		}
+	}
+	return names
+}
+
+// findWaitReason sets WaitingFor and Text from the first reason that applies.
+func (s *situation) findWaitReason() {
+	for _, r := range waitReasons() {
+		text := r.describe(s)
+		if text == "" && r.name == s.obstacle && s.firstWaiting == nil {
+			text = s.obstacleText
+		}
+		if text != "" {
+			s.WaitingFor, s.Text = r.name, text
+			// Always mention outdated instances, even if another reason takes precedence. They are not reported
+			// anywhere else.
+			if outdated := s.outdatedWithoutDeployment(); outdated != "" && outdated != text {
+				s.Text += "; " + outdated
+			}
+			return
+		}
+	}
+	if !s.isDefined() {
+		s.Text = "its tasks have terminated or are unreachable; its reservations will be released when they are offered"
+		return
+	}
+	s.Text = fmt.Sprintf("nothing is pending: %d of %d instances are running", s.Running, s.Instances)
+	if d, ok := s.view.Delay(core.ConfigRefOf(s.spec)); ok && s.LastFailure != nil && s.LastFailure.Timestamp >= d.LastFailureAt {
+		s.Text += "; the last failure was " + s.age(d.LastFailureAt) + " ago: " + redact.String(s.LastFailure.Message)
+	}
+}
+
+func (s *situation) age(t core.Timestamp) string { return s.now.Sub(t).Round(time.Second).String() }
+
+// countOfDesired formats the size of a group relative to the desired count, such as "2 of 5 instances".
+func (s *situation) countOfDesired(g *instanceGroup) string {
+	return fmt.Sprintf("%d of %d instances", g.count, s.Instances)
+}
+
+// describeFirst returns the ID of a group's first instance, followed by its host if it has one.
+func describeFirst(g *instanceGroup) string {
+	if g.first.Agent == nil {
+		return string(g.first.ID)
+	}
+	return string(g.first.ID) + " on " + g.first.Agent.Host
+}
+
+// lastFailureClause returns a clause with the cause of the last failure, or "" if no failure is delaying the next
+// launch.
+func (s *situation) lastFailureClause() string {
+	if f := s.LastFailure; s.inBackoff && f != nil && f.Message != "" {
+		return fmt.Sprintf("; the last attempt failed on %s: %s", f.Host, redact.String(f.Message))
+	}
+	return ""
+}
+
+func (s *situation) disconnected() string {
+	busy := s.starting.count + s.unconfirmed.count + s.unreachable.count + s.terminating.count
+	if s.Connected || s.deployment == nil && s.firstWaiting == nil && busy == 0 {
+		return ""
+	}
+	if s.disconnectedEngine != core.Mesos.String() {
+		return "there is no connection to " + s.disconnectedEngine + ", so tasks cannot be started or stopped; check the server log"
+	}
+	return "there is no connection to the Mesos master, so tasks cannot be started or stopped; " +
+		"check --master and the server log"
+}
+
+// inSafeMode describes the safe mode that blocks the spec, if there is one.
+func (s *situation) inSafeMode() string {
+	for _, mode := range s.view.SafeModes() {
+		if s.isBlockedBy(mode) {
+			return mode.Describe(s.now)
+		}
+	}
+	return ""
+}
+
+// isBlockedBy reports whether a safe mode suspends an action that the spec needs, such as a replacement or a kill.
+func (s *situation) isBlockedBy(mode state.SafeMode) bool {
+	affects := func(g instanceGroup) bool { return slices.Contains(g.engines, mode.Engine) }
+	if mode.Cause == state.CauseWrongCluster {
+		needsEngine := s.firstWaiting != nil || len(s.next.Stop)+s.next.Start > 0
+		return affects(s.unconfirmed) || affects(s.unreachable) || affects(s.terminating) || affects(s.unhealthy) ||
+			needsEngine && slices.Equal(s.Engines, []string{mode.Engine.String()})
+	}
+	if mode.Cause == state.CauseHealthChecks {
+		return affects(s.unhealthy)
+	}
+	return affects(s.unconfirmed) || affects(s.unreachable) && !s.spec.UnreachablePolicy().Disabled
+}
+
+func (s *situation) paused() string {
+	if s.deployment == nil || !s.deployment.Paused() {
+		return ""
+	}
+	return fmt.Sprintf("deployment %s is paused; resume it with POST /v2/deployments/%[1]s/resume", s.deployment.ID)
+}
+
+// quotaExhausted reports that the rest of the role's quota is too small for one more instance. An instance with a
+// reservation is not affected, because its resources already count as consumed.
+func (s *situation) quotaExhausted() string {
+	if s.firstWaiting == nil || s.firstWaiting.Reservation != nil || s.launchSpec == nil || !s.canRunOn(core.Mesos) {
+		return ""
+	}
+	requested := core.RequestedResources(s.launchSpec)
+	for _, q := range s.view.Connection(core.Mesos).Quotas[s.Role] {
+		if needed := *requested.Field(q.Resource); needed > 0 && q.Consumed+needed > q.Limit+observed.QuotaPrecision {
+			return fmt.Sprintf("the Mesos quota of role %s limits %s to %s, of which %s is in use, and an instance needs %s; "+
+				"raise the quota or use fewer resources in this role, because more agents would not help", s.Role, q.Resource,
+				offers.FormatScalar(q.Limit), offers.FormatScalar(q.Consumed), offers.FormatScalar(needed))
+		}
+	}
+	return ""
+}
+
+func (s *situation) roleRejected() string {
+	if s.firstWaiting == nil && s.Daemon == nil || s.RoleRejection == "" {
+		return ""
+	}
+	return fmt.Sprintf("the master rejects role %s: %s; authorize the principal for this role on the master, "+
+		"or use another role", s.Role, s.RoleRejection)
+}
+
+func (s *situation) noPrincipal() string {
+	if s.firstWaiting == nil || s.firstWaiting.Reservation != nil || !s.launchSpec.IsResident() || s.cfg.Principal != "" {
+		return ""
+	}
+	return "persistent volumes require a principal; start the server with --mesos_authentication_principal"
+}
+
+// offerGraceMs is how long a launch still counts as delayed after its launch delay has expired. The scheduler needs
+// this time to request and receive offers.
+const offerGraceMs = 5000
+
+func (s *situation) delayed() string {
+	if s.firstWaiting == nil || s.DelayLeftMs == 0 {
+		return ""
+	}
+	return fmt.Sprintf("its tasks keep exiting, so the next launch is delayed for another %v%s; "+
+		"to retry now, use DELETE /v2/queue%s/delay", millis(s.DelayLeftMs), s.lastFailureClause(), s.Spec)
+}
+
+func (s *situation) betweenAttempts() string {
+	if s.firstWaiting == nil || !s.inBackoff || s.Agents > 0 || s.agentAbsent || s.reserving || s.now >= s.retryAt+offerGraceMs {
+		return ""
+	}
+	return "its tasks keep exiting, and the next launch is waiting for an offer" + s.lastFailureClause()
+}
+
+func (s *situation) rateLimited() string {
+	at := s.view.Gauges().TokensAt
+	if s.firstWaiting == nil || at == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the launch rate limit (--launch_tokens) has been reached; launches will resume within %v",
+		max(0, at.Sub(s.now)))
+}
+
+func (s *situation) avoidingAgent() string {
+	p, ok := s.view.Penalty(s.Spec)
+	if s.firstWaiting == nil || !ok || s.now >= p.Until {
+		return ""
+	}
+	return fmt.Sprintf("its last %d launches on %s failed, so that agent is avoided for another %v",
+		p.Failed, p.Host, p.Until.Sub(s.now)) + s.lastFailureClause()
+}
+
+func (s *situation) volumeAgentAbsent() string {
+	if s.firstWaiting == nil || !s.agentAbsent {
+		return ""
+	}
+	if wasDrained(s.firstWaiting) {
+		return fmt.Sprintf("agent %s holds its volumes but was drained; put the agent back into service", s.ReservedOn)
+	}
+	return fmt.Sprintf("agent %s holds its volumes but is sending no offers; restore the agent, "+
+		"or abandon the volumes with %s", s.ReservedOn, state.WipeRequest(s.firstWaiting))
+}
+
+// volumesInUse reports that an unknown task may hold the instance's volumes, as after a restore. Such volumes are missing
+// from the offers although they exist, so this reason must precede those that suggest a wipe.
+func (s *situation) volumesInUse() string {
+	i := s.firstWaiting
+	if i == nil || len(s.view.UnknownVolumeUsers(i)) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(`an unknown task of %s may be using its volumes; list such tasks with "stadion task unknown", `+
+		`and stop them with "stadion task kill-unknown", which keeps the data`, i.Spec)
+}
+
+// volumesGone reports that the agent no longer has the instance's reservation, as can happen after a backup is
+// restored. Volumes that were destroyed by an operator or by a disk replacement do not come back.
+func (s *situation) volumesGone() string {
+	if s.firstWaiting == nil || !s.reservationGone {
+		return ""
+	}
+	return fmt.Sprintf("agent %s no longer has its reservation; if this persists, its volumes were destroyed, "+
+		"and you can start it with orphaned or new volumes using %s", s.ReservedOn, state.WipeRequest(s.firstWaiting))
+}
+
+// notReserved reports a requested reservation that has not appeared in an offer. This is the only sign that Mesos has
+// rejected the reservation, because Mesos sends no error.
+func (s *situation) notReserved() string {
+	if s.firstWaiting == nil || !s.reserving || len(s.FittingHosts) > 0 {
+		return ""
+	}
+	return fmt.Sprintf("a reservation was requested on %s but has not been offered; if this persists, "+
+		"the master is rejecting RESERVE or CREATE for role %s; check the master's log", s.ReservedOn, s.Role)
+}
+
+func (s *situation) invalidDefinition() string {
+	if s.firstWaiting == nil || s.defect == "" {
+		return ""
+	}
+	return "its definition cannot be launched: " + s.defect
+}
+
+// yieldsToService reports that a job run would fit on an agent whose resources a waiting app or pod has claimed.
+func (s *situation) yieldsToService() string {
+	if !s.Spec.IsRun() || len(s.FittingHosts) == 0 {
+		return ""
+	}
+	for _, last := range s.view.Stats(s.Spec).LastRejected() {
+		o, isOffer := last.Offer.(*offers.Offer)
+		if !isOffer || last.ClaimedBy == "" || o.Agent.Host != s.FittingHosts[0] {
+			continue
+		}
+		service := "another app or pod"
+		if s.canView(last.ClaimedBy) {
+			service = string(last.ClaimedBy)
+		}
+		return fmt.Sprintf("the free resources of %s are held for a waiting instance of %s, because services come before new runs",
+			o.Agent.Host, service)
+	}
+	return ""
+}
+
+func (s *situation) noOffers() string {
+	switch {
+	case s.firstWaiting == nil, s.Daemon != nil:
+	case len(s.FittingHosts) > 0:
+		return fmt.Sprintf("it fits on %s and is waiting for that agent's next offer", s.FittingHosts[0]) +
+			s.lastFailureClause()
+	case s.Agents == 0:
+		from := ""
+		if len(s.cfg.Engines) > 1 {
+			from = " from " + strings.Join(s.Engines, " or ")
+		}
+		hint := "check that agents are registered and that other frameworks or a quota do not hold their resources"
+		if !slices.Contains(s.Engines, core.Mesos.String()) {
+			hint = "check that a node is ready and is not cordoned or full; a node that joins the cluster is used after 30 s"
+		}
+		return fmt.Sprintf("no offers have been received%s for role %s; %s", from, s.Role, hint) + s.lastFailureClause()
+	}
+	return ""
+}
+
+func (s *situation) noMatchingAgent() string {
+	if s.firstWaiting == nil || s.Daemon != nil {
+		return ""
+	}
+	if m := s.NearestMiss; m != nil && s.firstWaiting.HoldsData() {
+		return fmt.Sprintf("its volumes are on %s, where it does not fit: %s; or abandon the volumes with %s",
+			m.Host, cmp.Or(m.Change, m.allFixes), state.WipeRequest(s.firstWaiting))
+	}
+	text := fmt.Sprintf("no agent matches (%d checked)", s.Agents)
+	if m := s.NearestMiss; m != nil {
+		text += fmt.Sprintf("; the closest match is %s: %s", m.Host, cmp.Or(m.Change, m.allFixes))
+	}
+	if tainted := s.describeTaintedAgents(); tainted != "" && s.NearestMiss != s.tainted[0] {
+		text += "; " + tainted
+	}
+	return text
+}
+
+// unknownToMaster reports tasks that the master does not know. If the server has connected to the wrong master, such
+// tasks are the first symptom, and safe mode begins later.
+func (s *situation) unknownToMaster() string {
+	if s.unconfirmed.count == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the master does not know the tasks of %s yet, including %s; if this persists, "+
+		"they will be relaunched, or safe mode will begin if the master knows none of the agents either",
+		s.countOfDesired(&s.unconfirmed), describeFirst(&s.unconfirmed))
+}
+
+func (s *situation) notStarted() string {
+	if s.starting.count == 0 {
+		return ""
+	}
+	i := s.starting.first
+	text := fmt.Sprintf("%s have been launched but are not running yet, including %s (%s for %s)", s.countOfDesired(&s.starting),
+		describeFirst(&s.starting), i.Condition, s.age(i.Since))
+	if i.Condition == core.Provisioned {
+		return text + ": the agent has not responded" + s.lastFailureClause()
+	}
+	if cause := launchError(i); cause != "" {
+		return text + ": " + cause
+	}
+	return text + ": it may be fetching its image or files" + s.lastFailureClause()
+}
+
+func (s *situation) agentUnreachable() string {
+	if s.unreachable.count == 0 {
+		return ""
+	}
+	i := s.unreachable.first
+	text := fmt.Sprintf("%s are on unreachable agents, including %s (for %s): ", s.countOfDesired(&s.unreachable),
+		describeFirst(&s.unreachable), s.age(i.UnreachableSince()))
+	if s.Daemon != nil {
+		return text + "the instances of a daemon are not replaced on other agents"
+	}
+	spec, ok := s.view.SpecOf(i)
+	if !ok || spec.UnreachablePolicy().Disabled {
+		return text + "it will not be replaced, because unreachableStrategy is disabled"
+	}
+	if left := i.UnreachableSince().Add(millis(int64(spec.UnreachablePolicy().InactiveAfterSeconds) * 1000)).Sub(
+		s.now); left > 0 {
+		return text + fmt.Sprintf("it will be replaced in %v, according to unreachableStrategy", left)
+	}
+	return text + "replacement is postponed because too many instances are unreachable at once"
+}
+
+// volumeAgentUnreachable reports a resident instance whose agent is unreachable. Such an instance can be restarted or
+// removed only on the agent that has its volumes.
+func (s *situation) volumeAgentUnreachable() string {
+	if s.stranded.count == 0 || s.countedInstances >= s.Instances {
+		return ""
+	}
+	i := s.stranded.first
+	text := fmt.Sprintf("the agent with the volumes of %s has been unreachable for %s; restore the agent",
+		describeFirst(&s.stranded), s.age(i.UnreachableSince()))
+	if i.Goal == core.GoalDecommissioned {
+		return text + " so that the volumes can be released"
+	}
+	return text + ", or abandon the volumes with " + state.WipeRequest(i)
+}
+
+func (s *situation) notHealthy() string {
+	if s.unhealthy.count == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%d of %d running instances have not passed their health checks, including %s", s.unhealthy.count,
+		s.Running, describeFirst(&s.unhealthy))
+	if health := s.view.Health(s.unhealthy.first.ID); health != nil {
+		for _, r := range health.Results {
+			switch {
+			case r.GraceCause != "":
+				return text + ": " + r.GraceCause + " (within gracePeriodSeconds)"
+			case !r.Alive && r.LastFailureCause != "":
+				return text + ": " + r.LastFailureCause
+			}
+		}
+	}
+	return text
+}
+
+func (s *situation) notReady() string {
+	if s.unready.count == 0 {
+		return ""
+	}
+	if status := s.unready.first.NotReadyStatus(); status != nil {
+		return fmt.Sprintf("%s receive no traffic, including %s: %s", s.countOfDesired(&s.unready), describeFirst(&s.unready),
+			cleanEngineMessage(status.Message))
+	}
+	text := fmt.Sprintf("%s have not passed their readiness check, including %s", s.countOfDesired(&s.unready),
+		describeFirst(&s.unready))
+	if r, ok := s.view.Readiness(s.unready.first.Tasks[0].ID); ok && r.LastStatus != 0 {
+		return text + fmt.Sprintf(", which returned %d %s", r.LastStatus, r.Body)
+	}
+	return text
+}
+
+// notStableYet reports that a deployment is waiting for new instances to complete the minimum healthy time of its rollback
+// policy. Without a policy, instances that have no health checks must run for backoffSeconds.
+func (s *situation) notStableYet() string {
+	if !s.inCurrentStep || s.next.Waiting != deployments.ForHealth {
+		return ""
+	}
+	action, _ := s.deployment.CurrentActionOn(s.Spec)
+	if required := deployments.HealthyTimeOf(s.deployment, action, s.spec); required > 0 {
+		return fmt.Sprintf("%s must stay healthy for %s, because the release has an automatic rollback",
+			format.Count(s.next.Missing, "new instance"), format.Duration(millis(int64(required))))
+	}
+	return fmt.Sprintf("%d new instances have no health check and must stay up for backoffSeconds "+
+		"before old instances are stopped", s.next.Missing)
+}
+
+func (s *situation) notPromoted() string {
+	if !s.inCurrentStep || s.next.Waiting != deployments.ForPromotion {
+		return ""
+	}
+	return fmt.Sprintf("its canary instances are running; promote them with POST /v2/deployments/%s/promote?app=%s, "+
+		"or roll back with DELETE /v2/deployments/%[1]s", s.deployment.ID, s.Spec)
+}
+
+func (s *situation) notTerminated() string {
+	if s.terminating.count == 0 {
+		return ""
+	}
+	i := s.terminating.first
+	text := fmt.Sprintf("%d instances were asked to stop but are still running, including %s", s.terminating.count,
+		describeFirst(&s.terminating))
+	if i.Condition == core.Killing {
+		text += " (terminating for " + s.age(i.Since) + ")"
+	}
+	return text + "; if this lasts longer than the kill grace period, check the agent"
+}
+
+// maxListedSpecs limits how many specs of a deployment step blockedByOthers examines and mentions.
+const maxListedSpecs = 10
+
+func (s *situation) blockedByOthers() string {
+	b := s.BlockedBy
+	if b == nil || s.inCurrentStep {
+		return ""
+	}
+	text := fmt.Sprintf("deployment %s must finish step %d of %d first: %v", b.Deployment, b.Step, b.Steps,
+		b.Specs[:min(len(b.Specs), maxListedSpecs)])
+	for _, id := range b.Specs[:min(len(b.Specs), maxListedSpecs)] {
+		spec, ok := s.view.Spec(id)
+		if !ok || id == s.Spec {
+			continue
+		}
+		if other := inspectSpec(s.view, s.cfg, spec, s.now, s.canView, s.brief); other.inCurrentStep {
+			other.findWaitReason()
+			s.blocker = other
+			return text + fmt.Sprintf("; %s is waiting for %s: %s", id, other.WaitingFor, other.Text)
+		}
+	}
+	return text
+}
+
+// isDefined reports whether the spec is still defined. It returns false for a spec that is being removed.
+func (s *situation) isDefined() bool {
+	_, present := s.view.Spec(s.Spec)
+	return present
+}
+
+// aboutToSchedule is the fallback reason when nothing blocks the spec and the scheduler is about to act.
+func (s *situation) aboutToSchedule() string {
+	switch {
+	case s.inCurrentStep:
+		return fmt.Sprintf("step %d of %d of deployment %s is in progress", s.BlockedBy.Step, s.BlockedBy.Steps,
+			s.BlockedBy.Deployment)
+	case s.countedInstances < s.Instances && s.isDefined():
+		return fmt.Sprintf("%d of %d instances are about to be launched", s.Instances-s.countedInstances, s.Instances)
+	}
+	return ""
+}
+
+// outdatedWithoutDeployment reports outdated instances that no deployment is replacing. Such instances are left behind when a rollout
+// is stopped, or is canceled by a forced change.
+func (s *situation) outdatedWithoutDeployment() string {
+	n := s.view.OutdatedCount(s.Spec)
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d instances run an outdated configuration and no deployment is replacing them; "+
+		"PUT the definition again to update them", n, s.Instances)
+}

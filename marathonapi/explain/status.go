@@ -1,0 +1,417 @@
+package explain
+
+import (
+	"slices"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/leader/observed"
+	"stadion/offers"
+)
+
+const (
+	// offerGracePeriod is how long an instance may wait for an offer before its status changes from Starting to
+	// Waiting.
+	offerGracePeriod = 1500 * time.Millisecond
+	// An instance is in a crash loop if its launches keep failing within crashLoopWindow. It then counts as failing
+	// even while it is running, because its status would otherwise flap with every attempt. It recovers when the
+	// current launch has run for recoveryTime longer than the last failed launch did.
+	crashLoopWindow = time.Minute
+	recoveryTime    = 5 * time.Second
+	// firstResultGrace is how long an agent may take to run a health check and report its success.
+	firstResultGrace = 3 * time.Second
+)
+
+// Classifier determines the statuses of the instances of one app or pod.
+type Classifier struct {
+	view         *state.View
+	cfg          *offers.Config
+	now          core.Timestamp
+	isHealthy    func(*core.Instance) bool
+	ended        []*core.EndedInstance // newest first
+	lastPlacedAt core.Timestamp        // when an instance was last placed on an agent
+
+	blockedVersions map[core.Timestamp]bool // caches the results of isBlocked
+}
+
+// NewClassifier returns a Classifier for an app or pod. The cfg argument holds the matcher's settings.
+func NewClassifier(v *state.View, cfg *offers.Config, id core.PathID, now core.Timestamp) *Classifier {
+	c := &Classifier{view: v, cfg: cfg, now: now, isHealthy: observed.HealthPredicate(v), ended: v.EndedInstances(id)}
+	if stats := v.Stats(id); stats != nil {
+		c.lastPlacedAt = stats.LastUsed
+	}
+	if spec, _ := v.Spec(id); v.HasWaiting(id) && core.IsDaemon(spec) {
+		c.lastPlacedAt = lastDaemonActivity(v, id, now)
+	}
+	return c
+}
+
+// Status returns the status of an instance. An instance that has only its volumes left is Ended.
+func (c *Classifier) Status(i *core.Instance) core.Status {
+	switch {
+	case i.IsExpunged(), i.Goal != core.GoalRunning && !i.IsLaunched():
+		return core.StatusEnded
+	case i.Goal != core.GoalRunning:
+		return core.StatusStopping
+	case i.Condition == core.Unreachable, i.Condition == core.UnreachableInactive,
+		i.IsLaunched() && i.Agent != nil && !c.view.Connection(i.Agent.Engine).Connected:
+		return core.StatusUnreachable
+	case Postponement(i) != "":
+		return core.StatusBlocked
+	case c.Failure(i) != nil, launchError(i) != "":
+		return core.StatusFailing
+	case c.isFailingCheck(i):
+		return core.StatusUnhealthy
+	case i.IsTerminating():
+		return core.StatusStopping
+	case i.NotReadyStatus() != nil && c.isHealthy(i) && (i.WasAvailable || c.now.Sub(i.Since) >= usualStartTime):
+		return core.StatusUnhealthy
+	case i.IsScheduled() && (c.now.Sub(max(i.QueuedAt, c.lastPlacedAt)) >= offerGracePeriod || hasFullAgent(c.view, i)):
+		if c.isBlocked(i) {
+			return core.StatusBlocked
+		}
+		return core.StatusWaiting
+	case observed.AvailabilityOf(c.view, i) != core.Available:
+		return core.StatusStarting
+	}
+	if spec, ok := c.view.SpecOf(i); ok && spec.HasHealthChecks() {
+		return core.StatusHealthy
+	}
+	return core.StatusRunning
+}
+
+// isBlocked reports whether a scheduled instance could not be launched even on an empty agent, because a secret or the
+// app that it is bound to is unavailable.
+func (c *Classifier) isBlocked(i *core.Instance) bool {
+	if blocked, isKnown := c.blockedVersions[i.Version]; isKnown {
+		return blocked
+	}
+	spec, ok := c.view.SpecOf(i)
+	if !ok {
+		return false
+	}
+	s := situation{Explanation: &Explanation{}, view: c.view, cfg: *c.cfg, now: c.now, spec: spec, launchSpec: spec,
+		firstWaiting: i, brief: true, canView: func(core.PathID) bool { return true }}
+	s.findTarget()
+	blocked := s.unavailableTarget() != "" || s.unavailableSecret() != ""
+	if c.blockedVersions == nil {
+		c.blockedVersions = map[core.Timestamp]bool{}
+	}
+	c.blockedVersions[i.Version] = blocked
+	return blocked
+}
+
+// IsAwaitingReadiness reports whether an instance is healthy but has not passed its readiness check.
+func (c *Classifier) IsAwaitingReadiness(i *core.Instance) bool {
+	return c.isHealthy(i) && observed.AvailabilityOf(c.view, i) != core.Available
+}
+
+// lastFailedLaunch returns the latest failed launch that had the instance's configuration. It also returns the
+// instance's definition. Both results are nil if there is no such launch.
+func (c *Classifier) lastFailedLaunch(i *core.Instance) (*core.EndedInstance, core.RunSpec) {
+	if len(c.ended) == 0 {
+		return nil, nil
+	}
+	spec, ok := c.view.SpecOf(i)
+	if !ok {
+		return nil, nil
+	}
+	configuration := spec.SpecVersionInfo().LastConfigChangeAt
+	for _, e := range c.ended {
+		if e.ConfigVersion == configuration && e.Failed() {
+			return e, spec
+		}
+	}
+	return nil, nil
+}
+
+// Failure returns the terminated launch that makes an instance count as failing, or nil if the instance is not failing.
+func (c *Classifier) Failure(i *core.Instance) *core.EndedInstance {
+	e, spec := c.lastFailedLaunch(i)
+	if e == nil || wasKilledByCheck(e) {
+		return nil
+	}
+	if i.IsScheduled() {
+		due := e.EndedAt
+		if d, ok := c.view.Delay(core.ConfigRefOf(spec)); ok {
+			due = d.Deadline()
+		}
+		if p, ok := c.view.Penalty(i.Spec); ok {
+			due = max(due, p.Until)
+		}
+		// After this time, the instance is waiting for an agent rather than for its launch delay.
+		if c.now < due+offerGraceMs {
+			return e
+		}
+		return nil
+	}
+	runTime := e.RunTime()
+	if i.Incarnation < 2 || e.Failures < 2 || runTime > crashLoopWindow || len(i.Tasks) == 0 {
+		return nil
+	}
+	_, delayed := c.view.Delay(core.ConfigRefOf(spec))
+	recent := delayed || i.Tasks[0].StagedAt.Sub(e.EndedAt) < crashLoopWindow
+	if started := i.Tasks[0].StartedAt; recent && (started == 0 || c.now.Sub(started) < runTime+recoveryTime) {
+		return e
+	}
+	return nil
+}
+
+// isFailingCheck reports whether an instance is failing a health check. This is also true if the instance was killed
+// for failing a health check, was relaunched, and has not passed the check since.
+func (c *Classifier) isFailingCheck(i *core.Instance) bool {
+	if c.isHealthy(i) {
+		return false
+	}
+	if e, _ := c.lastFailedLaunch(i); e != nil && wasKilledByCheck(e) && i.Incarnation > 1 && i.IsLaunched() {
+		return true
+	}
+	health := c.view.Health(i.ID)
+	return i.IsLaunched() && (i.Healthy == core.Unhealthy || health != nil &&
+		slices.ContainsFunc(health.Results, isUnhealthy))
+}
+
+// isUnhealthy reports whether a check result makes its instance Unhealthy. During the grace period, only an HTTP error
+// status from the app counts, because a refused connection or a timeout is normal while an app is starting.
+func isUnhealthy(r state.HealthResult) bool {
+	return !r.Alive && (r.LastFailure != 0 || r.GraceCause != "" && '4' <= r.GraceCause[0] && r.GraceCause[0] <= '5')
+}
+
+// FirstWithFailedCheck returns a running instance that has failed its latest health or readiness check, or nil if the
+// spec has no such instance. Failures during the grace period count too.
+func FirstWithFailedCheck(v *state.View, id core.PathID, now core.Timestamp) *core.Instance {
+	hasFailed := func(r state.HealthResult) bool { return !r.Alive && (r.LastFailure != 0 || r.GraceCause != "") }
+	isHealthy := observed.HealthPredicate(v)
+	for i := range v.InstancesOf(id) {
+		if i.Goal != core.GoalRunning || i.Condition != core.Running || len(i.Tasks) == 0 {
+			continue
+		}
+		if health := v.Health(i.ID); health != nil && slices.ContainsFunc(health.Results, hasFailed) {
+			return i
+		}
+		if r, ok := v.Readiness(i.Tasks[0].ID); ok && !r.Ready || i.NotReadyStatus() != nil && isHealthy(i) {
+			return i
+		}
+		if spec, ok := v.SpecOf(i); ok && !isHealthy(i) && isAgentCheckOverdue(spec, now.Sub(i.ActiveSince)) {
+			return i
+		}
+	}
+	return nil
+}
+
+// isAgentCheckOverdue reports whether runTime is long enough for the agent to have reported a first result for each of
+// the spec's health checks. Agents report no failures during the grace period, so a missing success is the only sign
+// that a check has failed.
+func isAgentCheckOverdue(spec core.RunSpec, runTime time.Duration) bool {
+	var delays []int
+	switch s := spec.(type) {
+	case *core.App:
+		for _, h := range s.HealthChecks {
+			if !h.IsRunByServer() {
+				delays = append(delays, h.DelaySeconds)
+			}
+		}
+	case *core.Pod:
+		for _, c := range s.Containers {
+			if c.HealthCheck != nil {
+				delays = append(delays, c.HealthCheck.DelaySeconds)
+			}
+		}
+	}
+	return len(delays) > 0 && runTime > time.Duration(slices.Max(delays))*time.Second+firstResultGrace
+}
+
+// wasKilledByCheck reports whether Stadion or the engine killed a launch for failing its health check. The engine's
+// kills are recognized indirectly. A kill that Stadion did not request is recorded as a failure only if a health check
+// caused it, so it is enough to test e.Failed.
+func wasKilledByCheck(e *core.EndedInstance) bool {
+	return e.KillReason == core.KilledUnhealthy || e.Condition == core.Killed && !e.WasKillRequested() && e.Failed()
+}
+
+// launchError returns the error that an engine reports while it keeps trying to start the instance. It returns "" if
+// there is no such error.
+func launchError(i *core.Instance) string {
+	for _, t := range i.Tasks {
+		if i.Condition.IsLaunching() && t.Status != nil && t.Status.Reason == offers.LaunchFailed {
+			return t.Status.Message
+		}
+	}
+	return ""
+}
+
+// StatusOf returns the status of an app or pod and the tally of its instances. If the spec is running as desired,
+// StatusOf reads only counters, so it is cheap enough to call for every row of a list.
+func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Timestamp) (core.Status, core.Tally) {
+	id := spec.SpecID()
+	desired := v.DesiredInstances(spec)
+	var tally core.Tally
+	var isFailing, isWaiting bool
+	if isSettled(v, spec) {
+		tally.Serving = desired
+	} else {
+		c := NewClassifier(v, cfg, id, now)
+		for i := range v.InstancesOf(id) {
+			s := c.Status(i)
+			tally.Count(s)
+			isFailing = isFailing || s == core.StatusFailing
+			isWaiting = isWaiting || s == core.StatusWaiting
+		}
+	}
+	d, isDeploying := v.HolderOf(id)
+	switch {
+	case isFailing:
+		return core.StatusFailing, tally
+	case tally.Failing > 0:
+		return core.StatusUnhealthy, tally
+	case isDeploying && d.Paused():
+		return core.StatusPaused, tally
+	case isWaiting:
+		return core.StatusWaiting, tally
+	case tally.Waiting > 0, isDeploying && isUpgradeBlocked(v, cfg, d, spec, now):
+		return core.StatusBlocked, tally
+	case isDeploying && core.UnpromotedCanary(spec) != nil && isReadyToPromote(v, d, id, now):
+		if tally.Starting > 0 { // instances of the stable version
+			return core.StatusDeploying, tally
+		}
+		return core.StatusCanary, tally
+	case isDeploying && isStalledOn(v, d, id):
+		return core.StatusStalled, tally
+	case isDeploying && isHeldUpByOthers(v, cfg, d, id, now):
+		return core.StatusBlocked, tally
+	case v.OutdatedCount(id) > 0:
+		return core.StatusOutdated, tally
+	case isDeploying, tally.Serving < desired:
+		return core.StatusDeploying, tally
+	case isDaemonWithoutAgents(spec, desired):
+		return core.StatusWaiting, tally
+	case blockingRejection(v, cfg, spec) != "":
+		return core.StatusBlocked, tally
+	case desired == 0:
+		return core.StatusSuspended, tally
+	}
+	return core.StatusRunning, tally
+}
+
+// DeploymentStatusOf returns the status of a running deployment, given the worst status among the specs that its
+// current step has not finished.
+func DeploymentStatusOf(d *core.Deployment, worst core.Status) core.Status {
+	switch {
+	case d.Paused():
+		return core.StatusPaused
+	case worst.NeedsAttention():
+		return worst
+	}
+	return core.StatusDeploying
+}
+
+// isSettled reports whether the counters alone show that all desired instances are serving.
+func isSettled(v *state.View, spec core.RunSpec) bool {
+	if mightBeWaiting(v, spec) || !v.AllConnected() || spec.HasReadinessChecks() ||
+		spec.HasHealthChecks() && v.Counts(spec.SpecID()).Healthy != v.DesiredInstances(spec) {
+		return false
+	}
+	if !v.HasDelays() {
+		return true
+	}
+	_, delayed := v.Delay(core.ConfigRefOf(spec))
+	return !delayed
+}
+
+// isReadyToPromote reports whether a deployment waits only for a user to promote the canaries of a spec.
+func isReadyToPromote(v *state.View, d *core.Deployment, id core.PathID, now core.Timestamp) bool {
+	a, isCurrent := d.CurrentActionOn(id)
+	return isCurrent && !d.Paused() && deployments.Next(a, observed.ActionView(v, now, a, d)).Waiting == deployments.ForPromotion
+}
+
+// isUpgradeBlocked reports whether a deployment keeps the old instances of a spec because their replacements cannot
+// launch. The first read of a secret gets the same grace period as a wait for offers.
+func isUpgradeBlocked(v *state.View, cfg *offers.Config, d *core.Deployment, spec core.RunSpec, now core.Timestamp) bool {
+	a, _ := d.CurrentActionOn(spec.SpecID())
+	if a.Kind != core.ActionRestart || now.Sub(d.StepStartedAt) < offerGracePeriod {
+		return false
+	}
+	if reason, _ := observed.LaunchObstacle(v, cfg, spec); reason == "" {
+		return false
+	}
+	s := situation{view: v, cfg: *cfg}
+	view := observed.ActionView(v, now, a, d)
+	view.CanLaunch = s.canLaunch
+	deployments.Next(a, view)
+	return s.obstacle != ""
+}
+
+func isStalledOn(v *state.View, d *core.Deployment, id core.PathID) bool {
+	stall, isStalled := v.Stall(d.ID)
+	return isStalled && stall.Spec == id
+}
+
+// isHeldUpByOthers reports whether a deployment changes a spec in a later step, and cannot get there because of a
+// problem of another spec. It is called for every row of a list, so it checks only the counters and the first waiting
+// instance of a few specs. Any other problem shows when the deployment stalls.
+func isHeldUpByOthers(v *state.View, cfg *offers.Config, d *core.Deployment, id core.PathID, now core.Timestamp) bool {
+	if _, isCurrent := d.CurrentActionOn(id); isCurrent {
+		return false
+	}
+	if _, isStalled := v.Stall(d.ID); isStalled {
+		return true
+	}
+	actions := d.CurrentActions()
+	for _, a := range actions[:min(len(actions), maxListedSpecs)] {
+		other, isDefined := v.Spec(a.Spec)
+		if !isDefined || v.HasFinished(d, a.Spec) {
+			continue
+		}
+		if _, hasFailed := v.Delay(core.ConfigRefOf(other)); hasFailed || v.Counts(a.Spec).Unhealthy > 0 {
+			return true
+		}
+		for i := range v.WaitingOf(a.Spec) {
+			if NewClassifier(v, cfg, a.Spec, now).Status(i).NeedsAttention() {
+				return true
+			}
+			break
+		}
+	}
+	return false
+}
+
+// LastGoodVersion returns the newest earlier configuration of a spec that is known to have worked. A configuration
+// worked if its deployment finished and its launches did not keep failing. A deployment that has been dropped from the
+// history is assumed to have finished. A version that was never promoted did not work. The boolean is false if
+// there is no such configuration.
+func LastGoodVersion(v *state.View, spec core.RunSpec) (core.RunSpec, bool) {
+	id := spec.SpecID()
+	done, failing := map[core.Timestamp]bool{}, map[core.Timestamp]bool{} // Both maps are keyed by LastConfigChangeAt.
+	record := func(c core.SpecChange, result core.DeploymentResult) {
+		from, hasFrom := v.SpecAt(id, c.From)
+		to, hasTo := v.SpecAt(id, c.To)
+		if hasFrom && (!hasTo || core.ConfigRefOf(from) != core.ConfigRefOf(to)) {
+			failing[from.SpecVersionInfo().LastConfigChangeAt] = c.Failing
+		}
+		if hasTo {
+			configTime := to.SpecVersionInfo().LastConfigChangeAt
+			done[configTime] = done[configTime] || result == core.ResultDone
+		}
+	}
+	for d := range v.EndedDeploymentsOf(id) {
+		change, _ := d.ChangeOf(id)
+		record(change, d.Result)
+	}
+	if d, ok := v.DeploymentOf(id); ok {
+		if change, ok := d.ChangeOf(id); ok {
+			record(change, "")
+		}
+	}
+	for _, old := range slices.Backward(v.SpecVersions(id)) {
+		configTime := old.SpecVersionInfo().LastConfigChangeAt
+		finished, remembered := done[configTime]
+		if core.UnpromotedCanary(old) != nil {
+			continue
+		}
+		if (finished || !remembered) && !failing[configTime] && old.IsPod() == spec.IsPod() && !old.SameConfig(spec) {
+			return old, true
+		}
+	}
+	return nil, false
+}
