@@ -13,8 +13,8 @@ import (
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
 	"stadion/core"
-	"stadion/marathonapi"
 	"stadion/marathonapi/assess"
+	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"
@@ -149,7 +149,7 @@ func writeAssessment(f *flags.Values, a *types.Assessment) error {
 
 // moveConfig returns the settings for the checks that a server runs before it moves an app to Kubernetes. It
 // returns nil if the server has no Kubernetes engine.
-func moveConfig(f *flags.Values, patches *kubernetes.PodPatches) (*marathonapi.Move, error) {
+func moveConfig(f *flags.Values, patches *kubernetes.PodPatches) (*handlers.Move, error) {
 	if f.Kubeconfig == "" {
 		return nil, nil
 	}
@@ -161,7 +161,7 @@ func moveConfig(f *flags.Values, patches *kubernetes.PodPatches) (*marathonapi.M
 	survey := cfg.NewSurvey()
 	network := assumedNetwork(f.MoveAssumptions)
 	network.Framework = f.Mesos.Framework.Name
-	return &marathonapi.Move{Engine: kubernetes.EngineName,
+	return &handlers.Move{Engine: kubernetes.EngineName,
 		Environment: assess.Environment{Unsupported: cfg.Unsupported, Warnings: cfg.Warnings, PolicyOf: patches.PolicyOf,
 			Secrets: cfg.Secrets, Network: network, Installed: network, HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
 			HasFetchImage: cfg.HelperImage != ""},

@@ -41,8 +41,8 @@ func folderOf(pkg string) string {
 
 // onlyIn says where each dependency may be used (design.md 2.11).
 var onlyIn = map[string][]string{
-	"github.com/labstack/echo/v4":            {"marathonapi"},
-	"github.com/go-playground/validator/v10": {"marathonapi", "marathonapi/definitions"},
+	"github.com/labstack/echo/v4":            {"marathonapi/handlers"},
+	"github.com/go-playground/validator/v10": {"marathonapi/handlers", "marathonapi/definitions"},
 	"go.etcd.io/etcd/client/v3": {"leader/store", "leader/store/etcdtest", "leader/election", "cmd/stadion",
 		"cmd/stadion/server", "cmd/stadion/installation"},
 	"go.etcd.io/etcd/server/v3/embed": {"cmd/stadion", "cmd/stadion/installation", "leader/store/etcdtest"},
@@ -51,7 +51,7 @@ var onlyIn = map[string][]string{
 	"github.com/docker":              {"offers/minimesos/agent", "offers/kubernetes", "marathonapi/ui"},
 	"github.com/prometheus/procfs":   {"offers/minimesos/agent"},
 	"github.com/moby":                {"offers/minimesos/agent"},
-	"github.com/coder/websocket":     {"marathonapi", "marathonapi/client"},
+	"github.com/coder/websocket":     {"marathonapi/handlers", "marathonapi/client"},
 	"github.com/dlclark/regexp2":     {"core"},
 	"github.com/netresearch/go-cron": {"core/calendar"},
 	"github.com/hashicorp/vault/api": {"leader/secrets"},
@@ -73,7 +73,7 @@ var onlyIn = map[string][]string{
 		"offers/remoteclock", "cmd/stadion/gateway/nameserver", "leader/secrets", "cmd/stadion/controllers/usage",
 		"cmd/stadion/controllers/capacity",
 		"cmd/stadion/controllers/autoscale",
-		"leader/election", "marathonapi", "marathonapi/auth", "offers/kubernetes", "offers/mesos", "offers/minimesos",
+		"leader/election", "marathonapi/handlers", "marathonapi/auth", "offers/kubernetes", "offers/mesos", "offers/minimesos",
 		"leader/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation"},
 }
 

@@ -22,7 +22,7 @@ import (
 	"stadion/core"
 	"stadion/leader/machine"
 	"stadion/leader/store"
-	"stadion/marathonapi"
+	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/jobs/workflows"
 	"stadion/marathonapi/metrics"
 	"stadion/offers"
@@ -270,7 +270,7 @@ func readCertificates(file string) string {
 }
 
 // apiConfig returns the configuration of the API.
-func apiConfig(f *flags.Values, m machine.Config) marathonapi.Config {
+func apiConfig(f *flags.Values, m machine.Config) handlers.Config {
 	c := f.API
 	c.Definitions.MesosRole = m.MesosRole
 	c.Definitions.MesosBridgeName = m.Offers.BridgeName

@@ -20,7 +20,7 @@ const (
 	offers     = "./offers"
 	mesos      = "./offers/mesos"
 	plans      = "./deployments"
-	api        = "./marathonapi"
+	api        = "./marathonapi/handlers"
 	stream     = "./marathonapi/events"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/jobs/metronome"
@@ -21,7 +21,7 @@ import (
 // eachRoute calls try for every job route, each time with a fresh rig and a valid request for the job team.x.
 func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 	routes := slices.Concat(metronome.Routes(), chronos.Routes(chronos.Config{}), workflows.Routes())
-	for _, route := range marathonapi.Routes() {
+	for _, route := range handlers.Routes() {
 		if strings.HasPrefix(route.Pattern, "/v2/jobs") {
 			routes = append(routes, dialect.Route{Method: route.Method, Pattern: route.Pattern})
 		}

@@ -15,15 +15,15 @@ import (
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/leader/store"
-	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/handlers"
 	"stadion/offers"
 )
 
 // rig runs the real API, machine and store in one goroutine. The test controls the clock and simulates the cluster.
 type rig struct {
 	testing.TB
-	api   *marathonapi.Server
+	api   *handlers.Server
 	cfg   machine.Config
 	disk  *store.Memory
 	store *store.Store
@@ -48,8 +48,8 @@ func newRig(t testing.TB, settings ...func(*machine.JobConfig)) *rig {
 	for _, set := range settings {
 		set(&r.cfg.Jobs)
 	}
-	r.api = marathonapi.New(marathonapi.Config{Offers: r.cfg.Offers},
-		marathonapi.Deps{Loop: r, Leadership: soleLeader{}, Now: func() time.Time { return r.now.Time() }})
+	r.api = handlers.New(handlers.Config{Offers: r.cfg.Offers},
+		handlers.Deps{Loop: r, Leadership: soleLeader{}, Now: func() time.Time { return r.now.Time() }})
 	r.failOver(0)
 	return r
 }

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/handlers"
 )
 
 // soleLeader is the election of a server without standbys.
@@ -21,7 +21,7 @@ type soleLeader struct{}
 func (soleLeader) Leader() (string, bool)   { return "127.0.0.1:8080", true }
 func (soleLeader) Changed() <-chan struct{} { return nil }
 func (soleLeader) Leading() bool            { return true }
-func (soleLeader) Abdicate(context.Context, marathonapi.Abdication) error {
+func (soleLeader) Abdicate(context.Context, handlers.Abdication) error {
 	return errors.ErrUnsupported
 }
 

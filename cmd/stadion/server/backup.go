@@ -11,7 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/store"
-	"stadion/marathonapi"
+	"stadion/marathonapi/handlers"
 )
 
 // pathFromFileURI returns the absolute path in a file:// URI.
@@ -25,7 +25,7 @@ func pathFromFileURI(uri string) (string, error) {
 
 // approveAbdication checks the backup and the restore that DELETE /v2/leader asks for, and returns the request for the
 // next leader. The backup to restore gets the same checks as an uploaded one.
-func (t *term) approveAbdication(ctx context.Context, a marathonapi.Abdication) (store.RuntimeConfig, error) {
+func (t *term) approveAbdication(ctx context.Context, a handlers.Abdication) (store.RuntimeConfig, error) {
 	request := store.RuntimeConfig{Backup: a.Backup, Restore: a.Restore}
 	archive, err := checkBackupRequest(request)
 	if err != nil {

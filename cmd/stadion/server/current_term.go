@@ -12,7 +12,7 @@ import (
 	"stadion/leader/election"
 	"stadion/leader/loop"
 	"stadion/leader/machine"
-	"stadion/marathonapi"
+	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/metrics"
 )
 
@@ -22,8 +22,8 @@ const (
 	maxOutageSeconds  = 3                      // seconds that a change waits while etcd accepts no writes
 )
 
-// currentTerm connects the API to this server's current term of leadership. It implements marathonapi.Loop and
-// marathonapi.Leadership.
+// currentTerm connects the API to this server's current term of leadership. It implements handlers.Loop and
+// handlers.Leadership.
 type currentTerm struct {
 	identity string // host:port of this server
 	election *election.Election
@@ -142,7 +142,7 @@ func (c *currentTerm) Leading() bool { return c.term.Load() != nil }
 
 // Abdicate schedules this server's resignation after a short delay. If a backup or restore is requested, the request is
 // stored for the next leader to perform. Abdicate returns an error if the request would fail on this server.
-func (c *currentTerm) Abdicate(ctx context.Context, a marathonapi.Abdication) error {
+func (c *currentTerm) Abdicate(ctx context.Context, a handlers.Abdication) error {
 	t := c.term.Load()
 	if t == nil {
 		return &core.Error{Kind: core.NotFound, Message: "There is no leader", Direct: true}

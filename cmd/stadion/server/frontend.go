@@ -8,9 +8,9 @@ import (
 
 	"stadion/core"
 	"stadion/leader/election"
-	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/forward"
+	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/metrics"
 	"stadion/marathonapi/notify"
@@ -23,7 +23,7 @@ type frontend struct {
 	quorum quorumWatch
 
 	current  *currentTerm
-	api      *marathonapi.Server
+	api      *handlers.Server
 	standby  *forward.Handler
 	tokens   *auth.TokenService
 	sso      *sso.Service // nil without single sign-on
@@ -49,7 +49,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 		func() float64 { return float64(f.current.inFlight.Load()) })
 	f.metrics.SetGauge("stadion.files.refused.gauge", func() float64 { return float64(health.invalidFiles.Load()) })
 	o.API.HostPort, o.API.Scheme, o.API.SecretPattern = identity, l.scheme, o.Access.AuditMask
-	f.api = marathonapi.New(o.API, marathonapi.Deps{Loop: f.current, Leadership: f.current, Standbys: e.Standbys,
+	f.api = handlers.New(o.API, handlers.Deps{Loop: f.current, Leadership: f.current, Standbys: e.Standbys,
 		Tokens:  f.tokens,
 		Engines: f.current.engines, Etcd: f.current.etcdStatus, MemoryLimit: f.memoryLimit, Usage: f.current.usageSource,
 		Logging: &logLevel{level: o.LogLevel}, Log: o.Log, Metrics: f.metrics, Backups: f.current, Capacity: f.current,

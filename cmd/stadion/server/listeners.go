@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/netutil"
 
-	"stadion/marathonapi"
+	"stadion/marathonapi/handlers"
 )
 
 const (
@@ -177,7 +177,7 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 		s := &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
 			MaxHeaderBytes: l.options.MaxHeaderBytes, ErrorLog: errorLog}
 		if listener.Addr().(*net.TCPAddr).Port == l.options.ChronosPort {
-			s.Handler = marathonapi.WithChronosCORS(h)
+			s.Handler = handlers.WithChronosCORS(h)
 		}
 		l.servers = append(l.servers, s)
 		go func() { l.serveErrs <- s.Serve(listener) }()

@@ -11,8 +11,8 @@ import (
 	"stadion/leader/election"
 	"stadion/leader/machine"
 	"stadion/leader/store"
-	"stadion/marathonapi"
 	"stadion/marathonapi/forward"
+	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/metrics"
 	"stadion/marathonapi/notify"
 )
@@ -37,7 +37,7 @@ type Options struct {
 	Takeover      takeover.Options
 	Machine       machine.Config
 	Engines       []Engine // cluster managers that run tasks
-	API           marathonapi.Config
+	API           handlers.Config
 	Notifications notify.Config
 	Proxy         forward.Config  // used while this server is a standby
 	Manual        *manual.Handler // serves /docs, with or without a leader

@@ -15,7 +15,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/store"
-	"stadion/marathonapi"
+	"stadion/marathonapi/handlers"
 	"stadion/offers/fence"
 )
 
@@ -55,7 +55,7 @@ func (c *currentTerm) WriteBackup(ctx context.Context, w io.Writer) error {
 
 // VerifyBackup reads and validates a backup. It rejects a backup that is damaged or too large, or that would prevent
 // this server from starting.
-func (c *currentTerm) VerifyBackup(ctx context.Context, r io.Reader) (*marathonapi.VerifiedBackup, error) {
+func (c *currentTerm) VerifyBackup(ctx context.Context, r io.Reader) (*handlers.VerifiedBackup, error) {
 	t := c.term.Load()
 	if t == nil {
 		return nil, errNotLeader
@@ -95,7 +95,7 @@ func invalidBackup(err error) error {
 }
 
 // loadBackup loads an archive into memory and applies the same checks as the start of a term.
-func (t *term) loadBackup(ctx context.Context, archive *store.Archive) (*marathonapi.VerifiedBackup, error) {
+func (t *term) loadBackup(ctx context.Context, archive *store.Archive) (*handlers.VerifiedBackup, error) {
 	if archive.Len() == 0 {
 		return nil, errors.New("the backup is empty")
 	}
@@ -112,12 +112,12 @@ func (t *term) loadBackup(ctx context.Context, archive *store.Archive) (*maratho
 	}
 	// The plan of the restore must not count the tasks that will be adopted.
 	st.ContinueAfterRestore(&t.loop.Snapshot().View, core.NewTimestamp(time.Now()))
-	return &marathonapi.VerifiedBackup{Created: core.NewTimestamp(archive.Created), State: &st.View,
+	return &handlers.VerifiedBackup{Created: core.NewTimestamp(archive.Created), State: &st.View,
 		UnreadableRows: len(inMemory.Quarantined()),
 		CheckVacant:    func(ctx context.Context) error { return t.checkBackupVacant(ctx, &st.View) }}, nil
 }
 
-// checkBackupVacant implements marathonapi.VerifiedBackup.CheckVacant. Only on Mesos can a backup select another cluster's
+// checkBackupVacant implements handlers.VerifiedBackup.CheckVacant. Only on Mesos can a backup select another cluster's
 // tasks. On Kubernetes, the server keeps the namespace that it already controls.
 func (t *term) checkBackupVacant(ctx context.Context, backup *state.View) error {
 	framework := backup.Connection(core.Mesos).FrameworkID

@@ -6,7 +6,7 @@ import (
 	"stadion/cmd/stadion/controllers/usage"
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi"
+	"stadion/marathonapi/handlers"
 )
 
 // newUsageCollector returns the usage collector of a term, or nil if collection is disabled.
@@ -25,7 +25,7 @@ func (t *term) newUsageCollector() *usage.Collector {
 }
 
 // usageSource returns the usage collector of the most recent term, or nil if collection is disabled.
-func (c *currentTerm) usageSource() marathonapi.UsageSource {
+func (c *currentTerm) usageSource() handlers.UsageSource {
 	if t := c.latest.Load(); t != nil && t.usage != nil {
 		return t.usage
 	}

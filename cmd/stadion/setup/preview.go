@@ -22,7 +22,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/leader/store"
-	"stadion/marathonapi"
+	"stadion/marathonapi/handlers"
 )
 
 // A restore and a recovery share two steps before they change anything. printSources compares the available copies of the
@@ -110,8 +110,8 @@ func PrintPreview(ctx context.Context, out io.Writer, current, backup *store.Arc
 	}
 	now := core.NewTimestamp(time.Now())
 	after.ContinueAfterRestore(&before.View, now)
-	verified := &marathonapi.VerifiedBackup{Created: core.NewTimestamp(backup.Created), State: &after.View, UnreadableRows: len(unreadable)}
-	plan, err := marathonapi.PlanRestore(&before.View, verified, backup.WithTokens, now)
+	verified := &handlers.VerifiedBackup{Created: core.NewTimestamp(backup.Created), State: &after.View, UnreadableRows: len(unreadable)}
+	plan, err := handlers.PlanRestore(&before.View, verified, backup.WithTokens, now)
 	if err != nil {
 		return err
 	}

@@ -13,19 +13,19 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/marathonapi"
+	"stadion/marathonapi/handlers"
 )
 
 // PrintComparison prints the fields in which Marathon's responses differ from Stadion's. Stadion's responses are
 // computed for a server with the given configuration, immediately after the takeover. Unless r.IsVerbose, it only
 // counts the fields.
-func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg marathonapi.Config) error {
+func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg handlers.Config) error {
 	var apps json.RawMessage
 	if err := r.marathon.Get(ctx, "/v2/apps", &apps); err != nil {
 		return fmt.Errorf("list Marathon's apps: %w", err)
 	}
 	restoreHealth(r.snapshot.state)
-	stadion := marathonapi.NewOffline(cfg, r.snapshot.state)
+	stadion := handlers.NewOffline(cfg, r.snapshot.state)
 	src := r.snapshot.source
 	fmt.Fprintln(out, "Marathon's responses compared with Stadion's:")
 	for _, route := range []struct {

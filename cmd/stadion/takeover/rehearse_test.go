@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"stadion/cmd/stadion/takeover/importer"
-	"stadion/marathonapi"
+	"stadion/marathonapi/handlers"
 	"stadion/offers/mesos"
 )
 
@@ -44,7 +44,7 @@ func TestRehearsalShowsHealthyAppsAndPodsAsHealthy(t *testing.T) {
 	}
 	r.IsVerbose = true
 	var out strings.Builder
-	if err := r.PrintComparison(t.Context(), &out, marathonapi.Config{}); err != nil {
+	if err := r.PrintComparison(t.Context(), &out, handlers.Config{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := out.String(); !strings.Contains(got, "GET /v2/apps: identical") || strings.Contains(got, "[].status (") {

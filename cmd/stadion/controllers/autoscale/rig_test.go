@@ -17,9 +17,9 @@ import (
 	"stadion/core/state"
 	"stadion/leader/loop"
 	"stadion/leader/machine"
-	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/types"
 )
 
@@ -49,13 +49,13 @@ type rig struct {
 	decisions []types.AutoscaleDecided
 }
 
-func (r *rig) Now() core.Timestamp                                  { return core.Timestamp(r.now.Load()) }
-func (*rig) After(d time.Duration) <-chan time.Time                 { return time.After(d) }
-func (*rig) Commit(context.Context, uint64, []state.Write) error    { return nil }
-func (*rig) Leader() (string, bool)                                 { return "localhost:8080", true }
-func (*rig) Leading() bool                                          { return true }
-func (*rig) Changed() <-chan struct{}                               { return nil }
-func (*rig) Abdicate(context.Context, marathonapi.Abdication) error { return nil }
+func (r *rig) Now() core.Timestamp                               { return core.Timestamp(r.now.Load()) }
+func (*rig) After(d time.Duration) <-chan time.Time              { return time.After(d) }
+func (*rig) Commit(context.Context, uint64, []state.Write) error { return nil }
+func (*rig) Leader() (string, bool)                              { return "localhost:8080", true }
+func (*rig) Leading() bool                                       { return true }
+func (*rig) Changed() <-chan struct{}                            { return nil }
+func (*rig) Abdicate(context.Context, handlers.Abdication) error { return nil }
 
 // newRig creates testApp with the given policy and count, at a load that matches the count.
 func newRig(t *testing.T, policy string, instances int) *rig {
@@ -69,8 +69,8 @@ func newRig(t *testing.T, policy string, instances int) *rig {
 	t.Cleanup(running.Wait)
 	<-r.loop.Ready()
 	now := func() time.Time { return r.Now().Time() }
-	api := marathonapi.New(marathonapi.Config{Plan: cfg.Plan, Offers: cfg.Offers},
-		marathonapi.Deps{Loop: r.loop, Leadership: r, Now: now})
+	api := handlers.New(handlers.Config{Plan: cfg.Plan, Offers: cfg.Offers},
+		handlers.Deps{Loop: r.loop, Leadership: r, Now: now})
 	mux := http.NewServeMux()
 	mux.Handle("/", api.Handler())
 	mux.HandleFunc("/v2/usage/", func(w http.ResponseWriter, req *http.Request) {

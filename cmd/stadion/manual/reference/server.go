@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/jobs/metronome"
@@ -67,11 +67,11 @@ var apiSections = []struct {
 }
 
 func writeAPI(d *document) {
-	remaining := marathonapi.Routes()
+	remaining := handlers.Routes()
 	for _, section := range apiSections {
 		d.block("## %s", section.title)
 		d.table("Request", "Permission", "Description")
-		remaining = slices.DeleteFunc(remaining, func(r marathonapi.Route) bool {
+		remaining = slices.DeleteFunc(remaining, func(r handlers.Route) bool {
 			isInSection := slices.ContainsFunc(section.prefixes, func(prefix string) bool {
 				return strings.HasPrefix(r.Pattern, prefix)
 			})
@@ -89,7 +89,7 @@ func writeAPI(d *document) {
 	d.block("The paths of Chronos are also served below %s.", code(chronos.Prefixes[1:]...))
 }
 
-func writeRoute(d *document, r marathonapi.Route) {
+func writeRoute(d *document, r handlers.Route) {
 	description := sentence(r.Summary)
 	if len(r.Query) > 0 {
 		description += " Parameters: " + code(r.Query...) + "."

@@ -1,0 +1,103 @@
+package handlers
+
+import (
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/observed"
+	"stadion/marathonapi/jobs/dialect"
+)
+
+// admissionCheck returns an error if a change of apps, pods or groups must be rejected. It must be a pure function of
+// the tree and the change, because the scheduler repeats it if the tree has changed in the meantime.
+type admissionCheck func(tree core.Tree, ch core.Change) error
+
+// admissionRule says how one rule applies to each kind of write.
+//
+// Two kinds of writes are never checked. An automatic rollback must not fail, so package ownership reserves the names that it
+// can restore. A restore replaces the whole state with one that was admitted earlier, and only an administrator can request it.
+type admissionRule struct {
+	check admissionCheck
+	// checkJob applies the rule to a job or workflow. The stored version old is nil for a new job.
+	checkJob        func(v *state.View, old, job *core.Job) error
+	checksRollbacks bool // check also applies to a rollback that a client requests
+}
+
+// admissionRules returns the rules for all writes, in order, with the reason for each exemption. Authorization comes first,
+// so that the other errors reveal nothing to a client without permission. Marathon's own validation follows, so that its
+// errors take precedence over those of Stadion's extensions.
+func (s *Server) admissionRules(r *request) []admissionRule {
+	return []admissionRule{
+		// Each job API authorizes and validates in its own format. A rollback needs the permission for its deployment,
+		// and restores definitions that were valid.
+		{check: r.authorizeChange},
+		{check: r.definitions.CheckChange},
+		{
+			check:           func(tree core.Tree, ch core.Change) error { return s.checkDefinitions(r, tree, ch) },
+			checkJob:        func(_ *state.View, old, job *core.Job) error { return r.actor.CheckJob(old, job, s.volumeOwner) },
+			checksRollbacks: true,
+		},
+		// The next three rules depend on the server's settings, and a changed setting must not block a rollback. Each
+		// setting is enforced again where it is used. Jobs are not autoscaled.
+		{check: s.checkAlertReceivers, checkJob: s.checkJobAlertReceivers},
+		{
+			check:    s.checkSecrets,
+			checkJob: func(v *state.View, _, job *core.Job) error { return dialect.CheckSecrets(&s.cfg.Offers, v, job) },
+		},
+		{check: s.checkAutoscaleQueries},
+		{check: s.checkNotHandedOver, checkJob: s.checkJobNotHandedOver, checksRollbacks: true},
+		// The names that a rollback restores are reserved. Jobs have neither Services nor routes.
+		{check: checkServiceNames},
+		{check: func(tree core.Tree, ch core.Change) error { return s.checkNames(r, tree, ch) }},
+	}
+}
+
+// admit returns the error of the first rule that rejects the change, or nil.
+func (s *Server) admit(r *request, tree core.Tree, ch core.Change) error {
+	for _, rule := range s.admissionRules(r) {
+		err := rule.check(tree, ch)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// admitJob returns the error of the first rule that rejects a new or changed job, or nil.
+func (s *Server) admitJob(r *request, v *state.View, job *core.Job) error {
+	var old *core.Job
+	if stored, exists := v.Job(job.Key); exists {
+		old = stored.Job
+	}
+	for _, rule := range s.admissionRules(r) {
+		if rule.checkJob == nil {
+			continue
+		}
+		err := rule.checkJob(v, old, job)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// admitRollback returns the error of the first rule that rejects the rollback of a deployment, or nil.
+func (s *Server) admitRollback(r *request, id string) error {
+	d, exists := r.snap.Deployment(id)
+	if !exists {
+		return nil
+	}
+	ch, err := observed.Revert(&r.snap.View, d)
+	if err != nil {
+		return err
+	}
+	for _, rule := range s.admissionRules(r) {
+		if !rule.checksRollbacks {
+			continue
+		}
+		err = rule.check(r.snap, ch)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,365 @@
+package handlers
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/explain"
+	"stadion/marathonapi/types"
+	"stadion/offers/inspect"
+)
+
+const (
+	agentsPerPage, maxAgentsPerPage = 50, 1000
+	appsPerListedAgent              = 16
+	maxAgentSearchWords             = 16 // maximum number of words in the q parameter
+)
+
+var agentRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/v2/agents", Query: []string{"q", "offset", "limit"}, Produces: jsonOnly, IsExtension: true,
+		Summary: "list the agents of all engines with their free resources (extension)", Response: ref("AgentList"),
+		Needs:  needAny,
+		handle: (*Server).listAgents,
+	},
+	{
+		Method: "GET", Pattern: "/v2/agents/{agent}", Produces: jsonOnly, IsExtension: true,
+		Summary: "get an agent by ID or host name (extension)", Response: ref("Agent"), Needs: needAny,
+		handle: (*Server).getAgent,
+	},
+	{
+		Method: "POST", Pattern: "/v2/agents/{agent}/drain", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
+		Summary: "drain an agent, moving its instances to other agents (extension)", Response: ref("DrainResult"),
+		Needs: needDrain, handle: (*Server).setDrain,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/agents/{agent}/drain", Query: []string{"dryRun"}, Produces: jsonOnly,
+		IsExtension: true, Summary: "stop draining an agent (extension)", Response: ref("DrainResult"),
+		Needs: needDrain, handle: (*Server).setDrain,
+	},
+}
+
+// agentRow combines the engine's description of an agent with the instances and the drain that the scheduler's state
+// records for that agent.
+type agentRow struct {
+	inspect.Agent
+	missingDaemons  []*core.Instance // waiting instances of the daemons that do not fit on the agent
+	instances       []*core.Instance
+	drain           *types.Drain
+	hasUnknownTasks bool // set only if there is a drain
+}
+
+// agentRows returns the agents that the engines list, plus any unlisted agent that has instances or a drain. Agents
+// that are not ready come before ready agents, and each of these two sets is sorted by host. The problems slice holds
+// one message for each engine that could not be queried.
+func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []string) {
+	byID := make(map[string]*agentRow)
+	add := func(a inspect.Agent) *agentRow {
+		row := byID[a.ID]
+		if row == nil {
+			row = &agentRow{Agent: a}
+			byID[a.ID], rows = row, append(rows, row)
+		}
+		return row
+	}
+	engines := s.inspectors()
+	for _, name := range slices.Sorted(maps.Keys(engines)) {
+		cache, _ := s.agents.LoadOrStore(name, &agentCache{})
+		list, err := cache.(*agentCache).get(engines[name], s.now)
+		if err != nil {
+			problems = append(problems, format.Sentence(fmt.Sprintf("cannot list the agents of %s: %v", name, err)))
+		}
+		for _, a := range list {
+			add(a).Unreachable = a.Unreachable || err != nil
+		}
+	}
+	for i := range snap.Instances() {
+		if i.Agent != nil && i.IsLaunched() {
+			row := add(inspect.Agent{AgentInfo: i.Agent, Unreachable: true})
+			row.instances = append(row.instances, i)
+		} else if _, isFull := snap.DaemonMisfit(i.ID); isFull {
+			row := add(inspect.Agent{AgentInfo: i.Agent, Unreachable: true})
+			row.missingDaemons = append(row.missingDaemons, i)
+		}
+	}
+	for d := range snap.Drains() {
+		add(inspect.Agent{AgentInfo: &core.AgentInfo{Engine: d.Engine, ID: d.AgentID, Host: d.Host}, Unreachable: true})
+	}
+	for _, row := range rows {
+		row.updateDrainProgress(snap, snap.Drain(row.ID))
+	}
+	slices.SortFunc(rows, func(a, b *agentRow) int {
+		return cmp.Or(compareTrueFirst(!a.isReady(), !b.isReady()), cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID))
+	})
+	return rows, problems
+}
+
+// updateDrainProgress sets a.drain to the progress of the agent's drain. The requested argument is the drain that was started
+// through Stadion. If requested is nil, setDrain reports a drain that was started directly in the engine, if there is
+// such a drain.
+func (a *agentRow) updateDrainProgress(snap *state.Snapshot, requested *core.Drain) {
+	switch {
+	case requested != nil:
+		a.drain = &types.Drain{Since: requested.Since, By: requested.By.Name()}
+	case a.Closed:
+		a.drain = &types.Drain{Since: a.ClosedSince, External: true}
+	default:
+		a.drain = nil
+		return
+	}
+	for _, i := range a.instances {
+		switch {
+		case isDaemonInstance(snap, i): // A drain neither moves daemons nor waits for them.
+		case snap.IsMovable(i):
+			a.drain.Moving++
+		case staysOnAgent(i):
+			a.drain.Staying++
+		case i.Goal == core.GoalRunning || i.IsTerminating():
+			a.drain.Moving++
+			a.drain.Finishing++
+		}
+	}
+	for t := range snap.UnknownTasks() {
+		if t.AgentID == a.ID {
+			a.drain.Moving++
+			a.drain.Finishing++
+			a.hasUnknownTasks = true
+		}
+	}
+}
+
+// staysOnAgent reports whether an instance must stay on a drained agent because the agent holds its persistent volumes.
+func staysOnAgent(i *core.Instance) bool { return i.Reservation != nil && i.Goal == core.GoalRunning }
+
+// isDaemonInstance reports whether an instance belongs to an app that is currently a daemon.
+func isDaemonInstance(snap *state.Snapshot, i *core.Instance) bool {
+	spec, _ := snap.Spec(i.Spec)
+	return core.IsDaemon(spec)
+}
+
+func (a *agentRow) isReady() bool { return !a.Unreachable && a.drain == nil }
+
+func (a *agentRow) state() string {
+	switch {
+	case a.isReady():
+		return types.AgentReady
+	case a.Unreachable:
+		return types.AgentUnreachable
+	case a.drain.Moving > 0:
+		return types.AgentDraining
+	}
+	return types.AgentDrained
+}
+
+func (a *agentRow) free() core.Resources {
+	return core.Resources{CPUs: max(0, a.Total.CPUs-a.Used.CPUs), Mem: max(0, a.Total.Mem-a.Used.Mem),
+		Disk: max(0, a.Total.Disk-a.Used.Disk), GPUs: max(0, a.Total.GPUs-a.Used.GPUs)}
+}
+
+// addResources adds amount to total and rounds to three decimals, which is the precision of the engines.
+func addResources(total *types.Resources, amount core.Resources) {
+	sum := func(x, y float64) float64 { return math.Round((x+y)*1000) / 1000 }
+	*total = types.Resources{CPUs: sum(total.CPUs, amount.CPUs), Mem: sum(total.Mem, amount.Mem),
+		Disk: sum(total.Disk, amount.Disk), GPUs: sum(total.GPUs, amount.GPUs)}
+}
+
+func (a *agentRow) matches(word string) bool {
+	switch name, value, hasName := strings.Cut(word, ":"); {
+	case !hasName:
+		return strings.Contains(strings.ToLower(a.Host+" "+a.ID), strings.ToLower(word))
+	case name == "is":
+		return strings.EqualFold(value, a.state())
+	case name == "engine":
+		return strings.EqualFold(value, a.Engine.String())
+	default:
+		return slices.Contains(a.Attributes, core.Attribute{Name: name, Value: value})
+	}
+}
+
+// agentResponse converts an agent to its API form. The result lists only apps that the client may view. It lists at
+// most maxApps apps, starting with the app that uses the most memory.
+func (r *request) agentResponse(a *agentRow, maxApps int) types.Agent {
+	out := types.Agent{ID: a.ID, Host: a.Host, Engine: a.Engine.String(), State: a.state(), Region: a.Region,
+		Zone: a.Zone, Attributes: map[string]string{}, Instances: len(a.instances), Apps: []types.AgentApp{},
+		Drain: a.drain}
+	addResources(&out.Total, a.Total)
+	addResources(&out.Used, a.Used)
+	addResources(&out.Free, a.free())
+	for _, attribute := range a.Attributes {
+		out.Attributes[attribute.Name] = attribute.Value
+	}
+	for _, i := range a.instances { // the instances of one app are adjacent
+		if !r.mayView(i.Spec) {
+			continue
+		}
+		if len(out.Apps) == 0 || out.Apps[len(out.Apps)-1].ID != i.Spec {
+			out.Apps = append(out.Apps, types.AgentApp{ID: i.Spec})
+		}
+		app := &out.Apps[len(out.Apps)-1]
+		app.Instances = append(app.Instances, i.ID)
+		app.Stays = app.Stays || staysOnAgent(i) || isDaemonInstance(r.snap, i)
+		if spec, ok := r.snap.SpecOf(i); ok {
+			addResources(&app.Used, core.RequestedResources(spec))
+		}
+	}
+	for _, i := range a.missingDaemons {
+		if r.mayView(i.Spec) {
+			out.MissingDaemons = append(out.MissingDaemons,
+				types.MissingDaemon{ID: i.Spec, Reason: explain.DescribeMissingAgent(&r.snap.View, i).Reason})
+		}
+	}
+	slices.SortStableFunc(out.Apps, func(a, b types.AgentApp) int { return cmp.Compare(b.Used.Mem, a.Used.Mem) })
+	out.Apps = out.Apps[:min(len(out.Apps), maxApps)]
+	return out
+}
+
+// listAgents handles GET /v2/agents.
+func (s *Server) listAgents(r *request) error {
+	offset, offsetErr := r.intParam("offset", 0, math.MaxInt32)
+	limit, limitErr := r.intParam("limit", 0, maxAgentsPerPage)
+	if err := cmp.Or(offsetErr, limitErr); err != nil {
+		return err
+	}
+	search := strings.Fields(r.QueryParam("q"))
+	if len(search) > maxAgentSearchWords {
+		return badRequest(fmt.Sprintf("The query parameter q must have at most %d words.", maxAgentSearchWords))
+	}
+	rows, problems := s.agentRows(r.snap)
+	list := types.AgentList{Room: describeLargestFit(rows), States: map[string]int{}, Agents: []types.Agent{},
+		Problems: problems}
+	for _, a := range rows {
+		list.States[a.state()]++
+		addResources(&list.Total, a.Total)
+		if addResources(&list.Used, a.Used); a.isReady() {
+			addResources(&list.Free, a.free())
+		}
+		if slices.ContainsFunc(search, func(word string) bool { return !a.matches(word) }) {
+			continue
+		}
+		if list.Matches++; list.Matches > offset && len(list.Agents) < cmp.Or(limit, agentsPerPage) {
+			list.Agents = append(list.Agents, r.agentResponse(a, appsPerListedAgent))
+		}
+	}
+	return r.respond(http.StatusOK, list)
+}
+
+// describeLargestFit describes the largest instance that still fits on a ready agent. Agents are ranked by the product
+// of their free CPUs and memory, because an instance needs both.
+func describeLargestFit(rows []*agentRow) string {
+	var largest core.Resources
+	var host string
+	for _, a := range rows {
+		if free := a.free(); a.isReady() && free.CPUs >= 0.001 && free.CPUs*free.Mem > largest.CPUs*largest.Mem {
+			largest, host = free, a.Host
+		}
+	}
+	switch {
+	case len(rows) == 0:
+		return "There are no agents, so nothing can run."
+	case host == "":
+		return "No agent has room for another instance."
+	case largest.Mem > 1024: // round down, so that the reported size really fits
+		largest.Mem = math.Floor(largest.Mem/1024*10) / 10 * 1024
+	}
+	return fmt.Sprintf("The largest instance that fits has %s and %s (%s).", format.Count(largest.CPUs, "CPU"),
+		format.Size(largest.Mem), host)
+}
+
+// findAgent finds an agent by ID or host name. Several agents can share a host name, because a reinstalled host gets a
+// new agent ID. In that case, findAgent prefers the reachable agent. It returns a Conflict error if the name is still
+// ambiguous.
+func findAgent(rows []*agentRow, name string) (*agentRow, error) {
+	var found []*agentRow
+	for _, a := range rows {
+		if a.ID == name {
+			return a, nil
+		} else if a.Host == name {
+			found = append(found, a)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b *agentRow) int { return compareTrueFirst(!a.Unreachable, !b.Unreachable) })
+	switch {
+	case len(found) == 0:
+		return nil, doesNotExist("Agent", name)
+	case len(found) > 1 && found[0].Unreachable == found[1].Unreachable:
+		return nil, core.Errorf(core.Conflict,
+			"%d agents have the host name %s. Specify an agent ID, such as %s or %s.",
+			len(found), name, found[0].ID, found[1].ID)
+	}
+	return found[0], nil
+}
+
+// getAgent handles GET /v2/agents/{id}.
+func (s *Server) getAgent(r *request) error {
+	rows, _ := s.agentRows(r.snap)
+	a, err := findAgent(rows, r.vars["agent"])
+	if err != nil {
+		return err
+	}
+	return r.respond(http.StatusOK, r.agentResponse(a, math.MaxInt))
+}
+
+// setDrain handles POST and DELETE /v2/agents/{id}/drain. Both are idempotent.
+func (s *Server) setDrain(r *request) error {
+	rows, _ := s.agentRows(r.snap)
+	a, err := findAgent(rows, r.vars["agent"])
+	if err != nil {
+		return err
+	}
+	var drain *core.Drain
+	var command machine.Command = machine.EndDrain{AgentID: a.ID, OnlyAutomatic: r.author().User == core.CapacityUser}
+	if r.Request().Method == http.MethodPost {
+		drain = &core.Drain{AgentID: a.ID, Host: a.Host, Engine: a.Engine, By: r.author(), Since: core.NewTimestamp(s.now())}
+		command = machine.BeginDrain{Drain: *drain}
+		if existing := r.snap.Drain(a.ID); !drain.Replaces(existing) {
+			drain = existing
+		}
+	} else if a.drain != nil && a.drain.External {
+		return core.Errorf(core.Conflict, "%s", describeDrain(a, rows))
+	}
+	if !r.dryRun {
+		if _, err := submit[any](s, r, command); err != nil {
+			return err
+		}
+	}
+	a.updateDrainProgress(r.snap, drain)
+	return r.respond(http.StatusOK,
+		types.DrainResult{DryRun: r.dryRun, Sentence: describeDrain(a, rows), Agent: r.agentResponse(a, math.MaxInt)})
+}
+
+// describeDrain describes the effects of an agent's current drain. If the agent has no drain, it describes the effects
+// of having stopped the drain.
+func describeDrain(a *agentRow, all []*agentRow) string {
+	switch {
+	case a.drain == nil:
+		return a.Host + " accepts new instances again. Moved instances do not move back."
+	case a.drain.External:
+		return fmt.Sprintf("%s was drained directly in %s, so the drain can only be stopped there.", a.Host, a.Engine)
+	}
+	sentence := a.Host + " accepts no new instances."
+	if n := a.drain.Moving - a.drain.Finishing; n > 0 {
+		sentence += fmt.Sprintf(" %s will move, following the upgrade strategy.", format.Count(n, "instance"))
+		if !slices.ContainsFunc(all, func(b *agentRow) bool { return b.isReady() && b.Engine == a.Engine }) {
+			sentence += " No other agent is ready, so replacements will wait."
+		}
+	}
+	if n := a.drain.Finishing; n > 0 {
+		sentence += fmt.Sprintf(" The drain waits for %s to finish.", format.Count(n, "instance"))
+	}
+	if a.hasUnknownTasks {
+		sentence += ` That includes the tasks in "stadion task unknown", which only an operator can kill.`
+	}
+	if n := a.drain.Staying; n > 0 {
+		sentence += fmt.Sprintf(" %s with persistent volumes will stay.", format.Count(n, "instance"))
+	}
+	return sentence
+}

@@ -1,0 +1,74 @@
+package handlers
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"stadion/offers/inspect"
+)
+
+const (
+	// A Mesos master does no other work while it lists its agents. The server therefore requests the list at most once
+	// per agentsMinRefresh, regardless of the number of clients. After a slow response, the refresh interval grows to
+	// agentsBackoffFactor times the response time, but never beyond agentsMaxAge.
+	agentsMinRefresh    = time.Second
+	agentsBackoffFactor = 20
+	agentsTimeout       = 30 * time.Second
+	// A request waits up to agentsShortWait for a refreshed list. If the cached list is older than agentsMaxAge, the
+	// request waits up to agentsLongWait instead.
+	agentsShortWait = 100 * time.Millisecond
+	agentsLongWait  = 5 * time.Second
+	agentsMaxAge    = time.Minute
+)
+
+// agentCache caches the most recent list of an engine's agents.
+type agentCache struct {
+	mu                       sync.Mutex
+	list                     []inspect.Agent
+	err                      error // result of the last refresh
+	refreshedAt, nextRefresh time.Time
+	refreshing               chan struct{} // closed when the running refresh finishes; nil if none is running
+}
+
+// get returns the engine's most recent agent list, and starts a refresh if the refresh interval has passed. The list is
+// shared and must not be modified. A non-nil error explains why the returned list is stale.
+func (c *agentCache) get(engine inspect.Engine, now func() time.Time) ([]inspect.Agent, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now().Before(c.nextRefresh) {
+		return c.list, nil
+	}
+	wait := agentsShortWait
+	if now().Sub(c.refreshedAt) > agentsMaxAge {
+		wait, c.err = agentsLongWait, errors.New("no response yet")
+	}
+	if c.refreshing == nil {
+		c.refreshing = make(chan struct{})
+		go c.refreshList(engine, now)
+	}
+	done := c.refreshing
+	c.mu.Unlock()
+	select {
+	case <-done:
+	case <-time.After(wait):
+	}
+	c.mu.Lock()
+	return c.list, c.err
+}
+
+func (c *agentCache) refreshList(engine inspect.Engine, now func() time.Time) {
+	ctx, cancel := context.WithTimeout(context.Background(), agentsTimeout)
+	defer cancel()
+	start := now()
+	list, err := engine.Agents(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.refreshedAt, c.err = now(), err; err == nil {
+		interval := min(agentsMaxAge, max(agentsMinRefresh, agentsBackoffFactor*c.refreshedAt.Sub(start)))
+		c.list, c.nextRefresh = list, c.refreshedAt.Add(interval)
+	}
+	close(c.refreshing)
+	c.refreshing = nil
+}

@@ -1,0 +1,55 @@
+package handlers
+
+import (
+	"fmt"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/observed"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/types"
+)
+
+// authorizeBinding checks that the user may view the target of a new or changed binding. The permission is required
+// because the bound tasks receive the target's addresses. The argument old is the stored definition, or nil if the spec
+// is new.
+func (r *request) authorizeBinding(old, spec core.RunSpec) error {
+	target, isBound := core.TargetOf(spec)
+	if !isBound || !target.IsRun() && r.actor.Allowed(auth.View, target) {
+		return nil
+	}
+	if old != nil {
+		if previous, _ := core.TargetOf(old); previous == target {
+			return nil
+		}
+	}
+	var details core.Violations
+	details.Add("/labels/"+core.LabelBoundTo,
+		fmt.Sprintf("binding %s requires the permission \"view\" on %s", spec.SpecID(), target))
+	return &core.Error{Kind: core.Forbidden, Message: auth.DeniedMessage, Details: details}
+}
+
+// missingTargetWarning returns a warning and true if a definition is bound to an ID that is not an app in the given
+// tree.
+func missingTargetWarning(tree core.Tree, spec core.RunSpec) (types.Warning, bool) {
+	target, isBound := core.TargetOf(spec)
+	if !isBound {
+		return types.Warning{}, false
+	}
+	_, isApp := core.Lookup[*core.App](tree, target)
+	return types.Warning{ID: spec.SpecID(), Field: "labels." + core.LabelBoundTo, Dependency: target,
+		Message: fmt.Sprintf("%s is bound to %s and will not start until that app exists", spec.SpecID(), target)}, !isApp
+}
+
+// countBoundStops sets the BoundStop field of each change. The field counts the instances of other apps that would stop
+// because they are bound to the instances that the change stops.
+func countBoundStops(snap *state.Snapshot, changes []specPreview) {
+	var stopped []core.InstanceID
+	for n := range changes {
+		stopped = append(stopped, changes[n].Stopped...)
+	}
+	counts := observed.CountBoundStops(&snap.View, stopped)
+	for n := range changes {
+		changes[n].BoundStop = counts[changes[n].ID]
+	}
+}

@@ -1,0 +1,424 @@
+package handlers
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/deployments"
+	"stadion/leader/machine"
+	"stadion/leader/observed"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/explain"
+	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/status"
+	"stadion/marathonapi/types"
+)
+
+// applyChange handles POST /v2/changes, an extension that the web UI and the command line use. It applies one action to
+// any number of apps, pods and groups in a single deployment. The extension exists because a request to Marathon's
+// routes can change either several apps or a single pod, but not both. Those routes also cannot restart a pod or a
+// group.
+func (s *Server) applyChange(r *request) error {
+	body, err := r.readBody()
+	if err != nil {
+		return err
+	}
+	c := &changeBuilder{s: s, r: r}
+	if err := decodeBody(body, &c.Change); err != nil {
+		return err
+	}
+	if c.Verb != "deploy" && (len(c.IDs) == 0 || len(c.IDs) > types.MaxLimit) {
+		return core.NewValidationError("/ids", fmt.Sprintf("must contain between 1 and %d IDs", types.MaxLimit))
+	}
+	if c.IfVersion != 0 && c.Verb != "scale" {
+		return core.NewValidationError("/ifVersion", "is supported only for the verb scale")
+	}
+	if c.Separately && c.Verb != "deploy" {
+		return core.NewValidationError("/separately", "is supported only for the verb deploy")
+	}
+	if c.Verb == "kill" || c.Verb == "kill-scale" || c.Verb == "wipe" {
+		return c.kill()
+	}
+	if c.Verb == "move" {
+		return c.move()
+	}
+	action := map[string]changeFunc{"deploy": c.deploy, "restart": c.restart, "delete": c.remove, "rollback": c.rollback,
+		"scale": c.editEach(c.scale), "set": c.editEach(c.setResource)}[c.Verb]
+	if action == nil {
+		return core.NewValidationError("/verb",
+			"must be deploy, scale, restart, delete, rollback, move, set, kill, kill-scale or wipe")
+	}
+	r.isScaling, r.hasCounts = c.Verb == "scale", c.Verb == "deploy"
+	res, err := s.update(r, r.boolParam("force"), c.origin(), action)
+	if err != nil {
+		return err
+	}
+	if !c.Separately {
+		return r.respondDeployment(http.StatusOK, res)
+	}
+	r.Response().Header().Set(deploymentHeader, res.Deployment)
+	return r.respond(http.StatusOK, describeParts(res))
+}
+
+func describeParts(res machine.UpdateResult) types.SeparateDeployments {
+	out := types.SeparateDeployments{Version: res.Version, DeploymentID: res.Deployment, Deployments: []types.SeparateDeployment{}}
+	for _, d := range res.Parts {
+		part := types.SeparateDeployment{ID: d.ID, Specs: []core.PathID{}}
+		for _, c := range d.Specs {
+			part.Specs = append(part.Specs, c.ID)
+		}
+		out.Deployments = append(out.Deployments, part)
+	}
+	return out
+}
+
+// changeBuilder builds the core.Change for one request to /v2/changes. Its methods take the tree as an argument, so
+// that they can be called again if the tree has changed in the meantime.
+type changeBuilder struct {
+	types.Change
+	s *Server
+	r *request
+}
+
+// origin returns the data for an api_post_event if the request changes exactly one app, and nil otherwise. Load
+// balancers rely on that event, so /v2/changes publishes it just as PUT /v2/apps/{id} does.
+func (c *changeBuilder) origin() *machine.RequestOrigin {
+	if len(c.IDs)+len(c.Definitions) != 1 || c.Verb == "delete" || c.Verb == "restart" {
+		return nil
+	}
+	if c.Verb == "deploy" && len(c.Definitions) == 1 && !isPod(c.Definitions[0]) {
+		id, _ := core.ParsePath(gjson.GetBytes(c.Definitions[0], "id").Str, core.Root)
+		return c.r.origin(apiPostEvent, id)
+	}
+	if ids, err := c.parseIDs(auth.Update); err == nil && len(ids) == 1 {
+		if _, err := findApp(c.r.snap, ids[0]); err == nil {
+			return c.r.origin(apiPostEvent, ids[0])
+		}
+	}
+	return nil
+}
+
+// parseIDs parses the IDs in the request. It drops an ID if the request also lists a group that contains the ID.
+// Permissions are checked before any ID is looked up, so that an error does not reveal which IDs exist.
+func (c *changeBuilder) parseIDs(perm auth.Permission) (ids []core.PathID, err error) {
+	for n, rawID := range c.IDs {
+		id, err := core.ParsePath(rawID, core.Root)
+		// Reject an empty ID, which would select the root group. An empty ID usually comes from an unset variable in a
+		// script.
+		if err != nil || id == core.Root && rawID != "/" {
+			return nil, core.NewValidationError(fmt.Sprintf("/ids(%d)", n), "is not a valid app, pod or group ID")
+		}
+		if !c.r.actor.Allowed(perm, id) {
+			return nil, auth.Denied(perm, string(id))
+		}
+		if !slices.ContainsFunc(ids, id.IsWithin) {
+			ids = append(slices.DeleteFunc(ids, func(inner core.PathID) bool { return inner.IsBelow(id) }), id)
+		}
+	}
+	return ids, nil
+}
+
+// specs returns the apps and pods that the request names, either directly or through their groups.
+func (c *changeBuilder) specs(tree core.Tree) (all []core.RunSpec, err error) {
+	ids, err := c.parseIDs(auth.Update)
+	for _, id := range ids {
+		if spec, ok := tree.Spec(id); ok {
+			all = append(all, spec)
+		} else if _, ok := tree.Group(id); ok {
+			all = slices.AppendSeq(all, tree.SpecsBelow(id))
+		} else {
+			return nil, notFound("There is no app, pod or group " + string(id) + ".")
+		}
+	}
+	return all, err
+}
+
+// editEach returns a changeFunc that replaces every selected spec with the result of edit.
+func (c *changeBuilder) editEach(edit func(core.Tree, core.RunSpec) (core.RunSpec, error)) changeFunc {
+	return func(tree core.Tree) (core.Change, error) {
+		specs, err := c.specs(tree)
+		for n := 0; n < len(specs) && err == nil; n++ {
+			specs[n], err = edit(tree, specs[n])
+		}
+		if err != nil {
+			return core.Change{}, err
+		}
+		return c.r.definitions.SpecChange(tree, specs...), nil
+	}
+}
+
+// withField returns a copy of spec with one field replaced. The result is validated like any other definition.
+func (c *changeBuilder) withField(tree core.Tree, spec core.RunSpec, field string, value any) (core.RunSpec, error) {
+	fields := map[string]json.RawMessage{}
+	if spec.IsPod() { // pods do not support partial updates
+		if err := json.Unmarshal(specdiff.Definition(spec), &fields); err != nil {
+			return nil, err
+		}
+	}
+	fields[field] = jsonOrNil(value)
+	if spec.IsPod() {
+		return c.r.definitions.PutPod(spec.SpecID(), jsonOrNil(fields), tree)
+	}
+	return c.r.definitions.PatchApp(spec.SpecID(), jsonOrNil(fields), tree)
+}
+
+func (c *changeBuilder) withInstances(tree core.Tree, spec core.RunSpec, n int) (core.RunSpec, error) {
+	if n == spec.InstanceCount() {
+		return spec, nil
+	}
+	// Validate the new count, because some definitions allow only one instance. The copy that validation returns is
+	// discarded, because validation may have filled in defaults that differ from the stored definition.
+	field, value := "instances", any(n)
+	if pod, ok := spec.WithInstances(n).(*core.Pod); ok {
+		field, value = "scaling", pod.Scaling
+	}
+	_, err := c.withField(tree, spec, field, value)
+	return spec.WithInstances(n), err
+}
+
+func (c *changeBuilder) scale(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
+	if c.IfVersion != 0 && c.IfVersion != spec.SpecVersion() {
+		return nil, core.Errorf(core.Conflict, "%s has changed since version %s. Read it again and retry.", spec.SpecID(),
+			c.IfVersion)
+	}
+	n, err := definitions.ScaledCount(spec.InstanceCount(), c.Value)
+	if err != nil {
+		return nil, core.NewValidationError("/value", err.Error())
+	}
+	if core.IsDaemon(spec) {
+		if ids, err := c.parseIDs(auth.Update); err == nil && !slices.Contains(ids, spec.SpecID()) {
+			n = definitions.ScaledDaemonCount(spec.InstanceCount(), n, c.Value)
+		} else if n < spec.InstanceCount() && strings.Contains(c.Value, "-") {
+			return nil, core.NewValidationError("/value", string(spec.SpecID())+" is a daemon and cannot be scaled down by "+
+				"a difference; exclude agents with a constraint, or scale it to 0 to stop it on all agents")
+		}
+	}
+	return c.withInstances(tree, spec, n)
+}
+
+// move moves the selected apps, pods and groups to the engine in the request, as PUT /v2/engines/{id} does.
+func (c *changeBuilder) move() error {
+	ids, err := c.parseIDs(auth.Update)
+	if err = cmp.Or(err, c.s.checkEngineName("/value", c.Value)); err != nil {
+		return err
+	}
+	res, err := c.s.move(c.r, ids, types.EngineRequest{Engine: c.Value})
+	if err != nil {
+		return err
+	}
+	return c.r.respondDeployment(http.StatusOK, res)
+}
+
+func (c *changeBuilder) setResource(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
+	field, value, _ := strings.Cut(c.Value, "=")
+	if !slices.Contains([]string{"cpus", "mem", "disk", "gpus"}, field) || !gjson.Valid(value) || spec.IsPod() {
+		return nil, core.NewValidationError("/value", "must set cpus, mem, disk or gpus of an app, as in mem=1024")
+	}
+	return c.withField(tree, spec, field, json.RawMessage(value))
+}
+
+func (c *changeBuilder) restart(tree core.Tree) (core.Change, error) {
+	specs, err := c.specs(tree)
+	ch := core.Change{GroupID: core.Root}
+	for _, spec := range specs {
+		ch.Restart = append(ch.Restart, spec.SpecID())
+	}
+	return ch, err
+}
+
+func (c *changeBuilder) remove(tree core.Tree) (core.Change, error) {
+	ids, err := c.parseIDs(auth.Delete)
+	ch := core.Change{GroupID: core.Root, DestroyRequest: core.SpecDeleted}
+	for _, id := range ids {
+		part := core.Change{Remove: []core.PathID{id}}
+		if id == core.Root {
+			return c.r.definitions.RemoveGroup(id, tree)
+		}
+		if _, ok := tree.Spec(id); !ok {
+			if part, err = c.r.definitions.RemoveGroup(id, tree); err != nil {
+				return ch, notFound("There is no app, pod or group " + string(id) + ".")
+			}
+		}
+		ch.Remove, ch.RemoveGroups = append(ch.Remove, part.Remove...), append(ch.RemoveGroups, part.RemoveGroups...)
+	}
+	return ch, err
+}
+
+// rollback builds a change that restores earlier versions of specs, including deleted specs. The change replaces the
+// running deployments whose work it undoes. If a spec still exists, countAfterRollback determines its instance count.
+func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
+	ids, err := c.parseIDs(auth.Update | auth.Create)
+	var specs []core.RunSpec
+	for _, id := range ids {
+		current, exists := tree.Spec(id)
+		old, err := c.rollbackTarget(id, current)
+		if err != nil {
+			return core.Change{}, err
+		}
+		if exists {
+			old = old.WithInstances(countAfterRollback(current, old))
+		}
+		specs = append(specs, old)
+	}
+	ch := c.r.definitions.SpecChange(tree, specs...)
+	ch.Restores = true
+	for _, spec := range specs {
+		if current, exists := tree.Spec(spec.SpecID()); !exists || !current.SameDefinition(spec) {
+			c.replaceDeploymentOf(spec.SpecID(), ids, &ch)
+		}
+	}
+	return ch, err
+}
+
+// countAfterRollback returns the instance count of a spec that is rolled back to an old version. The spec normally
+// keeps its current count. A daemon's count only means on or off, so the count cannot be kept if the rollback adds or
+// removes the daemon label. In that case, a spec that is not suspended gets the count of the old version, or 1 if that
+// count is 0.
+func countAfterRollback(current, old core.RunSpec) int {
+	if current.InstanceCount() == 0 || core.IsDaemon(current) == core.IsDaemon(old) {
+		return current.InstanceCount()
+	}
+	return max(1, old.InstanceCount())
+}
+
+// replaceDeploymentOf makes the rollback ch replace the deployment that locks the spec id, provided that the client may
+// cancel that deployment. The slice restored lists all specs that are rolled back. The rollback takes over the
+// deployment's work on the remaining specs, unless the deployment is paused or is a move, which continues on its own.
+// Specs that were waiting for a restored spec are rolled back too. If they are new, the scheduler pauses their deployment.
+func (c *changeBuilder) replaceDeploymentOf(id core.PathID, restored []core.PathID, ch *core.Change) {
+	d, isLocked := c.r.snap.DeploymentOf(id)
+	if !isLocked || slices.Contains(ch.Replaces, d.ID) || c.r.authorizeDeployment(d.ID, false) != nil {
+		return
+	}
+	ch.Replaces = append(ch.Replaces, d.ID)
+	taken := make(map[core.PathID]bool, len(restored))
+	for _, spec := range restored {
+		taken[spec] = true
+	}
+	followers := deployments.Followers(d, c.r.snap, taken)
+	revert, _ := observed.Revert(&c.r.snap.View, d) // After an error, all followers are paused.
+	for _, old := range revert.Put {
+		if followers[old.SpecID()] {
+			ch.Put = append(ch.Put, old)
+		}
+	}
+	for _, a := range d.AffectedSpecs() {
+		if !d.Paused() && !d.IsMove() && !taken[a.Spec] && !followers[a.Spec] {
+			ch.Unchanged = append(ch.Unchanged, a.Spec)
+		}
+	}
+}
+
+func (c *changeBuilder) rollbackTarget(id core.PathID, current core.RunSpec) (core.RunSpec, error) {
+	view := &c.r.snap.View
+	versions := view.SpecVersions(id)
+	switch {
+	case len(versions) == 0:
+		return nil, notFound("There is no app or pod " + string(id) + ". To roll back a group, list its apps.")
+	case c.Value != "":
+		return status.FindVersion(view, id, c.Value)
+	case current == nil:
+		last := versions[len(versions)-1]
+		if stable, ok := observed.StableVersion(view, last); ok {
+			return stable, nil
+		}
+		return nil, notFound(string(id) + " was deleted before its last version was promoted. Specify a version from its history.")
+	}
+	if healthy, ok := explain.LastGoodVersion(view, current); ok {
+		return healthy, nil
+	}
+	return nil, notFound(string(id) + " has no earlier healthy version. Specify a version from its history.")
+}
+
+func isPod(definition []byte) bool { return gjson.GetBytes(definition, "containers").Exists() }
+
+func (c *changeBuilder) deploy(tree core.Tree) (core.Change, error) {
+	if len(c.Definitions) == 0 {
+		return core.Change{}, core.NewValidationError("/definitions", "must contain at least one app or pod")
+	}
+	specs, seen := make([]core.RunSpec, len(c.Definitions)), map[core.PathID]bool{}
+	for n, definition := range c.Definitions {
+		spec, err := c.parseDefinition(tree, definition)
+		if err == nil && seen[spec.SpecID()] {
+			err = core.NewValidationError("/id", "appears in more than one definition")
+		}
+		if e, ok := errors.AsType[*core.Error](err); ok {
+			annotated := *e
+			annotated.Details, annotated.Hints = slices.Concat(e.Hints, e.Details), nil
+			if len(specs) > 1 {
+				annotated.Message = fmt.Sprintf("Definition %d (%s): %s", n+1, gjson.GetBytes(definition, "id").Str, e.Message)
+			}
+			err = &annotated
+		}
+		if err != nil {
+			return core.Change{}, err
+		}
+		specs[n], seen[spec.SpecID()] = spec, true
+	}
+	ch := c.r.definitions.SpecChange(tree, specs...)
+	ch.Separately = c.Separately
+	return ch, nil
+}
+
+// parseDefinition parses a complete app or pod definition. If the definition omits the instance count, an existing spec
+// keeps its current count.
+func (c *changeBuilder) parseDefinition(tree core.Tree, definition []byte) (spec core.RunSpec, err error) {
+	id, err := core.ParsePath(gjson.GetBytes(definition, "id").Str, core.Root)
+	if err != nil || id == core.Root {
+		return nil, core.NewValidationError("/id",
+			"must be a path of lowercase letters, digits, hyphens and dots, such as /shop/web")
+	}
+	if !c.r.actor.Allowed(auth.Create|auth.Update, id) {
+		return nil, auth.Denied(auth.Create|auth.Update, string(id))
+	}
+	countField := "instances"
+	if isPod(definition) {
+		countField = "scaling.instances"
+		spec, err = c.r.definitions.PutPod(id, definition, tree)
+	} else {
+		spec, err = c.r.definitions.PutApp(id, definition, false, tree)
+	}
+	current, exists := tree.Spec(id)
+	if err != nil || !exists || gjson.GetBytes(definition, countField).Type != gjson.Null {
+		return spec, err
+	}
+	return c.parseDefinition(tree, specdiff.Definition(spec.WithInstances(current.InstanceCount())))
+}
+
+func (c *changeBuilder) kill() error {
+	reader := c.s.statusReader(c.r)
+	var instances []*core.Instance
+	for _, id := range c.IDs {
+		i, ok := reader.FindInstance(id)
+		if !ok {
+			return notFound("Instance " + id + " does not exist, or the ID is ambiguous.")
+		}
+		if !slices.Contains(instances, i) {
+			instances = append(instances, i)
+		}
+	}
+	if err := c.r.authorizeKill(instances); err != nil {
+		return err
+	}
+	if c.Verb == "kill-scale" {
+		return c.s.killAndScale(c.r, instances)
+	}
+	// The command line expands an app to all of its instances, so the user may not have named an orphan.
+	owned := slices.DeleteFunc(slices.Clone(instances), (*core.Instance).IsOrphaned)
+	if len(owned) == 0 {
+		cmd := machine.KillInstances{IDs: instanceIDs(instances), Wipe: c.Verb == "wipe"}
+		if err := cmd.Check(&c.r.snap.View); err != nil {
+			return err
+		}
+	}
+	return c.s.killAndList(c.r, owned, c.Verb == "wipe")
+}

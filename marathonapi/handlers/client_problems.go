@@ -1,0 +1,77 @@
+package handlers
+
+import (
+	"fmt"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// tokenExpiryWarning is how long before its expiry a token is reported.
+	tokenExpiryWarning = 14 * 24 * time.Hour
+	// tokenUsePeriod is how long a token counts as being in use after the start of the day of its last use. It covers
+	// weekly jobs.
+	tokenUsePeriod = 8 * 24 * time.Hour
+)
+
+// expiringTokens returns a sentence about the API tokens that are in use and expire soon, or "" if there are none.
+func (s *Server) expiringTokens(snap *state.Snapshot) (problem string, count int) {
+	now := core.NewTimestamp(s.now())
+	var first *state.Token
+	for t := range snap.Tokens() {
+		isInUse := t.LastUsedDay != 0 && now.Sub(t.LastUsedDay) < tokenUsePeriod
+		if t.IsSession || !isInUse || t.ExpiresAt <= now || t.ExpiresAt.Sub(now) > tokenExpiryWarning {
+			continue
+		}
+		count++
+		if first == nil || t.ExpiresAt < first.ExpiresAt {
+			first = t
+		}
+	}
+	if first == nil {
+		return "", 0
+	}
+	problem = fmt.Sprintf("The API token %s (%s) of %s is in use and expires on %s. Replace it, and then revoke it.",
+		first.Name, first.ID, first.Owner, first.ExpiresAt.Time().UTC().Format(time.DateOnly))
+	if count > 1 {
+		problem = format.Count(count, "API token") + " expire soon. " + problem
+	}
+	return problem, count
+}
+
+// clientConditions returns the problems of the cluster's gateways and API tokens. They are visible only to users who may
+// view the root group.
+func (s *Server) clientConditions(r *request) (conditions []types.AlertCondition) {
+	if !r.mayView(core.Root) {
+		return nil
+	}
+	gateways, _ := s.gatewayProblems(r.snap)
+	if gateways != "" {
+		conditions = append(conditions, types.AlertCondition{ForSeconds: 30,
+			Alert: core.Alert{Name: core.AlertGatewayStale, Path: core.Root, Severity: core.SeverityCritical, Summary: gateways}})
+	}
+	tokens, _ := s.expiringTokens(r.snap)
+	if tokens != "" {
+		conditions = append(conditions, types.AlertCondition{
+			Alert: core.Alert{Name: core.AlertTokenExpiring, Path: core.Root, Severity: core.SeverityWarning, Summary: tokens}})
+	}
+	return conditions
+}
+
+// setClientGauges registers the gauges for gateways and API tokens.
+func (s *Server) setClientGauges() {
+	registry := s.stats.registry
+	registry.SetGauge("stadion.gateways.registered.gauge", func() float64 { return float64(s.loop.Snapshot().GatewayCount()) })
+	registry.SetGauge("stadion.gateways.stale.gauge", func() float64 {
+		_, count := s.gatewayProblems(s.loop.Snapshot())
+		return float64(count)
+	})
+	registry.SetGauge("stadion.tokens.expiring.gauge", func() float64 {
+		_, count := s.expiringTokens(s.loop.Snapshot())
+		return float64(count)
+	})
+}

@@ -1,0 +1,103 @@
+package handlers
+
+import (
+	"net/http"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/explain"
+	"stadion/marathonapi/render"
+	"stadion/marathonapi/types"
+)
+
+func (s *Server) listDeployments(r *request) error {
+	if r.respondIfNotModified() {
+		return nil
+	}
+	var explainStall render.StallExplainer
+	if r.hasEmbed("stall") {
+		explainStall = s.newStallExplainer(r)
+	}
+	withWeights := r.hasEmbed("weight")
+	return r.stream(func(e *render.Encoder) {
+		e.Raw("[")
+		first := true
+		for d := range r.snap.Deployments() {
+			if !r.mayViewDeployment(d) {
+				continue
+			}
+			e.Comma(&first)
+			e.Deployment(r.snap, d, explainStall, withWeights)
+			e.FlushIfFull()
+		}
+		e.Raw("]")
+	})
+}
+
+// maxFullExplanations is the maximum number of stalled deployments that get a full explanation in one response. The
+// number is limited because each full explanation takes 25 ms in a cluster with 1,000 agents.
+const maxFullExplanations = 20
+
+// newStallExplainer returns a function that explains stalled deployments, using only information that the client may
+// view.
+func (s *Server) newStallExplainer(r *request) render.StallExplainer {
+	now, n := core.NewTimestamp(s.now()), 0
+	return func(st state.Stall) *explain.Explanation {
+		n++
+		return explain.Stall(&r.snap.View, s.cfg.Offers, st, now, r.mayView, n > maxFullExplanations)
+	}
+}
+
+func (s *Server) cancelDeployment(r *request) error {
+	force := r.boolParam("force")
+	if err := r.authorizeDeployment(r.vars["id"], force); err != nil {
+		return err
+	}
+	if !force { // A forced cancellation does not roll back any definitions.
+		if err := s.admitRollback(r, r.vars["id"]); err != nil {
+			return err
+		}
+	}
+	if r.dryRun {
+		return s.dryRunCancel(r, force)
+	}
+	r.auditRevert(force)
+	res, err := submit[machine.UpdateResult](s, r,
+		machine.CancelDeployment{ID: r.vars["id"], Force: force, By: r.author()})
+	if err != nil {
+		return err
+	}
+	if force {
+		return r.NoContent(http.StatusAccepted)
+	}
+	return r.respondDeployment(http.StatusOK, res)
+}
+
+// controlDeployment returns a handler that pauses, resumes or promotes a deployment. The handler responds with the
+// deployment. If the action has completed the deployment, the response contains only the deployment's ID.
+func controlDeployment(action string) func(*Server, *request) error {
+	return func(s *Server, r *request) error {
+		id := r.vars["id"]
+		if err := r.authorizeDeployment(id, false); err != nil {
+			return err
+		}
+		app, err := r.namedApp()
+		if err != nil {
+			return err
+		}
+		if _, err := submit[any](s, r, machine.ControlDeployment{ID: id, App: app, Action: action, By: r.author()}); err != nil {
+			return err
+		}
+		return s.respondWithDeployment(r, id, false)
+	}
+}
+
+// respondWithDeployment responds with a running deployment, or with only its ID if it has finished.
+func (s *Server) respondWithDeployment(r *request, id string, withWeights bool) error {
+	d, running := r.snap.Deployment(id)
+	if !running {
+		return r.respond(http.StatusOK, types.DeploymentRef{ID: id})
+	}
+	return r.stream(func(e *render.Encoder) { e.Deployment(r.snap, d, s.newStallExplainer(r), withWeights) })
+}

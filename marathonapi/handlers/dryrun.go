@@ -1,0 +1,344 @@
+package handlers
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/leader/machine"
+	"stadion/leader/observed"
+	"stadion/marathonapi/status"
+	"stadion/marathonapi/types"
+	"stadion/offers"
+)
+
+// preview is the response to a request with dryRun=true. It describes the effects that the change would have. Marathon
+// returns only Steps, and the other fields are extensions.
+type preview struct {
+	Steps   []core.WireStep `json:"steps"`
+	Changes []specPreview   `json:"changes,omitzero"`
+	// Locks lists the running deployments that lock an affected spec. If the list is not empty, the change would be
+	// rejected unless it is forced.
+	Locks []types.DeploymentRef `json:"lockedBy,omitzero"`
+	Plan  *types.Plan           `json:"plan,omitempty"` // human-readable summary; only with embed=plan
+
+	rolledBack []string        // IDs of the deployments that the change replaces even without force
+	warnings   []types.Warning // copied into Plan
+	unchecked  []core.PathID   // copied into Plan
+	groups     status.GroupEffects
+}
+
+// specPreview describes the effect of a change on one app or pod.
+type specPreview struct {
+	ID      core.PathID          `json:"id"`
+	Change  string               `json:"change"` // create, update, restart, remove, kill or none
+	Action  string               `json:"action,omitempty"`
+	Fields  []string             `json:"fields"` // sorted names of the fields that differ
+	Diff    map[string]fieldDiff `json:"diff"`
+	Restart bool                 `json:"restart"` // whether all current instances are replaced
+	Start   int                  `json:"start"`   // total number of instances to start
+	Stop    int                  `json:"stop"`    // total number of instances to stop
+	Stopped []core.InstanceID    `json:"stopped"` // sorted IDs of the instances to stop
+	// BoundStop is the number of instances of other apps that would stop because they are bound to the instances in
+	// Stopped.
+	BoundStop int `json:"boundStop,omitempty"`
+	// Destroyed lists the persistent volumes that would be destroyed with their data. It includes the volumes of
+	// instances that are already stopped.
+	Destroyed []volumeInfo `json:"destroyedVolumes,omitempty"`
+	// Orphaned lists the persistent volumes that would be kept although their app or pod is removed.
+	Orphaned []volumeInfo `json:"orphanedVolumes,omitempty"`
+	// Unsupported explains why no engine can run the definition. Either the definition uses a feature that the engine
+	// lacks, or the engine rejected it in a dry run.
+	Unsupported string `json:"unsupported,omitempty"`
+}
+
+type fieldDiff struct {
+	From json.RawMessage `json:"from,omitempty"`
+	To   json.RawMessage `json:"to,omitempty"`
+}
+
+// errResponseSent is returned to stop a handler whose response has already been sent, for example by a dry run. The
+// error is not reported to the client.
+var errResponseSent = errors.New("response already sent")
+
+// dryRun responds with a preview of a change. It returns errResponseSent on success.
+func (s *Server) dryRun(r *request, ch core.Change) error {
+	version := max(core.NewTimestamp(s.now()), r.snap.TreeVersion()+1)
+	update, err := deployments.Prepare(r.snap, ch, version, s.cfg.Plan)
+	if err == nil {
+		err = deployments.CheckRemovedTargets(r.snap, ch, update, r.snap.SpecsBelow(core.Root))
+	}
+	if err != nil {
+		return err
+	}
+	view := func(id core.PathID, target core.RunSpec) *deployments.SpecView {
+		v := observed.SpecView(&r.snap.View, id, target, ch.KillRequested)
+		v.Move = ch.Move
+		return v
+	}
+	result, err := deployments.DryRun(r.snap, update, view)
+	if err != nil {
+		return fmt.Errorf("preview: %w", err)
+	}
+	out := preview{Steps: core.WireSteps(result.Steps), Changes: []specPreview{}, Locks: []types.DeploymentRef{}}
+	out.rolledBack, out.groups = ch.Replaces, status.GroupEffects{Stored: update.Groups, Removed: update.RemovedGroups}
+	locks := map[string]bool{}
+	for n := range result.Specs {
+		change, err := newSpecPreview(r.snap, update.Target, &result.Specs[n])
+		if err != nil {
+			return err
+		}
+		spec, ok := update.Target.Spec(change.ID)
+		if ok && (change.Change == "create" || change.Change == "update" || ch.Move != nil) && !r.isStepsOnlyDryRun() {
+			change.Unsupported = s.unsupportedReason(r.Request().Context(), spec)
+		}
+		if change.Change == "remove" {
+			for i := range r.snap.InstancesOf(change.ID) {
+				s.previewVolumes(r.snap, i, ch.DestroyRequest, &change)
+			}
+		}
+		out.Changes = append(out.Changes, change)
+		d, locked := r.snap.DeploymentOf(change.ID)
+		if locked && change.Action != "" && !slices.Contains(ch.Replaces, d.ID) && !d.YieldsTo(ch.By) {
+			locks[d.ID] = true
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(locks)) {
+		out.Locks = append(out.Locks, types.DeploymentRef{ID: id})
+	}
+	if r.isStepsOnlyDryRun() {
+		out.Changes, out.Locks = nil, nil
+	}
+	if r.hasEmbed("warnings") {
+		out.warnings, out.unchecked = s.placeInstances(r, ch, update.Target)
+		out.warnings = append(s.findWarnings(r, ch, update.Target), out.warnings...)
+	}
+	return s.respondDryRun(r, out, update.Target)
+}
+
+// unsupportedReason returns the reason that no engine can run new instances of a definition, or "" if at least one
+// engine can.
+func (s *Server) unsupportedReason(ctx context.Context, spec core.RunSpec) (reason string) {
+	compiled, instance := offers.Compile(&s.cfg.Offers, spec), &core.Instance{}
+	if reason = compiled.Unsupported(instance); reason != "" {
+		return reason
+	}
+	for _, engine := range s.cfg.Offers.Engines {
+		if !compiled.RunsOn(engine.Name, instance) {
+			continue
+		}
+		dryRun := s.cfg.DryRunFuncs[engine.Name]
+		if dryRun == nil {
+			return ""
+		}
+		err := dryRun(ctx, spec)
+		if err == nil {
+			return ""
+		}
+		reason = engine.Name.String() + ": " + err.Error()
+	}
+	return reason
+}
+
+// previewVolumes adds the volumes of an instance that would be removed to the destroyed or orphaned volumes of a
+// preview. It omits volumes whose state would not change.
+func (s *Server) previewVolumes(snap *state.Snapshot, i *core.Instance, request core.DestroyRequest, c *specPreview) {
+	s.eachVolume(snap, i, func(v volumeInfo) bool {
+		switch {
+		case v.State == volumeFreeing:
+		case request.Destroys(i):
+			c.Destroyed = append(c.Destroyed, v)
+		case v.State == volumeUsed:
+			c.Orphaned = append(c.Orphaned, v)
+		}
+		return true
+	})
+}
+
+// dryRunKill responds with a preview of the instances that a request would kill. Each instance whose goal is
+// GoalRunning would be replaced, so the preview also counts it as a start. If wipe is set, the preview lists the
+// volumes that would be destroyed.
+func (s *Server) dryRunKill(r *request, instances []*core.Instance, wipe bool) error {
+	out := preview{Steps: []core.WireStep{}, Changes: []specPreview{}, Locks: []types.DeploymentRef{}}
+	indexBySpec := map[core.PathID]int{}
+	for _, i := range instances {
+		n, known := indexBySpec[i.Spec]
+		if !known {
+			n = len(out.Changes)
+			indexBySpec[i.Spec] = n
+			out.Changes = append(out.Changes, specPreview{ID: i.Spec, Change: "kill", Fields: []string{},
+				Diff: map[string]fieldDiff{}, Stopped: []core.InstanceID{}})
+		}
+		c := &out.Changes[n]
+		c.Stop++
+		c.Stopped = append(c.Stopped, i.ID)
+		if i.Goal == core.GoalRunning {
+			c.Start++
+		}
+		if wipe {
+			s.previewVolumes(r.snap, i, core.InstanceWiped, c)
+		}
+	}
+	for n := range out.Changes {
+		slices.Sort(out.Changes[n].Stopped)
+	}
+	return s.respondDryRun(r, out, r.snap)
+}
+
+// respondDryRun sends the response to a dry run and returns errResponseSent. The target argument is the tree that the
+// change would produce.
+func (s *Server) respondDryRun(r *request, out preview, target core.Tree) error {
+	countBoundStops(r.snap, out.Changes)
+	if r.hasEmbed("plan") {
+		var effects []status.Effect
+		for _, c := range out.Changes {
+			to, _ := target.Spec(c.ID)
+			effects = append(effects, status.Effect{ID: c.ID, To: to, Rolling: c.Restart, Start: c.Start,
+				Stopped: c.Stopped, BoundStops: c.BoundStop, Destroyed: len(c.Destroyed), Orphaned: len(c.Orphaned),
+				Unsupported: c.Unsupported, HasAction: c.Action != ""})
+		}
+		var locks []string
+		for _, l := range out.Locks {
+			locks = append(locks, l.ID)
+		}
+		out.Plan = s.statusReader(r).Plan(effects, out.groups, locks, out.rolledBack)
+		out.Plan.Warnings = out.warnings
+		out.Plan.Unchecked = out.unchecked
+	}
+	if err := r.respond(http.StatusOK, out); err != nil {
+		return err
+	}
+	return errResponseSent
+}
+
+// dryRunCancel responds with a preview of canceling a deployment, which normally rolls the deployment back. A forced
+// cancellation only removes the deployment, so its preview is empty. A move between engines is the exception, because
+// it is rolled back even if the cancellation is forced.
+func (s *Server) dryRunCancel(r *request, force bool) error {
+	d, ok := r.snap.Deployment(r.vars["id"])
+	if !ok {
+		return machine.DeploymentNotFound(r.vars["id"])
+	}
+	if force && !d.IsMove() {
+		return s.dryRunKill(r, nil, false)
+	}
+	ch, err := observed.Revert(&r.snap.View, d)
+	if err != nil {
+		return err
+	}
+	return s.dryRun(r, ch)
+}
+
+// isStepsOnlyDryRun reports whether the response to a dry run must contain only the deployment steps. That is the case
+// for group updates, because Marathon supports dryRun for them and returns only the steps. A client can request the
+// full preview with embed=changes or embed=plan.
+func (r *request) isStepsOnlyDryRun() bool {
+	req := r.Request()
+	return req.Method == http.MethodPut && strings.HasPrefix(req.URL.Path, "/v2/groups") &&
+		!r.hasEmbed("changes") && !r.hasEmbed("plan")
+}
+
+func newSpecPreview(snap *state.Snapshot, target core.Tree, p *deployments.SpecPreview) (specPreview, error) {
+	c := specPreview{ID: p.ID, Fields: []string{}, Diff: map[string]fieldDiff{}, Restart: p.Restart,
+		Stopped: []core.InstanceID{}}
+	old, existed := snap.Spec(p.ID)
+	spec, exists := target.Spec(p.ID)
+	switch {
+	case !existed:
+		c.Change = "create"
+	case !exists:
+		c.Change = "remove"
+	case len(p.Fields) > 0:
+		c.Change = "update"
+	case p.Restart:
+		c.Change = "restart"
+	default:
+		c.Change = "none"
+	}
+	if p.Action != "" {
+		c.Action = core.Action{Kind: p.Action, Spec: p.ID, Pod: p.Pod}.WireName()
+		if !exists {
+			spec = nil
+		}
+		c.countInstances(snap, spec, p)
+	}
+	if !existed || !exists || len(p.Fields) == 0 {
+		return c, nil
+	}
+	c.Fields = p.Fields
+	from, err := topLevelFields(old)
+	if err != nil {
+		return c, err
+	}
+	to, err := topLevelFields(spec)
+	if err != nil {
+		return c, err
+	}
+	for _, f := range c.Fields {
+		c.Diff[f] = fieldDiff{from[f], to[f]}
+	}
+	return c, nil
+}
+
+// countInstances computes the total number of instances that a deployment action starts and stops. The stopped
+// instances include those that the action stops immediately. For a rolling upgrade, they also include all instances
+// with an outdated configuration.
+func (c *specPreview) countInstances(snap *state.Snapshot, spec core.RunSpec, p *deployments.SpecPreview) {
+	want, have := 0, 0
+	if spec != nil {
+		want = spec.InstanceCount()
+	}
+	stopping := make(map[core.InstanceID]bool)
+	for _, id := range p.FirstDecision.Stop {
+		stopping[id] = true
+	}
+	for i := range snap.InstancesOf(p.ID) {
+		if i.Goal != core.GoalRunning {
+			delete(stopping, i.ID) // already terminating
+			continue
+		}
+		if i.Condition == core.UnreachableInactive && !stopping[i.ID] {
+			continue // inactive instances no longer count toward the desired instance count
+		}
+		have++
+		if p.Restart && !spec.SpecVersionInfo().IsUpToDate(i.Version) {
+			stopping[i.ID] = true
+		}
+	}
+	// A daemon may also start on agents that are unknown until they send offers. The preview cannot count those
+	// instances, so it counts only the agents of the existing instances.
+	if core.IsEnabledDaemon(spec) {
+		want = snap.AgentCount(p.ID)
+	}
+	c.Stopped = slices.AppendSeq(c.Stopped, maps.Keys(stopping))
+	slices.Sort(c.Stopped)
+	c.Stop = len(stopping)
+	c.Start = max(0, want-(have-c.Stop))
+}
+
+// topLevelFields returns the top-level JSON fields of a definition. The audit log calls it for every change, so speed
+// matters. It therefore uses gjson, which is four times as fast as encoding/json.
+func topLevelFields(spec core.RunSpec) (map[string]json.RawMessage, error) {
+	data, err := core.EncodeJSON(spec)
+	if err != nil {
+		return nil, fmt.Errorf("encode %s: %w", spec.SpecID(), err)
+	}
+	out := make(map[string]json.RawMessage, typicalFieldCount)
+	gjson.ParseBytes(data).ForEach(func(name, value gjson.Result) bool {
+		out[name.Str] = json.RawMessage(value.Raw)
+		return true
+	})
+	return out, nil
+}
+
+const typicalFieldCount = 24 // number of top-level fields in a typical definition

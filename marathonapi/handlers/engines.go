@@ -1,0 +1,415 @@
+package handlers
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/assess"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/types"
+)
+
+const (
+	defaultMoveWatchSeconds   = 60
+	defaultMoveTimeoutSeconds = 600
+	maxMoveSeconds            = 24 * 3600
+	maxMovedJobs              = 1000 // limit per request, because the keys of the jobs are stored in the deployment
+)
+
+var engineRoutes = slices.Concat(engineRoutesAt("/v2/engines", "all apps, pods and jobs"),
+	engineRoutesAt("/v2/engines/{id+}", "an app, pod, group or job"))
+
+func engineRoutesAt(pattern, subject string) []Route {
+	result := oneOf(schemaOf(reflect.TypeFor[types.EngineResult](), true), ref("DryRun"))
+	query := []string{"force", paramDryRun, paramAnyway}
+	return []Route{
+		{
+			Method: "GET", Pattern: pattern, Produces: jsonOnly, IsExtension: true,
+			Summary:  "get the engine of " + subject + " (extension)",
+			Response: schemaOf(reflect.TypeFor[types.EngineStatus](), true), Needs: needViewEngine, handle: (*Server).getEngine,
+		},
+		{
+			Method: "PUT", Pattern: pattern, Query: query, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
+			Summary: "move " + subject + " to an engine and store the choice (extension)",
+			Body:    schemaOf(reflect.TypeFor[types.EngineRequest](), false), Response: result, Needs: needUpdateEngine,
+			handle: (*Server).putEngine,
+		},
+		{
+			Method: "DELETE", Pattern: pattern, Query: query, Produces: jsonOnly, IsExtension: true,
+			Summary: "remove the stored engine of " + subject + " (extension)", Response: result, Needs: needUpdateEngine,
+			handle: (*Server).deleteEngine,
+		},
+	}
+}
+
+// selectSpecs returns the app or pod with an ID, or all apps and pods in the group with that ID.
+func selectSpecs(tree core.Tree, id core.PathID) []core.RunSpec {
+	if spec, ok := tree.Spec(id); ok {
+		return []core.RunSpec{spec}
+	}
+	return slices.Collect(tree.SpecsBelow(id))
+}
+
+// selectJobs returns the jobs that an ID selects and that the client may view. An ID selects every job whose path is
+// equal to the ID or below it. The ID of a group also selects the jobs that are named after the group. For example,
+// /shop selects the job shop.report.
+func (r *request) selectJobs(id core.PathID) (jobs []*state.JobEntry) {
+	if _, isSpec := r.snap.Spec(id); isSpec {
+		return nil
+	}
+	_, isGroup := r.snap.Group(id)
+	for e := range r.snap.Jobs("") {
+		if path := e.Key.Path(); (path.IsWithin(id) || isGroup && e.Key.Group().IsWithin(id)) && r.mayView(path) {
+			jobs = append(jobs, e)
+		}
+	}
+	return jobs
+}
+
+// isInTree reports whether the tree has an app, pod or group with the given ID.
+func isInTree(tree core.Tree, id core.PathID) bool {
+	_, isSpec := tree.Spec(id)
+	_, isGroup := tree.Group(id)
+	return isSpec || isGroup
+}
+
+func errNoEngineTarget(id core.PathID) error {
+	return notFound("There is no app, pod, group or job " + string(id) + ". The ID of the job a.b is /jobs/a/b.")
+}
+
+// getEngine serves GET /v2/engines/{id}.
+func (s *Server) getEngine(r *request) error {
+	id, _ := r.id()
+	jobs := r.selectJobs(id)
+	if !isInTree(r.snap, id) && len(jobs) == 0 {
+		return errNoEngineTarget(id)
+	}
+	out := types.EngineStatus{ID: id, Stored: storedEngine(r.snap, id), Members: s.engineMembers(r, id, jobs)}
+	for _, e := range jobs {
+		if e.Key.Path() == id {
+			out.Stored = e.State.Engine
+		}
+	}
+	return r.respond(http.StatusOK, out)
+}
+
+// engineMembers describes the engine and the instances of each app and pod that an ID selects, followed by those of
+// each given job. It omits apps and pods that the client may not view.
+func (s *Server) engineMembers(r *request, id core.PathID, jobs []*state.JobEntry) []types.EngineMember {
+	members := []types.EngineMember{}
+	add := func(m types.EngineMember, spec core.RunSpec) {
+		engine, source := s.cfg.Offers.SelectEngine(spec)
+		m.Engine, m.Source = engine.String(), string(source)
+		members = append(members, m)
+	}
+	for _, spec := range selectSpecs(r.snap, id) {
+		if r.mayView(spec.SpecID()) {
+			m := specMember(&r.snap.View, spec)
+			countVolumesElsewhere(&r.snap.View, spec.SpecID(), s.cfg.Offers.EngineOf(spec), m.Instances)
+			add(m, spec)
+		}
+	}
+	for _, e := range jobs {
+		add(jobMember(&r.snap.View, e), core.WithEngine(e.Apps()[0], e.State.Engine))
+	}
+	return members
+}
+
+// specMember describes the instances of an app or pod. The caller must fill in the Engine field.
+func specMember(v *state.View, spec core.RunSpec) types.EngineMember {
+	m := types.EngineMember{ID: spec.SpecID(), Kind: types.MemberApp, Instances: map[string]int{},
+		StopsFirst: core.StopsBeforeMoving(spec)}
+	if spec.IsPod() {
+		m.Kind = types.MemberPod
+	}
+	if d, ok := v.DeploymentOf(m.ID); ok && d.IsMove() {
+		m.Move = d.ID
+	}
+	countLaunched(v, m.ID, m.Instances)
+	return m
+}
+
+// jobMember describes the running tasks of a job. The caller must fill in the Engine field.
+func jobMember(v *state.View, e *state.JobEntry) types.EngineMember {
+	m := types.EngineMember{ID: e.Key.Path(), Kind: types.MemberJob, Instances: map[string]int{}}
+	for _, run := range e.Live {
+		countLaunched(v, run.Path(), m.Instances)
+		for element := range v.LiveRunsBelow(run.Path()) {
+			countLaunched(v, element.Path(), m.Instances)
+		}
+	}
+	return m
+}
+
+// countLaunched adds the launched instances of a spec or run to counts, which is keyed by engine name. It omits
+// instances that are being stopped, because a deployment can finish before all of them have terminated.
+func countLaunched(v *state.View, id core.PathID, counts map[string]int) {
+	for i := range v.InstancesOf(id) {
+		if i.Goal == core.GoalRunning && i.IsLaunched() && i.Agent != nil {
+			counts[i.Agent.Engine.String()]++
+		}
+	}
+}
+
+// countVolumesElsewhere counts the instances of a spec that are not running and whose persistent volumes are on an
+// engine other than the given one. It adds them to counts, which is keyed by engine name. Such an instance will start
+// on the engine that has its volumes, so the spec must not be reported as completely moved.
+func countVolumesElsewhere(v *state.View, id core.PathID, engine core.Engine, counts map[string]int) {
+	for i := range v.InstancesOf(id) {
+		if isCounted := i.Goal == core.GoalRunning && i.IsLaunched(); !isCounted && hasDataElsewhere(i, engine) {
+			counts[i.Agent.Engine.String()]++
+		}
+	}
+}
+
+// hasDataElsewhere reports whether an instance has persistent volumes on an engine other than the given one. Volumes
+// that the instance's spec no longer uses are ignored.
+func hasDataElsewhere(i *core.Instance, engine core.Engine) bool {
+	return i.HoldsData() && i.Goal != core.GoalDecommissioned && !i.IsOrphaned() && i.Agent != nil && i.Agent.Engine != engine
+}
+
+// putEngine serves PUT /v2/engines/{id}.
+func (s *Server) putEngine(r *request) error {
+	body, err := r.readBody()
+	if err != nil {
+		return err
+	}
+	var req types.EngineRequest
+	if err := decodeBody(body, &req); err != nil {
+		return err
+	}
+	if err := s.checkEngineName("/engine", req.Engine); err != nil {
+		return err
+	}
+	return s.setEngine(r, req)
+}
+
+// deleteEngine serves DELETE /v2/engines/{id}.
+func (s *Server) deleteEngine(r *request) error { return s.setEngine(r, types.EngineRequest{}) }
+
+func (s *Server) setEngine(r *request, req types.EngineRequest) error {
+	id, _ := r.id()
+	deployment, err := s.move(r, []core.PathID{id}, req)
+	if err != nil {
+		return err
+	}
+	if deployment.Deployment != "" {
+		r.Response().Header().Set(deploymentHeader, deployment.Deployment)
+	}
+	return r.respond(http.StatusOK, types.EngineResult{Deployment: deployment.Deployment})
+}
+
+// checkEngineName returns a validation error for the given field unless the name is one of the server's engines.
+func (s *Server) checkEngineName(field, name string) error {
+	if names := s.cfg.Offers.EngineNames(); !slices.Contains(names, name) {
+		return core.NewValidationError(field, "must be one of the engines of this server: "+strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// newMove returns the settings of a requested move, with the defaults applied.
+func newMove(req types.EngineRequest) (*core.Move, error) {
+	watch := *cmp.Or(req.WatchSeconds, new(defaultMoveWatchSeconds))
+	timeout := *cmp.Or(req.TimeoutSeconds, new(defaultMoveTimeoutSeconds))
+	if watch < 0 || watch > maxMoveSeconds {
+		return nil, core.NewValidationError("/watchSeconds", fmt.Sprintf("must be between 0 and %d", maxMoveSeconds))
+	}
+	if timeout < 1 || timeout > maxMoveSeconds {
+		return nil, core.NewValidationError("/timeoutSeconds", fmt.Sprintf("must be between 1 and %d", maxMoveSeconds))
+	}
+	return &core.Move{WatchMs: int64(watch) * 1000, TimeoutMs: int64(timeout) * 1000, JobEngine: req.Engine}, nil
+}
+
+// move sets the stored engine of all apps, pods, groups and jobs that the IDs select. If the request names no engine,
+// move removes their stored engine. Apps and pods move in one deployment, and the jobs move when that deployment
+// succeeds. If the IDs select only jobs, there is no deployment and the result is the zero value.
+func (s *Server) move(r *request, ids []core.PathID, req types.EngineRequest) (res machine.UpdateResult, err error) {
+	move, err := newMove(req)
+	if err != nil {
+		return res, err
+	}
+	for _, id := range ids {
+		jobs := r.selectJobs(id)
+		if !isInTree(r.snap, id) && len(jobs) == 0 {
+			return res, errNoEngineTarget(id)
+		}
+		if err := cmp.Or(s.checkSpecsMovable(r, id, req.Engine), s.addMovedJobs(r, jobs, move)); err != nil {
+			return res, err
+		}
+	}
+	if !r.boolParam(paramAnyway) {
+		err = s.checkNoDataErased(r, ids, req.Engine)
+		if err != nil {
+			return res, err
+		}
+	}
+	if slices.ContainsFunc(ids, func(id core.PathID) bool { return isInTree(r.snap, id) }) {
+		return s.update(r, r.boolParam("force"), nil, func(tree core.Tree) (core.Change, error) {
+			return core.Change{GroupID: core.Root, Engines: enginesToStore(tree, ids, req.Engine), Move: move,
+				EngineOf: s.cfg.Offers.EngineOf}, nil
+		})
+	}
+	if r.dryRun {
+		return res, s.dryRunKill(r, nil, false)
+	}
+	_, err = submit[any](s, r, machine.SetJobEngines{Jobs: move.Jobs, Engine: req.Engine})
+	return res, err
+}
+
+// enginesToStore returns a value for core.Change.Engines that assigns the named engine to every app, pod and group that
+// the IDs select. It also clears the stored engine of each subgroup of a selected group, so that new apps in the
+// subgroup inherit the engine of the selected group.
+func enginesToStore(tree core.Tree, ids []core.PathID, name string) map[core.PathID]string {
+	engines := make(map[core.PathID]string)
+	for _, id := range ids {
+		for _, spec := range selectSpecs(tree, id) {
+			engines[spec.SpecID()] = name
+		}
+		if _, isGroup := tree.Group(id); !isGroup {
+			continue
+		}
+		engines[id] = name
+		for g := range tree.GroupsBelow(id) {
+			if g.Engine != "" {
+				engines[g.ID] = ""
+			}
+		}
+	}
+	return engines
+}
+
+// checkSpecsMovable checks each app and pod that an ID selects. It returns an error if the client may not move the app
+// or pod, or if the app or pod cannot be moved to the named engine.
+func (s *Server) checkSpecsMovable(r *request, id core.PathID, name string) error {
+	for _, spec := range selectSpecs(r.snap, id) {
+		if err := checkMayMove(r.actor, spec.SpecID(), spec); err != nil {
+			return err
+		}
+		target := core.WithEngine(spec, name)
+		if err := s.checkInstancesMovable(r, target); err != nil {
+			return err
+		}
+		// A dry run skips checkSupportedOnEngine, because its preview reports why a definition is unsupported.
+		member := specMember(&r.snap.View, spec)
+		member.Engine = s.cfg.Offers.EngineOf(spec).String()
+		if r.dryRun || member.IsOn(s.cfg.Offers.EngineOf(target).String()) {
+			continue
+		}
+		if err := s.checkSupportedOnEngine(r, spec.SpecID(), target); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkNoDataErased returns an error that lists the selected apps and pods which appear to keep data in an instance
+// that the move would stop. Every client moves through this check, so none of them can erase data by accident.
+func (s *Server) checkNoDataErased(r *request, ids []core.PathID, name string) error {
+	var losses core.Violations
+	for _, id := range ids {
+		for _, spec := range selectSpecs(r.snap, id) {
+			stopped := make(map[string]int)
+			countLaunched(&r.snap.View, spec.SpecID(), stopped)
+			delete(stopped, s.cfg.Offers.EngineOf(core.WithEngine(spec, name)).String())
+			if len(stopped) == 0 || losses.Has(string(spec.SpecID())) {
+				continue
+			}
+			reason := assess.DescribeErasedData(spec)
+			if reason != "" {
+				losses.Add(string(spec.SpecID()), reason)
+			}
+		}
+	}
+	return losses.Err(types.ErasesDataMessage)
+}
+
+// checkMayMove returns an error unless the actor may move a definition to another engine. The actor needs the update
+// permission on id. If the definition uses privileged features, the actor also needs the permission for those features,
+// because the move gives the definition access to other machines.
+func checkMayMove(actor *auth.Actor, id core.PathID, spec core.RunSpec) error {
+	return cmp.Or(checkPermission(actor, auth.Update, id), actor.CheckCommand(id, spec))
+}
+
+// checkInstancesMovable returns an error if a move could not replace one of the instances that are outside the engine
+// of the target definition. A dry run ignores stopped instances, so that a suspended spec can be checked before its
+// volumes are copied.
+func (s *Server) checkInstancesMovable(r *request, target core.RunSpec) error {
+	id, engine := target.SpecID(), s.cfg.Offers.EngineOf(target)
+	for i := range r.snap.InstancesOf(id) {
+		switch {
+		case i.Agent == nil || i.Agent.Engine == engine:
+		case i.Goal != core.GoalRunning && (r.dryRun || !hasDataElsewhere(i, engine)):
+		case i.Reservation != nil:
+			return core.NewValidationError("/engine", fmt.Sprintf("%s has persistent volumes on %s, and a move does not "+
+				"copy their data; use stadion volume move", id, i.Agent.Engine))
+		case i.IsLaunched() && !s.cfg.Offers.HasEngine(i.Agent.Engine):
+			return core.NewValidationError("/engine", fmt.Sprintf("%s has instances on %s, which this server cannot stop "+
+				"because that engine is not enabled; enable it again and repeat the move", id, i.Agent.Engine))
+		}
+	}
+	return nil
+}
+
+// checkSupportedOnEngine returns an error if the target definition cannot run on its engine. The id argument identifies the
+// definition in the error message.
+func (s *Server) checkSupportedOnEngine(r *request, id core.PathID, target core.RunSpec) error {
+	if reason := s.unsupportedReason(r.Request().Context(), target); reason != "" {
+		return core.NewValidationError("/engine", fmt.Sprintf("%s cannot be moved: %s", id, reason))
+	}
+	return s.checkSecretsAfterMove(id, target)
+}
+
+// addMovedJobs adds each job whose stored engine would change to move.Jobs and to the audit record. It returns an error
+// if the client may not update one of the jobs, or if the new engine cannot run one of them.
+func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Move) error {
+	for _, e := range jobs {
+		for _, app := range e.Apps() {
+			if err := r.actor.CheckJobCommand(auth.Update, e.Key.Path(), app); err != nil {
+				return err
+			}
+		}
+		if e.State.Engine == move.JobEngine {
+			continue
+		}
+		if len(move.Jobs) == maxMovedJobs {
+			return core.NewValidationError("/id", fmt.Sprintf("selects more than %d jobs; move them in smaller groups first",
+				maxMovedJobs))
+		}
+		for _, app := range e.Apps() {
+			app.Role = s.definitions.MesosRole
+			from, to := core.WithEngine(app, e.State.Engine), core.WithEngine(app, move.JobEngine)
+			if s.cfg.Offers.EngineOf(from) == s.cfg.Offers.EngineOf(to) {
+				continue
+			}
+			if err := s.checkSupportedOnEngine(r, e.Key.Path(), to); err != nil {
+				return err
+			}
+		}
+		move.Jobs = append(move.Jobs, e.Key)
+		if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil && !r.dryRun {
+			rec.Add(newEngineAuditEntry(e.Key.Path(), e.State.Engine, move.JobEngine))
+		}
+	}
+	return nil
+}
+
+func newEngineAuditEntry(id core.PathID, from, to string) auth.Entry {
+	return auth.Entry{ID: id, Change: "engine",
+		Diff: map[string]auth.FieldChange{"engine": {From: jsonOrNil(from), To: jsonOrNil(to)}}}
+}
+
+// storedEngine returns the stored engine of an app, pod or group, or "" if it has none.
+func storedEngine(tree core.Tree, id core.PathID) string {
+	if spec, ok := tree.Spec(id); ok {
+		return spec.SpecVersionInfo().Engine
+	}
+	g, _ := tree.Group(id)
+	return g.Engine
+}

@@ -1,0 +1,241 @@
+package handlers
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// gatewaySilence is the time without a report after which a gateway no longer counts as current. It allows for one
+	// lost report.
+	gatewaySilence = 7 * time.Second
+	// maxGatewayDetailBytes limits the memory for the URLs and rates of all gateways. Further details are dropped.
+	maxGatewayDetailBytes = 64 << 20
+	maxURLsPerApp         = 20
+)
+
+// gatewayReports holds the last report of each registered gateway in the current term. Reports are kept out of the
+// scheduler's state, because they arrive every few seconds and most of them change nothing. The zero value is ready to use.
+type gatewayReports struct {
+	mu          sync.Mutex
+	term        int64
+	byID        map[string]*gatewayReport
+	detailBytes int // sum of urlBytes and trafficBytes of all reports
+}
+
+type gatewayReport struct {
+	receivedAt core.Timestamp
+	currentAt  core.Timestamp // when the gateway's routes were last known to be current; 0 if not in this term
+	isCurrent  bool
+	problem    string
+	submitted  core.EventPosition // the progress that the scheduler knows
+	startedAt  core.Timestamp     // the start of the process that sent the last report
+	sharedAt   core.Timestamp     // when an older process last reported after a newer one; 0 if never
+
+	urls         map[core.PathID][]string
+	hasURLs      bool // the gateway has sent its URLs, even if they were dropped
+	urlBytes     int
+	traffic      map[core.PathID][]types.VersionTraffic
+	trafficBytes int
+}
+
+// lock locks the reports, and discards them if they belong to another term than snap. The caller must unlock g.mu.
+func (g *gatewayReports) lock(snap *state.Snapshot) {
+	g.mu.Lock()
+	if g.byID == nil || g.term != snap.Term {
+		g.term = snap.Term
+		g.byID = map[string]*gatewayReport{}
+		g.detailBytes = 0
+	}
+}
+
+// entry returns the report of a gateway, and creates it if necessary. The caller must hold g.mu.
+func (g *gatewayReports) entry(snap *state.Snapshot, id string) *gatewayReport {
+	if g.byID[id] != nil {
+		return g.byID[id]
+	}
+	if len(g.byID) >= snap.GatewayCount() {
+		for other := range g.byID {
+			_, isRegistered := snap.Gateway(other)
+			if !isRegistered {
+				g.remove(other)
+			}
+		}
+	}
+	g.byID[id] = &gatewayReport{}
+	return g.byID[id]
+}
+
+// remove deletes the report of a gateway. The caller must hold g.mu.
+func (g *gatewayReports) remove(id string) {
+	report := g.byID[id]
+	if report != nil {
+		g.detailBytes -= report.urlBytes + report.trafficBytes
+		delete(g.byID, id)
+	}
+}
+
+func (g *gatewayReports) forget(id string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.remove(id)
+}
+
+// hasNewProgress reports whether a gateway has made progress that a held kill may be waiting for.
+func (g *gatewayReports) hasNewProgress(snap *state.Snapshot, report machine.ReportGateway) bool {
+	g.lock(snap)
+	defer g.mu.Unlock()
+	submitted := g.entry(snap, report.ID).submitted
+	return report.Applied != nil && submitted.IsBefore(*report.Applied) && submitted.IsBefore(snap.Gauges().LastStop)
+}
+
+// recordSubmitted records that the scheduler has received a report.
+func (g *gatewayReports) recordSubmitted(snap *state.Snapshot, report machine.ReportGateway) {
+	g.lock(snap)
+	defer g.mu.Unlock()
+	if report.Applied != nil {
+		g.entry(snap, report.ID).submitted = *report.Applied
+	}
+}
+
+// record stores a report. The applied argument is nil if the gateway's routes are from an earlier term. The result is
+// true if the gateway has not sent its URLs in this term.
+func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayReport, applied *core.EventPosition,
+	now core.Timestamp) (needsURLs bool) {
+	urlBytes := core.Footprint(report.URLs)
+	trafficBytes := core.Footprint(report.Traffic)
+	g.lock(snap)
+	defer g.mu.Unlock()
+	entry := g.entry(snap, report.ID)
+	entry.receivedAt = now
+	entry.problem = report.Error
+	if report.StartedAt < entry.startedAt {
+		entry.sharedAt = now
+	}
+	entry.startedAt = report.StartedAt
+	entry.isCurrent = report.Error == "" && applied != nil && !applied.IsBefore(snap.Gauges().LastStop)
+	if entry.isCurrent {
+		entry.currentAt = now
+	} else if report.Error != "" {
+		entry.currentAt = now.Add(-time.Duration(max(report.ErrorSeconds, 0)) * time.Second)
+	}
+	if report.URLs != nil {
+		entry.hasURLs = true
+		entry.urls = nil
+		if g.reserve(&entry.urlBytes, urlBytes) {
+			entry.urls = report.URLs
+		}
+	}
+	if report.Traffic != nil {
+		entry.traffic = nil
+		if g.reserve(&entry.trafficBytes, trafficBytes) {
+			entry.traffic = report.Traffic
+		}
+	}
+	return !entry.hasURLs
+}
+
+// reserve releases the bytes in *held, and reserves new ones unless that would exceed the limit. The caller must hold g.mu.
+func (g *gatewayReports) reserve(held *int, bytes int) bool {
+	g.detailBytes -= *held
+	*held = 0
+	if g.detailBytes+bytes > maxGatewayDetailBytes {
+		return false
+	}
+	g.detailBytes += bytes
+	*held = bytes
+	return true
+}
+
+// describe returns the registered gateways with their states, sorted by ID.
+func (g *gatewayReports) describe(snap *state.Snapshot, now core.Timestamp) []types.Gateway {
+	g.lock(snap)
+	defer g.mu.Unlock()
+	gateways := []types.Gateway{}
+	for stored := range snap.Gateways() {
+		report := cmp.Or(g.byID[stored.ID], &gatewayReport{})
+		gateways = append(gateways, describeGateway(stored, report, snap.Gauges().TermStartedAt, now))
+	}
+	return gateways
+}
+
+func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt, now core.Timestamp) types.Gateway {
+	// A new leader does not know when the gateway last reported to its predecessor.
+	knownSince := max(termStartedAt, stored.SeenAt)
+	silence := now.Sub(cmp.Or(report.receivedAt, knownSince))
+	lag := max(now.Sub(cmp.Or(report.currentAt, knownSince)), 0)
+	g := types.Gateway{ID: stored.ID, Version: stored.Version, User: stored.User, LagSeconds: int(lag.Seconds())}
+	switch {
+	case silence >= core.GatewayTimeout || stored.IsLate && report.receivedAt == 0:
+		g.State = types.GatewayUnreachable
+		g.Problem = fmt.Sprintf("The gateway %s has not reported for at least %s. Check its log, its credentials and its "+
+			"network. If it no longer exists, remove it with DELETE /v2/gateways/%[1]s.", g.ID, format.Duration(silence))
+	case stored.IsLate || report.problem != "" && lag >= core.GatewayTimeout:
+		g.State = types.GatewayStale
+		g.Problem = fmt.Sprintf("The routes of the gateway %s have been outdated for %s. Check its log.", g.ID, format.Duration(lag))
+		if report.problem != "" {
+			g.Problem += " " + format.Sentence(report.problem)
+		}
+	case !report.isCurrent || silence >= gatewaySilence:
+		g.State = types.GatewayCatchingUp
+	default:
+		g.State = types.GatewayCurrent
+		g.LagSeconds = 0
+	}
+	if g.Problem == "" && report.sharedAt != 0 && now.Sub(report.sharedAt) < gatewaySilence {
+		g.Problem = fmt.Sprintf("Several gateways use the ID %s, so deployments wait for only one of them. Give each gateway "+
+			"its own --hostname.", g.ID)
+	}
+	return g
+}
+
+// trafficOf returns the sorted URLs of an app or pod, and its rates by version, newest first. The rates are summed over
+// all gateways that are reporting.
+func (g *gatewayReports) trafficOf(snap *state.Snapshot, id core.PathID, now core.Timestamp) ([]string, []types.VersionTraffic) {
+	g.lock(snap)
+	defer g.mu.Unlock()
+	var urls []string
+	byName := map[string]types.VersionTraffic{}
+	for _, report := range g.byID {
+		if now.Sub(report.receivedAt) >= core.GatewayTimeout {
+			continue
+		}
+		urls = append(urls, report.urls[id]...)
+		for _, rates := range report.traffic[id] {
+			name := versionName(snap, id, rates.Version)
+			sum := byName[name]
+			sum.Name = name
+			sum.Version = max(sum.Version, rates.Version)
+			sum.RequestsPerSecond += rates.RequestsPerSecond
+			sum.ErrorsPerSecond += rates.ErrorsPerSecond
+			byName[name] = sum
+		}
+	}
+	slices.Sort(urls)
+	urls = slices.Compact(urls)
+	newestFirst := func(a, b types.VersionTraffic) int { return cmp.Compare(b.Version, a.Version) }
+	return urls[:min(len(urls), maxURLsPerApp)], slices.SortedFunc(maps.Values(byName), newestFirst)
+}
+
+// versionName returns the name under which users know a version, or "" for version 0. Versions that differ only in their
+// number of instances have the same name.
+func versionName(snap *state.Snapshot, id core.PathID, version core.Timestamp) string {
+	if version == 0 {
+		return ""
+	}
+	spec, isStored := snap.SpecAt(id, version)
+	if !isStored {
+		return version.String()
+	}
+	return format.Version(spec)
+}

@@ -1,0 +1,171 @@
+package handlers
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"reflect"
+	"regexp"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/events"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// gatewaySubmitTimeout limits how long a report waits for the scheduler. A gateway takes a slow response for a frozen leader.
+	gatewaySubmitTimeout = time.Second
+	maxGatewayErrorRunes = 200
+)
+
+var gatewayRoutes = []Route{
+	{
+		Method: "GET", Pattern: types.GatewaysPath, Produces: jsonOnly, IsExtension: true,
+		Summary: "list the gateways and how current they are (extension)", Response: schemaOf(reflect.TypeFor[types.GatewayList](), true),
+		Needs: needView, handle: (*Server).listGateways,
+	},
+	{
+		Method: "POST", Pattern: types.GatewaysPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
+		Summary: "report the progress of a gateway (extension)", Body: schemaOf(reflect.TypeFor[types.GatewayReport](), false),
+		Response: schemaOf(reflect.TypeFor[types.GatewayReceipt](), true), Needs: needAny, handle: (*Server).receiveGatewayReport,
+	},
+	{
+		Method: "DELETE", Pattern: types.GatewaysPath + "/{gateway}", IsExtension: true, Success: []int{204},
+		Summary: "remove a gateway that no longer runs (extension)", Needs: needAny, handle: (*Server).removeGateway,
+	},
+}
+
+var (
+	gatewayIDPattern      = regexp.MustCompile(`^\w[\w.:-]{0,299}$`)
+	gatewayVersionPattern = regexp.MustCompile(`^[ -~]{0,100}$`)
+)
+
+// listGateways handles GET /v2/gateways.
+func (s *Server) listGateways(r *request) error {
+	return r.respond(http.StatusOK, types.GatewayList{Gateways: s.gateways.describe(r.snap, core.NewTimestamp(s.now()))})
+}
+
+// receiveGatewayReport handles POST /v2/gateways. A client that may not act as a gateway is not registered, but it still
+// learns the leader's term, so that it can detect a failover.
+func (s *Server) receiveGatewayReport(r *request) error {
+	audit := auth.AuditRecordFrom(r.Request().Context())
+	audit.SetRoutine(true)
+	if s.etcd().UnresponsiveSeconds > 0 {
+		return core.Errorf(core.Unavailable, "This server cannot reach etcd, so it may no longer be the leader.")
+	}
+	if !r.actor.IsGateway() {
+		return r.respond(http.StatusOK, types.GatewayReceipt{Expected: events.ID(r.snap.Term, 0, 0),
+			Rejection: `The gateway's user needs the permissions "view,gateway /".`})
+	}
+	report, err := readGatewayReport(r)
+	if err != nil {
+		return err
+	}
+	command := machine.ReportGateway{ID: report.ID, Version: report.Version}
+	if r.actor != nil {
+		command.User = r.actor.Name
+	}
+	term, position, isValid := events.ParsePosition(report.Applied)
+	if isValid && term == r.snap.Term {
+		command.Applied = &position
+	}
+	now := core.NewTimestamp(s.now())
+	stored, isKnown := r.snap.Gateway(report.ID)
+	audit.SetRoutine(isKnown)
+	lastStop := r.snap.Gauges().LastStop
+	receipt := types.GatewayReceipt{Expected: events.ID(r.snap.Term, lastStop.Batch, lastStop.Index)}
+	if !isKnown || isGatewayOutdated(stored, command, now) || s.gateways.hasNewProgress(r.snap, command) {
+		err = s.submitGatewayReport(r, command)
+	}
+	// If the gateway is registered, the error is temporary, and the next report submits the progress again.
+	if err != nil && !isKnown {
+		audit.SetRoutine(true)
+		receipt.Rejection = err.Error()
+		return r.respond(http.StatusOK, receipt)
+	}
+	receipt.NeedsURLs = s.gateways.record(r.snap, report, command.Applied, now)
+	receipt.Gateways = max(1, r.snap.GatewayCount())
+	stored, isKnown = s.loop.Snapshot().Gateway(report.ID) // This report may have shown that the gateway has caught up.
+	receipt.IsLate = isKnown && stored.IsLate
+	return r.respond(http.StatusOK, receipt)
+}
+
+func readGatewayReport(r *request) (*types.GatewayReport, error) {
+	body, err := r.readBody()
+	if err != nil {
+		return nil, err
+	}
+	var report types.GatewayReport
+	err = json.Unmarshal(body, &report)
+	switch {
+	case err != nil:
+		return nil, badRequest("Invalid gateway report: " + err.Error())
+	case !gatewayIDPattern.MatchString(report.ID):
+		return nil, core.NewValidationError("/id", "must have 1 to 300 letters, digits, periods, colons, hyphens or underscores")
+	case !gatewayVersionPattern.MatchString(report.Version):
+		return nil, core.NewValidationError("/version", "must have at most 100 printable ASCII characters")
+	}
+	report.Error = format.Truncate(report.Error, maxGatewayErrorRunes)
+	return &report, nil
+}
+
+// isGatewayOutdated reports whether a report would change the stored row of a gateway.
+func isGatewayOutdated(stored *core.Gateway, report machine.ReportGateway, now core.Timestamp) bool {
+	return stored.Version != report.Version || stored.User != report.User || stored.IsLate && report.Applied != nil ||
+		now.Sub(stored.SeenAt) >= core.GatewayRefreshInterval
+}
+
+func (s *Server) submitGatewayReport(r *request, command machine.ReportGateway) error {
+	ctx, cancel := context.WithTimeout(r.Request().Context(), gatewaySubmitTimeout)
+	defer cancel()
+	// Positions are meaningless in another term, and a restore can start a new term while the request is being read.
+	if s.loop.Snapshot().Term != r.snap.Term {
+		return core.Errorf(core.Unavailable, "The leader has changed.")
+	}
+	_, err := s.loop.Submit(ctx, command)
+	if err != nil {
+		return err
+	}
+	s.gateways.recordSubmitted(r.snap, command)
+	return nil
+}
+
+// removeGateway handles DELETE /v2/gateways/{gateway}. A gateway that still runs registers again with its next report.
+func (s *Server) removeGateway(r *request) error {
+	if !r.actor.IsGateway() {
+		return auth.Denied(auth.Gateway, `the server, and "view" on /`)
+	}
+	id := r.vars["gateway"]
+	_, isKnown := r.snap.Gateway(id)
+	if !isKnown {
+		return core.Errorf(core.NotFound, "There is no gateway %q. GET /v2/gateways lists the gateways.", id)
+	}
+	_, err := s.loop.Submit(r.Request().Context(), machine.RemoveGateway{ID: id})
+	if err != nil {
+		return err
+	}
+	s.gateways.forget(id)
+	return r.NoContent(http.StatusNoContent)
+}
+
+// gatewayProblems returns a sentence about the gateways that need attention, or "" if there are none.
+func (s *Server) gatewayProblems(snap *state.Snapshot) (problem string, count int) {
+	for _, g := range s.gateways.describe(snap, core.NewTimestamp(s.now())) {
+		if g.Problem == "" {
+			continue
+		}
+		count++
+		if count == 1 {
+			problem = g.Problem
+		}
+	}
+	if count > 1 {
+		problem = format.Count(count, "gateway") + " need attention. " + problem
+	}
+	return problem, count
+}

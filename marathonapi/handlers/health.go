@@ -1,0 +1,107 @@
+package handlers
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// budgetFullPercent is the percentage of the state budget above which the budget is reported as exhausted. It is
+	// below 100 because requests that would exceed the budget are rejected, so the usage may never reach the limit.
+	budgetFullPercent = 95
+	// fileFullPercent is a percentage of etcd's quota. A database file that is larger than this is reported as a
+	// problem.
+	fileFullPercent = 90
+	maxLargestPaths = 5 // maximum number of paths that largestUsage returns
+)
+
+// getHealth handles GET /v2/health. It responds with 503 while storage problems prevent the leader from accepting
+// changes.
+func (s *Server) getHealth(r *request) error {
+	h := types.Health{Storage: s.storageStatus(r.snap)}
+	h.Problems = storageProblems(h.Storage)
+	if h.Healthy = len(h.Problems) == 0; !h.Healthy {
+		return r.respond(http.StatusServiceUnavailable, h)
+	}
+	return r.respond(http.StatusOK, h)
+}
+
+// getInstallation reports the servers and the etcd members. A standby serves the request itself.
+func (s *Server) getInstallation(r *request) error {
+	if s.installation == nil {
+		return r.respond(http.StatusOK, types.Installation{})
+	}
+	return r.respond(http.StatusOK, s.installation(r.Request().Context()))
+}
+
+func (s *Server) storageStatus(snap *state.Snapshot) types.Storage {
+	c := snap.Capacity()
+	return types.Storage{StateBytes: snap.Usage(core.WholeTree), BudgetBytes: c.Budget, UserBudgetBytes: c.UserBudget,
+		Etcd: s.etcd()}
+}
+
+// largestUsage lists the top-level groups, apps and job prefixes that use the most of the state budget.
+func largestUsage(snap *state.Snapshot) []core.PathUsage {
+	list := slices.DeleteFunc(snap.UsageByPath(core.WholeTree), func(u core.PathUsage) bool {
+		parent := u.Path.Parent()
+		return u.Path == core.Root || u.Path == core.JobsRoot || parent != core.Root && parent != core.JobsRoot
+	})
+	return list[:min(len(list), maxLargestPaths)]
+}
+
+// storageProblems describes each storage problem that prevents the leader from accepting changes, and how to fix it.
+func storageProblems(s types.Storage) (problems []string) {
+	const guide = `See "Recovering from a full etcd" in the manual.`
+	etcd := s.Etcd
+	switch {
+	case etcd.Full:
+		problems = append(problems, "etcd is full (NOSPACE alarm) and rejects all writes, so failed tasks are not "+
+			"replaced. Compact and defragment it, then disarm the alarm. "+guide)
+	case etcd.UnresponsiveSeconds > 0:
+		problems = append(problems, fmt.Sprintf("etcd has not responded for %s, so changes are rejected, failed tasks "+
+			"are not replaced, and the state shown may be outdated. Check that a majority of its members is running "+
+			"and reachable.", format.Duration(time.Duration(etcd.UnresponsiveSeconds)*time.Second)))
+	case etcd.WriteError != "":
+		problems = append(problems, format.Sentence("etcd does not accept writes: "+etcd.WriteError))
+	case etcd.QuotaBytes == 0:
+	case etcd.UsedBytes > etcd.QuotaBytes*state.StoreRejectPercent/100:
+		problems = append(problems, fmt.Sprintf("etcd is almost full: %s of its quota of %s are in use, so new work is "+
+			"rejected. %s", format.Bytes(etcd.UsedBytes), format.Bytes(etcd.QuotaBytes), guide))
+	case etcd.FileBytes > etcd.QuotaBytes*fileFullPercent/100:
+		problems = append(problems, fmt.Sprintf("etcd's database file is close to its quota (%s of %s), although only "+
+			"%s are in use. Defragment it. %s", format.Bytes(etcd.FileBytes), format.Bytes(etcd.QuotaBytes),
+			format.Bytes(etcd.UsedBytes), guide))
+	}
+	if s.BudgetBytes > 0 && s.StateBytes > s.BudgetBytes*budgetFullPercent/100 {
+		problems = append(problems, fmt.Sprintf("The state budget is exhausted: %s of %s are in use, so new work is "+
+			"rejected. Delete apps, jobs or runs, or raise the budget.", format.Bytes(s.StateBytes),
+			format.Bytes(s.BudgetBytes)))
+	}
+	return problems
+}
+
+// setStorageGauges registers the gauge metrics for the usage of the state budget and of etcd.
+func (s *Server) setStorageGauges() {
+	for name, value := range map[string]func(types.Storage) int{
+		"stadion.state.size.gauge.bytes":   func(s types.Storage) int { return s.StateBytes },
+		"stadion.state.budget.gauge.bytes": func(s types.Storage) int { return s.BudgetBytes },
+		"stadion.store.used.gauge.bytes":   func(s types.Storage) int { return s.Etcd.UsedBytes },
+		"stadion.store.file.gauge.bytes":   func(s types.Storage) int { return s.Etcd.FileBytes },
+		"stadion.store.quota.gauge.bytes":  func(s types.Storage) int { return s.Etcd.QuotaBytes },
+		"stadion.store.full.gauge": func(s types.Storage) int {
+			if s.Etcd.Full {
+				return 1
+			}
+			return 0
+		},
+	} {
+		s.stats.registry.SetGauge(name, func() float64 { return float64(value(s.storageStatus(s.loop.Snapshot()))) })
+	}
+}

@@ -1,0 +1,199 @@
+package handlers
+
+import (
+	"encoding/json"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/jobs"
+	"stadion/marathonapi/jobs/dialect"
+	"stadion/marathonapi/types"
+)
+
+const jobPattern = "/v2/jobs/{dialect}/{name}"
+
+var (
+	jobSchema = schemaOf(reflect.TypeFor[types.JobSummary](), true)
+	runSchema = schemaOf(reflect.TypeFor[types.Run](), true)
+)
+
+// jobRoutes provide one API to view and control the jobs of all dialects. Job definitions are changed through each
+// dialect's own API.
+var jobRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/v2/jobs", Query: []string{"q", "dialect", "offset", "limit"}, Produces: jsonOnly,
+		IsExtension: true, Summary: "list the jobs of all dialects, failed jobs first",
+		Response: schemaOf(reflect.TypeFor[types.JobList](), true), Needs: needFilter, handle: dialectHandler(listJobs),
+	},
+	{
+		Method: "GET", Pattern: jobPattern, Query: []string{"offset", "limit"}, Produces: jsonOnly, IsExtension: true,
+		Summary: "get a job with its runs", Response: schemaOf(reflect.TypeFor[types.JobDetail](), true), Needs: needAny,
+		handle: withJob(auth.View, getJob),
+	},
+	{
+		Method: "POST", Pattern: jobPattern + "/pause", Query: dialect.DryRunQuery, Produces: jsonOnly, IsExtension: true,
+		Summary: "pause a job, so that it does not start automatically", Response: jobSchema, Needs: needAny,
+		handle: withJob(auth.Update, pauseJob(true)),
+	},
+	{
+		Method: "POST", Pattern: jobPattern + "/resume", Query: dialect.DryRunQuery, Produces: jsonOnly, IsExtension: true,
+		Summary: "resume a job, skipping the runs that it missed", Response: jobSchema, Needs: needAny,
+		handle: withJob(auth.Update, pauseJob(false)),
+	},
+	{
+		Method: "PUT", Pattern: jobPattern + "/history", Consumes: typeJSON, IsExtension: true,
+		Summary: "import a job's counters and runs from another scheduler", Success: []int{204},
+		Body: schemaOf(reflect.TypeFor[types.JobHistory](), false), Needs: needAny,
+		handle: withJob(auth.Update, importRuns),
+	},
+	{
+		Method: "PUT", Pattern: jobPattern + "/progress", Consumes: typeJSON, IsExtension: true,
+		Summary: "record the progress of a job's migration", Success: []int{204},
+		Body: schemaOf(reflect.TypeFor[types.JobProgress](), false), Needs: needAny,
+		handle: withJob(auth.Update, setJobProgress),
+	},
+	{
+		Method: "POST", Pattern: jobPattern + "/runs", Produces: jsonOnly, IsExtension: true, Summary: "run a job now",
+		Response: runSchema, Success: []int{201}, Needs: needAny, handle: withJob(auth.Update, startRun),
+	},
+	{
+		Method: "GET", Pattern: jobPattern + "/runs/{run}", Query: []string{"offset", "limit"}, Produces: jsonOnly,
+		IsExtension: true, Summary: "get a run with its tasks or steps", Response: runSchema, Needs: needAny,
+		handle: withJob(auth.View, getRun),
+	},
+	{
+		Method: "POST", Pattern: jobPattern + "/runs/{run}/stop", Produces: jsonOnly, IsExtension: true,
+		Summary: "stop a run", Response: runSchema, Needs: needAny, handle: withJob(auth.Update, stopRun),
+	},
+}
+
+type jobHandler func(*dialect.Call, *state.JobEntry, jobs.Page) error
+
+// withJob returns a handler that looks up the job in the path, checks that the client has the permission on it, and
+// calls h.
+func withJob(perm auth.Permission, h jobHandler) func(*Server, *request) error {
+	return dialectHandler(func(c *dialect.Call) error {
+		e, err := c.Job(perm, core.Dialect(c.Vars["dialect"]).Key(c.Vars["name"]))
+		if err != nil {
+			return err
+		}
+		page, err := c.Page(dialect.DefaultLimit, dialect.MaxLimit)
+		if err != nil {
+			return err
+		}
+		return h(c, e, page)
+	})
+}
+
+func listJobs(c *dialect.Call) error {
+	page, err := c.Page(dialect.DefaultLimit, dialect.MaxLimit)
+	if err != nil {
+		return err
+	}
+	d := core.Dialect(c.Query("dialect"))
+	if !slices.Contains([]core.Dialect{"", core.Metronome, core.Chronos, core.Workflows}, d) {
+		return badRequest("The query parameter dialect must be metronome, chronos or workflow.")
+	}
+	return c.JSON(http.StatusOK, c.List(d, c.Query("q"), page))
+}
+
+func getJob(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
+	return c.JSON(http.StatusOK, c.Detail(e, page))
+}
+
+func pauseJob(paused bool) jobHandler {
+	return func(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
+		ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
+			current, ok := v.Job(e.Key)
+			if !ok {
+				return machine.JobChange{}, machine.ErrJobNotFound
+			}
+			j := *current.Job
+			j.Paused = paused
+			return machine.JobChange{Put: []*core.Job{&j}, Resume: !paused}, nil
+		})
+		if err != nil {
+			return err
+		}
+		after := *e
+		if stored, ok := c.View.Job(e.Key); ok && !c.DryRun {
+			after = *stored
+		} else {
+			after.Job, after.State.HandledUntil = ch.Put[0], c.Now
+		}
+		return c.JSON(http.StatusOK, c.Summary(&after))
+	}
+}
+
+func importRuns(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
+	body, err := c.Body()
+	if err != nil {
+		return err
+	}
+	var h types.JobHistory
+	if err := json.Unmarshal(body, &h); err != nil {
+		return badRequest("Invalid JSON: " + err.Error())
+	}
+	rows, err := jobs.ImportedRuns(&h, e.Key)
+	if err == nil {
+		_, err = c.SubmitRunCommand("import-history", e.Key,
+			machine.ImportHistory{Job: e.Key, Counters: h.JobCounters, Runs: rows})
+	}
+	return c.NoBody(http.StatusNoContent, err)
+}
+
+func setJobProgress(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
+	body, err := c.Body()
+	if err != nil {
+		return err
+	}
+	var p types.JobProgress
+	err = json.Unmarshal(body, &p)
+	switch {
+	case err != nil:
+		return badRequest("Invalid JSON: " + err.Error())
+	case !p.Stage.IsCopy() && !p.Stage.IsHeld():
+		return core.NewValidationError("/stage", "must be disabled, copied, heldOld or heldNew")
+	case p.HandledUntil < 0 || p.HandledUntil > c.Now.Add(time.Minute):
+		return core.NewValidationError("/handledUntil", "must be between 1970 and now; check the clocks of both schedulers")
+	case len(p.SucceededParents) > len(e.Parents):
+		return core.NewValidationError("/succeededParents", "must list only parents of the job")
+	}
+	_, err = c.SubmitRunCommand("import-progress", e.Key,
+		machine.SetJobStage{Job: e.Key, Stage: p.Stage, HandledUntil: p.HandledUntil, SucceededParents: p.SucceededParents})
+	return c.NoBody(http.StatusNoContent, err)
+}
+
+func startRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
+	r, err := c.SubmitRunCommand("start-run", e.Key, machine.StartRun{Job: e.Key, SkipIfBusy: e.Key.Dialect() == core.Chronos})
+	if err != nil {
+		return err
+	}
+	if r == nil {
+		return core.Errorf(core.Conflict, "Cannot start the Chronos job: it is paused, has a queued run, "+
+			"or is already running and does not allow concurrent runs.")
+	}
+	return c.JSON(http.StatusCreated, c.Run(r, page))
+}
+
+func getRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
+	r, ok := e.Run(c.Vars["run"])
+	if !ok {
+		return machine.ErrRunNotFound
+	}
+	return c.JSON(http.StatusOK, c.Run(r, page))
+}
+
+func stopRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
+	r, err := c.SubmitRunCommand("stop-run", e.Key, machine.StopRun{Job: e.Key, ID: c.Vars["run"]})
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, c.Run(r, page))
+}

@@ -1,0 +1,60 @@
+package handlers
+
+import (
+	"net/http"
+	"net/url"
+
+	"stadion/core"
+)
+
+func (s *Server) getLeader(r *request) error {
+	leader, ok := s.leader.Leader()
+	if !ok {
+		return noLeaderError()
+	}
+	return r.respond(http.StatusOK, map[string]string{"leader": leader})
+}
+
+func noLeaderError() error {
+	return notFoundDirect("There is no leader")
+}
+
+// abdicate handles DELETE /v2/leader.
+func (s *Server) abdicate(r *request) error {
+	if !s.leader.Leading() {
+		return noLeaderError()
+	}
+	backup, restore := r.QueryParam("backup"), r.QueryParam("restore")
+	for _, uri := range []string{backup, restore} {
+		if err := validateBackupURI(uri); err != nil {
+			return err
+		}
+	}
+	abdication := Abdication{Backup: backup, Restore: restore, CheckRestore: func(b *VerifiedBackup) error {
+		_, err := s.checkCluster(r, b)
+		return err
+	}}
+	if err := s.leader.Abdicate(r.Request().Context(), abdication); err != nil {
+		return err
+	}
+	return r.respond(http.StatusOK, map[string]any{"message": "Leadership abdicated", "details": []string{}})
+}
+
+// validateBackupURI validates the location of a backup, which must have the form file:///path. Marathon's s3:// URIs
+// are not supported.
+func validateBackupURI(uri string) error {
+	if uri == "" {
+		return nil
+	}
+	u, err := url.Parse(uri)
+	message := ""
+	switch {
+	case err != nil:
+		message = "URI has invalid syntax."
+	case u.Scheme != "file" || u.Host != "" && u.Host != "localhost" || len(u.Path) < len("/x"):
+		message = "Invalid URI or unsupported scheme: " + uri
+	default:
+		return nil
+	}
+	return core.NewValidationError("/", message)
+}

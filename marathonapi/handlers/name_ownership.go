@@ -1,0 +1,63 @@
+package handlers
+
+import (
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/ownership"
+	"stadion/marathonapi/types"
+)
+
+// checkNames rejects a change that would take a host, path, service port, VIP or other name from another team.
+func (s *Server) checkNames(r *request, tree core.Tree, ch core.Change) error {
+	if r.actor.Allowed(auth.Update, core.Root) || len(ownership.NewRequests(tree, ch.Put)) == 0 {
+		return nil
+	}
+	view := readWholeState(tree)
+	// A restored version gets new service ports if its old ones have been assigned again, so those do not conflict.
+	specs := deployments.ReleaseTakenPorts(view, ch, s.cfg.Plan)
+	return s.names.Check(view, r.actor, ownership.NewRequests(tree, specs))
+}
+
+// reservedPorts returns the value of core.Change.ReservedPorts. Without it, a team could name a free port in a label and
+// wait until that port is assigned to another team. Even without teams, an app must not get the port of a handed-over app.
+func (s *Server) reservedPorts(r *request, tree core.Tree, ch core.Change) map[int]bool {
+	mayNeedPort := func(spec core.RunSpec) bool {
+		app, isApp := spec.(*core.App)
+		if !isApp {
+			return false
+		}
+		current, exists := core.Lookup[*core.App](tree, app.ID)
+		return !exists || !slices.Equal(current.ServicePorts(), app.ServicePorts())
+	}
+	if !r.actor.IsRestricted() && len(s.knownHandovers()) == 0 || !slices.ContainsFunc(ch.Put, mayNeedPort) {
+		return nil
+	}
+	return s.names.ReservedPorts(readWholeState(tree), ch.Put)
+}
+
+// readWholeState returns the state behind a tree that an admissionCheck receives. The check is repeated in the scheduler
+// loop after any concurrent change of the tree, so two requests cannot both take a free name.
+func readWholeState(tree core.Tree) *state.View {
+	if reads, isReadSet := tree.(*readSet); isReadSet {
+		tree = reads.record(readHistory, "")
+	}
+	if snapshot, isSnapshot := tree.(*state.Snapshot); isSnapshot {
+		return &snapshot.View
+	}
+	return tree.(*state.View)
+}
+
+// sharedNameWarnings returns a warning for each name that one of the specs shares with another team.
+func (s *Server) sharedNameWarnings(r *request, specs []core.RunSpec) []types.Warning {
+	var warnings []types.Warning
+	for _, conflict := range s.names.Conflicts(&r.snap.View, r.actor.AllRules(), specs) {
+		field := strings.ReplaceAll(strings.TrimPrefix(conflict.Field, "/"), "/", ".")
+		warnings = append(warnings, types.Warning{ID: conflict.ID, Field: field, Message: conflict.Describe(r.actor)})
+	}
+	return warnings
+}

@@ -1,0 +1,136 @@
+package handlers
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"stadion/core"
+)
+
+func appWithLabel(id, name, value string) string {
+	return fmt.Sprintf(`{"id":%q,"cmd":"true","labels":{%q:%q}}`, id, name, value)
+}
+
+func appWithHost(id, host string) string { return appWithLabel(id, "HAPROXY_0_VHOST", host) }
+
+func TestEveryRouteChecksNames(t *testing.T) {
+	r := newIsolationRig(t)
+	app := appWithHost("/team/web", "shop.example")
+	version := r.expect(201, "mate", "POST /v2/apps", app).Get("version").Str
+	r.expect(200, "mate", "PUT /v2/apps/team/web?force=true", appWithHost("/team/web", "team.example"))
+	r.dropDeployments()
+	r.expect(201, "admin", "POST /v2/apps", appWithHost("/other/secret", "shop.example"))
+
+	group := `{"id":"/team","apps":[` + app + `]}`
+	pod := `{"id":"/team/pod","labels":{"HAPROXY_0_VHOST":"shop.example"},"containers":[{"name":"c",
+		"resources":{"cpus":1,"mem":32},"exec":{"command":{"shell":"a"}},"endpoints":[{"name":"http","hostPort":0}]}]}`
+	for _, c := range [][2]string{
+		{"POST /v2/apps", appWithHost("/team/new", "shop.example")},
+		{"PUT /v2/apps/team/web", app}, {"PUT /v2/apps/team/web?dryRun=true", app}, {"PATCH /v2/apps/team/web", app},
+		{"PUT /v2/apps", "[" + app + "]"}, {"POST /v2/pods", pod}, {"PUT /v2/pods/team/pod", pod}, {"PUT /v2/groups/team", group},
+		{"POST /v2/groups", `{"id":"/team/sub","apps":[` + appWithHost("/team/sub/web", "shop.example") + `]}`},
+		{"POST /v2/changes", `{"verb":"deploy","definitions":[` + app + `]}`},
+		{"PUT /v2/apps/team/web", `{"version":"` + version + `"}`}, {"PUT /v2/groups/team", `{"version":"` + version + `"}`},
+		{"POST /v2/changes", `{"verb":"rollback","ids":["/team/web"],"value":"` + version + `"}`},
+	} {
+		got := r.expect(422, "mate", c[0], c[1]).Raw
+		if !strings.Contains(got, "the host shop.example") || strings.Contains(got, "secret") {
+			t.Errorf("%s: body = %s, want the host but not the other app", c[0], got)
+		}
+	}
+}
+
+func TestAdministratorSharesName(t *testing.T) {
+	r := newIsolationRig(t)
+	app := appWithHost("/team/web", "shop.example")
+	r.expect(201, "admin", "POST /v2/apps", appWithHost("/other/web", "shop.example"))
+	const warning = "/team/web shares the host shop.example with /other/web of another team"
+	if got := r.expect(200, "admin", "POST /v2/apps?dryRun=true&embed=plan&embed=warnings", app).Raw; !strings.Contains(got, warning) {
+		t.Errorf("dry run = %s, want the warning %q", got, warning)
+	}
+	r.expect(201, "admin", "POST /v2/apps", app)
+	r.expect(200, "mate", "PUT /v2/apps/team/web?force=true", `{"cmd":"new","instances":2}`)
+	got := r.expect(200, "mate", "GET /v2/apps/team/web/explain", "").Get("sharedNames").Raw
+	if want := `["/team/web shares the host shop.example with an app of another team"]`; got != want {
+		t.Errorf("sharedNames = %s, want %s", got, want)
+	}
+}
+
+func TestNameIsHeldWhileItsDeploymentCanBeRolledBack(t *testing.T) {
+	r := newIsolationRig(t)
+	r.expect(201, "admin", "POST /v2/apps", appWithHost("/other/web", "shop.example"))
+	r.expect(200, "admin", "PUT /v2/apps/other/web?force=true", appWithHost("/other/web", "new.example"))
+	got := r.expect(422, "mate", "POST /v2/apps", appWithHost("/team/web", "shop.example")).Raw
+	if !strings.Contains(got, "a rollback can still restore") {
+		t.Errorf("body = %s, want the rollback as the reason", got)
+	}
+	r.dropDeployments()
+	r.expect(201, "mate", "POST /v2/apps", appWithHost("/team/web", "shop.example"))
+}
+
+func TestAssignedServicePortsDoNotConflict(t *testing.T) {
+	r := newIsolationRig(t)
+	version := r.expect(201, "mate", "POST /v2/apps", `{"id":"/team/old","cmd":"true"}`).Get("version").Str
+	r.expect(200, "mate", "PUT /v2/apps/team/old?force=true", `{"portDefinitions":[]}`)
+	r.dropDeployments()
+	r.expect(201, "admin", "POST /v2/apps", `{"id":"/other/first","cmd":"true"}`)
+	r.expect(201, "mate", "POST /v2/apps", appWithLabel("/team/squatter", "HAPROXY_0_PORT", "10002"))
+	r.expect(201, "admin", "POST /v2/apps", `{"id":"/other/second","cmd":"true"}`)
+	r.expect(200, "mate", "PUT /v2/apps/team/old", `{"version":"`+version+`"}`)
+	for id, want := range map[core.PathID]int{"/other/first": 10000, "/team/squatter": 10001, "/other/second": 10003, "/team/old": 10004} {
+		if got := r.app(id).ServicePorts()[0]; got != want {
+			t.Errorf("service port of %s = %d, want %d", id, got, want)
+		}
+	}
+}
+
+func TestConcurrentRequestsCannotBothTakeName(t *testing.T) {
+	r := newIsolationRig(t)
+	for round := range 20 {
+		var statuses [2]int
+		var wg sync.WaitGroup
+		for n, team := range [][2]string{{"mate", "/team"}, {"rival", "/other"}} {
+			wg.Go(func() {
+				app := fmt.Sprintf(`{"id":"%s/app%d","cmd":"true","portDefinitions":[{"port":%d}]}`, team[1], round, 5000+round)
+				statuses[n] = requestAs(r.handler, team[0], "POST", "/v2/apps", app).Code
+			})
+		}
+		wg.Wait()
+		if min(statuses[0], statuses[1]) != 201 || max(statuses[0], statuses[1]) != 422 {
+			t.Fatalf("statuses = %v, want one 201 and one 422", statuses)
+		}
+	}
+}
+
+// The race of the previous test is not certain to occur, so this test checks what decides it.
+func TestNameCheckIsRepeatedAfterUnrelatedChange(t *testing.T) {
+	r := newIsolationRig(t)
+	reads := newReadSet(r.loop.Snapshot())
+	request := &request{actor: testRules(t).ActorFor("mate")}
+	if err := r.checkNames(request, reads, core.Change{Put: []core.RunSpec{testApp("/team/web", 1)}}); err != nil {
+		t.Fatal(err)
+	}
+	r.expect(201, "admin", "POST /v2/apps", appWithHost("/other/web", "shop.example"))
+	if reads.isValidOn(r.loop.Snapshot()) {
+		t.Error("the result of the check is still considered valid")
+	}
+}
+
+func TestStaticServersNeedPrivileged(t *testing.T) {
+	r := newIsolationRig(t)
+	for n, c := range [][2]string{
+		{"HAPROXY_0_BACKEND_SERVER_OPTIONS", "server s 10.0.0.1:80"},
+		{"HAPROXY_0_BACKEND_SERVER_OPTIONS", "server {serverName} {host_ipv4}:22"},
+		{"traefik.port", "22"},
+	} {
+		app := appWithLabel(fmt.Sprint("/team/web", n), c[0], c[1])
+		if got := r.expect(403, "mate", "POST /v2/apps", app).Get("details.0.path").Str; got != "/labels/"+c[0] {
+			t.Errorf("%s: rejected field = %q", c, got)
+		}
+		r.expect(201, "admin", "POST /v2/apps", app)
+	}
+	r.expect(201, "mate", "POST /v2/apps",
+		appWithLabel("/team/plain", "HAPROXY_0_BACKEND_SERVER_OPTIONS", "server {serverName} {host_ipv4}:{port} maxconn 5"))
+}

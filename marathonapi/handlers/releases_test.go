@@ -1,0 +1,204 @@
+package handlers
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/tidwall/gjson"
+)
+
+func (r *rig) deployApps(definitions string) (deployment string) {
+	r.Helper()
+	return gjson.Get(r.apply(200, `{"verb":"deploy","definitions":[`+definitions+`]}`).body, "deploymentId").Str
+}
+
+const rollBackWeb = `{"verb":"rollback","ids":["/web"],"value":"v1"}`
+
+func TestRollbackReplacesItsDeploymentWithoutForce(t *testing.T) {
+	r := uiRig(t)
+	r.deployApps(`{"id":"/web","cmd":"good"}`)
+	first := gjson.Get(r.must(200, "GET", "/v2/apps/web", "").body, "app.version").Str
+	bad := r.deployApps(`{"id":"/web","cmd":"bad","instances":3}`)
+	r.must(409, "PUT", "/v2/apps/web", `{"version":"`+first+`"}`) // as in Marathon
+
+	r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan", rollBackWeb).expectField(t, "lockedBy", "[]").
+		expectField(t, "plan.title", "/web v2 → v3, a copy of v1").expectField(t, "plan.conflicts.#.rolledBack", "[true]")
+	rollback := gjson.Get(r.must(200, "POST", "/v2/changes", rollBackWeb).body, "deploymentId").Str
+	r.must(200, "GET", "/v2/status/deployments/"+bad, "").expectField(t, "status", "Rolled back")
+	r.must(200, "GET", "/v2/status/apps/web", "").expectField(t, "version", "v3").expectField(t, "definition.cmd", "good").
+		expectField(t, "desired", "3")
+	r.must(200, "GET", "/v2/status/history/web", "").expectField(t, "events.0.text", "rolled back to v1")
+
+	r.must(200, "POST", "/v2/changes", rollBackWeb) // Repeating the rollback must not cancel it.
+	r.must(200, "GET", "/v2/deployments", "").expectField(t, "#.id", `["`+rollback+`"]`)
+	info := gjson.Get(r.must(200, "GET", "/v2/apps/web", "").body, "app.versionInfo.@keys").Raw
+	if want := `["lastScalingAt","lastConfigChangeAt"]`; info != want {
+		t.Errorf("fields of versionInfo = %s, want %s", info, want)
+	}
+}
+
+func TestRollbackContinuesTheOtherAppsOfADeployment(t *testing.T) {
+	for isPaused, want := range map[bool]string{false: `[["/api","/web"]]`, true: `[["/web"]]`} {
+		r := uiRig(t)
+		r.deployApps(`{"id":"/web","cmd":"good"},{"id":"/api","cmd":"old"}`)
+		shared := r.deployApps(`{"id":"/web","cmd":"bad"},{"id":"/api","cmd":"new"}`)
+		if isPaused {
+			r.must(200, "POST", "/v2/deployments/"+shared+"/pause", "")
+		}
+		r.must(200, "POST", "/v2/changes", rollBackWeb)
+		r.must(200, "GET", "/v2/deployments", "").expectField(t, "#.affectedApps", want)
+		r.must(200, "GET", "/v2/apps/api", "").expectField(t, "app.cmd", "new")
+	}
+}
+
+func TestVersionArguments(t *testing.T) {
+	r := uiRig(t)
+	r.deployApps(`{"id":"/web","cmd":"first","labels":{"STADION_VERSION":"v2"}}`)
+	r.deployApps(`{"id":"/web","cmd":"second","labels":{"STADION_VERSION":"2.8.0"}}`)
+	r.deployApps(`{"id":"/web","cmd":"third","labels":{"STADION_VERSION":"v3"}}`)
+	for version, cmd := range map[string]string{"v1": "first", "1": "first", "2": "second", "2.8.0": "second",
+		"v3": "third"} {
+		r.must(200, "GET", "/v2/status/apps/web?version="+version, "").expectField(t, "definition.cmd", cmd)
+	}
+	r.must(400, "GET", "/v2/status/apps/web?version=v2", "").expectText(t, "ambiguous", "for v2 (2.8.0)", "for v1 (v2)")
+	r.must(404, "GET", "/v2/status/apps/web?version=v4", "").expectText(t, "v3, v2 (2.8.0), v1 (v2)")
+}
+
+func TestCanaryParameter(t *testing.T) {
+	r := uiRig(t)
+	r.deployApps(`{"id":"/web","cmd":"old","instances":3}`)
+	for _, invalid := range []string{"0", "-1", "25%25", ""} {
+		r.must(http.StatusBadRequest, "PUT", "/v2/apps/web?force=true&canary="+invalid, `{"cmd":"new"}`)
+	}
+	r.must(200, "PUT", "/v2/apps/web?canary=1&dryRun=true&embed=plan", `{"cmd":"new"}`).
+		expectField(t, "plan.effects.0", "Starts 1 canary instance beside 3 old instances.")
+	r.must(200, "PUT", "/v2/apps/web?force=true&canary=1", `{"cmd":"new"}`)
+	r.must(200, "GET", "/v2/queue", "").expectField(t, "queue.#.count", "[4]") // 3 stable instances and the canary
+	r.must(200, "GET", "/v2/apps/web", "").expectField(t, "app.labels", "{}")
+}
+
+// Scaling and restarts, which the autoscaler and the rotation of secrets request without force, do not conflict with
+// waiting canaries.
+func TestWaitingCanariesDoNotLockScalingOrRestarts(t *testing.T) {
+	r := uiRig(t)
+	r.deployApps(`{"id":"/web","cmd":"old","instances":3,"labels":{"STADION_AUTOSCALE":"1-9 cpu=50%"}}`)
+	r.must(200, "PUT", "/v2/apps/web?force=true&canary=1", `{"cmd":"new"}`)
+	r.must(200, "GET", "/v2/autoscalers", "").expectField(t, "autoscalers.#.deployment", "[]")
+	r.must(200, "PUT", "/v2/apps/web?dryRun=true&embed=plan", `{"instances":5}`).expectField(t, "lockedBy", "[]")
+	r.must(200, "PUT", "/v2/apps/web", `{"instances":5}`)
+	r.must(200, "POST", "/v2/apps/web/restart", "")
+	r.must(200, "GET", "/v2/deployments", "").expectField(t, "#", "1")
+	r.must(http.StatusConflict, "PUT", "/v2/apps/web", `{"cmd":"newer"}`)
+}
+
+func TestFixTakesOverUnchangedDependents(t *testing.T) {
+	r := uiRig(t)
+	deploy := func(cmd string) string {
+		return `{"verb":"deploy","separately":true,"definitions":[{"id":"/a","cmd":"` + cmd + `"},` +
+			`{"id":"/b","cmd":"run","dependencies":["/a"]}]}`
+	}
+	r.must(200, "POST", "/v2/changes", deploy("broken"))
+	r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan&embed=changes", deploy("fixed")).
+		expectField(t, "changes.#.id", `["/a","/b"]`)
+	r.must(200, "POST", "/v2/changes?force=true", deploy("fixed"))
+	r.must(200, "GET", "/v2/deployments", "").expectField(t, "#.affectedApps", `[["/a","/b"]]`)
+}
+
+func TestPromotionAndWeightOfOneApp(t *testing.T) {
+	r := uiRig(t)
+	release := func(fields string) string {
+		const canary = `"labels":{"STADION_CANARY":"1"},`
+		apps := `[{"id":"/web",` + canary + fields + `},{"id":"/pay",` + canary + fields + `},{"id":"/ui","dependencies":["/web"],` + fields + `}]`
+		return "/deployments/" + gjson.Get(r.must(200, "PUT", "/v2/apps?force=true", apps).body, "deploymentId").Str
+	}
+	release(`"cmd":"old"`)
+	release(`"cmd":"new"`)
+	d := release(`"cmd":"new","mem":77`)
+	r.must(200, "GET", "/v2/status"+d, "").expectField(t, "candidates", `["/pay","/web"]`).expectField(t, "held", `["/ui"]`).
+		expectField(t, "steps.0.text", "v1 → v3").expectField(t, "steps.0.fields.#", "2")
+	r.must(200, "POST", "/v2"+d+"/weight?app=/web", `{"percent":5}`).expectField(t, "weights", `{"/web":5}`)
+	for query, status := range map[string]int{"app=/ui": 409, "app=/": 409, "app=": 400, "appId=/web": 400, "app=/web&app=/pay": 400} {
+		r.must(status, "POST", "/v2"+d+"/promote?"+query, "")
+	}
+	r.must(200, "POST", "/v2"+d+"/pause", "")
+	r.must(409, "POST", "/v2"+d+"/promote?app=/web", "")
+	r.must(200, "POST", "/v2"+d+"/resume", "")
+	r.must(200, "POST", "/v2"+d+"/promote?app=/web", "")
+	r.must(200, "GET", "/v2/status"+d, "").expectField(t, "candidates", `["/pay"]`)
+}
+
+func TestCanariesWithPersistentVolumesAreRejected(t *testing.T) {
+	r := uiRig(t)
+	const (
+		label = `,"labels":{"STADION_CANARY":"1"}`
+		app   = `{"id":"/db/app","role":"db","cmd":"old","container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":1}}]}`
+		pod   = `{"id":"/db/pod","role":"db","volumes":[{"name":"data","persistent":{"size":1}}],"containers":[{"name":"c","resources":{"cpus":1,"mem":32},"volumeMounts":[{"name":"data","mountPath":"data"}]}]`
+	)
+	reject := func(method, path, body string) {
+		t.Helper()
+		r.must(422, method, path, body).expectText(t, "canaries cannot be combined with persistent volumes")
+	}
+	reject("POST", "/v2/apps", app+label+"}")
+	reject("POST", "/v2/pods", pod+label+"}")
+	reject("POST", "/v2/groups", `{"id":"/db","apps":[`+app+label+"}]}")
+	r.must(201, "POST", "/v2/apps", app+"}")
+	r.must(201, "POST", "/v2/pods", pod+"}")
+	reject("PATCH", "/v2/apps/db/app?force=true", `{"cmd":"new"`+label+"}")
+	reject("PUT", "/v2/apps/db/app?force=true&canary=1", `{"cmd":"new"}`)
+	reject("PUT", "/v2/pods/db/pod?force=true&canary=1", pod+`,"environment":{"A":"1"}}`)
+	reject("POST", "/v2/changes?force=true&canary=1&dryRun=true", `{"verb":"restart","ids":["/db/app"]}`)
+}
+
+// /ui waits for /web. Interrupting the release of /web must not start the release of /ui.
+func TestInterruptedReleaseDoesNotReleaseItsFollowers(t *testing.T) {
+	const (
+		canary    = `,"labels":{"STADION_CANARY":"1"}`
+		protected = `,"labels":{"STADION_ROLLBACK":"true"}`
+		ui        = `{"id":"/ui","cmd":"new","dependencies":["/web"]`
+		fix       = `{"verb":"deploy","definitions":[{"id":"/web","cmd":"fix"}`
+		other     = `{"verb":"rollback","ids":["/pay"],"value":"v1"}`
+	)
+	for name, c := range map[string]struct{ web, ui, change, cmd, apps string }{
+		"rollback of a canary":   {canary, protected, rollBackWeb, "old", `["/pay","/ui","/web"]`},
+		"rollback of a release":  {"", "", rollBackWeb, "old", `["/pay","/ui","/web"]`},
+		"rollback of a sibling":  {canary, protected, other, "new", `["/web","/ui"]`},
+		"new candidate":          {canary, "", fix + "]}", "new", `["/ui"]`},
+		"follower with canaries": {canary, canary, fix + "]}", "new", `["/ui"]`},
+		"forced fix":             {"", protected, fix + "]}", "new", `["/ui"]`},
+		"fix with the follower":  {canary, "", fix + "," + ui + "}]}", "new", `["/web","/ui"]`},
+		"deletion":               {canary, "", `{"verb":"delete","ids":["/web"]}`, "new", `["/ui"]`},
+		"forced Marathon app":    {"", "", fix + "]}", "new", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := uiRig(t)
+			r.deployApps(`{"id":"/web","cmd":"old"},{"id":"/pay","cmd":"old"},{"id":"/ui","cmd":"old"}`)
+			r.deployApps(`{"id":"/web","cmd":"new"` + c.web + `},{"id":"/pay","cmd":"new"},` + ui + c.ui + `}`)
+			plan := r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan", c.change)
+			r.apply(200, c.change)
+			app := r.must(200, "GET", "/v2/apps/ui", "").expectField(t, "app.cmd", c.cmd)
+			id := gjson.Get(app.body, "app.deployments.0.id").Str
+			r.must(200, "GET", "/v2/deployments", "").expectField(t, `#(id=="`+id+`").affectedApps`, c.apps)
+			if c.apps == `["/ui"]` {
+				plan.expectText(t, "stadion deployment resume /ui")
+				r.must(200, "GET", "/v2/status/deployments/"+id, "").expectField(t, "status", "Paused")
+			}
+			if c.apps == `["/ui"]` && c.ui != canary {
+				r.apply(409, `{"verb":"scale","ids":["/ui"],"value":"2"}`)
+			}
+		})
+	}
+}
+
+func TestNoChangeOvertakesTheReleaseOfADependency(t *testing.T) {
+	for _, label := range []string{`"STADION_CANARY":"1"`, `"STADION_ROLLBACK":"true"`} {
+		r := uiRig(t)
+		r.deployApps(`{"id":"/web","cmd":"old"},{"id":"/ui","cmd":"old"}`)
+		release := `{"id":"/web","cmd":"new","labels":{` + label + `}},{"id":"/ui","cmd":"new","dependencies":["/web"]}`
+		r.deployApps(release)
+		r.must(409, "PUT", "/v2/apps/ui?force=true", `{"instances":2}`).expectText(t, "roll back /ui first")
+		r.must(409, "PUT", "/v2/apps/ui?force=true", `{"mem":80}`).expectText(t, "roll back /ui first")
+		r.apply(200, `{"verb":"rollback","ids":["/ui"],"value":"v1"}`)
+		r.must(200, "PUT", "/v2/apps/ui?force=true", `{"instances":2}`)
+		r.apply(409, `{"verb":"deploy","definitions":[`+release+`]}`)
+	}
+}

@@ -1,0 +1,43 @@
+package handlers
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/definitions"
+)
+
+func invalidJSON(path, message string) error {
+	return &core.Error{Kind: core.Invalid, Message: "Invalid JSON",
+		Details: []core.Detail{{Path: path, Errors: []string{message}}}}
+}
+
+// decodeBody decodes a small JSON body that is not a definition. It reports type errors in Marathon's format.
+func decodeBody(body []byte, into any) error {
+	err := definitions.Parse(body, into)
+	var typeErr *json.UnmarshalTypeError
+	if !errors.As(err, &typeErr) {
+		return err
+	}
+	if typeErr.Field == "" {
+		return invalidJSON("", wrongTypeKey(reflect.TypeOf(into).Elem()))
+	}
+	return invalidJSON("/"+strings.ReplaceAll(typeErr.Field, ".", "/"), wrongTypeKey(typeErr.Type))
+}
+
+// wrongTypeKey returns Marathon's error key for a JSON value that does not have the type t.
+func wrongTypeKey(t reflect.Type) string {
+	switch t.Kind() {
+	case reflect.String:
+		return "error.expected.jsstring"
+	case reflect.Slice:
+		return "error.expected.jsarray"
+	case reflect.Struct, reflect.Map:
+		return "error.expected.jsobject"
+	default:
+		return "error.expected.jsnumber"
+	}
+}

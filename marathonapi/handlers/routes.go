@@ -1,0 +1,548 @@
+package handlers
+
+import (
+	"slices"
+
+	"stadion/marathonapi/types"
+)
+
+// The content types that the route table uses.
+const (
+	typeJSON        = "application/json"
+	typeText        = "text/plain"
+	typeHTML        = "text/html"
+	typeEventStream = "text/event-stream"
+)
+
+// Route defines one endpoint. The manual's API reference and the OpenAPI document are generated from these
+// definitions.
+type Route struct {
+	Method      string
+	Pattern     string   // {x} matches one segment, and {x+} matches one or more
+	Query       []string // names of the supported query parameters
+	Consumes    string   // content type of the request body; if empty, any type is accepted
+	Produces    []string // content types of the response; if empty, the handler chooses
+	IsExtension bool     // the route is not part of Marathon's API
+	Summary     string
+	Difference  string      // difference from Marathon; empty if there is none
+	Needs       Requirement // permission that the client must have
+	Body        object      // request schema; nil if there is no body
+	Response    object      // schema of a successful response; nil if it is empty or free-form
+	Success     []int       // status codes on success; nil means only 200
+	// Final makes a request for this pattern fail with 405 if its method has no route. Without Final, the router tries
+	// the next pattern that matches the path.
+	Final  bool
+	Exact  bool // the pattern does not match a path with a trailing slash
+	handle func(*Server, *request) error
+}
+
+var jsonOnly = []string{typeJSON}
+
+// Routes returns the table of all routes. If several patterns match a path, the first pattern wins. If that pattern has
+// no route for the request's method and is not Final, the next matching pattern is tried. For example,
+// /v2/groups/{id+}/apps has no DELETE route, so DELETE /v2/groups/a/apps deletes the group /a/apps.
+func Routes() []Route {
+	return slices.Concat(systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes, sandboxRoutes, agentRoutes,
+		tokenRoutes,
+		backupRoutes, engineRoutes, statusRoutes, usageRoutes, alertRoutes, jobRoutes, assessmentRoutes, capacityRoutes,
+		autoscaleRoutes, gatewayRoutes)
+}
+
+var (
+	deployedSchema = oneOf(ref("DeploymentResult"), ref("DryRun"))
+	killedSchema   = oneOf(taskListSchema, ref("DeploymentResult"), ref("DryRun"))
+	changedSchema  = oneOf(taskListSchema, ref("DeploymentResult"), ref("SeparateDeployments"), ref("DryRun"))
+	taskListSchema = objectWith("tasks", arrayOf(ref("Task")))
+	controlSchema  = oneOf(ref("Deployment"), ref("DeploymentID"))
+	stringSchema   = object{"type": "string"}
+)
+
+var systemRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/", Summary: "redirect to the web UI", Success: []int{302},
+		Needs: needNothing, handle: (*Server).redirectRoot,
+	},
+	{
+		Method: "GET", Pattern: "/ui", Summary: "redirect to the web UI at /ui/",
+		Success: []int{302, 303}, Needs: needNothing, handle: (*Server).serveUI,
+	},
+	{
+		Method: "GET", Pattern: "/help", Summary: "redirect to the API console",
+		Success: []int{302}, Needs: needNothing, handle: redirectTo("api-console/index.html"),
+	},
+	{
+		Method: "GET", Pattern: "/ui/{file+}", Summary: "get a page of the web UI",
+		Difference: "Stadion has its own UI; Marathon's UI links redirect to it", Needs: needNothing,
+		handle: (*Server).serveUI,
+	},
+	{
+		Method: "POST", Pattern: "/ui/{file+}", Summary: "submit a form of the web UI (extension)",
+		Success: []int{200, 303}, Needs: needAny, handle: (*Server).serveUI,
+	},
+	{
+		Method: "GET", Pattern: "/api-console/{file+}", Summary: "get the API console",
+		Difference: "returns 404; use /v2/openapi.json instead of the console", Needs: needNothing, handle: fileNotFound,
+	},
+	{
+		Method: "GET", Pattern: "/public/{file+}", Summary: "get the RAML description of the API",
+		Difference: "returns 404; use /v2/openapi.json instead of RAML", Needs: needNothing,
+		handle: fileNotFound,
+	},
+	{
+		Method: "GET", Pattern: "/ping", Summary: "check that the server responds", Success: []int{200,
+			204},
+		Needs: needNothing, handle: (*Server).ping,
+	},
+	{
+		Method: "GET", Pattern: "/metrics", Produces: jsonOnly, Summary: "get metrics as JSON",
+		Difference: "includes additional metrics", Needs: needSystem, handle: (*Server).metricsJSON,
+	},
+	{
+		Method: "GET", Pattern: "/metrics/prometheus", Summary: "get metrics in the Prometheus format",
+		Difference: "includes additional metrics", Needs: needSystem, handle: (*Server).metricsPrometheus,
+	},
+	{
+		Method: "GET", Pattern: "/debug/pprof/{profile}", Summary: "get a runtime profile of this server (extension)",
+		Needs: needSystem, handle: serveProfile,
+	},
+	{
+		Method: "GET", Pattern: "/logging", Produces: jsonOnly, Summary: "get the log levels",
+		Difference: "there is only one logger", Needs: needSystem, handle: (*Server).getLogging,
+	},
+	{
+		Method: "POST", Pattern: "/logging", Consumes: typeJSON, Produces: jsonOnly,
+		Summary: "set a log level", Difference: "there is only one logger",
+		Body: object{"type": "object", "properties": object{"logger": object{"type": "string"},
+			"level": object{"type": "string"}, "durationSeconds": object{"type": "integer"}}},
+		Needs: needLogging, handle: (*Server).setLogging,
+	},
+	{
+		Method: "GET", Pattern: "/config", Produces: jsonOnly,
+		Summary: "get the server's configuration", Difference: "values that look like secrets are masked",
+		Needs: needSystem, handle: (*Server).getConfig,
+	},
+}
+
+var (
+	queryForce   = []string{"force", "dryRun"}
+	queryPut     = []string{"force", "partialUpdate", "dryRun", paramCanary, paramRollback}
+	queryReplace = []string{"force", "dryRun", paramCanary, paramRollback}
+	queryKill    = []string{"scale", "force", "wipe", "dryRun"}
+	queryEmbed   = []string{"embed"}
+)
+
+var appRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/v2/apps", Query: []string{"cmd", "id", "label", "embed"}, Produces: jsonOnly,
+		Summary: "list apps", Response: objectWith("apps", arrayOf(ref("AppInfo"))), Needs: needFilter,
+		handle: (*Server).listApps,
+	},
+	{
+		Method: "POST", Pattern: "/v2/apps", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
+		Summary: "create an app", Body: ref("AppRequest"),
+		Response: oneOf(ref("AppInfo"), ref("DryRun")), Success: []int{200, 201}, Needs: needCreate,
+		handle: (*Server).createApp,
+	},
+	{
+		Method: "PUT", Pattern: "/v2/apps", Query: queryPut, Consumes: typeJSON, Produces: jsonOnly,
+		Summary: "create or update several apps", Body: arrayOf(ref("AppRequest")),
+		Response: deployedSchema, Needs: needChangeBelow, handle: (*Server).putApps,
+	},
+	{
+		Method: "PATCH", Pattern: "/v2/apps", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
+		Summary: "update several apps", Body: arrayOf(ref("AppRequest")),
+		Response: deployedSchema, Needs: needChangeBelow, handle: (*Server).patchApps,
+	},
+	{
+		Method: "GET", Pattern: "/v2/apps/*/tasks", Produces: jsonOrText,
+		Summary: "list the tasks of all apps", Response: taskListSchema, Needs: needViewBelow,
+		handle: (*Server).listGroupTasks,
+	},
+	{
+		Method: "GET", Pattern: "/v2/apps/*", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "list all apps", Response: objectWith("*", arrayOf(ref("AppInfo"))), Needs: needViewBelow,
+		Exact: true, handle: (*Server).listWildcardApps,
+	},
+	{
+		Method: "GET", Pattern: "/v2/apps/{id+}/*/tasks", Produces: jsonOrText,
+		Summary: "list the tasks of all apps in a group", Response: taskListSchema,
+		Needs: needViewBelow, handle: (*Server).listGroupTasks,
+	},
+	{
+		Method: "GET", Pattern: "/v2/apps/{id+}/*", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "list all apps in a group", Response: objectWith("*", arrayOf(ref("AppInfo"))), Needs: needViewBelow,
+		Exact: true, handle: (*Server).listWildcardApps,
+	},
+	{
+		Method: "GET", Pattern: "/v2/apps/{id+}/tasks", Query: []string{"containerNetworks"}, Produces: jsonOrText,
+		Summary:    "list the tasks of an app",
+		Difference: "still supports the plain text format of older releases",
+		Final:      true, Response: taskListSchema, Needs: needView, handle: (*Server).listAppTasks,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/apps/{id+}/tasks", Query: append([]string{"host"}, queryKill...),
+		Produces: jsonOnly, Summary: "kill tasks of an app", Final: true,
+		Response: killedSchema,
+		Needs:    needUpdate, handle: (*Server).killAppTasks,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/apps/{id+}/tasks/{task}", Query: queryKill, Produces: jsonOnly,
+		Summary: "kill one task", Final: true,
+		Response: oneOf(objectWith("task", ref("Task")), ref("DeploymentResult"), ref("DryRun")), Needs: needUpdate,
+		handle: (*Server).killOneTask,
+	},
+	{
+		Method: "GET", Pattern: "/v2/apps/{id+}/versions", Produces: jsonOnly,
+		Summary: "list the versions of an app", Final: true, Response: objectWith("versions", arrayOf(timestampSchema)),
+		Needs: needView, handle: (*Server).listAppVersions,
+	},
+	{
+		Method: "GET", Pattern: "/v2/apps/{id+}/versions/{version}", Produces: jsonOnly,
+		Summary: "get a version of an app", Final: true, Response: ref("AppInfo"), Needs: needView,
+		handle: (*Server).getAppVersion,
+	},
+	{
+		Method: "POST", Pattern: "/v2/apps/{id+}/restart", Query: queryForce, Produces: jsonOnly,
+		Summary: "restart an app by replacing all instances", Response: deployedSchema,
+		Final: true, Needs: needUpdate, handle: (*Server).restartApp,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/apps/{id+}/restart", Query: queryForce, Produces: jsonOnly,
+		Summary: "delete an app whose ID ends with /restart", Response: deployedSchema,
+		Needs: needDelete, handle: (*Server).deleteAppNamedRestart,
+	},
+	{
+		Method: "GET", Pattern: "/v2/apps/{id+}/explain", Produces: jsonOnly, IsExtension: true,
+		Summary:  "explain why an app is not running as desired (extension)",
+		Response: oneOf(ref("Explanation"), objectWith("app", ref("AppInfo"))), Needs: needView,
+		handle: (*Server).explainApp,
+	},
+	{
+		Method: "GET", Pattern: "/v2/apps/{id+}", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "get an app", Response: objectWith("app", ref("AppInfo")), Needs: needView, handle: (*Server).getApp,
+	},
+	{
+		Method: "PUT", Pattern: "/v2/apps/{id+}", Query: queryPut, Consumes: typeJSON, Produces: jsonOnly,
+		Summary:    "create or update an app",
+		Difference: "a partial update keeps resourceLimits and executorResources", Body: ref("AppRequest"),
+		Response: deployedSchema, Success: []int{200, 201}, Needs: needCreateOrUpdate,
+		handle: (*Server).putApp,
+	},
+	{
+		Method: "PATCH", Pattern: "/v2/apps/{id+}", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
+		Summary: "update an app", Difference: "keeps resourceLimits and executorResources",
+		Body: ref("AppRequest"), Response: deployedSchema, Needs: needUpdate,
+		handle: (*Server).patchApp,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/apps/{id+}", Query: queryForce, Produces: jsonOnly,
+		Summary: "delete an app", Response: deployedSchema, Needs: needDelete,
+		handle: (*Server).deleteApp,
+	},
+}
+
+var groupRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/v2/groups/versions/{version}", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "get a version of the root group", Response: ref("Group"), Needs: needViewBelow,
+		handle: (*Server).getGroupVersion,
+	},
+	{
+		Method: "GET", Pattern: "/v2/groups/versions", Produces: jsonOnly,
+		Summary: "list the versions of the root group", Response: arrayOf(timestampSchema), Needs: needViewBelow,
+		Exact: true, handle: (*Server).listGroupVersions,
+	},
+	{
+		Method: "GET", Pattern: "/v2/groups/apps", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "list all apps", Response: arrayOf(ref("AppInfo")), Needs: needViewBelow,
+		Exact: true, handle: (*Server).listGroupApps,
+	},
+	{
+		Method: "GET", Pattern: "/v2/groups/{id+}/versions/{version}", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "get a version of a group", Response: ref("Group"), Needs: needViewBelow,
+		handle: (*Server).getGroupVersion,
+	},
+	{
+		Method: "GET", Pattern: "/v2/groups/{id+}/versions", Produces: jsonOnly,
+		Summary: "list the versions of a group", Response: arrayOf(timestampSchema), Needs: needViewBelow,
+		Exact: true, handle: (*Server).listGroupVersions,
+	},
+	{
+		Method: "GET", Pattern: "/v2/groups/{id+}/apps", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "list the apps in a group and its subgroups", Response: arrayOf(ref("AppInfo")), Needs: needViewBelow,
+		Exact: true, handle: (*Server).listGroupApps,
+	},
+	{
+		Method: "GET", Pattern: "/v2/groups", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "get the root group", Response: ref("Group"), Needs: needViewBelow, handle: (*Server).getGroup,
+	},
+	{
+		Method: "POST", Pattern: "/v2/groups", Query: queryForce, Produces: jsonOnly,
+		Summary: "create a group", Body: ref("GroupRequest"),
+		Response: deployedSchema, Success: []int{200, 201}, Needs: needChangeBelow,
+		handle: (*Server).createGroup,
+	},
+	{
+		Method: "PUT", Pattern: "/v2/groups", Query: queryReplace, Produces: jsonOnly,
+		Summary: "update the root group", Body: ref("GroupRequest"),
+		Response: deployedSchema, Needs: needChangeBelow, handle: (*Server).putGroup,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/groups", Query: queryForce, Produces: jsonOnly,
+		Summary: "delete all apps, pods and groups", Response: deployedSchema, Needs: needChangeBelow,
+		handle: (*Server).deleteGroup,
+	},
+	{
+		Method: "GET", Pattern: "/v2/groups/{id+}", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "get a group", Response: ref("Group"), Needs: needViewBelow, handle: (*Server).getGroup,
+	},
+	{
+		Method: "POST", Pattern: "/v2/groups/{id+}", Query: queryForce, Produces: jsonOnly,
+		Summary: "create a group", Body: ref("GroupRequest"),
+		Response: deployedSchema, Success: []int{200, 201}, Needs: needChangeBelow,
+		handle: (*Server).createGroup,
+	},
+	{
+		Method: "PUT", Pattern: "/v2/groups/{id+}", Query: queryReplace, Produces: jsonOnly,
+		Summary: "create or update a group", Body: ref("GroupRequest"),
+		Response: deployedSchema, Success: []int{200, 201}, Needs: needChangeBelow,
+		handle: (*Server).putGroup,
+	},
+	{
+		Method: "PATCH", Pattern: "/v2/groups/{id+}", Query: []string{"dryRun"}, Produces: jsonOnly,
+		Summary:  "set enforceRole",
+		Body:     object{"type": "object", "properties": object{"enforceRole": object{"type": "boolean"}}},
+		Response: ref("DryRun"), Needs: needChangeBelow, handle: (*Server).patchGroup,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/groups/{id+}", Query: queryForce, Produces: jsonOnly,
+		Summary: "delete a group and its contents", Response: deployedSchema,
+		Needs: needChangeBelow, handle: (*Server).deleteGroup,
+	},
+}
+
+var podRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/v2/pods", Produces: jsonOnly, Summary: "list pods",
+		Response: arrayOf(ref("Pod")), Needs: needFilter, handle: (*Server).listPods,
+	},
+	{
+		Method: "POST", Pattern: "/v2/pods", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
+		Summary: "create a pod", Body: ref("PodRequest"),
+		Response: oneOf(ref("Pod"), ref("DryRun")), Success: []int{200, 201}, Needs: needCreate,
+		handle: (*Server).createPod,
+	},
+	{
+		Method: "GET", Pattern: "/v2/pods/::status", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "get the status of all pods", Final: true, Response: arrayOf(ref("PodStatus")), Needs: needFilter,
+		handle: (*Server).listPodStatuses,
+	},
+	{
+		Method: "GET", Pattern: "/v2/pods/{id+}::status", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "get the status of a pod", Final: true, Response: ref("PodStatus"), Needs: needView,
+		handle: (*Server).getPodStatus,
+	},
+	{
+		Method: "GET", Pattern: "/v2/pods/{id+}::explain", Produces: jsonOnly, IsExtension: true,
+		Summary: "explain why a pod is not running as desired (extension)", Final: true, Response: ref("Explanation"),
+		Needs: needView, handle: (*Server).explainPod,
+	},
+	{
+		Method: "GET", Pattern: "/v2/pods/{id+}::versions", Produces: jsonOnly,
+		Summary: "list the versions of a pod", Final: true, Response: arrayOf(timestampSchema), Needs: needView,
+		handle: (*Server).listPodVersions,
+	},
+	{
+		Method: "GET", Pattern: "/v2/pods/{id+}::versions/{version}", Produces: jsonOnly,
+		Summary: "get a version of a pod", Final: true, Response: ref("Pod"), Needs: needView,
+		handle: (*Server).getPodVersion,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/pods/{id+}::instances", Query: []string{"wipe", "dryRun"},
+		Consumes: typeJSON, Produces: jsonOnly, Summary: "kill instances of a pod", Final: true,
+		Body: arrayOf(object{"type": "string"}), Needs: needUpdate, handle: (*Server).killPodInstances,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/pods/{id+}::instances/{instance}", Query: []string{"wipe", "dryRun"},
+		Produces: jsonOnly, Summary: "kill one instance of a pod", Final: true, Needs: needUpdate,
+		handle: (*Server).killPodInstance,
+	},
+	{
+		Method: "GET", Pattern: "/v2/pods/{id+}", Produces: jsonOnly, Summary: "get a pod",
+		Response: ref("Pod"), Needs: needView, handle: (*Server).getPod,
+	},
+	{
+		Method: "PUT", Pattern: "/v2/pods/{id+}", Query: queryReplace, Consumes: typeJSON, Produces: jsonOnly,
+		Summary: "create or replace a pod", Body: ref("PodRequest"),
+		Response: oneOf(ref("Pod"), ref("DryRun")), Needs: needCreateOrUpdate, handle: (*Server).putPod,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/pods/{id+}", Query: queryForce, Summary: "delete a pod",
+		Response: ref("DryRun"), Success: []int{200, 202}, Needs: needDelete, handle: (*Server).deletePod,
+	},
+}
+
+var otherRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/v2/deployments", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "list running deployments", Difference: "a deployment is listed as soon as it is stored",
+		Response: arrayOf(ref("Deployment")), Needs: needFilter, handle: (*Server).listDeployments,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/deployments/{id}", Query: queryForce, Produces: jsonOnly,
+		Summary: "roll back or cancel a deployment", Response: deployedSchema,
+		Success: []int{200, 202}, Needs: needAny, handle: (*Server).cancelDeployment,
+	},
+	{
+		Method: "POST", Pattern: "/v2/deployments/{id}/pause", Produces: jsonOnly, IsExtension: true,
+		Summary: "pause a deployment (extension)", Response: controlSchema,
+		Needs: needAny, handle: controlDeployment("pause"),
+	},
+	{
+		Method: "POST", Pattern: "/v2/deployments/{id}/resume", Produces: jsonOnly, IsExtension: true,
+		Summary: "resume a paused deployment (extension)", Response: controlSchema,
+		Needs: needAny, handle: controlDeployment("resume"),
+	},
+	{
+		Method: "POST", Pattern: "/v2/deployments/{id}/promote", Query: []string{paramApp}, Produces: jsonOnly, IsExtension: true,
+		Summary: "promote a canary deployment to all instances (extension)", Response: controlSchema,
+		Needs: needAny, handle: controlDeployment("promote"),
+	},
+	{
+		Method: "POST", Pattern: "/v2/deployments/{id}/weight", Query: []string{paramApp}, Produces: jsonOnly, IsExtension: true,
+		Summary: "set the percentage of the traffic for the canaries (extension)", Response: controlSchema,
+		Body: object{"type": "object", "required": []string{"percent"},
+			"properties": object{"percent": object{"type": "integer", "minimum": 0, "maximum": 100}}},
+		Needs: needAny, handle: (*Server).setCanaryWeight,
+	},
+	{
+		Method: "GET", Pattern: "/v2/tasks", Query: []string{"status", "status[]", "containerNetworks"},
+		Produces: jsonOrText, Summary: "list the tasks of all apps",
+		Difference: "still supports the plain text format of older releases", Response: taskListSchema,
+		Needs: needFilter, handle: (*Server).listAllTasks,
+	},
+	{
+		Method: "POST", Pattern: "/v2/tasks/delete", Query: queryKill, Consumes: typeJSON, Produces: jsonOnly,
+		Summary: "kill tasks by ID",
+		Body: object{"type": "object", "required": []string{"ids"},
+			"properties": object{"ids": arrayOf(object{"type": "string"})}},
+		Response: killedSchema, Needs: needAny,
+		handle: (*Server).killTasks,
+	},
+	{
+		Method: "GET", Pattern: "/v2/queue", Query: queryEmbed, Produces: jsonOnly,
+		Summary: "list the apps and pods in the launch queue", Response: objectWith("queue", arrayOf(ref("QueueItem"))),
+		Needs:  needFilter,
+		handle: (*Server).getQueue,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/queue/{id+}/delay",
+		Summary: "reset the launch delay of an app or pod", Success: []int{204}, Needs: needUpdate,
+		handle: (*Server).resetDelay,
+	},
+	{
+		Method: "GET", Pattern: "/v2/volumes", Produces: jsonOnly, IsExtension: true,
+		Summary:  "list persistent volumes, including orphaned ones (extension)",
+		Response: objectWith("volumes", arrayOf(ref("Volume"))), Needs: needFilter, handle: (*Server).listVolumes,
+	},
+	{
+		Method: "POST", Pattern: "/v2/volumes/switch", Produces: jsonOnly, IsExtension: true,
+		Summary: "switch a suspended app or pod to volumes on another engine (extension)", Body: ref("VolumeSwitch"),
+		Response: ref("VolumeSwitch"), Needs: needAny, handle: (*Server).switchVolumes,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/volumes/{id}", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
+		Summary: "delete an orphaned volume and its data (extension)", Response: objectWith("volume", ref("Volume")),
+		Needs: needAny, handle: (*Server).freeVolume,
+	},
+	{
+		Method: "GET", Pattern: "/v2/services", Produces: jsonOnly, IsExtension: true,
+		Summary:  "list the Kubernetes Services of apps and pods (extension)",
+		Response: ref("ServiceList"), Needs: needFilter, handle: (*Server).listServices,
+	},
+	{
+		Method: "GET", Pattern: "/v2/unknowntasks", Produces: jsonOnly, IsExtension: true,
+		Summary:  "list the unknown tasks that a takeover or restore left running (extension)",
+		Response: objectWith("tasks", arrayOf(ref("UnknownTask"))), Needs: needFilter, handle: (*Server).listUnknownTasks,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/unknowntasks/{id}", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
+		Summary: "kill an unknown task (extension)", Response: objectWith("task", ref("UnknownTask")),
+		Needs: needAny, handle: (*Server).killUnknownTask,
+	},
+	{
+		Method: "GET", Pattern: "/v2/info", Query: queryEmbed, Produces: jsonOnly,
+		Summary:    "get server information",
+		Difference: "flags that do not apply to Stadion are null", Response: ref("Info"), Needs: needAny,
+		handle: (*Server).getInfo,
+	},
+	{
+		Method: "GET", Pattern: "/v2/safemode", Produces: jsonOnly, IsExtension: true,
+		Summary: "list the engines in safe mode and the reasons (extension)", Response: ref("SafeMode"),
+		Needs: needAny, handle: (*Server).getSafeMode,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/safemode", Query: []string{"engine"}, Produces: jsonOnly, IsExtension: true,
+		Summary: "leave safe mode on one engine or all engines (extension)", Response: ref("SafeMode"),
+		Needs: needSystem, handle: (*Server).leaveSafeMode,
+	},
+	{
+		Method: "GET", Pattern: "/v2/compatibility", Produces: jsonOnly, IsExtension: true,
+		Summary: "get the cluster's compatibility version (extension)", Response: ref("Compatibility"),
+		Needs: needAny, handle: (*Server).getCompatibility,
+	},
+	{
+		Method: "PUT", Pattern: "/v2/compatibility", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
+		IsExtension: true, Summary: "change the compatibility version (extension)", Body: objectWith("version", stringSchema),
+		Response: ref("Compatibility"), Needs: needLeader, handle: (*Server).putCompatibility,
+	},
+	{
+		Method: "GET", Pattern: "/v2/leader", Produces: jsonOnly, Summary: "get the current leader",
+		Response: objectWith("leader", object{"type": "string"}), Needs: needAny, handle: (*Server).getLeader,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/leader", Query: []string{"backup", "restore", "force"}, Produces: jsonOnly,
+		Summary:    "make the leader resign",
+		Difference: "backup and restore accept only file: URIs, and restoring another cluster's backup needs force",
+		Needs:      needLeader, handle: (*Server).abdicate,
+	},
+	{
+		Method: "GET", Pattern: "/v2/openapi.json", Produces: jsonOnly, IsExtension: true,
+		Summary: "get the OpenAPI document",
+		Needs:   needAny, handle: (*Server).getOpenAPI,
+	},
+	{
+		Method: "GET", Pattern: "/v2/schemas/{kind}", Produces: jsonOnly, IsExtension: true,
+		Summary: "get the JSON Schema of an app, pod, group, job, workflow or chronos-job",
+		Needs:   needAny, handle: (*Server).getSchema,
+	},
+	{
+		Method: "GET", Pattern: "/v2/plugins", Produces: jsonOnly, Summary: "list plugins",
+		Difference: "always empty", Response: objectWith("plugins", arrayOf(object{"type": "object"})), Needs: needAny,
+		handle: (*Server).listPlugins,
+	},
+	{
+		Method: "GET", Pattern: "/v2/plugins/{id}/{path+}", Summary: "call a plugin's endpoint",
+		Difference: "returns 404; plugins are not supported", Needs: needAny, handle: (*Server).pluginNotFound,
+	},
+	{
+		Method: "PUT", Pattern: "/v2/plugins/{id}/{path+}", Summary: "call a plugin's endpoint",
+		Difference: "returns 404; plugins are not supported", Needs: needAny, handle: (*Server).pluginNotFound,
+	},
+	{
+		Method: "POST", Pattern: "/v2/plugins/{id}/{path+}", Summary: "call a plugin's endpoint",
+		Difference: "returns 404; plugins are not supported", Needs: needAny, handle: (*Server).pluginNotFound,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/plugins/{id}/{path+}", Summary: "call a plugin's endpoint",
+		Difference: "returns 404; plugins are not supported", Needs: needAny, handle: (*Server).pluginNotFound,
+	},
+	{
+		Method: "GET", Pattern: types.EventsPath, Query: []string{"event_type", "plan-format"},
+		Summary: "subscribe to the event stream", Needs: needAny, handle: (*Server).streamEvents,
+	},
+}
+
+func isEventsPath(path string) bool { return path == types.EventsPath || path == types.JobEventsPath }
+
+var jsonOrText = []string{typeJSON, typeText}

@@ -1,0 +1,89 @@
+package handlers
+
+import (
+	"fmt"
+	"path"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+// sandboxMountPoint is the path at which the sandbox is mounted in a container that has an image.
+const sandboxMountPoint = "/mnt/mesos/sandbox"
+
+// checkSecrets checks the new and changed definitions in a change against the secret policy. It skips a definition
+// whose configuration is unchanged, so that a stored definition can always be scaled.
+func (s *Server) checkSecrets(tree core.Tree, ch core.Change) error {
+	if s.cfg.Offers.Secrets == nil {
+		return nil
+	}
+	for _, spec := range ch.Put {
+		old, exists := tree.Spec(spec.SpecID())
+		if len(offers.SecretsOf(spec)) == 0 || exists && old.SameConfig(spec) {
+			continue
+		}
+		engine := core.InheritedEngine(tree, spec)
+		if exists {
+			engine = old.SpecVersionInfo().Engine
+		}
+		violations := s.cfg.Offers.CheckSecrets(spec.SpecID(), core.WithEngine(spec, engine))
+		if len(ch.Put) > 1 {
+			for i := range violations {
+				violations[i].Path = string(spec.SpecID()) + violations[i].Path
+			}
+		}
+		if err := violations.Err(core.ValidationFailedMessage); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkSecretsAfterMove returns an error if a stored definition could not get its secrets on its new engine.
+func (s *Server) checkSecretsAfterMove(owner core.PathID, moved core.RunSpec) error {
+	v := s.cfg.Offers.Secrets.CheckLaunch(owner, moved, s.cfg.Offers.EngineOf(moved) == core.Mesos)
+	if len(v) > 0 {
+		return core.NewValidationError("/engine", fmt.Sprintf("%s cannot be moved: %s: %s", owner, v[0].Path, v[0].Errors[0]))
+	}
+	return nil
+}
+
+// checkDownload rejects the download of a secret volume, because only the task may read a secret. The file is a clean
+// absolute path whose root is the sandbox. The check applies without a provider too, because Kubernetes mounts its own
+// Secrets.
+func checkDownload(snap *state.Snapshot, box sandbox, file string) error {
+	for _, spec := range possibleDefinitions(snap, box) {
+		for _, container := range offers.SecretsByContainer(spec) {
+			for _, m := range container.Mounts {
+				if path.Join(sandboxMountPoint, file) == absoluteContainerPath(m.Path) {
+					return core.Errorf(core.Forbidden, "%s is a secret volume, which only the task can read.",
+						strings.TrimPrefix(file, "/"))
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func absoluteContainerPath(name string) string {
+	if path.IsAbs(name) {
+		return path.Clean(name)
+	}
+	return path.Join(sandboxMountPoint, name)
+}
+
+// possibleDefinitions returns the stored definitions that a task may have been launched with. The definition of a
+// terminated task may no longer be among them. Its secret volumes are gone as well, because the engines remove them with
+// the container.
+func possibleDefinitions(snap *state.Snapshot, box sandbox) []core.RunSpec {
+	run, _, isRun := snap.RunOfTask(box.ID)
+	if !isRun {
+		return snap.SpecVersions(box.spec)
+	}
+	if _, task := snap.TaskOf(run); task != nil {
+		return []core.RunSpec{task.App(box.spec)}
+	}
+	return nil
+}

@@ -1,0 +1,263 @@
+package handlers
+
+import (
+	"context"
+	"math"
+	"net/http"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/labstack/echo/v4"
+	"go.uber.org/zap"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/leader/machine"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/compat"
+	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/events"
+	"stadion/marathonapi/jobs/chronos"
+	"stadion/marathonapi/metrics"
+	"stadion/marathonapi/ownership"
+	"stadion/marathonapi/render"
+	"stadion/marathonapi/types"
+	"stadion/offers"
+	"stadion/offers/inspect"
+)
+
+// Defaults for request and response sizes.
+const (
+	DefaultMaxBody       = 32 << 20 // maximum size of a request body in bytes, unless Config sets one
+	compressionMinLength = 16
+)
+
+// Loop is the part of the scheduler loop that the API uses.
+type Loop interface {
+	// Submit sends a command to the scheduler and waits until its result is durable.
+	Submit(ctx context.Context, cmd machine.Command) (any, error)
+	// Snapshot returns the state as of the last durable batch.
+	Snapshot() *state.Snapshot
+}
+
+// Leadership gives the API access to the leader election.
+type Leadership interface {
+	// Leader returns the host:port of the leader, as reported by /v2/leader and /v2/info.
+	Leader() (address string, known bool)
+	// Changed returns a channel that is closed when the leader changes or is lost.
+	Changed() <-chan struct{}
+	// Leading reports whether this process is the leader and ready to serve.
+	Leading() bool
+	// Abdicate schedules this server's resignation after a short delay, so that the response can still be sent. If the
+	// next leader could not or must not perform the requested backup or restore, Abdicate returns an error and changes
+	// nothing.
+	Abdicate(ctx context.Context, request Abdication) error
+}
+
+// Abdication is the work that DELETE /v2/leader requests from the next leader.
+type Abdication struct {
+	Backup, Restore string // file URIs; empty if the operation is not requested
+	// CheckRestore returns an error if the backup at Restore must not replace the current state.
+	CheckRestore func(*VerifiedBackup) error
+}
+
+// Logging reads and sets log levels for the /logging endpoint.
+type Logging interface {
+	Levels() map[string]string
+	SetLevel(logger, level string, revertAfter time.Duration) error
+}
+
+// Config holds the settings of the API, most of which come from command-line flags.
+type Config struct {
+	Definitions definitions.Config
+	Chronos     chronos.Config
+	Plan        deployments.Flags // used for dry runs
+	Offers      offers.Config     // the scheduler's offer matching configuration, used for explanations
+	// DryRunFuncs maps an engine to a function that checks whether the engine would accept a definition. Engines
+	// without such a check have no entry.
+	DryRunFuncs map[core.Engine]func(context.Context, core.RunSpec) error
+	Move        *Move // nil if the server has no Kubernetes engine
+	// AppURL returns the URL at which the embedded gateway serves an app, or "" if the gateway does not serve the app.
+	// The field is nil if there is no embedded gateway.
+	AppURL func(core.PathID) string
+	// GatewayPage serves the embedded gateway's status page in the web UI. It is nil if there is no embedded gateway.
+	GatewayPage http.Handler
+	// AlertReceivers checks the alert receivers that labels name. It is nil if alerts are disabled.
+	AlertReceivers AlertReceivers
+	// OrphanRetention is how long orphaned volumes are kept, or 0 for no limit. GET /v2/volumes reports when they expire.
+	OrphanRetention time.Duration
+	HostPort        string      // host:port of this server
+	Engine          core.Engine // engine whose framework ID and address /v2/info reports
+	Scheme          string      // http (the default) or https
+	HTTPPort        int
+	HTTPSPort       int
+	NoCompression   bool
+	AllowOrigins    []string // --access_control_allow_origin; nil disables CORS headers
+	MaxConcurrent   int      // --http_max_concurrent_requests; 0 means unlimited
+	MaxBody         int64    // in bytes; 0 selects DefaultMaxBody
+	MaxStreams      int      // maximum number of concurrent event streams; 0 selects 4096
+	EventBacklog    int      // --event_stream_max_outstanding_messages; 0 selects 1024
+	Version         string   // version that /v2/info reports, such as 1.11.x
+	BuildRef        string
+	ClusterName     string         // --cluster_name
+	SecretPattern   *regexp.Regexp // matches the variables and labels whose values the UI and the CLI hide
+	Flags           map[string]any // flag values by name, for /v2/info and /config
+	Exec            bool           // --task_exec, which allows clients to run commands in tasks
+	NoPrometheus    bool           // --disable_metrics_prometheus
+}
+
+// Deps holds the dependencies of a Server. Loop and Leadership are required, and the other fields may be nil.
+type Deps struct {
+	Loop       Loop
+	Leadership Leadership
+	Logging    Logging            // if nil, /logging responds with 501
+	Backups    Backups            // if nil, /v2/backup and /v2/restore respond with 501
+	Tokens     *auth.TokenService // if nil, /v2/tokens responds with 501
+	Metrics    *metrics.Registry  // registry of the process; if nil, the server creates one
+	Capacity   CapacitySignals    // if nil, capacity recommendations are disabled
+	// Engines returns the engines of the current leadership term.
+	Engines     func() map[core.Engine]inspect.Engine
+	Standbys    func(context.Context) []string // returns the host:port of each of the other servers
+	Etcd        func() types.Etcd              // returns the usage and health of etcd
+	MemoryLimit func() int                     // returns the process's memory limit in bytes; nil means unlimited
+	Usage       func() UsageSource             // returns nil if usage collection is disabled
+	Autoscaler  Autoscaler
+	// Installation checks the servers and the etcd members. If it is nil, types.InstallationPath lists none.
+	Installation func(context.Context) types.Installation
+	// LastInstallation returns a recent result of Installation without waiting. It may be nil.
+	LastInstallation func() types.Installation
+	Log              *zap.Logger
+	Now              func() time.Time
+}
+
+// Server is the HTTP API of one process. It serves requests as the leader. A standby wraps it in a
+// forward.Handler.
+type Server struct {
+	cfg           Config
+	definitions   definitions.Config
+	loop          Loop
+	leader        Leadership
+	logging       Logging
+	tokens        *auth.TokenService
+	log           *zap.Logger
+	now           func() time.Time
+	started       time.Time
+	router        *router
+	dialectRouter *router // routes of the job APIs
+	caches        *render.Cache
+	names         ownership.Index
+	eventHub      *events.Hub
+	inspectors    func() map[core.Engine]inspect.Engine
+	agents        sync.Map // maps each engine to its *agentCache
+	capacity      CapacitySignals
+	taskStreams   streamSet
+	stats         httpStats
+	samples       clusterSamples
+	standbys      func(context.Context) []string
+	inflight      atomic.Int64
+	handler       http.Handler
+	ui            http.Handler
+
+	autoscaler   Autoscaler                               // may be nil
+	installation func(context.Context) types.Installation // may be nil
+
+	lastInstallation func() types.Installation // may be nil
+
+	backups    Backups
+	backupSlot chan struct{} // held by the backup or restore in progress
+
+	translatedSpecs     compat.Cache
+	removedRoutesLogged sync.Map // set of the error messages that unknownRoute has already logged
+
+	etcd                     func() types.Etcd
+	memoryLimit              func() int
+	usage                    func() UsageSource
+	uploadMemory, workMemory *memoryPool // see requestMemory
+
+	stoppingStreams subscriberCount // counts the event streams that request instance_stopping_event
+	gateways        gatewayReports
+}
+
+// New returns a Server. It does not start any goroutines.
+func New(cfg Config, deps Deps) *Server {
+	cfg.setDefaults()
+	s := &Server{cfg: cfg, definitions: cfg.Definitions, loop: deps.Loop, leader: deps.Leadership,
+		logging: deps.Logging, log: deps.Log, now: deps.Now, tokens: deps.Tokens, standbys: deps.Standbys}
+	s.backups, s.backupSlot = deps.Backups, make(chan struct{}, 1)
+	s.autoscaler = deps.Autoscaler
+	s.installation = deps.Installation
+	s.lastInstallation = deps.LastInstallation
+	s.stats.registry = deps.Metrics
+	s.capacity = deps.Capacity
+	if s.stats.registry == nil {
+		s.stats.registry = metrics.New("")
+	}
+	if s.etcd = deps.Etcd; s.etcd == nil {
+		s.etcd = func() types.Etcd { return types.Etcd{} }
+	}
+	if s.memoryLimit = deps.MemoryLimit; s.memoryLimit == nil {
+		s.memoryLimit = func() int { return math.MaxInt }
+	}
+	if s.usage = deps.Usage; s.usage == nil {
+		s.usage = func() UsageSource { return nil }
+	}
+	s.uploadMemory = newMemoryPool(func() int { return s.memoryLimit() / uploadPoolDivisor })
+	s.workMemory = newMemoryPool(func() int { return s.memoryLimit() / workPoolDivisor })
+	s.setGauges()
+	s.setStorageGauges()
+	s.setClientGauges()
+	s.setProblemGauges()
+	s.names.HandedOver = s.handedOverRouting
+	if s.log == nil {
+		s.log = zap.NewNop()
+	}
+	if s.now == nil {
+		s.now = time.Now
+	}
+	if s.inspectors = deps.Engines; s.inspectors == nil {
+		s.inspectors = func() map[core.Engine]inspect.Engine { return nil }
+	}
+	s.started = s.now()
+	s.router = newRouter(Routes())
+	s.dialectRouter = newRouter(dialectRoutes(cfg.Chronos))
+	s.caches = render.NewCache(render.DefaultCacheLimits, func() time.Time { return s.now() })
+	s.eventHub = events.NewHub(events.Config{MaxStreams: cfg.MaxStreams, Backlog: cfg.EventBacklog, Now: s.now})
+	e := echo.New()
+	e.HideBanner, e.HidePort = true, true
+	e.HTTPErrorHandler = s.handleError
+	e.Use(s.middleware()...)
+	e.Any("/*", s.dispatch)
+	s.handler, s.ui = e, s.newUI()
+	return s
+}
+
+func (c *Config) setDefaults() {
+	if c.Scheme == "" {
+		c.Scheme = "http"
+	}
+	if c.MaxBody <= 0 {
+		c.MaxBody = DefaultMaxBody
+	}
+}
+
+// Handler returns the HTTP handler of the API.
+func (s *Server) Handler() http.Handler { return s.handler }
+
+// Close closes all event streams and task streams. New event streams are rejected with 503.
+func (s *Server) Close() {
+	const reason = "server is shutting down"
+	s.eventHub.Close(reason)
+	s.taskStreams.closeAll(reason)
+}
+
+// EndTerm closes all streams when this server loses the leadership, so that clients reconnect to the new leader.
+func (s *Server) EndTerm() { s.CloseStreams("leadership ended") }
+
+// CloseStreams closes all event, log and exec streams and sends the reason to their clients. Clients may reconnect.
+func (s *Server) CloseStreams(reason string) {
+	s.eventHub.CloseStreams(reason)
+	s.taskStreams.closeAll(reason)
+}

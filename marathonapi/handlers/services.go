@@ -1,0 +1,83 @@
+package handlers
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/types"
+	"stadion/offers/inspect"
+)
+
+// serviceInfo describes the Kubernetes Service of an app or pod in GET /v2/services.
+type serviceInfo struct {
+	ID         core.PathID `json:"id"`
+	Name       string      `json:"name"`
+	ClusterIPs []string    `json:"clusterIPs"` // empty for a headless Service
+}
+
+// serviceList is the response of GET /v2/services.
+type serviceList struct {
+	Services  []serviceInfo      `json:"services"`
+	Handovers []inspect.Handover `json:"handovers,omitempty"`
+	Nodes     []string           `json:"nodes,omitempty"` // hosts that serve the node ports of the handovers
+}
+
+// listServices handles GET /v2/services, an extension that lists the Kubernetes Services of the apps and pods that the
+// client may view.
+func (s *Server) listServices(r *request) error {
+	services, err := s.knownServices()
+	if err != nil { // Fail instead of returning an empty list, which would make the gateways discard all cluster IPs.
+		return core.Errorf(core.Unavailable, "The Services have not been read from Kubernetes yet. Retry later.")
+	}
+	list := []serviceInfo{}
+	for _, id := range slices.Sorted(maps.Keys(services)) {
+		if service := services[id]; service.Name != "" && r.mayView(id) {
+			list = append(list, serviceInfo{ID: id, Name: service.Name, ClusterIPs: append([]string{}, service.ClusterIPs...)})
+		}
+	}
+	out := serviceList{Services: list}
+	for _, h := range s.knownHandovers() {
+		if r.mayView(h.ID) {
+			out.Handovers = append(out.Handovers, h)
+		}
+	}
+	if len(out.Handovers) > 0 {
+		out.Nodes, err = s.forwardingNodes(r.Request().Context())
+		if err != nil {
+			return core.Errorf(core.Unavailable, "The nodes cannot be read from Kubernetes. Retry later.")
+		}
+	}
+	return r.respond(http.StatusOK, out)
+}
+
+// knownServices returns the Kubernetes Services by app or pod. The result is empty if Mesos is the only engine.
+func (s *Server) knownServices() (map[core.PathID]inspect.Service, error) {
+	for _, engine := range s.cfg.Offers.Engines {
+		if engine.Name == core.Mesos {
+			continue
+		}
+		if namespace, ok := s.inspectors()[engine.Name].(inspect.Namespace); ok {
+			return namespace.Services()
+		}
+		return nil, core.Errorf(core.Unavailable, "This server is not connected to %s.", engine.Name)
+	}
+	return nil, nil
+}
+
+// serviceOf returns the Kubernetes Service of an app or pod, or the zero value if no Service is known.
+func (s *Server) serviceOf(id core.PathID) inspect.Service {
+	services, _ := s.knownServices()
+	return services[id]
+}
+
+// serviceFacts describes a Service for the web UI and the command line.
+func serviceFacts(service inspect.Service) []types.Fact {
+	parts := slices.DeleteFunc([]string{service.Name, service.Note}, func(part string) bool { return part == "" })
+	if len(parts) == 0 {
+		return nil
+	}
+	return []types.Fact{{Name: "Service", Text: strings.Join(parts, ". ")}}
+}

@@ -1,0 +1,258 @@
+package handlers
+
+import (
+	"cmp"
+	"math"
+	"net/http"
+	"reflect"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/status"
+	"stadion/marathonapi/types"
+)
+
+// statusRoutes are the routes that the web UI and the command line are built on. See ui.md.
+var statusRoutes = []Route{
+	statusRoute("", "get a summary of the cluster", (*Server).getCluster, "embed"),
+	statusRoute("/apps", "search apps, pods and groups and list their status",
+		func(_ *Server, r *request, in *status.Reader) (*types.StatusList, error) {
+			group, err := r.idParam("group")
+			if err != nil {
+				return nil, err
+			}
+			return in.List(status.Query{Group: cmp.Or(group, core.Root), Search: r.QueryParam("q"),
+				Sort: r.QueryParam("sort"), Flat: r.boolParam("flat"), Dependencies: r.hasEmbed("dependencies")})
+		}, "group", "q", "sort", "flat", "embed", "offset", "limit"),
+	statusRoute("/apps/{id+}", "get the status and diagnosis of an app, pod or group",
+		func(s *Server, r *request, in *status.Reader) (*types.StatusDetail, error) {
+			id, _ := r.id()
+			detail, err := in.Detail(id, r.QueryParam("version"))
+			if err == nil && s.cfg.AppURL != nil {
+				detail.URL = s.cfg.AppURL(id)
+			}
+			if err == nil && r.mayView(id) {
+				detail.Facts = append(detail.Facts, serviceFacts(s.serviceOf(id))...)
+				detail.Autoscaler = s.autoscalerOf(r, id)
+				detail.URLs, detail.Traffic = s.gateways.trafficOf(r.snap, id, in.Now)
+			}
+			return detail, err
+		}, "version", "embed"),
+	statusRoute("/instances", "list current and terminated instances, least healthy first",
+		func(_ *Server, r *request, in *status.Reader) (*types.InstanceList, error) {
+			id, err := r.idParam("app")
+			if err != nil {
+				return nil, err
+			}
+			return in.Instances(id, r.QueryParam("host")), nil
+		}, "app", "host", "embed", "offset", "limit"),
+	statusRoute("/instances/{instance}", "get an instance and its history",
+		func(_ *Server, r *request, in *status.Reader) (*types.InstanceStatus, error) {
+			return in.Instance(r.vars["instance"])
+		}, "embed"),
+	statusRoute("/history", "list all changes and their authors", getHistory, "offset", "limit"),
+	statusRoute("/history/{id+}", "list the changes to an app, pod or group", getHistory, "offset", "limit"),
+	statusRoute("/deployments", "list running and finished deployments",
+		func(_ *Server, _ *request, in *status.Reader) (*types.DeploymentList, error) {
+			return in.Deployments(), nil
+		},
+		"offset", "limit"),
+	statusRoute("/deployments/{id}", "get the steps and progress of a deployment",
+		func(_ *Server, r *request, in *status.Reader) (*types.DeploymentStatus, error) {
+			app, err := r.namedApp()
+			if err != nil {
+				return nil, err
+			}
+			return in.Deployment(r.vars["id"], app)
+		}, paramApp),
+	statusRoute("/diff", "compare two versions, apps or groups",
+		func(_ *Server, r *request, in *status.Reader) (*types.Diff, error) {
+			return in.Diff(r.QueryParam("a"), r.QueryParam("b"))
+		}, "a", "b", "offset", "limit"),
+	{
+		Method: "GET", Pattern: "/v2/health", Produces: jsonOnly, IsExtension: true,
+		Summary:  "check that the leader can store changes; 503 if it cannot (extension)",
+		Response: schemaOf(reflect.TypeFor[types.Health](), true), Needs: needAny, handle: (*Server).getHealth,
+	},
+	{
+		Method: "GET", Pattern: types.InstallationPath, Produces: jsonOnly, IsExtension: true,
+		Summary:  "check the servers and etcd members, even without a leader (extension)",
+		Response: schemaOf(reflect.TypeFor[types.Installation](), true), Needs: needSystem, handle: (*Server).getInstallation,
+	},
+	{
+		Method: "POST", Pattern: "/v2/changes",
+		Query:    []string{"force", "dryRun", "embed", paramCanary, paramRollback, paramAnyway},
+		Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
+		Summary:  "apply an action to apps, pods and groups in one deployment (extension)",
+		Body:     schemaOf(reflect.TypeFor[types.Change](), false),
+		Response: changedSchema, Needs: needChangeBelow,
+		handle: (*Server).applyChange,
+	},
+}
+
+// statusRoute returns a GET route below /v2/status that responds with the result of read.
+func statusRoute[T any](path, summary string, read func(*Server, *request, *status.Reader) (*T, error),
+	query ...string) Route {
+	return Route{Method: "GET", Pattern: "/v2/status" + path, Query: query, Produces: jsonOnly, IsExtension: true,
+		Summary: summary + " (extension)", Response: schemaOf(reflect.TypeFor[T](), true), Needs: needAny,
+		handle: func(s *Server, r *request) (err error) {
+			reader := s.statusReader(r)
+			if reader.Offset, reader.Limit, err = r.pageParams(); err != nil {
+				return err
+			}
+			result, err := read(s, r, reader)
+			if err != nil {
+				return err
+			}
+			return r.respond(http.StatusOK, result)
+		}}
+}
+
+func (s *Server) statusReader(r *request) *status.Reader {
+	etcd := s.etcd()
+	return &status.Reader{View: &r.snap.View, Offers: s.cfg.Offers, Now: core.NewTimestamp(s.now()),
+		SecretPattern: s.cfg.SecretPattern, IsStoreUnavailable: etcd.UnresponsiveSeconds > 0 || etcd.WriteError != "",
+		Usage: s.usage(), EmbedUsage: r.hasEmbed("usage"), AgentsNeeded: s.agentsNeeded,
+		CanView: r.mayView, CanViewBelow: func(id core.PathID) bool { return r.actor.AllowedBelow(auth.View, id) }}
+}
+
+// pageParams returns the offset and limit parameters of a paginated list.
+func (r *request) pageParams() (offset, limit int, err error) {
+	if offset, err = r.intParam("offset", 0, math.MaxInt32); err == nil {
+		limit, err = r.intParam("limit", 0, types.MaxLimit)
+	}
+	return offset, cmp.Or(limit, types.DefaultLimit), err
+}
+
+// idParam parses a query parameter as an ID. It returns "" if the parameter is missing.
+func (r *request) idParam(name string) (core.PathID, error) {
+	if r.QueryParam(name) == "" {
+		return "", nil
+	}
+	id, err := core.ParsePath(r.QueryParam(name), core.Root)
+	if err != nil {
+		return "", badRequest(name + " must be a valid ID: " + err.Error())
+	}
+	return id, nil
+}
+
+func getHistory(_ *Server, r *request, reader *status.Reader) (*types.History, error) {
+	id, _ := r.id()
+	return reader.History(id)
+}
+
+// getCluster returns the cluster summary that appears at the top of every UI page. With embed=details, it adds the data
+// for the cluster page.
+func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, error) {
+	c := &types.Cluster{Name: s.cfg.ClusterName, Now: reader.Now, Version: s.cfg.BuildRef}
+	c.Leader, _ = s.leader.Leader()
+	c.AlertsOn, c.Alerts = s.cfg.AlertReceivers != nil, countVisibleAlerts(r)
+	if r.actor != nil {
+		c.User = r.actor.Name
+	}
+	for d := range r.snap.Deployments() {
+		if r.mayViewDeployment(d) {
+			c.Deployments++
+		}
+	}
+	for _, engine := range s.cfg.Offers.Engines {
+		conn := r.snap.Connection(engine.Name)
+		c.Engines = append(c.Engines,
+			types.Engine{Name: engine.Name.String(), Connected: conn.Connected, URL: conn.MasterURL})
+		if !conn.Connected {
+			c.Problems = append(c.Problems,
+				"Not connected to "+engine.Name.String()+", so its tasks cannot be started or stopped.")
+		}
+		c.Problems = append(c.Problems, rejectionProblems(r, conn.Rejections)...)
+		exposure := s.cfg.Offers.Secrets.CheckMesos(conn.Access)
+		if conn.Access != nil && exposure != "" {
+			c.Problems = append(c.Problems, format.Sentence(exposure))
+		}
+	}
+	if g := r.snap.Gauges(); g.Stranded > 0 {
+		c.Problems = append(c.Problems, format.StrandedInstances(g.Stranded, g.StrandedOn))
+	}
+	if r.hasEmbed("details") {
+		c.Move = s.moveProgress(r)
+	}
+	for _, mode := range r.snap.SafeModes() {
+		c.SafeMode = true
+		c.Problems = append(c.Problems, format.Sentence(mode.Describe(reader.Now)))
+	}
+	if n := len(visibleUnknownTasks(r)); n > 0 {
+		c.Problems = append(c.Problems, "Unknown tasks left running after a takeover or restore: "+strconv.Itoa(n)+
+			`. Run "stadion task unknown" to list them.`)
+	}
+	if r.hasEmbed("details") && r.mayView(core.Root) {
+		c.Gateways = s.gateways.describe(r.snap, reader.Now)
+		for _, condition := range s.clientConditions(r) {
+			c.Problems = append(c.Problems, condition.Summary)
+		}
+	}
+	storage := s.storageStatus(r.snap)
+	c.Problems = append(c.Problems, storageProblems(storage)...)
+	c.Stale = storage.Etcd.UnresponsiveSeconds > 0
+	if r.hasEmbed("details") && r.actor.AllowedOnServer(auth.System) {
+		if c.Storage = &storage; r.mayView(core.Root) {
+			storage.Largest = largestUsage(r.snap)
+		}
+		c.Samples = s.samples.lastHour(r.snap, reader.Now)
+		if s.standbys != nil {
+			c.Standbys = s.standbys(r.Request().Context())
+		}
+	}
+	return c, nil
+}
+
+// clusterSamples records the cluster's instance and deployment counts over time, for the charts in the UI. It keeps the
+// last sample of each minute. A minute without any activity has no sample.
+type clusterSamples struct {
+	mu   sync.Mutex
+	list []types.Sample
+}
+
+const maxSamples = 61
+
+func (s *clusterSamples) record(snap *state.Snapshot, now core.Timestamp) {
+	_, running := snap.Totals()
+	sample := types.Sample{At: now, Running: running, Waiting: snap.WaitingCount(),
+		Deployments: snap.DeploymentCount()}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	minute := func(t core.Timestamp) time.Time { return t.Time().Truncate(time.Minute) }
+	if n := len(s.list); n > 0 && minute(s.list[n-1].At).Equal(minute(now)) {
+		s.list[n-1] = sample
+	} else {
+		s.list = append(s.list[max(0, n+1-maxSamples):], sample)
+	}
+}
+
+func (s *clusterSamples) lastHour(snap *state.Snapshot, now core.Timestamp) []types.Sample {
+	s.record(snap, now)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.list)
+}
+
+// rejectionProblems returns at most one sentence about the visible apps and pods whose objects an engine rejects.
+func rejectionProblems(r *request, rejections map[core.PathID][]core.Rejection) []string {
+	const maxListed = 3
+	var ids []string
+	for id := range rejections {
+		_, exists := r.snap.Spec(id)
+		if exists && r.mayView(id) {
+			ids = append(ids, string(id))
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	slices.Sort(ids)
+	return []string{"Kubernetes does not accept objects of " + format.List(ids, maxListed) + `. Run "stadion why ID" for its reason.`}
+}

@@ -1,0 +1,56 @@
+package handlers
+
+import (
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/render"
+)
+
+// respondTasks streams the tasks of the given apps as JSON or plain text. If keep is non-nil, the JSON response
+// includes only the instances for which keep returns true. The plain text response ignores keep.
+func (s *Server) respondTasks(r *request, list []render.ListedApp, keep func(*core.Instance) bool, servicePorts bool) error {
+	if r.produces == typeText {
+		return r.respondTextTasks(list)
+	}
+	if r.respondIfNotModified() {
+		return nil
+	}
+	return r.stream(func(e *render.Encoder) { s.caches.WriteTaskList(e, r.snap, list, keep, servicePorts) })
+}
+
+func (s *Server) listAllTasks(r *request) error {
+	q := r.QueryParams()
+	statuses := slices.Concat(q["status"][:min(1, len(q["status"]))], q["status[]"])
+	want := map[core.Condition]bool{}
+	for _, status := range statuses {
+		switch strings.ToLower(status) {
+		case "running":
+			want[core.Running] = true
+		case "staging":
+			want[core.Staging] = true
+		}
+	}
+	var keep func(*core.Instance) bool
+	if len(want) > 0 {
+		keep = func(i *core.Instance) bool { return want[i.Condition] }
+	}
+	return s.respondTasks(r, r.visibleApps(core.Root), keep, true)
+}
+
+func (s *Server) listAppTasks(r *request) error {
+	a, err := r.lookupApp()
+	if err != nil {
+		return err
+	}
+	return s.respondTasks(r, []render.ListedApp{{App: a}}, nil, false)
+}
+
+func (s *Server) listGroupTasks(r *request) error {
+	id, _ := r.id()
+	if _, ok := r.snap.Group(id); !ok {
+		return doesNotExist("Group", id)
+	}
+	return s.respondTasks(r, r.visibleApps(id), nil, false)
+}

@@ -1,0 +1,52 @@
+package handlers
+
+import (
+	"cmp"
+	"net/http"
+
+	"stadion/core"
+	"stadion/leader/machine"
+	"stadion/marathonapi/auth"
+)
+
+// visibleUnknownTasks returns the unknown tasks that the client may view. If a task's ID does not identify an app, the
+// client needs permission to view the root group.
+func visibleUnknownTasks(r *request) []*core.UnknownTask {
+	tasks := []*core.UnknownTask{}
+	for t := range r.snap.UnknownTasks() {
+		if r.actor.Allowed(auth.View, cmp.Or(t.Spec, core.Root)) {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
+}
+
+// listUnknownTasks handles GET /v2/unknowntasks, which lists the tasks that a takeover or restore left running.
+func (s *Server) listUnknownTasks(r *request) error {
+	return r.respond(http.StatusOK, map[string]any{"tasks": visibleUnknownTasks(r)})
+}
+
+// killUnknownTask handles DELETE /v2/unknowntasks/{id}. It responds as soon as the kill request is stored, without
+// waiting for the task to terminate.
+func (s *Server) killUnknownTask(r *request) error {
+	id := core.TaskID(r.vars["id"])
+	t, recorded := r.snap.UnknownTask(id)
+	if !recorded {
+		return machine.UnknownTaskNotFound(id)
+	}
+	spec := cmp.Or(t.Spec, core.Root)
+	if err := checkPermission(r.actor, auth.Delete, spec); err != nil {
+		return err
+	}
+	if !r.dryRun {
+		if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil {
+			rec.Add(auth.Entry{ID: spec, Change: "kill", Instances: []string{string(id)}})
+		}
+		if _, err := submit[any](s, r, machine.KillUnknownTask{ID: id}); err != nil {
+			return err
+		}
+	}
+	requested := *t
+	requested.KillRequested = true
+	return r.respond(http.StatusOK, map[string]any{"task": requested})
+}

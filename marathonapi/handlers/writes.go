@@ -1,0 +1,243 @@
+package handlers
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+
+	"stadion/core"
+	"stadion/leader/machine"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/types"
+)
+
+// deploymentHeader is the response header with the ID of the deployment that a request created.
+const deploymentHeader = "Marathon-Deployment-Id"
+
+// changeFunc computes a change from a tree. It must be a pure function, because the scheduler calls it again if a
+// concurrent change has modified a part of the tree that the function read.
+type changeFunc func(core.Tree) (core.Change, error)
+
+// update computes a change from the request's snapshot, checks it and submits it. The resulting tree is validated by
+// deployments.Prepare. On success, r.snap is a snapshot that includes the change. In a dry run, update sends the
+// preview, stores nothing and returns errResponseSent.
+func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
+	buildChange changeFunc) (machine.UpdateResult, error) {
+	base, author, actor := r.tree(), r.author(), r.actor
+	canaries, err := r.canaryCount()
+	if err != nil {
+		return machine.UpdateResult{}, err
+	}
+	rollbackPolicy, err := r.rollbackPolicy()
+	if err != nil {
+		return machine.UpdateResult{}, err
+	}
+	computeAndCheck := func(tree core.Tree) (core.Change, error) {
+		ch, err := buildChange(tree)
+		if err != nil {
+			return ch, err
+		}
+		if !r.isScaling {
+			ch = definitions.KeepAutoscaledCounts(tree, ch, r.hasCounts)
+		}
+		ch.Force, ch.By, ch.IsRestricted, ch.Canaries = force, author, !r.actor.IsOperator(), canaries
+		ch.RollbackPolicy = rollbackPolicy
+		if actor.IsRestricted() {
+			ch.MayView = func(id core.PathID) bool { return actor.Allowed(auth.View, id) }
+		}
+		if tree == base {
+			r.auditChange(base.tree, ch)
+		}
+		err = s.admit(r, tree, ch)
+		if err == nil {
+			ch.ReservedPorts = s.reservedPorts(r, tree, ch)
+		}
+		return ch, err
+	}
+	ch, err := computeAndCheck(base)
+	if err == nil {
+		err = s.checkServicesInCluster(r.Request().Context(), base, ch)
+	}
+	if err != nil {
+		s.reportFailedChange(r, ch.GroupID, err)
+		return machine.UpdateResult{}, err
+	}
+	if r.dryRun {
+		return machine.UpdateResult{}, s.dryRun(r, ch)
+	}
+	rebase := func(current core.Tree) (core.Change, error) {
+		if base.isValidOn(current) {
+			return ch, nil
+		}
+		return computeAndCheck(current)
+	}
+	cmd := machine.UpdateTree{Base: r.snap.TreeVersion(), Change: ch, Rebase: rebase, Origin: origin}
+	return submit[machine.UpdateResult](s, r, cmd)
+}
+
+// reportFailedChange publishes a group_change_failed event for a group if err is a NotFound or Conflict error. Such an
+// error means that the target of the change is missing or already exists. Nothing is published for a dry run, or if the
+// group ID is empty.
+func (s *Server) reportFailedChange(r *request, group core.PathID, err error) {
+	var e *core.Error
+	if group == "" || r.dryRun || !errors.As(err, &e) || e.Kind != core.NotFound && e.Kind != core.Conflict {
+		return
+	}
+	// Ignore a failure to publish the event, because the client must receive the original error.
+	_, _ = s.loop.Submit(r.Request().Context(), machine.ReportFailedChange{Group: group, Reason: e.Message})
+}
+
+// tree returns the snapshot from which the request computes its change. The snapshot is wrapped in a readSet, which
+// records the reads.
+func (r *request) tree() *readSet {
+	if r.reads == nil {
+		r.reads = newReadSet(r.snap)
+	}
+	return r.reads
+}
+
+// putSpec calls read to decode one app or pod, and stores the result in the tree. The event argument is the type of the
+// event that is published for the request, such as api_post_event.
+func putSpec[T core.RunSpec](
+	s *Server, r *request, event string, read func(core.Tree) (T, error),
+) (T, machine.UpdateResult, error) {
+	base := r.tree()
+	submitted, err := read(base)
+	if err != nil {
+		return submitted, machine.UpdateResult{}, err
+	}
+	res, err := s.update(r, r.boolParam("force"), r.origin(event, submitted.SpecID()), func(tree core.Tree) (core.Change, error) {
+		if tree == base {
+			return r.definitions.SpecChange(tree, submitted), nil
+		}
+		spec, err := read(tree)
+		if err != nil {
+			return core.Change{}, err
+		}
+		return r.definitions.SpecChange(tree, spec), nil
+	})
+	return submitted, res, err
+}
+
+// withBudgetScope wraps a command so that it counts against the user's share of the state budget. If the user is not
+// limited to a share, the command is returned unchanged.
+func (r *request) withBudgetScope(cmd machine.Command) machine.Command {
+	if scope := r.actor.Scope(); scope != core.WholeTree {
+		return machine.Scoped{Command: cmd, Scope: scope}
+	}
+	return cmd
+}
+
+// submit sends a command to the loop and waits for its result. On success, it sets r.snap to a snapshot that includes
+// the command's effect.
+func submit[T any](s *Server, r *request, cmd machine.Command) (res T, err error) {
+	result, err := s.loop.Submit(r.Request().Context(), r.withBudgetScope(cmd))
+	if err != nil {
+		return res, err
+	}
+	r.snap = s.loop.Snapshot()
+	res, ok := result.(T)
+	if !ok && result != nil {
+		return res, fmt.Errorf("command %T returned an unexpected result of type %T", cmd, result)
+	}
+	return res, nil
+}
+
+// readBody reads the whole request body and reserves the memory to decode it. It returns the body translated to the
+// format of the newest compatibility version. A failure to receive the body is always reported as a client error (4xx).
+func (r *request) readBody() ([]byte, error) {
+	data, err := io.ReadAll(r.Request().Body)
+	if err == nil {
+		err = r.memory().reserveForDecoding(data)
+	}
+	var tooLarge *http.MaxBytesError
+	var noMemory *core.Error
+	switch {
+	case err == nil && r.translator != nil:
+		return r.translator.TranslateBody(data)
+	case err == nil:
+		return data, nil
+	case errors.As(err, &tooLarge), errors.As(err, &noMemory):
+		return nil, err
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, errBodyTimeout
+	}
+	return nil, badRequest("Cannot read the request body: " + err.Error())
+}
+
+// origin describes the request for the api_post_event or pod event that the request causes. The URI in the result does
+// not include the query string.
+func (r *request) origin(event string, spec core.PathID) *machine.RequestOrigin {
+	req := r.Request()
+	return &machine.RequestOrigin{ClientIP: clientIP(req), URI: req.URL.EscapedPath(), Event: event, App: spec,
+		Creates: req.Method == http.MethodPost}
+}
+
+// clientIP returns the address of the connection's peer, without the port.
+func clientIP(r *http.Request) string {
+	ip, _, err := net.SplitHostPort(r.RemoteAddr)
+	if err != nil {
+		return r.RemoteAddr
+	}
+	return ip
+}
+
+const apiPostEvent = "api_post_event"
+
+type deploymentResult struct {
+	Version    core.Timestamp `json:"version"`
+	Deployment string         `json:"deploymentId"`
+}
+
+// respondDeployment responds with the version and the ID of a new deployment.
+func (r *request) respondDeployment(status int, res machine.UpdateResult) error {
+	r.Response().Header().Set(deploymentHeader, res.Deployment)
+	return r.respond(status, deploymentResult{res.Version, res.Deployment})
+}
+
+// setLocation sets the Location header to id, resolved against the URL of the listener that received the request.
+func (s *Server) setLocation(r *request, id string) {
+	scheme := s.cfg.Scheme
+	if r.Request().TLS != nil {
+		scheme = "https"
+	}
+	r.Response().Header().Set("Location", scheme+"://"+r.Request().Host+id)
+}
+
+// createdApp is the response to POST /v2/apps. As in Marathon, it contains the app as the client sent it, without
+// assigned service ports or versionInfo. All task counts are zero.
+type createdApp struct {
+	*core.App
+	Staged      int                   `json:"tasksStaged"`
+	Running     int                   `json:"tasksRunning"`
+	Healthy     int                   `json:"tasksHealthy"`
+	Unhealthy   int                   `json:"tasksUnhealthy"`
+	Deployments []types.DeploymentRef `json:"deployments"`
+}
+
+// invalidSpecID returns the error for an invalid app or pod ID in the URL path. Marathon copies that ID into the id
+// field of the body before it validates the body, so the error is a schema violation of the id field.
+func invalidSpecID() error { return invalidJSON("/id", "error.pattern") }
+
+// invalidGroupID returns the error for an invalid group ID in the path, which Marathon reports as a validation error.
+func invalidGroupID() error {
+	return core.NewValidationError("/", definitions.MsgPathPattern)
+}
+
+// idAndBody returns the ID in the path and the request body, for a request that may create an app, pod or group. If the
+// ID is invalid, it returns the error from invalidID.
+func (r *request) idAndBody(invalidID func() error) (core.PathID, []byte, error) {
+	body, err := r.readBody()
+	if err != nil {
+		return "", nil, err
+	}
+	id, ok := r.id()
+	if !ok {
+		return "", nil, invalidID()
+	}
+	return id, body, nil
+}
