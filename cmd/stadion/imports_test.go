@@ -85,8 +85,8 @@ var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand",
 	"go.uber.org/zap"}
 
 // withoutIO lists the other packages that a pure package may import. They may use locks or mention network types.
-var withoutIO = []string{"core/calendar", "core/discovery", "core/fair", "core/format", "core/redact", "marathonapi/types",
-	"offers/inspect"}
+var withoutIO = []string{"core/calendar", "core/discovery", "core/fair", "core/format", "core/ordered", "core/redact",
+	"marathonapi/types", "offers/inspect"}
 
 type listed struct {
 	ImportPath string

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // TableAlert holds the firing alerts. The alert controller limits their number.
@@ -90,7 +91,7 @@ func (s *State) DropLostAgent(agentID string) {
 
 // ExpireLostAgents drops the agents that have been lost for LostAgentRetention.
 func (s *State) ExpireLostAgents(now core.Timestamp) {
-	for _, id := range s.lostAgents.Keys() {
+	for _, id := range ordered.Keys(&s.lostAgents) {
 		if at, _ := s.lostAgents.Get(id); now.Sub(at) >= LostAgentRetention {
 			s.lostAgents.Delete(id)
 		}

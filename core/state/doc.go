@@ -1,7 +1,7 @@
 /*
 Package state holds the leader's state as in-memory tables.
 
-Each table is an ordered copy-on-write map (tidwall/btree). Snapshot copies the whole state in constant time, and
+Each table is an ordered copy-on-write map (package ordered). Snapshot copies the whole state in constant time, and
 readers may keep a snapshot indefinitely without a lock. The loop's goroutine is the only writer. Rows are immutable
 values, which are replaced rather than modified. Durable tables are saved in the store, and volatile tables exist only
 in memory:

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // Drain returns the drain of an agent, or nil if the agent is not being drained.
@@ -81,7 +82,7 @@ func (s *State) SetCordons(engine core.Engine, agentIDs []string, now core.Times
 			changed[id] = true
 		}
 	}
-	for _, d := range s.cordons.Values() {
+	for _, d := range ordered.Values(&s.cordons) {
 		if d.Engine == engine && !isCordoned[d.AgentID] {
 			s.cordons.Delete(d.AgentID)
 			changed[d.AgentID] = true

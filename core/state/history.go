@@ -7,9 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // The limits of the history. The deployment history and the instance history are stored as ring buffers, in which a
@@ -26,13 +25,13 @@ const (
 
 // history holds the tables of finished deployments and terminated instances.
 type history struct {
-	deployments btree.Map[int, *core.EndedDeployment]         // by number
-	changes     btree.Map[string, *core.EndedDeployment]      // by changeKey
-	instances   btree.Map[core.PathID, []*core.EndedInstance] // newest first
+	deployments ordered.IntMap[int, *core.EndedDeployment]      // by number
+	changes     ordered.Map[string, *core.EndedDeployment]      // by changeKey
+	instances   ordered.Map[core.PathID, []*core.EndedInstance] // newest first
 }
 
 func (h *history) copy() history {
-	return history{*h.deployments.Copy(), *h.changes.Copy(), *h.instances.Copy()}
+	return history{h.deployments.Copy(), h.changes.Copy(), h.instances.Copy()}
 }
 
 // changeKey returns a key that sorts the deployments of a spec in the order in which they finished.
@@ -71,7 +70,7 @@ func (v *View) EndedDeployment(id string) (*core.EndedDeployment, bool) {
 func (v *View) EndedDeploymentsOf(spec core.PathID) iter.Seq[*core.EndedDeployment] {
 	return func(yield func(*core.EndedDeployment) bool) {
 		prefix := string(spec) + "@"
-		v.history.changes.Descend(prefix+"\xff", func(key string, d *core.EndedDeployment) bool {
+		ordered.Descend(&v.history.changes, prefix+"\xff", func(key string, d *core.EndedDeployment) bool {
 			return strings.HasPrefix(key, prefix) && yield(d)
 		})
 	}

@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // JobEntry is a job together with its state, earlier versions and runs. The entry and its slices are immutable once
@@ -46,12 +45,12 @@ func (e *JobEntry) At(version core.Timestamp) *core.Job {
 // jobTables holds the tables for jobs. They are separate from the specs, so that code that lists apps does not have to
 // filter out jobs.
 type jobTables struct {
-	entries  btree.Map[core.JobKey, *JobEntry]
-	children btree.Map[string, core.JobKey]    // by childKey
-	byPath   btree.Map[string, core.JobKey]    // by "<path> <key>"
-	live     btree.Map[core.PathID, *core.Run] // live runs and elements
-	steps    btree.Map[string, *core.StepRun]
-	elements btree.Map[string, *core.Run]
+	entries  ordered.Map[core.JobKey, *JobEntry]
+	children ordered.Map[string, core.JobKey]    // by childKey
+	byPath   ordered.Map[string, core.JobKey]    // by "<path> <key>"
+	live     ordered.Map[core.PathID, *core.Run] // live runs and elements
+	steps    ordered.Map[string, *core.StepRun]
+	elements ordered.Map[string, *core.Run]
 	totals   JobTotals
 }
 
@@ -64,8 +63,8 @@ type JobTotals struct {
 }
 
 func (t *jobTables) copy() jobTables {
-	return jobTables{*t.entries.Copy(), *t.children.Copy(), *t.byPath.Copy(), *t.live.Copy(), *t.steps.Copy(),
-		*t.elements.Copy(), t.totals}
+	return jobTables{t.entries.Copy(), t.children.Copy(), t.byPath.Copy(), t.live.Copy(), t.steps.Copy(),
+		t.elements.Copy(), t.totals}
 }
 
 // JobTotals returns the counts over all jobs.

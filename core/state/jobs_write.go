@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // mutableEntry replaces a job's entry with a copy that may be modified, and returns the copy. Snapshots keep the old
@@ -281,7 +282,8 @@ func checkJob(j *core.Job) error {
 func (s *State) finishLoadingJobs() {
 	runs := map[string]bool{}
 	s.strayRuns = map[core.JobKey][]*core.Run{}
-	keys, entries := s.jobs.entries.KeyValues()
+	keys := ordered.Keys(&s.jobs.entries)
+	entries := ordered.Values(&s.jobs.entries)
 	for n, e := range entries {
 		slices.SortFunc(e.Live, byCreation)
 		slices.SortFunc(e.History, byEnd)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // Revision returns a number that increases whenever anything visible about a spec changes: its definition, instances,
@@ -47,17 +48,9 @@ func (s *State) bumpRevisions() {
 // spec.
 func (v *View) SpecRevisions(group core.PathID) iter.Seq2[core.RunSpec, uint64] {
 	return func(yield func(core.RunSpec, uint64) bool) {
-		cursor := v.revisions.Iter()
-		more := cursor.Seek(core.PathID(groupPrefix(group)))
+		revisions := ordered.NewCursor(&v.revisions, core.PathID(groupPrefix(group)))
 		for id, spec := range entriesWithPrefix(&v.specs, groupPrefix(group)) {
-			for more && cursor.Key() < id {
-				more = cursor.Next()
-			}
-			revision := uint64(0)
-			if more && cursor.Key() == id {
-				revision = cursor.Value()
-			}
-			if !yield(spec, revision) {
+			if !yield(spec, revisions.Get(id)) {
 				return
 			}
 		}

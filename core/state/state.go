@@ -5,67 +5,66 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // View provides read access to the state. Both Snapshot and State embed it. The rows that it returns are shared and
 // must not be modified.
 type View struct {
-	specs            btree.Map[core.PathID, core.RunSpec]
-	versions         btree.Map[string, core.RunSpec]
-	groups           btree.Map[core.PathID, *core.Group]
-	roots            btree.Map[core.Timestamp, *core.RootVersion]
-	instances        btree.Map[core.InstanceID, *core.Instance]
-	waiting          btree.Map[core.InstanceID, struct{}]
-	deployments      btree.Map[string, *core.Deployment]
-	locks            btree.Map[core.PathID, string] // deployment IDs; see HolderOf
-	finished         btree.Map[core.PathID, string] // deployment IDs; see FinishSpec
-	failures         btree.Map[core.PathID, *core.TaskFailure]
-	drains           btree.Map[string, *core.Drain] // by agent ID
-	cordons          btree.Map[string, *core.Drain] // by agent ID
-	counts           btree.Map[core.PathID, Counts]
-	health           btree.Map[core.InstanceID, *HealthResults]
-	lastAlive        btree.Map[core.InstanceID, bool]
-	delays           btree.Map[string, Delay]
-	stats            btree.Map[core.PathID, *QueueStats]
-	classStats       btree.Map[string, *ClassStats]
-	readiness        btree.Map[core.TaskID, Readiness]
-	stalls           btree.Map[string, Stall] // by deployment
-	penalties        btree.Map[core.PathID, Penalty]
-	daemonMisfits    btree.Map[core.InstanceID, DaemonMisfit]
-	outdated         btree.Map[core.PathID, int]
-	unconfirmedTasks btree.Map[core.TaskID, struct{}] // see IsUnconfirmed
-	unknownTasks     btree.Map[core.TaskID, *core.UnknownTask]
-	secretStatuses   btree.Map[string, SecretStatus]   // by source
-	secretVersions   btree.Map[string, *SecretVersion] // by source
+	specs            ordered.Map[core.PathID, core.RunSpec]
+	versions         ordered.Map[string, core.RunSpec]
+	groups           ordered.Map[core.PathID, *core.Group]
+	roots            ordered.IntMap[core.Timestamp, *core.RootVersion]
+	instances        ordered.Map[core.InstanceID, *core.Instance]
+	waiting          ordered.Map[core.InstanceID, struct{}]
+	deployments      ordered.Map[string, *core.Deployment]
+	locks            ordered.Map[core.PathID, string] // deployment IDs; see HolderOf
+	finished         ordered.Map[core.PathID, string] // deployment IDs; see FinishSpec
+	failures         ordered.Map[core.PathID, *core.TaskFailure]
+	drains           ordered.Map[string, *core.Drain] // by agent ID
+	cordons          ordered.Map[string, *core.Drain] // by agent ID
+	counts           ordered.Map[core.PathID, Counts]
+	health           ordered.Map[core.InstanceID, *HealthResults]
+	lastAlive        ordered.Map[core.InstanceID, bool]
+	delays           ordered.Map[string, Delay]
+	stats            ordered.Map[core.PathID, *QueueStats]
+	classStats       ordered.Map[string, *ClassStats]
+	readiness        ordered.Map[core.TaskID, Readiness]
+	stalls           ordered.Map[string, Stall] // by deployment
+	penalties        ordered.Map[core.PathID, Penalty]
+	daemonMisfits    ordered.Map[core.InstanceID, DaemonMisfit]
+	outdated         ordered.Map[core.PathID, int]
+	unconfirmedTasks ordered.Map[core.TaskID, struct{}] // see IsUnconfirmed
+	unknownTasks     ordered.Map[core.TaskID, *core.UnknownTask]
+	secretStatuses   ordered.Map[string, SecretStatus]   // by source
+	secretVersions   ordered.Map[string, *SecretVersion] // by source
 	adoption         *core.Adoption
-	tokens           btree.Map[string, *Token] // by ID
-	logins           btree.Map[string, *Login] // by user name
-	ports            btree.Map[int, int]       // number of specs that use each service port
-	portsFrom        int                       // start of a range in which all service ports are used
-	portsTo          int                       // end of that range, exclusive
-	revisions        btree.Map[core.PathID, uint64]
-	usage            btree.Map[core.PathID, int] // bytes by path, including everything below it; see Usage
+	tokens           ordered.Map[string, *Token] // by ID
+	logins           ordered.Map[string, *Login] // by user name
+	ports            ordered.IntMap[int, int]    // number of specs that use each service port
+	portsFrom        int                         // start of a range in which all service ports are used
+	portsTo          int                         // end of that range, exclusive
+	revisions        ordered.Map[core.PathID, uint64]
+	usage            ordered.Map[core.PathID, int] // bytes by path, including everything below it; see Usage
 	capacity         Capacity
 	history          history
 	jobs             jobTables
 	treeVersion      core.Timestamp
 	connections      []Connection // replaced, never modified
 	gauges           Gauges
-	compat           *compatRow                   // nil until a version is stored
-	safeModes        []SafeMode                   // replaced, never modified
-	massLosses       btree.Map[string, *MassLoss] // by massLossKey
-	legacyIDs        int                          // number of instances with a legacy ID
+	compat           *compatRow                     // nil until a version is stored
+	safeModes        []SafeMode                     // replaced, never modified
+	massLosses       ordered.Map[string, *MassLoss] // by massLossKey
+	legacyIDs        int                            // number of instances with a legacy ID
 	staged           int
 	running          int
 
-	alerts          btree.Map[string, *core.Alert] // by key
-	alertDeliveries btree.Map[core.Receiver, *core.AlertDelivery]
-	lostAgents      btree.Map[string, core.Timestamp] // see LostAgents
+	alerts          ordered.Map[string, *core.Alert] // by key
+	alertDeliveries ordered.Map[core.Receiver, *core.AlertDelivery]
+	lostAgents      ordered.Map[string, core.Timestamp] // see LostAgents
 
-	gateways btree.Map[string, *core.Gateway] // by ID
+	gateways ordered.Map[string, *core.Gateway] // by ID
 }
 
 // Snapshot is an immutable copy of the state after one batch.
@@ -85,7 +84,7 @@ type State struct {
 	clearedWrites int                      // number of cleared entries in journal
 	changed       map[core.PathID]struct{} // specs that changed since the last snapshot
 	refs          map[versionRef]int       // reference counts of versions; see addRef
-	garbage       btree.Set[core.PathID]   // see NextGarbage
+	garbage       ordered.Set[core.PathID] // see NextGarbage
 	revision      uint64                   // most recently assigned revision
 
 	runningOn map[core.Engine]*runningInstances // see RunningOn and AgentsInUse
@@ -96,7 +95,7 @@ type State struct {
 	historyRefs     map[versionRef]int  // the references in refs that come from root versions and finished deployments
 	waitingElements map[core.PathID]int // by the path of the workflow; see WaitingElements
 
-	removedRuns btree.Set[string]           // see SweepRun
+	removedRuns ordered.Set[string]         // see SweepRun
 	strayRuns   map[core.JobKey][]*core.Run // see finishLoadingJobs
 }
 
@@ -117,33 +116,33 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	s.bumpRevisions()
 	n := &Snapshot{Seq: seq, Term: term, At: at}
 	v := &n.View
-	v.specs, v.versions, v.groups = *s.specs.Copy(), *s.versions.Copy(), *s.groups.Copy()
-	v.roots, v.instances, v.waiting = *s.roots.Copy(), *s.instances.Copy(), *s.waiting.Copy()
-	v.deployments, v.locks, v.failures = *s.deployments.Copy(), *s.locks.Copy(), *s.failures.Copy()
-	v.counts, v.health, v.lastAlive = *s.counts.Copy(), *s.health.Copy(), *s.lastAlive.Copy()
-	v.delays, v.stats, v.readiness = *s.delays.Copy(), *s.stats.Copy(), *s.readiness.Copy()
-	v.classStats, v.penalties, v.unconfirmedTasks = *s.classStats.Copy(), *s.penalties.Copy(), *s.unconfirmedTasks.Copy()
-	v.outdated, v.history = *s.outdated.Copy(), s.history.copy()
-	v.stalls, v.ports, v.connections = *s.stalls.Copy(), *s.ports.Copy(), s.connections
-	v.revisions, v.portsFrom, v.portsTo = *s.revisions.Copy(), s.portsFrom, s.portsTo
+	v.specs, v.versions, v.groups = s.specs.Copy(), s.versions.Copy(), s.groups.Copy()
+	v.roots, v.instances, v.waiting = s.roots.Copy(), s.instances.Copy(), s.waiting.Copy()
+	v.deployments, v.locks, v.failures = s.deployments.Copy(), s.locks.Copy(), s.failures.Copy()
+	v.counts, v.health, v.lastAlive = s.counts.Copy(), s.health.Copy(), s.lastAlive.Copy()
+	v.delays, v.stats, v.readiness = s.delays.Copy(), s.stats.Copy(), s.readiness.Copy()
+	v.classStats, v.penalties, v.unconfirmedTasks = s.classStats.Copy(), s.penalties.Copy(), s.unconfirmedTasks.Copy()
+	v.outdated, v.history = s.outdated.Copy(), s.history.copy()
+	v.stalls, v.ports, v.connections = s.stalls.Copy(), s.ports.Copy(), s.connections
+	v.revisions, v.portsFrom, v.portsTo = s.revisions.Copy(), s.portsFrom, s.portsTo
 	v.treeVersion, v.gauges = s.treeVersion, s.gauges
-	v.safeModes, v.massLosses, v.drains = s.safeModes, *s.massLosses.Copy(), *s.drains.Copy()
-	v.jobs, v.daemonMisfits = s.jobs.copy(), *s.daemonMisfits.Copy()
-	v.usage, v.capacity = *s.usage.Copy(), s.capacity
-	v.alerts, v.alertDeliveries, v.lostAgents = *s.alerts.Copy(), *s.alertDeliveries.Copy(), *s.lostAgents.Copy()
-	v.unknownTasks, v.adoption = *s.unknownTasks.Copy(), s.adoption
-	v.secretStatuses, v.secretVersions = *s.secretStatuses.Copy(), *s.secretVersions.Copy()
+	v.safeModes, v.massLosses, v.drains = s.safeModes, s.massLosses.Copy(), s.drains.Copy()
+	v.jobs, v.daemonMisfits = s.jobs.copy(), s.daemonMisfits.Copy()
+	v.usage, v.capacity = s.usage.Copy(), s.capacity
+	v.alerts, v.alertDeliveries, v.lostAgents = s.alerts.Copy(), s.alertDeliveries.Copy(), s.lostAgents.Copy()
+	v.unknownTasks, v.adoption = s.unknownTasks.Copy(), s.adoption
+	v.secretStatuses, v.secretVersions = s.secretStatuses.Copy(), s.secretVersions.Copy()
 	v.compat = s.compat
-	v.cordons = *s.cordons.Copy()
-	v.gateways = *s.gateways.Copy()
-	v.finished = *s.finished.Copy()
-	v.tokens, v.logins = *s.tokens.Copy(), *s.logins.Copy()
+	v.cordons = s.cordons.Copy()
+	v.gateways = s.gateways.Copy()
+	v.finished = s.finished.Copy()
+	v.tokens, v.logins = s.tokens.Copy(), s.logins.Copy()
 	v.staged, v.running, v.legacyIDs = s.staged, s.running, s.legacyIDs
 	return n
 }
 
 // entriesWithPrefix iterates over the entries of a map whose keys begin with prefix, in order.
-func entriesWithPrefix[K ~string, V any](m *btree.Map[K, V], prefix string) iter.Seq2[K, V] {
+func entriesWithPrefix[K ~string, V any](m *ordered.Map[K, V], prefix string) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		m.Ascend(K(prefix), func(k K, v V) bool {
 			return strings.HasPrefix(string(k), prefix) && yield(k, v)
@@ -151,7 +150,7 @@ func entriesWithPrefix[K ~string, V any](m *btree.Map[K, V], prefix string) iter
 	}
 }
 
-func valuesWithPrefix[K ~string, V any](m *btree.Map[K, V], prefix string) iter.Seq[V] {
+func valuesWithPrefix[K ~string, V any](m *ordered.Map[K, V], prefix string) iter.Seq[V] {
 	return func(yield func(V) bool) {
 		for _, v := range entriesWithPrefix(m, prefix) {
 			if !yield(v) {
@@ -171,7 +170,7 @@ func groupPrefix(group core.PathID) string {
 // ascendInstances calls visit for the entries of m that may belong to instances of a spec, in order of their IDs. The
 // visit function must check each instance's spec, because the ID prefix of the app /db also matches the instances of an
 // app named /db.instance-1.
-func ascendInstances[V any](v *View, m *btree.Map[core.InstanceID, V], spec core.PathID,
+func ascendInstances[V any](v *View, m *ordered.Map[core.InstanceID, V], spec core.PathID,
 	visit func(core.InstanceID, V) bool) {
 	more := true
 	ascend := func(prefix core.InstanceID) {

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/tidwall/btree"
+	"stadion/core/ordered"
 )
 
 // Table is the name of a durable table. Most tables are declared in tables.go.
@@ -92,7 +92,7 @@ func (t schema[V]) appendRows(to []Write, v *View, name Table) []Write {
 }
 
 // addAll implements schema.rows for a map whose entries are stored unchanged.
-func addAll[K ~string, V any](m *btree.Map[K, V], add func(string, V)) {
+func addAll[K ~string, V any](m *ordered.Map[K, V], add func(string, V)) {
 	for key, value := range entriesWithPrefix(m, "") {
 		add(string(key), value)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // TableSpec holds the current version of each spec, by spec ID.
@@ -38,7 +39,7 @@ var TableRoot = declareTable("roots", schema[*core.RootVersion]{
 	key:  func(r *core.RootVersion) string { return r.Version.String() },
 	load: func(s *State, _ string, r *core.RootVersion) { s.setRoot(r) },
 	rows: func(v *View, add func(string, *core.RootVersion)) {
-		for _, r := range v.roots.Values() {
+		for _, r := range v.roots.Scan {
 			add(r.Version.String(), r)
 		}
 	},
@@ -109,7 +110,7 @@ var TableEndedDeployment = declareTable("ended-deployments", schema[*core.EndedD
 	key:  EndedDeploymentKey,
 	load: func(s *State, _ string, d *core.EndedDeployment) { s.setEndedDeployment(d) },
 	rows: func(v *View, add func(string, *core.EndedDeployment)) {
-		for _, d := range v.history.deployments.Values() {
+		for _, d := range v.history.deployments.Scan {
 			add(EndedDeploymentKey(d), d)
 		}
 	},
@@ -126,7 +127,7 @@ var TableEndedInstance = declareTable("ended-instances", schema[*core.EndedInsta
 	},
 	load: func(s *State, _ string, e *core.EndedInstance) { s.setEndedInstance(e) },
 	rows: func(v *View, add func(string, *core.EndedInstance)) {
-		for _, e := range slices.Concat(v.history.instances.Values()...) {
+		for _, e := range slices.Concat(ordered.Values(&v.history.instances)...) {
 			add(EndedInstanceKey(e), e)
 		}
 	},

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // The limits of the token table. API tokens and sessions are counted separately, so that one kind cannot use up the
@@ -188,7 +189,7 @@ func (s *State) removeUnusedLogins() {
 			hasToken[t.Owner] = true
 		}
 	}
-	for _, user := range s.logins.Keys() {
+	for _, user := range ordered.Keys(&s.logins) {
 		if !hasToken[user] {
 			s.logins.Delete(user)
 			s.record(TableLogin, user, nil)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // HistoryTables returns the tables that grow with the age of a cluster. Unload accepts their rows.
@@ -33,7 +34,7 @@ func (s *State) Unload(w Write) {
 		panic(fmt.Sprintf("table %s is not a history table", w.Table))
 	}
 	s.account(rowKey{w.Table, w.Key}, nil)
-	s.garbage.Clear() // FinishLoad queues all specs, so the queue need not grow until then.
+	s.garbage = ordered.Set[core.PathID]{} // FinishLoad queues all specs, so the queue need not grow until then.
 }
 
 func (s *State) unloadEndedInstance(e *core.EndedInstance) {

@@ -1,6 +1,9 @@
 package state
 
-import "stadion/core"
+import (
+	"stadion/core"
+	"stadion/core/ordered"
+)
 
 // numberVersions assigns a VersionInfo.Number to each loaded version that has none. Such versions were imported from
 // Marathon. Each number is derived from the preceding version, so every leader computes
@@ -9,7 +12,7 @@ import "stadion/core"
 func (s *State) numberVersions() {
 	s.unsavedNumbers = map[string]bool{}
 	var previous core.RunSpec
-	for _, spec := range s.versions.Values() {
+	for _, spec := range ordered.Values(&s.versions) {
 		if info := spec.SpecVersionInfo(); info.Number == 0 {
 			info.Number = 1
 			if previous != nil && previous.SpecID() == spec.SpecID() {

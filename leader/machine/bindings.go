@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/leader/observed"
 	"stadion/offers"
@@ -25,18 +26,18 @@ import (
 // bindingIndex holds the bindings between instances and target tasks. It is empty unless an app is bound.
 type bindingIndex struct {
 	targets   map[core.PathID]*targetApp
-	followers map[core.TaskID]*btree.Set[core.InstanceID] // instances with an active binding, by target task
-	toKill    map[core.PathID]*btree.Set[core.InstanceID] // instances whose target task is lost, by bound app
+	followers map[core.TaskID]*ordered.Set[core.InstanceID] // instances with an active binding, by target task
+	toKill    map[core.PathID]*ordered.Set[core.InstanceID] // instances whose target task is lost, by bound app
 }
 
 func newBindingIndex() bindingIndex {
-	return bindingIndex{targets: make(map[core.PathID]*targetApp), followers: make(map[core.TaskID]*btree.Set[core.InstanceID]),
-		toKill: make(map[core.PathID]*btree.Set[core.InstanceID])}
+	return bindingIndex{targets: make(map[core.PathID]*targetApp), followers: make(map[core.TaskID]*ordered.Set[core.InstanceID]),
+		toKill: make(map[core.PathID]*ordered.Set[core.InstanceID])}
 }
 
 // targetApp holds the available tasks of a target and the apps that are bound to it. The target app need not exist.
 type targetApp struct {
-	boundApps btree.Set[core.PathID]
+	boundApps ordered.Set[core.PathID]
 	available map[core.TaskID]targetChoice
 	ranking   *btree.BTreeG[targetChoice] // the values of available, best choice first
 }
@@ -283,15 +284,15 @@ func (m *Machine) isBoundTo(app, target core.PathID) bool {
 	return false
 }
 
-func addToSet[K comparable](sets map[K]*btree.Set[core.InstanceID], key K, id core.InstanceID) {
+func addToSet[K comparable](sets map[K]*ordered.Set[core.InstanceID], key K, id core.InstanceID) {
 	if sets[key] == nil {
-		sets[key] = &btree.Set[core.InstanceID]{}
+		sets[key] = &ordered.Set[core.InstanceID]{}
 	}
 	sets[key].Insert(id)
 }
 
 // removeFromSet removes an ID from the set with the given key, and deletes the set if it becomes empty.
-func removeFromSet[K comparable](sets map[K]*btree.Set[core.InstanceID], key K, id core.InstanceID) {
+func removeFromSet[K comparable](sets map[K]*ordered.Set[core.InstanceID], key K, id core.InstanceID) {
 	if set := sets[key]; set != nil {
 		if set.Delete(id); set.Len() == 0 {
 			delete(sets, key)

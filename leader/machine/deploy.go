@@ -3,9 +3,8 @@ package machine
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
@@ -41,8 +40,8 @@ const (
 
 // specWork holds the pending work of reconciling apps and pods with their definitions.
 type specWork struct {
-	dirty              btree.Set[core.PathID] // specs that Settle must reconcile
-	unlaunchable       btree.Set[core.PathID] // specs for which canLaunch was false since their last reconciliation
+	dirty              ordered.Set[core.PathID] // specs that Settle must reconcile
+	unlaunchable       ordered.Set[core.PathID] // specs for which canLaunch was false since their last reconciliation
 	lastReconciled     map[core.PathID]core.Timestamp
 	needsOutdatedCount map[core.PathID]bool // specs to check for outdated instances
 	scheduledInSettle  int                  // number of instances that the current Settle has scheduled

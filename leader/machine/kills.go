@@ -3,9 +3,8 @@ package machine
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -14,14 +13,14 @@ import (
 // Running, or because a client, a health check or a timeout requires a restart. Agents are served round-robin, so that
 // an agent with many kills does not delay the others.
 type killQueue struct {
-	byAgent         btree.Map[string, *btree.Set[core.InstanceID]] // queued instances, by agent
-	agents          map[core.InstanceID]string                     // agent of each queued instance
-	lastServedAgent string                                         // agent that was served last
-	delayed         map[core.InstanceID]bool                       // instances whose kill delay has not expired
-	inFlight        btree.Map[core.InstanceID, int]                // number of attempts per instance
+	byAgent         ordered.Map[string, *ordered.Set[core.InstanceID]] // queued instances, by agent
+	agents          map[core.InstanceID]string                         // agent of each queued instance
+	lastServedAgent string                                             // agent that was served last
+	delayed         map[core.InstanceID]bool                           // instances whose kill delay has not expired
+	inFlight        ordered.Map[core.InstanceID, int]                  // number of attempts per instance
 	// retrying holds the kills that have been sent more than once. They are still retried, but no longer count against
 	// Config.MaxKillsInFlight.
-	retrying btree.Map[core.InstanceID, int]
+	retrying ordered.Map[core.InstanceID, int]
 	attempts int // total number of attempts in inFlight and retrying
 }
 
@@ -52,7 +51,7 @@ func (q *killQueue) add(i *core.Instance) {
 	}
 	queued, ok := q.byAgent.Get(agent)
 	if !ok {
-		queued = &btree.Set[core.InstanceID]{}
+		queued = &ordered.Set[core.InstanceID]{}
 		q.byAgent.Set(agent, queued)
 	}
 	queued.Insert(i.ID)
@@ -62,12 +61,12 @@ func (q *killQueue) add(i *core.Instance) {
 // next removes and returns the first instance of the next agent in round-robin order.
 func (q *killQueue) next() (core.InstanceID, bool) {
 	agent, found := "", false
-	q.byAgent.Ascend(q.lastServedAgent+"\x00", func(a string, _ *btree.Set[core.InstanceID]) bool {
+	q.byAgent.Ascend(q.lastServedAgent+"\x00", func(a string, _ *ordered.Set[core.InstanceID]) bool {
 		agent, found = a, true
 		return false
 	})
 	if !found {
-		if agent, _, found = q.byAgent.Min(); !found {
+		if agent, _, found = ordered.Min(&q.byAgent); !found {
 			return "", false
 		}
 	}
@@ -94,8 +93,8 @@ func (q *killQueue) dequeue(id core.InstanceID) {
 
 // resendKills requeues the kills that were sent over an earlier connection.
 func (m *Machine) resendKills(c *connection) {
-	for _, q := range []*btree.Map[core.InstanceID, int]{&c.kills.inFlight, &c.kills.retrying} {
-		for _, id := range q.Keys() {
+	for _, q := range []*ordered.Map[core.InstanceID, int]{&c.kills.inFlight, &c.kills.retrying} {
+		for _, id := range ordered.Keys(q) {
 			q.Delete(id)
 			m.timers.cancel(timerKillRetry, string(id))
 			if i, ok := m.st.Instance(id); ok {

@@ -1,9 +1,8 @@
 package machine
 
 import (
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/offers"
 )
 
@@ -21,7 +20,7 @@ const (
 // the state of those tasks by ID (explicit reconciliation). Finally, it requests the state of all tasks that the engine
 // knows (implicit reconciliation) in order to find unknown tasks.
 type reconciliation struct {
-	pending      btree.Map[core.TaskID, string] // agent IDs of the tasks not yet reported
+	pending      ordered.Map[core.TaskID, string] // agent IDs of the tasks not yet reported
 	retryMs      int64
 	responded    bool // the master has responded in this term, so orphans may be stopped
 	collecting   bool // tasks are being collected, continuing at nextInstance
@@ -80,7 +79,7 @@ func (m *Machine) deferUnknownStatus(c *connection, i *core.Instance, t *core.Ta
 // permanently gone.
 func (m *Machine) reconcileAll(c *connection) {
 	r := &c.reconciling
-	r.pending.Clear()
+	r.pending = ordered.Map[core.TaskID, string]{}
 	m.reconcileUnknownTasks(c)
 	r.collecting, r.nextInstance, r.requesting, r.implicitDue, r.retryMs = true, "", false, true, reconcileRetryMs
 	m.timers.set(timerReconcile, string(c.engine), m.now.Add(ms(m.cfg.ReconcileIntervalMs)))

@@ -4,9 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/offers"
 )
 
@@ -40,7 +39,7 @@ type pendingRelease struct {
 // reservationIndex maps reservations to instances and tracks the reservations that are due for release.
 type reservationIndex struct {
 	// pendingUnreserve holds the decommissioned, terminated instances that still have a reservation, by unreserveKey.
-	pendingUnreserve btree.Map[string, *pendingRelease]
+	pendingUnreserve ordered.Map[string, *pendingRelease]
 	// instancesByID maps a reservation ID to the instances that hold it. It omits the usual case, in which the
 	// reservation ID equals the instance ID.
 	instancesByID map[string][]core.InstanceID

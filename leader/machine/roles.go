@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/offers"
 )
 
@@ -21,7 +20,7 @@ const (
 // revived again.
 type subscription struct {
 	rolesSent bool // the roles have been sent over the current connection
-	roles     btree.Map[string, *roleState]
+	roles     ordered.Map[string, *roleState]
 	sentRoles []string // roles of the last UPDATE_FRAMEWORK or SUBSCRIBE
 }
 
@@ -110,7 +109,7 @@ func (m *Machine) sweepRoles() {
 		used[i.Role] = true
 	}
 	for _, c := range m.connections {
-		for _, role := range c.roles.Keys() {
+		for _, role := range ordered.Keys(&c.roles) {
 			s, _ := c.roles.Get(role)
 			switch {
 			case used[role]:

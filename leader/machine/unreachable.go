@@ -1,9 +1,8 @@
 package machine
 
 import (
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/deployments"
 )
 
@@ -15,8 +14,8 @@ const (
 
 // launchTracker holds the launches whose tasks are not running yet, so that overdue launches can be killed.
 type launchTracker struct {
-	stagedAt btree.Map[core.InstanceID, core.Timestamp] // launch time of each instance
-	overdue  int                                        // number of overdue launches at the last check
+	stagedAt ordered.Map[core.InstanceID, core.Timestamp] // launch time of each instance
+	overdue  int                                          // number of overdue launches at the last check
 }
 
 // armUnreachable sets the timer for an unreachable instance's next transition: becoming inactive or being expunged. It

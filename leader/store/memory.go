@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidwall/btree"
+	"stadion/core/ordered"
 )
 
 // Fault is a failure that is injected into one transaction of the in-memory store.
@@ -27,7 +27,7 @@ type Memory struct {
 	Watch func(ops, bytes int)
 
 	mu   sync.Mutex
-	data btree.Map[string, []byte]
+	data ordered.Map[string, []byte]
 	rev  int64
 	term int64
 }

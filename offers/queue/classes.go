@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -23,9 +22,9 @@ type schedulingClass struct {
 	scored    bool // the members have a placement strategy
 	// the members are job runs; together, they get one turn per round
 	jobRuns       bool
-	members       btree.Map[core.PathID, *pendingSpec] // keyed by pendingSpec.rank
-	rejection     *rejection                           // why the last rejected offer did not fit
-	rejectedOffer uint64                               // sequence number of that offer
+	members       ordered.Map[core.PathID, *pendingSpec] // keyed by pendingSpec.rank
+	rejection     *rejection                             // why the last rejected offer did not fit
+	rejectedOffer uint64                                 // sequence number of that offer
 	stats         state.ClassStats
 	rejections    int // total number of rejected offers
 	dirty         bool
@@ -157,7 +156,7 @@ func (q *Queue) unclassedAfter(after core.PathID) *pendingSpec {
 }
 
 // nextEntry returns the first entry whose key is greater than the given ID, or zero values if there is none.
-func nextEntry(specs *btree.Map[core.PathID, *pendingSpec], afterID core.PathID) (id core.PathID, pending *pendingSpec) {
+func nextEntry(specs *ordered.Map[core.PathID, *pendingSpec], afterID core.PathID) (id core.PathID, pending *pendingSpec) {
 	specs.Ascend(afterID, func(next core.PathID, x *pendingSpec) bool {
 		if next == afterID {
 			return true
@@ -214,7 +213,7 @@ func (t *turn) advance() bool {
 	id, d := nextEntry(&t.class.members, t.spec)
 	if d == nil {
 		t.round++
-		id, d, _ = t.class.members.Min()
+		id, d, _ = ordered.Min(&t.class.members)
 	}
 	t.spec = id
 	return d != nil

@@ -4,9 +4,8 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -42,9 +41,9 @@ type daemon struct {
 	byAgent   map[string][]core.InstanceID // omits launched instances that share their agent; see SharesAgent
 	launching map[core.InstanceID]bool
 	// waiting holds the waiting instances, each with the last time at which its agent was known to exist.
-	waiting btree.Map[core.InstanceID, core.Timestamp]
+	waiting ordered.Map[core.InstanceID, core.Timestamp]
 	// strays holds the daemon's live tasks that belong to no instance, by agent ID.
-	strays btree.Map[string, []StrayTask]
+	strays ordered.Map[string, []StrayTask]
 
 	// delayedUntil holds the earliest launch time of each instance that waits for Planner.RequestUnknownTasks.
 	delayedUntil map[core.InstanceID]core.Timestamp
@@ -71,7 +70,7 @@ func (q *Queue) IsDaemon(id core.PathID) bool {
 func (q *Queue) DaemonCount() int { return q.daemons.Len() }
 
 // Daemons returns the IDs of all daemons, in order.
-func (q *Queue) Daemons() []core.PathID { return q.daemons.Keys() }
+func (q *Queue) Daemons() []core.PathID { return ordered.Keys(&q.daemons) }
 
 // AddDaemon makes the queue treat a spec as a daemon. The queue creates no new instances for the daemon until
 // SetDaemonTarget is called.
@@ -116,7 +115,7 @@ func (q *Queue) SetDaemonTarget(id core.PathID, target core.RunSpec) {
 // DelayDaemons postpones the launches of all current daemons until notBefore. Until checkUntil, a daemon's first launch
 // on a newly discovered agent also waits for Planner.RequestUnknownTasks, because the agent may still run an old task.
 func (q *Queue) DelayDaemons(notBefore, checkUntil core.Timestamp) {
-	for _, d := range q.daemons.Values() {
+	for _, d := range ordered.Values(&q.daemons) {
 		d.notBefore, d.checkUntil = notBefore, checkUntil
 	}
 }
@@ -150,7 +149,7 @@ func (q *Queue) reviveDaemon(d *daemon) {
 
 // reviveWaitingDaemons requests offers for the daemons that have waiting instances.
 func (q *Queue) reviveWaitingDaemons() {
-	for _, d := range q.daemons.Values() {
+	for _, d := range ordered.Values(&q.daemons) {
 		if d.waiting.Len() > 0 {
 			q.reviveDaemon(d)
 		}
@@ -273,8 +272,8 @@ func (q *Queue) SetStrayTask(id core.PathID, task StrayTask, isStray bool) {
 
 // StrayTasks returns the stray tasks of all daemons.
 func (q *Queue) StrayTasks() (all []StrayTask) {
-	for _, d := range q.daemons.Values() {
-		all = append(all, slices.Concat(d.strays.Values()...)...)
+	for _, d := range ordered.Values(&q.daemons) {
+		all = append(all, slices.Concat(ordered.Values(&d.strays)...)...)
 	}
 	return all
 }
@@ -302,8 +301,8 @@ func (q *Queue) ExpireDaemonAgents(expectsOffers func(*core.Instance) bool) {
 // iteration.
 func (q *Queue) waitingDaemonInstances() iter.Seq2[*daemon, *core.Instance] {
 	return func(yield func(*daemon, *core.Instance) bool) {
-		for _, d := range q.daemons.Values() {
-			for _, id := range d.waiting.Keys() {
+		for _, d := range ordered.Values(&q.daemons) {
+			for _, id := range ordered.Keys(&d.waiting) {
 				if i, ok := q.st.Instance(id); ok && i.Agent != nil && !yield(d, i) {
 					return
 				}

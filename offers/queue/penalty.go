@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -128,6 +129,6 @@ func (q *Queue) ExpirePenalties() {
 		return expired
 	})
 	if len(q.penalties) == 0 {
-		q.lastOffers.Clear()
+		q.lastOffers = ordered.Map[string, *offers.Offer]{}
 	}
 }

@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -68,17 +67,17 @@ type Queue struct {
 	rnd        *rand.Rand
 	planner    Planner
 
-	waiting         btree.Map[core.PathID, *pendingSpec] // all specs with a waiting instance
-	services        btree.Map[core.PathID, *pendingSpec] // the waiting specs that are not job runs
-	ready           int                                  // number of waiting specs that have an undelayed instance
-	lastServed      core.PathID                          // last spec served by the round robin
-	classes         btree.Map[string, *schedulingClass]  // ready specs, grouped by their requirements
-	unclassed       btree.Map[core.PathID, *pendingSpec] // ready specs that are matched one by one
-	toClassify      []*pendingSpec                       // specs whose class may have changed
-	turns           turnHeap                             // reused by roundRobin
-	held            []*heldOffer                         // offers to match, oldest first
-	lastOfferNumber uint64                               // number of the last held offer
-	lastScored      core.PathID                          // last spec served by a placement strategy
+	waiting         ordered.Map[core.PathID, *pendingSpec] // all specs with a waiting instance
+	services        ordered.Map[core.PathID, *pendingSpec] // the waiting specs that are not job runs
+	ready           int                                    // number of waiting specs that have an undelayed instance
+	lastServed      core.PathID                            // last spec served by the round robin
+	classes         ordered.Map[string, *schedulingClass]  // ready specs, grouped by their requirements
+	unclassed       ordered.Map[core.PathID, *pendingSpec] // ready specs that are matched one by one
+	toClassify      []*pendingSpec                         // specs whose class may have changed
+	turns           turnHeap                               // reused by roundRobin
+	held            []*heldOffer                           // offers to match, oldest first
+	lastOfferNumber uint64                                 // number of the last held offer
+	lastScored      core.PathID                            // last spec served by a placement strategy
 	pass            offerPass
 	tokens          int
 	dirty           bool           // some statistics have not been published
@@ -88,11 +87,11 @@ type Queue struct {
 
 	runs       runCounts
 	claimants  claimants
-	daemons    btree.Map[core.PathID, *daemon] // daemons are tracked here instead of in the waiting field
+	daemons    ordered.Map[core.PathID, *daemon] // daemons are tracked here instead of in the waiting field
 	templates  map[templateKey]*runTemplate
 	penalties  map[penaltyKey]*agentPenalty
-	lastOffers btree.Map[string, *offers.Offer] // by role and agent; see recordLastOffer
-	agents     map[string]knownAgent            // by agent ID; see rememberAgent
+	lastOffers ordered.Map[string, *offers.Offer] // by role and agent; see recordLastOffer
+	agents     map[string]knownAgent              // by agent ID; see rememberAgent
 	// agentCounts has an entry for some of the waiting specs and of the large specs; see countsOf.
 	agentCounts map[core.PathID]*agentCounts
 }
@@ -277,11 +276,11 @@ func (q *Queue) RebuildNeeds(id core.PathID) {
 
 // RebuildAllNeeds discards the cached requirements of all waiting specs and requests offers for them.
 func (q *Queue) RebuildAllNeeds() {
-	for _, pending := range q.waiting.Values() {
+	for _, pending := range ordered.Values(&q.waiting) {
 		q.releaseTemplate(pending)
 		q.RebuildNeeds(pending.spec)
 	}
-	for _, d := range q.daemons.Values() {
+	for _, d := range ordered.Values(&q.daemons) {
 		clear(d.needs)
 		q.reviveDaemon(d)
 	}
@@ -312,7 +311,7 @@ func (q *Queue) RequestOffers(id core.PathID) {
 // RequestAllOffers calls RequestOffers for every waiting spec.
 func (q *Queue) RequestAllOffers() {
 	q.reviveWaitingDaemons()
-	for _, id := range q.waiting.Keys() {
+	for _, id := range ordered.Keys(&q.waiting) {
 		q.RequestOffers(id)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -54,7 +55,7 @@ func TestRejectionCountsOncePerClass(t *testing.T) {
 	q, _ := newQueue("/a", "/b")
 	q.offer(core.Mesos, "1")
 	q.Match()
-	for _, d := range q.waiting.Values() {
+	for _, d := range ordered.Values(&q.waiting) {
 		if d.class.stats.Processed != 1 || d.stats.Processed != 0 || len(d.stats.LastOffers) != 0 {
 			t.Errorf("%s: %+v, its class %+v", d.spec, d.stats, d.class.stats)
 		}

@@ -1,9 +1,8 @@
 package queue
 
 import (
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // minRunPatienceMs is the age up to which every run is expected to finish soon.
@@ -17,7 +16,7 @@ type runCounts struct {
 
 // agentRuns holds the launched runs of one agent.
 type agentRuns struct {
-	runs      btree.Map[core.InstanceID, *launchedRun]
+	runs      ordered.Map[core.InstanceID, *launchedRun]
 	longestMs core.Timestamp // duration of the longest run that has finished since the agent last had no runs
 }
 

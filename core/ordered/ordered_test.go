@@ -1,0 +1,68 @@
+package ordered
+
+import (
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+)
+
+func TestCopyKeepsItsEntries(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	var m, snapshot Map[string, int]
+	var want map[string]int
+	current := map[string]int{}
+	for step := range 4000 {
+		if step == 2000 {
+			snapshot = m.Copy()
+			want = maps.Clone(current)
+		}
+		key := strconv.Itoa(random.IntN(500))
+		if random.IntN(3) == 0 {
+			m.Delete(key)
+			delete(current, key)
+			continue
+		}
+		previous, _ := m.Set(key, step)
+		if previous != current[key] {
+			t.Fatalf("Set(%q) returned %d, want %d", key, previous, current[key])
+		}
+		current[key] = step
+	}
+	if !maps.Equal(maps.Collect(snapshot.Scan), want) || !maps.Equal(maps.Collect(m.Scan), current) {
+		t.Error("the map or its copy has wrong entries")
+	}
+	cursor := NewCursor(&snapshot, "")
+	for _, key := range Keys(&m) {
+		got := cursor.Get(key)
+		if got != want[key] {
+			t.Errorf("cursor.Get(%q) = %d, want %d", key, got, want[key])
+		}
+	}
+}
+
+func TestNilInterfaceIsAValue(t *testing.T) {
+	var m Map[string, error]
+	m.Set("a", nil)
+	value, exists := m.Get("a")
+	if value != nil || !exists || len(Values(&m)) != 1 {
+		t.Errorf("Get = %v, %v, want nil, true", value, exists)
+	}
+}
+
+func TestIntMapSortsNumerically(t *testing.T) {
+	want := []int64{math.MaxInt64, 256, 255, 0, -1, math.MinInt64}
+	var m IntMap[int64, bool]
+	for _, key := range want {
+		m.Set(key, true)
+	}
+	var got []int64
+	for key := range m.Reverse {
+		got = append(got, key)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("Reverse yields %v, want %v", got, want)
+	}
+}
