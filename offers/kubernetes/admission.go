@@ -79,7 +79,7 @@ func (c *admissionController) cachedLabel(task core.TaskID) (isAdmitted, isCache
 func (c *admissionController) writeLabel(ctx context.Context, task core.TaskID, isAdmitted bool) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"labels":{%q:"%t"}}}`, labelAdmitted, isAdmitted)
 	return c.d.writeAsLeader(ctx, func(ctx context.Context) error {
-		_, err := c.d.api.CoreV1().Pods(c.d.cfg.Namespace).Patch(ctx, podName(task), types.MergePatchType, patch, metav1.PatchOptions{})
+		_, err := c.d.api.core.Pods(c.d.cfg.Namespace).Patch(ctx, podName(task), types.MergePatchType, patch, metav1.PatchOptions{})
 		if apierrors.IsNotFound(err) {
 			return nil
 		}

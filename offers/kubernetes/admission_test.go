@@ -48,7 +48,7 @@ func TestRealAdmissionFollowsVerdict(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pod, err := d.api.CoreV1().Pods(d.cfg.Namespace).Get(t.Context(), podName(task), metav1.GetOptions{})
+		pod, err := d.api.core.Pods(d.cfg.Namespace).Get(t.Context(), podName(task), metav1.GetOptions{})
 		if err != nil || pod.Labels[labelAdmitted] != strconv.FormatBool(want) {
 			t.Fatalf("labels = %v, %v; want %s=%t", pod.Labels, err, labelAdmitted, want)
 		}

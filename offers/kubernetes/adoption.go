@@ -42,7 +42,7 @@ func encodeLaunch(op *offers.Operation, hasPrivatePorts bool) string {
 // RunningTasks returns the tasks of the framework's pods that have not terminated and are not being deleted. It reads
 // the API server, because the cached pods lack annotationLaunch. The driver must be connected.
 func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask, err error) {
-	nodes, err := d.api.CoreV1().Nodes().List(ctx, metav1.ListOptions{ResourceVersion: "0"})
+	nodes, err := d.api.core.Nodes().List(ctx, metav1.ListOptions{ResourceVersion: "0"})
 	if err != nil {
 		return nil, fmt.Errorf("list the nodes: %w", err)
 	}
@@ -55,7 +55,7 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 	running = []offers.RunningTask{}
 	options := metav1.ListOptions{LabelSelector: labelFramework + "=" + d.framework, Limit: podsPerPage}
 	for {
-		page, err := d.api.CoreV1().Pods(d.cfg.Namespace).List(ctx, options)
+		page, err := d.api.core.Pods(d.cfg.Namespace).List(ctx, options)
 		if err != nil {
 			return nil, fmt.Errorf("list the pods: %w", err)
 		}

@@ -118,7 +118,7 @@ func (o *appObjects) writeSecret(ctx context.Context, p *corev1.Pod, owner metav
 		ObjectMeta: metav1.ObjectMeta{Name: appSecretName(app), OwnerReferences: []metav1.OwnerReference{owner}}}
 	secret.Labels, secret.Annotations = o.d.appMetadata(app, 0)
 	s.written = nil // the outcome of a failed request is unknown
-	_, err := o.d.api.CoreV1().Secrets(o.d.cfg.Namespace).Create(ctx, secret, metav1.CreateOptions{})
+	_, err := o.d.api.core.Secrets(o.d.cfg.Namespace).Create(ctx, secret, metav1.CreateOptions{})
 	if apierrors.IsAlreadyExists(err) {
 		_, err = o.patchOwnSecret(ctx, app, jsonPatchStep{"add", "/data", data},
 			jsonPatchStep{"add", "/metadata/ownerReferences", secret.OwnerReferences})
@@ -149,7 +149,7 @@ func (o *appObjects) patchOwnSecret(ctx context.Context, app core.PathID, steps 
 	if err != nil {
 		return "", err
 	}
-	secrets := o.d.api.CoreV1().Secrets(o.d.cfg.Namespace)
+	secrets := o.d.api.core.Secrets(o.d.cfg.Namespace)
 	secret, err := secrets.Patch(ctx, appSecretName(app), types.JSONPatchType, body, metav1.PatchOptions{})
 	var status *apierrors.StatusError
 	if errors.As(err, &status) && apierrors.IsInvalid(err) && !hasInvalidFields(status) {
@@ -193,7 +193,7 @@ func (o *appObjects) sweepSecrets(ctx context.Context, specs map[string]core.Run
 		uid, err := o.patchOwnSecret(ctx, app)
 		if err == nil {
 			options := metav1.NewPreconditionDeleteOptions(string(uid))
-			err = o.d.api.CoreV1().Secrets(o.d.cfg.Namespace).Delete(ctx, appSecretName(app), *options)
+			err = o.d.api.core.Secrets(o.d.cfg.Namespace).Delete(ctx, appSecretName(app), *options)
 		}
 		if !apierrors.IsNotFound(err) {
 			o.logWriteError("secret", appSecretName(app), err)

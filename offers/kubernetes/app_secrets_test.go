@@ -53,7 +53,7 @@ func TestRealAppSecret(t *testing.T) {
 		d.state(m.TaskIDs[0], "TASK_RUNNING")
 	}
 	get := func() (*corev1.Secret, error) {
-		return d.api.CoreV1().Secrets(d.cfg.Namespace).Get(t.Context(), appSecretName("/prod/shop"), metav1.GetOptions{})
+		return d.api.core.Secrets(d.cfg.Namespace).Get(t.Context(), appSecretName("/prod/shop"), metav1.GetOptions{})
 	}
 	launchWith(1, "db", "old")
 	launchWith(2, "key", "other")

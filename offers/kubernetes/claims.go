@@ -362,7 +362,7 @@ func (w *writer) patchDeletionMark(ctx context.Context, name string, uid types.U
 // foreignUserOf returns the name of an active pod of another owner that mounts a claim, or "" if there is none.
 func (w *writer) foreignUserOf(ctx context.Context, claim string) (string, error) {
 	foreign := metav1.ListOptions{LabelSelector: labelFramework + "!=" + w.d.framework}
-	pods, err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).List(ctx, foreign)
+	pods, err := w.d.api.core.Pods(w.d.cfg.Namespace).List(ctx, foreign)
 	if err != nil {
 		return "", err
 	}
@@ -376,7 +376,7 @@ func (w *writer) foreignUserOf(ctx context.Context, claim string) (string, error
 }
 
 func (w *writer) claims() typedcorev1.PersistentVolumeClaimInterface {
-	return w.d.api.CoreV1().PersistentVolumeClaims(w.d.cfg.Namespace)
+	return w.d.api.core.PersistentVolumeClaims(w.d.cfg.Namespace)
 }
 
 // deleteClaim queues the deletion of a claim. If another owner's pod uses the claim, it is only marked, so that a later

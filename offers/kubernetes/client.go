@@ -10,7 +10,6 @@ import (
 
 	"go.uber.org/zap"
 	utilnet "k8s.io/apimachinery/pkg/util/net"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 )
 
@@ -19,7 +18,7 @@ const reloadInterval = time.Second
 
 // newClient returns a client that follows the rotation of the kubeconfig's credentials and CA. A timeout of 0 sets no limit
 // for requests.
-func (c *Config) newClient(timeout time.Duration) (kubernetes.Interface, error) {
+func (c *Config) newClient(timeout time.Duration) (*clientset, error) {
 	config, err := c.restConfig()
 	if err != nil {
 		return nil, err
@@ -29,7 +28,7 @@ func (c *Config) newClient(timeout time.Duration) (kubernetes.Interface, error) 
 		return nil, fmt.Errorf("create Kubernetes client: %w", err)
 	}
 	client := &http.Client{Transport: &reloadingTransport{cfg: c, current: transport}, Timeout: timeout}
-	return kubernetes.NewForConfigAndClient(config, client)
+	return newClientsetWith(config, client)
 }
 
 // reloadingTransport reads the kubeconfig again when either side of a connection rejects the other's credentials.

@@ -117,12 +117,12 @@ func (o *appObjects) reconcile(ctx context.Context) {
 		}
 	}
 	maps.DeleteFunc(o.exhaustedSince, func(name string, _ time.Time) bool { return !wanted["budget "+name] })
-	o.deleteUnwanted(ctx, "budget", o.budgets.List(), wanted, o.d.api.PolicyV1().PodDisruptionBudgets(namespace).Delete)
+	o.deleteUnwanted(ctx, "budget", o.budgets.List(), wanted, o.d.api.policy.PodDisruptionBudgets(namespace).Delete)
 	o.syncPlaceholders(ctx)
 	// A former leader's list of apps may be outdated. The next reconciliation repeats a write that fails.
 	_ = o.d.writeAsLeader(ctx, func(ctx context.Context) error {
 		o.sweepSecrets(ctx, specs, time.Now())
-		o.deleteUnwanted(ctx, "owner", o.markUnusedOwners(wanted), wanted, o.d.api.CoreV1().PodTemplates(namespace).Delete)
+		o.deleteUnwanted(ctx, "owner", o.markUnusedOwners(wanted), wanted, o.d.api.core.PodTemplates(namespace).Delete)
 		return nil
 	})
 }
@@ -145,7 +145,7 @@ func (o *appObjects) ensureBudget(ctx context.Context, name string, spec core.Ru
 		b.Spec.WithMinAvailable(limit)
 		b.WithUID(existing.GetUID())
 	}
-	err := o.d.writeObject(ctx, o.d.api.PolicyV1().RESTClient(), "poddisruptionbudgets", name, b, owned)
+	err := o.d.writeObject(ctx, o.d.api.policy.RESTClient(), "poddisruptionbudgets", name, b, owned)
 	o.logWriteError("budget", name, err)
 	o.d.recordWrite(spec.SpecID(), writeBudget, err)
 	return owned || existing == nil
@@ -336,7 +336,7 @@ func (o *appObjects) ownerReference(ctx context.Context, firstPod *corev1.Pod) (
 
 func (o *appObjects) createOwner(ctx context.Context, name string, app core.PathID, firstPod *corev1.Pod) (
 	*corev1.PodTemplate, error) {
-	api := o.d.api.CoreV1().PodTemplates(o.d.cfg.Namespace)
+	api := o.d.api.core.PodTemplates(o.d.cfg.Namespace)
 	labels, annotations := o.d.appMetadata(app, 0)
 	t, err := api.Create(ctx, &corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels,
 		Annotations: annotations}, Template: corev1.PodTemplateSpec{Spec: firstPod.Spec}}, metav1.CreateOptions{})

@@ -8,7 +8,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
@@ -32,7 +31,7 @@ func TestOwnersOfNewPodsStay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d.api, err = kubernetes.NewForConfig(to); err != nil {
+	if d.api, err = newClientset(to); err != nil {
 		t.Fatal(err)
 	}
 	d.writer = newWriter(d)

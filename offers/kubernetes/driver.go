@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/transport"
 
 	"stadion/core"
@@ -32,7 +31,7 @@ const (
 type Driver struct {
 	cfg    Config
 	sink   func(offers.Event)
-	api    kubernetes.Interface
+	api    *clientset
 	server string // URL of the API server
 	ctx    context.Context
 	cancel context.CancelFunc

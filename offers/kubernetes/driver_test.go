@@ -48,7 +48,7 @@ func newRealDriver(t *testing.T, edit func(*Config)) *realDriver {
 	d.Start("", []string{"web"}, nil)
 	t.Cleanup(func() {
 		d.Close()
-		_ = api.CoreV1().Namespaces().Delete(ctx, c.Namespace, metav1.DeleteOptions{})
+		_ = api.core.Namespaces().Delete(ctx, c.Namespace, metav1.DeleteOptions{})
 	})
 	return d
 }
@@ -185,7 +185,7 @@ func TestRealRegistration(t *testing.T) {
 	first := newRealDriver(t, nil)
 	id := next(first, "the registration", matchAny[offers.Subscribed]).FrameworkID
 	ctx, api := realCluster(t)
-	if n, err := api.CoreV1().Namespaces().Get(ctx, first.cfg.Namespace, metav1.GetOptions{}); err != nil ||
+	if n, err := api.core.Namespaces().Get(ctx, first.cfg.Namespace, metav1.GetOptions{}); err != nil ||
 		n.Labels["pod-security.kubernetes.io/enforce"] != "privileged" {
 		t.Errorf("namespace = %+v, %v; want the privileged pod security level, which host ports need", n, err)
 	}
@@ -245,7 +245,7 @@ func TestRealLeaseIsRecreated(t *testing.T) {
 	}
 	making := func() {
 		t.Helper()
-		_, err := api.CoreV1().Namespaces().Create(ctx, namespace, metav1.CreateOptions{})
+		_, err := api.core.Namespaces().Create(ctx, namespace, metav1.CreateOptions{})
 		must(err)
 	}
 	making()
@@ -253,7 +253,7 @@ func TestRealLeaseIsRecreated(t *testing.T) {
 	d.api = api
 	r := &leaseKeeper{d: d}
 	must(r.acquire(ctx))
-	leases := api.CoordinationV1().Leases(c.Namespace)
+	leases := api.coordination.Leases(c.Namespace)
 	there := func() *coordinationv1.Lease {
 		t.Helper()
 		l, err := leases.Get(ctx, leaseName, metav1.GetOptions{})
@@ -271,10 +271,10 @@ func TestRealLeaseIsRecreated(t *testing.T) {
 	if l := there(); leaseHolder(l) != c.Address {
 		t.Errorf("the Lease is of %q", leaseHolder(l))
 	}
-	must(api.CoreV1().Namespaces().Delete(ctx, c.Namespace, metav1.DeleteOptions{}))
+	must(api.core.Namespaces().Delete(ctx, c.Namespace, metav1.DeleteOptions{}))
 	for err == nil {
 		must(r.renew(ctx))
-		_, err = api.CoreV1().Namespaces().Get(ctx, c.Namespace, metav1.GetOptions{})
+		_, err = api.core.Namespaces().Get(ctx, c.Namespace, metav1.GetOptions{})
 	}
 	must(r.renew(ctx))
 	must(r.renew(ctx))

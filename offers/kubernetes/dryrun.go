@@ -15,7 +15,6 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
 	"stadion/core"
@@ -28,7 +27,7 @@ var dryRunOptions = metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
 // webhooks can then reject them before anything is deployed. The function returns the reasons for all rejections as its
 // error, and is safe for concurrent use.
 func (c Config) DryRunner() func(context.Context, core.RunSpec) error {
-	connect := sync.OnceValues(func() (kubernetes.Interface, error) { return c.newClient(writeTimeout) })
+	connect := sync.OnceValues(func() (*clientset, error) { return c.newClient(writeTimeout) })
 	return func(ctx context.Context, spec core.RunSpec) error {
 		api, err := connect()
 		if err != nil {
@@ -52,7 +51,7 @@ func (c Config) DryRunner() func(context.Context, core.RunSpec) error {
 
 // dryRunPod returns a definition's pod as admission control has changed it. The pod is nil if the spec fits no node on any
 // engine, which is reported elsewhere.
-func (c *Config) dryRunPod(ctx context.Context, api kubernetes.Interface, spec core.RunSpec) (*corev1.Pod, error) {
+func (c *Config) dryRunPod(ctx context.Context, api *clientset, spec core.RunSpec) (*corev1.Pod, error) {
 	op := c.sampleLaunch(spec)
 	if op == nil {
 		return nil, nil
@@ -73,12 +72,12 @@ func (c *Config) dryRunPod(ctx context.Context, api kubernetes.Interface, spec c
 }
 
 // submitDryRun creates a pod as a dry run. It gives the pod an owner, because some policies reject pods without one.
-func submitDryRun(ctx context.Context, api kubernetes.Interface, pod *corev1.Pod) (*corev1.Pod, error) {
+func submitDryRun(ctx context.Context, api *clientset, pod *corev1.Pod) (*corev1.Pod, error) {
 	pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "PodTemplate", Name: sampleName, UID: sampleUUID,
 		Controller: new(true)}}
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	return api.CoreV1().Pods(pod.Namespace).Create(ctx, pod, dryRunOptions)
+	return api.core.Pods(pod.Namespace).Create(ctx, pod, dryRunOptions)
 }
 
 // sampleObject is an object that the driver would create beside a pod.
@@ -89,21 +88,21 @@ type sampleObject struct {
 }
 
 // sampleObjects returns the objects that accompany the sample pod of a definition.
-func (c *Config) sampleObjects(api kubernetes.Interface, spec core.RunSpec, pod *corev1.Pod) []sampleObject {
+func (c *Config) sampleObjects(api *clientset, spec core.RunSpec, pod *corev1.Pod) []sampleObject {
 	d := &Driver{cfg: *c, cluster: cluster{cfg: c, framework: sampleName}}
 	id := spec.SpecID()
-	v1 := api.CoreV1().RESTClient()
+	v1 := api.core.RESTClient()
 	meta := metav1.ObjectMeta{Name: objectName(id, string(id))}
 	meta.Labels, meta.Annotations = d.appMetadata(id, 0)
 	objects := []sampleObject{{v1, "PodTemplate", &corev1.PodTemplate{ObjectMeta: meta, Template: corev1.PodTemplateSpec{Spec: pod.Spec}}}}
 	if budget := newAppObjects(d).budget(spec); budget != nil {
-		objects = append(objects, sampleObject{api.PolicyV1().RESTClient(), "PodDisruptionBudget", budget})
+		objects = append(objects, sampleObject{api.policy.RESTClient(), "PodDisruptionBudget", budget})
 	}
 	if wantsService(spec) && len(portsOfService(spec)) > 0 {
 		name := d.planServices([]core.RunSpec{spec}, nil)[0].name
 		slice := &discoveryv1.EndpointSlice{ObjectMeta: meta, AddressType: discoveryv1.AddressTypeIPv4}
 		objects = append(objects, sampleObject{v1, "Service", d.buildService(name, spec)},
-			sampleObject{api.DiscoveryV1().RESTClient(), "EndpointSlice", slice})
+			sampleObject{api.discovery.RESTClient(), "EndpointSlice", slice})
 	}
 	for _, v := range core.PersistentVolumes(spec) {
 		claim := d.newClaim(&offers.Resource{Value: float64(v.Size), Disk: &offers.DiskInfo{}}, "")

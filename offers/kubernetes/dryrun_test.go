@@ -18,7 +18,7 @@ func TestDryRunMeetsQuota(t *testing.T) {
 	b := newTestbed(t)
 	c := testConfig()
 	c.Kubeconfig, c.Namespace = os.Getenv("KUBECONFIG"), "dry-run"
-	if _, err := b.api.CoreV1().Namespaces().Create(b.ctx,
+	if _, err := b.api.core.Namespaces().Create(b.ctx,
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: c.Namespace}}, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestDryRunMeetsQuota(t *testing.T) {
 		}
 	}
 	answers("")
-	quotas := b.api.CoreV1().ResourceQuotas(c.Namespace)
+	quotas := b.api.core.ResourceQuotas(c.Namespace)
 	for _, name := range []string{"podtemplates", "services", "persistentvolumeclaims", "poddisruptionbudgets.policy",
 		"endpointslices.discovery.k8s.io"} {
 		_, err := quotas.Create(b.ctx, &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Name: name},
@@ -55,7 +55,7 @@ func TestDryRunMeetsQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	answers("exceeded quota: none")
-	pods, err := b.api.CoreV1().Pods(c.Namespace).List(b.ctx, metav1.ListOptions{})
+	pods, err := b.api.core.Pods(c.Namespace).List(b.ctx, metav1.ListOptions{})
 	if err != nil || len(pods.Items) > 0 {
 		t.Errorf("pods of a dry run: %v %v", pods, err)
 	}

@@ -161,7 +161,7 @@ func TestLookupsAreLimited(t *testing.T) {
 func (r *ownershipRig) awaitSlices(want ...string) (found []discoveryv1.EndpointSlice) {
 	r.t.Helper()
 	r.awaitValue("the EndpointSlices", strings.Join(want, "; "), func() string {
-		list, err := r.api.DiscoveryV1().EndpointSlices(r.cfg.Namespace).List(r.t.Context(),
+		list, err := r.api.discovery.EndpointSlices(r.cfg.Namespace).List(r.t.Context(),
 			metav1.ListOptions{LabelSelector: discoveryv1.LabelManagedBy + "=" + sliceManager})
 		r.check(err)
 		found = list.Items
@@ -184,7 +184,7 @@ func (r *ownershipRig) setInstances(instances ...offers.Endpoint) {
 func TestRealSlicesFollowInstances(t *testing.T) {
 	t.Parallel()
 	r := newOwnershipRig(t)
-	ctx, api := t.Context(), r.api.DiscoveryV1().EndpointSlices(r.cfg.Namespace)
+	ctx, api := t.Context(), r.api.discovery.EndpointSlices(r.cfg.Namespace)
 	r.specs.Store(&[]core.RunSpec{appWithService("/web", "", 80)})
 	first, second := mesosInstance("10.0.0.1", 31000), mesosInstance("10.0.0.2", 31001)
 	r.setInstances(first)

@@ -33,7 +33,7 @@ func (d *Driver) ReportWaiting(app core.PathID, message string) {
 		Count:          1,
 	}
 	d.writer.enqueue("write an Event for "+string(app), func(ctx context.Context) error {
-		_, err := d.api.CoreV1().Events(d.cfg.Namespace).Create(ctx, event, metav1.CreateOptions{})
+		_, err := d.api.core.Events(d.cfg.Namespace).Create(ctx, event, metav1.CreateOptions{})
 		if isRejection(err) {
 			d.cfg.Log.Warn("failed to write a Kubernetes Event", zap.Error(err))
 			return nil // A later Event reports the current state.

@@ -37,7 +37,7 @@ var directoryMutex sync.Mutex
 // run hands one member over. Unless it returns nil, the error says whether the member stays with Stadion.
 func (h *handover) run(ctx context.Context) error {
 	var err error
-	h.guard, err = createGuard(ctx, h.api.CoreV1().Services(h.Namespace), &h.record)
+	h.guard, err = createGuard(ctx, h.api.core.Services(h.Namespace), &h.record)
 	if err != nil {
 		return fmt.Errorf("it stays with Stadion: %w", err)
 	}
@@ -161,7 +161,7 @@ func (h *handover) awaitGuardDeletion(ctx context.Context, message string) error
 	name := handoverServiceName(roleGuard, &h.record)
 	report := sync.OnceFunc(func() { h.report("%s", message) })
 	return pollUntil(ctx, outcomeTimeout, func() (string, error) {
-		_, err := h.api.CoreV1().Services(h.Namespace).Get(ctx, name, metav1.GetOptions{})
+		_, err := h.api.core.Services(h.Namespace).Get(ctx, name, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			return "", nil
 		}
@@ -287,7 +287,7 @@ func (h *handover) newForwarder() (*unstructured.Unstructured, error) {
 // exists.
 func (h *handover) stopOwnPods(ctx context.Context) error {
 	h.report("Stopping Stadion's pods, because the app must not run twice")
-	pods := h.api.CoreV1().Pods(h.Namespace)
+	pods := h.api.core.Pods(h.Namespace)
 	return pollUntil(ctx, h.options.Timeout, func() (string, error) {
 		list, err := pods.List(ctx, metav1.ListOptions{LabelSelector: h.ownSelector()})
 		if err != nil {
@@ -326,7 +326,7 @@ func (h *handover) awaitIdleJob(ctx context.Context) error {
 // has exited.
 func (h *handover) awaitReadyPods(ctx context.Context) error {
 	return pollUntil(ctx, h.options.Timeout, func() (string, error) {
-		list, err := h.api.CoreV1().Pods(h.Namespace).List(ctx, metav1.ListOptions{
+		list, err := h.api.core.Pods(h.Namespace).List(ctx, metav1.ListOptions{
 			LabelSelector: labelInstance + "=" + h.name + "," + labelApp + "=" + h.serviceSelector()[labelApp]})
 		if err != nil {
 			return err.Error(), nil

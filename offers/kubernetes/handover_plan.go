@@ -19,7 +19,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/dynamic"
-	"k8s.io/client-go/kubernetes"
 
 	"stadion/core"
 	"stadion/offers"
@@ -72,7 +71,7 @@ type HandoverOptions struct {
 type handover struct {
 	*manifest
 	options *HandoverOptions
-	api     kubernetes.Interface
+	api     *clientset
 	dynamic dynamic.Interface
 	member  *HandoverMember
 	record  inspect.HandoverRecord
@@ -139,7 +138,7 @@ func (c *Config) planHandovers(ctx context.Context, members []HandoverMember, op
 	}
 	rest.UserAgent = handoverManager
 	rest.Timeout = time.Minute
-	api, err := kubernetes.NewForConfig(rest)
+	api, err := newClientset(rest)
 	if err != nil {
 		return nil, fmt.Errorf("create Kubernetes client: %w", err)
 	}
@@ -180,8 +179,8 @@ func (c *Config) planHandovers(ctx context.Context, members []HandoverMember, op
 
 // readCompletedHandovers reads the earlier handovers from the cluster. The server lists only those that the user may view,
 // but the cluster's DNS rules must keep the names of all of them.
-func (c *Config) readCompletedHandovers(ctx context.Context, api kubernetes.Interface) ([]inspect.Handover, error) {
-	list, err := api.CoreV1().Services(c.Namespace).List(ctx, metav1.ListOptions{LabelSelector: labelHandover + "=" + roleForwarder})
+func (c *Config) readCompletedHandovers(ctx context.Context, api *clientset) ([]inspect.Handover, error) {
+	list, err := api.core.Services(c.Namespace).List(ctx, metav1.ListOptions{LabelSelector: labelHandover + "=" + roleForwarder})
 	if err != nil {
 		return nil, fmt.Errorf("list the earlier handovers: %w", err)
 	}
@@ -200,12 +199,12 @@ func (c *Config) readCompletedHandovers(ctx context.Context, api kubernetes.Inte
 }
 
 // readKeptVolumes reads the claims of the given persistent volumes.
-func (c *Config) readKeptVolumes(ctx context.Context, api kubernetes.Interface, instances []map[string]string) ([]keptVolumes, error) {
+func (c *Config) readKeptVolumes(ctx context.Context, api *clientset, instances []map[string]string) ([]keptVolumes, error) {
 	var all []keptVolumes
 	for _, ids := range instances {
 		volumes := make(keptVolumes)
 		for path, id := range ids {
-			claim, err := api.CoreV1().PersistentVolumeClaims(c.Namespace).Get(ctx, claimName(id), metav1.GetOptions{})
+			claim, err := api.core.PersistentVolumeClaims(c.Namespace).Get(ctx, claimName(id), metav1.GetOptions{})
 			if err != nil {
 				return nil, fmt.Errorf("read the claim of the volume %s: %w", path, err)
 			}
@@ -364,7 +363,7 @@ func (h *handover) checkPreparedSecret(secret *unstructured.Unstructured) error 
 
 // secretWithValues returns the exported Secret. It prefers the values that the app's running pods have received.
 func (h *handover) secretWithValues(ctx context.Context) (*unstructured.Unstructured, error) {
-	current, err := h.api.CoreV1().Secrets(h.Namespace).Get(ctx, appSecretName(h.spec.SpecID()), metav1.GetOptions{})
+	current, err := h.api.core.Secrets(h.Namespace).Get(ctx, appSecretName(h.spec.SpecID()), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		current = &corev1.Secret{}
 	} else if err != nil {
@@ -395,7 +394,7 @@ func (h *handover) storeDNSRules(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	api := h.api.CoreV1().ConfigMaps(h.Namespace)
+	api := h.api.core.ConfigMaps(h.Namespace)
 	rules := h.dnsConfigMap()
 	_, err = api.Update(ctx, rules, metav1.UpdateOptions{})
 	if apierrors.IsNotFound(err) {

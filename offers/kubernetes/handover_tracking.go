@@ -247,7 +247,7 @@ func (c *serviceController) commitHandover(ctx context.Context, h *handoverState
 		if h.record.Job != "" || !c.d.ownsForApp(s, h.record.ID) {
 			continue
 		}
-		_, err := c.d.api.CoreV1().Services(c.d.cfg.Namespace).Patch(ctx, name, types.MergePatchType, releasePatch(s.UID),
+		_, err := c.d.api.core.Services(c.d.cfg.Namespace).Patch(ctx, name, types.MergePatchType, releasePatch(s.UID),
 			metav1.PatchOptions{})
 		if err != nil {
 			return err
@@ -258,7 +258,7 @@ func (c *serviceController) commitHandover(ctx context.Context, h *handoverState
 
 // deleteGuard deletes a guard unless the command has renewed it in the meantime.
 func (c *serviceController) deleteGuard(ctx context.Context, guard *corev1.Service, policy metav1.DeletionPropagation) error {
-	err := c.d.api.CoreV1().Services(c.d.cfg.Namespace).Delete(ctx, guard.Name, metav1.DeleteOptions{PropagationPolicy: &policy,
+	err := c.d.api.core.Services(c.d.cfg.Namespace).Delete(ctx, guard.Name, metav1.DeleteOptions{PropagationPolicy: &policy,
 		Preconditions: &metav1.Preconditions{UID: &guard.UID, ResourceVersion: &guard.ResourceVersion}})
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return nil

@@ -17,7 +17,7 @@ import (
 // its cluster's kube-system namespace. identifyCluster also generates an ID if none is stored, and creates the
 // namespace for the apps.
 func (d *Driver) identifyCluster(ctx context.Context) error {
-	system, err := d.api.CoreV1().Namespaces().Get(ctx, metav1.NamespaceSystem, metav1.GetOptions{})
+	system, err := d.api.core.Namespaces().Get(ctx, metav1.NamespaceSystem, metav1.GetOptions{})
 	if err != nil {
 		return fmt.Errorf("identify the Kubernetes cluster: %w", err)
 	}
@@ -36,7 +36,7 @@ func (d *Driver) identifyCluster(ctx context.Context) error {
 	if d.cfg.Restricted {
 		level = "restricted"
 	}
-	_, err = d.api.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
+	_, err = d.api.core.Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
 		Name: d.cfg.Namespace, Labels: map[string]string{"pod-security.kubernetes.io/enforce": level}}},
 		metav1.CreateOptions{})
 	if err != nil && !apierrors.IsAlreadyExists(err) && !apierrors.IsForbidden(err) {

@@ -66,7 +66,7 @@ func (d *Driver) containerStatus(ctx context.Context, t inspect.Task) (*corev1.C
 	if !d.online.Load() {
 		return nil, errOffline
 	}
-	p, err := d.api.CoreV1().Pods(d.cfg.Namespace).Get(ctx, podName(t.ID), metav1.GetOptions{})
+	p, err := d.api.core.Pods(d.cfg.Namespace).Get(ctx, podName(t.ID), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil, core.Errorf(core.NotFound, "The pod of this task no longer exists. A killed pod is deleted "+
 			"together with its log. Of the pods that exit on their own, the last %d per app are kept.", maxFinishedPerApp)
@@ -91,7 +91,7 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 	if o.Tail != inspect.AllLines {
 		options.TailLines = new(int64(o.Tail))
 	}
-	log, err := d.api.CoreV1().Pods(d.cfg.Namespace).GetLogs(podName(t.ID), options).Stream(ctx)
+	log, err := d.api.core.Pods(d.cfg.Namespace).GetLogs(podName(t.ID), options).Stream(ctx)
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	if c.State.Running == nil {
 		return 0, core.Errorf(core.NotFound, "The container has exited. Only its log is still available.")
 	}
-	execURL := d.api.CoreV1().RESTClient().Get().Namespace(d.cfg.Namespace).Resource("pods").Name(podName(t.ID)).
+	execURL := d.api.core.RESTClient().Get().Namespace(d.cfg.Namespace).Resource("pods").Name(podName(t.ID)).
 		SubResource("exec").VersionedParams(&corev1.PodExecOptions{Container: c.Name, Command: p.Command,
 		Stdin: p.Stdin != nil, Stdout: true, Stderr: !p.TTY, TTY: p.TTY}, scheme.ParameterCodec).URL()
 	config, err := d.cfg.restConfig() // The credentials may have been rotated.

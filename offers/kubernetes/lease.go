@@ -10,7 +10,6 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
 
 	"stadion/offers/fence"
 )
@@ -59,10 +58,10 @@ func HolderReader(cfg Config) fence.Reader {
 }
 
 // getLease returns the Lease, or nil if there is none. It returns an error if another program holds the Lease.
-func getLease(ctx context.Context, api kubernetes.Interface, namespace string) (*coordinationv1.Lease, error) {
+func getLease(ctx context.Context, api *clientset, namespace string) (*coordinationv1.Lease, error) {
 	ctx, cancel := context.WithTimeout(ctx, renewInterval)
 	defer cancel()
-	l, err := api.CoordinationV1().Leases(namespace).Get(ctx, leaseName, metav1.GetOptions{})
+	l, err := api.coordination.Leases(namespace).Get(ctx, leaseName, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil, nil
@@ -110,7 +109,7 @@ func (r *leaseKeeper) replace(ctx context.Context, old *coordinationv1.Lease) er
 		return r.create(ctx)
 	}
 	r.setHolder(old)
-	updated, err := r.d.api.CoordinationV1().Leases(r.d.cfg.Namespace).Update(ctx, old, metav1.UpdateOptions{})
+	updated, err := r.d.api.coordination.Leases(r.d.cfg.Namespace).Update(ctx, old, metav1.UpdateOptions{})
 	if err == nil {
 		r.last = updated
 	}
@@ -159,7 +158,7 @@ func (r *leaseKeeper) reacquire(ctx context.Context, loss error) error {
 func (r *leaseKeeper) create(ctx context.Context) error {
 	l := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: leaseName}}
 	r.setHolder(l)
-	created, err := r.d.api.CoordinationV1().Leases(r.d.cfg.Namespace).Create(ctx, l, metav1.CreateOptions{})
+	created, err := r.d.api.coordination.Leases(r.d.cfg.Namespace).Create(ctx, l, metav1.CreateOptions{})
 	if err == nil {
 		r.last = created
 	}
@@ -182,7 +181,7 @@ func leaseHolder(l *coordinationv1.Lease) string {
 
 // renew renews the Lease. It recreates a missing Lease, for example after its namespace was deleted.
 func (r *leaseKeeper) renew(ctx context.Context) error {
-	api := r.d.api.CoordinationV1().Leases(r.d.cfg.Namespace)
+	api := r.d.api.coordination.Leases(r.d.cfg.Namespace)
 	next := r.last.DeepCopy()
 	r.setHolder(next)
 	current, err := api.Update(ctx, next, metav1.UpdateOptions{})

@@ -13,7 +13,6 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
 	"stadion/core"
@@ -48,7 +47,7 @@ func TestRenewalDetectsAnotherHolder(t *testing.T) {
 			c := testConfig()
 			c.Address = "s1:8080"
 			d := New(*c, nil)
-			d.api = kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL})
+			d.api = mustClientset(&rest.Config{Host: server.URL})
 			keeper := &leaseKeeper{d: d, last: stored.DeepCopy()}
 
 			err := keeper.renew(t.Context())
@@ -94,7 +93,7 @@ func TestLiveHolderIsLeftAlone(t *testing.T) {
 	c := testConfig()
 	c.Gate = newGate(t)
 	d := New(*c, nil)
-	d.api = kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL})
+	d.api = mustClientset(&rest.Config{Host: server.URL})
 	err := d.lease.acquire(t.Context())
 	if !errors.Is(err, fence.ErrOccupied) {
 		t.Errorf("acquire() = %v, want %v", err, fence.ErrOccupied)
@@ -111,7 +110,7 @@ func TestServiceOfAnotherInstallationIsKept(t *testing.T) {
 	c.Gate = newGate(t)
 	c.HasDefinition = func(core.PathID, core.JobKey) bool { return false }
 	d := New(*c, nil)
-	d.api = kubernetes.NewForConfigOrDie(&rest.Config{})
+	d.api = mustClientset(&rest.Config{})
 	existing := map[string]*corev1.Service{"removed": {}, "inherited": {}}
 	for _, s := range existing {
 		s.Labels, s.Annotations = d.appMetadata("/shop", 0)

@@ -15,22 +15,21 @@ import (
 	"k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/client-go/kubernetes"
 	"sigs.k8s.io/yaml"
 )
 
 // realCluster connects to the cluster started by .ci/kubernetes and prepares the namespace for apps.
-func realCluster(t *testing.T) (context.Context, kubernetes.Interface) {
+func realCluster(t *testing.T) (context.Context, *clientset) {
 	t.Helper()
 	c, api := DefaultConfig(), realAPI(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	t.Cleanup(cancel)
-	_, err := api.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: c.Namespace}},
+	_, err := api.core.Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: c.Namespace}},
 		metav1.CreateOptions{})
 	if err != nil && !errors.IsAlreadyExists(err) {
 		t.Fatal(err)
 	}
-	accounts, err := api.CoreV1().ServiceAccounts(c.Namespace).Watch(ctx, metav1.ListOptions{})
+	accounts, err := api.core.ServiceAccounts(c.Namespace).Watch(ctx, metav1.ListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +54,7 @@ func TestPodsAccepted(t *testing.T) {
 		if err := yaml.UnmarshalStrict(text, &pod); err != nil {
 			t.Fatal(err)
 		}
-		_, err = api.CoreV1().Pods(pod.Namespace).Create(ctx, &pod, metav1.CreateOptions{
+		_, err = api.core.Pods(pod.Namespace).Create(ctx, &pod, metav1.CreateOptions{
 			DryRun: []string{metav1.DryRunAll}, FieldValidation: metav1.FieldValidationStrict})
 		if err != nil {
 			t.Errorf("%s: %v", filepath.Base(file), err)
@@ -64,10 +63,10 @@ func TestPodsAccepted(t *testing.T) {
 }
 
 // await watches a pod, starting from the given version, until wanted returns true.
-func await(ctx context.Context, t *testing.T, api kubernetes.Interface, pod *corev1.Pod,
+func await(ctx context.Context, t *testing.T, api *clientset, pod *corev1.Pod,
 	wanted func(watch.EventType, *corev1.Pod) bool) *corev1.Pod {
 	t.Helper()
-	changes, err := api.CoreV1().Pods(pod.Namespace).Watch(ctx, metav1.ListOptions{
+	changes, err := api.core.Pods(pod.Namespace).Watch(ctx, metav1.ListOptions{
 		FieldSelector: "metadata.name=" + pod.Name, ResourceVersion: pod.ResourceVersion})
 	if err != nil {
 		t.Fatal(err)
@@ -100,10 +99,10 @@ func translated(t *testing.T, text string) *corev1.Pod {
 }
 
 // run creates a pod and waits until wanted returns true. The pod is deleted when the test finishes.
-func run(ctx context.Context, t *testing.T, api kubernetes.Interface, pod *corev1.Pod,
+func run(ctx context.Context, t *testing.T, api *clientset, pod *corev1.Pod,
 	wanted func(*corev1.Pod) bool) *corev1.Pod {
 	t.Helper()
-	pods := api.CoreV1().Pods(pod.Namespace)
+	pods := api.core.Pods(pod.Namespace)
 	pod, err := pods.Create(ctx, pod, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)

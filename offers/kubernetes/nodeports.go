@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/offers"
@@ -31,7 +30,7 @@ type nodePorts struct {
 // FirstNodePort are not offered until the informer has synced.
 func (d *Driver) watchNodePorts(wg *sync.WaitGroup) {
 	w := &watches{d: d, wg: wg}
-	source := cache.NewFilteredListWatchFromClient(d.api.CoreV1().RESTClient(), "services", "", func(*metav1.ListOptions) {})
+	source := cache.NewFilteredListWatchFromClient(d.api.core.RESTClient(), "services", "", func(*metav1.ListOptions) {})
 	startInformer(w, source, &corev1.Service{}, trimService,
 		func(o *corev1.Service) { d.setNodePorts(o, nodePortsOf(o)) }, func(o *corev1.Service) { d.setNodePorts(o, nil) })
 	wg.Go(func() {
@@ -97,12 +96,12 @@ func (c *cluster) updateFreeNodePorts() {
 }
 
 // checkNodePorts returns an error if a Service uses one of the pod's host ports as a node port.
-func (c *Config) checkNodePorts(ctx context.Context, api kubernetes.Interface, pod *corev1.Pod) error {
+func (c *Config) checkNodePorts(ctx context.Context, api *clientset, pod *corev1.Pod) error {
 	wanted := slices.DeleteFunc(c.usageOf(pod).ports, func(port int32) bool { return port < FirstNodePort })
 	if len(wanted) == 0 {
 		return nil
 	}
-	list, err := api.CoreV1().Services("").List(ctx, metav1.ListOptions{})
+	list, err := api.core.Services("").List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return fmt.Errorf("host port %d is available only if the server may list and watch all Services: %w", wanted[0], err)
 	}

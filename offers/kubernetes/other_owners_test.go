@@ -23,7 +23,7 @@ func TestRealSecretOfAnotherOwnerIsKept(t *testing.T) {
 	t.Parallel()
 	d := newSubscribedDriver(t)
 	spec := appWithSecretSource(t, "db")
-	secrets := d.api.CoreV1().Secrets(d.cfg.Namespace)
+	secrets := d.api.core.Secrets(d.cfg.Namespace)
 	foreign := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: appSecretName(spec.SpecID())}, StringData: map[string]string{"a": "theirs"}}
 	if _, err := secrets.Create(t.Context(), foreign, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestRealClaimInUseIsKept(t *testing.T) {
 	if _, err := d.writer.claims().Create(t.Context(), claim, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	pods := d.api.CoreV1().Pods(d.cfg.Namespace)
+	pods := d.api.core.Pods(d.cfg.Namespace)
 	rescue := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "rescue"}, Spec: corev1.PodSpec{SchedulerName: "none",
 		Containers: []corev1.Container{{Name: "shell", Image: "busybox"}},
 		Volumes: []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{
@@ -85,7 +85,7 @@ func TestRealEventOfWaitingApp(t *testing.T) {
 	if err := d.writer.flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	events, err := d.api.CoreV1().Events(d.cfg.Namespace).List(t.Context(), metav1.ListOptions{FieldSelector: "reason=Waiting"})
+	events, err := d.api.core.Events(d.cfg.Namespace).List(t.Context(), metav1.ListOptions{FieldSelector: "reason=Waiting"})
 	if err != nil || len(events.Items) != 1 || events.Items[0].Message != "/shop/web: No node has 64 CPUs." {
 		t.Errorf("Events = %v, %v, want one with the app and the reason", events, err)
 	}

@@ -48,7 +48,7 @@ func (d *Driver) IsServiceNameTaken(ctx context.Context, name string, app core.P
 	}
 	ctx, cancel := context.WithTimeout(d.cfg.withLogger(ctx), requestTimeout)
 	defer cancel()
-	s, err := d.api.CoreV1().Services(d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
+	s, err := d.api.core.Services(d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return false, nil
 	}

@@ -16,7 +16,6 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
@@ -71,7 +70,7 @@ func (r *ownershipRig) awaitService(name string, is func(*corev1.Service) bool) 
 	r.t.Helper()
 	r.check(wait.PollUntilContextTimeout(r.t.Context(), 200*time.Millisecond, 2*time.Minute, true,
 		func(ctx context.Context) (bool, error) {
-			s, _ := r.api.CoreV1().Services(r.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
+			s, _ := r.api.core.Services(r.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
 			return is(s), nil
 		}))
 }
@@ -99,7 +98,7 @@ func TestRealForeignObjectsAreLeftAlone(t *testing.T) {
 	t.Parallel()
 	r := newOwnershipRig(t)
 	ctx, namespace, admin := t.Context(), r.cfg.Namespace, metav1.CreateOptions{FieldManager: "kubectl"}
-	services, budgets := r.api.CoreV1().Services(namespace), r.api.PolicyV1().PodDisruptionBudgets(namespace)
+	services, budgets := r.api.core.Services(namespace), r.api.policy.PodDisruptionBudgets(namespace)
 	labels, _ := r.appMetadata("/web", 0)
 	versions := map[string]string{}
 	for name, labels := range map[string]map[string]string{"handmade": nil, "copy": labels} {
@@ -114,7 +113,7 @@ func TestRealForeignObjectsAreLeftAlone(t *testing.T) {
 	budget, err := budgets.Create(ctx, &policyv1.PodDisruptionBudget{
 		ObjectMeta: metav1.ObjectMeta{Name: objectName("/web", "/web")}}, admin)
 	r.check(err)
-	_, err = r.api.CoreV1().PodTemplates(namespace).Create(ctx, &corev1.PodTemplate{
+	_, err = r.api.core.PodTemplates(namespace).Create(ctx, &corev1.PodTemplate{
 		ObjectMeta: metav1.ObjectMeta{Name: objectName("/db", "/db")},
 		Template:   corev1.PodTemplateSpec{Spec: podOfApp("/db").Spec}}, admin)
 	r.check(err)
@@ -170,7 +169,7 @@ func TestForeignPodsAndClaimsAreLeftAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d.api, err = kubernetes.NewForConfig(to); err != nil {
+	if d.api, err = newClientset(to); err != nil {
 		t.Fatal(err)
 	}
 	w := newWriter(d)

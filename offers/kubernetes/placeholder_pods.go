@@ -29,7 +29,7 @@ func (o *appObjects) syncPlaceholders(ctx context.Context) {
 	if o.placeholders == nil {
 		return
 	}
-	api, wanted, total := o.d.api.CoreV1().Pods(o.d.cfg.WaitingNamespace), make(map[string]bool), 0
+	api, wanted, total := o.d.api.core.Pods(o.d.cfg.WaitingNamespace), make(map[string]bool), 0
 	for spec, n := range o.d.cfg.Waiting() {
 		for i := range min(n, maxPlaceholdersPerApp, maxPlaceholders-total) {
 			total++

@@ -8,7 +8,6 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/cache"
-	"k8s.io/client-go/kubernetes"
 
 	"stadion/core"
 )
@@ -35,7 +34,7 @@ type preflightResult struct {
 
 // Preflight returns the function for offers.Engine.Preflight. It submits a definition's pod as a dry run.
 func (c Config) Preflight() func(core.RunSpec) (rejection string, isKnown bool) {
-	connect := sync.OnceValues(func() (kubernetes.Interface, error) { return c.newClient(writeTimeout) })
+	connect := sync.OnceValues(func() (*clientset, error) { return c.newClient(writeTimeout) })
 	dryRun := func(spec core.RunSpec) error {
 		api, err := connect()
 		if err != nil {

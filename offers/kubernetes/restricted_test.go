@@ -61,7 +61,7 @@ func TestRestrictedRejectsPrivileges(t *testing.T) {
 
 // K-51: a restricted namespace admits the pod and the placeholder of every sample definition that the driver accepts.
 func TestRestrictedPodsAreAdmitted(t *testing.T) {
-	api := realAPI(t).CoreV1()
+	api := realAPI(t).core
 	c := withPatches(t, restrictedConfig(), strings.Replace(testPatches, "serviceAccountName: prod", "", 1))
 	namespace, err := api.Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
 		GenerateName: "restricted-", Labels: map[string]string{"pod-security.kubernetes.io/enforce": "restricted"}}},

@@ -63,7 +63,7 @@ func stateWithoutPod(id core.TaskID) core.TaskState {
 func (w *writer) removeFinalizer(name string) {
 	const patch = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + finalizer + `"]}}`
 	w.enqueue("remove the finalizer of pod "+name, func(ctx context.Context) error {
-		_, err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).Patch(ctx, name, types.StrategicMergePatchType,
+		_, err := w.d.api.core.Pods(w.d.cfg.Namespace).Patch(ctx, name, types.StrategicMergePatchType,
 			[]byte(patch),
 			metav1.PatchOptions{})
 		if apierrors.IsNotFound(err) {

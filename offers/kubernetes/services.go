@@ -57,7 +57,7 @@ func newServiceController(w *watches) *serviceController {
 		c.isStale.Store(true)
 		c.slices.queue.Add(s.Name)
 	}
-	source := cache.NewFilteredListWatchFromClient(w.d.api.CoreV1().RESTClient(), "services", w.d.cfg.Namespace,
+	source := cache.NewFilteredListWatchFromClient(w.d.api.core.RESTClient(), "services", w.d.cfg.Namespace,
 		func(*metav1.ListOptions) {})
 	c.services = startInformer(w, source, &corev1.Service{}, untrimmed, onChange, onChange).(cache.Indexer)
 	c.slices.services = c.services
@@ -171,7 +171,7 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 			}
 		}
 	}
-	api := c.d.api.CoreV1().Services(c.d.cfg.Namespace)
+	api := c.d.api.core.Services(c.d.cfg.Namespace)
 	for name, s := range existing {
 		hasHandover := c.d.handoverOf(core.PathID(s.Annotations[annotationApp])) != nil
 		if !isKept[name] && !hasHandover && c.d.owns(s) && !c.d.isInherited(s) && s.DeletionTimestamp == nil {
@@ -215,7 +215,7 @@ func (c *serviceController) write(ctx context.Context, name string, spec core.Ru
 	if old != nil {
 		s.WithUID(old.UID)
 	}
-	err := c.d.writeObject(ctx, c.d.api.CoreV1().RESTClient(), "services", name, s, old != nil)
+	err := c.d.writeObject(ctx, c.d.api.core.RESTClient(), "services", name, s, old != nil)
 	if apierrors.IsConflict(err) { // The cache is stale. Its next update will trigger another reconciliation.
 		return nil
 	}

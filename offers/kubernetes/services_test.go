@@ -13,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
@@ -114,7 +113,7 @@ func TestFailingServiceWritesAreLimited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.api, d.writer = kubernetes.NewForConfigOrDie(restConfig), newWriter(d)
+	d.api, d.writer = mustClientset(restConfig), newWriter(d)
 	c := &serviceController{d: d, services: cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil)}
 	if c.reconcile(t.Context()); requests == 0 || requests > maxServiceFailures {
 		t.Errorf("reconcile sent %d requests, want 1 to %d", requests, maxServiceFailures)
@@ -142,7 +141,7 @@ func (r *ownershipRig) awaitValue(description, want string, get func() string) {
 func TestRealFallbackServiceStays(t *testing.T) {
 	t.Parallel()
 	r := newOwnershipRig(t)
-	services, former := r.api.CoreV1().Services(r.cfg.Namespace), fallbackServiceName("/shop/web")
+	services, former := r.api.core.Services(r.cfg.Namespace), fallbackServiceName("/shop/web")
 	r.specs.Store(&[]core.RunSpec{appWithService("/shop/web", "", 80)})
 	r.awaitService("web-shop", isServiceOf("/shop/web", 80))
 	labels, annotations := r.appMetadata("/shop/web", 80)

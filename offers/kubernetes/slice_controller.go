@@ -71,7 +71,7 @@ func (c *sliceController) run(ctx context.Context, wg *sync.WaitGroup) {
 	// The slices that Kubernetes creates inherit the labels of their Service, including the framework label. The
 	// selector therefore also checks the managed-by label.
 	selector := fmt.Sprintf("%s=%s,%s=%s", labelFramework, c.d.framework, discoveryv1.LabelManagedBy, sliceManager)
-	source := cache.NewFilteredListWatchFromClient(c.d.api.DiscoveryV1().RESTClient(), "endpointslices", c.d.cfg.Namespace,
+	source := cache.NewFilteredListWatchFromClient(c.d.api.discovery.RESTClient(), "endpointslices", c.d.cfg.Namespace,
 		func(o *metav1.ListOptions) { o.LabelSelector = selector })
 	onChange := func(s *discoveryv1.EndpointSlice) { c.queue.Add(s.Labels[discoveryv1.LabelServiceName]) }
 	c.slices = startInformer(w, source, &discoveryv1.EndpointSlice{}, untrimmed, onChange, onChange).(cache.Indexer)
@@ -175,7 +175,7 @@ func (c *sliceController) sync(ctx context.Context, service string) error {
 			existing[slice.Name] = slice
 		}
 	}
-	api := c.d.api.DiscoveryV1().EndpointSlices(c.d.cfg.Namespace)
+	api := c.d.api.discovery.EndpointSlices(c.d.cfg.Namespace)
 	var writes errgroup.Group
 	writes.SetLimit(sliceWriters)
 	send := func(request requestFunc) { writes.Go(func() error { return c.d.writeAsLeader(ctx, request) }) }

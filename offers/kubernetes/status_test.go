@@ -88,7 +88,7 @@ var podLives = []podScenario{
 	// K-05
 	{name: "deleted", when: "RUNNING", then: (*testbed).delete, wantUpdates: "STAGING STARTING RUNNING KILLING KILLED"},
 	{name: "deleted at once", when: "RUNNING", then: func(b *testbed, p *corev1.Pod) error {
-		return b.api.CoreV1().Pods(p.Namespace).Delete(b.ctx, p.Name,
+		return b.api.core.Pods(p.Namespace).Delete(b.ctx, p.Name,
 			metav1.DeleteOptions{GracePeriodSeconds: new(int64(0))})
 	}, wantUpdates: "STAGING STARTING RUNNING KILLING KILLED"},
 	{name: "deleted while starting", pod: volume(corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{
@@ -98,7 +98,7 @@ var podLives = []podScenario{
 		p.Finalizers = []string{"stadion.io/unacknowledged"}
 	}), when: "FAILED", then: (*testbed).delete, wantUpdates: "STAGING STARTING RUNNING FAILED"},
 	{name: "drained", when: "RUNNING", then: func(b *testbed, p *corev1.Pod) error {
-		return b.api.PolicyV1().Evictions(p.Namespace).Evict(b.ctx, &policyv1.Eviction{ObjectMeta: p.ObjectMeta})
+		return b.api.policy.Evictions(p.Namespace).Evict(b.ctx, &policyv1.Eviction{ObjectMeta: p.ObjectMeta})
 	}, wantUpdates: "STAGING STARTING RUNNING KILLING/AGENT_DRAINING KILLING/AGENT_DRAINING KILLED/AGENT_DRAINING",
 		message: "Eviction API: evicting"},
 	{name: "preempted", pod: requests("cpu", "9"), when: "RUNNING", then: (*testbed).preempt,

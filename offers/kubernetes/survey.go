@@ -15,7 +15,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
 
 	"stadion/core"
 	"stadion/offers"
@@ -32,12 +31,12 @@ const (
 // safe for concurrent use.
 type Survey struct {
 	cfg     Config
-	connect func() (kubernetes.Interface, error)
+	connect func() (*clientset, error)
 }
 
 // NewSurvey returns a Survey of the configured cluster. It connects on first use.
 func (c Config) NewSurvey() *Survey {
-	return &Survey{cfg: c, connect: sync.OnceValues(func() (kubernetes.Interface, error) { return c.newClient(surveyTimeout) })}
+	return &Survey{cfg: c, connect: sync.OnceValues(func() (*clientset, error) { return c.newClient(surveyTimeout) })}
 }
 
 // Nodes returns the nodes that match the node selector, without their resource usage.
@@ -46,7 +45,7 @@ func (s *Survey) Nodes(ctx context.Context) ([]inspect.Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, err := api.CoreV1().Nodes().List(s.cfg.withLogger(ctx), metav1.ListOptions{LabelSelector: s.cfg.NodeSelector})
+	list, err := api.core.Nodes().List(s.cfg.withLogger(ctx), metav1.ListOptions{LabelSelector: s.cfg.NodeSelector})
 	if err != nil {
 		return nil, fmt.Errorf("list the nodes of the Kubernetes cluster: %w", err)
 	}
@@ -130,10 +129,10 @@ func (s *Survey) lookUp(ctx context.Context, o inspect.Object) inspect.ObjectSta
 	}
 	hasKey := true
 	if o.Kind == inspect.Claim {
-		_, err = api.CoreV1().PersistentVolumeClaims(o.Namespace).Get(ctx, o.Name, metav1.GetOptions{})
+		_, err = api.core.PersistentVolumeClaims(o.Namespace).Get(ctx, o.Name, metav1.GetOptions{})
 	} else {
 		var secret *corev1.Secret
-		if secret, err = api.CoreV1().Secrets(o.Namespace).Get(ctx, o.Name, metav1.GetOptions{}); err == nil && o.Key != "" {
+		if secret, err = api.core.Secrets(o.Namespace).Get(ctx, o.Name, metav1.GetOptions{}); err == nil && o.Key != "" {
 			_, hasKey = secret.Data[o.Key]
 		}
 	}
@@ -154,13 +153,13 @@ func (s *Survey) CanDryRun(ctx context.Context) error {
 		return err
 	}
 	ctx = s.cfg.withLogger(ctx)
-	if _, err := api.CoreV1().Namespaces().Get(ctx, s.cfg.Namespace, metav1.GetOptions{}); apierrors.IsNotFound(err) {
+	if _, err := api.core.Namespaces().Get(ctx, s.cfg.Namespace, metav1.GetOptions{}); apierrors.IsNotFound(err) {
 		return fmt.Errorf("the namespace %s does not exist", s.cfg.Namespace)
 	}
 	for _, name := range []string{"pods", "podtemplates", "services", "persistentvolumeclaims", "secrets",
 		"poddisruptionbudgets.policy", "endpointslices.discovery.k8s.io"} {
 		resource, group, _ := strings.Cut(name, ".")
-		review, err := api.AuthorizationV1().SelfSubjectAccessReviews().Create(ctx, &authorizationv1.SelfSubjectAccessReview{
+		review, err := api.authorization.SelfSubjectAccessReviews().Create(ctx, &authorizationv1.SelfSubjectAccessReview{
 			Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &authorizationv1.ResourceAttributes{
 				Namespace: s.cfg.Namespace, Verb: "create", Group: group, Resource: resource}}}, metav1.CreateOptions{})
 		if err != nil {
@@ -181,7 +180,7 @@ func (s *Survey) IsBaseline(ctx context.Context) bool {
 	}
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{GenerateName: sampleName},
 		Spec: corev1.PodSpec{HostNetwork: true, Containers: []corev1.Container{{Name: sampleName, Image: sampleName}}}}
-	_, err = api.CoreV1().Pods(s.cfg.Namespace).Create(s.cfg.withLogger(ctx), pod, dryRunOptions)
+	_, err = api.core.Pods(s.cfg.Namespace).Create(s.cfg.withLogger(ctx), pod, dryRunOptions)
 	return s.cfg.adaptToBaseline(err) != nil
 }
 
@@ -199,7 +198,7 @@ func (s *Survey) Zones(ctx context.Context, names map[string][]string, address s
 	}
 	ctx = s.cfg.withLogger(ctx)
 	if address == "" {
-		if service, err := api.CoreV1().Services(metav1.NamespaceSystem).Get(ctx, "kube-dns", metav1.GetOptions{}); err == nil {
+		if service, err := api.core.Services(metav1.NamespaceSystem).Get(ctx, "kube-dns", metav1.GetOptions{}); err == nil {
 			address = net.JoinHostPort(service.Spec.ClusterIP, "53")
 		}
 	}
@@ -234,9 +233,9 @@ func queryDNS(ctx context.Context, address, name string) bool {
 }
 
 // readDNSConfiguration returns the concatenated configuration of CoreDNS and kube-dns, or "" if it cannot be read.
-func readDNSConfiguration(ctx context.Context, api kubernetes.Interface) (configuration string) {
+func readDNSConfiguration(ctx context.Context, api *clientset) (configuration string) {
 	for _, name := range []string{"coredns", "coredns-custom", "kube-dns"} {
-		if m, err := api.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, name, metav1.GetOptions{}); err == nil {
+		if m, err := api.core.ConfigMaps(metav1.NamespaceSystem).Get(ctx, name, metav1.GetOptions{}); err == nil {
 			configuration += strings.Join(slices.Collect(maps.Values(m.Data)), "\n") + "\n"
 		}
 	}

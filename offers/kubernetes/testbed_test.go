@@ -17,25 +17,24 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	schedulingv1 "k8s.io/api/scheduling/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 
 	"stadion/core"
 )
 
 // testbed is the real cluster that .ci/kubernetes starts for the tests.
 type testbed struct {
-	api kubernetes.Interface
+	api *clientset
 	ctx context.Context
 	url string   // endpoint that pods poll; see told
 	run sync.Map // names of the pods that get a success response
 }
 
 // realAPI returns a client for the real cluster, or skips the test if there is none.
-func realAPI(t *testing.T) kubernetes.Interface {
+func realAPI(t *testing.T) *clientset {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: .ci/kubernetes go test -parallel 20 ./offers/kubernetes")
@@ -46,7 +45,7 @@ func realAPI(t *testing.T) kubernetes.Interface {
 	if err != nil {
 		t.Fatal(err)
 	}
-	api, err := kubernetes.NewForConfig(rest)
+	api, err := newClientset(rest)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +102,7 @@ func (b *testbed) runScenario(t *testing.T, l *podScenario) {
 	for i := range p.Spec.Containers {
 		p.Spec.Containers[i].Env = []corev1.EnvVar{{Name: "TESTBED", Value: b.url + "/" + p.Name}}
 	}
-	pods := b.api.CoreV1().Pods(p.Namespace)
+	pods := b.api.core.Pods(p.Namespace)
 	events, err := pods.Watch(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + p.Name})
 	if err != nil {
 		t.Fatal(err)
@@ -226,20 +225,20 @@ func (r *recorder) add(kind watch.EventType, p *corev1.Pod) {
 }
 
 func (b *testbed) delete(p *corev1.Pod) error {
-	return b.api.CoreV1().Pods(p.Namespace).Delete(b.ctx, p.Name, metav1.DeleteOptions{})
+	return b.api.core.Pods(p.Namespace).Delete(b.ctx, p.Name, metav1.DeleteOptions{})
 }
 
 // preempt creates a higher-priority pod that needs the resources of p.
 func (b *testbed) preempt(p *corev1.Pod) error {
-	_, err := b.api.SchedulingV1().PriorityClasses().Create(b.ctx, &schedulingv1.PriorityClass{
-		ObjectMeta: metav1.ObjectMeta{Name: "preferred"}, Value: 1}, metav1.CreateOptions{})
+	err := b.api.core.RESTClient().Post().AbsPath("/apis/scheduling.k8s.io/v1/priorityclasses").
+		SetHeader("Content-Type", "application/json").Body([]byte(`{"metadata": {"name": "preferred"}, "value": 1}`)).Do(b.ctx).Error()
 	if err != nil {
 		return err
 	}
 	other := testPod("preferred")
 	other.Spec.PriorityClassName, other.Spec.Containers[0].Resources = "preferred", p.Spec.Containers[0].Resources
 	for {
-		_, err := b.api.CoreV1().Pods(p.Namespace).Create(b.ctx, other, metav1.CreateOptions{})
+		_, err := b.api.core.Pods(p.Namespace).Create(b.ctx, other, metav1.CreateOptions{})
 		if !apierrors.IsForbidden(err) { // retry until the priority class has propagated
 			return err
 		}
@@ -263,5 +262,13 @@ func (b *testbed) loseNode(*corev1.Pod) error {
 			}
 		}
 	}
-	return b.api.CoreV1().Nodes().Delete(b.ctx, "node1", metav1.DeleteOptions{})
+	return b.api.core.Nodes().Delete(b.ctx, "node1", metav1.DeleteOptions{})
+}
+
+func mustClientset(config *rest.Config) *clientset {
+	api, err := newClientset(config)
+	if err != nil {
+		panic(err)
+	}
+	return api
 }

@@ -32,7 +32,7 @@ func (d *Driver) listPodMetrics(ctx context.Context) ([]metrics.PodMetrics, erro
 	}
 	ctx, cancel := context.WithTimeout(d.cfg.withLogger(ctx), usageTimeout)
 	defer cancel()
-	body, err := d.api.CoreV1().RESTClient().Get().AbsPath("/apis", metrics.SchemeGroupVersion.String()).
+	body, err := d.api.core.RESTClient().Get().AbsPath("/apis", metrics.SchemeGroupVersion.String()).
 		Namespace(d.cfg.Namespace).Resource("pods").Param("labelSelector", labelFramework).
 		SetHeader("Accept", "application/json").MaxRetries(0).DoRaw(ctx)
 	switch {

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
 	"stadion/core"
@@ -28,7 +27,7 @@ func measureWithResponse(t *testing.T, status int, body string, instances ...*co
 		fmt.Fprint(w, body)
 	}))
 	defer server.Close()
-	d.api = kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL})
+	d.api = mustClientset(&rest.Config{Host: server.URL})
 	d.online.Store(true)
 	d.Usage(t.Context(), instances, func(r inspect.UsageReport) { report = r })
 	return report

@@ -29,7 +29,7 @@ type watches struct {
 // connected once all informers have synced.
 func (d *Driver) startInformers(wg *sync.WaitGroup) {
 	w := &watches{d: d, wg: wg}
-	core, policy := d.api.CoreV1().RESTClient(), d.api.PolicyV1().RESTClient()
+	core, policy := d.api.core.RESTClient(), d.api.policy.RESTClient()
 	ownedOnly := func(o *metav1.ListOptions) { o.LabelSelector = labelFramework + "=" + d.framework }
 	listOwned := func(c cache.Getter, resource string) *cache.ListWatch {
 		return cache.NewFilteredListWatchFromClient(c, resource, d.cfg.Namespace, ownedOnly)

@@ -153,7 +153,7 @@ func (w *writer) delete(name string, uid types.UID, grace *int64) {
 // fetchPod queues a read of a pod and passes the result to the driver.
 func (w *writer) fetchPod(name string) {
 	w.enqueue("get pod "+name, func(ctx context.Context) error {
-		found, err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
+		found, err := w.d.api.core.Pods(w.d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
 		switch {
 		case err == nil:
 			w.d.enqueue(func() { w.d.onPodFetched(found, time.Now()) })
@@ -293,7 +293,7 @@ func (w *writer) finishCreate(name string) {
 func (w *writer) isAbsent(name string) bool {
 	ctx, cancel := context.WithTimeout(w.d.ctx, requestTimeout)
 	defer cancel()
-	_, err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
+	_, err := w.d.api.core.Pods(w.d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
 	return apierrors.IsNotFound(err)
 }
 
@@ -314,7 +314,7 @@ func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error
 		return nil, err
 	}
 	w.d.objects.markOwnerUsed(p.OwnerReferences[0].Name) // The previous writes may have been slow.
-	pods := w.d.api.CoreV1().Pods(p.Namespace)
+	pods := w.d.api.core.Pods(p.Namespace)
 	var created *corev1.Pod
 	err = w.d.writeAsLeader(ctx, func(ctx context.Context) (err error) {
 		created, err = pods.Create(ctx, p, metav1.CreateOptions{})
@@ -337,7 +337,7 @@ func (w *writer) deletePod(ctx context.Context, name string, del deletion) error
 	if err != nil {
 		return err
 	}
-	pods := w.d.api.CoreV1().Pods(w.d.cfg.Namespace)
+	pods := w.d.api.core.Pods(w.d.cfg.Namespace)
 	if del.uid == "" {
 		found, err := pods.Get(ctx, name, metav1.GetOptions{})
 		if err != nil {

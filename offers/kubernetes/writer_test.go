@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 )
 
@@ -27,7 +26,7 @@ func TestLookupDeletesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d.api, err = kubernetes.NewForConfig(to); err != nil {
+	if d.api, err = newClientset(to); err != nil {
 		t.Fatal(err)
 	}
 	w = newWriter(d)
@@ -71,7 +70,7 @@ func TestFormerLeaderChangesNoClaim(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.api = kubernetes.NewForConfigOrDie(restConfig)
+	d.api = mustClientset(restConfig)
 	w := newWriter(d)
 	d.writer = w
 	w.markClaimForDeletion("data")
