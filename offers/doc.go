@@ -35,7 +35,7 @@ that fits is used, as in Marathon.
  2. Specify the operator in behaviour.md.
  3. Update the two fixtures in marathonapi/testdata that quote the error for an unknown operator, which lists
     all operators.
- 4. If Kubernetes has an equivalent, add a case to kubernetes/export_place.go. Otherwise, the export reports
+ 4. If Kubernetes has an equivalent, add a case to kubernetes/export/place.go. Otherwise, the export reports
     the constraint as not exported.
 
 # Performance

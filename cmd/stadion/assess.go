@@ -19,6 +19,7 @@ import (
 	"stadion/offers"
 	"stadion/offers/inspect"
 	"stadion/offers/kubernetes"
+	"stadion/offers/kubernetes/translate"
 )
 
 // runAssess implements stadion assess.
@@ -149,7 +150,7 @@ func writeAssessment(f *flags.Values, a *types.Assessment) error {
 
 // moveConfig returns the settings for the checks that a server runs before it moves an app to Kubernetes. It
 // returns nil if the server has no Kubernetes engine.
-func moveConfig(f *flags.Values, patches *kubernetes.PodPatches) (*handlers.Move, error) {
+func moveConfig(f *flags.Values, patches *translate.PodPatches) (*handlers.Move, error) {
 	if f.Kubeconfig == "" {
 		return nil, nil
 	}
@@ -161,7 +162,7 @@ func moveConfig(f *flags.Values, patches *kubernetes.PodPatches) (*handlers.Move
 	survey := cfg.NewSurvey()
 	network := assumedNetwork(f.MoveAssumptions)
 	network.Framework = f.Mesos.Framework.Name
-	return &handlers.Move{Engine: kubernetes.EngineName,
+	return &handlers.Move{Engine: translate.EngineName,
 		Environment: assess.Environment{Unsupported: cfg.Unsupported, Warnings: cfg.Warnings, PolicyOf: patches.PolicyOf,
 			Secrets: cfg.Secrets, Network: network, Installed: network, HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
 			HasFetchImage: cfg.HelperImage != ""},

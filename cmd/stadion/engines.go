@@ -15,6 +15,7 @@ import (
 	"stadion/offers"
 	"stadion/offers/fence"
 	"stadion/offers/kubernetes"
+	"stadion/offers/kubernetes/translate"
 	"stadion/offers/mesos"
 )
 
@@ -28,13 +29,13 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 		if e.PolicyOf != nil {
 			cfg.PolicyOf = e.PolicyOf
 		}
-		if e.Name == kubernetes.EngineName {
-			cfg.ExtraHostPorts = map[core.Engine]func(core.RunSpec) []int{e.Name: kubernetes.ExtraHostPorts}
+		if e.Name == translate.EngineName {
+			cfg.ExtraHostPorts = map[core.Engine]func(core.RunSpec) []int{e.Name: translate.ExtraHostPorts}
 		}
 	}
 	cfg.DefaultEngine = cfg.Engines[0].Name
 	if f.PrefersKubernetes && f.Kubeconfig != "" {
-		cfg.DefaultEngine = kubernetes.EngineName
+		cfg.DefaultEngine = translate.EngineName
 	}
 	cfg.EngineOfGroup = make(map[core.PathID]core.Engine)
 	isListed := map[core.PathID]bool{}
@@ -70,7 +71,7 @@ func isDefaultEngineSet(f *flags.Values) bool {
 }
 
 // enabledEngines returns the engines that --master and --kubeconfig enable.
-func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *kubernetes.PodPatches) (
+func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *translate.PodPatches) (
 	out []server.Engine, err error) {
 	if f.Mesos.Master != "" {
 		cfg, err := mesosConfig(f, host, m.Features)
@@ -101,7 +102,7 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 		if err := cfg.Validate(); err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
 		}
-		out = append(out, server.Engine{Name: kubernetes.EngineName,
+		out = append(out, server.Engine{Name: translate.EngineName,
 			Unsupported: cfg.Checker(), DryRun: cfg.DryRunner(), Preflight: cfg.Preflight(), Probe: cfg.Prober(),
 			PolicyOf: cfg.PolicyOf, PolicyFile: f.Kubernetes.PatchFile, LoadPolicies: cfg.Patches.Load,
 			HolderReader: func(string) fence.Reader { return kubernetes.HolderReader(cfg) },
@@ -154,7 +155,7 @@ func kubernetesConfig(f *flags.Values) (kubernetes.Config, error) {
 	c.DiskLimits = slices.Contains(k.Limits, "disk")
 	c.StopDelay = serviceStopDelay(f)
 	c.DefaultUser = f.Mesos.Framework.User
-	c.Patches = &kubernetes.PodPatches{}
+	c.Patches = &translate.PodPatches{}
 	if k.PatchFile != "" {
 		if err := c.Patches.Load(k.PatchFile); err != nil {
 			return c, exitWith(exitFlag, "invalid value of --kubernetes_pod_patch_file: %w", err)

@@ -23,6 +23,7 @@ import (
 	"stadion/offers"
 	"stadion/offers/inspect"
 	"stadion/offers/kubernetes"
+	"stadion/offers/kubernetes/export"
 )
 
 const exitIncomplete = 1 // exitIncomplete is the exit code if a definition has no manifest or was not handed over.
@@ -38,8 +39,8 @@ type exportJob struct {
 	api        *client.Client
 	estate     *cli.Estate
 	config     kubernetes.Config
-	options    kubernetes.ExportOptions
-	selected   []kubernetes.ExportedSpec
+	options    export.Settings
+	selected   []export.Item
 	readSecret func(offers.SecretSource) ([]byte, error)
 }
 
@@ -59,7 +60,7 @@ func runExportKubernetes(ctx context.Context, f *flags.Values, connection cli.Co
 	}
 	var missing []core.PathID
 	if dir := f.Export.Directory; dir != "" {
-		missing, err = e.config.ExportToDirectory(dir, e.selected, &e.options)
+		missing, err = export.ToDirectory(&e.config.Options, dir, e.selected, &e.options)
 	} else {
 		missing, err = e.printManifests()
 	}
@@ -74,7 +75,7 @@ func runExportKubernetes(ctx context.Context, f *flags.Values, connection cli.Co
 }
 
 func (e *exportJob) printManifests() (missing []core.PathID, err error) {
-	manifests, missing, err := e.config.Export(e.selected, &e.options)
+	manifests, missing, err := export.ToYAML(&e.config.Options, e.selected, &e.options)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +107,7 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 	if err != nil {
 		return nil, exitWith(exitFlag, "%w", err)
 	}
-	e := &exportJob{options: kubernetes.ExportOptions{NamespacePerGroup: f.Export.NamespacePerGroup}}
+	e := &exportJob{options: export.Settings{NamespacePerGroup: f.Export.NamespacePerGroup}}
 	e.options.IngressClasses, err = parseIngressClasses(f.Export.IngressClasses)
 	if err != nil {
 		return nil, err
@@ -291,7 +292,7 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 		services[s.ID] = s.Name
 	}
 	e.options.HandedOver = slices.DeleteFunc(list.Handovers, func(h inspect.Handover) bool { return !h.IsComplete })
-	add := func(s kubernetes.ExportedSpec, isSelected bool) {
+	add := func(s export.Item, isSelected bool) {
 		if isSelected {
 			e.selected = append(e.selected, s)
 		} else {
@@ -301,9 +302,9 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 	portable := routing.FindPortableRoutes(specs)
 	for _, spec := range specs {
 		p := portable[spec.SpecID()]
-		exported := kubernetes.ExportedSpec{Spec: spec, Service: services[spec.SpecID()], Dropped: p.Dropped}
+		exported := export.Item{Spec: spec, Service: services[spec.SpecID()], Dropped: p.Dropped}
 		for _, route := range p.Routes {
-			exported.Routes = append(exported.Routes, kubernetes.Route(route))
+			exported.Routes = append(exported.Routes, export.Route(route))
 		}
 		if p.IsRestricted && spec.SpecID().IsWithin(id) {
 			fmt.Fprintf(os.Stderr, "warning: routes of %s are not exported, because an Ingress cannot restrict access\n",
@@ -319,7 +320,7 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 		key := core.JobKey(d.ID)
 		isSelected := !isSpec && (key.Path().IsWithin(id) || key.Group().IsWithin(id))
 		if d.Job != nil {
-			add(kubernetes.ExportedSpec{Spec: jobSpec(&d), Job: d.Job}, isSelected)
+			add(export.Item{Spec: jobSpec(&d), Job: d.Job}, isSelected)
 		} else if isSelected {
 			return exitWith(exitIncomplete, "cannot read the job %s: %s", d.ID, d.Invalid)
 		}

@@ -21,7 +21,8 @@ import (
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
-	"stadion/offers/kubernetes"
+	"stadion/offers/kubernetes/export"
+	"stadion/offers/kubernetes/translate"
 )
 
 // jobGap is the minimum time until the next run of a job at the moment of its handover.
@@ -37,12 +38,12 @@ func (e *exportJob) handOver(ctx context.Context, f *flags.Values) error {
 		return nil
 	}
 	server := &handoverServer{api: e.api, jobs: make(map[core.JobKey]string)}
-	options := &kubernetes.HandoverOptions{ExportOptions: e.options, Server: server, Directory: f.Export.Directory,
+	options := &export.HandoverOptions{Settings: e.options, Server: server, Directory: f.Export.Directory,
 		ReadProvider: e.readSecret, Timeout: f.Export.HandoverTimeout, Log: os.Stderr}
 	members, err := e.readMembers(ctx, server, options)
 	done := 0
 	if err == nil {
-		done, err = e.config.HandOver(ctx, members, options)
+		done, err = export.HandOver(ctx, &e.config, members, options)
 	}
 	fmt.Fprintf(os.Stderr, "%d handed over, %d remaining\n", done, len(e.selected)-done)
 	if err != nil {
@@ -53,14 +54,14 @@ func (e *exportJob) handOver(ctx context.Context, f *flags.Values) error {
 
 // readMembers returns the selected definitions with their instances and volumes, and sets options.OnMesos. Its error
 // lists every definition that Stadion cannot give up in its current state.
-func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, options *kubernetes.HandoverOptions) (
-	[]kubernetes.HandoverMember, error) {
+func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, options *export.HandoverOptions) (
+	[]export.HandoverMember, error) {
 	status, err := e.api.Engines(ctx, core.Root)
 	if err != nil {
 		return nil, err
 	}
 	for _, m := range status.Members {
-		if !m.IsOn(kubernetes.EngineName.String()) {
+		if !m.IsOn(translate.EngineName.String()) {
 			options.OnMesos = append(options.OnMesos, m.ID)
 		}
 	}
@@ -72,11 +73,11 @@ func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, opt
 	if err != nil {
 		return nil, err
 	}
-	var members []kubernetes.HandoverMember
+	var members []export.HandoverMember
 	var problems []error
 	for _, s := range e.selected {
 		id := s.Spec.SpecID()
-		member := kubernetes.HandoverMember{ExportedSpec: s}
+		member := export.HandoverMember{Item: s}
 		if s.Job != nil {
 			server.jobs[s.Job.Key], err = server.readJobDefinition(ctx, s.Job.Key)
 		} else {
@@ -103,14 +104,14 @@ func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, opt
 func countInstances(status *types.EngineStatus, spec core.RunSpec) int {
 	for _, m := range status.Members {
 		if m.ID == spec.SpecID() && core.IsDaemon(spec) {
-			return m.Instances[kubernetes.EngineName.String()]
+			return m.Instances[translate.EngineName.String()]
 		}
 	}
 	return spec.InstanceCount()
 }
 
 // findObstacle returns the reason why Stadion must keep a member, or "" if there is none.
-func (e *exportJob) findObstacle(member *kubernetes.HandoverMember, onMesos []core.PathID, deployments []types.Deployment) string {
+func (e *exportJob) findObstacle(member *export.HandoverMember, onMesos []core.PathID, deployments []types.Deployment) string {
 	id := member.Spec.SpecID()
 	switch {
 	case slices.ContainsFunc(e.options.HandedOver, func(h inspect.Handover) bool { return h.ID == id }):
@@ -170,7 +171,7 @@ func readVolumes(ctx context.Context, api *client.Client) (map[core.PathID][]map
 		byInstance := make(map[string]map[string]string)
 		specs := make(map[string]core.PathID)
 		for _, v := range list.Volumes {
-			if v.Mounted != isMounted || v.State != "used" || v.Engine != kubernetes.EngineName.String() {
+			if v.Mounted != isMounted || v.State != "used" || v.Engine != translate.EngineName.String() {
 				continue
 			}
 			if byInstance[v.InstanceID] == nil {
@@ -186,13 +187,13 @@ func readVolumes(ctx context.Context, api *client.Client) (map[core.PathID][]map
 	return bySpec, nil
 }
 
-// handoverServer implements kubernetes.HandoverServer with Stadion's API.
+// handoverServer implements export.HandoverServer with Stadion's API.
 type handoverServer struct {
 	api  *client.Client
 	jobs map[core.JobKey]string // the result of readJobDefinition before the handover; read-only once it has started
 }
 
-// Handovers implements kubernetes.HandoverServer.
+// Handovers implements export.HandoverServer.
 func (s *handoverServer) Handovers(ctx context.Context) ([]inspect.Handover, error) {
 	list, err := readServices(ctx, s.api)
 	return list.Handovers, err
@@ -209,7 +210,7 @@ func (s *handoverServer) readJobDefinition(ctx context.Context, key core.JobKey)
 	return fmt.Sprintf("%s %q %q %q %t", job.Definition, job.Schedule, job.TimeZone, job.Parents, job.Paused), err
 }
 
-// IsIdle implements kubernetes.HandoverServer.
+// IsIdle implements export.HandoverServer.
 func (s *handoverServer) IsIdle(ctx context.Context, key core.JobKey) (bool, error) {
 	job, err := s.readJob(ctx, key)
 	return job.Active == 0 && (job.NextRunAt == 0 || time.Until(job.NextRunAt.Time()) > jobGap), err
@@ -217,8 +218,8 @@ func (s *handoverServer) IsIdle(ctx context.Context, key core.JobKey) (bool, err
 
 var errChangedDuringHandover = errors.New("its definition was changed during the handover")
 
-// CheckUnchanged implements kubernetes.HandoverServer. It tolerates the changes of the autoscaler.
-func (s *handoverServer) CheckUnchanged(ctx context.Context, member *kubernetes.HandoverMember) error {
+// CheckUnchanged implements export.HandoverServer. It tolerates the changes of the autoscaler.
+func (s *handoverServer) CheckUnchanged(ctx context.Context, member *export.HandoverMember) error {
 	if member.Job != nil {
 		definition, err := s.readJobDefinition(ctx, member.Job.Key)
 		if err == nil && definition != s.jobs[member.Job.Key] {
@@ -261,18 +262,18 @@ func persistenceIDs(instances []map[string]string) (ids []string) {
 	return ids
 }
 
-// Delete implements kubernetes.HandoverServer.
-func (s *handoverServer) Delete(ctx context.Context, member *kubernetes.HandoverMember) error {
+// Delete implements export.HandoverServer.
+func (s *handoverServer) Delete(ctx context.Context, member *export.HandoverMember) error {
 	return s.sendDeletion(ctx, member, "")
 }
 
 // mayDelete reports whether the user has the permission to delete a member.
-func (s *handoverServer) mayDelete(ctx context.Context, member *kubernetes.HandoverMember) bool {
+func (s *handoverServer) mayDelete(ctx context.Context, member *export.HandoverMember) bool {
 	e, isAPIError := errors.AsType[*core.Error](s.sendDeletion(ctx, member, "?dryRun=true"))
 	return !isAPIError || e.Kind != core.Forbidden
 }
 
-func (s *handoverServer) sendDeletion(ctx context.Context, member *kubernetes.HandoverMember, query string) error {
+func (s *handoverServer) sendDeletion(ctx context.Context, member *export.HandoverMember, query string) error {
 	if member.Job != nil {
 		return s.api.Do(ctx, http.MethodDelete, jobfile.Path(member.Job.Key)+query, nil, nil)
 	}

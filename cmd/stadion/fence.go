@@ -10,13 +10,13 @@ import (
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/offers/fence"
-	"stadion/offers/kubernetes"
+	"stadion/offers/kubernetes/translate"
 )
 
 // checkNoLiveScheduler returns an error that wraps fence.ErrOccupied if a server with the given flags and state would meet
 // a running scheduler. Any other error means that an engine could not be read. It changes nothing and takes up to 35 seconds.
 func checkNoLiveScheduler(ctx context.Context, f *flags.Values, restored *state.View) error {
-	engines, err := enabledEngines(f, f.Hostname, &machine.Config{}, &kubernetes.PodPatches{})
+	engines, err := enabledEngines(f, f.Hostname, &machine.Config{}, &translate.PodPatches{})
 	if err != nil {
 		return err
 	}

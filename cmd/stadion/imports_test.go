@@ -17,7 +17,7 @@ var layers = [][]string{{"core"}, {"deployments", "offers"}, {"leader"}, {"marat
 // The API and its clients must not depend on the store or on an engine's driver, even indirectly.
 var (
 	apiAndClients = []string{"marathonapi/...", "cmd/stadion/client", "cmd/stadion/controllers/...", "cmd/stadion/gateway/..."}
-	backends      = []string{"leader/store/...", "leader/election", "offers/kubernetes", "offers/mesos", "offers/minimesos/..."}
+	backends      = []string{"leader/store/...", "leader/election", "offers/kubernetes/...", "offers/mesos", "offers/minimesos/..."}
 )
 
 // matches reports whether a package matches any of the patterns, which are written as for the go command.
@@ -48,7 +48,7 @@ var onlyIn = map[string][]string{
 	"go.etcd.io/etcd/server/v3/embed": {"cmd/stadion", "cmd/stadion/installation", "leader/store/etcdtest"},
 	"github.com/mesos/mesos-go": {"offers/mesos", "offers/minimesos", "offers/minimesos/agent",
 		"marathonapi/compat"},
-	"github.com/docker":              {"offers/minimesos/agent", "offers/kubernetes", "marathonapi/ui"},
+	"github.com/docker":              {"offers/minimesos/agent", "offers/kubernetes/...", "marathonapi/ui"},
 	"github.com/prometheus/procfs":   {"offers/minimesos/agent"},
 	"github.com/moby":                {"offers/minimesos/agent"},
 	"github.com/coder/websocket":     {"marathonapi/handlers", "marathonapi/client"},
@@ -64,7 +64,7 @@ var onlyIn = map[string][]string{
 	"github.com/GehirnInc/crypt":     {"cmd/stadion/gateway/proxy"},
 	"github.com/yuin/goldmark":       {"cmd/stadion/manual"},
 	"github.com/blevesearch":         {"cmd/stadion/manual"},
-	"k8s.io":                         {"offers/kubernetes"},
+	"k8s.io":                         {"offers/kubernetes/..."},
 	"google.golang.org/grpc":         {"leader/election"}, // settings of the etcd client's connection
 	"go.uber.org/zap": {"marathonapi/forward", "cmd/stadion/gateway/consul",
 		"cmd/stadion/controllers/alerts",
@@ -73,7 +73,7 @@ var onlyIn = map[string][]string{
 		"offers/remoteclock", "cmd/stadion/gateway/nameserver", "leader/secrets", "cmd/stadion/controllers/usage",
 		"cmd/stadion/controllers/capacity",
 		"cmd/stadion/controllers/autoscale",
-		"leader/election", "marathonapi/handlers", "marathonapi/auth", "offers/kubernetes", "offers/mesos", "offers/minimesos",
+		"leader/election", "marathonapi/handlers", "marathonapi/auth", "offers/kubernetes/...", "offers/mesos", "offers/minimesos",
 		"leader/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation"},
 }
 
@@ -128,7 +128,7 @@ func check(t *testing.T, p listed) {
 			t.Errorf("%s (layer %d) must not import %s (layer %d)", pkg, layerOf(pkg), own, layerOf(own))
 		}
 		for dep, places := range onlyIn {
-			if (i == dep || strings.HasPrefix(i, dep+"/")) && !slices.Contains(places, pkg) {
+			if (i == dep || strings.HasPrefix(i, dep+"/")) && !matches(places, pkg) {
 				t.Errorf("%s must not use %s", pkg, dep)
 			}
 		}

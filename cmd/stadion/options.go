@@ -26,7 +26,7 @@ import (
 	"stadion/marathonapi/jobs/workflows"
 	"stadion/marathonapi/metrics"
 	"stadion/offers"
-	"stadion/offers/kubernetes"
+	"stadion/offers/kubernetes/translate"
 )
 
 // knownFeatures lists the valid values of --enable_features.
@@ -71,7 +71,7 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 	}
 	// The Kubernetes engine and the checks before a move share these patches, so that both see the file's current
 	// contents after a reload.
-	patches := &kubernetes.PodPatches{}
+	patches := &translate.PodPatches{}
 	if o.Engines, err = enabledEngines(f, o.Hostname, &o.Machine, patches); err != nil {
 		return o, err
 	}

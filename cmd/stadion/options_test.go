@@ -11,7 +11,7 @@ import (
 	"stadion/cmd/stadion/server"
 	"stadion/core"
 	"stadion/marathonapi/jobs/workflows"
-	"stadion/offers/kubernetes"
+	"stadion/offers/kubernetes/translate"
 )
 
 func optionsFor(t *testing.T, args string) server.Options {
@@ -64,7 +64,7 @@ func TestExternalURL(t *testing.T) {
 func TestDefaultEngineOfGroups(t *testing.T) {
 	got := optionsFor(t, "--master m:5050 --kubeconfig x --default_engine /team=mesos,kubernetes").Machine.Offers
 	want := map[core.PathID]core.Engine{"/team": core.Mesos}
-	if got.DefaultEngine != kubernetes.EngineName || !maps.Equal(got.EngineOfGroup, want) {
+	if got.DefaultEngine != translate.EngineName || !maps.Equal(got.EngineOfGroup, want) {
 		t.Errorf("engines = %q and %v, want kubernetes and %v", got.DefaultEngine, got.EngineOfGroup, want)
 	}
 }

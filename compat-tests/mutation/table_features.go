@@ -2,7 +2,7 @@ package main
 
 const (
 	importer   = "./cmd/stadion/takeover/importer"
-	kubernetes = "./offers/kubernetes"
+	kubernetes = "./offers/kubernetes/..."
 	proxy      = "./cmd/stadion/gateway/proxy"
 	secrets    = "./leader/secrets"
 	sso        = "./marathonapi/sso"
@@ -32,14 +32,14 @@ var owned = []mutation{
 	{"delete the pods of other installations", "Kubernetes", "offers/kubernetes/writer.go",
 		"if !w.d.owns(found) {", "if false {", []string{kubernetes}},
 	{"delete the claims of other installations", "Kubernetes", "offers/kubernetes/claims.go",
-		`if claim.Labels[labelFramework] != w.d.framework { return errNameTaken("PersistentVolumeClaim", name) } if w.d.handedOverOwner(`,
+		`if claim.Labels[translate.LabelFramework] != w.d.framework { return errNameTaken("PersistentVolumeClaim", name) } if w.d.handedOverOwner(`,
 		"if w.d.handedOverOwner(", []string{kubernetes}},
 	{"delete claims after losing the leadership", "Kubernetes", "offers/kubernetes/claims.go",
 		"err := w.d.writeAsLeader(ctx, change)",
 		"err := change(ctx)", []string{kubernetes}},
-	{"let an app mount the Secret of another app", "Kubernetes", "offers/kubernetes/volume.go",
+	{"let an app mount the Secret of another app", "Kubernetes", "offers/kubernetes/translate/volume.go",
 		"if strings.HasPrefix(object, offers.AppSecretPrefix) {", "if false {", []string{kubernetes}},
-	{"allow host paths in restricted mode", "Kubernetes", "offers/kubernetes/restricted.go",
+	{"allow host paths in restricted mode", "Kubernetes", "offers/kubernetes/translate/restricted.go",
 		"if v.HostPath != nil {", "if false {", []string{kubernetes}},
 	{"keep leading after losing the Lease", "Kubernetes", "offers/kubernetes/lease.go",
 		"return &replacedError{leaseHolder(current)}", "return nil", []string{kubernetes}},

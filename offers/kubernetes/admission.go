@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/translate"
 )
 
 // labelAdmitted is "true" on the pods that an app's Service may select. The kubelet knows neither canaries nor readiness
@@ -72,14 +73,15 @@ func (c *admissionController) sync(ctx context.Context, app string) (failure err
 }
 
 func (c *admissionController) cachedLabel(task core.TaskID) (isAdmitted, isCached bool) {
-	found, isCached, _ := c.d.objects.pods.GetByKey(c.d.cfg.Namespace + "/" + podName(task))
+	found, isCached, _ := c.d.objects.pods.GetByKey(c.d.cfg.Namespace + "/" + translate.PodName(task))
 	return isCached && found.(*packedPod).isAdmitted, isCached
 }
 
 func (c *admissionController) writeLabel(ctx context.Context, task core.TaskID, isAdmitted bool) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"labels":{%q:"%t"}}}`, labelAdmitted, isAdmitted)
 	return c.d.writeAsLeader(ctx, func(ctx context.Context) error {
-		_, err := c.d.api.core.Pods(c.d.cfg.Namespace).Patch(ctx, podName(task), types.MergePatchType, patch, metav1.PatchOptions{})
+		_, err := c.d.api.core.Pods(c.d.cfg.Namespace).Patch(ctx, translate.PodName(task), types.MergePatchType, patch,
+			metav1.PatchOptions{})
 		if apierrors.IsNotFound(err) {
 			return nil
 		}
@@ -114,7 +116,7 @@ func (o *appObjects) checkAdmissions(name string) error {
 		return nil
 	}
 	for task, isWanted := range o.d.cfg.Admissions(core.PathID(p.app.Value())) {
-		if isWanted && slices.Contains(waiting, prefix+podName(task)) {
+		if isWanted && slices.Contains(waiting, prefix+translate.PodName(task)) {
 			return errAdmissionPending
 		}
 	}

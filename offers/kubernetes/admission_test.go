@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/translate"
 )
 
 // T-64: a pod starts behind its Service only if the kubelet knows all its checks.
@@ -48,7 +49,7 @@ func TestRealAdmissionFollowsVerdict(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pod, err := d.api.core.Pods(d.cfg.Namespace).Get(t.Context(), podName(task), metav1.GetOptions{})
+		pod, err := d.api.core.Pods(d.cfg.Namespace).Get(t.Context(), translate.PodName(task), metav1.GetOptions{})
 		if err != nil || pod.Labels[labelAdmitted] != strconv.FormatBool(want) {
 			t.Fatalf("labels = %v, %v; want %s=%t", pod.Labels, err, labelAdmitted, want)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -53,7 +54,7 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 		agents[n.agent.ID] = n.agent
 	}
 	running = []offers.RunningTask{}
-	options := metav1.ListOptions{LabelSelector: labelFramework + "=" + d.framework, Limit: podsPerPage}
+	options := metav1.ListOptions{LabelSelector: translate.LabelFramework + "=" + d.framework, Limit: podsPerPage}
 	for {
 		page, err := d.api.core.Pods(d.cfg.Namespace).List(ctx, options)
 		if err != nil {
@@ -63,7 +64,7 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 			o := &page.Items[i]
 			name := cmp.Or(o.Spec.NodeName, chosenNode(o))
 			agent := cmp.Or(agents[name], &core.AgentInfo{ID: name}) // The node may have been deleted.
-			if d.owns(o) && !isTerminated(o) && o.DeletionTimestamp == nil {
+			if d.owns(o) && !IsTerminated(o) && o.DeletionTimestamp == nil {
 				running = append(running, runningTasksOf(o, agent)...)
 			}
 		}
@@ -86,7 +87,7 @@ func runningTasksOf(o metav1.Object, agent *core.AgentInfo) (tasks []offers.Runn
 		agent.HasPrivatePorts = record.HasPrivatePorts
 	}
 	for name, id := range o.GetAnnotations() {
-		if strings.HasPrefix(name, annotationTask) {
+		if strings.HasPrefix(name, translate.AnnotationTask) {
 			tasks = append(tasks, offers.RunningTask{ID: core.TaskID(id), Agent: agent, IsUnreachable: agent.Host == "",
 				HostPorts:   append([]int{}, record.HostPorts[id]...),
 				DiffersFrom: func(spec core.RunSpec) bool { return offers.ConfigDigest(spec) != record.Config }})
@@ -100,5 +101,5 @@ func runningTasksOf(o metav1.Object, agent *core.AgentInfo) (tasks []offers.Runn
 func (d *Driver) isInherited(o metav1.Object) bool {
 	annotations := o.GetAnnotations()
 	return annotations[annotationInstallation] != d.cfg.Gate.Installation() &&
-		!d.cfg.HasDefinition(core.PathID(annotations[annotationApp]), "")
+		!d.cfg.HasDefinition(core.PathID(annotations[translate.AnnotationApp]), "")
 }

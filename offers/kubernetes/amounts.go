@@ -3,6 +3,9 @@ package kubernetes
 import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/component-helpers/resource"
+
+	"stadion/core"
+	"stadion/offers"
 )
 
 const mebibyte = 1 << 20
@@ -37,4 +40,24 @@ func (c *Config) podRequests(p *corev1.Pod) amounts {
 	out := c.amountsOf(resource.PodRequests(p, resource.PodResourcesOptions{}))
 	out.pods = 1
 	return out
+}
+
+// roundedUp converts the amounts to resources, with memory and disk rounded up to whole mebibytes.
+func (a amounts) roundedUp() core.Resources {
+	a.memory, a.disk = a.memory+mebibyte-1, a.disk+mebibyte-1
+	return a.toCore()
+}
+
+// withPolicy returns the amounts that a pod occupies under a policy, which may be nil.
+func (a amounts) withPolicy(p *offers.Policy) amounts {
+	if p == nil {
+		return a
+	}
+	total := func(own int64, overhead, minimum, unit float64) int64 {
+		return max(own+int64(overhead*unit), int64(minimum*unit))
+	}
+	return amounts{cpus: total(a.cpus, p.Overhead.CPUs, p.Minimum.CPUs, 1000),
+		memory: total(a.memory, p.Overhead.Mem, p.Minimum.Mem, mebibyte),
+		disk:   total(a.disk, p.Overhead.Disk, p.Minimum.Disk, mebibyte),
+		gpus:   total(a.gpus, p.Overhead.GPUs, p.Minimum.GPUs, 1), pods: a.pods}
 }

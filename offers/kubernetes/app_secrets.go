@@ -19,6 +19,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -53,24 +54,6 @@ type launchedValue struct {
 	launchedAt time.Time
 }
 
-func appSecretName(app core.PathID) string {
-	return offers.AppSecretPrefix + objectName(app, string(app))
-}
-
-// providedSecret returns a reference to the key that holds the named secret in the app's own Kubernetes Secret. It
-// returns nil unless the server reads that secret from a provider.
-func (t *translation) providedSecret(name string) *corev1.SecretKeySelector {
-	if t.Secrets == nil {
-		return nil
-	}
-	source, err := t.Secrets.Parse(t.secrets[name].Source)
-	if err != nil || source.Provider == offers.ProviderKubernetes {
-		return nil
-	}
-	return &corev1.SecretKeySelector{LocalObjectReference: corev1.LocalObjectReference{Name: appSecretName(t.specID)},
-		Key: shortHash(source.String())}
-}
-
 // add records the secret values of the launches in a call, so that writeSecret can store the values before the pods are
 // created.
 func (s *appSecrets) add(policy *offers.SecretPolicy, call offers.Accept, now time.Time) {
@@ -87,7 +70,7 @@ func (s *appSecrets) add(policy *offers.SecretPolicy, call offers.Accept, now ti
 			s.byApp[app] = &appSecret{values: make(map[string]launchedValue)}
 		}
 		for name, source := range policy.ReadSources(offers.SecretsOf(op.Spec)) {
-			s.byApp[app].values[shortHash(source.String())] = launchedValue{op.Secrets[name], now}
+			s.byApp[app].values[translate.ShortHash(source.String())] = launchedValue{op.Secrets[name], now}
 		}
 		s.mu.Unlock()
 	}
@@ -95,7 +78,7 @@ func (s *appSecrets) add(policy *offers.SecretPolicy, call offers.Accept, now ti
 
 // writeSecret creates or replaces the Secret of a pod's app. It does nothing if the app has no values.
 func (o *appObjects) writeSecret(ctx context.Context, p *corev1.Pod, owner metav1.OwnerReference) error {
-	app := core.PathID(p.Annotations[annotationApp])
+	app := core.PathID(p.Annotations[translate.AnnotationApp])
 	o.secrets.mu.Lock()
 	s := o.secrets.byApp[app]
 	o.secrets.mu.Unlock()
@@ -115,7 +98,7 @@ func (o *appObjects) writeSecret(ctx context.Context, p *corev1.Pod, owner metav
 		return nil
 	}
 	secret := &corev1.Secret{Data: data,
-		ObjectMeta: metav1.ObjectMeta{Name: appSecretName(app), OwnerReferences: []metav1.OwnerReference{owner}}}
+		ObjectMeta: metav1.ObjectMeta{Name: translate.AppSecretName(app), OwnerReferences: []metav1.OwnerReference{owner}}}
 	secret.Labels, secret.Annotations = o.d.appMetadata(app, 0)
 	s.written = nil // the outcome of a failed request is unknown
 	_, err := o.d.api.core.Secrets(o.d.cfg.Namespace).Create(ctx, secret, metav1.CreateOptions{})
@@ -150,10 +133,10 @@ func (o *appObjects) patchOwnSecret(ctx context.Context, app core.PathID, steps 
 		return "", err
 	}
 	secrets := o.d.api.core.Secrets(o.d.cfg.Namespace)
-	secret, err := secrets.Patch(ctx, appSecretName(app), types.JSONPatchType, body, metav1.PatchOptions{})
+	secret, err := secrets.Patch(ctx, translate.AppSecretName(app), types.JSONPatchType, body, metav1.PatchOptions{})
 	var status *apierrors.StatusError
 	if errors.As(err, &status) && apierrors.IsInvalid(err) && !hasInvalidFields(status) {
-		return "", errNameTaken("Secret", appSecretName(app))
+		return "", errNameTaken("Secret", translate.AppSecretName(app))
 	}
 	if err != nil {
 		return "", err
@@ -177,7 +160,7 @@ func (o *appObjects) sweepSecrets(ctx context.Context, specs map[string]core.Run
 		if len(s.values) > 0 {
 			continue
 		}
-		spec := specs[shortHash(string(app))]
+		spec := specs[translate.ShortHash(string(app))]
 		if spec != nil && len(maps.Collect(o.d.cfg.Secrets.ReadSources(offers.SecretsOf(spec)))) > 0 {
 			// Replace the entry, so that the copy of the last written values is dropped from memory too.
 			o.secrets.byApp[app] = &appSecret{values: make(map[string]launchedValue)}
@@ -193,10 +176,10 @@ func (o *appObjects) sweepSecrets(ctx context.Context, specs map[string]core.Run
 		uid, err := o.patchOwnSecret(ctx, app)
 		if err == nil {
 			options := metav1.NewPreconditionDeleteOptions(string(uid))
-			err = o.d.api.core.Secrets(o.d.cfg.Namespace).Delete(ctx, appSecretName(app), *options)
+			err = o.d.api.core.Secrets(o.d.cfg.Namespace).Delete(ctx, translate.AppSecretName(app), *options)
 		}
 		if !apierrors.IsNotFound(err) {
-			o.logWriteError("secret", appSecretName(app), err)
+			o.logWriteError("secret", translate.AppSecretName(app), err)
 		}
 	}
 }

@@ -17,18 +17,20 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/spectest"
+	"stadion/offers/kubernetes/translate"
 )
 
 var fileSecrets = &offers.SecretPolicy{Providers: []string{offers.ProviderFile}, Default: offers.ProviderFile}
 
 func appWithSecretSource(t *testing.T, source string) core.RunSpec {
-	return definition(t, fmt.Appendf(nil, `{"cmd":"exec sleep 1000","networks":[{"mode":"host"}],"cpus":0.01,"mem":16,
+	return spectest.Parse(t, fmt.Appendf(nil, `{"cmd":"exec sleep 1000","networks":[{"mode":"host"}],"cpus":0.01,"mem":16,
 		"secrets":{"s":{"source":%q}},"env":{"A":{"secret":"s"}}}`, source))
 }
 
 // No source may name the Secret of an app, even if no provider is configured.
 func TestSecretsOfAppsCannotBeReferenced(t *testing.T) {
-	got := testConfig().Unsupported(appWithSecretSource(t, appSecretName("/bank/web")+"/key"))
+	got := testConfig().Unsupported(appWithSecretSource(t, translate.AppSecretName("/bank/web")+"/key"))
 	if len(got) != 1 || !strings.Contains(got[0], "belongs to the server") {
 		t.Errorf("Unsupported() = %q, want a rejection of the Secret", got)
 	}
@@ -53,7 +55,7 @@ func TestRealAppSecret(t *testing.T) {
 		d.state(m.TaskIDs[0], "TASK_RUNNING")
 	}
 	get := func() (*corev1.Secret, error) {
-		return d.api.core.Secrets(d.cfg.Namespace).Get(t.Context(), appSecretName("/prod/shop"), metav1.GetOptions{})
+		return d.api.core.Secrets(d.cfg.Namespace).Get(t.Context(), translate.AppSecretName("/prod/shop"), metav1.GetOptions{})
 	}
 	launchWith(1, "db", "old")
 	launchWith(2, "key", "other")
@@ -67,7 +69,7 @@ func TestRealAppSecret(t *testing.T) {
 		t.Errorf("values and owner of the Secret = %s, want [new other] PodTemplate", got)
 	}
 	for _, source := range []string{"db", "kubernetes:db/key"} {
-		specs := map[string]core.RunSpec{shortHash("/prod/shop"): appWithSecretSource(t, source)}
+		specs := map[string]core.RunSpec{translate.ShortHash("/prod/shop"): appWithSecretSource(t, source)}
 		other := &appObjects{d: d.Driver, lastErrors: map[string]string{}} // the driver's own objects belong to its goroutine
 		other.secrets.add(fileSecrets, offers.Accept{Operations: []offers.Operation{{Spec: appWithSecretSource(t, "db"),
 			Secrets: offers.SecretValues{"s": []byte("new")}}}}, time.Now())
@@ -83,10 +85,10 @@ func TestSecretVolumesRequireTheirKeys(t *testing.T) {
 	c := testConfig()
 	c.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderFile, offers.ProviderKubernetes},
 		Default: offers.ProviderFile}
-	spec := definition(t, []byte(`{"cmd":"true","networks":[{"mode":"host"}],
+	spec := spectest.Parse(t, []byte(`{"cmd":"true","networks":[{"mode":"host"}],
 		"secrets":{"a":{"source":"a"},"b":{"source":"b"},"c":{"source":"kubernetes:db/key"}},"container":{"type":"MESOS",
 		"volumes":[{"containerPath":"a","secret":"a"},{"containerPath":"b","secret":"b"},{"containerPath":"c","secret":"c"}]}}`))
-	pod, err := c.buildPod("framework", "node", launch(t, c, spec))
+	pod, err := c.BuildPod("framework", "node", launch(t, c, spec))
 	if err != nil {
 		t.Fatalf("buildPod() = %v, want no error", err)
 	}
@@ -113,7 +115,7 @@ func TestDownloadKeepsTrailingNewlinesOfNames(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "password"), []byte("hunter2"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	script := strings.ReplaceAll(resolveScript+downloadScript, sandboxDir, dir)
+	script := strings.ReplaceAll(resolveScript+downloadScript, translate.SandboxDir, dir)
 	for name, want := range map[string]string{"password": "hunter2", "password\n": "", "password\n\n": ""} {
 		got, err := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", filepath.Join(dir, name)).Output()
 		if string(got) != want || (err != nil) != (want == "") {

@@ -11,23 +11,10 @@ import (
 // directory, so a claim keeps the files of its volume in dataDirectory.
 const dataDirectory = "data"
 
-// recordOf returns the record of a claim that Stadion has created, or an error if the claim has no valid record.
-func recordOf(claim *corev1.PersistentVolumeClaim) (record claimRecord, err error) {
+// ClaimRecordOf returns the record of a claim that Stadion has created, or an error if the claim has no valid record.
+func ClaimRecordOf(claim *corev1.PersistentVolumeClaim) (record claimRecord, err error) {
 	err = json.Unmarshal([]byte(claim.Annotations[annotationVolume]), &record)
 	return record, err
-}
-
-// mountDataDirectory makes all mounts of a pod's volume start at dataDirectory.
-func mountDataDirectory(spec *corev1.PodSpec, volumeName string) {
-	for _, containers := range [][]corev1.Container{spec.InitContainers, spec.Containers} {
-		for _, container := range containers {
-			for n, m := range container.VolumeMounts {
-				if m.Name == volumeName {
-					container.VolumeMounts[n].SubPath = path.Join(dataDirectory, m.SubPath)
-				}
-			}
-		}
-	}
 }
 
 // applyClaimLayout makes a pod mount each persistent volume at dataDirectory. External volumes use the root of their claim.
@@ -38,7 +25,20 @@ func (c *cluster) applyClaimLayout(p *corev1.Pod) {
 		}
 		for _, r := range c.reservations {
 			if r.claims[volume.PersistentVolumeClaim.ClaimName] != nil {
-				mountDataDirectory(&p.Spec, volume.Name)
+				MountDataDirectory(&p.Spec, volume.Name)
+			}
+		}
+	}
+}
+
+// MountDataDirectory makes all mounts of a pod's volume start at dataDirectory.
+func MountDataDirectory(spec *corev1.PodSpec, volumeName string) {
+	for _, containers := range [][]corev1.Container{spec.InitContainers, spec.Containers} {
+		for _, container := range containers {
+			for n, m := range container.VolumeMounts {
+				if m.Name == volumeName {
+					container.VolumeMounts[n].SubPath = path.Join(dataDirectory, m.SubPath)
+				}
 			}
 		}
 	}

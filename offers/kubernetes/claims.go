@@ -18,6 +18,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -79,7 +80,7 @@ func (c *cluster) applyVolumeOperations(node string, ops []offers.Operation) {
 			c.writer.createClaim(c.newClaim(&v, string(data)))
 		}
 		for _, v := range ops[i].Destroy {
-			name := claimName(v.Disk.PersistenceID)
+			name := translate.ClaimName(v.Disk.PersistenceID)
 			if r := c.reservations[reservationID(&v)]; r != nil && r.claims[name] != nil &&
 				// An unbound claim holds no data. Delete it now, because it could otherwise still be bound to a disk.
 				r.claims[name].Spec.VolumeName == "" {
@@ -99,9 +100,10 @@ func reservationID(r *offers.Resource) string {
 
 func (c *cluster) newClaim(v *offers.Resource, record string) *corev1.PersistentVolumeClaim {
 	app, _ := core.Volume{ID: v.Disk.PersistenceID}.Owner()
-	out := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: claimName(v.Disk.PersistenceID),
-		Namespace: c.cfg.Namespace, Labels: map[string]string{labelFramework: c.framework, labelApp: shortHash(string(app))},
-		Annotations: map[string]string{annotationApp: string(app), annotationVolume: record}}}
+	out := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: translate.ClaimName(v.Disk.PersistenceID),
+		Namespace:   c.cfg.Namespace,
+		Labels:      map[string]string{translate.LabelFramework: c.framework, translate.LabelApp: translate.ShortHash(string(app))},
+		Annotations: map[string]string{translate.AnnotationApp: string(app), annotationVolume: record}}}
 	out.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	out.Spec.Resources.Requests = corev1.ResourceList{
 		corev1.ResourceStorage: *resource.NewQuantity(int64(v.Value*mebibyte), resource.BinarySI)}
@@ -114,13 +116,13 @@ func (c *cluster) newClaim(v *offers.Resource, record string) *corev1.Persistent
 // onClaimUpdate records a new or changed claim. If an administrator has copied a claim under another name, the copy is
 // ignored.
 func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
-	record, err := recordOf(claim)
+	record, err := ClaimRecordOf(claim)
 	if err != nil {
 		c.cfg.Log.Error("ignoring a PersistentVolumeClaim with an invalid annotation",
 			zap.String("claim", claim.Name), zap.Error(err))
 		return
 	}
-	if disk := record.Volume.Disk; disk == nil || claim.Name != claimName(disk.PersistenceID) {
+	if disk := record.Volume.Disk; disk == nil || claim.Name != translate.ClaimName(disk.PersistenceID) {
 		return
 	}
 	if mark, isMarked := claim.Annotations[annotationMarkedForDeletion]; isMarked {
@@ -174,16 +176,6 @@ func (c *cluster) setClaimsInUse(p *pod, inUse bool) {
 			c.reofferReservation(r)
 		}
 	}
-}
-
-// claimsOf returns the names of the claims that a pod mounts.
-func claimsOf(o *corev1.Pod) (names []string) {
-	for i := range o.Spec.Volumes {
-		if claim := o.Spec.Volumes[i].PersistentVolumeClaim; claim != nil {
-			names = append(names, claim.ClaimName)
-		}
-	}
-	return names
 }
 
 // isUnused reports whether no pod uses the claims of a reservation.
@@ -259,7 +251,7 @@ func (c *cluster) offerReservations(n *node, role string, free *amounts, taken [
 			out = append(out, withAllocationRole(res, role))
 		}
 		for _, claim := range slices.Sorted(maps.Keys(r.claims)) {
-			record, err := recordOf(r.claims[claim])
+			record, err := ClaimRecordOf(r.claims[claim])
 			if err == nil {
 				out = append(out, withAllocationRole(record.Volume, role))
 			}
@@ -331,7 +323,7 @@ func (w *writer) createClaim(claim *corev1.PersistentVolumeClaim) {
 			_, err := w.claims().Create(ctx, claim, metav1.CreateOptions{})
 			return err
 		})
-		w.d.recordWrite(core.PathID(claim.Annotations[annotationApp]), writeClaim, err)
+		w.d.recordWrite(core.PathID(claim.Annotations[translate.AnnotationApp]), writeClaim, err)
 		if apierrors.IsAlreadyExists(err) || isRejection(err) {
 			return nil // After a rejection, the reservation times out, and the scheduler requests another claim.
 		}
@@ -361,14 +353,14 @@ func (w *writer) patchDeletionMark(ctx context.Context, name string, uid types.U
 
 // foreignUserOf returns the name of an active pod of another owner that mounts a claim, or "" if there is none.
 func (w *writer) foreignUserOf(ctx context.Context, claim string) (string, error) {
-	foreign := metav1.ListOptions{LabelSelector: labelFramework + "!=" + w.d.framework}
+	foreign := metav1.ListOptions{LabelSelector: translate.LabelFramework + "!=" + w.d.framework}
 	pods, err := w.d.api.core.Pods(w.d.cfg.Namespace).List(ctx, foreign)
 	if err != nil {
 		return "", err
 	}
 	for i := range pods.Items {
 		p := &pods.Items[i]
-		if !isTerminated(p) && slices.Contains(claimsOf(p), claim) {
+		if !IsTerminated(p) && slices.Contains(translate.ClaimsOf(p), claim) {
 			return p.Name, nil
 		}
 	}
@@ -404,7 +396,7 @@ func (w *writer) changeClaim(action, name string, write func(context.Context, ty
 		if err != nil {
 			return err
 		}
-		if claim.Labels[labelFramework] != w.d.framework {
+		if claim.Labels[translate.LabelFramework] != w.d.framework {
 			return errNameTaken("PersistentVolumeClaim", name)
 		}
 		if w.d.handedOverOwner(name) != "" || claim.Annotations[annotationHandedOver] != "" {

@@ -19,7 +19,7 @@ const reloadInterval = time.Second
 // newClient returns a client that follows the rotation of the kubeconfig's credentials and CA. A timeout of 0 sets no limit
 // for requests.
 func (c *Config) newClient(timeout time.Duration) (*clientset, error) {
-	config, err := c.restConfig()
+	config, err := c.RESTConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (t *reloadingTransport) reload() http.RoundTripper {
 		return t.current
 	}
 	t.loadedAt = time.Now()
-	config, err := t.cfg.restConfig()
+	config, err := t.cfg.RESTConfig()
 	var transport http.RoundTripper
 	if err == nil {
 		transport, err = rest.TransportFor(config)

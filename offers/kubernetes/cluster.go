@@ -14,6 +14,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 	"stadion/offers/remoteclock"
 )
 
@@ -73,10 +74,10 @@ type cluster struct {
 	roles      []string
 	suppressed map[string]bool
 
-	patches      *patchSet // the pod patches at the time of the last PoliciesChanged event
-	hasNewHints  bool      // a hint has changed since that event
-	preemptBelow int32     // offers include the resources of the pods with a lower priority
-	needsQuota   bool      // a quota that also counts finished pods has rejected a pod since the last sweep
+	patches      *translate.PatchSet // the pod patches at the time of the last PoliciesChanged event
+	hasNewHints  bool                // a hint has changed since that event
+	preemptBelow int32               // offers include the resources of the pods with a lower priority
+	needsQuota   bool                // a quota that also counts finished pods has rejected a pod since the last sweep
 }
 
 func newCluster(cfg *Config, emit func(offers.Event), framework string, roles, suppressed []string) cluster {
@@ -372,5 +373,13 @@ func (c *cluster) tick(now time.Time) {
 		c.sweepPods(now)
 		c.needsQuota = false
 		c.sweepClaims(now)
+	}
+}
+
+// checkPatchesChanged notifies the scheduler after the patch file has been reloaded.
+func (c *cluster) checkPatchesChanged() {
+	if current := c.cfg.Patches.Current(); current != c.patches {
+		c.patches = current
+		c.emit(offers.PoliciesChanged{})
 	}
 }

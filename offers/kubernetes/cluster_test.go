@@ -14,6 +14,8 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/spectest"
+	"stadion/offers/kubernetes/translate"
 )
 
 // fakeCluster is a cluster that records its writes and events.
@@ -195,8 +197,8 @@ func TestOfferableNodes(t *testing.T) {
 		"cordoned":           {func(n *corev1.Node) { n.Spec.Unschedulable = true }, ""},
 		"foreign taint":      {taint("gpu", "", corev1.TaintEffectNoSchedule), ""},
 		"preference":         {taint("gpu", "", corev1.TaintEffectPreferNoSchedule), "web"},
-		"reserved for it":    {taint(taintRole, "web", corev1.TaintEffectNoSchedule), "web"},
-		"reserved for other": {taint(taintRole, "db", corev1.TaintEffectNoSchedule), ""},
+		"reserved for it":    {taint(translate.TaintRole, "web", corev1.TaintEffectNoSchedule), "web"},
+		"reserved for other": {taint(translate.TaintRole, "db", corev1.TaintEffectNoSchedule), ""},
 	} {
 		s := newFakeCluster(t, "web")
 		s.markConnected("")
@@ -250,7 +252,7 @@ func (s *fakeCluster) launchApp(definitionText string) *corev1.Pod {
 	if len(o) != 1 {
 		s.t.Fatalf("%d offers", len(o))
 	}
-	op := launch(s.t, s.cfg, definition(s.t, []byte(definitionText)))
+	op := launch(s.t, s.cfg, spectest.Parse(s.t, []byte(definitionText)))
 	s.accept(s.now, offers.Accept{OfferIDs: []string{o[0].ID}, AgentID: "n1", Operations: []offers.Operation{*op}})
 	return s.made[len(s.made)-1]
 }
@@ -258,7 +260,7 @@ func (s *fakeCluster) launchApp(definitionText string) *corev1.Pod {
 // markRunning marks a pod as running on n1.
 func (s *fakeCluster) markRunning(pod *corev1.Pod) {
 	pod.UID, pod.Spec.NodeName, pod.Status.Phase = "u1", "n1", corev1.PodRunning
-	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: appContainer,
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: translate.AppContainer,
 		State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 	s.onPodUpdate(packPod(pod))
 }
@@ -282,7 +284,7 @@ func TestLaunchAndKill(t *testing.T) {
 	if len(o) != 1 || amountOf(o[0], "cpus") != 3 {
 		t.Fatalf("offers after the launch: %+v", o)
 	}
-	id := core.TaskID(pod.Annotations[annotationTask+appContainer])
+	id := core.TaskID(pod.Annotations[translate.AnnotationTask+translate.AppContainer])
 	s.reconcile([]offers.TaskRef{{TaskID: id}})
 	if got := s.states(); !slices.Equal(got, []string{"TASK_STAGING"}) {
 		t.Errorf("K-06: a launch under way is %v", got)
@@ -313,7 +315,7 @@ func TestLaunchAndKill(t *testing.T) {
 // Accepting a rescinded offer, or one from an earlier connection, launches nothing.
 func TestOldOffers(t *testing.T) {
 	s := newFakeCluster(t, "web")
-	op := launch(t, s.cfg, definition(t, []byte(oneCPU)))
+	op := launch(t, s.cfg, spectest.Parse(t, []byte(oneCPU)))
 	s.markConnected("")
 	s.accept(s.now, offers.Accept{OfferIDs: []string{"old"}, AgentID: "n1", Operations: []offers.Operation{*op}})
 	if got := s.states(); len(s.made) > 0 || !slices.Equal(got, []string{"TASK_DROPPED"}) {
@@ -426,7 +428,7 @@ func TestTerminatedPodsAreRetained(t *testing.T) {
 	s := newFakeCluster(t, "web")
 	old := func(name, app string, age time.Duration) *corev1.Pod {
 		p := aPod(name, "n1", "1")
-		p.Labels = map[string]string{labelApp: app}
+		p.Labels = map[string]string{translate.LabelApp: app}
 		p.Status.Phase = corev1.PodFailed
 		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.ContainersReady,
 			LastTransitionTime: metav1.NewTime(s.now.Add(-age))}}
@@ -450,7 +452,7 @@ func TestPodsOfDeletedJobsAreRemoved(t *testing.T) {
 	for name, path := range map[string]string{"job": "/reports" + run, "step": "/flow" + run + element, "app": "/web",
 		"deleted-job": "/reports/daily" + run, "deleted-step": "/old" + run + element} {
 		p := aPod(name, "n1", "1")
-		p.Annotations = map[string]string{annotationApp: path}
+		p.Annotations = map[string]string{translate.AnnotationApp: path}
 		p.Status.Phase = corev1.PodSucceeded
 		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.ContainersReady, LastTransitionTime: metav1.NewTime(s.now)}}
 		s.onPodUpdate(packPod(p))
@@ -485,7 +487,7 @@ func TestResident(t *testing.T) {
 	s := newFakeCluster(t, "web")
 	s.onNodeUpdate(aNode("n1", "4"))
 	s.markConnected("")
-	spec := definition(t, []byte(`{"cmd":"x","networks":[{"mode":"host"}],"portDefinitions":[{"port":0}],"cpus":1,"mem":64,
+	spec := spectest.Parse(t, []byte(`{"cmd":"x","networks":[{"mode":"host"}],"portDefinitions":[{"port":0}],"cpus":1,"mem":64,
 		"container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"type":"root","size":100}}]}}`))
 	i := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), "1"), Spec: spec.SpecID(), Role: "web"}
 	_, m := s.match(spec, i)
@@ -499,7 +501,7 @@ func TestResident(t *testing.T) {
 		t.Errorf("offered cpus = %v, want 4 including the reservation", got)
 	}
 	pod := s.made[0]
-	if got := claimsOf(pod); !slices.Equal(got, []string{s.claims[0].Name}) {
+	if got := translate.ClaimsOf(pod); !slices.Equal(got, []string{s.claims[0].Name}) {
 		t.Errorf("the pod mounts %v", got)
 	}
 	shows := func() (found bool) {
@@ -557,7 +559,7 @@ func TestStartFailureIsReportedOnce(t *testing.T) {
 	s.markConnected("")
 	pod := s.launchApp(oneCPU)
 	pod.UID, pod.Spec.NodeName, pod.Status.Phase = "u1", "n1", corev1.PodPending
-	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: appContainer, State: corev1.ContainerState{
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: translate.AppContainer, State: corev1.ContainerState{
 		Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull", Message: "not found"}}}}
 	for range 3 {
 		s.onPodUpdate(packPod(pod))

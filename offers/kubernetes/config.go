@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"regexp"
 	"slices"
 	"time"
 
@@ -20,21 +21,23 @@ import (
 	"stadion/core/envproxy"
 	"stadion/offers"
 	"stadion/offers/fence"
+	"stadion/offers/kubernetes/translate"
 )
 
 // Config holds the connection settings and the operator's policies for a Kubernetes cluster.
 type Config struct {
+	translate.Options
+
 	Kubeconfig string      // path of a kubeconfig
 	Address    string      // address of this server, as host:port
 	Gate       *fence.Gate // decides whether the driver may take the Lease; if nil, it replaces any other server
 	Recover    bool        // register again, instead of exiting, if the stored framework is from another cluster
 	// Extend renews the leader's etcd lease and returns the earliest time at which another server could become the
 	// leader. Pods are created only before that time.
-	Extend    func(context.Context) (until time.Time, err error)
-	Specs     func() iter.Seq[core.RunSpec]       // all apps and pods, for their Services and disruption budgets
-	Waiting   func() iter.Seq2[core.RunSpec, int] // specs that fit on no node, with the number of waiting instances
-	Jobs      func() []core.JobKey                // all jobs, so that the pods of deleted jobs are removed; may be nil
-	Namespace string                              // namespace of the apps
+	Extend  func(context.Context) (until time.Time, err error)
+	Specs   func() iter.Seq[core.RunSpec]       // all apps and pods, for their Services and disruption budgets
+	Waiting func() iter.Seq2[core.RunSpec, int] // specs that fit on no node, with the number of waiting instances
+	Jobs    func() []core.JobKey                // all jobs, so that the pods of deleted jobs are removed; may be nil
 
 	// Revisions yields each app and pod together with a revision number. The number changes whenever the spec's
 	// definition or instances change.
@@ -54,35 +57,12 @@ type Config struct {
 	WaitingNamespace string
 	ShortWorkAgents  offers.ShortWorkAgents // restricts the nodes of placeholder pods
 
-	NodeAddress      string       // node address type that load balancers and health checks use
-	NodeSelector     string       // label selector for the nodes that may run apps
-	Tolerations      []string     // keys of the taints that apps tolerate
-	DirectBinding    bool         // bind pods to nodes directly, bypassing the Kubernetes scheduler
-	HostPorts        offers.Range // range for dynamically assigned host ports
-	DefaultImage     string       // image for apps without one; if empty, such apps cannot launch
-	HelperImage      string       // Stadion's own image, which fetches artifacts
-	ImagePullSecrets []string
-	EnvPrefix        string               // prefix of the HOST and PORT variables in dry runs and exports
-	DefaultUser      string               // framework user of Mesos; if empty, containers run as the user of their image
-	Users            map[string]int64     // numeric IDs of the user names in definitions
-	Groups           map[string]int64     // primary group IDs of the names in Users, where they are known
-	CPULimits        bool                 // also enforce cpus as a hard limit
-	DiskLimits       bool                 // also enforce disk as a hard limit
-	GPUResource      string               // name of the GPU resource in the cluster
-	StorageClass     string               // for persistent volumes; empty uses the cluster's default
-	VolumeRetention  time.Duration        // how long a destroyed volume is kept before it is deleted
-	Secrets          *offers.SecretPolicy // nil if no secret provider is configured
+	NodeAddress     string        // node address type that load balancers and health checks use
+	NodeSelector    string        // label selector for the nodes that may run apps
+	VolumeRetention time.Duration // how long a destroyed volume is kept before it is deleted
 
-	Patches *PodPatches // the operator's patches for the pods of each group; may be nil
-	// Restricted makes pods comply with the Pod Security level "restricted". Such pods use neither the node's network
-	// nor its ports, and clients connect to the pods' own IP addresses.
-	Restricted bool
-	// isBaseline is set after the namespace has rejected the node's network or ports. Pods then use the network as in the
-	// restricted mode, but keep their users and capabilities.
-	isBaseline bool
-	Hints      *PlacementHints // shares the cluster's placement decisions with the scheduler; may be nil
+	Hints *PlacementHints // shares the cluster's placement decisions with the scheduler; may be nil
 
-	StopDelay   time.Duration // delay before SIGTERM, so that proxies can remove the instance
 	StopTimeout time.Duration // maximum time to finish pending writes at shutdown
 	Log         *zap.Logger
 
@@ -91,14 +71,13 @@ type Config struct {
 
 // DefaultConfig returns the default configuration.
 func DefaultConfig() Config {
-	return Config{Namespace: "marathon", NodeAddress: "InternalIP", NodeSelector: "kubernetes.io/os=linux",
-		HostPorts: offers.Range{Begin: 21000, End: 29999}, GPUResource: "nvidia.com/gpu", StopDelay: 3 * time.Second,
+	return Config{Options: translate.DefaultOptions(), NodeAddress: "InternalIP", NodeSelector: "kubernetes.io/os=linux",
 		StopTimeout: 5 * time.Second, VolumeRetention: 7 * 24 * time.Hour, Log: zap.NewNop()}
 }
 
-// restConfig returns the client configuration for the API server. Client-side rate limiting is disabled, because the
+// RESTConfig returns the client configuration for the API server. Client-side rate limiting is disabled, because the
 // driver relies on the API server's flow control.
-func (c *Config) restConfig() (*rest.Config, error) {
+func (c *Config) RESTConfig() (*rest.Config, error) {
 	loader := &clientcmd.ClientConfigLoadingRules{ExplicitPath: c.Kubeconfig}
 	out, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(loader, &clientcmd.ConfigOverrides{}).ClientConfig()
 	if err != nil {
@@ -109,14 +88,14 @@ func (c *Config) restConfig() (*rest.Config, error) {
 	}
 	out.QPS = -1
 	out.ContentType = "application/vnd.kubernetes.protobuf"
-	out.UserAgent = fieldManager
+	out.UserAgent = translate.FieldManager
 	out.WrapTransport = c.wrapTransport
 	return out, nil
 }
 
-// withLogger returns a context that sends the output of client-go to the server's log. Without this context, client-go
+// WithLogger returns a context that sends the output of client-go to the server's log. Without this context, client-go
 // writes to stderr.
-func (c *Config) withLogger(ctx context.Context) context.Context {
+func (c *Config) WithLogger(ctx context.Context) context.Context {
 	return logr.NewContext(ctx, funcr.New(func(prefix, text string) { c.Log.Debug(prefix + " " + text) },
 		funcr.Options{}))
 }
@@ -139,3 +118,17 @@ func (c *Config) selectsNode(o *corev1.Node) bool {
 func (c *Config) tolerates(t *corev1.Taint) bool {
 	return t.Effect == corev1.TaintEffectPreferNoSchedule || slices.Contains(c.Tolerations, t.Key)
 }
+
+// adaptToBaseline returns a copy of the configuration whose pods do not use the node's network, if err shows that the Pod
+// Security level "baseline" forbids that. Otherwise, it returns nil. The rejection is more reliable than the namespace's
+// label, because a cluster can also have a default level and exemptions.
+func (c *Config) adaptToBaseline(err error) *Config {
+	if err == nil || c.HasPrivatePorts() || !baselineViolation.MatchString(err.Error()) {
+		return nil
+	}
+	adapted := *c
+	adapted.IsBaseline = true
+	return &adapted
+}
+
+var baselineViolation = regexp.MustCompile(`violates PodSecurity "baseline:.*(hostNetwork=true|hostPort)`)

@@ -11,6 +11,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
+
+	"stadion/offers/kubernetes/spectest"
 )
 
 // fixedResponseConfig returns a Config for a fake API server that responds to every request with the same object.
@@ -38,7 +40,7 @@ func TestWarningsAreLogged(t *testing.T) {
 	c := fixedResponseConfig(t, "{}", http.Header{"Warning": {`299 - "would violate PodSecurity"`}}, func(*http.Request) {})
 	logs, seen := observer.New(zapcore.DebugLevel)
 	c.Log = zap.New(logs)
-	if err := c.DryRunner()(t.Context(), definition(t,
+	if err := c.DryRunner()(t.Context(), spectest.Parse(t,
 		[]byte(`{"cmd":"x","networks":[{"mode":"host"}]}`))); err != nil {
 		t.Fatal(err)
 	}

@@ -27,6 +27,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -90,12 +91,12 @@ func (o *appObjects) reconcileLoop(ctx context.Context) {
 func (o *appObjects) reconcile(ctx context.Context) {
 	specs := make(map[string]core.RunSpec)
 	for s := range o.d.cfg.Specs() {
-		specs[shortHash(string(s.SpecID()))] = s
+		specs[translate.ShortHash(string(s.SpecID()))] = s
 	}
 	namespace, wanted := o.d.cfg.Namespace, make(map[string]bool)
 	for _, obj := range o.templates.List() {
 		owner := obj.(*corev1.PodTemplate)
-		spec := specs[owner.Labels[labelApp]]
+		spec := specs[owner.Labels[translate.LabelApp]]
 		if spec == nil || !o.d.owns(owner) {
 			continue
 		}
@@ -251,7 +252,7 @@ func (o *appObjects) deleteUnwanted(ctx context.Context, kind string, all []any,
 	remove func(context.Context, string, metav1.DeleteOptions) error) {
 	for _, obj := range all {
 		if object := obj.(metav1.Object); !wanted[kind+" "+object.GetName()] && o.d.owns(object) {
-			o.logWriteError(kind, object.GetName(), deleteObject(ctx, object, remove))
+			o.logWriteError(kind, object.GetName(), DeleteObject(ctx, object, remove))
 		}
 	}
 }
@@ -277,8 +278,8 @@ func (d *Driver) isCurrent(object metav1.Object, spec core.RunSpec) bool {
 
 // appMetadata returns the labels that select the objects of an app, and the annotations that give its ID and version.
 func (d *Driver) appMetadata(app core.PathID, version core.Timestamp) (labels, annotations map[string]string) {
-	return map[string]string{labelFramework: d.framework, labelApp: shortHash(string(app))},
-		map[string]string{annotationApp: string(app), annotationVersion: version.String(),
+	return map[string]string{translate.LabelFramework: d.framework, translate.LabelApp: translate.ShortHash(string(app))},
+		map[string]string{translate.AnnotationApp: string(app), annotationVersion: version.String(),
 			annotationInstallation: d.cfg.Gate.Installation()}
 }
 
@@ -286,7 +287,7 @@ func (d *Driver) appMetadata(app core.PathID, version core.Timestamp) (labels, a
 // stop an app either. The pod then refers to the namespace kube-system, which satisfies "kubectl drain" and is never
 // deleted. An app with a Secret has to wait, because only the PodTemplate's deletion removes that Secret.
 func (o *appObjects) setOwner(ctx context.Context, p *corev1.Pod) error {
-	app := core.PathID(p.Annotations[annotationApp])
+	app := core.PathID(p.Annotations[translate.AnnotationApp])
 	owner, err := o.ownerReference(ctx, p)
 	o.d.recordWrite(app, writeOwner, err)
 	o.secrets.mu.Lock()
@@ -309,8 +310,8 @@ func (o *appObjects) setOwner(ctx context.Context, p *corev1.Pod) error {
 // controller. The driver uses a PodTemplate as the controller, because Kubernetes never creates or deletes pods on
 // behalf of a PodTemplate. The PodTemplate is created before the app's first pod and is never replaced.
 func (o *appObjects) ownerReference(ctx context.Context, firstPod *corev1.Pod) (*metav1.OwnerReference, error) {
-	app := core.PathID(firstPod.Annotations[annotationApp])
-	name := objectName(app, string(app))
+	app := core.PathID(firstPod.Annotations[translate.AnnotationApp])
+	name := translate.ObjectName(app, string(app))
 	// This call must come first to avoid a race with markUnusedOwners. Afterwards, markUnusedOwners either keeps the
 	// owner, or has already marked it for deletion, which isBeingDeleted detects below.
 	o.markOwnerUsed(name)
@@ -356,7 +357,7 @@ func (o *appObjects) budget(spec core.RunSpec) *applypolicyv1.PodDisruptionBudge
 		return nil
 	}
 	labels, annotations := o.d.appMetadata(spec.SpecID(), spec.SpecVersion())
-	return applypolicyv1.PodDisruptionBudget(objectName(spec.SpecID(), string(spec.SpecID())), o.d.cfg.Namespace).
+	return applypolicyv1.PodDisruptionBudget(translate.ObjectName(spec.SpecID(), string(spec.SpecID())), o.d.cfg.Namespace).
 		WithLabels(labels).WithAnnotations(annotations).WithSpec(applypolicyv1.PodDisruptionBudgetSpec().
 		WithMinAvailable(intstr.FromInt32(int32(minAvailable))).WithUnhealthyPodEvictionPolicy(policyv1.AlwaysAllow).
 		WithSelector(applymetav1.LabelSelector().WithMatchLabels(labels)))

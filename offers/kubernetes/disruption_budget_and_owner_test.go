@@ -11,6 +11,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/translate"
 )
 
 // K-19: Kubernetes deletes pods whose owner is gone. The owner of a new pod must therefore be kept, even if the driver
@@ -18,7 +19,7 @@ import (
 func TestOwnersOfNewPodsStay(t *testing.T) {
 	deleted := 0
 	c := fixedResponseConfig(t, `{"metadata": {"name": "owner", "namespace": "marathon", "uid": "u1",
-		"labels": {"stadion.io/app": "`+shortHash("/web")+`"}}}`, http.Header{},
+		"labels": {"stadion.io/app": "`+translate.ShortHash("/web")+`"}}}`, http.Header{},
 		func(r *http.Request) {
 			if r.Method == http.MethodDelete {
 				deleted++
@@ -27,7 +28,7 @@ func TestOwnersOfNewPodsStay(t *testing.T) {
 	// The specs were read before the launch.
 	c.Specs = func() iter.Seq[core.RunSpec] { return func(func(core.RunSpec) bool) {} }
 	d := New(*c, nil)
-	to, err := c.restConfig()
+	to, err := c.RESTConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,13 +39,13 @@ func TestOwnersOfNewPodsStay(t *testing.T) {
 	store := func() cache.Store { return cache.NewStore(cache.MetaNamespaceKeyFunc) }
 	o := newAppObjects(d)
 	o.pods, o.templates, o.budgets = store(), store(), store()
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{annotationApp: "/web"}}}
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{translate.AnnotationApp: "/web"}}}
 	owner, err := o.ownerReference(t.Context(), pod)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := o.templates.Add(&corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: owner.Name, Namespace: "marathon",
-		UID: "u1", Labels: map[string]string{labelApp: shortHash("/web")}}}); err != nil {
+		UID: "u1", Labels: map[string]string{translate.LabelApp: translate.ShortHash("/web")}}}); err != nil {
 		t.Fatal(err)
 	}
 	if o.reconcile(t.Context()); deleted > 0 {

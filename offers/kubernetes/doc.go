@@ -1,6 +1,6 @@
 // Package kubernetes is the driver for a Kubernetes cluster. It presents nodes as agents, their free resources as
 // offers, pods as tasks, and changes of pods as status updates. It has the same methods as the Mesos driver, so callers
-// do not need to know which engine they use. No client-go type is exposed outside the package.
+// do not need to know which engine they use. No client-go type is used outside this folder.
 //
 //	           +-- lists and watches: nodes, all bound pods, our pods
 //	           v
@@ -9,10 +9,7 @@
 //	           |
 //	Send --> launches, kills --> API server
 //
-// A launch is translated to a pod in pod_build.go (placement, names and termination), container.go, resources.go, volume.go,
-// probe.go, fetch.go, security.go and parameters.go (options of docker run, implemented in docker*.go). testdata/pods
-// has an example for each kind of definition. This translation is the only place that rejects or drops features.
-// Config.Unsupported and Config.Warnings find these features by translating a sample launch.
+// Package translate builds the pods. Package export writes manifests that run without Stadion.
 //
 // engine.md in this directory specifies the driver's rules. The main principles are:
 //

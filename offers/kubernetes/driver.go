@@ -15,6 +15,7 @@ import (
 	"stadion/offers"
 	"stadion/offers/fence"
 	"stadion/offers/inspect"
+	"stadion/offers/kubernetes/translate"
 	"stadion/offers/remoteclock"
 )
 
@@ -67,7 +68,7 @@ func New(cfg Config, sink func(offers.Event)) *Driver {
 	d := &Driver{cfg: cfg, sink: sink, done: make(chan struct{}), inputs: make(chan func(), maxInputs),
 		wake: make(chan struct{}, 1)}
 	d.lease = &leaseKeeper{d: d}
-	d.ctx, d.cancel = context.WithCancel(cfg.withLogger(context.Background()))
+	d.ctx, d.cancel = context.WithCancel(cfg.WithLogger(context.Background()))
 	return d
 }
 
@@ -191,7 +192,7 @@ func (d *Driver) enqueue(step func()) {
 // run registers the framework and processes cluster changes until the driver stops. The goroutines that it starts exit
 // when d.ctx is done.
 func (d *Driver) run(wg *sync.WaitGroup) error {
-	rest, err := d.cfg.restConfig()
+	rest, err := d.cfg.RESTConfig()
 	if err != nil {
 		return err
 	}
@@ -257,7 +258,7 @@ func (d *Driver) register() error {
 		if err == nil {
 			err = d.lease.acquire(d.ctx)
 		}
-		if err == nil || !isTransient(err) || d.ctx.Err() != nil {
+		if err == nil || !IsTransient(err) || d.ctx.Err() != nil {
 			return err
 		}
 		d.cfg.Log.Warn("failed to connect to Kubernetes; retrying", zap.Error(err))
@@ -304,7 +305,7 @@ func (d *Driver) handleCall(c offers.Call) {
 	case offers.UpdateFramework:
 		d.setRoles(c.Roles, c.Suppressed)
 	case offers.Acknowledge:
-		d.writer.removeFinalizer(podName(c.TaskID))
+		d.writer.removeFinalizer(translate.PodName(c.TaskID))
 	case offers.AcceptInverse, offers.DeclineInverse:
 		// Kubernetes drains nodes without inverse offers.
 	}

@@ -19,6 +19,8 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/spectest"
+	"stadion/offers/kubernetes/translate"
 )
 
 // realDriver is a driver connected to the real cluster, in a namespace created for the test.
@@ -85,7 +87,7 @@ func (d *realDriver) launch(n int, command string) core.TaskID {
 	}
 	o := d.offer
 	d.offer = nil
-	spec := definition(d.t, []byte(fmt.Sprintf(`{"cmd":%q,"networks":[{"mode":"host"}],"cpus":0.01,"mem":16}`,
+	spec := spectest.Parse(d.t, []byte(fmt.Sprintf(`{"cmd":%q,"networks":[{"mode":"host"}],"cpus":0.01,"mem":16}`,
 		command)))
 	i := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), fmt.Sprint(n)), Spec: spec.SpecID(), Role: "web"}
 	m := offers.TryMatch(&offers.Config{AcceptedRolesDefault: "any"}, 0, nil, o, o.Resources,
@@ -294,7 +296,7 @@ func TestBudgets(t *testing.T) {
 		`{"instances":10,"upgradeStrategy":{"minimumHealthCapacity":0.5}}`: 5,
 	} {
 		got := int32(0)
-		if b := o.budget(definition(t, []byte(text))); b != nil {
+		if b := o.budget(spectest.Parse(t, []byte(text))); b != nil {
 			got = b.Spec.MinAvailable.IntVal
 		}
 		if got != want {
@@ -317,8 +319,8 @@ func TestUnknownPodsAreReported(t *testing.T) {
 		t.Errorf("home is %q", got)
 	}
 	stray := aPod("stray", "n1", "1")
-	stray.Annotations = map[string]string{annotationTask + appContainer: "a.instance-1._app.1"}
-	stray.Spec.Containers[0].Name = appContainer
+	stray.Annotations = map[string]string{translate.AnnotationTask + translate.AppContainer: "a.instance-1._app.1"}
+	stray.Spec.Containers[0].Name = translate.AppContainer
 	s.onPodUpdate(packPod(stray))
 	if got := s.states(); !slices.Equal(got, []string{"TASK_STAGING"}) {
 		t.Errorf("status updates = %v, want TASK_STAGING", got)

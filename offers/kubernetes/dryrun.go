@@ -19,6 +19,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 var dryRunOptions = metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
@@ -33,7 +34,7 @@ func (c Config) DryRunner() func(context.Context, core.RunSpec) error {
 		if err != nil {
 			return err
 		}
-		ctx = c.withLogger(ctx)
+		ctx = c.WithLogger(ctx)
 		pod, err := c.dryRunPod(ctx, api, spec)
 		if err != nil || pod == nil {
 			return err
@@ -52,11 +53,11 @@ func (c Config) DryRunner() func(context.Context, core.RunSpec) error {
 // dryRunPod returns a definition's pod as admission control has changed it. The pod is nil if the spec fits no node on any
 // engine, which is reported elsewhere.
 func (c *Config) dryRunPod(ctx context.Context, api *clientset, spec core.RunSpec) (*corev1.Pod, error) {
-	op := c.sampleLaunch(spec)
+	op := c.SampleLaunch(spec)
 	if op == nil {
 		return nil, nil
 	}
-	pod, err := c.buildPod(sampleName, sampleName, op)
+	pod, err := c.BuildPod(translate.SampleName, translate.SampleName, op)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +74,8 @@ func (c *Config) dryRunPod(ctx context.Context, api *clientset, spec core.RunSpe
 
 // submitDryRun creates a pod as a dry run. It gives the pod an owner, because some policies reject pods without one.
 func submitDryRun(ctx context.Context, api *clientset, pod *corev1.Pod) (*corev1.Pod, error) {
-	pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "PodTemplate", Name: sampleName, UID: sampleUUID,
+	pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "PodTemplate",
+		Name: translate.SampleName, UID: translate.SampleUUID,
 		Controller: new(true)}}
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -89,16 +91,16 @@ type sampleObject struct {
 
 // sampleObjects returns the objects that accompany the sample pod of a definition.
 func (c *Config) sampleObjects(api *clientset, spec core.RunSpec, pod *corev1.Pod) []sampleObject {
-	d := &Driver{cfg: *c, cluster: cluster{cfg: c, framework: sampleName}}
+	d := &Driver{cfg: *c, cluster: cluster{cfg: c, framework: translate.SampleName}}
 	id := spec.SpecID()
 	v1 := api.core.RESTClient()
-	meta := metav1.ObjectMeta{Name: objectName(id, string(id))}
+	meta := metav1.ObjectMeta{Name: translate.ObjectName(id, string(id))}
 	meta.Labels, meta.Annotations = d.appMetadata(id, 0)
 	objects := []sampleObject{{v1, "PodTemplate", &corev1.PodTemplate{ObjectMeta: meta, Template: corev1.PodTemplateSpec{Spec: pod.Spec}}}}
 	if budget := newAppObjects(d).budget(spec); budget != nil {
 		objects = append(objects, sampleObject{api.policy.RESTClient(), "PodDisruptionBudget", budget})
 	}
-	if wantsService(spec) && len(portsOfService(spec)) > 0 {
+	if translate.WantsService(spec) && len(translate.PortsOfService(spec)) > 0 {
 		name := d.planServices([]core.RunSpec{spec}, nil)[0].name
 		slice := &discoveryv1.EndpointSlice{ObjectMeta: meta, AddressType: discoveryv1.AddressTypeIPv4}
 		objects = append(objects, sampleObject{v1, "Service", d.buildService(name, spec)},
@@ -110,7 +112,7 @@ func (c *Config) sampleObjects(api *clientset, spec core.RunSpec, pod *corev1.Po
 		objects = append(objects, sampleObject{v1, "PersistentVolumeClaim", claim})
 	}
 	if c.Secrets != nil && len(maps.Collect(c.Secrets.ReadSources(offers.SecretsOf(spec)))) > 0 {
-		meta.Name = appSecretName(id)
+		meta.Name = translate.AppSecretName(id)
 		objects = append(objects, sampleObject{v1, "Secret", &corev1.Secret{ObjectMeta: meta}})
 	}
 	return objects
@@ -129,7 +131,7 @@ func (o sampleObject) dryRun(ctx context.Context, namespace string, app core.Pat
 		return nil
 	}
 	existing, listErr := o.api.Get().Namespace(namespace).Resource(resource).
-		Param("labelSelector", labelApp+"="+shortHash(string(app))).Do(ctx).Get()
+		Param("labelSelector", translate.LabelApp+"="+translate.ShortHash(string(app))).Do(ctx).Get()
 	if listErr == nil && apimeta.LenList(existing) > 0 {
 		return nil
 	}

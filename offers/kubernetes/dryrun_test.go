@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
+
+	"stadion/offers/kubernetes/spectest"
 )
 
 // K-31: a dry run detects an exceeded quota before anything moves, and creates no pod.
@@ -22,7 +25,7 @@ func TestDryRunMeetsQuota(t *testing.T) {
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: c.Namespace}}, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	ask, app := c.DryRunner(), definition(t, []byte(`{"cmd":"x","networks":[{"mode":"host"}],"instances":2,
+	ask, app := c.DryRunner(), spectest.Parse(t, []byte(`{"cmd":"x","networks":[{"mode":"host"}],"instances":2,
 		"portDefinitions":[{"port":10000,"protocol":"tcp"}],
 		"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"type":"root","size":1}}]}}`))
 	answers := func(want string) { // polls until the controllers have caught up
@@ -58,5 +61,45 @@ func TestDryRunMeetsQuota(t *testing.T) {
 	pods, err := b.api.core.Pods(c.Namespace).List(b.ctx, metav1.ListOptions{})
 	if err != nil || len(pods.Items) > 0 {
 		t.Errorf("pods of a dry run: %v %v", pods, err)
+	}
+}
+
+// K-51: a restricted namespace admits the pod and the placeholder of every sample definition that the driver accepts.
+func TestRestrictedPodsAreAdmitted(t *testing.T) {
+	api := realAPI(t).core
+	c := withPatches(t, restrictedConfig(), strings.Replace(spectest.Patches, "serviceAccountName: prod", "", 1))
+	namespace, err := api.Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
+		GenerateName: "restricted-", Labels: map[string]string{"pod-security.kubernetes.io/enforce": "restricted"}}},
+		metav1.CreateOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The controller creates the same account a moment later, so an "already exists" error is fine.
+	_, _ = api.ServiceAccounts(namespace.Name).Create(t.Context(),
+		&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}}, metav1.CreateOptions{})
+	c.Namespace, c.WaitingNamespace = namespace.Name, namespace.Name
+	files, _ := filepath.Glob("translate/testdata/pods/*.json")
+	admitted := 0
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		spec := spectest.Parse(t, text)
+		if len(c.Unsupported(spec)) > 0 {
+			continue
+		}
+		objects := &appObjects{d: &Driver{cfg: *c}}
+		for _, pod := range []*corev1.Pod{podOfSpec(t, c, spec), objects.placeholder(spec, 0)} {
+			pod.Spec.PriorityClassName = "" // the samples name classes that this cluster lacks
+			_, err := api.Pods(c.Namespace).Create(t.Context(), pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+			if err != nil {
+				t.Errorf("creating a pod for %s = %v, want no error", file, err)
+			}
+		}
+		admitted++
+	}
+	if admitted < len(files)/2 {
+		t.Errorf("%d of %d samples are supported, want at least half", admitted, len(files))
 	}
 }

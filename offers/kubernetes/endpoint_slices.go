@@ -14,6 +14,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -74,8 +75,8 @@ func slicePorts(s *corev1.Service, instance offers.Endpoint, isHostPort bool) (p
 	for _, wanted := range s.Spec.Ports {
 		for index, p := range instance.Ports {
 			number := int32(cmp.Or(p.Host, p.Container))
-			if number == 0 || (p.Host != 0) != isHostPort || portName(index, wanted.Protocol) != wanted.TargetPort.StrVal ||
-				!slices.ContainsFunc(p.Protocols, func(name string) bool { return protocolOf(name) == wanted.Protocol }) {
+			if number == 0 || (p.Host != 0) != isHostPort || translate.PortName(index, wanted.Protocol) != wanted.TargetPort.StrVal ||
+				!slices.ContainsFunc(p.Protocols, func(name string) bool { return translate.ProtocolOf(name) == wanted.Protocol }) {
 				continue
 			}
 			ports = append(ports, discoveryv1.EndpointPort{Name: &wanted.Name, Protocol: &wanted.Protocol, Port: &number})
@@ -141,11 +142,11 @@ func addressTypeOf(s *corev1.Service) discoveryv1.AddressType {
 // sliceMetadata returns the metadata of a slice. Its name is derived from the key, so that a new leader finds the same
 // slices. The Service owns the slice, so Kubernetes deletes both together.
 func (d *Driver) sliceMetadata(s *corev1.Service, key string) metav1.ObjectMeta {
-	labels := map[string]string{labelFramework: d.framework, labelApp: s.Labels[labelApp],
+	labels := map[string]string{translate.LabelFramework: d.framework, translate.LabelApp: s.Labels[translate.LabelApp],
 		discoveryv1.LabelServiceName: s.Name, discoveryv1.LabelManagedBy: sliceManager}
 	if s.Spec.ClusterIP == corev1.ClusterIPNone {
 		labels[corev1.IsHeadlessService] = ""
 	}
-	return metav1.ObjectMeta{Name: objectName(core.PathID(s.Name), fmt.Sprint(s.UID, " ", key)), Namespace: s.Namespace,
+	return metav1.ObjectMeta{Name: translate.ObjectName(core.PathID(s.Name), fmt.Sprint(s.UID, " ", key)), Namespace: s.Namespace,
 		Labels: labels, OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: s.Name, UID: s.UID}}}
 }

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/translate"
 )
 
 // ReportWaiting writes a Kubernetes Event that says why an app or pod is waiting. A waiting instance has no pod, so the
@@ -19,7 +20,7 @@ func (d *Driver) ReportWaiting(app core.PathID, message string) {
 	if !d.online.Load() {
 		return
 	}
-	name := objectName(app, string(app))
+	name := translate.ObjectName(app, string(app))
 	now := metav1.NewTime(d.clock.At(time.Now()))
 	event := &corev1.Event{
 		ObjectMeta:     metav1.ObjectMeta{GenerateName: name + "."},
@@ -27,7 +28,7 @@ func (d *Driver) ReportWaiting(app core.PathID, message string) {
 		Type:           corev1.EventTypeWarning,
 		Reason:         "Waiting",
 		Message:        fmt.Sprintf("%s: %s", app, message),
-		Source:         corev1.EventSource{Component: fieldManager},
+		Source:         corev1.EventSource{Component: translate.FieldManager},
 		FirstTimestamp: now,
 		LastTimestamp:  now,
 		Count:          1,

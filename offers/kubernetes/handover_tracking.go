@@ -17,9 +17,10 @@ import (
 
 	"stadion/core"
 	"stadion/offers/inspect"
+	"stadion/offers/kubernetes/translate"
 )
 
-// This file is the server's side of a handover. The command line (handover.go) creates the exported objects with the
+// This file is the server's side of a handover. The command line (package export) creates the exported objects with the
 // operator's permissions, but the leader decides the outcome, so that it does not depend on the command surviving.
 //
 // A handover uses two Services, because the server already watches and may delete all Services of its namespace:
@@ -31,26 +32,26 @@ import (
 //
 // The command changes Stadion's state only once, when it deletes the definition. That deletion is the commit point.
 const (
-	labelHandover      = "stadion.io/handover" // roleGuard or roleForwarder
+	LabelHandover      = "stadion.io/handover" // roleGuard or roleForwarder
 	annotationHandover = "stadion.io/handover" // the inspect.HandoverRecord, as JSON
-	// annotationPhase is set on the guard. While it is empty, the gateways send the traffic to Stadion's pods.
-	annotationPhase   = "stadion.io/handover-phase"
-	annotationRenewed = "stadion.io/handover-renewed" // changes with each renewal of the guard
+	// AnnotationPhase is set on the guard. While it is empty, the gateways send the traffic to Stadion's pods.
+	AnnotationPhase   = "stadion.io/handover-phase"
+	AnnotationRenewed = "stadion.io/handover-renewed" // changes with each renewal of the guard
 	// annotationHandedOver marks a claim of an exported workload. Stadion never deletes such a claim.
 	annotationHandedOver = "stadion.io/handed-over"
 
-	roleGuard     = "guard"
-	roleForwarder = "forwarder"
+	RoleGuard     = "guard"
+	RoleForwarder = "forwarder"
 
-	phaseForwarding = "forwarding" // the nodes have had time to set up the forwarder, so the gateways may use it
-	phaseCommitting = "committing" // the command is about to delete the definition
-	phaseCanceled   = "canceled"
+	PhaseForwarding = "forwarding" // the nodes have had time to set up the forwarder, so the gateways may use it
+	PhaseCommitting = "committing" // the command is about to delete the definition
+	PhaseCanceled   = "canceled"
 
-	// guardTimeout is the time without a renewal after which the leader undoes a handover.
-	guardTimeout = 30 * time.Second
-	// trafficDelay is the time that clients need to follow a change of the forwarder. The gateways poll every 5 seconds,
+	// GuardTimeout is the time without a renewal after which the leader undoes a handover.
+	GuardTimeout = 30 * time.Second
+	// TrafficDelay is the time that clients need to follow a change of the forwarder. The gateways poll every 5 seconds,
 	// and their DNS records are cached for another 5 seconds.
-	trafficDelay = 15 * time.Second
+	TrafficDelay = 15 * time.Second
 )
 
 var _ inspect.HandoverLister = (*Driver)(nil)
@@ -84,45 +85,45 @@ func handoverKey(id core.PathID, isJob bool) string {
 	return string(id)
 }
 
-// handoverServiceName returns the name of a guard or a forwarder.
-func handoverServiceName(role string, r *inspect.HandoverRecord) string {
-	return objectName(r.ID+"/"+core.PathID(role), role+" "+handoverKey(r.ID, r.Job != ""))
+// HandoverServiceName returns the name of a guard or a forwarder.
+func HandoverServiceName(role string, r *inspect.HandoverRecord) string {
+	return translate.ObjectName(r.ID+"/"+core.PathID(role), role+" "+handoverKey(r.ID, r.Job != ""))
 }
 
-// isCommitted reports whether the app belongs to Kubernetes for good.
-func (h *handoverState) isCommitted() bool {
+// IsCommitted reports whether the app belongs to Kubernetes for good.
+func (h *handoverState) IsCommitted() bool {
 	if h.guard == nil {
 		return len(h.forwarder.OwnerReferences) == 0
 	}
-	return h.guard.Annotations[annotationPhase] == phaseCommitting && !h.hasDefinition
+	return h.guard.Annotations[AnnotationPhase] == PhaseCommitting && !h.hasDefinition
 }
 
 // abandonedFor returns how long ago a handover that is not committed was canceled or timed out. The result is negative
 // while the handover is in progress.
 func (h *handoverState) abandonedFor() time.Duration {
-	if h.guard == nil || h.guard.DeletionTimestamp != nil || h.guard.Annotations[annotationPhase] == phaseCanceled {
+	if h.guard == nil || h.guard.DeletionTimestamp != nil || h.guard.Annotations[AnnotationPhase] == PhaseCanceled {
 		return h.idle
 	}
-	return h.idle - guardTimeout
+	return h.idle - GuardTimeout
 }
 
 // isUndoDue reports whether the exported objects must be deleted now. If they may have received traffic beside
 // Stadion's pods, they stay until the clients have returned to those pods.
 func (h *handoverState) isUndoDue() bool {
 	if h.forwarder != nil && !h.record.StopsFirst {
-		return h.abandonedFor() >= trafficDelay
+		return h.abandonedFor() >= TrafficDelay
 	}
 	return h.abandonedFor() >= 0
 }
 
-// describe returns the state that the API reports. The existing argument holds all Services by name.
-func (h *handoverState) describe(existing map[string]*corev1.Service) inspect.Handover {
-	out := inspect.Handover{HandoverRecord: h.record, IsComplete: h.isCommitted(),
-		Forwarder: handoverServiceName(roleForwarder, &h.record)}
+// Describe returns the state that the API reports. The existing argument holds all Services by name.
+func (h *handoverState) Describe(existing map[string]*corev1.Service) inspect.Handover {
+	out := inspect.Handover{HandoverRecord: h.record, IsComplete: h.IsCommitted(),
+		Forwarder: HandoverServiceName(RoleForwarder, &h.record)}
 	if h.forwarder == nil || len(h.forwarder.Spec.Ports) == 0 {
 		return out
 	}
-	if !out.IsComplete && (h.abandonedFor() >= 0 || h.guard.Annotations[annotationPhase] == "") {
+	if !out.IsComplete && (h.abandonedFor() >= 0 || h.guard.Annotations[AnnotationPhase] == "") {
 		return out
 	}
 	// Prefer the app's own Service, because clients may cache its address for longer than the forwarder exists.
@@ -131,7 +132,7 @@ func (h *handoverState) describe(existing map[string]*corev1.Service) inspect.Ha
 		out.ClusterIPs = own.Spec.ClusterIPs
 	}
 	for _, p := range h.forwarder.Spec.Ports {
-		index, isValid := portIndex(p.Name)
+		index, isValid := PortIndex(p.Name)
 		if !isValid {
 			continue
 		}
@@ -145,32 +146,32 @@ func (h *handoverState) describe(existing map[string]*corev1.Service) inspect.Ha
 	return out
 }
 
-// portIndex is the reverse of portName.
-func portIndex(name string) (int, bool) {
+// PortIndex is the reverse of portName.
+func PortIndex(name string) (int, bool) {
 	var index uint16
 	_, err := fmt.Sscanf(name, "port%d", &index)
 	return int(index), err == nil
 }
 
-// findHandovers returns the handovers that the Services describe, by handoverKey. A Service with an invalid record or
+// FindHandovers returns the handovers that the Services describe, by handoverKey. A Service with an invalid record or
 // another name, such as an administrator's copy, is ignored.
-func findHandovers(existing map[string]*corev1.Service) map[string]*handoverState {
+func FindHandovers(existing map[string]*corev1.Service) map[string]*handoverState {
 	found := make(map[string]*handoverState)
 	for name, s := range existing {
-		role := s.Labels[labelHandover]
-		if role != roleGuard && role != roleForwarder {
+		role := s.Labels[LabelHandover]
+		if role != RoleGuard && role != RoleForwarder {
 			continue
 		}
 		var record inspect.HandoverRecord
 		err := json.Unmarshal([]byte(s.Annotations[annotationHandover]), &record)
-		if err != nil || name != handoverServiceName(role, &record) {
+		if err != nil || name != HandoverServiceName(role, &record) {
 			continue
 		}
 		key := handoverKey(record.ID, record.Job != "")
 		if found[key] == nil {
 			found[key] = &handoverState{record: record}
 		}
-		if role == roleGuard {
+		if role == RoleGuard {
 			found[key].guard = s
 		} else {
 			found[key].forwarder = s
@@ -181,7 +182,7 @@ func findHandovers(existing map[string]*corev1.Service) map[string]*handoverStat
 
 // publishHandovers updates the driver's view of the handovers, and returns their states.
 func (c *serviceController) publishHandovers(existing map[string]*corev1.Service, now time.Time) map[string]*handoverState {
-	states := findHandovers(existing)
+	states := FindHandovers(existing)
 	sightings := make(map[types.UID]guardSighting)
 	index := &handoverIndex{byKey: make(map[string]*inspect.Handover), claims: make(map[string]core.PathID)}
 	for key, h := range states {
@@ -194,7 +195,7 @@ func (c *serviceController) publishHandovers(existing map[string]*corev1.Service
 			h.idle = now.Sub(seen.since)
 			h.hasDefinition = c.d.cfg.HasDefinition(h.record.ID, h.record.Job)
 		}
-		described := h.describe(existing)
+		described := h.Describe(existing)
 		index.list = append(index.list, described)
 		index.byKey[key] = &described
 		for _, claim := range h.record.Claims {
@@ -213,7 +214,7 @@ func (c *serviceController) listHandoverWrites(states map[string]*handoverState,
 	for _, h := range states {
 		switch {
 		case h.guard == nil || h.guard.DeletionTimestamp != nil:
-		case h.isCommitted():
+		case h.IsCommitted():
 			writes = append(writes, serviceWrite{h.guard.Name, func(ctx context.Context) error {
 				return c.commitHandover(ctx, h, existing)
 			}})
@@ -268,7 +269,7 @@ func (c *serviceController) deleteGuard(ctx context.Context, guard *corev1.Servi
 
 // releasePatch returns the merge patch after which an object no longer belongs to Stadion.
 func releasePatch(uid types.UID) []byte {
-	return fmt.Appendf(nil, `{"metadata": {"uid": %q, "labels": {%q: null}, "annotations": {%q: null}}}`, uid, labelFramework,
+	return fmt.Appendf(nil, `{"metadata": {"uid": %q, "labels": {%q: null}, "annotations": {%q: null}}}`, uid, translate.LabelFramework,
 		annotationVersion)
 }
 
@@ -304,7 +305,7 @@ func (d *Driver) handedOverOwner(claim string) core.PathID {
 // checkNotHandedOver returns an error that is not retried if a new pod would run beside the exported workload of its app.
 // This also stops a definition that a restored backup has brought back.
 func (d *Driver) checkNotHandedOver(p *corev1.Pod) error {
-	h := d.handoverOf(core.PathID(p.Annotations[annotationApp]))
+	h := d.handoverOf(core.PathID(p.Annotations[translate.AnnotationApp]))
 	if h == nil || !h.IsComplete && !h.StopsFirst {
 		return nil
 	}
@@ -314,4 +315,13 @@ func (d *Driver) checkNotHandedOver(p *corev1.Pod) error {
 			"which keeps its workload, Service and claims", h.ID)
 	}
 	return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure, Code: http.StatusConflict, Message: message}}
+}
+
+// NewHandoverService returns a guard or a forwarder without ports.
+func NewHandoverService(role string, record *inspect.HandoverRecord) (*corev1.Service, error) {
+	data, err := json.Marshal(record)
+	return &corev1.Service{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
+		ObjectMeta: metav1.ObjectMeta{Name: HandoverServiceName(role, record), Labels: map[string]string{LabelHandover: role},
+			Annotations: map[string]string{annotationHandover: string(data)}},
+		Spec: corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone}}, err
 }

@@ -11,6 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"stadion/offers/kubernetes/translate"
 )
 
 // identifyCluster verifies that the stored framework ID belongs to this cluster. A framework ID starts with the UID of
@@ -24,7 +26,7 @@ func (d *Driver) identifyCluster(ctx context.Context) error {
 	cluster := string(system.UID)
 	switch sameCluster := strings.HasPrefix(d.framework, cluster+"."); {
 	case d.framework == "", !sameCluster && d.cfg.Recover:
-		d.framework = cluster + "." + shortHash(d.cfg.Namespace)
+		d.framework = cluster + "." + translate.ShortHash(d.cfg.Namespace)
 	case !sameCluster:
 		return fmt.Errorf("the stored framework %s belongs to a different cluster (this cluster's kube-system "+
 			"namespace has the UID %s); connect to the original cluster, or pass --recover_framework to "+
@@ -48,8 +50,8 @@ func (d *Driver) identifyCluster(ctx context.Context) error {
 // notNowPattern matches the rejections by quotas, webhooks and admission policies, which have no status code of their own.
 var notNowPattern = regexp.MustCompile(`quota: |denied (the )?request`)
 
-// isTransient reports whether an error may disappear on a retry, without a restart of the server.
-func isTransient(err error) bool {
+// IsTransient reports whether an error may disappear on a retry, without a restart of the server.
+func IsTransient(err error) bool {
 	var status apierrors.APIStatus
 	var netErr net.Error
 	if errors.As(err, &status) {

@@ -20,6 +20,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers/inspect"
+	"stadion/offers/kubernetes/translate"
 )
 
 var errOffline = errors.New("not connected to the Kubernetes API server")
@@ -53,7 +54,7 @@ func (c *cluster) agents() (all []inspect.Agent) {
 
 // isClosed reports whether a node is cordoned or has taints that no group tolerates.
 func (c *Config) isClosed(n *node) bool {
-	return !n.schedulable || !c.Patches.load().isTolerated(n.taints)
+	return !n.schedulable || !c.Patches.Current().IsTolerated(n.taints)
 }
 
 func (a amounts) toCore() core.Resources {
@@ -66,7 +67,7 @@ func (d *Driver) containerStatus(ctx context.Context, t inspect.Task) (*corev1.C
 	if !d.online.Load() {
 		return nil, errOffline
 	}
-	p, err := d.api.core.Pods(d.cfg.Namespace).Get(ctx, podName(t.ID), metav1.GetOptions{})
+	p, err := d.api.core.Pods(d.cfg.Namespace).Get(ctx, translate.PodName(t.ID), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil, core.Errorf(core.NotFound, "The pod of this task no longer exists. A killed pod is deleted "+
 			"together with its log. Of the pods that exit on their own, the last %d per app are kept.", maxFinishedPerApp)
@@ -74,7 +75,7 @@ func (d *Driver) containerStatus(ctx context.Context, t inspect.Task) (*corev1.C
 		return nil, err
 	}
 	for _, c := range p.Status.ContainerStatuses {
-		if p.Annotations[annotationTask+c.Name] == string(t.ID) && c.State.Waiting == nil {
+		if p.Annotations[translate.AnnotationTask+c.Name] == string(t.ID) && c.State.Waiting == nil {
 			return &c, nil
 		}
 	}
@@ -91,7 +92,7 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 	if o.Tail != inspect.AllLines {
 		options.TailLines = new(int64(o.Tail))
 	}
-	log, err := d.api.core.Pods(d.cfg.Namespace).GetLogs(podName(t.ID), options).Stream(ctx)
+	log, err := d.api.core.Pods(d.cfg.Namespace).GetLogs(translate.PodName(t.ID), options).Stream(ctx)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 // Exec runs a process in the container of a task. When ctx is done, the process is disconnected from its input and
 // output but may keep running, because Kubernetes has no way to kill it.
 func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int, error) {
-	ctx, cancel := context.WithCancel(d.cfg.withLogger(ctx))
+	ctx, cancel := context.WithCancel(d.cfg.WithLogger(ctx))
 	defer cancel()
 	c, err := d.containerStatus(ctx, t)
 	if err != nil {
@@ -114,10 +115,10 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	if c.State.Running == nil {
 		return 0, core.Errorf(core.NotFound, "The container has exited. Only its log is still available.")
 	}
-	execURL := d.api.core.RESTClient().Get().Namespace(d.cfg.Namespace).Resource("pods").Name(podName(t.ID)).
+	execURL := d.api.core.RESTClient().Get().Namespace(d.cfg.Namespace).Resource("pods").Name(translate.PodName(t.ID)).
 		SubResource("exec").VersionedParams(&corev1.PodExecOptions{Container: c.Name, Command: p.Command,
 		Stdin: p.Stdin != nil, Stdout: true, Stderr: !p.TTY, TTY: p.TTY}, scheme.ParameterCodec).URL()
-	config, err := d.cfg.restConfig() // The credentials may have been rotated.
+	config, err := d.cfg.RESTConfig() // The credentials may have been rotated.
 	if err != nil {
 		return 0, err
 	}
@@ -161,7 +162,7 @@ func (q *terminalSizes) Next() *remotecommand.TerminalSize {
 const (
 	exitNoSuchFile = 66
 	resolveScript  = `command -v readlink >/dev/null || exit 127; f=$(readlink -f "$1" && echo x) || exit 66; f=${f%?x}; ` +
-		`case $f/ in ` + sandboxDir + `/*) ;; *) exit 66; esac; `
+		`case $f/ in ` + translate.SandboxDir + `/*) ;; *) exit 66; esac; `
 	listScript      = `cd "$f" || exit 66; find . -mindepth 1 -maxdepth 1 -exec stat -c '%f %s %Y %n//' {} +`
 	downloadScript  = `[ -f "$f" ] || exit 66; cat "$f"`
 	maxListingBytes = 16 << 20 // bytes
@@ -175,7 +176,7 @@ func (d *Driver) readSandbox(ctx context.Context, t inspect.Task, script, kind, 
 	defer output.Close()
 	go func() {
 		code, err := d.Exec(ctx, t, core.Process{Stdout: pipe, Stderr: io.Discard,
-			Command: []string{"sh", "-c", resolveScript + script, "sh", path.Join(sandboxDir, name)}})
+			Command: []string{"sh", "-c", resolveScript + script, "sh", path.Join(translate.SandboxDir, name)}})
 		switch {
 		case code == exitNoSuchFile:
 			err = inspect.NotFoundError(kind, name)

@@ -7,6 +7,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"stadion/offers/kubernetes/spectest"
+	"stadion/offers/kubernetes/translate"
 )
 
 // BenchmarkMemory measures the memory per running pod, excluding its instance: the driver's record and the cached pod
@@ -23,14 +26,14 @@ func BenchmarkMemory(b *testing.B) {
 		s := newFakeCluster(nil, "web")
 		before := heap()
 		for n := range pods {
-			p, err := s.cfg.buildPod("fw", "n1", launch(b, s.cfg, definition(b, []byte(oneCPU))))
+			p, err := s.cfg.BuildPod("fw", "n1", launch(b, s.cfg, spectest.Parse(b, []byte(oneCPU))))
 			if err != nil {
 				b.Fatal(err)
 			}
 			p.Name, p.UID, p.Spec.NodeName = fmt.Sprint("web-", n), types.UID(fmt.Sprint("uid-", n)),
 				fmt.Sprint("n", n%500)
 			p.Status.Phase = corev1.PodRunning
-			p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: appContainer, Image: "debian:12",
+			p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: translate.AppContainer, Image: "debian:12",
 				ContainerID: "x",
 				State:       corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 			trimPod(p)

@@ -11,13 +11,11 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 	"stadion/offers/remoteclock"
 )
 
 const labelHostname = "stadion.io/hostname" // node label that overrides the node's address
-
-// EngineName is the name of this engine in stored rows, attributes and labels.
-const EngineName core.Engine = "kubernetes"
 
 // node is the driver's view of a node.
 type node struct {
@@ -82,14 +80,14 @@ func (n *node) update(c *Config, o *corev1.Node) {
 	for i := range o.Spec.Taints {
 		t := &o.Spec.Taints[i]
 		switch {
-		case t.Key == taintRole:
+		case t.Key == translate.TaintRole:
 			n.role = t.Value
 		case !c.tolerates(t):
 			n.taints = append(n.taints, offers.Taint{Key: t.Key, Value: t.Value, Effect: string(t.Effect)})
 		}
 	}
 	n.attributes, n.labels = labelAttributes(o.Labels), o.Labels
-	n.agent = &core.AgentInfo{Engine: EngineName, ID: o.Name, Host: c.hostname(o), HasPrivatePorts: c.hasPrivatePorts(),
+	n.agent = &core.AgentInfo{Engine: translate.EngineName, ID: o.Name, Host: c.hostname(o), HasPrivatePorts: c.HasPrivatePorts(),
 		Region: o.Labels[corev1.LabelTopologyRegion], Zone: o.Labels[corev1.LabelTopologyZone]}
 	for _, a := range n.attributes {
 		n.agent.Attributes = append(n.agent.Attributes, core.Attribute{Name: a.Name, Value: *a.Text})
@@ -102,7 +100,7 @@ func (n *node) taintsFor(role string) []offers.Taint {
 	if n.role == "" || n.role == role {
 		return n.taints
 	}
-	reserved := offers.Taint{Key: taintRole, Value: n.role, Effect: string(corev1.TaintEffectNoSchedule)}
+	reserved := offers.Taint{Key: translate.TaintRole, Value: n.role, Effect: string(corev1.TaintEffectNoSchedule)}
 	return append(slices.Clip(n.taints), reserved)
 }
 
@@ -229,7 +227,7 @@ func (n *node) offerResources(c *Config, role string, free amounts, taken []int3
 	ports(false, c.HostPorts)
 	out = append(out, offers.Resource{Name: "disk", Type: offers.Scalar, Value: claimDiskSize, AllocationRole: role,
 		Reservations: reserved, Disk: &offers.DiskInfo{Source: &offers.DiskSource{Type: "CLAIM"}}})
-	if c.hasPrivatePorts() { // node ports cannot collide with the ports inside a pod
+	if c.HasPrivatePorts() { // node ports cannot collide with the ports inside a pod
 		freeNodePorts = []offers.Range{{Begin: FirstNodePort, End: math.MaxUint16}}
 	}
 	ports(true, append([]offers.Range{{Begin: 1, End: c.HostPorts.Begin - 1},

@@ -16,6 +16,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 	"sigs.k8s.io/yaml"
+
+	"stadion/offers/kubernetes/spectest"
 )
 
 // realCluster connects to the cluster started by .ci/kubernetes and prepares the namespace for apps.
@@ -41,7 +43,7 @@ func realCluster(t *testing.T) (context.Context, *clientset) {
 // The API server accepts every golden pod.
 func TestPodsAccepted(t *testing.T) {
 	ctx, api := realCluster(t)
-	files, err := filepath.Glob("testdata/pods/*.yaml")
+	files, err := filepath.Glob("translate/testdata/pods/*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no pods: %v", err)
 	}
@@ -91,7 +93,7 @@ func translated(t *testing.T, text string) *corev1.Pod {
 	t.Helper()
 	c := testConfig()
 	c.DefaultImage, c.HelperImage, c.ImagePullSecrets = "busybox", "busybox", nil
-	pod, err := c.buildPod("fw", "node1", launch(t, c, definition(t, []byte(text))))
+	pod, err := c.BuildPod("fw", "node1", launch(t, c, spectest.Parse(t, []byte(text))))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 func newSubscribedDriver(t *testing.T) *realDriver {
@@ -24,19 +25,19 @@ func TestRealSecretOfAnotherOwnerIsKept(t *testing.T) {
 	d := newSubscribedDriver(t)
 	spec := appWithSecretSource(t, "db")
 	secrets := d.api.core.Secrets(d.cfg.Namespace)
-	foreign := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: appSecretName(spec.SpecID())}, StringData: map[string]string{"a": "theirs"}}
+	foreign := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: translate.AppSecretName(spec.SpecID())}, StringData: map[string]string{"a": "theirs"}}
 	if _, err := secrets.Create(t.Context(), foreign, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	objects := newAppObjects(d.Driver)
 	launch := offers.Operation{Spec: spec, Secrets: offers.SecretValues{"s": []byte("ours")}}
 	objects.secrets.add(fileSecrets, offers.Accept{Operations: []offers.Operation{launch}}, time.Now())
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{annotationApp: string(spec.SpecID())}}}
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{translate.AnnotationApp: string(spec.SpecID())}}}
 	err := objects.writeSecret(t.Context(), pod, metav1.OwnerReference{APIVersion: "v1", Kind: "PodTemplate", Name: "owner", UID: "1"})
 	if err == nil || !strings.Contains(err.Error(), "did not create it") {
 		t.Errorf("writeSecret() = %v, want an error that the name is taken", err)
 	}
-	specs := map[string]core.RunSpec{shortHash(string(spec.SpecID())): appWithSecretSource(t, "kubernetes:db/key")}
+	specs := map[string]core.RunSpec{translate.ShortHash(string(spec.SpecID())): appWithSecretSource(t, "kubernetes:db/key")}
 	objects.sweepSecrets(t.Context(), specs, time.Now().Add(secretKeyRetention))
 	got, err := secrets.Get(t.Context(), foreign.Name, metav1.GetOptions{})
 	if err != nil || len(got.Data) != 1 || string(got.Data["a"]) != "theirs" {

@@ -12,10 +12,8 @@ import (
 
 	"stadion/core"
 	"stadion/offers/inspect"
+	"stadion/offers/kubernetes/translate"
 )
-
-// fieldManager is the name under which the API server records Stadion's writes. It is also the User-Agent.
-const fieldManager = "stadion"
 
 var _ inspect.Namespace = (*Driver)(nil)
 
@@ -24,13 +22,13 @@ var _ inspect.Namespace = (*Driver)(nil)
 // alone decides.
 func (d *Driver) owns(o metav1.Object) bool {
 	fields := o.GetManagedFields()
-	return o.GetLabels()[labelFramework] == d.framework && (len(fields) == 0 ||
-		slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return f.Manager == fieldManager }))
+	return o.GetLabels()[translate.LabelFramework] == d.framework && (len(fields) == 0 ||
+		slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return f.Manager == translate.FieldManager }))
 }
 
 // ownsForApp reports whether this installation created an object for the given app.
 func (d *Driver) ownsForApp(o metav1.Object, app core.PathID) bool {
-	return d.owns(o) && o.GetLabels()[labelApp] == shortHash(string(app))
+	return d.owns(o) && o.GetLabels()[translate.LabelApp] == translate.ShortHash(string(app))
 }
 
 // errNameTaken returns the error for a name that is already used by an object that Stadion does not own. Requests that
@@ -46,7 +44,7 @@ func (d *Driver) IsServiceNameTaken(ctx context.Context, name string, app core.P
 	if !d.online.Load() {
 		return false, errOffline
 	}
-	ctx, cancel := context.WithTimeout(d.cfg.withLogger(ctx), requestTimeout)
+	ctx, cancel := context.WithTimeout(d.cfg.WithLogger(ctx), requestTimeout)
 	defer cancel()
 	s, err := d.api.core.Services(d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -55,12 +53,12 @@ func (d *Driver) IsServiceNameTaken(ctx context.Context, name string, app core.P
 	if err != nil {
 		return false, fmt.Errorf("get Service %s: %w", name, err)
 	}
-	owner := core.PathID(s.Annotations[annotationApp])
+	owner := core.PathID(s.Annotations[translate.AnnotationApp])
 	return !d.owns(s) || owner != app && (name == defaultServiceName(owner) || name == fallbackServiceName(owner)), nil
 }
 
 // generatedName matches every name that objectName returns.
-var generatedName = regexp.MustCompile(fmt.Sprintf(`-[a-z2-7]{%d}$`, hashLength))
+var generatedName = regexp.MustCompile(fmt.Sprintf(`-[a-z2-7]{%d}$`, translate.HashLength))
 
 // VolumeOwner implements inspect.Namespace.
 func (d *Driver) VolumeOwner(claim string) (core.PathID, error) {
@@ -77,5 +75,5 @@ func (d *Driver) VolumeOwner(claim string) (core.PathID, error) {
 	if !exists {
 		return "", err
 	}
-	return core.PathID(found.(metav1.Object).GetAnnotations()[annotationApp]), nil
+	return core.PathID(found.(metav1.Object).GetAnnotations()[translate.AnnotationApp]), nil
 }

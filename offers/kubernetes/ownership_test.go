@@ -20,6 +20,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 // ownershipRig is a driver on the real cluster whose definitions the test replaces.
@@ -76,7 +77,7 @@ func (r *ownershipRig) awaitService(name string, is func(*corev1.Service) bool) 
 }
 
 func podOfApp(id core.PathID) *corev1.Pod {
-	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{annotationApp: string(id)}},
+	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{translate.AnnotationApp: string(id)}},
 		Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "app", Image: "busybox"}}}}
 }
 
@@ -89,7 +90,8 @@ func appWithService(id core.PathID, service string, port int) core.RunSpec {
 
 func isServiceOf(id core.PathID, port int32) func(*corev1.Service) bool {
 	return func(s *corev1.Service) bool {
-		return s.Spec.Selector[labelApp] == shortHash(string(id)) && len(s.Spec.Ports) == 1 && s.Spec.Ports[0].Port == port
+		return s.Spec.Selector[translate.LabelApp] == translate.ShortHash(string(id)) &&
+			len(s.Spec.Ports) == 1 && s.Spec.Ports[0].Port == port
 	}
 }
 
@@ -111,10 +113,10 @@ func TestRealForeignObjectsAreLeftAlone(t *testing.T) {
 		}
 	}
 	budget, err := budgets.Create(ctx, &policyv1.PodDisruptionBudget{
-		ObjectMeta: metav1.ObjectMeta{Name: objectName("/web", "/web")}}, admin)
+		ObjectMeta: metav1.ObjectMeta{Name: translate.ObjectName("/web", "/web")}}, admin)
 	r.check(err)
 	_, err = r.api.core.PodTemplates(namespace).Create(ctx, &corev1.PodTemplate{
-		ObjectMeta: metav1.ObjectMeta{Name: objectName("/db", "/db")},
+		ObjectMeta: metav1.ObjectMeta{Name: translate.ObjectName("/db", "/db")},
 		Template:   corev1.PodTemplateSpec{Spec: podOfApp("/db").Spec}}, admin)
 	r.check(err)
 	if _, err := r.objects.ownerReference(ctx, podOfApp("/db")); err == nil || isRetryable(err) {
@@ -139,7 +141,7 @@ func TestRealForeignObjectsAreLeftAlone(t *testing.T) {
 func TestRealServiceStaysWithItsApp(t *testing.T) {
 	t.Parallel()
 	r := newOwnershipRig(t)
-	generated := objectName("/plain", "/plain")
+	generated := translate.ObjectName("/plain", "/plain")
 	r.deploy(appWithService("/first", "api", 80), appWithService("/squatter", generated, 80))
 	r.awaitService("api", isServiceOf("/first", 80))
 	r.deploy(appWithService("/first", "api", 81), appWithService("/second", "api", 82),
@@ -165,7 +167,7 @@ func TestForeignPodsAndClaimsAreLeftAlone(t *testing.T) {
 		func(r *http.Request) { methods = append(methods, r.Method) })
 	d := New(*c, nil)
 	d.framework = "fw"
-	to, err := c.restConfig()
+	to, err := c.RESTConfig()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/translate"
 )
 
 // packedPod is the compact form in which pods are cached. It holds the protobuf encoding of the pod and copies of the
@@ -38,10 +39,10 @@ func packPod(o *corev1.Pod) *packedPod {
 		}
 	}
 	return &packedPod{name: o.Name, version: o.ResourceVersion, namespace: unique.Make(o.Namespace),
-		owner: unique.Make(owner), uid: o.UID, pending: o.Status.Phase == corev1.PodPending, terminated: isTerminated(o),
-		deleted: o.DeletionTimestamp != nil, hasFinalizer: slices.Contains(o.Finalizers, finalizer),
+		owner: unique.Make(owner), uid: o.UID, pending: o.Status.Phase == corev1.PodPending, terminated: IsTerminated(o),
+		deleted: o.DeletionTimestamp != nil, hasFinalizer: slices.Contains(o.Finalizers, translate.Finalizer),
 		changedAt: lastReadinessChange(o), isAdmitted: o.Labels[labelAdmitted] == "true", data: data,
-		app: unique.Make(o.Annotations[annotationApp]), isReady: podCondition(o, corev1.PodReady).Status == corev1.ConditionTrue}
+		app: unique.Make(o.Annotations[translate.AnnotationApp]), isReady: podCondition(o, corev1.PodReady).Status == corev1.ConditionTrue}
 }
 
 // GetObjectMeta returns the metadata by which client-go's caches identify the pod.

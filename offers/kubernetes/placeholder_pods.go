@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/translate"
 )
 
 // Cluster autoscalers react to unschedulable pods. The driver creates a real pod only after it has chosen a node, so an
@@ -65,20 +66,20 @@ func (o *appObjects) syncPlaceholders(ctx context.Context) {
 // placeholder returns the nth placeholder pod of an app. The pod requests the same resources as an instance, and has
 // the app's constraints as far as Kubernetes can express them. The result is nil if the app cannot run on Kubernetes.
 func (o *appObjects) placeholder(spec core.RunSpec, n int) *corev1.Pod {
-	op := o.d.cfg.sampleLaunch(spec)
+	op := o.d.cfg.SampleLaunch(spec)
 	if op == nil {
 		return nil
 	}
-	samplePod, err := o.d.cfg.buildPod(sampleName, sampleName, op)
+	samplePod, err := o.d.cfg.BuildPod(translate.SampleName, translate.SampleName, op)
 	if err != nil {
 		return nil
 	}
-	app := shortHash(string(spec.SpecID()))
+	app := translate.ShortHash(string(spec.SpecID()))
 	out := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
-		Name:      objectName(spec.SpecID(), fmt.Sprintf("%s %s %d", spec.SpecID(), spec.SpecVersion(), n)),
-		Namespace: o.d.cfg.WaitingNamespace, Labels: map[string]string{labelFramework: o.d.framework,
+		Name:      translate.ObjectName(spec.SpecID(), fmt.Sprintf("%s %s %d", spec.SpecID(), spec.SpecVersion(), n)),
+		Namespace: o.d.cfg.WaitingNamespace, Labels: map[string]string{translate.LabelFramework: o.d.framework,
 			labelWaiting: app},
-		Annotations: map[string]string{annotationApp: string(spec.SpecID())}}}
+		Annotations: map[string]string{translate.AnnotationApp: string(spec.SpecID())}}}
 	out.Spec = corev1.PodSpec{SchedulerName: placeholderScheduler, Tolerations: samplePod.Spec.Tolerations,
 		PriorityClassName: samplePod.Spec.PriorityClassName, AutomountServiceAccountToken: new(false),
 		TerminationGracePeriodSeconds: new(int64(0)), NodeSelector: make(map[string]string)}
@@ -86,7 +87,7 @@ func (o *appObjects) placeholder(spec core.RunSpec, n int) *corev1.Pod {
 		out.Spec.Containers = append(out.Spec.Containers, corev1.Container{Name: c.Name, Image: "none",
 			Resources: c.Resources}) // includes the limits, because a GPU request is invalid without a limit
 	}
-	o.d.cfg.completePlaceholder(out, samplePod)
+	o.d.cfg.CompletePlaceholder(out, samplePod)
 	for _, c := range spec.PlacementConstraints() {
 		label := map[string]string{"@zone": corev1.LabelTopologyZone, "@region": corev1.LabelTopologyRegion}[c.Field]
 		switch {
@@ -96,7 +97,7 @@ func (o *appObjects) placeholder(spec core.RunSpec, n int) *corev1.Pod {
 			out.Spec.Affinity = &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{
 				RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{
 					antiAffinityTerm(labelWaiting, app, o.d.cfg.WaitingNamespace),
-					antiAffinityTerm(labelApp, app, o.d.cfg.Namespace)}}}
+					antiAffinityTerm(translate.LabelApp, app, o.d.cfg.Namespace)}}}
 		}
 	}
 	o.d.cfg.separatePlaceholder(out, spec)

@@ -15,6 +15,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -70,7 +71,7 @@ func (c *Config) PolicyOf(id core.PathID) *offers.Policy {
 	if !isExcluded && !isPreviewed {
 		return patched
 	}
-	policy := *cmp.Or(patched, &offers.Policy{Engine: EngineName})
+	policy := *cmp.Or(patched, &offers.Policy{Engine: translate.EngineName})
 	policy.Excluded = excluded.nodes
 	policy.Exclusion = excluded.message
 	policy.CanPreempt = isPreviewed
@@ -127,7 +128,7 @@ func (c *cluster) onPreview(id core.PathID, admitted *corev1.Pod, now time.Time)
 		current.priority = *admitted.Spec.Priority
 	}
 	for _, t := range admitted.Spec.Tolerations {
-		if t.TolerationSeconds == nil && !c.cfg.isPatchToleration(id, t) {
+		if t.TolerationSeconds == nil && !c.cfg.IsPatchToleration(id, t) {
 			current.tolerations = append(current.tolerations, offers.Toleration{Key: t.Key, Value: t.Value, Effect: string(t.Effect),
 				IsWildcard: t.Operator == corev1.TolerationOpExists})
 		}

@@ -11,6 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -134,7 +135,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			c.emitWithoutPod(ids, a.AgentID, core.TaskDropped, "INVALID_OFFERS", "The offer was no longer valid")
 			continue
 		}
-		wanted, err := c.cfg.buildPod(c.framework, a.AgentID, op)
+		wanted, err := c.cfg.BuildPod(c.framework, a.AgentID, op)
 		if err != nil {
 			c.emitWithoutPod(ids, a.AgentID, core.TaskError, "TASK_INVALID", err.Error())
 			continue
@@ -147,10 +148,10 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			continue
 		}
 		c.applyClaimLayout(wanted)
-		wanted.Annotations[annotationLaunch] = encodeLaunch(op, c.cfg.hasPrivatePorts())
+		wanted.Annotations[annotationLaunch] = encodeLaunch(op, c.cfg.HasPrivatePorts())
 		setInitialAdmission(wanted, op.Spec)
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}
-		c.pods[p.name], n.ownPods[p.name], p.claims = p, p, claimsOf(wanted)
+		c.pods[p.name], n.ownPods[p.name], p.claims = p, p, translate.ClaimsOf(wanted)
 		c.setClaimsInUse(p, true)
 		c.writer.create(wanted, op.Spec.SpecVersionInfo().LastConfigChangeAt)
 	}
@@ -183,14 +184,14 @@ func (c *cluster) onPodUpdate(observed *packedPod) {
 	if p == nil || p.uid != "" && p.uid != o.UID {
 		p = &pod{name: o.Name}
 		for name, value := range o.Annotations {
-			if strings.HasPrefix(name, annotationTask) {
+			if strings.HasPrefix(name, translate.AnnotationTask) {
 				p.tasks = append(p.tasks, core.TaskID(value))
 			}
 		}
 		slices.Sort(p.tasks)
-		c.pods[p.name], p.claims = p, claimsOf(o)
+		c.pods[p.name], p.claims = p, translate.ClaimsOf(o)
 	}
-	if p.observed != nil && !isTerminated(o) && (p.observed.terminated || p.observed.deleted && !observed.deleted) {
+	if p.observed != nil && !IsTerminated(o) && (p.observed.terminated || p.observed.deleted && !observed.deleted) {
 		// A terminated or deleted pod is active again, so the cluster was restored from a backup. Report its statuses
 		// again.
 		p.reported, p.deleting = nil, false
@@ -213,7 +214,7 @@ func (c *cluster) onPodUpdate(observed *packedPod) {
 		p.usage = c.cfg.usageOf(o) // an admission webhook may have added containers
 		c.dirtyNodes[p.node] = true
 	}
-	c.setClaimsInUse(p, !isTerminated(o))
+	c.setClaimsInUse(p, !IsTerminated(o))
 	c.emitChanges(p, c.statusesOf(p, o))
 	if !p.deleting && hasOnlySidecarsLeft(o) {
 		c.deletePod(p, nil)
@@ -243,7 +244,8 @@ func requiredNodeTerms(o *corev1.Pod) []corev1.NodeSelectorTerm {
 	return a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms
 }
 
-func isTerminated(o *corev1.Pod) bool {
+// IsTerminated reports whether a pod has succeeded or failed.
+func IsTerminated(o *corev1.Pod) bool {
 	return o.Status.Phase == corev1.PodSucceeded || o.Status.Phase == corev1.PodFailed
 }
 
@@ -256,7 +258,7 @@ func (c *cluster) onPodDelete(o *corev1.Pod) {
 	lost := c.isOnLostNode(p)
 	c.removePod(p)
 	for _, u := range deletedPodStatuses(o) {
-		if lost && !isTerminated(o) { // the pod disappeared with its node
+		if lost && !IsTerminated(o) { // the pod disappeared with its node
 			u.State, u.Reason, u.Message = core.TaskGone, "AGENT_REMOVED", "The pod was removed together with its node"
 		}
 		c.emitIfChanged(p, u)
@@ -355,7 +357,7 @@ func (c *cluster) emitIfChanged(p *pod, u offers.StatusUpdate) {
 // reconcile reports the statuses of the given tasks, or of all active tasks if the list is empty.
 func (c *cluster) reconcile(tasks []offers.TaskRef) {
 	for _, t := range tasks {
-		p := c.pods[podName(t.TaskID)]
+		p := c.pods[translate.PodName(t.TaskID)]
 		if p == nil {
 			c.emitWithoutPod([]core.TaskID{t.TaskID}, t.AgentID, stateWithoutPod(t.TaskID), "RECONCILIATION",
 				"Reconciliation: The pod does not exist")
@@ -389,7 +391,7 @@ func (c *cluster) emitReconciled(p *pod, u offers.StatusUpdate) {
 
 // kill deletes the pod of a task.
 func (c *cluster) kill(k offers.Kill) {
-	p := c.pods[podName(k.TaskID)]
+	p := c.pods[translate.PodName(k.TaskID)]
 	if p == nil {
 		c.emitWithoutPod([]core.TaskID{k.TaskID}, k.AgentID, core.TaskKilled, "RECONCILIATION",
 			"The pod does not exist")
@@ -485,8 +487,8 @@ func (c *cluster) sweepPods(now time.Time) {
 	kept, keptPerApp := 0, make(map[string]int)
 	for _, p := range finished {
 		o := p.observed.unpack()
-		app, limit := o.Labels[labelApp], maxFinishedPerApp
-		if path := core.PathID(o.Annotations[annotationApp]); path.IsRun() {
+		app, limit := o.Labels[translate.LabelApp], maxFinishedPerApp
+		if path := core.PathID(o.Annotations[translate.AnnotationApp]); path.IsRun() {
 			app, limit = string(path.Parent()), maxFinishedPerJob
 			if c.cfg.Jobs != nil && !jobs[jobOfRun(path)] {
 				limit = 0

@@ -40,7 +40,7 @@ func (c Config) Preflight() func(core.RunSpec) (rejection string, isKnown bool) 
 		if err != nil {
 			return err
 		}
-		_, err = c.dryRunPod(c.withLogger(context.Background()), api, spec)
+		_, err = c.dryRunPod(c.WithLogger(context.Background()), api, spec)
 		return err
 	}
 	return newPreflights(dryRun).lookUp

@@ -9,12 +9,8 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
-
-// finalizer prevents the removal of a job run's pod until the run's result has been stored. A Mesos agent keeps an
-// unacknowledged status update for the same purpose. If the pod and its exit code disappeared earlier, the run would be
-// lost or repeated.
-const finalizer = "stadion.io/unacknowledged"
 
 // maxFinishedPerJob is the number of finished pods that are kept so that users can read their logs. It applies to each
 // job, and to each step of a workflow run.
@@ -61,7 +57,7 @@ func stateWithoutPod(id core.TaskID) core.TaskState {
 
 // removeFinalizer removes the finalizer from a pod.
 func (w *writer) removeFinalizer(name string) {
-	const patch = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + finalizer + `"]}}`
+	const patch = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + translate.Finalizer + `"]}}`
 	w.enqueue("remove the finalizer of pod "+name, func(ctx context.Context) error {
 		_, err := w.d.api.core.Pods(w.d.cfg.Namespace).Patch(ctx, name, types.StrategicMergePatchType,
 			[]byte(patch),

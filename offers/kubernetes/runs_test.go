@@ -7,6 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 func (s *fakeCluster) removeFinalizer(name string) { s.deleted = append(s.deleted, "release "+name) }
@@ -20,8 +21,8 @@ func TestRunTerminationIsResent(t *testing.T) {
 	if got := takeEvents[offers.StatusUpdate](s); got[0].State != "TASK_GONE" {
 		t.Errorf("without a pod: %+v", got)
 	}
-	p := aPod(podName(task), "n1", "1")
-	p.Annotations, p.Finalizers = map[string]string{annotationTask: string(task)}, []string{finalizer}
+	p := aPod(translate.PodName(task), "n1", "1")
+	p.Annotations, p.Finalizers = map[string]string{translate.AnnotationTask: string(task)}, []string{translate.Finalizer}
 	p.Status = corev1.PodStatus{Phase: corev1.PodSucceeded, ContainerStatuses: []corev1.ContainerStatus{
 		{State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}}}}
 	s.onPodUpdate(packPod(p))

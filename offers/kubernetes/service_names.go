@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/offers/kubernetes/translate"
 )
 
 // defaultServiceName returns the DNS label of an app, such as web-shop-prod for /prod/shop/web. This name is not always
@@ -15,7 +16,7 @@ import (
 func defaultServiceName(app core.PathID) string { return discovery.ToDNSLabel(app.Hostname()) }
 
 // fallbackServiceName returns a Service name that is valid and unique to an app.
-func fallbackServiceName(app core.PathID) string { return objectName(app, string(app)) }
+func fallbackServiceName(app core.PathID) string { return translate.ObjectName(app, string(app)) }
 
 // servicePlan lists the Services that an app must have.
 type servicePlan struct {
@@ -77,4 +78,13 @@ func (d *Driver) planServices(specs []core.RunSpec, existing map[string]*corev1.
 			p.name, reason, core.LabelService)
 	}
 	return plans
+}
+
+// ServiceNames returns the name that the Service of each spec would get in an empty namespace.
+func ServiceNames(specs []core.RunSpec) []string {
+	var names []string
+	for _, plan := range new(Driver).planServices(specs, nil) {
+		names = append(names, plan.name)
+	}
+	return names
 }

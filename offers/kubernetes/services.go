@@ -21,6 +21,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers/inspect"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -72,7 +73,7 @@ func indexersFor(kind runtime.Object) cache.Indexers {
 		return cache.Indexers{indexUnadmitted: unadmittedKeys}
 	case *corev1.Service:
 		return cache.Indexers{indexParent: func(o any) ([]string, error) {
-			return []string{o.(*corev1.Service).Annotations[annotationApp]}, nil
+			return []string{o.(*corev1.Service).Annotations[translate.AnnotationApp]}, nil
 		}}
 	case *discoveryv1.EndpointSlice:
 		return cache.Indexers{indexParent: func(o any) ([]string, error) {
@@ -116,7 +117,7 @@ func (c *serviceController) reconcile(ctx context.Context) {
 	var specs []core.RunSpec
 	for spec := range c.d.cfg.Specs() {
 		spec = c.d.cfg.RouteDefinition(spec)
-		if wantsService(spec) && len(portsOfService(spec)) > 0 {
+		if translate.WantsService(spec) && len(translate.PortsOfService(spec)) > 0 {
 			specs = append(specs, spec)
 		}
 	}
@@ -161,8 +162,8 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 			}
 			isKept[name] = true
 			// A handover that was undone leaves a selector that also matches the exported pods.
-			if old == nil || !c.d.isCurrent(old, p.spec) || !hasPorts(old, portsOfService(p.spec)) ||
-				old.Spec.Selector[labelFramework] != c.d.framework {
+			if old == nil || !c.d.isCurrent(old, p.spec) || !hasPorts(old, translate.PortsOfService(p.spec)) ||
+				old.Spec.Selector[translate.LabelFramework] != c.d.framework {
 				writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
 					err := c.write(ctx, name, p.spec, old)
 					c.d.recordWrite(p.spec.SpecID(), writeService, err)
@@ -173,10 +174,10 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 	}
 	api := c.d.api.core.Services(c.d.cfg.Namespace)
 	for name, s := range existing {
-		hasHandover := c.d.handoverOf(core.PathID(s.Annotations[annotationApp])) != nil
+		hasHandover := c.d.handoverOf(core.PathID(s.Annotations[translate.AnnotationApp])) != nil
 		if !isKept[name] && !hasHandover && c.d.owns(s) && !c.d.isInherited(s) && s.DeletionTimestamp == nil {
 			writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
-				return deleteObject(ctx, s, api.Delete)
+				return DeleteObject(ctx, s, api.Delete)
 			}})
 		}
 	}
@@ -186,14 +187,14 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 // canUpdate reports whether a Service belongs to an app and can be changed to match the app's definition. Kubernetes
 // cannot add or remove a cluster IP, so a Service cannot be changed to or from a headless Service.
 func (c *serviceController) canUpdate(s *corev1.Service, spec core.RunSpec) bool {
-	return c.d.ownsForApp(s, spec.SpecID()) && (s.Spec.ClusterIP == corev1.ClusterIPNone) == isHeadless(spec)
+	return c.d.ownsForApp(s, spec.SpecID()) && (s.Spec.ClusterIP == corev1.ClusterIPNone) == translate.IsHeadless(spec)
 }
 
 // hasPorts reports whether a Service has the given ports. They can differ even if the definition is the same, for
 // example after a manual edit.
-func hasPorts(s *corev1.Service, ports []servicePort) bool {
-	return slices.EqualFunc(s.Spec.Ports, ports, func(have corev1.ServicePort, want servicePort) bool {
-		return have.Name == want.name && int(have.Port) == want.number && have.Protocol == want.protocol
+func hasPorts(s *corev1.Service, ports []translate.ServicePort) bool {
+	return slices.EqualFunc(s.Spec.Ports, ports, func(have corev1.ServicePort, want translate.ServicePort) bool {
+		return have.Name == want.Name && int(have.Port) == want.Number && have.Protocol == want.Protocol
 	})
 }
 
@@ -201,9 +202,9 @@ func hasPorts(s *corev1.Service, ports []servicePort) bool {
 func (d *Driver) buildService(name string, spec core.RunSpec) *applycorev1.ServiceApplyConfiguration {
 	labels, annotations := d.appMetadata(spec.SpecID(), spec.SpecVersion())
 	s := applycorev1.Service(name, d.cfg.Namespace).WithLabels(labels).WithAnnotations(annotations).
-		WithSpec(applycorev1.ServiceSpec().WithSelector(labels).WithPorts(d.cfg.servicePorts(spec)...))
+		WithSpec(applycorev1.ServiceSpec().WithSelector(labels).WithPorts(d.cfg.ServicePorts(spec)...))
 	s.Spec.Selector[labelAdmitted] = "true"
-	if isHeadless(spec) {
+	if translate.IsHeadless(spec) {
 		s.Spec.WithClusterIP(corev1.ClusterIPNone)
 	}
 	return s
@@ -254,8 +255,8 @@ func (d *Driver) Services() (map[core.PathID]inspect.Service, error) {
 	return nil, errors.New("the Services have not been listed yet")
 }
 
-// deleteObject deletes an object. It succeeds if the object is already gone or has been replaced.
-func deleteObject(ctx context.Context, o metav1.Object, remove func(context.Context, string, metav1.DeleteOptions) error) error {
+// DeleteObject deletes an object. It succeeds if the object is already gone or has been replaced.
+func DeleteObject(ctx context.Context, o metav1.Object, remove func(context.Context, string, metav1.DeleteOptions) error) error {
 	err := remove(ctx, o.GetName(), metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: new(o.GetUID())}})
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return nil

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/spectest"
 )
 
 // K-13, T-65: a Service has a port for each VIP, and for each other port of the app.
@@ -35,7 +36,7 @@ func TestServicePorts(t *testing.T) {
 			{"containerPort":0,"hostPort":0,"servicePort":10004}]}`: "8080/TCP:port0 10004/TCP:port1",
 	} {
 		var got, names []string
-		for _, p := range testConfig().servicePorts(definition(t, []byte("{"+fields+"}"))) {
+		for _, p := range testConfig().ServicePorts(spectest.Parse(t, []byte("{"+fields+"}"))) {
 			got = append(got, fmt.Sprintf("%d/%s:%s", *p.Port, *p.Protocol, p.TargetPort.StrVal))
 			if names = append(names, *p.Name); slices.Index(names, *p.Name) != len(names)-1 {
 				t.Errorf("servicePorts({%s}) has the names %q, want unique names", fields, names)
@@ -109,7 +110,7 @@ func TestFailingServiceWritesAreLimited(t *testing.T) {
 	config.RouteDefinition = func(spec core.RunSpec) core.RunSpec { return spec }
 	config.Specs = func() iter.Seq[core.RunSpec] { return slices.Values(specs) }
 	d := New(*config, nil)
-	restConfig, err := config.restConfig()
+	restConfig, err := config.RESTConfig()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"stadion/offers/kubernetes/translate"
 )
 
 // HasManagedPods reports whether the namespace has pods that a Stadion server manages. A server with an empty store would kill
@@ -20,7 +22,7 @@ func (c *Config) HasManagedPods(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("identify the Kubernetes cluster: %w", err)
 	}
-	pods, err := api.core.Pods(c.Namespace).List(ctx, metav1.ListOptions{LabelSelector: labelFramework, Limit: 1})
+	pods, err := api.core.Pods(c.Namespace).List(ctx, metav1.ListOptions{LabelSelector: translate.LabelFramework, Limit: 1})
 	if err != nil {
 		return false, fmt.Errorf("list the pods in the namespace %s: %w", c.Namespace, err)
 	}

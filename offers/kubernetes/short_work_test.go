@@ -7,6 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/spectest"
 )
 
 // The placeholder of a run selects the dedicated nodes, and that of an app avoids them.
@@ -14,7 +15,7 @@ func TestPlaceholderFollowsDedicatedNodes(t *testing.T) {
 	c := testConfig()
 	c.ShortWorkAgents = offers.ShortWorkAgents{Name: "example.com/pool", Value: "batch"}
 	objects := &appObjects{d: &Driver{cfg: *c}}
-	app := definition(t, []byte(fetchingApp)).(*core.App)
+	app := spectest.Parse(t, []byte(spectest.FetchingApp)).(*core.App)
 	terms := objects.placeholder(app, 0).Spec.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution
 	if got := terms.NodeSelectorTerms[0].MatchExpressions[0]; got.Key != "example.com/pool" ||
 		got.Operator != corev1.NodeSelectorOpNotIn || got.Values[0] != "batch" {

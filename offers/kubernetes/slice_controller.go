@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -70,7 +71,7 @@ func (c *sliceController) run(ctx context.Context, wg *sync.WaitGroup) {
 	w := &watches{d: c.d, wg: wg}
 	// The slices that Kubernetes creates inherit the labels of their Service, including the framework label. The
 	// selector therefore also checks the managed-by label.
-	selector := fmt.Sprintf("%s=%s,%s=%s", labelFramework, c.d.framework, discoveryv1.LabelManagedBy, sliceManager)
+	selector := fmt.Sprintf("%s=%s,%s=%s", translate.LabelFramework, c.d.framework, discoveryv1.LabelManagedBy, sliceManager)
 	source := cache.NewFilteredListWatchFromClient(c.d.api.discovery.RESTClient(), "endpointslices", c.d.cfg.Namespace,
 		func(o *metav1.ListOptions) { o.LabelSelector = selector })
 	onChange := func(s *discoveryv1.EndpointSlice) { c.queue.Add(s.Labels[discoveryv1.LabelServiceName]) }
@@ -198,11 +199,11 @@ func (c *sliceController) sync(ctx context.Context, service string) error {
 		delete(existing, wanted.Name)
 	}
 	for _, unwanted := range existing {
-		send(func(ctx context.Context) error { return deleteObject(ctx, unwanted, api.Delete) })
+		send(func(ctx context.Context) error { return DeleteObject(ctx, unwanted, api.Delete) })
 	}
 	err := writes.Wait()
 	if s, ok := found.(*corev1.Service); ok && c.d.owns(s) {
-		c.d.recordWrite(core.PathID(s.Annotations[annotationApp]), writeSlices, err)
+		c.d.recordWrite(core.PathID(s.Annotations[translate.AnnotationApp]), writeSlices, err)
 	}
 	if err != nil && c.queue.NumRequeues(service) == failuresBeforeWarning {
 		c.d.cfg.Log.Warn("failed to write the EndpointSlices of a Service; retrying",
@@ -217,7 +218,7 @@ func (c *sliceController) wantedSlices(name string, current int) (wanted []*disc
 	var hosts []string
 	found, _, _ := c.services.GetByKey(c.d.cfg.Namespace + "/" + name)
 	if s, ok := found.(*corev1.Service); ok && c.d.owns(s) {
-		instances := c.d.cfg.MesosEndpoints(core.PathID(s.Annotations[annotationApp]))
+		instances := c.d.cfg.MesosEndpoints(core.PathID(s.Annotations[translate.AnnotationApp]))
 		for _, instance := range instances {
 			hosts = append(hosts, instance.Host)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -70,7 +71,7 @@ func timedOutStatuses(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate
 		u.Reason = offers.LaunchPostponed
 		u.Message = "Kubernetes cannot schedule the pod: " + scheduled.Message
 		timeout = scheduleTimeout
-		if len(claimsOf(p)) > 0 {
+		if len(translate.ClaimsOf(p)) > 0 {
 			timeout = bindTimeout
 		}
 	case waitErr != "":
@@ -90,7 +91,7 @@ func timedOutStatuses(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate
 func updatesForTasks(p *corev1.Pod, build func(*corev1.Container) offers.StatusUpdate) (out []offers.StatusUpdate) {
 	for i := range p.Spec.Containers {
 		c := &p.Spec.Containers[i]
-		if id := p.Annotations[annotationTask+c.Name]; id != "" {
+		if id := p.Annotations[translate.AnnotationTask+c.Name]; id != "" {
 			u := build(c)
 			u.TaskID, u.AgentID = core.TaskID(id), p.Spec.NodeName
 			out = append(out, u)
@@ -124,7 +125,7 @@ func taskStatus(p *corev1.Pod, c *corev1.Container) offers.StatusUpdate {
 				"For details, run: kubectl -n %s describe pod %s", p.Namespace, p.Name)
 		}
 		return u
-	case isTerminated(p):
+	case IsTerminated(p):
 		return neverStartedStatus(p)
 	case s.State.Running != nil:
 		if u, ok := killingStatus(p); ok {
@@ -187,7 +188,7 @@ func isPodReady(p *corev1.Pod) bool {
 	hasFinishedTask := false
 	areOthersReady := true
 	for _, s := range p.Status.ContainerStatuses {
-		if s.State.Terminated != nil && p.Annotations[annotationTask+s.Name] != "" {
+		if s.State.Terminated != nil && p.Annotations[translate.AnnotationTask+s.Name] != "" {
 			hasFinishedTask = true
 		} else {
 			areOthersReady = areOthersReady && s.Ready
@@ -209,14 +210,14 @@ func describeNotReady(p *corev1.Pod) string {
 // describeExitedSidecar describes an added container that has terminated while its pod should still run, or returns "".
 func describeExitedSidecar(p *corev1.Pod) string {
 	_, isStopping := stopStatus(p)
-	if isStopping || isTerminated(p) {
+	if isStopping || IsTerminated(p) {
 		return ""
 	}
 	for _, s := range p.Status.ContainerStatuses {
 		isRestarted := slices.ContainsFunc(p.Spec.Containers, func(c corev1.Container) bool {
 			return c.Name == s.Name && c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
 		})
-		if t := s.State.Terminated; t != nil && !isRestarted && p.Annotations[annotationTask+s.Name] == "" {
+		if t := s.State.Terminated; t != nil && !isRestarted && p.Annotations[translate.AnnotationTask+s.Name] == "" {
 			return fmt.Sprintf("The sidecar %s exited with status %d (%s)", s.Name, t.ExitCode, t.Reason)
 		}
 	}
@@ -304,12 +305,12 @@ func hasOnlySidecarsLeft(p *corev1.Pod) bool {
 	alive := false
 	for i := range p.Status.ContainerStatuses {
 		s := &p.Status.ContainerStatuses[i]
-		if s.State.Terminated == nil && p.Annotations[annotationTask+s.Name] != "" {
+		if s.State.Terminated == nil && p.Annotations[translate.AnnotationTask+s.Name] != "" {
 			return false
 		}
 		alive = alive || s.State.Running != nil
 	}
-	return alive && !isTerminated(p) && p.DeletionTimestamp == nil
+	return alive && !IsTerminated(p) && p.DeletionTimestamp == nil
 }
 
 // waitingError returns the reason why the task containers cannot start, or "". It ignores injected sidecars, but
@@ -322,7 +323,7 @@ func waitingError(p *corev1.Pod) string {
 	}
 	for i := range p.Status.ContainerStatuses {
 		s := &p.Status.ContainerStatuses[i]
-		if msg := containerWaitError(s); msg != "" && p.Annotations[annotationTask+s.Name] != "" {
+		if msg := containerWaitError(s); msg != "" && p.Annotations[translate.AnnotationTask+s.Name] != "" {
 			return msg
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/kubernetes/translate"
 )
 
 // podScenario describes a pod's lifecycle on a real cluster and the status updates that it must produce.
@@ -180,7 +181,7 @@ func fetch(text string) func(*corev1.Pod) {
 }
 
 // pinByAffinity pins a pod to the only node by affinity, as Stadion does for all its pods (K-16).
-func pinByAffinity(p *corev1.Pod) { p.Spec.Affinity = affinityForNode("node1") }
+func pinByAffinity(p *corev1.Pod) { p.Spec.Affinity = translate.AffinityForNode("node1") }
 
 // bindToNode assigns a pod to the node directly, bypassing the Kubernetes scheduler.
 func bindToNode(p *corev1.Pod) { p.Spec.NodeName, p.Spec.Affinity = "node1", nil }
@@ -201,7 +202,7 @@ type updateRecorder struct {
 	message string
 }
 
-func newUpdateRecorder(t *testing.T) *updateRecorder {
+func newupdateRecorder(t *testing.T) *updateRecorder {
 	w := &updateRecorder{driver: newFakeCluster(t), updates: make(map[core.TaskID]string),
 		latest: make(map[core.TaskID]offers.StatusUpdate)}
 	w.driver.connected = true
@@ -305,7 +306,7 @@ func TestStatuses(t *testing.T) {
 			if l.pod != nil {
 				l.pod(created)
 			}
-			w := newUpdateRecorder(t)
+			w := newupdateRecorder(t)
 			for line := range bytes.Lines(text) {
 				var e event
 				if err := json.Unmarshal(line, &e); err != nil {

@@ -19,6 +19,7 @@ import (
 	"stadion/core"
 	"stadion/offers"
 	"stadion/offers/inspect"
+	"stadion/offers/kubernetes/translate"
 )
 
 const (
@@ -45,7 +46,7 @@ func (s *Survey) Nodes(ctx context.Context) ([]inspect.Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, err := api.core.Nodes().List(s.cfg.withLogger(ctx), metav1.ListOptions{LabelSelector: s.cfg.NodeSelector})
+	list, err := api.core.Nodes().List(s.cfg.WithLogger(ctx), metav1.ListOptions{LabelSelector: s.cfg.NodeSelector})
 	if err != nil {
 		return nil, fmt.Errorf("list the nodes of the Kubernetes cluster: %w", err)
 	}
@@ -66,7 +67,7 @@ func (s *Survey) Nodes(ctx context.Context) ([]inspect.Agent, error) {
 // withPullSecrets is set. It returns nil if the definition cannot be translated.
 func (s *Survey) Objects(ctx context.Context, spec core.RunSpec, withPullSecrets bool) []inspect.Object {
 	// Persistent volumes are left out, because the driver creates their claims.
-	op := s.cfg.sampleLaunch(core.WithWorkload(spec, func(w *core.Workload) {
+	op := s.cfg.SampleLaunch(core.WithWorkload(spec, func(w *core.Workload) {
 		for n := range w.Volumes {
 			w.Volumes[n].PersistentVolume = nil
 		}
@@ -74,7 +75,7 @@ func (s *Survey) Objects(ctx context.Context, spec core.RunSpec, withPullSecrets
 	if op == nil {
 		return nil
 	}
-	pod, err := s.cfg.buildPod(sampleName, sampleName, op)
+	pod, err := s.cfg.BuildPod(translate.SampleName, translate.SampleName, op)
 	if err != nil {
 		return nil
 	}
@@ -86,7 +87,7 @@ func (s *Survey) Objects(ctx context.Context, spec core.RunSpec, withPullSecrets
 	}
 	for n := range objects {
 		objects[n].Namespace = s.cfg.Namespace
-		objects[n].State = s.lookUp(s.cfg.withLogger(ctx), objects[n])
+		objects[n].State = s.lookUp(s.cfg.WithLogger(ctx), objects[n])
 	}
 	return objects
 }
@@ -152,7 +153,7 @@ func (s *Survey) CanDryRun(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx = s.cfg.withLogger(ctx)
+	ctx = s.cfg.WithLogger(ctx)
 	if _, err := api.core.Namespaces().Get(ctx, s.cfg.Namespace, metav1.GetOptions{}); apierrors.IsNotFound(err) {
 		return fmt.Errorf("the namespace %s does not exist", s.cfg.Namespace)
 	}
@@ -178,9 +179,9 @@ func (s *Survey) IsBaseline(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{GenerateName: sampleName},
-		Spec: corev1.PodSpec{HostNetwork: true, Containers: []corev1.Container{{Name: sampleName, Image: sampleName}}}}
-	_, err = api.core.Pods(s.cfg.Namespace).Create(s.cfg.withLogger(ctx), pod, dryRunOptions)
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{GenerateName: translate.SampleName},
+		Spec: corev1.PodSpec{HostNetwork: true, Containers: []corev1.Container{{Name: translate.SampleName, Image: translate.SampleName}}}}
+	_, err = api.core.Pods(s.cfg.Namespace).Create(s.cfg.WithLogger(ctx), pod, dryRunOptions)
 	return s.cfg.adaptToBaseline(err) != nil
 }
 
@@ -196,7 +197,7 @@ func (s *Survey) Zones(ctx context.Context, names map[string][]string, address s
 	if err != nil || len(names) == 0 {
 		return nil
 	}
-	ctx = s.cfg.withLogger(ctx)
+	ctx = s.cfg.WithLogger(ctx)
 	if address == "" {
 		if service, err := api.core.Services(metav1.NamespaceSystem).Get(ctx, "kube-dns", metav1.GetOptions{}); err == nil {
 			address = net.JoinHostPort(service.Spec.ClusterIP, "53")

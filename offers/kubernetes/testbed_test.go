@@ -23,6 +23,8 @@ import (
 	"k8s.io/client-go/rest"
 
 	"stadion/core"
+	"stadion/offers/kubernetes/spectest"
+	"stadion/offers/kubernetes/translate"
 )
 
 // testbed is the real cluster that .ci/kubernetes starts for the tests.
@@ -41,7 +43,7 @@ func realAPI(t *testing.T) *clientset {
 	}
 	c := DefaultConfig()
 	c.Kubeconfig = os.Getenv("KUBECONFIG")
-	rest, err := c.restConfig()
+	rest, err := c.RESTConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +79,7 @@ func TestRealPods(t *testing.T) {
 	last := len(podLives) - 1 // deletes the node, so it runs alone
 	t.Run("together", func(t *testing.T) {
 		for _, l := range podLives[:last] {
-			if l.slow && !*update {
+			if l.slow && !*spectest.Update {
 				continue
 			}
 			t.Run(l.name, func(t *testing.T) {
@@ -86,7 +88,7 @@ func TestRealPods(t *testing.T) {
 			})
 		}
 	})
-	if *update {
+	if *spectest.Update {
 		t.Run(podLives[last].name, func(t *testing.T) { b.runScenario(t, &podLives[last]) })
 	}
 }
@@ -116,7 +118,7 @@ func (b *testbed) runScenario(t *testing.T, l *podScenario) {
 			[]byte(`{"metadata": {"finalizers": null}}`), metav1.PatchOptions{})
 		_ = pods.Delete(context.Background(), p.Name, metav1.DeleteOptions{GracePeriodSeconds: new(int64(1))})
 	})
-	w := newUpdateRecorder(t)
+	w := newupdateRecorder(t)
 	var recording recorder
 	then := l.then
 	for !l.isComplete(w) {
@@ -144,7 +146,7 @@ func (b *testbed) runScenario(t *testing.T, l *podScenario) {
 		}
 	}
 	l.check(t, w)
-	if *update && !t.Failed() && w.all() == l.wantUpdates {
+	if *spectest.Update && !t.Failed() && w.all() == l.wantUpdates {
 		if err := os.WriteFile(l.file(), recording.Bytes(), 0o644); err != nil {
 			t.Error(err)
 		}
@@ -158,7 +160,7 @@ func (l *podScenario) isComplete(w *updateRecorder) bool {
 		return false
 	case w.last.DeletionTimestamp != nil:
 		return len(w.last.Finalizers) > 0
-	case isTerminated(w.last):
+	case IsTerminated(w.last):
 		return l.then == nil
 	}
 	return l.then == nil && l.sawAllUpdates(w) && w.timeoutUpdate() == l.late && strings.Contains(w.message, l.message) &&
@@ -171,11 +173,11 @@ func testPod(name string) *corev1.Pod {
 		return string(core.TaskID("shop.instance-" + strings.ReplaceAll(name, " ", "-") + "." + container + ".1"))
 	}
 	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: strings.ReplaceAll(name, " ", "-"), Namespace: "default",
-		Annotations: map[string]string{annotationTask + appContainer: task(core.AppContainer),
-			annotationTask + "other": task("other")}}}
+		Annotations: map[string]string{translate.AnnotationTask + translate.AppContainer: task(core.AppContainer),
+			translate.AnnotationTask + "other": task("other")}}}
 	p.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: new(int64(3)),
 		EnableServiceLinks: new(false), AutomountServiceAccountToken: new(false),
-		Containers: []corev1.Container{{Name: appContainer, Image: "busybox", ImagePullPolicy: corev1.PullIfNotPresent,
+		Containers: []corev1.Container{{Name: translate.AppContainer, Image: "busybox", ImagePullPolicy: corev1.PullIfNotPresent,
 			Command:                  []string{"sh", "-c", serve},
 			TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError}}}
 	pinByAffinity(p)

@@ -12,6 +12,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers/inspect"
+	"stadion/offers/kubernetes/translate"
 )
 
 const usageTimeout = 30 * time.Second // timeout for listing the metrics of all pods
@@ -30,10 +31,10 @@ func (d *Driver) listPodMetrics(ctx context.Context) ([]metrics.PodMetrics, erro
 	if !d.online.Load() {
 		return nil, errOffline
 	}
-	ctx, cancel := context.WithTimeout(d.cfg.withLogger(ctx), usageTimeout)
+	ctx, cancel := context.WithTimeout(d.cfg.WithLogger(ctx), usageTimeout)
 	defer cancel()
 	body, err := d.api.core.RESTClient().Get().AbsPath("/apis", metrics.SchemeGroupVersion.String()).
-		Namespace(d.cfg.Namespace).Resource("pods").Param("labelSelector", labelFramework).
+		Namespace(d.cfg.Namespace).Resource("pods").Param("labelSelector", translate.LabelFramework).
 		SetHeader("Accept", "application/json").MaxRetries(0).DoRaw(ctx)
 	switch {
 	case apierrors.IsNotFound(err):
@@ -65,7 +66,7 @@ func usageOfInstances(pods []metrics.PodMetrics, instances []*core.Instance, now
 	}
 	usage := make(map[core.InstanceID]inspect.Usage, len(instances))
 	for _, i := range instances {
-		pod := byName[podName(i.Tasks[0].ID)]
+		pod := byName[translate.PodName(i.Tasks[0].ID)]
 		if pod == nil || len(pod.Containers) == 0 {
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers/inspect"
+	"stadion/offers/kubernetes/translate"
 )
 
 // measureWithResponse calls Usage on a driver whose metrics API returns a fixed response.
@@ -42,7 +43,7 @@ func TestUsageAddsUpContainers(t *testing.T) {
 		{"metadata": {"name": %q}, "timestamp": "2999-01-01T00:00:00Z", "window": "12s", "containers": [
 			{"name": "a", "usage": {"cpu": "250000000n", "memory": "1024Ki"}}, {"name": "b", "usage": {"cpu": "1", "memory": "2Mi"}}]},
 		{"metadata": {"name": %q}, "timestamp": "2026-01-01T00:00:00Z", "window": "12s", "containers": []}]}`,
-		podName("measured"), podName("empty")), instance("measured"), instance("empty"), instance("absent"))
+		translate.PodName("measured"), translate.PodName("empty")), instance("measured"), instance("empty"), instance("absent"))
 	got := report.Usage["measured"]
 	if len(report.Usage) != 1 || math.Abs(got.CPUs-1.25) > 1e-9 || got.MemoryBytes != 3<<20 || got.At.After(time.Now()) {
 		t.Errorf("Usage() = %+v, want only one instance, with 1.25 cores, 3 MiB and a time that is not in the future", report)

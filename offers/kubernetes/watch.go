@@ -13,6 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/tools/cache"
+
+	"stadion/offers/kubernetes/translate"
 )
 
 // boundPodsSelector selects the pods that occupy resources: all pods that have a node and have not terminated.
@@ -30,7 +32,7 @@ type watches struct {
 func (d *Driver) startInformers(wg *sync.WaitGroup) {
 	w := &watches{d: d, wg: wg}
 	core, policy := d.api.core.RESTClient(), d.api.policy.RESTClient()
-	ownedOnly := func(o *metav1.ListOptions) { o.LabelSelector = labelFramework + "=" + d.framework }
+	ownedOnly := func(o *metav1.ListOptions) { o.LabelSelector = translate.LabelFramework + "=" + d.framework }
 	listOwned := func(c cache.Getter, resource string) *cache.ListWatch {
 		return cache.NewFilteredListWatchFromClient(c, resource, d.cfg.Namespace, ownedOnly)
 	}
@@ -38,7 +40,7 @@ func (d *Driver) startInformers(wg *sync.WaitGroup) {
 		trimNode, d.onNodeUpdate,
 		func(o *corev1.Node) { d.onNodeDelete(o.Name) })
 	startInformer(w, cache.NewFilteredListWatchFromClient(core, "pods", "", func(o *metav1.ListOptions) {
-		o.FieldSelector, o.LabelSelector = boundPodsSelector, labelFramework+"!="+d.framework
+		o.FieldSelector, o.LabelSelector = boundPodsSelector, translate.LabelFramework+"!="+d.framework
 	}), &corev1.Pod{}, trimAndPack(trimForeignPod), withUnpackedPod(d.onForeignPodUpdate), withUnpackedPod(d.onForeignPodDelete))
 	d.objects.pods = startInformer(w, listOwned(core, "pods"), &corev1.Pod{}, trimAndPack(trimPod), d.onPodUpdate,
 		withUnpackedPod(d.onPodDelete))
@@ -49,7 +51,9 @@ func (d *Driver) startInformers(wg *sync.WaitGroup) {
 		func(o *corev1.PersistentVolume) { delete(d.persistentVolumes, o.Name) })
 	if d.cfg.WaitingNamespace != "" {
 		d.objects.placeholders = startInformer(w, cache.NewFilteredListWatchFromClient(core, "pods", d.cfg.WaitingNamespace,
-			func(o *metav1.ListOptions) { o.LabelSelector = labelWaiting + "," + labelFramework + "=" + d.framework }),
+			func(o *metav1.ListOptions) {
+				o.LabelSelector = labelWaiting + "," + translate.LabelFramework + "=" + d.framework
+			}),
 			&corev1.Pod{}, untrimmed, nil, nil)
 	}
 	d.objects.templates = startInformer(w, listOwned(core, "podtemplates"), &corev1.PodTemplate{}, untrimmed, nil, nil)
@@ -151,9 +155,10 @@ func trimContainers(in []corev1.Container) []corev1.Container {
 // trimPod reduces one of the framework's pods to its resources and the fields that determine the statuses of its tasks.
 // The probes are kept, because health is reported only for containers that have a probe.
 func trimPod(o *corev1.Pod) {
-	o.ManagedFields, o.Labels = nil, map[string]string{labelApp: o.Labels[labelApp], labelAdmitted: o.Labels[labelAdmitted]}
+	o.ManagedFields = nil
+	o.Labels = map[string]string{translate.LabelApp: o.Labels[translate.LabelApp], labelAdmitted: o.Labels[labelAdmitted]}
 	maps.DeleteFunc(o.Annotations, func(name, _ string) bool {
-		return name != annotationApp && !strings.HasPrefix(name, annotationTask)
+		return name != translate.AnnotationApp && !strings.HasPrefix(name, translate.AnnotationTask)
 	})
 	spec := corev1.PodSpec{NodeName: o.Spec.NodeName, Priority: o.Spec.Priority, InitContainers: trimContainers(o.Spec.InitContainers),
 		Containers: trimContainers(o.Spec.Containers)}

@@ -1,0 +1,188 @@
+package export
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"stadion/core"
+	"stadion/offers/kubernetes/translate"
+)
+
+const (
+	kustomizationFile = "kustomization.yaml"
+	// The names of the next two files contain a dot, so they cannot be the file of an app.
+	dnsFile       = "dns.rules.yaml"
+	namespaceFile = "group.namespace.yaml"
+)
+
+// ToDirectory is like Export, but writes a directory for Kustomize. Each top-level group gets a subdirectory with
+// one file for each app, pod and job. The files of earlier exports stay and remain listed, so that a directory can be
+// filled one group at a time. All objects name their namespace.
+func ToDirectory(c *translate.Options, dir string, specs []Item, options *Settings) (missing []core.PathID, err error) {
+	e, err := newExport(c, specs, options, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range e.manifests {
+		if m.isHandedOver() { // A restored backup has brought the definition back, and the file describes what runs.
+			continue
+		}
+		err = m.writeFile(dir)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return e.missing(), e.writeDNSFile(dir)
+}
+
+// isHandedOver reports whether the definition already runs on plain Kubernetes.
+func (m *manifest) isHandedOver() bool {
+	for _, h := range m.HandedOver {
+		if h.ID == m.spec.SpecID() && (h.Job != "") == (m.job != nil) {
+			return true
+		}
+	}
+	return false
+}
+
+// group returns the name of the definition's top-level group, or "" if it is in no group.
+func (m *manifest) group() string {
+	parent := m.spec.SpecID().Parent()
+	if m.job != nil {
+		parent = m.job.Key.Group()
+	}
+	if parent == core.Root {
+		return ""
+	}
+	return translate.ReadableName(parent.TopLevel())
+}
+
+// groupNamespace returns the namespace of a definition if each group has its own. A claim cannot change its namespace,
+// so a definition with claims stays in the namespace of the server.
+func (m *manifest) groupNamespace() string {
+	app, isApp := m.spec.(*core.App)
+	if m.group() == "" || m.spec.IsResident() || isApp && len(app.ExternalVolumes()) > 0 {
+		return m.Namespace
+	}
+	if reservedNamespace.MatchString(m.group()) {
+		m.reportNotExported("the namespace %s: it belongs to the cluster, so the objects stay in %s", m.group(), m.Namespace)
+		return m.Namespace
+	}
+	return m.group()
+}
+
+// reservedNamespace matches the namespaces of Kubernetes and Stadion. The name of a group must not put pods next to their
+// Secrets, and a tool that prunes the export must not delete them.
+var reservedNamespace = regexp.MustCompile(`^(default|kube-.*|stadion|stadion-.*)$`)
+
+// writeFile writes the file of a definition, and updates the kustomizations that lead to it.
+func (m *manifest) writeFile(root string) error {
+	dir := filepath.Join(root, m.group())
+	if m.namespace != m.Namespace {
+		err := writeObjectFile(filepath.Join(dir, namespaceFile), "", &corev1.Namespace{
+			TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}, ObjectMeta: metav1.ObjectMeta{Name: m.namespace}})
+		if err != nil {
+			return err
+		}
+	}
+	var out bytes.Buffer
+	err := m.write(&out, m.namespace)
+	if err != nil {
+		return err
+	}
+	err = writePrivateFile(filepath.Join(dir, m.fileName()), out.Bytes())
+	if err != nil {
+		return err
+	}
+	err = updateKustomization(dir)
+	if err != nil {
+		return err
+	}
+	return updateKustomization(root)
+}
+
+func (m *manifest) fileName() string {
+	if m.name+".yaml" == kustomizationFile {
+		return m.name + ".app.yaml"
+	}
+	return m.name + ".yaml"
+}
+
+// removeFile undoes writeFile.
+func (m *manifest) removeFile(root string) error {
+	dir := filepath.Join(root, m.group())
+	err := os.Remove(filepath.Join(dir, m.fileName()))
+	if err != nil {
+		return err
+	}
+	return updateKustomization(dir)
+}
+
+// writeDNSFile writes the DNS rules and lists them in the kustomization.
+func (e *export) writeDNSFile(root string) error {
+	err := writeObjectFile(filepath.Join(root, dnsFile), e.Namespace, e.dnsConfigMap())
+	if err != nil {
+		return err
+	}
+	return updateKustomization(root)
+}
+
+func writeObjectFile(path, namespace string, object any) error {
+	var out bytes.Buffer
+	err := writeObjects(&out, namespace, object)
+	if err != nil {
+		return err
+	}
+	return writePrivateFile(path, out.Bytes())
+}
+
+// writePrivateFile writes a file that only its owner can read, because variables and Secrets may hold credentials. It
+// creates the directory if necessary.
+func writePrivateFile(path string, data []byte) error {
+	err := os.MkdirAll(filepath.Dir(path), 0o700)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, data, 0o600)
+}
+
+// updateKustomization sets the resources in the kustomization of a directory to its YAML files and to its
+// subdirectories that have a kustomization. It keeps all other settings.
+func updateKustomization(dir string) error {
+	path := filepath.Join(dir, kustomizationFile)
+	var settings map[string]any
+	old, err := os.ReadFile(path)
+	if err == nil {
+		err = yaml.Unmarshal(old, &settings)
+	}
+	if err != nil && !os.IsNotExist(err) {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	if settings == nil { // The file is missing or empty.
+		settings = map[string]any{"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	resources := []string{}
+	for _, entry := range entries {
+		_, err := os.Stat(filepath.Join(dir, entry.Name(), kustomizationFile))
+		if err == nil || filepath.Ext(entry.Name()) == ".yaml" && entry.Name() != kustomizationFile {
+			resources = append(resources, entry.Name())
+		}
+	}
+	settings["resources"] = resources
+	data, err := yaml.Marshal(settings)
+	if err != nil {
+		return err
+	}
+	return writePrivateFile(path, data)
+}

@@ -1,0 +1,120 @@
+package export
+
+import (
+	"strings"
+	"testing"
+
+	"stadion/offers/inspect"
+	"stadion/offers/kubernetes/spectest"
+	"stadion/offers/kubernetes/translate"
+)
+
+// exportOne returns the manifest of an app that has an image and the given further fields, and its text in one line.
+func exportOne(t *testing.T, fields string, options *Settings) (*manifest, string) {
+	t.Helper()
+	if !strings.Contains(fields, `"container"`) {
+		fields += `,"container":{"type":"DOCKER","docker":{"image":"app"}}`
+	}
+	if !strings.Contains(fields, `"upgradeStrategy"`) {
+		fields += `,"upgradeStrategy":{"minimumHealthCapacity":1,"maximumOverCapacity":1}`
+	}
+	specs := []Item{{Spec: spectest.ParseWithDefaults(t, []byte(`{"id":"/app","cmd":"serve",`+fields+`}`))}}
+	e, err := newExport(testConfig(), specs, options, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, _, err := ToYAML(testConfig(), specs, options)
+	if err != nil || len(e.missing()) > 0 {
+		t.Fatalf("ToYAML() = %s, %v, want a manifest", out, err)
+	}
+	return e.manifests[0], oneLine(string(out))
+}
+
+// Only a daemon with fixed ports keeps the node's network. A handover stops the old pods first if the new pods would
+// compete with them for a node's ports or files.
+func TestExportedUseOfNode(t *testing.T) {
+	const (
+		daemon    = `"labels":{"STADION_DAEMON":"true"},`
+		bridge    = `"networks":[{"mode":"container/bridge"}],`
+		noOverlap = `"instances":3,"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0},`
+	)
+	container := func(docker, rest string) string {
+		return `"container":{"type":"DOCKER","docker":{"image":"app"` + docker + `}` + rest + `}`
+	}
+	parameter := func(key, value string) string { return `,"parameters":[{"key":"` + key + `","value":"` + value + `"}]` }
+	mapping := func(host string) string {
+		return `,"portMappings":[{"containerPort":80,"protocol":"tcp","hostPort":` + host + `}]`
+	}
+	mount := func(mode string) string {
+		return `,"volumes":[{"containerPath":"/data","hostPath":"/data","mode":"` + mode + `"}]`
+	}
+	for _, c := range []struct {
+		fields, want, unwanted string
+		stopsFirst             bool
+	}{
+		{bridge + container("", mapping("81")), "not opened on the node", "hostPort: 8", false},
+		{bridge + container(parameter("net", "host"), mapping("0")), "host networking", "hostPort: 8", false},
+		{bridge + container(parameter("publish", "82:80"), ""), "the host port 82", "hostPort: 8", false},
+		{daemon + bridge + container("", mapping("81")), "hostPort: 81", "not opened", true},
+		{daemon + `"requirePorts":true,"portDefinitions":[{"port":81,"protocol":"tcp"}]`, "hostNetwork: true", "not opened", true},
+		{daemon + `"portDefinitions":[]`, "name: HOST valueFrom: fieldRef: fieldPath: status.hostIP", "host networking", true},
+		{daemon + `"portDefinitions":[{"port":0,"protocol":"tcp"}]`, "give all ports fixed numbers", "hostNetwork", false},
+		{daemon + bridge + container("", mount("RW")), "hostPath", "hostNetwork", true},
+		{noOverlap + container("", mount("RW")), "hostPath", "hostNetwork", true},
+		{noOverlap + container("", mount("RO")), "hostPath", "hostNetwork", false},
+		{container("", mount("RW")), "hostPath", "hostNetwork", false},
+	} {
+		m, text := exportOne(t, c.fields, nil)
+		if !strings.Contains(text, c.want) || strings.Contains(text, c.unwanted) {
+			t.Errorf("the export of %s is\n%s\nwant it to contain %q and not %q", c.fields, text, c.want, c.unwanted)
+		}
+		if m.mustStopFirst() != c.stopsFirst {
+			t.Errorf("mustStopFirst() for %s = %t, want %t", c.fields, !c.stopsFirst, c.stopsFirst)
+		}
+	}
+}
+
+func TestExportKeepsOverriddenVariables(t *testing.T) {
+	_, text := exportOne(t, `"env":{"HOST":"db.example","MARATHON_APP_VERSION":"seven"}`, nil)
+	for _, want := range []string{"name: HOST value: db.example", "name: MARATHON_APP_VERSION value: seven"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the export is\n%s\nwant it to contain %q", text, want)
+		}
+	}
+	if strings.Contains(text, translate.SampleUUID) {
+		t.Errorf("the export contains the ID of the sample task:\n%s", text)
+	}
+}
+
+// An app on the host's network may listen on a port that only its callers name, even after they have left Stadion.
+func TestExportOpensPortsOfHandedOverCallers(t *testing.T) {
+	caller, _ := exportOne(t, `"env":{"CACHE":"redis://app.marathon.mesos:6379/0"}`, nil)
+	record := (&handover{manifest: caller, member: &HandoverMember{}}).newRecord()
+	record.ID = "/caller"
+	options := &Settings{HandedOver: []inspect.Handover{{HandoverRecord: record}}}
+	_, text := exportOne(t, `"portDefinitions":[{"port":0,"protocol":"tcp"}]`, options)
+	if !strings.Contains(text, "targetPort: 6379") {
+		t.Errorf("the export is\n%s\nwant a Service with the port 6379", text)
+	}
+}
+
+// The rules of all apps share one ConfigMap. The manual promises that 1,500 apps fit.
+func TestDNSRulesAreSmall(t *testing.T) {
+	const maxConfigMapSize, apps = 1 << 20, 1500
+	spec := spectest.ParseWithDefaults(t, []byte(`{"id":"/production/payments/gateway","cmd":"serve",
+		"container":{"type":"DOCKER","docker":{"image":"app"}},"portDefinitions":[{"port":10000,"protocol":"tcp","name":"http"}]}`))
+	e, err := newExport(testConfig(), []Item{{Spec: spec}}, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rules := e.manifests[0].dnsRules()
+	if apps*len(rules) > maxConfigMapSize {
+		t.Errorf("the rules of one app take %d bytes, want at most %d:\n%s", len(rules), maxConfigMapSize/apps, rules)
+	}
+	e.HandedOver = []inspect.Handover{{HandoverRecord: inspect.HandoverRecord{DNSRules: rules}}}
+	for _, name := range append(e.manifests[0].taskNames(), "_http._gateway-payments-production._tcp.marathon.mesos") {
+		if !e.wasHandedOver(name) {
+			t.Errorf("no rule matches %s:\n%s", name, rules)
+		}
+	}
+}

@@ -1,0 +1,257 @@
+package translate
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+// LabelKeepNode is a label for apps and pods. It prevents cluster autoscalers from removing the nodes on which the
+// spec's instances run.
+const LabelKeepNode = "STADION_KEEP_NODE"
+
+// These labels, together with labelAppName, are the recommended labels of Kubernetes.
+const (
+	labelPartOf    = "app.kubernetes.io/part-of"
+	LabelComponent = "app.kubernetes.io/component"
+	LabelManagedBy = "app.kubernetes.io/managed-by"
+)
+
+const (
+	TaintRole = "stadion.io/role" // taint whose value is the role for which a node is reserved
+	// defaultGrace is the default time between SIGTERM and SIGKILL in Mesos.
+	defaultGrace = 3 * time.Second
+)
+
+// UnsupportedError is an error that lists the features of a definition that Kubernetes cannot provide. Each entry names the
+// field, the reason and a remedy.
+type UnsupportedError []string
+
+func (u UnsupportedError) Error() string { return strings.Join(u, "; ") }
+
+// translation builds the pod for one launch. It does not stop at the first unsupported feature, so that it can report
+// all problems at once.
+type translation struct {
+	*Options
+	pod         *corev1.Pod
+	framework   string
+	specID      core.PathID
+	role        string               // role to which the resources were offered
+	portCount   int                  // number of ports declared so far
+	fieldPrefix string               // field path of the current container, for error messages
+	executor    *offers.ExecutorInfo // set for a Marathon pod
+	secrets     map[string]core.Secret
+	volumes     map[string]string // names of the pod's volumes, by kind and source name
+	patch       *groupPatch       // nil if the operator has no patch for the spec
+	problems    UnsupportedError
+	ignored     []string // fields that can safely be omitted
+	warnings    []string // settings that are dropped or changed, each with its field and the consequence
+}
+
+// BuildPod builds the pod for a launch on a node. Any error is of type unsupportedError.
+func (c *Options) BuildPod(framework, node string, op *offers.Operation) (*corev1.Pod, error) {
+	t := c.translate(framework, node, op)
+	if len(t.problems) > 0 {
+		slices.Sort(t.problems)
+		return nil, slices.Compact(t.problems)
+	}
+	return t.pod, nil
+}
+
+// translate translates a launch on a node. The pod in the result is valid only if there are no problems.
+func (c *Options) translate(framework, node string, op *offers.Operation) *translation {
+	t := &translation{Options: c, framework: framework, specID: op.Spec.SpecID(), role: roleOf(op), pod: &corev1.Pod{},
+		volumes: make(map[string]string)}
+	t.patch = c.Patches.Current().find(op.Spec.SpecID())
+	t.pod.Annotations, t.pod.Labels = make(map[string]string), make(map[string]string)
+	t.pod.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, EnableServiceLinks: new(false),
+		AutomountServiceAccountToken: new(false), PriorityClassName: op.Spec.SpecLabels()[core.LabelPriorityClass]}
+	for _, name := range c.ImagePullSecrets {
+		t.pod.Spec.ImagePullSecrets = append(t.pod.Spec.ImagePullSecrets, corev1.LocalObjectReference{Name: name})
+	}
+	var tasks []offers.TaskInfo
+	switch spec := op.Spec.(type) {
+	case *core.App:
+		tasks = []offers.TaskInfo{*op.Launch}
+		t.translateApp(spec, op.Launch)
+	case *core.Pod:
+		tasks = op.LaunchGroup.Tasks
+		t.translatePod(spec, op.LaunchGroup)
+	}
+	t.setMetadata(op.Spec, tasks)
+	t.setTermination(op.Spec, tasks)
+	t.applyOperatorSettings()
+	t.setPlacement(node)
+	return t
+}
+
+// applyOperatorSettings applies the restricted mode and the patch of the pod's group.
+func (t *translation) applyOperatorSettings() {
+	if t.HasPrivatePorts() {
+		t.usePodNetwork()
+	}
+	if !t.Restricted {
+		t.applyPatch()
+		return
+	}
+	t.setRestrictedDefaults()
+	t.applyPatch()
+	t.enforceRestricted()
+}
+
+// reject records an unsupported feature.
+func (t *translation) reject(field, format string, args ...any) {
+	t.problems = append(t.problems, t.formatMessage(field, format, args...))
+}
+
+// setMetadata sets the pod's name, labels and annotations.
+func (t *translation) setMetadata(spec core.RunSpec, tasks []offers.TaskInfo) {
+	t.pod.Name, t.pod.Namespace = PodName(core.TaskID(tasks[0].TaskID)), t.Namespace
+	_, keep := spec.SpecLabels()[LabelKeepNode]
+	if spec.SpecID().IsRun() { // evicting a job run would discard its work
+		keep, t.pod.Finalizers = true, []string{Finalizer}
+	}
+	t.pod.Annotations["cluster-autoscaler.kubernetes.io/safe-to-evict"] = fmt.Sprint(!keep)
+	if core.IsDaemon(spec) { // The cluster autoscaler then does not look for another node for the pod.
+		t.pod.Annotations[AnnotationDaemonPod] = "true"
+	}
+	if keep {
+		t.pod.Annotations["karpenter.sh/do-not-disrupt"] = "true"
+	}
+	if len(t.ignored) > 0 {
+		t.pod.Annotations[annotationIgnored] = strings.Join(slices.Compact(t.ignored), ", ")
+	}
+	for key, value := range spec.SpecLabels() {
+		t.addLabel(key, value)
+	}
+	t.pod.Labels[LabelFramework], t.pod.Labels[LabelApp] = t.framework, ShortHash(string(spec.SpecID()))
+	t.setRecommendedLabels(spec.SpecID())
+	t.pod.Annotations[AnnotationApp] = string(spec.SpecID())
+	for i := range tasks {
+		t.pod.Annotations[AnnotationTask+t.pod.Spec.Containers[i].Name] = tasks[i].TaskID
+	}
+}
+
+// setRecommendedLabels sets the labels that dashboards, network policies and kubectl users expect. The driver's own
+// selectors never use these labels, because two IDs can have the same readable name and older pods lack these labels.
+func (t *translation) setRecommendedLabels(id core.PathID) {
+	// Remove the run IDs from the ID. The path of a workflow step contains two run IDs, so check every level.
+	for path := id; path != core.Root; path = path.Parent() {
+		if path.IsRun() {
+			id, t.pod.Labels[LabelComponent] = path.Parent(), "job"
+		}
+	}
+	t.pod.Labels[LabelAppName], t.pod.Labels[LabelManagedBy] = ReadableName(id), FieldManager
+	if id.Parent() != core.Root {
+		t.pod.Labels[labelPartOf] = ReadableName(id.TopLevel())
+	}
+}
+
+// addLabel copies a Marathon label to a pod annotation. If the key and value are valid for a Kubernetes label, it also
+// sets that label.
+func (t *translation) addLabel(key, value string) {
+	domain, _, qualified := strings.Cut(key, "/")
+	inDomain := func(parent string) bool {
+		return qualified && (domain == parent || strings.HasSuffix(domain, "."+parent))
+	}
+	if inDomain("stadion.io") || len(validation.IsQualifiedName(key)) > 0 {
+		return
+	}
+	t.pod.Annotations[key] = value
+	if !inDomain("kubernetes.io") && !inDomain("k8s.io") && len(validation.IsValidLabelValue(value)) == 0 {
+		t.pod.Labels[key] = value
+	}
+}
+
+// setTermination configures the pod's termination. An instance behind a Service keeps running for StopDelay, so that
+// proxies can stop sending it traffic first. The label core.LabelKillDelay overrides that delay, and applies even if
+// the app has no Service.
+func (t *translation) setTermination(spec core.RunSpec, tasks []offers.TaskInfo) {
+	grace, hasPorts := time.Duration(0), false
+	for i := range tasks {
+		grace = max(grace, gracePeriod(tasks[i].KillGraceMillis))
+		hasPorts = hasPorts || len(tasks[i].Ports) > 0
+	}
+	stopDelay, hasLabel := core.ParseKillDelay(spec.SpecLabels()[core.LabelKillDelay])
+	if !hasLabel && WantsService(spec) {
+		stopDelay = t.StopDelay
+	}
+	if delay := int64(stopDelay.Seconds()); hasPorts && delay > 0 {
+		grace += stopDelay
+		for i := range t.pod.Spec.Containers {
+			t.pod.Spec.Containers[i].Lifecycle = &corev1.Lifecycle{
+				PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: delay}}}
+		}
+	}
+	t.pod.Spec.TerminationGracePeriodSeconds = new(int64(math.Ceil(grace.Seconds())))
+}
+
+// gracePeriod returns the time between SIGTERM and SIGKILL. It is at least one second, because a pod with no grace period
+// disappears from the API before its processes have exited.
+func gracePeriod(millis *int64) time.Duration {
+	if millis == nil {
+		return defaultGrace
+	}
+	return max(time.Duration(*millis)*time.Millisecond, time.Second)
+}
+
+// setPlacement assigns the pod to its node and adds its tolerations.
+func (t *translation) setPlacement(node string) {
+	tolerate := func(key, value string, effect corev1.TaintEffect) {
+		out := corev1.Toleration{Key: key, Operator: corev1.TolerationOpExists, Effect: effect}
+		if value != "" {
+			out.Operator, out.Value = corev1.TolerationOpEqual, value
+		}
+		t.pod.Spec.Tolerations = append(t.pod.Spec.Tolerations, out)
+	}
+	// Tolerate these taints indefinitely, so that Kubernetes does not evict the pod. The app's unreachableStrategy
+	// decides what happens to unreachable instances.
+	tolerate(corev1.TaintNodeNotReady, "", corev1.TaintEffectNoExecute)
+	tolerate(corev1.TaintNodeUnreachable, "", corev1.TaintEffectNoExecute)
+	if len(validation.IsValidLabelValue(t.role)) == 0 { // a role that is not a valid label value cannot be in a taint
+		tolerate(TaintRole, t.role, corev1.TaintEffectNoSchedule)
+	}
+	for _, key := range t.Tolerations {
+		tolerate(key, "", "")
+	}
+	hasClaims := slices.ContainsFunc(t.pod.Spec.Volumes, func(v corev1.Volume) bool {
+		return v.PersistentVolumeClaim != nil
+	})
+	if t.DirectBinding && !hasClaims {
+		t.pod.Spec.NodeName = node
+		return
+	}
+	t.pod.Spec.Affinity = AffinityForNode(node)
+}
+
+// AffinityForNode returns an affinity that restricts the Kubernetes scheduler to one node.
+func AffinityForNode(node string) *corev1.Affinity {
+	term := corev1.NodeSelectorTerm{MatchFields: []corev1.NodeSelectorRequirement{{Key: metav1.ObjectNameField,
+		Operator: corev1.NodeSelectorOpIn, Values: []string{node}}}}
+	return &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
+		RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{
+			NodeSelectorTerms: []corev1.NodeSelectorTerm{term}}}}
+}
+
+// roleOf returns the role to which the resources of a launch were offered.
+func roleOf(op *offers.Operation) string {
+	var all []offers.Resource
+	if op.Launch != nil {
+		all = op.Launch.Resources
+	} else {
+		all = op.LaunchGroup.Executor.Resources
+	}
+	if len(all) == 0 {
+		return "*"
+	}
+	return all[0].AllocationRole
+}

@@ -1,0 +1,138 @@
+package translate
+
+import (
+	"cmp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"stadion/offers"
+)
+
+const (
+	restrictedUser = 65534 // the ID of the user nobody, for containers that name no user
+	// unprivilegedPortsSysctl lets a user other than root listen on ports below 1024. Every Pod Security level allows it.
+	unprivilegedPortsSysctl = "net.ipv4.ip_unprivileged_port_start"
+	restrictedRemedy        = "is not allowed with --kubernetes_restricted; remove it or run the app on Mesos"
+)
+
+// usePodNetwork moves the pod from the node's network to the pod network and removes its host ports. The port
+// variables, such as PORT0, need no change. They already hold the container ports, because the offer came from an agent
+// with private ports.
+func (t *translation) usePodNetwork() {
+	s := &t.pod.Spec
+	if s.HostNetwork = false; s.DNSPolicy == corev1.DNSClusterFirstWithHostNet {
+		s.DNSPolicy = corev1.DNSClusterFirst
+	}
+	for _, c := range allContainers(t.pod) {
+		for n, p := range c.Ports {
+			if p.HostPort != 0 && p.HostPort != p.ContainerPort { // only a Docker parameter can still map a port
+				t.reject(parametersField, "publish: host port %d is not opened under the Pod Security levels baseline and restricted; "+
+					"use container.portMappings instead", p.HostPort)
+			}
+			c.Ports[n].HostPort, c.Ports[n].HostIP = 0, ""
+		}
+		for n, v := range c.Env {
+			if v.Value == offers.OwnAddress {
+				c.Env[n] = corev1.EnvVar{Name: v.Name,
+					ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "status.podIP"}}}
+			}
+		}
+		for _, probe := range []*corev1.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
+			if probe != nil && probe.HTTPGet != nil {
+				probe.HTTPGet.Host = ""
+			}
+			if probe != nil && probe.TCPSocket != nil {
+				probe.TCPSocket.Host = ""
+			}
+		}
+	}
+}
+
+// setRestrictedDefaults sets the pod's security context for the Pod Security level "restricted". It runs before the
+// operator's patch, which may change these defaults.
+func (t *translation) setRestrictedDefaults() {
+	s := cmp.Or(t.pod.Spec.SecurityContext, &corev1.PodSecurityContext{})
+	t.pod.Spec.SecurityContext = s
+	s.RunAsNonRoot = new(true)
+	s.RunAsUser, s.RunAsGroup = cmp.Or(s.RunAsUser, new(int64(restrictedUser))), cmp.Or(s.RunAsGroup, new(int64(restrictedUser)))
+	s.SeccompProfile = cmp.Or(s.SeccompProfile, &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault})
+	if len(ClaimsOf(t.pod)) > 0 && s.FSGroup == nil { // without an FSGroup, only root could write to a new volume
+		s.FSGroup, s.FSGroupChangePolicy = new(int64(restrictedUser)), new(corev1.FSGroupChangeOnRootMismatch)
+	}
+	if !slices.ContainsFunc(s.Sysctls, func(x corev1.Sysctl) bool { return x.Name == unprivilegedPortsSysctl }) {
+		s.Sysctls = append(s.Sysctls, corev1.Sysctl{Name: unprivilegedPortsSysctl, Value: "0"})
+	}
+}
+
+// enforceRestricted drops the privileges of all containers, including those of the operator's patch, and rejects the
+// settings that the Pod Security level "restricted" forbids.
+func (t *translation) enforceRestricted() {
+	s := &t.pod.Spec
+	for _, v := range s.Volumes {
+		if v.HostPath != nil {
+			t.reject("volumes", "the host path %s %s", v.HostPath.Path, restrictedRemedy)
+		}
+	}
+	if s.HostPID || s.HostIPC {
+		t.reject("container", "sharing the node's process or IPC namespace %s", restrictedRemedy)
+	}
+	for _, c := range allContainers(t.pod) {
+		dropPrivileges(c)
+		for _, setting := range forbiddenSettings(c.SecurityContext, s.SecurityContext) {
+			t.reject("container", "%s %s", setting, restrictedRemedy)
+		}
+	}
+}
+
+// dropPrivileges drops all capabilities of a container, and forbids privilege escalation unless it is requested.
+func dropPrivileges(c *corev1.Container) {
+	s := cmp.Or(c.SecurityContext, &corev1.SecurityContext{})
+	c.SecurityContext = s
+	s.AllowPrivilegeEscalation = cmp.Or(s.AllowPrivilegeEscalation, new(false))
+	s.Capabilities = cmp.Or(s.Capabilities, &corev1.Capabilities{})
+	s.Capabilities.Drop = []corev1.Capability{"ALL"}
+}
+
+// forbiddenSettings describes the settings of a container that the level "restricted" forbids. The container must have
+// passed through dropPrivileges.
+func forbiddenSettings(s *corev1.SecurityContext, pod *corev1.PodSecurityContext) (settings []string) {
+	if user := cmp.Or(s.RunAsUser, pod.RunAsUser); user != nil && *user == 0 {
+		settings = append(settings, "the user root")
+	}
+	if s.Privileged != nil && *s.Privileged || *s.AllowPrivilegeEscalation {
+		settings = append(settings, "privileged mode or privilege escalation")
+	}
+	for _, capability := range s.Capabilities.Add {
+		if capability != "NET_BIND_SERVICE" {
+			settings = append(settings, "the capability "+string(capability))
+		}
+	}
+	if p := s.SeccompProfile; p != nil && p.Type == corev1.SeccompProfileTypeUnconfined {
+		settings = append(settings, "disabling seccomp")
+	}
+	if p := s.AppArmorProfile; p != nil && p.Type == corev1.AppArmorProfileTypeUnconfined {
+		settings = append(settings, "disabling AppArmor")
+	}
+	return settings
+}
+
+// CompletePlaceholder copies the init containers of a sample pod to a placeholder pod (see placeholder_pods.go), because their
+// requests count toward the pod's total. It also copies the security settings, so that a restricted namespace admits
+// the placeholder.
+func (c *Options) CompletePlaceholder(placeholder, sample *corev1.Pod) {
+	for _, from := range sample.Spec.InitContainers {
+		placeholder.Spec.InitContainers = append(placeholder.Spec.InitContainers, corev1.Container{Name: from.Name,
+			Image: "none", RestartPolicy: from.RestartPolicy, Resources: from.Resources})
+	}
+	placeholder.Spec.RuntimeClassName = sample.Spec.RuntimeClassName
+	if c.Restricted {
+		placeholder.Spec.SecurityContext = sample.Spec.SecurityContext
+		for _, container := range allContainers(placeholder) {
+			dropPrivileges(container)
+		}
+	}
+}
+
+// HasPrivatePorts reports whether pods use neither the node's network nor its ports.
+func (c *Options) HasPrivatePorts() bool { return c.Restricted || c.IsBaseline }

@@ -1,0 +1,141 @@
+package translate
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+
+	"stadion/core"
+	"stadion/core/redact"
+	"stadion/offers"
+)
+
+// Unsupported lists the features of a definition that Kubernetes cannot provide, each with a remedy. It finds them by
+// translating a sample launch, so there is no second list of rules to maintain.
+func (c *Options) Unsupported(spec core.RunSpec) []string {
+	op := c.SampleLaunch(spec)
+	if op == nil {
+		return nil // the spec fits no node on any engine, which is reported elsewhere
+	}
+	_, err := c.BuildPod(SampleName, SampleName, op)
+	var problems UnsupportedError
+	errors.As(err, &problems)
+	return problems
+}
+
+// Warnings lists the settings of a definition that Kubernetes drops or changes without preventing a launch. Each entry has
+// the form "FIELD: CONSEQUENCE". The list is sorted, and it does not depend on whether other settings are unsupported.
+func (c *Options) Warnings(spec core.RunSpec) []string {
+	op := c.SampleLaunch(spec)
+	if op == nil {
+		return nil
+	}
+	warnings := c.translate(SampleName, SampleName, op).warnings
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
+}
+
+// warn records a setting that behaves differently than on Mesos.
+func (t *translation) warn(field, format string, args ...any) {
+	t.warnings = append(t.warnings, t.formatMessage(field, format, args...))
+}
+
+// formatMessage returns a rejection or warning about a field. The string arguments often quote the definition, and the
+// messages appear in logs and reports, so credentials are removed from these arguments.
+func (t *translation) formatMessage(field, format string, args ...any) string {
+	redacted := make([]any, len(args))
+	for n, arg := range args {
+		if text, isString := arg.(string); isString {
+			arg = redact.String(text)
+		}
+		redacted[n] = arg
+	}
+	return t.fieldPrefix + field + ": " + fmt.Sprintf(format, redacted...)
+}
+
+// ignore records a setting that has no effect on the pod.
+func (t *translation) ignore(field, consequence string) {
+	t.ignored = append(t.ignored, t.fieldPrefix+field)
+	t.warn(field, "ignored; %s", consequence)
+}
+
+// maxCachedChecks is the maximum number of results that Checker caches.
+const maxCachedChecks = 10000
+
+// Checker returns a caching version of Unsupported that is safe for concurrent use. It relies on definitions being
+// immutable once they are shared.
+func (c Options) Checker() func(core.RunSpec) []string {
+	var mu sync.Mutex
+	type key struct {
+		spec    core.RunSpec
+		patches *PatchSet
+	}
+	cached := make(map[key][]string)
+	return func(spec core.RunSpec) []string {
+		k := key{spec, c.Patches.Current()}
+		mu.Lock()
+		list, ok := cached[k]
+		mu.Unlock()
+		if ok {
+			return list
+		}
+		list = c.Unsupported(spec)
+		mu.Lock()
+		defer mu.Unlock()
+		if len(cached) >= maxCachedChecks {
+			clear(cached)
+		}
+		cached[k] = list
+		return list
+	}
+}
+
+const (
+	SampleName = "sample"                               // placeholder for all names in a sample launch
+	SampleUUID = "00000000-0000-0000-0000-000000000000" // the UUID of its instance
+)
+
+// SampleLaunch builds a launch of the definition on an imaginary node with unlimited resources. It returns nil if the
+// definition does not fit even that node.
+func (c *Options) SampleLaunch(spec core.RunSpec) *offers.Operation {
+	cfg := &offers.Config{FrameworkID: SampleName, Principal: SampleName, AcceptedRolesDefault: "any",
+		GPUBehavior: "unrestricted", EnvPrefix: c.EnvPrefix}
+	spec = withoutPlacement(spec)
+	inst := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), SampleUUID),
+		Spec: spec.SpecID(), Role: spec.SpecRole()}
+	offer := &offers.Offer{Agent: &core.AgentInfo{ID: SampleName, Host: SampleName, HasPrivatePorts: c.HasPrivatePorts()},
+		Role: spec.SpecRole(), Resources: c.unlimitedResources(spec.SpecRole())}
+	m := offers.TryMatch(cfg, 0, nil, offer, offer.Resources, &offers.Need{Spec: spec, Instance: inst})
+	if m.Reservation != nil { // match again to launch on the reserved resources
+		inst.Reservation, offer.Resources = m.Reservation, nil
+		for _, op := range m.Operations {
+			offer.Resources = slices.Concat(offer.Resources, op.Reserve, op.Create)
+		}
+		m = offers.TryMatch(cfg, 0, nil, offer, offer.Resources, &offers.Need{Spec: spec, Instance: inst})
+	}
+	if len(m.Operations) == 0 {
+		return nil
+	}
+	return &m.Operations[0]
+}
+
+// unlimitedResources returns more resources than any definition can request. Dynamic ports are taken from Options.HostPorts.
+func (c *Options) unlimitedResources(role string) (all []offers.Resource) {
+	for _, name := range []string{"cpus", "mem", "disk", "gpus"} {
+		all = append(all, offers.Resource{Name: name, Value: math.MaxInt32, AllocationRole: role})
+	}
+	return append(all, offers.Resource{Name: "ports", Type: offers.Ranges, AllocationRole: role, Ranges: []offers.Range{
+		c.HostPorts, {Begin: 1, End: c.HostPorts.Begin - 1}, {Begin: c.HostPorts.End + 1, End: math.MaxUint16}}})
+}
+
+// withoutPlacement returns the definition without its placement restrictions.
+func withoutPlacement(spec core.RunSpec) core.RunSpec {
+	return core.WithWorkload(spec, func(w *core.Workload) {
+		w.Constraints, w.AcceptedRoles = nil, nil
+		for n, v := range w.Volumes {
+			w.Volumes[n].PersistentVolume = &core.PersistentVolume{Type: "root", Size: v.Size}
+		}
+	})
+}
