@@ -9,12 +9,12 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/workflows"
 )
 
 const (
-	maxStepOutputBytes = 64 << 10 // maximum total bytes of the outputs that one step passes on
-	maxPinnedBytes     = 1 << 20  // maximum total bytes of the job tasks that one run copies
-	jsonBytesPerEffort = 10       // bytes of JSON decoded per microsecond; see state.MaxEffort
+	maxPinnedBytes     = 1 << 20 // maximum total bytes of the job tasks that one run copies
+	jsonBytesPerEffort = 10      // bytes of JSON decoded per microsecond; see state.MaxEffort
 )
 
 // PauseRun pauses or resumes the run of a workflow. A paused run starts no new steps or elements. The result is the
@@ -148,7 +148,8 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 			freeSlots -= m.startElements(w, r, step, &s, freeSlots)
 		}
 		if s.State == core.StateRunning && s.Succeeded+s.Failed == s.Total {
-			m.finishStep(step, &s)
+			m.batchLimit.Spend(s.Total / instancesPerEffort)
+			workflows.FinishStep(&m.st.View, step, &s)
 		}
 		if s.State != old.State {
 			m.transitionStep(r, s)
@@ -184,32 +185,11 @@ func (m *Machine) transitionStep(r *core.Run, s core.StepRun) {
 	m.publishRun(core.WorkflowUpdated, r, core.JobEvent{Step: s.ID, State: string(s.State), Message: s.Message})
 }
 
-// triggerState returns the next state of a waiting step, based on its trigger and the states of its parents.
-func (m *Machine) triggerState(r *core.Run, step *core.WorkflowStep) core.RunState {
-	byState := map[core.RunState]int{}
-	for _, id := range step.After {
-		byState[m.st.Step(r, id).State]++
-	}
-	succeeded, failed := byState[core.StateSucceeded], byState[core.StateFailed]+byState[core.StateUpstreamFailed]
-	switch trigger := step.Trigger; {
-	case len(step.After) == 0, trigger == core.AnyFailed && failed > 0, trigger == core.AnySucceeded && succeeded > 0:
-		return core.StateRunning
-	case succeeded+failed+byState[core.StateSkipped]+byState[core.StateStopped] < len(step.After):
-		return core.StateWaiting
-	case trigger == core.AllDone:
-		return core.StateRunning
-	case failed > 0:
-		return core.StateUpstreamFailed
-	case trigger == core.AnyFailed, succeeded == 0:
-		return core.StateSkipped
-	}
-	return core.StateRunning
-}
-
 // startStep starts a waiting step if its trigger and condition are satisfied. Otherwise the step keeps waiting, is
 // skipped or fails.
 func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun) {
-	if s.State = m.triggerState(r, step); s.State != core.StateRunning {
+	s.State = workflows.TriggerState(&m.st.View, r, step)
+	if s.State != core.StateRunning {
 		return
 	}
 	if !m.canStartElement(r, s) {
@@ -227,7 +207,7 @@ func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 	}
 	total := 1
 	if step.ForEach != "" {
-		v, ok := m.resolveOperand(w, r, step.ForEach, s)
+		v, ok := workflows.ResolveOperand(&m.st.View, w, r, step.ForEach, s)
 		if !ok {
 			return
 		}
@@ -249,7 +229,7 @@ func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 // evaluateCondition reports whether the condition of a step is satisfied. If not, it sets the step's state to waiting,
 // skipped or failed.
 func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepCondition, s *core.StepRun) bool {
-	v, ok := m.resolveOperand(w, r, c.Reference, s)
+	v, ok := workflows.ResolveOperand(&m.st.View, w, r, c.Reference, s)
 	if !ok {
 		return false
 	}
@@ -270,26 +250,6 @@ func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepC
 		}
 	}
 	return s.State == core.StateRunning
-}
-
-// resolveOperand returns the value of a parameter or step output. If there is no value, it returns false and sets the
-// state of s. The step s waits if the step that produces the output has not finished, and is skipped if that step did
-// not run. In all other cases, s fails.
-func (m *Machine) resolveOperand(w *core.Workflow, r *core.Run, reference string, s *core.StepRun) (core.Value, bool) {
-	v, ok := m.st.Resolve(w, r, reference)
-	if ok {
-		return v, true
-	}
-	id, _, isOutput := strings.Cut(reference, ".")
-	switch source := m.st.Step(r, id); {
-	case isOutput && !source.IsDone():
-		s.State = core.StateWaiting
-	case source.State == core.StateSkipped, source.State == core.StateSucceeded && source.Total == 0:
-		s.State, s.Message = core.StateSkipped, "step "+id+" has not run"
-	default:
-		s.State, s.Message = core.StateFailed, "output "+reference+" does not exist"
-	}
-	return v, false
 }
 
 // startElements starts more elements of a step, up to the number of free slots, and returns how many it started. When a
@@ -333,59 +293,4 @@ func (m *Machine) countElementResult(element *core.Run) {
 	}
 	m.st.PutStep(&s)
 	m.jobs.runs.add(r.Path())
-}
-
-// finishStep sets the result and the outputs of a step whose elements have all ended.
-func (m *Machine) finishStep(step *core.WorkflowStep, s *core.StepRun) {
-	failures := float64(s.Failed)
-	if step.MaxFailures < 1 && s.Total > 0 {
-		// Dividing is exact at the limit, but multiplying is not: 0.58 * 50 is less than 29.
-		failures /= float64(s.Total)
-	}
-	if s.State = core.StateSucceeded; failures > step.MaxFailures {
-		s.State = core.StateFailed
-	}
-	m.collectOutputs(step, s)
-}
-
-// collectOutputs sets the outputs of a finished step. A successful step passes on only the outputs of its successful
-// elements. An unsuccessful step passes on the outputs of all its elements, because the steps that handle the failure
-// or clean up need those outputs.
-func (m *Machine) collectOutputs(step *core.WorkflowStep, s *core.StepRun) {
-	succeeded := s.State == core.StateSucceeded
-	m.batchLimit.Spend(s.Total / instancesPerEffort)
-	lists, size := map[string][]core.Value{}, 0
-	for element := range m.st.Elements(s) {
-		for name, v := range element.Element.Outputs {
-			if name != core.ProgressOutput && (element.Result == core.StateSucceeded || !succeeded) {
-				lists[name], size = append(lists[name], v), size+len(name)+len(v.Raw)
-			}
-		}
-		if size > maxStepOutputBytes {
-			s.Message = fmt.Sprintf("outputs exceed %d bytes and are not passed to later steps", maxStepOutputBytes)
-			return
-		}
-	}
-	for name, list := range lists {
-		// Drop an output if some successful elements did not report it. Otherwise, a condition on that output would
-		// silently ignore those elements.
-		if succeeded && len(list) < s.Succeeded {
-			continue
-		}
-		if s.Outputs == nil {
-			s.Outputs = map[string]core.Value{}
-		}
-		if s.Outputs[name] = list[0]; step.ForEach != "" {
-			s.Outputs[name] = toListValue(list)
-		}
-	}
-}
-
-func toListValue(values []core.Value) core.Value {
-	list := core.Value{Raw: []byte("[")}
-	for _, v := range values {
-		list.Items, list.Raw = append(list.Items, v.Raw), append(append(list.Raw, v.Raw...), ',')
-	}
-	list.Raw[len(list.Raw)-1] = ']'
-	return list
 }

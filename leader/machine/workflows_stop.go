@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/leader/workflows"
 )
 
 const stoppedByUser = "stopped by a user"
@@ -50,7 +51,8 @@ func (m *Machine) stopSteps(r *core.Run, reason string, keep map[string]bool) {
 		if s := *m.st.Step(r, steps[n].ID); !s.IsDone() && !keep[s.ID] {
 			s.State = core.StateStopped
 			if len(keep) > 0 {
-				m.collectOutputs(&steps[n], &s)
+				m.batchLimit.Spend(s.Total / instancesPerEffort)
+				workflows.CollectOutputs(&m.st.View, &steps[n], &s)
 			}
 			m.transitionStep(r, s)
 		}
