@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@9c091bb21b7c1c1d1991bb908d89e4e9dddfe3e0 # v7.0.0
       - id: list
         run: |
-          echo "targets=$(make -s --eval 'list: ; @echo $(LONG)' list | jq -cR 'split(" ")')" >>"$GITHUB_OUTPUT"
+          echo "targets=$(.ci/long --list | jq -cnR '[inputs]')" >>"$GITHUB_OUTPUT"
   # Together, the targets of "make test-long" exceed the time limit of one job.
   test:
     needs: list
@@ -34,7 +34,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       - run: sudo env "PATH=$PATH" CI=true GOFLAGS=-buildvcs=false make test-long LONG=${{ matrix.target }}
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
-        if: always() && matrix.target == 'test-cover-binary'
+        if: always() && matrix.target == 'cover-binary'
         with:
           name: coverage
           path: bin/cover/index.html

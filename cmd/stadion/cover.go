@@ -9,7 +9,7 @@ import (
 )
 
 // init saves the coverage counters periodically, so that the processes that a test kills also count. Only
-// "make test-cover-binary" compiles this file.
+// "make test-long LONG=cover-binary" compiles this file.
 func init() {
 	dir := os.Getenv("GOCOVERDIR")
 	if dir == "" {

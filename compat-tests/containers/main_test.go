@@ -1,5 +1,5 @@
 // Package containers runs apps and pods with Docker images on stadion dev and compares the resulting containers with
-// those that Marathon 1.11 and a Mesos agent would create. It needs a Docker daemon; use "make test-docker".
+// those that Marathon 1.11 and a Mesos agent would create. It needs a Docker daemon; use "make test-e2e E2E=docker".
 package containers
 
 import (
@@ -45,7 +45,7 @@ func needDocker(t testing.TB) {
 		if os.Getenv("DOCKER_TESTS") == "required" {
 			t.Fatalf("Docker is required but unavailable: %v: %s", err, out)
 		}
-		t.Skip("no Docker daemon is reachable; run make test-docker to find or start one")
+		t.Skip("no Docker daemon is reachable; run make test-e2e E2E=docker to find or start one")
 	}
 	root := filepath.Join(t.TempDir(), "root")
 	if err := os.MkdirAll(filepath.Join(root, "bin"), 0o755); err != nil {

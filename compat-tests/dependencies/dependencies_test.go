@@ -37,7 +37,7 @@ var dependencies = map[string]dependency{
 
 func TestRecoversByItself(t *testing.T) {
 	if !*isLong {
-		t.Skip("takes several minutes; run make test-dependencies")
+		t.Skip("takes several minutes; run make test-long LONG=dependencies")
 	}
 	for name, start := range dependencies {
 		t.Run(name, func(t *testing.T) {

@@ -48,7 +48,7 @@ type restrictedServer struct {
 func startRestrictedServer(t *testing.T) *restrictedServer {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
-		t.Skip("needs a cluster: make test-kubernetes")
+		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
 	}
 	namespace := fmt.Sprintf("restricted-%d", time.Now().UnixNano())
 	kubectl(t, "create", "namespace", namespace)

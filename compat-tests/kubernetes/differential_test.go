@@ -64,7 +64,7 @@ func TestLongVerdictsOfCombinations(t *testing.T) {
 func TestLongVerdictsOfFiles(t *testing.T) {
 	needLong(t)
 	if *definitionsDir == "" {
-		t.Skip("needs app definitions: make test-long DEFINITIONS=DIR")
+		t.Skip("needs app definitions: pass -kubernetes.definitions DIR")
 	}
 	startComparison(t).compareAll(readApps(t, *definitionsDir))
 }

@@ -23,7 +23,7 @@ var (
 
 func needLong(t *testing.T) {
 	if !*long || os.Getenv("KUBERNETES_TESTS") != "required" {
-		t.Skip("this test is slow; run it with make soak-kubernetes")
+		t.Skip("this test is slow; run it with make test-long LONG=soak-kubernetes")
 	}
 }
 

@@ -35,7 +35,7 @@ type server struct {
 func startServer(t *testing.T, flags ...string) *server {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
-		t.Skip("needs a cluster: make test-kubernetes")
+		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
 	}
 	ports := harness.NewPorts(t)
 	s := &server{t: t, namespace: fmt.Sprintf("kills-%d", time.Now().UnixNano()), deployed: make(map[string]object)}

@@ -1,5 +1,5 @@
 // Package kubernetes runs apps on both engines of one server: an emulated Mesos and a real Kubernetes. It needs a
-// cluster; use "make test-kubernetes".
+// cluster; use "make test-e2e E2E=kubernetes".
 package kubernetes
 
 import (
@@ -30,7 +30,7 @@ const (
 func dev(t *testing.T, flags ...string) *harness.Server {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
-		t.Skip("needs a cluster: make test-kubernetes")
+		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
 	}
 	namespace := fmt.Sprintf("move-%d", time.Now().UnixNano())
 	if out, err := exec.Command("kubectl", "create", "namespace", namespace).CombinedOutput(); err != nil {

@@ -33,7 +33,7 @@ var corefileBlock = regexp.MustCompile(`(?s)mesos:53.*?}`)
 func startClusterNetwork(t *testing.T) string {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
-		t.Skip("needs a cluster: make test-kubernetes")
+		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
 	}
 	harness.RequireProgram(t, "coredns")
 	harness.StartBinary(t, "kube-proxy", nil, "--kubeconfig", os.Getenv("KUBECONFIG"), "--hostname-override=node1",

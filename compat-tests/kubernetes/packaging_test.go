@@ -36,7 +36,7 @@ func run(t *testing.T, dir, program string, args ...string) string {
 // an app with all its related objects, and can delete them again.
 func TestLeastPrivilege(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
-		t.Skip("needs a cluster: make test-kubernetes")
+		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
 	}
 	// The tests of the driver share this cluster and may have created the namespace.
 	runKubectl(t, `{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "marathon"}}`, "apply -f -")

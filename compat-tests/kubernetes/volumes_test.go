@@ -67,7 +67,7 @@ func (p volumeProbe) output(t *testing.T, s *harness.Server, id string, run int)
 func importBusybox(t *testing.T) {
 	t.Helper()
 	if os.Getenv("DOCKER_TESTS_DIR") == "" || os.Getenv("KUBERNETES_TESTS_DIR") == "" {
-		t.Skip("needs a dedicated cluster and Docker daemon; run make test-kubernetes")
+		t.Skip("needs a dedicated cluster and Docker daemon; run make test-e2e E2E=kubernetes")
 	}
 	layer := os.Getenv("KUBERNETES_TESTS_DIR") + "/layer.tar"
 	if out, err := exec.Command("docker", "import", layer, "busybox").CombinedOutput(); err != nil {

@@ -40,7 +40,7 @@ func readFile(t *testing.T, path string) []byte {
 // cache (S9).
 func TestBuildIsReproducible(t *testing.T) {
 	if !*isReproducing {
-		t.Skip("this test is slow; run it with make test-reproducible")
+		t.Skip("this test is slow; run it with make test-long LONG=reproducible")
 	}
 	build := func() []byte {
 		source := filepath.Join(t.TempDir(), "source")

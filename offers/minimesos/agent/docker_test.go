@@ -68,7 +68,7 @@ func withDocker(t *testing.T) *client.Client {
 		if os.Getenv("DOCKER_TESTS") == "required" {
 			t.Fatalf("Docker is required but unavailable: %v", err)
 		}
-		t.Skipf("no Docker daemon is reachable; run these tests with make test-docker: %v", err)
+		t.Skipf("no Docker daemon is reachable; run these tests with make test-e2e E2E=docker: %v", err)
 	}
 	if err := makeImage(); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ var runInterop = flag.Bool("interop", false, "Run the tests that need dig and Tr
 func findProgram(t *testing.T, name string) string {
 	t.Helper()
 	if !*runInterop {
-		t.Skip(`this test needs ` + name + `; run "make test-interop"`)
+		t.Skip(`this test needs ` + name + `; run "make test-e2e E2E=tools"`)
 	}
 	cache, _ := os.UserCacheDir()
 	for _, candidate := range []string{name, filepath.Join(cache, "stadion", name, "bin", name)} {
