@@ -111,10 +111,14 @@ func (p *SecretPolicy) checkMesosApp(a *core.App, v *core.Violations) {
 	if isDocker {
 		remedy = "use the container type MESOS with a secret volume, or use a pod"
 	}
+	flags := "--secrets_in_process_arguments"
+	if p.RequiresProtectedMesos() {
+		flags += " (and with --secrets_on_open_mesos, unless the endpoints of Mesos require credentials)"
+	}
 	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
 		if a.Env[name].Secret != "" && !p.AllowsProcessArguments {
 			v.Add("/env/"+name, "Mesos passes the variables of an app as command-line arguments, which every user on the "+
-				"agent can see; "+remedy+", or start the servers with --secrets_in_process_arguments")
+				"agent can see; "+remedy+", or start the servers with "+flags)
 		}
 	}
 	if !isDocker {

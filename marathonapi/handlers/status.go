@@ -16,6 +16,7 @@ import (
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
+	"stadion/offers"
 )
 
 // statusRoutes are the routes that the web UI and the command line are built on. See ui.md.
@@ -171,7 +172,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		}
 		c.Problems = append(c.Problems, rejectionProblems(r, conn.Rejections)...)
 		exposure := s.cfg.Offers.Secrets.CheckMesos(conn.Access)
-		if conn.Access != nil && exposure != "" {
+		if conn.Access != nil && exposure != "" && isAnySecretDeclared(r) {
 			c.Problems = append(c.Problems, format.Sentence(exposure))
 		}
 	}
@@ -255,4 +256,19 @@ func rejectionProblems(r *request, rejections map[core.PathID][]core.Rejection) 
 	}
 	slices.Sort(ids)
 	return []string{"Kubernetes does not accept objects of " + format.List(ids, maxListed) + `. Run "stadion why ID" for its reason.`}
+}
+
+// isAnySecretDeclared reports whether an app, pod or job has a secret. Setup configures a provider even if none has.
+func isAnySecretDeclared(r *request) bool {
+	for spec := range r.snap.SpecsBelow(core.Root) {
+		if len(offers.SecretsOf(spec)) > 0 {
+			return true
+		}
+	}
+	for job := range r.snap.Jobs("") {
+		if job.Task != nil && len(job.Task.Secrets) > 0 {
+			return true
+		}
+	}
+	return false
 }

@@ -130,6 +130,9 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 		for _, match := range variableReference.FindAllStringSubmatch(value, maxMistakes) {
 			m.warnAboutValue(namesOf(path), VariableWarning(match[1]))
 		}
+		if f.Name == "uri" || len(path) > 1 && path[len(path)-2].name == "uris" {
+			m.warnAboutValue(namesOf(path), relativeURIWarning(value))
+		}
 		if f.Name == "cron" {
 			m.warnAboutValue(namesOf(path), CronWarning(value))
 		}

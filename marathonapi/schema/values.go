@@ -30,6 +30,16 @@ func CronWarning(expression string) string {
 		format.Truncate(expression, maxQuotedLength))
 }
 
+// relativeURIWarning returns a warning if the URI of an artifact is a relative path, and "" otherwise.
+func relativeURIWarning(uri string) string {
+	const maxQuotedLength = 100
+	if uri == "" || strings.HasPrefix(uri, "/") || strings.Contains(uri, ":") {
+		return ""
+	}
+	return fmt.Sprintf("%q is a relative path, but the agent cannot fetch files from your machine; use a URL, or pass the file "+
+		"with --var NAME=@FILE", format.Truncate(uri, maxQuotedLength))
+}
+
 // warnAboutValue adds a warning about the value at a path, unless the message is empty.
 func (m *Mistakes) warnAboutValue(path []string, message string) {
 	if message != "" && len(m.Warnings) < maxMistakes {

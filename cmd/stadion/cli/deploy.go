@@ -17,11 +17,15 @@ import (
 
 type deployOptions struct {
 	releaseOptions
+	variableOptions
 	strict, diff bool
+	prune        string // the ID of a group; empty to delete nothing
 }
 
 func (o *deployOptions) addFlags(f *pflag.FlagSet) {
 	o.releaseOptions.addFlags(f)
+	o.addVariableFlags(f)
+	f.StringVar(&o.prune, "prune", "", "After the release, delete the apps, pods and jobs in `GROUP` that no file defines")
 	f.BoolVar(&o.strict, "strict", false, "Fail if there are warnings, such as unknown fields")
 	f.BoolVar(&o.diff, "diff", false, "Only print the differences from the cluster, and exit with 1 if there are any")
 }
@@ -29,10 +33,17 @@ func (o *deployOptions) addFlags(f *pflag.FlagSet) {
 // deploy implements "stadion deploy". Jobs are saved last, because they may call the apps.
 func (c *invocation) deploy(o *deployOptions, args []string) error {
 	if o.diff {
-		d, err := c.diffFiles(args, o.strict)
+		d, err := c.diffFiles(o, args)
 		return c.reportDiff(d, err, "the cluster", "the files")
 	}
-	apps, jobs, err := c.prepareDeploy(args)
+	apps, jobs, err := c.prepareDeploy(o, args)
+	if err != nil {
+		return err
+	}
+	obsolete, err := c.planPruning(o, apps, jobs)
+	if err == nil {
+		err = c.confirmPruning(o, obsolete)
+	}
 	if err != nil {
 		return err
 	}
@@ -53,15 +64,18 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 	}
 	saved, err := c.saveJobs(jobs, o.dryRun)
 	if err == nil && len(apps) == 0 && c.output != "" {
-		return c.printResponse(map[string]any{"jobs": saved}, saved...)
+		err = c.printResponse(map[string]any{"jobs": saved}, saved...)
 	}
-	return err
+	if err != nil || o.dryRun {
+		return err
+	}
+	return c.prune(o, obsolete)
 }
 
 // prepareDeploy reads and checks the files, and connects to the server. It previews the jobs, so that a job that the server
 // rejects stops the command before anything is changed. The jobs are returned with parents first.
-func (c *invocation) prepareDeploy(files []string) (apps []document, jobs []plannedJob, err error) {
-	docs, err := c.readDocuments(files)
+func (c *invocation) prepareDeploy(o *deployOptions, files []string) (apps []document, jobs []plannedJob, err error) {
+	docs, err := c.readWithVariables(o.variableOptions, files)
 	if err != nil {
 		return nil, nil, err
 	}

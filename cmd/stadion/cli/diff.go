@@ -84,8 +84,8 @@ func (c *invocation) printDiff(d *types.Diff, labels []string) error {
 }
 
 // diffFiles returns the changes that deploying the files would make.
-func (c *invocation) diffFiles(files []string, isStrict bool) (*types.Diff, error) {
-	apps, jobs, err := c.prepareDeploy(files)
+func (c *invocation) diffFiles(o *deployOptions, files []string) (*types.Diff, error) {
+	apps, jobs, err := c.prepareDeploy(o, files)
 	d := &types.Diff{}
 	if len(apps) > 0 {
 		d, err = c.diffApps(apps)
@@ -96,7 +96,11 @@ func (c *invocation) diffFiles(files []string, isStrict bool) (*types.Diff, erro
 	for _, job := range jobs {
 		d.Rows = append(d.Rows, job.differences...)
 	}
-	return d, c.enforceStrict(isStrict)
+	obsolete, err := c.planPruning(o, apps, jobs)
+	for _, name := range obsolete.names() {
+		d.Rows = append(d.Rows, types.Difference{A: core.PathID(name)})
+	}
+	return d, cmp.Or(err, c.enforceStrict(o.strict))
 }
 
 func (c *invocation) diffApps(docs []document) (*types.Diff, error) {

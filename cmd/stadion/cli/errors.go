@@ -112,6 +112,12 @@ func fromAPIError(apiErr *core.Error) *Error {
 		return exitErrorf(exitNoServer, "The server requires HTTPS, but its URL starts with http://.").
 			withHint("Use a URL that starts with https://.")
 	}
+	if strings.Contains(message, "Feature secrets is not enabled") { // Marathon's message names a flag that is not sufficient.
+		return exitErrorf(exitUsage, "The definition uses secrets, but the servers have no provider of secrets.").
+			withHint("Start the servers with --secrets_dir or --vault_path, or with --enable_features secrets for Kubernetes Secrets. " +
+				"On Mesos, secret variables also need --secrets_in_process_arguments, and endpoints without authentication " +
+				"need --secrets_on_open_mesos.")
+	}
 	switch apiErr.Kind {
 	case core.BadRequest, core.Invalid, core.NotFound, core.TooLarge:
 		return exitErrorf(exitUsage, "%s", message)
@@ -122,6 +128,9 @@ func fromAPIError(apiErr *core.Error) *Error {
 		// Marathon's API reports the limit on concurrent deployments as 403 Forbidden.
 		if strings.HasPrefix(message, "Max number") {
 			return exitErrorf(exitConflict, "%s", message).withHint("List active deployments: stadion deployment list")
+		}
+		if strings.HasPrefix(message, "Running commands in tasks is disabled") {
+			return exitErrorf(exitNotAllowed, "%s", message).withHint("Run the command in a new task instead: stadion job run --help")
 		}
 		return exitErrorf(exitNotAllowed, "Permission denied: %s", strings.TrimPrefix(message, auth.DeniedMessage+"\n  ")).
 			withHint("Log in as another user: stadion login --user NAME")

@@ -3,6 +3,7 @@ package cli
 import (
 	"embed"
 	"io/fs"
+	"os"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -13,6 +14,26 @@ import (
 //
 //go:embed examples/*.json
 var exampleFiles embed.FS
+
+// projectExample is the name of the example that consists of a directory. The tutorial uses it.
+const projectExample = "shop"
+
+//go:embed examples/shop
+var projectFiles embed.FS
+
+// createExampleProject copies projectExample to a new directory.
+func (c *invocation) createExampleProject() error {
+	files, _ := fs.Sub(projectFiles, "examples/"+projectExample) // The path is valid.
+	err := os.Mkdir(projectExample, 0o755)
+	if err != nil {
+		return exitErrorf(exitUsage, "Cannot create the example: %w. Run the command in another directory.", err)
+	}
+	err = os.CopyFS(projectExample, files)
+	if err == nil {
+		c.log.printLine("Created the directory %s. Release it: sh %[1]s/release.sh staging 1.0", projectExample)
+	}
+	return err
+}
 
 // exampleNames returns the names of all examples in alphabetical order.
 func exampleNames() (names []string) {
@@ -34,7 +55,8 @@ func (o *initOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.job, "job", false, "Print a scheduled job instead of an app")
 	f.StringVar(&o.image, "image", "", "Container `IMAGE` to run instead of a command")
 	f.IntVar(&o.port, "port", 80, "`PORT` that the container listens on")
-	f.StringVar(&o.exampleName, "example", "", "Print the example `NAME`: "+strings.Join(exampleNames(), ", "))
+	f.StringVar(&o.exampleName, "example", "", "Print the example `NAME`: "+strings.Join(exampleNames(), ", ")+
+		". The example "+projectExample+" creates a directory with a whole project")
 }
 
 // printNamedExample implements "init --example".
@@ -42,6 +64,9 @@ func (c *invocation) printNamedExample(o *initOptions, args []string) error {
 	if len(args) > 0 || c.command.Flags().NFlag() > 1 {
 		return exitErrorf(exitUsage, "--example cannot be combined with an ID or with other flags. "+
 			"Save the example to a file and edit it.")
+	}
+	if o.exampleName == projectExample {
+		return c.createExampleProject()
 	}
 	definition, err := exampleFiles.ReadFile("examples/" + o.exampleName + ".json")
 	if err != nil {

@@ -192,7 +192,7 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	case err != nil:
 		return err
 	case o.definition && d.Definition != nil:
-		return c.printResponse(d.Definition, string(d.ID))
+		return c.printDefinition(d.Definition, string(d.ID))
 	case d.Kind == types.KindNone:
 		return c.notFoundError(d)
 	case o.definition:
@@ -204,7 +204,7 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 		for _, s := range specs {
 			defs = append(defs, specdiff.Definition(s))
 		}
-		return c.printResponse(defs, string(d.ID))
+		return c.printDefinition(defs, string(d.ID))
 	case c.output != "":
 		return c.printResponse(d, string(d.ID))
 	}

@@ -94,7 +94,12 @@ func (c *invocation) commandLine() string {
 		line += " " + format.ShellQuote(arg)
 	}
 	c.command.Flags().Visit(func(f *pflag.Flag) {
-		if !IsConnectionFlag(f.Name) {
+		repeated, isRepeatable := f.Value.(pflag.SliceValue)
+		if isRepeatable {
+			for _, value := range repeated.GetSlice() {
+				line += " --" + f.Name + " " + format.ShellQuote(value)
+			}
+		} else if !IsConnectionFlag(f.Name) {
 			line += " --" + strings.TrimSuffix(f.Name+"="+format.ShellQuote(f.Value.String()), "=true")
 		}
 	})

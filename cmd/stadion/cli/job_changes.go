@@ -255,13 +255,32 @@ func (o *runOptions) addFlags(f *pflag.FlagSet) {
 	o.addWaitFlags(f, "Wait for the run and exit with its result")
 }
 
-func (c *invocation) runJob(o *runOptions, args []string) error {
+type runJobOptions struct {
+	runOptions
+	variableOptions
+	from string
+}
+
+func (o *runJobOptions) addFlags(f *pflag.FlagSet) {
+	o.runOptions.addFlags(f)
+	f.StringVar(&o.from, "from", "", "Run the arguments as a command with the settings of `APP`, an ID or a file")
+	o.addVariableFlags(f)
+}
+
+func (c *invocation) runJob(o *runJobOptions, args []string) error {
+	if o.from != "" {
+		return c.runOneOff(o, args)
+	}
+	err := c.rejectFlags("without --from", "var", "var-file")
+	if err != nil {
+		return err
+	}
 	key, _, err := c.findJob(args[0], 1)
 	if err != nil {
 		return err
 	}
 	if len(args) == 1 {
-		return c.startRun(o, key, jobPath(key)+"/runs", nil)
+		return c.startRun(&o.runOptions, key, jobPath(key)+"/runs", nil)
 	}
 	parameters := map[string]any{}
 	for _, assignment := range args[1:] {
@@ -273,7 +292,7 @@ func (c *invocation) runJob(o *runOptions, args []string) error {
 			parameters[name] = json.RawMessage(value)
 		}
 	}
-	return c.startRun(o, key, jobfile.Path(key)+"/runs", map[string]any{"parameters": parameters})
+	return c.startRun(&o.runOptions, key, jobfile.Path(key)+"/runs", map[string]any{"parameters": parameters})
 }
 
 func (c *invocation) retryRun(o *runOptions, args []string) error {

@@ -24,9 +24,15 @@ write metronome/NAME, chronos/NAME or workflow/NAME.`,
 	subcommands: []command{
 		{use: "list [WORD…]", short: "List jobs, failed ones first", run: (*invocation).listJobs, hasOutput: true},
 		{use: "queue [WORD…]", short: "List the runs that are waiting to start", run: (*invocation).jobQueue, hasOutput: true},
-		{use: "run JOB [NAME=VALUE…]", short: "Start a run now", bind: withOptions((*invocation).runJob),
+		{use: "run JOB [NAME=VALUE…]", short: "Start a run now, or run a one-off command", bind: withOptions((*invocation).runJob),
 			hasOutput: true, complete: completeJobs,
-			long: "Each NAME=VALUE argument sets a parameter of a workflow."},
+			long: `Each NAME=VALUE argument sets a parameter of a workflow.
+
+With --from, the arguments are a command. It runs once with the image,
+environment, secrets, networks and resources of an app, and its log is printed.
+Ctrl-C and --timeout stop it. A file allows a migration before its release:
+
+  stadion job run --from web.yaml --var tag=2.1 -- ./manage.py migrate`},
 		{use: "retry JOB RUN [STEP…]", short: "Retry the failed steps of a workflow run",
 			bind:      withOptions((*invocation).retryRun),
 			hasOutput: true, complete: completeJobs,
@@ -269,7 +275,7 @@ func (c *invocation) showJob(o *showOptions, key core.JobKey) error {
 		if err != nil {
 			return err
 		}
-		return c.printResponse(def, string(key))
+		return c.printDefinition(def, string(key))
 	case c.output != "":
 		return c.printResponse(d, string(key))
 	}

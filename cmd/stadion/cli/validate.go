@@ -36,11 +36,13 @@ To check definitions in an editor, print a JSON Schema with --schema. A server
 also provides each schema at /v2/schemas/KIND.`}
 
 type validateOptions struct {
+	variableOptions
 	strict, offline bool
 	schemaKind      string
 }
 
 func (o *validateOptions) addFlags(f *pflag.FlagSet) {
+	o.addVariableFlags(f)
 	f.BoolVar(&o.strict, "strict", false, "Fail if there are warnings, such as unknown fields")
 	f.BoolVar(&o.offline, "offline", false, "Do not contact a server")
 	f.StringVar(&o.schemaKind, "schema", "", "Print the JSON Schema of a `KIND`: "+strings.Join(toStrings(schema.Kinds), ", "))
@@ -65,7 +67,7 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 	if o.schemaKind != "" {
 		return c.printSchema(schema.Kind(o.schemaKind))
 	}
-	docs, err := c.readDocuments(args)
+	docs, err := c.readWithVariables(o.variableOptions, args)
 	if err != nil {
 		return err
 	}
@@ -130,9 +132,7 @@ func (d document) explain(err error) error {
 // validate checks a definition with the server's validation rules. It skips the checks that depend on the server's
 // flags or on other apps and jobs.
 func (d document) validate() (err error) {
-	cfg := &definitions.Config{MesosRole: d.assumedRole(), DefaultNetworkName: "default",
-		Features: map[string]bool{definitions.FeatureSecrets: true, definitions.FeatureExternalVolumes: true,
-			definitions.FeatureGPUs: true}}
+	cfg := d.offlineConfig()
 	switch empty := (emptyTree{}); d.schemaKind {
 	case schema.App:
 		_, err = cfg.CreateApp(d.JSON(), empty)
@@ -149,6 +149,13 @@ func (d document) validate() (err error) {
 		_, err = jobfile.Decode(d.definition, cfg, core.NewTimestamp(time.Now()))
 	}
 	return d.explain(err)
+}
+
+// offlineConfig returns the settings of a server that has all features and allows the document's roles.
+func (d document) offlineConfig() *definitions.Config {
+	return &definitions.Config{MesosRole: d.assumedRole(), DefaultNetworkName: "default",
+		Features: map[string]bool{definitions.FeatureSecrets: true, definitions.FeatureExternalVolumes: true,
+			definitions.FeatureGPUs: true}}
 }
 
 // assumedRole guesses the server's --mesos_role for validation without a server. It returns a value that makes the

@@ -14,6 +14,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 
@@ -186,7 +187,7 @@ func (c *invocation) edit(o *releaseOptions, args []string) error {
 func (c *invocation) runEditor(d *types.StatusDetail) (file string, err error) {
 	var before bytes.Buffer
 	f, err := os.CreateTemp("", d.ID.Name()+"-*.json")
-	if err = cmp.Or(err, writeJSON(&before, d.Definition)); err != nil {
+	if err = cmp.Or(err, writeJSON(&before, schema.EscapeReferences(d.Definition))); err != nil {
 		return "", err
 	}
 	_, err = f.Write(before.Bytes())

@@ -7,7 +7,7 @@ import (
 )
 
 // Commands lists the subcommands in the order in which the help shows them.
-var Commands = []Command{Setup, SetupRemove, SetupReplace, SetupRecover, SetupUser,
+var Commands = []Command{Setup, SetupRemove, SetupReplace, SetupRecover, SetupUser, SetupSecret,
 	Server, Dev, Minimesos, Backup, Import, Restore, Rehearse, TakeoverStart, Revert, Assess,
 	ExportKubernetes, Gateway, GatewayCheck}
 

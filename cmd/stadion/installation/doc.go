@@ -23,6 +23,11 @@
 // The server writes the backups but can read neither that key nor the CA's. Setup therefore stores the public key and an
 // encrypted copy of the CA's key in etcd.
 //
+// # Secrets
+//
+// Each server fetches the files in SecretsDir from the other servers over JoinPort, where it presents its certificate. The
+// file with the latest modification time wins.
+//
 // # Joining
 //
 // A [Token] holds a server's host, the SHA-256 digest of the CA certificate and a secret. etcd stores only a keyed digest

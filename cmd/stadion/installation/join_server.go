@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/subtle"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,9 +30,10 @@ import (
 
 // The routes and limits of JoinPort.
 const (
-	checkPath  = "/v1/check"
-	claimPath  = "/v1/claim"
-	reportPath = "/v1/report"
+	checkPath   = "/v1/check"
+	claimPath   = "/v1/claim"
+	reportPath  = "/v1/report"
+	secretsPath = "/v1/secrets"
 
 	maxRequestBytes    = 16 << 10
 	maxJoinConnections = 64
@@ -106,6 +108,7 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 	mux := http.NewServeMux()
 	mux.Handle("POST "+checkPath, handleJSON(logger, c.check))
 	mux.Handle("POST "+reportPath, handleJSON(logger, c.acceptReport))
+	mux.Handle("POST "+secretsPath, c.Layout.requireServer(handleJSON(logger, c.Layout.serveSecrets)))
 	mux.Handle("POST "+claimPath, handleJSON(logger, func(ctx context.Context, r JoinRequest) (JoinResponse, error) {
 		response, err := c.claim(ctx, r)
 		if err == nil {
@@ -119,7 +122,9 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 	server.SetKeepAlivesEnabled(false)
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
-	config := &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: chain}
+	config := &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: chain, ClientAuth: tls.VerifyClientCertIfGiven,
+		ClientCAs: x509.NewCertPool()}
+	config.ClientCAs.AddCert(ca)
 	err = server.Serve(tls.NewListener(netutil.LimitListener(listener, maxJoinConnections), config))
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil

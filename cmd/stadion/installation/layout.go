@@ -36,6 +36,9 @@ const (
 	PermissionsFile = SharedDir + "/permissions"
 	TrustedCAsFile  = SharedDir + "/trusted-cas.crt" // the cluster's CA and the CAs of the operator's certificates
 
+	// SecretsDir holds the secrets of apps. The servers copy them directly, so they reach neither etcd nor a backup.
+	SecretsDir = ConfigDir + "/secrets"
+
 	GatewayDir             = "/etc/stadion-gateway"
 	GatewayEnvFile         = GatewayDir + "/gateway.env"
 	GatewayCredentialsFile = GatewayDir + "/credentials"
@@ -51,6 +54,7 @@ const (
 	SecretFile       = PrivateDir + "/secret" // identifies this machine to the servers
 	syncStateFile    = PrivateDir + "/synced.json"
 	syncPositionFile = PrivateDir + "/position.json" // the Position of SharedDir
+	secretsLockFile  = PrivateDir + "/secrets.lock"
 	syncLockFile     = PrivateDir + "/sync.lock"
 
 	// SetupLockFile is locked by the process that sets up, recovers or erases the machine.

@@ -182,6 +182,7 @@ func (r *run) makeDirectories() error {
 		{installation.ExitsDir, 0o755, "", "", true},
 		{installation.PrivateDir, 0o700, "", "", true},
 		{installation.SharedDir, 0o750, "", server, m.IsServer},
+		{installation.SecretsDir, 0o750, "", server, m.IsServer},
 		{installation.BackupDir, 0o700, server, server, m.IsServer},
 		{installation.EtcdDir, 0o700, server, server, m.IsServer},
 		{path.Dir(serverDropIn), 0o755, "", "", m.IsServer},

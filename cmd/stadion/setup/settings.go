@@ -213,6 +213,11 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 	}
 	access := environmentOf(map[string]string{"http_credentials_file": installation.UsersFile,
 		"http_permissions_file": installation.PermissionsFile})
+	// A second provider would make the sources without a prefix ambiguous, and a takeover keeps Marathon's features.
+	provider := cmp.Or(values["secrets_dir"], values["vault_path"], r.settings.Flag("secrets_dir"), r.settings.Flag("vault_path"))
+	if provider == "" && marathon == nil {
+		access[installation.Variable("secrets_dir")] = installation.SecretsDir
+	}
 	footer := ""
 	if marathon != nil && !marathon.RequiresPassword && !r.hasGivenUsers() {
 		footer = "\n# Marathon required no password. Enable these lines when all clients have a user or a token.\n#" +

@@ -1,0 +1,18 @@
+id: /${var.stage}/shop/web
+# To run your own image, replace cmd and PROGRAM with:
+#   container: {docker: {image: "registry.example.com/shop:${var.tag}"}}
+cmd: printf %s "$CONF" > web.conf && exec python3 -uc "$PROGRAM" web
+instances: ${var.web_instances}
+cpus: 0.1
+mem: 64
+env:
+  PROGRAM: ${var.program}
+  DATABASE: ${var.db_host}:${var.db_port}
+  CONF: ${var.conf}
+  TAG: ${var.tag}
+labels:
+  STADION_VERSION: ${var.tag}
+  HAPROXY_GROUP: external
+  HAPROXY_0_VHOST: ${var.domain}
+healthChecks:
+  - {protocol: HTTP, path: /health, intervalSeconds: 2, timeoutSeconds: 1}

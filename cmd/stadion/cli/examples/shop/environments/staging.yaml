@@ -1,0 +1,5 @@
+stage: staging
+domain: staging.shop.localhost
+web_instances: 1
+db_host: 127.0.0.1
+db_port: 15432

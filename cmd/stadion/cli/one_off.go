@@ -1,0 +1,237 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/schema"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// minJobCPUs and minJobMem are the smallest resources that Metronome's API accepts.
+	minJobCPUs = 0.01
+	minJobMem  = 32
+
+	jobCleanupTimeout = 10 * time.Second
+)
+
+// runOneOff implements "job run --from". It runs a command in a temporary job, and deletes the job afterward.
+func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
+	if !o.wait || c.output != "" {
+		return exitErrorf(exitUsage, "--wait=false and --output cannot be used with --from.")
+	}
+	app, err := c.readSourceApp(o)
+	if err != nil {
+		return err
+	}
+	job, omitted := buildOneOffJob(app, command)
+	if len(omitted) > 0 {
+		c.log.printLine("warning: the command runs without these settings of %s: %s.", app.ID, strings.Join(omitted, ", "))
+	}
+	// The app may have been moved. If it does not exist yet, the job gets the engine of its label or its group.
+	engines, err := c.api.Engines(c.ctx, app.ID)
+	if err == nil {
+		for _, member := range engines.Members {
+			if member.ID == app.ID {
+				job.Set("labels."+core.LabelEngine, member.Engine)
+			}
+		}
+	}
+	err = c.putJob(job, false, false)
+	if err != nil {
+		return err
+	}
+	key := jobfile.Key(job)
+	bounded := *c
+	if o.timeout > 0 {
+		var cancel context.CancelFunc
+		bounded.ctx, cancel = context.WithTimeout(c.ctx, o.timeout)
+		defer cancel()
+	}
+	err = bounded.followOneOff(key)
+	switch {
+	case err == nil:
+	case c.ctx.Err() != nil:
+		err = exitErrorf(exitInterrupt, "Interrupted. The command is being stopped.")
+	case errors.Is(bounded.ctx.Err(), context.DeadlineExceeded):
+		err = exitErrorf(exitFailed, "Timed out after %s. The command is being stopped.", format.Duration(o.timeout))
+	case toError(err).Code == exitNoServer:
+		return toError(err).withHint("The command may still be running. Check: stadion show %s", key)
+	default:
+		e := toError(err)
+		if e.Code == exitTimeout { // That code would mean that the command continues.
+			e.Code = exitFailed
+		}
+		err = e.withHint("") // The hint would refer to the deleted job.
+	}
+	c.deleteOneOffJob(key)
+	return err
+}
+
+// readSourceApp returns the app that --from names, either from a file or from the cluster.
+func (c *invocation) readSourceApp(o *runJobOptions) (*core.App, error) {
+	info, err := os.Stat(o.from)
+	isFile := err == nil && !info.IsDir() || o.from == "-" || slices.Contains(definitionExtensions, filepath.Ext(o.from))
+	notAnApp := exitErrorf(exitUsage, "%s is not a single app. --from does not support pods, groups and jobs.", o.from)
+	if isFile {
+		docs, err := c.readWithVariables(o.variableOptions, []string{o.from})
+		if err != nil {
+			return nil, err
+		}
+		if len(docs) != 1 || docs[0].schemaKind != schema.App {
+			return nil, notAnApp
+		}
+		app, err := docs[0].offlineConfig().CreateApp(docs[0].JSON(), emptyTree{})
+		return app, docs[0].explain(err)
+	}
+	d, err := c.resolveExact(o.from)
+	err = cmp.Or(err, c.rejectFlags("with a deployed app", "var", "var-file"))
+	if err != nil {
+		return nil, err
+	}
+	if d.Kind != types.KindApp {
+		return nil, notAnApp
+	}
+	spec, err := decodeSpec(string(d.Definition), false)
+	return spec.(*core.App), err
+}
+
+// buildOneOffJob returns a Metronome job that runs a command once with the settings of an app. A single argument is a shell
+// command. The job is named after the app, which gives it the app's permissions and secrets. The second result describes
+// the settings that a job cannot have.
+func buildOneOffJob(app *core.App, command []string) (job definition, omitted []string) {
+	words := slices.Clone(command)
+	if len(words) > 1 {
+		for n := range words {
+			words[n] = format.ShellQuote(words[n])
+		}
+	}
+	job.Set("id", strings.Join(app.ID.Segments(), ".")+".run-"+strings.ToLower(rand.Text()[:6]))
+	job.Set("description", "One-off command of "+app.ID)
+	job.Set("labels."+core.LabelAlert, "none")
+	if app.Labels[core.LabelEngine] != "" {
+		job.Set("labels."+core.LabelEngine, app.Labels[core.LabelEngine])
+	}
+	if app.Labels[core.LabelBoundTo] != "" {
+		omitted = append(omitted, core.LabelBoundTo)
+	}
+	var run definition
+	run.Set("cmd", strings.Join(words, " "))
+	run.Set("cpus", max(app.CPUs, minJobCPUs))
+	run.Set("mem", max(app.Mem, minJobMem))
+	run.Set("disk", app.Disk)
+	run.Set("gpus", app.GPUs)
+	run.Set("user", app.User)
+	run.Set("env", app.Env)
+	run.Set("networks", app.Networks)
+	run.Set("taskKillGracePeriodSeconds", app.TaskKillGracePeriodSeconds)
+	run.Set("placement.constraints", jobConstraintsOf(app))
+	artifacts := slices.Clone(app.Fetch)
+	for n, artifact := range artifacts {
+		if artifact.DestPath != nil {
+			omitted = append(omitted, "the destPath "+*artifact.DestPath)
+			artifacts[n].DestPath = nil
+		}
+	}
+	run.Set("artifacts", artifacts)
+	if app.Container != nil {
+		omitted = append(omitted, copyContainer(app.Container, &run)...)
+	}
+	secrets := map[string]core.Secret{} // Metronome's API rejects a secret that nothing refers to.
+	for _, name := range slices.Concat(run.List("env.@values.#.secret"), run.List("volumes.#.secret")) {
+		secrets[name.Str] = app.Secrets[name.Str]
+	}
+	run.Set("secrets", secrets)
+	job.Set("run", run)
+	return job, omitted
+}
+
+// jobConstraintsOf returns the constraints that select agents. The others only distribute several instances.
+func jobConstraintsOf(app *core.App) (constraints []map[string]string) {
+	operators := map[string]string{"IS": "IS", "CLUSTER": "IS", core.Like: core.Like, core.Unlike: core.Unlike}
+	for _, c := range app.Constraints {
+		if operators[c.Operator] != "" && c.Value != "" {
+			constraints = append(constraints, map[string]string{"attribute": c.Field, "operator": operators[c.Operator], "value": c.Value})
+		}
+	}
+	return constraints
+}
+
+// copyContainer adds an app's image and volumes to the run object of a job. It returns the settings that it has omitted.
+func copyContainer(container *core.Container, run *definition) (omitted []string) {
+	var volumes []core.AppVolume
+	for _, v := range container.Volumes {
+		if v.Secret != nil || v.HostPath != nil && strings.HasPrefix(*v.HostPath, "/") {
+			volumes = append(volumes, v)
+		} else {
+			omitted = append(omitted, "the volume "+v.ContainerPath)
+		}
+	}
+	run.Set("volumes", volumes)
+	d := container.Docker
+	if d == nil {
+		return omitted
+	}
+	if d.PullConfig != nil || d.Credential != nil {
+		omitted = append(omitted, "the credentials of the registry")
+	}
+	if container.Type == "DOCKER" {
+		run.Set("docker", map[string]any{"image": d.Image, "forcePullImage": d.ForcePullImage, "privileged": d.Privileged})
+		run.Set("docker.parameters", d.Parameters)
+	} else {
+		run.Set("ucr.image", map[string]any{"id": d.Image, "forcePull": d.ForcePullImage})
+	}
+	return omitted
+}
+
+// followOneOff starts a run, prints its log and returns its result.
+func (c *invocation) followOneOff(key core.JobKey) error {
+	var run types.Run
+	err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/runs", nil, &run)
+	if err != nil {
+		return err
+	}
+	id := run.ID
+	c.log.ansi = false // The live progress says that Ctrl-C lets the operation continue.
+	err = c.poll(nonInteractiveTimeout, "", func() (*progress, error) {
+		run, err = c.fetchRun(key, id)
+		if err != nil || run.EndedAt != 0 || len(run.Tasks) > 0 && run.Tasks[0].State == "TASK_RUNNING" {
+			return nil, err
+		}
+		return &progress{text: "Starting " + string(key), reason: format.Sentence(run.WaitsFor)}, nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, attempt := range lastAttempt(run.Tasks) {
+		r := &logReader{invocation: c, logOptions: &logOptions{followLogs: true}}
+		err = r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{attempt.TaskID}}, 0, false)
+		if err != nil && c.ctx.Err() == nil {
+			c.log.printLine("warning: the log may be incomplete: %v", toError(err).Err)
+		}
+	}
+	return c.poll(0, "", func() (*progress, error) { return c.runProgress(key, id) })
+}
+
+// deleteOneOffJob stops and deletes a temporary job, even after Ctrl-C. A failure is only a warning, because a pipeline
+// must not repeat a command that has succeeded.
+func (c *invocation) deleteOneOffJob(key core.JobKey) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), jobCleanupTimeout)
+	defer cancel()
+	err := c.api.Do(ctx, http.MethodDelete, jobfile.Path(key)+"?stopCurrentJobRuns=true", nil, nil)
+	if err != nil && !isNotFound(err) {
+		c.suggest("warning: the temporary job remains. %v   Stop and delete it: stadion delete %s --force", toError(err).Err, key)
+	}
+}

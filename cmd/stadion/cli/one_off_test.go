@@ -1,0 +1,33 @@
+package cli
+
+import (
+	"fmt"
+	"testing"
+
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/schema"
+)
+
+func TestOneOffJobOfADockerApp(t *testing.T) {
+	d := document{schemaKind: schema.App, definition: `{"id":"/shop/web","mem":16,"args":["serve"],"uris":["https://example.com/a"],
+		"env":{"A":"b","P":{"secret":"db"}},"secrets":{"db":{"source":"shop/db"},"unused":{"source":"x"}},
+		"constraints":[["hostname","UNIQUE"],["rack","CLUSTER","r1"]],
+		"container":{"docker":{"image":"web:2","network":"BRIDGE","portMappings":[{"containerPort":80}]},
+		"volumes":[{"containerPath":"/a","hostPath":"/a","mode":"RO"},{"containerPath":"/data","hostPath":"data","mode":"RW"}]}}`}
+	app, err := d.offlineConfig().CreateApp(d.JSON(), emptyTree{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	def, omitted := buildOneOffJob(app, []string{"echo", "a b"})
+	job, err := jobfile.Decode(def, d.offlineConfig(), 1)
+	if err != nil {
+		t.Fatalf("Decode(%s) = %v", def, toError(err))
+	}
+	task := job.Task
+	got := fmt.Sprint([]any{*task.Cmd, task.Container.Docker.Image, task.Networks[0].Mode, task.Secrets, task.Constraints,
+		len(task.Fetch), len(task.Container.Volumes), task.Retry.MaxAttempts, omitted})
+	want := "[echo 'a b' web:2 container/bridge map[db:{shop/db}] [{rack IS r1 true}] 1 1 1 [the volume /data]]"
+	if got != want {
+		t.Errorf("the job has %s, want %s", got, want)
+	}
+}

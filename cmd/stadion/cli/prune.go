@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/schema"
+	"stadion/marathonapi/types"
+)
+
+// pruning is the plan of "deploy --prune". It is built before the release, so it never includes an app that the user has not seen.
+type pruning struct {
+	group   core.PathID
+	defined map[string]bool // see definedIDs
+	specs   []string        // the IDs of the apps and pods to delete
+	jobs    []core.JobKey   // the jobs to delete, children first
+}
+
+func (p pruning) names() []string { return slices.Concat(p.specs, toStrings(p.jobs)) }
+
+// containsJob reports whether a job is named after the group, such as shop.report in /shop.
+func (p pruning) containsJob(key core.JobKey) bool {
+	return core.PathInGroup(key.Path()).IsBelow(p.group) || key.Path().IsBelow(p.group)
+}
+
+// planPruning finds the apps, pods and jobs that the files no longer define. The plan is empty without --prune.
+func (c *invocation) planPruning(o *deployOptions, apps []document, jobs []plannedJob) (p pruning, err error) {
+	if o.prune == "" {
+		return p, nil
+	}
+	p.group, err = parseID(o.prune)
+	if err != nil {
+		return p, err
+	}
+	docs := slices.Clone(apps)
+	isGroupUsed := slices.ContainsFunc(apps, func(d document) bool { return d.ID(core.Root).IsBelow(p.group) })
+	for _, job := range jobs {
+		docs = append(docs, job.document)
+		isGroupUsed = isGroupUsed || p.containsJob(job.jobKey())
+	}
+	switch {
+	case !o.wait:
+		return p, exitErrorf(exitUsage, "--prune cannot be used with --wait=false, because it needs the result of the release.")
+	case slices.ContainsFunc(apps, func(d document) bool { return d.schemaKind == schema.Group }):
+		return p, exitErrorf(exitUsage, "--prune cannot be used with a group file, which already deletes the apps that it omits.")
+	case !isGroupUsed:
+		return p, exitErrorf(exitUsage, "The files define nothing in %s, so --prune would empty it. Nothing was changed.", p.group).
+			withHint("Check the group and the variables. To delete the whole group: stadion delete %s", p.group)
+	}
+	p.defined = definedIDs(docs)
+	p.specs, err = c.findObsoleteSpecs(p)
+	if err != nil {
+		return p, err
+	}
+	p.jobs, err = c.findObsoleteJobs(p)
+	return p, err
+}
+
+func (c *invocation) findObsoleteSpecs(p pruning) (ids []string, err error) {
+	list, err := c.backend.listApps("", "", 0)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range list.Rows {
+		if !row.ID.IsBelow(p.group) || p.defined[string(row.ID)] || row.Kind == types.KindGroup {
+			continue
+		}
+		d, err := c.backend.getDetail(row.ID, "")
+		switch {
+		case err != nil:
+			return nil, err
+		case d.Resident:
+			c.suggest("%s is not pruned, because it has persistent volumes. Delete it with its data: stadion delete %[1]s", d.ID)
+		case d.Kind != types.KindNone:
+			ids = append(ids, string(d.ID))
+		}
+	}
+	return ids, nil
+}
+
+func (c *invocation) findObsoleteJobs(p pruning) (keys []core.JobKey, err error) {
+	list, err := c.fetchJobs("")
+	if err != nil {
+		return nil, err
+	}
+	var defs []definition
+	for _, job := range list.Jobs {
+		key := jobKeyOf(job)
+		if !p.containsJob(key) || p.defined[string(key)] {
+			continue
+		}
+		if job.Active > 0 {
+			c.log.printLine("%s is not pruned, because it has %s.", key, format.Count(job.Active, "active run"))
+			continue
+		}
+		d, err := c.fetchJobDefinition(key)
+		if err != nil {
+			return nil, err
+		}
+		defs = append(defs, d)
+	}
+	for _, d := range slices.Backward(sortParentsFirst(defs)) {
+		keys = append(keys, jobfile.Key(d))
+	}
+	return keys, nil
+}
+
+// confirmPruning prints the plan and prompts for confirmation. It returns an error if the user may not delete the apps.
+func (c *invocation) confirmPruning(o *deployOptions, p pruning) error {
+	if len(p.names()) == 0 {
+		return nil
+	}
+	if len(p.specs) > 0 {
+		_, err := c.fetchPreview(change{request: changeRequest(types.Change{Verb: "delete", IDs: p.specs})})
+		if isKind(err, core.Forbidden) { // The release may resolve other errors, such as a binding to an obsolete app.
+			return err
+		}
+	}
+	c.log.printLine("%s: Deletes %s after the release.", c.clusterName(), strings.Join(p.names(), ", "))
+	if o.dryRun {
+		return nil
+	}
+	return o.confirm(c, "Deploy and delete", string(p.group))
+}
+
+// prune carries out a confirmed plan. It deletes nothing before a promotion, because the old version may need the obsolete apps.
+func (c *invocation) prune(o *deployOptions, p pruning) error {
+	if len(p.names()) == 0 {
+		return nil
+	}
+	list, err := c.backend.listApps("", "", 0)
+	if err != nil {
+		return err
+	}
+	for _, row := range list.Rows {
+		if p.defined[string(row.ID)] && (row.Promote != nil || row.Status == core.StatusCanary) {
+			c.log.printLine("Nothing was pruned, because %s is waiting for a promotion. Repeat the command afterward.", row.ID)
+			return nil
+		}
+	}
+	c.output = "" // The output has already described the release.
+	deletion := changeOptions{confirmation: confirmation{yes: true}, waitOptions: o.waitOptions, force: o.force}
+	err = c.delete(&deleteOptions{deletion}, p.names())
+	if err != nil {
+		return exitErrorf(exitFailed, "The release succeeded, but pruning failed: %w", toError(err).Err).
+			withHint("Try again: %s", c.commandLine())
+	}
+	return nil
+}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"maps"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/pflag"
+
+	"stadion/core"
+	"stadion/marathonapi/schema"
+)
+
+// maxVariableFileBytes is Linux's limit for an argument or an environment variable, less some room for its name.
+const maxVariableFileBytes = 127 << 10
+
+// variableOptions holds the flags that define the values of ${var.NAME}.
+type variableOptions struct{ assignments, variableFiles []string }
+
+func (o *variableOptions) addVariableFlags(f *pflag.FlagSet) {
+	f.StringArrayVar(&o.assignments, "var", nil, "Set ${var.NAME} with `NAME=VALUE`, or NAME=@FILE for a file's contents")
+	f.StringArrayVar(&o.variableFiles, "var-file", nil, "Read variables from a YAML or JSON `FILE`")
+}
+
+// readVariables returns the variables that the flags define. Later files override earlier ones, and --var overrides all files.
+func (c *invocation) readVariables(o variableOptions) (schema.Variables, error) {
+	all := schema.Variables{}
+	for _, file := range o.variableFiles {
+		data, err := c.readFile(file)
+		if err != nil {
+			return nil, err
+		}
+		variables, err := schema.ParseVariables(data)
+		if err != nil {
+			return nil, exitErrorf(exitUsage, "%s: %w", file, err)
+		}
+		maps.Copy(all, variables)
+	}
+	for _, assignment := range o.assignments {
+		name, value, _ := strings.Cut(assignment, "=")
+		if name == "" || value == "" { // An empty value usually comes from an unset shell variable.
+			return nil, exitErrorf(exitUsage, "--var %s must have the form NAME=VALUE. For an empty value, use --var-file.", assignment)
+		}
+		all[name] = value
+		file, isFile := strings.CutPrefix(value, "@")
+		if !isFile {
+			continue
+		}
+		data, err := c.readFile(file)
+		if err != nil {
+			return nil, err
+		}
+		all[name] = string(data)
+		if len(data) > maxVariableFileBytes || !utf8.Valid(data) || strings.ContainsRune(all[name], 0) {
+			return nil, exitErrorf(exitUsage, "%s must be UTF-8 text of at most %d KiB. Download other files with the field fetch.",
+				file, maxVariableFileBytes>>10)
+		}
+	}
+	return all, nil
+}
+
+// readWithVariables is like readDocuments, but also substitutes the variables.
+func (c *invocation) readWithVariables(o variableOptions, names []string) ([]document, error) {
+	variables, err := c.readVariables(o)
+	if err != nil {
+		return nil, err
+	}
+	docs, err := c.readDocuments(names)
+	if err != nil {
+		return nil, err
+	}
+	var problems []string
+	for n, d := range docs {
+		substituted, err := variables.Substitute(d.schemaKind, string(d.definition))
+		if err != nil {
+			problems = append(problems, d.file+": "+err.Error())
+		}
+		docs[n].definition = definition(substituted)
+	}
+	if len(problems) > 0 {
+		return nil, exitErrorf(exitUsage, "%s", strings.Join(problems, "\n")).
+			withHint("Nothing was changed. Pass --var NAME=VALUE or --var-file FILE, or write $${var.NAME} for the literal string.")
+	}
+	return docs, nil
+}
+
+// printDefinition prints one or more definitions so that deploying the output changes nothing.
+func (c *invocation) printDefinition(value any, name string) error {
+	encoded, err := core.EncodeJSON(value)
+	if err != nil {
+		return err
+	}
+	return c.printResponse(schema.EscapeReferences(encoded), name)
+}

@@ -1,0 +1,46 @@
+package cli
+
+import "testing"
+
+const projectApp = `{"id":"/${var.stage}/web","cmd":"${var.cmd}","cpus":0.01,"mem":16,"env":{"A":"$${var.literal}"}}`
+
+func TestVariablesAndPruning(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("web.json", projectApp)
+	s.write("old.json", `{"id":"/shop/old","cmd":"sleep 999","instances":0} {"id":"/shopping/other","cmd":"sleep 999","instances":0}
+		{"id":"/shop/db","role":"shop","cmd":"sleep 999","instances":0,
+		 "container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":1}}]}}
+		{"id":"shop.a","run":{"cmd":"true","cpus":0.1,"mem":32}}
+		{"id":"shop.b","dependencies":[{"id":"shop.a"}],"run":{"cmd":"true","cpus":0.1,"mem":32}}`)
+	s.run("stadion deploy old.json", 0)
+	s.run("stadion deploy web.json", 2, "cmd is not defined; the variable stage is not defined")
+	s.run("stadion deploy web.json --var stage=$UNSET", 2, "NAME=VALUE")
+	s.run(`echo '{"id":"a","cmd":"a","uris":["./a.conf"]}' | stadion validate - --strict`, 2, "relative path")
+
+	const deploy = "stadion deploy web.json --steady 2s --var stage=shop --var 'cmd=sleep 999' --prune /shop"
+	s.run("mkdir empty; stadion deploy empty --prune /shop --yes", 2, "no definition files")
+	s.run(deploy+" --var stage=staging --yes", 2, "define nothing in /shop")
+	s.run(deploy+" --dry-run", 0, "Deletes /shop/old")
+	s.run(deploy, 2, "requires --yes", "--var 'cmd=sleep 999'")
+	s.run(deploy+" --var cmd=false --yes", 1)
+	s.run(deploy+" --diff", 1, "/shop/old is only in the cluster", "shop.a is only in the cluster")
+	s.run(deploy+" --yes --force", 0, "/shop/db is not pruned")
+	s.run("stadion list; stadion job list", 0, "/shop/web", "/shop/db", "/shopping/other", "!/shop/old", "No jobs")
+	s.run("stadion show /shop/web --definition | stadion deploy - --diff", 0)
+
+	s.run("stadion deploy old.json", 0)
+	s.run(deploy+" --var 'cmd=sleep 998' --canary 1 --yes", 0, "Nothing was pruned")
+}
+
+func TestOneOffCommand(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("web.json", projectApp)
+	const file = "web.json --var stage=shop --var 'cmd=sleep 999'"
+	s.run("stadion job run --from "+file+" -- printenv A", 0, `^\$\{var.literal\}$`)
+	s.run("stadion deploy --wait=false "+file, 0)
+	s.run("stadion job run --from /shop/web -- 'echo first; sleep 2; echo last; exit 7'", 1, "^first$", "^last$", "(code|status) 7")
+	s.run("stadion job run --from /shop/web --timeout 1s -- sleep 999", 1, "Timed out")
+	s.terminal("exec stadion job run --from /shop/web -- 'echo begun; sleep 999'").await("begun").press(ctrlC).expectExit(130)
+	s.run("stadion job run --from /shop -- true", 2, "not a single app")
+	s.run("stadion job list", 0, "No jobs")
+}

@@ -1,0 +1,125 @@
+package schema
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+	"go.yaml.in/yaml/v3"
+
+	"stadion/core"
+)
+
+// Variables holds the values of ${var.NAME} by name. A list or an object is stored as JSON.
+type Variables map[string]string
+
+const referencePrefix = "${var."
+
+// referencePattern matches an escaped prefix, or a reference that may lack its closing brace.
+var referencePattern = regexp.MustCompile(`\$\$\{var\.|\$\{var\.[\w-]*\}?`)
+
+// ParseVariables parses a YAML or JSON object of names and values. A scalar keeps its spelling, so the tag 1.10 does not
+// become 1.1. A name without a value is an error.
+func ParseVariables(data []byte) (Variables, error) {
+	var nodes map[string]yaml.Node
+	err := yaml.Unmarshal(data, &nodes)
+	if err != nil {
+		return nil, fmt.Errorf("expected lines of the form NAME: VALUE: %w", err)
+	}
+	variables := Variables{}
+	for name, node := range nodes {
+		if node.Alias != nil {
+			node = *node.Alias
+		}
+		if node.ShortTag() == "!!null" {
+			return nil, fmt.Errorf(`the variable %s has no value; write "" for an empty string`, name)
+		}
+		if node.Kind == yaml.ScalarNode {
+			variables[name] = node.Value
+			continue
+		}
+		var value any
+		decodeErr := node.Decode(&value)
+		encoded, encodeErr := core.EncodeJSON(value)
+		err = cmp.Or(decodeErr, encodeErr)
+		if err != nil {
+			return nil, fmt.Errorf("convert the variable %s to JSON: %w", name, err)
+		}
+		variables[name] = string(encoded)
+	}
+	return variables, nil
+}
+
+// EscapeReferences returns the JSON from which Variables.Substitute restores the given definition.
+func EscapeReferences(definition []byte) json.RawMessage {
+	return json.RawMessage(strings.ReplaceAll(string(definition), referencePrefix, "$"+referencePrefix))
+}
+
+// Substitute replaces each ${var.NAME} in the strings and keys of a definition, which must be valid JSON. It does not
+// search the values for further references, and it turns $${var.NAME} into ${var.NAME}. A reference that fills a field takes
+// the field's type. The error lists all undefined and malformed references.
+func (v Variables) Substitute(kind Kind, definition string) (string, error) {
+	s := &substitution{variables: v}
+	result := s.replaceInValue(gjson.Parse(definition), Of(kind))
+	if len(s.problems) > 0 {
+		slices.Sort(s.problems)
+		return "", errors.New(strings.Join(slices.Compact(s.problems), "; "))
+	}
+	return result, nil
+}
+
+type substitution struct {
+	variables Variables
+	problems  []string
+}
+
+// replaceInValue returns the JSON of a value after the substitution. The field is nil if it is unknown.
+func (s *substitution) replaceInValue(value gjson.Result, f *Field) string {
+	if !strings.Contains(value.Raw, referencePrefix) {
+		return value.Raw
+	}
+	f = cmp.Or(f, &Field{})
+	if f.Ref != "" {
+		f = Of(f.Ref)
+	}
+	var parts []string
+	switch {
+	case value.IsObject():
+		for key, inner := range value.ForEach {
+			parts = append(parts, s.replaceInValue(key, nil)+":"+s.replaceInValue(inner, cmp.Or(f.Field(key.Str), f.Values)))
+		}
+		return "{" + strings.Join(parts, ",") + "}"
+	case value.IsArray():
+		for _, item := range value.Array() {
+			parts = append(parts, s.replaceInValue(item, f.Items))
+		}
+		return "[" + strings.Join(parts, ",") + "]"
+	}
+	replaced := referencePattern.ReplaceAllStringFunc(value.Str, s.resolve)
+	needsString := len(f.Types) == 0 || f.allows(typeString) && f.Enum == nil
+	if !needsString && json.Valid([]byte(replaced)) {
+		return replaced
+	}
+	quoted, _ := core.EncodeJSON(replaced) // A string can always be encoded.
+	return string(quoted)
+}
+
+// resolve returns the replacement for a match of referencePattern.
+func (s *substitution) resolve(match string) string {
+	if match == "$"+referencePrefix {
+		return referencePrefix
+	}
+	name, isClosed := strings.CutSuffix(strings.TrimPrefix(match, referencePrefix), "}")
+	value, isDefined := s.variables[name]
+	if !isClosed || name == "" {
+		s.problems = append(s.problems, "the reference that starts with "+match+" must have the form ${var.NAME}")
+	} else if !isDefined {
+		s.problems = append(s.problems, "the variable "+name+" is not defined")
+	}
+	return value
+}
