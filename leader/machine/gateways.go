@@ -13,6 +13,10 @@ const (
 	gatewayRetention = 24 * time.Hour
 	// holdStartMs is the time after which the loop is woken to start the timeout of a held kill.
 	holdStartMs = 100
+	// requestDrainTimeout limits the time from the announcement of a kill until it stops waiting for running requests.
+	requestDrainTimeout = 30 * time.Second
+	// requestDrainPollMs is the interval at which such a kill checks the reports of the gateways.
+	requestDrainPollMs = 100
 )
 
 // ReportGateway registers a gateway or records its progress. It has no result. It fails with a Conflict error if
@@ -21,6 +25,8 @@ type ReportGateway struct {
 	ID, Version, User string
 	// Applied is the last event that the gateway's routes reflect. It is nil if the routes are from an earlier term.
 	Applied *core.EventPosition
+	// Draining lists the instances that have left the gateway's routes and are still serving its requests.
+	Draining []core.InstanceID
 }
 
 // RemoveGateway deregisters a gateway, so that no kill waits for it. It has no result.
@@ -34,6 +40,9 @@ type gatewayProgress struct {
 	applied  map[string]core.EventPosition // by gateway ID
 	lastStop core.EventPosition            // the last instance_stopping_event of this term
 	held     []heldKill                    // ordered by position
+
+	draining   map[string][]core.InstanceID       // by gateway ID; each list is sorted
+	drainUntil map[core.InstanceID]core.Timestamp // when each postponed kill stops waiting for running requests
 }
 
 // heldKill is a kill that waits until the gateways have applied its instance_stopping_event.
@@ -53,6 +62,7 @@ func (m *Machine) reportGateway(c ReportGateway) error {
 	if c.Applied != nil {
 		m.gateways.applied[c.ID] = *c.Applied
 	}
+	m.gateways.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
 	hasCaughtUp := c.Applied != nil && !c.Applied.IsBefore(m.gateways.lastStop)
 	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, SeenAt: m.now}
 	if !isKnown {
@@ -76,6 +86,7 @@ func (m *Machine) reportGateway(c ReportGateway) error {
 func (m *Machine) removeGateway(id string) {
 	m.st.RemoveGateway(id)
 	delete(m.gateways.applied, id)
+	delete(m.gateways.draining, id)
 }
 
 // removeSilentGateways deregisters the gateways that have not reported for gatewayRetention. After a long downtime of
@@ -118,6 +129,7 @@ func (m *Machine) hasAwaitedGateway() bool {
 func (m *Machine) holdKill(i *core.Instance) {
 	m.connectionOf(i).kills.delayed[i.ID] = true
 	m.timers.cancel(timerKillDelay, string(i.ID))
+	m.gateways.drainUntil[i.ID] = m.now.Add(requestDrainTimeout)
 	m.gateways.held = append(m.gateways.held, heldKill{instance: i.ID, task: i.Tasks[0].ID, position: m.gateways.lastStop})
 }
 
@@ -196,4 +208,18 @@ func (m *Machine) releaseKill(kill heldKill) {
 		return
 	}
 	m.timers.set(timerKillDelay, string(i.ID), m.now.Add(delay))
+}
+
+// isAwaitingRequests reports whether the kill of an instance must wait, because a gateway has requests in flight to it.
+func (m *Machine) isAwaitingRequests(id core.InstanceID) bool {
+	if m.now >= m.gateways.drainUntil[id] {
+		return false
+	}
+	for g := range m.st.Gateways() {
+		_, isDraining := slices.BinarySearch(m.gateways.draining[g.ID], id)
+		if isDraining && !g.IsLate {
+			return true
+		}
+	}
+	return false
 }

@@ -81,3 +81,24 @@ func TestGatewayLimit(t *testing.T) {
 		t.Error("ReportGateway beyond the limit = nil, want an error")
 	}
 }
+
+func TestKillWaitsForRunningRequests(t *testing.T) {
+	r := newRig(t, withKillDelay)
+	idle := r.deployRunning(`{"id":"/idle"}`)[0]
+	slow := r.deployRunning(`{"id":"/slow"}`)[0]
+	endless := r.deployRunning(`{"id":"/endless"}`)[0]
+	reportDraining := func(ids ...core.InstanceID) {
+		r.mustRequest(ReportGateway{ID: "a", Applied: new(r.m.st.Gauges().LastStop), Draining: ids})
+	}
+	reportDraining()
+	r.mustRequest(KillInstances{IDs: []core.InstanceID{endless, slow, idle}})
+	reportDraining(slow, endless)
+	r.checkKills("after the kill delay", r.wait(200*time.Millisecond), 1)
+	r.status(idle, "TASK_KILLED")
+	r.checkKills("while requests are running", r.wait(5*time.Second), 0)
+	reportDraining(endless)
+	r.checkKills("after the slow request", r.wait(200*time.Millisecond), 1)
+	r.status(slow, "TASK_KILLED")
+	r.checkKills("before the limit", r.wait(requestDrainTimeout-6*time.Second), 0)
+	r.checkKills("at the limit, without another report", r.wait(time.Second), 1)
+}

@@ -134,6 +134,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.indexOrphan(i.ID, nil)
 	m.reservations.pendingUnreserve.Delete(unreserveKey(i))
 	m.timers.cancel(timerUnreserve, unreserveKey(i))
+	delete(m.gateways.drainUntil, i.ID)
 	for _, k := range []timerKind{timerKillRetry, timerKillDelay, timerUnreachable, timerReconcileUnreachable} {
 		m.timers.cancel(k, string(i.ID))
 	}

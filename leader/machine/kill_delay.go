@@ -95,8 +95,13 @@ func (m *Machine) mayHaveService(spec core.RunSpec) bool {
 	return ok && (current.SpecLabels()[core.LabelService] != core.ServiceNone || spec.SpecLabels()[core.LabelService] != core.ServiceNone)
 }
 
-// onKillDelayTimer queues the kill of an instance whose delay has expired.
+// onKillDelayTimer queues the kill of an instance whose delay has expired, once its running requests have finished.
 func (m *Machine) onKillDelayTimer(id core.InstanceID) {
+	if m.isAwaitingRequests(id) {
+		m.timers.set(timerKillDelay, string(id), m.now+requestDrainPollMs)
+		return
+	}
+	delete(m.gateways.drainUntil, id)
 	i, ok := m.st.Instance(id)
 	if !ok {
 		return

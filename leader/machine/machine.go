@@ -68,6 +68,8 @@ func New(cfg Config, st *state.State) *Machine {
 		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs, DaemonLaunches: cfg.DaemonLaunches},
 		st, m.batchLimit, m.rnd, planner{m})
 	m.bindings = newBindingIndex()
+	m.gateways.draining = make(map[string][]core.InstanceID)
+	m.gateways.drainUntil = make(map[core.InstanceID]core.Timestamp)
 	m.gateways.applied = make(map[string]core.EventPosition)
 	m.countdowns.byTimer = make(map[timer]*countdown)
 	m.initCompatVersion()

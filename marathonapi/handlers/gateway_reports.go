@@ -39,6 +39,7 @@ type gatewayReport struct {
 	isCurrent  bool
 	problem    string
 	submitted  core.EventPosition // the progress that the scheduler knows
+	draining   []core.InstanceID  // the draining instances that the scheduler knows
 	startedAt  core.Timestamp     // the start of the process that sent the last report
 	sharedAt   core.Timestamp     // when an older process last reported after a newer one; 0 if never
 
@@ -95,7 +96,11 @@ func (g *gatewayReports) forget(id string) {
 func (g *gatewayReports) hasNewProgress(snap *state.Snapshot, report machine.ReportGateway) bool {
 	g.lock(snap)
 	defer g.mu.Unlock()
-	submitted := g.entry(snap, report.ID).submitted
+	entry := g.entry(snap, report.ID)
+	if !slices.Equal(entry.draining, report.Draining) {
+		return true
+	}
+	submitted := entry.submitted
 	return report.Applied != nil && submitted.IsBefore(*report.Applied) && submitted.IsBefore(snap.Gauges().LastStop)
 }
 
@@ -103,6 +108,7 @@ func (g *gatewayReports) hasNewProgress(snap *state.Snapshot, report machine.Rep
 func (g *gatewayReports) recordSubmitted(snap *state.Snapshot, report machine.ReportGateway) {
 	g.lock(snap)
 	defer g.mu.Unlock()
+	g.entry(snap, report.ID).draining = report.Draining
 	if report.Applied != nil {
 		g.entry(snap, report.ID).submitted = *report.Applied
 	}

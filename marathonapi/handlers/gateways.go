@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"reflect"
 	"regexp"
+	"slices"
 	"time"
 
 	"stadion/core"
@@ -66,7 +67,7 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	if err != nil {
 		return err
 	}
-	command := machine.ReportGateway{ID: report.ID, Version: report.Version}
+	command := machine.ReportGateway{ID: report.ID, Version: report.Version, Draining: report.Draining}
 	if r.actor != nil {
 		command.User = r.actor.Name
 	}
@@ -110,6 +111,11 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 	case !gatewayVersionPattern.MatchString(report.Version):
 		return nil, core.NewValidationError("/version", "must have at most 100 printable ASCII characters")
 	}
+	report.Draining = slices.Clone(report.Draining[:min(len(report.Draining), types.MaxDrainingInstances)])
+	report.Draining = slices.DeleteFunc(report.Draining, func(id core.InstanceID) bool {
+		_, exists := r.snap.Instance(id)
+		return !exists
+	})
 	report.Error = format.Truncate(report.Error, maxGatewayErrorRunes)
 	return &report, nil
 }

@@ -73,6 +73,7 @@ type Task struct {
 
 	isCanary   bool
 	routePorts []int // see Definition.matchPorts; nil if the task runs the definition that governs the routes
+	instance   core.InstanceID
 }
 
 // TaskPort is one port of a task.
@@ -223,6 +224,7 @@ type Target struct {
 	Addr        netip.AddrPort
 	ServerName  string // the host name of a static server, used to verify its TLS certificate
 	App         core.PathID
+	Instance    core.InstanceID // empty for a static server
 	Version     string
 	State       TargetState
 	Weight      int  // relative share within its version; at least 1

@@ -31,7 +31,7 @@ func (b *Builder) buildApp(e *entry) {
 				routePorts[definition] = definition.matchPorts(s.Definition)
 			}
 		}
-		task := Task{ID: t.ID, AgentID: t.AgentID, Host: t.Host, Version: versions[t.Version],
+		task := Task{ID: t.ID, instance: t.InstanceID, AgentID: t.AgentID, Host: t.Host, Version: versions[t.Version],
 			AgentAddrs: b.resolve(e, t.Host), ContainerAddrs: t.IPs, Unreachable: t.IsUnreachable(),
 			Draining: t.IsStopping || t.State == core.TaskKilling, ConsulServices: definition.ConsulServices,
 			Withheld: t.IsWithheld, routePorts: routePorts[definition],
@@ -116,7 +116,7 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 			addr := netip.AddrPortFrom(task.Addrs[0], port)
 			target := Target{Name: serverName(task.Host, addr), Addr: addr, App: e.app.ID, Version: task.Version,
 				State: Down, Weight: max(s.targetWeight, 1), IsCanary: task.isCanary,
-				Unreachable: task.Unreachable}
+				Unreachable: task.Unreachable, Instance: task.instance}
 			if task.Draining || drained[task.ID] {
 				target.State = Draining
 			} else if isUsable(task) {

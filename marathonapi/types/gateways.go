@@ -34,6 +34,9 @@ type GatewayList struct {
 	Gateways []Gateway `json:"gateways"` // sorted by ID
 }
 
+// MaxDrainingInstances limits GatewayReport.Draining. The kills of further instances do not wait for requests.
+const MaxDrainingInstances = 2000
+
 // GatewayReport is the body of POST /v2/gateways, which a gateway sends every few seconds.
 type GatewayReport struct {
 	ID      string `json:"id"`
@@ -42,6 +45,8 @@ type GatewayReport struct {
 	StartedAt core.Timestamp `json:"startedAt,omitzero"`
 	// Applied is the ID of the last event that the gateway's routes reflect. It is empty until the apps have been read.
 	Applied string `json:"applied,omitempty"`
+	// Draining lists the instances that have left the routes and are still serving HTTP requests.
+	Draining []core.InstanceID `json:"draining,omitempty"`
 	// Error is the reason why the routes may be outdated, and ErrorSeconds is how long they have been so.
 	Error        string `json:"error,omitempty"`
 	ErrorSeconds int    `json:"errorSeconds,omitempty"`

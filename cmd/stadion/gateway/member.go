@@ -58,7 +58,8 @@ func (g *Gateway) newMember() *watch.Member {
 		host = "localhost"
 	}
 	d := &describer{gateway: g, host: host, sampledAt: time.Now()}
-	return &watch.Member{ID: id, Version: c.DNS.Version, Describe: d.describe}
+	return &watch.Member{ID: id, Version: c.DNS.Version, Describe: d.describe,
+		Draining: func() []core.InstanceID { return g.proxy.DrainingInstances() }}
 }
 
 // identify returns the ID of a gateway with the given first listener, and the host at which clients reach it. The ID stays

@@ -39,6 +39,7 @@ type backend struct {
 // pool is an immutable view of a routing.Backend, prepared for selecting targets.
 type pool struct {
 	*routing.Backend
+	isUDP    bool
 	appLoad  *atomic.Int64
 	members  []*member          // parallel to Targets
 	groups   [2]group           // the members that are up, indexed by stableGroup and canaryGroup
@@ -77,11 +78,11 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 	if old.Backend == spec {
 		return
 	}
-	leftover := make(map[targetKey]*target, len(old.members))
+	leftover := make(map[targetKey]*member, len(old.members))
 	for _, m := range old.members {
-		leftover[m.key] = m.target
+		leftover[m.key] = m
 	}
-	next := &pool{Backend: spec, appLoad: appLoad, versions: map[versionKey]*counters{}}
+	next := &pool{Backend: spec, isUDP: udp, appLoad: appLoad, versions: map[versionKey]*counters{}}
 	if spec.Sticky {
 		next.byCookie = map[string]*member{}
 	}
@@ -91,7 +92,9 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 		m := &members[i]
 		m.spec = &spec.Targets[i]
 		key := newTargetKey(spec, m.spec)
-		if m.target = leftover[key]; m.target == nil {
+		if leftover[key] != nil {
+			m.target = leftover[key].target
+		} else {
 			m.target = newTarget(b.proxy, key)
 			m.serverTimeout = spec.ServerTimeout
 		}
@@ -105,6 +108,10 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 	b.pool.Store(next)
 	for _, removed := range leftover {
 		removed.retire()
+		b.proxy.trackDraining(removed, !udp)
+	}
+	for _, m := range next.members {
+		b.proxy.trackDraining(m, !udp && m.spec.State != routing.Up)
 	}
 	b.wakeQueued()
 }
@@ -150,8 +157,10 @@ func (p *pool) allowsClient(addr netip.Addr) bool {
 
 // retire stops the probes of a backend that was removed from the routing table.
 func (b *backend) retire() {
-	for _, m := range b.pool.Load().members {
+	p := b.pool.Load()
+	for _, m := range p.members {
 		m.retire()
+		b.proxy.trackDraining(m, !p.isUDP)
 	}
 }
 
@@ -243,9 +252,14 @@ func (b *backend) tryAcquire(s *selection) (*member, error) {
 			if m == nil || !m.hasFreeSlot(p.MaxConns) {
 				return nil, errTargetsBusy
 			}
-			if m.tryAcquireSlot(p.MaxConns) {
-				return m, nil
+			if !m.tryAcquireSlot(p.MaxConns) {
+				continue
 			}
+			if b.pool.Load() != p { // The update may have found the target idle, which allows the leader to kill it.
+				b.release(m)
+				return b.tryAcquire(s)
+			}
+			return m, nil
 		}
 	}
 	return nil, errNoTargets

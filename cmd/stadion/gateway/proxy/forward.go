@@ -105,9 +105,14 @@ func (x *exchange) acceptResponse(response *http.Response) error {
 	x.watchdog.setResponding()
 	if stream, ok := response.Body.(io.ReadWriteCloser); ok && response.StatusCode == http.StatusSwitchingProtocols {
 		x.status, x.latency = response.StatusCode, time.Since(x.start)
+		streams := &x.member.streams
+		streams.Add(1)
 		// Close the stream when the request finishes. ReverseProxy leaks it if the app switched to a protocol that the
 		// client did not request.
-		context.AfterFunc(response.Request.Context(), func() { _ = stream.Close() })
+		context.AfterFunc(response.Request.Context(), func() {
+			streams.Add(-1)
+			_ = stream.Close()
+		})
 		response.Body = &upgradedStream{stream, x, cmp.Or(x.pool.TunnelTimeout, x.proxy.limits.tunnelTimeout)}
 		return nil
 	}

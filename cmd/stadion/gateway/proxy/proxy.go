@@ -19,6 +19,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/core"
 	"stadion/marathonapi/routing"
 )
 
@@ -111,6 +112,7 @@ type Proxy struct {
 	socketsMu     sync.Mutex // guards the following fields and serializes Update
 	sockets       map[endpoint]*socket
 	listenFailure map[endpoint]error
+	draining      map[*target]core.InstanceID // see DrainingInstances
 }
 
 // New validates the configuration and loads the certificates. The proxy starts to listen at the first Update.
@@ -122,6 +124,7 @@ func newWithLimits(config Config, limits limits) (*Proxy, error) {
 	p := &Proxy{
 		config: config, limits: limits, log: cmp.Or(config.Logger, zap.NewNop()),
 		sockets:            map[endpoint]*socket{},
+		draining:           map[*target]core.InstanceID{},
 		passwordCheckSlots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		httpConns:          newConnQueue(),
 	}

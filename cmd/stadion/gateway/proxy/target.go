@@ -65,6 +65,7 @@ type target struct {
 	serverTimeout time.Duration // of the backend when the target was added; 0 for the default
 
 	active   atomic.Int64 // running requests and connections
+	streams  atomic.Int64 // the TCP tunnels and upgraded connections among them
 	counters counters
 	rates    rateSampler
 

@@ -75,6 +75,8 @@ func (p *Proxy) openTunnel(client *clientConn, b *backend, mayEncrypt bool) (*me
 // connection has been idle for the given timeout.
 func (p *Proxy) relay(client, upstream net.Conn, m *member, timeout time.Duration) (in, out int64, err error) {
 	defer upstream.Close()
+	m.streams.Add(1)
+	defer m.streams.Add(-1)
 	// Setting an expired deadline interrupts both directions. Close is not used because it can block on a TLS
 	// connection.
 	abort := func() {

@@ -15,6 +15,9 @@ import (
 // leaveTimeout limits how long an exiting gateway tries to deregister.
 const leaveTimeout = 2 * time.Second
 
+// drainReportInterval is the time between reports while a kill may be waiting for running requests.
+const drainReportInterval = 250 * time.Millisecond
+
 var (
 	errStreamBehind = errors.New("the event stream does not deliver the leader's events")
 	errLate         = errors.New("the leader has killed tasks without waiting for this gateway, which has not caught up yet")
@@ -26,6 +29,8 @@ type Member struct {
 	// Describe returns the URLs and the recent traffic of the apps. The URLs may be nil if they have not changed since the
 	// last call, unless needsURLs is set. Describe is never called concurrently.
 	Describe func(needsURLs bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic)
+	// Draining returns the sorted instances that have left the published routes and are still serving requests.
+	Draining func() []core.InstanceID
 }
 
 // reportState holds the conclusions that the Run goroutine has drawn from the leader's receipts.
@@ -99,6 +104,9 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 		r.needsURLs = receipt.NeedsURLs
 		r.setRejection(receipt.Rejection)
 		w.post(ctx, func() { w.onReceipt(receipt, sentAt) })
+		if len(report.Draining) > 0 {
+			return min(drainReportInterval, w.intervals.report)
+		}
 		return w.intervals.report
 	case hasKind(err, core.TooLarge) && (report.URLs != nil || report.Traffic != nil):
 		// Kills wait for the reports, so the details must not keep them from arriving.
@@ -126,6 +134,9 @@ func (r *reporter) build() types.GatewayReport {
 	status := w.Status()
 	report := types.GatewayReport{ID: member.ID, Version: member.Version, StartedAt: r.startedAt, Applied: status.Applied,
 		Error: status.Error}
+	// The list is read after the status, so that it covers every instance that the report acknowledges.
+	draining := member.Draining()
+	report.Draining = draining[:min(len(draining), types.MaxDrainingInstances)]
 	if status.Error != "" {
 		report.ErrorSeconds = int(time.Since(status.ErrorSince).Seconds())
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func asMember(w *Watcher) {
-	w.config.Member = &Member{ID: "edge:80",
+	w.config.Member = &Member{ID: "edge:80", Draining: func() []core.InstanceID { return nil },
 		Describe: func(bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic) { return nil, nil }}
 }
 
