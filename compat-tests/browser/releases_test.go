@@ -25,7 +25,7 @@ func TestCanaryAndUnhealthyRelease(t *testing.T) {
 	v.awaitRunning("/web", 2)
 
 	unavailable := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusServiceUnavailable)
+		w.WriteHeader(http.StatusInternalServerError)
 	}))
 	defer unavailable.Close()
 	address, _ := url.Parse(unavailable.URL)
@@ -33,7 +33,7 @@ func TestCanaryAndUnhealthyRelease(t *testing.T) {
 		"healthChecks":[{"path":"/health","port":`+address.Port()+
 		`,"intervalSeconds":2,"timeoutSeconds":1,"delaySeconds":0}]`)
 	v.visitPath("apps")
-	v.expectText("Unhealthy", "GET /health returns 503")
+	v.expectText("Unhealthy", "GET /health returns 500")
 	v.auditAccessibility("apps-unhealthy")
 	v.click("Roll back to v2…")
 	v.expectText("v3 → v4, a copy of v2")

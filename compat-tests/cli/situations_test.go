@@ -37,13 +37,13 @@ func (f *follower) checkedApp(id string, status int) string {
 // situations holds the situations of TestSuggestionsWork. They share one server unless they start their own.
 var situations = map[string]func(*follower){
 	"unhealthy release": func(f *follower) {
-		good, bad := f.checkedApp("/sick", 200), f.checkedApp("/sick", 503)
+		good, bad := f.checkedApp("/sick", 200), f.checkedApp("/sick", 500)
 		f.deploy(wait, good)
 		for n, line := range []string{"stadion why /sick", "stadion list /sick",
 			"stadion deployment wait /sick --timeout 1s"} {
 			f.deploy(noWait, bad)
-			f.until("stadion list /sick", `Unhealthy .* returns 503`)
-			f.run(line+" || true", 0, `returns 503`)
+			f.until("stadion list /sick", `Unhealthy .* returns 500`)
+			f.run(line+" || true", 0, `returns 500`)
 			f.follow("stadion why /sick", "Show log")
 			f.follow(line, "Roll back to v"+strconv.Itoa(2*n+1))
 			f.awaitRunning("/sick", "v"+strconv.Itoa(2*n+3))
@@ -54,11 +54,10 @@ var situations = map[string]func(*follower){
 		f.deploy(noWait, app("/deaf", `,"healthChecks":[{"intervalSeconds":2,"timeoutSeconds":1,"delaySeconds":0}]`))
 		f.until("stadion list /deaf", `Deploying .* connection refused at 127.0.0.\d+:\d+ .* listen on \$HOST:\$PORT0`)
 		f.run("stadion rollback /deaf --dry-run 2>&1", 0, `Stops 1 unavailable instance and keeps 1 available instance`)
-		f.run("stadion set deaf mem=17", 5, `connection refused`, `cannot finish while its health check fails`,
-			`^Override it: stadion set deaf mem=17 --force +Wait for`)
-		f.run("stadion deployment show deaf", 0, `connection refused`)
+		f.run("stadion set deaf mem=17", 5, `^Wait for .* Override it: stadion set deaf mem=17 --force`)
+		f.run("stadion deployment show deaf", 0, `connection refused`, `!Roll back`)
 		f.follow("stadion why /deaf", "Edit health check", "--edit", "--edit"+noWait)
-		f.follow("stadion list /deaf", "Roll back to v1")
+		f.run("stadion rollback /deaf"+wait, 0)
 		f.awaitRunning("/deaf", "v4")
 	},
 	"crashing release": func(f *follower) {

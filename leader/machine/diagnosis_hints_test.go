@@ -132,3 +132,20 @@ func TestDiagnosisOfCommandThatExits(t *testing.T) {
 		r.wantDiagnosis(want)
 	}
 }
+
+func TestRollbackIsAdvisedOnlyAfterEvidenceOfAFailure(t *testing.T) {
+	for cause, isFailure := range map[string]bool{"connection refused": false, "503 Service Unavailable": false, "404 Not Found": true} {
+		r := newRig(t)
+		r.deployRunning(`{"id":"/web"}`)
+		r.wait(time.Minute)
+		r.put(`{"id":"/web","healthChecks":[{"protocol":"HTTP","port":80,"gracePeriodSeconds":300,"maxConsecutiveFailures":3}]}`)
+		id := slices.Collect(r.m.st.WaitingOf("/web"))[0].ID
+		r.launchAndRun("/web", "b")
+		r.wait(20 * time.Second)
+		r.probe(id, ProbeFailed, cause)
+		d := r.explain("/web").Diagnosis
+		if d.HasProblem != isFailure || (d.FindAdvice(core.AdviceRollback) != nil) != isFailure {
+			t.Errorf("diagnosis after %q = %+v, want a problem and a rollback: %t", cause, d, isFailure)
+		}
+	}
+}

@@ -31,7 +31,7 @@ func TestFailedReadinessCheckWithoutResponseIsAProblem(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(gated)[0]
 	r.do(ReadinessReport{Instance: id, Task: r.get(id).Tasks[0].ID, Name: "gate"})
-	r.wait(2 * time.Second)
+	r.wait(time.Minute)
 	if d := r.explain("/web").Diagnosis; !d.HasProblem || d.Reason != "readiness" {
 		t.Errorf("diagnosis of explain(/web) = %+v, want a problem with the reason readiness", d)
 	}

@@ -115,10 +115,10 @@ func TestOverdueAgentCheckIsShown(t *testing.T) {
 	if r.wait(10 * time.Second); r.explain("/web").Diagnosis.HasProblem {
 		t.Errorf("diagnosis before the first check = %+v, want no problem", r.explain("/web").Diagnosis)
 	}
-	r.wait(10 * time.Second)
+	r.wait(time.Minute)
 	a := r.explain("/web").Diagnosis
 	if !a.HasProblem || !strings.Contains(a.Sentence, "GET /health has not passed") ||
-		a.FindAdvice(core.AdviceRollback) == nil {
-		t.Errorf("diagnosis after the first check = %+v, want the check and a rollback", a)
+		a.FindAdvice(core.AdviceRollback) != nil {
+		t.Errorf("diagnosis after a minute = %+v, want the check and no rollback", a)
 	}
 }

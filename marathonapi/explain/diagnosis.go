@@ -65,7 +65,7 @@ func (s *situation) diagnose() {
 	a.Sentence += s.describeCanaryWeight()
 	a.Reason = string(reason)
 	a.Headline = s.headline(tally.Serving, oldServing)
-	a.HasProblem = s.Status.NeedsAttention() || failedCheck != nil
+	a.HasProblem = s.Status.NeedsAttention() || failedCheck != nil && s.now.Sub(failedCheck.ActiveSince) >= usualStartTime
 	if i := firstByStatus[core.StatusUnreachable]; i != nil && !s.view.Connection(i.Agent.Engine).Connected {
 		a.Headline = "The state of its instances is unknown."
 	}
@@ -216,8 +216,8 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		i := s.terminating.first
 		return core.Diagnosis{Sentence: fmt.Sprintf("Instance %s on %s was asked to stop but is still running.",
 			format.ShortID(i.ID), i.Agent.Host),
-			Outlook: "Stadion holds a kill until the gateways have removed the instance and the kill delay has passed. " +
-				"The agent will kill it when its grace period expires.",
+			Outlook: "Stadion holds a kill until the gateways have removed the instance, its requests have finished " +
+				"and the kill delay has passed. The agent will kill it when its grace period expires.",
 			Advice: append([]core.Advice{{Label: "Kill now", Verb: core.AdviceKill, Target: string(i.ID)}},
 				logAdvice(i)...)}
 	case reason == "update":

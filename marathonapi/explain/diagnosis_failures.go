@@ -231,12 +231,15 @@ func (s *situation) diagnoseCheck(i *core.Instance, text string, since core.Time
 	if len(i.Tasks) > 0 {
 		a.Task = i.Tasks[0].ID
 	}
+	if !s.Status.NeedsAttention() { // A check that has not passed yet is no evidence of a failure.
+		return a
+	}
 	// Suggest a rollback only if a new configuration may be at fault. If the last change was scaling or a rollback, the
 	// instance is probably still starting.
 	info := s.spec.SpecVersionInfo()
 	isRelease := info.LastConfigChangeAt == s.spec.SpecVersion() && info.RestoredFrom == 0
 	if s.isStoppedRelease(i) || s.deployment != nil &&
-		(isRelease || deployments.CountOutdated(s.spec, s.view.InstancesOf(s.Spec)) > 0 && s.Status.NeedsAttention()) {
+		(isRelease || deployments.CountOutdated(s.spec, s.view.InstancesOf(s.Spec)) > 0) {
 		a.Advice = append(s.rollbackAdvice(), a.Advice...)
 	}
 	return a

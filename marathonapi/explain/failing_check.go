@@ -113,11 +113,12 @@ func (c failingCheck) listenHint() string {
 // over.
 func (c failingCheck) gracePeriodNote(now core.Timestamp) string {
 	grace, i := time.Duration(c.check.GracePeriodSeconds)*time.Second, c.instance
-	if c.result.LastSuccess != 0 || c.result.LastFailure != 0 || now.Sub(cmp.Or(i.ActiveSince, i.Since)) >= grace {
+	remaining := grace - now.Sub(cmp.Or(i.ActiveSince, i.Since))
+	if c.result.LastSuccess != 0 || c.result.LastFailure != 0 || remaining <= 0 {
 		return ""
 	}
 	return "Failed checks do not count during the task's first " + format.Duration(grace) +
-		" (gracePeriodSeconds), because the app may still be starting."
+		" (gracePeriodSeconds), because the app may still be starting. The grace period ends in " + format.Duration(remaining) + "."
 }
 
 // joinHostPort formats an address like net.JoinHostPort. It exists because deterministic packages such as this one must

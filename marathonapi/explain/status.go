@@ -174,9 +174,12 @@ func (c *Classifier) isFailingCheck(i *core.Instance) bool {
 }
 
 // isUnhealthy reports whether a check result makes its instance Unhealthy. During the grace period, only an HTTP error
-// status from the app counts, because a refused connection or a timeout is normal while an app is starting.
+// status from the app counts, because a refused connection or a timeout is normal while an app is starting. So are the
+// statuses 502 to 504, with which an app or its proxy reports that it is not available yet.
 func isUnhealthy(r state.HealthResult) bool {
-	return !r.Alive && (r.LastFailure != 0 || r.GraceCause != "" && '4' <= r.GraceCause[0] && r.GraceCause[0] <= '5')
+	status := r.GraceCause[:min(len(r.GraceCause), 3)]
+	isError := "400" <= status && status <= "599" && !slices.Contains([]string{"502", "503", "504"}, status)
+	return !r.Alive && (r.LastFailure != 0 || isError)
 }
 
 // FirstWithFailedCheck returns a running instance that has failed its latest health or readiness check, or nil if the

@@ -272,7 +272,7 @@ func progressOf(d *types.DeploymentStatus) *progress {
 	} else {
 		p.text = "waiting for the instances of " + string(d.Title) + " to stop"
 	}
-	if d.Diagnosis != nil && (d.Diagnosis.HasProblem || d.Diagnosis.Reason == "health" && d.Ready == d.Desired) {
+	if d.Diagnosis != nil && (d.Diagnosis.HasProblem || d.Diagnosis.Reason == "health" || d.Diagnosis.Reason == "readiness") {
 		p.reason = d.Diagnosis.Sentence
 	}
 	if d.Diagnosis != nil && d.Diagnosis.HasProblem {
