@@ -22,7 +22,6 @@ type Flags struct {
 	// NewGroupEnforceRole is the enforceRole value for implicitly created top-level groups. It is true with
 	// --new_group_enforce_role=top.
 	NewGroupEnforceRole bool
-	MaxApps             int // --max_apps; 0 means no limit
 }
 
 // Update is a change that is ready to be stored, with its versions assigned and its plan computed.

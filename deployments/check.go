@@ -17,7 +17,6 @@ const (
 	groupOrPodMessage = "Groups and Pods may not have the same identifier."
 	cycleMessage      = "Dependency graph has cyclic dependencies."
 	volumeNameMessage = "Volume name '%s' in %s conflicts with volume(s) of same name in app(s): %s"
-	maxAppsMessage    = "the number of apps would be %d, more than the allowed maximum of %d (--max_apps)"
 	volumesMessage    = "Persistent volumes can not be changed!"
 	resourcesMessage  = "Services with persistent volumes configured may not change resource requirements. " +
 		"If you need to make this change, please create a new service."
@@ -33,7 +32,7 @@ const (
 )
 
 // validate validates the target tree against the rules that involve more than one definition. Its cost is proportional
-// to the size of the change, except that external volumes and --max_apps require a scan of the whole tree.
+// to the size of the change, except that external volumes require a scan of the whole tree.
 func (p *preparer) validate(deps *layerResolver) error {
 	if err := p.checkRemovedGroups(); err != nil {
 		return err
@@ -46,7 +45,6 @@ func (p *preparer) validate(deps *layerResolver) error {
 	}
 	p.checkTargets(&v, hasCycle)
 	p.checkVolumeNames(&v)
-	p.checkMaxApps(&v)
 	p.checkResidents(&v)
 	return v.Err(core.ValidationFailedMessage)
 }
@@ -116,26 +114,6 @@ func nameConflictMessage(s core.RunSpec) string {
 		return groupOrPodMessage
 	}
 	return groupOrAppMessage
-}
-
-// checkMaxApps enforces --max_apps for a change that adds apps.
-func (p *preparer) checkMaxApps(v *core.Violations) {
-	added := func(s core.RunSpec) bool {
-		_, had := p.current.Spec(s.SpecID())
-		return !had && !s.IsPod()
-	}
-	if p.flags.MaxApps <= 0 || !slices.ContainsFunc(p.puts, added) {
-		return
-	}
-	apps := 0
-	for s := range p.target.SpecsBelow(core.Root) {
-		if !s.IsPod() {
-			apps++
-		}
-	}
-	if apps > p.flags.MaxApps {
-		v.Add("/", fmt.Sprintf(maxAppsMessage, apps, p.flags.MaxApps))
-	}
 }
 
 // volumeName identifies an external volume.

@@ -322,7 +322,9 @@ func (p *preparer) buildUpdate() *Update {
 		}
 		u.GroupChanges = append(u.GroupChanges, c)
 	}
-	if len(u.Changes)+len(u.GroupChanges) == 0 && p.current.TreeVersion() != 0 {
+	// Any other request gets a new version even if it changes nothing. Clients recognize such a request by a version that
+	// their app does not have.
+	if p.change.NoPlan && len(u.Changes)+len(u.GroupChanges) == 0 && p.current.TreeVersion() != 0 {
 		u.Version = p.current.TreeVersion()
 	}
 	return u

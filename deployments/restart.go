@@ -27,7 +27,7 @@ import (
 //   - An old instance that has served is also relaunched if the minimum health capacity needs it, no new instance works,
 //     and the release is in doubt. A release that never becomes healthy would otherwise drain the spec.
 //   - An instance no longer counts as stopping once its engine has accepted its deletion, provided that a replacement
-//     may overlap with it. The upgrade can therefore finish while such instances are still terminating. See MayOverlap.
+//     may overlap with it. The upgrade still finishes only after such instances have terminated. See MayOverlap.
 //   - A new instance that has failed keeps its goal and is relaunched. It counts as started, but not as healthy.
 //   - A new instance that is unreachable counts as started until it becomes UnreachableInactive. If it were replaced
 //     earlier, the spec would exceed its capacity when the instance returned, and a resident spec would get a second
@@ -158,7 +158,6 @@ func countRollout(v *SpecView) *rolloutCounts {
 		r.available = 0
 	}
 	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
-	r.progress.stopping = r.stopping
 	r.keepFormerDaemon(v)
 	return r
 }
@@ -176,6 +175,9 @@ func (r *rolloutCounts) isOld(i *core.Instance) bool {
 func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 	switch {
 	case i.Goal != core.GoalRunning:
+		if isStopping(i) {
+			r.progress.stopping++
+		}
 		if isStopping(i) && !v.isReleased(i) {
 			r.stopping++
 			if r.isOld(i) && !wasHealthy(v, i) {
@@ -247,13 +249,13 @@ func (r *rolloutCounts) startBudget() int {
 }
 
 func (r *rolloutCounts) isDone() bool {
-	return r.ready >= r.desired && r.updated == r.desired && r.old == 0 && r.stopping == 0 && r.watch.pending == 0
+	return r.ready >= r.desired && r.updated == r.desired && r.old == 0 && r.progress.stopping == 0 && r.watch.pending == 0
 }
 
 // isStuck reports whether the upgrade has nothing to wait for. This means that no instance is stopping, and that all
 // new instances are already available.
 func (r *rolloutCounts) isStuck() bool {
-	return r.stopping == 0 && r.available == r.updated && r.watch.pending == 0
+	return r.stopping == 0 && (r.old > 0 || r.progress.stopping == 0) && r.available == r.updated && r.watch.pending == 0
 }
 
 // pickVictims appends the IDs of the instances to stop to the out slice. The kill argument is the number of old

@@ -93,7 +93,7 @@ func TestBackupAndRestoreByAbdication(t *testing.T) { // behaviour 1.11, http-ap
 	if status, _, text := lead.call("DELETE", "/v2/leader?backup=file://"+file, ""); status != 200 {
 		t.Fatalf("response = %d %s, want 200", status, text)
 	}
-	if code := lead.exitCode(atMost); code != server.ExitAbdicated {
+	if code := lead.exitCode(atMost); code != server.ExitLeadershipLost {
 		t.Errorf("exit code %d", code)
 	}
 	lead = others[0]

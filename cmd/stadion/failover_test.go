@@ -46,8 +46,8 @@ func TestThreeServers(t *testing.T) { // behaviour 9.1, 9.3; http-api 10.2; F6, 
 	if status != 200 || !strings.Contains(text, `"Leadership abdicated"`) {
 		t.Fatalf("abdication: %d %s", status, text)
 	}
-	if code := lead.exitCode(atMost); code != server.ExitAbdicated {
-		t.Errorf("exit code %d, want %d", code, server.ExitAbdicated)
+	if code := lead.exitCode(atMost); code != server.ExitLeadershipLost {
+		t.Errorf("exit code %d, want %d", code, server.ExitLeadershipLost)
 	}
 	lead, others = c.leader()
 	if got := lead.tasks("/first"); !slices.Equal(got, running) {

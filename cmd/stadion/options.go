@@ -287,6 +287,7 @@ func apiConfig(f *flags.Values, m machine.Config) handlers.Config {
 	c.Version = version.MarathonAPI
 	c.BuildRef = version.String()
 	c.Flags = f.WithoutSecrets()
+	c.MesosUser = mesosUser(f)
 	// Clients read the features from /v2/info, so it must also list the feature that a provider of secrets implies.
 	if m.Features["secrets"] && !slices.Contains(f.Features, "secrets") {
 		c.Flags["enable_features"] = strings.Join(append(slices.Clone(f.Features), "secrets"), ",")

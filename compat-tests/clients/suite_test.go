@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	waitLimit    = 2 * time.Minute
-	pollInterval = 20 * time.Millisecond
-	exitGraceful = 105 // behaviour.md 9.6: leadership ended gracefully
+	waitLimit     = 2 * time.Minute
+	pollInterval  = 20 * time.Millisecond
+	exitAbdicated = 103
 )
 
 const (

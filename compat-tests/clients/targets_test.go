@@ -18,8 +18,8 @@ func devTarget(t *testing.T) *target {
 		srv := harness.Dev(t, "--agents", "2", "--enable_features", "task_killing")
 		tg.url = srv.URL
 		tg.awaitExit = func() {
-			if code := srv.AwaitExit(waitLimit); code != exitGraceful {
-				t.Errorf("exit code %d, want %d", code, exitGraceful)
+			if code := srv.AwaitExit(waitLimit); code != exitAbdicated {
+				t.Errorf("exit code %d, want %d", code, exitAbdicated)
 			}
 		}
 	}
@@ -51,8 +51,8 @@ func clusterTarget(t *testing.T) *target {
 		harness.Await(t, waitLimit, "the deposed leader ends", func() (bool, string) {
 			for n, p := range servers {
 				if p.HasExited() {
-					if code := p.AwaitExit(waitLimit); code != exitGraceful {
-						t.Errorf("exit code %d, want %d", code, exitGraceful)
+					if code := p.AwaitExit(waitLimit); code != exitAbdicated {
+						t.Errorf("exit code %d, want %d", code, exitAbdicated)
 					}
 					servers[n] = harness.Start(t, args[n]...)
 					return true, ""
@@ -86,8 +86,8 @@ func kubernetesTarget(t *testing.T) *target {
 		srv := harness.Start(t, args...)
 		tg.url = srv.Ready()
 		tg.awaitExit = func() {
-			if code := srv.AwaitExit(waitLimit); code != exitGraceful {
-				t.Errorf("exit code %d, want %d", code, exitGraceful)
+			if code := srv.AwaitExit(waitLimit); code != exitAbdicated {
+				t.Errorf("exit code %d, want %d", code, exitAbdicated)
 			}
 		}
 	}

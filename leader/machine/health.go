@@ -301,7 +301,7 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 	if slices.ContainsFunc(app.HealthChecks, core.HealthCheck.IsRunByServer) {
 		m.st.SetLastAlive(i.ID, results.Aggregate() == core.Healthy)
 	}
-	if n := hc.MaxConsecutiveFailures; !healthy && hc.IsRunByServer() && n > 0 && r.ConsecutiveFailures >= n &&
+	if n := hc.MaxConsecutiveFailures; !healthy && hc.IsRunByServer() && n > 0 && r.ConsecutiveFailures > n &&
 		!m.isFirstCheckInterval(hc) && m.canKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc, outcome) {
 		m.killUnhealthy(i, cmp.Or(prev.LastFailureCause, cause))
 	}

@@ -83,7 +83,7 @@ type RequestOrigin struct {
 	URI      string
 	Event    string      // api_post_event, pod_created_event, pod_updated_event, pod_deleted_event
 	App      core.PathID // the app whose definition api_post_event contains
-	Creates  bool        // the request is a POST, whose api_post_event has no versionInfo
+	Creates  bool        // the request is a POST, whose api_post_event has the app as it was sent
 }
 
 // ReportFailedChange publishes group_change_failed for a change that the API rejected because an app, pod or group is

@@ -115,7 +115,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		m.publishWeightChange(c.ID, before)
 	}
 	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: u.Version})
-	m.publishOrigin(origin, u, created)
+	m.publishOrigin(origin, ch, u, created)
 	return res, nil
 }
 
@@ -257,14 +257,15 @@ func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 // publishOrigin publishes the event that describes the API request. For a PUT of a pod, it chooses between
 // pod_created_event and pod_updated_event. The API handler cannot make that choice, because a concurrent request may
 // have created the pod first.
-func (m *Machine) publishOrigin(o *RequestOrigin, u *deployments.Update, created bool) {
+func (m *Machine) publishOrigin(o *RequestOrigin, ch core.Change, u *deployments.Update, created bool) {
 	switch {
 	case o == nil:
 	case o.Event == "api_post_event":
 		if app, ok := core.Lookup[*core.App](u.Target, o.App); ok {
 			if o.Creates {
-				sent := *app
-				sent.VersionInfo, app = nil, &sent
+				sent := *ch.Put[0].(*core.App)
+				sent.Version = app.Version
+				app = &sent
 			}
 			m.publish(o.Event, o.App, core.APIPost{ClientIP: o.ClientIP, URI: o.URI, AppDefinition: app})
 		}

@@ -42,6 +42,9 @@ func addressOf(probe *machine.Probe) string {
 	return net.JoinHostPort(probe.Host, strconv.Itoa(probe.Port))
 }
 
+// userAgent is the value that Marathon 1.11 sends. Log filters and access rules of apps match it.
+const userAgent = "akka-http/10.1.11"
+
 func urlOf(probe *machine.Probe) string {
 	return strings.ToLower(probe.Protocol) + "://" + addressOf(probe) + "/" + strings.TrimPrefix(probe.Path, "/")
 }
@@ -54,6 +57,7 @@ func get(ctx context.Context, probe *machine.Probe) (response, error) {
 		return response{}, fmt.Errorf("invalid path or host: %w", errors.Unwrap(err)) // The path may contain a token.
 	}
 	request.Close = true
+	request.Header.Set("User-Agent", userAgent)
 	conn, isConnected, err := connect(ctx, probe)
 	if err != nil {
 		return response{isConnected: isConnected}, err

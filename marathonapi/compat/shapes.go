@@ -195,15 +195,7 @@ func (t *Translator) info(info *object) {
 	if t.Version == core.Compat1_4 {
 		info.setDefault(null, "event_subscriber")
 	}
-	// Marathon reports these flags as strings even if they are unset.
-	alwaysString := func(config *object, flag string) {
-		if config.isEmpty(flag) {
-			config.set(flag, `""`)
-		}
-	}
-	info.edit("zookeeper_config", func(config *object) { alwaysString(config, "zk") })
 	info.edit("marathon_config", func(config *object) {
-		alwaysString(config, "mesos_user")
 		if t.Version.Before(core.Compat1_9) {
 			config.remove("new_group_enforce_role")
 			config.setDefault("true", "revive_offers_for_new_apps")

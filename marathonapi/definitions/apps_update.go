@@ -153,6 +153,9 @@ func (c *Config) createByUpdate(id core.PathID, d *draft, mayCreate bool, tree c
 		return nil, notFound("App", id)
 	}
 	a := d.newApp(id, c.rolesFor(id, tree, nil))
+	if a.PortDefinitions == nil {
+		a.PortDefinitions = []core.PortDefinition{} // Marathon adds its default port only to complete definitions.
+	}
 	a.omitsUpgrade = a.omitsUpgrade && a.hasResidency
 	return c.normalizeAndCheck(a)
 }

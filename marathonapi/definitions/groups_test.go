@@ -240,26 +240,6 @@ func volumeApp(id, volume string) string {
 	return `{"id":"` + id + `","cmd":"run","container":{"type":"MESOS","volumes":[` + dvdi(volume) + `]}}`
 }
 
-func TestMaxApps(t *testing.T) {
-	c := &Config{}
-	tree := shop(t, c)
-	tree.maxApps = 5
-	a, err := c.CreateApp([]byte(`{"id":"/sixth","cmd":"run"}`), tree)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := validate(tree, c.SpecChange(tree, a)); err == nil || !strings.Contains(err.Error(), "5 (--max_apps)") {
-		t.Errorf("validation error = %v, want \"5 (--max_apps)\"", err)
-	}
-	old, err := c.PutApp("/shop/web", []byte(`{"instances":9}`), true, tree)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := validate(tree, c.SpecChange(tree, old)); err != nil {
-		t.Error("validating a change to an existing app failed:", err)
-	}
-}
-
 // Marathon's error messages (http-api.md 4.12).
 const (
 	textFixedVolumes   = "Persistent volumes can not be changed!"

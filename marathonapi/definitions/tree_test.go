@@ -12,11 +12,10 @@ import (
 
 // memTree is an in-memory tree that applies changes as the machine does, including versions, parents and history.
 type memTree struct {
-	stamp   core.Timestamp
-	maxApps int
-	specs   map[core.PathID]core.RunSpec
-	groups  map[core.PathID]core.Group
-	past    map[core.Timestamp]*memTree
+	stamp  core.Timestamp
+	specs  map[core.PathID]core.RunSpec
+	groups map[core.PathID]core.Group
+	past   map[core.Timestamp]*memTree
 }
 
 func newTree() *memTree {
@@ -78,7 +77,7 @@ func (t *memTree) DeploymentOf(core.PathID) (*core.Deployment, bool) { return ni
 // validate checks a change against the rules for the whole tree.
 func validate(tree *memTree, ch core.Change) error {
 	_, err := deployments.Prepare(tree, ch, tree.stamp+1,
-		deployments.Flags{PortMin: 10000, PortMax: 20000, MaxApps: tree.maxApps})
+		deployments.Flags{PortMin: 10000, PortMax: 20000})
 	return err
 }
 

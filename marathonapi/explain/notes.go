@@ -67,14 +67,14 @@ func (s *situation) describeHeldDeadline() string {
 	return ""
 }
 
-// describeHeldKill explains why an instance is not being killed although a health check has reached its limit.
+// describeHeldKill explains why an instance is not being killed although a health check has exceeded its limit.
 func (s *situation) describeHeldKill(i *core.Instance) string {
 	if i.Condition != core.Running || i.IsTerminating() {
 		return ""
 	}
 	c, isFailing := findFailingCheck(s.view, i)
 	limit := c.check.MaxConsecutiveFailures
-	if !isFailing || !c.check.IsRunByServer() || limit == 0 || c.result.ConsecutiveFailures < limit {
+	if !isFailing || !c.check.IsRunByServer() || limit == 0 || c.result.ConsecutiveFailures <= limit {
 		return ""
 	}
 	text := fmt.Sprintf("the kill of the unhealthy instance %s is held because ", format.ShortID(i.ID))

@@ -23,9 +23,13 @@ const (
 	paramWithTokens = "withTokens"
 )
 
-// boolParams lists the boolean query parameters of write requests.
-var boolParams = map[string]bool{paramDryRun: true, "force": true, "partialUpdate": true, "scale": true, "wipe": true,
+// boolParams lists the boolean query parameters of write requests that must be true or false.
+var boolParams = map[string]bool{paramDryRun: true, "partialUpdate": true, "scale": true, "wipe": true,
 	paramWithTokens: true, paramAnyway: true}
+
+// lenientParams lists the parameters that are read as in Marathon. Every value except "true" is false, and similar names
+// are ignored.
+var lenientParams = map[string]bool{"force": true}
 
 // emptyAllowedParams lists the other query parameters of write requests for which an empty value is harmless.
 var emptyAllowedParams = map[string]bool{"arguments": true, "embed": true}
@@ -80,7 +84,7 @@ func (t *Route) checkQuery(q url.Values) (dryRun bool, err error) {
 	if t.Method == http.MethodGet {
 		return false, nil
 	}
-	known := append([]string{paramDryRun}, t.Query...)
+	known := slices.DeleteFunc(append([]string{paramDryRun}, t.Query...), func(name string) bool { return lenientParams[name] })
 	for _, name := range slices.Sorted(maps.Keys(q)) {
 		for _, m := range misjoinedParam.FindAllStringSubmatch(strings.Join(q[name], ""), -1) {
 			if slices.ContainsFunc(known, func(k string) bool { return isMisspelling(m[1], k) }) {

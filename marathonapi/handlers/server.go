@@ -101,6 +101,7 @@ type Config struct {
 	MaxStreams      int      // maximum number of concurrent event streams; 0 selects 4096
 	EventBacklog    int      // --event_stream_max_outstanding_messages; 0 selects 1024
 	Version         string   // version that /v2/info reports, such as 1.11.x
+	MesosUser       string   // effective default user of tasks, for /v2/info
 	BuildRef        string
 	ClusterName     string         // --cluster_name
 	SecretPattern   *regexp.Regexp // matches the variables and labels whose values the UI and the CLI hide

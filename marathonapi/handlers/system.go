@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -107,6 +108,20 @@ func (s *Server) writeFlags(e *render.Encoder, keys []string, overrides map[stri
 	e.Raw("}")
 }
 
+// infoOverrides returns the settings in /v2/info that differ from the values of their flags. Typed clients cannot decode
+// null where Marathon always reports a string.
+func (s *Server) infoOverrides(snap *state.Snapshot) map[string]any {
+	overrides := map[string]any{"mesos_user": s.cfg.MesosUser, "zk": cmp.Or[any](s.flagValue("zk"), ""), "new_group_enforce_role": "Off"}
+	if s.definitions.NewGroupEnforceRole {
+		overrides["new_group_enforce_role"] = "Top"
+	}
+	master := snap.Connection(s.cfg.Engine).MasterURL
+	if master != "" && s.flagValue("mesos_leader_ui_url") == nil {
+		overrides["mesos_leader_ui_url"] = strings.TrimSuffix(master, "/") + "/" // Clients append a path without a slash.
+	}
+	return overrides
+}
+
 func (s *Server) getInfo(r *request) error {
 	e := &render.Encoder{}
 	e.StrField(`{"name":`, "marathon")
@@ -119,14 +134,11 @@ func (s *Server) getInfo(r *request) error {
 	e.Raw(`,"frameworkId":`)
 	frameworkID := r.snap.Connection(s.cfg.Engine).FrameworkID
 	e.StrOrNull(frameworkID, frameworkID != "")
-	overrides := map[string]any{}
-	if u := r.snap.Connection(s.cfg.Engine).MasterURL; u != "" {
-		overrides["mesos_leader_ui_url"] = u
-	}
+	overrides := s.infoOverrides(r.snap)
 	e.Raw(`,"marathon_config":`)
 	s.writeFlags(e, infoKeys, overrides)
 	e.Raw(`,"zookeeper_config":`)
-	s.writeFlags(e, zookeeperKeys, nil)
+	s.writeFlags(e, zookeeperKeys, overrides)
 	e.IntField(`,"http_config":{"http_port":`, s.cfg.HTTPPort)
 	e.IntField(`,"https_port":`, s.cfg.HTTPSPort)
 	e.Raw("}")

@@ -200,6 +200,7 @@ app:
         ipProtocol: The IP version that the MESOS protocols use.
         maxConsecutiveFailures: &maxFailures >-
           The number of failed checks in a row after which the instance is killed, or 0 to never kill it.
+          An app's HTTP, HTTPS and TCP checks tolerate this number and kill at the next failure.
         path: *requestPath
         port: *checkPort
         portIndex: The position of the port to check in the app's ports, counted from 0, by default the first port.

@@ -22,6 +22,11 @@ func (i *Info) FrameworkName() string {
 
 // MesosLeaderURL returns the URL of the leading Mesos master, or "" if there is none.
 func (i *Info) MesosLeaderURL() string {
+	for _, engine := range i.Engines { // The flag --mesos_leader_ui_url may name a proxy instead of the master.
+		if engine.Name == "mesos" && engine.Address != "" {
+			return engine.Address
+		}
+	}
 	url, _ := i.Marathon["mesos_leader_ui_url"].(string)
 	return url
 }

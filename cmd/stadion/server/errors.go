@@ -6,9 +6,9 @@ import "fmt"
 const (
 	ExitStoreUnreachable = 100 // cannot connect to etcd
 	ExitStoreLost        = 101
-	ExitLeadershipLost   = 103
+	ExitLeadershipLost   = 103 // also after an abdication
 	ExitPrepareFailed    = 104 // the server was elected but failed to start leading
-	ExitAbdicated        = 105 // the server resigned on request
+	ExitReverted         = 105 // the server stopped for a revert to Marathon
 	ExitMesosError       = 106
 	ExitInternal         = 107 // any other error
 	ExitNoFrameworkID    = 108

@@ -18,7 +18,7 @@ func TakeoverError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, takeover.ErrStopping):
-		return &Error{ExitAbdicated, err}
+		return &Error{ExitReverted, err}
 	case takeover.IsRejected(err):
 		return &Error{ExitFlag, err}
 	case errors.Is(err, store.ErrFenced):

@@ -148,7 +148,7 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 			t.prober.Close()
 			return request, nil
 		case <-t.abdicate:
-			err = Errorf(ExitAbdicated, "leadership ended: abdicated on request")
+			err = Errorf(ExitLeadershipLost, "leadership ended: abdicated on request")
 		case <-expired:
 			expired, lost = nil, true
 			if t.enterReadOnly() {

@@ -3,7 +3,6 @@ package requests
 import (
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -55,13 +54,13 @@ var acceptedDifferences = []rule{
 		return f.rejectedWith(`"error\.m(in|ax)"\],"path":"[^"]*/(shmSize|timeoutSeconds|ports\(\d+\))"`) ||
 			f.rejectedWith(`"path":"[^"]*/(external/name|persistent/size)"`)
 	}},
-	{"unclear-parameters-rejected", func(f finding) bool { return f.rejectedWith("Nothing was changed") }},
+	{"unclear-parameters-rejected", func(f finding) bool {
+		return f.rejectedWith("Nothing was changed") && !f.res.bodyMatches("parameter force")
+	}},
 	{"malformed-bodies-rejected", func(f finding) bool {
 		return f.rejectedWith("invalid UTF-8|UTF-16 surrogate|unexpected data after the JSON value")
 	}},
 	{"cross-site-changes-rejected", func(f finding) bool { return f.rejectedWith("Cross-origin write") }},
-	{"max-apps-enforced", func(f finding) bool { return f.rejectedWith(`\(--max_apps\)`) }},
-	{"no-version-without-change", isVersionWithoutChange},
 	{"update-keeps-omitted-resources", func(f finding) bool {
 		updates := slices.ContainsFunc(f.c.Steps, func(s step) bool { return s.Do[:3] == "PUT" || s.Do[:3] == "PAT" })
 		return f.excusedBy("D-32") || updates && f.isAt("/(executorResources|resourceLimits)$") && f.want == absent
@@ -82,7 +81,6 @@ var acceptedDifferences = []rule{
 	}},
 	{"long-fetch-uris", func(f finding) bool { return f.acceptedDespite(`"/fetch\(\d\)/uri"`) }},
 	{"check-with-argv", func(f finding) bool { return f.marathon().bodyMatches("ArgvList") }},
-	{"list-update-default-port", func(f finding) bool { return f.excusedBy("list update creates gets a port") }},
 	{"rollback-to-tree-version", func(f finding) bool { return f.excusedBy("at a version of the tree") }},
 	{"rollback-version", func(f finding) bool { return f.isAt("/version$") && f.want == "<earlier>" }},
 	{"dry-run-everywhere", func(f finding) bool { return f.excusedBy("dryRun works on every change") }},
@@ -110,26 +108,6 @@ var acceptedDifferences = []rule{
 	}},
 	{"json-error-pages", isContainerPage},
 	{"pod-status-timestamps", func(f finding) bool { return f.isAt("/(statusSince|lastUpdated|lastChanged)$") }},
-}
-
-// isVersionWithoutChange covers the versions that Marathon creates for updates whose plan is empty.
-func isVersionWithoutChange(f finding) bool {
-	var idle []any
-	for i, s := range f.c.Steps {
-		if plan, has := s.Answer["plan"].([]any); has && len(plan) == 0 {
-			idle = append(idle, "<t"+strconv.Itoa(i)+">")
-		}
-	}
-	if f.path == "/body" && strings.HasPrefix(f.step.Do, "GET /v2/groups") &&
-		strings.HasSuffix(f.step.Do, "/versions") {
-		return isSubset(list(f.got), list(f.want)) && isSubset(list(f.want), slices.Concat(list(f.got), idle))
-	}
-	return f.isAt(`^/body(/groups/\d+)*/version$`) && slices.Contains(idle, f.want) &&
-		strings.HasPrefix(text(f.got), "<")
-}
-
-func isSubset(part, all []any) bool {
-	return !slices.ContainsFunc(part, func(v any) bool { return !slices.Contains(all, v) })
 }
 
 // isContainerPage covers the responses that Jetty and Jersey write instead of Marathon. Their status must match.

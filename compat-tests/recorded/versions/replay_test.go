@@ -62,9 +62,6 @@ func startCluster(t *testing.T, version string) cluster {
 	flags := []string{"--initial_compat_version", version, "--simulated", "--agents", "3",
 		"--attributes", "rack:r%d", "--mesos_role", "prod", "--enable_features", "secrets,external_volumes,vips",
 		"--min_revive_offers_interval", "200", "--decline_offer_duration", "2000"}
-	if version == "1.11" { // Without these flags, /v2/info has nulls; see the difference info-and-config.
-		flags = append(flags, "--zk", "zk://127.0.0.1:2181/marathon", "--mesos_user", "root")
-	}
 	return cluster{harness.Dev(t, flags...), t}
 }
 
