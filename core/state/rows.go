@@ -232,14 +232,6 @@ type Gauges struct {
 	LastStop      core.EventPosition // the last instance_stopping_event of this term
 }
 
-// Penalty records that a spec is avoiding an agent on which its launches keep failing, and is waiting for offers from
-// other agents.
-type Penalty struct {
-	Host   string // agent on which the launches fail
-	Failed int    // number of consecutive failed launches
-	Until  core.Timestamp
-}
-
 // Stall identifies the spec that a stalled deployment is waiting for, and the time of its last progress.
 // explain.Stall determines the cause.
 type Stall struct {

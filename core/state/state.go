@@ -32,7 +32,6 @@ type View struct {
 	classStats       ordered.Map[string, *ClassStats]
 	readiness        ordered.Map[core.TaskID, Readiness]
 	stalls           ordered.Map[string, Stall] // by deployment
-	penalties        ordered.Map[core.PathID, Penalty]
 	daemonMisfits    ordered.Map[core.InstanceID, DaemonMisfit]
 	outdated         ordered.Map[core.PathID, int]
 	unconfirmedTasks ordered.Map[core.TaskID, struct{}] // see IsUnconfirmed
@@ -121,7 +120,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.deployments, v.locks, v.failures = s.deployments.Copy(), s.locks.Copy(), s.failures.Copy()
 	v.counts, v.health, v.lastAlive = s.counts.Copy(), s.health.Copy(), s.lastAlive.Copy()
 	v.delays, v.stats, v.readiness = s.delays.Copy(), s.stats.Copy(), s.readiness.Copy()
-	v.classStats, v.penalties, v.unconfirmedTasks = s.classStats.Copy(), s.penalties.Copy(), s.unconfirmedTasks.Copy()
+	v.classStats, v.unconfirmedTasks = s.classStats.Copy(), s.unconfirmedTasks.Copy()
 	v.outdated, v.history = s.outdated.Copy(), s.history.copy()
 	v.stalls, v.ports, v.connections = s.stalls.Copy(), s.ports.Copy(), s.connections
 	v.revisions, v.portsFrom, v.portsTo = s.revisions.Copy(), s.portsFrom, s.portsTo
@@ -391,9 +390,6 @@ func (v *View) OutdatedTotal() (n int) {
 	})
 	return n
 }
-
-// Penalty returns the penalty of a spec that is avoiding an agent after repeated launch failures.
-func (v *View) Penalty(spec core.PathID) (Penalty, bool) { return v.penalties.Get(spec) }
 
 // IsUnconfirmed reports whether the master has reported a task as unknown, but the scheduler does not trust that report
 // yet.

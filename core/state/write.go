@@ -340,12 +340,6 @@ func (s *State) mutableConnection(e core.Engine) *Connection {
 	return &s.connections[len(s.connections)-1]
 }
 
-// SetPenalty records that a spec is avoiding an agent. The value is volatile.
-func (s *State) SetPenalty(spec core.PathID, p Penalty) { s.penalties.Set(spec, p) }
-
-// DropPenalty records that a spec accepts any agent again.
-func (s *State) DropPenalty(spec core.PathID) { s.penalties.Delete(spec) }
-
 // SetOutdated sets the count that OutdatedCount returns. The value is volatile.
 func (s *State) SetOutdated(spec core.PathID, n int) {
 	if n == 0 {

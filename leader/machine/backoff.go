@@ -95,3 +95,33 @@ func (m *Machine) sweepDelays() {
 		m.st.DropDelayKey(k)
 	}
 }
+
+// provenRunMs is the run time after which the failure of an instance that has served says nothing about its agent.
+const provenRunMs = 5 * 60 * 1000
+
+// rateAgent reports the outcome of a launch to the queue after a status update of task k, so that retries avoid a broken
+// agent. A launch that is being killed counts already, because its replacement may start before it has terminated.
+func (m *Machine) rateAgent(old, i *core.Instance, k int, u offers.StatusUpdate) {
+	isEnding := i.Condition.IsTerminal() || i.Condition == core.Killing
+	if !isEnding || old.Condition.IsTerminal() || neverReachedAgent(old.Tasks[k], u) || u.Reason == "INVALID_OFFERS" {
+		return
+	}
+	hasFailed := countsAsFailure(i)
+	switch {
+	case i.KillReason == killReasonTimeLimit:
+		hasFailed = true
+	case i.Spec.IsRun() && i.Condition == core.Finished:
+		m.queue.RecordSuccessfulRun(i)
+		return
+	case i.Spec.IsRun():
+	case i.Goal != core.GoalRunning || i.KillReason == core.KilledWithTarget:
+		return
+	case m.availabilityOf(old) == core.Unproven: // This includes a hanging task that a user has killed.
+		hasFailed = true
+	case m.now >= i.ActiveSince+provenRunMs:
+		return
+	}
+	if hasFailed {
+		m.queue.RecordFailedLaunch(i)
+	}
+}

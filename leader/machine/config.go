@@ -25,10 +25,7 @@ type Config struct {
 	DaemonLaunches        int // maximum number of launches in progress per daemon; 0 for no limit
 	// MaxReplacements is the maximum number of unreachable instances that are replaced per LaunchTokenRefreshMs. 0
 	// means no limit.
-	MaxReplacements int
-	// AvoidAgentAfter is a number of consecutive failed launches. When a spec has failed that often on one agent, other
-	// agents are temporarily preferred. If it is 0, no agent is avoided.
-	AvoidAgentAfter     int
+	MaxReplacements     int
 	DeclineMs           int64 // how long the master withholds a declined offer that no instance needs
 	OfferTimeoutMs      int64 // maximum time for which an offer is held
 	MinReviveMs         int64
@@ -73,7 +70,7 @@ func DefaultConfig() Config {
 			MaintenanceMode: true, MaxInstancesPerOffer: 100, ReservationTimeoutMs: 20000},
 		Plan: deployments.Flags{PortMin: 10000, PortMax: 20000}, MesosRole: "*",
 		MaxRows: 120, MaxRunningDeployments: 100, MaxVersions: 50, MaxKillsInFlight: 100, LaunchTokenRefreshMs: 30000,
-		MaxReplacements: 1000, DaemonLaunches: 100, AvoidAgentAfter: 3,
+		MaxReplacements: 1000, DaemonLaunches: 100,
 		DeclineMs: 120000, OfferTimeoutMs: 3000, MinReviveMs: 1000, SuppressOffers: true, KillRetryMs: 30000,
 		LaunchConfirmMs: 300000, LaunchTimeoutMs: 300000, ReconcileIntervalMs: 600000, UnknownGraceMs: 15000,
 		ScaleInitialMs: 15000, ScaleIntervalMs: 300000, StallTimeoutMs: 300000,

@@ -64,7 +64,7 @@ func New(cfg Config, st *state.State) *Machine {
 		m.connection(e.Name)
 	}
 	m.rnd, m.batchLimit = rand.New(&m.seed), st.NewBatchLimit(cfg.MaxRows)
-	m.queue = queue.New(queue.Config{Offers: cfg.Offers, LaunchTokens: cfg.LaunchTokens, AvoidAfter: cfg.AvoidAgentAfter,
+	m.queue = queue.New(queue.Config{Offers: cfg.Offers, LaunchTokens: cfg.LaunchTokens,
 		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs, DaemonLaunches: cfg.DaemonLaunches},
 		st, m.batchLimit, m.rnd, planner{m})
 	m.bindings = newBindingIndex()

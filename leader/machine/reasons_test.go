@@ -178,16 +178,6 @@ var inLaunching = []situationCase{
 	{"between two attempts", func(r *rig) {
 		r.status(r.deployRunning(`{"id":"/web","backoffSeconds":1}`)[0], "TASK_FAILED", message("exit 1"))
 	}, "delay", "is waiting for an offer; the last attempt failed on a: exit 1"},
-	{"an agent that fails it", func(r *rig) {
-		r.put(`{"id":"/web","backoffSeconds":0}`)
-		for range 3 {
-			r.sendOffers(r.offerOf("bad"))
-			r.status(r.ids("/web")[0], "TASK_FAILED", message("disk full"))
-		}
-		r.offer("good", ampleResources()...)
-		r.status(r.ids("/web")[0], "TASK_KILLED")
-		r.offer("bad")
-	}, "penalty", "3 launches on bad failed, so that agent is avoided for another 8.5s"},
 	{"launch tokens", func(r *rig) {
 		r.cfg.LaunchTokens = 1
 		r.m = New(r.cfg, r.m.st)

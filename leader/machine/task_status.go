@@ -258,6 +258,7 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 	if i.Condition != old.Condition || i.Healthy != old.Healthy || hasReadinessChanged {
 		i.Since = m.now
 	}
+	m.rateAgent(old, i, k, u)
 	if i.Spec.IsRun() {
 		m.updateAttempt(old, i)
 		return
@@ -280,7 +281,6 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 		m.measure(TaskRunning, i.Tasks[0].StagedAt)
 		m.queue.ReturnToken()
 	}
-	m.queue.RecordLaunch(old, i)
 	m.putInstance(i)
 	m.publishStatus(i, k, u)
 	if i.Condition != old.Condition && i.Condition != core.Unreachable {

@@ -47,6 +47,7 @@ func (s *situation) addNotes() {
 		}
 	}
 	s.addNote(s.describeHeldDrain())
+	s.noteFailingAgents()
 	s.noteRejections()
 	s.noteRecentKills()
 	s.noteOrphans()

@@ -43,7 +43,6 @@ func waitReasons() []waitReason {
 		{"admission", (*situation).notAdmitted},
 		{"delay", (*situation).delayed},
 		{"launches", (*situation).rateLimited},
-		{"penalty", (*situation).avoidingAgent},
 		{"delay", (*situation).betweenAttempts},
 		{"reservation", (*situation).volumesInUse},
 		{"agent", (*situation).volumeAgentAbsent},
@@ -234,15 +233,6 @@ func (s *situation) rateLimited() string {
 	}
 	return fmt.Sprintf("the launch rate limit (--launch_tokens) has been reached; launches will resume within %v",
 		max(0, at.Sub(s.now)))
-}
-
-func (s *situation) avoidingAgent() string {
-	p, ok := s.view.Penalty(s.Spec)
-	if s.firstWaiting == nil || !ok || s.now >= p.Until {
-		return ""
-	}
-	return fmt.Sprintf("its last %d launches on %s failed, so that agent is avoided for another %v",
-		p.Failed, p.Host, p.Until.Sub(s.now)) + s.lastFailureClause()
 }
 
 func (s *situation) volumeAgentAbsent() string {

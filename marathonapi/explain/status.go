@@ -138,9 +138,6 @@ func (c *Classifier) Failure(i *core.Instance) *core.EndedInstance {
 		if d, ok := c.view.Delay(core.ConfigRefOf(spec)); ok {
 			due = d.Deadline()
 		}
-		if p, ok := c.view.Penalty(i.Spec); ok {
-			due = max(due, p.Until)
-		}
 		// After this time, the instance is waiting for an agent rather than for its launch delay.
 		if c.now < due+offerGraceMs {
 			return e

@@ -74,7 +74,6 @@ func (q *Queue) Hold(engine core.Engine, config *offers.Config, o *offers.Offer)
 		q.planner.AddCall(engine, offers.Decline{OfferIDs: []string{o.ID}})
 		return
 	}
-	q.recordLastOffer(o, o.Resources)
 	q.rememberAgent(o)
 	q.lastOfferNumber++
 	q.held = append(q.held, &heldOffer{engine: engine, config: config, offer: o, number: q.lastOfferNumber,

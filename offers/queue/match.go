@@ -69,7 +69,6 @@ func (q *Queue) answerHeldOffers() {
 	for _, held := range q.held {
 		switch {
 		case len(held.ops) > 0:
-			q.recordLastOffer(held.offer, held.free)
 			q.planner.AddCall(held.engine, offers.Accept{OfferIDs: []string{held.offer.ID}, AgentID: held.offer.Agent.ID,
 				Operations: held.ops})
 		case held.isTried && len(held.skippedBy) == 0 && held.claims.spec != "":

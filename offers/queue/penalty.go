@@ -2,77 +2,149 @@ package queue
 
 import (
 	"maps"
-	"strings"
 
 	"stadion/core"
-	"stadion/core/ordered"
-	"stadion/core/state"
 	"stadion/offers"
 )
 
+// An agent on which every task fails is always the emptiest, so it would get all retries. Launches therefore prefer the
+// agents on which their configuration has failed less often. If a configuration fails everywhere, the counts stay level and
+// its instances stay spread.
+
 const (
-	penaltyMs         = 300000 // a launch failure counts against an agent for this long
-	penaltyWaitMs     = 10000  // how long an instance waits before it accepts a penalized agent
-	maxRecordedOffers = 200    // maximum number of offers kept for fitsElsewhere
+	// penaltyMs is how long a failure of an app or pod counts, in addition to its maximum launch delay. It exceeds the
+	// time after which a task that hangs is killed with the default settings.
+	penaltyMs    = 15 * 60 * 1000
+	jobPenaltyMs = 25 * 60 * 60 * 1000 // lasts until the next run of a daily job
+	maxPenalties = 20000               // pairs of a configuration and an agent; all are dropped at this limit
 )
 
-// penaltyKey identifies a spec on an agent.
-type penaltyKey struct {
-	spec  core.PathID
-	agent string
-}
+// agentPenalties holds the penalties of one configuration or job version, by agent ID.
+type agentPenalties map[string]agentPenalty
 
-// agentPenalty counts the consecutive failed launches of a spec on an agent.
 type agentPenalty struct {
-	failures      int
-	lastFailure   core.Timestamp
-	checkedFor    core.Timestamp // result of readySince when fitsElsewhere was last computed
-	fitsElsewhere bool           // another agent could take the instance
+	failures    int // launches that were on the agent at the same time count as one failure
+	lastFailure core.Timestamp
+	expiresAt   core.Timestamp
 }
 
-// RecordLaunch updates the penalties after an instance has changed. If the instance failed without ever running, the
-// failure counts against its agent. If it reached the Running condition, the count is cleared.
-func (q *Queue) RecordLaunch(old, cur *core.Instance) {
-	if cur.Condition == old.Condition || q.cfg.AvoidAfter == 0 || cur.Agent == nil {
+// betterAgentSearch caches the last search for an agent with fewer failures.
+type betterAgentSearch struct {
+	key         betterAgentKey
+	hasOffer    bool           // a held offer of such an agent fits
+	oldestOffer core.Timestamp // earliest time at which such an agent sent its last offer
+}
+
+type betterAgentKey struct {
+	compiled  *offers.Compiled
+	failures  int
+	lastOffer uint64
+}
+
+// penaltyOwner returns the key of an instance's penalties. All runs of a job share their penalties.
+func (q *Queue) penaltyOwner(i *core.Instance, spec core.RunSpec) core.ConfigRef {
+	if run, isRun := q.st.LiveRun(i.Spec); isRun {
+		return core.ConfigRef{Spec: run.Job.Path(), ConfigChange: i.Version}
+	}
+	return core.ConfigRefOf(spec)
+}
+
+// RecordFailedLaunch counts the current launch of an instance against its agent. Repeated calls for a launch have no effect.
+func (q *Queue) RecordFailedLaunch(i *core.Instance) {
+	spec, isKnown := q.planner.Spec(i)
+	if !isKnown || i.Agent == nil || len(i.Tasks) == 0 || core.IsDaemon(spec) {
 		return
 	}
-	key := penaltyKey{cur.Spec, cur.Agent.ID}
-	switch {
-	case cur.Condition == core.Running:
-		delete(q.penalties, key)
-		q.st.DropPenalty(cur.Spec)
-	case cur.Condition.IncreasesBackoff() && !old.Condition.IsTerminal() && cur.ActiveSince == 0 &&
-		cur.KillReason != core.KilledWithTarget:
-		penalty := q.penalties[key]
-		if penalty == nil || q.planner.Now() >= penalty.lastFailure+penaltyMs {
-			penalty = &agentPenalty{}
-			q.penalties[key] = penalty
-		}
-		penalty.failures++
-		penalty.lastFailure = q.planner.Now()
+	if q.penaltyCount >= maxPenalties {
+		clear(q.penalties)
+		q.penaltyCount = 0
+	}
+	owner := q.penaltyOwner(i, spec)
+	penalty, exists := q.penalties[owner][i.Agent.ID]
+	if i.Tasks[0].StagedAt < penalty.lastFailure {
+		return
+	}
+	if q.penalties[owner] == nil {
+		q.penalties[owner] = agentPenalties{}
+	}
+	if !exists {
+		q.penaltyCount++
+	}
+	lifetime := penaltyMs + core.Timestamp(1000*spec.BackoffPolicy().MaxLaunchDelaySec)
+	if i.Spec.IsRun() {
+		lifetime = jobPenaltyMs
+	}
+	now := q.planner.Now()
+	q.penalties[owner][i.Agent.ID] = agentPenalty{failures: penalty.failures + 1, lastFailure: now, expiresAt: now + lifetime}
+}
+
+// RecordSuccessfulRun clears the penalty of the agent on which the task of a job run has succeeded.
+func (q *Queue) RecordSuccessfulRun(i *core.Instance) {
+	if q.penaltyCount == 0 || i.Agent == nil {
+		return
+	}
+	spec, isKnown := q.planner.Spec(i)
+	if !isKnown {
+		return
+	}
+	penalties := q.penalties[q.penaltyOwner(i, spec)]
+	if _, exists := penalties[i.Agent.ID]; exists {
+		delete(penalties, i.Agent.ID)
+		q.penaltyCount--
 	}
 }
 
-// shouldAvoidAgent reports whether an instance should skip this agent and wait briefly for another one. An agent is
-// never excluded permanently: after penaltyWaitMs, a timer requests offers again and any agent is accepted. The
-// instance also does not wait if it fits on no other agent.
+// shouldAvoidAgent reports whether an instance should skip an agent in favor of an agent with fewer failures. It does so if
+// a held offer of such an agent fits. It also waits up to offerWaitMs for such an agent to send an offer.
 func (q *Queue) shouldAvoidAgent(i *core.Instance, need *offers.Need, agent *core.AgentInfo) bool {
-	if len(q.penalties) == 0 || i.Reservation != nil || !q.isPenalized(i.Spec, agent.ID) {
+	if q.penaltyCount == 0 || i.Reservation != nil {
 		return false
 	}
-	penalty := q.penalties[penaltyKey{i.Spec, agent.ID}]
+	penalties := q.penalties[q.penaltyOwner(i, need.Spec)]
+	key := betterAgentKey{need.Compiled, penalties[agent.ID].failures, q.lastOfferNumber}
+	if key.failures == 0 {
+		return false
+	}
+	if q.betterAgent.key != key {
+		q.betterAgent = q.findBetterAgent(i, need, func(id string) bool { return penalties[id].failures < key.failures })
+		q.betterAgent.key = key
+	}
+	now := q.planner.Now()
 	since := q.readySince(i, need)
-	if q.planner.Now() >= since+penaltyWaitMs {
+	if !q.betterAgent.hasOffer && (q.betterAgent.oldestOffer >= since || now >= since+offerWaitMs) {
 		return false
 	}
-	if penalty.checkedFor != since {
-		penalty.checkedFor, penalty.fitsElsewhere = since, q.fitsElsewhere(i, need)
+	q.pass.avoided++
+	q.planner.RequestOffersAt(i.Spec, now+offerWaitMs) // The better agent may not have room for all instances.
+	return true
+}
+
+// findBetterAgent searches the held offers and the known agents for an agent that isBetter accepts.
+func (q *Queue) findBetterAgent(i *core.Instance, need *offers.Need, isBetter func(agentID string) bool) betterAgentSearch {
+	now := q.planner.Now()
+	need.Instance = i
+	for _, held := range q.held {
+		if held.offer.Role != i.Role || held.cleanupOnly || !isBetter(held.offer.Agent.ID) {
+			continue
+		}
+		free := held.free
+		if i.Spec.IsRun() {
+			free = q.unclaimed(held)
+		}
+		res := offers.TryMatch(held.config, now, q.rnd, held.offer, free, need)
+		q.batchLimit.Spend(1 + need.Compiled.TakeCost())
+		if len(res.Operations) > 0 {
+			return betterAgentSearch{hasOffer: true}
+		}
 	}
-	if penalty.fitsElsewhere {
-		q.st.SetPenalty(i.Spec, state.Penalty{Host: agent.Host, Failed: penalty.failures, Until: since + penaltyWaitMs})
-		q.planner.RequestOffersAt(i.Spec, since+penaltyWaitMs)
+	search := betterAgentSearch{oldestOffer: now}
+	for id, a := range q.agents {
+		if isBetter(id) && need.AllowsAgent(a.info, i) {
+			search.oldestOffer = min(search.oldestOffer, a.offeredAt)
+		}
 	}
-	return penalty.fitsElsewhere
+	q.batchLimit.Spend(len(q.agents) / agentsPerMicrosecond)
+	return search
 }
 
 // readySince returns the time at which a waiting instance became launchable: when it was queued, or when its launch
@@ -84,51 +156,14 @@ func (q *Queue) readySince(i *core.Instance, need *offers.Need) core.Timestamp {
 	return i.QueuedAt
 }
 
-// isPenalized reports whether the spec has recently failed to launch on the agent often enough to prefer other agents.
-func (q *Queue) isPenalized(spec core.PathID, agent string) bool {
-	penalty := q.penalties[penaltyKey{spec, agent}]
-	return penalty != nil && penalty.failures >= q.cfg.AvoidAfter && q.planner.Now() < penalty.lastFailure+penaltyMs
-}
-
-// recordLastOffer stores the unused resources of an agent's last offer for fitsElsewhere. It does nothing if there are
-// no penalties.
-func (q *Queue) recordLastOffer(o *offers.Offer, remaining []offers.Resource) {
-	if len(q.penalties) == 0 {
-		return
-	}
-	key := o.Role + "\x00" + o.Agent.ID
-	if _, known := q.lastOffers.Get(key); !known && q.lastOffers.Len() >= maxRecordedOffers {
-		return
-	}
-	c := *o
-	c.Resources = remaining
-	q.lastOffers.Set(key, &c)
-}
-
-// fitsElsewhere reports whether the instance would fit the last offer of an agent that is not penalized for the spec.
-func (q *Queue) fitsElsewhere(i *core.Instance, need *offers.Need) (found bool) {
-	need.Instance = i
-	q.lastOffers.Ascend(i.Role+"\x00", func(key string, o *offers.Offer) bool {
-		if !strings.HasPrefix(key, i.Role+"\x00") {
-			return false
-		}
-		found = !q.isPenalized(i.Spec, o.Agent.ID) &&
-			len(offers.TryMatch(&q.cfg.Offers, q.planner.Now(), q.rnd, o, o.Resources, need).Operations) > 0
-		return !found
-	})
-	return found
-}
-
 // ExpirePenalties drops the launch failures that have expired.
 func (q *Queue) ExpirePenalties() {
-	maps.DeleteFunc(q.penalties, func(k penaltyKey, p *agentPenalty) bool {
-		expired := q.planner.Now() >= p.lastFailure+penaltyMs
-		if expired {
-			q.st.DropPenalty(k.spec)
+	q.penaltyCount = 0
+	for owner, penalties := range q.penalties {
+		maps.DeleteFunc(penalties, func(_ string, p agentPenalty) bool { return q.planner.Now() >= p.expiresAt })
+		q.penaltyCount += len(penalties)
+		if len(penalties) == 0 {
+			delete(q.penalties, owner)
 		}
-		return expired
-	})
-	if len(q.penalties) == 0 {
-		q.lastOffers = ordered.Map[string, *offers.Offer]{}
 	}
 }

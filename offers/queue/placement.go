@@ -105,6 +105,7 @@ func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 		return 0, false
 	}
 	ranked := a.scoreOffers(pending)
+	avoided := q.pass.avoided
 	var rejected []scoredOffer
 	for placed < n && len(ranked.list) > 0 {
 		if q.st.PendingRows() >= a.maxRows || !q.batchLimit.HasCapacity() || a.scoresLeft <= 0 {
@@ -141,7 +142,7 @@ func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 	}
 	if len(ranked.list) == 0 {
 		pending.scoredUpTo = q.lastOfferNumber
-		if placed == 0 && pending.class != nil && len(q.penalties) == 0 {
+		if placed == 0 && pending.class != nil && q.pass.avoided == avoided {
 			a.exhausted[pending.class] = true
 		}
 	}

@@ -16,7 +16,6 @@ type Config struct {
 	Offers         offers.Config
 	LaunchTokens   int   // launches allowed between calls of RefillTokens; 0 means unlimited
 	DaemonLaunches int   // maximum concurrent launches per daemon; 0 means unlimited
-	AvoidAfter     int   // consecutive failed launches before an agent is penalized; 0 disables penalties
 	DeclineMs      int64 // filter duration for unused offers
 	OfferTimeoutMs int64 // maximum time for which an offer is held
 }
@@ -85,22 +84,23 @@ type Queue struct {
 
 	haveSecretsChanged bool // see RecheckSecrets
 
-	runs       runCounts
-	claimants  claimants
-	daemons    ordered.Map[core.PathID, *daemon] // daemons are tracked here instead of in the waiting field
-	templates  map[templateKey]*runTemplate
-	penalties  map[penaltyKey]*agentPenalty
-	lastOffers ordered.Map[string, *offers.Offer] // by role and agent; see recordLastOffer
-	agents     map[string]knownAgent              // by agent ID; see rememberAgent
+	runs         runCounts
+	claimants    claimants
+	daemons      ordered.Map[core.PathID, *daemon] // daemons are tracked here instead of in the waiting field
+	templates    map[templateKey]*runTemplate
+	penalties    map[core.ConfigRef]agentPenalties
+	penaltyCount int // number of entries in all values of penalties
+	betterAgent  betterAgentSearch
+	agents       map[string]knownAgent // by agent ID; see rememberAgent
 	// agentCounts has an entry for some of the waiting specs and of the large specs; see countsOf.
 	agentCounts map[core.PathID]*agentCounts
 }
 
-// New returns an empty queue. Call UpdateInstance to fill it. The queue writes only statistics and penalties to st.
+// New returns an empty queue. Call UpdateInstance to fill it. The queue writes only statistics to st.
 func New(cfg Config, st *state.State, batchLimit *state.BatchLimit, rnd *rand.Rand, p Planner) *Queue {
 	return &Queue{cfg: cfg, st: st, batchLimit: batchLimit, rnd: rnd, planner: p, tokens: cfg.LaunchTokens,
 		runs:      runCounts{agentOf: make(map[core.InstanceID]string), onAgent: make(map[string]*agentRuns)},
-		penalties: make(map[penaltyKey]*agentPenalty), agents: make(map[string]knownAgent),
+		penalties: make(map[core.ConfigRef]agentPenalties), agents: make(map[string]knownAgent),
 		templates: make(map[templateKey]*runTemplate), agentCounts: make(map[core.PathID]*agentCounts)}
 }
 
@@ -117,7 +117,7 @@ type Size struct {
 // Size returns the current counts.
 func (q *Queue) Size() Size {
 	return Size{Ready: q.ready, Classes: q.classes.Len(), Unclassed: q.unclassed.Len(), Held: len(q.held),
-		Tokens: q.tokens, Penalties: len(q.penalties)}
+		Tokens: q.tokens, Penalties: q.penaltyCount}
 }
 
 // pendingSpec is a spec with instances that wait for an offer.

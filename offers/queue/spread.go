@@ -28,6 +28,7 @@ type offerPass struct {
 	isRetry   bool         // the pass returns to the offers that the previous pass skipped
 	remaining []*heldOffer // the current offer and those after it
 	skips     int          // number of times that prefersOtherAgent has returned true
+	avoided   int          // number of times that shouldAvoidAgent has returned true
 
 	buffer []*heldOffer // reused by unskippedFirst
 	counts []int        // reused by evenLimit

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// unusedWaitMs is how long an instance waits for an agent with an unused GROUP_BY value. The wait must be longer
+	// offerWaitMs is how long an instance waits for the offer of a better agent. The wait must be longer
 	// than the minimum revive interval plus the allocation interval of Mesos. Both intervals are one second by default.
-	unusedWaitMs         = 3000
+	offerWaitMs          = 3000
 	agentRetentionMs     = 600000 // an agent is remembered for this long after its last offer
 	maxKnownAgents       = 20000
 	agentsPerMicrosecond = 10 // estimated search speed, for the batch's time budget
@@ -47,7 +47,7 @@ func (q *Queue) ExpireKnownAgents() {
 }
 
 // awaitsUnusedValue reports whether an instance should skip an agent and wait for a better one. The instance waits for
-// at most unusedWaitMs, and only if both of these conditions hold:
+// at most offerWaitMs, and only if both of these conditions hold:
 //
 //   - Another instance of the spec already uses this agent's GROUP_BY value.
 //   - A known agent with an unused value has not sent an offer since the instance became launchable.
@@ -60,7 +60,7 @@ func (q *Queue) awaitsUnusedValue(p *pendingSpec, i *core.Instance, need *offers
 		return false
 	}
 	since := q.readySince(i, need)
-	if q.planner.Now() >= since+unusedWaitMs {
+	if q.planner.Now() >= since+offerWaitMs {
 		return false
 	}
 	if w := &p.agentSearch; w.since != since || w.lastOffer != q.lastOfferNumber {
@@ -75,6 +75,6 @@ func (q *Queue) awaitsUnusedValue(p *pendingSpec, i *core.Instance, need *offers
 	if p.agentSearch.leastUsed >= used {
 		return false
 	}
-	q.planner.RequestOffersAt(i.Spec, since+unusedWaitMs)
+	q.planner.RequestOffersAt(i.Spec, since+offerWaitMs)
 	return true
 }
