@@ -113,10 +113,10 @@ type Volume struct {
 // volume ID of any other form, it returns "/unknown" and an empty UUID.
 func (v Volume) Owner() (spec PathID, uuid string) {
 	parts := strings.Split(v.ID, "#")
-	if len(parts) != 3 || parts[0] == "" {
+	if len(parts) < 3 || parts[0] == "" { // The user chooses the name, which may contain "#".
 		return "/unknown", ""
 	}
-	return FromSafePath(parts[0]), parts[2]
+	return FromSafePath(parts[0]), parts[len(parts)-1]
 }
 
 // CreatedAt returns the creation time encoded in the version 1 UUID of the volume's ID, or 0 if the ID has no such

@@ -217,3 +217,10 @@ func TestReservationLabelNamesItsInstance(t *testing.T) {
 		t.Errorf("a foreign label names the instance %s", id)
 	}
 }
+
+func TestVolumeNameDoesNotAffectOwner(t *testing.T) {
+	owner, uuid := Volume{ID: "shop_db#bank_db#data#u"}.Owner()
+	if owner != "/shop/db" || uuid != "u" {
+		t.Errorf("Owner() = %s, %s; want /shop/db, u", owner, uuid)
+	}
+}

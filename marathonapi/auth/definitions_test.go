@@ -185,3 +185,18 @@ func TestSecretsOfAJobsGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestLookalikeGroupGetsNoVolumeOfAnotherTeam(t *testing.T) {
+	rules := teamRules(t)
+	err := rules.parseLine("bob * /shop.eu")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, owner := range map[string]core.PathID{"shop-eu-data": "/shop-eu/db", "shop.eu.data": "/shop.eu/db"} {
+		for _, id := range []core.PathID{owner, "/shop/eu/db"} {
+			if got := rules.isInScope(id, reference{name: name, isVolume: true}); got != (id == owner) {
+				t.Errorf("%s may use %s: %t", id, name, got)
+			}
+		}
+	}
+}

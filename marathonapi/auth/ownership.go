@@ -36,10 +36,18 @@ func (rs *Rules) isInScope(id core.PathID, ref reference) bool {
 // isNameInScope is like isInScope for the name of a volume or of a Kubernetes Secret.
 func (rs *Rules) isNameInScope(id core.PathID, name string) bool {
 	if dot := strings.LastIndexByte(name, '.'); dot >= 0 && kubernetesName.MatchString(name) {
-		return hasAncestor(id, ".", name[:dot])
+		return hasAncestor(id, ".", name[:dot]) && rs.isWithinOwner(id, ".", name[:dot])
 	}
-	owner := rs.longestOwnerPrefix(name)
-	return owner == "" || hasAncestor(id, "-", owner)
+	return rs.isWithinOwner(id, "-", name)
+}
+
+// isWithinOwner reports whether id is within the ID of the permissions file that owns a name, or the name has no such owner.
+// It compares IDs and not their flattened forms, because a user of /shop can create /shop/eu, which looks like /shop-eu.
+func (rs *Rules) isWithinOwner(id core.PathID, separator, name string) bool {
+	owner := rs.longestOwnerPrefix(separator, name)
+	return owner == "" || slices.ContainsFunc(rs.rules, func(r rule) bool {
+		return id.IsWithin(r.subtree) && flattenID(r.subtree, separator) == owner
+	})
 }
 
 // mayBelongTo reports whether any provider could take a secret's source for a secret of a top-level group.
@@ -49,7 +57,7 @@ func (rs *Rules) mayBelongTo(group core.PathID, source string) bool {
 	}
 	name, _ := core.KubernetesSecret("kubernetes:" + source)
 	return strings.HasPrefix(strings.ReplaceAll(strings.TrimLeft(source, "/"), "@", "/"), group.Name()+"/") ||
-		strings.HasPrefix(name, group.Name()+".") || strings.HasPrefix(rs.longestOwnerPrefix(name)+"-", group.Name()+"-")
+		strings.HasPrefix(name, group.Name()+".") || strings.HasPrefix(rs.longestOwnerPrefix("-", name)+"-", group.Name()+"-")
 }
 
 // parseSecretSource parses the source of a secret. If the source has the form NAME/KEY, it returns NAME, which is the
@@ -68,12 +76,12 @@ func parseSecretSource(source string) (name string, isKubernetes bool) {
 	return path.Clean("/" + source), false
 }
 
-// longestOwnerPrefix converts each ID in the permissions file to hyphenated form (/shop/web becomes shop-web) and returns
+// longestOwnerPrefix flattens each ID in the permissions file (with "-", /shop/web becomes shop-web) and returns
 // the longest result that is a prefix of name. Teams commonly give their objects names like "shop-db", and such a name
 // must count as owned by /shop, not as shared.
-func (rs *Rules) longestOwnerPrefix(name string) (longest string) {
+func (rs *Rules) longestOwnerPrefix(separator, name string) (longest string) {
 	for _, r := range rs.rules {
-		if prefix := flattenID(r.subtree, "-"); len(prefix) > len(longest) && strings.HasPrefix(name+"-", prefix+"-") {
+		if prefix := flattenID(r.subtree, separator); len(prefix) > len(longest) && strings.HasPrefix(name+separator, prefix+separator) {
 			longest = prefix
 		}
 	}

@@ -110,6 +110,14 @@ func (r *request) authorizeChange(tree core.Tree, ch core.Change) error {
 	return nil
 }
 
+// permittedIDs returns the IDs that the actor may update. A plan can act on a spec that a request covers without changing
+// it, so the specs of other teams must be left out of core.Change.Unchanged.
+func permittedIDs(actor *auth.Actor, ids []core.PathID, force bool) []core.PathID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id core.PathID) bool {
+		return !actor.Allowed(auth.Update, id) || force && !actor.Allowed(auth.Force, id)
+	})
+}
+
 // affectedIDs yields each ID that a change affects, with the permission that it requires. Parent groups that are
 // created implicitly need no permission of their own.
 func affectedIDs(tree core.Tree, ch core.Change) func(func(auth.Permission, core.PathID) bool) {
@@ -192,7 +200,17 @@ func (r *request) authorizeDeployment(id string, force bool) error {
 			}
 		}
 	}
-	return nil
+	// A rollback also reverts the changes that needed no action.
+	var err error
+	for _, c := range d.Specs {
+		err = cmp.Or(err, checkPermission(r.actor, auth.Update, c.ID))
+	}
+	for _, c := range d.Groups {
+		if c.From != nil || !r.actor.AllowedBelow(auth.Update, c.ID) { // New parent groups need no permission.
+			err = cmp.Or(err, checkPermission(r.actor, auth.Update, c.ID))
+		}
+	}
+	return err
 }
 
 // mayViewDeployment reports whether a deployment affects at least one spec that the client may view.

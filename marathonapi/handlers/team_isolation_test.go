@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/leader/machine"
 	"stadion/offers/inspect"
 )
 
@@ -120,5 +121,28 @@ func TestExecInPrivilegedTaskNeedsThePermission(t *testing.T) {
 		if got := requestAs(h, user, "GET", "/v2/tasks/"+string(instance.Tasks[0].ID)+"/exec", ""); got.Code != want {
 			t.Errorf("%s: %d %s, want %d", user, got.Code, got.Body, want)
 		}
+	}
+}
+
+func TestPlanLeavesOutUnchangedAppsOfOtherTeams(t *testing.T) {
+	s, l := staticServer(twoTeams())
+	w := requestAs(guardedServer(t, s), "owner", "PUT", "/v2/groups", `{"version":"`+l.snap.TreeVersion().String()+`"}`)
+	if w.Code != http.StatusOK {
+		t.Fatalf("response = %d %s, want 200", w.Code, w.Body)
+	}
+	covered := fmt.Sprint(l.commands[0].(machine.Scoped).Command.(machine.UpdateTree).Change.Unchanged)
+	if strings.Contains(covered, "/other") || !strings.Contains(covered, "/team/web") {
+		t.Errorf("the plan may act on %s, want only the apps and pods of /team", covered)
+	}
+}
+
+func TestRollbackNeedsPermissionForChangesWithoutAction(t *testing.T) {
+	for _, other := range []string{`"apps":[{"id":"web","cmd":"true","killSelection":"OLDEST_FIRST"}]`, `"dependencies":["/x"]`} {
+		r := newIsolationRig(t)
+		r.expect(201, "admin", "POST /v2/groups", `{"id":"/other","apps":[{"id":"web","cmd":"true"}]}`)
+		id := r.expect(200, "admin", "PUT /v2/groups",
+			`{"groups":[{"id":"/team","apps":[{"id":"web","cmd":"true"}]},{"id":"/other",`+other+`}]}`).Get("deploymentId").Str
+		r.expect(403, "mate", "DELETE /v2/deployments/"+id+"?dryRun=true", "")
+		r.expect(403, "mate", "DELETE /v2/deployments/"+id, "")
 	}
 }

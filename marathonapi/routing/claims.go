@@ -52,6 +52,7 @@ type Name struct {
 	path          Match // the path of a route; the Host field is not set
 	pathLength    int   // the length of the path as the label spells it, which determines the precedence
 	isForAllHosts bool
+	isImplicit    bool // see rule.isImplicit
 	weight        int
 	scheme        string // see Route.Scheme
 	// guard names a setting, such as "password", that affects all requests for the host and path, whichever route
@@ -249,7 +250,7 @@ func (c *claimList) addService(s *service) {
 
 func (c *claimList) addRule(s *service, r rule, guard string) {
 	name := Name{kind: routeName, value: r.Host, path: r.Match, isForAllHosts: r.isForAllHosts, weight: r.weight, scheme: r.scheme,
-		guard: guard, pathLength: len(r.Path)}
+		guard: guard, pathLength: len(r.Path), isImplicit: r.isImplicit}
 	name.path.Host = ""
 	if prefix, isDefault := strings.CutSuffix(r.Host, c.domain); isDefault {
 		name.value = prefix + anyDomain
@@ -371,8 +372,8 @@ func (c *Claim) competesWith(held *Claim) bool {
 			return false
 		}
 		// A route that held hides completely can only ever receive the requests of held, for example while that app is
-		// suspended.
-		isHidden := hostRank(held.value) <= hostRank(c.value) && held.path.Covers(c.path)
+		// suspended. A default host is exempt, because the app has not asked for it, and the domain is probably another.
+		isHidden := hostRank(held.value) <= hostRank(c.value) && held.path.Covers(c.path) && (!c.isImplicit || held.isDefaultHost())
 		return c.guard != "" || c.precedes(held) || isHidden
 	case addressName:
 		return c.value == held.value || (c.isHashed || held.isHashed) && c.hasCommonHostPart(held.Name)
@@ -399,7 +400,9 @@ func (c *Claim) addsNothingTo(own, held *Claim) bool {
 	return own.Name == c.Name
 }
 
-func (c *Claim) rank() rank { return rank{hostRank(c.value), c.weight, c.pathLength, c.ID} }
+func (c *Claim) rank() rank {
+	return rank{hostRank(c.value), c.weight, c.pathLength, c.isImplicit, c.ID}
+}
 
 func (c *Claim) precedes(other *Claim) bool { return c.rank().compare(other.rank()) < 0 }
 

@@ -65,6 +65,7 @@ type rule struct {
 	stripPrefix   string
 	weight        int
 	isForAllHosts bool // the rule is ranked together with host-specific rules instead of after them
+	isImplicit    bool // the host is a default host, which loses a tie against a host that a label names
 	label         string
 
 	forwardedPrefix string // see Route.ForwardedPrefix

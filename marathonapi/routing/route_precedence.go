@@ -46,16 +46,24 @@ type candidate struct {
 // rank holds the properties that decide which of two routes receives a request that both of them match.
 type rank struct {
 	host, weight, pathLength int
+	isImplicit               bool // see rule.isImplicit
 	app                      core.PathID
 }
 
 // compare returns a negative number if r takes precedence. The routing table and the ownership of names both use it.
 func (r rank) compare(other rank) int {
-	return cmp.Or(other.host-r.host, cmp.Compare(other.weight, r.weight), other.pathLength-r.pathLength, cmp.Compare(r.app, other.app))
+	tieBreak := cmp.Compare(r.app, other.app)
+	switch {
+	case r.isImplicit && !other.isImplicit:
+		tieBreak = 1
+	case other.isImplicit && !r.isImplicit:
+		tieBreak = -1
+	}
+	return cmp.Or(other.host-r.host, cmp.Compare(other.weight, r.weight), other.pathLength-r.pathLength, tieBreak)
 }
 
 func (c candidate) rank() rank {
-	return rank{hostRank(c.Host), c.weight, len(c.Path), c.service.backend.App}
+	return rank{hostRank(c.Host), c.weight, len(c.Path), c.isImplicit, c.service.backend.App}
 }
 
 // merger combines the services of all apps into a table and resolves their conflicts.

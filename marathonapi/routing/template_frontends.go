@@ -323,6 +323,7 @@ func (c *portConfig) addSharedRule(match Match) bool {
 		c.report(c.label("AUTH"), "The route %s is ignored, because a password cannot protect a path on all hosts.", match)
 		return true
 	}
+	r.isImplicit = match.Host == c.defaultHost() && !hasVHostLabel(c.state)
 	if match.Host != "" && match.Host == c.aliasHost {
 		r.weight = aliasHostWeight
 	}
