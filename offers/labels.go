@@ -15,8 +15,8 @@ const (
 	maxLabelValue = 512
 )
 
-// maxOrderedLabels is the maximum number of labels for which Marathon preserves the order of the request.
-const maxOrderedLabels = 4
+// MaxOrderedLabels is the maximum number of labels for which Marathon preserves the order of the request.
+const MaxOrderedLabels = 4
 
 // addLabelEnv adds MARATHON_APP_LABELS and one MARATHON_APP_LABEL_ variable for each label that is short enough. If
 // several sets contain the same key, the value from the last set is used.
@@ -36,7 +36,7 @@ func addLabelEnv(env map[string]string, sets ...map[string]string) {
 			labels[key] = set[key]
 		}
 	}
-	hashed := len(keys) > maxOrderedLabels
+	hashed := len(keys) > MaxOrderedLabels
 	if hashed {
 		keys = scalaMapOrder(keys, 0)
 	}
@@ -46,7 +46,7 @@ func addLabelEnv(env map[string]string, sets ...map[string]string) {
 		if utf16Length(key) >= maxLabelKey || utf16Length(labels[key]) >= maxLabelValue {
 			continue
 		}
-		name := escapeLabel(key)
+		name := EscapeLabel(key)
 		env["MARATHON_APP_LABEL_"+name] = labels[key]
 		if !seen[name] {
 			names, seen[name] = append(names, name), true
@@ -61,11 +61,11 @@ func addLabelEnv(env map[string]string, sets ...map[string]string) {
 // compareLabelKeys orders keys by the name of their variable. Keys that map to the same variable are sorted in reverse
 // order. The last key wins, so "A_B" overrides "a.b".
 func compareLabelKeys(a, b string) int {
-	return cmp.Or(strings.Compare(escapeLabel(a), escapeLabel(b)), strings.Compare(b, a))
+	return cmp.Or(strings.Compare(EscapeLabel(a), EscapeLabel(b)), strings.Compare(b, a))
 }
 
-// escapeLabel converts a key to uppercase and replaces each sequence of characters outside [a-zA-Z0-9_] with one "_".
-func escapeLabel(key string) string {
+// EscapeLabel converts a key to uppercase and replaces each sequence of characters outside [a-zA-Z0-9_] with one "_".
+func EscapeLabel(key string) string {
 	var b strings.Builder
 	inRun := false
 	for _, r := range key {

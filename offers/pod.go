@@ -244,7 +244,7 @@ func (l *podLaunch) addEndpointEnv(env map[string]string) {
 	prefix := strings.ToUpper(l.cfg.EnvPrefix) // Marathon upper-cases the prefix for pods, but not for apps.
 	for c, ports := range l.ports {
 		for i := range ports {
-			p, name := &ports[i], escapeLabel(ports[i].Name)
+			p, name := &ports[i], EscapeLabel(ports[i].Name)
 			effective := p.Container
 			if l.pod.HostNetworking() {
 				effective = p.Host

@@ -23,7 +23,7 @@ var inheritedFlags = []string{"master", "framework_name", "mesos_role", "mesos_u
 	"webui_url", "enable_features", "default_network_name", "mesos_bridge_name", "env_vars_prefix", "executor",
 	"local_port_min", "local_port_max", "new_group_enforce_role", "maintenance_mode", "access_control_allow_origin",
 	"decline_offer_duration", "reconciliation_interval", "scale_apps_interval", "task_launch_confirm_timeout",
-	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions", "gpu_scheduling_behavior"}
+	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions", "gpu_scheduling_behavior", "event_subscriber"}
 
 // unreportedFlagsNote asks about the flags that affect scheduling and that a version of Marathon omits from /v2/info.
 func unreportedFlagsNote(marathonVersion string) string {
@@ -54,8 +54,9 @@ type serverCommand struct {
 // newServerCommand derives the command from Marathon's configuration and from the flags of the rehearsal.
 func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCommand, error) {
 	var info struct {
-		Marathon  map[string]any `json:"marathon_config"`
-		ZooKeeper map[string]any `json:"zookeeper_config"`
+		Marathon   map[string]any        `json:"marathon_config"`
+		ZooKeeper  map[string]any        `json:"zookeeper_config"`
+		Subscriber struct{ Type string } `json:"event_subscriber"`
 	}
 	if err := json.Unmarshal(r.Info.Raw, &info); err != nil {
 		return nil, fmt.Errorf("decode Marathon's /v2/info: %w", err)
@@ -71,6 +72,8 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 		switch name {
 		case "master":
 			value = c.withoutMasterCredentials(cmp.Or(rehearsal.Mesos.Master, value, r.Info.MesosURL))
+		case "event_subscriber":
+			value = info.Subscriber.Type
 		case "new_group_enforce_role":
 			value = strings.ToLower(value)
 		case "enable_features":
@@ -176,6 +179,9 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 	note(rehearsal.IsSet("mesos_authentication_secret"), "Add the Mesos secret with --mesos_authentication_secret_file.")
 	note(os.Getenv("LIBPROCESS_SSL_ENABLED") != "", "Give the servers the same LIBPROCESS_SSL_* variables as this command.")
 	c.notes = append(c.notes, rehearsal.Warnings()...)
+	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
+	note(version.AtLeast(core.Compat1_5), "Stadion writes backups only to file: locations. If --backup_location or a backup job "+
+		"uses s3:, change it. Marathon does not report these locations.")
 	note(true, unreportedFlagsNote(r.Info.Version))
 }
 

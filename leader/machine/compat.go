@@ -1,6 +1,10 @@
 package machine
 
-import "stadion/core"
+import (
+	"slices"
+
+	"stadion/core"
+)
 
 // SetCompatVersion changes the Marathon release that the cluster imitates. Running tasks are not affected. The result
 // is the previous core.CompatVersion.
@@ -50,4 +54,32 @@ func (m *Machine) warnOfUnusedInitialVersion() {
 		m.log(true, "", "--initial_compat_version %s has no effect on this existing cluster, which has version %s",
 			initial, current)
 	}
+}
+
+// MaxEventCallbacks limits the number of URLs that can subscribe to event callbacks.
+const MaxEventCallbacks = 256
+
+// SetEventCallback subscribes a URL to the event callbacks of Marathon 1.4, or unsubscribes it. It has no result, and fails
+// with the kind LimitReached above MaxEventCallbacks.
+type SetEventCallback struct {
+	URL          string
+	IsSubscribed bool
+}
+
+func (SetEventCallback) command() {}
+
+func (m *Machine) setEventCallback(id uint64, c SetEventCallback) {
+	urls := slices.Clone(m.st.EventCallbacks())
+	switch n := slices.Index(urls, c.URL); {
+	case c.IsSubscribed == (n >= 0):
+	case !c.IsSubscribed:
+		m.st.SetEventCallbacks(slices.Delete(urls, n, n+1))
+	case len(urls) >= MaxEventCallbacks:
+		m.reply(id, nil, core.Errorf(core.LimitReached, "The limit of %d event callbacks is reached. Remove unused callbacks "+
+			"with DELETE /v2/eventSubscriptions.", MaxEventCallbacks))
+		return
+	default:
+		m.st.SetEventCallbacks(append(urls, c.URL))
+	}
+	m.reply(id, nil, nil)
 }

@@ -303,6 +303,8 @@ func (m *Machine) handleRequest(r Request) {
 		m.reply(r.ID, nil, nil)
 	case LeaveSafeMode:
 		m.leaveSafeMode(r.ID, c)
+	case SetEventCallback:
+		m.setEventCallback(r.ID, c)
 	case SetCompatVersion:
 		m.setCompatVersion(r.ID, c)
 	case ReportGateway:

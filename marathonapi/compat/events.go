@@ -92,6 +92,16 @@ func (w *EventWriter) writeFrame(out *bufio.Writer, t *Translator, frame string)
 	out.WriteString(frameEnd)
 }
 
+// CallbackBody returns the JSON payload of an event as Marathon 1.4 posts it to a callback, or nil if that release would not
+// have sent the event.
+func CallbackBody(payload []byte, view *state.View, cache *Cache) []byte {
+	var frame bytes.Buffer
+	out := bufio.NewWriter(&frame)
+	(&EventWriter{Cache: cache}).writeFrame(out, &Translator{Version: core.Compat1_4, View: view}, dataPrefix+string(payload))
+	_ = out.Flush() // A buffer cannot fail.
+	return bytes.TrimSpace(bytes.TrimPrefix(frame.Bytes(), []byte(dataPrefix)))
+}
+
 // translateEvent translates an event and reports whether the release would have sent it.
 func (t *Translator) translateEvent(event *object) bool {
 	switch event.str("eventType") {

@@ -158,9 +158,6 @@ func RemovedRouteError(version core.CompatVersion, path string) error {
 	switch path = strings.TrimRight(path, "/") + "/"; {
 	case version != core.Compat1_4:
 		return nil
-	case path == "/v2/eventSubscriptions/":
-		return core.Errorf(core.BadRequest, "http event callback system is not running on this Marathon instance. "+
-			"Stadion does not support event callbacks; read the event stream at /v2/events instead.")
 	case strings.HasPrefix(path, "/v2/artifacts/"):
 		return core.Errorf(core.NotFound, "Stadion has no artifact store; serve the file from another web server.")
 	}

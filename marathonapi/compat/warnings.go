@@ -7,28 +7,17 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/core/state"
 )
 
-// Warnings returns a warning for each unsupported feature that an existing Marathon cluster uses. These features are
-// event callbacks and the artifact store, both of which Marathon removed in 1.5.
-//
-// The info argument is Marathon's response to GET /v2/info. The subscriptions argument is its response to GET
-// /v2/eventSubscriptions, or nil. The tree holds Marathon's definitions.
-func Warnings(info, subscriptions []byte, tree core.Tree) (warnings []string) {
-	if HasEventCallbacks(info) {
-		receivers := gjson.GetBytes(info, "event_subscriber.http_endpoints").Array()
-		// callbackUrls includes the endpoints that were configured with flags, so it replaces that list.
-		if gjson.GetBytes(subscriptions, "callbackUrls").IsArray() {
-			receivers = gjson.GetBytes(subscriptions, "callbackUrls").Array()
-		}
-		warnings = append(warnings, callbackWarning(receivers))
-	}
+// Warnings returns a warning for each use of the artifact store, which Marathon removed in 1.5 and Stadion does not provide.
+func Warnings(tree core.Tree) (warnings []string) {
 	for spec := range tree.SpecsBelow(core.Root) {
 		for _, artifact := range artifactsOf(spec) {
 			if strings.Contains(artifact.URI, "/v2/artifacts/") {
 				warnings = append(warnings, fmt.Sprintf("%s fetches %s from Marathon's artifact store, which Stadion "+
 					"does not provide. Its tasks cannot be relaunched until the file is served from another address.",
-					spec.SpecID(), withoutCredentials(artifact.URI)))
+					spec.SpecID(), WithoutCredentials(artifact.URI)))
 			}
 		}
 	}
@@ -38,19 +27,6 @@ func Warnings(info, subscriptions []byte, tree core.Tree) (warnings []string) {
 // HasEventCallbacks reports whether Marathon's response to GET /v2/info shows that event callbacks are enabled.
 func HasEventCallbacks(info []byte) bool {
 	return gjson.GetBytes(info, "event_subscriber.type").Str != ""
-}
-
-func callbackWarning(receivers []gjson.Result) string {
-	const warning = "Marathon has event callbacks enabled (--event_subscriber), which Stadion does not support. " +
-		"Subscribers must read the event stream at /v2/events instead."
-	if len(receivers) == 0 {
-		return warning
-	}
-	urls := make([]string, len(receivers))
-	for n, receiver := range receivers {
-		urls[n] = withoutCredentials(receiver.Str)
-	}
-	return warning + " These subscribers will receive no more events: " + strings.Join(urls, ", ")
 }
 
 func artifactsOf(spec core.RunSpec) (artifacts []core.Artifact) {
@@ -64,8 +40,8 @@ func artifactsOf(spec core.RunSpec) (artifacts []core.Artifact) {
 	return artifacts
 }
 
-// withoutCredentials removes the user, the password and the query from a URL.
-func withoutCredentials(address string) string {
+// WithoutCredentials removes the user, the password and the query from a URL.
+func WithoutCredentials(address string) string {
 	address, _, _ = strings.Cut(address, "?")
 	scheme, rest, _ := strings.Cut(address, "//")
 	host, _, _ := strings.Cut(rest, "/")
@@ -76,7 +52,11 @@ func withoutCredentials(address string) string {
 }
 
 // ChangeWarnings describes what an operator has to consider when a cluster's compatibility version changes.
-func ChangeWarnings(tree core.Tree, from, to core.CompatVersion) (warnings []string) {
+func ChangeWarnings(tree *state.View, from, to core.CompatVersion) (warnings []string) {
+	if n := len(tree.EventCallbacks()); n > 0 && from == core.Compat1_4 && to != from {
+		warnings = append(warnings, fmt.Sprintf("The event callbacks (%d in total) receive no more events. Their receivers "+
+			"must read the event stream at /v2/events instead.", n))
+	}
 	if from.Before(to) {
 		warnings = append(warnings, fmt.Sprintf("Clients written for Marathon %s can break unless they send the "+
 			"header Stadion-Compat-Version: %[1]s.", from))

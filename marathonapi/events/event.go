@@ -27,7 +27,7 @@ var marathonTypes = func() map[string]bool {
 		"app_terminated_event", "status_update_event", "instance_changed_event", "unknown_instance_terminated_event",
 		"instance_health_changed_event", "add_health_check_event", "remove_health_check_event",
 		"failed_health_check_event", "health_status_changed_event", "unhealthy_instance_kill_event",
-		"framework_message_event"} {
+		"framework_message_event", "subscribe_event", "unsubscribe_event"} {
 		out[kind] = true
 	}
 	return out

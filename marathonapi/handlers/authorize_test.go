@@ -114,6 +114,9 @@ var routeRights = map[string][2]string{
 	"GET /v2/tasks/{task}/files":         {"vwoa", "vwoa"},
 	"GET /v2/tasks/{task}/files/{path+}": {"vwoa", "vwoa"},
 	"GET /v2/assessment":                 {"nvwoa", "nvwoa"},
+	"GET /v2/eventSubscriptions":         {"a", "a"},
+	"POST /v2/eventSubscriptions":        {"a", "a"},
+	"DELETE /v2/eventSubscriptions":      {"a", "a"},
 	"GET /v2/capacity":                   {"vwoa", "vwoa"},
 	"GET /v2/agents":                     {"vwoa", "vwoa"},
 	"GET /v2/agents/{agent}":             {"vwoa", "vwoa"},
@@ -371,7 +374,7 @@ func isExpectedError(route string, status int) bool {
 		return true
 	}
 	switch {
-	case strings.Contains(route, "/plugins/"), strings.Contains(route, "{file+}"),
+	case strings.Contains(route, "/plugins/"), strings.Contains(route, "{file+}"), strings.Contains(route, "/eventSubscriptions"),
 		route == "DELETE /v2/apps/{id+}/restart", route == "DELETE /v2/gateways/{gateway}":
 		return status == http.StatusNotFound
 	case strings.Contains(route, "/logging"), strings.Contains(route, "/tokens"), route == "POST /v2/backup", route == "POST /v2/restore":

@@ -139,7 +139,7 @@ func (s *Server) putCompatibility(r *request) error {
 		return err
 	}
 	result := compatibilityOf(version)
-	result.Warnings = append(result.Warnings, compat.ChangeWarnings(r.snap, previous, version)...)
+	result.Warnings = append(result.Warnings, compat.ChangeWarnings(&r.snap.View, previous, version)...)
 	return r.respond(http.StatusOK, result)
 }
 

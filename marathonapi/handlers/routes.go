@@ -45,7 +45,7 @@ func Routes() []Route {
 	return slices.Concat(systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes, sandboxRoutes, agentRoutes,
 		tokenRoutes,
 		backupRoutes, engineRoutes, statusRoutes, usageRoutes, alertRoutes, jobRoutes, assessmentRoutes, capacityRoutes,
-		autoscaleRoutes, gatewayRoutes)
+		autoscaleRoutes, gatewayRoutes, callbackRoutes)
 }
 
 var (

@@ -100,6 +100,8 @@ type Config struct {
 	MaxBody         int64    // in bytes; 0 selects DefaultMaxBody
 	MaxStreams      int      // maximum number of concurrent event streams; 0 selects 4096
 	EventBacklog    int      // --event_stream_max_outstanding_messages; 0 selects 1024
+	EventSubscriber string   // --event_subscriber; "http_callback" enables event callbacks
+	EventEndpoints  []string // --http_endpoints
 	Version         string   // version that /v2/info reports, such as 1.11.x
 	MesosUser       string   // effective default user of tasks, for /v2/info
 	BuildRef        string
@@ -151,6 +153,7 @@ type Server struct {
 	caches        *render.Cache
 	names         ownership.Index
 	eventHub      *events.Hub
+	callbacks     callbackSenders
 	inspectors    func() map[core.Engine]inspect.Engine
 	agents        sync.Map // maps each engine to its *agentCache
 	capacity      CapacitySignals

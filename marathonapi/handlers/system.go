@@ -142,6 +142,10 @@ func (s *Server) getInfo(r *request) error {
 	e.IntField(`,"http_config":{"http_port":`, s.cfg.HTTPPort)
 	e.IntField(`,"https_port":`, s.cfg.HTTPSPort)
 	e.Raw("}")
+	if s.checkCallbacksEnabled(r) == nil {
+		e.Raw(`,"event_subscriber":`)
+		e.JSON(s.eventSubscriberInfo())
+	}
 	if r.hasEmbed(embedEngine) {
 		e.Raw(`,"engines":`)
 		e.JSON(s.engineInfos(r.snap))

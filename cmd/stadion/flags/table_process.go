@@ -65,10 +65,8 @@ func processFlags(s *Settings) Group {
 }
 
 var obsoleteMarathonFlags = Group{Name: "Removed before Marathon 1.11", Flags: []Flag{
-	String("event_subscriber", "", "HTTP callbacks are not supported; subscribe to /v2/events instead").Ignored(),
-	String("http_endpoints", "", "HTTP callbacks are not supported; subscribe to /v2/events instead").Ignored(),
-	String("http_event_callback_slow_consumer_timeout", "", "HTTP callbacks are not supported; subscribe to /v2/events instead").Ignored(),
-	String("http_event_request_timeout", "", "HTTP callbacks are not supported; subscribe to /v2/events instead").Ignored(),
+	String("http_event_callback_slow_consumer_timeout", "", "Each event callback has a timeout of 10 seconds").Ignored(),
+	String("http_event_request_timeout", "", "Each event callback has a timeout of 10 seconds").Ignored(),
 	String("reporter_graphite", "", "Use --metrics_statsd with a StatsD server that writes to Graphite instead").Ignored(),
 	String("reporter_datadog", "", "Use --metrics_datadog instead").Secret().Ignored(),
 	String("metrics_averaging_window", "", "Use --metrics_histogram_reservoir_resetting_interval_ms instead").Ignored(),

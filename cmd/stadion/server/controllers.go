@@ -17,6 +17,7 @@ func (t *term) startControllers(ctx context.Context) {
 	go t.watchQuotas(ctx)
 	go t.watchMesosAccess(ctx)
 	go t.watchRemovedGateways(ctx)
+	go t.front.api.StartEventCallbacks(ctx)
 	t.startCapacity(ctx)
 	t.startSecrets(ctx)
 	t.startAlerts(ctx)

@@ -148,7 +148,7 @@ func (c cluster) replayRead(key string, recorded recording) {
 		want.Status = http.StatusNotFound // The recorded Marathons lacked the web UI that renders a 404.
 	}
 	got := c.Do(http.MethodGet, c.translateVersion(key, recorded), nil)
-	if key == "/v2/eventSubscriptions" { // Only the message differs, because it names Stadion's remedy.
+	if key == "/v2/eventSubscriptions" && want.Status == http.StatusNotFound {
 		want.Body, got.Body = nil, nil
 	}
 	c.compare("GET "+key, want, got)

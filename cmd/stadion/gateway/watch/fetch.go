@@ -227,7 +227,7 @@ func (f *fetcher) fetchDefinition(ctx context.Context, state *routing.AppState, 
 }
 
 func (f *fetcher) fetchCluster(ctx context.Context) error {
-	info, err := f.client.Info(ctx)
+	info, err := f.client.Info(ctx, "engine")
 	if isAbsent(err) {
 		return nil
 	} else if err != nil {

@@ -23,7 +23,7 @@ func Build(src *Source) (*state.State, *Report, error) {
 		reportedTasks: map[core.TaskID]bool{}, groups: map[core.PathID]*core.Group{}}
 	for _, step := range []func() error{
 		b.readInfo, b.readPlugins, b.readGroups, b.readPods, b.finishTree, b.readAgents, b.readTasks,
-		b.readPodStatuses, b.readDeployments,
+		b.readPodStatuses, b.readDeployments, b.readEventCallbacks,
 	} {
 		if err := step(); err != nil {
 			return nil, nil, err
@@ -32,10 +32,11 @@ func Build(src *Source) (*state.State, *Report, error) {
 	for _, spec := range slices.Collect(b.st.SpecsBelow(core.Root)) {
 		b.setGoals(spec)
 		b.reportInstances(spec)
+		b.warnOfCollidingLabels(spec)
 	}
 	b.reportUnlistedTasks()
 	b.acceptDeletions()
-	for _, warning := range compat.Warnings(src.Info, src.EventSubscriptions, &b.st.View) {
+	for _, warning := range compat.Warnings(&b.st.View) {
 		b.report.Unsupported.Add("unsupported:api", "", "%s", warning)
 	}
 	return b.st, b.report, nil
@@ -150,6 +151,7 @@ func (b *builder) readGroups() error {
 		for _, data := range g.Apps {
 			b.addSpec(KindApp, data)
 			b.reportUnknownFields(schema.App, data)
+			b.warnOfNormalizedNetwork(data)
 		}
 	}
 	return nil

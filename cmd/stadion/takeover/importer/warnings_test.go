@@ -9,16 +9,32 @@ import (
 	"github.com/tidwall/sjson"
 )
 
-func TestEventCallbacksCauseAWarning(t *testing.T) {
+func TestEventCallbacksAreImported(t *testing.T) {
 	src := newSource("1.9.100", "1.4.13")
 	info, err := sjson.SetBytes(src.Info, "event_subscriber.type", "http_callback")
 	if err != nil {
 		t.Fatal(err)
 	}
 	src.Info, src.EventSubscriptions = info, []byte(`{"callbackUrls":["http://subscriber/"]}`)
-	_, report := mustBuild(t, src)
-	if !slices.ContainsFunc(report.Unsupported.Describe(true), func(w string) bool { return strings.Contains(w, "http://subscriber/") }) {
-		t.Errorf("no warning names the subscriber: %q", report.Unsupported.Describe(true))
+	st, report := mustBuild(t, src)
+	if !slices.Equal(st.EventCallbacks(), []string{"http://subscriber/"}) || len(report.Unsupported) > 0 {
+		t.Errorf("callbacks = %q, problems = %q", st.EventCallbacks(), report.Unsupported.Describe(true))
+	}
+}
+
+func TestOnlyAffectedAppsCauseAWarning(t *testing.T) {
+	for fields, want := range map[string]bool{
+		`"labels":{"a.b":"1","a-b":"2"}`:                                          true,
+		`"labels":{"a.b":"1","a-b":"1"}`:                                          false,
+		`"container":{"type":"DOCKER","docker":{"image":"a"}}`:                    true,
+		`"container":{"type":"DOCKER","docker":{"image":"a","network":"BRIDGE"}}`: true,
+		`"container":{"type":"DOCKER","docker":{"image":"a","network":"HOST"}}`:   false,
+	} {
+		_, report := mustBuild(t, newSource("1.9.100", "1.4.13", `"cmd":`, fields+`,"cmd":`))
+		warnings := strings.Join(report.Warnings, "\n")
+		if got := strings.Contains(warnings, "LABEL_A_B") || strings.Contains(warnings, "docker.network"); got != want {
+			t.Errorf("%s: got the warnings %q", fields, report.Warnings)
+		}
 	}
 }
 
