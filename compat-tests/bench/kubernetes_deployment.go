@@ -138,19 +138,20 @@ func (c *comparison) awaitPodCount(n int) error {
 	return c.await("the old pods are gone", func() (bool, error) { return len(c.pods.ListKeys()) == n, nil })
 }
 
-// timeRelease returns the seconds until all pods of a release are ready and the controller has finished.
+// timeRelease returns the seconds until all pods of a release are ready, the controller has finished and the old pods
+// have terminated. Only Stadion waits for the old pods by itself.
 func (c *comparison) timeRelease(of controller, release string) (float64, error) {
 	began := time.Now()
 	if err := of.deploy(release); err != nil {
 		return 0, err
 	}
 	err := c.await("the release is ready", func() (bool, error) {
-		if len(c.readyPods(release)) < comparedInstances {
+		if len(c.readyPods(release)) < comparedInstances || len(c.pods.ListKeys()) > comparedInstances {
 			return false, nil
 		}
 		return of.isFinished()
 	})
-	return time.Since(began).Seconds(), errors.Join(err, c.awaitPodCount(comparedInstances))
+	return time.Since(began).Seconds(), err
 }
 
 // timeDeletions returns the mean number of seconds from the deletion of a pod until its replacement is ready.

@@ -27,13 +27,13 @@ func TestHealthSequences(t *testing.T) {
 		max       int
 		kill      int // position of the result that causes a kill, or 0
 	}{
-		{"three failures", "gFFFF", 3, 3},
-		{"a success starts the count anew", "gFFSFFF", 3, 6},
+		{"three failures are tolerated", "gFFFFF", 3, 4},
+		{"a success starts the count anew", "gFFSFFFF", 3, 7},
 		{"max 0 never kills", "gFFFFFFFFFF", 0, 0},
-		{"grace ends with the first success", "FSFFF", 3, 5},
-		{"failures in grace do not count", "FFFFgFF", 3, 0},
-		{"ignored ones change nothing", "gFIFIF", 3, 5},
-		{"kill at the first of one", "gF", 1, 1},
+		{"grace ends with the first success", "FSFFFF", 3, 6},
+		{"failures in grace do not count", "FFFFgFFF", 3, 0},
+		{"ignored ones change nothing", "gFIFIFF", 3, 6},
+		{"one failure is tolerated", "gFF", 1, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)
