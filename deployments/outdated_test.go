@@ -76,7 +76,7 @@ func TestChangeExaminesRunningInstances(t *testing.T) {
 		if !slices.Equal(info.SameConfigAs, c.same) {
 			t.Errorf("%s: the same as %v, want %v", c.name, info.SameConfigAs, c.same)
 		}
-		if c.steps == "" && u.Version != tree.stamp || c.steps != "" && len(u.Changes) != 1 {
+		if u.Version != 9 || c.steps == "" && len(u.Changes) != 0 || c.steps != "" && len(u.Changes) != 1 {
 			t.Errorf("%s: version %v, %d changes", c.name, u.Version, len(u.Changes))
 		}
 	}

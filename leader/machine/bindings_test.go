@@ -18,7 +18,7 @@ import (
 const (
 	boundToServer = `"labels":{"STADION_BOUND_TO":"/server"}`
 	plainServer   = `{"id":"/server",` + waitLong + `}`
-	checkedServer = `{"id":"/server","healthChecks":[{"maxConsecutiveFailures":3}]}`
+	checkedServer = `{"id":"/server","healthChecks":[{"maxConsecutiveFailures":2}]}`
 )
 
 // workers returns the definition of /worker, which is bound to /server.

@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 )
 
-// healthyApp runs an app whose tasks have all passed a check that kills at the given number of failures.
+// healthyApp runs an app whose tasks have all passed a check that tolerates the given number of failures.
 func (r *rig) healthyApp(id string, instances, maxFailures int) []core.InstanceID {
 	ids := r.deployRunning(fmt.Sprintf(`{"id":%q,"instances":%d,"healthChecks":[{"intervalSeconds":10,"timeoutSeconds":5,
 		"gracePeriodSeconds":0,"maxConsecutiveFailures":%d}]}`, id, instances, maxFailures))
@@ -24,7 +24,7 @@ func (r *rig) healthyApps(maxFailures int) []core.InstanceID {
 
 // ownedApp runs a healthy app of a restricted user on an agent. The app has the given number of checks.
 func (r *rig) ownedApp(user string, id core.PathID, agent string, instances, checks int) []core.InstanceID {
-	list := strings.Repeat(`,{"intervalSeconds":10,"gracePeriodSeconds":0,"maxConsecutiveFailures":3}`, checks)
+	list := strings.Repeat(`,{"intervalSeconds":10,"gracePeriodSeconds":0,"maxConsecutiveFailures":2}`, checks)
 	r.mustPutAs(user, fmt.Sprintf(`{"id":%q,"instances":%d,"healthChecks":[%s]}`, id, instances, strings.TrimPrefix(list, ",")))
 	ids := r.launchAndRun(id, agent)
 	r.probeAllChecks(ids, checks, ProbeHealthy)
@@ -75,7 +75,7 @@ func TestCheckOutageKillsNothingUntilTimeout(t *testing.T) {
 // killed.
 func TestCheckOutageRecovers(t *testing.T) {
 	r := newRig(t)
-	ids := r.healthyApps(3)
+	ids := r.healthyApps(2)
 	r.probeRounds(10, ids, ProbeUnanswered)
 	r.probeRounds(1, ids[1:], ProbeHealthy)
 	r.wantSafeModes("")
@@ -96,7 +96,7 @@ func TestUnhealthyKillNeedsAPassingCheck(t *testing.T) {
 func TestCheckOutageOnNewLeader(t *testing.T) {
 	for _, roundsBefore := range []int{0, 5} {
 		r := newRig(t)
-		ids := r.healthyApps(3)
+		ids := r.healthyApps(2)
 		r.probeRounds(roundsBefore, ids, ProbeUnanswered)
 		r.crash()
 		r.wantKills(r.probeRounds(10, ids, ProbeUnanswered), 0)
@@ -109,19 +109,19 @@ func TestCheckOutageOnNewLeader(t *testing.T) {
 func TestOrdinaryFailuresAreNotAnOutage(t *testing.T) {
 	t.Run("a few tasks", func(t *testing.T) {
 		r := newRig(t)
-		r.wantKills(r.probeRounds(3, r.healthyApp("/web", minOutageInstances-1, 3), ProbeUnanswered), minOutageInstances-1)
+		r.wantKills(r.probeRounds(3, r.healthyApp("/web", minOutageInstances-1, 2), ProbeUnanswered), minOutageInstances-1)
 	})
 	t.Run("tasks that never passed", func(t *testing.T) {
 		r := newRig(t)
 		ids := r.deployRunning(`{"id":"/web","instances":8,"healthChecks":[{"gracePeriodSeconds":0,"intervalSeconds":10,
-			"maxConsecutiveFailures":3}]}`)
+			"maxConsecutiveFailures":2}]}`)
 		r.wantKills(r.probeRounds(3, ids, ProbeUnanswered), 8)
 	})
 }
 
 func TestCheckOutageDoesNotHoldUpgrade(t *testing.T) {
 	r := newRig(t)
-	ids := r.healthyApps(3)
+	ids := r.healthyApps(2)
 	r.probeRounds(1, ids, ProbeUnanswered)
 	r.change(core.Change{Restart: []core.PathID{"/web"}})
 	r.wantLaunches(4)
@@ -141,7 +141,7 @@ func TestNoUnhealthyKillWithoutConfirmedMaster(t *testing.T) {
 
 func TestResponseProvesThatTheNetworkWorks(t *testing.T) {
 	r := newRig(t)
-	ids := r.healthyApps(3)
+	ids := r.healthyApps(2)
 	r.wantKills(r.probeRounds(2, ids, ProbeFailed), 0)
 	r.wantSafeModes("")
 	r.wantKills(r.probeRounds(1, ids, ProbeFailed), 8)
@@ -182,7 +182,7 @@ func TestSilenceOfOneAgentIsNotAnOutage(t *testing.T) {
 
 func TestSafeModePausesOnlyAutomaticDrains(t *testing.T) {
 	r := newRig(t)
-	r.probeRounds(1, r.healthyApps(3), ProbeUnanswered)
+	r.probeRounds(1, r.healthyApps(2), ProbeUnanswered)
 	r.mustRequest(BeginDrain{core.Drain{AgentID: "S-a", By: core.Author{User: core.CapacityUser}}})
 	r.wantLaunches(0)
 	r.mustRequest(BeginDrain{core.Drain{AgentID: "S-a"}})

@@ -55,6 +55,7 @@ func TestDefaultPlacementOfSingleLaunches(t *testing.T) {
 		launch()
 	}
 	r.checkEvenlySpread("/web", 3, 2)
+	r.now += provenRunMs
 	r.crash()
 	for _, id := range r.ids("/web") {
 		r.status(id, "TASK_FAILED")
@@ -88,6 +89,7 @@ func TestDefaultPlacementOfLargeLaunch(t *testing.T) {
 	}
 	for _, id := range r.ids("/web") {
 		if r.get(id).Agent.Host == "h0100" {
+			r.status(id, "TASK_RUNNING")
 			r.status(id, "TASK_KILLED")
 		}
 	}

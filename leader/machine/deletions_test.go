@@ -50,8 +50,8 @@ func TestDeletedInstanceIsReplaced(t *testing.T) {
 	}
 }
 
-// K-47: an upgrade waits for a deleted instance only if its definition forbids the overlap.
-func TestUpgradeReleasesDeletedInstance(t *testing.T) {
+// K-47: an upgrade finishes only after a deleted instance has terminated, even if it was replaced early.
+func TestUpgradeAwaitsDeletedInstance(t *testing.T) {
 	for _, c := range overlapCases {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)
@@ -60,8 +60,8 @@ func TestUpgradeReleasesDeletedInstance(t *testing.T) {
 			r.launchAndRun("/web", "b")
 			r.status(old, "TASK_KILLING", deleting)
 			r.launchAndRun("/web", "b")
-			if _, isRunning := r.m.st.DeploymentOf("/web"); isRunning == c.want {
-				t.Errorf("deployment is running while the old instance terminates: %v, want %v", isRunning, !c.want)
+			if r.m.st.DeploymentCount() != 1 || len(r.ids("/web")) > 2 {
+				t.Errorf("the deployment has finished, or has started an extra instance: %v", r.ids("/web"))
 			}
 		})
 	}

@@ -533,7 +533,7 @@ func TestAutomaticRollback(t *testing.T) {
 		r.offer("b")
 		ids := r.otherInstances("/web", old)
 		r.status(ids[0], "TASK_RUNNING")
-		r.wantKills(r.probeRounds(1, ids, ProbeFailed), 1)
+		r.wantKills(r.probeRounds(2, ids, ProbeFailed), 1)
 		if r.status(ids[0], "TASK_KILLED"); command(r) != "sleep 1" {
 			t.Errorf("command = %s, want sleep 1", command(r))
 		}

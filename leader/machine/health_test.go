@@ -154,6 +154,7 @@ func TestUnhealthyKill(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(checked)[0]
 	r.now += 60_000
+	r.probe(id, ProbeFailed)
 	r.probe(id, ProbeFailed, "first")
 	r.probe(id, ProbeFailed, "second")
 	b := r.probe(id, ProbeFailed, "third")

@@ -25,7 +25,7 @@ func TestNotesNameHoldsAndKills(t *testing.T) {
 			r.status(r.ids("/web")[0], "TASK_KILLED")
 			r.launchAndRun("/web", "a")
 		},
-		"maxConsecutiveFailures": func(r *rig) { r.probeRounds(1, r.healthyApp("/web", 1, 1), ProbeFailed) },
+		"maxConsecutiveFailures": func(r *rig) { r.probeRounds(2, r.healthyApp("/web", 1, 1), ProbeFailed) },
 		"unreachableStrategy":    func(r *rig) { r.status(r.deployRunning(`{"id":"/web"}`)[0], "TASK_UNREACHABLE") },
 		"--safe_mode_timeout":    func(r *rig) { r.probeRounds(2, r.healthyApp("/web", 8, 1), ProbeUnanswered) },
 		"held because safe mode": func(r *rig) { r.probeRounds(2, r.healthyApps(1), ProbeUnanswered) },
