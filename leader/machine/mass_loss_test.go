@@ -111,6 +111,7 @@ func TestMassLossKeepsSurvivorsRunning(t *testing.T) {
 	if e := r.explain("/shop"); e.WaitingFor == "safe-mode" {
 		t.Errorf("safe mode is blamed for an app that it does not hold up: %s", e.Text)
 	}
+	r.probe(shop[1], ProbeFailed)
 	if b := r.probe(shop[1], ProbeFailed); len(kills(b)) > 0 {
 		t.Error("an unhealthy task was killed while another instance of its app finds no room")
 	}

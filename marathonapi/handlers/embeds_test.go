@@ -293,13 +293,13 @@ func TestNoOpUpdateVersionIsValid(t *testing.T) {
 		}
 		var versions []string
 		if err := json.Unmarshal([]byte(r.must(200, "GET", "/v2/groups/versions", "").body), &versions); err != nil ||
-			len(versions) != 3 {
-			t.Errorf("%v: versions = %v, %v; want 3, because a no-op update must not evict one", again, versions, err)
+			len(versions) != 4 {
+			t.Errorf("%v: versions = %v, %v; want one for each of the 4 requests", again, versions, err)
 		}
 	}
 }
 
-// An app can roll back to the version returned by a no-op PUT, which is the version of the last change to any app. It
+// An app can roll back to the version returned by a no-op PUT, which is a version of the tree. It
 // cannot roll back to a version from before its creation.
 func TestAppAtVersionOfTree(t *testing.T) {
 	r := newRig(t, Config{}, nil)

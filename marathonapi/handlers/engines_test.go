@@ -72,8 +72,10 @@ func TestStoredEngineOutlastsUpdates(t *testing.T) {
 	moved := r.loop.Snapshot().TreeVersion()
 	r.must(200, "PUT", "/v2/apps/shop/web?partialUpdate=false", web)
 	r.must(200, "PUT", "/v2/pods/shop/pod", pod)
-	if got := r.loop.Snapshot().TreeVersion(); got != moved {
-		t.Errorf("unchanged definitions created version %s, want to stay at %s", got, moved)
+	for spec := range r.loop.Snapshot().SpecsBelow("/shop") {
+		if spec.SpecVersion() > moved {
+			t.Errorf("the unchanged definition of %s created version %s", spec.SpecID(), spec.SpecVersion())
+		}
 	}
 	r.must(200, "PATCH", "/v2/apps/shop/web", `{"cmd":"other"}`)
 	r.must(200, "PUT", "/v2/apps/shop/web", `{"version":"`+first.SpecVersion().String()+`"}`)

@@ -136,7 +136,7 @@ func (s *Server) checkCallbacksEnabled(r *request) error {
 		return errNoRoute
 	case s.cfg.EventSubscriber != httpCallback:
 		return core.Errorf(core.BadRequest, "http event callback system is not running on this Marathon instance. "+
-			`Please re-start this instance with "--event_subscriber http_callback".`)
+			"Please re-start this instance with\n\"--event_subscriber http_callback\".")
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func (s *Server) createPod(r *request) error {
 	return s.respondStoredPod(r, http.StatusCreated, pod, res)
 }
 
-// respondStoredPod responds with the version of the pod that the request stored.
+// respondStoredPod responds with the pod that the request stored. As in Marathon, it has a new version even if nothing changed.
 func (s *Server) respondStoredPod(r *request, status int, sent *core.Pod, res machine.UpdateResult) error {
 	r.Response().Header().Set(deploymentHeader, res.Deployment)
 	spec, ok := r.snap.SpecAt(sent.ID, res.Version)
@@ -93,7 +93,9 @@ func (s *Server) respondStoredPod(r *request, status int, sent *core.Pod, res ma
 	if p, isPod := spec.(*core.Pod); ok && isPod {
 		sent = p
 	}
-	return r.respond(status, sent)
+	response := *sent
+	response.Version = res.Version
+	return r.respond(status, &response)
 }
 
 func (s *Server) putPod(r *request) error {

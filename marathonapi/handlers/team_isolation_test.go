@@ -130,14 +130,15 @@ func TestPlanLeavesOutUnchangedAppsOfOtherTeams(t *testing.T) {
 	if w.Code != http.StatusOK {
 		t.Fatalf("response = %d %s, want 200", w.Code, w.Body)
 	}
-	covered := fmt.Sprint(l.commands[0].(machine.Scoped).Command.(machine.UpdateTree).Change.Unchanged)
+	covered := fmt.Sprint(l.commands[0].(machine.UpdateTree).Change.Unchanged)
 	if strings.Contains(covered, "/other") || !strings.Contains(covered, "/team/web") {
 		t.Errorf("the plan may act on %s, want only the apps and pods of /team", covered)
 	}
 }
 
 func TestRollbackNeedsPermissionForChangesWithoutAction(t *testing.T) {
-	for _, other := range []string{`"apps":[{"id":"web","cmd":"true","killSelection":"OLDEST_FIRST"}]`, `"dependencies":["/x"]`} {
+	for _, other := range []string{`"apps":[{"id":"web","cmd":"true","labels":{"STADION_SECRETS_CHANGED":"restart"}}]`,
+		`"dependencies":["/x"]`} {
 		r := newIsolationRig(t)
 		r.expect(201, "admin", "POST /v2/groups", `{"id":"/other","apps":[{"id":"web","cmd":"true"}]}`)
 		id := r.expect(200, "admin", "PUT /v2/groups",

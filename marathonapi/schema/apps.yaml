@@ -199,8 +199,8 @@ app:
         intervalSeconds: *interval
         ipProtocol: The IP version that the MESOS protocols use.
         maxConsecutiveFailures: &maxFailures >-
-          The number of failed checks in a row after which the instance is killed, or 0 to never kill it.
-          An app's HTTP, HTTPS and TCP checks tolerate this number and kill at the next failure.
+          The number of failed checks in a row after which the instance is killed (one more for an app's HTTP, HTTPS and TCP checks),
+          or 0 to never kill it.
         path: *requestPath
         port: *checkPort
         portIndex: The position of the port to check in the app's ports, counted from 0, by default the first port.
