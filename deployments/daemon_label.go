@@ -39,6 +39,6 @@ func (r *rolloutCounts) keepFormerDaemon(v *SpecView) {
 	if r.old == 0 || r.minHealthy == 0 || !slices.ContainsFunc(v.Instances, isOldDaemon) || isOnePerAgent(v.Target) {
 		return
 	}
-	r.minHealthy = r.oldHealthy + r.available - r.oldUnhealthy
+	r.minHealthy = r.oldHealthy + r.available
 	r.maxCap = r.desired + r.old + r.stopping
 }

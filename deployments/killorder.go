@@ -23,6 +23,7 @@ const (
 	rankStarting
 	rankUnhealthy  // has never been available
 	rankUnready    // healthy, but not ready yet
+	rankExited     // was available, and is waiting for its relaunch
 	rankLapsed     // was available, and may still serve if no other instance is available
 	rankUnproven   // healthy, but its release is unfinished, so it may be about to crash
 	rankConstraint // removing it keeps a GROUP_BY constraint balanced
@@ -61,6 +62,9 @@ func candidateOf(i *core.Instance, healthy bool) candidate {
 		}
 	default: // scheduled, or terminated and waiting to be relaunched
 		c.rank, c.at = rankWaiting, i.QueuedAt
+		if i.WasAvailable {
+			c.rank = rankExited
+		}
 	}
 	return c
 }
@@ -76,9 +80,10 @@ func stagedAt(i *core.Instance) (latest core.Timestamp) {
 // compareVictims defines the kill order. Instances are killed in this order:
 //
 //   - instances named in a kill request
-//   - instances that are not launched
+//   - instances that are not launched and have not served
 //   - instances that are not running, in Marathon's order of conditions
 //   - instances that have never passed their health checks, and then their readiness check
+//   - instances that have served and are waiting for a relaunch
 //   - instances that have become unhealthy
 //   - instances whose removal keeps GROUP_BY constraints balanced
 //   - all other instances
@@ -228,4 +233,26 @@ func appendIDs(cs []candidate, out []core.InstanceID) []core.InstanceID {
 		out = append(out, c.inst.ID)
 	}
 	return out
+}
+
+// roomTimeoutMs is the time after which a new instance that has not been launched is assumed to lack room.
+const roomTimeoutMs = 15000
+
+// blockingInstances returns the old instances that have never been available and may occupy the room that a new instance
+// lacks. An upgrade does not stop them earlier, because a task with a misconfigured health check may still serve.
+func blockingInstances(v *SpecView) (blocking []core.InstanceID) {
+	info := v.Target.SpecVersionInfo()
+	waiting := slices.IndexFunc(v.Instances, func(i *core.Instance) bool {
+		return i.IsScheduled() && i.Incarnation == 0 && info.IsUpToDate(i.Version) && v.Now >= i.QueuedAt+roomTimeoutMs
+	})
+	if waiting < 0 || v.IsDraining != nil || v.Move != nil || !v.canLaunchTarget() {
+		return nil
+	}
+	for _, i := range v.Instances {
+		isOld := isLive(i) && i.IsLaunched() && !info.IsUpToDate(i.Version)
+		if isOld && !i.WasAvailable && !v.isAvailable(i) && stagedAt(i) <= v.Instances[waiting].QueuedAt {
+			blocking = append(blocking, i.ID)
+		}
+	}
+	return blocking
 }

@@ -41,8 +41,7 @@ func decideAction(a core.Action, v *SpecView) Decision {
 
 // nextStop returns the next decision of an action that stops all instances of a spec. The action is done when every
 // instance has terminated or is unreachable. An instance whose volumes hold data may keep the goal Stopped. All other
-// instances must be decommissioned. Volumes are released only when the whole deployment finishes, because the
-// deployment can be rolled back until then.
+// instances must be decommissioned. The caller releases the volumes once all removed specs have stopped.
 func nextStop(v *SpecView) (d Decision) {
 	for _, i := range v.Instances {
 		kept := i.Goal == core.GoalStopped && i.HoldsData()

@@ -16,7 +16,9 @@ import (
 // Two budgets follow from these sets and from the upgrade strategy:
 //
 //	may start = maxCap - old - new - stopping
-//	may kill  = healthy old + healthy and ready new - minHealthy
+//	may kill  = old + healthy and ready new - minHealthy
+//
+// Unavailable instances come first in the kill order, so an available one is stopped only above the minimum.
 //
 // The following rules apply in addition:
 //
@@ -69,6 +71,10 @@ func nextRestart(v *SpecView) Decision {
 	if surplus > 0 && killRequested != nil {
 		kill = 0 // the kill request may name a healthy new instance, so do not kill old instances yet
 	}
+	if r.oldUnhealthy > 0 && surplus == 0 && killRequested != nil {
+		kill = min(kill, r.oldUnhealthy) // A named instance may be healthy, so it must not take the turn of an unhealthy one.
+		killRequested = nil
+	}
 	if kill == 0 && d.Start == 0 && surplus == 0 && r.isStuck() { // no progress is possible
 		switch {
 		case r.oldUnhealthy == 0 && v.Target.IsResident() && len(r.unreachable) > 0:
@@ -88,6 +94,9 @@ func nextRestart(v *SpecView) Decision {
 	if kill > 0 || surplus > 0 {
 		d.Stop = r.pickVictims(v, kill, surplus, killRequested, d.Stop)
 	}
+	if len(d.Stop) == 0 && r.oldUnhealthy > 0 {
+		d.Stop = blockingInstances(v)
+	}
 	if d.Start > 0 || len(d.Stop) > 0 {
 		return d
 	}
@@ -101,22 +110,21 @@ type rolloutCounts struct {
 
 	isDraining func(*core.Instance) bool
 
-	versionInfo       core.VersionInfo // of the target; determines which instances are old
-	old               int              // old instances that have yet to be stopped
-	oldHealthy        int
-	oldUnhealthy      int
-	updated           int // new instances with goal Running
-	ready             int // new instances that are healthy and ready
-	available         int // ready instances that are also stable; see minReady
-	minReady          minReady
-	watch             watchCounts
-	stopping          int // old and new instances that are being stopped
-	stoppingUnhealthy int // stopping instances that are old and were unhealthy
-	inactive          []core.InstanceID
-	isInDoubt         bool              // see raisesDoubt
-	crashed           []*core.Instance  // old instances that have run and are waiting for a relaunch
-	unreachable       []core.InstanceID // old instances that have served and may return
-	progress          progress
+	versionInfo  core.VersionInfo // of the target; determines which instances are old
+	old          int              // old instances that have yet to be stopped
+	oldHealthy   int
+	oldUnhealthy int
+	updated      int // new instances with goal Running
+	ready        int // new instances that are healthy and ready
+	available    int // ready instances that are also stable; see minReady
+	minReady     minReady
+	watch        watchCounts
+	stopping     int // old and new instances that are being stopped
+	inactive     []core.InstanceID
+	isInDoubt    bool              // see raisesDoubt
+	crashed      []*core.Instance  // old instances that have run and are waiting for a relaunch
+	unreachable  []core.InstanceID // old instances that have served and may return
+	progress     progress
 }
 
 // strategyLimits converts the fractions of a spec's upgrade strategy to instance counts.
@@ -180,9 +188,6 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 		}
 		if isStopping(i) && !v.isReleased(i) {
 			r.stopping++
-			if r.isOld(i) && !wasHealthy(v, i) {
-				r.stoppingUnhealthy++
-			}
 		}
 	case !r.isOld(i):
 		if i.Condition == core.UnreachableInactive {
@@ -228,15 +233,9 @@ func (v *SpecView) raisesDoubt(i *core.Instance) bool {
 	return v.HealthyTimeMs > 0 || hasFailed || i.ActiveSince != 0 && v.Now >= i.ActiveSince+slowStartMs
 }
 
-// wasHealthy reports whether an instance that is being killed was healthy when the kill began. The result affects only
-// the rate at which unhealthy instances are killed.
-func wasHealthy(v *SpecView, i *core.Instance) bool {
-	return v.isAvailable(i) || i.Condition == core.Killing && i.ActiveSince != 0 && i.Healthy != core.Unhealthy
-}
-
 // killBudget returns the number of old instances that may be stopped now.
 func (r *rolloutCounts) killBudget() int {
-	kill := r.oldHealthy + r.available - r.minHealthy - r.stoppingUnhealthy
+	kill := r.oldHealthy + r.oldUnhealthy + r.available - r.minHealthy
 	if r.available >= r.desired {
 		kill = r.old
 	}

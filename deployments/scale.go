@@ -85,7 +85,7 @@ func planScale(target int, v *SpecView, killRequested func(core.InstanceID) bool
 	if kill > 0 {
 		for _, c := range selectVictims(v, kill, killRequested) {
 			p.stop = append(p.stop, c.inst.ID)
-			if c.rank == rankKillRequested && c.inst.IsLaunched() || c.rank > rankWaiting {
+			if c.inst.IsLaunched() {
 				p.stopsOnAgents++
 			}
 		}

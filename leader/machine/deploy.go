@@ -315,7 +315,8 @@ func (m *Machine) advanceDeployment(id string) {
 		return
 	}
 	isLastStep := d.CurrentStep == len(d.Steps)
-	if isLastStep && !m.releaseRemovedVolumes(d) {
+	endsRemovals := isRemoval(d.Steps[d.CurrentStep-1]) && !slices.ContainsFunc(d.Steps[d.CurrentStep:], isRemoval)
+	if endsRemovals && !m.releaseRemovedVolumes(d) {
 		m.markActionsDirty(d)
 		return
 	}
@@ -334,9 +335,14 @@ func (m *Machine) advanceDeployment(id string) {
 	}
 }
 
-// releaseRemovedVolumes destroys or orphans the volumes of the specs that a deployment has removed. That happens only
-// when the deployment finishes, because a rollback would need the volumes. The result is false if the batch became full
-// before all volumes were handled.
+// isRemoval reports whether a step stops removed specs. Such steps come first in a plan.
+func isRemoval(s core.Step) bool {
+	return slices.ContainsFunc(s.Actions, func(a core.Action) bool { return a.Kind == core.ActionStop })
+}
+
+// releaseRemovedVolumes destroys or orphans the volumes of the specs that a deployment has removed. It is called when all
+// of these specs have stopped, because later steps may need the reserved resources. The result is false if the batch
+// became full before all volumes were handled.
 func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 	for _, a := range d.AffectedSpecs() {
 		if a.Kind != core.ActionStop {

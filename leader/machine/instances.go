@@ -90,7 +90,7 @@ func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
 
 // stopInstance sets an instance's goal so that it is killed and not relaunched. The new goal is Stopped if the instance
 // holds data, or if it holds a reservation and the stop is not permanent. In all other cases the goal is
-// Decommissioned. The volumes of a removed spec are released later, when its deployment finishes (see
+// Decommissioned. The volumes of a removed spec are released later, when all removed specs have stopped (see
 // releaseRemovedVolumes).
 func (m *Machine) stopInstance(i *core.Instance, reason string, permanent bool) {
 	goal := core.GoalDecommissioned

@@ -97,7 +97,7 @@ func TestRollbackDuringKillKeepsVolumes(t *testing.T) {
 	}
 }
 
-// TestRollbackAfterTerminationKeepsVolumes checks that the volumes of a removed app are kept until the whole deployment completes,
+// TestRollbackAfterTerminationKeepsVolumes checks that the volumes of a removed app are kept until all removed apps have stopped,
 // including those of instances that were scaled down earlier.
 func TestRollbackAfterTerminationKeepsVolumes(t *testing.T) {
 	none := strings.Replace(db, `"/db",`, `"/db","instances":0,`, 1)
@@ -109,8 +109,8 @@ func TestRollbackAfterTerminationKeepsVolumes(t *testing.T) {
 				r.put(none)
 				r.status(id, "TASK_KILLED")
 			}
-			res, _ := r.change(core.Change{Remove: []core.PathID{"/db"}, DestroyRequest: core.SpecDeleted,
-				Put: []core.RunSpec{testApp(t, `{"id":"/web"}`)}})
+			r.deployRunning(`{"id":"/web"}`)
+			res, _ := r.change(deletion("/db", "/web"))
 			if !scaledAway {
 				r.status(id, "TASK_KILLED")
 			}
@@ -130,6 +130,21 @@ func TestRollbackAfterTerminationKeepsVolumes(t *testing.T) {
 				t.Errorf("%d volumes destroyed, %d reservations freed, %v run", d, u, r.ids("/db"))
 			}
 		})
+	}
+}
+
+// TestReplacedAppFreesItsReservation checks that a deployment releases the reservation of a deleted app before it waits for
+// the app's successor, which may need the resources.
+func TestReplacedAppFreesItsReservation(t *testing.T) {
+	r := newRig(t)
+	id := r.resident(db)
+	replacement := deletion("/db")
+	replacement.Put = []core.RunSpec{testApp(t, `{"id":"/successor"}`)}
+	r.change(replacement)
+	r.status(id, "TASK_KILLED")
+	destroyed, freed := countReleased(r.sendOffers(r.dbOffer("a", id)))
+	if destroyed == 0 || freed == 0 {
+		t.Errorf("%d volumes destroyed and %d reservations freed, want both released", destroyed, freed)
 	}
 }
 
