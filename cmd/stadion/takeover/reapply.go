@@ -167,6 +167,9 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 		return c.marathon.Do(ctx, http.MethodPost, "/v2/pods", body, nil)
 	case it.kind == kindPod:
 		return c.marathon.Do(ctx, http.MethodPut, it.path(), body, nil)
+	case c.isOnlyScaled(it, wanted):
+		// Marathon 1.4 restarts an app if a definition spells out a default, such as the network of a Docker container.
+		err = c.marathon.Do(ctx, http.MethodPut, it.path(), map[string]int{"instances": wanted.InstanceCount()}, &written)
 	default:
 		err = c.marathon.Do(ctx, http.MethodPut, it.path()+"?partialUpdate=false", body, &written)
 	}
@@ -181,6 +184,12 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 		}
 	}
 	return nil
+}
+
+// isOnlyScaled reports whether the wanted definition equals that of the takeover, apart from the number of instances.
+func (c *converger) isOnlyScaled(it item, wanted core.RunSpec) bool {
+	before := c.plan.before[it]
+	return before != nil && reflect.DeepEqual(c.fieldsOf(wanted), c.fieldsOf(before.WithInstances(wanted.InstanceCount())))
 }
 
 // isWantedVersion reports whether a stored version of an app is known to equal the wanted definition. Marathon can
@@ -262,7 +271,7 @@ func (c *converger) resolve(it item, current *marathonSpec) (core.RunSpec, error
 		}
 	}
 	if wanted != nil || current != nil {
-		fmt.Fprintf(c.Out, "Keeping the newer change of %s in Marathon.\n", it)
+		c.printf("Keeping the newer change of %s in Marathon.\n", it)
 	}
 	return nil, nil
 }
@@ -384,7 +393,7 @@ func (c *converger) deleteGroup(ctx context.Context, it item, current marathonGr
 		}
 	}
 	if c.isInUse(current) {
-		fmt.Fprintf(c.Out, "Keeping %s, which is in use in Marathon.\n", it)
+		c.printf("Keeping %s, which is in use in Marathon.\n", it)
 		return nil
 	}
 	return c.marathon.Do(ctx, http.MethodDelete, it.path(), nil, nil)

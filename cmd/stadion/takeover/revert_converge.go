@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"stadion/core"
@@ -39,9 +40,11 @@ type converger struct {
 	stalled   map[item]int            // consecutive rounds with wrong instances that no deployment is replacing
 	restarts  map[item]int
 
-	hasProgressed     bool // an item has been settled in this round
-	hasTriedTogether  bool // reapplyTogether has run since the last item was settled
-	hasReleasedRoutes bool // the operator has been told to resume the load balancers
+	hasProgressed    bool // an item has been settled in this round
+	hasTriedTogether bool // reapplyTogether has run since the last item was settled
+
+	routeNotice sync.Once  // guards the notice about resuming the load balancers
+	outputMu    sync.Mutex // guards Out, because a timer may print that notice
 }
 
 func newConverger(rv *reverter) *converger {
@@ -56,11 +59,15 @@ func newConverger(rv *reverter) *converger {
 // gone. The delay argument is Marathon's --reconciliation_initial_delay.
 func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 	start := time.Now()
-	defer func() {
-		if !c.hasReleasedRoutes {
-			fmt.Fprintln(c.Out, "A paused load balancer must be running again before Marathon's reconciliation delay is over.")
-		}
-	}()
+	defer c.routeNotice.Do(func() {
+		c.printf("A paused load balancer must be running again before Marathon's reconciliation delay is over.\n")
+	})
+	if len(c.plan.atRisk) > 0 { // With a slow Marathon, one round can outlast the delay.
+		timer := time.AfterFunc(delay-min(resumeMargin, delay/4), func() {
+			c.releaseRoutes("Marathon's reconciliation delay is almost over.")
+		})
+		defer timer.Stop()
+	}
 	lastPrinted := ""
 	for {
 		waiting, err := c.runRound(ctx)
@@ -68,9 +75,6 @@ func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 			waiting = append(waiting, "Marathon's first reconciliation, before which it shows unreachable tasks as running")
 		}
 		status := format.List(waiting, maxListedItems)
-		if time.Since(start) > delay-min(resumeMargin, delay/4) && len(c.plan.atRisk) > 0 {
-			c.releaseRoutes("Marathon's reconciliation delay is almost over.")
-		}
 		switch {
 		case err != nil:
 		case len(waiting) == 0:
@@ -80,7 +84,7 @@ func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 				delay+finishTimeout, status)
 		default:
 			if status != lastPrinted {
-				fmt.Fprintf(c.Out, "Waiting for %s.\n", status)
+				c.printf("Waiting for %s.\n", status)
 				lastPrinted = status
 			}
 			err = sleep(ctx, roundInterval)
@@ -92,10 +96,13 @@ func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 }
 
 func (c *converger) releaseRoutes(reason string) {
-	if !c.hasReleasedRoutes {
-		c.hasReleasedRoutes = true
-		fmt.Fprintln(c.Out, reason, "Resume the paused load balancers now.")
-	}
+	c.routeNotice.Do(func() { c.printf("%s Resume the paused load balancers now.\n", reason) })
+}
+
+func (c *converger) printf(message string, args ...any) {
+	c.outputMu.Lock()
+	defer c.outputMu.Unlock()
+	fmt.Fprintf(c.Out, message, args...)
 }
 
 // reportFailures returns an error for each change that Marathon lacks. It includes the definitions, which the operator
@@ -263,7 +270,7 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		if err != nil {
 			return err.Error()
 		}
-		fmt.Fprintf(c.Out, "Restarting %s, because no deployment is correcting its instances.\n", it)
+		c.printf("Restarting %s, because no deployment is correcting its instances.\n", it)
 		c.restarts[it]++
 		delete(c.verified, it)
 		delete(c.stalled, it)

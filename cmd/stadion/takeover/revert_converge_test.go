@@ -8,6 +8,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -42,9 +44,11 @@ type fakeMarathon struct {
 	racing      string // JSON fields of the version 2, which arrives just before the first write
 	status      int    // of writes; 0 accepts them
 	writes      []string
+	latency     time.Duration
 }
 
 func (m *fakeMarathon) RoundTrip(r *http.Request) (*http.Response, error) {
+	time.Sleep(m.latency)
 	w := httptest.NewRecorder()
 	switch {
 	case r.Method != http.MethodGet && m.status != 0:
@@ -117,8 +121,10 @@ func TestRevertComparesThreeStates(t *testing.T) {
 		marathon       fakeMarathon
 		write, failure string
 	}{
-		"untouched":           {oldRelease, newRelease, fakeMarathon{app: oldRelease, version: 1}, put + " {v2 1 []}", ""},
-		"scaled":              {oldRelease, newRelease, fakeMarathon{app: `"cmd":"v1","instances":4`, version: 3}, put + " {v2 4 []}", ""},
+		"untouched": {oldRelease, newRelease, fakeMarathon{app: oldRelease, version: 1}, put + " {v2 1 []}", ""},
+		"scaled":    {oldRelease, newRelease, fakeMarathon{app: `"cmd":"v1","instances":4`, version: 3}, put + " {v2 4 []}", ""},
+		"scaled in Stadion": {oldRelease, `"cmd":"v1","instances":2`, fakeMarathon{app: oldRelease, version: 1},
+			"PUT /v2/apps/a { 2 []}", ""},
 		"newer release":       {oldRelease, newRelease, fakeMarathon{app: `"cmd":"v3"`, version: 3}, "", ""},
 		"old release patched": {oldRelease, newRelease, fakeMarathon{app: oldRelease + `,"mem":1`, version: 3}, "", "changes of cmd"},
 		"deleted in Marathon": {oldRelease, newRelease, fakeMarathon{}, "", ""},
@@ -255,4 +261,29 @@ func TestRevertScalesAPodDownAfterItsReplacementsHaveLaunched(t *testing.T) {
 			t.Fatalf("with the tasks %q, the revert sent %q, want %q", step.tasks, got, step.write)
 		}
 	}
+}
+
+// resumeClock records when the operator is asked to resume the load balancers.
+type resumeClock struct{ at time.Time }
+
+func (c *resumeClock) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), "Resume the paused") {
+		c.at = time.Now()
+	}
+	return len(line), nil
+}
+
+func TestSlowMarathonDoesNotDelayTheRoutes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &fakeMarathon{app: newRelease + `,"tasks":[` + runningTask("t", 3) + "]", version: 3, latency: 20 * time.Second}
+		rv := newTestReverter(t, m, oldRelease, newRelease)
+		rv.plan.atRisk = []string{"app /a"}
+		var clock resumeClock
+		rv.Out = &clock
+		start := time.Now()
+		expectError(t, "converge", newConverger(rv).converge(t.Context(), time.Minute), "")
+		if got := clock.at.Sub(start); got != time.Minute-resumeMargin {
+			t.Errorf("the notice came after %s, want %s", got, time.Minute-resumeMargin)
+		}
+	})
 }

@@ -27,10 +27,27 @@ func mustRunOnce(spec core.RunSpec) bool {
 	return isApp && slices.ContainsFunc(app.ExternalVolumes(), func(v core.AppVolume) bool { return !v.External.IsShared() })
 }
 
+// knownInstances returns the instances that had a task at the takeover.
+func (b *baseline) knownInstances() map[core.InstanceID]bool {
+	instances := map[core.InstanceID]bool{}
+	for id := range b.Tasks {
+		parts, err := core.ParseTaskID(id)
+		if err == nil {
+			instances[parts.Instance] = true
+		}
+	}
+	return instances
+}
+
 // addInterruptions decides how each task that Marathon does not know will be stopped, and lists the consequences for
 // its app, pod or job. It also lists the instances that cannot run twice and that Marathon itself will restart.
+//
+// An instance of Marathon that Stadion has relaunched cannot run twice either. Marathon 1.8 and later would kill Stadion's
+// task, wait forever for the instance to terminate, and ignore all further requests to kill that instance.
 func (p *revertPlan) addInterruptions(v *state.View) {
 	isKilled := func(t core.Task) bool { return p.stadionTasks[t.ID] }
+	knownInstances := p.known.knownInstances()
+	relaunched := map[core.PathID]int{}
 	replaced := map[core.PathID][]*core.Instance{}
 	for i := range v.Instances() {
 		if !slices.ContainsFunc(i.Tasks, isKilled) {
@@ -46,7 +63,10 @@ func (p *revertPlan) addInterruptions(v *state.View) {
 		}
 		replaced[i.Spec] = append(replaced[i.Spec], i)
 		launched, isKnown := v.SpecOf(i)
-		if i.Reservation != nil || isKnown && mustRunOnce(launched) {
+		if knownInstances[i.ID] {
+			relaunched[i.Spec]++
+		}
+		if knownInstances[i.ID] || i.Reservation != nil || isKnown && mustRunOnce(launched) {
 			for _, task := range i.Tasks {
 				p.stoppedFirst = append(p.stoppedFirst, task.ID)
 			}
@@ -62,6 +82,13 @@ func (p *revertPlan) addInterruptions(v *state.View) {
 		line := fmt.Sprintf("%s: %d of %d instances", itemOf(spec), len(replaced[id]), countLaunched(v, id))
 		if mustRunOnce(spec) {
 			p.interrupted = append(p.interrupted, line)
+			continue
+		}
+		if relaunched[id] > 0 {
+			p.interrupted = append(p.interrupted, fmt.Sprintf(`%s: %d of %d instances (relaunched; run "stadion restart %s" first)`,
+				itemOf(spec), relaunched[id], countLaunched(v, id), id))
+		}
+		if relaunched[id] == len(replaced[id]) {
 			continue
 		}
 		if slices.ContainsFunc(core.HostPorts(spec), func(port int) bool { return port > 0 }) {

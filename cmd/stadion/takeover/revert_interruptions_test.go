@@ -56,6 +56,20 @@ func TestRevertPlanForInterruptions(t *testing.T) {
 	}
 }
 
+func TestRevertStopsARelaunchedInstanceFirst(t *testing.T) {
+	const id = "web.instance-6f1c2a9e-0000-11f0-8000-000000000001"
+	s := state.New()
+	s.PutSpec(&core.App{ID: "/web", Version: 1, Instances: 1})
+	known := baselineOf(&s.View)
+	known.Tasks[id+"._app.1"] = true
+	s.PutInstance(&core.Instance{ID: id, Spec: "/web", Version: 1, Condition: core.Running, Agent: &core.AgentInfo{Host: "a"},
+		Tasks: []core.Task{{ID: id + "._app.2", Condition: core.Running}}})
+	p := planRevert(known, &s.View, &record{Version: core.CompatNewest})
+	if len(p.stoppedFirst) != 1 || !strings.Contains(strings.Join(p.interrupted, ""), "stadion restart /web") {
+		t.Errorf("the revert stops %v first and announces %q, want the relaunched task and its remedy", p.stoppedFirst, p.interrupted)
+	}
+}
+
 func TestRevertPlanForUnknownTasks(t *testing.T) {
 	s := state.New()
 	s.PutUnknownTask(core.UnknownTask{ID: "marathons", Host: "a"})

@@ -394,7 +394,7 @@ func (p *revertPlan) print(out io.Writer) {
 	printList(out, "Apps and pods that will be interrupted, because their instances cannot run twice", p.interrupted)
 	if len(p.interrupted) > 0 {
 		fmt.Fprint(out, "These instances stop, and Marathon then starts them again.\n"+
-			"This cannot be avoided, so choose a time at which they may be down.\n"+
+			"Unless a remedy is listed, choose a time at which they may be down.\n"+
 			"Marathon starts their version from the takeover if it reconciles before it has received the changes,\n"+
 			"so give every Marathon standby a --reconciliation_initial_delay of at least a minute.\n\n")
 	}
