@@ -29,13 +29,13 @@ func TestForcedDeploymentDeletionKeepsInstancesForOneScaleInterval(t *testing.T)
 	}
 }
 
-func TestSurplusInstanceIsNotRelaunchedAfterForcedDeploymentDeletion(t *testing.T) {
+func TestExitRemovesTheUnprovenSurplusAfterForcedDeploymentDeletion(t *testing.T) {
 	r := newRig(t)
 	deployment, old := startUpgrade(r)
 	r.mustRequest(CancelDeployment{ID: deployment, Force: true})
-	r.status(old, "TASK_FAILED")
-	if c := r.m.st.Counts("/web"); c.Instances != 1 || c.Running != 1 {
-		t.Errorf("counts are %+v, want one running instance", c)
+	killed := kills(r.status(old, "TASK_FAILED"))
+	if len(killed) != 1 || !r.get(old).IsScheduled() {
+		t.Errorf("killed %v, want the new task killed and the old instance relaunched", killed)
 	}
 }
 

@@ -122,7 +122,7 @@ func TestRollbackAfterTerminationKeepsVolumes(t *testing.T) {
 			b.add(r.wait(2 * time.Second))
 			b.add(r.sendOffers(r.dbOffer("a", id)))
 			if scaledAway {
-				r.put(db)
+				r.force(db)
 				b.add(r.sendOffers(r.dbOffer("a", id)))
 			}
 			if d, u := countReleased(b); d+u > 0 || !slices.Equal(r.ids("/db"), []core.InstanceID{id}) ||
