@@ -48,9 +48,12 @@ func testRevertWithoutOutage(c *cluster) {
 	awaitIdle(c.T, m.API)
 	api := harness.NewAPI(c, harness.Start(c, args...).Ready())
 	reconciler.delay()
-	for _, name := range []string{"first", "pod", "scaled"} {
-		c.relaunch(name)
-	}
+	api.Must(http.MethodPost, "/v2/apps/first/restart", nil)
+	api.Must(http.MethodPost, "/v2/apps/scaled/restart", nil)
+	pod := sleepingPod("/pod")
+	pod["environment"] = object{"RELEASE": "2"}
+	api.Must(http.MethodPut, "/v2/pods/pod", pod)
+	awaitIdle(c.T, api)
 	api.Must(http.MethodPut, "/v2/apps/upgraded", object{"cmd": "exec sleep 2000"})
 	api.Must(http.MethodPut, "/v2/apps/scaled", object{"instances": 2})
 	awaitIdle(c.T, api)
