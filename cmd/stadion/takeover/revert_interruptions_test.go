@@ -28,7 +28,7 @@ func TestRevertPlanForInterruptions(t *testing.T) {
 	add(&core.App{ID: "/external", Container: &core.Container{Volumes: []core.AppVolume{{External: &core.ExternalVolume{}}}}}, "a")
 	add(&core.App{ID: "/daemon", Labels: map[string]string{core.LabelDaemon: "true"}}, "a", "b", "c")
 	known := baselineOf(&s.View)
-	known.Tasks = map[core.TaskID]bool{"slow.instance-a._app.2": true, "slow.instance-b._app.1": true,
+	known.Tasks = map[core.TaskID]bool{"slow.instance-a._app.2": true, "slow.instance-c._app.1": true,
 		"untouched.instance-a._app.2": true}
 
 	p := planRevert(known, &s.View, &record{Version: core.CompatNewest})
@@ -47,8 +47,8 @@ func TestRevertPlanForInterruptions(t *testing.T) {
 	if want := []core.TaskID{"external.instance-a._app.2", "single.instance-a._app.2"}; !slices.Equal(p.stoppedFirst, want) {
 		t.Errorf("the revert stops %v first, want %v", p.stoppedFirst, want)
 	}
-	if len(p.terminatedTasks) != 1 || !p.terminatedTasks["slow.instance-b._app.1"] {
-		t.Errorf("the terminated tasks are %v, want only the first task of slow.instance-b", p.terminatedTasks)
+	if len(p.terminatedTasks) != 1 || !p.terminatedTasks["slow.instance-c._app.1"] {
+		t.Errorf("the terminated tasks are %v, want only the task of slow.instance-c", p.terminatedTasks)
 	}
 	daemon := p.wanted[p.changes[0]]
 	if len(p.changes) != 1 || len(daemon.SpecLabels()) > 0 || len(daemon.PlacementConstraints()) != 1 {
