@@ -197,6 +197,9 @@ type Instance struct {
 	// WasAvailable is set if the current launch was Available earlier. To save a write per launch, it may remain unset
 	// for as long as the launch stays available.
 	WasAvailable bool
+	// IsInherited is set if the current launch was missing from the state, and may run another configuration than Version or
+	// exceed the instance count. Only a user's change replaces such a launch.
+	IsInherited bool
 }
 
 // ResetLaunch clears the fields that describe the previous launch. Call it only on a clone.
@@ -206,6 +209,7 @@ func (i *Instance) ResetLaunch() {
 	i.KillReason = ""
 	i.IsReady = false
 	i.WasAvailable = false
+	i.IsInherited = false
 }
 
 // Clone returns a copy of the instance that may be modified. The tasks are copied, but the values that they point to

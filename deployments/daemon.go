@@ -97,7 +97,7 @@ func (v *SpecView) daemonRank(i *core.Instance) int {
 		return 0
 	case !v.isAvailable(i):
 		return 1
-	case !v.Target.SpecVersionInfo().IsUpToDate(i.Version):
+	case i.IsInherited, !v.Target.SpecVersionInfo().IsUpToDate(i.Version):
 		return 2
 	}
 	return 3

@@ -10,7 +10,7 @@ import (
 func CountOutdated(spec core.RunSpec, instances iter.Seq[*core.Instance]) (n int) {
 	info := spec.SpecVersionInfo()
 	for i := range instances {
-		if i.Goal == core.GoalRunning && !info.IsUpToDate(i.Version) {
+		if i.Goal == core.GoalRunning && (i.IsInherited || !info.IsUpToDate(i.Version)) {
 			n++
 		}
 	}

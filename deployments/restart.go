@@ -177,7 +177,7 @@ func (r *rolloutCounts) isOld(i *core.Instance) bool {
 	if r.isDraining != nil {
 		return r.isDraining(i)
 	}
-	return !r.versionInfo.IsUpToDate(i.Version)
+	return i.IsInherited || !r.versionInfo.IsUpToDate(i.Version)
 }
 
 func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {

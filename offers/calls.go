@@ -124,13 +124,12 @@ type Subscribed struct {
 	HomeRegion  string   // region of the master's domain, empty if unknown
 	Principal   string   // principal for reservations, if the engine supplies its own
 	Cordoned    []string // the initial list of Cordons
-	// IsUnfamiliar is set if the state may lack tasks of the engine, because it is empty, restored or recovered, or because
+	// IsUnfamiliar is set if the state may lack tasks of the engine, because it is imported or recovered, or because
 	// another installation has controlled the engine.
 	IsUnfamiliar bool
-	// IsColdStart is set if the server has just been started, and so cannot rule out that etcd was rolled back.
-	IsColdStart bool
-	// Running lists the framework's active tasks if IsUnfamiliar is set, and after a cold start on Mesos. It is
-	// nil in other cases, and if the engine could not list them.
+	// CanListTasks is set if the engine responds to ListTasks.
+	CanListTasks bool
+	// Running lists the framework's active tasks if IsUnfamiliar is set and the engine could list them.
 	Running []RunningTask
 }
 

@@ -25,6 +25,15 @@ type RunningTask struct {
 	IsUnreachable bool
 }
 
+// ListTasks requests a TaskList. The server handles this call on behalf of the driver.
+type ListTasks struct{}
+
+// TaskList is the response to ListTasks. Running is empty if the engine could not list the framework's tasks.
+type TaskList struct{ Running []RunningTask }
+
+func (ListTasks) call() {}
+func (TaskList) event() {}
+
 // ConfigDigest returns a hash of a definition that neither scaling nor a restart changes. The drivers store it with each
 // task, so that a server with an older state can recognize the tasks that run its definitions.
 func ConfigDigest(spec core.RunSpec) string {
@@ -77,7 +86,7 @@ func portSlotsOf(spec core.RunSpec) (slots []portSlot) {
 
 // RecoverHostPorts determines which host port each port of a spec received in one launch. The tasks argument holds the
 // tasks of that launch by container name. The result has the form of Match.HostPorts. RecoverHostPorts returns false if
-// the assignment is ambiguous or the tasks do not match the spec.
+// the assignment is ambiguous or the tasks do not match the spec. Unless every port was found, all ports are then 0.
 func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports map[string][]int, ok bool) {
 	var unassigned []int
 	recorded := map[string][]int{}
@@ -87,12 +96,21 @@ func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports ma
 			recorded[container] = t.HostPorts
 		}
 	}
+	slots := portSlotsOf(spec)
+	unknown := map[string][]int{}
+	for _, s := range slots {
+		unknown[s.container] = append(unknown[s.container], 0)
+	}
 	if len(recorded) > 0 {
-		return recorded, len(recorded) == len(tasks)
+		for container := range tasks {
+			if len(recorded[container]) != len(unknown[container]) {
+				return unknown, false
+			}
+		}
+		return recorded, true
 	}
 	slices.Sort(unassigned)
 	unassigned = slices.Compact(unassigned)
-	slots := portSlotsOf(spec)
 	// assign fills in each slot whose host port is still unknown. It uses the slot's first candidate that is still
 	// unassigned.
 	assign := func(candidates func(portSlot) []int) {
@@ -123,7 +141,7 @@ func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports ma
 	ports = map[string][]int{}
 	for _, s := range slots {
 		if s.host == core.AnyHostPort {
-			return nil, false
+			return unknown, false
 		}
 		ports[s.container] = append(ports[s.container], max(s.host, 0))
 	}

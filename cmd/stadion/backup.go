@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,33 +14,27 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/server"
-	"stadion/cmd/stadion/setup"
 	"stadion/leader/election"
 	"stadion/leader/store"
 )
 
-// directEtcdCommand returns the variant of "backup" or "restore" that connects directly to etcd. It returns nil unless
-// args invoke one of these commands with an --etcd_* flag.
+// directEtcdCommand returns the variant of "backup" that connects directly to etcd. It returns nil unless
+// args invoke that command with an --etcd_* flag.
 //
 // Environment variables never select this variant. Otherwise, a leftover variable could send a command to etcd although
 // the user meant it for the server of the current context.
 func directEtcdCommand(args []string) *cobra.Command {
-	isEtcdFlag := func(arg string) bool { return strings.HasPrefix(arg, "--etcd_") || strings.HasPrefix(arg, "--etcd-") }
-	if !slices.ContainsFunc(args, isEtcdFlag) {
+	if !slices.ContainsFunc(args, isEtcdFlag) || args[0] != flags.Backup.Name {
 		return nil
 	}
-	var c *cobra.Command
-	switch args[0] {
-	case flags.Backup.Name:
-		c = newCommand(flags.Backup, runBackup)
-	case flags.Restore.Name:
-		c = newCommand(flags.Restore, runRestore)
-	default:
-		return nil
-	}
+	c := newCommand(flags.Backup, runBackup)
 	c.SilenceUsage, c.SilenceErrors, c.CompletionOptions.DisableDefaultCmd = true, true, true
 	c.SetArgs(args[1:])
 	return c
+}
+
+func isEtcdFlag(arg string) bool {
+	return strings.HasPrefix(arg, "--etcd_") || strings.HasPrefix(arg, "--etcd-")
 }
 
 // checkOutputFile rejects an output file that cannot be written. It also rejects an existing file unless --force is given.
@@ -81,64 +74,6 @@ func runBackup(ctx context.Context, f *flags.Values) error {
 	return nil
 }
 
-// runRestore implements stadion restore --etcd_endpoints. It holds the leadership while it runs, so that no server can
-// write at the same time.
-func runRestore(ctx context.Context, f *flags.Values) error {
-	archive, err := store.ReadBackupFile(f.Operand()) // validate the file before changing anything
-	if err != nil {
-		return exitWith(exitFlag, "%w", err)
-	}
-	o, client, err := dialStore(ctx, f)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	elector := election.New(client, election.Options{Prefix: o.Prefix, TTL: o.LeaseTTL})
-	if err := awaitServersStopped(ctx, elector, o.LeaseTTL); err != nil {
-		return err
-	}
-	host, err := os.Hostname()
-	if err != nil {
-		host = "unknown"
-	}
-	term, err := elector.Campaign(ctx, "restore@"+host+":"+strconv.Itoa(os.Getpid()))
-	if err != nil {
-		return exitWith(exitStoreLost, "acquire leadership: %w", err)
-	}
-	defer func() { _ = term.Resign(context.WithoutCancel(ctx)) }() // if this fails, the lease expires by itself
-	s := store.New(client, store.Fence{Key: term.Key, Rev: term.Rev},
-		store.Options{Prefix: o.Prefix, MaxTxnOps: o.MaxTxnOps})
-	empty, err := s.IsEmpty(ctx)
-	if err != nil {
-		return exitWith(exitStoreLost, "%w", err)
-	}
-	archive.WithTokens = f.RestoresTokens
-	current, err := s.Archive(ctx)
-	if err == nil {
-		err = setup.PrintPreview(ctx, os.Stdout, current, archive)
-	}
-	if err != nil { // A restore is the remedy for data that cannot be loaded.
-		fmt.Printf("Warning: cannot compare the backup with the data in etcd: %v\n", err)
-	}
-	if !empty && !f.Force {
-		return exitWith(exitFlag, "etcd already has data below %s; replace it with --force", o.Prefix)
-	}
-	kept, err := s.Restore(ctx, archive)
-	if err != nil {
-		return exitWith(exitStoreLost, "%w", err)
-	}
-	fmt.Printf("restored %d keys below %s from %s, created %s as of revision %d\n", archive.Len(), o.Prefix, f.Operand(),
-		archive.Created.Format(time.RFC3339), archive.Revision)
-	if !archive.WithTokens {
-		fmt.Println("The current API tokens and sessions were kept; --with-tokens adds those of the backup")
-	}
-	if kept > 0 {
-		fmt.Printf("kept %d volumes of instances that are not in the backup; see "+
-			"GET /v2/volumes\n", kept)
-	}
-	return nil
-}
-
 // leaseGracePeriod is the extra time allowed for a killed server's lease to expire. A lease can outlive its TTL, for
 // example when etcd elects a new leader.
 const leaseGracePeriod = 10 * time.Second
@@ -155,8 +90,8 @@ func awaitServersStopped(ctx context.Context, e *election.Election, ttl time.Dur
 	}
 	for _, server := range candidates {
 		if (election.PeerCheck{}).Probe(ctx, server, "") == nil {
-			return exitWith(exitFlag, "the server %s is running; stop all servers first, or omit the etcd flags "+
-				"to restore through its API", server)
+			return exitWith(exitFlag, "the cluster has a quorum, and the server %s is running; "+
+				`use "stadion restore" to return to a backup, or stop all servers first`, server)
 		}
 	}
 	fmt.Fprintf(os.Stderr, "the server %s is not responding; waiting for its lease to expire\n", candidates[0])

@@ -42,12 +42,12 @@ func TestBackupAndRestoreCommands(t *testing.T) { // behaviour 1.11
 	c.want(exitFlag, "not a regular file", "backup", "--force", t.TempDir())
 	c.want(exitFlag, "expected FILE", "backup")
 	c.want(exitFlag, "no data below /typo", "backup", "--etcd_prefix", "/typo", file+".empty")
-	c.want(exitFlag, "no such file", "restore", file+".none")
-	c.want(exitFlag, "is running", "restore", "--force", file)
+	c.want(exitFlag, "no such file", "recover", file+".none")
+	c.want(exitFlag, "is running", "recover", "--yes", file)
 	lead.deploy("/later", 1)
 	lead.signal(syscall.SIGTERM)
 	lead.exitCode(atMost)
-	c.want(exitFlag, "--force", "restore", file)
+	c.want(exitFlag, "--yes", "recover", file)
 	whole, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -55,9 +55,9 @@ func TestBackupAndRestoreCommands(t *testing.T) { // behaviour 1.11
 	if err := os.WriteFile(file+".cut", whole[:len(whole)-20], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c.want(exitFlag, "damaged", "restore", "--force", file+".cut")
+	c.want(exitFlag, "damaged", "recover", "--yes", file+".cut")
 
-	c.want(0, "restored", "restore", "--force", file)
+	c.want(0, "recovered", "recover", "--yes", file)
 	again := c.start(etcdtest.FreePort(t))
 	eventually(t, atMost, "the restored state leads", func() bool { return again.reportedLeader() == again.addr })
 	if got := again.apps(); !slices.Equal(got, []string{"/kept"}) {
@@ -66,7 +66,7 @@ func TestBackupAndRestoreCommands(t *testing.T) { // behaviour 1.11
 	eventually(t, atMost, "its tasks are known again", func() bool { return slices.Equal(again.tasks("/kept"), running) })
 	again.signal(syscall.SIGTERM)
 	again.exitCode(atMost)
-	c.want(0, "restored", "restore", "--etcd_prefix", "/elsewhere", file) // an empty prefix does not need force
+	c.want(0, "recovered", "recover", "--etcd_prefix", "/elsewhere", file) // an empty prefix does not need a confirmation
 }
 
 // A killed server remains an election candidate until its lease expires. The restore waits for that.
@@ -77,10 +77,10 @@ func TestRestoreAfterKill(t *testing.T) { // behaviour 1.11
 	c.want(0, "backed up", "backup", file)
 	lead.signal(syscall.SIGKILL)
 	<-lead.exited
-	c.want(0, "restored", "restore", "--force", file)
+	c.want(0, "recovered", "recover", "--yes", file)
 }
 
-// DELETE /v2/leader can request a backup and a restore. The next leader performs them exactly once.
+// DELETE /v2/leader can request a backup and a restore.
 func TestBackupAndRestoreByAbdication(t *testing.T) { // behaviour 1.11, http-api 10.2
 	c := newCluster(t, 60, 2)
 	lead, others := c.leader()
@@ -127,18 +127,5 @@ func TestBackupAndRestoreByAbdication(t *testing.T) { // behaviour 1.11, http-ap
 			!strings.Contains(text, want) {
 			t.Errorf("%s: %d %s, want 422 and %q", query, status, text, want)
 		}
-	}
-	// The next leader keeps leading even if it cannot find the file.
-	last := c.start(etcdtest.FreePort(t))
-	if status, _, text := next.call("DELETE", "/v2/leader?restore=file://"+file, ""); status != 200 {
-		t.Fatalf("response = %d %s, want 200", status, text)
-	}
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
-	next.exitCode(atMost)
-	eventually(t, atMost, "the next leads", func() bool { return last.reportedLeader() == last.addr })
-	if !strings.Contains(last.log(), file) || !slices.Equal(last.apps(), []string{"/kept"}) {
-		t.Errorf("apps %v, log %s", last.apps(), last.log())
 	}
 }

@@ -62,15 +62,15 @@ func TestEveryFlagAcceptsHyphensAndUnderscores(t *testing.T) {
 			}
 		}
 	}
-	if directEtcdCommand([]string{"restore", "--etcd-endpoints=a:1", "file"}) == nil {
-		t.Error("--etcd-endpoints does not select the restore directly to etcd")
+	if directEtcdCommand([]string{"backup", "--etcd-endpoints=a:1", "file"}) == nil {
+		t.Error("--etcd-endpoints does not select the backup directly from etcd")
 	}
 }
 
 func TestEveryClientCommandHasTheConnectionFlags(t *testing.T) {
 	// These commands do not talk to a Stadion server through its API.
 	offline := []string{"init", "context list", "context use", "context delete", "server", "dev", "minimesos", "import",
-		"setup", "setup remove", "setup replace", "setup recover", "setup user", "setup secret",
+		"setup", "setup remove", "setup replace", "recover", "setup user", "setup secret",
 		"takeover rehearse", "takeover start", "takeover revert"}
 	operands := regexp.MustCompile(`--.*|\[.*`)
 	for _, c := range allCommands() {
@@ -105,8 +105,8 @@ func TestEveryClientCommandAcceptsYes(t *testing.T) {
 			t.Errorf("%s does not accept --yes", c.CommandPath())
 		}
 	}
-	if _, err := flags.Restore.Parse([]string{"--yes", "file"}, nil); err != nil {
-		t.Errorf("a restore directly to etcd does not accept --yes: %v", err)
+	if _, err := flags.Recover.Parse([]string{"--yes", "file"}, nil); err != nil {
+		t.Errorf("recover does not accept --yes: %v", err)
 	}
 }
 

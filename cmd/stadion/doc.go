@@ -5,7 +5,8 @@ Command stadion contains all of Stadion in one static binary. Its main subcomman
 	stadion server     run only the server: --master HOST:PORT --etcd_endpoints URL[,URL…]
 	stadion minimesos  run only the Mesos emulator
 	stadion backup     write the stored state to a file
-	stadion restore    replace the stored state with a backup
+	stadion restore    deploy the definitions in a backup
+	stadion recover    continue a cluster that has lost its state or quorum
 	stadion takeover   rehearse or revert a takeover from Marathon
 	stadion move       move apps to another engine, Mesos or Kubernetes
 	stadion export     export apps as Kubernetes manifests

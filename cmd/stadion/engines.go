@@ -115,6 +115,7 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *tr
 				cfg.Admissions = l.Admissions
 				cfg.HasDefinition = l.HasDefinition
 				cfg.Jobs = l.Jobs
+				cfg.IsUnknownApp = l.IsUnknownApp
 				return kubernetes.New(cfg, sink)
 			}})
 	}

@@ -1,25 +1,29 @@
 package main
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"stadion/leader/store/etcdtest"
 )
 
-// A restored copy does not start beside the original. After the original has stopped, the copy adopts a relaunched task
+// A recovered copy waits beside the original. After the original has stopped, the copy inherits a relaunched task
 // and leaves the tasks of a newer app running. The original then stays out, even while the copy is stopped.
-func TestRestoredCopyIsAnotherInstallation(t *testing.T) {
+func TestLatestRecoveryWins(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 60, 1)
 	live, _ := c.leader()
 	first := live.deploy("/web", 1)
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
 	c.want(0, "backed up", "backup", file)
-	c.want(0, "restored", "restore", "--etcd_prefix", "/copy", file)
+	c.want(0, "recovered", "recover", "--etcd_prefix", "/copy", file)
 	later := live.deploy("/later", 1)
 	live.mustCall("DELETE", "/v2/apps/web/tasks", "")
 	var relaunched []string
@@ -28,16 +32,16 @@ func TestRestoredCopyIsAnotherInstallation(t *testing.T) {
 		return len(relaunched) == 1 && relaunched[0] != first[0]
 	})
 
-	drill := c.start(etcdtest.FreePort(t), "--etcd_prefix", "/copy")
-	if code := drill.exitCode(atMost); code != exitFlag || !strings.Contains(drill.log(), live.addr+" is running") {
-		t.Fatalf("the copy exited with %d, want %d and the original's address:\n%s", code, exitFlag, drill.log())
-	}
+	c.want(0, "would stop here", "recover", "--dry-run", "--etcd_prefix", "/drill", "--master", c.master, file)
+	c.want(exitFlag, "no data", "recover", "--etcd_prefix", "/drill")
+	restored := c.start(etcdtest.FreePort(t), "--etcd_prefix", "/copy")
+	restored.awaitWaitingFor(live)
 
 	live.signal(syscall.SIGTERM)
 	if code := live.exitCode(atMost); code != 0 {
 		t.Fatalf("the original exited with %d:\n%s", code, live.log())
 	}
-	restored := c.start(etcdtest.FreePort(t), "--etcd_prefix", "/copy")
+	c.want(0, "Waiting servers continue", "recover", "--yes", "--etcd_prefix", "/copy", "--master", c.master)
 	eventually(t, atMost, "the newer task is listed and the relaunched task is adopted", func() bool {
 		_, _, unknown := restored.call("GET", "/v2/unknowntasks", "")
 		_, _, tasks := restored.call("GET", "/v2/apps/web/tasks", "")
@@ -53,9 +57,36 @@ func TestRestoredCopyIsAnotherInstallation(t *testing.T) {
 
 	restored.signal(syscall.SIGTERM)
 	restored.exitCode(atMost)
-	stale := c.start(etcdtest.FreePort(t))
-	code := stale.exitCode(atMost)
-	if code != exitFlag || !strings.Contains(stale.log(), "has precedence") {
-		t.Errorf("the outdated original exited with %d, want %d:\n%s", code, exitFlag, stale.log())
+	var hasAlerted atomic.Bool
+	alertmanager := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		hasAlerted.CompareAndSwap(false, strings.Contains(string(body), "stadion recover"))
+	}))
+	defer alertmanager.Close()
+	c.start(etcdtest.FreePort(t), "--alertmanager_url", alertmanager.URL, "--test_settings", "alerts_speedup=100").awaitWaitingFor(restored)
+	eventually(t, atMost, "the waiting server raises an alert", hasAlerted.Load)
+}
+
+func (s *process) awaitWaitingFor(winner *process) {
+	s.t.Helper()
+	eventually(s.t, atMost, "the server waits and names the winner", func() bool {
+		status, _, text := s.call("GET", "/v2/apps", "")
+		if status == 200 {
+			s.t.Fatal("the server has served its outdated state")
+		}
+		return status == 503 && strings.Contains(text, winner.addr) && strings.Contains(text, "stadion recover")
+	})
+}
+
+func TestRecoverAliases(t *testing.T) {
+	for line, want := range map[string]string{
+		"setup recover --yes":                  "recover --yes",
+		"setup --hostname a --restore b":       "recover --hostname a b",
+		"restore --etcd_endpoints a --force b": "recover --yes --etcd_endpoints a --force b",
+		"restore b":                            "restore b",
+	} {
+		if got := strings.Join(withRecoverAliases(strings.Fields(line)), " "); got != want {
+			t.Errorf("%q becomes %q, want %q", line, got, want)
+		}
 	}
 }

@@ -219,7 +219,7 @@ func TestOldFlagForAcceptedRolesApplies(t *testing.T) {
 // The manual lists the flags of flags.Commands, so it must contain every subcommand that package flags parses.
 func TestCommandListIsComplete(t *testing.T) {
 	var got []string
-	want := []string{flags.Backup.Name, flags.Restore.Name} // directEtcdCommand adds these to the tree of commands
+	want := []string{flags.Backup.Name} // directEtcdCommand adds this to the tree of commands
 	var visit func(*cobra.Command)
 	visit = func(c *cobra.Command) {
 		if c.DisableFlagParsing {

@@ -17,7 +17,7 @@ import (
 )
 
 // runImport implements stadion import FILE. It reads a running Marathon and writes its state as a backup for stadion
-// restore. It changes nothing in Marathon or Mesos.
+// recover. It changes nothing in Marathon or Mesos.
 func runImport(ctx context.Context, f *flags.Values) error {
 	if f.Migration.URL == "" {
 		return exitWith(exitFlag, "flag --from is required; set it to the URL of Marathon")

@@ -69,7 +69,7 @@ var onlyIn = map[string][]string{
 	"go.uber.org/zap": {"marathonapi/forward", "cmd/stadion/gateway/consul",
 		"cmd/stadion/controllers/alerts",
 		"cmd/stadion/gateway/proxy", "cmd/stadion/gateway/watch", "cmd/stadion/gateway",
-		"cmd/stadion", "cmd/stadion/server", "leader/loop", "leader/store", "leader/probe", "offers/fence",
+		"cmd/stadion", "cmd/stadion/server", "leader/loop", "leader/store", "leader/probe",
 		"offers/remoteclock", "cmd/stadion/gateway/nameserver", "leader/secrets", "cmd/stadion/controllers/usage",
 		"cmd/stadion/controllers/capacity",
 		"cmd/stadion/controllers/autoscale",

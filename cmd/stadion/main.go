@@ -73,7 +73,7 @@ func commandFor(args []string) *cobra.Command {
 		return direct
 	}
 	root := rootCommand()
-	root.SetArgs(cli.Args(args))
+	root.SetArgs(cli.Args(withRecoverAliases(args)))
 	return root
 }
 
@@ -82,6 +82,7 @@ func commandFor(args []string) *cobra.Command {
 func rootCommand() *cobra.Command {
 	root := cli.Root(
 		setupCommand(),
+		newCommand(flags.Recover, runRecover),
 		newCommand(flags.Server, requireLinux(runtime.GOOS, runServer)),
 		newCommand(flags.Dev, requireLinux(runtime.GOOS, runDev)),
 		newCommand(flags.Minimesos, requireLinux(runtime.GOOS, runMinimesos)),

@@ -9,15 +9,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"stadion/leader/store/etcdtest"
 )
 
 // wantCommand runs a command against the API of s and checks its exit code and that its output contains all texts.
@@ -69,6 +65,7 @@ func TestBackupAndRestoreThroughStandby(t *testing.T) { // behaviour 1.11
 	kept := lead.deploy("/kept", 2)
 	lead.deploy("/deleted", 1)
 	lead.deploy("/scaled", 1)
+	lead.mustCall("POST", "/v1/jobs", `{"id": "saved", "run": {"cmd": "true", "cpus": 0.1, "mem": 32, "disk": 0}}`)
 	standby.wantCommand("backup "+file, 0, "Saved a backup")
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("Stat(%s) = %v, %v; want mode 0600", file, info, err)
@@ -79,25 +76,20 @@ func TestBackupAndRestoreThroughStandby(t *testing.T) { // behaviour 1.11
 	lead.mustCall("DELETE", "/v2/apps/deleted?force=true", "")
 	lead.mustCall("PUT", "/v2/apps/scaled?force=true", `{"instances": 2}`)
 	lead.mustCall("POST", "/v1/jobs", `{"id": "report", "run": {"cmd": "true", "cpus": 0.1, "mem": 32, "disk": 0}}`)
+	lead.mustCall("DELETE", "/v1/jobs/saved", "")
 	lead.deploy("/team/later", 3)
 	eventually(t, atMost, "the changes are complete", func() bool {
 		_, _, deployments := lead.call("GET", "/v2/deployments", "")
 		return deployments == "[]"
 	})
 	standby.wantCommand("restore --dry-run "+file, 0, "create app /deleted update app /scaled instances "+
-		"remove app /team/later remove group /team remove job metronome/report 4 running tasks are not in the backup",
-		"1 task is in the backup but no longer running")
+		"remove app /team/later remove group /team remove job metronome/report create job metronome/saved")
 	standby.wantCommand("restore "+file, 2, "requires --yes")
 	lead.wantApps("/kept", "/scaled", "/team/later")
 
-	standby.wantCommand("restore --yes "+file, 0, "Restored the backup")
+	standby.wantCommand("restore --yes "+file, 0)
 	standby.wantApps("/deleted", "/kept", "/scaled")
 	standby.wantCommand("restore --dry-run "+file, 0, "match the current ones")
-	eventually(t, atMost, "later tasks keep running and the missing task is replaced", func() bool { return c.activeTaskCount() == 8 })
-	_, _, list := lead.call("GET", "/v2/unknowntasks", "")
-	for _, id := range regexp.MustCompile(`"id":"(.*?)"`).FindAllStringSubmatch(list, -1) {
-		lead.mustCall("DELETE", "/v2/unknowntasks/"+id[1], "")
-	}
 	eventually(t, atMost, "later tasks are killed and the missing task is replaced", func() bool {
 		return c.activeTaskCount() == 4 && len(lead.tasks("/deleted")) == 1
 	})
@@ -113,37 +105,6 @@ func TestBackupAndRestoreThroughStandby(t *testing.T) { // behaviour 1.11
 		if !strings.Contains(lead.log(), want) {
 			t.Errorf("the leader's log at level warn has no audit entry with %s", want)
 		}
-	}
-}
-
-// A restore keeps a task that was relaunched since the backup, and it never launches a task ID again.
-func TestRestoreContinuesTasks(t *testing.T) { // behaviour 1.11
-	lead, _ := newCluster(t, 60, 1).leader()
-	file := filepath.Join(t.TempDir(), "backup.tar.gz")
-	used := lead.deploy("/web", 1)
-	lead.wantCommand("backup "+file, 0)
-	awaitNewTask := func() {
-		t.Helper()
-		var running []string
-		eventually(t, atMost, "another task runs", func() bool {
-			running = lead.tasks("/web")
-			return len(running) == 1 && running[0] != used[len(used)-1] && running[0] != used[0]
-		})
-		if slices.Contains(used, running[0]) {
-			t.Fatalf("launched %s again after %v", running[0], used)
-		}
-		used = append(used, running[0])
-	}
-	for range 2 {
-		lead.mustCall("DELETE", "/v2/apps/web/tasks", "")
-		awaitNewTask()
-		lead.wantCommand("restore --yes "+file, 0, "Restored the backup")
-		if got := lead.tasks("/web"); !slices.Equal(got, used[len(used)-1:]) {
-			t.Fatalf("tasks after the restore = %v, want the last of %v", got, used)
-		}
-	}
-	if !strings.HasSuffix(used[1], "._app.2") || strings.HasSuffix(used[2], "._app.3") {
-		t.Errorf("task IDs = %v, want Marathon's numbering before the restore and a higher number after it", used)
 	}
 }
 
@@ -198,75 +159,24 @@ func TestRestoreRejectsUnusableFiles(t *testing.T) { // behaviour 1.11
 		{valid[:len(valid)/2], "damaged"},
 		{valid[:len(valid)-4], "damaged"},
 		{corrupt, "Cannot restore the file"},
-		{append(slices.Clone(valid), make([]byte, 40<<20)...), "restore the file directly with --etcd_endpoints"},
+		{append(slices.Clone(valid), make([]byte, 40<<20)...), "stadion recover"},
 		{backupWith(t, "padding", make([]byte, 65<<20)), "the backup is too large"},
+		{archiveOf(t, "stadion-backup.json", `{"format": 2}`), "unsupported backup format"},
+		{backupWith(t, "jobs/x", []byte("{")), "damaged"},
 		{backupWith(t, "leader/1", []byte("host:1")), "unexpected entry"},
 		{backupWith(t, "takeover/record", []byte(`{"phase": "pending"}`)), "has not finished"},
 	} {
 		if err := os.WriteFile(file, c.contents, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		lead.wantCommand("restore --yes --force "+file, 2, c.want)
+		lead.wantCommand("restore --yes "+file, 2, c.want)
 	}
-	lead.wantCommand("restore --yes "+foreign, 1, "from another cluster", "--force")
+	lead.wantCommand("restore --yes "+foreign, 1, "from another cluster", "stadion recover")
 	status, _, text := lead.call("DELETE", "/v2/leader?restore=file://"+foreign, "")
 	if status != 409 || !strings.Contains(text, "from another cluster") {
 		t.Errorf("DELETE /v2/leader with a foreign backup = %d %s, want 409", status, text)
 	}
-	if got := lead.tasks("/kept"); !slices.Equal(got, running) || strings.Contains(lead.log(), "restoring") {
-		t.Fatalf("tasks after the rejected restores = %v, want %v and no restore in the log", got, running)
-	}
-
-	lead.wantCommand("restore --yes --force "+foreign, 0, "from another cluster", "Restored the backup")
-	lead.wantApps("/foreign")
-}
-
-// The leader is killed before the nth transaction of a restore. The second one commits the redo log, and the later ones
-// write its rows. The successor must load either the old or the restored state.
-func TestKillDuringRestoreKeepsOneState(t *testing.T) { // behaviour 1.11
-	c := newCluster(t, 60, 1, "--test_settings", "etcd_max_txn_ops=8")
-	lead, _ := c.leader()
-	var restored []string
-	for n := range 20 {
-		restored = append(restored, fmt.Sprintf("/app-%02d", n))
-		lead.mustCall("POST", "/v2/apps", testApp(restored[n], 0))
-	}
-	file := filepath.Join(t.TempDir(), "backup.tar.gz")
-	lead.wantCommand("backup "+file, 0)
-	for _, transaction := range []int{2, 3, 5} {
-		lead.mustCall("DELETE", "/v2/groups?force=true", "")
-		lead.mustCall("POST", "/v2/apps?force=true", testApp("/old", 0))
-		t.Setenv("STADION_FAILPOINT", fmt.Sprint("inside a restore:", transaction))
-		victim := c.start(etcdtest.FreePort(t))
-		t.Setenv("STADION_FAILPOINT", "")
-		lead.mustCall("DELETE", "/v2/leader", "")
-		eventually(t, atMost, "the server with the failpoint leads", func() bool { return victim.reportedLeader() == victim.addr })
-		lead = c.start(etcdtest.FreePort(t))
-
-		victim.wantCommand("restore --yes "+file, 6, "never a mixture")
-		eventually(t, atMost, "the successor leads", func() bool { return lead.reportedLeader() == lead.addr })
-		if transaction == 2 {
-			lead.wantApps("/old")
-		} else {
-			lead.wantApps(restored...)
-		}
-	}
-}
-
-// Responses that were cached before a restore must not be served afterwards, although the leader stays the same.
-func TestRestoreInvalidatesCachedResponses(t *testing.T) {
-	lead, _ := newCluster(t, 60, 1).leader()
-	files := map[string]string{}
-	for _, cmd := range []string{"first", "second"} {
-		files[cmd] = filepath.Join(t.TempDir(), cmd)
-		lead.mustCall("PUT", "/v2/apps/web?force=true", `{"instances": 0, "cmd": "`+cmd+`"}`)
-		lead.wantCommand("backup "+files[cmd], 0)
-	}
-	for _, cmd := range []string{"first", "second", "first"} {
-		lead.wantCommand("restore --yes "+files[cmd], 0)
-		if status, _, text := lead.call("GET", "/v2/apps", ""); status != http.StatusOK ||
-			!strings.Contains(text, `"cmd":"`+cmd+`"`) {
-			t.Errorf("GET /v2/apps = %d %s, want the command %q", status, text, cmd)
-		}
+	if got := lead.tasks("/kept"); !slices.Equal(got, running) {
+		t.Fatalf("tasks after the rejected restores = %v, want %v", got, running)
 	}
 }

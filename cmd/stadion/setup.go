@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/term"
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
@@ -43,6 +42,11 @@ func runSetup(ctx context.Context, f *flags.Values) error {
 	if f.IsSet("join") && f.Setup.JoinToken == "" {
 		return exitWith(exitFlag, "--join requires a token; %s", installation.NewTokenAdvice)
 	}
+	return withSetupExitCode(setup.Run(ctx, setupOptions(f)))
+}
+
+// setupOptions returns the options with which "stadion setup" and "stadion recover" set up this machine.
+func setupOptions(f *flags.Values) setup.Options {
 	serverFlags := f.Given()
 	maps.DeleteFunc(serverFlags, func(name, _ string) bool {
 		_, isServerFlag := flags.Server.Lookup(name)
@@ -52,18 +56,7 @@ func runSetup(ctx context.Context, f *flags.Values) error {
 		IsGatewayOnly: f.Setup.IsGatewayOnly, IsDryRun: f.IsDryRun, ServerFlags: serverFlags, Out: os.Stdout,
 		Version: version.String(), Inspect: func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) }}
 	o.Rehearse = rehearseOnJoin
-	if f.IsSet("restore") {
-		if f.IsSet("join") || f.IsSet("takeover_from") {
-			return exitWith(exitFlag, "--restore cannot be used with --join or --takeover_from, which get the state from elsewhere")
-		}
-		o.Restore = &setup.Restore{File: f.Setup.BackupFile, KeyFile: f.Setup.BackupKeyFile, HasNewKeys: f.Setup.HasNewKeys}
-		if term.IsTerminal(int(os.Stdin.Fd())) { // Unlike a recovery, this replaces no data, so a script need not confirm it.
-			o.Restore.Confirm = confirmOnlyServer(ctx, f, "restore")
-		}
-	} else if f.IsSet("backup_key") || f.Setup.HasNewKeys {
-		return exitWith(exitFlag, "--backup_key and --new_keys require --restore")
-	}
-	return withSetupExitCode(setup.Run(ctx, o))
+	return o
 }
 
 // inspectEngines checks the flags of a new cluster as its servers will, and checks that the engines respond. For a takeover,
@@ -101,7 +94,7 @@ func inspectEngines(ctx context.Context, f *flags.Values) (*setup.Marathon, erro
 	return marathon, nil
 }
 
-// inspectKubernetes returns an error if the servers could not use the cluster, or would kill the pods of an earlier
+// inspectKubernetes returns an error if the servers could not use the cluster, or would find the pods of an earlier
 // installation. Unlike on Mesos, a new installation gets the framework ID of its predecessor.
 func inspectKubernetes(ctx context.Context, f *flags.Values) error {
 	config, err := serverKubernetesConfig(f)
@@ -112,9 +105,9 @@ func inspectKubernetes(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return fmt.Errorf("%w; check --kubeconfig and the permissions of its user", err)
 	}
-	if hasPods && !f.IsSet("restore") {
-		return fmt.Errorf("the namespace %s has pods of another Stadion cluster, which a new cluster would kill; use --join to add "+
-			"this machine to that cluster, --restore with its backup if it is lost, or another --kubernetes_namespace", config.Namespace)
+	if hasPods && f.Operand() == "" {
+		return fmt.Errorf("the namespace %s has pods of another Stadion cluster; use --join to add "+
+			`this machine to that cluster, "stadion recover" if it is lost, or another --kubernetes_namespace`, config.Namespace)
 	}
 	return nil
 }

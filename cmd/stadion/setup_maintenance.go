@@ -6,12 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"runtime"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -19,11 +16,6 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
-	"stadion/core"
-	"stadion/core/state"
-	"stadion/leader/store"
-	"stadion/offers/fence"
-	"stadion/offers/mesos"
 )
 
 // setupCommand returns "stadion setup" with its subcommands for a running cluster.
@@ -40,9 +32,6 @@ func setupCommand() *cobra.Command {
 	}
 	add(flags.SetupRemove, func(ctx context.Context, f *flags.Values) error { return m.Remove(ctx, f.Operand(), false) })
 	add(flags.SetupReplace, func(ctx context.Context, f *flags.Values) error { return m.Remove(ctx, f.Operand(), true) })
-	add(flags.SetupRecover, func(ctx context.Context, f *flags.Values) error {
-		return m.Recover(ctx, setup.Recovery{Backup: f.Operand(), Confirm: confirmOnlyServer(ctx, f, "recover")})
-	})
 	add(flags.SetupUser, func(ctx context.Context, f *flags.Values) error {
 		return m.SetUser(ctx, f.Operand(), f.Setup.Permissions, func() (string, error) { return readNewPassword(ctx) })
 	})
@@ -50,84 +39,6 @@ func setupCommand() *cobra.Command {
 		return m.SetSecret(ctx, f.Operand(), func() ([]byte, error) { return readSecretValue(ctx) })
 	})
 	return parent
-}
-
-// confirmOnlyServer returns a function that prompts the operator to type a word. It returns nil if --yes is set.
-func confirmOnlyServer(ctx context.Context, f *flags.Values, word string) func() error {
-	if f.IsConfirmed {
-		return nil
-	}
-	return func() error {
-		fmt.Printf("\nThis machine will become the only server. The other servers must be lost or stay switched off.\n"+
-			"Type %q to continue: ", word)
-		answer, err := readInputLine(ctx, false)
-		if err != nil || answer != word {
-			return errors.New("the recovery was not confirmed, and nothing was changed; use --yes in a script")
-		}
-		return nil
-	}
-}
-
-// runCheckEngines implements setup.CheckEnginesCommand.
-func runCheckEngines(ctx context.Context) error {
-	f, err := flags.Server.Parse(nil, os.Environ())
-	if err != nil {
-		return err
-	}
-	archive, err := store.ReadBackup(os.Stdin)
-	if err != nil {
-		return err
-	}
-	restored, _, err := archive.Load(ctx)
-	if err != nil {
-		return err
-	}
-	fmt.Printf("The selected data is intact. Apps and pods: %d. Jobs: %d.\n", len(slices.Collect(restored.SpecsBelow(core.Root))),
-		len(slices.Collect(restored.Jobs(""))))
-	err = printNewerTasks(ctx, f, &restored.View)
-	if err != nil {
-		fmt.Printf("Warning: cannot compare the data with the tasks on Mesos: %v\n", err)
-	}
-	fmt.Println("Checking that no other server controls the tasks. This can take half a minute.")
-	err = checkNoLiveScheduler(ctx, f, &restored.View)
-	switch {
-	case errors.Is(err, fence.ErrOccupied):
-		return fmt.Errorf("%w; the cluster is not lost, so repair the connection to it, or stop all its servers first", err)
-	case err != nil:
-		return fmt.Errorf("%w; the cluster may still be running, so repair the connection to the engine first", err)
-	}
-	return nil
-}
-
-// printNewerTasks lists the tasks on Mesos that a state lacks. They are the only evidence of changes on the lost machines.
-func printNewerTasks(ctx context.Context, f *flags.Values, restored *state.View) error {
-	const timeout = 15 * time.Second
-	framework := restored.Connection(core.Mesos).FrameworkID
-	if f.Mesos.Master == "" || framework == "" {
-		return nil
-	}
-	master, err := masterAccess(f)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	newer, err := mesos.ActiveTasks(ctx, master, framework)
-	if err != nil {
-		return err
-	}
-	for i := range restored.Instances() {
-		for _, task := range i.Tasks {
-			delete(newer, task.ID)
-		}
-	}
-	if len(newer) > 0 {
-		fmt.Println("These tasks on Mesos are newer than the selected data. They keep running, but their definitions may be lost:")
-	}
-	for _, id := range slices.Sorted(maps.Keys(newer)) {
-		fmt.Printf("  %s\n", id)
-	}
-	return nil
 }
 
 // readSecretValue returns the exact contents of stdin. In a terminal, it prompts for one line.

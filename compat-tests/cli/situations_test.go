@@ -200,13 +200,6 @@ var situations = map[string]func(*follower){
 		f.deploy(noWait, app("/limited", `,"instances":2,"fetch":[{"uri":"`+artifacts.URL+`/file"}]`))
 		f.follow("stadion why /limited", "Show history")
 	},
-	"backup of another cluster": func(f *follower) {
-		other := harness.Dev(f.T, "--simulated").URL
-		f.deploy(wait+" --server "+other, app("/other", ""))
-		f.deploy(wait, app("/own", ""))
-		f.run("stadion backup other.tgz --server "+other, 0)
-		f.follow("stadion restore other.tgz --dry-run", "Preview it anyway")
-	},
 	"moving volumes": func(f *follower) {
 		f.deploy(wait, app("/stateless", ""), app("/stateful/db",
 			`,"role":"stateful","container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":1}}]}`))

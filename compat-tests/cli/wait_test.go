@@ -185,7 +185,7 @@ func TestLeaderDies(t *testing.T) {
 
 	standby.Stop()
 	other := harness.StartEtcd(t, ports)
-	s.run("stadion backup --etcd_endpoints "+etcd.Endpoint+" b.tgz && stadion restore --etcd_endpoints "+other.Endpoint+" b.tgz", 0)
+	s.run("stadion backup --etcd_endpoints "+etcd.Endpoint+" b.tgz && stadion recover --etcd_endpoints "+other.Endpoint+" b.tgz", 0)
 	_, url = server(other)
 	s = newShell(t, url)
 	s.until("stadion history web", `127.0.0.1, command .*restarted it`)

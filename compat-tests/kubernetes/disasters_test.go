@@ -1,10 +1,11 @@
 package kubernetes
 
 import (
-	"encoding/json"
+	"context"
 	"flag"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -108,38 +109,98 @@ func TestLongKubernetesRestored(t *testing.T) {
 	s.expectUnaffected(pods, claims)
 }
 
-// K-25, K-27: a server that is restored from an old backup on a second etcd does not start while the original is
-// running. Afterwards it takes over, converges on the backup's state, and keeps the data of an app that the backup does
-// not contain.
-func TestLongStadionRestored(t *testing.T) {
+// K-25, K-27: under traffic, a restore undoes a release, and a recovery on a second etcd keeps all pods and claims. The
+// original then returns and changes nothing. No request fails, and the singleton never runs twice.
+func TestLongRestoreAndRecover(t *testing.T) {
 	s, pods := withApps(t)
-	ports, file := harness.NewPorts(t), filepath.Join(t.TempDir(), "backup.tar.gz")
-	second := harness.StartEtcd(t, ports).Endpoint
-	run(t, "", harness.Binary(t), "backup", "--etcd_endpoints", s.args[slices.Index(s.args, "--etcd_endpoints")+1], file)
-	run(t, "", harness.Binary(t), "restore", "--etcd_endpoints", second, file)
+	dir := t.TempDir()
+	file := filepath.Join(dir, "backup.tar.gz")
+	ports := harness.NewPorts(t)
+	release := func(version string) map[string]pod {
+		s.deploy("/web", object{"instances": 2, "env": object{"VERSION": version},
+			"cmd":          "trap exit TERM; echo hi >/dev/shm/index.html; httpd -f -h /dev/shm -p $PORT0 & wait",
+			"labels":       object{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "127.0.0.1"},
+			"healthChecks": []any{object{"protocol": "HTTP", "intervalSeconds": 2, "timeoutSeconds": 20}}})
+		s.deploy("/ledger", object{"instances": 1, "env": object{"VERSION": version},
+			"cmd":             "trap 'rmdir /shared/lock; exit' TERM; mkdir /shared/lock || mkdir /shared/twice; sleep 1000 & wait",
+			"upgradeStrategy": object{"minimumHealthCapacity": 0, "maximumOverCapacity": 0},
+			"container": object{"type": "MESOS",
+				"volumes": []any{object{"hostPath": dir, "containerPath": "/shared", "mode": "RW"}}}})
+		return s.awaitDesiredState()
+	}
+	release("1")
+	stopVisitor := startVisitor(t, ports, s.URL)
+	run(t, "", harness.Binary(t), "backup", "--server", s.URL, file)
+	release("2")
+	run(t, "", harness.Binary(t), "restore", "--yes", "--server", s.URL, file)
 	s.deploy("/team/newer", resident())
 	s.makeBackupStale()
-	before, claims := s.awaitDesiredState(), s.claims()
-
-	s.args = append(s.args, "--etcd_endpoints", second)
-	twin := harness.Start(t, append(s.args, "--http_port", fmt.Sprint(ports.Next(t)))...)
-	if code := twin.AwaitExit(quietLimit); code != 112 || !strings.Contains(twin.Stderr(), "different etcd") {
-		t.Errorf("the second server exited with code %d, want 112: %s", code, twin.Stderr())
-	}
-	if now := s.awaitDesiredState(); !maps.Equal(before, now) {
-		t.Errorf("the copy has changed pods: %v, were %v", now, before)
-	}
+	before := release("3")
+	claims := s.claims()
 
 	s.Kill()
+	original := slices.Clone(s.args)
+	s.args = append(s.args, "--etcd_endpoints", harness.StartEtcd(t, ports).Endpoint)
+	run(t, "", harness.Binary(t), append([]string{"recover", file}, s.args[1:]...)...)
 	s.start()
-	var unknown struct{ Tasks []struct{ ID string } }
-	harness.Await(t, quietLimit, "the newer tasks are listed", func() (bool, string) {
-		res, err := s.Try("GET", "/v2/unknowntasks", nil)
-		return err == nil && json.Unmarshal(res.Body, &unknown) == nil && len(unknown.Tasks) > 0, string(res.Body)
+	s.Ready()
+	port := fmt.Sprint(ports.Next(t))
+	harness.Start(t, append(original, "--http_port", port)...)
+	harness.Await(t, quietLimit, "the original waits", func() (bool, string) {
+		res, err := harness.NewAPI(t, "http://127.0.0.1:"+port).Try("GET", "/v2/apps", nil)
+		return err == nil && strings.Contains(string(res.Body), "is waiting"), string(res.Body)
 	})
-	for _, task := range unknown.Tasks {
-		s.Must("DELETE", "/v2/unknowntasks/"+task.ID, nil)
+	now, err := s.pods()
+	if err != nil || !maps.Equal(before, now) {
+		t.Errorf("the pods are %v, %v; want %v", now, err, before)
 	}
+	var unknown struct{ Tasks []struct{ ID string } }
+	s.Get("/v2/unknowntasks", &unknown)
+	if len(unknown.Tasks) != 1 {
+		t.Fatalf("the unknown tasks are %v, want only that of /team/newer", unknown.Tasks)
+	}
+	s.Must("DELETE", "/v2/unknowntasks/"+unknown.Tasks[0].ID, nil)
 	delete(s.deployed, "/team/newer")
+	release("4")
 	s.expectUnaffected(pods, claims)
+	stopVisitor()
+	_, lockErr := os.Stat(filepath.Join(dir, "lock"))
+	_, twiceErr := os.Stat(filepath.Join(dir, "twice"))
+	if lockErr != nil || twiceErr == nil {
+		t.Errorf("the singleton has run twice, or does not hold its lock: %v", lockErr)
+	}
+}
+
+// startVisitor sends requests through a gateway until stop is called. A failed request fails the test.
+func startVisitor(t *testing.T, ports *harness.Ports, serverURL string) (stop func()) {
+	address := fmt.Sprint("127.0.0.1:", ports.Next(t))
+	harness.Start(t, "gateway", "--marathon", serverURL, "--group", "external", "--http", address, "--https=", "--appid=",
+		"--dns=", "--dns_http=", "--service_ports=false", "--state_dir=", "--admin", fmt.Sprint("127.0.0.1:", ports.Next(t)))
+	visit := func() (bool, string) {
+		res, err := http.Get("http://" + address)
+		if err != nil {
+			return false, err.Error()
+		}
+		defer res.Body.Close()
+		return res.StatusCode == http.StatusOK, res.Status
+	}
+	harness.Await(t, quietLimit, "the gateway serves", visit)
+	ctx, cancel := context.WithCancel(t.Context())
+	results := make(chan map[string]int, 1)
+	go func() {
+		counts := map[string]int{}
+		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+			_, status := visit()
+			counts[status]++
+		}
+		results <- counts
+	}()
+	return func() {
+		cancel()
+		counts := <-results
+		t.Log("responses:", counts)
+		if len(counts) != 1 || counts["200 OK"] == 0 {
+			t.Error("requests have failed")
+		}
+	}
 }

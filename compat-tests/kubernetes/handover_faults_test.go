@@ -262,7 +262,7 @@ func TestLongHandoverOfAllKinds(t *testing.T) {
 	r.expectOutput(false, rejection, "deploy", file)
 	r.expectOutput(false, rejection, "deploy", job)
 	r.expectOutput(false, rejection, "rollback", "/all/db", "--yes")
-	r.expectOutput(true, "4 definitions that plain Kubernetes now runs", "restore", r.dir+"/backup.tar.gz", "--yes")
+	r.expectOutput(true, "4 definitions that plain Kubernetes now runs", "restore", r.dir+"/backup.tar.gz", "--yes", "--wait=false")
 	harness.Await(t, moveLimit, "Stadion explains why the restored app has no pod", func() (bool, string) {
 		out, _ := r.stadion("why", "/all/scaled")
 		return strings.Contains(out, rejection), out

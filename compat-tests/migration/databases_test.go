@@ -150,7 +150,7 @@ func TestDatabases(t *testing.T) {
 		t.Errorf("import printed unexpected output: %s", out)
 	}
 	marathon.Stop()
-	command(t, "restore", "--etcd_endpoints", etcd.Endpoint, file)
+	command(t, "recover", "--etcd_endpoints", etcd.Endpoint, file)
 	_, api := start()
 	faults.Must(http.MethodPost, "/return_agent?host=127.0.0.3", nil, 200)
 	databaseContents(t, api, dir, 3)
@@ -187,7 +187,7 @@ func TestRestoredState(t *testing.T) {
 	awaitIdle(t, api)
 	before := databaseContents(t, api, dir, 3)
 	server.Stop()
-	if out := command(t, "restore", "--force", "--etcd_endpoints", etcd.Endpoint, file); !strings.Contains(out,
+	if out := command(t, "recover", "--yes", "--etcd_endpoints", etcd.Endpoint, file); !strings.Contains(out,
 		"2 volumes") {
 		t.Errorf("restore printed unexpected output: %s", out)
 	}

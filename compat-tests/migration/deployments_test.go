@@ -113,7 +113,7 @@ func TestImportContinuesDeployments(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "state.tar.gz")
 	c.expectExit(0, []string{"import", "--from", old.URL, file}, "deployment "+u.appDeployment+": kept")
 	marathon.Stop()
-	c.expectExit(0, []string{"restore", "--etcd_endpoints", c.etcd.Endpoint, file})
+	c.expectExit(0, []string{"recover", "--etcd_endpoints", c.etcd.Endpoint, file})
 	c.expectUpgradesContinue(harness.NewAPI(t, harness.Start(t, c.serverArgs(c.ports.Next(t))...).Ready()), u)
 }
 
@@ -142,7 +142,7 @@ func TestRestoreRepeatsNoTaskID(t *testing.T) {
 	for n, prefix := range []string{"/first-restore", "/second-restore"} {
 		server.Stop()
 		harness.KillTask(c, c.workDir, awaitLaunches(2 + n)[1+n]) // A running task would be adopted.
-		c.expectExit(0, []string{"restore", "--etcd_endpoints", c.etcd.Endpoint, "--etcd_prefix", prefix, file})
+		c.expectExit(0, []string{"recover", "--etcd_endpoints", c.etcd.Endpoint, "--etcd_prefix", prefix, file})
 		server = harness.Start(t, c.serverArgs(c.ports.Next(t), "--etcd_prefix", prefix, "--reconciliation_initial_delay", "100")...)
 		ids := awaitLaunches(3 + n)
 		if slices.Index(ids, ids[2+n]) != 2+n {

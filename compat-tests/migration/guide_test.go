@@ -191,7 +191,7 @@ func TestGuideImportAndRestore(t *testing.T) {
 		t.Errorf("the import prints %s", out)
 	}
 	marathon.Stop()
-	g.run("stadion restore")
+	g.run("stadion recover")
 	for flag, remedy := range map[string]string{"--mesos_role": "prod", "--framework_name": "marathon",
 		"--mesos_authentication_principal": principal} {
 		c.expectExit(exitFlag, c.serverArgs(g.port, flag, "other"), "set "+flag+" "+remedy)

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -162,12 +163,13 @@ func (m *marathon) watchLeader() (string, <-chan zk.Event, error) {
 	}
 }
 
-// resetStandInIdentity marks the stand-in's state as restored. Unlike Marathon, the stand-in would otherwise refuse to
-// start after another installation has controlled the framework.
+// resetStandInIdentity raises the stand-in's generation. Unlike Marathon, the stand-in would otherwise wait
+// after another installation has controlled the framework.
 func (c *cluster) resetStandInIdentity() error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	_, err := c.etcd.Client.Put(ctx, "/marathons-state/v1/installation/restored", "true")
+	record := fmt.Sprintf(`{"generation": %d}`, time.Now().UnixMicro())
+	_, err := c.etcd.Client.Put(ctx, "/marathons-state/v1/installation/generation", record)
 	return err
 }
 

@@ -90,7 +90,7 @@ func (w *world) scheduleMaintenance(tasks map[string]task) {
 // TestDuplicateAndUnexpectedUpdates tests F20. Every update arrives ten times, and then all updates are replayed ten more times in
 // random order, including those of terminated tasks. Unknown tasks run and fail, and some belong to another framework.
 // Each delivery must be acknowledged once (I9), a repeated update must change nothing, and unknown running tasks must
-// be killed (R4, behaviour.md 7.8).
+// be killed only on request (R4, behaviour.md 7.8).
 func TestDuplicateAndUnexpectedUpdates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3)
@@ -133,6 +133,16 @@ func TestDuplicateAndUnexpectedUpdates(t *testing.T) {
 	}
 	unlaunched := "short.instance-00000004" + id + "._app.1"
 	w.fault("start_foreign_task", "host=127.0.0.2", "task="+unlaunched)
+	for _, task := range []string{stray, older, unlaunched} {
+		harness.Await(t, patience, task+" is listed", func() (bool, string) {
+			list := string(w.api.Must(http.MethodGet, "/v2/unknowntasks", nil).Body)
+			return strings.Contains(list, task), list
+		})
+		if w.callStats().Kills[task] > 0 {
+			t.Errorf("%s is killed without a cause", task)
+		}
+		w.api.Must(http.MethodDelete, "/v2/unknowntasks/"+task, nil, 200)
+	}
 	a = w.awaitCallStats("every update is acknowledged, and the foreign task is killed", func(a callStats) bool {
 		return atRest(a) && a.Kills[unlaunched] > 0 && len(w.history.LiveTasks()) == len(before)
 	})

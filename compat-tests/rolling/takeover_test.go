@@ -111,7 +111,7 @@ func TestTakeOver(t *testing.T) {
 		t.Errorf("import printed unexpected output: %s", told)
 	}
 	old.Stop()
-	run(t, "restore", "--etcd_endpoints", newEtcd, file)
+	run(t, "recover", "--etcd_endpoints", newEtcd, file)
 	next, api := serve(newEtcd, newPort)
 	awaitIdle(t, api, tasks+1)
 	if after := ids(api); !maps.Equal(before, after) {

@@ -39,7 +39,7 @@ func TestReplaceRenewAndRecover(t *testing.T) {
 	third.Destroy()
 	first.ExpectFailure(cli+"cluster"+trust, "stadion setup replace "+third.Host)
 	first.ExpectFailure("stadion setup remove "+second.Host, "would have no quorum")
-	first.ExpectFailure("stadion setup recover --yes", "has a quorum")
+	first.ExpectFailure("stadion recover --yes", "has a quorum")
 	spare.Run(joinCommand(t, first.Run("stadion setup replace "+third.Host)))
 	for _, m := range []*harness.Machine{spare, second, first} {
 		m.Run("rm /etc/stadion/machine.pem")
@@ -52,13 +52,13 @@ func TestReplaceRenewAndRecover(t *testing.T) {
 
 	second.Destroy()
 	spare.Destroy()
-	first.Await("stadion setup recover 2>&1 </dev/null | grep -q 'was not confirmed'")
-	first.Run("stadion setup recover --yes")
+	first.Await("stadion recover 2>&1 </dev/null | grep -q 'was not confirmed'")
+	first.Run("stadion recover --yes")
 	expectNoLoss()
 
 	first.Run(cli + "backup /run/backup" + trust + "; echo newer | stadion setup user alice; systemctl stop stadion-etcd.service")
-	first.ExpectFailure("stadion setup recover /run/backup --yes", "newer than the backup")
-	first.Run("rm -r /var/lib/stadion/etcd; stadion setup recover /run/backup --yes")
+	first.ExpectFailure("stadion recover /run/backup --yes", "newer than the backup")
+	first.Run("rm -r /var/lib/stadion/etcd; stadion recover /run/backup --yes")
 	expectNoLoss()
 	first.Run("curl -fsS --cacert /var/lib/stadion/ca.crt -u alice:newer https://127.0.0.1:8443/v2/apps")
 }
@@ -77,8 +77,8 @@ func TestLostMachinesReturnAfterARecovery(t *testing.T) {
 	const units = " stadion.service stadion-machine.service stadion-etcd.service"
 	rebooted.Run("systemctl stop" + units)
 	disconnected.Run("ip link set eth0 down")
-	survivor.Await("stadion setup recover 2>&1 </dev/null | grep -q 'was not confirmed'")
-	output = survivor.Run("stadion setup recover --yes")
+	survivor.Await("stadion recover 2>&1 </dev/null | grep -q 'was not confirmed'")
+	output = survivor.Run("stadion recover --yes")
 
 	// The recovered cluster has precedence only after it has taken the framework.
 	survivor.Await(curl(survivor, password, "/v2/info") + ` | grep '"mesos_leader_ui_url":"http'`)

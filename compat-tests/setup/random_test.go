@@ -214,7 +214,7 @@ func (d *disasters) try(m *harness.Machine, command string) (output string, isDo
 
 // recoverOn tries a recovery, and excuses the loss of the writes that are newer than the data in its preview.
 func (d *disasters) recoverOn(m *harness.Machine) {
-	output, isDone := d.try(m, "stadion setup recover --yes")
+	output, isDone := d.try(m, "stadion recover --yes")
 	if !isDone {
 		return
 	}

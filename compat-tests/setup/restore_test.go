@@ -96,12 +96,12 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	later := deployApp(t, lost, password, "later")
 	lost.Run(inSaved + cli + "backup newer.tar.gz")
 
-	restore := commandsInManual(t, "maintenance.md", "Recover from the loss of all machines")[0]
-	output = fresh.Run(inSaved + commandsInManual(t, "backup.md", "Rehearse a restore")[0])
+	restore := commandsInManual(t, "recovery.md", "All machines are lost")[0]
+	output = fresh.Run(inSaved + commandsInManual(t, "recovery.md", "Rehearse a recovery")[0])
 	t.Log(output)
 	find(t, output, `(?s)(newer.tar.gz: .*newest.*remove +app +/later.*`+later+`.*would stop here)`)
 	fresh.ExpectFailure(inSaved+restore, "nothing was changed")
-	fresh.ExpectFailure(inSaved+"stadion setup --restore backup.tar.gz --backup_key ca.crt", "invalid backup key")
+	fresh.ExpectFailure(inSaved+"stadion recover backup.tar.gz --backup_key ca.crt", "invalid backup key")
 	fresh.Run(untouched)
 
 	lost.Destroy()

@@ -38,7 +38,7 @@ type View struct {
 	unknownTasks     ordered.Map[core.TaskID, *core.UnknownTask]
 	secretStatuses   ordered.Map[string, SecretStatus]   // by source
 	secretVersions   ordered.Map[string, *SecretVersion] // by source
-	adoption         *core.Adoption
+	killRecords      ordered.Map[core.TaskID, *core.UnknownTask]
 	tokens           ordered.Map[string, *Token] // by ID
 	logins           ordered.Map[string, *Login] // by user name
 	ports            ordered.IntMap[int, int]    // number of specs that use each service port
@@ -129,7 +129,8 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.jobs, v.daemonMisfits = s.jobs.copy(), s.daemonMisfits.Copy()
 	v.usage, v.capacity = s.usage.Copy(), s.capacity
 	v.alerts, v.alertDeliveries, v.lostAgents = s.alerts.Copy(), s.alertDeliveries.Copy(), s.lostAgents.Copy()
-	v.unknownTasks, v.adoption = s.unknownTasks.Copy(), s.adoption
+	v.unknownTasks = s.unknownTasks.Copy()
+	v.killRecords = s.killRecords.Copy()
 	v.secretStatuses, v.secretVersions = s.secretStatuses.Copy(), s.secretVersions.Copy()
 	v.compat = s.compat
 	v.cordons = s.cordons.Copy()

@@ -196,3 +196,17 @@ func (s *State) removeUnusedLogins() {
 		}
 	}
 }
+
+// AddMissingTokens stores the tokens and logins that only a backup has.
+func (s *State) AddMissingTokens(backup *View) {
+	for t := range backup.Tokens() {
+		if _, exists := s.Token(t.ID); !exists {
+			s.putToken(t)
+		}
+		login, hasLogin := backup.Login(t.Owner)
+		if _, exists := s.Login(t.Owner); hasLogin && !exists {
+			s.logins.Set(t.Owner, login)
+			s.record(TableLogin, t.Owner, login)
+		}
+	}
+}

@@ -73,9 +73,9 @@ func TestUnreadyReleaseNeitherServesNorDisplaces(t *testing.T) {
 func TestEachLaunchMustBecomeReady(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(gated)[0]
-	backup := r.m.st.DurableRows()
+	backup := r.loadRows(r.m.st.DurableRows())
 	r.reportReady(id)
-	r.continueFrom(backup, r.m.st)
+	r.mustRequest(Restore{Backup: &backup.View})
 	r.wantAvailability("after the restore of an earlier backup", id, core.Available)
 	r.relaunchTasks(id)
 	r.wantAvailability("after a relaunch without a deployment", id, core.Unproven)

@@ -13,12 +13,12 @@ import (
 type connection struct {
 	engine       core.Engine
 	connected    bool
-	isColdStart  bool           // see offers.Subscribed
 	registeredAt core.Timestamp // time of the last registration
 	matchConfig  offers.Config  // includes the framework ID and home region from the engine
 	strayCheckAt core.Timestamp // time of the most recent or the next check that RequestUnknownTasks has scheduled
 	subscription
 	reconciling reconciliation
+	listing     taskListing
 	kills       killQueue
 	master      masterCheck
 	losses      lossTracker
@@ -72,6 +72,8 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 		if m.queue.DaemonCount() > 0 {
 			m.trackStrayTask(c, e)
 		}
+	case offers.TaskList:
+		m.handleTaskList(c, e.Running)
 	case offers.InverseOffers:
 		m.call(c, offers.DeclineInverse(e))
 	case offers.Message:
@@ -114,7 +116,7 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	m.unconfirmMaster(c, storedID != "" && storedID != e.FrameworkID)
 	if storedID != e.FrameworkID {
 		m.st.SetFrameworkID(c.engine, e.FrameworkID)
-		m.keepOrphans(c) // A new framework begins no adoption, even if the state has been restored.
+		m.keepOrphans(c)
 		m.publish("scheduler_registered_event", "",
 			core.SchedulerRegistered{FrameworkID: e.FrameworkID, Master: e.MasterURL})
 	} else {
@@ -123,8 +125,13 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	c.resetRoles()
 	m.queue.DelayDaemons(m.now+strayReportMs, m.now+agentReregisterMs)
 	m.setCordons(c, e.Cordoned)
-	c.isColdStart = e.IsColdStart
-	m.beginAdoption(c, e)
+	c.listing.isSupported = e.CanListTasks
+	if e.IsUnfamiliar {
+		m.keepOrphans(c)
+	}
+	if e.Running != nil {
+		m.applyTaskList(c, e.Running, m.now)
+	}
 	m.reconcileAll(c)
 	m.resendKills(c)
 }

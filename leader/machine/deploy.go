@@ -92,7 +92,7 @@ func (m *Machine) settleSpecs() {
 			}
 			m.specs.dirty.Delete(id)
 			m.specs.unlaunchable.Delete(id)
-			if !m.isRateLimited(id) {
+			if !m.isAwaitingTaskList(id) && !m.isRateLimited(id) {
 				m.batchLimit.Spend(reconcileEffort)
 				m.settleSpec(id)
 				m.settleBindings(id)
@@ -153,7 +153,7 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 		return
 	}
 	v := m.specView(a, d)
-	dec := m.nextDecision(a, v)
+	dec := m.nextDecision(m.actionWithInherited(d, a), v)
 	m.applyDecision(a, v, dec)
 	m.trackProgress(d, a, v, dec)
 	m.rollBackStalledMove(d, a, dec)
@@ -243,6 +243,12 @@ func (m *Machine) scaleCheck(id core.PathID) {
 	spec, ok := m.st.Spec(id)
 	if !ok {
 		m.stopOrphans(id)
+		return
+	}
+	if m.hasInherited(id) && !core.IsDaemon(spec) {
+		if !m.moveOffDrainedAgents(spec) {
+			m.scaleWithoutKills(spec)
+		}
 		return
 	}
 	if core.UnpromotedCanary(spec) != nil && !core.IsDaemon(spec) {
@@ -365,6 +371,7 @@ func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 // app_terminated_event.
 func (m *Machine) finishSpecRemoval(id core.PathID) {
 	m.st.RemoveFailure(id)
+	delete(m.heirs, id)
 	m.resetBackoff(id)
 	m.st.SetStats(id, nil)
 	m.publish("app_terminated_event", id, core.AppTerminated{AppID: id})

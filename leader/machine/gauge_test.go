@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"stadion/core/state"
-	"stadion/offers"
 )
 
 // TestGauges checks that the gauges show kills in flight, kill attempts and overdue launches, and return to zero
@@ -81,8 +80,9 @@ func TestLaunchStagesAreMeasuredOnce(t *testing.T) {
 	if got := r.probe(id, ProbeHealthy).Measurements; len(got) > 0 {
 		t.Errorf("measurements after a repeated healthy result = %v, want none", got)
 	}
-	stray := r.do(EngineEvent{Event: offers.StatusUpdate{
-		TaskID: "other.instance-3f0c5a1e-9d1b-11ec-8d5d-0242ac110002._app.1", AgentID: "S", State: "TASK_RUNNING", UUID: []byte{1}}})
+	task := r.get(id).Tasks[0].ID
+	r.m.expunge(r.get(id))
+	stray := r.reportTask(task, "TASK_RUNNING")
 	if got := stray.Measurements; !slices.Equal(got, []Measurement{{UnknownTaskKilled, 0}}) {
 		t.Errorf("a task of no instance: %v", got)
 	}

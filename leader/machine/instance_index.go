@@ -30,6 +30,10 @@ func (m *Machine) putInstance(i *core.Instance) {
 	old := m.st.PutInstance(i)
 	if old != nil {
 		m.announceStop(old, i)
+	} else {
+		for _, t := range i.Tasks { // An expunged instance has been restored.
+			m.st.RemoveKillRecord(t.ID)
+		}
 	}
 	m.indexInstance(old, i)
 	if old == nil || !m.isLaunchProgress(old, i) && !m.areOthersLaunching(old, i) {
@@ -83,6 +87,9 @@ func (m *Machine) areOthersLaunching(old, i *core.Instance) bool {
 // indexInstance updates the launch queue, the kill queue, the timers and the other in-memory indexes after an instance
 // has changed. old is the previous row, or nil if there was none.
 func (m *Machine) indexInstance(old, i *core.Instance) {
+	if i.IsInherited {
+		m.heirs[i.Spec] = true
+	}
 	m.addRole(i.Role)
 	m.queue.UpdateInstance(old, i)
 	m.indexBindings(old, i)
@@ -141,6 +148,9 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.cancelCountdown(timerReservation, string(i.ID))
 	for _, t := range i.Tasks {
 		m.st.DropReadiness(t.ID)
+		if i.IsLaunched() && !t.Condition.IsTerminal() {
+			m.recordKill(i, t.ID)
+		}
 	}
 	m.markDirty(i.Spec)
 	if i.Spec.IsRun() {

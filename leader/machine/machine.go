@@ -47,6 +47,7 @@ type Machine struct {
 	gateways      gatewayProgress      // gateways.go
 	eventPool     eventPool            // instance_index.go
 	activeProbes  map[probeKey]bool    // health.go: health and readiness checks that are running
+	heirs         map[core.PathID]bool // inheritance.go: specs that may have inherited instances
 	pendingWipes  []pendingWipe        // kills.go: replies that wait for instances to terminate
 	loggedTaskIDs map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
 	rolesSweptAt  core.Timestamp       // roles.go: time of the last check for unused roles
@@ -74,6 +75,7 @@ func New(cfg Config, st *state.State) *Machine {
 	m.countdowns.byTimer = make(map[timer]*countdown)
 	m.initCompatVersion()
 	m.limiter.init()
+	m.heirs = make(map[core.PathID]bool)
 	st.WatchServicePorts(max(1, cfg.Plan.PortMin))
 	return m
 }
@@ -292,6 +294,9 @@ func (m *Machine) handleRequest(r Request) {
 		m.deleteVolume(r.ID, c)
 	case SwitchVolumes:
 		m.reply(r.ID, nil, m.switchVolumes(c))
+	case Restore:
+		result, err := m.restore(c)
+		m.reply(r.ID, result, err)
 	case KillUnknownTask:
 		m.reply(r.ID, nil, m.killUnknownTask(c.ID))
 	case BeginDrain:

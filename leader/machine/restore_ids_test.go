@@ -89,56 +89,6 @@ func TestTaskNumbersContinueAfterReportedTask(t *testing.T) {
 	}
 }
 
-// Behaviour 1.11: a restore keeps the tasks that run the restored configuration, up to the restored instance count.
-func TestRestoreAdoptsUnchangedTasks(t *testing.T) {
-	const web = `{"id":"/web","instances":2}`
-	scale := func(r *rig, count string) {
-		r.force(`{"id":"/web","instances":` + count + `}`)
-		for _, id := range r.ids("/web") {
-			if r.get(id).Goal != core.GoalRunning {
-				r.status(id, "TASK_KILLED")
-			}
-		}
-		r.launchAndRun("/web", "a")
-	}
-	for name, c := range map[string]struct {
-		change   func(*rig)
-		wantKept int
-	}{
-		"relaunched": {func(r *rig) { r.relaunchTasks(r.ids("/web")[0]) }, 2},
-		"replaced":   {func(r *rig) { scale(r, "0"); scale(r, "3") }, 2},
-		"changed": {func(r *rig) {
-			scale(r, "0")
-			r.force(`{"id":"/web","instances":2,"cmd":"changed"}`)
-			r.launchAndRun("/web", "a")
-		}, 0},
-		"other framework": {func(r *rig) {
-			r.relaunchTasks(r.ids("/web")[0])
-			r.m.st.SetFrameworkID(core.Mesos, "other")
-		}, 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.deployRunning(web)
-			backup := r.m.st.DurableRows()
-			c.change(r)
-			current := r.m.st
-			r.continueFrom(backup, current)
-			kept := 0
-			for i := range current.Instances() {
-				b := r.reportTask(i.Tasks[0].ID, "TASK_RUNNING")
-				b.add(r.wait(time.Minute))
-				if !slices.Contains(kills(b), i.Tasks[0].ID) && r.m.hasTask(i.ID, i.Tasks[0].ID) && r.get(i.ID).Goal == core.GoalRunning {
-					kept++
-				}
-			}
-			if kept != c.wantKept || len(r.ids("/web")) != 2 {
-				t.Errorf("kept %d tasks and has the instances %v, want %d tasks and 2 instances", kept, r.ids("/web"), c.wantKept)
-			}
-		})
-	}
-}
-
 func TestOrphanOfAnOutdatedStateNeverExpires(t *testing.T) {
 	for name, goBack := range map[string]func(*rig){
 		"restore":       func(r *rig) { r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsUnfamiliar: true}}) },

@@ -78,14 +78,14 @@ func (r *rig) checkNoPendingWork() {
 	for spec := range st.SpecsBelow(core.Root) {
 		id := spec.SpecID()
 		d, locked := st.HolderOf(id)
-		if !locked || st.Counts(id).Instances >= largeSpecInstances || d.Paused() {
+		if !locked || r.m.isAwaitingTaskList(id) || st.Counts(id).Instances >= largeSpecInstances || d.Paused() {
 			continue // the scale check covers specs without a deployment
 		}
 		for _, a := range d.CurrentActions() {
 			if a.Spec != id || r.m.deploys.completedActions[d.ID][id] {
 				continue
 			}
-			dec := r.m.nextDecision(a, r.m.specView(a, d))
+			dec := r.m.nextDecision(r.m.actionWithInherited(d, a), r.m.specView(a, d))
 			if dec.Done || dec.Start > r.m.countStoppingResidents(id) || len(dec.Stop) > 0 {
 				r.t.Errorf("%s is not scheduled for a check, but its deployment needs %+v", id, dec)
 			}

@@ -42,24 +42,17 @@ func (m *Machine) handleStatusUpdate(c *connection, u offers.StatusUpdate) {
 	cond := conditionOf(u)
 	i, ok := m.st.Instance(name.Instance)
 	if !ok {
-		if i = m.restoreExpunged(name.Instance, u.TaskID, cond); i == nil {
-			m.handleUnknownInstance(c, name, u, cond)
-			return
-		}
+		i = m.restoreExpunged(name.Instance, u.TaskID, cond)
 	}
-	k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.ID == u.TaskID })
-	if k < 0 { // the task belongs to another incarnation of the instance
-		if isAlive(cond) && !m.adoptFromStatus(c, i, name, u) && !m.leaveRunning(c, u) {
-			m.call(c, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
-		}
-		m.continueAfterTask(name)
+	if !m.hasTask(name.Instance, u.TaskID) {
+		m.handleTaskWithoutInstance(c, name, u, cond)
 		return
 	}
+	k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.ID == u.TaskID })
 	m.updateTask(c, i, k, u, cond)
 }
 
-// isAlive reports whether a task in this condition is starting or running. Such a task is killed if it belongs to no
-// instance.
+// isAlive reports whether a task in this condition is starting or running.
 func isAlive(c core.Condition) bool { return c >= core.Provisioned && c <= core.Running }
 
 // conditionOf maps a task status to a condition.
@@ -97,22 +90,6 @@ var stateConditions = map[core.TaskState]core.Condition{
 var failureStates = map[core.TaskState]bool{core.TaskFailed: true, core.TaskError: true, core.TaskLost: true,
 	core.TaskDropped: true, core.TaskGone: true, core.TaskGoneByOperator: true, core.TaskUnknown: true}
 
-// handleUnknownInstance handles a status update for a task that belongs to no instance. It usually kills the task if it
-// is alive.
-func (m *Machine) handleUnknownInstance(c *connection, name core.TaskIDParts, u offers.StatusUpdate, cond core.Condition) {
-	switch {
-	case cond.IsTerminal() || cond == core.Unreachable:
-		m.publish("unknown_instance_terminated_event", name.Spec,
-			core.UnknownInstanceTerminated{InstanceID: name.Instance, RunSpecID: name.Spec, Condition: cond.String()})
-	case m.cfg.UnreadableInstances[name.Instance]:
-		m.log(true, name.Spec, "leaving task %s (%s) running because its stored record is unreadable", u.TaskID, u.State)
-	case cond != core.Killing && !m.leaveRunning(c, u):
-		m.log(true, name.Spec, "killing task %s (%s) because it belongs to no instance", u.TaskID, u.State)
-		m.measure(UnknownTaskKilled, 0)
-		m.call(c, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
-	}
-}
-
 // updateTask applies a status update to task k of an instance.
 func (m *Machine) updateTask(conn *connection, i *core.Instance, k int, u offers.StatusUpdate, cond core.Condition) {
 	old := i.Tasks[k]
@@ -134,11 +111,14 @@ func (m *Machine) updateTask(conn *connection, i *core.Instance, k int, u offers
 		}
 		return
 	}
-	if m.deferUnknownStatus(conn, i, &old, &u) {
+	if m.deferMissingTask(conn, i, &u, cond) || m.deferUnknownStatus(conn, i, &old, &u) {
 		return
 	}
 	if conn.master.unconfirmed {
 		m.confirmMaster(conn)
+	}
+	if cond == core.Unknown || cond.IsTerminal() && old.Status == nil && u.Reason == "RECONCILIATION" {
+		m.recordKill(i, old.ID) // The agent may return, or the previous leader's launch may still arrive.
 	}
 	if cond.IsTerminal() && neverReachedAgent(old, u) {
 		cond = core.Unknown // nothing failed, so the launch delay must not increase
@@ -265,6 +245,9 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 	}
 	becameTerminal := i.Condition.IsTerminal() && !old.Condition.IsTerminal()
 	allTerminated := !i.IsLaunched() && old.IsLaunched()
+	if allTerminated {
+		i.IsInherited = false // The next launch runs the instance's version.
+	}
 	if allTerminated && i.Goal == core.GoalRunning {
 		i.QueuedAt = m.now
 	}
@@ -302,7 +285,7 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 		m.recordLostAgent(i.Agent.ID)
 	}
 	m.updateProbes(old, i, k)
-	if u.IsServing && (old.Healthy != core.Healthy || hasReadinessChanged) || isJustAdopted(&old.Tasks[k]) {
+	if u.IsServing && (old.Healthy != core.Healthy || hasReadinessChanged) || isJustInherited(&old.Tasks[k]) {
 		m.probeNow(i)
 	}
 	published := len(m.b.Events)

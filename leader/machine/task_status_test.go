@@ -469,9 +469,9 @@ func TestUnknownTasks(t *testing.T) {
 		{"older incarnation unreachable", "TASK_UNREACHABLE", true, false, false},
 		{"unknown instance ended", "TASK_FINISHED", false, false, true},
 		{"unknown instance unreachable", "TASK_UNREACHABLE", false, false, true},
-		{"unknown instance runs", "TASK_RUNNING", false, true, false},
-		{"unknown instance stages", "TASK_STAGING", false, true, false},
-		{"unknown instance starts", "TASK_STARTING", false, true, false},
+		{"unknown instance runs", "TASK_RUNNING", false, false, false},
+		{"unknown instance stages", "TASK_STAGING", false, false, false},
+		{"unknown instance starts", "TASK_STARTING", false, false, false},
 		{"unknown instance ends", "TASK_KILLING", false, false, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -489,7 +489,8 @@ func TestUnknownTasks(t *testing.T) {
 			if hasEvent(b, "unknown_instance_terminated_event") != c.event {
 				t.Errorf("events %v", eventTypes(b))
 			}
-			if acks(b) != 1 || len(b.Writes) > 0 {
+			isListed := !c.older && isAlive(stateConditions[core.TaskState(c.state)])
+			if acks(b) != 1 || len(b.Writes) > 0 != isListed {
 				t.Errorf("%d acknowledgements, %d writes", acks(b), len(b.Writes))
 			}
 		})
@@ -533,7 +534,7 @@ func TestUnknownTasks(t *testing.T) {
 		id := core.InstanceID("web.instance-00000000-0000-4000-8000-000000000000")
 		r := newRig(t, func(c *Config) { c.UnreadableInstances = map[core.InstanceID]bool{id: true} })
 		if b := r.do(EngineEvent{Event: offers.StatusUpdate{TaskID: id.TaskID("_app", 1), State: "TASK_RUNNING"}}); len(
-			kills(b)) > 0 || len(b.Logs) != 1 {
+			kills(b)) > 0 || len(b.Logs) != 1 || len(b.Writes) > 0 {
 			t.Errorf("batch = %+v, want 1 log line and no kills", b)
 		}
 	})

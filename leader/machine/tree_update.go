@@ -113,6 +113,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	for _, c := range u.Changes {
 		before, _ := m.st.SpecAt(c.ID, c.From)
 		m.publishWeightChange(c.ID, before)
+		m.applyChangeToUnknownTasks(c, ch.By)
 	}
 	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: u.Version})
 	m.publishOrigin(origin, ch, u, created)

@@ -5,14 +5,19 @@ import (
 	"stadion/offers"
 )
 
+// One rule covers every task that belongs to no instance:
+//
+//  1. A task with a stored cause for its kill is killed.
+//  2. A task of a defined app or pod becomes one of its instances (inheritance.go).
+//  3. Any other task is listed as unknown and keeps running.
+//
+// A missing record is never a cause, because the state may have been rolled back.
+
 const (
-	// adoptionPeriodMs is the length of the adoption period (see core.Adoption). It is longer than the 10 minutes that
-	// Mesos gives an agent to register again. An unknown task that appears later has already been replaced by this
-	// scheduler, so it is killed as usual.
-	adoptionPeriodMs = 15 * minuteMs
-	// coldStartMs is the time after a cold start in which a task that the state has never had counts as a sign of a
-	// rolled-back etcd. The fence misses a rollback to a point after the last claim.
-	coldStartMs = minuteMs
+	// maxKillRecords limits the number of kill records. A task that is abandoned beyond the limit may return as a surplus.
+	maxKillRecords = 100000
+	// killRecordMs is how long a kill record is kept for a task that the engine has forgotten.
+	killRecordMs = 30 * 24 * 60 * minuteMs
 	// maxUnknownTasks limits the number of stored unknown tasks. Tasks over the limit also keep running, but are not
 	// listed until other records have been removed.
 	maxUnknownTasks = 10000
@@ -23,31 +28,73 @@ type KillUnknownTask struct{ ID core.TaskID }
 
 func (KillUnknownTask) command() {}
 
-// isAdopting reports whether an unknown task may have been launched by a scheduler whose changes the state lacks.
-func (m *Machine) isAdopting(c *connection, task core.TaskID) bool {
-	if _, expunged := m.st.EndedTask(task); expunged {
-		return false
+// recordKill stores that a task must be killed if it turns out to be alive.
+func (m *Machine) recordKill(i *core.Instance, task core.TaskID) {
+	if i.Agent != nil && m.st.KillRecordCount() < maxKillRecords {
+		m.st.PutKillRecord(core.UnknownTask{ID: task, Spec: i.Spec, Engine: i.Agent.Engine, AgentID: i.Agent.ID, Since: m.now,
+			KillRequested: true})
 	}
-	name, _ := core.ParseTaskID(task)
-	_, isDefined := m.st.Spec(name.Spec)
-	period := m.st.Adoption()
-	if period != nil && (period.Until == 0 || m.now < period.Until || period.MayLackApps && !isDefined && !name.Spec.IsRun()) {
-		return true
-	}
-	return c.isColdStart && m.now < c.registeredAt+coldStartMs && m.isNewerThanState(name)
 }
 
-// leaveRunning records the task of a status update as an unknown task that may keep running, and returns true. Outside
-// the adoption period, it records nothing and returns false. The caller then kills the task.
-func (m *Machine) leaveRunning(c *connection, u offers.StatusUpdate) bool {
-	if !m.isAdopting(c, u.TaskID) {
-		return false
+// hasKillCause reports whether the state shows that a task without an instance has been abandoned, has terminated, or has
+// been replaced by a later launch.
+func (m *Machine) hasKillCause(task core.TaskID, name core.TaskIDParts) bool {
+	listed, isListed := m.st.UnknownTask(task)
+	if isListed {
+		return listed.KillRequested
 	}
-	if m.st.Adoption() == nil {
-		m.st.SetAdoption(core.Adoption{Until: m.now + adoptionPeriodMs})
+	_, isAbandoned := m.st.KillRecord(task)
+	_, hasTerminated := m.st.EndedTask(task)
+	i, isKnown := m.st.Instance(name.Instance)
+	return isAbandoned || hasTerminated || isKnown && name.Incarnation < lastIncarnation(i)
+}
+
+// handleTaskWithoutInstance handles a status update for a task that is not part of the current launch of any instance.
+func (m *Machine) handleTaskWithoutInstance(c *connection, name core.TaskIDParts, u offers.StatusUpdate, cond core.Condition) {
+	m.continueAfterTask(name)
+	record, isAbandoned := m.st.KillRecord(u.TaskID)
+	_, hasInstance := m.st.Instance(name.Instance)
+	isRepeated := isAbandoned && u.Reason == "RECONCILIATION"
+	if (cond.IsTerminal() || cond == core.Unreachable) && !hasInstance && !isRepeated {
+		m.publish("unknown_instance_terminated_event", name.Spec,
+			core.UnknownInstanceTerminated{InstanceID: name.Instance, RunSpecID: name.Spec, Condition: cond.String()})
 	}
-	m.recordUnknownTask(c, u.TaskID, u.AgentID, "")
-	return true
+	switch {
+	case isAbandoned && cond.IsTerminal() && (cond != core.Unknown || m.now > record.Since+killRecordMs):
+		m.st.RemoveKillRecord(u.TaskID)
+	case !isAlive(cond):
+	case m.cfg.UnreadableInstances[name.Instance]:
+		m.log(true, name.Spec, "leaving task %s (%s) running because its stored record is unreadable", u.TaskID, u.State)
+	case m.hasKillCause(u.TaskID, name):
+		m.log(true, name.Spec, "killing task %s (%s) because it has been abandoned or replaced", u.TaskID, u.State)
+		m.measure(UnknownTaskKilled, 0)
+		m.call(c, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
+	default:
+		m.recordUnknownTask(c, u.TaskID, u.AgentID, "")
+		m.requestInheritance(c, name.Spec)
+	}
+}
+
+// requestInheritance lets a spec inherit its unknown tasks on an engine, provided that it is defined.
+func (m *Machine) requestInheritance(c *connection, id core.PathID) {
+	_, isDefined := m.st.Spec(id)
+	if isDefined {
+		m.requestTaskList(c, id)
+	}
+}
+
+// applyChangeToUnknownTasks lets a new spec inherit its unknown tasks. A release or a deletion also applies to the tasks
+// that the spec could not inherit, for example because they were unreachable.
+func (m *Machine) applyChangeToUnknownTasks(change core.SpecChange, by core.Author) {
+	spec, isDefined := m.st.Spec(change.ID)
+	isRelease := isDefined && change.From != change.To && spec.SpecVersionInfo().LastConfigChangeAt == change.To && !spec.IsResident()
+	for _, t := range m.st.UnknownTasksOf(change.ID) {
+		if change.From == 0 {
+			m.requestTaskList(m.connection(t.Engine), change.ID)
+		} else if (isRelease || !isDefined) && !by.IsAutomatic() {
+			_ = m.killUnknownTask(t.ID) // The task is listed.
+		}
+	}
 }
 
 // continueAfterTask ensures that the next launch of an instance has a higher number than a task that the engine has
@@ -65,16 +112,10 @@ func (m *Machine) recordUnknownTask(c *connection, id core.TaskID, agentID, host
 	name, _ := core.ParseTaskID(id)
 	m.continueAfterTask(name)
 	old, recorded := m.st.UnknownTask(id)
-	if !recorded && m.st.UnknownTaskCount() >= maxUnknownTasks {
-		// There is no room for a record. Extend the adoption period, so that the task is not killed when the next
-		// reconciliation reports it again.
-		if until := m.now.Add(ms(m.cfg.ReconcileIntervalMs)) + adoptionPeriodMs; until > m.st.Adoption().Until {
-			m.st.SetAdoption(core.Adoption{Until: until, MayLackApps: m.st.Adoption().MayLackApps})
-		}
+	if recorded && old.Host == host && old.AgentID == agentID || !recorded && m.st.UnknownTaskCount() >= maxUnknownTasks {
 		return
 	}
-	m.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, Engine: c.engine, AgentID: agentID, Host: host, Since: m.now,
-		KillRequested: recorded && old.KillRequested})
+	m.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, Engine: c.engine, AgentID: agentID, Host: host, Since: m.now})
 	m.queueRunsOfSameJob(name.Spec)
 	m.log(true, name.Spec, "task %s belongs to no instance and is left running; "+
 		`run "stadion task unknown" to review it`, id)
@@ -110,6 +151,8 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 		m.log(false, t.Spec, "unknown task %s has terminated with %s", t.ID, u.State)
 	case isAlive(cond) && t.KillRequested:
 		m.call(c, offers.Kill{TaskID: t.ID, AgentID: u.AgentID})
+	case isAlive(cond) && t.AgentID != "":
+		m.requestInheritance(c, t.Spec)
 	case t.AgentID == "" && u.AgentID != "":
 		located := *t
 		located.AgentID = u.AgentID
@@ -118,10 +161,15 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 	return true
 }
 
-// reconcileUnknownTasks adds the unknown tasks to a reconciliation. When the responses arrive, the records of
+// reconcileUnknownTasks adds the unknown and abandoned tasks to a reconciliation. When the responses arrive, the records of
 // terminated tasks are removed. If an operator has requested the kill of a task that is still alive, the kill is sent
 // again.
 func (m *Machine) reconcileUnknownTasks(c *connection) {
+	for t := range m.st.KillRecords() {
+		if t.Engine == c.engine {
+			c.reconciling.pending.Set(t.ID, t.AgentID)
+		}
+	}
 	count := 0
 	for t := range m.st.UnknownTasks() {
 		if t.Engine == c.engine {

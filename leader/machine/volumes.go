@@ -96,12 +96,9 @@ func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string
 	r.OrphanedAt = m.now
 	i := &core.Instance{ID: m.orphanID(r), Role: role, Goal: core.GoalStopped, Condition: core.Killed, Since: m.now,
 		Agent:       o.Agent,
-		Reservation: r, KillReason: "Orphaned",
+		Reservation: r, KillReason: core.ReasonUnknownVolume,
 		Incarnation: core.IncarnationAt(m.now)}
 	i.Spec = i.ID.Spec()
-	if m.st.Adoption() != nil {
-		i.KillReason = core.ReasonUnknownVolume
-	}
 	spec, exists := m.st.Spec(i.Spec)
 	if exists {
 		i.Pod, i.Version = spec.IsPod(), spec.SpecVersion()

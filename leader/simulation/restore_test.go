@@ -30,7 +30,7 @@ func (w *World) backUp() {
 	w.clock.after(w.rnd.Int64N(w.opt.Span/2), func() { w.restore(&file) })
 }
 
-// restore stops all servers, restores a backup as "stadion restore" does, and starts a new leader. Sometimes the
+// restore stops all servers, restores a backup as "stadion recover" does, and starts a new leader. Sometimes the
 // store has lost all of its data by then.
 func (w *World) restore(file *bytes.Buffer) {
 	if !w.faults {
@@ -108,15 +108,12 @@ func (j *checker) acceptRestoredState(st *state.State) {
 }
 
 // wipeMissingVolumes wipes the instances whose volumes were destroyed between a backup and its restore. Only a person
-// may decide that their data is lost. It also kills the tasks that the restore has left running.
+// may decide that their data is lost.
 func (c *client) wipeMissingVolumes() {
 	c.w.clock.after(20_000, c.wipeMissingVolumes)
 	l := c.w.leader
 	if !l.isServing() {
 		return
-	}
-	for t := range l.snap.UnknownTasks() {
-		c.submit(l, machine.KillUnknownTask{ID: t.ID}, nil, nil)
 	}
 	for i := range l.snap.Instances() {
 		if i.Reservation == nil || i.Goal == core.GoalDecommissioned || !i.HoldsData() {
@@ -130,6 +127,21 @@ func (c *client) wipeMissingVolumes() {
 			c.deleteVolumes(l, i)
 		} else {
 			c.wipe(l, i)
+		}
+	}
+}
+
+// killForeignTasks kills the unknown tasks that no surviving record can account for. Any other task must have a kill record.
+func (c *client) killForeignTasks() {
+	c.w.clock.after(20_000, c.killForeignTasks)
+	l := c.w.leader
+	if !l.isServing() {
+		return
+	}
+	for t := range l.snap.UnknownTasks() {
+		task := c.w.task(t.ID)
+		if task != nil && task.foreign {
+			c.submit(l, machine.KillUnknownTask{ID: t.ID}, nil, nil)
 		}
 	}
 }

@@ -271,6 +271,7 @@ func (w *World) heal() {
 	if w.opt.Daemons {
 		w.client.wipeLostDaemons()
 	}
+	w.client.killForeignTasks()
 	if w.opt.Restores {
 		w.client.wipeMissingVolumes()
 	}

@@ -21,6 +21,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/offers/fence"
 )
 
 // A backup is a standard gzipped tar archive with these entries:
@@ -61,7 +62,8 @@ type Installation struct {
 // Archive is a backup that has been read into memory and verified.
 type Archive struct {
 	Manifest
-	Checksum string // SHA-256 of the keys and values in the file, in hexadecimal
+	// EngineCheck holds the findings of the command that recovers. It is nil if the first leader has to check the engines.
+	EngineCheck *fence.Check
 	// WithTokens makes Restore add the archive's API tokens and sessions to the current ones. They are omitted by
 	// default, because an old backup would reactivate tokens that have been revoked.
 	WithTokens bool
@@ -74,12 +76,9 @@ type Archive struct {
 // Len returns the number of keys in the archive.
 func (a *Archive) Len() int { return len(a.pairs) }
 
-// Size returns the total size of all keys and values in the archive, in bytes.
-func (a *Archive) Size() (bytes int) {
-	for key, value := range a.pairs {
-		bytes += len(key) + len(value)
-	}
-	return bytes
+// HasTokens reports whether the archive holds an API token or a session.
+func (a *Archive) HasTokens() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(a.pairs)), func(key string) bool { return isInTable(key, state.TableToken) })
 }
 
 // trueNameRecord is the PAX record that holds the name of an entry if that name ends with a slash, which tar allows only for
@@ -213,8 +212,7 @@ func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
 				return nil, fmt.Errorf("unsupported backup format %d; expected format %d", a.Format, backupFormat)
 			}
 		case h.Name == backupChecksum:
-			a.Checksum = hex.EncodeToString(sum.Sum(nil))
-			if want := fmt.Sprintf("%s %d\n", a.Checksum, len(a.pairs)); string(data) != want {
+			if want := fmt.Sprintf("%x %d\n", sum.Sum(nil), len(a.pairs)); string(data) != want {
 				return nil, errors.New("the backup is damaged: checksum mismatch")
 			}
 			complete = true
@@ -323,7 +321,7 @@ var errFound = errors.New("found")
 // atomic even if the process crashes. Call Load afterwards.
 //
 // If a current instance has volumes and is missing from the archive, Restore keeps those volumes (see keepVolumes). It
-// returns the number of volumes that it has kept. It also adopts unchanged tasks and skips task numbers (see
+// returns the number of volumes that it has kept. It also raises the generation and skips task numbers (see
 // state.ContinueAfterRestore).
 func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error) {
 	s.mu.Lock()
@@ -356,10 +354,11 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
 	}
-	err = s.markRestored(ctx)
+	record, err := s.Generation(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
 	}
+	pairs[keyGeneration], _ = json.Marshal(record.Recovered(now.Time(), a.EngineCheck)) // Plain values can always be encoded.
 	if a.Defaults != (Defaults{}) {
 		pairs[keyDefaults], _ = json.Marshal(a.Defaults) // Strings can always be encoded.
 	}
@@ -425,13 +424,9 @@ func (s *Store) NeedsMigration(ctx context.Context) (bool, error) {
 	return err == nil && stored.Version < currentSchema().Version, nil
 }
 
-// RuntimeConfig is the backup or restore that an abdicating leader requests from its successor. Backup and Restore are
-// URIs, or empty if that operation is not requested.
+// RuntimeConfig is the backup that an abdicating leader requests from its successor.
 type RuntimeConfig struct {
-	Backup  string `json:"backup,omitempty"`
-	Restore string `json:"restore,omitempty"`
-	// RestoreChecksum is the Archive.Checksum that the backup at Restore must have, or empty to accept any backup.
-	RestoreChecksum string `json:"restoreChecksum,omitempty"`
+	Backup string `json:"backup,omitempty"` // a URI, or empty if no backup is requested
 }
 
 // PutRuntimeConfig stores a request for the next leader.
@@ -443,8 +438,7 @@ func (s *Store) PutRuntimeConfig(ctx context.Context, r RuntimeConfig) error {
 	return s.writeRuntimeConfig(ctx, op{opPut, s.root + keyRuntime, raw})
 }
 
-// TakeRuntimeConfig returns the previous leader's request and deletes it, so that the backup or restore is attempted
-// only once.
+// TakeRuntimeConfig returns the previous leader's request and deletes it, so that the backup is attempted only once.
 func (s *Store) TakeRuntimeConfig(ctx context.Context) (r RuntimeConfig, err error) {
 	p, err := s.db.scan(ctx, s.root+keyRuntime, s.root+keyRuntime+"\x00", 0, 1)
 	if err != nil {

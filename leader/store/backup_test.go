@@ -318,7 +318,7 @@ func TestBackupKeepsUnknownData(t *testing.T) { // UP4, F14
 func TestRuntimeConfigurationIsTakenOnce(t *testing.T) { // behaviour 1.11
 	forEachBackend(t, func(t *testing.T, open func(Options) *Store) {
 		ctx := etcdtest.Context(t)
-		want := RuntimeConfig{Backup: "file:///a", Restore: "file:///b"}
+		want := RuntimeConfig{Backup: "file:///a"}
 		if err := open(Options{}).PutRuntimeConfig(ctx, want); err != nil {
 			t.Fatal(err)
 		}

@@ -37,6 +37,7 @@ type instanceRow struct {
 
 	IsReady      bool `json:"ready,omitempty"`
 	WasAvailable bool `json:"avail,omitempty"`
+	IsInherited  bool `json:"inherited,omitempty"`
 }
 
 type agentRow struct {
@@ -108,6 +109,7 @@ func instanceToRow(i *core.Instance) instanceRow {
 		Healthy: i.Healthy, Incarnation: i.Incarnation, KillReason: i.KillReason}
 	r.BoundTo = i.BoundTo
 	r.IsReady = i.IsReady
+	r.IsInherited = i.IsInherited
 	r.WasAvailable = i.WasAvailable
 	if i.Goal != core.GoalRunning {
 		r.Goal = i.Goal.String()
@@ -172,7 +174,8 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 	i := &core.Instance{ID: id, Spec: id.Spec(), Pod: r.Pod, Version: core.Timestamp(r.Version), Role: r.Role,
 		Since:       since,
 		ActiveSince: fromOffset(r.Active, since), QueuedAt: fromOffset(r.Queued, since), Healthy: r.Healthy,
-		Incarnation: r.Incarnation, KillReason: r.KillReason, BoundTo: r.BoundTo, IsReady: r.IsReady, WasAvailable: r.WasAvailable}
+		Incarnation: r.Incarnation, KillReason: r.KillReason, BoundTo: r.BoundTo, IsReady: r.IsReady, WasAvailable: r.WasAvailable,
+		IsInherited: r.IsInherited}
 	if i.Spec == "" {
 		return nil, fmt.Errorf("invalid instance ID %q", id)
 	}

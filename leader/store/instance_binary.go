@@ -19,7 +19,7 @@ const packInstance byte = 3
 // stored as JSON (see instance.go). So is an instance whose row has fields that this release does not recognize.
 // Instances of bound apps use JSON so that a release that does not support bound apps can still read them.
 func isPackable(i *core.Instance) bool {
-	if i.Reservation != nil || i.BoundTo != "" {
+	if i.Reservation != nil || i.BoundTo != "" || i.IsInherited {
 		return false
 	}
 	for n := range i.Tasks {

@@ -17,6 +17,7 @@ func fullInstance(spec core.PathID, n int) *core.Instance {
 	i := &core.Instance{}
 	fillAll(reflect.ValueOf(i).Elem())
 	i.ID, i.Spec, i.Reservation, i.BoundTo = instance(spec, n).ID, spec, nil, ""
+	i.IsInherited = false
 	i.Tasks = append(i.Tasks, i.Tasks[0])
 	i.Tasks[0].ID, i.Tasks[0].Status = i.ID.TaskID("text", 7), new(*i.Tasks[0].Status)
 	i.Tasks[0].Status.Check, i.Tasks[1].Status = nil, nil
@@ -70,8 +71,9 @@ func TestPackedInstances(t *testing.T) {
 		"negative": {odd(func(i *core.Instance) {
 			i.Since, i.ActiveSince, i.Incarnation, i.Tasks[0].HostPorts = -5, stamp*2, -1, []int{0, -3}
 		}), true},
-		"reserved": {odd(func(i *core.Instance) { i.Reservation = &core.Reservation{ID: "r"} }), false},
-		"bound":    {odd(func(i *core.Instance) { i.BoundTo = "server.instance-1._app.1" }), false},
+		"reserved":  {odd(func(i *core.Instance) { i.Reservation = &core.Reservation{ID: "r"} }), false},
+		"inherited": {odd(func(i *core.Instance) { i.IsInherited = true }), false},
+		"bound":     {odd(func(i *core.Instance) { i.BoundTo = "server.instance-1._app.1" }), false},
 		"checked": {odd(func(i *core.Instance) {
 			i.Tasks[0].Status.Check = &core.CheckResult{ExitCode: new(3)}
 		}), false},

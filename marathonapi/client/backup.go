@@ -34,17 +34,16 @@ func (c *Client) Backup(ctx context.Context) ([]byte, error) {
 
 // RestoreOptions holds the options of Restore.
 type RestoreOptions struct {
-	Force      bool // accept a backup of another cluster
 	DryRun     bool // return the result without changing anything
 	WithTokens bool // add the backup's API tokens and sessions to the current ones, which are always kept
 }
 
-// Restore replaces the cluster's state with a backup and returns when the leader serves the restored state.
+// Restore starts the deployment of a backup's definitions, and returns without waiting for it.
 func (c *Client) Restore(ctx context.Context, backup []byte, o RestoreOptions) (result types.RestoreResult, err error) {
 	// With the Expect header, the server can reject the request before the upload begins. If the server rejected the
 	// request during the upload, the client would see only a broken connection and not the reason.
 	header := http.Header{"Content-Type": {types.BackupContentType}, "Expect": {"100-continue"}}
-	path := fmt.Sprintf("%s?force=%t&dryRun=%t&withTokens=%t", types.RestorePath, o.Force, o.DryRun, o.WithTokens)
+	path := fmt.Sprintf("%s?dryRun=%t&withTokens=%t", types.RestorePath, o.DryRun, o.WithTokens)
 	body, err := c.postSlow(ctx, path, header, backup)
 	if err != nil {
 		return result, err

@@ -14,7 +14,7 @@ type admissionCheck func(tree core.Tree, ch core.Change) error
 // admissionRule says how one rule applies to each kind of write.
 //
 // Two kinds of writes are never checked. An automatic rollback must not fail, so package ownership reserves the names that it
-// can restore. A restore replaces the whole state with one that was admitted earlier, and only an administrator can request it.
+// can restore. A restore deploys definitions that were admitted earlier, and only an administrator can request it.
 type admissionRule struct {
 	check admissionCheck
 	// checkJob applies the rule to a job or workflow. The stored version old is nil for a new job.

@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
@@ -22,34 +25,26 @@ var backupRoutes = []Route{
 		Summary: "download a backup of the state (extension)", Needs: needAdministrator, handle: (*Server).createBackup,
 	},
 	{
-		Method: "POST", Pattern: types.RestorePath, Query: []string{"force", paramDryRun, paramWithTokens},
+		Method: "POST", Pattern: types.RestorePath, Query: []string{paramDryRun, paramWithTokens},
 		Consumes: types.BackupContentType, Produces: jsonOnly, IsExtension: true,
-		Summary:  "replace the state with an uploaded backup (extension)",
+		Summary:  "deploy the definitions in an uploaded backup (extension)",
 		Response: ref("RestoreResult"), Needs: needAdministrator, handle: (*Server).restoreBackup,
 	},
 }
 
-// Backups creates and restores backups of the stored state.
+// Backups creates and reads backups of the stored state.
 type Backups interface {
 	// WriteBackup writes a consistent backup to w.
 	WriteBackup(ctx context.Context, w io.Writer) error
-	// VerifyBackup reads a backup and checks that this server could load it and then act as the leader. It does not
-	// change the stored state.
+	// VerifyBackup reads a backup and loads it into memory. It does not change the stored state.
 	VerifyBackup(ctx context.Context, r io.Reader) (*VerifiedBackup, error)
 }
 
 // VerifiedBackup is a backup that is ready to be restored.
 type VerifiedBackup struct {
-	Created        core.Timestamp
-	State          *state.View // the state in the backup
-	UnreadableRows int         // number of rows that cannot be decoded; they are restored but are missing from State
-	Warnings       []string    // sentences about differences between the backup and the server's settings
-	// CheckVacant returns a Conflict error unless the engines confirm that no other cluster controls the backup's tasks.
-	CheckVacant func(ctx context.Context) error
-	// Restore replaces the stored state and returns when the server is serving the restored state. After the restore
-	// has begun, canceling ctx has no effect. The tokens and sessions in the backup are restored only if withTokens is
-	// set.
-	Restore func(ctx context.Context, withTokens bool) (warnings []string, err error)
+	Created  core.Timestamp
+	State    *state.View // the state in the backup
+	Warnings []string    // sentences about differences between the backup and the server's settings
 }
 
 // acquireBackupSlot waits until no other backup or restore is in progress. Only one may run at a time, because each
@@ -109,41 +104,33 @@ func (s *Server) restoreBackup(r *request) error {
 	if err != nil {
 		return err
 	}
-	current := &s.loop.Snapshot().View // Use the latest snapshot, because the state may have changed during the upload.
-	result, err := PlanRestore(current, backup, withTokens, core.NewTimestamp(s.now()))
+	result, err := s.restore(r, backup, withTokens)
 	if err != nil {
 		return err
-	}
-	result.Warnings = append(result.Warnings, s.handoverWarnings(backup.State)...)
-	clusterWarnings, err := s.checkCluster(r, backup)
-	if err != nil {
-		return err
-	}
-	result.Warnings = append(result.Warnings, clusterWarnings...)
-	if !r.dryRun {
-		recordRestore(auth.AuditRecordFrom(ctx), result, withTokens)
-		warnings, err := backup.Restore(ctx, withTokens)
-		if err != nil {
-			return err
-		}
-		result.Restored, result.Warnings = true, append(result.Warnings, warnings...)
 	}
 	return r.respond(http.StatusOK, result)
 }
 
-// checkCluster returns a Conflict error if a backup is from another cluster. If the request is forced, it returns a
-// warning instead, unless that cluster may still be running.
-func (s *Server) checkCluster(r *request, backup *VerifiedBackup) (warnings []string, err error) {
-	conflict := s.frameworkConflict(&s.loop.Snapshot().View, backup.State)
-	switch {
-	case conflict == "":
-		return nil, nil
-	case r.boolParam("force") && r.dryRun:
-		return []string{conflict}, nil
-	case r.boolParam("force"):
-		return []string{conflict}, backup.CheckVacant(r.Request().Context())
+// restore checks a backup and, unless the request is a dry run, starts the deployment of its definitions.
+func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (types.RestoreResult, error) {
+	current := &s.loop.Snapshot().View // Use the latest snapshot, because the state may have changed during the upload.
+	command := machine.Restore{Backup: backup.State, By: r.author(), WithTokens: withTokens}
+	now := core.NewTimestamp(s.now())
+	result, err := PlanRestore(current, backup, withTokens, now)
+	err = cmp.Or(err, s.checkSameFramework(current, backup.State))
+	if err != nil {
+		return result, err
 	}
-	return nil, core.Errorf(core.Conflict, "%s Nothing was changed. Use force to restore it anyway.", conflict)
+	result.Warnings = append(result.Warnings, s.handoverWarnings(backup.State)...)
+	if r.dryRun {
+		_, err = deployments.Prepare(current, command.Change(current), max(now, current.TreeVersion()+1), s.cfg.Plan)
+		return result, err
+	}
+	recordRestore(auth.AuditRecordFrom(r.Request().Context()), result, withTokens)
+	update, err := submit[machine.UpdateResult](s, r, command)
+	result.Restored = true
+	result.Deployment = update.Deployment
+	return result, err
 }
 
 // recordRestore adds a restore and the definitions that it changes to an audit record.

@@ -30,8 +30,8 @@ func (s *Server) abdicate(r *request) error {
 			return err
 		}
 	}
-	abdication := Abdication{Backup: backup, Restore: restore, CheckRestore: func(b *VerifiedBackup) error {
-		_, err := s.checkCluster(r, b)
+	abdication := Abdication{Backup: backup, Restore: restore, Deploy: func(b *VerifiedBackup) error {
+		_, err := s.restore(r, b, false)
 		return err
 	}}
 	if err := s.leader.Abdicate(r.Request().Context(), abdication); err != nil {

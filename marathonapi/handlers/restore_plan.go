@@ -22,107 +22,33 @@ const (
 
 const maxSpecsInWarning = 5 // number of apps and pods that a warning names
 
-// PlanRestore describes the effects of replacing the current state with a backup, whose Restore function it does not call. It
-// is the preview of every command that restores or recovers a cluster.
+// PlanRestore compares the definitions in a backup with the current ones. It is the preview of a restore and of a recovery.
 func PlanRestore(current *state.View, backup *VerifiedBackup, withTokens bool, now core.Timestamp) (types.RestoreResult, error) {
-	changes, err := compareDefinitions(definitionsIn(current), definitionsIn(backup.State))
-	running, restored := launchedTasks(current), launchedTasks(backup.State)
-	result := types.RestoreResult{Created: backup.Created, Changes: changes, Warnings: append([]string{}, backup.Warnings...),
-		KilledTasks: countMissing(running, restored), MissingTasks: countMissing(restored, running)}
-	if current.TreeVersion() > backup.State.TreeVersion() {
+	restored := definitionsIn(backup.State)
+	for key, definition := range restored {
+		if spec, isSpec := definition.(core.RunSpec); isSpec {
+			restored[key] = core.StableOf(backup.State, spec).WithInstances(spec.InstanceCount())
+		}
+	}
+	changes, err := compareDefinitions(definitionsIn(current), restored)
+	result := types.RestoreResult{Created: backup.Created, Changes: changes, Warnings: append([]string{}, backup.Warnings...)}
+	if len(changes) > 0 && current.TreeVersion() > backup.State.TreeVersion() {
 		result.LastChange = current.TreeVersion()
 	}
-	restoredVolumes := volumeOwners(backup.State)
-	for id := range volumeOwners(current) {
-		if restoredVolumes[id] == nil {
-			result.OrphanedVolumes++
+	var owners []string
+	for i := range current.Instances() {
+		_, isKept := backup.State.Spec(i.Spec)
+		if !isKept && i.HoldsData() && !i.IsOrphaned() && i.Goal != core.GoalDecommissioned {
+			result.OrphanedVolumes += len(i.Reservation.Volumes)
+			owners = append(owners, string(i.Spec))
 		}
 	}
-	if n := backup.UnreadableRows; n > 0 {
-		result.Warnings = append(result.Warnings, fmt.Sprintf(
-			"The backup contains %s, which the server skips and lists in its log.", format.Count(n, "unreadable row")))
-	}
-	if n := backup.State.DeploymentCount(); n > 0 {
-		result.Warnings = append(result.Warnings, fmt.Sprintf(
-			"The backup contains %s, which will continue. Deadlines start again from the beginning.",
-			format.Count(n, "unfinished deployment")))
-	}
-	if from, to := current.CompatVersion(), backup.State.CompatVersion(); from != to {
-		result.Warnings = append(result.Warnings,
-			fmt.Sprintf("The compatibility version changes from %s to %s.", from, to))
+	if n := result.OrphanedVolumes; n > 0 {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("The restore orphans %s that %s in use by %s. The data is kept.",
+			format.Count(n, "persistent volume"), format.IsAre(n), format.List(slices.Compact(owners), maxSpecsInWarning)))
 	}
 	result.Warnings = append(result.Warnings, tokenWarnings(current, backup.State, withTokens, now)...)
-	result.Warnings = append(result.Warnings, volumeWarnings(current, backup.State)...)
-	result.Warnings = append(result.Warnings, singletonWarnings(current, backup.State)...)
 	return result, err
-}
-
-// singletonWarnings names the apps and pods that must not run twice, but whose running task a restore would not adopt.
-func singletonWarnings(current, backup *state.View) []string {
-	var ids []string
-	for restored := range backup.SpecsBelow(core.Root) {
-		id := restored.SpecID()
-		spec, exists := current.Spec(id)
-		isSingleton := core.StopsBeforeMoving(restored) && !restored.IsResident()
-		if isSingleton && exists && current.Counts(id).Running > 0 && !spec.SameConfig(restored) {
-			ids = append(ids, string(id))
-		}
-	}
-	if len(ids) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("%s would run twice, because the restored version starts beside the running task. "+
-		"Scale to 0 before the restore.", format.List(ids, maxSpecsInWarning))}
-}
-
-// volumeOwners returns the instance of each volume that holds data and is not being destroyed, by persistence ID.
-func volumeOwners(v *state.View) map[string]*core.Instance {
-	owners := map[string]*core.Instance{}
-	for i := range v.Instances() {
-		if i.HoldsData() && i.Goal != core.GoalDecommissioned {
-			for _, volume := range i.Reservation.Volumes {
-				owners[volume.ID] = i
-			}
-		}
-	}
-	return owners
-}
-
-// volumeWarnings describes the risks of a restore for persistent volumes.
-func volumeWarnings(current, backup *state.View) (warnings []string) {
-	isInUse := func(v *state.View, i *core.Instance) bool {
-		if i == nil || i.IsOrphaned() {
-			return false
-		}
-		_, isDefined := v.Spec(i.Spec)
-		return isDefined
-	}
-	before := volumeOwners(current)
-	after := volumeOwners(backup)
-	var orphaned, missing []string
-	for id, i := range before {
-		if isInUse(current, i) && !isInUse(backup, after[id]) {
-			orphaned = append(orphaned, string(i.Spec))
-		}
-	}
-	for id, i := range after {
-		if before[id] == nil {
-			missing = append(missing, string(i.Spec))
-		}
-	}
-	listSpecs := func(ids []string) string {
-		return format.List(slices.Compact(slices.Sorted(slices.Values(ids))), maxSpecsInWarning)
-	}
-	if len(orphaned) > 0 {
-		warnings = append(warnings, fmt.Sprintf("The restore orphans %s that %s in use by %s. The data is kept until "+
-			"a user destroys it.",
-			format.Count(len(orphaned), "persistent volume"), format.IsAre(len(orphaned)), listSpecs(orphaned)))
-	}
-	if len(missing) > 0 {
-		warnings = append(warnings, fmt.Sprintf("The backup lists %s of %s that may have been destroyed since. An instance "+
-			"whose volume is gone waits until it is wiped.", format.Count(len(missing), "persistent volume"), listSpecs(missing)))
-	}
-	return warnings
 }
 
 // tokenWarnings describes the effects of a restore on the API tokens and sessions that exist only in the backup and
@@ -166,11 +92,15 @@ func definitionsIn(v *state.View) map[definitionKey]any {
 	for group := range v.GroupsBelow(core.Root) {
 		if group.ID != core.Root {
 			group.Version = 0 // Groups that differ only in their version must compare as equal.
+			group.Engine = ""
 			all[definitionKey{"group", string(group.ID)}] = group
 		}
 	}
 	for job := range v.Jobs("") {
-		all[definitionKey{"job", string(job.Key)}] = job.Job
+		definition := *job.Job
+		definition.Created = 0
+		definition.Version = 0
+		all[definitionKey{"job", string(job.Key)}] = &definition
 	}
 	return all
 }
@@ -214,40 +144,16 @@ func compareDefinition(from, to any) (isChanged bool, fields []string, err error
 	return !slices.Equal(jsonOrNil(from), jsonOrNil(to)), nil, nil
 }
 
-// launchedTasks returns the IDs of the tasks that may be running according to a state.
-func launchedTasks(v *state.View) map[core.TaskID]bool {
-	tasks := map[core.TaskID]bool{}
-	for i := range v.Instances() {
-		for _, task := range i.Tasks {
-			if i.IsLaunched() && !task.Condition.IsTerminal() {
-				tasks[task.ID] = true
-			}
-		}
-	}
-	return tasks
-}
-
-// countMissing returns the number of IDs in the first set that are missing from the second.
-func countMissing(tasks, other map[core.TaskID]bool) (n int) {
-	for id := range tasks {
-		if !other[id] {
-			n++
-		}
-	}
-	return n
-}
-
-// frameworkConflict explains why a backup seems to belong to another cluster. It returns "" if, for every engine, the
-// backup's framework ID is empty or equals the current one.
-func (s *Server) frameworkConflict(current, backup *state.View) string {
+// checkSameFramework returns a Conflict error if a backup has another framework ID than the cluster on any engine.
+func (s *Server) checkSameFramework(current, backup *state.View) error {
 	for _, name := range s.cfg.Offers.EngineNames() {
 		engine := core.ParseEngine(name)
-		own, other := current.Connection(engine).FrameworkID, backup.Connection(engine).FrameworkID
+		own := current.Connection(engine).FrameworkID
+		other := backup.Connection(engine).FrameworkID
 		if other != "" && other != own {
-			return fmt.Sprintf("The backup is from another cluster: its framework ID for %s is %q, but this cluster's "+
-				"is %q. Restoring it takes over that framework and abandons the tasks that this cluster runs now.",
-				engine, other, own)
+			return core.Errorf(core.Conflict, "The backup is from another cluster: its framework ID for %s is %q, but this cluster's "+
+				`is %q. Nothing was changed. If that cluster is lost, continue it with "stadion recover".`, engine, other, own)
 		}
 	}
-	return ""
+	return nil
 }

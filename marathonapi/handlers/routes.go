@@ -462,7 +462,7 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/unknowntasks", Produces: jsonOnly, IsExtension: true,
-		Summary:  "list the unknown tasks that a takeover or restore left running (extension)",
+		Summary:  "list the running tasks that belong to no instance (extension)",
 		Response: objectWith("tasks", arrayOf(ref("UnknownTask"))), Needs: needFilter, handle: (*Server).listUnknownTasks,
 	},
 	{
@@ -501,7 +501,7 @@ var otherRoutes = []Route{
 		Response: objectWith("leader", object{"type": "string"}), Needs: needAny, handle: (*Server).getLeader,
 	},
 	{
-		Method: "DELETE", Pattern: "/v2/leader", Query: []string{"backup", "restore", "force"}, Produces: jsonOnly,
+		Method: "DELETE", Pattern: "/v2/leader", Query: []string{"backup", "restore"}, Produces: jsonOnly,
 		Summary:    "make the leader resign",
 		Difference: "backup and restore accept only file: URIs, and restoring another cluster's backup needs force",
 		Needs:      needLeader, handle: (*Server).abdicate,

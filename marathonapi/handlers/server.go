@@ -52,16 +52,16 @@ type Leadership interface {
 	// Leading reports whether this process is the leader and ready to serve.
 	Leading() bool
 	// Abdicate schedules this server's resignation after a short delay, so that the response can still be sent. If the
-	// next leader could not or must not perform the requested backup or restore, Abdicate returns an error and changes
+	// requested backup or restore is not possible, Abdicate returns an error and changes
 	// nothing.
 	Abdicate(ctx context.Context, request Abdication) error
 }
 
-// Abdication is the work that DELETE /v2/leader requests from the next leader.
+// Abdication is the work that DELETE /v2/leader requests in addition to the resignation.
 type Abdication struct {
 	Backup, Restore string // file URIs; empty if the operation is not requested
-	// CheckRestore returns an error if the backup at Restore must not replace the current state.
-	CheckRestore func(*VerifiedBackup) error
+	// Deploy starts the deployment of the backup at Restore. On an error, it changes nothing.
+	Deploy func(*VerifiedBackup) error
 }
 
 // Logging reads and sets log levels for the /logging endpoint.

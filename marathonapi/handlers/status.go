@@ -187,7 +187,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		c.Problems = append(c.Problems, format.Sentence(mode.Describe(reader.Now)))
 	}
 	if n := len(visibleUnknownTasks(r)); n > 0 {
-		c.Problems = append(c.Problems, "Unknown tasks left running after a takeover or restore: "+strconv.Itoa(n)+
+		c.Problems = append(c.Problems, "Unknown tasks left running: "+strconv.Itoa(n)+
 			`. Run "stadion task unknown" to list them.`)
 	}
 	if r.hasEmbed("details") && r.mayView(core.Root) {

@@ -21,7 +21,7 @@ func visibleUnknownTasks(r *request) []*core.UnknownTask {
 	return tasks
 }
 
-// listUnknownTasks handles GET /v2/unknowntasks, which lists the tasks that a takeover or restore left running.
+// listUnknownTasks handles GET /v2/unknowntasks, which lists the tasks that belong to no instance.
 func (s *Server) listUnknownTasks(r *request) error {
 	return r.respond(http.StatusOK, map[string]any{"tasks": visibleUnknownTasks(r)})
 }

@@ -216,7 +216,7 @@ func TestGroupRollbackOrphansVolumes(t *testing.T) {
 	}
 }
 
-// The preview of a restore names the apps whose volumes it takes away or expects in vain.
+// The preview of a restore names the apps whose volumes it takes away.
 func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) { // behaviour 1.11
 	inUse := populatedState(1, 0)
 	used := orphaned("/group-0/app-0", "u-1")
@@ -232,12 +232,11 @@ func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) { // behaviour 1.11
 		"unchanged":              {inUse, inUse, ""},
 		"created since":          {inUse, state.New(), orphans},
 		"reused since":           {inUse, withOrphan, orphans},
-		"destroyed since":        {state.New(), inUse, "The backup lists 2 persistent volumes of /group-0/app-0"},
-		"orphan destroyed since": {state.New(), withOrphan, "The backup lists 2 persistent volumes of /group-0/app-0"},
 		"orphaned by a rollback": {withOrphan, inUse, ""},
 	} {
-		got := strings.Join(volumeWarnings(&c.current.View, &c.backup.View), " ")
-		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+		plan, err := PlanRestore(&c.current.View, &VerifiedBackup{State: &c.backup.View}, false, start)
+		got := strings.Join(plan.Warnings, " ")
+		if err != nil || !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: warnings = %q, want %q", name, got, c.want)
 		}
 	}
@@ -263,22 +262,5 @@ func TestAdvisedWipeSparesSiblingsAndUnknownTasks(t *testing.T) {
 	w := send(s, method, path, "")
 	if w.Code != http.StatusConflict {
 		t.Errorf("wipe beside an unknown task = %d %s, want 409", w.Code, w.Body)
-	}
-}
-
-func TestRestorePreviewNamesSingletonsThatWouldRunTwice(t *testing.T) {
-	withMemory := func(mem core.Num) *state.View {
-		app := testApp("/one", 1)
-		app.Mem = mem
-		app.UpgradeStrategy = core.UpgradeStrategy{}
-		st := state.New()
-		st.PutSpec(app)
-		st.PutInstance(runningInstance(app, 0))
-		return &st.View
-	}
-	for mem, want := range map[core.Num]int{32: 0, 64: 1} {
-		if got := singletonWarnings(withMemory(mem), withMemory(32)); len(got) != want {
-			t.Errorf("warnings with %v MiB = %q, want %d", mem, got, want)
-		}
 	}
 }

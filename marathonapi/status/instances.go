@@ -73,6 +73,7 @@ func (r *Reader) baseInstance(id core.InstanceID, specID core.PathID, version co
 func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 	c := explain.NewClassifier(r.View, &r.Offers, i.Spec, r.Now)
 	out := r.baseInstance(i.ID, i.Spec, i.Version)
+	out.Outdated = out.Outdated || i.IsInherited
 	if current, ok := r.View.Spec(i.Spec); ok && !out.Outdated {
 		// Show the current version. After a rollback, an instance can be up to date although it was launched with an
 		// older version.

@@ -17,17 +17,11 @@ type RestoreResult struct {
 	// LastChange is the time of the newest change to an app, pod or group that the restore replaces. It is omitted if there is none.
 	LastChange core.Timestamp  `json:"lastChange,omitzero"`
 	Changes    []RestoreChange `json:"changes"` // sorted by kind and ID
-	// KilledTasks counts the current tasks that the backup does not contain. They become unknown tasks, which run until
-	// an operator kills them.
-	KilledTasks int `json:"killedTasks"`
-	// MissingTasks counts the tasks in the backup that are no longer running. Missing tasks of apps and pods are
-	// relaunched after the restore.
-	MissingTasks int `json:"missingTasks"`
-	// OrphanedVolumes counts the current persistent volumes that the backup does not contain. The restore keeps them as
-	// orphaned volumes.
+	// OrphanedVolumes counts the persistent volumes of the apps and pods that the restore removes.
 	OrphanedVolumes int      `json:"orphanedVolumes"`
 	Warnings        []string `json:"warnings"`
-	Restored        bool     `json:"restored"` // false for a dry run
+	Restored        bool     `json:"restored"`               // false for a dry run
+	Deployment      string   `json:"deploymentId,omitempty"` // the deployment that the restore has started
 }
 
 // RestoreChange is the effect of a restore on one definition.

@@ -2,124 +2,98 @@ package fence
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"go.uber.org/zap"
 )
 
 const (
-	// probationPeriod is the time that a displaced scheduler gets to take its engine back.
+	// probationPeriod is the time that a scheduler which a recovery has displaced gets to take its engine back.
 	probationPeriod = 5 * time.Second
 	storeTimeout    = 5 * time.Second
 )
 
-// ErrSuperseded means that the engine has another holder and that this server cannot confirm its leadership. The holder
-// may be this server's successor, so the installation must neither yield nor take the engine back.
-var ErrSuperseded = errors.New("this server may no longer be the leader")
+var (
+	// ErrWaiting means that another installation has won, and that this fact is stored.
+	ErrWaiting = errors.New("this installation is waiting")
+	// ErrSuperseded means that the engine has another holder and that this server cannot confirm its leadership. The holder
+	// may be this server's successor.
+	ErrSuperseded = errors.New("this server may no longer be the leader")
+)
+
+// IsFinal reports whether an error of a Gate must stop the driver. After any other error, the driver may call Admit again.
+func IsFinal(err error) bool { return errors.Is(err, ErrOccupied) || errors.Is(err, ErrWaiting) }
 
 // Config connects a Fence to its term. All functions must be safe for concurrent use.
 type Config struct {
-	Address string                              // host:port of this server
-	Save    func(context.Context, []byte) error // stores the Record; fails unless this server is the leader
-	Confirm func(context.Context) error         // fails unless this server is the leader
-	Seq     func() uint64                       // returns the number of the last durable batch
-	IsEmpty func() bool                         // returns Claim.IsEmpty
-	// Quorum returns how long etcd has had a quorum without interruption, and whether it has one now.
-	Quorum func() (age time.Duration, isCurrent bool)
-	Log    *zap.Logger
+	Address   string                              // host:port of this server
+	Save      func(context.Context, Record) error // fails unless this server is the leader
+	HasQuorum func() bool                         // reports whether etcd has recently confirmed the leadership
 }
 
 // Fence guards all engines during one term. It is safe for concurrent use.
 type Fence struct {
 	cfg        Config
-	term       string
+	term       int64
 	record     atomic.Pointer[Record] // as stored; never modified
 	saveMu     sync.Mutex             // serializes the changes of record
 	heartbeats atomic.Uint64
-	disputes   atomic.Int32 // number of gates that are waiting for another installation
-	hasLost    atomic.Bool  // another installation controls an engine, so the term is about to end
 }
 
-// Begin stores a new term, which must not have committed a batch yet. The error wraps ErrOccupied if the installation has
-// yielded earlier, and is otherwise that of Config.Save.
+// Begin returns the fence of a new term, given the stored record. The error wraps ErrWaiting or that of Config.Save.
 func Begin(ctx context.Context, cfg Config, r Record) (*Fence, error) {
-	if r.Yielded != "" {
-		return nil, yieldedError(r.Yielded)
-	}
-	f := &Fence{cfg: cfg, term: rand.Text()}
+	f := &Fence{cfg: cfg, term: time.Now().UnixNano()}
 	f.record.Store(&r)
-	return f, f.update(ctx, func(r *Record) {
-		r.Terms = append(r.Terms[max(0, len(r.Terms)-maxTerms+1):], Term{ID: f.term, Installation: r.ID, StartSeq: cfg.Seq()})
+	if r.Generation == 0 {
+		return f, f.update(ctx, func(r *Record) { r.Generation = firstGeneration(time.Now()) })
+	}
+	return f, r.WaitError()
+}
+
+// Record returns the stored record.
+func (f *Fence) Record() Record { return *f.record.Load() }
+
+// FinishRecovery records that the tasks of all engines have been inherited. The error wraps that of Config.Save.
+func (f *Fence) FinishRecovery(ctx context.Context) error {
+	return f.update(ctx, func(r *Record) {
+		r.IsRecovering = false
+		r.NeedsCheck = false
 	})
 }
 
-func yieldedError(reason string) error {
-	return fmt.Errorf("%w: %s. This installation has stopped permanently and has left all tasks running. Join its machines to "+
-		"the other installation. To use this one instead, stop the other one and start this server once with --recover_framework",
-		ErrOccupied, reason)
-}
-
-// update stores a change of the record. The change takes effect only if it has been stored.
+// update stores a change of the record, which also confirms the leadership. The change takes effect only if it is stored.
 func (f *Fence) update(ctx context.Context, change func(*Record)) error {
 	f.saveMu.Lock()
 	defer f.saveMu.Unlock()
-	r := *f.record.Load()
-	r.Terms = slices.Clone(r.Terms)
-	r.Engines = maps.Clone(r.Engines)
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	r := f.Record()
 	change(&r)
-	encoded, _ := json.Marshal(r) // Plain values cannot fail.
-	err := f.cfg.Save(ctx, encoded)
-	if err == nil {
-		f.record.Store(&r)
+	err := f.cfg.Save(ctx, r)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrSuperseded, err)
 	}
-	return err
-}
-
-// AwaitSettled blocks while another installation may be about to win an engine. A change that was accepted during that
-// time could be lost. AwaitSettled returns ErrOccupied if the other installation has won, or the error of ctx.
-func (f *Fence) AwaitSettled(ctx context.Context) error {
-	for f.disputes.Load() > 0 {
-		err := sleep(ctx, pollInterval)
-		if err != nil {
-			return err
-		}
-	}
-	if f.hasLost.Load() {
-		return ErrOccupied
-	}
-	return nil
+	f.record.Store(&r)
+	return r.WaitError()
 }
 
 // Gate guards one engine. Admit, Enter and HandleDisplacement must not be called concurrently. A driver without a Gate
 // takes its engine unconditionally, as a confirmed takeover does.
 type Gate struct {
-	fence  *Fence
-	engine string
+	fence *Fence
 
-	silent         *Holder // the holder that Admit has found dead; nil after Enter
-	hasEntered     bool    // the driver has controlled the engine in this term
-	needsProbation bool    // the previous holder may be alive
-	wasUnreachable bool    // a read has failed, so the engine may just have been restarted
-	displacedTerm  string  // the last term from which the engine was taken back
+	isNewEngine    bool   // the state has never used the engine
+	hasEntered     bool   // the driver has controlled the engine in this term
+	needsProbation bool   // a competing scheduler may be alive
+	silent         *Claim // the claim that the check of a recovery has found dead
+	hasMetRival    atomic.Bool
 }
 
-// NewGate returns the gate of an engine. Call it once for each engine.
-func (f *Fence) NewGate(engine string) *Gate { return &Gate{fence: f, engine: engine} }
-
-// Installation returns the ID of the installation, or "" for a nil Gate.
-func (g *Gate) Installation() string {
-	if g == nil {
-		return ""
-	}
-	return g.fence.record.Load().ID
+// NewGate returns the gate of an engine, given the stored framework ID. Call it once for each engine.
+func (f *Fence) NewGate(frameworkID string) *Gate {
+	return &Gate{fence: f, isNewEngine: frameworkID == ""}
 }
 
 // NextClaim returns the claim to publish now, or the zero value for a nil Gate.
@@ -128,190 +102,69 @@ func (g *Gate) NextClaim() Claim {
 		return Claim{}
 	}
 	f := g.fence
-	age, hasQuorum := f.cfg.Quorum()
-	if hasQuorum {
+	if g.HasQuorum() {
 		f.heartbeats.Add(1)
 	}
-	c := Claim{Installation: g.Installation(), Address: f.cfg.Address, Term: f.term, Seq: f.cfg.Seq(), Heartbeat: f.heartbeats.Load()}
-	c.IsEmpty = f.cfg.IsEmpty()
-	terms := f.record.Load().Terms
-	c.Retakes = terms[len(terms)-1].Retakes
-	if g.isEstablished() {
-		c.Seniority = age
-	}
-	return c
+	return Claim{Generation: f.Record().Generation, Address: f.cfg.Address, Term: f.term, Heartbeat: f.heartbeats.Load()}
 }
 
 // HasQuorum reports whether etcd has a quorum. A leader without a quorum must not send heartbeats.
-func (g *Gate) HasQuorum() bool {
-	_, hasQuorum := g.fence.cfg.Quorum()
-	return hasQuorum
-}
+func (g *Gate) HasQuorum() bool { return g.fence.cfg.HasQuorum() }
 
-// isEstablished reports whether the installation has controlled the engine with its current state.
-func (g *Gate) isEstablished() bool {
-	_, hasEntry := g.fence.record.Load().Engines[g.engine]
-	return hasEntry
-}
+// IsUnfamiliar reports whether another scheduler may have launched tasks that the state lacks.
+func (g *Gate) IsUnfamiliar() bool { return g.hasMetRival.Load() || g.fence.Record().IsRecovering }
 
-// IsReviewed reports whether the state accounts for all tasks on the engine.
-func (g *Gate) IsReviewed() bool { return g.fence.record.Load().Engines[g.engine] }
-
-// MarkReviewed records that the scheduler has durably adopted or listed the engine's tasks. It returns the error of Config.Save.
-func (g *Gate) MarkReviewed(ctx context.Context) error {
-	return g.fence.update(ctx, func(r *Record) { r.Engines[g.engine] = true })
-}
-
-// Admit returns nil if the driver may take the engine. An ordinary failover costs one read, and other cases take up to 35
-// seconds. If the error wraps ErrOccupied, the server must stop. After any other error, the driver may call Admit again.
+// Admit returns nil if the driver may take the engine. That costs one read, unless a recovery still needs its check.
 func (g *Gate) Admit(ctx context.Context, read Reader) error {
 	h, err := read(ctx)
-	if g == nil {
+	if g == nil || err != nil {
 		return err
 	}
-	if err != nil {
-		g.wasUnreachable = true
-		g.silent = nil
-		return err
-	}
-	if g.isOwn(h) || g.isStillSilent(ctx, h) {
-		return nil
-	}
-	g.fence.disputes.Add(1)
-	defer g.fence.disputes.Add(-1)
-	err = g.confirmLeadership(ctx)
-	switch {
-	case err != nil:
-		return err
-	case g.outranks(h):
-		g.fence.cfg.Log.Warn("taking the engine back from another installation", zap.String("engine", g.engine),
-			zap.String("scheduler", h.Address))
-		g.displacedTerm = h.Term
-		g.needsProbation = true
-		return g.fence.update(ctx, func(r *Record) {
-			r.Engines[g.engine] = false
-			r.Terms[len(r.Terms)-1].Retakes++
-		})
-	case g.hasEntered && h.Presence == Connected && h.Term != "", g.isReplacedBy(h):
-		return g.yield(ctx, "the scheduler at "+h.Address)
-	}
-	return g.succeed(ctx, read, h)
-}
-
-// isOwn reports whether there is no sign of another installation. An established installation also takes its framework
-// back from a Marathon that was started again, because that Marathon would kill the tasks.
-func (g *Gate) isOwn(h Holder) bool {
-	return h.Presence == Vacant || h.Term == "" && g.isEstablished() || g.fence.record.Load().contains(h.Claim)
-}
-
-// isStillSilent reports whether the holder that Admit has found dead is unchanged.
-func (g *Gate) isStillSilent(ctx context.Context, h Holder) bool {
-	if g.silent == nil {
-		return false
-	}
-	h, err := h.withHeartbeats(ctx)
-	return err == nil && h.Presence == g.silent.Presence && h.isSilentSince(*g.silent)
-}
-
-// isReplacedBy reports whether another installation has controlled the engine after this one. That installation has the newer
-// state even while it is stopped. An empty installation has nothing to lose, and a restarted master may show an outdated claim.
-func (g *Gate) isReplacedBy(h Holder) bool {
-	return g.isEstablished() && !h.IsEmpty && h.Presence != Recovering && !g.fence.record.Load().hasHadID(h.Installation)
-}
-
-// outranks reports whether this installation wins against a holder that may be alive.
-func (g *Gate) outranks(h Holder) bool {
-	if h.Presence == Recovering && !g.hasEntered {
-		return false // The holder's seniority is unknown until it connects again.
-	}
-	isOutdatedCopy := h.Installation == g.Installation() && !g.hasEntered
-	age, _ := g.fence.cfg.Quorum()
-	if h.Term == g.displacedTerm {
-		age -= HeartbeatInterval // A published seniority lags, so two installations of the same age would take turns.
-	}
-	return g.isEstablished() && !isOutdatedCopy && age > h.Seniority
-}
-
-// succeed waits until the holder counts as dead, and records that the state may not match the engine.
-func (g *Gate) succeed(ctx context.Context, read Reader, h Holder) error {
-	g.fence.cfg.Log.Info("checking whether the previous scheduler is alive", zap.String("engine", g.engine),
-		zap.String("scheduler", h.Address))
-	wasRecovering := h.Presence == Recovering
-	h, err := awaitSilence(ctx, read, h, func(h Holder) time.Duration {
-		switch {
-		case g.fence.record.Load().contains(h.Claim):
-			return 0
-		case h.Presence == Unknown && g.wasUnreachable:
-			return reconnectTimeout
+	r := g.fence.Record()
+	if r.NeedsCheck && !g.hasEntered && h.Generation < r.Generation && (g.silent == nil || *g.silent != h.Claim) {
+		h, err = CheckVacant(ctx, read)
+		if errors.Is(err, ErrOccupied) && h.Generation != 0 { // The recovery must not win later, when the holder is stopped.
+			return g.fence.update(ctx, func(r *Record) { r.Winner = &h.Claim })
 		}
-		return h.timeout()
-	})
-	if err != nil && !errors.Is(err, ErrOccupied) {
-		g.wasUnreachable = true
-		return err
-	}
-	confirmErr := g.confirmLeadership(ctx)
-	switch {
-	case confirmErr != nil:
-		return confirmErr
-	case err != nil && wasRecovering && g.outranks(h):
-		return g.Admit(ctx, read)
-	case err != nil && g.isEstablished() && h.Term != "":
-		return g.yield(ctx, "the scheduler at "+h.Address)
-	case err != nil:
-		g.fence.hasLost.Store(true)
-		return fmt.Errorf("%w. Nothing was changed on %s. Stop that scheduler first, or use another --master or --kubernetes_namespace",
-			err, g.engine)
-	case g.isEstablished():
-		err = g.fence.update(ctx, func(r *Record) {
-			r.ID = rand.Text()
-			delete(r.Engines, g.engine)
-		})
 		if err != nil {
 			return err
 		}
+		g.silent = &h.Claim
 	}
-	g.silent = &h
-	g.needsProbation = h.Presence == Connected || h.Presence == Unknown
-	return nil
+	isOther := h.Generation != 0 && h.Generation != r.Generation
+	// A restarted or restored engine can show the claim of an earlier term, which is no sign of a clone.
+	isClone := g.hasEntered && h.Generation == r.Generation && h.Term > g.fence.term
+	g.needsProbation = r.IsRecovering && (isOther || h.Presence == Unknown)
+	switch {
+	case h.Generation > r.Generation, isOther && g.isNewEngine && !g.hasEntered && !r.IsRecovering:
+		return g.fence.update(ctx, func(r *Record) { r.Winner = &h.Claim })
+	case isOther, g.hasEntered && h.Term != 0 && h.Term != g.fence.term:
+		return g.retake(ctx, isClone)
+	}
+	return r.WaitError()
 }
 
-func (g *Gate) confirmLeadership(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	err := g.fence.cfg.Confirm(ctx)
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrSuperseded, err)
-	}
-	return nil
+// retake confirms that this server may take the engine from another leader, and outranks that leader if it is a clone.
+func (g *Gate) retake(ctx context.Context, isClone bool) error {
+	g.hasMetRival.Store(true)
+	return g.fence.update(ctx, func(r *Record) {
+		if isClone {
+			r.Generation++
+		}
+	})
 }
 
-// yield stops all servers of the installation permanently.
-func (g *Gate) yield(ctx context.Context, winner string) error {
-	g.fence.hasLost.Store(true)
-	reason := fmt.Sprintf("%s, which stores its state in a different etcd, has precedence on %s", winner, g.engine)
-	err := g.fence.update(ctx, func(r *Record) { r.Yielded = reason })
-	if err != nil {
-		g.fence.hasLost.Store(false) // The driver tries again.
-		return err
-	}
-	return yieldedError(reason)
-}
-
-// Enter is called when the driver has taken the engine, and before it acts. If the previous holder may be alive, Enter
-// gives it time to take the engine back, and returns the error of verify. The function verify checks that the driver still
-// has the engine. It is nil for a driver that checks this before each write.
+// Enter is called when the driver has taken the engine, and before it acts. Mesos has no compare-and-swap, so after a
+// recovery, Enter gives a competing scheduler time to take the engine, and returns the error of verify. The function verify
+// checks that the driver still has the engine. It is nil for a driver that checks this before each write.
 func (g *Gate) Enter(ctx context.Context, verify func() error) error {
 	if g == nil {
 		return nil
 	}
 	g.hasEntered = true
-	g.silent = nil
 	if !g.needsProbation || verify == nil {
 		return nil
 	}
-	g.fence.disputes.Add(1)
-	defer g.fence.disputes.Add(-1)
 	err := sleep(ctx, probationPeriod)
 	if err == nil {
 		err = verify()
@@ -321,19 +174,14 @@ func (g *Gate) Enter(ctx context.Context, verify func() error) error {
 }
 
 // HandleDisplacement is called when the engine reports that another scheduler has taken it. It returns nil if the driver
-// should connect again, so that Admit settles the conflict. Otherwise, the error wraps ErrOccupied, or means that the term
-// must end as after any failover.
+// should call Admit again. Any error that is not final means that the term must end as after a failover.
 func (g *Gate) HandleDisplacement(ctx context.Context, read Reader) error {
-	if g.needsProbation && !g.isEstablished() {
-		return g.yield(ctx, "the previous scheduler")
-	}
-	err := g.confirmLeadership(ctx)
-	if err != nil {
-		return err
-	}
 	h, err := read(ctx)
-	if err == nil && h.Term == "" {
-		return errors.New("the other scheduler has no claim")
+	switch {
+	case err != nil || h.Generation != 0:
+		return g.retake(ctx, err == nil && h.Generation == g.fence.Record().Generation)
+	case g.needsProbation: // The claim is hidden, and the cluster that was thought to be lost is running.
+		return g.fence.update(ctx, func(r *Record) { r.Winner = &Claim{} })
 	}
-	return nil
+	return errors.New("the other scheduler has no claim")
 }

@@ -24,20 +24,15 @@ const (
 	reconnectTimeout = 35 * time.Second
 )
 
-// ErrOccupied means that another installation controls the engine. A server must not be restarted automatically after it.
+// ErrOccupied means that a recovery has found a running scheduler. A server must not be restarted automatically after it.
 var ErrOccupied = errors.New("another installation controls the framework or namespace")
 
 // Claim identifies the leader that controls an engine. The zero value means that there is no claim.
 type Claim struct {
-	Installation string `json:"installation"` // see Record.ID
-	Address      string `json:"address"`      // host:port of the leader
-	Term         string `json:"term"`         // random ID of the leader's term
-	Seq          uint64 `json:"seq"`          // number of the last durable batch
-	Retakes      int    `json:"retakes"`      // see Term
-	Heartbeat    uint64 `json:"heartbeat"`    // increases with each renewal while etcd has a quorum
-	// Seniority is how long etcd has had a quorum without interruption. It is 0 until the installation has controlled the engine.
-	Seniority time.Duration `json:"seniorityNanos"`
-	IsEmpty   bool          `json:"empty,omitempty"` // the state has no app, pod or job
+	Generation uint64 `json:"generation"`
+	Address    string `json:"address"`   // host:port of the leader
+	Term       int64  `json:"term"`      // start of the leader's term in Unix nanoseconds
+	Heartbeat  uint64 `json:"heartbeat"` // increases with each renewal while etcd has a quorum
 }
 
 // ParseClaim is the inverse of Claim.String. It returns the zero value if the string is not a claim.
@@ -99,7 +94,7 @@ type Reader func(context.Context) (Holder, error)
 // timeout returns how long the holder must be silent before it counts as dead.
 func (h Holder) timeout() time.Duration {
 	switch {
-	case h.Presence == Vacant, h.Presence == Disconnected && h.Term == "":
+	case h.Presence == Vacant, h.Presence == Disconnected && h.Term == 0:
 		return 0
 	case h.Presence == Connected:
 		return silenceTimeout
@@ -110,32 +105,26 @@ func (h Holder) timeout() time.Duration {
 }
 
 func (h Holder) occupiedError() error {
-	if h.Term == "" {
+	if h.Term == 0 {
 		return fmt.Errorf("%w: a scheduler that may be Marathon is connected", ErrOccupied)
 	}
 	return fmt.Errorf("%w: the scheduler at %s is running and stores its state in a different etcd", ErrOccupied, h.Address)
 }
 
-// CheckVacant watches an engine for up to 35 seconds, and returns an error that wraps ErrOccupied if its scheduler is
-// alive. Any other error means that the engine could not be read. A leader without a quorum does not count as alive.
-func CheckVacant(ctx context.Context, read Reader) error {
+// CheckVacant watches an engine for up to 35 seconds, and returns its holder once that has been silent for its timeout. The
+// error wraps ErrOccupied if the holder is alive. Any other error means that the engine could not be read. A leader without
+// a quorum does not count as alive.
+func CheckVacant(ctx context.Context, read Reader) (Holder, error) {
 	first, err := read(ctx)
-	if err != nil {
-		return err
+	if err == nil {
+		first, err = first.withHeartbeats(ctx)
 	}
-	_, err = awaitSilence(ctx, read, first, Holder.timeout)
-	return err
-}
-
-// awaitSilence returns the holder once it has been silent for its timeout. Only successful reads count as silence.
-func awaitSilence(ctx context.Context, read Reader, first Holder, timeout func(Holder) time.Duration) (Holder, error) {
-	first, err := first.withHeartbeats(ctx)
 	if err != nil {
 		return first, err
 	}
 	start := time.Now()
 	h := first
-	for readAt := start; readAt.Sub(start) < timeout(h); {
+	for readAt := start; readAt.Sub(start) < h.timeout(); {
 		err := sleep(ctx, pollInterval)
 		if err != nil {
 			return h, err
@@ -152,7 +141,7 @@ func awaitSilence(ctx context.Context, read Reader, first Holder, timeout func(H
 			return h, h.occupiedError()
 		}
 	}
-	if h.Presence == Connected && h.Term == "" { // Marathon has no heartbeat.
+	if h.Presence == Connected && h.Term == 0 { // Marathon has no heartbeat.
 		return h, h.occupiedError()
 	}
 	return h, nil

@@ -1,65 +1,51 @@
 package fence
 
 import (
-	"crypto/rand"
-	"encoding/json"
-	"slices"
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"time"
 )
 
-// maxTerms limits Record.Terms. A claim from an older term is treated like the claim of another installation.
-const maxTerms = 64
+// suffixRange is the range of the random suffix that separates two recoveries from the same data.
+const suffixRange = 1000
 
-// Record is the identity of an installation. It is stored beside the state, but is not part of a backup.
+// Record is the stored part of the fence. It is not part of a backup.
 type Record struct {
-	// ID is random. It changes whenever the state has been replaced or has turned out to be outdated.
-	ID    string `json:"id"`
-	Store string `json:"store"` // the etcd cluster and prefix for which the record is valid
-	Terms []Term `json:"terms"` // oldest first
-	// Engines has an entry for each engine that the installation controls, by name. The value is false if another
-	// installation may have launched tasks there that the scheduler has not reviewed yet.
-	Engines map[string]bool `json:"engines"`
-	Yielded string          `json:"yielded,omitempty"` // the reason why the installation has stopped permanently
+	Generation uint64 `json:"generation"` // 0 before the first term
+	// IsRecovering is set from a recovery or takeover until a leader has inherited the tasks of all engines.
+	IsRecovering bool `json:"recovering,omitempty"`
+	// NeedsCheck is set during that time if the engines have not been checked for a running scheduler.
+	NeedsCheck bool `json:"needsCheck,omitempty"`
+	// Winner is the claim for which the installation waits, or nil.
+	Winner *Claim `json:"winner,omitempty"`
 }
 
-// Term is one term of leadership in the history of a store.
-type Term struct {
-	ID           string `json:"id"`
-	Installation string `json:"installation"` // Record.ID at the start of the term
-	StartSeq     uint64 `json:"startSeq"`     // number of the last batch before the term
-	// Retakes counts how often the term has taken an engine back. It separates the original from a clone with the same batches.
-	Retakes int `json:"retakes,omitempty"`
+// Check is the result of checking the engines before a recovery.
+type Check struct {
+	Generation uint64 // the highest generation in their claims
 }
 
-// ParseRecord decodes the record of a store. It returns the record of a new installation if the data is missing or
-// unreadable, or was copied from another store.
-func ParseRecord(data []byte, store string) Record {
-	var r Record
-	err := json.Unmarshal(data, &r)
-	if err != nil || r.Store != store || r.Engines == nil {
-		r = Record{Store: store}
-		r.Reset()
+// Recovered returns the record after a recovery, whose generation exceeds all known ones. The check may be nil.
+func (r Record) Recovered(now time.Time, check *Check) Record {
+	known := max(r.Generation, cmp.Or(r.Winner, &Claim{}).Generation, cmp.Or(check, &Check{}).Generation)
+	next := max(uint64(now.UnixMilli()), known/suffixRange+1)
+	return Record{Generation: next*suffixRange + rand.Uint64N(suffixRange), IsRecovering: true, NeedsCheck: check == nil}
+}
+
+// firstGeneration returns the generation of a new installation. It is lower than that of any recovery, and decreases with
+// time. An empty store that finds no claim therefore loses when the established installation returns.
+func firstGeneration(now time.Time) uint64 { return uint64(1<<44 - now.UnixMilli()) }
+
+// IsInControl reports whether the installation has finished any recovery and does not wait.
+func (r Record) IsInControl() bool { return r.Generation != 0 && !r.IsRecovering && r.Winner == nil }
+
+// WaitError returns an error that wraps ErrWaiting and names the remedies, or nil if the installation does not wait.
+func (r Record) WaitError() error {
+	if r.Winner == nil {
+		return nil
 	}
-	return r
-}
-
-// Reset gives the installation a new identity after a restore. The terms remain, so that the next leader does not wait
-// for its own predecessor.
-func (r *Record) Reset() {
-	r.ID = rand.Text()
-	r.Engines = map[string]bool{}
-	r.Yielded = ""
-}
-
-// IsInControl reports whether the installation has taken control of an engine and has not yielded.
-func (r *Record) IsInControl() bool { return len(r.Engines) > 0 && r.Yielded == "" }
-
-// contains reports whether the store has all changes that the author of a claim had committed.
-func (r *Record) contains(c Claim) bool {
-	n := slices.IndexFunc(r.Terms, func(t Term) bool { return t.ID == c.Term })
-	return n >= 0 && c.Retakes <= r.Terms[n].Retakes && (n == len(r.Terms)-1 || c.Seq <= r.Terms[n+1].StartSeq)
-}
-
-// hasHadID reports whether an ID is the installation's current ID or that of one of its recent terms.
-func (r *Record) hasHadID(id string) bool {
-	return id == r.ID || slices.ContainsFunc(r.Terms, func(t Term) bool { return t.Installation == id })
+	return fmt.Errorf(`%w, because the installation at %s has taken control of the tasks. Join this machine to that installation. `+
+		`To use this one instead, stop the other one and run "stadion recover" here`,
+		ErrWaiting, cmp.Or(r.Winner.Address, "another address"))
 }

@@ -16,9 +16,7 @@ import (
 
 const (
 	annotationLaunch = "stadion.io/launch" // a launchRecord as JSON
-	// annotationInstallation holds the ID of the last installation that had a definition for an object's app.
-	annotationInstallation = "stadion.io/installation"
-	podsPerPage            = 500
+	podsPerPage      = 500
 )
 
 // launchRecord holds the facts that a server with an older state needs to adopt a pod.
@@ -99,7 +97,5 @@ func runningTasksOf(o metav1.Object, agent *core.AgentInfo) (tasks []offers.Runn
 // isInherited reports whether an object belongs to an app that the current state has never had. Such an object is kept
 // until an operator deletes it or defines the app again, because a missing definition is not a request to delete.
 func (d *Driver) isInherited(o metav1.Object) bool {
-	annotations := o.GetAnnotations()
-	return annotations[annotationInstallation] != d.cfg.Gate.Installation() &&
-		!d.cfg.HasDefinition(core.PathID(annotations[translate.AnnotationApp]), "")
+	return d.cfg.IsUnknownApp != nil && d.cfg.IsUnknownApp(core.PathID(o.GetAnnotations()[translate.AnnotationApp]))
 }

@@ -42,6 +42,8 @@ type Config struct {
 	// Revisions yields each app and pod together with a revision number. The number changes whenever the spec's
 	// definition or instances change.
 	Revisions func() iter.Seq2[core.RunSpec, uint64]
+	// IsUnknownApp reports whether the state has neither a definition of an app or pod nor a record of its removal.
+	IsUnknownApp func(core.PathID) bool
 	// HasDefinition reports whether the job exists or, if the job is empty, whether the app or pod exists.
 	HasDefinition func(id core.PathID, job core.JobKey) bool
 	// MesosEndpoints returns the instances of an app or pod that run on Mesos. They are added to its Service.

@@ -270,17 +270,15 @@ func (o *appObjects) logWriteError(kind, name string, err error) {
 	o.lastErrors[kind+name] = err.Error()
 }
 
-// isCurrent reports whether this installation has written an object for this version of the definition.
+// isCurrent reports whether an object was written for this version of the definition.
 func (d *Driver) isCurrent(object metav1.Object, spec core.RunSpec) bool {
-	return object.GetAnnotations()[annotationVersion] == spec.SpecVersion().String() &&
-		object.GetAnnotations()[annotationInstallation] == d.cfg.Gate.Installation()
+	return object.GetAnnotations()[annotationVersion] == spec.SpecVersion().String()
 }
 
 // appMetadata returns the labels that select the objects of an app, and the annotations that give its ID and version.
 func (d *Driver) appMetadata(app core.PathID, version core.Timestamp) (labels, annotations map[string]string) {
 	return map[string]string{translate.LabelFramework: d.framework, translate.LabelApp: translate.ShortHash(string(app))},
-		map[string]string{translate.AnnotationApp: string(app), annotationVersion: version.String(),
-			annotationInstallation: d.cfg.Gate.Installation()}
+		map[string]string{translate.AnnotationApp: string(app), annotationVersion: version.String()}
 }
 
 // setOwner sets the controller reference of a new pod. A Deployment needs no PodTemplate, so a rejected PodTemplate must not

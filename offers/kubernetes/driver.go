@@ -67,7 +67,7 @@ type Driver struct {
 func New(cfg Config, sink func(offers.Event)) *Driver {
 	d := &Driver{cfg: cfg, sink: sink, done: make(chan struct{}), inputs: make(chan func(), maxInputs),
 		wake: make(chan struct{}, 1)}
-	d.lease = &leaseKeeper{d: d}
+	d.lease = &leaseKeeper{d: d, lost: make(chan struct{})}
 	d.ctx, d.cancel = context.WithCancel(cfg.WithLogger(context.Background()))
 	return d
 }
@@ -88,7 +88,7 @@ func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 		if err := d.run(&wg); err != nil && d.ctx.Err() == nil {
 			d.cfg.Log.Error("Kubernetes driver stopped after a fatal error", zap.Error(err))
 			fatal := offers.FatalError{Message: err.Error(), ExitCode: exitSchedulerError}
-			if errors.Is(err, fence.ErrOccupied) {
+			if fence.IsFinal(err) {
 				fatal.ExitCode = offers.ExitOccupied
 			}
 			d.emit(fatal)
@@ -324,7 +324,7 @@ func (d *Driver) onConnected() {
 func (d *Driver) onLeaseRenewal(err error) {
 	var replaced *replacedError
 	switch {
-	case errors.As(err, &replaced), errors.Is(err, fence.ErrOccupied):
+	case errors.As(err, &replaced), fence.IsFinal(err):
 		d.fatalErr = err
 	case err == nil:
 		d.lastResponse = time.Now()

@@ -34,6 +34,8 @@ type leaseKeeper struct {
 	// again.
 	needsRelist bool
 
+	lost chan struct{} // makes renewLoop settle a loss that verify has found
+
 	verifyMu   sync.Mutex
 	verifiedAt time.Time // start of the last request that showed no other holder
 }
@@ -136,6 +138,10 @@ func (r *leaseKeeper) verify(ctx context.Context) error {
 		return errors.New(err.Error()) // The status code of this request says nothing about the write.
 	}
 	if r.isHeldByOther(l) {
+		select {
+		case r.lost <- struct{}{}:
+		default:
+		}
 		return &replacedError{leaseHolder(l)}
 	}
 	r.verifiedAt = start
@@ -207,22 +213,17 @@ func (r *leaseKeeper) renew(ctx context.Context) error {
 	return nil
 }
 
-// renewLoop renews the Lease until the driver stops, and reports each result to the driver. It renews early after
-// the state has changed, so that an outdated copy of the store is recognized.
+// renewLoop renews the Lease until the driver stops, and reports each result to the driver.
 func (r *leaseKeeper) renewLoop(ctx context.Context) {
-	tick := time.NewTicker(tickInterval)
+	tick := time.NewTicker(renewInterval)
 	defer tick.Stop()
-	renewedAt := time.Now()
 	for {
 		select {
 		case <-tick.C:
+		case <-r.lost:
 		case <-ctx.Done():
 			return
 		}
-		if time.Since(renewedAt) < renewInterval-tickInterval/2 && r.d.cfg.Gate.NextClaim().Seq == holderOf(r.last).Seq {
-			continue
-		}
-		renewedAt = time.Now()
 		request, cancel := context.WithTimeout(ctx, writeTimeout)
 		err := r.renew(request)
 		cancel()

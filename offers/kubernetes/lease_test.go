@@ -7,9 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"time"
 
-	"go.uber.org/zap"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -17,17 +15,19 @@ import (
 
 	"stadion/core"
 	"stadion/offers/fence"
+	"stadion/offers/kubernetes/translate"
 )
 
 // After a conflict, a server continues only if the Lease still names its own address and term.
 func TestRenewalDetectsAnotherHolder(t *testing.T) {
 	for name, test := range map[string]struct {
-		holder, term string
-		isReplaced   bool
+		holder     string
+		term       int64
+		isReplaced bool
 	}{
-		"lost response":     {"s1:8080", "", false},
-		"another server":    {"s2:8080", "", true},
-		"copy of the store": {"s1:8080", "copy", true},
+		"lost response":     {"s1:8080", 0, false},
+		"another server":    {"s2:8080", 0, true},
+		"copy of the store": {"s1:8080", 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			stored := &coordinationv1.Lease{
@@ -59,16 +59,11 @@ func TestRenewalDetectsAnotherHolder(t *testing.T) {
 	}
 }
 
-// newGate returns the gate of a new installation.
-func newGate(t *testing.T) *fence.Gate {
+// newGate returns the gate of an installation.
+func newGate(t *testing.T, generation uint64) *fence.Gate {
 	t.Helper()
-	f, err := fence.Begin(t.Context(), fence.Config{Log: zap.NewNop(),
-		IsEmpty: func() bool { return false },
-		Save:    func(context.Context, []byte) error { return nil },
-		Confirm: func(context.Context) error { return nil },
-		Seq:     func() uint64 { return 0 },
-		Quorum:  func() (time.Duration, bool) { return time.Hour, true },
-	}, fence.ParseRecord(nil, "etcd"))
+	f, err := fence.Begin(t.Context(), fence.Config{HasQuorum: func() bool { return true },
+		Save: func(context.Context, fence.Record) error { return nil }}, fence.Record{Generation: generation})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +73,7 @@ func newGate(t *testing.T) *fence.Gate {
 // K-25: while another installation renews the Lease, a server neither takes it nor deletes a pod, even if the API server
 // closes all watches.
 func TestLiveHolderIsLeftAlone(t *testing.T) {
-	holder := newGate(t)
+	holder := newGate(t, 2)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			t.Errorf("unexpected request %s %s", r.Method, r.URL)
@@ -91,12 +86,12 @@ func TestLiveHolderIsLeftAlone(t *testing.T) {
 	}))
 	defer server.Close()
 	c := testConfig()
-	c.Gate = newGate(t)
+	c.Gate = newGate(t, 1)
 	d := New(*c, nil)
 	d.api = mustClientset(&rest.Config{Host: server.URL})
 	err := d.lease.acquire(t.Context())
-	if !errors.Is(err, fence.ErrOccupied) {
-		t.Errorf("acquire() = %v, want %v", err, fence.ErrOccupied)
+	if !errors.Is(err, fence.ErrWaiting) {
+		t.Errorf("acquire() = %v, want %v", err, fence.ErrWaiting)
 	}
 	err = (&writer{d: d}).deletePod(t.Context(), "web", deletion{uid: "1"})
 	if err == nil || !isRetryable(err) {
@@ -107,15 +102,14 @@ func TestLiveHolderIsLeftAlone(t *testing.T) {
 // A Service without a definition is deleted only if this installation has had the definition.
 func TestServiceOfAnotherInstallationIsKept(t *testing.T) {
 	c := testConfig()
-	c.Gate = newGate(t)
-	c.HasDefinition = func(core.PathID, core.JobKey) bool { return false }
+	c.IsUnknownApp = func(id core.PathID) bool { return id == "/newer" }
 	d := New(*c, nil)
 	d.api = mustClientset(&rest.Config{})
 	existing := map[string]*corev1.Service{"removed": {}, "inherited": {}}
 	for _, s := range existing {
 		s.Labels, s.Annotations = d.appMetadata("/shop", 0)
 	}
-	existing["inherited"].Annotations[annotationInstallation] = "earlier"
+	existing["inherited"].Annotations[translate.AnnotationApp] = "/newer"
 	writes := (&serviceController{d: d}).listWrites(nil, existing)
 	if len(writes) != 1 || writes[0].name != "removed" {
 		t.Errorf("listWrites() = %v, want only the deletion of the removed app's Service", writes)

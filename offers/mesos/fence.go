@@ -63,8 +63,8 @@ func newHolderReader(frameworkID string, send operatorSender) fence.Reader {
 			// A failover must also work if the principal may use only the scheduler API.
 			return fence.Holder{Presence: fence.Unknown}, nil
 		}
-		h := holderIn(response.GetFrameworks, frameworkID, res.date)
-		if h.Presence == fence.Connected && h.Term != "" {
+		h := holderIn(response.GetFrameworks, frameworkID)
+		if h.Presence == fence.Connected && h.Term != 0 {
 			h.CountHeartbeats = func(ctx context.Context) (uint64, error) { return countHeartbeats(ctx, send, frameworkID) }
 		}
 		return h, nil
@@ -98,8 +98,8 @@ func countHeartbeats(ctx context.Context, send operatorSender, frameworkID strin
 		"allow that call, or wait until Mesos shows the framework as disconnected", res.status)
 }
 
-// holderIn returns the holder of a framework. The argument date is the master's time, truncated to seconds.
-func holderIn(list *operator.Response_GetFrameworks, frameworkID string, date time.Time) fence.Holder {
+// holderIn returns the holder of a framework.
+func holderIn(list *operator.Response_GetFrameworks, frameworkID string) fence.Holder {
 	hasID := func(f operator.Response_GetFrameworks_Framework) bool {
 		return f.FrameworkInfo.ID.GetValue() == frameworkID
 	}
@@ -123,10 +123,6 @@ func holderIn(list *operator.Response_GetFrameworks, frameworkID string, date ti
 			h.Claim = fence.ParseClaim(label.GetValue())
 		}
 	}
-	if h.Term != "" && !framework.Recovered { // The claim has the seniority at the time of the subscription.
-		subscribedAt := max(framework.RegisteredTime.GetNanoseconds(), framework.ReregisteredTime.GetNanoseconds())
-		h.Seniority += max(0, date.Add(time.Second).Sub(time.Unix(0, subscribedAt)))
-	}
 	return h
 }
 
@@ -145,11 +141,11 @@ func (d *Driver) runFencedStream(base string, changed <-chan struct{}) error {
 		if verdict == nil {
 			return errDisplaced
 		}
-		if errors.Is(verdict, fence.ErrOccupied) {
+		if fence.IsFinal(verdict) {
 			err = verdict
 		}
 	}
-	if errors.Is(err, fence.ErrOccupied) {
+	if fence.IsFinal(err) {
 		return &fatalError{offers.FatalError{Message: err.Error(), ExitCode: offers.ExitOccupied}}
 	}
 	return err

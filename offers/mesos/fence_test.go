@@ -4,12 +4,10 @@ import (
 	"context"
 	"net/http"
 	"testing"
-	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	operator "github.com/mesos/mesos-go/api/v1/lib/master"
 	scheduler "github.com/mesos/mesos-go/api/v1/lib/scheduler"
-	"go.uber.org/zap"
 
 	"stadion/offers"
 	"stadion/offers/fence"
@@ -32,28 +30,10 @@ func TestCountHeartbeats(t *testing.T) {
 	}
 }
 
-func TestSeniorityGrowsWithTheMastersClock(t *testing.T) {
-	claim := fence.Claim{Term: "term", Seniority: time.Hour}
-	labels := toLabels([]offers.Label{{Key: fence.Key, Value: claim.String()}})
-	list := &operator.Response_GetFrameworks{Frameworks: []operator.Response_GetFrameworks_Framework{{
-		FrameworkInfo:    mesos.FrameworkInfo{ID: &mesos.FrameworkID{Value: "fw"}, Labels: labels},
-		ReregisteredTime: &mesos.TimeInfo{Nanoseconds: 100e9},
-	}}}
-	got := holderIn(list, "fw", time.Unix(159, 0)).Seniority
-	if got != time.Hour+time.Minute {
-		t.Errorf("seniority = %v, want 1h1m", got)
-	}
-}
-
 // A real agent stores each change of the FrameworkInfo, and aborts if its disk is full.
 func TestFenceDoesNotChangeTheFrameworkInfo(t *testing.T) {
 	for _, hasQuorum := range []bool{true, false} {
-		f, err := fence.Begin(t.Context(), fence.Config{Log: zap.NewNop(),
-			Save:    func(context.Context, []byte) error { return nil },
-			Seq:     func() uint64 { return 0 },
-			IsEmpty: func() bool { return false },
-			Quorum:  func() (time.Duration, bool) { return time.Hour, hasQuorum },
-		}, fence.ParseRecord(nil, "etcd"))
+		f, err := fence.Begin(t.Context(), fence.Config{HasQuorum: func() bool { return hasQuorum }}, fence.Record{Generation: 1})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -29,7 +29,6 @@ type masterResponse struct {
 	host   string
 	status int
 	body   []byte
-	date   time.Time // the master's time, or the local time if a proxy has removed the Date header
 }
 
 // requestMaster sends one request to the leading master without subscribing. It follows the redirects of standby
@@ -86,11 +85,7 @@ func (c *client) followRedirects(ctx context.Context, method, address string, bo
 			return nil, fmt.Errorf("read the response of %s: %w", target.Host, err)
 		}
 		if resp.StatusCode != http.StatusTemporaryRedirect {
-			date, err := http.ParseTime(resp.Header.Get("Date"))
-			if err != nil {
-				date = time.Now()
-			}
-			return &masterResponse{scheme: target.Scheme, host: target.Host, status: resp.StatusCode, body: data, date: date}, nil
+			return &masterResponse{scheme: target.Scheme, host: target.Host, status: resp.StatusCode, body: data}, nil
 		}
 		leader, err := resolveRedirect(target, resp.Header.Get("Location"))
 		if err != nil {

@@ -29,17 +29,16 @@ If no server is running, read the state directly from etcd:
 }
 
 var restoreCommand = command{
-	use: "restore FILE", short: "Replace the cluster's whole state with a backup",
+	use: "restore FILE", short: "Deploy the apps and jobs in a backup",
 	bind: withOptions((*invocation).restore), hasOutput: true,
 	long: `A restore replaces all apps, pods, groups and jobs, and requires all
-permissions. Tasks that the backup lacks keep running until you run
-"stadion task kill-unknown". Use - as FILE to read from stdin.
+permissions. It is an ordinary deployment, which follows the upgrade strategies
+and destroys no volume. Use - as FILE to read from stdin.
 
 A restore keeps the current API tokens and sessions. --with-tokens adds those
 in the backup, including tokens that have been revoked since.
 
-If no server is running, write the state directly to etcd:
-  stadion restore --etcd_endpoints URL --help`,
+If the cluster has lost its state, use "stadion recover" instead.`,
 }
 
 // maxBackupFile is the size in bytes of the largest file that restore reads.
@@ -97,12 +96,13 @@ func (c *invocation) checkBackupTarget(o *backupOptions, file string) error {
 
 type restoreOptions struct {
 	confirmation
-	dryRun, force, withTokens bool
+	waitOptions
+	dryRun, withTokens bool
 }
 
 func (o *restoreOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.dryRun, "dry-run", false, "Show what the restore would change without applying it")
-	f.BoolVar(&o.force, "force", false, "Accept a backup of another cluster")
+	o.addWaitFlags(f, "Wait for the deployment and exit with its result")
 	f.BoolVar(&o.withTokens, "with-tokens", false, "Also restore the backup's API tokens and sessions")
 }
 
@@ -112,13 +112,11 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 	if err != nil {
 		return err
 	}
-	request := client.RestoreOptions{Force: o.force, WithTokens: o.withTokens, DryRun: true}
+	request := client.RestoreOptions{WithTokens: o.withTokens, DryRun: true}
 	result, err := c.api.Restore(c.ctx, backup, request)
 	switch {
-	case isKind(err, core.Conflict):
-		return toError(err).withHint("Preview it anyway: stadion restore %s --force --dry-run", format.ShellQuote(args[0]))
 	case isKind(err, core.TooLarge):
-		return toError(err).withHint("Stop the servers, and restore the file directly with --etcd_endpoints.")
+		return toError(err).withHint("Stop the servers, and load the file with \"stadion recover\".")
 	case err != nil:
 		return err
 	case o.dryRun && c.output != "":
@@ -129,22 +127,21 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 		return nil
 	}
 	printRestorePlan(c.log, result, c.now())
-	if err := o.confirm(c, "Replace the whole state", c.clusterName()); err != nil {
+	if err := o.confirm(c, "Replace all definitions", c.clusterName()); err != nil {
 		return err
 	}
-	planned := len(result.Warnings)
 	request.DryRun = false
 	if result, err = c.api.Restore(c.ctx, backup, request); err != nil {
 		return c.restoreFailure(err, args[0])
 	}
+	if o.wait {
+		return c.awaitDeployment(o.waitOptions, result.Deployment, true)
+	}
 	if c.output != "" {
 		return c.printRestoreResult(result)
 	}
-	for _, warning := range result.Warnings[min(planned, len(result.Warnings)):] {
-		c.log.printLine("Warning: %s", warning)
-	}
-	c.out.printLine("Restored the backup. %s now serves the restored state.", c.clusterName())
-	c.suggest("Check the apps: stadion list")
+	c.out.printLine("Started the restore.")
+	c.suggest("Follow it: stadion deployment wait %s", result.Deployment)
 	return nil
 }
 
@@ -155,7 +152,7 @@ func (c *invocation) restoreFailure(err error, file string) error {
 	if _, isResponse := errors.AsType[*core.Error](err); isResponse && !isKind(err, core.Unavailable, core.Internal) {
 		return e
 	}
-	return exitErrorf(e.Code, "%w\nThe cluster has either its previous state or the restored one, never a mixture.", e.Err).
+	return exitErrorf(e.Code, "%w\nThe cluster has either its previous definitions or the restored ones, never a mixture.", e.Err).
 		withHint("Compare it with the backup: stadion restore %s --dry-run", format.ShellQuote(file))
 }
 
@@ -196,7 +193,7 @@ func (c *invocation) printRestoreResult(result types.RestoreResult) error {
 	return c.printResponse(result, ids...)
 }
 
-// PrintRestorePlan lists the effects of a restore for the commands that restore without a server.
+// PrintRestorePlan lists the effects of continuing from a backup, for "stadion recover".
 func PrintRestorePlan(w io.Writer, plan types.RestoreResult, now core.Timestamp) {
 	printRestorePlan(newStream(w), plan, now)
 }
@@ -213,17 +210,6 @@ func printRestorePlan(out *stream, plan types.RestoreResult, now core.Timestamp)
 	}
 	if out.printTable(t); len(t.rows) == 0 {
 		out.printLine("Its apps, pods, groups and jobs match the current ones.")
-	}
-	if n := plan.KilledTasks; n > 0 {
-		out.printLine(`%s not in the backup and will be left running without traffic. See "stadion task unknown" afterwards.`,
-			countWithVerb(n, "running task"))
-	}
-	if n := plan.MissingTasks; n > 0 {
-		out.printLine("%s in the backup but no longer running. Apps and pods will start replacements.",
-			countWithVerb(n, "task"))
-	}
-	if n := plan.OrphanedVolumes; n > 0 {
-		out.printLine("%s not in the backup and will be kept as orphaned.", countWithVerb(n, "persistent volume"))
 	}
 	for _, warning := range plan.Warnings {
 		out.printLine("Warning: %s", warning)

@@ -175,9 +175,9 @@ give its full ID, such as /shop/web.`},
 		hasOutput: true, complete: completeTasks},
 	{use: "download TASK FILE", short: "Write a file from a task's sandbox to stdout",
 		bind: withOptions((*invocation).download), complete: completeTasks},
-	{use: "unknown", short: "List tasks that a takeover or restore left running", run: (*invocation).listUnknownTasks,
+	{use: "unknown", short: "List tasks that belong to no instance", run: (*invocation).listUnknownTasks,
 		hasOutput: true},
-	{use: "kill-unknown TASK…", short: "Kill tasks that a takeover or restore left running",
+	{use: "kill-unknown TASK…", short: "Kill tasks that belong to no instance",
 		bind: withOptions((*invocation).killUnknownTasks)},
 }
 

@@ -7,8 +7,8 @@ import (
 )
 
 // Commands lists the subcommands in the order in which the help shows them.
-var Commands = []Command{Setup, SetupRemove, SetupReplace, SetupRecover, SetupUser, SetupSecret,
-	Server, Dev, Minimesos, Backup, Import, Restore, Rehearse, TakeoverStart, Revert, Assess,
+var Commands = []Command{Setup, SetupRemove, SetupReplace, SetupUser, SetupSecret, Recover,
+	Server, Dev, Minimesos, Backup, Import, Rehearse, TakeoverStart, Revert, Assess,
 	ExportKubernetes, Gateway, GatewayCheck}
 
 // Server describes stadion server.
@@ -63,19 +63,6 @@ var Backup = define(func(s *Settings) Command {
 var Import = define(func(s *Settings) Command {
 	return Command{Name: "import", Operand: "FILE", Summary: "Save a running Marathon's state as a backup file",
 		Groups: []Group{importFlags(s), marathonCredentialFlags(s), masterCredentialFlags(s)}}
-})
-
-// Restore describes the form of stadion restore that connects to etcd.
-var Restore = define(func(s *Settings) Command {
-	return Command{Name: "restore", Operand: "FILE", Summary: "Replace the state in etcd with a backup",
-		Groups: []Group{
-			{Name: "Restore", Flags: []Flag{BoolVar(&s.Force, "force", false, "Overwrite existing data in etcd"),
-				BoolVar(&s.RestoresTokens, "with_tokens", false,
-					"Restore API tokens and sessions, including those revoked since the backup"),
-				Bool("yes", false, "A restore directly to etcd never prompts for confirmation").Ignored(),
-				unusedLoggingLevel}},
-			etcdClientFlags(s, "etcd_lease_ttl"),
-		}}
 })
 
 // Rehearse describes stadion takeover rehearse. It accepts the flags of the server, because they affect the launches.

@@ -27,7 +27,7 @@ func TestHelpHidesFlags(t *testing.T) {
 		{Server, "master kubeconfig etcd_endpoints", "zk checkpoint zk_timeout ha tracing"},
 		{Dev, "data_dir agents", "http_port zk_timeout"},
 		{Backup, "force etcd_prefix", "etcd_lease_ttl state_budget_bytes logging_level"},
-		{Restore, "force etcd_lease_ttl", "etcd_compaction zk_max_versions logging_level"},
+		{Recover, "force backup_key", "etcd_compaction zk_max_versions logging_level"},
 	} {
 		for names, want := range map[string]bool{c.listed: true, c.hidden: false} {
 			for name := range strings.FieldsSeq(names) {

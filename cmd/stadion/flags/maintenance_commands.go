@@ -6,10 +6,23 @@ var SetupRemove = Command{Name: "setup remove", Operand: "HOST", Summary: "Remov
 // SetupReplace describes stadion setup replace.
 var SetupReplace = Command{Name: "setup replace", Operand: "HOST", Summary: "Remove a machine and print the join command for a new one"}
 
-// SetupRecover describes stadion setup recover.
-var SetupRecover = define(func(s *Settings) Command {
-	return Command{Name: "setup recover", Operand: "[BACKUP]", Summary: "Recover from a lost quorum with this machine or a backup",
-		Groups: []Group{{Name: "Recovery", Flags: []Flag{BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation")}}}}
+// Recover describes stadion recover. It accepts the flags of the server, which name etcd and the engines.
+var Recover = define(func(s *Settings) Command {
+	return Command{Name: "recover", Operand: "[BACKUP]", Summary: "Continue a cluster that has lost its state or quorum",
+		ServerGroups: serverGroups(s), Groups: []Group{
+			{Name: "Recovery", Flags: []Flag{
+				BoolVar(&s.IsDryRun, "dry_run", false, "Preview and check the recovery, but change nothing"),
+				BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation"),
+				BoolVar(&s.Force, "force", false, "Continue even if an engine does not show whether another scheduler is running"),
+			}},
+			{Name: "Empty machine", Flags: []Flag{
+				StringVar(&s.Setup.BackupKeyFile, "backup_key", "",
+					"Copy of the lost cluster's /etc/stadion/backup.key, which decrypts its CA, users and settings"),
+				BoolVar(&s.Setup.HasNewKeys, "new_keys", false,
+					"Lock out the old machines: create a new CA and omit API tokens, sessions and gateways"),
+				BoolVar(&s.Setup.HasGateway, "gateway", false, "Also run a gateway on this machine"),
+			}},
+		}}
 })
 
 // SetupUser describes stadion setup user.

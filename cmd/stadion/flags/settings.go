@@ -37,11 +37,10 @@ type Settings struct {
 	Setup        SetupSettings
 
 	// The flags of commands other than the server.
-	Force          bool
-	IsConfirmed    bool // --yes
-	IsDryRun       bool
-	OutputFormat   string
-	RestoresTokens bool
+	Force        bool
+	IsConfirmed  bool // --yes
+	IsDryRun     bool
+	OutputFormat string
 
 	CapacityFile         string
 	DefaultAcceptedRoles string
@@ -96,7 +95,6 @@ type SetupSettings struct {
 	JoinToken     string
 	HasGateway    bool
 	IsGatewayOnly bool
-	BackupFile    string
 	BackupKeyFile string
 	HasNewKeys    bool
 	Permissions   string // --allow

@@ -33,14 +33,6 @@ var Setup = define(func(s *Settings) Command {
 		}
 		others = append(others, rest)
 	}
-	first.Flags = append(first.Flags, StringVar(&s.Setup.BackupFile, "restore", "",
-		"Backup file of a lost cluster, whose apps and tasks this cluster continues"),
-		StringVar(&s.Setup.BackupKeyFile, "backup_key", "",
-			"Copy of the lost cluster's /etc/stadion/backup.key, with which --restore "+
-				"keeps its CA, users and settings"),
-		BoolVar(&s.Setup.HasNewKeys, "new_keys", false,
-			"Lock out the old machines: --restore creates a new CA and omits API tokens, sessions and gateways"),
-		BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation of --restore"))
 	return Command{Name: "setup", Summary: "Create a production cluster, or add this machine to one",
 		Groups: []Group{first, own}, ServerGroups: others}
 })

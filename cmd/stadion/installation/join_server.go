@@ -271,6 +271,9 @@ func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory,
 		if err != nil || subtle.ConstantTimeCompare([]byte(known.SecretDigest), []byte(record.SecretDigest)) != 1 {
 			return nil, cmp.Or(c.checkNotRemoved(ctx, record.Host), errUnknownMachine)
 		}
+		if r.Record.Process == "" { // The report comes from "stadion setup", which runs beside the service.
+			record.Process = known.Process
+		}
 		interval := minReportInterval
 		if record.Process != known.Process {
 			interval = time.Second // A clone may always report shortly after the original.

@@ -16,7 +16,6 @@ import (
 
 	"stadion/leader/election"
 	"stadion/leader/store"
-	"stadion/offers/fence"
 )
 
 // membershipInterval is the time between two calls of CheckMembership by a running member.
@@ -28,7 +27,7 @@ const membershipInterval = 5 * time.Second
 //
 // It queries each server separately. The machines that a recovery has left behind can still form a quorum, and would confirm
 // each other's membership. A cluster counts only while it controls its engine, and one that has this member takes precedence.
-// A healthy majority therefore ignores a machine that was recovered while it was cut off.
+// A majority therefore accepts a recovery only after its own leader has found the higher generation.
 func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	config, err := l.ClientTLS()
 	if err != nil {
@@ -92,12 +91,7 @@ func queryMembership(ctx context.Context, endpoint string, config *tls.Config, h
 		return undecided
 	}
 	defer client.Close()
-	list, err := client.MemberList(ctx)
-	if err != nil {
-		return undecided
-	}
-	data, _, err := store.New(client, store.Fence{}, store.Options{Prefix: prefix}).Installation(ctx)
-	record := fence.ParseRecord(data, store.Name(list.Header.ClusterId, prefix))
+	record, err := store.New(client, store.Fence{}, store.Options{Prefix: prefix}).Generation(ctx)
 	if err != nil || !record.IsInControl() {
 		return undecided
 	}

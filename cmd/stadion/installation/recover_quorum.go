@@ -28,7 +28,10 @@ const (
 	copyBatchBytes = 512 << 10
 )
 
-// CheckQuorumLost returns an error if etcd has a quorum, with or without this machine. Otherwise, it returns the other servers
+// ErrHasQuorum means that etcd works and must not be rebuilt.
+var ErrHasQuorum = errors.New("the cluster has a quorum")
+
+// CheckQuorumLost returns ErrHasQuorum if etcd has a quorum, with or without this machine. Otherwise, it returns the other servers
 // by host, each with the position of its member's data. The position is zero if the member does not respond, and has no time.
 func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Position, error) {
 	err := l.CheckMembership(ctx, host)
@@ -58,8 +61,7 @@ func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Po
 	for _, m := range members {
 		// One member with a leader is enough, because this machine may be cut off from the rest of the majority.
 		if m.IsHealthy() {
-			return nil, errors.New(`the cluster has a quorum and needs no recovery; use "stadion setup replace" for a lost machine, ` +
-				`or "stadion restore" to return to a backup`)
+			return nil, ErrHasQuorum
 		}
 		if m.Status != nil && !m.IsLearner {
 			others[m.Name] = Position{EtcdCluster: m.Status.Header.ClusterId, Revision: m.Status.Header.Revision}

@@ -57,9 +57,9 @@ func (o *Options) loadAlerts() ([]reloader, error) {
 // startAlerts starts the alert controller. If alerts are disabled, it instead deletes the alerts that earlier leaders
 // have stored.
 func (t *term) startAlerts(ctx context.Context) {
-	loop, o, mail := t.loop, t.opts.Alerts, t.opts.Notifications
+	loop := t.loop
 	t.front.metrics.SetGauge("stadion.alerts.active.gauge", func() float64 { return float64(loop.Snapshot().AlertCount()) })
-	if o.config.reloadable == nil {
+	if t.opts.Alerts.config.reloadable == nil {
 		go func() {
 			if err := alerts.Clear(ctx, loop); err != nil && ctx.Err() == nil {
 				t.log.Warn("cannot delete the stored alerts", zap.Error(err))
@@ -67,10 +67,19 @@ func (t *term) startAlerts(ctx context.Context) {
 		}()
 		return
 	}
-	go alerts.New(alerts.Options{API: t.controllerClient(alertsUser, auth.View), Store: loop, Config: o.config.get,
+	o := t.alertOptions()
+	o.API = t.controllerClient(alertsUser, auth.View)
+	o.Store = loop
+	go alerts.New(o, core.NewTimestamp(time.Now())).Run(ctx)
+}
+
+// alertOptions returns the settings for the delivery of alerts, which must be enabled.
+func (t *term) alertOptions() alerts.Options {
+	o := t.opts.Alerts
+	return alerts.Options{Config: o.config.get,
 		Cluster: t.opts.API.ClusterName, LinkURL: cmp.Or(o.LinkURL, t.listeners.scheme+"://"+t.address),
 		SendMail: func(ctx context.Context, to, subject, text string) error {
-			return notify.SendMail(ctx, mail, to, subject, text)
+			return notify.SendMail(ctx, t.opts.Notifications, to, subject, text)
 		},
-		Count: t.front.metrics.Count, Log: t.log, Speedup: min(o.Speedup, 1000)}, core.NewTimestamp(time.Now())).Run(ctx)
+		Count: t.front.metrics.Count, Log: t.log, Speedup: min(o.Speedup, 1000)}
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -23,84 +24,82 @@ func pathFromFileURI(uri string) (string, error) {
 	return u.Path, nil
 }
 
-// approveAbdication checks the backup and the restore that DELETE /v2/leader asks for, and returns the request for the
-// next leader. The backup to restore gets the same checks as an uploaded one.
-func (t *term) approveAbdication(ctx context.Context, a handlers.Abdication) (store.RuntimeConfig, error) {
-	request := store.RuntimeConfig{Backup: a.Backup, Restore: a.Restore}
-	archive, err := checkBackupRequest(request)
-	if err != nil {
-		return request, core.NewValidationError("/", err.Error())
-	}
-	if archive == nil {
-		return request, nil
-	}
-	backup, err := t.loadBackup(ctx, archive)
-	if err != nil {
-		return request, core.NewValidationError("/", fmt.Sprintf("restore from %s: %v", a.Restore, err))
-	}
-	request.RestoreChecksum = archive.Checksum
-	return request, a.CheckRestore(backup)
-}
-
-// checkBackupRequest returns an error if this server must not write the backup file or cannot read the restore file.
-// It returns the contents of the restore file. The result is nil if no restore is requested, or if both URIs are equal
-// and the backup has yet to create the file.
-func checkBackupRequest(request store.RuntimeConfig) (*store.Archive, error) {
-	if request.Backup != "" {
-		file, err := pathFromFileURI(request.Backup)
+// prepareAbdication handles the parameters of DELETE /v2/leader. A backup alone is left to the next leader, so that it has
+// the last change of this term. A restore starts now, after the backup has been written.
+func (t *term) prepareAbdication(ctx context.Context, a handlers.Abdication) error {
+	if a.Restore == "" {
+		err := checkBackupTarget(a.Backup)
 		if err != nil {
-			return nil, fmt.Errorf("backup: %w", err)
+			return core.NewValidationError("/", err.Error())
 		}
-		if err := store.CheckBackupFile(file); err != nil {
-			return nil, err
-		}
-		if err := store.CheckReplacesOnlyBackup(file); err != nil {
-			return nil, err
-		}
+		ctx, cancel := context.WithTimeout(ctx, abdicationTimeout)
+		defer cancel()
+		return t.store.PutRuntimeConfig(ctx, store.RuntimeConfig{Backup: a.Backup})
 	}
-	if request.Restore == "" || request.Restore == request.Backup {
-		return nil, nil
+	err := t.writeRequestedBackup(ctx, a.Backup)
+	if err != nil {
+		return core.NewValidationError("/", err.Error())
 	}
-	return readRestoreFile(request)
+	backup, err := t.readRestoreFile(ctx, a.Restore)
+	if err != nil {
+		return core.NewValidationError("/", err.Error())
+	}
+	return a.Deploy(backup)
 }
 
-// readRestoreFile reads the backup that a request wants to restore. The file on this server must have the contents that
-// the previous leader checked.
-func readRestoreFile(request store.RuntimeConfig) (*store.Archive, error) {
-	file, err := pathFromFileURI(request.Restore)
+// checkBackupTarget returns an error if a client must not make this server write a backup to a URI.
+func checkBackupTarget(uri string) error {
+	file, err := pathFromFileURI(uri)
+	if err != nil {
+		return fmt.Errorf("backup: %w", err)
+	}
+	return cmp.Or(store.CheckBackupFile(file), store.CheckReplacesOnlyBackup(file))
+}
+
+// writeRequestedBackup writes a backup to the URI that a client has chosen. It does nothing if the URI is empty.
+func (t *term) writeRequestedBackup(ctx context.Context, uri string) error {
+	if uri == "" {
+		return nil
+	}
+	err := checkBackupTarget(uri)
+	if err != nil {
+		return err
+	}
+	return t.backup(ctx, uri)
+}
+
+// readRestoreFile reads and loads the backup at a URI on this server.
+func (t *term) readRestoreFile(ctx context.Context, uri string) (*handlers.VerifiedBackup, error) {
+	file, err := pathFromFileURI(uri)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
-	// Reject pipes, because they may block forever and can be read only once.
-	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
+	info, err := os.Stat(file)
+	if err == nil && !info.Mode().IsRegular() { // A pipe may block forever.
 		return nil, fmt.Errorf("restore from %s: expected a regular file, not a directory, pipe or device", file)
 	}
 	archive, err := store.ReadBackupFile(file)
 	if err != nil {
 		return nil, err
 	}
-	if request.RestoreChecksum != "" && request.RestoreChecksum != archive.Checksum {
-		return nil, fmt.Errorf("restore from %s: the file differs from the backup that the previous leader checked; "+
-			"copy the same backup to every server", file)
-	}
-	return archive, nil
+	return t.loadBackup(ctx, archive)
 }
 
-// runRequestedBackupAndRestore performs the backup and then the restore that were requested when the previous leader
+// runRequestedBackup writes the backup that was requested when the previous leader
 // resigned. The request is deleted before it is attempted. A failure, such as a full disk or a path that exists only on
 // the previous leader, is logged and does not prevent this server from leading.
 //
-// If the stored data needs a migration, runRequestedBackupAndRestore also writes a backup to --backup_location. A
+// If the stored data needs a migration, runRequestedBackup also writes a backup to --backup_location. A
 // failure of that backup is returned.
-func (t *term) runRequestedBackupAndRestore(ctx context.Context) error {
+func (t *term) runRequestedBackup(ctx context.Context) error {
 	request, err := t.store.TakeRuntimeConfig(ctx)
 	if err != nil {
 		return Errorf(ExitStoreLost, "%w", err)
 	}
-	backedUp, err := t.backupAndRestore(ctx, request)
+	err = t.writeRequestedBackup(ctx, request.Backup)
+	backedUp := err == nil && request.Backup != ""
 	if err != nil {
-		t.log.Error("the backup or restore requested with DELETE /v2/leader failed; the state is unchanged",
-			zap.Error(err))
+		t.log.Error("the backup requested with DELETE /v2/leader failed", zap.Error(err))
 	}
 	needsMigration, err := t.store.NeedsMigration(ctx)
 	if err != nil {
@@ -111,37 +110,6 @@ func (t *term) runRequestedBackupAndRestore(ctx context.Context) error {
 			return Errorf(ExitPrepareFailed, "%w", err)
 		}
 	}
-	return nil
-}
-
-// backupAndRestore performs a requested backup and restore, and reports whether a backup was written. It skips the
-// restore if the backup fails, because the restore would then overwrite a state of which no copy exists.
-func (t *term) backupAndRestore(ctx context.Context, request store.RuntimeConfig) (backedUp bool, err error) {
-	if _, err := checkBackupRequest(request); err != nil {
-		return false, err
-	}
-	if request.Backup != "" {
-		if err := t.backup(ctx, request.Backup); err != nil {
-			return false, err
-		}
-	}
-	if request.Restore != "" {
-		err = t.restore(ctx, request)
-	}
-	return request.Backup != "", err
-}
-
-func (t *term) restore(ctx context.Context, request store.RuntimeConfig) error {
-	archive, err := readRestoreFile(request)
-	if err != nil {
-		return err
-	}
-	kept, err := t.store.Restore(ctx, archive)
-	if err != nil {
-		return err
-	}
-	t.log.Info("restored a backup on request", zap.String("file", request.Restore), zap.Int("keys", archive.Len()),
-		zap.Time("created", archive.Created), zap.Int("volumesKept", kept))
 	return nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"stadion/leader/store"
+	"stadion/marathonapi/handlers"
 )
 
 // The new leader keeps leading if it cannot write the backup that its predecessor requested. It skips the restore that
@@ -37,26 +38,27 @@ func TestBackupOnFullDisk(t *testing.T) { // behaviour 1.11
 	if _, _, err := s.BackupFile(t.Context(), old); err != nil {
 		t.Fatal(err)
 	}
-	m.Set("v1/later", []byte("kept"))
-	asked := store.RuntimeConfig{Backup: "file://" + filepath.Join(dir, "new.tar.gz"), Restore: "file://" + old}
+	asked := store.RuntimeConfig{Backup: "file://" + filepath.Join(dir, "new.tar.gz")}
 	if err := s.PutRuntimeConfig(t.Context(), asked); err != nil {
 		t.Fatal(err)
 	}
 	log, said := observer.New(zap.ErrorLevel)
 	lead := &term{store: s, log: zap.New(log)}
 	fillDisk(t)
-	if err := lead.runRequestedBackupAndRestore(t.Context()); err != nil {
-		t.Errorf("runRequestedBackupAndRestore() on the new leader failed: %v", err)
+	if err := lead.runRequestedBackup(t.Context()); err != nil {
+		t.Errorf("runRequestedBackup() on the new leader failed: %v", err)
 	}
 	if all := said.All(); len(all) != 1 || !strings.Contains(all[0].ContextMap()["error"].(string), "new.tar.gz") {
 		t.Errorf("log: %v", all)
 	}
-	if m.Keys()["v1/later"] == 0 {
-		t.Error("the state was replaced though its backup had failed")
+	err := lead.prepareAbdication(t.Context(), handlers.Abdication{Backup: asked.Backup, Restore: "file://" + old,
+		Deploy: func(*handlers.VerifiedBackup) error { return nil }})
+	if err == nil {
+		t.Error("the restore has started although the backup had failed")
 	}
 }
 
-// A requested backup replaces only a backup, and a requested restore reads only the backup that was checked.
+// A requested backup replaces only a backup.
 func TestRequestedBackupTouchesNoOtherFile(t *testing.T) { // behaviour 1.11
 	dir := t.TempDir()
 	s := store.NewMemory().Open(store.Options{})
@@ -79,14 +81,10 @@ func TestRequestedBackupTouchesNoOtherFile(t *testing.T) { // behaviour 1.11
 	for name, isAllowed := range map[string]bool{"old.tar.gz": true, "new.tar.gz": true, "credentials": false,
 		"empty-audit-log": false, "link": false, "dangling-link": false, "link-to-backup": false,
 		"linked-directory/credentials": false} {
-		isWritten, err := lead.backupAndRestore(t.Context(), store.RuntimeConfig{Backup: "file://" + dir + "/" + name})
-		if isWritten != isAllowed || (err == nil) != isAllowed {
-			t.Errorf("backup to %s = %v, %v; want it written = %v", name, isWritten, err, isAllowed)
+		err := lead.writeRequestedBackup(t.Context(), "file://"+dir+"/"+name)
+		if (err == nil) != isAllowed {
+			t.Errorf("backup to %s = %v; want it written = %v", name, err, isAllowed)
 		}
-	}
-	_, err = lead.backupAndRestore(t.Context(), store.RuntimeConfig{Restore: "file://" + old, RestoreChecksum: "other"})
-	if err == nil || !strings.Contains(err.Error(), "differs from the backup") {
-		t.Errorf("restore of a replaced file = %v, want an error", err)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	abdicationTimeout = 10 * time.Second       // timeout for storing a backup or restore request
+	abdicationTimeout = 10 * time.Second       // timeout for storing a backup request
 	abdicationDelay   = 500 * time.Millisecond // delay before resigning, so that the response can be sent
 	maxOutageSeconds  = 3                      // seconds that a change waits while etcd accepts no writes
 )
@@ -60,10 +60,6 @@ func (c *currentTerm) Submit(ctx context.Context, cmd machine.Command) (any, err
 	if t.fresh.expired.Load() {
 		return nil, &core.Error{Kind: core.Unavailable,
 			Message: "etcd is not responding. Changes are rejected until it recovers."}
-	}
-	err := t.fence.AwaitSettled(ctx)
-	if err != nil {
-		return nil, core.Errorf(core.Unavailable, "The change was not applied: %v.", err)
 	}
 	return c.submit(ctx, t.loop, cmd)
 }
@@ -140,22 +136,17 @@ func (c *currentTerm) Changed() <-chan struct{} { return c.election.Changed() }
 // Leading reports whether this server is the leader and is ready to serve.
 func (c *currentTerm) Leading() bool { return c.term.Load() != nil }
 
-// Abdicate schedules this server's resignation after a short delay. If a backup or restore is requested, the request is
-// stored for the next leader to perform. Abdicate returns an error if the request would fail on this server.
+// Abdicate schedules this server's resignation after a short delay. It returns an error instead if a requested backup
+// or restore is not possible.
 func (c *currentTerm) Abdicate(ctx context.Context, a handlers.Abdication) error {
 	t := c.term.Load()
 	if t == nil {
 		return &core.Error{Kind: core.NotFound, Message: "There is no leader", Direct: true}
 	}
 	if a.Backup != "" || a.Restore != "" {
-		request, err := t.approveAbdication(ctx, a)
+		err := t.prepareAbdication(ctx, a)
 		if err != nil {
 			return err
-		}
-		ctx, cancel := context.WithTimeout(ctx, abdicationTimeout)
-		defer cancel()
-		if err := t.store.PutRuntimeConfig(ctx, request); err != nil {
-			return fmt.Errorf("save the backup or restore request for the next leader: %w", err)
 		}
 	}
 	time.AfterFunc(abdicationDelay, func() {

@@ -80,6 +80,8 @@ type Leadership struct {
 	Waiting func() iter.Seq2[core.RunSpec, int]
 	// Revisions yields each app and pod with a number that changes whenever its definition or its instances change.
 	Revisions func() iter.Seq2[core.RunSpec, uint64]
+	// IsUnknownApp reports whether the state has neither a definition of an app or pod nor a record of its removal.
+	IsUnknownApp func(core.PathID) bool
 	// HasDefinition reports whether the job exists or, if the job is empty, whether the app or pod exists.
 	HasDefinition func(id core.PathID, job core.JobKey) bool
 	// MesosEndpoints returns the endpoints of the instances of an app or pod that run on Mesos.
@@ -161,6 +163,13 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 			_, exists := t.loop.Snapshot().Spec(id)
 			return exists
 		}
+		l.IsUnknownApp = func(id core.PathID) bool {
+			snap := t.loop.Snapshot()
+			for range snap.EndedDeploymentsOf(id) {
+				return false
+			}
+			return len(snap.SpecVersions(id)) == 0
+		}
 		l.Jobs = func() (keys []core.JobKey) {
 			for job := range t.loop.Snapshot().Jobs("") {
 				keys = append(keys, job.Key)
@@ -178,7 +187,7 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 		t.drivers[e.Name] = driver
 		callers[e.Name] = t.failpoint.wrapCaller(
 			loggedCaller{debugLog{t.log}, meteredCaller{meter{t.front.metrics, e.Name}, t.withSecrets(e.Name, driver)}}, driver)
-		callers[e.Name] = t.withCapacity(e.Name, callers[e.Name])
+		callers[e.Name] = listingCaller{t, e.Name, t.withCapacity(e.Name, callers[e.Name])}
 	}
 	return callers
 }

@@ -31,8 +31,7 @@ var failpointNames = append([]string{"inside the load", "after a step", "after s
 	"inside the commit", "after the transaction",
 	"after the commit", "before the events", "before a launch", "between launches", "after a launch", "before a kill",
 	"after a kill", "after an update",
-	"before an ack", "after a reconciliation", "inside a compaction", "before resigning",
-	"inside a restore"}, takeover.Steps...)
+	"before an ack", "after a reconciliation", "inside a compaction", "before resigning"}, takeover.Steps...)
 
 // failpoint kills the process when execution has reached a named point in the code a configured number of times. A nil
 // failpoint does nothing.
@@ -40,7 +39,6 @@ type failpoint struct {
 	point         string
 	remainingHits atomic.Int64
 	loading       atomic.Bool
-	restoring     atomic.Bool
 	inCommit      atomic.Int32 // 1-based number of the next transaction of the current batch; 0 outside a commit
 }
 
@@ -227,9 +225,6 @@ func (t failpointTxn) Commit() (*clientv3.TxnResponse, error) {
 	n := t.inCommit.Load()
 	if n > 1 { // not the first transaction of its batch
 		t.hit("inside the commit")
-	}
-	if t.restoring.Load() {
-		t.hit("inside a restore")
 	}
 	resp, err := t.Txn.Commit()
 	if n > 0 && t.inCommit.CompareAndSwap(n, n+1) {

@@ -2,117 +2,108 @@ package server
 
 import (
 	"context"
-	"errors"
-	"sync"
+	"encoding/json"
+	"net/http"
+	"strings"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/controllers/alerts"
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/leader/store"
+	"stadion/marathonapi/types"
 	"stadion/offers/fence"
 )
 
 const (
-	// maxQuorumGap is the longest outage of etcd that does not count as an interruption. It covers an election.
-	maxQuorumGap = 15 * time.Second
-	// holderReadTimeout limits how long an unreachable engine delays the API of a new installation.
+	// holderReadTimeout limits how long an unreachable engine delays the API of a server that has just started.
 	holderReadTimeout = 3 * time.Second
+	winnerLogInterval = time.Minute
 )
 
-// quorumWatch measures how long etcd has had a quorum. Standbys run it too, so the result survives a failover.
-type quorumWatch struct {
-	mu     sync.Mutex
-	since  time.Time // end of the last interruption, or start of the process
-	seenAt time.Time // time of the last successful read
-}
-
-// run reads a key from etcd at every confirmInterval until ctx is canceled.
-func (q *quorumWatch) run(ctx context.Context, client *clientv3.Client, prefix string) {
-	for ctx.Err() == nil {
-		request, cancel := context.WithTimeout(ctx, staleAfter)
-		_, err := client.Get(request, prefix+"/v1/", clientv3.WithCountOnly())
-		cancel()
-		if err == nil {
-			q.recordQuorum()
-		}
-		select {
-		case <-time.After(confirmInterval):
-		case <-ctx.Done():
-		}
-	}
-}
-
-func (q *quorumWatch) recordQuorum() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if time.Since(q.seenAt) > maxQuorumGap {
-		q.since = time.Now()
-	}
-	q.seenAt = time.Now()
-}
-
-// age implements fence.Config.Quorum.
-func (q *quorumWatch) age() (age time.Duration, isCurrent bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if time.Since(q.seenAt) > maxQuorumGap {
-		return 0, false
-	}
-	return time.Since(q.since), time.Since(q.seenAt) < staleAfter
-}
-
-// beginFence adds this term to the installation's record and creates the gates of the engines. The state must have been loaded.
-func (t *term) beginFence(ctx context.Context) error {
-	data, isRestored, err := t.store.Installation(ctx)
+// beginFence reads the installation's generation and creates the gates of the engines.
+func (t *term) beginFence(ctx context.Context, st *state.State) error {
+	record, err := t.store.Generation(ctx)
 	if err != nil {
 		return err
 	}
-	record := fence.ParseRecord(data, store.Name(t.lease.Cluster, t.opts.Store.Prefix))
-	if isRestored || record.Yielded != "" && t.opts.RecoversFramework {
-		record.Reset()
-	}
-	cfg := fence.Config{Address: t.address, Save: t.store.PutInstallation, Confirm: t.lease.Confirm, Quorum: t.front.quorum.age,
-		Seq: t.store.Seq, IsEmpty: t.isStateEmpty, Log: t.log}
+	cfg := fence.Config{Address: t.address, Save: t.store.PutGeneration, HasQuorum: func() bool { return t.fresh.age() == 0 }}
 	t.fence, err = fence.Begin(ctx, cfg, record)
-	if err != nil {
-		return err
-	}
-	age, _ := t.front.quorum.age()
-	t.isColdStart = age < coldStartPeriod+t.opts.Store.LeaseTTL
 	t.gates = make(map[core.Engine]*fence.Gate)
 	for _, e := range t.opts.Engines {
-		t.gates[e.Name] = t.fence.NewGate(e.Name.String())
+		t.gates[e.Name] = t.fence.NewGate(st.Connection(e.Name).FrameworkID)
 	}
-	return nil
+	return err
 }
 
-// isStateEmpty implements fence.Config.IsEmpty. The loop must be running.
-func (t *term) isStateEmpty() bool {
-	snap := t.loop.Snapshot()
-	for range snap.Jobs("") {
-		return false
+// checkClaims keeps an installation that returns after a recovery from serving its outdated tasks. A standby that succeeds a
+// serving leader skips the check. An unreachable engine is checked later, by its driver.
+func (t *term) checkClaims(ctx context.Context, st *state.State) error {
+	isRecovering := t.fence.Record().IsRecovering
+	if t.isFailover && !isRecovering {
+		return nil
 	}
-	return snap.SpecCount() == 0
-}
-
-// checkEnginesVacant returns an error if the state is new to an engine that another installation controls. It keeps a
-// copy from serving outdated tasks and sending alerts. An unreachable engine is checked later, by its driver.
-func (t *term) checkEnginesVacant(ctx context.Context, st *state.State) error {
 	for _, e := range t.opts.Engines {
-		if t.gates[e.Name].IsReviewed() {
-			continue
-		}
 		read := e.HolderReader(st.Connection(e.Name).FrameworkID)
 		err := t.gates[e.Name].Admit(ctx, func(ctx context.Context) (fence.Holder, error) {
 			ctx, cancel := context.WithTimeout(ctx, holderReadTimeout)
 			defer cancel()
-			return read(ctx)
+			h, err := read(ctx)
+			// The tasks in an import from Marathon are current.
+			isMarathon := err == nil && h.Presence == fence.Disconnected && h.Generation == 0
+			t.hasOutdatedTasks = t.hasOutdatedTasks || isRecovering && !isMarathon && st.Connection(e.Name).FrameworkID != ""
+			return h, err
 		})
-		if errors.Is(err, fence.ErrOccupied) {
+		if fence.IsFinal(err) {
 			return &Error{ExitFlag, err}
 		}
 	}
 	return nil
+}
+
+// awaitRecovery blocks while the stored record makes the installation wait, or until ctx is canceled. The server stays out
+// of the election during that time, so that "stadion recover" can write to the store.
+func (t *term) awaitRecovery(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	reason := format.Sentence(t.fence.Record().WaitError().Error())
+	t.front.waitReason.Store(&reason)
+	defer t.front.waitReason.Store(nil)
+	if t.opts.Alerts.config.reloadable != nil {
+		go alerts.RunWithoutState(ctx, t.alertOptions(), reason)
+	}
+	var loggedAt time.Time
+	for {
+		if time.Since(loggedAt) > winnerLogInterval {
+			t.log.Error("waiting, because another installation controls the tasks", zap.String("reason", reason))
+			loggedAt = time.Now()
+		}
+		select {
+		case <-time.After(confirmInterval):
+		case <-ctx.Done():
+			return
+		}
+		record, err := t.store.Generation(ctx)
+		if err == nil && record.Winner == nil {
+			return
+		}
+	}
+}
+
+// rejectWhileWaiting responds with 503 while the installation waits, so that load balancers ignore it. Only the server's own
+// metrics and the health check of the installation remain available.
+func (f *frontend) rejectWhileWaiting(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		reason := f.waitReason.Load()
+		isLocalMetrics := strings.HasPrefix(r.URL.Path, "/metrics") && r.URL.Query().Has("local")
+		if reason == nil || isLocalMetrics || r.URL.Path == types.InstallationPath {
+			next.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_ = json.NewEncoder(w).Encode(map[string]string{"message": *reason}) // An error means that the client has disconnected.
+	})
 }

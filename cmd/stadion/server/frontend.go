@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -20,7 +21,7 @@ import (
 // frontend handles HTTP requests. It serves the API while this server is the leader, and forwards requests to the
 // leader otherwise.
 type frontend struct {
-	quorum quorumWatch
+	waitReason atomic.Pointer[string] // nil unless the installation waits for another one
 
 	current  *currentTerm
 	api      *handlers.Server

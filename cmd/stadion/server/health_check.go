@@ -21,6 +21,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/leader/election"
+	"stadion/leader/store"
 	"stadion/marathonapi/types"
 )
 
@@ -76,6 +77,7 @@ type observations struct {
 	members    []election.Member
 	membersErr error
 	vaultErr   error
+	waitErr    error                 // why the installation waits for another one
 	machines   []installation.Record // empty unless "stadion setup" has created the cluster
 	now        time.Time
 	// redundancyKey is the key in etcd that records that the cluster has had several servers, or "" if it never had.
@@ -135,6 +137,12 @@ func (h *healthCheck) observe(ctx context.Context) observations {
 		defer cancel()
 		// The check of the members reports an outage of etcd.
 		seen.machines, _ = (&installation.Cluster{Etcd: h.client}).Records(recordsCtx)
+	})
+	checks.Go(func() {
+		readCtx, cancel := context.WithTimeout(ctx, healthTimeout)
+		defer cancel()
+		record, _ := store.New(h.client, store.Fence{}, store.Options{Prefix: h.opts.Store.Prefix}).Generation(readCtx)
+		seen.waitErr = record.WaitError()
 	})
 	if h.opts.Secrets.Vault != nil {
 		checks.Go(func() {

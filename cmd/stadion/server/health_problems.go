@@ -24,6 +24,9 @@ const cloneMemory = 90 * time.Second
 // diagnose returns the status of each server and member, and all problems. Causes come before their effects.
 func (o observations) diagnose() types.Installation {
 	var out types.Installation
+	if o.waitErr != nil {
+		out.AddProblems(types.AlertRedundancyLost, format.Sentence(o.waitErr.Error()))
+	}
 	o.diagnoseMembers(&out)
 	o.diagnoseServers(&out)
 	o.diagnoseMachines(&out)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -80,7 +81,6 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	backgroundCtx, stopBackground := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
 	background.Go(func() { elector.Observe(backgroundCtx) })
-	background.Go(func() { front.quorum.run(backgroundCtx, client, o.Store.Prefix) })
 	background.Go(func() { manageMemory(backgroundCtx, front.memoryLimit) })
 	background.Go(func() { backups.run(backgroundCtx) })
 	background.Go(func() { health.publishReports(backgroundCtx, ctx.Done()) })
@@ -104,21 +104,28 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	preloadCtx, stopPreloader := context.WithCancel(ctx)
 	defer stopPreloader()
 	preloader := startPreloader(preloadCtx, &background, client, o)
-	l.serve(elector.Handler(front.serveLocalChecks(access.guard(o, front))), o.Log)
+	l.serve(elector.Handler(front.rejectWhileWaiting(front.serveLocalChecks(access.guard(o, front)))), o.Log)
 	// Deferred calls run after the term has ended, so the remaining requests are forwarded to the next leader during
 	// this grace period.
 	defer l.stop(min(o.StopTimeout, requestGracePeriod))
-	lease, err := campaign(ctx, elector, identity, o.Log)
-	if lease == nil {
-		return err
+	for {
+		start := time.Now()
+		lease, err := campaign(ctx, elector, identity, o.Log)
+		if lease == nil {
+			return err
+		}
+		t := &term{opts: o, failpoint: failpoint, client: client, lease: lease, front: front, log: o.Log, listeners: l,
+			address: identity, access: access, id: lease.Rev, preloader: preloader, isFailover: time.Since(start) > 2*o.Store.LeaseTTL}
+		err = t.run(ctx)
+		if rollbackErr := elector.RolledBack(); rollbackErr != nil {
+			return rolledBackError(rollbackErr)
+		}
+		if t.fence == nil || t.fence.Record().Winner == nil {
+			return err
+		}
+		preloader = nil
+		t.awaitRecovery(ctx)
 	}
-	t := &term{opts: o, failpoint: failpoint, client: client, lease: lease, front: front, log: o.Log, listeners: l,
-		address: identity, access: access, id: lease.Rev, preloader: preloader}
-	err = t.lead(ctx)
-	if rollbackErr := elector.RolledBack(); rollbackErr != nil {
-		return rolledBackError(rollbackErr)
-	}
-	return err
 }
 
 // connectEtcd connects to etcd. It logs a warning if a user name is configured but etcd does not require authentication.
@@ -174,5 +181,5 @@ func campaign(ctx context.Context, e *election.Election, identity string, log *z
 // must exit, because tasks may still be running that etcd has no record of.
 func rolledBackError(err error) error {
 	return Errorf(ExitStoreLost, "%w. If etcd was restored on purpose, start this server again. "+
-		"It will continue with the restored state and adopt or list the tasks that are not in that state", err)
+		"It will continue with the restored state and inherit or list the tasks that are not in that state", err)
 }

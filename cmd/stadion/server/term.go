@@ -37,7 +37,7 @@ const (
 	drainTimeout          = time.Second            // time for changes in progress to finish during a handover
 )
 
-// term is one term of leadership. A restore through the API ends a term and begins another under the same lease.
+// term is one term of leadership.
 type term struct {
 	id            int64 // unique among all terms
 	opts          Options
@@ -53,7 +53,6 @@ type term struct {
 	loop          *loop.Loop
 	drivers       drivers
 	fence         *fence.Fence
-	isColdStart   bool // see offers.Subscribed
 	gates         map[core.Engine]*fence.Gate
 	address       string // host:port at which other hosts reach this server
 	prober        *probe.Prober
@@ -67,11 +66,9 @@ type term struct {
 	fresh         freshness
 	space         atomic.Pointer[store.Space] // etcd's disk usage, as last read by watchEtcdSpace
 
-	restores chan *restoreRequest // receives restore requests, each of which ends this term
-	// restoring is the restore request that started this term, if any. It is set to nil once the result has been
-	// reported.
-	restoring *restoreRequest
-	finished  chan struct{} // closed when run returns
+	isFailover       bool          // the server was a standby for longer than the lease of a dead leader lasts
+	hasOutdatedTasks bool          // the state comes from a recovery, so its tasks may have been replaced
+	finished         chan struct{} // closed when run returns
 
 	compactedAt time.Time // time of the last compaction
 	// compactAgain requests an early compaction. Each compaction removes only the revisions that are older than the
@@ -80,22 +77,19 @@ type term struct {
 }
 
 // run serves as the leader until ctx is canceled, the lease is lost, the server abdicates, or an engine reports a fatal
-// error. It then hands over the leadership. If a restore is requested, run instead keeps the leadership and returns the
-// request.
-func (t *term) run(ctx context.Context) (*restoreRequest, error) {
-	t.restores, t.finished = make(chan *restoreRequest), make(chan struct{})
+// error. It then hands over the leadership.
+func (t *term) run(ctx context.Context) error {
+	t.finished = make(chan struct{})
 	defer close(t.finished)
 	if err := t.prepare(ctx); err != nil {
-		t.reportRestore(err)
 		t.resign()
-		return nil, err
+		return err
 	}
 	leading, stop := context.WithCancel(ctx)
 	loopDone := make(chan error, 1)
 	go func() { loopDone <- t.loop.Run(leading) }()
 	<-t.loop.Ready()
 	st := t.loop.Snapshot()
-	unreviewed := t.enginesToAdoptFrom(st)
 	t.drivers.start(st, t.opts.Machine.MesosRole)
 	go t.watchEtcdSpace(leading)
 	go t.watchSubscribers(leading)
@@ -106,10 +100,12 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 	if t.usage = t.newUsageCollector(); t.usage != nil {
 		go t.usage.Run(leading)
 	}
-	t.awaitAdoption(leading, unreviewed)
+	if t.hasOutdatedTasks {
+		t.awaitInheritance(leading)
+	}
 	t.front.startLeading(t)
+	go t.finishRecovery(leading)
 	t.startControllers(leading)
-	t.reportRestore(nil)
 	t.startTakeoverMaintenance(leading)
 	t.phases.endPhase("start")
 	t.log.Info("leading", t.phases.fields...)
@@ -143,10 +139,6 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 			// Exit with code 0 after a signal. Marathon's JVM exits with 143 on SIGTERM, but supervisors would report
 			// that as a failure. Marathon's code 105 does not fit either, because it means that the leadership ended
 			// for a reason other than a signal.
-		case request := <-t.restores:
-			t.stopScheduling(stop, loopDone, false)
-			t.prober.Close()
-			return request, nil
 		case <-t.abdicate:
 			err = Errorf(ExitLeadershipLost, "leadership ended: abdicated on request")
 		case <-expired:
@@ -166,7 +158,7 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 			}
 		}
 		t.handOver(stop, loopDone, lost)
-		return nil, err
+		return err
 	}
 }
 
@@ -241,14 +233,13 @@ func (t *term) prepare(serving context.Context) error {
 	t.store = store.New(t.client, store.Fence{Key: t.lease.Key, Rev: t.lease.Rev},
 		store.Options{Prefix: t.opts.Store.Prefix, MaxTxnOps: t.opts.Store.MaxTxnOps,
 			ReadInstallation: installation.BackupReader(t.client)})
-	t.storeRestoredState(ctx)
 	defaultsErr := t.store.PutDefaults(ctx, t.opts.defaults)
 	if defaultsErr != nil {
 		// The record only guards later changes of flags, and the next term writes it again. A full etcd must not keep
 		// the server from leading.
 		t.log.Warn("cannot record the default engine and provider of secrets", zap.Error(defaultsErr))
 	}
-	if err := t.runRequestedBackupAndRestore(ctx); err != nil {
+	if err := t.runRequestedBackup(ctx); err != nil {
 		return err
 	}
 	if err := takeover.Run(serving, t.takeoverServer(), t.opts.Takeover); err != nil {
@@ -286,7 +277,7 @@ func (t *term) prepare(serving context.Context) error {
 		return Errorf(ExitNoFrameworkID, "the framework ID for %s is missing, but %d instances run on that engine. "+
 			"A new ID would orphan their tasks. Restore the key %s/v1/framework-id", e, n, t.opts.Store.Prefix)
 	}
-	err = t.checkEnginesVacant(serving, st)
+	err = t.checkClaims(serving, st)
 	if err != nil {
 		return err
 	}
@@ -321,12 +312,12 @@ func (t *term) load(ctx context.Context) (*state.State, error) {
 	for {
 		st, err := t.store.LoadWith(ctx, t.preloader)
 		if err == nil {
-			err = t.beginFence(ctx)
+			err = t.beginFence(ctx, st)
 		}
 		switch {
 		case err == nil:
 			return st, nil
-		case errors.Is(err, fence.ErrOccupied):
+		case errors.Is(err, fence.ErrWaiting):
 			return nil, &Error{ExitFlag, err}
 		case errors.Is(err, store.ErrFenced):
 			return nil, Errorf(ExitLeadershipLost, "load the state: %w", err)

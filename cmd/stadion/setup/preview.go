@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -24,9 +25,6 @@ import (
 	"stadion/leader/store"
 	"stadion/marathonapi/handlers"
 )
-
-// A restore and a recovery share two steps before they change anything. printSources compares the available copies of the
-// state and lists what would be lost, and checkEngines rejects the operation while the cluster is still running.
 
 // source is one copy of a cluster's state.
 type source struct {
@@ -104,19 +102,15 @@ func PrintPreview(ctx context.Context, out io.Writer, current, backup *store.Arc
 	if err != nil {
 		return err
 	}
-	after, unreadable, err := backup.Load(ctx)
+	after, _, err := backup.Load(ctx)
 	if err != nil {
 		return err
 	}
 	now := core.NewTimestamp(time.Now())
-	after.ContinueAfterRestore(&before.View, now)
-	verified := &handlers.VerifiedBackup{Created: core.NewTimestamp(backup.Created), State: &after.View, UnreadableRows: len(unreadable)}
+	verified := &handlers.VerifiedBackup{Created: core.NewTimestamp(backup.Created), State: &after.View}
 	plan, err := handlers.PlanRestore(&before.View, verified, backup.WithTokens, now)
 	if err != nil {
 		return err
-	}
-	if current.Len() == 0 { // An empty store says nothing about the tasks.
-		plan.MissingTasks = 0
 	}
 	cli.PrintRestorePlan(out, plan, now)
 	return nil
@@ -126,9 +120,14 @@ func PrintPreview(ctx context.Context, out io.Writer, current, backup *store.Arc
 // backup on stdin.
 const CheckEnginesCommand = "check-engines"
 
+// CheckResultFD is the file descriptor to which CheckEnginesCommand writes its fence.Check as JSON.
+const CheckResultFD = 3
+
 // checkEngines returns an error unless the engines confirm that no scheduler controls the tasks in an archive. The settings are
 // those in the given shared files. A server may have written them, so a process without privileges acts on them.
-func checkEngines(ctx context.Context, l installation.Layout, out io.Writer, archive *store.Archive, files map[string][]byte) error {
+// The result is stored in the archive.
+func (r Recovery) checkEngines(ctx context.Context, l installation.Layout, out io.Writer, archive *store.Archive,
+	files map[string][]byte) error {
 	settings, err := settingsWith(l, files)
 	if err != nil {
 		return err
@@ -143,8 +142,14 @@ func checkEngines(ctx context.Context, l installation.Layout, out io.Writer, arc
 	if err != nil {
 		return fmt.Errorf("copy the settings to a temporary directory: %w", err)
 	}
+	result, resultWriter, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer result.Close()
 	var failure strings.Builder
-	child := exec.CommandContext(ctx, "/proc/self/exe", CheckEnginesCommand)
+	child := exec.CommandContext(ctx, "/proc/self/exe", CheckEnginesCommand, fmt.Sprint("--force=", r.IsForced))
+	child.ExtraFiles = []*os.File{resultWriter}
 	child.Dir = dir
 	child.Stdin = &backup
 	child.Stdout = struct{ io.Writer }{out} // The child gets a pipe instead of root's terminal.
@@ -155,12 +160,12 @@ func checkEngines(ctx context.Context, l installation.Layout, out io.Writer, arc
 	for _, variable := range settings.List() {
 		child.Env = append(child.Env, strings.ReplaceAll(variable, installation.SharedDir, dir))
 	}
-	err = child.Run()
+	err = errors.Join(child.Run(), resultWriter.Close())
 	if err != nil {
 		reason := strings.TrimPrefix(strings.TrimSpace(failure.String()), "stadion: ")
 		return fmt.Errorf("%s; nothing was changed", cmp.Or(reason, err.Error()))
 	}
-	return nil
+	return json.NewDecoder(result).Decode(&archive.EngineCheck)
 }
 
 // settingsWith returns the environment that this machine's server would have with the given shared files.

@@ -15,11 +15,38 @@ import (
 	"stadion/leader/store"
 )
 
-// Recovery describes one run of "stadion setup recover".
+// Recovery describes one run of "stadion recover".
 type Recovery struct {
 	Backup string // the file to continue from, or "" for the newest data on this machine
+	// KeyFile is a copy of installation.BackupKeyFile for an empty machine. Without it, the CA, the users and the settings are new.
+	KeyFile string
+	// HasNewKeys locks out the old machines. The cluster gets a new CA and backup key, and no gateways, tokens or sessions.
+	HasNewKeys bool
+	IsDryRun   bool
+	IsForced   bool // an unreadable engine does not stop the recovery
 	// Confirm is called after the preview, and an error cancels the recovery. It is nil if the operator has confirmed in advance.
 	Confirm func() error
+}
+
+// Approve returns an error unless the check passes and the operator confirms. A dry run only prints the result of the check, so
+// that a backup can be tested while its cluster is running.
+func (r Recovery) Approve(out io.Writer, check func() error) error {
+	err := check()
+	switch {
+	case r.IsDryRun && err != nil:
+		fmt.Fprintf(out, "A real recovery would stop here: %v\n\n", err)
+		return nil
+	case r.IsDryRun:
+		fmt.Fprintln(out, "A real recovery would continue from here.")
+		return nil
+	case err != nil || r.Confirm == nil:
+		return err
+	}
+	err = r.Confirm()
+	if err != nil {
+		return err
+	}
+	return check() // The old servers may have returned while the operator was reading.
 }
 
 // recoveryPlan holds the data with which the cluster will continue.
@@ -37,25 +64,27 @@ func (m Maintenance) Recover(ctx context.Context, r Recovery) error {
 		if err != nil {
 			return err
 		}
-		if r.Confirm != nil {
-			err = r.Confirm()
-			if err != nil {
-				return err
-			}
-			// The other machines may have returned while the operator was reading. The data can only have become newer.
+		fmt.Fprintln(m.Out, "This machine will become the only server.")
+		err = r.Approve(m.Out, func() error { return r.checkEngines(ctx, m.Layout, m.Out, plan.archive, plan.files) })
+		if err != nil || r.IsDryRun {
+			return err
+		}
+		if r.Confirm != nil { // A member with newer data may have started in the meantime.
+			check := plan.archive.EngineCheck
 			plan, err = Maintenance{Layout: m.Layout, Out: io.Discard}.planRecovery(ctx, machine, r.Backup)
 			if err != nil {
 				return err
 			}
+			plan.archive.EngineCheck = check
 		}
 		err = m.rebuild(ctx, machine, plan)
-		if err != nil || m.Layout.Has(installation.TakeoverHoldFile) {
+		if err != nil || r.IsForced || m.Layout.Has(installation.TakeoverHoldFile) {
 			return err
 		}
 		fmt.Fprintln(m.Out, "Waiting for the server to take control of the tasks ...")
 		return awaitControl(ctx, m.Layout, machine.Host)
 	})
-	if err != nil {
+	if err != nil || r.IsDryRun {
 		return err
 	}
 	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, host string) error {
@@ -64,7 +93,7 @@ func (m Maintenance) Recover(ctx context.Context, r Recovery) error {
 	})
 }
 
-// planRecovery selects the data, prints the preview and checks that the recovery is safe.
+// planRecovery selects the data and prints the preview.
 func (m Maintenance) planRecovery(ctx context.Context, machine installation.Machine, backup string) (*recoveryPlan, error) {
 	others, err := m.Layout.CheckQuorumLost(ctx, machine.Host)
 	if err != nil {
@@ -98,11 +127,7 @@ func (m Maintenance) planRecovery(ctx context.Context, machine installation.Mach
 			return nil, fmt.Errorf("the member on %s has data that this machine lacks; run the command there", host)
 		}
 	}
-	err = m.selectFiles(plan, newest)
-	if err != nil {
-		return nil, err
-	}
-	return plan, checkEngines(ctx, m.Layout, m.Out, plan.archive, plan.files)
+	return plan, m.selectFiles(plan, newest)
 }
 
 // findSources returns the named backup, the member's data and the newest scheduled backup, in this order, as far as they exist.
@@ -221,6 +246,7 @@ func (p *recoveryPlan) fill(ctx context.Context, c *installation.Cluster, machin
 	if err != nil || copied.Len() == 0 { // The store must stay empty until a takeover is confirmed.
 		return err
 	}
+	copied.EngineCheck = p.archive.EngineCheck
 	return restoreState(ctx, c, copied, nil)
 }
 

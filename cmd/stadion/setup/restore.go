@@ -21,21 +21,10 @@ import (
 	"stadion/leader/store"
 )
 
-// Restore describes the backup from which a new cluster continues a lost one.
-type Restore struct {
-	File string
-	// KeyFile is a copy of the lost cluster's installation.BackupKeyFile. Without it, the CA, the users and the settings are new.
-	KeyFile string
-	// HasNewKeys locks out the old machines. The cluster gets a new CA and backup key, and no gateways, tokens or sessions.
-	HasNewKeys bool
-	// Confirm is called after the preview, and an error cancels the run. It may be nil.
-	Confirm func() error
-}
-
 // readBackup sets r.backup and r.restored, and plans the restored keys.
 func (r *run) readBackup() error {
 	var err error
-	r.backup, err = store.ReadBackupFile(r.Restore.File)
+	r.backup, err = store.ReadBackupFile(r.Restore.Backup)
 	if err != nil || !r.machine.IsFounder || r.machine.IsComplete {
 		return err
 	}
@@ -113,12 +102,11 @@ func (r *run) planRestoredSettings() error {
 	return r.checkOwnCertificate(trusted)
 }
 
-// previewRestore prints the preview of a new cluster's restore and checks that the restore is safe. A dry run only prints the
-// result of that check, so that a backup can be tested while its cluster is running.
+// previewRestore prints the preview of a new cluster's restore and checks that the restore is safe.
 func (r *run) previewRestore(ctx context.Context) error {
-	sources := []source{{r.Restore.File, r.backup}}
+	sources := []source{{r.Restore.Backup, r.backup}}
 	saved := cmp.Or(r.backup.Installation, &store.Installation{})
-	err := printSources(ctx, r.Out, withNewestBackup(r.Out, sources, filepath.Dir(r.Restore.File), saved.CA), sources[0])
+	err := printSources(ctx, r.Out, withNewestBackup(r.Out, sources, filepath.Dir(r.Restore.Backup), saved.CA), sources[0])
 	if err != nil {
 		return err
 	}
@@ -138,15 +126,7 @@ func (r *run) previewRestore(ctx context.Context) error {
 			files[path.Base(f.name)] = f.contents
 		}
 	}
-	err = checkEngines(ctx, r.Layout, r.Out, r.backup, files)
-	if r.IsDryRun && err != nil {
-		fmt.Fprintf(r.Out, "A real restore would stop here: %v\n\n", err)
-		return nil
-	}
-	if err != nil || r.IsDryRun || r.Restore.Confirm == nil {
-		return err
-	}
-	return r.Restore.Confirm()
+	return r.Restore.Approve(r.Out, func() error { return r.Restore.checkEngines(ctx, r.Layout, r.Out, r.backup, files) })
 }
 
 // printSurvivors warns about each server of the backup's cluster that accepts connections on etcd's port.
@@ -172,7 +152,7 @@ func (r *run) restoreBackup(ctx context.Context) error {
 		return err
 	}
 	if isShared {
-		fmt.Fprintln(r.Out, `  Ignoring --restore, because the cluster already exists. "stadion restore" replaces its state.`)
+		fmt.Fprintln(r.Out, "  Ignoring the backup, because this machine has a cluster. To replace its state, name only the backup.")
 		return nil
 	}
 	// The restored settings may name a Marathon, whose takeover was confirmed before the backup.
@@ -197,8 +177,7 @@ func restoreState(ctx context.Context, c *installation.Cluster, archive *store.A
 	return errors.Join(err, leadership.Resign(ctx))
 }
 
-// awaitControl waits until the restored or recovered server on a host controls an engine. The server repeats the check of
-// checkEngines, and exits if the old cluster has returned in the meantime.
+// awaitControl waits until the recovered server on a host controls its engines.
 func awaitControl(ctx context.Context, l installation.Layout, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()

@@ -37,8 +37,8 @@ type Options struct {
 	Inspect func(ctx context.Context) (*Marathon, error)
 	// Rehearse checks that a server which joins before a takeover could look after Marathon's tasks.
 	Rehearse func(ctx context.Context, settings installation.Environment) error
-	Restore  *Restore // nil if the cluster starts empty
-	Version  string   // of this binary
+	Restore  *Recovery // nil if the cluster starts empty
+	Version  string    // of this binary
 	Out      io.Writer
 }
 
@@ -89,7 +89,7 @@ func (r *run) steps() []step {
 		{"Sharing users and settings", m.IsServer, r.shareFiles},
 		{"Starting the machine service", true, r.startMachineService},
 		{"Starting the server", m.IsServer, r.startServer},
-		{"Waiting for the server to take control of the tasks", r.Restore != nil && m.IsFounder && !m.IsComplete,
+		{"Waiting for the server to take control of the tasks", r.Restore != nil && !r.Restore.IsForced && m.IsFounder && !m.IsComplete,
 			func(ctx context.Context) error { return awaitControl(ctx, r.Layout, m.Host) }},
 		{"Starting the gateway", m.HasGateway, r.startGateway},
 		{"Promoting the etcd member", isJoiningServer, r.promoteLearner},

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -237,16 +236,14 @@ func (rv *reverter) checkOwnFramework(ctx context.Context) error {
 	}
 	read := mesos.HolderReader(rv.Mesos, rv.frameworkID)
 	holder, err := read(ctx)
-	if err != nil || holder.Term == "" { // The loss of Stadion's access to Mesos is a reason for a revert.
+	if err != nil || holder.Generation == 0 { // The loss of Stadion's access to Mesos is a reason for a revert.
 		return nil
 	}
-	data, _, err := rv.Store.Installation(ctx)
-	var own fence.Record
-	_ = json.Unmarshal(data, &own) // A missing record has no terms.
-	if err != nil || slices.ContainsFunc(own.Terms, func(t fence.Term) bool { return t.ID == holder.Term }) {
+	own, err := rv.Store.Generation(ctx)
+	if err != nil || own.Generation == holder.Generation {
 		return err
 	}
-	err = fence.CheckVacant(ctx, read)
+	_, err = fence.CheckVacant(ctx, read)
 	if err != nil {
 		return rejectf("%w; run the revert in the installation that controls the tasks", err)
 	}

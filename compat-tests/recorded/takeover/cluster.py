@@ -276,7 +276,7 @@ def take_over(cluster, recording):
     marathon.server_close()
     assert imported.returncode == 0, "the import fails: " + imported.stderr
     store = ["--etcd_endpoints", cluster.etcd, "--etcd_prefix", "/" + os.path.basename(cluster.directory)]
-    subprocess.run([cluster.stadion, "restore", *store, archive], capture_output=True, check=True)
+    subprocess.run([cluster.stadion, "recover", *store, archive], capture_output=True, check=True)
     cluster.start("server", *store, *principal, *recording["flags"], "--master", f"127.0.0.1:{cluster.master_port}",
                   "--hostname", "127.0.0.1", "--http_address", "127.0.0.1", "--http_port", str(cluster.server_port),
                   "--reconciliation_initial_delay", "1000", "--min_revive_offers_interval", "200")

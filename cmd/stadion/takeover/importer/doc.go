@@ -17,8 +17,7 @@ state continues where Marathon stopped: it uses the same framework ID and keeps 
   - The report lists every app, pod, running task and volume. If anything cannot be taken over, its item in the report
     says so.
 
-Marathon keeps working between Fetch and the server's first subscription. The state therefore holds a core.Adoption
-record. This record makes the scheduler adopt the tasks that Marathon has relaunched in the meantime, and leave all
-other unknown tasks running.
+Marathon keeps working between Fetch and the server's first subscription. The scheduler then inherits the tasks that
+Marathon has launched in the meantime, and leaves all other unknown tasks running.
 */
 package importer

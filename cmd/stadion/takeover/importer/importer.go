@@ -88,7 +88,6 @@ func (b *builder) readInfo() error {
 	b.report.Info, b.report.CompatVersion = info, b.compatVersion(info.Version)
 	b.st.SetFrameworkID(core.Mesos, info.FrameworkID)
 	b.st.SetCompatVersion(b.report.CompatVersion)
-	b.st.SetAdoption(core.Adoption{})
 	b.definitions = definitions.Config{MesosRole: info.Role, DefaultNetworkName: info.defaultNetwork,
 		MesosBridgeName: info.bridgeName, Features: map[string]bool{definitions.FeatureSecrets: true,
 			definitions.FeatureExternalVolumes: true, definitions.FeatureGPUs: true}}

@@ -19,9 +19,8 @@ const (
 
 // takeOver restarts the machine as if its state had been imported, with a master that lists the given tasks.
 func (r *rig) takeOver(running ...offers.RunningTask) *Batch {
-	r.m.st.SetAdoption(core.Adoption{})
 	r.reload()
-	b := r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", Running: running}})
+	b := r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsUnfamiliar: true, CanListTasks: true, Running: running}})
 	r.m.confirmMaster(r.m.connections[0])
 	return b
 }
@@ -76,23 +75,107 @@ func TestTaskRelaunchedAfterImportIsAdopted(t *testing.T) {
 	}
 }
 
-func TestTaskThatCannotBeAdoptedIsLeftRunning(t *testing.T) {
+// newerTask returns a task of an app that runs another configuration than any definition.
+func (r *rig) newerTask(app core.PathID, ports ...int) offers.RunningTask {
+	r.serial++
+	task := r.runningTask(core.NewInstanceID(app, formatUUID(7, uint64(r.serial))).TaskID(core.AppContainer, 1), "a", ports...)
+	task.DiffersFrom = func(core.RunSpec) bool { return true }
+	return task
+}
+
+func TestOnlyAUserReplacesInheritedInstances(t *testing.T) {
+	const web = `{"id":"/web","healthChecks":[{"portIndex":0,"maxConsecutiveFailures":1}]`
 	r := newRig(t)
-	ids := r.deployRunning(twoPorts)
-	// The first launch has no known port order, and the app has no vacancy for the second one.
-	ambiguous := offers.RunningTask{ID: ids[0].TaskID(core.AppContainer, 5), Agent: r.agent("a"), Allocated: []int{1, 2}}
-	surplus := r.runningTask("web."+strangerUUID, "a", 3, 4)
-	b := r.takeOver(r.runningTask(r.get(ids[0]).Tasks[0].ID, "a"), r.runningTask(r.get(ids[1]).Tasks[0].ID, "a"),
-		ambiguous, surplus)
-	b.add(r.reportTask(ambiguous.ID, "TASK_RUNNING"))
-	b.add(r.reportTask(surplus.ID, "TASK_RUNNING"))
-	if len(kills(b)) > 0 || len(r.unknownTasks()) != 2 || !slices.Equal(r.ids("/web"), ids) {
-		t.Errorf("kills %v, unknown %v, instances %v", kills(b), r.unknownTasks(), r.ids("/web"))
+	r.deployRunning(web + `}`) // The deployment is unfinished, because no check has passed.
+	running := []offers.RunningTask{r.newerTask("/web", 3), r.newerTask("/web", 4), r.newerTask("/web")}
+	b := r.takeOver(running...)
+	for _, task := range running {
+		b.add(r.reportTask(task.ID, "TASK_RUNNING"))
 	}
-	r.status(ids[0], "TASK_FAILED")
-	r.wait(time.Minute)
-	if got := launches(r.offer("a")); !slices.Equal(got, []core.TaskID{ids[0].TaskID(core.AppContainer, 6)}) {
-		t.Errorf("launched %v, which may repeat the ID of an unknown task", got)
+	b.add(r.crash())
+	b.add(r.wait(time.Hour))
+	inherited := r.ids("/web")
+	b.add(r.probe(inherited[0], ProbeFailed))
+	_, scaled := r.change(core.Change{Put: []core.RunSpec{testApp(t, web+`,"instances":2}`)}, By: core.Author{User: core.AutoscaleUser}})
+	b.add(scaled)
+	b.add(r.offer("a"))
+	if len(kills(b))+len(launches(b))+r.m.st.DeploymentCount() > 0 || len(inherited) != 3 {
+		t.Fatalf("kills %v, launches %v, instances %v, %d deployments", kills(b), launches(b), inherited, r.m.st.DeploymentCount())
+	}
+	r.put(web + `,"instances":2}`)
+	for range 3 {
+		for _, id := range r.ids("/web") {
+			r.launchAndRun("/web", "a")
+			r.probe(id, ProbeHealthy)
+		}
+		r.converge("a", "/web")
+	}
+	if slices.ContainsFunc(inherited, func(id core.InstanceID) bool { return !r.isExpunged(id) }) {
+		t.Errorf("repeating the definition has left the instances %v", r.ids("/web"))
+	}
+}
+
+func TestMissingTaskIsReplacedOnlyAfterTheTaskList(t *testing.T) {
+	for _, isRolledBack := range []bool{true, false} {
+		r := newRig(t)
+		id := r.deployRunning(`{"id":"/web"}`)[0]
+		r.wait(time.Second)
+		r.takeOver()
+		gone := EngineEvent{Event: offers.StatusUpdate{TaskID: r.get(id).Tasks[0].ID, State: core.TaskGone, Reason: "RECONCILIATION"}}
+		if len(calls[offers.ListTasks](r.do(gone))) != 1 {
+			t.Fatal("the list was not requested")
+		}
+		r.wait(time.Minute)
+		r.wantLaunches(0)
+		var list offers.TaskList
+		if isRolledBack {
+			list.Running = append(list.Running, r.newerTask("/web", 3))
+		}
+		r.do(EngineEvent{Event: list})
+		r.do(gone)
+		r.wait(time.Minute)
+		r.wantLaunches(1 - len(list.Running))
+	}
+}
+
+func TestRedefinedSingletonReplacesItsUnknownTask(t *testing.T) {
+	r := newRig(t)
+	task := r.newerTask("/ledger", 3)
+	r.takeOver(task)
+	r.wait(time.Second)
+	r.put(`{"id":"/ledger","upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}}`)
+	r.wantLaunches(0)
+	b := r.do(EngineEvent{Event: offers.TaskList{Running: []offers.RunningTask{task}}})
+	if !slices.Equal(kills(b), []core.TaskID{task.ID}) {
+		t.Fatalf("killed %v, want the unknown task", kills(b))
+	}
+	r.wantLaunches(0)
+	r.reportTask(task.ID, "TASK_KILLED")
+	r.wantLaunches(1)
+}
+
+func TestKillRecordLastsUntilTheTaskHasTerminated(t *testing.T) {
+	r := newRig(t)
+	id := r.deployRunning(`{"id":"/web"}`)[0]
+	instance := r.get(id)
+	task := instance.Tasks[0].ID
+	r.change(core.Change{Remove: []core.PathID{"/web"}})
+	r.status(id, "TASK_UNREACHABLE")
+	r.wait(time.Hour)
+	r.crash()
+	r.reportTask(task, "TASK_UNKNOWN")
+	if !r.isExpunged(id) || len(kills(r.reportTask(task, "TASK_RUNNING"))) != 1 {
+		t.Error("the task of the deleted app was not killed")
+	}
+	r.reportTask(task, "TASK_KILLED")
+	if r.m.st.KillRecordCount() != 0 {
+		t.Error("the record was not removed")
+	}
+	for n := range maxKillRecords + 1 {
+		r.m.recordKill(instance, core.TaskID(strconv.Itoa(n)))
+	}
+	if n := r.m.st.KillRecordCount(); n != maxKillRecords {
+		t.Errorf("there are %d records, want the limit", n)
 	}
 }
 
@@ -106,18 +189,6 @@ func (r *rig) runResident(instances int) []core.InstanceID {
 		r.status(id, "TASK_RUNNING")
 	}
 	return ids
-}
-
-func TestResidentRelaunchIsAdoptedWithoutTheTaskList(t *testing.T) {
-	r := newRig(t)
-	id := r.runResident(1)[0]
-	reservation := r.get(id).Reservation
-	r.takeOver()
-	b := r.reportTask(id.TaskID(core.AppContainer, 3), "TASK_RUNNING")
-	if i := r.get(id); len(kills(b)) > 0 || i.Incarnation != 3 || i.Condition != core.Running ||
-		i.Reservation != reservation {
-		t.Errorf("kills %v, instance %+v", kills(b), i)
-	}
 }
 
 func TestStoppedResidentThatMarathonRelaunchedKeepsRunning(t *testing.T) {
@@ -175,10 +246,6 @@ func TestTasksThatStadionReplacedAreStillKilledAfterATakeover(t *testing.T) {
 	r.offer("b")
 	if !r.isExpunged(id) || len(kills(r.reportTask(task, "TASK_RUNNING"))) != 1 {
 		t.Error("an expunged task that returns is not killed")
-	}
-	r.wait(adoptionPeriodMs * time.Millisecond)
-	if len(kills(r.reportTask(stranger, "TASK_RUNNING"))) != 1 {
-		t.Error("a task that appears after the adoption period is not killed")
 	}
 }
 
@@ -259,8 +326,7 @@ func TestUnfamiliarTasksAreAdoptedOrListed(t *testing.T) {
 	r := newRig(t)
 	ids := r.deployRunning(twoPorts)
 	relaunched := r.runningTask(ids[0].TaskID(core.AppContainer, 2), "a", 3, 4)
-	changed := r.runningTask("web."+strangerUUID, "a", 5, 6)
-	changed.DiffersFrom = func(core.RunSpec) bool { return true }
+	changed := r.runningTask("other."+strangerUUID, "a", 5, 6)
 	unreachable := offers.RunningTask{ID: stranger, Agent: r.agent("b"), IsUnreachable: true}
 	running := []offers.RunningTask{relaunched, changed, unreachable}
 	r.reload()
@@ -274,33 +340,10 @@ func TestUnfamiliarTasksAreAdoptedOrListed(t *testing.T) {
 		t.Errorf("kills %v, unknown %v, instance %+v", kills(b), r.unknownTasks(), r.get(ids[0]))
 	}
 	if len(kills(r.reportTask("late."+strangerUUID, "TASK_RUNNING"))) > 0 {
-		t.Error("killed the task of an undefined app whose agent returned after the adoption period")
+		t.Error("killed the task of an undefined app whose agent returned late")
 	}
 	if n := r.get(ids[1]).Incarnation; n < 1000 {
 		t.Errorf("the instance without a task continues at number %d, which a lost launch may have used", n)
-	}
-}
-
-func TestColdStartListsTasksThatTheStateNeverHad(t *testing.T) {
-	r := newRig(t)
-	r.reload()
-	r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsColdStart: true}})
-	b := r.reportTask(stranger, "TASK_RUNNING")
-	if len(kills(b)) > 0 || len(r.unknownTasks()) != 1 {
-		t.Errorf("kills %v, unknown %v", kills(b), r.unknownTasks())
-	}
-}
-
-func TestColdStartAdoptsOnlyAfterARollback(t *testing.T) {
-	r := newRig(t)
-	id := r.deployRunning(twoPorts)[0]
-	for _, incarnation := range []int{1, 2} {
-		task := r.runningTask(id.TaskID(core.AppContainer, incarnation), "a", 3, 4)
-		r.reload()
-		r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsColdStart: true, Running: []offers.RunningTask{task}}})
-		if !r.m.hasTask(id, task.ID) || (r.m.st.Adoption() != nil) != (incarnation == 2) {
-			t.Errorf("launch %d: instance %+v, adoption period %v", incarnation, r.get(id), r.m.st.Adoption())
-		}
 	}
 }
 
@@ -319,9 +362,7 @@ func TestWipeSparesVolumesOfUnknownTasks(t *testing.T) {
 	r := newRig(t)
 	ids := r.runResident(2)
 	changed := r.runningTask(ids[0].TaskID(core.AppContainer, 2), "a")
-	changed.DiffersFrom = func(core.RunSpec) bool { return true }
-	r.reload()
-	r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsUnfamiliar: true, Running: []offers.RunningTask{changed}}})
+	r.reportTask(changed.ID, "TASK_RUNNING")
 	mayWipe := func(id core.InstanceID) bool {
 		return KillInstances{IDs: []core.InstanceID{id}, Wipe: true}.Check(&r.m.st.View) == nil
 	}

@@ -2,21 +2,16 @@ package state
 
 import (
 	"iter"
+	"slices"
 
 	"stadion/core"
 )
 
-const adoptionKey = "period"
-
-// TableAdoption has one row if an adoption period is pending or has ever begun.
-var TableAdoption = declareTable("adoption", schema[*core.Adoption]{
-	key:  func(*core.Adoption) string { return adoptionKey },
-	load: func(s *State, _ string, a *core.Adoption) { s.adoption = a },
-	rows: func(v *View, add func(string, *core.Adoption)) {
-		if v.adoption != nil {
-			add(adoptionKey, v.adoption)
-		}
-	},
+// TableKillRecord holds the tasks that the scheduler has abandoned although they may be alive, by task ID.
+var TableKillRecord = declareTable("kill-records", schema[*core.UnknownTask]{
+	key:  func(t *core.UnknownTask) string { return string(t.ID) },
+	load: func(s *State, _ string, t *core.UnknownTask) { s.killRecords.Set(t.ID, t) },
+	rows: func(v *View, add func(string, *core.UnknownTask)) { addAll(&v.killRecords, add) },
 })
 
 // TableUnknownTask holds the unknown tasks that were left running, by task ID.
@@ -26,16 +21,33 @@ var TableUnknownTask = declareTable("unknown-tasks", schema[*core.UnknownTask]{
 	rows: func(v *View, add func(string, *core.UnknownTask)) { addAll(&v.unknownTasks, add) },
 })
 
-// Adoption returns the adoption period, or nil if there has been none.
-func (v *View) Adoption() *core.Adoption { return v.adoption }
+// KillRecord returns the kill record of a task.
+func (v *View) KillRecord(id core.TaskID) (*core.UnknownTask, bool) { return v.killRecords.Get(id) }
 
-// IsAdoptionPending reports whether the state was imported and the scheduler has not subscribed to Mesos since.
-func (v *View) IsAdoptionPending() bool { return v.adoption != nil && v.adoption.Until == 0 }
+// KillRecords iterates over the kill records in order of their IDs.
+func (v *View) KillRecords() iter.Seq[*core.UnknownTask] { return valuesWithPrefix(&v.killRecords, "") }
 
-// SetAdoption stores the adoption period.
-func (s *State) SetAdoption(a core.Adoption) {
-	s.adoption = &a
-	s.record(TableAdoption, adoptionKey, s.adoption)
+// KillRecordCount returns the number of kill records.
+func (v *View) KillRecordCount() int { return v.killRecords.Len() }
+
+// PutKillRecord stores a kill record.
+func (s *State) PutKillRecord(t core.UnknownTask) {
+	s.killRecords.Set(t.ID, &t)
+	s.record(TableKillRecord, string(t.ID), &t)
+}
+
+// RemoveKillRecord removes the kill record of a task, if it has one.
+func (s *State) RemoveKillRecord(id core.TaskID) {
+	_, had := s.killRecords.Delete(id)
+	if had {
+		s.record(TableKillRecord, string(id), nil)
+	}
+}
+
+// UnknownTasksOf returns the unknown tasks of an app or pod.
+func (v *View) UnknownTasksOf(spec core.PathID) []*core.UnknownTask {
+	tasks := slices.Collect(valuesWithPrefix(&v.unknownTasks, spec.SafePath()+"."))
+	return slices.DeleteFunc(tasks, func(t *core.UnknownTask) bool { return t.Spec != spec })
 }
 
 // UnknownTask returns one unknown task.

@@ -1,0 +1,307 @@
+package machine
+
+import (
+	"maps"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/ordered"
+	"stadion/deployments"
+	"stadion/offers"
+)
+
+// taskListing tracks the requests for an engine's list of tasks. Unlike a status update, that list has the agent, the ports
+// and the configuration of each task, so an app can inherit a task only from the list.
+type taskListing struct {
+	isSupported bool
+	hasArrived  bool                     // a list has been applied in this term
+	requestedAt core.Timestamp           // time of the pending request, or 0
+	heldSpecs   ordered.Set[core.PathID] // specs that start and stop no instance until the list arrives
+}
+
+// runningLaunch holds the running tasks of one launch of an instance.
+type runningLaunch struct {
+	name  core.TaskIDParts // parsed ID of any one of the tasks
+	agent *core.AgentInfo
+	tasks map[string]offers.RunningTask // by container
+}
+
+// matches reports whether nothing shows that the launch runs another configuration than a spec.
+func (l *runningLaunch) matches(spec core.RunSpec) bool {
+	for _, t := range l.tasks {
+		if t.DiffersFrom != nil && t.DiffersFrom(spec) {
+			return false
+		}
+	}
+	_, hasPorts := offers.RecoverHostPorts(spec, l.tasks)
+	return hasPorts
+}
+
+// requestTaskList requests an engine's tasks, and holds a spec until they arrive. It returns false if no list will arrive.
+func (m *Machine) requestTaskList(c *connection, spec core.PathID) bool {
+	if !c.listing.isSupported || !c.connected {
+		return false
+	}
+	if c.listing.requestedAt == 0 {
+		c.listing.requestedAt = m.now
+		m.call(c, offers.ListTasks{})
+	}
+	c.listing.heldSpecs.Insert(spec)
+	return true
+}
+
+// deferMissingTask reports whether to ignore the loss of a stored task until the engine has listed its tasks. If etcd was
+// rolled back, the task's replacement is already running.
+func (m *Machine) deferMissingTask(c *connection, i *core.Instance, u *offers.StatusUpdate, cond core.Condition) bool {
+	isMissing := u.Reason == "RECONCILIATION" && len(u.UUID) == 0 && cond.IsTerminal()
+	if !isMissing || c.listing.hasArrived || i.Tasks[0].StagedAt > m.termStartedAt || !m.requestTaskList(c, i.Spec) {
+		return false
+	}
+	c.reconciling.pending.Set(u.TaskID, u.AgentID)
+	return true
+}
+
+// handleTaskList applies a requested list, and resumes the work that has waited for it.
+func (m *Machine) handleTaskList(c *connection, running []offers.RunningTask) {
+	m.applyTaskList(c, running, c.listing.requestedAt-1)
+	for _, id := range c.listing.heldSpecs.Keys() {
+		m.markDirty(id)
+	}
+	c.listing.heldSpecs = ordered.Set[core.PathID]{}
+	c.listing.requestedAt = 0
+	c.reconciling.restartRequests()
+}
+
+// applyTaskList applies the rule of unknown_tasks.go to a list that covers all launches up to the given time.
+func (m *Machine) applyTaskList(c *connection, running []offers.RunningTask, until core.Timestamp) {
+	c.listing.hasArrived = true
+	isListed := map[core.InstanceID]bool{}
+	launches := map[core.InstanceID]*runningLaunch{}
+	var strays []offers.RunningTask
+	for _, t := range running {
+		name, err := core.ParseTaskID(t.ID)
+		if m.hasTask(name.Instance, t.ID) {
+			isListed[name.Instance] = true
+			continue
+		}
+		if m.hasKillCause(t.ID, name) || m.cfg.UnreadableInstances[name.Instance] {
+			continue
+		}
+		strays = append(strays, t)
+		switch l := launches[name.Instance]; {
+		case err != nil || t.IsUnreachable:
+		case l == nil || l.name.Incarnation < name.Incarnation:
+			launches[name.Instance] = &runningLaunch{name, t.Agent, map[string]offers.RunningTask{name.Container: t}}
+		case l.name.Incarnation == name.Incarnation:
+			l.tasks[name.Container] = t
+		}
+	}
+	isMissing := func(i *core.Instance) bool {
+		return i.IsLaunched() && !isListed[i.ID] && m.connectionOf(i) == c && i.Tasks[0].StagedAt <= until
+	}
+	bySpec := map[core.PathID][]*runningLaunch{}
+	for _, id := range slices.Sorted(maps.Keys(launches)) {
+		i, isKnown := m.st.Instance(id)
+		if !isKnown || !i.IsLaunched() || isMissing(i) {
+			bySpec[id.Spec()] = append(bySpec[id.Spec()], launches[id])
+			isListed[id] = true
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(bySpec)) {
+		m.inheritLaunches(c, id, bySpec[id], isMissing)
+	}
+	for _, t := range strays {
+		name, _ := core.ParseTaskID(t.ID)
+		if !m.hasTask(name.Instance, t.ID) {
+			m.recordUnknownTask(c, t.ID, t.Agent.ID, t.Agent.Host)
+		}
+	}
+	if len(strays) == 0 {
+		return
+	}
+	// The state is outdated. An app may have used its orphaned volumes, and an instance may have had further launches.
+	m.keepOrphans(c)
+	for _, i := range slices.Collect(m.st.Instances()) {
+		if len(i.Tasks) > 0 && !i.Spec.IsRun() && (!i.IsLaunched() || isMissing(i)) {
+			m.continueAfterTask(core.TaskIDParts{Instance: i.ID, Incarnation: core.IncarnationAt(m.now)})
+		}
+	}
+}
+
+// inheritLaunches makes launches that the state lacks into instances of their spec. A launch that the scheduler could have
+// started itself becomes an ordinary instance, and any other launch is marked as inherited.
+func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*runningLaunch, isMissing func(*core.Instance) bool) {
+	spec, isDefined := m.st.Spec(id)
+	if !isDefined {
+		return
+	}
+	d, isDeploying := m.st.HolderOf(id)
+	isUserDeploying := isDeploying && d.StartedAt > m.termStartedAt && !d.By.IsAutoscaler()
+	var missing []*core.Instance
+	room := spec.InstanceCount()
+	for i := range m.st.InstancesOf(id) {
+		switch {
+		case i.Goal != core.GoalRunning || !i.IsLaunched():
+		case isMissing(i) && i.Reservation == nil && !i.Condition.IsUnreachable():
+			missing = append(missing, i)
+		case !isDeploying || spec.SpecVersionInfo().IsUpToDate(i.Version):
+			room--
+		}
+	}
+	for _, l := range launches {
+		i, isKnown := m.st.Instance(l.name.Instance)
+		if !isKnown {
+			i = &core.Instance{ID: l.name.Instance, Spec: id, Pod: spec.IsPod(), Role: spec.SpecRole()}
+		}
+		own := spec
+		isRelaunch := isKnown && i.Goal == core.GoalRunning
+		if isRelaunch {
+			own, _ = m.specFor(i)
+		}
+		hasRoom := isRelaunch || (room > 0 || core.IsDaemon(spec)) && core.UnpromotedCanary(spec) == nil && !isUserDeploying
+		isOrdinary := hasRoom && l.matches(own)
+		if !isOrdinary {
+			own = core.StableOf(&m.st.View, spec)
+		}
+		if !canInherit(i, own, l) {
+			continue
+		}
+		m.storeLaunch(c, i, own, l, !isOrdinary)
+		if !isRelaunch || !i.IsLaunched() {
+			room--
+		}
+		if !isRelaunch && len(missing) > 0 {
+			// The list may be incomplete, so the task gets no kill record. It is inherited too if it turns up.
+			replaced := missing[0].Clone()
+			replaced.Condition = core.Gone
+			for n := range replaced.Tasks {
+				replaced.Tasks[n].Condition = core.Gone
+			}
+			m.publishInstanceChanged(replaced)
+			m.discardInstance(replaced)
+			missing = missing[1:]
+		}
+	}
+	if isDeploying && !isUserDeploying && m.hasInherited(id) {
+		m.abandonDeployment(d.ID, deploymentOutcome{result: core.ResultStopped, reason: "newer tasks are running"})
+	}
+	m.recheckOutdated(id)
+}
+
+// canInherit reports whether an instance can represent a launch. The engine shows neither the target of a bound task nor
+// the volumes of a new resident instance.
+func canInherit(i *core.Instance, spec core.RunSpec, l *runningLaunch) bool {
+	_, isBound := core.TargetOf(spec)
+	if isBound || !slices.Equal(slices.Sorted(slices.Values(containerNames(spec))), slices.Sorted(maps.Keys(l.tasks))) {
+		return false
+	}
+	if i.Reservation == nil {
+		return !spec.IsResident()
+	}
+	return i.Agent.ID == l.agent.ID && !i.IsOrphaned() && i.Goal != core.GoalDecommissioned
+}
+
+// storeLaunch replaces the tasks of an instance with a running launch. They count as staging until they are reconciled.
+func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSpec, l *runningLaunch, isInherited bool) {
+	m.stopProbes(old)
+	m.clearKill(old.ID)
+	m.st.PutHealth(old.ID, nil)
+	m.st.DropLastAlive(old.ID)
+	for _, t := range old.Tasks {
+		m.st.SetUnconfirmed(t.ID, false)
+	}
+	i := old.Clone()
+	i.ResetLaunch()
+	i.IsInherited = isInherited
+	i.Goal = core.GoalRunning
+	i.Condition = core.Staging
+	i.Since = m.now
+	i.Version = spec.SpecVersion()
+	i.Agent = l.agent
+	i.Incarnation = max(l.name.Incarnation, old.Incarnation, 1)
+	i.Tasks = nil
+	ports, _ := offers.RecoverHostPorts(spec, l.tasks) // A task with unknown ports counts, but gets no traffic.
+	for _, name := range containerNames(spec) {
+		id := l.tasks[name].ID
+		i.Tasks = append(i.Tasks, core.Task{ID: id, Container: name, Condition: core.Staging, StagedAt: m.now, HostPorts: ports[name]})
+		m.st.RemoveUnknownTask(id)
+		c.reconciling.pending.Set(id, l.agent.ID)
+	}
+	m.putInstance(i)
+	m.publishInstanceChanged(i)
+	m.log(false, i.Spec, "inherited task %s, which was launched after the state was imported or saved", i.Tasks[0].ID)
+}
+
+// isJustInherited reports whether a task has had no status update since storeLaunch.
+func isJustInherited(t *core.Task) bool { return t.Condition == core.Staging && t.Status == nil }
+
+// hasInherited reports whether an inherited instance of a spec is meant to keep running.
+func (m *Machine) hasInherited(id core.PathID) bool {
+	if !m.heirs[id] {
+		return false
+	}
+	for i := range m.st.InstancesOf(id) {
+		if i.IsInherited && i.Goal == core.GoalRunning && i.IsLaunched() {
+			return true
+		}
+	}
+	delete(m.heirs, id)
+	return false
+}
+
+// isAwaitingTaskList reports whether a spec may be about to inherit tasks.
+func (m *Machine) isAwaitingTaskList(id core.PathID) bool {
+	return slices.ContainsFunc(m.connections, func(c *connection) bool { return c.listing.heldSpecs.Contains(id) })
+}
+
+// scaleWithoutKills is the scale check of a spec with inherited instances. Its instance count may be outdated.
+func (m *Machine) scaleWithoutKills(spec core.RunSpec) {
+	a := core.Action{Kind: core.ActionScale, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion()}
+	dec := deployments.ScaleCheck(m.st.DesiredInstances(spec), m.specView(a, nil))
+	dec.Stop = slices.DeleteFunc(dec.Stop, func(id core.InstanceID) bool {
+		i, _ := m.st.Instance(id)
+		return i.IsLaunched()
+	})
+	m.stopInstances(a.Spec, dec.Stop, "OverCapacity", false)
+	m.scheduleInstances(core.StableOf(&m.st.View, spec), dec.Start)
+}
+
+// actionWithInherited returns the action that a deployment really performs. The autoscaler leaves a spec with inherited
+// instances to the scale check. A user who defines a lost app again upgrades the tasks that the app has inherited.
+func (m *Machine) actionWithInherited(d *core.Deployment, a core.Action) core.Action {
+	switch {
+	case d.By.IsAutoscaler() && m.hasInherited(a.Spec):
+		a.Kind = core.ActionStart // This kind completes at once.
+	case a.Kind == core.ActionScale && m.heirs[a.Spec] &&
+		slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool { return c.ID == a.Spec && c.From == 0 }):
+		a.Kind = core.ActionRestart
+	}
+	return a
+}
+
+// hasTask reports whether a task belongs to the current launch of an instance.
+func (m *Machine) hasTask(id core.InstanceID, task core.TaskID) bool {
+	i, ok := m.st.Instance(id)
+	return ok && slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == task })
+}
+
+// lastIncarnation returns the incarnation in the IDs of an instance's tasks, or -1 if it has no tasks. It also returns
+// -1 for a stopped pod, whose task IDs Marathon does not show. Any launch of such a pod therefore counts as newer.
+func lastIncarnation(i *core.Instance) int {
+	if len(i.Tasks) == 0 || i.Pod && !i.IsLaunched() {
+		return -1
+	}
+	name, _ := core.ParseTaskID(i.Tasks[0].ID)
+	return name.Incarnation
+}
+
+func containerNames(spec core.RunSpec) (names []string) {
+	pod, isPod := spec.(*core.Pod)
+	if !isPod {
+		return []string{core.AppContainer}
+	}
+	for _, c := range pod.Containers {
+		names = append(names, c.Name)
+	}
+	return names
+}

@@ -1,0 +1,85 @@
+package machine
+
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// Restore deploys the definitions of a backup as one forced change, and replaces the jobs in the same batch. It keeps the
+// instances, volumes and history. The result is an UpdateResult.
+type Restore struct {
+	Backup     *state.View
+	By         core.Author
+	WithTokens bool // add the API tokens and sessions that only the backup has
+}
+
+func (Restore) command() {}
+
+// Change returns the change that gives the current tree the backup's groups, stable definitions and instance counts.
+// Existing specs and groups stay on their engines, because a move is a separate operation.
+func (r Restore) Change(current *state.View) core.Change {
+	ch := core.Change{Force: true, Restores: true, By: r.By, Engines: map[core.PathID]string{}}
+	for spec := range r.Backup.SpecsBelow(core.Root) {
+		id := spec.SpecID()
+		ch.Put = append(ch.Put, core.StableOf(r.Backup, spec).WithInstances(spec.InstanceCount()))
+		if _, exists := current.Spec(id); !exists {
+			ch.Engines[id] = spec.SpecVersionInfo().Engine
+		}
+	}
+	for group := range r.Backup.GroupsBelow(core.Root) {
+		ch.PutGroups = append(ch.PutGroups, group)
+		if _, exists := current.Group(group.ID); !exists {
+			ch.Engines[group.ID] = group.Engine
+		}
+	}
+	for spec := range current.SpecsBelow(core.Root) {
+		if _, isKept := r.Backup.Spec(spec.SpecID()); !isKept {
+			ch.Remove = append(ch.Remove, spec.SpecID())
+		}
+	}
+	for group := range current.GroupsBelow(core.Root) {
+		if _, isKept := r.Backup.Group(group.ID); !isKept {
+			ch.RemoveGroups = append(ch.RemoveGroups, group.ID)
+		}
+	}
+	return ch
+}
+
+// restore handles a Restore command. On an error, it changes nothing.
+func (m *Machine) restore(r Restore) (UpdateResult, error) {
+	var jobs JobChange
+	for e := range r.Backup.Jobs("") {
+		jobs.Put = append(jobs.Put, e.Job)
+	}
+	err := m.admitJobChange(jobs)
+	if err != nil {
+		return UpdateResult{}, err
+	}
+	result, err := m.applyChange(r.Change(&m.st.View), nil, rollback{})
+	if err != nil {
+		return result, err
+	}
+	for _, e := range slices.Collect(m.st.Jobs("")) {
+		if _, isKept := r.Backup.Job(e.Key); !isKept {
+			m.removeJob(e.Key)
+		}
+	}
+	for e := range r.Backup.Jobs("") {
+		current, exists := m.st.Job(e.Key)
+		if exists && current.Version == e.Version {
+			continue
+		}
+		m.putJob(*e.Job, &jobs)
+		if !exists { // The job continues with its counters, and does not catch up on the time for which it was deleted.
+			saved := e.State
+			saved.HandledUntil = m.now
+			m.st.PutJobState(e.Key, saved)
+		}
+	}
+	if r.WithTokens {
+		m.st.AddMissingTokens(r.Backup)
+	}
+	return result, nil
+}
