@@ -120,7 +120,7 @@ func (a Author) IsAutoscaler() bool { return a.User == AutoscaleUser }
 
 // YieldsTo reports whether a change by the given author may replace the deployment without being forced. The
 // autoscaler's deployments yield to the changes of all other authors, so that autoscaling never makes a user's request
-// fail with a conflict. A canceled deployment yields too, because Marathon's clients cancel one in order to unlock apps.
+// fail with a conflict. A deployment with an Origin yields too, because Marathon would have no such deployment.
 func (d *Deployment) YieldsTo(author Author) bool {
-	return (d.By.IsAutoscaler() || d.IsCanceled) && !author.IsAutoscaler()
+	return (d.By.IsAutoscaler() || d.Origin != "") && !author.IsAutoscaler()
 }

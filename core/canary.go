@@ -8,9 +8,6 @@ package core
 type Canary struct {
 	Count  int       `json:"count"`  // requested number of canaries; at least 1
 	Stable Timestamp `json:"stable"` // released version that runs beside the canaries
-	// RestartedAt is the time of the last restart that was requested while the canaries waited, or 0. Instances of the
-	// stable version that were launched earlier must be replaced.
-	RestartedAt Timestamp `json:"restartedAt,omitzero"`
 
 	// Weight is the percentage of the traffic that the canaries receive. If it is nil, a canary receives as much as any
 	// other instance. LabelCanaryWeight sets it only when the candidate or the label changes.

@@ -27,14 +27,15 @@ type Change struct {
 	// Restores is set if a user is rolling back to the stored versions in Put. Those versions need no promotion if
 	// they were released before, and the deployment is never rolled back automatically.
 	Restores bool
-	// Replaces lists the running deployments that the change cancels without needing Force. The new deployment takes
-	// over their unfinished work on the specs in Unchanged.
+	// Replaces lists the running deployments that the change cancels without needing Force. Their other specs continue.
 	Replaces []string
+	// IsScaling is set if the request only sets instance counts. It then replaces no instance, even if a count is unchanged.
+	IsScaling bool
 	// Separately is set if specs that do not depend on each other get deployments of their own.
 	Separately bool
 	// Canaries is the number of canaries for each configuration that the change creates, or 0 to use the specs' labels.
 	Canaries int
-	// RollbackPolicy applies to the change's deployment. If it is zero, the labels of the specs apply.
+	// RollbackPolicy applies to the change's releases. If it is zero, the labels of the specs apply.
 	RollbackPolicy RollbackPolicy
 	// IsRestricted is set if the author is not an operator. The changes of such users may use only some of the allowed
 	// number of running deployments.

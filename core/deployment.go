@@ -60,7 +60,7 @@ type Deployment struct {
 	By            Author        `json:"by,omitzero"`
 	StartedAt     Timestamp     `json:"startedAt"`
 	StepStartedAt Timestamp     `json:"stepAt,omitzero"`   // when the current step began
-	Rollout       *Rollout      `json:"rollout,omitempty"` // rollout state, or nil if there is none
+	Rollout       *Rollout      `json:"rollout,omitempty"` // nil unless the deployment is a recovery
 	// Move is set for a move to another engine and for the rollback of a move.
 	Move *Move `json:"move,omitempty"`
 	// ChargedTo names the share of the running deployments that the deployment uses. If it is empty, By.User does.
@@ -71,31 +71,19 @@ type Deployment struct {
 	// Autoscaled lists the specs that were autoscaled after they had finished their part of the deployment. A new leader
 	// must not repeat their actions, which would restore the earlier instance counts.
 	Autoscaled []PathID `json:"autoscaled,omitempty"`
-	// IsCanceled is set if the deployment only keeps the canaries of a canceled deployment waiting. See YieldsTo.
-	IsCanceled bool `json:"canceled,omitempty"`
+	// Origin is set if the server started the deployment to continue or withdraw a part of an interrupted one. It is the ID of
+	// the deployment that a client requested.
+	Origin string `json:"origin,omitempty"`
+	// Failure is the reason why a release of the deployment failed. Such a deployment is listed, but neither runs nor locks.
+	Failure string `json:"failure,omitempty"`
 	// DestroyRequest decides what happens to the volumes of the removed specs. See Change.DestroyRequest.
 	DestroyRequest DestroyRequest `json:"destroy,omitempty"`
 }
 
-// RollbackPolicy says when the server rolls a deployment back. Zero disables a condition.
-type RollbackPolicy struct {
-	Failures       int `json:"failures,omitempty"` // number of failures of new instances
-	TimeoutSeconds int `json:"timeout,omitempty"`  // time that the deployment may take, including the wait for a promotion
-	HealthySeconds int `json:"healthy,omitempty"`  // time that a new instance must stay healthy before it counts
-}
-
-// Rollout holds a deployment's state for the rollout extensions: pausing and automatic rollback.
+// Rollout marks a deployment that returns to earlier versions.
 type Rollout struct {
-	Paused     bool `json:"paused,omitempty"`
-	Failures   int  `json:"failures,omitempty"` // number of new instances that have failed in this deployment
-	IsRollback bool `json:"revert,omitempty"`   // set for a rollback, which is never rolled back automatically
+	IsRollback bool `json:"revert,omitempty"`   // see Change.Rollback
 	Restores   bool `json:"restores,omitempty"` // see Change.Restores
-
-	// Policy is the policy that was requested with the change. If it is zero, the labels of the specs apply.
-	Policy RollbackPolicy `json:"policy,omitzero"`
-
-	PausedBy Author    `json:"pausedBy,omitzero"`
-	PausedAt Timestamp `json:"pausedAt,omitzero"`
 }
 
 // AffectedSpecs returns the first action on each spec that the deployment affects, in step order.
@@ -123,9 +111,6 @@ func (d *Deployment) AffectedSpecs() []Action {
 // maxLinearSearchActions is the number of actions up to which a linear search is faster than a map. Nearly all
 // deployments affect a single app.
 const maxLinearSearchActions = 8
-
-// Paused reports whether the deployment is paused. Pausing is an extension to Marathon's API.
-func (d *Deployment) Paused() bool { return d.Rollout != nil && d.Rollout.Paused }
 
 // IsRecovery reports whether the deployment reverts another one or restores earlier versions. Such a deployment is
 // never rolled back automatically, because that would bring back the version that failed.

@@ -31,9 +31,8 @@ type SpecChange struct {
 	Pod  bool      `json:"pod,omitempty"`
 	From Timestamp `json:"from,omitzero"`
 	To   Timestamp `json:"to,omitzero"`
-	// Failing is set if launches of the From version were failing when that version was replaced. A rollback skips such
-	// a version.
-	Failing bool `json:"failing,omitempty"`
+	// Undo replaces From in a rollback of the deployment. It is set if the change begins or ends a release, or continues an upgrade.
+	Undo *Baseline `json:"undo,omitempty"`
 }
 
 // GroupChange records how an update changed one group. From is nil if the group was created, and To is nil if it was

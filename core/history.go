@@ -114,6 +114,9 @@ const (
 	KilledOverdue   = "Overdue" // the task did not start in time
 )
 
+// KilledByUser is the kill reason of a task that a client has killed without scaling.
+const KilledByUser = "KillingTasksViaApi"
+
 // WasKillRequested reports whether Stadion killed the instance.
 func (e *EndedInstance) WasKillRequested() bool { return e.KillReason != "" }
 

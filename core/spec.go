@@ -20,8 +20,6 @@ type VersionInfo struct {
 	Number int `json:"-"`
 	// If a rollback created this version, RestoredFrom is the Number of the restored configuration. Otherwise it is 0.
 	RestoredFrom int `json:"-"`
-	// Canaries is the number of canaries that was requested for this configuration, or 0 to use the spec's label.
-	Canaries int `json:"-"`
 	// Canary is set if the version needs or needed a promotion. See UnpromotedCanary.
 	Canary *Canary `json:"-"`
 	// Engine is the name of the spec's stored engine, or empty if there is none. A stored engine takes precedence over
@@ -129,4 +127,21 @@ type ConfigRef struct {
 // ConfigRefOf returns the ConfigRef of a spec.
 func ConfigRefOf(s RunSpec) ConfigRef {
 	return ConfigRef{s.SpecID(), s.SpecVersionInfo().LastConfigChangeAt}
+}
+
+// LongestGraceSeconds returns the longest grace period among the health checks of a spec, or 0 if it has none.
+func LongestGraceSeconds(spec RunSpec) (seconds int) {
+	switch s := spec.(type) {
+	case *App:
+		for _, check := range s.HealthChecks {
+			seconds = max(seconds, check.GracePeriodSeconds)
+		}
+	case *Pod:
+		for _, c := range s.Containers {
+			if c.HealthCheck != nil {
+				seconds = max(seconds, c.HealthCheck.GracePeriodSeconds)
+			}
+		}
+	}
+	return seconds
 }

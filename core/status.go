@@ -16,7 +16,6 @@ const (
 	StatusWaiting   Status = "Waiting"   // no agent can take an instance
 	StatusStalled   Status = "Stalled"   // the deployment has stopped making progress on this app or pod
 	StatusBlocked   Status = "Blocked"   // another app, a secret or the engine must allow it first
-	StatusPaused    Status = "Paused"    // a user has paused the deployment
 	StatusOutdated  Status = "Outdated"  // instances run an old version, and no deployment is replacing them
 	StatusCanary    Status = "Canary"    // the canaries are ready to promote
 	StatusDeploying Status = "Deploying"
@@ -34,7 +33,7 @@ const (
 )
 
 // Statuses lists the statuses of apps and pods from worst to best.
-var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusWaiting, StatusStalled, StatusBlocked, StatusPaused,
+var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusWaiting, StatusStalled, StatusBlocked,
 	StatusOutdated, StatusCanary, StatusDeploying, StatusRunning, StatusSuspended}
 
 // Tone is the category of a status. It selects the color and the symbol in the web UI and on the command line.
@@ -53,7 +52,7 @@ func (s Status) Tone() Tone {
 	switch s {
 	case StatusFailing, StatusUnhealthy, StatusUnreachable:
 		return ToneBroken
-	case StatusWaiting, StatusStalled, StatusBlocked, StatusPaused, StatusOutdated, StatusCanary:
+	case StatusWaiting, StatusStalled, StatusBlocked, StatusOutdated, StatusCanary:
 		return ToneHeld
 	case StatusDeploying, StatusStarting, StatusStopping:
 		return ToneProgress
@@ -182,7 +181,6 @@ const (
 	AdviceShowCluster AdviceVerb = "cluster"
 	AdviceRevert      AdviceVerb = "revert"  // deployment (rolls back all of its changes)
 	AdvicePromote     AdviceVerb = "promote" // app or pod
-	AdviceResume      AdviceVerb = "resume"  // deployment
 	AdviceKill        AdviceVerb = "kill"    // instance
 	AdviceWipe        AdviceVerb = "wipe"    // instance (expunges it and destroys its volumes)
 )

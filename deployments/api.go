@@ -14,6 +14,9 @@ type Cluster interface {
 	SpecVersions(core.PathID) []core.RunSpec
 	InstancesOf(core.PathID) iter.Seq[*core.Instance]
 	DeploymentOf(core.PathID) (*core.Deployment, bool)
+	Stable(core.PathID) core.StableVersions
+	Release(core.PathID) *core.Release
+	Releases() iter.Seq2[core.PathID, *core.Release]
 }
 
 // Flags are the settings that planning depends on.
@@ -35,6 +38,10 @@ type Update struct {
 	GroupChanges  []core.GroupChange
 	Steps         []core.Step
 	Target        core.Tree // the tree after the update
+	// Releases holds the release that each spec in Changes has after the update. Specs without a release are omitted.
+	Releases map[core.PathID]*core.Release
+	// Unlocked holds the specs whose deployments the update may replace without being forced.
+	Unlocked map[core.PathID]bool
 }
 
 // WaitReason describes what an unfinished action is waiting for.
@@ -42,14 +49,14 @@ type WaitReason string
 
 // The values of WaitReason.
 const (
-	ForNothing   WaitReason = ""
-	ForOffers    WaitReason = "offers"
-	ForHealth    WaitReason = "health"
-	ForReadiness WaitReason = "readiness"
-	ForKill      WaitReason = "kill"
-	ForAgent     WaitReason = "agent" // the upgrade of a daemon has lost too many instances
-	ForPromotion WaitReason = "promotion"
-	ForResume    WaitReason = "resume" // the deployment is paused; Next never returns this value
+	ForNothing    WaitReason = ""
+	ForOffers     WaitReason = "offers"
+	ForHealth     WaitReason = "health"
+	ForReadiness  WaitReason = "readiness"
+	ForKill       WaitReason = "kill"
+	ForAgent      WaitReason = "agent" // the upgrade of a daemon has lost too many instances
+	ForPromotion  WaitReason = "promotion"
+	ForDependency WaitReason = "deployment" // the release is Waiting
 )
 
 // SpecView is the state of one spec that Next needs.
@@ -77,7 +84,13 @@ type SpecView struct {
 	// CanLaunch returns false if a version is known not to launch at the moment. No instance is then stopped to make room
 	// for that version. The function may be nil, and is called only when instances would be stopped.
 	CanLaunch func(core.RunSpec) bool
-	// Canary is set if the target has not been promoted.
+	// Release is the release of the target, or nil for a plain change.
+	Release *core.Release
+	// Stable is the definition that runs where the target must not or does not work. It is nil if there is none.
+	Stable core.RunSpec
+	// IsStable reports whether an instance has the configuration of Stable. If it is nil, all instances count as stable.
+	IsStable func(*core.Instance) bool
+	// Canary is set if the target has not been promoted, or if its release is Waiting.
 	Canary *CanaryView
 	// WithdrawnWeight returns the canary weight that applied to an instance of an unpromoted version that is no longer
 	// the target. It returns nil for all other instances, and if there was no weight. The function may be nil.
@@ -90,7 +103,7 @@ type SpecView struct {
 	// ObservedSince is the time since which the scheduler has been observing the engine that is the destination of a
 	// move. The scheduler may have missed failures of new instances before that time.
 	ObservedSince core.Timestamp
-	// HealthyTimeMs is the minimum healthy time of new instances, or 0 if there is none. See HealthyTimeOf.
+	// HealthyTimeMs is the minimum healthy time of new instances, or 0 if there is none.
 	HealthyTimeMs core.Timestamp
 	// HealthySince returns the time since which a healthy instance has been observed without a failure. It returns false
 	// while evidence is missing. It is called only if HealthyTimeMs is set.
@@ -107,15 +120,16 @@ type SpecView struct {
 type Decision struct {
 	Start int               // number of instances of Target to schedule
 	Stop  []core.InstanceID // instances to stop, in order
-	// StartStable is the number of instances of the stable version to schedule. It is 0 unless canaries are waiting.
+	// StartStable is the number of instances of the stable version to schedule. It is 0 without a release.
 	StartStable int
 	// Replace is set only for daemons. Each of the new instances that Start counts must be scheduled on the agent of one
 	// of these instances.
 	Replace []*core.Instance
 	// Lost is set if Waiting is ForAgent. It lists the lost instances that halt the upgrade.
-	Lost      []*core.Instance
-	Done      bool
-	Waiting   WaitReason     // what the action waits for if there is nothing to start or stop
-	Missing   int            // number of instances that Waiting applies to
-	RecheckAt core.Timestamp // time at which the decision changes even without an event; 0 for never
+	Lost        []*core.Instance
+	Done        bool
+	IsDelivered bool           // all new instances count, and all old ones are stopping or gone
+	Waiting     WaitReason     // what the action waits for if there is nothing to start or stop
+	Missing     int            // number of instances that Waiting applies to
+	RecheckAt   core.Timestamp // time at which the decision changes even without an event; 0 for never
 }

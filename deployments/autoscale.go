@@ -30,34 +30,3 @@ func (p *preparer) withScalingInfo(s core.RunSpec) core.RunSpec {
 	}
 	return s.WithVersion(p.version, info)
 }
-
-// KeepCountsInRevert adjusts the change that reverts a deployment, so that it does not undo the scaling of later
-// changes. A spec returns to its earlier count only if its current count is still the count that the deployment set.
-func KeepCountsInRevert(d *core.Deployment, current core.Tree, ch *core.Change) {
-	changes := make(map[core.PathID]core.SpecChange, len(d.Specs))
-	for _, c := range d.Specs {
-		changes[c.ID] = c
-	}
-	for n, restored := range ch.Put {
-		id := restored.SpecID()
-		ch.SetReleasedCount(restored, restored.SpecVersionInfo().ReleasedInstances)
-		app, exists := current.Spec(id)
-		if !exists {
-			continue
-		}
-		count := app.InstanceCount()
-		from, hasFrom := current.SpecAt(id, changes[id].From)
-		to, hasTo := current.SpecAt(id, changes[id].To)
-		// A forced scaling continues a protected release in a new deployment. The release has failed, and not the scaling.
-		continuesRelease := hasFrom && hasTo && IsProtected(d, to) && HasSameConfig(from, to) && !HasSameConfig(restored, to)
-		isScaled := hasTo && (to.InstanceCount() != count || continuesRelease && from.InstanceCount() < count)
-		restoresStable := core.UnpromotedCanary(from) != nil || core.UnpromotedCanary(to) != nil
-		if !isScaled && !core.IsAutoscaled(app) && !restoresStable {
-			continue
-		}
-		if hasFrom && hasTo && !isScaled {
-			count = from.InstanceCount()
-		}
-		ch.Put[n] = restored.WithInstances(count)
-	}
-}

@@ -10,9 +10,7 @@ import (
 // CanaryView is the part of a SpecView that only a spec with an unpromoted version needs. See core.Canary.
 type CanaryView struct {
 	core.Canary
-	// StableSpec is the definition of the stable version. It is nil only if the stored record is unreadable.
-	StableSpec core.RunSpec
-	// IsReleased reports whether an instance runs a released version.
+	// IsReleased reports whether an instance counts toward the stable version.
 	IsReleased func(*core.Instance) bool
 	// IsDrained reports whether an instance must leave its agent.
 	IsDrained func(*core.Instance) bool
@@ -58,10 +56,12 @@ func OldInstancesKept(spec core.RunSpec, canaries int) int {
 // matter, because the candidate may be the fix for them.
 func nextCanary(v *SpecView) Decision {
 	stable, canaries, obsolete := v.splitByRelease()
-	desired := v.Target.InstanceCount()
+	// A candidate with fewer instances may need fewer because they are larger, so the stable version keeps its count.
+	desired := max(v.Target.InstanceCount(), v.Release.Count)
+	sized := v.Target.WithInstances(desired)
 	wantCanaries := fittingCanaries(v.Target, v.Canary.Count)
-	wantStable := OldInstancesKept(v.Target, wantCanaries)
-	minHealthy, maxCap := UpgradeLimits(v.Target)
+	wantStable := OldInstancesKept(sized, wantCanaries)
+	minHealthy, maxCap := UpgradeLimits(sized)
 	r := countRollout(canaries)
 	areAvailable := r.available == wantCanaries && r.updated == wantCanaries
 
@@ -119,6 +119,20 @@ func nextCanary(v *SpecView) Decision {
 	return d
 }
 
+// nextWaiting returns the next decision of a Waiting release, which maintains the stable version and starts no candidate.
+func nextWaiting(v *SpecView) (d Decision) {
+	switch {
+	case v.Target.InstanceCount() == 0:
+		d.Stop = ScaleCheck(0, v).Stop
+	case v.Stable != nil && !core.IsDaemon(v.Target) && !core.IsDaemon(v.Stable):
+		held := *v
+		held.Target = v.Target.WithInstances(v.Release.Count)
+		d = nextCanary(&held)
+	}
+	d.Waiting = ForDependency
+	return d
+}
+
 // withdrawnCanaries returns the canaries of a release that was rolled back, if they must stop before their replacements
 // are ready. The gateway now treats them like any other instance, so that is the case if they would get more traffic
 // than their weight allowed. As before the rollback, canaries with a positive weight serve if no other instance can.
@@ -154,14 +168,14 @@ func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 		part.KillRequested = nil
 		return &part
 	}
-	stable = emptyView(v.Canary.StableSpec)
+	stable = emptyView(v.Stable)
 	stable.HealthyTimeMs = 0
 	canaries = emptyView(v.Target)
 	obsolete = emptyView(v.Target)
 	info := v.Target.SpecVersionInfo()
 	for _, i := range v.Instances {
 		part := obsolete
-		switch isCurrent := info.IsUpToDate(i.Version); {
+		switch isCurrent := info.IsUpToDate(i.Version) && !v.Release.Is(core.ReleaseWaiting); {
 		case isCurrent && !v.Canary.IsDrained(i):
 			part = canaries
 		case !isCurrent && v.Canary.IsReleased(i):
@@ -175,7 +189,7 @@ func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 // maintainStable returns the decision that brings the stable instances in v to the given count. Instances on drained
 // agents are replaced as in a rolling upgrade. So are those that predate a requested restart.
 func maintainStable(v *SpecView, count int) Decision {
-	restartedAt := v.Canary.RestartedAt
+	restartedAt := v.Release.RestartedAt
 	// The version of a restart is ahead of the time if the clock has gone back. Every replacement would then predate it.
 	isRestartDue := restartedAt <= v.Now
 	mustLeave := func(i *core.Instance) bool {
@@ -187,6 +201,7 @@ func maintainStable(v *SpecView, count int) Decision {
 	}
 	rolling := *v
 	rolling.Target = v.Target.WithInstances(count)
+	rolling.Release = nil
 	rolling.IsDraining = mustLeave
 	return nextRestart(&rolling)
 }

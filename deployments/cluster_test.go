@@ -77,7 +77,9 @@ func (c *cluster) view() *SpecView {
 		Healthy: func(i *core.Instance) bool { return i.Condition == core.Running && !c.unhealthy[i.ID] },
 		Ready:   func(i *core.Instance) bool { return !c.unready[i.ID] }}
 	if c.hold > 0 {
-		v.Canary = &CanaryView{Canary: core.Canary{Count: c.hold}, StableSpec: c.target,
+		v.Stable = c.target
+		v.Release = &core.Release{State: core.ReleaseCanary}
+		v.Canary = &CanaryView{Canary: core.Canary{Count: c.hold},
 			IsReleased: func(i *core.Instance) bool { return i.Version == stableVersion },
 			IsDrained:  func(*core.Instance) bool { return false }}
 	}

@@ -25,6 +25,9 @@ An unchanged spec keeps its version and is not written. If a change affects neit
 requires a restart, it creates a version but no step. A rollback has an action for every spec of the reverted plan, even
 if the spec's definition is unchanged. These actions let the rollback take over the locks on those specs.
 
+A protected change also gives each of its specs a core.Release (see planReleases). Scaling adjusts that record and needs no
+step. The table in the manual's page on deployments lists the effect of each event on a release.
+
 # Deciding
 
 Next and ScaleCheck count the instances in one pass, and sort them only if some have to be stopped. They follow these

@@ -19,6 +19,12 @@ func Next(a core.Action, v *SpecView) Decision {
 }
 
 func decideAction(a core.Action, v *SpecView) Decision {
+	if a.Kind == core.ActionStart {
+		return Decision{Done: true} // The action only announces the new spec.
+	}
+	if v.Release.Is(core.ReleaseWaiting) {
+		return nextWaiting(v)
+	}
 	if (a.Kind == core.ActionScale || a.Kind == core.ActionRestart) && core.IsDaemon(v.Target) {
 		return nextDaemon(a, v)
 	}
@@ -30,13 +36,11 @@ func decideAction(a core.Action, v *SpecView) Decision {
 		return nextStop(v)
 	case core.ActionScale:
 		return nextScale(v)
-	case core.ActionRestart:
-		if stop := withdrawnCanaries(v); len(stop) > 0 {
-			return Decision{Stop: stop}
-		}
-		return nextRestart(v)
 	}
-	return Decision{Done: true} // a Start action only announces the new spec
+	if stop := withdrawnCanaries(v); len(stop) > 0 {
+		return Decision{Stop: stop}
+	}
+	return nextRestart(v)
 }
 
 // nextStop returns the next decision of an action that stops all instances of a spec. The action is done when every
@@ -81,6 +85,8 @@ func (v *SpecView) isReady(i *core.Instance) bool {
 
 // isAvailable reports whether an instance is running, healthy and ready. Only such an instance counts as capacity.
 func (v *SpecView) isAvailable(i *core.Instance) bool { return v.isHealthy(i) && v.isReady(i) }
+
+func (v *SpecView) isStable(i *core.Instance) bool { return v.IsStable == nil || v.IsStable(i) }
 
 // canLaunchTarget reports whether instances may be stopped to make room for the target version.
 func (v *SpecView) canLaunchTarget() bool { return v.CanLaunch == nil || v.CanLaunch(v.Target) }

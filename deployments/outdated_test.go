@@ -45,7 +45,7 @@ func TestChangeExaminesRunningInstances(t *testing.T) {
 		{name: "its rollout is under way", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2, 2},
 			last: put(y), held: true},
 		{name: "another count", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2, 2},
-			last: put(app("/a", "y", 4)), steps: "Restart /a"},
+			last: put(app("/a", "y", 4)), steps: "Scale /a"},
 		{name: "what was there before", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 1, 2},
 			last: put(x), steps: "Restart /a", same: []core.Timestamp{1}},
 		{name: "rolled back", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 1, 2},

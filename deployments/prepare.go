@@ -14,14 +14,14 @@ import (
 // method (see portAllocator).
 //
 // Prepare also considers the existing instances. An instance that already runs the requested configuration is up to
-// date regardless of its version. If a spec in the change has outdated instances that no deployment is replacing, the
-// spec gets a rolling upgrade even if its definition is unchanged (D-58).
+// date regardless of its version. See resumesUpgrade for outdated instances that no deployment is replacing.
 //
 // Errors are of type *core.Error. The kind is NotFound for a restart of an unknown spec, and Invalid if validation
 // fails or the service ports are exhausted. All validation failures are reported in one error.
 func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (*Update, error) {
 	p := &preparer{current: current, change: ch, version: version, flags: f, target: newOverlay(current, version),
-		restart: make(map[core.PathID]bool), unchanged: make(map[core.PathID]core.RunSpec)}
+		restart: make(map[core.PathID]bool), unchanged: make(map[core.PathID]core.RunSpec),
+		returning: make(map[core.PathID]bool), unlocked: make(map[core.PathID]bool)}
 	for _, id := range ch.Restart {
 		p.restart[id] = true
 	}
@@ -45,12 +45,9 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 		if err != nil {
 			return nil, err
 		}
-		err = p.checkReleaseOrder(steps)
-		if err != nil {
-			return nil, err
-		}
 		u.Steps = steps
 		p.addUnchangedSpecs(u)
+		p.planReleases(u)
 		if n := len(steps) * len(u.Changes); n > MaxPlanSize && len(ch.Put) > 0 && !ch.Rollback {
 			return nil, core.NewValidationError("/", fmt.Sprintf(planTooLargeMessage, len(steps), len(u.Changes), n, MaxPlanSize))
 		}
@@ -88,6 +85,8 @@ type preparer struct {
 	puts    []core.RunSpec // the change's definitions, with service ports assigned
 	// unchanged holds the specs that the change repeats without modification. See planSteps.
 	unchanged map[core.PathID]core.RunSpec
+	returning map[core.PathID]bool // specs that return to their baseline, which ends their release
+	unlocked  map[core.PathID]bool // see Update.Unlocked
 }
 
 // applyGroups removes the deleted groups and their subgroups from the overlay, and adds the new and changed groups.
@@ -157,6 +156,7 @@ func (p *preparer) applySpecs() error {
 	if err != nil {
 		return err
 	}
+	puts = p.addWithdrawals(puts)
 	p.puts = puts
 	isPod := make(map[core.PathID]bool, len(puts))
 	for _, s := range puts {
@@ -228,17 +228,17 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 }
 
 // withNewVersion returns a copy of s with the version and author of this change. If the version has a new
-// configuration, it also gets the next version number and the requested number of canaries.
+// configuration, it also gets the next version number.
 func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.RunSpec {
 	info.By, info.RestoredFrom = p.change.By, 0
 	info.Owner = p.ownerAfter(s)
 	if info.LastConfigChangeAt == p.version {
-		info.Number, info.Canaries = p.nextNumber(s.SpecID()), p.change.Canaries
+		info.Number = p.nextNumber(s.SpecID())
 		if p.change.Restores || p.change.Rollback {
 			info.RestoredFrom = s.SpecVersionInfo().Number
 		}
 	}
-	info.Canary = p.canaryFor(s, info)
+	info.Canary = p.canaryFor(s)
 	return p.withScalingInfo(s.WithVersion(p.version, info))
 }
 
@@ -273,11 +273,10 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 		restartedAt = p.version
 	case p.change.Rollback:
 		restartedAt = s.SpecVersionInfo().RestartedAt
-	case core.UnpromotedCanary(old) != nil && !HasSameConfig(old, s):
+	case p.returning[old.SpecID()] && p.current.Release(old.SpecID()) != nil:
 		// The stable instances keep their version through a restart, so they must stay if the change returns to it.
-		if stable, ok := p.current.SpecAt(old.SpecID(), core.UnpromotedCanary(old).Stable); ok && HasSameConfig(stable, s) {
-			restartedAt = stable.SpecVersionInfo().RestartedAt
-		}
+		stable, _ := p.current.SpecAt(old.SpecID(), p.baselineOf(old).Fallback)
+		restartedAt = stable.SpecVersionInfo().RestartedAt
 	}
 	configChanged := !HasSameConfig(old, s)
 	if configChanged || old.InstanceCount() != s.InstanceCount() {
@@ -293,7 +292,7 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 
 // buildUpdate returns the differences between the current tree and the target tree, sorted by ID.
 func (p *preparer) buildUpdate() *Update {
-	u := &Update{Version: p.version, Target: p.target}
+	u := &Update{Version: p.version, Target: p.target, Unlocked: p.unlocked}
 	for _, id := range p.target.specIDs {
 		s := p.target.specs[id]
 		old, had := p.current.Spec(id)

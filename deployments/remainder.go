@@ -15,44 +15,25 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 	for _, c := range changes {
 		isChanged[c.ID] = true
 	}
-	rest := remainder(d, func(id core.PathID) bool { return !isChanged[id] })
+	rest := Restrict(d, func(id core.PathID) bool { return !isChanged[id] })
 	if rest != nil {
 		rest.Move = &core.Move{WatchMs: d.Move.WatchMs, TimeoutMs: d.Move.TimeoutMs}
 	}
 	return rest
 }
 
-// RemainingReleases returns the part of a canceled deployment that must continue, or nil if there is none. Waiting
-// canaries always continue, and so do the steps behind them. If a change of other specs replaced the deployment, the
-// releases for which those steps wait continue too, as do the releases with a rollback policy, because nothing else would
-// roll them back. Specs that another deployment holds never continue. The caller must set the ID of the result.
-func RemainingReleases(d *core.Deployment, current Cluster, isReplaced bool) *core.Deployment {
-	taken := make(map[core.PathID]bool, len(d.Specs))
-	for _, c := range d.Specs {
-		_, taken[c.ID] = current.DeploymentOf(c.ID)
-	}
-	waiting := behindCanaries(d, current, taken)
-	continues := make(map[core.PathID]bool, len(d.Specs))
-	for _, c := range d.Specs {
-		spec, exists := current.Spec(c.ID)
-		if !exists || taken[c.ID] {
-			continue
-		}
-		isUnchanged := spec.SpecVersionInfo().IsUpToDate(c.To) && !slices.Contains(d.Autoscaled, c.ID)
-		continues[c.ID] = core.UnpromotedCanary(spec) != nil || waiting[c.ID] ||
-			isReplaced && isUnchanged && (len(waiting) > 0 || isPausedRemainder(d) || IsProtected(d, spec))
-	}
-	rest := remainder(d, func(id core.PathID) bool { return continues[id] })
-	if rest != nil {
-		rest.KillRequested = nil
-		rest.IsCanceled = true
-	}
-	return rest
+// Remaining returns the part of a deployment that continues when a change takes some of its specs, or nil if there is none. A
+// plain upgrade that depends on a taken spec is abandoned, because nothing would make it wait. The caller must set the ID.
+func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(core.PathID) bool) *core.Deployment {
+	waitsFor := nearestDependencies(current, func(id core.PathID) bool { return isTaken(id) && isUnfinished(id) })
+	return Restrict(d, func(id core.PathID) bool {
+		return isUnfinished(id) && !isTaken(id) && (current.Release(id) != nil || d.IsRecovery() || len(waitsFor(id)) == 0)
+	})
 }
 
-// remainder returns a copy of a deployment that is restricted to the specs that continue, or nil if it would have no
+// Restrict returns a copy of a deployment that is restricted to the specs that continue, or nil if it would have no
 // action. The specs keep their order, and the current step is the first one that has not finished.
-func remainder(d *core.Deployment, continues func(core.PathID) bool) *core.Deployment {
+func Restrict(d *core.Deployment, continues func(core.PathID) bool) *core.Deployment {
 	rest := *d
 	rest.Steps = nil
 	rest.CurrentStep = 1

@@ -19,54 +19,70 @@ import (
 //	may kill  = old + healthy and ready new - minHealthy
 //
 // Unavailable instances come first in the kill order, so an available one is stopped only above the minimum.
-//
-// The following rules apply in addition:
-//
-//   - Old instances that are waiting for an offer or are unreachable provide no capacity, and are stopped immediately. An
-//     unreachable instance that has served may return, so it is kept until the others provide the minimum health capacity.
-//   - While the target version cannot launch, only old instances that have already been replaced are stopped. An old
-//     instance that crashes is relaunched.
-//   - An old instance that has served is also relaunched if the minimum health capacity needs it, no new instance works,
-//     and the release is in doubt. A release that never becomes healthy would otherwise drain the spec.
-//   - An instance no longer counts as stopping once its engine has accepted its deletion, provided that a replacement
-//     may overlap with it. The upgrade still finishes only after such instances have terminated. See MayOverlap.
-//   - A new instance that has failed keeps its goal and is relaunched. It counts as started, but not as healthy.
-//   - A new instance that is unreachable counts as started until it becomes UnreachableInactive. If it were replaced
-//     earlier, the spec would exceed its capacity when the instance returned, and a resident spec would get a second
-//     volume.
-//   - Once the desired number of new instances are healthy and ready, all remaining old instances may be stopped at
-//     once.
-//   - A new instance counts toward the kill budget only once it is stable. See minReady and HealthyTimeOf.
-//   - A move to another engine uses MoveLimits. If the spec has no health checks, no old instance is stopped until a
-//     new instance has run for the watch period (see watchCounts). The move is done only when all new instances have
-//     run for that period.
 func nextRestart(v *SpecView) Decision {
 	r := countRollout(v)
-	d := Decision{Stop: r.inactive, RecheckAt: cmp.Or(r.watch.recheckAt, r.minReady.recheckAt)}
-	if r.oldHealthy+r.available >= r.minHealthy || r.ready >= r.desired {
-		d.Stop = append(d.Stop, r.unreachable...)
-		r.unreachable = nil
-	}
-	areCrashedKept := len(r.crashed) > 0 && r.ready < r.desired && !v.canLaunchTarget()
-	if areCrashedKept {
-		return Decision{Stop: d.Stop, Waiting: ForOffers, Missing: len(r.crashed)}
-	}
-	needsOld := r.isInDoubt && r.ready == 0 && r.oldHealthy < r.minHealthy && r.isDraining == nil && !v.Target.IsResident()
-	if needsOld || v.Target.IsResident() { // New instances must not take their places, or would need their volumes.
-		r.old += len(r.unreachable)
-	}
-	for _, i := range r.crashed {
-		if needsOld && i.WasAvailable {
-			r.old++
-		} else {
-			d.Stop = append(d.Stop, i.ID)
-		}
-	}
-	kill := r.killBudget()
-	d.Start = r.startBudget()
-	if r.isDone() && len(d.Stop) == 0 {
+	d := Decision{Stop: r.dropAbsent(v), RecheckAt: cmp.Or(r.watch.recheckAt, r.minReady.recheckAt)}
+	d.IsDelivered = r.ready >= r.desired && r.updated == r.desired && r.old == 0 && r.watch.pending == 0 && len(d.Stop) == 0
+	if d.IsDelivered && r.progress.stopping == 0 {
 		return Decision{Done: true}
 	}
+	d.StartStable = r.stableGap(v)
+	r.old += d.StartStable
+	d.Start = r.startBudget()
+	r.makeRoom(v, &d)
+	if d.Start+d.StartStable+len(d.Stop) == 0 {
+		r.progress.setWaitReason(&d)
+	}
+	return d
+}
+
+// needsStable reports whether the stable version must provide the minimum health capacity, because no new instance works. In
+// a plain upgrade, a new instance must have been launched first, because it may need the room of an old one. A resident spec
+// needs the volumes of its old instances.
+func (r *rolloutCounts) needsStable(v *SpecView) bool {
+	return r.ready == 0 && r.oldHealthy < r.minHealthy && (r.hasLaunched || v.Release != nil) && r.isDraining == nil &&
+		!v.Target.IsResident()
+}
+
+// dropAbsent returns the old instances that neither run nor are needed again, and counts the others as old. An unreachable
+// instance may return, so it stays until the others provide the minimum. An instance that has exited is relaunched while the
+// stable version is needed or the target cannot launch.
+func (r *rolloutCounts) dropAbsent(v *SpecView) []core.InstanceID {
+	stop := r.inactive
+	if r.oldHealthy+r.available >= r.minHealthy || r.ready >= r.desired {
+		stop = append(stop, r.unreachable...)
+		r.unreachable = nil
+	}
+	needsStable := r.needsStable(v)
+	if needsStable || v.Target.IsResident() { // New instances must not take their places, or would need their volumes.
+		r.old += len(r.unreachable)
+	}
+	isBlocked := len(r.absent) > 0 && r.ready < r.desired && !v.canLaunchTarget()
+	for _, i := range r.absent {
+		isNeeded := needsStable && v.isStable(i) && (i.WasAvailable || v.Release != nil && r.hasLaunched && r.old < r.minHealthy)
+		if isNeeded && i.KillReason != core.KilledByUser || isBlocked && (i.ActiveSince != 0 || i.WasAvailable) {
+			r.old++
+		} else {
+			stop = append(stop, i.ID)
+		}
+	}
+	return stop
+}
+
+// stableGap returns the number of stable instances that a release must add, for example after scaling or the loss of an agent.
+func (r *rolloutCounts) stableGap(v *SpecView) int {
+	if v.Release == nil || v.Release.HasKilledOld || v.Stable == nil || core.IsDaemon(v.Stable) || !r.hasLaunched || !r.needsStable(v) ||
+		r.versionInfo.IsUpToDate(v.Stable.SpecVersion()) {
+		return 0
+	}
+	_, maxCap := UpgradeLimits(v.Target)
+	return max(0, min(r.minHealthy, v.Release.Count, maxCap-r.stopping-r.updated)-r.old)
+}
+
+// makeRoom spends the kill budget. If neither budget allows any progress, it exceeds one of them by one instance. While the
+// target cannot launch, it stops only old instances that have already been replaced.
+func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
+	kill := r.killBudget()
 	surplus, killRequested := max(0, r.updated-r.desired), v.KillRequested
 	if surplus > 0 && killRequested != nil {
 		kill = 0 // the kill request may name a healthy new instance, so do not kill old instances yet
@@ -97,11 +113,6 @@ func nextRestart(v *SpecView) Decision {
 	if len(d.Stop) == 0 && r.oldUnhealthy > 0 {
 		d.Stop = blockingInstances(v)
 	}
-	if d.Start > 0 || len(d.Stop) > 0 {
-		return d
-	}
-	r.progress.setWaitReason(&d)
-	return d
 }
 
 // rolloutCounts holds the instance counts of a rolling upgrade.
@@ -121,8 +132,8 @@ type rolloutCounts struct {
 	watch        watchCounts
 	stopping     int // old and new instances that are being stopped
 	inactive     []core.InstanceID
-	isInDoubt    bool              // see raisesDoubt
-	crashed      []*core.Instance  // old instances that have run and are waiting for a relaunch
+	hasLaunched  bool              // a new instance has found room
+	absent       []*core.Instance  // old instances that are waiting for a launch
 	unreachable  []core.InstanceID // old instances that have served and may return
 	progress     progress
 }
@@ -190,11 +201,11 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 			r.stopping++
 		}
 	case !r.isOld(i):
-		if i.Condition == core.UnreachableInactive {
+		if i.Condition == core.UnreachableInactive { // An earlier replacement would exceed the capacity if the instance returned.
 			return
 		}
 		r.updated++
-		r.isInDoubt = r.isInDoubt || v.raisesDoubt(i)
+		r.hasLaunched = r.hasLaunched || i.Incarnation > 0
 		ready := r.progress.add(v, i)
 		if ready {
 			r.ready++
@@ -203,8 +214,8 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 		if ready && v.isWatched() {
 			r.watch.add(v, i)
 		}
-	case i.IsScheduled() && (i.ActiveSince != 0 || i.WasAvailable):
-		r.crashed = append(r.crashed, i)
+	case i.IsScheduled():
+		r.absent = append(r.absent, i)
 	case i.WasAvailable && (i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive && i.Reservation == nil):
 		r.unreachable = append(r.unreachable, i.ID)
 	case !i.Condition.IsActive() || i.Condition == core.Unreachable:
@@ -217,20 +228,6 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 			r.oldUnhealthy++
 		}
 	}
-}
-
-// slowStartMs is the time after which a new instance that is still unavailable suggests a bad release.
-const slowStartMs = 60000
-
-// raisesDoubt reports whether an unavailable new instance suggests that its release may never work. An instance that has
-// not found room does not, because it may need the room of an old instance. Until there is doubt, an old instance that
-// exits is replaced in the new version, as in Marathon.
-func (v *SpecView) raisesDoubt(i *core.Instance) bool {
-	if i.Incarnation == 0 {
-		return false
-	}
-	hasFailed := IsRelaunched(i) || i.IsScheduled()
-	return v.HealthyTimeMs > 0 || hasFailed || i.ActiveSince != 0 && v.Now >= i.ActiveSince+slowStartMs
 }
 
 // killBudget returns the number of old instances that may be stopped now.
@@ -247,10 +244,6 @@ func (r *rolloutCounts) startBudget() int {
 	return max(0, min(r.desired-r.updated, r.maxCap-r.old-r.stopping-r.updated))
 }
 
-func (r *rolloutCounts) isDone() bool {
-	return r.ready >= r.desired && r.updated == r.desired && r.old == 0 && r.progress.stopping == 0 && r.watch.pending == 0
-}
-
 // isStuck reports whether the upgrade has nothing to wait for. This means that no instance is stopping, and that all
 // new instances are already available.
 func (r *rolloutCounts) isStuck() bool {
@@ -264,7 +257,6 @@ func (r *rolloutCounts) isStuck() bool {
 func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequested func(core.InstanceID) bool,
 	out []core.InstanceID) []core.InstanceID {
 	sel := v.Target.KillPolicy()
-	proven := v.lastProvenConfig()
 	oldVictims, newVictims := newVictimSelector(kill, sel), newVictimSelector(surplus, sel)
 	for _, i := range v.Instances {
 		switch {
@@ -276,7 +268,7 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 		case i.Condition.IsActive() && i.Condition != core.Unreachable:
 			if kill > 0 {
 				victim := rankCandidate(v, i, killRequested, nil)
-				if proven != 0 && v.configOf(i) > proven {
+				if v.Release != nil && !v.isStable(i) {
 					victim.rank = min(victim.rank, rankUnproven)
 				}
 				oldVictims.add(victim)

@@ -193,9 +193,8 @@ func TestUpgradeDetails(t *testing.T) {
 		for _, c := range []core.Condition{core.Scheduled, core.Failed, core.Unreachable, core.UnreachableInactive} {
 			k.add(1, c)
 		}
-		if got := stops(k); !slices.Equal(got, []core.Condition{core.Scheduled, core.Failed, core.Unreachable,
-			core.UnreachableInactive}) {
-			t.Errorf("stop order = %v, want Scheduled, Failed, Unreachable, UnreachableInactive", got)
+		if got := stops(k); !slices.Equal(got, []core.Condition{core.Unreachable, core.UnreachableInactive, core.Scheduled, core.Failed}) {
+			t.Errorf("stop order = %v, want Unreachable, UnreachableInactive, Scheduled, Failed", got)
 		}
 	})
 	t.Run("a partition does not spread a bad release to another volume", func(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 // Reverting a move to another engine restores only each spec's engine assignment, not its definition. Users may have
 // edited a definition during the move, because a move does not lock specs that have no instances to replace. Restoring
 // the definitions would undo those changes.
-func Revert(d *core.Deployment, current core.Tree) (core.Change, error) {
+func Revert(d *core.Deployment, current Cluster) (core.Change, error) {
 	ch := core.Change{Force: true, Rollback: true, RestoredVersion: d.Version, GroupID: core.Root,
 		Engines: PreviousEngines(d, current)}
 	if d.Move != nil {
@@ -27,19 +27,21 @@ func Revert(d *core.Deployment, current core.Tree) (core.Change, error) {
 	}
 	removed := make(map[core.PathID]bool)
 	for _, c := range d.Specs {
-		if c.From == 0 {
+		undo := undoOf(c, current)
+		if undo.Fallback == 0 {
 			if s, ok := current.Spec(c.ID); ok && s.IsPod() == c.Pod {
 				removed[c.ID] = true
 				ch.Remove = append(ch.Remove, c.ID)
 			}
 			continue
 		}
-		s, ok := current.SpecAt(c.ID, c.From)
+		s, ok := current.SpecAt(c.ID, undo.Fallback)
 		if !ok {
 			return core.Change{}, core.Errorf(core.Unavailable,
-				"deployment %s cannot be reverted: version %s of %s is no longer stored", d.ID, c.From, c.ID)
+				"deployment %s cannot be reverted: version %s of %s is no longer stored", d.ID, undo.Fallback, c.ID)
 		}
-		ch.Put = append(ch.Put, s)
+		ch.Put = append(ch.Put, s.WithInstances(undo.Count))
+		ch.SetReleasedCount(s, s.SpecVersionInfo().ReleasedInstances)
 	}
 	revertGroups(d.Groups, current, removed, &ch)
 	slices.Sort(ch.Remove)
@@ -47,6 +49,20 @@ func Revert(d *core.Deployment, current core.Tree) (core.Change, error) {
 	slices.SortFunc(ch.Put, func(a, b core.RunSpec) int { return cmp.Compare(a.SpecID(), b.SpecID()) })
 	slices.SortFunc(ch.PutGroups, func(a, b core.Group) int { return cmp.Compare(a.ID, b.ID) })
 	return ch, nil
+}
+
+// undoOf returns the version and count to which a cancellation returns a spec. It does not undo later scaling.
+func undoOf(c core.SpecChange, current Cluster) core.Baseline {
+	undo := core.Baseline{Fallback: c.From}
+	if c.Undo != nil {
+		undo = *c.Undo
+	} else if from, isStored := current.SpecAt(c.ID, c.From); isStored {
+		undo.Count = from.InstanceCount()
+	}
+	if spec, exists := current.Spec(c.ID); exists && c.To != 0 && spec.SpecVersionInfo().LastScalingAt > c.To {
+		undo.Count = spec.InstanceCount()
+	}
+	return undo
 }
 
 // revertGroups undoes the changes to groups. It handles the innermost groups first, so that it can tell whether a

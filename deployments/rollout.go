@@ -1,10 +1,8 @@
 package deployments
 
 import (
-	"cmp"
 	"errors"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,7 +31,7 @@ var ErrInvalidRollbackPolicy = errors.New(`must be true, false, or conditions su
 // ParseRollbackPolicy parses the value of LabelRollback, of the query parameter rollback, or of the flag --rollback. The
 // value is "true", "false", or a list of failures=N, timeout=DURATION and healthy=DURATION, separated by spaces or
 // commas. The last occurrence of a name applies. Unless the value is "false", the defaults are 3 failures, no timeout
-// and the healthy time of withDefaultHealthyTime. Durations are rounded up to seconds.
+// and the healthy time of withDefaultHealthyTime. Durations are rounded up to seconds. The word "default" sets IsDefault.
 func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 	policy := core.RollbackPolicy{Failures: defaultRollbackFailures}
 	conditions := strings.Fields(strings.ReplaceAll(value, ",", " "))
@@ -49,6 +47,9 @@ func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 	for _, condition := range conditions {
 		isValid := false
 		switch name, limit, _ := strings.Cut(condition, "="); name {
+		case "default":
+			policy.IsDefault = true
+			isValid = condition == name
 		case "failures":
 			policy.Failures, isValid = ParseRolloutLabel(limit)
 		case "timeout":
@@ -87,55 +88,6 @@ func withDefaultHealthyTime(policy core.RollbackPolicy) core.RollbackPolicy {
 	return policy
 }
 
-// RollbackPolicyOf returns the policy that applies to a spec in a deployment. A policy that was requested with the change
-// takes precedence over the spec's labels. The result is zero if the deployment only creates specs, because a rollback
-// would delete them.
-func RollbackPolicyOf(d *core.Deployment, spec core.RunSpec) core.RollbackPolicy {
-	policy := RolloutOf(spec).Rollback
-	if hasRequestedPolicy(d) {
-		policy = d.Rollout.Policy
-	}
-	if policy == (core.RollbackPolicy{}) || !slices.ContainsFunc(d.Specs, changesExistingSpec) {
-		return core.RollbackPolicy{}
-	}
-	return policy
-}
-
-// IsProtected reports whether a failure of the spec can make the server roll the deployment back under a rollback policy.
-func IsProtected(d *core.Deployment, spec core.RunSpec) bool {
-	return d.Move == nil && !d.IsRecovery() && !d.By.IsAutoscaler() && RollbackPolicyOf(d, spec) != core.RollbackPolicy{}
-}
-
-func changesExistingSpec(c core.SpecChange) bool { return c.From != 0 }
-
-func hasRequestedPolicy(d *core.Deployment) bool {
-	return d.Rollout != nil && d.Rollout.Policy != core.RollbackPolicy{}
-}
-
-// InheritedPolicy returns the policy that was requested for a replaced deployment, if the update continues one of that
-// deployment's releases. For example, a forced scaling must not leave the rest of a release unprotected. Otherwise, the
-// result is zero.
-func InheritedPolicy(replaced *core.Deployment, u *Update, current Cluster) core.RollbackPolicy {
-	if !hasRequestedPolicy(replaced) {
-		return core.RollbackPolicy{}
-	}
-	for _, c := range u.Changes {
-		holder, isHeld := current.DeploymentOf(c.ID)
-		from, existed := current.Spec(c.ID)
-		to, exists := u.Target.Spec(c.ID)
-		if isHeld && holder.ID == replaced.ID && existed && exists && HasSameConfig(from, to) {
-			return replaced.Rollout.Policy
-		}
-	}
-	return core.RollbackPolicy{}
-}
-
-// RolloutSettings holds the values of a spec's rollout labels. Zero disables a setting.
-type RolloutSettings struct {
-	Canary   int                 // see LabelCanary
-	Rollback core.RollbackPolicy // see LabelRollback
-}
-
 // ParseRolloutLabel parses the value of a rollout label, which must be a non-negative integer.
 func ParseRolloutLabel(value string) (n int, ok bool) {
 	n, err := strconv.Atoi(value)
@@ -143,11 +95,4 @@ func ParseRolloutLabel(value string) (n int, ok bool) {
 		return 0, false
 	}
 	return n, true
-}
-
-// RolloutOf returns the rollout settings of a spec. An invalid label counts as 0. The API rejects such values, but
-// imported definitions may have them. Canaries that were requested with the change take precedence over the label.
-func RolloutOf(spec core.RunSpec) RolloutSettings {
-	policy, _ := ParseRollbackPolicy(spec.SpecLabels()[LabelRollback])
-	return RolloutSettings{Canary: cmp.Or(spec.SpecVersionInfo().Canaries, labeledCanaries(spec)), Rollback: policy}
 }

@@ -9,6 +9,7 @@ import (
 func TestParseRollbackPolicy(t *testing.T) {
 	for value, want := range map[string]core.RollbackPolicy{
 		"true":                   {Failures: 3, HealthySeconds: 10},
+		"default,failures=1":     {Failures: 1, HealthySeconds: 10, IsDefault: true},
 		"false":                  {},
 		"failures=5":             {Failures: 5, HealthySeconds: 10},
 		"failures=0":             {},

@@ -102,7 +102,7 @@ func (s *dependentSets) visit(id core.PathID) core.PathID {
 		return member
 	}
 	s.reached[id] = s.parent[id]
-	for _, dependency := range s.dependenciesOf(id) {
+	for _, dependency := range dependenciesOf(s.tree, id) {
 		if spec, exists := s.tree.Spec(dependency); exists && spec.IsPod() {
 			continue
 		}
@@ -118,10 +118,10 @@ func (s *dependentSets) visit(id core.PathID) core.PathID {
 }
 
 // dependenciesOf returns the IDs that an app depends on. For a group, it returns the specs below the group.
-func (s *dependentSets) dependenciesOf(id core.PathID) (ids []core.PathID) {
-	spec, isSpec := s.tree.Spec(id)
+func dependenciesOf(tree core.Tree, id core.PathID) (ids []core.PathID) {
+	spec, isSpec := tree.Spec(id)
 	if !isSpec {
-		for member := range s.tree.SpecsBelow(id) {
+		for member := range tree.SpecsBelow(id) {
 			ids = append(ids, member.SpecID())
 		}
 		return ids
@@ -135,7 +135,7 @@ func (s *dependentSets) dependenciesOf(id core.PathID) (ids []core.PathID) {
 	}
 	for id != core.Root {
 		id = id.Parent()
-		group, _ := s.tree.Group(id)
+		group, _ := tree.Group(id)
 		ids = append(ids, group.Dependencies...)
 	}
 	return ids

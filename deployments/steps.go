@@ -16,14 +16,9 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 	stops, layers := make(map[int][]core.Action), make(map[int][]core.Action)
 	var starts []core.Action
 	add := func(kind core.ActionKind, s core.RunSpec) error {
-		if core.UnpromotedCanary(s) != nil {
-			if p.joinsRelease(kind, s) {
-				return nil
-			}
+		if s.InstanceCount() > 0 && p.resumesUpgrade(s) && CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0 ||
+			core.UnpromotedCanary(s) != nil {
 			kind = core.ActionRestart
-		}
-		if kind != core.ActionRestart && s.InstanceCount() > 0 && CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0 {
-			kind = core.ActionRestart // finish an upgrade that was abandoned
 		}
 		if kind == "" {
 			return nil
@@ -44,6 +39,9 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 			stops[n] = append(stops[n], core.Action{Kind: core.ActionStop, Spec: id, Pod: old.IsPod()})
 			continue
 		}
+		if had && p.keepsRelease(old, s) {
+			continue
+		}
 		kind := core.ActionScale
 		if had {
 			kind = actionFor(old, s)
@@ -55,20 +53,22 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 			return nil, err
 		}
 	}
-	// A rollback needs an action for every spec that it restores, even if the spec is unchanged, in order to take over
-	// the spec's lock from the reverted deployment. A change that replaces a deployment needs such actions for the same
-	// reason. A scale action to the current count is harmless, because it only starts missing instances and stops
-	// surplus instances.
-	takesOver := p.planTakeover(appendLayers(appendLayers(nil, stops, true), layers, false))
+	// A rollback needs an action for every spec that it restores, in order to take over the spec's lock. A fix that repeats
+	// the other specs of the deployment that it replaces takes over their work. A scale action to the current count is harmless.
+	replaced := Conflicts(appendLayers(appendLayers(nil, stops, true), layers, false), p.current.DeploymentOf)
 	for id, s := range p.unchanged {
 		if _, changed := p.target.specs[id]; changed {
 			continue
 		}
 		kind := core.ActionKind("")
 		d, held := p.current.DeploymentOf(id)
-		if p.change.Rollback || held && takesOver(d, s) {
+		isReplaced := held && slices.Contains(replaced, d.ID) && !p.change.IsScaling
+		switch {
+		case isReplaced && p.current.Release(id) != nil:
+			kind = core.ActionRestart
+		case p.change.Rollback, p.returning[id], isReplaced && (p.change.Separately || p.change.Restores):
 			kind = core.ActionScale
-		} else if held {
+		case held:
 			continue // repeating a definition that is being deployed is not a conflict
 		}
 		if err := add(kind, s); err != nil {
@@ -82,27 +82,31 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 	return appendLayers(out, layers, false), nil
 }
 
-// planTakeover returns a function that reports whether a change with the given steps takes over a deployment's work on a
-// spec that the change repeats. The fix for a failing spec can then replace a deployment in which other specs wait for it.
-//
-// A return to an earlier version leaves two kinds of work to RemainingReleases: protected releases, because it is never rolled
-// back itself, and deployments whose later steps still wait for a promotion.
-func (p *preparer) planTakeover(steps []core.Step) func(*core.Deployment, core.RunSpec) bool {
-	taken := SpecsIn(steps)
-	conflicts := Conflicts(steps, p.current.DeploymentOf)
-	decisions := make(map[string]bool) // by deployment ID
-	return func(d *core.Deployment, s core.RunSpec) bool {
-		isReturn := slices.Contains(p.change.Replaces, d.ID)
-		_, isDecided := decisions[d.ID]
-		switch {
-		case isDecided:
-		case isReturn:
-			decisions[d.ID] = len(behindCanaries(d, p.current, taken)) == 0
-		case slices.Contains(conflicts, d.ID):
-			decisions[d.ID] = p.change.Separately || len(FollowersToPause(d, p.current, taken, false)) > 0
-		}
-		return decisions[d.ID] && (!isReturn || !IsProtected(d, s))
+// resumesUpgrade reports whether the change asks for the outdated instances of s to be replaced, even if s keeps its
+// configuration. Deploying the definition again does. Scaling and its cancellation only continue a return to the stable version.
+func (p *preparer) resumesUpgrade(s core.RunSpec) bool {
+	id := s.SpecID()
+	_, existed := p.current.Spec(id)
+	d, isLocked := p.current.DeploymentOf(id)
+	isRestart := s.SpecVersionInfo().RestartedAt == s.SpecVersionInfo().LastConfigChangeAt
+	switch {
+	case !existed, isLocked && !d.IsMove() && !isRestart && p.current.Stable(id).Covers(s):
+		return true
+	case p.change.IsScaling, p.change.Rollback && p.change.Move == nil:
+		return false
 	}
+	return p.unchanged[id] != nil || p.change.Separately || p.change.RollbackPolicy.IsEnabled()
+}
+
+// ActionsIn returns the kind of the last action on each spec in the steps.
+func ActionsIn(steps []core.Step) map[core.PathID]core.ActionKind {
+	kinds := make(map[core.PathID]core.ActionKind)
+	for _, step := range steps {
+		for _, a := range step.Actions {
+			kinds[a.Spec] = a.Kind
+		}
+	}
+	return kinds
 }
 
 // actionFor returns the action for a spec that exists in both the current and the target tree, or "" if none is needed.

@@ -195,3 +195,10 @@ func mustFail(t *testing.T, err error, kind core.ErrorKind, text string) {
 		t.Fatalf("got %v, want kind %d with %q", err, kind, text)
 	}
 }
+
+func (t *memTree) Stable(core.PathID) core.StableVersions { return core.StableVersions{} }
+func (t *memTree) Release(core.PathID) *core.Release      { return nil }
+
+func (t *memTree) Releases() iter.Seq2[core.PathID, *core.Release] {
+	return maps.All(map[core.PathID]*core.Release{})
+}

@@ -250,10 +250,10 @@ func TestActions(t *testing.T) {
 	}
 	canary("2")
 	v.auditAccessibility("deployments")
-	v.click("/a/web", "Pause")
-	v.expectText("Paused by 127.0.0.1", "1 of 3 ready", "3 still available")
+	v.click("/a/web")
+	v.expectText("1 of 3 ready", "3 still available")
 	v.auditAccessibility("deployment")
-	v.click("Resume", "Promote…", "Promote in production")
+	v.click("Promote…", "Promote in production")
 	v.expectText("finished after")
 	canary("3")
 	v.click("Roll back…", "Roll back in production")

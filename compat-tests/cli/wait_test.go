@@ -104,8 +104,7 @@ func TestExitCodes(t *testing.T) {
 		`The operation continues. Follow it: stadion deployment wait \w{8}$`)
 	s.run("stadion scale /shop/a 3x", 5, `ben is deploying /shop \(0 of 2 ready\). Nothing was changed.`,
 		`Override it: stadion scale /shop/a 3x --force$`)
-	s.run("stadion deployment pause /shop/a && stadion deployment show /shop/a", 0, `Paused by ben`)
-	s.run("stadion deployment resume /shop/a --wait=false && stadion deployment list a", 0, `/shop `, `!Paused`)
+	s.run("stadion deployment list a", 0, `/shop `)
 	for _, end := range [][2]string{{"scale /shop/a 3x --force" + noWait, "replaced"},
 		{"rollback $(stadion deployment list -o name)" + noWait, "rolled back"}, {"deployment stop /shop/a", "stopped"}} {
 		waiting := s.start("stadion deployment wait /shop/a").await(" 0 of ")

@@ -42,8 +42,7 @@ func (w *world) responses() (out []string) {
 }
 
 // TestCanary checks that a single canary waits for an operator, even across a SIGKILL of the server. The deployment
-// continues when it is promoted, stops and shows the reason when it is paused, and finishes when it is resumed. No
-// request may fail.
+// continues when it is promoted. No request may fail.
 func TestCanary(t *testing.T) {
 	t.Parallel()
 	const n = 2
@@ -63,12 +62,8 @@ func TestCanary(t *testing.T) {
 		})
 	}
 	awaitCanary()
-	w.Must("POST", "/v2/deployments/"+id+"/pause", nil, 200)
-	w.awaitStallReason(id, "resume")
 	load.Verify(t, "first", "second")
 	w.crash()
-	w.awaitStallReason(id, "resume")
-	w.Must("POST", "/v2/deployments/"+id+"/resume", nil, 200)
 	w.awaitStallReason(id, "promotion")
 	awaitCanary()
 	load = w.load(false)

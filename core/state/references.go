@@ -69,6 +69,11 @@ func refsOfDeployment(d *core.Deployment) iter.Seq[versionRef] {
 				return
 			}
 		}
+		for _, c := range d.Specs {
+			if c.Undo != nil && !yield(versionRef{c.ID, c.Undo.Fallback}) {
+				return
+			}
+		}
 		for _, step := range d.Steps {
 			for _, a := range step.Actions {
 				if !yield(versionRef{a.Spec, a.Version}) {
@@ -80,34 +85,22 @@ func refsOfDeployment(d *core.Deployment) iter.Seq[versionRef] {
 }
 
 // IsReferenced reports whether an instance, a deployment or a stored root refers to a version of a spec, or
-// whether canaries depend on the version.
+// whether it is the stable or previous version.
 func (s *State) IsReferenced(spec core.PathID, v core.Timestamp) bool {
 	return s.refs[versionRef{spec, v}] > 0 || s.isStableVersion(spec, v)
 }
 
-// IsNeeded reports whether an instance or a running deployment refers to a version of a spec, or whether canaries
-// depend on the version.
+// IsNeeded reports whether an instance or a running deployment refers to a version of a spec, or whether it is the
+// stable or previous version.
 func (s *State) IsNeeded(spec core.PathID, v core.Timestamp) bool {
 	r := versionRef{spec, v}
 	return s.refs[r] > s.historyRefs[r] || s.isStableVersion(spec, v)
 }
 
-// isStableVersion reports whether v is the stable version of an unpromoted version that is current, or that a running
-// deployment replaces. The scheduler launches a stable version and a rollback restores it, even if it has no instances.
+// isStableVersion reports whether v is the stable or the previous version of a spec.
 func (s *State) isStableVersion(id core.PathID, v core.Timestamp) bool {
-	isStableFor := func(spec core.RunSpec, _ bool) bool {
-		c := core.UnpromotedCanary(spec)
-		return c != nil && c.Stable == v
-	}
-	if isStableFor(s.Spec(id)) {
-		return true
-	}
-	d, isHeld := s.DeploymentOf(id)
-	if !isHeld {
-		return false
-	}
-	change, _ := d.ChangeOf(id)
-	return isStableFor(s.SpecAt(id, change.From))
+	versions := s.Stable(id)
+	return v == versions.Stable || v == versions.Previous
 }
 
 // ForgetVersion drops a version of a spec together with the versions of the tree that cannot be restored without it.

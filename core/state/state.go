@@ -39,6 +39,7 @@ type View struct {
 	secretStatuses   ordered.Map[string, SecretStatus]   // by source
 	secretVersions   ordered.Map[string, *SecretVersion] // by source
 	killRecords      ordered.Map[core.TaskID, *core.UnknownTask]
+	releases         releaseTables
 	tokens           ordered.Map[string, *Token] // by ID
 	logins           ordered.Map[string, *Login] // by user name
 	ports            ordered.IntMap[int, int]    // number of specs that use each service port
@@ -133,6 +134,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.killRecords = s.killRecords.Copy()
 	v.secretStatuses, v.secretVersions = s.secretStatuses.Copy(), s.secretVersions.Copy()
 	v.compat = s.compat
+	v.releases = s.releases.copy()
 	v.cordons = s.cordons.Copy()
 	v.gateways = s.gateways.Copy()
 	v.finished = s.finished.Copy()

@@ -481,7 +481,7 @@ func TestPreviousTargetStaysUntilItsWorkersHaveLeft(t *testing.T) {
 	r.crash()
 	wantRejected(core.Change{Remove: remove, Force: true})
 	r.converge("b", "/worker")
-	r.mustRequest(ControlDeployment{ID: r.deploymentOf("/worker").ID, Action: "promote"})
+	r.mustRequest(Promote{ID: r.deploymentOf("/worker").ID})
 	r.converge("b", "/worker")
 	r.change(core.Change{Remove: remove})
 }

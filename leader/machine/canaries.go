@@ -2,7 +2,6 @@ package machine
 
 import (
 	"cmp"
-	"slices"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -22,21 +21,7 @@ type SetCanaryWeight struct {
 func (SetCanaryWeight) command() {}
 
 func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
-	d, ok := m.st.Deployment(cmd.ID)
-	if !ok {
-		return DeploymentNotFound(cmd.ID)
-	}
-	candidates := observed.Candidates(&m.st.View, d, cmd.App)
-	if len(candidates) == 0 {
-		return noCandidatesError(d, cmd.App)
-	}
-	size := 0
-	for _, spec := range candidates {
-		size += state.RowSize(spec)
-	}
-	if err := m.checkStoreSpace(m.scope, size); err != nil {
-		return err
-	}
+	candidates, err := m.candidatesOf(cmd.ID, cmd.App)
 	for _, spec := range candidates {
 		c := *core.UnpromotedCanary(spec)
 		c.Weight = &cmd.Percent
@@ -45,7 +30,28 @@ func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
 		m.st.PutSpec(core.WithCanary(spec, &c))
 		m.publishWeightChange(spec.SpecID(), spec)
 	}
-	return nil
+	return err
+}
+
+// candidatesOf returns the candidates that a command for a deployment modifies. On an error, it returns none.
+func (m *Machine) candidatesOf(deployment string, app core.PathID) ([]core.RunSpec, error) {
+	d, isListed := m.st.ListedDeployment(deployment)
+	if !isListed {
+		return nil, DeploymentNotFound(deployment)
+	}
+	candidates := observed.Candidates(&m.st.View, d, app)
+	if len(candidates) == 0 || d.Failure != "" {
+		return nil, noCandidatesError(d, app)
+	}
+	size := 0
+	for _, spec := range candidates {
+		size += state.RowSize(spec)
+	}
+	err := m.checkStoreSpace(m.scope, size)
+	if err != nil {
+		return nil, err
+	}
+	return candidates, nil
 }
 
 func noCandidatesError(d *core.Deployment, app core.PathID) error {
@@ -57,27 +63,24 @@ func noCandidatesError(d *core.Deployment, app core.PathID) error {
 		"deploy with the STADION_CANARY label or the canary query parameter", d.ID)
 }
 
-// promote releases the candidates in the current step of a deployment, or only the candidate of app if that is set. No
+// promote releases the candidates in the current step of a deployment. No
 // other function releases a candidate. On an error, it changes nothing.
-func (m *Machine) promote(d *core.Deployment, app core.PathID, by core.Author) error {
-	candidates := observed.Candidates(&m.st.View, d, app)
-	hasOthers := app != "" && slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool { return c.ID != app })
-	switch {
-	case hasOthers && len(candidates) == 0:
-		return noCandidatesError(d, app)
-	case hasOthers && d.Paused():
-		return core.Errorf(core.Conflict, "deployment %s is paused and also changes other apps; resume it before promoting %s", d.ID, app)
-	}
+func (m *Machine) promote(cmd Promote) error {
+	candidates, err := m.candidatesOf(cmd.ID, cmd.App)
 	for _, spec := range candidates {
+		r := *m.st.Release(spec.SpecID())
+		r.State = core.ReleaseRolling
+		m.st.PutRelease(spec.SpecID(), &r)
+		m.markDirty(spec.SpecID())
 		m.updateCanary(spec, func(version core.RunSpec) *core.Canary {
 			c := *cmp.Or(core.UnpromotedCanary(version), core.UnpromotedCanary(spec))
-			c.PromotedBy = by
+			c.PromotedBy = cmd.By
 			c.PromotedAt = m.now
 			return &c
 		})
 		m.publishWeightChange(spec.SpecID(), spec)
 	}
-	return nil
+	return err
 }
 
 // updateCanary replaces the canary state of the current version of a spec, and of the earlier versions that have the
@@ -115,71 +118,22 @@ func (m *Machine) publishWeightChange(id core.PathID, before core.RunSpec) {
 	m.publish(core.EventDeploymentWeight, id, body)
 }
 
-// continueReleases starts a deployment for the waiting canaries and the protected releases that a canceled deployment has
-// left behind, so that they can still be promoted or rolled back. See deployments.RemainingReleases.
-func (m *Machine) continueReleases(canceled *core.Deployment, isReplaced bool) {
-	m.startRemainder(canceled, deployments.RemainingReleases(canceled, &m.st.View, isReplaced))
-}
-
-// startRemainder starts a part of a canceled deployment as a new deployment. It does nothing if rest is nil.
-func (m *Machine) startRemainder(canceled, rest *core.Deployment) {
-	if rest == nil {
-		return
-	}
-	rest.ID = m.newUUID()
-	rest.Slot = slotOf(canceled)
-	rest.Autoscaled = nil
-	rest.StartedAt = m.now
-	m.beginStep(rest, rest.CurrentStep)
-	m.armDeadline(rest)
-}
-
-// joinedDeployment returns the ID of the deployment that carries out an update without steps, or "" if there is none.
-// An update joins a deployment if it only changes specs whose canaries are waiting in that deployment.
-func (m *Machine) joinedDeployment(u *deployments.Update) (id string) {
-	if len(u.Steps) > 0 || len(u.Specs) != len(u.Changes) || len(u.GroupChanges) > 0 {
-		return ""
-	}
-	for _, spec := range u.Specs {
-		d, isHeld := m.st.DeploymentOf(spec.SpecID())
-		if !isHeld || core.UnpromotedCanary(spec) == nil || id != "" && id != d.ID {
-			return ""
+// joinedDeployment returns the ID of the deployment whose releases carry out a restart without steps, or "" if there is none.
+func (m *Machine) joinedDeployment(ch core.Change, u *deployments.Update) string {
+	if len(u.Steps) == 0 && len(ch.Restart) > 0 {
+		if d, isHeld := m.st.HolderOf(ch.Restart[0]); isHeld {
+			return d.ID
 		}
-		id = d.ID
 	}
-	return id
+	return ""
 }
 
-// stopRequestedInstances stops the instances that a kill-and-scale request names if their spec has waiting canaries.
+// stopRequestedInstances stops the instances that a kill-and-scale request names if their spec has a release.
 // Such a request starts no action that could stop them.
 func (m *Machine) stopRequestedInstances(ids []core.InstanceID) {
 	for _, id := range ids {
-		i, ok := m.st.Instance(id)
-		if !ok {
-			continue
-		}
-		if spec, _ := m.st.Spec(i.Spec); core.UnpromotedCanary(spec) != nil {
+		if i, ok := m.st.Instance(id); ok && m.st.Release(i.Spec) != nil {
 			m.stopInstance(i, "DeploymentScaling", false)
 		}
 	}
-}
-
-// holdCanaries maintains the instances of an unpromoted spec whose step has not begun, without adding canaries. The
-// earlier steps may wait for a promotion for days. The deployment d may be nil.
-func (m *Machine) holdCanaries(spec core.RunSpec, d *core.Deployment) {
-	if core.IsDaemon(spec) || d != nil && d.Paused() {
-		return
-	}
-	a := core.Action{Kind: core.ActionRestart, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion()}
-	v := m.specView(a, d)
-	existing := 0
-	for _, i := range v.Instances {
-		if i.Goal == core.GoalRunning && a.CountsTowardTarget(spec, i) {
-			existing++
-		}
-	}
-	v.Canary.Count = min(v.Canary.Count, existing)
-	dec := m.nextDecision(a, v)
-	m.applyDecision(a, v, dec)
-	m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)
 }

@@ -96,8 +96,8 @@ func TestOnlyPromotionReleasesCanary(t *testing.T) {
 	}{
 		"scale up": {instances: 6, weight: 5, apply: func(r *rig, _ []core.InstanceID) {
 			id := r.deploymentOf("/web").ID
-			if res := r.scale("/web", 6, core.Author{}); res.Deployment != id {
-				r.t.Errorf("deployment of the scaling = %s, want the waiting deployment %s", res.Deployment, id)
+			if res := r.scale("/web", 6, core.Author{}); res.Deployment == id {
+				r.t.Errorf("deployment of the scaling = %s, want one of its own", id)
 			}
 		}},
 		"autoscale down": {instances: 1, weight: 5, apply: func(r *rig, _ []core.InstanceID) {
@@ -168,14 +168,6 @@ func TestOnlyPromotionReleasesCanary(t *testing.T) {
 			r.converge("c", "/web")
 			r.change(core.Change{Put: []core.RunSpec{candidate}, Restores: true})
 		}},
-		"stop and deploy": {candidate: "newer", instances: 3, weight: 5, apply: func(r *rig, _ []core.InstanceID) {
-			r.mustRequest(CancelDeployment{ID: r.deploymentOf("/web").ID, Force: true})
-			r.change(core.Change{Put: []core.RunSpec{r.withCmd("/web", "newer")}})
-		}},
-		"stop": {instances: 4, weight: 5, apply: func(r *rig, _ []core.InstanceID) {
-			r.mustRequest(CancelDeployment{ID: r.deploymentOf("/web").ID, Force: true})
-			r.scale("/web", 4, core.Author{})
-		}},
 	} {
 		for _, ending := range []string{"promote", "roll back"} {
 			t.Run(name+", "+ending, func(t *testing.T) {
@@ -203,7 +195,7 @@ func TestOnlyPromotionReleasesCanary(t *testing.T) {
 
 				want := candidate
 				if ending == "promote" {
-					r.mustRequest(ControlDeployment{ID: d.ID, Action: "promote"})
+					r.mustRequest(Promote{ID: d.ID})
 				} else {
 					want = "old"
 					r.mustRequest(CancelDeployment{ID: d.ID})
@@ -293,33 +285,9 @@ func TestCanariesNeverReplaceAllInstances(t *testing.T) {
 	r.scale("/web", 1, core.Author{})
 	r.converge("b", "/web")
 	r.wantCommands("after scaling", "/web", "map[old:1]")
-	r.mustRequest(ControlDeployment{ID: r.deploymentOf("/web").ID, Action: "promote"})
+	r.mustRequest(Promote{ID: r.deploymentOf("/web").ID})
 	r.converge("b", "/web")
 	r.wantCommands("after the promotion", "/web", "map[new:1]")
-}
-
-// A deployment with canaries in two steps: /web depends on /api.
-func TestCanariesOfOtherAppsSurviveForcedChange(t *testing.T) {
-	r := newRig(t)
-	r.deployRunning(`{"id":"/api","cmd":"old","instances":2}`)
-	r.deployRunning(`{"id":"/web","cmd":"old","instances":2,"dependencies":["/api"]}`)
-	stable := r.currentApp("/api")
-	r.change(core.Change{Put: []core.RunSpec{r.withCmd("/api", "new"), r.withCmd("/web", "new")}, Canaries: 1})
-	r.scale("/web", 3, core.Author{})
-	r.converge("b", "/api", "/web")
-	r.wantCommands("in the first step", "/api", "map[new:1 old:2]")
-	r.wantCommands("in the first step", "/web", "map[old:3]")
-
-	r.change(core.Change{Put: []core.RunSpec{stable}, Force: true})
-	r.converge("b", "/api", "/web")
-	r.wantCommands("after the forced change", "/api", "map[old:2]")
-	r.wantCommands("after the forced change", "/web", "map[old:3]")
-	r.mustRequest(ControlDeployment{ID: r.deploymentOf("/web").ID, Action: "resume"})
-	r.converge("b", "/web")
-	r.wantCommands("after the resumption", "/web", "map[new:1 old:3]")
-	r.mustRequest(ControlDeployment{ID: r.deploymentOf("/web").ID, Action: "promote"})
-	r.converge("b", "/web")
-	r.wantCommands("after the promotion", "/web", "map[new:3]")
 }
 
 func TestChangesThatCannotKeepCanariesAreRejected(t *testing.T) {

@@ -23,7 +23,7 @@ type countdown struct {
 	engines     []core.Engine
 }
 
-// countdownSet holds the countdowns. There is at most one for each deployment, and one of each kind for each instance.
+// countdownSet holds the countdowns. There is at most one of each kind for each release or instance.
 type countdownSet struct {
 	byTimer     map[timer]*countdown // a running countdown also has a timer with the same kind and key
 	watched     []core.Engine        // engines on which countdowns are running

@@ -309,15 +309,3 @@ func TestStrayTaskWithLegacyID(t *testing.T) {
 		t.Errorf("stray tasks = %v, want the reported task", strays)
 	}
 }
-
-// I16: while the rollback of a canary is paused, a new agent must not get the version that is being rolled back.
-func TestPausedRollbackDoesNotSpreadDaemonCanary(t *testing.T) {
-	c := withRunningDaemon(t, 3, "")
-	c.deploy(daemonApp(withCanary + `,"cmd":"v2"`))
-	c.run(20)
-	c.command(CancelDeployment{ID: c.deploymentID()})
-	c.command(ControlDeployment{ID: c.deploymentID(), Action: "pause"})
-	c.join(1024)
-	c.run(20)
-	c.checkCount("v2", 0)
-}

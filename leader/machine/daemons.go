@@ -107,10 +107,8 @@ func (m *Machine) updateDaemonTarget(id core.PathID) {
 	if exists {
 		m.st.AccountDaemon(spec)
 	}
-	if core.UnpromotedCanary(spec) != nil && core.IsEnabledDaemon(spec) {
-		spec, _ = observed.StableVersion(&m.st.View, spec)
-	} else if d, isHeld := m.st.HolderOf(id); exists && isHeld && m.isDaemonVersionWithheld(d, spec) {
-		spec = m.previousDaemonVersion(d, spec)
+	if d, isHeld := m.st.HolderOf(id); isHeld && core.IsEnabledDaemon(spec) && m.isDaemonVersionWithheld(d, spec) {
+		spec = observed.Fallback(&m.st.View, id)
 	}
 	if !core.IsEnabledDaemon(spec) {
 		spec = nil
@@ -121,15 +119,12 @@ func (m *Machine) updateDaemonTarget(id core.PathID) {
 // isDaemonVersionWithheld reports whether a deployment must not bring its version of a daemon to new agents now.
 func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec) bool {
 	id := spec.SpecID()
-	a, isCurrent := d.CurrentActionOn(id)
-	if hasLaterAction(d, id) {
+	a, _ := d.CurrentActionOn(id)
+	if r := m.st.Release(id); hasLaterAction(d, id) || r != nil && r.State != core.ReleaseRolling {
 		return true
 	}
 	if m.deploys.completedActions[d.ID][id] { // Nothing would replace a further instance of the previous version.
 		return false
-	}
-	if isCurrent && d.Paused() {
-		return true
 	}
 	if a.Kind != core.ActionRestart || d.IsRecovery() {
 		return false
@@ -140,25 +135,6 @@ func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec)
 		}
 	}
 	return false
-}
-
-// previousDaemonVersion returns the version that a daemon ran before a deployment, or nil if there is none. It prefers
-// the oldest version that still has an instance, because the version that the deployment replaces may itself be a
-// failed upgrade.
-func (m *Machine) previousDaemonVersion(d *core.Deployment, spec core.RunSpec) core.RunSpec {
-	id := spec.SpecID()
-	change, _ := d.ChangeOf(id)
-	version := change.From
-	for i := range m.st.InstancesOf(id) {
-		if isOldInstance(spec, i) {
-			version = min(version, i.Version)
-		}
-	}
-	previous, _ := m.st.SpecAt(id, version)
-	if core.UnpromotedCanary(previous) != nil {
-		previous, _ = observed.StableVersion(&m.st.View, previous)
-	}
-	return previous
 }
 
 // isOldInstance reports whether an upgrade to spec still has to replace an instance that is not lost.

@@ -424,7 +424,7 @@ func TestDaemonCanary(t *testing.T) {
 		t.Fatalf("the old version runs on %v, and Explain() = %q; want three agents and a promotion", old, e.Text)
 	}
 	d, _ := c.m.st.DeploymentOf(shipper)
-	_, b, _ := c.request(ControlDeployment{ID: d.ID, Action: "promote"})
+	_, b, _ := c.request(Promote{ID: d.ID})
 	c.handleCalls(b)
 	c.run(30)
 	c.checkRunning("v2", "a1", "a2", "a3", "a4")

@@ -127,6 +127,10 @@ func (m *Machine) settleSpec(id core.PathID) {
 		}
 	}
 	d, locked := m.st.HolderOf(id)
+	if locked && m.st.Release(id) != nil {
+		m.settleRelease(id, d)
+	}
+	m.advanceStable(id, false)
 	m.settleOutdated(id, locked)
 	m.updateDaemonTarget(id)
 	if !locked {
@@ -137,8 +141,11 @@ func (m *Machine) settleSpec(id core.PathID) {
 	if a, ok := d.CurrentActionOn(id); ok {
 		m.runAction(d, a)
 		m.advanceDeployment(d.ID)
-	} else if spec, _ := m.st.Spec(id); core.UnpromotedCanary(spec) != nil {
-		m.holdCanaries(spec, d)
+	} else if m.st.Release(id) != nil { // A Waiting release maintains the stable version.
+		a = core.Action{Kind: core.ActionRestart, Spec: id}
+		v := m.specView(a, d)
+		m.applyDecision(a, v, m.nextDecision(a, v))
+		m.timers.setIfEarlier(timerSpec, string(id), m.now+actionRecheckMs)
 	}
 }
 
@@ -148,15 +155,15 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	if m.deploys.completedActions[d.ID][a.Spec] {
 		return
 	}
-	if d.Paused() {
-		m.markPausedAsStalled(d, a)
-		return
-	}
+	m.moveUnprovenInstances(a.Spec)
 	v := m.specView(a, d)
 	dec := m.nextDecision(m.actionWithInherited(d, a), v)
 	m.applyDecision(a, v, dec)
 	m.trackProgress(d, a, v, dec)
 	m.rollBackStalledMove(d, a, dec)
+	if c, _ := d.ChangeOf(a.Spec); (dec.Done || dec.IsDelivered) && a.Kind != core.ActionStart {
+		m.advanceStable(a.Spec, a.Kind == core.ActionRestart || c.From == 0)
+	}
 	if !dec.Done {
 		m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)
 		if dec.RecheckAt != 0 {
@@ -200,8 +207,8 @@ func (m *Machine) applyDecision(a core.Action, v *deployments.SpecView, dec depl
 	} else if hasStoppedAll && dec.Start > 0 && v.Target != nil {
 		m.scheduleInstances(v.Target, dec.Start)
 	}
-	if hasStoppedAll && dec.StartStable > 0 && v.Canary.StableSpec != nil {
-		m.scheduleInstances(v.Canary.StableSpec, dec.StartStable)
+	if hasStoppedAll && dec.StartStable > 0 && v.Stable != nil {
+		m.scheduleInstances(v.Stable, dec.StartStable)
 	}
 }
 
@@ -251,8 +258,7 @@ func (m *Machine) scaleCheck(id core.PathID) {
 		}
 		return
 	}
-	if core.UnpromotedCanary(spec) != nil && !core.IsDaemon(spec) {
-		m.holdCanaries(spec, nil)
+	if core.UnpromotedCanary(spec) != nil { // Its deployment is unreadable, and the candidate must not spread.
 		return
 	}
 	if core.IsDaemon(spec) {

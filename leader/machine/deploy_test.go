@@ -381,7 +381,7 @@ func TestUpgradeKeepsMinimumHealthy(t *testing.T) {
 }
 
 // TestCanary checks that the canary label stops a rolling upgrade after the given number of new instances until it is
-// promoted. It also covers pause and resume.
+// promoted.
 func TestCanary(t *testing.T) {
 	r := newRig(t)
 	old := r.deployRunning(`{"id":"/web","instances":4}`)
@@ -408,21 +408,9 @@ func TestCanary(t *testing.T) {
 	if r.launchAndRun("/web", "b"); fresh() != 1 {
 		t.Errorf("a failover promotes: %d", fresh())
 	}
-	_, _, err := r.request(ControlDeployment{ID: res.Deployment, Action: "promote"})
+	_, _, err := r.request(Promote{ID: res.Deployment})
 	if err != nil || fresh() < 2 {
 		t.Errorf("%d new instances after the promotion: %v", fresh(), err)
-	}
-	r.mustRequest(ControlDeployment{ID: res.Deployment, Action: "pause"})
-	bury()
-	r.launchAndRun("/web", "c")
-	if r.wait(time.Minute); r.m.st.DeploymentCount() != 1 || waiting() != "resume" {
-		t.Errorf("waiting reason = %q, want the deployment to stay paused and wait for resume", waiting())
-	}
-	if r.crash(); waiting() != "resume" {
-		t.Errorf("after a failover: %q", waiting())
-	}
-	if r.mustRequest(ControlDeployment{ID: res.Deployment, Action: "resume"}); waiting() != "" {
-		t.Errorf("waiting reason after resume = %q, want none", waiting())
 	}
 	for n := 0; n < 10 && r.m.st.DeploymentCount() > 0; n++ {
 		bury()
@@ -431,7 +419,7 @@ func TestCanary(t *testing.T) {
 	if r.m.st.DeploymentCount() != 0 || fresh() != 4 || len(r.ids("/web")) != 4 {
 		t.Errorf("%d deployments, %d new", r.m.st.DeploymentCount(), fresh())
 	}
-	if _, _, err := r.request(ControlDeployment{ID: "x", Action: "pause"}); err == nil {
+	if _, _, err := r.request(Promote{ID: "x"}); err == nil {
 		t.Error("an unknown one is steered")
 	}
 }
@@ -530,7 +518,7 @@ func TestAutomaticRollback(t *testing.T) {
 		old := r.deployRunning(`{"id":"/web"}`)
 		r.put(`{"id":"/web","cmd":"new","labels":{"STADION_ROLLBACK":"failures=1"},
 			"healthChecks":[{"gracePeriodSeconds":0,"maxConsecutiveFailures":1}]}`)
-		r.offer("b")
+		r.offer("a")
 		ids := r.otherInstances("/web", old)
 		r.status(ids[0], "TASK_RUNNING")
 		r.wantKills(r.probeRounds(2, ids, ProbeFailed), 1)
@@ -541,8 +529,8 @@ func TestAutomaticRollback(t *testing.T) {
 	t.Run("a launch that never reached an agent does not count", func(t *testing.T) {
 		r := newRig(t)
 		old := r.deployRunning(`{"id":"/web"}`)
-		r.put(labels(`"STADION_ROLLBACK":"failures=1"`))
-		r.offer("b")
+		r.put(labels(`"STADION_ROLLBACK":"failures=1 timeout=1h"`))
+		r.offer("a")
 		id := r.otherInstances("/web", old)[0]
 		if r.wait(ms(r.m.cfg.LaunchConfirmMs + 2*overdueIntervalMs)); r.get(id).KillReason != core.KilledOverdue {
 			t.Fatalf("kill reason = %q, want %q", r.get(id).KillReason, core.KilledOverdue)

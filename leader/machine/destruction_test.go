@@ -149,9 +149,9 @@ func TestCountdownsCountWatchedTime(t *testing.T) {
 	const before = 60 * time.Second
 	starts := map[string]func(*rig) (hasExpired func() bool){
 		"deadline": func(r *rig) func() bool {
-			r.put(`{"id":"/late","instances":0}`)
+			r.deployRunning(`{"id":"/late"}`)
 			r.put(`{"id":"/late","instances":1,"cmd":"new","labels":{"STADION_ROLLBACK":"failures=0 timeout=100s"}}`)
-			return func() bool { return r.currentApp("/late").InstanceCount() == 0 }
+			return func() bool { return *r.currentApp("/late").Cmd != "new" }
 		},
 		"retention": func(r *rig) func() bool {
 			id := r.resident(db)

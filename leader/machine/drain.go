@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"slices"
 
 	"stadion/core"
 )
@@ -93,6 +94,21 @@ func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 		m.timers.setIfEarlier(timerSpec, string(id), dec.RecheckAt)
 	}
 	return true
+}
+
+// moveUnprovenInstances stops the new instances on drained agents that have never been available, so that their deployment
+// starts them elsewhere. A drain otherwise waits for the deployment, which may be stuck because of that agent.
+func (m *Machine) moveUnprovenInstances(id core.PathID) {
+	spec, exists := m.st.Spec(id)
+	if !exists || !m.mustLeaveDrainedAgents(id) {
+		return
+	}
+	for _, i := range slices.Collect(m.st.InstancesOf(id)) {
+		isNew := spec.SpecVersionInfo().IsUpToDate(i.Version)
+		if isNew && m.st.MustLeaveAgent(i) && m.availabilityOf(i) == core.Unproven && m.canLaunch(spec) {
+			m.stopInstance(i, "Draining", false)
+		}
+	}
 }
 
 // mustLeaveDrainedAgents reports whether a drain affects an instance of a spec. It ignores the drains that safe mode has

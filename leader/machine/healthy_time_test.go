@@ -179,7 +179,6 @@ func TestReleaseStaysProtectedWhenItsSiblingChanges(t *testing.T) {
 		if name == "rollback" {
 			change.Restores = true
 			change.Replaces = []string{r.deploymentOf("/api").ID}
-			change.Unchanged = []core.PathID{"/web"}
 		}
 		r.change(change)
 		r.crashEarly(old)
@@ -248,20 +247,6 @@ func TestStoppedReleaseDoesNotReplaceALostInstance(t *testing.T) {
 	r.makeUnreachable(old)
 	if ids := r.ids("/web"); len(ids) != 1 || r.get(ids[0]).Version != version {
 		t.Errorf("instances = %v, want one of the old version", ids)
-	}
-}
-
-func TestForcedScalingReleasesNoVersionThatWaitsForAPromotion(t *testing.T) {
-	r := newRig(t)
-	r.deployRunning(`{"id":"/api","cmd":"old"}`)
-	r.deployRunning(`{"id":"/web","cmd":"old"}`)
-	web := testApp(t, `{"id":"/web","cmd":"new","dependencies":["/api"]}`)
-	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/api","cmd":"new","labels":{"STADION_CANARY":"1"}}`), web}})
-	for count, wantError := range map[int]bool{3: true, 0: false} {
-		_, err := r.m.prepareChange(core.Change{Put: []core.RunSpec{web.WithInstances(count)}, Force: true})
-		if (err != nil) != wantError {
-			t.Errorf("scaling to %d: error = %v, want an error: %t", count, err, wantError)
-		}
 	}
 }
 

@@ -32,7 +32,7 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, outcome deploymentOu
 	}
 	m.st.AddEndedDeployment(&core.EndedDeployment{ID: d.ID, Version: d.Version, By: d.By, StartedAt: d.StartedAt,
 		EndedAt: m.now, Result: outcome.result, EndedBy: outcome.by, Successor: outcome.successor, Reason: outcome.reason,
-		IsRollback: isRollback(d), Step: d.CurrentStep, Steps: len(d.Steps), Specs: d.Specs})
+		IsRollback: d.Rollout != nil && d.Rollout.IsRollback, Step: d.CurrentStep, Steps: len(d.Steps), Specs: d.Specs})
 }
 
 // recordEndedInstance adds a terminated launch to the history, unless its spec has been deleted.

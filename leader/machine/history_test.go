@@ -57,21 +57,12 @@ func TestDeploymentOutcomesAreRecorded(t *testing.T) {
 	}
 }
 
-// The first user to pause a deployment is recorded. An automatic rollback is attributed to the server (U-24).
-func TestWhoPausedAndRolledBack(t *testing.T) {
+// An automatic rollback is attributed to the server (U-24).
+func TestWhoRolledBack(t *testing.T) {
 	r := newRig(t)
-	id, at := r.putBy(ben, `{"id":"/web"}`), r.now
-	r.command(ControlDeployment{ID: id, Action: "pause", By: olga})
+	r.deployRunning(`{"id":"/web"}`)
+	id := r.putBy(ben, `{"id":"/web","labels":{"STADION_ROLLBACK":"timeout=30s"}}`)
 	r.wait(time.Minute)
-	r.command(ControlDeployment{ID: id, Action: "pause", By: ben})
-	if d, _ := r.m.st.Deployment(id); d.Rollout.PausedBy != olga || d.Rollout.PausedAt != at {
-		t.Errorf("paused: %+v", d.Rollout)
-	}
-	r.command(ControlDeployment{ID: id, Action: "resume", By: ben})
-	if d, _ := r.m.st.Deployment(id); *d.Rollout != (core.Rollout{}) {
-		t.Errorf("resumed: %+v", d.Rollout)
-	}
-	r.m.onDeadlineTimer(id)
 	if d, _ := r.m.st.EndedDeployment(id); d.EndedBy.Name() != "Stadion" || d.Reason != "its deadline has passed" {
 		t.Errorf("deployment = %+v, want it stopped by Stadion because its deadline has passed", d)
 	}

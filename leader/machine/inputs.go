@@ -135,12 +135,11 @@ type CancelDeployment struct {
 // ResetDelay clears the launch delay of a spec that has waiting instances. It has no result.
 type ResetDelay struct{ Spec core.PathID }
 
-// ControlDeployment pauses, resumes or promotes a deployment. It has no result.
-type ControlDeployment struct {
-	ID     string
-	Action string      // pause, resume or promote
-	App    core.PathID // limits a promotion to one app or pod; empty for all candidates of the current step
-	By     core.Author
+// Promote promotes the canaries of a deployment. It has no result.
+type Promote struct {
+	ID  string
+	App core.PathID // limits a promotion to one app or pod; empty for all candidates of the current step
+	By  core.Author
 }
 
 // LeaveSafeMode ends safe mode on the listed engines, or on all engines if the list is empty.
@@ -157,6 +156,6 @@ func (ReportFailedChange) command() {}
 func (KillInstances) command()      {}
 func (CancelDeployment) command()   {}
 func (ResetDelay) command()         {}
-func (ControlDeployment) command()  {}
+func (Promote) command()            {}
 func (DeleteVolume) command()       {}
 func (LeaveSafeMode) command()      {}

@@ -252,8 +252,9 @@ func (m *Machine) killInstances(requestID uint64, cmd KillInstances) {
 			continue
 		}
 		res.Instances = append(res.Instances, i)
+		m.recordRequestedKill(i)
 		if !cmd.Wipe {
-			m.killToRestart(i, "KillingTasksViaApi")
+			m.killToRestart(i, core.KilledByUser)
 			continue
 		}
 		m.retire(i, core.InstanceWiped, "Wiped")

@@ -200,7 +200,6 @@ func (m *Machine) beginTerm(e Begin) {
 	}
 	for _, d := range slices.Collect(m.st.Deployments()) {
 		m.markActionsDirty(d)
-		m.armDeadline(d)
 	}
 	m.beginJobs()
 	m.addRole(m.cfg.MesosRole)
@@ -283,11 +282,12 @@ func (m *Machine) handleRequest(r Request) {
 	case KillInstances:
 		m.killInstances(r.ID, c)
 	case CancelDeployment:
-		m.cancelDeployment(r.ID, c)
+		result, err := m.cancelDeployment(c)
+		m.reply(r.ID, result, err)
 	case ResetDelay:
 		m.resetDelay(r.ID, c)
-	case ControlDeployment:
-		m.controlDeployment(r.ID, c)
+	case Promote:
+		m.reply(r.ID, nil, m.promote(c))
 	case SetCanaryWeight:
 		m.reply(r.ID, nil, m.setCanaryWeight(c))
 	case DeleteVolume:

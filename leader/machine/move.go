@@ -82,7 +82,7 @@ func (m *Machine) prepareChange(ch core.Change) (p preparedChange, err error) {
 	if p.Update, err = deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan); err != nil {
 		return p, err
 	}
-	p.conflicts = m.conflictsOf(ch, p.Steps)
+	p.conflicts = m.conflictsOf(ch, p.Steps, nil)
 	p.remainingMoves = make(map[string]*core.Deployment)
 	engines := make(map[core.PathID]string)
 	for _, id := range p.conflicts {
@@ -106,33 +106,10 @@ func (m *Machine) prepareChange(ch core.Change) (p preparedChange, err error) {
 	if p.Update, err = deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan); err != nil {
 		return p, err
 	}
-	p.conflicts = append(p.conflicts, m.conflictsOf(ch, p.Steps)...)
+	p.conflicts = append(p.conflicts, m.conflictsOf(ch, p.Steps, nil)...)
 	slices.Sort(p.conflicts)
 	p.conflicts = slices.Compact(p.conflicts)
 	return p, nil
-}
-
-// supersedeDeployments terminates the deployments that conflict with a change, whose own deployment has the ID
-// successor. The remaining part of a move continues in a new deployment.
-func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, successor string) {
-	for _, id := range p.conflicts {
-		outcome := deploymentOutcome{result: core.ResultReplaced, by: ch.By, successor: successor}
-		rest, isMove := p.remainingMoves[id]
-		switch {
-		case rest != nil:
-			rest.ID, rest.StartedAt = m.newUUID(), m.now
-			outcome.reason = "another change canceled the move of the apps that it changed, and deployment " + rest.ID +
-				" moves the other apps but no group or job"
-		case slices.Contains(ch.Replaces, id) && len(ch.Unchanged) == 0:
-			outcome.result = core.ResultRolledBack
-		case isMove:
-			outcome.reason = "a forced change canceled the move"
-		}
-		m.abandonDeployment(id, outcome)
-		if rest != nil {
-			m.beginStep(rest, rest.CurrentStep)
-		}
-	}
 }
 
 // observedSince returns the time since which the machine has received all status updates of a spec's instances on its
@@ -162,7 +139,7 @@ func (m *Machine) rollBackFailedMove(i *core.Instance, status *core.TaskStatus) 
 	case cause == "":
 		cause = string(status.State)
 	}
-	m.rollBackAutomatically(d, fmt.Sprintf("a new instance of %s failed on %s: %s", i.Spec, i.Agent.Host, cause))
+	m.rollBackMove(d, fmt.Sprintf("a new instance of %s failed on %s: %s", i.Spec, i.Agent.Host, cause))
 }
 
 // rollBackStalledMove rolls a move back if one of its actions has made no progress within the timeout. The timeout does
@@ -183,7 +160,13 @@ func (m *Machine) rollBackStalledMove(d *core.Deployment, a core.Action, dec dep
 	if dec.Waiting == deployments.ForOffers {
 		problem = "could not be placed"
 	}
-	m.rollBackAutomatically(d, fmt.Sprintf("the new instances of %s %s within %v", a.Spec, problem, ms(d.Move.TimeoutMs)))
+	m.rollBackMove(d, fmt.Sprintf("the new instances of %s %s within %v", a.Spec, problem, ms(d.Move.TimeoutMs)))
+}
+
+// rollBackMove reverts a move with the server as the author.
+func (m *Machine) rollBackMove(d *core.Deployment, reason string) {
+	_, err := m.revertDeployment(d, core.Author{Client: core.ClientServer}, reason)
+	m.logRollback(d, reason, err)
 }
 
 // finishMove sets the stored engine of the jobs that are part of a move. It is called when the deployment has

@@ -103,13 +103,3 @@ func TestRemainingMovesAreRolledBack(t *testing.T) {
 		t.Error("the rollback has restored /shop/web, want it to stay deleted")
 	}
 }
-
-// K-40: a forced change does not resume the remaining moves of a paused deployment.
-func TestRemainingMovesStayPaused(t *testing.T) {
-	r, deployment := startShopMove(t)
-	r.mustRequest(ControlDeployment{ID: deployment, Action: "pause"})
-	r.force(`{"id":"/shop/web","cmd":"new"}`)
-	if rest, ok := r.m.st.DeploymentOf("/shop/api"); !ok || !rest.IsMove() || !rest.Paused() {
-		t.Errorf("DeploymentOf(/shop/api) = %+v, want a paused move", rest)
-	}
-}

@@ -158,14 +158,11 @@ func TestMoveToleratesUnrelatedFailures(t *testing.T) {
 	r.expect("/web", "kubernetes", 0, 2)
 }
 
-// K-40: a move whose instances fit nowhere is rolled back. The time during which it is paused does not count.
+// K-40: a move whose instances fit nowhere is rolled back.
 func TestMoveTimesOut(t *testing.T) {
 	r := newMoveRig(t)
 	old := r.deployRunning(`{"id":"/web"}`)
 	res, _ := r.change(moveChange("/web", "kubernetes"))
-	r.mustRequest(ControlDeployment{ID: res.Deployment, Action: "pause"})
-	r.wait(time.Hour)
-	r.mustRequest(ControlDeployment{ID: res.Deployment, Action: "resume"})
 	r.wait(10 * time.Minute)
 	r.expect("/web", "kubernetes", 1, 0)
 	r.wait(2 * time.Minute)
@@ -345,30 +342,4 @@ func TestRolledBackMoveKeepsLaterChanges(t *testing.T) {
 		t.Error("the rollback has restored /shop/deleted, want it to stay deleted")
 	}
 	r.expect("/shop/moved", "mesos", 0, 0)
-}
-
-// A move holds its apps until all have arrived. Pausing it must not bring back a daemon that has already left Mesos,
-// because nothing would remove those instances again.
-func TestPausedMoveKeepsMovedDaemon(t *testing.T) {
-	r := newMoveRig(t)
-	r.put(`{"id":"/shop/shipper","labels":{"STADION_DAEMON":"true"}}`)
-	r.put(`{"id":"/shop/web","healthChecks":[{"protocol":"COMMAND","command":{"value":"true"},"gracePeriodSeconds":900}]}`)
-	r.advance()
-	r.status(r.ids("/shop/web")[0], "TASK_RUNNING", health(core.Healthy))
-	r.finishDeployments(nil)
-	advance := func() {
-		for range 15 {
-			r.advance()
-			r.wait(10 * time.Second)
-		}
-	}
-
-	change := moveChange("/shop/shipper", "kubernetes")
-	change.Engines["/shop/web"] = "kubernetes"
-	move, _ := r.change(change)
-	advance()
-	r.expect("/shop/shipper", "kubernetes", 0, 1)
-	r.mustRequest(ControlDeployment{ID: move.Deployment, Action: "pause"})
-	advance()
-	r.expect("/shop/shipper", "kubernetes", 0, 1)
 }

@@ -57,12 +57,6 @@ var inConnection = []situationCase{
 }
 
 var inDeployments = []situationCase{
-	{"paused", func(r *rig) {
-		r.deployRunning(`{"id":"/web"}`)
-		res, _ := r.put(`{"id":"/web","cmd":"new"}`)
-		r.mustRequest(ControlDeployment{ID: res.Deployment, Action: "pause"})
-		r.offer("a")
-	}, "resume", "is paused; resume it with POST /v2/deployments/"},
 	{"a canary", func(r *rig) {
 		r.deployRunning(`{"id":"/web","instances":3}`)
 		r.put(`{"id":"/web","instances":3,"cmd":"new","labels":{"STADION_CANARY":"1"}}`)

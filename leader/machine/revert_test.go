@@ -21,8 +21,8 @@ func TestRevertOfHalfARollout(t *testing.T) {
 		want   string              // command and instances
 	}{
 		"canary, scaled": {canary, func(r *rig) string {
-			res, _ := r.force(app("new", 5, canary))
-			return res.Deployment
+			r.force(app("new", 5, canary))
+			return r.deploymentOf("/web").ID
 		}, "old 5"},
 		"canary, changed again": {canary, func(r *rig) string {
 			res, _ := r.force(app("newer", 4, canary))
@@ -36,11 +36,6 @@ func TestRevertOfHalfARollout(t *testing.T) {
 			d, _ := r.m.st.DeploymentOf("/web")
 			r.mustRequest(CancelDeployment{ID: d.ID, Force: true})
 			res, _ := r.put(app("new", 4, ""))
-			return res.Deployment
-		}, "old 4"},
-		"changed again on the command line": {"", func(r *rig) string {
-			res, _ := r.change(core.Change{Put: []core.RunSpec{r.withCmd("/web", "newer")}, Force: true,
-				By: core.Author{Client: core.ClientCommand}})
 			return res.Deployment
 		}, "old 4"},
 		"changed again": {"", func(r *rig) string {

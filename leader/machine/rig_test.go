@@ -78,7 +78,7 @@ func (r *rig) checkNoPendingWork() {
 	for spec := range st.SpecsBelow(core.Root) {
 		id := spec.SpecID()
 		d, locked := st.HolderOf(id)
-		if !locked || r.m.isAwaitingTaskList(id) || st.Counts(id).Instances >= largeSpecInstances || d.Paused() {
+		if !locked || r.m.isAwaitingTaskList(id) || st.Counts(id).Instances >= largeSpecInstances {
 			continue // the scale check covers specs without a deployment
 		}
 		for _, a := range d.CurrentActions() {

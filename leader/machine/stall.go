@@ -32,7 +32,7 @@ func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployment
 	current := actionProgress{step: d.CurrentStep, since: m.now}
 	for _, i := range v.Instances {
 		switch {
-		case v.Target == nil || i.Version != v.Target.SpecVersion():
+		case v.Target == nil || !a.CountsTowardTarget(v.Target, i):
 			current.remaining++
 		case i.Condition == core.Running:
 			current.running++
@@ -46,7 +46,9 @@ func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployment
 		best = &current
 		m.deploys.stalls[k] = best
 	}
-	if current.running > best.running || current.ready > best.ready || current.remaining < best.remaining {
+	hasProgressed := current.running > best.running || current.ready > best.ready || current.remaining < best.remaining
+	m.watchProgress(v, dec, hasProgressed)
+	if hasProgressed {
 		best.since = m.now
 	}
 	best.running, best.ready = max(best.running, current.running), max(best.ready, current.ready)
@@ -65,18 +67,10 @@ func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployment
 	}
 }
 
-// markPausedAsStalled marks a paused deployment as stalled, because it continues only when a user resumes it.
-func (m *Machine) markPausedAsStalled(d *core.Deployment, a core.Action) {
-	if _, reported := m.st.Stall(d.ID); !reported {
-		m.st.SetStall(state.Stall{Deployment: d.ID, Since: m.now, Spec: a.Spec})
-	}
-}
-
 // forgetDeployment discards the in-memory state of a deployment that has finished.
 func (m *Machine) forgetDeployment(d *core.Deployment) {
 	delete(m.deploys.completedActions, d.ID)
 	for _, a := range d.AffectedSpecs() {
 		delete(m.deploys.stalls, stallKey{d.ID, a.Spec})
 	}
-	m.cancelCountdown(timerDeadline, d.ID)
 }

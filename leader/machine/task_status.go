@@ -277,7 +277,7 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 		}
 		if status := i.Tasks[k].Status; countsAsFailure(i) && !wasNeverLaunched(old, status) {
 			m.rollBackFailedMove(i, status)
-			m.countRolloutFailure(i)
+			m.countFailure(i)
 		}
 	}
 	if old.Condition == core.Running && i.Condition == core.Unreachable {

@@ -30,7 +30,8 @@ const (
 	timerLimiter                               // the replacement limiter's period has ended
 	timerPublishStats                          // publish the launch queue's statistics
 	timerDropStats                             // drop the statistics of an idle spec; key: spec ID
-	timerDeadline                              // a rollout deadline has passed; key: deployment ID
+	timerDeadline                              // the timeout of a release has passed; key: spec ID
+	timerProgress                              // a release has stopped making progress; key: spec ID
 	timerUnreserve                             // check whether a reservation is gone; key: unreserveKey
 	timerGC                                    // continue collecting old versions
 	timerReconcileUnreachable                  // reconcile unreachable tasks; key: instance ID
@@ -191,7 +192,9 @@ func (m *Machine) onTimer(t timer) {
 	case timerDropStats:
 		m.queue.DropStats(core.PathID(t.key))
 	case timerDeadline:
-		m.onDeadlineTimer(t.key)
+		m.failRelease(core.PathID(t.key), "its deadline has passed")
+	case timerProgress:
+		m.failRelease(core.PathID(t.key), "it stopped making progress")
 	case timerUnreserve:
 		m.onUnreserveTimer(t.key)
 	case timerVolumeSearch:

@@ -32,10 +32,6 @@ func (m *Machine) updateTree(id uint64, c UpdateTree) {
 	m.reply(id, res, err)
 }
 
-// rollback identifies the deployment that a change reverts, and gives the reason if the rollback is automatic. It is
-// the zero value if the change is not a rollback.
-type rollback struct{ deploymentID, reason string }
-
 // applyChange stores a change of the tree and starts its deployment, both in the same batch. On an error it changes
 // nothing.
 func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rollback) (UpdateResult, error) {
@@ -53,29 +49,23 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		return UpdateResult{}, err
 	}
 	u := prepared.Update
-	var canceled []*core.Deployment
-	taken := deployments.SpecsIn(u.Steps)
-	toPause := make(map[string]map[core.PathID]bool)
-	for _, id := range prepared.conflicts {
-		other, _ := m.st.Deployment(id)
-		canceled = append(canceled, other)
-		toPause[id] = deployments.FollowersToPause(other, &m.st.View, taken, slices.Contains(ch.Replaces, id))
-		ch.RollbackPolicy = cmp.Or(ch.RollbackPolicy, deployments.InheritedPolicy(other, u, &m.st.View))
-	}
 	d := &core.Deployment{ID: m.newUUID(), Version: u.Version, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
 		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move,
 		DestroyRequest: ch.DestroyRequest}
-	if ch.Rollback || ch.Restores || ch.RollbackPolicy != (core.RollbackPolicy{}) {
-		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores, Policy: ch.RollbackPolicy}
+	if ch.Rollback || ch.Restores {
+		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores}
+	}
+	if reverted, exists := m.st.Deployment(reverts.deploymentID); exists && ch.Move == nil && (reverts.reason != "" || reverts.isStop) {
+		d.Origin = cmp.Or(reverted.Origin, reverted.ID)
 	}
 	payer := m.payerOf(ch, reverts)
 	if payer.account != ch.By.User {
 		d.ChargedTo = payer.account
 	}
 	d.Slot = m.inheritedSlot(ch, reverts)
-	joined := m.joinedDeployment(u)
+	joined := m.joinedDeployment(ch, u)
 	if joined == "" {
-		err = m.admitDeployment(ch, d, payer, prepared.conflicts)
+		err = m.admitDeployment(ch, d, payer, m.conflictsOf(ch, u.Steps, u.Unlocked))
 	}
 	if err == nil {
 		err = m.admitTreeChange(ch, u, d, payer.scope)
@@ -87,15 +77,12 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		m.publishFailedChange(groupID, err.Error())
 		return UpdateResult{}, err
 	}
-	m.abandonDeployment(reverts.deploymentID, deploymentOutcome{core.ResultRolledBack, ch.By, d.ID, reverts.reason})
-	m.supersedeDeployments(ch, prepared, d.ID)
+	remaining := m.supersedeDeployments(ch, prepared, reverts, d.ID)
 	created := len(ch.Put)+len(ch.PutGroups) > 0 && len(u.Changes)+len(u.GroupChanges) > 0
-	for n, c := range u.Changes {
+	for _, c := range u.Changes {
 		created = created && c.From == 0
-		if from, ok := m.st.Spec(c.ID); ok {
-			u.Changes[n].Failing = observed.KeepsFailing(&m.st.View, from, m.now)
-		}
 	}
+	m.storeReleases(ch, u)
 	m.storeTree(u, ch.NoPlan)
 	m.watchUsage(payer.scope)
 	m.recordAutoscaledSpecs(d)
@@ -106,9 +93,8 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		res.Created = created
 	}
 	m.stopRequestedInstances(ch.KillRequested)
-	for _, other := range canceled {
-		m.startRemainder(other, deployments.PausedRemainder(other, toPause[other.ID], ch.By, m.now))
-		m.continueReleases(other, other.ID != reverts.deploymentID)
+	for _, rest := range remaining {
+		m.beginStep(rest, rest.CurrentStep)
 	}
 	for _, c := range u.Changes {
 		before, _ := m.st.SpecAt(c.ID, c.From)
@@ -198,7 +184,12 @@ func (m *Machine) recordAutoscaledSpecs(d *core.Deployment) {
 
 // conflictsOf returns the sorted IDs of the running deployments that the steps of a change conflict with. The autoscaler
 // may scale a spec that has finished its part of a deployment. For all other authors, that spec is still locked.
-func (m *Machine) conflictsOf(ch core.Change, steps []core.Step) []string {
+// The ignored specs cause no conflict.
+func (m *Machine) conflictsOf(ch core.Change, steps []core.Step, ignored map[core.PathID]bool) []string {
+	steps = slices.Clone(steps)
+	for n := range steps {
+		steps[n].Actions = slices.DeleteFunc(slices.Clone(steps[n].Actions), func(a core.Action) bool { return ignored[a.Spec] })
+	}
 	conflicts := deployments.Conflicts(steps, m.st.HolderOf)
 	if !ch.By.IsAutoscaler() {
 		conflicts = append(conflicts, deployments.Conflicts(steps, m.st.DeploymentOf)...)
@@ -221,7 +212,7 @@ func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 		m.st.PutSpec(s)
 		if s.SpecVersionInfo().RestartedAt == u.Version {
 			m.rereadSecrets(s)
-			m.rereadSecrets(core.StableOf(&m.st.View, s))
+			m.rereadSecrets(cmp.Or(observed.Fallback(&m.st.View, s.SpecID()), s))
 		}
 		m.registerDaemon(s)
 		if !core.IsDaemon(old) && core.IsDaemon(s) {
@@ -304,59 +295,6 @@ func (m *Machine) startDeployment(d *core.Deployment) {
 		return
 	}
 	m.beginStep(d, 1)
-	m.armDeadline(d)
-}
-
-// abandonDeployment terminates a deployment without reverting it. Instances keep the goals that the deployment has
-// already set.
-func (m *Machine) abandonDeployment(id string, outcome deploymentOutcome) {
-	d, ok := m.st.Deployment(id)
-	if !ok {
-		return
-	}
-	m.st.RemoveDeployment(id)
-	m.forgetDeployment(d)
-	m.recordEndedDeployment(d, outcome)
-	m.publishDeployment("deployment_failed", d,
-		core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: cancelledReason})
-	for _, a := range d.AffectedSpecs() {
-		m.recheckOutdated(a.Spec)
-	}
-}
-
-// cancelDeployment rolls a deployment back. With Force, it only deletes the deployment, and the scale check kills no
-// surplus instances for the next ScaleIntervalMs. A move is rolled back even with Force. Otherwise, the specs would
-// keep their new stored engine, and no deployment would check that they work on that engine. Waiting
-// canaries continue in a new deployment.
-func (m *Machine) cancelDeployment(id uint64, c CancelDeployment) {
-	d, ok := m.st.Deployment(c.ID)
-	if !ok {
-		m.reply(id, nil, DeploymentNotFound(c.ID))
-		return
-	}
-	if c.Force && !d.IsMove() {
-		m.abandonDeployment(c.ID, deploymentOutcome{result: core.ResultStopped, by: c.By})
-		m.continueReleases(d, false)
-		for _, a := range d.AffectedSpecs() {
-			if _, exists := m.st.Spec(a.Spec); exists {
-				m.specs.surplusKeptUntil[a.Spec] = m.now.Add(ms(m.cfg.ScaleIntervalMs))
-			}
-		}
-		m.reply(id, UpdateResult{}, nil)
-		return
-	}
-	res, err := m.revertDeployment(d, c.By, "")
-	m.reply(id, res, err)
-}
-
-// revertDeployment rolls a deployment back by starting a forced deployment that undoes its changes.
-func (m *Machine) revertDeployment(d *core.Deployment, by core.Author, reason string) (UpdateResult, error) {
-	ch, err := observed.Revert(&m.st.View, d)
-	if err != nil {
-		return UpdateResult{}, err
-	}
-	ch.Rollback, ch.Force, ch.By = true, true, by
-	return m.applyChange(ch, nil, rollback{d.ID, reason})
 }
 
 func (m *Machine) publishDeployment(kind string, d *core.Deployment, body any) {

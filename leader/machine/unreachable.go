@@ -115,12 +115,12 @@ func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) 
 	m.armUnreachable(i)
 }
 
-// isLostDuringUpgrade reports whether the loss of an instance must be treated like a crash, so that an unfinished or stopped
-// release does not take its place. A running upgrade then decides whether it still needs the old version. A new instance that
-// has never served is included, so that its loss does not erase the doubt about its release.
+// isLostDuringUpgrade reports whether the loss of an instance must be treated like a crash, so that an unfinished or stopped plain
+// upgrade does not take its place. A running upgrade then decides whether it still needs the old version. A new instance that
+// has never served is included, so that its loss does not erase the record of its launch.
 func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 	target, exists := m.st.Spec(i.Spec)
-	if !exists || i.Goal != core.GoalRunning || core.IsDaemon(target) || core.UnpromotedCanary(target) != nil {
+	if !exists || i.Goal != core.GoalRunning || core.IsDaemon(target) || m.st.Release(i.Spec) != nil {
 		return false
 	}
 	var a core.Action

@@ -1,8 +1,8 @@
 package observed
 
 import (
+	"cmp"
 	"iter"
-	"slices"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -77,51 +77,27 @@ func releaseVerdict(st *state.View, i *core.Instance) (v Verdict) {
 }
 
 // RouteDefinition returns the definition that governs the hosts, ports and access restrictions of all instances of a
-// spec, given its current definition. That is the newest released version whose configuration runs on an instance that
-// has passed its checks. Neither a candidate nor a release that never works can therefore change a route. If there is no
-// such instance, the result is the stable version.
-//
-// A version that crashes can pass its checks first. The oldest working version therefore keeps the routes against
-// instances that have been relaunched, and against a release that may still be rolled back automatically.
+// spec, given its current definition. The stable version governs until a release has ended. A plain upgrade takes over as soon
+// as a new instance works at its first launch, or when no old instance is left, because it may never finish.
 func RouteDefinition(st *state.View, current core.RunSpec) core.RunSpec {
+	id := current.SpecID()
+	stable := cmp.Or(Fallback(st, id), current)
+	if stable.SpecVersion() == current.SpecVersion() || st.Release(id) != nil {
+		return stable
+	}
+	routed := current
 	info := current.SpecVersionInfo()
-	isReleased := core.UnpromotedCanary(current) == nil
-	d, isHeld := st.HolderOf(current.SpecID())
-	mayRollBack := isHeld && info.Canary == nil && deployments.IsProtected(d, current)
 	specOf := cachedSpecOf(st)
-	var proven []core.Timestamp
-	var oldest *core.Instance
-	for i := range st.InstancesOf(current.SpecID()) {
-		if i.Goal != core.GoalRunning || !i.IsLaunched() || slices.Contains(proven, i.Version) ||
-			availabilityOf(st, specOf, i) == core.Unproven {
-			continue
-		}
-		if oldest == nil || i.Version < oldest.Version {
-			oldest = i
-		}
-		isRelaunched := deployments.IsRelaunched(i) && i.Reservation == nil // An upgrade reuses an instance that has a reservation.
-		if mayRollBack || isRelaunched {
-			continue
-		}
-		if isReleased && info.IsUpToDate(i.Version) {
+	for i := range st.InstancesOf(id) {
+		switch {
+		case i.Goal != core.GoalRunning:
+		case !info.IsUpToDate(i.Version):
+			routed = stable
+		case i.IsLaunched() && availabilityOf(st, specOf, i) != core.Unproven && (i.Reservation != nil || !deployments.IsRelaunched(i)):
 			return current
 		}
-		proven = append(proven, i.Version)
 	}
-	if oldest == nil {
-		return core.StableOf(st, current)
-	}
-	if isReleased && info.IsUpToDate(oldest.Version) {
-		return current
-	}
-	proven = append(proven, oldest.Version)
-	for _, spec := range slices.Backward(st.SpecVersions(current.SpecID())) {
-		runsSpec := func(v core.Timestamp) bool { return v <= spec.SpecVersion() && spec.SpecVersionInfo().IsUpToDate(v) }
-		if core.UnpromotedCanary(spec) == nil && spec.IsPod() == current.IsPod() && slices.ContainsFunc(proven, runsSpec) {
-			return spec
-		}
-	}
-	return core.StableOf(st, current)
+	return routed
 }
 
 // ReadinessResults returns the readiness results that Marathon's API shows for an app. These cover only the instances
@@ -139,14 +115,14 @@ func ReadinessResults(st *state.View, id core.PathID) (results []state.Readiness
 	if !isCurrent {
 		return nil
 	}
-	target := ActionTarget(st, id, a.Version)
+	target := actionTarget(st, a)
 	specOf := cachedSpecOf(st)
 	for i := range st.InstancesOf(id) {
 		if len(i.Tasks) == 0 {
 			continue
 		}
 		isStableReplacement := core.UnpromotedCanary(current) != nil && i.Tasks[0].StagedAt >= d.StartedAt
-		if !a.CountsTowardTarget(target, i) && i.Version != current.SpecVersion() && !isStableReplacement {
+		if !a.CountsTowardTarget(target, i) && i.Version != current.SpecVersion() && i.Version != a.Version && !isStableReplacement {
 			continue
 		}
 		spec, _ := specOf(i)

@@ -37,32 +37,6 @@ func StableVersion(st *state.View, spec core.RunSpec) (core.RunSpec, bool) {
 	return spec, true
 }
 
-// HasWaitingCanaries reports whether a spec has an unpromoted version and a deployment that is not paused. Such a spec can
-// be scaled and restarted without a conflict.
-func HasWaitingCanaries(st *state.View, id core.PathID) bool {
-	d, isHeld := st.HolderOf(id)
-	spec, _ := st.Spec(id)
-	return isHeld && !d.Paused() && core.UnpromotedCanary(spec) != nil
-}
-
-// addCanaryView sets v.Canary if the target of v has not been promoted.
-func addCanaryView(st *state.View, v *deployments.SpecView) {
-	c := core.UnpromotedCanary(v.Target)
-	if c == nil {
-		return
-	}
-	specOf := cachedSpecOf(st)
-	v.Canary = &deployments.CanaryView{
-		Canary: *c,
-		IsReleased: func(i *core.Instance) bool {
-			spec, _ := specOf(i)
-			return core.UnpromotedCanary(spec) == nil
-		},
-		IsDrained: st.MustLeaveAgent,
-	}
-	v.Canary.StableSpec, _ = StableVersion(st, v.Target)
-}
-
 // lastWithdrawnCanary returns the canary state of the newest unpromoted version whose configuration differs from that of
 // spec, or nil if there is none.
 func lastWithdrawnCanary(st *state.View, spec core.RunSpec) (last *core.Canary) {

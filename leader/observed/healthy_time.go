@@ -6,16 +6,16 @@ import (
 	"stadion/deployments"
 )
 
-// addHealthyTime sets the fields of v for the minimum healthy time, if the action has one.
+// addHealthyTime sets the fields of v for the minimum healthy time, if its release has one.
 //
 // Only the time that this leader has observed counts. The period therefore starts again after a failover, a restore, a
 // reconnection to the engine and a jump of the clock. A check that the server runs must have passed at both ends of such
 // a period, because a single result says nothing about the time after it.
-func addHealthyTime(st *state.View, v *deployments.SpecView, d *core.Deployment, a core.Action) {
-	if v.Target == nil {
+func addHealthyTime(st *state.View, v *deployments.SpecView) {
+	if v.Release == nil {
 		return
 	}
-	v.HealthyTimeMs = deployments.HealthyTimeOf(d, a, v.Target)
+	v.HealthyTimeMs = 1000 * core.Timestamp(v.Release.Policy.HealthySeconds)
 	if v.HealthyTimeMs == 0 {
 		return
 	}

@@ -15,7 +15,7 @@ import (
 func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deployment) *deployments.SpecView {
 	var spec core.RunSpec
 	if a.Kind != core.ActionStop {
-		spec = ActionTarget(st, a.Spec, a.Version)
+		spec = actionTarget(st, a)
 	}
 	var killRequested []core.InstanceID
 	if d != nil {
@@ -23,12 +23,14 @@ func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deplo
 	}
 	v := SpecView(st, a.Spec, spec, killRequested)
 	v.Now = now
-	addCanaryView(st, v)
+	if spec != nil {
+		addRelease(st, v)
+	}
 	if a.Kind == core.ActionRestart && spec != nil {
 		addWithdrawnWeight(st, v)
 	}
 	if d != nil {
-		addHealthyTime(st, v, d, a)
+		addHealthyTime(st, v)
 		v.Move = deployments.MoveOf(d, st, a)
 		if d.StepStartedAt <= now { // Ignore a future time, which comes from a leader whose clock was ahead.
 			v.Daemon.DiscoverySince = d.StepStartedAt
@@ -37,16 +39,16 @@ func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deplo
 	return v
 }
 
-// ActionTarget returns the definition that a running deployment brings a spec to, given the version in its plan. That
-// is the current definition if the release has canaries, because the spec can be scaled and restarted while they wait.
-// The result is nil if the spec has neither definition.
-func ActionTarget(st *state.View, id core.PathID, planned core.Timestamp) core.RunSpec {
-	current, exists := st.Spec(id)
-	spec, isStored := st.SpecAt(id, planned)
-	if !isStored || exists && spec.SpecVersionInfo().Canary != nil {
-		return current
+// actionTarget returns the current definition of an action's spec, or nil if there is none. A scale action recognizes its
+// instances by their version, so it keeps its own version for as long as that is equivalent.
+func actionTarget(st *state.View, a core.Action) core.RunSpec {
+	current, exists := st.Spec(a.Spec)
+	planned, isStored := st.SpecAt(a.Spec, a.Version)
+	if isStored && (!exists || a.Kind == core.ActionScale && planned.InstanceCount() == current.InstanceCount() &&
+		core.ConfigRefOf(planned) == core.ConfigRefOf(current)) {
+		return planned
 	}
-	return spec
+	return current
 }
 
 // SpecView returns the view that deployments.Next needs to bring a spec to the target definition. The target is nil if

@@ -14,7 +14,7 @@ func Candidates(st *state.View, d *core.Deployment, app core.PathID) (candidates
 		if app != "" && a.Spec != app {
 			continue
 		}
-		if spec, _ := st.Spec(a.Spec); core.UnpromotedCanary(spec) != nil {
+		if spec, _ := st.Spec(a.Spec); st.Release(a.Spec).Is(core.ReleaseCanary) {
 			candidates = append(candidates, spec)
 		}
 	}

@@ -30,7 +30,7 @@ func (c *client) bindRandomly(a *core.App) {
 }
 
 // restoreTargets creates or resumes every target that is missing or suspended, because the bound apps could not converge
-// otherwise. It then calls resumeAndResubmit.
+// otherwise. It then calls resubmitAll.
 func (c *client) restoreTargets() {
 	l := c.w.leader
 	if l.dead || l.m == nil {
@@ -49,7 +49,7 @@ func (c *client) restoreTargets() {
 		}
 	}
 	if areRestored {
-		c.resumeAndResubmit()
+		c.resubmitAll()
 	} else {
 		c.w.clock.after(2000, c.restoreTargets)
 	}

@@ -43,8 +43,8 @@ func (g *gateLedger) recordRequest(l *server, cmd machine.Command) (withdraw fun
 		}
 	}
 	switch c := cmd.(type) {
-	case machine.ControlDeployment:
-		if d, ok := st.Deployment(c.ID); ok && c.Action == "promote" {
+	case machine.Promote:
+		if d, ok := st.Deployment(c.ID); ok {
 			for _, a := range d.CurrentActions() {
 				if spec, ok := st.SpecAt(a.Spec, a.Version); ok {
 					open(spec)

@@ -24,8 +24,7 @@ type client struct {
 	// known holds what the client read after that request was answered. It has no entry while the outcome is unknown.
 	known         map[core.PathID]expectedSpec
 	killRequested map[core.InstanceID]bool
-	commands      int // number of commands that newCommand has returned
-	paused        []string
+	commands      int           // number of commands that newCommand has returned
 	repeats       []core.PathID // specs whose definition is sent again at the end, as a deploy script would
 }
 
@@ -88,8 +87,6 @@ func (c *client) sendRandomRequest() {
 		c.cancel(l)
 	case n == 4:
 		c.submit(l, machine.ResetDelay{Spec: id}, nil, nil)
-	case n == 5:
-		c.pauseDeployment(l)
 	case !exists || n < 9:
 		c.put(l, c.app(id, r.IntN(5)), force)
 	case n < 12:
@@ -410,15 +407,6 @@ func (c *client) cancel(l *server) {
 	}
 }
 
-// pauseDeployment pauses a deployment; tidy resumes it.
-func (c *client) pauseDeployment(l *server) {
-	for d := range l.snap.Deployments() {
-		c.paused = append(c.paused, d.ID)
-		c.submit(l, machine.ControlDeployment{ID: d.ID, Action: "pause"}, nil, nil)
-		return
-	}
-}
-
 // resubmit submits an earlier definition of a spec, or often the current one.
 func (c *client) resubmit(l *server, id core.PathID, force bool) {
 	if all := l.snap.SpecVersions(id); len(all) > 0 {
@@ -432,15 +420,13 @@ func (c *client) cleanUp() {
 	if c.w.opt.Bindings {
 		c.restoreTargets()
 	} else {
-		c.resumeAndResubmit()
+		c.resubmitAll()
 	}
 }
 
-// resumeAndResubmit resumes paused deployments and resubmits every definition until it is acknowledged. This must complete the work
+// resubmitAll resubmits every definition until it is acknowledged. This must complete the work
 // that canceled and overridden deployments left unfinished (D-58).
-func (c *client) resumeAndResubmit() {
-	open := c.paused
-	c.paused = nil
+func (c *client) resubmitAll() {
 	l := c.w.leader
 	if c.repeats == nil && !l.dead && l.m != nil {
 		for s := range l.snap.SpecsBelow(core.Root) {
@@ -458,25 +444,8 @@ func (c *client) resumeAndResubmit() {
 				Change: core.Change{Unchanged: []core.PathID{id}, GroupID: core.Root}}, []core.PathID{s.SpecID()}, nil)
 		}
 	}
-	if !l.dead && l.m != nil {
-		for d := range l.snap.Deployments() { // The rest of a paused move stays paused under a new ID.
-			if d.Paused() && !slices.Contains(open, d.ID) {
-				open = append(open, d.ID)
-			}
-		}
-	}
-	for _, id := range open {
-		if l.dead || l.m == nil {
-			c.paused = append(c.paused, id)
-			continue
-		}
-		if d, ok := l.snap.Deployment(id); ok && (d.Rollout == nil || d.Rollout.Paused) {
-			c.submit(l, machine.ControlDeployment{ID: id, Action: "resume"}, nil, nil)
-			c.paused = append(c.paused, id)
-		}
-	}
-	if len(c.paused)+len(c.repeats) > 0 || l.dead || l.m == nil {
-		c.w.clock.after(5000, c.resumeAndResubmit)
+	if len(c.repeats) > 0 || l.dead || l.m == nil {
+		c.w.clock.after(5000, c.resubmitAll)
 	}
 }
 
@@ -554,8 +523,8 @@ func describe(cmd machine.Command) string {
 		return fmt.Sprintf("%v wipe %v", c.IDs, c.Wipe)
 	case machine.CancelDeployment:
 		return fmt.Sprintf("%s force %v", c.ID, c.Force)
-	case machine.ControlDeployment:
-		return c.Action + " " + c.ID
+	case machine.Promote:
+		return c.ID
 	}
 	return ""
 }

@@ -486,6 +486,10 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 	if s == nil && l.isDraining(id) {
 		s, _ = now.Spec(id)
 	}
+	if r := now.Release(id); r != nil && r.State != core.ReleaseRolling { // The stable version keeps its own count.
+		s, _ = now.Spec(id)
+		s = s.WithInstances(max(s.InstanceCount(), r.Count))
+	}
 	if s != nil {
 		n, up := s.InstanceCount(), s.UpgradePolicy()
 		most := int(math.Trunc(float64(n) * (1 + float64(up.MaximumOverCapacity))))
@@ -520,7 +524,7 @@ func extraBesideCanaries(l *server, spec core.RunSpec) (extra int) {
 	if c == nil {
 		return 0
 	}
-	if c.RestartedAt != 0 || l.isDraining(spec.SpecID()) {
+	if l.m.State().Release(spec.SpecID()).RestartedAt != 0 || l.isDraining(spec.SpecID()) {
 		extra = max(1, deployments.PlannedCanaries(spec))
 	}
 	now := l.m.State()

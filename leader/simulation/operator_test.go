@@ -150,7 +150,7 @@ func (c *client) releaseSpec(l *server, current core.RunSpec) {
 	}
 	// The policy that the spec's labels state may instead be given with the request. The choice uses
 	// no random number, so that it leaves the course of the other operations unchanged.
-	policy := deployments.RolloutOf(spec).Rollback
+	policy, _ := deployments.ParseRollbackPolicy(spec.SpecLabels()[deployments.LabelRollback])
 	if policy != (core.RollbackPolicy{}) && ch.Force && spec.InstanceCount()%2 == 0 {
 		delete(spec.SpecLabels(), deployments.LabelRollback)
 		ch.RollbackPolicy = policy
@@ -243,7 +243,7 @@ func (c *client) disturb(l *server) {
 
 func (c *client) promote(l *server) {
 	if d := c.pickDeployment(l); d != nil {
-		c.submit(l, machine.ControlDeployment{ID: d.ID, Action: "promote"}, nil, nil)
+		c.submit(l, machine.Promote{ID: d.ID}, nil, nil)
 	}
 }
 
@@ -268,11 +268,6 @@ func (c *client) rollBack(l *server) {
 	ch := core.Change{Put: []core.RunSpec{old}, Restores: true, GroupID: core.Root}
 	if d, isLocked := l.snap.DeploymentOf(id); isLocked {
 		ch.Replaces = []string{d.ID}
-		for _, a := range d.AffectedSpecs() {
-			if a.Spec != id && !d.Paused() && !d.IsMove() {
-				ch.Unchanged = append(ch.Unchanged, a.Spec)
-			}
-		}
 	}
 	c.change(l, ch, map[core.PathID]expectedSpec{id: readSpec(old, true)})
 }
@@ -340,7 +335,7 @@ func (c *client) promoteAll() {
 		return
 	}
 	for d := range l.snap.Deployments() {
-		c.submit(l, machine.ControlDeployment{ID: d.ID, Action: "promote"}, nil, nil)
+		c.submit(l, machine.Promote{ID: d.ID}, nil, nil)
 	}
 	// A rollback keeps the count to which the canaries' app was scaled, and the restored version may not fit that often.
 	for spec := range l.snap.SpecsBelow(core.Root) {

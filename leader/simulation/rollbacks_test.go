@@ -1,7 +1,7 @@
 package simulation
 
 import (
-	"slices"
+	"cmp"
 	"strings"
 
 	"stadion/core"
@@ -25,25 +25,18 @@ func engineOf(spec core.RunSpec) core.Engine {
 	return core.ParseEngine(spec.SpecLabels()[core.LabelEngine])
 }
 
-// targetsOf returns the definitions that a deployment rolls out.
-func targetsOf(v *state.View, d *core.Deployment) (targets []core.RunSpec) {
-	for _, a := range d.AffectedSpecs() {
-		if spec, ok := v.SpecAt(a.Spec, a.Version); ok {
-			targets = append(targets, spec)
-		}
-	}
-	return targets
+// releaseKey identifies the release of a spec. The key stays the same if the release continues in another deployment.
+func releaseKey(v *state.View, id core.PathID) string {
+	d, _ := v.HolderOf(id)
+	return cmp.Or(d.Origin, d.ID) + string(id)
 }
 
-// watchDeployments adds the true time since the previous batch to each deployment that safe mode has not held up.
+// watchDeployments adds the true time since the previous batch to each release that safe mode has not held up.
 func (j *checker) watchDeployments(l *server) {
 	h := l.history
-	for d := range h.prev.Deployments() {
-		isHeldUp := len(h.prev.SafeModes()) > 0 && !slices.ContainsFunc(targetsOf(&h.prev.View, d), func(s core.RunSpec) bool {
-			return !isInSafeMode(&h.prev.View, engineOf(s))
-		})
-		if !isHeldUp {
-			h.watchedMs[d.ID] += int64(j.w.clock.now - h.prevAt)
+	for id := range h.prev.Releases() {
+		if spec, _ := h.prev.Spec(id); !isInSafeMode(&h.prev.View, engineOf(spec)) {
+			h.watchedMs[releaseKey(&h.prev.View, id)] += int64(j.w.clock.now - h.prevAt)
 		}
 	}
 }
@@ -65,11 +58,15 @@ func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment)
 		return
 	}
 	w.Seen[seenDeadline]++
-	watchedMs := l.history.watchedMs[d.ID]
-	if !slices.ContainsFunc(targetsOf(&l.history.prev.View, d), func(s core.RunSpec) bool {
-		seconds := deployments.RollbackPolicyOf(d, s).TimeoutSeconds
-		return seconds > 0 && hasElapsed(watchedMs, int64(seconds)*1000)
-	}) {
+	var watchedMs int64
+	isDue := false
+	for id, r := range l.history.prev.Releases() { // The release that timed out may be a dependency in another deployment.
+		if _, isAffected := d.ChangeOf(id); isAffected || deployments.WaitingFor(l.history.prev, []core.PathID{id}) != nil {
+			watchedMs = l.history.watchedMs[releaseKey(&l.history.prev.View, id)]
+			isDue = isDue || r.Policy.TimeoutSeconds > 0 && hasElapsed(watchedMs, int64(r.Policy.TimeoutSeconds)*1000)
+		}
+	}
+	if !isDue {
 		w.fail("I15 deadline: deployment %s is rolled back, but the leader has watched it for only %d ms", d.ID, watchedMs)
 	}
 }

@@ -262,7 +262,7 @@ func (w *World) planFaults() {
 	w.scheduleRandomly(o.Secrets, 3, w.client.rotateSecret)
 }
 
-// heal ends the persistent faults. Agents return and clients resume paused deployments, but no operator ends safe mode.
+// heal ends the persistent faults. Agents return, but no operator ends safe mode.
 func (w *World) heal() {
 	for _, m := range w.masters {
 		m.heal()

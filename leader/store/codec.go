@@ -43,7 +43,6 @@ type configRow struct {
 
 	Number       int `json:"versionNumber,omitempty"`
 	RestoredFrom int `json:"restoredFrom,omitempty"`
-	Canaries     int `json:"canaries,omitempty"`
 
 	Canary *core.Canary `json:"canary,omitempty"`
 
@@ -55,7 +54,7 @@ type configRow struct {
 
 func configOf(s core.RunSpec) configRow {
 	v := s.SpecVersionInfo()
-	return configRow{v.RestartedAt, v.SameConfigAs, v.By, v.Owner, v.Number, v.RestoredFrom, v.Canaries, v.Canary, v.Engine,
+	return configRow{v.RestartedAt, v.SameConfigAs, v.By, v.Owner, v.Number, v.RestoredFrom, v.Canary, v.Engine,
 		v.ReleasedInstances, v.ManuallyScaledAt}
 }
 
@@ -63,7 +62,7 @@ func configOf(s core.RunSpec) configRow {
 func (c configRow) mergeInto(v core.VersionInfo) core.VersionInfo {
 	v.RestartedAt, v.SameConfigAs, v.By = c.RestartedAt, c.SameConfigAs, c.By
 	v.Owner = c.Owner
-	v.Number, v.RestoredFrom, v.Canaries, v.Engine = c.Number, c.RestoredFrom, c.Canaries, c.Engine
+	v.Number, v.RestoredFrom, v.Engine = c.Number, c.RestoredFrom, c.Engine
 	v.Canary = c.Canary
 	v.ReleasedInstances, v.ManuallyScaledAt = c.ReleasedInstances, c.ManuallyScaledAt
 	return v

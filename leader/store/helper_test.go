@@ -64,7 +64,7 @@ func app(id core.PathID, v core.Timestamp) *core.App {
 	return &core.App{ID: id, Cmd: &cmd, CPUs: 0.1, Mem: 128, Instances: 3, Executor: "", Role: "*", Version: v,
 		Labels: map[string]string{"a": "b"}, Env: map[string]core.EnvValue{"K": {Value: "v"}, "S": {Secret: "s"}},
 		Constraints: []core.Constraint{{Field: "hostname", Operator: "UNIQUE"}},
-		VersionInfo: &core.VersionInfo{LastScalingAt: v, LastConfigChangeAt: v - 5, Number: 7, Canaries: 2}}
+		VersionInfo: &core.VersionInfo{LastScalingAt: v, LastConfigChangeAt: v - 5, Number: 7}}
 }
 
 func pod(id core.PathID, v core.Timestamp) *core.Pod {

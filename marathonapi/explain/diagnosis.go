@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -130,8 +129,6 @@ func (s *situation) headline(serving, oldServing int) string {
 			return "Its instances are running, but callers may not reach them."
 		}
 		return "The deployment is blocked."
-	case core.StatusPaused:
-		return "The deployment is paused."
 	case core.StatusOutdated:
 		return "Some instances still run an old version."
 	}
@@ -227,22 +224,14 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 			Advice: append([]core.Advice{s.newAdvice("Restart", core.AdviceRestart, "")}, s.rollbackAdvice()...)}
 	case reason == "deployment" && s.blocker == nil:
 		return core.Diagnosis{Sentence: "Waiting for other apps in the same deployment."}
-	case reason == "resume", reason == "promotion", s.blocker != nil:
+	case reason == "promotion", s.blocker != nil:
 		return s.diagnoseDeployment()
 	}
 	return withReasonText(s.newAdvice("Show history", core.AdviceShowHistory, ""))
 }
 
-// diagnoseDeployment returns the diagnosis for a deployment that is paused, waits for another spec or waits for
-// promotion.
+// diagnoseDeployment returns the diagnosis for a deployment that waits for another spec or for a promotion.
 func (s *situation) diagnoseDeployment() core.Diagnosis {
-	d := s.deployment
-	if d.Paused() {
-		return core.Diagnosis{Sentence: fmt.Sprintf("Paused by %s %s.",
-			cmp.Or(d.Rollout.PausedBy.Name(), "an unknown user"),
-			format.Ago(cmp.Or(d.Rollout.PausedAt, d.StartedAt), s.now)),
-			Advice: []core.Advice{{Label: "Resume", Verb: core.AdviceResume, Target: d.ID}}}
-	}
 	if blocker := s.blocker; blocker != nil {
 		blocker.diagnose()
 		a := core.Diagnosis{Sentence: fmt.Sprintf("Waiting for %s.", blocker.Spec),
@@ -283,7 +272,7 @@ func (s *situation) describeCanaryWeight() string {
 // includes other specs, the advice also offers to roll back the whole deployment.
 func (s *situation) rollbackAdvice() []core.Advice {
 	good, ok := LastGoodVersion(s.view, s.spec)
-	if !ok {
+	if !ok || good.SpecVersion() == s.spec.SpecVersion() {
 		return nil
 	}
 	label := "Roll back to " + format.Version(good)

@@ -302,7 +302,13 @@ func (s *situation) findDeployment() {
 			v := observed.ActionView(s.view, s.now, a, d)
 			v.CanLaunch = s.canLaunch
 			s.next = deployments.Next(a, v)
-			s.inCurrentStep = !s.next.Done
+			s.inCurrentStep = !s.next.Done && s.next.Waiting != deployments.ForDependency
+		}
+	}
+	if s.next.Waiting == deployments.ForDependency {
+		b.Specs = nil
+		if dependency := observed.UnfinishedDependency(s.view, d, s.Spec); dependency != "" && s.canView(dependency) {
+			b.Specs = []core.PathID{dependency}
 		}
 	}
 	s.BlockedBy = b

@@ -32,7 +32,6 @@ func waitReasons() []waitReason {
 	return []waitReason{
 		{"connection", (*situation).disconnected},
 		{"safe-mode", (*situation).inSafeMode},
-		{WaitingFor(deployments.ForResume), (*situation).paused},
 		{WaitingFor(deployments.ForAgent), (*situation).upgradeLostAgents},
 		{"role", (*situation).roleRejected},
 		{"principal", (*situation).noPrincipal},
@@ -166,13 +165,6 @@ func (s *situation) isBlockedBy(mode state.SafeMode) bool {
 		return affects(s.unhealthy)
 	}
 	return affects(s.unconfirmed) || affects(s.unreachable) && !s.spec.UnreachablePolicy().Disabled
-}
-
-func (s *situation) paused() string {
-	if s.deployment == nil || !s.deployment.Paused() {
-		return ""
-	}
-	return fmt.Sprintf("deployment %s is paused; resume it with POST /v2/deployments/%[1]s/resume", s.deployment.ID)
 }
 
 // quotaExhausted reports that the rest of the role's quota is too small for one more instance. An instance with a
@@ -446,10 +438,9 @@ func (s *situation) notStableYet() string {
 	if !s.inCurrentStep || s.next.Waiting != deployments.ForHealth {
 		return ""
 	}
-	action, _ := s.deployment.CurrentActionOn(s.Spec)
-	if required := deployments.HealthyTimeOf(s.deployment, action, s.spec); required > 0 {
+	if r := s.view.Release(s.Spec); r != nil && r.Policy.HealthySeconds > 0 {
 		return fmt.Sprintf("%s must stay healthy for %s, because the release has an automatic rollback",
-			format.Count(s.next.Missing, "new instance"), format.Duration(millis(int64(required))))
+			format.Count(s.next.Missing, "new instance"), format.Duration(millis(1000*int64(r.Policy.HealthySeconds))))
 	}
 	return fmt.Sprintf("%d new instances have no health check and must stay up for backoffSeconds "+
 		"before old instances are stopped", s.next.Missing)

@@ -265,8 +265,6 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusFailing, tally
 	case tally.Failing > 0:
 		return core.StatusUnhealthy, tally
-	case isDeploying && d.Paused():
-		return core.StatusPaused, tally
 	case isWaiting:
 		return core.StatusWaiting, tally
 	case tally.Waiting > 0, isDeploying && isUpgradeBlocked(v, cfg, d, spec, now):
@@ -296,11 +294,8 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 
 // DeploymentStatusOf returns the status of a running deployment, given the worst status among the specs that its
 // current step has not finished.
-func DeploymentStatusOf(d *core.Deployment, worst core.Status) core.Status {
-	switch {
-	case d.Paused():
-		return core.StatusPaused
-	case worst.NeedsAttention():
+func DeploymentStatusOf(worst core.Status) core.Status {
+	if worst.NeedsAttention() {
 		return worst
 	}
 	return core.StatusDeploying
@@ -322,7 +317,7 @@ func isSettled(v *state.View, spec core.RunSpec) bool {
 // isReadyToPromote reports whether a deployment waits only for a user to promote the canaries of a spec.
 func isReadyToPromote(v *state.View, d *core.Deployment, id core.PathID, now core.Timestamp) bool {
 	a, isCurrent := d.CurrentActionOn(id)
-	return isCurrent && !d.Paused() && deployments.Next(a, observed.ActionView(v, now, a, d)).Waiting == deployments.ForPromotion
+	return isCurrent && deployments.Next(a, observed.ActionView(v, now, a, d)).Waiting == deployments.ForPromotion
 }
 
 // isUpgradeBlocked reports whether a deployment keeps the old instances of a spec because their replacements cannot
@@ -344,7 +339,7 @@ func isUpgradeBlocked(v *state.View, cfg *offers.Config, d *core.Deployment, spe
 
 func isStalledOn(v *state.View, d *core.Deployment, id core.PathID) bool {
 	stall, isStalled := v.Stall(d.ID)
-	return isStalled && stall.Spec == id
+	return isStalled && stall.Spec == id && !v.Release(id).Is(core.ReleaseWaiting)
 }
 
 // isHeldUpByOthers reports whether a deployment changes a spec in a later step, and cannot get there because of a
@@ -352,7 +347,7 @@ func isStalledOn(v *state.View, d *core.Deployment, id core.PathID) bool {
 // instance of a few specs. Any other problem shows when the deployment stalls.
 func isHeldUpByOthers(v *state.View, cfg *offers.Config, d *core.Deployment, id core.PathID, now core.Timestamp) bool {
 	if _, isCurrent := d.CurrentActionOn(id); isCurrent {
-		return false
+		return v.Release(id).Is(core.ReleaseWaiting)
 	}
 	if _, isStalled := v.Stall(d.ID); isStalled {
 		return true
@@ -376,42 +371,15 @@ func isHeldUpByOthers(v *state.View, cfg *offers.Config, d *core.Deployment, id 
 	return false
 }
 
-// LastGoodVersion returns the newest earlier configuration of a spec that is known to have worked. A configuration
-// worked if its deployment finished and its launches did not keep failing. A deployment that has been dropped from the
-// history is assumed to have finished. A version that was never promoted did not work. The boolean is false if
-// there is no such configuration.
+// LastGoodVersion returns the version that a rollback restores, given the current definition of a spec. That is the stable
+// version, or the previous one if the definition is stable. After a failed release, the server has already rolled back, so the
+// result is the definition itself. The boolean is false if there is no such version.
 func LastGoodVersion(v *state.View, spec core.RunSpec) (core.RunSpec, bool) {
 	id := spec.SpecID()
-	done, failing := map[core.Timestamp]bool{}, map[core.Timestamp]bool{} // Both maps are keyed by LastConfigChangeAt.
-	record := func(c core.SpecChange, result core.DeploymentResult) {
-		from, hasFrom := v.SpecAt(id, c.From)
-		to, hasTo := v.SpecAt(id, c.To)
-		if hasFrom && (!hasTo || core.ConfigRefOf(from) != core.ConfigRefOf(to)) {
-			failing[from.SpecVersionInfo().LastConfigChangeAt] = c.Failing
-		}
-		if hasTo {
-			configTime := to.SpecVersionInfo().LastConfigChangeAt
-			done[configTime] = done[configTime] || result == core.ResultDone
-		}
+	_, hasFailed := v.FailedDeploymentOf(id)
+	if versions := v.Stable(id); versions.Covers(spec) && !hasFailed {
+		return v.SpecAt(id, versions.Previous)
 	}
-	for d := range v.EndedDeploymentsOf(id) {
-		change, _ := d.ChangeOf(id)
-		record(change, d.Result)
-	}
-	if d, ok := v.DeploymentOf(id); ok {
-		if change, ok := d.ChangeOf(id); ok {
-			record(change, "")
-		}
-	}
-	for _, old := range slices.Backward(v.SpecVersions(id)) {
-		configTime := old.SpecVersionInfo().LastConfigChangeAt
-		finished, remembered := done[configTime]
-		if core.UnpromotedCanary(old) != nil {
-			continue
-		}
-		if (finished || !remembered) && !failing[configTime] && old.IsPod() == spec.IsPod() && !old.SameConfig(spec) {
-			return old, true
-		}
-	}
-	return nil, false
+	fallback := observed.Fallback(v, id)
+	return fallback, fallback != nil
 }

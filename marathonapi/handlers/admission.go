@@ -3,7 +3,7 @@ package handlers
 import (
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/leader/observed"
+	"stadion/deployments"
 	"stadion/marathonapi/jobs/dialect"
 )
 
@@ -86,7 +86,7 @@ func (s *Server) admitRollback(r *request, id string) error {
 	if !exists {
 		return nil
 	}
-	ch, err := observed.Revert(&r.snap.View, d)
+	ch, err := deployments.Revert(d, r.snap)
 	if err != nil {
 		return err
 	}

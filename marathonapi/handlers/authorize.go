@@ -8,7 +8,6 @@ import (
 
 	"stadion/core"
 	"stadion/deployments"
-	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/render"
 )
@@ -186,7 +185,7 @@ func (r *request) authorizeKill(instances []*core.Instance) error {
 // the client also needs the force permission on each of them. For an unknown deployment, authorizeDeployment returns
 // nil, and the caller reports that the deployment was not found.
 func (r *request) authorizeDeployment(id string, force bool) error {
-	d, ok := r.snap.Deployment(id)
+	d, ok := r.snap.ListedDeployment(id)
 	if !ok || !r.actor.IsRestricted() {
 		return nil
 	}
@@ -277,7 +276,7 @@ func (r *request) auditRevert(force bool) {
 	if !ok || force && !d.IsMove() {
 		return
 	}
-	if ch, err := observed.Revert(&r.snap.View, d); err == nil {
+	if ch, err := deployments.Revert(d, r.snap); err == nil {
 		r.auditChange(r.snap, ch)
 	}
 }

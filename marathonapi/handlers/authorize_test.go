@@ -203,8 +203,6 @@ var routeRights = map[string][2]string{
 
 	"GET /v2/deployments":               {"nvwoa", "nvwoa"}, // filtered
 	"DELETE /v2/deployments/{id}":       {"woa", "oa"},
-	"POST /v2/deployments/{id}/pause":   {"woa", "oa"},
-	"POST /v2/deployments/{id}/resume":  {"woa", "oa"},
 	"POST /v2/deployments/{id}/promote": {"woa", "oa"},
 	"POST /v2/deployments/{id}/weight":  {"woa", "oa"},
 	"GET /v2/tasks":                     {"nvwoa", "nvwoa"}, // filtered

@@ -9,7 +9,6 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/deployments"
-	"stadion/leader/observed"
 	"stadion/marathonapi/types"
 )
 
@@ -56,10 +55,10 @@ func (s *Server) autoscalerOf(r *request, id core.PathID) *types.Autoscaler {
 	}
 	a := &types.Autoscaler{ID: id, Min: policy.Min, Max: policy.Max, Targets: policy.Targets, Version: app.SpecVersion(),
 		DryRun: core.IsAutoscaleDryRun(stable), Instances: app.InstanceCount()}
-	if core.UnpromotedCanary(app) == nil {
+	if r.snap.Release(id) == nil {
 		a.Outdated = deployments.CountOutdated(app, r.snap.InstancesOf(id))
 	}
-	if d, isHeld := r.snap.HolderOf(id); isHeld && !observed.HasWaitingCanaries(&r.snap.View, id) {
+	if d, isHeld := r.snap.HolderOf(id); isHeld && r.snap.Release(id) == nil {
 		a.Deployment = d.ID
 	}
 	if s.autoscaler != nil {

@@ -4,14 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
 	"stadion/leader/machine"
 	"stadion/marathonapi/types"
-	"stadion/offers"
 )
 
 const scaledApp = "/shop/web"
@@ -168,35 +166,22 @@ func TestCanceledDeploymentsOfAutoscaledApp(t *testing.T) {
 	r.wantScaledApp("v1", 12, true)
 }
 
-// A deadline rolls back a release without changing the count, and never rolls back the autoscaler.
-func TestAutomaticRollbackOfAutoscaledApp(t *testing.T) {
+// The autoscaler keeps working during a release, and the rollback keeps its count.
+func TestReleaseOfAutoscaledApp(t *testing.T) {
 	const deadline = `,"STADION_ROLLBACK":"failures=0 timeout=1s"`
 	r := newAutoscaleRig(t)
-	r.loop.Post(machine.EngineEvent{Event: offers.Subscribed{FrameworkID: "fw"}}) // deadlines run only while connected
 	r.must(200, "PUT", "/v2/apps/shop/web", release("v1", 2, deadline))
 	r.dropDeployments()
 	r.autoscale(12)
-	awaitRollback := func(id string) {
-		for limit := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-			if _, isRunning := r.loop.Snapshot().Deployment(id); !isRunning {
-				return
-			} else if time.Now().After(limit) {
-				t.Fatalf("deployment %s is still running, want it rolled back", id)
-			}
-		}
-	}
-	// The deadline of /later comes after the one that the autoscaler's deployment would have.
-	r.must(201, "POST", "/v2/apps", `{"id":"/later","cmd":"sleep x"}`)
-	awaitRollback(r.must(200, "PUT", "/v2/apps/later?force=true", `{"cmd":"sleep y","labels":{`+deadline[1:]+`}}`).
-		Header.Get(deploymentHeader))
-	r.wantScaledApp("v1", 12, false)
 	// The release needs no force, although the autoscaler's deployment is still running.
 	preview := r.must(200, "PUT", "/v2/apps/shop/web?dryRun=true", release("v2", 2, deadline)).body
 	if strings.Contains(preview, `"locks":[{`) {
 		t.Errorf("dry run = %s, want no locks", preview)
 	}
-	awaitRollback(r.must(200, "PUT", "/v2/apps/shop/web", release("v2", 2, deadline)).Header.Get(deploymentHeader))
-	r.wantScaledApp("v1", 12, false)
+	r.must(200, "PUT", "/v2/apps/shop/web", release("v2", 2, deadline))
+	r.autoscale(14)
+	r.must(200, "POST", "/v2/changes", `{"verb":"rollback","ids":["/shop/web"]}`)
+	r.wantScaledApp("v1", 14, false)
 }
 
 // A release neither resumes a suspended app nor ends a pause, and a partial update does not count as the release

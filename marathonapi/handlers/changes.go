@@ -12,7 +12,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/deployments"
 	"stadion/leader/machine"
 	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
@@ -255,6 +254,7 @@ func (c *changeBuilder) remove(tree core.Tree) (core.Change, error) {
 
 // rollback builds a change that restores earlier versions of specs, including deleted specs. The change replaces the
 // running deployments whose work it undoes. If a spec still exists, countAfterRollback determines its instance count.
+// A release is withdrawn first, together with its change of the count.
 func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 	ids, err := c.parseIDs(auth.Update | auth.Create)
 	var specs []core.RunSpec
@@ -264,6 +264,9 @@ func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 		if err != nil {
 			return core.Change{}, err
 		}
+		if r := c.r.snap.Release(id); r != nil && r.Fallback != 0 && exists {
+			current = cmp.Or(observed.Fallback(&c.r.snap.View, id), current).WithInstances(r.Count)
+		}
 		if exists {
 			old = old.WithInstances(countAfterRollback(current, old))
 		}
@@ -272,8 +275,12 @@ func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 	ch := c.r.definitions.SpecChange(tree, specs...)
 	ch.Restores = true
 	for _, spec := range specs {
-		if current, exists := tree.Spec(spec.SpecID()); !exists || !current.SameDefinition(spec) {
-			c.replaceDeploymentOf(spec.SpecID(), ids, &ch)
+		id := spec.SpecID()
+		current, exists := tree.Spec(id)
+		isChanged := !exists || !current.SameDefinition(spec) || c.r.snap.Release(id) != nil
+		d, isLocked := c.r.snap.DeploymentOf(id)
+		if isChanged && isLocked && !slices.Contains(ch.Replaces, d.ID) && c.r.authorizeDeployment(d.ID, false) == nil {
+			ch.Replaces = append(ch.Replaces, d.ID)
 		}
 	}
 	return ch, err
@@ -288,34 +295,6 @@ func countAfterRollback(current, old core.RunSpec) int {
 		return current.InstanceCount()
 	}
 	return max(1, old.InstanceCount())
-}
-
-// replaceDeploymentOf makes the rollback ch replace the deployment that locks the spec id, provided that the client may
-// cancel that deployment. The slice restored lists all specs that are rolled back. The rollback takes over the
-// deployment's work on the remaining specs, unless the deployment is paused or is a move, which continues on its own.
-// Specs that were waiting for a restored spec are rolled back too. If they are new, the scheduler pauses their deployment.
-func (c *changeBuilder) replaceDeploymentOf(id core.PathID, restored []core.PathID, ch *core.Change) {
-	d, isLocked := c.r.snap.DeploymentOf(id)
-	if !isLocked || slices.Contains(ch.Replaces, d.ID) || c.r.authorizeDeployment(d.ID, false) != nil {
-		return
-	}
-	ch.Replaces = append(ch.Replaces, d.ID)
-	taken := make(map[core.PathID]bool, len(restored))
-	for _, spec := range restored {
-		taken[spec] = true
-	}
-	followers := deployments.Followers(d, c.r.snap, taken)
-	revert, _ := observed.Revert(&c.r.snap.View, d) // After an error, all followers are paused.
-	for _, old := range revert.Put {
-		if followers[old.SpecID()] {
-			ch.Put = append(ch.Put, old)
-		}
-	}
-	for _, a := range d.AffectedSpecs() {
-		if !d.Paused() && !d.IsMove() && !taken[a.Spec] && !followers[a.Spec] {
-			ch.Unchanged = append(ch.Unchanged, a.Spec)
-		}
-	}
 }
 
 func (c *changeBuilder) rollbackTarget(id core.PathID, current core.RunSpec) (core.RunSpec, error) {

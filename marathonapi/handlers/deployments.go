@@ -23,7 +23,7 @@ func (s *Server) listDeployments(r *request) error {
 	return r.stream(func(e *render.Encoder) {
 		e.Raw("[")
 		first := true
-		for d := range r.snap.Deployments() {
+		for _, d := range r.snap.ListedDeployments() {
 			if !r.mayViewDeployment(d) {
 				continue
 			}
@@ -74,23 +74,20 @@ func (s *Server) cancelDeployment(r *request) error {
 	return r.respondDeployment(http.StatusOK, res)
 }
 
-// controlDeployment returns a handler that pauses, resumes or promotes a deployment. The handler responds with the
-// deployment. If the action has completed the deployment, the response contains only the deployment's ID.
-func controlDeployment(action string) func(*Server, *request) error {
-	return func(s *Server, r *request) error {
-		id := r.vars["id"]
-		if err := r.authorizeDeployment(id, false); err != nil {
-			return err
-		}
-		app, err := r.namedApp()
-		if err != nil {
-			return err
-		}
-		if _, err := submit[any](s, r, machine.ControlDeployment{ID: id, App: app, Action: action, By: r.author()}); err != nil {
-			return err
-		}
-		return s.respondWithDeployment(r, id, false)
+// promote handles POST /v2/deployments/{id}/promote. It responds with the deployment.
+func (s *Server) promote(r *request) error {
+	id := r.vars["id"]
+	if err := r.authorizeDeployment(id, false); err != nil {
+		return err
 	}
+	app, err := r.namedApp()
+	if err != nil {
+		return err
+	}
+	if _, err := submit[any](s, r, machine.Promote{ID: id, App: app, By: r.author()}); err != nil {
+		return err
+	}
+	return s.respondWithDeployment(r, id, false)
 }
 
 // respondWithDeployment responds with a running deployment, or with only its ID if it has finished.

@@ -109,7 +109,7 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 		}
 		out.Changes = append(out.Changes, change)
 		d, locked := r.snap.DeploymentOf(change.ID)
-		if locked && change.Action != "" && !slices.Contains(ch.Replaces, d.ID) && !d.YieldsTo(ch.By) {
+		if locked && change.Action != "" && !slices.Contains(ch.Replaces, d.ID) && !d.YieldsTo(ch.By) && !update.Unlocked[change.ID] {
 			locks[d.ID] = true
 		}
 	}
@@ -205,7 +205,7 @@ func (s *Server) respondDryRun(r *request, out preview, target core.Tree) error 
 			to, _ := target.Spec(c.ID)
 			effects = append(effects, status.Effect{ID: c.ID, To: to, Rolling: c.Restart, Start: c.Start,
 				Stopped: c.Stopped, BoundStops: c.BoundStop, Destroyed: len(c.Destroyed), Orphaned: len(c.Orphaned),
-				Unsupported: c.Unsupported, HasAction: c.Action != ""})
+				Unsupported: c.Unsupported})
 		}
 		var locks []string
 		for _, l := range out.Locks {
@@ -222,17 +222,20 @@ func (s *Server) respondDryRun(r *request, out preview, target core.Tree) error 
 }
 
 // dryRunCancel responds with a preview of canceling a deployment, which normally rolls the deployment back. A forced
-// cancellation only removes the deployment, so its preview is empty. A move between engines is the exception, because
+// cancellation only withdraws the releases that are not Rolling. A move between engines is the exception, because
 // it is rolled back even if the cancellation is forced.
 func (s *Server) dryRunCancel(r *request, force bool) error {
-	d, ok := r.snap.Deployment(r.vars["id"])
+	d, ok := r.snap.ListedDeployment(r.vars["id"])
 	if !ok {
 		return machine.DeploymentNotFound(r.vars["id"])
 	}
-	if force && !d.IsMove() {
+	if d.Failure != "" {
 		return s.dryRunKill(r, nil, false)
 	}
-	ch, err := observed.Revert(&r.snap.View, d)
+	if force && !d.IsMove() {
+		return s.dryRun(r, observed.WithdrawalsOfStop(&r.snap.View, d))
+	}
+	ch, err := deployments.Revert(d, r.snap)
 	if err != nil {
 		return err
 	}

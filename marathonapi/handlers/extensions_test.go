@@ -219,27 +219,11 @@ func TestDryRunOfGroups(t *testing.T) {
 	}
 }
 
-// TestPauseResumeAndPromote checks that a deployment can be paused, resumed and promoted, and that an unknown one is a 404.
-func TestPauseResumeAndPromote(t *testing.T) {
-	r := newRig(t, Config{}, nil)
-	id := r.must(201, "POST", "/v2/apps", `{"id":"/a","cmd":"sleep 1"}`).Header.Get(deploymentHeader)
-	paused := func(res reply) bool { return strings.Contains(res.body, `"paused":true`) }
-	if res := r.must(200, "POST", "/v2/deployments/"+id+"/pause", ""); !paused(res) {
-		t.Errorf("paused: %s", res.body)
-	}
-	if asked, not := r.must(200, "GET", "/v2/deployments?embed=stall", ""),
-		r.must(200, "GET", "/v2/deployments", ""); !paused(asked) || paused(not) {
-		t.Errorf("list: %s %s", asked.body, not.body)
-	}
-	for _, action := range []string{"resume", "promote"} {
-		if res := r.must(200, "POST", "/v2/deployments/"+id+"/"+action, ""); paused(res) ||
-			!strings.Contains(res.body, id) {
-			t.Errorf("%s: body = %s, want the same deployment, not paused", action, res.body)
-		}
-	}
-	r.must(404, "POST", "/v2/deployments/x/pause", "")
-	r.must(405, "GET", "/v2/deployments/"+id+"/pause", "")
-	r.must(404, "POST", "/v2/deployments/"+id+"/destroy", "")
+func TestPromotionNeedsCanaries(t *testing.T) {
+	r := uiRig(t)
+	id := r.deployApps(`{"id":"/web","cmd":"run"}`)
+	r.must(409, "POST", "/v2/deployments/"+id+"/promote", "").expectText(t, "no canaries")
+	r.must(404, "POST", "/v2/deployments/x/promote", "")
 }
 
 // TestExplain checks that a waiting app is explained with the closest match. An app named "explain" can still be read.

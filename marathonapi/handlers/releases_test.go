@@ -38,17 +38,11 @@ func TestRollbackReplacesItsDeploymentWithoutForce(t *testing.T) {
 }
 
 func TestRollbackContinuesTheOtherAppsOfADeployment(t *testing.T) {
-	for isPaused, want := range map[bool]string{false: `[["/api","/web"]]`, true: `[["/web"]]`} {
-		r := uiRig(t)
-		r.deployApps(`{"id":"/web","cmd":"good"},{"id":"/api","cmd":"old"}`)
-		shared := r.deployApps(`{"id":"/web","cmd":"bad"},{"id":"/api","cmd":"new"}`)
-		if isPaused {
-			r.must(200, "POST", "/v2/deployments/"+shared+"/pause", "")
-		}
-		r.must(200, "POST", "/v2/changes", rollBackWeb)
-		r.must(200, "GET", "/v2/deployments", "").expectField(t, "#.affectedApps", want)
-		r.must(200, "GET", "/v2/apps/api", "").expectField(t, "app.cmd", "new")
-	}
+	r := uiRig(t)
+	r.deployApps(`{"id":"/web","cmd":"good"},{"id":"/api","cmd":"old"}`)
+	r.deployApps(`{"id":"/web","cmd":"bad"},{"id":"/api","cmd":"new"}`)
+	r.must(200, "POST", "/v2/changes", rollBackWeb)
+	r.must(200, "GET", "/v2/apps/api", "").expectField(t, "app.cmd", "new").expectField(t, "app.deployments.#", "1")
 }
 
 func TestVersionArguments(t *testing.T) {
@@ -120,9 +114,6 @@ func TestPromotionAndWeightOfOneApp(t *testing.T) {
 	for query, status := range map[string]int{"app=/ui": 409, "app=/": 409, "app=": 400, "appId=/web": 400, "app=/web&app=/pay": 400} {
 		r.must(status, "POST", "/v2"+d+"/promote?"+query, "")
 	}
-	r.must(200, "POST", "/v2"+d+"/pause", "")
-	r.must(409, "POST", "/v2"+d+"/promote?app=/web", "")
-	r.must(200, "POST", "/v2"+d+"/resume", "")
 	r.must(200, "POST", "/v2"+d+"/promote?app=/web", "")
 	r.must(200, "GET", "/v2/status"+d, "").expectField(t, "candidates", `["/pay"]`)
 }
@@ -158,47 +149,23 @@ func TestInterruptedReleaseDoesNotReleaseItsFollowers(t *testing.T) {
 		fix       = `{"verb":"deploy","definitions":[{"id":"/web","cmd":"fix"}`
 		other     = `{"verb":"rollback","ids":["/pay"],"value":"v1"}`
 	)
-	for name, c := range map[string]struct{ web, ui, change, cmd, apps string }{
-		"rollback of a canary":   {canary, protected, rollBackWeb, "old", `["/pay","/ui","/web"]`},
-		"rollback of a release":  {"", "", rollBackWeb, "old", `["/pay","/ui","/web"]`},
-		"rollback of a sibling":  {canary, protected, other, "new", `["/web","/ui"]`},
-		"new candidate":          {canary, "", fix + "]}", "new", `["/ui"]`},
-		"follower with canaries": {canary, canary, fix + "]}", "new", `["/ui"]`},
-		"forced fix":             {"", protected, fix + "]}", "new", `["/ui"]`},
-		"fix with the follower":  {canary, "", fix + "," + ui + "}]}", "new", `["/web","/ui"]`},
-		"deletion":               {canary, "", `{"verb":"delete","ids":["/web"]}`, "new", `["/ui"]`},
+	for name, c := range map[string]struct{ web, ui, change, cmd, state string }{
+		"rollback of a canary":   {canary, protected, rollBackWeb, "old", ""},
+		"rollback of a sibling":  {canary, protected, other, "new", "Waiting"},
+		"new candidate":          {canary, "", fix + "]}", "new", "Waiting"},
+		"follower with canaries": {canary, canary, fix + "]}", "new", "Waiting"},
+		"forced fix":             {"", protected, fix + "]}", "new", "Waiting"},
+		"fix with the follower":  {canary, "", fix + "," + ui + "}]}", "new", "Waiting"},
+		"deletion":               {canary, "", `{"verb":"delete","ids":["/web"]}`, "old", ""},
+		"scaling":                {protected, "", `{"verb":"scale","ids":["/ui"],"value":"2"}`, "new", "Waiting"},
 		"forced Marathon app":    {"", "", fix + "]}", "new", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := uiRig(t)
 			r.deployApps(`{"id":"/web","cmd":"old"},{"id":"/pay","cmd":"old"},{"id":"/ui","cmd":"old"}`)
 			r.deployApps(`{"id":"/web","cmd":"new"` + c.web + `},{"id":"/pay","cmd":"new"},` + ui + c.ui + `}`)
-			plan := r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan", c.change)
 			r.apply(200, c.change)
-			app := r.must(200, "GET", "/v2/apps/ui", "").expectField(t, "app.cmd", c.cmd)
-			id := gjson.Get(app.body, "app.deployments.0.id").Str
-			r.must(200, "GET", "/v2/deployments", "").expectField(t, `#(id=="`+id+`").affectedApps`, c.apps)
-			if c.apps == `["/ui"]` {
-				plan.expectText(t, "stadion deployment resume /ui")
-				r.must(200, "GET", "/v2/status/deployments/"+id, "").expectField(t, "status", "Paused")
-			}
-			if c.apps == `["/ui"]` && c.ui != canary {
-				r.apply(409, `{"verb":"scale","ids":["/ui"],"value":"2"}`)
-			}
+			r.must(200, "GET", "/v2/status/apps/ui", "").expectField(t, "definition.cmd", c.cmd).expectField(t, "release.state", c.state)
 		})
-	}
-}
-
-func TestNoChangeOvertakesTheReleaseOfADependency(t *testing.T) {
-	for _, label := range []string{`"STADION_CANARY":"1"`, `"STADION_ROLLBACK":"true"`} {
-		r := uiRig(t)
-		r.deployApps(`{"id":"/web","cmd":"old"},{"id":"/ui","cmd":"old"}`)
-		release := `{"id":"/web","cmd":"new","labels":{` + label + `}},{"id":"/ui","cmd":"new","dependencies":["/web"]}`
-		r.deployApps(release)
-		r.must(409, "PUT", "/v2/apps/ui?force=true", `{"instances":2}`).expectText(t, "roll back /ui first")
-		r.must(409, "PUT", "/v2/apps/ui?force=true", `{"mem":80}`).expectText(t, "roll back /ui first")
-		r.apply(200, `{"verb":"rollback","ids":["/ui"],"value":"v1"}`)
-		r.must(200, "PUT", "/v2/apps/ui?force=true", `{"instances":2}`)
-		r.apply(409, `{"verb":"deploy","definitions":[`+release+`]}`)
 	}
 }

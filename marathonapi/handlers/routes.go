@@ -394,19 +394,9 @@ var otherRoutes = []Route{
 		Success: []int{200, 202}, Needs: needAny, handle: (*Server).cancelDeployment,
 	},
 	{
-		Method: "POST", Pattern: "/v2/deployments/{id}/pause", Produces: jsonOnly, IsExtension: true,
-		Summary: "pause a deployment (extension)", Response: controlSchema,
-		Needs: needAny, handle: controlDeployment("pause"),
-	},
-	{
-		Method: "POST", Pattern: "/v2/deployments/{id}/resume", Produces: jsonOnly, IsExtension: true,
-		Summary: "resume a paused deployment (extension)", Response: controlSchema,
-		Needs: needAny, handle: controlDeployment("resume"),
-	},
-	{
 		Method: "POST", Pattern: "/v2/deployments/{id}/promote", Query: []string{paramApp}, Produces: jsonOnly, IsExtension: true,
 		Summary: "promote a canary deployment to all instances (extension)", Response: controlSchema,
-		Needs: needAny, handle: controlDeployment("promote"),
+		Needs: needAny, handle: (*Server).promote,
 	},
 	{
 		Method: "POST", Pattern: "/v2/deployments/{id}/weight", Query: []string{paramApp}, Produces: jsonOnly, IsExtension: true,

@@ -68,7 +68,7 @@ func (r *request) expandVersion(ref string) string {
 // expandDeploymentID expands a prefix that is at least as long as a short ID. A shorter prefix could select a deployment
 // by accident.
 func (s *Server) expandDeploymentID(r *request, ref string) string {
-	if _, isFull := r.snap.Deployment(ref); isFull || len(ref) < format.ShortIDLength {
+	if _, isFull := r.snap.ListedDeployment(ref); isFull || len(ref) < format.ShortIDLength {
 		return ref
 	}
 	d, err := s.statusReader(r).Deployment(ref, "")

@@ -46,6 +46,7 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 		}
 		ch.Force, ch.By, ch.IsRestricted, ch.Canaries = force, author, !r.actor.IsOperator(), canaries
 		ch.RollbackPolicy = rollbackPolicy
+		ch.IsScaling = r.isScaling
 		if actor.IsRestricted() {
 			ch.Unchanged = permittedIDs(actor, ch.Unchanged, force)
 			ch.MayView = func(id core.PathID) bool { return actor.Allowed(auth.View, id) }

@@ -154,8 +154,8 @@ func (x *Index) remove(from source, h *holder) {
 }
 
 // heldVersions yields the versions whose names are held, and whether each is the current definition. Besides the current
-// definitions, these are the versions that observed.Revert can choose: the version before a running deployment, the
-// stable version of a canary, and the versions of instances that a deployment has not replaced. A version may be yielded
+// definitions, these are the versions that a rollback can choose: the version before a running deployment, the
+// stable version, and the versions of instances that a deployment has not replaced. A version may be yielded
 // more than once.
 func heldVersions(view *state.View) iter.Seq2[core.RunSpec, bool] {
 	return func(yield func(core.RunSpec, bool) bool) {
@@ -174,17 +174,14 @@ func heldVersions(view *state.View) iter.Seq2[core.RunSpec, bool] {
 				}
 			}
 		}
-		addStableVersion := func(spec core.RunSpec) {
-			if canary := core.UnpromotedCanary(spec); canary != nil {
-				addVersion(spec.SpecID(), canary.Stable)
-			}
-		}
 		hasOutdated := view.OutdatedTotal() > 0
 		for spec := range view.SpecsBelow(core.Root) {
 			if !yield(spec, true) {
 				return
 			}
-			addStableVersion(spec)
+			if versions := view.Stable(spec.SpecID()); versions.Stable != 0 && !versions.Covers(spec) {
+				addVersion(spec.SpecID(), versions.Stable)
+			}
 			if hasOutdated && view.OutdatedCount(spec.SpecID()) > 0 {
 				addVersionsOfInstances(spec.SpecID())
 			}
@@ -193,7 +190,9 @@ func heldVersions(view *state.View) iter.Seq2[core.RunSpec, bool] {
 			for _, change := range d.Specs {
 				if from, isStored := view.SpecAt(change.ID, change.From); isStored && change.From != 0 {
 					earlier = append(earlier, from)
-					addStableVersion(from)
+					if change.Undo != nil {
+						addVersion(change.ID, change.Undo.Fallback)
+					}
 					addVersionsOfInstances(change.ID)
 				}
 			}

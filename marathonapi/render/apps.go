@@ -44,7 +44,11 @@ func (c *Cache) encodeApp(e *Encoder, snap *state.Snapshot, a *core.App, embed E
 	}
 	if embed.Deployments {
 		e.Raw(`,"deployments":[`)
-		if d, ok := snap.DeploymentOf(a.ID); ok {
+		d, ok := snap.FailedDeploymentOf(a.ID)
+		if !ok {
+			d, ok = snap.DeploymentOf(a.ID)
+		}
+		if ok {
 			e.StrField(`{"id":`, d.ID)
 			e.Raw("}")
 		}

@@ -11,8 +11,8 @@ import (
 // StallExplainer returns the explanation for a stalled deployment.
 type StallExplainer func(state.Stall) *explain.Explanation
 
-// Deployment encodes a running deployment. Fields that extend Marathon's format are included only on request, because
-// some clients fail on unknown keys. The "paused" and "stall" fields are included only if explainStall is non-nil, and
+// Deployment encodes a running or failed deployment. Fields that extend Marathon's format are included only on request, because
+// some clients fail on unknown keys. The "failure" and "stall" fields are included only if explainStall is non-nil, and
 // the "weights" field only if withWeights is set.
 func (e *Encoder) Deployment(snap *state.Snapshot, d *core.Deployment, explainStall StallExplainer, withWeights bool) {
 	e.StrField(`{"id":`, d.ID)
@@ -36,8 +36,8 @@ func (e *Encoder) Deployment(snap *state.Snapshot, d *core.Deployment, explainSt
 	}
 	e.IntField(`],"currentStep":`, d.CurrentStep)
 	e.IntField(`,"totalSteps":`, len(d.Steps))
-	if explainStall != nil && d.Paused() {
-		e.Raw(`,"paused":true`)
+	if explainStall != nil && d.Failure != "" {
+		e.StrField(`,"failure":`, d.Failure)
 	}
 	if st, ok := snap.Stall(d.ID); explainStall != nil && ok {
 		e.Raw(`,"stall":`)

@@ -152,7 +152,7 @@ func (r *Reader) setStatus(d *deployment) {
 	if stall, ok := r.View.Stall(d.ID); ok && unavailable == 0 && r.CanView(stall.Spec) {
 		d.WaitsOn = stall.Spec
 	}
-	d.Status = explain.DeploymentStatusOf(d.running, worst)
+	d.Status = explain.DeploymentStatusOf(worst)
 }
 
 // setProgress fills in a deployment's description and, if it is running, its instance counts and diagnosis.
@@ -183,12 +183,12 @@ func (r *Reader) setProgress(d *deployment) {
 	}
 }
 
-// releasedChange returns the change to display for a spec. While canaries wait, it leads from the stable version to the
-// current one, because a promotion also releases the changes of the candidates in between.
+// releasedChange returns the change to display for a spec. During a release, it leads from the stable version to the
+// current one, because the release includes the changes of the candidates in between.
 func (r *Reader) releasedChange(d *deployment, c core.SpecChange) core.SpecChange {
 	spec, _ := r.View.Spec(c.ID)
-	if canary := core.UnpromotedCanary(spec); canary != nil && d.running != nil {
-		c.From = canary.Stable
+	if release := r.View.Release(c.ID); release != nil && d.running != nil {
+		c.From = release.Fallback
 		c.To = spec.SpecVersion()
 	}
 	return c
@@ -198,8 +198,8 @@ func (r *Reader) releasedChange(d *deployment, c core.SpecChange) core.SpecChang
 func (r *Reader) countStep(d *deployment, c core.SpecChange) types.DeploymentStep {
 	s := types.DeploymentStep{Spec: c.ID}
 	to, exists := r.View.SpecAt(c.ID, c.To)
-	if exists && d.running != nil {
-		to = observed.ActionTarget(r.View, c.ID, c.To)
+	if current, isDefined := r.View.Spec(c.ID); exists && isDefined && d.running != nil {
+		to = current
 		if canary := core.UnpromotedCanary(to); canary != nil {
 			s.Canary = &types.CanaryStatus{Desired: deployments.PlannedCanaries(to), Weight: canary.Weight}
 		}
@@ -326,9 +326,6 @@ func (r *Reader) deploymentEvents(d *deployment) (events []types.HistoryEvent) {
 	during := func(t core.Timestamp) bool { return d.Started.At <= t && (d.Ended == 0 || t <= d.Ended) }
 	if d.ended != nil {
 		events = append(events, deploymentEndEvent(d.ended))
-	} else if s := d.running.Rollout; d.running.Paused() {
-		events = append(events, types.HistoryEvent{ChangeInfo: changedBy(s.PausedAt, s.PausedBy),
-			Text: "paused the deployment"})
 	}
 	for _, s := range d.Steps {
 		for _, e := range r.canaryEvents(s.Spec) {

@@ -29,6 +29,7 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	if active, ok := r.View.DeploymentOf(id); ok {
 		d.Deployment = active.ID
 	}
+	r.addRelease(d, spec)
 	if version != "" {
 		var err error
 		if spec, err = FindVersion(r.View, id, version); err != nil {

@@ -23,7 +23,6 @@ const maxListed = 3
 type Effect struct {
 	ID          core.PathID
 	To          core.RunSpec // nil if it is deleted
-	HasAction   bool         // the change's deployment acts on the spec
 	Rolling     bool         // instances are replaced according to the upgrade strategy
 	Start       int
 	Stopped     []core.InstanceID
@@ -105,7 +104,6 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 	if len(p.Effects) == 0 {
 		p.Effects = []string{"No changes."}
 	}
-	p.Effects = append(p.Effects, r.describePauses(effects, rolledBack)...)
 	p.Summary, p.Digest = strings.Join(p.Effects, " "), fmt.Sprintf("%.8x", digest.Sum(nil))
 	if t.kept > 0 && (p.Stops > 0 || len(t.fields) > 0) {
 		p.Effects = append(p.Effects, "Leaves "+format.Count(t.kept, "instance")+" untouched.")
@@ -118,32 +116,6 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 		}
 	}
 	return p
-}
-
-// describePauses returns a sentence for each deployment of which a change pauses a part.
-func (r *Reader) describePauses(effects []Effect, rolledBack []string) (sentences []string) {
-	taken := make(map[core.PathID]bool)
-	var replaced []*core.Deployment
-	for _, e := range effects {
-		taken[e.ID] = e.HasAction
-		if d, isHeld := r.View.DeploymentOf(e.ID); isHeld && e.HasAction && !slices.Contains(replaced, d) {
-			replaced = append(replaced, d)
-		}
-	}
-	for _, d := range replaced {
-		var ids []string
-		for id := range deployments.FollowersToPause(d, r.View, taken, slices.Contains(rolledBack, d.ID)) {
-			if r.CanView(id) {
-				ids = append(ids, string(id))
-			}
-		}
-		slices.Sort(ids)
-		if len(ids) > 0 {
-			sentences = append(sentences, fmt.Sprintf(`Pauses the waiting release of %s until you run "stadion deployment resume %s".`,
-				format.List(ids, maxListed), ids[0]))
-		}
-	}
-	return sentences
 }
 
 // describeEarlierCandidate returns a sentence with all fields that a promotion would release, if a new candidate replaces
@@ -200,9 +172,9 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 			waiting++
 		}
 	}
-	if c := core.UnpromotedCanary(e.To); c != nil && !e.Rolling {
+	if core.UnpromotedCanary(e.To) != nil && !e.Rolling {
 		t.keptCanaries = append(t.keptCanaries, string(e.ID))
-		if c.RestartedAt == e.To.SpecVersion() {
+		if e.To.SpecVersionInfo().RestartedAt == e.To.SpecVersion() {
 			t.replaced += kept
 			kept = 0
 		}

@@ -99,6 +99,10 @@ type StatusDetail struct {
 	Stamp      core.Timestamp  `json:"timestamp,omitzero"`   // version timestamp of Definition
 	Definition json.RawMessage `json:"definition,omitempty"` // without version fields, ready to deploy
 	Autoscaler *Autoscaler     `json:"autoscaler,omitempty"`
+	// Stable and Previous are the last two versions that worked. Release is set during a release, and after it has failed.
+	Stable   *VersionRef    `json:"stable,omitempty"`
+	Previous *VersionRef    `json:"previous,omitempty"`
+	Release  *ReleaseStatus `json:"release,omitempty"`
 	// Deleted is set if the app or pod was deleted. A rollback restores a deleted app or pod.
 	Deleted *ChangeInfo   `json:"deleted,omitempty"`
 	Similar []core.PathID `json:"similar,omitempty"` // if the ID does not exist, similar IDs, closest first
@@ -106,6 +110,23 @@ type StatusDetail struct {
 	// URLs and Traffic come from the reports of the registered gateways. Traffic covers about 10 seconds, newest version first.
 	URLs    []string         `json:"urls,omitempty"`
 	Traffic []VersionTraffic `json:"traffic,omitempty"`
+}
+
+// VersionRef identifies a stored version of an app or pod.
+type VersionRef struct {
+	Version string         `json:"version"` // display name
+	Stamp   core.Timestamp `json:"timestamp"`
+}
+
+// ReleaseStatus describes the release of an app or pod.
+type ReleaseStatus struct {
+	State       core.ReleaseState `json:"state"`
+	Candidate   VersionRef        `json:"candidate,omitzero"` // zero if a failed candidate is no longer stored
+	Deployment  string            `json:"deployment"`
+	Failures    int               `json:"failures,omitempty"`    // number of failed launches of the candidate
+	MaxFailures int               `json:"maxFailures,omitempty"` // number at which the release fails; 0 for no limit
+	WaitsFor    []core.PathID     `json:"waitsFor,omitempty"`    // the dependencies of a Waiting release
+	Reason      string            `json:"reason,omitempty"`      // why the release failed
 }
 
 // Fact is a named value from a definition, formatted for display.
@@ -397,7 +418,7 @@ func (p *Plan) NeedsForce() bool {
 type Conflict struct {
 	Deployment string `json:"deployment"`
 	Sentence   string `json:"sentence"` // such as "ben is deploying /shop/web (7 of 10 ready)."
-	// Replaceable is true if two conditions hold: the deployment is failing, waiting or paused, and the change affects
+	// Replaceable is true if two conditions hold: the deployment is failing or waiting, and the change affects
 	// every spec that the deployment affects.
 	Replaceable bool `json:"replaceable"`
 	// RolledBack is true if the change rolls this deployment back. A rollback replaces the deployment even if it is not

@@ -66,7 +66,7 @@ func (p *page) adviceButton(a core.Advice) (b button, mutates bool) {
 		return link("cluster"), false
 	case core.AdviceEdit:
 		return link("edit" + target + "?focus=" + a.Value), true
-	case core.AdviceRetry, core.AdviceResume:
+	case core.AdviceRetry:
 		return button{a.Label, p.DialogURL(string(a.Verb), a.Target), true}, true
 	}
 	return button{Label: a.Label + "…", URL: p.URLWith("ask", string(a.Verb), "id", a.Target, "value", a.Value)}, true

@@ -29,12 +29,13 @@ func (c *invocation) findCanaries(name string) (d *types.DeploymentStatus, app c
 
 type promoteOptions struct {
 	confirmation
-	resumeOptions
+	waitOptions
 	force bool
 }
 
 func (o *promoteOptions) addFlags(f *pflag.FlagSet) {
-	o.resumeOptions.addFlags(f)
+	o.addWaitFlags(f, "Wait for the deployment and exit with its result")
+	o.addSteadyFlag(f)
 	f.BoolVar(&o.force, "force", false, "Promote even if a canary is not ready")
 }
 
@@ -103,7 +104,7 @@ func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
 	for _, s := range d.Steps {
 		isAdvised := s.Spec == d.WaitsOn && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil
 		hasNoRoom := s.Canary != nil && s.Canary.Desired == 0
-		// The diagnosis describes one app, and suggests no promotion during a pause. Check the instance counts too.
+		// The diagnosis describes one app. Check the instance counts too.
 		if isAdvised || hasNoRoom || s.State != "Now" || s.Desired == 0 || s.New.Serving >= max(1, s.New.Total()) {
 			continue
 		}

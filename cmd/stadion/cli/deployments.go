@@ -191,42 +191,6 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 	return w.await()
 }
 
-// controlDeployment sends an action, such as "pause", to a running deployment. It then waits for the deployment if the
-// options request that.
-func (c *invocation) controlDeployment(o waitOptions, d *types.DeploymentStatus, action string) error {
-	if err := c.api.Do(c.ctx, http.MethodPost, "/v2/deployments/"+d.ID+"/"+action, nil, nil); err != nil {
-		return err
-	}
-	c.log.printLine("%s: deployment %s of %s is %sd.", c.clusterName(), shortID(d.ID), d.Title, action)
-	if o.wait {
-		return c.awaitDeployment(o, d.ID, true)
-	}
-	return nil
-}
-
-func (c *invocation) pauseDeployment(args []string) error {
-	d, err := c.findRunningDeployment(args[0])
-	if err != nil {
-		return err
-	}
-	return c.controlDeployment(waitOptions{}, d, "pause")
-}
-
-type resumeOptions struct{ waitOptions }
-
-func (o *resumeOptions) addFlags(f *pflag.FlagSet) {
-	o.addWaitFlags(f, "Wait for the deployment and exit with its result")
-	o.addSteadyFlag(f)
-}
-
-func (c *invocation) resumeDeployment(o *resumeOptions, args []string) error {
-	d, err := c.findRunningDeployment(args[0])
-	if err != nil {
-		return err
-	}
-	return c.controlDeployment(o.waitOptions, d, "resume")
-}
-
 func (c *invocation) rollBackDeployment(o *changeOptions, id string) error {
 	d, err := c.findRunningDeployment(id)
 	if err != nil {
@@ -251,7 +215,7 @@ func (c *invocation) stopDeployment(args []string) error {
 	c.log.printLine("%s: stopped deployment %s of %s (%s).", c.clusterName(), shortID(d.ID), d.Title, progressOf(d).text)
 	for _, s := range d.Steps {
 		if s.Canary != nil {
-			c.log.printLine("The canaries of %s keep waiting in a new deployment. Promote them or roll back.", s.Spec)
+			c.log.printLine("The canaries of %s are stopping, and its stable version stays.", s.Spec)
 		}
 	}
 	return nil

@@ -310,7 +310,7 @@ var adviceCommands = map[core.AdviceVerb]string{
 	core.AdviceShowHistory: "history TARGET", core.AdviceShowLog: "logs TARGET",
 	core.AdviceShowAgent:   "agent show TARGET",
 	core.AdviceShowCluster: "cluster", core.AdvicePromote: "deployment promote TARGET",
-	core.AdviceResume: "deployment resume TARGET", core.AdviceKill: "task kill TARGET",
+	core.AdviceKill:   "task kill TARGET",
 	core.AdviceWipe:   "task kill TARGET --wipe",
 	core.AdviceRevert: "rollback TARGET",
 }

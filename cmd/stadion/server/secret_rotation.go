@@ -13,7 +13,6 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/deployments"
-	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/client"
 	"stadion/offers"
@@ -79,15 +78,16 @@ func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) 
 		// Apply the minimum interval to such a restart too.
 		last := spec.SpecVersionInfo().RestartedAt
 		_, isLocked := snap.DeploymentOf(id)
-		isDeploying := isLocked && !observed.HasWaitingCanaries(&snap.View, id)
+		release := snap.Release(id)
+		isDeploying := isLocked && (release == nil || release.Is(core.ReleaseRolling))
 		if isDeploying || now < r.notBefore[id] || last < r.startedAt && now.Sub(last) < minRestartInterval {
 			continue
 		}
 		name := r.changedSecret(snap, spec, 0)
-		if c := core.UnpromotedCanary(spec); c != nil && name == "" {
+		if release != nil && name == "" {
 			// The stable version may use other secrets, and a new candidate does not restart it.
-			if stable, ok := observed.StableVersion(&snap.View, spec); ok {
-				name = r.changedSecret(snap, stable, c.RestartedAt)
+			if stable, ok := snap.SpecAt(id, release.Fallback); ok {
+				name = r.changedSecret(snap, stable, release.RestartedAt)
 			}
 		}
 		if name == "" || ctx.Err() != nil {

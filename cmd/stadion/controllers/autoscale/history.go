@@ -87,7 +87,7 @@ func (h *history) recordDemand(demand float64, now core.Timestamp) {
 }
 
 // updateDeployment records whether the autoscaler has to wait for a deployment. It also waits after an upgrade was
-// stopped halfway, because scaling would resume that upgrade.
+// stopped halfway, because new instances would get the version that was stopped.
 func (h *history) updateDeployment(app types.Autoscaler, cause string, isAboveTarget bool, now core.Timestamp) {
 	message := ""
 	switch {

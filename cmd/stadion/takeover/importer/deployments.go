@@ -152,6 +152,9 @@ func (b *builder) addSpecChange(d *core.Deployment, a core.Action) {
 	if a.Kind != core.ActionRestart {
 		return
 	}
+	if previous != nil {
+		b.st.PutStable(a.Spec, core.StableVersions{Stable: previous.SpecVersion()})
+	}
 	// Marathon shows neither the time of a pod's configuration change nor that a restart was requested. The scheduler
 	// needs the first to find the old instances, and the second to cancel the restart in a rollback.
 	target, _ := b.st.Spec(a.Spec)

@@ -1,0 +1,68 @@
+package core
+
+// StableVersions records the last two versions of an app or pod that worked. A zero version means that there is none.
+type StableVersions struct {
+	Stable   Timestamp `json:"stable,omitzero"`
+	Previous Timestamp `json:"previous,omitzero"`
+	// TrialEndsAt is set if Stable was rolled out without a healthy time. A failure before that time restores BeforeTrial.
+	TrialEndsAt Timestamp       `json:"trialEndsAt,omitzero"`
+	BeforeTrial *StableVersions `json:"beforeTrial,omitempty"`
+}
+
+// Covers reports whether the current definition of the spec is stable. Scaling does not affect the result.
+func (v StableVersions) Covers(current RunSpec) bool {
+	return v.Stable != 0 && v.Stable >= current.SpecVersionInfo().LastConfigChangeAt
+}
+
+// ReleaseState is the stage of a Release.
+type ReleaseState string
+
+// The values of ReleaseState.
+const (
+	ReleaseWaiting ReleaseState = "Waiting" // an earlier step or a dependency is unfinished, so the candidate must not start
+	ReleaseCanary  ReleaseState = "Canary"  // the candidate runs only on its canaries until it is promoted
+	ReleaseRolling ReleaseState = "Rolling" // the candidate is replacing the other instances
+	// ReleaseFailed appears only in the API. The state holds a failed release as a deployment with a Failure.
+	ReleaseFailed ReleaseState = "Failed"
+)
+
+// Baseline is the version and the instance count that an app or pod returns to if a change is undone.
+type Baseline struct {
+	// Fallback is the stable version, or the definition before the change if no version has worked. It is 0 for a new spec.
+	Fallback Timestamp `json:"fallback,omitzero"`
+	Count    int       `json:"count"` // the count before the change, or that of the last scaling since
+}
+
+// Release is the record of a protected change of one app or pod, whose current definition is the candidate. It exists from
+// the request until the candidate is stable or withdrawn, whichever deployment carries it out. It is immutable once stored.
+type Release struct {
+	Baseline
+	State  ReleaseState   `json:"state"`
+	Policy RollbackPolicy `json:"policy,omitzero"`
+	// WaitsFor lists the nearest dependencies that were part of the request. A group represents all of its apps.
+	WaitsFor []PathID `json:"waitsFor,omitempty"`
+	// RestartedAt is the time of the last restart in the states Waiting and Canary. It applies to the stable instances.
+	RestartedAt Timestamp `json:"restartedAt,omitzero"`
+
+	Failures int    `json:"failures,omitempty"` // number of failed launches of the candidate
+	FailedOn string `json:"failedOn,omitempty"` // ID of the agent on which all of them failed; empty if there are several
+	// HasKilledOld is set if a user has killed an old instance during the rollout. The candidate may need it to stay away.
+	HasKilledOld bool `json:"killedOld,omitempty"`
+}
+
+// Is reports whether the release is in the given state. It returns false for a nil release.
+func (r *Release) Is(state ReleaseState) bool { return r != nil && r.State == state }
+
+// RollbackPolicy says when the server withdraws a release. Zero disables a condition.
+type RollbackPolicy struct {
+	Failures int `json:"failures,omitempty"` // number of failures of new instances
+	// TimeoutSeconds is the time that the release may take, including all waiting. It replaces the deadline for progress.
+	TimeoutSeconds int `json:"timeout,omitempty"`
+	HealthySeconds int `json:"healthy,omitempty"` // time that a new instance must stay healthy before it counts
+	// IsDefault marks a policy that a client requests on its own initiative. It does not apply to specs that have a label for
+	// rollbacks, have persistent volumes or lack a stable version.
+	IsDefault bool `json:"-"`
+}
+
+// IsEnabled reports whether the policy requests an automatic rollback.
+func (p RollbackPolicy) IsEnabled() bool { return p != RollbackPolicy{} }

@@ -1,0 +1,163 @@
+package state
+
+import (
+	"iter"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/ordered"
+)
+
+// releaseTables holds the stored facts about releases.
+type releaseTables struct {
+	stable   ordered.Map[core.PathID, *core.StableVersions]
+	active   ordered.Map[core.PathID, *core.Release]
+	failed   ordered.Map[string, *core.Deployment]
+	failedOf ordered.Map[core.PathID, *core.Deployment] // index of failed by spec
+}
+
+func (t *releaseTables) copy() releaseTables {
+	return releaseTables{t.stable.Copy(), t.active.Copy(), t.failed.Copy(), t.failedOf.Copy()}
+}
+
+// TableStable holds the stable and previous version of each spec, by safe path.
+var TableStable = declareTable("stable", schema[*core.StableVersions]{
+	load: func(s *State, key string, v *core.StableVersions) { s.releases.stable.Set(core.FromSafePath(key), v) },
+	rows: func(v *View, add func(string, *core.StableVersions)) {
+		for id, versions := range entriesWithPrefix(&v.releases.stable, "") {
+			add(id.SafePath(), versions)
+		}
+	},
+})
+
+// TableRelease holds the unfinished releases, by the safe path of their spec.
+var TableRelease = declareTable("releases", schema[*core.Release]{
+	load: func(s *State, key string, r *core.Release) { s.releases.active.Set(core.FromSafePath(key), r) },
+	rows: func(v *View, add func(string, *core.Release)) {
+		for id, r := range v.Releases() {
+			add(id.SafePath(), r)
+		}
+	},
+})
+
+// TableFailedDeployment holds the deployments of failed releases until a request removes them. A spec has at most one.
+var TableFailedDeployment = declareTable("failed-deployments", schema[*core.Deployment]{
+	key:  func(d *core.Deployment) string { return d.ID },
+	load: func(s *State, _ string, d *core.Deployment) { s.setFailedDeployment(d) },
+	rows: func(v *View, add func(string, *core.Deployment)) { addAll(&v.releases.failed, add) },
+})
+
+// Stable returns the versions of a spec that worked. The result is zero if there are none.
+func (v *View) Stable(id core.PathID) core.StableVersions {
+	if versions, exists := v.releases.stable.Get(id); exists {
+		return *versions
+	}
+	return core.StableVersions{}
+}
+
+// StableSpec returns the last definition of a spec that worked, which is the current definition if that is stable. Only the
+// current definition has the current instance count. The boolean is false if no version has worked.
+func (v *View) StableSpec(id core.PathID) (core.RunSpec, bool) {
+	versions := v.Stable(id)
+	if current, exists := v.Spec(id); exists && versions.Covers(current) {
+		return current, true
+	}
+	return v.SpecAt(id, versions.Stable)
+}
+
+// PutStable stores the versions of a spec that worked. The zero value deletes the record.
+func (s *State) PutStable(id core.PathID, versions core.StableVersions) {
+	switch {
+	case versions == s.Stable(id):
+		return
+	case versions.Stable == 0:
+		s.releases.stable.Delete(id)
+		s.record(TableStable, id.SafePath(), nil)
+	default:
+		s.releases.stable.Set(id, &versions)
+		s.record(TableStable, id.SafePath(), &versions)
+	}
+	s.garbage.Insert(id)
+	s.markChanged(id)
+}
+
+// Release returns the unfinished release of a spec, or nil if it has none.
+func (v *View) Release(id core.PathID) *core.Release {
+	r, _ := v.releases.active.Get(id)
+	return r
+}
+
+// Releases iterates over the unfinished releases, ordered by the ID of their spec.
+func (v *View) Releases() iter.Seq2[core.PathID, *core.Release] {
+	return entriesWithPrefix(&v.releases.active, "")
+}
+
+// PutRelease stores the release of a spec. A nil value deletes it.
+func (s *State) PutRelease(id core.PathID, r *core.Release) {
+	switch r {
+	case s.Release(id):
+		return
+	case nil:
+		s.releases.active.Delete(id)
+		s.record(TableRelease, id.SafePath(), nil)
+	default:
+		s.releases.active.Set(id, r)
+		s.record(TableRelease, id.SafePath(), r)
+	}
+	s.markChanged(id)
+}
+
+// FailedDeployments iterates over the deployments of failed releases, ordered by ID.
+func (v *View) FailedDeployments() iter.Seq[*core.Deployment] {
+	return valuesWithPrefix(&v.releases.failed, "")
+}
+
+// FailedDeploymentOf returns the deployment in which the last release of a spec failed, unless a request has removed it.
+func (v *View) FailedDeploymentOf(id core.PathID) (*core.Deployment, bool) {
+	return v.releases.failedOf.Get(id)
+}
+
+// ListedDeployment returns the running or failed deployment with the given ID.
+func (v *View) ListedDeployment(id string) (*core.Deployment, bool) {
+	if d, hasFailed := v.releases.failed.Get(id); hasFailed {
+		return d, true
+	}
+	return v.Deployment(id)
+}
+
+// ListedDeployments returns the deployments that Marathon's API lists: the running ones, and then the failed ones. Clients
+// take a deployment that disappears for a successful one.
+func (v *View) ListedDeployments() []*core.Deployment {
+	return slices.AppendSeq(slices.Collect(v.Deployments()), v.FailedDeployments())
+}
+
+// PutFailedDeployment stores the deployment of a failed release. It replaces the earlier failed deployments of its specs.
+func (s *State) PutFailedDeployment(d *core.Deployment) {
+	for _, c := range d.Specs {
+		s.RemoveFailedDeploymentOf(c.ID)
+	}
+	s.setFailedDeployment(d)
+	s.record(TableFailedDeployment, d.ID, d)
+}
+
+func (s *State) setFailedDeployment(d *core.Deployment) {
+	s.releases.failed.Set(d.ID, d)
+	for _, c := range d.Specs {
+		s.releases.failedOf.Set(c.ID, d)
+		s.markChanged(c.ID)
+	}
+}
+
+// RemoveFailedDeploymentOf deletes the failed deployment that includes a spec, if there is one.
+func (s *State) RemoveFailedDeploymentOf(id core.PathID) {
+	d, exists := s.FailedDeploymentOf(id)
+	if !exists {
+		return
+	}
+	s.releases.failed.Delete(d.ID)
+	for _, c := range d.Specs {
+		s.releases.failedOf.Delete(c.ID)
+		s.markChanged(c.ID)
+	}
+	s.record(TableFailedDeployment, d.ID, nil)
+}

@@ -1,0 +1,142 @@
+package machine
+
+import (
+	"cmp"
+	"slices"
+
+	"stadion/core"
+	"stadion/deployments"
+	"stadion/leader/observed"
+)
+
+// rollback identifies the deployment that a change undoes in whole or in part. It is zero for other changes.
+type rollback struct {
+	deploymentID string
+	reason       string // set if the rollback is automatic
+	isStop       bool   // the deployment is canceled with force
+}
+
+// DeploymentNotFound returns Marathon's error for a deployment that does not exist.
+func DeploymentNotFound(id string) error {
+	return &core.Error{Kind: core.NotFound, Message: "DeploymentPlan " + id + " does not exist", Direct: true}
+}
+
+// cancelDeployment handles a CancelDeployment command. A move is rolled back even with Force. Otherwise, the specs would keep
+// their new stored engine, and no deployment would check that they work on that engine.
+func (m *Machine) cancelDeployment(c CancelDeployment) (UpdateResult, error) {
+	d, isListed := m.st.ListedDeployment(c.ID)
+	switch {
+	case !isListed:
+		return UpdateResult{}, DeploymentNotFound(c.ID)
+	case d.Failure != "":
+		for _, failed := range slices.Collect(m.st.FailedDeployments()) {
+			if failed.ID == d.ID || failed.Origin == d.ID {
+				m.st.RemoveFailedDeploymentOf(failed.Specs[0].ID)
+			}
+		}
+		if withdrawal, isRunning := m.st.HolderOf(d.Specs[0].ID); isRunning {
+			return UpdateResult{Version: withdrawal.Version, Deployment: withdrawal.ID}, nil
+		}
+		return m.applyChange(core.Change{Rollback: true, By: c.By}, nil, rollback{})
+	case c.Force && !d.IsMove():
+		return UpdateResult{}, m.stopDeployment(d, c.By)
+	}
+	return m.revertDeployment(d, c.By, "")
+}
+
+// stopDeployment deletes a deployment. Its rollouts stay as they are, and the scale check kills none of their surplus instances
+// for ScaleIntervalMs. The releases that have not begun to roll are withdrawn.
+func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
+	ch := observed.WithdrawalsOfStop(&m.st.View, d)
+	ch.By = by
+	if len(ch.Put)+len(ch.Remove) > 0 {
+		_, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, isStop: true})
+		if err != nil {
+			return err
+		}
+	}
+	m.abandonDeployment(d.ID, deploymentOutcome{result: core.ResultStopped, by: by})
+	for _, a := range d.AffectedSpecs() {
+		m.setRelease(a.Spec, nil)
+		if _, exists := m.st.Spec(a.Spec); exists {
+			m.specs.surplusKeptUntil[a.Spec] = m.now.Add(ms(m.cfg.ScaleIntervalMs))
+		}
+	}
+	return nil
+}
+
+// revertDeployment rolls a deployment back by starting a forced deployment that undoes its changes.
+func (m *Machine) revertDeployment(d *core.Deployment, by core.Author, reason string) (UpdateResult, error) {
+	ch, err := deployments.Revert(d, &m.st.View)
+	if err != nil {
+		return UpdateResult{}, err
+	}
+	ch.By = by
+	return m.applyChange(ch, nil, rollback{deploymentID: d.ID, reason: reason})
+}
+
+// supersedeDeployments terminates the deployments that a change replaces, whose own deployment has the ID successor. It returns
+// the parts of them that continue under new IDs. As in Marathon, a forced change abandons the rest of a plain deployment.
+func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts rollback, successor string) (rests []*core.Deployment) {
+	actions := deployments.ActionsIn(p.Steps)
+	isTaken := func(id core.PathID) bool { return actions[id] != "" }
+	for _, id := range append([]string{reverts.deploymentID}, p.conflicts...) {
+		d, isRunning := m.st.Deployment(id)
+		if !isRunning {
+			continue
+		}
+		outcome := deploymentOutcome{result: core.ResultReplaced, by: ch.By, successor: successor}
+		hasRelease := slices.ContainsFunc(d.AffectedSpecs(), func(a core.Action) bool { return m.st.Release(a.Spec) != nil })
+		hasFailed := hasRelease && reverts.reason != ""
+		rest, isMove := p.remainingMoves[id]
+		switch {
+		case rest != nil:
+			rest.ID = m.newUUID()
+			outcome.reason = "another change canceled the move of the apps that it changed, and deployment " + rest.ID +
+				" moves the other apps but no group or job"
+		case id == reverts.deploymentID && reverts.isStop:
+			outcome.result = core.ResultStopped
+		case id == reverts.deploymentID || hasFailed || slices.Contains(ch.Replaces, id):
+			outcome.result = core.ResultRolledBack
+			outcome.reason = reverts.reason
+		case isMove:
+			outcome.reason = "a forced change canceled the move"
+		}
+		if d.Move == nil && outcome.result != core.ResultStopped && (hasRelease || d.Origin != "" || slices.Contains(ch.Replaces, id)) {
+			rest = deployments.Remaining(d, &m.st.View, isTaken, func(id core.PathID) bool { return !m.st.HasFinished(d, id) })
+			if rest != nil {
+				rest.ID = m.newUUID()
+				rest.Origin = cmp.Or(d.Origin, d.ID)
+				rest.Slot = slotOf(d)
+				rest.Autoscaled = nil
+			}
+		}
+		if failed := deployments.Restrict(d, isTaken); hasFailed && failed != nil {
+			failed.Failure = reverts.reason
+			m.st.PutFailedDeployment(failed)
+		}
+		m.abandonDeployment(id, outcome)
+		if rest != nil {
+			rest.StartedAt = m.now
+			rests = append(rests, rest)
+		}
+	}
+	return rests
+}
+
+// abandonDeployment terminates a deployment without reverting it. Instances keep the goals that the deployment has
+// already set.
+func (m *Machine) abandonDeployment(id string, outcome deploymentOutcome) {
+	d, ok := m.st.Deployment(id)
+	if !ok {
+		return
+	}
+	m.st.RemoveDeployment(id)
+	m.forgetDeployment(d)
+	m.recordEndedDeployment(d, outcome)
+	m.publishDeployment("deployment_failed", d,
+		core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: cancelledReason})
+	for _, a := range d.AffectedSpecs() {
+		m.recheckOutdated(a.Spec)
+	}
+}

@@ -1,0 +1,193 @@
+package machine
+
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/leader/observed"
+)
+
+// progressDeadlineMs is the shortest time without progress after which a release with a rollback policy fails.
+const progressDeadlineMs = 300000
+
+// setRelease stores a new release of a spec, or ends the release if r is nil. The deadlines start again.
+func (m *Machine) setRelease(id core.PathID, r *core.Release) {
+	m.st.PutRelease(id, r)
+	m.cancelCountdown(timerDeadline, string(id))
+	m.cancelCountdown(timerProgress, string(id))
+}
+
+// storeReleases stores the releases and stable versions that result from an update, before its definitions are stored.
+func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) {
+	actions := deployments.ActionsIn(u.Steps)
+	for _, c := range u.Changes {
+		if actions[c.ID] == "" {
+			m.st.PutRelease(c.ID, u.Releases[c.ID])
+		} else {
+			m.setRelease(c.ID, u.Releases[c.ID])
+		}
+		m.markDirty(c.ID)
+		old, existed := m.st.Spec(c.ID)
+		if s, exists := u.Target.Spec(c.ID); existed && exists {
+			m.carryStable(old, s, ch.Rollback || ch.Restores)
+		} else {
+			m.st.PutStable(c.ID, core.StableVersions{})
+		}
+	}
+	if ch.By.IsAutomatic() || ch.IsScaling && !ch.Force {
+		return
+	}
+	for _, id := range slices.Concat(ch.Unchanged, ch.Remove, ch.Restart) {
+		m.st.RemoveFailedDeploymentOf(id)
+	}
+	for _, s := range ch.Put {
+		m.st.RemoveFailedDeploymentOf(s.SpecID())
+	}
+}
+
+// settleRelease starts the timeout of a spec's release, and lets a Waiting release begin when its turn has come in d.
+func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
+	r := *m.st.Release(id)
+	if r.Policy.TimeoutSeconds > 0 {
+		m.startCountdown(timerDeadline, string(id), 1000*int64(r.Policy.TimeoutSeconds), m.appendEnginesOf(nil, id)...)
+	}
+	if r.State != core.ReleaseWaiting || hasLaterAction(d, id) || observed.UnfinishedDependency(&m.st.View, d, id) != "" {
+		return
+	}
+	r.WaitsFor = nil
+	r.State = core.ReleaseRolling
+	if spec, _ := m.st.Spec(id); core.UnpromotedCanary(spec) != nil {
+		r.State = core.ReleaseCanary
+	}
+	m.st.PutRelease(id, &r)
+	delete(m.deploys.stalls, stallKey{d.ID, id})
+	if r.Fallback == 0 { // A new spec has nothing to return to.
+		m.setRelease(id, nil)
+	}
+}
+
+// watchProgress runs the progress deadline of a release. The deadline allows for the launch timeout and for the grace periods
+// of the health checks. It does not run while the release waits for a user, a dependency or a slow shutdown.
+func (m *Machine) watchProgress(v *deployments.SpecView, dec deployments.Decision, hasProgressed bool) {
+	if v.Release == nil || !v.Release.Policy.IsEnabled() || v.Release.Policy.TimeoutSeconds > 0 {
+		return
+	}
+	id := v.Target.SpecID()
+	isStopping := func(i *core.Instance) bool { return i.Goal != core.GoalRunning && i.IsTerminating() && v.IsStable(i) }
+	if hasProgressed || dec.Waiting == deployments.ForPromotion || dec.Waiting == deployments.ForDependency ||
+		slices.ContainsFunc(v.Instances, isStopping) {
+		m.cancelCountdown(timerProgress, string(id))
+	}
+	deadlineMs := max(progressDeadlineMs, m.cfg.LaunchTimeoutMs, 1000*int64(core.LongestGraceSeconds(v.Target)))
+	m.startCountdown(timerProgress, string(id), deadlineMs+int64(v.HealthyTimeMs), m.appendEnginesOf(nil, id)...)
+}
+
+// appendEnginesOf appends the engines that run the tasks of a spec or are selected for its new instances. It skips
+// duplicates, and engines that the server is not configured for.
+func (m *Machine) appendEnginesOf(engines []core.Engine, id core.PathID) []core.Engine {
+	add := func(e core.Engine) {
+		if !slices.Contains(engines, e) && m.cfg.Offers.HasEngine(e) {
+			engines = append(engines, e)
+		}
+	}
+	if spec, ok := m.st.Spec(id); ok {
+		add(m.cfg.Offers.EngineOf(spec))
+	}
+	for i := range m.st.InstancesOf(id) {
+		if i.Agent != nil && i.IsLaunched() {
+			add(i.Agent.Engine)
+		}
+	}
+	return engines
+}
+
+// countFailure counts a failed instance of the current definition against its trial or its release. Failures on a single agent
+// may be the fault of that agent. If the spec also uses other agents, they fail a release only after a retry, and only if no
+// candidate is launched elsewhere.
+func (m *Machine) countFailure(i *core.Instance) {
+	spec, exists := m.st.Spec(i.Spec)
+	if !exists || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
+		return
+	}
+	if versions := m.st.Stable(i.Spec); m.now < versions.TrialEndsAt {
+		m.st.PutStable(i.Spec, *versions.BeforeTrial)
+	}
+	current := m.st.Release(i.Spec)
+	if current == nil || current.Policy.Failures == 0 {
+		return
+	}
+	r := *current
+	r.Failures++
+	if r.Failures == 1 {
+		r.FailedOn = i.Agent.ID
+	} else if r.FailedOn != i.Agent.ID {
+		r.FailedOn = ""
+	}
+	m.st.PutRelease(i.Spec, &r)
+	for other := range m.st.InstancesOf(i.Spec) {
+		isElsewhere := r.FailedOn != "" && other.IsLaunched() && other.Agent.ID != r.FailedOn
+		if isElsewhere && (!deployments.IsRelaunched(i) || spec.SpecVersionInfo().IsUpToDate(other.Version)) {
+			return
+		}
+	}
+	if r.Failures >= r.Policy.Failures {
+		m.failRelease(i.Spec, format.Count(r.Failures, "new instance")+" failed")
+	}
+}
+
+// recordRequestedKill records in a Rolling release that a user has killed one of the instances that it replaces.
+func (m *Machine) recordRequestedKill(i *core.Instance) {
+	spec, _ := m.st.Spec(i.Spec)
+	if current := m.st.Release(i.Spec); current.Is(core.ReleaseRolling) && !spec.SpecVersionInfo().IsUpToDate(i.Version) {
+		r := *current
+		r.HasKilledOld = true
+		m.st.PutRelease(i.Spec, &r)
+	}
+}
+
+// trackHealthyTime handles a successful probe of an instance that may be in its minimum healthy time. If the next regular
+// probe would come after the end of that time, it is moved forward, so that a long interval does not delay the release.
+func (m *Machine) trackHealthyTime(i *core.Instance, app *core.App, check int, before, after state.HealthResult) {
+	r := m.st.Release(i.Spec)
+	if target, _ := m.st.Spec(i.Spec); r == nil || !target.SpecVersionInfo().IsUpToDate(i.Version) {
+		return
+	}
+	requiredMs := 1000 * core.Timestamp(r.Policy.HealthySeconds)
+	remainingMs := int64(requiredMs - after.PassedForMs())
+	switch {
+	case before.PassedForMs() >= requiredMs:
+	case remainingMs <= 0:
+		m.markDirty(i.Spec)
+	case remainingMs < 1000*int64(app.HealthChecks[check].IntervalSeconds):
+		first := len(m.b.Probes)
+		delete(m.activeProbes, probeKey{instance: i.ID, check: check})
+		m.startProbes(i)
+		for n := range m.b.Probes[first:] {
+			m.b.Probes[first+n].InitialDelayMs = remainingMs
+		}
+	}
+}
+
+// failRelease withdraws the release of a spec and the releases that wait for it. A spec without a stable version keeps retrying.
+func (m *Machine) failRelease(id core.PathID, reason string) {
+	d, isHeld := m.st.HolderOf(id)
+	if !isHeld || m.st.Stable(id).Stable == 0 {
+		return
+	}
+	ch := core.Change{Rollback: true, Force: true, By: core.Author{Client: core.ClientServer}}
+	deployments.Withdraw(&m.st.View, id, &ch)
+	_, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, reason: reason})
+	m.logRollback(d, reason, err)
+}
+
+// logRollback logs the result of an automatic rollback.
+func (m *Machine) logRollback(d *core.Deployment, reason string, err error) {
+	if err != nil {
+		m.log(true, "", "failed to roll back deployment %s (%s): %v", d.ID, reason, err)
+		return
+	}
+	m.log(true, "", "rolling back deployment %s: %s", d.ID, reason)
+}

@@ -1,0 +1,37 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/types"
+)
+
+// addRelease adds the stable versions and the release of a spec to its details.
+func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
+	id := spec.SpecID()
+	d.Stable = versionRefOf(r.View.StableSpec(id))
+	d.Previous = versionRefOf(r.View.SpecAt(id, r.View.Stable(id).Previous))
+	if release := r.View.Release(id); release != nil {
+		d.Release = &types.ReleaseStatus{State: release.State, Candidate: *versionRefOf(spec, true), Deployment: d.Deployment,
+			Failures: release.Failures, MaxFailures: release.Policy.Failures,
+			WaitsFor: slices.DeleteFunc(slices.Clone(release.WaitsFor), func(id core.PathID) bool { return !r.CanView(id) })}
+	} else if failed, hasFailed := r.View.FailedDeploymentOf(id); hasFailed {
+		change, _ := failed.ChangeOf(id)
+		d.Release = &types.ReleaseStatus{State: core.ReleaseFailed, Deployment: failed.ID, Reason: failed.Failure,
+			Candidate: *cmp.Or(versionRefOf(r.View.SpecAt(id, change.To)), &types.VersionRef{})}
+		d.Notes = append(d.Notes, fmt.Sprintf(`The last release was rolled back: %s. Marathon's clients see its deployment `+
+			`until you deploy again or run "stadion rollback %s".`, failed.Failure, id))
+	}
+}
+
+// versionRefOf returns the reference to a version, or nil if the version is not stored.
+func versionRefOf(spec core.RunSpec, isStored bool) *types.VersionRef {
+	if !isStored {
+		return nil
+	}
+	return &types.VersionRef{Version: format.Version(spec), Stamp: spec.SpecVersion()}
+}
