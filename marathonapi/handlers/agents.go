@@ -187,7 +187,7 @@ func (a *agentRow) matches(word string) bool {
 
 // agentResponse converts an agent to its API form. The result lists only apps that the client may view. It lists at
 // most maxApps apps, starting with the app that uses the most memory.
-func (r *request) agentResponse(a *agentRow, maxApps int) types.Agent {
+func (s *Server) agentResponse(r *request, a *agentRow, maxApps int) types.Agent {
 	out := types.Agent{ID: a.ID, Host: a.Host, Engine: a.Engine.String(), State: a.state(), Region: a.Region,
 		Zone: a.Zone, Attributes: map[string]string{}, Instances: len(a.instances), Apps: []types.AgentApp{},
 		Drain: a.drain}
@@ -206,6 +206,7 @@ func (r *request) agentResponse(a *agentRow, maxApps int) types.Agent {
 		}
 		app := &out.Apps[len(out.Apps)-1]
 		app.Instances = append(app.Instances, i.ID)
+		out.Measured = s.addMeasuredUsage(out.Measured, i)
 		app.Stays = app.Stays || staysOnAgent(i) || isDaemonInstance(r.snap, i)
 		if spec, ok := r.snap.SpecOf(i); ok {
 			addResources(&app.Used, core.RequestedResources(spec))
@@ -220,6 +221,19 @@ func (r *request) agentResponse(a *agentRow, maxApps int) types.Agent {
 	slices.SortStableFunc(out.Apps, func(a, b types.AgentApp) int { return cmp.Compare(b.Used.Mem, a.Used.Mem) })
 	out.Apps = out.Apps[:min(len(out.Apps), maxApps)]
 	return out
+}
+
+// addMeasuredUsage returns the sum of total and the latest usage of an instance, or total if there is no measurement.
+func (s *Server) addMeasuredUsage(total *types.Amount, i *core.Instance) *types.Amount {
+	source := s.usage()
+	if source == nil || i.Condition != core.Running {
+		return total
+	}
+	used, _, reason := source.Latest(i)
+	if reason != "" {
+		return total
+	}
+	return new(cmp.Or(total, &types.Amount{}).Plus(used))
 }
 
 // listAgents handles GET /v2/agents.
@@ -246,7 +260,7 @@ func (s *Server) listAgents(r *request) error {
 			continue
 		}
 		if list.Matches++; list.Matches > offset && len(list.Agents) < cmp.Or(limit, agentsPerPage) {
-			list.Agents = append(list.Agents, r.agentResponse(a, appsPerListedAgent))
+			list.Agents = append(list.Agents, s.agentResponse(r, a, appsPerListedAgent))
 		}
 	}
 	return r.respond(http.StatusOK, list)
@@ -305,7 +319,7 @@ func (s *Server) getAgent(r *request) error {
 	if err != nil {
 		return err
 	}
-	return r.respond(http.StatusOK, r.agentResponse(a, math.MaxInt))
+	return r.respond(http.StatusOK, s.agentResponse(r, a, math.MaxInt))
 }
 
 // setDrain handles POST and DELETE /v2/agents/{id}/drain. Both are idempotent.
@@ -333,7 +347,7 @@ func (s *Server) setDrain(r *request) error {
 	}
 	a.updateDrainProgress(r.snap, drain)
 	return r.respond(http.StatusOK,
-		types.DrainResult{DryRun: r.dryRun, Sentence: describeDrain(a, rows), Agent: r.agentResponse(a, math.MaxInt)})
+		types.DrainResult{DryRun: r.dryRun, Sentence: describeDrain(a, rows), Agent: s.agentResponse(r, a, math.MaxInt)})
 }
 
 // describeDrain describes the effects of an agent's current drain. If the agent has no drain, it describes the effects

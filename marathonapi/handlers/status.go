@@ -28,7 +28,7 @@ var statusRoutes = []Route{
 			if err != nil {
 				return nil, err
 			}
-			return in.List(status.Query{Group: cmp.Or(group, core.Root), Search: r.QueryParam("q"),
+			return in.List(status.Query{Group: cmp.Or(group, core.Root), Search: r.QueryParam("q"), Members: r.hasEmbed("members"),
 				Sort: r.QueryParam("sort"), Flat: r.boolParam("flat"), Dependencies: r.hasEmbed("dependencies")})
 		}, "group", "q", "sort", "flat", "embed", "offset", "limit"),
 	statusRoute("/apps/{id+}", "get the status and diagnosis of an app, pod or group",

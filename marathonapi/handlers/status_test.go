@@ -43,6 +43,8 @@ func TestSearch(t *testing.T) { // U-65, U-50
 	r := shopRig(t)
 	for query, want := range map[string]string{
 		"":                                 `["/a","/shop"]`,
+		"embed=members":                    `["/a","/a/website","/shop","/shop/cobweb","/shop/pod","/shop/web"]`,
+		"embed=members&limit=5":            `["/a","/shop"]`,
 		"q=WEB":                            `["/shop/web","/a/website","/shop/cobweb"]`,
 		"q=web&group=/a":                   `["/a/website"]`,
 		"q=team:shop":                      `["/shop/web"]`,

@@ -23,14 +23,17 @@ type Query struct {
 	Flat   bool   // list all descendants instead of the children; implied by Search
 	// Dependencies requests the graph of the dependencies within the group.
 	Dependencies bool
+	// Members requests that each subgroup is followed by its apps and pods, if all rows then fit on the first page.
+	Members bool
 }
 
 // listEntry is a row whose text fields are not filled in yet. completeRow computes these fields only for the rows that
 // are returned.
 type listEntry struct {
 	types.Row
-	spec core.RunSpec // nil for a group
-	rank int
+	spec    core.RunSpec // nil for a group
+	rank    int
+	members []*listEntry // for a group, all apps and pods below it
 }
 
 func severity(s core.Status) int {
@@ -71,7 +74,7 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 	var found []*listEntry
 	for _, spec := range r.specsBelow(q.Group) {
 		if rank, ok := r.matchRank(filter, spec); ok {
-			e := &listEntry{r.specRow(spec), spec, rank}
+			e := &listEntry{Row: r.specRow(spec), spec: spec, rank: rank}
 			addRow(&list.Sum, &e.Row)
 			list.Counts[e.Status]++
 			if len(filter.statuses) == 0 || slices.Contains(filter.statuses, e.Status) {
@@ -82,9 +85,16 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 	if !q.Flat && strings.TrimSpace(q.Search) == "" {
 		list.Attention, found = r.attentionRows(found), r.children(q.Group, found)
 	}
-	slices.SortFunc(found, func(a, b *listEntry) int { return cmp.Or(order(a, b), cmp.Compare(a.ID, b.ID)) })
-	if reverse {
-		slices.Reverse(found)
+	compare := func(a, b *listEntry) int {
+		result := cmp.Or(order(a, b), cmp.Compare(a.ID, b.ID))
+		if reverse {
+			return -result
+		}
+		return result
+	}
+	slices.SortFunc(found, compare)
+	if q.Members && len(found)+list.Sum.Apps <= r.Limit {
+		found = expandGroups(found, compare)
 	}
 	found, list.Page = paginate(r, found)
 	for _, e := range found {
@@ -120,6 +130,7 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 		return e.Row
 	}
 	e.Version = format.Version(e.spec)
+	e.Versions = r.countVersions(e.spec)
 	if e.Status.NeedsAttention() ||
 		e.Status == core.StatusDeploying && explain.FirstWithFailedCheck(r.View, e.ID, r.Now) != nil {
 		if a := r.diagnose(e.spec); a != nil {
@@ -186,9 +197,52 @@ func (r *Reader) children(group core.PathID, all []*listEntry) (children []*list
 		}
 		if sum := groups[child]; sum != nil {
 			addRow(&sum.Row, &e.Row)
+			sum.members = append(sum.members, e)
 		} else {
 			children = append(children, e)
 		}
 	}
 	return children
+}
+
+// expandGroups inserts the sorted members of each group after the group.
+func expandGroups(entries []*listEntry, compare func(a, b *listEntry) int) (expanded []*listEntry) {
+	for _, e := range entries {
+		slices.SortFunc(e.members, compare)
+		expanded = append(expanded, e)
+		expanded = append(expanded, e.members...)
+	}
+	return expanded
+}
+
+// countVersions returns the value of Row.Versions.
+func (r *Reader) countVersions(spec core.RunSpec) []types.VersionTally {
+	_, isDeploying := r.View.DeploymentOf(spec.SpecID())
+	if !isDeploying && r.View.OutdatedCount(spec.SpecID()) == 0 {
+		return nil
+	}
+	current := types.VersionTally{Version: format.Version(spec), Stamp: spec.SpecVersion()}
+	outdated := map[string]types.VersionTally{}
+	classifier := explain.NewClassifier(r.View, &r.Offers, spec.SpecID(), r.Now)
+	for i := range r.View.InstancesOf(spec.SpecID()) {
+		if spec.SpecVersionInfo().IsUpToDate(i.Version) {
+			current.Tally.Count(classifier.Status(i))
+			continue
+		}
+		own, isStored := r.View.SpecOf(i)
+		if !isStored {
+			continue
+		}
+		name := format.Version(own)
+		entry := cmp.Or(outdated[name], types.VersionTally{Version: name, Stamp: i.Version})
+		entry.Tally.Count(classifier.Status(i))
+		if entry.Tally.Total() > 0 {
+			outdated[name] = entry
+		}
+	}
+	if len(outdated) == 0 {
+		return nil
+	}
+	byAge := func(a, b types.VersionTally) int { return cmp.Compare(a.Stamp, b.Stamp) }
+	return append(slices.SortedFunc(maps.Values(outdated), byAge), current)
 }

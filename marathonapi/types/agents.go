@@ -37,6 +37,8 @@ type Agent struct {
 	Zone       string            `json:"zone,omitempty"`
 	Attributes map[string]string `json:"attributes"`
 	Capacity
+	// Measured is the usage of the instances that the caller may view. It is nil if none of them has a measurement.
+	Measured *Amount `json:"measured,omitempty"`
 	// Instances counts all of this server's instances on the agent, including those that the caller may not view.
 	Instances int `json:"instances"`
 	// Apps lists the apps and pods on the agent that the caller may view, starting with the one that uses the most

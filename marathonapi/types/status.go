@@ -59,9 +59,35 @@ type Row struct {
 	Usage    *Usage       `json:"usage,omitempty"` // with embed=usage
 	// Daemon is set for a daemon. Desired is then the number of agents that the daemon may use.
 	Daemon *Daemon `json:"daemon,omitempty"`
+	// Versions is set while some instances are outdated. It is sorted by age, and ends with the current definition.
+	Versions []VersionTally `json:"versions,omitempty"`
 }
 
-// StatusList is the response of GET /v2/status/apps.
+// VersionTally counts the instances of one configuration of an app or pod.
+type VersionTally struct {
+	Version string         `json:"version"` // display name
+	Stamp   core.Timestamp `json:"timestamp"`
+	Tally   core.Tally     `json:"tally"`
+}
+
+// DescribeVersion returns the name of the version, or during an upgrade a string such as "v1 → v2".
+func (r Row) DescribeVersion() string {
+	if len(r.Versions) == 0 || r.Versions[0].Version == r.Version {
+		return r.Version
+	}
+	return r.Versions[0].Version + " → " + r.Version
+}
+
+// DescribeProgress returns a string such as "0 of 2 updated", or "" if no instance is outdated.
+func (r Row) DescribeProgress() string {
+	if len(r.Versions) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d updated", min(r.Versions[len(r.Versions)-1].Tally.Serving, r.Desired), r.Desired)
+}
+
+// StatusList is the response of GET /v2/status/apps. With embed=members, each group is followed by its apps and pods if
+// all rows then fit on one page.
 type StatusList struct {
 	Page
 	Rows      []Row               `json:"rows"`

@@ -55,6 +55,7 @@ func (p *page) serveList(group core.PathID) error {
 	query := url.Values{"embed": {"usage"}}
 	if l.Search == "" {
 		query.Add("embed", "dependencies")
+		query.Add("embed", "members")
 	}
 	params := []string{"group", string(group), "q", l.Search, "sort", p.Query.Get("sort"), "offset", strconv.Itoa(p.offset())}
 	err := p.api.Get(p.r.Context(), "/v2/status/apps"+encodeQuery(query, params), &l.StatusList)
@@ -100,21 +101,25 @@ func (l *listPage) SearchWithStatus(s core.Status) string {
 // namedRow is a row together with the name under which the list shows it.
 type namedRow struct {
 	types.Row
-	Name string
+	Name     string
+	IsNested bool // the row is listed below its group
 }
 
 // NamedRows adds display names to rows. The name is the full ID if fullIDs is set or a search is active. Otherwise, it
-// is the last segment of the ID.
+// is the last segment of the ID, or the path within the group under which the row is listed.
 func (l *listPage) NamedRows(rows []types.Row, fullIDs bool) (out []namedRow) {
 	for _, row := range rows {
 		name := string(row.ID)
+		isNested := false
 		if !fullIDs && l.Search == "" {
-			name = row.ID.Name()
+			relative := strings.TrimPrefix(strings.TrimPrefix(name, string(l.Group)), "/")
+			_, name, isNested = strings.Cut(relative, "/")
+			name = cmp.Or(name, relative)
 			if slices.ContainsFunc(l.Attention, func(highlighted types.Row) bool { return highlighted.ID == row.ID }) {
 				row.Sentence = ""
 			}
 		}
-		out = append(out, namedRow{row, name})
+		out = append(out, namedRow{row, name, isNested})
 	}
 	return out
 }
@@ -141,6 +146,27 @@ type appPage struct {
 	Logs      *appLogs
 
 	UsagePanel *usagePanel
+}
+
+// keyFacts names the facts that start the summary of every app, so that they are always in the same place.
+var keyFacts = []string{"Version", "Per instance", "Health"}
+
+// KeyFacts returns one fact for each name in keyFacts.
+func (a *appPage) KeyFacts() (facts []types.Fact) {
+	for _, name := range keyFacts {
+		fact := types.Fact{Name: name, Text: "–"}
+		n := slices.IndexFunc(a.Facts, func(f types.Fact) bool { return f.Name == name })
+		if n >= 0 {
+			fact = a.Facts[n]
+		}
+		facts = append(facts, fact)
+	}
+	return facts
+}
+
+// OtherFacts returns the facts that KeyFacts omits.
+func (a *appPage) OtherFacts() []types.Fact {
+	return slices.DeleteFunc(slices.Clone(a.Facts), func(f types.Fact) bool { return slices.Contains(keyFacts, f.Name) })
 }
 
 // Limits on the settings and labels that an app's page lists. The JSON tab shows all of them.

@@ -19,7 +19,7 @@ func (p *page) serveAgents(name string) error {
 		if err != nil {
 			return err
 		}
-		return p.render("agents", "Agents", agentsPage{list, report})
+		return p.render("agents", "Agents", agentsPage{list, report, assignColors(list.Agents)})
 	}
 	agent, err := p.api.Agent(p.r.Context(), name)
 	if err != nil {
@@ -35,6 +35,7 @@ func (p *page) serveAgents(name string) error {
 type agentsPage struct {
 	types.AgentList
 	Recommendations types.CapacityReport
+	Colors          map[core.PathID]int
 }
 
 type agentPage struct {

@@ -211,12 +211,9 @@ func dependencyGraph(group core.PathID, dependencies *types.DependencyGraph) *gr
 func runGraph(steps []types.RunStep, runURL string) *graph {
 	var nodes []*graphNode
 	for _, step := range steps {
-		n := &graphNode{ID: step.ID, Name: step.ID, After: step.After, Status: runLabel(step.State), Tone: runClass(step.State)}
+		n := &graphNode{ID: step.ID, Name: step.ID, After: step.After, Status: runLabel(step.State), Tone: stepClass(step)}
 		if step.State != "" {
 			n.URL = runURL + "#step-" + step.ID
-		}
-		if step.State == core.StateWaiting && step.Total == 0 { // Waiting for earlier steps is not a problem.
-			n.Tone = ""
 		}
 		if step.Total > 1 {
 			n.Detail = fmt.Sprintf("%d of %d", step.Succeeded, step.Total)

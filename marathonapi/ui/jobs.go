@@ -102,6 +102,20 @@ func runClass(s core.RunState) string {
 	return cmp.Or(statusClass(runLabel(s)), "off")
 }
 
+// stepClass is like runClass, but shows a step that only waits for earlier steps as neutral.
+func stepClass(step types.RunStep) string {
+	if step.State == core.StateWaiting && step.Total == 0 {
+		return "off"
+	}
+	return runClass(step.State)
+}
+
+// stepSpan returns the position of a started step on the timeline of its run.
+func stepSpan(run types.Run, step types.RunStep, now core.Timestamp) span {
+	offset := func(t core.Timestamp) float64 { return cmp.Or(t, now).Sub(run.CreatedAt).Seconds() }
+	return newSpan(offset(step.StartedAt), offset(step.EndedAt), offset(run.EndedAt))
+}
+
 // runCells draws runs in chronological order, with the newest on the right.
 func runCells(newestFirst []types.RunSummary) template.HTML {
 	var segments []segment

@@ -28,7 +28,7 @@ func formatRatio(n, total int) string { return fmt.Sprintf("%d of %d", n, total)
 func (c *invocation) appTable(rows []types.Row) *table {
 	t := &table{header: "APP STATUS INSTANCES VERSION CHANGED WHY"}
 	for _, r := range rows {
-		t.addRow(r.ID, r.Status, formatRatio(r.Serving, r.Desired), r.Version, c.formatChanged(r.Changed), r.Sentence)
+		t.addRow(r.ID, r.Status, formatRatio(r.Serving, r.Desired), r.DescribeVersion(), c.formatChanged(r.Changed), r.Sentence)
 	}
 	return t
 }

@@ -86,9 +86,15 @@ func (d *describer) describe(needsURLs bool) (urls map[core.PathID][]string, tra
 	stats := d.gateway.proxy.Stats()
 	if stats.Table != nil && (needsURLs || stats.Table != d.table) {
 		d.table = stats.Table
-		urls = listURLs(stats.Table, d.host, d.sharedPort(proxy.KindHTTP), d.sharedPort(proxy.KindHTTPS))
+		urls = listURLs(stats.Table, d.host, d.sharedPort(proxy.KindHTTP), d.sharedPort(proxy.KindHTTPS), d.servesPort)
 	}
 	return urls, d.sampleTraffic(stats.Backends, time.Now())
+}
+
+// servesPort reports whether the gateway listens on a service port, or configures a Traefik that may.
+func (d *describer) servesPort(port routing.ServicePort) bool {
+	c := &d.gateway.config
+	return c.TraefikAddr != "" || c.Proxy.ServesPort != nil && c.Proxy.ServesPort(port)
 }
 
 // sharedPort returns the number of a shared port, or 0 if it is not open.
@@ -102,7 +108,8 @@ func (d *describer) sharedPort(kind proxy.Kind) int {
 
 // listURLs returns the URLs of each app. The host argument stands for the gateway in routes without a host of their own.
 // A port is 0 if the gateway does not listen on it. If both are 0, Traefik is assumed to serve the default ports.
-func listURLs(table *routing.Table, host string, httpPort, httpsPort int) map[core.PathID][]string {
+func listURLs(table *routing.Table, host string, httpPort, httpsPort int,
+	servesPort func(routing.ServicePort) bool) map[core.PathID][]string {
 	urls := map[core.PathID][]string{}
 	totalBytes := 0
 	add := func(app core.PathID, scheme, host string, port int, path string) {
@@ -136,6 +143,9 @@ func listURLs(table *routing.Table, host string, httpPort, httpsPort int) map[co
 		add(route.Backend.App, "https", route.Host, httpsPort, "")
 	}
 	for _, port := range table.ServicePorts {
+		if !servesPort(port) {
+			continue
+		}
 		scheme := string(port.Protocol)
 		if port.Protocol == routing.HTTP && port.CertFile != "" {
 			scheme = "https"

@@ -20,7 +20,7 @@ func TestReportedURLsAreLimited(t *testing.T) {
 	for n := range 2 * maxTotalURLBytes / pathBytes {
 		addRoute(core.PathID(fmt.Sprint("/app", n)), pathBytes)
 	}
-	urls := listURLs(table, "edge", 80, 443)
+	urls := listURLs(table, "edge", 80, 443, nil)
 	if urls["/long"] != nil || urls["/app0"] == nil || len(urls) > maxTotalURLBytes/pathBytes {
 		t.Errorf("listURLs() has %d apps, with %.40q for /long; want at most %d, without /long", len(urls), urls["/long"],
 			maxTotalURLBytes/pathBytes)
@@ -40,5 +40,17 @@ func TestIdentify(t *testing.T) {
 		if id != want[0] || host != want[1] {
 			t.Errorf("identify(%q) = %q, %q; want %q", address, id, host, want)
 		}
+	}
+}
+
+func TestClosedServicePortHasNoURL(t *testing.T) {
+	table := &routing.Table{ServicePorts: []routing.ServicePort{
+		{Protocol: routing.HTTP, Port: 10000, Backend: &routing.Backend{App: "/a"}}}}
+	d := &describer{gateway: &Gateway{}}
+	closed := listURLs(table, "edge", 80, 0, d.servesPort)
+	d.gateway.config.Proxy.ServesPort = func(routing.ServicePort) bool { return true }
+	open := listURLs(table, "edge", 80, 0, d.servesPort)
+	if len(closed) != 0 || len(open) != 1 {
+		t.Errorf("listURLs() = %v for a closed port and %v for an open one, want only the latter", closed, open)
 	}
 }

@@ -1,0 +1,28 @@
+package ui
+
+import (
+	"html/template"
+	"regexp"
+	"strings"
+
+	"github.com/pmezard/go-difflib/difflib"
+)
+
+var wordPattern = regexp.MustCompile(`(?s)\pN+(?:[.,]\pN+)+|[\pL\pN]+|.`)
+
+// markChanges escapes a value and highlights the words that the other value lacks. It highlights nothing if the values
+// have little in common.
+func markChanges(value, other string) template.HTML {
+	words := wordPattern.FindAllString(value, -1)
+	matcher := difflib.NewMatcher(words, wordPattern.FindAllString(other, -1))
+	areSimilar := matcher.Ratio() >= 0.5
+	var out strings.Builder
+	for _, op := range matcher.GetOpCodes() {
+		part := template.HTMLEscapeString(strings.Join(words[op.I1:op.I2], ""))
+		if areSimilar && op.Tag != 'e' && part != "" {
+			part = "<mark>" + part + "</mark>"
+		}
+		out.WriteString(part)
+	}
+	return template.HTML(out.String())
+}
