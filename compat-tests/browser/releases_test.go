@@ -19,7 +19,7 @@ func TestCanaryAndUnhealthyRelease(t *testing.T) {
 	v.expectText("Starts 1 canary instance beside 2 old instances.")
 	v.auditAccessibility("editor-canary")
 	v.click("Deploy in production")
-	v.expectText("1 canary instance is ready to promote.", "v1 old")
+	v.expectText("1 canary instance is ready to promote.", "v1 old", "Stable v1", "Candidate v2", "1 of 2 ready")
 	v.auditAccessibility("app-canary")
 	v.click("Promote…", "Promote in production")
 	v.awaitRunning("/web", 2)
