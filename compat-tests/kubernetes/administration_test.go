@@ -181,3 +181,19 @@ func TestDeletedPodIsReplacedAtOnce(t *testing.T) {
 		return phases == "Running Running", phases
 	})
 }
+
+// K-11: an app whose load balancer terminates TLS redirects its HTTP check to HTTPS, which the pod does not serve.
+func TestCheckThatRedirectsToHTTPSPasses(t *testing.T) {
+	s := startServer(t)
+	// busybox runs a script in cgi-bin for each request.
+	const script = "#!/bin/sh\n" + `printf 'HTTP/1.0 301 Moved\r\nLocation: https://%s/\r\n\r\n' "$HTTP_HOST"`
+	const cmd = `mkdir cgi-bin; printf %s "$SCRIPT" >cgi-bin/check; chmod +x cgi-bin/check; exec httpd -f -p $PORT0`
+	for id, mode := range map[string]string{"/host": "host", "/bridge": "container/bridge"} {
+		s.deploy(id, object{"instances": 1, "cmd": cmd, "env": object{"SCRIPT": script}, "networks": []object{{"mode": mode}},
+			"container":    object{"type": "MESOS"},
+			"healthChecks": []object{{"protocol": "HTTP", "portIndex": 0, "path": "/cgi-bin/check", "intervalSeconds": 1}}})
+	}
+	harness.Await(t, quietLimit, "the deployments have finished", func() (bool, string) {
+		return !hasDeployments(s.API), kubectl(t, "get", "events", "-n", s.namespace, "--field-selector", "type=Warning")
+	})
+}

@@ -50,6 +50,9 @@ func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
 	for i := range s.Containers {
 		ctr := &s.Containers[i]
 		ctr.Env = m.exportEnv(ctr.Env)
+		if probe := ctr.ReadinessProbe; probe != nil && probe.HTTPGet != nil && probe.HTTPGet.HTTPHeaders != nil {
+			translate.SetHostHeader(probe.HTTPGet, "localhost") // The node is not known.
+		}
 		m.setLiveness(ctr)
 	}
 	return corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: p.Labels, Annotations: p.Annotations}, Spec: *s}
@@ -115,7 +118,7 @@ func (m *manifest) setLiveness(ctr *corev1.Container) {
 		if h.IsRunByServer() && h.MaxConsecutiveFailures > 0 {
 			probe := *ctr.ReadinessProbe
 			probe.PeriodSeconds = translate.CeilSeconds(float64(h.IntervalSeconds))
-			translate.DeriveProbes(ctr, probe, float64(h.GracePeriodSeconds), h.MaxConsecutiveFailures)
+			translate.DeriveProbes(ctr, probe, float64(h.GracePeriodSeconds), h.MaxConsecutiveFailures+1)
 			return
 		}
 	}

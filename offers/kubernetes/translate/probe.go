@@ -2,6 +2,8 @@ package translate
 
 import (
 	"math"
+	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -86,11 +88,34 @@ func (c *containerBuilder) setReadiness(a *core.App) {
 		p.TCPSocket = &corev1.TCPSocketAction{Port: intstr.FromInt(port)}
 	} else {
 		p.HTTPGet = &corev1.HTTPGetAction{Port: intstr.FromInt(port), Scheme: corev1.URIScheme(h.Protocol)}
+		c.setProbeHost(p.HTTPGet, a)
 		if h.Path != nil {
 			p.HTTPGet.Path = "/" + strings.TrimPrefix(*h.Path, "/")
 		}
 	}
 	c.ReadinessProbe = p
+}
+
+// setProbeHost keeps the kubelet from following an app's redirect to HTTPS, which the server's check accepts as healthy. The
+// kubelet follows a redirect only if its host is spelled like the address that it probes. Apps take that host from the Host
+// header, so the header must differ from the address. It names the node if possible, as the server's check does.
+func (c *containerBuilder) setProbeHost(get *corev1.HTTPGetAction, a *core.App) {
+	variable := c.EnvPrefix + "HOST"
+	host := c.env[variable].Value
+	if _, isOverridden := a.Env[variable]; isOverridden || host == "" || c.HasPrivatePorts() {
+		host = "localhost"
+	}
+	SetHostHeader(get, host)
+	address, err := netip.ParseAddr(host)
+	if err == nil && c.pod.Spec.HostNetwork { // The pod has the node's address, so the probe needs another spelling.
+		get.Host = netip.AddrFrom16(address.As16()).StringExpanded()
+	}
+}
+
+// SetHostHeader makes a probe send the Host header host:port to the pod's own address.
+func SetHostHeader(get *corev1.HTTPGetAction, host string) {
+	get.Host = ""
+	get.HTTPHeaders = []corev1.HTTPHeader{{Name: "Host", Value: net.JoinHostPort(host, get.Port.String())}}
 }
 
 // checkPort returns the container port for a health check that the Stadion server runs, or 0 if there is none.

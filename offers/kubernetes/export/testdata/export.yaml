@@ -107,8 +107,11 @@ spec:
             sleep:
               seconds: 3
         livenessProbe:
-          failureThreshold: 3
+          failureThreshold: 4
           httpGet:
+            httpHeaders:
+            - name: Host
+              value: localhost:21000
             path: /health
             port: 21000
             scheme: HTTP
@@ -122,6 +125,9 @@ spec:
         readinessProbe:
           failureThreshold: 1
           httpGet:
+            httpHeaders:
+            - name: Host
+              value: localhost:21000
             path: /health
             port: 21000
             scheme: HTTP
@@ -134,8 +140,11 @@ spec:
             cpu: "1"
             memory: 128Mi
         startupProbe:
-          failureThreshold: 9
+          failureThreshold: 10
           httpGet:
+            httpHeaders:
+            - name: Host
+              value: localhost:21000
             path: /health
             port: 21000
             scheme: HTTP

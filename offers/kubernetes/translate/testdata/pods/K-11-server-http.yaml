@@ -103,6 +103,9 @@ spec:
     readinessProbe:
       failureThreshold: 1
       httpGet:
+        httpHeaders:
+        - name: Host
+          value: sample:8081
         path: /health
         port: 8081
         scheme: HTTP
