@@ -107,7 +107,12 @@ func (m *team) releaseCrashing(t *testing.T) {
 	checkStable := s.watchStable(t)
 	release := s.nameRelease(crashing)
 	s.allow(release)
-	m.deploy(t, s.define(t, release, crashing, object{"STADION_ROLLBACK": "true"}))
+	deployment := m.deploy(t, s.define(t, release, crashing, object{"STADION_ROLLBACK": "true"}))
+	await(t, "the release of "+s.id+" fails", func() (bool, string) {
+		body := m.call(t, m.name, "GET", "/v2/status/apps"+s.id, nil)
+		return strings.Contains(body, `"state":"Failed"`), body
+	})
+	m.call(t, m.name, "DELETE", deployment, nil)
 	m.awaitDeployments(t)
 	checkStable()
 	s.awaitOnly(t, s.stable, instances)

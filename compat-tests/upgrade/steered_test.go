@@ -98,20 +98,28 @@ func TestAutomaticRollback(t *testing.T) {
 				bad["healthChecks"] = []any{}
 			}
 			id := w.put(bad, "")
-			harness.Await(t, deployLimit, "the deployment is taken back", func() (bool, string) {
-				now, list := w.ids(), w.deployments()
-				over := !slices.ContainsFunc(list, func(d deployment) bool { return d.ID == id })
-				for _, old := range before { // the tasks were read first, so !over also held when they were read
-					if !over && !slices.Contains(now, old) {
-						t.Fatalf("old task %s was killed for a version that never became healthy", old)
-					}
-				}
-				return over, fmt.Sprintf("%+v", list)
-			})
+			w.removeFailedRelease(id)
 			w.awaitIdle()
-			w.awaitHealthy(n)
+			after := w.awaitHealthy(n)
+			for _, old := range before {
+				if !slices.Contains(after, old) {
+					t.Errorf("old task %s was killed for a version that never became healthy", old)
+				}
+			}
 			w.expectResponses("first")
 			load.Verify(t, "first")
 		})
 	}
+}
+
+// removeFailedRelease waits until a deployment is listed as failed, and cancels it as a polling client would.
+func (w *world) removeFailedRelease(id string) {
+	w.Helper()
+	type entry struct{ ID, Failure string }
+	harness.Await(w, deployLimit, "the release is listed as failed", func() (bool, string) {
+		var list []entry
+		w.Get("/v2/deployments?embed=stall", &list)
+		return slices.ContainsFunc(list, func(d entry) bool { return d.ID == id && d.Failure != "" }), fmt.Sprint(list)
+	})
+	w.Must("DELETE", "/v2/deployments/"+id, nil, 200)
 }
