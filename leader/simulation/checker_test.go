@@ -328,6 +328,10 @@ func (j *checker) checkKill(c offers.Kill) string {
 	if i == nil || taskOf(i, c.TaskID) == nil || i.KillReason != "" || i.Pod && i.Condition.IsTerminal() {
 		return ""
 	}
+	// A pod that a third party deleted has no kill reason. Its instance was replaced, so it must go if a restore revives it.
+	if i.Goal == core.GoalDecommissioned && slices.Contains(j.w.deletedByOthers, c.TaskID) {
+		return ""
+	}
 	// the task reappeared after terminating, or another task of its pod failed
 	if slices.ContainsFunc(i.Tasks, func(t core.Task) bool {
 		return t.Condition.IsTerminal() && (t.ID == c.TaskID || t.Condition != core.Finished)

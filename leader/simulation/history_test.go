@@ -511,6 +511,9 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 			there++
 		}
 	}
+	if j.w.opt.Daemons && involvesDaemon(id, &now.View) {
+		bound = max(bound, there) // These instances may be relaunched after the last task of the daemon has terminated.
+	}
 	j.allowed[id] = max(bound, min(there, j.allowed[id]))
 	return j.allowed[id]
 }

@@ -110,7 +110,11 @@ func (k *apiServer) create(t *Task) {
 func (k *apiServer) deleteAny() {
 	if all := k.allTasks(); len(all) > 0 {
 		k.w.Seen["deletions by others"]++
-		k.write(func() { k.kill(offers.Kill{TaskID: all[k.w.rnd.IntN(len(all))].ID}) })
+		k.write(func() {
+			id := all[k.w.rnd.IntN(len(all))].ID
+			k.w.deletedByOthers = append(k.w.deletedByOthers, id)
+			k.kill(offers.Kill{TaskID: id})
+		})
 	}
 }
 

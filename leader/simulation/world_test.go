@@ -75,6 +75,8 @@ type World struct {
 	isolatedUntil core.Timestamp // until then, the leader has no network path to the tasks
 	lastWriteAt   core.Timestamp
 	secretVersion int64
+
+	deletedByOthers []core.TaskID // pods that a third party has deleted
 	changed       bool // a task or a durable row changed since the last check
 
 	disk       *store.Memory
