@@ -1,0 +1,273 @@
+package explorer
+
+import (
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+const (
+	role         = "test"
+	instanceMem  = 128  // MiB
+	crashAfterMs = 4000 // shorter than the minimum healthy time
+)
+
+// version is the command of a task. It consists of a behavior and a one-digit release number, as in "crash 2". A good
+// task becomes healthy, a crashing task becomes healthy and then exits, and a sick task never becomes healthy.
+type version string
+
+const firstVersion version = "good 0"
+
+func (v version) isGood() bool     { return strings.HasPrefix(string(v), "good") }
+func (v version) isCrashing() bool { return strings.HasPrefix(string(v), "crash") }
+func (v version) isSick() bool     { return strings.HasPrefix(string(v), "sick") }
+func (v version) number() int      { return int(v[len(v)-1] - '0') }
+
+// task is the task of an app, or the task group of a pod.
+type task struct {
+	ids       []core.TaskID
+	app       core.PathID
+	version   version
+	agent     *agent
+	resources []offers.Resource
+	startedAt core.Timestamp // 0 while the task is staging
+	isKilled  bool           // the task terminates in the next tick
+}
+
+func (t *task) isHealthy() bool { return t.startedAt != 0 && !t.version.isSick() }
+func (t *task) isWorking() bool { return t.startedAt != 0 && t.version.isGood() }
+
+type agent struct {
+	info          *core.AgentInfo
+	free          []offers.Resource // never modified in place, because offers share it
+	offerID       string            // empty unless an offer is outstanding
+	hasGrown      bool              // resources were added since the last offer, so no filter applies
+	filteredUntil core.Timestamp
+	isDrained     bool
+}
+
+// exchange removes and adds free resources.
+func (a *agent) exchange(removed, added []offers.Resource) {
+	a.free = offers.Subtract(a.free, removed)
+	for _, r := range added {
+		a.hasGrown = true
+		n := slices.IndexFunc(a.free, func(other offers.Resource) bool {
+			return other.Name == r.Name && other.Disk == nil && r.Disk == nil && reflect.DeepEqual(other.Reservations, r.Reservations)
+		})
+		if n < 0 {
+			a.free = append(a.free, r)
+		} else {
+			a.free[n].Value += r.Value
+		}
+	}
+}
+
+// callChecker is notified after the cluster has carried out a call.
+type callChecker interface {
+	checkLaunch(*task)
+	checkKill(*task)
+	checkDestroy(volumeID string)
+}
+
+// cluster is a Mesos master with its agents.
+type cluster struct {
+	now          core.Timestamp
+	agents       []*agent
+	tasks        []*task
+	outbox       []offers.Event // events that the scheduler has yet to receive
+	usedVolumes  []string       // IDs of the volumes that a task has mounted, and that therefore hold data
+	isSuppressed bool
+	offersSent   int
+}
+
+// addAgent adds an agent that has room for the given number of instances.
+func (c *cluster) addAgent(room int) {
+	name := "agent" + strconv.Itoa(len(c.agents)+1)
+	c.agents = append(c.agents, &agent{info: &core.AgentInfo{ID: name, Host: name}, free: []offers.Resource{
+		{Name: "cpus", Value: 64, AllocationRole: role},
+		{Name: "mem", Value: float64(room * instanceMem), AllocationRole: role},
+		{Name: "disk", Value: 10000, AllocationRole: role},
+	}})
+}
+
+// subscribe accepts a new scheduler, which invalidates all offers and filters.
+func (c *cluster) subscribe() {
+	const url = "http://master"
+	known := map[string]bool{}
+	for _, a := range c.agents {
+		a.offerID = ""
+		known[a.info.ID] = true
+	}
+	c.revive()
+	c.outbox = append(c.outbox, offers.Subscribed{FrameworkID: "fw", MasterURL: url}, offers.KnownAgents{MasterURL: url, IDs: known})
+}
+
+func (c *cluster) revive() {
+	c.isSuppressed = false
+	for _, a := range c.agents {
+		a.filteredUntil = 0
+	}
+}
+
+func (c *cluster) sendOffers() {
+	var list []offers.Offer
+	for _, a := range c.agents {
+		if c.isSuppressed || a.offerID != "" || c.now < a.filteredUntil && !a.hasGrown {
+			continue
+		}
+		c.offersSent++
+		a.offerID = strconv.Itoa(c.offersSent)
+		a.hasGrown = false
+		list = append(list, offers.Offer{ID: a.offerID, FrameworkID: "fw", Agent: a.info, Role: role, Resources: a.free})
+	}
+	if len(list) > 0 {
+		c.outbox = append(c.outbox, offers.ResourceOffers{Offers: list})
+	}
+}
+
+// closeOffer handles the response to an offer and returns its agent.
+func (c *cluster) closeOffer(id string, refuseSeconds float64) *agent {
+	a := c.agents[slices.IndexFunc(c.agents, func(a *agent) bool { return a.offerID == id })]
+	a.offerID = ""
+	a.filteredUntil = c.now + core.Timestamp(1000*refuseSeconds)
+	return a
+}
+
+func (c *cluster) handleCall(call offers.Call, checker callChecker) {
+	switch call := call.(type) {
+	case offers.Accept:
+		a := c.closeOffer(call.OfferIDs[0], call.RefuseSeconds)
+		for _, op := range call.Operations {
+			c.applyOperation(a, op, checker)
+		}
+	case offers.Decline:
+		seconds := 5.0
+		if call.RefuseSeconds != nil {
+			seconds = *call.RefuseSeconds
+		}
+		for _, id := range call.OfferIDs {
+			c.closeOffer(id, seconds)
+		}
+	case offers.Kill:
+		for _, t := range c.tasks {
+			if !t.isKilled && slices.Contains(t.ids, call.TaskID) {
+				t.isKilled = true
+				checker.checkKill(t)
+			}
+		}
+	case offers.Reconcile:
+		for _, t := range c.tasks {
+			if t.startedAt != 0 {
+				c.report(t, "TASK_RUNNING", "RECONCILIATION")
+			}
+		}
+	case offers.Revive:
+		c.revive()
+	case offers.Suppress:
+		c.isSuppressed = true
+	case offers.UpdateFramework:
+		c.isSuppressed = slices.Contains(call.Suppressed, role)
+	}
+}
+
+func (c *cluster) applyOperation(a *agent, op offers.Operation, checker callChecker) {
+	switch {
+	case op.Reserve != nil:
+		a.exchange(withoutReservations(op.Reserve), op.Reserve)
+	case op.Unreserve != nil:
+		a.exchange(op.Unreserve, withoutReservations(op.Unreserve))
+	case op.Create != nil:
+		a.exchange(withoutVolumes(op.Create), op.Create)
+	case op.Destroy != nil:
+		a.exchange(op.Destroy, withoutVolumes(op.Destroy))
+		for _, volume := range op.Destroy {
+			if slices.Contains(c.usedVolumes, volume.Disk.PersistenceID) {
+				checker.checkDestroy(volume.Disk.PersistenceID)
+			}
+		}
+	default:
+		t := &task{app: op.Spec.SpecID(), agent: a}
+		for _, info := range op.Tasks() {
+			t.ids = append(t.ids, core.TaskID(info.TaskID))
+			t.version = version(*info.Command.Value)
+			t.resources = append(t.resources, info.Resources...)
+		}
+		for _, r := range t.resources {
+			if r.Disk != nil {
+				c.usedVolumes = append(c.usedVolumes, r.Disk.PersistenceID)
+			}
+		}
+		a.exchange(t.resources, nil)
+		c.tasks = append(c.tasks, t)
+		checker.checkLaunch(t)
+	}
+}
+
+func withoutReservations(resources []offers.Resource) []offers.Resource {
+	out := slices.Clone(resources)
+	for n := range out {
+		out[n].Reservations = nil
+	}
+	return out
+}
+
+func withoutVolumes(resources []offers.Resource) []offers.Resource {
+	out := slices.Clone(resources)
+	for n := range out {
+		out[n].Disk = nil
+	}
+	return out
+}
+
+func (c *cluster) report(t *task, state core.TaskState, reason string) {
+	for _, id := range t.ids {
+		u := offers.StatusUpdate{TaskID: id, AgentID: t.agent.info.ID, State: state, Reason: reason, Timestamp: c.now}
+		if state == "TASK_RUNNING" && t.isHealthy() {
+			u.Healthy = core.Healthy
+		}
+		c.outbox = append(c.outbox, u)
+	}
+}
+
+func (c *cluster) terminate(t *task, state core.TaskState) {
+	c.tasks = slices.DeleteFunc(slices.Clone(c.tasks), func(other *task) bool { return other == t })
+	t.agent.exchange(nil, t.resources)
+	c.report(t, state, "")
+}
+
+// terminateDueTasks terminates the tasks that were killed or are due to crash.
+func (c *cluster) terminateDueTasks() {
+	for _, t := range c.tasks {
+		switch {
+		case t.isKilled:
+			c.terminate(t, "TASK_KILLED")
+		case t.version.isCrashing() && t.startedAt != 0 && c.now >= t.startedAt+crashAfterMs:
+			c.terminate(t, "TASK_FAILED")
+		}
+	}
+}
+
+func (c *cluster) startStagingTasks() {
+	for _, t := range c.tasks {
+		if t.startedAt == 0 && !t.isKilled {
+			t.startedAt = c.now
+			c.report(t, "TASK_RUNNING", "")
+		}
+	}
+}
+
+// countTasks returns the number of an app's tasks that match and are not being killed.
+func (c *cluster) countTasks(app core.PathID, matches func(*task) bool) (n int) {
+	for _, t := range c.tasks {
+		if t.app == app && !t.isKilled && matches(t) {
+			n++
+		}
+	}
+	return n
+}
+
+func anyTask(*task) bool { return true }

@@ -1,0 +1,23 @@
+// Package explorer tests releases exhaustively. It runs every sequence of user requests and faults up to a depth against
+// the scheduler's state machine, and prints the shortest sequences that break a promise. The package has only tests.
+//
+//	go test ./leader/machine/explorer                   sequences of up to 3 events, or 2 with -short
+//	make test-long LONG=explorer                        up to 4 events
+//	go test ./leader/machine/explorer -v -run 'TestExplore/^stop-first$' -replay crash,failover,crash
+//
+// Failovers do not count as events. A sequence of the maximum length runs once without failovers and once with a failover
+// after every event. A shorter sequence runs with every subset of those failovers.
+//
+// The checks use only facts that a user can see: definitions, the list of deployments, responses, events, and the tasks
+// on the agents. A task's command determines whether it works, so no check asks the scheduler which version is stable.
+//
+//	scenarios_test.go   the starting states, and the events to try in each
+//	events_test.go      the requests and faults
+//	promises_test.go    the checks
+//	cluster_test.go     a master and its agents, which act only on the scheduler's calls
+//	run_test.go         the run of one sequence
+//	search_test.go      the search and its report
+//
+// The explorer bypasses HTTP and the store's encoding, and loses no messages. It has no gateway, moves or restores.
+// The package leader/simulation combines more kinds of faults in long random sequences.
+package explorer

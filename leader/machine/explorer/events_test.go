@@ -1,0 +1,341 @@
+package explorer
+
+import (
+	"slices"
+	"strconv"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/explain"
+)
+
+// failover is the event that the search inserts between the events of a scenario.
+const failover = "failover"
+
+// events holds the requests and faults. They apply to /db unless their name says otherwise. A function returns false if
+// its event is impossible or pointless in the current state.
+var events = map[string]func(*run) bool{
+	// New versions
+	"good":        func(r *run) bool { return r.deploy(proposal{behavior: "good"}) },
+	"crash":       func(r *run) bool { return r.deploy(proposal{behavior: "crash"}) },
+	"sick":        func(r *run) bool { return r.deploy(proposal{behavior: "sick"}) },
+	"plain-good":  func(r *run) bool { return r.deploy(proposal{behavior: "good", isPlain: true}) },
+	"plain-crash": func(r *run) bool { return r.deploy(proposal{behavior: "crash", isPlain: true}) },
+	"plain-sick":  func(r *run) bool { return r.deploy(proposal{behavior: "sick", isPlain: true}) },
+	"both-good":   func(r *run) bool { return r.deploy(proposal{behavior: "good", includesWeb: true}) },
+	"both-crash":  func(r *run) bool { return r.deploy(proposal{behavior: "crash", includesWeb: true}) },
+	"resize":      func(r *run) bool { return r.db.count > 1 && r.deploy(proposal{behavior: "crash", countChange: -1}) },
+	"cancel-new":  (*run).cancelNewApp,
+	"replace":     (*run).replaceApp,
+
+	// Known versions
+	"again":       func(r *run) bool { return !r.isConverged() && r.resend(r.db.version) },
+	"original":    func(r *run) bool { return r.db.version != firstVersion && r.resend(firstVersion) },
+	"restart":     func(r *run) bool { return r.restart(r.db) },
+	"web-restart": func(r *run) bool { return r.restart(r.web) },
+	"rollback":    (*run).rollBack,
+
+	// Scaling
+	"up":      func(r *run) bool { return r.scale(r.db, r.db.count+1, core.Change{}) },
+	"web-up":  func(r *run) bool { return r.scale(r.web, r.web.count+1, core.Change{}) },
+	"down":    func(r *run) bool { return r.db.count > 1 && r.scale(r.db, r.db.count-1, core.Change{}) },
+	"suspend": func(r *run) bool { return r.db.count > 0 && r.scale(r.db, 0, core.Change{}) },
+	"autoscale": func(r *run) bool {
+		return r.scale(r.db, r.db.count+1, core.Change{By: core.Author{User: core.AutoscaleUser}})
+	},
+	"kill-scale": (*run).killAndScale,
+
+	// Deployments
+	"cancel": func(r *run) bool { return r.cancel(r.deploymentOf(r.db), false) },
+	"stop":   func(r *run) bool { return r.cancel(r.deploymentOf(r.db), true) },
+	"web-stop": func(r *run) bool {
+		return r.deploymentOf(r.web) != r.deploymentOf(r.db) && r.cancel(r.deploymentOf(r.web), true)
+	},
+	"promote": (*run).promote,
+
+	// Tasks, agents and servers
+	"kill":     (*run).killWorkingTasks,
+	"exit":     func(r *run) bool { return r.exitWorkingTasks(r.db) },
+	"web-exit": func(r *run) bool { return r.exitWorkingTasks(r.web) },
+	"drain":    (*run).drainAgent,
+	"join":     (*run).joinAgent,
+	"wait":     (*run).wait,
+	failover:   (*run).failOver,
+}
+
+// sendChange sends a change and returns the ID of its deployment. A user repeats the request with force if a deployment
+// is in the way. Marathon accepts every such request. The autoscaler never uses force, and may be rejected.
+func (r *run) sendChange(ch core.Change) (deploymentID string, isAccepted bool) {
+	reply := r.send(machine.UpdateTree{Change: ch})
+	switch {
+	case reply.Err == nil:
+		r.recordRequest(ch.Force)
+		return reply.Result.(machine.UpdateResult).Deployment, true
+	case ch.By.IsAutoscaler():
+	case !ch.Force && len(r.deployments()) > 0:
+		ch.Force = true
+		return r.sendChange(ch)
+	default:
+		r.fail("rejected", "%v", reply.Err)
+	}
+	return "", false
+}
+
+// submit sends a change of definitions, which may remove any deployment from the list.
+func (r *run) submit(ch core.Change) (deploymentID string) {
+	deploymentID, _ = r.sendChange(ch)
+	r.excuseRemovedDeployments()
+	return deploymentID
+}
+
+// proposal describes a new version of /db.
+type proposal struct {
+	behavior    string
+	countChange int
+	includesWeb bool // the request also has a good version of /web, which needs the new version of /db
+	isPlain     bool // the request does not ask for protection
+}
+
+func (r *run) nextVersion(behavior string) version {
+	return version(behavior + " " + strconv.Itoa(len(r.releases)))
+}
+
+func (r *run) deploy(p proposal) bool {
+	v := r.nextVersion(p.behavior)
+	ch := core.Change{Put: []core.RunSpec{r.definition(r.db.id, v, r.db.count+p.countChange)}}
+	if p.includesWeb {
+		ch.Put = append(ch.Put, r.definition(webID, r.nextVersion("good"), r.web.count))
+	}
+	if r.isRequested && !p.isPlain {
+		ch.RollbackPolicy = rollbackPolicy
+	}
+	isProtected := r.isProtected() && !p.isPlain && r.db.count > 0
+	r.startRelease(ch, &release{version: v, isProtected: isProtected, needsPromotion: isProtected && r.hasCanary})
+	return true
+}
+
+func (r *run) startRelease(ch core.Change, rel *release) {
+	r.releases = append(r.releases, rel)
+	rel.specs = ch.Put
+	rel.deploymentID = r.submit(ch)
+	rel.isPolled = true
+	r.expectDelivery(rel.version)
+}
+
+// replaceApp deletes the app and creates another in the same request, like a PUT of their group.
+func (r *run) replaceApp() bool {
+	if r.db.id != dbID {
+		return false
+	}
+	v := r.nextVersion("good")
+	*r.db = *newApp("/successor")
+	r.startRelease(core.Change{Put: []core.RunSpec{r.definition(r.db.id, v, initialCount)}, Remove: []core.PathID{dbID},
+		DestroyRequest: core.SpecDeleted}, &release{version: v})
+	return true
+}
+
+// cancelNewApp creates another app whose task never becomes healthy, and cancels that deployment while the task runs.
+func (r *run) cancelNewApp() bool {
+	a := newApp("/new")
+	r.apps = append(r.apps, a)
+	id := r.submit(core.Change{Put: []core.RunSpec{r.definition(a.id, "sick 0", 1)}})
+	r.finishBatch()
+	r.runTicks(waitTicks)
+	r.apps = r.apps[:len(r.apps)-1]
+	r.mustSend(machine.CancelDeployment{ID: id})
+	return true
+}
+
+// resend sends the definition of a known version with the current count.
+func (r *run) resend(v version) bool {
+	isChange := v != r.db.version
+	r.submit(core.Change{Put: []core.RunSpec{r.definition(r.db.id, v, r.db.count)}})
+	if isChange {
+		r.expectDelivery(v)
+	}
+	return true
+}
+
+func (r *run) restart(a *app) bool {
+	r.submit(core.Change{Restart: []core.PathID{a.id}})
+	return true
+}
+
+// rollBack sends the change of "stadion rollback".
+func (r *run) rollBack() bool {
+	current, _ := r.view().Spec(r.db.id)
+	target, exists := explain.LastGoodVersion(r.view(), current)
+	if !exists {
+		return false
+	}
+	count := r.db.count
+	if running := r.view().Release(r.db.id); running != nil {
+		count = running.Count
+	}
+	ch := core.Change{Put: []core.RunSpec{target.WithInstances(count)}, Restores: true}
+	if d, isLocked := r.view().DeploymentOf(r.db.id); isLocked {
+		ch.Replaces = []string{d.ID}
+	}
+	r.submit(ch)
+	r.checkManualRollback()
+	r.expectDelivery(r.db.version)
+	return true
+}
+
+func (r *run) scale(a *app, count int, ch core.Change) bool {
+	before := a.version
+	isAtRest := r.isConverged() || len(r.deployments()) == 0
+	ch.Put = []core.RunSpec{r.definition(a.id, a.version, count)}
+	ch.IsScaling = true
+	_, isAccepted := r.sendChange(ch)
+	if !isAccepted {
+		return r.violation != nil
+	}
+	r.checkScaling(a, before, count)
+	a.restoredCount = count
+	a.isOnlyScaling = isAtRest || !r.isProtected()
+	if count == 0 {
+		r.excuseRemovedDeployments()
+		r.endProtection()
+	}
+	return true
+}
+
+// markWorkingTasksAsKilled returns the instances of up to limit working tasks, and exempts their kills from the checks.
+func (r *run) markWorkingTasksAsKilled(limit int) (ids []core.InstanceID) {
+	for _, t := range r.tasks {
+		if t.app == r.db.id && t.isWorking() && !t.isKilled && len(ids) < limit {
+			id, _ := t.ids[0].Instance()
+			ids = append(ids, id)
+			r.requestedKills = append(r.requestedKills, t)
+		}
+	}
+	return ids
+}
+
+func (r *run) killAndScale() bool {
+	ids := r.markWorkingTasksAsKilled(1)
+	return len(ids) > 0 && r.db.count > 0 && r.scale(r.db, r.db.count-1, core.Change{KillRequested: ids})
+}
+
+func (r *run) killWorkingTasks() bool {
+	ids := r.markWorkingTasksAsKilled(len(r.tasks))
+	if len(ids) == 0 {
+		return false
+	}
+	r.mustSend(machine.KillInstances{IDs: ids})
+	rel := r.releaseOf(r.db.version)
+	r.db.hasKilledOldTasks = !r.isProtected() && rel.isPolled && len(ids) == r.db.count
+	return true
+}
+
+func (r *run) mustSend(c machine.Command) {
+	reply := r.send(c)
+	if reply.Err != nil {
+		r.fail("rejected", "%v", reply.Err)
+	}
+	r.recordRequest(false)
+}
+
+// deploymentOf returns the oldest listed deployment that affects an app, or nil. The user leaves rollbacks alone.
+func (r *run) deploymentOf(a *app) *core.Deployment {
+	for _, d := range r.deployments() {
+		if !d.IsRecovery() && slices.ContainsFunc(d.AffectedSpecs(), func(action core.Action) bool { return action.Spec == a.id }) {
+			return d
+		}
+	}
+	return nil
+}
+
+func (r *run) cancel(d *core.Deployment, force bool) bool {
+	if d == nil || r.db.id != dbID && !force { // The checks do not follow an app that returns after its deletion.
+		return false
+	}
+	before := *r.db
+	r.mustSend(machine.CancelDeployment{ID: d.ID, Force: force})
+	r.excuseRemovedDeployments()
+	r.checkCancellation(d.ID, &before)
+	if force {
+		r.endProtection()
+	} else if r.db.version != before.version {
+		r.expectDelivery(r.db.version)
+	}
+	return true
+}
+
+// promote promotes the canaries. The user promotes a bad version only if an automatic rollback can still withdraw it.
+func (r *run) promote() bool {
+	if !r.hasCanary || !r.db.version.isGood() && !r.rollsBack {
+		return false
+	}
+	for _, d := range r.deployments() {
+		reply := r.send(machine.Promote{ID: d.ID})
+		if reply.Err == nil {
+			r.releaseOf(r.db.version).needsPromotion = false
+			return true
+		}
+	}
+	return false
+}
+
+// exitWorkingTasks lets all working tasks of an app exit once, as after a reboot.
+func (r *run) exitWorkingTasks(a *app) bool {
+	working := r.countTasks(a.id, (*task).isWorking)
+	if len(r.deployments()) == 0 && working == r.countTasks(a.id, (*task).isHealthy) {
+		a.minWorking = min(working, r.desiredTasks(a))
+	}
+	if r.rollsBack {
+		r.expectedVersion = "" // The exits count against the release.
+	}
+	for _, t := range r.tasks {
+		if t.app == a.id && t.isWorking() && !t.isKilled {
+			r.terminate(t, "TASK_FAILED")
+			r.deliverEvents()
+		}
+	}
+	return working > 0
+}
+
+// drainAgent drains the agent of the oldest task. The other agent stays available.
+func (r *run) drainAgent() bool {
+	if len(r.tasks) == 0 || slices.ContainsFunc(r.agents, func(a *agent) bool { return a.isDrained }) {
+		return false
+	}
+	a := r.tasks[0].agent
+	a.isDrained = true
+	expected := r.expectedVersion
+	r.mustSend(machine.BeginDrain{Drain: core.Drain{AgentID: a.info.ID, Host: a.info.Host}})
+	r.expectedVersion = expected
+	return true
+}
+
+func (r *run) joinAgent() bool {
+	r.addAgent(ampleRoom)
+	return true
+}
+
+func (r *run) wait() bool {
+	if r.isConverged() && len(r.db.stableVersions) == 1 {
+		return false
+	}
+	r.runTicks(waitTicks)
+	return true
+}
+
+// failOver replaces the scheduler with one that knows only the stored rows.
+func (r *run) failOver() bool {
+	st := state.New()
+	for _, row := range r.view().DurableRows() {
+		err := st.Load(row)
+		if err != nil {
+			r.fail("unreadable-row", "%v", err)
+		}
+	}
+	st.FinishLoad()
+	for _, a := range r.apps {
+		a.workingSince = 0 // A failover restarts the healthy time.
+	}
+	r.startTerm(st)
+	return true
+}

@@ -1,0 +1,327 @@
+package explorer
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"stadion/core"
+)
+
+// provenAfterMs is the time after which a version that works on all instances must be the stable one. It is the minimum
+// healthy time and one tick.
+const provenAfterMs = 10000 + tickMs
+
+// release is the user's record of a request with a new version.
+type release struct {
+	version        version // of /db
+	specs          []core.RunSpec
+	deploymentID   string
+	isProtected    bool // false once the user has ended the protection
+	needsPromotion bool
+	isPolled       bool // a client waits for the deployment to disappear, and will take that for a success
+	hasFailed      bool // the scheduler has rolled the release back
+}
+
+// app is the user's record of an app or pod.
+type app struct {
+	id      core.PathID
+	version version // of the current definition
+	count   int     // of the current definition
+
+	// stableVersions holds the versions that an automatic rollback may install: the last one that was proven, and the
+	// later ones that have replaced all their predecessors.
+	stableVersions []version
+	workedVersions []version      // all versions that have ever been in stableVersions
+	workingSince   core.Timestamp // since when the app has run exactly its definition, or 0
+	restoredCount  int            // the count that a failed release must leave
+
+	// The next request resets these fields.
+	isOnlyScaling     bool // the last request was a scaling, and no protected release was running
+	hasKilledOldTasks bool // the last request killed all old tasks during a plain upgrade
+	minWorking        int  // number of working tasks that must return after their exit
+}
+
+func newApp(id core.PathID) *app { return &app{id: id} }
+
+// expectations holds the facts that the checks need beside those about single apps.
+type expectations struct {
+	releases        []*release // by release number
+	requestedKills  []*task
+	expectedVersion version // the good version that the last request must deliver to /db, or empty
+}
+
+func (r *run) releaseOf(v version) *release { return r.releases[v.number()] }
+
+// findApp returns the app with an ID, or nil if it was deleted.
+func (r *run) findApp(id core.PathID) *app {
+	for _, a := range r.apps {
+		if a.id == id {
+			return a
+		}
+	}
+	return nil
+}
+
+func (r *run) readDefinitions() {
+	for _, a := range r.apps {
+		if spec, exists := r.view().Spec(a.id); exists {
+			a.version = versionOf(spec)
+			a.count = spec.InstanceCount()
+		}
+	}
+}
+
+// recordRequest discards the expectations that last only until the next request.
+func (r *run) recordRequest(isForced bool) {
+	r.expectedVersion = ""
+	for _, a := range r.apps {
+		a.isOnlyScaling = false
+		a.hasKilledOldTasks = false
+		a.minWorking = 0
+		a.workingSince = 0
+	}
+	if isForced {
+		r.excuseRemovedDeployments()
+	}
+}
+
+// excuseRemovedDeployments stops polling the deployments that the current request has removed.
+func (r *run) excuseRemovedDeployments() {
+	for _, rel := range r.releases {
+		rel.isPolled = rel.isPolled && r.isListed(rel.deploymentID)
+	}
+}
+
+func (r *run) expectDelivery(v version) {
+	if v.isGood() {
+		r.expectedVersion = v
+	}
+}
+
+// endProtection records that the user has stopped or suspended a release. Neither request promotes a canary.
+func (r *run) endProtection() {
+	rel := r.releaseOf(r.db.version)
+	rel.isProtected = rel.needsPromotion
+	r.db.restoredCount = r.db.count
+}
+
+// recordWorkingVersions derives the stable versions from the tasks. A crashing version can pass for a working one only
+// in a plain change, which has no minimum healthy time.
+func (r *run) recordWorkingVersions() {
+	for _, a := range r.apps {
+		if r.hasReplacedPredecessors(a) && !slices.Contains(a.stableVersions, a.version) {
+			a.stableVersions = append(a.stableVersions, a.version)
+			a.workedVersions = append(a.workedVersions, a.version)
+		}
+		if slices.Contains(a.stableVersions, a.version) {
+			a.restoredCount = a.count
+		}
+		switch {
+		case a.count == 0 || !r.runsDefinition(a) || r.releaseOf(a.version).needsPromotion:
+			a.workingSince = 0
+		case a.workingSince == 0:
+			a.workingSince = r.now
+		case r.now > a.workingSince+provenAfterMs:
+			a.stableVersions = append(a.stableVersions[:0], a.version)
+		}
+	}
+}
+
+func (r *run) hasReplacedPredecessors(a *app) bool {
+	rel := r.releaseOf(a.version)
+	if rel.isProtected && !a.version.isGood() || rel.needsPromotion && a == r.db {
+		return false
+	}
+	return r.countTasks(a.id, (*task).isHealthy) > 0 && r.countTasks(a.id, func(t *task) bool { return t.version != a.version }) == 0
+}
+
+// checkAutomaticChanges checks the definitions that have changed without a request. Only a rollback may do that. It
+// must leave the app as it was before the release, except for later scaling.
+func (r *run) checkAutomaticChanges() {
+	for _, a := range r.apps {
+		spec, exists := r.view().Spec(a.id)
+		if !exists {
+			r.fail("lost-app", "%s has disappeared", a.id)
+			return
+		}
+		if versionOf(spec) == a.version && spec.InstanceCount() == a.count {
+			continue
+		}
+		rel := r.releaseOf(a.version)
+		rel.hasFailed = true
+		a.version = versionOf(spec)
+		a.count = spec.InstanceCount()
+		r.trace("  rolled back")
+		switch {
+		case !r.rollsBack || r.isRequested && !rel.isProtected:
+			r.fail("unrequested-rollback", "a change without a rollback policy was rolled back")
+		case !slices.Contains(a.stableVersions, a.version):
+			r.fail("wrong-rollback", "an automatic rollback installed %q, want one of %q", a.version, a.stableVersions)
+		case a.count != a.restoredCount:
+			r.fail("lost-count", "an automatic rollback left %d instances of %s, want %d", a.count, a.id, a.restoredCount)
+		}
+	}
+}
+
+func (r *run) checkManualRollback() {
+	if !slices.Contains(r.db.workedVersions, r.db.version) {
+		r.fail("wrong-manual-rollback", "the rollback installed %q, which has never worked", r.db.version)
+	}
+}
+
+func (r *run) checkScaling(a *app, before version, count int) {
+	if a.count != count || count > 0 && a.version != before {
+		r.fail("wrong-scaling", "the request was for %d x %q", count, before)
+	}
+}
+
+// checkCancellation checks that a deleted deployment is gone, and that the deletion of a failed one keeps its rollback.
+func (r *run) checkCancellation(deploymentID string, before *app) {
+	isChanged := r.db.version != before.version || r.db.count != before.count
+	rel := r.releaseOf(before.version)
+	switch {
+	case r.isListed(deploymentID):
+		r.fail("cancel-ignored", "the deleted deployment is still listed")
+	case isChanged && !r.hasWeb && r.isFailedDeployment(deploymentID):
+		r.fail("cancel-undoes-rollback", "deleting a failed deployment changed the app from %d x %q", before.count, before.version)
+	case r.db.version != before.version && rel.isProtected && !slices.Contains(r.db.workedVersions, r.db.version):
+		r.fail("wrong-withdrawal", "canceling a protected release installed %q, which has never worked", r.db.version)
+	}
+}
+
+func (r *run) isFailedDeployment(id string) bool {
+	return slices.ContainsFunc(r.releases, func(rel *release) bool { return rel.hasFailed && rel.deploymentID == id })
+}
+
+// checkClients checks that no client takes a failed release for a successful one. Some clients wait for
+// deployment_success, and others poll until the deployment disappears.
+func (r *run) checkClients(published []core.Event) {
+	for _, rel := range r.releases {
+		isSuccess := func(e core.Event) bool { return e.Type == "deployment_success" && e.Deployment == rel.deploymentID }
+		hasDisappeared := rel.isPolled && !r.isListed(rel.deploymentID)
+		if !hasDisappeared && !slices.ContainsFunc(published, isSuccess) {
+			continue
+		}
+		rel.isPolled = false
+		for _, spec := range rel.specs {
+			a := r.findApp(spec.SpecID())
+			if a != nil && a.count > 0 && !r.isDelivered(a, versionOf(spec)) {
+				r.fail("false-success", "a client concludes that %s runs %q", a.id, versionOf(spec))
+			}
+		}
+	}
+}
+
+// isDelivered reports whether a version has replaced all others. Without a rollback policy, a crashing version counts.
+func (r *run) isDelivered(a *app, v version) bool {
+	return a.version == v && slices.Contains(a.workedVersions, v)
+}
+
+func (r *run) checkLaunch(t *task) {
+	r.trace("  launch")
+	r.recordWorkingVersions()
+	a := r.findApp(t.app)
+	if a == nil {
+		r.fail("launch-after-deletion", "%s was deleted", t.app)
+		return
+	}
+	rel := r.releaseOf(t.version)
+	current := r.releaseOf(a.version)
+	isOld := t.version != a.version
+	switch {
+	case t.agent.isDrained:
+		r.fail("launch-on-drained-agent", "%s is drained", t.agent.info.Host)
+	case r.isDaemon && r.countTasks(a.id, func(other *task) bool { return other.agent == t.agent }) > 1:
+		r.fail("duplicate-daemon", "%s has two tasks", t.agent.info.Host)
+	case a.isOnlyScaling && r.countTasks(a.id, anyTask) > a.count:
+		r.fail("scaling-replaces", "scaling launched %q beyond the count", t.version)
+	case isOld && a.hasKilledOldTasks:
+		r.fail("killed-task-returns", "%q was relaunched after the user had killed it", t.version)
+	case isOld && current.isProtected && current.isPolled && !slices.Contains(a.stableVersions, t.version):
+		r.fail("superseded-launch", "a release launched %q, which is neither stable nor its candidate", t.version)
+	case a == r.db && rel.needsPromotion && r.countCanaries(t.version) > 1:
+		r.fail("unpromoted-spreads", "%q has more than one canary", t.version)
+	case a == r.web && r.isProtected() && !r.hasDependency(t.version):
+		r.fail("early-dependent", "/web launched %q before /db had finished that release or a later one", t.version)
+	}
+}
+
+// countCanaries returns the number of tasks of a version of /db. A canary on a drained agent may overlap with its replacement.
+func (r *run) countCanaries(v version) int {
+	return r.countTasks(r.db.id, func(t *task) bool { return t.version == v && !t.agent.isDrained })
+}
+
+// hasDependency reports whether /db has delivered the release that a version of /web needs, or a later one.
+func (r *run) hasDependency(web version) bool {
+	return slices.ContainsFunc(r.db.workedVersions, func(db version) bool { return db.number() >= web.number() })
+}
+
+// checkKill checks that the scheduler stops a healthy task only if the app can spare it.
+func (r *run) checkKill(t *task) {
+	r.trace("  kill")
+	a := r.findApp(t.app)
+	if a == nil || !t.isHealthy() || slices.Contains(r.requestedKills, t) {
+		return
+	}
+	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(r.desiredTasks(a))))
+	if r.isResident {
+		minHealthy = min(minHealthy, a.count-1) // The replacement needs the volume.
+	}
+	switch {
+	case a.isOnlyScaling && r.countTasks(a.id, anyTask) < a.count:
+		r.fail("scaling-replaces", "scaling killed a healthy task of %q below the count", t.version)
+	case t.isWorking() && r.countTasks(a.id, (*task).isHealthy) < minHealthy:
+		r.fail("below-minimum", "killing %q left fewer than %d healthy tasks of %s", t.version, minHealthy, a.id)
+	}
+}
+
+func (r *run) checkDestroy(volumeID string) {
+	isDeleted := strings.HasPrefix(volumeID, "db#") && r.findApp(dbID) == nil
+	if !isDeleted {
+		r.fail("lost-volume", "the volume %s was destroyed, although no user has deleted its app", volumeID)
+	}
+}
+
+// checkOutcome leaves the cluster alone and checks where it ends. It then checks that one good release repairs that state.
+func (r *run) checkOutcome() {
+	isRepair := r.expectedVersion != "" && r.expectedVersion.number() == len(r.releases)-1
+	r.checkDelivery("request-unfinished")
+	for _, a := range r.apps {
+		working := r.countTasks(a.id, (*task).isWorking)
+		if working < a.minWorking {
+			r.fail("lost-instance", "%d of %d working tasks of %s returned after an exit", working, a.minWorking, a.id)
+		}
+		if working < r.desiredTasks(a) && !slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
+			r.fail("stays-degraded", "%s has %d working tasks", a.id, working)
+		}
+	}
+	if r.violation != nil || isRepair && r.isConverged() {
+		return
+	}
+	r.deploy(proposal{behavior: "good", includesWeb: r.hasWeb, isPlain: r.isRequested})
+	r.finishBatch()
+	r.trace("(repair)")
+	r.checkDelivery("repair-fails")
+	if !r.isConverged() || len(r.deployments()) > 0 {
+		r.fail("repair-fails", "a good release did not finish")
+	}
+}
+
+func isUnprotectedFault(rel *release) bool { return !rel.isProtected && !rel.version.isGood() }
+
+// checkDelivery lets the cluster settle. If the last request was for a good version, it promotes that version and checks
+// that it runs.
+func (r *run) checkDelivery(kind string) {
+	want := r.expectedVersion
+	if want != "" && r.hasCanary {
+		r.runTicks(1)
+		r.promote()
+		r.finishBatch()
+	}
+	r.settle()
+	r.trace("(settled)")
+	if want != "" && (r.db.version != want || !r.runsDefinition(r.db) || r.releaseOf(want).isPolled) {
+		r.fail(kind, "the request for %q did not finish", want)
+	}
+}

@@ -1,0 +1,242 @@
+package explorer
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/machine"
+)
+
+const (
+	dbID  core.PathID = "/db"
+	webID core.PathID = "/web"
+
+	startTime core.Timestamp = 1_700_000_000_000
+
+	tickMs         = 2000 // interval at which the cluster acts; one tick follows every event
+	waitTicks      = 8    // enough for one batch of a good release, or for three crashes
+	maxSettleTicks = 50   // longer than the timeout of a release and the rollback after it
+	maxBatches     = 100  // per input; a scheduler that needs more is in a loop
+)
+
+// run is the run of one sequence on a new scheduler and cluster.
+type run struct {
+	*scenario
+	cluster
+	expectations
+	machine *machine.Machine
+	batch   machine.Batch
+	terms   uint64
+
+	db   *app
+	web  *app // nil unless the scenario has it
+	apps []*app
+
+	violation *violation                       // the first broken promise, or nil
+	logf      func(format string, args ...any) // nil unless the run is traced
+}
+
+// violation describes a broken promise.
+type violation struct{ kind, detail string }
+
+// newRun returns a run in the starting state of a scenario.
+func newRun(s *scenario) *run {
+	r := &run{scenario: s, cluster: cluster{now: startTime}, db: newApp(dbID)}
+	r.releases = []*release{{}}
+	for range cmp.Or(s.agentCount, 1) {
+		r.addAgent(cmp.Or(s.room, ampleRoom))
+	}
+	r.startTerm(state.New())
+	r.apps = []*app{r.db}
+	if s.hasWeb {
+		r.web = newApp(webID)
+		r.apps = append(r.apps, r.web)
+	}
+	count := initialCount
+	if s.isDaemon {
+		count = 1
+	}
+	var ch core.Change
+	for _, a := range r.apps {
+		ch.Put = append(ch.Put, s.definition(a.id, firstVersion, count))
+	}
+	r.submit(ch)
+	r.finishBatch()
+	r.settle()
+	r.runTicks(waitTicks)
+	if !r.isConverged() {
+		r.fail("no-start", "the first deployment did not finish")
+	}
+	return r
+}
+
+// play applies a sequence of events, and returns false if one of them is impossible. A failover follows the preceding
+// event immediately, before the cluster has reacted to that event.
+func (r *run) play(sequence []string) bool {
+	for n, name := range sequence {
+		if !events[name](r) {
+			return false
+		}
+		r.finishBatch()
+		if n+1 == len(sequence) || sequence[n+1] != failover {
+			r.runTicks(1)
+		}
+		r.trace(name)
+	}
+	return true
+}
+
+func (r *run) view() *state.View { return &r.machine.State().View }
+
+// deployments returns the deployments that GET /v2/deployments lists, oldest first.
+func (r *run) deployments() []*core.Deployment {
+	all := r.view().ListedDeployments()
+	slices.SortStableFunc(all, func(a, b *core.Deployment) int { return cmp.Compare(a.Version, b.Version) })
+	return all
+}
+
+func (r *run) isListed(deploymentID string) bool {
+	_, exists := r.view().ListedDeployment(deploymentID)
+	return exists
+}
+
+func (r *run) startTerm(st *state.State) {
+	cfg := machine.DefaultConfig()
+	cfg.MesosRole = role
+	cfg.Offers.Principal = "stadion"
+	r.machine = machine.New(cfg, st)
+	r.terms++
+	r.machine.Step(r.now, machine.Begin{Seed: r.terms}, &r.batch)
+	r.finishBatch()
+	r.subscribe()
+	r.deliverEvents()
+}
+
+// send passes a request to the scheduler and returns the reply. The batch stays open, so that the caller can record its
+// expectations before finishBatch checks the effects.
+func (r *run) send(c machine.Command) machine.Reply {
+	r.now++
+	r.machine.Step(r.now, machine.Request{Command: c}, &r.batch)
+	r.readDefinitions()
+	return r.batch.Replies[len(r.batch.Replies)-1]
+}
+
+// finishBatch lets the scheduler act on its inputs, passes its calls to the cluster, and checks the result.
+func (r *run) finishBatch() {
+	b := &r.batch
+	r.machine.Settle(r.now, b)
+	for n := 0; r.machine.HasPendingWork() && r.violation == nil; n++ {
+		r.machine.Settle(r.now, b)
+		if n == maxBatches {
+			r.fail("busy-loop", "the scheduler does not become idle")
+		}
+	}
+	r.checkAutomaticChanges()
+	for call := range b.AllCalls() {
+		r.handleCall(call, r)
+	}
+	r.recordWorkingVersions()
+	r.checkClients(b.Events)
+	*b = machine.Batch{Seq: b.Seq + 1, Writes: b.Writes[:0], Events: b.Events[:0], Measurements: b.Measurements[:0]}
+}
+
+func (r *run) deliverEvents() {
+	for len(r.outbox) > 0 {
+		for _, event := range r.outbox {
+			r.machine.Step(r.now, machine.EngineEvent{Event: event}, &r.batch)
+		}
+		r.outbox = r.outbox[:0]
+		r.finishBatch()
+	}
+}
+
+// runTicks lets the cluster act and advances the clock.
+func (r *run) runTicks(ticks int) {
+	for range ticks {
+		r.terminateDueTasks()
+		r.deliverEvents()
+		r.advanceClock(tickMs / 2)
+		r.sendOffers()
+		r.deliverEvents()
+		r.startStagingTasks()
+		r.deliverEvents()
+		r.advanceClock(tickMs / 2)
+		r.recordWorkingVersions()
+	}
+}
+
+func (r *run) advanceClock(ms core.Timestamp) {
+	r.now += ms
+	due, hasTimer := r.machine.NextTimer()
+	if hasTimer && due <= r.now {
+		r.finishBatch()
+		r.deliverEvents()
+	}
+}
+
+// settle waits until the apps have converged, or until they have had enough time for that.
+func (r *run) settle() {
+	for n := 0; n < maxSettleTicks && r.violation == nil && !r.isConverged(); n++ {
+		r.runTicks(1)
+	}
+}
+
+// desiredTasks returns the number of tasks that an app's definition asks for.
+func (r *run) desiredTasks(a *app) int {
+	if r.isDaemon {
+		return a.count * len(r.agents)
+	}
+	return a.count
+}
+
+// runsDefinition reports whether an app has exactly the desired tasks, and whether they all work.
+func (r *run) runsDefinition(a *app) bool {
+	current := r.countTasks(a.id, func(t *task) bool { return t.version == a.version && t.isWorking() && !t.agent.isDrained })
+	return current == r.desiredTasks(a) && current == r.countTasks(a.id, anyTask)
+}
+
+// isConverged reports whether every app runs its definition, and only the deployments of failed releases are listed.
+func (r *run) isConverged() bool {
+	for _, a := range r.apps {
+		if !r.runsDefinition(a) {
+			return false
+		}
+	}
+	for _, d := range r.deployments() {
+		if !r.isFailedDeployment(d.ID) {
+			return false
+		}
+	}
+	return true
+}
+
+func (r *run) fail(kind, format string, args ...any) {
+	if r.violation == nil {
+		r.violation = &violation{kind, fmt.Sprintf(format, args...) + "; " + r.describe()}
+		r.trace("FAILED")
+	}
+}
+
+func (r *run) trace(step string) {
+	if r.logf != nil {
+		r.logf("%3ds %-18s %s", (r.now-startTime)/1000, step, r.describe())
+	}
+}
+
+func (r *run) describe() string {
+	var parts []string
+	for _, a := range r.apps {
+		var running []version
+		for _, t := range r.tasks {
+			if t.app == a.id && !t.isKilled {
+				running = append(running, t.version)
+			}
+		}
+		parts = append(parts, fmt.Sprintf("%s is %d x %q and runs %q", a.id, a.count, a.version, running))
+	}
+	return fmt.Sprintf("%s, deployments: %d", strings.Join(parts, ", "), len(r.deployments()))
+}

@@ -1,0 +1,176 @@
+package explorer
+
+import (
+	"flag"
+	"maps"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	depth    = flag.Int("depth", 0, "maximum number of events in a sequence, not counting failovers (default 3, or 2 with -short)")
+	examples = flag.Int("examples", 3, "number of sequences to print for each kind of failure")
+	replay   = flag.String("replay", "", "comma-separated events to run once with a trace")
+)
+
+// TestMain makes garbage collection less frequent, because runs have small heaps but allocate heavily.
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800)
+	os.Exit(m.Run())
+}
+
+func TestExplore(t *testing.T) {
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			if *replay != "" {
+				replaySequence(t, &s, strings.Split(*replay, ","))
+				return
+			}
+			search := &search{scenario: &s, failures: map[string][]failure{}, usedEvents: map[string]bool{}}
+			search.explore(maxDepth())
+			search.report(t)
+		})
+	}
+}
+
+func maxDepth() int {
+	switch {
+	case *depth > 0:
+		return *depth
+	case testing.Short():
+		return 2
+	}
+	return 3
+}
+
+func replaySequence(t *testing.T, s *scenario, sequence []string) {
+	for _, name := range sequence {
+		if name != failover && !slices.Contains(strings.Fields(s.events), name) {
+			t.Skipf("the scenario has no event %q; its events are: %s", name, s.events)
+		}
+	}
+	r := newRun(s)
+	r.logf = t.Logf
+	if !r.play(sequence) {
+		t.Fatal("the next event is impossible")
+	}
+	r.checkOutcome()
+	if r.violation != nil {
+		t.Errorf("%s: %s", r.violation.kind, r.violation.detail)
+	}
+}
+
+// search is a breadth-first search of one scenario.
+type search struct {
+	scenario   *scenario
+	sequences  int
+	runs       int                  // includes the repetitions with failovers
+	failures   map[string][]failure // by kind of violation
+	usedEvents map[string]bool
+}
+
+type failure struct {
+	sequence []string
+	detail   string
+}
+
+// explore runs all possible sequences up to a length. It stops after the first length at which a sequence fails.
+func (s *search) explore(maxLength int) {
+	frontier := [][]string{nil}
+	for length := 1; length <= maxLength && len(s.failures) == 0; length++ {
+		var next [][]string
+		for _, prefix := range frontier {
+			for event := range strings.FieldsSeq(s.scenario.events) {
+				sequence := append(slices.Clone(prefix), event)
+				isPossible, hasPassed := s.try(sequence)
+				if isPossible {
+					s.sequences++
+					s.usedEvents[event] = true
+				}
+				if hasPassed {
+					next = append(next, sequence)
+					s.tryFailovers(sequence, length < maxLength)
+				}
+			}
+		}
+		frontier = next
+	}
+}
+
+// tryFailovers repeats a sequence with a failover after every event. If isExhaustive is set or that run fails, it also
+// tries all other subsets of those failovers.
+func (s *search) tryFailovers(sequence []string, isExhaustive bool) {
+	all := 1<<len(sequence) - 1
+	_, hasPassed := s.try(withFailovers(sequence, all))
+	if hasPassed && !isExhaustive {
+		return
+	}
+	for subset := 1; subset < all; subset++ {
+		s.try(withFailovers(sequence, subset))
+	}
+}
+
+// withFailovers returns a sequence with a failover after each event whose bit is set in positions.
+func withFailovers(sequence []string, positions int) (out []string) {
+	for n, event := range sequence {
+		out = append(out, event)
+		if positions&(1<<n) != 0 {
+			out = append(out, failover)
+		}
+	}
+	return out
+}
+
+func (s *search) try(sequence []string) (isPossible, hasPassed bool) {
+	r := newRun(s.scenario)
+	if !r.play(sequence) && r.violation == nil {
+		return false, false
+	}
+	s.runs++
+	r.checkOutcome()
+	if v := r.violation; v != nil {
+		s.failures[v.kind] = append(s.failures[v.kind], failure{sequence, v.detail})
+	}
+	return true, r.violation == nil
+}
+
+func (s *search) report(t *testing.T) {
+	t.Logf("%d sequences, %d runs", s.sequences, s.runs)
+	for _, kind := range slices.Sorted(maps.Keys(s.failures)) {
+		var lines []string
+		for _, f := range shortestFailures(s.failures[kind], *examples) {
+			lines = append(lines, "-replay "+strings.Join(f.sequence, ",")+": "+f.detail)
+		}
+		t.Errorf("%s in %d runs:\n%s", kind, len(s.failures[kind]), strings.Join(lines, "\n"))
+	}
+	for event := range strings.FieldsSeq(s.scenario.events) {
+		if !s.usedEvents[event] && maxDepth() >= 3 && !t.Failed() {
+			t.Errorf("the event %q was never possible, so it tests nothing", event)
+		}
+	}
+}
+
+// shortestFailures returns up to limit failures, shortest first. It omits sequences that only add events to a returned one.
+func shortestFailures(all []failure, limit int) (shortest []failure) {
+	slices.SortStableFunc(all, func(a, b failure) int { return len(a.sequence) - len(b.sequence) })
+	for _, f := range all {
+		isKnown := slices.ContainsFunc(shortest, func(known failure) bool { return isSubsequence(known.sequence, f.sequence) })
+		if !isKnown && len(shortest) < limit {
+			shortest = append(shortest, f)
+		}
+	}
+	return shortest
+}
+
+func isSubsequence(short, long []string) bool {
+	for _, event := range long {
+		if len(short) > 0 && short[0] == event {
+			short = short[1:]
+		}
+	}
+	return len(short) == 0
+}
