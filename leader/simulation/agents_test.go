@@ -16,18 +16,15 @@ type agent struct {
 	tasks         []*Task // tasks that hold resources, in launch order
 	offer         *sentOffer
 	upgradedTo    map[core.PathID]core.ConfigRef // the release for which an upgrade last stopped each daemon here
-	filteredUntil core.Timestamp                 // expiry of the decline filter
-	// idleUntil holds the expiry of the hour-long filters that daemons cause, by role. Unlike the short filter above, they
-	// must not hide the agent from other roles.
-	idleUntil   map[string]core.Timestamp
-	partitioned bool // partitioned off from the network
-	lost        bool // the master reports it as unreachable
-	recovering  bool // a new master waits for it to reregister
-	gone        bool // permanently removed
-	wasDrained  bool // a person has drained it at some time
-	isCordoned  bool // Kubernetes places no pods on it
-	isForgiven  bool // a person has killed one of its instances while it was cut off
-	abandoned   bool // it never returns, and the master is never told so
+	filteredUntil map[string]core.Timestamp      // expiry of the decline filters, by role
+	partitioned   bool                           // partitioned off from the network
+	lost          bool                           // the master reports it as unreachable
+	recovering    bool                           // a new master waits for it to reregister
+	gone          bool                           // permanently removed
+	wasDrained    bool                           // a person has drained it at some time
+	isCordoned    bool                           // Kubernetes places no pods on it
+	isForgiven    bool                           // a person has killed one of its instances while it was cut off
+	abandoned     bool                           // it never returns, and the master is never told so
 }
 
 func (a *agent) reachable() bool { return !a.partitioned && !a.recovering && !a.gone }

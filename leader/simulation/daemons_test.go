@@ -3,7 +3,6 @@ package simulation
 import (
 	"math"
 	"slices"
-	"time"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -190,13 +189,8 @@ func involvesDaemon(id core.PathID, views ...*state.View) bool {
 
 // addFilter records that a role has declined the agent's resources for a number of seconds.
 func (a *agent) addFilter(role string, now core.Timestamp, seconds float64) {
-	until := now + core.Timestamp(seconds*1000)
-	if seconds < time.Hour.Seconds() {
-		a.filteredUntil = until
-		return
+	if a.filteredUntil == nil {
+		a.filteredUntil = map[string]core.Timestamp{}
 	}
-	if a.idleUntil == nil {
-		a.idleUntil = map[string]core.Timestamp{}
-	}
-	a.idleUntil[role] = until
+	a.filteredUntil[role] = now + core.Timestamp(seconds*1000)
 }

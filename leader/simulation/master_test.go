@@ -103,7 +103,8 @@ func (m *master) subscribe(l *server) bool {
 	clear(m.roles)
 	m.roles["*"] = true
 	for _, a := range m.agents {
-		a.offer, a.filteredUntil, a.idleUntil = nil, 0, nil
+		a.offer = nil
+		a.filteredUntil = nil
 	}
 	m.w.tracef("server %d is subscribed", l.number)
 	m.sendEvent(offers.Subscribed{FrameworkID: m.framework(), MasterURL: "http://master", Cordoned: m.cordonedAgents()})
@@ -196,11 +197,11 @@ func (m *master) allocate() {
 	}
 	var list []offers.Offer
 	for _, a := range m.agents {
-		if !a.reachable() || a.lost || a.isCordoned || a.offer != nil || m.w.clock.now < a.filteredUntil {
+		if !a.reachable() || a.lost || a.isCordoned || a.offer != nil {
 			continue
 		}
 		role := wanting[m.w.rnd.IntN(len(wanting))]
-		if m.w.clock.now < a.idleUntil[role] {
+		if m.w.clock.now < a.filteredUntil[role] {
 			continue
 		}
 		var left []offers.Resource
@@ -295,9 +296,8 @@ func (m *master) handleCall(s *stream, c offers.Call, why string) {
 	case offers.Revive:
 		m.setRolesWanted(c.Roles, true)
 		for _, a := range m.agents {
-			a.filteredUntil = 0
 			for _, role := range c.Roles {
-				delete(a.idleUntil, role)
+				delete(a.filteredUntil, role)
 			}
 		}
 	case offers.Suppress:
