@@ -25,6 +25,7 @@ const (
 	rankUnready    // healthy, but not ready yet
 	rankExited     // was available, and is waiting for its relaunch
 	rankLapsed     // was available, and may still serve if no other instance is available
+	rankWithdrawn  // a withdrawn canary, which would exceed its weight if another instance stopped first
 	rankUnproven   // healthy, but its release is unfinished, so it may be about to crash
 	rankConstraint // removing it keeps a GROUP_BY constraint balanced
 	rankHealthy

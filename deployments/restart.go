@@ -271,6 +271,9 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 				if v.Release != nil && !v.isStable(i) {
 					victim.rank = min(victim.rank, rankUnproven)
 				}
+				if v.WithdrawnWeight != nil && v.WithdrawnWeight(i) != nil {
+					victim.rank = min(victim.rank, rankWithdrawn)
+				}
 				oldVictims.add(victim)
 			}
 		}

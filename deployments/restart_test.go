@@ -609,3 +609,18 @@ func TestUnhealthyInstanceStopsBeforeAnUnprovenOne(t *testing.T) {
 		t.Errorf("victims = %v, want %v", got, want)
 	}
 }
+
+// If another instance stopped first, the canary would exceed its weight and would have to stop too.
+func TestWithdrawnCanaryStopsBeforeOtherOldInstances(t *testing.T) {
+	k := newCluster(upgrade(3, 1, 1))
+	k.addMany(4, 1, core.Running)
+	v := k.view()
+	for _, canary := range v.Instances {
+		weights := map[*core.Instance]*int{canary: new(26)}
+		v.WithdrawnWeight = func(i *core.Instance) *int { return weights[i] }
+		got := Next(core.Action{Kind: core.ActionRestart}, v).Stop
+		if !slices.Equal(got, []core.InstanceID{canary.ID}) {
+			t.Errorf("stopped %v, want only the canary %s", got, canary.ID)
+		}
+	}
+}
