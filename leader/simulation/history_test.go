@@ -334,6 +334,13 @@ func (b *history) isHealthy(now *state.State, i *core.Instance) bool {
 // canaries counts as being upgraded even before its step has begun.
 func restartTarget(v *state.View, id core.PathID) core.RunSpec {
 	spec, _ := v.Spec(id)
+	if r := v.Release(id); r.Is(core.ReleaseWaiting) && r.Fallback != 0 {
+		// Restarts and drains replace stable instances with stable ones, so no instance counts as up to date.
+		stable, _ := v.SpecAt(id, r.Fallback)
+		info := stable.SpecVersionInfo()
+		info.RestartedAt = spec.SpecVersion()
+		return stable.WithInstances(r.Count).WithVersion(r.Fallback, info)
+	}
 	if isRestarting(v, id) || core.UnpromotedCanary(spec) != nil {
 		return spec
 	}
@@ -486,7 +493,7 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 	if s == nil && l.isDraining(id) {
 		s, _ = now.Spec(id)
 	}
-	if r := now.Release(id); r != nil && r.State != core.ReleaseRolling { // The stable version keeps its own count.
+	if r := now.Release(id); r.Is(core.ReleaseCanary) { // The stable version keeps its own count.
 		s, _ = now.Spec(id)
 		s = s.WithInstances(max(s.InstanceCount(), r.Count))
 	}
@@ -494,7 +501,7 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 		n, up := s.InstanceCount(), s.UpgradePolicy()
 		most := int(math.Trunc(float64(n) * (1 + float64(up.MaximumOverCapacity))))
 		least := int(math.Ceil(float64(n) * float64(up.MinimumHealthCapacity)))
-		if l.isDraining(id) && up.MaximumOverCapacity > 0 {
+		if (l.isDraining(id) || now.Release(id).Is(core.ReleaseWaiting)) && up.MaximumOverCapacity > 0 {
 			least = n
 		}
 		if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) { // K-39
