@@ -14,6 +14,7 @@ type mutation struct {
 const (
 	simulation = "./leader/simulation"
 	machine    = "./leader/machine"
+	explorer   = "./leader/machine/explorer"
 	store      = "./leader/store"
 	loop       = "./leader/loop"
 	leader     = "./leader/election"
@@ -24,7 +25,7 @@ const (
 	stream     = "./marathonapi/events"
 )
 
-var mutations = slices.Concat(durable, decided, placed, edges, guarded, routed, owned, transferred, concealed, signedOn)
+var mutations = slices.Concat(durable, decided, released, placed, edges, guarded, routed, owned, transferred, concealed, signedOn)
 
 // durable lists bugs in persistence: which data is stored, when, and under which fence.
 var durable = []mutation{

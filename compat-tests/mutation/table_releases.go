@@ -1,0 +1,31 @@
+package main
+
+// released lists bugs in the choice of versions and counts. Earlier builds had most of them.
+var released = []mutation{
+	{"resume a stopped upgrade when scaling", "releases", "deployments/steps.go",
+		"p.resumesUpgrade(s) && CountOutdated", "CountOutdated", []string{explorer}},
+	{"let a fix wait behind a sick task", "releases", "deployments/restart.go",
+		"kill := r.killBudget()", "if !r.isStuck() { r.oldUnhealthy = 0 }; kill := r.killBudget()", []string{explorer}},
+	{"drop an exited instance before a sick one", "releases", "deployments/killorder.go",
+		"c.rank = rankExited", "c.rank = rankWaiting", []string{explorer}},
+	{"free a deleted app's room too late", "releases", "leader/machine/deploy.go",
+		"if endsRemovals && !m.releaseRemovedVolumes(d)", "if _ = endsRemovals; isLastStep && !m.releaseRemovedVolumes(d)",
+		[]string{explorer}},
+	{"destroy volumes in a cancellation", "releases", "deployments/revert.go",
+		"Force: true, Rollback: true,", "Force: true, Rollback: true, DestroyRequest: core.SpecDeleted,", []string{explorer}},
+	{"relaunch an old task that a user killed", "releases", "deployments/restart.go",
+		" && i.KillReason != core.KilledByUser", "", []string{explorer}},
+	{"roll back to the preceding candidate", "releases", "deployments/release.go",
+		"Baseline: p.baselineOf(old), Policy:",
+		"Baseline: core.Baseline{Fallback: old.SpecVersion(), Count: p.baselineOf(old).Count}, Policy:", []string{explorer}},
+	{"release the dependent of a canceled canary", "releases", "deployments/release.go",
+		"WaitingFor(p.current, abandoned)", "WaitingFor(p.current, abandoned[:0])", []string{explorer}},
+	{"undo scaling in a rollback", "releases", "deployments/release.go",
+		"stable.WithInstances(r.Count)", "stable", []string{explorer}},
+	{"keep the count of a failed candidate", "releases", "deployments/release.go",
+		"if s.InstanceCount() == 0 { r.Count = 0 }", "r.Count = s.InstanceCount()", []string{explorer}},
+	{"remove a failed deployment from the list", "releases", "leader/machine/cancel.go",
+		"m.st.PutFailedDeployment(failed)", "", []string{explorer}},
+	{"count a withdrawn canary as capacity", "R7", "deployments/restart.go",
+		"min(victim.rank, rankWithdrawn)", "min(victim.rank, rankHealthy)", []string{plans}},
+}
