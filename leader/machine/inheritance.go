@@ -7,6 +7,7 @@ import (
 	"stadion/core"
 	"stadion/core/ordered"
 	"stadion/deployments"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -158,7 +159,7 @@ func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*run
 		if isRelaunch {
 			own, _ = m.specFor(i)
 		}
-		hasRoom := isRelaunch || (room > 0 || core.IsDaemon(spec)) && core.UnpromotedCanary(spec) == nil && !isUserDeploying
+		hasRoom := isRelaunch || (room > 0 || core.IsDaemon(spec)) && m.st.Release(id) == nil && !isUserDeploying
 		isOrdinary := hasRoom && l.matches(own)
 		if !isOrdinary {
 			own = core.StableOf(&m.st.View, spec)
@@ -183,9 +184,27 @@ func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*run
 		}
 	}
 	if isDeploying && !isUserDeploying && m.hasInherited(id) {
-		m.abandonDeployment(d.ID, deploymentOutcome{result: core.ResultStopped, reason: "newer tasks are running"})
+		m.stopOutdatedDeployment(d)
 	}
 	m.recheckOutdated(id)
+}
+
+// stopOutdatedDeployment ends a deployment and its releases without stopping any instance. The releases that have not begun
+// to roll return to their stable definitions, and new specs remain.
+func (m *Machine) stopOutdatedDeployment(d *core.Deployment) {
+	outcome := deploymentOutcome{result: core.ResultStopped, reason: "newer tasks are running"}
+	ch := observed.WithdrawalsOfStop(&m.st.View, d)
+	ch.Remove = nil
+	ch.By = core.Author{Client: core.ClientServer}
+	if len(ch.Put) > 0 {
+		withdrawal, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, isStop: true})
+		m.logRollback(d, outcome.reason, err)
+		m.abandonDeployment(withdrawal.Deployment, outcome)
+	}
+	m.abandonDeployment(d.ID, outcome)
+	for _, a := range d.AffectedSpecs() {
+		m.setRelease(a.Spec, nil)
+	}
 }
 
 // canInherit reports whether an instance can represent a launch. The engine shows neither the target of a bound task nor
@@ -263,7 +282,7 @@ func (m *Machine) scaleWithoutKills(spec core.RunSpec) {
 		return i.IsLaunched()
 	})
 	m.stopInstances(a.Spec, dec.Stop, "OverCapacity", false)
-	m.scheduleInstances(core.StableOf(&m.st.View, spec), dec.Start)
+	m.scheduleInstances(spec, dec.Start)
 }
 
 // actionWithInherited returns the action that a deployment really performs. The autoscaler leaves a spec with inherited

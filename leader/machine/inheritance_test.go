@@ -388,3 +388,29 @@ func TestWipeSparesVolumesOfUnknownTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupDuringACanaryRelease(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web","cmd":"stable","instances":2}`)
+	r.wait(time.Minute)
+	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","cmd":"candidate","instances":3}`)}, Canaries: 1})
+	r.converge("a", "/web")
+	backup := r.loadRows(r.m.st.DurableRows())
+
+	running := []offers.RunningTask{r.newerTask("/web", 3), r.newerTask("/web", 4), r.newerTask("/web", 5)}
+	b := r.takeOver(running...)
+	for _, task := range running {
+		b.add(r.reportTask(task.ID, "TASK_RUNNING"))
+	}
+	b.add(r.wait(time.Hour))
+	b.add(r.offer("a"))
+	if len(kills(b))+len(launches(b))+r.m.st.DeploymentCount() > 0 || r.m.st.Release("/web") != nil {
+		t.Fatalf("after the recovery: kills %v, launches %v, release %v", kills(b), launches(b), r.m.st.Release("/web"))
+	}
+
+	r.mustRequest(Restore{Backup: &backup.View})
+	r.converge("a", "/web")
+	if r.m.hasInherited("/web") || *r.currentApp("/web").Cmd != "stable" || len(r.ids("/web")) != 2 {
+		t.Errorf("after the restore: command %s, instances %v; want two new stable ones", *r.currentApp("/web").Cmd, r.ids("/web"))
+	}
+}

@@ -23,7 +23,10 @@ func (r Restore) Change(current *state.View) core.Change {
 	ch := core.Change{Force: true, Restores: true, By: r.By, Engines: map[core.PathID]string{}}
 	for spec := range r.Backup.SpecsBelow(core.Root) {
 		id := spec.SpecID()
-		ch.Put = append(ch.Put, core.StableOf(r.Backup, spec).WithInstances(spec.InstanceCount()))
+		ch.Put = append(ch.Put, DefinitionToRestore(r.Backup, spec))
+		if slices.ContainsFunc(slices.Collect(current.InstancesOf(id)), func(i *core.Instance) bool { return i.IsInherited }) {
+			ch.Restart = append(ch.Restart, id) // A change of the count alone would keep them.
+		}
 		if _, exists := current.Spec(id); !exists {
 			ch.Engines[id] = spec.SpecVersionInfo().Engine
 		}
@@ -45,6 +48,20 @@ func (r Restore) Change(current *state.View) core.Change {
 		}
 	}
 	return ch
+}
+
+// DefinitionToRestore returns the definition and count that a restore gives to a spec of a backup. If the spec was being
+// deployed, that is its stable version.
+func DefinitionToRestore(backup *state.View, spec core.RunSpec) core.RunSpec {
+	stable, hasStable := backup.StableSpec(spec.SpecID())
+	_, isDeploying := backup.HolderOf(spec.SpecID())
+	if !hasStable || !isDeploying {
+		stable = core.StableOf(backup, spec)
+	}
+	if release := backup.Release(spec.SpecID()); release != nil && release.Fallback != 0 {
+		return stable.WithInstances(release.Count)
+	}
+	return stable.WithInstances(spec.InstanceCount())
 }
 
 // restore handles a Restore command. On an error, it changes nothing.

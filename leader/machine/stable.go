@@ -29,7 +29,7 @@ func (m *Machine) advanceStable(id core.PathID, isDelivered bool) {
 	for i := range m.st.InstancesOf(id) {
 		switch at := min(i.Since, m.now) + stableAfterMs; {
 		case i.Goal != core.GoalRunning:
-		case !info.IsUpToDate(i.Version):
+		case i.IsInherited, !info.IsUpToDate(i.Version):
 			return
 		case i.Condition == core.Running && (provenAt == 0 || at < provenAt) && m.availabilityOf(i) == core.Available:
 			provenAt = at

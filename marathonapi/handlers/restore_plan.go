@@ -10,6 +10,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/machine"
 	"stadion/marathonapi/types"
 )
 
@@ -27,7 +28,7 @@ func PlanRestore(current *state.View, backup *VerifiedBackup, withTokens bool, n
 	restored := definitionsIn(backup.State)
 	for key, definition := range restored {
 		if spec, isSpec := definition.(core.RunSpec); isSpec {
-			restored[key] = core.StableOf(backup.State, spec).WithInstances(spec.InstanceCount())
+			restored[key] = machine.DefinitionToRestore(backup.State, spec)
 		}
 	}
 	changes, err := compareDefinitions(definitionsIn(current), restored)
