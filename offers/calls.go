@@ -199,8 +199,8 @@ type FatalError struct {
 	ExitCode int // exit code of the server: 106, 108, 110 or ExitOccupied
 }
 
-// ExitOccupied is the exit code of a server whose engine is controlled by another installation. The systemd units do not
-// restart a server after it.
+// ExitOccupied is the exit code of a server whose engine is controlled by another scheduler. The systemd units do not
+// restart a server after it. A server that has lost to another generation waits instead of exiting.
 const ExitOccupied = 112
 
 // RoleRejected reports that the master has rejected roles of the framework.

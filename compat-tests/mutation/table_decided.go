@@ -77,7 +77,7 @@ var decided = []mutation{
 	{"let late updates turn the clock back", "F20", "leader/machine/task_status.go",
 		"return t.Status != nil && u.Timestamp <= t.Status.At", "return t.Status != nil && u.Timestamp < 0", []string{machine, simulation}},
 	{"let an ended task live again", "I10 F20", "leader/machine/task_status.go",
-		"\t\treturn\n\t}\n\tif m.deferUnknownStatus", "\t}\n\tif m.deferUnknownStatus", []string{machine, simulation}},
+		"\t\treturn\n\t}\n\tif m.deferMissingTask", "\t}\n\tif m.deferMissingTask", []string{machine, simulation}},
 	{"ignore the backoff", "behaviour 4.3", "offers/queue/needs.go",
 		"return ok && q.planner.Now() < d.Deadline()", "return ok && d.Deadline() < 0", []string{machine}},
 	{"let the backoff grow without bound", "behaviour 4.3", "leader/machine/backoff.go",

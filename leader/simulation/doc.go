@@ -32,6 +32,9 @@ unreadable rows. It also runs one world with all faults at once.
 The HTTP API and the controllers are not part of the simulation. The clients send the commands that the API would send,
 and the autoscaler chooses random counts. Backups and restores use the real code of the store.
 
+TestDisasters uses a second, smaller world with several stores and package fence. It enumerates all pairs of disasters, and with
+-triples all triples. The drivers, the gateway and the start of a server are models there.
+
 # Faults
 
 	F1        A server crashes at any boundary: during a load, on an event, before, during or after a commit, or
