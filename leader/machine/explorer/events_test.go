@@ -118,6 +118,7 @@ func (r *run) deploy(p proposal) bool {
 func (r *run) startRelease(ch core.Change, rel *release) {
 	r.releases = append(r.releases, rel)
 	rel.specs = ch.Put
+	rel.requestedAt = r.now
 	rel.deploymentID = r.submit(ch)
 	rel.isPolled = true
 	r.expectDelivery(rel.version)
@@ -320,6 +321,10 @@ func (r *run) wait() bool {
 		return false
 	}
 	r.runTicks(waitTicks)
+	rel := r.releaseOf(r.db.version)
+	if r.rollsBack && rel.needsPromotion && r.now > rel.requestedAt+latestPromotionMs {
+		r.expectedVersion = ""
+	}
 	return true
 }
 

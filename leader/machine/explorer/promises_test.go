@@ -16,6 +16,7 @@ const provenAfterMs = 10000 + tickMs
 type release struct {
 	version        version // of /db
 	specs          []core.RunSpec
+	requestedAt    core.Timestamp
 	deploymentID   string
 	isProtected    bool // false once the user has ended the protection
 	needsPromotion bool

@@ -37,6 +37,8 @@ const (
 	pairEvents  = "both-good both-crash good crash original again up cancel stop wait web-up web-exit "
 
 	rollbackLabel = "failures=3 timeout=60s"
+	// latestPromotionMs is how long a user may wait with a promotion, because the timeout includes that wait.
+	latestPromotionMs = 30000
 )
 
 var (
