@@ -177,7 +177,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 				`on that machine.`, m.Name))
 		}
 	}
-	if !hasLeader && len(o.servers) > 0 {
+	if !hasLeader && len(o.servers) > 0 && o.waitErr == nil {
 		out.AddProblems(types.AlertRedundancyLost, "No server is the leader. Tasks keep running, and a standby takes over within "+
 			"seconds if etcd has a quorum.")
 	}
