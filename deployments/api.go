@@ -14,6 +14,7 @@ type Cluster interface {
 	SpecVersions(core.PathID) []core.RunSpec
 	InstancesOf(core.PathID) iter.Seq[*core.Instance]
 	DeploymentOf(core.PathID) (*core.Deployment, bool)
+	FreeServicePort(from int) int // returns the lowest unused service port at or above from
 	Stable(core.PathID) core.StableVersions
 	Release(core.PathID) *core.Release
 	Releases() iter.Seq2[core.PathID, *core.Release]

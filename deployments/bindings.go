@@ -8,17 +8,6 @@ import (
 	"stadion/core"
 )
 
-// targetLayer returns the dependency layer of the app to which a spec is bound. It returns 0 if the spec is not bound
-// or its target is not an app. Unlike an entry in dependencies, a binding never refers to a group.
-func (w *layerResolver) targetLayer(s core.RunSpec) (int, error) {
-	if id, isBound := core.TargetOf(s); isBound {
-		if target, isApp := core.Lookup[*core.App](w.tree, id); isApp {
-			return w.specLayer(target)
-		}
-	}
-	return 0, nil
-}
-
 // checkTargets rejects a new or changed binding whose target is a pod or a group. Existing bindings are not checked, so
 // a user may create a pod or group whose ID is already the target of a binding. The bound app then waits for its
 // target, and can still be changed or rolled back.

@@ -149,9 +149,7 @@ func nextDaemon(a core.Action, v *SpecView) Decision {
 			return Decision{Done: true}
 		}
 	}
-	r.recheckNoLaterThan(r.minReady.recheckAt)
-	r.recheckNoLaterThan(r.watch.recheckAt)
-	d.RecheckAt = r.recheckAt
+	d.RecheckAt = earliest(r.recheckAt, earliest(r.minReady.recheckAt, r.watch.recheckAt))
 	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
 	switch {
 	case len(d.Stop)+d.Start > 0:
@@ -295,14 +293,8 @@ func (r *daemonRollout) hasOfferRoundPassed(since core.Timestamp) bool {
 	if r.view.Now >= since+offerRoundMs {
 		return true
 	}
-	r.recheckNoLaterThan(since + offerRoundMs)
+	r.recheckAt = earliest(r.recheckAt, since+offerRoundMs)
 	return false
-}
-
-func (r *daemonRollout) recheckNoLaterThan(at core.Timestamp) {
-	if at != 0 && (r.recheckAt == 0 || at < r.recheckAt) {
-		r.recheckAt = at
-	}
 }
 
 // allowance returns the number of agents on which the target version may be unavailable at once. It is at least 1.

@@ -10,8 +10,7 @@ a new leader reaches the same decisions as the previous one.
 # Planning
 
 Prepare applies the change to the tree as an overlay, and examines only the changed specs and their dependencies. A
-change therefore costs the same with ten apps as with ten thousand. The exception is the assignment of service ports,
-which scans all apps once unless the tree has the method FreeServicePort(from int) int.
+change therefore costs the same with ten apps as with ten thousand.
 
 	current tree ─┐
 	              ├─► overlay ─► assign service ports ─► assign versions ─► validate ─► compute steps

@@ -31,15 +31,9 @@ type SpecPreview struct {
 // removed.
 func DryRun(current core.Tree, u *Update, view func(id core.PathID, target core.RunSpec) *SpecView) (*Preview, error) {
 	out := &Preview{Steps: u.Steps}
-	last := make(map[core.PathID]core.Action)
-	for _, s := range u.Steps {
-		for _, a := range s.Actions {
-			// Keep the last action. A new spec has a Start action and then a Scale action, which launches its instances.
-			last[a.Spec] = a
-		}
-	}
+	actions := ActionsIn(u.Steps)
 	for _, c := range u.Changes {
-		p := SpecPreview{ID: c.ID, Pod: c.Pod}
+		p := SpecPreview{ID: c.ID, Pod: c.Pod, Action: actions[c.ID], Restart: actions[c.ID] == core.ActionRestart}
 		old, had := current.Spec(c.ID)
 		s, has := u.Target.Spec(c.ID)
 		if had && has {
@@ -49,9 +43,8 @@ func DryRun(current core.Tree, u *Update, view func(id core.PathID, target core.
 			}
 			p.Fields = fields
 		}
-		if a, hasAction := last[c.ID]; hasAction {
-			p.Action, p.Restart = a.Kind, a.Kind == core.ActionRestart
-			p.FirstDecision = Next(a, view(c.ID, s))
+		if p.Action != "" {
+			p.FirstDecision = Next(core.Action{Kind: p.Action, Spec: c.ID}, view(c.ID, s))
 		}
 		out.Specs = append(out.Specs, p)
 	}

@@ -1,7 +1,7 @@
 package deployments
 
 import (
-	"cmp"
+	"maps"
 	"slices"
 
 	"stadion/core"
@@ -30,7 +30,7 @@ func (p *preparer) putEngineGroups() {
 
 // putEngineSpecs adds the specs whose engine the change sets, unless the change already stores or removes them.
 func (p *preparer) putEngineSpecs() error {
-	for _, id := range sortedKeys(p.change.Engines) {
+	for _, id := range slices.Sorted(maps.Keys(p.change.Engines)) {
 		if _, isChanged := p.target.specs[id]; isChanged {
 			continue
 		}
@@ -118,14 +118,9 @@ func MoveOf(d *core.Deployment, tree core.Tree, a core.Action) *core.Move {
 	if d.Move != nil || a.Kind != core.ActionRestart {
 		return d.Move
 	}
-	n, found := slices.BinarySearchFunc(d.Specs, a.Spec, func(c core.SpecChange, id core.PathID) int {
-		return cmp.Compare(c.ID, id)
-	})
-	if !found || d.Specs[n].From == 0 {
-		return nil
-	}
-	from, hasFrom := tree.SpecAt(a.Spec, d.Specs[n].From)
-	to, hasTo := tree.SpecAt(a.Spec, d.Specs[n].To)
+	change, _ := d.ChangeOf(a.Spec)
+	from, hasFrom := tree.SpecAt(a.Spec, change.From)
+	to, hasTo := tree.SpecAt(a.Spec, change.To)
 	if !hasFrom || !hasTo || from.SpecVersionInfo().Engine == to.SpecVersionInfo().Engine {
 		return nil
 	}
@@ -163,9 +158,7 @@ func (w *watchCounts) add(v *SpecView, i *core.Instance) {
 	}
 	if end := since + core.Timestamp(v.Move.WatchMs); end > v.Now {
 		w.pending++
-		if w.recheckAt == 0 || end < w.recheckAt {
-			w.recheckAt = end
-		}
+		w.recheckAt = earliest(w.recheckAt, end)
 		return
 	}
 	w.passed++

@@ -1,6 +1,10 @@
 package deployments
 
-import "stadion/core"
+import (
+	"cmp"
+
+	"stadion/core"
+)
 
 // hasStayedHealthy reports whether a healthy and ready instance has completed the minimum healthy time.
 func (v *SpecView) hasStayedHealthy(i *core.Instance) bool {
@@ -22,8 +26,11 @@ func (v *SpecView) recheckAfterHealthyTime(d *Decision) {
 		}
 		since, isKnown := v.HealthySince(i)
 		end := since + v.HealthyTimeMs
-		if isKnown && end > v.Now && (d.RecheckAt == 0 || end < d.RecheckAt) {
-			d.RecheckAt = end
+		if isKnown && end > v.Now {
+			d.RecheckAt = earliest(d.RecheckAt, end)
 		}
 	}
 }
+
+// earliest returns the earlier of two times, where 0 means never.
+func earliest(a, b core.Timestamp) core.Timestamp { return min(cmp.Or(a, b), cmp.Or(b, a)) }

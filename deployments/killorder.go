@@ -169,63 +169,25 @@ func KillOrder(live []*core.Instance, sel core.KillSelection, healthy func(*core
 	return out
 }
 
-// victimSelector selects the first n candidates in kill order without sorting all candidates. Once it has seen more
-// than n candidates, it keeps the first n in a heap. The top of the heap is the kept candidate that comes last in kill
-// order. Most new candidates are discarded after one comparison with the top, so selecting a few candidates out of many
-// is cheap.
+// victimSelector selects the first n candidates in kill order. It keeps at most twice that many, so selecting a few
+// candidates out of many is cheap.
 type victimSelector struct {
-	n      int
-	sel    core.KillSelection
-	kept   []candidate
-	isHeap bool
-}
-
-func newVictimSelector(n int, sel core.KillSelection) *victimSelector {
-	return &victimSelector{n: n, sel: sel}
+	n    int
+	sel  core.KillSelection
+	kept []candidate
 }
 
 func (p *victimSelector) add(c candidate) {
-	switch {
-	case len(p.kept) < p.n:
-		p.kept = append(p.kept, c)
-		return
-	case p.n == 0:
-		return
-	case !p.isHeap:
-		for i := p.n/2 - 1; i >= 0; i-- {
-			p.siftDown(i)
-		}
-		p.isHeap = true
-	}
-	if compareVictims(c, p.kept[0], p.sel) < 0 {
-		p.kept[0] = c
-		p.siftDown(0)
+	p.kept = append(p.kept, c)
+	if len(p.kept) > 2*p.n {
+		p.kept = p.sorted()
 	}
 }
 
-// siftDown sifts the entry at index i down the heap.
-func (p *victimSelector) siftDown(i int) {
-	for {
-		last := i
-		for c := 2*i + 1; c <= 2*i+2 && c < len(p.kept); c++ {
-			if compareVictims(p.kept[c], p.kept[last], p.sel) > 0 {
-				last = c
-			}
-		}
-		if last == i {
-			return
-		}
-		p.kept[i], p.kept[last] = p.kept[last], p.kept[i]
-		i = last
-	}
-}
-
-// sorted returns the selected candidates in kill order and resets p.
+// sorted returns the selected candidates in kill order.
 func (p *victimSelector) sorted() []candidate {
-	out := p.kept
-	p.kept, p.isHeap = nil, false
-	slices.SortFunc(out, func(a, b candidate) int { return compareVictims(a, b, p.sel) })
-	return out
+	slices.SortFunc(p.kept, func(a, b candidate) int { return compareVictims(a, b, p.sel) })
+	return p.kept[:min(p.n, len(p.kept))]
 }
 
 func appendIDs(cs []candidate, out []core.InstanceID) []core.InstanceID {

@@ -1,112 +1,82 @@
 package deployments
 
 import (
+	"slices"
+
 	"stadion/core"
 )
 
-// layerResolver computes the dependency layers of specs. It visits only the specs and groups that are reachable through
-// dependencies, and caches the results so that each is visited once.
+// dependenciesOf returns the apps and groups that an app depends on. For a group, it returns the apps below the group. Pods
+// take no part in dependencies, a binding refers only to an app, and a group depends only on groups.
+func dependenciesOf(tree core.Tree, id core.PathID) (ids []core.PathID) {
+	spec, isSpec := tree.Spec(id)
+	switch {
+	case !isSpec:
+		for member := range tree.SpecsBelow(id) {
+			ids = append(ids, member.SpecID())
+		}
+	case !spec.IsPod():
+		for id != core.Root {
+			id = id.Parent()
+			group, _ := tree.Group(id)
+			ids = append(ids, group.Dependencies...)
+		}
+		ids = slices.DeleteFunc(ids, func(id core.PathID) bool { return isSpecOfType[*core.App](tree, id) })
+		ids = append(ids, spec.DependsOn()...)
+		if target, isBound := core.TargetOf(spec); isBound && isSpecOfType[*core.App](tree, target) {
+			ids = append(ids, target)
+		}
+	}
+	return slices.DeleteFunc(ids, func(id core.PathID) bool { return isSpecOfType[*core.Pod](tree, id) })
+}
+
+func isSpecOfType[T core.RunSpec](tree core.Tree, id core.PathID) bool {
+	_, exists := core.Lookup[T](tree, id)
+	return exists
+}
+
+// layerResolver computes dependency layers. It visits only the specs and groups that are reachable, and each of them once.
 type layerResolver struct {
 	tree   core.Tree
-	layers map[core.PathID]int // layer of each spec; 0 while the spec is being visited
-	groups map[core.PathID]int // highest layer of the apps below each group; 0 if it has none
+	layers map[core.PathID]int // -1 while a spec or group is being visited, and if it leads to a cycle
 }
 
 func newLayerResolver(t core.Tree) *layerResolver {
-	return &layerResolver{tree: t, layers: make(map[core.PathID]int), groups: make(map[core.PathID]int)}
+	return &layerResolver{tree: t, layers: make(map[core.PathID]int)}
 }
 
-// specLayer returns the number of specs on the longest dependency path that starts at s, which is 1 for a spec without
-// dependencies. It returns an Invalid error if it finds a cycle.
-func (w *layerResolver) specLayer(s core.RunSpec) (int, error) {
-	id := s.SpecID()
-	if n, seen := w.layers[id]; seen {
-		if n == 0 {
-			return 0, core.NewValidationError("/", cycleMessage)
+// layerOf returns the number of specs on the longest dependency path that starts at a spec or group, which is 1 for a spec
+// without dependencies. It returns -1 if it finds a cycle.
+func (w *layerResolver) layerOf(id core.PathID) int {
+	layer, isKnown := w.layers[id]
+	if isKnown {
+		return layer
+	}
+	w.layers[id] = -1
+	for _, dependency := range dependenciesOf(w.tree, id) {
+		n := w.layerOf(dependency)
+		if n < 0 {
+			return n
 		}
-		return n, nil
+		layer = max(layer, n)
 	}
-	if s.IsPod() {
-		return 1, nil // pods have no dependencies
+	if _, isSpec := w.tree.Spec(id); isSpec {
+		layer++
 	}
-	w.layers[id] = 0
-	deepest, err := w.targetLayer(s)
-	if err != nil {
-		return 0, err
-	}
-	for _, dep := range s.DependsOn() {
-		n, err := w.dependencyLayer(dep)
-		if err != nil {
-			return 0, err
-		}
-		deepest = max(deepest, n)
-	}
-	for g := id; g != core.Root; {
-		g = g.Parent()
-		group, _ := w.tree.Group(g)
-		for _, dep := range group.Dependencies {
-			n, err := w.groupLayer(dep)
-			if err != nil {
-				return 0, err
-			}
-			deepest = max(deepest, n)
-		}
-	}
-	w.layers[id] = deepest + 1
-	return deepest + 1, nil
-}
-
-// dependencyLayer returns the layer of one dependency of an app, which is either another app or a group. It returns 0
-// for pods and unknown IDs.
-func (w *layerResolver) dependencyLayer(id core.PathID) (int, error) {
-	if s, ok := w.tree.Spec(id); ok {
-		if s.IsPod() {
-			return 0, nil
-		}
-		return w.specLayer(s)
-	}
-	return w.groupLayer(id)
-}
-
-// groupLayer returns the highest layer of the apps below a group, or 0 if the group is unknown or has no apps.
-func (w *layerResolver) groupLayer(id core.PathID) (int, error) {
-	if n, seen := w.groups[id]; seen {
-		return n, nil
-	}
-	if _, ok := w.tree.Group(id); !ok {
-		return 0, nil
-	}
-	highest := 0
-	for s := range w.tree.SpecsBelow(id) {
-		if s.IsPod() {
-			continue
-		}
-		n, err := w.specLayer(s)
-		if err != nil {
-			return 0, err
-		}
-		highest = max(highest, n)
-	}
-	w.groups[id] = highest
-	return highest, nil
+	w.layers[id] = layer
+	return layer
 }
 
 // hasCycle reports whether the dependencies contain a cycle. A new cycle must include a changed spec or group. The
 // search therefore starts only at the changed specs, and at the apps below each changed group that has dependencies.
 func (p *preparer) hasCycle(deps *layerResolver) bool {
 	for _, id := range p.target.specIDs {
-		if s := p.target.specs[id]; s != nil {
-			if _, err := deps.specLayer(s); err != nil {
-				return true
-			}
+		if p.target.specs[id] != nil && deps.layerOf(id) < 0 {
+			return true
 		}
 	}
 	for _, id := range p.target.groupIDs {
-		g := p.target.groups[id]
-		if g == nil || len(g.Dependencies) == 0 {
-			continue
-		}
-		if _, err := deps.groupLayer(id); err != nil {
+		if g := p.target.groups[id]; g != nil && len(g.Dependencies) > 0 && deps.layerOf(id) < 0 {
 			return true
 		}
 	}

@@ -74,9 +74,7 @@ func (t *minReady) hasRunFor(i *core.Instance, duration core.Timestamp) bool {
 	if stableAt <= t.now || i.ActiveSince > t.now {
 		return true
 	}
-	if t.recheckAt == 0 || stableAt < t.recheckAt {
-		t.recheckAt = stableAt
-	}
+	t.recheckAt = earliest(t.recheckAt, stableAt)
 	return false
 }
 

@@ -1,7 +1,9 @@
 package deployments
 
 import (
+	"cmp"
 	"iter"
+	"maps"
 	"slices"
 
 	"stadion/core"
@@ -25,17 +27,8 @@ func newOverlay(base core.Tree, version core.Timestamp) *overlay {
 
 // sortIDs sorts the changed IDs, so that iteration is deterministic. It must be called after each series of changes.
 func (o *overlay) sortIDs() {
-	o.specIDs = sortedKeys(o.specs)
-	o.groupIDs = sortedKeys(o.groups)
-}
-
-func sortedKeys[V any](m map[core.PathID]V) []core.PathID {
-	out := make([]core.PathID, 0, len(m))
-	for id := range m {
-		out = append(out, id)
-	}
-	slices.Sort(out)
-	return out
+	o.specIDs = slices.Sorted(maps.Keys(o.specs))
+	o.groupIDs = slices.Sorted(maps.Keys(o.groups))
 }
 
 // TreeVersion returns the version of the change.
@@ -63,11 +56,7 @@ func (o *overlay) Group(id core.PathID) (core.Group, bool) {
 
 // SpecsBelow merges the specs of the base with the changed specs, ordered by ID.
 func (o *overlay) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
-	return mergeSorted(o.base.SpecsBelow(group), core.RunSpec.SpecID, idsBelow(o.specIDs, group),
-		func(id core.PathID) (core.RunSpec, bool) {
-			s := o.specs[id]
-			return s, s != nil
-		})
+	return mergeSorted(o.base.SpecsBelow(group), core.RunSpec.SpecID, idsBelow(o.specIDs, group), o.Spec)
 }
 
 // GroupsBelow merges the groups of the base with the changed groups, ordered by ID.
@@ -114,27 +103,17 @@ func idsBelow(ids []core.PathID, group core.PathID) []core.PathID {
 // false if the entry was removed.
 func mergeSorted[V any](base iter.Seq[V], idOf func(V) core.PathID, changed []core.PathID,
 	get func(core.PathID) (V, bool)) iter.Seq[V] {
-	return func(yield func(V) bool) {
-		rest := changed
-		for v := range base {
-			id := idOf(v)
-			for len(rest) > 0 && rest[0] < id {
-				if c, ok := get(rest[0]); ok && !yield(c) {
-					return
-				}
-				rest = rest[1:]
-			}
-			if len(rest) > 0 && rest[0] == id {
-				continue
-			}
-			if !yield(v) {
-				return
-			}
-		}
-		for _, id := range rest {
-			if c, ok := get(id); ok && !yield(c) {
-				return
-			}
+	var merged []V
+	for v := range base {
+		if _, isChanged := slices.BinarySearch(changed, idOf(v)); !isChanged {
+			merged = append(merged, v)
 		}
 	}
+	for _, id := range changed {
+		if v, exists := get(id); exists {
+			merged = append(merged, v)
+		}
+	}
+	slices.SortFunc(merged, func(a, b V) int { return cmp.Compare(idOf(a), idOf(b)) })
+	return slices.Values(merged)
 }

@@ -8,10 +8,8 @@ import (
 	"stadion/core"
 )
 
-// portAllocator allocates free service ports. It uses the tree's FreeServicePort method if there is one. Otherwise, it
-// collects the ports of all apps when the first port is needed.
+// portAllocator allocates free service ports.
 type portAllocator struct {
-	tree       core.Tree
 	lowestFree func(port int) int // returns the lowest free port at or above its argument
 	claimed    map[int]bool       // ports that the change specifies or that were assigned during the change
 	next       int                // start of the next search; all lower ports are taken
@@ -168,11 +166,9 @@ func (p *preparer) portsOfOtherApps(puts []core.RunSpec) map[int]bool {
 }
 
 func (p *preparer) newPortAllocator(puts []core.RunSpec) *portAllocator {
-	allocator := &portAllocator{tree: p.current, claimed: make(map[int]bool), next: max(1, p.flags.PortMin), max: p.flags.PortMax}
+	allocator := &portAllocator{lowestFree: p.current.FreeServicePort, claimed: make(map[int]bool),
+		next: max(1, p.flags.PortMin), max: p.flags.PortMax}
 	maps.Copy(allocator.claimed, p.change.ReservedPorts)
-	if t, ok := p.current.(interface{ FreeServicePort(from int) int }); ok {
-		allocator.lowestFree = t.FreeServicePort
-	}
 	for _, s := range puts {
 		if a, ok := s.(*core.App); ok {
 			for _, port := range a.ServicePorts() {
@@ -211,22 +207,6 @@ func (b *portAllocator) assign(app *core.App, old []int, f Flags) (*core.App, er
 }
 
 func (b *portAllocator) allocate() (int, bool) {
-	if b.lowestFree == nil {
-		taken := make(map[int]bool)
-		for s := range b.tree.SpecsBelow(core.Root) {
-			if a, ok := s.(*core.App); ok {
-				for _, port := range a.ServicePorts() {
-					taken[port] = true
-				}
-			}
-		}
-		b.lowestFree = func(port int) int {
-			for taken[port] {
-				port++
-			}
-			return port
-		}
-	}
 	for b.next = b.lowestFree(b.next); b.next <= b.max; b.next = b.lowestFree(b.next + 1) {
 		if port := b.next; !b.claimed[port] {
 			b.claimed[port] = true

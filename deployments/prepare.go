@@ -10,8 +10,7 @@ import (
 
 // Prepare turns a change into an Update. It applies the change to the current tree, assigns service ports and versions,
 // validates the result and computes the steps. The given version must be later than the tree's current version. The
-// cost depends on the size of the change, not on the size of the tree, provided that the Cluster has a FreeServicePort
-// method (see portAllocator).
+// cost depends on the size of the change, not on the size of the tree.
 //
 // Prepare also considers the existing instances. An instance that already runs the requested configuration is up to
 // date regardless of its version. See resumesUpgrade for outdated instances that no deployment is replacing.
@@ -41,15 +40,11 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 		return nil, err
 	}
 	if !ch.NoPlan {
-		steps, err := p.planSteps(deps)
-		if err != nil {
-			return nil, err
-		}
-		u.Steps = steps
+		u.Steps = p.planSteps(deps)
 		p.addUnchangedSpecs(u)
 		p.planReleases(u)
-		if n := len(steps) * len(u.Changes); n > MaxPlanSize && len(ch.Put) > 0 && !ch.Rollback {
-			return nil, core.NewValidationError("/", fmt.Sprintf(planTooLargeMessage, len(steps), len(u.Changes), n, MaxPlanSize))
+		if n := len(u.Steps) * len(u.Changes); n > MaxPlanSize && len(ch.Put) > 0 && !ch.Rollback {
+			return nil, core.NewValidationError("/", fmt.Sprintf(planTooLargeMessage, len(u.Steps), len(u.Changes), n, MaxPlanSize))
 		}
 	}
 	return u, nil

@@ -203,8 +203,8 @@ func nearestDependencies(tree core.Tree, matches func(core.PathID) bool) (list f
 		known[id] = nil
 		_, isSpec := tree.Spec(id)
 		for _, dependency := range dependenciesOf(tree, id) {
-			switch spec, exists := tree.Spec(dependency); {
-			case !matches(dependency) || exists && spec.IsPod():
+			switch {
+			case !matches(dependency):
 				found = append(found, list(dependency)...)
 			case isSpec:
 				found = append(found, dependency)

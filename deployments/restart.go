@@ -257,7 +257,8 @@ func (r *rolloutCounts) isStuck() bool {
 func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequested func(core.InstanceID) bool,
 	out []core.InstanceID) []core.InstanceID {
 	sel := v.Target.KillPolicy()
-	oldVictims, newVictims := newVictimSelector(kill, sel), newVictimSelector(surplus, sel)
+	oldVictims := victimSelector{n: kill, sel: sel}
+	newVictims := victimSelector{n: surplus, sel: sel}
 	for _, i := range v.Instances {
 		switch {
 		case i.Goal != core.GoalRunning || i.Condition == core.UnreachableInactive:

@@ -106,7 +106,7 @@ func selectVictims(v *SpecView, n int, killRequested func(core.InstanceID) bool)
 		sel = v.Target.KillPolicy()
 	}
 	byConstraint := constraintVictims(v, n, killRequested, sel)
-	selector := newVictimSelector(n, sel)
+	selector := victimSelector{n: n, sel: sel}
 	for _, i := range v.Instances {
 		if isLive(i) {
 			selector.add(rankCandidate(v, i, killRequested, byConstraint))

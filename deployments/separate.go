@@ -77,8 +77,7 @@ func changedAncestors(groups []core.GroupChange, specs []core.SpecChange) (chang
 	return changes
 }
 
-// dependentSets joins changed specs that depend on each other into disjoint sets. It follows the same dependencies as
-// layerResolver.
+// dependentSets joins changed specs that depend on each other into disjoint sets.
 type dependentSets struct {
 	tree   core.Tree
 	parent map[core.PathID]core.PathID // for each changed spec, another member of its set, or itself for the set's root
@@ -103,9 +102,6 @@ func (s *dependentSets) visit(id core.PathID) core.PathID {
 	}
 	s.reached[id] = s.parent[id]
 	for _, dependency := range dependenciesOf(s.tree, id) {
-		if spec, exists := s.tree.Spec(dependency); exists && spec.IsPod() {
-			continue
-		}
 		switch member := s.visit(dependency); {
 		case member == "":
 		case s.reached[id] == "":
@@ -115,28 +111,4 @@ func (s *dependentSets) visit(id core.PathID) core.PathID {
 		}
 	}
 	return s.reached[id]
-}
-
-// dependenciesOf returns the IDs that an app depends on. For a group, it returns the specs below the group.
-func dependenciesOf(tree core.Tree, id core.PathID) (ids []core.PathID) {
-	spec, isSpec := tree.Spec(id)
-	if !isSpec {
-		for member := range tree.SpecsBelow(id) {
-			ids = append(ids, member.SpecID())
-		}
-		return ids
-	}
-	if spec.IsPod() {
-		return nil
-	}
-	ids = append(ids, spec.DependsOn()...)
-	if target, isBound := core.TargetOf(spec); isBound {
-		ids = append(ids, target)
-	}
-	for id != core.Root {
-		id = id.Parent()
-		group, _ := tree.Group(id)
-		ids = append(ids, group.Dependencies...)
-	}
-	return ids
 }

@@ -33,15 +33,5 @@ func withoutServerLabels(spec core.RunSpec) core.RunSpec {
 	for _, name := range serverLabels {
 		delete(labels, name)
 	}
-	switch s := spec.(type) {
-	case *core.App:
-		stripped := *s
-		stripped.Labels = labels
-		return &stripped
-	case *core.Pod:
-		stripped := *s
-		stripped.Labels = labels
-		return &stripped
-	}
-	return spec
+	return core.WithWorkload(spec, func(w *core.Workload) { w.Labels = labels })
 }

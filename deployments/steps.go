@@ -11,31 +11,27 @@ import (
 // planSteps computes the plan. It first stops the removed specs, in reverse order of their old dependencies. One step
 // then starts all new specs. Finally, each dependency layer of the target tree gets one step, from the lowest layer up.
 // The actions of a step are sorted by ID, and empty steps are omitted.
-func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
+func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 	oldDeps := newLayerResolver(p.current)
 	stops, layers := make(map[int][]core.Action), make(map[int][]core.Action)
 	var starts []core.Action
-	add := func(kind core.ActionKind, s core.RunSpec) error {
+	add := func(kind core.ActionKind, s core.RunSpec) {
 		if s.InstanceCount() > 0 && p.resumesUpgrade(s) && CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0 ||
 			core.UnpromotedCanary(s) != nil {
 			kind = core.ActionRestart
 		}
 		if kind == "" {
-			return nil
+			return
 		}
-		n, err := deps.specLayer(s)
+		n := deps.layerOf(s.SpecID())
 		layers[n] = append(layers[n], core.Action{Kind: kind, Spec: s.SpecID(), Pod: s.IsPod(),
 			Version: s.SpecVersion()})
-		return err
 	}
 	for _, id := range p.target.specIDs {
 		old, had := p.current.Spec(id)
 		s := p.target.specs[id]
 		if s == nil {
-			n, err := oldDeps.specLayer(old)
-			if err != nil {
-				n = 1 // a stored dependency cycle must not prevent its own removal
-			}
+			n := max(1, oldDeps.layerOf(id)) // A stored dependency cycle must not prevent its own removal.
 			stops[n] = append(stops[n], core.Action{Kind: core.ActionStop, Spec: id, Pod: old.IsPod()})
 			continue
 		}
@@ -49,9 +45,7 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 			starts = append(starts, core.Action{Kind: core.ActionStart, Spec: id, Pod: s.IsPod(),
 				Version: s.SpecVersion()})
 		}
-		if err := add(kind, s); err != nil {
-			return nil, err
-		}
+		add(kind, s)
 	}
 	// A rollback needs an action for every spec that it restores, in order to take over the spec's lock. A fix that repeats
 	// the other specs of the deployment that it replaces takes over their work. A scale action to the current count is harmless.
@@ -71,15 +65,13 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 		case held:
 			continue // repeating a definition that is being deployed is not a conflict
 		}
-		if err := add(kind, s); err != nil {
-			return nil, err
-		}
+		add(kind, s)
 	}
 	out := appendLayers(nil, stops, true)
 	if len(starts) > 0 {
 		out = append(out, core.Step{Actions: starts})
 	}
-	return appendLayers(out, layers, false), nil
+	return appendLayers(out, layers, false)
 }
 
 // resumesUpgrade reports whether the change asks for the outdated instances of s to be replaced, even if s keeps its

@@ -59,7 +59,7 @@ func (t *memTree) Group(id core.PathID) (core.Group, bool) {
 
 func (t *memTree) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
 	return func(yield func(core.RunSpec) bool) {
-		for _, id := range sortedKeys(t.specs) {
+		for _, id := range slices.Sorted(maps.Keys(t.specs)) {
 			if id.IsBelow(group) && !yield(t.specs[id]) {
 				return
 			}
@@ -69,7 +69,7 @@ func (t *memTree) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
 
 func (t *memTree) GroupsBelow(group core.PathID) iter.Seq[core.Group] {
 	return func(yield func(core.Group) bool) {
-		for _, id := range sortedKeys(t.groups) {
+		for _, id := range slices.Sorted(maps.Keys(t.groups)) {
 			if id.IsBelow(group) && !yield(t.groups[id]) {
 				return
 			}
@@ -201,4 +201,17 @@ func (t *memTree) Release(core.PathID) *core.Release      { return nil }
 
 func (t *memTree) Releases() iter.Seq2[core.PathID, *core.Release] {
 	return maps.All(map[core.PathID]*core.Release{})
+}
+
+func (t *memTree) FreeServicePort(from int) int {
+	var taken []int
+	for s := range t.SpecsBelow(core.Root) {
+		if a, isApp := s.(*core.App); isApp {
+			taken = append(taken, a.ServicePorts()...)
+		}
+	}
+	for slices.Contains(taken, from) {
+		from++
+	}
+	return from
 }

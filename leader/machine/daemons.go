@@ -137,14 +137,10 @@ func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec)
 	return false
 }
 
-// isOldInstance reports whether an upgrade to spec still has to replace an instance that is not lost.
-func isOldInstance(spec core.RunSpec, i *core.Instance) bool {
-	return i.Goal == core.GoalRunning && !spec.SpecVersionInfo().IsUpToDate(i.Version) && !deployments.IsLost(i)
-}
-
+// hasOldInstances reports whether an upgrade to spec still has to replace an instance that is not lost.
 func (m *Machine) hasOldInstances(spec core.RunSpec) bool {
 	for i := range m.st.InstancesOf(spec.SpecID()) {
-		if isOldInstance(spec, i) {
+		if i.Goal == core.GoalRunning && !spec.SpecVersionInfo().IsUpToDate(i.Version) && !deployments.IsLost(i) {
 			return true
 		}
 	}

@@ -129,3 +129,16 @@ func (t *memTree) Release(core.PathID) *core.Release      { return nil }
 func (t *memTree) Releases() iter.Seq2[core.PathID, *core.Release] {
 	return maps.All(map[core.PathID]*core.Release{})
 }
+
+func (t *memTree) FreeServicePort(from int) int {
+	var taken []int
+	for s := range t.SpecsBelow(core.Root) {
+		if a, isApp := s.(*core.App); isApp {
+			taken = append(taken, a.ServicePorts()...)
+		}
+	}
+	for slices.Contains(taken, from) {
+		from++
+	}
+	return from
+}
