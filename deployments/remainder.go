@@ -16,13 +16,14 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 		isChanged[c.ID] = true
 	}
 	rest := Restrict(d, func(id core.PathID) bool { return !isChanged[id] })
-	if rest != nil {
-		rest.Move = &core.Move{WatchMs: d.Move.WatchMs, TimeoutMs: d.Move.TimeoutMs}
+	if len(rest.Steps) == 0 {
+		return nil
 	}
+	rest.Move = &core.Move{WatchMs: d.Move.WatchMs, TimeoutMs: d.Move.TimeoutMs}
 	return rest
 }
 
-// Remaining returns the part of a deployment that continues when a change takes some of its specs, or nil if there is none. A
+// Remaining returns the part of a deployment that continues when a change takes some of its specs. It may have no steps. A
 // plain upgrade that depends on a taken spec is abandoned, because nothing would make it wait. The caller must set the ID.
 func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(core.PathID) bool) *core.Deployment {
 	waitsFor := nearestDependencies(current, func(id core.PathID) bool { return isTaken(id) && isUnfinished(id) })
@@ -31,8 +32,8 @@ func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(c
 	})
 }
 
-// Restrict returns a copy of a deployment that is restricted to the specs that continue, or nil if it would have no
-// action. The specs keep their order, and the current step is the first one that has not finished.
+// Restrict returns a copy of a deployment that is restricted to the specs that continue. It may have no
+// steps. The specs keep their order, and the current step is the first one that has not finished.
 func Restrict(d *core.Deployment, continues func(core.PathID) bool) *core.Deployment {
 	rest := *d
 	rest.Steps = nil
@@ -48,9 +49,6 @@ func Restrict(d *core.Deployment, continues func(core.PathID) bool) *core.Deploy
 		if n+1 < d.CurrentStep {
 			rest.CurrentStep++
 		}
-	}
-	if len(rest.Steps) == 0 {
-		return nil
 	}
 	rest.CurrentStep = min(rest.CurrentStep, len(rest.Steps))
 	return &rest

@@ -1,6 +1,10 @@
 package deployments
 
-import "stadion/core"
+import (
+	"cmp"
+
+	"stadion/core"
+)
 
 // MaxParts is the maximum number of deployments into which Separate divides a plan.
 const MaxParts = 256
@@ -21,43 +25,20 @@ func Separate(d *core.Deployment, target core.Tree) []*core.Deployment {
 	for _, c := range d.Specs {
 		sets.visit(c.ID)
 	}
-	var parts []*core.Deployment
-	partOfSet := make(map[core.PathID]*core.Deployment)
+	partOfSet := make(map[core.PathID]int) // counted from 1
 	for _, c := range d.Specs {
 		set := sets.find(c.ID)
-		if partOfSet[set] == nil {
-			if len(parts) < MaxParts {
-				parts = append(parts, emptyCopy(d))
-			}
-			part := parts[len(partOfSet)%MaxParts]
-			partOfSet[set] = part
-		}
-		partOfSet[set].Specs = append(partOfSet[set].Specs, c)
+		partOfSet[set] = cmp.Or(partOfSet[set], 1+len(partOfSet)%MaxParts)
 	}
-	if len(parts) < 2 {
+	if len(partOfSet) < 2 {
 		return []*core.Deployment{d}
 	}
-	for _, step := range d.Steps {
-		actions := make(map[*core.Deployment][]core.Action)
-		for _, a := range step.Actions {
-			part := partOfSet[sets.find(a.Spec)]
-			actions[part] = append(actions[part], a)
-		}
-		for part, list := range actions {
-			part.Steps = append(part.Steps, core.Step{Actions: list})
-		}
-	}
-	for _, part := range parts {
-		part.Groups = changedAncestors(d.Groups, part.Specs)
+	parts := make([]*core.Deployment, min(len(partOfSet), MaxParts))
+	for n := range parts {
+		parts[n] = Restrict(d, func(id core.PathID) bool { return partOfSet[sets.find(id)] == n+1 })
+		parts[n].Groups = changedAncestors(d.Groups, parts[n].Specs)
 	}
 	return parts
-}
-
-func emptyCopy(d *core.Deployment) *core.Deployment {
-	part := *d
-	part.Steps = nil
-	part.Specs = nil
-	return &part
 }
 
 // changedAncestors returns the changes of the groups that contain one of the specs. A new group is therefore removed by

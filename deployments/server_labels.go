@@ -2,7 +2,6 @@ package deployments
 
 import (
 	"maps"
-	"slices"
 
 	"stadion/core"
 )
@@ -25,11 +24,7 @@ func HasSameConfig(a, b core.RunSpec) bool {
 
 // withoutServerLabels returns a definition without its serverLabels.
 func withoutServerLabels(spec core.RunSpec) core.RunSpec {
-	labels := spec.SpecLabels()
-	if !slices.ContainsFunc(serverLabels, func(name string) bool { _, ok := labels[name]; return ok }) {
-		return spec
-	}
-	labels = maps.Clone(labels)
+	labels := maps.Clone(spec.SpecLabels())
 	for _, name := range serverLabels {
 		delete(labels, name)
 	}

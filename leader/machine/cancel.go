@@ -104,19 +104,17 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 		}
 		if d.Move == nil && outcome.result != core.ResultStopped && (hasRelease || d.Origin != "" || slices.Contains(ch.Replaces, id)) {
 			rest = deployments.Remaining(d, &m.st.View, isTaken, func(id core.PathID) bool { return !m.st.HasFinished(d, id) })
-			if rest != nil {
-				rest.ID = m.newUUID()
-				rest.Origin = cmp.Or(d.Origin, d.ID)
-				rest.Slot = slotOf(d)
-				rest.Autoscaled = nil
-			}
+			rest.ID = m.newUUID()
+			rest.Origin = cmp.Or(d.Origin, d.ID)
+			rest.Slot = slotOf(d)
+			rest.Autoscaled = nil
 		}
-		if failed := deployments.Restrict(d, isTaken); hasFailed && failed != nil {
+		if failed := deployments.Restrict(d, isTaken); hasFailed && len(failed.Steps) > 0 {
 			failed.Failure = reverts.reason
 			m.st.PutFailedDeployment(failed)
 		}
 		m.abandonDeployment(id, outcome)
-		if rest != nil {
+		if rest != nil && len(rest.Steps) > 0 {
 			rest.StartedAt = m.now
 			rests = append(rests, rest)
 		}
