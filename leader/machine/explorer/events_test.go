@@ -259,6 +259,9 @@ func (r *run) cancel(d *core.Deployment, force bool) bool {
 	r.checkCancellation(d.ID, &before)
 	if force {
 		r.endProtection()
+		if r.db.version == before.version && d.Failure == "" {
+			r.keepSupersededInstances()
+		}
 	} else if r.db.version != before.version {
 		r.expectDelivery(r.db.version)
 	}

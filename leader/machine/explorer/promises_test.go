@@ -107,6 +107,17 @@ func (r *run) endProtection() {
 	r.db.restoredCount = r.db.count
 }
 
+// keepSupersededInstances records that the user has stopped a rollout. As in Marathon, that leaves all instances in place,
+// including those of an earlier bad candidate.
+func (r *run) keepSupersededInstances() {
+	for i := range r.view().InstancesOf(r.db.id) {
+		if spec, exists := r.view().SpecOf(i); exists && i.Goal == core.GoalRunning {
+			rel := r.releaseOf(versionOf(spec))
+			rel.isProtected = rel.needsPromotion
+		}
+	}
+}
+
 // recordWorkingVersions derives the stable versions from the tasks. A crashing version can pass for a working one only
 // in a plain change, which has no minimum healthy time.
 func (r *run) recordWorkingVersions() {
