@@ -18,7 +18,6 @@ func TestDirectoryWithAppsAndJobs(t *testing.T) {
 	s.run(`sed -i -e 's/echo reported/echo broken; exit 7/' -e 's/parents:/environmentVariables: [{name: PASSWORD, value: hunter2}], &/' apps/batch/jobs.yaml`, 0)
 	const edit = `run.cmd +echo reported → echo broken`
 	s.run("stadion deploy apps --diff", 1, edit, `PASSWORD .*hidden`, `!hunter2`, `!workflow/flow`)
-	s.run("stadion deploy apps --rollback --timeout 1s", 3, `jobs were not saved`, `starts no deployment`)
 	s.run("stadion deploy apps && stadion deploy apps --diff", 0)
 	s.run("stadion job run metronome/report", 1)
 	s.run("stadion why metronome/report", 0, `\ARun \w+ failed.* 7(?s:.*)\| broken(?s:.*)ben changed`)
@@ -36,7 +35,7 @@ func TestDirectoryWithAppsAndJobs(t *testing.T) {
 	s.write("apps/web.json", app("/web", nowhere))
 	s.run("sed -i 's/exit 7/exit 8/' apps/batch/jobs.yaml", 0)
 	for range 2 { // The rerun of a failed release fails too.
-		s.run("stadion deploy apps --timeout 1s", 3, `jobs were not saved`)
+		s.run("stadion deploy apps --rollback=false --timeout 1s", 3, `jobs were not saved`)
 	}
 }
 

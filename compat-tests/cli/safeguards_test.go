@@ -17,7 +17,7 @@ func TestPromoteRequiresReadyCanaries(t *testing.T) {
 	s.run("stadion deployment promote /shop/web --force"+noWait, 0, `is promoted`)
 }
 
-// U-31: without --wait, a command fails if more time will not help. An unfinished change is never a success.
+// U-31: a command fails if more time will not help. An unfinished change is never a success.
 func TestDefaultWaitFailsHopelessChanges(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("nowhere.json", app("/nowhere", nowhere))
@@ -31,8 +31,8 @@ func TestDefaultWaitFailsHopelessChanges(t *testing.T) {
 	misfit.expectExit(1, `^error: /nowhere fits no agent`)
 	slow.expectExit(3, `The operation continues`, `!Done`)
 	sick.expectExit(1, `/sick is unhealthy after its grace period`)
-	large.expectExit(1, `^error: /web fits no agent`, `Roll back to v1`)
-	s.run("stadion rollback /web v1", 0, `Done after`)
+	large.expectExit(1, `^error: /web fits no agent`, `was rolled back`)
+	s.run("stadion deploy web.json --diff", 0)
 }
 
 func TestWaitDoesNotJudgeLaterVersion(t *testing.T) {

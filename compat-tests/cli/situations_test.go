@@ -63,23 +63,23 @@ var situations = map[string]func(*follower){
 	"crashing release": func(f *follower) {
 		f.deploy(wait, app("/crash", ""))
 		f.write("bad.json", crashing("/crash", ""))
-		f.follow("stadion deploy bad.json", "Details")
+		f.follow("stadion deploy bad.json --rollback=false", "Details")
 		f.follow("stadion why /crash", "Retry now")
 		f.follow("stadion deploy bad.json", "Roll back to v1")
 		f.awaitRunning("/crash", "v3")
-		f.run("stadion deploy apps.json --diff && stadion deploy bad.json"+noWait, 0)
+		f.run("stadion deploy apps.json --diff && stadion deploy bad.json --rollback=false"+noWait, 0)
 		f.follow("stadion why /crash", "Edit")
 		f.awaitRunning("/crash", "v5")
 	},
 	"crash in a shared deployment": func(f *follower) {
 		f.deploy(wait, app("/pair/db", ""), app("/pair/api", ""))
 		release := []string{crashing("/pair/db", ""), app("/pair/api", `,"dependencies":["/pair/db"]`)}
-		f.deploy(noWait, release...)
+		f.deploy(noWait+" --rollback=failures=9", release...)
 		f.follow("stadion why /pair/api", "Show /pair/db")
 		f.follow("stadion why /pair/db", "Roll back the whole deployment")
 		f.awaitRunning("/pair/db", "v3")
 		f.awaitRunning("/pair/api", "v3")
-		f.deploy(noWait, release...)
+		f.deploy(noWait+" --rollback=failures=9", release...)
 		f.follow("stadion why /pair/db", "Roll back to v3")
 		f.awaitRunning("/pair/db", "v5")
 		f.awaitRunning("/pair/api", "v5")
@@ -107,7 +107,7 @@ var situations = map[string]func(*follower){
 	},
 	"deployment that was stopped before an app's step": func(f *follower) {
 		f.deploy(wait, app("/halted/web", ""))
-		f.deploy(noWait, app("/halted/db", nowhere), app("/halted/web", `,"dependencies":["/halted/db"]`))
+		f.deploy(noWait+" --rollback=false", app("/halted/db", nowhere), app("/halted/web", `,"dependencies":["/halted/db"]`))
 		f.run("stadion deployment stop /halted/web", 0)
 		f.follow("stadion why /halted/web", "Restart")
 		f.awaitRunning("/halted/web", "v3")
@@ -117,7 +117,7 @@ var situations = map[string]func(*follower){
 		f.deploy(noWait, app("/locked/a", nowhere), app("/locked/b", dependent))
 		f.follow("stadion logs /locked/a", "Find out why")
 		f.follow("stadion why /locked/a", "Edit placement")
-		f.deploy(noWait+" --force", app("/locked/a", nowhere), app("/locked/b", dependent+`,"instances":2`))
+		f.deploy(noWait+" --force --rollback=false", app("/locked/a", nowhere), app("/locked/b", dependent+`,"instances":2`))
 		f.follow("stadion scale /locked/a 0"+noWait, "Override it")
 	},
 	"task that ignores SIGTERM": func(f *follower) {

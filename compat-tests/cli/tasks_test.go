@@ -17,10 +17,9 @@ const (
 	crashes = ""
 )
 
-// checkout returns an app that crashes unless it has a payments URL. It is launched three times within seconds and then
-// backs off for a long time.
+// checkout returns an app that crashes unless it has a payments URL. It then backs off for a long time.
 func checkout(version, payments string) string {
-	return fmt.Sprintf(`{"id":"/shop/checkout","cpus":0.01,"mem":32,"backoffSeconds":1,"backoffFactor":8,
+	return fmt.Sprintf(`{"id":"/shop/checkout","cpus":0.01,"mem":32,"backoffSeconds":60,
 		"cmd":"echo loading 14 routes; [ $PAYMENTS_URL ] || { echo fatal: PAYMENTS_URL is not set >&2; exit 1; }; `+
 		`touch ready; exec sleep 1000",
 		"healthChecks":[{"protocol":"COMMAND","command":{"value":"test -e ready"},"intervalSeconds":1,"delaySeconds":0}],
@@ -67,7 +66,7 @@ func TestTenTasks(t *testing.T) {
 	s.run("stadion deploy ."+wait, 0, `^\d\d:\d\d:\d\d production: 3 apps`)
 
 	s.write("checkout.json", checkout("2.8.0", crashes))
-	s.run("stadion deploy checkout.json --wait", 1, `v1 \(2.7.4\) → v2 \(2.8.0\)`, `exited with code 1 .*3 times`,
+	s.run("stadion deploy checkout.json --rollback=false", 1, `v1 \(2.7.4\) → v2 \(2.8.0\)`, `exited with code 1`,
 		`\| fatal: PAYMENTS_URL`, `Roll back to v1 \(2.7.4\): stadion rollback /shop/checkout v1`)
 	s.run("stadion deploy checkout.json --wait", 1, `fatal`) // as when a CI build is rerun
 	s.until("stadion why checkout", `The task exited with code 1(?s:.*)fatal(?s:.*)ben changed(?s:.*)stadion rollback`)

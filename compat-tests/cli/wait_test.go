@@ -11,15 +11,15 @@ import (
 
 const nowhere = `,"constraints":[["rack","IS","none"]]`
 
-// U-31: with --rollback, the server reverts a release that crashes within --steady or exceeds --timeout.
+// U-31: a release that crashes within --steady or exceeds --timeout is rolled back by default.
 func TestWaitSeesLateCrash(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("web.json", app("/web", ""))
 	s.run("stadion deploy web.json --wait --steady 1s", 0)
-	s.run(`stadion set /web cmd='sleep 1; exit 9' --rollback --steady 1m`, 1, `exited with code 9`,
+	s.run(`stadion set /web cmd='sleep 1; exit 9' --steady 1m`, 1, `exited with code 9`,
 		`The change was rolled back`)
-	s.run("stadion deploy web.json --diff", 0)
-	s.run(`stadion set /web mem=9999999 --rollback --timeout 1s`, 1, `deadline has passed`,
+	s.run("stadion deploy web.json --diff && stadion cluster api /v2/deployments", 0, `^\[\]$`)
+	s.run(`stadion set /web mem=9999999 --timeout 1s`, 1, `Timed out`,
 		`The change was rolled back`)
 	s.run("stadion deploy web.json --diff", 0)
 }
@@ -45,13 +45,13 @@ func TestFlagsMeanTheSameAsLabels(t *testing.T) {
 func TestRollbackKeepsFirstRelease(t *testing.T) {
 	s, _ := startServerAndShell(t, "--simulated")
 	s.write("web.json", app("/web", nowhere))
-	s.run("stadion deploy web.json --rollback --timeout 1s", 1, `Nothing was rolled back`)
+	s.run("stadion deploy web.json --rollback --timeout 1s", 3, `!rolled back`)
 	s.run("stadion deploy web.json --diff", 0)
 
 	// The same applies to several new apps, and to a command that also names an unchanged app.
 	s.write("db.json", app("/db", nowhere))
 	s.write("cache.json", app("/cache", nowhere))
-	s.run("stadion deploy web.json db.json cache.json --rollback --timeout 1s", 1, `Nothing was rolled back`)
+	s.run("stadion deploy web.json db.json cache.json --rollback --timeout 1s", 3, `!rolled back`)
 	s.run("stadion deploy web.json db.json cache.json --diff", 0)
 }
 
@@ -70,11 +70,11 @@ func TestIndependentAppsAreDeployedSeparately(t *testing.T) {
 	s.run("stadion deploy a.json --diff", 1)
 
 	s.write("c.json", app("/c", ""))
-	s.run("stadion deploy . --rollback --steady 0s --timeout 5s", 1, `Deployed /a\.`, `of /b did not complete`, `was rolled back`)
+	s.run("stadion deploy . --steady 0s --timeout 5s", 1, `Deployed /a\.`, `/b: Timed out`, `was rolled back`)
 	s.run("stadion deploy a.json c.json --diff && ! stadion deploy b.json --diff", 0)
 
 	s.write("a.json", app("/a", `,"env":{"V":"3"}`))
-	s.run("stadion deploy . --wait --steady 0s --timeout 5s", 3, `Deployed /a\.`, `Follow it: stadion deployment wait \w{8}$`)
+	s.run("stadion deploy . --rollback=false --steady 0s --timeout 5s", 3, `Deployed /a\.`, `Follow it: stadion deployment wait \w{8}$`)
 	s.run("stadion scale /a 2"+wait, 0)
 }
 
@@ -90,8 +90,8 @@ func TestRollbackKeepsData(t *testing.T) {
 	s.write("web.json", `{"id":"/web","cmd":"exit 1","cpus":0.01,"mem":16,"backoffSeconds":0,"dependencies":["/stateful/db"],`+
 		`"healthChecks":[{"protocol":"COMMAND","command":{"value":"false"}}]}`)
 	s.write("db.json", app("/stateful/db", resident))
-	s.run("stadion deploy web.json db.json --rollback", 1, `The change was rolled back`, `1 persistent volume is kept as orphaned`)
-	s.run("stadion volume list", 0, `/db .* orphaned`, `stadion volume delete VOLUME`)
+	s.run("stadion deploy web.json db.json --rollback", 1, `The change was rolled back`)
+	s.run("stadion volume list", 0, `/db .* used`)
 }
 
 // U-31, U-34, U-35: every exit code, including when other users interfere with a deployment that a command is waiting

@@ -17,7 +17,7 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 	d.Previous = versionRefOf(r.View.SpecAt(id, r.View.Stable(id).Previous))
 	if release := r.View.Release(id); release != nil {
 		d.Release = &types.ReleaseStatus{State: release.State, Candidate: *versionRefOf(spec, true), Deployment: d.Deployment,
-			Failures: release.Failures, MaxFailures: release.Policy.Failures,
+			Failures: release.Failures, MaxFailures: release.Policy.Failures, Policy: release.Policy,
 			WaitsFor: slices.DeleteFunc(slices.Clone(release.WaitsFor), func(id core.PathID) bool { return !r.CanView(id) })}
 	} else if failed, hasFailed := r.View.FailedDeploymentOf(id); hasFailed {
 		change, _ := failed.ChangeOf(id)

@@ -138,6 +138,9 @@ type StatusDetail struct {
 	Traffic []VersionTraffic `json:"traffic,omitempty"`
 }
 
+// DefaultRollback is the value of the query parameter rollback with which the command line and the web UI request a release.
+const DefaultRollback = "default,failures=1"
+
 // VersionRef identifies a stored version of an app or pod.
 type VersionRef struct {
 	Version string         `json:"version"` // display name
@@ -153,6 +156,8 @@ type ReleaseStatus struct {
 	MaxFailures int               `json:"maxFailures,omitempty"` // number at which the release fails; 0 for no limit
 	WaitsFor    []core.PathID     `json:"waitsFor,omitempty"`    // the dependencies of a Waiting release
 	Reason      string            `json:"reason,omitempty"`      // why the release failed
+
+	Policy core.RollbackPolicy `json:"policy,omitzero"` // zero without an automatic rollback, and after a failure
 }
 
 // Fact is a named value from a definition, formatted for display.

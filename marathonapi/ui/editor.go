@@ -240,7 +240,7 @@ func (p *page) deploy(e *editor, dryRun bool) (core.PathID, error) {
 		return id, idError(permissionMessage("create", nil, string(id)))
 	}
 	change := types.Change{Verb: "deploy", Definitions: []json.RawMessage{[]byte(e.JSON)}}
-	path := "/v2/changes?embed=warnings"
+	path := releasePath + "&embed=warnings"
 	if e.Canaries != "" && e.Canaries != "0" {
 		path += "&canary=" + url.QueryEscape(e.Canaries)
 	}

@@ -135,6 +135,7 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 		return c.restoreFailure(err, args[0])
 	}
 	if o.wait {
+		o.timeout = c.waitTimeout(o.timeout)
 		return c.awaitDeployment(o.waitOptions, result.Deployment, true)
 	}
 	if c.output != "" {
@@ -215,6 +216,3 @@ func printRestorePlan(out *stream, plan types.RestoreResult, now core.Timestamp)
 		out.printLine("Warning: %s", warning)
 	}
 }
-
-// countWithVerb returns a phrase such as "1 task is" or "2 tasks are".
-func countWithVerb(n int, noun string) string { return format.Count(n, noun) + " " + format.IsAre(n) }

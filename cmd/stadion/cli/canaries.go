@@ -36,6 +36,7 @@ type promoteOptions struct {
 func (o *promoteOptions) addFlags(f *pflag.FlagSet) {
 	o.addWaitFlags(f, "Wait for the deployment and exit with its result")
 	o.addSteadyFlag(f)
+	f.Lookup("timeout").Usage = changeTimeoutHelp
 	f.BoolVar(&o.force, "force", false, "Promote even if a canary is not ready")
 }
 

@@ -27,18 +27,16 @@ type changeOptions struct {
 
 	// Only releaseOptions has flags for these fields.
 	canaries int
-	rollback string              // the policy as the server receives it
-	policy   core.RollbackPolicy // the parsed policy; zero for no automatic rollback
+	rollback string // the policy as the server receives it; empty for no automatic rollback
 }
 
 func (o *changeOptions) addFlags(f *pflag.FlagSet) {
 	o.addWaitFlags(f, "Wait for the deployment and exit with its result")
 	o.addSteadyFlag(f)
+	f.Lookup("timeout").Usage = changeTimeoutHelp
 	f.BoolVar(&o.dryRun, "dry-run", false, "Show what would happen without changing anything")
 	f.BoolVar(&o.force, "force", false, "Override a running deployment of the same apps")
 }
-
-func (o *changeOptions) rollsBack() bool { return o.policy != core.RollbackPolicy{} }
 
 // releaseOptions holds the flags of the commands that release a new version.
 type releaseOptions struct{ changeOptions }
@@ -47,8 +45,8 @@ func (o *releaseOptions) addFlags(f *pflag.FlagSet) {
 	o.changeOptions.addFlags(f)
 	f.IntVar(&o.canaries, "canary", 0, "Start `N` new instances first and wait for a promotion, like the label "+
 		deployments.LabelCanary)
-	f.StringVar(&o.rollback, "rollback", "", "Roll back on failure, like the label "+deployments.LabelRollback+
-		". The `POLICY` is optional, as in --rollback=failures=5,timeout=10m")
+	f.StringVar(&o.rollback, "rollback", "", "Replace the default rollback `POLICY`, as in --rollback=false or "+
+		"--rollback=failures=5. Apps with persistent volumes are rolled back only on request")
 	f.Lookup("rollback").NoOptDefVal = "true"
 }
 
@@ -56,37 +54,24 @@ func (o *releaseOptions) validate(f *pflag.FlagSet) error {
 	if f.Changed("canary") && o.canaries < 1 {
 		return exitErrorf(exitUsage, "--canary must be at least 1.")
 	}
-	if f.Changed("rollback") {
-		policy, err := deployments.ParseRollbackPolicy(o.rollback)
-		if err != nil {
-			return exitErrorf(exitUsage, "--rollback %w.", err)
+	o.rollback = cmp.Or(o.rollback, types.DefaultRollback)
+	policy, err := deployments.ParseRollbackPolicy(o.rollback)
+	if err == nil && policy.IsEnabled() && f.Changed("steady") {
+		if o.rollback == "true" {
+			o.rollback = fmt.Sprint("failures=", policy.Failures)
 		}
-		o.policy = policy
+		o.rollback += ",healthy=" + o.steady.String()
+		policy, err = deployments.ParseRollbackPolicy(o.rollback)
 	}
-	if o.rollsBack() {
-		return o.addWaitFlagsToPolicy(f)
+	if err != nil {
+		return exitErrorf(exitUsage, "--rollback %w.", err)
+	}
+	if policy.IsEnabled() {
+		o.steady = time.Duration(policy.HealthySeconds) * time.Second
+	} else {
+		o.rollback = ""
 	}
 	return o.waitOptions.validate(f)
-}
-
-// addWaitFlagsToPolicy passes --timeout and --steady to the server, unless the policy states these times itself.
-func (o *releaseOptions) addWaitFlagsToPolicy(f *pflag.FlagSet) error {
-	if o.rollback == "true" {
-		o.rollback = fmt.Sprint("failures=", o.policy.Failures)
-	}
-	if f.Changed("timeout") {
-		o.rollback = fmt.Sprintf("timeout=%s,%s", o.timeout, o.rollback)
-	}
-	if f.Changed("steady") {
-		o.rollback = fmt.Sprintf("healthy=%s,%s", o.steady, o.rollback)
-	}
-	policy, err := deployments.ParseRollbackPolicy(o.rollback)
-	if err != nil {
-		return exitErrorf(exitUsage, "The healthy time (--steady) must be shorter than the timeout, and neither may be negative.")
-	}
-	o.policy = policy
-	o.steady = time.Duration(policy.HealthySeconds) * time.Second
-	return nil
 }
 
 // change describes a modification that a command is about to request.
@@ -181,7 +166,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	if o.canaries > 0 {
 		ch.query += fmt.Sprint("&canary=", o.canaries)
 	}
-	if o.rollsBack() {
+	if o.rollback != "" {
 		ch.query += "&rollback=" + url.QueryEscape(o.rollback)
 	}
 	p, err := c.previewUnlessBlocked(o, ch)
@@ -225,11 +210,11 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	}
 	c.isApplied = true
 	w.recordResponse(res)
-	if w.unchanged && (o.rollsBack() || o.canaries > 0) {
-		c.log.printLine("This command starts no deployment, so --rollback and --canary do not apply.")
+	if w.unchanged && o.canaries > 0 {
+		c.log.printLine("This command starts no deployment, so --canary does not apply.")
 	}
 	w.ignoreUnchanged(ch, p)
-	w.recordParts(res, p)
+	w.recordParts(res)
 	c.log.timestamps = o.wait && !c.log.ansi
 	if !prompted {
 		printConflicts(c.log, p)

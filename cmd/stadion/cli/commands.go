@@ -56,12 +56,12 @@ var changeCommands = []command{
 server accepts all apps and pods or none. Apps that do not depend on each other
 are deployed and rolled back separately. Omitted fields are reset, except the
 number of instances. A failing or waiting deployment of the apps is replaced.
+A directory includes its subdirectories.
 
-A directory includes its subdirectories. The command waits until everything that
-it changed is deployed, or until the canaries are ready to promote. It fails if
-a new instance exits, does not fit, or is unhealthy after its grace period. With
-an explicit --wait or --timeout, it keeps waiting until an instance has failed
-three times. Use --wait=false to return immediately.
+The command waits until the new instances have stayed healthy for 10 seconds, or
+until the canaries are ready to promote. The release fails if a new instance
+exits, does not fit or stays unhealthy, or if it stops making progress. The app
+then returns to its stable version, unless it is new or has persistent volumes.
 
 A group file deletes the apps that it omits. That requires a confirmation, or
 --yes if there is no terminal.
@@ -75,7 +75,7 @@ Exit codes
   0    Success
   1    The deployment failed
   2    Invalid argument or file
-  3    Timed out (the deployment continues)
+  3    Timed out without a rollback (the deployment continues)
   4    Authentication failed or permission denied
   5    Another deployment conflicts with this one
   6    No server is reachable

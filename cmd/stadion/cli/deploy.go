@@ -48,8 +48,8 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 		return err
 	}
 	changesJobs := slices.ContainsFunc(jobs, func(j plannedJob) bool { return len(j.differences) > 0 })
-	if changesJobs && (o.canaries > 0 || o.rollsBack()) {
-		c.log.printLine("--canary and --rollback do not apply to jobs.")
+	if changesJobs && o.canaries > 0 {
+		c.log.printLine("--canary does not apply to jobs.")
 	}
 	if len(apps) > 0 {
 		err = c.deployApps(o, apps, changesJobs)
@@ -203,8 +203,7 @@ func (c *invocation) deployApps(o *deployOptions, docs []document, changesJobs b
 		return err
 	}
 	ch.isStrict = o.strict
-	// A failed release saves no job, so its rerun looks like a change of jobs only. With --rollback, that must not pass.
-	ch.mayChangeOnlyJobs = changesJobs && !o.rollsBack()
+	ch.mayChangeOnlyJobs = changesJobs
 	err = c.applyChange(&o.changeOptions, ch)
 	if !isKind(err, core.Invalid, core.BadRequest) {
 		return err

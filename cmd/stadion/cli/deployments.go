@@ -150,6 +150,7 @@ func (o *waitForDeploymentOptions) addFlags(f *pflag.FlagSet) {
 
 func (c *invocation) waitForDeployment(o *waitForDeploymentOptions, args []string) error {
 	name := c.addLeadingSlash(args[0])
+	o.timeout = c.waitTimeout(o.timeout)
 	err := c.awaitDeployment(o.waitOptions, name, false)
 	if err != nil || name[0] != '/' {
 		return err
@@ -169,7 +170,9 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 	name := c.addLeadingSlash(ref)
 	if name[0] == '/' { // The app's deployment may have just finished. In that case, wait for the app itself.
 		if target, err := c.resolveExisting(name); err == nil && target.Deployment == "" {
-			return c.newWatcher(o, change{ids: []core.PathID{target.ID}}, &preview{}).await()
+			w := c.newWatcher(o, change{ids: []core.PathID{target.ID}}, &preview{})
+			w.isObserver = !stopsAtCanaries
+			return w.await()
 		}
 	}
 	d, err := c.findDeployment(name)
@@ -187,6 +190,7 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 	w := c.newWatcher(o, change{}, &preview{})
 	w.title, w.deployment = string(d.Title), d.ID
 	w.stopsAtCanaries = stopsAtCanaries
+	w.isObserver = !stopsAtCanaries
 	w.watchSteps(d)
 	return w.await()
 }

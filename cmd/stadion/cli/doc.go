@@ -7,7 +7,7 @@ The user guide is ../docs/command-line.md, and rules U-30 to U-36 specify the be
 	connection.go            the flags that select a server
 	backend.go               server queries, whose responses have the types of marathonapi/types
 	change.go                the steps of every change: preview, conflict check, confirmation, request
-	wait.go                  the --wait flag
+	wait.go                  the wait for the result of a change
 	console.go               output for terminals and pipelines: tables, redrawn lines, prompts
 	errors.go                exit codes and suggested commands
 

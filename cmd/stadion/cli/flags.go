@@ -59,6 +59,9 @@ type waitOptions struct {
 	timeout time.Duration
 }
 
+// changeTimeoutHelp describes --timeout for the commands that fail by themselves when a change stops making progress.
+const changeTimeoutHelp = "Fail if the change has not finished after `TIME`, such as 90s or 5m"
+
 // addWaitFlags adds --wait with the given help, and --timeout.
 func (o *waitOptions) addWaitFlags(f *pflag.FlagSet, help string) {
 	f.BoolVar(&o.wait, "wait", true, help)
@@ -74,8 +77,8 @@ func (o *waitOptions) addSteadyFlag(f *pflag.FlagSet) {
 }
 
 func (o *waitOptions) validate(f *pflag.FlagSet) error {
-	if f.Lookup("wait") != nil && !o.wait && (f.Changed("timeout") || f.Changed("steady")) {
-		return exitErrorf(exitUsage, "--timeout and --steady cannot be used with --wait=false.")
+	if f.Lookup("wait") != nil && !o.wait && f.Changed("timeout") {
+		return exitErrorf(exitUsage, "--timeout cannot be used with --wait=false.")
 	}
 	return nil
 }

@@ -140,6 +140,10 @@ func (c *invocation) prune(o *deployOptions, p pruning) error {
 			c.log.printLine("Nothing was pruned, because %s is waiting for a promotion. Repeat the command afterward.", row.ID)
 			return nil
 		}
+		if p.defined[string(row.ID)] && row.Desired > 0 && row.Serving == 0 { // It may be the successor of an obsolete app.
+			return exitErrorf(exitFailed, "Nothing was pruned, because %s has no available instance.", row.ID).
+				withHint("Details: stadion why %s", row.ID)
+		}
 	}
 	c.output = "" // The output has already described the release.
 	deletion := changeOptions{confirmation: confirmation{yes: true}, waitOptions: o.waitOptions, force: o.force}

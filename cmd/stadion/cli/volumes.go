@@ -85,15 +85,6 @@ func (c *invocation) listVolumes(args []string) error {
 	return err
 }
 
-// reportOrphans reports the orphaned volumes of the watched apps and pods, which a rollback may have left behind.
-func (w *changeWatcher) reportOrphans() {
-	// Ignore an error, because the command is already reporting a more important failure.
-	orphans, _ := w.fetchVolumes(func(v volume) bool { return v.State == volumeOrphaned && w.specs[v.Spec] != nil })
-	if len(orphans) > 0 {
-		w.suggest("%s kept as orphaned. List the volumes: stadion volume list", countWithVerb(len(orphans), "persistent volume"))
-	}
-}
-
 func (c *invocation) deleteVolume(o *confirmation, args []string) error {
 	found, err := c.fetchVolumes(func(v volume) bool { return v.ID == args[0] || v.PersistenceID == args[0] })
 	if err != nil {

@@ -19,12 +19,11 @@ import (
 )
 
 const (
-	maxInstanceFailures = 3 // the wait is aborted once a new instance has failed this many times
 	// stuckAfter is the time after which checkUnfinished may fail a change.
 	stuckAfter   = 8 * time.Second
 	maxAddresses = 10
-	// deadlineMargin is how long the command waits for the server to act on the timeout of a rollback policy.
-	deadlineMargin = 10 * time.Second
+	// progressDeadline is the shortest time without progress after which a change fails. It equals the server's deadline.
+	progressDeadline = 5 * time.Minute
 )
 
 // changeWatcher follows a change until it has taken effect. It polls the current state instead of reading events, so it
@@ -36,12 +35,10 @@ type changeWatcher struct {
 	deployment string // empty if the change needed no deployment
 	rollbackID string // the deployment that rolls the change back, if any
 	since      core.Timestamp
-	created    bool // the change only creates apps or pods
 	unchanged  bool
-	// failsFast is set if the user has passed none of --wait, --timeout and --rollback. The wait then ends at the first failure,
-	// and when more time is unlikely to help.
-	failsFast bool
-	kills     []core.TaskID // the tasks that must have terminated
+	// isObserver is set for "deployment wait", which rolls nothing back and has no limit except for its timeout.
+	isObserver bool
+	kills      []core.TaskID // the tasks that must have terminated
 
 	planWarnings []types.Warning
 
@@ -54,7 +51,9 @@ type changeWatcher struct {
 
 	parts []*watchedPart // set if the change consists of several independent parts
 
-	isProven bool // the server has verified the --steady time
+	lastProgress string    // the text of the last progress
+	progressAt   time.Time // when that text last changed
+
 	running  bool // the deployment was running at the last poll
 	specs    map[core.PathID]*watchedSpec
 	reported map[core.TaskID]bool // failures that were already printed
@@ -62,9 +61,14 @@ type changeWatcher struct {
 
 // watchedSpec is an app, pod or group that the change affects.
 type watchedSpec struct {
-	*types.StatusDetail           // from the last poll
-	servingSince        time.Time // when all instances began to serve; zero if any is not serving
-	failures            int
+	*types.StatusDetail               // from the last poll
+	servingSince        time.Time     // when all instances began to serve; zero if any is not serving
+	provenFor           time.Duration // the healthy time that the server has required of the new instances
+}
+
+// isProtected reports whether a release is in progress that returns to the stable version if it fails. The details may be nil.
+func isProtected(d *types.StatusDetail) bool {
+	return d != nil && d.Release != nil && d.Release.Policy.IsEnabled() && d.Stable != nil
 }
 
 func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *changeWatcher {
@@ -76,16 +80,12 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 	for _, id := range ch.ids {
 		w.specs[id] = &watchedSpec{}
 	}
-	w.created = len(p.Changes) > 0
-	starts := 0
+	startsInstances := false
 	for _, s := range p.Changes {
 		w.specs[s.ID] = &watchedSpec{}
-		w.created = w.created && s.Change == "create"
-		starts += s.Start
+		startsInstances = startsInstances || s.Start > 0 || s.Change == "create"
 	}
-	flags := c.command.Flags()
-	w.failsFast = p.raw != nil && !flags.Changed("wait") && !flags.Changed("timeout") && !o.rollsBack()
-	if w.failsFast && starts == 0 && !w.created && !flags.Changed("steady") {
+	if p.raw != nil && !startsInstances && !c.command.Flags().Changed("steady") {
 		w.steady = 0
 	}
 	return w
@@ -126,11 +126,7 @@ func (w *changeWatcher) follow() error {
 	switch {
 	case len(w.specs) == 0:
 	case w.wait:
-		err := w.await()
-		if err != nil && w.rollsBack() {
-			w.reportOrphans()
-		}
-		return err
+		return w.await()
 	case w.deployment != "":
 		w.suggest("Follow it: %s", w.resumeCommand())
 	}
@@ -141,7 +137,7 @@ func (w *changeWatcher) await() error {
 	if w.parts != nil {
 		return w.awaitParts()
 	}
-	err := w.poll(w.resultTimeout(), w.resumeCommand(), w.checkProgress)
+	err := w.poll(w.timeout, w.resumeCommand(), w.checkProgress)
 	if err == nil {
 		return w.printSuccess()
 	}
@@ -172,8 +168,6 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 				w.rollbackID = d.Successor
 			}
 			return nil, w.explainIncomplete(d)
-		} else if err == nil {
-			w.isProven = w.isProtected() && d.Ended.Sub(d.Started.At) >= w.steady
 		}
 	}
 	for _, id := range ids {
@@ -190,8 +184,8 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 			current = w.steadyProgress(w.specs[id])
 		}
 	}
-	if w.failsFast && current != nil && !current.isSettling && w.now().Sub(w.since) >= stuckAfter {
-		if err := w.checkUnfinished(); err != nil {
+	if !w.isObserver && w.timeout == 0 && current != nil && !current.isSettling && w.now().Sub(w.since) >= stuckAfter {
+		if err := w.checkUnfinished(current); err != nil {
 			return nil, err
 		}
 	}
@@ -203,7 +197,8 @@ func (w *changeWatcher) canaryProgress() *progress {
 	if w.canariesReadyAt.IsZero() {
 		w.canariesReadyAt = time.Now()
 	}
-	if w.isProtected() || time.Since(w.canariesReadyAt) >= w.steady {
+	isUnproven := func(id core.PathID) bool { return w.specs[id] == nil || w.specs[id].provenFor < w.steady }
+	if !slices.ContainsFunc(w.candidates, isUnproven) || time.Since(w.canariesReadyAt) >= w.steady {
 		return nil
 	}
 	return &progress{text: "the canaries are ready and must stay up for " + format.Duration(w.steady), isSettling: true}
@@ -302,6 +297,9 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 			withHint("See who changed it: stadion history %s", id)
 	}
 	s.StatusDetail = d
+	if isProtected(d) {
+		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
+	}
 	isKilling, err := w.hasTasksToKill(id)
 	if err != nil {
 		return err
@@ -329,8 +327,7 @@ func (w *changeWatcher) watchMembers(group core.PathID) error {
 	return err
 }
 
-// checkFailures prints each new failure. It returns an error once an instance has failed maxInstanceFailures times. If
-// failsFast is set, it returns an error at the first failure. With --rollback, the server decides while the deployment runs.
+// checkFailures prints each new failure. It returns an error at the first one, unless the server decides about a rollback.
 //
 // Failures from before the change are ignored. The exception is the latest such failure, which counts if the app is
 // still failing.
@@ -345,20 +342,8 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 			continue
 		}
 		w.reported[i.Tasks[0]], s.servingSince, w.canariesReadyAt = true, time.Time{}, time.Time{}
-		s.failures++
-		failureCount := s.failures
-		if task, err := core.ParseTaskID(i.Tasks[0]); err == nil && i.Failures > 0 {
-			// Count per instance, so that the wait is not aborted when many instances each fail once.
-			failureCount = min(task.Incarnation, i.Failures)
-		}
-		text := fmt.Sprintf("%s on %s %s", shortName(i), i.Host, i.Note)
-		if failureCount > 1 {
-			text += fmt.Sprintf(", %d times", failureCount)
-		}
-		w.log.printLine("%s", text)
-		isFatal := failureCount >= maxInstanceFailures || w.failsFast
-		isLeftToServer := w.isProtected() && w.running
-		if isFatal && !isLeftToServer {
+		w.log.printLine("%s on %s %s", shortName(i), i.Host, i.Note)
+		if !isProtected(s.StatusDetail) {
 			return w.startFailureError(s.StatusDetail, i)
 		}
 	}
@@ -391,7 +376,7 @@ func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
 	case s.servingSince.IsZero():
 		return &progress{text: fmt.Sprintf("%s: %d of %d instances available", s.ID, s.Serving, s.Desired),
 			reason: s.Sentence, fix: suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback))}
-	case s.Desired > 0 && !w.isProven && time.Since(s.servingSince) < w.steady:
+	case s.Desired > 0 && s.provenFor < w.steady && time.Since(s.servingSince) < w.steady:
 		return &progress{text: "all instances have started and must stay up for " + format.Duration(w.steady),
 			isSettling: true}
 	}
@@ -478,39 +463,4 @@ func schemeFromHealthChecks(definition []byte) string {
 		}
 	}
 	return ""
-}
-
-// isProtected reports whether the command has requested an automatic rollback that the server can perform.
-func (w *changeWatcher) isProtected() bool { return w.rollsBack() && w.deployment != "" && !w.created }
-
-// resultTimeout returns how long to wait for the result, or 0 for no limit. If the server enforces a timeout, the
-// command waits long enough to report the rollback.
-func (w *changeWatcher) resultTimeout() time.Duration {
-	timeout := w.waitTimeout(w.timeout)
-	deadline := time.Duration(w.policy.TimeoutSeconds) * time.Second
-	endsEarlier := w.timeout > 0 && w.timeout+time.Second <= deadline
-	if !w.isProtected() || timeout == 0 || deadline == 0 || endsEarlier {
-		return timeout
-	}
-	return max(timeout, deadline+deadlineMargin)
-}
-
-// awaitRollback waits for the server's rollback of a failed change, if there is one. It returns cause with the outcome as
-// its hint, so the command fails even if the rollback succeeds.
-func (w *changeWatcher) awaitRollback(cause *Error) error {
-	if w.rollsBack() && w.created && (cause.Code == exitFailed || cause.Code == exitTimeout) {
-		cause.Code = exitFailed
-		w.log.printLine("Nothing was rolled back, because there is no earlier version.")
-	}
-	if w.rollbackID == "" || !w.rollsBack() {
-		return cause
-	}
-	rollback := w.newWatcher(&changeOptions{}, change{ids: w.ids()}, &preview{})
-	rollback.deployment = w.rollbackID
-	w.log.printLine("Rolling back. %s", rollback.deploymentLabel())
-	err := w.poll(max(w.waitTimeout(w.timeout), nonInteractiveTimeout), "", rollback.checkProgress)
-	if err != nil {
-		return cause.withHint("The rollback also failed: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
-	}
-	return cause.withHint("The change was rolled back. Details: stadion history %s", w.ids()[0])
 }

@@ -79,11 +79,16 @@ func (w *changeWatcher) hasTasksToKill(id core.PathID) (bool, error) {
 }
 
 // checkUnfinished returns an error if an unfinished change is unlikely to succeed with more time. This is the case if
-// an instance does not fit or is still unhealthy after its grace period.
-func (w *changeWatcher) checkUnfinished() error {
+// an instance does not fit or is still unhealthy after its grace period, or if the change has stopped making progress. A timeout
+// in the rollback policy replaces these limits.
+func (w *changeWatcher) checkUnfinished(current *progress) error {
+	if current.text != w.lastProgress {
+		w.lastProgress = current.text
+		w.progressAt = time.Now()
+	}
 	for _, id := range w.ids() {
 		s := w.specs[id]
-		if s.StatusDetail == nil {
+		if s.StatusDetail == nil || isProtected(s.StatusDetail) && s.Release.Policy.TimeoutSeconds > 0 {
 			continue
 		}
 		problem := ""
@@ -92,6 +97,8 @@ func (w *changeWatcher) checkUnfinished() error {
 			problem = w.planWarnings[n].Message + "."
 		} else if w.isUnhealthyAfterGracePeriod(s.StatusDetail) {
 			problem = joinWords(string(id)+" is unhealthy after its grace period.", s.Sentence)
+		} else if w.hasStalled(s.StatusDetail) {
+			problem = joinWords(string(id)+" has made no progress for "+format.Duration(time.Since(w.progressAt))+".", s.Sentence)
 		} else {
 			continue
 		}
@@ -103,6 +110,16 @@ func (w *changeWatcher) checkUnfinished() error {
 			withHint("The change stays in effect. %sDetails: stadion why %s", rollbackHint, id)
 	}
 	return nil
+}
+
+// hasStalled reports whether an app or pod has waited too long for its instances. The server watches protected releases itself,
+// and neither a slow shutdown nor the wait for a dependency counts.
+func (w *changeWatcher) hasStalled(d *types.StatusDetail) bool {
+	isWaiting := d.Tally.Total() > d.Tally.Serving || d.Status == core.StatusBlocked || d.Status == core.StatusWaiting
+	if !isWaiting || isProtected(d) || d.Diagnosis != nil && (d.Diagnosis.Reason == "deployment" || d.Diagnosis.Reason == "kill") {
+		return false
+	}
+	return time.Since(w.progressAt) > max(progressDeadline, longestGracePeriod(d.Definition))+w.steady
 }
 
 // isUnhealthyAfterGracePeriod reports whether an up-to-date instance fails its health check although it has had its

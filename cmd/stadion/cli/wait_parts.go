@@ -25,14 +25,10 @@ type watchedPart struct {
 }
 
 // recordParts divides the watch if the response to the change lists separate deployments.
-func (w *changeWatcher) recordParts(res *client.Response, p *preview) {
+func (w *changeWatcher) recordParts(res *client.Response) {
 	var response types.SeparateDeployments
 	if json.Unmarshal(res.Body, &response) != nil || w.unchanged || len(response.Deployments) == 0 {
 		return
-	}
-	isCreated := make(map[core.PathID]bool)
-	for _, s := range p.Changes {
-		isCreated[s.ID] = s.Change == "create"
 	}
 	unchanged := maps.Clone(w.specs)
 	var parts []*watchedPart
@@ -40,7 +36,6 @@ func (w *changeWatcher) recordParts(res *client.Response, p *preview) {
 		part := &watchedPart{changeWatcher: *w}
 		part.title = format.List(toStrings(ids), 3)
 		part.deployment = deployment
-		part.created = !slices.ContainsFunc(ids, func(id core.PathID) bool { return !isCreated[id] })
 		part.specs = make(map[core.PathID]*watchedSpec)
 		for _, id := range ids {
 			w.specs[id] = cmp.Or(w.specs[id], &watchedSpec{})
@@ -125,14 +120,13 @@ func urgencyOf(p *progress) int {
 // awaitParts waits until every part has succeeded, failed or timed out, and then waits for the rollbacks. The error
 // describes all parts that did not succeed. Its exit code is exitTimeout only if none of them has failed.
 func (w *changeWatcher) awaitParts() error {
-	timeout := w.resultTimeout()
-	err := w.poll(timeout, w.resumeCommand(), w.checkParts)
+	err := w.poll(w.timeout, w.resumeCommand(), w.checkParts)
 	if err != nil && toError(err).Code != exitTimeout {
 		return err
 	}
 	for _, part := range w.parts {
 		if !part.isDone { // The progress is nil if the server was unreachable at every poll.
-			part.failure = timeoutError(timeout, cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand())
+			part.failure = timeoutError(w.timeout, cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand())
 		}
 	}
 	var failures []string

@@ -210,7 +210,8 @@ func (l Layout) SetSecret(ctx context.Context, peers []JoinClient, name string, 
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the secret is saved here, but %s has not copied it yet; check %s on both machines", peers[0].Address, MachineUnit)
+			return fmt.Errorf("the secret is saved here, but %s has not copied it yet; check %s on both machines",
+				peers[0].Address, MachineUnit)
 		case <-time.After(secretPollInterval):
 		}
 	}
