@@ -37,10 +37,10 @@ func nextRestart(v *SpecView) Decision {
 }
 
 // needsStable reports whether the stable version must provide the minimum health capacity, because no new instance works. In
-// a plain upgrade, a new instance must have been launched first, because it may need the room of an old one. A resident spec
+// a plain upgrade, a new instance must have had its chance first, because Marathon relaunches no old one. A resident spec
 // needs the volumes of its old instances.
 func (r *rolloutCounts) needsStable(v *SpecView) bool {
-	return r.ready == 0 && r.oldHealthy < r.minHealthy && (r.hasLaunched || v.Release != nil) && r.isDraining == nil &&
+	return r.ready == 0 && r.oldHealthy < r.minHealthy && (r.hasTried || v.Release != nil) && r.isDraining == nil &&
 		!v.Target.IsResident()
 }
 
@@ -59,7 +59,7 @@ func (r *rolloutCounts) dropAbsent(v *SpecView) []core.InstanceID {
 	}
 	isBlocked := len(r.absent) > 0 && r.ready < r.desired && !v.canLaunchTarget()
 	for _, i := range r.absent {
-		isNeeded := needsStable && v.isStable(i) && (i.WasAvailable || v.Release != nil && r.hasLaunched && r.old < r.minHealthy)
+		isNeeded := needsStable && v.isStable(i) && (i.WasAvailable || v.Release != nil && r.hasTried && r.old < r.minHealthy)
 		if isNeeded && i.KillReason != core.KilledByUser || isBlocked && (i.ActiveSince != 0 || i.WasAvailable) {
 			r.old++
 		} else {
@@ -71,7 +71,7 @@ func (r *rolloutCounts) dropAbsent(v *SpecView) []core.InstanceID {
 
 // stableGap returns the number of stable instances that a release must add, for example after scaling or the loss of an agent.
 func (r *rolloutCounts) stableGap(v *SpecView) int {
-	if v.Release == nil || v.Release.HasKilledOld || v.Stable == nil || core.IsDaemon(v.Stable) || !r.hasLaunched || !r.needsStable(v) ||
+	if v.Release == nil || v.Release.HasKilledOld || v.Stable == nil || core.IsDaemon(v.Stable) || !r.hasTried || !r.needsStable(v) ||
 		r.versionInfo.IsUpToDate(v.Stable.SpecVersion()) {
 		return 0
 	}
@@ -115,6 +115,9 @@ func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
 	}
 }
 
+// slowStartMs is the time after which a new instance that is still unavailable suggests a bad version.
+const slowStartMs = 60000
+
 // rolloutCounts holds the instance counts of a rolling upgrade.
 type rolloutCounts struct {
 	desired, minHealthy, maxCap int
@@ -132,7 +135,7 @@ type rolloutCounts struct {
 	watch        watchCounts
 	stopping     int // old and new instances that are being stopped
 	inactive     []core.InstanceID
-	hasLaunched  bool              // a new instance has found room
+	hasTried     bool              // a new instance has been launched and, in a plain upgrade, has failed or is slow
 	absent       []*core.Instance  // old instances that are waiting for a launch
 	unreachable  []core.InstanceID // old instances that have served and may return
 	progress     progress
@@ -205,7 +208,8 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 			return
 		}
 		r.updated++
-		r.hasLaunched = r.hasLaunched || i.Incarnation > 0
+		isLate := IsRelaunched(i) || i.IsScheduled() || i.ActiveSince != 0 && v.Now >= i.ActiveSince+slowStartMs
+		r.hasTried = r.hasTried || i.Incarnation > 0 && (v.Release != nil || isLate)
 		ready := r.progress.add(v, i)
 		if ready {
 			r.ready++

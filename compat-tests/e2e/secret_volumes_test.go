@@ -50,10 +50,12 @@ func TestSecretVolumesOfTerminatedTasks(t *testing.T) {
 	awaitResponse(t, s, "/v1/jobs/report/runs", `^\[\]`)
 	s.Must("PUT", "/v1/jobs/report", object{"id": "report", "run": object{"cmd": "true", "cpus": 0.01, "mem": 32, "disk": 0}})
 	delete(container, "volumeMounts")
-	container["exec"] = object{"command": object{"shell": "exec sleep 1000"}}
-	s.Must("PUT", "/v2/pods/pod?force=true", object{"id": "/pod", "containers": []object{container}})
-	awaitResponse(t, s, "/v2/deployments", `^\[\]`)
-	awaitOnlyVersion(t, s, "/pod")
+	for _, seconds := range []string{"1000", "1001"} { // The stable and the previous version are never collected.
+		container["exec"] = object{"command": object{"shell": "exec sleep " + seconds}}
+		s.Must("PUT", "/v2/pods/pod?force=true", object{"id": "/pod", "containers": []object{container}})
+		awaitResponse(t, s, "/v2/deployments", `^\[\]`)
+	}
+	awaitTwoVersions(t, s, "/pod")
 	awaitResponse(t, s, "/v1/workflows/nightly/runs", `(?i)"succe`)
 
 	for _, task := range tasks {
@@ -82,18 +84,18 @@ func startRunAndGetPath(t *testing.T, s *harness.Server, job string) string {
 	return job + "/runs/" + run.ID
 }
 
-// awaitOnlyVersion waits until the server has deleted all earlier versions of a pod. It keeps changing another app, because
+// awaitTwoVersions waits until the server has deleted all but two versions of a pod. It keeps changing another app, because
 // versions are collected after a number of changes.
-func awaitOnlyVersion(t *testing.T, s *harness.Server, pod string) {
+func awaitTwoVersions(t *testing.T, s *harness.Server, pod string) {
 	t.Helper()
 	changes := 0
-	harness.Await(t, 2*time.Minute, pod+" has one version", func() (bool, string) {
+	harness.Await(t, 2*time.Minute, pod+" has two versions", func() (bool, string) {
 		for range 10 {
 			changes++
 			s.Must("PUT", "/v2/apps/other?force=true", map[string]any{"cmd": fmt.Sprint("sleep ", changes), "instances": 0})
 		}
 		versions := s.Must("GET", "/v2/pods"+pod+"::versions", nil).Body
-		return !bytes.Contains(versions, []byte(",")), string(versions)
+		return bytes.Count(versions, []byte(",")) == 1, string(versions)
 	})
 }
 
