@@ -45,7 +45,7 @@ func TestCopyKeepsItsEntries(t *testing.T) {
 
 func TestNilInterfaceIsAValue(t *testing.T) {
 	var m Map[string, error]
-	m.Set("a", nil)
+	_, _ = m.Set("a", nil)
 	value, exists := m.Get("a")
 	if value != nil || !exists || len(Values(&m)) != 1 {
 		t.Errorf("Get = %v, %v, want nil, true", value, exists)

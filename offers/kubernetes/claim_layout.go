@@ -12,7 +12,7 @@ import (
 const dataDirectory = "data"
 
 // ClaimRecordOf returns the record of a claim that Stadion has created, or an error if the claim has no valid record.
-func ClaimRecordOf(claim *corev1.PersistentVolumeClaim) (record claimRecord, err error) {
+func ClaimRecordOf(claim *corev1.PersistentVolumeClaim) (record ClaimRecord, err error) {
 	err = json.Unmarshal([]byte(claim.Annotations[annotationVolume]), &record)
 	return record, err
 }

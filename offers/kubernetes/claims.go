@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// annotationVolume holds the claimRecord of a claim that keeps its files in dataDirectory, as JSON.
+	// annotationVolume holds the ClaimRecord of a claim that keeps its files in dataDirectory, as JSON.
 	annotationVolume = "stadion.io/volume-in-directory"
 	// annotationMarkedForDeletion holds the time at which a claim was marked for deletion.
 	annotationMarkedForDeletion = "stadion.io/unwanted"
@@ -32,9 +32,9 @@ const (
 	principal     = "stadion" // principal of all reservations; only Stadion reserves on Kubernetes
 )
 
-// claimRecord describes a PersistentVolumeClaim in Mesos terms. It holds one volume of an instance and the resources
+// ClaimRecord describes a PersistentVolumeClaim in Mesos terms. It holds one volume of an instance and the resources
 // that are reserved together with that volume.
-type claimRecord struct {
+type ClaimRecord struct {
 	Reservation string
 	Role        string
 	Node        string            // node on which the volume was reserved
@@ -46,7 +46,7 @@ type claimRecord struct {
 // While no pod uses the claims, the driver picks one node that can mount them. Offers for that node then include the
 // instance's volumes and its other resources as if they were reserved.
 type reservation struct {
-	claimRecord
+	ClaimRecord
 	claims  map[string]*corev1.PersistentVolumeClaim // by name
 	offered bool                                     // included in an outstanding offer
 }
@@ -72,7 +72,7 @@ func (c *cluster) applyVolumeOperations(node string, ops []offers.Operation) {
 	for i := range ops {
 		for _, v := range ops[i].Create {
 			id := reservationID(&v)
-			record := claimRecord{Reservation: id, Role: v.Role(), Node: node, Beside: reservedWith[id], Volume: v}
+			record := ClaimRecord{Reservation: id, Role: v.Role(), Node: node, Beside: reservedWith[id], Volume: v}
 			data, err := json.Marshal(record)
 			if err != nil {
 				panic(err) // cannot fail for plain values
@@ -136,7 +136,7 @@ func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
 	delete(c.markedClaims, claim.Name) // an administrator may have removed the mark to rescue the data
 	r := c.reservations[record.Reservation]
 	if r == nil {
-		r = &reservation{claimRecord: record, claims: make(map[string]*corev1.PersistentVolumeClaim)}
+		r = &reservation{ClaimRecord: record, claims: make(map[string]*corev1.PersistentVolumeClaim)}
 		c.reservations[record.Reservation] = r
 	}
 	if r.claims[claim.Name] == nil {

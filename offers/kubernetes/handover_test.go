@@ -30,7 +30,7 @@ func TestHandoverOutcome(t *testing.T) {
 		{PhaseCommitting, true, true, GuardTimeout, "undo"},
 		{PhaseCommitting, false, true, time.Hour, "commit"},
 	} {
-		h := &handoverState{record: inspect.HandoverRecord{StopsFirst: c.stopsFirst}, idle: c.idle, hasDefinition: c.hasDefinition,
+		h := &HandoverState{record: inspect.HandoverRecord{StopsFirst: c.stopsFirst}, idle: c.idle, hasDefinition: c.hasDefinition,
 			guard:     &corev1.Service{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{AnnotationPhase: c.phase}}},
 			forwarder: &corev1.Service{}}
 		got := "wait"
@@ -70,7 +70,7 @@ func TestHandedOverDefinitionsGetNoPods(t *testing.T) {
 // The gateways use a forwarder only after the nodes have had time to open its ports, and until the handover is abandoned.
 func TestGatewaysWaitForForwarder(t *testing.T) {
 	for phase, want := range map[string]bool{"": false, PhaseForwarding: true, PhaseCommitting: true, PhaseCanceled: false} {
-		h := &handoverState{hasDefinition: true,
+		h := &HandoverState{hasDefinition: true,
 			guard:     &corev1.Service{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{AnnotationPhase: phase}}},
 			forwarder: &corev1.Service{Spec: corev1.ServiceSpec{ClusterIPs: []string{"10.96.0.9"}, Ports: make([]corev1.ServicePort, 1)}}}
 		if got := len(h.Describe(nil).ClusterIPs) > 0; got != want {
@@ -88,7 +88,7 @@ func TestRealHandedOverClaimIsKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &handoverState{record: inspect.HandoverRecord{ID: "/db", Claims: []string{claim.Name, "deleted"}},
+	h := &HandoverState{record: inspect.HandoverRecord{ID: "/db", Claims: []string{claim.Name, "deleted"}},
 		guard: &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "guard"}}}
 	err = (&serviceController{d: d.Driver}).commitHandover(t.Context(), h, nil)
 	if err != nil {

@@ -56,8 +56,8 @@ const (
 
 var _ inspect.HandoverLister = (*Driver)(nil)
 
-// handoverState is one handover as the cluster shows it. At least one of guard and forwarder is set.
-type handoverState struct {
+// HandoverState is one handover as the cluster shows it. At least one of guard and forwarder is set.
+type HandoverState struct {
 	record           inspect.HandoverRecord
 	guard, forwarder *corev1.Service
 	idle             time.Duration // time for which this leader has seen no change of the guard
@@ -91,7 +91,7 @@ func HandoverServiceName(role string, r *inspect.HandoverRecord) string {
 }
 
 // IsCommitted reports whether the app belongs to Kubernetes for good.
-func (h *handoverState) IsCommitted() bool {
+func (h *HandoverState) IsCommitted() bool {
 	if h.guard == nil {
 		return len(h.forwarder.OwnerReferences) == 0
 	}
@@ -100,7 +100,7 @@ func (h *handoverState) IsCommitted() bool {
 
 // abandonedFor returns how long ago a handover that is not committed was canceled or timed out. The result is negative
 // while the handover is in progress.
-func (h *handoverState) abandonedFor() time.Duration {
+func (h *HandoverState) abandonedFor() time.Duration {
 	if h.guard == nil || h.guard.DeletionTimestamp != nil || h.guard.Annotations[AnnotationPhase] == PhaseCanceled {
 		return h.idle
 	}
@@ -109,7 +109,7 @@ func (h *handoverState) abandonedFor() time.Duration {
 
 // isUndoDue reports whether the exported objects must be deleted now. If they may have received traffic beside
 // Stadion's pods, they stay until the clients have returned to those pods.
-func (h *handoverState) isUndoDue() bool {
+func (h *HandoverState) isUndoDue() bool {
 	if h.forwarder != nil && !h.record.StopsFirst {
 		return h.abandonedFor() >= TrafficDelay
 	}
@@ -117,7 +117,7 @@ func (h *handoverState) isUndoDue() bool {
 }
 
 // Describe returns the state that the API reports. The existing argument holds all Services by name.
-func (h *handoverState) Describe(existing map[string]*corev1.Service) inspect.Handover {
+func (h *HandoverState) Describe(existing map[string]*corev1.Service) inspect.Handover {
 	out := inspect.Handover{HandoverRecord: h.record, IsComplete: h.IsCommitted(),
 		Forwarder: HandoverServiceName(RoleForwarder, &h.record)}
 	if h.forwarder == nil || len(h.forwarder.Spec.Ports) == 0 {
@@ -155,8 +155,8 @@ func PortIndex(name string) (int, bool) {
 
 // FindHandovers returns the handovers that the Services describe, by handoverKey. A Service with an invalid record or
 // another name, such as an administrator's copy, is ignored.
-func FindHandovers(existing map[string]*corev1.Service) map[string]*handoverState {
-	found := make(map[string]*handoverState)
+func FindHandovers(existing map[string]*corev1.Service) map[string]*HandoverState {
+	found := make(map[string]*HandoverState)
 	for name, s := range existing {
 		role := s.Labels[LabelHandover]
 		if role != RoleGuard && role != RoleForwarder {
@@ -169,7 +169,7 @@ func FindHandovers(existing map[string]*corev1.Service) map[string]*handoverStat
 		}
 		key := handoverKey(record.ID, record.Job != "")
 		if found[key] == nil {
-			found[key] = &handoverState{record: record}
+			found[key] = &HandoverState{record: record}
 		}
 		if role == RoleGuard {
 			found[key].guard = s
@@ -181,7 +181,7 @@ func FindHandovers(existing map[string]*corev1.Service) map[string]*handoverStat
 }
 
 // publishHandovers updates the driver's view of the handovers, and returns their states.
-func (c *serviceController) publishHandovers(existing map[string]*corev1.Service, now time.Time) map[string]*handoverState {
+func (c *serviceController) publishHandovers(existing map[string]*corev1.Service, now time.Time) map[string]*HandoverState {
 	states := FindHandovers(existing)
 	sightings := make(map[types.UID]guardSighting)
 	index := &handoverIndex{byKey: make(map[string]*inspect.Handover), claims: make(map[string]core.PathID)}
@@ -209,7 +209,7 @@ func (c *serviceController) publishHandovers(existing map[string]*corev1.Service
 }
 
 // listHandoverWrites returns the requests that commit or undo handovers.
-func (c *serviceController) listHandoverWrites(states map[string]*handoverState, existing map[string]*corev1.Service) (
+func (c *serviceController) listHandoverWrites(states map[string]*HandoverState, existing map[string]*corev1.Service) (
 	writes []serviceWrite) {
 	for _, h := range states {
 		switch {
@@ -232,7 +232,7 @@ func (c *serviceController) listHandoverWrites(states map[string]*handoverState,
 // commitHandover marks the claims of an app, releases its Services, and then detaches the exported objects from the guard.
 // The claims are released when the scheduler destroys their volumes. That waits for an offer, which a full node may not
 // make until after the forwarder has been deleted.
-func (c *serviceController) commitHandover(ctx context.Context, h *handoverState, existing map[string]*corev1.Service) error {
+func (c *serviceController) commitHandover(ctx context.Context, h *HandoverState, existing map[string]*corev1.Service) error {
 	mark := fmt.Appendf(nil, `{"metadata": {"annotations": {%q: "true"}}}`, annotationHandedOver)
 	for _, name := range h.record.Claims {
 		cached, exists, _ := c.d.objects.claims.GetByKey(c.d.cfg.Namespace + "/" + name)

@@ -26,6 +26,7 @@ const (
 	LabelManagedBy = "app.kubernetes.io/managed-by"
 )
 
+// Well-known names and defaults of pods.
 const (
 	TaintRole = "stadion.io/role" // taint whose value is the role for which a node is reserved
 	// defaultGrace is the default time between SIGTERM and SIGKILL in Mesos.

@@ -92,6 +92,7 @@ func (c Options) Checker() func(core.RunSpec) []string {
 	}
 }
 
+// The placeholders of a sample launch.
 const (
 	SampleName = "sample"                               // placeholder for all names in a sample launch
 	SampleUUID = "00000000-0000-0000-0000-000000000000" // the UUID of its instance
