@@ -2,7 +2,7 @@ package main
 
 const (
 	importer   = "./cmd/stadion/takeover/importer"
-	kubernetes = "./offers/kubernetes/..."
+	kubernetes = "./offers/kubernetes"
 	proxy      = "./cmd/stadion/gateway/proxy"
 	secrets    = "./leader/secrets"
 	sso        = "./marathonapi/sso"
@@ -40,7 +40,7 @@ var owned = []mutation{
 	{"let an app mount the Secret of another app", "Kubernetes", "offers/kubernetes/translate/volume.go",
 		"if strings.HasPrefix(object, offers.AppSecretPrefix) {", "if false {", []string{kubernetes}},
 	{"allow host paths in restricted mode", "Kubernetes", "offers/kubernetes/translate/restricted.go",
-		"if v.HostPath != nil {", "if false {", []string{kubernetes}},
+		"if v.HostPath != nil {", "if false {", []string{kubernetes + "/translate"}},
 	{"keep leading after losing the Lease", "Kubernetes", "offers/kubernetes/lease.go",
 		"return &replacedError{leaseHolder(current)}", "return nil", []string{kubernetes}},
 }

@@ -126,7 +126,9 @@ func TestRotation(t *testing.T) {
 	want("running deployment", minute(62), 0)
 	candidate, _ := st.Spec("/web")
 	st.PutSpec(core.WithCanary(candidate, &core.Canary{Count: 1}))
+	st.PutRelease("/web", &core.Release{State: core.ReleaseCanary})
 	want("waiting canaries", minute(63), 1)
+	st.PutRelease("/web", &core.Release{State: core.ReleaseCanary, Baseline: core.Baseline{Fallback: minute(63)}})
 	st.PutSpec((&core.App{ID: "/web", Labels: candidate.SpecLabels()}).WithVersion(minute(64),
 		core.VersionInfo{LastConfigChangeAt: minute(64), Canary: &core.Canary{Count: 1, Stable: minute(63)}}))
 	want("candidate without the secret", minute(80), 0)
