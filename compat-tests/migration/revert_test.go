@@ -128,6 +128,7 @@ func testRevertOfResidentTask(c *cluster) {
 
 // testRevertOfExtensions reverts a cluster with features that Marathon lacks: a waiting canary, a daemon and a job.
 func testRevertOfExtensions(c *cluster) {
+	c.startReconciler() // Without it, the stand-in would inherit the canary, which Marathon kills.
 	m, args, _ := c.prepareTakeover()
 	stable := c.processes(1)
 	api := harness.NewAPI(c, harness.Start(c, args...).Ready())
