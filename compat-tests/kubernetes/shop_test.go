@@ -322,9 +322,9 @@ func (s *shop) moveDatabase() {
 	workDirs, _ := filepath.Glob(s.dir + "/mesos/agents/*")
 	onAgent := []string{"--agent-shell", "env", "--work-dir", strings.Join(workDirs, ",")}
 	s.expect("stadion volume move /shop/db --to kubernetes --dry-run", true, "Found data", onAgent...)
-	s.expect("stadion scale /shop/db 0 --wait --yes", true, "")
+	s.expect("stadion scale /shop/db 0 --yes", true, "")
 	s.expect("stadion volume move /shop/db --to kubernetes --yes", true, "Copied and verified", onAgent...)
-	s.expect("stadion scale /shop/db 1 --wait", true, "")
+	s.expect("stadion scale /shop/db 1", true, "")
 	s.awaitResponse("/engine", "db@kubernetes")
 }
 
@@ -388,7 +388,7 @@ func migrateShop(t *testing.T, hasPolicies bool) {
 	s.expect("stadion move /shop/api --to kubernetes", true, "/shop/api is on kubernetes")
 	s.expect("stadion move /shop --to kubernetes", false, "3 moved, 1 already on the engine, 1 cannot be moved")
 	s.moveDatabase()
-	s.expect("stadion job run shop.report --wait", true, "Succeeded")
+	s.expect("stadion job run shop.report", true, "Succeeded")
 	s.expect("stadion move /shop --to kubernetes", true, "5 already on the engine")
 
 	pods := s.listPods()

@@ -61,7 +61,7 @@ func (p page) run(command string, flags ...string) string {
 // start scales an app up to n instances.
 func (p page) start(app string, n int) {
 	p.Helper()
-	if _, err := p.try("stadion scale "+app+" 1 --wait", []string{"--steady", "1s"}, " 1 ", fmt.Sprintf(" %d ", n)); err != nil {
+	if _, err := p.try("stadion scale "+app+" 1", []string{"--steady", "1s"}, " 1", fmt.Sprintf(" %d", n)); err != nil {
 		p.Fatalf("starting %s failed: %v", app, err)
 	}
 }
@@ -112,7 +112,7 @@ func TestMovePersistentVolumes(t *testing.T) {
 	}
 	workDir, _, _ := strings.Cut(originals[0], "/volumes/roles/")
 	onAgent := []string{"--agent-shell", "env", "--work-dir", workDir}
-	const move, suspend = "stadion volume move /shop/db --to kubernetes --yes", "stadion scale /shop/db 0 --wait --yes"
+	const move, suspend = "stadion volume move /shop/db --to kubernetes --yes", "stadion scale /shop/db 0 --yes"
 
 	const pointer = "stadion volume move /shop/db"
 	if out, _ := exec.Command(harness.Binary(t), "move", "/shop/db", "--to", "kubernetes", "--server", s.URL).
@@ -194,7 +194,7 @@ func TestMovePodVolumes(t *testing.T) {
 	workDirs, _ := filepath.Glob(s.Dir + "/data/mesos/agents/*")
 	onAgent := []string{"--agent-shell", "env", "--work-dir", strings.Join(workDirs, ",")}
 	p.run("stadion volume move /shop/db --to kubernetes --dry-run", onAgent...)
-	p.run("stadion scale /shop/db 0 --wait --yes", "--force")
+	p.run("stadion scale /shop/db 0 --yes", "--force")
 	p.run("stadion volume move /shop/db --to kubernetes --yes", onAgent...)
 	p.start("/shop/db", 1)
 	awaitLog("found a a b b.")
@@ -222,7 +222,7 @@ func TestMoveHostDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	kubectl(t, "-n", settings.Namespace, "apply", "-f", scratch+"/claim.yaml")
-	if _, err := p.try("stadion scale /shop/files 0 --wait --yes", []string{"--force"}); err != nil {
+	if _, err := p.try("stadion scale /shop/files 0 --yes", []string{"--force"}); err != nil {
 		t.Fatalf("suspending the app failed: %v", err)
 	}
 	for _, attempt := range []struct {
