@@ -140,8 +140,9 @@ func (c *invocation) prune(o *deployOptions, p pruning) error {
 			c.log.printLine("Nothing was pruned, because %s is waiting for a promotion. Repeat the command afterward.", row.ID)
 			return nil
 		}
-		if p.defined[string(row.ID)] && row.Desired > 0 && row.Serving == 0 { // It may be the successor of an obsolete app.
-			return exitErrorf(exitFailed, "Nothing was pruned, because %s has no available instance.", row.ID).
+		// The app may be the successor of an obsolete app.
+		if p.defined[string(row.ID)] && row.Desired > 0 && (row.Serving == 0 || c.isUnproven(row.ID)) {
+			return exitErrorf(exitFailed, "Nothing was pruned, because %s is not running a stable version.", row.ID).
 				withHint("Details: stadion why %s", row.ID)
 		}
 	}

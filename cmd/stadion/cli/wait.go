@@ -85,7 +85,8 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		w.specs[s.ID] = &watchedSpec{}
 		startsInstances = startsInstances || s.Start > 0 || s.Change == "create"
 	}
-	if p.raw != nil && !startsInstances && !c.command.Flags().Changed("steady") {
+	isRetry := w.unchanged && len(ch.documents) == 1 && len(ch.ids) == 1 && c.isUnproven(ch.ids[0])
+	if p.raw != nil && !startsInstances && !isRetry && !c.command.Flags().Changed("steady") {
 		w.steady = 0
 	}
 	return w
@@ -306,6 +307,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	}
 	// A kill does not wait for another change's deployment, and no command waits for a promotion that it did not request.
 	isOfOtherChange := w.onlyApp != "" || len(w.kills) > 0 || w.stopsAtCanaries && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil
+	isOfOtherChange = isOfOtherChange || w.deployment != "" && d.Release != nil && d.Release.State == core.ReleaseWaiting
 	if isKilling || d.Serving < d.Attainable() || d.Deployment != "" && (w.running || !isOfOtherChange) {
 		s.servingSince = time.Time{}
 	} else if s.servingSince.IsZero() {

@@ -43,6 +43,13 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 	w.title = format.List(toStrings(w.ids()), 3)
 }
 
+// isUnproven reports whether the definition of an app or pod has not become stable. An available instance is not enough,
+// because a crashing version is available part of the time. It returns true if the details cannot be read.
+func (c *invocation) isUnproven(id core.PathID) bool {
+	d, err := c.backend.getDetail(id, "")
+	return err != nil || d.Kind != types.KindGroup && d.Desired > 0 && (d.Stable == nil || d.Stable.Version != d.Version)
+}
+
 // hasPreviousVersion reports whether an app or pod has had another configuration. It returns true if that is unknown.
 func (w *changeWatcher) hasPreviousVersion(id core.PathID) bool {
 	h, err := w.backend.getHistory(id, 0)
