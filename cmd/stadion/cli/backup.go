@@ -134,12 +134,18 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 	if result, err = c.api.Restore(c.ctx, backup, request); err != nil {
 		return c.restoreFailure(err, args[0])
 	}
-	if o.wait {
+	_, err = c.backend.getDeployment(result.Deployment, "")
+	isFinished := isNotFound(err) // A deployment that changes no app or pod finishes at once, and the history omits it.
+	if o.wait && !isFinished {
 		o.timeout = c.waitTimeout(o.timeout)
 		return c.awaitDeployment(o.waitOptions, result.Deployment, true)
 	}
 	if c.output != "" {
 		return c.printRestoreResult(result)
+	}
+	if isFinished {
+		c.out.printLine("Restored the backup. No app or pod had to be deployed.")
+		return nil
 	}
 	c.out.printLine("Started the restore.")
 	c.suggest("Follow it: stadion deployment wait %s", result.Deployment)
