@@ -142,7 +142,7 @@ func TestFindingAndComparing(t *testing.T) {
 	v.auditAccessibility("long")
 
 	v.visitPath("apps")
-	v.press("j", "j", "j", "x", "j", "x")
+	v.press("j", "j", "j", "j", "x", "j", "j", "x")
 	v.tabTo("Compare")
 	v.expectText("/production/web → /staging/web", "image checkout:2.0 checkout:2.1") // U-59
 	v.auditAccessibility("diff")
@@ -263,6 +263,7 @@ func TestActions(t *testing.T) {
 	v.expectText("Leaves 1 new and 3 old instances as they are.") // U-16
 	v.click("Stop in production")
 	v.expectText("Stopped")
+	canary("5") // Stopping has withdrawn the previous canary.
 	v.put("/a/web", `"labels":{}`)
 	v.visitPath("apps/a/web")
 	v.click("Set weight…")

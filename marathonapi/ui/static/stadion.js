@@ -92,7 +92,7 @@ function morphChildren(node, next, update) {
 // ---- live updates ----
 
 let pointerOverRows = false, latestRequest = 0, timer;
-addEventListener("pointermove", e => pointerOverRows = e.pointerType === "mouse" && !!e.target.closest?.("tbody"));
+addEventListener("pointermove", e => pointerOverRows = e.pointerType === "mouse" && !!e.target.closest?.("tbody, .topology"));
 document.documentElement.addEventListener("pointerleave", () => pointerOverRows = false);
 
 const isScrolledToEnd = box => box.scrollHeight - box.scrollTop - box.clientHeight < 8;
@@ -267,7 +267,8 @@ find("#show-keys").onclick = () => find("#keys").showModal();
 find("footer").hidden = false;
 
 function moveFocus(offset) {
-  const links = findAll("tbody th > a"), at = links.findIndex(link => link.closest("tr").contains(document.activeElement));
+  const links = findAll("tbody th > a, .topology h2 > a");
+  const at = links.findIndex(link => link.closest("tr, .card").contains(document.activeElement));
   links[Math.max(0, Math.min(links.length - 1, at + offset))]?.focus();
 }
 
@@ -276,7 +277,7 @@ addEventListener("keydown", e => {
   if (e.key === "Enter" && (e.ctrlKey || e.metaKey) && find("#deploy")) return e.preventDefault(), find("#deploy").click();
   if (e.ctrlKey || e.metaKey || e.altKey || find("dialog[open]")) return;
   if (e.key === "Escape") return document.activeElement.blur();
-  const row = e.target.closest("tbody tr"), arrow = {ArrowDown: 1, ArrowUp: -1}[e.key];
+  const row = e.target.closest("tbody tr, .topology .card"), arrow = {ArrowDown: 1, ArrowUp: -1}[e.key];
   if (arrow && (row || e.target === search)) return e.preventDefault(), moveFocus(arrow);
   if (!shortcutsEnabled.checked || e.target.matches("input:not([type=checkbox]), textarea, select")) return;
   const key = gPressed && e.key !== "e" ? "g " + e.key : e.key, pressed = `[data-press="${CSS.escape(key)}"]`;
