@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"stadion/compat-tests/harness"
 )
@@ -69,10 +68,10 @@ func TestTakeOver(t *testing.T) {
 	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--agents", "2", "--attributes", "rack:r1",
 		"--resources", "cpus:100;mem:100000;disk:100000;ports:[31000-31999]")
 	w := &world{t: t, Cluster: &harness.Cluster{Master: master}}
-	serve := func(endpoint, port string, flags ...string) (*harness.Process, *harness.API) {
-		p := harness.Start(t, append([]string{"server", "--master", master, "--etcd_endpoints", endpoint, "--http_address",
+	serve := func(endpoint, port string) (*harness.Process, *harness.API) {
+		p := harness.Start(t, "server", "--master", master, "--etcd_endpoints", endpoint, "--http_address",
 			"127.0.0.1", "--http_port", port,
-			"--hostname", "127.0.0.1", "--etcd_lease_ttl", "5", "--mesos_leader_ui_url", "http://" + master}, flags...)...)
+			"--hostname", "127.0.0.1", "--etcd_lease_ttl", "5", "--mesos_leader_ui_url", "http://"+master)
 		return p, harness.NewAPI(t, p.Ready())
 	}
 	oldEtcd, newEtcd := harness.StartEtcd(t, ports).Endpoint, harness.StartEtcd(t, ports).Endpoint
@@ -132,15 +131,17 @@ func TestTakeOver(t *testing.T) {
 
 	// Go back to the old server, which still has its state and the framework ID. Unlike a Marathon, it yields to its
 	// stopped successor unless the operator overrides that.
+	before = ids(api)
 	next.Stop()
 	stale := harness.Start(t, "server", "--master", master, "--etcd_endpoints", oldEtcd, "--http_address", "127.0.0.1",
 		"--http_port", oldPort, "--hostname", "127.0.0.1")
-	code := stale.AwaitExit(time.Minute)
-	if code == 0 || !strings.Contains(stale.Stderr(), "--recover_framework") {
-		t.Fatalf("the old server exited with code %d, want it to yield and name the remedy", code)
-	}
-	_, api = serve(oldEtcd, oldPort, "--recover_framework")
-	awaitIdle(t, api, tasks+1)
+	harness.Await(t, moment, "the old server waits and names the remedy", func() (bool, string) {
+		return strings.Contains(stale.Stderr(), "stadion recover"), stale.Stderr()
+	})
+	stale.Stop()
+	run(t, "recover", "--yes", "--etcd_endpoints", oldEtcd, "--master", master)
+	_, api = serve(oldEtcd, oldPort)
+	awaitIdle(t, api, tasks+2)
 	if after := ids(api); !maps.Equal(before, after) {
 		t.Errorf("tasks changed from %v to %v after switching back", before, after)
 	}

@@ -99,6 +99,9 @@ func TestForcedOverride(t *testing.T) {
 	w.put(object{"instances": n + 2}, "?force=true")
 	w.awaitIdle()
 	w.awaitHealthy(n + 2)
+	w.put(w.web("third", n+2, open), "") // As in Marathon, forced scaling has ended the upgrade.
+	w.awaitIdle()
+	w.awaitHealthy(n + 2)
 	w.expectResponses("third")
 	load.Verify(t, "first", "second", "third")
 }
