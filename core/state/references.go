@@ -13,7 +13,7 @@ type versionRef struct {
 }
 
 // addRef adjusts the reference count of a spec version. When the count drops to zero, the spec is queued for garbage
-// collection. References come from instances, running deployments, stored root versions and the finished deployment
+// collection. References come from instances, listed deployments, stored root versions and the finished deployment
 // that removed the spec. The current tree does not count as a reference.
 func (s *State) addRef(spec core.PathID, v core.Timestamp, delta int) {
 	if spec.IsRun() {

@@ -142,6 +142,7 @@ func (s *State) PutFailedDeployment(d *core.Deployment) {
 
 func (s *State) setFailedDeployment(d *core.Deployment) {
 	s.releases.failed.Set(d.ID, d)
+	s.addRefs(refsOfDeployment(d), 1)
 	for _, c := range d.Specs {
 		s.releases.failedOf.Set(c.ID, d)
 		s.markChanged(c.ID)
@@ -155,6 +156,7 @@ func (s *State) RemoveFailedDeploymentOf(id core.PathID) {
 		return
 	}
 	s.releases.failed.Delete(d.ID)
+	s.addRefs(refsOfDeployment(d), -1)
 	for _, c := range d.Specs {
 		s.releases.failedOf.Delete(c.ID)
 		s.markChanged(c.ID)
