@@ -89,7 +89,12 @@ func nextCanary(v *SpecView) Decision {
 	obsoleteCount := max(0, min(oldNeeded-stableServing, countInstances(obsolete, isServing)))
 	obsoleteStops = append(obsoleteStops, ScaleCheck(obsoleteCount, obsolete).Stop...)
 
-	stable.minHealthy = oldNeeded - obsoleteCount
+	if v.Release.Is(core.ReleaseWaiting) { // The candidate has not begun, so the stable version keeps its own limits.
+		_, ownCap := UpgradeLimits(v.Stable.WithInstances(desired))
+		stableCount = min(stableCount, max(countInstances(stable, isLive), ownCap-obsoleteCount))
+	} else {
+		stable.minHealthy = oldNeeded - obsoleteCount
+	}
 	stableDecision := maintainStable(stable, stableCount)
 
 	isTerminating := func(i *core.Instance) bool { return isStopping(i) && !v.isReleased(i) }

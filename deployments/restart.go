@@ -57,10 +57,13 @@ func (r *rolloutCounts) dropAbsent(v *SpecView) []core.InstanceID {
 	if needsStable || v.Target.IsResident() { // New instances must not take their places, or would need their volumes.
 		r.old += len(r.unreachable)
 	}
-	isBlocked := len(r.absent) > 0 && r.ready < r.desired && !v.canLaunchTarget()
+	r.isBlocked = len(r.absent) > 0 && r.ready < r.desired && !v.canLaunchTarget()
+	if r.isBlocked {
+		r.progress.waiting = max(1, r.progress.waiting)
+	}
 	for _, i := range r.absent {
 		isNeeded := needsStable && v.isStable(i) && (i.WasAvailable || v.Release != nil && r.hasTried && r.old < r.minHealthy)
-		if isNeeded && i.KillReason != core.KilledByUser || isBlocked && (i.ActiveSince != 0 || i.WasAvailable) {
+		if isNeeded && i.KillReason != core.KilledByUser || r.isBlocked && (i.ActiveSince != 0 || i.WasAvailable) {
 			r.old++
 		} else {
 			stop = append(stop, i.ID)
@@ -91,7 +94,7 @@ func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
 		kill = min(kill, r.oldUnhealthy) // A named instance may be healthy, so it must not take the turn of an unhealthy one.
 		killRequested = nil
 	}
-	if kill == 0 && d.Start == 0 && surplus == 0 && r.isStuck() { // no progress is possible
+	if kill == 0 && d.Start == 0 && surplus == 0 && !r.isBlocked && r.isStuck() { // no progress is possible
 		switch {
 		case r.oldUnhealthy == 0 && v.Target.IsResident() && len(r.unreachable) > 0:
 			d.Stop = append(d.Stop, r.unreachable[0])
@@ -137,6 +140,7 @@ type rolloutCounts struct {
 	inactive     []core.InstanceID
 	hasTried     bool              // a new instance has been launched and, in a plain upgrade, has failed or is slow
 	absent       []*core.Instance  // old instances that are waiting for a launch
+	isBlocked    bool              // the absent instances keep their places, because the target cannot launch
 	unreachable  []core.InstanceID // old instances that have served and may return
 	progress     progress
 }

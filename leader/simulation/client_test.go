@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/deployments"
 	"stadion/leader/machine"
 	"stadion/offers"
 )
@@ -439,7 +440,7 @@ func (c *client) resubmitAll() {
 		return answered
 	})
 	for _, id := range c.repeats {
-		if s, ok := l.snap.Spec(id); ok && !l.dead && l.m != nil {
+		if s, ok := l.snap.Spec(id); ok && !l.dead && l.m != nil && !isScalingOutdated(l, s) {
 			c.submit(l, machine.UpdateTree{Base: l.snap.TreeVersion(),
 				Change: core.Change{Unchanged: []core.PathID{id}, GroupID: core.Root}}, []core.PathID{s.SpecID()}, nil)
 		}
@@ -447,6 +448,14 @@ func (c *client) resubmitAll() {
 	if len(c.repeats) > 0 || l.dead || l.m == nil {
 		c.w.clock.after(5000, c.resubmitAll)
 	}
+}
+
+// isScalingOutdated reports whether a deployment only scales a spec that has outdated instances. As in Marathon, scaling
+// replaces no instance, and repeating the definition has no effect until that deployment has finished.
+func isScalingOutdated(l *server, s core.RunSpec) bool {
+	id := s.SpecID()
+	d, isLocked := l.snap.DeploymentOf(id)
+	return isLocked && deployments.ActionsIn(d.Steps)[id] == core.ActionScale && deployments.CountOutdated(s, l.snap.InstancesOf(id)) > 0
 }
 
 // submit sends a command to a server. The state of a spec is unknown while its latest request is pending (R2). After

@@ -496,6 +496,11 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 	if r := now.Release(id); r.Is(core.ReleaseCanary) { // The stable version keeps its own count.
 		s, _ = now.Spec(id)
 		s = s.WithInstances(max(s.InstanceCount(), r.Count))
+		stable, hasStable := now.SpecAt(id, r.Fallback)
+		if hasStable && (r.RestartedAt != 0 || l.isDraining(id)) { // It also replaces its instances with its own strategy.
+			most := int(float64(s.InstanceCount()) * (1 + float64(stable.UpgradePolicy().MaximumOverCapacity)))
+			bound = max(bound, most+extraBesideCanaries(l, s))
+		}
 	}
 	if s != nil {
 		n, up := s.InstanceCount(), s.UpgradePolicy()
