@@ -50,11 +50,11 @@ func TestRerunOfCrashingRelease(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("old.json", `{"id":"/shop/old","cmd":"sleep 999","instances":0}`)
 	s.write("idle.json", `{"id":"/shop/idle","cmd":"sleep 999","instances":0}`)
-	s.write("new.json", `{"id":"/shop/new","cmd":"sleep 4; exit 1","cpus":0.01,"mem":16,"backoffSeconds":0}`)
+	s.write("new.json", `{"id":"/shop/new","cmd":"sleep 6; exit 1","cpus":0.01,"mem":16,"backoffSeconds":0}`)
 	s.run("stadion deploy old.json idle.json", 0)
 	s.run("stadion deploy new.json", 1)
-	const awaitInstance = "until stadion list /shop/new | grep -q '1 of 1'; do sleep 0.2; done; "
-	s.run(awaitInstance+"stadion deploy new.json", 1)
-	s.run(awaitInstance+"stadion deploy new.json idle.json --prune /shop --yes", 1)
+	s.until("stadion list /shop/new", "1 of 1")
+	s.run("stadion deploy new.json idle.json --prune /shop --yes", 1)
+	s.run("stadion deploy new.json", 1)
 	s.run("stadion list", 0, "/shop/old")
 }

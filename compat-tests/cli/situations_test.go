@@ -3,6 +3,7 @@ package cli
 import (
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"net/url"
 	"strconv"
 	"strings"
@@ -197,6 +198,22 @@ var situations = map[string]func(*follower){
 		f.useServer(harness.Dev(f.T, "--launch_tokens", "1", "--launch_token_refresh_interval", "1h").URL)
 		f.deploy(noWait, app("/limited", `,"instances":2,"fetch":[{"uri":"`+artifacts.URL+`/file"}]`))
 		f.follow("stadion why /limited", "Show history")
+	},
+	"restore with an unknown result": func(f *follower) {
+		target, _ := url.Parse(harness.Dev(f.T, "--simulated").URL)
+		proxy := httputil.NewSingleHostReverseProxy(target)
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/v2/restore" && r.URL.Query().Get("dryRun") == "false" {
+				http.Error(w, `{"message":"lost"}`, http.StatusInternalServerError)
+				return
+			}
+			proxy.ServeHTTP(w, r)
+		}))
+		f.Cleanup(server.Close)
+		f.useServer(server.URL)
+		f.deploy(noWait, app("/saved", ""))
+		f.run("stadion backup own.tgz", 0)
+		f.follow("stadion restore own.tgz --yes", "Compare it with the backup")
 	},
 	"moving volumes": func(f *follower) {
 		f.deploy(wait, app("/stateless", ""), app("/stateful/db",

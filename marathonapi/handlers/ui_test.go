@@ -139,7 +139,7 @@ func TestEditorWithoutJavaScript(t *testing.T) {
 
 	form = r.must(200, "GET", "/ui/edit/web", "").form("json", `{"id":"/web","cmd":"mine"}`, "deploy", "")
 	r.must(200, "PUT", "/v2/apps/web", `{"mem":96}`)
-	r.submit(200, "/ui/edit/web", form).expectText(t, "while you were editing", "96 MiB", `"mine"`)
+	r.submit(200, "/ui/edit/web", form).expectText(t, "while you were editing", "<mark>96</mark> MiB", `"mine"`)
 	form.Set("over", r.loop.Snapshot().TreeVersion().String())
 	r.submit(303, "/ui/edit/web", form)
 	r.must(200, "GET", "/v2/apps/web", "").expectText(t, `"cmd":"mine"`)
