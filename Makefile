@@ -28,9 +28,10 @@ run: build ## Start etcd, an emulated Mesos and the server on this machine
 help: ## List the main targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+# The compiler needs less CPU time if it collects garbage less often.
 build: ## Build bin/stadion
 	@test -e bin/stadion || echo "Downloading and compiling Stadion and its dependencies, including etcd. The first build takes a few minutes."
-	$(GO) build -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
+	GOGC=600 GOMEMLIMIT=1500MiB $(GO) build -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
 
 PREFIX ?= /usr/local
 install: build ## Install the binary in PREFIX/bin (default /usr/local/bin)
