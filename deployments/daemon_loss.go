@@ -8,6 +8,8 @@ const (
 	// KilledForUpgrade is the kill reason of an instance that a rolling upgrade replaces. A waiting instance of a daemon
 	// has this reason if an upgrade has stopped the previous instance on the same agent.
 	KilledForUpgrade = "Upgrading"
+	// KilledForRetry is the kill reason of an instance that a release tries again on another agent.
+	KilledForRetry = "Retrying"
 	// agentLost is the reason of a waiting instance whose agent has stopped sending usable offers during an upgrade.
 	agentLost = "AgentLost"
 	// agentLostEarlier is the reason of a waiting instance that has replaced a lost instance of another version.

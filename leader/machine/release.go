@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"slices"
 
 	"stadion/core"
@@ -83,6 +84,65 @@ func (m *Machine) watchProgress(v *deployments.SpecView, dec deployments.Decisio
 	}
 	deadlineMs := max(progressDeadlineMs, m.cfg.LaunchTimeoutMs, 1000*int64(core.LongestGraceSeconds(v.Target)))
 	m.startCountdown(timerProgress, string(id), deadlineMs+int64(v.HealthyTimeMs), m.appendEnginesOf(nil, id)...)
+
+	// The command line fails a release whose instance is unhealthy after its grace period, so the retry must come first.
+	for _, i := range m.stuckOnOneAgent(id) {
+		graceEnd := i.Since + 1000*core.Timestamp(core.LongestGraceSeconds(v.Target))
+		if m.now < graceEnd {
+			m.timers.setIfEarlier(timerSpec, string(id), graceEnd)
+		} else if observed.HasFailedCheck(&m.st.View, i) {
+			m.retryElsewhere(i)
+		}
+	}
+}
+
+// handleProgressDeadline fails a release that has stopped making progress, unless a single agent may be the cause.
+func (m *Machine) handleProgressDeadline(id core.PathID) {
+	suspects := m.stuckOnOneAgent(id)
+	if len(suspects) == 0 {
+		m.failRelease(id, "it stopped making progress")
+	}
+	for _, i := range suspects {
+		m.retryElsewhere(i)
+	}
+}
+
+// stuckOnOneAgent returns the launched instances of a candidate that have not become available and may be retried. It returns
+// none if the candidate is stuck or has failed on more than one agent.
+func (m *Machine) stuckOnOneAgent(id core.PathID) (suspects []*core.Instance) {
+	spec, _ := m.st.Spec(id)
+	r := m.st.Release(id)
+	agent := r.FailedOn
+	if agent == "" && r.Failures > 0 {
+		return nil
+	}
+	for i := range m.st.InstancesOf(id) {
+		isCandidate := i.Goal == core.GoalRunning && i.IsLaunched() && spec.SpecVersionInfo().IsUpToDate(i.Version)
+		if !isCandidate || m.availabilityOf(i) != core.Unproven {
+			continue
+		}
+		agent = cmp.Or(agent, i.Agent.ID)
+		if agent != i.Agent.ID {
+			return nil
+		}
+		if i.KillReason != deployments.KilledForRetry && m.mayRetryElsewhere(i, spec) {
+			suspects = append(suspects, i)
+		}
+	}
+	return suspects
+}
+
+// mayRetryElsewhere reports whether an instance is in its first launch, and its next launch could use another agent.
+func (m *Machine) mayRetryElsewhere(i *core.Instance, spec core.RunSpec) bool {
+	return !deployments.IsRelaunched(i) && i.Reservation == nil && !core.IsDaemon(spec) && !m.queue.IsOnlyAgent(i.Agent)
+}
+
+// retryElsewhere kills an instance of a candidate without counting a failure, and restarts the progress deadline.
+func (m *Machine) retryElsewhere(i *core.Instance) {
+	r := *m.st.Release(i.Spec)
+	r.FailedOn = i.Agent.ID
+	m.setRelease(i.Spec, &r)
+	m.killToRestart(i, deployments.KilledForRetry)
 }
 
 // appendEnginesOf appends the engines that run the tasks of a spec or are selected for its new instances. It skips
@@ -105,8 +165,7 @@ func (m *Machine) appendEnginesOf(engines []core.Engine, id core.PathID) []core.
 }
 
 // countFailure counts a failed instance of the current definition against its trial or its release. Failures on a single agent
-// may be the fault of that agent. If the spec also uses other agents, they fail a release only after a retry, and only if no
-// candidate is launched elsewhere.
+// may be the fault of that agent. They fail a release only after a retry, and only if no candidate is launched elsewhere.
 func (m *Machine) countFailure(i *core.Instance) {
 	spec, exists := m.st.Spec(i.Spec)
 	if !exists || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
@@ -121,12 +180,16 @@ func (m *Machine) countFailure(i *core.Instance) {
 	}
 	r := *current
 	r.Failures++
-	if r.Failures == 1 {
+	if r.Failures == 1 && r.FailedOn == "" {
 		r.FailedOn = i.Agent.ID
 	} else if r.FailedOn != i.Agent.ID {
 		r.FailedOn = ""
 	}
 	m.st.PutRelease(i.Spec, &r)
+	if r.FailedOn != "" && m.mayRetryElsewhere(i, spec) {
+		m.cancelCountdown(timerProgress, string(i.Spec))
+		return
+	}
 	for other := range m.st.InstancesOf(i.Spec) {
 		isElsewhere := r.FailedOn != "" && other.IsLaunched() && other.Agent.ID != r.FailedOn
 		if isElsewhere && (!deployments.IsRelaunched(i) || spec.SpecVersionInfo().IsUpToDate(other.Version)) {

@@ -194,7 +194,7 @@ func (m *Machine) onTimer(t timer) {
 	case timerDeadline:
 		m.failRelease(core.PathID(t.key), "its deadline has passed")
 	case timerProgress:
-		m.failRelease(core.PathID(t.key), "it stopped making progress")
+		m.handleProgressDeadline(core.PathID(t.key))
 	case timerUnreserve:
 		m.onUnreserveTimer(t.key)
 	case timerVolumeSearch:

@@ -1,6 +1,8 @@
 package observed
 
 import (
+	"slices"
+
 	"cmp"
 	"iter"
 
@@ -134,4 +136,20 @@ func ReadinessResults(st *state.View, id core.PathID) (results []state.Readiness
 		}
 	}
 	return results
+}
+
+// HasFailedCheck reports whether a health check of a launched instance is failing. A check without a result is not failing.
+func HasFailedCheck(v *state.View, i *core.Instance) bool {
+	health := v.Health(i.ID)
+	return i.IsLaunched() && (i.Healthy == core.Unhealthy || health != nil &&
+		slices.ContainsFunc(health.Results, isUnhealthy))
+}
+
+// isUnhealthy reports whether a check result makes its instance Unhealthy. During the grace period, only an HTTP error
+// status from the app counts, because a refused connection or a timeout is normal while an app is starting. So are the
+// statuses 502 to 504, with which an app or its proxy reports that it is not available yet.
+func isUnhealthy(r state.HealthResult) bool {
+	status := r.GraceCause[:min(len(r.GraceCause), 3)]
+	isError := "400" <= status && status <= "599" && !slices.Contains([]string{"502", "503", "504"}, status)
+	return !r.Alive && (r.LastFailure != 0 || isError)
 }

@@ -53,7 +53,7 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 	switch {
 	case i.IsExpunged(), i.Goal != core.GoalRunning && !i.IsLaunched():
 		return core.StatusEnded
-	case i.Goal != core.GoalRunning:
+	case i.Goal != core.GoalRunning, i.IsTerminating() && i.KillReason == deployments.KilledForRetry:
 		return core.StatusStopping
 	case i.Condition == core.Unreachable, i.Condition == core.UnreachableInactive,
 		i.IsLaunched() && i.Agent != nil && !c.view.Connection(i.Agent.Engine).Connected:
@@ -165,18 +165,7 @@ func (c *Classifier) isFailingCheck(i *core.Instance) bool {
 	if e, _ := c.lastFailedLaunch(i); e != nil && wasKilledByCheck(e) && i.Incarnation > 1 && i.IsLaunched() {
 		return true
 	}
-	health := c.view.Health(i.ID)
-	return i.IsLaunched() && (i.Healthy == core.Unhealthy || health != nil &&
-		slices.ContainsFunc(health.Results, isUnhealthy))
-}
-
-// isUnhealthy reports whether a check result makes its instance Unhealthy. During the grace period, only an HTTP error
-// status from the app counts, because a refused connection or a timeout is normal while an app is starting. So are the
-// statuses 502 to 504, with which an app or its proxy reports that it is not available yet.
-func isUnhealthy(r state.HealthResult) bool {
-	status := r.GraceCause[:min(len(r.GraceCause), 3)]
-	isError := "400" <= status && status <= "599" && !slices.Contains([]string{"502", "503", "504"}, status)
-	return !r.Alive && (r.LastFailure != 0 || isError)
+	return observed.HasFailedCheck(c.view, i)
 }
 
 // FirstWithFailedCheck returns a running instance that has failed its latest health or readiness check, or nil if the

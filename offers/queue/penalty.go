@@ -119,6 +119,17 @@ func (q *Queue) shouldAvoidAgent(i *core.Instance, need *offers.Need, agent *cor
 	return true
 }
 
+// IsOnlyAgent reports whether an agent has sent an offer recently, and no other agent of its engine has.
+func (q *Queue) IsOnlyAgent(agent *core.AgentInfo) bool {
+	for id, other := range q.agents {
+		if id != agent.ID && other.info.Engine == agent.Engine {
+			return false
+		}
+	}
+	_, isKnown := q.agents[agent.ID]
+	return isKnown
+}
+
 // findBetterAgent searches the held offers and the known agents for an agent that isBetter accepts.
 func (q *Queue) findBetterAgent(i *core.Instance, need *offers.Need, isBetter func(agentID string) bool) betterAgentSearch {
 	now := q.planner.Now()

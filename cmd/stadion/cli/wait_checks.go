@@ -136,7 +136,7 @@ func (w *changeWatcher) isUnhealthyAfterGracePeriod(d *types.StatusDetail) bool 
 		return false
 	}
 	list, err := w.backend.listInstances(d.ID, "", types.DefaultLimit)
-	grace := longestGracePeriod(d.Definition)
+	grace := longestGracePeriod(d.Definition) + time.Second // The server may first retry the instance on another agent.
 	return err == nil && slices.ContainsFunc(list.Rows, func(i types.InstanceStatus) bool {
 		return i.Status == core.StatusUnhealthy && !i.Outdated && w.now().Sub(i.Since) > grace
 	})

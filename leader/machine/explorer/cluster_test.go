@@ -36,10 +36,21 @@ type task struct {
 	resources []offers.Resource
 	startedAt core.Timestamp // 0 while the task is staging
 	isKilled  bool           // the task terminates in the next tick
+	fault     fault          // the fault that its agent had at the launch
 }
 
-func (t *task) isHealthy() bool { return t.startedAt != 0 && !t.version.isSick() }
-func (t *task) isWorking() bool { return t.startedAt != 0 && t.version.isGood() }
+func (t *task) isHealthy() bool { return t.startedAt != 0 && !t.version.isSick() && t.fault == "" }
+func (t *task) isWorking() bool { return t.isHealthy() && t.version.isGood() }
+
+// fault describes how new tasks fail on a broken agent. It is empty for a working agent.
+type fault string
+
+const (
+	exits      fault = "exits"
+	hangs      fault = "hangs"     // the task stays staging
+	isSilent   fault = "silent"    // the task runs, but its check has no result
+	failsCheck fault = "unhealthy" // the task runs and fails its check
+)
 
 type agent struct {
 	info          *core.AgentInfo
@@ -48,6 +59,7 @@ type agent struct {
 	hasGrown      bool              // resources were added since the last offer, so no filter applies
 	filteredUntil core.Timestamp
 	isDrained     bool
+	fault         fault
 }
 
 // exchange removes and adds free resources.
@@ -163,6 +175,8 @@ func (c *cluster) handleCall(call offers.Call, checker callChecker) {
 		for _, t := range c.tasks {
 			if t.startedAt != 0 {
 				c.report(t, "TASK_RUNNING", "RECONCILIATION")
+			} else if t.fault == hangs {
+				c.report(t, "TASK_STAGING", "RECONCILIATION")
 			}
 		}
 	case offers.Revive:
@@ -190,7 +204,7 @@ func (c *cluster) applyOperation(a *agent, op offers.Operation, checker callChec
 			}
 		}
 	default:
-		t := &task{app: op.Spec.SpecID(), agent: a}
+		t := &task{app: op.Spec.SpecID(), agent: a, fault: a.fault}
 		for _, info := range op.Tasks() {
 			t.ids = append(t.ids, core.TaskID(info.TaskID))
 			t.version = version(*info.Command.Value)
@@ -229,6 +243,9 @@ func (c *cluster) report(t *task, state core.TaskState, reason string) {
 		if state == "TASK_RUNNING" && t.isHealthy() {
 			u.Healthy = core.Healthy
 		}
+		if t.fault == failsCheck {
+			u.Healthy = core.Unhealthy
+		}
 		c.outbox = append(c.outbox, u)
 	}
 }
@@ -245,7 +262,7 @@ func (c *cluster) terminateDueTasks() {
 		switch {
 		case t.isKilled:
 			c.terminate(t, "TASK_KILLED")
-		case t.version.isCrashing() && t.startedAt != 0 && c.now >= t.startedAt+crashAfterMs:
+		case t.fault == exits, t.version.isCrashing() && t.startedAt != 0 && c.now >= t.startedAt+crashAfterMs:
 			c.terminate(t, "TASK_FAILED")
 		}
 	}
@@ -253,7 +270,7 @@ func (c *cluster) terminateDueTasks() {
 
 func (c *cluster) startStagingTasks() {
 	for _, t := range c.tasks {
-		if t.startedAt == 0 && !t.isKilled {
+		if t.startedAt == 0 && !t.isKilled && t.fault != hangs {
 			t.startedAt = c.now
 			c.report(t, "TASK_RUNNING", "")
 		}

@@ -15,6 +15,7 @@
 //	events_test.go      the requests and faults
 //	promises_test.go    the checks
 //	cluster_test.go     a master and its agents, which act only on the scheduler's calls
+//	agents_test.go      releases beside a broken agent
 //	run_test.go         the run of one sequence
 //	search_test.go      the search and its report
 //

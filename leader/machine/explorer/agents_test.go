@@ -1,0 +1,75 @@
+package explorer
+
+import (
+	"fmt"
+	"testing"
+
+	"stadion/core"
+)
+
+// brokenAgentCase is a good release with the default protection of the command line, on three agents.
+type brokenAgentCase struct {
+	fault       fault
+	strategy    core.UpgradeStrategy
+	count       int
+	hasFailover bool
+}
+
+func brokenAgentCases() (cases []brokenAgentCase) {
+	for _, f := range []fault{exits, hangs, isSilent, failsCheck} {
+		for _, strategy := range []core.UpgradeStrategy{*startFirst, *stopFirst, {MinimumHealthCapacity: 1}} {
+			for _, count := range []int{1, 2, 4} {
+				cases = append(cases, brokenAgentCase{f, strategy, count, false}, brokenAgentCase{f, strategy, count, true})
+			}
+		}
+	}
+	return cases
+}
+
+// play breaks the agents with the given indexes, and runs the release for a little more than two progress deadlines.
+func (c brokenAgentCase) play(broken ...int) *run {
+	r := newRun(&scenario{rollsBack: true, isRequested: true, agentCount: 3, strategy: &c.strategy})
+	r.scale(r.db, c.count, core.Change{})
+	r.finishBatch()
+	r.settle()
+	for _, n := range broken {
+		r.agents[n].fault = c.fault
+	}
+	v := r.nextVersion("good")
+	ch := core.Change{Put: []core.RunSpec{r.definition(dbID, v, c.count)},
+		RollbackPolicy: core.RollbackPolicy{Failures: 1, HealthySeconds: 10}}
+	r.startRelease(ch, &release{version: v, isProtected: true})
+	r.finishBatch()
+	r.runTicks(1)
+	if c.hasFailover {
+		r.failOver()
+	}
+	for range 7 {
+		r.settle()
+	}
+	return r
+}
+
+func TestOneBrokenAgentUndoesNoRelease(t *testing.T) {
+	for _, c := range brokenAgentCases() {
+		for broken := range 3 {
+			t.Run(fmt.Sprint(c, broken), func(t *testing.T) {
+				r := c.play(broken)
+				if r.violation != nil || r.db.version == firstVersion || !r.isConverged() {
+					t.Errorf("the release did not finish: %s; violation: %v", r.describe(), r.violation)
+				}
+			})
+		}
+	}
+}
+
+func TestReleaseThatFailsOnAllAgentsIsWithdrawn(t *testing.T) {
+	for _, c := range brokenAgentCases() {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			r := c.play(0, 1, 2)
+			if r.violation != nil || r.db.version != firstVersion {
+				t.Errorf("the release was not withdrawn: %s; violation: %v", r.describe(), r.violation)
+			}
+		})
+	}
+}
