@@ -201,19 +201,28 @@ func appendIDs(cs []candidate, out []core.InstanceID) []core.InstanceID {
 // roomTimeoutMs is the time after which a new instance that has not been launched is assumed to lack room.
 const roomTimeoutMs = 15000
 
+// firstWithoutRoom returns a new instance that has waited too long for its first launch, or nil.
+func firstWithoutRoom(v *SpecView) *core.Instance {
+	info := v.Target.SpecVersionInfo()
+	for _, i := range v.Instances {
+		if i.IsScheduled() && i.Incarnation == 0 && info.IsUpToDate(i.Version) && v.Now >= i.QueuedAt+roomTimeoutMs {
+			return i
+		}
+	}
+	return nil
+}
+
 // blockingInstances returns the old instances that have never been available and may occupy the room that a new instance
 // lacks. An upgrade does not stop them earlier, because a task with a misconfigured health check may still serve.
 func blockingInstances(v *SpecView) (blocking []core.InstanceID) {
 	info := v.Target.SpecVersionInfo()
-	waiting := slices.IndexFunc(v.Instances, func(i *core.Instance) bool {
-		return i.IsScheduled() && i.Incarnation == 0 && info.IsUpToDate(i.Version) && v.Now >= i.QueuedAt+roomTimeoutMs
-	})
-	if waiting < 0 || v.IsDraining != nil || v.Move != nil || !v.canLaunchTarget() {
+	waiting := firstWithoutRoom(v)
+	if waiting == nil || v.IsDraining != nil || v.Move != nil || !v.canLaunchTarget() {
 		return nil
 	}
 	for _, i := range v.Instances {
 		isOld := isLive(i) && i.IsLaunched() && !info.IsUpToDate(i.Version)
-		if isOld && !i.WasAvailable && !v.isAvailable(i) && stagedAt(i) <= v.Instances[waiting].QueuedAt {
+		if isOld && !i.WasAvailable && !v.isAvailable(i) && stagedAt(i) <= waiting.QueuedAt {
 			blocking = append(blocking, i.ID)
 		}
 	}

@@ -3,6 +3,7 @@ package deployments
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"stadion/core"
 )
@@ -86,6 +87,9 @@ func (r *rolloutCounts) stableGap(v *SpecView) int {
 // target cannot launch, it stops only old instances that have already been replaced.
 func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
 	kill := r.killBudget()
+	if kill > 0 && r.startsFirst(v) {
+		kill = min(kill, r.oldUnhealthy+max(0, r.oldHealthy+r.available-r.desired))
+	}
 	surplus, killRequested := max(0, r.updated-r.desired), v.KillRequested
 	if surplus > 0 && killRequested != nil {
 		kill = 0 // the kill request may name a healthy new instance, so do not kill old instances yet
@@ -116,6 +120,18 @@ func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
 	if len(d.Stop) == 0 && r.oldUnhealthy > 0 {
 		d.Stop = blockingInstances(v)
 	}
+}
+
+// startsFirst reports whether available instances stop only after their replacements work, although the strategy allows more.
+// Marathon 1.11 does that for an app that has checks, but no health that Mesos reports. Its upgrade hangs without spare capacity
+// or room, so the strategy decides in those cases. It also does if it asks for all old instances to stop first.
+func (r *rolloutCounts) startsFirst(v *SpecView) bool {
+	app, isApp := v.Target.(*core.App)
+	if !isApp || r.minHealthy == 0 || r.maxCap <= r.desired || v.Move != nil || app.IsResident() {
+		return false
+	}
+	hasMesosHealth := slices.ContainsFunc(app.HealthChecks, func(c core.HealthCheck) bool { return !c.IsRunByServer() })
+	return !hasMesosHealth && (app.HasHealthChecks() || app.HasReadinessChecks()) && firstWithoutRoom(v) == nil
 }
 
 // slowStartMs is the time after which a new instance that is still unavailable suggests a bad version.

@@ -624,3 +624,32 @@ func TestWithdrawnCanaryStopsBeforeOtherOldInstances(t *testing.T) {
 		}
 	}
 }
+
+// Marathon 1.11 keeps all four instances in the recorded sequence s386.
+func TestUpgradeWithoutMesosHealthStartsFirst(t *testing.T) {
+	for _, tc := range []struct {
+		name          string
+		check         core.HealthCheck
+		minimum, over float64
+		waitedMs      core.Timestamp
+		wantStops     int
+	}{
+		{"check of the server", core.HealthCheck{Protocol: "HTTP"}, 0.5, 0.5, 0, 0},
+		{"check of Mesos", core.HealthCheck{Protocol: "MESOS_HTTP"}, 0.5, 0.5, 0, 2},
+		{"no spare capacity", core.HealthCheck{Protocol: "HTTP"}, 0.5, 0, 0, 2},
+		{"no minimum", core.HealthCheck{Protocol: "HTTP"}, 0, 0.5, 0, 4},
+		{"no room", core.HealthCheck{Protocol: "HTTP"}, 0.5, 0.5, roomTimeoutMs, 2},
+	} {
+		target := upgrade(4, tc.minimum, tc.over)
+		target.HealthChecks = []core.HealthCheck{tc.check}
+		k := newCluster(target)
+		k.addMany(4, 1, core.Running)
+		waiting := k.add(2, core.Scheduled)
+		v := k.view()
+		v.Now = waiting.QueuedAt + tc.waitedMs
+		d := Next(core.Action{Kind: core.ActionRestart}, v)
+		if len(d.Stop) != tc.wantStops {
+			t.Errorf("%s: %d stops, want %d", tc.name, len(d.Stop), tc.wantStops)
+		}
+	}
+}
