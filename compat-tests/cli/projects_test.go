@@ -54,6 +54,7 @@ func TestRerunOfCrashingRelease(t *testing.T) {
 	s.run("stadion deploy old.json idle.json", 0)
 	s.run("stadion deploy new.json", 1)
 	s.until("stadion list /shop/new", "1 of 1")
+	s.run("stadion deploy new.json idle.json", 1)
 	s.run("stadion deploy new.json idle.json --prune /shop --yes", 1)
 	s.run("stadion deploy new.json", 1)
 	s.run("stadion list", 0, "/shop/old")

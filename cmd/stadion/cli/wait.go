@@ -85,7 +85,7 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		w.specs[s.ID] = &watchedSpec{}
 		startsInstances = startsInstances || s.Start > 0 || s.Change == "create"
 	}
-	isRetry := w.unchanged && len(ch.documents) == 1 && len(ch.ids) == 1 && c.isUnproven(ch.ids[0])
+	isRetry := w.unchanged && len(ch.documents) > 0 && slices.ContainsFunc(ch.ids, c.isUnproven)
 	if p.raw != nil && !startsInstances && !isRetry && !c.command.Flags().Changed("steady") {
 		w.steady = 0
 	}

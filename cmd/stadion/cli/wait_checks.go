@@ -18,8 +18,9 @@ const defaultGracePeriod = 300 * time.Second
 // ignoreUnchanged stops watching the definitions that a deploy leaves unchanged, and warns about those that have a problem.
 //
 // A deploy that changes nothing is usually the rerun of a build, which must not pass while its release is unfinished. It keeps
-// watching its only definition, or else the definitions that are still being deployed. A failed release saves no job, so its
-// rerun changes only jobs. Such a deploy keeps watching the definitions that are being deployed over an earlier version.
+// watching its only definition, or else the definitions that are being deployed or have never worked. A failed release
+// saves no job, so its rerun changes only jobs. Such a deploy keeps watching the definitions that are being deployed over an
+// earlier version.
 func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 	isRerun := len(p.Changes) == 0 && !ch.mayChangeOnlyJobs
 	if ch.documents == nil || len(ch.documents) == 1 && !ch.mayChangeOnlyJobs || !w.wait {
@@ -31,7 +32,7 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(unchanged)) {
 		d, err := w.backend.getDetail(id, "")
-		isUnfinished := err != nil || d.Deployment != ""
+		isUnfinished := err != nil || d.Deployment != "" || isRerun && lacksStability(d)
 		if isUnfinished && (isRerun || len(p.Changes) == 0 && w.hasPreviousVersion(id)) {
 			continue
 		}
@@ -47,7 +48,11 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 // because a crashing version is available part of the time. It returns true if the details cannot be read.
 func (c *invocation) isUnproven(id core.PathID) bool {
 	d, err := c.backend.getDetail(id, "")
-	return err != nil || d.Kind != types.KindGroup && d.Desired > 0 && (d.Stable == nil || d.Stable.Version != d.Version)
+	return err != nil || lacksStability(d)
+}
+
+func lacksStability(d *types.StatusDetail) bool {
+	return d.Kind != types.KindGroup && d.Desired > 0 && (d.Stable == nil || d.Stable.Version != d.Version)
 }
 
 // hasPreviousVersion reports whether an app or pod has had another configuration. It returns true if that is unknown.
