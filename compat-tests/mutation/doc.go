@@ -11,6 +11,6 @@
 // separate from the regular tests (make test-long LONG=mutation). TestEveryMutationApplies, which checks that every entry still matches the
 // source, is one of the regular tests.
 //
-//	go run ./mutation                    runs all mutations; exits with 1 if fewer than 95% are caught
-//	go run ./mutation -run 'fence|seq'   runs the mutations whose name matches
+//	go run ./mutation                    runs all mutations; exits with 1 unless all are caught
+//	go run ./mutation -run 'fence|seq'   runs the mutations whose name or rule matches
 package main

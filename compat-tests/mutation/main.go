@@ -17,10 +17,6 @@ import (
 	"time"
 )
 
-const (
-	minCaughtFraction = 0.95 // fraction of the mutations that the tests must catch
-)
-
 // testTimeout is the timeout for the tests of one package. A timeout counts as catching the mutation.
 var testTimeout = 5 * time.Minute
 
@@ -37,7 +33,7 @@ const (
 func (o outcome) String() string { return [...]string{"caught", "hung", "SURVIVED", "VOID"}[o] }
 
 func main() {
-	run := flag.String("run", "", "run only the mutations whose name matches this pattern")
+	run := flag.String("run", "", "run only the mutations whose name or rule matches this pattern")
 	skip := flag.String("skip", "^$", "skip the mutations whose name matches this pattern")
 	jobs := flag.Int("j", 1, "concurrent mutations; stay below the core count, because timeouts count as caught")
 	flag.Parse()
@@ -56,7 +52,7 @@ func main() {
 	}
 	var chosen []mutation
 	for _, m := range mutations {
-		if only.MatchString(m.name) && !not.MatchString(m.name) {
+		if (only.MatchString(m.name) || only.MatchString(m.rule)) && !not.MatchString(m.name) {
 			chosen = append(chosen, m)
 		}
 	}
@@ -66,7 +62,7 @@ func main() {
 }
 
 // report runs the mutations, prints each outcome as it arrives, and finishes with a summary that names the hung,
-// surviving and void mutations. It returns true if all mutations ran and enough of them were caught. After an
+// surviving and void mutations. It returns true if all mutations ran and were caught. After an
 // interrupt, the summary covers the mutations that had finished.
 func report(ctx context.Context, root string, chosen []mutation, jobs int) bool {
 	var (
@@ -100,15 +96,14 @@ func report(ctx context.Context, root string, chosen []mutation, jobs int) bool 
 		tried += len(n)
 	}
 	detected := len(names[caught]) + len(names[hung])
-	fraction := float64(detected) / float64(max(tried, 1))
-	fmt.Printf("tried %d of %d, caught %d (%.1f %%, bar %.0f %%), %d of these because the tests timed out\n", tried,
-		len(chosen), detected, 100*fraction, 100*minCaughtFraction, len(names[hung]))
+	fmt.Printf("tried %d of %d, caught %d, %d of these because the tests timed out\n", tried,
+		len(chosen), detected, len(names[hung]))
 	for _, o := range []outcome{hung, survived, void} {
 		if len(names[o]) > 0 {
 			fmt.Printf("%s: %s\n", o, strings.Join(names[o], "; "))
 		}
 	}
-	return fraction >= minCaughtFraction && tried == len(chosen)
+	return detected > 0 && detected == len(chosen)
 }
 
 // findRoot searches the parent directories for the root of the server's module.
@@ -164,9 +159,10 @@ func (m mutation) run(ctx context.Context, root string) (outcome, string) {
 		return void, err.Error()
 	}
 	defer clean()
-	for _, p := range m.tests {
+	for _, selection := range m.tests {
+		p, pattern, _ := strings.Cut(selection, " ")
 		out, err := goTool(ctx, root, "test", "-vet=off", "-ldflags=-s -w", "-count=1", "-failfast", "-timeout",
-			testTimeout.String(), "-overlay", overlay, p)
+			testTimeout.String(), "-overlay", overlay, "-run", pattern, p)
 		if strings.Contains(out, "[build failed]") || strings.Contains(out, "[setup failed]") {
 			return void, "does not build: " + out
 		}

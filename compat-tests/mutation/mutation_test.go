@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -27,7 +28,8 @@ func TestEveryMutationApplies(t *testing.T) {
 			t.Errorf("the entry %q of mutation/table*.go no longer matches: %v; update it to the current source of %s:\n%s",
 				m.name, err, m.rule, m.old)
 		}
-		for _, p := range m.tests {
+		for _, selection := range m.tests {
+			p, _, _ := strings.Cut(selection, " ")
 			if files, _ := filepath.Glob(filepath.Join(root, p, "*_test.go")); len(files) == 0 {
 				t.Errorf("%s: %s has no tests", m.name, p)
 			}

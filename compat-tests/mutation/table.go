@@ -7,12 +7,14 @@ type mutation struct {
 	name, rule string
 	file       string // relative to the root of the server's module
 	old, new   string
-	tests      []string // packages to test; a failure in any of them catches the mutation
+	tests      []string // packages, each with an optional space and pattern for -run; a failure in any of them catches the mutation
 }
 
 // These packages have tests that check the rules.
 const (
 	simulation = "./leader/simulation"
+	disasters  = simulation + " TestDisasters"
+	fence      = "./offers/fence"
 	machine    = "./leader/machine"
 	explorer   = "./leader/machine/explorer"
 	store      = "./leader/store"
@@ -25,7 +27,7 @@ const (
 	stream     = "./marathonapi/events"
 )
 
-var mutations = slices.Concat(durable, decided, released, placed, edges, guarded, routed, owned, transferred, concealed, signedOn)
+var mutations = slices.Concat(durable, decided, released, recovered, placed, edges, guarded, routed, owned, transferred, concealed, signedOn)
 
 // durable lists bugs in persistence: which data is stored, when, and under which fence.
 var durable = []mutation{

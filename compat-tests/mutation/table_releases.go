@@ -1,31 +1,36 @@
 package main
 
+// scenario selects one scenario of the explorer.
+func scenario(name string) []string { return []string{explorer + " TestExplore/^" + name + "$"} }
+
 // released lists bugs in the choice of versions and counts. Earlier builds had most of them.
 var released = []mutation{
 	{"resume a stopped upgrade when scaling", "releases", "deployments/steps.go",
-		"p.resumesUpgrade(s) && CountOutdated", "CountOutdated", []string{explorer}},
+		"p.resumesUpgrade(s) && CountOutdated", "CountOutdated", scenario("plain")},
 	{"let a fix wait behind a sick task", "releases", "deployments/restart.go",
-		"kill := r.killBudget()", "if !r.isStuck() { r.oldUnhealthy = 0 }; kill := r.killBudget()", []string{explorer}},
+		"kill := r.killBudget()", "if !r.isStuck() { r.oldUnhealthy = 0 }; kill := r.killBudget()", scenario("full")},
 	{"drop an exited instance before a sick one", "releases", "deployments/killorder.go",
-		"c.rank = rankExited", "c.rank = rankWaiting", []string{explorer}},
+		"c.rank = rankExited", "c.rank = rankWaiting", scenario("plain")},
 	{"free a deleted app's room too late", "releases", "leader/machine/deploy.go",
 		"if endsRemovals && !m.releaseRemovedVolumes(d)", "if _ = endsRemovals; isLastStep && !m.releaseRemovedVolumes(d)",
-		[]string{explorer}},
+		scenario("resident")},
 	{"destroy volumes in a cancellation", "releases", "deployments/revert.go",
-		"Force: true, Rollback: true,", "Force: true, Rollback: true, DestroyRequest: core.SpecDeleted,", []string{explorer}},
+		"Force: true, Rollback: true,", "Force: true, Rollback: true, DestroyRequest: core.SpecDeleted,", scenario("new-resident")},
 	{"relaunch an old task that a user killed", "releases", "deployments/restart.go",
-		" && i.KillReason != core.KilledByUser", "", []string{explorer}},
+		" && i.KillReason != core.KilledByUser", "", scenario("plain")},
 	{"roll back to the preceding candidate", "releases", "deployments/release.go",
 		"Baseline: p.baselineOf(old), Policy:",
-		"Baseline: core.Baseline{Fallback: old.SpecVersion(), Count: p.baselineOf(old).Count}, Policy:", []string{explorer}},
+		"Baseline: core.Baseline{Fallback: old.SpecVersion(), Count: p.baselineOf(old).Count}, Policy:", scenario("stop-first")},
 	{"release the dependent of a canceled canary", "releases", "deployments/release.go",
-		"WaitingFor(p.current, abandoned)", "WaitingFor(p.current, abandoned[:0])", []string{explorer}},
+		"WaitingFor(p.current, abandoned)", "WaitingFor(p.current, abandoned[:0])", scenario("canary-pair")},
 	{"undo scaling in a rollback", "releases", "deployments/release.go",
-		"stable.WithInstances(r.Count)", "stable", []string{explorer}},
+		"stable.WithInstances(r.Count)", "stable", scenario("autoscaled")},
 	{"keep the count of a failed candidate", "releases", "deployments/release.go",
-		"if s.InstanceCount() == 0 { r.Count = 0 }", "r.Count = s.InstanceCount()", []string{explorer}},
+		"if s.InstanceCount() == 0 { r.Count = 0 }", "r.Count = s.InstanceCount()", scenario("protected-canary")},
 	{"remove a failed deployment from the list", "releases", "leader/machine/cancel.go",
-		"m.st.PutFailedDeployment(failed)", "", []string{explorer}},
-	{"count a withdrawn canary as capacity", "R7", "deployments/restart.go",
+		"m.st.PutFailedDeployment(failed)", "", scenario("pod")},
+	{"blame a release for its agent", "releases", "leader/machine/release.go",
+		"&& !m.queue.IsOnlyAgent(i.Agent)", "&& m.queue.IsOnlyAgent(i.Agent)", []string{explorer + " Agent"}},
+	{"count a withdrawn canary as capacity", "releases", "deployments/restart.go",
 		"min(victim.rank, rankWithdrawn)", "min(victim.rank, rankHealthy)", []string{plans}},
 }
