@@ -78,7 +78,7 @@ E2E ?= tools containers race
 test-e2e: build ## Run the tests with clients, a browser, Docker and Kubernetes; needs root and installs packages
 	TOOL_TESTS='$(TOOL_TESTS)' .ci/e2e $(E2E)
 
-test-long: build ## Run the soak, overload, fuzz and mutation tests for hours; LONG selects rows of the table in .ci/long
+test-long: build ## Run the soak, overload, fuzz and mutation tests; LONG selects rows of the table in .ci/long
 	.ci/long $(LONG)
 
 # The clients run against stadion dev and a cluster, or only against MARATHON_URL=http://host:port if it is set.

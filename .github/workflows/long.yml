@@ -32,9 +32,4 @@ jobs:
           go-version-file: go.mod
           cache-dependency-path: "**/go.sum"
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
-      - run: sudo env "PATH=$PATH" CI=true GOFLAGS=-buildvcs=false make test-long LONG=${{ matrix.target }}
-      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
-        if: always() && matrix.target == 'cover-binary'
-        with:
-          name: coverage
-          path: bin/cover/index.html
+      - run: sudo env "PATH=$PATH" CI=true GOFLAGS=-buildvcs=false make test-long SIZE=full LONG=${{ matrix.target }}

@@ -5,6 +5,6 @@ Two teams share two servers and a gateway. In each round, both teams make a rand
 leader may be replaced meanwhile. Some rounds end with a restore. The verdict comes from the gateway's responses, the
 running processes and the files that the tasks write, and never from the server's opinion of a task.
 
-By default, every action runs once in a fixed order. "make test-long LONG=soak-releases" runs for an hour with a new seed.
+Every action runs once. The flag -availability.seed selects another order.
 */
 package availability

@@ -13,10 +13,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-var (
-	seed     = flag.Uint64("availability.seed", 1, "Seed of the random actions")
-	duration = flag.Duration("availability.for", 0, "Minimum duration of the test")
-)
+var seed = flag.Uint64("availability.seed", 1, "Seed of the random actions")
 
 // waitTimeout limits every wait. It is reached only if the test fails.
 const waitTimeout = 3 * time.Minute

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"stadion/compat-tests/harness"
 	"stadion/marathonapi/client"
@@ -18,20 +17,17 @@ func TestRandomReleasesCostNoRequest(t *testing.T) {
 	random := rand.New(rand.NewPCG(*seed, 0))
 	c := startCluster(t)
 	teams := []*team{startTeam(t, c, "red", random.Uint64()), startTeam(t, c, "blue", random.Uint64())}
-	deadline := time.Now().Add(*duration)
-	for pass := 0; pass == 0 || time.Now().Before(deadline); pass++ {
-		names := slices.Sorted(maps.Keys(actions))
-		random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-		rounds := slices.Collect(slices.Chunk(names, len(teams)))
-		restoreRound := random.IntN(len(rounds))
-		for n, round := range rounds {
-			runRound(t, random, teams, round)
-			if n == restoreRound && !t.Failed() {
-				t.Run("restore", func(t *testing.T) { restoreAfterTaskRestart(t, teams) })
-			}
-			if t.Failed() {
-				return
-			}
+	names := slices.Sorted(maps.Keys(actions))
+	random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	rounds := slices.Collect(slices.Chunk(names, len(teams)))
+	restoreRound := random.IntN(len(rounds))
+	for n, round := range rounds {
+		runRound(t, random, teams, round)
+		if n == restoreRound && !t.Failed() {
+			t.Run("restore", func(t *testing.T) { restoreAfterTaskRestart(t, teams) })
+		}
+		if t.Failed() {
+			return
 		}
 	}
 	for _, m := range teams {

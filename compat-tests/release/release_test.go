@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 const root = "../.."
 
-var isReproducing = flag.Bool("release.reproducible", false, "run TestBuildIsReproducible, which compiles everything twice")
+var isReproducing = flag.Bool("release.reproducible", false, "run TestBuildIsReproducible, which compiles everything again")
 
 func readFile(t *testing.T, path string) []byte {
 	t.Helper()
@@ -42,14 +42,14 @@ func TestBuildIsReproducible(t *testing.T) {
 	if !*isReproducing {
 		t.Skip("this test is slow; run it with make test-long LONG=reproducible")
 	}
-	build := func() []byte {
+	build := func(env ...string) []byte {
 		source := filepath.Join(t.TempDir(), "source")
 		out, err := exec.Command("git", "clone", "--quiet", root, source).CombinedOutput()
 		if err != nil {
 			t.Fatalf("git clone: %v\n%s", err, out)
 		}
 		command := exec.Command("make", "-C", source, "build")
-		command.Env = append(os.Environ(), "GOCACHE="+t.TempDir())
+		command.Env = append(os.Environ(), env...)
 		out, err = command.CombinedOutput()
 		if err != nil {
 			t.Fatalf("make build: %v\n%s", err, out)
@@ -57,7 +57,7 @@ func TestBuildIsReproducible(t *testing.T) {
 		return readFile(t, filepath.Join(source, "bin", "stadion"))
 	}
 	first := build()
-	second := build()
+	second := build("GOCACHE=" + t.TempDir())
 	if !bytes.Equal(first, second) {
 		t.Error("two builds differ")
 	}

@@ -59,7 +59,7 @@ type installation struct {
 // request through the gateway may fail, and memory must not grow.
 func TestEverything(t *testing.T) {
 	if !*everything {
-		t.Skip("takes 15 minutes and needs a cluster: make test-long LONG=soak-everything")
+		t.Skip("takes minutes and needs a cluster: make test-long LONG=soak-everything")
 	}
 	in := newInstallation(t)
 	history := harness.FollowMaster(t, in.Master, "steady_")
