@@ -90,7 +90,7 @@ func (m *Machine) watchProgress(v *deployments.SpecView, dec deployments.Decisio
 		graceEnd := i.Since + 1000*core.Timestamp(core.LongestGraceSeconds(v.Target))
 		if m.now < graceEnd {
 			m.timers.setIfEarlier(timerSpec, string(id), graceEnd)
-		} else if observed.HasFailedCheck(&m.st.View, i) {
+		} else if observed.HasFailedCheck(&m.st.View, i, m.now) {
 			m.retryElsewhere(i)
 		}
 	}

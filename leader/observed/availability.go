@@ -1,10 +1,9 @@
 package observed
 
 import (
-	"slices"
-
 	"cmp"
 	"iter"
+	"slices"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -139,10 +138,19 @@ func ReadinessResults(st *state.View, id core.PathID) (results []state.Readiness
 }
 
 // HasFailedCheck reports whether a health check of a launched instance is failing. A check without a result is not failing.
-func HasFailedCheck(v *state.View, i *core.Instance) bool {
+func HasFailedCheck(v *state.View, i *core.Instance, now core.Timestamp) bool {
+	if !i.IsLaunched() {
+		return false
+	}
+	if i.Healthy == core.Unhealthy {
+		// Mesos applies the grace period itself. On Kubernetes, a container is not ready until its first probe has passed.
+		spec, _ := v.SpecOf(i)
+		if i.Agent.Engine == core.Mesos || i.WasAvailable || now >= i.ActiveSince+1000*core.Timestamp(core.LongestGraceSeconds(spec)) {
+			return true
+		}
+	}
 	health := v.Health(i.ID)
-	return i.IsLaunched() && (i.Healthy == core.Unhealthy || health != nil &&
-		slices.ContainsFunc(health.Results, isUnhealthy))
+	return health != nil && slices.ContainsFunc(health.Results, isUnhealthy)
 }
 
 // isUnhealthy reports whether a check result makes its instance Unhealthy. During the grace period, only an HTTP error

@@ -165,7 +165,7 @@ func (c *Classifier) isFailingCheck(i *core.Instance) bool {
 	if e, _ := c.lastFailedLaunch(i); e != nil && wasKilledByCheck(e) && i.Incarnation > 1 && i.IsLaunched() {
 		return true
 	}
-	return observed.HasFailedCheck(c.view, i)
+	return observed.HasFailedCheck(c.view, i, c.now)
 }
 
 // FirstWithFailedCheck returns a running instance that has failed its latest health or readiness check, or nil if the
