@@ -83,6 +83,9 @@ func TestDisasters(t *testing.T) {
 		for _, engine := range []string{"mesos", "kubernetes"} {
 			for _, pause := range []int{1, settleSeconds} {
 				t.Run(fmt.Sprint(engine, ",", pause, "s", name), func(t *testing.T) {
+					if *triples {
+						t.Parallel()
+					}
 					synctest.Test(t, func(t *testing.T) { runDisasters(t, engine, pause, events) })
 				})
 			}
@@ -186,6 +189,8 @@ func (d *disaster) release(ids ...core.PathID) {
 		app := &core.App{ID: id, Cmd: new(fmt.Sprint("v", d.serial)), Instances: 1, CPUs: 1, Mem: 32, Role: "*", BackoffFactor: 1,
 			Networks: []core.Network{{Mode: core.NetworkHost}}, KillSelection: core.YoungestFirst,
 			UpgradeStrategy: core.UpgradeStrategy{MaximumOverCapacity: 1, MinimumHealthCapacity: 1}}
+		// Only /mailer may use the agent that becomes unreachable. As in Marathon, a task there is replaced while it still runs.
+		d.must(json.Unmarshal([]byte(`{"constraints":[["hostname","CLUSTER","main"]]}`), app))
 		d.must(json.Unmarshal([]byte(disasterApps[id]), app))
 		ch.Put = append(ch.Put, app)
 		d.want(id, *app.Cmd)
