@@ -297,3 +297,16 @@ func TestKillOrderFollowsConstraints(t *testing.T) {
 		t.Errorf("stopped instances = %s, want 4,6,2", names(d.Stop))
 	}
 }
+
+func TestScaleCheckWaitsForTheOldInstanceOfASingleton(t *testing.T) {
+	for over, want := range map[float64]int{0: 0, 1: 1} {
+		k := newCluster(upgrade(1, 0, over))
+		old := k.add(1, core.Killing)
+		old.Goal = core.GoalDecommissioned
+		old.KillReason = KilledForUpgrade
+		got := ScaleCheck(1, k.view()).Start
+		if got != want {
+			t.Errorf("starts with maximumOverCapacity %v = %d, want %d", over, got, want)
+		}
+	}
+}

@@ -36,12 +36,18 @@ func nextScale(v *SpecView) (d Decision) {
 }
 
 // ScaleCheck returns the starts and stops that bring a spec to the target count outside of a deployment. It is called
-// periodically and after an instance has terminated. Unlike a scale action, it never waits. Instances that are waiting
+// periodically and after an instance has terminated. Unlike a scale action, it waits only for the instances that an
+// abandoned upgrade without spare capacity has stopped, so that a singleton does not run twice. Instances that are waiting
 // for an offer are canceled before running ones are killed. New instances get the version in v.Target, which must be
 // the newest. Decision.Done is set if there is nothing to do.
 func ScaleCheck(target int, v *SpecView) Decision {
 	p := planScale(target, v, nil, noVersion)
-	return Decision{Start: p.start, Stop: p.stop, Done: p.start == 0 && len(p.stop) == 0}
+	d := Decision{Start: p.start, Stop: p.stop, Done: p.start == 0 && len(p.stop) == 0}
+	if d.Start > 0 && v.Target != nil && v.Target.UpgradePolicy().MaximumOverCapacity == 0 {
+		isReplaced := func(i *core.Instance) bool { return i.KillReason == KilledForUpgrade && isStopping(i) && !v.isReleased(i) }
+		d.Start = max(0, d.Start-countInstances(v, isReplaced))
+	}
+	return d
 }
 
 // scalePlan holds the starts and stops that would bring a spec to its target count.
