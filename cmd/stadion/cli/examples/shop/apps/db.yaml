@@ -1,4 +1,4 @@
-# This stand-in for your database serves SQLite without authentication, on the loopback address only.
+# This stand-in for your database serves SQLite without authentication. Run it only in a network that you trust.
 # It does not use the tag, so a release does not restart it.
 id: /${var.stage}/shop/db
 role: ${var.stage}
@@ -9,10 +9,12 @@ env:
   PROGRAM: |
     import sqlite3, xmlrpc.server
     db = sqlite3.connect("data/shop.db", isolation_level=None)
-    server = xmlrpc.server.SimpleXMLRPCServer(("127.0.0.1", ${var.db_port}), logRequests=False)
+    server = xmlrpc.server.SimpleXMLRPCServer(("${var.db_host}", ${var.db_port}), logRequests=False)
     server.register_function(lambda sql: db.execute(sql).fetchall(), "query")
     server.serve_forever()
 portDefinitions: []
+constraints:
+  - [hostname, CLUSTER, "${var.db_host}"]
 container:
   type: MESOS
   volumes:
