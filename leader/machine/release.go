@@ -87,7 +87,7 @@ func (m *Machine) watchProgress(v *deployments.SpecView, dec deployments.Decisio
 
 	// The command line fails a release whose instance is unhealthy after its grace period, so the retry must come first.
 	for _, i := range m.stuckOnOneAgent(id) {
-		graceEnd := i.Since + 1000*core.Timestamp(core.LongestGraceSeconds(v.Target))
+		graceEnd := i.ActiveSince + 1000*core.Timestamp(core.LongestGraceSeconds(v.Target))
 		if m.now < graceEnd {
 			m.timers.setIfEarlier(timerSpec, string(id), graceEnd)
 		} else if observed.HasFailedCheck(&m.st.View, i, m.now) {

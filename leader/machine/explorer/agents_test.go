@@ -44,8 +44,12 @@ func (c brokenAgentCase) play(broken ...int) *run {
 	if c.hasFailover {
 		r.failOver()
 	}
-	for range 7 {
-		r.settle()
+	isOverdue := func(t *task) bool { return t.fault == failsCheck && r.now > t.startedAt+graceMs+tickMs }
+	for end := r.now + 700_000; r.now < end && !r.isConverged(); {
+		r.runTicks(1)
+		if len(broken) == 1 && r.countTasks(dbID, isOverdue) > 0 {
+			r.fail("late-retry", "the command line would cancel the release, because a task is unhealthy after its grace period")
+		}
 	}
 	return r
 }

@@ -12,8 +12,9 @@ import (
 
 const (
 	role         = "test"
-	instanceMem  = 128  // MiB
-	crashAfterMs = 4000 // shorter than the minimum healthy time
+	instanceMem  = 128   // MiB
+	graceMs      = 20000 // the grace period of the health check, during which Mesos reports no failure
+	crashAfterMs = 4000  // shorter than the minimum healthy time
 )
 
 // version is the command of a task. It consists of a behavior and a one-digit release number, as in "crash 2". A good
@@ -243,7 +244,7 @@ func (c *cluster) report(t *task, state core.TaskState, reason string) {
 		if state == "TASK_RUNNING" && t.isHealthy() {
 			u.Healthy = core.Healthy
 		}
-		if t.fault == failsCheck {
+		if t.fault == failsCheck && c.now >= t.startedAt+graceMs {
 			u.Healthy = core.Unhealthy
 		}
 		c.outbox = append(c.outbox, u)
@@ -272,6 +273,8 @@ func (c *cluster) startStagingTasks() {
 	for _, t := range c.tasks {
 		if t.startedAt == 0 && !t.isKilled && t.fault != hangs {
 			t.startedAt = c.now
+			c.report(t, "TASK_RUNNING", "")
+		} else if t.fault == failsCheck && !t.isKilled {
 			c.report(t, "TASK_RUNNING", "")
 		}
 	}

@@ -137,7 +137,8 @@ func versionOf(spec core.RunSpec) version {
 
 const appFields = `"role": "test", "cpus": 1, "mem": 128, "networks": [{"mode": "host"}], "killSelection": "YOUNGEST_FIRST",
 	"backoffSeconds": 1, "backoffFactor": 1.15, "maxLaunchDelaySeconds": 300,
-	"healthChecks": [{"protocol": "COMMAND", "command": {"value": "check"}, "intervalSeconds": 10, "timeoutSeconds": 5}]`
+	"healthChecks": [{"protocol": "COMMAND", "command": {"value": "check"}, "intervalSeconds": 10, "timeoutSeconds": 5,
+		"gracePeriodSeconds": 20}]`
 
 var (
 	appTemplate      = mustDecode[core.App](`{` + appFields + `}`)
