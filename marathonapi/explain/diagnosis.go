@@ -75,6 +75,15 @@ func (s *situation) isOutdated(i *core.Instance) bool {
 	return !s.spec.SpecVersionInfo().IsUpToDate(i.Version)
 }
 
+func (s *situation) hasInherited() bool {
+	for i := range s.view.InstancesOf(s.Spec) {
+		if i.IsInherited && i.Goal == core.GoalRunning {
+			return true
+		}
+	}
+	return false
+}
+
 // describeTask returns the subject of a sentence about an instance's task. If the instance is outdated, the subject
 // names its version, so that users do not attribute the problem to the current version.
 func (s *situation) describeTask(i *core.Instance) string {
@@ -130,6 +139,9 @@ func (s *situation) headline(serving, oldServing int) string {
 		}
 		return "The deployment is blocked."
 	case core.StatusOutdated:
+		if s.hasInherited() {
+			return "Some instances do not match the stored definition."
+		}
 		return "Some instances still run an old version."
 	}
 	if s.deployment != nil {
@@ -217,6 +229,10 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 				"and the kill delay has passed. The agent will kill it when its grace period expires.",
 			Advice: append([]core.Advice{{Label: "Kill now", Verb: core.AdviceKill, Target: string(i.ID)}},
 				logAdvice(i)...)}
+	case reason == "update" && s.hasInherited():
+		return core.Diagnosis{Sentence: "Stadion inherited tasks that were launched after its state was saved, so they may be newer.",
+			Outlook: "Deploy your current definition. A restart would return them to the stored version.",
+			Advice:  []core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}}
 	case reason == "update":
 		n := s.view.OutdatedCount(s.Spec)
 		return core.Diagnosis{Sentence: fmt.Sprintf("%s %s running an outdated version, and no deployment is in progress.",
