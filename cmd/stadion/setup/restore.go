@@ -120,6 +120,7 @@ func (r *run) previewRestore(ctx context.Context) error {
 	default:
 		fmt.Fprintln(r.Out, "The CA, users, API tokens and settings will be restored, including credentials revoked since the backup.")
 	}
+	fmt.Fprintln(r.Out, `Backups do not include the files from "stadion setup secret". Set them again before you reset an old machine.`)
 	files := map[string][]byte{}
 	for _, f := range r.files {
 		if path.Dir(f.name) == installation.SharedDir {
