@@ -283,6 +283,7 @@ func TestActions(t *testing.T) {
 	v.visitPath("apps")
 	v.click("Select a", "Restart…", "Restart in production")
 	v.awaitResponse("/v2/status/history/a/web", "restarted it")
+	v.awaitResponse("/v2/status/apps/a/web", `"maxFailures":1`) // The release is protected by default.
 	v.awaitRunning("/a/web", 2)
 	v.click("a/", "More actions", "Suspend…", "Suspend in production")
 	v.expectText("web Suspended")
