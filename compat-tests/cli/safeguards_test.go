@@ -35,6 +35,18 @@ func TestDefaultWaitFailsHopelessChanges(t *testing.T) {
 	s.run("stadion deploy web.json --diff", 0)
 }
 
+func TestFailedAppIsRolledBackWhileOthersContinue(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("web.json", app("/web", ""))
+	s.write("nowhere.json", app("/web", nowhere))
+	s.write("slow.json", app("/slow", failingCheck+`300}]`))
+	s.run("stadion deploy web.json"+wait, 0)
+	release := s.start("stadion deploy nowhere.json slow.json")
+	s.until("stadion history /web", "rolled back")
+	s.run("stadion deployment stop /slow --yes", 0)
+	release.expectExit(1, `/web fits no agent`, `The change was rolled back`)
+}
+
 func TestWaitDoesNotJudgeLaterVersion(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("web.json", `{"id":"/web","cpus":0.01,"mem":16,"taskKillGracePeriodSeconds":250,

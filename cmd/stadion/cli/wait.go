@@ -31,11 +31,12 @@ const (
 type changeWatcher struct {
 	*invocation
 	*changeOptions
-	title      string
-	deployment string // empty if the change needed no deployment
-	rollbackID string // the deployment that rolls the change back, if any
-	since      core.Timestamp
-	unchanged  bool
+	title           string
+	deployment      string // empty if the change needed no deployment
+	rollbackID      string // the deployment that rolls the change back, if any
+	rollbackOutcome string // a sentence about the scope of that rollback
+	since           core.Timestamp
+	unchanged       bool
 	// isObserver is set for "deployment wait", which rolls nothing back and has no limit except for its timeout.
 	isObserver bool
 	kills      []core.TaskID // the tasks that must have terminated

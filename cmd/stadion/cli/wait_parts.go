@@ -83,6 +83,7 @@ func (w *changeWatcher) checkParts() (*progress, error) {
 		part.isDone = current == nil
 		if err != nil {
 			part.failure = toError(err)
+			_ = part.startRollback() // After an error, awaitParts tries again and reports the result.
 		}
 		if part.isDone {
 			continue
