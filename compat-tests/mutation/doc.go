@@ -8,8 +8,8 @@
 // Each entry is a plausible bug and names the rule that it violates (I, F and R in reliability.md, D in behaviour.md).
 // The entries in table_features.go name their feature instead of a rule.
 // The listed tests run as they do for every change, without additional seeds or time. A mutation run is slow, so it is
-// separate from the regular tests (make test-long LONG=mutation). TestEveryMutationApplies, which checks that every entry still matches the
-// source, is one of the regular tests.
+// separate from the regular tests (make test-long SIZE=full LONG=mutation). TestEveryMutationApplies, which checks that
+// every entry still matches the source, is one of the regular tests.
 //
 //	go run ./mutation                    runs all mutations; exits with 1 unless all are caught
 //	go run ./mutation -run 'fence|seq'   runs the mutations whose name or rule matches

@@ -5,7 +5,7 @@ and the clocks are simulated.
 
 	seed ─► clock: a queue of (time, event)
 	         ├─ client   creates, scales, restarts and deletes apps, changes groups and a pod, kills tasks, and
-	         │           cancels and pauses deployments, with or without force
+	         │           cancels deployments, with or without force
 	         ├─ operator releases sound and faulty versions with canaries, deadlines and databases, disturbs and
 	         │           promotes them, rolls them back, restores backups, and changes the compatibility version.
 	         │           The autoscaler and secret rotation act at the same time.

@@ -1,6 +1,5 @@
 /*
-Package store commits batches to etcd and loads the state from it. Only this package and package leader use the etcd
-client.
+Package store commits batches to etcd and loads the state from it.
 
 # One key per row
 
@@ -8,7 +7,7 @@ All keys are below "<prefix>/v1/". keys.go builds and parses them.
 
 	schema                       version of the layout; Load rejects a newer layout that it cannot read
 	seq                          "<batch> <fence>": the last committed batch and the term that committed it
-	leader/<lease>               the election, written by package leader
+	leader/<lease>               the election, written by package election
 	specs/<safe path>            {"version": timestamp}: the current version of an app or pod
 	apps/<safe path>/<time>      an app definition as the JSON of the API; immutable
 	pods/<safe path>/<time>      {"pod": definition, "stamps": both version timestamps}; immutable
@@ -26,7 +25,8 @@ All keys are below "<prefix>/v1/". keys.go builds and parses them.
 	gateways/<id>                a gateway that kills wait for
 	alerts/<name>:<subject>  alert-deliveries/<receiver>        firing alerts and the messages that were sent about them
 	takeover/record  takeover/baseline/<n>      the takeover from Marathon; not part of the state (takeover.go)
-	installation/record  installation/restored  the identity at the engines; not part of a backup (installation.go)
+	kill-records/<task>  unknown-tasks/<task>   tasks without an instance
+	installation/generation      see package fence; not part of a backup (installation.go)
 	parts/<key>/<n>              the parts of a value that is too large for one key (compress.go)
 	redo, redo/<batch>/<n>       a batch that is too large for one transaction (redo.go)
 

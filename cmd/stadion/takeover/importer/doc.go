@@ -2,10 +2,10 @@
 Package importer creates Stadion's state from the API responses of a running Marathon. A server that starts with this
 state continues where Marathon stopped: it uses the same framework ID and keeps the same tasks and volumes.
 
-	fetcher, err := migrate.NewFetcher(migrate.Options{From: "http://marathon:8080"})
-	src, err := fetcher.Fetch(ctx)        // GET requests to Marathon and its Mesos master
-	st, report, err := migrate.Build(src) // no I/O
-	err = report.Err()                    // what would be lost; only --force overrides it
+	fetcher, err := importer.NewFetcher(importer.Options{From: "http://marathon:8080"})
+	src, err := fetcher.Fetch(ctx)         // GET requests to Marathon and its Mesos master
+	st, report, err := importer.Build(src) // no I/O
+	err = report.Err()                     // what would be lost; only --force overrides it
 
 # Rules of the package
 
