@@ -217,7 +217,8 @@ func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, 
 			h, err := fence.CheckVacant(ctx, e.HolderReader(st.Connection(e.Name).FrameworkID))
 			generations[n] = h.Generation
 			if err == nil && h.Presence == fence.Unknown {
-				err = errors.New("the master does not show the framework, because it is new, has just restarted or has an ACL")
+				err = errors.New("the master does not show the framework, because it is new, has just restarted or has an ACL " +
+					"(after a restart, wait until its agents have registered)")
 			}
 			switch {
 			case errors.Is(err, fence.ErrOccupied):
