@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -134,6 +135,7 @@ func (m mutation) mutate(root string) ([]byte, error) {
 		return nil, fmt.Errorf("the text to replace occurs %d times in %s", len(found), m.file)
 	}
 	at := found[0]
+	at[0] = len(text) - len(bytes.TrimLeft(text[at[0]:], " \t\n")) // A leading line break may terminate the previous statement.
 	return slices.Concat(text[:at[0]], []byte(m.new), text[at[1]:]), nil
 }
 

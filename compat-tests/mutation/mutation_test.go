@@ -1,6 +1,7 @@
 package main
 
 import (
+	"go/format"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,7 +25,11 @@ func TestEveryMutationApplies(t *testing.T) {
 		if m.name == "" || m.rule == "" || len(m.tests) == 0 || m.old == m.new {
 			t.Errorf("%s is not complete", m.name)
 		}
-		if _, err := m.mutate(root); err != nil {
+		source, err := m.mutate(root)
+		if err == nil {
+			_, err = format.Source(source)
+		}
+		if err != nil {
 			t.Errorf("the entry %q of mutation/table*.go no longer matches: %v; update it to the current source of %s:\n%s",
 				m.name, err, m.rule, m.old)
 		}
