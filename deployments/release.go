@@ -78,7 +78,7 @@ func (p *preparer) addWithdrawals(puts []core.RunSpec) []core.RunSpec {
 		p.returning[id] = isStored && (isRecovery && r != nil || !HasSameConfig(old, s)) &&
 			core.SameTasks(withoutServerLabels(stable), withoutServerLabels(s))
 		p.unlocked[id] = r.Is(core.ReleaseRolling) && s.InstanceCount() == 0 && HasSameConfig(old, s)
-		if isRecovery || p.returning[id] || p.unlocked[id] {
+		if isRecovery || p.returning[id] || p.unlocked[id] || r != nil && !HasSameConfig(old, s) && p.predates(s, r.Fallback) {
 			abandoned = append(abandoned, id)
 		}
 	}
@@ -96,6 +96,13 @@ func (p *preparer) addWithdrawals(puts []core.RunSpec) []core.RunSpec {
 		}
 	}
 	return ch.Put
+}
+
+// predates reports whether a definition repeats a stored one that is older than the given version.
+func (p *preparer) predates(s core.RunSpec, version core.Timestamp) bool {
+	return slices.ContainsFunc(p.current.SpecVersions(s.SpecID()), func(stored core.RunSpec) bool {
+		return stored.SpecVersion() < version && HasSameConfig(stored, s)
+	})
 }
 
 // keepsRelease reports whether the new version s needs no action, because the spec's release carries it out. A release follows

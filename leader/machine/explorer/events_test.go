@@ -187,6 +187,7 @@ func (r *run) rollBack() bool {
 func (r *run) scale(a *app, count int, ch core.Change) bool {
 	before := a.version
 	isAtRest := r.isConverged() || len(r.deployments()) == 0
+	isReturning := r.isReturning(a)
 	ch.Put = []core.RunSpec{r.definition(a.id, a.version, count)}
 	ch.IsScaling = true
 	_, isAccepted := r.sendChange(ch)
@@ -195,12 +196,20 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 	}
 	r.checkScaling(a, before, count)
 	a.restoredCount = count
-	a.isOnlyScaling = isAtRest || !r.isProtected()
+	a.isOnlyScaling = isAtRest || !r.isProtected() && !isReturning
+	a.mustReturn = isReturning && !r.isProtected()
 	if count == 0 {
 		r.excuseRemovedDeployments()
 		r.endProtection()
 	}
 	return true
+}
+
+// isReturning reports whether a rollback to the first version has yet to replace any task of an app.
+func (r *run) isReturning(a *app) bool {
+	d, isLocked := r.view().DeploymentOf(a.id)
+	return isLocked && d.IsRecovery() && a.version == firstVersion &&
+		r.countTasks(a.id, func(t *task) bool { return t.version != a.version }) >= a.count
 }
 
 // markWorkingTasksAsKilled returns the instances of up to limit working tasks, and exempts their kills from the checks.

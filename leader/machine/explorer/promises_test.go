@@ -39,6 +39,7 @@ type app struct {
 
 	// The next request resets these fields.
 	isOnlyScaling     bool // the last request was a scaling, and no protected release was running
+	mustReturn        bool // the last request was a scaling, which must not stop the rollback that was running
 	hasKilledOldTasks bool // the last request killed all old tasks during a plain upgrade
 	minWorking        int  // number of working tasks that must return after their exit
 }
@@ -78,6 +79,7 @@ func (r *run) recordRequest(isForced bool) {
 	r.expectedVersion = ""
 	for _, a := range r.apps {
 		a.isOnlyScaling = false
+		a.mustReturn = false
 		a.hasKilledOldTasks = false
 		a.minWorking = 0
 		a.workingSince = 0
@@ -301,6 +303,9 @@ func (r *run) checkOutcome() {
 	r.checkDelivery("request-unfinished")
 	for _, a := range r.apps {
 		working := r.countTasks(a.id, (*task).isWorking)
+		if a.mustReturn && !r.runsDefinition(a) {
+			r.fail("scaling-stops-rollback", "%s has not returned to %q", a.id, a.version)
+		}
 		if working < a.minWorking {
 			r.fail("lost-instance", "%d of %d working tasks of %s returned after an exit", working, a.minWorking, a.id)
 		}

@@ -37,6 +37,21 @@ func TestExplore(t *testing.T) {
 	}
 }
 
+// TestLongerSequences runs sequences that are beyond the default depth and have exposed a fault.
+func TestLongerSequences(t *testing.T) {
+	sequences := map[string]string{
+		"plain":          "sick wait wait wait wait kill",
+		"plain-pair":     "both-good again cancel web-up",
+		"protected-pair": "good wait both-good original",
+		"canary-pair":    "good promote both-good original",
+	}
+	for _, s := range scenarios {
+		if sequences[s.name] != "" {
+			t.Run(s.name, func(t *testing.T) { replaySequence(t, &s, strings.Fields(sequences[s.name])) })
+		}
+	}
+}
+
 func maxDepth() int {
 	switch {
 	case *depth > 0:
