@@ -16,7 +16,11 @@ import (
 // Like a new file system, each contains lost+found.
 func createVolumes(t *testing.T, n int) (dir string) {
 	t.Helper()
-	dir = t.TempDir()
+	// Pods may still write when the test ends, so the directory is removed with the cluster.
+	dir, err := os.MkdirTemp(os.Getenv("KUBERNETES_TESTS_DIR"), "volumes")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for i := range n {
 		name := fmt.Sprintf("%s-%d", strings.NewReplacer("/", "-", "_", "-").Replace(strings.ToLower(t.Name())), i)
 		run(t, dir, "mkdir", "-p", fmt.Sprint(i, "/lost+found"))
