@@ -57,6 +57,9 @@ func TestOnlyRequestDestroysVolume(t *testing.T) {
 		"removal without a request": {func(r *rig, _ core.InstanceID) {
 			r.change(core.Change{Remove: []core.PathID{"/db"}})
 		}, false},
+		"restore of a backup without the app": {func(r *rig, _ core.InstanceID) {
+			r.mustRequest(Restore{Backup: &state.New().View})
+		}, false},
 		"deletion that is canceled by force": {func(r *rig, _ core.InstanceID) {
 			res, _ := r.change(deletion("/db"))
 			r.mustRequest(CancelDeployment{ID: res.Deployment, Force: true})
