@@ -195,7 +195,7 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 		return r.violation != nil
 	}
 	r.checkScaling(a, before, count)
-	a.restoredCount = count
+	a.keepCount()
 	a.isOnlyScaling = isAtRest || !r.isProtected() && !isReturning
 	a.mustReturn = isReturning && !r.isProtected()
 	if count == 0 {

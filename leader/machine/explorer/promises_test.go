@@ -33,9 +33,9 @@ type app struct {
 	// stableVersions holds the versions that an automatic rollback may install: the last one that was proven, and the
 	// later ones that have replaced all their predecessors.
 	stableVersions []version
-	workedVersions []version      // all versions that have ever been in stableVersions
-	workingSince   core.Timestamp // since when the app has run exactly its definition, or 0
-	restoredCount  int            // the count that a failed release must leave
+	workedVersions []version       // all versions that have ever been in stableVersions
+	workingSince   core.Timestamp  // since when the app has run exactly its definition, or 0
+	restoredCounts map[version]int // the count that a failed release must leave if it installs a version
 
 	// The next request resets these fields.
 	isOnlyScaling     bool // the last request was a scaling, and no protected release was running
@@ -44,7 +44,14 @@ type app struct {
 	minWorking        int  // number of working tasks that must return after their exit
 }
 
-func newApp(id core.PathID) *app { return &app{id: id} }
+func newApp(id core.PathID) *app { return &app{id: id, restoredCounts: map[version]int{}} }
+
+// keepCount records that the current count must survive a rollback to any version.
+func (a *app) keepCount() {
+	for v := range a.restoredCounts {
+		a.restoredCounts[v] = a.count
+	}
+}
 
 // expectations holds the facts that the checks need beside those about single apps.
 type expectations struct {
@@ -106,7 +113,7 @@ func (r *run) expectDelivery(v version) {
 func (r *run) endProtection() {
 	rel := r.releaseOf(r.db.version)
 	rel.isProtected = rel.needsPromotion
-	r.db.restoredCount = r.db.count
+	r.db.keepCount()
 }
 
 // keepSupersededInstances records that the user has stopped a rollout. As in Marathon, that leaves all instances in place,
@@ -129,7 +136,10 @@ func (r *run) recordWorkingVersions() {
 			a.workedVersions = append(a.workedVersions, a.version)
 		}
 		if slices.Contains(a.stableVersions, a.version) {
-			a.restoredCount = a.count
+			a.restoredCounts[a.version] = a.count
+			if !r.releaseOf(a.version).isProtected { // The count of a candidate does not apply to its predecessor.
+				a.keepCount()
+			}
 		}
 		switch {
 		case a.count == 0 || !r.runsDefinition(a) || r.releaseOf(a.version).needsPromotion:
@@ -172,8 +182,8 @@ func (r *run) checkAutomaticChanges() {
 			r.fail("unrequested-rollback", "a change without a rollback policy was rolled back")
 		case !slices.Contains(a.stableVersions, a.version):
 			r.fail("wrong-rollback", "an automatic rollback installed %q, want one of %q", a.version, a.stableVersions)
-		case a.count != a.restoredCount:
-			r.fail("lost-count", "an automatic rollback left %d instances of %s, want %d", a.count, a.id, a.restoredCount)
+		case a.count != a.restoredCounts[a.version]:
+			r.fail("lost-count", "an automatic rollback left %d instances of %s, want %d", a.count, a.id, a.restoredCounts[a.version])
 		}
 	}
 }
