@@ -149,3 +149,18 @@ func TestRollbackIsAdvisedOnlyAfterEvidenceOfAFailure(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRollbackIsAdvisedWhileReturningToTheStableVersion(t *testing.T) {
+	r, _ := newReleaseRig(t, 1)
+	r.put(`{"id":"/web","cmd":"stable"}`)
+	r.converge("a", "/web")
+	r.wait(time.Minute)
+	res, _ := r.force(`{"id":"/web","cmd":"sick","healthChecks":[{}],"upgradeStrategy":{"minimumHealthCapacity":0}}`)
+	r.converge("a", "/web")
+	r.mustRequest(CancelDeployment{ID: res.Deployment})
+	r.wantDefinition("/web", "stable x1")
+	id := slices.Collect(r.m.st.WaitingOf("/web"))[0].ID
+	r.launchAndRun("/web", "b")
+	r.status(id, "TASK_FAILED")
+	r.wantDiagnosis("!Roll back to")
+}

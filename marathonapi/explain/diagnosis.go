@@ -288,7 +288,8 @@ func (s *situation) describeCanaryWeight() string {
 // includes other specs, the advice also offers to roll back the whole deployment.
 func (s *situation) rollbackAdvice() []core.Advice {
 	good, ok := LastGoodVersion(s.view, s.spec)
-	if !ok || good.SpecVersion() == s.spec.SpecVersion() {
+	isReturningToStable := s.deployment != nil && s.deployment.IsRecovery() && s.view.Stable(s.Spec).Covers(s.spec)
+	if !ok || isReturningToStable || good.SpecVersion() == s.spec.SpecVersion() {
 		return nil
 	}
 	label := "Roll back to " + format.Version(good)
