@@ -97,15 +97,13 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 			}
 			j.checkInstanceChange(l, old, i)
 			j.checkDrains(l, old, i)
-			if i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation) && !launches[i.Spec] {
+			if i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation) {
 				launches[i.Spec] = true
 				specs = append(specs, i.Spec)
 			}
 			if old != nil && old.Goal == core.GoalRunning && i.Goal != core.GoalRunning &&
 				i.KillReason == "Upgrading" && k.isHealthy(now, i) {
-				if victims[i.Spec] == nil {
-					specs = append(specs, i.Spec)
-				}
+				specs = append(specs, i.Spec)
 				victims[i.Spec] = append(victims[i.Spec], i)
 				j.recordDaemonUpgrade(l, i)
 				j.checkDaemonLabel(l, i)
@@ -120,7 +118,8 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 			}
 		}
 	}
-	for _, id := range specs {
+	slices.Sort(specs)
+	for _, id := range slices.Compact(specs) {
 		if j.w.opt.Daemons && involvesDaemon(id, &k.prev.View, &now.View) {
 			continue
 		}
@@ -286,6 +285,11 @@ func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
 		return ok && n >= s.InstanceCount()
 	case "FailedHealthChecks":
 		return len(old.Tasks) > 0 && !l.history.passesProbes(now, old)
+	case "Retrying": // A release may move a candidate that has never served, but only once and never away from its volume.
+		s, _ := now.Spec(i.Spec)
+		isCandidate := now.Release(i.Spec) != nil && s.SpecVersionInfo().IsUpToDate(i.Version)
+		hasServed := old.WasAvailable || l.history.isHealthy(now, old) && (!s.HasReadinessChecks() || old.IsReady)
+		return isCandidate && !hasServed && !deployments.IsRelaunched(old) && old.Reservation == nil
 	case "ReservationTimeout":
 		if old.Reservation == nil || !old.Reservation.IsUnused {
 			return false
