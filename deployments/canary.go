@@ -59,13 +59,17 @@ func nextCanary(v *SpecView) Decision {
 	// A candidate with fewer instances may need fewer because they are larger, so the stable version keeps its count.
 	desired := max(v.Target.InstanceCount(), v.Release.Count)
 	sized := v.Target.WithInstances(desired)
+	isWaiting := v.Release.Is(core.ReleaseWaiting)
+	if isWaiting { // The candidate has not begun, so the stable version's strategy applies.
+		sized = v.Stable.WithInstances(desired)
+	}
 	wantCanaries := fittingCanaries(v.Target, v.Canary.Count)
 	wantStable := OldInstancesKept(sized, wantCanaries)
 	minHealthy, maxCap := UpgradeLimits(sized)
 	r := countRollout(canaries)
 	areAvailable := r.available == wantCanaries && r.updated == wantCanaries
 
-	oldNeeded := max(0, minHealthy-r.available) // healthy instances that the canaries cannot stand in for yet
+	oldNeeded := max(0, minHealthy-min(r.available, wantCanaries)) // healthy instances that the canaries cannot replace yet
 	stableCount := max(wantStable, min(countInstances(stable, isLive), oldNeeded))
 	if kept := min(countInstances(stable, isLive), desired-r.available); kept > stableCount && !v.canLaunchTarget() {
 		stableCount = kept
@@ -89,9 +93,8 @@ func nextCanary(v *SpecView) Decision {
 	obsoleteCount := max(0, min(oldNeeded-stableServing, countInstances(obsolete, isServing)))
 	obsoleteStops = append(obsoleteStops, ScaleCheck(obsoleteCount, obsolete).Stop...)
 
-	if v.Release.Is(core.ReleaseWaiting) { // The candidate has not begun, so the stable version keeps its own limits.
-		_, ownCap := UpgradeLimits(v.Stable.WithInstances(desired))
-		stableCount = min(stableCount, max(countInstances(stable, isLive), ownCap-obsoleteCount))
+	if isWaiting {
+		stableCount = min(stableCount, max(countInstances(stable, isLive), maxCap-obsoleteCount))
 	} else {
 		stable.minHealthy = oldNeeded - obsoleteCount
 	}

@@ -341,3 +341,27 @@ func TestDrainOfWeightedCanaryKeepsTheMinimum(t *testing.T) {
 		t.Errorf("instances by agent after the drain = %v, want none on b", got)
 	}
 }
+
+func TestWaitingCandidateDoesNotLowerTheMinimumHealthCapacity(t *testing.T) {
+	r, _ := newReleaseRig(t, 2)
+	r.force(`{"id":"/web","cmd":"new","instances":2,"labels":{"STADION_CANARY":"1"},"upgradeStrategy":{"maximumOverCapacity":0}}`)
+	r.converge("a", "/web")
+	r.wantCommands("at first", "/web", "map[new:1 old:1]")
+	r.change(core.Change{Force: true, Put: []core.RunSpec{testApp(t, `{"id":"/db"}`),
+		testApp(t, `{"id":"/web","cmd":"next","instances":2,"dependencies":["/db"],"upgradeStrategy":{"minimumHealthCapacity":0}}`)}})
+	r.wantCommands("before the replacement runs", "/web", "map[new:1 old:1]")
+	r.converge("a", "/web")
+	r.wantCommands("while waiting", "/web", "map[old:2]")
+}
+
+func TestCanaryOfADaemonNeedsAStableDaemon(t *testing.T) {
+	r, _ := newReleaseRig(t, 1)
+	r.force(`{"id":"/web","cmd":"new","labels":{"STADION_DAEMON":"true","STADION_ROLLBACK":"true"}}`)
+	ch := core.Change{Put: []core.RunSpec{r.withCmd("/web", "fix")}, Force: true, Canaries: 1}
+	_, _, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(), Change: ch})
+	if err == nil {
+		t.Error("the canary was accepted, although the stable version cannot run on the other agents")
+	}
+	ch.Canaries = 0
+	r.change(ch)
+}
