@@ -23,7 +23,9 @@ type client struct {
 	request uint64
 	last    map[core.PathID]uint64 // latest request that touches a spec
 	// known holds what the client read after that request was answered. It has no entry while the outcome is unknown.
-	known         map[core.PathID]expectedSpec
+	known map[core.PathID]expectedSpec
+	// withdrawn holds the baselines to which waiting releases may have returned, because a later request changed a dependency.
+	withdrawn     map[core.PathID]expectedSpec
 	killRequested map[core.InstanceID]bool
 	commands      int           // number of commands that newCommand has returned
 	repeats       []core.PathID // specs whose definition is sent again at the end, as a deploy script would
@@ -38,7 +40,7 @@ type expectedSpec struct {
 
 func newClient(w *World) *client {
 	return &client{w: w, last: map[core.PathID]uint64{}, known: map[core.PathID]expectedSpec{},
-		killRequested: map[core.InstanceID]bool{}}
+		withdrawn: map[core.PathID]expectedSpec{}, killRequested: map[core.InstanceID]bool{}}
 }
 
 func groupID(n int) core.PathID  { return core.PathID(fmt.Sprintf("/g%d", n)) }
@@ -467,6 +469,7 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 	for _, p := range touched {
 		c.last[p] = id
 		delete(c.known, p)
+		delete(c.withdrawn, p)
 	}
 	var withdraw func()
 	l.waiting[id] = func(r machine.Reply) {
@@ -504,8 +507,22 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 	authorized := c.authorize(cmd, touched)
 	l.run(func() {
 		withdraw = w.checker.recordRequest(l, cmd)
+		c.recordDependents(l, touched)
 		l.step(machine.Request{ID: id, Command: authorized})
 	})
+}
+
+// recordDependents records the baselines of the releases that wait for the specs of a request.
+func (c *client) recordDependents(l *server, touched []core.PathID) {
+	st := l.m.State()
+	for _, id := range deployments.WaitingFor(&st.View, touched) {
+		r := st.Release(id)
+		baseline := readSpec(st.SpecAt(id, r.Fallback))
+		if baseline.exists {
+			baseline.instances = r.Count
+		}
+		c.withdrawn[id] = baseline
+	}
 }
 
 func readSpec(s core.RunSpec, ok bool) expectedSpec {

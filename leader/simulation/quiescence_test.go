@@ -76,7 +76,8 @@ func (j *checker) checkFinalState() {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(w.client.known)) {
-		if read, want := readSpec(st.Spec(id)), w.client.known[id]; read != want {
+		baseline, mayBeWithdrawn := w.client.withdrawn[id]
+		if read, want := readSpec(st.Spec(id)), w.client.known[id]; read != want && (!mayBeWithdrawn || read != baseline) {
 			w.fail("R1: %s is %+v, want the acknowledged %+v", id, read, want)
 		}
 	}

@@ -22,10 +22,13 @@ type volumeLedger struct {
 	// request ends when another task uses the volume, because it does not cover the data of that task.
 	requests map[string]*core.Instance
 	expired  map[string]bool // by volume ID; see watchOrphans
+	// unreserved holds the instances that had no volumes yet when a person deleted their app.
+	unreserved map[core.InstanceID]*core.Instance
 }
 
 func newVolumeLedger() volumeLedger {
-	return volumeLedger{lastUser: map[string]*Task{}, requests: map[string]*core.Instance{}, expired: map[string]bool{}}
+	return volumeLedger{lastUser: map[string]*Task{}, requests: map[string]*core.Instance{}, expired: map[string]bool{},
+		unreserved: map[core.InstanceID]*core.Instance{}}
 }
 
 // recordLaunch records that a task writes to its volumes. A deleted app is not defined, but its tasks may be relaunched
@@ -36,6 +39,9 @@ func (v *volumeLedger) recordLaunch(t *Task, isDefined bool) {
 			continue
 		}
 		id := r.Disk.PersistenceID
+		if i := v.unreserved[t.Name.Instance]; i != nil && v.lastUser[id] == nil && !isDefined {
+			v.requests[id] = i
+		}
 		v.lastUser[id] = t
 		delete(v.expired, id)
 		if i := v.requests[id]; i != nil && isDefined && taskOf(i, t.ID) == nil {
@@ -61,8 +67,14 @@ func (v *volumeLedger) recordRequest(l *server, cmd machine.Command) (withdraw f
 		return func() {}
 	}
 	var added []string
+	var unreserved []core.InstanceID
 	for i := range st.Instances() {
-		if i.Reservation == nil || !isNamed(i) {
+		if !isNamed(i) {
+			continue
+		}
+		if i.Reservation == nil {
+			unreserved = append(unreserved, i.ID)
+			v.unreserved[i.ID] = i
 			continue
 		}
 		for _, volume := range i.Reservation.Volumes {
@@ -75,6 +87,9 @@ func (v *volumeLedger) recordRequest(l *server, cmd machine.Command) (withdraw f
 	return func() {
 		for _, id := range added {
 			delete(v.requests, id)
+		}
+		for _, id := range unreserved {
+			delete(v.unreserved, id)
 		}
 	}
 }
