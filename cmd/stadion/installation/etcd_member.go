@@ -109,8 +109,9 @@ func RunEtcdMember(ctx context.Context, l Layout) error {
 		case <-ctx.Done():
 			select {
 			case <-member.Server.ReadyNotify():
-				member.Close() // This hands over etcd's leadership.
-			default: // Close would wait for a quorum. Exiting without it is as safe as a crash.
+				// This hands over etcd's leadership. Close would first wait for the watches of a machine that has vanished.
+				member.Server.Stop()
+			default: // Stop would wait for a quorum. Exiting without it is as safe as a crash.
 			}
 			return nil
 		case err := <-member.Err():
