@@ -102,7 +102,7 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 		case isMove:
 			outcome.reason = "a forced change canceled the move"
 		}
-		if d.Move == nil && outcome.result != core.ResultStopped && (hasRelease || d.Origin != "" || slices.Contains(ch.Replaces, id)) {
+		if !d.IsMove() && outcome.result != core.ResultStopped && (hasRelease || d.Origin != "" || slices.Contains(ch.Replaces, id)) {
 			rest = deployments.Remaining(d, &m.st.View, isTaken, func(id core.PathID) bool { return !m.st.HasFinished(d, id) })
 			rest.ID = m.newUUID()
 			rest.Origin = cmp.Or(d.Origin, d.ID)

@@ -138,7 +138,11 @@ func (m *Machine) settleSpec(id core.PathID) {
 		return
 	}
 	delete(m.specs.surplusKeptUntil, id)
-	if a, ok := d.CurrentActionOn(id); ok {
+	a, isCurrent := d.CurrentActionOn(id)
+	if d.Move != nil && !hasLaterAction(d, id) && (!isCurrent || m.deploys.completedActions[d.ID][id]) {
+		m.scaleCheck(id) // A move holds its finished specs, which must still replace their lost instances.
+	}
+	if isCurrent {
 		m.runAction(d, a)
 		m.advanceDeployment(d.ID)
 	} else if m.st.Release(id) != nil { // A Waiting release maintains the stable version.

@@ -343,3 +343,23 @@ func TestRolledBackMoveKeepsLaterChanges(t *testing.T) {
 	}
 	r.expect("/shop/moved", "mesos", 0, 0)
 }
+
+func TestMovedAppIsMaintainedWhileTheMoveContinues(t *testing.T) {
+	r := newMoveRig(t)
+	r.deployRunning(`{"id":"/web"}`)
+	r.deployRunning(`{"id":"/stuck","constraints":[["hostname","IS","a"]]}`)
+	ch := moveChange("/web", "kubernetes")
+	ch.Engines["/stuck"] = "kubernetes"
+	r.change(ch)
+	for range 10 {
+		r.advance()
+		r.wait(10 * time.Second)
+	}
+	r.expect("/web", "kubernetes", 0, 1)
+	r.mustRequest(KillInstances{IDs: r.liveOn("/web", kubernetes), Wipe: true})
+	r.advance()
+	r.wait(10 * time.Second)
+	r.advance()
+	r.expect("/web", "kubernetes", 0, 1)
+	r.expect("/stuck", "kubernetes", 1, 0)
+}

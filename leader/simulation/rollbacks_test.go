@@ -35,6 +35,10 @@ func releaseKey(v *state.View, id core.PathID) string {
 func (j *checker) watchDeployments(l *server) {
 	h := l.history
 	for id := range h.prev.Releases() {
+		if _, isHeld := h.prev.HolderOf(id); !isHeld {
+			j.w.fail("R9: the release of %s has no deployment", id)
+			return
+		}
 		if spec, _ := h.prev.Spec(id); !isInSafeMode(&h.prev.View, engineOf(spec)) {
 			h.watchedMs[releaseKey(&h.prev.View, id)] += int64(j.w.clock.now - h.prevAt)
 		}
