@@ -177,14 +177,14 @@ func (c *cluster) startPlainMarathon(port int) (*harness.Process, *harness.API) 
 	return p, harness.NewAPI(c, address)
 }
 
-func TestGuideImportAndRestore(t *testing.T) {
+func TestGuideImportAndRecover(t *testing.T) {
 	t.Parallel()
 	c := (&cluster{T: t}).start()
 	marathonPort := c.ports.Next(t)
 	marathon, old := c.startPlainMarathon(marathonPort)
 	deployFixtures(t, old)
 	before, defined := c.processes(furnishedTasks), definitions(t, old)
-	g := c.openGuide("Import and restore", old.URL)
+	g := c.openGuide("Import and recover", old.URL)
 
 	if out := g.run("stadion import"); strings.Contains(out, "not taken over") ||
 		!strings.Contains(out, " 5 apps, 2 pods, 7 tasks") || !strings.Contains(out, "--mesos_authentication_principal "+principal) {
