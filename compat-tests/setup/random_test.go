@@ -229,7 +229,7 @@ func (d *disasters) joinOthersTo(m *harness.Machine) {
 	for _, other := range d.running() {
 		output, err := m.Try("timeout 30 stadion setup")
 		if err == nil && !slices.Contains(strings.Split(find(d.t, output, `Servers: (.*)`), ", "), other.Host) {
-			d.try(other, "timeout 90 "+joinCommand(d.t, output)+" >/dev/null")
+			d.try(other, "timeout 30 "+joinCommand(d.t, output)+" >/dev/null")
 		}
 	}
 }
