@@ -44,7 +44,9 @@ func ScaleCheck(target int, v *SpecView) Decision {
 	p := planScale(target, v, nil, noVersion)
 	d := Decision{Start: p.start, Stop: p.stop, Done: p.start == 0 && len(p.stop) == 0}
 	if d.Start > 0 && v.Target != nil && v.Target.UpgradePolicy().MaximumOverCapacity == 0 {
-		isReplaced := func(i *core.Instance) bool { return i.KillReason == KilledForUpgrade && isStopping(i) && !v.isReleased(i) }
+		isReplaced := func(i *core.Instance) bool {
+			return i.KillReason == KilledForUpgrade && isStopping(i) && !v.isReleased(i)
+		}
 		d.Start = max(0, d.Start-countInstances(v, isReplaced))
 	}
 	return d
