@@ -242,9 +242,10 @@ func (c *comparison) compareBatch(batch []*outcome) {
 			c.api.Must("DELETE", "/v2/apps/"+engine+"/"+o.shortName+"?force=true", nil, 200)
 		}
 	}
-	harness.Await(c, moveLimit, "only the callers remain", func() (bool, string) {
-		tasks := taskIDs(c.api)
-		return len(tasks) == len(bothEngines), fmt.Sprint(tasks)
+	// The tasks of a deleted app are no longer listed, but they occupy their ports until they have terminated.
+	harness.Await(c, moveLimit, "the deletions have finished", func() (bool, string) {
+		body := strings.TrimSpace(string(c.api.Must("GET", "/v2/deployments", nil, 200).Body))
+		return body == "[]", body
 	})
 }
 
