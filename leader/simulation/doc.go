@@ -26,6 +26,15 @@ In TestSwarm, each seed enables a random subset of the features and faults that 
 both engines and teams with shares. A feature that keeps undoing the state that a bug needs is therefore absent from
 many seeds. To add a feature, give it an option, list the option in swarmOptions, and let client.operate use it.
 
+These of the first 5,000 seeds are known to fail. A change of the scheduler or the client can change the numbers.
+
+	1633, 2867  A release stops an earlier canary just before it raises the count. The stable version keeps its count.
+	2790        A user kills a daemon's instance during an upgrade, and its replacement takes down one more agent.
+	3351, 3367  A recovery does not find a reservation whose role no app in the backup uses.
+	3559        A bound app that has lost all instances during a release exceeds its capacity by one.
+	4051, 4623  The client scales a stable version beyond the number of agents that it fits on.
+	4863        An instance returns after its version has been collected, so the checker cannot verify its configuration.
+
 TestWorlds runs the scenarios that need a special cluster: jobs, dedicated agents, the loss of most agents and
 unreadable rows. It also runs one world with all faults at once.
 
