@@ -349,6 +349,7 @@ func TestWaitingCandidateDoesNotLowerTheMinimumHealthCapacity(t *testing.T) {
 	r.wantCommands("at first", "/web", "map[new:1 old:1]")
 	r.change(core.Change{Force: true, Put: []core.RunSpec{testApp(t, `{"id":"/db"}`),
 		testApp(t, `{"id":"/web","cmd":"next","instances":2,"dependencies":["/db"],"upgradeStrategy":{"minimumHealthCapacity":0}}`)}})
+	r.wait(time.Second)
 	r.wantCommands("before the replacement runs", "/web", "map[new:1 old:1]")
 	r.converge("a", "/web")
 	r.wantCommands("while waiting", "/web", "map[old:2]")

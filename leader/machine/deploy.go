@@ -146,6 +146,10 @@ func (m *Machine) settleSpec(id core.PathID) {
 		m.runAction(d, a)
 		m.advanceDeployment(d.ID)
 	} else if m.st.Release(id) != nil { // A Waiting release maintains the stable version.
+		if d.StepStartedAt == m.now { // The step may finish in this batch, and the candidate's strategy then applies.
+			m.timers.setIfEarlier(timerSpec, string(id), m.now+1)
+			return
+		}
 		a = core.Action{Kind: core.ActionRestart, Spec: id}
 		v := m.specView(a, d)
 		m.applyDecision(a, v, m.nextDecision(a, v))
