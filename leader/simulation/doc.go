@@ -26,9 +26,10 @@ In TestSwarm, each seed enables a random subset of the features and faults that 
 both engines and teams with shares. A feature that keeps undoing the state that a bug needs is therefore absent from
 many seeds. To add a feature, give it an option, list the option in swarmOptions, and let client.operate use it.
 
-These of the first 5,000 seeds are known to fail. A change of the scheduler or the client can change the numbers.
+The following seeds are known to fail. A change of the scheduler or the client can change the numbers.
 
-	1633, 2867  A release stops an earlier canary just before it raises the count. The stable version keeps its count.
+	1198        Queued instances launch while the step that scales their app to 0 waits for its turn.
+	1395        The stable version has 5 of 6 instances beside a canary. The cause is not known.
 	2790        A user kills a daemon's instance during an upgrade, and its replacement takes down one more agent.
 	3351, 3367  A recovery does not find a reservation whose role no app in the backup uses.
 	3559        A bound app that has lost all instances during a release exceeds its capacity by one.

@@ -72,7 +72,7 @@ func TestSwarm(t *testing.T) {
 	if count < defaultSwarmSeeds {
 		return
 	}
-	sum.wantSeen(t, seenDestroyed, seenExpired, seenRestore, seenLostStore, seenDeadline, seenFailureRollback, seenCanary,
+	sum.wantSeen(t, seenDestroyed, seenRestore, seenLostStore, seenDeadline, seenFailureRollback, seenCanary,
 		seenWaitingGate,
 		seenDaemonTask, seenLostAgent, seenDaemonLabel, seenAutomaticWork, seenRejectedWork,
 		seenBoundLaunch, seenBoundKill, "instances moved", "states skipped", "deletions reported", "connections lost",
@@ -82,6 +82,23 @@ func TestSwarm(t *testing.T) {
 			t.Errorf("no server crashed %s, want at least one crash", where)
 		}
 	}
+}
+
+// TestRetention requires that volumes expire, which too few seeds of the swarm reach.
+func TestRetention(t *testing.T) {
+	t.Parallel()
+	opt := Options{Agents: 4, Actions: 15, Operations: 35, Span: 300_000, Quiet: 400_000,
+		Databases: true, Retention: true, Rollbacks: true, Restores: true}
+	sum := World{Deaths: map[string]int{}, Seen: map[string]int{}}
+	for seed := range uint64(100) {
+		w := Run(seed+1, opt)
+		if w.Failure != "" {
+			t.Fatal(w.Failure)
+		}
+		sum.add(w)
+	}
+	t.Log(sum.Seen)
+	sum.wantSeen(t, seenExpired)
 }
 
 // summary returns the results of a world without its state, which is too large to keep for thousands of seeds.
