@@ -243,9 +243,9 @@ func (c *comparison) compareBatch(batch []*outcome) {
 		}
 	}
 	// The tasks of a deleted app are no longer listed, but they occupy their ports until they have terminated.
-	harness.Await(c, moveLimit, "the deletions have finished", func() (bool, string) {
-		body := strings.TrimSpace(string(c.api.Must("GET", "/v2/deployments", nil, 200).Body))
-		return body == "[]", body
+	harness.Await(c, moveLimit, "the deletions have finished and only the callers remain", func() (bool, string) {
+		tasks := taskIDs(c.api)
+		return !hasDeployments(c.api) && len(tasks) == len(bothEngines), fmt.Sprint(tasks)
 	})
 }
 
