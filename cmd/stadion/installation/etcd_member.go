@@ -111,7 +111,7 @@ func RunEtcdMember(ctx context.Context, l Layout) error {
 			case <-member.Server.ReadyNotify():
 				// This hands over etcd's leadership. Close would first wait for the watches of a machine that has vanished.
 				member.Server.Stop()
-			default: // Stop would wait for a quorum. Exiting without it is as safe as a crash.
+			default: // The member is not serving yet, and exiting is as safe as a crash.
 			}
 			return nil
 		case err := <-member.Err():
