@@ -130,9 +130,10 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 			j.checkMinCapacity(l, id, victims[id])
 		}
 	}
+	// The limit is recorded when a step queues instances, because they may launch after its deployment has been replaced.
 	for d := range now.Deployments() {
 		for _, a := range d.CurrentActions() {
-			if a.Kind == core.ActionRestart {
+			if a.Kind == core.ActionRestart || a.Kind == core.ActionScale {
 				j.launchLimit(l, a.Spec)
 			}
 		}
