@@ -28,12 +28,9 @@ many seeds. To add a feature, give it an option, list the option in swarmOptions
 
 The following seeds are known to fail. A change of the scheduler or the client can change the numbers.
 
-	1198        Queued instances launch while the step that scales their app to 0 waits for its turn.
-	1395        The stable version has 5 of 6 instances beside a canary. The cause is not known.
 	2790        A user kills a daemon's instance during an upgrade, and its replacement takes down one more agent.
 	3351, 3367  A recovery does not find a reservation whose role no app in the backup uses.
 	3559        A bound app that has lost all instances during a release exceeds its capacity by one.
-	4051, 4623  The client scales a stable version beyond the number of agents that it fits on.
 	4863        An instance returns after its version has been collected, so the checker cannot verify its configuration.
 
 TestWorlds runs the scenarios that need a special cluster: jobs, dedicated agents, the loss of most agents and

@@ -337,10 +337,26 @@ func (c *client) promoteAll() {
 	for d := range l.snap.Deployments() {
 		c.submit(l, machine.Promote{ID: d.ID}, nil, nil)
 	}
-	// A rollback keeps the count to which the canaries' app was scaled, and the restored version may not fit that often.
+}
+
+// scaleToFit keeps scaling down the apps that need more agents than the world has. The clients choose a count that suits the
+// newest version, but the count also applies to the stable version beside canaries, and a rollback keeps it.
+func (c *client) scaleToFit() {
+	c.w.clock.after(10_000, c.scaleToFit)
+	l := c.w.leader
+	if !l.isServing() {
+		return
+	}
 	for spec := range l.snap.SpecsBelow(core.Root) {
-		if isLimitedToTwo(spec) && spec.InstanceCount() > 2 {
-			c.scale(l, spec.SpecID(), 2, true)
+		if spec.InstanceCount() <= 2 {
+			continue
+		}
+		for i := range l.snap.InstancesOf(spec.SpecID()) {
+			version, _ := l.snap.SpecOf(i)
+			if i.Goal == core.GoalRunning && !i.Condition.IsActive() && isLimitedToTwo(version) {
+				c.scale(l, spec.SpecID(), 2, true)
+				break
+			}
 		}
 	}
 }

@@ -158,6 +158,7 @@ func Run(seed uint64, opt Options) *World {
 	w.faults = false
 	w.tracef("quiet")
 	w.heal()
+	w.client.scaleToFit()
 	if opt.Canaries {
 		w.converge(w.checker.checkWaitingCanaries)
 		w.client.promoteAll()
