@@ -27,6 +27,8 @@ type Change struct {
 	// Restores is set if a user is rolling back to the stored versions in Put. Those versions need no promotion if
 	// they were released before, and the deployment is never rolled back automatically.
 	Restores bool
+	// IsFromBackup is set together with Restores if the versions come from a backup.
+	IsFromBackup bool
 	// Replaces lists the running deployments that the change cancels without needing Force. Their other specs continue.
 	Replaces []string
 	// IsScaling is set if the request only sets instance counts. It then replaces no instance, even if a count is unchanged.
@@ -96,3 +98,7 @@ type Tree interface {
 	// RootAt returns the tree as it was at a stored root version.
 	RootAt(version Timestamp) (Tree, bool)
 }
+
+// RejectsCurrent reports whether the change rolls back the current versions of its specs, so that no later rollback should return
+// to them. The restore of a backup does not reject them, because the versions in the backup may no longer work.
+func (c *Change) RejectsCurrent() bool { return c.Rollback || c.Restores && !c.IsFromBackup }

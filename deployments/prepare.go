@@ -229,7 +229,7 @@ func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.Ru
 	info.Owner = p.ownerAfter(s)
 	if info.LastConfigChangeAt == p.version {
 		info.Number = p.nextNumber(s.SpecID())
-		if p.change.Restores || p.change.Rollback {
+		if p.change.RejectsCurrent() {
 			info.RestoredFrom = s.SpecVersionInfo().Number
 		}
 	}

@@ -33,7 +33,7 @@ func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) {
 		m.markDirty(c.ID)
 		old, existed := m.st.Spec(c.ID)
 		if s, exists := u.Target.Spec(c.ID); existed && exists {
-			m.carryStable(old, s, ch.Rollback || ch.Restores)
+			m.carryStable(old, s, ch.RejectsCurrent())
 		} else {
 			m.st.PutStable(c.ID, core.StableVersions{})
 		}

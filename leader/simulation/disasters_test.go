@@ -251,7 +251,18 @@ func (d *disaster) restore() {
 		spec, _ := backup.Spec(id)
 		d.want(id, commandOrNone(spec))
 	}
+	if d.chosen.m == nil {
+		return
+	}
+	st := d.chosen.m.State()
+	working, hasWorked := st.StableSpec("/web")
 	d.request(machine.Restore{Backup: &backup.View})
+	stable, _ := st.StableSpec("/web")
+	previous, _ := st.SpecAt("/web", st.Stable("/web").Previous)
+	waysBack := []string{commandOrNone(stable), commandOrNone(previous)}
+	if hasWorked && d.wanted["/web"] != "" && !slices.Contains(waysBack, commandOf(working)) {
+		d.Fatalf("stable versions after the restore = %q, want them to include %s", waysBack, commandOf(working))
+	}
 }
 
 // recoverFrom does the work of "stadion recover --force" on a site, or on a new machine if the site is nil.
