@@ -77,3 +77,20 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 	s.run("echo s3cret | stadion login -u ben "+url, 0)
 	s.run("echo s3cret | stadion login -u ben "+url+"/,"+url, 2, `Replace it: stadion login URL --context production`)
 }
+
+func TestFailedRestoreCanBeRolledBack(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	dependency := t.TempDir() + "/dependency"
+	s.write("old.json", `{"id":"/web","cmd":"test -e `+dependency+` && exec sleep 1000; sleep 3; exit 1","cpus":0.01,"mem":16}`)
+	s.run("touch "+dependency+" && stadion deploy old.json"+wait+" && stadion backup b.tgz", 0)
+	s.run("stadion set /web 'cmd=exec sleep 1001'"+wait+" && rm "+dependency, 0)
+	s.run("stadion restore b.tgz --yes", 1, `stadion rollback /web v2`, `!Done`)
+	s.run("stadion rollback /web"+wait, 0, `a copy of v2`)
+}
+
+func TestCanariesDoNotCompleteScaling(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("web.json", app("/web", `,"healthChecks":[{"protocol":"COMMAND","command":{"value":"true"},"delaySeconds":2}]`))
+	s.run("stadion deploy web.json"+wait+" && stadion set /web env.A=1 --canary 1"+wait, 0, `ready to promote`)
+	s.run("stadion scale /web 2"+wait+" && stadion task list /web", 0, `(?s)Healthy +v1.*Healthy +v1`, `!Roll back`)
+}

@@ -330,7 +330,7 @@ func TestDevBackup(t *testing.T) {
 	run("backup")
 	srv.Must("DELETE", "/v2/apps/web", nil)
 	harness.AwaitNoProcesses(t, d.dir, reachLimit)
-	run("restore", "--yes")
+	run("restore", "--yes", "--steady=0s")
 	d.awaitSettled(srv, "/web", 1)
 	audit, err := os.ReadFile(filepath.Join(d.dir, "data", "audit.log"))
 	if !strings.Contains(string(audit), "exec sleep 1000") || strings.Contains(srv.Stderr(), "exec sleep 1000") {

@@ -103,7 +103,7 @@ func TestRestoreTwiceWithFailovers(t *testing.T) {
 	tasks = m.relaunch("the tasks are newer than the backup", tasks)
 
 	for round := 1; round <= 2; round++ {
-		m.run("restore", backup, "--yes")
+		m.run("restore", backup, "--yes", "--steady=0s")
 		restored := m.awaitTasks(fmt.Sprintf("tasks run after restore %d", round), nil)
 		if !slices.Equal(restored, tasks) {
 			t.Errorf("restore %d replaced tasks: got %v, want %v", round, restored, tasks)

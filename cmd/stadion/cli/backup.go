@@ -103,6 +103,7 @@ type restoreOptions struct {
 func (o *restoreOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.dryRun, "dry-run", false, "Show what the restore would change without applying it")
 	o.addWaitFlags(f, "Wait for the deployment and exit with its result")
+	o.addSteadyFlag(f)
 	f.BoolVar(&o.withTokens, "with-tokens", false, "Also restore the backup's API tokens and sessions")
 }
 

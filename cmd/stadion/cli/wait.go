@@ -72,6 +72,12 @@ func isProtected(d *types.StatusDetail) bool {
 	return d != nil && d.Release != nil && d.Release.Policy.IsEnabled() && d.Stable != nil
 }
 
+// isStartingBesideCanaries reports whether instances are starting while canaries wait for their promotion. The number of serving
+// instances does not show this, because it includes the canaries.
+func isStartingBesideCanaries(d *types.StatusDetail) bool {
+	return d.Diagnosis.FindAdvice(core.AdvicePromote) != nil && d.Tally.Starting > 0
+}
+
 func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *changeWatcher {
 	w := &changeWatcher{invocation: c, changeOptions: o, title: format.List(toStrings(ch.ids), 3), since: c.now(),
 		specs:    map[core.PathID]*watchedSpec{},
@@ -309,7 +315,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	// A kill does not wait for another change's deployment, and no command waits for a promotion that it did not request.
 	isOfOtherChange := w.onlyApp != "" || len(w.kills) > 0 || w.stopsAtCanaries && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil
 	isOfOtherChange = isOfOtherChange || w.deployment != "" && d.Release != nil && d.Release.State == core.ReleaseWaiting
-	if isKilling || d.Serving < d.Attainable() || d.Deployment != "" && (w.running || !isOfOtherChange) {
+	if isKilling || d.Serving < d.Attainable() || isStartingBesideCanaries(d) || d.Deployment != "" && (w.running || !isOfOtherChange) {
 		s.servingSince = time.Time{}
 	} else if s.servingSince.IsZero() {
 		s.servingSince = time.Now()
@@ -376,6 +382,8 @@ func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
 	switch {
 	case s.StatusDetail == nil:
 		return &progress{text: "checking the members of " + w.title}
+	case isStartingBesideCanaries(s.StatusDetail):
+		return &progress{text: fmt.Sprintf("%s: %s starting", s.ID, format.Count(s.Tally.Starting, "instance"))}
 	case s.servingSince.IsZero():
 		return &progress{text: fmt.Sprintf("%s: %d of %d instances available", s.ID, s.Serving, s.Desired),
 			reason: s.Sentence, fix: suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback))}
