@@ -442,8 +442,8 @@ func (s *situation) notStableYet() string {
 		return fmt.Sprintf("%s must stay healthy for %s, because the release has an automatic rollback",
 			format.Count(s.next.Missing, "new instance"), format.Duration(millis(1000*int64(r.Policy.HealthySeconds))))
 	}
-	return fmt.Sprintf("%d new instances have no health check and must stay up for backoffSeconds "+
-		"before old instances are stopped", s.next.Missing)
+	return format.Count(s.next.Missing, "new instance") +
+		" without a health check must stay up for backoffSeconds before old instances are stopped"
 }
 
 func (s *situation) notPromoted() string {

@@ -493,7 +493,7 @@ var otherRoutes = []Route{
 	{
 		Method: "DELETE", Pattern: "/v2/leader", Query: []string{"backup", "restore"}, Produces: jsonOnly,
 		Summary:    "make the leader resign",
-		Difference: "backup and restore accept only file: URIs, and restoring another cluster's backup needs force",
+		Difference: "backup and restore accept only file: URIs, and the backup of another cluster is rejected",
 		Needs:      needLeader, handle: (*Server).abdicate,
 	},
 	{
