@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -90,6 +91,24 @@ func (c caller) awaitResponsesFrom(t *testing.T, host string) {
 	}
 }
 
+// awaitService waits until kube-proxy forwards port 80 of a Service. A caller that connects earlier leaves a conntrack entry without
+// address translation, which breaks a later connection from the same source port.
+func awaitService(t *testing.T, name string) {
+	t.Helper()
+	harness.Await(t, 2*time.Minute, "the Service "+name+" accepts connections", func() (bool, string) {
+		addresses := strings.Fields(kubectl(t, "get", "services", "--all-namespaces", "--field-selector=metadata.name="+name,
+			"--output=jsonpath={.items[*].spec.clusterIP}"))
+		for _, address := range addresses {
+			connection, err := net.DialTimeout("tcp", net.JoinHostPort(address, "80"), time.Second)
+			if err == nil {
+				connection.Close()
+				return true, ""
+			}
+		}
+		return false, fmt.Sprint("no connection to ", addresses)
+	})
+}
+
 // T-60 to T-66, acceptance criterion 2 of the gateway: an app moves to Kubernetes and back while a Mesos task and a pod
 // call its .mesos name and its VIP. The app exits immediately on SIGTERM. No request fails.
 func TestNamesFollowMove(t *testing.T) {
@@ -103,6 +122,7 @@ func TestNamesFollowMove(t *testing.T) {
 	app["id"], app["instances"], app["cmd"] = "/shop/web", 1, "exec python3 "+filepath.Join(dir, "web.py")+" $PORT0 $HOST"
 	app["requirePorts"], app["portDefinitions"] = true, []object{{"port": 8088, "labels": object{"VIP_0": "/shop:80"}}}
 	s.Must("POST", "/v2/apps", app, 201)
+	awaitService(t, "web-shop")
 	callers := []caller{deployCaller(t, s, dir, "kubernetes", mesosTarget, vipTarget, serviceTarget),
 		deployCaller(t, s, dir, "mesos", mesosTarget, vipTarget)}
 	for _, c := range callers {
