@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -57,20 +58,10 @@ func TestWorlds(t *testing.T) {
 		opt := worlds[name]
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			sum := World{Deaths: map[string]int{}, Seen: map[string]int{}}
 			from, count := seedRange(*seeds)
-			to := from + uint64(count)
-			opt.Trace = *trace
-			for s := from; s < to; s++ {
-				w := Run(s, opt)
-				sum.add(w)
-				if w.Failure != "" {
-					t.Fatalf("%s\nrepeat: go test ./leader/simulation -run 'TestWorlds/^%s$' -seed %d", w.Failure, name,
-						s)
-				}
-			}
+			sum := runSeeds(t, opt, from, count)
 			t.Logf("%d seeds, %d steps, %d commits, %d terms, %d commits fenced, %d calls rejected, crashes %v",
-				to-from, sum.Steps, sum.Commits, sum.Lives, sum.Fenced, sum.Refused, sum.Deaths)
+				count, sum.Steps, sum.Commits, sum.Lives, sum.Fenced, sum.Refused, sum.Deaths)
 			t.Log(sum.Seen)
 			if opt.Jobs {
 				t.Logf("%d runs of jobs", sum.Runs)
@@ -86,6 +77,21 @@ func TestWorlds(t *testing.T) {
 			}
 		})
 	}
+}
+
+// runSeeds runs a world with count consecutive seeds and returns the sum of the results. The first failure stops the test.
+func runSeeds(t *testing.T, opt Options, from uint64, count int) *World {
+	t.Helper()
+	opt.Trace = *trace
+	sum := &World{Deaths: map[string]int{}, Seen: map[string]int{}}
+	for s := from; s < from+uint64(count); s++ {
+		w := Run(s, opt)
+		if w.Failure != "" {
+			t.Fatalf("%s\nrepeat: go test ./leader/simulation -run '%s$' -seed %d", w.Failure, strings.ReplaceAll(t.Name(), "/", "/^"), s)
+		}
+		sum.add(w)
+	}
+	return sum
 }
 
 // wantSeen fails the test if a situation never occurred, because the checks of that situation then prove nothing.

@@ -89,14 +89,7 @@ func TestRetention(t *testing.T) {
 	t.Parallel()
 	opt := Options{Agents: 4, Actions: 15, Operations: 35, Span: 300_000, Quiet: 400_000,
 		Databases: true, Retention: true, Rollbacks: true, Restores: true}
-	sum := World{Deaths: map[string]int{}, Seen: map[string]int{}}
-	for seed := range uint64(100) {
-		w := Run(seed+1, opt)
-		if w.Failure != "" {
-			t.Fatal(w.Failure)
-		}
-		sum.add(w)
-	}
+	sum := runSeeds(t, opt, 1, 100)
 	t.Log(sum.Seen)
 	sum.wantSeen(t, seenExpired)
 }
