@@ -92,7 +92,7 @@ func (c caller) awaitResponsesFrom(t *testing.T, host string) {
 }
 
 // awaitService waits until kube-proxy forwards port 80 of a Service. A caller that connects earlier leaves a conntrack entry without
-// address translation, which breaks a later connection from the same source port.
+// address translation, which may break a later connection from the same source port.
 func awaitService(t *testing.T, name string) {
 	t.Helper()
 	harness.Await(t, 2*time.Minute, "the Service "+name+" accepts connections", func() (bool, string) {
