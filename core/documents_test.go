@@ -16,7 +16,7 @@ var documents = map[string]string{
 	"behaviour": "core/behaviour.md", "design": "core/design.md", "reliability": "core/reliability.md",
 	"http-api": "marathonapi/http-api.md", "performance": "compat-tests/bench/performance.md",
 	"ui":        "marathonapi/ui/ui.md",
-	"gateway":   "cmd/stadion/gateway/gateway.md",
+	"gateway":   "marathonapi/gateway/gateway.md",
 	"engine":    "offers/kubernetes/engine.md",
 	"metronome": "marathonapi/jobs/metronome/metronome.md", "chronos": "marathonapi/jobs/chronos/chronos.md",
 }

@@ -12,11 +12,11 @@ import (
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
-	"stadion/cmd/stadion/gateway"
-	"stadion/cmd/stadion/gateway/watch"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/version"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/gateway"
+	"stadion/marathonapi/gateway/watch"
 	"stadion/marathonapi/routing"
 )
 

@@ -16,7 +16,7 @@ var layers = [][]string{{"core"}, {"deployments", "offers"}, {"leader"}, {"marat
 
 // The API and its clients must not depend on the store or on an engine's driver, even indirectly.
 var (
-	apiAndClients = []string{"marathonapi/...", "cmd/stadion/client", "cmd/stadion/controllers/...", "cmd/stadion/gateway/..."}
+	apiAndClients = []string{"marathonapi/...", "cmd/stadion/client"}
 	backends      = []string{"leader/store/...", "leader/election", "offers/kubernetes/...", "offers/mesos", "offers/minimesos/..."}
 )
 
@@ -59,20 +59,20 @@ var onlyIn = map[string][]string{
 	"filippo.io/age":                 {"cmd/stadion/installation"},
 	"github.com/go-jose":             {"marathonapi/sso"},
 	"golang.org/x/oauth2":            {"marathonapi/sso"},
-	"github.com/miekg/dns":           {"cmd/stadion/gateway/nameserver"},
-	"github.com/pires/go-proxyproto": {"cmd/stadion/gateway/proxy"},
-	"github.com/GehirnInc/crypt":     {"cmd/stadion/gateway/proxy"},
+	"github.com/miekg/dns":           {"marathonapi/gateway/nameserver"},
+	"github.com/pires/go-proxyproto": {"marathonapi/gateway/proxy"},
+	"github.com/GehirnInc/crypt":     {"marathonapi/gateway/proxy"},
 	"github.com/yuin/goldmark":       {"cmd/stadion/manual"},
 	"github.com/blevesearch":         {"cmd/stadion/manual"},
 	"k8s.io":                         {"offers/kubernetes/..."},
 	"google.golang.org/grpc":         {"leader/election"}, // settings of the etcd client's connection
-	"go.uber.org/zap": {"marathonapi/forward", "cmd/stadion/gateway/consul",
-		"cmd/stadion/controllers/alerts",
-		"cmd/stadion/gateway/proxy", "cmd/stadion/gateway/watch", "cmd/stadion/gateway",
+	"go.uber.org/zap": {"marathonapi/forward", "marathonapi/gateway/consul",
+		"marathonapi/controllers/alerts",
+		"marathonapi/gateway/proxy", "marathonapi/gateway/watch", "marathonapi/gateway",
 		"cmd/stadion", "cmd/stadion/server", "leader/loop", "leader/store", "leader/probe",
-		"offers/remoteclock", "cmd/stadion/gateway/nameserver", "leader/secrets", "cmd/stadion/controllers/usage",
-		"cmd/stadion/controllers/capacity",
-		"cmd/stadion/controllers/autoscale",
+		"offers/remoteclock", "marathonapi/gateway/nameserver", "leader/secrets", "marathonapi/controllers/usage",
+		"marathonapi/controllers/capacity",
+		"marathonapi/controllers/autoscale",
 		"leader/election", "marathonapi/handlers", "marathonapi/auth", "offers/kubernetes/...", "offers/mesos", "offers/minimesos",
 		"leader/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation"},
 }

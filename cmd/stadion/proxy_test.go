@@ -15,8 +15,8 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 	readsEnvironment := regexp.MustCompile(`http\.(DefaultClient|DefaultTransport|ProxyFromEnvironment|(Get|Head|Post)\()|` +
 		`clientv3\.New\(|\bclient\.New\(|BuildConfigFromFlags|api\.DefaultConfig\(`)
 	optsOut := regexp.MustCompile(`envproxy\.Never|grpc\.WithNoProxy|IsInCluster: +true`)
-	outside := []string{"cmd/stadion/cli/contexts.go", "cmd/stadion/controllers/autoscale/queries.go",
-		"cmd/stadion/gateway/consul/registrar.go", "leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
+	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/controllers/autoscale/queries.go",
+		"marathonapi/gateway/consul/registrar.go", "leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
 		"marathonapi/metrics/report.go", "marathonapi/sso/provider.go", "offers/fetch/fetch.go", "offers/minimesos/agent/docker.go"}
 	comments := regexp.MustCompile(`(?m)^\s*//.*`)
 	root := os.DirFS("../..")

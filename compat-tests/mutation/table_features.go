@@ -3,27 +3,27 @@ package main
 const (
 	importer   = "./cmd/stadion/takeover/importer"
 	kubernetes = "./offers/kubernetes"
-	proxy      = "./cmd/stadion/gateway/proxy"
+	proxy      = "./marathonapi/gateway/proxy"
 	secrets    = "./leader/secrets"
 	sso        = "./marathonapi/sso"
 	takeover   = "./cmd/stadion/takeover"
-	watch      = "./cmd/stadion/gateway/watch"
+	watch      = "./marathonapi/gateway/watch"
 )
 
 // routed lists bugs in the gateway that bypass an app's access restrictions or drop its routes.
 var routed = []mutation{
-	{"accept a gateway password with any user name", "gateway", "cmd/stadion/gateway/proxy/passwords.go",
+	{"accept a gateway password with any user name", "gateway", "marathonapi/gateway/proxy/passwords.go",
 		"correct && isEqualSecret(user, required.User)", `correct && user != ""`, []string{proxy}},
-	{"accept any gateway password after a correct one", "gateway", "cmd/stadion/gateway/proxy/passwords.go",
+	{"accept any gateway password after a correct one", "gateway", "marathonapi/gateway/proxy/passwords.go",
 		"accepted != nil && subtle.ConstantTimeCompare(accepted[:], digest[:]) == 1",
 		"accepted != nil", []string{proxy}},
-	{"forward parent segments to protected hosts", "gateway", "cmd/stadion/gateway/proxy/paths.go",
+	{"forward parent segments to protected hosts", "gateway", "marathonapi/gateway/proxy/paths.go",
 		"hasParentSegment(decoded) && passwords.raw.hasPathsOn(x.host)", "false", []string{proxy}},
-	{"serve clients outside the allowed networks", "gateway", "cmd/stadion/gateway/proxy/http.go",
+	{"serve clients outside the allowed networks", "gateway", "marathonapi/gateway/proxy/http.go",
 		"case !pool.allowsClient(x.conn.source.Addr()):", "case false:", []string{proxy}},
-	{"trust X-Forwarded-Proto from every client", "gateway", "cmd/stadion/gateway/proxy/http.go",
+	{"trust X-Forwarded-Proto from every client", "gateway", "marathonapi/gateway/proxy/http.go",
 		"return x.trusted && strings.EqualFold(", "return strings.EqualFold(", []string{proxy}},
-	{"drop most targets after one short listing", "gateway", "cmd/stadion/gateway/watch/retention.go",
+	{"drop most targets after one short listing", "gateway", "marathonapi/gateway/watch/retention.go",
 		"isSuspicious := 2*omittedCount > known", "isSuspicious := omittedCount > known", []string{watch}},
 }
 

@@ -4,12 +4,12 @@ import (
 	"regexp"
 	"time"
 
-	"stadion/cmd/stadion/gateway"
 	"stadion/cmd/stadion/server"
 	"stadion/leader/election"
 	"stadion/leader/machine"
 	"stadion/leader/secrets"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/gateway"
 	"stadion/offers"
 	"stadion/offers/kubernetes"
 	"stadion/offers/mesos"

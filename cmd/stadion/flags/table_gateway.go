@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"stadion/cmd/stadion/gateway"
-	"stadion/cmd/stadion/gateway/traefik"
+	"stadion/marathonapi/gateway"
+	"stadion/marathonapi/gateway/traefik"
 	"stadion/marathonapi/routing"
 )
 

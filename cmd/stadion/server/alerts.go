@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/controllers/alerts"
 	"stadion/core"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/controllers/alerts"
 	"stadion/marathonapi/notify"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/controllers/autoscale"
 	"stadion/core"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/controllers/autoscale"
 	"stadion/marathonapi/types"
 )
 

@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"stadion/cmd/stadion/controllers/capacity"
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/loop"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/controllers/capacity"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"

@@ -9,10 +9,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/controllers/alerts"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/marathonapi/controllers/alerts"
 	"stadion/marathonapi/types"
 	"stadion/offers/fence"
 )

@@ -11,8 +11,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/controllers/capacity"
-	"stadion/cmd/stadion/controllers/usage"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core"
@@ -23,6 +21,8 @@ import (
 	"stadion/leader/probe"
 	"stadion/leader/secrets"
 	"stadion/leader/store"
+	"stadion/marathonapi/controllers/capacity"
+	"stadion/marathonapi/controllers/usage"
 	"stadion/offers/fence"
 )
 

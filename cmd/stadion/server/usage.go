@@ -3,9 +3,9 @@ package server
 import (
 	"time"
 
-	"stadion/cmd/stadion/controllers/usage"
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/controllers/usage"
 	"stadion/marathonapi/handlers"
 )
 

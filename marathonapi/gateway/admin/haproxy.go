@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"stadion/cmd/stadion/gateway/proxy"
+	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/routing"
 )
 

@@ -35,9 +35,9 @@ type gatewayCase struct {
 
 func readCases(t *testing.T) []*gatewayCase {
 	t.Helper()
-	files, _ := filepath.Glob("../../../../marathonapi/routing/testdata/cases/*.json")
+	files, _ := filepath.Glob("../../routing/testdata/cases/*.json")
 	if len(files) == 0 {
-		t.Fatal("../../../../marathonapi/routing/testdata/cases has no cases")
+		t.Fatal("../../routing/testdata/cases has no cases")
 	}
 	var cases []*gatewayCase
 	for _, file := range files {

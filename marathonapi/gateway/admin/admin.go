@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"stadion/cmd/stadion/gateway/nameserver"
-	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/watch"
+	"stadion/marathonapi/gateway/nameserver"
+	"stadion/marathonapi/gateway/proxy"
+	"stadion/marathonapi/gateway/watch"
 	"stadion/marathonapi/profiles"
 	"stadion/marathonapi/routing"
 )

@@ -16,13 +16,13 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/gateway/admin"
-	"stadion/cmd/stadion/gateway/consul"
-	"stadion/cmd/stadion/gateway/nameserver"
-	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/traefik"
-	"stadion/cmd/stadion/gateway/watch"
 	"stadion/core"
+	"stadion/marathonapi/gateway/admin"
+	"stadion/marathonapi/gateway/consul"
+	"stadion/marathonapi/gateway/nameserver"
+	"stadion/marathonapi/gateway/proxy"
+	"stadion/marathonapi/gateway/traefik"
+	"stadion/marathonapi/gateway/watch"
 	"stadion/marathonapi/routing"
 )
 

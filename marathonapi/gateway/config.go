@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"stadion/cmd/stadion/gateway/consul"
-	"stadion/cmd/stadion/gateway/nameserver"
-	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/traefik"
-	"stadion/cmd/stadion/gateway/watch"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/gateway/consul"
+	"stadion/marathonapi/gateway/nameserver"
+	"stadion/marathonapi/gateway/proxy"
+	"stadion/marathonapi/gateway/traefik"
+	"stadion/marathonapi/gateway/watch"
 	"stadion/marathonapi/routing"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/gateway/nameserver"
+	"stadion/marathonapi/gateway/nameserver"
 	"stadion/marathonapi/routing"
 )
 

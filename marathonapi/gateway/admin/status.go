@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"stadion/cmd/stadion/gateway/proxy"
 	"stadion/core/format"
+	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/routing"
 )
 

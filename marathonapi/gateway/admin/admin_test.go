@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/gateway/nameserver"
-	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/watch"
 	"stadion/core"
+	"stadion/marathonapi/gateway/nameserver"
+	"stadion/marathonapi/gateway/proxy"
+	"stadion/marathonapi/gateway/watch"
 	"stadion/marathonapi/routing"
 )
 
@@ -233,7 +233,7 @@ func TestMetrics(t *testing.T) {
 }
 
 func TestManualListsAllMetrics(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/load-balancing.md")
+	manual, err := os.ReadFile("../../../cmd/stadion/docs/load-balancing.md")
 	if err != nil {
 		t.Fatal(err)
 	}

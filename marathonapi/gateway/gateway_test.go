@@ -18,8 +18,8 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
-	"stadion/cmd/stadion/gateway"
 	"stadion/core"
+	"stadion/marathonapi/gateway"
 	"stadion/marathonapi/routing"
 )
 

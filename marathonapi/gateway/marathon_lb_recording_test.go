@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/gateway/proxy"
 	"stadion/core"
+	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/routing"
 )
 

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"stadion/cmd/stadion/gateway/proxy"
-	"stadion/cmd/stadion/gateway/watch"
 	"stadion/core"
+	"stadion/marathonapi/gateway/proxy"
+	"stadion/marathonapi/gateway/watch"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )

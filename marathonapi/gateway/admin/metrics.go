@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"stadion/cmd/stadion/gateway/proxy"
+	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/routing"
 )
 

@@ -18,14 +18,14 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/gateway/traefik"
+	"stadion/marathonapi/gateway/traefik"
 	"stadion/marathonapi/routing"
 )
 
 const (
 	// testTimeout is long enough for a heavily loaded machine.
 	testTimeout = time.Minute
-	exampleFile = "../../packaging/traefik.yaml"
+	exampleFile = "../../../cmd/stadion/packaging/traefik.yaml"
 	entryPoints = traefik.DefaultEntryPoints + ",10001=p10001,10002=p10002,9092=p9092,10001/udp=udp"
 )
 

@@ -6,9 +6,9 @@ import (
 	"io"
 	"slices"
 
-	"stadion/cmd/stadion/gateway/traefik"
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/gateway/traefik"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
