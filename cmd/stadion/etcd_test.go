@@ -12,7 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 
-	"stadion/cmd/stadion/pkitest"
+	"stadion/core/pkitest"
 	"stadion/leader/election"
 	"stadion/leader/store/etcdtest"
 )

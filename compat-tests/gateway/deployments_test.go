@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/pkitest"
 	"stadion/compat-tests/harness"
+	"stadion/core/pkitest"
 )
 
 // TestDeploymentsLoseNoRequests checks acceptance criterion 3 (T-02, T-09, T-14, T-22, T-27, T-41). The leader is killed

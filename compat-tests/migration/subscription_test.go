@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/pkitest"
 	"stadion/compat-tests/harness"
+	"stadion/core/pkitest"
 )
 
 // TestRecordedTakeoverFailures repeats the takeovers that failed with real Marathons on a real Mesos.

@@ -14,8 +14,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"stadion/cmd/stadion/pkitest"
 	"stadion/compat-tests/harness"
+	"stadion/core/pkitest"
 )
 
 const (

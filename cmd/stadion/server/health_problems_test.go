@@ -10,8 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/cmd/stadion/pkitest"
 	"stadion/core"
+	"stadion/core/pkitest"
 	"stadion/leader/election"
 	"stadion/leader/secrets"
 	"stadion/marathonapi/types"

@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/pkitest"
+	"stadion/core/pkitest"
 )
 
 // loopbackOptions returns options for an HTTP server on a free loopback port.

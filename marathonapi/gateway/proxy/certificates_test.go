@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/pkitest"
+	"stadion/core/pkitest"
 	"stadion/marathonapi/routing"
 )
 
