@@ -19,14 +19,17 @@ func (m *Machine) updateAlerts(c UpdateAlerts) {
 			m.publish(core.EventAlertEnded, a.Path, a)
 		}
 	}
+
 	for _, a := range c.Put {
 		if isNew := m.st.PutAlert(a); isNew {
 			m.publish(core.EventAlertStarted, a.Path, a)
 		}
 	}
+
 	for _, receiver := range c.RemoveDeliveries {
 		m.st.RemoveAlertDelivery(receiver)
 	}
+
 	for _, d := range c.PutDeliveries {
 		m.st.PutAlertDelivery(d)
 	}

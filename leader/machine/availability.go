@@ -17,16 +17,24 @@ func (m *Machine) recordAvailability(id core.InstanceID, before core.Availabilit
 	if !exists || i.Condition != core.Running {
 		return
 	}
+
 	after := m.availabilityOf(i)
 	if after == before {
 		return
 	}
+
+	// An instance that has served can never be unproven again, and the next leader must know that.
 	if after == core.Unproven {
 		after = core.Lapsed
 		i = i.Clone()
 		i.WasAvailable = true
 		m.putInstance(i)
 	}
-	m.publish(core.EventInstanceAvailability, i.Spec,
-		core.AvailabilityChanged{AppID: i.Spec, InstanceID: i.ID, TaskID: i.Tasks[0].ID, Availability: after})
+
+	m.publish(core.EventInstanceAvailability, i.Spec, core.AvailabilityChanged{
+		AppID:        i.Spec,
+		InstanceID:   i.ID,
+		TaskID:       i.Tasks[0].ID,
+		Availability: after,
+	})
 }

@@ -17,37 +17,48 @@ func (m *Machine) updateBackoff(old, updated *core.Instance, u offers.StatusUpda
 	if !ok {
 		return
 	}
+
+	// An instance that maintenance has stopped must be relaunched without a delay.
 	ref := core.ConfigRefOf(spec)
-	if u.Reason == "AGENT_DRAINING" && (u.State == core.TaskKilled || u.State == core.TaskGoneByOperator) {
+	isStoppedByDrain := u.Reason == "AGENT_DRAINING" && (u.State == core.TaskKilled || u.State == core.TaskGoneByOperator)
+	if isStoppedByDrain {
 		m.st.DropDelay(ref)
 		return
 	}
+
 	// A bound instance may exit with an error when its target is lost. That is not a failure of its own.
 	if updated.KillReason == core.KilledWithTarget {
 		return
 	}
+
 	// Count only one failure per pod, even if several of its containers fail.
 	if old.Condition.IsTerminal() || !updated.Condition.IncreasesBackoff() {
 		return
 	}
+
 	// The delay grows once per round of launches, whereas Marathon multiplies it for every failed task (D-67). A task of
 	// an earlier round does not extend a running delay either, because a slow wave of failures would block all launches.
-	switch delay, hasFailed := m.st.Delay(ref); {
-	case !hasFailed || updated.Tasks[0].StagedAt > delay.IncreasedAt:
+	delay, hasFailed := m.st.Delay(ref)
+	isNewRound := !hasFailed || updated.Tasks[0].StagedAt > delay.IncreasedAt
+	switch {
+	case isNewRound:
 		m.increaseBackoff(ref, spec.BackoffPolicy())
 	case m.now >= delay.Deadline()+relaunchWindowMs:
 		m.startDelay(ref, delay)
 	}
 }
 
+// increaseBackoff starts the first launch delay of a configuration, or a delay that is longer by the policy's factor.
 func (m *Machine) increaseBackoff(ref core.ConfigRef, policy core.Backoff) {
 	limit := policy.MaxLaunchDelaySec * 1000
+
 	delay, ok := m.st.Delay(ref)
 	if ok {
 		delay.Current = min(delay.Current*policy.Factor, limit)
 	} else {
 		delay.Current = min(policy.Seconds*1000, limit)
 	}
+
 	delay.Max = limit
 	delay.IncreasedAt = m.now
 	m.startDelay(ref, delay)
@@ -68,6 +79,7 @@ func (m *Machine) resetBackoff(id core.PathID) {
 	for _, s := range m.st.SpecVersions(id) {
 		m.st.DropDelay(core.ConfigRefOf(s))
 	}
+
 	m.queue.RebuildNeeds(id)
 	m.queue.RequestOffers(id)
 }
@@ -75,10 +87,11 @@ func (m *Machine) resetBackoff(id core.PathID) {
 // resetDelay handles DELETE /v2/queue/{id}/delay.
 func (m *Machine) resetDelay(id uint64, c ResetDelay) {
 	if m.st.Counts(c.Spec).Waiting == 0 {
-		m.reply(id, nil, &core.Error{Kind: core.NotFound,
-			Message: "Application " + string(c.Spec) + " not found in tasks queue.", Direct: true})
+		message := "Application " + string(c.Spec) + " not found in tasks queue."
+		m.reply(id, nil, &core.Error{Kind: core.NotFound, Message: message, Direct: true})
 		return
 	}
+
 	m.resetBackoff(c.Spec)
 	m.reply(id, nil, nil)
 }
@@ -91,6 +104,7 @@ func (m *Machine) sweepDelays() {
 			expired = append(expired, k)
 		}
 	}
+
 	for _, k := range expired {
 		m.st.DropDelayKey(k)
 	}
@@ -103,25 +117,38 @@ const provenRunMs = 5 * 60 * 1000
 // agent. A launch that is being killed counts already, because its replacement may start before it has terminated.
 func (m *Machine) rateAgent(old, i *core.Instance, k int, u offers.StatusUpdate) {
 	isEnding := i.Condition.IsTerminal() || i.Condition == core.Killing
-	if !isEnding || old.Condition.IsTerminal() || neverReachedAgent(old.Tasks[k], u) || u.Reason == "INVALID_OFFERS" {
+	if !isEnding || old.Condition.IsTerminal() {
 		return
 	}
-	hasFailed := countsAsFailure(i)
-	switch {
-	case i.KillReason == killReasonTimeLimit:
-		hasFailed = true
-	case i.Spec.IsRun() && i.Condition == core.Finished:
+	if neverReachedAgent(old.Tasks[k], u) || u.Reason == "INVALID_OFFERS" {
+		return
+	}
+
+	isFinishedRun := i.Spec.IsRun() && i.Condition == core.Finished && i.KillReason != killReasonTimeLimit
+	if isFinishedRun {
 		m.queue.RecordSuccessfulRun(i)
 		return
-	case i.Spec.IsRun():
-	case i.Goal != core.GoalRunning || i.KillReason == core.KilledWithTarget:
-		return
-	case m.availabilityOf(old) == core.Unproven: // This includes a hanging task that a user has killed.
-		hasFailed = true
-	case m.now >= i.ActiveSince+provenRunMs:
-		return
 	}
-	if hasFailed {
+
+	if m.countsAgainstAgent(old, i) {
 		m.queue.RecordFailedLaunch(i)
 	}
+}
+
+// countsAgainstAgent reports whether the termination of a launch may be the fault of its agent.
+func (m *Machine) countsAgainstAgent(old, i *core.Instance) bool {
+	switch {
+	case i.KillReason == killReasonTimeLimit:
+		return true
+	case i.Spec.IsRun():
+		return countsAsFailure(i)
+	case i.Goal != core.GoalRunning || i.KillReason == core.KilledWithTarget:
+		return false
+	case m.availabilityOf(old) == core.Unproven: // This includes a hanging task that a user has killed.
+		return true
+	case m.now >= i.ActiveSince+provenRunMs:
+		return false
+	}
+
+	return countsAsFailure(i)
 }

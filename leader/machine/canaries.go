@@ -22,15 +22,20 @@ func (SetCanaryWeight) command() {}
 
 func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
 	candidates, err := m.candidatesOf(cmd.ID, cmd.App)
+	if err != nil {
+		return err
+	}
+
 	for _, spec := range candidates {
-		c := *core.UnpromotedCanary(spec)
-		c.Weight = &cmd.Percent
-		c.WeightSetBy = cmd.By
-		c.WeightSetAt = m.now
-		m.st.PutSpec(core.WithCanary(spec, &c))
+		canary := *core.UnpromotedCanary(spec)
+		canary.Weight = &cmd.Percent
+		canary.WeightSetBy = cmd.By
+		canary.WeightSetAt = m.now
+		m.st.PutSpec(core.WithCanary(spec, &canary))
 		m.publishWeightChange(spec.SpecID(), spec)
 	}
-	return err
+
+	return nil
 }
 
 // candidatesOf returns the candidates that a command for a deployment modifies. On an error, it returns none.
@@ -39,18 +44,20 @@ func (m *Machine) candidatesOf(deployment string, app core.PathID) ([]core.RunSp
 	if !isListed {
 		return nil, DeploymentNotFound(deployment)
 	}
+
 	candidates := observed.Candidates(&m.st.View, d, app)
 	if len(candidates) == 0 || d.Failure != "" {
 		return nil, noCandidatesError(d, app)
 	}
+
 	size := 0
 	for _, spec := range candidates {
 		size += state.RowSize(spec)
 	}
-	err := m.checkStoreSpace(m.scope, size)
-	if err != nil {
+	if err := m.checkStoreSpace(m.scope, size); err != nil {
 		return nil, err
 	}
+
 	return candidates, nil
 }
 
@@ -59,19 +66,25 @@ func noCandidatesError(d *core.Deployment, app core.PathID) error {
 		return core.Errorf(core.Conflict, "%s has no canaries awaiting promotion in the current step of deployment %s; "+
 			"check the deployment's steps", app, d.ID)
 	}
+
 	return core.Errorf(core.Conflict, "deployment %s has no canaries awaiting promotion; to use canaries, "+
 		"deploy with the STADION_CANARY label or the canary query parameter", d.ID)
 }
 
-// promote releases the candidates in the current step of a deployment. No
-// other function releases a candidate. On an error, it changes nothing.
+// promote releases the candidates in the current step of a deployment. No other function releases a candidate. On an
+// error, it changes nothing.
 func (m *Machine) promote(cmd Promote) error {
 	candidates, err := m.candidatesOf(cmd.ID, cmd.App)
+	if err != nil {
+		return err
+	}
+
 	for _, spec := range candidates {
-		r := *m.st.Release(spec.SpecID())
-		r.State = core.ReleaseRolling
-		m.st.PutRelease(spec.SpecID(), &r)
+		release := *m.st.Release(spec.SpecID())
+		release.State = core.ReleaseRolling
+		m.st.PutRelease(spec.SpecID(), &release)
 		m.markDirty(spec.SpecID())
+
 		m.updateCanary(spec, func(version core.RunSpec) *core.Canary {
 			c := *cmp.Or(core.UnpromotedCanary(version), core.UnpromotedCanary(spec))
 			c.PromotedBy = cmd.By
@@ -80,7 +93,8 @@ func (m *Machine) promote(cmd Promote) error {
 		})
 		m.publishWeightChange(spec.SpecID(), spec)
 	}
-	return err
+
+	return nil
 }
 
 // updateCanary replaces the canary state of the current version of a spec, and of the earlier versions that have the
@@ -92,6 +106,7 @@ func (m *Machine) updateCanary(current core.RunSpec, update func(version core.Ru
 			m.st.PutVersion(core.WithCanary(version, update(version)))
 		}
 	}
+
 	m.st.PutSpec(core.WithCanary(current, update(current)))
 }
 
@@ -105,12 +120,14 @@ func (m *Machine) publishWeightChange(id core.PathID, before core.RunSpec) {
 		}
 		return nil
 	}
+
 	current, _ := m.st.Spec(id)
 	weight := weightOf(current)
 	d, isHeld := m.st.DeploymentOf(id)
 	if !isHeld || equalPtr(weightOf(before), weight) {
 		return
 	}
+
 	body := core.DeploymentWeight{ID: d.ID, Weights: map[core.PathID]int{}}
 	if weight != nil {
 		body.Weights[id] = *weight

@@ -25,36 +25,47 @@ func DeploymentNotFound(id string) error {
 // their new stored engine, and no deployment would check that they work on that engine.
 func (m *Machine) cancelDeployment(c CancelDeployment) (UpdateResult, error) {
 	d, isListed := m.st.ListedDeployment(c.ID)
-	switch {
-	case !isListed:
+	if !isListed {
 		return UpdateResult{}, DeploymentNotFound(c.ID)
+	}
+
+	switch {
 	case d.Failure != "":
-		for _, failed := range slices.Collect(m.st.FailedDeployments()) {
-			if failed.ID == d.ID || failed.Origin == d.ID {
-				m.st.RemoveFailedDeploymentOf(failed.Specs[0].ID)
-			}
-		}
-		if withdrawal, isRunning := m.st.HolderOf(d.Specs[0].ID); isRunning {
-			return UpdateResult{Version: withdrawal.Version, Deployment: withdrawal.ID}, nil
-		}
-		return m.applyChange(core.Change{Rollback: true, By: c.By}, nil, rollback{})
+		return m.dismissFailedDeployment(d, c.By)
 	case c.Force && !d.IsMove():
 		return UpdateResult{}, m.stopDeployment(d, c.By)
+	default:
+		return m.revertDeployment(d, c.By, "")
 	}
-	return m.revertDeployment(d, c.By, "")
+}
+
+// dismissFailedDeployment removes a deployment from the list that the server has already rolled back. The client expects
+// a deployment that performs the rollback, so it gets the running one or an empty one.
+func (m *Machine) dismissFailedDeployment(d *core.Deployment, by core.Author) (UpdateResult, error) {
+	for _, failed := range slices.Collect(m.st.FailedDeployments()) {
+		if failed.ID == d.ID || failed.Origin == d.ID {
+			m.st.RemoveFailedDeploymentOf(failed.Specs[0].ID)
+		}
+	}
+
+	if withdrawal, isRunning := m.st.HolderOf(d.Specs[0].ID); isRunning {
+		return UpdateResult{Version: withdrawal.Version, Deployment: withdrawal.ID}, nil
+	}
+
+	return m.applyChange(core.Change{Rollback: true, By: by}, nil, rollback{})
 }
 
 // stopDeployment deletes a deployment. Its rollouts stay as they are, and the scale check kills none of their surplus instances
 // for ScaleIntervalMs. The releases that have not begun to roll are withdrawn.
 func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
-	ch := observed.WithdrawalsOfStop(&m.st.View, d)
-	ch.By = by
-	if len(ch.Put)+len(ch.Remove) > 0 {
-		_, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, isStop: true})
-		if err != nil {
+	withdrawals := observed.WithdrawalsOfStop(&m.st.View, d)
+	withdrawals.By = by
+	if len(withdrawals.Put)+len(withdrawals.Remove) > 0 {
+		if _, err := m.applyChange(withdrawals, nil, rollback{deploymentID: d.ID, isStop: true}); err != nil {
 			return err
 		}
 	}
+
 	m.abandonDeployment(d.ID, deploymentOutcome{result: core.ResultStopped, by: by})
 	for _, a := range d.AffectedSpecs() {
 		m.setRelease(a.Spec, nil)
@@ -62,6 +73,7 @@ func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
 			m.specs.surplusKeptUntil[a.Spec] = m.now.Add(ms(m.cfg.ScaleIntervalMs))
 		}
 	}
+
 	return nil
 }
 
@@ -71,6 +83,7 @@ func (m *Machine) revertDeployment(d *core.Deployment, by core.Author, reason st
 	if err != nil {
 		return UpdateResult{}, err
 	}
+
 	ch.By = by
 	return m.applyChange(ch, nil, rollback{deploymentID: d.ID, reason: reason})
 }
@@ -80,45 +93,58 @@ func (m *Machine) revertDeployment(d *core.Deployment, by core.Author, reason st
 func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts rollback, successor string) (rests []*core.Deployment) {
 	actions := deployments.ActionsIn(p.Steps)
 	isTaken := func(id core.PathID) bool { return actions[id] != "" }
+
 	for _, id := range append([]string{reverts.deploymentID}, p.conflicts...) {
 		d, isRunning := m.st.Deployment(id)
 		if !isRunning {
 			continue
 		}
-		outcome := deploymentOutcome{result: core.ResultReplaced, by: ch.By, successor: successor}
+
+		// The end of the deployment and its rest depend on whether it has a protected release.
 		hasRelease := slices.ContainsFunc(d.AffectedSpecs(), func(a core.Action) bool { return m.st.Release(a.Spec) != nil })
 		hasFailed := hasRelease && reverts.reason != ""
+		isReverted := id == reverts.deploymentID
+		isReplacedInPart := slices.Contains(ch.Replaces, id)
+
+		outcome := deploymentOutcome{result: core.ResultReplaced, by: ch.By, successor: successor}
 		rest, isMove := p.remainingMoves[id]
 		switch {
 		case rest != nil:
 			rest.ID = m.newUUID()
 			outcome.reason = "another change canceled the move of the apps that it changed, and deployment " + rest.ID +
 				" moves the other apps but no group or job"
-		case id == reverts.deploymentID && reverts.isStop:
+		case isReverted && reverts.isStop:
 			outcome.result = core.ResultStopped
-		case id == reverts.deploymentID || hasFailed || slices.Contains(ch.Replaces, id):
+		case isReverted || hasFailed || isReplacedInPart:
 			outcome.result = core.ResultRolledBack
 			outcome.reason = reverts.reason
 		case isMove:
 			outcome.reason = "a forced change canceled the move"
 		}
-		if !d.IsMove() && outcome.result != core.ResultStopped && (hasRelease || d.Origin != "" || slices.Contains(ch.Replaces, id)) {
+
+		// Only a plain deployment loses the actions that the change does not take over.
+		keepsRest := hasRelease || d.Origin != "" || isReplacedInPart
+		if keepsRest && !d.IsMove() && outcome.result != core.ResultStopped {
 			rest = deployments.Remaining(d, &m.st.View, isTaken, func(id core.PathID) bool { return !m.st.HasFinished(d, id) })
 			rest.ID = m.newUUID()
 			rest.Origin = cmp.Or(d.Origin, d.ID)
 			rest.Slot = slotOf(d)
 			rest.Autoscaled = nil
 		}
+
+		// The failed part stays listed, because clients take a deployment that disappears for a success.
 		if failed := deployments.Restrict(d, isTaken); hasFailed && len(failed.Steps) > 0 {
 			failed.Failure = reverts.reason
 			m.st.PutFailedDeployment(failed)
 		}
+
 		m.abandonDeployment(id, outcome)
 		if rest != nil && len(rest.Steps) > 0 {
 			rest.StartedAt = m.now
 			rests = append(rests, rest)
 		}
 	}
+
 	return rests
 }
 
@@ -129,11 +155,13 @@ func (m *Machine) abandonDeployment(id string, outcome deploymentOutcome) {
 	if !ok {
 		return
 	}
+
 	m.st.RemoveDeployment(id)
 	m.forgetDeployment(d)
 	m.recordEndedDeployment(d, outcome)
 	m.publishDeployment("deployment_failed", d,
 		core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: cancelledReason})
+
 	for _, a := range d.AffectedSpecs() {
 		m.recheckOutdated(a.Spec)
 	}

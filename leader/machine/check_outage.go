@@ -52,15 +52,18 @@ func (g *checkGroups[K]) add(key K, delta checkCount, isSilent func(checkCount) 
 	if g.counts == nil {
 		g.counts = make(map[K]checkCount)
 	}
+
 	count := g.counts[key]
 	if isSilent(count) {
 		g.silent--
 	}
+
 	count.all += delta.all
 	count.silent += delta.silent
 	if isSilent(count) {
 		g.silent++
 	}
+
 	g.counts[key] = count
 	if count.all == 0 {
 		delete(g.counts, key)
@@ -76,6 +79,7 @@ func (t *checkTracker) count(k probeKey, check trackedCheck, sign int) {
 	if check.silentSince != 0 {
 		delta.silent = sign
 	}
+
 	t.instances.add(k.instance, delta, checkCount.isAllSilent)
 	t.agents.add(check.agent, delta, checkCount.isAllSilent)
 	t.apps.add(check.app, delta, checkCount.isMostlySilent)
@@ -98,8 +102,11 @@ func (t *checkTracker) remove(k probeKey) {
 
 // isOutage reports whether most agents and most teams are silent. The apps of one restricted user are never enough.
 func (t *checkTracker) isOutage() bool {
-	return t.instances.silent >= minOutageInstances && t.apps.silent >= minOutageApps && t.agents.isMostlySilent() &&
-		t.teams.isMostlySilent() && (t.teams.silent > 1 || t.operators.counts[true].isMostlySilent())
+	isLargeEnough := t.instances.silent >= minOutageInstances && t.apps.silent >= minOutageApps
+	isWidespread := t.agents.isMostlySilent() && t.teams.isMostlySilent()
+	exceedsOneRestrictedTeam := t.teams.silent > 1 || t.operators.counts[true].isMostlySilent()
+
+	return isLargeEnough && isWidespread && exceedsOneRestrictedTeam
 }
 
 // acceptFailures ends an outage although the checks are still silent. It stops tracking those checks, so their
@@ -110,6 +117,7 @@ func (t *checkTracker) acceptFailures() {
 			t.remove(k)
 		}
 	}
+
 	t.outageSince = 0
 }
 
@@ -119,6 +127,7 @@ func (m *Machine) markResponding(i *core.Instance, k probeKey) {
 	if check, isTracked := t.checks[k]; isTracked && check.silentSince == 0 {
 		return
 	}
+
 	if spec, exists := m.st.Spec(i.Spec); exists {
 		t.put(k, trackedCheck{agent: i.Agent.ID, app: i.Spec, team: core.TeamOf(spec)})
 	} else {
@@ -131,6 +140,7 @@ func (m *Machine) trackCheck(i *core.Instance, k probeKey, outcome ProbeOutcome)
 	if !m.activeProbes[k] {
 		return
 	}
+
 	c := m.connectionOf(i)
 	if outcome != ProbeUnanswered {
 		c.checks.lastResponse = m.now
@@ -139,6 +149,7 @@ func (m *Machine) trackCheck(i *core.Instance, k probeKey, outcome ProbeOutcome)
 		check.silentSince = m.now
 		c.checks.put(k, check)
 	}
+
 	m.updateCheckOutage(c)
 }
 
@@ -153,16 +164,19 @@ func (m *Machine) untrackCheck(k probeKey) {
 // updateCheckOutage enters or leaves safe mode, depending on whether the tracked checks indicate an outage.
 func (m *Machine) updateCheckOutage(c *connection) {
 	t := &c.checks
-	outage := t.isOutage() && m.cfg.SafeModeTimeoutMs > 0
-	switch {
-	case outage == (t.outageSince != 0):
+	isOutage := t.isOutage() && m.cfg.SafeModeTimeoutMs > 0
+	wasOutage := t.outageSince != 0
+	if isOutage == wasOutage {
 		return
-	case outage:
+	}
+
+	if isOutage {
 		t.outageSince = m.now
-	default:
+	} else {
 		t.outageSince = 0
 		t.recoveredAt = m.now
 	}
+
 	m.publishSafeModes()
 }
 
@@ -184,14 +198,18 @@ func (m *Machine) canKillUnhealthy(i *core.Instance, k probeKey, hc core.HealthC
 	case t.outageSince != 0:
 		return false
 	}
+
+	// A check that never got a response, or that has been silent for as long as safe mode lasts, gets no more time.
 	since := t.checks[k].silentSince
 	if since == 0 || m.now >= m.safeModeDeadline(since) {
 		return true
 	}
+
 	// After an outage, allow enough time for every check to run once over the restored network.
 	if m.now < t.recoveredAt.Add(ms(int64(hc.IntervalSeconds+hc.TimeoutSeconds)*1000)) {
 		return false
 	}
+
 	// An outage is detected only after most checks are silent, and a check with a short interval can reach its failure
 	// limit before then. Kill the instance only if another check has got a response since this check became silent,
 	// because that shows that the network works.

@@ -31,10 +31,12 @@ func (m *Machine) setCompatVersion(id uint64, c SetCompatVersion) {
 		m.reply(id, nil, err)
 		return
 	}
+
 	m.st.SetCompatVersion(c.Version)
 	if c.Version != previous {
 		m.log(false, "", "compatibility version changed from %s to %s", previous, c.Version)
 	}
+
 	m.reply(id, previous, nil)
 }
 
@@ -42,15 +44,17 @@ func (m *Machine) setCompatVersion(id uint64, c SetCompatVersion) {
 // and has never had an app or pod. It runs before the first snapshot is taken, so that even the first request gets the
 // defaults of that version.
 func (m *Machine) initCompatVersion() {
-	if initial := m.cfg.InitialCompatVersion; initial != core.CompatNewest && !m.st.HasCompatVersion() &&
-		m.st.TreeVersion() == 0 {
+	initial := m.cfg.InitialCompatVersion
+	isNewCluster := !m.st.HasCompatVersion() && m.st.TreeVersion() == 0
+	if isNewCluster && initial != core.CompatNewest {
 		m.st.SetCompatVersion(initial)
 	}
 }
 
 func (m *Machine) warnOfUnusedInitialVersion() {
-	if initial, current := m.cfg.InitialCompatVersion, m.st.CompatVersion(); initial != core.CompatNewest &&
-		initial != current {
+	initial := m.cfg.InitialCompatVersion
+	current := m.st.CompatVersion()
+	if initial != core.CompatNewest && initial != current {
 		m.log(true, "", "--initial_compat_version %s has no effect on this existing cluster, which has version %s",
 			initial, current)
 	}
@@ -68,18 +72,24 @@ type SetEventCallback struct {
 
 func (SetEventCallback) command() {}
 
-func (m *Machine) setEventCallback(id uint64, c SetEventCallback) {
+func (m *Machine) setEventCallback(c SetEventCallback) error {
 	urls := slices.Clone(m.st.EventCallbacks())
-	switch n := slices.Index(urls, c.URL); {
-	case c.IsSubscribed == (n >= 0):
-	case !c.IsSubscribed:
-		m.st.SetEventCallbacks(slices.Delete(urls, n, n+1))
-	case len(urls) >= MaxEventCallbacks:
-		m.reply(id, nil, core.Errorf(core.LimitReached, "The limit of %d event callbacks is reached. Remove unused callbacks "+
-			"with DELETE /v2/eventSubscriptions.", MaxEventCallbacks))
-		return
-	default:
-		m.st.SetEventCallbacks(append(urls, c.URL))
+	n := slices.Index(urls, c.URL)
+	wasSubscribed := n >= 0
+	if c.IsSubscribed == wasSubscribed {
+		return nil
 	}
-	m.reply(id, nil, nil)
+
+	if !c.IsSubscribed {
+		m.st.SetEventCallbacks(slices.Delete(urls, n, n+1))
+		return nil
+	}
+
+	if len(urls) >= MaxEventCallbacks {
+		return core.Errorf(core.LimitReached, "The limit of %d event callbacks is reached. Remove unused callbacks "+
+			"with DELETE /v2/eventSubscriptions.", MaxEventCallbacks)
+	}
+	m.st.SetEventCallbacks(append(urls, c.URL))
+
+	return nil
 }

@@ -33,12 +33,14 @@ func (m *Machine) connection(e core.Engine) *connection {
 			return c
 		}
 	}
+
 	c := &connection{engine: e, matchConfig: m.cfg.Offers}
 	c.kills.init()
 	c.master.init()
 	c.losses.reset()
 	c.checks.checks = make(map[probeKey]trackedCheck)
 	m.connections = append(m.connections, c)
+
 	return c
 }
 
@@ -105,16 +107,23 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 // handleSubscribed handles a new subscription to an engine. The roles and pending kills are sent again, and all tasks
 // are reconciled.
 func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
-	c.connected, c.rolesSent, c.registeredAt = true, false, m.now
+	c.connected = true
+	c.rolesSent = false
+	c.registeredAt = m.now
 	m.queue.RescindAll(c.engine)
+
 	storedID := m.st.Connection(c.engine).FrameworkID
 	m.st.SetConnection(c.engine, true, e.MasterURL, e.HomeRegion)
 	m.st.SetObservedSince(c.engine, m.now)
 	m.setAccess(c, nil) // The master may have been restarted with other flags.
-	c.matchConfig.HomeRegion, c.matchConfig.FrameworkID = e.HomeRegion, e.FrameworkID
+
+	c.matchConfig.HomeRegion = e.HomeRegion
+	c.matchConfig.FrameworkID = e.FrameworkID
 	c.matchConfig.Principal = cmp.Or(e.Principal, m.cfg.Offers.Principal)
-	m.unconfirmMaster(c, storedID != "" && storedID != e.FrameworkID)
-	if storedID != e.FrameworkID {
+
+	hasNewID := storedID != e.FrameworkID
+	m.unconfirmMaster(c, hasNewID && storedID != "")
+	if hasNewID {
 		m.st.SetFrameworkID(c.engine, e.FrameworkID)
 		m.keepOrphans(c)
 		m.publish("scheduler_registered_event", "",
@@ -122,16 +131,19 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	} else {
 		m.publish("scheduler_reregistered_event", "", core.SchedulerRegistered{Master: e.MasterURL})
 	}
+
 	c.resetRoles()
 	m.queue.DelayDaemons(m.now+strayReportMs, m.now+agentReregisterMs)
 	m.setCordons(c, e.Cordoned)
 	c.listing.isSupported = e.CanListTasks
+
 	if e.IsUnfamiliar {
 		m.keepOrphans(c)
 	}
 	if e.Running != nil {
 		m.applyTaskList(c, e.Running, m.now)
 	}
+
 	m.reconcileAll(c)
 	m.resendKills(c)
 }
@@ -142,8 +154,10 @@ func (m *Machine) handleDisconnected(c *connection, e offers.Disconnected) {
 	if c.connected {
 		m.publish("scheduler_disconnected_event", "", nil)
 	}
+
 	c.connected = false
 	m.queue.RescindAll(c.engine)
+
 	last := m.st.Connection(c.engine)
 	m.st.SetConnection(c.engine, false, last.MasterURL, last.HomeRegion)
 	m.log(true, "", "lost the connection to %s: %s", c.engine, e.Reason)
@@ -152,9 +166,13 @@ func (m *Machine) handleDisconnected(c *connection, e offers.Disconnected) {
 // isOwnReservation reports whether a reservation belongs to this scheduler. A reservation that was created under an
 // earlier framework ID counts too, provided that its instance is still known.
 func (m *Machine) isOwnReservation(framework, reservation string) bool {
-	if slices.ContainsFunc(m.connections, func(c *connection) bool { return c.matchConfig.FrameworkID == framework }) {
+	isCurrentFramework := slices.ContainsFunc(m.connections, func(c *connection) bool {
+		return c.matchConfig.FrameworkID == framework
+	})
+	if isCurrentFramework {
 		return true
 	}
+
 	id, _ := core.InstanceOfReservation(reservation)
 	i, ok := m.st.Instance(id)
 	return ok && i.Reservation != nil && i.Reservation.Framework == framework

@@ -37,6 +37,7 @@ func (m *Machine) startCountdown(kind timerKind, key string, durationMs int64, e
 	if m.countdowns.byTimer[t] != nil {
 		return
 	}
+
 	c := &countdown{durationMs: core.Timestamp(durationMs), remainingMs: core.Timestamp(durationMs), engines: engines}
 	m.countdowns.byTimer[t] = c
 	m.resumeCountdown(t, c)
@@ -55,6 +56,7 @@ func (m *Machine) resumeCountdown(t timer, c *countdown) {
 			return
 		}
 	}
+
 	m.timers.set(t.kind, t.key, m.now+c.remainingMs)
 }
 
@@ -63,13 +65,15 @@ func (m *Machine) settleCountdowns() {
 	var buffer [2]core.Engine // avoids an allocation in every batch
 	watched := buffer[:0]
 	for _, c := range m.connections {
-		if c.connected && !c.master.unconfirmed && !m.st.InSafeMode(c.engine) {
+		isWatching := c.connected && !c.master.unconfirmed && !m.st.InSafeMode(c.engine)
+		if isWatching {
 			watched = append(watched, c.engine)
 		}
 	}
 	if slices.Equal(watched, m.countdowns.watched) {
 		return
 	}
+
 	m.countdowns.watched = append(m.countdowns.watched[:0], watched...)
 	for t, c := range m.countdowns.byTimer {
 		if due, isRunning := m.timers.due[t]; isRunning {
@@ -85,23 +89,30 @@ func (m *Machine) settleCountdowns() {
 func (m *Machine) advanceClock(now core.Timestamp) {
 	previous := m.now
 	m.now = now
-	if now >= previous-maxTimerDelayMs && now <= previous+maxTimerDelayMs {
+
+	isSmallStep := now >= previous-maxTimerDelayMs && now <= previous+maxTimerDelayMs
+	if isSmallStep {
 		return
 	}
+
 	due, _ := m.timers.next()
-	if now > previous && now <= due+maxTimerDelayMs {
+	wasIdle := now > previous && now <= due+maxTimerDelayMs
+	if wasIdle {
 		return
 	}
+
 	m.countdowns.restartedAt = now
 	for _, c := range m.connections {
 		if c.connected {
 			m.st.SetObservedSince(c.engine, now)
 		}
 	}
+
 	for t, c := range m.countdowns.byTimer {
 		c.remainingMs = c.durationMs
 		m.resumeCountdown(t, c)
 	}
+
 	for d := range m.st.Deployments() {
 		m.restartMoveTimeout(d)
 	}

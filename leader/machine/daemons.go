@@ -53,6 +53,7 @@ func (m *Machine) restoreDaemons() {
 	for spec := range m.st.SpecsBelow(core.Root) {
 		m.registerDaemon(spec)
 	}
+
 	for id := range m.st.AllCounts() {
 		if _, exists := m.st.Spec(id); exists || id.IsRun() {
 			continue
@@ -75,17 +76,21 @@ func (m *Machine) checkDaemonLimit(u *deployments.Update, owner core.Owner) erro
 	if added == 0 {
 		return nil
 	}
+
+	// Count the daemons that remain after the update, in the whole cluster and in the owner's scope.
 	all := added
 	own := added
 	for _, id := range m.queue.Daemons() {
 		old, _ := m.st.Spec(id)
-		if next, _ := u.Target.Spec(id); core.IsDaemon(old) && core.IsDaemon(next) {
+		next, _ := u.Target.Spec(id)
+		if core.IsDaemon(old) && core.IsDaemon(next) {
 			all++
 			if next.SpecVersionInfo().Owner.Scope == owner.Scope {
 				own++
 			}
 		}
 	}
+
 	switch {
 	case all > maxDaemons:
 		return core.NewValidationError("/labels/"+core.LabelDaemon,
@@ -94,6 +99,7 @@ func (m *Machine) checkDaemonLimit(u *deployments.Update, owner core.Owner) erro
 		return core.NewValidationError("/labels/"+core.LabelDaemon, fmt.Sprintf("you would have %d daemons, and the rest of "+
 			"the limit of %d is reserved for other users; delete or combine daemons", own, maxDaemons))
 	}
+
 	return nil
 }
 
@@ -103,37 +109,45 @@ func (m *Machine) updateDaemonTarget(id core.PathID) {
 	if !m.queue.IsDaemon(id) {
 		return
 	}
+
 	spec, exists := m.st.Spec(id)
 	if exists {
 		m.st.AccountDaemon(spec)
 	}
+
 	if d, isHeld := m.st.HolderOf(id); isHeld && core.IsEnabledDaemon(spec) && m.isDaemonVersionWithheld(d, spec) {
 		spec = observed.Fallback(&m.st.View, id)
 	}
 	if !core.IsEnabledDaemon(spec) {
 		spec = nil
 	}
+
 	m.queue.SetDaemonTarget(id, spec)
 }
 
 // isDaemonVersionWithheld reports whether a deployment must not bring its version of a daemon to new agents now.
 func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec) bool {
 	id := spec.SpecID()
-	a, _ := d.CurrentActionOn(id)
-	if r := m.st.Release(id); hasLaterAction(d, id) || r != nil && r.State != core.ReleaseRolling {
+	release := m.st.Release(id)
+	isHeldByRelease := release != nil && release.State != core.ReleaseRolling
+	if isHeldByRelease || hasLaterAction(d, id) {
 		return true
 	}
+
 	if m.deploys.completedActions[d.ID][id] { // Nothing would replace a further instance of the previous version.
 		return false
 	}
-	if a.Kind != core.ActionRestart || d.IsRecovery() {
+	if action, _ := d.CurrentActionOn(id); action.Kind != core.ActionRestart || d.IsRecovery() {
 		return false
 	}
+
+	// If the new version has taken down an agent, it must not reach further agents while the upgrade is running.
 	for i := range m.st.InstancesOf(id) {
 		if i.Goal == core.GoalRunning && deployments.IsLostByUpgrade(spec, i) {
 			return m.hasOldInstances(spec)
 		}
 	}
+
 	return false
 }
 
@@ -151,14 +165,19 @@ func (m *Machine) hasOldInstances(spec core.RunSpec) bool {
 // only record that its agent uses the allowance of an upgrade, so it is kept while the upgrade can still affect other
 // agents. The loss of a drained agent is expected and does not count.
 func (m *Machine) isKeptForUpgrade(i *core.Instance) bool {
-	if !m.queue.IsDaemon(i.Spec) || i.Goal != core.GoalRunning || !deployments.HasUsedAgent(i) || m.st.Drain(i.Agent.ID) != nil {
+	if !m.queue.IsDaemon(i.Spec) || i.Goal != core.GoalRunning {
 		return false
 	}
+	if !deployments.HasUsedAgent(i) || m.st.Drain(i.Agent.ID) != nil {
+		return false
+	}
+
 	spec, exists := m.st.Spec(i.Spec)
 	_, isHeld := m.st.HolderOf(i.Spec)
 	if !exists || !isHeld {
 		return false
 	}
+
 	if core.UnpromotedCanary(spec) != nil { // Canaries may wait for days while other agents come and go.
 		return i.Version >= spec.SpecVersionInfo().LastConfigChangeAt
 	}
@@ -180,6 +199,7 @@ func (m *Machine) completeDaemonView(v *deployments.SpecView) {
 	} else {
 		v.Daemon.DiscoverySince = m.now
 	}
+
 	need := offers.Need{Spec: v.Target, Instance: &core.Instance{Spec: v.Target.SpecID()}}
 	v.Daemon.AllowsAgent = func(agent *core.AgentInfo) bool {
 		if need.Compiled == nil { // Compile on first use, because only upgrades call this function.
@@ -216,27 +236,37 @@ func (m *Machine) replaceDaemonInstances(target core.RunSpec, old []*core.Instan
 // that does not belong to the current launch of any instance. It typically appears when an agent returns after the
 // task's instance was expunged.
 func (m *Machine) trackStrayTask(c *connection, u offers.StatusUpdate) {
-	id, ok := u.TaskID.Instance()
-	if !ok { // The ID may have the form of an old compatibility version.
-		name, err := core.ParseTaskID(u.TaskID)
-		if err != nil {
-			return
-		}
-		id = name.Instance
+	id, ok := instanceOfTask(u.TaskID)
+	if !ok {
+		return
 	}
-	cond := conditionOf(u)
-	isStray := isAlive(cond) || cond == core.Killing
+
 	var spec core.PathID
+	isCurrentTask := false
 	if i, isKnown := m.st.Instance(id); isKnown {
 		spec = i.Spec
-		isStray = isStray && !slices.ContainsFunc(i.Tasks, func(t core.Task) bool {
+		isCurrentTask = slices.ContainsFunc(i.Tasks, func(t core.Task) bool {
 			return t.ID == u.TaskID && !t.Condition.IsTerminal()
 		})
 	} else {
 		spec = id.Spec()
 	}
-	m.queue.SetStrayTask(spec, queue.StrayTask{TaskRef: offers.TaskRef{TaskID: u.TaskID, AgentID: u.AgentID}, Engine: c.engine},
-		isStray)
+
+	condition := conditionOf(u)
+	isLive := isAlive(condition) || condition == core.Killing
+	task := queue.StrayTask{TaskRef: offers.TaskRef{TaskID: u.TaskID, AgentID: u.AgentID}, Engine: c.engine}
+	m.queue.SetStrayTask(spec, task, isLive && !isCurrentTask)
+}
+
+// instanceOfTask returns the instance that a task ID names, or false if the ID has no known form.
+func instanceOfTask(task core.TaskID) (core.InstanceID, bool) {
+	if id, ok := task.Instance(); ok {
+		return id, true
+	}
+
+	// The ID may have the form of an old compatibility version.
+	name, err := core.ParseTaskID(task)
+	return name.Instance, err == nil
 }
 
 // sweepDaemons removes from the launch queue the agents that are gone and the deleted daemons that have no instances
@@ -248,6 +278,7 @@ func (m *Machine) sweepDaemons() {
 			c.reconciling.restartRequests()
 		}
 	}
+
 	m.queue.ExpireDaemonAgents(func(i *core.Instance) bool { return m.expectsOffers(m.connectionOf(i), i.Role) })
 	for _, id := range m.queue.Daemons() {
 		if _, exists := m.st.Spec(id); !exists && m.st.Counts(id).Instances == 0 {
@@ -257,9 +288,17 @@ func (m *Machine) sweepDaemons() {
 }
 
 func (m planner) NewDaemonInstance(spec core.RunSpec, agent *core.AgentInfo) *core.Instance {
-	return &core.Instance{ID: core.NewInstanceIDFor(spec.SpecID(), false, m.newUUID(), m.st.CompatVersion()),
-		Spec: spec.SpecID(), Version: spec.SpecVersion(), Role: spec.SpecRole(), Goal: core.GoalRunning,
-		Condition: core.Scheduled, Since: m.now, QueuedAt: m.now, Agent: agent}
+	return &core.Instance{
+		ID:        core.NewInstanceIDFor(spec.SpecID(), false, m.newUUID(), m.st.CompatVersion()),
+		Spec:      spec.SpecID(),
+		Version:   spec.SpecVersion(),
+		Role:      spec.SpecRole(),
+		Goal:      core.GoalRunning,
+		Condition: core.Scheduled,
+		Since:     m.now,
+		QueuedAt:  m.now,
+		Agent:     agent,
+	}
 }
 
 func (m planner) AddWaiting(i *core.Instance) {
@@ -280,6 +319,7 @@ func (m planner) DropWaiting(i *core.Instance) {
 		}
 		return
 	}
+
 	m.stopInstance(i, "AgentExcluded", false)
 	m.batchLimit.RequestNextBatch()
 }
@@ -291,6 +331,7 @@ func (m planner) RequestUnknownTasks(i *core.Instance) core.Timestamp {
 		c.strayCheckAt = max(m.now, c.strayCheckAt+interval)
 		m.timers.set(timerStrayCheck, string(c.engine), c.strayCheckAt)
 	}
+
 	return c.strayCheckAt + strayReportMs
 }
 

@@ -12,6 +12,7 @@ func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
 	if i.Goal != core.GoalRunning || !isDefined || !deployments.MayOverlap(spec, target) {
 		return
 	}
+
 	m.setGoal(i, core.GoalDecommissioned, i.KillReason)
 	m.scheduleReplacement(i)
 }
@@ -20,9 +21,20 @@ func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
 // keeps the version, the role and the launch count. It is therefore equivalent to a relaunch, and is allowed even while a
 // deployment locks the spec.
 func (m *Machine) scheduleReplacement(i *core.Instance) {
-	replacement := &core.Instance{ID: core.NewInstanceIDFor(i.Spec, i.Pod, m.newUUID(), m.st.CompatVersion()),
-		Spec: i.Spec, Pod: i.Pod, Version: i.Version, Role: i.Role, Incarnation: i.Incarnation, WasAvailable: i.WasAvailable,
-		Goal: core.GoalRunning, Condition: core.Scheduled, Since: m.now, QueuedAt: m.now}
+	replacement := &core.Instance{
+		ID:           core.NewInstanceIDFor(i.Spec, i.Pod, m.newUUID(), m.st.CompatVersion()),
+		Spec:         i.Spec,
+		Pod:          i.Pod,
+		Version:      i.Version,
+		Role:         i.Role,
+		Incarnation:  i.Incarnation,
+		WasAvailable: i.WasAvailable,
+		Goal:         core.GoalRunning,
+		Condition:    core.Scheduled,
+		Since:        m.now,
+		QueuedAt:     m.now,
+	}
+
 	m.putInstance(replacement)
 	m.publishInstanceChanged(replacement)
 }

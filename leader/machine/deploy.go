@@ -52,8 +52,11 @@ type specWork struct {
 }
 
 func newSpecWork() specWork {
-	return specWork{lastReconciled: make(map[core.PathID]core.Timestamp), needsOutdatedCount: make(map[core.PathID]bool),
-		surplusKeptUntil: make(map[core.PathID]core.Timestamp)}
+	return specWork{
+		lastReconciled:     make(map[core.PathID]core.Timestamp),
+		needsOutdatedCount: make(map[core.PathID]bool),
+		surplusKeptUntil:   make(map[core.PathID]core.Timestamp),
+	}
 }
 
 // deploymentProgress holds the progress of the current step of each running deployment.
@@ -63,8 +66,10 @@ type deploymentProgress struct {
 }
 
 func newDeploymentProgress() deploymentProgress {
-	return deploymentProgress{completedActions: make(map[string]map[core.PathID]bool),
-		stalls: make(map[stallKey]*actionProgress)}
+	return deploymentProgress{
+		completedActions: make(map[string]map[core.PathID]bool),
+		stalls:           make(map[stallKey]*actionProgress),
+	}
 }
 
 // reachedCreateLimit reports whether this Settle has reached its limit of new instances, and if so requests another
@@ -74,6 +79,7 @@ func (m *Machine) reachedCreateLimit() bool {
 	if m.specs.scheduledInSettle < maxCreatesPerBatch {
 		return false
 	}
+
 	m.batchLimit.RequestNextBatch()
 	return true
 }
@@ -86,17 +92,21 @@ func (m *Machine) settleSpecs() {
 			m.batchLimit.RequestNextBatch()
 			return
 		}
+
 		for _, id := range m.specs.dirty.Keys() {
 			if !m.batchLimit.HasCapacity() || m.reachedCreateLimit() {
 				return
 			}
+
 			m.specs.dirty.Delete(id)
 			m.specs.unlaunchable.Delete(id)
-			if !m.isAwaitingTaskList(id) && !m.isRateLimited(id) {
-				m.batchLimit.Spend(reconcileEffort)
-				m.settleSpec(id)
-				m.settleBindings(id)
+			if m.isAwaitingTaskList(id) || m.isRateLimited(id) {
+				continue
 			}
+
+			m.batchLimit.Spend(reconcileEffort)
+			m.settleSpec(id)
+			m.settleBindings(id)
 		}
 	}
 }
@@ -109,15 +119,18 @@ func (m *Machine) isRateLimited(id core.PathID) bool {
 		delete(m.specs.lastReconciled, id)
 		return false
 	}
+
 	interval := core.Timestamp(max(minReconcileIntervalMs, n/instancesPerIntervalMs))
 	if last, ok := m.specs.lastReconciled[id]; ok && m.now < last+interval {
 		m.timers.setIfEarlier(timerSpec, string(id), last+interval)
 		return true
 	}
+
 	m.specs.lastReconciled[id] = m.now
 	return false
 }
 
+// settleSpec reconciles one spec with its definition.
 func (m *Machine) settleSpec(id core.PathID) {
 	// The spec may have finished its part under the previous leader, or its step may be waiting to be closed.
 	if d, isLocked := m.st.DeploymentOf(id); isLocked && m.st.HasFinished(d, id) {
@@ -126,35 +139,54 @@ func (m *Machine) settleSpec(id core.PathID) {
 			m.advanceDeployment(d.ID)
 		}
 	}
-	d, locked := m.st.HolderOf(id)
-	if locked && m.st.Release(id) != nil {
+
+	d, isHeld := m.st.HolderOf(id)
+	if isHeld && m.st.Release(id) != nil {
 		m.settleRelease(id, d)
 	}
 	m.advanceStable(id, false)
-	m.settleOutdated(id, locked)
+	m.settleOutdated(id, isHeld)
 	m.updateDaemonTarget(id)
-	if !locked {
+
+	if isHeld {
+		m.settleHeldSpec(id, d)
+	} else {
 		m.scaleCheck(id)
+	}
+}
+
+// settleHeldSpec performs the work that a deployment has for one of its specs now.
+func (m *Machine) settleHeldSpec(id core.PathID, d *core.Deployment) {
+	delete(m.specs.surplusKeptUntil, id)
+	action, isCurrent := d.CurrentActionOn(id)
+
+	// A move holds its finished specs, which must still replace their lost instances.
+	isIdleInStep := !isCurrent || m.deploys.completedActions[d.ID][id]
+	if d.Move != nil && isIdleInStep && !hasLaterAction(d, id) {
+		m.scaleCheck(id)
+	}
+
+	switch {
+	case isCurrent:
+		m.runAction(d, action)
+		m.advanceDeployment(d.ID)
+	case m.st.Release(id) != nil:
+		m.maintainStableVersion(id, d)
+	}
+}
+
+// maintainStableVersion keeps the stable version of a spec running while its release waits for a later step.
+func (m *Machine) maintainStableVersion(id core.PathID, d *core.Deployment) {
+	// The step may finish in this batch, and the candidate's strategy then applies.
+	if d.StepStartedAt == m.now {
+		m.timers.setIfEarlier(timerSpec, string(id), m.now+1)
 		return
 	}
-	delete(m.specs.surplusKeptUntil, id)
-	a, isCurrent := d.CurrentActionOn(id)
-	if d.Move != nil && !hasLaterAction(d, id) && (!isCurrent || m.deploys.completedActions[d.ID][id]) {
-		m.scaleCheck(id) // A move holds its finished specs, which must still replace their lost instances.
-	}
-	if isCurrent {
-		m.runAction(d, a)
-		m.advanceDeployment(d.ID)
-	} else if m.st.Release(id) != nil { // A Waiting release maintains the stable version.
-		if d.StepStartedAt == m.now { // The step may finish in this batch, and the candidate's strategy then applies.
-			m.timers.setIfEarlier(timerSpec, string(id), m.now+1)
-			return
-		}
-		a = core.Action{Kind: core.ActionRestart, Spec: id}
-		v := m.specView(a, d)
-		m.applyDecision(a, v, m.nextDecision(a, v))
-		m.timers.setIfEarlier(timerSpec, string(id), m.now+actionRecheckMs)
-	}
+
+	action := core.Action{Kind: core.ActionRestart, Spec: id}
+	view := m.specView(action, d)
+	m.applyDecision(action, view, m.nextDecision(action, view))
+	m.timers.setIfEarlier(timerSpec, string(id), m.now+actionRecheckMs)
 }
 
 // runAction starts and stops the instances that one action of the current step requires, and records when the action is
@@ -164,25 +196,39 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 		return
 	}
 	m.moveUnprovenInstances(a.Spec)
-	v := m.specView(a, d)
-	dec := m.nextDecision(m.actionWithInherited(d, a), v)
-	m.applyDecision(a, v, dec)
-	m.trackProgress(d, a, v, dec)
-	m.rollBackStalledMove(d, a, dec)
-	if c, _ := d.ChangeOf(a.Spec); (dec.Done || dec.IsDelivered) && a.Kind != core.ActionStart {
-		m.advanceStable(a.Spec, a.Kind == core.ActionRestart || c.From == 0)
+
+	view := m.specView(a, d)
+	decision := m.nextDecision(m.actionWithInherited(d, a), view)
+	m.applyDecision(a, view, decision)
+	m.trackProgress(d, a, view, decision)
+	m.rollBackStalledMove(d, a, decision)
+
+	// A start action completes at once, so it proves nothing about the version.
+	hasDelivered := decision.Done || decision.IsDelivered
+	if hasDelivered && a.Kind != core.ActionStart {
+		change, _ := d.ChangeOf(a.Spec)
+		isNewConfiguration := a.Kind == core.ActionRestart || change.From == 0
+		m.advanceStable(a.Spec, isNewConfiguration)
 	}
-	if !dec.Done {
-		m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)
-		if dec.RecheckAt != 0 {
-			m.timers.setIfEarlier(timerSpec, string(a.Spec), dec.RecheckAt)
-		}
+
+	if decision.Done {
+		m.finishAction(d, a)
 		return
 	}
+
+	m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)
+	if decision.RecheckAt != 0 {
+		m.timers.setIfEarlier(timerSpec, string(a.Spec), decision.RecheckAt)
+	}
+}
+
+// finishAction completes an action. If it is the last action on its spec, the deployment no longer holds the spec.
+func (m *Machine) finishAction(d *core.Deployment, a core.Action) {
 	if a.Kind == core.ActionStop {
 		m.finishSpecRemoval(a.Spec)
 	}
 	m.completeAction(d, a)
+
 	if !hasLaterAction(d, a.Spec) {
 		m.st.FinishSpec(d, a)
 	}
@@ -205,19 +251,28 @@ func (m *Machine) nextDecision(a core.Action, v *deployments.SpecView) deploymen
 	return deployments.Next(a, v)
 }
 
-// applyDecision stops and schedules instances as a decision specifies.
-func (m *Machine) applyDecision(a core.Action, v *deployments.SpecView, dec deployments.Decision) {
-	reason := map[core.ActionKind]string{core.ActionStop: "DeletingApp", core.ActionScale: "DeploymentScaling",
-		core.ActionRestart: deployments.KilledForUpgrade}[a.Kind]
-	hasStoppedAll := m.stopInstances(a.Spec, dec.Stop, reason, a.Kind == core.ActionStop)
-	if len(dec.Replace) > 0 {
-		m.replaceDaemonInstances(v.Target, dec.Replace)
-	} else if hasStoppedAll && dec.Start > 0 && v.Target != nil {
-		m.scheduleInstances(v.Target, dec.Start)
+// applyDecision stops and schedules instances as a decision specifies. A decision assumes that all of its instances are
+// stopped, so nothing is scheduled while some of them remain for the next batch.
+func (m *Machine) applyDecision(a core.Action, v *deployments.SpecView, decision deployments.Decision) {
+	isPermanent := a.Kind == core.ActionStop
+	hasStoppedAll := m.stopInstances(a.Spec, decision.Stop, killReasonOfAction[a.Kind], isPermanent)
+
+	if len(decision.Replace) > 0 {
+		m.replaceDaemonInstances(v.Target, decision.Replace)
+	} else if hasStoppedAll && decision.Start > 0 && v.Target != nil {
+		m.scheduleInstances(v.Target, decision.Start)
 	}
-	if hasStoppedAll && dec.StartStable > 0 && v.Stable != nil {
-		m.scheduleInstances(v.Stable, dec.StartStable)
+
+	if hasStoppedAll && decision.StartStable > 0 && v.Stable != nil {
+		m.scheduleInstances(v.Stable, decision.StartStable)
 	}
+}
+
+// killReasonOfAction holds the reason that is stored with the instances that each kind of action stops.
+var killReasonOfAction = map[core.ActionKind]string{
+	core.ActionStop:    "DeletingApp",
+	core.ActionScale:   "DeploymentScaling",
+	core.ActionRestart: deployments.KilledForUpgrade,
 }
 
 // stopInstances stops the given instances and reports whether it stopped all of them. It stops at most maxStopsPerBatch
@@ -232,6 +287,7 @@ func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, rea
 			m.batchLimit.Spend(state.MaxEffort)
 			return false
 		}
+
 		if i, ok := m.st.Instance(id); ok {
 			m.stopInstance(i, reason, permanent)
 		}
@@ -242,6 +298,7 @@ func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, rea
 // specView builds the input for deployments.Next and charges its cost to the batch's budget.
 func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecView {
 	m.batchLimit.Spend(m.st.Counts(a.Spec).Instances / instancesPerEffort)
+
 	v := observed.ActionView(&m.st.View, m.now, a, d)
 	if v.Target != nil && d != nil && d.IsMove() {
 		v.ObservedSince = m.observedSince(v.Target)
@@ -249,6 +306,7 @@ func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecV
 	if core.IsDaemon(v.Target) {
 		m.completeDaemonView(v)
 	}
+
 	return v
 }
 
@@ -260,50 +318,63 @@ func (m *Machine) scaleCheck(id core.PathID) {
 		m.stopOrphans(id)
 		return
 	}
+
 	if m.hasInherited(id) && !core.IsDaemon(spec) {
 		if !m.moveOffDrainedAgents(spec) {
 			m.scaleWithoutKills(spec)
 		}
 		return
 	}
+
 	if core.UnpromotedCanary(spec) != nil { // Its deployment is unreadable, and the candidate must not spread.
 		return
 	}
+
 	if core.IsDaemon(spec) {
 		m.checkDaemon(spec)
 		return
 	}
+
 	if m.moveOffDrainedAgents(spec) {
 		return
 	}
-	counts, desired := m.st.Counts(id), m.st.DesiredInstances(spec)
-	if counts.Instances == desired && counts.Instances == counts.Running+counts.Waiting+counts.Staged &&
-		counts.Waiting == 0 {
+
+	// Most specs are complete, and their counts show that without a list of the instances.
+	counts := m.st.Counts(id)
+	desired := m.st.DesiredInstances(spec)
+	areAllActive := counts.Waiting == 0 && counts.Instances == counts.Running+counts.Staged
+	if areAllActive && counts.Instances == desired {
 		return
 	}
-	a := core.Action{Kind: core.ActionScale, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
-	v := m.specView(a, nil)
-	dec := deployments.ScaleCheck(desired, v)
+
+	action := core.Action{Kind: core.ActionScale, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
+	decision := deployments.ScaleCheck(desired, m.specView(action, nil))
 	if until := m.specs.surplusKeptUntil[id]; m.now < until {
 		m.timers.setIfEarlier(timerSpec, string(id), until)
-		dec.Stop = nil
+		decision.Stop = nil
 	} else {
 		delete(m.specs.surplusKeptUntil, id)
 	}
-	if m.stopInstances(id, dec.Stop, "OverCapacity", false) && dec.Start > 0 {
-		m.scheduleInstances(spec, dec.Start)
+
+	hasStoppedAll := m.stopInstances(id, decision.Stop, "OverCapacity", false)
+	if hasStoppedAll && decision.Start > 0 {
+		m.scheduleInstances(spec, decision.Start)
 	}
 }
 
 // beginStep starts step n (counted from 1) of a deployment and publishes deployment_info.
 func (m *Machine) beginStep(d *core.Deployment, n int) {
 	m.batchLimit.Spend(stepEffort * (len(d.Specs) + len(d.Steps)))
+
 	updated := *d
-	updated.CurrentStep, updated.StepStartedAt = n, m.now
+	updated.CurrentStep = n
+	updated.StepStartedAt = m.now
 	m.st.PutDeployment(&updated)
 	delete(m.deploys.completedActions, d.ID)
+
 	m.publishDeployment("deployment_info", &updated, stepEventBody(&updated))
 	m.publishCheckEvents(&updated)
+
 	for _, a := range updated.CurrentActions() {
 		if a.Kind == core.ActionRestart {
 			m.resetBackoff(a.Spec) // a restart is not delayed by earlier failures
@@ -330,26 +401,30 @@ func (m *Machine) advanceDeployment(id string) {
 	if !ok {
 		return
 	}
+
 	// Comparing the counts is enough, because a step has at most one action per spec.
 	if len(m.deploys.completedActions[id]) < len(d.CurrentActions()) {
 		return
 	}
-	isLastStep := d.CurrentStep == len(d.Steps)
+
 	endsRemovals := isRemoval(d.Steps[d.CurrentStep-1]) && !slices.ContainsFunc(d.Steps[d.CurrentStep:], isRemoval)
 	if endsRemovals && !m.releaseRemovedVolumes(d) {
 		m.markActionsDirty(d)
 		return
 	}
+
 	m.publishDeployment("deployment_step_success", d, stepEventBody(d))
-	if !isLastStep {
+	if d.CurrentStep < len(d.Steps) {
 		m.beginStep(d, d.CurrentStep+1)
 		return
 	}
+
 	m.st.RemoveDeployment(id)
 	m.forgetDeployment(d)
 	m.finishMove(d)
 	m.recordEndedDeployment(d, deploymentOutcome{result: core.ResultDone})
 	m.publishDeployment("deployment_success", d, core.DeploymentEnd{ID: id, Plan: core.PlanOf(d)})
+
 	for _, a := range d.AffectedSpecs() {
 		m.markDirty(a.Spec)
 	}
@@ -368,16 +443,20 @@ func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 		if a.Kind != core.ActionStop {
 			continue
 		}
+
 		for _, i := range slices.Collect(m.st.InstancesOf(a.Spec)) {
-			if i.Pod != a.Pod || i.Goal != core.GoalStopped || i.IsOrphaned() {
+			isRemoved := i.Pod == a.Pod && i.Goal == core.GoalStopped
+			if !isRemoved || i.IsOrphaned() {
 				continue
 			}
+
 			if !m.batchLimit.HasCapacity() {
 				return false
 			}
 			m.retire(i, d.DestroyRequest, "DeletingApp")
 		}
 	}
+
 	return true
 }
 
@@ -388,5 +467,6 @@ func (m *Machine) finishSpecRemoval(id core.PathID) {
 	delete(m.heirs, id)
 	m.resetBackoff(id)
 	m.st.SetStats(id, nil)
+
 	m.publish("app_terminated_event", id, core.AppTerminated{AppID: id})
 }

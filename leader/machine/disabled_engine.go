@@ -21,10 +21,13 @@ func (m *Machine) isOnDisabledEngine(i *core.Instance) bool {
 func (m *Machine) findStranded(loaded []*core.Instance) {
 	m.stranded.ids = make(map[core.InstanceID]bool)
 	for _, i := range loaded {
-		if m.isOnDisabledEngine(i) && (i.IsLaunched() || i.Goal == core.GoalRunning && i.Reservation != nil) {
-			m.stranded.ids[i.ID], m.stranded.engine = true, i.Agent.Engine
+		waitsForItsVolumes := i.Goal == core.GoalRunning && i.Reservation != nil
+		if m.isOnDisabledEngine(i) && (i.IsLaunched() || waitsForItsVolumes) {
+			m.stranded.ids[i.ID] = true
+			m.stranded.engine = i.Agent.Engine
 		}
 	}
+
 	m.warnOfStranded()
 }
 

@@ -34,6 +34,7 @@ func (m *Machine) beginDrain(d core.Drain) error {
 			"reached. End the drains of agents that no longer exist; GET /v2/agents?q=is:unreachable lists them.",
 			maxDrains)}
 	}
+
 	d.Since = m.now
 	m.st.PutDrain(&d)
 	m.handleDrainChange(d.AgentID)
@@ -44,8 +45,10 @@ func (m *Machine) endDrain(c EndDrain) error {
 	if d := m.st.Drain(c.AgentID); d != nil && c.OnlyAutomatic && !d.IsAutomatic() {
 		return core.Errorf(core.Conflict, "An operator is draining %s, so only an operator can end the drain.", d.Host)
 	}
+
 	m.st.RemoveDrain(c.AgentID)
 	m.handleDrainChange(c.AgentID)
+
 	// Waiting specs may have declined the agent's offers, and the master would withhold them until that filter expires.
 	m.queue.RequestAllOffers()
 	return nil
@@ -83,16 +86,20 @@ func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 	if !m.mustLeaveDrainedAgents(id) {
 		return false
 	}
-	a := core.Action{Kind: core.ActionRestart, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
-	v := m.specView(a, nil)
-	v.IsDraining = m.st.MustLeaveAgent
-	dec := m.nextDecision(a, v)
-	if m.stopInstances(id, dec.Stop, "Draining", false) && dec.Start > 0 {
-		m.scheduleInstances(spec, dec.Start)
+
+	action := core.Action{Kind: core.ActionRestart, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
+	view := m.specView(action, nil)
+	view.IsDraining = m.st.MustLeaveAgent
+	decision := m.nextDecision(action, view)
+
+	hasStoppedAll := m.stopInstances(id, decision.Stop, "Draining", false)
+	if hasStoppedAll && decision.Start > 0 {
+		m.scheduleInstances(spec, decision.Start)
 	}
-	if dec.RecheckAt != 0 {
-		m.timers.setIfEarlier(timerSpec, string(id), dec.RecheckAt)
+	if decision.RecheckAt != 0 {
+		m.timers.setIfEarlier(timerSpec, string(id), decision.RecheckAt)
 	}
+
 	return true
 }
 
@@ -103,9 +110,14 @@ func (m *Machine) moveUnprovenInstances(id core.PathID) {
 	if !exists || !m.mustLeaveDrainedAgents(id) {
 		return
 	}
+
 	for _, i := range slices.Collect(m.st.InstancesOf(id)) {
 		isNew := spec.SpecVersionInfo().IsUpToDate(i.Version)
-		if isNew && m.st.MustLeaveAgent(i) && m.availabilityOf(i) == core.Unproven && m.canLaunch(spec) {
+		if !isNew || !m.st.MustLeaveAgent(i) {
+			continue
+		}
+
+		if m.availabilityOf(i) == core.Unproven && m.canLaunch(spec) {
 			m.stopInstance(i, "Draining", false)
 		}
 	}
@@ -117,6 +129,7 @@ func (m *Machine) mustLeaveDrainedAgents(id core.PathID) bool {
 	if !m.st.HasDrains() {
 		return false
 	}
+
 	m.batchLimit.Spend(m.st.Counts(id).Instances / instancesPerEffort)
 	for i := range m.st.InstancesOf(id) {
 		if m.st.MustLeaveAgent(i) {

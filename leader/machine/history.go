@@ -30,41 +30,75 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, outcome deploymentOu
 	if len(d.Specs) == 0 {
 		return
 	}
-	m.st.AddEndedDeployment(&core.EndedDeployment{ID: d.ID, Version: d.Version, By: d.By, StartedAt: d.StartedAt,
-		EndedAt: m.now, Result: outcome.result, EndedBy: outcome.by, Successor: outcome.successor, Reason: outcome.reason,
-		IsRollback: d.Rollout != nil && d.Rollout.IsRollback, Step: d.CurrentStep, Steps: len(d.Steps), Specs: d.Specs})
+
+	m.st.AddEndedDeployment(&core.EndedDeployment{
+		ID:         d.ID,
+		Version:    d.Version,
+		By:         d.By,
+		StartedAt:  d.StartedAt,
+		EndedAt:    m.now,
+		Result:     outcome.result,
+		EndedBy:    outcome.by,
+		Successor:  outcome.successor,
+		Reason:     outcome.reason,
+		IsRollback: d.Rollout != nil && d.Rollout.IsRollback,
+		Step:       d.CurrentStep,
+		Steps:      len(d.Steps),
+		Specs:      d.Specs,
+	})
 }
 
 // recordEndedInstance adds a terminated launch to the history, unless its spec has been deleted.
 func (m *Machine) recordEndedInstance(i *core.Instance) {
-	if _, present := m.st.Spec(i.Spec); !present || len(i.Tasks) == 0 || i.Agent == nil {
+	_, isDefined := m.st.Spec(i.Spec)
+	wasLaunched := len(i.Tasks) > 0 && i.Agent != nil
+	if !isDefined || !wasLaunched {
 		return
 	}
-	spec, _ := m.specFor(i)
+
+	// In a pod, the task that has the instance's condition is the cause of the termination.
 	cause := max(0, slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.Condition == i.Condition }))
-	e := &core.EndedInstance{ID: i.ID, Spec: i.Spec, Version: i.Version, Engine: i.Agent.Engine, AgentID: i.Agent.ID,
-		Host: i.Agent.Host, ConfigVersion: spec.SpecVersionInfo().LastConfigChangeAt, StagedAt: i.Tasks[cause].StagedAt,
-		StartedAt: i.ActiveSince, EndedAt: m.now, Condition: i.Condition, KillReason: i.KillReason}
+	spec, _ := m.specFor(i)
+	ended := &core.EndedInstance{
+		ID:            i.ID,
+		Spec:          i.Spec,
+		Version:       i.Version,
+		Engine:        i.Agent.Engine,
+		AgentID:       i.Agent.ID,
+		Host:          i.Agent.Host,
+		ConfigVersion: spec.SpecVersionInfo().LastConfigChangeAt,
+		StagedAt:      i.Tasks[cause].StagedAt,
+		StartedAt:     i.ActiveSince,
+		EndedAt:       m.now,
+		Condition:     i.Condition,
+		KillReason:    i.KillReason,
+	}
+
+	// The history lists that task first, and keeps its message.
 	for n := range i.Tasks {
-		e.Tasks = append(e.Tasks, i.Tasks[n].ID)
+		ended.Tasks = append(ended.Tasks, i.Tasks[n].ID)
 	}
-	e.Tasks[0], e.Tasks[cause] = e.Tasks[cause], e.Tasks[0]
-	if s := i.Tasks[cause].Status; s != nil {
-		e.Reason, e.Message = s.Reason, truncateMiddle(s.Message)
+	ended.Tasks[0], ended.Tasks[cause] = ended.Tasks[cause], ended.Tasks[0]
+	if status := i.Tasks[cause].Status; status != nil {
+		ended.Reason = status.Reason
+		ended.Message = truncateMiddle(status.Message)
 	}
+
 	if countsAsFailure(i) {
-		m.countConsecutiveFailures(e, spec.BackoffPolicy())
+		m.countConsecutiveFailures(ended, spec.BackoffPolicy())
 	}
-	m.st.AddEndedInstance(e)
+	m.st.AddEndedInstance(ended)
 }
 
 // truncateMiddle removes the middle of a long message. It keeps both ends because engines put the attempted operation
 // first and the cause of the failure last.
 func truncateMiddle(message string) string {
 	const gap = " … "
-	if half := (maxHistoryMessageBytes - len(gap)) / 2; len(message) > maxHistoryMessageBytes {
+	if len(message) > maxHistoryMessageBytes {
+		half := (maxHistoryMessageBytes - len(gap)) / 2
 		message = message[:half] + gap + message[len(message)-half:]
 	}
+
 	return strings.ToValidUTF8(message, "")
 }
 
@@ -79,19 +113,26 @@ func countsAsFailure(i *core.Instance) bool {
 			return t.Status != nil && t.Status.Healthy == core.Unhealthy
 		})
 	}
+
 	return i.Condition.IncreasesBackoff() && i.Condition != core.Gone
 }
 
 // countConsecutiveFailures sets the number of consecutive failures of e's configuration. The count restarts at 1 after
 // a period without failures.
 func (m *Machine) countConsecutiveFailures(e *core.EndedInstance, backoff core.Backoff) {
-	e.Failures, e.FailingSince = 1, m.now
+	e.Failures = 1
+	e.FailingSince = m.now
+
 	for _, last := range m.st.EndedInstances(e.Spec) {
-		if last.Failed() && last.ConfigVersion == e.ConfigVersion {
-			if (m.now.Sub(last.EndedAt) - failureWindow).Seconds() <= backoff.MaxLaunchDelaySec {
-				e.Failures, e.FailingSince = last.Failures+1, last.FailingSince
-			}
-			return
+		if !last.Failed() || last.ConfigVersion != e.ConfigVersion {
+			continue
 		}
+
+		isConsecutive := (m.now.Sub(last.EndedAt) - failureWindow).Seconds() <= backoff.MaxLaunchDelaySec
+		if isConsecutive {
+			e.Failures = last.Failures + 1
+			e.FailingSince = last.FailingSince
+		}
+		return
 	}
 }

@@ -34,6 +34,7 @@ func (l *runningLaunch) matches(spec core.RunSpec) bool {
 			return false
 		}
 	}
+
 	_, hasPorts := offers.RecoverHostPorts(spec, l.tasks)
 	return hasPorts
 }
@@ -43,10 +44,12 @@ func (m *Machine) requestTaskList(c *connection, spec core.PathID) bool {
 	if !c.listing.isSupported || !c.connected {
 		return false
 	}
+
 	if c.listing.requestedAt == 0 {
 		c.listing.requestedAt = m.now
 		m.call(c, offers.ListTasks{})
 	}
+
 	c.listing.heldSpecs.Insert(spec)
 	return true
 }
@@ -55,9 +58,14 @@ func (m *Machine) requestTaskList(c *connection, spec core.PathID) bool {
 // rolled back, the task's replacement is already running.
 func (m *Machine) deferMissingTask(c *connection, i *core.Instance, u *offers.StatusUpdate, cond core.Condition) bool {
 	isMissing := u.Reason == "RECONCILIATION" && len(u.UUID) == 0 && cond.IsTerminal()
-	if !isMissing || c.listing.hasArrived || i.Tasks[0].StagedAt > m.termStartedAt || !m.requestTaskList(c, i.Spec) {
+	isFromEarlierTerm := i.Tasks[0].StagedAt <= m.termStartedAt
+	if !isMissing || !isFromEarlierTerm || c.listing.hasArrived {
 		return false
 	}
+	if !m.requestTaskList(c, i.Spec) {
+		return false
+	}
+
 	c.reconciling.pending.Set(u.TaskID, u.AgentID)
 	return true
 }
@@ -65,9 +73,11 @@ func (m *Machine) deferMissingTask(c *connection, i *core.Instance, u *offers.St
 // handleTaskList applies a requested list, and resumes the work that has waited for it.
 func (m *Machine) handleTaskList(c *connection, running []offers.RunningTask) {
 	m.applyTaskList(c, running, c.listing.requestedAt-1)
+
 	for _, id := range c.listing.heldSpecs.Keys() {
 		m.markDirty(id)
 	}
+
 	c.listing.heldSpecs = ordered.Set[core.PathID]{}
 	c.listing.requestedAt = 0
 	c.reconciling.restartRequests()
@@ -76,30 +86,32 @@ func (m *Machine) handleTaskList(c *connection, running []offers.RunningTask) {
 // applyTaskList applies the rule of unknown_tasks.go to a list that covers all launches up to the given time.
 func (m *Machine) applyTaskList(c *connection, running []offers.RunningTask, until core.Timestamp) {
 	c.listing.hasArrived = true
+
 	isListed := map[core.InstanceID]bool{}
-	launches := map[core.InstanceID]*runningLaunch{}
 	var strays []offers.RunningTask
 	for _, t := range running {
-		name, err := core.ParseTaskID(t.ID)
+		name, _ := core.ParseTaskID(t.ID)
 		if m.hasTask(name.Instance, t.ID) {
 			isListed[name.Instance] = true
 			continue
 		}
-		if m.hasKillCause(t.ID, name) || m.cfg.UnreadableInstances[name.Instance] {
-			continue
-		}
-		strays = append(strays, t)
-		switch l := launches[name.Instance]; {
-		case err != nil || t.IsUnreachable:
-		case l == nil || l.name.Incarnation < name.Incarnation:
-			launches[name.Instance] = &runningLaunch{name, t.Agent, map[string]offers.RunningTask{name.Container: t}}
-		case l.name.Incarnation == name.Incarnation:
-			l.tasks[name.Container] = t
+
+		if !m.hasKillCause(t.ID, name) && !m.cfg.UnreadableInstances[name.Instance] {
+			strays = append(strays, t)
 		}
 	}
+	if len(strays) == 0 {
+		return
+	}
+
+	// An instance is missing if its launch is old enough to be in the list, and the list has no task for it.
 	isMissing := func(i *core.Instance) bool {
-		return i.IsLaunched() && !isListed[i.ID] && m.connectionOf(i) == c && i.Tasks[0].StagedAt <= until
+		isUnlisted := i.IsLaunched() && !isListed[i.ID]
+		return isUnlisted && m.connectionOf(i) == c && i.Tasks[0].StagedAt <= until
 	}
+
+	// A launch can be inherited unless its instance has another launch that is running.
+	launches := newestLaunches(strays)
 	bySpec := map[core.PathID][]*runningLaunch{}
 	for _, id := range slices.Sorted(maps.Keys(launches)) {
 		i, isKnown := m.st.Instance(id)
@@ -111,22 +123,46 @@ func (m *Machine) applyTaskList(c *connection, running []offers.RunningTask, unt
 	for _, id := range slices.Sorted(maps.Keys(bySpec)) {
 		m.inheritLaunches(c, id, bySpec[id], isMissing)
 	}
+
 	for _, t := range strays {
 		name, _ := core.ParseTaskID(t.ID)
 		if !m.hasTask(name.Instance, t.ID) {
 			m.recordUnknownTask(c, t.ID, t.Agent.ID, t.Agent.Host)
 		}
 	}
-	if len(strays) == 0 {
-		return
-	}
+
 	// The state is outdated. An app may have used its orphaned volumes, and an instance may have had further launches.
 	m.keepOrphans(c)
 	for _, i := range slices.Collect(m.st.Instances()) {
-		if len(i.Tasks) > 0 && !i.Spec.IsRun() && (!i.IsLaunched() || isMissing(i)) {
+		if len(i.Tasks) == 0 || i.Spec.IsRun() {
+			continue
+		}
+
+		if !i.IsLaunched() || isMissing(i) {
 			m.continueAfterTask(core.TaskIDParts{Instance: i.ID, Incarnation: core.IncarnationAt(m.now)})
 		}
 	}
+}
+
+// newestLaunches groups the reachable tasks by launch, and returns the newest launch of each instance.
+func newestLaunches(tasks []offers.RunningTask) map[core.InstanceID]*runningLaunch {
+	launches := map[core.InstanceID]*runningLaunch{}
+	for _, t := range tasks {
+		name, err := core.ParseTaskID(t.ID)
+		if err != nil || t.IsUnreachable {
+			continue
+		}
+
+		newest := launches[name.Instance]
+		switch {
+		case newest == nil || newest.name.Incarnation < name.Incarnation:
+			launches[name.Instance] = &runningLaunch{name, t.Agent, map[string]offers.RunningTask{name.Container: t}}
+		case newest.name.Incarnation == name.Incarnation:
+			newest.tasks[name.Container] = t
+		}
+	}
+
+	return launches
 }
 
 // inheritLaunches makes launches that the state lacks into instances of their spec. A launch that the scheduler could have
@@ -136,63 +172,88 @@ func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*run
 	if !isDefined {
 		return
 	}
+
 	d, isDeploying := m.st.HolderOf(id)
 	isUserDeploying := isDeploying && d.StartedAt > m.termStartedAt && !d.By.IsAutoscaler()
-	var missing []*core.Instance
-	room := spec.InstanceCount()
-	for i := range m.st.InstancesOf(id) {
-		switch {
-		case i.Goal != core.GoalRunning || !i.IsLaunched():
-		case isMissing(i) && i.Reservation == nil && !i.Condition.IsUnreachable():
-			missing = append(missing, i)
-		case !isDeploying || spec.SpecVersionInfo().IsUpToDate(i.Version):
-			room--
-		}
-	}
-	for _, l := range launches {
-		i, isKnown := m.st.Instance(l.name.Instance)
+	room, missing := m.roomForLaunches(spec, isDeploying, isMissing)
+
+	for _, launch := range launches {
+		i, isKnown := m.st.Instance(launch.name.Instance)
 		if !isKnown {
-			i = &core.Instance{ID: l.name.Instance, Spec: id, Pod: spec.IsPod(), Role: spec.SpecRole()}
+			i = &core.Instance{ID: launch.name.Instance, Spec: id, Pod: spec.IsPod(), Role: spec.SpecRole()}
 		}
-		own := spec
+
+		// The scheduler could have relaunched a known instance in its own version, or filled a free place with the current one.
+		version := spec
 		isRelaunch := isKnown && i.Goal == core.GoalRunning
 		if isRelaunch {
-			own, _ = m.specFor(i)
+			version, _ = m.specFor(i)
 		}
-		hasRoom := isRelaunch || (room > 0 || core.IsDaemon(spec)) && m.st.Release(id) == nil && !isUserDeploying
-		isOrdinary := hasRoom && l.matches(own)
+		hasRoom := room > 0 || core.IsDaemon(spec)
+		fillsFreePlace := hasRoom && m.st.Release(id) == nil && !isUserDeploying
+		isOrdinary := (isRelaunch || fillsFreePlace) && launch.matches(version)
 		if !isOrdinary {
-			own = core.StableOf(&m.st.View, spec)
+			version = core.StableOf(&m.st.View, spec)
 		}
-		if !canInherit(i, own, l) {
+		if !canInherit(i, version, launch) {
 			continue
 		}
-		m.storeLaunch(c, i, own, l, !isOrdinary)
+
+		m.storeLaunch(c, i, version, launch, !isOrdinary)
 		if !isRelaunch || !i.IsLaunched() {
 			room--
 		}
 		if !isRelaunch && len(missing) > 0 {
-			// The list may be incomplete, so the task gets no kill record. It is inherited too if it turns up.
-			replaced := missing[0].Clone()
-			replaced.Condition = core.Gone
-			for n := range replaced.Tasks {
-				replaced.Tasks[n].Condition = core.Gone
-			}
-			m.publishInstanceChanged(replaced)
-			m.discardInstance(replaced)
+			m.discardMissingInstance(missing[0])
 			missing = missing[1:]
 		}
 	}
+
 	if isDeploying && !isUserDeploying && m.hasInherited(id) {
 		m.stopOutdatedDeployment(d)
 	}
 	m.recheckOutdated(id)
 }
 
+// roomForLaunches returns the number of instances that a spec lacks, and the missing instances that an inherited launch may
+// replace. During a deployment, only the instances of the current configuration take up room.
+func (m *Machine) roomForLaunches(spec core.RunSpec, isDeploying bool, isMissing func(*core.Instance) bool) (int, []*core.Instance) {
+	room := spec.InstanceCount()
+	var missing []*core.Instance
+	for i := range m.st.InstancesOf(spec.SpecID()) {
+		if i.Goal != core.GoalRunning || !i.IsLaunched() {
+			continue
+		}
+
+		switch {
+		case isMissing(i) && i.Reservation == nil && !i.Condition.IsUnreachable():
+			missing = append(missing, i)
+		case !isDeploying || spec.SpecVersionInfo().IsUpToDate(i.Version):
+			room--
+		}
+	}
+
+	return room, missing
+}
+
+// discardMissingInstance removes an instance that an inherited launch has replaced. The list of tasks may be incomplete, so its
+// task gets no kill record. It is inherited too if it turns up.
+func (m *Machine) discardMissingInstance(i *core.Instance) {
+	replaced := i.Clone()
+	replaced.Condition = core.Gone
+	for n := range replaced.Tasks {
+		replaced.Tasks[n].Condition = core.Gone
+	}
+
+	m.publishInstanceChanged(replaced)
+	m.discardInstance(replaced)
+}
+
 // stopOutdatedDeployment ends a deployment and its releases without stopping any instance. The releases that have not begun
 // to roll return to their stable definitions, and new specs remain.
 func (m *Machine) stopOutdatedDeployment(d *core.Deployment) {
 	outcome := deploymentOutcome{result: core.ResultStopped, reason: "newer tasks are running"}
+
 	ch := observed.WithdrawalsOfStop(&m.st.View, d)
 	ch.Remove = nil
 	ch.By = core.Author{Client: core.ClientServer}
@@ -201,6 +262,7 @@ func (m *Machine) stopOutdatedDeployment(d *core.Deployment) {
 		m.logRollback(d, outcome.reason, err)
 		m.abandonDeployment(withdrawal.Deployment, outcome)
 	}
+
 	m.abandonDeployment(d.ID, outcome)
 	for _, a := range d.AffectedSpecs() {
 		m.setRelease(a.Spec, nil)
@@ -210,10 +272,15 @@ func (m *Machine) stopOutdatedDeployment(d *core.Deployment) {
 // canInherit reports whether an instance can represent a launch. The engine shows neither the target of a bound task nor
 // the volumes of a new resident instance.
 func canInherit(i *core.Instance, spec core.RunSpec, l *runningLaunch) bool {
-	_, isBound := core.TargetOf(spec)
-	if isBound || !slices.Equal(slices.Sorted(slices.Values(containerNames(spec))), slices.Sorted(maps.Keys(l.tasks))) {
+	if _, isBound := core.TargetOf(spec); isBound {
 		return false
 	}
+
+	containers := slices.Sorted(slices.Values(containerNames(spec)))
+	if !slices.Equal(containers, slices.Sorted(maps.Keys(l.tasks))) {
+		return false
+	}
+
 	if i.Reservation == nil {
 		return !spec.IsResident()
 	}
@@ -229,6 +296,7 @@ func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSp
 	for _, t := range old.Tasks {
 		m.st.SetUnconfirmed(t.ID, false)
 	}
+
 	i := old.Clone()
 	i.ResetLaunch()
 	i.IsInherited = isInherited
@@ -239,6 +307,7 @@ func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSp
 	i.Agent = l.agent
 	i.Incarnation = max(l.name.Incarnation, old.Incarnation, 1)
 	i.Tasks = nil
+
 	ports, _ := offers.RecoverHostPorts(spec, l.tasks) // A task with unknown ports counts, but gets no traffic.
 	for _, name := range containerNames(spec) {
 		id := l.tasks[name].ID
@@ -246,6 +315,7 @@ func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSp
 		m.st.RemoveUnknownTask(id)
 		c.reconciling.pending.Set(id, l.agent.ID)
 	}
+
 	m.putInstance(i)
 	m.publishInstanceChanged(i)
 	m.log(false, i.Spec, "inherited task %s, which was launched after the state was imported or saved", i.Tasks[0].ID)
@@ -259,11 +329,13 @@ func (m *Machine) hasInherited(id core.PathID) bool {
 	if !m.heirs[id] {
 		return false
 	}
+
 	for i := range m.st.InstancesOf(id) {
 		if i.IsInherited && i.Goal == core.GoalRunning && i.IsLaunched() {
 			return true
 		}
 	}
+
 	delete(m.heirs, id)
 	return false
 }
@@ -275,24 +347,26 @@ func (m *Machine) isAwaitingTaskList(id core.PathID) bool {
 
 // scaleWithoutKills is the scale check of a spec with inherited instances. Its instance count may be outdated.
 func (m *Machine) scaleWithoutKills(spec core.RunSpec) {
-	a := core.Action{Kind: core.ActionScale, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion()}
-	dec := deployments.ScaleCheck(m.st.DesiredInstances(spec), m.specView(a, nil))
-	dec.Stop = slices.DeleteFunc(dec.Stop, func(id core.InstanceID) bool {
+	action := core.Action{Kind: core.ActionScale, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion()}
+	decision := deployments.ScaleCheck(m.st.DesiredInstances(spec), m.specView(action, nil))
+	waiting := slices.DeleteFunc(decision.Stop, func(id core.InstanceID) bool {
 		i, _ := m.st.Instance(id)
 		return i.IsLaunched()
 	})
-	m.stopInstances(a.Spec, dec.Stop, "OverCapacity", false)
-	m.scheduleInstances(spec, dec.Start)
+
+	m.stopInstances(action.Spec, waiting, "OverCapacity", false)
+	m.scheduleInstances(spec, decision.Start)
 }
 
 // actionWithInherited returns the action that a deployment really performs. The autoscaler leaves a spec with inherited
 // instances to the scale check. A user who defines a lost app again upgrades the tasks that the app has inherited.
 func (m *Machine) actionWithInherited(d *core.Deployment, a core.Action) core.Action {
+	createsSpec := func(c core.SpecChange) bool { return c.ID == a.Spec && c.From == 0 }
+
 	switch {
 	case d.By.IsAutoscaler() && m.hasInherited(a.Spec):
 		a.Kind = core.ActionStart // This kind completes at once.
-	case a.Kind == core.ActionScale && m.heirs[a.Spec] &&
-		slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool { return c.ID == a.Spec && c.From == 0 }):
+	case a.Kind == core.ActionScale && m.heirs[a.Spec] && slices.ContainsFunc(d.Specs, createsSpec):
 		a.Kind = core.ActionRestart
 	}
 	return a
@@ -307,9 +381,11 @@ func (m *Machine) hasTask(id core.InstanceID, task core.TaskID) bool {
 // lastIncarnation returns the incarnation in the IDs of an instance's tasks, or -1 if it has no tasks. It also returns
 // -1 for a stopped pod, whose task IDs Marathon does not show. Any launch of such a pod therefore counts as newer.
 func lastIncarnation(i *core.Instance) int {
-	if len(i.Tasks) == 0 || i.Pod && !i.IsLaunched() {
+	isStoppedPod := i.Pod && !i.IsLaunched()
+	if len(i.Tasks) == 0 || isStoppedPod {
 		return -1
 	}
+
 	name, _ := core.ParseTaskID(i.Tasks[0].ID)
 	return name.Incarnation
 }
@@ -319,6 +395,7 @@ func containerNames(spec core.RunSpec) (names []string) {
 	if !isPod {
 		return []string{core.AppContainer}
 	}
+
 	for _, c := range pod.Containers {
 		names = append(names, c.Name)
 	}

@@ -36,9 +36,16 @@ func (m *Machine) putInstance(i *core.Instance) {
 		}
 	}
 	m.indexInstance(old, i)
-	if old == nil || !m.isLaunchProgress(old, i) && !m.areOthersLaunching(old, i) {
+
+	isIrrelevant := old != nil && (m.isLaunchProgress(old, i) || m.areOthersLaunching(old, i))
+	if !isIrrelevant {
 		m.markDirty(i.Spec)
 	}
+}
+
+// changesOnlyCondition reports whether an instance is meant to run in the same version before and after a change.
+func changesOnlyCondition(old, i *core.Instance) bool {
+	return old.Goal == core.GoalRunning && i.Goal == core.GoalRunning && old.Version == i.Version
 }
 
 // isLaunchProgress reports whether a change only moves an instance between the stages before Running. Such a change
@@ -49,15 +56,18 @@ func (m *Machine) putInstance(i *core.Instance) {
 // The result is false while any deployment is stalled, because a stall report distinguishes waiting for offers from
 // waiting for a task to start.
 func (m *Machine) isLaunchProgress(old, i *core.Instance) bool {
-	if old.Goal != core.GoalRunning || i.Goal != core.GoalRunning || old.Version != i.Version || m.st.HasStalls() {
+	if !changesOnlyCondition(old, i) || m.st.HasStalls() {
 		return false
 	}
+
 	// A change from Scheduled counts as launch progress only if it is the instance's first launch and uses the current
 	// version. After any other launch, an upgrade may have to stop other instances.
 	if old.Condition == core.Scheduled {
 		spec, known := m.st.Spec(i.Spec)
-		return i.Condition == core.Provisioned && i.Incarnation == 1 && known && spec.SpecVersion() == i.Version
+		isFirstLaunch := i.Condition == core.Provisioned && i.Incarnation == 1
+		return isFirstLaunch && known && spec.SpecVersion() == i.Version
 	}
+
 	return old.Condition.IsLaunching() && i.Condition.IsLaunching()
 }
 
@@ -66,20 +76,37 @@ func (m *Machine) isLaunchProgress(old, i *core.Instance) bool {
 // The progress is still recorded by the next periodic reconciliation, which resets the stall timer at most
 // actionRecheckMs later.
 func (m *Machine) areOthersLaunching(old, i *core.Instance) bool {
-	if !old.Condition.IsLaunching() || i.Condition != core.Running || i.Goal != core.GoalRunning ||
-		old.Goal != core.GoalRunning || old.Version != i.Version || m.st.HasStalls() {
+	hasStarted := old.Condition.IsLaunching() && i.Condition == core.Running
+	if !hasStarted || !changesOnlyCondition(old, i) || m.st.HasStalls() {
 		return false
 	}
+
 	spec, known := m.st.Spec(i.Spec)
-	counts := m.st.Counts(i.Spec)
-	if !known || spec.IsPod() || spec.HasReadinessChecks() || counts.Instances != spec.InstanceCount() ||
-		counts.Running >= counts.Instances {
+	if !known || spec.IsPod() || spec.HasReadinessChecks() {
 		return false
 	}
-	d, locked := m.st.DeploymentOf(i.Spec)
-	if !locked || len(d.Specs) != 1 || d.Specs[0].From != 0 || d.Specs[0].ID != i.Spec || d.Specs[0].To != i.Version {
-		return false // there may be instances that the deployment does not wait for
+
+	counts := m.st.Counts(i.Spec)
+	if counts.Instances != spec.InstanceCount() || counts.Running >= counts.Instances {
+		return false
 	}
+
+	// In any other deployment, there may be instances that it does not wait for.
+	d, locked := m.st.DeploymentOf(i.Spec)
+	return locked && onlyCreatesSpecOf(d, i)
+}
+
+// onlyCreatesSpecOf reports whether a deployment does nothing but create the spec of an instance, and is scaling it up now.
+func onlyCreatesSpecOf(d *core.Deployment, i *core.Instance) bool {
+	if len(d.Specs) != 1 {
+		return false
+	}
+
+	change := d.Specs[0]
+	if change.ID != i.Spec || change.From != 0 || change.To != i.Version {
+		return false
+	}
+
 	actions := d.CurrentActions()
 	return len(actions) == 1 && actions[0].Kind == core.ActionScale
 }
@@ -93,34 +120,48 @@ func (m *Machine) indexInstance(old, i *core.Instance) {
 	m.addRole(i.Role)
 	m.queue.UpdateInstance(old, i)
 	m.indexBindings(old, i)
-	if i.Reservation != nil || old != nil && old.Reservation != nil {
+
+	hadReservation := old != nil && old.Reservation != nil
+	if i.Reservation != nil || hadReservation {
 		m.indexReservation(old, i)
 		m.indexOrphan(i.ID, i)
 	}
-	launched := i.IsLaunched()
-	switch {
-	case i.Condition.IsLaunching():
+
+	m.indexLaunch(i)
+	if i.Goal == core.GoalDecommissioned && i.Reservation != nil && !i.IsLaunched() {
+		m.startUnreserve(i)
+	}
+	m.indexKill(old, i)
+}
+
+// indexLaunch watches a launching instance for the launch timeouts, and schedules the reconciliation of an unreachable one.
+func (m *Machine) indexLaunch(i *core.Instance) {
+	if i.Condition.IsLaunching() {
 		if len(i.Tasks) > 0 {
 			m.launches.stagedAt.Set(i.ID, i.Tasks[0].StagedAt)
 		}
-	case i.Condition == core.Unreachable, i.Condition == core.UnreachableInactive:
-		m.launches.stagedAt.Delete(i.ID)
+		return
+	}
+
+	m.launches.stagedAt.Delete(i.ID)
+	if i.Condition.IsUnreachable() {
 		m.timers.setIfEarlier(timerReconcileUnreachable, string(i.ID), m.nextUnreachableReconcileTime())
-	default:
-		m.launches.stagedAt.Delete(i.ID)
 	}
-	if i.Goal == core.GoalDecommissioned && i.Reservation != nil && !launched {
-		m.startUnreserve(i)
-	}
-	switch {
-	case !launched || i.Condition.IsUnreachable() || i.IsBeingDeleted():
+}
+
+// indexKill queues the kill of an instance that must terminate, and withdraws a kill that can no longer have an effect.
+func (m *Machine) indexKill(old, i *core.Instance) {
+	isKillable := i.IsLaunched() && !i.Condition.IsUnreachable() && !i.IsBeingDeleted()
+	if !isKillable {
 		if m.clearKill(i.ID) {
 			m.timers.cancel(timerKillRetry, string(i.ID))
 		}
-	case i.Goal != core.GoalRunning: // includes instances that have become reachable again
-		m.connectionOf(i).kills.add(i)
-	case i.KillReason != "" && old != nil && old.Condition.IsUnreachable():
-		// The instance became unreachable while it was being killed for a restart, so repeat the kill.
+		return
+	}
+
+	// If the instance became unreachable while it was being killed for a restart, the kill is repeated.
+	hasMissedKill := i.KillReason != "" && old != nil && old.Condition.IsUnreachable()
+	if i.Goal != core.GoalRunning || hasMissedKill {
 		m.connectionOf(i).kills.add(i)
 	}
 }
@@ -130,28 +171,34 @@ func (m *Machine) expunge(i *core.Instance) {
 	if i.IsLaunched() && !i.Condition.IsTerminal() { // no terminal status will be recorded for it
 		m.recordEndedInstance(i)
 	}
+
 	m.stopProbes(i)
 	m.st.RemoveInstance(i.ID)
 	delete(m.stranded.ids, i.ID)
+
 	m.queue.RemoveInstance(i)
 	m.indexBindings(i, nil)
 	m.launches.stagedAt.Delete(i.ID)
 	m.clearKill(i.ID)
+
 	m.indexReservation(i, nil)
 	m.indexOrphan(i.ID, nil)
 	m.reservations.pendingUnreserve.Delete(unreserveKey(i))
 	m.timers.cancel(timerUnreserve, unreserveKey(i))
+
 	delete(m.gateways.drainUntil, i.ID)
 	for _, k := range []timerKind{timerKillRetry, timerKillDelay, timerUnreachable, timerReconcileUnreachable} {
 		m.timers.cancel(k, string(i.ID))
 	}
 	m.cancelCountdown(timerReservation, string(i.ID))
+
 	for _, t := range i.Tasks {
 		m.st.DropReadiness(t.ID)
 		if i.IsLaunched() && !t.Condition.IsTerminal() {
 			m.recordKill(i, t.ID)
 		}
 	}
+
 	m.markDirty(i.Spec)
 	if i.Spec.IsRun() {
 		m.finishLaunch(i)
@@ -161,11 +208,17 @@ func (m *Machine) expunge(i *core.Instance) {
 // publishInstanceChanged publishes instance_changed_event.
 func (m *Machine) publishInstanceChanged(i *core.Instance) {
 	body := allocate(&m.eventPool.instanceChanged)
-	*body = core.InstanceChanged{InstanceID: i.ID, Condition: i.Condition.String(), RunSpecID: i.Spec,
-		RunSpecVersion: i.Version}
-	if i.Agent != nil {
-		body.AgentID, body.Host = &i.Agent.ID, &i.Agent.Host
+	*body = core.InstanceChanged{
+		InstanceID:     i.ID,
+		Condition:      i.Condition.String(),
+		RunSpecID:      i.Spec,
+		RunSpecVersion: i.Version,
 	}
+	if i.Agent != nil {
+		body.AgentID = &i.Agent.ID
+		body.Host = &i.Agent.Host
+	}
+
 	m.publish("instance_changed_event", i.Spec, body)
 }
 
@@ -178,6 +231,7 @@ func allocate[T any](block *[]T) *T {
 	if len(*block) == cap(*block) {
 		*block = make([]T, 0, eventBodyBlockSize)
 	}
+
 	*block = (*block)[:len(*block)+1]
 	return &(*block)[len(*block)-1]
 }

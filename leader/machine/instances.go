@@ -11,21 +11,33 @@ import (
 // If n is very large, each batch schedules only a chunk of the instances. Each batch also examines all existing
 // instances, so the chunk size grows with their number to avoid a quadratic total cost.
 func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
-	if chunk := max(maxCreatesPerBatch, m.st.Counts(spec.SpecID()).Instances/createDivisor); n > chunk {
+	chunk := max(maxCreatesPerBatch, m.st.Counts(spec.SpecID()).Instances/createDivisor)
+	if n > chunk {
 		n = chunk
 		m.markDirty(spec.SpecID())
 		delete(m.specs.lastReconciled, spec.SpecID())
 		m.batchLimit.RequestNextBatch()
 	}
 	m.specs.scheduledInSettle += n
+
 	if spec.IsResident() {
 		n -= m.restartStopped(spec, n)
 		n -= m.countStoppingResidents(spec.SpecID())
 	}
-	for uuid := m.uuidGenerator(spec.InstanceCount()); n > 0; n-- {
-		id := core.NewInstanceIDFor(spec.SpecID(), spec.IsPod(), uuid(), m.st.CompatVersion())
-		i := &core.Instance{ID: id, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion(),
-			Role: spec.SpecRole(), Goal: core.GoalRunning, Condition: core.Scheduled, Since: m.now, QueuedAt: m.now}
+
+	nextUUID := m.uuidGenerator(spec.InstanceCount())
+	for range n {
+		i := &core.Instance{
+			ID:        core.NewInstanceIDFor(spec.SpecID(), spec.IsPod(), nextUUID(), m.st.CompatVersion()),
+			Spec:      spec.SpecID(),
+			Pod:       spec.IsPod(),
+			Version:   spec.SpecVersion(),
+			Role:      spec.SpecRole(),
+			Goal:      core.GoalRunning,
+			Condition: core.Scheduled,
+			Since:     m.now,
+			QueuedAt:  m.now,
+		}
 		m.putInstance(i)
 		m.publishInstanceChanged(i)
 	}
@@ -42,6 +54,7 @@ func (m *Machine) uuidGenerator(instances int) func() string {
 	if instances <= maxCreatesPerBatch {
 		return m.newUUID
 	}
+
 	high := m.rnd.Uint64()
 	return func() string {
 		high += m.rnd.Uint64() / uint64(instances/2)
@@ -53,7 +66,8 @@ func (m *Machine) uuidGenerator(instances int) func() string {
 // their tasks have terminated.
 func (m *Machine) countStoppingResidents(id core.PathID) (n int) {
 	for i := range m.st.InstancesOf(id) {
-		if i.Goal == core.GoalStopped && i.IsLaunched() && i.HoldsData() && !i.IsOrphaned() {
+		isStopping := i.Goal == core.GoalStopped && i.IsLaunched()
+		if isStopping && i.HoldsData() && !i.IsOrphaned() {
 			n++
 		}
 	}
@@ -65,27 +79,50 @@ func (m *Machine) countStoppingResidents(id core.PathID) (n int) {
 func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
 	var stopped []*core.Instance
 	for i := range m.st.InstancesOf(spec.SpecID()) {
-		if i.Reservation != nil && !i.IsLaunched() && i.Goal == core.GoalStopped &&
-			(!i.IsOrphaned() || !i.IsRetained() && canRestartOrphan(spec, i)) {
+		if canRestartOnReservation(spec, i) {
 			stopped = append(stopped, i)
 		}
 	}
+
 	deployments.SortForRestart(stopped, spec.KillPolicy())
 	stopped = stopped[:min(n, len(stopped))]
+
 	for _, i := range stopped {
 		updated := i.Clone()
-		updated.Goal, updated.Condition, updated.Version = core.GoalRunning, core.Scheduled, spec.SpecVersion()
-		updated.Since, updated.QueuedAt, updated.KillReason = m.now, m.now, ""
+		updated.Goal = core.GoalRunning
+		updated.Condition = core.Scheduled
+		updated.Version = spec.SpecVersion()
+		updated.Since = m.now
+		updated.QueuedAt = m.now
+		updated.KillReason = ""
+
 		if i.IsOrphaned() {
-			r := *i.Reservation
-			r.OrphanedAt, r.Resources = 0, core.Resources{}
-			updated.Reservation, updated.Pod = &r, spec.IsPod()
+			reservation := *i.Reservation
+			reservation.OrphanedAt = 0
+			reservation.Resources = core.Resources{}
+			updated.Reservation = &reservation
+			updated.Pod = spec.IsPod()
 			m.log(false, i.Spec, "instance %s is reusing its orphaned volumes on agent %s", i.ID, i.Agent.Host)
 		}
+
 		m.putInstance(updated)
 		m.publishInstanceChanged(updated)
 	}
+
 	return len(stopped)
+}
+
+// canRestartOnReservation reports whether an instance has stopped and holds a reservation that a spec may use again.
+func canRestartOnReservation(spec core.RunSpec, i *core.Instance) bool {
+	hasStopped := i.Goal == core.GoalStopped && !i.IsLaunched()
+	if !hasStopped || i.Reservation == nil {
+		return false
+	}
+
+	if i.IsOrphaned() {
+		return !i.IsRetained() && canRestartOrphan(spec, i)
+	}
+	return true
 }
 
 // stopInstance sets an instance's goal so that it is killed and not relaunched. The new goal is Stopped if the instance
@@ -93,10 +130,13 @@ func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
 // Decommissioned. The volumes of a removed spec are released later, when all removed specs have stopped (see
 // releaseRemovedVolumes).
 func (m *Machine) stopInstance(i *core.Instance, reason string, permanent bool) {
+	keepsReservation := i.Reservation != nil && !permanent
+
 	goal := core.GoalDecommissioned
-	if i.Reservation != nil && !permanent || i.HoldsData() {
+	if keepsReservation || i.HoldsData() {
 		goal = core.GoalStopped
 	}
+
 	m.setGoal(i, goal, reason)
 }
 
@@ -113,8 +153,11 @@ func (m *Machine) setGoal(i *core.Instance, goal core.Goal, reason string) {
 // retire permanently stops an instance. If the request permits the destruction of its volumes, retire records that with
 // the volumes and decommissions the instance. Otherwise, the volumes are kept as orphaned volumes.
 func (m *Machine) retire(i *core.Instance, request core.DestroyRequest, reason string) {
+	if i.Goal == core.GoalDecommissioned {
+		return
+	}
+
 	switch {
-	case i.Goal == core.GoalDecommissioned:
 	case request.Destroys(i):
 		if i.HoldsData() {
 			i = i.WithDeleteRequested(func(core.Volume) bool { return true })
@@ -134,19 +177,24 @@ func (m *Machine) storeGoal(i *core.Instance, goal core.Goal, reason string) {
 	if i.Goal == goal || !i.Goal.CanTransitionTo(goal) {
 		return
 	}
+
 	updated := i.Clone()
-	updated.Goal, updated.KillReason = goal, reason
+	updated.Goal = goal
+	updated.KillReason = reason
 	m.forgetLoss(m.connectionOf(i), lossKey(i))
-	if goal == core.GoalDecommissioned && updated.Reservation == nil && !updated.IsLaunched() {
-		m.putInstance(updated) // lets clients see the change before the record is deleted
-		m.publishInstanceChanged(updated)
+	m.putInstance(updated)
+
+	holdsNothing := updated.Reservation == nil && !updated.IsLaunched()
+	if goal == core.GoalDecommissioned && holdsNothing {
+		m.publishInstanceChanged(updated) // lets clients see the change before the record is deleted
 		m.expunge(updated)
 		return
 	}
-	m.putInstance(updated)
+
 	// Deleting a resident app first stops its instances and later decommissions them. Clients expect only one event, so
 	// none is published for the second change.
-	if i.Goal != core.GoalStopped || i.KillReason != reason {
+	isSecondChange := i.Goal == core.GoalStopped && i.KillReason == reason
+	if !isSecondChange {
 		m.publishInstanceChanged(updated)
 	}
 }
@@ -158,6 +206,7 @@ func (m *Machine) stopOrphans(id core.PathID) {
 	if m.st.Counts(id).Instances == 0 || m.isSpecUnreadable(id) {
 		return
 	}
+
 	var orphans []*core.Instance
 	for i := range m.st.InstancesOf(id) {
 		// Skip instances that are only waiting for their volumes to be destroyed, and those that are already orphaned.
@@ -168,6 +217,7 @@ func (m *Machine) stopOrphans(id core.PathID) {
 	if len(orphans) == 0 {
 		return
 	}
+
 	m.log(true, id, "stopping %d instances that belong to no app or pod", len(orphans))
 	for _, i := range orphans {
 		if !m.batchLimit.HasCapacity() {

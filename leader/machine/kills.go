@@ -25,7 +25,8 @@ type killQueue struct {
 }
 
 func (q *killQueue) init() {
-	q.agents, q.delayed = make(map[core.InstanceID]string), make(map[core.InstanceID]bool)
+	q.agents = make(map[core.InstanceID]string)
+	q.delayed = make(map[core.InstanceID]bool)
 }
 
 // add queues a kill unless one is already pending. It ignores an unreachable instance, which cannot be killed.
@@ -36,15 +37,11 @@ func (q *killQueue) add(i *core.Instance) {
 		return
 	}
 	delete(q.delayed, i.ID)
-	if _, ok := q.inFlight.Get(i.ID); ok || i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive {
+
+	if i.Condition.IsUnreachable() || q.isPending(i.ID) {
 		return
 	}
-	if _, ok := q.retrying.Get(i.ID); ok {
-		return
-	}
-	if _, ok := q.agents[i.ID]; ok {
-		return
-	}
+
 	agent := ""
 	if i.Agent != nil {
 		agent = i.Agent.ID
@@ -54,6 +51,7 @@ func (q *killQueue) add(i *core.Instance) {
 		queued = &ordered.Set[core.InstanceID]{}
 		q.byAgent.Set(agent, queued)
 	}
+
 	queued.Insert(i.ID)
 	q.agents[i.ID] = agent
 }
@@ -65,15 +63,18 @@ func (q *killQueue) next() (core.InstanceID, bool) {
 		agent, found = a, true
 		return false
 	})
-	if !found {
-		if agent, _, found = ordered.Min(&q.byAgent); !found {
-			return "", false
-		}
+	if !found { // The round is over, so start again with the first agent.
+		agent, _, found = ordered.Min(&q.byAgent)
 	}
+	if !found {
+		return "", false
+	}
+
 	queued, _ := q.byAgent.Get(agent)
 	id, _ := queued.Min()
 	q.lastServedAgent = agent
 	q.dequeue(id)
+
 	return id, true
 }
 
@@ -83,7 +84,9 @@ func (q *killQueue) dequeue(id core.InstanceID) {
 	if !ok {
 		return
 	}
+
 	delete(q.agents, id)
+
 	queued, _ := q.byAgent.Get(agent)
 	queued.Delete(id)
 	if queued.Len() == 0 {
@@ -108,6 +111,7 @@ func (m *Machine) resendKills(c *connection) {
 func (q *killQueue) remove(id core.InstanceID) (wasSent bool) {
 	q.dequeue(id)
 	delete(q.delayed, id)
+
 	attempts, wasInFlight := q.inFlight.Delete(id)
 	retries, wasRetrying := q.retrying.Delete(id)
 	q.attempts -= attempts + retries
@@ -116,10 +120,12 @@ func (q *killQueue) remove(id core.InstanceID) (wasSent bool) {
 
 // isPending reports whether a kill of the instance is delayed, is queued or has been sent.
 func (q *killQueue) isPending(id core.InstanceID) bool {
-	_, queued := q.agents[id]
-	_, inFlight := q.inFlight.Get(id)
-	_, retrying := q.retrying.Get(id)
-	return q.delayed[id] || queued || inFlight || retrying
+	_, isQueued := q.agents[id]
+	_, isInFlight := q.inFlight.Get(id)
+	_, isRetrying := q.retrying.Get(id)
+	isSent := isInFlight || isRetrying
+
+	return q.delayed[id] || isQueued || isSent
 }
 
 // clearKill removes an instance from the kill queues and reports whether a kill had been sent. It checks all engines,
@@ -141,10 +147,12 @@ func (m *Machine) settleKills(c *connection) {
 		if !ok {
 			return
 		}
+
 		i, ok := m.st.Instance(id)
 		if !ok || !i.IsLaunched() {
 			continue
 		}
+
 		c.kills.inFlight.Set(id, 1)
 		c.kills.attempts++
 		m.sendKill(c, i)
@@ -157,12 +165,14 @@ func (m *Machine) sendKill(c *connection, i *core.Instance) {
 		if t.Condition.IsTerminal() {
 			continue
 		}
+
 		k := offers.Kill{TaskID: t.ID}
 		if i.Agent != nil {
 			k.AgentID = i.Agent.ID
 		}
 		m.call(c, k)
 	}
+
 	m.timers.set(timerKillRetry, string(i.ID), m.now.Add(ms(m.cfg.KillRetryMs)))
 }
 
@@ -173,6 +183,7 @@ func (m *Machine) retryKill(id core.InstanceID) {
 	if !known {
 		return
 	}
+
 	c := m.connectionOf(i)
 	n, ok := c.kills.inFlight.Delete(id)
 	if !ok {
@@ -181,6 +192,7 @@ func (m *Machine) retryKill(id core.InstanceID) {
 	if !ok {
 		return
 	}
+
 	c.kills.retrying.Set(id, n+1)
 	c.kills.attempts++
 	if c.canKill() {
@@ -196,27 +208,36 @@ func (m *Machine) retryKill(id core.InstanceID) {
 func (m *Machine) killToRestart(i *core.Instance, reason string) {
 	switch i.Condition {
 	case core.Unknown, core.Unreachable, core.UnreachableInactive, core.Dropped, core.Gone:
-		if i.IsLaunched() && i.Condition.IsTerminal() {
-			m.connectionOf(i).kills.add(i)
-			return
-		}
-		if i.Reservation == nil && i.Goal == core.GoalRunning {
-			m.setGoal(i, core.GoalDecommissioned, reason)
-			if c, ok := m.st.Instance(i.ID); ok && c.Condition.IsTerminalOrUnreachable() {
-				m.expunge(c)
-			}
-		}
+		m.restartLostInstance(i, reason)
 		return
 	}
 	if !i.IsLaunched() {
 		return
 	}
+
 	if i.KillReason != reason {
-		c := i.Clone()
-		c.KillReason = reason
-		m.putInstance(c)
+		updated := i.Clone()
+		updated.KillReason = reason
+		m.putInstance(updated)
 	}
 	m.connectionOf(i).kills.add(i)
+}
+
+// restartLostInstance is killToRestart for an instance that is unreachable or that the engine has lost.
+func (m *Machine) restartLostInstance(i *core.Instance, reason string) {
+	hasRunningContainers := i.IsLaunched() && i.Condition.IsTerminal()
+	if hasRunningContainers {
+		m.connectionOf(i).kills.add(i)
+		return
+	}
+	if i.Reservation != nil || i.Goal != core.GoalRunning {
+		return
+	}
+
+	m.setGoal(i, core.GoalDecommissioned, reason)
+	if updated, ok := m.st.Instance(i.ID); ok && updated.Condition.IsTerminalOrUnreachable() {
+		m.expunge(updated)
+	}
 }
 
 // Check returns a Conflict error if the command is a wipe that must not destroy the volumes of one of its instances.
@@ -226,8 +247,8 @@ func (cmd KillInstances) Check(v *state.View) error {
 		if !exists || !cmd.Wipe {
 			continue
 		}
-		err := CheckNoUnknownUser(v, i)
-		if err != nil {
+
+		if err := CheckNoUnknownUser(v, i); err != nil {
 			return err
 		}
 		if i.IsOrphaned() && (i.IsRetained() || !slices.Contains(cmd.Orphans, id)) {
@@ -235,6 +256,7 @@ func (cmd KillInstances) Check(v *state.View) error {
 				"To destroy them, use DELETE /v2/volumes/{id}.", id)
 		}
 	}
+
 	return nil
 }
 
@@ -244,34 +266,46 @@ func (m *Machine) killInstances(requestID uint64, cmd KillInstances) {
 		m.reply(requestID, nil, err)
 		return
 	}
-	res := KillResult{}
-	w := pendingWipe{requestID: requestID, remaining: make(map[core.InstanceID]bool)}
-	for _, instanceID := range cmd.IDs {
-		i, ok := m.st.Instance(instanceID)
+
+	wipe := pendingWipe{requestID: requestID, remaining: make(map[core.InstanceID]bool)}
+	for _, id := range cmd.IDs {
+		i, ok := m.st.Instance(id)
 		if !ok {
 			continue
 		}
-		res.Instances = append(res.Instances, i)
+		wipe.result.Instances = append(wipe.result.Instances, i)
 		m.recordRequestedKill(i)
+
 		if !cmd.Wipe {
 			m.killToRestart(i, core.KilledByUser)
-			continue
-		}
-		m.retire(i, core.InstanceWiped, "Wiped")
-		if current, ok := m.st.Instance(instanceID); ok {
-			if current.Reservation == nil && current.Condition.IsUnreachable() || m.isOnDisabledEngine(current) {
-				m.expunge(current) // A task that is unreachable or on a disabled engine would never confirm the kill.
-			} else {
-				w.remaining[instanceID] = true
-			}
+		} else if isGone := m.wipeInstance(i); !isGone {
+			wipe.remaining[id] = true
 		}
 	}
-	if len(w.remaining) == 0 {
-		m.reply(requestID, res, nil)
+
+	if len(wipe.remaining) == 0 {
+		m.reply(requestID, wipe.result, nil)
 		return
 	}
-	w.result = res
-	m.pendingWipes = append(m.pendingWipes, w)
+	m.pendingWipes = append(m.pendingWipes, wipe)
+}
+
+// wipeInstance stops an instance permanently and destroys its volumes. It reports whether the instance is gone already.
+func (m *Machine) wipeInstance(i *core.Instance) (isGone bool) {
+	m.retire(i, core.InstanceWiped, "Wiped")
+	current, exists := m.st.Instance(i.ID)
+	if !exists {
+		return true
+	}
+
+	// A task that is unreachable or on a disabled engine would never confirm the kill.
+	isUnreachableWithoutVolumes := current.Reservation == nil && current.Condition.IsUnreachable()
+	if isUnreachableWithoutVolumes || m.isOnDisabledEngine(current) {
+		m.expunge(current)
+		return true
+	}
+
+	return false
 }
 
 // pendingWipe is a delayed reply to a KillInstances command with Wipe. The reply is sent once every instance is
@@ -287,11 +321,12 @@ func (m *Machine) settleWipes() {
 	stillPending := m.pendingWipes[:0]
 	for _, w := range m.pendingWipes {
 		for _, i := range w.result.Instances {
-			if current, ok := m.st.Instance(i.ID); !ok || !current.IsLaunched() || current.Condition == core.Unreachable ||
-				current.Condition == core.UnreachableInactive {
+			current, exists := m.st.Instance(i.ID)
+			if !exists || !current.IsLaunched() || current.Condition.IsUnreachable() {
 				delete(w.remaining, i.ID)
 			}
 		}
+
 		if len(w.remaining) == 0 {
 			m.reply(w.requestID, w.result, nil)
 			continue

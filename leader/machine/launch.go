@@ -8,7 +8,9 @@ import (
 // receiveOffers passes offers to the launch queue, which holds them until Settle matches them.
 func (m *Machine) receiveOffers(c *connection, list []offers.Offer) {
 	for _, o := range list {
-		o.ReceivedAt, o.Drained = m.now, m.st.Drain(o.Agent.ID) != nil
+		o.ReceivedAt = m.now
+		o.Drained = m.st.Drain(o.Agent.ID) != nil
+
 		m.discoverOrphans(&o)
 		m.requireAccessCheck(c, o.Agent.ID)
 		c.master.recordOffer(o.Agent.ID)
@@ -28,6 +30,7 @@ func (m *Machine) settleOffers() {
 	if undecided {
 		return
 	}
+
 	m.queue.Match()
 	m.queue.DeclineExpired()
 	if at := m.queue.PublishStats(); at != 0 {
@@ -42,20 +45,29 @@ type planner struct{ *Machine }
 func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 	placed := i.Clone()
 	placed.Agent = o.Agent
+
+	// A resident instance first reserves its resources, and is launched from a later offer.
 	if res.Reservation != nil {
-		placed.Reservation, placed.Condition = res.Reservation, core.Scheduled
+		placed.Reservation = res.Reservation
+		placed.Condition = core.Scheduled
 		m.putInstance(placed)
 		m.publishInstanceChanged(placed)
 		m.armReservation(placed)
 		return
 	}
+
 	if i.Spec.IsRun() {
 		m.applyChronosSettings(i.Spec, res.Operations[0].Launch)
 	}
 	m.measure(OfferMatched, i.QueuedAt)
-	placed.Condition, placed.Since, placed.Incarnation = core.Provisioned, m.now, res.Incarnation
+
+	placed.Condition = core.Provisioned
+	placed.Since = m.now
+	placed.Incarnation = res.Incarnation
 	placed.ResetLaunch()
 	placed.BoundTo = res.BoundTo
+
+	// The results of the previous launch's checks say nothing about this launch.
 	for _, t := range i.Tasks {
 		m.st.DropReadiness(t.ID)
 	}
@@ -63,15 +75,23 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 		m.st.PutHealth(i.ID, nil)
 		m.st.DropLastAlive(i.ID)
 	}
+
 	placed.Tasks = make([]core.Task, len(res.TaskIDs))
 	for k, id := range res.TaskIDs {
 		name, err := core.ParseTaskID(id)
 		if err != nil {
 			panic(err) // the matcher generates only valid IDs
 		}
-		placed.Tasks[k] = core.Task{ID: id, Container: name.Container, Condition: core.Provisioned, StagedAt: m.now,
-			HostPorts: res.HostPorts[name.Container]}
+
+		placed.Tasks[k] = core.Task{
+			ID:        id,
+			Container: name.Container,
+			Condition: core.Provisioned,
+			StagedAt:  m.now,
+			HostPorts: res.HostPorts[name.Container],
+		}
 	}
+
 	placed.ID = res.Instance
 	m.putInstance(placed)
 	if placed.ID != i.ID {
@@ -87,6 +107,7 @@ func (m planner) Spec(i *core.Instance) (core.RunSpec, bool) {
 	if !ok {
 		return nil, false
 	}
+
 	return m.withCurrentEngine(spec, i), true
 }
 
@@ -98,6 +119,7 @@ func (m planner) Reservations(o *offers.Offer) (ids []string, cleanup []offers.O
 	if len(ids) == 0 {
 		return nil, nil
 	}
+
 	return ids, m.releaseReservations(o)
 }
 

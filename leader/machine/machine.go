@@ -58,25 +58,43 @@ type Machine struct {
 
 // New returns a Machine for a loaded state. The first input must be Begin.
 func New(cfg Config, st *state.State) *Machine {
-	m := &Machine{cfg: cfg, st: st, timers: newTimerSet(), specs: newSpecWork(), deploys: newDeploymentProgress(),
-		reservations: newReservationIndex(), orphaned: orphanTracker{volumeCounts: make(map[core.InstanceID]int)},
-		activeProbes: make(map[probeKey]bool), loggedTaskIDs: make(map[core.TaskID]bool)}
-	for _, e := range cfg.Offers.Engines {
-		m.connection(e.Name)
+	m := &Machine{
+		cfg:           cfg,
+		st:            st,
+		timers:        newTimerSet(),
+		specs:         newSpecWork(),
+		deploys:       newDeploymentProgress(),
+		countdowns:    countdownSet{byTimer: make(map[timer]*countdown)},
+		reservations:  newReservationIndex(),
+		orphaned:      orphanTracker{volumeCounts: make(map[core.InstanceID]int)},
+		bindings:      newBindingIndex(),
+		activeProbes:  make(map[probeKey]bool),
+		heirs:         make(map[core.PathID]bool),
+		loggedTaskIDs: make(map[core.TaskID]bool),
 	}
-	m.rnd, m.batchLimit = rand.New(&m.seed), st.NewBatchLimit(cfg.MaxRows)
-	m.queue = queue.New(queue.Config{Offers: cfg.Offers, LaunchTokens: cfg.LaunchTokens,
-		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs, DaemonLaunches: cfg.DaemonLaunches},
-		st, m.batchLimit, m.rnd, planner{m})
-	m.bindings = newBindingIndex()
+	m.rnd = rand.New(&m.seed)
+	m.batchLimit = st.NewBatchLimit(cfg.MaxRows)
 	m.gateways.draining = make(map[string][]core.InstanceID)
 	m.gateways.drainUntil = make(map[core.InstanceID]core.Timestamp)
 	m.gateways.applied = make(map[string]core.EventPosition)
-	m.countdowns.byTimer = make(map[timer]*countdown)
-	m.initCompatVersion()
 	m.limiter.init()
-	m.heirs = make(map[core.PathID]bool)
+
+	for _, e := range cfg.Offers.Engines {
+		m.connection(e.Name)
+	}
+
+	queueConfig := queue.Config{
+		Offers:         cfg.Offers,
+		LaunchTokens:   cfg.LaunchTokens,
+		DeclineMs:      cfg.DeclineMs,
+		OfferTimeoutMs: cfg.OfferTimeoutMs,
+		DaemonLaunches: cfg.DaemonLaunches,
+	}
+	m.queue = queue.New(queueConfig, st, m.batchLimit, m.rnd, planner{m})
+
+	m.initCompatVersion()
 	st.WatchServicePorts(max(1, cfg.Plan.PortMin))
+
 	return m
 }
 
@@ -95,6 +113,7 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 	m.advanceClock(now)
 	m.b = b
 	m.rotateWritePeriod()
+
 	switch e := ev.(type) {
 	case Begin:
 		m.beginTerm(e)
@@ -126,20 +145,27 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.specs.scheduledInSettle = 0
 	m.batchLimit.Reset()
 	m.rotateWritePeriod()
+
+	// Decide which instances must start and stop.
 	m.settleCountdowns()
 	m.runTimers()
 	m.settleSpecs()
 	m.resumeJobCommands()
 	m.settleJobs()
+
+	// Kill tasks, and then launch tasks.
 	m.settleHeldKills()
 	for _, c := range m.connections {
 		m.settleKills(c)
 	}
+
 	m.settleOffers()
 	for _, c := range m.connections {
 		m.updateRoles(c)
 		m.settleReconciliation(c)
 	}
+
+	// Finish the batch.
 	m.settleCountdowns() // this batch may have confirmed a master or ended safe mode
 	m.scheduleHeldKills()
 	m.settleWipes()
@@ -148,6 +174,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	if m.specs.dirty.Len() > 0 { // a launch has changed a spec after it was reconciled
 		m.batchLimit.RequestNextBatch()
 	}
+
 	m.updateGauges()
 	b.Writes = append(b.Writes, m.st.Flush()...)
 }
@@ -155,9 +182,19 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 // updateGauges updates the values of the gauge metrics.
 func (m *Machine) updateGauges() {
 	size := m.queue.Size()
-	g := state.Gauges{Overdue: m.launches.overdue, Ready: size.Ready, HeldOffers: size.Held, Tokens: size.Tokens,
-		OrphanedVolumes: m.orphaned.totalVolumes, Stranded: len(m.stranded.ids), StrandedOn: m.stranded.engine,
-		WatchedSince: m.countdowns.restartedAt, TermStartedAt: m.termStartedAt, LastStop: m.gateways.lastStop}
+	g := state.Gauges{
+		Overdue:         m.launches.overdue,
+		Ready:           size.Ready,
+		HeldOffers:      size.Held,
+		Tokens:          size.Tokens,
+		OrphanedVolumes: m.orphaned.totalVolumes,
+		Stranded:        len(m.stranded.ids),
+		StrandedOn:      m.stranded.engine,
+		WatchedSince:    m.countdowns.restartedAt,
+		TermStartedAt:   m.termStartedAt,
+		LastStop:        m.gateways.lastStop,
+	}
+
 	for _, c := range m.connections {
 		g.Kills += c.kills.inFlight.Len() + c.kills.retrying.Len()
 		g.KillAttempts += c.kills.attempts
@@ -165,6 +202,7 @@ func (m *Machine) updateGauges() {
 	if m.cfg.LaunchTokens > 0 && size.Tokens == 0 {
 		g.TokensAt = m.timers.due[timer{kind: timerTokens}]
 	}
+
 	m.st.SetGauges(g)
 }
 
@@ -183,8 +221,10 @@ func (m *Machine) beginTerm(e Begin) {
 	m.seed.Seed(e.Seed, e.Seed^0x9e3779b97f4a7c15)
 	m.termStartedAt = m.now
 	m.countdowns.restartedAt = m.now
+
 	m.warnOfUnusedInitialVersion()
 	m.restoreDaemons()
+
 	loaded := slices.Collect(m.st.Instances())
 	for _, i := range loaded {
 		i = m.clampFutureTimes(i)
@@ -194,6 +234,7 @@ func (m *Machine) beginTerm(e Begin) {
 	}
 	m.restoreLossTrackers(loaded)
 	m.findStranded(loaded)
+
 	for s := range m.st.SpecsBelow(core.Root) {
 		m.addRole(s.SpecRole())
 		m.recheckOutdated(s.SpecID())
@@ -201,8 +242,10 @@ func (m *Machine) beginTerm(e Begin) {
 	for _, d := range slices.Collect(m.st.Deployments()) {
 		m.markActionsDirty(d)
 	}
+
 	m.beginJobs()
 	m.addRole(m.cfg.MesosRole)
+
 	m.timers.set(timerScale, "", m.now.Add(ms(m.cfg.ScaleInitialMs)))
 	m.timers.set(timerOverdue, "", m.now.Add(ms(overdueInitialDelayMs)))
 	m.timers.set(timerSweep, "", m.now.Add(ms(sweepIntervalMs)))
@@ -214,14 +257,10 @@ func (m *Machine) beginTerm(e Begin) {
 // clampFutureTimes replaces an instance's timestamps that lie in the future with the current time. The previous
 // leader's clock may have been ahead, which would make timers fire late.
 func (m *Machine) clampFutureTimes(i *core.Instance) *core.Instance {
-	ahead := i.ActiveSince > m.now || i.Reservation != nil && i.Reservation.OrphanedAt > m.now
-	for _, t := range i.Tasks {
-		ahead = ahead || t.StagedAt > m.now || t.StartedAt > m.now ||
-			t.Status != nil && t.Status.UnreachableSince > m.now
-	}
-	if !ahead {
+	if !hasTimeAfter(i, m.now) {
 		return i
 	}
+
 	clamped := i.Clone()
 	clamped.ActiveSince = min(clamped.ActiveSince, m.now)
 	if clamped.Reservation != nil {
@@ -229,17 +268,37 @@ func (m *Machine) clampFutureTimes(i *core.Instance) *core.Instance {
 		r.OrphanedAt = min(r.OrphanedAt, m.now)
 		clamped.Reservation = &r
 	}
+
 	for k := range clamped.Tasks {
 		t := &clamped.Tasks[k]
-		t.StagedAt, t.StartedAt = min(t.StagedAt, m.now), min(t.StartedAt, m.now)
+		t.StagedAt = min(t.StagedAt, m.now)
+		t.StartedAt = min(t.StartedAt, m.now)
 		if t.Status != nil {
 			s := *t.Status
 			s.UnreachableSince = min(s.UnreachableSince, m.now)
 			t.Status = &s
 		}
 	}
+
 	m.st.PutInstance(clamped)
 	return clamped
+}
+
+// hasTimeAfter reports whether a timestamp that starts one of an instance's timers lies after now.
+func hasTimeAfter(i *core.Instance, now core.Timestamp) bool {
+	latest := i.ActiveSince
+	if i.Reservation != nil {
+		latest = max(latest, i.Reservation.OrphanedAt)
+	}
+
+	for _, t := range i.Tasks {
+		latest = max(latest, t.StagedAt, t.StartedAt)
+		if t.Status != nil {
+			latest = max(latest, t.Status.UnreachableSince)
+		}
+	}
+
+	return latest > now
 }
 
 // resumeInstance restarts the pending kill, the timers and the probes of a loaded instance.
@@ -250,12 +309,14 @@ func (m *Machine) resumeInstance(i *core.Instance) {
 	if i.KillReason != "" && i.Condition.IsActive() && i.Condition != core.Unreachable {
 		m.connectionOf(i).kills.add(i) // the previous leader did not see this kill complete
 	}
+
 	if i.Reservation != nil && i.Reservation.IsUnused && !i.IsLaunched() {
 		m.armReservation(i)
 	}
 	if _, ok := m.st.Spec(i.Spec); !ok {
 		m.markDirty(i.Spec)
 	}
+
 	m.armUnreachable(i)
 	if i.Condition == core.Running {
 		m.restoreHealth(i)
@@ -309,7 +370,7 @@ func (m *Machine) handleRequest(r Request) {
 	case LeaveSafeMode:
 		m.leaveSafeMode(r.ID, c)
 	case SetEventCallback:
-		m.setEventCallback(r.ID, c)
+		m.reply(r.ID, nil, m.setEventCallback(c))
 	case SetCompatVersion:
 		m.setCompatVersion(r.ID, c)
 	case ReportGateway:
@@ -365,6 +426,7 @@ func formatUUID(high, low uint64) string {
 	high = high&^uint64(0xf000) | 0x4000
 	low = low&^(uint64(3)<<62) | 1<<63
 	var id uuid.UUID
+
 	binary.BigEndian.PutUint64(id[:8], high)
 	binary.BigEndian.PutUint64(id[8:], low)
 	return id.String()

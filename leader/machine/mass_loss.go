@@ -49,10 +49,16 @@ func (t *lossTracker) hasLostMostAgents(now core.Timestamp) bool {
 	for id, l := range t.agents {
 		if now >= l.at+massLossWindowMs {
 			delete(t.agents, id)
-		} else if l.at < first.at || l.at == first.at && l.inUse > first.inUse {
+			continue
+		}
+
+		// Among simultaneous losses, the first one has seen the most agents in use.
+		isFirstOfMoment := l.at == first.at && l.inUse > first.inUse
+		if l.at < first.at || isFirstOfMoment {
 			first = l
 		}
 	}
+
 	return 2*len(t.agents) > first.inUse
 }
 
@@ -71,8 +77,10 @@ func (m *Machine) inMassLoss(c *connection) bool { return m.st.MassLoss(c.engine
 
 // countsAsLoss reports whether losing the instance counts toward a mass loss.
 func (m *Machine) countsAsLoss(i *core.Instance) bool {
-	return i.ActiveSince != 0 && i.Goal == core.GoalRunning && !i.Spec.IsRun() && m.cfg.MassLossMin > 0 &&
-		m.cfg.SafeModeTimeoutMs > 0
+	isDetectionEnabled := m.cfg.MassLossMin > 0 && m.cfg.SafeModeTimeoutMs > 0
+	wasServing := i.ActiveSince != 0 && i.Goal == core.GoalRunning && !i.Spec.IsRun()
+
+	return isDetectionEnabled && wasServing
 }
 
 // recordLoss records the loss of a running instance. An instance is lost if it becomes unreachable or if the master
@@ -83,30 +91,43 @@ func (m *Machine) recordLoss(c *connection, i *core.Instance) {
 	if _, known := tracker.lost[lossKey(i)]; known || !m.countsAsLoss(i) {
 		return
 	}
+
 	running := m.st.RunningOn(c.engine)
 	if i.Condition != core.Running {
 		running++
 	}
-	tracker.lost[lossKey(i)] = loss{i.ID, m.now, running}
+	tracker.lost[lossKey(i)] = loss{instance: i.ID, at: m.now, running: running}
 	if l, known := tracker.agents[i.Agent.ID]; !known || m.now >= l.at+massLossWindowMs {
 		tracker.agents[i.Agent.ID] = agentLoss{at: m.now, inUse: m.st.AgentsInUse(c.engine, i.Agent.ID)}
 	}
-	if m.inMassLoss(c) || len(tracker.lost) < m.cfg.MassLossMin || 2*len(tracker.lost) <= running ||
-		!tracker.hasLostMostAgents(m.now) {
+
+	// This first comparison includes expired losses, and saves a pass over all losses in most cases.
+	if m.inMassLoss(c) || !m.hasLostMostInstances(tracker, running) || !tracker.hasLostMostAgents(m.now) {
 		return
 	}
-	tracker.baseline = 0
-	for task, l := range tracker.lost {
-		if m.now >= l.at+massLossWindowMs {
-			delete(tracker.lost, task)
-		} else {
-			tracker.baseline = max(tracker.baseline, l.running)
-		}
-	}
-	if len(tracker.lost) >= m.cfg.MassLossMin && 2*len(tracker.lost) > tracker.baseline {
+
+	tracker.expireLosses(m.now)
+	if m.hasLostMostInstances(tracker, tracker.baseline) {
 		m.st.PutMassLoss(&state.MassLoss{Engine: c.engine, At: m.now, Instances: len(tracker.lost)})
 		m.publishSafeModes()
 		m.reinstateLost(c)
+	}
+}
+
+// hasLostMostInstances reports whether the lost instances reach Config.MassLossMin and exceed half of a total.
+func (m *Machine) hasLostMostInstances(t *lossTracker, total int) bool {
+	return len(t.lost) >= m.cfg.MassLossMin && 2*len(t.lost) > total
+}
+
+// expireLosses forgets the losses before the current window, and computes the baseline from the others.
+func (t *lossTracker) expireLosses(now core.Timestamp) {
+	t.baseline = 0
+	for task, l := range t.lost {
+		if now >= l.at+massLossWindowMs {
+			delete(t.lost, task)
+		} else {
+			t.baseline = max(t.baseline, l.running)
+		}
 	}
 }
 
@@ -124,10 +145,12 @@ func (m *Machine) forgetLoss(c *connection, task core.TaskID) {
 	if _, known := tracker.lost[task]; !known {
 		return
 	}
+
 	delete(tracker.lost, task)
 	if len(tracker.lost) == 0 {
 		clear(tracker.agents)
 	}
+
 	if m.inMassLoss(c) && 2*len(tracker.lost) <= tracker.baseline {
 		m.st.RemoveMassLoss(c.engine)
 		tracker.reset()
@@ -145,39 +168,59 @@ func (m *Machine) acceptLosses(c *connection) {
 // restoreLossTrackers rebuilds the lossTrackers from the instances that a new leader has loaded.
 func (m *Machine) restoreLossTrackers(loaded []*core.Instance) {
 	for _, i := range loaded {
-		if i.Condition != core.Unreachable && i.Condition != core.UnreachableInactive || !m.countsAsLoss(i) {
+		if !i.Condition.IsUnreachable() || !m.countsAsLoss(i) {
 			continue
 		}
-		c, end := m.connectionOf(i), m.now
-		if l := m.st.MassLoss(c.engine); l != nil {
-			end = min(end, l.At)
+
+		// During a mass loss, the window is the one in which it was detected.
+		c := m.connectionOf(i)
+		windowEnd := m.now
+		if massLoss := m.st.MassLoss(c.engine); massLoss != nil {
+			windowEnd = min(windowEnd, massLoss.At)
 		}
-		if i.Since+massLossWindowMs > end {
+
+		if i.Since+massLossWindowMs > windowEnd {
 			c.losses.lost[lossKey(i)] = loss{instance: i.ID, at: i.Since}
 			c.losses.agents[i.Agent.ID] = agentLoss{at: max(i.Since, c.losses.agents[i.Agent.ID].at)}
 		}
 	}
+
 	for _, c := range m.connections {
-		tracker := &c.losses
-		tracker.baseline = len(tracker.lost) // the mass loss ends when half of the lost instances have returned
-		for task, l := range tracker.lost {
-			l.running = m.st.RunningOn(c.engine) + len(tracker.lost)
-			tracker.lost[task] = l
-		}
-		inUse := m.st.AgentsInUse(c.engine, slices.Collect(maps.Keys(tracker.agents))...)
-		for id, l := range tracker.agents {
-			tracker.agents[id] = agentLoss{at: l.at, inUse: inUse}
-		}
-		switch l := m.st.MassLoss(c.engine); {
-		case l == nil:
-		case len(tracker.lost) == 0:
-			m.st.RemoveMassLoss(c.engine)
-		case l.At > m.now:
-			// The previous leader's clock was ahead. Reset the start time, so that the timeout is not postponed.
-			m.st.PutMassLoss(&state.MassLoss{Engine: c.engine, At: m.now, Instances: l.Instances})
-		}
+		m.restoreLossCounts(c)
+		m.resumeMassLoss(c)
 	}
 	m.publishSafeModes()
+}
+
+// restoreLossCounts derives the numbers of instances and agents before the losses, which are not stored.
+func (m *Machine) restoreLossCounts(c *connection) {
+	tracker := &c.losses
+	tracker.baseline = len(tracker.lost) // the mass loss ends when half of the lost instances have returned
+	for task, l := range tracker.lost {
+		l.running = m.st.RunningOn(c.engine) + len(tracker.lost)
+		tracker.lost[task] = l
+	}
+
+	inUse := m.st.AgentsInUse(c.engine, slices.Collect(maps.Keys(tracker.agents))...)
+	for id, l := range tracker.agents {
+		tracker.agents[id] = agentLoss{at: l.at, inUse: inUse}
+	}
+}
+
+// resumeMassLoss continues the stored mass loss of an engine in a new term, or ends it if no instance is lost anymore.
+func (m *Machine) resumeMassLoss(c *connection) {
+	massLoss := m.st.MassLoss(c.engine)
+	if massLoss == nil {
+		return
+	}
+
+	switch {
+	case len(c.losses.lost) == 0:
+		m.st.RemoveMassLoss(c.engine)
+	case massLoss.At > m.now:
+		// The previous leader's clock was ahead. Reset the start time, so that the timeout is not postponed.
+		m.st.PutMassLoss(&state.MassLoss{Engine: c.engine, At: m.now, Instances: massLoss.Instances})
+	}
 }
 
 // reinstateLost restores the instances that became UnreachableInactive before the mass loss was detected. It withdraws
@@ -193,6 +236,7 @@ func (m *Machine) reinstateLost(c *connection) {
 			bySpec[i.Spec] = append(bySpec[i.Spec], i)
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(bySpec)) {
 		if spec, ok := m.st.Spec(id); ok {
 			slices.SortFunc(bySpec[id], func(a, b *core.Instance) int { return cmp.Compare(a.ID, b.ID) })
@@ -203,41 +247,54 @@ func (m *Machine) reinstateLost(c *connection) {
 
 // reinstateInstances changes inactive instances of a spec back to Unreachable, up to the spec's instance count.
 func (m *Machine) reinstateInstances(spec core.RunSpec, lost []*core.Instance) {
-	var replacements []*core.Instance
 	missing := spec.InstanceCount()
 	if core.IsEnabledDaemon(spec) { // The instances of a daemon have no replacements, so all of them are reinstated.
 		missing = m.st.DesiredInstances(spec) + len(lost)
 	}
+
+	var replacements []*core.Instance
 	for i := range m.st.InstancesOf(spec.SpecID()) {
-		switch {
-		case i.Goal != core.GoalRunning || i.Condition == core.UnreachableInactive:
-		case i.IsDurable():
+		if i.Goal != core.GoalRunning || i.Condition == core.UnreachableInactive {
+			continue
+		}
+
+		if i.IsDurable() {
 			missing--
-		default:
+		} else {
 			replacements = append(replacements, i)
 		}
 	}
+
 	for _, i := range lost {
 		if missing <= 0 || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 			continue
 		}
-		if missing--; len(replacements) > missing {
+
+		missing--
+		if len(replacements) > missing {
 			m.setGoal(replacements[0], core.GoalDecommissioned, "Returned")
 			replacements = replacements[1:]
 		}
-		updated := i.Clone()
-		updated.Condition = core.Unreachable
-		for k := range updated.Tasks {
-			if updated.Tasks[k].Condition == core.UnreachableInactive {
-				updated.Tasks[k].Condition = core.Unreachable
-			}
-		}
-		m.putInstance(updated)
-		m.publishInstanceChanged(updated)
-		m.armUnreachable(updated)
-		if expunged := m.limiter.expunged[updated.ID]; expunged.healthKnown {
-			m.st.SetLastAlive(updated.ID, expunged.alive)
-		}
-		delete(m.limiter.expunged, updated.ID)
+		m.reinstateInstance(i)
 	}
+}
+
+// reinstateInstance stores an inactive or expunged instance as Unreachable, with the health that it last had.
+func (m *Machine) reinstateInstance(i *core.Instance) {
+	updated := i.Clone()
+	updated.Condition = core.Unreachable
+	for k := range updated.Tasks {
+		if updated.Tasks[k].Condition == core.UnreachableInactive {
+			updated.Tasks[k].Condition = core.Unreachable
+		}
+	}
+
+	m.putInstance(updated)
+	m.publishInstanceChanged(updated)
+	m.armUnreachable(updated)
+
+	if expunged := m.limiter.expunged[updated.ID]; expunged.healthKnown {
+		m.st.SetLastAlive(updated.ID, expunged.alive)
+	}
+	delete(m.limiter.expunged, updated.ID)
 }

@@ -24,6 +24,7 @@ func (c SetJobEngines) apply(m *Machine) (any, error) {
 	if err := m.checkStoreSpace(m.scope, len(c.Jobs)*state.RowSize(&core.JobState{})); err != nil {
 		return nil, err
 	}
+
 	m.setJobEngines(c.Jobs, c.Engine)
 	return nil, nil
 }
@@ -35,7 +36,8 @@ func (m *Machine) setJobEngines(keys []core.JobKey, name string) {
 		if !ok || e.State.Engine == name {
 			continue
 		}
-		m.updateJobState(key, func(st *core.JobState) { st.Engine = name })
+
+		m.updateJobState(key, func(jobState *core.JobState) { jobState.Engine = name })
 		for _, r := range e.Live {
 			m.rematch(r.Path())
 			for element := range m.st.LiveRunsBelow(r.Path()) {
@@ -60,7 +62,9 @@ func (m *Machine) withCurrentEngine(spec core.RunSpec, i *core.Instance) core.Ru
 	if !ok || i.Spec.IsRun() {
 		return spec
 	}
-	if info := current.SpecVersionInfo(); info.Engine != spec.SpecVersionInfo().Engine && info.IsUpToDate(i.Version) {
+
+	info := current.SpecVersionInfo()
+	if info.Engine != spec.SpecVersionInfo().Engine && info.IsUpToDate(i.Version) {
 		return core.WithEngine(spec, info.Engine)
 	}
 	return spec
@@ -78,38 +82,59 @@ type preparedChange struct {
 // prepareChange computes the update for a change and its conflicts. If the change supersedes a move, the specs that the
 // change does not affect continue to move. The update restores all other engines that the move has set, unless the
 // change sets them itself.
-func (m *Machine) prepareChange(ch core.Change) (p preparedChange, err error) {
-	if p.Update, err = deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan); err != nil {
-		return p, err
+func (m *Machine) prepareChange(ch core.Change) (preparedChange, error) {
+	update, err := deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan)
+	if err != nil {
+		return preparedChange{}, err
 	}
-	p.conflicts = m.conflictsOf(ch, p.Steps, nil)
-	p.remainingMoves = make(map[string]*core.Deployment)
+
+	p := preparedChange{
+		Update:         update,
+		conflicts:      m.conflictsOf(ch, update.Steps, nil),
+		remainingMoves: make(map[string]*core.Deployment),
+	}
+	engines := m.supersedeMoves(ch, p)
+	if len(engines) == 0 {
+		return p, nil
+	}
+
+	// Restoring the engines is part of the change, so it is planned again and can conflict with further deployments.
+	maps.Copy(engines, ch.Engines)
+	ch.Engines = engines
+	p.Update, err = deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan)
+	if err != nil {
+		return preparedChange{}, err
+	}
+
+	p.conflicts = append(p.conflicts, m.conflictsOf(ch, p.Steps, nil)...)
+	slices.Sort(p.conflicts)
+	p.conflicts = slices.Compact(p.conflicts)
+
+	return p, nil
+}
+
+// supersedeMoves fills p.remainingMoves, and returns the previous engines of the specs and groups that no longer move.
+func (m *Machine) supersedeMoves(ch core.Change, p preparedChange) map[core.PathID]string {
 	engines := make(map[core.PathID]string)
 	for _, id := range p.conflicts {
 		d, _ := m.st.Deployment(id)
-		if !d.IsMove() || ch.Rollback || !ch.Force && !slices.Contains(ch.Replaces, id) {
+		isSuperseded := ch.Force || slices.Contains(ch.Replaces, id)
+		if !d.IsMove() || ch.Rollback || !isSuperseded {
 			continue
 		}
-		previous, rest := deployments.PreviousEngines(d, &m.st.View), deployments.RemainingMove(d, p.Changes)
-		if p.remainingMoves[id] = rest; rest != nil {
+
+		previous := deployments.PreviousEngines(d, &m.st.View)
+		rest := deployments.RemainingMove(d, p.Changes)
+		p.remainingMoves[id] = rest
+		if rest != nil {
 			for _, c := range rest.Specs {
 				delete(previous, c.ID)
 			}
 		}
 		maps.Copy(engines, previous)
 	}
-	if len(engines) == 0 {
-		return p, nil
-	}
-	maps.Copy(engines, ch.Engines)
-	ch.Engines = engines
-	if p.Update, err = deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan); err != nil {
-		return p, err
-	}
-	p.conflicts = append(p.conflicts, m.conflictsOf(ch, p.Steps, nil)...)
-	slices.Sort(p.conflicts)
-	p.conflicts = slices.Compact(p.conflicts)
-	return p, nil
+
+	return engines
 }
 
 // observedSince returns the time since which the machine has received all status updates of a spec's instances on its
@@ -130,7 +155,9 @@ func (m *Machine) rollBackFailedMove(i *core.Instance, status *core.TaskStatus) 
 	if !ok || !d.IsMove() || i.Version < d.Version {
 		return
 	}
-	cause := strings.TrimSpace(strings.ToValidUTF8(status.Message[:min(len(status.Message), maxRunMessageBytes)], ""))
+
+	message := status.Message[:min(len(status.Message), maxRunMessageBytes)]
+	cause := strings.TrimSpace(strings.ToValidUTF8(message, ""))
 	switch {
 	case i.KillReason == core.KilledUnhealthy:
 		cause = "its health checks failed"
@@ -139,27 +166,33 @@ func (m *Machine) rollBackFailedMove(i *core.Instance, status *core.TaskStatus) 
 	case cause == "":
 		cause = string(status.State)
 	}
+
 	m.rollBackMove(d, fmt.Sprintf("a new instance of %s failed on %s: %s", i.Spec, i.Agent.Host, cause))
 }
 
 // rollBackStalledMove rolls a move back if one of its actions has made no progress within the timeout. The timeout does
 // not run while old instances are terminating or while an engine is in safe mode, because a rollback would not help
 // in those cases.
-func (m *Machine) rollBackStalledMove(d *core.Deployment, a core.Action, dec deployments.Decision) {
-	if !d.IsMove() || dec.Done {
+func (m *Machine) rollBackStalledMove(d *core.Deployment, a core.Action, decision deployments.Decision) {
+	if !d.IsMove() || decision.Done {
 		return
 	}
+
 	progress := m.deploys.stalls[stallKey{d.ID, a.Spec}]
-	if dec.Waiting == deployments.ForKill || slices.ContainsFunc(m.appendEnginesOf(nil, a.Spec), m.st.InSafeMode) {
+	if decision.Waiting == deployments.ForKill || slices.ContainsFunc(m.appendEnginesOf(nil, a.Spec), m.st.InSafeMode) {
 		progress.timeoutRestartedAt = m.now
 	}
-	if m.now < max(progress.since, progress.timeoutRestartedAt).Add(ms(d.Move.WatchMs+d.Move.TimeoutMs)) {
+
+	deadline := max(progress.since, progress.timeoutRestartedAt).Add(ms(d.Move.WatchMs + d.Move.TimeoutMs))
+	if m.now < deadline {
 		return
 	}
+
 	problem := "did not become healthy and ready"
-	if dec.Waiting == deployments.ForOffers {
+	if decision.Waiting == deployments.ForOffers {
 		problem = "could not be placed"
 	}
+
 	m.rollBackMove(d, fmt.Sprintf("the new instances of %s %s within %v", a.Spec, problem, ms(d.Move.TimeoutMs)))
 }
 

@@ -43,6 +43,7 @@ func (m *Machine) markEngineResponded(c *connection) {
 	if c.reconciling.responded {
 		return
 	}
+
 	c.reconciling.responded = true
 	for id := range m.st.AllCounts() {
 		if _, ok := m.st.Spec(id); !ok {
@@ -59,17 +60,22 @@ func (m *Machine) deferUnknownStatus(c *connection, i *core.Instance, t *core.Ta
 	if u.State != core.TaskUnknown || u.Reason != "RECONCILIATION" {
 		return false
 	}
-	early := t.Status != nil && m.now < c.registeredAt.Add(ms(m.cfg.UnknownGraceMs))
-	running := i.Condition == core.Running
-	if !early && !c.master.unconfirmed && !(running && m.inMassLoss(c)) {
+
+	// Any of these three situations makes the response doubtful.
+	isRunning := i.Condition == core.Running
+	isSoonAfterRegistration := t.Status != nil && m.now < c.registeredAt.Add(ms(m.cfg.UnknownGraceMs))
+	isPartOfMassLoss := isRunning && m.inMassLoss(c)
+	if !isSoonAfterRegistration && !isPartOfMassLoss && !c.master.unconfirmed {
 		return false
 	}
-	if running && !c.losses.accepted {
+
+	if isRunning && !c.losses.accepted {
 		m.recordLoss(c, i)
 	}
 	c.reconciling.pending.Set(u.TaskID, u.AgentID)
 	m.st.SetUnconfirmed(u.TaskID, true)
 	m.timers.setIfEarlier(timerReconcileRetry, string(c.engine), m.now+reconcileRetryMs)
+
 	return true
 }
 
@@ -81,7 +87,13 @@ func (m *Machine) reconcileAll(c *connection) {
 	r := &c.reconciling
 	r.pending = ordered.Map[core.TaskID, string]{}
 	m.reconcileUnknownTasks(c)
-	r.collecting, r.nextInstance, r.requesting, r.implicitDue, r.retryMs = true, "", false, true, reconcileRetryMs
+
+	r.collecting = true
+	r.nextInstance = ""
+	r.requesting = false
+	r.implicitDue = true
+	r.retryMs = reconcileRetryMs
+
 	m.timers.set(timerReconcile, string(c.engine), m.now.Add(ms(m.cfg.ReconcileIntervalMs)))
 	m.timers.set(timerVolumeSearch, "", m.now+volumeSearchDelayMs)
 }
@@ -89,7 +101,8 @@ func (m *Machine) reconcileAll(c *connection) {
 // restartRequests restarts the requests for all pending tasks, unless the tasks are still being collected.
 func (r *reconciliation) restartRequests() {
 	if !r.collecting {
-		r.requesting, r.nextTask = true, ""
+		r.requesting = true
+		r.nextTask = ""
 	}
 }
 
@@ -99,10 +112,12 @@ func (m *Machine) settleReconciliation(c *connection) {
 	if !c.connected {
 		return
 	}
+
 	if r.collecting && m.collectPendingTasks(c) {
 		r.collecting = false
 		m.confirmIfNothingAtRisk(c)
-		if r.restartRequests(); r.pending.Len() == 0 {
+		r.restartRequests()
+		if r.pending.Len() == 0 {
 			m.markEngineResponded(c)
 		}
 	}
@@ -112,14 +127,18 @@ func (m *Machine) settleReconciliation(c *connection) {
 		}
 		return
 	}
-	if r.requesting = !m.requestPendingTasks(c); r.requesting {
+
+	if hasRequestedAll := m.requestPendingTasks(c); !hasRequestedAll {
 		m.batchLimit.RequestNextBatch()
 		return
 	}
+	r.requesting = false
+
 	if r.implicitDue {
 		m.call(c, offers.Reconcile{})
 		r.implicitDue = false
 	}
+
 	if r.pending.Len() > 0 {
 		m.timers.set(timerReconcileRetry, string(c.engine), m.now.Add(ms(r.retryMs)))
 		r.retryMs = min(2*r.retryMs, maxReconcileRetryMs)
@@ -137,16 +156,22 @@ func (m *Machine) collectPendingTasks(c *connection) bool {
 			return false
 		}
 		seen++
-		if i.Agent == nil || i.Agent.Engine != c.engine || !i.IsLaunched() && i.Reservation == nil {
+
+		isOnEngine := i.Agent != nil && i.Agent.Engine == c.engine
+		occupiesAgent := i.IsLaunched() || i.Reservation != nil
+		if !isOnEngine || !occupiesAgent {
 			continue
 		}
+
 		c.master.recordInstance(i)
+		isStoppedOnVolumes := !i.IsLaunched() && !i.Reservation.IsUnused
 		for _, t := range i.Tasks {
-			if !t.Condition.IsTerminal() || !i.IsLaunched() && !i.Reservation.IsUnused {
+			if !t.Condition.IsTerminal() || isStoppedOnVolumes {
 				r.pending.Set(t.ID, i.Agent.ID)
 			}
 		}
 	}
+
 	return true
 }
 
@@ -157,20 +182,26 @@ func (m *Machine) requestPendingTasks(c *connection) (done bool) {
 	var chunk []offers.TaskRef
 	sent := 0
 	done = true
+
 	r.pending.Ascend(r.nextTask, func(t core.TaskID, agent string) bool {
 		if sent == reconcileBatchSize {
-			r.nextTask, done = t, false
+			r.nextTask = t
+			done = false
 			return false
 		}
 		sent++
-		if chunk = append(chunk, offers.TaskRef{TaskID: t, AgentID: agent}); len(chunk) == tasksPerReconcileCall {
+
+		chunk = append(chunk, offers.TaskRef{TaskID: t, AgentID: agent})
+		if len(chunk) == tasksPerReconcileCall {
 			m.call(c, offers.Reconcile{Tasks: chunk})
 			chunk = nil
 		}
 		return true
 	})
+
 	if len(chunk) > 0 {
 		m.call(c, offers.Reconcile{Tasks: chunk})
 	}
+
 	return done
 }

@@ -31,6 +31,7 @@ func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) {
 			m.setRelease(c.ID, u.Releases[c.ID])
 		}
 		m.markDirty(c.ID)
+
 		old, existed := m.st.Spec(c.ID)
 		if s, exists := u.Target.Spec(c.ID); existed && exists {
 			m.carryStable(old, s, ch.RejectsCurrent())
@@ -38,7 +39,10 @@ func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) {
 			m.st.PutStable(c.ID, core.StableVersions{})
 		}
 	}
-	if ch.By.IsAutomatic() || ch.IsScaling && !ch.Force {
+
+	// A user's change of a spec dismisses its failed deployment. Scaling does so only with force.
+	isPlainScaling := ch.IsScaling && !ch.Force
+	if ch.By.IsAutomatic() || isPlainScaling {
 		return
 	}
 	for _, id := range slices.Concat(ch.Unchanged, ch.Remove, ch.Restart) {
@@ -55,9 +59,11 @@ func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 	if r.Policy.TimeoutSeconds > 0 {
 		m.startCountdown(timerDeadline, string(id), 1000*int64(r.Policy.TimeoutSeconds), m.appendEnginesOf(nil, id)...)
 	}
+
 	if r.State != core.ReleaseWaiting || hasLaterAction(d, id) || observed.UnfinishedDependency(&m.st.View, d, id) != "" {
 		return
 	}
+
 	r.WaitsFor = nil
 	r.State = core.ReleaseRolling
 	if spec, _ := m.st.Spec(id); core.UnpromotedCanary(spec) != nil {
@@ -65,6 +71,7 @@ func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 	}
 	m.st.PutRelease(id, &r)
 	delete(m.deploys.stalls, stallKey{d.ID, id})
+
 	if r.Fallback == 0 { // A new spec has nothing to return to.
 		m.setRelease(id, nil)
 	}
@@ -72,16 +79,18 @@ func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 
 // watchProgress runs the progress deadline of a release. The deadline allows for the launch timeout and for the grace periods
 // of the health checks. It does not run while the release waits for a user, a dependency or a slow shutdown.
-func (m *Machine) watchProgress(v *deployments.SpecView, dec deployments.Decision, hasProgressed bool) {
+func (m *Machine) watchProgress(v *deployments.SpecView, decision deployments.Decision, hasProgressed bool) {
 	if v.Release == nil || !v.Release.Policy.IsEnabled() || v.Release.Policy.TimeoutSeconds > 0 {
 		return
 	}
+
 	id := v.Target.SpecID()
+	isWaitingForOthers := decision.Waiting == deployments.ForPromotion || decision.Waiting == deployments.ForDependency
 	isStopping := func(i *core.Instance) bool { return i.Goal != core.GoalRunning && i.IsTerminating() && v.IsStable(i) }
-	if hasProgressed || dec.Waiting == deployments.ForPromotion || dec.Waiting == deployments.ForDependency ||
-		slices.ContainsFunc(v.Instances, isStopping) {
+	if hasProgressed || isWaitingForOthers || slices.ContainsFunc(v.Instances, isStopping) {
 		m.cancelCountdown(timerProgress, string(id))
 	}
+
 	deadlineMs := max(progressDeadlineMs, m.cfg.LaunchTimeoutMs, 1000*int64(core.LongestGraceSeconds(v.Target)))
 	m.startCountdown(timerProgress, string(id), deadlineMs+int64(v.HealthyTimeMs), m.appendEnginesOf(nil, id)...)
 
@@ -113,28 +122,34 @@ func (m *Machine) stuckOnOneAgent(id core.PathID) (suspects []*core.Instance) {
 	spec, _ := m.st.Spec(id)
 	r := m.st.Release(id)
 	agent := r.FailedOn
-	if agent == "" && r.Failures > 0 {
+	hasFailedOnSeveralAgents := agent == "" && r.Failures > 0
+	if hasFailedOnSeveralAgents {
 		return nil
 	}
+
 	for i := range m.st.InstancesOf(id) {
 		isCandidate := i.Goal == core.GoalRunning && i.IsLaunched() && spec.SpecVersionInfo().IsUpToDate(i.Version)
 		if !isCandidate || m.availabilityOf(i) != core.Unproven {
 			continue
 		}
+
 		agent = cmp.Or(agent, i.Agent.ID)
 		if agent != i.Agent.ID {
 			return nil
 		}
+
 		if i.KillReason != deployments.KilledForRetry && m.mayRetryElsewhere(i, spec) {
 			suspects = append(suspects, i)
 		}
 	}
+
 	return suspects
 }
 
 // mayRetryElsewhere reports whether an instance is in its first launch, and its next launch could use another agent.
 func (m *Machine) mayRetryElsewhere(i *core.Instance, spec core.RunSpec) bool {
-	return !deployments.IsRelaunched(i) && i.Reservation == nil && !core.IsDaemon(spec) && !m.queue.IsOnlyAgent(i.Agent)
+	isTiedToAgent := i.Reservation != nil || core.IsDaemon(spec)
+	return !deployments.IsRelaunched(i) && !isTiedToAgent && !m.queue.IsOnlyAgent(i.Agent)
 }
 
 // retryElsewhere kills an instance of a candidate without counting a failure, and restarts the progress deadline.
@@ -153,6 +168,7 @@ func (m *Machine) appendEnginesOf(engines []core.Engine, id core.PathID) []core.
 			engines = append(engines, e)
 		}
 	}
+
 	if spec, ok := m.st.Spec(id); ok {
 		add(m.cfg.Offers.EngineOf(spec))
 	}
@@ -161,6 +177,7 @@ func (m *Machine) appendEnginesOf(engines []core.Engine, id core.PathID) []core.
 			add(i.Agent.Engine)
 		}
 	}
+
 	return engines
 }
 
@@ -171,13 +188,18 @@ func (m *Machine) countFailure(i *core.Instance) {
 	if !exists || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		return
 	}
+
+	// A version that fails during its trial is not stable.
 	if versions := m.st.Stable(i.Spec); m.now < versions.TrialEndsAt {
 		m.st.PutStable(i.Spec, *versions.BeforeTrial)
 	}
+
 	current := m.st.Release(i.Spec)
 	if current == nil || current.Policy.Failures == 0 {
 		return
 	}
+
+	// FailedOn names the agent for as long as all failures have been on the same one.
 	r := *current
 	r.Failures++
 	if r.Failures == 1 && r.FailedOn == "" {
@@ -186,25 +208,42 @@ func (m *Machine) countFailure(i *core.Instance) {
 		r.FailedOn = ""
 	}
 	m.st.PutRelease(i.Spec, &r)
-	if r.FailedOn != "" && m.mayRetryElsewhere(i, spec) {
+
+	isAgentSuspected := r.FailedOn != ""
+	if isAgentSuspected && m.mayRetryElsewhere(i, spec) {
 		m.cancelCountdown(timerProgress, string(i.Spec))
 		return
 	}
-	for other := range m.st.InstancesOf(i.Spec) {
-		isElsewhere := r.FailedOn != "" && other.IsLaunched() && other.Agent.ID != r.FailedOn
-		if isElsewhere && (!deployments.IsRelaunched(i) || spec.SpecVersionInfo().IsUpToDate(other.Version)) {
-			return
-		}
+	if isAgentSuspected && m.hasLaunchElsewhere(i, spec) {
+		return
 	}
+
 	if r.Failures >= r.Policy.Failures {
 		m.failRelease(i.Spec, format.Count(r.Failures, "new instance")+" failed")
 	}
 }
 
+// hasLaunchElsewhere reports whether the spec of a failed instance has a launch on another agent. Once the failed instance
+// has been retried, only a launch of the candidate counts.
+func (m *Machine) hasLaunchElsewhere(failed *core.Instance, candidate core.RunSpec) bool {
+	for other := range m.st.InstancesOf(failed.Spec) {
+		if !other.IsLaunched() || other.Agent.ID == failed.Agent.ID {
+			continue
+		}
+
+		if !deployments.IsRelaunched(failed) || candidate.SpecVersionInfo().IsUpToDate(other.Version) {
+			return true
+		}
+	}
+
+	return false
+}
+
 // recordRequestedKill records in a Rolling release that a user has killed one of the instances that it replaces.
 func (m *Machine) recordRequestedKill(i *core.Instance) {
 	spec, _ := m.st.Spec(i.Spec)
-	if current := m.st.Release(i.Spec); current.Is(core.ReleaseRolling) && !spec.SpecVersionInfo().IsUpToDate(i.Version) {
+	current := m.st.Release(i.Spec)
+	if current.Is(core.ReleaseRolling) && !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		r := *current
 		r.HasKilledOld = true
 		m.st.PutRelease(i.Spec, &r)
@@ -215,13 +254,18 @@ func (m *Machine) recordRequestedKill(i *core.Instance) {
 // probe would come after the end of that time, it is moved forward, so that a long interval does not delay the release.
 func (m *Machine) trackHealthyTime(i *core.Instance, app *core.App, check int, before, after state.HealthResult) {
 	r := m.st.Release(i.Spec)
-	if target, _ := m.st.Spec(i.Spec); r == nil || !target.SpecVersionInfo().IsUpToDate(i.Version) {
+	target, _ := m.st.Spec(i.Spec)
+	if r == nil || !target.SpecVersionInfo().IsUpToDate(i.Version) {
 		return
 	}
+
 	requiredMs := 1000 * core.Timestamp(r.Policy.HealthySeconds)
+	if before.PassedForMs() >= requiredMs {
+		return
+	}
+
 	remainingMs := int64(requiredMs - after.PassedForMs())
 	switch {
-	case before.PassedForMs() >= requiredMs:
 	case remainingMs <= 0:
 		m.markDirty(i.Spec)
 	case remainingMs < 1000*int64(app.HealthChecks[check].IntervalSeconds):
@@ -240,6 +284,7 @@ func (m *Machine) failRelease(id core.PathID, reason string) {
 	if !isHeld || m.st.Stable(id).Stable == 0 {
 		return
 	}
+
 	ch := core.Change{Rollback: true, Force: true, By: core.Author{Client: core.ClientServer}}
 	deployments.Withdraw(&m.st.View, id, &ch)
 	_, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, reason: reason})

@@ -30,6 +30,7 @@ func (m *Machine) allowReplacement() bool {
 	if m.cfg.MaxReplacements <= 0 {
 		return true
 	}
+
 	limiter := &m.limiter
 	if m.now >= limiter.resetAt {
 		limiter.remaining = m.cfg.MaxReplacements
@@ -39,10 +40,13 @@ func (m *Machine) allowReplacement() bool {
 	if limiter.remaining == 0 {
 		return false
 	}
-	if limiter.remaining--; limiter.remaining == 0 {
+
+	limiter.remaining--
+	if limiter.remaining == 0 {
 		m.log(true, "", "reached the limit of %d replacements of unreachable instances per %v; "+
 			"further replacements wait for the next period", m.cfg.MaxReplacements, ms(m.cfg.LaunchTokenRefreshMs))
 	}
+
 	return true
 }
 
@@ -55,6 +59,7 @@ func (m *Machine) pruneExpunged() {
 			delete(m.limiter.expunged, id)
 		}
 	}
+
 	if len(m.limiter.expunged) > 0 {
 		m.timers.set(timerLimiter, "", m.now.Add(ms(m.cfg.LaunchTokenRefreshMs)))
 	}
@@ -65,7 +70,7 @@ func (m *Machine) pruneExpunged() {
 func (m *Machine) rememberExpunged(i *core.Instance) {
 	if i.Goal == core.GoalRunning && m.now < m.limiter.resetAt && len(m.limiter.expunged) < m.cfg.MaxReplacements {
 		alive, known := m.st.LastAlive(i.ID)
-		m.limiter.expunged[i.ID] = expungedInstance{i, m.now, alive, known}
+		m.limiter.expunged[i.ID] = expungedInstance{instance: i, at: m.now, alive: alive, healthKnown: known}
 	}
 }
 
@@ -74,20 +79,25 @@ func (m *Machine) rememberExpunged(i *core.Instance) {
 // nil and the caller treats the task as unknown.
 func (m *Machine) restoreExpunged(id core.InstanceID, task core.TaskID, cond core.Condition) *core.Instance {
 	expunged, ok := m.limiter.expunged[id]
+	mayStillServe := !cond.IsTerminal() && cond != core.Killing && cond != core.Unreachable
+	if !ok || !mayStillServe {
+		return nil
+	}
 	i := expunged.instance
-	if !ok || cond.IsTerminal() || cond == core.Killing || cond == core.Unreachable {
-		return nil
-	}
 	delete(m.limiter.expunged, id)
+
 	spec, ok := m.st.Spec(i.Spec)
-	if !ok || !spec.SpecVersionInfo().IsUpToDate(i.Version) || !slices.ContainsFunc(i.Tasks, func(t core.Task) bool {
-		return t.ID == task
-	}) {
+	if !ok || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		return nil
 	}
+	if !slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == task }) {
+		return nil
+	}
+
 	if !m.queue.IsAgentVacant(i.Spec, i.Agent.ID) && !m.withdrawReplacement(i) {
 		return nil
 	}
+
 	m.putInstance(i)
 	if expunged.healthKnown {
 		m.st.SetLastAlive(i.ID, expunged.alive)

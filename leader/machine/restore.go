@@ -21,6 +21,7 @@ func (Restore) command() {}
 // Existing specs and groups stay on their engines, because a move is a separate operation.
 func (r Restore) Change(current *state.View) core.Change {
 	ch := core.Change{Force: true, Restores: true, IsFromBackup: true, By: r.By, Engines: map[core.PathID]string{}}
+
 	for spec := range r.Backup.SpecsBelow(core.Root) {
 		id := spec.SpecID()
 		ch.Put = append(ch.Put, DefinitionToRestore(r.Backup, spec))
@@ -31,12 +32,14 @@ func (r Restore) Change(current *state.View) core.Change {
 			ch.Engines[id] = spec.SpecVersionInfo().Engine
 		}
 	}
+
 	for group := range r.Backup.GroupsBelow(core.Root) {
 		ch.PutGroups = append(ch.PutGroups, group)
 		if _, exists := current.Group(group.ID); !exists {
 			ch.Engines[group.ID] = group.Engine
 		}
 	}
+
 	for spec := range current.SpecsBelow(core.Root) {
 		if _, isKept := r.Backup.Spec(spec.SpecID()); !isKept {
 			ch.Remove = append(ch.Remove, spec.SpecID())
@@ -47,6 +50,7 @@ func (r Restore) Change(current *state.View) core.Change {
 			ch.RemoveGroups = append(ch.RemoveGroups, group.ID)
 		}
 	}
+
 	return ch
 }
 
@@ -58,6 +62,7 @@ func DefinitionToRestore(backup *state.View, spec core.RunSpec) core.RunSpec {
 	if !hasStable || !isDeploying {
 		stable = core.StableOf(backup, spec)
 	}
+
 	if release := backup.Release(spec.SpecID()); release != nil && release.Fallback != 0 {
 		return stable.WithInstances(release.Count)
 	}
@@ -70,24 +75,27 @@ func (m *Machine) restore(r Restore) (UpdateResult, error) {
 	for e := range r.Backup.Jobs("") {
 		jobs.Put = append(jobs.Put, e.Job)
 	}
-	err := m.admitJobChange(jobs)
-	if err != nil {
+	if err := m.admitJobChange(jobs); err != nil {
 		return UpdateResult{}, err
 	}
+
 	result, err := m.applyChange(r.Change(&m.st.View), nil, rollback{})
 	if err != nil {
 		return result, err
 	}
+
 	for _, e := range slices.Collect(m.st.Jobs("")) {
 		if _, isKept := r.Backup.Job(e.Key); !isKept {
 			m.removeJob(e.Key)
 		}
 	}
+
 	for e := range r.Backup.Jobs("") {
 		current, exists := m.st.Job(e.Key)
 		if exists && current.Version == e.Version {
 			continue
 		}
+
 		m.putJob(*e.Job, &jobs)
 		if !exists { // The job continues with its counters, and does not catch up on the time for which it was deleted.
 			saved := e.State
@@ -95,6 +103,7 @@ func (m *Machine) restore(r Restore) (UpdateResult, error) {
 			m.st.PutJobState(e.Key, saved)
 		}
 	}
+
 	if r.WithTokens {
 		m.st.AddMissingTokens(r.Backup)
 	}

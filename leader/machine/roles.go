@@ -40,6 +40,7 @@ func (k *subscription) role(role string) *roleState {
 	if role == "" {
 		role = "*"
 	}
+
 	s, ok := k.roles.Get(role)
 	if !ok {
 		s = &roleState{}
@@ -58,7 +59,10 @@ func (s *roleState) nextReviveAt(interval core.Timestamp) core.Timestamp {
 // resetRoles resets the state of all roles for a new connection.
 func (k *subscription) resetRoles() {
 	k.roles.Scan(func(_ string, s *roleState) bool {
-		s.revived, s.needsRevive, s.rateLimitUntil, s.repeatReviveAt = false, true, 0, 0
+		s.revived = false
+		s.needsRevive = true
+		s.rateLimitUntil = 0
+		s.repeatReviveAt = 0
 		return true
 	})
 }
@@ -81,6 +85,7 @@ func (m *Machine) suspendRejectedRoles(c *connection, roles []string, reason str
 		m.st.SetRoleRejection(c.engine, r, cmp.Or(reason, "the master rejected the role"))
 		m.timers.setIfEarlier(timerRevive, "", s.retryAfter)
 	}
+
 	c.rolesSent = false
 }
 
@@ -88,7 +93,8 @@ func (m *Machine) suspendRejectedRoles(c *connection, roles []string, reason str
 func (m *Machine) retryRejectedRoles(c *connection) {
 	c.roles.Scan(func(role string, s *roleState) bool {
 		if s.rejected && m.now >= s.retryAfter {
-			s.rejected, s.needsRevive = false, true
+			s.rejected = false
+			s.needsRevive = true
 			m.st.SetRoleRejection(c.engine, role, "")
 		}
 		return true
@@ -101,6 +107,7 @@ func (m *Machine) sweepRoles() {
 		return
 	}
 	m.rolesSweptAt = m.now
+
 	used := map[string]bool{m.cfg.MesosRole: true}
 	for s := range m.st.SpecsBelow(core.Root) {
 		used[s.SpecRole()] = true
@@ -108,6 +115,7 @@ func (m *Machine) sweepRoles() {
 	for i := range m.st.Instances() {
 		used[i.Role] = true
 	}
+
 	for _, c := range m.connections {
 		for _, role := range ordered.Keys(&c.roles) {
 			s, _ := c.roles.Get(role)
@@ -127,8 +135,10 @@ func (m *Machine) sweepRoles() {
 // needsOffers reports whether offers for a role are needed now. Offers are needed to launch instances, to discover
 // agents for a daemon, and to find or release reservations.
 func (m *Machine) needsOffers(role string) bool {
-	return m.queue.WantsOffers(role) || m.queue.HasDaemonFor(role) || m.isSearchingVolumes(role) ||
-		m.reservations.pendingUnreserve.Len() > 0 && m.hasPendingRelease(role)
+	if m.queue.WantsOffers(role) || m.queue.HasDaemonFor(role) || m.isSearchingVolumes(role) {
+		return true
+	}
+	return m.reservations.pendingUnreserve.Len() > 0 && m.hasPendingRelease(role)
 }
 
 // updateRoles sends the list of roles to an engine if the list has changed. It suppresses the roles that need no offers
@@ -138,48 +148,71 @@ func (m *Machine) updateRoles(c *connection) {
 		return
 	}
 	m.retryRejectedRoles(c)
-	interval := core.Timestamp(m.cfg.MinReviveMs)
-	var revive, suppress, roles, idleRoles []string
+
+	var roles, idleRoles, revive, suppress []string
 	c.roles.Scan(func(role string, s *roleState) bool {
 		if s.rejected {
 			return true
 		}
 		roles = append(roles, role)
-		want := m.needsOffers(role) || !m.cfg.SuppressOffers
-		if !want {
-			idleRoles = append(idleRoles, role)
-		}
-		switch {
-		case want && !s.revived, want && s.needsRevive && m.now >= s.nextReviveAt(interval),
-			want && s.repeatReviveAt != 0 && m.now >= s.repeatReviveAt:
-			if !s.revived || s.needsRevive {
-				s.repeatReviveAt = m.now + 2*interval
-			} else {
-				s.repeatReviveAt = 0
+
+		if m.needsOffers(role) || !m.cfg.SuppressOffers {
+			if m.reviveIfDue(s) {
+				revive = append(revive, role)
 			}
-			s.revived, s.needsRevive, s.rateLimitUntil = true, false, max(m.now, s.rateLimitUntil)+interval
-			revive = append(revive, role)
-		case !want && s.revived, !want && !c.rolesSent:
-			s.revived, s.needsRevive, s.repeatReviveAt = false, false, 0
+			return true
+		}
+
+		idleRoles = append(idleRoles, role)
+		if s.revived || !c.rolesSent {
+			s.revived = false
+			s.needsRevive = false
+			s.repeatReviveAt = 0
 			suppress = append(suppress, role)
-		}
-		if want && s.needsRevive {
-			m.timers.setIfEarlier(timerRevive, "", s.nextReviveAt(interval))
-		}
-		if want && s.repeatReviveAt != 0 {
-			m.timers.setIfEarlier(timerRevive, "", s.repeatReviveAt)
 		}
 		return true
 	})
+
+	// An update of the framework also suppresses the idle roles.
 	if !c.rolesSent || !slices.Equal(roles, c.sentRoles) {
 		m.call(c, offers.UpdateFramework{Roles: roles, Suppressed: idleRoles, NewlySuppressed: len(suppress)})
-		c.rolesSent, c.sentRoles = true, roles
-		suppress = nil
-	}
-	if len(suppress) > 0 {
+		c.rolesSent = true
+		c.sentRoles = roles
+	} else if len(suppress) > 0 {
 		m.call(c, offers.Suppress{Roles: suppress})
 	}
+
 	if len(revive) > 0 {
 		m.call(c, offers.Revive{Roles: revive})
 	}
+}
+
+// reviveIfDue reports whether a role that needs offers must be revived now, and records the revive if so. It also sets the
+// timer for the role's next revive.
+func (m *Machine) reviveIfDue(s *roleState) bool {
+	interval := core.Timestamp(m.cfg.MinReviveMs)
+	isRequestDue := s.needsRevive && m.now >= s.nextReviveAt(interval)
+	isRepetitionDue := s.repeatReviveAt != 0 && m.now >= s.repeatReviveAt
+	isDue := !s.revived || isRequestDue || isRepetitionDue
+
+	if isDue {
+		// Each revive is repeated once, but a repetition is not.
+		if !s.revived || s.needsRevive {
+			s.repeatReviveAt = m.now + 2*interval
+		} else {
+			s.repeatReviveAt = 0
+		}
+		s.revived = true
+		s.needsRevive = false
+		s.rateLimitUntil = max(m.now, s.rateLimitUntil) + interval
+	}
+
+	if s.needsRevive {
+		m.timers.setIfEarlier(timerRevive, "", s.nextReviveAt(interval))
+	}
+	if s.repeatReviveAt != 0 {
+		m.timers.setIfEarlier(timerRevive, "", s.repeatReviveAt)
+	}
+
+	return isDue
 }

@@ -38,11 +38,20 @@ type masterCheck struct {
 
 func (d *masterCheck) init() { d.seenAgents = make(map[string]bool) }
 
+// confirm records that the master belongs to the right cluster.
+func (d *masterCheck) confirm() {
+	d.unconfirmed = false
+	d.agents = nil
+}
+
 // unconfirmMaster marks the master as unconfirmed after a registration, unless the master has assigned a new framework
 // ID. A new ID means that the old framework and its tasks are gone, so no task can be duplicated.
 func (m *Machine) unconfirmMaster(c *connection, isNewFramework bool) {
-	c.master.unconfirmed, c.master.agents = !isNewFramework, make(map[string]bool)
-	c.master.atRisk, c.losses.accepted = m.inMassLoss(c), false // the tasks of a mass loss may still be running
+	c.master.unconfirmed = !isNewFramework
+	c.master.agents = make(map[string]bool)
+	c.master.atRisk = m.inMassLoss(c) // the tasks of a mass loss may still be running
+	c.losses.accepted = false
+
 	m.timers.set(timerSafeMode, string(c.engine), m.now+confirmTimeoutMs)
 	m.recheckUnlaunchable()
 }
@@ -50,8 +59,9 @@ func (m *Machine) unconfirmMaster(c *connection, isNewFramework bool) {
 // confirmMaster marks the master as belonging to the right cluster. The tasks that it did not know are reconciled
 // again, and this time its responses are trusted.
 func (m *Machine) confirmMaster(c *connection) {
-	c.master.unconfirmed, c.master.agents = false, nil
+	c.master.confirm()
 	m.publishSafeModes()
+
 	// This batch may already have skipped the kills and launches that were waiting for the confirmation.
 	m.batchLimit.RequestNextBatch()
 }
@@ -61,9 +71,13 @@ func (m *Machine) confirmMaster(c *connection) {
 // not count, because their agents may no longer exist. Even the right master would not know such agents, so it could
 // never be confirmed.
 func (d *masterCheck) recordInstance(i *core.Instance) {
-	if d.unconfirmed {
-		d.agents[i.Agent.ID] = true
-		d.atRisk = d.atRisk || i.Goal == core.GoalRunning && !i.Condition.IsTerminalOrUnreachable() && i.IsLaunched()
+	if !d.unconfirmed {
+		return
+	}
+
+	d.agents[i.Agent.ID] = true
+	if i.Goal == core.GoalRunning && i.IsLaunched() && !i.Condition.IsTerminalOrUnreachable() {
+		d.atRisk = true
 	}
 }
 
@@ -81,6 +95,7 @@ func (m *Machine) confirmByAgents(c *connection, e offers.KnownAgents) {
 	if !c.master.unconfirmed || e.MasterURL != m.st.Connection(c.engine).MasterURL {
 		return
 	}
+
 	for i := range m.st.Instances() {
 		if i.Agent != nil && i.Agent.Engine == c.engine && e.IDs[i.Agent.ID] {
 			m.confirmMaster(c)
@@ -109,16 +124,19 @@ func (m *Machine) declineUnconfirmed(c *connection) (undecided bool) {
 		}
 		unused = append(unused, o.ID)
 	}
+
 	if len(unused) == 0 {
 		return false
 	}
+
 	if c.reconciling.collecting {
 		m.batchLimit.RequestNextBatch()
 		return true
 	}
+
 	m.queue.RescindAll(c.engine)
-	secs := float64(unconfirmedDeclineMs) / 1000
-	m.call(c, offers.Decline{OfferIDs: unused, RefuseSeconds: &secs})
+	seconds := float64(unconfirmedDeclineMs) / 1000
+	m.call(c, offers.Decline{OfferIDs: unused, RefuseSeconds: &seconds})
 	return false
 }
 
@@ -126,25 +144,38 @@ func (m *Machine) declineUnconfirmed(c *connection) (undecided bool) {
 // confirmTimeoutMs, because every master is briefly unconfirmed. While CauseWrongCluster applies, the other causes are
 // omitted, because their timeouts would wrongly suggest that safe mode ends by itself.
 func (m *Machine) safeModesOf(c *connection) (modes []state.SafeMode) {
-	if c.master.unconfirmed && (m.now >= c.registeredAt+confirmTimeoutMs || c.master.reportedAt != 0) {
+	isConfirmationOverdue := m.now >= c.registeredAt+confirmTimeoutMs || c.master.reportedAt != 0
+	if c.master.unconfirmed && isConfirmationOverdue {
 		if c.master.reportedAt == 0 {
 			c.master.reportedAt = m.now
 		}
-		return []state.SafeMode{{Engine: c.engine, Cause: state.CauseWrongCluster, Since: c.master.reportedAt,
-			Reason: fmt.Sprintf("the master %s knows none of the %d agents with our tasks or volumes",
-				m.st.Connection(c.engine).MasterURL, len(c.master.agents))}}
+
+		reason := fmt.Sprintf("the master %s knows none of the %d agents with our tasks or volumes",
+			m.st.Connection(c.engine).MasterURL, len(c.master.agents))
+		return []state.SafeMode{{Engine: c.engine, Cause: state.CauseWrongCluster, Since: c.master.reportedAt, Reason: reason}}
 	}
 	c.master.reportedAt = 0
-	if l := m.st.MassLoss(c.engine); l != nil {
-		modes = append(modes, state.SafeMode{Engine: c.engine, Cause: state.CauseMassLoss, Since: l.At,
-			Until:  m.safeModeDeadline(l.At),
-			Reason: fmt.Sprintf("more than half of its instances (at least %d) were lost within a minute", l.Instances)})
+
+	if loss := m.st.MassLoss(c.engine); loss != nil {
+		modes = append(modes, state.SafeMode{
+			Engine: c.engine,
+			Cause:  state.CauseMassLoss,
+			Since:  loss.At,
+			Until:  m.safeModeDeadline(loss.At),
+			Reason: fmt.Sprintf("more than half of its instances (at least %d) were lost within a minute", loss.Instances),
+		})
 	}
+
 	if since := c.checks.outageSince; since != 0 {
-		modes = append(modes, state.SafeMode{Engine: c.engine, Cause: state.CauseHealthChecks, Since: since,
+		modes = append(modes, state.SafeMode{
+			Engine: c.engine,
+			Cause:  state.CauseHealthChecks,
+			Since:  since,
 			Until:  m.safeModeDeadline(since),
-			Reason: "health checks get no response from more than half of the agents, so the leader may be unable to reach the tasks"})
+			Reason: "health checks get no response from more than half of the agents, so the leader may be unable to reach the tasks",
+		})
 	}
+
 	return modes
 }
 
@@ -161,12 +192,14 @@ func (m *Machine) publishSafeModes() {
 		modes = append(modes, m.safeModesOf(c)...)
 	}
 	m.st.SetSafeModes(modes)
+
 	for _, s := range before {
 		if !hasCause(modes, s) {
 			m.log(true, "", "safe mode (%s) has ended on %s", s.Cause, s.Engine)
 			m.resumeAfterSafeMode(m.connection(s.Engine))
 		}
 	}
+
 	for _, s := range modes {
 		if !hasCause(before, s) {
 			m.log(true, "", "%s", s.Describe(m.now))
@@ -199,6 +232,7 @@ func (m *Machine) resumeAfterSafeMode(c *connection) {
 	for d := range m.st.Deployments() {
 		m.markActionsDirty(d)
 	}
+
 	if m.st.HasDrains() {
 		for i := range m.st.Instances() {
 			if m.st.DrainOf(i) != nil {
@@ -206,6 +240,7 @@ func (m *Machine) resumeAfterSafeMode(c *connection) {
 			}
 		}
 	}
+
 	c.reconciling.restartRequests()
 	c.roles.Scan(func(_ string, s *roleState) bool {
 		s.needsRevive = true
@@ -221,18 +256,21 @@ func (m *Machine) expireSafeMode(c *connection) {
 	if since := c.checks.outageSince; since != 0 && m.now >= m.safeModeDeadline(since) {
 		c.checks.acceptFailures()
 	}
+
 	m.publishSafeModes()
 }
 
 // leaveSafeMode leaves safe mode at an operator's request.
 func (m *Machine) leaveSafeMode(id uint64, cmd LeaveSafeMode) {
 	for _, c := range m.connections {
-		if m.st.InSafeMode(c.engine) && (len(cmd.Engines) == 0 || slices.Contains(cmd.Engines, c.engine)) {
+		isRequested := len(cmd.Engines) == 0 || slices.Contains(cmd.Engines, c.engine)
+		if isRequested && m.st.InSafeMode(c.engine) {
 			m.acceptLosses(c)
 			c.checks.acceptFailures()
-			c.master.unconfirmed, c.master.agents = false, nil
+			c.master.confirm()
 		}
 	}
+
 	m.publishSafeModes()
 	m.reply(id, nil, nil)
 }

@@ -38,6 +38,7 @@ const (
 func (m *Machine) handleSecretReport(r SecretReport) {
 	source := r.Source.String()
 	old, _ := m.st.SecretStatus(source)
+
 	switch {
 	case r.IsEvicted:
 		m.st.DropSecretStatus(source)
@@ -47,7 +48,9 @@ func (m *Machine) handleSecretReport(r SecretReport) {
 		m.st.SetSecretStatus(source, state.SecretStatus{IsAvailable: true})
 		m.storeSecretVersion(source, r)
 	}
-	if status, _ := m.st.SecretStatus(source); r.IsEvicted || status.IsAvailable != old.IsAvailable {
+
+	status, _ := m.st.SecretStatus(source)
+	if r.IsEvicted || status.IsAvailable != old.IsAvailable {
 		m.queue.RecheckSecrets()
 		m.recheckUnlaunchable()
 	}
@@ -85,12 +88,14 @@ func (m *Machine) sweepSecretVersions() {
 	if m.now.Sub(m.termStartedAt) < secretVersionRetention {
 		return
 	}
+
 	var unused []string
 	for source := range m.st.SecretVersions() {
 		if _, isInUse := m.st.SecretStatus(source); !isInUse {
 			unused = append(unused, source)
 		}
 	}
+
 	for _, source := range unused {
 		if m.batchLimit.HasCapacity() {
 			m.st.RemoveSecretVersion(source)
@@ -108,6 +113,7 @@ func (m *Machine) setAccess(c *connection, access *core.MesosAccess) {
 	if after == before {
 		return
 	}
+
 	m.queue.RecheckSecrets()
 	m.recheckUnlaunchable()
 	if access != nil && after != "" {
@@ -135,6 +141,7 @@ func (m planner) RequestSecrets(i *core.Instance, need *offers.Need) bool {
 	if isOnMesos && policy.CheckMesos(m.st.Connection(core.Mesos).Access) != "" {
 		return false
 	}
+
 	areAvailable := true
 	for _, source := range policy.ReadSources(offers.SecretsOf(need.Spec)) {
 		status, isRequested := m.st.SecretStatus(source.String())
@@ -144,5 +151,6 @@ func (m planner) RequestSecrets(i *core.Instance, need *offers.Need) bool {
 		}
 		areAvailable = areAvailable && status.IsAvailable
 	}
+
 	return areAvailable
 }

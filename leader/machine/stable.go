@@ -19,32 +19,24 @@ func (m *Machine) advanceStable(id core.PathID, isDelivered bool) {
 		return
 	}
 	m.setRelease(id, nil)
+
 	spec, exists := m.st.Spec(id)
 	before := m.st.Stable(id)
 	if !exists || before.Covers(spec) || m.st.Counts(id).Running == 0 {
 		return
 	}
-	info := spec.SpecVersionInfo()
-	var provenAt core.Timestamp
-	for i := range m.st.InstancesOf(id) {
-		switch at := min(i.Since, m.now) + stableAfterMs; {
-		case i.Goal != core.GoalRunning:
-		case i.IsInherited, !info.IsUpToDate(i.Version):
-			return
-		case i.Condition == core.Running && (provenAt == 0 || at < provenAt) && m.availabilityOf(i) == core.Available:
-			provenAt = at
-		}
+
+	provenAt := m.timeOfProof(spec)
+	if provenAt == 0 {
+		return
 	}
-	after := core.StableVersions{Stable: spec.SpecVersion(), Previous: before.Stable}
-	if stable, isStored := m.st.StableSpec(id); info.RestoredFrom != 0 || isStored && deployments.HasSameConfig(stable, spec) {
-		after.Previous = before.Previous // Neither a version that was rolled back nor one that was restarted is a way back.
-	}
-	hasFailed := func(e *core.EndedInstance) bool { return e.Failed() && e.ConfigVersion == info.LastConfigChangeAt }
+
+	after := m.stableVersionsWith(spec, before)
+	hasPassedHealthyTime := release != nil && release.Policy.HealthySeconds > 0
 	switch {
-	case provenAt == 0:
-	case provenAt <= m.now, release != nil && release.Policy.HealthySeconds > 0:
+	case provenAt <= m.now || hasPassedHealthyTime:
 		m.st.PutStable(id, after)
-	case isDelivered && !slices.ContainsFunc(m.st.EndedInstances(id), hasFailed):
+	case isDelivered && !m.hasConfigurationFailed(spec):
 		after.TrialEndsAt = provenAt
 		after.BeforeTrial = &before
 		m.st.PutStable(id, after)
@@ -53,17 +45,64 @@ func (m *Machine) advanceStable(id core.PathID, isDelivered bool) {
 	}
 }
 
+// timeOfProof returns the time at which the first instance of a spec has worked for stableAfterMs. It returns 0 if no instance
+// works, or if an instance of another configuration remains.
+func (m *Machine) timeOfProof(spec core.RunSpec) core.Timestamp {
+	info := spec.SpecVersionInfo()
+
+	var earliest core.Timestamp
+	for i := range m.st.InstancesOf(spec.SpecID()) {
+		if i.Goal != core.GoalRunning {
+			continue
+		}
+		if i.IsInherited || !info.IsUpToDate(i.Version) {
+			return 0
+		}
+
+		at := min(i.Since, m.now) + stableAfterMs
+		isEarlier := earliest == 0 || at < earliest
+		if isEarlier && i.Condition == core.Running && m.availabilityOf(i) == core.Available {
+			earliest = at
+		}
+	}
+
+	return earliest
+}
+
+// stableVersionsWith returns the stable versions that result if a definition becomes stable.
+func (m *Machine) stableVersionsWith(spec core.RunSpec, before core.StableVersions) core.StableVersions {
+	stable, isStored := m.st.StableSpec(spec.SpecID())
+	isRestart := isStored && deployments.HasSameConfig(stable, spec)
+	isRollback := spec.SpecVersionInfo().RestoredFrom != 0
+
+	// Neither a version that was rolled back nor one that was restarted is a way back.
+	if isRollback || isRestart {
+		return core.StableVersions{Stable: spec.SpecVersion(), Previous: before.Previous}
+	}
+	return core.StableVersions{Stable: spec.SpecVersion(), Previous: before.Stable}
+}
+
+// hasConfigurationFailed reports whether the history has a failed instance of a spec's current configuration.
+func (m *Machine) hasConfigurationFailed(spec core.RunSpec) bool {
+	configuration := spec.SpecVersionInfo().LastConfigChangeAt
+	return slices.ContainsFunc(m.st.EndedInstances(spec.SpecID()), func(e *core.EndedInstance) bool {
+		return e.Failed() && e.ConfigVersion == configuration
+	})
+}
+
 // carryStable updates the stable versions of a spec whose definition changes from old to s. A new configuration ends the trial
 // of its predecessor. A copy of the stable version is stable at once, and so is a rollback to the previous version.
 func (m *Machine) carryStable(old, s core.RunSpec, isRollback bool) {
 	if core.ConfigRefOf(old) == core.ConfigRefOf(s) {
 		return
 	}
+
 	id := s.SpecID()
 	versions := m.st.Stable(id)
 	if versions.Covers(old) {
 		versions = core.StableVersions{Stable: old.SpecVersion(), Previous: versions.Previous}
 	}
+
 	isCopyOf := func(version core.Timestamp) bool {
 		original, isStored := m.st.SpecAt(id, version)
 		return isStored && m.st.Release(id) == nil && deployments.HasSameConfig(original, s)
@@ -73,5 +112,6 @@ func (m *Machine) carryStable(old, s core.RunSpec, isRollback bool) {
 	} else if isRollback && isCopyOf(versions.Previous) {
 		versions = core.StableVersions{Stable: s.SpecVersion()}
 	}
+
 	m.st.PutStable(id, versions)
 }

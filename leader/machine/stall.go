@@ -25,10 +25,23 @@ type actionProgress struct {
 	timeoutRestartedAt core.Timestamp
 }
 
+// record updates the best counts, and reports whether the current counts improve on them.
+func (best *actionProgress) record(current actionProgress) (hasProgressed bool) {
+	hasProgressed = current.running > best.running || current.ready > best.ready || current.remaining < best.remaining
+	if hasProgressed {
+		best.since = current.since
+	}
+
+	best.running = max(best.running, current.running)
+	best.ready = max(best.ready, current.ready)
+	best.remaining = min(best.remaining, current.remaining)
+
+	return hasProgressed
+}
+
 // trackProgress updates the progress of an action. It marks the deployment as stalled after StallTimeoutMs without
 // progress, or immediately if the deployment is waiting for a user to promote it.
-func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployments.SpecView, dec deployments.Decision) {
-	k := stallKey{d.ID, a.Spec}
+func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployments.SpecView, decision deployments.Decision) {
 	current := actionProgress{step: d.CurrentStep, since: m.now}
 	for _, i := range v.Instances {
 		switch {
@@ -41,29 +54,35 @@ func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployment
 			}
 		}
 	}
-	best := m.deploys.stalls[k]
+
+	key := stallKey{d.ID, a.Spec}
+	best := m.deploys.stalls[key]
 	if best == nil || current.step != best.step {
 		best = &current
-		m.deploys.stalls[k] = best
+		m.deploys.stalls[key] = best
 	}
-	hasProgressed := current.running > best.running || current.ready > best.ready || current.remaining < best.remaining
-	m.watchProgress(v, dec, hasProgressed)
-	if hasProgressed {
-		best.since = m.now
-	}
-	best.running, best.ready = max(best.running, current.running), max(best.ready, current.ready)
-	best.remaining = min(best.remaining, current.remaining)
+	hasProgressed := best.record(current)
+	m.watchProgress(v, decision, hasProgressed)
+
 	stallsAt := best.since.Add(ms(m.cfg.StallTimeoutMs)) + v.HealthyTimeMs
-	stalled := !dec.Done && (m.now >= stallsAt || dec.Waiting == deployments.ForPromotion)
-	prev, reported := m.st.Stall(d.ID)
-	switch {
-	case stalled && (!reported || prev.Spec == a.Spec || best.since < prev.Since): // report the action that has waited longest
-		stall := state.Stall{Deployment: d.ID, Since: best.since, Spec: a.Spec, Missing: dec.Missing}
-		if stall != prev {
-			m.st.SetStall(stall)
+	isStalled := !decision.Done && (m.now >= stallsAt || decision.Waiting == deployments.ForPromotion)
+	m.reportStall(state.Stall{Deployment: d.ID, Since: best.since, Spec: a.Spec, Missing: decision.Missing}, isStalled)
+}
+
+// reportStall reports or withdraws the stall of one action. A deployment reports only the action that has waited longest.
+func (m *Machine) reportStall(stall state.Stall, isStalled bool) {
+	reported, hasReport := m.st.Stall(stall.Deployment)
+	isOwnReport := hasReport && reported.Spec == stall.Spec
+	if !isStalled {
+		if isOwnReport {
+			m.st.DropStall(stall.Deployment)
 		}
-	case !stalled && reported && prev.Spec == a.Spec:
-		m.st.DropStall(d.ID)
+		return
+	}
+
+	hasWaitedLongest := !hasReport || isOwnReport || stall.Since < reported.Since
+	if hasWaitedLongest && stall != reported {
+		m.st.SetStall(stall)
 	}
 }
 

@@ -20,6 +20,7 @@ func (m *Machine) handleStatusUpdate(c *connection, u offers.StatusUpdate) {
 	if len(u.UUID) > 0 {
 		defer m.call(c, offers.Acknowledge{TaskID: u.TaskID, AgentID: u.AgentID, UUID: u.UUID})
 	}
+
 	if id, ok := u.TaskID.Instance(); ok { // fast path that does not allocate
 		if i, known := m.st.Instance(id); known {
 			if k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.ID == u.TaskID }); k >= 0 {
@@ -28,9 +29,11 @@ func (m *Machine) handleStatusUpdate(c *connection, u offers.StatusUpdate) {
 			}
 		}
 	}
+
 	if m.updateUnknownTask(c, u) {
 		return
 	}
+
 	name, err := core.ParseTaskID(u.TaskID)
 	if err != nil {
 		if !m.loggedTaskIDs[u.TaskID] && len(m.loggedTaskIDs) < maxLoggedTaskIDs {
@@ -39,6 +42,7 @@ func (m *Machine) handleStatusUpdate(c *connection, u offers.StatusUpdate) {
 		}
 		return
 	}
+
 	cond := conditionOf(u)
 	i, ok := m.st.Instance(name.Instance)
 	if !ok {
@@ -48,6 +52,7 @@ func (m *Machine) handleStatusUpdate(c *connection, u offers.StatusUpdate) {
 		m.handleTaskWithoutInstance(c, name, u, cond)
 		return
 	}
+
 	k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.ID == u.TaskID })
 	m.updateTask(c, i, k, u, cond)
 }
@@ -60,6 +65,7 @@ func conditionOf(u offers.StatusUpdate) core.Condition {
 	if c, ok := stateConditions[u.State]; ok {
 		return c
 	}
+
 	// The meaning of TASK_LOST depends on its reason.
 	switch {
 	case u.Reason == "TASK_UNKNOWN" || strings.HasPrefix(u.Message, "Reconciliation: Task is unknown to the"):
@@ -87,8 +93,15 @@ var stateConditions = map[core.TaskState]core.Condition{
 }
 
 // failureStates are the Mesos task states that are recorded as lastTaskFailure.
-var failureStates = map[core.TaskState]bool{core.TaskFailed: true, core.TaskError: true, core.TaskLost: true,
-	core.TaskDropped: true, core.TaskGone: true, core.TaskGoneByOperator: true, core.TaskUnknown: true}
+var failureStates = map[core.TaskState]bool{
+	core.TaskFailed:         true,
+	core.TaskError:          true,
+	core.TaskLost:           true,
+	core.TaskDropped:        true,
+	core.TaskGone:           true,
+	core.TaskGoneByOperator: true,
+	core.TaskUnknown:        true,
+}
 
 // updateTask applies a status update to task k of an instance.
 func (m *Machine) updateTask(conn *connection, i *core.Instance, k int, u offers.StatusUpdate, cond core.Condition) {
@@ -98,70 +111,99 @@ func (m *Machine) updateTask(conn *connection, i *core.Instance, k int, u offers
 		u.Reason = core.ReasonDeleting
 	}
 	if old.Condition.IsTerminal() {
-		if u.State == core.TaskGoneByOperator && i.Reservation != nil && !i.IsLaunched() && u.AgentID == i.Agent.ID {
-			m.abandonReservation(i) // its agent will never return
-		}
-		// A task that was recorded as terminal can still be alive. The master may only have lost contact with it, or an
-		// engine that was restored from a backup may have restarted it. Kill such a task, unless the update could be a
-		// late retransmission of an old status. Updates without a UUID are never retransmitted.
-		if isAlive(cond) && (old.Condition.IsLost() || len(u.UUID) == 0) {
-			m.log(true, i.Spec, "killing task %s, which was recorded as %s but reported %s",
-				u.TaskID, old.Condition, u.State)
-			m.call(conn, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
-		}
+		m.updateTerminatedTask(conn, i, old, u, cond)
 		return
 	}
+
 	if m.deferMissingTask(conn, i, &u, cond) || m.deferUnknownStatus(conn, i, &old, &u) {
 		return
 	}
-	if conn.master.unconfirmed {
+	if conn.master.unconfirmed { // The master knows one of our tasks.
 		m.confirmMaster(conn)
 	}
-	if cond == core.Unknown || cond.IsTerminal() && old.Status == nil && u.Reason == "RECONCILIATION" {
-		m.recordKill(i, old.ID) // The agent may return, or the previous leader's launch may still arrive.
+
+	// The agent may return, or the previous leader's launch may still arrive.
+	isLostLaunch := cond.IsTerminal() && old.Status == nil && u.Reason == "RECONCILIATION"
+	if cond == core.Unknown || isLostLaunch {
+		m.recordKill(i, old.ID)
 	}
 	if cond.IsTerminal() && neverReachedAgent(old, u) {
 		cond = core.Unknown // nothing failed, so the launch delay must not increase
 	}
-	if cond == core.Unreachable && (old.Condition == core.Unreachable || old.Condition == core.UnreachableInactive) {
+
+	if cond == core.Unreachable && old.Condition.IsUnreachable() {
 		m.armUnreachable(i)
 		return
 	}
 	if !changesTask(old, u, cond) || isStaleUpdate(old, u, cond) {
 		return
 	}
+
+	m.updateInstance(i, m.withStatus(i, k, u, cond), k, u)
+}
+
+// updateTerminatedTask handles a status update for a task that is already recorded as terminal.
+func (m *Machine) updateTerminatedTask(conn *connection, i *core.Instance, t core.Task, u offers.StatusUpdate, cond core.Condition) {
+	waitsForItsAgent := i.Reservation != nil && !i.IsLaunched()
+	if waitsForItsAgent && u.State == core.TaskGoneByOperator && u.AgentID == i.Agent.ID {
+		m.abandonReservation(i) // its agent will never return
+	}
+
+	// A task that was recorded as terminal can still be alive. The master may only have lost contact with it, or an
+	// engine that was restored from a backup may have restarted it. Kill such a task, unless the update could be a
+	// late retransmission of an old status. Updates without a UUID are never retransmitted.
+	if isAlive(cond) && (t.Condition.IsLost() || len(u.UUID) == 0) {
+		m.log(true, i.Spec, "killing task %s, which was recorded as %s but reported %s", u.TaskID, t.Condition, u.State)
+		m.call(conn, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
+	}
+}
+
+// withStatus returns a copy of an instance whose task k has the status of an update.
+func (m *Machine) withStatus(i *core.Instance, k int, u offers.StatusUpdate, cond core.Condition) *core.Instance {
 	updated, status := i.CloneWithStatus()
-	t := &updated.Tasks[k]
 	if u.Agent != nil && u.Agent.ID != i.Agent.ID {
 		updated.Agent = u.Agent
 	}
-	if isPostponed(old) && u.Reason != offers.LaunchPostponed {
-		t.StagedAt = m.now // The launch timeout starts when the engine has admitted the task.
-	}
-	t.Condition = cond
-	t.Status = m.retainStatus(status, old.Status, u, cond)
+
+	old := i.Tasks[k]
+	task := &updated.Tasks[k]
+	task.Condition = cond
+	task.Status = m.retainStatus(status, old.Status, u, cond)
+
 	if len(u.IPs) > 0 && !isTerminating(cond) {
-		t.IPs = u.IPs
+		task.IPs = u.IPs
 	} else if cond.IsTerminal() {
-		t.IPs = old.Addresses()
+		task.IPs = old.Addresses()
 	}
-	if cond == core.Running && t.StartedAt == 0 {
-		t.StartedAt = m.now
+
+	if isPostponed(old) && u.Reason != offers.LaunchPostponed {
+		task.StagedAt = m.now // The launch timeout starts when the engine has admitted the task.
 	}
-	m.updateInstance(i, updated, k, u)
+	if cond == core.Running && task.StartedAt == 0 {
+		task.StartedAt = m.now
+	}
+
+	return updated
 }
 
 // isStaleUpdate reports whether an update arrived out of order. An update is stale if the task has already reported a
 // later stage with the same timestamp or a newer one.
 func isStaleUpdate(t core.Task, u offers.StatusUpdate, cond core.Condition) bool {
-	return t.Status != nil && u.Timestamp <= t.Status.At && cond < t.Condition && cond >= core.Staging &&
-		t.Condition <= core.Killing
+	isEarlierStage := core.Staging <= cond && cond < t.Condition && t.Condition <= core.Killing
+	return isEarlierStage && t.Status != nil && u.Timestamp <= t.Status.At
 }
 
 // neverReachedAgent reports whether a launch was stored but never reached an agent.
 func neverReachedAgent(t core.Task, u offers.StatusUpdate) bool {
-	return u.Reason == offers.LaunchPostponed || (t.Status == nil || isPostponed(t)) &&
-		(u.Reason == "RECONCILIATION" || u.Reason == "MASTER_DISCONNECTED" || u.Reason == offers.ReasonSecretUnavailable)
+	if u.Reason == offers.LaunchPostponed {
+		return true
+	}
+
+	hasAgentReported := t.Status != nil && !isPostponed(t)
+	if hasAgentReported {
+		return false
+	}
+	return u.Reason == "RECONCILIATION" || u.Reason == "MASTER_DISCONNECTED" || u.Reason == offers.ReasonSecretUnavailable
 }
 
 // isPostponed reports whether the engine has not admitted a task yet.
@@ -181,31 +223,50 @@ func isTerminating(c core.Condition) bool { return c == core.Killing || c.IsTerm
 
 // changesTask reports whether an update changes a task's stored state, health, addresses or check result.
 func changesTask(t core.Task, u offers.StatusUpdate, cond core.Condition) bool {
-	if t.Condition != cond || t.Status == nil || t.Status.State != u.State ||
-		(u.Reason == offers.LaunchFailed || u.IsDeleting) && t.Status.Reason != u.Reason {
+	if t.Condition != cond || t.Status == nil || t.Status.State != u.State {
 		return true
 	}
-	if (isLastingReason(u.Reason) || isLastingReason(t.Status.Reason)) && (u.Reason != t.Status.Reason || u.Message != t.Status.Message) {
+
+	// Within one state, only a few reasons are worth storing.
+	hasNewReason := u.Reason != t.Status.Reason
+	if hasNewReason && (u.Reason == offers.LaunchFailed || u.IsDeleting) {
 		return true
 	}
-	if u.Healthy != core.HealthUnknown && u.Healthy != t.Status.Healthy ||
-		len(u.IPs) > 0 && !isTerminating(cond) && !slices.Equal(u.IPs, t.IPs) {
+	concernsLastingReason := isLastingReason(u.Reason) || isLastingReason(t.Status.Reason)
+	if concernsLastingReason && (hasNewReason || u.Message != t.Status.Message) {
 		return true
 	}
-	return u.Check != nil && (t.Status.Check == nil || !sameCheck(*u.Check, *t.Status.Check))
+
+	hasNewHealth := u.Healthy != core.HealthUnknown && u.Healthy != t.Status.Healthy
+	hasNewAddresses := len(u.IPs) > 0 && !isTerminating(cond) && !slices.Equal(u.IPs, t.IPs)
+	hasNewCheckResult := u.Check != nil && (t.Status.Check == nil || !sameCheck(*u.Check, *t.Status.Check))
+	return hasNewHealth || hasNewAddresses || hasNewCheckResult
 }
 
 func sameCheck(a, b core.CheckResult) bool {
 	return equalPtr(a.ExitCode, b.ExitCode) && equalPtr(a.StatusCode, b.StatusCode) && equalPtr(a.Succeeded, b.Succeeded)
 }
 
-func equalPtr[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
+// equalPtr reports whether two pointers are both nil or point to equal values.
+func equalPtr[T comparable](a, b *T) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}
 
 // retainStatus copies the fields of an update that are stored to s, and returns s. If the task is running or
 // unreachable and the update has no health status or check result, the previous value of that field is kept.
 func (m *Machine) retainStatus(s, old *core.TaskStatus, u offers.StatusUpdate, cond core.Condition) *core.TaskStatus {
-	*s = core.TaskStatus{State: u.State, Reason: u.Reason, Message: u.Message, At: u.Timestamp, Healthy: u.Healthy,
-		Check: u.Check}
+	*s = core.TaskStatus{
+		State:   u.State,
+		Reason:  u.Reason,
+		Message: u.Message,
+		At:      u.Timestamp,
+		Healthy: u.Healthy,
+		Check:   u.Check,
+	}
+
 	if old != nil && (cond == core.Running || cond == core.Unreachable) {
 		if s.Healthy == core.HealthUnknown {
 			s.Healthy = old.Healthy
@@ -214,9 +275,11 @@ func (m *Machine) retainStatus(s, old *core.TaskStatus, u offers.StatusUpdate, c
 			s.Check = old.Check
 		}
 	}
+
 	if cond == core.Unreachable && old != nil && old.Reason == core.ReasonNotReady {
 		s.Reason = old.Reason // Losing its agent must not make the instance available.
 	}
+
 	if cond == core.Unreachable {
 		// The engine's clock may differ from the leader's, so use only the difference between the engine's two
 		// timestamps.
@@ -225,6 +288,7 @@ func (m *Machine) retainStatus(s, old *core.TaskStatus, u offers.StatusUpdate, c
 			s.UnreachableSince = max(m.now-(u.Timestamp-u.UnreachableSince), 1)
 		}
 	}
+
 	return s
 }
 
@@ -234,89 +298,144 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 	i.Condition = core.AggregateCondition(i.Tasks)
 	i.Healthy = core.AggregateHealth(i.Tasks)
 	i.ActiveSince = activeSince(i.Tasks)
-	hasReadinessChanged := (i.NotReadyStatus() == nil) != (old.NotReadyStatus() == nil)
-	if i.Condition != old.Condition || i.Healthy != old.Healthy || hasReadinessChanged {
+	if i.Condition != old.Condition || i.Healthy != old.Healthy || hasReadinessChanged(old, i) {
 		i.Since = m.now
 	}
+
 	m.rateAgent(old, i, k, u)
 	if i.Spec.IsRun() {
 		m.updateAttempt(old, i)
 		return
 	}
-	becameTerminal := i.Condition.IsTerminal() && !old.Condition.IsTerminal()
-	allTerminated := !i.IsLaunched() && old.IsLaunched()
-	if allTerminated {
-		i.IsInherited = false // The next launch runs the instance's version.
+
+	// Complete the new row, and store it.
+	if hasLaunchEnded(old, i) {
+		m.prepareNextLaunch(i)
 	}
-	if allTerminated && i.Goal == core.GoalRunning {
-		i.QueuedAt = m.now
-	}
-	if allTerminated && i.Reservation != nil && i.Reservation.IsUnused {
-		r := *i.Reservation
-		r.IsUnused = false
-		i.Reservation = &r
-	}
-	spec, known := m.specFor(i)
+	spec, _ := m.specFor(i)
 	availability := m.availabilityOf(old)
 	i.WasAvailable = availability != core.Unproven
+
 	m.updateBackoff(old, i, u)
-	if i.Condition == core.Running && old.Condition != core.Running && old.ActiveSince == 0 {
+	isFirstStart := i.Condition == core.Running && old.Condition != core.Running && old.ActiveSince == 0
+	if isFirstStart {
 		m.measure(TaskRunning, i.Tasks[0].StagedAt)
 		m.queue.ReturnToken()
 	}
 	m.putInstance(i)
+
+	// The event for an unreachable instance depends on its unreachable strategy, so handleNewCondition publishes it.
 	m.publishStatus(i, k, u)
 	if i.Condition != old.Condition && i.Condition != core.Unreachable {
 		m.publishInstanceChanged(i)
 	}
+
+	// Record failures and losses.
 	m.recordFailure(old, i, k, u)
-	if becameTerminal {
-		delete(m.specs.surplusKeptUntil, i.Spec)
-		if !neverReachedAgent(old.Tasks[k], u) {
-			m.recordEndedInstance(i)
-		}
-		if status := i.Tasks[k].Status; countsAsFailure(i) && !wasNeverLaunched(old, status) {
-			m.rollBackFailedMove(i, status)
-			m.countFailure(i)
-		}
+	if hasBecomeTerminal(old, i) {
+		m.recordTermination(old, i, k, u)
 	}
 	if old.Condition == core.Running && i.Condition == core.Unreachable {
 		m.recordLoss(m.connectionOf(i), i)
 		m.recordLostAgent(i.Agent.ID)
 	}
+
+	// Update the checks and their results.
 	m.updateProbes(old, i, k)
-	if u.IsServing && (old.Healthy != core.Healthy || hasReadinessChanged) || isJustInherited(&old.Tasks[k]) {
+	hasBegunServing := u.IsServing && (old.Healthy != core.Healthy || hasReadinessChanged(old, i))
+	if hasBegunServing || isJustInherited(&old.Tasks[k]) {
 		m.probeNow(i)
 	}
+
 	published := len(m.b.Events)
 	m.recordExecutorHealth(old, i, k, u)
 	m.recordEngineCheck(i)
-	if known && (hasReadinessChanged || spec.HasHealthChecks() || spec.HasReadinessChecks()) {
+	if spec != nil && mayChangeAvailability(old, i, spec) {
 		m.recordAvailability(i.ID, availability)
 	}
+
+	m.handleNewCondition(old, i, spec)
+	if i.Healthy != old.Healthy {
+		m.publishReportedHealth(i, m.b.Events[published:])
+	}
+}
+
+// hasBecomeTerminal reports whether a change has ended the first task of an instance. Other tasks of a pod may still run.
+func hasBecomeTerminal(old, i *core.Instance) bool {
+	return i.Condition.IsTerminal() && !old.Condition.IsTerminal()
+}
+
+// hasLaunchEnded reports whether a change has ended the last task of an instance.
+func hasLaunchEnded(old, i *core.Instance) bool {
+	return old.IsLaunched() && !i.IsLaunched()
+}
+
+// hasReadinessChanged reports whether the engine has begun or ceased to report an instance as not ready.
+func hasReadinessChanged(old, i *core.Instance) bool {
+	return (i.NotReadyStatus() == nil) != (old.NotReadyStatus() == nil)
+}
+
+// mayChangeAvailability reports whether a status update can affect the availability of a running instance.
+func mayChangeAvailability(old, i *core.Instance, spec core.RunSpec) bool {
+	return hasReadinessChanged(old, i) || spec.HasHealthChecks() || spec.HasReadinessChecks()
+}
+
+// prepareNextLaunch updates the new row of an instance whose tasks have all terminated.
+func (m *Machine) prepareNextLaunch(i *core.Instance) {
+	i.IsInherited = false // The next launch runs the instance's version.
+	if i.Goal == core.GoalRunning {
+		i.QueuedAt = m.now
+	}
+
+	if i.Reservation != nil && i.Reservation.IsUnused {
+		reservation := *i.Reservation
+		reservation.IsUnused = false
+		i.Reservation = &reservation
+	}
+}
+
+// recordTermination adds an instance to the history after its task k has terminated. It counts a failure against the
+// instance's move or release.
+func (m *Machine) recordTermination(old, i *core.Instance, k int, u offers.StatusUpdate) {
+	delete(m.specs.surplusKeptUntil, i.Spec)
+	if !neverReachedAgent(old.Tasks[k], u) {
+		m.recordEndedInstance(i)
+	}
+
+	status := i.Tasks[k].Status
+	if countsAsFailure(i) && !wasNeverLaunched(old, status) {
+		m.rollBackFailedMove(i, status)
+		m.countFailure(i)
+	}
+}
+
+// handleNewCondition expunges, kills or replaces an instance if a status update requires that. The spec is nil if no version
+// of it is stored.
+func (m *Machine) handleNewCondition(old, i *core.Instance, spec core.RunSpec) {
+	hasEnded := hasLaunchEnded(old, i)
+
 	switch {
-	case allTerminated && i.Goal == core.GoalDecommissioned && i.Reservation == nil:
+	case hasEnded && i.Goal == core.GoalDecommissioned && i.Reservation == nil:
 		m.expunge(i)
-	case allTerminated && i.Reservation != nil && isGoneByOperator(i):
+	case hasEnded && i.Reservation != nil && isGoneByOperator(i):
 		m.abandonReservation(i)
-	case becameTerminal && !allTerminated:
+	case hasBecomeTerminal(old, i) && !hasEnded:
 		// One container of a pod has terminated. The executor should stop the other containers, but kill them in case
 		// it does not.
 		m.connectionOf(i).kills.add(i)
-	case known && i.IsBeingDeleted():
+	case spec != nil && i.IsBeingDeleted():
 		m.replaceDeletedInstance(i, spec)
 	case i.Condition == core.Unreachable:
-		if known {
+		if spec != nil {
 			m.applyUnreachableStrategy(i, spec)
 		}
+
 		// Skip the event if the instance became inactive immediately. In that case, an event with the condition
 		// UnreachableInactive has already been published.
-		if current, ok := m.st.Instance(i.ID); ok && current.Condition == core.Unreachable && old.Condition != current.Condition {
+		current, exists := m.st.Instance(i.ID)
+		if exists && current.Condition == core.Unreachable && old.Condition != core.Unreachable {
 			m.publishInstanceChanged(i)
 		}
-	}
-	if i.Healthy != old.Healthy {
-		m.publishReportedHealth(i, m.b.Events[published:])
 	}
 }
 
@@ -330,7 +449,7 @@ func (m *Machine) updateProbes(old, i *core.Instance, k int) {
 		m.startProbes(i)
 	case i.Condition == core.Running && !slices.Equal(old.Tasks[k].IPs, i.Tasks[k].IPs):
 		m.retargetProbes(i)
-	case i.Condition.IsTerminal() && !old.Condition.IsTerminal():
+	case hasBecomeTerminal(old, i):
 		m.stopProbes(i)
 		m.dropPassedChecks(i)
 	case i.Condition != core.Running && old.Condition == core.Running:
@@ -344,14 +463,19 @@ func (m *Machine) publishReportedHealth(i *core.Instance, alreadyPublished []cor
 	if _, ok := m.st.Instance(i.ID); !ok {
 		return
 	}
+
 	for _, e := range alreadyPublished {
 		if body, ok := e.Body.(core.InstanceHealthChanged); ok && equalPtr(body.Healthy, i.Healthy.Ptr()) {
 			return
 		}
 	}
-	m.publish("instance_health_changed_event", i.Spec,
-		core.InstanceHealthChanged{InstanceID: i.ID, RunSpecID: i.Spec, Healthy: i.Healthy.Ptr(),
-			RunSpecVersion: i.Version})
+
+	m.publish("instance_health_changed_event", i.Spec, core.InstanceHealthChanged{
+		InstanceID:     i.ID,
+		RunSpecID:      i.Spec,
+		Healthy:        i.Healthy.Ptr(),
+		RunSpecVersion: i.Version,
+	})
 }
 
 func isGoneByOperator(i *core.Instance) bool {
@@ -373,8 +497,17 @@ func activeSince(tasks []core.Task) (earliest core.Timestamp) {
 func (m *Machine) publishStatus(i *core.Instance, k int, u offers.StatusUpdate) {
 	t := i.Tasks[k]
 	body := allocate(&m.eventPool.statusUpdated)
-	*body = core.StatusUpdated{SlaveID: u.AgentID, TaskID: t.ID, TaskStatus: u.State, Message: u.Message, AppID: i.Spec,
-		IPAddresses: t.Addresses(), Ports: nonZeroPorts(t.HostPorts), Version: i.Version}
+	*body = core.StatusUpdated{
+		SlaveID:     u.AgentID,
+		TaskID:      t.ID,
+		TaskStatus:  u.State,
+		Message:     u.Message,
+		AppID:       i.Spec,
+		IPAddresses: t.Addresses(),
+		Ports:       nonZeroPorts(t.HostPorts),
+		Version:     i.Version,
+	}
+
 	if i.Agent != nil {
 		body.Host = i.Address()
 		body.SlaveID = i.Agent.ID
@@ -382,6 +515,7 @@ func (m *Machine) publishStatus(i *core.Instance, k int, u offers.StatusUpdate) 
 	if body.IPAddresses == nil {
 		body.IPAddresses = []core.IPAddress{}
 	}
+
 	m.publish("status_update_event", i.Spec, body)
 }
 
@@ -390,6 +524,7 @@ func nonZeroPorts(hostPorts []int) []int {
 	if hostPorts != nil && !slices.Contains(hostPorts, 0) {
 		return hostPorts
 	}
+
 	out := make([]int, 0, len(hostPorts))
 	for _, p := range hostPorts {
 		if p != 0 {
@@ -406,11 +541,20 @@ func (m *Machine) recordFailure(old, i *core.Instance, k int, u offers.StatusUpd
 	if !failureStates[u.State] || neverReachedAgent(old.Tasks[k], u) || i.KillReason == core.KilledWithTarget {
 		return
 	}
-	failure := &core.TaskFailure{AppID: i.Spec, Message: u.Message, State: u.State, TaskID: i.Tasks[k].ID, Timestamp: m.now,
-		Version: i.Version, SlaveID: u.AgentID}
+
+	failure := &core.TaskFailure{
+		AppID:     i.Spec,
+		Message:   u.Message,
+		State:     u.State,
+		TaskID:    i.Tasks[k].ID,
+		Timestamp: m.now,
+		Version:   i.Version,
+		SlaveID:   u.AgentID,
+	}
 	if i.Agent != nil {
 		failure.Host = i.Agent.Host
 	}
+
 	m.st.PutFailure(failure)
 }
 

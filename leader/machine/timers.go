@@ -81,6 +81,7 @@ func (t *timerSet) set(kind timerKind, key string, due core.Timestamp) {
 		}
 		t.byDue.Delete(timer{old, kind, key})
 	}
+
 	t.due[k] = due
 	t.byDue.Set(timer{due, kind, key})
 }
@@ -113,6 +114,7 @@ func (t *timerSet) pop(now core.Timestamp) (timer, bool) {
 	if !ok || r.due > now {
 		return timer{}, false
 	}
+
 	t.cancel(r.kind, r.key)
 	return r, true
 }
@@ -134,11 +136,13 @@ func (m *Machine) runTimers() {
 		if !ok {
 			return
 		}
+
 		delete(m.countdowns.byTimer, timer{kind: t.kind, key: t.key})
 		m.onTimer(t)
 	}
 }
 
+// onTimer performs the work of a timer that is due.
 func (m *Machine) onTimer(t timer) {
 	switch t.kind {
 	case timerSpec:
@@ -175,18 +179,7 @@ func (m *Machine) onTimer(t timer) {
 	case timerOverdue:
 		m.killOverdue()
 	case timerSweep:
-		m.sweepDelays()
-		m.queue.ExpirePenalties()
-		m.queue.ExpireKnownAgents()
-		m.sweepDaemons()
-		m.sweepRoles()
-		m.st.RemoveExpiredTokens(m.now)
-		m.sweepSecretVersions()
-		m.sweepTargets()
-		m.removeSilentGateways()
-		m.st.ExpireLostAgents(m.now)
-		m.timers.set(timerSweep, "", m.now+sweepIntervalMs)
-		m.startGC()
+		m.sweep()
 	case timerLimiter:
 		m.pruneExpunged()
 	case timerDropStats:
@@ -216,6 +209,23 @@ func (m *Machine) onTimer(t timer) {
 	}
 }
 
+// sweep discards the entries that have expired in each part of the scheduler, and schedules the next sweep.
+func (m *Machine) sweep() {
+	m.sweepDelays()
+	m.queue.ExpirePenalties()
+	m.queue.ExpireKnownAgents()
+	m.sweepDaemons()
+	m.sweepRoles()
+	m.st.RemoveExpiredTokens(m.now)
+	m.sweepSecretVersions()
+	m.sweepTargets()
+	m.removeSilentGateways()
+	m.st.ExpireLostAgents(m.now)
+
+	m.timers.set(timerSweep, "", m.now+sweepIntervalMs)
+	m.startGC()
+}
+
 // scheduleScaleChecks schedules a scale check for every spec. The checks are spread over time to avoid a load spike.
 func (m *Machine) scheduleScaleChecks() {
 	n := 0
@@ -223,5 +233,6 @@ func (m *Machine) scheduleScaleChecks() {
 		m.timers.setIfEarlier(timerSpec, string(s.SpecID()), m.now+core.Timestamp(n/specsPerScaleSlot*scaleSlotMs))
 		n++
 	}
+
 	m.timers.set(timerScale, "", m.now.Add(ms(m.cfg.ScaleIntervalMs)))
 }

@@ -15,5 +15,6 @@ func (m *Machine) changeTokens(c ChangeTokens) error {
 			return err
 		}
 	}
+
 	return c.Change.Apply(m.st)
 }

@@ -28,82 +28,134 @@ func (m *Machine) updateTree(id uint64, c UpdateTree) {
 		}
 		ch = rebased
 	}
-	res, err := m.applyChange(ch, c.Origin, rollback{})
-	m.reply(id, res, err)
+
+	result, err := m.applyChange(ch, c.Origin, rollback{})
+	m.reply(id, result, err)
 }
 
 // applyChange stores a change of the tree and starts its deployment, both in the same batch. On an error it changes
 // nothing.
 func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rollback) (UpdateResult, error) {
-	groupID := ch.GroupID
-	if groupID == "" {
-		groupID = core.Root
-	}
+	groupID := cmp.Or(ch.GroupID, core.Root)
 	ch.Owner = m.newOwner(ch)
-	prepared, err := m.prepareChange(ch)
-	if err == nil {
-		err = deployments.CheckRemovedTargets(&m.st.View, ch, prepared.Update, m.appsBoundTo(prepared.Removed))
-	}
+
+	admitted, err := m.admitChange(ch, reverts)
 	if err != nil {
 		m.publishFailedChange(groupID, err.Error())
 		return UpdateResult{}, err
 	}
-	u := prepared.Update
-	d := &core.Deployment{ID: m.newUUID(), Version: u.Version, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
-		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move,
-		DestroyRequest: ch.DestroyRequest}
-	if ch.Rollback || ch.Restores {
-		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores}
-	}
-	if reverted, exists := m.st.Deployment(reverts.deploymentID); exists && ch.Move == nil && (reverts.reason != "" || reverts.isStop) {
-		d.Origin = cmp.Or(reverted.Origin, reverted.ID)
-	}
-	payer := m.payerOf(ch, reverts)
-	if payer.account != ch.By.User {
-		d.ChargedTo = payer.account
-	}
-	d.Slot = m.inheritedSlot(ch, reverts)
-	joined := m.joinedDeployment(ch, u)
-	if joined == "" {
-		err = m.admitDeployment(ch, d, payer, m.conflictsOf(ch, u.Steps, u.Unlocked))
-	}
-	if err == nil {
-		err = m.admitTreeChange(ch, u, d, payer.scope)
-	}
-	if err == nil && !ch.Rollback {
-		err = m.checkDaemonLimit(u, ch.Owner)
-	}
-	if err != nil {
-		m.publishFailedChange(groupID, err.Error())
-		return UpdateResult{}, err
-	}
-	remaining := m.supersedeDeployments(ch, prepared, reverts, d.ID)
-	created := len(ch.Put)+len(ch.PutGroups) > 0 && len(u.Changes)+len(u.GroupChanges) > 0
-	for _, c := range u.Changes {
-		created = created && c.From == 0
-	}
-	m.storeReleases(ch, u)
-	m.storeTree(u, ch.NoPlan)
-	m.watchUsage(payer.scope)
+	update, d := admitted.Update, admitted.deployment
+
+	// Nothing can fail from here on. Store the new definitions.
+	remaining := m.supersedeDeployments(ch, admitted.preparedChange, reverts, d.ID)
+	isCreation := createsOnly(ch, update)
+	m.storeReleases(ch, update)
+	m.storeTree(update, ch.NoPlan)
+	m.watchUsage(admitted.payer.scope)
 	m.recordAutoscaledSpecs(d)
-	res := UpdateResult{Version: u.Version, Deployment: joined}
-	if !ch.NoPlan && joined == "" {
-		res.Parts = m.startDeployments(ch, d)
-		res.Deployment = d.ID
-		res.Created = created
+
+	// Start the deployment, and continue the parts of other deployments that it does not replace.
+	result := UpdateResult{Version: update.Version, Deployment: admitted.joinedID}
+	if !ch.NoPlan && admitted.joinedID == "" {
+		result.Parts = m.startDeployments(ch, d)
+		result.Deployment = d.ID
+		result.Created = isCreation
 	}
 	m.stopRequestedInstances(ch.KillRequested)
 	for _, rest := range remaining {
 		m.beginStep(rest, rest.CurrentStep)
 	}
-	for _, c := range u.Changes {
+
+	for _, c := range update.Changes {
 		before, _ := m.st.SpecAt(c.ID, c.From)
 		m.publishWeightChange(c.ID, before)
 		m.applyChangeToUnknownTasks(c, ch.By)
 	}
-	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: u.Version})
-	m.publishOrigin(origin, ch, u, created)
-	return res, nil
+
+	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: update.Version})
+	m.publishOrigin(origin, ch, update, isCreation)
+
+	return result, nil
+}
+
+// admittedChange is a change that has passed all checks and has not been stored yet.
+type admittedChange struct {
+	preparedChange
+	deployment *core.Deployment
+	payer      payer
+	joinedID   string // the running deployment that carries out the change instead of a new one, or ""
+}
+
+// admitChange plans a change, and checks it against the running deployments and the limits. It stores nothing.
+func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange, error) {
+	prepared, err := m.prepareChange(ch)
+	if err != nil {
+		return admittedChange{}, err
+	}
+	update := prepared.Update
+	if err := deployments.CheckRemovedTargets(&m.st.View, ch, update, m.appsBoundTo(update.Removed)); err != nil {
+		return admittedChange{}, err
+	}
+
+	payer := m.payerOf(ch, reverts)
+	d := m.newDeployment(ch, update, reverts, payer)
+	joinedID := m.joinedDeployment(ch, update)
+
+	if joinedID == "" {
+		if err := m.admitDeployment(ch, d, payer, m.conflictsOf(ch, update.Steps, update.Unlocked)); err != nil {
+			return admittedChange{}, err
+		}
+	}
+	if err := m.admitTreeChange(ch, update, d, payer.scope); err != nil {
+		return admittedChange{}, err
+	}
+	if !ch.Rollback {
+		if err := m.checkDaemonLimit(update, ch.Owner); err != nil {
+			return admittedChange{}, err
+		}
+	}
+
+	return admittedChange{preparedChange: prepared, deployment: d, payer: payer, joinedID: joinedID}, nil
+}
+
+// newDeployment returns the deployment that carries out an update. It is neither stored nor started.
+func (m *Machine) newDeployment(ch core.Change, u *deployments.Update, reverts rollback, p payer) *core.Deployment {
+	d := &core.Deployment{
+		ID:             m.newUUID(),
+		Version:        u.Version,
+		Steps:          u.Steps,
+		Specs:          u.Changes,
+		Groups:         u.GroupChanges,
+		KillRequested:  ch.KillRequested,
+		StartedAt:      m.now,
+		By:             ch.By,
+		Move:           ch.Move,
+		DestroyRequest: ch.DestroyRequest,
+		Slot:           m.inheritedSlot(ch, reverts),
+	}
+	if ch.Rollback || ch.Restores {
+		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores}
+	}
+	if p.account != ch.By.User {
+		d.ChargedTo = p.account
+	}
+
+	// A withdrawal names the deployment that the user has started.
+	isWithdrawal := ch.Move == nil && (reverts.reason != "" || reverts.isStop)
+	if reverted, exists := m.st.Deployment(reverts.deploymentID); exists && isWithdrawal {
+		d.Origin = cmp.Or(reverted.Origin, reverted.ID)
+	}
+
+	return d
+}
+
+// createsOnly reports whether a change adds specs or groups, and modifies no existing spec.
+func createsOnly(ch core.Change, u *deployments.Update) bool {
+	hasDefinitions := len(ch.Put)+len(ch.PutGroups) > 0
+	hasEffect := len(u.Changes)+len(u.GroupChanges) > 0
+	modifiesSpec := slices.ContainsFunc(u.Changes, func(c core.SpecChange) bool { return c.From != 0 })
+
+	return hasDefinitions && hasEffect && !modifiesSpec
 }
 
 // nextVersion returns the version of the next change. Versions increase even if the clock goes back.
@@ -117,27 +169,31 @@ func (m *Machine) publishFailedChange(group core.PathID, reason string) {
 // running deployment and is not forced. Rollbacks and an operator's forced changes are exempt from the limit, because
 // they are needed to clear stuck deployments once the limit is reached.
 func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, conflicts []string) error {
-	var replaced []string
-	conflicts = slices.DeleteFunc(slices.Clone(conflicts), func(id string) bool {
+	var replaced, blocking []string
+	for _, id := range conflicts {
 		other, _ := m.st.Deployment(id)
-		isReplaced := ch.Force || ch.Rollback || slices.Contains(ch.Replaces, id) || other.YieldsTo(ch.By)
-		if isReplaced {
+		isOverridden := ch.Force || ch.Rollback || slices.Contains(ch.Replaces, id)
+		if isOverridden || other.YieldsTo(ch.By) {
 			replaced = append(replaced, id)
+		} else {
+			blocking = append(blocking, id)
 		}
-		return isReplaced
-	})
-	isRepair := ch.Rollback || len(ch.Replaces) > 0 || (ch.Force || ch.Restores) && !ch.IsRestricted
+	}
+
+	isForcedByOperator := (ch.Force || ch.Restores) && !ch.IsRestricted
+	isRepair := ch.Rollback || len(ch.Replaces) > 0 || isForcedByOperator
 	if !isRepair && !ch.NoPlan {
 		if err := m.checkDeploymentLimit(p, replaced); err != nil {
 			return err
 		}
 	}
-	if len(conflicts) > 0 {
-		err := &core.Error{Kind: core.Locked, Message: core.LockedMessage, Deployments: conflicts}
-		m.publishDeployment("deployment_failed", d,
-			core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: err.Message})
+
+	if len(blocking) > 0 {
+		err := &core.Error{Kind: core.Locked, Message: core.LockedMessage, Deployments: blocking}
+		m.publishDeployment("deployment_failed", d, core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: err.Message})
 		return err
 	}
+
 	return nil
 }
 
@@ -148,6 +204,7 @@ func (m *Machine) checkDeploymentLimit(p payer, replaced []string) error {
 	if m.st.DeploymentCount() < fair.UnreservedSlots(limit) {
 		return nil
 	}
+
 	running, own := m.countSlots(p.account, replaced)
 	if running >= limit {
 		return &core.Error{Kind: core.LimitReached,
@@ -157,12 +214,15 @@ func (m *Machine) checkDeploymentLimit(p payer, replaced []string) error {
 				"by using --max_running_deployments parameter "+
 				"but be advised that this can have negative effects on the performance.", limit)}
 	}
-	countOwn := func() int { return own }
-	if p.isLimited && !fair.CanAcquire(limit, running, countOwn) || p.isOwnerless && running >= limit-limit/usersOnlyFraction {
+
+	exceedsShare := p.isLimited && !fair.CanAcquire(limit, running, func() int { return own })
+	needsSlotOfUsers := p.isOwnerless && running >= limit-limit/usersOnlyFraction
+	if exceedsShare || needsSlotOfUsers {
 		return core.Errorf(core.LimitReached, "You have %d running deployments, and the remaining %d of %d are "+
 			"reserved for other users. Wait for your deployments to complete, or cancel some of them.",
 			own, limit-running, limit)
 	}
+
 	return nil
 }
 
@@ -172,6 +232,7 @@ func (m *Machine) recordAutoscaledSpecs(d *core.Deployment) {
 	if !d.By.IsAutoscaler() {
 		return
 	}
+
 	for _, c := range d.Specs {
 		other, isLocked := m.st.DeploymentOf(c.ID)
 		if isLocked && m.st.HasFinished(other, c.ID) && !slices.Contains(other.Autoscaled, c.ID) {
@@ -190,6 +251,7 @@ func (m *Machine) conflictsOf(ch core.Change, steps []core.Step, ignored map[cor
 	for n := range steps {
 		steps[n].Actions = slices.DeleteFunc(slices.Clone(steps[n].Actions), func(a core.Action) bool { return ignored[a.Spec] })
 	}
+
 	conflicts := deployments.Conflicts(steps, m.st.HolderOf)
 	if !ch.By.IsAutoscaler() {
 		conflicts = append(conflicts, deployments.Conflicts(steps, m.st.DeploymentOf)...)
@@ -204,68 +266,93 @@ func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 	if u.Version == m.st.TreeVersion() {
 		return // nothing changed
 	}
+
 	for _, s := range u.Specs {
-		old, had := m.st.Spec(s.SpecID())
-		if !had {
-			m.inheritReservations(s)
-		}
-		m.st.PutSpec(s)
-		if s.SpecVersionInfo().RestartedAt == u.Version {
-			m.rereadSecrets(s)
-			m.rereadSecrets(cmp.Or(observed.Fallback(&m.st.View, s.SpecID()), s))
-		}
-		m.registerDaemon(s)
-		if !core.IsDaemon(old) && core.IsDaemon(s) {
-			m.checkEarlierTasks(s.SpecID())
-		}
-		if had && old.SpecVersionInfo().Engine != s.SpecVersionInfo().Engine {
-			m.rematch(s.SpecID())
-		}
-		m.addRole(s.SpecRole())
-		m.markDirty(s.SpecID())
+		m.storeSpec(s, u.Version)
 	}
+
 	for _, id := range u.Removed {
 		m.st.RemoveSpec(id)
 		m.queue.SetDaemonTarget(id, nil)
 		m.markDirty(id)
 	}
+
 	for i := range u.Groups {
 		m.st.PutGroup(&u.Groups[i])
 	}
 	for _, id := range u.RemovedGroups {
 		m.st.RemoveGroup(id)
 	}
+
 	root := &core.RootVersion{Version: u.Version, Specs: u.Changes, Groups: u.GroupChanges}
 	if amend {
 		root.Amends = m.st.VisibleVersion(m.st.TreeVersion())
 	}
 	m.st.SetRoot(root)
+
 	m.gc.treeChanges++
 	if m.gc.treeChanges >= gcAfterWrites {
 		m.timers.setIfEarlier(timerSweep, "", m.now)
 	}
 }
 
+// storeSpec writes a new version of a spec, which belongs to the given version of the tree, and updates the launch queue.
+func (m *Machine) storeSpec(s core.RunSpec, treeVersion core.Timestamp) {
+	id := s.SpecID()
+	old, existed := m.st.Spec(id)
+	if !existed {
+		m.inheritReservations(s)
+	}
+	m.st.PutSpec(s)
+
+	if isRestart := s.SpecVersionInfo().RestartedAt == treeVersion; isRestart {
+		m.rereadSecrets(s)
+		m.rereadSecrets(cmp.Or(observed.Fallback(&m.st.View, id), s))
+	}
+
+	m.registerDaemon(s)
+	if !core.IsDaemon(old) && core.IsDaemon(s) {
+		m.checkEarlierTasks(id)
+	}
+
+	if existed && old.SpecVersionInfo().Engine != s.SpecVersionInfo().Engine {
+		m.rematch(id)
+	}
+	m.addRole(s.SpecRole())
+	m.markDirty(id)
+}
+
 // publishOrigin publishes the event that describes the API request. For a PUT of a pod, it chooses between
 // pod_created_event and pod_updated_event. The API handler cannot make that choice, because a concurrent request may
 // have created the pod first.
 func (m *Machine) publishOrigin(o *RequestOrigin, ch core.Change, u *deployments.Update, created bool) {
+	if o == nil {
+		return
+	}
+
 	switch {
-	case o == nil:
 	case o.Event == "api_post_event":
-		if app, ok := core.Lookup[*core.App](u.Target, o.App); ok {
-			if o.Creates {
-				sent := *ch.Put[0].(*core.App)
-				sent.Version = app.Version
-				app = &sent
-			}
-			m.publish(o.Event, o.App, core.APIPost{ClientIP: o.ClientIP, URI: o.URI, AppDefinition: app})
-		}
+		m.publishAPIPost(o, ch, u)
 	case created:
 		m.publish("pod_created_event", o.App, core.PodChange{ClientIP: o.ClientIP, URI: o.URI})
 	default:
 		m.publish(o.Event, o.App, core.PodChange{ClientIP: o.ClientIP, URI: o.URI})
 	}
+}
+
+// publishAPIPost publishes api_post_event with the stored app. For a POST, the event has the app as it was sent.
+func (m *Machine) publishAPIPost(o *RequestOrigin, ch core.Change, u *deployments.Update) {
+	app, ok := core.Lookup[*core.App](u.Target, o.App)
+	if !ok {
+		return
+	}
+
+	if o.Creates {
+		sent := *ch.Put[0].(*core.App)
+		sent.Version = app.Version
+		app = &sent
+	}
+	m.publish(o.Event, o.App, core.APIPost{ClientIP: o.ClientIP, URI: o.URI, AppDefinition: app})
 }
 
 // startDeployments starts the deployment of a change. If the change has Separately, it divides the deployment and
@@ -275,6 +362,7 @@ func (m *Machine) startDeployments(ch core.Change, d *core.Deployment) []*core.D
 		m.startDeployment(d)
 		return nil
 	}
+
 	parts := deployments.Separate(d, &m.st.View)
 	for n, part := range parts {
 		if n > 0 {

@@ -30,39 +30,60 @@ func (KillUnknownTask) command() {}
 
 // recordKill stores that a task must be killed if it turns out to be alive.
 func (m *Machine) recordKill(i *core.Instance, task core.TaskID) {
-	if i.Agent != nil && m.st.KillRecordCount() < maxKillRecords {
-		m.st.PutKillRecord(core.UnknownTask{ID: task, Spec: i.Spec, Engine: i.Agent.Engine, AgentID: i.Agent.ID, Since: m.now,
-			KillRequested: true})
+	if i.Agent == nil || m.st.KillRecordCount() >= maxKillRecords {
+		return
 	}
+
+	m.st.PutKillRecord(core.UnknownTask{
+		ID:            task,
+		Spec:          i.Spec,
+		Engine:        i.Agent.Engine,
+		AgentID:       i.Agent.ID,
+		Since:         m.now,
+		KillRequested: true,
+	})
 }
 
 // hasKillCause reports whether the state shows that a task without an instance has been abandoned, has terminated, or has
 // been replaced by a later launch.
 func (m *Machine) hasKillCause(task core.TaskID, name core.TaskIDParts) bool {
-	listed, isListed := m.st.UnknownTask(task)
-	if isListed {
+	if listed, isListed := m.st.UnknownTask(task); isListed {
 		return listed.KillRequested
 	}
+
 	_, isAbandoned := m.st.KillRecord(task)
 	_, hasTerminated := m.st.EndedTask(task)
 	i, isKnown := m.st.Instance(name.Instance)
-	return isAbandoned || hasTerminated || isKnown && name.Incarnation < lastIncarnation(i)
+	isReplaced := isKnown && name.Incarnation < lastIncarnation(i)
+
+	return isAbandoned || hasTerminated || isReplaced
 }
 
 // handleTaskWithoutInstance handles a status update for a task that is not part of the current launch of any instance.
 func (m *Machine) handleTaskWithoutInstance(c *connection, name core.TaskIDParts, u offers.StatusUpdate, cond core.Condition) {
 	m.continueAfterTask(name)
 	record, isAbandoned := m.st.KillRecord(u.TaskID)
+
 	_, hasInstance := m.st.Instance(name.Instance)
+	isGone := cond.IsTerminal() || cond == core.Unreachable
 	isRepeated := isAbandoned && u.Reason == "RECONCILIATION"
-	if (cond.IsTerminal() || cond == core.Unreachable) && !hasInstance && !isRepeated {
+	if isGone && !hasInstance && !isRepeated {
 		m.publish("unknown_instance_terminated_event", name.Spec,
 			core.UnknownInstanceTerminated{InstanceID: name.Instance, RunSpecID: name.Spec, Condition: cond.String()})
 	}
+
+	// A task that the engine has merely forgotten may return, so its kill record is kept for a long time.
+	if isAbandoned && cond.IsTerminal() {
+		mayReturn := cond == core.Unknown && m.now <= record.Since+killRecordMs
+		if !mayReturn {
+			m.st.RemoveKillRecord(u.TaskID)
+		}
+	}
+	if !isAlive(cond) {
+		return
+	}
+
 	switch {
-	case isAbandoned && cond.IsTerminal() && (cond != core.Unknown || m.now > record.Since+killRecordMs):
-		m.st.RemoveKillRecord(u.TaskID)
-	case !isAlive(cond):
 	case m.cfg.UnreadableInstances[name.Instance]:
 		m.log(true, name.Spec, "leaving task %s (%s) running because its stored record is unreadable", u.TaskID, u.State)
 	case m.hasKillCause(u.TaskID, name):
@@ -77,8 +98,7 @@ func (m *Machine) handleTaskWithoutInstance(c *connection, name core.TaskIDParts
 
 // requestInheritance lets a spec inherit its unknown tasks on an engine, provided that it is defined.
 func (m *Machine) requestInheritance(c *connection, id core.PathID) {
-	_, isDefined := m.st.Spec(id)
-	if isDefined {
+	if _, isDefined := m.st.Spec(id); isDefined {
 		m.requestTaskList(c, id)
 	}
 }
@@ -87,7 +107,9 @@ func (m *Machine) requestInheritance(c *connection, id core.PathID) {
 // that the spec could not inherit, for example because they were unreachable.
 func (m *Machine) applyChangeToUnknownTasks(change core.SpecChange, by core.Author) {
 	spec, isDefined := m.st.Spec(change.ID)
-	isRelease := isDefined && change.From != change.To && spec.SpecVersionInfo().LastConfigChangeAt == change.To && !spec.IsResident()
+	hasNewConfiguration := isDefined && change.From != change.To && spec.SpecVersionInfo().LastConfigChangeAt == change.To
+	isRelease := hasNewConfiguration && !spec.IsResident()
+
 	for _, t := range m.st.UnknownTasksOf(change.ID) {
 		if change.From == 0 {
 			m.requestTaskList(m.connection(t.Engine), change.ID)
@@ -111,10 +133,14 @@ func (m *Machine) continueAfterTask(name core.TaskIDParts) {
 func (m *Machine) recordUnknownTask(c *connection, id core.TaskID, agentID, host string) {
 	name, _ := core.ParseTaskID(id)
 	m.continueAfterTask(name)
-	old, recorded := m.st.UnknownTask(id)
-	if recorded && old.Host == host && old.AgentID == agentID || !recorded && m.st.UnknownTaskCount() >= maxUnknownTasks {
+
+	old, isRecorded := m.st.UnknownTask(id)
+	isUnchanged := isRecorded && old.Host == host && old.AgentID == agentID
+	exceedsLimit := !isRecorded && m.st.UnknownTaskCount() >= maxUnknownTasks
+	if isUnchanged || exceedsLimit {
 		return
 	}
+
 	m.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, Engine: c.engine, AgentID: agentID, Host: host, Since: m.now})
 	m.queueRunsOfSameJob(name.Spec)
 	m.log(true, name.Spec, "task %s belongs to no instance and is left running; "+
@@ -137,10 +163,12 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 	if !recorded {
 		return false
 	}
+
 	cond := conditionOf(u)
 	if !isAlive(cond) && cond != core.Killing {
 		m.queueRunsOfSameJob(t.Spec)
 	}
+
 	switch {
 	case cond == core.Unknown && (c.master.unconfirmed || m.now < c.registeredAt.Add(ms(m.cfg.UnknownGraceMs))):
 		// The task's agent may not have registered with this master yet.
@@ -158,6 +186,7 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 		located.AgentID = u.AgentID
 		m.st.PutUnknownTask(located)
 	}
+
 	return true
 }
 
@@ -170,6 +199,7 @@ func (m *Machine) reconcileUnknownTasks(c *connection) {
 			c.reconciling.pending.Set(t.ID, t.AgentID)
 		}
 	}
+
 	count := 0
 	for t := range m.st.UnknownTasks() {
 		if t.Engine == c.engine {
@@ -188,9 +218,11 @@ func (m *Machine) killUnknownTask(id core.TaskID) error {
 	if !recorded {
 		return UnknownTaskNotFound(id)
 	}
+
 	requested := *t
 	requested.KillRequested = true
 	m.st.PutUnknownTask(requested)
+
 	if c := m.connection(t.Engine); c.connected {
 		m.call(c, offers.Kill{TaskID: t.ID, AgentID: t.AgentID})
 	}

@@ -21,22 +21,26 @@ type launchTracker struct {
 // armUnreachable sets the timer for an unreachable instance's next transition: becoming inactive or being expunged. It
 // cancels the timer of an instance that is reachable.
 func (m *Machine) armUnreachable(i *core.Instance) {
-	if i.Condition != core.Unreachable && i.Condition != core.UnreachableInactive {
+	if !i.Condition.IsUnreachable() {
 		m.timers.cancel(timerUnreachable, string(i.ID))
 		return
 	}
+
 	spec, ok := m.specFor(i)
 	if !ok || spec.UnreachablePolicy().Disabled {
 		return
 	}
-	since, u := i.UnreachableSince(), spec.UnreachablePolicy()
-	due := since.Add(ms(int64(u.InactiveAfterSeconds) * 1000))
+
+	since := i.UnreachableSince()
+	strategy := spec.UnreachablePolicy()
+	due := since.Add(ms(int64(strategy.InactiveAfterSeconds) * 1000))
 	if i.Condition == core.UnreachableInactive {
 		if i.Reservation != nil { // resident instances are never expunged for being unreachable
 			return
 		}
-		due = since.Add(ms(int64(u.ExpungeAfterSeconds) * 1000))
+		due = since.Add(ms(int64(strategy.ExpungeAfterSeconds) * 1000))
 	}
+
 	m.timers.set(timerUnreachable, string(i.ID), due)
 }
 
@@ -52,14 +56,16 @@ func (m *Machine) nextUnreachableReconcileTime() core.Timestamp {
 // are gone. This matters for a resident instance, which cannot be relaunched until its tasks are known to be gone.
 func (m *Machine) reconcileUnreachable(id core.InstanceID) {
 	i, ok := m.st.Instance(id)
-	if !ok || i.Condition != core.Unreachable && i.Condition != core.UnreachableInactive {
+	if !ok || !i.Condition.IsUnreachable() {
 		return
 	}
 	m.timers.set(timerReconcileUnreachable, string(id), m.nextUnreachableReconcileTime())
+
 	c := m.connectionOf(i)
 	if i.Agent == nil || !c.connected {
 		return
 	}
+
 	for _, t := range i.Tasks {
 		if !t.Condition.IsTerminal() {
 			c.reconciling.pending.Set(t.ID, i.Agent.ID)
@@ -75,44 +81,64 @@ func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) 
 	if strategy.Disabled {
 		return
 	}
-	if c := m.connectionOf(i); c.master.unconfirmed || m.inMassLoss(c) && i.Goal == core.GoalRunning {
+
+	// Safe mode suspends replacements, so check again later.
+	c := m.connectionOf(i)
+	isPartOfMassLoss := m.inMassLoss(c) && i.Goal == core.GoalRunning
+	if c.master.unconfirmed || isPartOfMassLoss {
 		m.timers.set(timerUnreachable, string(i.ID), m.now+confirmTimeoutMs)
 		return
 	}
+
 	elapsed := m.now.Sub(i.UnreachableSince())
 	if elapsed < ms(int64(strategy.InactiveAfterSeconds)*1000) {
 		m.armUnreachable(i)
 		return
 	}
+
 	if i.Condition == core.Unreachable {
 		if i.Goal == core.GoalRunning && !m.allowReplacement() {
 			m.timers.set(timerUnreachable, string(i.ID), m.limiter.resetAt)
 			return
 		}
-		c := i.Clone()
-		c.Condition, c.Since = core.UnreachableInactive, m.now
-		for k := range c.Tasks {
-			if c.Tasks[k].Condition == core.Unreachable {
-				c.Tasks[k].Condition = core.UnreachableInactive
-			}
-		}
-		m.putInstance(c)
-		m.publishInstanceChanged(c)
-		i = c
+		i = m.markInactive(i)
 	}
-	if elapsed >= ms(int64(strategy.ExpungeAfterSeconds)*1000) && i.Reservation == nil {
-		if m.isKeptForUpgrade(i) {
-			m.timers.set(timerUnreachable, string(i.ID), m.now+actionRecheckMs)
-			return
-		}
-		m.rememberExpunged(i)
-		m.expunge(i)
-		if m.isLostDuringUpgrade(i) {
-			m.scheduleReplacement(i)
-		}
+
+	if elapsed < ms(int64(strategy.ExpungeAfterSeconds)*1000) || i.Reservation != nil {
+		m.armUnreachable(i)
 		return
 	}
-	m.armUnreachable(i)
+	m.expungeUnreachable(i)
+}
+
+// markInactive stores an unreachable instance as UnreachableInactive, which lets it be replaced, and returns the new row.
+func (m *Machine) markInactive(i *core.Instance) *core.Instance {
+	inactive := i.Clone()
+	inactive.Condition = core.UnreachableInactive
+	inactive.Since = m.now
+	for k := range inactive.Tasks {
+		if inactive.Tasks[k].Condition == core.Unreachable {
+			inactive.Tasks[k].Condition = core.UnreachableInactive
+		}
+	}
+
+	m.putInstance(inactive)
+	m.publishInstanceChanged(inactive)
+	return inactive
+}
+
+// expungeUnreachable expunges an instance that has been unreachable for too long, unless an upgrade still needs its record.
+func (m *Machine) expungeUnreachable(i *core.Instance) {
+	if m.isKeptForUpgrade(i) {
+		m.timers.set(timerUnreachable, string(i.ID), m.now+actionRecheckMs)
+		return
+	}
+
+	m.rememberExpunged(i)
+	m.expunge(i)
+	if m.isLostDuringUpgrade(i) {
+		m.scheduleReplacement(i)
+	}
 }
 
 // isLostDuringUpgrade reports whether the loss of an instance must be treated like a crash, so that an unfinished or stopped plain
@@ -120,22 +146,29 @@ func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) 
 // has never served is included, so that its loss does not erase the record of its launch.
 func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 	target, exists := m.st.Spec(i.Spec)
-	if !exists || i.Goal != core.GoalRunning || core.IsDaemon(target) || m.st.Release(i.Spec) != nil {
+	if !exists || i.Goal != core.GoalRunning {
 		return false
 	}
-	var a core.Action
-	d, isHeld := m.st.HolderOf(i.Spec)
-	if isHeld {
-		a, _ = d.CurrentActionOn(i.Spec)
+	if core.IsDaemon(target) || m.st.Release(i.Spec) != nil {
+		return false
 	}
+
+	isUpgrading := false
+	if d, isHeld := m.st.HolderOf(i.Spec); isHeld {
+		action, _ := d.CurrentActionOn(i.Spec)
+		isUpgrading = action.Kind == core.ActionRestart
+	}
+
 	isOld := !target.SpecVersionInfo().IsUpToDate(i.Version)
 	isProvenOld := isOld && i.WasAvailable
-	isUnprovenNew := !isOld && !i.WasAvailable && a.Kind == core.ActionRestart
+	isUnprovenNew := !isOld && !i.WasAvailable && isUpgrading
 	if !isProvenOld && !isUnprovenNew {
 		return false
 	}
+
+	// The replacement must fit beside the other instances.
 	capacity := target.InstanceCount()
-	if a.Kind == core.ActionRestart {
+	if isUpgrading {
 		_, capacity = deployments.UpgradeLimits(target)
 	}
 	for other := range m.st.InstancesOf(i.Spec) {
@@ -143,14 +176,16 @@ func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 			capacity--
 		}
 	}
+
 	return capacity > 0
 }
 
 func (m *Machine) onUnreachableTimer(id core.InstanceID) {
 	i, ok := m.st.Instance(id)
-	if !ok || i.Condition != core.Unreachable && i.Condition != core.UnreachableInactive {
+	if !ok || !i.Condition.IsUnreachable() {
 		return
 	}
+
 	if spec, ok := m.specFor(i); ok {
 		m.applyUnreachableStrategy(i, spec)
 	}
@@ -165,6 +200,7 @@ func (m *Machine) killOverdue() {
 		}
 		return true
 	})
+
 	m.launches.overdue = 0
 	for _, id := range overdue {
 		i, ok := m.st.Instance(id)
@@ -172,14 +208,18 @@ func (m *Machine) killOverdue() {
 			m.launches.stagedAt.Delete(id)
 			continue
 		}
+
 		limit := m.cfg.LaunchTimeoutMs
 		if i.Condition == core.Provisioned {
 			limit = m.cfg.LaunchConfirmMs
 		}
-		if m.now >= i.Tasks[0].StagedAt+core.Timestamp(limit) && !m.connectionOf(i).master.unconfirmed && !isPostponed(i.Tasks[0]) {
+
+		isLate := m.now >= i.Tasks[0].StagedAt+core.Timestamp(limit)
+		if isLate && !m.connectionOf(i).master.unconfirmed && !isPostponed(i.Tasks[0]) {
 			m.launches.overdue++
 			m.killToRestart(i, core.KilledOverdue)
 		}
 	}
+
 	m.timers.set(timerOverdue, "", m.now+overdueIntervalMs)
 }
