@@ -54,8 +54,7 @@ func (s *Server) admissionRules(r *request) []admissionRule {
 // admit returns the error of the first rule that rejects the change, or nil.
 func (s *Server) admit(r *request, tree core.Tree, ch core.Change) error {
 	for _, rule := range s.admissionRules(r) {
-		err := rule.check(tree, ch)
-		if err != nil {
+		if err := rule.check(tree, ch); err != nil {
 			return err
 		}
 	}
@@ -68,12 +67,12 @@ func (s *Server) admitJob(r *request, v *state.View, job *core.Job) error {
 	if stored, exists := v.Job(job.Key); exists {
 		old = stored.Job
 	}
+
 	for _, rule := range s.admissionRules(r) {
 		if rule.checkJob == nil {
 			continue
 		}
-		err := rule.checkJob(v, old, job)
-		if err != nil {
+		if err := rule.checkJob(v, old, job); err != nil {
 			return err
 		}
 	}
@@ -86,16 +85,17 @@ func (s *Server) admitRollback(r *request, id string) error {
 	if !exists {
 		return nil
 	}
+
 	ch, err := deployments.Revert(d, r.snap)
 	if err != nil {
 		return err
 	}
+
 	for _, rule := range s.admissionRules(r) {
 		if !rule.checksRollbacks {
 			continue
 		}
-		err = rule.check(r.snap, ch)
-		if err != nil {
+		if err := rule.check(r.snap, ch); err != nil {
 			return err
 		}
 	}

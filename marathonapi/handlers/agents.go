@@ -67,14 +67,15 @@ func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []s
 		row := byID[a.ID]
 		if row == nil {
 			row = &agentRow{Agent: a}
-			byID[a.ID], rows = row, append(rows, row)
+			byID[a.ID] = row
+			rows = append(rows, row)
 		}
 		return row
 	}
+
 	engines := s.inspectors()
 	for _, name := range slices.Sorted(maps.Keys(engines)) {
-		cache, _ := s.agents.LoadOrStore(name, &agentCache{})
-		list, err := cache.(*agentCache).get(engines[name], s.now)
+		list, err := s.cachedAgents(name, engines[name])
 		if err != nil {
 			problems = append(problems, format.Sentence(fmt.Sprintf("cannot list the agents of %s: %v", name, err)))
 		}
@@ -82,6 +83,7 @@ func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []s
 			add(a).Unreachable = a.Unreachable || err != nil
 		}
 	}
+
 	for i := range snap.Instances() {
 		if i.Agent != nil && i.IsLaunched() {
 			row := add(inspect.Agent{AgentInfo: i.Agent, Unreachable: true})
@@ -91,21 +93,24 @@ func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []s
 			row.missingDaemons = append(row.missingDaemons, i)
 		}
 	}
+
 	for d := range snap.Drains() {
 		add(inspect.Agent{AgentInfo: &core.AgentInfo{Engine: d.Engine, ID: d.AgentID, Host: d.Host}, Unreachable: true})
 	}
+
 	for _, row := range rows {
 		row.updateDrainProgress(snap, snap.Drain(row.ID))
 	}
+
 	slices.SortFunc(rows, func(a, b *agentRow) int {
 		return cmp.Or(compareTrueFirst(!a.isReady(), !b.isReady()), cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID))
 	})
 	return rows, problems
 }
 
-// updateDrainProgress sets a.drain to the progress of the agent's drain. The requested argument is the drain that was started
-// through Stadion. If requested is nil, setDrain reports a drain that was started directly in the engine, if there is
-// such a drain.
+// updateDrainProgress sets a.drain to the progress of the agent's drain. The requested argument is the drain that was
+// started through Stadion. If requested is nil, a.drain describes a drain that was started directly in the engine, if
+// there is such a drain.
 func (a *agentRow) updateDrainProgress(snap *state.Snapshot, requested *core.Drain) {
 	switch {
 	case requested != nil:
@@ -116,9 +121,12 @@ func (a *agentRow) updateDrainProgress(snap *state.Snapshot, requested *core.Dra
 		a.drain = nil
 		return
 	}
+
 	for _, i := range a.instances {
+		if isDaemonInstance(snap, i) {
+			continue // A drain neither moves daemons nor waits for them.
+		}
 		switch {
-		case isDaemonInstance(snap, i): // A drain neither moves daemons nor waits for them.
 		case snap.IsMovable(i):
 			a.drain.Moving++
 		case staysOnAgent(i):
@@ -128,6 +136,7 @@ func (a *agentRow) updateDrainProgress(snap *state.Snapshot, requested *core.Dra
 			a.drain.Finishing++
 		}
 	}
+
 	for t := range snap.UnknownTasks() {
 		if t.AgentID == a.ID {
 			a.drain.Moving++
@@ -161,19 +170,33 @@ func (a *agentRow) state() string {
 }
 
 func (a *agentRow) free() core.Resources {
-	return core.Resources{CPUs: max(0, a.Total.CPUs-a.Used.CPUs), Mem: max(0, a.Total.Mem-a.Used.Mem),
-		Disk: max(0, a.Total.Disk-a.Used.Disk), GPUs: max(0, a.Total.GPUs-a.Used.GPUs)}
+	return subtractResources(a.Total, a.Used)
+}
+
+// subtractResources returns total minus amount. No resource in the result is negative.
+func subtractResources(total, amount core.Resources) core.Resources {
+	return core.Resources{
+		CPUs: max(0, total.CPUs-amount.CPUs),
+		Mem:  max(0, total.Mem-amount.Mem),
+		Disk: max(0, total.Disk-amount.Disk),
+		GPUs: max(0, total.GPUs-amount.GPUs),
+	}
 }
 
 // addResources adds amount to total and rounds to three decimals, which is the precision of the engines.
 func addResources(total *types.Resources, amount core.Resources) {
 	sum := func(x, y float64) float64 { return math.Round((x+y)*1000) / 1000 }
-	*total = types.Resources{CPUs: sum(total.CPUs, amount.CPUs), Mem: sum(total.Mem, amount.Mem),
-		Disk: sum(total.Disk, amount.Disk), GPUs: sum(total.GPUs, amount.GPUs)}
+	*total = types.Resources{
+		CPUs: sum(total.CPUs, amount.CPUs),
+		Mem:  sum(total.Mem, amount.Mem),
+		Disk: sum(total.Disk, amount.Disk),
+		GPUs: sum(total.GPUs, amount.GPUs),
+	}
 }
 
 func (a *agentRow) matches(word string) bool {
-	switch name, value, hasName := strings.Cut(word, ":"); {
+	name, value, hasName := strings.Cut(word, ":")
+	switch {
 	case !hasName:
 		return strings.Contains(strings.ToLower(a.Host+" "+a.ID), strings.ToLower(word))
 	case name == "is":
@@ -188,15 +211,26 @@ func (a *agentRow) matches(word string) bool {
 // agentResponse converts an agent to its API form. The result lists only apps that the client may view. It lists at
 // most maxApps apps, starting with the app that uses the most memory.
 func (s *Server) agentResponse(r *request, a *agentRow, maxApps int) types.Agent {
-	out := types.Agent{ID: a.ID, Host: a.Host, Engine: a.Engine.String(), State: a.state(), Region: a.Region,
-		Zone: a.Zone, Attributes: map[string]string{}, Instances: len(a.instances), Apps: []types.AgentApp{},
-		Drain: a.drain}
+	out := types.Agent{
+		ID:         a.ID,
+		Host:       a.Host,
+		Engine:     a.Engine.String(),
+		State:      a.state(),
+		Region:     a.Region,
+		Zone:       a.Zone,
+		Attributes: map[string]string{},
+		Instances:  len(a.instances),
+		Apps:       []types.AgentApp{},
+		Drain:      a.drain,
+	}
 	addResources(&out.Total, a.Total)
 	addResources(&out.Used, a.Used)
 	addResources(&out.Free, a.free())
+
 	for _, attribute := range a.Attributes {
 		out.Attributes[attribute.Name] = attribute.Value
 	}
+
 	for _, i := range a.instances { // the instances of one app are adjacent
 		if !r.mayView(i.Spec) {
 			continue
@@ -204,6 +238,7 @@ func (s *Server) agentResponse(r *request, a *agentRow, maxApps int) types.Agent
 		if len(out.Apps) == 0 || out.Apps[len(out.Apps)-1].ID != i.Spec {
 			out.Apps = append(out.Apps, types.AgentApp{ID: i.Spec})
 		}
+
 		app := &out.Apps[len(out.Apps)-1]
 		app.Instances = append(app.Instances, i.ID)
 		out.Measured = s.addMeasuredUsage(out.Measured, i)
@@ -212,12 +247,14 @@ func (s *Server) agentResponse(r *request, a *agentRow, maxApps int) types.Agent
 			addResources(&app.Used, core.RequestedResources(spec))
 		}
 	}
+
 	for _, i := range a.missingDaemons {
 		if r.mayView(i.Spec) {
 			out.MissingDaemons = append(out.MissingDaemons,
 				types.MissingDaemon{ID: i.Spec, Reason: explain.DescribeMissingAgent(&r.snap.View, i).Reason})
 		}
 	}
+
 	slices.SortStableFunc(out.Apps, func(a, b types.AgentApp) int { return cmp.Compare(b.Used.Mem, a.Used.Mem) })
 	out.Apps = out.Apps[:min(len(out.Apps), maxApps)]
 	return out
@@ -229,6 +266,7 @@ func (s *Server) addMeasuredUsage(total *types.Amount, i *core.Instance) *types.
 	if source == nil || i.Condition != core.Running {
 		return total
 	}
+
 	used, _, reason := source.Latest(i)
 	if reason != "" {
 		return total
@@ -238,31 +276,44 @@ func (s *Server) addMeasuredUsage(total *types.Amount, i *core.Instance) *types.
 
 // listAgents handles GET /v2/agents.
 func (s *Server) listAgents(r *request) error {
-	offset, offsetErr := r.intParam("offset", 0, math.MaxInt32)
-	limit, limitErr := r.intParam("limit", 0, maxAgentsPerPage)
-	if err := cmp.Or(offsetErr, limitErr); err != nil {
+	offset, err := r.intParam("offset", 0, math.MaxInt32)
+	if err != nil {
 		return err
 	}
+	limit, err := r.intParam("limit", 0, maxAgentsPerPage)
+	if err != nil {
+		return err
+	}
+
 	search := strings.Fields(r.QueryParam("q"))
 	if len(search) > maxAgentSearchWords {
 		return badRequest(fmt.Sprintf("The query parameter q must have at most %d words.", maxAgentSearchWords))
 	}
+
 	rows, problems := s.agentRows(r.snap)
-	list := types.AgentList{Room: describeLargestFit(rows), States: map[string]int{}, Agents: []types.Agent{},
-		Problems: problems}
+	list := types.AgentList{
+		Room:     describeLargestFit(rows),
+		States:   map[string]int{},
+		Agents:   []types.Agent{},
+		Problems: problems,
+	}
 	for _, a := range rows {
 		list.States[a.state()]++
 		addResources(&list.Total, a.Total)
-		if addResources(&list.Used, a.Used); a.isReady() {
+		addResources(&list.Used, a.Used)
+		if a.isReady() {
 			addResources(&list.Free, a.free())
 		}
+
 		if slices.ContainsFunc(search, func(word string) bool { return !a.matches(word) }) {
 			continue
 		}
-		if list.Matches++; list.Matches > offset && len(list.Agents) < cmp.Or(limit, agentsPerPage) {
+		list.Matches++
+		if list.Matches > offset && len(list.Agents) < cmp.Or(limit, agentsPerPage) {
 			list.Agents = append(list.Agents, s.agentResponse(r, a, appsPerListedAgent))
 		}
 	}
+
 	return r.respond(http.StatusOK, list)
 }
 
@@ -272,18 +323,24 @@ func describeLargestFit(rows []*agentRow) string {
 	var largest core.Resources
 	var host string
 	for _, a := range rows {
-		if free := a.free(); a.isReady() && free.CPUs >= 0.001 && free.CPUs*free.Mem > largest.CPUs*largest.Mem {
+		free := a.free()
+		hasRoom := a.isReady() && free.CPUs >= 0.001
+		if hasRoom && free.CPUs*free.Mem > largest.CPUs*largest.Mem {
 			largest, host = free, a.Host
 		}
 	}
+
 	switch {
 	case len(rows) == 0:
 		return "There are no agents, so nothing can run."
 	case host == "":
 		return "No agent has room for another instance."
-	case largest.Mem > 1024: // round down, so that the reported size really fits
+	}
+
+	if largest.Mem > 1024 { // Round down, so that the reported size really fits.
 		largest.Mem = math.Floor(largest.Mem/1024*10) / 10 * 1024
 	}
+
 	return fmt.Sprintf("The largest instance that fits has %s and %s (%s).", format.Count(largest.CPUs, "CPU"),
 		format.Size(largest.Mem), host)
 }
@@ -296,10 +353,12 @@ func findAgent(rows []*agentRow, name string) (*agentRow, error) {
 	for _, a := range rows {
 		if a.ID == name {
 			return a, nil
-		} else if a.Host == name {
+		}
+		if a.Host == name {
 			found = append(found, a)
 		}
 	}
+
 	slices.SortStableFunc(found, func(a, b *agentRow) int { return compareTrueFirst(!a.Unreachable, !b.Unreachable) })
 	switch {
 	case len(found) == 0:
@@ -329,10 +388,17 @@ func (s *Server) setDrain(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	var drain *core.Drain
 	var command machine.Command = machine.EndDrain{AgentID: a.ID, OnlyAutomatic: r.author().User == core.CapacityUser}
 	if r.Request().Method == http.MethodPost {
-		drain = &core.Drain{AgentID: a.ID, Host: a.Host, Engine: a.Engine, By: r.author(), Since: core.NewTimestamp(s.now())}
+		drain = &core.Drain{
+			AgentID: a.ID,
+			Host:    a.Host,
+			Engine:  a.Engine,
+			By:      r.author(),
+			Since:   core.NewTimestamp(s.now()),
+		}
 		command = machine.BeginDrain{Drain: *drain}
 		if existing := r.snap.Drain(a.ID); !drain.Replaces(existing) {
 			drain = existing
@@ -340,14 +406,19 @@ func (s *Server) setDrain(r *request) error {
 	} else if a.drain != nil && a.drain.External {
 		return core.Errorf(core.Conflict, "%s", describeDrain(a, rows))
 	}
+
 	if !r.dryRun {
 		if _, err := submit[any](s, r, command); err != nil {
 			return err
 		}
 	}
+
 	a.updateDrainProgress(r.snap, drain)
-	return r.respond(http.StatusOK,
-		types.DrainResult{DryRun: r.dryRun, Sentence: describeDrain(a, rows), Agent: s.agentResponse(r, a, math.MaxInt)})
+	return r.respond(http.StatusOK, types.DrainResult{
+		DryRun:   r.dryRun,
+		Sentence: describeDrain(a, rows),
+		Agent:    s.agentResponse(r, a, math.MaxInt),
+	})
 }
 
 // describeDrain describes the effects of an agent's current drain. If the agent has no drain, it describes the effects
@@ -359,6 +430,7 @@ func describeDrain(a *agentRow, all []*agentRow) string {
 	case a.drain.External:
 		return fmt.Sprintf("%s was drained directly in %s, so the drain can only be stopped there.", a.Host, a.Engine)
 	}
+
 	sentence := a.Host + " accepts no new instances."
 	if n := a.drain.Moving - a.drain.Finishing; n > 0 {
 		sentence += fmt.Sprintf(" %s will move, following the upgrade strategy.", format.Count(n, "instance"))

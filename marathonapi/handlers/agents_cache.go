@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"stadion/core"
 	"stadion/offers/inspect"
 )
 
@@ -32,22 +33,33 @@ type agentCache struct {
 	refreshing               chan struct{} // closed when the running refresh finishes; nil if none is running
 }
 
+// cachedAgents returns the agents of an engine from that engine's agentCache.
+func (s *Server) cachedAgents(name core.Engine, engine inspect.Engine) ([]inspect.Agent, error) {
+	cache, _ := s.agents.LoadOrStore(name, &agentCache{})
+	return cache.(*agentCache).get(engine, s.now)
+}
+
 // get returns the engine's most recent agent list, and starts a refresh if the refresh interval has passed. The list is
 // shared and must not be modified. A non-nil error explains why the returned list is stale.
 func (c *agentCache) get(engine inspect.Engine, now func() time.Time) ([]inspect.Agent, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if now().Before(c.nextRefresh) {
 		return c.list, nil
 	}
+
 	wait := agentsShortWait
 	if now().Sub(c.refreshedAt) > agentsMaxAge {
-		wait, c.err = agentsLongWait, errors.New("no response yet")
+		wait = agentsLongWait
+		c.err = errors.New("no response yet")
 	}
+
 	if c.refreshing == nil {
 		c.refreshing = make(chan struct{})
 		go c.refreshList(engine, now)
 	}
+
 	done := c.refreshing
 	c.mu.Unlock()
 	select {
@@ -61,14 +73,20 @@ func (c *agentCache) get(engine inspect.Engine, now func() time.Time) ([]inspect
 func (c *agentCache) refreshList(engine inspect.Engine, now func() time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), agentsTimeout)
 	defer cancel()
+
 	start := now()
 	list, err := engine.Agents(ctx)
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.refreshedAt, c.err = now(), err; err == nil {
+	c.refreshedAt = now()
+	c.err = err
+	if err == nil {
 		interval := min(agentsMaxAge, max(agentsMinRefresh, agentsBackoffFactor*c.refreshedAt.Sub(start)))
-		c.list, c.nextRefresh = list, c.refreshedAt.Add(interval)
+		c.list = list
+		c.nextRefresh = c.refreshedAt.Add(interval)
 	}
+
 	close(c.refreshing)
 	c.refreshing = nil
 }

@@ -37,10 +37,13 @@ func (s *Server) listAlerts(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	reader := s.statusReader(r)
-	if reader.Offset, reader.Limit, err = r.pageParams(); err != nil {
+	reader.Offset, reader.Limit, err = r.pageParams()
+	if err != nil {
 		return err
 	}
+
 	list := reader.Alerts(cmp.Or(id, core.Root))
 	list.Enabled = s.cfg.AlertReceivers != nil
 	return r.respond(http.StatusOK, list)
@@ -52,8 +55,8 @@ func (s *Server) listAlertConditions(r *request) error {
 	runs := jobs.Reader{View: apps.View, Now: apps.Now, CanView: apps.CanView}
 	conditions := append(apps.AlertConditions(), runs.AlertConditions()...)
 	conditions = s.appendProblemConditions(r, conditions)
-	return r.respond(http.StatusOK, types.AlertConditions{Stale: apps.IsStoreUnavailable,
-		Conditions: append(conditions, s.clientConditions(r)...)})
+	conditions = append(conditions, s.clientConditions(r)...)
+	return r.respond(http.StatusOK, types.AlertConditions{Stale: apps.IsStoreUnavailable, Conditions: conditions})
 }
 
 // countVisibleAlerts returns the number of firing alerts that the client may view.
@@ -78,6 +81,7 @@ func (s *Server) checkAlertReceivers(tree core.Tree, ch core.Change) error {
 		if old, exists := tree.Spec(spec.SpecID()); exists && old.SpecLabels()[core.LabelAlert] == value {
 			continue
 		}
+
 		if problems := s.unavailableReceivers(spec.SpecLabels()); len(problems) > 0 {
 			path := "/labels/" + core.LabelAlert
 			if len(ch.Put) > 1 {
@@ -93,9 +97,11 @@ func (s *Server) checkAlertReceivers(tree core.Tree, ch core.Change) error {
 func (s *Server) checkJobAlertReceivers(_ *state.View, old, job *core.Job) error {
 	labels := jobs.LabelsOf(job)
 	value, isSet := labels[core.LabelAlert]
-	if !isSet || old != nil && jobs.LabelsOf(old)[core.LabelAlert] == value {
+	isUnchanged := old != nil && jobs.LabelsOf(old)[core.LabelAlert] == value
+	if !isSet || isUnchanged {
 		return nil
 	}
+
 	if problems := s.unavailableReceivers(labels); len(problems) > 0 {
 		return core.NewValidationError("/labels/"+core.LabelAlert, problems[0])
 	}
@@ -108,6 +114,7 @@ func (s *Server) unavailableReceivers(labels map[string]string) (problems []stri
 	if s.cfg.AlertReceivers == nil {
 		return nil
 	}
+
 	for _, receiver := range core.ReceiversInLabels(labels) {
 		if err := s.cfg.AlertReceivers.Check(receiver); err != nil {
 			problems = append(problems, err.Error())

@@ -28,7 +28,8 @@ type appFilter struct {
 func (r *request) appFilter() (f appFilter, err error) {
 	q := r.QueryParams()
 	f.id = strings.ToLower(q.Get("id"))
-	f.cmd, f.hasCmd = strings.ToLower(q.Get("cmd")), q.Has("cmd")
+	f.cmd = strings.ToLower(q.Get("cmd"))
+	f.hasCmd = q.Has("cmd")
 	f.label, err = parseSelector(q.Get("label"))
 	return f, err
 }
@@ -46,22 +47,26 @@ func (f *appFilter) matches(a *core.App) bool {
 // isEmpty reports whether the filter is empty, so that every app matches.
 func (f *appFilter) isEmpty() bool { return f.id == "" && !f.hasCmd && len(f.label) == 0 }
 
+// listApps handles GET /v2/apps.
 func (s *Server) listApps(r *request) error {
 	filter, err := r.appFilter()
 	if err != nil {
 		return err
 	}
+
 	embed := r.parseEmbeds(render.Embeds{Counts: true, Deployments: true})
 	if !embed.Stats && r.respondIfNotModified() {
 		return nil
 	}
+
 	return r.stream(func(e *render.Encoder) {
-		e.Raw(`{"apps":[`)
-		first := true
 		list := r.visibleApps(core.Root)
 		if !filter.isEmpty() {
 			list = slices.DeleteFunc(list, func(a render.ListedApp) bool { return !filter.matches(a.App) })
 		}
+
+		e.Raw(`{"apps":[`)
+		first := true
 		s.caches.WriteApps(e, r.snap, list, embed, &first)
 		e.Raw("]}")
 	})
@@ -70,15 +75,18 @@ func (s *Server) listApps(r *request) error {
 // singleAppEmbeds are the parts that the response for a single app always includes.
 var singleAppEmbeds = render.Embeds{Counts: true, Tasks: true, Failure: true, Deployments: true}
 
+// getApp handles GET /v2/apps/{id}.
 func (s *Server) getApp(r *request) error {
 	a, err := r.lookupApp()
 	if err != nil {
 		return err
 	}
+
 	embed := r.parseEmbeds(singleAppEmbeds)
 	if !embed.Stats && r.respondIfNotModified() {
 		return nil
 	}
+
 	return r.stream(func(e *render.Encoder) {
 		e.Raw(`{"app":`)
 		s.caches.WriteApp(e, r.snap, a, embed)
@@ -92,6 +100,7 @@ func (s *Server) listWildcardApps(r *request) error {
 	if _, ok := r.snap.Group(id); !ok {
 		return doesNotExist("Group", id)
 	}
+
 	embed := r.parseEmbeds(singleAppEmbeds)
 	return r.stream(func(e *render.Encoder) {
 		e.Raw(`{"*":[`)
@@ -101,6 +110,7 @@ func (s *Server) listWildcardApps(r *request) error {
 	})
 }
 
+// listAppVersions handles GET /v2/apps/{id}/versions.
 func (s *Server) listAppVersions(r *request) error {
 	a, err := r.lookupApp()
 	if err != nil {
@@ -119,11 +129,13 @@ func versionsNewestFirst(specs []core.RunSpec) []core.Timestamp {
 	return out
 }
 
+// getAppVersion handles GET /v2/apps/{id}/versions/{version}.
 func (s *Server) getAppVersion(r *request) error {
 	version, err := core.ParseTimestamp(r.vars["version"])
 	if err != nil {
 		return err
 	}
+
 	id, _ := r.id()
 	spec, ok := r.snap.SpecAt(id, version)
 	if a, isApp := spec.(*core.App); ok && isApp {

@@ -43,29 +43,34 @@ func (s *Server) getAssessment(r *request) error {
 		return core.Errorf(core.Conflict,
 			`This server has no Kubernetes engine. Start it with --kubeconfig, or run "stadion assess".`)
 	}
+
 	ids, err := r.assessedIDs()
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(r.Request().Context(), objectLookupTimeout)
 	defer cancel()
 	definitions := r.assessedDefinitions(ids, m.Engine)
 	for n := range definitions {
 		// A lookup reveals which Kubernetes objects exist, so it requires the same permission as a move.
-		if d := &definitions[n]; !d.IsContext && r.isAllowed(auth.Update, d.Path) {
-			for _, spec := range d.Specs {
-				d.Objects = append(d.Objects, m.Objects(ctx, spec)...)
-			}
+		d := &definitions[n]
+		if d.IsContext || !r.isAllowed(auth.Update, d.Path) {
+			continue
+		}
+		for _, spec := range d.Specs {
+			d.Objects = append(d.Objects, m.Objects(ctx, spec)...)
 		}
 	}
+
 	env := m.Environment
 	env.IsBaseline = m.IsBaseline != nil && m.IsBaseline(r.Request().Context())
 	if engine := s.inspectors()[m.Engine]; engine != nil && r.snap.Connection(m.Engine).Connected {
-		cache, _ := s.agents.LoadOrStore(m.Engine, &agentCache{})
-		if nodes, err := cache.(*agentCache).get(engine, s.now); err == nil {
+		if nodes, err := s.cachedAgents(m.Engine, engine); err == nil {
 			env.Nodes, env.HasNodes = nodes, true
 		}
 	}
+
 	return r.respond(http.StatusOK, assess.Assess(definitions, env))
 }
 
@@ -78,12 +83,14 @@ func (r *request) assessedIDs() ([]core.PathID, error) {
 	if len(values) > types.MaxLimit {
 		return nil, badRequest("There are too many id parameters. Assess their group instead.")
 	}
+
 	ids := make([]core.PathID, len(values))
 	for n, value := range values {
-		var err error
-		if ids[n], err = core.ParsePath(cmp.Or(value, "/"), core.Root); err != nil {
+		id, err := core.ParsePath(cmp.Or(value, "/"), core.Root)
+		if err != nil {
 			return nil, badRequest("id must be a valid ID: " + err.Error())
 		}
+		ids[n] = id
 	}
 	return ids, nil
 }
@@ -96,18 +103,21 @@ func (r *request) assessedDefinitions(ids []core.PathID, target core.Engine) (de
 		d.IsContext = d.IsHidden || !isSelected
 		definitions = append(definitions, d)
 	}
+
 	for spec := range r.snap.SpecsBelow(core.Root) {
 		var inherited []core.PathID
 		for id := spec.SpecID().Parent(); id != core.Root; id = id.Parent() {
 			group, _ := r.snap.Group(id)
 			inherited = append(inherited, group.Dependencies...)
 		}
+
 		d := assess.FromSpec(spec, inherited)
 		if spec.IsResident() {
 			d.HasNoData = !r.hasVolumesOutside(spec.SpecID(), target)
 		}
 		add(d, slices.ContainsFunc(ids, d.Path.IsWithin))
 	}
+
 	isSelected := make(map[core.JobKey]bool)
 	for _, id := range ids {
 		for _, e := range r.selectJobs(id) {
@@ -117,6 +127,7 @@ func (r *request) assessedDefinitions(ids []core.PathID, target core.Engine) (de
 	for e := range r.snap.Jobs("") {
 		add(assess.FromJob(e.Job), isSelected[e.Key])
 	}
+
 	return definitions
 }
 

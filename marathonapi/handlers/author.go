@@ -19,6 +19,7 @@ func (r *request) author() core.Author {
 		// The name may be a substring of the credentials, so copy it to avoid keeping the password in memory.
 		author.User = strings.Clone(r.actor.Name)
 	}
+
 	switch userAgent := req.UserAgent(); {
 	case strings.HasPrefix(userAgent, "stadion/"):
 		author.Client = core.ClientCommand

@@ -62,8 +62,10 @@ func (r *request) authorize(need Requirement) error {
 	if !r.actor.IsRestricted() {
 		return nil
 	}
+
 	id, _ := r.id()
-	switch perm := need.Permission; {
+	perm := need.Permission
+	switch {
 	case need.scope == scopeAny && !r.actor.HasAny():
 		return auth.Denied(auth.View, "at least one ID")
 	case need.scope == scopeID && !r.actor.Allowed(perm, id),
@@ -96,6 +98,7 @@ func (r *request) authorizeChange(tree core.Tree, ch core.Change) error {
 	if !r.actor.IsRestricted() {
 		return nil
 	}
+
 	for perm, id := range affectedIDs(tree, ch) {
 		if err := checkPermission(r.actor, perm, id); err != nil {
 			return err
@@ -113,7 +116,8 @@ func (r *request) authorizeChange(tree core.Tree, ch core.Change) error {
 // it, so the specs of other teams must be left out of core.Change.Unchanged.
 func permittedIDs(actor *auth.Actor, ids []core.PathID, force bool) []core.PathID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id core.PathID) bool {
-		return !actor.Allowed(auth.Update, id) || force && !actor.Allowed(auth.Force, id)
+		lacksForce := force && !actor.Allowed(auth.Force, id)
+		return !actor.Allowed(auth.Update, id) || lacksForce
 	})
 }
 
@@ -132,27 +136,32 @@ func affectedIDs(tree core.Tree, ch core.Change) func(func(auth.Permission, core
 				return
 			}
 		}
+
 		for _, id := range slices.Concat(ch.Restart, slices.Sorted(maps.Keys(ch.Engines))) {
 			if !yield(auth.Update, id) {
 				return
 			}
 		}
+
 		for _, id := range ch.Remove {
 			if !put[id] && !yield(auth.Delete, id) {
 				return
 			}
 		}
+
 		for _, g := range ch.PutGroups {
 			perm := auth.Update
 			if _, exists := tree.Group(g.ID); !exists {
-				if perm = auth.Create; isImplicitParent(g, ch) {
+				if isImplicitParent(g, ch) {
 					continue
 				}
+				perm = auth.Create
 			}
 			if !yield(perm, g.ID) {
 				return
 			}
 		}
+
 		for _, id := range ch.RemoveGroups {
 			if !yield(auth.Delete, id) {
 				return
@@ -189,6 +198,7 @@ func (r *request) authorizeDeployment(id string, force bool) error {
 	if !ok || !r.actor.IsRestricted() {
 		return nil
 	}
+
 	for _, a := range d.AffectedSpecs() {
 		if err := checkPermission(r.actor, auth.Update, a.Spec); err != nil {
 			return err
@@ -199,17 +209,23 @@ func (r *request) authorizeDeployment(id string, force bool) error {
 			}
 		}
 	}
+
 	// A rollback also reverts the changes that needed no action.
-	var err error
 	for _, c := range d.Specs {
-		err = cmp.Or(err, checkPermission(r.actor, auth.Update, c.ID))
-	}
-	for _, c := range d.Groups {
-		if c.From != nil || !r.actor.AllowedBelow(auth.Update, c.ID) { // New parent groups need no permission.
-			err = cmp.Or(err, checkPermission(r.actor, auth.Update, c.ID))
+		if err := checkPermission(r.actor, auth.Update, c.ID); err != nil {
+			return err
 		}
 	}
-	return err
+	for _, c := range d.Groups {
+		isNewParent := c.From == nil && r.actor.AllowedBelow(auth.Update, c.ID)
+		if isNewParent {
+			continue // New parent groups need no permission.
+		}
+		if err := checkPermission(r.actor, auth.Update, c.ID); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // mayViewDeployment reports whether a deployment affects at least one spec that the client may view.
@@ -226,7 +242,8 @@ func (r *request) mayView(id core.PathID) bool { return !id.IsRun() && r.isAllow
 // isAllowed reports whether the client has a permission on an ID, which may be the path of a job. If an app, pod or group has
 // the same ID as the job, the permissions of the job's group do not count.
 func (r *request) isAllowed(perm auth.Permission, id core.PathID) bool {
-	if id.IsBelow(core.JobsRoot) && !isInTree(r.snap, id) && len(r.snap.SpecVersions(id)) == 0 {
+	mayBeJob := id.IsBelow(core.JobsRoot) && !isInTree(r.snap, id) && len(r.snap.SpecVersions(id)) == 0
+	if mayBeJob {
 		for range r.snap.JobsAt(id) {
 			return r.actor.AllowedOnJob(perm, id)
 		}
@@ -239,9 +256,11 @@ func (r *request) isAllowed(perm auth.Permission, id core.PathID) bool {
 // everything.
 func (r *request) visibleApps(group core.PathID) []render.ListedApp {
 	list := render.AppsBelow(r.snap, group)
-	if !r.actor.IsRestricted() || r.actor.Allowed(auth.View, group) && group == core.Root {
+	mayViewEverything := group == core.Root && r.actor.Allowed(auth.View, group)
+	if !r.actor.IsRestricted() || mayViewEverything {
 		return list
 	}
+
 	list = slices.DeleteFunc(list, func(a render.ListedApp) bool { return !r.actor.Allowed(auth.View, a.App.ID) })
 	for n := range list {
 		list[n].Revision = 0
@@ -265,6 +284,7 @@ func (r *request) auditChange(tree core.Tree, ch core.Change) {
 	if rec == nil || r.dryRun {
 		return
 	}
+
 	rec.Defer(func() { addAuditEntries(rec, tree, ch) })
 }
 
@@ -273,9 +293,13 @@ func (r *request) auditChange(tree core.Tree, ch core.Change) {
 // forced cancellations add no entries.
 func (r *request) auditRevert(force bool) {
 	d, ok := r.snap.Deployment(r.vars["id"])
-	if !ok || force && !d.IsMove() {
+	if !ok {
 		return
 	}
+	if force && !d.IsMove() {
+		return
+	}
+
 	if ch, err := deployments.Revert(d, r.snap); err == nil {
 		r.auditChange(r.snap, ch)
 	}
@@ -291,6 +315,7 @@ func addAuditEntries(rec *auth.AuditRecord, tree core.Tree, ch core.Change) {
 	for _, id := range ch.RemoveGroups {
 		rec.Add(auth.Entry{ID: id, Change: "remove-group"})
 	}
+
 	for _, s := range ch.Put {
 		if !rec.HasCapacity() {
 			rec.Add(auth.Entry{ID: s.SpecID()}) // the record is full, so the entry is only counted
@@ -299,14 +324,17 @@ func addAuditEntries(rec *auth.AuditRecord, tree core.Tree, ch core.Change) {
 		old, existed := tree.Spec(s.SpecID())
 		rec.Add(newAuditEntry(old, existed, s))
 	}
+
 	for _, id := range ch.Restart {
 		rec.Add(auth.Entry{ID: id, Change: "restart"})
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(ch.Engines)) {
 		if from := storedEngine(tree, id); from != ch.Engines[id] {
 			rec.Add(newEngineAuditEntry(id, from, ch.Engines[id]))
 		}
 	}
+
 	for _, g := range ch.PutGroups {
 		e := auth.Entry{ID: g.ID, Change: "group", Diff: map[string]auth.FieldChange{}}
 		old, _ := tree.Group(g.ID)
@@ -322,6 +350,7 @@ func (r *request) auditKill(instances []*core.Instance) {
 	if rec == nil {
 		return
 	}
+
 	indexBySpec := map[core.PathID]int{}
 	var entries []auth.Entry
 	for _, i := range instances {
@@ -333,6 +362,7 @@ func (r *request) auditKill(instances []*core.Instance) {
 		}
 		entries[n].Instances = append(entries[n].Instances, string(i.ID))
 	}
+
 	for _, e := range entries {
 		rec.Add(e)
 	}
@@ -346,6 +376,7 @@ func newAuditEntry(old core.RunSpec, existed bool, spec core.RunSpec) auth.Entry
 	if err != nil {
 		return entry
 	}
+
 	if !existed {
 		delete(to, "version") // the version has not been assigned yet
 		for name, v := range to {
@@ -353,6 +384,7 @@ func newAuditEntry(old core.RunSpec, existed bool, spec core.RunSpec) auth.Entry
 		}
 		return entry
 	}
+
 	entry.Change = "update"
 	from, err := topLevelFields(old)
 	if err != nil {
@@ -362,6 +394,7 @@ func newAuditEntry(old core.RunSpec, existed bool, spec core.RunSpec) auth.Entry
 	if err != nil {
 		return entry
 	}
+
 	for _, name := range fields {
 		entry.Diff[name] = auth.FieldChange{From: from[name], To: to[name]}
 	}

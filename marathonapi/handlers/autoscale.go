@@ -31,7 +31,8 @@ var autoscaleRoutes = []Route{{
 func (s *Server) listAutoscalers(r *request) error {
 	list := types.AutoscalerList{Autoscalers: []types.Autoscaler{}}
 	for spec := range r.snap.SpecsBelow(core.Root) {
-		if _, isSet := core.StableOf(r.snap, spec).SpecLabels()[core.LabelAutoscale]; !isSet || !r.mayView(spec.SpecID()) {
+		_, isSet := core.StableOf(r.snap, spec).SpecLabels()[core.LabelAutoscale]
+		if !isSet || !r.mayView(spec.SpecID()) {
 			continue
 		}
 		if a := s.autoscalerOf(r, spec.SpecID()); a != nil {
@@ -53,21 +54,33 @@ func (s *Server) autoscalerOf(r *request, id core.PathID) *types.Autoscaler {
 	if !hasPolicy {
 		return nil
 	}
-	a := &types.Autoscaler{ID: id, Min: policy.Min, Max: policy.Max, Targets: policy.Targets, Version: app.SpecVersion(),
-		DryRun: core.IsAutoscaleDryRun(stable), Instances: app.InstanceCount()}
+
+	a := &types.Autoscaler{
+		ID:        id,
+		Min:       policy.Min,
+		Max:       policy.Max,
+		Targets:   policy.Targets,
+		Version:   app.SpecVersion(),
+		DryRun:    core.IsAutoscaleDryRun(stable),
+		Instances: app.InstanceCount(),
+	}
 	if r.snap.Release(id) == nil {
 		a.Outdated = deployments.CountOutdated(app, r.snap.InstancesOf(id))
-	}
-	if d, isHeld := r.snap.HolderOf(id); isHeld && r.snap.Release(id) == nil {
-		a.Deployment = d.ID
+		if d, isHeld := r.snap.HolderOf(id); isHeld {
+			a.Deployment = d.ID
+		}
 	}
 	if s.autoscaler != nil {
 		a.AutoscalerStatus = s.autoscaler.Status(id)
 	}
-	now, scaledAt := core.NewTimestamp(s.now()), app.SpecVersionInfo().ManuallyScaledAt
+
+	now := core.NewTimestamp(s.now())
+	scaledAt := app.SpecVersionInfo().ManuallyScaledAt
 	switch {
 	case a.Instances == 0:
-		a.Reason, a.Recommended, a.Blocked = "The app is suspended. Autoscaling resumes after you scale it up.", 0, nil
+		a.Reason = "The app is suspended. Autoscaling resumes after you scale it up."
+		a.Recommended = 0
+		a.Blocked = nil
 	case scaledAt != 0 && now.Sub(scaledAt) < core.AutoscalePause:
 		a.PausedUntil = scaledAt.Add(core.AutoscalePause)
 		a.Reason = fmt.Sprintf("A user has scaled the app. Autoscaling resumes in %s.", format.Duration(a.PausedUntil.Sub(now)))
@@ -86,10 +99,12 @@ func (s *Server) checkAutoscaleQueries(tree core.Tree, ch core.Change) error {
 		if !hasPolicy || s.autoscaler == nil {
 			continue
 		}
+
 		var previous core.AutoscalePolicy
 		if old, exists := tree.Spec(spec.SpecID()); exists {
 			previous, _ = core.AutoscalePolicyOf(old)
 		}
+
 		for _, target := range policy.Targets {
 			name, isQuery := target.QueryName()
 			if !isQuery || slices.Contains(previous.Targets, target) {

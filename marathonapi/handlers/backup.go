@@ -2,7 +2,6 @@ package handlers
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -53,6 +52,7 @@ func (s *Server) acquireBackupSlot(ctx context.Context) (release func(), err err
 	if s.backups == nil {
 		return nil, echo.NewHTTPError(http.StatusNotImplemented)
 	}
+
 	select {
 	case s.backupSlot <- struct{}{}:
 		return func() { <-s.backupSlot }, nil
@@ -74,10 +74,12 @@ func (s *Server) createBackup(r *request) error {
 		return err
 	}
 	defer release()
+
 	var backup bytes.Buffer
 	if err := s.backups.WriteBackup(ctx, &backup); err != nil {
 		return err
 	}
+
 	r.Response().Header().Set(echo.HeaderContentLength, strconv.Itoa(backup.Len()))
 	return r.Blob(http.StatusOK, types.BackupContentType, backup.Bytes())
 }
@@ -86,20 +88,25 @@ func (s *Server) createBackup(r *request) error {
 func (s *Server) restoreBackup(r *request) error {
 	ctx := r.Request().Context()
 	withTokens := r.boolParam(paramWithTokens)
-	if withTokens && r.actor != nil && r.actor.Identity.Method != "" && !r.actor.MayCreateTokens() {
+	isAuthenticated := r.actor != nil && r.actor.Identity.Method != ""
+	if withTokens && isAuthenticated && !r.actor.MayCreateTokens() {
 		return core.Errorf(core.Forbidden, "A token cannot restore other tokens. Log in with a password or with single sign-on.")
 	}
+
 	upload, err := io.ReadAll(r.Request().Body)
 	if _, isRejected := errors.AsType[*core.Error](err); isRejected || errors.As(err, new(*http.MaxBytesError)) {
 		return err
-	} else if err != nil {
+	}
+	if err != nil {
 		return errBodyTimeout
 	}
+
 	release, err := s.acquireBackupSlot(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	backup, err := s.backups.VerifyBackup(ctx, bytes.NewReader(upload))
 	if err != nil {
 		return err
@@ -116,16 +123,22 @@ func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (t
 	current := &s.loop.Snapshot().View // Use the latest snapshot, because the state may have changed during the upload.
 	command := machine.Restore{Backup: backup.State, By: r.author(), WithTokens: withTokens}
 	now := core.NewTimestamp(s.now())
+
 	result, err := PlanRestore(current, backup, withTokens, now)
-	err = cmp.Or(err, s.checkSameFramework(current, backup.State))
 	if err != nil {
 		return result, err
 	}
-	result.Warnings = append(result.Warnings, s.handoverWarnings(backup.State)...)
-	if r.dryRun {
-		_, err = deployments.Prepare(current, command.Change(current), max(now, current.TreeVersion()+1), s.cfg.Plan)
+	if err := s.checkSameFramework(current, backup.State); err != nil {
 		return result, err
 	}
+	result.Warnings = append(result.Warnings, s.handoverWarnings(backup.State)...)
+
+	if r.dryRun {
+		version := max(now, current.TreeVersion()+1)
+		_, err = deployments.Prepare(current, command.Change(current), version, s.cfg.Plan)
+		return result, err
+	}
+
 	recordRestore(auth.AuditRecordFrom(r.Request().Context()), result, withTokens)
 	update, err := submit[machine.UpdateResult](s, r, command)
 	result.Restored = true
@@ -135,9 +148,15 @@ func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (t
 
 // recordRestore adds a restore and the definitions that it changes to an audit record.
 func recordRestore(record *auth.AuditRecord, result types.RestoreResult, withTokens bool) {
-	record.Add(auth.Entry{ID: core.Root, Change: "restore",
-		Diff: map[string]auth.FieldChange{"backupCreated": {To: jsonOrNil(result.Created)},
-			paramWithTokens: {To: jsonOrNil(withTokens)}}})
+	record.Add(auth.Entry{
+		ID:     core.Root,
+		Change: "restore",
+		Diff: map[string]auth.FieldChange{
+			"backupCreated": {To: jsonOrNil(result.Created)},
+			paramWithTokens: {To: jsonOrNil(withTokens)},
+		},
+	})
+
 	// Add the removals first, because a record holds a limited number of entries and must not omit a removal.
 	for _, isRemoval := range []bool{true, false} {
 		for _, c := range result.Changes {

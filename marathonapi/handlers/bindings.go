@@ -15,7 +15,10 @@ import (
 // is new.
 func (r *request) authorizeBinding(old, spec core.RunSpec) error {
 	target, isBound := core.TargetOf(spec)
-	if !isBound || !target.IsRun() && r.actor.Allowed(auth.View, target) {
+	if !isBound {
+		return nil
+	}
+	if !target.IsRun() && r.actor.Allowed(auth.View, target) {
 		return nil
 	}
 	if old != nil {
@@ -23,6 +26,7 @@ func (r *request) authorizeBinding(old, spec core.RunSpec) error {
 			return nil
 		}
 	}
+
 	var details core.Violations
 	details.Add("/labels/"+core.LabelBoundTo,
 		fmt.Sprintf("binding %s requires the permission \"view\" on %s", spec.SpecID(), target))
@@ -36,9 +40,15 @@ func missingTargetWarning(tree core.Tree, spec core.RunSpec) (types.Warning, boo
 	if !isBound {
 		return types.Warning{}, false
 	}
+
 	_, isApp := core.Lookup[*core.App](tree, target)
-	return types.Warning{ID: spec.SpecID(), Field: "labels." + core.LabelBoundTo, Dependency: target,
-		Message: fmt.Sprintf("%s is bound to %s and will not start until that app exists", spec.SpecID(), target)}, !isApp
+	warning := types.Warning{
+		ID:         spec.SpecID(),
+		Field:      "labels." + core.LabelBoundTo,
+		Dependency: target,
+		Message:    fmt.Sprintf("%s is bound to %s and will not start until that app exists", spec.SpecID(), target),
+	}
+	return warning, !isApp
 }
 
 // countBoundStops sets the BoundStop field of each change. The field counts the instances of other apps that would stop
@@ -48,6 +58,7 @@ func countBoundStops(snap *state.Snapshot, changes []specPreview) {
 	for n := range changes {
 		stopped = append(stopped, changes[n].Stopped...)
 	}
+
 	counts := observed.CountBoundStops(&snap.View, stopped)
 	for n := range changes {
 		changes[n].BoundStop = counts[changes[n].ID]

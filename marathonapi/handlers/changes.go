@@ -35,32 +35,40 @@ func (s *Server) applyChange(r *request) error {
 	if err := decodeBody(body, &c.Change); err != nil {
 		return err
 	}
-	if c.Verb != "deploy" && (len(c.IDs) == 0 || len(c.IDs) > types.MaxLimit) {
-		return core.NewValidationError("/ids", fmt.Sprintf("must contain between 1 and %d IDs", types.MaxLimit))
+	if err := c.validate(); err != nil {
+		return err
 	}
-	if c.IfVersion != 0 && c.Verb != "scale" {
-		return core.NewValidationError("/ifVersion", "is supported only for the verb scale")
-	}
-	if c.Separately && c.Verb != "deploy" {
-		return core.NewValidationError("/separately", "is supported only for the verb deploy")
-	}
-	if c.Verb == "kill" || c.Verb == "kill-scale" || c.Verb == "wipe" {
+
+	var action changeFunc
+	switch c.Verb {
+	case "kill", "kill-scale", "wipe":
 		return c.kill()
-	}
-	if c.Verb == "move" {
+	case "move":
 		return c.move()
-	}
-	action := map[string]changeFunc{"deploy": c.deploy, "restart": c.restart, "delete": c.remove, "rollback": c.rollback,
-		"scale": c.editEach(c.scale), "set": c.editEach(c.setResource)}[c.Verb]
-	if action == nil {
+	case "deploy":
+		action = c.deploy
+	case "restart":
+		action = c.restart
+	case "delete":
+		action = c.remove
+	case "rollback":
+		action = c.rollback
+	case "scale":
+		action = c.editEach(c.scale)
+	case "set":
+		action = c.editEach(c.setResource)
+	default:
 		return core.NewValidationError("/verb",
 			"must be deploy, scale, restart, delete, rollback, move, set, kill, kill-scale or wipe")
 	}
-	r.isScaling, r.hasCounts = c.Verb == "scale", c.Verb == "deploy"
+
+	r.isScaling = c.Verb == "scale"
+	r.hasCounts = c.Verb == "deploy"
 	res, err := s.update(r, r.boolParam("force"), c.origin(), action)
 	if err != nil {
 		return err
 	}
+
 	if !c.Separately {
 		return r.respondDeployment(http.StatusOK, res)
 	}
@@ -88,22 +96,40 @@ type changeBuilder struct {
 	r *request
 }
 
+// validate checks that the fields of the request suit its verb.
+func (c *changeBuilder) validate() error {
+	if c.Verb != "deploy" && (len(c.IDs) == 0 || len(c.IDs) > types.MaxLimit) {
+		return core.NewValidationError("/ids", fmt.Sprintf("must contain between 1 and %d IDs", types.MaxLimit))
+	}
+	if c.IfVersion != 0 && c.Verb != "scale" {
+		return core.NewValidationError("/ifVersion", "is supported only for the verb scale")
+	}
+	if c.Separately && c.Verb != "deploy" {
+		return core.NewValidationError("/separately", "is supported only for the verb deploy")
+	}
+	return nil
+}
+
 // origin returns the data for an api_post_event if the request changes exactly one app, and nil otherwise. Load
 // balancers rely on that event, so /v2/changes publishes it just as PUT /v2/apps/{id} does.
 func (c *changeBuilder) origin() *machine.RequestOrigin {
 	if len(c.IDs)+len(c.Definitions) != 1 || c.Verb == "delete" || c.Verb == "restart" {
 		return nil
 	}
+
 	if c.Verb == "deploy" && len(c.Definitions) == 1 && !isPod(c.Definitions[0]) {
 		id, _ := core.ParsePath(gjson.GetBytes(c.Definitions[0], "id").Str, core.Root)
 		return c.r.origin(apiPostEvent, id)
 	}
-	if ids, err := c.parseIDs(auth.Update); err == nil && len(ids) == 1 {
-		if _, err := findApp(c.r.snap, ids[0]); err == nil {
-			return c.r.origin(apiPostEvent, ids[0])
-		}
+
+	ids, err := c.parseIDs(auth.Update)
+	if err != nil || len(ids) != 1 {
+		return nil
 	}
-	return nil
+	if _, err := findApp(c.r.snap, ids[0]); err != nil {
+		return nil
+	}
+	return c.r.origin(apiPostEvent, ids[0])
 }
 
 // parseIDs parses the IDs in the request. It drops an ID if the request also lists a group that contains the ID.
@@ -113,14 +139,17 @@ func (c *changeBuilder) parseIDs(perm auth.Permission) (ids []core.PathID, err e
 		id, err := core.ParsePath(rawID, core.Root)
 		// Reject an empty ID, which would select the root group. An empty ID usually comes from an unset variable in a
 		// script.
-		if err != nil || id == core.Root && rawID != "/" {
+		isAccidentalRoot := id == core.Root && rawID != "/"
+		if err != nil || isAccidentalRoot {
 			return nil, core.NewValidationError(fmt.Sprintf("/ids(%d)", n), "is not a valid app, pod or group ID")
 		}
 		if !c.r.actor.Allowed(perm, id) {
 			return nil, auth.Denied(perm, string(id))
 		}
+
 		if !slices.ContainsFunc(ids, id.IsWithin) {
-			ids = append(slices.DeleteFunc(ids, func(inner core.PathID) bool { return inner.IsBelow(id) }), id)
+			ids = slices.DeleteFunc(ids, func(inner core.PathID) bool { return inner.IsBelow(id) })
+			ids = append(ids, id)
 		}
 	}
 	return ids, nil
@@ -129,6 +158,10 @@ func (c *changeBuilder) parseIDs(perm auth.Permission) (ids []core.PathID, err e
 // specs returns the apps and pods that the request names, either directly or through their groups.
 func (c *changeBuilder) specs(tree core.Tree) (all []core.RunSpec, err error) {
 	ids, err := c.parseIDs(auth.Update)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, id := range ids {
 		if spec, ok := tree.Spec(id); ok {
 			all = append(all, spec)
@@ -138,18 +171,22 @@ func (c *changeBuilder) specs(tree core.Tree) (all []core.RunSpec, err error) {
 			return nil, notFound("There is no app, pod or group " + string(id) + ".")
 		}
 	}
-	return all, err
+	return all, nil
 }
 
 // editEach returns a changeFunc that replaces every selected spec with the result of edit.
 func (c *changeBuilder) editEach(edit func(core.Tree, core.RunSpec) (core.RunSpec, error)) changeFunc {
 	return func(tree core.Tree) (core.Change, error) {
 		specs, err := c.specs(tree)
-		for n := 0; n < len(specs) && err == nil; n++ {
-			specs[n], err = edit(tree, specs[n])
-		}
 		if err != nil {
 			return core.Change{}, err
+		}
+
+		for n := range specs {
+			specs[n], err = edit(tree, specs[n])
+			if err != nil {
+				return core.Change{}, err
+			}
 		}
 		return c.r.definitions.SpecChange(tree, specs...), nil
 	}
@@ -164,6 +201,7 @@ func (c *changeBuilder) withField(tree core.Tree, spec core.RunSpec, field strin
 		}
 	}
 	fields[field] = jsonOrNil(value)
+
 	if spec.IsPod() {
 		return c.r.definitions.PutPod(spec.SpecID(), jsonOrNil(fields), tree)
 	}
@@ -174,6 +212,7 @@ func (c *changeBuilder) withInstances(tree core.Tree, spec core.RunSpec, n int) 
 	if n == spec.InstanceCount() {
 		return spec, nil
 	}
+
 	// Validate the new count, because some definitions allow only one instance. The copy that validation returns is
 	// discarded, because validation may have filled in defaults that differ from the stored definition.
 	field, value := "instances", any(n)
@@ -193,8 +232,11 @@ func (c *changeBuilder) scale(tree core.Tree, spec core.RunSpec) (core.RunSpec, 
 	if err != nil {
 		return nil, core.NewValidationError("/value", err.Error())
 	}
+
 	if core.IsDaemon(spec) {
-		if ids, err := c.parseIDs(auth.Update); err == nil && !slices.Contains(ids, spec.SpecID()) {
+		ids, err := c.parseIDs(auth.Update)
+		isSelectedByGroup := err == nil && !slices.Contains(ids, spec.SpecID())
+		if isSelectedByGroup {
 			n = definitions.ScaledDaemonCount(spec.InstanceCount(), n, c.Value)
 		} else if n < spec.InstanceCount() && strings.Contains(c.Value, "-") {
 			return nil, core.NewValidationError("/value", string(spec.SpecID())+" is a daemon and cannot be scaled down by "+
@@ -207,9 +249,13 @@ func (c *changeBuilder) scale(tree core.Tree, spec core.RunSpec) (core.RunSpec, 
 // move moves the selected apps, pods and groups to the engine in the request, as PUT /v2/engines/{id} does.
 func (c *changeBuilder) move() error {
 	ids, err := c.parseIDs(auth.Update)
-	if err = cmp.Or(err, c.s.checkEngineName("/value", c.Value)); err != nil {
+	if err != nil {
 		return err
 	}
+	if err := c.s.checkEngineName("/value", c.Value); err != nil {
+		return err
+	}
+
 	res, err := c.s.move(c.r, ids, types.EngineRequest{Engine: c.Value})
 	if err != nil {
 		return err
@@ -219,37 +265,50 @@ func (c *changeBuilder) move() error {
 
 func (c *changeBuilder) setResource(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
 	field, value, _ := strings.Cut(c.Value, "=")
-	if !slices.Contains([]string{"cpus", "mem", "disk", "gpus"}, field) || !gjson.Valid(value) || spec.IsPod() {
+	isResource := slices.Contains([]string{"cpus", "mem", "disk", "gpus"}, field)
+	if !isResource || !gjson.Valid(value) || spec.IsPod() {
 		return nil, core.NewValidationError("/value", "must set cpus, mem, disk or gpus of an app, as in mem=1024")
 	}
 	return c.withField(tree, spec, field, json.RawMessage(value))
 }
 
 func (c *changeBuilder) restart(tree core.Tree) (core.Change, error) {
-	specs, err := c.specs(tree)
 	ch := core.Change{GroupID: core.Root}
+	specs, err := c.specs(tree)
+	if err != nil {
+		return ch, err
+	}
+
 	for _, spec := range specs {
 		ch.Restart = append(ch.Restart, spec.SpecID())
 	}
-	return ch, err
+	return ch, nil
 }
 
 func (c *changeBuilder) remove(tree core.Tree) (core.Change, error) {
-	ids, err := c.parseIDs(auth.Delete)
 	ch := core.Change{GroupID: core.Root, DestroyRequest: core.SpecDeleted}
+	ids, err := c.parseIDs(auth.Delete)
+	if err != nil {
+		return ch, err
+	}
+
 	for _, id := range ids {
-		part := core.Change{Remove: []core.PathID{id}}
 		if id == core.Root {
 			return c.r.definitions.RemoveGroup(id, tree)
 		}
-		if _, ok := tree.Spec(id); !ok {
-			if part, err = c.r.definitions.RemoveGroup(id, tree); err != nil {
-				return ch, notFound("There is no app, pod or group " + string(id) + ".")
-			}
+		if _, isSpec := tree.Spec(id); isSpec {
+			ch.Remove = append(ch.Remove, id)
+			continue
 		}
-		ch.Remove, ch.RemoveGroups = append(ch.Remove, part.Remove...), append(ch.RemoveGroups, part.RemoveGroups...)
+
+		part, err := c.r.definitions.RemoveGroup(id, tree)
+		if err != nil {
+			return ch, notFound("There is no app, pod or group " + string(id) + ".")
+		}
+		ch.Remove = append(ch.Remove, part.Remove...)
+		ch.RemoveGroups = append(ch.RemoveGroups, part.RemoveGroups...)
 	}
-	return ch, err
+	return ch, nil
 }
 
 // rollback builds a change that restores earlier versions of specs, including deleted specs. The change replaces the
@@ -257,6 +316,10 @@ func (c *changeBuilder) remove(tree core.Tree) (core.Change, error) {
 // A release is withdrawn first, together with its change of the count.
 func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 	ids, err := c.parseIDs(auth.Update | auth.Create)
+	if err != nil {
+		return core.Change{}, err
+	}
+
 	var specs []core.RunSpec
 	for _, id := range ids {
 		current, exists := tree.Spec(id)
@@ -264,14 +327,16 @@ func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 		if err != nil {
 			return core.Change{}, err
 		}
-		if r := c.r.snap.Release(id); r != nil && r.Fallback != 0 && exists {
-			current = cmp.Or(observed.Fallback(&c.r.snap.View, id), current).WithInstances(r.Count)
+
+		if release := c.r.snap.Release(id); release != nil && release.Fallback != 0 && exists {
+			current = cmp.Or(observed.Fallback(&c.r.snap.View, id), current).WithInstances(release.Count)
 		}
 		if exists {
 			old = old.WithInstances(countAfterRollback(current, old))
 		}
 		specs = append(specs, old)
 	}
+
 	ch := c.r.definitions.SpecChange(tree, specs...)
 	ch.Restores = true
 	for _, spec := range specs {
@@ -279,11 +344,14 @@ func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 		current, exists := tree.Spec(id)
 		isChanged := !exists || !current.SameDefinition(spec) || c.r.snap.Release(id) != nil
 		d, isLocked := c.r.snap.DeploymentOf(id)
-		if isChanged && isLocked && !slices.Contains(ch.Replaces, d.ID) && c.r.authorizeDeployment(d.ID, false) == nil {
+		if !isChanged || !isLocked || slices.Contains(ch.Replaces, d.ID) {
+			continue
+		}
+		if c.r.authorizeDeployment(d.ID, false) == nil {
 			ch.Replaces = append(ch.Replaces, d.ID)
 		}
 	}
-	return ch, err
+	return ch, nil
 }
 
 // countAfterRollback returns the instance count of a spec that is rolled back to an old version. The spec normally
@@ -312,6 +380,7 @@ func (c *changeBuilder) rollbackTarget(id core.PathID, current core.RunSpec) (co
 		}
 		return nil, notFound(string(id) + " was deleted before its last version was promoted. Specify a version from its history.")
 	}
+
 	if healthy, ok := explain.LastGoodVersion(view, current); ok {
 		return healthy, nil
 	}
@@ -324,28 +393,42 @@ func (c *changeBuilder) deploy(tree core.Tree) (core.Change, error) {
 	if len(c.Definitions) == 0 {
 		return core.Change{}, core.NewValidationError("/definitions", "must contain at least one app or pod")
 	}
-	specs, seen := make([]core.RunSpec, len(c.Definitions)), map[core.PathID]bool{}
+
+	specs := make([]core.RunSpec, len(c.Definitions))
+	seen := map[core.PathID]bool{}
 	for n, definition := range c.Definitions {
 		spec, err := c.parseDefinition(tree, definition)
-		if err == nil && seen[spec.SpecID()] {
-			err = core.NewValidationError("/id", "appears in more than one definition")
-		}
-		if e, ok := errors.AsType[*core.Error](err); ok {
-			annotated := *e
-			annotated.Details, annotated.Hints = slices.Concat(e.Hints, e.Details), nil
-			if len(specs) > 1 {
-				annotated.Message = fmt.Sprintf("Definition %d (%s): %s", n+1, gjson.GetBytes(definition, "id").Str, e.Message)
-			}
-			err = &annotated
-		}
 		if err != nil {
-			return core.Change{}, err
+			return core.Change{}, c.annotateDefinitionError(n, err)
 		}
-		specs[n], seen[spec.SpecID()] = spec, true
+		if seen[spec.SpecID()] {
+			err := core.NewValidationError("/id", "appears in more than one definition")
+			return core.Change{}, c.annotateDefinitionError(n, err)
+		}
+		specs[n] = spec
+		seen[spec.SpecID()] = true
 	}
+
 	ch := c.r.definitions.SpecChange(tree, specs...)
 	ch.Separately = c.Separately
 	return ch, nil
+}
+
+// annotateDefinitionError returns the error for the definition at index n, with its hints moved into the details. If
+// the request has several definitions, the message names the invalid one.
+func (c *changeBuilder) annotateDefinitionError(n int, err error) error {
+	e, ok := errors.AsType[*core.Error](err)
+	if !ok {
+		return err
+	}
+
+	annotated := *e
+	annotated.Details = slices.Concat(e.Hints, e.Details)
+	annotated.Hints = nil
+	if len(c.Definitions) > 1 {
+		annotated.Message = fmt.Sprintf("Definition %d (%s): %s", n+1, gjson.GetBytes(c.Definitions[n], "id").Str, e.Message)
+	}
+	return &annotated
 }
 
 // parseDefinition parses a complete app or pod definition. If the definition omits the instance count, an existing spec
@@ -359,6 +442,7 @@ func (c *changeBuilder) parseDefinition(tree core.Tree, definition []byte) (spec
 	if !c.r.actor.Allowed(auth.Create|auth.Update, id) {
 		return nil, auth.Denied(auth.Create|auth.Update, string(id))
 	}
+
 	countField := "instances"
 	if isPod(definition) {
 		countField = "scaling.instances"
@@ -366,9 +450,15 @@ func (c *changeBuilder) parseDefinition(tree core.Tree, definition []byte) (spec
 	} else {
 		spec, err = c.r.definitions.PutApp(id, definition, false, tree)
 	}
-	current, exists := tree.Spec(id)
-	if err != nil || !exists || gjson.GetBytes(definition, countField).Type != gjson.Null {
+
+	if err != nil {
 		return spec, err
+	}
+
+	current, exists := tree.Spec(id)
+	hasCount := gjson.GetBytes(definition, countField).Type != gjson.Null
+	if !exists || hasCount {
+		return spec, nil
 	}
 	return c.parseDefinition(tree, specdiff.Definition(spec.WithInstances(current.InstanceCount())))
 }
@@ -385,12 +475,15 @@ func (c *changeBuilder) kill() error {
 			instances = append(instances, i)
 		}
 	}
+
 	if err := c.r.authorizeKill(instances); err != nil {
 		return err
 	}
+
 	if c.Verb == "kill-scale" {
 		return c.s.killAndScale(c.r, instances)
 	}
+
 	// The command line expands an app to all of its instances, so the user may not have named an orphan.
 	owned := slices.DeleteFunc(slices.Clone(instances), (*core.Instance).IsOrphaned)
 	if len(owned) == 0 {

@@ -24,9 +24,11 @@ func (s *Server) expiringTokens(snap *state.Snapshot) (problem string, count int
 	var first *state.Token
 	for t := range snap.Tokens() {
 		isInUse := t.LastUsedDay != 0 && now.Sub(t.LastUsedDay) < tokenUsePeriod
-		if t.IsSession || !isInUse || t.ExpiresAt <= now || t.ExpiresAt.Sub(now) > tokenExpiryWarning {
+		expiresSoon := t.ExpiresAt > now && t.ExpiresAt.Sub(now) <= tokenExpiryWarning
+		if t.IsSession || !isInUse || !expiresSoon {
 			continue
 		}
+
 		count++
 		if first == nil || t.ExpiresAt < first.ExpiresAt {
 			first = t
@@ -35,6 +37,7 @@ func (s *Server) expiringTokens(snap *state.Snapshot) (problem string, count int
 	if first == nil {
 		return "", 0
 	}
+
 	problem = fmt.Sprintf("The API token %s (%s) of %s is in use and expires on %s. Replace it, and then revoke it.",
 		first.Name, first.ID, first.Owner, first.ExpiresAt.Time().UTC().Format(time.DateOnly))
 	if count > 1 {
@@ -49,15 +52,20 @@ func (s *Server) clientConditions(r *request) (conditions []types.AlertCondition
 	if !r.mayView(core.Root) {
 		return nil
 	}
+
 	gateways, _ := s.gatewayProblems(r.snap)
 	if gateways != "" {
-		conditions = append(conditions, types.AlertCondition{ForSeconds: 30,
-			Alert: core.Alert{Name: core.AlertGatewayStale, Path: core.Root, Severity: core.SeverityCritical, Summary: gateways}})
+		conditions = append(conditions, types.AlertCondition{
+			ForSeconds: 30,
+			Alert:      core.Alert{Name: core.AlertGatewayStale, Path: core.Root, Severity: core.SeverityCritical, Summary: gateways},
+		})
 	}
+
 	tokens, _ := s.expiringTokens(r.snap)
 	if tokens != "" {
 		conditions = append(conditions, types.AlertCondition{
-			Alert: core.Alert{Name: core.AlertTokenExpiring, Path: core.Root, Severity: core.SeverityWarning, Summary: tokens}})
+			Alert: core.Alert{Name: core.AlertTokenExpiring, Path: core.Root, Severity: core.SeverityWarning, Summary: tokens},
+		})
 	}
 	return conditions
 }

@@ -48,14 +48,18 @@ func (s *Server) appendProblemConditions(r *request, conditions []types.AlertCon
 	if !r.mayView(core.Root) {
 		return conditions
 	}
+
 	isOutage := slices.ContainsFunc(conditions, func(c types.AlertCondition) bool { return c.Name == core.AlertClusterOutage })
 	for _, alert := range slices.Sorted(maps.Keys(types.ProblemGauges)) {
 		problems := s.problemsOf(alert)
-		if len(problems) == 0 || isOutage && alert == types.AlertClusterProblem {
+		isCoveredByOutage := isOutage && alert == types.AlertClusterProblem
+		if len(problems) == 0 || isCoveredByOutage {
 			continue
 		}
-		conditions = append(conditions, types.AlertCondition{ForSeconds: problemSeconds,
-			Alert: core.Alert{Name: alert, Path: core.Root, Severity: core.SeverityWarning, Summary: strings.Join(problems, " ")}})
+		conditions = append(conditions, types.AlertCondition{
+			ForSeconds: problemSeconds,
+			Alert:      core.Alert{Name: alert, Path: core.Root, Severity: core.SeverityWarning, Summary: strings.Join(problems, " ")},
+		})
 	}
 	return conditions
 }

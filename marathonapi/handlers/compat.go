@@ -40,26 +40,38 @@ func (s *Server) handleTranslated(route *Route, r *request) error {
 	if err != nil {
 		return err
 	}
+
 	r.definitions = &s.definitions
 	if version == core.CompatNewest && r.snap.CompatVersion() == core.CompatNewest {
 		return route.handle(s, r)
 	}
+
 	id, _ := r.id()
-	r.translator = &compat.Translator{Version: version, View: &r.snap.View, Route: route.Method + " " + route.Pattern,
-		ID: id, Query: r.QueryParams(), DefaultRole: s.definitions.MesosRole}
+	r.translator = &compat.Translator{
+		Version:     version,
+		View:        &r.snap.View,
+		Route:       route.Method + " " + route.Pattern,
+		ID:          id,
+		Query:       r.QueryParams(),
+		DefaultRole: s.definitions.MesosRole,
+	}
 	r.definitions = s.definitions.ForVersion(r.translator.OldestVersion(), r.snap)
+
 	response := r.Response()
 	w := r.translator.WrapWriter(response.Writer)
 	if w == nil || r.dryRun {
 		return r.translator.TranslateError(route.handle(s, r))
 	}
+
 	response.Writer = w
 	defer func() {
 		w.Close() // Stops the translation coroutine if the handler panics.
 		response.Writer = w.ResponseWriter
 	}()
+
 	err = route.handle(s, r)
-	return r.translator.TranslateError(cmp.Or(err, w.Close()))
+	closeErr := w.Close()
+	return r.translator.TranslateError(cmp.Or(err, closeErr))
 }
 
 // eventWriter returns the writer for an event stream. The writer translates events whenever the client's compatibility
@@ -78,8 +90,14 @@ func (s *Server) eventWriter(r *request) http.ResponseWriter {
 		}
 		return version, &snap.View
 	}
-	return &compat.EventWriter{ResponseWriter: r.Response(), Current: current, Actor: r.actor,
-		Light: r.QueryParam("plan-format") == "light", Cache: &s.translatedSpecs}
+
+	return &compat.EventWriter{
+		ResponseWriter: r.Response(),
+		Current:        current,
+		Actor:          r.actor,
+		Light:          r.QueryParam("plan-format") == "light",
+		Cache:          &s.translatedSpecs,
+	}
 }
 
 // unknownRoute returns the error for a path that matches no route. If the path belongs to a Marathon 1.4 feature that
@@ -89,11 +107,13 @@ func (s *Server) unknownRoute(req *http.Request) error {
 	if snap == nil {
 		return errNoRoute
 	}
+
 	version, _ := versionFor(req, snap)
 	err := compat.RemovedRouteError(version, req.URL.Path)
 	if err == nil {
 		return errNoRoute
 	}
+
 	if _, logged := s.removedRoutesLogged.LoadOrStore(err.Error(), true); !logged {
 		s.log.Warn("a client uses an unsupported feature of Marathon 1.4", zap.String("client", clientIP(req)),
 			zap.Error(err))
@@ -127,17 +147,23 @@ func (s *Server) putCompatibility(r *request) error {
 	if err != nil {
 		return core.NewValidationError("/version", err.Error())
 	}
-	cmd, previous := machine.SetCompatVersion{Version: version, Force: r.boolParam("force")}, r.snap.CompatVersion()
+
+	cmd := machine.SetCompatVersion{Version: version, Force: r.boolParam("force")}
+	previous := r.snap.CompatVersion()
 	if r.dryRun {
 		err = cmd.Check(previous)
 	} else {
-		auth.AuditRecordFrom(r.Request().Context()).Add(auth.Entry{ID: core.Root, Change: "compatibility-version",
-			Diff: map[string]auth.FieldChange{"version": {From: versionJSON(previous), To: versionJSON(version)}}})
+		auth.AuditRecordFrom(r.Request().Context()).Add(auth.Entry{
+			ID:     core.Root,
+			Change: "compatibility-version",
+			Diff:   map[string]auth.FieldChange{"version": {From: versionJSON(previous), To: versionJSON(version)}},
+		})
 		previous, err = submit[core.CompatVersion](s, r, cmd)
 	}
 	if err != nil {
 		return err
 	}
+
 	result := compatibilityOf(version)
 	result.Warnings = append(result.Warnings, compat.ChangeWarnings(&r.snap.View, previous, version)...)
 	return r.respond(http.StatusOK, result)

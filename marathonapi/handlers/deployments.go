@@ -11,15 +11,18 @@ import (
 	"stadion/marathonapi/types"
 )
 
+// listDeployments handles GET /v2/deployments.
 func (s *Server) listDeployments(r *request) error {
 	if r.respondIfNotModified() {
 		return nil
 	}
+
 	var explainStall render.StallExplainer
 	if r.hasEmbed("stall") {
 		explainStall = s.newStallExplainer(r)
 	}
 	withWeights := r.hasEmbed("weight")
+
 	return r.stream(func(e *render.Encoder) {
 		e.Raw("[")
 		first := true
@@ -42,13 +45,15 @@ const maxFullExplanations = 20
 // newStallExplainer returns a function that explains stalled deployments, using only information that the client may
 // view.
 func (s *Server) newStallExplainer(r *request) render.StallExplainer {
-	now, n := core.NewTimestamp(s.now()), 0
-	return func(st state.Stall) *explain.Explanation {
-		n++
-		return explain.Stall(&r.snap.View, s.cfg.Offers, st, now, r.mayView, n > maxFullExplanations)
+	now := core.NewTimestamp(s.now())
+	explained := 0
+	return func(stall state.Stall) *explain.Explanation {
+		explained++
+		return explain.Stall(&r.snap.View, s.cfg.Offers, stall, now, r.mayView, explained > maxFullExplanations)
 	}
 }
 
+// cancelDeployment handles DELETE /v2/deployments/{id}.
 func (s *Server) cancelDeployment(r *request) error {
 	force := r.boolParam("force")
 	if err := r.authorizeDeployment(r.vars["id"], force); err != nil {
@@ -59,15 +64,18 @@ func (s *Server) cancelDeployment(r *request) error {
 			return err
 		}
 	}
+
 	if r.dryRun {
 		return s.dryRunCancel(r, force)
 	}
+
 	r.auditRevert(force)
 	res, err := submit[machine.UpdateResult](s, r,
 		machine.CancelDeployment{ID: r.vars["id"], Force: force, By: r.author()})
 	if err != nil {
 		return err
 	}
+
 	if force {
 		return r.NoContent(http.StatusAccepted)
 	}
@@ -84,6 +92,7 @@ func (s *Server) promote(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	if _, err := submit[any](s, r, machine.Promote{ID: id, App: app, By: r.author()}); err != nil {
 		return err
 	}

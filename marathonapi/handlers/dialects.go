@@ -37,14 +37,23 @@ func dialectRoutes(cfg chronos.Config) []Route {
 			handle: (*Server).metronomeMetrics},
 		{Method: "GET", Pattern: types.JobEventsPath, Summary: "subscribe to job events", Needs: needAny, handle: (*Server).streamEvents},
 	}
+
 	for _, prefix := range append([]string{""}, chronos.Prefixes...) {
 		all = append(all, Route{Method: "GET", Pattern: prefix + "/leader", Summary: "get the current leader", Needs: needAny,
 			handle: (*Server).getLeader})
 	}
+
 	for _, r := range slices.Concat(metronome.Routes(), chronos.Routes(cfg), workflows.Routes()) {
-		all = append(all, Route{Method: r.Method, Pattern: r.Pattern, Query: r.Query, handle: dialectHandler(r.Handle),
-			Summary: r.Summary, Body: schemaByName(r.Body), Response: schemaByName(r.Response),
-			Success: []int{cmp.Or(r.Status, http.StatusOK)}})
+		all = append(all, Route{
+			Method:   r.Method,
+			Pattern:  r.Pattern,
+			Query:    r.Query,
+			Summary:  r.Summary,
+			Body:     schemaByName(r.Body),
+			Response: schemaByName(r.Response),
+			Success:  []int{cmp.Or(r.Status, http.StatusOK)},
+			handle:   dialectHandler(r.Handle),
+		})
 	}
 	return all
 }
@@ -63,11 +72,25 @@ func schemaByName(name string) object {
 // dialectHandler adapts a job API handler, which does not depend on this package, to a route handler.
 func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) error {
 	return func(s *Server, r *request) error {
-		c := &dialect.Call{Request: r.Request(), Response: r.Response(), Vars: r.vars, Actor: r.actor, DryRun: r.dryRun,
-			Reader: jobs.Reader{View: &r.snap.View, Offers: s.cfg.Offers, Now: core.NewTimestamp(s.now()),
-				CanView: r.mayView, AgentsNeeded: s.agentsNeeded},
-			Definitions: &s.definitions, Body: r.readBody, ReserveMemory: r.memory().reserveForEncoding,
-			Author: r.author(), Admit: func(v *state.View, job *core.Job) error { return s.admitJob(r, v, job) }}
+		c := &dialect.Call{
+			Request:  r.Request(),
+			Response: r.Response(),
+			Vars:     r.vars,
+			Actor:    r.actor,
+			DryRun:   r.dryRun,
+			Reader: jobs.Reader{
+				View:         &r.snap.View,
+				Offers:       s.cfg.Offers,
+				Now:          core.NewTimestamp(s.now()),
+				CanView:      r.mayView,
+				AgentsNeeded: s.agentsNeeded,
+			},
+			Definitions:   &s.definitions,
+			Body:          r.readBody,
+			ReserveMemory: r.memory().reserveForEncoding,
+			Author:        r.author(),
+			Admit:         func(v *state.View, job *core.Job) error { return s.admitJob(r, v, job) },
+		}
 		c.Submit = func(cmd machine.Command) (any, error) {
 			result, err := s.loop.Submit(c.Request.Context(), r.withBudgetScope(cmd))
 			if snap := s.loop.Snapshot(); snap != nil && snap.Term == r.snap.Term {
@@ -76,6 +99,7 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 			return result, err
 		}
 		c.SecretPattern = s.cfg.SecretPattern
+
 		if r.dryRun && r.hasEmbed("plan") {
 			return s.previewJob(r, c, handle)
 		}
@@ -87,14 +111,19 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Call) error) error {
 	c.IsOffline = r.boolParam(paramAnyway)
 	job, differences, err := c.Preview(handle)
-	if err != nil || job == nil {
-		return cmp.Or(err, badRequest("Only a request that saves a job supports embed=plan."))
+	if err != nil {
+		return err
 	}
+	if job == nil {
+		return badRequest("Only a request that saves a job supports embed=plan.")
+	}
+
 	plan := &types.Plan{Title: string(job.Key), Effects: []string{}, Differences: differences}
 	engine := core.InheritedEngine(c.View, job.Apps()[0])
 	if stored, exists := c.View.Job(job.Key); exists {
 		engine = stored.State.Engine
 	}
+
 	agents := s.currentAgents(r)
 	effort := 0
 	for _, app := range job.Apps() {
@@ -104,6 +133,7 @@ func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Ca
 			break
 		}
 	}
+
 	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
 }
 
@@ -131,6 +161,7 @@ func errorResponse(r *http.Request, err error) (int, any) {
 	status, body := toHTTPError(err)
 	e := &core.Error{Message: body.Message}
 	e.Details, _ = body.Details.([]core.Detail)
+
 	var custom *dialect.HTTPError
 	switch {
 	case errors.As(err, &custom):
@@ -140,6 +171,7 @@ func errorResponse(r *http.Request, err error) (int, any) {
 	case errors.Is(err, errNoRoute):
 		e.Message = "Unknown route."
 	}
+
 	switch dialectOf(r.URL.Path) {
 	case core.Chronos:
 		return chronos.ErrorResponse(r, status, e)

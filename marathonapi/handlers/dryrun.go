@@ -75,12 +75,13 @@ var errResponseSent = errors.New("response already sent")
 func (s *Server) dryRun(r *request, ch core.Change) error {
 	version := max(core.NewTimestamp(s.now()), r.snap.TreeVersion()+1)
 	update, err := deployments.Prepare(r.snap, ch, version, s.cfg.Plan)
-	if err == nil {
-		err = deployments.CheckRemovedTargets(r.snap, ch, update, r.snap.SpecsBelow(core.Root))
-	}
 	if err != nil {
 		return err
 	}
+	if err := deployments.CheckRemovedTargets(r.snap, ch, update, r.snap.SpecsBelow(core.Root)); err != nil {
+		return err
+	}
+
 	view := func(id core.PathID, target core.RunSpec) *deployments.SpecView {
 		v := observed.SpecView(&r.snap.View, id, target, ch.KillRequested)
 		v.Move = ch.Move
@@ -90,16 +91,24 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 	if err != nil {
 		return fmt.Errorf("preview: %w", err)
 	}
-	out := preview{Steps: core.WireSteps(result.Steps), Changes: []specPreview{}, Locks: []types.DeploymentRef{}}
-	out.rolledBack, out.groups = ch.Replaces, status.GroupEffects{Stored: update.Groups, Removed: update.RemovedGroups}
+
+	out := preview{
+		Steps:      core.WireSteps(result.Steps),
+		Changes:    []specPreview{},
+		Locks:      []types.DeploymentRef{},
+		rolledBack: ch.Replaces,
+		groups:     status.GroupEffects{Stored: update.Groups, Removed: update.RemovedGroups},
+	}
 	locks := map[string]bool{}
 	for n := range result.Specs {
 		change, err := newSpecPreview(r.snap, update.Target, &result.Specs[n])
 		if err != nil {
 			return err
 		}
-		spec, ok := update.Target.Spec(change.ID)
-		if ok && (change.Change == "create" || change.Change == "update" || ch.Move != nil) && !r.isStepsOnlyDryRun() {
+
+		spec, exists := update.Target.Spec(change.ID)
+		needsEngineCheck := change.Change == "create" || change.Change == "update" || ch.Move != nil
+		if exists && needsEngineCheck && !r.isStepsOnlyDryRun() {
 			change.Unsupported = s.unsupportedReason(r.Request().Context(), spec)
 		}
 		if change.Change == "remove" {
@@ -108,17 +117,24 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 			}
 		}
 		out.Changes = append(out.Changes, change)
-		d, locked := r.snap.DeploymentOf(change.ID)
-		if locked && change.Action != "" && !slices.Contains(ch.Replaces, d.ID) && !d.YieldsTo(ch.By) && !update.Unlocked[change.ID] {
+
+		d, isLocked := r.snap.DeploymentOf(change.ID)
+		if !isLocked || change.Action == "" {
+			continue
+		}
+		mayOverrideLock := slices.Contains(ch.Replaces, d.ID) || d.YieldsTo(ch.By) || update.Unlocked[change.ID]
+		if !mayOverrideLock {
 			locks[d.ID] = true
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(locks)) {
 		out.Locks = append(out.Locks, types.DeploymentRef{ID: id})
 	}
 	if r.isStepsOnlyDryRun() {
 		out.Changes, out.Locks = nil, nil
 	}
+
 	if r.hasEmbed("warnings") {
 		out.warnings, out.unchecked = s.placeInstances(r, ch, update.Target)
 		out.warnings = append(s.findWarnings(r, ch, update.Target), out.warnings...)
@@ -129,14 +145,17 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 // unsupportedReason returns the reason that no engine can run new instances of a definition, or "" if at least one
 // engine can.
 func (s *Server) unsupportedReason(ctx context.Context, spec core.RunSpec) (reason string) {
-	compiled, instance := offers.Compile(&s.cfg.Offers, spec), &core.Instance{}
-	if reason = compiled.Unsupported(instance); reason != "" {
+	compiled := offers.Compile(&s.cfg.Offers, spec)
+	instance := &core.Instance{}
+	if reason := compiled.Unsupported(instance); reason != "" {
 		return reason
 	}
+
 	for _, engine := range s.cfg.Offers.Engines {
 		if !compiled.RunsOn(engine.Name, instance) {
 			continue
 		}
+
 		dryRun := s.cfg.DryRunFuncs[engine.Name]
 		if dryRun == nil {
 			return ""
@@ -154,8 +173,10 @@ func (s *Server) unsupportedReason(ctx context.Context, spec core.RunSpec) (reas
 // preview. It omits volumes whose state would not change.
 func (s *Server) previewVolumes(snap *state.Snapshot, i *core.Instance, request core.DestroyRequest, c *specPreview) {
 	s.eachVolume(snap, i, func(v volumeInfo) bool {
+		if v.State == volumeFreeing {
+			return true
+		}
 		switch {
-		case v.State == volumeFreeing:
 		case request.Destroys(i):
 			c.Destroyed = append(c.Destroyed, v)
 		case v.State == volumeUsed:
@@ -176,9 +197,15 @@ func (s *Server) dryRunKill(r *request, instances []*core.Instance, wipe bool) e
 		if !known {
 			n = len(out.Changes)
 			indexBySpec[i.Spec] = n
-			out.Changes = append(out.Changes, specPreview{ID: i.Spec, Change: "kill", Fields: []string{},
-				Diff: map[string]fieldDiff{}, Stopped: []core.InstanceID{}})
+			out.Changes = append(out.Changes, specPreview{
+				ID:      i.Spec,
+				Change:  "kill",
+				Fields:  []string{},
+				Diff:    map[string]fieldDiff{},
+				Stopped: []core.InstanceID{},
+			})
 		}
+
 		c := &out.Changes[n]
 		c.Stop++
 		c.Stopped = append(c.Stopped, i.ID)
@@ -189,6 +216,7 @@ func (s *Server) dryRunKill(r *request, instances []*core.Instance, wipe bool) e
 			s.previewVolumes(r.snap, i, core.InstanceWiped, c)
 		}
 	}
+
 	for n := range out.Changes {
 		slices.Sort(out.Changes[n].Stopped)
 	}
@@ -200,25 +228,42 @@ func (s *Server) dryRunKill(r *request, instances []*core.Instance, wipe bool) e
 func (s *Server) respondDryRun(r *request, out preview, target core.Tree) error {
 	countBoundStops(r.snap, out.Changes)
 	if r.hasEmbed("plan") {
-		var effects []status.Effect
-		for _, c := range out.Changes {
-			to, _ := target.Spec(c.ID)
-			effects = append(effects, status.Effect{ID: c.ID, To: to, Rolling: c.Restart, Start: c.Start,
-				Stopped: c.Stopped, BoundStops: c.BoundStop, Destroyed: len(c.Destroyed), Orphaned: len(c.Orphaned),
-				Unsupported: c.Unsupported})
-		}
-		var locks []string
-		for _, l := range out.Locks {
-			locks = append(locks, l.ID)
-		}
-		out.Plan = s.statusReader(r).Plan(effects, out.groups, locks, out.rolledBack)
-		out.Plan.Warnings = out.warnings
-		out.Plan.Unchecked = out.unchecked
+		out.Plan = s.describePreview(r, &out, target)
 	}
+
 	if err := r.respond(http.StatusOK, out); err != nil {
 		return err
 	}
 	return errResponseSent
+}
+
+// describePreview returns the human-readable summary of a preview.
+func (s *Server) describePreview(r *request, p *preview, target core.Tree) *types.Plan {
+	var effects []status.Effect
+	for _, c := range p.Changes {
+		to, _ := target.Spec(c.ID)
+		effects = append(effects, status.Effect{
+			ID:          c.ID,
+			To:          to,
+			Rolling:     c.Restart,
+			Start:       c.Start,
+			Stopped:     c.Stopped,
+			BoundStops:  c.BoundStop,
+			Destroyed:   len(c.Destroyed),
+			Orphaned:    len(c.Orphaned),
+			Unsupported: c.Unsupported,
+		})
+	}
+
+	var locks []string
+	for _, l := range p.Locks {
+		locks = append(locks, l.ID)
+	}
+
+	plan := s.statusReader(r).Plan(effects, p.groups, locks, p.rolledBack)
+	plan.Warnings = p.warnings
+	plan.Unchecked = p.unchecked
+	return plan
 }
 
 // dryRunCancel responds with a preview of canceling a deployment, which normally rolls the deployment back. A forced
@@ -229,12 +274,14 @@ func (s *Server) dryRunCancel(r *request, force bool) error {
 	if !ok {
 		return machine.DeploymentNotFound(r.vars["id"])
 	}
+
 	if d.Failure != "" {
 		return s.dryRunKill(r, nil, false)
 	}
 	if force && !d.IsMove() {
 		return s.dryRun(r, observed.WithdrawalsOfStop(&r.snap.View, d))
 	}
+
 	ch, err := deployments.Revert(d, r.snap)
 	if err != nil {
 		return err
@@ -247,13 +294,19 @@ func (s *Server) dryRunCancel(r *request, force bool) error {
 // full preview with embed=changes or embed=plan.
 func (r *request) isStepsOnlyDryRun() bool {
 	req := r.Request()
-	return req.Method == http.MethodPut && strings.HasPrefix(req.URL.Path, "/v2/groups") &&
-		!r.hasEmbed("changes") && !r.hasEmbed("plan")
+	isGroupUpdate := req.Method == http.MethodPut && strings.HasPrefix(req.URL.Path, "/v2/groups")
+	return isGroupUpdate && !r.hasEmbed("changes") && !r.hasEmbed("plan")
 }
 
 func newSpecPreview(snap *state.Snapshot, target core.Tree, p *deployments.SpecPreview) (specPreview, error) {
-	c := specPreview{ID: p.ID, Fields: []string{}, Diff: map[string]fieldDiff{}, Restart: p.Restart,
-		Stopped: []core.InstanceID{}}
+	c := specPreview{
+		ID:      p.ID,
+		Fields:  []string{},
+		Diff:    map[string]fieldDiff{},
+		Restart: p.Restart,
+		Stopped: []core.InstanceID{},
+	}
+
 	old, existed := snap.Spec(p.ID)
 	spec, exists := target.Spec(p.ID)
 	switch {
@@ -268,6 +321,7 @@ func newSpecPreview(snap *state.Snapshot, target core.Tree, p *deployments.SpecP
 	default:
 		c.Change = "none"
 	}
+
 	if p.Action != "" {
 		c.Action = core.Action{Kind: p.Action, Spec: p.ID, Pod: p.Pod}.WireName()
 		if !exists {
@@ -275,9 +329,11 @@ func newSpecPreview(snap *state.Snapshot, target core.Tree, p *deployments.SpecP
 		}
 		c.countInstances(snap, spec, p)
 	}
+
 	if !existed || !exists || len(p.Fields) == 0 {
 		return c, nil
 	}
+
 	c.Fields = p.Fields
 	from, err := topLevelFields(old)
 	if err != nil {
@@ -301,6 +357,7 @@ func (c *specPreview) countInstances(snap *state.Snapshot, spec core.RunSpec, p 
 	if spec != nil {
 		want = spec.InstanceCount()
 	}
+
 	stopping := make(map[core.InstanceID]bool)
 	for _, id := range p.FirstDecision.Stop {
 		stopping[id] = true
@@ -318,11 +375,13 @@ func (c *specPreview) countInstances(snap *state.Snapshot, spec core.RunSpec, p 
 			stopping[i.ID] = true
 		}
 	}
+
 	// A daemon may also start on agents that are unknown until they send offers. The preview cannot count those
 	// instances, so it counts only the agents of the existing instances.
 	if core.IsEnabledDaemon(spec) {
 		want = snap.AgentCount(p.ID)
 	}
+
 	c.Stopped = slices.AppendSeq(c.Stopped, maps.Keys(stopping))
 	slices.Sort(c.Stopped)
 	c.Stop = len(stopping)
@@ -336,6 +395,7 @@ func topLevelFields(spec core.RunSpec) (map[string]json.RawMessage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", spec.SpecID(), err)
 	}
+
 	out := make(map[string]json.RawMessage, typicalFieldCount)
 	gjson.ParseBytes(data).ForEach(func(name, value gjson.Result) bool {
 		out[name.Str] = json.RawMessage(value.Raw)

@@ -36,15 +36,22 @@ type agentPort struct {
 // placeInstances returns a warning for each app or pod of a change whose instances would not all fit after the change. It also
 // returns the IDs that it could not check. The argument target is the tree that the change would produce.
 func (s *Server) placeInstances(r *request, ch core.Change, target core.Tree) (warnings []types.Warning, unchecked []core.PathID) {
-	p := &placement{cfg: &s.cfg.Offers, view: &r.snap.View, agents: s.currentAgents(r), used: map[string]core.Resources{},
-		ports: map[agentPort]bool{}}
+	p := &placement{
+		cfg:    &s.cfg.Offers,
+		view:   &r.snap.View,
+		agents: s.currentAgents(r),
+		used:   map[string]core.Resources{},
+		ports:  map[agentPort]bool{},
+	}
 	for _, a := range p.agents {
 		p.used[a.ID] = a.Used
 	}
+
 	var ids []core.PathID
 	for _, spec := range ch.Put {
 		ids = append(ids, spec.SpecID())
 	}
+
 	var specs []core.RunSpec
 	kept := map[core.PathID][]offers.Placed{}
 	for _, id := range slices.Concat(ids, ch.Unchanged, ch.Remove) {
@@ -57,6 +64,7 @@ func (s *Server) placeInstances(r *request, ch core.Change, target core.Tree) (w
 			specs = append(specs, spec)
 		}
 	}
+
 	for _, spec := range specs {
 		warning, isChecked := p.check(spec, kept[spec.SpecID()])
 		if !isChecked {
@@ -72,22 +80,35 @@ func (s *Server) placeInstances(r *request, ch core.Change, target core.Tree) (w
 // agents. The target is nil if the change removes the app or pod.
 func (p *placement) releaseInstances(id core.PathID, target core.RunSpec) (kept []offers.Placed) {
 	for i := range p.view.InstancesOf(id) {
-		old, isKnown := p.view.SpecOf(i)
-		isCurrent := target != nil && i.Goal == core.GoalRunning && target.SpecVersionInfo().IsUpToDate(i.Version)
-		switch {
-		case !i.IsPlaced():
-		case target != nil && (isCurrent || i.Reservation != nil) && (len(kept) < target.InstanceCount() || core.IsEnabledDaemon(target)):
+		if !i.IsPlaced() {
+			continue
+		}
+
+		if isKeptBy(target, i, len(kept)) {
 			kept = append(kept, offers.Placed{Instance: i.ID, Version: target.SpecVersion(), Agent: i.Agent})
 			p.takePorts(i.Agent.ID, core.HostPorts(target))
-		case isKnown && i.IsLaunched():
-			// The list of agents may be older than the instance, so the difference can be negative.
-			used := p.used[i.Agent.ID]
-			freed := core.RequestedResources(old)
-			p.used[i.Agent.ID] = core.Resources{CPUs: max(0, used.CPUs-freed.CPUs), Mem: max(0, used.Mem-freed.Mem),
-				Disk: max(0, used.Disk-freed.Disk), GPUs: max(0, used.GPUs-freed.GPUs)}
+			continue
+		}
+
+		if old, isKnown := p.view.SpecOf(i); isKnown && i.IsLaunched() {
+			// The list of agents may be older than the instance, so the instance may free more than the agent uses.
+			p.used[i.Agent.ID] = subtractResources(p.used[i.Agent.ID], core.RequestedResources(old))
 		}
 	}
 	return kept
+}
+
+// isKeptBy reports whether an instance stays on its agent under the target definition, which may be nil. The argument
+// keptCount is the number of instances that already stay.
+func isKeptBy(target core.RunSpec, i *core.Instance, keptCount int) bool {
+	if target == nil {
+		return false
+	}
+
+	isCurrent := i.Goal == core.GoalRunning && target.SpecVersionInfo().IsUpToDate(i.Version)
+	isTiedToAgent := i.Reservation != nil
+	isWanted := keptCount < target.InstanceCount() || core.IsEnabledDaemon(target)
+	return (isCurrent || isTiedToAgent) && isWanted
 }
 
 func (p *placement) takePorts(agent string, ports []int) {
@@ -103,6 +124,7 @@ func (p *placement) check(spec core.RunSpec, kept []offers.Placed) (w types.Warn
 	if p.effort > maxFitEffort {
 		return w, false
 	}
+
 	compiled := offers.Compile(p.cfg, spec)
 	field, reason := explainNoFit(spec, compiled, p.agents, &p.effort)
 	w = types.Warning{ID: spec.SpecID(), Field: cmp.Or(field, "instances")}
@@ -120,6 +142,7 @@ func (p *placement) check(spec core.RunSpec, kept []offers.Placed) (w types.Warn
 		w.Message = fmt.Sprintf("%s: %d of %s would not fit, given the agents' free resources and its constraints and ports",
 			w.ID, w.Unplaced, format.Count(count, "instance"))
 	}
+
 	hasAgents := slices.ContainsFunc(p.agents, func(a inspect.Agent) bool { return compiled.RunsOn(a.Engine, &core.Instance{}) })
 	return w, hasAgents && p.effort <= maxFitEffort
 }
@@ -131,6 +154,7 @@ func (p *placement) place(need *offers.Need, left int) int {
 		size.Disk += float64(v.Size)
 	}
 	ports := core.HostPorts(need.Spec)
+
 	for before := 0; left != before; {
 		before = left
 		for _, a := range p.agents {
@@ -138,14 +162,13 @@ func (p *placement) place(need *offers.Need, left int) int {
 			if left == 0 || p.effort > maxFitEffort {
 				return left
 			}
+
 			used := p.used[a.ID].Plus(size)
 			shortage, _, _ := findShortage(used, a.Total)
-			isClosed := a.Closed || a.Unreachable || p.view.Drain(a.ID) != nil ||
-				len(p.cfg.UntoleratedTaints(need.Spec.SpecID(), &offers.Offer{Taints: a.Taints})) > 0
-			isPortTaken := !a.HasPrivatePorts && slices.ContainsFunc(ports, func(port int) bool { return p.ports[agentPort{a.ID, port}] })
-			if shortage != "" || isClosed || isPortTaken || !need.AllowsAgent(a.AgentInfo, &core.Instance{}) {
+			if shortage != "" || !p.isAvailable(&a, need, ports) {
 				continue
 			}
+
 			p.used[a.ID] = used
 			p.takePorts(a.ID, ports)
 			p.effort += placementEffort
@@ -155,4 +178,20 @@ func (p *placement) place(need *offers.Need, left int) int {
 		}
 	}
 	return left
+}
+
+// isAvailable reports whether an agent accepts an instance with the given host ports, regardless of free resources.
+func (p *placement) isAvailable(a *inspect.Agent, need *offers.Need, ports []int) bool {
+	if a.Closed || a.Unreachable || p.view.Drain(a.ID) != nil {
+		return false
+	}
+	if len(p.cfg.UntoleratedTaints(need.Spec.SpecID(), &offers.Offer{Taints: a.Taints})) > 0 {
+		return false
+	}
+
+	isTaken := func(port int) bool { return p.ports[agentPort{a.ID, port}] }
+	if !a.HasPrivatePorts && slices.ContainsFunc(ports, isTaken) {
+		return false
+	}
+	return need.AllowsAgent(a.AgentInfo, &core.Instance{})
 }

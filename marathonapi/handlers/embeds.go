@@ -45,6 +45,7 @@ func (r *request) parseEmbeds(e render.Embeds) render.Embeds {
 				break
 			}
 		}
+
 		if set := appEmbedValues[value]; set != nil {
 			set(&e)
 		}

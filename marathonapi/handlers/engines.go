@@ -64,9 +64,12 @@ func (r *request) selectJobs(id core.PathID) (jobs []*state.JobEntry) {
 	if _, isSpec := r.snap.Spec(id); isSpec {
 		return nil
 	}
+
 	_, isGroup := r.snap.Group(id)
 	for e := range r.snap.Jobs("") {
-		if path := e.Key.Path(); (path.IsWithin(id) || isGroup && e.Key.Group().IsWithin(id)) && r.mayView(path) {
+		path := e.Key.Path()
+		isNamedAfterGroup := isGroup && e.Key.Group().IsWithin(id)
+		if (path.IsWithin(id) || isNamedAfterGroup) && r.mayView(path) {
 			jobs = append(jobs, e)
 		}
 	}
@@ -91,6 +94,7 @@ func (s *Server) getEngine(r *request) error {
 	if !isInTree(r.snap, id) && len(jobs) == 0 {
 		return errNoEngineTarget(id)
 	}
+
 	out := types.EngineStatus{ID: id, Stored: storedEngine(r.snap, id), Members: s.engineMembers(r, id, jobs)}
 	for _, e := range jobs {
 		if e.Key.Path() == id {
@@ -106,9 +110,11 @@ func (s *Server) engineMembers(r *request, id core.PathID, jobs []*state.JobEntr
 	members := []types.EngineMember{}
 	add := func(m types.EngineMember, spec core.RunSpec) {
 		engine, source := s.cfg.Offers.SelectEngine(spec)
-		m.Engine, m.Source = engine.String(), string(source)
+		m.Engine = engine.String()
+		m.Source = string(source)
 		members = append(members, m)
 	}
+
 	for _, spec := range selectSpecs(r.snap, id) {
 		if r.mayView(spec.SpecID()) {
 			m := specMember(&r.snap.View, spec)
@@ -116,6 +122,7 @@ func (s *Server) engineMembers(r *request, id core.PathID, jobs []*state.JobEntr
 			add(m, spec)
 		}
 	}
+
 	for _, e := range jobs {
 		add(jobMember(&r.snap.View, e), core.WithEngine(e.Apps()[0], e.State.Engine))
 	}
@@ -124,8 +131,12 @@ func (s *Server) engineMembers(r *request, id core.PathID, jobs []*state.JobEntr
 
 // specMember describes the instances of an app or pod. The caller must fill in the Engine field.
 func specMember(v *state.View, spec core.RunSpec) types.EngineMember {
-	m := types.EngineMember{ID: spec.SpecID(), Kind: types.MemberApp, Instances: map[string]int{},
-		StopsFirst: core.StopsBeforeMoving(spec)}
+	m := types.EngineMember{
+		ID:         spec.SpecID(),
+		Kind:       types.MemberApp,
+		Instances:  map[string]int{},
+		StopsFirst: core.StopsBeforeMoving(spec),
+	}
 	if spec.IsPod() {
 		m.Kind = types.MemberPod
 	}
@@ -163,7 +174,8 @@ func countLaunched(v *state.View, id core.PathID, counts map[string]int) {
 // on the engine that has its volumes, so the spec must not be reported as completely moved.
 func countVolumesElsewhere(v *state.View, id core.PathID, engine core.Engine, counts map[string]int) {
 	for i := range v.InstancesOf(id) {
-		if isCounted := i.Goal == core.GoalRunning && i.IsLaunched(); !isCounted && hasDataElsewhere(i, engine) {
+		isCounted := i.Goal == core.GoalRunning && i.IsLaunched()
+		if !isCounted && hasDataElsewhere(i, engine) {
 			counts[i.Agent.Engine.String()]++
 		}
 	}
@@ -172,7 +184,12 @@ func countVolumesElsewhere(v *state.View, id core.PathID, engine core.Engine, co
 // hasDataElsewhere reports whether an instance has persistent volumes on an engine other than the given one. Volumes
 // that the instance's spec no longer uses are ignored.
 func hasDataElsewhere(i *core.Instance, engine core.Engine) bool {
-	return i.HoldsData() && i.Goal != core.GoalDecommissioned && !i.IsOrphaned() && i.Agent != nil && i.Agent.Engine != engine
+	return holdsDataInUse(i) && i.Agent != nil && i.Agent.Engine != engine
+}
+
+// holdsDataInUse reports whether an instance has persistent volumes that are neither orphaned nor being destroyed.
+func holdsDataInUse(i *core.Instance) bool {
+	return i.HoldsData() && i.Goal != core.GoalDecommissioned && !i.IsOrphaned()
 }
 
 // putEngine serves PUT /v2/engines/{id}.
@@ -188,6 +205,7 @@ func (s *Server) putEngine(r *request) error {
 	if err := s.checkEngineName("/engine", req.Engine); err != nil {
 		return err
 	}
+
 	return s.setEngine(r, req)
 }
 
@@ -200,6 +218,7 @@ func (s *Server) setEngine(r *request, req types.EngineRequest) error {
 	if err != nil {
 		return err
 	}
+
 	if deployment.Deployment != "" {
 		r.Response().Header().Set(deploymentHeader, deployment.Deployment)
 	}
@@ -224,6 +243,7 @@ func newMove(req types.EngineRequest) (*core.Move, error) {
 	if timeout < 1 || timeout > maxMoveSeconds {
 		return nil, core.NewValidationError("/timeoutSeconds", fmt.Sprintf("must be between 1 and %d", maxMoveSeconds))
 	}
+
 	return &core.Move{WatchMs: int64(watch) * 1000, TimeoutMs: int64(timeout) * 1000, JobEngine: req.Engine}, nil
 }
 
@@ -235,27 +255,37 @@ func (s *Server) move(r *request, ids []core.PathID, req types.EngineRequest) (r
 	if err != nil {
 		return res, err
 	}
+
 	for _, id := range ids {
 		jobs := r.selectJobs(id)
 		if !isInTree(r.snap, id) && len(jobs) == 0 {
 			return res, errNoEngineTarget(id)
 		}
-		if err := cmp.Or(s.checkSpecsMovable(r, id, req.Engine), s.addMovedJobs(r, jobs, move)); err != nil {
+		// Both calls run before either error is returned, so the audit record lists the jobs of a rejected move too.
+		specsErr := s.checkSpecsMovable(r, id, req.Engine)
+		jobsErr := s.addMovedJobs(r, jobs, move)
+		if err := cmp.Or(specsErr, jobsErr); err != nil {
 			return res, err
 		}
 	}
+
 	if !r.boolParam(paramAnyway) {
-		err = s.checkNoDataErased(r, ids, req.Engine)
-		if err != nil {
+		if err := s.checkNoDataErased(r, ids, req.Engine); err != nil {
 			return res, err
 		}
 	}
+
 	if slices.ContainsFunc(ids, func(id core.PathID) bool { return isInTree(r.snap, id) }) {
 		return s.update(r, r.boolParam("force"), nil, func(tree core.Tree) (core.Change, error) {
-			return core.Change{GroupID: core.Root, Engines: enginesToStore(tree, ids, req.Engine), Move: move,
-				EngineOf: s.cfg.Offers.EngineOf}, nil
+			return core.Change{
+				GroupID:  core.Root,
+				Engines:  enginesToStore(tree, ids, req.Engine),
+				Move:     move,
+				EngineOf: s.cfg.Offers.EngineOf,
+			}, nil
 		})
 	}
+
 	if r.dryRun {
 		return res, s.dryRunKill(r, nil, false)
 	}
@@ -272,6 +302,7 @@ func enginesToStore(tree core.Tree, ids []core.PathID, name string) map[core.Pat
 		for _, spec := range selectSpecs(tree, id) {
 			engines[spec.SpecID()] = name
 		}
+
 		if _, isGroup := tree.Group(id); !isGroup {
 			continue
 		}
@@ -292,16 +323,19 @@ func (s *Server) checkSpecsMovable(r *request, id core.PathID, name string) erro
 		if err := checkMayMove(r.actor, spec.SpecID(), spec); err != nil {
 			return err
 		}
+
 		target := core.WithEngine(spec, name)
 		if err := s.checkInstancesMovable(r, target); err != nil {
 			return err
 		}
+
 		// A dry run skips checkSupportedOnEngine, because its preview reports why a definition is unsupported.
 		member := specMember(&r.snap.View, spec)
 		member.Engine = s.cfg.Offers.EngineOf(spec).String()
 		if r.dryRun || member.IsOn(s.cfg.Offers.EngineOf(target).String()) {
 			continue
 		}
+
 		if err := s.checkSupportedOnEngine(r, spec.SpecID(), target); err != nil {
 			return err
 		}
@@ -321,6 +355,7 @@ func (s *Server) checkNoDataErased(r *request, ids []core.PathID, name string) e
 			if len(stopped) == 0 || losses.Has(string(spec.SpecID())) {
 				continue
 			}
+
 			reason := assess.DescribeErasedData(spec)
 			if reason != "" {
 				losses.Add(string(spec.SpecID()), reason)
@@ -334,7 +369,10 @@ func (s *Server) checkNoDataErased(r *request, ids []core.PathID, name string) e
 // permission on id. If the definition uses privileged features, the actor also needs the permission for those features,
 // because the move gives the definition access to other machines.
 func checkMayMove(actor *auth.Actor, id core.PathID, spec core.RunSpec) error {
-	return cmp.Or(checkPermission(actor, auth.Update, id), actor.CheckCommand(id, spec))
+	if err := checkPermission(actor, auth.Update, id); err != nil {
+		return err
+	}
+	return actor.CheckCommand(id, spec)
 }
 
 // checkInstancesMovable returns an error if a move could not replace one of the instances that are outside the engine
@@ -343,9 +381,15 @@ func checkMayMove(actor *auth.Actor, id core.PathID, spec core.RunSpec) error {
 func (s *Server) checkInstancesMovable(r *request, target core.RunSpec) error {
 	id, engine := target.SpecID(), s.cfg.Offers.EngineOf(target)
 	for i := range r.snap.InstancesOf(id) {
+		if i.Agent == nil || i.Agent.Engine == engine {
+			continue
+		}
+		isStopped := i.Goal != core.GoalRunning
+		if isStopped && (r.dryRun || !hasDataElsewhere(i, engine)) {
+			continue
+		}
+
 		switch {
-		case i.Agent == nil || i.Agent.Engine == engine:
-		case i.Goal != core.GoalRunning && (r.dryRun || !hasDataElsewhere(i, engine)):
 		case i.Reservation != nil:
 			return core.NewValidationError("/engine", fmt.Sprintf("%s has persistent volumes on %s, and a move does not "+
 				"copy their data; use stadion volume move", id, i.Agent.Engine))
@@ -375,6 +419,7 @@ func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Mov
 				return err
 			}
 		}
+
 		if e.State.Engine == move.JobEngine {
 			continue
 		}
@@ -382,6 +427,7 @@ func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Mov
 			return core.NewValidationError("/id", fmt.Sprintf("selects more than %d jobs; move them in smaller groups first",
 				maxMovedJobs))
 		}
+
 		for _, app := range e.Apps() {
 			app.Role = s.definitions.MesosRole
 			from, to := core.WithEngine(app, e.State.Engine), core.WithEngine(app, move.JobEngine)
@@ -392,6 +438,7 @@ func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Mov
 				return err
 			}
 		}
+
 		move.Jobs = append(move.Jobs, e.Key)
 		if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil && !r.dryRun {
 			rec.Add(newEngineAuditEntry(e.Key.Path(), e.State.Engine, move.JobEngine))
@@ -401,8 +448,11 @@ func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Mov
 }
 
 func newEngineAuditEntry(id core.PathID, from, to string) auth.Entry {
-	return auth.Entry{ID: id, Change: "engine",
-		Diff: map[string]auth.FieldChange{"engine": {From: jsonOrNil(from), To: jsonOrNil(to)}}}
+	return auth.Entry{
+		ID:     id,
+		Change: "engine",
+		Diff:   map[string]auth.FieldChange{"engine": {From: jsonOrNil(from), To: jsonOrNil(to)}},
+	}
 }
 
 // storedEngine returns the stored engine of an app, pod or group, or "" if it has none.

@@ -49,19 +49,7 @@ func toHTTPError(err error) (int, errorBody) {
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &e):
-		body := errorBody{Message: e.Message}
-		switch {
-		case e.DetailText != "":
-			body.Details = e.DetailText
-		case len(e.Details) > 0:
-			body.Details = e.Details
-		case e.Direct:
-			body.Details = []core.Detail{}
-		}
-		for _, id := range e.Deployments {
-			body.Deployments = append(body.Deployments, types.DeploymentRef{ID: id})
-		}
-		return statusByKind[e.Kind], body
+		return statusByKind[e.Kind], newErrorBody(e)
 	case errors.As(err, &tooLarge):
 		return http.StatusRequestEntityTooLarge,
 			errorBody{Message: fmt.Sprintf("Request body is larger than %d bytes", tooLarge.Limit)}
@@ -75,6 +63,24 @@ func toHTTPError(err error) (int, errorBody) {
 	return http.StatusInternalServerError, errorBody{Message: err.Error()}
 }
 
+// newErrorBody returns the response body for an error of the domain.
+func newErrorBody(e *core.Error) errorBody {
+	body := errorBody{Message: e.Message}
+	switch {
+	case e.DetailText != "":
+		body.Details = e.DetailText
+	case len(e.Details) > 0:
+		body.Details = e.Details
+	case e.Direct:
+		body.Details = []core.Detail{}
+	}
+
+	for _, id := range e.Deployments {
+		body.Deployments = append(body.Deployments, types.DeploymentRef{ID: id})
+	}
+	return body
+}
+
 // handleError sends an error response, unless the handler has already started to send a response. It also logs server
 // errors.
 func (s *Server) handleError(err error, c echo.Context) {
@@ -83,6 +89,7 @@ func (s *Server) handleError(err error, c echo.Context) {
 			zap.Error(err))
 		return
 	}
+
 	status, body := errorResponse(c.Request(), err)
 	if status == http.StatusInsufficientStorage {
 		s.stats.registry.Count("stadion.state.rejected.counter", 1)
@@ -90,17 +97,21 @@ func (s *Server) handleError(err error, c echo.Context) {
 		s.log.Error("request failed", zap.String("method", c.Request().Method),
 			zap.String("path", auth.MaskTokens(c.Request().URL.Path)), zap.Error(err))
 	}
+
 	if c.Response().Committed {
 		return
 	}
+
 	var coreErr *core.Error
 	if errors.As(err, &coreErr) && coreErr.Kind == core.LimitReached {
 		s.stats.registry.Count("deployments.dismissed.counter", 1)
 	}
+
 	data, err := core.EncodeJSON(body)
 	if err != nil {
 		data = []byte(`{"message":"The error could not be encoded."}`)
 	}
+
 	if status == http.StatusServiceUnavailable {
 		c.Response().Header().Set("Retry-After", "1")
 	}
@@ -115,9 +126,13 @@ func (s *Server) handleError(err error, c echo.Context) {
 // isClientDisconnect reports whether err was caused by a client that disconnected during the response. Such an error is
 // not a server failure.
 func isClientDisconnect(err error, c echo.Context) bool {
+	if !c.Response().Committed {
+		return false
+	}
+
 	var writeErr render.DisconnectError
 	var netErr *net.OpError
-	return c.Response().Committed && (errors.As(err, &writeErr) || errors.As(err, &netErr) || c.Request().Context().Err() != nil)
+	return errors.As(err, &writeErr) || errors.As(err, &netErr) || c.Request().Context().Err() != nil
 }
 
 // notFound returns a 404 error without a details field. Marathon uses this form when the error comes from an inner

@@ -53,8 +53,11 @@ func (s *Server) StartEventCallbacks(ctx context.Context) {
 	if snap == nil {
 		return
 	}
+
 	isEnabled := s.cfg.EventSubscriber == httpCallback
-	switch isOld := snap.CompatVersion() == core.Compat1_4; {
+	isOld := snap.CompatVersion() == core.Compat1_4
+	hasStoredCallbacks := isOld && len(snap.EventCallbacks()) > 0
+	switch {
 	case isEnabled && isOld:
 		for _, address := range s.cfg.EventEndpoints {
 			_, err := s.loop.Submit(ctx, machine.SetEventCallback{URL: address, IsSubscribed: true})
@@ -62,12 +65,13 @@ func (s *Server) StartEventCallbacks(ctx context.Context) {
 				s.log.Warn("failed to subscribe a URL of --http_endpoints", zap.Error(err))
 			}
 		}
-	case isEnabled || isOld && len(snap.EventCallbacks()) > 0:
+	case isEnabled || hasStoredCallbacks:
 		s.log.Warn("event callbacks are not sent; they need --event_subscriber http_callback and the compatibility version 1.4")
 	}
 	if !isEnabled {
 		return
 	}
+
 	s.callbacks.mu.Lock()
 	s.callbacks.term = ctx
 	s.callbacks.stops = map[string]context.CancelFunc{}
@@ -81,16 +85,19 @@ func (s *Server) syncCallbacks(fromStart bool) {
 	c := &s.callbacks
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	snap := s.loop.Snapshot()
 	if snap == nil || c.term == nil {
 		return
 	}
+
 	for address, stop := range c.stops {
 		if !slices.Contains(snap.EventCallbacks(), address) {
 			stop()
 			delete(c.stops, address)
 		}
 	}
+
 	for _, address := range snap.EventCallbacks() {
 		if c.stops[address] == nil {
 			ctx, stop := context.WithCancel(c.term)
@@ -112,6 +119,7 @@ func (s *Server) postEvents(ctx context.Context, address string, payloads iter.S
 		if body == nil {
 			continue
 		}
+
 		err := notify.PostJSON(ctx, address, "", json.RawMessage(body))
 		if err != nil && !isFailing && ctx.Err() == nil {
 			s.log.Warn("failed to post an event to a callback", zap.String("host", callbackHost(address)), zap.Error(err))
@@ -123,7 +131,10 @@ func (s *Server) postEvents(ctx context.Context, address string, payloads iter.S
 // callbackHost returns the host and port of a callback, or "" if the address is not a valid URL for a callback.
 func callbackHost(address string) string {
 	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || len(address) > maxCallbackLength {
+	if err != nil || len(address) > maxCallbackLength {
+		return ""
+	}
+	if u.Scheme != "http" && u.Scheme != "https" {
 		return ""
 	}
 	return u.Host
@@ -142,8 +153,7 @@ func (s *Server) checkCallbacksEnabled(r *request) error {
 }
 
 func (s *Server) listCallbacks(r *request) error {
-	err := s.checkCallbacksEnabled(r)
-	if err != nil {
+	if err := s.checkCallbacksEnabled(r); err != nil {
 		return err
 	}
 	return r.respond(http.StatusOK, map[string][]string{"callbackUrls": append([]string{}, r.snap.EventCallbacks()...)})
@@ -151,20 +161,21 @@ func (s *Server) listCallbacks(r *request) error {
 
 // changeCallback handles POST and DELETE /v2/eventSubscriptions. The response is the event that it publishes.
 func (s *Server) changeCallback(r *request) error {
-	err := s.checkCallbacksEnabled(r)
-	if err != nil {
+	if err := s.checkCallbacksEnabled(r); err != nil {
 		return err
 	}
+
 	cmd := machine.SetEventCallback{URL: r.QueryParam(paramCallbackURL), IsSubscribed: r.Request().Method == http.MethodPost}
 	if cmd.IsSubscribed && callbackHost(cmd.URL) == "" {
 		return core.NewValidationError("/"+paramCallbackURL, "must be an http or https URL of at most 2048 bytes")
 	}
+
 	// The senders must follow a stored change even if the client disconnects.
-	_, err = s.loop.Submit(context.WithoutCancel(r.Request().Context()), cmd)
-	if err != nil {
+	if _, err := s.loop.Submit(context.WithoutCancel(r.Request().Context()), cmd); err != nil {
 		return err
 	}
 	s.syncCallbacks(false)
+
 	event := core.Event{Type: "unsubscribe_event", At: core.NewTimestamp(s.now()), Body: struct {
 		ClientIP string `json:"clientIp"`
 		URL      string `json:"callbackUrl"`
@@ -172,11 +183,12 @@ func (s *Server) changeCallback(r *request) error {
 	if cmd.IsSubscribed {
 		event.Type = "subscribe_event"
 	}
+
 	payload, err := event.Payload()
-	if err == nil {
-		err = s.eventHub.Publish(r.snap.Term, 0, []core.Event{event})
-	}
 	if err != nil {
+		return err
+	}
+	if err := s.eventHub.Publish(r.snap.Term, 0, []core.Event{event}); err != nil {
 		return err
 	}
 	return r.Blob(http.StatusOK, typeJSON, payload)

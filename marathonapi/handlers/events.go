@@ -19,6 +19,7 @@ func (s *Server) Publish(seq uint64, batch []core.Event) {
 		term = snap.Term
 		s.samples.record(snap, core.NewTimestamp(s.now()))
 	}
+
 	if err := s.eventHub.Publish(term, seq, batch); err != nil {
 		s.log.Error("failed to publish events", zap.Error(err))
 	}
@@ -31,6 +32,7 @@ func (s *Server) streamEvents(r *request) error {
 	if !slices.Contains(req.Header.Values("Accept"), typeEventStream) || req.Method == http.MethodHead {
 		return echo.NewHTTPError(http.StatusMethodNotAllowed)
 	}
+
 	eventTypes := r.QueryParams()["event_type"]
 	if len(eventTypes) == 0 && req.URL.Path == types.JobEventsPath {
 		eventTypes = core.JobEventTypes
@@ -39,7 +41,13 @@ func (s *Server) streamEvents(r *request) error {
 		s.stoppingStreams.add(1)
 		defer s.stoppingStreams.add(-1)
 	}
+
 	return s.eventHub.Serve(req.Context(), s.eventWriter(r), events.Subscription{
-		Types: eventTypes, LastID: req.Header.Get("Last-Event-ID"), Actor: r.actor,
-		Remote: clientIP(req), Term: r.snap.Term, Master: r.snap.Connection(s.cfg.Engine).MasterURL})
+		Types:  eventTypes,
+		LastID: req.Header.Get("Last-Event-ID"),
+		Actor:  r.actor,
+		Remote: clientIP(req),
+		Term:   r.snap.Term,
+		Master: r.snap.Connection(s.cfg.Engine).MasterURL,
+	})
 }

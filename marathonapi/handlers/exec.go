@@ -30,33 +30,45 @@ var defaultShell = []string{"sh", "-c", "command -v bash >/dev/null && exec bash
 // request as a write and has already rejected it if it is cross-origin. The WebSocket library's own origin check is
 // therefore disabled here. auth.Guard also writes the audit entry before the command starts.
 func (s *Server) taskExec(ctx context.Context, r *request, box sandbox) error {
-	process, err := r.parseProcess()
-	if err == nil {
-		err = r.checkExec(box)
+	process, parseErr := r.parseProcess()
+
+	// The entry is added before the checks, so that rejected attempts are audited too.
+	auth.AuditRecordFrom(ctx).Add(auth.Entry{
+		ID:        box.spec,
+		Change:    "exec",
+		Instances: []string{string(box.ID)},
+		Command:   process.Command,
+	})
+
+	if parseErr != nil {
+		return parseErr
 	}
-	auth.AuditRecordFrom(ctx).Add(auth.Entry{ID: box.spec, Change: "exec", Instances: []string{string(box.ID)},
-		Command: process.Command})
-	switch condition := s.taskCondition(box); {
-	case err != nil:
+	if err := r.checkExec(box); err != nil {
 		return err
-	case !s.cfg.Exec:
+	}
+	if !s.cfg.Exec {
 		return core.Errorf(core.Forbidden, "Running commands in tasks is disabled. Start the servers with --task_exec.")
-	case !auth.IsWebSocket(r.Request()):
+	}
+	if !auth.IsWebSocket(r.Request()) {
 		return badRequest("This endpoint requires a WebSocket. Use stadion task exec, and make sure that proxies forward " +
 			"the Upgrade header.")
-	case condition != core.Running && condition != core.Killing:
+	}
+	if condition := s.taskCondition(box); condition != core.Running && condition != core.Killing {
 		return core.Errorf(core.Conflict, "Task %s is not running. Check its log for the reason.", box.ID)
 	}
+
 	conn, err := websocket.Accept(r.Response(), r.Request(), &websocket.AcceptOptions{InsecureSkipVerify: true})
 	if err != nil {
 		return errResponseSent
 	}
+
 	var result types.ExecResult
 	if code, err := runProcess(ctx, conn, box, process); err != nil {
 		result.Error = box.clientError(ctx, err).Error()
 	} else {
 		result.ExitCode = &code
 	}
+
 	resultCtx, cancel := context.WithTimeout(context.Background(), execResultTimeout)
 	defer cancel()
 	_ = wsjson.Write(resultCtx, conn, result) // fails only if the client has disconnected
@@ -64,15 +76,23 @@ func (s *Server) taskExec(ctx context.Context, r *request, box sandbox) error {
 	return nil
 }
 
+// parseProcess returns the process that the query describes. Its Command is set even if there is an error.
 func (r *request) parseProcess() (core.Process, error) {
 	p := core.Process{Command: r.QueryParams()["command"], TTY: r.boolParam("tty")}
 	if len(p.Command) == 0 {
 		p.Command = defaultShell
 	}
-	rows, rowsErr := r.intParam("rows", 0, math.MaxUint16)
-	columns, columnsErr := r.intParam("columns", 0, math.MaxUint16)
+
+	rows, err := r.intParam("rows", 0, math.MaxUint16)
+	if err != nil {
+		return p, err
+	}
+	columns, err := r.intParam("columns", 0, math.MaxUint16)
+	if err != nil {
+		return p, err
+	}
 	p.Size = core.TerminalSize{Rows: uint16(cmp.Or(rows, 24)), Columns: uint16(cmp.Or(columns, 80))}
-	return p, cmp.Or(rowsErr, columnsErr)
+	return p, nil
 }
 
 // runProcess connects a process to a WebSocket client until the process exits or the client disconnects. It returns the
@@ -80,11 +100,15 @@ func (r *request) parseProcess() (core.Process, error) {
 func runProcess(ctx context.Context, conn *websocket.Conn, box sandbox, p core.Process) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	stdin, input := io.Pipe()
 	defer stdin.Close()
 	sizes := make(chan core.TerminalSize)
-	p.Stdin, p.Resize = stdin, sizes
-	p.Stdout, p.Stderr = execOutput{ctx, conn, types.ExecStdout}, execOutput{ctx, conn, types.ExecStderr}
+	p.Stdin = stdin
+	p.Resize = sizes
+	p.Stdout = execOutput{ctx, conn, types.ExecStdout}
+	p.Stderr = execOutput{ctx, conn, types.ExecStderr}
+
 	go func() {
 		defer cancel()
 		receiveInput(ctx, conn, p.TTY, input, sizes)
@@ -93,6 +117,7 @@ func runProcess(ctx context.Context, conn *websocket.Conn, box sandbox, p core.P
 		defer cancel()
 		keepAlive(ctx, conn)
 	}()
+
 	return box.engine.Exec(ctx, box.Task, p)
 }
 
@@ -102,12 +127,16 @@ func receiveInput(ctx context.Context, conn *websocket.Conn, tty bool, input io.
 	sizes chan<- core.TerminalSize) {
 	conn.SetReadLimit(types.MaxExecMessage)
 	for {
-		var control types.ExecControl
 		kind, data, err := conn.Read(context.Background())
-		switch {
-		case err != nil:
+		if err != nil {
 			return
-		case len(data) == 0:
+		}
+		if len(data) == 0 {
+			continue
+		}
+
+		var control types.ExecControl
+		switch {
 		case kind == websocket.MessageBinary:
 			_, _ = input.Write(data) // input after EOF is discarded
 		case json.Unmarshal(data, &control) != nil:

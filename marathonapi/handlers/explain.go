@@ -25,6 +25,7 @@ func (s *Server) explainApp(r *request) error {
 			return s.getApp(r)
 		}
 	}
+
 	a, err := r.lookupApp()
 	if err != nil {
 		return s.describeMissing(r, err)
@@ -50,6 +51,7 @@ func (s *Server) describeMissing(r *request, notFoundErr error) error {
 		return notFoundDirect(fmt.Sprintf("'%s' does not exist. %d of its persistent volumes are retained "+
 			"(see GET /v2/volumes). Create it again with the same volumes to reuse them.", id, n))
 	}
+
 	if _, exists := r.snap.Spec(id); !exists && r.snap.Counts(id).Instances > 0 {
 		explanation := explain.Stall(&r.snap.View, s.cfg.Offers, state.Stall{Spec: id}, core.NewTimestamp(s.now()), r.mayView,
 			true)
@@ -61,26 +63,38 @@ func (s *Server) describeMissing(r *request, notFoundErr error) error {
 func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 	explanation := explain.Explain(&r.snap.View, s.cfg.Offers, spec, core.NewTimestamp(s.now()), r.mayView)
 	explanation.AddAgentsNeeded(s.agentsNeeded)
+
 	service := s.serviceOf(spec.SpecID())
-	explanation.Service, explanation.ServiceNote = service.Name, service.Note
-	explanation.IgnoredLabels = definitions.InvalidLabels(spec.SpecLabels())
-	explanation.IgnoredLabels = append(explanation.IgnoredLabels, definitions.IgnoredDaemonLabel(spec)...)
-	explanation.IgnoredLabels = append(explanation.IgnoredLabels, definitions.IgnoredBindingLabel(spec)...)
-	explanation.IgnoredLabels = append(explanation.IgnoredLabels, s.unavailableReceivers(spec.SpecLabels())...)
-	explanation.IgnoredLabels = append(explanation.IgnoredLabels, definitions.IgnoredAutoscaleLabel(spec)...)
-	for _, name := range slices.Sorted(maps.Keys(spec.SpecLabels())) {
-		if warning := schema.LabelWarning(schema.App, name); warning != "" && len(explanation.IgnoredLabels) < maxWarnings {
-			explanation.IgnoredLabels = append(explanation.IgnoredLabels, warning)
-		}
-	}
+	explanation.Service = service.Name
+	explanation.ServiceNote = service.Note
+
+	explanation.IgnoredLabels = s.ignoredLabels(spec)
 	for _, problem := range explanation.IgnoredLabels {
 		explanation.Text += "; a label is ignored: " + problem
 	}
+
 	for _, warning := range s.sharedNameWarnings(r, []core.RunSpec{spec}) {
 		explanation.SharedNames = append(explanation.SharedNames, warning.Message)
 		explanation.Text += "; " + warning.Message
 	}
+
 	return r.respond(http.StatusOK, explainResponse{*explanation, s.autoscalerOf(r, spec.SpecID())})
+}
+
+// ignoredLabels returns a message for each label of a spec that has no effect.
+func (s *Server) ignoredLabels(spec core.RunSpec) []string {
+	problems := definitions.InvalidLabels(spec.SpecLabels())
+	problems = append(problems, definitions.IgnoredDaemonLabel(spec)...)
+	problems = append(problems, definitions.IgnoredBindingLabel(spec)...)
+	problems = append(problems, s.unavailableReceivers(spec.SpecLabels())...)
+	problems = append(problems, definitions.IgnoredAutoscaleLabel(spec)...)
+
+	for _, name := range slices.Sorted(maps.Keys(spec.SpecLabels())) {
+		if warning := schema.LabelWarning(schema.App, name); warning != "" && len(problems) < maxWarnings {
+			problems = append(problems, warning)
+		}
+	}
+	return problems
 }
 
 // explainResponse is the scheduler's explanation, together with the status of the app's autoscaler.

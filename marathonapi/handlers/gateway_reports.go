@@ -65,6 +65,7 @@ func (g *gatewayReports) entry(snap *state.Snapshot, id string) *gatewayReport {
 	if g.byID[id] != nil {
 		return g.byID[id]
 	}
+
 	if len(g.byID) >= snap.GatewayCount() {
 		for other := range g.byID {
 			_, isRegistered := snap.Gateway(other)
@@ -73,6 +74,7 @@ func (g *gatewayReports) entry(snap *state.Snapshot, id string) *gatewayReport {
 			}
 		}
 	}
+
 	g.byID[id] = &gatewayReport{}
 	return g.byID[id]
 }
@@ -96,10 +98,12 @@ func (g *gatewayReports) forget(id string) {
 func (g *gatewayReports) hasNewProgress(snap *state.Snapshot, report machine.ReportGateway) bool {
 	g.lock(snap)
 	defer g.mu.Unlock()
+
 	entry := g.entry(snap, report.ID)
 	if !slices.Equal(entry.draining, report.Draining) {
 		return true
 	}
+
 	submitted := entry.submitted
 	return report.Applied != nil && submitted.IsBefore(*report.Applied) && submitted.IsBefore(snap.Gauges().LastStop)
 }
@@ -108,6 +112,7 @@ func (g *gatewayReports) hasNewProgress(snap *state.Snapshot, report machine.Rep
 func (g *gatewayReports) recordSubmitted(snap *state.Snapshot, report machine.ReportGateway) {
 	g.lock(snap)
 	defer g.mu.Unlock()
+
 	g.entry(snap, report.ID).draining = report.Draining
 	if report.Applied != nil {
 		g.entry(snap, report.ID).submitted = *report.Applied
@@ -120,6 +125,7 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 	now core.Timestamp) (needsURLs bool) {
 	urlBytes := core.Footprint(report.URLs)
 	trafficBytes := core.Footprint(report.Traffic)
+
 	g.lock(snap)
 	defer g.mu.Unlock()
 	entry := g.entry(snap, report.ID)
@@ -129,12 +135,14 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 		entry.sharedAt = now
 	}
 	entry.startedAt = report.StartedAt
+
 	entry.isCurrent = report.Error == "" && applied != nil && !applied.IsBefore(snap.Gauges().LastStop)
 	if entry.isCurrent {
 		entry.currentAt = now
 	} else if report.Error != "" {
 		entry.currentAt = now.Add(-time.Duration(max(report.ErrorSeconds, 0)) * time.Second)
 	}
+
 	if report.URLs != nil {
 		entry.hasURLs = true
 		entry.urls = nil
@@ -142,12 +150,14 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 			entry.urls = report.URLs
 		}
 	}
+
 	if report.Traffic != nil {
 		entry.traffic = nil
 		if g.reserve(&entry.trafficBytes, trafficBytes) {
 			entry.traffic = report.Traffic
 		}
 	}
+
 	return !entry.hasURLs
 }
 
@@ -158,6 +168,7 @@ func (g *gatewayReports) reserve(held *int, bytes int) bool {
 	if g.detailBytes+bytes > maxGatewayDetailBytes {
 		return false
 	}
+
 	g.detailBytes += bytes
 	*held = bytes
 	return true
@@ -167,6 +178,7 @@ func (g *gatewayReports) reserve(held *int, bytes int) bool {
 func (g *gatewayReports) describe(snap *state.Snapshot, now core.Timestamp) []types.Gateway {
 	g.lock(snap)
 	defer g.mu.Unlock()
+
 	gateways := []types.Gateway{}
 	for stored := range snap.Gateways() {
 		report := cmp.Or(g.byID[stored.ID], &gatewayReport{})
@@ -180,13 +192,17 @@ func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt,
 	knownSince := max(termStartedAt, stored.SeenAt)
 	silence := now.Sub(cmp.Or(report.receivedAt, knownSince))
 	lag := max(now.Sub(cmp.Or(report.currentAt, knownSince)), 0)
+
 	g := types.Gateway{ID: stored.ID, Version: stored.Version, User: stored.User, LagSeconds: int(lag.Seconds())}
+	isSilent := silence >= core.GatewayTimeout
+	isLateWithoutReport := stored.IsLate && report.receivedAt == 0
+	hasLastingProblem := report.problem != "" && lag >= core.GatewayTimeout
 	switch {
-	case silence >= core.GatewayTimeout || stored.IsLate && report.receivedAt == 0:
+	case isSilent || isLateWithoutReport:
 		g.State = types.GatewayUnreachable
 		g.Problem = fmt.Sprintf("The gateway %s has not reported for at least %s. Check its log, its credentials and its "+
 			"network. If it no longer exists, remove it with DELETE /v2/gateways/%[1]s.", g.ID, format.Duration(silence))
-	case stored.IsLate || report.problem != "" && lag >= core.GatewayTimeout:
+	case stored.IsLate || hasLastingProblem:
 		g.State = types.GatewayStale
 		g.Problem = fmt.Sprintf("The routes of the gateway %s have been outdated for %s. Check its log.", g.ID, format.Duration(lag))
 		if report.problem != "" {
@@ -198,7 +214,9 @@ func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt,
 		g.State = types.GatewayCurrent
 		g.LagSeconds = 0
 	}
-	if g.Problem == "" && report.sharedAt != 0 && now.Sub(report.sharedAt) < gatewaySilence {
+
+	isIDShared := report.sharedAt != 0 && now.Sub(report.sharedAt) < gatewaySilence
+	if g.Problem == "" && isIDShared {
 		g.Problem = fmt.Sprintf("Several gateways use the ID %s, so deployments wait for only one of them. Give each gateway "+
 			"its own --hostname.", g.ID)
 	}
@@ -210,6 +228,7 @@ func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt,
 func (g *gatewayReports) trafficOf(snap *state.Snapshot, id core.PathID, now core.Timestamp) ([]string, []types.VersionTraffic) {
 	g.lock(snap)
 	defer g.mu.Unlock()
+
 	var urls []string
 	byName := map[string]types.VersionTraffic{}
 	for _, report := range g.byID {
@@ -227,6 +246,7 @@ func (g *gatewayReports) trafficOf(snap *state.Snapshot, id core.PathID, now cor
 			byName[name] = sum
 		}
 	}
+
 	slices.Sort(urls)
 	urls = slices.Compact(urls)
 	newestFirst := func(a, b types.VersionTraffic) int { return cmp.Compare(b.Version, a.Version) }

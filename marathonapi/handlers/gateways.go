@@ -56,17 +56,22 @@ func (s *Server) listGateways(r *request) error {
 func (s *Server) receiveGatewayReport(r *request) error {
 	audit := auth.AuditRecordFrom(r.Request().Context())
 	audit.SetRoutine(true)
+
 	if s.etcd().UnresponsiveSeconds > 0 {
 		return core.Errorf(core.Unavailable, "This server cannot reach etcd, so it may no longer be the leader.")
 	}
 	if !r.actor.IsGateway() {
-		return r.respond(http.StatusOK, types.GatewayReceipt{Expected: events.ID(r.snap.Term, 0, 0),
-			Rejection: `The gateway's user needs the permissions "view,gateway /".`})
+		return r.respond(http.StatusOK, types.GatewayReceipt{
+			Expected:  events.ID(r.snap.Term, 0, 0),
+			Rejection: `The gateway's user needs the permissions "view,gateway /".`,
+		})
 	}
+
 	report, err := readGatewayReport(r)
 	if err != nil {
 		return err
 	}
+
 	command := machine.ReportGateway{ID: report.ID, Version: report.Version, Draining: report.Draining}
 	if r.actor != nil {
 		command.User = r.actor.Name
@@ -75,6 +80,7 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	if isValid && term == r.snap.Term {
 		command.Applied = &position
 	}
+
 	now := core.NewTimestamp(s.now())
 	stored, isKnown := r.snap.Gateway(report.ID)
 	audit.SetRoutine(isKnown)
@@ -83,12 +89,14 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	if !isKnown || isGatewayOutdated(stored, command, now) || s.gateways.hasNewProgress(r.snap, command) {
 		err = s.submitGatewayReport(r, command)
 	}
+
 	// If the gateway is registered, the error is temporary, and the next report submits the progress again.
 	if err != nil && !isKnown {
 		audit.SetRoutine(true)
 		receipt.Rejection = err.Error()
 		return r.respond(http.StatusOK, receipt)
 	}
+
 	receipt.NeedsURLs = s.gateways.record(r.snap, report, command.Applied, now)
 	receipt.Gateways = max(1, r.snap.GatewayCount())
 	stored, isKnown = s.loop.Snapshot().Gateway(report.ID) // This report may have shown that the gateway has caught up.
@@ -101,16 +109,18 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var report types.GatewayReport
-	err = json.Unmarshal(body, &report)
-	switch {
-	case err != nil:
+	if err := json.Unmarshal(body, &report); err != nil {
 		return nil, badRequest("Invalid gateway report: " + err.Error())
+	}
+	switch {
 	case !gatewayIDPattern.MatchString(report.ID):
 		return nil, core.NewValidationError("/id", "must have 1 to 300 letters, digits, periods, colons, hyphens or underscores")
 	case !gatewayVersionPattern.MatchString(report.Version):
 		return nil, core.NewValidationError("/version", "must have at most 100 printable ASCII characters")
 	}
+
 	report.Draining = slices.Clone(report.Draining[:min(len(report.Draining), types.MaxDrainingInstances)])
 	report.Draining = slices.DeleteFunc(report.Draining, func(id core.InstanceID) bool {
 		_, exists := r.snap.Instance(id)
@@ -122,19 +132,22 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 
 // isGatewayOutdated reports whether a report would change the stored row of a gateway.
 func isGatewayOutdated(stored *core.Gateway, report machine.ReportGateway, now core.Timestamp) bool {
-	return stored.Version != report.Version || stored.User != report.User || stored.IsLate && report.Applied != nil ||
-		now.Sub(stored.SeenAt) >= core.GatewayRefreshInterval
+	hasChanged := stored.Version != report.Version || stored.User != report.User
+	mayHaveCaughtUp := stored.IsLate && report.Applied != nil
+	isRefreshDue := now.Sub(stored.SeenAt) >= core.GatewayRefreshInterval
+	return hasChanged || mayHaveCaughtUp || isRefreshDue
 }
 
 func (s *Server) submitGatewayReport(r *request, command machine.ReportGateway) error {
 	ctx, cancel := context.WithTimeout(r.Request().Context(), gatewaySubmitTimeout)
 	defer cancel()
+
 	// Positions are meaningless in another term, and a restore can start a new term while the request is being read.
 	if s.loop.Snapshot().Term != r.snap.Term {
 		return core.Errorf(core.Unavailable, "The leader has changed.")
 	}
-	_, err := s.loop.Submit(ctx, command)
-	if err != nil {
+
+	if _, err := s.loop.Submit(ctx, command); err != nil {
 		return err
 	}
 	s.gateways.recordSubmitted(r.snap, command)
@@ -146,13 +159,14 @@ func (s *Server) removeGateway(r *request) error {
 	if !r.actor.IsGateway() {
 		return auth.Denied(auth.Gateway, `the server, and "view" on /`)
 	}
+
 	id := r.vars["gateway"]
 	_, isKnown := r.snap.Gateway(id)
 	if !isKnown {
 		return core.Errorf(core.NotFound, "There is no gateway %q. GET /v2/gateways lists the gateways.", id)
 	}
-	_, err := s.loop.Submit(r.Request().Context(), machine.RemoveGateway{ID: id})
-	if err != nil {
+
+	if _, err := s.loop.Submit(r.Request().Context(), machine.RemoveGateway{ID: id}); err != nil {
 		return err
 	}
 	s.gateways.forget(id)
@@ -170,6 +184,7 @@ func (s *Server) gatewayProblems(snap *state.Snapshot) (problem string, count in
 			problem = g.Problem
 		}
 	}
+
 	if count > 1 {
 		problem = format.Count(count, "gateway") + " need attention. " + problem
 	}

@@ -27,6 +27,7 @@ func (s *Server) getGroup(r *request) error {
 	if !ok {
 		return doesNotExist("Group", id)
 	}
+
 	embed := r.groupEmbeds()
 	if !embed.Stats && r.respondIfNotModified() {
 		return nil
@@ -48,13 +49,17 @@ type groupChildren struct {
 
 // childrenBelow returns the apps, pods and groups below a group that the client may view.
 func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
-	children := &groupChildren{apps: map[core.PathID][]render.ListedApp{}, pods: map[core.PathID][]*core.Pod{},
-		groups: map[core.PathID][]core.Group{}}
+	children := &groupChildren{
+		apps:   map[core.PathID][]render.ListedApp{},
+		pods:   map[core.PathID][]*core.Pod{},
+		groups: map[core.PathID][]core.Group{},
+	}
 	restricted := r.actor.IsRestricted()
 	add := func(spec core.RunSpec, revision uint64) bool {
 		if restricted && !r.actor.Allowed(auth.View, spec.SpecID()) {
 			return true
 		}
+
 		parent := spec.SpecID().Parent()
 		switch v := spec.(type) {
 		case *core.App:
@@ -64,6 +69,7 @@ func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
 		}
 		return true
 	}
+
 	if tree == core.Tree(r.snap) && !restricted {
 		r.snap.SpecRevisions(id)(add)
 	} else {
@@ -71,6 +77,7 @@ func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
 			add(spec, 0)
 		}
 	}
+
 	for g := range tree.GroupsBelow(id) {
 		if restricted && !r.actor.AllowedBelow(auth.View, g.ID) {
 			continue
@@ -84,11 +91,13 @@ func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
 // writeGroup encodes a group and its embedded parts, with the fields in Marathon's order.
 func (s *Server) writeGroup(e *render.Encoder, r *request, tree core.Tree, g core.Group, embed render.Embeds, children *groupChildren) {
 	e.StrField(`{"id":`, string(g.ID))
+
 	e.Raw(`,"apps":[`)
 	first := true
 	if embed.Apps {
 		s.caches.WriteApps(e, r.snap, children.apps[g.ID], embed, &first)
 	}
+
 	e.Raw(`],"pods":[`)
 	first = true
 	if embed.Pods {
@@ -98,6 +107,7 @@ func (s *Server) writeGroup(e *render.Encoder, r *request, tree core.Tree, g cor
 			e.FlushIfFull()
 		}
 	}
+
 	e.Raw(`],"groups":[`)
 	first = true
 	if embed.Groups {
@@ -106,6 +116,7 @@ func (s *Server) writeGroup(e *render.Encoder, r *request, tree core.Tree, g cor
 			s.writeGroup(e, r, tree, child, embed, children)
 		}
 	}
+
 	e.Raw(`],"dependencies":[`)
 	for i, d := range g.Dependencies {
 		if i > 0 {
@@ -113,6 +124,7 @@ func (s *Server) writeGroup(e *render.Encoder, r *request, tree core.Tree, g cor
 		}
 		e.Str(string(d))
 	}
+
 	e.Raw(`],"version":`)
 	e.Timestamp(r.snap.VisibleVersion(tree.TreeVersion())) // every group reports the version of the whole tree
 	if g.EnforceRole != nil {
@@ -141,6 +153,7 @@ func (s *Server) listGroupVersions(r *request) error {
 	if _, ok := r.snap.Group(id); !ok {
 		return doesNotExist("Group", id)
 	}
+
 	out := []core.Timestamp{}
 	for root := range r.snap.Roots() {
 		if root.Amends != 0 {
@@ -154,6 +167,7 @@ func (s *Server) listGroupVersions(r *request) error {
 		}
 		out = append(out, root.Version)
 	}
+
 	slices.Reverse(out)
 	return r.respond(http.StatusOK, out)
 }
@@ -163,14 +177,19 @@ func (s *Server) getGroupVersion(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	id, _ := r.id()
-	if tree, ok := r.snap.RootAt(version); ok {
-		if g, ok := tree.Group(id); ok {
-			embed := r.groupEmbeds() // apps in an old version have no runtime state to embed
-			return s.respondGroup(r, tree, g, render.Embeds{Groups: embed.Groups, Apps: embed.Apps, Pods: embed.Pods})
-		}
+	tree, ok := r.snap.RootAt(version)
+	if !ok {
+		return doesNotExist("Group", id)
 	}
-	return doesNotExist("Group", id)
+	g, ok := tree.Group(id)
+	if !ok {
+		return doesNotExist("Group", id)
+	}
+
+	embed := r.groupEmbeds() // Apps in an old version have no runtime state to embed.
+	return s.respondGroup(r, tree, g, render.Embeds{Groups: embed.Groups, Apps: embed.Apps, Pods: embed.Pods})
 }
 
 func (s *Server) createGroup(r *request) error {
@@ -178,12 +197,14 @@ func (s *Server) createGroup(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	res, err := s.update(r, r.boolParam("force"), nil, func(tree core.Tree) (core.Change, error) {
 		return r.groupChange(id, body, true, tree)
 	})
 	if err != nil {
 		return err
 	}
+
 	s.setLocation(r, string(bodyGroupID(id, body)))
 	return r.respondDeployment(http.StatusCreated, res)
 }
@@ -192,10 +213,11 @@ func (s *Server) createGroup(r *request) error {
 // change name the parent of the group that the URL addresses, regardless of the ID in the body.
 func (r *request) groupChange(path core.PathID, body []byte, create bool, tree core.Tree) (core.Change, error) {
 	ch, err := r.definitions.PutGroup(path, body, create, tree)
-	if err == nil {
-		ch.GroupID = path.Parent()
+	if err != nil {
+		return ch, err
 	}
-	return ch, err
+	ch.GroupID = path.Parent()
+	return ch, nil
 }
 
 // bodyGroupID returns the ID in a request body, resolved against path. It returns path if the body has no valid ID.
@@ -206,6 +228,7 @@ func bodyGroupID(path core.PathID, body []byte) core.PathID {
 	if json.Unmarshal(body, &b) != nil || b.ID == "" {
 		return path
 	}
+
 	if id, err := core.ParsePath(b.ID, path); err == nil {
 		return id
 	}
@@ -217,7 +240,9 @@ func (s *Server) putGroup(r *request) error {
 	if err != nil {
 		return err
 	}
-	r.isScaling, r.hasCounts = definitions.HasScaleBy(body), true
+
+	r.isScaling = definitions.HasScaleBy(body)
+	r.hasCounts = true
 	res, err := s.update(r, r.boolParam("force"), nil, func(tree core.Tree) (core.Change, error) {
 		return r.groupChange(id, body, false, tree)
 	})
@@ -233,6 +258,7 @@ func (s *Server) patchGroup(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = s.update(r, false, nil, func(tree core.Tree) (core.Change, error) {
 		return r.definitions.PatchGroup(id, body, tree)
 	})
@@ -255,6 +281,7 @@ func (s *Server) deleteGroup(r *request) error {
 		}
 		return r.definitions.RemoveGroup(id, tree)
 	})
+
 	if err != nil {
 		return err
 	}

@@ -49,16 +49,19 @@ func (s *Server) forwardingNodes(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		for _, a := range agents {
-			switch {
-			case a.Unreachable:
-			case a.Closed:
+			if a.Unreachable {
+				continue
+			}
+			if a.Closed {
 				closed = append(closed, a.Host)
-			default:
+			} else {
 				open = append(open, a.Host)
 			}
 		}
 	}
+
 	if len(open) == 0 {
 		open = closed
 	}
@@ -107,6 +110,7 @@ func (s *Server) handoverWarnings(backup *state.View) []string {
 			ids = append(ids, string(h.ID))
 		}
 	}
+
 	if len(ids) == 0 {
 		return nil
 	}

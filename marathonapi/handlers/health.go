@@ -27,7 +27,8 @@ const (
 func (s *Server) getHealth(r *request) error {
 	h := types.Health{Storage: s.storageStatus(r.snap)}
 	h.Problems = storageProblems(h.Storage)
-	if h.Healthy = len(h.Problems) == 0; !h.Healthy {
+	h.Healthy = len(h.Problems) == 0
+	if !h.Healthy {
 		return r.respond(http.StatusServiceUnavailable, h)
 	}
 	return r.respond(http.StatusOK, h)
@@ -43,15 +44,21 @@ func (s *Server) getInstallation(r *request) error {
 
 func (s *Server) storageStatus(snap *state.Snapshot) types.Storage {
 	c := snap.Capacity()
-	return types.Storage{StateBytes: snap.Usage(core.WholeTree), BudgetBytes: c.Budget, UserBudgetBytes: c.UserBudget,
-		Etcd: s.etcd()}
+	return types.Storage{
+		StateBytes:      snap.Usage(core.WholeTree),
+		BudgetBytes:     c.Budget,
+		UserBudgetBytes: c.UserBudget,
+		Etcd:            s.etcd(),
+	}
 }
 
 // largestUsage lists the top-level groups, apps and job prefixes that use the most of the state budget.
 func largestUsage(snap *state.Snapshot) []core.PathUsage {
 	list := slices.DeleteFunc(snap.UsageByPath(core.WholeTree), func(u core.PathUsage) bool {
 		parent := u.Path.Parent()
-		return u.Path == core.Root || u.Path == core.JobsRoot || parent != core.Root && parent != core.JobsRoot
+		isRoot := u.Path == core.Root || u.Path == core.JobsRoot
+		isTopLevel := parent == core.Root || parent == core.JobsRoot
+		return isRoot || !isTopLevel
 	})
 	return list[:min(len(list), maxLargestPaths)]
 }
@@ -60,6 +67,8 @@ func largestUsage(snap *state.Snapshot) []core.PathUsage {
 func storageProblems(s types.Storage) (problems []string) {
 	const guide = `See "Recovering from a full etcd" in the manual.`
 	etcd := s.Etcd
+	hasQuota := etcd.QuotaBytes != 0
+
 	switch {
 	case etcd.Full:
 		problems = append(problems, "etcd is full (NOSPACE alarm) and rejects all writes, so failed tasks are not "+
@@ -70,15 +79,15 @@ func storageProblems(s types.Storage) (problems []string) {
 			"and reachable.", format.Duration(time.Duration(etcd.UnresponsiveSeconds)*time.Second)))
 	case etcd.WriteError != "":
 		problems = append(problems, format.Sentence("etcd does not accept writes: "+etcd.WriteError))
-	case etcd.QuotaBytes == 0:
-	case etcd.UsedBytes > etcd.QuotaBytes*state.StoreRejectPercent/100:
+	case hasQuota && etcd.UsedBytes > etcd.QuotaBytes*state.StoreRejectPercent/100:
 		problems = append(problems, fmt.Sprintf("etcd is almost full: %s of its quota of %s are in use, so new work is "+
 			"rejected. %s", format.Bytes(etcd.UsedBytes), format.Bytes(etcd.QuotaBytes), guide))
-	case etcd.FileBytes > etcd.QuotaBytes*fileFullPercent/100:
+	case hasQuota && etcd.FileBytes > etcd.QuotaBytes*fileFullPercent/100:
 		problems = append(problems, fmt.Sprintf("etcd's database file is close to its quota (%s of %s), although only "+
 			"%s are in use. Defragment it. %s", format.Bytes(etcd.FileBytes), format.Bytes(etcd.QuotaBytes),
 			format.Bytes(etcd.UsedBytes), guide))
 	}
+
 	if s.BudgetBytes > 0 && s.StateBytes > s.BudgetBytes*budgetFullPercent/100 {
 		problems = append(problems, fmt.Sprintf("The state budget is exhausted: %s of %s are in use, so new work is "+
 			"rejected. Delete apps, jobs or runs, or raise the budget.", format.Bytes(s.StateBytes),

@@ -96,6 +96,7 @@ func listJobs(c *dialect.Call) error {
 	if err != nil {
 		return err
 	}
+
 	d := core.Dialect(c.Query("dialect"))
 	if !slices.Contains([]core.Dialect{"", core.Metronome, core.Chronos, core.Workflows}, d) {
 		return badRequest("The query parameter dialect must be metronome, chronos or workflow.")
@@ -121,11 +122,13 @@ func pauseJob(paused bool) jobHandler {
 		if err != nil {
 			return err
 		}
+
 		after := *e
 		if stored, ok := c.View.Job(e.Key); ok && !c.DryRun {
 			after = *stored
 		} else {
-			after.Job, after.State.HandledUntil = ch.Put[0], c.Now
+			after.Job = ch.Put[0]
+			after.State.HandledUntil = c.Now
 		}
 		return c.JSON(http.StatusOK, c.Summary(&after))
 	}
@@ -140,11 +143,12 @@ func importRuns(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
 	if err := json.Unmarshal(body, &h); err != nil {
 		return badRequest("Invalid JSON: " + err.Error())
 	}
+
 	rows, err := jobs.ImportedRuns(&h, e.Key)
-	if err == nil {
-		_, err = c.SubmitRunCommand("import-history", e.Key,
-			machine.ImportHistory{Job: e.Key, Counters: h.JobCounters, Runs: rows})
+	if err != nil {
+		return err
 	}
+	_, err = c.SubmitRunCommand("import-history", e.Key, machine.ImportHistory{Job: e.Key, Counters: h.JobCounters, Runs: rows})
 	return c.NoBody(http.StatusNoContent, err)
 }
 
@@ -154,10 +158,11 @@ func setJobProgress(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
 		return err
 	}
 	var p types.JobProgress
-	err = json.Unmarshal(body, &p)
-	switch {
-	case err != nil:
+	if err := json.Unmarshal(body, &p); err != nil {
 		return badRequest("Invalid JSON: " + err.Error())
+	}
+
+	switch {
 	case !p.Stage.IsCopy() && !p.Stage.IsHeld():
 		return core.NewValidationError("/stage", "must be disabled, copied, heldOld or heldNew")
 	case p.HandledUntil < 0 || p.HandledUntil > c.Now.Add(time.Minute):
@@ -165,6 +170,7 @@ func setJobProgress(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
 	case len(p.SucceededParents) > len(e.Parents):
 		return core.NewValidationError("/succeededParents", "must list only parents of the job")
 	}
+
 	_, err = c.SubmitRunCommand("import-progress", e.Key,
 		machine.SetJobStage{Job: e.Key, Stage: p.Stage, HandledUntil: p.HandledUntil, SucceededParents: p.SucceededParents})
 	return c.NoBody(http.StatusNoContent, err)

@@ -24,12 +24,14 @@ func (s *Server) abdicate(r *request) error {
 	if !s.leader.Leading() {
 		return noLeaderError()
 	}
+
 	backup, restore := r.QueryParam("backup"), r.QueryParam("restore")
 	for _, uri := range []string{backup, restore} {
 		if err := validateBackupURI(uri); err != nil {
 			return err
 		}
 	}
+
 	abdication := Abdication{Backup: backup, Restore: restore, Deploy: func(b *VerifiedBackup) error {
 		_, err := s.restore(r, b, false)
 		return err
@@ -46,15 +48,16 @@ func validateBackupURI(uri string) error {
 	if uri == "" {
 		return nil
 	}
+
 	u, err := url.Parse(uri)
-	message := ""
-	switch {
-	case err != nil:
-		message = "URI has invalid syntax."
-	case u.Scheme != "file" || u.Host != "" && u.Host != "localhost" || len(u.Path) < len("/x"):
-		message = "Invalid URI or unsupported scheme: " + uri
-	default:
-		return nil
+	if err != nil {
+		return core.NewValidationError("/", "URI has invalid syntax.")
 	}
-	return core.NewValidationError("/", message)
+
+	isLocal := u.Host == "" || u.Host == "localhost"
+	hasPath := len(u.Path) >= len("/x")
+	if u.Scheme != "file" || !isLocal || !hasPath {
+		return core.NewValidationError("/", "Invalid URI or unsupported scheme: "+uri)
+	}
+	return nil
 }

@@ -31,23 +31,34 @@ func (s *Server) taskLog(ctx context.Context, r *request, box sandbox) (err erro
 	if opts.Streams == nil {
 		return badRequest("The query parameter stream must be stdout or stderr. Omit it to get both.")
 	}
-	if opts.Tail, err = r.intParam("tail", inspect.AllLines, math.MaxInt32); err != nil {
+	opts.Tail, err = r.intParam("tail", inspect.AllLines, math.MaxInt32)
+	if err != nil {
 		return err
 	}
+
 	out := &taskOutput{r: r, contentType: typeText + "; charset=utf-8"}
 	if r.boolParam("follow") && r.Request().Method == http.MethodGet {
 		opts.Follow = func() bool { return !s.taskCondition(box).IsTerminal() }
-		for err == nil && ctx.Err() == nil && s.taskCondition(box).IsLaunching() {
-			_, err = out.Write(nil)
-			time.Sleep(startPollInterval)
-		}
+		s.waitForLaunch(ctx, box, out)
 	}
+
 	launching := s.taskCondition(box).IsLaunching()
 	err = box.engine.Log(ctx, box.Task, opts, out)
 	if e, ok := errors.AsType[*core.Error](err); ok && e.Kind == core.NotFound && launching {
 		err = nil
 	}
 	return out.finish(ctx, box, err)
+}
+
+// waitForLaunch waits until a task is no longer launching, ctx is canceled or the client disconnects.
+func (s *Server) waitForLaunch(ctx context.Context, box sandbox, out *taskOutput) {
+	for ctx.Err() == nil && s.taskCondition(box).IsLaunching() {
+		_, err := out.Write(nil)
+		time.Sleep(startPollInterval)
+		if err != nil {
+			return
+		}
+	}
 }
 
 // intParam parses a query parameter as an integer from 0 to limit. It returns fallback if the parameter is missing or
@@ -57,6 +68,7 @@ func (r *request) intParam(name string, fallback, limit int) (int, error) {
 	if value == "" {
 		return fallback, nil
 	}
+
 	n, err := strconv.Atoi(value)
 	if err != nil || n < 0 || n > limit {
 		return 0, badRequest(fmt.Sprintf("The query parameter %s must be a number from 0 to %d, not %q.", name, limit, value))
@@ -71,11 +83,16 @@ func (s *Server) taskFiles(ctx context.Context, r *request, box sandbox) error {
 	if err != nil {
 		return box.clientError(ctx, err)
 	}
+
 	slices.SortFunc(files, func(a, b core.File) int {
 		return cmp.Or(compareTrueFirst(a.Dir, b.Dir), cmp.Compare(a.Name, b.Name))
 	})
-	return r.respond(http.StatusOK, types.Directory{Task: box.ID, Path: dir, Total: len(files),
-		Files: append([]core.File{}, files[:min(len(files), maxFiles)]...)})
+	return r.respond(http.StatusOK, types.Directory{
+		Task:  box.ID,
+		Path:  dir,
+		Total: len(files),
+		Files: append([]core.File{}, files[:min(len(files), maxFiles)]...),
+	})
 }
 
 func compareTrueFirst(a, b bool) int {
@@ -95,7 +112,8 @@ func (s *Server) taskDownload(ctx context.Context, r *request, box sandbox) erro
 		return err
 	}
 	out := &taskOutput{r: r, contentType: "application/octet-stream", filename: path.Base(file)}
-	return out.finish(ctx, box, box.engine.Download(ctx, box.Task, file, out))
+	err := box.engine.Download(ctx, box.Task, file, out)
+	return out.finish(ctx, box, err)
 }
 
 // taskOutput streams a task's log or file to the client. The response starts with the first write, so an error before
@@ -119,6 +137,7 @@ func (o *taskOutput) Write(data []byte) (int, error) {
 			h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": o.filename}))
 		}
 	}
+
 	n, err := w.Write(data)
 	_ = http.NewResponseController(w.Writer).Flush() // a failure is reported by the next write
 	return n, err

@@ -20,9 +20,13 @@ type httpStats struct {
 	registry *metrics.Registry
 }
 
-var statusMeters = [6]string{1: "http.responses.1xx.rate.meter", 2: "http.responses.2xx.rate.meter",
+var statusMeters = [6]string{
+	1: "http.responses.1xx.rate.meter",
+	2: "http.responses.2xx.rate.meter",
 	3: "http.responses.3xx.rate.meter",
-	4: "http.responses.4xx.rate.meter", 5: "http.responses.5xx.rate.meter"}
+	4: "http.responses.4xx.rate.meter",
+	5: "http.responses.5xx.rate.meter",
+}
 
 // methodTimers maps an HTTP method to the name of its timer metric. Unlisted methods share one timer.
 var methodTimers = map[string]string{}
@@ -37,6 +41,7 @@ func (h *httpStats) middleware(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		h.active.Add(1)
 		defer h.active.Add(-1)
+
 		start := time.Now()
 		err := next(c)
 		if err != nil {
@@ -51,6 +56,7 @@ func (h *httpStats) record(c echo.Context, elapsed time.Duration) {
 	if n := c.Response().Status / 100; n > 0 && n < len(statusMeters) {
 		h.registry.Mark(statusMeters[n])
 	}
+
 	size := int(c.Response().Size)
 	if isEventsPath(c.Request().URL.Path) {
 		h.registry.Count("http.responses.event-stream.size.counter.bytes", size)
@@ -58,12 +64,14 @@ func (h *httpStats) record(c echo.Context, elapsed time.Duration) {
 	if types.IsStreamPath(c.Request().URL.Path) {
 		return // the lifetime of a stream would distort the request durations
 	}
+
 	name := "http.responses.size.counter.bytes"
 	if c.Response().Header().Get("Content-Encoding") == "gzip" {
 		name = "http.responses.size.gzipped.counter.bytes"
 	}
 	h.registry.Count(name, size)
 	h.registry.Count("http.requests.size.counter.bytes", int(max(c.Request().ContentLength, 0)))
+
 	h.registry.Time("http.requests.duration.timer.seconds", elapsed)
 	timer := methodTimers[c.Request().Method]
 	if timer == "" {
@@ -85,12 +93,19 @@ func (s *Server) setGauges() {
 			return n
 		}
 	}
+
 	registry.SetGauge("apps.active.gauge", countSpecs(false))
 	registry.SetGauge("pods.active.gauge", countSpecs(true))
 	registry.SetGauge("groups.active.gauge", func() float64 { return float64(s.loop.Snapshot().GroupCount()) })
 	registry.SetGauge("deployments.active.gauge", func() float64 { return float64(s.loop.Snapshot().DeploymentCount()) })
-	registry.SetGauge("instances.running.gauge", func() float64 { _, n := s.loop.Snapshot().Totals(); return float64(n) })
-	registry.SetGauge("instances.staged.gauge", func() float64 { n, _ := s.loop.Snapshot().Totals(); return float64(n) })
+	registry.SetGauge("instances.running.gauge", func() float64 {
+		_, running := s.loop.Snapshot().Totals()
+		return float64(running)
+	})
+	registry.SetGauge("instances.staged.gauge", func() float64 {
+		staged, _ := s.loop.Snapshot().Totals()
+		return float64(staged)
+	})
 	registry.SetGauge("stadion.instances.waiting.gauge", func() float64 { return float64(s.loop.Snapshot().WaitingCount()) })
 	registry.SetGauge("stadion.daemons.missing.gauge", func() float64 { return float64(s.loop.Snapshot().MissingDaemons()) })
 	registry.SetGauge("stadion.instances.outdated.gauge", func() float64 { return float64(s.loop.Snapshot().OutdatedTotal()) })
@@ -100,6 +115,7 @@ func (s *Server) setGauges() {
 		}
 		return 0
 	})
+
 	for name, value := range map[string]func(state.Gauges) int{
 		"instances.launch-overdue.gauge":         func(g state.Gauges) int { return g.Overdue },
 		"instances.inflight-kills.gauge":         func(g state.Gauges) int { return g.Kills },
@@ -112,6 +128,7 @@ func (s *Server) setGauges() {
 	} {
 		registry.SetGauge(name, func() float64 { return float64(value(s.loop.Snapshot().Gauges())) })
 	}
+
 	for name, value := range map[string]func(state.JobTotals) int{
 		"jobs.active.gauge":          func(t state.JobTotals) int { return t.Active },
 		"stadion.jobs.defined.gauge": func(t state.JobTotals) int { return t.Jobs },
@@ -120,6 +137,7 @@ func (s *Server) setGauges() {
 	} {
 		registry.SetGauge(name, func() float64 { return float64(value(s.loop.Snapshot().JobTotals())) })
 	}
+
 	registry.SetGauge("uptime.gauge.seconds", func() float64 {
 		return s.now().Sub(s.started).Truncate(time.Millisecond).Seconds()
 	})

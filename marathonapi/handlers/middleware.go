@@ -21,16 +21,21 @@ func (s *Server) middleware() []echo.MiddlewareFunc {
 	chain = append(chain, s.setHeaders, s.limitBody, s.limitMemory)
 	if !s.cfg.NoCompression {
 		chain = append(chain, middleware.GzipWithConfig(middleware.GzipConfig{
-			Level: 1, MinLength: compressionMinLength,
-			// Compress only responses to GET, as Marathon does. Do not compress streams or the responses of the job
-			// APIs. The go-metronome client cannot read compressed responses.
-			Skipper: func(c echo.Context) bool {
-				r := c.Request()
-				return r.Method != http.MethodGet || types.IsStreamPath(r.URL.Path) || dialectOf(r.URL.Path) != ""
-			},
+			Level:     1,
+			MinLength: compressionMinLength,
+			Skipper:   skipsCompression,
 		}))
 	}
 	return chain
+}
+
+// skipsCompression reports whether a response must be sent uncompressed. As in Marathon, only responses to GET are
+// compressed. Streams are never compressed, and neither are the responses of the job APIs, because the go-metronome
+// client cannot read compressed responses.
+func skipsCompression(c echo.Context) bool {
+	r := c.Request()
+	isJobAPI := dialectOf(r.URL.Path) != ""
+	return r.Method != http.MethodGet || types.IsStreamPath(r.URL.Path) || isJobAPI
 }
 
 // limitConcurrency limits the number of requests in progress and rejects additional requests with 503. Streams are
@@ -41,6 +46,7 @@ func (s *Server) limitConcurrency(next echo.HandlerFunc) echo.HandlerFunc {
 		if types.IsStreamPath(c.Request().URL.Path) {
 			return next(c)
 		}
+
 		defer s.inflight.Add(-1)
 		if s.inflight.Add(1) > limit {
 			return c.String(http.StatusServiceUnavailable,
@@ -71,6 +77,7 @@ func (s *Server) setCORSHeaders(r *http.Request, h http.Header) {
 	if len(s.cfg.AllowOrigins) == 0 {
 		return
 	}
+
 	origin := r.Header.Get("Origin")
 	h.Add("Vary", "Origin")
 	switch {
@@ -81,6 +88,7 @@ func (s *Server) setCORSHeaders(r *http.Request, h http.Header) {
 	default:
 		return
 	}
+
 	if requested := r.Header.Values("Access-Control-Request-Headers"); len(requested) > 0 {
 		h.Set("Access-Control-Allow-Headers", strings.Join(requested, ", "))
 	}

@@ -21,7 +21,9 @@ func (s *Server) moveProgress(r *request) (rows []types.EngineUsage) {
 	for _, name := range s.cfg.Offers.EngineNames() {
 		on(name)
 	}
+
 	for _, m := range s.engineMembers(r, core.Root, r.selectJobs(core.Root)) {
+		// An app or pod counts toward Mesos as long as one of its instances runs there.
 		home := m.Engine
 		for name, n := range m.Instances {
 			on(name).Instances += n
@@ -29,6 +31,7 @@ func (s *Server) moveProgress(r *request) (rows []types.EngineUsage) {
 				home = name
 			}
 		}
+
 		switch m.Kind {
 		case types.MemberApp:
 			on(home).Apps++
@@ -38,6 +41,7 @@ func (s *Server) moveProgress(r *request) (rows []types.EngineUsage) {
 			on(home).Jobs++
 		}
 	}
+
 	if len(usage) < 2 {
 		return nil
 	}

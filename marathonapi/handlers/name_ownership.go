@@ -17,6 +17,7 @@ func (s *Server) checkNames(r *request, tree core.Tree, ch core.Change) error {
 	if r.actor.Allowed(auth.Update, core.Root) || len(ownership.NewRequests(tree, ch.Put)) == 0 {
 		return nil
 	}
+
 	view := readWholeState(tree)
 	// A restored version gets new service ports if its old ones have been assigned again, so those do not conflict.
 	specs := deployments.ReleaseTakenPorts(view, ch, s.cfg.Plan)
@@ -34,7 +35,9 @@ func (s *Server) reservedPorts(r *request, tree core.Tree, ch core.Change) map[i
 		current, exists := core.Lookup[*core.App](tree, app.ID)
 		return !exists || !slices.Equal(current.ServicePorts(), app.ServicePorts())
 	}
-	if !r.actor.IsRestricted() && len(s.knownHandovers()) == 0 || !slices.ContainsFunc(ch.Put, mayNeedPort) {
+
+	mayConflict := r.actor.IsRestricted() || len(s.knownHandovers()) > 0
+	if !mayConflict || !slices.ContainsFunc(ch.Put, mayNeedPort) {
 		return nil
 	}
 	return s.names.ReservedPorts(readWholeState(tree), ch.Put)

@@ -21,7 +21,8 @@ func parseMediaRange(header string) mediaRange {
 	name, params, _ := strings.Cut(header, ";")
 	m := mediaRange{name: strings.ToLower(strings.TrimSpace(name)), quality: 1}
 	for p := range strings.SplitSeq(params, ";") {
-		switch key, value, _ := strings.Cut(strings.TrimSpace(p), "="); strings.ToLower(key) {
+		key, value, _ := strings.Cut(strings.TrimSpace(p), "=")
+		switch strings.ToLower(key) {
 		case "q":
 			if q, err := strconv.ParseFloat(value, 64); err == nil {
 				m.quality = q
@@ -54,6 +55,7 @@ func acceptedRanges(accept []string) (ranges []mediaRange) {
 	if strings.Trim(joined, ",") == "" {
 		return []mediaRange{{name: "*/*", quality: 1}}
 	}
+
 	for part := range strings.SplitSeq(joined, ",") {
 		ranges = append(ranges, parseMediaRange(part))
 	}
@@ -82,6 +84,7 @@ func pingType(accept []string) string {
 	slices.SortStableFunc(ranges, func(a, b mediaRange) int {
 		return cmp.Or(cmp.Compare(b.quality, a.quality), strings.Count(a.name, "*")-strings.Count(b.name, "*"))
 	})
+
 	for _, m := range ranges {
 		for _, offered := range []string{typeText, typeHTML, typeJSON} {
 			if m.specificity(offered) > 0 {
@@ -99,9 +102,11 @@ func pingType(accept []string) string {
 // client requests JSON with charset=utf-8, the response's Content-Type includes the same charset parameter.
 func (r *request) negotiateResponse(offered []string) error {
 	var matched mediaRange
-	if r.produces, matched = negotiate(r.Request().Header.Values("Accept"), offered); r.produces == "" {
+	r.produces, matched = negotiate(r.Request().Header.Values("Accept"), offered)
+	if r.produces == "" {
 		return echo.NewHTTPError(http.StatusNotAcceptable)
 	}
+
 	if res := r.Response(); strings.EqualFold(matched.charset, "utf-8") {
 		res.Before(func() {
 			if res.Status < http.StatusBadRequest && res.Header().Get(echo.HeaderContentType) == typeJSON {
@@ -128,7 +133,9 @@ func (r *request) checkContentType(route *Route) error {
 	if len(values) == 0 {
 		return nil
 	}
-	given, want := parseMediaRange(values[0]), route.Consumes
+
+	given := parseMediaRange(values[0])
+	want := route.Consumes
 	isMarathon := !route.IsExtension && strings.HasPrefix(route.Pattern, "/v2/")
 	switch {
 	case !isMarathon && req.ContentLength == 0:
@@ -138,6 +145,7 @@ func (r *request) checkContentType(route *Route) error {
 	case isMarathon && isJSONResource(route.Pattern):
 		want = typeJSON
 	}
+
 	if want != "" && given.name != "" && given.specificity(want) == 0 {
 		return echo.NewHTTPError(http.StatusUnsupportedMediaType)
 	}
@@ -150,6 +158,7 @@ func (r *request) rejectMalformedType() error {
 	if method := r.Request().Method; method == http.MethodGet || method == http.MethodPost {
 		return badRequest("The Content-Type header is not a media type. Send application/json.")
 	}
+
 	r.Response().Header().Del("Cache-Control")
 	r.Response().Header().Del("Expires")
 	if err := r.NoContent(http.StatusBadRequest); err != nil {

@@ -30,6 +30,7 @@ func (o *Offline) Get(ctx context.Context, path string) (status int, body []byte
 		return 0, nil, err
 	}
 	req.Header.Set("Accept", typeJSON)
+
 	response := httptest.NewRecorder()
 	o.server.Handler().ServeHTTP(response, req)
 	return response.Code, response.Body.Bytes(), nil

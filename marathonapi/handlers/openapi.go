@@ -62,6 +62,7 @@ func buildOpenAPI() ([]byte, error) {
 		}
 		item[strings.ToLower(r.Method)] = openAPIOperation(r, params)
 	}
+
 	return json.MarshalIndent(object{
 		"openapi": "3.1.0",
 		"info": object{"title": "Stadion", "version": "1.11",
@@ -86,6 +87,7 @@ func openAPIPath(r Route) (string, []object) {
 			"schema": object{"type": "string"}, "x-greedy": strings.HasSuffix(v, "+}")})
 		return "{" + name + "}"
 	})
+
 	for _, q := range r.Query {
 		params = append(params, object{"name": q, "in": "query", "required": false, "schema": querySchema(q)})
 	}
@@ -122,24 +124,31 @@ func openAPIOperation(r Route, params []object) object {
 	if len(params) > 0 {
 		op["parameters"] = params
 	}
+
 	if r.Body != nil {
 		op["requestBody"] = object{"required": true, "content": object{typeJSON: object{"schema": r.Body}}}
 	} else if r.Consumes != "" && r.Consumes != typeJSON {
 		op["requestBody"] = object{"required": true, "content": object{r.Consumes: object{}}}
 	}
+
 	codes := r.Success
 	if codes == nil {
 		codes = []int{http.StatusOK}
 	}
+
 	errorSchema := ref("Error")
 	if dialectOf(r.Pattern) != "" {
 		errorSchema = object{"type": "object", "properties": object{"message": stringSchema}}
 	}
 	responses := object{}
-	for code, description := range map[string]string{"401": "Missing or invalid credentials", "403": "Missing permission",
-		"default": "Error"} {
+	for code, description := range map[string]string{
+		"401":     "Missing or invalid credentials",
+		"403":     "Missing permission",
+		"default": "Error",
+	} {
 		responses[code] = object{"description": description, "content": object{typeJSON: object{"schema": errorSchema}}}
 	}
+
 	for _, c := range codes {
 		res := object{"description": http.StatusText(c)}
 		if r.Response != nil && c != http.StatusAccepted && c != http.StatusNoContent {
@@ -147,6 +156,7 @@ func openAPIOperation(r Route, params []object) object {
 		}
 		responses[strconv.Itoa(c)] = res
 	}
+
 	op["responses"] = responses
 	return op
 }

@@ -33,31 +33,35 @@ var customSchemas = map[reflect.Type]object{
 
 // namedSchemas lists the types that have a named schema in components/schemas.
 var namedSchemas = map[string]reflect.Type{
-	"AppInfo": reflect.TypeFor[appInfoShape](), "Pod": reflect.TypeFor[core.Pod](),
-	"Task": reflect.TypeFor[types.Task](), "Group": reflect.TypeFor[groupShape](),
-	"Deployment": reflect.TypeFor[types.Deployment](), "DeploymentResult": reflect.TypeFor[deploymentResult](),
+	"AppInfo":             reflect.TypeFor[appInfoShape](),
+	"Pod":                 reflect.TypeFor[core.Pod](),
+	"Task":                reflect.TypeFor[types.Task](),
+	"Group":               reflect.TypeFor[groupShape](),
+	"Deployment":          reflect.TypeFor[types.Deployment](),
+	"DeploymentResult":    reflect.TypeFor[deploymentResult](),
 	"SeparateDeployments": reflect.TypeFor[types.SeparateDeployments](),
 	"PodStatus":           reflect.TypeFor[types.PodStatus](),
-	"QueueItem":           reflect.TypeFor[queueItem](), "Info": reflect.TypeFor[types.Info](),
-	"Error":  reflect.TypeFor[errorBody](),
-	"DryRun": reflect.TypeFor[preview](), "DeploymentID": reflect.TypeFor[types.DeploymentRef](),
-	"Agent": reflect.TypeFor[types.Agent](), "AgentList": reflect.TypeFor[types.AgentList](),
-	"DrainResult": reflect.TypeFor[types.DrainResult](), "Directory": reflect.TypeFor[types.Directory](),
-	"Compatibility": reflect.TypeFor[types.Compatibility](),
-
-	"CapacityReport": reflect.TypeFor[types.CapacityReport](),
-
-	"RestoreResult": reflect.TypeFor[types.RestoreResult](),
-
-	"Token": reflect.TypeFor[types.Token](), "TokenRequest": reflect.TypeFor[types.TokenRequest](),
-	"CurrentUser": reflect.TypeFor[types.CurrentUser](),
-
-	"Explanation": reflect.TypeFor[explainResponse](),
-	"ServiceList": reflect.TypeFor[serviceList](),
-	"UnknownTask": reflect.TypeFor[core.UnknownTask](),
-	"Volume":      reflect.TypeFor[volumeInfo](), "SafeMode": reflect.TypeFor[safeMode](),
-
-	"VolumeSwitch": reflect.TypeFor[types.VolumeSwitch](),
+	"QueueItem":           reflect.TypeFor[queueItem](),
+	"Info":                reflect.TypeFor[types.Info](),
+	"Error":               reflect.TypeFor[errorBody](),
+	"DryRun":              reflect.TypeFor[preview](),
+	"DeploymentID":        reflect.TypeFor[types.DeploymentRef](),
+	"Agent":               reflect.TypeFor[types.Agent](),
+	"AgentList":           reflect.TypeFor[types.AgentList](),
+	"DrainResult":         reflect.TypeFor[types.DrainResult](),
+	"Directory":           reflect.TypeFor[types.Directory](),
+	"Compatibility":       reflect.TypeFor[types.Compatibility](),
+	"CapacityReport":      reflect.TypeFor[types.CapacityReport](),
+	"RestoreResult":       reflect.TypeFor[types.RestoreResult](),
+	"Token":               reflect.TypeFor[types.Token](),
+	"TokenRequest":        reflect.TypeFor[types.TokenRequest](),
+	"CurrentUser":         reflect.TypeFor[types.CurrentUser](),
+	"Explanation":         reflect.TypeFor[explainResponse](),
+	"ServiceList":         reflect.TypeFor[serviceList](),
+	"UnknownTask":         reflect.TypeFor[core.UnknownTask](),
+	"Volume":              reflect.TypeFor[volumeInfo](),
+	"SafeMode":            reflect.TypeFor[safeMode](),
+	"VolumeSwitch":        reflect.TypeFor[types.VolumeSwitch](),
 }
 
 // schemas returns the components/schemas section of the OpenAPI document.
@@ -77,6 +81,7 @@ func schemaOf(t reflect.Type, isResponse bool) object {
 	if s, ok := customSchemas[t]; ok {
 		return s
 	}
+
 	switch t.Kind() {
 	case reflect.Pointer:
 		return schemaOf(t.Elem(), isResponse)
@@ -127,10 +132,12 @@ func addFields(t reflect.Type, props object, isResponse bool) (required []string
 			required = append(required, addFields(f.Type, props, isResponse)...)
 			continue
 		}
+
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name == "-" || name == "" || !f.IsExported() {
 			continue
 		}
+
 		schema := schemaOf(f.Type, isResponse)
 		if f.Type.Kind() == reflect.Pointer && options == "" {
 			schema = object{"oneOf": []object{schema, {"type": "null"}}}
@@ -139,6 +146,7 @@ func addFields(t reflect.Type, props object, isResponse bool) (required []string
 			schema = object{"anyOf": []object{schema, {"type": "null"}}}
 		}
 		props[name] = schema
+
 		// As in Marathon, responses omit a pod's placement if it is empty, so that field is not required.
 		if options == "" && f.Type != reflect.TypeFor[core.PodPlacement]() {
 			required = append(required, name)

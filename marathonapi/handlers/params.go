@@ -58,6 +58,7 @@ func (r *request) namedApp() (core.PathID, error) {
 	if len(values) == 0 {
 		return "", nil
 	}
+
 	id, err := core.ParsePath(values[0], core.Root)
 	if err != nil || len(values) > 1 {
 		return "", invalidQuery("The query parameter app must be the ID of one app or pod, not %q.", strings.Join(values, ", "))
@@ -84,41 +85,58 @@ func (t *Route) checkQuery(q url.Values) (dryRun bool, err error) {
 	if t.Method == http.MethodGet {
 		return false, nil
 	}
+
 	known := slices.DeleteFunc(append([]string{paramDryRun}, t.Query...), func(name string) bool { return lenientParams[name] })
 	for _, name := range slices.Sorted(maps.Keys(q)) {
-		for _, m := range misjoinedParam.FindAllStringSubmatch(strings.Join(q[name], ""), -1) {
-			if slices.ContainsFunc(known, func(k string) bool { return isMisspelling(m[1], k) }) {
-				return false,
-					invalidQuery("The query parameter %s is part of the value of %s. Separate parameters with &.",
-						m[1], name)
-			}
-		}
-		if !slices.Contains(known, name) {
-			if n := slices.IndexFunc(known, func(k string) bool { return isMisspelling(name, k) }); n >= 0 {
-				return false, invalidQuery("Unknown query parameter %s. Did you mean %s?", name, known[n])
-			}
-			continue
-		}
-		if !boolParams[name] {
-			// An empty value usually comes from an unset variable in a script.
-			if slices.Contains(q[name], "") && !emptyAllowedParams[name] {
-				return false, invalidQuery("The query parameter %s must have a value.", name)
-			}
-			continue
-		}
-		for _, v := range q[name] {
-			isBool := strings.EqualFold(v, "true") || strings.EqualFold(v, "false") || v == "" && name != paramDryRun
-			if !isBool || !strings.EqualFold(v, q[name][0]) {
-				return false, invalidQuery("The query parameter %s must be either true or false, not %q.", name,
-					strings.Join(q[name], ", "))
-			}
+		if err := checkParam(name, q[name], known); err != nil {
+			return false, err
 		}
 	}
-	if dryRun = strings.EqualFold(q.Get(paramDryRun), "true"); dryRun && !slices.Contains(t.Query, paramDryRun) {
-		return false, invalidQuery("%s %s does not support dry runs.", t.Method, strings.ReplaceAll(t.Pattern, "+}",
-			"}"))
+
+	dryRun = strings.EqualFold(q.Get(paramDryRun), "true")
+	if dryRun && !slices.Contains(t.Query, paramDryRun) {
+		return false, invalidQuery("%s %s does not support dry runs.", t.Method, strings.ReplaceAll(t.Pattern, "+}", "}"))
 	}
 	return dryRun, nil
+}
+
+// checkParam checks one query parameter of a write request. The argument known lists the route's parameters.
+func checkParam(name string, values, known []string) error {
+	for _, m := range misjoinedParam.FindAllStringSubmatch(strings.Join(values, ""), -1) {
+		if slices.ContainsFunc(known, func(k string) bool { return isMisspelling(m[1], k) }) {
+			return invalidQuery("The query parameter %s is part of the value of %s. Separate parameters with &.", m[1], name)
+		}
+	}
+
+	if !slices.Contains(known, name) {
+		if n := slices.IndexFunc(known, func(k string) bool { return isMisspelling(name, k) }); n >= 0 {
+			return invalidQuery("Unknown query parameter %s. Did you mean %s?", name, known[n])
+		}
+		return nil
+	}
+
+	if boolParams[name] {
+		return checkBoolParam(name, values)
+	}
+
+	// An empty value usually comes from an unset variable in a script.
+	if slices.Contains(values, "") && !emptyAllowedParams[name] {
+		return invalidQuery("The query parameter %s must have a value.", name)
+	}
+	return nil
+}
+
+// checkBoolParam checks that all values of a boolean query parameter are valid and equal.
+func checkBoolParam(name string, values []string) error {
+	for _, v := range values {
+		isBool := strings.EqualFold(v, "true") || strings.EqualFold(v, "false")
+		isAllowedEmpty := v == "" && name != paramDryRun
+		isValid := isBool || isAllowedEmpty
+		if !isValid || !strings.EqualFold(v, values[0]) {
+			return invalidQuery("The query parameter %s must be either true or false, not %q.", name, strings.Join(values, ", "))
+		}
+	}
+	return nil
 }
 
 func invalidQuery(format string, args ...any) error {
@@ -132,9 +150,11 @@ func isMisspelling(name, known string) bool {
 	a, b := normalizeParamName(name), normalizeParamName(known)
 	const swapDistance = 2 // edit distance of two swapped letters
 	const minSubstring = 3 // shorter names, such as the cache busters "_" and "v", are not matched as substrings
+
 	if len(a) >= minSubstring && (strings.Contains(a, b) || strings.Contains(b, a)) {
 		return true
 	}
+
 	switch core.EditDistance(a, b) {
 	case 0, 1:
 		return true

@@ -42,6 +42,7 @@ func (s *Server) listPods(r *request) error {
 	if r.respondIfNotModified() {
 		return nil
 	}
+
 	return r.stream(func(e *render.Encoder) {
 		e.Raw("[")
 		first := true
@@ -70,6 +71,7 @@ func (s *Server) createPod(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	pod, res, err := putSpec(s, r, "pod_created_event", func(tree core.Tree) (*core.Pod, error) {
 		return r.definitions.CreatePod(body, tree)
 	})
@@ -79,6 +81,7 @@ func (s *Server) createPod(r *request) error {
 		}
 		return err
 	}
+
 	s.setLocation(r, string(pod.ID))
 	return s.respondStoredPod(r, http.StatusCreated, pod, res)
 }
@@ -86,6 +89,7 @@ func (s *Server) createPod(r *request) error {
 // respondStoredPod responds with the pod that the request stored. As in Marathon, it has a new version even if nothing changed.
 func (s *Server) respondStoredPod(r *request, status int, sent *core.Pod, res machine.UpdateResult) error {
 	r.Response().Header().Set(deploymentHeader, res.Deployment)
+
 	spec, ok := r.snap.SpecAt(sent.ID, res.Version)
 	if !ok {
 		spec, ok = r.snap.Spec(sent.ID)
@@ -93,6 +97,7 @@ func (s *Server) respondStoredPod(r *request, status int, sent *core.Pod, res ma
 	if p, isPod := spec.(*core.Pod); ok && isPod {
 		sent = p
 	}
+
 	response := *sent
 	response.Version = res.Version
 	return r.respond(status, &response)
@@ -103,6 +108,7 @@ func (s *Server) putPod(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	pod, res, err := putSpec(s, r, "pod_updated_event", func(tree core.Tree) (*core.Pod, error) {
 		return r.definitions.PutPod(id, body, tree)
 	})
@@ -117,6 +123,7 @@ func (s *Server) deletePod(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	res, err := s.update(r, r.boolParam("force"), r.origin("pod_deleted_event", id),
 		func(tree core.Tree) (core.Change, error) {
 			if spec, ok := tree.Spec(id); !ok || !spec.IsPod() {
@@ -127,6 +134,7 @@ func (s *Server) deletePod(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	r.Response().Header().Set(deploymentHeader, res.Deployment)
 	s.setLocation(r, "/"+res.Deployment)
 	return r.NoContent(http.StatusAccepted)
@@ -158,6 +166,7 @@ func (r *request) podStatus(p *core.Pod) types.PodStatus {
 	if r.hasEmbed("serving") {
 		status.Serving = render.Serving(r.snap, p)
 	}
+
 	if !r.hasEmbed("stopping") {
 		return status
 	}
@@ -210,6 +219,7 @@ func (s *Server) getPodVersion(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	spec, ok := r.snap.SpecAt(id, version)
 	if p, isPod := spec.(*core.Pod); ok && isPod {
 		return r.respond(http.StatusOK, p)
@@ -231,6 +241,7 @@ func (s *Server) killPodInstances(r *request) error {
 	if err := decodeBody(body, &ids); err != nil {
 		return err
 	}
+
 	var invalid []core.Detail
 	for i, ref := range ids {
 		ids[i] = s.expandInstanceID(r, ref)
@@ -242,6 +253,7 @@ func (s *Server) killPodInstances(r *request) error {
 	if invalid != nil {
 		return &core.Error{Kind: core.Invalid, Message: core.ValidationFailedMessage, Details: invalid}
 	}
+
 	pod, err := r.lookupInstancesPod()
 	if err != nil {
 		return err
@@ -252,9 +264,11 @@ func (s *Server) killPodInstances(r *request) error {
 			instances = append(instances, i)
 		}
 	}
+
 	if err := s.kill(r, instances, r.boolParam("wipe")); err != nil {
 		return err
 	}
+
 	out := make([]instanceInfo, len(instances))
 	for n, i := range instances {
 		out[n] = newInstanceInfo(i, pod)
@@ -267,6 +281,7 @@ func (s *Server) killPodInstance(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	id := r.vars["instance"]
 	if _, ok := core.ParseInstanceID(id); !ok {
 		return core.NewValidationError("/", "is not a valid instance ID")
@@ -275,6 +290,7 @@ func (s *Server) killPodInstance(r *request) error {
 	if !ok || i.Spec != pod.ID || i.IsExpunged() {
 		return doesNotExist("Task", id)
 	}
+
 	if err := s.kill(r, []*core.Instance{i}, r.boolParam("wipe")); err != nil {
 		return err
 	}
@@ -306,10 +322,14 @@ type agentInfo struct {
 
 func newInstanceInfo(i *core.Instance, pod *core.Pod) instanceInfo {
 	out := instanceInfo{ID: i.ID, Version: i.Version, Unreachable: pod.UnreachablePolicy()}
-	out.State.Condition, out.State.Goal = i.Condition.String(), i.Goal.String()
-	out.State.Since, out.State.ActiveSince, out.State.Healthy = i.Since, i.ActiveSince, i.Healthy.Ptr()
+	out.State.Condition = i.Condition.String()
+	out.State.Goal = i.Goal.String()
+	out.State.Since = i.Since
+	out.State.ActiveSince = i.ActiveSince
+	out.State.Healthy = i.Healthy.Ptr()
+
 	if a := i.Agent; a != nil {
-		out.Agent = &agentInfo{a.Host, a.ID, a.Region, a.Zone, []attributeInfo{}}
+		out.Agent = &agentInfo{Host: a.Host, ID: a.ID, Region: a.Region, Zone: a.Zone, Attributes: []attributeInfo{}}
 		for _, attribute := range a.Attributes {
 			out.Agent.Attributes = append(out.Agent.Attributes, attributeInfo{Name: attribute.Name, Text: &attribute.Value})
 		}

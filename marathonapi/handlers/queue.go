@@ -82,8 +82,10 @@ type attributeInfo struct {
 }
 
 func (s *Server) getQueue(r *request) error {
-	withUnused, withEngine := r.hasEmbed("lastUnusedOffers"), r.hasEmbed(embedEngine)
+	withUnused := r.hasEmbed("lastUnusedOffers")
+	withEngine := r.hasEmbed(embedEngine)
 	now := core.NewTimestamp(s.now())
+
 	return r.stream(func(e *render.Encoder) {
 		e.Raw(`{"queue":[`)
 		first := true
@@ -92,6 +94,7 @@ func (s *Server) getQueue(r *request) error {
 			if !ok || counts.Waiting+counts.Provisioned == 0 || !r.actor.Allowed(auth.View, id) {
 				continue
 			}
+
 			for _, item := range queueItems(r.snap, spec, now, withUnused) {
 				if withEngine {
 					item.Engine = s.queueEngineOf(spec)
@@ -106,7 +109,8 @@ func (s *Server) getQueue(r *request) error {
 }
 
 func (s *Server) queueEngineOf(spec core.RunSpec) *queueEngine {
-	compiled, instance := offers.Compile(&s.cfg.Offers, spec), &core.Instance{}
+	compiled := offers.Compile(&s.cfg.Offers, spec)
+	instance := &core.Instance{}
 	return &queueEngine{Names: compiled.EngineNames(instance), Unsupported: compiled.Unsupported(instance)}
 }
 
@@ -117,6 +121,7 @@ func queueItems(snap *state.Snapshot, spec core.RunSpec, now core.Timestamp, wit
 		if !i.IsQueued() {
 			continue
 		}
+
 		n := slices.IndexFunc(items, func(q queueItem) bool { return q.Role == i.Role })
 		if n < 0 {
 			n = len(items)
@@ -125,6 +130,7 @@ func queueItems(snap *state.Snapshot, spec core.RunSpec, now core.Timestamp, wit
 		items[n].Count++
 		items[n].Since = min(items[n].Since, i.QueuedAt)
 	}
+
 	for n := range items {
 		items[n].fillDetails(snap, spec, now, withUnused)
 	}
@@ -138,16 +144,20 @@ func (q *queueItem) fillDetails(snap *state.Snapshot, spec core.RunSpec, now cor
 	case *core.Pod:
 		q.Pod = v
 	}
+
 	q.Delay = queueDelay{Overdue: true}
 	if d, ok := snap.Delay(core.ConfigRefOf(spec)); ok {
 		left := d.Deadline().Sub(now).Seconds()
 		q.Delay = queueDelay{TimeLeft: int64(max(0, left)), Overdue: left < -1}
 	}
+
 	stats := snap.Stats(spec.SpecID())
 	if stats == nil {
 		stats = &state.QueueStats{}
 	}
-	attempt, last := offers.Funnel(stats.Funnel), offers.Funnel{}
+	attempt := offers.Funnel(stats.Funnel)
+	last := offers.Funnel{}
+
 	type lastOffer struct {
 		agent string
 		state.LastOffer
@@ -161,6 +171,7 @@ func (q *queueItem) fillDetails(snap *state.Snapshot, spec core.RunSpec, now cor
 			list = append(list, lastOffer{agent, o})
 		}
 	}
+
 	if withUnused {
 		slices.SortFunc(list, func(a, b lastOffer) int { return strings.Compare(a.agent, b.agent) })
 		q.Unused = make([]unusedOffer, 0, len(list))
@@ -168,10 +179,15 @@ func (q *queueItem) fillDetails(snap *state.Snapshot, spec core.RunSpec, now cor
 			q.Unused = append(q.Unused, newUnusedOffer(o.LastOffer))
 		}
 	}
-	rejected := stats.Unused
-	q.Summary = offersSummary{Processed: stats.Processed, Unused: rejected, LastUnusedAt: stats.LastUnused,
-		LastUsedAt: stats.LastUsed,
-		LastOffers: last.Rows(agentCount), LaunchAttempt: attempt.Rows(stats.Processed)}
+
+	q.Summary = offersSummary{
+		Processed:     stats.Processed,
+		Unused:        stats.Unused,
+		LastUnusedAt:  stats.LastUnused,
+		LastUsedAt:    stats.LastUsed,
+		LastOffers:    last.Rows(agentCount),
+		LaunchAttempt: attempt.Rows(stats.Processed),
+	}
 }
 
 // reasonOrder is the order in which Marathon lists the reasons for declining an offer.
@@ -188,6 +204,7 @@ func newUnusedOffer(o state.LastOffer) unusedOffer {
 			u.Reason = append(u.Reason, reason.String())
 		}
 	}
+
 	u.Offer = offerInfo{Resources: []resourceInfo{}, Attributes: []attributeInfo{}}
 	var offer *offers.Offer
 	switch v := o.Offer.(type) {
@@ -199,16 +216,22 @@ func newUnusedOffer(o state.LastOffer) unusedOffer {
 	if offer == nil {
 		return u
 	}
+
 	u.Offer.ID = offer.ID
 	if a := offer.Agent; a != nil {
 		u.Offer.Hostname, u.Offer.AgentID = a.Host, a.ID
 	}
 	for i := range offer.Attributes {
 		a := &offer.Attributes[i]
-		u.Offer.Attributes = append(u.Offer.Attributes,
-			attributeInfo{Name: a.Name, Text: a.Text, Scalar: (*core.Num)(a.Scalar), Ranges: rangeInfos(a.Ranges),
-				Set: a.Items})
+		u.Offer.Attributes = append(u.Offer.Attributes, attributeInfo{
+			Name:   a.Name,
+			Text:   a.Text,
+			Scalar: (*core.Num)(a.Scalar),
+			Ranges: rangeInfos(a.Ranges),
+			Set:    a.Items,
+		})
 	}
+
 	for i := range offer.Resources {
 		resource := &offer.Resources[i]
 		info := resourceInfo{Name: resource.Name, Role: resource.Role(), Ranges: rangeInfos(resource.Ranges), Set: resource.Items}

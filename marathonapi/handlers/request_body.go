@@ -11,8 +11,11 @@ import (
 )
 
 func invalidJSON(path, message string) error {
-	return &core.Error{Kind: core.Invalid, Message: "Invalid JSON",
-		Details: []core.Detail{{Path: path, Errors: []string{message}}}}
+	return &core.Error{
+		Kind:    core.Invalid,
+		Message: "Invalid JSON",
+		Details: []core.Detail{{Path: path, Errors: []string{message}}},
+	}
 }
 
 // decodeBody decodes a small JSON body that is not a definition. It reports type errors in Marathon's format.
@@ -22,6 +25,7 @@ func decodeBody(body []byte, into any) error {
 	if !errors.As(err, &typeErr) {
 		return err
 	}
+
 	if typeErr.Field == "" {
 		return invalidJSON("", wrongTypeKey(reflect.TypeOf(into).Elem()))
 	}

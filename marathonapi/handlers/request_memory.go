@@ -74,6 +74,7 @@ func (p *memoryPool) acquire(ctx context.Context, user *auth.Actor, bytes int) e
 		}
 		released := p.released
 		p.mu.Unlock()
+
 		if fits {
 			return nil
 		}
@@ -89,12 +90,15 @@ func (p *memoryPool) release(user *auth.Actor, bytes int) {
 	if bytes == 0 {
 		return
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.used -= bytes
-	if p.byUser[userName(user)] -= bytes; p.byUser[userName(user)] == 0 {
+	p.byUser[userName(user)] -= bytes
+	if p.byUser[userName(user)] == 0 {
 		delete(p.byUser, userName(user))
 	}
+
 	close(p.released)
 	p.released = make(chan struct{})
 }
@@ -124,11 +128,17 @@ type requestMemoryKey struct{}
 func (s *Server) limitMemory(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		r := c.Request()
-		m := &requestMemory{ReadCloser: r.Body, ctx: r.Context(), user: auth.ActorFromContext(r.Context()),
-			uploads: s.uploadMemory, work: s.workMemory}
+		m := &requestMemory{
+			ReadCloser: r.Body,
+			ctx:        r.Context(),
+			user:       auth.ActorFromContext(r.Context()),
+			uploads:    s.uploadMemory,
+			work:       s.workMemory,
+		}
 		r = r.WithContext(context.WithValue(r.Context(), requestMemoryKey{}, m))
 		r.Body = m
 		c.SetRequest(r)
+
 		defer m.release()
 		return next(c)
 	}
@@ -146,6 +156,7 @@ func (r *request) memory() *requestMemory {
 func (m *requestMemory) Read(p []byte) (int, error) {
 	n, err := m.ReadCloser.Read(p)
 	m.received += n
+
 	if needed := uploadCostPerByte*m.received - maxUnpooledUploadCost - m.uploadHeld; needed > 0 {
 		if reserveErr := m.reserve(m.uploads, &m.uploadHeld, needed); reserveErr != nil {
 			return 0, reserveErr
@@ -161,6 +172,7 @@ func (m *requestMemory) reserveForDecoding(body []byte) error {
 		tokens += bytes.Count(body, []byte{separator})
 	}
 	cost := decodeCostPerByte*len(body) + decodeCostPerToken*tokens
+
 	if m == nil || cost <= max(maxUnpooledWorkCost, m.workHeld) {
 		return nil
 	}
@@ -174,6 +186,7 @@ func (m *requestMemory) reserve(pool *memoryPool, held *int, bytes int) error {
 		return core.Errorf(core.TooLarge, "The request needs more than the %d MiB of memory that the server can give "+
 			"it. Split it into smaller requests, or give the server more memory.", limit>>20)
 	}
+
 	ctx, cancel := context.WithTimeout(m.ctx, memoryWaitTimeout)
 	defer cancel()
 	if err := pool.acquire(ctx, m.user, bytes); err != nil {
@@ -193,6 +206,7 @@ func (m *requestMemory) reserveForEncoding(response any) error {
 	if cost <= maxUnpooledWorkCost {
 		return nil
 	}
+
 	cost = min(cost, m.work.limitFor(m.user))
 	if err := m.work.acquire(m.ctx, m.user, cost); err != nil {
 		return err

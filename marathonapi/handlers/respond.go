@@ -14,8 +14,7 @@ import (
 // stream responds with status 200 and streams the JSON that the callback produces.
 func (r *request) stream(write func(*render.Encoder)) error {
 	r.Response().Header().Set("Content-Type", typeJSON)
-	err := render.Stream(r.Response(), write)
-	if err != nil {
+	if err := render.Stream(r.Response(), write); err != nil {
 		return fmt.Errorf("encode %s: %w", r.Request().URL.Path, err)
 	}
 	return nil
@@ -30,6 +29,7 @@ func (r *request) respond(status int, v any) error {
 	if err != nil {
 		return err
 	}
+
 	// Setting Content-Length lets the client recognize the end of the response before the handler returns. If the
 	// response is compressed, the compression middleware removes the header.
 	r.Response().Header().Set("Content-Length", strconv.Itoa(len(data)))
@@ -42,6 +42,7 @@ func (r *request) respond(status int, v any) error {
 func (r *request) respondIfNotModified() bool {
 	tag := `W/"` + events.ID(r.snap.Term, r.snap.Seq, 0) + `"`
 	r.Response().Header().Set("ETag", tag)
+
 	for part := range strings.SplitSeq(r.Request().Header.Get("If-None-Match"), ",") {
 		if p := strings.TrimSpace(part); p == tag || p == tag[2:] {
 			r.Response().WriteHeader(http.StatusNotModified)

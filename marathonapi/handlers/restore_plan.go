@@ -31,15 +31,17 @@ func PlanRestore(current *state.View, backup *VerifiedBackup, withTokens bool, n
 			restored[key] = machine.DefinitionToRestore(backup.State, spec)
 		}
 	}
+
 	changes, err := compareDefinitions(definitionsIn(current), restored)
 	result := types.RestoreResult{Created: backup.Created, Changes: changes, Warnings: append([]string{}, backup.Warnings...)}
 	if len(changes) > 0 && current.TreeVersion() > backup.State.TreeVersion() {
 		result.LastChange = current.TreeVersion()
 	}
+
 	var owners []string
 	for i := range current.Instances() {
 		_, isKept := backup.State.Spec(i.Spec)
-		if !isKept && i.HoldsData() && !i.IsOrphaned() && i.Goal != core.GoalDecommissioned {
+		if !isKept && holdsDataInUse(i) {
 			result.OrphanedVolumes += len(i.Reservation.Volumes)
 			owners = append(owners, string(i.Spec))
 		}
@@ -48,6 +50,7 @@ func PlanRestore(current *state.View, backup *VerifiedBackup, withTokens bool, n
 		result.Warnings = append(result.Warnings, fmt.Sprintf("The restore orphans %s that %s in use by %s. The data is kept.",
 			format.Count(n, "persistent volume"), format.IsAre(n), format.List(slices.Compact(owners), maxSpecsInWarning)))
 	}
+
 	result.Warnings = append(result.Warnings, tokenWarnings(current, backup.State, withTokens, now)...)
 	return result, err
 }
@@ -58,14 +61,16 @@ func tokenWarnings(current, backup *state.View, withTokens bool, now core.Timest
 	var reactivated, skipped int
 	for t := range backup.Tokens() {
 		_, isCurrent := current.Token(t.ID)
-		switch {
-		case isCurrent, t.ExpiresAt <= now:
-		case withTokens:
+		if isCurrent || t.ExpiresAt <= now {
+			continue
+		}
+		if withTokens {
 			reactivated++
-		default:
+		} else {
 			skipped++
 		}
 	}
+
 	if skipped > 0 {
 		warnings = append(warnings, fmt.Sprintf("The restore keeps the current tokens and skips %s that only the backup has. "+
 			"Use --with-tokens to restore those too.", format.Count(skipped, "token")))
@@ -90,6 +95,7 @@ func definitionsIn(v *state.View) map[definitionKey]any {
 		}
 		all[definitionKey{kind, string(spec.SpecID())}] = spec
 	}
+
 	for group := range v.GroupsBelow(core.Root) {
 		if group.ID != core.Root {
 			group.Version = 0 // Groups that differ only in their version must compare as equal.
@@ -97,6 +103,7 @@ func definitionsIn(v *state.View) map[definitionKey]any {
 			all[definitionKey{"group", string(group.ID)}] = group
 		}
 	}
+
 	for job := range v.Jobs("") {
 		definition := *job.Job
 		definition.Created = 0
@@ -111,9 +118,11 @@ func compareDefinitions(current, restored map[definitionKey]any) ([]types.Restor
 	changes := []types.RestoreChange{}
 	all := maps.Clone(current)
 	maps.Copy(all, restored)
+
 	for key := range all {
 		change := types.RestoreChange{Kind: key.kind, ID: key.id, Action: actionUpdate}
-		switch from, to := current[key], restored[key]; {
+		from, to := current[key], restored[key]
+		switch {
 		case from == nil:
 			change.Action = actionCreate
 		case to == nil:
@@ -123,12 +132,14 @@ func compareDefinitions(current, restored map[definitionKey]any) ([]types.Restor
 			if err != nil {
 				return nil, fmt.Errorf("compare %s %s with the backup: %w", key.kind, key.id, err)
 			}
-			if change.Fields = fields; !isChanged {
+			if !isChanged {
 				continue
 			}
+			change.Fields = fields
 		}
 		changes = append(changes, change)
 	}
+
 	slices.SortFunc(changes, func(a, b types.RestoreChange) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID))
 	})

@@ -75,15 +75,16 @@ var pathVariable = regexp.MustCompile(`\{(\w+)(\+?)\}`)
 // slashes. Unless exact is set, the path may end with one additional slash.
 func compilePattern(template string, exact bool) *pattern {
 	p := &pattern{methods: map[string]*Route{}, hasColons: strings.Contains(template, "::")}
-	var b strings.Builder
-	b.WriteString("^")
+	var expr strings.Builder
+	expr.WriteString("^")
 	literal := func(s string, beforeVariable bool) {
 		q := regexp.QuoteMeta(s)
 		if beforeVariable {
 			q = strings.TrimSuffix(q, "/") + "/+"
 		}
-		b.WriteString(q)
+		expr.WriteString(q)
 	}
+
 	rest, first := template, true
 	for rest != "" {
 		m := pathVariable.FindStringSubmatchIndex(rest)
@@ -95,27 +96,33 @@ func compilePattern(template string, exact bool) *pattern {
 			literal(rest[:m[0]], strings.HasSuffix(rest[:m[0]], "/"))
 		}
 		if first {
-			p.prefix, first = strings.TrimSuffix(rest[:m[0]], "/"), false
+			p.prefix = strings.TrimSuffix(rest[:m[0]], "/")
+			first = false
 		}
-		p.names = append(p.names, rest[m[2]:m[3]])
-		if m[4] < m[5] {
-			b.WriteString("(.+)")
+
+		name := rest[m[2]:m[3]]
+		spansSegments := m[4] < m[5] // The variable has the form {name+}.
+		p.names = append(p.names, name)
+		if spansSegments {
+			expr.WriteString("(.+)")
 		} else {
-			b.WriteString("([^/]+)")
+			expr.WriteString("([^/]+)")
 		}
 		rest = rest[m[1]:]
 	}
+
 	if first {
 		p.prefix = strings.TrimRight(template, "/*")
 		if i := strings.Index(template, "/*"); i >= 0 {
 			p.prefix = template[:i]
 		}
 	}
+
 	if template != "/" && !exact {
-		b.WriteString("/?")
+		expr.WriteString("/?")
 	}
-	b.WriteString("$")
-	p.re = regexp.MustCompile(b.String())
+	expr.WriteString("$")
+	p.re = regexp.MustCompile(expr.String())
 	return p
 }
 
@@ -123,10 +130,12 @@ func (p *pattern) match(path string) (map[string]string, bool) {
 	if !strings.HasPrefix(path, p.prefix) {
 		return nil, false
 	}
+
 	m := p.re.FindStringSubmatch(path)
 	if m == nil {
 		return nil, false
 	}
+
 	if len(p.names) == 0 {
 		return nil, true
 	}
@@ -144,11 +153,14 @@ var matrixParameters = regexp.MustCompile(`([^/]);[^/]*`)
 // in the path. Paths below /v2/tasks/ are left unchanged, because they may contain a file name with a semicolon.
 func (r *router) findURL(method string, u *url.URL) (*Route, map[string]string, []string) {
 	path := u.Path
-	if strings.Contains(path, ";") && strings.HasPrefix(path, "/v2/") && !strings.HasPrefix(path, "/v2/tasks/") {
+	ignoresParameters := strings.HasPrefix(path, "/v2/") && !strings.HasPrefix(path, "/v2/tasks/")
+	if ignoresParameters && strings.Contains(path, ";") {
 		// Ignore the error, because removing parameters cannot make a validly escaped path invalid.
 		path, _ = url.PathUnescape(matrixParameters.ReplaceAllString(u.EscapedPath(), "$1"))
 	}
-	return r.search(method, path, u.RawPath != "" && !strings.Contains(u.RawPath, "::"))
+
+	escapedColons := u.RawPath != "" && !strings.Contains(u.RawPath, "::")
+	return r.search(method, path, escapedColons)
 }
 
 // find returns the route for a request and the values of its path variables. If no route matches, find instead returns
@@ -157,20 +169,27 @@ func (r *router) find(method, path string) (*Route, map[string]string, []string)
 	return r.search(method, path, false)
 }
 
+// search implements find. If escapedColons is set, the request did not send "::" literally, so patterns with "::" do
+// not match.
 func (r *router) search(
 	method, path string, escapedColons bool,
 ) (route *Route, vars map[string]string, allowed []string) {
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
+
 	for _, p := range r.patterns {
+		if p.hasColons && escapedColons {
+			continue
+		}
 		matched, ok := p.match(path)
-		if !ok || p.hasColons && escapedColons {
+		if !ok {
 			continue
 		}
 		if candidate := p.methods[method]; candidate != nil {
 			return candidate, matched, nil
 		}
+
 		for m := range p.methods {
 			allowed = append(allowed, m)
 			if m == http.MethodGet {
@@ -181,6 +200,7 @@ func (r *router) search(
 			break
 		}
 	}
+
 	if len(allowed) > 0 {
 		allowed = append(allowed, http.MethodOptions)
 		slices.Sort(allowed)
@@ -195,32 +215,50 @@ func (s *Server) dispatch(c echo.Context) error {
 	req := c.Request()
 	route, vars, allowed := s.findRoute(req)
 	if route == nil {
-		if len(allowed) == 0 {
-			return s.unknownRoute(req)
-		}
-		c.Response().Header().Set("Allow", strings.Join(allowed, ","))
-		if req.Method == http.MethodOptions {
-			return c.NoContent(http.StatusOK)
-		}
-		return echo.NewHTTPError(http.StatusMethodNotAllowed)
+		return s.respondWithoutRoute(c, allowed)
 	}
+
+	r := &request{Context: c, vars: vars, actor: auth.ActorFromContext(req.Context())}
+	if err := s.serveRoute(route, r); err != nil && !errors.Is(err, errResponseSent) {
+		return err
+	}
+	return nil
+}
+
+// respondWithoutRoute responds to a request that matches no route. The argument allowed lists the methods that the
+// request's path supports.
+func (s *Server) respondWithoutRoute(c echo.Context, allowed []string) error {
+	if len(allowed) == 0 {
+		return s.unknownRoute(c.Request())
+	}
+
+	c.Response().Header().Set("Allow", strings.Join(allowed, ","))
+	if c.Request().Method == http.MethodOptions {
+		return c.NoContent(http.StatusOK)
+	}
+	return echo.NewHTTPError(http.StatusMethodNotAllowed)
+}
+
+// serveRoute checks a request, gives it a snapshot of the state and calls the route's handler.
+func (s *Server) serveRoute(route *Route, r *request) error {
+	req := r.Request()
 	if err := validateQuery(req.URL); err != nil {
 		return err
 	}
-	r := &request{Context: c, vars: vars, actor: auth.ActorFromContext(req.Context())}
 	if err := r.authorize(route.Needs); err != nil {
 		return err
 	}
-	var err error
-	if r.dryRun, err = route.checkQuery(req.URL.Query()); err != nil {
+
+	dryRun, err := route.checkQuery(req.URL.Query())
+	if err != nil {
 		return err
 	}
-	if r.dryRun {
+	r.dryRun = dryRun
+	if dryRun {
 		auth.AuditRecordFrom(req.Context()).MarkDryRun()
 	}
-	if err := r.checkContentType(route); errors.Is(err, errResponseSent) {
-		return nil
-	} else if err != nil {
+
+	if err := r.checkContentType(route); err != nil {
 		return err
 	}
 	if len(route.Produces) > 0 {
@@ -228,15 +266,15 @@ func (s *Server) dispatch(c echo.Context) error {
 			return err
 		}
 	}
-	if r.snap = s.loop.Snapshot(); r.snap == nil {
+
+	r.snap = s.loop.Snapshot()
+	if r.snap == nil {
 		return &core.Error{Kind: core.Unavailable, Message: "Could not determine the current leader"}
 	}
 	s.caches.Resize(r.snap, s.memoryLimit())
+
 	s.expandShortIDs(route, r)
-	if err := s.handleTranslated(route, r); err != nil && !errors.Is(err, errResponseSent) {
-		return err
-	}
-	return nil
+	return s.handleTranslated(route, r)
 }
 
 // validateQuery rejects a query that cannot be parsed completely. Silently dropping a filter, such as a label selector
@@ -247,6 +285,7 @@ func validateQuery(u *url.URL) error {
 	if _, err := url.ParseQuery(u.RawQuery); err != nil {
 		return badRequest("Invalid query string: " + err.Error())
 	}
+
 	if decoded, _ := url.QueryUnescape(u.RawQuery); !utf8.ValidString(decoded) {
 		return badRequest("Invalid query string: invalid UTF-8")
 	}

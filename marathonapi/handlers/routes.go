@@ -43,9 +43,8 @@ var jsonOnly = []string{typeJSON}
 // /v2/groups/{id+}/apps has no DELETE route, so DELETE /v2/groups/a/apps deletes the group /a/apps.
 func Routes() []Route {
 	return slices.Concat(systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes, sandboxRoutes, agentRoutes,
-		tokenRoutes,
-		backupRoutes, engineRoutes, statusRoutes, usageRoutes, alertRoutes, jobRoutes, assessmentRoutes, capacityRoutes,
-		autoscaleRoutes, gatewayRoutes, callbackRoutes)
+		tokenRoutes, backupRoutes, engineRoutes, statusRoutes, usageRoutes, alertRoutes, jobRoutes, assessmentRoutes,
+		capacityRoutes, autoscaleRoutes, gatewayRoutes, callbackRoutes)
 }
 
 var (
@@ -89,8 +88,7 @@ var systemRoutes = []Route{
 		handle: fileNotFound,
 	},
 	{
-		Method: "GET", Pattern: "/ping", Summary: "check that the server responds", Success: []int{200,
-			204},
+		Method: "GET", Pattern: "/ping", Summary: "check that the server responds", Success: []int{200, 204},
 		Needs: needNothing, handle: (*Server).ping,
 	},
 	{

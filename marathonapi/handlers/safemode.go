@@ -32,11 +32,13 @@ func (s *Server) getSafeMode(r *request) error {
 	var reasons []string
 	for _, mode := range r.snap.SafeModes() {
 		if !out.Active || mode.Since < out.Since {
-			out.Active, out.Since = true, mode.Since
+			out.Active = true
+			out.Since = mode.Since
 		}
 		out.Causes = append(out.Causes, safeModeCause{mode.Engine.String(), mode.Cause, mode.Since, mode.Until})
 		reasons = append(reasons, mode.Describe(core.NewTimestamp(s.now())))
 	}
+
 	out.Reason = strings.Join(reasons, "; ")
 	return r.respond(http.StatusOK, out)
 }
@@ -52,6 +54,7 @@ func (s *Server) leaveSafeMode(r *request) error {
 		}
 		command.Engines = []core.Engine{core.ParseEngine(name)}
 	}
+
 	if len(r.snap.SafeModes()) > 0 {
 		if _, err := submit[any](s, r, command); err != nil {
 			return err

@@ -68,9 +68,12 @@ func withSandbox(perm auth.Permission,
 		if !r.isAllowed(perm, box.spec) {
 			return core.Errorf(core.Forbidden, "Running commands in %s requires the exec permission.", box.spec)
 		}
-		if box.engine = s.inspectors()[box.agent.Engine]; box.engine == nil {
+
+		box.engine = s.inspectors()[box.agent.Engine]
+		if box.engine == nil {
 			return core.Errorf(core.Unavailable, "This server is not connected to %s.", box.agent.Engine)
 		}
+
 		ctx, release, err := s.taskStreams.register(r.Request().Context(), r.actor)
 		if err != nil {
 			return err
@@ -83,17 +86,21 @@ func withSandbox(perm auth.Permission,
 // findSandbox finds the task that the URL path identifies by a task ID or an instance ID. A task that the client may
 // not view is reported as not found.
 func (r *request) findSandbox() (sandbox, error) {
-	id, container := r.vars["task"], r.QueryParam("container")
+	id := r.vars["task"]
+	container := r.QueryParam("container")
 	box, tasks := findLaunch(r.snap, id)
 	if len(tasks) == 0 || !r.mayView(box.spec) {
 		return box, notFoundDirect(fmt.Sprintf("Task '%s' does not exist, has not been launched yet, or terminated too "+
 			"long ago", id))
 	}
+
 	var names []string
 	for _, task := range tasks {
 		name, _ := core.ParseTaskID(task)
-		if container == name.Container || container == "" && (id == string(task) || id == string(box.instance)) {
-			box.ID, box.AgentID = task, box.agent.ID
+		isSelectedByID := container == "" && (id == string(task) || id == string(box.instance))
+		if container == name.Container || isSelectedByID {
+			box.ID = task
+			box.AgentID = box.agent.ID
 			if spec, ok := r.snap.SpecAt(box.spec, box.version); ok {
 				box.SharedVolumes = offers.SharedVolumes(spec, name.Container)
 			}
@@ -114,6 +121,7 @@ func findLaunch(snap *state.Snapshot, id string) (box sandbox, tasks []core.Task
 		name, _ := core.ParseTaskID(core.TaskID(id))
 		instance = name.Instance
 	}
+
 	if instance.Spec().IsRun() { // Permissions for a run are checked on its job.
 		run, attempt, ok := snap.RunOfTask(core.TaskID(id))
 		if !ok {
@@ -122,6 +130,7 @@ func findLaunch(snap *state.Snapshot, id string) (box sandbox, tasks []core.Task
 		agent := core.AgentInfo{Engine: attempt.Engine, ID: attempt.AgentID, Host: attempt.Host}
 		return sandbox{instance: instance, spec: run.Job.Path(), agent: agent}, []core.TaskID{attempt.TaskID}
 	}
+
 	if i, ok := snap.Instance(instance); ok && i.Agent != nil {
 		for _, t := range i.Tasks {
 			if t.Condition == core.Failed {
@@ -130,10 +139,12 @@ func findLaunch(snap *state.Snapshot, id string) (box sandbox, tasks []core.Task
 				tasks = append(tasks, t.ID)
 			}
 		}
-		if isInstanceID && len(tasks) > 0 || slices.Contains(tasks, core.TaskID(id)) {
+		isLatestLaunch := isInstanceID && len(tasks) > 0
+		if isLatestLaunch || slices.Contains(tasks, core.TaskID(id)) {
 			return sandbox{instance: i.ID, spec: i.Spec, version: i.Version, agent: *i.Agent}, tasks
 		}
 	}
+
 	for _, terminated := range snap.EndedInstances(instance.Spec()) {
 		if terminated.ID == instance && (isInstanceID || slices.Contains(terminated.Tasks, core.TaskID(id))) {
 			agent := core.AgentInfo{Engine: terminated.Engine, ID: terminated.AgentID, Host: terminated.Host}
@@ -182,6 +193,7 @@ type openStream struct {
 func (set *streamSet) register(ctx context.Context, actor *auth.Actor) (_ context.Context, release func(), _ error) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
+
 	countOwn := func() (own int) {
 		for _, s := range set.open {
 			if s.actor != nil && s.actor.Name == actor.Name {
@@ -199,6 +211,7 @@ func (set *streamSet) register(ctx context.Context, actor *auth.Actor) (_ contex
 		return nil, nil, core.Errorf(core.Unavailable, "You have %d logs, downloads and commands open, and the "+
 			"remaining capacity is reserved for other users. Close one, or try again later.", countOwn())
 	}
+
 	if set.open == nil {
 		set.open = make(map[context.Context]openStream)
 	}

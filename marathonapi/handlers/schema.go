@@ -8,8 +8,14 @@ import (
 )
 
 // requestSchemas maps each kind of definition to the name of its schema in the OpenAPI document.
-var requestSchemas = map[schema.Kind]string{schema.App: "AppRequest", schema.Pod: "PodRequest",
-	schema.Group: "GroupRequest", schema.Job: "Job", schema.Workflow: "Workflow", schema.ChronosJob: "ChronosJob"}
+var requestSchemas = map[schema.Kind]string{
+	schema.App:        "AppRequest",
+	schema.Pod:        "PodRequest",
+	schema.Group:      "GroupRequest",
+	schema.Job:        "Job",
+	schema.Workflow:   "Workflow",
+	schema.ChronosJob: "ChronosJob",
+}
 
 // addRequestSchemas adds the schemas of definitions to the components of the OpenAPI document.
 func addRequestSchemas(components object) {
@@ -20,6 +26,7 @@ func addRequestSchemas(components object) {
 	for kind, name := range requestSchemas {
 		components[name] = schema.RequestSchema(kind, refs)
 	}
+
 	components["Schedule"] = components["Job"].(object)["properties"].(object)["schedules"].(object)["items"]
 	components["Run"] = runSchema
 	components["Object"] = object{"type": "object"}

@@ -19,15 +19,21 @@ func (s *Server) checkSecrets(tree core.Tree, ch core.Change) error {
 	if s.cfg.Offers.Secrets == nil {
 		return nil
 	}
+
 	for _, spec := range ch.Put {
 		old, exists := tree.Spec(spec.SpecID())
-		if len(offers.SecretsOf(spec)) == 0 || exists && old.SameConfig(spec) {
+		if len(offers.SecretsOf(spec)) == 0 {
 			continue
 		}
+		if exists && old.SameConfig(spec) {
+			continue
+		}
+
 		engine := core.InheritedEngine(tree, spec)
 		if exists {
 			engine = old.SpecVersionInfo().Engine
 		}
+
 		violations := s.cfg.Offers.CheckSecrets(spec.SpecID(), core.WithEngine(spec, engine))
 		if len(ch.Put) > 1 {
 			for i := range violations {

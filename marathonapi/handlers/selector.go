@@ -25,7 +25,10 @@ type labelTerm struct {
 func (s selector) matches(labels map[string]string) bool {
 	for _, t := range s {
 		v, ok := labels[t.key]
-		if !ok || t.values != nil && slices.Contains(t.values, v) == t.negate {
+		if !ok {
+			return false
+		}
+		if t.values != nil && slices.Contains(t.values, v) == t.negate {
 			return false
 		}
 	}
@@ -34,23 +37,26 @@ func (s selector) matches(labels map[string]string) bool {
 
 // parseSelector parses a label selector. Its errors have the kind core.Invalid and quote the selector.
 func parseSelector(input string) (selector, error) {
+	if len(input) > maxSelectorBytes {
+		return nil, selectorError(input[:32]+"…", "the selector is too long")
+	}
+
 	p := &selectorParser{rest: input}
-	var out selector
 	p.skipSpace()
-	for p.rest != "" && len(input) <= maxSelectorBytes {
+
+	var out selector
+	for p.rest != "" {
 		t, err := p.term()
-		if err == nil && p.rest != "" && !p.consume(",") {
-			err = fmt.Errorf("',' expected but %q found", p.rest)
-		} else if err == nil && p.lastOp == "," && p.rest == "" {
-			err = fmt.Errorf("label expected after ','")
-		}
 		if err != nil {
 			return nil, selectorError(input, err.Error())
 		}
+		if p.rest != "" && !p.consume(",") {
+			return nil, selectorError(input, fmt.Sprintf("',' expected but %q found", p.rest))
+		}
+		if p.lastOp == "," && p.rest == "" {
+			return nil, selectorError(input, "label expected after ','")
+		}
 		out = append(out, t)
-	}
-	if len(input) > maxSelectorBytes {
-		return nil, selectorError(input[:32]+"…", "the selector is too long")
 	}
 	return out, nil
 }
@@ -69,13 +75,15 @@ func (p *selectorParser) skipSpace() { p.rest = strings.TrimLeft(p.rest, " \t\r\
 // consume consumes op and any whitespace after it. It reports whether the input started with op.
 func (p *selectorParser) consume(op string) bool {
 	rest, ok := strings.CutPrefix(p.rest, op)
-	if ok {
-		p.rest, p.lastOp = rest, op
-		p.skipSpace()
-	} else {
+	if !ok {
 		p.lastOp = ""
+		return false
 	}
-	return ok
+
+	p.rest = rest
+	p.lastOp = op
+	p.skipSpace()
+	return true
 }
 
 // term parses key, key==value, key!=value, key in (…) or key notin (…).
@@ -84,6 +92,7 @@ func (p *selectorParser) term() (labelTerm, error) {
 	if err != nil {
 		return labelTerm{}, err
 	}
+
 	t := labelTerm{key: key}
 	switch {
 	case p.consume("=="), p.consume("!="):
@@ -94,6 +103,7 @@ func (p *selectorParser) term() (labelTerm, error) {
 	case p.rest == "" || p.rest[0] == ',':
 		return t, nil
 	}
+
 	op, err := p.word()
 	if err != nil {
 		return t, err
@@ -111,6 +121,7 @@ func (p *selectorParser) list() ([]string, error) {
 	if !p.consume("(") {
 		return nil, fmt.Errorf("'(' expected but %q found", p.rest)
 	}
+
 	values := []string{}
 	for !p.consume(")") {
 		v, err := p.word()
@@ -118,6 +129,7 @@ func (p *selectorParser) list() ([]string, error) {
 			return nil, err
 		}
 		values = append(values, v)
+
 		if p.consume(")") {
 			break
 		}
@@ -146,6 +158,7 @@ func (p *selectorParser) word() (string, error) {
 		b.WriteByte(c)
 		i++
 	}
+
 	if i == 0 {
 		return "", fmt.Errorf("word expected but %q found", p.rest)
 	}
@@ -155,5 +168,10 @@ func (p *selectorParser) word() (string, error) {
 }
 
 func isWordByte(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_' || c == '.'
+	isLower := c >= 'a' && c <= 'z'
+	isUpper := c >= 'A' && c <= 'Z'
+	isLetter := isLower || isUpper
+	isDigit := c >= '0' && c <= '9'
+	isPunctuation := c == '-' || c == '_' || c == '.'
+	return isLetter || isDigit || isPunctuation
 }

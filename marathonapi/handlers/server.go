@@ -188,53 +188,52 @@ type Server struct {
 // New returns a Server. It does not start any goroutines.
 func New(cfg Config, deps Deps) *Server {
 	cfg.setDefaults()
-	s := &Server{cfg: cfg, definitions: cfg.Definitions, loop: deps.Loop, leader: deps.Leadership,
-		logging: deps.Logging, log: deps.Log, now: deps.Now, tokens: deps.Tokens, standbys: deps.Standbys}
-	s.backups, s.backupSlot = deps.Backups, make(chan struct{}, 1)
-	s.autoscaler = deps.Autoscaler
-	s.installation = deps.Installation
-	s.lastInstallation = deps.LastInstallation
-	s.stats.registry = deps.Metrics
-	s.capacity = deps.Capacity
-	if s.stats.registry == nil {
-		s.stats.registry = metrics.New("")
-	}
-	if s.etcd = deps.Etcd; s.etcd == nil {
-		s.etcd = func() types.Etcd { return types.Etcd{} }
-	}
-	if s.memoryLimit = deps.MemoryLimit; s.memoryLimit == nil {
-		s.memoryLimit = func() int { return math.MaxInt }
-	}
-	if s.usage = deps.Usage; s.usage == nil {
-		s.usage = func() UsageSource { return nil }
+	deps.setDefaults()
+
+	s := &Server{
+		cfg:              cfg,
+		definitions:      cfg.Definitions,
+		loop:             deps.Loop,
+		leader:           deps.Leadership,
+		logging:          deps.Logging,
+		log:              deps.Log,
+		now:              deps.Now,
+		tokens:           deps.Tokens,
+		standbys:         deps.Standbys,
+		backups:          deps.Backups,
+		backupSlot:       make(chan struct{}, 1),
+		autoscaler:       deps.Autoscaler,
+		installation:     deps.Installation,
+		lastInstallation: deps.LastInstallation,
+		capacity:         deps.Capacity,
+		etcd:             deps.Etcd,
+		memoryLimit:      deps.MemoryLimit,
+		usage:            deps.Usage,
+		inspectors:       deps.Engines,
+		started:          deps.Now(),
 	}
 	s.uploadMemory = newMemoryPool(func() int { return s.memoryLimit() / uploadPoolDivisor })
 	s.workMemory = newMemoryPool(func() int { return s.memoryLimit() / workPoolDivisor })
+	s.names.HandedOver = s.handedOverRouting
+
+	s.stats.registry = deps.Metrics
 	s.setGauges()
 	s.setStorageGauges()
 	s.setClientGauges()
 	s.setProblemGauges()
-	s.names.HandedOver = s.handedOverRouting
-	if s.log == nil {
-		s.log = zap.NewNop()
-	}
-	if s.now == nil {
-		s.now = time.Now
-	}
-	if s.inspectors = deps.Engines; s.inspectors == nil {
-		s.inspectors = func() map[core.Engine]inspect.Engine { return nil }
-	}
-	s.started = s.now()
+
 	s.router = newRouter(Routes())
 	s.dialectRouter = newRouter(dialectRoutes(cfg.Chronos))
 	s.caches = render.NewCache(render.DefaultCacheLimits, func() time.Time { return s.now() })
 	s.eventHub = events.NewHub(events.Config{MaxStreams: cfg.MaxStreams, Backlog: cfg.EventBacklog, Now: s.now})
+
 	e := echo.New()
 	e.HideBanner, e.HidePort = true, true
 	e.HTTPErrorHandler = s.handleError
 	e.Use(s.middleware()...)
 	e.Any("/*", s.dispatch)
-	s.handler, s.ui = e, s.newUI()
+	s.handler = e
+	s.ui = s.newUI()
 	return s
 }
 
@@ -244,6 +243,30 @@ func (c *Config) setDefaults() {
 	}
 	if c.MaxBody <= 0 {
 		c.MaxBody = DefaultMaxBody
+	}
+}
+
+func (d *Deps) setDefaults() {
+	if d.Metrics == nil {
+		d.Metrics = metrics.New("")
+	}
+	if d.Etcd == nil {
+		d.Etcd = func() types.Etcd { return types.Etcd{} }
+	}
+	if d.MemoryLimit == nil {
+		d.MemoryLimit = func() int { return math.MaxInt }
+	}
+	if d.Usage == nil {
+		d.Usage = func() UsageSource { return nil }
+	}
+	if d.Log == nil {
+		d.Log = zap.NewNop()
+	}
+	if d.Now == nil {
+		d.Now = time.Now
+	}
+	if d.Engines == nil {
+		d.Engines = func() map[core.Engine]inspect.Engine { return nil }
 	}
 }
 

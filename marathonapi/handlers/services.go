@@ -32,12 +32,14 @@ func (s *Server) listServices(r *request) error {
 	if err != nil { // Fail instead of returning an empty list, which would make the gateways discard all cluster IPs.
 		return core.Errorf(core.Unavailable, "The Services have not been read from Kubernetes yet. Retry later.")
 	}
+
 	list := []serviceInfo{}
 	for _, id := range slices.Sorted(maps.Keys(services)) {
 		if service := services[id]; service.Name != "" && r.mayView(id) {
 			list = append(list, serviceInfo{ID: id, Name: service.Name, ClusterIPs: append([]string{}, service.ClusterIPs...)})
 		}
 	}
+
 	out := serviceList{Services: list}
 	for _, h := range s.knownHandovers() {
 		if r.mayView(h.ID) {
@@ -50,6 +52,7 @@ func (s *Server) listServices(r *request) error {
 			return core.Errorf(core.Unavailable, "The nodes cannot be read from Kubernetes. Retry later.")
 		}
 	}
+
 	return r.respond(http.StatusOK, out)
 }
 

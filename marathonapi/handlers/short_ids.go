@@ -32,6 +32,7 @@ func (s *Server) expandTaskID(r *request, ref string) string {
 	if !format.IsShortID(ref) {
 		return ref
 	}
+
 	i, err := s.statusReader(r).Instance(ref)
 	switch {
 	case err != nil:
@@ -58,6 +59,7 @@ func (r *request) expandVersion(ref string) string {
 	if _, err := core.ParseTimestamp(ref); err == nil || !r.mayView(id) {
 		return ref
 	}
+
 	spec, err := status.FindVersion(&r.snap.View, id, ref)
 	if err != nil {
 		return ref
@@ -71,6 +73,7 @@ func (s *Server) expandDeploymentID(r *request, ref string) string {
 	if _, isFull := r.snap.ListedDeployment(ref); isFull || len(ref) < format.ShortIDLength {
 		return ref
 	}
+
 	d, err := s.statusReader(r).Deployment(ref, "")
 	if err != nil {
 		return ref

@@ -28,22 +28,32 @@ var statusRoutes = []Route{
 			if err != nil {
 				return nil, err
 			}
-			return in.List(status.Query{Group: cmp.Or(group, core.Root), Search: r.QueryParam("q"), Members: r.hasEmbed("members"),
-				Sort: r.QueryParam("sort"), Flat: r.boolParam("flat"), Dependencies: r.hasEmbed("dependencies")})
+			return in.List(status.Query{
+				Group:        cmp.Or(group, core.Root),
+				Search:       r.QueryParam("q"),
+				Members:      r.hasEmbed("members"),
+				Sort:         r.QueryParam("sort"),
+				Flat:         r.boolParam("flat"),
+				Dependencies: r.hasEmbed("dependencies"),
+			})
 		}, "group", "q", "sort", "flat", "embed", "offset", "limit"),
 	statusRoute("/apps/{id+}", "get the status and diagnosis of an app, pod or group",
 		func(s *Server, r *request, in *status.Reader) (*types.StatusDetail, error) {
 			id, _ := r.id()
 			detail, err := in.Detail(id, r.QueryParam("version"))
-			if err == nil && s.cfg.AppURL != nil {
+			if err != nil {
+				return nil, err
+			}
+
+			if s.cfg.AppURL != nil {
 				detail.URL = s.cfg.AppURL(id)
 			}
-			if err == nil && r.mayView(id) {
+			if r.mayView(id) {
 				detail.Facts = append(detail.Facts, serviceFacts(s.serviceOf(id))...)
 				detail.Autoscaler = s.autoscalerOf(r, id)
 				detail.URLs, detail.Traffic = s.gateways.trafficOf(r.snap, id, in.Now)
 			}
-			return detail, err
+			return detail, nil
 		}, "version", "embed"),
 	statusRoute("/instances", "list current and terminated instances, least healthy first",
 		func(_ *Server, r *request, in *status.Reader) (*types.InstanceList, error) {
@@ -100,35 +110,52 @@ var statusRoutes = []Route{
 // statusRoute returns a GET route below /v2/status that responds with the result of read.
 func statusRoute[T any](path, summary string, read func(*Server, *request, *status.Reader) (*T, error),
 	query ...string) Route {
-	return Route{Method: "GET", Pattern: "/v2/status" + path, Query: query, Produces: jsonOnly, IsExtension: true,
+	return Route{
+		Method: "GET", Pattern: "/v2/status" + path, Query: query, Produces: jsonOnly, IsExtension: true,
 		Summary: summary + " (extension)", Response: schemaOf(reflect.TypeFor[T](), true), Needs: needAny,
 		handle: func(s *Server, r *request) (err error) {
 			reader := s.statusReader(r)
-			if reader.Offset, reader.Limit, err = r.pageParams(); err != nil {
+			reader.Offset, reader.Limit, err = r.pageParams()
+			if err != nil {
 				return err
 			}
+
 			result, err := read(s, r, reader)
 			if err != nil {
 				return err
 			}
 			return r.respond(http.StatusOK, result)
-		}}
+		},
+	}
 }
 
 func (s *Server) statusReader(r *request) *status.Reader {
 	etcd := s.etcd()
-	return &status.Reader{View: &r.snap.View, Offers: s.cfg.Offers, Now: core.NewTimestamp(s.now()),
-		SecretPattern: s.cfg.SecretPattern, IsStoreUnavailable: etcd.UnresponsiveSeconds > 0 || etcd.WriteError != "",
-		Usage: s.usage(), EmbedUsage: r.hasEmbed("usage"), AgentsNeeded: s.agentsNeeded,
-		CanView: r.mayView, CanViewBelow: func(id core.PathID) bool { return r.actor.AllowedBelow(auth.View, id) }}
+	return &status.Reader{
+		View:               &r.snap.View,
+		Offers:             s.cfg.Offers,
+		Now:                core.NewTimestamp(s.now()),
+		SecretPattern:      s.cfg.SecretPattern,
+		IsStoreUnavailable: etcd.UnresponsiveSeconds > 0 || etcd.WriteError != "",
+		Usage:              s.usage(),
+		EmbedUsage:         r.hasEmbed("usage"),
+		AgentsNeeded:       s.agentsNeeded,
+		CanView:            r.mayView,
+		CanViewBelow:       func(id core.PathID) bool { return r.actor.AllowedBelow(auth.View, id) },
+	}
 }
 
 // pageParams returns the offset and limit parameters of a paginated list.
 func (r *request) pageParams() (offset, limit int, err error) {
-	if offset, err = r.intParam("offset", 0, math.MaxInt32); err == nil {
-		limit, err = r.intParam("limit", 0, types.MaxLimit)
+	offset, err = r.intParam("offset", 0, math.MaxInt32)
+	if err != nil {
+		return 0, 0, err
 	}
-	return offset, cmp.Or(limit, types.DefaultLimit), err
+	limit, err = r.intParam("limit", 0, types.MaxLimit)
+	if err != nil {
+		return 0, 0, err
+	}
+	return offset, cmp.Or(limit, types.DefaultLimit), nil
 }
 
 // idParam parses a query parameter as an ID. It returns "" if the parameter is missing.
@@ -136,6 +163,7 @@ func (r *request) idParam(name string) (core.PathID, error) {
 	if r.QueryParam(name) == "" {
 		return "", nil
 	}
+
 	id, err := core.ParsePath(r.QueryParam(name), core.Root)
 	if err != nil {
 		return "", badRequest(name + " must be a valid ID: " + err.Error())
@@ -153,35 +181,27 @@ func getHistory(_ *Server, r *request, reader *status.Reader) (*types.History, e
 func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, error) {
 	c := &types.Cluster{Name: s.cfg.ClusterName, Now: reader.Now, Version: s.cfg.BuildRef}
 	c.Leader, _ = s.leader.Leader()
-	c.AlertsOn, c.Alerts = s.cfg.AlertReceivers != nil, countVisibleAlerts(r)
+	c.AlertsOn = s.cfg.AlertReceivers != nil
+	c.Alerts = countVisibleAlerts(r)
 	if r.actor != nil {
 		c.User = r.actor.Name
 	}
+
 	for d := range r.snap.Deployments() {
 		if r.mayViewDeployment(d) {
 			c.Deployments++
 		}
 	}
-	for _, engine := range s.cfg.Offers.Engines {
-		conn := r.snap.Connection(engine.Name)
-		c.Engines = append(c.Engines,
-			types.Engine{Name: engine.Name.String(), Connected: conn.Connected, URL: conn.MasterURL})
-		if !conn.Connected {
-			c.Problems = append(c.Problems,
-				"Not connected to "+engine.Name.String()+", so its tasks cannot be started or stopped.")
-		}
-		c.Problems = append(c.Problems, rejectionProblems(r, conn.Rejections)...)
-		exposure := s.cfg.Offers.Secrets.CheckMesos(conn.Access)
-		if conn.Access != nil && exposure != "" && isAnySecretDeclared(r) {
-			c.Problems = append(c.Problems, format.Sentence(exposure))
-		}
-	}
+
+	s.addEngines(r, c)
+
 	if g := r.snap.Gauges(); g.Stranded > 0 {
 		c.Problems = append(c.Problems, format.StrandedInstances(g.Stranded, g.StrandedOn))
 	}
 	if r.hasEmbed("details") {
 		c.Move = s.moveProgress(r)
 	}
+
 	for _, mode := range r.snap.SafeModes() {
 		c.SafeMode = true
 		c.Problems = append(c.Problems, format.Sentence(mode.Describe(reader.Now)))
@@ -190,17 +210,20 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		c.Problems = append(c.Problems, "Unknown tasks left running: "+strconv.Itoa(n)+
 			`. Run "stadion task unknown" to list them.`)
 	}
+
 	if r.hasEmbed("details") && r.mayView(core.Root) {
 		c.Gateways = s.gateways.describe(r.snap, reader.Now)
 		for _, condition := range s.clientConditions(r) {
 			c.Problems = append(c.Problems, condition.Summary)
 		}
 	}
+
 	storage := s.storageStatus(r.snap)
 	c.Problems = append(c.Problems, storageProblems(storage)...)
 	c.Stale = storage.Etcd.UnresponsiveSeconds > 0
 	if r.hasEmbed("details") && r.actor.AllowedOnServer(auth.System) {
-		if c.Storage = &storage; r.mayView(core.Root) {
+		c.Storage = &storage
+		if r.mayView(core.Root) {
 			storage.Largest = largestUsage(r.snap)
 		}
 		c.Samples = s.samples.lastHour(r.snap, reader.Now)
@@ -209,6 +232,25 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		}
 	}
 	return c, nil
+}
+
+// addEngines adds the engines and their problems to a cluster summary.
+func (s *Server) addEngines(r *request, c *types.Cluster) {
+	for _, engine := range s.cfg.Offers.Engines {
+		name := engine.Name.String()
+		conn := r.snap.Connection(engine.Name)
+		c.Engines = append(c.Engines, types.Engine{Name: name, Connected: conn.Connected, URL: conn.MasterURL})
+
+		if !conn.Connected {
+			c.Problems = append(c.Problems, "Not connected to "+name+", so its tasks cannot be started or stopped.")
+		}
+		c.Problems = append(c.Problems, rejectionProblems(r, conn.Rejections)...)
+
+		exposure := s.cfg.Offers.Secrets.CheckMesos(conn.Access)
+		if conn.Access != nil && exposure != "" && isAnySecretDeclared(r) {
+			c.Problems = append(c.Problems, format.Sentence(exposure))
+		}
+	}
 }
 
 // clusterSamples records the cluster's instance and deployment counts over time, for the charts in the UI. It keeps the
@@ -222,8 +264,8 @@ const maxSamples = 61
 
 func (s *clusterSamples) record(snap *state.Snapshot, now core.Timestamp) {
 	_, running := snap.Totals()
-	sample := types.Sample{At: now, Running: running, Waiting: snap.WaitingCount(),
-		Deployments: snap.DeploymentCount()}
+	sample := types.Sample{At: now, Running: running, Waiting: snap.WaitingCount(), Deployments: snap.DeploymentCount()}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	minute := func(t core.Timestamp) time.Time { return t.Time().Truncate(time.Minute) }
@@ -251,6 +293,7 @@ func rejectionProblems(r *request, rejections map[core.PathID][]core.Rejection) 
 			ids = append(ids, string(id))
 		}
 	}
+
 	if len(ids) == 0 {
 		return nil
 	}

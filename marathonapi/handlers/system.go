@@ -70,21 +70,25 @@ func (s *Server) flagValue(key string) any {
 	if f, ok := flagByInfoKey[key]; ok {
 		key = f
 	}
+
 	v, ok := s.cfg.Flags[key]
 	if !ok || v == nil {
 		return nil
 	}
-	if t, ok := v.(string); ok {
-		if t == "" && key != "enable_features" {
-			return nil
-		}
-		t = urlCredentials.ReplaceAllString(t, "//xxxxxxxx:xxxxxxxx@")
-		if key == "enable_features" {
-			return splitList(t)
-		}
-		return t
+
+	text, isString := v.(string)
+	if !isString {
+		return v
 	}
-	return v
+	text = urlCredentials.ReplaceAllString(text, "//xxxxxxxx:xxxxxxxx@")
+
+	switch {
+	case key == "enable_features":
+		return splitList(text)
+	case text == "":
+		return nil
+	}
+	return text
 }
 
 func splitList(s string) []string {
@@ -111,10 +115,15 @@ func (s *Server) writeFlags(e *render.Encoder, keys []string, overrides map[stri
 // infoOverrides returns the settings in /v2/info that differ from the values of their flags. Typed clients cannot decode
 // null where Marathon always reports a string.
 func (s *Server) infoOverrides(snap *state.Snapshot) map[string]any {
-	overrides := map[string]any{"mesos_user": s.cfg.MesosUser, "zk": cmp.Or[any](s.flagValue("zk"), ""), "new_group_enforce_role": "Off"}
+	overrides := map[string]any{
+		"mesos_user":             s.cfg.MesosUser,
+		"zk":                     cmp.Or[any](s.flagValue("zk"), ""),
+		"new_group_enforce_role": "Off",
+	}
 	if s.definitions.NewGroupEnforceRole {
 		overrides["new_group_enforce_role"] = "Top"
 	}
+
 	master := snap.Connection(s.cfg.Engine).MasterURL
 	if master != "" && s.flagValue("mesos_leader_ui_url") == nil {
 		overrides["mesos_leader_ui_url"] = strings.TrimSuffix(master, "/") + "/" // Clients append a path without a slash.
@@ -122,6 +131,7 @@ func (s *Server) infoOverrides(snap *state.Snapshot) map[string]any {
 	return overrides
 }
 
+// getInfo handles GET /v2/info.
 func (s *Server) getInfo(r *request) error {
 	e := &render.Encoder{}
 	e.StrField(`{"name":`, "marathon")
@@ -134,6 +144,7 @@ func (s *Server) getInfo(r *request) error {
 	e.Raw(`,"frameworkId":`)
 	frameworkID := r.snap.Connection(s.cfg.Engine).FrameworkID
 	e.StrOrNull(frameworkID, frameworkID != "")
+
 	overrides := s.infoOverrides(r.snap)
 	e.Raw(`,"marathon_config":`)
 	s.writeFlags(e, infoKeys, overrides)
@@ -142,6 +153,7 @@ func (s *Server) getInfo(r *request) error {
 	e.IntField(`,"http_config":{"http_port":`, s.cfg.HTTPPort)
 	e.IntField(`,"https_port":`, s.cfg.HTTPSPort)
 	e.Raw("}")
+
 	if s.checkCallbacksEnabled(r) == nil {
 		e.Raw(`,"event_subscriber":`)
 		e.JSON(s.eventSubscriberInfo())
@@ -151,6 +163,7 @@ func (s *Server) getInfo(r *request) error {
 		e.JSON(s.engineInfos(r.snap))
 	}
 	e.Raw("}")
+
 	data, err := e.Bytes()
 	if err != nil {
 		return fmt.Errorf("encode info: %w", err)
@@ -165,8 +178,13 @@ func (s *Server) engineInfos(snap *state.Snapshot) []types.EngineInfo {
 	list := []types.EngineInfo{}
 	for _, e := range s.cfg.Offers.Engines {
 		c := snap.Connection(e.Name)
-		list = append(list, types.EngineInfo{Name: e.Name.String(), Connected: c.Connected, Address: c.MasterURL,
-			FrameworkID: c.FrameworkID, Default: e.Name == s.cfg.Offers.DefaultEngine})
+		list = append(list, types.EngineInfo{
+			Name:        e.Name.String(),
+			Connected:   c.Connected,
+			Address:     c.MasterURL,
+			FrameworkID: c.FrameworkID,
+			Default:     e.Name == s.cfg.Offers.DefaultEngine,
+		})
 	}
 	return list
 }
@@ -220,6 +238,7 @@ func (s *Server) setLogging(r *request) error {
 		return r.respond(http.StatusNotImplemented,
 			errorBody{Message: "This server does not support changing log levels."})
 	}
+
 	body, err := r.readBody()
 	if err != nil {
 		return err
@@ -228,19 +247,22 @@ func (s *Server) setLogging(r *request) error {
 	if err := decodeBody(body, &change); err != nil {
 		return err
 	}
+
 	if !slices.Contains(logLevels, strings.ToLower(change.Level)) {
 		return invalidJSON("/level", "error.unknown.enum.literal")
 	}
 	if change.Logger == "" {
 		return core.NewValidationError("/logger", "must not be empty")
 	}
+
 	var resetAfter time.Duration
-	if change.Duration != nil && *change.Duration < 0 {
-		return invalidJSON("/durationSeconds", "error.min")
-	}
 	if change.Duration != nil {
+		if *change.Duration < 0 {
+			return invalidJSON("/durationSeconds", "error.min")
+		}
 		resetAfter = time.Duration(*change.Duration) * time.Second
 	}
+
 	if err := s.logging.SetLevel(change.Logger, strings.ToLower(change.Level), resetAfter); err != nil {
 		return fmt.Errorf("set level of %s: %w", change.Logger, err)
 	}

@@ -20,9 +20,11 @@ func (s *Server) respondTasks(r *request, list []render.ListedApp, keep func(*co
 	return r.stream(func(e *render.Encoder) { s.caches.WriteTaskList(e, r.snap, list, keep, servicePorts) })
 }
 
+// listAllTasks handles GET /v2/tasks.
 func (s *Server) listAllTasks(r *request) error {
 	q := r.QueryParams()
-	statuses := slices.Concat(q["status"][:min(1, len(q["status"]))], q["status[]"])
+	firstStatus := q["status"][:min(1, len(q["status"]))]
+	statuses := slices.Concat(firstStatus, q["status[]"])
 	want := map[core.Condition]bool{}
 	for _, status := range statuses {
 		switch strings.ToLower(status) {
@@ -32,6 +34,7 @@ func (s *Server) listAllTasks(r *request) error {
 			want[core.Staging] = true
 		}
 	}
+
 	var keep func(*core.Instance) bool
 	if len(want) > 0 {
 		keep = func(i *core.Instance) bool { return want[i.Condition] }
@@ -39,6 +42,7 @@ func (s *Server) listAllTasks(r *request) error {
 	return s.respondTasks(r, r.visibleApps(core.Root), keep, true)
 }
 
+// listAppTasks handles GET /v2/apps/{id}/tasks.
 func (s *Server) listAppTasks(r *request) error {
 	a, err := r.lookupApp()
 	if err != nil {
@@ -47,6 +51,7 @@ func (s *Server) listAppTasks(r *request) error {
 	return s.respondTasks(r, []render.ListedApp{{App: a}}, nil, false)
 }
 
+// listGroupTasks handles GET /v2/apps/{group}/*/tasks.
 func (s *Server) listGroupTasks(r *request) error {
 	id, _ := r.id()
 	if _, ok := r.snap.Group(id); !ok {

@@ -22,29 +22,18 @@ func (r *request) killMode() (scale, wipe bool, err error) {
 	return scale, wipe, err
 }
 
+// killAppTasks handles DELETE /v2/apps/{id}/tasks.
 func (s *Server) killAppTasks(r *request) error {
 	scale, wipe, err := r.killMode()
 	if err != nil {
 		return err
 	}
+
 	id, _ := r.id()
-	host, hasHost := r.QueryParam("host"), r.QueryParams().Has("host")
-	var instances []*core.Instance
-	found := false
-	for i := range r.snap.InstancesOf(id) {
-		found = true
-		if hasHost && host != "*" && (i.Agent == nil || i.Agent.Host != host && i.Address() != host) {
-			continue
-		}
-		if wipe && i.IsOrphaned() { // It may hold the app's only data, so a wipe must name it.
-			continue
-		}
-		if wipe || len(i.Tasks) > 0 && (!scale || i.IsLaunched()) {
-			instances = append(instances, i)
-		}
-	}
+	instances := r.selectKillTargets(id, scale, wipe)
+
 	if scale {
-		if _, err := findApp(r.snap, id); err != nil || !found {
+		if _, err := findApp(r.snap, id); err != nil || !hasInstances(r.snap, id) {
 			return notFound("Path '" + string(id) + "' does not exist")
 		}
 		return s.killAndScale(r, instances)
@@ -55,6 +44,39 @@ func (s *Server) killAppTasks(r *request) error {
 	return s.killAndList(r, instances, wipe)
 }
 
+// selectKillTargets returns the instances of an app that DELETE /v2/apps/{id}/tasks kills.
+func (r *request) selectKillTargets(id core.PathID, scale, wipe bool) (instances []*core.Instance) {
+	host := r.QueryParam("host")
+	filtersByHost := r.QueryParams().Has("host") && host != "*"
+
+	for i := range r.snap.InstancesOf(id) {
+		if filtersByHost && !isOnHost(i, host) {
+			continue
+		}
+
+		var isTarget bool
+		switch {
+		case wipe:
+			// An orphan may hold the app's only data, so a wipe must name it.
+			isTarget = !i.IsOrphaned()
+		case scale:
+			isTarget = len(i.Tasks) > 0 && i.IsLaunched()
+		default:
+			isTarget = len(i.Tasks) > 0
+		}
+		if isTarget {
+			instances = append(instances, i)
+		}
+	}
+	return instances
+}
+
+// isOnHost reports whether an instance is placed on an agent and has the given host name or address.
+func isOnHost(i *core.Instance, host string) bool {
+	return i.Agent != nil && (i.Agent.Host == host || i.Address() == host)
+}
+
+// killOneTask handles DELETE /v2/apps/{id}/tasks/{task}.
 func (s *Server) killOneTask(r *request) error {
 	scale, wipe, err := r.killMode()
 	if err != nil {
@@ -64,12 +86,15 @@ func (s *Server) killOneTask(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	id := core.TaskID(r.vars["task"])
 	// An instance that has volumes but has never been launched has no task ID, so a wipe can name the instance.
 	named, isInstance := r.snap.Instance(core.InstanceID(id))
-	if wipe && isInstance && named.Spec == a.ID && len(named.Tasks) == 0 {
+	isInstanceWithoutTasks := isInstance && named.Spec == a.ID && len(named.Tasks) == 0
+	if wipe && isInstanceWithoutTasks {
 		return s.killAndList(r, []*core.Instance{named}, wipe)
 	}
+
 	i := render.InstanceOfTask(r.snap, id)
 	if i != nil && i.Spec != a.ID {
 		i = nil
@@ -84,16 +109,16 @@ func (s *Server) killOneTask(r *request) error {
 	case i == nil:
 		return doesNotExist("Task", id)
 	}
+
 	if err := s.kill(r, []*core.Instance{i}, wipe); err != nil {
 		return err
 	}
 	return r.stream(func(e *render.Encoder) {
 		e.Raw(`{"task":`)
-		first := true
 		for n := range i.Tasks {
-			if i.Tasks[n].ID == id && first {
-				first = false
+			if i.Tasks[n].ID == id {
 				e.Task(r.snap, i, &i.Tasks[n], render.TaskOptions{Spec: a, AllChecks: true})
+				break
 			}
 		}
 		e.Raw("}")
@@ -113,6 +138,7 @@ func (s *Server) killAndList(r *request, instances []*core.Instance, wipe bool) 
 	if err := s.kill(r, instances, wipe); err != nil {
 		return err
 	}
+
 	return r.stream(func(e *render.Encoder) {
 		e.Raw(`{"tasks":[`)
 		first := true
@@ -136,12 +162,15 @@ func (s *Server) kill(r *request, instances []*core.Instance, wipe bool) error {
 			cmd.Orphans = append(cmd.Orphans, i.ID)
 		}
 	}
+
 	if err := cmd.Check(&r.snap.View); err != nil {
 		return err
 	}
+
 	if r.dryRun {
 		return s.dryRunKill(r, instances, wipe)
 	}
+
 	r.auditKill(instances)
 	if len(instances) == 0 {
 		return nil
@@ -167,7 +196,9 @@ func (s *Server) killAndScale(r *request, instances []*core.Instance) error {
 	}
 	slices.Sort(specIDs)
 	specIDs = slices.Compact(specIDs)
-	toKill, base := instanceIDs(instances), &r.snap.View
+
+	toKill := instanceIDs(instances)
+	base := &r.snap.View
 	r.isScaling = true
 	res, err := s.update(r, r.boolParam("force"), nil, func(tree core.Tree) (core.Change, error) {
 		// Count the instances in the newest state, because a concurrent change may already be killing some of them.
@@ -177,6 +208,7 @@ func (s *Server) killAndScale(r *request, instances []*core.Instance) error {
 			view = base
 		}
 		reductions := countActiveKillTargets(view, toKill)
+
 		ch := core.Change{KillRequested: toKill, GroupID: core.Root}
 		for _, id := range specIDs {
 			spec, ok := tree.Spec(id)
@@ -194,18 +226,26 @@ func (s *Server) killAndScale(r *request, instances []*core.Instance) error {
 	if err != nil {
 		return err
 	}
+
 	return r.respondDeployment(http.StatusOK, res)
 }
 
 // countActiveKillTargets counts the given instances by spec. It counts only instances that are active and have not already
 // been selected for termination.
 func countActiveKillTargets(v *state.View, ids []core.InstanceID) map[core.PathID]int {
-	counts, selected, seen := map[core.PathID]int{}, map[core.InstanceID]bool{}, map[string]bool{}
+	counts := map[core.PathID]int{}
+	selected := map[core.InstanceID]bool{}
+	seen := map[string]bool{} // the deployments whose targets are in selected
 	for _, id := range ids {
 		i, ok := v.Instance(id)
-		if !ok || i.Goal != core.GoalRunning || !i.Condition.IsActive() || i.Condition == core.Killing {
+		if !ok {
 			continue
 		}
+		isStopping := i.Goal != core.GoalRunning || i.Condition == core.Killing
+		if isStopping || !i.Condition.IsActive() {
+			continue
+		}
+
 		if d, locked := v.DeploymentOf(i.Spec); locked && !seen[d.ID] {
 			seen[d.ID] = true
 			for _, target := range d.KillRequested {
@@ -219,6 +259,7 @@ func countActiveKillTargets(v *state.View, ids []core.InstanceID) map[core.PathI
 	return counts
 }
 
+// killTasks handles POST /v2/tasks/delete.
 func (s *Server) killTasks(r *request) error {
 	scale, wipe, err := r.killMode()
 	if err != nil {
@@ -232,6 +273,7 @@ func (s *Server) killTasks(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	var instances []*core.Instance
 	seen := map[core.InstanceID]bool{}
 	for _, ref := range ids {
@@ -240,12 +282,17 @@ func (s *Server) killTasks(r *request) error {
 			return badRequest(fmt.Sprintf(
 				"Invalid task id '%s'. [taskId %s no valid identifier (of class java.lang.String)]", id, id))
 		}
+
 		i := render.InstanceOfTask(r.snap, core.TaskID(id))
-		if i != nil && !seen[i.ID] && (scale || !i.Pod) {
+		if i == nil || seen[i.ID] {
+			continue
+		}
+		if scale || !i.Pod {
 			seen[i.ID] = true
 			instances = append(instances, i)
 		}
 	}
+
 	if err := r.authorizeKill(instances); err != nil {
 		return err
 	}
@@ -266,10 +313,12 @@ func parseTaskIDs(body []byte) ([]string, error) {
 	if !ok {
 		return nil, invalidJSON("", "'ids' is undefined on object: "+string(body[:min(len(body), 200)]))
 	}
+
 	var list []json.RawMessage
 	if json.Unmarshal(rawIDs, &list) != nil || list == nil {
 		return nil, invalidJSON("", "error.expected.jsarray")
 	}
+
 	out := make([]string, len(list))
 	for i, v := range list {
 		if v[0] != '"' || json.Unmarshal(v, &out[i]) != nil {

@@ -16,6 +16,7 @@ func (r *request) respondTextTasks(list []render.ListedApp) error {
 	for _, n := range r.QueryParams()["containerNetworks"] {
 		networks = append(networks, strings.Split(n, ",")...)
 	}
+
 	h := r.Response().Header()
 	h.Set("Content-Type", typeText)
 	return render.Stream(r.Response(), func(e *render.Encoder) {
@@ -33,6 +34,7 @@ func (r *request) writeTextApp(e *render.Encoder, a *core.App, networks []string
 			running = append(running, i)
 		}
 	}
+
 	name, ports := a.ID.SafePath(), a.ServicePorts()
 	if len(ports) == 0 {
 		e.Raw(name + "\t \t")
@@ -41,6 +43,7 @@ func (r *request) writeTextApp(e *render.Encoder, a *core.App, networks []string
 		}
 		e.Raw("\n")
 	}
+
 	for n, port := range ports {
 		e.Raw(fmt.Sprintf("%s\t%d\t", name, port))
 		for _, i := range running {

@@ -1,7 +1,6 @@
 package handlers
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -20,6 +19,7 @@ func (s *Server) checkDefinitions(r *request, tree core.Tree, ch core.Change) er
 	if !r.actor.IsRestricted() {
 		return nil
 	}
+
 	for _, spec := range ch.Put {
 		old, _ := tree.Spec(spec.SpecID())
 		if err := r.actor.CheckSpec(old, spec, s.volumeOwner); err != nil {
@@ -40,10 +40,15 @@ func (r *request) checkExec(box sandbox) error {
 	if !ok || !r.actor.IsRestricted() {
 		return nil
 	}
+
 	if i.Spec.IsRun() {
 		owner, app := r.snap.SecretOwner(i), r.snap.AppOfRun(i)
-		return cmp.Or(r.actor.CheckJobCommand(auth.Exec, owner, app), r.actor.CheckJobCommand(auth.Exec, box.spec, app))
+		if err := r.actor.CheckJobCommand(auth.Exec, owner, app); err != nil {
+			return err
+		}
+		return r.actor.CheckJobCommand(auth.Exec, box.spec, app)
 	}
+
 	spec, ok := r.snap.SpecAt(i.Spec, i.Version)
 	if !ok {
 		return core.Errorf(core.Conflict, "The definition of task %s is no longer stored.", box.ID)
@@ -100,6 +105,7 @@ func (s *Server) checkServicesInCluster(ctx context.Context, tree core.Tree, ch 
 			if !ok {
 				continue
 			}
+
 			taken, err := namespace.IsServiceNameTaken(ctx, core.RequestedServiceName(spec), spec.SpecID())
 			if err != nil {
 				s.log.Warn("cannot check whether a Service name is available", zap.String("id", string(spec.SpecID())),

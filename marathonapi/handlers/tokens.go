@@ -57,8 +57,13 @@ func (s *Server) getCurrentUser(r *request) error {
 	if r.actor != nil {
 		identity = r.actor.Identity
 	}
-	user := types.CurrentUser{Name: identity.Name, Method: cmp.Or(string(identity.Method), "none"), Groups: identity.Groups,
-		Permissions: r.actor.Grants()}
+
+	user := types.CurrentUser{
+		Name:        identity.Name,
+		Method:      cmp.Or(string(identity.Method), "none"),
+		Groups:      identity.Groups,
+		Permissions: r.actor.Grants(),
+	}
 	if identity.Token != nil {
 		user.Token = new(describeToken(identity.Token))
 	}
@@ -71,7 +76,9 @@ func (s *Server) listTokens(r *request) error {
 	if includesAll && !r.actor.AllowedOnServer(auth.Tokens) {
 		return core.Errorf(core.Forbidden, `Listing the tokens of all users requires the permission "tokens".`)
 	}
-	list, now := types.TokenList{Tokens: []types.Token{}}, core.NewTimestamp(s.now())
+
+	now := core.NewTimestamp(s.now())
+	list := types.TokenList{Tokens: []types.Token{}}
 	for t := range r.snap.Tokens() {
 		if t.ExpiresAt > now && (includesAll || r.actor.Owns(t)) {
 			token := describeToken(t)
@@ -79,6 +86,7 @@ func (s *Server) listTokens(r *request) error {
 			list.Tokens = append(list.Tokens, token)
 		}
 	}
+
 	slices.SortStableFunc(list.Tokens, func(a, b types.Token) int {
 		return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.CreatedAt, b.CreatedAt))
 	})
@@ -96,16 +104,23 @@ func (s *Server) createToken(r *request) error {
 	if err := decodeBody(body, &requested); err != nil {
 		return err
 	}
+
 	strict := json.NewDecoder(bytes.NewReader(body))
 	strict.DisallowUnknownFields()
 	if err := strict.Decode(new(types.TokenRequest)); err != nil {
 		return core.NewValidationError("/", err.Error()+"; the fields are name, permissions, days and owner")
 	}
-	secret, t, err := s.tokens.CreateAPIToken(r.Request().Context(), r.actor, auth.TokenSpec{Name: requested.Name,
-		Owner: requested.Owner, Days: requested.Days, Permissions: requested.Permissions})
+
+	secret, t, err := s.tokens.CreateAPIToken(r.Request().Context(), r.actor, auth.TokenSpec{
+		Name:        requested.Name,
+		Owner:       requested.Owner,
+		Days:        requested.Days,
+		Permissions: requested.Permissions,
+	})
 	if err != nil {
 		return err
 	}
+
 	r.auditToken("create-token", t)
 	created := describeToken(t)
 	created.Secret = secret
@@ -120,6 +135,7 @@ func (s *Server) revokeToken(r *request) error {
 	if !ok || !r.actor.MayManage(t) {
 		return core.Errorf(core.NotFound, `There is no token with this ID, or revoking it requires the permission "tokens".`)
 	}
+
 	r.auditToken("revoke-token", t)
 	if err := s.tokens.Revoke(r.Request().Context(), t.ID); err != nil {
 		return err
@@ -134,8 +150,16 @@ func (r *request) auditToken(change string, t *state.Token) {
 
 // describeToken returns the public fields of a token, which do not include its hash.
 func describeToken(t *state.Token) types.Token {
-	out := types.Token{ID: t.ID, Kind: types.TokenKindAPI, Name: t.Name, Owner: t.Owner, CreatedBy: t.CreatedBy,
-		Permissions: t.Permissions, CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt}
+	out := types.Token{
+		ID:          t.ID,
+		Kind:        types.TokenKindAPI,
+		Name:        t.Name,
+		Owner:       t.Owner,
+		CreatedBy:   t.CreatedBy,
+		Permissions: t.Permissions,
+		CreatedAt:   t.CreatedAt,
+		ExpiresAt:   t.ExpiresAt,
+	}
 	if t.IsSession {
 		out.Kind = types.TokenKindSession
 	}

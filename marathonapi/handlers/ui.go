@@ -16,14 +16,21 @@ func (s *Server) newUI() http.Handler {
 	api := echo.New()
 	api.HTTPErrorHandler = s.handleError
 	api.Any("/*", s.dispatch)
-	return &ui.Handler{API: api, Secret: s.cfg.SecretPattern, Exec: s.cfg.Exec, LogError: s.handlePageError,
-		GatewayPage: s.cfg.GatewayPage}
+
+	return &ui.Handler{
+		API:         api,
+		Secret:      s.cfg.SecretPattern,
+		Exec:        s.cfg.Exec,
+		LogError:    s.handlePageError,
+		GatewayPage: s.cfg.GatewayPage,
+	}
 }
 
 // handlePageError returns the HTTP status for an error in a UI page. For a server error, it also logs the error and
 // returns a request ID with which an operator can find the log entry.
 func (s *Server) handlePageError(r *http.Request, err error) (code int, id string) {
-	if code, _ = toHTTPError(err); code >= http.StatusInternalServerError && r.Context().Err() == nil {
+	code, _ = toHTTPError(err)
+	if code >= http.StatusInternalServerError && r.Context().Err() == nil {
 		id = rand.Text()[:8]
 		s.log.Warn("failed to render a UI page", zap.String("request", id), zap.String("path", r.URL.Path),
 			zap.Error(err))

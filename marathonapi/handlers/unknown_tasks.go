@@ -38,6 +38,7 @@ func (s *Server) killUnknownTask(r *request) error {
 	if err := checkPermission(r.actor, auth.Delete, spec); err != nil {
 		return err
 	}
+
 	if !r.dryRun {
 		if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil {
 			rec.Add(auth.Entry{ID: spec, Change: "kill", Instances: []string{string(id)}})
@@ -46,6 +47,7 @@ func (s *Server) killUnknownTask(r *request) error {
 			return err
 		}
 	}
+
 	requested := *t
 	requested.KillRequested = true
 	return r.respond(http.StatusOK, map[string]any{"task": requested})

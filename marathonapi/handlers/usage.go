@@ -24,9 +24,11 @@ var usageRoutes = []Route{
 // explains why they are missing.
 func (s *Server) getUsage(r *request) (err error) {
 	reader := s.statusReader(r)
-	if reader.Offset, reader.Limit, err = r.pageParams(); err != nil {
+	reader.Offset, reader.Limit, err = r.pageParams()
+	if err != nil {
 		return err
 	}
+
 	id, _ := r.id()
 	usage, err := reader.SpecUsage(id, core.InstanceID(r.QueryParam("instance")), r.hasEmbed("history"))
 	if err != nil {

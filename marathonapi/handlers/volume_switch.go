@@ -1,7 +1,6 @@
 package handlers
 
 import (
-	"cmp"
 	"encoding/json"
 	"net/http"
 
@@ -31,24 +30,33 @@ func (s *Server) switchVolumes(r *request) error {
 	if err != nil {
 		return core.NewValidationError("/id", err.Error())
 	}
+
 	if err := checkPermission(r.actor, auth.Update, id); err != nil {
 		return err
 	}
+
 	cmd := machine.SwitchVolumes{Spec: id, Engine: core.ParseEngine(body.Engine)}
 	for _, c := range body.Copies {
 		target := c.Target.Spec()
-		err := cmp.Or(checkPermission(r.actor, auth.Delete, target), r.checkDataAccess(target), r.checkDataAccess(id))
-		if err != nil {
+		if err := checkPermission(r.actor, auth.Delete, target); err != nil {
+			return err
+		}
+		if err := r.checkDataAccess(target); err != nil {
+			return err
+		}
+		if err := r.checkDataAccess(id); err != nil {
 			return err
 		}
 		cmd.Copies = append(cmd.Copies, machine.VolumeCopy(c))
 	}
+
 	if _, exists := r.snap.Spec(id); !exists {
 		return notFoundDirect("There is no app or pod " + string(id) + ".")
 	}
 	if !s.cfg.Offers.HasEngine(cmd.Engine) {
 		return core.NewValidationError("/engine", "the engine "+body.Engine+" is not enabled on this server")
 	}
+
 	if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil {
 		rec.Add(auth.Entry{ID: id, Change: "switch-volumes"})
 	}

@@ -46,17 +46,31 @@ func (s *Server) eachVolume(snap *state.Snapshot, i *core.Instance, yield func(v
 	if i.Reservation == nil || i.Agent == nil {
 		return true
 	}
+
 	for n := range i.Reservation.Volumes {
 		v := &i.Reservation.Volumes[n]
-		info := volumeInfo{ID: render.VolumeID(v), PersistenceID: v.ID, RunSpec: i.Spec, Instance: i.ID, Agent: i.Agent.ID,
-			Host: i.Agent.Host, Engine: i.Agent.Engine.String(), Incarnation: i.Incarnation, IsMounted: i.IsLaunched(),
-			ContainerPath: v.ContainerPath, Size: core.Num(v.Size), State: volumeUsed, Since: i.Reservation.OrphanedAt}
+		info := volumeInfo{
+			ID:            render.VolumeID(v),
+			PersistenceID: v.ID,
+			RunSpec:       i.Spec,
+			Instance:      i.ID,
+			Agent:         i.Agent.ID,
+			Host:          i.Agent.Host,
+			Engine:        i.Agent.Engine.String(),
+			Incarnation:   i.Incarnation,
+			IsMounted:     i.IsLaunched(),
+			ContainerPath: v.ContainerPath,
+			Size:          core.Num(v.Size),
+			State:         volumeUsed,
+			Since:         i.Reservation.OrphanedAt,
+		}
 		if v.Size == 0 {
 			info.Size = definedSize(snap, i, v.ContainerPath)
 		}
 		if info.Since == 0 {
 			info.Since = uuidTime(info.ID)
 		}
+
 		switch {
 		case i.Goal == core.GoalDecommissioned, v.DeleteRequested:
 			info.State = volumeFreeing
@@ -68,6 +82,7 @@ func (s *Server) eachVolume(snap *state.Snapshot, i *core.Instance, yield func(v
 				info.FreedAt = max(i.Reservation.OrphanedAt, snap.Gauges().WatchedSince).Add(s.cfg.OrphanRetention)
 			}
 		}
+
 		if !yield(info) {
 			return false
 		}
@@ -82,6 +97,7 @@ func definedSize(snap *state.Snapshot, i *core.Instance, path string) core.Num {
 	if !ok {
 		spec, _ = snap.Spec(i.Spec)
 	}
+
 	for _, v := range core.PersistentVolumes(spec) {
 		if v.Name == path {
 			return core.Num(v.Size)
@@ -97,6 +113,7 @@ func uuidTime(uuid string) core.Timestamp {
 	if len(uuid) != length || uuid[14] != '1' {
 		return 0
 	}
+
 	ticks, err := strconv.ParseInt(uuid[15:18]+uuid[9:13]+uuid[:8], 16, 64)
 	if err != nil || ticks < gregorian {
 		return 0
@@ -110,6 +127,7 @@ func (s *Server) listVolumes(r *request) error {
 	if r.respondIfNotModified() {
 		return nil
 	}
+
 	return r.stream(func(e *render.Encoder) {
 		e.Raw(`{"volumes":[`)
 		first := true
@@ -138,35 +156,47 @@ func (s *Server) freeVolume(r *request) error {
 	if err := checkPermission(r.actor, auth.Delete, i.Spec); err != nil {
 		return err
 	}
-	switch {
-	case i.Goal == core.GoalDecommissioned: // already being freed
-	case !i.IsOrphaned():
-		return machine.VolumeInUse(i, v.ID)
-	case r.dryRun:
-		err := machine.CheckNoUnknownUser(&r.snap.View, i)
-		if err != nil {
-			return err
+
+	i, err := s.deleteVolume(r, i, v)
+	if err != nil {
+		return err
+	}
+
+	var out volumeInfo
+	s.eachVolume(r.snap, i, func(info volumeInfo) bool {
+		out = info
+		return info.PersistenceID != v.ID
+	})
+	return r.respond(http.StatusOK, struct {
+		Volume volumeInfo `json:"volume"`
+	}{out})
+}
+
+// deleteVolume requests the deletion of an orphaned volume, and returns its instance as it is afterwards. A dry run
+// returns a copy of the instance that has only this volume.
+func (s *Server) deleteVolume(r *request, i *core.Instance, v *core.Volume) (*core.Instance, error) {
+	if i.Goal == core.GoalDecommissioned {
+		return i, nil // The volume is already being freed.
+	}
+	if !i.IsOrphaned() {
+		return nil, machine.VolumeInUse(i, v.ID)
+	}
+
+	if r.dryRun {
+		if err := machine.CheckNoUnknownUser(&r.snap.View, i); err != nil {
+			return nil, err
 		}
 		instanceCopy, reservation, volume := *i, *i.Reservation, *v
 		volume.DeleteRequested = true
 		reservation.Volumes = []core.Volume{volume}
 		instanceCopy.Reservation = &reservation
-		i = &instanceCopy
-	default:
-		if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil {
-			rec.Add(auth.Entry{ID: i.Spec, Change: "free-volume", Instances: []string{string(i.ID)}})
-		}
-		updated, err := submit[*core.Instance](s, r, machine.DeleteVolume{Instance: i.ID, Volume: v.ID})
-		if err != nil {
-			return err
-		}
-		i = updated
+		return &instanceCopy, nil
 	}
-	var out volumeInfo
-	s.eachVolume(r.snap, i, func(info volumeInfo) bool { out = info; return info.PersistenceID != v.ID })
-	return r.respond(http.StatusOK, struct {
-		Volume volumeInfo `json:"volume"`
-	}{out})
+
+	if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil {
+		rec.Add(auth.Entry{ID: i.Spec, Change: "free-volume", Instances: []string{string(i.ID)}})
+	}
+	return submit[*core.Instance](s, r, machine.DeleteVolume{Instance: i.ID, Volume: v.ID})
 }
 
 // findVolume finds a volume by its ID or persistence ID, and returns it with its instance. Both results are nil if

@@ -24,37 +24,41 @@ const (
 // findWarnings returns warnings about likely mistakes in the definitions of a change. It also checks definitions that
 // the change resubmits unchanged. The argument target is the tree that the change would produce.
 func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (warnings []types.Warning) {
+	hasRoom := func() bool { return len(warnings) < maxWarnings }
 	checkDependencies := func(id core.PathID, dependencies []core.PathID) {
 		for _, dependency := range dependencies {
-			_, isSpec := target.Spec(dependency)
-			_, isGroup := target.Group(dependency)
-			if !isSpec && !isGroup && r.mayView(dependency) && len(warnings) < maxWarnings {
+			if !isInTree(target, dependency) && r.mayView(dependency) && hasRoom() {
 				warnings = append(warnings, types.MissingDependency(id, dependency))
 			}
 		}
 	}
+
 	for _, g := range ch.PutGroups {
 		checkDependencies(g.ID, g.Dependencies)
 	}
+
 	specs := slices.Clone(ch.Put)
 	for _, id := range ch.Unchanged {
 		if spec, ok := target.Spec(id); ok {
 			specs = append(specs, spec)
 		}
 	}
+
 	shared := s.sharedNameWarnings(r, specs)
 	warnings = append(warnings, shared[:min(len(shared), maxWarnings-len(warnings))]...)
+
 	for _, spec := range specs {
 		checkDependencies(spec.SpecID(), spec.DependsOn())
-		if w, ok := missingTargetWarning(target, spec); ok && r.mayView(w.Dependency) && len(warnings) < maxWarnings {
+		if w, ok := missingTargetWarning(target, spec); ok && r.mayView(w.Dependency) && hasRoom() {
 			warnings = append(warnings, w)
 		}
 		for i := range r.snap.InstancesOf(spec.SpecID()) {
-			if i.IsOrphaned() && !i.IsRetained() && !offers.FitsOrphan(spec, i) && len(warnings) < maxWarnings {
+			isUnusableOrphan := i.IsOrphaned() && !i.IsRetained() && !offers.FitsOrphan(spec, i)
+			if isUnusableOrphan && hasRoom() {
 				warnings = append(warnings, types.Warning{ID: i.Spec, Message: string(i.Spec) + ": " + explain.DescribeOrphan(spec, i)})
 			}
 		}
-		if w, ok := overriddenLabelWarning(target, spec); ok && len(warnings) < maxWarnings {
+		if w, ok := overriddenLabelWarning(target, spec); ok && hasRoom() {
 			warnings = append(warnings, w)
 		}
 	}
@@ -67,8 +71,7 @@ func (s *Server) currentAgents(r *request) (all []inspect.Agent) {
 		if !r.snap.Connection(name).Connected {
 			return nil
 		}
-		cache, _ := s.agents.LoadOrStore(name, &agentCache{})
-		agents, err := cache.(*agentCache).get(engine, s.now)
+		agents, err := s.cachedAgents(name, engine)
 		if err != nil {
 			return nil
 		}
@@ -82,30 +85,41 @@ func (s *Server) currentAgents(r *request) (all []inspect.Agent) {
 // engine has no agents, or *effort exceeds maxFitEffort.
 func explainNoFit(spec core.RunSpec, compiled *offers.Compiled, agents []inspect.Agent,
 	effort *int) (field, reason string) {
-	needs, isAllowed := core.RequestedResources(spec), compiled.ConstraintFilter()
+	needs := core.RequestedResources(spec)
+	isAllowed := compiled.ConstraintFilter()
 	var largest core.Resources
 	onEngine, dedicated, allowed := 0, 0, 0
+
 	for _, a := range agents {
-		if *effort += 1 + compiled.TakeCost(); *effort > maxFitEffort {
+		*effort += 1 + compiled.TakeCost()
+		if *effort > maxFitEffort {
 			return "", ""
 		}
+
 		if !compiled.RunsOn(a.Engine, &core.Instance{}) {
 			continue
 		}
-		if onEngine++; !isAllowed(a.AgentInfo) {
+		onEngine++
+		if !isAllowed(a.AgentInfo) {
 			continue
 		}
 		if compiled.IsSeparatedFrom(a.AgentInfo, &core.Instance{}) {
 			dedicated++
 			continue
 		}
+
 		if field, _, _ := findShortage(needs, a.Total); field == "" {
 			return "", ""
 		}
 		allowed++
-		largest = core.Resources{CPUs: max(largest.CPUs, a.Total.CPUs), Mem: max(largest.Mem, a.Total.Mem),
-			Disk: max(largest.Disk, a.Total.Disk), GPUs: max(largest.GPUs, a.Total.GPUs)}
+		largest = core.Resources{
+			CPUs: max(largest.CPUs, a.Total.CPUs),
+			Mem:  max(largest.Mem, a.Total.Mem),
+			Disk: max(largest.Disk, a.Total.Disk),
+			GPUs: max(largest.GPUs, a.Total.GPUs),
+		}
 	}
+
 	if onEngine == 0 {
 		return "", ""
 	}
@@ -119,12 +133,14 @@ func explainNoFit(spec core.RunSpec, compiled *offers.Compiled, agents []inspect
 		}
 		return "constraints", "none satisfies its constraints (" + format.List(constraints, 3) + ")"
 	}
+
 	agentPhrase := "agent"
 	if dedicated > 0 {
 		agentPhrase = "agent that it may use"
 	} else if allowed < onEngine {
 		agentPhrase = "agent that satisfies its constraints"
 	}
+
 	if field, needed, available := findShortage(needs, largest); field != "" {
 		return field, fmt.Sprintf("an instance needs %s, but the largest %s has %s", needed, agentPhrase, available)
 	}
@@ -173,10 +189,13 @@ func describeNeeds(needs core.Resources) (amounts []string) {
 // stored engine takes precedence over the label.
 func overriddenLabelWarning(target core.Tree, spec core.RunSpec) (types.Warning, bool) {
 	id := spec.SpecID()
-	label, stored := spec.SpecLabels()[core.LabelEngine], storedEngine(target, id)
+	label := spec.SpecLabels()[core.LabelEngine]
+	stored := storedEngine(target, id)
 	if label == "" || stored == "" || label == stored {
 		return types.Warning{}, false
 	}
-	return types.Warning{ID: id, Field: "labels." + core.LabelEngine, Message: fmt.Sprintf("%s was moved to %s, so its label "+
-		`%s has no effect; to move it back, run "stadion move %s --to %s"`, id, stored, core.LabelEngine, id, label)}, true
+
+	message := fmt.Sprintf(`%s was moved to %s, so its label %s has no effect; to move it back, run "stadion move %s --to %s"`,
+		id, stored, core.LabelEngine, id, label)
+	return types.Warning{ID: id, Field: "labels." + core.LabelEngine, Message: message}, true
 }

@@ -13,6 +13,7 @@ func (s *Server) setCanaryWeight(r *request) error {
 	if err := r.authorizeDeployment(id, false); err != nil {
 		return err
 	}
+
 	data, err := r.readBody()
 	if err != nil {
 		return err
@@ -27,6 +28,7 @@ func (s *Server) setCanaryWeight(r *request) error {
 	if err != nil {
 		return err
 	}
+
 	if _, err := submit[any](s, r, machine.SetCanaryWeight{ID: id, App: app, Percent: percent, By: r.author()}); err != nil {
 		return err
 	}

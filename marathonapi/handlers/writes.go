@@ -27,7 +27,9 @@ type changeFunc func(core.Tree) (core.Change, error)
 // preview, stores nothing and returns errResponseSent.
 func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 	buildChange changeFunc) (machine.UpdateResult, error) {
-	base, author, actor := r.tree(), r.author(), r.actor
+	base := r.tree()
+	author := r.author()
+	actor := r.actor
 	canaries, err := r.canaryCount()
 	if err != nil {
 		return machine.UpdateResult{}, err
@@ -36,41 +38,57 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 	if err != nil {
 		return machine.UpdateResult{}, err
 	}
+
 	computeAndCheck := func(tree core.Tree) (core.Change, error) {
 		ch, err := buildChange(tree)
 		if err != nil {
 			return ch, err
 		}
+
 		if !r.isScaling {
 			ch = definitions.KeepAutoscaledCounts(tree, ch, r.hasCounts)
 		}
-		ch.Force, ch.By, ch.IsRestricted, ch.Canaries = force, author, !r.actor.IsOperator(), canaries
+
+		ch.Force = force
+		ch.By = author
+		ch.IsRestricted = !actor.IsOperator()
+		ch.Canaries = canaries
 		ch.RollbackPolicy = rollbackPolicy
 		ch.IsScaling = r.isScaling
 		if actor.IsRestricted() {
 			ch.Unchanged = permittedIDs(actor, ch.Unchanged, force)
 			ch.MayView = func(id core.PathID) bool { return actor.Allowed(auth.View, id) }
 		}
+
+		// Audit before admission, so that a rejected change is recorded too. A rebase does not audit again.
 		if tree == base {
 			r.auditChange(base.tree, ch)
 		}
-		err = s.admit(r, tree, ch)
-		if err == nil {
-			ch.ReservedPorts = s.reservedPorts(r, tree, ch)
+
+		if err := s.admit(r, tree, ch); err != nil {
+			return ch, err
 		}
-		return ch, err
+		ch.ReservedPorts = s.reservedPorts(r, tree, ch)
+		return ch, nil
 	}
+
 	ch, err := computeAndCheck(base)
-	if err == nil {
-		err = s.checkServicesInCluster(r.Request().Context(), base, ch)
-	}
 	if err != nil {
 		s.reportFailedChange(r, ch.GroupID, err)
 		return machine.UpdateResult{}, err
 	}
+
+	// This check queries Kubernetes, so it cannot be part of computeAndCheck, which may run in the scheduler loop.
+	if err := s.checkServicesInCluster(r.Request().Context(), base, ch); err != nil {
+		s.reportFailedChange(r, ch.GroupID, err)
+		return machine.UpdateResult{}, err
+	}
+
 	if r.dryRun {
 		return machine.UpdateResult{}, s.dryRun(r, ch)
 	}
+
+	// The scheduler calls rebase if the tree has changed since the snapshot was taken.
 	rebase := func(current core.Tree) (core.Change, error) {
 		if base.isValidOn(current) {
 			return ch, nil
@@ -85,10 +103,18 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 // error means that the target of the change is missing or already exists. Nothing is published for a dry run, or if the
 // group ID is empty.
 func (s *Server) reportFailedChange(r *request, group core.PathID, err error) {
-	var e *core.Error
-	if group == "" || r.dryRun || !errors.As(err, &e) || e.Kind != core.NotFound && e.Kind != core.Conflict {
+	if group == "" || r.dryRun {
 		return
 	}
+
+	e, ok := errors.AsType[*core.Error](err)
+	if !ok {
+		return
+	}
+	if e.Kind != core.NotFound && e.Kind != core.Conflict {
+		return
+	}
+
 	// Ignore a failure to publish the event, because the client must receive the original error.
 	_, _ = s.loop.Submit(r.Request().Context(), machine.ReportFailedChange{Group: group, Reason: e.Message})
 }
@@ -112,10 +138,13 @@ func putSpec[T core.RunSpec](
 	if err != nil {
 		return submitted, machine.UpdateResult{}, err
 	}
+
 	res, err := s.update(r, r.boolParam("force"), r.origin(event, submitted.SpecID()), func(tree core.Tree) (core.Change, error) {
 		if tree == base {
 			return r.definitions.SpecChange(tree, submitted), nil
 		}
+
+		// A concurrent change has modified the tree, so the body must be decoded again.
 		spec, err := read(tree)
 		if err != nil {
 			return core.Change{}, err
@@ -142,6 +171,7 @@ func submit[T any](s *Server, r *request, cmd machine.Command) (res T, err error
 		return res, err
 	}
 	r.snap = s.loop.Snapshot()
+
 	res, ok := result.(T)
 	if !ok && result != nil {
 		return res, fmt.Errorf("command %T returned an unexpected result of type %T", cmd, result)
@@ -153,30 +183,43 @@ func submit[T any](s *Server, r *request, cmd machine.Command) (res T, err error
 // format of the newest compatibility version. A failure to receive the body is always reported as a client error (4xx).
 func (r *request) readBody() ([]byte, error) {
 	data, err := io.ReadAll(r.Request().Body)
-	if err == nil {
-		err = r.memory().reserveForDecoding(data)
+	if err != nil {
+		return nil, bodyError(err)
 	}
+	if err := r.memory().reserveForDecoding(data); err != nil {
+		return nil, bodyError(err)
+	}
+
+	if r.translator == nil {
+		return data, nil
+	}
+	return r.translator.TranslateBody(data)
+}
+
+// bodyError converts a failure to receive a request body to the error for the client.
+func bodyError(err error) error {
 	var tooLarge *http.MaxBytesError
 	var noMemory *core.Error
 	switch {
-	case err == nil && r.translator != nil:
-		return r.translator.TranslateBody(data)
-	case err == nil:
-		return data, nil
 	case errors.As(err, &tooLarge), errors.As(err, &noMemory):
-		return nil, err
+		return err
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, errBodyTimeout
+		return errBodyTimeout
 	}
-	return nil, badRequest("Cannot read the request body: " + err.Error())
+	return badRequest("Cannot read the request body: " + err.Error())
 }
 
 // origin describes the request for the api_post_event or pod event that the request causes. The URI in the result does
 // not include the query string.
 func (r *request) origin(event string, spec core.PathID) *machine.RequestOrigin {
 	req := r.Request()
-	return &machine.RequestOrigin{ClientIP: clientIP(req), URI: req.URL.EscapedPath(), Event: event, App: spec,
-		Creates: req.Method == http.MethodPost}
+	return &machine.RequestOrigin{
+		ClientIP: clientIP(req),
+		URI:      req.URL.EscapedPath(),
+		Event:    event,
+		App:      spec,
+		Creates:  req.Method == http.MethodPost,
+	}
 }
 
 // clientIP returns the address of the connection's peer, without the port.
