@@ -12,12 +12,23 @@ import (
 // AlertConditions returns the current problems of all jobs that the client may view: failed runs and missed runs.
 func (r *Reader) AlertConditions() (conditions []types.AlertCondition) {
 	add := func(e *state.JobEntry, name core.AlertName, summary string, forSeconds int) {
-		if path := e.Key.Path(); r.CanView(path) {
-			conditions = append(conditions, types.AlertCondition{ForSeconds: forSeconds,
-				Alert: core.Alert{Name: name, Path: path, Job: e.Key,
-					Severity: core.SeverityWarning, Summary: summary, Receivers: core.ReceiversInLabels(LabelsOf(e.Job))}})
+		path := e.Key.Path()
+		if !r.CanView(path) {
+			return
 		}
+		conditions = append(conditions, types.AlertCondition{
+			ForSeconds: forSeconds,
+			Alert: core.Alert{
+				Name:      name,
+				Path:      path,
+				Job:       e.Key,
+				Severity:  core.SeverityWarning,
+				Summary:   summary,
+				Receivers: core.ReceiversInLabels(LabelsOf(e.Job)),
+			},
+		})
 	}
+
 	for e := range r.View.Jobs("") {
 		if LastResult(e) == core.StateFailed {
 			summary := "The latest run failed."
@@ -26,6 +37,7 @@ func (r *Reader) AlertConditions() (conditions []types.AlertCondition) {
 			}
 			add(e, core.AlertJobFailed, summary, 0)
 		}
+
 		if run := r.obstructingRun(e); run != nil && r.isStuck(e, run) {
 			add(e, core.AlertJobMissed, r.describeObstruction(e, run), int(usualOfferWait.Seconds()))
 		} else if summary := r.describeMissedRuns(e); summary != "" {
@@ -37,11 +49,13 @@ func (r *Reader) AlertConditions() (conditions []types.AlertCondition) {
 
 // describeMissedRuns returns the summary of the alert about a job's missed runs, or "" if there is no such alert.
 func (r *Reader) describeMissedRuns(e *state.JobEntry) string {
-	skip := e.State.LastSkip
-	switch {
-	case e.Paused && e.State.Stage.IsHeld() && r.isDue(e, r.Now.Add(-time.Minute)):
+	if e.Paused && e.State.Stage.IsHeld() && r.isDue(e, r.Now.Add(-time.Minute)) {
 		return heldMessage
-	case skip != nil && e.Schedule != nil && skip.Last == e.State.HandledUntil && missedRunCauses[skip.Reason] != "":
+	}
+
+	skip := e.State.LastSkip
+	isLatestRunSkipped := skip != nil && e.Schedule != nil && skip.Last == e.State.HandledUntil
+	if isLatestRunSkipped && missedRunCauses[skip.Reason] != "" {
 		return "The run scheduled for " + skip.Last.String() + " was skipped because " + missedRunCauses[skip.Reason] + "."
 	}
 	return ""

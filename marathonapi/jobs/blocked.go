@@ -28,16 +28,24 @@ func (r *Reader) obstructingRun(e *state.JobEntry) *core.Run {
 	if e.Paused || len(e.Live) == 0 {
 		return nil
 	}
-	run := r.View.BlockingRun(e)
+
 	skip := e.State.LastSkip
+	if run := r.View.BlockingRun(e); run != nil {
+		hasCausedSkip := skip != nil && skip.Last >= run.CreatedAt
+		if r.isDue(e, r.Now) || hasCausedSkip {
+			return run
+		}
+	}
+
+	newest := e.Live[len(e.Live)-1]
+	if skip == nil || skip.Last < newest.CreatedAt {
+		return nil
+	}
 	switch {
-	case run != nil && (r.isDue(e, r.Now) || skip != nil && skip.Last >= run.CreatedAt):
-		return run
-	case skip == nil || skip.Last < e.Live[len(e.Live)-1].CreatedAt:
 	case skip.Reason == core.SkipLimit:
 		return e.Live[0]
-	case skip.Reason == core.SkipConcurrency && r.View.IsWaiting(e.Live[len(e.Live)-1]):
-		return e.Live[len(e.Live)-1] // a queued Chronos run blocks manual starts even if runs may overlap
+	case skip.Reason == core.SkipConcurrency && r.View.IsWaiting(newest):
+		return newest // A queued Chronos run blocks manual starts even if runs may overlap.
 	}
 	return nil
 }
@@ -50,12 +58,15 @@ func (r *Reader) isStuck(e *state.JobEntry, run *core.Run) bool {
 			limit = max(limit, 2*past.EndedAt.Sub(past.CreatedAt))
 		}
 	}
+
 	if run.Paused || run.Terminating || r.Now.Sub(run.CreatedAt) > limit {
 		return true
 	}
+
 	isWorking := func(run *core.Run) bool {
 		i := r.View.InstanceOfRun(run)
-		return i != nil && i.IsLaunched() && i.Condition != core.Unreachable && run.Failures == 0
+		hasReachableTask := i != nil && i.IsLaunched() && i.Condition != core.Unreachable
+		return hasReachableTask && run.Failures == 0
 	}
 	for element := range r.View.LiveRunsBelow(run.Path()) {
 		if isWorking(element) {
@@ -74,6 +85,7 @@ func (r *Reader) describeObstruction(e *state.JobEntry, run *core.Run) string {
 	if r.View.BlockingTask(e.Key) != "" {
 		return text + " while it waits for " + r.describeBlockingTask(e.Key)
 	}
+
 	if run.Version != e.Version {
 		text += " and uses an earlier version of the job"
 	}

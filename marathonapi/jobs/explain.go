@@ -34,20 +34,28 @@ type Explanation struct {
 
 // Explain describes when a job starts next or why it does not, and what its active runs are waiting for.
 func (r *Reader) Explain(job *state.JobEntry) Explanation {
-	x := Explanation{ID: job.Key.Name(), Text: r.describeNextStart(job), NextRunAt: nextRunAt(job),
-		DecidedUntil: job.State.HandledUntil, LastSkip: job.State.LastSkip,
-		MissingParents: Names(r.View.MissingParents(job)), Runs: r.Runs(job.Active())}
+	x := Explanation{
+		ID:             job.Key.Name(),
+		Text:           r.describeNextStart(job),
+		NextRunAt:      nextRunAt(job),
+		DecidedUntil:   job.State.HandledUntil,
+		LastSkip:       job.State.LastSkip,
+		MissingParents: Names(r.View.MissingParents(job)),
+		Runs:           r.Runs(job.Active()),
+	}
 	for _, run := range job.Active() {
 		if i := r.View.InstanceOfRun(run); i != nil && i.IsScheduled() {
 			x.Offers = r.explainOffers(i)
 			break
 		}
 	}
+
 	if n := slices.IndexFunc(x.Runs, func(run types.Run) bool { return run.WaitsFor != "" }); n >= 0 {
 		x.Text = fmt.Sprintf("Run %s: %s. %s", x.Runs[n].ID, strings.TrimSuffix(x.Runs[n].WaitsFor, "."), x.Text)
 	} else {
 		x.Text = r.describeWaitingElement(job) + x.Text
 	}
+
 	if s := job.Schedule; s != nil && s.HasUnknownZone() {
 		x.Text += fmt.Sprintf(" Chronos does not know the time zone %q, so the schedule uses UTC.", s.Zone)
 	}
@@ -66,6 +74,7 @@ func (r *Reader) describeWaitingElement(job *state.JobEntry) string {
 	if job.Workflow == nil {
 		return ""
 	}
+
 	for _, run := range job.Active() {
 		for _, step := range job.Workflow.Steps {
 			for element := range r.View.Elements(r.View.Step(run, step.ID)) {
@@ -89,7 +98,9 @@ var skipReasons = map[string]string{
 
 func (r *Reader) describeNextStart(job *state.JobEntry) string {
 	blocking := r.View.BlockingRun(job)
-	switch missing := r.View.MissingParents(job); {
+	missing := r.View.MissingParents(job)
+
+	switch {
 	case job.Paused && job.State.Stage.IsHeld():
 		return heldMessage
 	case job.Schedule != nil && job.Schedule.NextDue(&job.State) == 0:
@@ -116,20 +127,21 @@ const usualOfferWait = 5 * time.Second
 
 // describeWait describes what prevents a run from starting or finishing. It returns "" if nothing does.
 func (r *Reader) describeWait(run *core.Run) string {
-	switch i := r.View.InstanceOfRun(run); {
+	switch {
 	case run.Terminating:
 		return "one of its tasks is still being killed"
 	case run.Stopping:
 		return "it was stopped and is waiting for its cleanup steps"
 	case run.AwaitingReport:
 		return "its task has exited but has not reported its result"
-	case i == nil && r.View.BlockingTask(run.Job) != "":
-		return "it is waiting for " + r.describeBlockingTask(run.Job)
-	case i == nil && run.RetryAt != 0 && run.Attempts == 0 && run.Message != "":
-		return "the next launch starts at " + run.RetryAt.String() + "; " + redact.String(run.Message)
-	case i == nil && run.RetryAt != 0:
-		return "the next attempt starts at " + run.RetryAt.String()
-	case i == nil:
+	}
+
+	i := r.View.InstanceOfRun(run)
+	if i == nil {
+		return r.describeWaitForLaunch(run)
+	}
+
+	switch {
 	case i.Condition == core.Unreachable:
 		return fmt.Sprintf("agent %s has been unreachable since %s; the task may still be running", i.Agent.Host,
 			i.UnreachableSince())
@@ -144,12 +156,26 @@ func (r *Reader) describeWait(run *core.Run) string {
 	return ""
 }
 
+// describeWaitForLaunch is like describeWait, but for a run that has no instance.
+func (r *Reader) describeWaitForLaunch(run *core.Run) string {
+	switch {
+	case r.View.BlockingTask(run.Job) != "":
+		return "it is waiting for " + r.describeBlockingTask(run.Job)
+	case run.RetryAt == 0:
+		return ""
+	case run.Attempts == 0 && run.Message != "":
+		return "the next launch starts at " + run.RetryAt.String() + "; " + redact.String(run.Message)
+	}
+	return "the next attempt starts at " + run.RetryAt.String()
+}
+
 // explainOffers explains why an instance is waiting for an offer. It returns nil once maxExplained other instances have
 // been explained for this response.
 func (r *Reader) explainOffers(i *core.Instance) *explain.Explanation {
 	if r.explained == nil {
 		r.explained = map[*core.Instance]*explain.Explanation{}
 	}
+
 	if r.explained[i] == nil && len(r.explained) < maxExplained {
 		r.explained[i] = explain.Explain(r.View, r.Offers, r.View.RequirementsOfRun(i), r.Now, r.CanView)
 		r.explained[i].AddAgentsNeeded(r.AgentsNeeded)
@@ -170,6 +196,7 @@ func (r *Reader) describeStepWait(w *core.Workflow, run *core.Run, s *core.StepR
 	case s.State == core.StateRunning:
 		return fmt.Sprintf("%d elements are queued because parallelism is %d", s.Total-s.Next, w.Parallelism)
 	}
+
 	var pending []string
 	ancestors := w.Ancestors(s.ID)
 	for _, other := range w.Steps {

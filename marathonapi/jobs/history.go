@@ -22,9 +22,11 @@ func ImportedRuns(h *types.JobHistory, key core.JobKey) ([]*core.Run, error) {
 	if min(h.Successes, h.Failures, h.ConsecutiveFailures) < 0 {
 		violations.Add("/", "counters must not be negative")
 	}
+
 	isTooLong := func(a core.Attempt) bool {
 		return len(a.TaskID)+len(a.State)+len(a.Engine)+len(a.AgentID)+len(a.Host)+len(a.Message) > maxImportedBytes
 	}
+
 	var runs []*core.Run
 	for n, r := range h.Runs {
 		path := fmt.Sprintf("/runs/%d", n)
@@ -40,9 +42,18 @@ func ImportedRuns(h *types.JobHistory, key core.JobKey) ([]*core.Run, error) {
 		if len(r.Message) > maxImportedBytes || slices.ContainsFunc(r.Tasks, isTooLong) {
 			violations.Add(path, fmt.Sprintf("the message and each task must not exceed %d bytes", maxImportedBytes))
 		}
-		runs = append(runs, &core.Run{ID: r.ID, Job: key, Reason: core.ByImport, CreatedAt: r.CreatedAt, EndedAt: r.EndedAt,
-			Result: r.State, Message: r.Message, Attempts: len(r.Tasks),
-			Tasks: slices.Concat(r.Tasks[max(0, len(r.Tasks)-core.MaxAttemptsKept):])})
+
+		runs = append(runs, &core.Run{
+			ID:        r.ID,
+			Job:       key,
+			Reason:    core.ByImport,
+			CreatedAt: r.CreatedAt,
+			EndedAt:   r.EndedAt,
+			Result:    r.State,
+			Message:   r.Message,
+			Attempts:  len(r.Tasks),
+			Tasks:     slices.Concat(r.Tasks[max(0, len(r.Tasks)-core.MaxAttemptsKept):]),
+		})
 	}
 	return runs, violations.Err(core.ValidationFailedMessage)
 }

@@ -42,17 +42,20 @@ func (r *Reader) List(dialect core.Dialect, search string, p Page) types.JobList
 	terms := strings.Fields(strings.ToLower(search))
 	for job := range r.View.Jobs(dialect) {
 		isMissing := func(word string) bool { return !strings.Contains(strings.ToLower(job.Key.Name()), word) }
-		switch {
-		case slices.ContainsFunc(terms, isMissing) || !r.CanView(job.Key.Path()):
-		case LastResult(job) == core.StateFailed:
+		if slices.ContainsFunc(terms, isMissing) || !r.CanView(job.Key.Path()) {
+			continue
+		}
+		if LastResult(job) == core.StateFailed {
 			failed = append(failed, job)
-		default:
+		} else {
 			others = append(others, job)
 		}
 	}
+
 	for _, part := range [][]*state.JobEntry{failed, others} {
 		slices.SortStableFunc(part, func(a, b *state.JobEntry) int { return cmp.Compare(a.Key.Name(), b.Key.Name()) })
 	}
+
 	list := types.JobList{Total: len(failed) + len(others), Failed: len(failed), Jobs: []types.JobSummary{}}
 	for _, job := range Paginate(append(failed, others...), p) {
 		list.Jobs = append(list.Jobs, r.Summary(job))
@@ -63,7 +66,9 @@ func (r *Reader) List(dialect core.Dialect, search string, p Page) types.JobList
 // LastResult returns the result of a job's last finished run, or "" if no run has finished. If the job's counters
 // record a later success or failure than the stored runs do, the result is taken from the counters.
 func LastResult(e *state.JobEntry) core.RunState {
-	switch n, c := len(e.History), e.State.JobCounters; {
+	n := len(e.History)
+	c := e.State.JobCounters
+	switch {
 	case n > 0 && e.History[n-1].EndedAt >= max(c.LastSuccess, c.LastFailure):
 		return e.History[n-1].Result
 	case c.LastFailure > c.LastSuccess:
@@ -78,12 +83,24 @@ func LastResult(e *state.JobEntry) core.RunState {
 func (r *Reader) Summary(e *state.JobEntry) types.JobSummary {
 	var definition struct{ Description string }
 	_ = json.Unmarshal(e.Definition, &definition) // on error the description stays empty
-	s := types.JobSummary{Dialect: e.Key.Dialect(), Name: e.Key.Name(), Path: e.Key.Path(),
+
+	s := types.JobSummary{
+		Dialect:     e.Key.Dialect(),
+		Name:        e.Key.Name(),
+		Path:        e.Key.Path(),
 		Description: definition.Description,
-		Parents:     Names(e.Parents), Paused: e.Paused, NextRunAt: nextRunAt(e), Active: len(e.Active()),
-		LastResult: LastResult(e), JobCounters: e.State.JobCounters, Recent: []types.RunSummary{}}
+		Parents:     Names(e.Parents),
+		Paused:      e.Paused,
+		NextRunAt:   nextRunAt(e),
+		Active:      len(e.Active()),
+		LastResult:  LastResult(e),
+		JobCounters: e.State.JobCounters,
+		Recent:      []types.RunSummary{},
+	}
+
 	if schedule := e.Schedule; schedule != nil {
-		s.Schedule, s.TimeZone = cmp.Or(schedule.Cron, schedule.Interval), schedule.Zone
+		s.Schedule = cmp.Or(schedule.Cron, schedule.Interval)
+		s.TimeZone = schedule.Zone
 	}
 	if n := len(e.History); n > 0 && e.History[n-1].Result == s.LastResult {
 		s.LastMessage = e.History[n-1].Message
@@ -121,15 +138,25 @@ func RunsNewestFirst(e *state.JobEntry) []*core.Run {
 func (r *Reader) Detail(e *state.JobEntry, p Page) types.JobDetail {
 	all := RunsNewestFirst(e)
 	children := slices.DeleteFunc(r.View.Children(e.Key), func(k core.JobKey) bool { return !r.CanView(k.Path()) })
-	return types.JobDetail{JobSummary: r.Summary(e), Text: r.describeNextStart(e), Definition: e.Definition,
-		Children: Names(children), Progress: r.progress(e), Edits: e.Edits,
-		Skipped: e.State.Skipped, LastSkip: e.State.LastSkip, TotalRuns: len(all), Runs: r.Runs(Paginate(all, p))}
+	return types.JobDetail{
+		JobSummary: r.Summary(e),
+		Text:       r.describeNextStart(e),
+		Definition: e.Definition,
+		Children:   Names(children),
+		Progress:   r.progress(e),
+		Edits:      e.Edits,
+		Skipped:    e.State.Skipped,
+		LastSkip:   e.State.LastSkip,
+		TotalRuns:  len(all),
+		Runs:       r.Runs(Paginate(all, p)),
+	}
 }
 
 func (r *Reader) progress(e *state.JobEntry) types.JobProgress {
 	missing := r.View.MissingParents(e)
-	p := types.JobProgress{Stage: e.State.Stage, HandledUntil: e.State.HandledUntil,
-		SucceededParents: slices.DeleteFunc(slices.Clone(e.Parents), func(k core.JobKey) bool { return slices.Contains(missing, k) })}
+	succeeded := slices.DeleteFunc(slices.Clone(e.Parents), func(k core.JobKey) bool { return slices.Contains(missing, k) })
+
+	p := types.JobProgress{Stage: e.State.Stage, HandledUntil: e.State.HandledUntil, SucceededParents: succeeded}
 	if e.Schedule != nil {
 		p.Remaining = e.Schedule.Remaining(&e.State)
 	}
@@ -138,16 +165,20 @@ func (r *Reader) progress(e *state.JobEntry) types.JobProgress {
 
 // RunSummary returns a run's ID, state and times.
 func (r *Reader) RunSummary(run *core.Run) types.RunSummary {
-	b := types.RunSummary{ID: run.ID, State: core.StateWaiting, CreatedAt: run.CreatedAt, EndedAt: run.EndedAt}
-	switch i := r.View.InstanceOfRun(run); {
+	i := r.View.InstanceOfRun(run)
+	isLaunched := i != nil && i.IsLaunched()
+	isWorkflowRun := run.Element == nil && run.Job.Dialect() == core.Workflows
+
+	summary := types.RunSummary{ID: run.ID, State: core.StateWaiting, CreatedAt: run.CreatedAt, EndedAt: run.EndedAt}
+	switch {
 	case run.EndedAt != 0:
-		b.State = run.Result
+		summary.State = run.Result
 	case run.Paused:
-		b.State = core.StatePaused
-	case i != nil && i.IsLaunched(), run.AwaitingReport, run.Element == nil && run.Job.Dialect() == core.Workflows:
-		b.State = core.StateRunning
+		summary.State = core.StatePaused
+	case isLaunched, run.AwaitingReport, isWorkflowRun:
+		summary.State = core.StateRunning
 	}
-	return b
+	return summary
 }
 
 // Runs converts runs to their API form, without workflow steps.
@@ -161,8 +192,16 @@ func (r *Reader) Runs(list []*core.Run) []types.Run {
 
 func (r *Reader) basicRun(run *core.Run) types.Run {
 	tasks := append([]core.Attempt{}, r.View.Attempts(run)...)
-	return types.Run{RunSummary: r.RunSummary(run), Reason: run.Reason, By: run.By, ScheduledAt: run.ScheduledAt,
-		Message: run.Message, WaitsFor: r.describeWait(run), Attempts: run.Attempts + len(tasks) - len(run.Tasks), Tasks: tasks}
+	return types.Run{
+		RunSummary:  r.RunSummary(run),
+		Reason:      run.Reason,
+		By:          run.By,
+		ScheduledAt: run.ScheduledAt,
+		Message:     run.Message,
+		WaitsFor:    r.describeWait(run),
+		Attempts:    run.Attempts + len(tasks) - len(run.Tasks),
+		Tasks:       tasks,
+	}
 }
 
 // Run returns the details of one run. It prefers the view's copy of the run, which may be newer than the argument. For
@@ -175,6 +214,7 @@ func (r *Reader) Run(run *core.Run, p Page) types.Run {
 	if current, ok := job.Run(run.ID); ok {
 		run = current
 	}
+
 	out := r.basicRun(run)
 	if w := job.At(run.Version).Workflow; w != nil {
 		out.Parameters = map[string]core.Value{}
@@ -189,20 +229,38 @@ func (r *Reader) Run(run *core.Run, p Page) types.Run {
 
 func (r *Reader) step(w *core.Workflow, run *core.Run, step *core.WorkflowStep, p Page) types.RunStep {
 	s := r.View.Step(run, step.ID)
-	out := types.RunStep{ID: s.ID, After: step.After, State: s.State, WaitsFor: r.describeStepWait(w, run, s),
+	out := types.RunStep{
+		ID:        s.ID,
+		After:     step.After,
+		State:     s.State,
+		WaitsFor:  r.describeStepWait(w, run, s),
 		Message:   s.Message,
-		StartedAt: s.StartedAt, EndedAt: s.EndedAt, Total: s.Total, Succeeded: s.Succeeded, Failed: s.Failed,
-		Outputs: s.Outputs, Elements: []types.RunElement{}}
+		StartedAt: s.StartedAt,
+		EndedAt:   s.EndedAt,
+		Total:     s.Total,
+		Succeeded: s.Succeeded,
+		Failed:    s.Failed,
+		Outputs:   s.Outputs,
+		Elements:  []types.RunElement{},
+	}
+
 	byResult := map[core.RunState][]*core.Run{}
 	for element := range r.View.Elements(s) {
 		byResult[element.Result] = append(byResult[element.Result], element)
 	}
-	for _, element := range Paginate(slices.Concat(byResult[core.StateFailed], byResult[""], byResult[core.StateStopped],
-		byResult[core.StateSucceeded]), p) {
-		base, details := r.basicRun(element), element.Element
-		out.Elements = append(out.Elements, types.RunElement{RunSummary: base.RunSummary, Index: details.Index,
-			Item:    details.Item,
-			Message: base.Message, WaitsFor: base.WaitsFor, Outputs: details.Outputs, Tasks: base.Tasks})
+	failedFirst := slices.Concat(byResult[core.StateFailed], byResult[""], byResult[core.StateStopped], byResult[core.StateSucceeded])
+
+	for _, element := range Paginate(failedFirst, p) {
+		base := r.basicRun(element)
+		out.Elements = append(out.Elements, types.RunElement{
+			RunSummary: base.RunSummary,
+			Index:      element.Element.Index,
+			Item:       element.Element.Item,
+			Message:    base.Message,
+			WaitsFor:   base.WaitsFor,
+			Outputs:    element.Element.Outputs,
+			Tasks:      base.Tasks,
+		})
 	}
 	return out
 }

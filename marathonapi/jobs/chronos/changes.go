@@ -70,8 +70,12 @@ func isChronos3(c *dialect.Call) bool { return strings.HasPrefix(c.Request.URL.P
 // isValidName reports whether a job name is valid in the Chronos version that the request uses. A Chronos 3 client may
 // also update an existing job whose name is valid only in Chronos 2.
 func isValidName(c *dialect.Call, name string) bool {
-	key, pattern := core.Chronos.Key(name), chronos2Name
-	if _, exists := c.View.Job(key); isChronos3(c) && !(exists && c.Allowed(auth.View, key)) {
+	key := core.Chronos.Key(name)
+	_, exists := c.View.Job(key)
+	isVisibleJob := exists && c.Allowed(auth.View, key)
+
+	pattern := chronos2Name
+	if isChronos3(c) && !isVisibleJob {
 		pattern = chronos3Name
 	}
 	return pattern.MatchString(name) && strings.Trim(name, ". ") != ""
@@ -84,17 +88,20 @@ func (cfg *Config) putScheduled(c *dialect.Call) error {
 	if c.Request.Header.Get("Content-Type") != "" && !dialect.HasJSONBody(c.Request) {
 		return dialect.ErrMediaType
 	}
+
 	in := &job{}
 	c.Body = sync.OnceValues(c.Body)
 	if err := c.DecodeLenient(in); err != nil {
 		return err
 	}
+
 	if len(in.Parents) > 0 {
 		return badRequest("A job with parents must be sent to /v1/scheduler/dependency")
 	}
 	if in.Schedule == "" && hasScheduleField(c) {
 		return badRequest("Cannot parse schedule ''. To run the job once, omit the field.")
 	}
+
 	return cfg.put(c, in, func(v *state.View, now core.Timestamp, j *core.Job) (err error) {
 		old, _ := v.Job(j.Key)
 		j.Schedule, err = in.parseSchedule(old, j.Rules(), now)
@@ -106,7 +113,10 @@ func (cfg *Config) putScheduled(c *dialect.Call) error {
 func hasScheduleField(c *dialect.Call) bool {
 	var fields map[string]json.RawMessage
 	body, err := c.Body()
-	return err == nil && json.Unmarshal(body, &fields) == nil && fields["schedule"] != nil
+	if err != nil || json.Unmarshal(body, &fields) != nil {
+		return false
+	}
+	return fields["schedule"] != nil
 }
 
 func (cfg *Config) putDependent(c *dialect.Call) error {
@@ -114,11 +124,14 @@ func (cfg *Config) putDependent(c *dialect.Call) error {
 	if err := c.DecodeLenient(in); err != nil {
 		return err
 	}
+
 	return cfg.put(c, in, func(v *state.View, _ core.Timestamp, j *core.Job) error {
 		for _, name := range in.Parents {
 			j.Parents = appendUnique(j.Parents, core.Chronos.Key(name))
 		}
-		switch unknown, cycle := c.CheckParents(v, j); {
+
+		unknown, cycle := c.CheckParents(v, j)
+		switch {
 		case len(j.Parents) == 0:
 			return badRequest("Error, parent does not exist")
 		case len(unknown) > 0:
@@ -150,6 +163,7 @@ func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, co
 		in.Async = cmp.Or(in.Async, new(false))
 		in.Epsilon = cmp.Or(in.Epsilon, DefaultEpsilon)
 	}
+
 	switch {
 	case !isValidName(c, in.Name):
 		return badRequest(`the job's name is invalid. Allowed names: '([\w\.-]+)'`)
@@ -162,21 +176,39 @@ func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, co
 	case len(in.URIs) > 0 && len(in.Fetch) > 0:
 		return badRequest("Tried to add both uri (deprecated) and fetch parameters on %s", in.Name)
 	}
+
 	var violations core.Violations
-	submitted := core.Job{Key: key, Task: in.toTask(cfg, &violations), Paused: in.Disabled, ForbidConcurrent: !in.Concurrent,
-		SoftError: in.SoftError, HighPriority: in.HighPriority, IsChronos2: !isChronos3(c)}
+	submitted := core.Job{
+		Key:              key,
+		Task:             in.toTask(cfg, &violations),
+		Paused:           in.Disabled,
+		ForbidConcurrent: !in.Concurrent,
+		SoftError:        in.SoftError,
+		HighPriority:     in.HighPriority,
+		IsChronos2:       !isChronos3(c),
+	}
 	for _, d := range c.Definitions.CheckTask(submitted.Task) {
 		violations.Add(appToJobPaths.Replace(d.Path), d.Errors...)
 	}
+
 	stored := storedJob{definition: in.definition}
-	counters := core.JobCounters{Successes: in.Successes, Failures: in.Errors, ConsecutiveFailures: in.ConsecutiveErrors,
-		LastSuccess: parseTime(in.LastSuccess, &stored.LastSuccess),
-		LastFailure: parseTime(in.LastError, &stored.LastError)}
-	var err error
-	submitted.Definition, err = core.EncodeJSON(stored)
-	if err != nil || len(violations) > 0 {
-		return cmp.Or(err, violations.Err(core.ValidationFailedMessage))
+	counters := core.JobCounters{
+		Successes:           in.Successes,
+		Failures:            in.Errors,
+		ConsecutiveFailures: in.ConsecutiveErrors,
+		LastSuccess:         parseTime(in.LastSuccess, &stored.LastSuccess),
+		LastFailure:         parseTime(in.LastError, &stored.LastError),
 	}
+
+	encoded, err := core.EncodeJSON(stored)
+	if err != nil {
+		return err
+	}
+	submitted.Definition = encoded
+	if len(violations) > 0 {
+		return violations.Err(core.ValidationFailedMessage)
+	}
+
 	_, err = c.Edit(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
 		j := submitted
 		return machine.JobChange{Put: []*core.Job{&j}, Counters: counters}, setTrigger(v, now, &j)
@@ -209,18 +241,18 @@ func (in *job) parseSchedule(old *state.JobEntry, rules core.JobRules, now core.
 	if strings.Contains(s.Interval, "//") {
 		s.Since = now
 	}
-	if old != nil && old.Schedule != nil && old.Schedule.Zone == s.Zone &&
-		(s.Interval == old.Schedule.Interval || s.Interval == formatSchedule(old)) &&
-		// A schedule without a start time begins immediately. If it has no runs left, resending it starts it again.
-		(s.Since == 0 || old.Schedule.NextDue(&old.State) != 0) {
+
+	if continuesSchedule(s, old) {
 		s.Timing = old.Schedule.Timing
 	}
+
 	if err := s.Compile(); err != nil {
 		return nil, badRequest("Cannot parse schedule '%s': %v", in.Schedule, err)
 	}
 	if intervalOf(s).Start.Year() < 1970 {
 		return nil, badRequest("Scheduled start date '%s' is before 1970!", intervalOf(s).Start.Format(calendar.StartLayout))
 	}
+
 	if rules.HasEpsilon {
 		p, err := calendar.ParsePeriod(in.Epsilon)
 		if err != nil {
@@ -231,6 +263,19 @@ func (in *job) parseSchedule(old *state.JobEntry, rules core.JobRules, now core.
 	return s, nil
 }
 
+// continuesSchedule reports whether s is the current schedule of the job old, which may be nil.
+func continuesSchedule(s *core.Schedule, old *state.JobEntry) bool {
+	if old == nil || old.Schedule == nil || old.Schedule.Zone != s.Zone {
+		return false
+	}
+	if s.Interval != old.Schedule.Interval && s.Interval != formatSchedule(old) {
+		return false
+	}
+
+	// A schedule without a start time begins immediately. If it has no runs left, resending it starts it again.
+	return s.Since == 0 || old.Schedule.NextDue(&old.State) != 0
+}
+
 // deleteJob deletes a job. Each child of the job inherits the job's parents. If a child then has no parents, it
 // inherits the job's schedule.
 func deleteJob(c *dialect.Call, found *state.JobEntry) error {
@@ -239,16 +284,21 @@ func deleteJob(c *dialect.Call, found *state.JobEntry) error {
 		if !ok {
 			return ch, machine.ErrJobNotFound
 		}
+
 		for _, key := range v.Children(e.Key) {
 			child, _ := v.Job(key)
 			j := *child.Job
 			others := slices.DeleteFunc(slices.Clone(j.Parents), func(k core.JobKey) bool { return k == e.Key })
-			if j.Parents = appendUnique(others, e.Parents...); len(j.Parents) == 0 {
+			j.Parents = appendUnique(others, e.Parents...)
+
+			if len(j.Parents) == 0 {
 				s := *e.Schedule
 				if intervalOf(&s).Count != calendar.Forever {
 					s.Interval = formatSchedule(e)
 				}
-				j.Parents, j.Schedule, j.Paused = nil, &s, j.Paused || e.Paused
+				j.Parents = nil
+				j.Schedule = &s
+				j.Paused = j.Paused || e.Paused
 				err = errors.Join(err, s.Compile())
 			}
 			ch.Put = append(ch.Put, &j)
@@ -267,8 +317,9 @@ func runJob(c *dialect.Call, e *state.JobEntry) error {
 			return err
 		}
 	}
-	_, err := c.SubmitRunCommand("start-run", e.Key, machine.StartRun{Job: e.Key, SkipIfBusy: true,
-		Arguments: strings.TrimSpace(strings.ReplaceAll(c.Query("arguments"), ";", ""))})
+
+	arguments := strings.TrimSpace(strings.ReplaceAll(c.Query("arguments"), ";", ""))
+	_, err := c.SubmitRunCommand("start-run", e.Key, machine.StartRun{Job: e.Key, SkipIfBusy: true, Arguments: arguments})
 	return c.NoBody(http.StatusNoContent, err)
 }
 
@@ -283,6 +334,7 @@ func purgeQueue(c *dialect.Call) error {
 	if len(allowed) == 0 && c.Actor.IsRestricted() {
 		return auth.Denied(auth.Update, "at least one job")
 	}
+
 	for _, e := range allowed {
 		if !slices.ContainsFunc(e.Live, c.View.IsWaiting) {
 			continue
@@ -310,14 +362,22 @@ func markSuccess(c *dialect.Call) error {
 // was expected.
 func submitReport(c *dialect.Call, cmd machine.ReportTask, accepts func(*core.Job) bool, description string) error {
 	cmd.Task = core.TaskID(c.Vars["task"])
-	if r, _, ok := c.View.RunOfTask(cmd.Task); ok {
-		if j, _ := c.View.TaskOf(r); j != nil && j.Key.Dialect() == core.Chronos && accepts(j) {
-			if _, err := c.SubmitRunCommand("report", r.Job, cmd); !errors.Is(err, machine.ErrRunNotFound) {
-				return c.NoBody(http.StatusNoContent, err)
-			}
-		}
+	errNotActive := badRequest("Task '%s' is not an active task of %s", cmd.Task, description)
+
+	r, _, ok := c.View.RunOfTask(cmd.Task)
+	if !ok {
+		return errNotActive
 	}
-	return badRequest("Task '%s' is not an active task of %s", cmd.Task, description)
+	j, _ := c.View.TaskOf(r)
+	if j == nil || j.Key.Dialect() != core.Chronos || !accepts(j) {
+		return errNotActive
+	}
+
+	_, err := c.SubmitRunCommand("report", r.Job, cmd)
+	if errors.Is(err, machine.ErrRunNotFound) {
+		return errNotActive
+	}
+	return c.NoBody(http.StatusNoContent, err)
 }
 
 func reportTask(c *dialect.Call) error {

@@ -100,46 +100,78 @@ func (d *definition) allArtifacts() []fetch {
 
 // toTask fills in the defaults of d and converts it to a core.JobTask. It records invalid fields in violations.
 func (d *definition) toTask(cfg *Config, violations *core.Violations) *core.JobTask {
-	d.CPUs, d.Mem, d.Disk = cmp.Or(d.CPUs, cfg.CPUs), cmp.Or(d.Mem, cfg.Mem), cmp.Or(d.Disk, cfg.Disk)
-	t := &core.JobTask{CPUs: d.CPUs, Mem: d.Mem, Disk: d.Disk, Env: d.environment(), Async: d.Async != nil && *d.Async,
-		Retry: core.Retry{MaxAttempts: max(d.Retries, 0) + 1}, TimeoutMs: 1000 * int64(d.MaxCompletionTime)}
-	if d.RunAsUser = cmp.Or(d.RunAsUser, cfg.User); d.RunAsUser != cfg.User {
+	d.CPUs = cmp.Or(d.CPUs, cfg.CPUs)
+	d.Mem = cmp.Or(d.Mem, cfg.Mem)
+	d.Disk = cmp.Or(d.Disk, cfg.Disk)
+	d.RunAsUser = cmp.Or(d.RunAsUser, cfg.User)
+
+	t := &core.JobTask{
+		CPUs:      d.CPUs,
+		Mem:       d.Mem,
+		Disk:      d.Disk,
+		Env:       d.environment(),
+		Async:     d.Async != nil && *d.Async,
+		Retry:     core.Retry{MaxAttempts: max(d.Retries, 0) + 1},
+		TimeoutMs: 1000 * int64(d.MaxCompletionTime),
+	}
+	if d.RunAsUser != cfg.User {
 		t.User = nilIfEmpty(d.RunAsUser)
 	}
+
 	for _, f := range d.allArtifacts() {
-		t.Fetch = append(t.Fetch, core.Artifact{URI: f.URI, Executable: f.Executable, Cache: f.Cache,
-			Extract:  f.Extract,
-			DestPath: nilIfEmpty(f.OutputFile)})
+		t.Fetch = append(t.Fetch, core.Artifact{
+			URI:        f.URI,
+			Executable: f.Executable,
+			Cache:      f.Cache,
+			Extract:    f.Extract,
+			DestPath:   nilIfEmpty(f.OutputFile),
+		})
 	}
-	for n, c := range d.Constraints {
-		if len(c) != 3 || !slices.Contains([]string{"EQUALS", core.Like, core.Unlike}, c[1]) {
-			violations.Add("/constraints/"+strconv.Itoa(n),
-				"must be [attribute, operator, value] with the operator EQUALS, LIKE or UNLIKE")
-			continue
-		}
-		constraint := core.Constraint{Field: c[0], Operator: c[1], Value: c[2], HasValue: true}
-		// Express EQUALS as LIKE with a quoted pattern, because the IS operator accepts only a restricted set of
-		// strings.
-		if !constraint.HasPattern() {
-			constraint.Operator, constraint.Value = core.Like, regexp.QuoteMeta(c[2])
-		} else {
-			constraint.Value = matchWholeNumbers(c[2])
-		}
-		if c[1] == core.Unlike && c[0] != "hostname" { // Unlike Marathon, Chronos requires the agent to have the attribute.
-			t.Constraints = append(t.Constraints, core.Constraint{Field: c[0], Operator: core.Like, Value: ".*", HasValue: true})
-		}
-		t.Constraints = append(t.Constraints, constraint)
-	}
+
+	t.Constraints = d.toConstraints(violations)
+
 	if d.Container != nil && d.Container.Image == "" {
 		d.Container = nil
 	}
 	if d.Container != nil {
 		d.Container.applyTo(t, violations)
 	}
-	if d.setCommand(t); t.Cmd == nil && len(t.Args) == 0 && t.Container == nil && t.Executor == "" {
+
+	d.setCommand(t)
+	hasCommand := t.Cmd != nil || len(t.Args) > 0
+	if !hasCommand && t.Container == nil && t.Executor == "" {
 		violations.Add("/command", "is required unless the job has a container image or an executor")
 	}
 	return t
+}
+
+// toConstraints converts the constraints of d to Marathon's form. It records invalid constraints in violations.
+func (d *definition) toConstraints(violations *core.Violations) (constraints []core.Constraint) {
+	for n, c := range d.Constraints {
+		if len(c) != 3 || !slices.Contains([]string{"EQUALS", core.Like, core.Unlike}, c[1]) {
+			violations.Add("/constraints/"+strconv.Itoa(n),
+				"must be [attribute, operator, value] with the operator EQUALS, LIKE or UNLIKE")
+			continue
+		}
+
+		field, operator, value := c[0], c[1], c[2]
+		constraint := core.Constraint{Field: field, Operator: operator, Value: value, HasValue: true}
+		if constraint.HasPattern() {
+			constraint.Value = matchWholeNumbers(value)
+		} else {
+			// Express EQUALS as LIKE with a quoted pattern, because the IS operator accepts only a restricted set of
+			// strings.
+			constraint.Operator = core.Like
+			constraint.Value = regexp.QuoteMeta(value)
+		}
+
+		// Unlike Marathon, Chronos requires the agent to have the attribute.
+		if operator == core.Unlike && field != "hostname" {
+			constraints = append(constraints, core.Constraint{Field: field, Operator: core.Like, Value: ".*", HasValue: true})
+		}
+		constraints = append(constraints, constraint)
+	}
+	return constraints
 }
 
 var wholeNumbersPattern = regexp.MustCompile(`^(\(?(\d|\\d|\[[\d-]+\]|[+*]|\([\d|]+\))+\\?\.0\)?(\||$))+$`)
@@ -166,6 +198,7 @@ var remoteCommand = regexp.MustCompile(`^(http|ftp)s?://`)
 // file and runs it.
 func (d *definition) setCommand(t *core.JobTask) {
 	t.DefaultArguments = slices.Concat(d.Arguments)
+
 	args := slices.Concat(d.Arguments)
 	if uri, rest, _ := strings.Cut(d.Command, " "); remoteCommand.MatchString(uri) {
 		file, _, _ := strings.Cut(uri, "?")
@@ -175,22 +208,31 @@ func (d *definition) setCommand(t *core.JobTask) {
 	} else if d.Command != "" {
 		args = slices.Insert(args, 0, d.Command)
 	}
+
 	if d.Shell && len(args) > 0 {
 		t.Cmd = new(strings.Join(args, " "))
 	} else {
 		t.Args = args
 	}
+
 	if d.Executor != "" {
-		t.Executor, t.Data = d.Executor, cmp.Or(d.TaskInfoData, d.ExecutorFlags+"|"+d.Command)
+		t.Executor = d.Executor
+		t.Data = cmp.Or(d.TaskInfoData, d.ExecutorFlags+"|"+d.Command)
 	}
 }
 
 // environment returns the environment variables that are the same for all runs of the job.
 func (d *definition) environment() map[string]core.EnvValue {
+	builtIn := []variable{
+		{"CHRONOS_JOB_NAME", d.Name},
+		{"CHRONOS_JOB_OWNER", d.Owner},
+		{"CHRONOS_RESOURCE_CPU", formatNum(d.CPUs)},
+		{"CHRONOS_RESOURCE_MEM", formatNum(d.Mem)},
+		{"CHRONOS_RESOURCE_DISK", formatNum(d.Disk)},
+	}
+
 	env := map[string]core.EnvValue{}
-	for _, v := range slices.Concat([]variable{{"CHRONOS_JOB_NAME", d.Name}, {"CHRONOS_JOB_OWNER", d.Owner},
-		{"CHRONOS_RESOURCE_CPU", formatNum(d.CPUs)}, {"CHRONOS_RESOURCE_MEM", formatNum(d.Mem)},
-		{"CHRONOS_RESOURCE_DISK", formatNum(d.Disk)}}, d.Env) {
+	for _, v := range slices.Concat(builtIn, d.Env) {
 		_, isSet := env[v.Name] // the first variable with a name wins
 		// These two variables are set at launch and cannot be overridden.
 		if !isSet && v.Name != "HOST" && v.Name != "MESOS_TASK_ID" {
@@ -203,25 +245,32 @@ func (d *definition) environment() map[string]core.EnvValue {
 func formatNum(n core.Num) string { return string(n.Append(nil)) }
 
 func (c *container) applyTo(t *core.JobTask, violations *core.Violations) {
-	t.Container = &core.Container{Type: strings.ToUpper(c.Type),
-		Docker: &core.Docker{Image: c.Image, ForcePullImage: c.ForcePullImage, Parameters: c.Parameters}}
+	t.Container = &core.Container{
+		Type:   strings.ToUpper(c.Type),
+		Docker: &core.Docker{Image: c.Image, ForcePullImage: c.ForcePullImage, Parameters: c.Parameters},
+	}
 	if t.Container.Type != "DOCKER" && t.Container.Type != "MESOS" {
 		violations.Add("/container/type", "must be DOCKER or MESOS")
 	}
+
 	for n, v := range c.Volumes {
-		out := core.AppVolume{ContainerPath: v.ContainerPath, HostPath: nilIfEmpty(v.HostPath),
-			Mode: cmp.Or(strings.ToUpper(v.Mode), "RW")}
+		out := core.AppVolume{ContainerPath: v.ContainerPath, HostPath: nilIfEmpty(v.HostPath), Mode: cmp.Or(strings.ToUpper(v.Mode), "RW")}
 		if out.Mode != "RO" && out.Mode != "RW" {
 			violations.Add(fmt.Sprintf("/container/volumes/%d/mode", n), "must be RO or RW")
 		}
 		if external := v.External; external != nil {
-			options := parametersToMap(append(slices.Clip(external.Options),
-				core.Parameter{Key: "dvdi/driver", Value: external.Provider}))
-			out.HostPath, out.External = nil, &core.ExternalVolume{Name: external.Name, Provider: core.ProviderDVDI,
-				Options: core.ExternalOption{DVDI: options}}
+			driver := core.Parameter{Key: "dvdi/driver", Value: external.Provider}
+			options := parametersToMap(append(slices.Clip(external.Options), driver))
+			out.HostPath = nil
+			out.External = &core.ExternalVolume{
+				Name:     external.Name,
+				Provider: core.ProviderDVDI,
+				Options:  core.ExternalOption{DVDI: options},
+			}
 		}
 		t.Container.Volumes = append(t.Container.Volumes, out)
 	}
+
 	infos := c.NetworkInfos
 	if len(infos) == 0 && c.NetworkName != "" {
 		infos = []networkInfo{{Name: c.NetworkName}}
@@ -230,16 +279,22 @@ func (c *container) applyTo(t *core.JobTask, violations *core.Violations) {
 		t.Networks = append(t.Networks,
 			core.Network{Name: &n.Name, Mode: core.NetworkContainer, Labels: parametersToMap(n.Labels)})
 		for _, p := range n.PortMappings {
-			t.Container.PortMappings = append(t.Container.PortMappings, core.PortMapping{ContainerPort: p.ContainerPort,
-				HostPort: &p.HostPort, Protocol: cmp.Or(strings.ToLower(p.Protocol), "tcp"),
-				NetworkNames: []string{n.Name}})
+			t.Container.PortMappings = append(t.Container.PortMappings, core.PortMapping{
+				ContainerPort: p.ContainerPort,
+				HostPort:      &p.HostPort,
+				Protocol:      cmp.Or(strings.ToLower(p.Protocol), "tcp"),
+				NetworkNames:  []string{n.Name},
+			})
 		}
 	}
-	switch docker := t.Container.Type == "DOCKER"; {
-	case c.Network == "BRIDGE" && docker:
+
+	isDocker := t.Container.Type == "DOCKER"
+	switch {
+	case c.Network == "BRIDGE" && isDocker:
 		t.Networks = []core.Network{{Mode: core.NetworkBridge}}
-	case c.Network == "HOST" && docker:
-		t.Networks, t.Container.PortMappings = nil, nil
+	case c.Network == "HOST" && isDocker:
+		t.Networks = nil
+		t.Container.PortMappings = nil
 	case c.Network == "USER" && len(infos) == 0:
 		violations.Add("/container/networkInfos", "must name the network when network is USER")
 	}

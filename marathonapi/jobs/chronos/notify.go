@@ -11,8 +11,11 @@ import (
 
 const maxFieldBytes = 4 << 10 // maximum size of each job field in a notification
 
-var subjects = map[string]string{core.RunFailed: "job '%s' failed!", core.JobDisabled: "job '%s' disabled",
-	core.JobDeleted: "Your job '%s' was deleted!"}
+var subjects = map[string]string{
+	core.RunFailed:   "job '%s' failed!",
+	core.JobDisabled: "job '%s' disabled",
+	core.JobDeleted:  "Your job '%s' was deleted!",
+}
 
 // NotifyOwners queues a notification whenever a Chronos job is deleted, a job is disabled, or the last attempt of a run
 // fails. It never waits for a delivery.
@@ -20,32 +23,53 @@ func NotifyOwners(n *notify.Notifier, events []core.Event) {
 	if !n.IsEnabled() {
 		return
 	}
+
 	for _, e := range events {
 		body, ok := e.Body.(*core.JobEvent)
-		if !ok || body.Dialect != core.Chronos || subjects[e.Type] == "" || body.State == string(core.StateStopped) {
+		if !ok || body.Dialect != core.Chronos {
 			continue
 		}
-		n.Send(newMessage(e, body))
+		if subjects[e.Type] != "" && body.State != string(core.StateStopped) {
+			n.Send(newMessage(e, body))
+		}
 	}
 }
 
 // newMessage returns the notification for an event. Long fields are truncated and copied, so that a queued message does
 // not keep the job's whole definition in memory.
 func newMessage(e core.Event, body *core.JobEvent) notify.Message {
-	def, counters := definitionOf(body.Job), &body.Counters
+	def := definitionOf(body.Job)
+	counters := &body.Counters
 	key := core.Chronos.Key(body.JobID)
-	msg := notify.Message{Path: key.Path(), About: "job " + key.Name(), Recipients: def.Owner,
-		Subject: "[Chronos] " + fmt.Sprintf(subjects[e.Type], body.JobID),
-		Text:    strings.TrimSpace(e.At.String() + " " + body.Message)}
+
+	msg := notify.Message{
+		Path:       key.Path(),
+		About:      "job " + key.Name(),
+		Recipients: def.Owner,
+		Subject:    "[Chronos] " + fmt.Sprintf(subjects[e.Type], body.JobID),
+		Text:       strings.TrimSpace(e.At.String() + " " + body.Message),
+	}
 	if body.TaskID != "" {
 		msg.Text += fmt.Sprintf("\nAttempts: %d\nTask id: %s", body.Attempt, body.TaskID)
 	}
-	msg.Fields = map[string]string{"job": def.Name, "command": def.Command, "cpus": formatNum(def.CPUs), "mem": formatNum(def.Mem),
-		"softError": strconv.FormatBool(def.SoftError), "errorCount": strconv.Itoa(counters.Failures),
-		"errorsSinceLastSuccess": strconv.Itoa(counters.ConsecutiveFailures), "lastError": formatTime(counters.LastFailure),
-		"lastSuccess": formatTime(counters.LastSuccess), "retries": strconv.Itoa(def.Retries),
-		"successCount": strconv.Itoa(counters.Successes), "executor": def.Executor, "executorFlags": def.ExecutorFlags,
-		"uris": strings.Join(urisOf(def.allArtifacts()), ",")}
+
+	msg.Fields = map[string]string{
+		"job":                    def.Name,
+		"command":                def.Command,
+		"cpus":                   formatNum(def.CPUs),
+		"mem":                    formatNum(def.Mem),
+		"softError":              strconv.FormatBool(def.SoftError),
+		"errorCount":             strconv.Itoa(counters.Failures),
+		"errorsSinceLastSuccess": strconv.Itoa(counters.ConsecutiveFailures),
+		"lastError":              formatTime(counters.LastFailure),
+		"lastSuccess":            formatTime(counters.LastSuccess),
+		"retries":                strconv.Itoa(def.Retries),
+		"successCount":           strconv.Itoa(counters.Successes),
+		"executor":               def.Executor,
+		"executorFlags":          def.ExecutorFlags,
+		"uris":                   strings.Join(urisOf(def.allArtifacts()), ","),
+	}
+
 	for name, value := range msg.Fields {
 		if len(value) > maxFieldBytes {
 			msg.Fields[name] = strings.Clone(strings.ToValidUTF8(value[:maxFieldBytes], ""))

@@ -54,10 +54,16 @@ func formatTime(t core.Timestamp) string {
 func jobResponse(e *state.JobEntry) job {
 	c := e.State.JobCounters
 	stored := definitionOf(e.Job)
-	j := job{stored.definition, mutableFields{Successes: c.Successes, Errors: c.Failures,
-		ConsecutiveErrors: c.ConsecutiveFailures, LastSuccess: cmp.Or(formatTime(c.LastSuccess), stored.LastSuccess),
-		LastError: cmp.Or(formatTime(c.LastFailure), stored.LastError), Disabled: e.Paused, Schedule: formatSchedule(e),
-		Parents: jobs.Names(e.Parents)}}
+	j := job{stored.definition, mutableFields{
+		Successes:         c.Successes,
+		Errors:            c.Failures,
+		ConsecutiveErrors: c.ConsecutiveFailures,
+		LastSuccess:       cmp.Or(formatTime(c.LastSuccess), stored.LastSuccess),
+		LastError:         cmp.Or(formatTime(c.LastFailure), stored.LastError),
+		Disabled:          e.Paused,
+		Schedule:          formatSchedule(e),
+		Parents:           jobs.Names(e.Parents),
+	}}
 	if e.Schedule != nil {
 		j.Zone = &e.Schedule.Zone
 	}
@@ -92,16 +98,21 @@ func searchJobs(c *dialect.Call) error {
 	if err != nil {
 		return err
 	}
+
 	query := c.Request.URL.Query()
 	matches := func(value, parameter string) bool {
 		return strings.Contains(strings.ToLower(value), strings.ToLower(query.Get(parameter)))
 	}
+
 	list := []job{}
 	for _, e := range c.Jobs(core.Chronos) {
-		if !matches(e.Key.Name(), "name") || len(list)-page.Limit >= page.Offset {
+		isPageFull := len(list)-page.Limit >= page.Offset
+		if isPageFull || !matches(e.Key.Name(), "name") {
 			continue
 		}
-		if j := jobResponse(e); matches(j.Command, "command") && (matches(j.Name, "any") || matches(j.Command, "any")) {
+		j := jobResponse(e)
+		matchesAny := matches(j.Name, "any") || matches(j.Command, "any")
+		if matchesAny && matches(j.Command, "command") {
 			list = append(list, j)
 		}
 	}
@@ -110,7 +121,8 @@ func searchJobs(c *dialect.Call) error {
 
 // statusOf returns Chronos's status for the job's last result. Killed runs do not count as a result.
 func statusOf(e *state.JobEntry) string {
-	switch c := e.State.JobCounters; {
+	c := e.State.JobCounters
+	switch {
 	case c.ConsecutiveFailures > 0, c.LastFailure > c.LastSuccess:
 		return "failure"
 	case c.LastSuccess != 0:
@@ -124,6 +136,7 @@ func stateOf(c *dialect.Call, e *state.JobEntry) string {
 	for _, r := range e.Live {
 		counts[c.RunSummary(r).State]++
 	}
+
 	switch {
 	case counts[core.StateRunning] > 0:
 		return fmt.Sprintf("%d running", counts[core.StateRunning])
@@ -136,8 +149,14 @@ func stateOf(c *dialect.Call, e *state.JobEntry) string {
 func getSummary(c *dialect.Call) error {
 	list := []object{}
 	for _, e := range c.Jobs(core.Chronos) {
-		list = append(list, object{"name": e.Key.Name(), "status": statusOf(e), "state": stateOf(c, e),
-			"schedule": formatSchedule(e), "parents": jobs.Names(e.Parents), "disabled": e.Paused})
+		list = append(list, object{
+			"name":     e.Key.Name(),
+			"status":   statusOf(e),
+			"state":    stateOf(c, e),
+			"schedule": formatSchedule(e),
+			"parents":  jobs.Names(e.Parents),
+			"disabled": e.Paused,
+		})
 	}
 	return c.JSON(http.StatusOK, object{"jobs": list})
 }
@@ -179,9 +198,11 @@ func durationStats(e *state.JobEntry) object {
 		}
 	}
 	slices.Sort(durations)
+
 	h := object{"count": len(durations), "mean": sum / core.Num(max(1, len(durations)))}
 	for name, quantile := range percentiles {
-		if h[name] = core.Num(0); len(durations) > 0 {
+		h[name] = core.Num(0)
+		if len(durations) > 0 {
 			h[name] = durations[int(quantile*float64(len(durations)))]
 		}
 	}
@@ -199,20 +220,32 @@ func getStats(c *dialect.Call) error {
 			list = append(list, row{e.Key.Name(), ms / 1000})
 		}
 	}
+
 	slices.SortStableFunc(list, func(a, b row) int { return cmp.Compare(b.Seconds, a.Seconds) })
 	return c.JSON(http.StatusOK, list)
 }
 
 func (cfg *Config) getJobStats(c *dialect.Call, e *state.JobEntry) error {
-	tasks, tracksData := []object{}, definitionOf(e.Job).DataProcessing
+	tracksData := definitionOf(e.Job).DataProcessing
+	tasks := []object{}
 	for _, r := range jobs.RunsNewestFirst(e) {
 		attempts := c.View.Attempts(r)
 		for n := len(attempts) - 1; n >= 0 && len(tasks) < cfg.HistoryLimit; n-- {
-			attempt, isLast := attempts[n], n == len(attempts)-1
-			t := object{"taskId": attempt.TaskID, "jobName": e.Key.Name(), "slaveId": attempt.AgentID,
-				"startTime": attempt.StartedAt.Time().Format(statLayout), "endTime": "N/A", "status": "Running"}
-			if attempt.EndedAt != 0 && !(isLast && r.AwaitingReport) {
-				t["endTime"], t["status"] = attempt.EndedAt.Time().Format(statLayout), "Fail"
+			attempt := attempts[n]
+			t := object{
+				"taskId":    attempt.TaskID,
+				"jobName":   e.Key.Name(),
+				"slaveId":   attempt.AgentID,
+				"startTime": attempt.StartedAt.Time().Format(statLayout),
+				"endTime":   "N/A",
+				"status":    "Running",
+			}
+
+			isLast := n == len(attempts)-1
+			awaitsReport := isLast && r.AwaitingReport
+			if attempt.EndedAt != 0 && !awaitsReport {
+				t["endTime"] = attempt.EndedAt.Time().Format(statLayout)
+				t["status"] = "Fail"
 				t["duration"] = attempt.EndedAt.Sub(attempt.StartedAt).Round(time.Second).String()
 			}
 			if isLast && r.Result == core.StateSucceeded {

@@ -25,8 +25,12 @@ var Prefixes = []string{"/v1/scheduler", "/scheduler"}
 // Routes returns Chronos's routes under each of the Prefixes. The routes that report on the server's own state are
 // defined elsewhere.
 func Routes(cfg Config) (all []dialect.Route) {
-	cfg = Config{cmp.Or(cfg.CPUs, 0.1), cmp.Or(cfg.Mem, 128), cmp.Or(cfg.Disk, 256), cmp.Or(cfg.User, "root"),
-		cmp.Or(cfg.HistoryLimit, 5)}
+	cfg.CPUs = cmp.Or(cfg.CPUs, 0.1)
+	cfg.Mem = cmp.Or(cfg.Mem, 128)
+	cfg.Disk = cmp.Or(cfg.Disk, 256)
+	cfg.User = cmp.Or(cfg.User, "root")
+	cfg.HistoryLimit = cmp.Or(cfg.HistoryLimit, 5)
+
 	dry := dialect.DryRunQuery
 	for _, p := range Prefixes {
 		all = append(all, []dialect.Route{
@@ -77,14 +81,19 @@ func badRequest(format string, args ...any) error {
 func withJob(perm auth.Permission, h func(*dialect.Call, *state.JobEntry) error) func(*dialect.Call) error {
 	return func(c *dialect.Call) error {
 		e, err := c.Job(perm, core.Chronos.Key(c.Vars["name"]))
-		if err == nil {
-			err = h(c, e)
+		if err != nil {
+			return translateNotFound(c, err)
 		}
-		if errors.Is(err, machine.ErrJobNotFound) {
-			return badRequest("Job '%s' not found", c.Vars["name"])
-		}
-		return err
+		return translateNotFound(c, h(c, e))
 	}
+}
+
+// translateNotFound replaces the error for a missing job by Chronos's error, which has the status 400.
+func translateNotFound(c *dialect.Call, err error) error {
+	if errors.Is(err, machine.ErrJobNotFound) {
+		return badRequest("Job '%s' not found", c.Vars["name"])
+	}
+	return err
 }
 
 // ErrorResponse returns the status and body of an error response in Chronos's format. The body has a single message,

@@ -87,6 +87,7 @@ func (c *Call) Page(limit, maxLimit int) (jobs.Page, error) {
 			*target = n
 		}
 	}
+
 	p.Limit = min(p.Limit, maxLimit)
 	return p, nil
 }
@@ -115,10 +116,11 @@ func (c *Call) Blob(status int, contentType string, body []byte) error {
 
 // NoBody responds with a status and no body. If err is not nil, it writes nothing and returns err.
 func (c *Call) NoBody(status int, err error) error {
-	if err == nil {
-		c.Response.WriteHeader(status)
+	if err != nil {
+		return err
 	}
-	return err
+	c.Response.WriteHeader(status)
+	return nil
 }
 
 // ExtendedDefinition is a stored definition with additional fields. Handlers that list jobs use it to add fields
@@ -175,10 +177,12 @@ func (c *Call) SubmitRunCommand(action string, key core.JobKey, cmd machine.Comm
 	if err := c.Authorize(auth.Update, key); err != nil {
 		return nil, err
 	}
+
 	if start, isStart := cmd.(machine.StartRun); isStart {
 		start.By = c.Author.Name()
 		cmd = start
 	}
+
 	result, err := c.Submit(cmd)
 	entry := auth.Entry{ID: key.Path(), Change: action}
 	run, _ := result.(*core.Run)

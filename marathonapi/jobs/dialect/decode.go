@@ -69,6 +69,7 @@ func (c *Call) decode(into any, d *decoder) error {
 	if err != nil {
 		return err
 	}
+
 	var x any
 	in := json.NewDecoder(bytes.NewReader(body))
 	in.UseNumber()
@@ -78,6 +79,7 @@ func (c *Call) decode(into any, d *decoder) error {
 	if _, err := in.Token(); err != io.EOF {
 		return core.Errorf(core.BadRequest, "Invalid Json: unexpected data after the JSON value")
 	}
+
 	d.decodeValue(x, reflect.ValueOf(into).Elem(), "", "")
 	return d.Err(core.ValidationFailedMessage)
 }
@@ -89,43 +91,59 @@ type decoder struct {
 
 func (d *decoder) addf(at, format string, args ...any) { d.Add(at, fmt.Sprintf(format, args...)) }
 
-var typeNames = map[reflect.Kind]string{reflect.Struct: "object", reflect.Map: "object", reflect.Slice: "array",
-	reflect.String: "string", reflect.Bool: "boolean", reflect.Float64: "number", reflect.Int: "integer",
-	reflect.Invalid: "null"}
+var typeNames = map[reflect.Kind]string{
+	reflect.Struct:  "object",
+	reflect.Map:     "object",
+	reflect.Slice:   "array",
+	reflect.String:  "string",
+	reflect.Bool:    "boolean",
+	reflect.Float64: "number",
+	reflect.Int:     "integer",
+	reflect.Invalid: "null",
+}
 
 func (d *decoder) decodeValue(src any, dst reflect.Value, tag reflect.StructTag, path string) {
 	if len(d.Violations) == core.MaxViolations {
 		return
 	}
+
 	if dst.Kind() == reflect.Pointer {
 		dst.Set(reflect.New(dst.Type().Elem()))
 		dst = dst.Elem()
 	}
 	if unmarshaler, ok := dst.Addr().Interface().(json.Unmarshaler); ok {
-		data, err := core.EncodeJSON(src)
-		if err = errors.Join(err, unmarshaler.UnmarshalJSON(data)); err != nil {
+		data, encodeErr := core.EncodeJSON(src)
+		decodeErr := unmarshaler.UnmarshalJSON(data)
+		if err := errors.Join(encodeErr, decodeErr); err != nil {
 			d.Add(path, err.Error())
 		}
 		return
 	}
+
 	if d.lenient {
 		src = coerce(src, dst.Kind())
 	}
-	want, got := typeNames[dst.Kind()], typeNames[reflect.ValueOf(src).Kind()]
+	want := typeNames[dst.Kind()]
+	got := typeNames[reflect.ValueOf(src).Kind()]
 	if n, ok := src.(json.Number); ok {
-		if f, _ := n.Float64(); want == "number" || want == "integer" && f == math.Trunc(f) {
+		f, _ := n.Float64()
+		fitsInteger := want == "integer" && f == math.Trunc(f)
+		if want == "number" || fitsInteger {
 			d.setNumber(f, dst, tag, path)
 			return
 		}
 		got = "number"
 	}
+
 	if want != got {
 		d.addf(path, "Wrong type. Expected %s, was %s.", want, got)
-	} else if maxLen, err := strconv.Atoi(tag.Get("max")); err == nil && reflect.ValueOf(src).Len() > maxLen {
-		d.addf(path, "has size %d, expected %d or less", reflect.ValueOf(src).Len(), maxLen)
-	} else {
-		d.set(src, dst, tag, path)
+		return
 	}
+	if maxLen, err := strconv.Atoi(tag.Get("max")); err == nil && reflect.ValueOf(src).Len() > maxLen {
+		d.addf(path, "has size %d, expected %d or less", reflect.ValueOf(src).Len(), maxLen)
+		return
+	}
+	d.set(src, dst, tag, path)
 }
 
 // set stores a non-numeric value whose type has already been checked.
@@ -142,12 +160,14 @@ func (d *decoder) set(src any, dst reflect.Value, tag reflect.StructTag, path st
 		}
 	case map[string]any:
 		if dst.Kind() == reflect.Struct {
-			if allowsUnknown := d.decodeFields(src, dst, path); !allowsUnknown && !d.lenient && len(src) > 0 {
+			allowsUnknown := d.decodeFields(src, dst, path)
+			if !allowsUnknown && !d.lenient && len(src) > 0 {
 				d.addf(path, "Additional properties are not allowed, but found properties '%s'.",
 					strings.Join(slices.Sorted(maps.Keys(src)), "', '"))
 			}
 			return
 		}
+
 		dst.Set(reflect.MakeMap(dst.Type()))
 		for _, name := range slices.Sorted(maps.Keys(src)) {
 			item := reflect.New(dst.Type().Elem()).Elem()
@@ -163,7 +183,10 @@ func (d *decoder) decodeFields(src map[string]any, dst reflect.Value, path strin
 	for f, field := range dst.Fields() {
 		name, option, _ := strings.Cut(f.Tag.Get("json"), ",")
 		_, required := f.Tag.Lookup("need")
-		switch fallback := f.Tag.Get("default"); {
+		fallback := f.Tag.Get("default")
+		mayStayNil := option == "omitzero"
+
+		switch {
 		case f.Anonymous:
 			allowsUnknown = d.decodeFields(src, field, path) || allowsUnknown || f.Type == reflect.TypeFor[AllowUnknownFields]()
 		case src[name] != nil:
@@ -172,10 +195,9 @@ func (d *decoder) decodeFields(src map[string]any, dst reflect.Value, path strin
 			d.addf(path, "Property %s missing.", name)
 		case fallback != "":
 			d.decodeValue(coerce(fallback, field.Kind()), field, f.Tag, path+"/"+name)
-		case option == "omitzero":
-		case field.Kind() == reflect.Slice:
+		case field.Kind() == reflect.Slice && !mayStayNil:
 			field.Set(reflect.MakeSlice(f.Type, 0, 0))
-		case field.Kind() == reflect.Map:
+		case field.Kind() == reflect.Map && !mayStayNil:
 			field.Set(reflect.MakeMap(f.Type))
 		}
 		delete(src, name)
@@ -184,20 +206,28 @@ func (d *decoder) decodeFields(src map[string]any, dst reflect.Value, path strin
 }
 
 // emptyValues holds the value that an empty string represents for each kind.
-var emptyValues = map[reflect.Kind]any{reflect.Int: json.Number("0"), reflect.Float64: json.Number("0"), reflect.Bool: false,
-	reflect.Slice: []any{}, reflect.Struct: map[string]any{}}
+var emptyValues = map[reflect.Kind]any{
+	reflect.Int:     json.Number("0"),
+	reflect.Float64: json.Number("0"),
+	reflect.Bool:    false,
+	reflect.Slice:   []any{},
+	reflect.Struct:  map[string]any{},
+}
 
 // coerce converts a string, number, boolean or empty object to the given kind. If that is not possible, it returns x
 // unchanged.
 func coerce(x any, kind reflect.Kind) any {
 	object, isObject := x.(map[string]any)
-	if empty, ok := emptyValues[kind]; ok && (x == "" || isObject && len(object) == 0 && kind == reflect.Slice) {
+	isEmptyObjectForList := isObject && len(object) == 0 && kind == reflect.Slice
+	if empty, ok := emptyValues[kind]; ok && (x == "" || isEmptyObjectForList) {
 		return empty
 	}
 	if k := reflect.ValueOf(x).Kind(); k != reflect.String && k != reflect.Bool {
 		return x
 	}
-	switch text := fmt.Sprint(x); kind {
+
+	text := fmt.Sprint(x)
+	switch kind {
 	case reflect.String:
 		return text
 	case reflect.Bool:
@@ -219,7 +249,10 @@ func (d *decoder) setNumber(f float64, dst reflect.Value, tag reflect.StructTag,
 		}
 		return fallback
 	}
-	switch minimum, maximum := tagLimit("min", -maxNumber), tagLimit("max", maxNumber); {
+
+	minimum := tagLimit("min", -maxNumber)
+	maximum := tagLimit("max", maxNumber)
+	switch {
 	case f < minimum:
 		d.addf(path, "%.15g is smaller than required minimum value of %.15g.", f, minimum)
 	case f > maximum:

@@ -21,21 +21,28 @@ const (
 // request stores none, and its differences from the stored job.
 func (c *Call) Preview(handle func(*Call) error) (*core.Job, []types.Difference, error) {
 	c.Response = discardedResponse{}
-	err := handle(c)
-	if err != nil || len(c.previewed.Put) == 0 || c.previewed.Remove != nil {
+	if err := handle(c); err != nil {
 		return nil, nil, err
 	}
+	if len(c.previewed.Put) == 0 || c.previewed.Remove != nil {
+		return nil, nil, nil
+	}
+
 	job := c.previewed.Put[0]
 	id := core.PathID(job.Key)
 	old, exists := c.View.Job(job.Key)
 	if !exists {
 		return job, []types.Difference{{B: id}}, nil
 	}
-	err = c.Authorize(auth.View, job.Key)
-	if fields := specdiff.DiffFields(encodeJob(old.Job), encodeJob(job)); err == nil && len(fields) > 0 {
-		return job, []types.Difference{{A: id, B: id, Fields: c.maskFields(fields)}}, nil
+
+	if err := c.Authorize(auth.View, job.Key); err != nil {
+		return job, nil, err
 	}
-	return job, nil, err
+	fields := specdiff.DiffFields(encodeJob(old.Job), encodeJob(job))
+	if len(fields) == 0 {
+		return job, nil, nil
+	}
+	return job, []types.Difference{{A: id, B: id, Fields: c.maskFields(fields)}}, nil
 }
 
 // withEdit returns the job with the edits of its stored version, preceded by a new edit if the two versions differ.
@@ -50,6 +57,7 @@ func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job
 		edit.Text = "changed " + format.Count(len(fields), "field")
 		edit.Fields = c.maskFields(fields[:min(len(fields), maxEditFields)])
 	}
+
 	j.Edits = append([]core.JobEdit{edit}, j.Edits[:min(len(j.Edits), maxEdits-1)]...)
 	return &j
 }
@@ -57,9 +65,11 @@ func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job
 // maskFields hides secret values. It copies the strings, which would otherwise keep both definitions in memory.
 func (c *Call) maskFields(fields []types.Field) (masked []types.Field) {
 	for _, f := range fields {
-		masked = append(masked, types.Field{Name: strings.Clone(format.Truncate(f.Name, maxNameLength)),
+		masked = append(masked, types.Field{
+			Name: strings.Clone(format.Truncate(f.Name, maxNameLength)),
 			From: strings.Clone(specdiff.DisplayValue(c.SecretPattern, f.Name, f.From)),
-			To:   strings.Clone(specdiff.DisplayValue(c.SecretPattern, f.Name, f.To))})
+			To:   strings.Clone(specdiff.DisplayValue(c.SecretPattern, f.Name, f.To)),
+		})
 	}
 	return masked
 }

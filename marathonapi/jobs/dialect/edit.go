@@ -17,27 +17,34 @@ import (
 func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
 	checked := machine.EditJobs(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
 		ch, err := edit(v, now)
-		if err == nil {
-			err = c.authorizeChange(v, ch)
+		if err != nil {
+			return ch, err
 		}
-		if err == nil {
-			err = c.checkDefinitions(v, ch)
+		if err := c.authorizeChange(v, ch); err != nil {
+			return ch, err
 		}
-		if err == nil && !c.DryRun {
+		if err := c.checkDefinitions(v, ch); err != nil {
+			return ch, err
+		}
+
+		if !c.DryRun {
 			for n, j := range ch.Put {
 				ch.Put[n] = c.withEdit(v, *j, now)
 			}
 		}
-		return ch, err
+		return ch, nil
 	})
+
 	if c.DryRun {
 		ch, err := checked(c.View, c.Now)
 		c.previewed = ch
 		return ch, err
 	}
+
 	before := c.View
 	result, err := c.Submit(checked)
 	ch, _ := result.(machine.JobChange)
+
 	record := auth.AuditRecordFrom(c.Request.Context())
 	record.Defer(func() { addAuditEntries(record, before, ch) })
 	return ch, err
@@ -48,6 +55,7 @@ func (c *Call) Update(key core.JobKey, change func(v *state.View, j *core.Job) e
 	if err := c.Authorize(auth.Update, key); err != nil {
 		return nil, err
 	}
+
 	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
 		e, ok := v.Job(key)
 		if !ok {
@@ -69,6 +77,7 @@ func (c *Call) authorizeChange(v *state.View, ch machine.JobChange) error {
 	if ch.Remove != nil {
 		return c.Authorize(auth.Delete, ch.Remove.Key)
 	}
+
 	for _, j := range ch.Put {
 		perm := auth.Create
 		if _, exists := v.Job(j.Key); exists {
@@ -87,8 +96,7 @@ func (c *Call) checkDefinitions(v *state.View, ch machine.JobChange) error {
 		return nil
 	}
 	for _, j := range ch.Put {
-		err := c.Admit(v, j)
-		if err != nil {
+		if err := c.Admit(v, j); err != nil {
 			return err
 		}
 	}
@@ -99,12 +107,15 @@ func addAuditEntries(record *auth.AuditRecord, before *state.View, ch machine.Jo
 	if ch.Remove != nil {
 		record.Add(auth.Entry{ID: ch.Remove.Key.Path(), Change: "remove"})
 	}
+
 	for _, j := range ch.Put {
 		entry := auth.Entry{ID: j.Key.Path(), Change: "create", Diff: map[string]auth.FieldChange{}}
 		var from map[string]json.RawMessage
 		if old, ok := before.Job(j.Key); ok {
-			entry.Change, from = "update", auditFields(old.Job)
+			entry.Change = "update"
+			from = auditFields(old.Job)
 		}
+
 		to := auditFields(j)
 		for _, fields := range []map[string]json.RawMessage{from, to} {
 			for name := range fields {
@@ -141,16 +152,22 @@ func (c *Call) CheckParents(v *state.View, j *core.Job) (unknown []string, cycle
 	if c.IsOffline {
 		return nil, slices.Contains(j.Parents, j.Key)
 	}
+
 	old, exists := v.Job(j.Key)
 	for _, key := range j.Parents {
-		if _, ok := v.Job(key); !ok || !c.Allowed(auth.View, key) && !(exists && slices.Contains(old.Parents, key)) {
+		_, parentExists := v.Job(key)
+		isAlreadyParent := exists && slices.Contains(old.Parents, key)
+		mayUse := isAlreadyParent || c.Allowed(auth.View, key)
+		if !parentExists || !mayUse {
 			unknown = append(unknown, key.Name())
 		}
 	}
+
 	seen := map[core.JobKey]bool{}
 	for queue := slices.Clone(j.Parents); exists && len(queue) > 0; queue = queue[1:] {
 		if e, ok := v.Job(queue[0]); ok && !seen[e.Key] {
-			seen[e.Key], queue = true, append(queue, e.Parents...)
+			seen[e.Key] = true
+			queue = append(queue, e.Parents...)
 		}
 	}
 	return unknown, seen[j.Key]

@@ -23,10 +23,18 @@ func DecodeOffline(routes []Route, path string, body []byte, rules *definitions.
 		return nil, core.Errorf(core.TooLarge, "The definition is larger than %d bytes.", MaxBody)
 	}
 	request.Header.Set("Content-Type", "application/json")
+
 	n := slices.IndexFunc(routes, func(r Route) bool { return r.Method == http.MethodPost && r.Pattern == path })
-	call := &Call{Reader: jobs.Reader{View: &state.New().View, Now: now}, Request: request,
-		Response: discardedResponse{}, DryRun: true, IsOffline: true, Definitions: rules,
-		Body: func() ([]byte, error) { return body, nil }, ReserveMemory: func(any) error { return nil }}
+	call := &Call{
+		Reader:        jobs.Reader{View: &state.New().View, Now: now},
+		Request:       request,
+		Response:      discardedResponse{},
+		DryRun:        true,
+		IsOffline:     true,
+		Definitions:   rules,
+		Body:          func() ([]byte, error) { return body, nil },
+		ReserveMemory: func(any) error { return nil },
+	}
 	if err := routes[n].Handle(call); err != nil {
 		return nil, err
 	}

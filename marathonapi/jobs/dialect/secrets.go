@@ -17,10 +17,12 @@ func CheckSecrets(cfg *offers.Config, v *state.View, job *core.Job) error {
 	if cfg.Secrets == nil {
 		return nil
 	}
+
 	stored, exists := v.Job(job.Key)
 	if !exists {
 		return secretViolations(cfg, job, core.InheritedEngine(v, job.Apps()[0])).Err(core.ValidationFailedMessage)
 	}
+
 	violations := secretViolations(cfg, job, stored.State.Engine)
 	if hasSameSecrets(job, stored.Job) && reflect.DeepEqual(violations, secretViolations(cfg, stored.Job, stored.State.Engine)) {
 		return nil
@@ -45,6 +47,7 @@ func secretViolations(cfg *offers.Config, job *core.Job, engine string) (all cor
 			all.Add(prefix+v.Path, v.Errors...)
 		}
 	}
+
 	check("", job.Task)
 	if job.Workflow != nil {
 		for _, step := range job.Workflow.Steps {

@@ -57,6 +57,7 @@ func Parents(d editable.Definition) (keys []core.JobKey) {
 			}
 		}
 	}
+
 	if Key(d).Dialect() == core.Chronos {
 		add(core.Chronos, "parents")
 		return keys
@@ -75,6 +76,7 @@ func Complete(d editable.Definition) editable.Definition {
 			d.SetField(name, nil)
 		}
 	}
+
 	setDisk := func(owner *editable.Definition) {
 		if owner.Get("run").IsObject() && !owner.Has("run.disk") {
 			owner.Set("run.disk", 0)
@@ -88,7 +90,8 @@ func Complete(d editable.Definition) editable.Definition {
 // SaveRequest returns the method and path of the request that creates the job, or replaces it if it exists. A Metronome
 // job keeps its schedule unless the definition has a "schedules" field.
 func SaveRequest(d editable.Definition, exists bool) (method, path string) {
-	switch key := Key(d); {
+	key := Key(d)
+	switch {
 	case key.Dialect() == core.Chronos && len(Parents(d)) > 0:
 		return http.MethodPost, chronosPrefix(d) + "/dependency"
 	case key.Dialect() == core.Chronos:
@@ -98,7 +101,7 @@ func SaveRequest(d editable.Definition, exists bool) (method, path string) {
 	case key.Dialect() == core.Metronome && d.Has("schedules"):
 		return http.MethodPut, "/v0/scheduled-jobs/" + url.PathEscape(key.Name())
 	}
-	return http.MethodPut, Path(Key(d))
+	return http.MethodPut, Path(key)
 }
 
 // chronosPrefix returns the path prefix of the Chronos version whose rules apply to a definition. That is version 3,

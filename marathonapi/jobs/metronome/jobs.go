@@ -42,34 +42,44 @@ const msgBothTriggers = "Jobs may not have both dependencies and schedules speci
 // readJob decodes and validates the job in the request body. An ID in the URL path overrides the ID in the body.
 func readJob(c *dialect.Call, withSchedules bool) (*core.Job, error) {
 	var in jobRequest
-	err := c.Decode(&in)
-	if err != nil {
+	if err := c.Decode(&in); err != nil {
 		return nil, err
 	}
 	if id := c.Vars["id"]; id != "" {
 		in.ID = ID(id)
 	}
+
 	var violations core.Violations
-	j := &core.Job{Key: core.Metronome.Key(string(in.ID)), Task: in.Run.ToTask(c.Definitions, in.Labels, "/run", &violations),
-		CatchUp: ParseCatchUp(in.Labels, &violations)}
+	j := &core.Job{
+		Key:     core.Metronome.Key(string(in.ID)),
+		Task:    in.Run.ToTask(c.Definitions, in.Labels, "/run", &violations),
+		CatchUp: ParseCatchUp(in.Labels, &violations),
+	}
+
 	for _, d := range in.Dependencies {
 		j.Parents = append(j.Parents, core.Metronome.Key(string(d.ID)))
 	}
-	if len(slices.Compact(slices.Sorted(slices.Values(j.Parents)))) < len(j.Parents) {
+	distinct := slices.Compact(slices.Sorted(slices.Values(j.Parents)))
+	if len(distinct) < len(j.Parents) {
 		violations.Add("/dependencies", "has double entries")
 	}
+
 	if withSchedules && len(in.Schedules) > 0 {
 		s := &in.Schedules[0]
 		s.Compile(c, j.Key, string(s.ID), "/schedules(0)", &violations).ApplyTo(j)
 	}
-	if j.Definition, err = core.EncodeJSON(in.definition); err != nil {
+
+	encoded, err := core.EncodeJSON(in.definition)
+	if err != nil {
 		return nil, err
 	}
+	j.Definition = encoded
 	return j, violations.Err(core.ValidationFailedMessage)
 }
 
 func checkTriggers(c *dialect.Call, v *state.View, j *core.Job) error {
-	switch unknown, cycle := c.CheckParents(v, j); {
+	unknown, cycle := c.CheckParents(v, j)
+	switch {
 	case j.Schedule != nil && len(j.Parents) > 0:
 		return core.NewValidationError("/", msgBothTriggers)
 	case len(unknown) > 0:
@@ -86,6 +96,7 @@ func Create(c *dialect.Call, j *core.Job) error {
 	if err := c.Authorize(auth.Create, j.Key); err != nil {
 		return err
 	}
+
 	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
 		if _, exists := v.Job(j.Key); exists {
 			return machine.JobChange{}, core.Errorf(core.Conflict, "Job with this id already exists")
@@ -97,10 +108,13 @@ func Create(c *dialect.Call, j *core.Job) error {
 
 func createJob(c *dialect.Call) error {
 	j, err := readJob(c, true)
-	if err == nil {
-		err = Create(c, j)
+	if err != nil {
+		return err
 	}
-	return respondJob(c, http.StatusCreated, j, err)
+	if err := Create(c, j); err != nil {
+		return err
+	}
+	return respondJob(c, http.StatusCreated, j)
 }
 
 func putJob(withSchedules bool) handler {
@@ -109,14 +123,19 @@ func putJob(withSchedules bool) handler {
 		if err != nil {
 			return err
 		}
+
 		j, err := c.Update(key, func(v *state.View, j *core.Job) error {
 			oldTrigger := Trigger{j.Schedule, j.ForbidConcurrent, j.Paused}
-			if *j = *submitted; !withSchedules {
+			*j = *submitted
+			if !withSchedules {
 				oldTrigger.ApplyTo(j)
 			}
 			return checkTriggers(c, v, j)
 		})
-		return respondJob(c, http.StatusOK, j, err)
+		if err != nil {
+			return err
+		}
+		return respondJob(c, http.StatusOK, j)
 	}
 }
 
@@ -138,22 +157,26 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 	if err := c.Authorize(auth.Delete, key); err != nil {
 		return nil, err
 	}
+
 	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch machine.JobChange, err error) {
 		e, ok := v.Job(key)
-		children := slices.DeleteFunc(dependents(v, key), func(k core.JobKey) bool { return !c.Allowed(auth.Update, k) })
-		switch {
-		case !ok:
+		if !ok {
 			return ch, machine.ErrJobNotFound
-		case len(children) > 0:
+		}
+
+		children := slices.DeleteFunc(dependents(v, key), func(k core.JobKey) bool { return !c.Allowed(auth.Update, k) })
+		if len(children) > 0 {
 			names := jobs.Names(slices.DeleteFunc(children, func(k core.JobKey) bool { return !c.Allowed(auth.View, k) }))
 			if len(names) < len(children) {
 				names = append(names, "jobs that you may not view")
 			}
 			return ch, core.Errorf(core.Conflict, "There are jobs with a dependency on %s. children=[%s]",
 				key.Name(), strings.Join(names, ", "))
-		case !stop && len(e.Active()) > 0:
+		}
+		if !stop && len(e.Active()) > 0 {
 			return ch, core.Errorf(core.Conflict, "There are active job runs. Override with %s=true", paramStopRuns)
 		}
+
 		for _, childKey := range v.Children(key) {
 			child, _ := v.Job(childKey)
 			j := *child.Job
@@ -180,13 +203,13 @@ func dependents(v *state.View, key core.JobKey) []core.JobKey {
 
 func deleteJob(c *dialect.Call, key core.JobKey) error {
 	j, err := Delete(c, key)
-	return respondJob(c, http.StatusOK, j, err)
-}
-
-func respondJob(c *dialect.Call, status int, j *core.Job, err error) error {
 	if err != nil {
 		return err
 	}
+	return respondJob(c, http.StatusOK, j)
+}
+
+func respondJob(c *dialect.Call, status int, j *core.Job) error {
 	return c.JSON(status, jobResponse(c, &state.JobEntry{Job: j}, embeds{}))
 }
 
@@ -202,7 +225,7 @@ func parseEmbeds(c *dialect.Call) (e embeds, err error) {
 			e.history = true
 		case "historySummary":
 			e.summary = true
-		case "schedules", "":
+		case "schedules", "": // Schedules are always included.
 		default:
 			return e, core.Errorf(core.BadRequest,
 				"Unknown embed options. Valid options are: activeRuns, schedules, history, historySummary")
@@ -222,6 +245,7 @@ func jobResponse(c *dialect.Call, e *state.JobEntry, embed embeds) dialect.Exten
 	for _, p := range e.Parents {
 		extra.Dependencies = append(extra.Dependencies, dependency{ID(p.Name())})
 	}
+
 	if embed.activeRuns {
 		extra.ActiveRuns = activeRuns(c, e)
 	}
@@ -239,6 +263,7 @@ func listJobs(c *dialect.Call) error {
 	if err != nil {
 		return err
 	}
+
 	list := []dialect.ExtendedDefinition{}
 	for _, e := range c.Jobs(core.Metronome) {
 		// Omit an empty activeRuns field, because the DC/OS CLI shows a job as running whenever the field is present.

@@ -15,6 +15,7 @@ import (
 func Routes() []dialect.Route {
 	const job, schedule, run = "/v1/jobs/{id}", "/v1/jobs/{id}/schedules/{schedule}", "/v1/jobs/{id}/runs/{run}"
 	dry := dialect.DryRunQuery
+
 	return []dialect.Route{
 		{Method: "GET", Pattern: "/v1/jobs", Handle: listJobs, Summary: "list jobs", Response: "[]Job", Query: []string{"embed"}},
 		{Method: "POST", Pattern: "/v1/jobs", Query: dry, Handle: createJob,
@@ -67,8 +68,10 @@ func withJob(h handler) func(*dialect.Call) error {
 		if !idPattern.MatchString(id) {
 			return core.Errorf(core.BadRequest, "Not a valid id: %s", id)
 		}
+
 		var body object
-		switch err := h(c, core.Metronome.Key(id)); {
+		err := h(c, core.Metronome.Key(id))
+		switch {
 		case errors.Is(err, machine.ErrJobNotFound):
 			body = object{"id": id, "message": err.Error()}
 		case errors.Is(err, errNoSchedule):

@@ -46,17 +46,28 @@ func taskStatus(a core.Attempt) core.TaskState {
 }
 
 func runResponse(r *core.Run, attempts []core.Attempt, withDetails bool) run {
-	out := run{ID: r.ID, JobID: r.Job.Name(), Status: "STARTING", CreatedAt: timestamp(r.CreatedAt),
-		CompletedAt: timestamp(r.EndedAt), Tasks: []task{}}
+	out := run{
+		ID:          r.ID,
+		JobID:       r.Job.Name(),
+		Status:      "STARTING",
+		CreatedAt:   timestamp(r.CreatedAt),
+		CompletedAt: timestamp(r.EndedAt),
+		Tasks:       []task{},
+	}
+
 	for _, a := range attempts {
 		t := task{ID: a.TaskID, Status: taskStatus(a), StartedAt: timestamp(a.StartedAt), CompletedAt: timestamp(a.EndedAt)}
 		if withDetails {
-			t.Message, t.AgentID, t.Host = a.Message, a.AgentID, a.Host
+			t.Message = a.Message
+			t.AgentID = a.AgentID
+			t.Host = a.Host
 		}
-		if out.Tasks = append(out.Tasks, t); t.Status != core.TaskCreated {
+		out.Tasks = append(out.Tasks, t)
+		if t.Status != core.TaskCreated {
 			out.Status = "ACTIVE"
 		}
 	}
+
 	if withDetails {
 		out.Message = r.Message
 	}
@@ -135,10 +146,11 @@ func stopRun(c *dialect.Call, key core.JobKey) error {
 }
 
 func listRuns(c *dialect.Call, key core.JobKey) error {
-	e, err := c.Job(auth.View, key)
 	if !c.Allowed(auth.View, key) {
 		return c.JSON(http.StatusOK, []run{})
 	}
+
+	e, err := c.Job(auth.View, key)
 	if err != nil {
 		return err
 	}
@@ -154,8 +166,12 @@ func getRun(c *dialect.Call, key core.JobKey) error {
 	if err != nil {
 		return err
 	}
+
 	r, ok := e.Run(c.Vars["run"])
-	if !ok || r.EndedAt != 0 && !ended {
+	if !ok {
+		return machine.ErrRunNotFound
+	}
+	if r.EndedAt != 0 && !ended {
 		return machine.ErrRunNotFound
 	}
 	return c.JSON(http.StatusOK, runResponse(r, c.View.Attempts(r), ended))

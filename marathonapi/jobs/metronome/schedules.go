@@ -53,7 +53,9 @@ type Trigger struct {
 
 // ApplyTo applies the trigger to a job.
 func (t Trigger) ApplyTo(j *core.Job) {
-	j.Schedule, j.ForbidConcurrent, j.Paused = t.schedule, t.forbid, t.paused
+	j.Schedule = t.schedule
+	j.ForbidConcurrent = t.forbid
+	j.Paused = t.paused
 }
 
 var errNoSchedule = core.Errorf(core.NotFound, "Schedule not found")
@@ -61,19 +63,28 @@ var errNoSchedule = core.Errorf(core.NotFound, "Schedule not found")
 // Compile converts a schedule to a Trigger. It adds invalid fields to violations, with path as the prefix. A cron
 // expression that matches no future time is invalid, unless the job already has that expression.
 func (s *Schedule) Compile(c *dialect.Call, key core.JobKey, id, path string, violations *core.Violations) Trigger {
-	out := &core.Schedule{ID: id, Timing: core.Timing{Cron: s.Cron, Zone: cmp.Or(s.Zone, s.CLIZone, "UTC")},
-		DeadlineMs: 1000 * int64(s.Deadline)}
+	out := &core.Schedule{
+		ID:         id,
+		Timing:     core.Timing{Cron: s.Cron, Zone: cmp.Or(s.Zone, s.CLIZone, "UTC")},
+		DeadlineMs: 1000 * int64(s.Deadline),
+	}
 	if _, err := calendar.LoadZone(out.Zone); err != nil {
 		violations.Add(path+"/timezone", fmt.Sprintf("No time zone found with this id: %q", out.Zone))
 		out.Zone = ""
 	}
-	old, exists := c.View.Job(key)
+
 	if err := out.Compile(); err != nil {
 		violations.Add(path+"/cron", fmt.Sprintf("Can not read cron expression %.100q: %v", s.Cron, err))
-	} else if out.Next(c.Now) == 0 && !(exists && old.Schedule != nil && old.Schedule.Timing == out.Timing) {
+	} else if out.Next(c.Now) == 0 && !hasTiming(c.View, key, out.Timing) {
 		violations.Add(path+"/cron", fmt.Sprintf("Can not read cron expression %q: it matches no future time", s.Cron))
 	}
 	return Trigger{out, s.Policy == "FORBID", !s.Enabled}
+}
+
+// hasTiming reports whether a job exists and has a schedule with the given timing.
+func hasTiming(v *state.View, key core.JobKey, timing core.Timing) bool {
+	job, exists := v.Job(key)
+	return exists && job.Schedule != nil && job.Schedule.Timing == timing
 }
 
 // Schedules returns a job's schedules. The result has at most one element and is never nil.
@@ -82,8 +93,8 @@ func Schedules(c *dialect.Call, j *core.Job) []ScheduleResponse {
 	if s == nil {
 		return []ScheduleResponse{}
 	}
-	schedule := Schedule{Cron: s.Cron, Zone: s.Zone, Deadline: int(s.DeadlineMs / 1000), Policy: "ALLOW",
-		Enabled: !j.Paused}
+
+	schedule := Schedule{Cron: s.Cron, Zone: s.Zone, Deadline: int(s.DeadlineMs / 1000), Policy: "ALLOW", Enabled: !j.Paused}
 	if j.ForbidConcurrent {
 		schedule.Policy = "FORBID"
 	}
@@ -108,10 +119,10 @@ func getSchedules(c *dialect.Call, key core.JobKey) error {
 
 func getSchedule(c *dialect.Call, key core.JobKey) error {
 	e, err := c.Job(auth.View, key)
-	if err == nil {
-		err = requireSchedule(c, e.Job)
-	}
 	if err != nil {
+		return err
+	}
+	if err := requireSchedule(c, e.Job); err != nil {
 		return err
 	}
 	return c.JSON(http.StatusOK, Schedules(c, e.Job)[0])
@@ -124,15 +135,19 @@ func setSchedule(c *dialect.Call, key core.JobKey, status int, check func(j *cor
 	if err := c.Decode(&in); err != nil {
 		return err
 	}
+
 	var violations core.Violations
 	trigger := in.Compile(c, key, cmp.Or(c.Vars["schedule"], string(in.ID)), "", &violations)
 	if len(violations) > 0 {
 		return violations.Err(core.ValidationFailedMessage)
 	}
+
 	j, err := c.Update(key, func(_ *state.View, j *core.Job) error {
-		err := check(j, trigger.schedule.ID)
+		if err := check(j, trigger.schedule.ID); err != nil {
+			return err
+		}
 		trigger.ApplyTo(j)
-		return err
+		return nil
 	})
 	if err != nil {
 		return err
@@ -160,9 +175,11 @@ func putSchedule(c *dialect.Call, key core.JobKey) error {
 
 func deleteSchedule(c *dialect.Call, key core.JobKey) error {
 	_, err := c.Update(key, func(_ *state.View, j *core.Job) error {
-		err := requireSchedule(c, j)
+		if err := requireSchedule(c, j); err != nil {
+			return err
+		}
 		Trigger{}.ApplyTo(j)
-		return err
+		return nil
 	})
 	return c.NoBody(http.StatusOK, err)
 }

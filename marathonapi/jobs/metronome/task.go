@@ -39,10 +39,16 @@ type RunSpec struct {
 type envValue struct{ core.EnvValue }
 
 func (v *envValue) UnmarshalJSON(b []byte) error {
-	if v.EnvValue.UnmarshalJSON(b) != nil || b[0] != '"' && v.Secret == "" {
+	err := v.EnvValue.UnmarshalJSON(b)
+	if err != nil || !v.isStringOrSecret(b) {
 		return errors.New(`must be a string or {"secret": "name"}`)
 	}
 	return nil
+}
+
+// isStringOrSecret reports whether v, which was decoded from the given JSON, is a string or names a secret.
+func (v *envValue) isStringOrSecret(encoded []byte) bool {
+	return encoded[0] == '"' || v.Secret != ""
 }
 
 type placement struct {
@@ -116,14 +122,23 @@ func (r *RunSpec) ToTask(cfg *definitions.Config, labels map[string]string, path
 	r.Placement = cmp.Or(r.Placement, &placement{Constraints: []constraint{}})
 	r.Restart = cmp.Or(r.Restart, &restart{Policy: "NEVER"})
 	r.validate(path, violations)
-	t := &core.JobTask{Cmd: nilIfEmpty(r.Cmd), Args: slices.Concat(r.Args), User: nilIfEmpty(r.User),
-		CPUs: core.Num(r.CPUs),
-		Mem:  core.Num(r.Mem), Disk: core.Num(r.Disk), GPUs: r.GPUs, Container: r.container(),
+
+	t := &core.JobTask{
+		Cmd:       nilIfEmpty(r.Cmd),
+		Args:      slices.Concat(r.Args),
+		User:      nilIfEmpty(r.User),
+		CPUs:      core.Num(r.CPUs),
+		Mem:       core.Num(r.Mem),
+		Disk:      core.Num(r.Disk),
+		GPUs:      r.GPUs,
+		Container: r.container(),
 		Env:       mapValues(r.Env, func(v envValue) core.EnvValue { return v.EnvValue }),
 		Secrets:   mapValues(r.Secrets, func(s secret) core.Secret { return core.Secret(s) }),
 		Labels:    mapValues(labels, strings.Clone),
 		Retry:     r.retryPolicy(intLabel(labels, labelAttempts, violations)),
-		TimeoutMs: 1000 * int64(intLabel(labels, labelTimeout, violations))}
+		TimeoutMs: 1000 * int64(intLabel(labels, labelTimeout, violations)),
+	}
+
 	for n := range r.Placement.Constraints {
 		c := &r.Placement.Constraints[n]
 		if c.Operator == "EQ" {
@@ -134,9 +149,9 @@ func (r *RunSpec) ToTask(cfg *definitions.Config, labels map[string]string, path
 				core.Constraint{Field: c.Attribute, Operator: c.Operator, Value: *c.Value, HasValue: true})
 		}
 	}
+
 	for _, a := range r.Artifacts {
-		t.Fetch = append(t.Fetch, core.Artifact{URI: a.URI, Extract: a.Extract, Executable: a.Executable,
-			Cache: a.Cache})
+		t.Fetch = append(t.Fetch, core.Artifact{URI: a.URI, Extract: a.Extract, Executable: a.Executable, Cache: a.Cache})
 	}
 	for _, n := range r.Networks {
 		t.Networks = append(t.Networks,
@@ -145,6 +160,7 @@ func (r *RunSpec) ToTask(cfg *definitions.Config, labels map[string]string, path
 	if r.GraceSeconds != nil && *r.GraceSeconds >= 1 { // The DC/OS CLI sends 0 when no grace period is set.
 		t.GraceSeconds = new(int(*r.GraceSeconds))
 	}
+
 	for _, d := range cfg.CheckTask(t) {
 		if !strings.HasPrefix(d.Path, "/labels") {
 			d.Path = path + strings.TrimSuffix(appToRunPaths.Replace(d.Path), "/")
@@ -192,19 +208,25 @@ func ParseCatchUp(labels map[string]string, violations *core.Violations) core.Ca
 	case core.CatchUpNone, core.CatchUpAll:
 		return c
 	case core.CatchUpLatest, "latest":
-	default:
-		violations.Add("/labels/"+labelCatchUp, "must be one of latest, none, all")
+		return core.CatchUpLatest
 	}
+	violations.Add("/labels/"+labelCatchUp, "must be one of latest, none, all")
 	return core.CatchUpLatest
 }
 
 func (r *RunSpec) retryPolicy(attempts int) core.Retry {
 	deadline := r.Restart.Deadline
-	if r.Restart.Policy == "NEVER" || deadline != nil && *deadline == 0 {
+	hasNoTimeToRetry := deadline != nil && *deadline == 0
+	if r.Restart.Policy == "NEVER" || hasNoTimeToRetry {
 		return core.Retry{MaxAttempts: 1}
 	}
-	p := core.Retry{MaxAttempts: attempts, DelayMs: 1000, Factor: 2,
-		MaxDelayMs: 1000 * int64(min(r.MaxLaunchDelay, maxBackoffSeconds))}
+
+	p := core.Retry{
+		MaxAttempts: attempts,
+		DelayMs:     1000,
+		Factor:      2,
+		MaxDelayMs:  1000 * int64(min(r.MaxLaunchDelay, maxBackoffSeconds)),
+	}
 	if deadline != nil {
 		p.DeadlineMs = 1000 * int64(*deadline)
 	}
@@ -214,13 +236,18 @@ func (r *RunSpec) retryPolicy(attempts int) core.Retry {
 func (r *RunSpec) container() *core.Container {
 	c := &core.Container{Type: "MESOS"}
 	for _, v := range r.Volumes {
-		c.Volumes = append(c.Volumes, core.AppVolume{ContainerPath: v.ContainerPath, HostPath: nilIfEmpty(v.HostPath),
-			Mode: v.Mode, Secret: nilIfEmpty(v.Secret)})
+		c.Volumes = append(c.Volumes, core.AppVolume{
+			ContainerPath: v.ContainerPath,
+			HostPath:      nilIfEmpty(v.HostPath),
+			Mode:          v.Mode,
+			Secret:        nilIfEmpty(v.Secret),
+		})
 	}
+
 	switch d := r.Docker; {
 	case d != nil:
-		c.Type, c.Docker = "DOCKER", &core.Docker{Image: d.Image, ForcePullImage: d.ForcePullImage,
-			Privileged: d.Privileged, Parameters: d.Parameters}
+		c.Type = "DOCKER"
+		c.Docker = &core.Docker{Image: d.Image, ForcePullImage: d.ForcePullImage, Privileged: d.Privileged, Parameters: d.Parameters}
 	case r.UCR != nil:
 		c.Docker = &core.Docker{Image: r.UCR.Image.ID, ForcePullImage: r.UCR.Image.ForcePull}
 	case len(c.Volumes) == 0:
@@ -236,23 +263,30 @@ func (r *RunSpec) validate(at string, violations *core.Violations) {
 			violations.Add(at+path, msg)
 		}
 	}
+
 	hasImage := r.Docker != nil || r.UCR != nil
 	rejectIf(r.Cmd == "" && !hasImage, "", "Cmd, Docker or UCR image must be specified")
 	rejectIf(r.Docker != nil && r.UCR != nil, "", "Either Docker or UCR should be provided, but not both")
 	rejectIf(r.UCR != nil && r.UCR.Image.Kind == "appc", "/ucr/image/kind", "Only images of kind docker can be run")
+
 	msg := r.unmatchedSecrets()
 	rejectIf(msg != "", "", msg)
 	rejectIf(r.GPUs > 0 && r.Docker != nil, "/gpus", "GPUs are not supported with Docker")
 	rejectIf(r.Docker != nil && slices.ContainsFunc(r.Volumes, func(v volume) bool { return v.Secret != "" }),
 		"/volumes", "File based secrets are only supported by UCR")
+
 	for n, v := range r.Volumes {
-		if isHost := v.Secret == ""; isHost != (v.HostPath != "") || isHost != (v.Mode != "") {
+		isHostVolume := v.Secret == "" && v.HostPath != "" && v.Mode != ""
+		isSecretVolume := v.Secret != "" && v.HostPath == "" && v.Mode == ""
+		if !isHostVolume && !isSecretVolume {
 			got, _ := json.Marshal(v) // cannot fail: v contains only strings
 			violations.Add(fmt.Sprintf("%s/volumes(%d)", at, n),
 				"expected HostVolume or SecretVolume object but got "+string(got))
 		}
 	}
-	modes, names := map[string]int{}, map[string]bool{}
+
+	modes := map[string]int{}
+	names := map[string]bool{}
 	for n, net := range r.Networks {
 		path := fmt.Sprintf("/networks(%d)/", n)
 		rejectIf(net.Mode == core.NetworkHost && net.Name != "", path+"name", "must be empty for host network")
@@ -265,6 +299,7 @@ func (r *RunSpec) validate(at string, violations *core.Violations) {
 		modes[net.Mode]++
 		names[net.Name] = true
 	}
+
 	rejectIf(len(modes) > 1, "/networks",
 		"You may not mix host, container, or container/bridge networking. Only define one kind of network.")
 	rejectIf(modes[core.NetworkHost] > 1 || modes[core.NetworkBridge] > 1, "/networks",
@@ -284,6 +319,7 @@ func (r *RunSpec) unmatchedSecrets() (msg string) {
 		used[v.Secret] = secret{}
 	}
 	delete(used, "")
+
 	onlyIn := func(a, b map[string]secret) string {
 		return strings.Join(slices.DeleteFunc(slices.Sorted(maps.Keys(a)), func(name string) bool {
 			_, both := b[name]

@@ -87,20 +87,26 @@ func (stepID) Pattern() *regexp.Regexp { return stepIDPattern }
 // body.
 func readWorkflow(c *dialect.Call) (*core.Job, error) {
 	var in workflowRequest
-	err := c.Decode(&in)
-	if err != nil {
+	if err := c.Decode(&in); err != nil {
 		return nil, err
 	}
 	in.ID = cmp.Or(metronome.ID(c.Vars["id"]), in.ID)
+
 	var violations core.Violations
-	j := &core.Job{Key: core.Workflows.Key(string(in.ID)), Workflow: in.compile(c, &violations),
-		CatchUp: metronome.ParseCatchUp(in.Labels, &violations)}
+	j := &core.Job{
+		Key:      core.Workflows.Key(string(in.ID)),
+		Workflow: in.compile(c, &violations),
+		CatchUp:  metronome.ParseCatchUp(in.Labels, &violations),
+	}
 	if in.Schedule != nil {
 		in.Schedule.Compile(c, j.Key, "", "/schedule", &violations).ApplyTo(j)
 	}
-	if j.Definition, err = core.EncodeJSON(in.definition); err != nil {
+
+	encoded, err := core.EncodeJSON(in.definition)
+	if err != nil {
 		return nil, err
 	}
+	j.Definition = encoded
 	return j, violations.Err(core.ValidationFailedMessage)
 }
 
@@ -113,6 +119,7 @@ func (d *definition) compile(c *dialect.Call, violations *core.Violations) *core
 		violations.Add("/labels", "are too large to be copied to every step")
 		return w
 	}
+
 	for n := range d.Steps {
 		path := fmt.Sprintf("/steps/%d", n)
 		if w.Step(string(d.Steps[n].ID)) != nil {
@@ -120,6 +127,7 @@ func (d *definition) compile(c *dialect.Call, violations *core.Violations) *core
 		}
 		w.Steps = append(w.Steps, d.Steps[n].compile(c, d.Labels, path, violations))
 	}
+
 	for n, s := range w.Steps {
 		for _, id := range s.After {
 			if w.Step(id) == nil {
@@ -130,10 +138,12 @@ func (d *definition) compile(c *dialect.Call, violations *core.Violations) *core
 	if len(*violations) > 0 {
 		return w
 	}
+
 	if cyclic := sortSteps(w); len(cyclic) > 0 {
 		violations.Add("/steps", "these steps form a cycle or depend on one: "+strings.Join(cyclic, ", "))
 		return w
 	}
+
 	for n := range d.Steps {
 		checkReferences(w, w.Step(string(d.Steps[n].ID)), fmt.Sprintf("/steps/%d", n), violations)
 	}
@@ -142,8 +152,15 @@ func (d *definition) compile(c *dialect.Call, violations *core.Violations) *core
 }
 
 func (s *step) compile(c *dialect.Call, labels map[string]string, path string, violations *core.Violations) core.WorkflowStep {
-	out := core.WorkflowStep{ID: string(s.ID), After: slices.Concat(s.After), Trigger: s.Trigger, ForEach: s.ForEach,
-		MaxFailures: s.MaxFailures, TimeoutMs: 1000 * int64(s.Timeout)}
+	out := core.WorkflowStep{
+		ID:          string(s.ID),
+		After:       slices.Concat(s.After),
+		Trigger:     s.Trigger,
+		ForEach:     s.ForEach,
+		MaxFailures: s.MaxFailures,
+		TimeoutMs:   1000 * int64(s.Timeout),
+	}
+
 	switch {
 	case (s.Run == nil) == (s.Job == ""):
 		violations.Add(path, "must have exactly one of run and job")
@@ -151,27 +168,25 @@ func (s *step) compile(c *dialect.Call, labels map[string]string, path string, v
 		out.Task = s.Run.ToTask(c.Definitions, labels, path+"/run", violations)
 	default:
 		out.Job = core.Metronome.Key(string(s.Job))
-		job, err := c.Job(auth.Update, out.Job)
-		if err == nil { // The workflow's parameters become variables of the job's task.
-			err = c.Actor.CheckJobSecrets(auth.Update, out.Job.Path(), job.Apps()[0])
-		}
-		if err != nil && !c.IsOffline {
+		if err := checkStepJob(c, out.Job); err != nil && !c.IsOffline {
 			violations.Add(path+"/job", "must name a job in /v1/jobs that you have permission to start (update)")
 		}
 	}
+
 	if len(s.After) == 0 && (s.Trigger == core.AnyFailed || s.Trigger == core.AnySucceeded) {
 		violations.Add(path+"/trigger", "requires at least one step in after")
 	}
 	if r := s.Retry; r != nil {
-		out.Retry = &core.Retry{MaxAttempts: r.Attempts, DelayMs: int64(1000 * r.Pause), Factor: r.Factor,
-			MaxDelayMs: maxBackoffMs}
+		out.Retry = &core.Retry{MaxAttempts: r.Attempts, DelayMs: int64(1000 * r.Pause), Factor: r.Factor, MaxDelayMs: maxBackoffMs}
 	}
+
 	if w := s.When; w != nil {
 		out.When = &core.StepCondition{Reference: cmp.Or(w.Output, w.Parameter), Op: w.Op, Value: w.Value}
 		if (w.Output == "") == (w.Parameter == "") {
 			violations.Add(path+"/when", "must have exactly one of output and parameter")
 		}
-		if w.Op == "in" && w.Value.Items == nil || len(w.Value.Raw) > maxConditionValueBytes {
+		lacksList := w.Op == "in" && w.Value.Items == nil
+		if lacksList || len(w.Value.Raw) > maxConditionValueBytes {
 			violations.Add(path+"/when/value", fmt.Sprintf("must have at most %d bytes, and must be a list if op is in",
 				maxConditionValueBytes))
 		}
@@ -179,11 +194,23 @@ func (s *step) compile(c *dialect.Call, labels map[string]string, path string, v
 	return out
 }
 
+// checkStepJob returns an error unless the job exists and the client may run it as a step.
+func checkStepJob(c *dialect.Call, key core.JobKey) error {
+	job, err := c.Job(auth.Update, key)
+	if err != nil {
+		return err
+	}
+	// The workflow's parameters become variables of the job's task.
+	return c.Actor.CheckJobSecrets(auth.Update, key.Path(), job.Apps()[0])
+}
+
 // sortSteps sorts the steps so that each comes after its dependencies. It removes the steps that are in a cycle or
 // depend on a cycle, and returns their IDs.
 func sortSteps(w *core.Workflow) (cyclic []string) {
-	pending, placed := w.Steps, map[string]bool{}
+	pending := w.Steps
+	placed := map[string]bool{}
 	w.Steps = nil
+
 	for {
 		n := slices.IndexFunc(pending, func(s core.WorkflowStep) bool {
 			return !slices.ContainsFunc(s.After, func(id string) bool { return !placed[id] })
@@ -191,9 +218,11 @@ func sortSteps(w *core.Workflow) (cyclic []string) {
 		if n < 0 {
 			break
 		}
-		w.Steps, placed[pending[n].ID] = append(w.Steps, pending[n]), true
+		w.Steps = append(w.Steps, pending[n])
+		placed[pending[n].ID] = true
 		pending = slices.Delete(pending, n, n+1)
 	}
+
 	for _, s := range pending {
 		cyclic = append(cyclic, s.ID)
 	}
@@ -203,13 +232,15 @@ func sortSteps(w *core.Workflow) (cyclic []string) {
 func checkReferences(w *core.Workflow, s *core.WorkflowStep, path string, violations *core.Violations) {
 	check := func(field, reference string) {
 		_, isParameter := w.Parameters[reference]
-		switch source, name, isOutput := strings.Cut(reference, "."); {
+		source, name, isOutput := strings.Cut(reference, ".")
+		switch {
 		case isOutput && !w.Ancestors(s.ID)[source]:
 			violations.Add(path+field, "step "+source+" does not run before this step; add it to after")
 		case isOutput && !namePattern.MatchString(name), !isOutput && !isParameter:
 			violations.Add(path+field, reference+" is neither a parameter nor <step>.<output>")
 		}
 	}
+
 	if s.ForEach != "" {
 		check("/forEach", s.ForEach)
 	}
@@ -221,20 +252,28 @@ func checkReferences(w *core.Workflow, s *core.WorkflowStep, path string, violat
 // checkParameters validates values for a workflow's parameters and records invalid values in violations.
 func checkParameters(w *core.Workflow, values map[string]core.Value, violations *core.Violations) {
 	checkValues(values, "/parameters", violations)
-	usedByForEach, usedByWhen := map[string]bool{}, map[string]bool{}
+
+	usedByForEach := map[string]bool{}
+	usedByWhen := map[string]bool{}
 	for _, s := range w.Steps {
-		if usedByForEach[s.ForEach] = true; s.When != nil {
+		usedByForEach[s.ForEach] = true
+		if s.When != nil {
 			usedByWhen[s.When.Reference] = true
 		}
 	}
+
 	isTooLong := func(raw json.RawMessage) bool { return len(raw) > core.MaxOperandBytes }
+	isIterable := func(v core.Value) bool {
+		return v.Items != nil && len(v.Items) <= core.MaxElements && !slices.ContainsFunc(v.Items, isTooLong)
+	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		v, path := values[name], "/parameters/"+name
-		switch _, known := w.Parameters[name]; {
+		v := values[name]
+		path := "/parameters/" + name
+		_, known := w.Parameters[name]
+		switch {
 		case !known:
 			violations.Add(path, "the workflow has no such parameter")
-		case usedByForEach[name] &&
-			(v.Items == nil || len(v.Items) > core.MaxElements || slices.ContainsFunc(v.Items, isTooLong)):
+		case usedByForEach[name] && !isIterable(v):
 			violations.Add(path, fmt.Sprintf("must be a list of at most %d elements of up to %d bytes for forEach",
 				core.MaxElements, core.MaxOperandBytes))
 		case usedByWhen[name] && isTooLong(v.Raw):
@@ -260,11 +299,15 @@ func checkValues(values map[string]core.Value, path string, violations *core.Vio
 func isSafeValue(v core.Value) bool {
 	d := json.NewDecoder(bytes.NewReader(v.Raw))
 	d.UseNumber()
+
 	for depth := 0; depth <= maxDepth; {
 		token, err := d.Token()
-		switch text, _ := token.(string); {
-		case err != nil:
+		if err != nil {
 			return true // The syntax was checked when the body was decoded, so the error can only be io.EOF.
+		}
+
+		text, _ := token.(string)
+		switch {
 		case strings.ContainsRune(text, 0):
 			return false
 		case token == json.Delim('['), token == json.Delim('{'):

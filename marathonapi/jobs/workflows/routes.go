@@ -26,6 +26,7 @@ const maxIdempotencyKey = 255 // bytes
 // Routes returns the routes of the workflow API.
 func Routes() []dialect.Route {
 	const workflow, run = "/v1/workflows/{id}", "/v1/workflows/{id}/runs/{run}"
+
 	return []dialect.Route{
 		{Method: "GET", Pattern: "/v1/workflows", Handle: listWorkflows, Summary: "list workflows", Response: "[]Workflow"},
 		{Method: "POST", Pattern: "/v1/workflows", Query: dialect.DryRunQuery, Handle: createWorkflow,
@@ -59,14 +60,19 @@ func Routes() []dialect.Route {
 func withWorkflow(perm auth.Permission, h func(*dialect.Call, *state.JobEntry) error) func(*dialect.Call) error {
 	return func(c *dialect.Call) error {
 		e, err := c.Job(perm, core.Workflows.Key(c.Vars["id"]))
-		if err == nil {
-			err = h(c, e)
+		if err != nil {
+			return translateNotFound(err)
 		}
-		if errors.Is(err, machine.ErrJobNotFound) {
-			return core.Errorf(core.NotFound, "Workflow not found")
-		}
-		return err
+		return translateNotFound(h(c, e))
 	}
+}
+
+// translateNotFound replaces the error for a missing job by the error for a missing workflow.
+func translateNotFound(err error) error {
+	if errors.Is(err, machine.ErrJobNotFound) {
+		return core.Errorf(core.NotFound, "Workflow not found")
+	}
+	return err
 }
 
 func workflowResponse(c *dialect.Call, j *core.Job) dialect.ExtendedDefinition {
@@ -75,13 +81,6 @@ func workflowResponse(c *dialect.Call, j *core.Job) dialect.ExtendedDefinition {
 		extra["schedule"] = s
 	}
 	return dialect.ExtendedDefinition{Definition: j.Definition, Extra: extra}
-}
-
-func respondWorkflow(c *dialect.Call, status int, j *core.Job, err error) error {
-	if err != nil {
-		return err
-	}
-	return c.JSON(status, workflowResponse(c, j))
 }
 
 func listWorkflows(c *dialect.Call) error {
@@ -94,10 +93,13 @@ func listWorkflows(c *dialect.Call) error {
 
 func createWorkflow(c *dialect.Call) error {
 	j, err := readWorkflow(c)
-	if err == nil {
-		err = metronome.Create(c, j)
+	if err != nil {
+		return err
 	}
-	return respondWorkflow(c, http.StatusCreated, j, err)
+	if err := metronome.Create(c, j); err != nil {
+		return err
+	}
+	return c.JSON(http.StatusCreated, workflowResponse(c, j))
 }
 
 func getWorkflow(c *dialect.Call, e *state.JobEntry) error {
@@ -110,21 +112,30 @@ func explainWorkflow(c *dialect.Call, e *state.JobEntry) error {
 
 func putWorkflow(c *dialect.Call, e *state.JobEntry) error {
 	submitted, err := readWorkflow(c)
-	if err == nil {
-		// readWorkflow generates a random secret. Keep the stored one, so that an unchanged definition does not create
-		// a new version.
-		submitted.Workflow.Secret = e.Workflow.Secret
-		_, err = c.Update(e.Key, func(_ *state.View, j *core.Job) error {
-			*j = *submitted
-			return nil
-		})
+	if err != nil {
+		return err
 	}
-	return respondWorkflow(c, http.StatusOK, submitted, err)
+
+	// readWorkflow generates a random secret. Keep the stored one, so that an unchanged definition does not create a
+	// new version.
+	submitted.Workflow.Secret = e.Workflow.Secret
+
+	_, err = c.Update(e.Key, func(_ *state.View, j *core.Job) error {
+		*j = *submitted
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, workflowResponse(c, submitted))
 }
 
 func deleteWorkflow(c *dialect.Call, e *state.JobEntry) error {
 	j, err := metronome.Delete(c, e.Key)
-	return respondWorkflow(c, http.StatusOK, j, err)
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, workflowResponse(c, j))
 }
 
 // decodeOptionalBody decodes the request body, if there is one.
@@ -143,6 +154,7 @@ func startRun(c *dialect.Call, e *state.JobEntry) error {
 	if err := decodeOptionalBody(c, &in); err != nil {
 		return err
 	}
+
 	var violations core.Violations
 	checkParameters(e.Workflow, in.Parameters, &violations)
 	if in.ScheduledFor < 0 || in.ScheduledFor > c.Now {
@@ -151,12 +163,18 @@ func startRun(c *dialect.Call, e *state.JobEntry) error {
 	if len(violations) > 0 {
 		return violations.Err(core.ValidationFailedMessage)
 	}
+
 	key := strings.ToValidUTF8(c.Request.Header.Get("Idempotency-Key"), "?")
 	if len(key) > maxIdempotencyKey {
 		return core.Errorf(core.BadRequest, "The Idempotency-Key header must have at most %d bytes.", maxIdempotencyKey)
 	}
-	r, err := c.SubmitRunCommand("start-run", e.Key, machine.StartRun{Job: e.Key, Parameters: in.Parameters,
-		Scheduled: in.ScheduledFor, IdempotencyKey: key})
+
+	r, err := c.SubmitRunCommand("start-run", e.Key, machine.StartRun{
+		Job:            e.Key,
+		Parameters:     in.Parameters,
+		Scheduled:      in.ScheduledFor,
+		IdempotencyKey: key,
+	})
 	if err != nil {
 		return err
 	}
@@ -164,8 +182,10 @@ func startRun(c *dialect.Call, e *state.JobEntry) error {
 }
 
 func controlRun(c *dialect.Call, e *state.JobEntry) error {
+	id := c.Vars["run"]
+	action := c.Vars["action"]
+
 	var cmd machine.Command
-	id, action := c.Vars["run"], c.Vars["action"]
 	switch action {
 	case "stop":
 		cmd = machine.StopRun{Job: e.Key, ID: id}
@@ -182,6 +202,7 @@ func controlRun(c *dialect.Call, e *state.JobEntry) error {
 	default:
 		return core.Errorf(core.NotFound, "Unknown action. Valid actions are stop, pause, resume and retry.")
 	}
+
 	r, err := c.SubmitRunCommand(action+"-run", e.Key, cmd)
 	if err != nil {
 		return err
@@ -199,12 +220,18 @@ func listRuns(c *dialect.Call, e *state.JobEntry) error {
 	if err != nil {
 		return err
 	}
-	wanted, before := core.RunState(c.Query("state")), c.Query("before")
+
+	wanted := core.RunState(c.Query("state"))
+	before := c.Query("before")
 	if wanted != "" && !slices.Contains(runStates, wanted) {
 		return core.Errorf(core.BadRequest, "The query parameter state must be one of %v.", runStates)
 	}
+
 	runs := slices.DeleteFunc(jobs.RunsNewestFirst(e), func(r *core.Run) bool {
-		return before != "" && r.ID >= before || wanted != "" && c.RunSummary(r).State != wanted
+		if before != "" && r.ID >= before {
+			return true
+		}
+		return wanted != "" && c.RunSummary(r).State != wanted
 	})
 	slices.SortFunc(runs, func(a, b *core.Run) int { return strings.Compare(b.ID, a.ID) })
 	return c.JSON(http.StatusOK, c.Runs(jobs.Paginate(runs, page)))
@@ -235,19 +262,23 @@ func getGraph(c *dialect.Call, e *state.JobEntry) error {
 	} else if c.Vars["run"] != "" {
 		return machine.ErrRunNotFound
 	}
-	nodes, edges, dot := []fields{}, []fields{}, fmt.Appendf(nil, "digraph %q {\n", e.Key.Name())
+
+	nodes, edges := []fields{}, []fields{}
+	dot := fmt.Appendf(nil, "digraph %q {\n", e.Key.Name())
 	for _, s := range w.Steps {
 		node := fields{"id": s.ID, "trigger": s.Trigger}
 		if r != nil {
 			node["state"] = string(c.View.Step(r, s.ID).State)
 		}
 		nodes = append(nodes, node)
+
 		dot = fmt.Appendf(dot, "  %q [label=%q];\n", s.ID, strings.TrimSpace(s.ID+"\n"+node["state"]))
 		for _, parent := range s.After {
-			edges, dot = append(edges, fields{"from": parent, "to": s.ID}),
-				fmt.Appendf(dot, "  %q -> %q;\n", parent, s.ID)
+			edges = append(edges, fields{"from": parent, "to": s.ID})
+			dot = fmt.Appendf(dot, "  %q -> %q;\n", parent, s.ID)
 		}
 	}
+
 	if c.Query("format") == "dot" || c.Request.Header.Get("Accept") == typeDot {
 		return c.Blob(http.StatusOK, typeDot, append(dot, "}\n"...))
 	}
@@ -264,14 +295,18 @@ func putOutputs(c *dialect.Call) error {
 	if j == nil || !hmac.Equal([]byte(j.Workflow.Token(cmd.Task)), []byte(c.Query("token"))) {
 		return core.Errorf(core.Forbidden, "The token does not belong to a running task.")
 	}
+
 	c.Request.Body = http.MaxBytesReader(c.Response, c.Request.Body, machine.MaxOutputBytes)
 	if err := c.DecodeLenient(&cmd.Outputs); err != nil {
 		return err
 	}
+
 	var violations core.Violations
-	if checkValues(cmd.Outputs, "", &violations); len(violations) > 0 {
+	checkValues(cmd.Outputs, "", &violations)
+	if len(violations) > 0 {
 		return violations.Err(core.ValidationFailedMessage)
 	}
+
 	_, err := c.Submit(cmd)
 	return c.NoBody(http.StatusNoContent, err)
 }
