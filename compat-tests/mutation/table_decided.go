@@ -146,7 +146,7 @@ var placed = []mutation{
 	{"never free a reservation", "I6 behaviour 5.7", "leader/machine/launch.go",
 		"return ids, m.releaseReservations(o)", "return ids, nil", []string{machine, simulation}},
 	{"forget a reservation when it is freed", "E.1.13 I6", "leader/machine/reservations.go",
-		"case release.releasedAt != 0 && o.ReceivedAt >= release.releasedAt+releaseDelayMs:", "case release.releasedAt != 0:", []string{machine}},
+		"if o.ReceivedAt >= release.releasedAt+releaseDelayMs {", "if true {", []string{machine}},
 	{"forget a volume that was not seen", "E.1.13 I6", "leader/machine/reservations.go",
 		"if r.AllVolumes {", "if true {", []string{machine}},
 	{"destroy the volumes of apps that cannot be read", "F14 I6", "leader/machine/reservations.go",

@@ -31,8 +31,11 @@ type bindingIndex struct {
 }
 
 func newBindingIndex() bindingIndex {
-	return bindingIndex{targets: make(map[core.PathID]*targetApp), followers: make(map[core.TaskID]*ordered.Set[core.InstanceID]),
-		toKill: make(map[core.PathID]*ordered.Set[core.InstanceID])}
+	return bindingIndex{
+		targets:   make(map[core.PathID]*targetApp),
+		followers: make(map[core.TaskID]*ordered.Set[core.InstanceID]),
+		toKill:    make(map[core.PathID]*ordered.Set[core.InstanceID]),
+	}
 }
 
 // targetApp holds the available tasks of a target and the apps that are bound to it. The target app need not exist.
@@ -62,7 +65,8 @@ func (t *targetApp) addChoice(c targetChoice) {
 }
 
 func (t *targetApp) removeChoice(id core.TaskID) (c targetChoice, wasAvailable bool) {
-	if c, wasAvailable = t.available[id]; wasAvailable {
+	c, wasAvailable = t.available[id]
+	if wasAvailable {
 		delete(t.available, id)
 		t.ranking.Delete(c)
 	}
@@ -83,6 +87,7 @@ func (m *Machine) trackTarget(app, target core.PathID) *targetApp {
 		m.bindings.targets[target] = t
 		m.rankTargetTasks(target, t)
 	}
+
 	t.boundApps.Insert(app)
 	return t
 }
@@ -90,15 +95,19 @@ func (m *Machine) trackTarget(app, target core.PathID) *targetApp {
 // rankTargetTasks rebuilds the set of available tasks of a target. It reports whether any task has become available.
 func (m *Machine) rankTargetTasks(id core.PathID, t *targetApp) (hasNewTask bool) {
 	m.batchLimit.Spend(m.st.Counts(id).Instances)
+
 	before := t.available
 	t.available = make(map[core.TaskID]targetChoice, len(before))
 	t.ranking = btree.NewBTreeGOptions(isBetterChoice, btree.Options{NoLocks: true})
+
 	spec, isDefined := m.st.Spec(id)
 	for i, task := range observed.AvailableTargets(&m.st.View, id) {
-		t.addChoice(targetChoice{task: task, followers: m.countFollowers(task.ID),
-			isOutdated: !isDefined || !spec.SpecVersionInfo().IsUpToDate(i.Version)})
-		_, wasAvailable := before[task.ID]
-		hasNewTask = hasNewTask || !wasAvailable
+		isOutdated := !isDefined || !spec.SpecVersionInfo().IsUpToDate(i.Version)
+		t.addChoice(targetChoice{task: task, isOutdated: isOutdated, followers: m.countFollowers(task.ID)})
+
+		if _, wasAvailable := before[task.ID]; !wasAvailable {
+			hasNewTask = true
+		}
 	}
 	return hasNewTask
 }
@@ -118,6 +127,7 @@ func (m *Machine) indexBindings(old, i *core.Instance) {
 		removeFromSet(m.bindings.toKill, old.Spec, old.ID)
 		m.updateTargetRank(old)
 	}
+
 	if i != nil && observed.HasActiveBinding(i) {
 		addToSet(m.bindings.followers, i.BoundTo, i.ID)
 		m.updateTargetRank(i)
@@ -125,6 +135,7 @@ func (m *Machine) indexBindings(old, i *core.Instance) {
 			m.requestBoundKill(i.ID)
 		}
 	}
+
 	if old != nil && len(m.bindings.targets) > 0 && len(old.Tasks) > 0 {
 		m.indexTargetChange(old, i)
 	}
@@ -137,6 +148,7 @@ func (m *Machine) updateTargetRank(bound *core.Instance) {
 	if err != nil {
 		return
 	}
+
 	t := m.trackTarget(bound.Spec, name.Spec)
 	if c, isAvailable := t.removeChoice(bound.BoundTo); isAvailable {
 		c.followers = m.countFollowers(bound.BoundTo)
@@ -154,27 +166,41 @@ func (m *Machine) hasLostTarget(bound *core.Instance) bool {
 // isTaskLost reports whether a task has terminated, is being killed, or has been replaced as unreachable. The argument i
 // is the current row of the task's instance, or nil if there is none.
 func isTaskLost(i *core.Instance, task core.TaskID) bool {
-	return i == nil || len(i.Tasks) == 0 || i.Tasks[0].ID != task || i.Goal != core.GoalRunning || i.KillReason != "" ||
-		!i.Condition.IsActive() || i.Condition == core.Killing
+	if !isCurrentTask(i, task) {
+		return true
+	}
+
+	isBeingKilled := i.Goal != core.GoalRunning || i.KillReason != "" || i.Condition == core.Killing
+	return isBeingKilled || !i.Condition.IsActive()
+}
+
+// isCurrentTask reports whether a task is the first task of an instance's latest launch. The instance may be nil.
+func isCurrentTask(i *core.Instance, task core.TaskID) bool {
+	return i != nil && len(i.Tasks) > 0 && i.Tasks[0].ID == task
 }
 
 // indexTargetChange updates the index after a change of an instance that may belong to a target. A task that has
 // stopped running is removed from the available tasks immediately. This cannot be left to the reconciliation of the
 // target app, which may be postponed until after the next launch of a bound instance.
 func (m *Machine) indexTargetChange(old, i *core.Instance) {
-	t, task := m.bindings.targets[old.Spec], old.Tasks[0].ID
+	t := m.bindings.targets[old.Spec]
 	if t == nil {
 		return
 	}
+
+	task := old.Tasks[0].ID
 	isLost := isTaskLost(i, task)
 	if followers := m.bindings.followers[task]; isLost && followers != nil {
 		for _, id := range followers.Keys() {
 			m.requestBoundKill(id)
 		}
 	}
+
 	if !isLost && i.Condition == core.Running {
 		m.markDirty(i.Spec)
-	} else if _, wasAvailable := t.removeChoice(task); wasAvailable && len(t.available) == 0 {
+		return
+	}
+	if _, wasAvailable := t.removeChoice(task); wasAvailable && len(t.available) == 0 {
 		m.holdBoundApps(t)
 	}
 }
@@ -198,10 +224,12 @@ func (m *Machine) requestBoundKill(id core.InstanceID) {
 // reset, because their instances may have crashed only because the target was missing.
 func (m *Machine) settleBindings(id core.PathID) {
 	m.killBoundInstances(id)
+
 	t := m.bindings.targets[id]
 	if t == nil {
 		return
 	}
+
 	hadTask := len(t.available) > 0
 	if m.rankTargetTasks(id, t) {
 		for _, app := range t.boundApps.Keys() {
@@ -220,18 +248,21 @@ func (m *Machine) killBoundInstances(app core.PathID) {
 	if toKill == nil {
 		return
 	}
+
 	for n := 0; toKill.Len() > 0; n++ {
 		if n == maxStopsPerBatch {
 			m.markDirty(app)
 			m.batchLimit.Spend(state.MaxEffort)
 			return
 		}
+
 		id, _ := toKill.Min()
 		i, _ := m.st.Instance(id)
 		if !m.hasLostTarget(i) { // the task has returned, or safe mode has restored it
 			removeFromSet(m.bindings.toKill, app, id)
 			continue
 		}
+
 		killed := i.Clone()
 		killed.KillReason = core.KilledWithTarget
 		m.putInstance(killed) // removes the instance from toKill
@@ -256,11 +287,13 @@ func (m *Machine) sweepTargets() {
 func (m *Machine) appsBoundTo(targets []core.PathID) iter.Seq[core.RunSpec] {
 	var apps []core.RunSpec
 	for _, target := range targets {
-		if t := m.bindings.targets[target]; t != nil {
-			for _, id := range t.boundApps.Keys() {
-				if app, exists := m.st.Spec(id); exists {
-					apps = append(apps, app)
-				}
+		t := m.bindings.targets[target]
+		if t == nil {
+			continue
+		}
+		for _, id := range t.boundApps.Keys() {
+			if app, exists := m.st.Spec(id); exists {
+				apps = append(apps, app)
 			}
 		}
 	}
@@ -276,6 +309,7 @@ func (m *Machine) isBoundTo(app, target core.PathID) bool {
 	if namesTarget(m.st.Spec(app)) {
 		return true
 	}
+
 	for i := range m.st.InstancesOf(app) {
 		if name, _ := core.ParseTaskID(i.BoundTo); name.Spec == target || namesTarget(m.specFor(i)) {
 			return true
@@ -293,9 +327,13 @@ func addToSet[K comparable](sets map[K]*ordered.Set[core.InstanceID], key K, id 
 
 // removeFromSet removes an ID from the set with the given key, and deletes the set if it becomes empty.
 func removeFromSet[K comparable](sets map[K]*ordered.Set[core.InstanceID], key K, id core.InstanceID) {
-	if set := sets[key]; set != nil {
-		if set.Delete(id); set.Len() == 0 {
-			delete(sets, key)
-		}
+	set := sets[key]
+	if set == nil {
+		return
+	}
+
+	set.Delete(id)
+	if set.Len() == 0 {
+		delete(sets, key)
 	}
 }

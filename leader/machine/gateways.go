@@ -59,21 +59,26 @@ func (m *Machine) reportGateway(c ReportGateway) error {
 		return core.Errorf(core.Conflict, "The limit of %d gateways has been reached. Remove the gateways that no longer "+
 			"exist with DELETE /v2/gateways/ID.", state.MaxGateways)
 	}
+
 	if c.Applied != nil {
 		m.gateways.applied[c.ID] = *c.Applied
 	}
 	m.gateways.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
-	hasCaughtUp := c.Applied != nil && !c.Applied.IsBefore(m.gateways.lastStop)
+
 	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, SeenAt: m.now}
 	if !isKnown {
 		m.log(false, "", "gateway %s has registered", c.ID)
 		m.st.PutGateway(&g)
 		return nil
 	}
+
+	hasCaughtUp := c.Applied != nil && !c.Applied.IsBefore(m.gateways.lastStop)
 	g.IsLate = old.IsLate && !hasCaughtUp
 	if old.IsLate && hasCaughtUp {
 		m.log(false, "", "gateway %s has caught up", c.ID)
 	}
+
+	// Most reports change nothing but the time, so the row is rewritten only once per refresh interval.
 	if m.now.Sub(old.SeenAt) < core.GatewayRefreshInterval {
 		g.SeenAt = old.SeenAt
 	}
@@ -95,6 +100,7 @@ func (m *Machine) removeSilentGateways() {
 	if m.now.Sub(m.termStartedAt) < core.GatewayRefreshInterval {
 		return
 	}
+
 	for _, g := range slices.Collect(m.st.Gateways()) {
 		if m.now.Sub(g.SeenAt) > gatewayRetention {
 			m.log(true, "", "removing gateway %s, which has not reported for a day", g.ID)
@@ -106,8 +112,10 @@ func (m *Machine) removeSilentGateways() {
 // slowestGateway returns the progress of the slowest gateway that kills wait for, or false if there is no such gateway.
 func (m *Machine) slowestGateway() (slowest core.EventPosition, exists bool) {
 	for g := range m.st.Gateways() {
-		applied := m.gateways.applied[g.ID]
-		if !g.IsLate && (!exists || applied.IsBefore(slowest)) {
+		if g.IsLate {
+			continue
+		}
+		if applied := m.gateways.applied[g.ID]; !exists || applied.IsBefore(slowest) {
 			slowest = applied
 			exists = true
 		}
@@ -139,6 +147,7 @@ func (m *Machine) settleHeldKills() {
 	if len(g.held) == 0 {
 		return
 	}
+
 	m.startHoldTimeouts()
 	slowest, isAwaited := m.slowestGateway()
 	for len(g.held) > 0 {
@@ -153,6 +162,7 @@ func (m *Machine) settleHeldKills() {
 		g.held = g.held[1:]
 		m.releaseKill(next)
 	}
+
 	if len(g.held) == 0 {
 		g.held = nil
 		m.timers.cancel(timerHeldKills, "")
@@ -161,14 +171,16 @@ func (m *Machine) settleHeldKills() {
 
 // scheduleHeldKills wakes the loop when the next timeout of a held kill must start or expires.
 func (m *Machine) scheduleHeldKills() {
-	g := &m.gateways
-	switch {
-	case len(g.held) == 0:
-	case g.held[len(g.held)-1].deadline == 0:
-		m.timers.setIfEarlier(timerHeldKills, "", m.now+holdStartMs)
-	default:
-		m.timers.set(timerHeldKills, "", g.held[0].deadline)
+	held := m.gateways.held
+	if len(held) == 0 {
+		return
 	}
+
+	if newest := held[len(held)-1]; newest.deadline == 0 {
+		m.timers.setIfEarlier(timerHeldKills, "", m.now+holdStartMs)
+		return
+	}
+	m.timers.set(timerHeldKills, "", held[0].deadline)
 }
 
 // startHoldTimeouts starts the timeouts of the kills that earlier batches have announced. The timeout does not start
@@ -189,6 +201,7 @@ func (m *Machine) markLateGateways(position core.EventPosition) {
 		if g.IsLate || !m.gateways.applied[g.ID].IsBefore(position) {
 			continue
 		}
+
 		late := *g
 		late.IsLate = true
 		m.st.PutGateway(&late)
@@ -199,9 +212,10 @@ func (m *Machine) markLateGateways(position core.EventPosition) {
 // releaseKill starts the kill delay of a held kill, so that the requests that were routed last can finish.
 func (m *Machine) releaseKill(kill heldKill) {
 	i, exists := m.st.Instance(kill.instance)
-	if !exists || len(i.Tasks) == 0 || i.Tasks[0].ID != kill.task {
+	if !exists || !isCurrentTask(i, kill.task) {
 		return
 	}
+
 	delay := m.killDelayOf(i)
 	if delay == 0 {
 		m.onKillDelayTimer(i.ID)
@@ -215,6 +229,7 @@ func (m *Machine) isAwaitingRequests(id core.InstanceID) bool {
 	if m.now >= m.gateways.drainUntil[id] {
 		return false
 	}
+
 	for g := range m.st.Gateways() {
 		_, isDraining := slices.BinarySearch(m.gateways.draining[g.ID], id)
 		if isDraining && !g.IsLate {

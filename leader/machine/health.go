@@ -33,9 +33,17 @@ func (m *Machine) appFor(i *core.Instance) (*core.App, bool) {
 func HealthProbe(app *core.App, i *core.Instance, n int) Probe {
 	hc := &app.HealthChecks[n]
 	host, port := observed.ProbeAddress(app, i, hc.PortIndex, hc.Port)
-	p := Probe{Instance: i.ID, Task: i.Tasks[0].ID, Check: n, Protocol: hc.Protocol, Host: host, Port: port,
-		IntervalMs: int64(hc.IntervalSeconds) * 1000, TimeoutMs: int64(hc.TimeoutSeconds) * 1000,
-		Ignore1xx: hc.IgnoreHTTP1xx != nil && *hc.IgnoreHTTP1xx}
+	p := Probe{
+		Instance:   i.ID,
+		Task:       i.Tasks[0].ID,
+		Check:      n,
+		Protocol:   hc.Protocol,
+		Host:       host,
+		Port:       port,
+		IntervalMs: int64(hc.IntervalSeconds) * 1000,
+		TimeoutMs:  int64(hc.TimeoutSeconds) * 1000,
+		Ignore1xx:  hc.IgnoreHTTP1xx != nil && *hc.IgnoreHTTP1xx,
+	}
 	if hc.Path != nil {
 		p.Path = *hc.Path
 	}
@@ -48,23 +56,19 @@ func (m *Machine) startProbes(i *core.Instance) {
 	if !ok {
 		return
 	}
+
 	if len(app.HealthChecks) > 0 && m.st.Health(i.ID) == nil {
 		m.st.PutHealth(i.ID, &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))})
 	}
+
 	for n, hc := range app.HealthChecks {
 		key := probeKey{instance: i.ID, check: n}
 		if !hc.IsRunByServer() || m.activeProbes[key] {
 			continue
 		}
+
 		p := HealthProbe(app, i, n)
-		p.InitialDelayMs = min(p.IntervalMs, firstProbeMs)
-		// For an instance that was already running, as after a failover, spread the first probes over the interval.
-		if m.now.Sub(i.ActiveSince) > ms(p.IntervalMs) && p.IntervalMs > 0 {
-			p.InitialDelayMs = m.rnd.Int64N(p.IntervalMs)
-			if m.availabilityOf(i) == core.Unproven { // The instance cannot serve before this probe.
-				p.InitialDelayMs %= firstProbeMs
-			}
-		}
+		p.InitialDelayMs = m.firstProbeDelayMs(i, p.IntervalMs)
 		m.activeProbes[key] = true
 		if _, checked := m.st.LastAlive(i.ID); checked {
 			// Assume that the check got responses under the previous leader. Only such checks are tracked, so a leader
@@ -73,7 +77,23 @@ func (m *Machine) startProbes(i *core.Instance) {
 		}
 		m.b.Probes = append(m.b.Probes, p)
 	}
+
 	m.startReadinessProbes(i, app)
+}
+
+// firstProbeDelayMs returns the delay before the first probe of a health check with the given interval.
+func (m *Machine) firstProbeDelayMs(i *core.Instance, intervalMs int64) int64 {
+	wasAlreadyRunning := m.now.Sub(i.ActiveSince) > ms(intervalMs)
+	if !wasAlreadyRunning || intervalMs <= 0 {
+		return min(intervalMs, firstProbeMs)
+	}
+
+	// For an instance that was already running, as after a failover, spread the first probes over the interval.
+	delay := m.rnd.Int64N(intervalMs)
+	if m.availabilityOf(i) == core.Unproven { // The instance cannot serve before this probe.
+		return delay % firstProbeMs
+	}
+	return delay
 }
 
 // retargetProbes restarts the probes of an instance whose IP address has changed. This is needed because an agent may
@@ -83,21 +103,27 @@ func (m *Machine) retargetProbes(i *core.Instance) {
 	if !ok {
 		return
 	}
+
 	for n := range app.HealthChecks {
 		delete(m.activeProbes, probeKey{instance: i.ID, check: n})
 	}
 	for n := range app.ReadinessChecks {
 		delete(m.activeProbes, probeKey{instance: i.ID, check: n, readiness: true})
 	}
+
 	m.startProbes(i)
 }
 
 // probeNow runs the health and readiness checks of an instance at once, unless they have already passed. It is called
 // when the engine reports that the instance is serving, so that a deployment does not wait for the next interval.
 func (m *Machine) probeNow(i *core.Instance) {
-	if i.Condition != core.Running || m.st.Health(i.ID).Aggregate() == core.Healthy && !m.isAwaitingReadiness(i) {
+	if i.Condition != core.Running {
 		return
 	}
+	if hasPassed := m.st.Health(i.ID).Aggregate() == core.Healthy && !m.isAwaitingReadiness(i); hasPassed {
+		return
+	}
+
 	first := len(m.b.Probes)
 	m.retargetProbes(i)
 	for n := range m.b.Probes[first:] {
@@ -126,6 +152,7 @@ func (m *Machine) stopProbes(i *core.Instance) {
 	if !ok {
 		return
 	}
+
 	for n := range app.HealthChecks {
 		m.stopProbe(probeKey{instance: i.ID, check: n})
 	}
@@ -142,6 +169,7 @@ func (m *Machine) dropPassedChecks(i *core.Instance) {
 	if old == nil {
 		return
 	}
+
 	failed := &state.HealthResults{Results: make([]state.HealthResult, len(old.Results))}
 	for n, r := range old.Results {
 		if !r.Alive {
@@ -166,6 +194,7 @@ func (m *Machine) seedHealth(i *core.Instance, alive bool) {
 	if !ok || len(app.HealthChecks) == 0 || i.Condition != core.Running {
 		return
 	}
+
 	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks)), Seeded: true}
 	for n := range results.Results {
 		results.Results[n] = state.HealthResult{Reported: true, Alive: alive}
@@ -177,21 +206,24 @@ func (m *Machine) seedHealth(i *core.Instance, alive bool) {
 // reports only changes, so a new leader would otherwise have no results until the health changes.
 func (m *Machine) seedExecutorHealth(i *core.Instance) {
 	app, ok := m.appFor(i)
-	if !ok || i.Tasks[0].Status == nil || i.Tasks[0].Status.Healthy == core.HealthUnknown {
+	if !ok || len(app.HealthChecks) == 0 {
 		return
 	}
+	status := i.Tasks[0].Status
+	if status == nil || status.Healthy == core.HealthUnknown {
+		return
+	}
+
 	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks)), Seeded: true}
 	if old := m.st.Health(i.ID); old != nil {
 		copy(results.Results, old.Results)
 	}
 	for n, hc := range app.HealthChecks {
 		if !hc.IsRunByServer() {
-			results.Results[n] = state.HealthResult{Reported: true, Alive: i.Tasks[0].Status.Healthy == core.Healthy}
+			results.Results[n] = state.HealthResult{Reported: true, Alive: status.Healthy == core.Healthy}
 		}
 	}
-	if len(app.HealthChecks) > 0 {
-		m.st.PutHealth(i.ID, results)
-	}
+	m.st.PutHealth(i.ID, results)
 }
 
 // handleHealthReport records the result of a probe. It ignores a result that arrives after the task has stopped
@@ -205,12 +237,14 @@ func (m *Machine) handleHealthReport(r HealthReport) {
 	if !ok || r.Check >= len(app.HealthChecks) {
 		return
 	}
+
 	if r.Check == 0 && m.passesEngineCheck(i) {
 		r.Outcome = ProbeHealthy
 		m.untrackCheck(probeKey{instance: i.ID}) // The result says nothing about the leader's network.
 	} else {
 		m.trackCheck(i, probeKey{instance: i.ID, check: r.Check}, r.Outcome)
 	}
+
 	before := m.availabilityOf(i)
 	m.recordHealthResult(i, app, r.Check, r.Outcome, r.Cause)
 	m.recordAvailability(i.ID, before)
@@ -220,13 +254,19 @@ func (m *Machine) handleHealthReport(r HealthReport) {
 // then overrides the server's probe, which a network policy or a service mesh may block. During a move it does not, because
 // the server's probe is the only evidence that callers outside the new engine can reach the instance.
 func (m *Machine) passesEngineCheck(i *core.Instance) bool {
-	if i.Agent.Engine == core.Mesos || i.Healthy != core.Healthy || i.NotReadyStatus() != nil || !m.connectionOf(i).connected {
+	if i.Agent.Engine == core.Mesos {
 		return false
 	}
+	isPassing := i.Healthy == core.Healthy && i.NotReadyStatus() == nil
+	if !isPassing || !m.connectionOf(i).connected {
+		return false
+	}
+
 	d, isDeploying := m.st.DeploymentOf(i.Spec)
 	if isDeploying && d.IsMove() && i.Version >= d.Version {
 		return false
 	}
+
 	app, isApp := m.appFor(i)
 	return isApp && app.HasHealthChecks() &&
 		!slices.ContainsFunc(app.HealthChecks, func(h core.HealthCheck) bool { return !h.IsRunByServer() })
@@ -243,7 +283,6 @@ func (m *Machine) recordEngineCheck(i *core.Instance) {
 // recordHealthResult records the result of one health check, publishes the resulting events, and kills the instance if
 // the check has failed too often.
 func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int, outcome ProbeOutcome, cause string) {
-	healthy := outcome == ProbeHealthy
 	hc := app.HealthChecks[check]
 	old := m.st.Health(i.ID)
 	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))}
@@ -251,60 +290,87 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 		copy(results.Results, old.Results)
 		results.Seeded = old.Seeded
 	}
-	prev := results.Results[check]
-	r := prev
-	seeded := results.Seeded
-	if seeded && prev.LastSuccess == 0 && prev.LastFailure == 0 {
-		r = state.HealthResult{Alive: prev.Alive}
+
+	previous := results.Results[check]
+	result := previous
+	if hasOnlySeed := results.Seeded && previous.LastSuccess == 0 && previous.LastFailure == 0; hasOnlySeed {
+		result = state.HealthResult{Alive: previous.Alive}
 	}
+
+	// The grace period ends with the first success, which may have happened in the previous term.
+	hasPassedBefore := result.FirstSuccess != 0 || (results.Seeded && previous.Alive)
+	isInGracePeriod := !hasPassedBefore && m.now < i.ActiveSince.Add(ms(int64(hc.GracePeriodSeconds)*1000))
+	healthy := outcome == ProbeHealthy
 	switch {
 	case healthy:
-		if r.FirstSuccess == 0 {
-			r.FirstSuccess = m.now
-		}
-		r.PassingSince = min(cmp.Or(r.PassingSince, m.now), m.now)
-		r.LastSuccess, r.ConsecutiveFailures, r.GraceCause, r.Alive = m.now, 0, "", true
-	case outcome == ProbeIgnored, r.FirstSuccess == 0 && !(seeded && prev.Alive) &&
-		m.now < i.ActiveSince.Add(ms(int64(hc.GracePeriodSeconds)*1000)):
-		if prev.Reported && (outcome == ProbeIgnored || prev.GraceCause == cause) {
+		result = withSuccess(result, m.now)
+	case outcome == ProbeIgnored || isInGracePeriod:
+		addsNothing := outcome == ProbeIgnored || previous.GraceCause == cause
+		if previous.Reported && addsNothing {
 			return
 		}
-		r = prev // As in Marathon, a first result that is ignored still creates a record, which is empty and not alive.
-		r.GraceCause = cause
+		result = previous // As in Marathon, a first result that is ignored still creates a record, which is empty and not alive.
+		result.GraceCause = cause
 	default:
-		m.publish("failed_health_check_event", i.Spec,
-			core.HealthCheckFailed{AppID: i.Spec, TaskID: i.ID, HealthCheck: hc})
-		r.LastFailure, r.LastFailureCause, r.GraceCause, r.Alive = m.now, cause, "", false
-		r.ConsecutiveFailures++
-		r.PassingSince = 0
+		m.publish("failed_health_check_event", i.Spec, core.HealthCheckFailed{AppID: i.Spec, TaskID: i.ID, HealthCheck: hc})
+		result = withFailure(result, m.now, cause)
 	}
-	r.Reported, r.ByEngine = true, !hc.IsRunByServer()
-	results.Results[check] = r
-	before := old.Aggregate()
+	result.Reported = true
+	result.ByEngine = !hc.IsRunByServer()
+
+	results.Results[check] = result
 	m.st.PutHealth(i.ID, results)
 	if healthy && hc.IsRunByServer() {
-		m.trackHealthyTime(i, app, check, prev, r)
+		m.trackHealthyTime(i, app, check, previous, result)
 	}
-	if prev.Alive != r.Alive {
+
+	if previous.Alive != result.Alive {
 		m.publish("health_status_changed_event", i.Spec,
-			core.HealthStatusChanged{AppID: i.Spec, InstanceID: i.ID, Version: i.Version, Alive: r.Alive})
+			core.HealthStatusChanged{AppID: i.Spec, InstanceID: i.ID, Version: i.Version, Alive: result.Alive})
 	}
-	if after := results.Aggregate(); after != before {
-		if after == core.Healthy && prev.FirstSuccess == 0 && !seeded {
+	if health := results.Aggregate(); health != old.Aggregate() {
+		if health == core.Healthy && previous.FirstSuccess == 0 && !results.Seeded {
 			m.measure(TaskHealthy, i.ActiveSince)
 		}
 		m.publish("instance_health_changed_event", i.Spec,
-			core.InstanceHealthChanged{InstanceID: i.ID, RunSpecID: i.Spec, Healthy: after.Ptr(),
-				RunSpecVersion: i.Version})
+			core.InstanceHealthChanged{InstanceID: i.ID, RunSpecID: i.Spec, Healthy: health.Ptr(), RunSpecVersion: i.Version})
 		m.markDirty(i.Spec)
 	}
+
 	if slices.ContainsFunc(app.HealthChecks, core.HealthCheck.IsRunByServer) {
 		m.st.SetLastAlive(i.ID, results.Aggregate() == core.Healthy)
 	}
-	if n := hc.MaxConsecutiveFailures; !healthy && hc.IsRunByServer() && n > 0 && r.ConsecutiveFailures > n &&
-		!m.isFirstCheckInterval(hc) && m.canKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc, outcome) {
-		m.killUnhealthy(i, cmp.Or(prev.LastFailureCause, cause))
+
+	// The executor kills a task that fails one of its own checks.
+	if healthy || !hc.IsRunByServer() {
+		return
 	}
+	hasFailedTooOften := hc.MaxConsecutiveFailures > 0 && result.ConsecutiveFailures > hc.MaxConsecutiveFailures
+	if hasFailedTooOften && !m.isFirstCheckInterval(hc) && m.canKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc, outcome) {
+		m.killUnhealthy(i, cmp.Or(previous.LastFailureCause, cause))
+	}
+}
+
+// withSuccess returns the result of a check after it has passed once more.
+func withSuccess(r state.HealthResult, now core.Timestamp) state.HealthResult {
+	r.Alive = true
+	r.FirstSuccess = cmp.Or(r.FirstSuccess, now)
+	r.LastSuccess = now
+	r.PassingSince = min(cmp.Or(r.PassingSince, now), now)
+	r.ConsecutiveFailures = 0
+	r.GraceCause = ""
+	return r
+}
+
+// withFailure returns the result of a check after it has failed once more.
+func withFailure(r state.HealthResult, now core.Timestamp, cause string) state.HealthResult {
+	r.Alive = false
+	r.LastFailure = now
+	r.LastFailureCause = cause
+	r.PassingSince = 0
+	r.ConsecutiveFailures++
+	r.GraceCause = ""
+	return r
 }
 
 // isFirstCheckInterval reports whether less than one interval of the check has passed since this server became the
@@ -319,18 +385,24 @@ func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
 	if i.IsInherited || m.connectionOf(i).kills.isPending(i.ID) { // The check of an inherited instance may be outdated.
 		return
 	}
-	if cause == "" {
-		cause = "unknown"
+
+	cause = cmp.Or(cause, "unknown")
+	task := i.Tasks[0].ID
+	event := core.UnhealthyKill{AppID: i.Spec, TaskID: task, InstanceID: i.ID, Version: i.Version, Reason: cause}
+	failure := &core.TaskFailure{
+		AppID:     i.Spec,
+		Message:   "Task was killed since health check failed. Reason: " + cause,
+		State:     core.TaskKilled,
+		TaskID:    task,
+		Timestamp: m.now,
+		Version:   i.Version,
 	}
-	t := i.Tasks[0]
-	ev := core.UnhealthyKill{AppID: i.Spec, TaskID: t.ID, InstanceID: i.ID, Version: i.Version, Reason: cause}
-	failure := &core.TaskFailure{AppID: i.Spec, Message: "Task was killed since health check failed. Reason: " + cause,
-		State:  core.TaskKilled,
-		TaskID: t.ID, Timestamp: m.now, Version: i.Version}
 	if i.Agent != nil {
-		ev.Host, ev.SlaveID, failure.Host, failure.SlaveID = i.Agent.Host, i.Agent.ID, i.Agent.Host, i.Agent.ID
+		event.Host, event.SlaveID = i.Agent.Host, i.Agent.ID
+		failure.Host, failure.SlaveID = i.Agent.Host, i.Agent.ID
 	}
-	m.publish("unhealthy_instance_kill_event", i.Spec, ev)
+
+	m.publish("unhealthy_instance_kill_event", i.Spec, event)
 	m.st.PutFailure(failure)
 	m.killToRestart(i, core.KilledUnhealthy)
 }
@@ -344,16 +416,18 @@ func (m *Machine) recordExecutorHealth(old, updated *core.Instance, taskIndex in
 	if s := old.Tasks[taskIndex].Status; s != nil && s.Healthy == u.Healthy && old.Condition == core.Running {
 		return
 	}
+
 	app, ok := m.appFor(updated)
 	if !ok { // pods have no health results
 		return
 	}
+
+	outcome := ProbeFailed
+	if u.Healthy == core.Healthy {
+		outcome = ProbeHealthy
+	}
 	for n, hc := range app.HealthChecks {
 		if !hc.IsRunByServer() {
-			outcome := ProbeFailed
-			if u.Healthy == core.Healthy {
-				outcome = ProbeHealthy
-			}
 			m.recordHealthResult(updated, app, n, outcome, u.Message)
 		}
 	}
@@ -370,6 +444,7 @@ func (m *Machine) publishCheckEvents(d *core.Deployment) {
 		if hasEarlierAction(d, a.Spec) {
 			continue
 		}
+
 		s, ok := m.st.SpecAt(a.Spec, a.Version)
 		if !ok {
 			continue
@@ -391,14 +466,21 @@ func (m *Machine) publishRemovedChecks(id core.PathID) {
 	if !slices.ContainsFunc(versions, core.RunSpec.HasHealthChecks) {
 		return
 	}
+
 	inUse := make(map[core.Timestamp]bool)
 	for i := range m.st.InstancesOf(id) {
 		inUse[i.Version] = true
 	}
+
 	reconciledAt := max(m.termStartedAt, m.now.Add(-ms(m.cfg.ReconcileIntervalMs)))
 	for n, spec := range versions {
 		app, isApp := spec.(*core.App)
-		if isApp && (n == len(versions)-1 || inUse[app.Version] || versions[n+1].SpecVersion() > reconciledAt) {
+		if !isApp {
+			continue
+		}
+		isNewest := n == len(versions)-1
+		wasReplacedRecently := !isNewest && versions[n+1].SpecVersion() > reconciledAt
+		if isNewest || wasReplacedRecently || inUse[app.Version] {
 			for range app.HealthChecks {
 				m.publish("remove_health_check_event", id, core.HealthCheckRemoved{AppID: id})
 			}

@@ -46,16 +46,20 @@ func (m *Machine) reclaimHistory() {
 	if len(r.paths) == 0 && !m.startReclaimPass() {
 		return
 	}
+
 	for len(r.paths) > 0 && m.exceedsBudget(r.scope, 0, reclaimPercent) {
 		// Also wait while the steps of removed runs are being deleted, because the usage still includes those steps.
 		if !m.batchLimit.HasCapacity() || m.st.HasRemovedRuns() {
 			m.batchLimit.RequestNextBatch()
 			return
 		}
-		if m.batchLimit.Spend(reconcileEffort); !m.dropOldestHistory(r.paths[0].Path) {
+
+		m.batchLimit.Spend(reconcileEffort)
+		if !m.dropOldestHistory(r.paths[0].Path) {
 			r.paths = r.paths[1:]
 		}
 	}
+
 	r.paths = nil
 	if r.pendingPasses > 0 {
 		m.timers.setIfEarlier(timerReclaim, "", r.nextPass)
@@ -70,9 +74,12 @@ func (m *Machine) startReclaimPass() bool {
 			m.timers.setIfEarlier(timerReclaim, "", r.nextPass)
 			return false
 		}
-		if r.scope = r.watched.pop(); m.exceedsBudget(r.scope, 0, reclaimPercent) {
+
+		r.scope = r.watched.pop()
+		if m.exceedsBudget(r.scope, 0, reclaimPercent) {
 			r.watched.add(r.scope)
-			r.pendingPasses, r.paths = r.pendingPasses-1, m.st.UsageByPath(r.scope)
+			r.pendingPasses--
+			r.paths = m.st.UsageByPath(r.scope)
 			r.nextPass = m.now + core.Timestamp(reclaimIntervalMs+len(r.paths)/pathsPerIntervalMs)
 			return true
 		}
@@ -87,6 +94,7 @@ func (m *Machine) dropOldestHistory(path core.PathID) bool {
 	if m.st.RootsSize() > m.budgetThreshold(scope, rootsPercent) && m.st.ForgetOldestRoot() {
 		return true
 	}
+
 	keep := 0
 	switch size := m.st.Usage(core.Scope(path)); {
 	case size < m.budgetThreshold(scope, smallPercent):
@@ -94,6 +102,7 @@ func (m *Machine) dropOldestHistory(path core.PathID) bool {
 	case size < m.budgetThreshold(scope, largePercent):
 		keep = 1
 	}
+
 	for e := range m.st.JobsAt(path) {
 		old := e.History[:max(len(e.History)-keep, 0)]
 		if n := slices.IndexFunc(old, func(r *core.Run) bool { return !r.IsLive() }); n >= 0 {
@@ -115,8 +124,11 @@ func (m *Machine) dropOldestVersion(id core.PathID, keepCount int) bool {
 	if exists {
 		versions = versions[:max(len(versions)-1-keepCount, 0)]
 	}
+
 	for _, spec := range versions {
-		if v := spec.SpecVersion(); !m.st.IsNeeded(id, v) && (!exists || v != current.SpecVersion()) {
+		v := spec.SpecVersion()
+		isCurrent := exists && v == current.SpecVersion()
+		if !isCurrent && !m.st.IsNeeded(id, v) {
 			m.st.ForgetVersion(id, v)
 			return true
 		}

@@ -57,14 +57,16 @@ func (q *workQueue[K]) add(k K) {
 		q.queued = map[K]bool{}
 	}
 	if !q.queued[k] {
-		q.queued[k], q.items = true, append(q.items, k)
+		q.queued[k] = true
+		q.items = append(q.items, k)
 	}
 }
 
 func (q *workQueue[K]) pop() K {
 	k := q.items[0]
 	delete(q.queued, k)
-	if q.items = q.items[1:]; len(q.items) == 0 {
+	q.items = q.items[1:]
+	if len(q.items) == 0 {
 		*q = workQueue[K]{}
 	}
 	return k
@@ -78,6 +80,7 @@ func (w *jobWork) tick() uint64 {
 // beginJobs queues all jobs and live runs for reconciliation at the start of a term.
 func (m *Machine) beginJobs() {
 	m.jobs.oldestEvictable = newTimerSet()
+
 	var withoutState []core.JobKey
 	var furthestAhead *state.JobEntry
 	for e := range m.st.Jobs("") {
@@ -86,30 +89,37 @@ func (m *Machine) beginJobs() {
 		if e.State.StartedTick == 0 {
 			withoutState = append(withoutState, e.Key)
 		}
-		if e.State.IsAheadOf(m.now) && (furthestAhead == nil || e.State.HandledUntil > furthestAhead.State.HandledUntil) {
+		isFurthest := furthestAhead == nil || e.State.HandledUntil > furthestAhead.State.HandledUntil
+		if isFurthest && e.State.IsAheadOf(m.now) {
 			furthestAhead = e
 		}
 	}
+
 	if furthestAhead != nil {
 		m.log(true, furthestAhead.Key.Path(), "clock skew: the schedule of job %s has advanced to %s, but this server's time is "+
 			"%s, and other jobs may be affected. Check the servers' clocks. If this one is correct, run "+
 			`"stadion job resume" for each affected job`, furthestAhead.Key, furthestAhead.State.HandledUntil, m.now)
 	}
+
 	// The state rows of these jobs are unreadable. Skip their past scheduled times, because runs may already have been
 	// started for those times.
 	for _, key := range withoutState {
 		m.st.PutJobState(key, core.JobState{HandledUntil: m.now, StartedTick: m.jobs.tick()})
 	}
+
 	for r := range m.st.LiveRunsBelow(core.Root) {
 		m.jobs.runs.add(r.Path())
 	}
+
 	// The task of an unreadable instance may still be running. Fail its run, so that the run does not launch a second
 	// task.
 	for _, id := range slices.Sorted(maps.Keys(m.cfg.UnreadableInstances)) {
-		if r, ok := m.st.LiveRun(id.Spec()); ok && r.EndedAt == 0 {
-			if j, _ := m.st.TaskOf(r); j != nil {
-				m.finishRun(*r, core.StateFailed, "the result is unknown because the task's stored record is unreadable")
-			}
+		r, ok := m.st.LiveRun(id.Spec())
+		if !ok || r.EndedAt != 0 {
+			continue
+		}
+		if j, _ := m.st.TaskOf(r); j != nil {
+			m.finishRun(*r, core.StateFailed, "the result is unknown because the task's stored record is unreadable")
 		}
 	}
 }
@@ -134,7 +144,8 @@ func (m *Machine) settleJobs() {
 // hasBatchSpaceForJobs reports whether the batch has room for another job. It reserves a quarter of the batch for held
 // offers, so that a burst of runs does not delay deployments.
 func (m *Machine) hasBatchSpaceForJobs() bool {
-	if m.queue.Size().Held > 0 && (m.st.PendingRows() > m.batchLimit.MaxRows*3/4 || m.batchLimit.Spent() > state.MaxEffort*3/4) {
+	isMostlyFull := m.st.PendingRows() > m.batchLimit.MaxRows*3/4 || m.batchLimit.Spent() > state.MaxEffort*3/4
+	if isMostlyFull && m.queue.Size().Held > 0 {
 		m.batchLimit.RequestNextBatch()
 		return false
 	}
@@ -156,16 +167,20 @@ func (m *Machine) job(key core.JobKey) *state.JobEntry {
 }
 
 func (m *Machine) updateJobState(key core.JobKey, change func(*core.JobState)) {
-	st := m.job(key).State
-	change(&st)
-	m.st.PutJobState(key, st)
+	progress := m.job(key).State
+	change(&progress)
+	m.st.PutJobState(key, progress)
 }
 
 // startIfParentsSucceeded starts a dependent job if all of its parents have succeeded since the job last started. If
 // the state budget is exhausted, it sets a timer to try again later.
 func (m *Machine) startIfParentsSucceeded(key core.JobKey) {
-	switch e := m.job(key); {
-	case len(e.Parents) == 0 || e.Paused || len(m.st.MissingParents(e)) > 0:
+	e := m.job(key)
+	if len(e.Parents) == 0 || e.Paused || len(m.st.MissingParents(e)) > 0 {
+		return
+	}
+
+	switch {
 	case !m.hasBudgetFor(e, acceptedPercent):
 		m.timers.setIfEarlier(timerJob, string(key), m.now+budgetRetryMs)
 	case m.skipReason(e) == "":
@@ -177,9 +192,9 @@ func (m *Machine) startIfParentsSucceeded(key core.JobKey) {
 }
 
 // forgetParentSuccesses makes a job wait for a new success of each parent.
-func (m *Machine) forgetParentSuccesses(st *core.JobState) {
-	st.StartedTick = m.jobs.tick()
-	st.SucceededParents = nil
+func (m *Machine) forgetParentSuccesses(progress *core.JobState) {
+	progress.StartedTick = m.jobs.tick()
+	progress.SucceededParents = nil
 }
 
 // startDependents starts the jobs that depend on a job whose run has finished. They must start in the same batch,
@@ -197,16 +212,19 @@ func runsOverLimit(e *state.JobEntry, limit int) (excess []*core.Run) {
 	if len(e.History) <= limit {
 		return nil
 	}
+
 	var successes, others int
 	for _, r := range slices.Backward(e.History) {
 		count := &others
 		if r.Result == core.StateSucceeded {
 			count = &successes
 		}
-		if *count++; *count > limit && !r.IsLive() {
+		*count++
+		if *count > limit && !r.IsLive() {
 			excess = append(excess, r)
 		}
 	}
+
 	slices.Reverse(excess)
 	return excess
 }
@@ -220,6 +238,7 @@ func (m *Machine) trimHistory(key core.JobKey) {
 		}
 		m.st.RemoveRun(r)
 	}
+
 	if old := runsOverLimit(m.job(key), minHistoryRuns); len(old) > 0 {
 		m.jobs.oldestEvictable.set(timerJob, string(key), old[0].EndedAt)
 	}
@@ -230,6 +249,7 @@ func (m *Machine) settleHistory() {
 	for m.st.HasRemovedRuns() && m.batchLimit.HasCapacity() {
 		m.st.SweepRun()
 	}
+
 	for !m.st.HasRemovedRuns() && m.st.JobTotals().History > m.cfg.Jobs.HistoryTotal && m.batchLimit.HasCapacity() {
 		t, ok := m.jobs.oldestEvictable.pop(math.MaxInt64)
 		if !ok {
@@ -241,6 +261,7 @@ func (m *Machine) settleHistory() {
 			m.trimHistory(key)
 		}
 	}
+
 	if m.st.HasRemovedRuns() {
 		m.batchLimit.RequestNextBatch()
 	}
@@ -253,30 +274,50 @@ func (m *Machine) countRunResult(key core.JobKey, id string, result core.RunStat
 	if !e.Rules().CountsStops && result == core.StateStopped {
 		return
 	}
-	st, succeeded := e.State, result == core.StateSucceeded
+
+	progress := e.State
+	succeeded := result == core.StateSucceeded
 	if succeeded {
-		st.Successes, st.ConsecutiveFailures, st.LastSuccess = st.Successes+1, 0, m.now
+		progress.Successes++
+		progress.ConsecutiveFailures = 0
+		progress.LastSuccess = m.now
 	} else {
-		st.Failures, st.ConsecutiveFailures, st.LastFailure = st.Failures+1, st.ConsecutiveFailures+1, m.now
+		progress.Failures++
+		progress.ConsecutiveFailures++
+		progress.LastFailure = m.now
 	}
-	if id == st.LatestRunID && (succeeded || e.SoftError) {
-		st.SucceededTick = m.jobs.tick()
+
+	satisfiesDependents := succeeded || e.SoftError
+	if id == progress.LatestRunID && satisfiesDependents {
+		progress.SucceededTick = m.jobs.tick()
 	}
-	m.st.PutJobState(key, st)
+	m.st.PutJobState(key, progress)
+
+	if !e.Rules().DisablesItself || e.Paused {
+		return
+	}
 	switch limit := m.cfg.Jobs.ChronosDisableAfter; {
-	case !e.Rules().DisablesItself || e.Paused:
-	case succeeded && e.Schedule != nil && st.ScheduledRuns > 0 && e.Schedule.NextDue(&st) == 0 &&
-		!slices.ContainsFunc(e.Active(), func(r *core.Run) bool { return !r.AwaitingReport }):
+	case succeeded && hasExhaustedSchedule(e, &progress):
 		m.disableJob(e.Job, "its schedule has no runs left")
-	case limit > 0 && st.ConsecutiveFailures >= limit:
-		m.disableJob(e.Job, fmt.Sprintf("%d runs in a row have failed", st.ConsecutiveFailures))
+	case limit > 0 && progress.ConsecutiveFailures >= limit:
+		m.disableJob(e.Job, fmt.Sprintf("%d runs in a row have failed", progress.ConsecutiveFailures))
 	}
 }
 
+// hasExhaustedSchedule reports whether a job has started the last run of its schedule, and has no active run except
+// those that wait for a report.
+func hasExhaustedSchedule(e *state.JobEntry, progress *core.JobState) bool {
+	if e.Schedule == nil || progress.ScheduledRuns <= 0 || e.Schedule.NextDue(progress) != 0 {
+		return false
+	}
+	return !slices.ContainsFunc(e.Active(), func(r *core.Run) bool { return !r.AwaitingReport })
+}
+
 func (m *Machine) disableJob(j *core.Job, reason string) {
-	c := *j
-	c.Paused = true
-	m.storeJob(&c)
+	paused := *j
+	paused.Paused = true
+	m.storeJob(&paused)
+
 	m.publishJob(core.JobDisabled, j.Key, core.JobEvent{Message: reason})
 	m.log(false, j.Key.Path(), "job %s is disabled: %s", j.Key, reason)
 }
@@ -292,17 +333,22 @@ func (m *Machine) storeJob(j *core.Job) {
 }
 
 func (m *Machine) publishJob(kind string, key core.JobKey, body core.JobEvent) {
-	body.Dialect, body.JobID = key.Dialect(), key.Name()
+	body.Dialect = key.Dialect()
+	body.JobID = key.Name()
 	if e, ok := m.st.Job(key); ok {
-		body.Job, body.Counters = e.Job, e.State.JobCounters
+		body.Job = e.Job
+		body.Counters = e.State.JobCounters
 	}
 	m.publish(kind, key.Path(), &body)
 }
 
 func (m *Machine) publishRun(kind string, r *core.Run, body core.JobEvent) {
-	body.RunID, body.Reason, body.Scheduled = r.ID, r.Reason, r.ScheduledAt
+	body.RunID = r.ID
+	body.Reason = r.Reason
+	body.Scheduled = r.ScheduledAt
 	if r.Element != nil {
-		body.RunID, body.Step = r.Element.Run, r.Element.Step
+		body.RunID = r.Element.Run
+		body.Step = r.Element.Step
 	}
 	m.publishJob(kind, r.Job, body)
 }

@@ -105,11 +105,12 @@ var errUnfinished = errors.New("the command continues in the next batch")
 
 // applyJobCommand applies a command and replies to it, unless it has to continue in the next batch.
 func (m *Machine) applyJobCommand(r Request, c jobCommand) {
-	if result, err := c.apply(m); errors.Is(err, errUnfinished) {
+	result, err := c.apply(m)
+	if errors.Is(err, errUnfinished) {
 		m.jobs.unfinished = append(m.jobs.unfinished, r)
-	} else {
-		m.reply(r.ID, result, err)
+		return
 	}
+	m.reply(r.ID, result, err)
 }
 
 // resumeJobCommands continues the commands that did not fit into earlier batches.
@@ -119,6 +120,7 @@ func (m *Machine) resumeJobCommands() {
 	for _, r := range requests {
 		m.handleRequest(r)
 	}
+
 	if len(m.jobs.unfinished) > 0 {
 		m.batchLimit.RequestNextBatch()
 	}
@@ -137,55 +139,68 @@ func (m *Machine) stopWorkflowRuns(e *state.JobEntry) bool {
 }
 
 func (edit EditJobs) apply(m *Machine) (any, error) {
-	ch, err := edit(&m.st.View, m.now)
+	change, err := edit(&m.st.View, m.now)
 	if err != nil {
 		return nil, err
 	}
-	for _, j := range ch.Put {
+
+	for _, j := range change.Put {
 		if _, ok := m.st.Job(j.Key); !ok && m.st.JobTotals().Jobs >= m.cfg.Jobs.MaxJobs {
 			return nil, conflictError("The limit of %d jobs has been reached. Delete the jobs that are no longer needed.",
 				m.cfg.Jobs.MaxJobs)
 		}
 	}
-	if err := m.admitJobChange(ch); err != nil {
+	if err := m.admitJobChange(change); err != nil {
 		return nil, err
 	}
-	if ch.Remove != nil && ch.Remove.Workflow != nil && !m.stopWorkflowRuns(m.job(ch.Remove.Key)) {
+
+	removesWorkflow := change.Remove != nil && change.Remove.Workflow != nil
+	if removesWorkflow && !m.stopWorkflowRuns(m.job(change.Remove.Key)) {
 		return nil, errUnfinished
 	}
-	for _, j := range ch.Put {
-		m.putJob(*j, &ch)
+
+	for _, j := range change.Put {
+		m.putJob(*j, &change)
 		m.chargeJobToUser(j.Key)
 	}
-	if ch.Remove != nil {
-		m.removeJob(ch.Remove.Key)
+	if change.Remove != nil {
+		m.removeJob(change.Remove.Key)
 	}
-	return ch, nil
+	return change, nil
 }
 
-func (m *Machine) putJob(j core.Job, ch *JobChange) {
-	kind, old, st := core.JobCreated, &core.Job{Created: m.now}, core.JobState{JobCounters: ch.Counters}
+// putJob creates or updates one job of a change. It stores no new version if the job is unchanged.
+func (m *Machine) putJob(j core.Job, change *JobChange) {
+	kind := core.JobCreated
+	old := &core.Job{Created: m.now}
+	progress := core.JobState{JobCounters: change.Counters}
 	if e, ok := m.st.Job(j.Key); ok {
 		m.runSchedule(j.Key) // times that are already due belong to the old definition
 		if e.Paused && !j.Paused {
 			m.skipMigratedTimes(e)
 		}
-		kind, old, st = core.JobUpdated, e.Job, m.job(j.Key).State
+		kind = core.JobUpdated
+		old = e.Job
+		progress = m.job(j.Key).State
 	} else {
-		st.Engine = core.InheritedEngine(&m.st.View, j.Apps()[0])
+		progress.Engine = core.InheritedEngine(&m.st.View, j.Apps()[0])
 	}
+
 	j.Created, j.Version = old.Created, old.Version
-	rewound := m.rewindSchedule(old, &j, &st, ch.Resume)
-	if !rewound && reflect.DeepEqual(&j, old) && (j.Paused || st.Stage == "") {
+	rewound := m.rewindSchedule(old, &j, &progress, change.Resume)
+	endsMigration := !j.Paused && progress.Stage != ""
+	if !rewound && !endsMigration && reflect.DeepEqual(&j, old) {
 		return
 	}
+
 	j.Version = max(m.now, old.Version+1)
-	m.resetTriggers(old, &j, &st, ch)
+	m.resetTriggers(old, &j, &progress, change)
 	if !j.Paused {
-		st.Stage = ""
+		progress.Stage = ""
 	}
+
 	m.storeJob(&j)
-	m.st.PutJobState(j.Key, st)
+	m.st.PutJobState(j.Key, progress)
 	m.publishJob(kind, j.Key, core.JobEvent{Definition: j.Definition})
 	m.jobs.jobs.add(j.Key)
 }
@@ -196,6 +211,7 @@ func (m *Machine) removeJob(key core.JobKey) {
 	for _, r := range e.Active() {
 		m.finishRun(*r, core.StateStopped, "the job was deleted")
 	}
+
 	m.publishJob(core.JobDeleted, key, core.JobEvent{Definition: e.Definition})
 	m.st.RemoveJob(key)
 	m.timers.cancel(timerJob, string(key))
@@ -207,6 +223,7 @@ func (c StartRun) apply(m *Machine) (any, error) {
 	if !ok {
 		return nil, ErrJobNotFound
 	}
+
 	if c.IdempotencyKey != "" {
 		for _, r := range slices.Concat(e.Live, e.History) {
 			if r.IdempotencyKey == c.IdempotencyKey {
@@ -214,21 +231,32 @@ func (c StartRun) apply(m *Machine) (any, error) {
 			}
 		}
 	}
+
 	if c.SkipIfBusy {
 		if reason := m.manualSkipReason(e); reason != "" {
 			m.recordSkip(c.Job, core.Skip{Reason: reason, First: m.now, Last: m.now, Count: 1}, 0)
 			return nil, nil
 		}
 	}
+
 	if len(e.Live) >= MaxManualRuns {
 		return nil, conflictError("The job already has %d active runs. Stop some of them or wait for them to finish.",
 			len(e.Live))
 	}
-	r := core.Run{Job: c.Job, Reason: core.ByUser, By: c.By, Arguments: c.Arguments, ScheduledAt: c.Scheduled,
-		Parameters: c.Parameters, IdempotencyKey: c.IdempotencyKey}
+
+	r := core.Run{
+		Job:            c.Job,
+		Reason:         core.ByUser,
+		By:             c.By,
+		Arguments:      c.Arguments,
+		ScheduledAt:    c.Scheduled,
+		Parameters:     c.Parameters,
+		IdempotencyKey: c.IdempotencyKey,
+	}
 	if err := m.admitRows(state.RowSize(&r)); err != nil {
 		return nil, err
 	}
+
 	m.chargeJobToUser(c.Job)
 	return m.startRun(c.Job, r), nil
 }
@@ -238,12 +266,17 @@ func (c StopRun) apply(m *Machine) (any, error) {
 	if !ok {
 		return nil, ErrJobNotFound
 	}
+
 	var stopped *core.Run
 	for _, r := range e.Active() {
-		if r.ID == cmp.Or(c.ID, r.ID) && (!c.OnlyWaiting || m.st.IsWaiting(r)) {
+		if c.ID != "" && r.ID != c.ID {
+			continue
+		}
+		if !c.OnlyWaiting || m.st.IsWaiting(r) {
 			stopped = m.stopRun(*r)
 		}
 	}
+
 	if stopped == nil && c.ID != "" {
 		return nil, ErrRunNotFound
 	}
@@ -255,6 +288,7 @@ func (c MarkSucceeded) apply(m *Machine) (any, error) {
 	if !ok {
 		return nil, ErrJobNotFound
 	}
+
 	m.countRunResult(c.Job, e.State.LatestRunID, core.StateSucceeded)
 	m.startDependents(c.Job)
 	return nil, nil
@@ -265,9 +299,11 @@ func (c ImportHistory) apply(m *Machine) (any, error) {
 	if !ok {
 		return nil, ErrJobNotFound
 	}
-	if e.State.LatestRunID != "" && !e.State.Stage.IsCopy() || e.Workflow != nil {
+	hasRunHere := e.State.LatestRunID != "" && !e.State.Stage.IsCopy()
+	if hasRunHere || e.Workflow != nil {
 		return nil, conflictError("History can be imported only for a job that has not run on this cluster yet.")
 	}
+
 	size := 0
 	for _, r := range c.Runs {
 		size += state.RowSize(r)
@@ -275,6 +311,7 @@ func (c ImportHistory) apply(m *Machine) (any, error) {
 	if err := m.admitRows(size); err != nil {
 		return nil, err
 	}
+
 	for _, r := range e.History {
 		if r.Reason == core.ByImport {
 			m.st.RemoveRun(r)
@@ -285,10 +322,11 @@ func (c ImportHistory) apply(m *Machine) (any, error) {
 			m.st.PutRun(r)
 		}
 	}
-	m.updateJobState(c.Job, func(st *core.JobState) {
-		st.JobCounters = c.Counters
-		st.LatestRunID = ""
-		st.SucceededTick = 0
+
+	m.updateJobState(c.Job, func(progress *core.JobState) {
+		progress.JobCounters = c.Counters
+		progress.LatestRunID = ""
+		progress.SucceededTick = 0
 	})
 	m.jobs.jobs.add(c.Job)
 	return nil, nil
@@ -299,32 +337,42 @@ func (c SetJobStage) apply(m *Machine) (any, error) {
 	if !ok {
 		return nil, ErrJobNotFound
 	}
-	if !e.Paused && (c.Stage.IsCopy() || c.HandledUntil != 0) || c.HandledUntil != 0 && e.State.LatestRunID != "" {
+
+	replacesProgress := c.HandledUntil != 0
+	needsPause := c.Stage.IsCopy() || replacesProgress
+	wouldLoseProgress := replacesProgress && e.State.LatestRunID != ""
+	if (needsPause && !e.Paused) || wouldLoseProgress {
 		return nil, conflictError("The job is in use on this cluster. Pause it and import its history first.")
 	}
-	st := e.State
-	st.Stage = c.Stage
-	if c.HandledUntil != 0 {
-		st.HandledUntil = c.HandledUntil
-		st.SucceededParents = nil
+
+	progress := e.State
+	progress.Stage = c.Stage
+	if replacesProgress {
+		progress.HandledUntil = c.HandledUntil
+		progress.SucceededParents = nil
 		for _, parent := range e.Parents {
 			if slices.Contains(c.SucceededParents, parent) {
-				st.SucceededParents = append(st.SucceededParents, parent)
+				progress.SucceededParents = append(progress.SucceededParents, parent)
 			}
 		}
 	}
-	m.st.PutJobState(c.Job, st)
+	m.st.PutJobState(c.Job, progress)
 	return nil, nil
 }
 
 func (c ReportTask) apply(m *Machine) (any, error) {
 	found, task, ok := m.st.RunOfTask(c.Task)
-	if !ok || found.EndedAt != 0 || task.EndedAt != 0 && (!found.AwaitingReport || task != found.Tasks[len(found.Tasks)-1]) {
+	if !ok || found.EndedAt != 0 {
+		return nil, ErrRunNotFound
+	}
+	// A task that has terminated may still report if it is the latest task of an asynchronous job.
+	if task.EndedAt != 0 && !isAwaitingReportOf(found, task) {
 		return nil, ErrRunNotFound
 	}
 	if j, _ := m.st.TaskOf(found); j == nil {
 		return nil, ErrJobNotFound
 	}
+
 	// When the store is full, reject progress reports but accept results. A progress report can be sent again, whereas
 	// a result must not be lost.
 	if c.StatusCode == nil && c.Outputs == nil {
@@ -332,19 +380,36 @@ func (c ReportTask) apply(m *Machine) (any, error) {
 			return nil, err
 		}
 	}
+
 	r := *found
-	r.Processed, r.ReportedStatus = r.Processed+c.Processed, cmp.Or(c.StatusCode, r.ReportedStatus)
+	r.Processed += c.Processed
+	r.ReportedStatus = cmp.Or(c.StatusCode, r.ReportedStatus)
 	if r.Element != nil {
-		element := *r.Element
-		element.Outputs = map[string]core.Value{}
-		maps.Copy(element.Outputs, r.Element.Outputs)
-		maps.Copy(element.Outputs, c.Outputs)
-		if encoded, err := core.EncodeJSON(element.Outputs); err != nil || len(encoded) > MaxOutputBytes {
-			return nil, &core.Error{Kind: core.TooLarge,
-				Message: fmt.Sprintf("The outputs of a task must not exceed %d bytes in total.", MaxOutputBytes)}
+		element, err := withOutputs(*r.Element, c.Outputs)
+		if err != nil {
+			return nil, err
 		}
-		r.Element = &element
+		r.Element = element
 	}
 	m.putRun(r)
 	return nil, nil
+}
+
+// isAwaitingReportOf reports whether a run waits for the result of a terminated task.
+func isAwaitingReportOf(r *core.Run, task core.Attempt) bool {
+	return r.AwaitingReport && task == r.Tasks[len(r.Tasks)-1]
+}
+
+// withOutputs returns a copy of an element to which the outputs have been added. It fails if they exceed MaxOutputBytes.
+func withOutputs(element core.Element, outputs map[string]core.Value) (*core.Element, error) {
+	merged := map[string]core.Value{}
+	maps.Copy(merged, element.Outputs)
+	maps.Copy(merged, outputs)
+	if encoded, err := core.EncodeJSON(merged); err != nil || len(encoded) > MaxOutputBytes {
+		return nil, &core.Error{Kind: core.TooLarge,
+			Message: fmt.Sprintf("The outputs of a task must not exceed %d bytes in total.", MaxOutputBytes)}
+	}
+
+	element.Outputs = merged
+	return &element, nil
 }

@@ -20,6 +20,7 @@ func (m *Machine) runSchedule(key core.JobKey) {
 		if e.Schedule != nil && !e.Paused {
 			due = e.Schedule.NextDue(&e.State)
 		}
+
 		switch {
 		case due == 0:
 			m.timers.cancel(timerJob, string(key))
@@ -44,16 +45,18 @@ func (m *Machine) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
 	case core.CatchUpNone:
 		return max(m.termStartedAt, m.now-missedAfterMs), core.SkipNoLeader
 	case core.CatchUpAll:
-		from := m.now + 1
 		if m.countScheduledTimes(s, s.Next(handledUntil), m.now) < maxCatchUp {
 			return 0, ""
 		}
+
+		from := m.now + 1
 		for range maxCatchUp {
 			from = s.Last(handledUntil, from-1)
 		}
 		m.batchLimit.Spend(state.MaxEffort / 4)
 		return from, core.SkipLimit
 	}
+
 	if m.st.BlockingRun(e) != nil && s.Next(handledUntil) >= m.termStartedAt {
 		return s.Last(handledUntil, m.now), core.SkipConcurrency
 	}
@@ -71,58 +74,67 @@ func (m *Machine) countScheduledTimes(s *core.Schedule, after, until core.Timest
 
 // resetTriggers updates a job's state so that new or resumed triggers apply only to the future.
 //
-// As in Chronos, the latest scheduled time still runs if a new interval starts after st.HandledUntil, or if a new
+// As in Chronos, the latest scheduled time still runs if a new interval starts after progress.HandledUntil, or if a new
 // definition enables the job.
-func (m *Machine) resetTriggers(old, j *core.Job, st *core.JobState, ch *JobChange) {
-	resumed := old.Paused && !j.Paused && st.Stage != core.StageHeldNew
+func (m *Machine) resetTriggers(old, j *core.Job, progress *core.JobState, change *JobChange) {
+	isNew := progress.StartedTick == 0
+	resumed := old.Paused && !j.Paused && progress.Stage != core.StageHeldNew
+	wasMigrating := progress.Stage == core.StageCopied || progress.Stage == core.StageHeldOld
+	gainsParents := len(old.Parents) == 0 && len(j.Parents) > 0
 	switch {
-	case resumed && (st.Stage == core.StageCopied || st.Stage == core.StageHeldOld):
-		st.StartedTick = m.jobs.tick()
-	case st.StartedTick == 0 || resumed || len(old.Parents) == 0 && len(j.Parents) > 0:
-		m.forgetParentSuccesses(st)
+	case resumed && wasMigrating:
+		progress.StartedTick = m.jobs.tick()
+	case isNew || resumed || gainsParents:
+		m.forgetParentSuccesses(progress)
 	}
-	s := j.Schedule
-	if s == nil {
+
+	schedule := j.Schedule
+	if schedule == nil {
 		return
 	}
+
 	var runsLatest bool
 	switch {
-	case old.Schedule == nil || old.Schedule.Timing != s.Timing:
-		st.ScheduledRuns = 0
+	case old.Schedule == nil || old.Schedule.Timing != schedule.Timing:
+		progress.ScheduledRuns = 0
 		// If this change removes another job, j may have inherited that job's schedule, whose latest time has run.
-		runsLatest = ch.Remove == nil && s.Interval != "" && s.Next(0) > st.HandledUntil
+		runsLatest = change.Remove == nil && schedule.Interval != "" && schedule.Next(0) > progress.HandledUntil
 	case resumed:
-		runsLatest = j.Rules().CatchesUpWhenEnabled && !ch.Resume
+		runsLatest = j.Rules().CatchesUpWhenEnabled && !change.Resume
 	default:
 		return
 	}
+
 	from := m.now
-	if runsLatest && !st.Stage.IsCopy() {
-		latest := s.Last(st.HandledUntil, m.now)
-		if latest != 0 && (s.DeadlineMs == 0 || m.now < latest.Add(ms(s.DeadlineMs))) {
+	if runsLatest && !progress.Stage.IsCopy() {
+		latest := schedule.Last(progress.HandledUntil, m.now)
+		isWithinDeadline := schedule.DeadlineMs == 0 || m.now < latest.Add(ms(schedule.DeadlineMs))
+		if latest != 0 && isWithinDeadline {
 			from = latest - 1
 		}
 	}
-	st.HandledUntil = max(st.HandledUntil, from)
+	progress.HandledUntil = max(progress.HandledUntil, from)
 }
 
 // skipMigratedTimes handles the scheduled times that passed while a job was paused for a migration. If the old scheduler
 // may have run them, they count as repetitions. After a handover, the latest one stays due.
 func (m *Machine) skipMigratedTimes(e *state.JobEntry) {
-	s := e.Schedule
-	if s == nil || s.NextDue(&e.State) == 0 {
+	schedule := e.Schedule
+	if schedule == nil || schedule.NextDue(&e.State) == 0 {
 		return
 	}
-	st := e.State
+
+	progress := e.State
 	var last core.Timestamp
-	switch st.Stage {
+	switch progress.Stage {
 	case core.StageCopied, core.StageHeldOld:
-		last = s.AssumeRuns(&st, m.now)
+		last = schedule.AssumeRuns(&progress, m.now)
 	case core.StageHeldNew:
-		last = s.Last(st.HandledUntil, m.now) - 1
+		last = schedule.Last(progress.HandledUntil, m.now) - 1
 	}
-	if last >= s.NextDue(&e.State) {
-		m.st.PutJobState(e.Key, st)
+
+	if last >= schedule.NextDue(&e.State) {
+		m.st.PutJobState(e.Key, progress)
 		m.skipUntil(e, last, core.SkipMigration)
 	}
 }
@@ -131,19 +143,24 @@ func (m *Machine) skipMigratedTimes(e *state.JobEntry) {
 // whether it changed anything. The repair happens only when a user resumes the job or changes its timing. The scheduler
 // cannot know whether that leader's clock or its own clock is wrong, so rewinding automatically could start two runs
 // for one scheduled time.
-func (m *Machine) rewindSchedule(old, j *core.Job, st *core.JobState, resume bool) bool {
-	if j.Schedule == nil || !st.IsAheadOf(m.now) {
+func (m *Machine) rewindSchedule(old, j *core.Job, progress *core.JobState, resume bool) bool {
+	if j.Schedule == nil || !progress.IsAheadOf(m.now) {
 		return false
 	}
+
 	isRetimed := old.Schedule == nil || old.Schedule.Timing != j.Schedule.Timing
-	if isResumed := resume || old.Paused && !j.Paused; !isResumed && !isRetimed {
+	isUnpaused := old.Paused && !j.Paused
+	if !resume && !isUnpaused && !isRetimed {
 		return false
 	}
-	st.HandledUntil = m.now
+	progress.HandledUntil = m.now
+
 	// If the interval has no explicit start, it starts at Since, which the leader with the wrong clock may have set.
-	if s := *j.Schedule; s.Since > m.now {
-		if s.Since = m.now; s.Compile() == nil {
-			j.Schedule = &s
+	if j.Schedule.Since > m.now {
+		rewound := *j.Schedule
+		rewound.Since = m.now
+		if rewound.Compile() == nil {
+			j.Schedule = &rewound
 		}
 	}
 	return true

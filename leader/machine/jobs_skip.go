@@ -34,6 +34,7 @@ func (m *Machine) isStartPostponed(e *state.JobEntry) bool {
 	return e.CatchUp == core.CatchUpAll
 }
 
+// manualSkipReason returns the reason why a run that was requested with SkipIfBusy is skipped, or "" if it may start.
 func (m *Machine) manualSkipReason(e *state.JobEntry) (reason string) {
 	if e.Paused {
 		return core.SkipDisabled
@@ -52,17 +53,22 @@ func (m *Machine) runOrSkipDue(e *state.JobEntry, due core.Timestamp) bool {
 		m.skipUntil(e, expired, core.SkipDeadline)
 		return true
 	}
+
 	if from, reason := m.catchUpFrom(e); due < from {
 		m.skipUntil(e, from-1, reason)
 		return true
 	}
+
 	switch reason := m.skipReason(e); {
 	case reason == core.SkipConcurrency && m.isStartPostponed(e):
 		return false
 	case reason != "":
 		m.skipUntil(e, due, reason)
 	default:
-		m.updateJobState(e.Key, func(st *core.JobState) { st.HandledUntil, st.ScheduledRuns = due, st.ScheduledRuns+1 })
+		m.updateJobState(e.Key, func(progress *core.JobState) {
+			progress.HandledUntil = due
+			progress.ScheduledRuns++
+		})
 		m.startRun(e.Key, core.Run{Reason: core.BySchedule, ScheduledAt: due})
 		m.measure(RunFired, due)
 	}
@@ -71,15 +77,23 @@ func (m *Machine) runOrSkipDue(e *state.JobEntry, due core.Timestamp) bool {
 
 // skipUntil skips all pending scheduled times up to and including the given time. At least one such time must exist.
 func (m *Machine) skipUntil(e *state.JobEntry, until core.Timestamp, reason string) {
-	s, after := e.Schedule, e.State.HandledUntil
-	skip := core.Skip{Reason: reason, First: s.Next(after), Last: s.Last(after, until),
-		Count: m.countScheduledTimes(s, after, until)}
-	m.updateJobState(e.Key, func(st *core.JobState) { st.HandledUntil = skip.Last })
+	schedule, after := e.Schedule, e.State.HandledUntil
+	skip := core.Skip{
+		Reason: reason,
+		First:  schedule.Next(after),
+		Last:   schedule.Last(after, until),
+		Count:  m.countScheduledTimes(schedule, after, until),
+	}
+
+	m.updateJobState(e.Key, func(progress *core.JobState) { progress.HandledUntil = skip.Last })
 	m.recordSkip(e.Key, skip, skip.Last)
 }
 
 // recordSkip records skipped runs and publishes an event for them. The scheduled argument is 0 for a manual run.
 func (m *Machine) recordSkip(key core.JobKey, skip core.Skip, scheduled core.Timestamp) {
-	m.updateJobState(key, func(st *core.JobState) { st.LastSkip, st.Skipped = &skip, st.Skipped+skip.Count })
+	m.updateJobState(key, func(progress *core.JobState) {
+		progress.LastSkip = &skip
+		progress.Skipped += skip.Count
+	})
 	m.publishJob(core.RunSkipped, key, core.JobEvent{Reason: skip.Reason, Scheduled: scheduled, Skipped: &skip})
 }

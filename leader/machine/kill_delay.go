@@ -20,16 +20,20 @@ func (StoppingSubscribers) event() {}
 // kill, first until the registered gateways have removed the instance, and then for the kill delay. The old argument is
 // the instance's previous row.
 func (m *Machine) announceStop(old, i *core.Instance) {
-	if old.Condition != core.Running && i.Condition != core.Running || old.IsTerminating() || !i.IsTerminating() ||
-		i.Spec.IsRun() {
+	wasOrIsRunning := old.Condition == core.Running || i.Condition == core.Running
+	beginsToTerminate := !old.IsTerminating() && i.IsTerminating()
+	if !wasOrIsRunning || !beginsToTerminate || i.Spec.IsRun() {
 		return
 	}
+
 	m.publishStop(i)
+
 	// No delay is needed if the task is already terminating, or has only just started running and has received no
 	// traffic.
 	if old.Condition != i.Condition {
 		return
 	}
+
 	if m.hasAwaitedGateway() && m.mayReceiveTraffic(i) {
 		m.holdKill(i)
 		return
@@ -43,7 +47,8 @@ func (m *Machine) announceStop(old, i *core.Instance) {
 // announceInheritedStop repeats the announcement of a kill that the previous leader did not complete, because the
 // gateways may have missed it. Without a registered gateway, a new leader kills the instance immediately.
 func (m *Machine) announceInheritedStop(i *core.Instance) {
-	if i.Condition == core.Running && i.IsTerminating() && !i.Spec.IsRun() && m.hasAwaitedGateway() && m.mayReceiveTraffic(i) {
+	hasPendingKill := i.Condition == core.Running && i.IsTerminating() && !i.Spec.IsRun()
+	if hasPendingKill && m.hasAwaitedGateway() && m.mayReceiveTraffic(i) {
 		m.publishStop(i)
 		m.holdKill(i)
 	}
@@ -54,6 +59,7 @@ func (m *Machine) publishStop(i *core.Instance) {
 	for n := range i.Tasks {
 		body.TaskIDs[n] = i.Tasks[n].ID
 	}
+
 	m.publish(core.EventInstanceStopping, i.Spec, body)
 	m.gateways.lastStop = core.EventPosition{Batch: m.b.Seq, Index: uint32(len(m.b.Events))}
 }
@@ -74,6 +80,7 @@ func (m *Machine) killDelayOf(i *core.Instance) (delay time.Duration) {
 	if m.connectionOf(i).engine != core.Mesos || !m.mayReceiveTraffic(i) {
 		return 0
 	}
+
 	spec, _ := m.specFor(i)
 	if m.hasStoppingSubscribers || m.now < m.termStartedAt+assumeSubscribersMs {
 		var isSet bool
@@ -82,6 +89,7 @@ func (m *Machine) killDelayOf(i *core.Instance) (delay time.Duration) {
 			delay = ms(m.cfg.KillDelayMs)
 		}
 	}
+
 	if m.cfg.EndpointDelayMs > 0 && m.mayHaveService(spec) {
 		delay = max(delay, ms(m.cfg.EndpointDelayMs))
 	}
@@ -92,7 +100,10 @@ func (m *Machine) killDelayOf(i *core.Instance) (delay time.Duration) {
 // that version or from a later one.
 func (m *Machine) mayHaveService(spec core.RunSpec) bool {
 	current, ok := m.st.Spec(spec.SpecID())
-	return ok && (current.SpecLabels()[core.LabelService] != core.ServiceNone || spec.SpecLabels()[core.LabelService] != core.ServiceNone)
+	if !ok {
+		return false
+	}
+	return current.SpecLabels()[core.LabelService] != core.ServiceNone || spec.SpecLabels()[core.LabelService] != core.ServiceNone
 }
 
 // onKillDelayTimer queues the kill of an instance whose delay has expired, once its running requests have finished.
@@ -102,12 +113,13 @@ func (m *Machine) onKillDelayTimer(id core.InstanceID) {
 		return
 	}
 	delete(m.gateways.drainUntil, id)
+
 	i, ok := m.st.Instance(id)
 	if !ok {
 		return
 	}
-	if q := &m.connectionOf(i).kills; q.delayed[id] {
-		delete(q.delayed, id)
-		q.add(i)
+	if kills := &m.connectionOf(i).kills; kills.delayed[id] {
+		delete(kills.delayed, id)
+		kills.add(i)
 	}
 }

@@ -9,18 +9,29 @@ import (
 // startReadinessProbes starts the readiness checks of a running instance that has not passed them. Unlike in Marathon,
 // the checks do not depend on a deployment, because an instance must not serve just because its deployment is gone.
 func (m *Machine) startReadinessProbes(i *core.Instance, app *core.App) {
-	for n, rc := range app.ReadinessChecks {
+	for n, check := range app.ReadinessChecks {
 		key := probeKey{instance: i.ID, check: n, readiness: true}
 		if i.IsReady || m.activeProbes[key] {
 			continue
 		}
+
 		m.activeProbes[key] = true
-		host, port := readinessTarget(app, i, rc.PortName)
-		m.b.Probes = append(m.b.Probes, Probe{Readiness: true, Instance: i.ID, Task: i.Tasks[0].ID, Check: n,
-			Name: rc.Name, Protocol: rc.Protocol,
-			Host: host, Port: port, Path: rc.Path, ReadyStatusCodes: rc.HTTPStatusCodesForReady,
-			PreserveResponse: rc.PreserveLastResponse,
-			IntervalMs:       int64(rc.IntervalSeconds) * 1000, TimeoutMs: int64(rc.TimeoutSeconds) * 1000})
+		host, port := readinessTarget(app, i, check.PortName)
+		m.b.Probes = append(m.b.Probes, Probe{
+			Readiness:        true,
+			Instance:         i.ID,
+			Task:             i.Tasks[0].ID,
+			Check:            n,
+			Name:             check.Name,
+			Protocol:         check.Protocol,
+			Host:             host,
+			Port:             port,
+			Path:             check.Path,
+			ReadyStatusCodes: check.HTTPStatusCodesForReady,
+			PreserveResponse: check.PreserveLastResponse,
+			IntervalMs:       int64(check.IntervalSeconds) * 1000,
+			TimeoutMs:        int64(check.TimeoutSeconds) * 1000,
+		})
 	}
 }
 
@@ -36,14 +47,24 @@ func readinessTarget(app *core.App, i *core.Instance, name string) (string, int)
 func (m *Machine) handleReadinessReport(r ReadinessReport) {
 	key := probeKey{instance: r.Instance, check: 0, readiness: true}
 	i, ok := m.st.Instance(r.Instance)
-	if !ok || !m.activeProbes[key] || len(i.Tasks) == 0 || i.Tasks[0].ID != r.Task {
+	if !ok || !m.activeProbes[key] || !isCurrentTask(i, r.Task) {
 		return
 	}
-	m.st.SetReadiness(state.Readiness{Name: r.Name, Task: r.Task, Instance: r.Instance, Ready: r.Ready, At: m.now,
-		LastStatus: r.Status, ContentType: r.ContentType, Body: r.Body})
+
+	m.st.SetReadiness(state.Readiness{
+		Name:        r.Name,
+		Task:        r.Task,
+		Instance:    r.Instance,
+		Ready:       r.Ready,
+		At:          m.now,
+		LastStatus:  r.Status,
+		ContentType: r.ContentType,
+		Body:        r.Body,
+	})
 	if !r.Ready {
 		return
 	}
+
 	m.stopProbe(key)
 	ready := i.Clone()
 	ready.IsReady = true

@@ -49,8 +49,10 @@ type reservationIndex struct {
 }
 
 func newReservationIndex() reservationIndex {
-	return reservationIndex{instancesByID: make(map[string][]core.InstanceID),
-		emptySince: make(map[string]core.Timestamp)}
+	return reservationIndex{
+		instancesByID: make(map[string][]core.InstanceID),
+		emptySince:    make(map[string]core.Timestamp),
+	}
 }
 
 // startUnreserve starts tracking the release of an instance's reservation.
@@ -59,6 +61,7 @@ func (m *Machine) startUnreserve(i *core.Instance) {
 	if _, known := m.reservations.pendingUnreserve.Get(key); known {
 		return
 	}
+
 	m.reservations.pendingUnreserve.Set(key, &pendingRelease{id: i.ID, role: i.Role, since: m.now})
 	// Revive offers, because a filter from an earlier decline may otherwise suppress the agent's offers for minutes.
 	m.connectionOf(i).role(i.Role).needsRevive = true
@@ -91,11 +94,16 @@ func (m *Machine) releaseReservations(o *offers.Offer) []offers.Operation {
 	cleanup := offers.ReconcileReservations(m.isOwnReservation, o, func(id string) *core.Instance {
 		i, ok := m.ownerOfOffered(o, id)
 		// Keep a reservation whose owner is unreadable, or that may still have volumes.
-		if m.isOwnerUnreadable(id) || !ok && !m.isEmptyReservation(o, id) {
-			return &core.Instance{Condition: core.Running}
+		keep := &core.Instance{Condition: core.Running}
+		if m.isOwnerUnreadable(id) {
+			return keep
+		}
+		if !ok && !m.isEmptyReservation(o, id) {
+			return keep
 		}
 		return i
 	})
+
 	for _, r := range cleanup.Released {
 		m.recordRelease(r)
 	}
@@ -120,6 +128,7 @@ func (m *Machine) recordRelease(r offers.Released) {
 		m.expunge(i)
 		return
 	}
+
 	release.missingSince = 0
 	if r.AllVolumes {
 		release.releasedAt = m.now
@@ -136,14 +145,18 @@ func (m *Machine) checkMissingReservations(o *offers.Offer, offered []string) {
 		if !strings.HasPrefix(key, o.Agent.ID+"/") {
 			return false
 		}
+
 		i, ok := m.st.Instance(release.id)
-		if !ok || release.role != o.Role && o.Role != "" || slices.Contains(offered, i.Reservation.ID) {
+		isOtherRole := o.Role != "" && release.role != o.Role
+		if !ok || isOtherRole || slices.Contains(offered, i.Reservation.ID) {
 			return true
 		}
+
 		switch {
-		case release.releasedAt != 0 && o.ReceivedAt >= release.releasedAt+releaseDelayMs:
-			gone = append(gone, i)
 		case release.releasedAt != 0:
+			if o.ReceivedAt >= release.releasedAt+releaseDelayMs {
+				gone = append(gone, i)
+			}
 		case release.missingSince == 0:
 			release.missingSince = o.ReceivedAt
 			m.timers.set(timerUnreserve, key, m.now+missingTimeoutMs)
@@ -152,6 +165,7 @@ func (m *Machine) checkMissingReservations(o *offers.Offer, offered []string) {
 		}
 		return true
 	})
+
 	for _, i := range gone {
 		m.expunge(i)
 	}
@@ -168,6 +182,7 @@ func (m *Machine) onUnreserveTimer(key string) {
 	if !ok {
 		return
 	}
+
 	deadline := max(release.since, release.releasedAt) + unofferedTimeoutMs
 	// A released or unused reservation can be forgotten, because it holds no data as far as the scheduler knows.
 	canForget := release.releasedAt != 0 || i.Reservation.IsUnused
@@ -176,10 +191,12 @@ func (m *Machine) onUnreserveTimer(key string) {
 		canForget = true
 		deadline = release.since + unofferedOrphanTimeoutMs
 	}
+
 	if canForget && m.now >= deadline && m.connectionOf(i).connected {
 		m.expunge(i)
 		return
 	}
+
 	m.connectionOf(i).role(release.role).needsRevive = true
 	if canForget {
 		m.timers.set(timerUnreserve, key, max(deadline, m.now+missingTimeoutMs))
@@ -196,7 +213,10 @@ func (m *Machine) armReservation(i *core.Instance) {
 // when they are offered again, and the next reconciliation of the spec creates a replacement.
 func (m *Machine) onReservationTimer(id core.InstanceID) {
 	i, ok := m.st.Instance(id)
-	if ok && i.Reservation != nil && i.Reservation.IsUnused && !i.IsLaunched() {
+	if !ok || i.IsLaunched() {
+		return
+	}
+	if i.Reservation != nil && i.Reservation.IsUnused {
 		m.setGoal(i, core.GoalDecommissioned, "ReservationTimeout")
 	}
 }
@@ -205,18 +225,22 @@ func (m *Machine) onReservationTimer(id core.InstanceID) {
 // usually has the ID of its instance. The IDs differ if an old Marathon release created the reservation, or if the
 // reservation is orphaned and its original instance now runs elsewhere.
 func (m *Machine) instanceOfReservation(id string, volumes []core.Volume) (*core.Instance, bool) {
+	hasVolumes := func(i *core.Instance) bool { return len(volumes) == 0 || i.Reservation.HasVolumeOf(volumes) }
+
 	own, known := m.st.Instance(core.InstanceID(id))
-	if known && (len(volumes) == 0 || own.Reservation.HasVolumeOf(volumes)) {
+	if known && hasVolumes(own) {
 		return own, true
 	}
+
 	for _, other := range m.reservations.instancesByID[id] {
-		if i, ok := m.st.Instance(other); ok && (len(volumes) == 0 || i.Reservation.HasVolumeOf(volumes)) {
+		if i, ok := m.st.Instance(other); ok && hasVolumes(i) {
 			return i, true
 		}
 	}
 	return own, known
 }
 
+// ownerOfOffered returns the instance that owns a reservation in an offer.
 func (m *Machine) ownerOfOffered(o *offers.Offer, id string) (*core.Instance, bool) {
 	r, _ := offers.ReconstructReservation(m.isOwnReservation, o, id)
 	return m.instanceOfReservation(id, r.Volumes)
@@ -232,6 +256,7 @@ func (m *Machine) indexReservation(old, i *core.Instance) {
 		return i.Reservation.ID
 	}
 	oldID, newID := customID(old), customID(i)
+
 	if oldID != "" && oldID != newID {
 		m.reservations.instancesByID[oldID] = slices.DeleteFunc(m.reservations.instancesByID[oldID],
 			func(id core.InstanceID) bool { return id == old.ID })
@@ -239,6 +264,7 @@ func (m *Machine) indexReservation(old, i *core.Instance) {
 			delete(m.reservations.instancesByID, oldID)
 		}
 	}
+
 	if newID != "" && !slices.Contains(m.reservations.instancesByID[newID], i.ID) {
 		m.reservations.instancesByID[newID] = append(m.reservations.instancesByID[newID], i.ID)
 	}

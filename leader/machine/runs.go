@@ -28,23 +28,29 @@ const (
 // startRun stores a new run of a job. Settle creates its instance.
 func (m *Machine) startRun(key core.JobKey, r core.Run) *core.Run {
 	e := m.job(key)
-	r.Job, r.Version, r.CreatedAt = key, e.Version, m.now
 	started := m.jobs.tick()
+	r.Job = key
+	r.Version = e.Version
+	r.CreatedAt = m.now
+
 	nonce := started
 	if r.Reason == core.BySchedule {
 		nonce = 0 // every leader must derive the same ID for a scheduled time
 	}
-	for taken := true; taken; nonce++ {
+	for ; ; nonce++ {
 		r.ID = core.NewRunID(e.Job, cmp.Or(r.ScheduledAt, r.CreatedAt), nonce)
-		if _, taken = e.Run(r.ID); !taken {
-			_, taken = m.st.LiveRun(r.Path())
+		_, isUsedByJob := e.Run(r.ID)
+		_, isPathUsed := m.st.LiveRun(r.Path())
+		if !isUsedByJob && !isPathUsed {
+			break
 		}
 	}
-	m.updateJobState(key, func(st *core.JobState) {
-		st.LatestRunID = r.ID
-		st.StartedTick = started
-		st.SucceededTick = 0
-		st.SucceededParents = nil
+
+	m.updateJobState(key, func(progress *core.JobState) {
+		progress.LatestRunID = r.ID
+		progress.StartedTick = started
+		progress.SucceededTick = 0
+		progress.SucceededParents = nil
 	})
 	m.publishRun(core.RunStarted, &r, core.JobEvent{})
 	if e.Workflow != nil {
@@ -69,28 +75,39 @@ func (m *Machine) settleRun(path core.PathID) {
 		m.stopOrphans(path)
 		return
 	}
-	j, t := m.st.TaskOf(r)
-	switch i := m.st.InstanceOfRun(r); {
+
+	j, task := m.st.TaskOf(r)
+	i := m.st.InstanceOfRun(r)
+	switch {
 	case j == nil:
 		if i != nil && !i.IsLaunched() {
 			m.setGoal(i, core.GoalDecommissioned, killReasonStopped)
 		}
 	case r.Terminating:
 		m.settleTerminatingRun(r)
-	case t == nil:
+	case task == nil:
 		m.settleWorkflow(j.Workflow, r)
 	case r.AwaitingReport:
-		m.settleReport(r, t)
+		m.settleReport(r, task)
 	case i != nil && i.IsLaunched():
-		if t.TimeoutMs > 0 && i.Condition == core.Running && m.hasTimePassed(r, i.ActiveSince.Add(ms(t.TimeoutMs))) {
+		hasTimeLimit := task.TimeoutMs > 0 && i.Condition == core.Running
+		if hasTimeLimit && m.hasTimePassed(r, i.ActiveSince.Add(ms(task.TimeoutMs))) {
 			m.killToRestart(i, killReasonTimeLimit)
 		}
+	default:
+		m.settleWaitingRun(r, j, task, i)
+	}
+}
+
+// settleWaitingRun reconciles a run that has no launched task. The argument j is the run's version of the job, and i is
+// the run's waiting instance, or nil if it has none yet.
+func (m *Machine) settleWaitingRun(r *core.Run, j *core.Job, task *core.JobTask, i *core.Instance) {
+	switch {
 	case j.Rules().FollowsJob && m.job(r.Job).Paused:
 		m.stopDisabledRun(r, j)
 	case j.Rules().FollowsJob && r.Version != m.job(r.Job).Version:
-		m.updateWaitingRun(*r, t)
-	case j.Rules().ExpiresWaitingRuns && r.Reason == core.BySchedule && r.Attempts == 0 && j.Schedule != nil && j.Schedule.DeadlineMs > 0 &&
-		m.hasTimePassed(r, r.ScheduledAt.Add(ms(j.Schedule.DeadlineMs))):
+		m.updateWaitingRun(*r, task)
+	case hasStartingDeadline(r, j) && m.hasTimePassed(r, r.ScheduledAt.Add(ms(j.Schedule.DeadlineMs))):
 		m.finishRun(*r, core.StateFailed,
 			fmt.Sprintf("it was not launched within its starting deadline of %v", ms(j.Schedule.DeadlineMs)))
 	case m.st.BlockingTask(r.Job) != "":
@@ -98,32 +115,47 @@ func (m *Machine) settleRun(path core.PathID) {
 			m.setGoal(i, core.GoalDecommissioned, killReasonStopped)
 		}
 	case i == nil:
-		m.enqueueRun(r, t)
+		m.enqueueRun(r, task)
 	}
+}
+
+// isUnattemptedScheduledRun reports whether a run was started by its job's schedule and has not completed an attempt.
+func isUnattemptedScheduledRun(r *core.Run) bool {
+	return r.Reason == core.BySchedule && r.Attempts == 0
+}
+
+// hasStartingDeadline reports whether a waiting run fails unless it is launched within the deadline of its schedule.
+func hasStartingDeadline(r *core.Run, j *core.Job) bool {
+	hasDeadline := j.Schedule != nil && j.Schedule.DeadlineMs > 0
+	return hasDeadline && j.Rules().ExpiresWaitingRuns && isUnattemptedScheduledRun(r)
 }
 
 // stopDisabledRun stops a waiting run of a paused job. The argument j is the run's version of the job.
 func (m *Machine) stopDisabledRun(r *core.Run, j *core.Job) {
 	e := m.job(r.Job)
-	if e.Rules().StaysDue && r.Reason == core.BySchedule && r.Attempts == 0 && e.State.ScheduledRuns > 0 &&
-		e.Schedule != nil && j.Schedule != nil && e.Schedule.Timing == j.Schedule.Timing {
-		m.updateJobState(r.Job, func(st *core.JobState) {
-			st.HandledUntil-- // the latest scheduled time is due again, because no task was launched for it
-			st.ScheduledRuns--
+	hasSameTiming := e.Schedule != nil && j.Schedule != nil && e.Schedule.Timing == j.Schedule.Timing
+	usedScheduledTime := isUnattemptedScheduledRun(r) && e.State.ScheduledRuns > 0
+	if e.Rules().StaysDue && hasSameTiming && usedScheduledTime {
+		m.updateJobState(r.Job, func(progress *core.JobState) {
+			progress.HandledUntil-- // the latest scheduled time is due again, because no task was launched for it
+			progress.ScheduledRuns--
 		})
 	}
+
 	m.finishRun(*r, core.StateStopped, "the job was disabled")
 }
 
 // updateWaitingRun switches a waiting run from the task old to the current version of its job.
 func (m *Machine) updateWaitingRun(r core.Run, old *core.JobTask) {
 	e := m.job(r.Job)
+
 	// Arguments are part of the command, and their author's permissions were checked only against the old task.
 	privileges := func(t *core.JobTask) []any { return []any{t.User, t.Container, t.Networks, t.Executor, t.Fetch} }
 	if r.Arguments != "" && !reflect.DeepEqual(privileges(old), privileges(e.Task)) {
 		m.finishRun(r, core.StateStopped, "the job's user, container, executor or files changed; start it again with the arguments")
 		return
 	}
+
 	if i := m.st.InstanceOfRun(&r); i != nil {
 		m.setGoal(i, core.GoalDecommissioned, killReasonStopped)
 	}
@@ -141,18 +173,27 @@ func (m *Machine) hasTimePassed(r *core.Run, at core.Timestamp) bool {
 
 // enqueueRun creates the run's instance once its retry delay has passed.
 func (m *Machine) enqueueRun(r *core.Run, t *core.JobTask) {
-	if latest := m.now.Add(ms(max(m.retryPolicy(r, t).MaxDelayMs, maxRelaunchMs))); r.RetryAt > latest {
-		c := *r
-		c.RetryAt = latest // the previous leader's clock was ahead
-		m.putRun(c)
+	longestDelayMs := max(m.retryPolicy(r, t).MaxDelayMs, maxRelaunchMs)
+	if latest := m.now.Add(ms(longestDelayMs)); r.RetryAt > latest {
+		clamped := *r
+		clamped.RetryAt = latest // the previous leader's clock was ahead
+		m.putRun(clamped)
 		return
 	}
 	if !m.hasTimePassed(r, r.RetryAt) {
 		return
 	}
+
 	path := r.Path()
-	m.putInstance(&core.Instance{ID: cmp.Or(r.Instance, core.NewInstanceID(path, m.newUUID())), Spec: path, Version: r.Version,
-		Role: m.cfg.MesosRole, Incarnation: r.Launches, Since: m.now, QueuedAt: m.now})
+	m.putInstance(&core.Instance{
+		ID:          cmp.Or(r.Instance, core.NewInstanceID(path, m.newUUID())),
+		Spec:        path,
+		Version:     r.Version,
+		Role:        m.cfg.MesosRole,
+		Incarnation: r.Launches,
+		Since:       m.now,
+		QueuedAt:    m.now,
+	})
 }
 
 // settleReport finishes the attempt of an asynchronous job once its result has been reported or its timeout has passed.
@@ -180,14 +221,17 @@ func (m *Machine) runSpec(i *core.Instance) *core.App {
 func (m *Machine) launchSpecOfRun(i *core.Instance) *core.App {
 	a := m.st.AppOfRun(i)
 	a.UnreachableStrategy = m.runSpec(i).UnreachableStrategy
-	if r, ok := m.st.LiveRun(i.Spec); ok && r.Element != nil && a.Env != nil {
-		task := i.ID.TaskID(core.AppContainer, i.Incarnation+1)
-		a.Env["STADION_OUTPUT_URL"] = core.EnvValue{Value: fmt.Sprintf("%s?task=%s&token=%s", m.cfg.Jobs.OutputURL,
-			task,
-			m.job(r.Job).At(r.Version).Workflow.Token(task))}
-		if m.cfg.Jobs.OutputCAs != "" {
-			a.Env["STADION_OUTPUT_CA"] = core.EnvValue{Value: m.cfg.Jobs.OutputCAs}
-		}
+
+	r, ok := m.st.LiveRun(i.Spec)
+	if !ok || r.Element == nil || a.Env == nil {
+		return a
+	}
+
+	task := i.ID.TaskID(core.AppContainer, i.Incarnation+1)
+	token := m.job(r.Job).At(r.Version).Workflow.Token(task)
+	a.Env["STADION_OUTPUT_URL"] = core.EnvValue{Value: fmt.Sprintf("%s?task=%s&token=%s", m.cfg.Jobs.OutputURL, task, token)}
+	if m.cfg.Jobs.OutputCAs != "" {
+		a.Env["STADION_OUTPUT_CA"] = core.EnvValue{Value: m.cfg.Jobs.OutputCAs}
 	}
 	return a
 }
@@ -198,9 +242,11 @@ func (m *Machine) applyChronosSettings(path core.PathID, task *offers.TaskInfo) 
 	if !ok || r.Job.Dialect() != core.Chronos {
 		return
 	}
+
 	task.Name = "ChronosTask:" + r.Job.Name()
 	if _, t := m.st.TaskOf(r); t != nil && t.Executor != "" && task.Executor != nil {
-		task.Executor.Command.Value, task.Data = &t.Executor, []byte(t.Data)
+		task.Executor.Command.Value = &t.Executor
+		task.Data = []byte(t.Data)
 	}
 }
 
@@ -211,22 +257,30 @@ func (m *Machine) updateAttempt(old, updated *core.Instance) {
 	status := updated.Tasks[0].Status
 	r, known := m.st.LiveRun(updated.Spec)
 	if known && updated.Condition != old.Condition {
-		m.publishRun(core.RunUpdated, r, core.JobEvent{Attempt: r.Attempts + 1, TaskID: updated.Tasks[0].ID,
-			State: string(status.State), Message: status.Message})
+		m.publishRun(core.RunUpdated, r, core.JobEvent{
+			Attempt: r.Attempts + 1,
+			TaskID:  updated.Tasks[0].ID,
+			State:   string(status.State),
+			Message: status.Message,
+		})
 	}
+
 	if updated.Condition.IsTerminal() {
-		if updated.Goal = core.GoalDecommissioned; wasNeverLaunched(old, status) {
+		updated.Goal = core.GoalDecommissioned
+		if wasNeverLaunched(old, status) {
 			updated.Tasks[0].Condition = core.Scheduled
 		}
 		m.expunge(updated)
 		return
 	}
+
 	if updated.Condition == core.Running && old.ActiveSince == 0 {
 		m.queue.ReturnToken()
 		if known && r.Attempts == 0 {
 			m.measure(RunRunning, r.CreatedAt)
 		}
 	}
+
 	m.putInstance(updated)
 	if updated.Condition == core.Unreachable {
 		m.applyUnreachableStrategy(updated, m.runSpec(updated))
@@ -266,18 +320,26 @@ func (m *Machine) finishLaunch(i *core.Instance) {
 	if t == nil {
 		return
 	}
-	r, attempt := *stored, m.finishedAttempt(i, t)
-	r.Instance, r.Launches = i.ID, i.Incarnation
-	if i.Tasks[0].Condition == core.Scheduled {
+
+	attempt := m.finishedAttempt(i, t)
+	r := *stored
+	r.Instance = i.ID
+	r.Launches = i.Incarnation
+
+	if neverLaunched := i.Tasks[0].Condition == core.Scheduled; neverLaunched {
 		if r.EndedAt == 0 {
+			earlierFailedLaunches := r.Launches - r.Attempts - 1
 			r.Message = attempt.Message
-			r.RetryAt = m.now + core.Timestamp(min((r.Launches-r.Attempts-1)*relaunchStepMs, maxRelaunchMs))
+			r.RetryAt = m.now + core.Timestamp(min(earlierFailedLaunches*relaunchStepMs, maxRelaunchMs))
 		}
 		m.putRun(r)
 		return
 	}
+
 	r.Attempts++
-	r.Tasks = slices.Concat(r.Tasks[max(0, len(r.Tasks)+1-core.MaxAttemptsKept):], []core.Attempt{attempt})
+	keptAttempts := r.Tasks[max(0, len(r.Tasks)+1-core.MaxAttemptsKept):]
+	r.Tasks = slices.Concat(keptAttempts, []core.Attempt{attempt})
+
 	finished := attempt.State == core.TaskFinished && i.KillReason != killReasonTimeLimit
 	switch {
 	case r.EndedAt != 0:
@@ -301,14 +363,19 @@ func (m *Machine) abandonUnreportedRuns(key core.JobKey) {
 	waiting := slices.DeleteFunc(m.job(key).Active(),
 		func(r *core.Run) bool { return !r.AwaitingReport || r.ReportedStatus != nil })
 	slices.SortStableFunc(waiting, func(a, b *core.Run) int { return cmp.Compare(a.CreatedAt, b.CreatedAt) })
-	for _, r := range waiting[:max(0, len(waiting)-max(1, m.cfg.Jobs.MaxRuns/2))] {
+
+	limit := max(1, m.cfg.Jobs.MaxRuns/2)
+	for _, r := range waiting[:max(0, len(waiting)-limit)] {
 		m.finishRun(*r, core.StateStopped, "its task never reported a result")
 	}
 }
 
+// finishedAttempt returns the record of the attempt that ends with the expunging of an instance.
 func (m *Machine) finishedAttempt(i *core.Instance, t *core.JobTask) core.Attempt {
 	a := core.AttemptOf(i)
-	a.EndedAt, a.Message = m.now, strings.ToValidUTF8(a.Message[:min(len(a.Message), maxRunMessageBytes)], "")
+	a.EndedAt = m.now
+	a.Message = strings.ToValidUTF8(a.Message[:min(len(a.Message), maxRunMessageBytes)], "")
+
 	switch {
 	case !i.Condition.IsTerminal():
 		a.Message = fmt.Sprintf("its agent was unreachable for %v", ms(m.cfg.Jobs.UnreachableMs))
@@ -336,28 +403,38 @@ func (m *Machine) retryPolicy(r *core.Run, t *core.JobTask) core.Retry {
 // true if the attempt failed because its agent was lost.
 func (m *Machine) failAttempt(r core.Run, t *core.JobTask, reason string, lost bool) {
 	policy := m.retryPolicy(&r, t)
-	r.RetryAt, r.AwaitingReport, r.ReportedStatus, r.Message = m.now, false, nil, reason
-	if policy.DelayMs > 0 && (!lost || m.job(r.Job).Rules().HasFixedRetryDelay) {
+	r.RetryAt = m.now
+	r.AwaitingReport = false
+	r.ReportedStatus = nil
+	r.Message = reason
+
+	retriesAtOnce := lost && !m.job(r.Job).Rules().HasFixedRetryDelay
+	if policy.DelayMs > 0 && !retriesAtOnce {
 		delay := float64(policy.DelayMs) * math.Pow(max(policy.Factor, 1), float64(r.Failures))
 		r.RetryAt += core.Timestamp(min(delay, float64(policy.MaxDelayMs)))
 	}
-	if !lost || r.Element == nil {
+
+	if isLostElement := lost && r.Element != nil; !isLostElement {
 		r.Failures++
 	}
-	if policy.MaxAttempts > 0 && r.Failures >= policy.MaxAttempts ||
-		policy.DeadlineMs > 0 && r.RetryAt >= r.CreatedAt.Add(ms(policy.DeadlineMs)) {
+	isOutOfAttempts := policy.MaxAttempts > 0 && r.Failures >= policy.MaxAttempts
+	isOutOfTime := policy.DeadlineMs > 0 && r.RetryAt >= r.CreatedAt.Add(ms(policy.DeadlineMs))
+	if isOutOfAttempts || isOutOfTime {
 		m.finishRun(r, core.StateFailed, reason)
 		return
 	}
+
 	for n := failureReportBase; n <= r.Attempts; n *= failureReportBase {
 		if n == r.Attempts {
 			m.publishRun(core.RunFailing, &r, core.JobEvent{Attempt: n, Message: reason})
 			m.log(true, r.Job.Path(), "run %s of job %s has failed %d times in a row: %s", r.ID, r.Job, n, reason)
 		}
 	}
+
 	if r.Element != nil {
 		element := *r.Element
-		element.Outputs, r.Element = nil, &element
+		element.Outputs = nil
+		r.Element = &element
 	}
 	m.putRun(r)
 }
@@ -367,30 +444,39 @@ func (m *Machine) finishRun(r core.Run, result core.RunState, reason string) *co
 	if i := m.st.InstanceOfRun(&r); i != nil {
 		m.setGoal(i, core.GoalDecommissioned, killReasonStopped)
 	}
-	workflow := r.Element == nil && r.Job.Dialect() == core.Workflows
-	if workflow {
+	isWorkflow := r.Element == nil && r.Job.Dialect() == core.Workflows
+	if isWorkflow {
 		m.stopSteps(&r, reason, nil)
 	}
+
 	r.Terminating = m.hasTasks(&r)
-	r.EndedAt, r.Result, r.Message = max(m.now, r.CreatedAt), result, reason
-	r.Instance, r.RetryAt, r.AwaitingReport, r.Paused, r.Stopping = "", 0, false, false, false
+	r.EndedAt = max(m.now, r.CreatedAt)
+	r.Result = result
+	r.Message = reason
+	r.Instance = ""
+	r.RetryAt = 0
+	r.AwaitingReport, r.Paused, r.Stopping = false, false, false
 	ended := m.putRun(r)
+
 	if r.Element != nil {
 		m.countElementResult(ended)
 		return ended
 	}
 	m.countRunResult(r.Job, r.ID, result)
-	kind, body := core.RunFailed, core.JobEvent{State: string(result), Attempt: r.Attempts, Message: reason}
+
+	kind := core.RunFailed
 	if result == core.StateSucceeded {
 		kind = core.RunFinished
 	}
+	body := core.JobEvent{State: string(result), Attempt: r.Attempts, Message: reason}
 	if len(r.Tasks) > 0 {
 		body.TaskID = r.Tasks[len(r.Tasks)-1].TaskID
 	}
-	if workflow {
+	if isWorkflow {
 		m.publishRun(core.WorkflowUpdated, ended, body)
 	}
 	m.publishRun(kind, ended, body)
+
 	m.startDependents(r.Job)
 	return ended
 }
@@ -407,9 +493,12 @@ func (m *Machine) settleTerminatingRun(r *core.Run) {
 	if m.hasTasks(r) {
 		return
 	}
-	c := *r
-	c.Terminating, c.Instance = false, ""
-	m.st.PutRun(&c)
+
+	terminated := *r
+	terminated.Terminating = false
+	terminated.Instance = ""
+	m.st.PutRun(&terminated)
+
 	if r.Element != nil {
 		m.jobs.runs.add(r.Job.RunPath(r.Element.Run))
 	} else {

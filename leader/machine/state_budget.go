@@ -77,8 +77,11 @@ func (m *Machine) exceedsBudget(scope core.Scope, growth, percent int) bool {
 // checkBudget returns an error if a demand does not fit into the scope's share or into the whole budget.
 func (m *Machine) checkBudget(scope core.Scope, d storageDemand) error {
 	m.watchUsage(scope)
+	if d.growth < 0 {
+		return nil
+	}
+
 	switch {
-	case d.growth < 0:
 	case scope != core.WholeTree && m.exceedsBudget(scope, d.growth, d.percent):
 		return core.Errorf(core.NoStorage, "Your share of the state budget is exhausted: %s of %s are in use below %s, "+
 			"and the request needs %s. Delete apps, jobs or runs, or ask an operator to raise --state_budget_bytes or "+
@@ -101,14 +104,16 @@ func (m *Machine) checkStoreSpace(scope core.Scope, written int) error {
 	if c.StoreQuota == 0 {
 		return nil
 	}
+
 	expected := c.StoreUsed + writeAmplification*(m.st.RecentWrites(core.WholeTree)+written)
-	switch {
-	case expected > c.StoreQuota*state.StoreRejectPercent/100:
+	if expected > c.StoreQuota*state.StoreRejectPercent/100 {
 		return core.Errorf(core.Unavailable, "etcd is running out of space: %s of its quota of %s are in use. New work "+
 			"is rejected until compaction or deletions have freed space. Retry later; if this persists, an operator "+
 			`should run "stadion cluster".`, formatMiB(c.StoreUsed), formatMiB(c.StoreQuota))
-	case expected > c.StoreQuota*state.StoreThrottlePercent/100 && scope != core.WholeTree &&
-		m.st.RecentWrites(scope)+written > c.StoreQuota/heavyWriterShare:
+	}
+
+	throttlesHeavyWriters := expected > c.StoreQuota*state.StoreThrottlePercent/100
+	if throttlesHeavyWriters && scope != core.WholeTree && m.st.RecentWrites(scope)+written > c.StoreQuota/heavyWriterShare {
 		return core.Errorf(core.Unavailable, "You are writing more data than etcd has room for until its next "+
 			"compaction. Retry in a few seconds, or send smaller requests.")
 	}
@@ -136,6 +141,7 @@ func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *c
 	if onlyRemoves || len(u.Specs)+len(u.Groups) == 0 || ch.By.Client == core.ClientServer {
 		return nil
 	}
+
 	// The plan's size is counted twice, because the root version stores the same list of changes.
 	d := storageDemand{written: 2 * state.RowSize(plan), percent: requestPercent}
 	scalesDown := len(u.Specs) > 0
@@ -152,27 +158,34 @@ func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *c
 		d.written += state.RowSize(&u.Groups[n])
 	}
 	d.growth += d.written
-	if scalesDown || ch.Rollback || len(ch.Replaces) > 0 || (ch.Force || ch.Restores) && scope == core.WholeTree {
+
+	undoesChange := ch.Rollback || len(ch.Replaces) > 0
+	isOperatorOverride := (ch.Force || ch.Restores) && scope == core.WholeTree
+	if scalesDown || undoesChange || isOperatorOverride {
 		d.percent = recoveryPercent
 	}
 	return m.admitDemand(scope, d)
 }
 
 // admitJobChange calls admitDemand for a change of job definitions. Deletions are always admitted.
-func (m *Machine) admitJobChange(ch JobChange) error {
-	if ch.Remove != nil || len(ch.Put) == 0 {
+func (m *Machine) admitJobChange(change JobChange) error {
+	if change.Remove != nil || len(change.Put) == 0 {
 		return nil
 	}
-	d, replaced := storageDemand{percent: requestPercent}, 0
-	for _, j := range ch.Put {
+
+	d := storageDemand{percent: requestPercent}
+	replaced := 0
+	for _, j := range change.Put {
 		d.written += state.RowSize(j)
 		if e, ok := m.st.Job(j.Key); ok {
 			// The list of edits has its own limit. Its growth must not keep a user from pausing a job.
 			replaced += state.RowSize(e.Job) + core.Footprint(j.Edits) - core.Footprint(e.Edits)
 		}
 	}
+
 	// The replaced version is kept while runs still need it, so an edit never counts as freeing space.
-	if d.growth = max(d.written-replaced, 0); d.growth == 0 {
+	d.growth = max(d.written-replaced, 0)
+	if d.growth == 0 {
 		d.percent = recoveryPercent
 	}
 	return m.admitDemand(m.scope, d)
@@ -181,7 +194,7 @@ func (m *Machine) admitJobChange(ch JobChange) error {
 // chargeJobToUser charges the job's automatically started runs to the requesting user's share of the budget.
 func (m *Machine) chargeJobToUser(key core.JobKey) {
 	if m.scope != core.WholeTree && m.job(key).State.Scope != m.scope {
-		m.updateJobState(key, func(st *core.JobState) { st.Scope = m.scope })
+		m.updateJobState(key, func(progress *core.JobState) { progress.Scope = m.scope })
 	}
 }
 
@@ -196,14 +209,17 @@ func (m *Machine) hasBudgetFor(e *state.JobEntry, percent int) bool {
 // wait, canStartElement sets a timer to reconcile the run again. A higher budget threshold applies to a step without
 // active elements, so that every run makes progress.
 func (m *Machine) canStartElement(r *core.Run, s *core.StepRun) bool {
-	e, percent := m.job(r.Job), acceptedPercent
+	e := m.job(r.Job)
+	percent := acceptedPercent
 	if s.ActiveElements() > 0 {
 		percent = parallelPercent
 	}
-	if (s.ActiveElements() == 0 || m.st.WaitingElements(r.Job) < maxWaitingElements) && m.hasBudgetFor(e, percent) &&
-		m.checkStoreSpace(e.State.Scope, 0) == nil {
+
+	isQueueFull := s.ActiveElements() != 0 && m.st.WaitingElements(r.Job) >= maxWaitingElements
+	if !isQueueFull && m.hasBudgetFor(e, percent) && m.checkStoreSpace(e.State.Scope, 0) == nil {
 		return true
 	}
+
 	// Round the retry time so that waiting runs are due together. Their timers then fire in key order, which serves the
 	// oldest run first.
 	m.timers.setIfEarlier(timerRun, string(r.Path()), m.now-m.now%budgetRetryMs+budgetRetryMs)
@@ -217,6 +233,7 @@ func (m *Machine) rotateWritePeriod() {
 	if period == m.writePeriod {
 		return
 	}
+
 	m.st.StartWritePeriod()
 	if period != m.writePeriod+1 {
 		m.st.StartWritePeriod()

@@ -27,12 +27,14 @@ func (m *Machine) payerOf(ch core.Change, reverts rollback) payer {
 	if d, isRollback := m.st.Deployment(reverts.deploymentID); isRollback {
 		return payer{account: accountOf(d), isLimited: true}
 	}
+
 	var id core.PathID // A controller changes one spec at a time.
 	if len(ch.Put) > 0 {
 		id = ch.Put[0].SpecID()
 	} else if len(ch.Restart) > 0 {
 		id = ch.Restart[0]
 	}
+
 	spec, exists := m.st.Spec(id)
 	if !exists {
 		return payer{account: ch.By.User, isLimited: true, isOwnerless: true}
@@ -45,7 +47,8 @@ func (m *Machine) payerOf(ch core.Change, reverts rollback) payer {
 
 // newOwner returns the owner of the specs that a change modifies, or the zero value if they keep their owners.
 func (m *Machine) newOwner(ch core.Change) core.Owner {
-	if ch.By.IsAutomatic() || !ch.IsRestricted && m.scope == core.WholeTree {
+	isUnrestricted := !ch.IsRestricted && m.scope == core.WholeTree
+	if ch.By.IsAutomatic() || isUnrestricted {
 		return core.Owner{}
 	}
 	return core.Owner{User: ch.By.User, Scope: m.scope}

@@ -13,7 +13,9 @@ func (m *Machine) startGC() {
 	if m.gc.treeChanges < gcAfterWrites && m.now < m.gc.startedAt+gcIntervalMs {
 		return
 	}
-	m.gc.treeChanges, m.gc.startedAt = 0, m.now
+
+	m.gc.treeChanges = 0
+	m.gc.startedAt = m.now
 	m.measure(GarbageCollected, 0)
 	m.collectVersions()
 }
@@ -29,6 +31,7 @@ func (m *Machine) collectVersions() {
 		oldest, _ := m.st.OldestRoot()
 		m.st.DropRoot(oldest.Version)
 	}
+
 	for range gcSpecsPerBatch {
 		if !m.batchLimit.HasCapacity() {
 			break
@@ -41,6 +44,7 @@ func (m *Machine) collectVersions() {
 			m.st.RequeueGarbage(id)
 		}
 	}
+
 	m.timers.setIfEarlier(timerGC, "", m.now+gcPauseMs)
 }
 
@@ -48,7 +52,8 @@ func (m *Machine) collectVersions() {
 // The result is false if the batch became full before the work was done.
 func (m *Machine) collectSpec(id core.PathID) bool {
 	current, present := m.st.Spec(id)
-	versions, keep := m.st.SpecVersions(id), m.cfg.MaxVersions
+	versions := m.st.SpecVersions(id)
+	keep := m.cfg.MaxVersions
 	if !present {
 		keep = 0
 		for range m.st.EndedInstances(id) {
@@ -58,13 +63,16 @@ func (m *Machine) collectSpec(id core.PathID) bool {
 			m.st.DropEndedInstance(id)
 		}
 	}
+
 	oldestKept := oldestKeptUserVersion(versions, keep)
 	for n, s := range versions[:max(len(versions)-keep, 0)] {
 		v := s.SpecVersion()
 		isRecent := n >= oldestKept && !s.SpecVersionInfo().By.IsAutoscaler()
-		if isRecent || m.st.IsReferenced(id, v) || present && current.SpecVersion() == v {
+		isCurrent := present && current.SpecVersion() == v
+		if isRecent || isCurrent || m.st.IsReferenced(id, v) {
 			continue
 		}
+
 		if !m.batchLimit.HasCapacity() {
 			return false
 		}
@@ -79,7 +87,8 @@ func (m *Machine) collectSpec(id core.PathID) bool {
 func oldestKeptUserVersion(versions []core.RunSpec, keep int) int {
 	n := len(versions)
 	for n > 0 && keep > 0 {
-		if n--; !versions[n].SpecVersionInfo().By.IsAutoscaler() {
+		n--
+		if !versions[n].SpecVersionInfo().By.IsAutoscaler() {
 			keep--
 		}
 	}

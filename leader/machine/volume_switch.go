@@ -40,34 +40,50 @@ func (m *Machine) switchVolumes(cmd SwitchVolumes) error {
 	if err := m.checkSuspended(cmd.Spec); err != nil {
 		return err
 	}
-	var leaving, arriving []*core.Instance
+
+	var leaving, retained []*core.Instance
 	for i := range m.st.InstancesOf(cmd.Spec) {
+		if i.Goal != core.GoalStopped || i.Reservation == nil || i.Agent == nil {
+			continue
+		}
 		switch {
-		case i.Goal != core.GoalStopped || i.Reservation == nil || i.Agent == nil:
 		case i.Agent.Engine != cmd.Engine && !i.IsOrphaned():
 			leaving = append(leaving, i)
-		case i.Agent.Engine == cmd.Engine && i.IsRetained() && len(cmd.Copies) == 0:
-			arriving = append(arriving, i)
+		case i.Agent.Engine == cmd.Engine && i.IsRetained():
+			retained = append(retained, i)
 		}
 	}
-	err := checkRetained(spec, cmd.Engine, arriving)
-	if len(cmd.Copies) > 0 {
-		arriving, err = m.findCopies(spec, cmd, leaving)
-	}
+
+	arriving, err := m.findArriving(spec, cmd, leaving, retained)
 	if err != nil {
 		return err
 	}
+
 	for _, i := range leaving {
-		retained := m.asOrphan(i)
-		retained.Reservation.IsRetained, retained.Tasks = true, nil
-		m.putInstance(retained)
+		orphan := m.asOrphan(i)
+		orphan.Reservation.IsRetained = true
+		orphan.Tasks = nil
+		m.putInstance(orphan)
 	}
 	for _, i := range arriving {
 		m.adoptVolumes(spec, i)
 	}
+
 	m.log(false, cmd.Spec, "switched to the volumes of %d instances on %s and retained the volumes of %d instances",
 		len(arriving), cmd.Engine, len(leaving))
 	return nil
+}
+
+// findArriving returns the instances whose volumes a spec takes over. These are the copies that the command lists, or
+// else the instances that were retained on the command's engine.
+func (m *Machine) findArriving(spec core.RunSpec, cmd SwitchVolumes, leaving, retained []*core.Instance) ([]*core.Instance, error) {
+	if len(cmd.Copies) > 0 {
+		return m.findCopies(spec, cmd, leaving)
+	}
+	if err := checkRetained(spec, cmd.Engine, retained); err != nil {
+		return nil, err
+	}
+	return retained, nil
 }
 
 // checkSuspended returns an error unless a spec has no tasks and will not launch any.
@@ -78,6 +94,7 @@ func (m *Machine) checkSuspended(id core.PathID) error {
 	for i := range m.st.InstancesOf(id) {
 		isActive = isActive || i.Goal == core.GoalRunning || i.IsLaunched()
 	}
+
 	if isActive {
 		return core.Errorf(core.Conflict, "%s is not suspended. Scale it to 0 instances and wait until they have stopped.", id)
 	}
@@ -105,6 +122,7 @@ func (m *Machine) findCopies(spec core.RunSpec, cmd SwitchVolumes, leaving []*co
 		return nil, core.Errorf(core.Conflict, "%s has %d instances to move, but the request lists %d copies.", cmd.Spec,
 			len(leaving), len(cmd.Copies))
 	}
+
 	var targets []*core.Instance
 	for _, source := range leaving {
 		n := slices.IndexFunc(cmd.Copies, func(c VolumeCopy) bool { return c.Source == source.ID })
@@ -112,17 +130,19 @@ func (m *Machine) findCopies(spec core.RunSpec, cmd SwitchVolumes, leaving []*co
 			return nil, core.Errorf(core.Conflict, "Instance %s has run since its volumes were copied. Copy them again.",
 				source.ID)
 		}
+
 		target, exists := m.st.Instance(cmd.Copies[n].Target)
-		if !exists || !target.HoldsData() || target.Goal == core.GoalDecommissioned || target.IsOrphaned() ||
-			target.Spec == cmd.Spec || target.Agent.Engine != cmd.Engine || slices.Contains(targets, target) {
+		if !exists || !canHoldCopy(target, cmd) || slices.Contains(targets, target) {
 			return nil, core.Errorf(core.Conflict, "Instance %s has no volumes on %s that %s can take over.",
 				cmd.Copies[n].Target, cmd.Engine, cmd.Spec)
 		}
 		if err := m.checkSuspended(target.Spec); err != nil {
 			return nil, err
 		}
+
 		reserved := m.asOrphan(target)
-		if reserved.Tasks = nil; !offers.FitsOrphan(spec, reserved) {
+		reserved.Tasks = nil
+		if !offers.FitsOrphan(spec, reserved) {
 			return nil, core.Errorf(core.Conflict, "The volumes, resources or agent of instance %s do not suit %s.", target.ID,
 				cmd.Spec)
 		}
@@ -131,13 +151,25 @@ func (m *Machine) findCopies(spec core.RunSpec, cmd SwitchVolumes, leaving []*co
 	return targets, nil
 }
 
+// canHoldCopy reports whether an instance belongs to another spec and has volumes in use on the command's engine.
+func canHoldCopy(i *core.Instance, cmd SwitchVolumes) bool {
+	hasVolumesInUse := i.HoldsData() && i.Goal != core.GoalDecommissioned && !i.IsOrphaned()
+	return hasVolumesInUse && i.Spec != cmd.Spec && i.Agent.Engine == cmd.Engine
+}
+
 // adoptVolumes gives a spec a stopped instance with the reservation of i. If i belongs to another spec, the record of i
 // is deleted without releasing the reservation.
 func (m *Machine) adoptVolumes(spec core.RunSpec, i *core.Instance) {
-	adopted, r := i.Clone(), *i.Reservation
-	r.OrphanedAt, r.IsRetained, r.Resources = 0, false, core.Resources{}
-	adopted.Reservation, adopted.Tasks, adopted.KillReason = &r, nil, ""
+	r := *i.Reservation
+	r.OrphanedAt = 0
+	r.IsRetained = false
+	r.Resources = core.Resources{}
+
+	adopted := withReservation(i, r)
+	adopted.Tasks = nil
+	adopted.KillReason = ""
 	adopted.Pod, adopted.Version = spec.IsPod(), spec.SpecVersion()
+
 	if i.Spec != spec.SpecID() {
 		m.expunge(i)
 		adopted.Spec = spec.SpecID()

@@ -43,26 +43,37 @@ func (m *Machine) discoverOrphans(o *offers.Offer) {
 		if len(r.Volumes) == 0 || m.isOwnerUnreadable(id) {
 			continue
 		}
+
 		i, known := m.instanceOfReservation(id, r.Volumes)
 		if known && i.IsExpunged() && !i.IsDestructionDue() {
 			// No request to destroy the volumes is recorded, so they become orphans.
 			m.expunge(i)
 			known = false
 		}
-		if !known || !i.Reservation.HasVolumeOf(r.Volumes) {
+
+		isOwned := known && i.Reservation.HasVolumeOf(r.Volumes)
+		if !isOwned {
 			if !m.fixReservationID(r) {
 				m.createOrphan(o, r, role)
 			}
-		} else if i.IsOrphaned() && !i.Reservation.Resources.Covers(r.Resources) {
+			continue
+		}
+
+		if i.IsOrphaned() && !i.Reservation.Resources.Covers(r.Resources) {
 			// Part of the reservation was in use, and therefore not offered, when it was discovered. Record the larger
 			// amount.
-			c := i.Clone()
 			grown := *i.Reservation
 			grown.Resources = r.Resources
-			c.Reservation = &grown
-			m.putInstance(c)
+			m.putInstance(withReservation(i, grown))
 		}
 	}
+}
+
+// withReservation returns a copy of an instance with the given reservation.
+func withReservation(i *core.Instance, r core.Reservation) *core.Instance {
+	updated := i.Clone()
+	updated.Reservation = &r
+	return updated
 }
 
 // fixReservationID corrects the reservation ID of the instance that owns the volumes of r, and reports whether there is
@@ -72,10 +83,9 @@ func (m *Machine) fixReservationID(r *core.Reservation) bool {
 	spec, _ := r.Volumes[0].Owner()
 	for i := range m.st.InstancesOf(spec) {
 		if i.Reservation.HasVolumeOf(r.Volumes) {
-			c, own := i.Clone(), *i.Reservation
-			own.ID = r.ID
-			c.Reservation = &own
-			m.putInstance(c)
+			fixed := *i.Reservation
+			fixed.ID = r.ID
+			m.putInstance(withReservation(i, fixed))
 			return true
 		}
 	}
@@ -94,23 +104,33 @@ func (m *Machine) isOwnerUnreadable(reservation string) bool {
 // instance is removed, so that the spec uses the existing data instead.
 func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string) {
 	r.OrphanedAt = m.now
-	i := &core.Instance{ID: m.orphanID(r), Role: role, Goal: core.GoalStopped, Condition: core.Killed, Since: m.now,
+	id := m.orphanID(r)
+	i := &core.Instance{
+		ID:          id,
+		Spec:        id.Spec(),
+		Role:        role,
+		Goal:        core.GoalStopped,
+		Condition:   core.Killed,
+		Since:       m.now,
 		Agent:       o.Agent,
-		Reservation: r, KillReason: core.ReasonUnknownVolume,
-		Incarnation: core.IncarnationAt(m.now)}
-	i.Spec = i.ID.Spec()
+		Reservation: r,
+		KillReason:  core.ReasonUnknownVolume,
+		Incarnation: core.IncarnationAt(m.now),
+	}
 	spec, exists := m.st.Spec(i.Spec)
 	if exists {
 		i.Pod, i.Version = spec.IsPod(), spec.SpecVersion()
 	}
+
 	m.putInstance(i)
 	m.logOrphan(i)
+
 	if !exists || !offers.FitsOrphan(spec, i) {
 		return
 	}
-	for w := range m.st.WaitingOf(i.Spec) {
-		if w.Reservation == nil && !w.IsDurable() {
-			m.setGoal(w, core.GoalDecommissioned, "VolumeFound")
+	for waiting := range m.st.WaitingOf(i.Spec) {
+		if waiting.Reservation == nil && !waiting.IsDurable() {
+			m.setGoal(waiting, core.GoalDecommissioned, "VolumeFound")
 			return
 		}
 	}
@@ -124,6 +144,7 @@ func (m *Machine) orphanID(r *core.Reservation) core.InstanceID {
 			return id
 		}
 	}
+
 	spec, uuid := r.Volumes[0].Owner()
 	id := core.NewInstanceID(spec, uuid)
 	if _, taken := m.st.Instance(id); taken || id.Spec() != spec {
@@ -148,13 +169,16 @@ func (m *Machine) logOrphan(i *core.Instance) {
 
 // asOrphan returns a copy of i with the goal Stopped and the reservation marked as orphaned.
 func (m *Machine) asOrphan(i *core.Instance) *core.Instance {
-	c, r := i.Clone(), *i.Reservation
+	r := *i.Reservation
 	r.OrphanedAt = m.now
 	if spec, ok := m.st.SpecAt(i.Spec, i.Version); ok {
 		r.Resources = core.RequestedResources(spec)
 	}
-	c.Reservation, c.Goal, c.KillReason = &r, core.GoalStopped, "Orphaned"
-	return c
+
+	orphan := withReservation(i, r)
+	orphan.Goal = core.GoalStopped
+	orphan.KillReason = "Orphaned"
+	return orphan
 }
 
 // inheritReservations handles leftover reservations when a spec is created with the ID of a removed spec. The new spec
@@ -162,8 +186,8 @@ func (m *Machine) asOrphan(i *core.Instance) *core.Instance {
 // because validation treats the spec as new and never compares it with the removed spec.
 func (m *Machine) inheritReservations(spec core.RunSpec) {
 	for _, i := range slices.Collect(m.st.InstancesOf(spec.SpecID())) {
-		if i.Reservation != nil && i.Goal != core.GoalDecommissioned && !i.IsOrphaned() &&
-			!offers.FitsOrphan(spec, m.asOrphan(i)) {
+		keepsReservation := i.Reservation != nil && i.Goal != core.GoalDecommissioned && !i.IsOrphaned()
+		if keepsReservation && !offers.FitsOrphan(spec, m.asOrphan(i)) {
 			m.retire(i, core.NoDestroyRequest, "Orphaned")
 		}
 	}
@@ -189,6 +213,7 @@ func (m *Machine) onOrphanTimer(id core.InstanceID) {
 	if !ok || !i.IsOrphaned() {
 		return
 	}
+
 	m.log(true, i.Spec, "deleting the orphaned volumes of %s because their retention period of %v has expired", id,
 		ms(m.cfg.OrphanRetentionMs))
 	m.retire(i, core.RetentionExpired, "OrphanExpired")
@@ -206,9 +231,11 @@ func (m *Machine) indexOrphan(id core.InstanceID, i *core.Instance) {
 		}
 		return
 	}
+
 	newCount := len(i.Reservation.Volumes)
 	m.orphaned.volumeCounts[id] = newCount
 	m.orphaned.totalVolumes += newCount - oldCount
+
 	if m.cfg.OrphanRetentionMs > 0 && i.KillReason != core.ReasonUnknownVolume {
 		m.startCountdown(timerOrphan, string(id), m.cfg.OrphanRetentionMs, m.connectionOf(i).engine)
 	}
@@ -229,11 +256,12 @@ func (m *Machine) deleteVolume(id uint64, cmd DeleteVolume) {
 		m.reply(id, nil, VolumeInUse(i, cmd.Volume))
 		return
 	}
-	err := CheckNoUnknownUser(&m.st.View, i)
-	if err != nil {
+
+	if err := CheckNoUnknownUser(&m.st.View, i); err != nil {
 		m.reply(id, nil, err)
 		return
 	}
+
 	updated := i.WithDeleteRequested(func(v core.Volume) bool { return v.DeleteRequested || v.ID == cmd.Volume })
 	m.putInstance(updated)
 	m.retire(updated, core.VolumeDeleted, "VolumeDeleted")
@@ -267,11 +295,12 @@ func (m *Machine) startVolumeSearch() {
 	maps.DeleteFunc(m.reservations.emptySince, func(_ string, since core.Timestamp) bool {
 		return m.now >= since+emptyReservationTTLMs
 	})
-	if !slices.ContainsFunc(m.connections, func(c *connection) bool {
-		return c.matchConfig.Principal != ""
-	}) {
+
+	canReserve := func(c *connection) bool { return c.matchConfig.Principal != "" }
+	if !slices.ContainsFunc(m.connections, canReserve) {
 		return
 	}
+
 	m.orphaned.searchUntil = m.now + volumeSearchMs
 	m.timers.setIfEarlier(timerRevive, "", m.orphaned.searchUntil)
 }
@@ -291,6 +320,7 @@ func (m *Machine) isEmptyReservation(o *offers.Offer, reservation string) bool {
 		m.reservations.emptySince[key] = o.ReceivedAt
 		return false
 	}
+
 	if o.ReceivedAt < since+emptyReservationGraceMs {
 		return false
 	}

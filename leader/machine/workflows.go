@@ -59,8 +59,10 @@ func (c PauseRun) apply(m *Machine) (any, error) {
 	if err := m.checkStoreSpace(m.scope, state.RowSize(&r)); err != nil {
 		return nil, err
 	}
+
+	r.Paused = c.Paused
 	newState := core.StateRunning
-	if r.Paused = c.Paused; r.Paused {
+	if r.Paused {
 		newState = core.StatePaused
 	}
 	m.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(newState)})
@@ -80,34 +82,50 @@ func (c RetryRun) apply(m *Machine) (any, error) {
 		return nil, conflictError("The workflow already has %d active runs. Stop some of them or wait for them to finish.",
 			MaxManualRuns)
 	}
-	d := storageDemand{growth: state.LiveRunSize, written: state.RowSize(&r), percent: requestPercent}
-	if err := m.admitDemand(m.scope, d); err != nil {
+
+	demand := storageDemand{growth: state.LiveRunSize, written: state.RowSize(&r), percent: requestPercent}
+	if err := m.admitDemand(m.scope, demand); err != nil {
 		return nil, err
 	}
 	m.chargeJobToUser(c.Job)
-	rerun := map[string]bool{}
+
 	for _, id := range c.From {
-		if rerun[id] = true; w.Step(id) == nil {
-			return nil, core.Violations{{Path: "/from", Errors: []string{"the run has no step " + id}}}.Err(
-				"Object is not valid")
+		if w.Step(id) == nil {
+			return nil, core.Violations{{Path: "/from", Errors: []string{"the run has no step " + id}}}.Err("Object is not valid")
 		}
 	}
-	for _, step := range w.Steps {
-		rerun[step.ID] = rerun[step.ID] || slices.ContainsFunc(step.After, func(id string) bool { return rerun[id] })
-		old := m.st.Step(&r, step.ID)
-		s := &core.StepRun{Run: old.Run, ID: old.ID, State: core.StateWaiting, Task: old.Task,
-			Generation: old.Generation}
-		if rerun[step.ID] {
-			s.Generation++
-		}
-		if rerun[step.ID] || old.State != core.StateSucceeded {
-			m.st.PutStep(s)
-		}
-	}
-	r.EndedAt, r.Result, r.Message = 0, "", ""
+	m.resetSteps(w, &r, c.From)
+
+	r.EndedAt = 0
+	r.Result = ""
+	r.Message = ""
 	m.pinTasks(w, &r)
 	m.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(core.StateRunning)})
 	return m.putRun(r), nil
+}
+
+// resetSteps makes the steps of a run wait again unless they have succeeded. The steps in from and their descendants are
+// always reset, and they start a new generation, so that none of their elements is reused.
+func (m *Machine) resetSteps(w *core.Workflow, r *core.Run, from []string) {
+	rerun := map[string]bool{}
+	for _, id := range from {
+		rerun[id] = true
+	}
+
+	for _, step := range w.Steps {
+		if slices.ContainsFunc(step.After, func(id string) bool { return rerun[id] }) {
+			rerun[step.ID] = true
+		}
+
+		old := m.st.Step(r, step.ID)
+		reset := &core.StepRun{Run: old.Run, ID: old.ID, State: core.StateWaiting, Task: old.Task, Generation: old.Generation}
+		if rerun[step.ID] {
+			reset.Generation++
+		}
+		if rerun[step.ID] || old.State != core.StateSucceeded {
+			m.st.PutStep(reset)
+		}
+	}
 }
 
 // pinTasks gives the run its own copy of the task of each job that the workflow refers to. Later edits of those jobs
@@ -115,13 +133,16 @@ func (c RetryRun) apply(m *Machine) (any, error) {
 func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
 	size := 0
 	for _, step := range w.Steps {
-		if e, ok := m.st.Job(step.Job); ok && w.FirstStepWithJob(step.Job) == step.ID {
-			s := *m.st.Step(r, step.ID)
-			s.Task = cmp.Or(s.Task, e.Task)
-			if n := s.Bytes(); size+n <= maxPinnedBytes {
-				size += n
-				m.st.PutStep(&s)
-			}
+		e, ok := m.st.Job(step.Job)
+		if !ok || w.FirstStepWithJob(step.Job) != step.ID {
+			continue
+		}
+
+		s := *m.st.Step(r, step.ID)
+		s.Task = cmp.Or(s.Task, e.Task)
+		if n := s.Bytes(); size+n <= maxPinnedBytes {
+			size += n
+			m.st.PutStep(&s)
 		}
 	}
 	m.batchLimit.Spend(size / jsonBytesPerEffort)
@@ -135,12 +156,17 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 		freeSlots -= m.st.Step(r, step.ID).ActiveElements()
 	}
 	m.batchLimit.Spend(len(w.Steps))
-	canStart := !r.Paused && !(r.Stopping && m.isKillingElements(r))
-	done, failed, detail := true, []string(nil), ""
+
+	awaitsKills := !r.Paused && r.Stopping && m.isKillingElements(r)
+	canStart := !r.Paused && !awaitsKills
+
+	isDone := true
+	var failed []core.StepRun
 	for n := range w.Steps {
 		step := &w.Steps[n]
 		old := m.st.Step(r, step.ID)
 		s := *old
+
 		if s.State == core.StateWaiting && canStart {
 			m.startStep(w, r, step, &s)
 		}
@@ -151,29 +177,50 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 			m.batchLimit.Spend(s.Total / instancesPerEffort)
 			workflows.FinishStep(&m.st.View, step, &s)
 		}
+
 		if s.State != old.State {
 			m.transitionStep(r, s)
 		} else if s.Next != old.Next {
 			m.st.PutStep(&s)
 		}
-		if done = done && s.IsDone(); s.State == core.StateFailed {
-			if failed = append(failed, s.ID); len(failed) == 1 && s.Message != "" {
-				detail = "; " + s.ID + ": " + s.Message
-			}
+
+		isDone = isDone && s.IsDone()
+		if s.State == core.StateFailed {
+			failed = append(failed, s)
 		}
 	}
-	failures := "failed steps: " + strings.Join(failed, ", ") + detail
+
+	if isDone {
+		m.finishWorkflow(r, failed)
+	}
+}
+
+// finishWorkflow finishes the run of a workflow whose steps are all done.
+func (m *Machine) finishWorkflow(r *core.Run, failed []core.StepRun) {
 	switch {
-	case !done:
 	case r.Stopping && len(failed) > 0:
-		m.finishRun(*r, core.StateStopped, stoppedByUser+"; "+failures)
+		m.finishRun(*r, core.StateStopped, stoppedByUser+"; "+describeFailures(failed))
 	case r.Stopping:
 		m.finishRun(*r, core.StateStopped, stoppedByUser)
 	case len(failed) > 0:
-		m.finishRun(*r, core.StateFailed, failures)
+		m.finishRun(*r, core.StateFailed, describeFailures(failed))
 	default:
 		m.finishRun(*r, core.StateSucceeded, "")
 	}
+}
+
+// describeFailures lists the failed steps of a run, followed by the message of the first one.
+func describeFailures(failed []core.StepRun) string {
+	ids := make([]string, len(failed))
+	for n := range failed {
+		ids[n] = failed[n].ID
+	}
+
+	description := "failed steps: " + strings.Join(ids, ", ")
+	if first := failed[0]; first.Message != "" {
+		description += "; " + first.ID + ": " + first.Message
+	}
+	return description
 }
 
 // transitionStep stores a step whose state has changed and publishes an event for it.
@@ -196,6 +243,7 @@ func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 		s.State = core.StateWaiting
 		return
 	}
+
 	// Wait for the step that produces the forEach list before evaluating the condition. The evaluation is expensive,
 	// and it would otherwise be repeated at every reconciliation while this step waits.
 	if source, _, isOutput := strings.Cut(step.ForEach, "."); isOutput && !m.st.Step(r, source).IsDone() {
@@ -205,25 +253,30 @@ func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 	if step.When != nil && !m.evaluateCondition(w, r, step.When, s) {
 		return
 	}
+
 	total := 1
 	if step.ForEach != "" {
 		v, ok := workflows.ResolveOperand(&m.st.View, w, r, step.ForEach, s)
 		if !ok {
 			return
 		}
-		if total = len(v.Items); v.Items == nil || total > core.MaxElements {
+		total = len(v.Items)
+		if v.Items == nil || total > core.MaxElements {
 			s.State = core.StateFailed
 			s.Message = fmt.Sprintf("%s must be a list of at most %d elements", step.ForEach, core.MaxElements)
 			return
 		}
 	}
+
 	if m.st.TaskOfStep(w, r, step) == nil {
-		s.State, s.Message = core.StateFailed, fmt.Sprintf(
-			"job %s does not exist, or the jobs that the steps refer to exceed %d bytes in total",
+		s.State = core.StateFailed
+		s.Message = fmt.Sprintf("job %s does not exist, or the jobs that the steps refer to exceed %d bytes in total",
 			step.Job.Name(), maxPinnedBytes)
 		return
 	}
-	s.StartedAt, s.Total = m.now, total
+
+	s.StartedAt = m.now
+	s.Total = total
 }
 
 // evaluateCondition reports whether the condition of a step is satisfied. If not, it sets the step's state to waiting,
@@ -233,20 +286,25 @@ func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepC
 	if !ok {
 		return false
 	}
+
 	operands := []json.RawMessage{v.Raw}
 	if source, _, isOutput := strings.Cut(c.Reference, "."); isOutput && w.Step(source).ForEach != "" {
 		operands = v.Items
 	}
+
 	switch {
 	case len(operands) == 1 && len(operands[0]) > core.MaxOperandBytes:
 		// The API rejects such parameters. This check protects the loop even if one is stored.
-		s.State, s.Message = core.StateFailed, fmt.Sprintf("%s is larger than %d bytes", c.Reference, core.MaxOperandBytes)
+		s.State = core.StateFailed
+		s.Message = fmt.Sprintf("%s is larger than %d bytes", c.Reference, core.MaxOperandBytes)
 	case !m.batchLimit.HasCapacity():
 		s.State = core.StateWaiting
 		m.jobs.runs.add(r.Path())
 	default:
-		if m.batchLimit.Spend((len(v.Raw) + len(c.Value.Raw)) / jsonBytesPerEffort); !c.IsSatisfied(operands) {
-			s.State, s.Message = core.StateSkipped, "the condition on "+c.Reference+" is false"
+		m.batchLimit.Spend((len(v.Raw) + len(c.Value.Raw)) / jsonBytesPerEffort)
+		if !c.IsSatisfied(operands) {
+			s.State = core.StateSkipped
+			s.Message = "the condition on " + c.Reference + " is false"
 		}
 	}
 	return s.State == core.StateRunning
@@ -258,28 +316,46 @@ func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.Workfl
 	freeSlots int) (started int) {
 	list, _ := m.st.Resolve(w, r, step.ForEach)
 	for ; s.Next < s.Total && started < freeSlots && m.canStartElement(r, s); s.Next++ {
-		if m.batchLimit.Spend(1); !m.batchLimit.HasCapacity() {
+		m.batchLimit.Spend(1)
+		if !m.batchLimit.HasCapacity() {
 			m.jobs.runs.add(r.Path())
 			break
 		}
+
 		position := &core.Element{Run: r.ID, Step: s.ID, Index: s.Next, Generation: s.Generation}
 		if s.Next < len(list.Items) {
 			position.Item = list.Items[s.Next]
 		}
-		if old, ok := m.st.Element(s, s.Next); ok && old.Result == core.StateSucceeded &&
-			slices.Equal(old.Element.Item, position.Item) {
+
+		old, hasRun := m.st.Element(s, s.Next)
+		if hasRun && old.Result == core.StateSucceeded && slices.Equal(old.Element.Item, position.Item) {
 			s.Succeeded++
 			continue
 		}
-		element := core.Run{Job: r.Job, Version: r.Version, Reason: core.ByWorkflow, CreatedAt: m.now,
-			ScheduledAt: cmp.Or(r.ScheduledAt, r.CreatedAt), Element: position}
-		for taken := true; taken; _, taken = m.st.LiveRun(element.Path()) {
-			element.ID = core.NewRunID(m.job(r.Job).Job, m.now, m.rnd.Uint64())
-		}
-		m.putRun(element)
+
+		m.startElement(r, position)
 		started++
 	}
 	return started
+}
+
+// startElement stores the run of one element of the workflow run r.
+func (m *Machine) startElement(r *core.Run, position *core.Element) {
+	element := core.Run{
+		Job:         r.Job,
+		Version:     r.Version,
+		Reason:      core.ByWorkflow,
+		CreatedAt:   m.now,
+		ScheduledAt: cmp.Or(r.ScheduledAt, r.CreatedAt),
+		Element:     position,
+	}
+	for {
+		element.ID = core.NewRunID(m.job(r.Job).Job, m.now, m.rnd.Uint64())
+		if _, isTaken := m.st.LiveRun(element.Path()); !isTaken {
+			break
+		}
+	}
+	m.putRun(element)
 }
 
 // countElementResult adds the result of a finished element to the counters of its step.
@@ -289,8 +365,10 @@ func (m *Machine) countElementResult(element *core.Run) {
 	if element.Result == core.StateSucceeded {
 		s.Succeeded++
 	} else {
-		s.Failed, s.Message = s.Failed+1, element.Message
+		s.Failed++
+		s.Message = element.Message
 	}
+
 	m.st.PutStep(&s)
 	m.jobs.runs.add(r.Path())
 }

@@ -19,8 +19,10 @@ func (m *Machine) stopRun(r core.Run) *core.Run {
 	if len(cleanups) == 0 {
 		return m.finishRun(r, core.StateStopped, stoppedByUser)
 	}
+
 	m.stopSteps(&r, stoppedByUser, cleanups)
-	r.Stopping, r.Paused = true, false
+	r.Stopping = true
+	r.Paused = false
 	return m.putRun(r)
 }
 
@@ -46,16 +48,20 @@ func (m *Machine) stopSteps(r *core.Run, reason string, keep map[string]bool) {
 			m.finishRun(*element, core.StateStopped, reason)
 		}
 	}
+
 	steps := m.job(r.Job).At(r.Version).Workflow.Steps
 	for n := range steps {
-		if s := *m.st.Step(r, steps[n].ID); !s.IsDone() && !keep[s.ID] {
-			s.State = core.StateStopped
-			if len(keep) > 0 {
-				m.batchLimit.Spend(s.Total / instancesPerEffort)
-				workflows.CollectOutputs(&m.st.View, &steps[n], &s)
-			}
-			m.transitionStep(r, s)
+		s := *m.st.Step(r, steps[n].ID)
+		if s.IsDone() || keep[s.ID] {
+			continue
 		}
+
+		s.State = core.StateStopped
+		if len(keep) > 0 {
+			m.batchLimit.Spend(s.Total / instancesPerEffort)
+			workflows.CollectOutputs(&m.st.View, &steps[n], &s)
+		}
+		m.transitionStep(r, s)
 	}
 }
 
