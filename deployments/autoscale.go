@@ -8,23 +8,31 @@ func (p *preparer) withScalingInfo(s core.RunSpec) core.RunSpec {
 	info := s.SpecVersionInfo()
 	info.ReleasedInstances = 0
 	info.ManuallyScaledAt = 0
+
 	isAutoscaled := func(spec core.RunSpec) bool {
 		return core.IsAutoscaled(spec) || core.IsAutoscaled(core.StableOf(p.current, spec))
 	}
 	if !isAutoscaled(s) {
 		return s.WithVersion(p.version, info)
 	}
+
 	if old, ok := p.current.Spec(s.SpecID()); ok && isAutoscaled(old) {
 		info.ReleasedInstances = old.SpecVersionInfo().ReleasedInstances
 		info.ManuallyScaledAt = old.SpecVersionInfo().ManuallyScaledAt
-		if kept := s.WithInstances(old.InstanceCount()); !core.IsAutoscaled(s) && !kept.SameDefinition(old) {
+
+		// The candidate's count is remembered, and takes effect when the candidate is released.
+		kept := s.WithInstances(old.InstanceCount())
+		if !core.IsAutoscaled(s) && !kept.SameDefinition(old) {
 			info.ReleasedInstances = s.InstanceCount()
 			s = kept
 		}
-		if by := p.change.By; old.InstanceCount() != s.InstanceCount() && !by.IsAutoscaler() && by.Client != core.ClientServer {
+
+		isByUser := !p.change.By.IsAutoscaler() && p.change.By.Client != core.ClientServer
+		if isByUser && old.InstanceCount() != s.InstanceCount() {
 			info.ManuallyScaledAt = p.version
 		}
 	}
+
 	if n, ok := p.change.ReleasedCounts[s.SpecID()]; ok {
 		info.ReleasedInstances = n
 	}

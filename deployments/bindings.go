@@ -18,15 +18,21 @@ func (p *preparer) checkTargets(v *core.Violations, hasCycle bool) {
 	if p.change.Rollback {
 		return
 	}
+
 	for _, s := range p.puts {
 		id, isBound := core.TargetOf(s)
-		if old, had := p.current.Spec(s.SpecID()); !isBound || had && old.SpecLabels()[core.LabelBoundTo] == string(id) {
+		if !isBound {
 			continue
 		}
+		if old, had := p.current.Spec(s.SpecID()); had && old.SpecLabels()[core.LabelBoundTo] == string(id) {
+			continue
+		}
+
 		if hasCycle {
 			v.Add("/labels/"+core.LabelBoundTo, fmt.Sprintf("the binding makes %s depend on %s; make sure that %[2]s "+
 				"does not depend on %[1]s through dependencies or bindings", s.SpecID(), id))
 		}
+
 		kind := ""
 		if _, isPod := core.Lookup[*core.Pod](p.target, id); isPod {
 			kind = "pod"
@@ -47,19 +53,28 @@ func CheckRemovedTargets(current Cluster, ch core.Change, u *Update, apps iter.S
 	if ch.Rollback || len(u.Removed) == 0 {
 		return nil
 	}
+
 	for app := range apps {
 		id := app.SpecID()
 		next, remains := u.Target.Spec(id)
-		if !remains || next.InstanceCount() == 0 || ch.MayView != nil && !ch.MayView(id) {
+		if !remains || next.InstanceCount() == 0 {
 			continue
 		}
+		if ch.MayView != nil && !ch.MayView(id) {
+			continue
+		}
+
 		nextTarget, _ := core.TargetOf(next)
 		for i := range current.InstancesOf(id) {
+			// Until a promotion, a waiting instance may still be launched with its earlier version.
+			keepsVersion := i.IsLaunched() || core.UnpromotedCanary(next) != nil
 			version, isStored := current.SpecAt(id, i.Version)
-			if !isStored || i.Goal != core.GoalRunning || !i.IsLaunched() && core.UnpromotedCanary(next) == nil {
+			if !isStored || i.Goal != core.GoalRunning || !keepsVersion {
 				continue
 			}
-			if target, isBound := core.TargetOf(version); isBound && target != nextTarget && slices.Contains(u.Removed, target) {
+
+			target, isBound := core.TargetOf(version)
+			if isBound && target != nextTarget && slices.Contains(u.Removed, target) {
 				return core.Errorf(core.Conflict, "deleting %[1]s would stop the instances of %[2]s that are still bound to it; "+
 					"keep %[1]s until the new version of %[2]s has replaced them, and delete it afterwards", target, id)
 			}

@@ -26,10 +26,12 @@ func PlannedCanaries(spec core.RunSpec) int {
 	return fittingCanaries(spec, c.Count)
 }
 
+// fittingCanaries limits a requested number of canaries to the instance count, and leaves room for one stable instance.
 func fittingCanaries(spec core.RunSpec, requested int) int {
 	if core.IsEnabledDaemon(spec) {
 		return requested // The number of agents is not known in advance.
 	}
+
 	_, maxCap := strategyLimits(spec)
 	return max(0, min(requested, spec.InstanceCount(), maxCap-1))
 }
@@ -55,76 +57,150 @@ func OldInstancesKept(spec core.RunSpec, canaries int) int {
 // The spec waits for promotion as soon as its canaries are available. The state of the stable instances does not
 // matter, because the candidate may be the fix for them.
 func nextCanary(v *SpecView) Decision {
-	stable, canaries, obsolete := v.splitByRelease()
-	// A candidate with fewer instances may need fewer because they are larger, so the stable version keeps its count.
-	desired := max(v.Target.InstanceCount(), v.Release.Count)
-	sized := v.Target.WithInstances(desired)
-	isWaiting := v.Release.Is(core.ReleaseWaiting)
-	if isWaiting { // The candidate has not begun, so the stable version's strategy applies.
-		sized = v.Stable.WithInstances(desired)
-	}
-	wantCanaries := fittingCanaries(v.Target, v.Canary.Count)
-	wantStable := OldInstancesKept(sized, wantCanaries)
-	minHealthy, maxCap := UpgradeLimits(sized)
-	r := countRollout(canaries)
-	areAvailable := r.available == wantCanaries && r.updated == wantCanaries
+	c := newCanaryRollout(v)
 
-	oldNeeded := max(0, minHealthy-min(r.available, wantCanaries)) // healthy instances that the canaries cannot replace yet
-	stableCount := max(wantStable, min(countInstances(stable, isLive), oldNeeded))
-	if kept := min(countInstances(stable, isLive), desired-r.available); kept > stableCount && !v.canLaunchTarget() {
-		stableCount = kept
-		r.progress.waiting = max(1, r.progress.waiting)
-	}
-
-	isServing := func(i *core.Instance) bool { return isLive(i) && v.isAvailable(i) }
-	stableServing := countInstances(stable, isServing)
-	weight := v.Canary.Weight
-	mayServe := func(i *core.Instance) bool {
-		return weight == nil || *weight > 0 && stableServing == 0 || v.Target.SpecVersionInfo().IsUpToDate(i.Version)
-	}
-	var obsoleteStops []core.InstanceID
-	obsolete.Instances = slices.DeleteFunc(obsolete.Instances, func(i *core.Instance) bool {
-		mustStop := i.Goal == core.GoalRunning && (!isLive(i) || !mayServe(i))
-		if mustStop {
-			obsoleteStops = append(obsoleteStops, i.ID)
-		}
-		return mustStop
-	})
-	obsoleteCount := max(0, min(oldNeeded-stableServing, countInstances(obsolete, isServing)))
-	obsoleteStops = append(obsoleteStops, ScaleCheck(obsoleteCount, obsolete).Stop...)
-
-	if isWaiting {
-		stableCount = min(stableCount, max(countInstances(stable, isLive), maxCap-obsoleteCount))
-	} else {
-		stable.minHealthy = oldNeeded - obsoleteCount
-	}
-	stableDecision := maintainStable(stable, stableCount)
-
-	isTerminating := func(i *core.Instance) bool { return isStopping(i) && !v.isReleased(i) }
-	r.progress.stopping = countInstances(v, isTerminating)
-	room := maxCap - countInstances(v, isLive) - r.progress.stopping - stableDecision.Start
-	canaryDecision := ScaleCheck(min(wantCanaries, r.updated+max(0, room)), canaries)
+	// Each version is sized in turn, and the canaries get the room that is left.
+	stableCount := c.stableCount()
+	obsoleteStops, obsoleteKept := c.retireObsolete()
+	stableDecision := c.decideStable(stableCount, obsoleteKept)
+	canaryDecision := c.decideCanaries(stableDecision.Start)
 
 	d := Decision{
 		Start:       canaryDecision.Start,
 		StartStable: stableDecision.Start,
 		Stop:        slices.Concat(obsoleteStops, canaryDecision.Stop, stableDecision.Stop),
-		RecheckAt:   cmp.Or(r.minReady.recheckAt, stableDecision.RecheckAt),
+		RecheckAt:   cmp.Or(c.counts.minReady.recheckAt, stableDecision.RecheckAt),
 	}
+	if d.Start > 0 || d.StartStable > 0 || len(d.Stop) > 0 {
+		return d
+	}
+
+	counts := c.counts
+	areAvailable := counts.available == c.wantCanaries && counts.updated == c.wantCanaries
+	isIdle := counts.progress.isIdle()
 	switch {
-	case d.Start > 0 || d.StartStable > 0 || len(d.Stop) > 0:
 	case areAvailable:
 		d.Waiting = ForPromotion
-		d.Missing = desired - r.updated
-	case r.progress == (progress{}) && obsoleteCount > 0 && r.updated < wantCanaries:
-		d.Start = 1 // Unhealthy stable instances occupy the room and may never recover, so exceed the capacity by one.
-	case r.progress == (progress{}) && stableDecision.Waiting != ForNothing: // their replacements occupy the room
+		d.Missing = c.desired - counts.updated
+	case isIdle && obsoleteKept > 0 && counts.updated < c.wantCanaries:
+		// Unhealthy stable instances occupy the room and may never recover, so exceed the capacity by one.
+		d.Start = 1
+	case isIdle && stableDecision.Waiting != ForNothing:
+		// The replacements of stable instances occupy the room.
 		d.Waiting = stableDecision.Waiting
 		d.Missing = stableDecision.Missing
 	default:
-		r.progress.setWaitReason(&d)
+		counts.progress.setWaitReason(&d)
 	}
 	return d
+}
+
+// canaryRollout holds the sets and limits from which nextCanary derives one decision.
+type canaryRollout struct {
+	view                       *SpecView      // all instances
+	stable, canaries, obsolete *SpecView      // the three sets that nextCanary describes
+	counts                     *rolloutCounts // of the canaries only
+
+	isWaiting    bool // the release is Waiting, so the candidate has not begun
+	desired      int  // instance count on which the limits are based
+	maxCap       int  // instances of all versions that may exist at once
+	wantCanaries int  // desired number of canaries
+	wantStable   int  // desired number of stable instances once the canaries are available
+	oldNeeded    int  // part of the minimum health capacity that the canaries cannot provide yet
+}
+
+// newCanaryRollout divides the instances of a view and computes the limits.
+func newCanaryRollout(v *SpecView) canaryRollout {
+	c := canaryRollout{view: v, isWaiting: v.Release.Is(core.ReleaseWaiting)}
+	c.stable, c.canaries, c.obsolete = v.splitByRelease()
+	c.counts = countRollout(c.canaries)
+
+	// A candidate with fewer instances may need fewer because they are larger, so the stable version keeps its count.
+	c.desired = max(v.Target.InstanceCount(), v.Release.Count)
+
+	// Until the candidate has begun, the stable version's upgrade strategy applies.
+	governing := v.Target
+	if c.isWaiting {
+		governing = v.Stable
+	}
+	governing = governing.WithInstances(c.desired)
+
+	c.wantCanaries = fittingCanaries(v.Target, v.Canary.Count)
+	c.wantStable = OldInstancesKept(governing, c.wantCanaries)
+
+	minHealthy, maxCap := UpgradeLimits(governing)
+	c.maxCap = maxCap
+	c.oldNeeded = max(0, minHealthy-min(c.counts.available, c.wantCanaries))
+	return c
+}
+
+// stableCount returns the number of instances that the stable version should have now.
+func (c *canaryRollout) stableCount() int {
+	// Existing instances stay beyond wantStable for as long as the minimum depends on them.
+	live := countInstances(c.stable, isLive)
+	count := max(c.wantStable, min(live, c.oldNeeded))
+
+	// No instance makes room for a canary that cannot launch.
+	unreplaced := min(live, c.desired-c.counts.available)
+	if unreplaced > count && !c.view.canLaunchTarget() {
+		c.counts.progress.waitForLaunch()
+		return unreplaced
+	}
+	return count
+}
+
+// retireObsolete returns the obsolete instances to stop, and the number of those that stay to provide the minimum.
+func (c *canaryRollout) retireObsolete() (stop []core.InstanceID, kept int) {
+	v := c.view
+	isServing := func(i *core.Instance) bool { return isLive(i) && v.isAvailable(i) }
+	stableServing := countInstances(c.stable, isServing)
+
+	// The gateway cannot limit the traffic of an earlier candidate. If there is a weight, such an instance may therefore
+	// serve only as the last resort. The weight still applies to a current canary on a drained agent.
+	weight := v.Canary.Weight
+	isLastResort := weight != nil && *weight > 0 && stableServing == 0
+	mayServe := func(i *core.Instance) bool {
+		return weight == nil || isLastResort || v.Target.SpecVersionInfo().IsUpToDate(i.Version)
+	}
+	c.obsolete.Instances = slices.DeleteFunc(c.obsolete.Instances, func(i *core.Instance) bool {
+		mustStop := i.Goal == core.GoalRunning && (!isLive(i) || !mayServe(i))
+		if mustStop {
+			stop = append(stop, i.ID)
+		}
+		return mustStop
+	})
+
+	// The others stay only as far as the stable instances fall short of the minimum.
+	shortfall := c.oldNeeded - stableServing
+	kept = max(0, min(shortfall, countInstances(c.obsolete, isServing)))
+	return append(stop, ScaleCheck(kept, c.obsolete).Stop...), kept
+}
+
+// decideStable returns the decision that brings the stable version to count instances, beside the obsolete ones that stay.
+func (c *canaryRollout) decideStable(count, obsoleteKept int) Decision {
+	if c.isWaiting {
+		// Stable instances are added only within the capacity that the obsolete instances leave.
+		live := countInstances(c.stable, isLive)
+		count = min(count, max(live, c.maxCap-obsoleteKept))
+	} else {
+		// The minimum applies to all versions together, so replacing stable instances must preserve their share of it.
+		c.stable.minHealthy = c.oldNeeded - obsoleteKept
+	}
+	return maintainStable(c.stable, count)
+}
+
+// decideCanaries returns the decision that starts as many of the missing canaries as fit, or stops the surplus ones.
+func (c *canaryRollout) decideCanaries(stableStarts int) Decision {
+	v := c.view
+
+	// A terminating instance of any version occupies room that the canaries may be waiting for.
+	isTerminating := func(i *core.Instance) bool { return isStopping(i) && !v.isReleased(i) }
+	terminating := countInstances(v, isTerminating)
+	c.counts.progress.stopping = terminating
+
+	room := c.maxCap - countInstances(v, isLive) - terminating - stableStarts
+	count := min(c.wantCanaries, c.counts.updated+max(0, room))
+	return ScaleCheck(count, c.canaries)
 }
 
 // nextWaiting returns the next decision of a Waiting release, which maintains the stable version and starts no candidate.
@@ -137,6 +213,7 @@ func nextWaiting(v *SpecView) (d Decision) {
 		held.Target = v.Target.WithInstances(v.Release.Count)
 		d = nextCanary(&held)
 	}
+
 	d.Waiting = ForDependency
 	return d
 }
@@ -148,6 +225,7 @@ func withdrawnCanaries(v *SpecView) (withdrawn []core.InstanceID) {
 	if v.WithdrawnWeight == nil {
 		return nil
 	}
+
 	weight := 0
 	others := 0
 	for _, i := range v.Instances {
@@ -161,7 +239,14 @@ func withdrawnCanaries(v *SpecView) (withdrawn []core.InstanceID) {
 			others++
 		}
 	}
-	if weight > 0 && (others == 0 || 100*len(withdrawn) <= weight*(len(withdrawn)+others)) {
+
+	if weight <= 0 {
+		return withdrawn
+	}
+
+	isLastResort := others == 0
+	isWithinWeight := 100*len(withdrawn) <= weight*(len(withdrawn)+others)
+	if isLastResort || isWithinWeight {
 		return nil
 	}
 	return withdrawn
@@ -176,14 +261,19 @@ func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 		part.KillRequested = nil
 		return &part
 	}
+
 	stable = emptyView(v.Stable)
 	stable.HealthyTimeMs = 0
 	canaries = emptyView(v.Target)
 	obsolete = emptyView(v.Target)
+
 	info := v.Target.SpecVersionInfo()
 	for _, i := range v.Instances {
+		// A Waiting release has no canaries yet, whatever the version of an instance is.
+		isCurrent := info.IsUpToDate(i.Version) && !v.Release.Is(core.ReleaseWaiting)
+
 		part := obsolete
-		switch isCurrent := info.IsUpToDate(i.Version) && !v.Release.Is(core.ReleaseWaiting); {
+		switch {
 		case isCurrent && !v.Canary.IsDrained(i):
 			part = canaries
 		case !isCurrent && v.Canary.IsReleased(i):
@@ -197,16 +287,19 @@ func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 // maintainStable returns the decision that brings the stable instances in v to the given count. Instances on drained
 // agents are replaced as in a rolling upgrade. So are those that predate a requested restart.
 func maintainStable(v *SpecView, count int) Decision {
-	restartedAt := v.Release.RestartedAt
 	// The version of a restart is ahead of the time if the clock has gone back. Every replacement would then predate it.
+	restartedAt := v.Release.RestartedAt
 	isRestartDue := restartedAt <= v.Now
+
 	mustLeave := func(i *core.Instance) bool {
-		return v.Canary.IsDrained(i) || isRestartDue && i.IsLaunched() && i.Tasks[0].StagedAt < restartedAt
+		predatesRestart := isRestartDue && i.IsLaunched() && i.Tasks[0].StagedAt < restartedAt
+		return predatesRestart || v.Canary.IsDrained(i)
 	}
 	isOutdated := func(i *core.Instance) bool { return i.Goal == core.GoalRunning && mustLeave(i) }
 	if v.Target == nil || !slices.ContainsFunc(v.Instances, isOutdated) {
 		return ScaleCheck(count, v)
 	}
+
 	rolling := *v
 	rolling.Target = v.Target.WithInstances(count)
 	rolling.Release = nil

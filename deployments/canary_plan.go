@@ -15,16 +15,20 @@ func (p *preparer) canaryFor(s core.RunSpec) *core.Canary {
 	if !exists {
 		return nil
 	}
+
 	waiting := core.UnpromotedCanary(old)
 	isNewDefinition := !HasSameConfig(old, s)
 	isRestart := p.restart[s.SpecID()]
 	isRecovery := p.change.Rollback || p.change.Restores
-	switch {
-	case p.returning[s.SpecID()], isNewDefinition && isRecovery && core.UnpromotedCanary(s) == nil:
+	restoresReleased := isNewDefinition && isRecovery && core.UnpromotedCanary(s) == nil
+	if p.returning[s.SpecID()] || restoresReleased {
 		return nil
-	case waiting == nil && (isNewDefinition || isRestart):
-		return p.newCanary(old, s)
-	case waiting == nil:
+	}
+
+	if waiting == nil {
+		if isNewDefinition || isRestart {
+			return p.newCanary(old, s)
+		}
 		return nil
 	}
 
@@ -32,10 +36,16 @@ func (p *preparer) canaryFor(s core.RunSpec) *core.Canary {
 	if isNewDefinition {
 		c.Count = cmp.Or(p.change.Canaries, labeledCanaries(s), c.Count)
 	}
-	// A new candidate has not earned a weight that its predecessor was raised to.
+
 	weight := labeledWeight(s)
+	if weight == nil {
+		return &c
+	}
+
+	// A new candidate has not earned a weight that its predecessor was raised to.
+	isUnearned := isNewDefinition && c.Weight != nil && *weight < *c.Weight
 	isLabelChanged := old.SpecLabels()[core.LabelCanaryWeight] != s.SpecLabels()[core.LabelCanaryWeight]
-	if weight != nil && (isLabelChanged || c.Weight == nil || isNewDefinition && *weight < *c.Weight) {
+	if isLabelChanged || c.Weight == nil || isUnearned {
 		c.Weight = weight
 		c.WeightSetBy = core.Author{}
 		c.WeightSetAt = 0
@@ -50,8 +60,10 @@ func (p *preparer) newCanary(old, s core.RunSpec) *core.Canary {
 	if core.UnpromotedCanary(s) != nil { // the change brings back a candidate that was never promoted
 		c.Count = cmp.Or(c.Count, core.UnpromotedCanary(s).Count)
 	}
+
 	c.Stable = p.baselineOf(old).Fallback
-	if c.Count == 0 || c.Stable == 0 || old.InstanceCount() == 0 || s.InstanceCount() == 0 {
+	isSuspended := old.InstanceCount() == 0 || s.InstanceCount() == 0
+	if c.Count == 0 || c.Stable == 0 || isSuspended {
 		return nil
 	}
 	return c
@@ -80,6 +92,7 @@ func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 		if core.UnpromotedCanary(s) == nil || p.change.Rollback {
 			continue
 		}
+
 		id := s.SpecID()
 		old, _ := p.current.Spec(id)
 		switch {

@@ -37,6 +37,7 @@ func (p *preparer) validate(deps *layerResolver) error {
 	if err := p.checkRemovedGroups(); err != nil {
 		return err
 	}
+
 	var v core.Violations
 	p.checkNames(&v)
 	hasCycle := p.hasCycle(deps)
@@ -46,6 +47,7 @@ func (p *preparer) validate(deps *layerResolver) error {
 	p.checkTargets(&v, hasCycle)
 	p.checkVolumeNames(&v)
 	p.checkResidents(&v)
+
 	return v.Err(core.ValidationFailedMessage)
 }
 
@@ -67,14 +69,19 @@ func (p *preparer) checkRemovedGroups() error {
 func (p *preparer) removeReplacedGroups() {
 	for _, id := range p.target.specIDs {
 		_, isGroup := p.target.Group(id)
-		if p.target.specs[id] == nil || !isGroup || p.requestsGroup(id) || !isEmptyGroup(id, p.target) {
+		if p.target.specs[id] == nil || !isGroup {
 			continue
 		}
+		if p.requestsGroup(id) || !isEmptyGroup(id, p.target) {
+			continue
+		}
+
 		p.target.groups[id] = nil
 		for g := range p.current.GroupsBelow(id) {
 			p.target.groups[g.ID] = nil
 		}
 	}
+
 	p.target.sortIDs()
 }
 
@@ -104,6 +111,7 @@ func (p *preparer) checkNames(v *core.Violations) {
 			clashes[nameConflictMessage(s)] = true
 		}
 	}
+
 	for _, message := range slices.Sorted(maps.Keys(clashes)) {
 		v.Add("/", message)
 	}
@@ -131,6 +139,7 @@ func (p *preparer) checkVolumeNames(v *core.Violations) {
 	if len(claimed) == 0 {
 		return
 	}
+
 	isClaimed := func(v core.AppVolume) bool { return claimed[volumeNameOf(v)] }
 	var users []*core.App
 	owners := make(map[volumeName][]string)
@@ -139,6 +148,7 @@ func (p *preparer) checkVolumeNames(v *core.Violations) {
 		if !ok || !slices.ContainsFunc(a.ExternalVolumes(), isClaimed) {
 			continue
 		}
+
 		users = append(users, a)
 		for _, vol := range a.ExternalVolumes() {
 			if isClaimed(vol) && vol.IsExclusive() {
@@ -146,6 +156,7 @@ func (p *preparer) checkVolumeNames(v *core.Violations) {
 			}
 		}
 	}
+
 	isHidden := func(id string) bool { return p.change.MayView != nil && !p.change.MayView(core.PathID(id)) }
 	for _, a := range users {
 		for _, vol := range a.ExternalVolumes() {
@@ -154,15 +165,19 @@ func (p *preparer) checkVolumeNames(v *core.Violations) {
 			if len(others) == 0 || isReaderOfSingleWriter(vol) {
 				continue
 			}
-			path, id := "/container", hiddenApp
+
+			path := "/container"
+			id := hiddenApp
 			if !isHidden(string(a.ID)) {
-				path, id = p.validationPath(a.ID)+path, string(a.ID)
+				path = p.validationPath(a.ID) + path
+				id = string(a.ID)
 			}
 			if slices.ContainsFunc(others, isHidden) {
 				others = append(slices.DeleteFunc(others, isHidden), hiddenApp)
 			}
 			v.Add(path, fmt.Sprintf(volumeNameMessage, vol.External.Name, id, strings.Join(others, ", ")))
 		}
+
 		if len(*v) >= maxVolumeConflicts {
 			return
 		}
@@ -184,10 +199,12 @@ func (p *preparer) claimedVolumes() (claimed map[volumeName]bool) {
 		if !ok || len(a.ExternalVolumes()) == 0 {
 			continue
 		}
+
 		old, had := core.Lookup[*core.App](p.current, a.ID)
 		if had && a.Instances <= old.Instances && reflect.DeepEqual(a.ExternalVolumes(), old.ExternalVolumes()) {
 			continue
 		}
+
 		if claimed == nil {
 			claimed = make(map[volumeName]bool)
 		}
@@ -211,6 +228,7 @@ func (p *preparer) validationPath(id core.PathID) string {
 			n++
 		}
 	}
+
 	path := fmt.Sprintf("/apps(%d)", n)
 	for group := id.Parent(); group != core.Root; group = group.Parent() {
 		n = 0
@@ -237,23 +255,30 @@ func (p *preparer) checkResidents(v *core.Violations) {
 		path := fmt.Sprintf("%s(%d)", kind, *n)
 		*n++
 		old, had := p.current.Spec(s.SpecID())
-		if !had || old.IsPod() != s.IsPod() || !s.IsResident() && !old.IsResident() {
+		if !had || old.IsPod() != s.IsPod() {
 			continue
 		}
-		if oldRole, newRole := old.SpecRole(), s.SpecRole(); oldRole != newRole && old.IsResident() && !p.change.Force &&
-			!p.change.Rollback {
+		if !s.IsResident() && !old.IsResident() {
+			continue
+		}
+
+		oldRole, newRole := old.SpecRole(), s.SpecRole()
+		mayChangeRole := !old.IsResident() || p.change.Force || p.change.Rollback
+		if oldRole != newRole && !mayChangeRole {
 			rolePath := "/role"
 			if len(p.puts) > 1 {
 				rolePath = "/apps/" + string(s.SpecID()) + rolePath
 			}
 			v.Add(rolePath, fmt.Sprintf(roleMessage, oldRole, newRole))
 		}
+
 		switch next := s.(type) {
 		case *core.App:
 			checkResidentApp(old.(*core.App), next, p.keepsPorts(old, s), path, v)
 		case *core.Pod:
 			checkResidentPod(old.(*core.Pod), next, p.keepsPorts(old, s), path, v)
 		}
+
 		if over := s.UpgradePolicy().MaximumOverCapacity; over != 0 {
 			v.Add(path+"/upgradeStrategy/maximumOverCapacity", "got "+string(over.Append(nil))+", expected 0.0")
 		}
@@ -305,11 +330,18 @@ func volumesOf(s core.RunSpec) map[[2]string]*core.PersistentVolume {
 }
 
 func sameVolume(a, b *core.PersistentVolume) bool {
-	return a.Type == b.Type && a.Size == b.Size && samePtr(a.MaxSize, b.MaxSize) &&
-		samePtr(a.ProfileName, b.ProfileName) && maps.Equal(toSet(a.Constraints), toSet(b.Constraints))
+	isSameDisk := a.Type == b.Type && samePtr(a.ProfileName, b.ProfileName)
+	isSameSize := a.Size == b.Size && samePtr(a.MaxSize, b.MaxSize)
+	return isSameDisk && isSameSize && maps.Equal(toSet(a.Constraints), toSet(b.Constraints))
 }
 
-func samePtr[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
+// samePtr reports whether two pointers are both nil or point to equal values.
+func samePtr[T comparable](a, b *T) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}
 
 // keepsPorts reports whether the ports that were reserved for the old definition are enough for the new one. Like
 // Marathon, it compares the sets of port numbers. That comparison does not detect an additional dynamic port, so
@@ -319,11 +351,13 @@ func (p *preparer) keepsPorts(old, next core.RunSpec) bool {
 	if a, ok := old.(*core.App); ok && a.HostNetworking() && slices.Contains(before, 0) {
 		return len(after) == len(before) // an imported definition may not have service ports yet
 	}
+
 	if len(after) > len(before) {
 		for range p.current.InstancesOf(old.SpecID()) {
 			return false
 		}
 	}
+
 	return maps.Equal(toSet(before), toSet(after))
 }
 

@@ -62,13 +62,16 @@ func groupByAgent(v *SpecView) (agents []daemonAgent, surplus []core.InstanceID)
 			surplus = append(surplus, i.ID)
 			continue
 		}
+
 		n, isKnown := indexByAgent[i.Agent.ID]
 		if !isKnown {
 			n = len(agents)
 			indexByAgent[i.Agent.ID] = n
 			agents = append(agents, daemonAgent{})
 		}
-		switch a := &agents[n]; {
+
+		a := &agents[n]
+		switch {
 		case SharesAgentWithDaemon(v.specOf(i)):
 			a.ordinary = append(a.ordinary, i)
 		case a.instance == nil:
@@ -80,6 +83,7 @@ func groupByAgent(v *SpecView) (agents []daemonAgent, surplus []core.InstanceID)
 			surplus = append(surplus, i.ID)
 		}
 	}
+
 	return agents, surplus
 }
 
@@ -117,29 +121,23 @@ func (v *SpecView) daemonRank(i *core.Instance) int {
 //     This applies on agents that the target excludes, and to instances from before the app became a daemon.
 //   - An upgrade with canaries never finishes before it is promoted, because new agents would then get its version.
 func nextDaemon(a core.Action, v *SpecView) Decision {
-	r := daemonRollout{view: v, action: a}
-	r.isDiscovering = v.Target.InstanceCount() > 0 && !r.hasOfferRoundPassed(v.Daemon.DiscoverySince)
-	r.minReady.init(v)
-	agents, surplus := groupByAgent(v)
-	for _, agent := range agents {
-		r.count(agent)
-	}
-	for _, i := range v.Instances {
-		if isStopping(i) {
-			r.progress.stopping++
-		}
-	}
-	r.available = r.minReady.stableCount(r.ready)
-	remaining := len(r.old) + len(r.crowded) + len(r.stopLast)
-	isGated := v.Canary != nil
-	isHalted := len(r.lost) > 0 && (isGated || remaining > 0 && len(r.lost) >= r.allowance())
-	isSettled := !r.isDiscovering && !isGated && r.progress == (progress{}) && r.watch.pending == 0
+	r := countDaemonRollout(a, v)
 
-	d := Decision{Stop: slices.Concat(surplus, r.obsolete)}
+	// An action is halted by lost instances, and settled when it waits for nothing.
+	remaining := len(r.old) + len(r.crowded) + len(r.stopLast)
+	isHalted := r.isHalted(remaining)
+	isSettled := r.isSettled()
+
+	d := Decision{Stop: slices.Concat(r.surplus, r.obsolete)}
 	r.replace(&d)
-	if isSettled && !isHalted && len(r.old)+len(r.crowded) == 0 && r.available > 0 {
+
+	// Instances that do not block a new instance serve until the new version has proved to work.
+	isTargetProven := !r.hasReplaceable() && r.available > 0
+	if isSettled && !isHalted && isTargetProven {
 		d.Stop = appendInstanceIDs(d.Stop, r.stopLast)
 	}
+
+	// The action does not wait for lost agents, so their outdated instances go last.
 	if isSettled && remaining == 0 {
 		d.Stop = append(d.Stop, r.lostOutdated...)
 		if d.Start == 0 {
@@ -149,32 +147,21 @@ func nextDaemon(a core.Action, v *SpecView) Decision {
 			return Decision{Done: true}
 		}
 	}
+
 	d.RecheckAt = earliest(r.recheckAt, earliest(r.minReady.recheckAt, r.watch.recheckAt))
-	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
-	switch {
-	case len(d.Stop)+d.Start > 0:
-	case isHalted:
-		d.Waiting = ForAgent
-		d.Missing = len(r.lost)
-		d.Lost = r.lost
-	case r.progress != (progress{}):
-		r.progress.setWaitReason(&d)
-	case isGated && !r.isDiscovering && r.blocked == 0:
-		d.Waiting = ForPromotion
-		d.Missing = remaining
-	default:
-		d.Waiting = ForOffers
-		d.Missing = max(1, r.blocked)
+	if len(d.Stop)+d.Start == 0 {
+		r.setWaitReason(&d, isHalted, remaining)
 	}
 	return d
 }
 
 // daemonRollout classifies the instances of a daemon during an action.
 type daemonRollout struct {
-	view          *SpecView
-	action        core.Action
-	isDiscovering bool // the first round of offers has not passed yet
+	view          *SpecView   // all instances of the daemon
+	action        core.Action // the scale or restart action
+	isDiscovering bool        // the first round of offers has not passed yet
 
+	surplus      []core.InstanceID // instances that no agent needs; see groupByAgent
 	old          []*core.Instance  // outdated instances that must be replaced on their agents
 	crowded      []daemonAgent     // agents on which the new instance does not fit beside the ordinary instances
 	stopLast     []*core.Instance  // outdated instances that are not in the way of a new instance
@@ -188,48 +175,133 @@ type daemonRollout struct {
 	ready        int               // number of updated instances that are healthy and ready
 	available    int               // number of ready instances that are also stable; see minReady
 	blocked      int               // number of updated instances that do not fit on a previously used agent
-	progress     progress
-	minReady     minReady
-	watch        watchCounts
-	recheckAt    core.Timestamp
+
+	progress  progress       // unfinished instances by stage, from which the wait reason follows
+	minReady  minReady       // delays the trust in new instances that have no checks
+	watch     watchCounts    // does the same during a move to another engine
+	recheckAt core.Timestamp // end of the next round of offers that the action waits for; 0 if there is none
+}
+
+// countDaemonRollout classifies all instances of a daemon.
+func countDaemonRollout(a core.Action, v *SpecView) daemonRollout {
+	r := daemonRollout{view: v, action: a}
+	r.isDiscovering = v.Target.InstanceCount() > 0 && !r.hasOfferRoundPassed(v.Daemon.DiscoverySince)
+	r.minReady.init(v)
+
+	agents, surplus := groupByAgent(v)
+	r.surplus = surplus
+	for _, agent := range agents {
+		r.count(agent)
+	}
+
+	r.progress.stopping = countInstances(v, isStopping)
+	r.available = r.minReady.stableCount(r.ready)
+	return r
+}
+
+// needsPromotion reports whether the target may run only on its canaries.
+func (r *daemonRollout) needsPromotion() bool { return r.view.Canary != nil }
+
+// hasReplaceable reports whether an outdated instance must stop before the target can run on its agent.
+func (r *daemonRollout) hasReplaceable() bool { return len(r.old)+len(r.crowded) > 0 }
+
+// isHalted reports whether the upgrade has lost too many instances to go on. One lost canary is too many. The remaining
+// argument is the number of outdated instances that the upgrade has yet to stop.
+func (r *daemonRollout) isHalted(remaining int) bool {
+	if len(r.lost) == 0 {
+		return false
+	}
+	if r.needsPromotion() {
+		return true
+	}
+	return remaining > 0 && len(r.lost) >= r.allowance()
+}
+
+// isSettled reports whether the action waits for no offer, promotion or instance.
+func (r *daemonRollout) isSettled() bool {
+	awaitsInstances := !r.progress.isIdle() || r.watch.pending > 0
+	return !r.isDiscovering && !r.needsPromotion() && !awaitsInstances
+}
+
+// setWaitReason explains a decision that starts and stops nothing.
+func (r *daemonRollout) setWaitReason(d *Decision, isHalted bool, remaining int) {
+	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
+
+	switch {
+	case isHalted:
+		d.Waiting = ForAgent
+		d.Missing = len(r.lost)
+		d.Lost = r.lost
+	case !r.progress.isIdle():
+		r.progress.setWaitReason(d)
+	case r.needsPromotion() && !r.isDiscovering && r.blocked == 0:
+		d.Waiting = ForPromotion
+		d.Missing = remaining
+	default:
+		d.Waiting = ForOffers
+		d.Missing = max(1, r.blocked)
+	}
 }
 
 // count adds the instances of one agent.
 func (r *daemonRollout) count(agent daemonAgent) {
-	v := r.view
 	i := agent.instance
-	isUpdated := i != nil && r.action.CountsTowardTarget(v.Target, i)
-	if isUpdated && len(agent.ordinary) > 0 && v.Canary == nil && r.isAgentFull(i) {
+	isUpdated := i != nil && r.action.CountsTowardTarget(r.view.Target, i)
+
+	// An unpromoted version must not displace the ordinary instances.
+	mayDisplace := isUpdated && len(agent.ordinary) > 0 && !r.needsPromotion()
+	if mayDisplace && r.isAgentFull(i) {
 		r.crowded = append(r.crowded, agent)
 		return
 	}
+
 	for _, old := range agent.ordinary {
-		if old.Condition.IsUnreachable() || !old.IsLaunched() && v.Canary == nil {
-			r.obsolete = append(r.obsolete, old.ID)
-		} else {
-			r.stopLast = append(r.stopLast, old)
-		}
+		r.countOrdinary(old)
 	}
+
 	switch {
-	case i == nil:
 	case isUpdated:
 		r.countUpdated(i)
-	case r.action.Kind != core.ActionRestart:
-	case i.Condition.IsUnreachable():
+	case i != nil && r.action.Kind == core.ActionRestart: // A scale action leaves outdated instances alone.
+		r.countOutdated(i)
+	}
+}
+
+// countOrdinary adds an instance from before the app became a daemon, which can run beside the daemon's instance.
+func (r *daemonRollout) countOrdinary(i *core.Instance) {
+	// A waiting instance is relaunched only as long as the target may still be withdrawn.
+	isNeedlessLaunch := !i.IsLaunched() && !r.needsPromotion()
+	if i.Condition.IsUnreachable() || isNeedlessLaunch {
+		r.obsolete = append(r.obsolete, i.ID)
+		return
+	}
+	r.stopLast = append(r.stopLast, i)
+}
+
+// countOutdated adds an instance that has another configuration than the target, and needs its agent for itself.
+func (r *daemonRollout) countOutdated(i *core.Instance) {
+	if i.Condition.IsUnreachable() {
 		r.lostOthers++
 		r.lostOutdated = append(r.lostOutdated, i.ID)
-	case r.allowsAgent(i.Agent) && IsLost(i):
+		return
+	}
+
+	isAllowed := r.allowsAgent(i.Agent)
+	switch {
+	case isAllowed && IsLost(i):
 		r.lostOthers++
 		r.lostWaiting = append(r.lostWaiting, i)
-	case r.allowsAgent(i.Agent):
+	case isAllowed:
 		r.old = append(r.old, i)
-	case i.IsLaunched(), v.Canary != nil && v.Canary.IsReleased(i): // The stable version still needs this agent.
+	case i.IsLaunched(), r.needsPromotion() && r.view.Canary.IsReleased(i):
+		// The target excludes this agent, but the stable version still needs it.
 		r.stopLast = append(r.stopLast, i)
 	default:
 		r.obsolete = append(r.obsolete, i.ID)
 	}
 }
 
+// allowsAgent reports whether the target may run on an agent.
 func (r *daemonRollout) allowsAgent(agent *core.AgentInfo) bool {
 	return r.view.Daemon.AllowsAgent == nil || r.view.Daemon.AllowsAgent(agent)
 }
@@ -237,10 +309,13 @@ func (r *daemonRollout) allowsAgent(agent *core.AgentInfo) bool {
 // countUpdated adds an instance that has the target's configuration.
 func (r *daemonRollout) countUpdated(i *core.Instance) {
 	v := r.view
+
+	// A full agent on which the daemon has never run has lost nothing, so it does not hold up the action.
 	isFull := r.isAgentFull(i)
 	if isFull && !HasUsedAgent(i) {
 		return
 	}
+
 	if IsLost(i) && !isFull {
 		if !i.Condition.IsUnreachable() && !isMarkedAsLost(i) {
 			r.progress.waiting++ // Its agent may still send an offer.
@@ -250,10 +325,12 @@ func (r *daemonRollout) countUpdated(i *core.Instance) {
 			return
 		}
 	}
+
 	r.updated++
 	if i.Version >= v.Target.SpecVersionInfo().LastConfigChangeAt {
 		r.canaries = append(r.canaries, i)
 	}
+
 	switch {
 	case isFull:
 		r.blocked++
@@ -269,6 +346,7 @@ func (r *daemonRollout) countProgress(i *core.Instance) {
 	v := r.view
 	isReady := r.progress.add(v, i)
 	r.minReady.add(i, isReady)
+
 	if isReady {
 		r.ready++
 		if v.isWatched() {
@@ -284,6 +362,7 @@ func (r *daemonRollout) isAgentFull(i *core.Instance) bool {
 	if !i.IsScheduled() || r.view.Daemon.FullSince == nil {
 		return false
 	}
+
 	since := r.view.Daemon.FullSince(i)
 	return since != 0 && r.hasOfferRoundPassed(since)
 }
@@ -303,71 +382,120 @@ func (r *daemonRollout) allowance() int {
 	return max(1, MaxUnavailable(r.view.Target, agents)-r.lostOthers)
 }
 
-// replace adds the replacements that the allowance permits now to a decision.
+// replace adds the replacements that the allowance permits now to a decision. Each replacement stops an instance and
+// schedules a new one on the same agent.
 func (r *daemonRollout) replace(d *Decision) {
 	v := r.view
+
+	// Agents on which the target is not available yet use up the allowance.
 	allowed := r.allowance() - (r.updated - r.available)
-	if v.Canary != nil {
+	if r.needsPromotion() {
 		allowed = min(allowed, v.Canary.Count-len(r.canaries))
 	}
-	if allowed > 0 && len(r.old)+len(r.crowded) > 0 && !v.canLaunchTarget() {
+
+	// No instance is stopped for a version that cannot launch.
+	if allowed > 0 && r.hasReplaceable() && !v.canLaunchTarget() {
 		r.blocked++
 		return
 	}
+
+	allowed = r.replaceOld(d, allowed)
+	if r.needsPromotion() && len(r.canaries) >= v.Canary.Count {
+		r.stopExcessCanaries(d)
+	}
+	r.replaceCrowded(d, allowed)
+
+	d.Start = len(d.Replace)
+}
+
+// replaceOld replaces outdated instances on their agents, and returns the rest of the allowance, which may be negative.
+func (r *daemonRollout) replaceOld(d *Decision, allowed int) int {
 	// A waiting instance serves no traffic, so it is replaced at once unless the target version must not spread.
-	maySpread := v.Canary == nil && len(r.lost) < r.allowance()
+	maySpread := !r.needsPromotion() && len(r.lost) < r.allowance()
+
 	var candidates []*core.Instance
 	for _, i := range r.old {
 		switch {
 		case !i.IsLaunched() && maySpread:
 			d.Replace = append(d.Replace, i)
 			allowed--
-		case !i.IsLaunched() && i.KillReason != KilledForUpgrade:
-		case r.isDiscovering && !core.IsDaemon(v.specOf(i)): // Try the new daemon on vacant agents first.
-		default:
+		case r.isReplaceableInTurn(i):
 			candidates = append(candidates, i)
 		}
 	}
 	if maySpread {
 		d.Replace = append(d.Replace, r.lostWaiting...)
 	}
-	// The canaries of an earlier candidate are replaced first. Unhealthy instances come next, followed by those of an
-	// earlier upgrade that did not finish.
-	isEarlierCanary := func(i *core.Instance) bool { return v.Canary != nil && !v.Canary.IsReleased(i) }
-	rank := func(i *core.Instance) int {
-		if isEarlierCanary(i) {
-			return -1
-		}
-		return v.daemonRank(i)
-	}
-	slices.SortStableFunc(candidates, func(a, b *core.Instance) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Version, a.Version))
-	})
+
+	r.sortForReplacement(candidates)
 	candidates = candidates[:min(max(0, allowed), len(candidates))]
-	allowed -= len(candidates)
+
 	d.Replace = append(d.Replace, candidates...)
 	d.Replace = d.Replace[:min(len(d.Replace), maxReplacedAtOnce)]
 	d.Stop = appendInstanceIDs(d.Stop, d.Replace)
-	if v.Canary != nil && len(r.canaries) >= v.Canary.Count {
-		// There are too many canaries if a lost canary has returned after it was replaced.
-		slices.SortStableFunc(r.canaries, func(a, b *core.Instance) int { return cmp.Compare(v.daemonRank(a), v.daemonRank(b)) })
-		d.Stop = appendInstanceIDs(d.Stop, r.canaries[:len(r.canaries)-v.Canary.Count])
-		// The launch queue puts the stable version on the agents of these canaries and of the earlier ones that are left.
-		for _, i := range r.old {
-			if isEarlierCanary(i) {
-				d.Stop = append(d.Stop, i.ID)
-			}
+	return allowed - len(candidates)
+}
+
+// isReplaceableInTurn reports whether the allowance may be spent on an outdated instance.
+func (r *daemonRollout) isReplaceableInTurn(i *core.Instance) bool {
+	// A waiting instance qualifies only if an upgrade has stopped its predecessor on the same agent.
+	if !i.IsLaunched() && i.KillReason != KilledForUpgrade {
+		return false
+	}
+
+	// An app that becomes a daemon is tried on vacant agents first.
+	return !r.isDiscovering || core.IsDaemon(r.view.specOf(i))
+}
+
+// sortForReplacement sorts outdated instances in the order in which they are replaced. The canaries of an earlier
+// candidate come first. Unhealthy instances come next, followed by those of an earlier upgrade that did not finish.
+func (r *daemonRollout) sortForReplacement(instances []*core.Instance) {
+	rank := func(i *core.Instance) int {
+		if r.isEarlierCanary(i) {
+			return -1
 		}
+		return r.view.daemonRank(i)
+	}
+	slices.SortStableFunc(instances, func(a, b *core.Instance) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Version, a.Version))
+	})
+}
+
+// isEarlierCanary reports whether an outdated instance belongs to a candidate that the unpromoted target has superseded.
+func (r *daemonRollout) isEarlierCanary(i *core.Instance) bool {
+	return r.needsPromotion() && !r.view.Canary.IsReleased(i)
+}
+
+// stopExcessCanaries stops the canaries that are not needed once the target has its requested number. The launch queue
+// puts the stable version on their agents.
+func (r *daemonRollout) stopExcessCanaries(d *Decision) {
+	v := r.view
+
+	// There are too many canaries if a lost canary has returned after it was replaced.
+	slices.SortStableFunc(r.canaries, func(a, b *core.Instance) int { return cmp.Compare(v.daemonRank(a), v.daemonRank(b)) })
+	excess := len(r.canaries) - v.Canary.Count
+	d.Stop = appendInstanceIDs(d.Stop, r.canaries[:excess])
+
+	for _, i := range r.old {
+		if r.isEarlierCanary(i) {
+			d.Stop = append(d.Stop, i.ID)
+		}
+	}
+}
+
+// replaceCrowded clears up to allowed agents on which the new instance does not fit beside the ordinary instances.
+func (r *daemonRollout) replaceCrowded(d *Decision, allowed int) {
+	// Ordinary instances make room only for a version that works elsewhere, unless the strategy needs no minimum.
+	if r.available == 0 && r.view.Target.UpgradePolicy().MinimumHealthCapacity != 0 {
+		return
 	}
 
 	allowed = max(0, min(allowed, maxReplacedAtOnce-len(d.Replace)))
-	if r.available > 0 || v.Target.UpgradePolicy().MinimumHealthCapacity == 0 {
-		for _, agent := range r.crowded[:min(allowed, len(r.crowded))] {
-			d.Replace = append(d.Replace, agent.ordinary[0])
-			d.Stop = appendInstanceIDs(append(d.Stop, agent.instance.ID), agent.ordinary)
-		}
+	for _, agent := range r.crowded[:min(allowed, len(r.crowded))] {
+		d.Replace = append(d.Replace, agent.ordinary[0])
+		d.Stop = append(d.Stop, agent.instance.ID)
+		d.Stop = appendInstanceIDs(d.Stop, agent.ordinary)
 	}
-	d.Start = len(d.Replace)
 }
 
 // MaxUnavailable returns the number of agents on which a daemon may be upgraded at once. The result is at least 1. A

@@ -14,8 +14,13 @@ func SharesAgentWithDaemon(spec core.RunSpec) bool {
 
 // isOnePerAgent reports whether a spec has a UNIQUE constraint or a fixed host port.
 func isOnePerAgent(spec core.RunSpec) bool {
-	return slices.ContainsFunc(spec.PlacementConstraints(), func(c core.Constraint) bool { return c.Operator == "UNIQUE" }) ||
-		slices.ContainsFunc(core.HostPorts(spec), func(port int) bool { return port > core.AnyHostPort })
+	isUnique := func(c core.Constraint) bool { return c.Operator == "UNIQUE" }
+	return slices.ContainsFunc(spec.PlacementConstraints(), isUnique) || hasFixedHostPort(spec)
+}
+
+// hasFixedHostPort reports whether a spec requests a particular port of its agent.
+func hasFixedHostPort(spec core.RunSpec) bool {
+	return slices.ContainsFunc(core.HostPorts(spec), func(port int) bool { return port > core.AnyHostPort })
 }
 
 // specOf returns the definition of an instance, or the target if the definition is unknown.
@@ -33,12 +38,18 @@ func (v *SpecView) specOf(i *core.Instance) core.RunSpec {
 // count, and would stop the daemon on most agents at once. They still apply if the new instances need agents without an
 // old instance, or if minimumHealthCapacity is 0.
 func (r *rolloutCounts) keepFormerDaemon(v *SpecView) {
-	isOldDaemon := func(i *core.Instance) bool {
-		return i.Goal == core.GoalRunning && i.Condition.IsActive() && !r.versionInfo.IsUpToDate(i.Version) && core.IsDaemon(v.specOf(i))
-	}
-	if r.old == 0 || r.minHealthy == 0 || !slices.ContainsFunc(v.Instances, isOldDaemon) || isOnePerAgent(v.Target) {
+	if r.old == 0 || r.minHealthy == 0 {
 		return
 	}
+
+	isOldDaemon := func(i *core.Instance) bool {
+		isActive := i.Goal == core.GoalRunning && i.Condition.IsActive()
+		return isActive && !r.versionInfo.IsUpToDate(i.Version) && core.IsDaemon(v.specOf(i))
+	}
+	if !slices.ContainsFunc(v.Instances, isOldDaemon) || isOnePerAgent(v.Target) {
+		return
+	}
+
 	r.minHealthy = r.oldHealthy + r.available
 	r.maxCap = r.desired + r.old + r.stopping
 }

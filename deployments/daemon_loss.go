@@ -33,7 +33,10 @@ func HasUsedAgent(i *core.Instance) bool { return len(i.Tasks) > 0 || i.KillReas
 
 // IsLost reports whether an instance of a daemon is unreachable, or is waiting for an agent that seems to be gone.
 func IsLost(i *core.Instance) bool {
-	return i.Condition.IsUnreachable() || i.IsScheduled() && (i.Condition.IsLost() || isMarkedAsLost(i))
+	if i.Condition.IsUnreachable() {
+		return true
+	}
+	return i.IsScheduled() && (i.Condition.IsLost() || isMarkedAsLost(i))
 }
 
 // IsLostByUpgrade reports whether an instance of a daemon was lost after the upgrade to target had created it.
@@ -47,6 +50,7 @@ func MarkAsLost(i *core.Instance) *core.Instance {
 	if isMarkedAsLost(i) {
 		return i
 	}
+
 	marked := i.Clone()
 	marked.KillReason = agentLost
 	return marked

@@ -33,7 +33,9 @@ func DryRun(current core.Tree, u *Update, view func(id core.PathID, target core.
 	out := &Preview{Steps: u.Steps}
 	actions := ActionsIn(u.Steps)
 	for _, c := range u.Changes {
-		p := SpecPreview{ID: c.ID, Pod: c.Pod, Action: actions[c.ID], Restart: actions[c.ID] == core.ActionRestart}
+		action := actions[c.ID]
+		p := SpecPreview{ID: c.ID, Pod: c.Pod, Action: action, Restart: action == core.ActionRestart}
+
 		old, had := current.Spec(c.ID)
 		s, has := u.Target.Spec(c.ID)
 		if had && has {
@@ -43,6 +45,7 @@ func DryRun(current core.Tree, u *Update, view func(id core.PathID, target core.
 			}
 			p.Fields = fields
 		}
+
 		if p.Action != "" {
 			p.FirstDecision = Next(core.Action{Kind: p.Action, Spec: c.ID}, view(c.ID, s))
 		}
@@ -57,6 +60,7 @@ func ChangedFields(old, s core.RunSpec) ([]string, error) {
 	if old.SameDefinition(s) {
 		return nil, nil
 	}
+
 	oldFields, err := fieldsOf(old)
 	if err != nil {
 		return nil, err
@@ -65,6 +69,7 @@ func ChangedFields(old, s core.RunSpec) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out []string
 	for name, v := range oldFields {
 		if !bytes.Equal(v, newFields[name]) {
@@ -76,6 +81,7 @@ func ChangedFields(old, s core.RunSpec) ([]string, error) {
 			out = append(out, name)
 		}
 	}
+
 	slices.Sort(out)
 	return out, nil
 }
@@ -85,10 +91,12 @@ func fieldsOf(s core.RunSpec) (map[string]json.RawMessage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", s.SpecID(), err)
 	}
+
 	out := make(map[string]json.RawMessage)
 	if err := json.Unmarshal(b, &out); err != nil {
 		return nil, fmt.Errorf("decode the fields of %s: %w", s.SpecID(), err)
 	}
+
 	for name, v := range out {
 		if e := string(v); e == "[]" || e == "{}" || e == "null" {
 			delete(out, name)

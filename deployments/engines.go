@@ -49,6 +49,7 @@ func (p *preparer) isOnEngineOf(target core.RunSpec, i *core.Instance) bool {
 	if i.Agent == nil {
 		return false
 	}
+
 	if name := target.SpecVersionInfo().Engine; name != "" {
 		return i.Agent.Engine == core.ParseEngine(name)
 	}
@@ -63,6 +64,7 @@ func (p *preparer) needsMove(old, target core.RunSpec) bool {
 	if info.Engine == target.SpecVersionInfo().Engine {
 		return false
 	}
+
 	for i := range p.current.InstancesOf(old.SpecID()) {
 		if i.Goal == core.GoalRunning && (!info.IsUpToDate(i.Version) || !p.isOnEngineOf(target, i)) {
 			return true
@@ -90,20 +92,26 @@ func PreviousEngines(d *core.Deployment, tree core.Tree) (engines map[core.PathI
 		}
 		return ""
 	}
+
 	for _, c := range d.Specs {
 		to := engineAt(c.ID, c.To)
-		if current, exists := tree.Spec(c.ID); c.From != 0 && (!exists || current.SpecVersionInfo().Engine == to) {
+		current, exists := tree.Spec(c.ID)
+		isSetAgain := exists && current.SpecVersionInfo().Engine != to
+		if c.From != 0 && !isSetAgain {
 			restore(c.ID, engineAt(c.ID, c.From), to)
 		}
 	}
+
 	for _, c := range d.Groups {
-		switch {
-		case c.From == nil:
-		case c.To == nil:
-			restore(c.ID, c.From.Engine, "")
-		default:
-			restore(c.ID, c.From.Engine, c.To.Engine)
+		if c.From == nil {
+			continue
 		}
+
+		to := ""
+		if c.To != nil {
+			to = c.To.Engine
+		}
+		restore(c.ID, c.From.Engine, to)
 	}
 	return engines
 }
@@ -118,6 +126,7 @@ func MoveOf(d *core.Deployment, tree core.Tree, a core.Action) *core.Move {
 	if d.Move != nil || a.Kind != core.ActionRestart {
 		return d.Move
 	}
+
 	change, _ := d.ChangeOf(a.Spec)
 	from, hasFrom := tree.SpecAt(a.Spec, change.From)
 	to, hasTo := tree.SpecAt(a.Spec, change.To)
@@ -156,6 +165,7 @@ func (w *watchCounts) add(v *SpecView, i *core.Instance) {
 	if i.Since <= v.Now { // A start time in the future comes from another leader's clock, and is ignored.
 		since = max(since, i.Since)
 	}
+
 	if end := since + core.Timestamp(v.Move.WatchMs); end > v.Now {
 		w.pending++
 		w.recheckAt = earliest(w.recheckAt, end)
@@ -174,7 +184,8 @@ func (v *SpecView) isWatched() bool {
 // restartedAt are excluded. If a version has a different stored engine, it is included only if all of its instances are
 // already on the engine of s.
 func (p *preparer) sameConfigVersions(s core.RunSpec, restartedAt core.Timestamp) (same []core.Timestamp) {
-	id, isOnEngine := s.SpecID(), make(map[core.Timestamp]bool)
+	id := s.SpecID()
+	isOnEngine := make(map[core.Timestamp]bool) // whether all instances of a version are on the engine of s
 	for i := range p.current.InstancesOf(id) {
 		if i.Goal != core.GoalRunning {
 			continue
@@ -183,17 +194,21 @@ func (p *preparer) sameConfigVersions(s core.RunSpec, restartedAt core.Timestamp
 			isOnEngine[i.Version] = p.isOnEngineOf(s, i)
 		}
 	}
+
 	for version, all := range isOnEngine {
 		old, ok := p.current.SpecAt(id, version)
 		if !ok {
 			continue
 		}
+
 		info := old.SpecVersionInfo()
-		if info.RestartedAt >= restartedAt && (all || info.Engine == s.SpecVersionInfo().Engine) &&
-			core.SameTasks(withoutServerLabels(old), withoutServerLabels(s)) {
+		needsRestart := info.RestartedAt < restartedAt
+		needsMove := !all && info.Engine != s.SpecVersionInfo().Engine
+		if !needsRestart && !needsMove && core.SameTasks(withoutServerLabels(old), withoutServerLabels(s)) {
 			same = append(same, version)
 		}
 	}
+
 	slices.Sort(same)
 	return same
 }

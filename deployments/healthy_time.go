@@ -20,10 +20,12 @@ func (v *SpecView) recheckAfterHealthyTime(d *Decision) {
 	if v.HealthyTimeMs == 0 || d.Done {
 		return
 	}
+
 	for _, i := range v.Instances {
 		if !v.isHealthy(i) {
 			continue
 		}
+
 		since, isKnown := v.HealthySince(i)
 		end := since + v.HealthyTimeMs
 		if isKnown && end > v.Now {

@@ -43,15 +43,18 @@ func candidateOf(i *core.Instance, healthy bool) candidate {
 	c := candidate{inst: i, at: i.ActiveSince}
 	switch i.Condition {
 	case core.Provisioned:
-		c.rank, c.at = rankProvisioned, stagedAt(i)
+		c.rank = rankProvisioned
+		c.at = stagedAt(i)
 	case core.Killing:
 		c.rank = rankKilling
 	case core.Unreachable, core.UnreachableInactive:
 		c.rank = rankUnreachable
 	case core.Staging:
-		c.rank, c.at = rankStaging, stagedAt(i)
+		c.rank = rankStaging
+		c.at = stagedAt(i)
 	case core.Starting:
-		c.rank, c.at = rankStarting, i.Since
+		c.rank = rankStarting
+		c.at = i.Since
 	case core.Running:
 		switch {
 		case healthy:
@@ -62,11 +65,13 @@ func candidateOf(i *core.Instance, healthy bool) candidate {
 			c.rank = rankUnhealthy
 		}
 	default: // scheduled, or terminated and waiting to be relaunched
-		c.rank, c.at = rankWaiting, i.QueuedAt
+		c.rank = rankWaiting
+		c.at = i.QueuedAt
 		if i.WasAvailable {
 			c.rank = rankExited
 		}
 	}
+
 	return c
 }
 
@@ -91,34 +96,35 @@ func stagedAt(i *core.Instance) (latest core.Timestamp) {
 //
 // Ties are broken by killSelection and then by ID. An instance whose candidate.at is zero comes first, regardless of
 // killSelection. The age of an instance with persistent volumes is that of its volumes, which a restart does not change.
-func compareVictims(a, b candidate, sel core.KillSelection) int {
+func compareVictims(a, b candidate, selection core.KillSelection) int {
 	if a.rank != b.rank {
 		return cmp.Compare(a.rank, b.rank)
 	}
-	order := compareVolumeAges(a.inst, b.inst, sel)
-	if order != 0 {
+	if order := compareVolumeAges(a.inst, b.inst, selection); order != 0 {
 		return order
 	}
+
 	if a.at != b.at {
 		switch {
 		case a.at == 0:
 			return -1
 		case b.at == 0:
 			return 1
-		case sel == core.OldestFirst:
+		case selection == core.OldestFirst:
 			return cmp.Compare(a.at, b.at)
 		}
 		return cmp.Compare(b.at, a.at)
 	}
+
 	return cmp.Compare(a.inst.ID, b.inst.ID)
 }
 
-// compareVolumeAges orders instances by the creation time of their volumes, beginning with the one that sel stops first.
-func compareVolumeAges(a, b *core.Instance, sel core.KillSelection) int {
+// compareVolumeAges orders instances by the creation time of their volumes, beginning with the one that selection stops first.
+func compareVolumeAges(a, b *core.Instance, selection core.KillSelection) int {
 	if a.Reservation == nil && b.Reservation == nil {
 		return 0
 	}
-	if sel == core.OldestFirst {
+	if selection == core.OldestFirst {
 		return cmp.Compare(volumeTime(a), volumeTime(b))
 	}
 	return cmp.Compare(volumeTime(b), volumeTime(a))
@@ -130,6 +136,7 @@ func volumeTime(i *core.Instance) uuid.Time {
 	if i.Reservation == nil || len(i.Reservation.Volumes) == 0 {
 		return math.MaxInt64
 	}
+
 	// Volume.CreatedAt rounds to milliseconds, which would leave the volumes of one batch without a fixed order.
 	_, rawUUID := i.Reservation.Volumes[0].Owner()
 	id, err := uuid.Parse(rawUUID)
@@ -142,26 +149,30 @@ func volumeTime(i *core.Instance) uuid.Time {
 // SortForRestart sorts stopped instances in the order in which their volumes are used again. Those that an upgrade has
 // stopped come first, because the volumes that scaling left behind are out of date. Otherwise, the order is the reverse
 // of the kill order, so that scaling up and rolling back returns to the original volumes.
-func SortForRestart(stopped []*core.Instance, sel core.KillSelection) {
+func SortForRestart(stopped []*core.Instance, selection core.KillSelection) {
 	rank := func(i *core.Instance) int {
 		if i.KillReason == KilledForUpgrade && !i.IsOrphaned() {
 			return 0
 		}
 		return 1
 	}
+
 	slices.SortStableFunc(stopped, func(a, b *core.Instance) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), compareVolumeAges(b, a, sel))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), compareVolumeAges(b, a, selection))
 	})
 }
 
 // KillOrder returns a copy of the instances, sorted in the order in which they would be stopped. The healthy function
 // reports whether a running instance is healthy. If it is nil, all running instances count as healthy.
-func KillOrder(live []*core.Instance, sel core.KillSelection, healthy func(*core.Instance) bool) []*core.Instance {
+func KillOrder(live []*core.Instance, selection core.KillSelection, healthy func(*core.Instance) bool) []*core.Instance {
 	candidates := make([]candidate, len(live))
 	for n, i := range live {
-		candidates[n] = candidateOf(i, i.Condition == core.Running && (healthy == nil || healthy(i)))
+		isHealthy := i.Condition == core.Running && (healthy == nil || healthy(i))
+		candidates[n] = candidateOf(i, isHealthy)
 	}
-	slices.SortFunc(candidates, func(a, b candidate) int { return compareVictims(a, b, sel) })
+
+	slices.SortFunc(candidates, func(a, b candidate) int { return compareVictims(a, b, selection) })
+
 	out := make([]*core.Instance, len(candidates))
 	for n, c := range candidates {
 		out[n] = c.inst
@@ -172,9 +183,9 @@ func KillOrder(live []*core.Instance, sel core.KillSelection, healthy func(*core
 // victimSelector selects the first n candidates in kill order. It keeps at most twice that many, so selecting a few
 // candidates out of many is cheap.
 type victimSelector struct {
-	n    int
-	sel  core.KillSelection
-	kept []candidate
+	n         int
+	selection core.KillSelection
+	kept      []candidate
 }
 
 func (p *victimSelector) add(c candidate) {
@@ -186,7 +197,7 @@ func (p *victimSelector) add(c candidate) {
 
 // sorted returns the selected candidates in kill order.
 func (p *victimSelector) sorted() []candidate {
-	slices.SortFunc(p.kept, func(a, b candidate) int { return compareVictims(a, b, p.sel) })
+	slices.SortFunc(p.kept, func(a, b candidate) int { return compareVictims(a, b, p.selection) })
 	return p.kept[:min(p.n, len(p.kept))]
 }
 
@@ -196,35 +207,4 @@ func appendIDs(cs []candidate, out []core.InstanceID) []core.InstanceID {
 		out = append(out, c.inst.ID)
 	}
 	return out
-}
-
-// roomTimeoutMs is the time after which a new instance that has not been launched is assumed to lack room.
-const roomTimeoutMs = 15000
-
-// firstWithoutRoom returns a new instance that has waited too long for its first launch, or nil.
-func firstWithoutRoom(v *SpecView) *core.Instance {
-	info := v.Target.SpecVersionInfo()
-	for _, i := range v.Instances {
-		if i.IsScheduled() && i.Incarnation == 0 && info.IsUpToDate(i.Version) && v.Now >= i.QueuedAt+roomTimeoutMs {
-			return i
-		}
-	}
-	return nil
-}
-
-// blockingInstances returns the old instances that have never been available and may occupy the room that a new instance
-// lacks. An upgrade does not stop them earlier, because a task with a misconfigured health check may still serve.
-func blockingInstances(v *SpecView) (blocking []core.InstanceID) {
-	info := v.Target.SpecVersionInfo()
-	waiting := firstWithoutRoom(v)
-	if waiting == nil || v.IsDraining != nil || v.Move != nil || !v.canLaunchTarget() {
-		return nil
-	}
-	for _, i := range v.Instances {
-		isOld := isLive(i) && i.IsLaunched() && !info.IsUpToDate(i.Version)
-		if isOld && !i.WasAvailable && !v.isAvailable(i) && stagedAt(i) <= waiting.QueuedAt {
-			blocking = append(blocking, i.ID)
-		}
-	}
-	return blocking
 }

@@ -22,11 +22,13 @@ func dependenciesOf(tree core.Tree, id core.PathID) (ids []core.PathID) {
 			ids = append(ids, group.Dependencies...)
 		}
 		ids = slices.DeleteFunc(ids, func(id core.PathID) bool { return isSpecOfType[*core.App](tree, id) })
+
 		ids = append(ids, spec.DependsOn()...)
 		if target, isBound := core.TargetOf(spec); isBound && isSpecOfType[*core.App](tree, target) {
 			ids = append(ids, target)
 		}
 	}
+
 	return slices.DeleteFunc(ids, func(id core.PathID) bool { return isSpecOfType[*core.Pod](tree, id) })
 }
 
@@ -52,6 +54,7 @@ func (w *layerResolver) layerOf(id core.PathID) int {
 	if isKnown {
 		return layer
 	}
+
 	w.layers[id] = -1
 	for _, dependency := range dependenciesOf(w.tree, id) {
 		n := w.layerOf(dependency)
@@ -60,6 +63,7 @@ func (w *layerResolver) layerOf(id core.PathID) int {
 		}
 		layer = max(layer, n)
 	}
+
 	if _, isSpec := w.tree.Spec(id); isSpec {
 		layer++
 	}
@@ -75,6 +79,7 @@ func (p *preparer) hasCycle(deps *layerResolver) bool {
 			return true
 		}
 	}
+
 	for _, id := range p.target.groupIDs {
 		if g := p.target.groups[id]; g != nil && len(g.Dependencies) > 0 && deps.layerOf(id) < 0 {
 			return true

@@ -38,8 +38,9 @@ type minReady struct {
 func (t *minReady) init(v *SpecView) {
 	t.minReadyTime = core.Timestamp(min(1000*v.Target.BackoffPolicy().Seconds, maxMinReadyMs))
 	t.now = v.Now
-	t.enabled = t.now != 0 && t.minReadyTime > 0 && !v.Target.HasHealthChecks() && !v.Target.HasReadinessChecks() &&
-		!v.isWatched()
+
+	hasOtherEvidence := v.Target.HasHealthChecks() || v.Target.HasReadinessChecks() || v.isWatched()
+	t.enabled = t.now != 0 && t.minReadyTime > 0 && !hasOtherEvidence
 }
 
 // add counts a new instance whose goal is Running. The ready argument is true if the instance is running.
@@ -47,6 +48,7 @@ func (t *minReady) add(i *core.Instance, ready bool) {
 	if !t.enabled {
 		return
 	}
+
 	relaunched := IsRelaunched(i) && i.Reservation == nil // every upgrade relaunches a resident instance
 	switch {
 	case !ready:
@@ -54,10 +56,10 @@ func (t *minReady) add(i *core.Instance, ready bool) {
 			t.failing++
 		}
 	case relaunched:
-		if !t.hasRunFor(i, relaunchFactor*t.minReadyTime) {
-			t.failing++
-		} else {
+		if t.hasRunFor(i, relaunchFactor*t.minReadyTime) {
 			t.stable++
+		} else {
+			t.failing++
 		}
 	case t.hasRunFor(i, t.minReadyTime):
 		t.stable++
@@ -74,6 +76,7 @@ func (t *minReady) hasRunFor(i *core.Instance, duration core.Timestamp) bool {
 	if stableAt <= t.now || i.ActiveSince > t.now {
 		return true
 	}
+
 	t.recheckAt = earliest(t.recheckAt, stableAt)
 	return false
 }
@@ -95,6 +98,7 @@ func IsRelaunched(i *core.Instance) bool {
 	if i.Incarnation <= 1 || len(i.Tasks) == 0 {
 		return i.Incarnation > 1
 	}
+
 	name, err := core.ParseTaskID(i.Tasks[0].ID)
 	return err != nil || name.Incarnation > 1
 }

@@ -22,21 +22,26 @@ func decideAction(a core.Action, v *SpecView) Decision {
 	if a.Kind == core.ActionStart {
 		return Decision{Done: true} // The action only announces the new spec.
 	}
+
 	if v.Release.Is(core.ReleaseWaiting) {
 		return nextWaiting(v)
 	}
-	if (a.Kind == core.ActionScale || a.Kind == core.ActionRestart) && core.IsDaemon(v.Target) {
+	runsTarget := a.Kind == core.ActionScale || a.Kind == core.ActionRestart
+	if runsTarget && core.IsDaemon(v.Target) {
 		return nextDaemon(a, v)
 	}
+
 	if v.Canary != nil {
 		return nextCanary(v)
 	}
+
 	switch a.Kind {
 	case core.ActionStop:
 		return nextStop(v)
 	case core.ActionScale:
 		return nextScale(v)
 	}
+
 	if stop := withdrawnCanaries(v); len(stop) > 0 {
 		return Decision{Stop: stop}
 	}
@@ -48,14 +53,16 @@ func decideAction(a core.Action, v *SpecView) Decision {
 // instances must be decommissioned. The caller releases the volumes once all removed specs have stopped.
 func nextStop(v *SpecView) (d Decision) {
 	for _, i := range v.Instances {
-		kept := i.Goal == core.GoalStopped && i.HoldsData()
+		keepsData := i.Goal == core.GoalStopped && i.HoldsData()
+		hasFinalGoal := i.Goal == core.GoalDecommissioned || keepsData
 		switch {
-		case isStopping(i) && (i.Goal == core.GoalDecommissioned || kept):
-			d.Missing++
-		case i.Goal != core.GoalDecommissioned && !kept:
+		case !hasFinalGoal:
 			d.Stop = append(d.Stop, i.ID)
+		case isStopping(i):
+			d.Missing++
 		}
 	}
+
 	switch {
 	case len(d.Stop) > 0:
 		d.Missing = 0
@@ -70,7 +77,12 @@ func nextStop(v *SpecView) (d Decision) {
 // isStopping reports whether an instance is being stopped and may still occupy resources on its agent. It is false for
 // unreachable instances, which deployments do not wait for.
 func isStopping(i *core.Instance) bool {
-	return i.Goal != core.GoalRunning && i.Condition.IsActive() && i.Condition != core.Unreachable
+	return i.Goal != core.GoalRunning && occupiesAgent(i)
+}
+
+// occupiesAgent reports whether an instance is launched, has not terminated, and is reachable.
+func occupiesAgent(i *core.Instance) bool {
+	return i.Condition.IsActive() && i.Condition != core.Unreachable
 }
 
 // isHealthy reports whether an instance is running and healthy.
@@ -86,6 +98,7 @@ func (v *SpecView) isReady(i *core.Instance) bool {
 // isAvailable reports whether an instance is running, healthy and ready. Only such an instance counts as capacity.
 func (v *SpecView) isAvailable(i *core.Instance) bool { return v.isHealthy(i) && v.isReady(i) }
 
+// isStable reports whether an instance has the configuration of the stable version.
 func (v *SpecView) isStable(i *core.Instance) bool { return v.IsStable == nil || v.IsStable(i) }
 
 // canLaunchTarget reports whether instances may be stopped to make room for the target version.
@@ -117,6 +130,13 @@ func (p *progress) add(v *SpecView, i *core.Instance) bool {
 	}
 	return false
 }
+
+// waitForLaunch records that the target cannot launch. The action then reports that it waits for offers, even if no instance
+// is scheduled.
+func (p *progress) waitForLaunch() { p.waiting = max(1, p.waiting) }
+
+// isIdle reports whether no instance is unfinished.
+func (p *progress) isIdle() bool { return *p == progress{} }
 
 // setWaitReason sets d.Waiting and d.Missing from the earliest stage that has unfinished instances.
 func (p *progress) setWaitReason(d *Decision) {

@@ -12,8 +12,8 @@ import (
 // allow extra instances. In addition, neither definition may need a resource for exclusive use (see needsExclusiveUse).
 func MayOverlap(current, target core.RunSpec) bool {
 	_, maxCap := UpgradeLimits(target)
-	return target.UpgradePolicy().MaximumOverCapacity > 0 && maxCap > target.InstanceCount() &&
-		!needsExclusiveUse(current) && !needsExclusiveUse(target)
+	allowsExtraInstances := target.UpgradePolicy().MaximumOverCapacity > 0 && maxCap > target.InstanceCount()
+	return allowsExtraInstances && !needsExclusiveUse(current) && !needsExclusiveUse(target)
 }
 
 // needsExclusiveUse reports whether an instance of a spec holds something that its replacement cannot share. This
@@ -23,9 +23,10 @@ func needsExclusiveUse(spec core.RunSpec) bool {
 	countsInstances := func(c core.Constraint) bool {
 		return c.Operator == "UNIQUE" || c.Operator == "MAX_PER" || c.Operator == "GROUP_BY"
 	}
-	return core.IsDaemon(spec) || hasDataVolumes(spec) || hasExclusiveParameters(spec) ||
-		slices.ContainsFunc(spec.PlacementConstraints(), countsInstances) ||
-		slices.ContainsFunc(core.HostPorts(spec), func(port int) bool { return port > core.AnyHostPort })
+	if core.IsDaemon(spec) || slices.ContainsFunc(spec.PlacementConstraints(), countsInstances) {
+		return true
+	}
+	return hasDataVolumes(spec) || hasExclusiveParameters(spec) || hasFixedHostPort(spec)
 }
 
 // exclusiveParameters lists the Docker parameters that mount volumes or publish host ports.
@@ -34,11 +35,15 @@ var exclusiveParameters = []string{"volume", "v", "mount", "volumes-from", "publ
 // hasExclusiveParameters reports whether a spec has one of the exclusiveParameters, in any spelling that an engine accepts.
 func hasExclusiveParameters(spec core.RunSpec) bool {
 	a, isApp := spec.(*core.App)
-	return isApp && a.Container != nil && a.Container.Docker != nil &&
-		slices.ContainsFunc(a.Container.Docker.Parameters, func(p core.Parameter) bool {
-			option, _, _ := strings.Cut(p.Key, "=")
-			return slices.Contains(exclusiveParameters, strings.ToLower(strings.TrimLeft(strings.TrimSpace(option), "-")))
-		})
+	if !isApp || a.Container == nil || a.Container.Docker == nil {
+		return false
+	}
+
+	return slices.ContainsFunc(a.Container.Docker.Parameters, func(p core.Parameter) bool {
+		option, _, _ := strings.Cut(p.Key, "=")
+		option = strings.TrimLeft(strings.TrimSpace(option), "-")
+		return slices.Contains(exclusiveParameters, strings.ToLower(option))
+	})
 }
 
 // hasDataVolumes reports whether a spec has a persistent volume, an external volume or a writable host path.
@@ -46,11 +51,13 @@ func hasDataVolumes(spec core.RunSpec) bool {
 	switch s := spec.(type) {
 	case *core.App:
 		return s.Container != nil && slices.ContainsFunc(s.Container.Volumes, func(v core.AppVolume) bool {
-			return v.Persistent != nil || v.External != nil || v.HostPath != nil && v.Mode != "RO"
+			writesToHost := v.HostPath != nil && v.Mode != "RO"
+			return v.Persistent != nil || v.External != nil || writesToHost
 		})
 	case *core.Pod:
 		return slices.ContainsFunc(s.Volumes, func(v core.PodVolume) bool {
-			return v.Persistent != nil || v.Host != nil && isMountedWritable(s, v.Name)
+			writesToHost := v.Host != nil && isMountedWritable(s, v.Name)
+			return v.Persistent != nil || writesToHost
 		})
 	}
 	return false

@@ -21,8 +21,12 @@ type overlay struct {
 }
 
 func newOverlay(base core.Tree, version core.Timestamp) *overlay {
-	return &overlay{base: base, version: version, specs: make(map[core.PathID]core.RunSpec),
-		groups: make(map[core.PathID]*core.Group)}
+	return &overlay{
+		base:    base,
+		version: version,
+		specs:   make(map[core.PathID]core.RunSpec),
+		groups:  make(map[core.PathID]*core.Group),
+	}
 }
 
 // sortIDs sorts the changed IDs, so that iteration is deterministic. It must be called after each series of changes.
@@ -61,9 +65,8 @@ func (o *overlay) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
 
 // GroupsBelow merges the groups of the base with the changed groups, ordered by ID.
 func (o *overlay) GroupsBelow(group core.PathID) iter.Seq[core.Group] {
-	return mergeSorted(o.base.GroupsBelow(group), func(g core.Group) core.PathID {
-		return g.ID
-	}, idsBelow(o.groupIDs, group), o.Group)
+	idOf := func(g core.Group) core.PathID { return g.ID }
+	return mergeSorted(o.base.GroupsBelow(group), idOf, idsBelow(o.groupIDs, group), o.Group)
 }
 
 // SpecAt returns a version that is either created by the change or already stored.
@@ -90,6 +93,7 @@ func idsBelow(ids []core.PathID, group core.PathID) []core.PathID {
 		}
 		return ids
 	}
+
 	from, _ := slices.BinarySearch(ids, group+"/")
 	to := from
 	for to < len(ids) && ids[to].IsBelow(group) {
@@ -109,11 +113,13 @@ func mergeSorted[V any](base iter.Seq[V], idOf func(V) core.PathID, changed []co
 			merged = append(merged, v)
 		}
 	}
+
 	for _, id := range changed {
 		if v, exists := get(id); exists {
 			merged = append(merged, v)
 		}
 	}
+
 	slices.SortFunc(merged, func(a, b V) int { return cmp.Compare(idOf(a), idOf(b)) })
 	return slices.Values(merged)
 }

@@ -20,6 +20,7 @@ type portAllocator struct {
 // argument. All explicit ports in the change count as taken before the first port is assigned.
 func (p *preparer) assignPorts(puts []core.RunSpec) ([]core.RunSpec, error) {
 	puts = p.releaseTakenPorts(puts)
+
 	var ports *portAllocator
 	out := puts
 	for _, i := range p.treeOrder(puts) {
@@ -27,10 +28,12 @@ func (p *preparer) assignPorts(puts []core.RunSpec) ([]core.RunSpec, error) {
 		if !ok || !slices.Contains(app.ServicePorts(), 0) {
 			continue
 		}
+
 		if ports == nil {
 			ports = p.newPortAllocator(puts)
 			out = slices.Clone(puts)
 		}
+
 		filled, err := ports.assign(app, p.portsHeldBy(app.ID), p.flags)
 		if err != nil {
 			return nil, err
@@ -51,14 +54,18 @@ func (p *preparer) treeOrder(puts []core.RunSpec) []int {
 	if len(puts) < 2 {
 		return order
 	}
+
+	// The key of a definition is the path of ranks from the root to it. The offsets sort new entries and groups last.
 	const isNew, isGroup = 1 << 28, 1 << 29
-	ranks, keys := make(map[core.PathID]int), make([][]int, len(puts))
+	ranks := make(map[core.PathID]int)
+	keys := make([][]int, len(puts))
 	for i, s := range puts {
 		position := i
 		if _, exists := p.current.Spec(s.SpecID()); !exists {
 			position += isNew
 		}
 		keys[i] = []int{position}
+
 		for id := s.SpecID().Parent(); id != core.Root; id = id.Parent() {
 			if _, known := ranks[id]; !known {
 				ranks[id] = isGroup + i
@@ -70,6 +77,7 @@ func (p *preparer) treeOrder(puts []core.RunSpec) []int {
 		}
 		slices.Reverse(keys[i])
 	}
+
 	slices.SortStableFunc(order, func(a, b int) int { return slices.Compare(keys[a], keys[b]) })
 	return order
 }
@@ -84,6 +92,7 @@ func (p *preparer) portsHeldBy(id core.PathID) []int {
 			spec = last
 		}
 	}
+
 	if app, ok := spec.(*core.App); ok {
 		return app.ServicePorts()
 	}
@@ -110,12 +119,14 @@ func (p *preparer) releaseTakenPorts(puts []core.RunSpec) []core.RunSpec {
 		if !ok || !p.isRestoredVersion(app) {
 			continue
 		}
+
 		if taken == nil {
 			taken = p.portsOfOtherApps(puts)
 			out = slices.Clone(puts)
 		}
+
 		out[i] = app.WithServicePorts(func(_, port int) int {
-			if taken[port] && port >= p.flags.PortMin && port <= p.flags.PortMax {
+			if taken[port] && p.flags.isInPortRange(port) {
 				return 0
 			}
 			return port
@@ -123,6 +134,9 @@ func (p *preparer) releaseTakenPorts(puts []core.RunSpec) []core.RunSpec {
 	}
 	return out
 }
+
+// isInPortRange reports whether a service port is in the range for automatic assignment.
+func (f Flags) isInPortRange(port int) bool { return port >= f.PortMin && port <= f.PortMax }
 
 // isRestoredVersion reports whether a definition is an unmodified earlier version of the app.
 func (p *preparer) isRestoredVersion(app *core.App) bool {
@@ -143,6 +157,7 @@ func (p *preparer) portsOfOtherApps(puts []core.RunSpec) map[int]bool {
 	for _, id := range p.change.Remove {
 		changed[id] = true
 	}
+
 	before, known := p.current.RootAt(p.change.RestoredVersion)
 	taken := make(map[int]bool)
 	for s := range p.current.SpecsBelow(core.Root) {
@@ -150,12 +165,14 @@ func (p *preparer) portsOfOtherApps(puts []core.RunSpec) map[int]bool {
 		if !ok || changed[app.ID] {
 			continue
 		}
+
 		var had []int
 		if known {
 			if was, ok := core.Lookup[*core.App](before, app.ID); ok {
 				had = was.ServicePorts()
 			}
 		}
+
 		for _, port := range app.ServicePorts() {
 			if !slices.Contains(had, port) {
 				taken[port] = true
@@ -166,8 +183,13 @@ func (p *preparer) portsOfOtherApps(puts []core.RunSpec) map[int]bool {
 }
 
 func (p *preparer) newPortAllocator(puts []core.RunSpec) *portAllocator {
-	allocator := &portAllocator{lowestFree: p.current.FreeServicePort, claimed: make(map[int]bool),
-		next: max(1, p.flags.PortMin), max: p.flags.PortMax}
+	allocator := &portAllocator{
+		lowestFree: p.current.FreeServicePort,
+		claimed:    make(map[int]bool),
+		next:       max(1, p.flags.PortMin),
+		max:        p.flags.PortMax,
+	}
+
 	maps.Copy(allocator.claimed, p.change.ReservedPorts)
 	for _, s := range puts {
 		if a, ok := s.(*core.App); ok {
@@ -183,10 +205,12 @@ func (p *preparer) newPortAllocator(puts []core.RunSpec) *portAllocator {
 // order, and then assigns the lowest free ports. An old port is not reused if it is out of range or if the new version
 // specifies it explicitly.
 func (b *portAllocator) assign(app *core.App, old []int, f Flags) (*core.App, error) {
-	requested, ok := app.ServicePorts(), true
+	requested := app.ServicePorts()
 	reusable := slices.DeleteFunc(slices.Clone(old), func(port int) bool {
-		return port <= 0 || port < f.PortMin || port > f.PortMax || slices.Contains(requested, port)
+		return port <= 0 || !f.isInPortRange(port) || slices.Contains(requested, port)
 	})
+
+	ok := true
 	filled := app.WithServicePorts(func(_, port int) int {
 		if port != 0 {
 			return port
@@ -199,6 +223,7 @@ func (b *portAllocator) assign(app *core.App, old []int, f Flags) (*core.App, er
 		port, ok = b.allocate()
 		return port
 	})
+
 	if !ok {
 		return nil, core.NewValidationError("/", fmt.Sprintf("All ports in the range [%d-%d) are already in use: "+
 			"specify the service ports of %s or raise --local_port_max", f.PortMin, f.PortMax, app.ID))

@@ -18,12 +18,21 @@ import (
 // Errors are of type *core.Error. The kind is NotFound for a restart of an unknown spec, and Invalid if validation
 // fails or the service ports are exhausted. All validation failures are reported in one error.
 func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (*Update, error) {
-	p := &preparer{current: current, change: ch, version: version, flags: f, target: newOverlay(current, version),
-		restart: make(map[core.PathID]bool), unchanged: make(map[core.PathID]core.RunSpec),
-		returning: make(map[core.PathID]bool), unlocked: make(map[core.PathID]bool)}
+	p := &preparer{
+		current:   current,
+		change:    ch,
+		version:   version,
+		flags:     f,
+		target:    newOverlay(current, version),
+		restart:   make(map[core.PathID]bool),
+		unchanged: make(map[core.PathID]core.RunSpec),
+		returning: make(map[core.PathID]bool),
+		unlocked:  make(map[core.PathID]bool),
+	}
 	for _, id := range ch.Restart {
 		p.restart[id] = true
 	}
+
 	if err := p.applyGroups(); err != nil {
 		return nil, err
 	}
@@ -31,21 +40,28 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 		return nil, err
 	}
 	p.removeReplacedGroups()
+
 	deps := newLayerResolver(p.target)
 	if err := p.validate(deps); err != nil {
 		return nil, err
 	}
+
 	u := p.buildUpdate()
 	if err := p.checkCanaries(u.Specs); err != nil {
 		return nil, err
 	}
-	if !ch.NoPlan {
-		u.Steps = p.planSteps(deps)
-		p.addUnchangedSpecs(u)
-		p.planReleases(u)
-		if n := len(u.Steps) * len(u.Changes); n > MaxPlanSize && len(ch.Put) > 0 && !ch.Rollback {
-			return nil, core.NewValidationError("/", fmt.Sprintf(planTooLargeMessage, len(u.Steps), len(u.Changes), n, MaxPlanSize))
-		}
+	if ch.NoPlan {
+		return u, nil
+	}
+
+	u.Steps = p.planSteps(deps)
+	p.addUnchangedSpecs(u)
+	p.planReleases(u)
+
+	size := len(u.Steps) * len(u.Changes)
+	isLimited := len(ch.Put) > 0 && !ch.Rollback
+	if isLimited && size > MaxPlanSize {
+		return nil, core.NewValidationError("/", fmt.Sprintf(planTooLargeMessage, len(u.Steps), len(u.Changes), size, MaxPlanSize))
 	}
 	return u, nil
 }
@@ -67,9 +83,11 @@ func (p *preparer) addUnchangedSpecs(u *Update) {
 			}
 		}
 	}
+
 	slices.SortFunc(u.Changes, func(a, b core.SpecChange) int { return cmp.Compare(a.ID, b.ID) })
 }
 
+// preparer holds the inputs and intermediate results of one call of Prepare.
 type preparer struct {
 	current Cluster
 	change  core.Change
@@ -93,11 +111,13 @@ func (p *preparer) applyGroups() error {
 		if _, ok := p.current.Group(id); !ok {
 			continue
 		}
+
 		p.target.groups[id] = nil
 		for g := range p.current.GroupsBelow(id) {
 			p.target.groups[g.ID] = nil
 		}
 	}
+
 	for _, g := range p.change.PutGroups {
 		p.putGroup(g)
 		p.ensureParents(g.ID)
@@ -115,13 +135,15 @@ func (p *preparer) putGroup(g core.Group) {
 		delete(p.target.groups, g.ID)
 		return
 	}
+
 	g.Version = p.version
 	p.target.groups[g.ID] = &g
 }
 
 func sameGroup(a, b core.Group) bool {
-	x, y := slices.Sorted(slices.Values(a.Dependencies)), slices.Sorted(slices.Values(b.Dependencies))
-	return slices.Equal(slices.Compact(x), slices.Compact(y)) && samePtr(a.EnforceRole, b.EnforceRole) && a.Engine == b.Engine
+	x := slices.Compact(slices.Sorted(slices.Values(a.Dependencies)))
+	y := slices.Compact(slices.Sorted(slices.Values(b.Dependencies)))
+	return slices.Equal(x, y) && samePtr(a.EnforceRole, b.EnforceRole) && a.Engine == b.Engine
 }
 
 // ensureParents creates the missing ancestor groups of an ID. A new top-level group gets the configured enforceRole.
@@ -131,6 +153,7 @@ func (p *preparer) ensureParents(id core.PathID) {
 		if _, ok := p.target.Group(id); ok {
 			return
 		}
+
 		old, _ := p.current.Group(id) // The change may remove a group and create it again.
 		g := &core.Group{ID: id, Dependencies: []core.PathID{}, Version: p.version, Engine: p.engineAfter(id, old.Engine)}
 		if id.Parent() == core.Root {
@@ -147,12 +170,14 @@ func (p *preparer) applySpecs() error {
 			p.target.specs[id] = nil
 		}
 	}
+
 	puts, err := p.assignPorts(p.change.Put)
 	if err != nil {
 		return err
 	}
 	puts = p.addWithdrawals(puts)
 	p.puts = puts
+
 	isPod := make(map[core.PathID]bool, len(puts))
 	for _, s := range puts {
 		id := s.SpecID()
@@ -167,6 +192,7 @@ func (p *preparer) applySpecs() error {
 	if err := p.putEngineSpecs(); err != nil {
 		return err
 	}
+
 	for _, id := range p.change.Restart {
 		s, ok := p.target.Spec(id)
 		if !ok {
@@ -175,15 +201,21 @@ func (p *preparer) applySpecs() error {
 		if s.SpecVersion() == p.version {
 			continue
 		}
-		p.target.specs[id] = p.withNewVersion(s,
-			core.VersionInfo{LastScalingAt: s.SpecVersionInfo().LastScalingAt, LastConfigChangeAt: p.version,
-				RestartedAt: p.version, Engine: s.SpecVersionInfo().Engine})
+
+		p.target.specs[id] = p.withNewVersion(s, core.VersionInfo{
+			LastScalingAt:      s.SpecVersionInfo().LastScalingAt,
+			LastConfigChangeAt: p.version,
+			RestartedAt:        p.version,
+			Engine:             s.SpecVersionInfo().Engine,
+		})
 	}
+
 	for _, id := range p.change.Unchanged {
 		if s, ok := p.current.Spec(id); ok {
 			p.unchanged[id] = s
 		}
 	}
+
 	p.target.sortIDs()
 	return nil
 }
@@ -196,28 +228,37 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 	if id == core.Root || id == "" {
 		return core.NewValidationError("/id", "must not be root")
 	}
+
 	old, had := p.current.Spec(id)
 	if !had {
 		p.ensureParents(id)
 		engine := p.engineAfter(id, core.InheritedEngine(p.target, s))
-		info := core.VersionInfo{LastScalingAt: p.version, LastConfigChangeAt: p.version,
-			SameConfigAs: p.sameConfigVersions(core.WithEngine(s, engine), 0), Engine: engine}
+		info := core.VersionInfo{
+			LastScalingAt:      p.version,
+			LastConfigChangeAt: p.version,
+			SameConfigAs:       p.sameConfigVersions(core.WithEngine(s, engine), 0),
+			Engine:             engine,
+		}
 		p.target.specs[id] = p.withNewVersion(s, info)
 		return nil
 	}
+
 	if old.IsPod() != s.IsPod() {
 		return core.NewValidationError("/", appOrPodMessage)
 	}
+
 	p.ensureParents(id)
 	if engine := p.engineAfter(id, old.SpecVersionInfo().Engine); engine != s.SpecVersionInfo().Engine {
 		s = core.WithEngine(s, engine)
 	}
+
 	info, changed := p.versionInfoFor(old, s)
 	if !changed {
 		delete(p.target.specs, id) // undoes a removal by the same change
 		p.unchanged[id] = old
 		return nil
 	}
+
 	p.target.specs[id] = p.withNewVersion(s, info)
 	return nil
 }
@@ -225,7 +266,8 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 // withNewVersion returns a copy of s with the version and author of this change. If the version has a new
 // configuration, it also gets the next version number.
 func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.RunSpec {
-	info.By, info.RestoredFrom = p.change.By, 0
+	info.By = p.change.By
+	info.RestoredFrom = 0
 	info.Owner = p.ownerAfter(s)
 	if info.LastConfigChangeAt == p.version {
 		info.Number = p.nextNumber(s.SpecID())
@@ -233,6 +275,7 @@ func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.Ru
 			info.RestoredFrom = s.SpecVersionInfo().Number
 		}
 	}
+
 	info.Canary = p.canaryFor(s)
 	return p.withScalingInfo(s.WithVersion(p.version, info))
 }
@@ -273,15 +316,21 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 		stable, _ := p.current.SpecAt(old.SpecID(), p.baselineOf(old).Fallback)
 		restartedAt = stable.SpecVersionInfo().RestartedAt
 	}
+
 	configChanged := !HasSameConfig(old, s)
 	if configChanged || old.InstanceCount() != s.InstanceCount() {
 		info.LastScalingAt = p.version
 	}
 	info.Engine = s.SpecVersionInfo().Engine
-	if !configChanged && restartedAt == info.RestartedAt && !p.needsMove(old, s) {
+
+	keepsInstances := !configChanged && restartedAt == info.RestartedAt && !p.needsMove(old, s)
+	if keepsInstances {
 		return info, !old.SameDefinition(s) || info.Engine != old.SpecVersionInfo().Engine
 	}
-	info.LastConfigChangeAt, info.RestartedAt, info.SameConfigAs = p.version, restartedAt, p.sameConfigVersions(s, restartedAt)
+
+	info.LastConfigChangeAt = p.version
+	info.RestartedAt = restartedAt
+	info.SameConfigAs = p.sameConfigVersions(s, restartedAt)
 	return info, true
 }
 
@@ -293,16 +342,19 @@ func (p *preparer) buildUpdate() *Update {
 		old, had := p.current.Spec(id)
 		c := core.SpecChange{ID: id}
 		if had {
-			c.From, c.Pod = old.SpecVersion(), old.IsPod()
+			c.From = old.SpecVersion()
+			c.Pod = old.IsPod()
 		}
 		if s == nil {
 			u.Removed = append(u.Removed, id)
 		} else {
 			u.Specs = append(u.Specs, s)
-			c.To, c.Pod = s.SpecVersion(), s.IsPod()
+			c.To = s.SpecVersion()
+			c.Pod = s.IsPod()
 		}
 		u.Changes = append(u.Changes, c)
 	}
+
 	for _, id := range p.target.groupIDs {
 		g := p.target.groups[id]
 		c := core.GroupChange{ID: id, To: g}
@@ -316,6 +368,7 @@ func (p *preparer) buildUpdate() *Update {
 		}
 		u.GroupChanges = append(u.GroupChanges, c)
 	}
+
 	// Any other request gets a new version even if it changes nothing. Clients recognize such a request by a version that
 	// their app does not have.
 	if p.change.NoPlan && len(u.Changes)+len(u.GroupChanges) == 0 && p.current.TreeVersion() != 0 {

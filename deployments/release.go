@@ -14,10 +14,13 @@ func (p *preparer) baselineOf(current core.RunSpec) core.Baseline {
 	if r := p.current.Release(id); r != nil {
 		return r.Baseline
 	}
+
 	b := core.Baseline{Fallback: current.SpecVersion(), Count: current.InstanceCount()}
+
+	// A definition that has not proved to work falls back on the stable version, unless only one of them is a daemon.
 	versions := p.current.Stable(id)
-	if stable, isStored := p.current.SpecAt(id, versions.Stable); isStored && !versions.Covers(current) &&
-		core.IsDaemon(stable) == core.IsDaemon(current) {
+	stable, isStored := p.current.SpecAt(id, versions.Stable)
+	if isStored && !versions.Covers(current) && core.IsDaemon(stable) == core.IsDaemon(current) {
 		b.Fallback = versions.Stable
 	}
 	return b
@@ -39,12 +42,15 @@ func WaitingFor(current Cluster, ids []core.PathID) []core.PathID {
 	if len(ids) == 0 {
 		return nil
 	}
+
 	waiting := make(map[core.PathID][]core.PathID) // by spec or group
 	for id, r := range current.Releases() {
 		for _, dependency := range r.WaitsFor {
 			waiting[dependency] = append(waiting[dependency], id)
 		}
 	}
+
+	// The list grows during the loop, so that the specs that wait for a waiting spec are found too.
 	all := slices.Clone(ids)
 	for n := 0; n < len(all); n++ {
 		for id := all[n]; id != core.Root; id = id.Parent() {
@@ -52,7 +58,9 @@ func WaitingFor(current Cluster, ids []core.PathID) []core.PathID {
 			delete(waiting, id)
 		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(all[len(ids):])))
+
+	found := all[len(ids):]
+	return slices.Compact(slices.Sorted(slices.Values(found)))
 }
 
 // addWithdrawals finds the unfinished versions that the change abandons, by a return to an earlier version, a deletion or a
@@ -66,36 +74,65 @@ func (p *preparer) addWithdrawals(puts []core.RunSpec) []core.RunSpec {
 		isNamed[id] = true
 	}
 	for _, s := range puts {
-		id := s.SpecID()
-		isNamed[id] = true
-		old, exists := p.current.Spec(id)
-		if !exists || p.current.Stable(id).Covers(old) && p.current.Release(id) == nil {
-			continue
-		}
-		r := p.current.Release(id)
-		isRecovery := ch.Rollback || ch.Restores
-		stable, isStored := p.current.SpecAt(id, p.baselineOf(old).Fallback)
-		p.returning[id] = isStored && (isRecovery && r != nil || !HasSameConfig(old, s)) &&
-			core.SameTasks(withoutServerLabels(stable), withoutServerLabels(s))
-		p.unlocked[id] = r.Is(core.ReleaseRolling) && s.InstanceCount() == 0 && HasSameConfig(old, s)
-		if isRecovery || p.returning[id] || p.unlocked[id] || r != nil && !HasSameConfig(old, s) && p.predates(s, r.Fallback) {
-			abandoned = append(abandoned, id)
+		isNamed[s.SpecID()] = true
+		if p.classifyAbandonment(s) {
+			abandoned = append(abandoned, s.SpecID())
 		}
 	}
+
+	// Withdraw adds to these collections, which the caller of Prepare still owns.
 	ch.Put = slices.Clip(puts)
 	ch.Remove = slices.Clip(ch.Remove)
 	ch.ReleasedCounts = maps.Clone(ch.ReleasedCounts)
+
 	for _, id := range WaitingFor(p.current, abandoned) {
-		if !isNamed[id] {
-			Withdraw(p.current, id, ch)
-			p.returning[id] = true
-			p.unlocked[id] = true
-			if slices.Contains(ch.Remove, id) {
-				p.target.specs[id] = nil
-			}
+		if isNamed[id] {
+			continue
+		}
+
+		Withdraw(p.current, id, ch)
+		p.returning[id] = true
+		p.unlocked[id] = true
+		if slices.Contains(ch.Remove, id) {
+			p.target.specs[id] = nil
 		}
 	}
 	return ch.Put
+}
+
+// classifyAbandonment reports whether the definition s abandons an unfinished version of its spec. It records in p.returning
+// whether s returns to the baseline, and in p.unlocked whether s suspends a rollout.
+func (p *preparer) classifyAbandonment(s core.RunSpec) (isAbandoned bool) {
+	id := s.SpecID()
+	old, exists := p.current.Spec(id)
+	if !exists {
+		return false
+	}
+
+	release := p.current.Release(id)
+	isFinished := release == nil && p.current.Stable(id).Covers(old)
+	if isFinished {
+		return false
+	}
+
+	isRecovery := p.change.Rollback || p.change.Restores
+	isNewConfig := !HasSameConfig(old, s)
+
+	// A recovery can end a release without changing the configuration, for example if the release is a restart.
+	leavesCandidate := isNewConfig || (isRecovery && release != nil)
+	stable, isStored := p.current.SpecAt(id, p.baselineOf(old).Fallback)
+	isReturning := isStored && leavesCandidate && core.SameTasks(withoutServerLabels(stable), withoutServerLabels(s))
+	p.returning[id] = isReturning
+
+	suspendsRollout := release.Is(core.ReleaseRolling) && s.InstanceCount() == 0 && !isNewConfig
+	p.unlocked[id] = suspendsRollout
+
+	if isRecovery || isReturning || suspendsRollout {
+		return true
+	}
+
+	// A return to a version before the baseline abandons the candidate as well.
+	return release != nil && isNewConfig && p.predates(s, release.Fallback)
 }
 
 // predates reports whether a definition repeats a stored one that is older than the given version.
@@ -108,21 +145,37 @@ func (p *preparer) predates(s core.RunSpec, version core.Timestamp) bool {
 // keepsRelease reports whether the new version s needs no action, because the spec's release carries it out. A release follows
 // the instance count. Until it is Rolling, it also restarts the versions that it maintains.
 func (p *preparer) keepsRelease(old, s core.RunSpec) bool {
-	r := p.current.Release(s.SpecID())
-	if r == nil || p.returning[s.SpecID()] || p.change.Move != nil || !HasSameConfig(old, s) {
+	release := p.current.Release(s.SpecID())
+	if release == nil {
 		return false
 	}
-	return r.State != core.ReleaseRolling || s.InstanceCount() > 0 && actionFor(old, s) != core.ActionRestart
+
+	supersedesRelease := p.returning[s.SpecID()] || p.change.Move != nil || !HasSameConfig(old, s)
+	if supersedesRelease {
+		return false
+	}
+	if release.State != core.ReleaseRolling {
+		return true
+	}
+
+	// A rollout follows scaling, but a suspension or a restart needs an action of its own.
+	return s.InstanceCount() > 0 && actionFor(old, s) != core.ActionRestart
 }
 
 // policyFor returns the rollback policy for a new candidate. An invalid label, which only an import can store, disables it.
 func (p *preparer) policyFor(s core.RunSpec) core.RollbackPolicy {
 	policy := p.change.RollbackPolicy
 	label, hasLabel := s.SpecLabels()[LabelRollback]
-	if !policy.IsEnabled() || policy.IsDefault && (hasLabel || s.IsResident() || p.current.Stable(s.SpecID()).Stable == 0) {
+
+	// A client's default yields to the label, and does not apply to resident specs or to specs without a stable version.
+	rejectsDefault := hasLabel || s.IsResident() || p.current.Stable(s.SpecID()).Stable == 0
+	isOverridden := policy.IsDefault && rejectsDefault
+	if !policy.IsEnabled() || isOverridden {
 		policy, _ = ParseRollbackPolicy(label)
 	}
+
 	policy.IsDefault = false
+
 	return policy
 }
 
@@ -130,40 +183,85 @@ func (p *preparer) policyFor(s core.RunSpec) core.RollbackPolicy {
 // policy, or if it depends on a spec of the same request that has a release.
 func (p *preparer) planReleases(u *Update) {
 	u.Releases = make(map[core.PathID]*core.Release)
+	candidates := p.planOwnReleases(u)
+	p.planDependentReleases(u, candidates)
+}
+
+// planOwnReleases adds the releases that specs keep or need regardless of their dependencies to u.Releases. It returns a
+// release for every new candidate, including those that need one only if a dependency has one.
+func (p *preparer) planOwnReleases(u *Update) (candidates map[core.PathID]*core.Release) {
 	actions := ActionsIn(u.Steps)
-	candidates := make(map[core.PathID]*core.Release)
-	isRecovery := p.change.Rollback || p.change.Restores || p.change.Move != nil
+	candidates = make(map[core.PathID]*core.Release)
+
 	for n, c := range u.Changes {
 		old, existed := p.current.Spec(c.ID)
 		s, exists := p.target.Spec(c.ID)
 		current := p.current.Release(c.ID)
+		action := actions[c.ID]
+
 		switch {
-		case current != nil && actions[c.ID] == "":
+		case current != nil && action == "":
 			u.Releases[c.ID] = p.adjustRelease(*current, old, s)
-		case !existed && !isRecovery:
+		case !existed && !p.isRecoveryOrMove():
 			candidates[c.ID] = &core.Release{State: core.ReleaseWaiting}
-		case core.UnpromotedCanary(s) != nil, exists && actions[c.ID] == core.ActionRestart && !isRecovery && !p.returning[c.ID] &&
-			!p.current.Stable(c.ID).Covers(s):
-			r := p.newRelease(current, old, s)
-			candidates[c.ID] = r
-			if r.Policy.IsEnabled() || core.UnpromotedCanary(s) != nil || current != nil && HasSameConfig(old, s) {
-				u.Releases[c.ID] = r
+		case exists && p.isCandidate(s, action):
+			release := p.newRelease(current, old, s)
+			candidates[c.ID] = release
+
+			isProtected := release.Policy.IsEnabled() || core.UnpromotedCanary(s) != nil
+			continuesRelease := current != nil && HasSameConfig(old, s)
+			if isProtected || continuesRelease {
+				u.Releases[c.ID] = release
 			}
 		}
-		if existed && (current != nil || actions[c.ID] == core.ActionRestart && c.From == c.To) {
+
+		// In these cases, the version before the change is unfinished itself, so a cancellation returns to the baseline.
+		resumesUpgrade := action == core.ActionRestart && c.From == c.To
+		if existed && (current != nil || resumesUpgrade) {
 			u.Changes[n].Undo = new(p.baselineOf(old))
 		}
 	}
-	isRepeated := func(id core.PathID) bool { return p.unchanged[id] != nil && p.current.Release(id) != nil }
-	protected := nearestDependencies(p.target, func(id core.PathID) bool { return u.Releases[id] != nil || isRepeated(id) })
-	unfinished := nearestDependencies(p.target, func(id core.PathID) bool {
-		return candidates[id] != nil || u.Releases[id] != nil || isRepeated(id)
-	})
+	return candidates
+}
+
+// isRecoveryOrMove reports whether the change deploys definitions that have been deployed before.
+func (p *preparer) isRecoveryOrMove() bool {
+	return p.change.Rollback || p.change.Restores || p.change.Move != nil
+}
+
+// isCandidate reports whether the version s, for which the plan has the given action, has yet to prove that it works.
+func (p *preparer) isCandidate(s core.RunSpec, action core.ActionKind) bool {
+	if core.UnpromotedCanary(s) != nil {
+		return true
+	}
+
+	goesBack := p.isRecoveryOrMove() || p.returning[s.SpecID()]
+	return action == core.ActionRestart && !goesBack && !p.current.Stable(s.SpecID()).Covers(s)
+}
+
+// planDependentReleases gives a release to each candidate that depends on a spec with a release. It also makes the release
+// of each candidate wait for its unfinished dependencies.
+func (p *preparer) planDependentReleases(u *Update, candidates map[core.PathID]*core.Release) {
+	// A spec that the request repeats without a change is part of the request, and keeps its release.
+	hasRelease := func(id core.PathID) bool {
+		isRepeated := p.unchanged[id] != nil && p.current.Release(id) != nil
+		return u.Releases[id] != nil || isRepeated
+	}
+	isUnfinished := func(id core.PathID) bool { return candidates[id] != nil || hasRelease(id) }
+	protectedDependencies := nearestDependencies(p.target, hasRelease)
+	unfinishedDependencies := nearestDependencies(p.target, isUnfinished)
+
 	for n, c := range u.Changes {
-		if r := candidates[c.ID]; r != nil && (u.Releases[c.ID] != nil || len(protected(c.ID)) > 0) {
-			r.WaitsFor = union(r.WaitsFor, unfinished(c.ID))
-			u.Releases[c.ID] = r
-			u.Changes[n].Undo = new(r.Baseline)
+		release := candidates[c.ID]
+		if release == nil {
+			continue
+		}
+
+		needsRelease := u.Releases[c.ID] != nil || len(protectedDependencies(c.ID)) > 0
+		if needsRelease {
+			release.WaitsFor = union(release.WaitsFor, unfinishedDependencies(c.ID))
+			u.Releases[c.ID] = release
+			u.Changes[n].Undo = new(release.Baseline)
 		}
 	}
 }
@@ -174,24 +272,33 @@ func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.
 	if s.InstanceCount() == 0 {
 		r.Count = 0
 	}
-	if current != nil {
-		r.WaitsFor = current.WaitsFor
-		r.RestartedAt = current.RestartedAt
-		if HasSameConfig(old, s) || core.UnpromotedCanary(old) != nil {
-			r.Policy = cmp.Or(r.Policy, current.Policy)
-		}
+
+	if current == nil {
+		return r
+	}
+
+	r.WaitsFor = current.WaitsFor
+	r.RestartedAt = current.RestartedAt
+
+	// The policy of the earlier release is the default if the candidate stays the same, or was never promoted.
+	if HasSameConfig(old, s) || core.UnpromotedCanary(old) != nil {
+		r.Policy = cmp.Or(r.Policy, current.Policy)
 	}
 	return r
 }
 
 // adjustRelease returns a release after a change for which keepsRelease is true.
 func (p *preparer) adjustRelease(r core.Release, old, s core.RunSpec) *core.Release {
-	if stable, _ := p.current.SpecAt(s.SpecID(), r.Fallback); s.InstanceCount() != old.InstanceCount() {
+	if s.InstanceCount() != old.InstanceCount() {
 		r.Count = s.InstanceCount()
+
+		// The count of a daemon only turns it on or off.
+		stable, _ := p.current.SpecAt(s.SpecID(), r.Fallback)
 		if core.IsDaemon(stable) {
 			r.Count = min(1, r.Count)
 		}
 	}
+
 	if p.restart[s.SpecID()] {
 		r.RestartedAt = p.version
 	}
@@ -207,7 +314,8 @@ func nearestDependencies(tree core.Tree, matches func(core.PathID) bool) (list f
 		if isKnown {
 			return found
 		}
-		known[id] = nil
+
+		known[id] = nil // This entry ends the recursion if there is a cycle.
 		_, isSpec := tree.Spec(id)
 		for _, dependency := range dependenciesOf(tree, id) {
 			switch {
@@ -219,6 +327,7 @@ func nearestDependencies(tree core.Tree, matches func(core.PathID) bool) (list f
 				found = append(found, id)
 			}
 		}
+
 		slices.Sort(found)
 		known[id] = slices.Compact(found)
 		return known[id]

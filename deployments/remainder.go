@@ -15,10 +15,12 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 	for _, c := range changes {
 		isChanged[c.ID] = true
 	}
+
 	rest := Restrict(d, func(id core.PathID) bool { return !isChanged[id] })
 	if len(rest.Steps) == 0 {
 		return nil
 	}
+
 	rest.Move = &core.Move{WatchMs: d.Move.WatchMs, TimeoutMs: d.Move.TimeoutMs}
 	return rest
 }
@@ -28,7 +30,12 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(core.PathID) bool) *core.Deployment {
 	waitsFor := nearestDependencies(current, func(id core.PathID) bool { return isTaken(id) && isUnfinished(id) })
 	return Restrict(d, func(id core.PathID) bool {
-		return isUnfinished(id) && !isTaken(id) && (current.Release(id) != nil || d.IsRecovery() || len(waitsFor(id)) == 0)
+		if !isUnfinished(id) || isTaken(id) {
+			return false
+		}
+
+		isPlainUpgrade := current.Release(id) == nil && !d.IsRecovery()
+		return !isPlainUpgrade || len(waitsFor(id)) == 0
 	})
 }
 
@@ -40,6 +47,7 @@ func Restrict(d *core.Deployment, continues func(core.PathID) bool) *core.Deploy
 	rest.CurrentStep = 1
 	rest.Groups = nil
 	rest.Specs = slices.DeleteFunc(slices.Clone(d.Specs), func(c core.SpecChange) bool { return !continues(c.ID) })
+
 	for n, step := range d.Steps {
 		actions := slices.DeleteFunc(slices.Clone(step.Actions), func(a core.Action) bool { return !continues(a.Spec) })
 		if len(actions) == 0 {
@@ -50,6 +58,7 @@ func Restrict(d *core.Deployment, continues func(core.PathID) bool) *core.Deploy
 			rest.CurrentStep++
 		}
 	}
+
 	rest.CurrentStep = min(rest.CurrentStep, len(rest.Steps))
 	return &rest
 }

@@ -1,5 +1,43 @@
 package deployments
 
+// This file decides the steps of a rolling upgrade to a target definition. An instance is "new" if it has the target's
+// configuration, and "old" otherwise. It is "available" if it is running, healthy and ready. The "stable version" is the
+// last definition that worked. A "release" is an upgrade that is protected by canaries or an automatic rollback, and a
+// "resident" spec has persistent volumes.
+//
+// The upgrade strategy sets a minimum of available instances (minHealthy) and a maximum of all instances (maxCap). Two
+// budgets follow from these limits:
+//
+//	may start = maxCap - old - new - stopping
+//	may stop  = old + available new - minHealthy
+//
+// An old instance is stopped in one of the following ways.
+//
+// If it is not running, stopping it costs no capacity, so it needs no budget (dropAbsent):
+//
+//  1. It is not expected to serve again, for example because it became unreachable before it had served. It is stopped
+//     at once (countOld).
+//  2. It is unreachable, but has served and may return. It is stopped once the other instances provide the minimum, or
+//     once all new instances are ready (dropUnreachable).
+//  3. It is waiting for a launch. It is stopped at once, so that it does not start with the old definition. It stays
+//     only while the stable version must provide the minimum, or while the target cannot launch (keepsAbsent).
+//
+// If it occupies an agent, it is stopped to make room for a new instance (makeRoom):
+//
+//  4. The kill budget allows it, because the remaining instances provide the minimum or because all new instances are
+//     available (killBudget). Unavailable instances go first (pickVictims). The budget is reduced for apps whose
+//     replacements start first (startsFirst) and during a kill request (applyKillRequest).
+//  5. Neither budget allows any progress, and there is nothing to wait for. One unhealthy instance is then stopped. A
+//     resident spec cannot start an extra instance, so it may lose an unreachable or healthy one (breakDeadlock).
+//  6. It has never been available, nothing else is being stopped in this decision, and a new instance has found no room
+//     for roomTimeoutMs (blockingInstances).
+//
+// While the target cannot launch, a running instance is stopped only if it has already been replaced (limitToReplaced).
+//
+// Next bypasses this file in three cases. Daemons follow nextDaemon, and versions that are unpromoted or waiting follow
+// nextCanary. The canaries of a release that was rolled back stop first if they would exceed their traffic weight
+// (withdrawnCanaries).
+
 import (
 	"cmp"
 	"math"
@@ -8,63 +46,251 @@ import (
 	"stadion/core"
 )
 
-// nextRestart returns the next decision of a rolling upgrade. It divides the current instances into three sets:
-//
-//	old        instances of another configuration that may occupy an agent
-//	new        instances of the target configuration with goal Running, launched or not
-//	stopping   instances that are being stopped and may still occupy their agents
-//
-// Two budgets follow from these sets and from the upgrade strategy:
-//
-//	may start = maxCap - old - new - stopping
-//	may kill  = old + healthy and ready new - minHealthy
-//
-// Unavailable instances come first in the kill order, so an available one is stopped only above the minimum.
+// slowStartMs is the time after which a new instance that is still unavailable suggests a bad version.
+const slowStartMs = 60000
+
+// rolloutCounts classifies the instances of a rolling upgrade. It is computed again for every decision.
+type rolloutCounts struct {
+	// The goal and the limits, in instances.
+	desired    int // instance count of the target
+	minHealthy int // available instances, old or new, that the upgrade must keep
+	maxCap     int // instances that may exist at once, including those that are stopping
+
+	// The definition of "old". See isOld.
+	versionInfo core.VersionInfo          // of the target
+	isDraining  func(*core.Instance) bool // selects the instances to replace in a drain; nil in an upgrade
+
+	// Old instances with the goal Running. Each belongs to exactly one of these five sets.
+	oldHealthy   int               // on an agent and available
+	oldUnhealthy int               // on an agent, but not available
+	absent       []*core.Instance  // waiting for a launch or a relaunch
+	unreachable  []core.InstanceID // unreachable, but have served and may return
+	inactive     []core.InstanceID // not expected to serve again
+
+	// old is the number of old instances that count against maxCap. It starts as oldHealthy + oldUnhealthy. The absent
+	// and unreachable instances that keep their places, and the stable instances about to start, are added later.
+	old int
+
+	// New instances with the goal Running. Each count is a subset of the previous one.
+	updated   int // launched or not, except those that are UnreachableInactive
+	ready     int // healthy and ready for the minimum healthy time
+	available int // trusted to replace an old instance; see minReady and watch
+
+	// stopping is the number of old and new instances that are being stopped and still count against maxCap.
+	stopping int
+
+	// hasTried is set once the target has had its chance. In a release, a new instance must have been launched. In a
+	// plain upgrade, that instance must also have failed, or have started slowStartMs ago.
+	hasTried bool
+	// isBlocked is set by dropAbsent if there are absent instances and the target cannot launch to replace them.
+	isBlocked bool
+
+	minReady minReady    // delays the trust in new instances that have no checks
+	watch    watchCounts // does the same during a move to another engine
+	progress progress    // unfinished instances by stage, from which the wait reason follows
+}
+
+// stopQuota is the number of instances that makeRoom will stop, before it selects them.
+type stopQuota struct {
+	old     int // old instances that occupy an agent
+	surplus int // new instances beyond the desired count
+	// killRequested reports whether a kill request named an instance, which then goes first. It may be nil.
+	killRequested func(core.InstanceID) bool
+}
+
+// nextRestart returns the next decision of a rolling upgrade.
 func nextRestart(v *SpecView) Decision {
 	r := countRollout(v)
-	d := Decision{Stop: r.dropAbsent(v), RecheckAt: cmp.Or(r.watch.recheckAt, r.minReady.recheckAt)}
-	d.IsDelivered = r.ready >= r.desired && r.updated == r.desired && r.old == 0 && r.watch.pending == 0 && len(d.Stop) == 0
+	d := Decision{RecheckAt: cmp.Or(r.watch.recheckAt, r.minReady.recheckAt)}
+
+	// This step comes first, because the instances that it keeps count against both budgets.
+	d.Stop = r.dropAbsent(v)
+
+	areNewComplete := r.ready >= r.desired && r.updated == r.desired && r.watch.pending == 0
+	areOldGone := r.old == 0 && len(d.Stop) == 0
+	d.IsDelivered = areNewComplete && areOldGone
 	if d.IsDelivered && r.progress.stopping == 0 {
 		return Decision{Done: true}
 	}
+
+	// The stable version gets the spare capacity before the target does.
 	d.StartStable = r.stableGap(v)
 	r.old += d.StartStable
 	d.Start = r.startBudget()
+
 	r.makeRoom(v, &d)
+
 	if d.Start+d.StartStable+len(d.Stop) == 0 {
 		r.progress.setWaitReason(&d)
 	}
 	return d
 }
 
-// needsStable reports whether the stable version must provide the minimum health capacity, because no new instance works. In
-// a plain upgrade, a new instance must have had its chance first, because Marathon relaunches no old one. A resident spec
-// needs the volumes of its old instances.
-func (r *rolloutCounts) needsStable(v *SpecView) bool {
-	return r.ready == 0 && r.oldHealthy < r.minHealthy && (r.hasTried || v.Release != nil) && r.isDraining == nil &&
-		!v.Target.IsResident()
+// countRollout computes the limits of an upgrade and classifies its instances.
+func countRollout(v *SpecView) *rolloutCounts {
+	r := &rolloutCounts{
+		desired:     v.Target.InstanceCount(),
+		versionInfo: v.Target.SpecVersionInfo(),
+		isDraining:  v.IsDraining,
+	}
+	r.minHealthy, r.maxCap = rolloutLimits(v)
+	r.minReady.init(v)
+
+	for _, i := range v.Instances {
+		r.count(v, i)
+	}
+
+	// In a move, no new instance replaces an old one until the first has completed the watch period.
+	r.available = r.minReady.stableCount(r.ready)
+	if r.watch.passed == 0 && r.watch.pending > 0 {
+		r.available = 0
+	}
+	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
+
+	r.keepFormerDaemon(v)
+	return r
 }
 
-// dropAbsent returns the old instances that neither run nor are needed again, and counts the others as old. An unreachable
-// instance may return, so it stays until the others provide the minimum. An instance that has exited is relaunched while the
-// stable version is needed or the target cannot launch.
-func (r *rolloutCounts) dropAbsent(v *SpecView) []core.InstanceID {
-	stop := r.inactive
-	if r.oldHealthy+r.available >= r.minHealthy || r.ready >= r.desired {
-		stop = append(stop, r.unreachable...)
-		r.unreachable = nil
+// rolloutLimits returns the limits for an upgrade, a drain or a move. They may leave no room for progress, which
+// breakDeadlock resolves.
+func rolloutLimits(v *SpecView) (minHealthy, maxCap int) {
+	if v.Move != nil {
+		return MoveLimits(v.Target)
 	}
+
+	desired := v.Target.InstanceCount()
+	minHealthy, maxCap = strategyLimits(v.Target)
+
+	// A drain keeps full capacity if the spec allows extra instances.
+	if v.IsDraining != nil && v.Target.UpgradePolicy().MaximumOverCapacity > 0 {
+		minHealthy = desired
+	}
+	return max(minHealthy, min(v.minHealthy, desired)), maxCap
+}
+
+// count adds an instance to the set that it belongs to.
+func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
+	switch {
+	case i.Goal != core.GoalRunning:
+		r.countStopping(v, i)
+	case r.isOld(i):
+		r.countOld(v, i)
+	default:
+		r.countNew(v, i)
+	}
+}
+
+// isOld reports whether an instance must be replaced. In a drain, an instance is old if its agent is being drained. In
+// an upgrade, it is old if its configuration differs from the target's, or is unknown because the instance is inherited.
+// Scaling and other changes that require no restart do not change the configuration.
+func (r *rolloutCounts) isOld(i *core.Instance) bool {
+	if r.isDraining != nil {
+		return r.isDraining(i)
+	}
+	return i.IsInherited || !r.versionInfo.IsUpToDate(i.Version)
+}
+
+// countStopping adds an instance that was stopped earlier, unless it has terminated or is unreachable.
+func (r *rolloutCounts) countStopping(v *SpecView, i *core.Instance) {
+	if !isStopping(i) {
+		return
+	}
+
+	// The upgrade always waits for the termination before it finishes, even if a replacement may start earlier.
+	r.progress.stopping++
+	if !v.isReleased(i) {
+		r.stopping++
+	}
+}
+
+// countOld adds an old instance whose goal is Running.
+func (r *rolloutCounts) countOld(v *SpecView, i *core.Instance) {
+	switch {
+	case i.IsScheduled():
+		r.absent = append(r.absent, i)
+	case mayServeAgain(i):
+		r.unreachable = append(r.unreachable, i.ID)
+	case !occupiesAgent(i):
+		r.inactive = append(r.inactive, i.ID)
+	case v.isAvailable(i):
+		r.old++
+		r.oldHealthy++
+	default:
+		r.old++
+		r.oldUnhealthy++
+	}
+}
+
+// mayServeAgain reports whether an instance is unreachable, but worth keeping because it has served before. That ends
+// for an instance with a reservation when its unreachableStrategy marks it as inactive.
+func mayServeAgain(i *core.Instance) bool {
+	if !i.WasAvailable {
+		return false
+	}
+	if i.Condition == core.UnreachableInactive {
+		return i.Reservation == nil
+	}
+	return i.Condition == core.Unreachable
+}
+
+// countNew adds a new instance whose goal is Running.
+func (r *rolloutCounts) countNew(v *SpecView, i *core.Instance) {
+	// An unreachable instance counts as started until it is inactive. An earlier replacement would exceed the capacity if
+	// the instance returned.
+	if i.Condition == core.UnreachableInactive {
+		return
+	}
+
+	r.updated++
+	r.hasTried = r.hasTried || hasHadItsChance(v, i)
+
+	isReady := r.progress.add(v, i)
+	r.minReady.add(i, isReady)
+	if isReady {
+		r.ready++
+		if v.isWatched() {
+			r.watch.add(v, i)
+		}
+	}
+}
+
+// hasHadItsChance reports whether a new instance has got far enough that the stable version may step in if the instance
+// does not work. A release needs only a launch. A plain upgrade waits for a failure or a slow start, because Marathon
+// relaunches no old instance, and an upgrade that works should behave as it does there.
+func hasHadItsChance(v *SpecView, i *core.Instance) bool {
+	if i.Incarnation <= 0 {
+		return false
+	}
+	if v.Release != nil {
+		return true
+	}
+
+	hasFailed := IsRelaunched(i) || i.IsScheduled()
+	isSlow := i.ActiveSince != 0 && v.Now >= i.ActiveSince+slowStartMs
+	return hasFailed || isSlow
+}
+
+// dropAbsent returns the old instances that neither run nor are needed again. It adds the instances that keep their
+// places to r.old, so that no new instance is started for them.
+func (r *rolloutCounts) dropAbsent(v *SpecView) []core.InstanceID {
 	needsStable := r.needsStable(v)
-	if needsStable || v.Target.IsResident() { // New instances must not take their places, or would need their volumes.
+
+	stop := r.inactive
+	stop = append(stop, r.dropUnreachable()...)
+
+	// The remaining unreachable instances normally leave their places to new instances. They keep them while no new
+	// instance works, and in a resident spec, whose new instances would need their volumes.
+	if needsStable || v.Target.IsResident() {
 		r.old += len(r.unreachable)
 	}
+
 	r.isBlocked = len(r.absent) > 0 && r.ready < r.desired && !v.canLaunchTarget()
 	if r.isBlocked {
-		r.progress.waiting = max(1, r.progress.waiting)
+		r.progress.waitForLaunch()
 	}
+
 	for _, i := range r.absent {
-		isNeeded := needsStable && v.isStable(i) && (i.WasAvailable || v.Release != nil && r.hasTried && r.old < r.minHealthy)
-		if isNeeded && i.KillReason != core.KilledByUser || r.isBlocked && (i.ActiveSince != 0 || i.WasAvailable) {
+		if r.keepsAbsent(v, i, needsStable) {
 			r.old++
 		} else {
 			stop = append(stop, i.ID)
@@ -73,205 +299,224 @@ func (r *rolloutCounts) dropAbsent(v *SpecView) []core.InstanceID {
 	return stop
 }
 
-// stableGap returns the number of stable instances that a release must add, for example after scaling or the loss of an agent.
-func (r *rolloutCounts) stableGap(v *SpecView) int {
-	if v.Release == nil || v.Release.HasKilledOld || v.Stable == nil || core.IsDaemon(v.Stable) || !r.hasTried || !r.needsStable(v) ||
-		r.versionInfo.IsUpToDate(v.Stable.SpecVersion()) {
-		return 0
+// needsStable reports whether the stable version must provide the minimum health capacity, because no new instance works.
+// Without this rule, a broken version would drain the app as the old instances exit.
+func (r *rolloutCounts) needsStable(v *SpecView) bool {
+	// A drain does not change the version, and a resident spec needs the volumes of its old instances for the new ones.
+	if r.isDraining != nil || v.Target.IsResident() {
+		return false
 	}
-	_, maxCap := UpgradeLimits(v.Target)
-	return max(0, min(r.minHealthy, v.Release.Count, maxCap-r.stopping-r.updated)-r.old)
+
+	isBelowMinimum := r.ready == 0 && r.oldHealthy < r.minHealthy
+
+	// A release is protected from its start. For a plain upgrade, see hasHadItsChance.
+	isTargetInDoubt := r.hasTried || v.Release != nil
+
+	return isBelowMinimum && isTargetInDoubt
 }
 
-// makeRoom spends the kill budget. If neither budget allows any progress, it exceeds one of them by one instance. While the
-// target cannot launch, it stops only old instances that have already been replaced.
+// dropUnreachable removes and returns the unreachable instances if the spec can do without them. Until then they stay,
+// because they would serve again if their agents returned.
+func (r *rolloutCounts) dropUnreachable() []core.InstanceID {
+	othersProvideMinimum := r.oldHealthy+r.available >= r.minHealthy
+	areReplaced := r.ready >= r.desired
+	if !othersProvideMinimum && !areReplaced {
+		return nil
+	}
+
+	dropped := r.unreachable
+	r.unreachable = nil
+	return dropped
+}
+
+// keepsAbsent reports whether an old instance that is waiting for a launch may start with its old definition.
+func (r *rolloutCounts) keepsAbsent(v *SpecView, i *core.Instance, needsStable bool) bool {
+	// While the target cannot launch, an instance that has run before is better than none.
+	hasRun := i.ActiveSince != 0 || i.WasAvailable
+	if r.isBlocked && hasRun {
+		return true
+	}
+
+	// Otherwise, an instance is kept only to provide the minimum with the stable version.
+	if !needsStable || !v.isStable(i) {
+		return false
+	}
+
+	// The target may need an instance that a user has killed to stay away.
+	if i.KillReason == core.KilledByUser {
+		return false
+	}
+
+	// A release also keeps instances that have not served yet, such as those that stableGap has added. It keeps only as many
+	// as the minimum requires, because r.old includes the instances that were kept before this one.
+	fillsGap := v.Release != nil && r.hasTried && r.old < r.minHealthy
+	return i.WasAvailable || fillsGap
+}
+
+// stableGap returns the number of stable instances that a release must add, for example after scaling or the loss of an agent.
+func (r *rolloutCounts) stableGap(v *SpecView) int {
+	// An added instance would undo a user's kill. See keepsAbsent.
+	if v.Release == nil || v.Release.HasKilledOld {
+		return 0
+	}
+	if !r.hasTried || !r.needsStable(v) {
+		return 0
+	}
+
+	// The instances of a daemon are not started by count, and instances with the target's configuration would be new ones.
+	canStartStable := v.Stable != nil && !core.IsDaemon(v.Stable) && !r.versionInfo.IsUpToDate(v.Stable.SpecVersion())
+	if !canStartStable {
+		return 0
+	}
+
+	_, maxCap := UpgradeLimits(v.Target)
+	room := maxCap - r.stopping - r.updated
+	wanted := min(r.minHealthy, v.Release.Count, room)
+	return max(0, wanted-r.old)
+}
+
+// startBudget returns the number of new instances to start now.
+func (r *rolloutCounts) startBudget() int {
+	missing := r.desired - r.updated
+	room := r.maxCap - r.old - r.stopping - r.updated
+	return max(0, min(missing, room))
+}
+
+// makeRoom adds the old instances that must make room, and any surplus new instances, to d.Stop. It first decides how many
+// instances stop, and then selects them. Each step overrides the previous ones, so their order matters.
 func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
-	kill := r.killBudget()
-	if kill > 0 && r.startsFirst(v) {
-		kill = min(kill, r.oldUnhealthy+max(0, r.oldHealthy+r.available-r.desired))
+	quota := stopQuota{
+		old:     r.allowedKills(v),
+		surplus: max(0, r.updated-r.desired),
 	}
-	surplus, killRequested := max(0, r.updated-r.desired), v.KillRequested
-	if surplus > 0 && killRequested != nil {
-		kill = 0 // the kill request may name a healthy new instance, so do not kill old instances yet
+	r.applyKillRequest(v, &quota)
+
+	// If the target cannot launch, exceeding a limit would not help.
+	canProgress := quota.old > 0 || quota.surplus > 0 || d.Start != 0
+	if !canProgress && !r.isBlocked && r.isStuck() {
+		r.breakDeadlock(v, &quota, d)
 	}
-	if r.oldUnhealthy > 0 && surplus == 0 && killRequested != nil {
-		kill = min(kill, r.oldUnhealthy) // A named instance may be healthy, so it must not take the turn of an unhealthy one.
-		killRequested = nil
+
+	r.limitToReplaced(v, &quota)
+
+	if quota.old > 0 || quota.surplus > 0 {
+		d.Stop = r.pickVictims(v, quota.old, quota.surplus, quota.killRequested, d.Stop)
 	}
-	if kill == 0 && d.Start == 0 && surplus == 0 && !r.isBlocked && r.isStuck() { // no progress is possible
-		switch {
-		case r.oldUnhealthy == 0 && v.Target.IsResident() && len(r.unreachable) > 0:
-			d.Stop = append(d.Stop, r.unreachable[0])
-		case r.oldUnhealthy > 0 || v.Target.IsResident():
-			// Kill an unhealthy instance if there is one. A resident spec cannot start an extra instance, so if all of
-			// its instances are healthy, one of them is killed and the spec drops below the minimum.
-			kill, killRequested = 1, nil
-		default:
-			d.Start = 1 // exceed the capacity by one
-		}
-	}
-	if replaced := max(0, r.old+r.available-r.desired); kill > replaced && !v.canLaunchTarget() {
-		kill = replaced
-		r.progress.waiting = max(1, r.progress.waiting)
-	}
-	if kill > 0 || surplus > 0 {
-		d.Stop = r.pickVictims(v, kill, surplus, killRequested, d.Stop)
-	}
+
+	// The budgets count instances, not resources. An old instance that has never worked may be within both budgets and
+	// still hold the resources that a new instance is waiting for.
 	if len(d.Stop) == 0 && r.oldUnhealthy > 0 {
 		d.Stop = blockingInstances(v)
 	}
 }
 
-// startsFirst reports whether available instances stop only after their replacements work, although the strategy allows more.
-// Marathon 1.11 does that for an app that has checks, but no health that Mesos reports. Its upgrade hangs without spare capacity
-// or room, so the strategy decides in those cases. It also does if it asks for all old instances to stop first.
-func (r *rolloutCounts) startsFirst(v *SpecView) bool {
-	app, isApp := v.Target.(*core.App)
-	if !isApp || r.minHealthy == 0 || r.maxCap <= r.desired || v.Move != nil || app.IsResident() {
-		return false
+// allowedKills returns the kill budget, reduced if replacements must start first.
+func (r *rolloutCounts) allowedKills(v *SpecView) int {
+	kill := r.killBudget()
+	if kill == 0 || !r.startsFirst(v) {
+		return kill
 	}
-	hasMesosHealth := slices.ContainsFunc(app.HealthChecks, func(c core.HealthCheck) bool { return !c.IsRunByServer() })
-	return !hasMesosHealth && (app.HasHealthChecks() || app.HasReadinessChecks()) && firstWithoutRoom(v) == nil
+
+	// Unavailable instances provide no capacity, so they need not wait for their replacements.
+	replacedHealthy := max(0, r.oldHealthy+r.available-r.desired)
+	return min(kill, r.oldUnhealthy+replacedHealthy)
 }
 
-// slowStartMs is the time after which a new instance that is still unavailable suggests a bad version.
-const slowStartMs = 60000
-
-// rolloutCounts holds the instance counts of a rolling upgrade.
-type rolloutCounts struct {
-	desired, minHealthy, maxCap int
-
-	isDraining func(*core.Instance) bool
-
-	versionInfo  core.VersionInfo // of the target; determines which instances are old
-	old          int              // old instances that have yet to be stopped
-	oldHealthy   int
-	oldUnhealthy int
-	updated      int // new instances with goal Running
-	ready        int // new instances that are healthy and ready
-	available    int // ready instances that are also stable; see minReady
-	minReady     minReady
-	watch        watchCounts
-	stopping     int // old and new instances that are being stopped
-	inactive     []core.InstanceID
-	hasTried     bool              // a new instance has been launched and, in a plain upgrade, has failed or is slow
-	absent       []*core.Instance  // old instances that are waiting for a launch
-	isBlocked    bool              // the absent instances keep their places, because the target cannot launch
-	unreachable  []core.InstanceID // old instances that have served and may return
-	progress     progress
-}
-
-// strategyLimits converts the fractions of a spec's upgrade strategy to instance counts.
-func strategyLimits(spec core.RunSpec) (minHealthy, maxCap int) {
-	n, up := float64(spec.InstanceCount()), spec.UpgradePolicy()
-	return int(math.Ceil(n * float64(up.MinimumHealthCapacity))), int(n * (1 + float64(up.MaximumOverCapacity)))
-}
-
-// UpgradeLimits returns the minimum number of healthy instances and the maximum number of instances during a rolling
-// upgrade. If the minimum is not below the maximum, the upgrade could make no progress. In that case, the minimum is
-// lowered by one for a resident spec, and the maximum is raised by one for any other spec.
-func UpgradeLimits(spec core.RunSpec) (minHealthy, maxCap int) {
-	switch minHealthy, maxCap = strategyLimits(spec); {
-	case minHealthy < maxCap:
-		return minHealthy, maxCap
-	case spec.IsResident():
-		return max(0, minHealthy-1), maxCap
-	}
-	return minHealthy, maxCap + 1
-}
-
-func countRollout(v *SpecView) *rolloutCounts {
-	n := v.Target.InstanceCount()
-	r := &rolloutCounts{desired: n, versionInfo: v.Target.SpecVersionInfo()}
-	r.minHealthy, r.maxCap = strategyLimits(v.Target)
-	if r.isDraining = v.IsDraining; r.isDraining != nil && v.Target.UpgradePolicy().MaximumOverCapacity > 0 {
-		r.minHealthy = n // a drain keeps full capacity if the spec allows extra instances
-	}
-	r.minHealthy = max(r.minHealthy, min(v.minHealthy, n))
-	if v.Move != nil {
-		r.minHealthy, r.maxCap = MoveLimits(v.Target)
-	}
-	r.minReady.init(v)
-	for _, i := range v.Instances {
-		r.count(v, i)
-	}
-	r.available = r.minReady.stableCount(r.ready)
-	if r.watch.passed == 0 && r.watch.pending > 0 {
-		r.available = 0
-	}
-	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
-	r.keepFormerDaemon(v)
-	return r
-}
-
-// isOld reports whether an instance must be replaced. In a drain, an instance is old if its agent is being drained. In
-// an upgrade, it is old if its configuration differs from the target's. Scaling and other changes that require no
-// restart do not change the configuration.
-func (r *rolloutCounts) isOld(i *core.Instance) bool {
-	if r.isDraining != nil {
-		return r.isDraining(i)
-	}
-	return i.IsInherited || !r.versionInfo.IsUpToDate(i.Version)
-}
-
-func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
-	switch {
-	case i.Goal != core.GoalRunning:
-		if isStopping(i) {
-			r.progress.stopping++
-		}
-		if isStopping(i) && !v.isReleased(i) {
-			r.stopping++
-		}
-	case !r.isOld(i):
-		if i.Condition == core.UnreachableInactive { // An earlier replacement would exceed the capacity if the instance returned.
-			return
-		}
-		r.updated++
-		isLate := IsRelaunched(i) || i.IsScheduled() || i.ActiveSince != 0 && v.Now >= i.ActiveSince+slowStartMs
-		r.hasTried = r.hasTried || i.Incarnation > 0 && (v.Release != nil || isLate)
-		ready := r.progress.add(v, i)
-		if ready {
-			r.ready++
-		}
-		r.minReady.add(i, ready)
-		if ready && v.isWatched() {
-			r.watch.add(v, i)
-		}
-	case i.IsScheduled():
-		r.absent = append(r.absent, i)
-	case i.WasAvailable && (i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive && i.Reservation == nil):
-		r.unreachable = append(r.unreachable, i.ID)
-	case !i.Condition.IsActive() || i.Condition == core.Unreachable:
-		r.inactive = append(r.inactive, i.ID)
-	default:
-		r.old++
-		if v.isAvailable(i) {
-			r.oldHealthy++
-		} else {
-			r.oldUnhealthy++
-		}
-	}
-}
-
-// killBudget returns the number of old instances that may be stopped now.
+// killBudget returns the number of old instances that the upgrade strategy allows to stop now.
 func (r *rolloutCounts) killBudget() int {
-	kill := r.oldHealthy + r.oldUnhealthy + r.available - r.minHealthy
 	if r.available >= r.desired {
-		kill = r.old
+		return r.old
 	}
+
+	// Unavailable instances are included, but they come first in the kill order. An available instance is therefore
+	// stopped only above the minimum.
+	kill := r.oldHealthy + r.oldUnhealthy + r.available - r.minHealthy
 	return max(0, min(kill, r.old))
 }
 
-// startBudget returns the number of new instances to start now.
-func (r *rolloutCounts) startBudget() int {
-	return max(0, min(r.desired-r.updated, r.maxCap-r.old-r.stopping-r.updated))
+// startsFirst reports whether available instances stop only after their replacements work, although the strategy allows more.
+// Marathon 1.11 does that for an app that has checks, but no health that Mesos reports.
+func (r *rolloutCounts) startsFirst(v *SpecView) bool {
+	app, isApp := v.Target.(*core.App)
+	if !isApp || v.Move != nil {
+		return false
+	}
+
+	// A minimum of 0 asks for all old instances to stop first.
+	if r.minHealthy == 0 {
+		return false
+	}
+
+	hasChecks := app.HasHealthChecks() || app.HasReadinessChecks()
+	hasMesosHealth := slices.ContainsFunc(app.HealthChecks, func(c core.HealthCheck) bool { return !c.IsRunByServer() })
+	if !hasChecks || hasMesosHealth {
+		return false
+	}
+
+	// Marathon's upgrade hangs without spare capacity or room on the agents, so the strategy decides in those cases.
+	hasSpareCapacity := r.maxCap > r.desired && !app.IsResident()
+	return hasSpareCapacity && firstWithoutRoom(v) == nil
 }
 
-// isStuck reports whether the upgrade has nothing to wait for. This means that no instance is stopping, and that all
-// new instances are already available.
+// applyKillRequest lets the instances that a kill request has named go first. They may be healthy, so it lowers the quota
+// where that preference could take the spec below the minimum.
+func (r *rolloutCounts) applyKillRequest(v *SpecView, quota *stopQuota) {
+	if v.KillRequested == nil {
+		return
+	}
+
+	switch {
+	case quota.surplus > 0:
+		// The request may name a healthy new instance that the budget relies on, so no old instance stops yet.
+		quota.old = 0
+		quota.killRequested = v.KillRequested
+	case r.oldUnhealthy > 0:
+		// A named instance must not take the turn of an unhealthy one, so the request waits until those are gone.
+		quota.old = min(quota.old, r.oldUnhealthy)
+	default:
+		quota.killRequested = v.KillRequested
+	}
+}
+
+// isStuck reports whether the upgrade has nothing to wait for, so that the budgets will not grow by themselves.
 func (r *rolloutCounts) isStuck() bool {
-	return r.stopping == 0 && (r.old > 0 || r.progress.stopping == 0) && r.available == r.updated && r.watch.pending == 0
+	// A termination either frees capacity, or finishes the upgrade if no old instance is left.
+	awaitsCapacity := r.stopping > 0
+	awaitsLastTermination := r.old == 0 && r.progress.stopping > 0
+
+	awaitsNewInstance := r.available != r.updated || r.watch.pending > 0
+
+	return !awaitsCapacity && !awaitsLastTermination && !awaitsNewInstance
+}
+
+// breakDeadlock exceeds one of the budgets by one instance, in the way that costs the least capacity.
+func (r *rolloutCounts) breakDeadlock(v *SpecView, quota *stopQuota, d *Decision) {
+	switch {
+	case r.oldUnhealthy > 0:
+		// The kill order selects an unhealthy instance, provided that no kill request overrides it.
+		quota.old = 1
+		quota.killRequested = nil
+	case !v.Target.IsResident():
+		// An extra instance exceeds maxCap, but keeps the minimum.
+		d.Start = 1
+	case len(r.unreachable) > 0:
+		// A resident spec cannot start an extra instance, so it stops an instance that is not serving anyway.
+		d.Stop = append(d.Stop, r.unreachable[0])
+	default:
+		// Only healthy instances are left, so the resident spec drops below the minimum.
+		quota.old = 1
+		quota.killRequested = nil
+	}
+}
+
+// limitToReplaced lowers the quota to the old instances that have already been replaced if the target cannot launch. The
+// room that any other instance left would stay empty.
+func (r *rolloutCounts) limitToReplaced(v *SpecView, quota *stopQuota) {
+	replaced := max(0, r.old+r.available-r.desired)
+	if quota.old > replaced && !v.canLaunchTarget() {
+		quota.old = replaced
+		r.progress.waitForLaunch()
+	}
 }
 
 // pickVictims appends the IDs of the instances to stop to the out slice. The kill argument is the number of old
@@ -280,28 +525,105 @@ func (r *rolloutCounts) isStuck() bool {
 // kills, so the minimum health capacity is still respected.
 func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequested func(core.InstanceID) bool,
 	out []core.InstanceID) []core.InstanceID {
-	sel := v.Target.KillPolicy()
-	oldVictims := victimSelector{n: kill, sel: sel}
-	newVictims := victimSelector{n: surplus, sel: sel}
+	selection := v.Target.KillPolicy()
+	oldVictims := victimSelector{n: kill, selection: selection}
+	newVictims := victimSelector{n: surplus, selection: selection}
+
 	for _, i := range v.Instances {
+		if !isLive(i) {
+			continue
+		}
+
+		isOld := r.isOld(i)
 		switch {
-		case i.Goal != core.GoalRunning || i.Condition == core.UnreachableInactive:
-		case !r.isOld(i):
-			if surplus > 0 {
-				newVictims.add(rankCandidate(v, i, killRequested, nil))
-			}
-		case i.Condition.IsActive() && i.Condition != core.Unreachable:
-			if kill > 0 {
-				victim := rankCandidate(v, i, killRequested, nil)
-				if v.Release != nil && !v.isStable(i) {
-					victim.rank = min(victim.rank, rankUnproven)
-				}
-				if v.WithdrawnWeight != nil && v.WithdrawnWeight(i) != nil {
-					victim.rank = min(victim.rank, rankWithdrawn)
-				}
-				oldVictims.add(victim)
-			}
+		case isOld && kill > 0 && occupiesAgent(i):
+			oldVictims.add(rankOldCandidate(v, i, killRequested))
+		case !isOld && surplus > 0:
+			newVictims.add(rankCandidate(v, i, killRequested, nil))
 		}
 	}
-	return appendIDs(newVictims.sorted(), appendIDs(oldVictims.sorted(), out))
+
+	out = appendIDs(oldVictims.sorted(), out)
+	return appendIDs(newVictims.sorted(), out)
+}
+
+// rankOldCandidate returns the position of an old instance in the kill order. The instances of earlier candidates go before
+// the healthy instances of the stable version.
+func rankOldCandidate(v *SpecView, i *core.Instance, killRequested func(core.InstanceID) bool) candidate {
+	victim := rankCandidate(v, i, killRequested, nil)
+
+	// The version of this instance has never completed a release, so it may be about to crash.
+	if v.Release != nil && !v.isStable(i) {
+		victim.rank = min(victim.rank, rankUnproven)
+	}
+
+	// A withdrawn canary would exceed its traffic weight if another instance stopped first.
+	if v.WithdrawnWeight != nil && v.WithdrawnWeight(i) != nil {
+		victim.rank = min(victim.rank, rankWithdrawn)
+	}
+	return victim
+}
+
+// roomTimeoutMs is the time after which a new instance that has not been launched is assumed to lack room.
+const roomTimeoutMs = 15000
+
+// blockingInstances returns the old instances that have never been available and may occupy the room that a new instance
+// lacks. An upgrade does not stop them earlier, because a task with a misconfigured health check may still serve.
+func blockingInstances(v *SpecView) (blocking []core.InstanceID) {
+	isUpgrade := v.IsDraining == nil && v.Move == nil
+	waiting := firstWithoutRoom(v)
+	if waiting == nil || !isUpgrade || !v.canLaunchTarget() {
+		return nil
+	}
+
+	info := v.Target.SpecVersionInfo()
+	for _, i := range v.Instances {
+		isOld := isLive(i) && i.IsLaunched() && !info.IsUpToDate(i.Version)
+		if !isOld {
+			continue
+		}
+
+		hasServed := i.WasAvailable || v.isAvailable(i)
+		predatesWait := stagedAt(i) <= waiting.QueuedAt
+		if !hasServed && predatesWait {
+			blocking = append(blocking, i.ID)
+		}
+	}
+	return blocking
+}
+
+// firstWithoutRoom returns a new instance that has waited too long for its first launch, or nil.
+func firstWithoutRoom(v *SpecView) *core.Instance {
+	info := v.Target.SpecVersionInfo()
+	for _, i := range v.Instances {
+		awaitsFirstLaunch := i.IsScheduled() && i.Incarnation == 0
+		if awaitsFirstLaunch && info.IsUpToDate(i.Version) && v.Now >= i.QueuedAt+roomTimeoutMs {
+			return i
+		}
+	}
+	return nil
+}
+
+// UpgradeLimits returns the minimum number of healthy instances and the maximum number of instances during a rolling
+// upgrade. If the minimum is not below the maximum, the upgrade could make no progress. In that case, the minimum is
+// lowered by one for a resident spec, and the maximum is raised by one for any other spec.
+func UpgradeLimits(spec core.RunSpec) (minHealthy, maxCap int) {
+	minHealthy, maxCap = strategyLimits(spec)
+	switch {
+	case minHealthy < maxCap:
+		return minHealthy, maxCap
+	case spec.IsResident():
+		return max(0, minHealthy-1), maxCap
+	}
+	return minHealthy, maxCap + 1
+}
+
+// strategyLimits converts the fractions of a spec's upgrade strategy to instance counts.
+func strategyLimits(spec core.RunSpec) (minHealthy, maxCap int) {
+	n := float64(spec.InstanceCount())
+	strategy := spec.UpgradePolicy()
+
+	minHealthy = int(math.Ceil(n * float64(strategy.MinimumHealthCapacity)))
+	maxCap = int(n * (1 + float64(strategy.MaximumOverCapacity)))
+	return minHealthy, maxCap
 }

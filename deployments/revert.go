@@ -19,12 +19,18 @@ import (
 // edited a definition during the move, because a move does not lock specs that have no instances to replace. Restoring
 // the definitions would undo those changes.
 func Revert(d *core.Deployment, current Cluster) (core.Change, error) {
-	ch := core.Change{Force: true, Rollback: true, RestoredVersion: d.Version, GroupID: core.Root,
-		Engines: PreviousEngines(d, current)}
+	ch := core.Change{
+		Force:           true,
+		Rollback:        true,
+		RestoredVersion: d.Version,
+		GroupID:         core.Root,
+		Engines:         PreviousEngines(d, current),
+	}
 	if d.Move != nil {
 		ch.Move = &core.Move{}
 		return ch, nil
 	}
+
 	removed := make(map[core.PathID]bool)
 	for _, c := range d.Specs {
 		undo := undoOf(c, current)
@@ -35,6 +41,7 @@ func Revert(d *core.Deployment, current Cluster) (core.Change, error) {
 			}
 			continue
 		}
+
 		s, ok := current.SpecAt(c.ID, undo.Fallback)
 		if !ok {
 			return core.Change{}, core.Errorf(core.Unavailable,
@@ -43,7 +50,9 @@ func Revert(d *core.Deployment, current Cluster) (core.Change, error) {
 		ch.Put = append(ch.Put, s.WithInstances(undo.Count))
 		ch.SetReleasedCount(s, s.SpecVersionInfo().ReleasedInstances)
 	}
+
 	revertGroups(d.Groups, current, removed, &ch)
+
 	slices.Sort(ch.Remove)
 	slices.Sort(ch.RemoveGroups)
 	slices.SortFunc(ch.Put, func(a, b core.RunSpec) int { return cmp.Compare(a.SpecID(), b.SpecID()) })
@@ -59,6 +68,7 @@ func undoOf(c core.SpecChange, current Cluster) core.Baseline {
 	} else if from, isStored := current.SpecAt(c.ID, c.From); isStored {
 		undo.Count = from.InstanceCount()
 	}
+
 	if spec, exists := current.Spec(c.ID); exists && c.To != 0 && spec.SpecVersionInfo().LastScalingAt > c.To {
 		undo.Count = spec.InstanceCount()
 	}
@@ -75,10 +85,20 @@ func revertGroups(changes []core.GroupChange, current core.Tree, removedIDs map[
 		}
 		return cmp.Compare(a.ID, b.ID)
 	})
+
 	for _, c := range innermostFirst {
+		if c.To == nil && c.From == nil {
+			continue
+		}
+
 		g, exists := current.Group(c.ID)
+		isRemovedLater := !exists && c.To != nil
+		if isRemovedLater {
+			continue
+		}
+
+		isCreated := c.From == nil && c.ID != core.Root
 		switch {
-		case c.To == nil && c.From == nil:
 		case c.To == nil: // the deployment removed the group
 			restored := core.Group{ID: c.ID, EnforceRole: c.From.EnforceRole, Dependencies: union(nil, c.From.Dependencies)}
 			if exists {
@@ -86,16 +106,15 @@ func revertGroups(changes []core.GroupChange, current core.Tree, removedIDs map[
 				restored.Dependencies = union(g.Dependencies, c.From.Dependencies)
 			}
 			ch.PutGroups = append(ch.PutGroups, restored)
-		case !exists: // a later change has removed the group
-		case c.From == nil && c.ID != core.Root && sameGroup(g, *c.To) && willBeEmpty(c.ID, current, removedIDs):
+		case isCreated && sameGroup(g, *c.To) && willBeEmpty(c.ID, current, removedIDs):
 			removedIDs[c.ID] = true
 			ch.RemoveGroups = append(ch.RemoveGroups, c.ID)
 		case c.From == nil:
 			g.Dependencies = difference(g.Dependencies, c.To.Dependencies)
 			ch.PutGroups = append(ch.PutGroups, g)
 		default:
-			added, removed := difference(c.To.Dependencies, c.From.Dependencies),
-				difference(c.From.Dependencies, c.To.Dependencies)
+			added := difference(c.To.Dependencies, c.From.Dependencies)
+			removed := difference(c.From.Dependencies, c.To.Dependencies)
 			g.Dependencies = union(difference(g.Dependencies, added), removed)
 			if samePtr(g.EnforceRole, c.To.EnforceRole) {
 				g.EnforceRole = c.From.EnforceRole

@@ -43,10 +43,12 @@ func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 	case len(conditions) == 0:
 		return core.RollbackPolicy{}, ErrInvalidRollbackPolicy
 	}
+
 	hasHealthyTime := false
 	for _, condition := range conditions {
+		name, limit, _ := strings.Cut(condition, "=")
 		isValid := false
-		switch name, limit, _ := strings.Cut(condition, "="); name {
+		switch name {
 		case "default":
 			policy.IsDefault = true
 			isValid = condition == name
@@ -62,6 +64,7 @@ func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 			return core.RollbackPolicy{}, ErrInvalidRollbackPolicy
 		}
 	}
+
 	if !hasHealthyTime {
 		return withDefaultHealthyTime(policy), nil
 	}
@@ -73,7 +76,8 @@ func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 
 func parseSeconds(value string) (seconds int, ok bool) {
 	duration, err := time.ParseDuration(value)
-	return int(math.Ceil(duration.Seconds())), err == nil && duration >= 0 && duration <= math.MaxInt32*time.Second
+	isValid := err == nil && duration >= 0 && duration <= math.MaxInt32*time.Second
+	return int(math.Ceil(duration.Seconds())), isValid
 }
 
 // withDefaultHealthyTime adds the default healthy time to a policy that has a condition. That time is at most half of the

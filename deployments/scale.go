@@ -17,21 +17,26 @@ import (
 //   - The action does not wait for instances of earlier versions. Otherwise, a deployment that scales down a crashing
 //     app would never finish, and the app would stay locked.
 //   - The action is done only when every stopped instance has terminated or is unreachable.
-func nextScale(v *SpecView) (d Decision) {
+func nextScale(v *SpecView) Decision {
 	target := v.Target.InstanceCount()
-	p := planScale(target, v, v.KillRequested, v.Target.SpecVersion())
-	d.Stop = p.stop
-	capacity := target - (p.live - len(p.stop)) - (p.progress.stopping - p.released) - p.stopsOnAgents
-	d.Start = min(p.start, max(0, capacity))
+	plan := planScale(target, v, v.KillRequested, v.Target.SpecVersion())
+
+	// The instances that this decision stops keep their room until they terminate, as do those that were stopped earlier.
+	staying := plan.live - len(plan.stop)
+	terminating := plan.progress.stopping - plan.released
+	room := target - staying - terminating - plan.stopsOnAgents
+
+	d := Decision{Start: min(plan.start, max(0, room)), Stop: plan.stop}
 	if d.Start > 0 || len(d.Stop) > 0 {
 		return d
 	}
-	pending := p.progress
-	if p.start == 0 && pending == (progress{}) {
+
+	if plan.start == 0 && plan.progress.isIdle() {
 		d.Done = true
 		return d
 	}
-	pending.setWaitReason(&d)
+
+	plan.progress.setWaitReason(&d)
 	return d
 }
 
@@ -41,9 +46,15 @@ func nextScale(v *SpecView) (d Decision) {
 // for an offer are canceled before running ones are killed. New instances get the version in v.Target, which must be
 // the newest. Decision.Done is set if there is nothing to do.
 func ScaleCheck(target int, v *SpecView) Decision {
-	p := planScale(target, v, nil, noVersion)
-	d := Decision{Start: p.start, Stop: p.stop, Done: p.start == 0 && len(p.stop) == 0}
-	if d.Start > 0 && v.Target != nil && v.Target.UpgradePolicy().MaximumOverCapacity == 0 {
+	plan := planScale(target, v, nil, noVersion)
+	d := Decision{
+		Start: plan.start,
+		Stop:  plan.stop,
+		Done:  plan.start == 0 && len(plan.stop) == 0,
+	}
+
+	forbidsExtraInstances := v.Target != nil && v.Target.UpgradePolicy().MaximumOverCapacity == 0
+	if d.Start > 0 && forbidsExtraInstances {
 		isReplaced := func(i *core.Instance) bool {
 			return i.KillReason == KilledForUpgrade && isStopping(i) && !v.isReleased(i)
 		}
@@ -54,7 +65,7 @@ func ScaleCheck(target int, v *SpecView) Decision {
 
 // scalePlan holds the starts and stops that would bring a spec to its target count.
 type scalePlan struct {
-	live          int
+	live          int               // number of instances that count toward the target before the stops; see isLive
 	start         int               // number of instances that are missing after the stops
 	stop          []core.InstanceID // instances to stop, in kill order
 	stopsOnAgents int               // number of entries in the stop list that occupy an agent until they terminate
@@ -67,38 +78,42 @@ const noVersion core.Timestamp = -1
 
 // planScale computes a scalePlan in one pass over the instances. A second pass selects the instances to stop, if there
 // are any. Progress is counted for the instances of the given version.
-func planScale(target int, v *SpecView, killRequested func(core.InstanceID) bool, version core.Timestamp) (p scalePlan) {
+func planScale(target int, v *SpecView, killRequested func(core.InstanceID) bool, version core.Timestamp) (plan scalePlan) {
 	target = max(0, target)
+
 	requested := 0
 	for _, i := range v.Instances {
-		if !isLive(i) {
-			if isStopping(i) {
-				p.progress.stopping++
-				if v.isReleased(i) {
-					p.released++
-				}
+		switch {
+		case isLive(i):
+			plan.live++
+			if killRequested != nil && killRequested(i.ID) {
+				requested++
 			}
-			continue
-		}
-		p.live++
-		if killRequested != nil && killRequested(i.ID) {
-			requested++
-		}
-		if i.Version == version {
-			p.progress.add(v, i)
-		}
-	}
-	kill := max(p.live-target, requested, 0)
-	p.start = max(0, target-p.live+kill)
-	if kill > 0 {
-		for _, c := range selectVictims(v, kill, killRequested) {
-			p.stop = append(p.stop, c.inst.ID)
-			if c.inst.IsLaunched() {
-				p.stopsOnAgents++
+			if i.Version == version {
+				plan.progress.add(v, i)
+			}
+		case isStopping(i):
+			plan.progress.stopping++
+			if v.isReleased(i) {
+				plan.released++
 			}
 		}
 	}
-	return p
+
+	// Every instance that a kill request names is stopped. If that leaves too few instances, the difference is started.
+	kill := max(plan.live-target, requested, 0)
+	plan.start = max(0, target-plan.live+kill)
+	if kill == 0 {
+		return plan
+	}
+
+	for _, victim := range selectVictims(v, kill, killRequested) {
+		plan.stop = append(plan.stop, victim.inst.ID)
+		if victim.inst.IsLaunched() {
+			plan.stopsOnAgents++
+		}
+	}
+	return plan
 }
 
 // isLive reports whether an instance counts toward the desired number of instances.
@@ -109,12 +124,13 @@ func isLive(i *core.Instance) bool {
 // selectVictims returns the first n live instances in kill order. Constraints are consulted only to choose among
 // healthy instances, after all lower ranks have been selected.
 func selectVictims(v *SpecView, n int, killRequested func(core.InstanceID) bool) []candidate {
-	sel := core.YoungestFirst
+	selection := core.YoungestFirst
 	if v.Target != nil {
-		sel = v.Target.KillPolicy()
+		selection = v.Target.KillPolicy()
 	}
-	byConstraint := constraintVictims(v, n, killRequested, sel)
-	selector := victimSelector{n: n, sel: sel}
+	byConstraint := constraintVictims(v, n, killRequested, selection)
+
+	selector := victimSelector{n: n, selection: selection}
 	for _, i := range v.Instances {
 		if isLive(i) {
 			selector.add(rankCandidate(v, i, killRequested, byConstraint))
@@ -123,6 +139,8 @@ func selectVictims(v *SpecView, n int, killRequested func(core.InstanceID) bool)
 	return selector.sorted()
 }
 
+// rankCandidate returns the position of an instance in the kill order. It refines candidateOf with the kill request, the
+// readiness check and the result of constraintVictims. Both killRequested and byConstraint may be nil.
 func rankCandidate(v *SpecView, i *core.Instance, killRequested func(core.InstanceID) bool,
 	byConstraint map[core.InstanceID]bool) candidate {
 	c := candidateOf(i, v.isHealthy(i))
@@ -141,11 +159,12 @@ func rankCandidate(v *SpecView, i *core.Instance, killRequested func(core.Instan
 // the total number of instances to stop. Instances of a lower kill rank are stopped first, so the result holds at most
 // n minus the number of those instances.
 func constraintVictims(v *SpecView, n int, killRequested func(core.InstanceID) bool,
-	sel core.KillSelection) map[core.InstanceID]bool {
+	selection core.KillSelection) map[core.InstanceID]bool {
 	if v.ConstraintKills == nil {
 		return nil
 	}
-	var live []*core.Instance
+
+	var healthy []*core.Instance
 	for _, i := range v.Instances {
 		if !isLive(i) {
 			continue
@@ -153,15 +172,17 @@ func constraintVictims(v *SpecView, n int, killRequested func(core.InstanceID) b
 		if rankCandidate(v, i, killRequested, nil).rank < rankConstraint {
 			n--
 		} else {
-			live = append(live, i)
+			healthy = append(healthy, i)
 		}
 	}
-	if n <= 0 || len(live) == 0 {
+	if n <= 0 || len(healthy) == 0 {
 		return nil
 	}
-	out := make(map[core.InstanceID]bool)
-	for _, id := range v.ConstraintKills(KillOrder(live, sel, v.isHealthy), min(n, len(live))) {
-		out[id] = true
+
+	ordered := KillOrder(healthy, selection, v.isHealthy)
+	victims := make(map[core.InstanceID]bool)
+	for _, id := range v.ConstraintKills(ordered, min(n, len(healthy))) {
+		victims[id] = true
 	}
-	return out
+	return victims
 }

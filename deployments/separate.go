@@ -15,7 +15,11 @@ const MaxParts = 256
 // some sets share a deployment. The results are copies of d, including its ID, ordered by their first spec. A deployment
 // that removes specs is not divided.
 func Separate(d *core.Deployment, target core.Tree) []*core.Deployment {
-	sets := &dependentSets{tree: target, parent: make(map[core.PathID]core.PathID), reached: make(map[core.PathID]core.PathID)}
+	sets := &dependentSets{
+		tree:    target,
+		parent:  make(map[core.PathID]core.PathID),
+		reached: make(map[core.PathID]core.PathID),
+	}
 	for _, c := range d.Specs {
 		if c.To == 0 {
 			return []*core.Deployment{d}
@@ -25,6 +29,7 @@ func Separate(d *core.Deployment, target core.Tree) []*core.Deployment {
 	for _, c := range d.Specs {
 		sets.visit(c.ID)
 	}
+
 	partOfSet := make(map[core.PathID]int) // counted from 1
 	for _, c := range d.Specs {
 		set := sets.find(c.ID)
@@ -33,6 +38,7 @@ func Separate(d *core.Deployment, target core.Tree) []*core.Deployment {
 	if len(partOfSet) < 2 {
 		return []*core.Deployment{d}
 	}
+
 	parts := make([]*core.Deployment, min(len(partOfSet), MaxParts))
 	for n := range parts {
 		parts[n] = Restrict(d, func(id core.PathID) bool { return partOfSet[sets.find(id)] == n+1 })
@@ -50,6 +56,7 @@ func changedAncestors(groups []core.GroupChange, specs []core.SpecChange) (chang
 			isAncestor[id.Parent()] = true
 		}
 	}
+
 	for _, g := range groups {
 		if isAncestor[g.ID] {
 			changes = append(changes, g)
@@ -81,13 +88,17 @@ func (s *dependentSets) visit(id core.PathID) core.PathID {
 	if member, isVisited := s.reached[id]; isVisited {
 		return member
 	}
+
 	s.reached[id] = s.parent[id]
 	for _, dependency := range dependenciesOf(s.tree, id) {
-		switch member := s.visit(dependency); {
-		case member == "":
-		case s.reached[id] == "":
+		member := s.visit(dependency)
+		if member == "" {
+			continue
+		}
+
+		if s.reached[id] == "" {
 			s.reached[id] = member
-		default:
+		} else {
 			s.parent[s.find(member)] = s.find(s.reached[id])
 		}
 	}

@@ -398,7 +398,7 @@ func TestPickerProperty(t *testing.T) {
 				ActiveSince: core.Timestamp(rapid.IntRange(0, 4).Draw(t, "at"))})
 		}
 		n := rapid.IntRange(0, 35).Draw(t, "n")
-		p := victimSelector{n: n, sel: sel}
+		p := victimSelector{n: n, selection: sel}
 		for _, i := range all {
 			p.add(candidateOf(i, true))
 		}

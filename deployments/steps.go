@@ -13,20 +13,22 @@ import (
 // The actions of a step are sorted by ID, and empty steps are omitted.
 func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 	oldDeps := newLayerResolver(p.current)
-	stops, layers := make(map[int][]core.Action), make(map[int][]core.Action)
+	stops := make(map[int][]core.Action)
+	layers := make(map[int][]core.Action)
 	var starts []core.Action
+
 	add := func(kind core.ActionKind, s core.RunSpec) {
-		if s.InstanceCount() > 0 && p.resumesUpgrade(s) && CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0 ||
-			core.UnpromotedCanary(s) != nil {
+		if p.hasUnfinishedUpgrade(s) {
 			kind = core.ActionRestart
 		}
 		if kind == "" {
 			return
 		}
+
 		n := deps.layerOf(s.SpecID())
-		layers[n] = append(layers[n], core.Action{Kind: kind, Spec: s.SpecID(), Pod: s.IsPod(),
-			Version: s.SpecVersion()})
+		layers[n] = append(layers[n], core.Action{Kind: kind, Spec: s.SpecID(), Pod: s.IsPod(), Version: s.SpecVersion()})
 	}
+
 	for _, id := range p.target.specIDs {
 		old, had := p.current.Spec(id)
 		s := p.target.specs[id]
@@ -38,22 +40,26 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 		if had && p.keepsRelease(old, s) {
 			continue
 		}
+
 		kind := core.ActionScale
 		if had {
 			kind = actionFor(old, s)
 		} else {
-			starts = append(starts, core.Action{Kind: core.ActionStart, Spec: id, Pod: s.IsPod(),
-				Version: s.SpecVersion()})
+			starts = append(starts, core.Action{Kind: core.ActionStart, Spec: id, Pod: s.IsPod(), Version: s.SpecVersion()})
 		}
 		add(kind, s)
 	}
+
 	// A rollback needs an action for every spec that it restores, in order to take over the spec's lock. A fix that repeats
 	// the other specs of the deployment that it replaces takes over their work. A scale action to the current count is harmless.
-	replaced := Conflicts(appendLayers(appendLayers(nil, stops, true), layers, false), p.current.DeploymentOf)
+	planned := appendLayers(nil, stops, true)
+	planned = appendLayers(planned, layers, false)
+	replaced := Conflicts(planned, p.current.DeploymentOf)
 	for id, s := range p.unchanged {
 		if _, changed := p.target.specs[id]; changed {
 			continue
 		}
+
 		kind := core.ActionKind("")
 		d, held := p.current.DeploymentOf(id)
 		isReplaced := held && slices.Contains(replaced, d.ID) && !p.change.IsScaling
@@ -67,6 +73,7 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 		}
 		add(kind, s)
 	}
+
 	out := appendLayers(nil, stops, true)
 	if len(starts) > 0 {
 		out = append(out, core.Step{Actions: starts})
@@ -74,17 +81,32 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 	return appendLayers(out, layers, false)
 }
 
+// hasUnfinishedUpgrade reports whether s needs a restart action even if the change does not alter its configuration.
+func (p *preparer) hasUnfinishedUpgrade(s core.RunSpec) bool {
+	if core.UnpromotedCanary(s) != nil {
+		return true
+	}
+	return s.InstanceCount() > 0 && p.resumesUpgrade(s) && CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0
+}
+
 // resumesUpgrade reports whether the change asks for the outdated instances of s to be replaced, even if s keeps its
 // configuration. Deploying the definition again does. Scaling and its cancellation only continue a return to the stable version.
 func (p *preparer) resumesUpgrade(s core.RunSpec) bool {
 	id := s.SpecID()
-	_, existed := p.current.Spec(id)
-	d, isLocked := p.current.DeploymentOf(id)
-	isRestart := s.SpecVersionInfo().RestartedAt == s.SpecVersionInfo().LastConfigChangeAt
-	switch {
-	case !existed, isLocked && !d.IsMove() && !isRestart && p.current.Stable(id).Covers(s):
+	if _, existed := p.current.Spec(id); !existed {
 		return true
-	case p.change.IsScaling, p.change.Rollback && p.change.Move == nil:
+	}
+
+	d, isLocked := p.current.DeploymentOf(id)
+	isUpgrading := isLocked && !d.IsMove()
+	isRestart := s.SpecVersionInfo().RestartedAt == s.SpecVersionInfo().LastConfigChangeAt
+	isReturningToStable := isUpgrading && !isRestart && p.current.Stable(id).Covers(s)
+	if isReturningToStable {
+		return true
+	}
+
+	isCancellation := p.change.Rollback && p.change.Move == nil
+	if p.change.IsScaling || isCancellation {
 		return false
 	}
 	return p.unchanged[id] != nil || p.change.Separately || p.change.RollbackPolicy.IsEnabled()
@@ -121,6 +143,7 @@ func appendLayers(out []core.Step, layers map[int][]core.Action, reverse bool) [
 	if reverse {
 		slices.Reverse(order)
 	}
+
 	for _, n := range order {
 		actions := layers[n]
 		slices.SortFunc(actions, func(a, b core.Action) int { return cmp.Compare(a.Spec, b.Spec) })
@@ -141,6 +164,7 @@ func Conflicts(steps []core.Step, holder func(core.PathID) (*core.Deployment, bo
 			}
 		}
 	}
+
 	slices.Sort(out)
 	return out
 }

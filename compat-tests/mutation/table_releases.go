@@ -17,7 +17,7 @@ var released = []mutation{
 	{"destroy volumes in a cancellation", "releases", "deployments/revert.go",
 		"Force: true, Rollback: true,", "Force: true, Rollback: true, DestroyRequest: core.SpecDeleted,", scenario("new-resident")},
 	{"relaunch an old task that a user killed", "releases", "deployments/restart.go",
-		" && i.KillReason != core.KilledByUser", "", []string{explorer + " TestLongerSequences"}},
+		"i.KillReason == core.KilledByUser", "false", []string{explorer + " TestLongerSequences"}},
 	{"roll back to the preceding candidate", "releases", "deployments/release.go",
 		"Baseline: p.baselineOf(old), Policy:",
 		"Baseline: core.Baseline{Fallback: old.SpecVersion(), Count: p.baselineOf(old).Count}, Policy:", scenario("stop-first")},
