@@ -10,8 +10,10 @@ func AddResource(list []Resource, r Resource) []Resource {
 	if n < 0 || r.isExclusiveDisk() {
 		return append(list, r)
 	}
+
 	sum := &list[n]
 	sum.Value = fromMilli(saturatingAdd(toMilli(sum.Value), toMilli(r.Value)))
-	sum.Ranges, sum.Items = slices.Concat(sum.Ranges, r.Ranges), slices.Concat(sum.Items, r.Items)
+	sum.Ranges = slices.Concat(sum.Ranges, r.Ranges)
+	sum.Items = slices.Concat(sum.Items, r.Items)
 	return list
 }

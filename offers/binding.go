@@ -20,12 +20,15 @@ func appendTargetEnv(env []EnvVar, task *TargetTask) []EnvVar {
 	if task == nil {
 		return env
 	}
+
 	ports := make([]string, len(task.Ports))
 	for n, port := range task.Ports {
 		ports[n] = strconv.Itoa(port)
 		env = append(env, EnvVar{Name: "STADION_BOUND_PORT" + strconv.Itoa(n), Value: ports[n]})
 	}
-	return append(env, EnvVar{Name: "STADION_BOUND_TASK_ID", Value: string(task.ID)},
+
+	return append(env,
+		EnvVar{Name: "STADION_BOUND_TASK_ID", Value: string(task.ID)},
 		EnvVar{Name: "STADION_BOUND_HOST", Value: task.Host},
 		EnvVar{Name: "STADION_BOUND_PORTS", Value: strings.Join(ports, ",")})
 }

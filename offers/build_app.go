@@ -18,16 +18,29 @@ func appPorts(a *core.App, host []int) []TaskPort {
 	out := make([]TaskPort, len(host))
 	for i := range host {
 		p := &out[i]
-		p.Host = host[i]
 		if a.HostNetworking() {
 			d := &a.PortDefinitions[i]
-			*p = TaskPort{Name: stringValue(d.Name), Requested: d.Port, Container: host[i], Host: host[i],
-				Protocols: splitProtocols(d.Protocol), Labels: d.Labels}
+			*p = TaskPort{
+				Name:      stringValue(d.Name),
+				Requested: d.Port,
+				Container: host[i],
+				Host:      host[i],
+				Protocols: splitProtocols(d.Protocol),
+				Labels:    d.Labels,
+			}
 			continue
 		}
+
 		m := &a.Container.PortMappings[i]
-		*p = TaskPort{Name: stringValue(m.Name), Requested: m.ContainerPort, Container: m.ContainerPort, Host: host[i],
-			Protocols: splitProtocols(m.Protocol), Labels: m.Labels, Networks: m.NetworkNames}
+		*p = TaskPort{
+			Name:      stringValue(m.Name),
+			Requested: m.ContainerPort,
+			Container: m.ContainerPort,
+			Host:      host[i],
+			Protocols: splitProtocols(m.Protocol),
+			Labels:    m.Labels,
+			Networks:  m.NetworkNames,
+		}
 		if p.Container == 0 {
 			p.Container = p.Host
 		}
@@ -55,6 +68,7 @@ func sortedLabels(m map[string]string) []Label {
 	if len(m) == 0 {
 		return nil
 	}
+
 	out := make([]Label, 0, len(m))
 	for _, k := range slices.Sorted(maps.Keys(m)) {
 		out = append(out, Label{k, m[k]})
@@ -67,12 +81,15 @@ func (t *attempt) launchApp(m *Match, taken consumedScalars, ports, volumes []Re
 	a := t.c.app
 	id := t.inst.NextTaskID(core.AppContainer, t.cfg.Compat)
 	taskPorts := appPorts(a, host)
+
 	custom := t.customExecutor(a)
-	taskRes, executorRes := m.Consumed, []Resource(nil)
+	taskRes := m.Consumed
+	var executorRes []Resource
 	if custom != "" {
 		executorRes = taken.split(t.c.executor)
 		taskRes = taken.concat(ports, volumes)
 	}
+
 	task := &TaskInfo{
 		Name:        t.c.hostname,
 		TaskID:      string(id),
@@ -89,14 +106,21 @@ func (t *attempt) launchApp(m *Match, taken consumedScalars, ports, volumes []Re
 		ms := int64(*a.TaskKillGracePeriodSeconds) * 1000
 		task.KillGraceMillis = &ms
 	}
+
 	container := appContainer(t.cfg, a, string(id), taskPorts)
 	env := t.appEnv(id, taskPorts)
 	if custom == "" {
-		task.Command, task.Container = appCommand(a, env), container
+		task.Command = appCommand(a, env)
+		task.Container = container
 	} else {
-		task.Executor = &ExecutorInfo{ID: customExecutorID(id), Command: customExecutorCommand(a, custom, env),
-			Resources: executorRes, Container: container}
+		task.Executor = &ExecutorInfo{
+			ID:        customExecutorID(id),
+			Command:   customExecutorCommand(a, custom, env),
+			Resources: executorRes,
+			Container: container,
+		}
 	}
+
 	m.Operations = []Operation{{Launch: task, Spec: a}}
 	m.TaskIDs = []core.TaskID{id}
 	if t.need.TargetTask != nil {
@@ -138,16 +162,20 @@ func resourceLimits(l *core.ResourceLimits, request scalars) map[string]float64 
 	if l == nil {
 		return nil
 	}
+
 	out := make(map[string]float64, 2)
 	put := func(name string, v *core.Limit, requested int64) {
-		switch {
-		case v == nil || requested == 0:
-		case v.Unlimited:
+		if v == nil || requested == 0 {
+			return
+		}
+
+		if v.Unlimited {
 			out[name] = math.Inf(1)
-		default:
+		} else {
 			out[name] = fromMilli(toMilli(float64(v.Value)))
 		}
 	}
+
 	put("cpus", l.CPUs, request.cpus)
 	put("mem", l.Mem, request.mem)
 	if len(out) == 0 {
@@ -160,10 +188,14 @@ func resourceLimits(l *core.ResourceLimits, request scalars) map[string]float64 
 func appCommand(a *core.App, env []EnvVar) *CommandInfo {
 	c := &CommandInfo{URIs: fetchURIs(a.Fetch), User: a.User, Env: env}
 	if cmd := stringValue(a.Cmd); cmd != "" {
-		c.Shell, c.Value = true, &cmd
+		c.Shell = true
+		c.Value = &cmd
 	}
+
 	if len(a.Args) > 0 {
-		c.Shell, c.Arguments = false, a.Args
+		c.Shell = false
+		c.Arguments = a.Args
+
 		// If the app has an image, the arguments are passed to the image's entrypoint. Without an image, Value must
 		// name the program. Marathon leaves Value unset in that case, and the task then fails with "Executor
 		// terminated".
@@ -188,10 +220,16 @@ func fetchURIs(list []core.Artifact) []URI {
 	if len(list) == 0 {
 		return nil
 	}
+
 	out := make([]URI, len(list))
 	for i, f := range list {
-		out[i] = URI{Value: f.URI, Executable: f.Executable, Extract: f.Extract, Cache: f.Cache,
-			OutputFile: stringValue(f.DestPath)}
+		out[i] = URI{
+			Value:      f.URI,
+			Executable: f.Executable,
+			Extract:    f.Extract,
+			Cache:      f.Cache,
+			OutputFile: stringValue(f.DestPath),
+		}
 	}
 	return out
 }
@@ -204,11 +242,11 @@ func discoveryInfo(name string, hostNet bool, nets []core.Network, ports []TaskP
 		if p.Unannounced {
 			continue
 		}
+
 		for _, proto := range p.Protocols {
 			switch {
 			case hostNet:
-				d.Ports = append(d.Ports, DiscoveryPort{Number: p.Host, Name: p.Name, Protocol: proto,
-					Labels: sortedLabels(p.Labels)})
+				d.Ports = append(d.Ports, DiscoveryPort{p.Host, p.Name, proto, sortedLabels(p.Labels)})
 			case p.Host != 0:
 				d.Ports = append(d.Ports, DiscoveryPort{p.Host, p.Name, proto, scopedLabels(p.Labels, "host", "")})
 			default:
@@ -228,6 +266,7 @@ func portNetworks(named []string, all []core.Network) []string {
 	if len(named) > 0 {
 		return named
 	}
+
 	var out []string
 	for i := range all {
 		if all[i].Mode == core.NetworkContainer {

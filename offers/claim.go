@@ -16,6 +16,7 @@ const scalarReasons reasonSet = 1<<InsufficientCpus | 1<<InsufficientMemory | 1<
 func Claim(cfg *Config, now core.Timestamp, offer *Offer, remaining []Resource, need *Need, expected core.Resources,
 	count int) (claimed []Resource, fitsNow bool) {
 	defer func() { _ = recover() }() // TryMatch reports the same panic.
+
 	t := attempt{cfg: cfg, now: now, offer: offer, remaining: remaining, need: need, c: need.Compiled, inst: need.Instance}
 	t.prepare()
 	f := t.filter()
@@ -23,9 +24,13 @@ func Claim(cfg *Config, now core.Timestamp, offer *Offer, remaining []Resource, 
 	if reasons&^scalarReasons != 0 || !t.portsFit(&f) {
 		return nil, false
 	}
-	if t.c.dependsOnPlacement || len(t.c.volumes) > 0 || slices.ContainsFunc(t.c.ports, func(port int32) bool { return port > 0 }) {
+
+	// Several instances may not fit on one agent if they count each other, need volumes or have a fixed port.
+	isFixedPort := func(port int32) bool { return port > 0 }
+	if t.c.dependsOnPlacement || len(t.c.volumes) > 0 || slices.ContainsFunc(t.c.ports, isFixedPort) {
 		count = 1
 	}
+
 	free, _, _ := t.sumAccepted(&f)
 	room := free.plus(scalarsOf(expected))
 	each := t.requiredWithOverhead()
@@ -33,6 +38,7 @@ func Claim(cfg *Config, now core.Timestamp, offer *Offer, remaining []Resource, 
 	for ; count > 0 && room.covers(t.required.plus(each)); count-- {
 		t.required = t.required.plus(each)
 	}
+
 	taken := t.takeScalars(&f)
 	if len(t.c.volumes) > 0 {
 		if _, allFit := t.takeVolumes(&f, &taken); !allFit {
@@ -42,6 +48,5 @@ func Claim(cfg *Config, now core.Timestamp, offer *Offer, remaining []Resource, 
 	return taken.concat(nil, nil), reasons == 0
 }
 
-func (s scalars) covers(o scalars) bool {
-	return s.cpus >= o.cpus && s.mem >= o.mem && s.disk >= o.disk && s.gpus >= o.gpus
-}
+// covers reports whether s has at least as much of every resource as o.
+func (s scalars) covers(o scalars) bool { return insufficientScalars(o, s) == 0 }

@@ -22,21 +22,25 @@ func (c *Compiled) classKey() string {
 	if c.dependsOnPlacement || len(c.volumes) > 0 {
 		return ""
 	}
+
 	var b strings.Builder
 	executor := ""
 	if c.app != nil {
 		executor = c.app.Executor
 	}
+
 	fmt.Fprintf(&b, "%q %v %v %q %v %v %q %q %v", c.spec.SpecRole(), c.total, c.executor, executor, c.ports,
 		c.unsatisfiable, c.roles, c.gpuBehavior, c.hasDomainConstraint)
 	for _, l := range c.spec.PlacementConstraints() {
 		fmt.Fprintf(&b, " [%q %q %q]", l.Field, l.Operator, l.Value)
 	}
+
 	for i := range c.engines {
 		if f := &c.engines[i]; f.selected && len(f.unsupported) == 0 {
 			fmt.Fprintf(&b, " %q %v", f.name, c.portsByEngine[f.name])
 		}
 	}
+
 	if c.policy != nil {
 		fmt.Fprintf(&b, " %+v", *c.policy)
 	}

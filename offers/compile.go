@@ -15,8 +15,12 @@ func scalarsOf(a core.Resources) scalars {
 }
 
 func (s scalars) plus(o scalars) scalars {
-	return scalars{saturatingAdd(s.cpus, o.cpus), saturatingAdd(s.mem, o.mem),
-		saturatingAdd(s.disk, o.disk), saturatingAdd(s.gpus, o.gpus)}
+	return scalars{
+		cpus: saturatingAdd(s.cpus, o.cpus),
+		mem:  saturatingAdd(s.mem, o.mem),
+		disk: saturatingAdd(s.disk, o.disk),
+		gpus: saturatingAdd(s.gpus, o.gpus),
+	}
 }
 
 // add adds the value of r to the matching field of s. It ignores all resources except CPUs, memory, GPUs and the root
@@ -25,6 +29,7 @@ func (s *scalars) add(r *Resource) {
 	if r.Type != Scalar {
 		return
 	}
+
 	switch r.Name {
 	case "cpus":
 		s.cpus = saturatingAdd(s.cpus, toMilli(r.Value))
@@ -104,20 +109,28 @@ const labelGPUBehavior = "GPU_SCHEDULING_BEHAVIOR"
 // Compile prepares a spec for matching. The result can serve as Need.Compiled for every need of that spec version.
 func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 	cost := new(int)
-	c := &Compiled{spec: spec, cost: cost, constraints: compileConstraints(spec.PlacementConstraints(), cost),
+	c := &Compiled{
+		spec:        spec,
+		cost:        cost,
+		constraints: compileConstraints(spec.PlacementConstraints(), cost),
 		versionInfo: spec.SpecVersionInfo(),
-		hostname:    spec.SpecID().Hostname(), labels: sortedLabels(spec.SpecLabels())}
+		hostname:    spec.SpecID().Hostname(),
+		labels:      sortedLabels(spec.SpecLabels()),
+	}
+
 	for i := range c.constraints {
 		if f := c.constraints[i].field; f == fieldRegion || f == fieldZone {
 			c.hasDomainConstraint = true
 		}
 		c.dependsOnPlacement = c.dependsOnPlacement || c.constraints[i].op.needsTally
 	}
+
 	if b := spec.SpecLabels()[labelGPUBehavior]; b == "restricted" || b == "unrestricted" {
 		c.gpuBehavior = b
 	} else if core.IsDaemon(spec) { // A daemon belongs on every agent, including those with GPUs.
 		c.gpuBehavior = "unrestricted"
 	}
+
 	workload := core.WorkloadOf(spec)
 	c.roles = workload.AcceptedRoles
 	for _, v := range workload.Volumes {
@@ -126,18 +139,21 @@ func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 	for _, port := range core.HostPorts(spec) {
 		c.ports = append(c.ports, int32(port))
 	}
+
 	switch s := spec.(type) {
 	case *core.App:
 		c.compileApp(s, workload)
 	case *core.Pod:
 		c.compilePod(s, workload)
 	}
+
 	c.selectEngines(cfg)
 	c.addExtraPorts(cfg)
 	if cfg.PolicyOf != nil {
 		c.policy = cfg.PolicyOf(spec.SpecID())
 	}
 	c.shortWork = cfg.ShortWorkAgents.ruleFor(spec)
+
 	c.class = c.classKey()
 	c.launchCost = launchCost(spec)
 	*cost += c.launchCost
@@ -145,16 +161,25 @@ func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 }
 
 func (c *Compiled) compileApp(a *core.App, w core.Workload) {
-	c.app, c.env, c.total = a, appContextEnv(a), scalarsOf(w.Tasks[0])
+	c.app = a
+	c.env = appContextEnv(a)
+	c.total = scalarsOf(w.Tasks[0])
 	if e := a.ExecutorResources; e != nil {
 		c.executor = scalarsOf(e.Resources())
 	}
+
 	c.unsatisfiable = a.HostNetworking() && a.RequirePorts && slices.Contains(c.ports, core.AnyHostPort)
 }
 
 func newVolumeRequest(p core.VolumeRequest, cost *int) volumeRequest {
-	w := volumeRequest{name: p.Name, kind: p.Type, mode: p.Mode, size: toMilli(float64(p.Size)),
-		maxSize: math.MaxInt64, constraints: compileConstraints(p.Constraints, cost)}
+	w := volumeRequest{
+		name:        p.Name,
+		kind:        p.Type,
+		mode:        p.Mode,
+		size:        toMilli(float64(p.Size)),
+		maxSize:     math.MaxInt64,
+		constraints: compileConstraints(p.Constraints, cost),
+	}
 	if p.MaxSize != nil {
 		w.maxSize = toMilli(float64(*p.MaxSize))
 	}

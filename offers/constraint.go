@@ -30,6 +30,7 @@ func fieldValue(a *core.AgentInfo, field string) (string, bool) {
 	case field == fieldEngine:
 		return a.Engine.String(), true
 	}
+
 	for i := range a.Attributes {
 		if a.Attributes[i].Name == field {
 			return a.Attributes[i].Value, true
@@ -51,6 +52,7 @@ func compileConstraints(list []core.Constraint, cost *int) []constraint {
 	if len(list) == 0 {
 		return nil
 	}
+
 	out := make([]constraint, len(list))
 	for i, l := range list {
 		c := &out[i]
@@ -74,18 +76,23 @@ func compileFullMatch(pattern string, onTimeout bool, cost *int) func(string) bo
 	if err != nil {
 		return compileBacktracking(pattern, onTimeout, cost)
 	}
+
 	if parsed.Op == syntax.OpLiteral && parsed.Flags&syntax.FoldCase == 0 {
 		literal := string(parsed.Rune)
 		return func(s string) bool { return s == literal }
 	}
+
 	anchored, err := regexp.Compile(`^(?:` + pattern + `)$`)
 	if err != nil {
 		return nil
 	}
+
 	steps := core.PatternSteps(parsed)
-	if *cost += steps; steps < cachedPatternSteps {
+	*cost += steps
+	if steps < cachedPatternSteps {
 		return anchored.MatchString
 	}
+
 	cache := make(map[string]bool)
 	return func(s string) bool {
 		matches, cached := cache[s]
@@ -112,8 +119,10 @@ func compileBacktracking(pattern string, onTimeout bool, cost *int) func(string)
 	if err != nil {
 		return nil
 	}
+
 	*cost += backtrackingCost + len(pattern)
-	cache, timeouts := make(map[string]bool), 0
+	cache := make(map[string]bool)
+	timeouts := 0
 	return func(s string) bool {
 		if matches, ok := cache[s]; ok {
 			return matches
@@ -121,6 +130,7 @@ func compileBacktracking(pattern string, onTimeout bool, cost *int) func(string)
 		if timeouts == maxTimeouts {
 			return onTimeout
 		}
+
 		*cost += backtrackingCost
 		matches, err := match(s)
 		if err != nil {
@@ -128,6 +138,7 @@ func compileBacktracking(pattern string, onTimeout bool, cost *int) func(string)
 			*cost += int(core.BacktrackingTimeout.Microseconds())
 			return onTimeout
 		}
+
 		cache[s] = matches
 		return matches
 	}
@@ -146,10 +157,12 @@ func (c *Compiled) violatesConstraints(agent *core.AgentInfo, counts *Counts, ta
 			}
 			continue
 		}
+
 		var t *tally
 		var n instanceCounts
 		if k.op.needsTally {
-			t, n = &counts.tallies[i], instanceCounts{counts.total, targetInstances}
+			t = &counts.tallies[i]
+			n = instanceCounts{counts.total, targetInstances}
 		}
 		if !k.op.match(k, v, t, n) {
 			return true
@@ -177,6 +190,7 @@ func (n *Need) CountUsedValues(agent *core.AgentInfo) (used int) {
 	if n.Counts == nil {
 		return 0
 	}
+
 	for i := range n.Compiled.constraints {
 		if k := &n.Compiled.constraints[i]; k.prefersUnused() {
 			if v, ok := fieldValue(agent, k.field); ok && n.Counts.tallies[i].groups[v] > 0 {

@@ -13,12 +13,15 @@ func appContainer(cfg *Config, a *core.App, taskID string, ports []TaskPort) *Co
 	if a.Container == nil && a.HostNetworking() {
 		return nil
 	}
+
 	c := &ContainerInfo{TTY: a.TTY != nil && *a.TTY}
 	if a.Container == nil {
 		c.Networks = appNetworks(cfg, a.Networks, ports)
 		return c
 	}
+
 	c.Volumes = appVolumes(a.Container.Volumes)
+
 	if a.Container.Type == "DOCKER" && a.Container.Docker != nil {
 		setDockerInfo(c, a, taskID, ports)
 		if cfg.Compat.Before(core.Compat1_5) && hasOnlyImplicitMappings(a) {
@@ -26,15 +29,18 @@ func appContainer(cfg *Config, a *core.App, taskID string, ports []TaskPort) *Co
 		}
 		return c
 	}
+
 	c.Networks = appNetworks(cfg, a.Networks, ports)
 	c.LinuxInfo = linuxInfo(a.Container.LinuxInfo)
+
 	if d := a.Container.Docker; d != nil {
 		c.Image = &Image{Name: d.Image, Cached: !d.ForcePullImage}
 		if d.PullConfig != nil {
 			c.Image.PullConfigSecret = d.PullConfig.Secret
 		}
 		if d.Credential != nil {
-			c.Image.Principal, c.Image.PrincipalSecret = d.Credential.Principal, stringValue(d.Credential.Secret)
+			c.Image.Principal = d.Credential.Principal
+			c.Image.PrincipalSecret = stringValue(d.Credential.Secret)
 		}
 	}
 	return c
@@ -53,20 +59,23 @@ func hasOnlyImplicitMappings(a *core.App) bool {
 func setDockerInfo(c *ContainerInfo, a *core.App, taskID string, ports []TaskPort) {
 	d := a.Container.Docker
 	c.Docker = true
-	c.DockerInfo = &DockerInfo{Image: d.Image, Privileged: d.Privileged, ForcePullImage: d.ForcePullImage,
-		Network: "HOST"}
+	c.DockerInfo = &DockerInfo{Image: d.Image, Privileged: d.Privileged, ForcePullImage: d.ForcePullImage, Network: "HOST"}
+
 	for _, p := range d.Parameters {
 		c.DockerInfo.Parameters = append(c.DockerInfo.Parameters, Label(p))
 	}
 	c.DockerInfo.Parameters = append(c.DockerInfo.Parameters, Label{"label", "MESOS_TASK_ID=" + taskID})
+
 	if a.HostNetworking() {
 		return
 	}
+
 	c.DockerInfo.PortMappings = portMappings(ports, "")
 	if a.Networks[0].Mode == core.NetworkBridge {
 		c.DockerInfo.Network = "BRIDGE"
 		return
 	}
+
 	c.DockerInfo.Network = "USER"
 	c.Networks = []NetworkInfo{{Name: stringValue(a.Networks[0].Name)}}
 }
@@ -77,9 +86,14 @@ func portMappings(ports []TaskPort, network string) []PortMapping {
 	var out []PortMapping
 	for i := range ports {
 		p := &ports[i]
-		if p.Host == 0 || network != "" && len(p.Networks) > 0 && !slices.Contains(p.Networks, network) {
+		if p.Host == 0 {
 			continue
 		}
+		isInOtherNetworks := network != "" && len(p.Networks) > 0 && !slices.Contains(p.Networks, network)
+		if isInOtherNetworks {
+			continue
+		}
+
 		if p.Unannounced {
 			out = append(out, PortMapping{HostPort: p.Host, ContainerPort: p.Container})
 			continue
@@ -152,13 +166,23 @@ const (
 // setExternalSource sets the CSI or DVDI source of a volume.
 func setExternalSource(info *VolumeInfo, e *core.ExternalVolume) {
 	if csi := e.Options.CSI; csi != nil {
-		info.CSI = &CSIVolume{Plugin: csi.PluginName, VolumeID: e.Name, AccessType: csi.Capability.AccessType,
-			AccessMode: csi.Capability.AccessMode, FSType: stringValue(csi.Capability.FSType),
-			MountFlags: csi.Capability.MountFlags, NodeStageSecrets: sortedLabels(csi.NodeStageSecret),
-			NodePublishSecrets: sortedLabels(csi.NodePublishSecret), Context: sortedLabels(csi.VolumeContext)}
+		info.CSI = &CSIVolume{
+			Plugin:             csi.PluginName,
+			VolumeID:           e.Name,
+			AccessType:         csi.Capability.AccessType,
+			AccessMode:         csi.Capability.AccessMode,
+			FSType:             stringValue(csi.Capability.FSType),
+			MountFlags:         csi.Capability.MountFlags,
+			NodeStageSecrets:   sortedLabels(csi.NodeStageSecret),
+			NodePublishSecrets: sortedLabels(csi.NodePublishSecret),
+			Context:            sortedLabels(csi.VolumeContext),
+		}
 		return
 	}
-	info.DockerName, info.DockerDriver, info.DockerOptions = e.Name, e.Options.DVDI[optionDriver], driverOptions(e)
+
+	info.DockerName = e.Name
+	info.DockerDriver = e.Options.DVDI[optionDriver]
+	info.DockerOptions = driverOptions(e)
 }
 
 // driverOptions returns the options for the driver of a DVDI volume, without their prefix and with trimmed values. The
@@ -170,6 +194,7 @@ func driverOptions(e *core.ExternalVolume) []Label {
 			options[name] = strings.TrimSpace(value)
 		}
 	}
+
 	if e.Size != nil {
 		options["size"] = strconv.Itoa(*e.Size)
 	}
@@ -177,12 +202,15 @@ func driverOptions(e *core.ExternalVolume) []Label {
 }
 
 func linuxInfo(l *core.LinuxInfo) *LinuxInfo {
-	if l == nil || l.Seccomp == nil && l.IPCInfo == nil {
+	hasSettings := l != nil && (l.Seccomp != nil || l.IPCInfo != nil)
+	if !hasSettings {
 		return nil
 	}
+
 	out := &LinuxInfo{}
 	if s := l.Seccomp; s != nil {
-		out.SeccompProfile, out.SeccompUnconfined = stringValue(s.ProfileName), s.Unconfined
+		out.SeccompProfile = stringValue(s.ProfileName)
+		out.SeccompUnconfined = s.Unconfined
 	}
 	if i := l.IPCInfo; i != nil {
 		out.IPCMode = i.Mode

@@ -38,9 +38,12 @@ func NewCounts(c *Compiled, placed []Placed) *Counts {
 }
 
 func emptyCounts(c *Compiled, size int) *Counts {
-	return &Counts{compiled: c, tallies: make([]tally, len(c.constraints)),
-		members: make(map[core.InstanceID]*core.AgentInfo, size),
-		agents:  make(map[string]int)}
+	return &Counts{
+		compiled: c,
+		tallies:  make([]tally, len(c.constraints)),
+		members:  make(map[core.InstanceID]*core.AgentInfo, size),
+		agents:   make(map[string]int),
+	}
 }
 
 // Add counts a placed instance. It ignores an instance that is already counted, is outdated or has no agent.
@@ -48,6 +51,7 @@ func (k *Counts) Add(p Placed) {
 	if _, known := k.members[p.Instance]; known || p.Agent == nil || !k.compiled.versionInfo.IsUpToDate(p.Version) {
 		return
 	}
+
 	k.members[p.Instance] = p.Agent
 	k.agents[p.Agent.ID]++
 	k.total++
@@ -60,8 +64,10 @@ func (k *Counts) Remove(id core.InstanceID) {
 	if !known {
 		return
 	}
+
 	delete(k.members, id)
-	if k.agents[agent.ID]--; k.agents[agent.ID] == 0 {
+	k.agents[agent.ID]--
+	if k.agents[agent.ID] == 0 {
 		delete(k.agents, agent.ID)
 	}
 	k.total--
@@ -76,6 +82,7 @@ func (k *Counts) isValidFor(c *Compiled) bool {
 	if k.compiled.versionInfo.LastConfigChangeAt != c.versionInfo.LastConfigChangeAt || len(k.tallies) != len(c.constraints) {
 		return false
 	}
+
 	for i := range c.constraints {
 		if a, b := &k.compiled.constraints[i], &c.constraints[i]; a.field != b.field || a.op != b.op {
 			return false
@@ -92,6 +99,7 @@ func (k *Counts) without(id core.InstanceID) *Counts {
 	if _, known := k.members[id]; !known {
 		return k
 	}
+
 	c := emptyCounts(k.compiled, len(k.members))
 	for m, agent := range k.members {
 		if m != id {
@@ -115,11 +123,13 @@ func (t *tally) increment(v string, hasField bool) {
 		t.missing++
 		return
 	}
+
 	if t.groups == nil {
 		t.groups = make(map[string]int)
 	}
 	n := t.groups[v]
 	t.groups[v] = n + 1
+
 	for len(t.sizes) <= n+1 {
 		t.sizes = append(t.sizes, 0)
 	}
@@ -139,6 +149,7 @@ func (t *tally) decrement(v string, hasField bool) {
 		t.missing--
 		return
 	}
+
 	n := t.groups[v]
 	t.sizes[n]--
 	if n > 1 {
@@ -147,6 +158,7 @@ func (t *tally) decrement(v string, hasField bool) {
 		t.min = min(t.min, n-1)
 		return
 	}
+
 	delete(t.groups, v)
 	for t.min < len(t.sizes) && t.sizes[t.min] == 0 {
 		t.min++
@@ -180,7 +192,8 @@ func (t *tally) excessOver(quota int) int {
 func (t *tally) mostFrequent() string {
 	best, most := "", 0
 	for v, n := range t.groups {
-		if n > most || n == most && v < best {
+		winsTie := n == most && v < best
+		if n > most || winsTie {
 			best, most = v, n
 		}
 	}

@@ -27,6 +27,7 @@ func InstancePorts(spec core.RunSpec, i *core.Instance) (ports []TaskPort) {
 		}
 		return allocated
 	}
+
 	switch s := spec.(type) {
 	case *core.App:
 		return appPorts(s, hostPorts(core.AppContainer, len(core.HostPorts(s))))

@@ -67,6 +67,7 @@ func (c *Config) SelectEngine(spec core.RunSpec) (core.Engine, EngineSource) {
 	if name, given := spec.SpecLabels()[LabelEngine]; given {
 		return core.ParseEngine(name), SourceLabel
 	}
+
 	engine, source := c.DefaultEngine, SourceDefault
 	for id := spec.SpecID(); len(c.EngineOfGroup) > 0 && id != core.Root; id = id.Parent() {
 		if e, ok := c.EngineOfGroup[id]; ok {
@@ -74,6 +75,7 @@ func (c *Config) SelectEngine(spec core.RunSpec) (core.Engine, EngineSource) {
 			break
 		}
 	}
+
 	if core.HasEngineConstraint(spec) {
 		source = SourceConstraint
 	}
@@ -102,6 +104,7 @@ func (c *Compiled) selectEngines(cfg *Config) {
 	var source EngineSource
 	c.engine, source = cfg.SelectEngine(c.spec)
 	anyEngine := source == SourceConstraint
+
 	for _, e := range cfg.Engines {
 		f := engineSupport{name: e.Name, selected: anyEngine || e.Name == c.engine}
 		// Resident instances may remain on an engine that is no longer selected, so a spec with volumes is checked
@@ -127,6 +130,7 @@ func (c *Compiled) addExtraPorts(cfg *Config) {
 		if len(all) == len(c.ports) {
 			continue
 		}
+
 		if c.portsByEngine == nil {
 			c.portsByEngine = make(map[core.Engine][]int32)
 		}
@@ -177,14 +181,15 @@ func (c *Compiled) Unsupported(inst *core.Instance) string {
 	var reasons []string
 	for n := range c.engines {
 		f := &c.engines[n]
-		switch {
-		case !f.isSelectedFor(inst):
-		case len(f.unsupported) == 0:
-			return ""
-		default:
-			reasons = append(reasons, f.name.String()+" does not support "+strings.Join(f.unsupported, "; "))
+		if !f.isSelectedFor(inst) {
+			continue
 		}
+		if len(f.unsupported) == 0 {
+			return ""
+		}
+		reasons = append(reasons, f.name.String()+" does not support "+strings.Join(f.unsupported, "; "))
 	}
+
 	if len(reasons) == 0 && len(c.engines) > 0 {
 		return "the engine " + c.engine.String() + " is not enabled on this server"
 	}

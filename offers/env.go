@@ -26,10 +26,12 @@ func appContextEnv(a *core.App) []EnvVar {
 	if a.Container != nil && a.Container.Type == "DOCKER" && a.Container.Docker != nil {
 		env["MARATHON_APP_DOCKER_IMAGE"] = a.Container.Docker.Image
 	}
+
 	env["MARATHON_APP_RESOURCE_CPUS"] = formatJavaDouble(float64(a.CPUs))
 	env["MARATHON_APP_RESOURCE_MEM"] = formatJavaDouble(float64(a.Mem))
 	env["MARATHON_APP_RESOURCE_DISK"] = formatJavaDouble(float64(a.Disk))
 	env["MARATHON_APP_RESOURCE_GPUS"] = strconv.Itoa(a.GPUs)
+
 	addLabelEnv(env, a.Labels)
 	addUserEnv(env, a.Env)
 	return sortedEnv(env)
@@ -39,11 +41,14 @@ func appContextEnv(a *core.App) []EnvVar {
 func (t *attempt) appEnv(id core.TaskID, ports []TaskPort) []EnvVar {
 	prefix := t.cfg.EnvPrefix
 	launchEnv := make([]EnvVar, 0, 5+3*len(ports))
-	launchEnv = append(launchEnv, EnvVar{Name: "MESOS_TASK_ID", Value: string(id)},
+	launchEnv = append(launchEnv,
+		EnvVar{Name: "MESOS_TASK_ID", Value: string(id)},
 		EnvVar{Name: "MARATHON_APP_ENFORCE_GROUP_ROLE", Value: upperBool(t.need.EnforceRole)},
 		EnvVar{Name: prefix + "HOST", Value: t.hostVariable()})
 	launchEnv = appendTargetEnv(launchEnv, t.need.TargetTask)
-	return mergeEnv(t.c.env, appendPortEnv(launchEnv, prefix, ports, t.rnd), t.c.app.Env)
+	launchEnv = appendPortEnv(launchEnv, prefix, ports, t.rnd)
+
+	return mergeEnv(t.c.env, launchEnv, t.c.app.Env)
 }
 
 // mergeEnv merges the variables of one launch into the sorted variables of the spec. If the launch sets a name several
@@ -51,13 +56,16 @@ func (t *attempt) appEnv(id core.TaskID, ports []TaskPort) []EnvVar {
 // spec variable.
 func mergeEnv(spec, launch []EnvVar, user map[string]core.EnvValue) []EnvVar {
 	slices.SortStableFunc(launch, func(a, b EnvVar) int { return strings.Compare(a.Name, b.Name) })
+
 	out := make([]EnvVar, 0, len(spec)+len(launch))
 	for i, v := range launch {
 		if i+1 < len(launch) && launch[i+1].Name == v.Name {
 			continue
 		}
+
 		for len(spec) > 0 && spec[0].Name < v.Name {
-			out, spec = append(out, spec[0]), spec[1:]
+			out = append(out, spec[0])
+			spec = spec[1:]
 		}
 		if len(spec) > 0 && spec[0].Name == v.Name {
 			if u, set := user[v.Name]; set && u.Secret == "" {
@@ -101,6 +109,7 @@ func appendPortEnv(env []EnvVar, prefix string, ports []TaskPort, rnd *rand.Rand
 	if len(ports) == 0 {
 		return env
 	}
+
 	var listed, generated []string
 	var used map[int]bool
 	for i := range ports {
@@ -116,6 +125,7 @@ func appendPortEnv(env []EnvVar, prefix string, ports []TaskPort, rnd *rand.Rand
 			effective = unusedPort(used, rnd)
 			generated = append(generated, strconv.Itoa(effective))
 		}
+
 		value := strconv.Itoa(effective)
 		if p.Host != 0 {
 			listed = append(listed, value)
@@ -124,12 +134,14 @@ func appendPortEnv(env []EnvVar, prefix string, ports []TaskPort, rnd *rand.Rand
 		if p.Requested != 0 {
 			requested = strconv.Itoa(p.Requested)
 		}
+
 		env = append(env, EnvVar{Name: prefix + "PORT" + strconv.Itoa(i), Value: value},
 			EnvVar{Name: prefix + "PORT_" + requested, Value: value})
 		if p.Name != "" {
 			env = append(env, EnvVar{Name: prefix + "PORT_" + strings.ToUpper(p.Name), Value: value})
 		}
 	}
+
 	listed = append(listed, generated...)
 	env = append(env, EnvVar{Name: prefix + "PORTS", Value: strings.Join(listed, ",")})
 	if len(listed) > 0 {
@@ -141,7 +153,8 @@ func appendPortEnv(env []EnvVar, prefix string, ports []TaskPort, rnd *rand.Rand
 func usedPorts(ports []TaskPort) map[int]bool {
 	used := make(map[int]bool, 2*len(ports))
 	for i := range ports {
-		used[ports[i].Host], used[ports[i].Container] = true, true
+		used[ports[i].Host] = true
+		used[ports[i].Container] = true
 	}
 	return used
 }
@@ -153,6 +166,7 @@ func unusedPort(used map[int]bool, rnd *rand.Rand) int {
 	if rnd != nil {
 		offset = rnd.IntN(n)
 	}
+
 	for used[firstRandomPort+offset] {
 		offset = (offset + 1) % n
 	}

@@ -26,9 +26,10 @@ type resourceFilter struct {
 // accepts reports whether the waiting instance may use r. A persistent volume is never used as plain disk. A resource
 // with reservation labels belongs to a resident instance, and only that instance may use it.
 func (f *resourceFilter) accepts(r *Resource) bool {
-	if r.Revocable || r.Disk != nil && r.Disk.PersistenceID != "" {
+	if r.Revocable || r.isVolume() {
 		return false
 	}
+
 	if f.reservation != nil {
 		return f.inReservation(r)
 	}
@@ -38,6 +39,7 @@ func (f *resourceFilter) accepts(r *Resource) bool {
 	if !f.acceptsRole(r.Role()) {
 		return false
 	}
+
 	for i := range r.Reservations {
 		for j := range r.Reservations[i].Labels {
 			if k := r.Reservations[i].Labels[j].Key; k == labelFramework || k == labelReservation {
@@ -52,7 +54,11 @@ func (f *resourceFilter) acceptsRole(role string) bool {
 	if len(f.roles) > 0 {
 		return slices.Contains(f.roles, role)
 	}
-	return f.acceptStar && role == "*" || f.acceptOwnRole && role == f.role
+
+	if f.acceptStar && role == "*" {
+		return true
+	}
+	return f.acceptOwnRole && role == f.role
 }
 
 func (f *resourceFilter) inReservation(r *Resource) bool {
@@ -82,6 +88,10 @@ func ReservationLabels(r *Resource) (framework, reservation string) {
 // acceptedRolesFilter returns the filter for a spec without a reservation. If the spec lists no accepted roles,
 // --accepted_resource_roles_default_behavior determines the roles.
 func acceptedRolesFilter(cfg *Config, c *Compiled, role string) resourceFilter {
-	return resourceFilter{role: role, roles: c.roles, acceptStar: cfg.AcceptedRolesDefault != "reserved",
-		acceptOwnRole: cfg.AcceptedRolesDefault != "unreserved"}
+	return resourceFilter{
+		role:          role,
+		roles:         c.roles,
+		acceptStar:    cfg.AcceptedRolesDefault != "reserved",
+		acceptOwnRole: cfg.AcceptedRolesDefault != "unreserved",
+	}
 }

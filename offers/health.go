@@ -14,20 +14,27 @@ func appHealthCheck(a *core.App, ports []TaskPort) *HealthCheck {
 }
 
 func mesosHealthCheck(h *core.HealthCheck, ports []TaskPort) *HealthCheck {
-	out := &HealthCheck{Delay: float64(h.DelaySeconds), Interval: float64(h.IntervalSeconds),
-		Timeout: float64(h.TimeoutSeconds),
-		Grace:   float64(h.GracePeriodSeconds), ConsecutiveFailures: h.MaxConsecutiveFailures,
-		IPv6: h.IPProtocol == "IPv6"}
+	out := &HealthCheck{
+		Delay:               float64(h.DelaySeconds),
+		Interval:            float64(h.IntervalSeconds),
+		Timeout:             float64(h.TimeoutSeconds),
+		Grace:               float64(h.GracePeriodSeconds),
+		ConsecutiveFailures: h.MaxConsecutiveFailures,
+		IPv6:                h.IPProtocol == "IPv6",
+	}
+
 	switch h.Protocol {
 	case "COMMAND":
 		if h.Command == nil {
 			return nil
 		}
 		value := h.Command.Value
-		out.Type, out.Command = "COMMAND", &CommandInfo{Shell: true, Value: &value}
+		out.Type = "COMMAND"
+		out.Command = &CommandInfo{Shell: true, Value: &value}
 		return out
 	case "MESOS_HTTP", "MESOS_HTTPS":
-		out.Type, out.Scheme = "HTTP", "http"
+		out.Type = "HTTP"
+		out.Scheme = "http"
 		if h.Protocol == "MESOS_HTTPS" {
 			out.Scheme = "https"
 		}
@@ -37,6 +44,7 @@ func mesosHealthCheck(h *core.HealthCheck, ports []TaskPort) *HealthCheck {
 	default:
 		return nil
 	}
+
 	var ok bool
 	out.Port, ok = checkPort(h.Port, h.PortIndex, ports)
 	if !ok {
@@ -63,6 +71,7 @@ func checkPort(port, index *int, ports []TaskPort) (int, bool) {
 	if port != nil {
 		return *port, true
 	}
+
 	i := 0
 	if index != nil {
 		i = *index
@@ -70,6 +79,7 @@ func checkPort(port, index *int, ports []TaskPort) (int, bool) {
 	if i < 0 || i >= len(ports) {
 		return 0, false
 	}
+
 	if ports[i].Container != 0 {
 		return ports[i].Container, true
 	}
@@ -83,12 +93,14 @@ func appCheck(a *core.App, ports []TaskPort) *CheckInfo {
 	if c == nil {
 		return nil
 	}
-	out := &CheckInfo{Delay: float64(c.DelaySeconds), Interval: float64(c.IntervalSeconds),
-		Timeout: float64(c.TimeoutSeconds)}
+
+	out := &CheckInfo{Delay: float64(c.DelaySeconds), Interval: float64(c.IntervalSeconds), Timeout: float64(c.TimeoutSeconds)}
+
 	ok := true
 	switch {
 	case c.Exec != nil:
-		out.Type, out.Command = "COMMAND", shellOrArgv(c.Exec.Command)
+		out.Type = "COMMAND"
+		out.Command = shellOrArgv(c.Exec.Command)
 	case c.HTTP != nil:
 		out.Type = "HTTP"
 		out.Path, _ = withLeadingSlash(&c.HTTP.Path)
@@ -99,6 +111,7 @@ func appCheck(a *core.App, ports []TaskPort) *CheckInfo {
 	default:
 		ok = false
 	}
+
 	if !ok {
 		return nil
 	}

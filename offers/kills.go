@@ -22,6 +22,7 @@ func newDistribution(field string, live []*core.Instance) *distribution {
 		if ok {
 			v = "=" + v // distinguishes an empty value from a missing field
 		}
+
 		g, known := groupByValue[v]
 		if !known {
 			g = len(s.sizes)
@@ -31,6 +32,7 @@ func newDistribution(field string, live []*core.Instance) *distribution {
 		s.groupOf[n] = g
 		s.sizes[g]++
 	}
+
 	s.initialSkew = s.skew()
 	return s
 }
@@ -51,6 +53,7 @@ func (s *distribution) isMoreEvenWithout(i int) bool {
 	if s.sizes[g] == slices.Max(s.sizes) {
 		return true
 	}
+
 	s.sizes[g]--
 	after := s.skew()
 	s.sizes[g]++
@@ -71,6 +74,7 @@ func SelectInstancesToKill(spec core.RunSpec, live []*core.Instance, n int) []co
 	if len(dists) == 0 || n <= 0 {
 		return nil
 	}
+
 	var out []core.InstanceID
 	if n >= len(live) {
 		for _, i := range live {
@@ -78,15 +82,18 @@ func SelectInstancesToKill(spec core.RunSpec, live []*core.Instance, n int) []co
 		}
 		return out
 	}
+
 	remaining := make([]int, len(live))
 	for i := range remaining {
 		remaining[i] = i
 	}
+
 	for len(out) < n {
 		next := nextKill(dists, remaining)
 		if next < 0 {
 			break
 		}
+
 		for _, s := range dists {
 			s.sizes[s.groupOf[remaining[next]]]--
 		}
@@ -103,6 +110,7 @@ func nextKill(dists []*distribution, remaining []int) int {
 	removable := func(i int) bool {
 		return !slices.ContainsFunc(dists, func(s *distribution) bool { return !s.isMoreEvenWithout(i) })
 	}
+
 	order := slices.Clone(dists)
 	slices.SortStableFunc(order, func(a, b *distribution) int { return cmp.Compare(b.skew(), a.skew()) })
 	for _, s := range order {
@@ -115,5 +123,6 @@ func nextKill(dists []*distribution, remaining []int) int {
 			return at
 		}
 	}
+
 	return slices.IndexFunc(remaining, removable)
 }

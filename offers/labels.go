@@ -36,22 +36,27 @@ func addLabelEnv(env map[string]string, sets ...map[string]string) {
 			labels[key] = set[key]
 		}
 	}
+
 	hashed := len(keys) > MaxOrderedLabels
 	if hashed {
 		keys = scalaMapOrder(keys, 0)
 	}
+
 	var names []string
 	seen := make(map[string]bool, len(keys))
 	for _, key := range keys {
 		if utf16Length(key) >= maxLabelKey || utf16Length(labels[key]) >= maxLabelValue {
 			continue
 		}
+
 		name := EscapeLabel(key)
 		env["MARATHON_APP_LABEL_"+name] = labels[key]
 		if !seen[name] {
-			names, seen[name] = append(names, name), true
+			names = append(names, name)
+			seen[name] = true
 		}
 	}
+
 	if hashed {
 		names = scalaMapOrder(names, 0)
 	}
@@ -69,7 +74,12 @@ func EscapeLabel(key string) string {
 	var b strings.Builder
 	inRun := false
 	for _, r := range key {
-		allowed := r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		isDigit := r >= '0' && r <= '9'
+		isLower := r >= 'a' && r <= 'z'
+		isUpper := r >= 'A' && r <= 'Z'
+		isLetter := isLower || isUpper
+		allowed := isLetter || isDigit || r == '_'
+
 		switch {
 		case allowed:
 			b.WriteRune(r)
@@ -96,11 +106,13 @@ func scalaMapOrder(keys []string, shift int) []string {
 	if shift >= hashBits {
 		return keys
 	}
+
 	var slots [1 << bitsPerLevel][]string
 	for _, key := range keys {
 		slot := scalaHash(key) >> shift % uint32(len(slots))
 		slots[slot] = append(slots[slot], key)
 	}
+
 	var own, children []string
 	for _, slot := range slots {
 		if len(slot) == 1 {
@@ -117,6 +129,7 @@ func scalaHash(s string) (h uint32) {
 	for _, unit := range utf16.Encode([]rune(s)) {
 		h = 31*h + uint32(unit)
 	}
+
 	h += ^(h << 9)
 	h ^= h >> 14
 	h += h << 4

@@ -112,19 +112,30 @@ type Match struct {
 func TryMatch(cfg *Config, now core.Timestamp, rnd *rand.Rand, offer *Offer, remaining []Resource, need *Need) (m Match) {
 	defer func() {
 		if p := recover(); p != nil {
-			m = Match{Reasons: reasonSet(1 << UnfulfilledConstraint).list(),
-				Problem: fmt.Sprintf("panic while matching: %v", p)}
+			m = rejected(UnfulfilledConstraint)
+			m.Problem = fmt.Sprintf("panic while matching: %v", p)
 		}
 	}()
+
 	if need.Compiled == nil || need.Compiled.spec != need.Spec {
 		need.Compiled = Compile(cfg, need.Spec)
 	}
-	t := attempt{cfg: cfg, now: now, rnd: rnd, offer: offer, remaining: remaining, need: need, c: need.Compiled,
-		inst: need.Instance}
+
+	t := attempt{
+		cfg:       cfg,
+		now:       now,
+		rnd:       rnd,
+		offer:     offer,
+		remaining: remaining,
+		need:      need,
+		c:         need.Compiled,
+		inst:      need.Instance,
+	}
 	t.prepare()
+
 	switch {
 	case offer.Role != "" && offer.Role != t.role:
-		return Match{Reasons: reasonSet(1 << UnfulfilledRole).list()}
+		return rejected(UnfulfilledRole)
 	case t.inst.Reservation != nil:
 		return t.launchReserved()
 	case len(t.c.volumes) > 0:
@@ -133,26 +144,36 @@ func TryMatch(cfg *Config, now core.Timestamp, rnd *rand.Rand, offer *Offer, rem
 	return t.launchUnreserved()
 }
 
-// attempt holds the state of one call of TryMatch.
+// rejected returns the result for an offer that is rejected for a single reason. It does not allocate.
+func rejected(reason Reason) Match {
+	return Match{Reasons: reasonSet(1 << reason).list()}
+}
+
+// attempt holds the state of one call of TryMatch. It must not escape to the heap, because rejecting an offer must not
+// allocate.
 type attempt struct {
 	cfg       *Config
-	now       core.Timestamp
-	rnd       *rand.Rand
+	now       core.Timestamp // compared with maintenance windows, and used in new IDs
+	rnd       *rand.Rand     // chooses ports and IDs; may be nil
 	offer     *Offer
-	remaining []Resource
+	remaining []Resource // the resources of the offer that earlier matches have left; read-only
 	need      *Need
-	c         *Compiled
-	inst      *core.Instance
-	role      string
-	required  scalars // total resources of all tasks and the executor
+	c         *Compiled      // of need.Spec, until launch replaces it with that of need.LaunchSpec
+	inst      *core.Instance // the waiting instance, or its replacement; see replaceLaunchedInstance
+
+	// These fields are set by prepare.
+	role     string  // the role to which the resources are allocated
+	required scalars // total resources of all tasks and the executor
 }
 
 // prepare computes the required resources and the role.
 func (t *attempt) prepare() {
+	// The total of a pod includes its executor. An app needs resources for an executor only if it has a custom one.
 	t.required = t.c.total
 	if t.c.app != nil && t.customExecutor(t.c.app) != "" {
 		t.required = t.required.plus(t.c.executor)
 	}
+
 	t.role = cmp.Or(t.inst.Role, t.need.Spec.SpecRole())
 }
 
@@ -170,17 +191,48 @@ func (t *attempt) filter() resourceFilter {
 // launchUnreserved launches an instance that needs no reservation.
 func (t *attempt) launchUnreserved() Match {
 	f := t.filter()
-	reasons := t.rejectReasons(&f, true)
-	if reasons != 0 {
+	if reasons := t.rejectReasons(&f, true); reasons != 0 {
 		return Match{Reasons: reasons.list()}
 	}
 	return t.launch(&f, nil)
 }
 
-// rejectReasons returns all reasons to reject the offer. As in Marathon, it checks ports only if everything else fits.
-func (t *attempt) rejectReasons(f *resourceFilter, protectGPUs bool) (reasons reasonSet) {
+// rejectReasons returns all reasons to reject the offer. If protectGPUs is true, an agent with GPUs may be kept for the
+// specs that need them.
+func (t *attempt) rejectReasons(f *resourceFilter, protectGPUs bool) reasonSet {
 	free, usable, hasGPUs := t.sumAccepted(f)
 	want := t.requiredWithOverhead()
+
+	reasons := insufficientScalars(want, free)
+	if !usable {
+		reasons.add(UnfulfilledRole)
+	}
+
+	if !t.allowsAgent() {
+		reasons.add(UnfulfilledConstraint)
+	}
+	if t.inMaintenance() {
+		reasons.add(UnfulfilledConstraint)
+		reasons.add(AgentMaintenance)
+	}
+	if t.hasUntoleratedTaint() {
+		reasons.add(AgentMaintenance)
+	}
+
+	leavesGPUsUnused := hasGPUs && want.gpus == 0
+	if protectGPUs && leavesGPUsUnused && t.restrictsGPUs() {
+		reasons.add(DeclinedScarceResources)
+	}
+
+	// As in Marathon, ports are checked only if everything else fits.
+	if reasons == 0 && !t.portsFit(f) {
+		reasons.add(InsufficientPorts)
+	}
+	return reasons
+}
+
+// insufficientScalars returns a reason for each resource of which more is wanted than is free.
+func insufficientScalars(want, free scalars) (reasons reasonSet) {
 	if want.cpus > free.cpus {
 		reasons.add(InsufficientCpus)
 	}
@@ -193,28 +245,34 @@ func (t *attempt) rejectReasons(f *resourceFilter, protectGPUs bool) (reasons re
 	if want.gpus > free.gpus {
 		reasons.add(InsufficientGpus)
 	}
-	if !usable {
-		reasons.add(UnfulfilledRole)
-	}
-	if !t.regionFits() || !t.c.RunsOn(t.offer.Agent.Engine, t.inst) || t.c.IsSeparatedFrom(t.offer.Agent, t.inst) ||
-		t.c.policy.Excludes(t.offer.Agent) ||
-		len(t.c.constraints) > 0 && t.c.violatesConstraints(t.offer.Agent, t.counts(), t.targetInstances()) {
-		reasons.add(UnfulfilledConstraint)
-	}
-	if t.inMaintenance() {
-		reasons.add(UnfulfilledConstraint)
-		reasons.add(AgentMaintenance)
-	}
-	if len(t.offer.Taints) > 0 && !t.cfg.IgnoreTaints && len(t.c.policy.Untolerated(t.offer.Taints)) > 0 {
-		reasons.add(AgentMaintenance)
-	}
-	if protectGPUs && want.gpus == 0 && hasGPUs && t.restrictsGPUs() {
-		reasons.add(DeclinedScarceResources)
-	}
-	if reasons == 0 && !t.portsFit(f) {
-		reasons.add(InsufficientPorts)
-	}
 	return reasons
+}
+
+// allowsAgent reports whether the placement rules allow the instance on the offer's agent, regardless of its resources.
+func (t *attempt) allowsAgent() bool {
+	agent := t.offer.Agent
+	if !t.regionFits() || !t.c.RunsOn(agent.Engine, t.inst) {
+		return false
+	}
+
+	// The operator and the engine can keep a spec off an agent that its definition allows.
+	if t.c.IsSeparatedFrom(agent, t.inst) || t.c.policy.Excludes(agent) {
+		return false
+	}
+
+	// The constraints come last, because they may count instances and evaluate regular expressions.
+	if len(t.c.constraints) == 0 {
+		return true
+	}
+	return !t.c.violatesConstraints(agent, t.counts(), t.targetInstances())
+}
+
+// hasUntoleratedTaint reports whether a taint of the offer keeps the spec off the agent.
+func (t *attempt) hasUntoleratedTaint() bool {
+	if len(t.offer.Taints) == 0 || t.cfg.IgnoreTaints {
+		return false
+	}
+	return len(t.c.policy.Untolerated(t.offer.Taints)) > 0
 }
 
 // sumAccepted adds up the resources that the filter accepts. It also reports whether the filter accepted any resource,
@@ -222,12 +280,13 @@ func (t *attempt) rejectReasons(f *resourceFilter, protectGPUs bool) (reasons re
 func (t *attempt) sumAccepted(f *resourceFilter) (free scalars, usable, hasGPUs bool) {
 	for i := range t.remaining {
 		r := &t.remaining[i]
-		hasGPUs = hasGPUs || r.Name == "gpus" && r.Value > 0
-		if !f.accepts(r) {
-			continue
+		if !hasGPUs && r.Name == "gpus" && r.Value > 0 {
+			hasGPUs = true
 		}
-		usable = true
-		free.add(r)
+		if f.accepts(r) {
+			usable = true
+			free.add(r)
+		}
 	}
 	return free, usable, hasGPUs
 }
@@ -235,8 +294,8 @@ func (t *attempt) sumAccepted(f *resourceFilter) (free scalars, usable, hasGPUs 
 // regionFits reports whether the agent is in the home region or has no region. A constraint on @region or @zone lifts
 // this restriction.
 func (t *attempt) regionFits() bool {
-	r := t.offer.Agent.Region
-	return t.c.hasDomainConstraint || r == "" || r == t.cfg.HomeRegion
+	region := t.offer.Agent.Region
+	return t.c.hasDomainConstraint || region == "" || region == t.cfg.HomeRegion
 }
 
 // counts returns the tally of placed instances, excluding the instance that is being matched. It returns nil if no
@@ -245,17 +304,20 @@ func (t *attempt) counts() *Counts {
 	if !t.c.dependsOnPlacement {
 		return nil
 	}
+
 	if t.need.Counts == nil {
 		counts := NewCounts(t.c, t.need.Placed)
 		counts.Remove(t.inst.ID)
 		return counts
 	}
+
 	if !t.need.Counts.isValidFor(t.c) {
 		panic("Need.Counts was created for a different configuration of the spec")
 	}
 	return t.need.Counts.without(t.inst.ID)
 }
 
+// targetInstances returns the instance count on which the quotas of GROUP_BY are based.
 func (t *attempt) targetInstances() int {
 	if t.need.TargetInstances > 0 {
 		return t.need.TargetInstances
@@ -269,12 +331,15 @@ func (t *attempt) inMaintenance() bool {
 	if t.offer.Drained && !t.cfg.IgnoreDrains && t.inst.Reservation == nil {
 		return true
 	}
-	u := t.offer.Unavailability
-	if u == nil || !t.cfg.MaintenanceMode {
+
+	window := t.offer.Unavailability
+	if window == nil || !t.cfg.MaintenanceMode {
 		return false
 	}
-	return t.now > u.Start-core.Timestamp(t.cfg.DrainingSeconds)*1000 &&
-		!(u.Duration > 0 && t.now > u.Start+core.Timestamp(u.Duration))
+
+	drainingStart := window.Start - core.Timestamp(t.cfg.DrainingSeconds)*1000
+	isOver := window.Duration > 0 && t.now > window.Start+core.Timestamp(window.Duration)
+	return t.now > drainingStart && !isOver
 }
 
 // restrictsGPUs reports whether a spec that needs no GPUs must stay off agents that offer GPUs. The spec's label
@@ -291,47 +356,61 @@ func (t *attempt) portsFit(f *resourceFilter) bool {
 	if t.c.unsatisfiable {
 		return false
 	}
+
 	wanted := t.c.portsOn(t.offer.Agent.Engine)
 	if len(wanted) == 0 {
 		return true
 	}
-	free, random := uint64(0), uint64(0)
-	for i := range t.remaining {
-		r := &t.remaining[i]
-		if r.Name == "ports" && r.Type == Ranges && f.accepts(r) {
-			for _, g := range r.Ranges {
-				if g.End >= g.Begin && !r.ByNumber {
-					free += g.End - g.Begin + 1
-				}
-			}
-		}
-	}
+
+	free := t.countDynamicPorts(f)
+	dynamic := uint64(0)
 	for i, port := range wanted {
 		switch {
 		case port == core.AnyHostPort:
-			random++
+			dynamic++
 		case port > 0:
 			res := t.resourceWithPort(f, uint64(port))
 			if res == nil {
 				return false
 			}
+
+			// A fixed port leaves one port fewer for the dynamic requests, however often the spec lists it.
 			if !res.ByNumber && !slices.Contains(wanted[:i], port) {
 				free--
 			}
 		}
 	}
-	return random <= free
+	return dynamic <= free
+}
+
+// countDynamicPorts returns the number of offered ports that may serve a request for any port.
+func (t *attempt) countDynamicPorts(f *resourceFilter) (count uint64) {
+	for i := range t.remaining {
+		r := &t.remaining[i]
+		if !r.isPorts() || r.ByNumber || !f.accepts(r) {
+			continue
+		}
+
+		for _, ports := range r.Ranges {
+			if ports.End >= ports.Begin {
+				count += ports.End - ports.Begin + 1
+			}
+		}
+	}
+	return count
 }
 
 // resourceWithPort returns the resource that offers the port, or nil if there is none.
 func (t *attempt) resourceWithPort(f *resourceFilter, port uint64) *Resource {
 	for i := range t.remaining {
 		r := &t.remaining[i]
-		if r.Name == "ports" && r.Type == Ranges && f.accepts(r) {
-			for _, g := range r.Ranges {
-				if g.Begin <= port && port <= g.End {
-					return r
-				}
+		if !r.isPorts() || !f.accepts(r) {
+			continue
+		}
+
+		for _, ports := range r.Ranges {
+			if ports.Begin <= port && port <= ports.End {
+				return r
 			}
 		}
 	}
@@ -343,26 +422,33 @@ func (t *attempt) resourceWithPort(f *resourceFilter, port uint64) *Resource {
 func (t *attempt) launch(f *resourceFilter, volumes []Resource) Match {
 	ports, ok := pickPorts(t.remaining, f, t.c.portsOn(t.offer.Agent.Engine), t.rnd)
 	if !ok {
-		return Match{Reasons: reasonSet(1 << InsufficientPorts).list()}
+		return rejected(InsufficientPorts)
 	}
+
+	// The Need may be shared by several definitions, so the complete one is compiled only now that the offer fits.
 	if t.need.LaunchSpec != nil {
 		t.c = Compile(t.cfg, t.need.LaunchSpec())
 	}
 	*t.need.Compiled.cost += t.c.launchCost
+
 	taken := t.takeScalars(f)
 	t.replaceLaunchedInstance()
 	m := Match{Instance: t.inst.ID, Incarnation: t.inst.Incarnation + 1}
 	portRes := portResources(t.remaining, ports)
 	m.Consumed = taken.concat(portRes, volumes)
+
+	// The task does not learn about the extra ports of its engine, which follow the requested ones.
 	assigned := hostPorts(ports[:len(t.c.ports)])
 	if t.offer.Agent.HasPrivatePorts {
 		assigned = listeningPorts(t.c.spec, assigned)
 	}
+
 	if t.c.app != nil {
 		t.launchApp(&m, taken, portRes, volumes, assigned)
 	} else {
 		t.launchPod(&m, taken, portRes, volumes, assigned)
 	}
+
 	t.consumeOverhead(&m, f)
 	return m
 }
@@ -373,9 +459,15 @@ func (t *attempt) launch(f *resourceFilter, volumes []Resource) Match {
 func (t *attempt) replaceLaunchedInstance() {
 	// A restored instance has an incarnation even without tasks, because it may have been launched after the backup.
 	isNew := len(t.inst.Tasks) == 0 && t.inst.Incarnation == 0
-	if t.cfg.Compat.RelaunchesInstances() || t.inst.Reservation != nil || isNew || t.inst.Spec.IsRun() {
+	if isNew || t.cfg.Compat.RelaunchesInstances() {
 		return
 	}
+
+	// Resident instances and job runs keep their IDs under every compatibility version.
+	if t.inst.Reservation != nil || t.inst.Spec.IsRun() {
+		return
+	}
+
 	replacement := *t.inst
 	replacement.ID = core.NewInstanceIDFor(t.inst.Spec, t.inst.Pod, timeUUID(t.now, t.rnd), t.cfg.Compat)
 	replacement.Tasks = nil

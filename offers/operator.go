@@ -72,7 +72,8 @@ const msgIllegalConstraint = "illegal constraint specification"
 // CheckConstraint returns the validation message for an invalid constraint of an app or pod, or "" if it is valid. The
 // cost of patterns is limited separately by core.PatternBudget.
 func CheckConstraint(c core.Constraint) string {
-	o, names := operatorNamed(c.Operator), Operators()
+	o := operatorNamed(c.Operator)
+	names := Operators()
 	switch {
 	case o != unknownOperator && c.Field == "":
 		return msgIllegalConstraint
@@ -83,6 +84,7 @@ func CheckConstraint(c core.Constraint) string {
 		// converted.
 		return msgIllegalConstraint + ": operator " + c.Operator + " must be written in upper case"
 	}
+
 	last := len(names) - 1
 	return "operator must be one of the following " + strings.Join(names[:last], ", ") + " or " + names[last]
 }
@@ -157,18 +159,24 @@ func matchCluster(c *constraint, v string, t *tally, n instanceCounts) bool {
 	if c.value != "" {
 		return v == c.value
 	}
-	return n.placed == 0 || t.mostFrequent() == v && t.groups[v] > 0
+	if n.placed == 0 {
+		return true // The first instance determines the value.
+	}
+	return t.mostFrequent() == v && t.groups[v] > 0
 }
 
 func matchMaxPer(c *constraint, v string, t *tally, _ instanceCounts) bool {
 	return t.groups[v] < c.number
 }
+
 func matchLike(c *constraint, v string, _ *tally, _ instanceCounts) bool {
 	return c.regex != nil && c.regex(v)
 }
+
 func matchUnlike(c *constraint, v string, _ *tally, _ instanceCounts) bool {
 	return c.regex != nil && !c.regex(v)
 }
+
 func matchIs(c *constraint, v string, _ *tally, _ instanceCounts) bool { return v == c.value }
 
 // matchGroupBy implements GROUP_BY.
@@ -184,9 +192,14 @@ func matchGroupBy(c *constraint, v string, t *tally, n instanceCounts) bool {
 	if c.number == 0 {
 		return count == 0 || count == t.min
 	}
+
 	if count == 0 {
 		return t.groupCount() < c.number
 	}
+
 	quota, remainder := n.target/c.number, n.target%c.number
-	return count < quota || count == quota && remainder > t.excessOver(quota)
+	if count == quota {
+		return remainder > t.excessOver(quota)
+	}
+	return count < quota
 }

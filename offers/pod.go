@@ -17,12 +17,15 @@ const minExecutorCPUs = 10
 // compilePod adds up the resources of the executor and the containers. Offers are matched against the sum, which is
 // split up again at launch.
 func (c *Compiled) compilePod(p *core.Pod, w core.Workload) {
-	c.pod, c.executor = p, scalarsOf(w.Executor)
+	c.pod = p
+	c.executor = scalarsOf(w.Executor)
 	c.executor.cpus = max(c.executor.cpus, minExecutorCPUs)
+
 	c.total = c.executor
 	for _, task := range w.Tasks {
 		want := scalarsOf(task)
-		c.containers, c.total = append(c.containers, want), c.total.plus(want)
+		c.containers = append(c.containers, want)
+		c.total = c.total.plus(want)
 	}
 }
 
@@ -40,6 +43,7 @@ func (t *attempt) launchPod(m *Match, taken consumedScalars, ports, volumes []Re
 	number := t.inst.NextTaskNumber(t.cfg.Compat)
 	l := podLaunch{attempt: &copied, pod: t.c.pod, executorID: executorID(t.inst.ID, min(number, m.Incarnation))}
 	m.Incarnation = max(m.Incarnation, number)
+
 	m.HostPorts = make(map[string][]int, len(l.pod.Containers))
 	for i := range l.pod.Containers {
 		container := &l.pod.Containers[i]
@@ -48,14 +52,21 @@ func (t *attempt) launchPod(m *Match, taken consumedScalars, ports, volumes []Re
 		m.HostPorts[container.Name] = assigned
 		l.ports = append(l.ports, endpointPorts(container.Endpoints, assigned))
 	}
-	group := &TaskGroup{Executor: ExecutorInfo{Default: true, ID: l.executorID, Labels: l.c.labels,
-		Container: l.executorContainer()}}
+
+	group := &TaskGroup{Executor: ExecutorInfo{
+		Default:   true,
+		ID:        l.executorID,
+		Labels:    l.c.labels,
+		Container: l.executorContainer(),
+	}}
 	group.Executor.Resources = slices.Concat(taken.split(t.c.executor), ports, volumes)
+
 	for i := range l.pod.Containers {
 		id := t.inst.NextTaskID(l.pod.Containers[i].Name, t.cfg.Compat)
 		m.TaskIDs = append(m.TaskIDs, id)
 		group.Tasks = append(group.Tasks, l.task(i, id, taken.split(t.c.containers[i])))
 	}
+
 	m.Operations = []Operation{{LaunchGroup: group, Spec: l.pod}}
 }
 
@@ -71,6 +82,7 @@ func executorID(id core.InstanceID, incarnation int) string {
 	if prefix, uuid, ok := strings.Cut(rest, "-"); ok {
 		out = prefix + "-" + path + "." + uuid
 	}
+
 	if incarnation > 1 {
 		out += "." + strconv.Itoa(incarnation)
 	}
@@ -81,11 +93,12 @@ func endpointPorts(list []core.Endpoint, host []int) []TaskPort {
 	out := make([]TaskPort, len(list))
 	for i := range list {
 		e := &list[i]
-		out[i] = TaskPort{Name: e.Name, Host: host[i], Protocols: e.Protocol, Labels: e.Labels,
-			Networks: e.NetworkNames}
+		out[i] = TaskPort{Name: e.Name, Host: host[i], Protocols: e.Protocol, Labels: e.Labels, Networks: e.NetworkNames}
 		if len(e.Protocol) == 0 {
-			out[i].Protocols, out[i].Unannounced = []string{"tcp"}, true
+			out[i].Protocols = []string{"tcp"}
+			out[i].Unannounced = true
 		}
+
 		if e.ContainerPort != nil {
 			out[i].Container = *e.ContainerPort
 		}
@@ -130,6 +143,7 @@ func (l *podLaunch) task(i int, id core.TaskID, resources []Resource) TaskInfo {
 		HealthCheck: l.healthCheck(ctr, l.ports[i]),
 		Ports:       l.ports[i],
 	}
+
 	if ctr.Lifecycle != nil && ctr.Lifecycle.KillGracePeriodSeconds != nil {
 		ms := toMilli(float64(*ctr.Lifecycle.KillGracePeriodSeconds))
 		task.KillGraceMillis = &ms
@@ -141,17 +155,22 @@ func (l *podLaunch) command(ctr *core.PodContainer, id core.TaskID) *CommandInfo
 	c := &CommandInfo{}
 	if exec := ctr.Exec; exec != nil {
 		c = shellOrArgv(exec.Command)
+
 		// An image keeps its entrypoint unless overrideEntrypoint is set. Without an image, Value must stay set.
 		// Marathon clears Value in that case too, and the task then fails with "Executable path is not specified".
-		if !c.Shell && ctr.Image != nil && (exec.OverrideEntrypoint == nil || !*exec.OverrideEntrypoint) {
+		overridesEntrypoint := exec.OverrideEntrypoint != nil && *exec.OverrideEntrypoint
+		if !c.Shell && ctr.Image != nil && !overridesEntrypoint {
 			c.Value = nil
 		}
 	}
+
 	c.User = l.pod.User
 	if ctr.User != nil {
 		c.User = ctr.User
 	}
-	c.URIs, c.Env = fetchURIs(ctr.Artifacts), l.env(ctr, id)
+
+	c.URIs = fetchURIs(ctr.Artifacts)
+	c.Env = l.env(ctr, id)
 	return c
 }
 
@@ -174,10 +193,13 @@ func (l *podLaunch) volumes(ctr *core.PodContainer) []VolumeInfo {
 		if at < 0 {
 			continue
 		}
-		v, info := &l.pod.Volumes[at], VolumeInfo{ContainerPath: m.MountPath, Mode: "RW"}
+		v := &l.pod.Volumes[at]
+
+		info := VolumeInfo{ContainerPath: m.MountPath, Mode: "RW"}
 		if m.ReadOnly {
 			info.Mode = "RO"
 		}
+
 		switch {
 		case v.Host != nil:
 			info.HostPath = v.Host
@@ -203,6 +225,7 @@ func SharedVolumes(spec core.RunSpec, container string) map[string]string {
 	if !isPod {
 		return nil
 	}
+
 	dirs := map[string]string{}
 	for n := range pod.Containers {
 		if pod.Containers[n].Name != container {
@@ -223,6 +246,7 @@ func (l *podLaunch) env(ctr *core.PodContainer, id core.TaskID) []EnvVar {
 	env := make(map[string]string, 16+len(l.pod.Environment)+len(ctr.Environment))
 	addUserEnv(env, l.pod.Environment)
 	addUserEnv(env, ctr.Environment)
+
 	env["HOST"] = l.hostVariable()
 	env["MESOS_TASK_ID"] = string(id)
 	env["MESOS_EXECUTOR_ID"] = l.executorID
@@ -234,6 +258,7 @@ func (l *podLaunch) env(ctr *core.PodContainer, id core.TaskID) []EnvVar {
 	env["MARATHON_CONTAINER_RESOURCE_DISK"] = formatJavaDouble(float64(ctr.Resources.Disk))
 	env["MARATHON_CONTAINER_RESOURCE_GPUS"] = strconv.Itoa(ctr.Resources.GPUs)
 	env["MARATHON_APP_ENFORCE_GROUP_ROLE"] = upperBool(l.need.EnforceRole)
+
 	addLabelEnv(env, l.pod.Labels, ctr.Labels)
 	l.addEndpointEnv(env)
 	return sortedEnv(env)
@@ -244,11 +269,13 @@ func (l *podLaunch) addEndpointEnv(env map[string]string) {
 	prefix := strings.ToUpper(l.cfg.EnvPrefix) // Marathon upper-cases the prefix for pods, but not for apps.
 	for c, ports := range l.ports {
 		for i := range ports {
-			p, name := &ports[i], EscapeLabel(ports[i].Name)
+			p := &ports[i]
+			name := EscapeLabel(p.Name)
 			effective := p.Container
 			if l.pod.HostNetworking() {
 				effective = p.Host
 			}
+
 			env[prefix+"ENDPOINT_"+name] = strconv.Itoa(effective)
 			if p.Host != 0 {
 				env[prefix+"EP_HOST_"+name] = strconv.Itoa(p.Host)
@@ -266,27 +293,39 @@ func (l *podLaunch) healthCheck(ctr *core.PodContainer, ports []TaskPort) *Healt
 	if h == nil {
 		return nil
 	}
-	out := &HealthCheck{Delay: float64(h.DelaySeconds), Interval: float64(h.IntervalSeconds),
-		Timeout: float64(h.TimeoutSeconds),
-		Grace:   float64(h.GracePeriodSeconds), ConsecutiveFailures: h.MaxConsecutiveFailures}
+
+	out := &HealthCheck{
+		Delay:               float64(h.DelaySeconds),
+		Interval:            float64(h.IntervalSeconds),
+		Timeout:             float64(h.TimeoutSeconds),
+		Grace:               float64(h.GracePeriodSeconds),
+		ConsecutiveFailures: h.MaxConsecutiveFailures,
+	}
+
 	endpoint := ""
 	switch {
 	case h.Exec != nil:
-		out.Type, out.Command = "COMMAND", shellOrArgv(h.Exec.Command)
+		out.Type = "COMMAND"
+		out.Command = shellOrArgv(h.Exec.Command)
 		return out
 	case h.HTTP != nil:
-		endpoint, out.Type, out.Scheme = h.HTTP.Endpoint, "HTTP", "http"
+		endpoint = h.HTTP.Endpoint
+		out.Type = "HTTP"
+		out.Scheme = "http"
 		if strings.EqualFold(stringValue(h.HTTP.Scheme), "https") {
 			out.Scheme = "https"
 		}
 		out.Path, out.HasPath = withLeadingSlash(h.HTTP.Path)
 	case h.TCP != nil:
-		endpoint, out.Type = h.TCP.Endpoint, "TCP"
+		endpoint = h.TCP.Endpoint
+		out.Type = "TCP"
 	}
+
 	at := slices.IndexFunc(ports, func(p TaskPort) bool { return p.Name == endpoint })
 	if at < 0 {
 		return nil
 	}
+
 	out.Port = ports[at].Host
 	if !l.pod.HostNetworking() {
 		out.Port = ports[at].Container

@@ -26,7 +26,13 @@ type Toleration struct {
 
 // Tolerates reports whether the toleration matches a taint.
 func (t Toleration) Tolerates(taint Taint) bool {
-	return t.Key == taint.Key && (t.IsWildcard || t.Value == taint.Value) && (t.Effect == "" || t.Effect == taint.Effect)
+	if t.Key != taint.Key {
+		return false
+	}
+
+	matchesValue := t.IsWildcard || t.Value == taint.Value
+	matchesEffect := t.Effect == "" || t.Effect == taint.Effect
+	return matchesValue && matchesEffect
 }
 
 // Policy holds the settings that an operator or an engine adds to a spec on that engine. These settings affect the agents
@@ -59,6 +65,7 @@ func (p *Policy) Untolerated(taints []Taint) []Taint {
 	if p == nil {
 		return taints
 	}
+
 	var out []Taint
 	for _, taint := range taints {
 		if !slices.ContainsFunc(p.Tolerations, func(t Toleration) bool { return t.Tolerates(taint) }) {
@@ -84,9 +91,14 @@ func (t *attempt) overhead() scalars {
 	if p == nil || p.Engine != t.offer.Agent.Engine || t.inst.Reservation != nil {
 		return scalars{}
 	}
+
 	added, least, own := scalarsOf(p.Overhead), scalarsOf(p.Minimum), t.required
-	return scalars{max(added.cpus, least.cpus-own.cpus), max(added.mem, least.mem-own.mem),
-		max(added.disk, least.disk-own.disk), max(added.gpus, least.gpus-own.gpus)}
+	return scalars{
+		cpus: max(added.cpus, least.cpus-own.cpus),
+		mem:  max(added.mem, least.mem-own.mem),
+		disk: max(added.disk, least.disk-own.disk),
+		gpus: max(added.gpus, least.gpus-own.gpus),
+	}
 }
 
 // requiredWithOverhead returns the resources that the offer must contain. These are the resources that the instance will
@@ -95,10 +107,12 @@ func (t *attempt) requiredWithOverhead() scalars {
 	required := t.required
 	p := t.c.policy
 	for _, other := range t.offer.Preemptible {
-		if t.inst.Reservation == nil && (p == nil || !p.CanPreempt || p.Priority <= other.Priority) {
+		mayPreempt := p != nil && p.CanPreempt && p.Priority > other.Priority
+		if t.inst.Reservation == nil && !mayPreempt {
 			required = required.plus(scalarsOf(other.Resources))
 		}
 	}
+
 	if p == nil {
 		return required
 	}
@@ -111,6 +125,7 @@ func (t *attempt) consumeOverhead(m *Match, f *resourceFilter) {
 	if overhead == (scalars{}) {
 		return
 	}
+
 	rest := attempt{remaining: Subtract(t.remaining, m.Consumed), required: overhead}
 	taken := rest.takeScalars(f)
 	m.Consumed = slices.Concat(m.Consumed, taken.concat(nil, nil))

@@ -30,15 +30,18 @@ func newPortPool(offered []Resource, usable *resourceFilter) portPool {
 	var p portPool
 	for i := range offered {
 		r := &offered[i]
-		if r.Name != "ports" || r.Type != Ranges || !usable.accepts(r) {
+		if !r.isPorts() || !usable.accepts(r) {
 			continue
 		}
+
 		for _, g := range r.Ranges {
-			switch {
-			case g.End < g.Begin:
-			case r.ByNumber:
+			if g.End < g.Begin {
+				continue
+			}
+
+			if r.ByNumber {
 				p.byNumber = append(p.byNumber, poolRange{g.Begin, g.End, i})
-			default:
+			} else {
 				p.ranges = append(p.ranges, poolRange{g.Begin, g.End, i})
 				p.total += g.End - g.Begin + 1
 			}
@@ -67,6 +70,7 @@ func (p *portPool) find(port uint64) (int, bool) {
 func pickPorts(offered []Resource, usable *resourceFilter, requested []int32, rnd *rand.Rand) ([]pickedPort, bool) {
 	pool := newPortPool(offered, usable)
 	out := make([]pickedPort, len(requested))
+
 	random := 0
 	var fixed []uint64
 	for i, w := range requested {
@@ -82,6 +86,7 @@ func pickPorts(offered []Resource, usable *resourceFilter, requested []int32, rn
 			fixed = append(fixed, uint64(w))
 		}
 	}
+
 	if random == 0 {
 		return out, true
 	}
@@ -91,7 +96,9 @@ func pickPorts(offered []Resource, usable *resourceFilter, requested []int32, rn
 	return out, pool.fillRandom(out, requested, fixed, rnd)
 }
 
+// fillRandom fills the entries of out that request any port, avoiding the fixed ports. It returns false if the pool runs out.
 func (p *portPool) fillRandom(out []pickedPort, want []int32, fixed []uint64, rnd *rand.Rand) bool {
+	// The next port is at the given offset in the range with the given index.
 	index, offset := 0, uint64(0)
 	if rnd != nil {
 		rnd.Shuffle(len(p.ranges), func(i, j int) { p.ranges[i], p.ranges[j] = p.ranges[j], p.ranges[i] })
@@ -101,6 +108,7 @@ func (p *portPool) fillRandom(out []pickedPort, want []int32, fixed []uint64, rn
 		offset -= p.ranges[index].end - p.ranges[index].begin + 1
 		index++
 	}
+
 	visited := uint64(0)
 	for i, w := range want {
 		if w != core.AnyHostPort {
@@ -113,9 +121,12 @@ func (p *portPool) fillRandom(out []pickedPort, want []int32, fixed []uint64, rn
 			visited++
 			r := p.ranges[index]
 			port := r.begin + offset
-			if offset++; port == r.end {
-				index, offset = (index+1)%len(p.ranges), 0
+			offset++
+			if port == r.end {
+				index = (index + 1) % len(p.ranges)
+				offset = 0
 			}
+
 			if !slices.Contains(fixed, port) {
 				out[i] = pickedPort{port, r.resource}
 				break
@@ -134,12 +145,14 @@ func portResources(offered []Resource, ports []pickedPort) []Resource {
 		if p.port == 0 || slices.ContainsFunc(ports[:i], func(q pickedPort) bool { return q.port == p.port }) {
 			continue
 		}
+
 		if last < 0 || !sameKind(&offered[last], &offered[p.resource]) {
 			r := offered[p.resource]
 			r.Ranges = nil
 			out = append(out, r)
 			last = p.resource
 		}
+
 		r := &out[len(out)-1]
 		if n := len(r.Ranges); n > 0 && r.Ranges[n-1].End+1 == p.port {
 			r.Ranges[n-1].End = p.port

@@ -32,6 +32,7 @@ func listeningPorts(spec core.RunSpec, assigned []int) []int {
 			ports = append(ports, endpointPorts(s.Containers[n].Endpoints, assigned[len(ports):])...)
 		}
 	}
+
 	out := slices.Clone(assigned)
 	for n := range ports {
 		if out[n] != 0 {

@@ -43,6 +43,7 @@ func firstReason(reasons []Reason) Reason {
 	if len(reasons) == 0 {
 		return UnfulfilledConstraint
 	}
+
 	var s reasonSet
 	for _, r := range reasons {
 		s.add(r)

@@ -38,12 +38,17 @@ func ReconcileReservations(isOwn OwnershipFunc, offer *Offer, owner func(reserva
 		i := owner(id)
 		offered, _ := ReconstructReservation(isOwn, offer, id)
 		isEmpty := len(offered.Volumes) == 0
+		if i != nil && i.IsLaunched() {
+			continue
+		}
+
+		isDestructionDue := i != nil && i.IsDestructionDue()
+		isUnclaimed := i == nil || i.Reservation == nil
 		switch {
-		case i != nil && i.IsLaunched():
-		case i != nil && i.IsDestructionDue() && (isEmpty || i.Reservation.HasVolumeOf(offered.Volumes)):
+		case isDestructionDue && (isEmpty || i.Reservation.HasVolumeOf(offered.Volumes)):
 			volumes := c.release(isOwn, offer, id)
 			c.Released = append(c.Released, Released{i, hasAllVolumes(i.Reservation, volumes)})
-		case isEmpty && (i == nil || i.Reservation == nil):
+		case isEmpty && isUnclaimed:
 			c.release(isOwn, offer, id)
 		}
 	}
@@ -75,12 +80,15 @@ func ReconstructReservation(isOwn OwnershipFunc, offer *Offer, id string) (r *co
 		if rid != id || !isOwn(fw, rid) {
 			continue
 		}
+
 		info := res.Reservations[len(res.Reservations)-1]
-		r.Framework, r.Principal, role = fw, info.Principal, info.Role
+		r.Framework = fw
+		r.Principal = info.Principal
+		role = info.Role
+
 		switch {
-		case res.Disk != nil && res.Disk.PersistenceID != "":
-			r.Volumes = append(r.Volumes, core.Volume{ID: res.Disk.PersistenceID, ContainerPath: res.Disk.ContainerPath,
-				Size: res.Value})
+		case res.isVolume():
+			r.Volumes = append(r.Volumes, core.Volume{ID: res.Disk.PersistenceID, ContainerPath: res.Disk.ContainerPath, Size: res.Value})
 		case res.Name == "cpus":
 			r.Resources.CPUs += res.Value
 		case res.Name == "mem":
@@ -99,25 +107,33 @@ func ReconstructReservation(isOwn OwnershipFunc, offer *Offer, id string) (r *co
 // are assumed to be sufficient. The spec's constraints must also allow the orphan's agent, assuming that the spec has
 // no other instances.
 func FitsOrphan(spec core.RunSpec, orphan *core.Instance) bool {
-	c, r := Compile(&Config{}, spec), orphan.Reservation
-	arePortsKnown := len(orphan.Tasks) > 0 && (orphan.Agent == nil || !orphan.Agent.HasPrivatePorts)
-	if len(c.volumes) != len(r.Volumes) || arePortsKnown && !hasEnoughPorts(spec, orphan.Tasks) {
+	c := Compile(&Config{}, spec)
+	r := orphan.Reservation
+	if len(c.volumes) != len(r.Volumes) {
 		return false
 	}
+
+	arePortsKnown := len(orphan.Tasks) > 0 && (orphan.Agent == nil || !orphan.Agent.HasPrivatePorts)
+	if arePortsKnown && !hasEnoughPorts(spec, orphan.Tasks) {
+		return false
+	}
+
 	if orphan.Agent != nil && c.violatesConstraints(orphan.Agent, NewCounts(c, nil), max(1, spec.InstanceCount())) {
 		return false
 	}
+
 	for n := range c.volumes {
 		want := &c.volumes[n]
-		if !slices.ContainsFunc(r.Volumes, func(v core.Volume) bool {
+		isSuitable := func(v core.Volume) bool {
 			return v.ContainerPath == want.name && (v.Size == 0 || toMilli(v.Size) >= want.size)
-		}) {
+		}
+		if !slices.ContainsFunc(r.Volumes, isSuitable) {
 			return false
 		}
 	}
-	held := r.Resources
-	return held == (core.Resources{}) || toMilli(held.CPUs) >= c.total.cpus && toMilli(held.Mem) >= c.total.mem &&
-		toMilli(held.Disk) >= c.total.disk && toMilli(held.GPUs) >= c.total.gpus
+
+	areAmountsKnown := r.Resources != core.Resources{}
+	return !areAmountsKnown || scalarsOf(r.Resources).covers(c.total)
 }
 
 // hasEnoughPorts reports whether a reservation has the host ports that the spec needs. The reserved ports are inferred
@@ -130,7 +146,9 @@ func hasEnoughPorts(spec core.RunSpec, tasks []core.Task) bool {
 		}
 	}
 	delete(held, 0) // 0 means that a port has no host port
-	random, left := 0, maps.Clone(held)
+
+	random := 0
+	left := maps.Clone(held)
 	for _, port := range core.HostPorts(spec) {
 		if port == core.AnyHostPort {
 			random++
@@ -160,8 +178,9 @@ func (c *Cleanup) release(isOwn OwnershipFunc, offer *Offer, id string) []Resour
 		if rid != id || !isOwn(fw, rid) {
 			continue
 		}
+
 		reserved = append(reserved, r)
-		if r.Disk != nil && r.Disk.PersistenceID != "" {
+		if r.isVolume() {
 			volumes = append(volumes, r)
 			if r.Disk.Source != nil {
 				r.Disk = &DiskInfo{Source: r.Disk.Source}
@@ -171,6 +190,7 @@ func (c *Cleanup) release(isOwn OwnershipFunc, offer *Offer, id string) []Resour
 		}
 		unreserve = append(unreserve, r)
 	}
+
 	c.Consumed = append(c.Consumed, reserved...)
 	for _, g := range groupByProvider(volumes) {
 		c.Operations = append(c.Operations, Operation{Destroy: g})

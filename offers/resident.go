@@ -23,8 +23,9 @@ const maxIDLength = 255
 func (t *attempt) launchReserved() Match {
 	volumes, complete := t.offeredVolumes()
 	if !complete {
-		return Match{Reasons: reasonSet(1 << NoCorrespondingReservationFound).list()}
+		return rejected(NoCorrespondingReservationFound)
 	}
+
 	f := t.filter()
 	if reasons := t.rejectReasons(&f, false); reasons != 0 {
 		return Match{Reasons: reasons.list()}
@@ -58,26 +59,34 @@ func (t *attempt) reserve() Match {
 	if !ok {
 		reasons.add(InsufficientDisk)
 	}
+
 	if reasons == 0 && t.cfg.Principal == "" {
-		return Match{Reasons: reasonSet(1 << NoCorrespondingReservationFound).list(), Problem: msgNoPrincipal}
+		m := rejected(NoCorrespondingReservationFound)
+		m.Problem = msgNoPrincipal
+		return m
 	}
 	if reasons != 0 {
 		return Match{Reasons: reasons.list()}
 	}
+
 	ports, ok := pickPorts(t.remaining, &f, t.c.portsOn(t.offer.Agent.Engine), t.rnd)
 	if !ok {
-		return Match{Reasons: reasonSet(1 << InsufficientPorts).list()}
+		return rejected(InsufficientPorts)
 	}
+
 	m := Match{Reservation: t.newReservation()}
 	for _, v := range m.Reservation.Volumes {
 		if len(v.ID) > maxIDLength {
-			return Match{Reasons: reasonSet(1 << NoCorrespondingReservationFound).list(),
-				Problem: fmt.Sprintf("the ID of volume %s would have %d characters, but Mesos allows at most %d; "+
-					"shorten the app ID or the volume path", v.ContainerPath, len(v.ID), maxIDLength)}
+			tooLong := rejected(NoCorrespondingReservationFound)
+			tooLong.Problem = fmt.Sprintf("the ID of volume %s would have %d characters, but Mesos allows at most %d; "+
+				"shorten the app ID or the volume path", v.ContainerPath, len(v.ID), maxIDLength)
+			return tooLong
 		}
 	}
+
 	others := taken.concat(portResources(t.remaining, ports), nil)
 	m.Consumed = slices.Concat(others, disks)
+
 	var reserved, created []Resource
 	for i := range m.Consumed {
 		reserved = append(reserved, t.asReserved(m.Consumed[i], m.Reservation))
@@ -86,6 +95,7 @@ func (t *attempt) reserve() Match {
 		m.Reservation.Volumes[i].Size = disks[i].Value
 		created = append(created, t.asVolume(reserved[len(others)+i], i, m.Reservation))
 	}
+
 	for _, group := range groupByProvider(mergeScalars(reserved)) {
 		m.Operations = append(m.Operations, Operation{Reserve: group})
 	}
@@ -96,8 +106,14 @@ func (t *attempt) reserve() Match {
 }
 
 func (t *attempt) newReservation() *core.Reservation {
-	r := &core.Reservation{ID: t.inst.ID.ReservationLabel(), IsUnused: true, Principal: t.cfg.Principal,
-		Framework: t.cfg.FrameworkID, Deadline: t.now + core.Timestamp(t.cfg.ReservationTimeoutMs)}
+	r := &core.Reservation{
+		ID:        t.inst.ID.ReservationLabel(),
+		IsUnused:  true,
+		Principal: t.cfg.Principal,
+		Framework: t.cfg.FrameworkID,
+		Deadline:  t.now + core.Timestamp(t.cfg.ReservationTimeoutMs),
+	}
+
 	for i := range t.c.volumes {
 		v := &t.c.volumes[i]
 		id := t.c.spec.SpecID().SafePath() + "#" + v.name + "#" + timeUUID(t.now, t.rnd)
@@ -108,9 +124,12 @@ func (t *attempt) newReservation() *core.Reservation {
 
 // asReserved returns a resource in the form that RESERVE expects.
 func (t *attempt) asReserved(r Resource, reservation *core.Reservation) Resource {
-	r.Reservations = append(slices.Clone(r.Reservations),
-		ReservationInfo{Dynamic: true, Role: t.role, Principal: t.cfg.Principal,
-			Labels: []Label{{labelFramework, t.cfg.FrameworkID}, {labelReservation, reservation.ID}}})
+	r.Reservations = append(slices.Clone(r.Reservations), ReservationInfo{
+		Dynamic:   true,
+		Role:      t.role,
+		Principal: t.cfg.Principal,
+		Labels:    []Label{{labelFramework, t.cfg.FrameworkID}, {labelReservation, reservation.ID}},
+	})
 	return r
 }
 
@@ -120,8 +139,11 @@ func (t *attempt) asVolume(r Resource, i int, reservation *core.Reservation) Res
 	if r.Disk != nil {
 		d = *r.Disk
 	}
-	d.PersistenceID, d.Principal = reservation.Volumes[i].ID, t.cfg.Principal
-	d.ContainerPath, d.Mode = t.c.volumes[i].name, t.c.volumes[i].mode
+
+	d.PersistenceID = reservation.Volumes[i].ID
+	d.Principal = t.cfg.Principal
+	d.ContainerPath = t.c.volumes[i].name
+	d.Mode = t.c.volumes[i].mode
 	r.Disk = &d
 	return r
 }
@@ -172,11 +194,14 @@ func (t *attempt) takeVolumes(f *resourceFilter, scratch *consumedScalars) (out 
 		order[i] = i
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(t.c.volumes[b].size, t.c.volumes[a].size) })
-	out, allFit = make([]Resource, len(order)), true
+
+	out = make([]Resource, len(order))
+	allFit = true
 	for _, i := range order {
 		disk, ok := findDisk(free, f, &t.c.volumes[i])
 		if !ok {
-			disk, allFit = largestDisk(free, f, &t.c.volumes[i]), false
+			disk = largestDisk(free, f, &t.c.volumes[i])
+			allFit = false
 		}
 		out[i] = disk
 		free = Subtract(free, out[i:i+1])
@@ -188,9 +213,11 @@ func (t *attempt) takeVolumes(f *resourceFilter, scratch *consumedScalars) (out 
 func largestDisk(free []Resource, f *resourceFilter, v *volumeRequest) (largest Resource) {
 	anySize := *v
 	anySize.size = 0
+
 	for i := range free {
-		if r := &free[i]; r.Name == "disk" && r.Type == Scalar && r.Value > largest.Value && f.accepts(r) &&
-			anySize.fits(r) {
+		r := &free[i]
+		isLarger := r.isDisk() && r.Value > largest.Value
+		if isLarger && f.accepts(r) && anySize.fits(r) {
 			largest = *r
 		}
 	}
@@ -204,9 +231,10 @@ func findDisk(free []Resource, f *resourceFilter, v *volumeRequest) (Resource, b
 	best := -1
 	for i := range free {
 		r := &free[i]
-		if r.Name != "disk" || r.Type != Scalar || !f.accepts(r) || !v.fits(r) {
+		if !r.isDisk() || !f.accepts(r) || !v.fits(r) {
 			continue
 		}
+
 		better := best < 0 || diskKind(r) == diskClaim
 		if !better {
 			switch v.kind {
@@ -220,9 +248,11 @@ func findDisk(free []Resource, f *resourceFilter, v *volumeRequest) (Resource, b
 			best = i
 		}
 	}
+
 	if best < 0 {
 		return Resource{}, false
 	}
+
 	piece := free[best]
 	if v.kind != "mount" || diskKind(&piece) == diskClaim {
 		piece.Value = fromMilli(v.size)
@@ -232,16 +262,19 @@ func findDisk(free []Resource, f *resourceFilter, v *volumeRequest) (Resource, b
 
 // fits reports whether the disk satisfies the volume's type, size, profile and path constraints.
 func (v *volumeRequest) fits(r *Resource) bool {
-	size, profile, root := toMilli(r.Value), "", ""
+	size := toMilli(r.Value)
+	var profile, root string
 	if r.Disk != nil && r.Disk.Source != nil {
 		profile, root = r.Disk.Source.Profile, r.Disk.Source.Root
 	}
+
 	if size < v.size || profile != v.profile {
 		return false
 	}
 	if diskKind(r) == diskClaim {
 		return true
 	}
+
 	switch v.kind {
 	case "path":
 		if diskKind(r) != diskPath {
@@ -256,6 +289,7 @@ func (v *volumeRequest) fits(r *Resource) bool {
 			return false
 		}
 	}
+
 	for i := range v.constraints {
 		c := &v.constraints[i]
 		if c.field != "path" || c.regex == nil || !c.op.match(c, root, nil, instanceCounts{}) {
@@ -275,7 +309,9 @@ func timeUUID(now core.Timestamp, rnd *rand.Rand) string {
 	if rnd != nil {
 		a, b = rnd.Uint64(), rnd.Uint64()
 	}
+
 	ticks := uint64(now)*10_000 + a%10_000 + gregorianOffset
+
 	var u uuid.UUID
 	binary.BigEndian.PutUint32(u[0:], uint32(ticks))
 	binary.BigEndian.PutUint16(u[4:], uint16(ticks>>32))

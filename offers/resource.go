@@ -74,6 +74,15 @@ func (r *Resource) Role() string {
 	return "*"
 }
 
+// isPorts reports whether the resource holds ranges of host ports.
+func (r *Resource) isPorts() bool { return r.Name == "ports" && r.Type == Ranges }
+
+// isDisk reports whether the resource is an amount of disk space.
+func (r *Resource) isDisk() bool { return r.Name == "disk" && r.Type == Scalar }
+
+// isVolume reports whether the resource is a persistent volume.
+func (r *Resource) isVolume() bool { return r.Disk != nil && r.Disk.PersistenceID != "" }
+
 // Unavailability is a maintenance window. A zero Duration means that it has no end.
 type Unavailability struct {
 	Start    core.Timestamp

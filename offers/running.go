@@ -50,6 +50,7 @@ func ConfigDigest(spec core.RunSpec) string {
 		pod.Version = 0
 		config = &pod
 	}
+
 	encoded, _ := core.EncodeJSON(config) // The definition has been stored in this encoding.
 	sum := sha256.Sum256(encoded)
 	return hex.EncodeToString(sum[:8])
@@ -96,11 +97,13 @@ func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports ma
 			recorded[container] = t.HostPorts
 		}
 	}
+
 	slots := portSlotsOf(spec)
 	unknown := map[string][]int{}
 	for _, s := range slots {
 		unknown[s.container] = append(unknown[s.container], 0)
 	}
+
 	if len(recorded) > 0 {
 		for container := range tasks {
 			if len(recorded[container]) != len(unknown[container]) {
@@ -109,22 +112,27 @@ func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports ma
 		}
 		return recorded, true
 	}
+
 	slices.Sort(unassigned)
 	unassigned = slices.Compact(unassigned)
+
 	// assign fills in each slot whose host port is still unknown. It uses the slot's first candidate that is still
 	// unassigned.
 	assign := func(candidates func(portSlot) []int) {
 		for n, s := range slots {
 			for _, port := range candidates(s) {
 				if at := slices.Index(unassigned, port); at >= 0 && slots[n].host == core.AnyHostPort {
-					slots[n].host, unassigned = port, slices.Delete(unassigned, at, at+1)
+					slots[n].host = port
+					unassigned = slices.Delete(unassigned, at, at+1)
 				}
 			}
 		}
 	}
+
 	for _, s := range slots {
 		unassigned = slices.DeleteFunc(unassigned, func(port int) bool { return port == s.host })
 	}
+
 	// Match the announced ports by name. Unnamed ports are matched in order. This works because only apps have unnamed
 	// ports, and an app announces its ports in the order of its definition.
 	assign(func(s portSlot) (numbers []int) {
@@ -138,6 +146,7 @@ func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports ma
 	if len(unassigned) == 1 {
 		assign(func(portSlot) []int { return slices.Clone(unassigned) })
 	}
+
 	ports = map[string][]int{}
 	for _, s := range slots {
 		if s.host == core.AnyHostPort {

@@ -14,7 +14,7 @@ const thousandths = 1000
 func toMilli(v float64) int64 {
 	m := math.Round(v * thousandths)
 	switch {
-	case m != m || m <= 0:
+	case math.IsNaN(m) || m <= 0:
 		return 0
 	case m >= math.MaxInt64:
 		return math.MaxInt64
@@ -37,18 +37,21 @@ func FormatScalar(v float64) string {
 
 // formatJavaDouble formats a number as Java prints a double, for example 1.0, 0.1 or 1.0E7.
 func formatJavaDouble(v float64) string {
-	a := math.Abs(v)
-	if v == 0 || a >= 1e-3 && a < 1e7 {
+	magnitude := math.Abs(v)
+	isPlainRange := magnitude >= 1e-3 && magnitude < 1e7
+	if v == 0 || isPlainRange {
 		s := strconv.FormatFloat(v, 'f', -1, 64)
 		if !strings.Contains(s, ".") {
 			s += ".0"
 		}
 		return s
 	}
+
 	mantissa, exp, _ := strings.Cut(strconv.FormatFloat(v, 'e', -1, 64), "e")
 	if !strings.Contains(mantissa, ".") {
 		mantissa += ".0"
 	}
+
 	sign := ""
 	if strings.HasPrefix(exp, "-") {
 		sign = "-"

@@ -52,10 +52,12 @@ func Strategy(cfg *Config, spec core.RunSpec) string {
 	if prefersAgentsWithRuns(cfg, spec) {
 		return PlaceWithRuns
 	}
+
 	s := configuredStrategy(cfg, spec)
 	if s == PlaceDefault && spec.SpecID().IsRun() {
 		s = PlaceFirst
 	}
+
 	prefersUnused := func(l core.Constraint) bool {
 		c := constraint{value: l.Value, op: operatorNamed(l.Operator)}
 		prepareNumber(&c, nil)
@@ -114,13 +116,20 @@ func instancesThatFit(remaining []Resource, need *Need) float64 {
 	if c == nil || c.spec != need.Spec {
 		c = Compile(&Config{}, need.Spec)
 	}
+
 	var free scalars
 	for i := range remaining {
 		free.add(&remaining[i])
 	}
+
 	n := float64(maxCapacityScore)
-	for _, pair := range [...][2]int64{{free.cpus, c.total.cpus}, {free.mem, c.total.mem}, {free.disk, c.total.disk},
-		{free.gpus, c.total.gpus}} {
+	freeAndWanted := [...][2]int64{
+		{free.cpus, c.total.cpus},
+		{free.mem, c.total.mem},
+		{free.disk, c.total.disk},
+		{free.gpus, c.total.gpus},
+	}
+	for _, pair := range freeAndWanted {
 		if pair[1] > 0 {
 			n = min(n, float64(pair[0])/float64(pair[1]))
 		}
@@ -129,10 +138,11 @@ func instancesThatFit(remaining []Resource, need *Need) float64 {
 }
 
 func instancesOnAgent(agent *core.AgentInfo, need *Need) int {
-	n := 0
 	if need.Counts != nil {
 		return need.Counts.agents[agent.ID]
 	}
+
+	n := 0
 	for i := range need.Placed {
 		if a := need.Placed[i].Agent; a != nil && a.ID == agent.ID {
 			n++

@@ -30,7 +30,10 @@ type SecretPolicy struct {
 // RequiresProtectedMesos reports whether the server reads values of secrets and may send them only to a Mesos that
 // requires credentials. The policy may be nil.
 func (p *SecretPolicy) RequiresProtectedMesos() bool {
-	return p != nil && !p.AllowsOpenMesos && (slices.Contains(p.Providers, ProviderFile) || slices.Contains(p.Providers, ProviderVault))
+	if p == nil || p.AllowsOpenMesos {
+		return false
+	}
+	return slices.Contains(p.Providers, ProviderFile) || slices.Contains(p.Providers, ProviderVault)
 }
 
 // CheckMesos returns the reason why no secret may be sent to Mesos, including the remedy, or "" if secrets may be sent.
@@ -56,7 +59,9 @@ func (c *Config) CheckSecrets(owner core.PathID, spec core.RunSpec) core.Violati
 	if c.Secrets == nil || len(SecretsOf(spec)) == 0 {
 		return nil
 	}
-	return c.Secrets.check(owner, spec, Compile(c, spec).RunsOn(core.Mesos, &core.Instance{}), true)
+
+	isOnMesos := Compile(c, spec).RunsOn(core.Mesos, &core.Instance{})
+	return c.Secrets.check(owner, spec, isOnMesos, true)
 }
 
 // CheckLaunch returns the violations that prevent a stored definition from launching. A stored definition can violate
@@ -70,6 +75,7 @@ func (p *SecretPolicy) CheckLaunch(owner core.PathID, spec core.RunSpec, isOnMes
 	if p != nil {
 		return p.check(owner, spec, isOnMesos, false)
 	}
+
 	if isOnMesos && len(SecretsOf(spec)) > 0 {
 		v.Add("/secrets", "no provider of secrets is configured; start the servers with --secrets_dir or --vault_path")
 	}
@@ -82,21 +88,27 @@ func (p *SecretPolicy) check(owner core.PathID, spec core.RunSpec, isOnMesos, is
 		v.Add("/secrets", fmt.Sprintf("must not have more than %d entries; combine values in one file", MaxSecrets))
 		return v
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		field := "/secrets/" + name + "/source"
 		source, err := p.Parse(secrets[name].Source)
+		if err != nil {
+			v.Add(field, err.Error())
+			continue
+		}
+
 		isKubernetes := source.Provider == ProviderKubernetes
 		isOfJobsGroup := owner != spec.SpecID() && source.IsInScopeOf(core.PathInGroup(owner))
+		isInScope := source.IsInScopeOf(owner) || isOfJobsGroup
 		switch {
-		case err != nil:
-			v.Add(field, err.Error())
 		case isKubernetes && isOnMesos:
 			v.Add(field, "a task on Mesos cannot use a Kubernetes Secret; start the source with file: or vault:")
-		case !source.IsInScopeOf(owner) && !isOfJobsGroup && (isNew || !isKubernetes):
+		case !isInScope && (isNew || !isKubernetes): // CheckLaunch explains the exception.
 			v.Add(field, fmt.Sprintf("the secret is in the directory %s; %s can use only secrets in its own directory, "+
 				"in the directory of a parent group, or outside any directory", source.directory(), owner))
 		}
 	}
+
 	if app, isApp := spec.(*core.App); isApp && isOnMesos {
 		p.checkMesosApp(app, &v)
 	}
@@ -111,16 +123,19 @@ func (p *SecretPolicy) checkMesosApp(a *core.App, v *core.Violations) {
 	if isDocker {
 		remedy = "use the container type MESOS with a secret volume, or use a pod"
 	}
+
 	flags := "--secrets_in_process_arguments"
 	if p.RequiresProtectedMesos() {
 		flags += " (and with --secrets_on_open_mesos, unless the endpoints of Mesos require credentials)"
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
 		if a.Env[name].Secret != "" && !p.AllowsProcessArguments {
 			v.Add("/env/"+name, "Mesos passes the variables of an app as command-line arguments, which every user on the "+
 				"agent can see; "+remedy+", or start the servers with "+flags)
 		}
 	}
+
 	if !isDocker {
 		return
 	}
@@ -177,7 +192,8 @@ func secretVariables(environments ...map[string]core.EnvValue) map[string]string
 	out := make(map[string]string)
 	for _, env := range environments {
 		for name, v := range env {
-			if delete(out, name); v.Secret != "" {
+			delete(out, name)
+			if v.Secret != "" {
 				out[name] = v.Secret
 			}
 		}

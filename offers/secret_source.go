@@ -65,6 +65,7 @@ func (p *SecretPolicy) Parse(source string) (SecretSource, error) {
 	if len(source) > maxSourceBytes {
 		return SecretSource{}, fmt.Errorf("the source must not be longer than %d bytes", maxSourceBytes)
 	}
+
 	provider, rest, hasProvider := strings.Cut(source, ":")
 	if !hasProvider || strings.ContainsAny(provider, "/@") {
 		provider, rest = p.Default, source
@@ -73,6 +74,7 @@ func (p *SecretPolicy) Parse(source string) (SecretSource, error) {
 		return SecretSource{}, fmt.Errorf("the provider %q is not configured; this server has %s", provider,
 			strings.Join(p.Providers, ", "))
 	}
+
 	if provider == ProviderKubernetes {
 		name, key := core.KubernetesSecret(ProviderKubernetes + ":" + rest)
 		if strings.HasPrefix(name, AppSecretPrefix) {
@@ -80,15 +82,17 @@ func (p *SecretPolicy) Parse(source string) (SecretSource, error) {
 		}
 		return SecretSource{Provider: provider, Path: name, Key: key}, nil
 	}
+
 	name, key, hasKey := strings.Cut(strings.TrimPrefix(rest, "/"), "@")
-	if hasKey && (key == "" || strings.ContainsAny(key, `/\`) || strings.ContainsFunc(key, unicode.IsControl)) {
+	if hasKey && !isValidSecretKey(key) {
 		return SecretSource{}, errors.New("the key after @ must not be empty or contain slashes or control characters")
 	}
 	if hasKey && provider == ProviderFile {
 		name, key = name+"/"+key, ""
 	}
+
 	for element := range strings.SplitSeq(name, "/") {
-		if element == "" || element == "." || element == ".." || strings.ContainsFunc(element, isInvalidInSecretPath) {
+		if !isValidPathElement(element) {
 			return SecretSource{}, errors.New("the source must have the form [PROVIDER:]PATH[@KEY]; the elements of PATH " +
 				`consist of letters, digits and the characters -_.=, and must not be "." or ".."`)
 		}
@@ -96,8 +100,20 @@ func (p *SecretPolicy) Parse(source string) (SecretSource, error) {
 	return SecretSource{Provider: provider, Path: name, Key: key}, nil
 }
 
+// isValidSecretKey reports whether a string may follow the @ in the source of a secret.
+func isValidSecretKey(key string) bool {
+	return key != "" && !strings.ContainsAny(key, `/\`) && !strings.ContainsFunc(key, unicode.IsControl)
+}
+
+// isValidPathElement reports whether a string may appear between two slashes in the path of a secret.
+func isValidPathElement(element string) bool {
+	isRelative := element == "." || element == ".."
+	return element != "" && !isRelative && !strings.ContainsFunc(element, isInvalidInSecretPath)
+}
+
 func isInvalidInSecretPath(r rune) bool {
-	return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.=", r)
+	isAllowed := unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("-_.=", r)
+	return r > unicode.MaxASCII || !isAllowed
 }
 
 // ReadSources yields the name and source of each secret whose value the server reads, ordered by name. It omits
@@ -107,6 +123,7 @@ func (p *SecretPolicy) ReadSources(secrets map[string]core.Secret) iter.Seq2[str
 		if p == nil {
 			return
 		}
+
 		for _, name := range slices.Sorted(maps.Keys(secrets)) {
 			source, err := p.Parse(secrets[name].Source)
 			if err == nil && source.Provider != ProviderKubernetes && !yield(name, source) {
@@ -130,6 +147,7 @@ func (s SecretSource) IsInScopeOf(owner core.PathID) bool {
 	if s.Provider != ProviderKubernetes {
 		return owner.IsWithin(s.directory())
 	}
+
 	// In Kubernetes names, dots separate directories, so the app /shop.web looks like /shop/web. Split the ID at its
 	// slashes before converting the dots, so that this app does not get the Secrets of the group /shop.
 	for id := owner; id != core.Root; id = id.Parent() {

@@ -15,7 +15,8 @@ type ShortWorkAgents core.Attribute
 // ParseShortWorkAgents parses an attribute of the form NAME:VALUE. It returns the zero value for an empty string.
 func ParseShortWorkAgents(s string) (ShortWorkAgents, error) {
 	name, value, _ := strings.Cut(s, ":")
-	if s != "" && (name == "" || value == "" || strings.ContainsAny(s, "; \t")) {
+	isMalformed := name == "" || value == "" || strings.ContainsAny(s, "; \t")
+	if s != "" && isMalformed {
 		return ShortWorkAgents{}, fmt.Errorf("%q is not an agent attribute; use the form NAME:VALUE, such as pool:batch", s)
 	}
 	return ShortWorkAgents{Name: name, Value: value}, nil
@@ -52,8 +53,10 @@ func (c *Compiled) IsSeparatedFrom(agent *core.AgentInfo, inst *core.Instance) b
 	if !rule.agents.IsEnabled() || inst.Reservation != nil {
 		return false
 	}
+
 	value, _ := fieldValue(agent, rule.agents.Name)
-	return (value == rule.agents.Value) != rule.isRun
+	isDedicated := value == rule.agents.Value
+	return isDedicated != rule.isRun
 }
 
 // PlaceWithRuns is the default strategy of job runs if ShortWorkAgents is enabled. It prefers the agent with the most
@@ -63,6 +66,10 @@ const PlaceWithRuns = "with-runs"
 
 // prefersAgentsWithRuns reports whether a spec uses PlaceWithRuns.
 func prefersAgentsWithRuns(cfg *Config, spec core.RunSpec) bool {
-	return cfg.ShortWorkAgents.IsEnabled() && spec.SpecID().IsRun() && spec.SpecLabels()[LabelPlacement] != PlaceFirst &&
-		!IsScored(configuredStrategy(cfg, spec))
+	if !cfg.ShortWorkAgents.IsEnabled() || !spec.SpecID().IsRun() {
+		return false
+	}
+
+	hasOwnStrategy := spec.SpecLabels()[LabelPlacement] == PlaceFirst || IsScored(configuredStrategy(cfg, spec))
+	return !hasOwnStrategy
 }

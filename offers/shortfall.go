@@ -20,17 +20,20 @@ func Shortfalls(cfg *Config, offer *Offer, remaining []Resource, need *Need) (li
 	}
 	t.prepare()
 	f := t.filter()
+
 	add := func(reason Reason, want, have int64, volume int) {
 		if want > have {
 			list = append(list, Shortfall{reason, fromMilli(want - have), volume})
 		}
 	}
+
 	free, _, _ := t.sumAccepted(&f)
 	required := t.requiredWithOverhead()
 	add(InsufficientCpus, required.cpus, free.cpus, NoVolume)
 	add(InsufficientMemory, required.mem, free.mem, NoVolume)
 	add(InsufficientGpus, required.gpus, free.gpus, NoVolume)
 	add(InsufficientDisk, required.disk, free.disk, NoVolume)
+
 	if t.inst.Reservation != nil {
 		return list
 	}

@@ -18,10 +18,21 @@ func Subtract(available, consumed []Resource) []Resource {
 			subtractSet(out, take)
 		}
 	}
-	return slices.DeleteFunc(out, func(r Resource) bool {
-		return r.Type == Scalar && toMilli(r.Value) == 0 || r.Type == Ranges && len(r.Ranges) == 0 ||
-			r.Type == Set && len(r.Items) == 0
-	})
+
+	return slices.DeleteFunc(out, func(r Resource) bool { return r.isEmpty() })
+}
+
+// isEmpty reports whether nothing is left of a resource.
+func (r *Resource) isEmpty() bool {
+	switch r.Type {
+	case Scalar:
+		return toMilli(r.Value) == 0
+	case Ranges:
+		return len(r.Ranges) == 0
+	case Set:
+		return len(r.Items) == 0
+	}
+	return false
 }
 
 func subtractScalar(from []Resource, take *Resource) {
@@ -34,6 +45,7 @@ func subtractScalar(from []Resource, take *Resource) {
 		if !sameKind(r, take) {
 			continue
 		}
+
 		have := toMilli(r.Value)
 		n := min(have, want)
 		want -= n
@@ -64,6 +76,7 @@ func cutRange(ranges []Range, t Range) []Range {
 			out = append(out, r)
 			continue
 		}
+
 		if t.Begin > r.Begin {
 			out = append(out, Range{r.Begin, t.Begin - 1})
 		}
@@ -87,13 +100,19 @@ func subtractSet(from []Resource, take *Resource) {
 
 // isExclusiveDisk reports whether r is a MOUNT disk or a persistent volume, which can only be used as a whole.
 func (r *Resource) isExclusiveDisk() bool {
-	return r.Disk != nil && (r.Disk.PersistenceID != "" || r.Disk.Source != nil && r.Disk.Source.Type == "MOUNT")
+	isMount := r.Disk != nil && r.Disk.Source != nil && r.Disk.Source.Type == "MOUNT"
+	return isMount || r.isVolume()
 }
 
 // sameKind reports whether a and b differ only in their amounts, so that Mesos would merge them.
 func sameKind(a, b *Resource) bool {
-	return a.Name == b.Name && a.Type == b.Type && a.ProviderID == b.ProviderID && a.Revocable == b.Revocable &&
-		a.Shared == b.Shared && sameReservations(a, b) && sameDisk(a.Disk, b.Disk)
+	if a.Name != b.Name || a.Type != b.Type || a.ProviderID != b.ProviderID {
+		return false
+	}
+	if a.Revocable != b.Revocable || a.Shared != b.Shared {
+		return false
+	}
+	return sameReservations(a, b) && sameDisk(a.Disk, b.Disk)
 }
 
 // sameReservations reports whether a and b have the same allocation role and reservation stack.
@@ -101,10 +120,11 @@ func sameReservations(a, b *Resource) bool {
 	if a.AllocationRole != b.AllocationRole || len(a.Reservations) != len(b.Reservations) {
 		return false
 	}
+
 	for i := range a.Reservations {
 		x, y := &a.Reservations[i], &b.Reservations[i]
-		if x.Role != y.Role || x.Dynamic != y.Dynamic || x.Principal != y.Principal ||
-			!slices.Equal(x.Labels, y.Labels) {
+		isSameOwner := x.Role == y.Role && x.Principal == y.Principal
+		if !isSameOwner || x.Dynamic != y.Dynamic || !slices.Equal(x.Labels, y.Labels) {
 			return false
 		}
 	}
@@ -118,10 +138,19 @@ func sameDisk(a, b *DiskInfo) bool {
 	if a == nil || b == nil || a.PersistenceID != b.PersistenceID {
 		return false
 	}
-	return a.Source == b.Source || a.Source != nil && b.Source != nil && a.Source.equal(b.Source)
+
+	if a.Source == b.Source {
+		return true
+	}
+	return a.Source != nil && b.Source != nil && a.Source.equal(b.Source)
 }
 
 func (s *DiskSource) equal(o *DiskSource) bool {
-	return s.Type == o.Type && s.Root == o.Root && s.ID == o.ID && s.Profile == o.Profile && s.Vendor == o.Vendor &&
-		(s.Metadata == nil) == (o.Metadata == nil) && slices.Equal(s.Metadata, o.Metadata)
+	isSameDevice := s.Type == o.Type && s.Root == o.Root && s.ID == o.ID
+	if !isSameDevice || s.Profile != o.Profile || s.Vendor != o.Vendor {
+		return false
+	}
+
+	// Mesos distinguishes absent metadata from an empty list.
+	return (s.Metadata == nil) == (o.Metadata == nil) && slices.Equal(s.Metadata, o.Metadata)
 }

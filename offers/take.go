@@ -17,6 +17,7 @@ func diskKind(r *Resource) diskType {
 	if r.Disk == nil || r.Disk.Source == nil {
 		return diskRoot
 	}
+
 	switch r.Disk.Source.Type {
 	case "PATH":
 		return diskPath
@@ -46,6 +47,7 @@ func (t *attempt) takeScalars(f *resourceFilter) consumedScalars {
 		if r.Type != Scalar || !f.accepts(r) {
 			continue
 		}
+
 		switch r.Name {
 		case "cpus":
 			p.cpus = takeFrom(p.cpus, r, &want.cpus)
@@ -67,6 +69,7 @@ func takeFrom(out []Resource, r *Resource, want *int64) []Resource {
 	if n <= 0 {
 		return out
 	}
+
 	*want -= n
 	piece := *r
 	piece.Value = fromMilli(n)
@@ -88,9 +91,11 @@ func splitKind(out []Resource, from *[]Resource, want int64) []Resource {
 		head := &(*from)[0]
 		have := toMilli(head.Value)
 		n := min(have, want)
+
 		piece := *head
 		piece.Value = fromMilli(n)
 		out = append(out, piece)
+
 		want -= n
 		if n == have {
 			*from = (*from)[1:]
