@@ -114,7 +114,7 @@ var placed = []mutation{
 	{"reuse a task id", "I4", "offers/match.go",
 		"Incarnation: t.inst.Incarnation + 1", "Incarnation: max(t.inst.Incarnation, 1)", []string{offers, machine, simulation}},
 	{"answer an offer twice", "I8", "offers/queue/match.go",
-		"Operations: held.ops})\n\t\tcase held.isTried", "Operations: held.ops})\n\t\t\tunused = append(unused, held)\n\t\tcase held.isTried", []string{machine, simulation}},
+		"q.planner.AddCall(held.engine, accept)", "q.planner.AddCall(held.engine, accept); unused = append(unused, held)", []string{machine, simulation}},
 	{"leave an offer without an answer", "I8", "offers/queue/match.go",
 		"\t\t\tunused = append(unused, held)\n", "\t\t\tunused = append(unused, held)[:len(unused)]\n", []string{machine, simulation}},
 	{"use an offer that was taken back", "F19", "leader/machine/connection.go",

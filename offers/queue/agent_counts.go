@@ -34,6 +34,7 @@ func (c *agentCounts) add(i *core.Instance, delta int32) {
 	if c.versionInfo.IsUpToDate(i.Version) {
 		n.upToDate += delta
 	}
+
 	c.total += int(delta)
 	if n.all == 0 {
 		delete(c.byAgent, i.Agent.ID)
@@ -46,15 +47,17 @@ func (c *agentCounts) add(i *core.Instance, delta int32) {
 // configuration.
 func (q *Queue) countsOf(id core.PathID) *agentCounts {
 	var info core.VersionInfo
-	if spec, exists := q.st.Spec(id); exists {
+	if spec, exists := q.state.Spec(id); exists {
 		info = spec.SpecVersionInfo()
 	}
+
 	c := q.agentCounts[id]
 	if c != nil && c.versionInfo.LastConfigChangeAt == info.LastConfigChangeAt {
 		return c
 	}
+
 	c = &agentCounts{versionInfo: info, byAgent: make(map[string]agentCount)}
-	for i := range q.st.InstancesOf(id) {
+	for i := range q.state.InstancesOf(id) {
 		if isCountedOnAgent(i) {
 			c.add(i, 1)
 		}
@@ -68,9 +71,10 @@ func (q *Queue) countsOf(id core.PathID) *agentCounts {
 func (q *Queue) updateAgentCounts(old, i *core.Instance) {
 	wasCounted := isCountedOnAgent(old)
 	isCounted := isCountedOnAgent(i)
-	if wasCounted && isCounted && old.Agent == i.Agent && old.Version == i.Version {
+	if wasCounted && isCounted && countsAlike(old, i) {
 		return
 	}
+
 	if isCounted && q.agentCounts[i.Spec] != nil {
 		q.agentCounts[i.Spec].add(i, 1)
 	}
@@ -79,6 +83,9 @@ func (q *Queue) updateAgentCounts(old, i *core.Instance) {
 		q.releaseAgentCounts(old.Spec)
 	}
 }
+
+// countsAlike reports whether two placed instances contribute to the same agentCount in the same way.
+func countsAlike(a, b *core.Instance) bool { return a.Agent == b.Agent && a.Version == b.Version }
 
 // releaseAgentCounts deletes the counts of a spec unless the spec is waiting or large.
 func (q *Queue) releaseAgentCounts(id core.PathID) {

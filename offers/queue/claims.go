@@ -55,6 +55,7 @@ func (q *Queue) unclaimed(held *heldOffer) []offers.Resource {
 	if q.services.Len() == 0 && len(held.claims.daemons) == 0 {
 		return held.free
 	}
+
 	if !held.claims.isCurrent {
 		q.updateClaims(held)
 	}
@@ -70,10 +71,12 @@ func (q *Queue) updateClaims(held *heldOffer) {
 		q.collectClaimants()
 	}
 	held.claims = offerClaims{daemons: held.claims.daemons, isCurrent: true}
+
 	now := q.planner.Now()
 	agent := held.offer.Agent.ID
 	expected := q.expectedFromRuns(agent)
 	free := held.free
+
 	claim := func(c claimant, count int) bool {
 		c.need.Instance = c.inst
 		claimed, fitsNow := offers.Claim(held.config, now, held.offer, free, c.need, expected, count)
@@ -85,18 +88,21 @@ func (q *Queue) updateClaims(held *heldOffer) {
 		}
 		return fitsNow
 	}
+
 	for _, c := range held.claims.daemons {
 		claim(c, 1)
 	}
 	for _, c := range q.claimants.delayed[agent] {
 		claim(c, 1)
 	}
+
 	for _, c := range q.claimants.anywhere {
 		if c.pending.removed || now < c.pending.claimUse.pausedUntil {
 			continue
 		}
-		count := q.st.Counts(c.inst.Spec).Waiting
-		if _, isDeploying := q.st.HolderOf(c.inst.Spec); isDeploying {
+
+		count := q.state.Counts(c.inst.Spec).Waiting
+		if _, isDeploying := q.state.HolderOf(c.inst.Spec); isDeploying {
 			count = 1 // A large deployment takes turns with the runs.
 		}
 		fitsNow := claim(c, count)
@@ -133,17 +139,27 @@ func (q *Queue) collectClaimants() {
 func (q *Queue) addClaimants(p *pendingSpec) {
 	examined := 0
 	var added []*offers.Need // one per version
-	for i := range q.st.WaitingOf(p.spec) {
+	for i := range q.state.WaitingOf(p.spec) {
 		examined++
-		if examined > maxCandidatesExamined || added != nil && !p.mixedVersions {
+		if examined > maxCandidatesExamined {
 			return
 		}
+		hasAllVersions := added != nil && !p.mixedVersions
+		if hasAllVersions {
+			return
+		}
+
 		need, isKnown := q.needFor(p, i)
-		if !isKnown || i.Reservation != nil || q.lacksSecrets(p, i, need) || q.lacksTarget(p.spec, need) {
+		if !isKnown || i.Reservation != nil {
 			continue
 		}
-		delay, _ := q.st.Delay(core.ConfigRefOf(need.Spec))
-		switch remaining := delay.Deadline() - q.planner.Now(); {
+		if q.lacksSecrets(p, i, need) || q.lacksTarget(p.spec, need) {
+			continue
+		}
+
+		delay, _ := q.state.Delay(core.ConfigRefOf(need.Spec))
+		remaining := delay.Deadline() - q.planner.Now()
+		switch {
 		case remaining <= 0 && !slices.Contains(added, need):
 			added = append(added, need)
 			q.claimants.anywhere = append(q.claimants.anywhere, claimant{p, i, need})

@@ -61,13 +61,16 @@ func (q *Queue) Classify() (done bool) {
 			q.assignClass(pending)
 		}
 	}
+
 	q.toClassify = slices.Delete(q.toClassify, 0, n)
 	return len(q.toClassify) == 0
 }
 
 func (q *Queue) assignClass(pending *pendingSpec) {
+	pending.nextInstance = nil
+	pending.nextNeed = nil
+
 	name := ""
-	pending.nextInstance, pending.nextNeed = nil, nil
 	if len(pending.roles) == 1 && !pending.mixedVersions {
 		inst, need, _ := q.nextCandidate(pending, pending.roles[0], nil, nil)
 		if !pending.ready { // the spec is held back by a launch delay
@@ -75,32 +78,45 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 		}
 		if need != nil {
 			name = need.Compiled.Class()
-			pending.nextInstance, pending.nextNeed = inst, need
+			pending.nextInstance = inst
+			pending.nextNeed = need
 		}
 	}
+
 	scored := offers.IsScored(pending.strategy)
 	if name == "" {
 		q.leaveClass(pending)
 		q.unclassed.Set(pending.spec, pending)
 		return
 	}
-	if class := pending.class; class != nil && class.name == name && class.role == pending.roles[0] && class.scored == scored {
+
+	role := pending.roles[0]
+	if class := pending.class; class != nil && class.is(role, name, scored) {
 		return
 	}
+
 	q.leaveClass(pending)
-	key := classKey(pending.roles[0], name, scored)
+	key := classKey(role, name, scored)
 	if pending.spec.IsRun() {
 		key += "\x00runs"
 	}
 	class, ok := q.classes.Get(key)
 	if !ok {
-		class = &schedulingClass{key: key, name: name, role: pending.roles[0], scored: scored, jobRuns: pending.spec.IsRun()}
+		class = &schedulingClass{key: key, name: name, role: role, scored: scored, jobRuns: pending.spec.IsRun()}
 		q.classes.Set(key, class)
 	}
+
 	class.members.Set(pending.rank, pending)
-	pending.class, pending.stats.Class = class, key
-	pending.stats.Base, pending.stats.Since = class.stats.OfferTally, class.rejections
+	pending.class = class
+	pending.stats.Class = key
+	pending.stats.Base = class.stats.OfferTally
+	pending.stats.Since = class.rejections
 	q.markStatsDirty(pending)
+}
+
+// is reports whether the class has the given role, requirements and kind of strategy.
+func (c *schedulingClass) is(role, name string, scored bool) bool {
+	return c.name == name && c.role == role && c.scored == scored
 }
 
 // leaveClass removes a spec from its class. The rejections that the class has counted since the spec joined it are
@@ -111,21 +127,28 @@ func (q *Queue) leaveClass(p *pendingSpec) {
 	if class == nil {
 		return
 	}
+
 	class.members.Delete(p.rank)
-	if class.rejections > p.stats.Since && !(class.jobRuns && p.removed) {
+
+	isFinishedRun := class.jobRuns && p.removed // The statistics of such a run can no longer be queried.
+	if class.rejections > p.stats.Since && !isFinishedRun {
 		p.stats.OfferTally = p.stats.Plus(class.stats.OfferTally, p.stats.Base)
 		for agent, o := range class.stats.LastOffers {
-			if _, known := p.stats.LastOffers[agent]; o.Number > p.stats.Since &&
-				(known || len(p.stats.LastOffers) < state.MaxLastOffers) {
-				p.stats.LastOffers[agent] = o
+			if o.Number > p.stats.Since {
+				storeLastOffer(p.stats.LastOffers, o, agent)
 			}
 		}
 	}
-	p.class, p.stats.Class, p.stats.Base, p.stats.Since = nil, "", state.OfferTally{}, 0
+
+	p.class = nil
+	p.stats.Class = ""
+	p.stats.Base = state.OfferTally{}
+	p.stats.Since = 0
 	q.markStatsDirty(p)
+
 	if class.members.Len() == 0 {
 		q.classes.Delete(class.key)
-		q.st.SetClassStats(class.key, nil)
+		q.state.SetClassStats(class.key, nil)
 	}
 }
 
@@ -141,12 +164,21 @@ func (d *pendingSpec) classOf(need *offers.Need, role string) *schedulingClass {
 func (q *Queue) rejectForClass(class *schedulingClass, held *heldOffer, rej *rejection) {
 	class.rejections++
 	tallyOffer(&class.stats.OfferTally, q.planner.Now(), rej)
+
 	if class.stats.LastOffers == nil {
 		class.stats.LastOffers = make(map[string]state.LastOffer)
 	}
-	storeLastOffer(class.stats.LastOffers, state.LastOffer{Offer: held.remainder(), Reasons: rej.reasons, At: q.planner.Now(),
-		Number: class.rejections, ClaimedBy: held.claims.spec}, held.offer.Agent.ID)
-	class.dirty, q.dirty = true, true
+	last := state.LastOffer{
+		Offer:     held.remainder(),
+		Reasons:   rej.reasons,
+		At:        q.planner.Now(),
+		Number:    class.rejections,
+		ClaimedBy: held.claims.spec,
+	}
+	storeLastOffer(class.stats.LastOffers, last, held.offer.Agent.ID)
+
+	class.dirty = true
+	q.dirty = true
 }
 
 // unclassedAfter returns the next unclassed spec after the given ID, or nil.
@@ -182,7 +214,10 @@ type turnHeap []turn
 
 func (t turnHeap) Len() int { return len(t) }
 func (t turnHeap) Less(i, j int) bool {
-	return t[i].round < t[j].round || t[i].round == t[j].round && t[i].spec < t[j].spec
+	if t[i].round != t[j].round {
+		return t[i].round < t[j].round
+	}
+	return t[i].spec < t[j].spec
 }
 func (t turnHeap) Swap(i, j int) { t[i], t[j] = t[j], t[i] }
 func (t *turnHeap) Push(x any)   { *t = append(*t, x.(turn)) }
@@ -190,8 +225,9 @@ func (t *turnHeap) Pop() any     { return t.popLast() }
 
 // popFirst removes the first element.
 func (t *turnHeap) popFirst() {
-	if n := t.popLast(); len(*t) > 0 {
-		(*t)[0] = n
+	last := t.popLast()
+	if len(*t) > 0 {
+		(*t)[0] = last
 		heap.Fix(t, 0)
 	}
 }
@@ -210,6 +246,7 @@ func (t *turn) advance() bool {
 		}
 		t.spec = ""
 	}
+
 	id, d := nextEntry(&t.class.members, t.spec)
 	if d == nil {
 		t.round++
@@ -232,6 +269,7 @@ func (q *Queue) roundRobin(role string, includeScored bool) turnHeap {
 		}
 		return true
 	})
+
 	q.unclassed.Scan(func(_ core.PathID, pending *pendingSpec) bool {
 		if slices.Contains(pending.roles, role) && (includeScored || !offers.IsScored(pending.strategy)) {
 			t = q.appendTurn(t, turn{single: pending})
@@ -245,11 +283,13 @@ func (q *Queue) roundRobin(role string, includeScored bool) turnHeap {
 // appendTurn appends the next turn of the class or spec of a turn. It appends nothing for an empty class.
 func (q *Queue) appendTurn(turns turnHeap, of turn) turnHeap {
 	if of.class != nil {
-		if next := (turn{spec: q.lastServed, class: of.class}); next.advance() {
+		next := turn{spec: q.lastServed, class: of.class}
+		if next.advance() {
 			return append(turns, next)
 		}
 		return turns
 	}
+
 	next := turn{spec: of.single.spec, single: of.single}
 	if next.spec <= q.lastServed {
 		next.round = 1
@@ -263,6 +303,7 @@ func (q *Queue) offerToAll(held *heldOffer, includeScored bool) {
 	if held.cleanupOnly || q.ready == 0 {
 		return
 	}
+
 	q.Classify()
 	q.offerInTurns(held, q.roundRobin(held.offer.Role, includeScored))
 }
@@ -270,26 +311,42 @@ func (q *Queue) offerToAll(held *heldOffer, includeScored bool) {
 // offerInTurns matches one offer against the candidates in turn. It adds the candidates that could still use the offer
 // but prefer other agents to held.skippedBy.
 func (q *Queue) offerInTurns(held *heldOffer, candidates turnHeap) {
-	for heap.Init(&candidates); len(candidates) > 0 && q.canAddOperation(held); q.Classify() {
+	heap.Init(&candidates)
+
+	// A launch may change the class of its spec, so the specs are classified again after every turn.
+	for ; len(candidates) > 0 && q.canAddOperation(held); q.Classify() {
 		t := &candidates[0]
 		skips := q.pass.skips
-		keep := false
+
+		var keep bool
 		if t.class != nil {
 			keep = q.offerToClass(t, held)
-		} else if keep = !t.single.removed && q.tryLaunch(t.single, held, true); keep {
-			q.lastServed = t.spec
-			t.round++
+		} else {
+			keep = q.offerToSingle(t, held)
 		}
+
 		t.hasSkipped = t.hasSkipped || q.pass.skips > skips
 		if keep {
 			heap.Fix(&candidates, 0)
 			continue
 		}
+
 		if t.hasSkipped && held.rejectionFor(t.class) == nil {
 			held.skippedBy = append(held.skippedBy, *t)
 		}
 		candidates.popFirst()
 	}
+}
+
+// offerToSingle matches the offer against an unclassed spec, and reports whether it launched an instance.
+func (q *Queue) offerToSingle(t *turn, held *heldOffer) bool {
+	if t.single.removed || !q.tryLaunch(t.single, held, true) {
+		return false
+	}
+
+	q.lastServed = t.spec
+	t.round++
+	return true
 }
 
 // offerToClass matches the offer against the next member of a class. It returns false if no member can use the offer's
@@ -300,22 +357,26 @@ func (q *Queue) offerToClass(t *turn, held *heldOffer) bool {
 		q.rejectForClass(class, held, rej)
 		return false
 	}
-	pending, ok := class.members.Get(t.spec)
-	switch {
-	case ok && q.tryLaunch(pending, held, false):
+
+	pending, isMember := class.members.Get(t.spec)
+	if !isMember {
+		return t.advance()
+	}
+
+	if q.tryLaunch(pending, held, false) {
 		q.lastServed = t.spec
 		t.rejected = 0
-	case !ok:
-	default:
-		if rej := held.rejectionFor(class); rej != nil {
-			q.rejectForClass(class, held, rej)
-			return false
-		}
-		if t.rejected++; t.rejected >= class.members.Len() {
-			return false
-		}
+		return t.advance()
 	}
-	return t.advance()
+
+	if rej := held.rejectionFor(class); rej != nil {
+		q.rejectForClass(class, held, rej)
+		return false
+	}
+
+	// The member passed over the offer for a reason of its own, so the other members still get their turns.
+	t.rejected++
+	return t.rejected < class.members.Len() && t.advance()
 }
 
 // firstRunRank sorts after all spec IDs.
@@ -327,12 +388,15 @@ func (q *Queue) rank(id core.PathID) core.PathID {
 	if !id.IsRun() {
 		return id
 	}
-	priority, since := 1, q.planner.Now()
-	if r, ok := q.st.LiveRun(id); ok {
-		if j, _ := q.st.TaskOf(r); j != nil && j.HighPriority {
+
+	priority := 1
+	since := q.planner.Now()
+	if r, ok := q.state.LiveRun(id); ok {
+		if j, _ := q.state.TaskOf(r); j != nil && j.HighPriority {
 			priority = 0
 		}
 		since = max(r.CreatedAt, r.RetryAt)
 	}
+
 	return core.PathID(fmt.Sprintf("%s%d%016d%s", firstRunRank, priority, since, id))
 }

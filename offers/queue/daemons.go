@@ -79,14 +79,21 @@ func (q *Queue) AddDaemon(id core.PathID) {
 		d.target = nil
 		return
 	}
+
 	if pending, ok := q.waiting.Get(id); ok {
 		q.remove(pending)
 	}
 	q.DropStats(id)
-	d := &daemon{id: id, needs: make(map[core.Timestamp]*offers.Need), byAgent: make(map[string][]core.InstanceID),
-		launching: make(map[core.InstanceID]bool), delayedUntil: make(map[core.InstanceID]core.Timestamp)}
+
+	d := &daemon{
+		id:           id,
+		needs:        make(map[core.Timestamp]*offers.Need),
+		byAgent:      make(map[string][]core.InstanceID),
+		launching:    make(map[core.InstanceID]bool),
+		delayedUntil: make(map[core.InstanceID]core.Timestamp),
+	}
 	q.daemons.Set(id, d)
-	for i := range q.st.InstancesOf(id) {
+	for i := range q.state.InstancesOf(id) {
 		q.updateDaemonInstance(d, i)
 	}
 }
@@ -96,8 +103,8 @@ func (q *Queue) RemoveDaemon(id core.PathID) {
 	if _, existed := q.daemons.Delete(id); !existed {
 		return
 	}
-	for i := range q.st.WaitingOf(id) {
-		q.st.DropDaemonMisfit(i.ID)
+	for i := range q.state.WaitingOf(id) {
+		q.state.DropDaemonMisfit(i.ID)
 		q.updateWaiting(nil, i)
 	}
 }
@@ -116,7 +123,8 @@ func (q *Queue) SetDaemonTarget(id core.PathID, target core.RunSpec) {
 // on a newly discovered agent also waits for Planner.RequestUnknownTasks, because the agent may still run an old task.
 func (q *Queue) DelayDaemons(notBefore, checkUntil core.Timestamp) {
 	for _, d := range ordered.Values(&q.daemons) {
-		d.notBefore, d.checkUntil = notBefore, checkUntil
+		d.notBefore = notBefore
+		d.checkUntil = checkUntil
 	}
 }
 
@@ -131,7 +139,8 @@ func (q *Queue) CheckNewAgents(id core.PathID, until core.Timestamp) {
 // HasDaemonFor reports whether a daemon needs the offers of a role, to launch instances or to discover new agents.
 func (q *Queue) HasDaemonFor(role string) (found bool) {
 	q.daemons.Scan(func(_ core.PathID, d *daemon) bool {
-		found = d.target != nil && d.target.SpecRole() == role || slices.Contains(d.roles, role)
+		discoversAgents := d.target != nil && d.target.SpecRole() == role
+		found = discoversAgents || slices.Contains(d.roles, role)
 		return !found
 	})
 	return found
@@ -161,20 +170,24 @@ func (q *Queue) updateDaemonInstance(d *daemon, i *core.Instance) {
 	if i.Agent == nil {
 		return // The instance was created before the app became a daemon, and is about to be removed.
 	}
+
 	if i.IsLaunched() && q.planner.SharesAgent(i) {
 		d.forgetAgentOf(i)
 	} else if ids := d.byAgent[i.Agent.ID]; !slices.Contains(ids, i.ID) {
 		d.byAgent[i.Agent.ID] = append(ids, i.ID)
 	}
+
 	q.setLaunching(d, i.ID, i.Condition.IsLaunching())
 	if !i.IsScheduled() {
 		q.stopWaiting(d, i.ID)
 		return
 	}
+
 	if !slices.Contains(d.roles, i.Role) {
 		d.roles = append(d.roles, i.Role)
 	}
-	if _, wasWaiting := d.waiting.Set(i.ID, q.planner.Now()); !wasWaiting && len(i.Tasks) > 0 {
+	_, wasWaiting := d.waiting.Set(i.ID, q.planner.Now())
+	if !wasWaiting && len(i.Tasks) > 0 {
 		q.reviveDaemon(d)
 	}
 }
@@ -184,6 +197,7 @@ func (q *Queue) removeDaemonInstance(d *daemon, i *core.Instance) {
 	if i.Agent == nil {
 		return
 	}
+
 	d.forgetAgentOf(i)
 	q.setLaunching(d, i.ID, false)
 	q.stopWaiting(d, i.ID)
@@ -217,7 +231,8 @@ func (q *Queue) stopWaiting(d *daemon, id core.InstanceID) {
 	if _, wasWaiting := d.waiting.Delete(id); !wasWaiting {
 		return
 	}
-	q.st.DropDaemonMisfit(id)
+
+	q.state.DropDaemonMisfit(id)
 	delete(d.delayedUntil, id)
 	if d.waiting.Len() == 0 {
 		d.roles = nil
@@ -229,8 +244,12 @@ func (q *Queue) stopWaiting(d *daemon, id core.InstanceID) {
 func (q *Queue) daemonInstanceOn(d *daemon, agentID string) (waiting *core.Instance, isOccupied bool) {
 	_, isOccupied = d.strays.Get(agentID)
 	for _, id := range d.byAgent[agentID] {
-		switch i, ok := q.st.Instance(id); {
-		case !ok:
+		i, ok := q.state.Instance(id)
+		if !ok {
+			continue
+		}
+
+		switch {
 		case i.IsScheduled():
 			waiting = i
 		case i.IsLaunched():
@@ -246,6 +265,7 @@ func (q *Queue) IsAgentVacant(id core.PathID, agentID string) bool {
 	if !ok {
 		return false
 	}
+
 	waiting, isOccupied := q.daemonInstanceOn(d, agentID)
 	return waiting == nil && !isOccupied
 }
@@ -257,9 +277,15 @@ func (q *Queue) SetStrayTask(id core.PathID, task StrayTask, isStray bool) {
 	if !ok {
 		return
 	}
+
 	tasks, _ := d.strays.Get(task.AgentID)
-	switch n := slices.Index(tasks, task); {
-	case isStray == (n >= 0):
+	n := slices.Index(tasks, task)
+	wasStray := n >= 0
+	if isStray == wasStray {
+		return
+	}
+
+	switch {
 	case isStray:
 		d.strays.Set(task.AgentID, append(tasks, task))
 	case len(tasks) > 1:
@@ -289,6 +315,7 @@ func (q *Queue) ExpireDaemonAgents(expectsOffers func(*core.Instance) bool) {
 		if i.Condition.IsLost() && seenAt <= i.QueuedAt { // The task probably disappeared together with its agent.
 			timeout = agentSilenceMs
 		}
+
 		if _, isOccupied := q.daemonInstanceOn(d, i.Agent.ID); isOccupied || !expectsOffers(i) {
 			d.waiting.Set(i.ID, now)
 		} else if now >= seenAt+timeout && q.batchLimit.HasCapacity() {
@@ -303,7 +330,7 @@ func (q *Queue) waitingDaemonInstances() iter.Seq2[*daemon, *core.Instance] {
 	return func(yield func(*daemon, *core.Instance) bool) {
 		for _, d := range ordered.Values(&q.daemons) {
 			for _, id := range ordered.Keys(&d.waiting) {
-				if i, ok := q.st.Instance(id); ok && i.Agent != nil && !yield(d, i) {
+				if i, ok := q.state.Instance(id); ok && i.Agent != nil && !yield(d, i) {
 					return
 				}
 			}
@@ -318,14 +345,19 @@ func (q *Queue) recordMisfit(need *offers.Need, held *heldOffer, reasons []offer
 	for _, s := range offers.Shortfalls(held.config, held.offer, held.free, need) {
 		*misfit.Lacks.Field(scalarNames[s.Reason]) = s.Amount
 	}
-	if previous, isKnown := q.st.DaemonMisfit(i.ID); isKnown {
+
+	if previous, isKnown := q.state.DaemonMisfit(i.ID); isKnown {
 		misfit.Since = previous.Since
 	} else {
 		q.planner.Reconsider(i.Spec)
 	}
-	q.st.SetDaemonMisfit(i.ID, misfit)
+	q.state.SetDaemonMisfit(i.ID, misfit)
 }
 
 // scalarNames maps the reason of an offers.Shortfall to the name of its resource.
-var scalarNames = map[offers.Reason]string{offers.InsufficientCpus: "cpus", offers.InsufficientMemory: "mem",
-	offers.InsufficientDisk: "disk", offers.InsufficientGpus: "gpus"}
+var scalarNames = map[offers.Reason]string{
+	offers.InsufficientCpus:   "cpus",
+	offers.InsufficientMemory: "mem",
+	offers.InsufficientDisk:   "disk",
+	offers.InsufficientGpus:   "gpus",
+}

@@ -49,10 +49,12 @@ func (q *Queue) matchDaemon(d *daemon, held *heldOffer) (isSatisfied bool) {
 	default:
 		d.waiting.Set(inst.ID, q.planner.Now())
 	}
+
 	need, ok := q.daemonNeed(d, inst)
 	if !ok {
 		return false
 	}
+
 	if held.offer.Role != "" && held.offer.Role != inst.Role {
 		q.withholdForDaemon(d, need, held)
 		return true
@@ -70,13 +72,16 @@ func (q *Queue) matchDaemon(d *daemon, held *heldOffer) (isSatisfied bool) {
 func (q *Queue) launchDaemon(d *daemon, need *offers.Need, held *heldOffer, isNew bool) (isSatisfied bool) {
 	inst := need.Instance
 	res := q.tryDaemon(d, need, held, held.offer)
-	if slices.ContainsFunc(res.Reasons, func(r offers.Reason) bool { return slices.Contains(exclusionReasons, r) }) {
+
+	isExclusion := func(r offers.Reason) bool { return slices.Contains(exclusionReasons, r) }
+	if slices.ContainsFunc(res.Reasons, isExclusion) {
 		if !isNew {
-			q.st.DropDaemonMisfit(inst.ID)
+			q.state.DropDaemonMisfit(inst.ID)
 			q.planner.DropWaiting(inst)
 		}
 		return isNew
 	}
+
 	if isNew {
 		q.planner.AddWaiting(inst)
 		q.planner.Reconsider(d.id) // Another agent can raise the allowance of an upgrade.
@@ -84,16 +89,19 @@ func (q *Queue) launchDaemon(d *daemon, need *offers.Need, held *heldOffer, isNe
 			d.delayedUntil[inst.ID] = q.planner.RequestUnknownTasks(inst)
 		}
 	}
+
 	if len(res.Operations) == 0 {
 		q.recordMisfit(need, held, res.Reasons)
 		held.claims.daemons = append(held.claims.daemons, claimant{inst: inst, need: need})
 		return false
 	}
-	q.st.DropDaemonMisfit(inst.ID)
+
+	q.state.DropDaemonMisfit(inst.ID)
 	held.free = offers.Subtract(held.free, res.Consumed)
 	if !q.mayLaunchDaemon(d, need, held) || !q.hasDaemonSecrets(need) {
 		return false
 	}
+
 	held.ops = append(held.ops, res.Operations...)
 	q.tokens = max(0, q.tokens-1)
 	q.planner.Place(inst, held.offer, res)
@@ -114,10 +122,12 @@ func (q *Queue) daemonNeed(d *daemon, inst *core.Instance) (*offers.Need, bool) 
 		need.Target, _ = core.TargetOf(spec)
 		d.needs[inst.Version] = need
 	}
+
 	if need.Target != "" {
 		need.TargetTask = q.planner.ChooseTargetTask(d.id, need.Target)
 	}
-	need.Instance, need.EnforceRole = inst, q.enforcesRole(d.id)
+	need.Instance = inst
+	need.EnforceRole = q.enforcesRole(d.id)
 	return need, true
 }
 
@@ -125,16 +135,23 @@ func (q *Queue) daemonNeed(d *daemon, inst *core.Instance) (*offers.Need, bool) 
 // only to an instance that has run before, so that failures on one agent do not delay the daemon's first launch on
 // other agents.
 func (q *Queue) mayLaunchDaemon(d *daemon, need *offers.Need, held *heldOffer) bool {
-	switch notBefore := max(d.notBefore, d.delayedUntil[need.Instance.ID]); {
-	case q.planner.Now() < notBefore:
+	notBefore := max(d.notBefore, d.delayedUntil[need.Instance.ID])
+	if q.planner.Now() < notBefore {
 		q.planner.RequestOffersAt(d.id, notBefore)
 		return false
-	case len(need.Instance.Tasks) > 0 && q.isSpecDelayed(need.Spec), need.Target != "" && need.TargetTask == nil:
+	}
+
+	isBackingOff := len(need.Instance.Tasks) > 0 && q.isSpecDelayed(need.Spec)
+	lacksTarget := need.Target != "" && need.TargetTask == nil
+	if isBackingOff || lacksTarget {
 		return false
-	case q.cfg.DaemonLaunches > 0 && len(d.launching) >= q.cfg.DaemonLaunches:
+	}
+
+	if q.cfg.DaemonLaunches > 0 && len(d.launching) >= q.cfg.DaemonLaunches {
 		d.isThrottled = true
 		return false
 	}
+
 	return len(held.ops) < q.cfg.Offers.MaxInstancesPerOffer && q.hasToken()
 }
 
@@ -149,6 +166,7 @@ func (q *Queue) withholdForDaemon(d *daemon, need *offers.Need, held *heldOffer)
 	if q.ready == 0 {
 		return
 	}
+
 	anyRole := *held.offer
 	anyRole.Role = ""
 	if res := q.tryDaemon(d, need, held, &anyRole); len(res.Operations) > 0 {
@@ -160,9 +178,11 @@ func (q *Queue) withholdForDaemon(d *daemon, need *offers.Need, held *heldOffer)
 func (q *Queue) tryDaemon(d *daemon, need *offers.Need, held *heldOffer, offer *offers.Offer) offers.Match {
 	undrained := *offer
 	undrained.Drained = false
+
 	now := q.planner.Now()
 	res := offers.TryMatch(held.config, now, q.rnd, &undrained, held.free, need)
 	q.batchLimit.Spend(need.Compiled.TakeCost())
+
 	if res.Problem != "" && now >= d.warnedAt+warnIntervalMs {
 		d.warnedAt = now
 		q.planner.Warn(d.id, "failed to match an offer from agent %s: %s", offer.Agent.Host, res.Problem)
@@ -186,6 +206,7 @@ func (q *Queue) declineIdle(unused []*heldOffer) (others []*heldOffer) {
 			others = append(others, held)
 		}
 	}
+
 	q.decline(idle, new(max(idleDeclineSeconds, float64(q.cfg.DeclineMs)/1000)))
 	return others
 }

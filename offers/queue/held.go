@@ -58,7 +58,9 @@ func (h *heldOffer) reject(class *schedulingClass, rej *rejection) {
 	if class == nil {
 		return
 	}
-	class.rejection, class.rejectedOffer = rej, h.number
+
+	class.rejection = rej
+	class.rejectedOffer = h.number
 	if class.scored {
 		if h.rejections == nil {
 			h.rejections = make(map[*schedulingClass]*rejection)
@@ -74,10 +76,10 @@ func (q *Queue) Hold(engine core.Engine, config *offers.Config, o *offers.Offer)
 		q.planner.AddCall(engine, offers.Decline{OfferIDs: []string{o.ID}})
 		return
 	}
+
 	q.rememberAgent(o)
 	q.lastOfferNumber++
-	q.held = append(q.held, &heldOffer{engine: engine, config: config, offer: o, number: q.lastOfferNumber,
-		free: o.Resources})
+	q.held = append(q.held, &heldOffer{engine: engine, config: config, offer: o, number: q.lastOfferNumber, free: o.Resources})
 }
 
 // Held iterates over the offers of an engine that have been neither accepted nor declined, oldest first.
@@ -127,13 +129,15 @@ func (q *Queue) DeclineExpired() {
 		}
 		return isExpired
 	})
+
 	q.decline(expired, nil)
 }
 
 // decline declines offers with one call per engine. It overwrites the slice that is passed in.
 func (q *Queue) decline(list []*heldOffer, seconds *float64) {
 	for len(list) > 0 {
-		engine, others := list[0].engine, list[:0]
+		engine := list[0].engine
+		others := list[:0]
 		var ids []string
 		for _, held := range list {
 			if held.engine == engine {
@@ -142,6 +146,7 @@ func (q *Queue) decline(list []*heldOffer, seconds *float64) {
 				others = append(others, held)
 			}
 		}
+
 		q.planner.AddCall(engine, offers.Decline{OfferIDs: ids, RefuseSeconds: seconds})
 		list = others
 	}

@@ -21,12 +21,14 @@ func (q *Queue) Match() {
 	if len(q.held) > 0 && !q.Classify() {
 		return
 	}
+
 	scoringDone := true
 	if len(q.held) > 0 {
 		if scored, hasUnscored := q.specsWithStrategy(); len(scored) > 0 {
 			scoringDone = q.placeScored(scored, hasUnscored)
 		}
 	}
+
 	q.tryHeldOffers(scoringDone)
 	q.answerHeldOffers()
 	q.claimants = claimants{}
@@ -37,13 +39,18 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 	list := q.unskippedFirst()
 	isComplete := true
 	examined := 0
+
 	q.beginPass(false)
 	for n, held := range list {
 		held.isTried = false
-		if !scoringDone && len(held.ops) == 0 || examined == offersPerBatch || !q.batchLimit.HasCapacity() {
+
+		// An offer without launches stays held until the specs with a strategy have chosen.
+		awaitsScoring := !scoringDone && len(held.ops) == 0
+		if awaitsScoring || examined == offersPerBatch || !q.batchLimit.HasCapacity() {
 			isComplete = false
 			continue
 		}
+
 		if len(held.skippedBy) == 0 {
 			examined++
 		}
@@ -53,11 +60,13 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 		q.offerToAll(held, scoringDone)
 		held.isTried = q.batchLimit.HasCapacity()
 	}
+
 	if isComplete {
 		q.retrySkippedOffers(list)
 	} else if examined == offersPerBatch {
 		q.batchLimit.RequestNextBatch()
 	}
+
 	q.pass.remaining = nil
 	clear(list)
 }
@@ -67,21 +76,24 @@ func (q *Queue) answerHeldOffers() {
 	var unused, claimed []*heldOffer
 	kept := q.held[:0]
 	for _, held := range q.held {
+		isUnusable := held.isTried && len(held.skippedBy) == 0
 		switch {
 		case len(held.ops) > 0:
-			q.planner.AddCall(held.engine, offers.Accept{OfferIDs: []string{held.offer.ID}, AgentID: held.offer.Agent.ID,
-				Operations: held.ops})
-		case held.isTried && len(held.skippedBy) == 0 && held.claims.spec != "":
+			accept := offers.Accept{OfferIDs: []string{held.offer.ID}, AgentID: held.offer.Agent.ID, Operations: held.ops}
+			q.planner.AddCall(held.engine, accept)
+		case isUnusable && held.claims.spec != "":
 			claimed = append(claimed, held)
-		case held.isTried && len(held.skippedBy) == 0:
+		case isUnusable:
 			unused = append(unused, held)
 		default:
 			held.hasAllDaemons = false
 			kept = append(kept, held)
 		}
 	}
+
 	clear(q.held[len(kept):])
 	q.held = kept
+
 	if len(claimed) > 0 {
 		q.decline(claimed, new(claimedDeclineSeconds))
 	}
@@ -102,10 +114,13 @@ func (q *Queue) matchReservations(held *heldOffer) {
 		return
 	}
 	held.reservationsDone = true
-	if held.reservationIDs, held.ops = q.planner.Reservations(held.offer); len(held.ops) > 0 {
+
+	held.reservationIDs, held.ops = q.planner.Reservations(held.offer)
+	if len(held.ops) > 0 {
 		held.cleanupOnly = true
 		return
 	}
+
 	if q.daemons.Len() > 0 {
 		q.matchDaemons(held)
 	}
@@ -121,18 +136,25 @@ func (q *Queue) canAddOperation(held *heldOffer) bool {
 func (q *Queue) launchReserved(held *heldOffer) {
 	for _, id := range held.reservationIDs {
 		inst, ok := q.planner.ReservationOwner(held.offer, id)
-		if !ok || inst.Reservation == nil || !inst.IsScheduled() || !q.canAddOperation(held) ||
-			held.offer.Role != "" && inst.Role != held.offer.Role {
+		awaitsReservation := ok && inst.Reservation != nil && inst.IsScheduled()
+		if !awaitsReservation || !q.canAddOperation(held) {
 			continue
 		}
+		if held.offer.Role != "" && inst.Role != held.offer.Role {
+			continue
+		}
+
 		pending, ok := q.waiting.Get(inst.Spec)
 		if !ok {
 			continue
 		}
-		if n, ok := q.needFor(pending, inst); ok && !q.isSpecDelayed(n.Spec) && !q.lacksSecrets(pending, inst, n) {
-			if rej, _ := q.match(pending, inst, n, held); rej != nil {
-				q.recordRejectedOffer(pending, held, rej)
-			}
+		need, ok := q.needFor(pending, inst)
+		if !ok || q.isSpecDelayed(need.Spec) || q.lacksSecrets(pending, inst, need) {
+			continue
+		}
+
+		if rej, _ := q.match(pending, inst, need, held); rej != nil {
+			q.recordRejectedOffer(pending, held, rej)
 		}
 	}
 }
@@ -143,16 +165,17 @@ var noReservation = rejectionOf([]offers.Reason{offers.NoCorrespondingReservatio
 // instance was launched. If the waiting instances have different versions, it tries one instance per version until one
 // fits. If the recordRejection argument is true, a rejection is added to the spec's statistics.
 func (q *Queue) tryLaunch(p *pendingSpec, held *heldOffer, recordRejection bool) bool {
-	if p.class != nil && p.classified && p.nextInstance != nil && p.class.role == held.offer.Role &&
-		p.nextInstance.Reservation == nil {
+	if p.knowsNextInstance(held.offer.Role) {
 		rej, fits := q.match(p, p.nextInstance, p.nextNeed, held)
 		if recordRejection && rej != nil {
 			q.recordRejectedOffer(p, held, rej)
 		}
 		return fits
 	}
+
 	var firstRej *rejection
-	for tried := []core.Timestamp(nil); ; {
+	var tried []core.Timestamp
+	for {
 		inst, need, awaitsReservation := q.nextCandidate(p, held.offer.Role, held, tried)
 		if inst == nil {
 			if firstRej == nil && awaitsReservation {
@@ -160,10 +183,12 @@ func (q *Queue) tryLaunch(p *pendingSpec, held *heldOffer, recordRejection bool)
 			}
 			break
 		}
+
 		rej, fits := q.match(p, inst, need, held)
 		if fits {
 			return true
 		}
+
 		if firstRej == nil {
 			firstRej = rej
 		}
@@ -172,10 +197,21 @@ func (q *Queue) tryLaunch(p *pendingSpec, held *heldOffer, recordRejection bool)
 		}
 		tried = append(tried, inst.Version)
 	}
+
 	if recordRejection && firstRej != nil {
 		q.recordRejectedOffer(p, held, firstRej)
 	}
 	return false
+}
+
+// knowsNextInstance reports whether the classification has already selected the instance to try on an offer for the role.
+func (d *pendingSpec) knowsNextInstance(role string) bool {
+	if d.class == nil || !d.classified || d.nextInstance == nil {
+		return false
+	}
+
+	// Among instances with reservations, the choice depends on the offer.
+	return d.class.role == role && d.nextInstance.Reservation == nil
 }
 
 // match matches one instance against an offer and launches the instance if it fits. It returns nil and false if the
@@ -185,31 +221,40 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 	if q.lacksTarget(p.spec, need) {
 		return nil, false
 	}
+
 	class := p.classOf(need, held.offer.Role)
 	if known := held.rejectionFor(class); known != nil {
 		return known, false
 	}
-	if q.shouldAvoidAgent(inst, need, held.offer.Agent) || q.awaitsUnusedValue(p, inst, need, held.offer.Agent) ||
-		q.prefersOtherAgent(p, inst, need, held) {
+
+	awaitsBetterAgent := q.shouldAvoidAgent(inst, need, held.offer.Agent) ||
+		q.awaitsUnusedValue(p, inst, need, held.offer.Agent) ||
+		q.prefersOtherAgent(p, inst, need, held)
+	if awaitsBetterAgent {
 		return nil, false
 	}
+
 	free := held.free
 	isRun := p.template != nil
 	if isRun {
 		free = q.unclaimed(held)
 	}
+
 	need.Instance = inst
 	res := offers.TryMatch(held.config, q.planner.Now(), q.rnd, held.offer, free, need)
 	q.batchLimit.Spend(need.Compiled.TakeCost())
+
 	if res.Problem != "" && q.planner.Now() >= p.warnedAt+warnIntervalMs {
 		p.warnedAt = q.planner.Now()
 		q.planner.Warn(p.spec, "failed to match an offer from agent %s: %s", held.offer.Agent.Host, res.Problem)
 	}
+
 	if len(res.Operations) == 0 {
 		reasons := rejectionOf(res.Reasons)
 		held.reject(class, reasons)
 		return reasons, false
 	}
+
 	q.markStatsDirty(p)
 	if !isRun {
 		p.claimUse = claimUse{}
@@ -217,6 +262,7 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 	}
 	p.stats.Processed++
 	p.stats.LastUsed = q.planner.Now()
+
 	held.ops = append(held.ops, res.Operations...)
 	held.free = offers.Subtract(held.free, res.Consumed)
 	q.tokens = max(0, q.tokens-1)

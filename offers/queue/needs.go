@@ -22,15 +22,18 @@ const maxCandidatesExamined = 256 // maximum number of a spec's waiting instance
 // for offers that contain their reservations.
 func (q *Queue) nextCandidate(p *pendingSpec, role string, held *heldOffer, skip []core.Timestamp) (inst *core.Instance,
 	need *offers.Need, awaitsReservation bool) {
-	examined, delayed, anyUndelayed := 0, false, false
-	for i := range q.st.WaitingOf(p.spec) {
-		if examined++; examined > maxCandidatesExamined {
+	examined := 0
+	var delayed, anyUndelayed bool
+	for i := range q.state.WaitingOf(p.spec) {
+		examined++
+		if examined > maxCandidatesExamined {
 			return inst, need, awaitsReservation
 		}
 		if i.Role != role || slices.Contains(skip, i.Version) {
 			anyUndelayed = true
 			continue
 		}
+
 		n, ok := q.needFor(p, i)
 		if !ok {
 			continue
@@ -39,9 +42,15 @@ func (q *Queue) nextCandidate(p *pendingSpec, role string, held *heldOffer, skip
 			delayed = true
 			continue
 		}
-		if held == nil || i.Reservation == nil && !n.Spec.IsResident() {
+
+		if held == nil {
 			return i, n, false
 		}
+		fitsAnyOffer := i.Reservation == nil && !n.Spec.IsResident()
+		if fitsAnyOffer {
+			return i, n, false
+		}
+
 		anyUndelayed = true
 		switch {
 		case i.Reservation == nil:
@@ -54,6 +63,7 @@ func (q *Queue) nextCandidate(p *pendingSpec, role string, held *heldOffer, skip
 			awaitsReservation = true
 		}
 	}
+
 	// Offers are requested again when the delay expires, or when the missing secret or target task becomes available.
 	if delayed && !anyUndelayed {
 		q.markDelayed(p)
@@ -65,24 +75,30 @@ func (q *Queue) nextCandidate(p *pendingSpec, role string, held *heldOffer, skip
 func (q *Queue) needFor(pending *pendingSpec, inst *core.Instance) (*offers.Need, bool) {
 	n, ok := pending.needs[inst.Version]
 	if !ok {
-		if n, ok = q.newNeed(pending, inst); !ok {
+		n, ok = q.newNeed(pending, inst)
+		if !ok {
 			return nil, false
 		}
+
 		spec := n.Spec
 		q.batchLimit.Spend(n.Compiled.TakeCost())
 		pending.needs[inst.Version] = n
-		pending.strategy, pending.scoredUpTo = q.strategyOf(pending.spec), 0
+
+		pending.strategy = q.strategyOf(pending.spec)
+		pending.scoredUpTo = 0
 		if pending.spec.IsRun() {
 			pending.strategy = offers.Strategy(&q.cfg.Offers, spec)
 		}
+
 		if len(spec.PlacementConstraints()) > 0 || pending.strategy == offers.PlaceSpread {
 			q.countPlaced(pending, inst.Version, n)
 		}
 	}
+
 	// GROUP_BY quotas must use the spec's current instance count. An instance can have a version from before the spec
 	// was scaled up. Quotas based on that version's lower count would prevent the scale-up from finishing.
 	if n.Counts != nil {
-		if s, ok := q.st.Spec(pending.spec); ok {
+		if s, ok := q.state.Spec(pending.spec); ok {
 			n.TargetInstances = s.InstanceCount()
 		}
 	}
@@ -94,8 +110,9 @@ func (q *Queue) needFor(pending *pendingSpec, inst *core.Instance) (*offers.Need
 func (q *Queue) countPlaced(pending *pendingSpec, version core.Timestamp, n *offers.Need) {
 	n.Counts = offers.NewCounts(n.Compiled, nil)
 	pending.counts[version] = n.Counts
-	for i := range q.st.InstancesOf(pending.spec) {
-		if !q.st.IsPlaced(i) {
+
+	for i := range q.state.InstancesOf(pending.spec) {
+		if !q.state.IsPlaced(i) {
 			continue
 		}
 		n.Counts.Add(offers.Placed{Instance: i.ID, Version: i.Version, Agent: i.Agent})
@@ -104,7 +121,7 @@ func (q *Queue) countPlaced(pending *pendingSpec, version core.Timestamp, n *off
 
 // strategyOf returns the placement strategy of a spec.
 func (q *Queue) strategyOf(id core.PathID) string {
-	if s, ok := q.st.Spec(id); ok {
+	if s, ok := q.state.Spec(id); ok {
 		return offers.Strategy(&q.cfg.Offers, s)
 	}
 	return offers.PlaceFirst
@@ -112,22 +129,22 @@ func (q *Queue) strategyOf(id core.PathID) string {
 
 // enforcesRole reports whether the top-level group of a spec enforces its role.
 func (q *Queue) enforcesRole(id core.PathID) bool {
-	g, ok := q.st.Group(id.TopLevel())
+	g, ok := q.state.Group(id.TopLevel())
 	return ok && g.EnforceRole != nil && *g.EnforceRole
 }
 
 // isSpecDelayed reports whether the configuration of spec has an active launch delay.
 func (q *Queue) isSpecDelayed(spec core.RunSpec) bool {
-	if !q.st.HasDelays() {
+	if !q.state.HasDelays() {
 		return false
 	}
-	d, ok := q.st.Delay(core.ConfigRefOf(spec))
+	d, ok := q.state.Delay(core.ConfigRefOf(spec))
 	return ok && q.planner.Now() < d.Deadline()
 }
 
 // isInstanceDelayed reports whether the instance has an active launch delay.
 func (q *Queue) isInstanceDelayed(i *core.Instance) bool {
-	if !q.st.HasDelays() { // the common case
+	if !q.state.HasDelays() { // the common case
 		return false
 	}
 	spec, ok := q.planner.Spec(i)

@@ -43,7 +43,7 @@ type betterAgentKey struct {
 
 // penaltyOwner returns the key of an instance's penalties. All runs of a job share their penalties.
 func (q *Queue) penaltyOwner(i *core.Instance, spec core.RunSpec) core.ConfigRef {
-	if run, isRun := q.st.LiveRun(i.Spec); isRun {
+	if run, isRun := q.state.LiveRun(i.Spec); isRun {
 		return core.ConfigRef{Spec: run.Job.Path(), ConfigChange: i.Version}
 	}
 	return core.ConfigRefOf(spec)
@@ -52,24 +52,29 @@ func (q *Queue) penaltyOwner(i *core.Instance, spec core.RunSpec) core.ConfigRef
 // RecordFailedLaunch counts the current launch of an instance against its agent. Repeated calls for a launch have no effect.
 func (q *Queue) RecordFailedLaunch(i *core.Instance) {
 	spec, isKnown := q.planner.Spec(i)
-	if !isKnown || i.Agent == nil || len(i.Tasks) == 0 || core.IsDaemon(spec) {
+	wasLaunched := i.Agent != nil && len(i.Tasks) > 0
+	if !isKnown || !wasLaunched || core.IsDaemon(spec) {
 		return
 	}
+
 	if q.penaltyCount >= maxPenalties {
 		clear(q.penalties)
 		q.penaltyCount = 0
 	}
+
 	owner := q.penaltyOwner(i, spec)
 	penalty, exists := q.penalties[owner][i.Agent.ID]
 	if i.Tasks[0].StagedAt < penalty.lastFailure {
 		return
 	}
+
 	if q.penalties[owner] == nil {
 		q.penalties[owner] = agentPenalties{}
 	}
 	if !exists {
 		q.penaltyCount++
 	}
+
 	lifetime := penaltyMs + core.Timestamp(1000*spec.BackoffPolicy().MaxLaunchDelaySec)
 	if i.Spec.IsRun() {
 		lifetime = jobPenaltyMs
@@ -87,6 +92,7 @@ func (q *Queue) RecordSuccessfulRun(i *core.Instance) {
 	if !isKnown {
 		return
 	}
+
 	penalties := q.penalties[q.penaltyOwner(i, spec)]
 	if _, exists := penalties[i.Agent.ID]; exists {
 		delete(penalties, i.Agent.ID)
@@ -100,20 +106,25 @@ func (q *Queue) shouldAvoidAgent(i *core.Instance, need *offers.Need, agent *cor
 	if q.penaltyCount == 0 || i.Reservation != nil {
 		return false
 	}
+
 	penalties := q.penalties[q.penaltyOwner(i, need.Spec)]
 	key := betterAgentKey{need.Compiled, penalties[agent.ID].failures, q.lastOfferNumber}
 	if key.failures == 0 {
 		return false
 	}
+
 	if q.betterAgent.key != key {
 		q.betterAgent = q.findBetterAgent(i, need, func(id string) bool { return penalties[id].failures < key.failures })
 		q.betterAgent.key = key
 	}
+
 	now := q.planner.Now()
 	since := q.readySince(i, need)
-	if !q.betterAgent.hasOffer && (q.betterAgent.oldestOffer >= since || now >= since+offerWaitMs) {
+	expectsBetterOffer := q.betterAgent.oldestOffer < since && now < since+offerWaitMs
+	if !q.betterAgent.hasOffer && !expectsBetterOffer {
 		return false
 	}
+
 	q.pass.avoided++
 	q.planner.RequestOffersAt(i.Spec, now+offerWaitMs) // The better agent may not have room for all instances.
 	return true
@@ -126,6 +137,7 @@ func (q *Queue) IsOnlyAgent(agent *core.AgentInfo) bool {
 			return false
 		}
 	}
+
 	_, isKnown := q.agents[agent.ID]
 	return isKnown
 }
@@ -138,6 +150,7 @@ func (q *Queue) findBetterAgent(i *core.Instance, need *offers.Need, isBetter fu
 		if held.offer.Role != i.Role || held.cleanupOnly || !isBetter(held.offer.Agent.ID) {
 			continue
 		}
+
 		free := held.free
 		if i.Spec.IsRun() {
 			free = q.unclaimed(held)
@@ -148,6 +161,7 @@ func (q *Queue) findBetterAgent(i *core.Instance, need *offers.Need, isBetter fu
 			return betterAgentSearch{hasOffer: true}
 		}
 	}
+
 	search := betterAgentSearch{oldestOffer: now}
 	for id, a := range q.agents {
 		if isBetter(id) && need.AllowsAgent(a.info, i) {
@@ -161,7 +175,7 @@ func (q *Queue) findBetterAgent(i *core.Instance, need *offers.Need, isBetter fu
 // readySince returns the time at which a waiting instance became launchable: when it was queued, or when its launch
 // delay expired.
 func (q *Queue) readySince(i *core.Instance, need *offers.Need) core.Timestamp {
-	if d, ok := q.st.Delay(core.ConfigRefOf(need.Spec)); ok {
+	if d, ok := q.state.Delay(core.ConfigRefOf(need.Spec)); ok {
 		return max(i.QueuedAt, d.Deadline())
 	}
 	return i.QueuedAt

@@ -33,28 +33,34 @@ type placement struct {
 // longest for its turn. hasUnscored reports whether any ready spec has no strategy.
 func (q *Queue) specsWithStrategy() (scored []*pendingSpec, hasUnscored bool) {
 	q.Classify()
-	add := func(p *pendingSpec) {
-		if !offers.IsScored(p.strategy) {
-			hasUnscored = true
-		} else {
+
+	add := func(_ core.PathID, p *pendingSpec) bool {
+		if offers.IsScored(p.strategy) {
 			scored = append(scored, p)
+		} else {
+			hasUnscored = true
 		}
+		return true
 	}
 	q.classes.Scan(func(_ string, class *schedulingClass) bool {
 		if !class.scored {
 			hasUnscored = true
 			return true
 		}
-		class.members.Scan(func(_ core.PathID, p *pendingSpec) bool { add(p); return true })
+		class.members.Scan(add)
 		return true
 	})
-	q.unclassed.Scan(func(_ core.PathID, p *pendingSpec) bool { add(p); return true })
+	q.unclassed.Scan(add)
+
 	slices.SortFunc(scored, func(a, b *pendingSpec) int {
 		if a.spec.IsRun() || b.spec.IsRun() {
 			return cmp.Compare(a.rank, b.rank)
 		}
-		if after := a.spec > q.lastScored; after != (b.spec > q.lastScored) {
-			if after {
+
+		// The specs after the one that was served last come first.
+		isNextA, isNextB := a.spec > q.lastScored, b.spec > q.lastScored
+		if isNextA != isNextB {
+			if isNextA {
 				return -1
 			}
 			return 1
@@ -72,20 +78,23 @@ func (q *Queue) placeScored(specs []*pendingSpec, hasUnscored bool) (done bool) 
 	if hasUnscored { // leave half of the batch for specs without a strategy
 		pl.maxRows = max(1, pl.maxRows/2)
 	}
+
 	for _, held := range q.held {
 		if !q.batchLimit.HasCapacity() {
 			return false
 		}
 		q.matchReservations(held)
 	}
+
 	for len(specs) > 0 {
-		share := max(1, (pl.maxRows-q.st.PendingRows())/len(specs))
+		share := max(1, (pl.maxRows-q.state.PendingRows())/len(specs))
 		unfinished := specs[:0]
 		for _, pending := range specs {
 			placed, full := pl.place(pending, share)
 			if full {
 				q.batchLimit.RequestNextBatch()
-				return q.planner.Now() >= q.held[0].offer.ReceivedAt+core.Timestamp(q.cfg.OfferTimeoutMs/holdDivisor)
+				deadline := q.held[0].offer.ReceivedAt + core.Timestamp(q.cfg.OfferTimeoutMs/holdDivisor)
+				return q.planner.Now() >= deadline
 			}
 			if placed == share {
 				unfinished = append(unfinished, pending)
@@ -104,26 +113,31 @@ func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 		pending.scoredUpTo = q.lastOfferNumber
 		return 0, false
 	}
+
 	ranked := a.scoreOffers(pending)
 	avoided := q.pass.avoided
 	var rejected []scoredOffer
 	for placed < n && len(ranked.list) > 0 {
-		if q.st.PendingRows() >= a.maxRows || !q.batchLimit.HasCapacity() || a.scoresLeft <= 0 {
+		if q.state.PendingRows() >= a.maxRows || !q.batchLimit.HasCapacity() || a.scoresLeft <= 0 {
 			return placed, true
 		}
+
 		best := ranked.list[0]
 		a.scoresLeft--
+
 		// A launch may have used this agent's GROUP_BY value since the offer was ranked. If so, rank the offer again.
 		if used := ranked.usedValues(best.heldOffer); used != best.usedValues {
 			ranked.list[0].usedValues = used
 			heap.Fix(&ranked, 0)
 			continue
 		}
+
 		if pending.removed || !q.canAddOperation(best.heldOffer) || !q.tryLaunch(pending, best.heldOffer, false) {
 			heap.Pop(&ranked)
 			rejected = append(rejected, best)
 			continue
 		}
+
 		placed++
 		q.lastScored = pending.spec
 		if ranked.accumulate {
@@ -132,6 +146,7 @@ func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 			ranked.list[0].score = ranked.score(best.heldOffer)
 		}
 		heap.Fix(&ranked, 0)
+
 		if ranked.retryRejected { // offers that were rejected may fit after this placement
 			for _, l := range rejected {
 				heap.Push(&ranked, l)
@@ -140,6 +155,7 @@ func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 			rejected = rejected[:0]
 		}
 	}
+
 	if len(ranked.list) == 0 {
 		pending.scoredUpTo = q.lastOfferNumber
 		if placed == 0 && pending.class != nil && q.pass.avoided == avoided {
@@ -172,7 +188,10 @@ func (l *scoredOffers) Less(i, j int) bool {
 	if a.usedValues != b.usedValues {
 		return a.usedValues < b.usedValues
 	}
-	return a.score > b.score || a.score == b.score && a.number < b.number
+	if a.score != b.score {
+		return a.score > b.score
+	}
+	return a.number < b.number
 }
 func (l *scoredOffers) Swap(i, j int) { l.list[i], l.list[j] = l.list[j], l.list[i] }
 func (l *scoredOffers) Push(x any)    { l.list = append(l.list, x.(scoredOffer)) }
@@ -191,12 +210,14 @@ func (a *placement) scoreOffers(pending *pendingSpec) scoredOffers {
 			needs[role] = need
 		}
 	}
-	ranked := scoredOffers{accumulate: offers.AccumulatesScores(pending.strategy), score: func(held *heldOffer) float64 {
+
+	ranked := scoredOffers{accumulate: offers.AccumulatesScores(pending.strategy)}
+	ranked.score = func(held *heldOffer) float64 {
 		if pending.strategy == offers.PlaceWithRuns {
 			return float64(q.runs.onAgent[held.offer.Agent.ID].count())
 		}
 		return offers.Score(pending.strategy, q.rnd, held.offer, held.free, needs[held.offer.Role])
-	}}
+	}
 	if pending.strategy == offers.PlaceDefaultUnused {
 		ranked.score = q.spreadScore(pending)
 	}
@@ -204,6 +225,7 @@ func (a *placement) scoreOffers(pending *pendingSpec) scoredOffers {
 	for _, need := range needs {
 		ranked.retryRejected = ranked.retryRejected || need.Compiled.DependsOnPlacement()
 	}
+
 	first, _ := slices.BinarySearchFunc(q.held, pending.scoredUpTo+1, func(held *heldOffer, n uint64) int {
 		return cmp.Compare(held.number, n)
 	})
@@ -212,6 +234,7 @@ func (a *placement) scoreOffers(pending *pendingSpec) scoredOffers {
 			ranked.list = append(ranked.list, scoredOffer{held, ranked.score(held), ranked.usedValues(held)})
 		}
 	}
+
 	a.scoresLeft -= len(ranked.list)
 	heap.Init(&ranked)
 	return ranked

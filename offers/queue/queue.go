@@ -61,7 +61,7 @@ type Planner interface {
 // can be discarded and rebuilt at any time.
 type Queue struct {
 	cfg        Config
-	st         *state.State
+	state      *state.State
 	batchLimit *state.BatchLimit
 	rnd        *rand.Rand
 	planner    Planner
@@ -98,10 +98,19 @@ type Queue struct {
 
 // New returns an empty queue. Call UpdateInstance to fill it. The queue writes only statistics to st.
 func New(cfg Config, st *state.State, batchLimit *state.BatchLimit, rnd *rand.Rand, p Planner) *Queue {
-	return &Queue{cfg: cfg, st: st, batchLimit: batchLimit, rnd: rnd, planner: p, tokens: cfg.LaunchTokens,
-		runs:      runCounts{agentOf: make(map[core.InstanceID]string), onAgent: make(map[string]*agentRuns)},
-		penalties: make(map[core.ConfigRef]agentPenalties), agents: make(map[string]knownAgent),
-		templates: make(map[templateKey]*runTemplate), agentCounts: make(map[core.PathID]*agentCounts)}
+	return &Queue{
+		cfg:         cfg,
+		state:       st,
+		batchLimit:  batchLimit,
+		rnd:         rnd,
+		planner:     p,
+		tokens:      cfg.LaunchTokens,
+		runs:        runCounts{agentOf: make(map[core.InstanceID]string), onAgent: make(map[string]*agentRuns)},
+		penalties:   make(map[core.ConfigRef]agentPenalties),
+		agents:      make(map[string]knownAgent),
+		templates:   make(map[templateKey]*runTemplate),
+		agentCounts: make(map[core.PathID]*agentCounts),
+	}
 }
 
 // Size holds the numbers of specs, classes and offers in a queue.
@@ -116,8 +125,14 @@ type Size struct {
 
 // Size returns the current counts.
 func (q *Queue) Size() Size {
-	return Size{Ready: q.ready, Classes: q.classes.Len(), Unclassed: q.unclassed.Len(), Held: len(q.held),
-		Tokens: q.tokens, Penalties: q.penaltyCount}
+	return Size{
+		Ready:     q.ready,
+		Classes:   q.classes.Len(),
+		Unclassed: q.unclassed.Len(),
+		Held:      len(q.held),
+		Tokens:    q.tokens,
+		Penalties: q.penaltyCount,
+	}
 }
 
 // pendingSpec is a spec with instances that wait for an offer.
@@ -151,9 +166,15 @@ type pendingSpec struct {
 }
 
 func newPendingSpec(spec core.PathID, strategy string) *pendingSpec {
-	return &pendingSpec{spec: spec, strategy: strategy, classified: true, needs: make(map[core.Timestamp]*offers.Need),
-		counts: make(map[core.Timestamp]*offers.Counts), dirty: true,
-		stats: state.QueueStats{LastOffers: make(map[string]state.LastOffer)}}
+	return &pendingSpec{
+		spec:       spec,
+		strategy:   strategy,
+		classified: true,
+		needs:      make(map[core.Timestamp]*offers.Need),
+		counts:     make(map[core.Timestamp]*offers.Counts),
+		dirty:      true,
+		stats:      state.QueueStats{LastOffers: make(map[string]state.LastOffer)},
+	}
 }
 
 // UpdateInstance updates the queue after an instance has changed. The first argument is the previous value of the
@@ -171,42 +192,58 @@ func (q *Queue) updateWaiting(old, inst *core.Instance) {
 		q.updateDaemonInstance(d, inst)
 		return
 	}
-	isWaiting := inst.IsScheduled() || q.st.HasWaiting(inst.Spec)
+
+	isWaiting := inst.IsScheduled() || q.state.HasWaiting(inst.Spec)
 	pending, queued := q.waiting.Get(inst.Spec)
 	switch {
 	case isWaiting && !queued:
-		pending = newPendingSpec(inst.Spec, q.strategyOf(inst.Spec))
-		pending.rank = q.rank(inst.Spec)
-		q.waiting.Set(inst.Spec, pending)
-		if !inst.Spec.IsRun() {
-			q.services.Set(inst.Spec, pending)
-		}
-		q.DropStats(inst.Spec) // a new launch attempt starts with empty statistics
-		q.planner.DropStatsAt(inst.Spec, 0)
+		pending = q.enqueue(inst.Spec)
 	case !isWaiting && queued:
 		q.remove(pending)
 		return
 	case !queued:
 		return
 	}
+
 	if old == nil || old.IsScheduled() || inst.IsScheduled() { // only waiting instances affect the class
 		q.markForClassification(pending)
 	}
 	if inst.IsScheduled() {
-		if pending.version == 0 {
-			pending.version = inst.Version
-		}
-		pending.mixedVersions = pending.mixedVersions || pending.version != inst.Version
-		if !slices.Contains(pending.roles, inst.Role) {
-			pending.roles = append(pending.roles, inst.Role)
-		}
-		if q.isInstanceDelayed(inst) {
-			q.markReady(pending) // the delay's timer requests offers when it expires
-		} else {
-			q.RequestOffers(inst.Spec)
-		}
+		q.addWaitingInstance(pending, inst)
 	}
-	pending.recount(inst, q.st.IsPlaced(inst))
+	pending.recount(inst, q.state.IsPlaced(inst))
+}
+
+// enqueue adds a spec to the queue when its first instance begins to wait.
+func (q *Queue) enqueue(id core.PathID) *pendingSpec {
+	pending := newPendingSpec(id, q.strategyOf(id))
+	pending.rank = q.rank(id)
+	q.waiting.Set(id, pending)
+	if !id.IsRun() {
+		q.services.Set(id, pending)
+	}
+
+	// A new launch attempt starts with empty statistics.
+	q.DropStats(id)
+	q.planner.DropStatsAt(id, 0)
+	return pending
+}
+
+// addWaitingInstance records the version and role of a waiting instance, and requests offers unless it is delayed.
+func (q *Queue) addWaitingInstance(pending *pendingSpec, inst *core.Instance) {
+	if pending.version == 0 {
+		pending.version = inst.Version
+	}
+	pending.mixedVersions = pending.mixedVersions || pending.version != inst.Version
+	if !slices.Contains(pending.roles, inst.Role) {
+		pending.roles = append(pending.roles, inst.Role)
+	}
+
+	if q.isInstanceDelayed(inst) {
+		q.markReady(pending) // the delay's timer requests offers when it expires
+	} else {
+		q.RequestOffers(inst.Spec)
+	}
 }
 
 // remove takes a spec out of the queue. Its statistics remain visible for statsRetentionMs.
@@ -217,12 +254,13 @@ func (q *Queue) remove(pending *pendingSpec) {
 	q.releaseAgentCounts(pending.spec)
 	q.releaseTemplate(pending)
 	q.markDelayed(pending)
+
 	if pending.spec.IsRun() { // the statistics of a run can no longer be queried
 		q.DropStats(pending.spec)
 		return
 	}
 	if pending.dirty {
-		q.st.SetStats(pending.spec, pending.publish(q.planner.Now()))
+		q.state.SetStats(pending.spec, pending.publish(q.planner.Now()))
 	}
 	q.planner.DropStatsAt(pending.spec, q.planner.Now()+statsRetentionMs)
 }
@@ -243,7 +281,7 @@ func (d *pendingSpec) recount(i *core.Instance, placed bool) {
 // although the instance itself has not.
 func (q *Queue) Recount(i *core.Instance) {
 	if pending, ok := q.waiting.Get(i.Spec); ok {
-		pending.recount(i, q.st.IsPlaced(i))
+		pending.recount(i, q.state.IsPlaced(i))
 	}
 }
 
@@ -254,6 +292,7 @@ func (q *Queue) RemoveInstance(i *core.Instance) {
 		q.removeDaemonInstance(d, i)
 		return
 	}
+
 	q.updateWaiting(nil, i)
 	q.countRun(i, false)
 	if pending, ok := q.waiting.Get(i.Spec); ok {
@@ -298,6 +337,7 @@ func (q *Queue) RequestOffers(id core.PathID) {
 	if d, ok := q.daemons.Get(id); ok {
 		q.reviveDaemon(d)
 	}
+
 	pending, ok := q.waiting.Get(id)
 	if !ok {
 		return
@@ -326,7 +366,8 @@ func (q *Queue) setReady(pending *pendingSpec, ready bool) {
 	if pending.ready {
 		q.ready--
 	}
-	if pending.ready = ready; ready {
+	pending.ready = ready
+	if ready {
 		q.ready++
 	}
 }
@@ -334,11 +375,13 @@ func (q *Queue) setReady(pending *pendingSpec, ready bool) {
 // WantsOffers reports whether an instance of the role is ready to launch as soon as a suitable offer arrives.
 func (q *Queue) WantsOffers(role string) bool {
 	q.Classify()
+
 	found := false
 	q.classes.Ascend(role+"\x00", func(key string, _ *schedulingClass) bool {
 		found = strings.HasPrefix(key, role+"\x00")
 		return false
 	})
+
 	for p := q.unclassedAfter(""); p != nil && !found; p = q.unclassedAfter(p.spec) {
 		if slices.Contains(p.roles, role) {
 			i, _, _ := q.nextCandidate(p, role, nil, nil)

@@ -38,8 +38,11 @@ func (q *Queue) countRun(inst *core.Instance, isLaunched bool) {
 	if !inst.Spec.IsRun() {
 		return
 	}
+
 	c := &q.runs
-	switch agent, isCounted := c.agentOf[inst.ID]; {
+	agent, isCounted := c.agentOf[inst.ID]
+	isOnAgent := isLaunched && inst.Agent != nil && len(inst.Tasks) > 0
+	switch {
 	case isCounted && !isLaunched:
 		a := c.onAgent[agent]
 		run, _ := a.runs.Delete(inst.ID)
@@ -48,7 +51,7 @@ func (q *Queue) countRun(inst *core.Instance, isLaunched bool) {
 		if a.count() == 0 {
 			delete(c.onAgent, agent)
 		}
-	case !isCounted && isLaunched && inst.Agent != nil && len(inst.Tasks) > 0:
+	case !isCounted && isOnAgent:
 		agent = inst.Agent.ID
 		if c.onAgent[agent] == nil {
 			c.onAgent[agent] = &agentRuns{}
@@ -65,11 +68,13 @@ func (q *Queue) expectedFromRuns(agent string) (sum core.Resources) {
 	if a == nil {
 		return sum
 	}
+
 	oldest := q.planner.Now() - max(minRunPatienceMs, 2*a.longestMs)
 	a.runs.Scan(func(_ core.InstanceID, run *launchedRun) bool {
 		if run.instance.Tasks[0].StagedAt < oldest {
 			return true
 		}
+
 		if run.resources == (core.Resources{}) {
 			spec, _ := q.planner.Spec(run.instance)
 			run.resources = core.RequestedResources(spec)

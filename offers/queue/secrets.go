@@ -10,6 +10,7 @@ func (q *Queue) lacksSecrets(p *pendingSpec, inst *core.Instance, need *offers.N
 	if len(offers.SecretsOf(need.Spec)) == 0 {
 		return false
 	}
+
 	p.usesSecrets = true
 	if p.needWithoutSecrets != need && !q.planner.RequestSecrets(inst, need) {
 		p.needWithoutSecrets = need
@@ -26,6 +27,7 @@ func (q *Queue) RecheckSecrets() { q.haveSecretsChanged = true }
 func (q *Queue) applySecretChanges() {
 	q.haveSecretsChanged = false
 	q.reviveWaitingDaemons()
+
 	q.waiting.Scan(func(id core.PathID, p *pendingSpec) bool {
 		switch {
 		case p.needWithoutSecrets != nil:

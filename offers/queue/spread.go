@@ -71,16 +71,19 @@ func (q *Queue) retrySkippedOffers(list []*heldOffer) {
 		if len(list) == 0 {
 			return
 		}
+
 		q.beginPass(true)
 		for n, held := range list {
 			if !q.batchLimit.HasCapacity() {
 				return
 			}
+
 			candidates := q.turns[:0]
 			for _, t := range held.skippedBy {
 				candidates = q.appendTurn(candidates, t)
 			}
 			held.skippedBy = held.skippedBy[:0]
+
 			q.pass.remaining = list[n:]
 			q.offerInTurns(held, candidates)
 			held.isTried = held.isTried && q.batchLimit.HasCapacity()
@@ -94,6 +97,7 @@ func (q *Queue) prefersOtherAgent(p *pendingSpec, i *core.Instance, need *offers
 	if p.strategy != offers.PlaceDefault || i.Reservation != nil || len(q.held) == 1 {
 		return false
 	}
+
 	limit := &p.limit
 	if limit.pass != q.pass.number {
 		limit.counts = q.countsOf(p.spec)
@@ -102,12 +106,14 @@ func (q *Queue) prefersOtherAgent(p *pendingSpec, i *core.Instance, need *offers
 	if count == 0 {
 		return false
 	}
+
 	if limit.pass != q.pass.number {
 		q.updateLimit(p, i, need)
 	}
 	if count < limit.max {
 		return false
 	}
+
 	if limit.fewestSkipped == 0 || count < limit.fewestSkipped {
 		limit.fewestSkipped = count
 	}
@@ -119,7 +125,9 @@ func (q *Queue) prefersOtherAgent(p *pendingSpec, i *core.Instance, need *offers
 func (q *Queue) updateLimit(p *pendingSpec, i *core.Instance, need *offers.Need) {
 	limit := &p.limit
 	offerCount := len(q.pass.remaining)
-	isSimilar := offerCount > maxExactOffers && 4*max(offerCount-limit.offers, limit.offers-offerCount) < limit.offers
+
+	change := max(offerCount-limit.offers, limit.offers-offerCount)
+	isSimilar := offerCount > maxExactOffers && 4*change < limit.offers
 	if q.pass.isRetry || !isSimilar {
 		floor := 0
 		if q.pass.isRetry { // The agents with fewer instances than all skipped agents had no room.
@@ -128,6 +136,7 @@ func (q *Queue) updateLimit(p *pendingSpec, i *core.Instance, need *offers.Need)
 		limit.max = q.evenLimit(i, need, q.pass.remaining, floor)
 		limit.offers = offerCount
 	}
+
 	limit.pass = q.pass.number
 	limit.fewestSkipped = 0
 }
@@ -137,7 +146,8 @@ func (q *Queue) updateLimit(p *pendingSpec, i *core.Instance, need *offers.Need)
 // bulkAgents). Agents with fewer instances than floor are ignored.
 func (q *Queue) evenLimit(i *core.Instance, need *offers.Need, list []*heldOffer, floor int) int {
 	placed := q.countsOf(i.Spec)
-	total := q.st.Counts(i.Spec)
+	total := q.state.Counts(i.Spec)
+
 	// The instances of a very large spec are created over several batches.
 	waiting := total.Waiting + max(0, need.Spec.InstanceCount()-total.Instances)
 	minimum := 1
@@ -147,6 +157,7 @@ func (q *Queue) evenLimit(i *core.Instance, need *offers.Need, list []*heldOffer
 	if floor == 0 && waiting <= minimum*(len(list)-len(placed.byAgent)) {
 		return minimum
 	}
+
 	counts := q.pass.counts[:0]
 	for _, held := range list {
 		if n := placed.on(held.offer.Agent.ID, i.Version); n >= floor && held.offer.Role == i.Role {
@@ -157,7 +168,9 @@ func (q *Queue) evenLimit(i *core.Instance, need *offers.Need, list []*heldOffer
 	if len(counts) == 0 {
 		return floor + 1
 	}
+
 	slices.Sort(counts)
+
 	// Raising the n emptiest agents to a common level takes n×level minus the sum of their counts.
 	level := math.MaxInt
 	sum := 0

@@ -19,8 +19,9 @@ const (
 func (q *Queue) recordRejectedOffer(p *pendingSpec, held *heldOffer, rej *rejection) {
 	q.markStatsDirty(p)
 	tallyOffer(&p.stats.OfferTally, q.planner.Now(), rej)
-	storeLastOffer(p.stats.LastOffers, state.LastOffer{Offer: held.remainder(), Reasons: rej.reasons, At: q.planner.Now(),
-		ClaimedBy: held.claims.spec}, held.offer.Agent.ID)
+
+	last := state.LastOffer{Offer: held.remainder(), Reasons: rej.reasons, At: q.planner.Now(), ClaimedBy: held.claims.spec}
+	storeLastOffer(p.stats.LastOffers, last, held.offer.Agent.ID)
 }
 
 func tallyOffer(t *state.OfferTally, now core.Timestamp, rej *rejection) {
@@ -39,7 +40,8 @@ func storeLastOffer(byAgent map[string]state.LastOffer, o state.LastOffer, agent
 
 // markStatsDirty marks the statistics of a spec for publication.
 func (q *Queue) markStatsDirty(pending *pendingSpec) {
-	pending.dirty, q.dirty = true, true
+	pending.dirty = true
+	q.dirty = true
 }
 
 // rejection lists all reasons why an offer did not fit, in funnel order. It is shared and read-only.
@@ -73,7 +75,9 @@ func rejectionOf(reasons []offers.Reason) *rejection {
 func (d *pendingSpec) publish(now core.Timestamp) *state.QueueStats {
 	c := d.stats
 	c.LastOffers = maps.Clone(d.stats.LastOffers)
-	d.dirty, d.publishedAt = false, now
+
+	d.dirty = false
+	d.publishedAt = now
 	return &c
 }
 
@@ -86,37 +90,45 @@ func (q *Queue) PublishStats() (nextCall core.Timestamp) {
 	if q.planner.Now() < q.publishAt {
 		return q.publishAt
 	}
+
 	q.dirty = false
 	next := core.Timestamp(0)
+
 	// due reports whether an entry should be published now. If it is too early, due schedules the next attempt.
 	due := func(dirty bool, published core.Timestamp, entries, offerCount int) bool {
 		if !dirty {
 			return false
 		}
+
 		at := published + core.Timestamp(statsPublishIntervalMs*(1+entries*offerCount/offerCopiesPerSecond))
 		if q.planner.Now() >= at {
 			return true
 		}
+
 		q.dirty = true
 		if next == 0 || at < next {
 			next = at
 		}
 		return false
 	}
+
 	q.classes.Scan(func(key string, class *schedulingClass) bool {
 		if due(class.dirty, class.publishedAt, q.classes.Len(), len(class.stats.LastOffers)) {
-			q.st.SetClassStats(key, &state.ClassStats{OfferTally: class.stats.OfferTally,
-				LastOffers: maps.Clone(class.stats.LastOffers)})
-			class.dirty, class.publishedAt = false, q.planner.Now()
+			stats := &state.ClassStats{OfferTally: class.stats.OfferTally, LastOffers: maps.Clone(class.stats.LastOffers)}
+			q.state.SetClassStats(key, stats)
+			class.dirty = false
+			class.publishedAt = q.planner.Now()
 		}
 		return true
 	})
+
 	q.waiting.Scan(func(id core.PathID, pending *pendingSpec) bool {
 		if due(pending.dirty, pending.publishedAt, q.waiting.Len(), len(pending.stats.LastOffers)) {
-			q.st.SetStats(id, pending.publish(q.planner.Now()))
+			q.state.SetStats(id, pending.publish(q.planner.Now()))
 		}
 		return true
 	})
+
 	q.publishAt = max(next, q.planner.Now()+statsScanIntervalMs)
 	if q.dirty {
 		return q.publishAt
@@ -126,7 +138,7 @@ func (q *Queue) PublishStats() (nextCall core.Timestamp) {
 
 // DropStats deletes the statistics of a spec.
 func (q *Queue) DropStats(id core.PathID) {
-	if q.st.Stats(id) != nil {
-		q.st.SetStats(id, nil)
+	if q.state.Stats(id) != nil {
+		q.state.SetStats(id, nil)
 	}
 }

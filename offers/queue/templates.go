@@ -29,31 +29,40 @@ func (q *Queue) newNeed(pending *pendingSpec, inst *core.Instance) (*offers.Need
 	if !known {
 		return nil, false
 	}
+
 	n := &offers.Need{Spec: spec, EnforceRole: q.enforcesRole(inst.Spec)}
-	run, isRun := q.st.LiveRun(inst.Spec)
+	run, isRun := q.state.LiveRun(inst.Spec)
 	if !isRun {
 		n.Target, _ = core.TargetOf(spec)
 		n.Compiled = offers.Compile(&q.cfg.Offers, spec)
 		return n, true
 	}
+
 	q.releaseTemplate(pending)
-	key := templateKey{run.Job, inst.Version, inst.Role, spec.SpecVersionInfo().Engine, q.st.SharedTaskOf(run)}
-	if pending.template = q.templates[key]; pending.template == nil {
+	key := templateKey{run.Job, inst.Version, inst.Role, spec.SpecVersionInfo().Engine, q.state.SharedTaskOf(run)}
+	pending.template = q.templates[key]
+	if pending.template == nil {
 		pending.template = &runTemplate{key: key, spec: spec, compiled: offers.Compile(&q.cfg.Offers, spec)}
 		q.templates[key] = pending.template
 	}
+
 	pending.template.refs++
-	n.Spec, n.Compiled = pending.template.spec, pending.template.compiled
+	n.Spec = pending.template.spec
+	n.Compiled = pending.template.compiled
 	n.LaunchSpec = func() core.RunSpec { return q.planner.LaunchSpec(n.Instance) }
 	return n, true
 }
 
 // releaseTemplate drops the template of a run if no other waiting run uses it.
 func (q *Queue) releaseTemplate(pending *pendingSpec) {
-	if t := pending.template; t != nil {
-		if t.refs--; t.refs == 0 {
-			delete(q.templates, t.key)
-		}
-		pending.template = nil
+	t := pending.template
+	if t == nil {
+		return
 	}
+
+	t.refs--
+	if t.refs == 0 {
+		delete(q.templates, t.key)
+	}
+	pending.template = nil
 }

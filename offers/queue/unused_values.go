@@ -59,10 +59,12 @@ func (q *Queue) awaitsUnusedValue(p *pendingSpec, i *core.Instance, need *offers
 	if used == 0 || i.Reservation != nil {
 		return false
 	}
+
 	since := q.readySince(i, need)
 	if q.planner.Now() >= since+offerWaitMs {
 		return false
 	}
+
 	if w := &p.agentSearch; w.since != since || w.lastOffer != q.lastOfferNumber {
 		*w = agentSearch{since, q.lastOfferNumber, math.MaxInt}
 		for _, a := range q.agents {
@@ -72,6 +74,7 @@ func (q *Queue) awaitsUnusedValue(p *pendingSpec, i *core.Instance, need *offers
 		}
 		q.batchLimit.Spend(len(q.agents) / agentsPerMicrosecond)
 	}
+
 	if p.agentSearch.leastUsed >= used {
 		return false
 	}
