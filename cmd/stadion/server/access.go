@@ -32,11 +32,13 @@ func newAccessControl(o Access, log *zap.Logger) (*accessControl, error) {
 	if err != nil {
 		return nil, Errorf(ExitFlag, "%w", err)
 	}
+
 	a.permissions, err = newReloadable("permissions",
 		func() (*auth.Rules, error) { return auth.ReadRules(o.PermissionsFile) }, optionalFile(o.PermissionsFile)...)
 	if err != nil {
 		return nil, Errorf(ExitFlag, "--http_permissions_file: %w", err)
 	}
+
 	if err := a.configureProvider(o.SSO); err != nil {
 		return nil, err
 	}
@@ -58,12 +60,16 @@ func newAuditLogger(file string, log *zap.Logger) (audit *zap.Logger, closeFile 
 	if file == "" {
 		return log.Named("audit").WithOptions(zap.WrapCore(newUnfilteredCore)), func() {}, nil
 	}
+
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, nil, Errorf(ExitFlag, "--audit_log_file: %w", err)
 	}
+
 	cfg := zap.NewProductionEncoderConfig()
-	cfg.EncodeTime, cfg.LevelKey, cfg.MessageKey = zapcore.ISO8601TimeEncoder, "", ""
+	cfg.EncodeTime = zapcore.ISO8601TimeEncoder
+	cfg.LevelKey = ""
+	cfg.MessageKey = ""
 	json := zapcore.NewCore(zapcore.NewJSONEncoder(cfg), zapcore.Lock(f), zapcore.InfoLevel)
 	return zap.New(json), func() { _ = f.Close() }, nil
 }
@@ -90,12 +96,21 @@ func (a *accessControl) guard(o Options, front *frontend) http.Handler {
 	if o.Access.OpenPing {
 		publicPaths["/ping"] = true
 	}
-	authenticator := func() auth.Authenticator { return a.authenticator(o, front) }
-	guard := &auth.Guard{Authenticator: authenticator, Rules: a.permissions.get, Audit: a.audit,
-		AllowedHost: o.Access.AllowedHost,
-		Mask:        o.Access.AuditMask, IsLeader: front.current.Leading, PublicPaths: publicPaths, Origins: o.API.AllowOrigins,
-		Next: o.Manual.Wrap(front), ForwardUnverified: front.standby.ForwardUnverified,
-		OnRejected: front.countRejected}
+
+	guard := &auth.Guard{
+		Authenticator:     func() auth.Authenticator { return a.authenticator(o, front) },
+		Rules:             a.permissions.get,
+		Audit:             a.audit,
+		AllowedHost:       o.Access.AllowedHost,
+		Mask:              o.Access.AuditMask,
+		IsLeader:          front.current.Leading,
+		PublicPaths:       publicPaths,
+		Origins:           o.API.AllowOrigins,
+		Next:              o.Manual.Wrap(front),
+		ForwardUnverified: front.standby.ForwardUnverified,
+		OnRejected:        front.countRejected,
+	}
+
 	if front.sso == nil {
 		return guard
 	}

@@ -38,6 +38,7 @@ func (o *Options) loadAlerts() ([]reloader, error) {
 	if file == "" && len(flags.AlertmanagerURLs) == 0 {
 		return nil, nil
 	}
+
 	file = cmp.Or(file, os.DevNull)
 	config, err := newReloadable("alerts", func() (*alerts.Config, error) {
 		data, err := os.ReadFile(file)
@@ -49,6 +50,7 @@ func (o *Options) loadAlerts() ([]reloader, error) {
 	if err != nil {
 		return nil, Errorf(ExitFlag, "--alerts_file: %w", err)
 	}
+
 	o.Alerts.config = alertConfig{config}
 	o.API.AlertReceivers = o.Alerts.config
 	return []reloader{config}, nil
@@ -59,6 +61,7 @@ func (o *Options) loadAlerts() ([]reloader, error) {
 func (t *term) startAlerts(ctx context.Context) {
 	loop := t.loop
 	t.front.metrics.SetGauge("stadion.alerts.active.gauge", func() float64 { return float64(loop.Snapshot().AlertCount()) })
+
 	if t.opts.Alerts.config.reloadable == nil {
 		go func() {
 			if err := alerts.Clear(ctx, loop); err != nil && ctx.Err() == nil {
@@ -67,6 +70,7 @@ func (t *term) startAlerts(ctx context.Context) {
 		}()
 		return
 	}
+
 	o := t.alertOptions()
 	o.API = t.controllerClient(alertsUser, auth.View)
 	o.Store = loop
@@ -76,10 +80,15 @@ func (t *term) startAlerts(ctx context.Context) {
 // alertOptions returns the settings for the delivery of alerts, which must be enabled.
 func (t *term) alertOptions() alerts.Options {
 	o := t.opts.Alerts
-	return alerts.Options{Config: o.config.get,
-		Cluster: t.opts.API.ClusterName, LinkURL: cmp.Or(o.LinkURL, t.listeners.scheme+"://"+t.address),
+	return alerts.Options{
+		Config:  o.config.get,
+		Cluster: t.opts.API.ClusterName,
+		LinkURL: cmp.Or(o.LinkURL, t.listeners.scheme+"://"+t.address),
 		SendMail: func(ctx context.Context, to, subject, text string) error {
 			return notify.SendMail(ctx, t.opts.Notifications, to, subject, text)
 		},
-		Count: t.front.metrics.Count, Log: t.log, Speedup: min(o.Speedup, 1000)}
+		Count:   t.front.metrics.Count,
+		Log:     t.log,
+		Speedup: min(o.Speedup, 1000),
+	}
 }

@@ -53,9 +53,16 @@ func (t *term) startAutoscaler(ctx context.Context) {
 	if t.opts.Autoscale.Interval == 0 {
 		return
 	}
-	c := autoscale.New(autoscale.Config{API: t.controllerClient(core.AutoscaleUser, auth.View|auth.Update),
-		Queries: t.front.autoscaling.queries.get, IsInUse: t.hasAutoscaleLabels, OnDecision: t.reportAutoscaleDecision,
-		Now: time.Now, Log: t.log})
+
+	c := autoscale.New(autoscale.Config{
+		API:        t.controllerClient(core.AutoscaleUser, auth.View|auth.Update),
+		Queries:    t.front.autoscaling.queries.get,
+		IsInUse:    t.hasAutoscaleLabels,
+		OnDecision: t.reportAutoscaleDecision,
+		Now:        time.Now,
+		Log:        t.log,
+	})
+
 	t.front.autoscaling.controller.Store(c)
 	t.front.metrics.SetGauge("stadion.autoscale.blocked.gauge", func() float64 { return float64(c.BlockedCount()) })
 	go c.Run(ctx, t.opts.Autoscale.Interval)
@@ -78,6 +85,7 @@ func (t *term) reportAutoscaleDecision(ctx context.Context, d types.AutoscaleDec
 	if !d.DryRun {
 		t.front.metrics.Count("stadion.autoscale.changes.counter", 1)
 	}
+
 	_, err := t.front.current.Submit(ctx, machine.PublishEvent{Type: types.AutoscaleEventType, Spec: d.AppID, Body: d})
 	if err != nil && ctx.Err() == nil {
 		t.log.Warn("cannot publish a decision of the autoscaler", zap.String("spec", string(d.AppID)), zap.Error(err))

@@ -18,28 +18,35 @@ import (
 // pathFromFileURI returns the absolute path in a file:// URI.
 func pathFromFileURI(uri string) (string, error) {
 	u, err := url.Parse(uri)
-	if err != nil || u.Scheme != "file" || u.Host != "" && u.Host != "localhost" || !filepath.IsAbs(u.Path) {
+	if err != nil || !isLocalFileURL(u) {
 		return "", fmt.Errorf("invalid file URI %q: expected file:///absolute/path", uri)
 	}
 	return u.Path, nil
+}
+
+// isLocalFileURL reports whether u names a file on this machine by its absolute path.
+func isLocalFileURL(u *url.URL) bool {
+	isLocal := u.Host == "" || u.Host == "localhost"
+	return u.Scheme == "file" && isLocal && filepath.IsAbs(u.Path)
 }
 
 // prepareAbdication handles the parameters of DELETE /v2/leader. A backup alone is left to the next leader, so that it has
 // the last change of this term. A restore starts now, after the backup has been written.
 func (t *term) prepareAbdication(ctx context.Context, a handlers.Abdication) error {
 	if a.Restore == "" {
-		err := checkBackupTarget(a.Backup)
-		if err != nil {
+		if err := checkBackupTarget(a.Backup); err != nil {
 			return core.NewValidationError("/", err.Error())
 		}
+
 		ctx, cancel := context.WithTimeout(ctx, abdicationTimeout)
 		defer cancel()
 		return t.store.PutRuntimeConfig(ctx, store.RuntimeConfig{Backup: a.Backup})
 	}
-	err := t.writeRequestedBackup(ctx, a.Backup)
-	if err != nil {
+
+	if err := t.writeRequestedBackup(ctx, a.Backup); err != nil {
 		return core.NewValidationError("/", err.Error())
 	}
+
 	backup, err := t.readRestoreFile(ctx, a.Restore)
 	if err != nil {
 		return core.NewValidationError("/", err.Error())
@@ -61,8 +68,7 @@ func (t *term) writeRequestedBackup(ctx context.Context, uri string) error {
 	if uri == "" {
 		return nil
 	}
-	err := checkBackupTarget(uri)
-	if err != nil {
+	if err := checkBackupTarget(uri); err != nil {
 		return err
 	}
 	return t.backup(ctx, uri)
@@ -74,10 +80,12 @@ func (t *term) readRestoreFile(ctx context.Context, uri string) (*handlers.Verif
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
+
 	info, err := os.Stat(file)
 	if err == nil && !info.Mode().IsRegular() { // A pipe may block forever.
 		return nil, fmt.Errorf("restore from %s: expected a regular file, not a directory, pipe or device", file)
 	}
+
 	archive, err := store.ReadBackupFile(file)
 	if err != nil {
 		return nil, err
@@ -96,11 +104,13 @@ func (t *term) runRequestedBackup(ctx context.Context) error {
 	if err != nil {
 		return Errorf(ExitStoreLost, "%w", err)
 	}
+
 	err = t.writeRequestedBackup(ctx, request.Backup)
 	backedUp := err == nil && request.Backup != ""
 	if err != nil {
 		t.log.Error("the backup requested with DELETE /v2/leader failed", zap.Error(err))
 	}
+
 	needsMigration, err := t.store.NeedsMigration(ctx)
 	if err != nil {
 		return Errorf(ExitStoreLost, "%w", err)
@@ -118,6 +128,7 @@ func (t *term) backup(ctx context.Context, uri string) error {
 	if err != nil {
 		return fmt.Errorf("backup: %w", err)
 	}
+
 	manifest, keys, err := t.store.BackupFile(ctx, file)
 	if err != nil {
 		return err

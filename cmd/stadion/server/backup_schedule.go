@@ -51,10 +51,12 @@ func (b *backupScheduler) run(ctx context.Context) {
 	if b.schedule.Dir == "" {
 		return
 	}
+
 	pin, err := installation.Layout{}.Pin()
 	if err == nil { // Only a machine from "stadion setup" has a CA.
 		b.isForeign = findForeignBackups(b.schedule.Dir, pin)
 	}
+
 	for {
 		delay := backupCheckInterval
 		err := b.saveIfDue(ctx, time.Now())
@@ -62,9 +64,11 @@ func (b *backupScheduler) run(ctx context.Context) {
 			b.log.Error("cannot save a scheduled backup", zap.Error(err))
 			delay = min(backupRetryDelay, b.schedule.Interval)
 		}
+
 		b.mu.Lock()
 		b.failure = err
 		b.mu.Unlock()
+
 		select {
 		case <-time.After(delay):
 		case <-ctx.Done():
@@ -99,6 +103,7 @@ func (b *backupScheduler) saveIfDue(ctx context.Context, now time.Time) error {
 			return nil
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 	// A backup of an empty etcd cannot be restored, and would displace the backups that are needed to fill it again.
@@ -106,6 +111,7 @@ func (b *backupScheduler) saveIfDue(ctx context.Context, now time.Time) error {
 	if err != nil || isEmpty {
 		return err
 	}
+
 	store.RemoveIncompleteBackups(b.schedule.Dir, now.Add(-backupTimeout))
 	_, keys, err := b.store.BackupFile(ctx, b.fileOf(now))
 	if err != nil {
@@ -113,6 +119,7 @@ func (b *backupScheduler) saveIfDue(ctx context.Context, now time.Time) error {
 	}
 	b.setNewest(now.Truncate(time.Second))
 	b.log.Info("saved a scheduled backup", zap.String("file", b.fileOf(now)), zap.Int("keys", keys))
+
 	for _, expired := range existing[:max(len(existing)+1-b.schedule.Retention, 0)] {
 		err := os.Remove(b.fileOf(expired))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -125,14 +132,14 @@ func (b *backupScheduler) saveIfDue(ctx context.Context, now time.Time) error {
 // listBefore returns the times of the scheduled backups, oldest first. It omits the backups that are dated after now,
 // so that a clock that was once wrong does not suspend the schedule.
 func (b *backupScheduler) listBefore(now time.Time) ([]time.Time, error) {
-	err := os.MkdirAll(b.schedule.Dir, 0o700)
-	if err != nil {
+	if err := os.MkdirAll(b.schedule.Dir, 0o700); err != nil {
 		return nil, err
 	}
 	entries, err := os.ReadDir(b.schedule.Dir)
 	if err != nil {
 		return nil, err
 	}
+
 	var times []time.Time
 	for _, entry := range entries {
 		created, err := time.Parse(backupNameLayout, entry.Name())
@@ -159,10 +166,12 @@ func (b *backupScheduler) setNewest(created time.Time) {
 func (b *backupScheduler) status(now time.Time) (newest time.Time, problem string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	age := "There is no backup yet."
 	if !b.newest.IsZero() {
 		age = "The newest backup is from " + b.newest.UTC().Format(time.RFC3339) + "."
 	}
+
 	switch {
 	case b.failure != nil:
 		// Omit the name of the temporary file, which differs in each attempt.

@@ -29,6 +29,7 @@ func ReadCapacityFile(file string, engines *offers.Config) (CapacityFile, error)
 		return CapacityFile{}, Errorf(ExitFlag, "--capacity_file requires Mesos; on Kubernetes, use "+
 			"--kubernetes_waiting_namespace with the cluster autoscaler")
 	}
+
 	rules, err := newReloadable("capacity rules", func() (*capacity.Rules, error) { return capacity.ReadRules(file) }, file)
 	if err != nil {
 		return CapacityFile{}, Errorf(ExitFlag, "invalid value of --capacity_file: %w", err)
@@ -59,11 +60,17 @@ func (f CapacityFile) currentWebhookURL() string {
 
 // newCapacityController returns the term's capacity controller. It must not run before the term's loop is ready.
 func (t *term) newCapacityController() *capacity.Controller {
-	return capacity.New(capacity.Config{Rules: t.opts.Capacity.currentRules, WebhookURL: t.opts.Capacity.currentWebhookURL,
-		Offers: t.opts.Machine.Offers, API: t.controllerClient(core.CapacityUser, auth.Drain), Now: time.Now, Log: t.log,
-		Snapshot: func() *state.Snapshot { return t.loop.Snapshot() },
-		Agents:   func(ctx context.Context) ([]inspect.Agent, error) { return t.drivers[core.Mesos].Agents(ctx) },
-		Publish:  func(e core.Event) { t.front.api.Publish(0, []core.Event{e}) }})
+	return capacity.New(capacity.Config{
+		Rules:      t.opts.Capacity.currentRules,
+		WebhookURL: t.opts.Capacity.currentWebhookURL,
+		Offers:     t.opts.Machine.Offers,
+		API:        t.controllerClient(core.CapacityUser, auth.Drain),
+		Now:        time.Now,
+		Log:        t.log,
+		Snapshot:   func() *state.Snapshot { return t.loop.Snapshot() },
+		Agents:     func(ctx context.Context) ([]inspect.Agent, error) { return t.drivers[core.Mesos].Agents(ctx) },
+		Publish:    func(e core.Event) { t.front.api.Publish(0, []core.Event{e}) },
+	})
 }
 
 // startCapacity starts the term's capacity controller, which stops when ctx is canceled.
@@ -76,10 +83,12 @@ func (t *term) startCapacity(ctx context.Context) {
 			return sum
 		})
 	}
+
 	setGauge("stadion.capacity.missing.gauge", func(s types.CapacitySignal) int { return s.Missing })
 	setGauge("stadion.capacity.idle.gauge", func(s types.CapacitySignal) int { return s.Idle })
 	t.front.metrics.SetGauge("stadion.capacity.problems.gauge",
 		func() float64 { return float64(len(t.front.current.CapacityReport().Problems)) })
+
 	go t.capacity.Run(ctx)
 }
 

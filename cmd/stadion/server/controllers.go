@@ -18,6 +18,7 @@ func (t *term) startControllers(ctx context.Context) {
 	go t.watchMesosAccess(ctx)
 	go t.watchRemovedGateways(ctx)
 	go t.front.api.StartEventCallbacks(ctx)
+
 	t.startCapacity(ctx)
 	t.startSecrets(ctx)
 	t.startAlerts(ctx)
@@ -27,11 +28,18 @@ func (t *term) startControllers(ctx context.Context) {
 // controllerClient returns an API client that acts as the given controller, with at most the given permissions. Its
 // requests are authorized, validated and audited like those of any client.
 func (t *term) controllerClient(user auth.Controller, permissions auth.Permission) *client.Client {
-	guard := &auth.Guard{Authenticator: func() auth.Authenticator { return user },
-		Rules: func() *auth.Rules { return user.Rules(t.access.permissions.get(), permissions) },
-		Audit: t.access.audit, Mask: t.opts.Access.AuditMask, IsLeader: t.front.current.Leading, Next: t.front.api.Handler()}
+	guard := &auth.Guard{
+		Authenticator: func() auth.Authenticator { return user },
+		Rules:         func() *auth.Rules { return user.Rules(t.access.permissions.get(), permissions) },
+		Audit:         t.access.audit,
+		Mask:          t.opts.Access.AuditMask,
+		IsLeader:      t.front.current.Leading,
+		Next:          t.front.api.Handler(),
+	}
+
 	return client.NewInProcess(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Host, r.RemoteAddr = t.address, t.address
+		r.Host = t.address
+		r.RemoteAddr = t.address
 		r.Header.Set(types.CompatVersionHeader, types.NewestCompatVersion)
 		guard.ServeHTTP(w, r)
 	}), maxControllerResponse)

@@ -53,13 +53,16 @@ func (c *currentTerm) end() { c.term.Store(nil) }
 func (c *currentTerm) Submit(ctx context.Context, cmd machine.Command) (any, error) {
 	c.inFlight.Add(1)
 	defer c.inFlight.Add(-1)
+
 	t := c.term.Load()
 	if t == nil {
 		return nil, errNotLeader
 	}
 	if t.fresh.expired.Load() {
-		return nil, &core.Error{Kind: core.Unavailable,
-			Message: "etcd is not responding. Changes are rejected until it recovers."}
+		return nil, &core.Error{
+			Kind:    core.Unavailable,
+			Message: "etcd is not responding. Changes are rejected until it recovers.",
+		}
 	}
 	return c.submit(ctx, t.loop, cmd)
 }
@@ -71,6 +74,7 @@ func (c *currentTerm) submit(ctx context.Context, l *loop.Loop, cmd machine.Comm
 	defer cancel(nil)
 	outage := c.outage.Load().Context
 	defer context.AfterFunc(outage, func() { cancel(context.Cause(outage)) })()
+
 	start := time.Now()
 	result, err := l.Submit(ctx, cmd)
 	if err == nil {
@@ -101,7 +105,8 @@ func (c *currentTerm) failWaitingCommands(cause error) {
 
 // drain waits until all commands in progress have finished or the timeout expires.
 func (c *currentTerm) drain(timeout time.Duration) {
-	for deadline := time.Now().Add(timeout); c.inFlight.Load() > 0 && time.Now().Before(deadline); {
+	deadline := time.Now().Add(timeout)
+	for c.inFlight.Load() > 0 && time.Now().Before(deadline) {
 		time.Sleep(time.Millisecond)
 	}
 }
@@ -143,12 +148,13 @@ func (c *currentTerm) Abdicate(ctx context.Context, a handlers.Abdication) error
 	if t == nil {
 		return &core.Error{Kind: core.NotFound, Message: "There is no leader", Direct: true}
 	}
+
 	if a.Backup != "" || a.Restore != "" {
-		err := t.prepareAbdication(ctx, a)
-		if err != nil {
+		if err := t.prepareAbdication(ctx, a); err != nil {
 			return err
 		}
 	}
+
 	time.AfterFunc(abdicationDelay, func() {
 		select {
 		case t.abdicate <- struct{}{}:

@@ -31,6 +31,7 @@ func (d debugLog) logEvent(e offers.Event) {
 	if !d.isEnabled() {
 		return
 	}
+
 	switch e := e.(type) {
 	case offers.ResourceOffers:
 		for n := range e.Offers[:min(len(e.Offers), maxLoggedOffers)] {
@@ -61,6 +62,7 @@ func resourceFields(resources []offers.Resource) (fields []zap.Field) {
 			sums[r.Name] += r.Value
 		}
 	}
+
 	for _, name := range []string{"cpus", "mem", "disk", "gpus"} {
 		if v, ok := sums[name]; ok {
 			fields = append(fields, zap.Float64(name, v))
@@ -74,6 +76,7 @@ func (d debugLog) logCalls(list []offers.Call) {
 	if !d.isEnabled() {
 		return
 	}
+
 	for _, c := range list {
 		switch c := c.(type) {
 		case offers.Accept:
@@ -123,6 +126,7 @@ func (d debugLog) logPublished(events []core.Event) {
 	if !d.isEnabled() {
 		return
 	}
+
 	for _, event := range events {
 		switch body := event.Body.(type) {
 		case core.DeploymentStep:
@@ -156,18 +160,21 @@ func (t *term) reportWaiting(ctx context.Context) {
 	watch := explain.NewWatch(cfg)
 	ticker := time.NewTicker(waitLogInterval)
 	defer ticker.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
+
 		view := &t.loop.Snapshot().View
 		for _, line := range watch.Poll(view, core.NewTimestamp(time.Now()), debugLog{t.log}.isEnabled()) {
 			if line.Detail {
 				t.log.Debug(line.Text, zap.String("spec", string(line.Spec)))
 				continue
 			}
+
 			t.log.Info(line.Text, zap.String("spec", string(line.Spec)))
 			spec, exists := view.Spec(line.Spec)
 			if !exists {

@@ -33,6 +33,7 @@ func (o *Options) chooseDefaults(recorded store.Defaults, isNew bool) error {
 		o.API.Offers.DefaultEngine = recorded.Engine
 	}
 	o.defaults = store.Defaults{Engine: cfg.DefaultEngine, SecretsProvider: recorded.SecretsProvider}
+
 	policy := cfg.Secrets
 	if policy == nil {
 		// Without a provider, every source on Kubernetes names a Kubernetes Secret.
@@ -42,8 +43,13 @@ func (o *Options) chooseDefaults(recorded store.Defaults, isNew bool) error {
 		}
 		return nil
 	}
+
+	if policy.Default != "" {
+		o.defaults.SecretsProvider = policy.Default
+		return nil
+	}
+
 	switch {
-	case policy.Default != "":
 	case slices.Contains(policy.Providers, recorded.SecretsProvider):
 		policy.Default = recorded.SecretsProvider
 	case recorded.SecretsProvider != "":
@@ -59,6 +65,7 @@ func (o *Options) chooseDefaults(recorded store.Defaults, isNew bool) error {
 		return Errorf(ExitFlag, "--secrets_provider is required with several providers; set it to %s, whichever holds the "+
 			"secrets without a prefix", strings.Join(policy.Providers, " or "))
 	}
+
 	o.defaults.SecretsProvider = policy.Default
 	return nil
 }

@@ -111,9 +111,9 @@ type drivers map[core.Engine]Driver
 
 // start connects to all engines with only the server's role. The state machine adds the roles of the definitions later,
 // so that a forbidden role cannot prevent the subscription.
-func (d drivers) start(st *state.Snapshot, role string) {
+func (d drivers) start(snap *state.Snapshot, role string) {
 	for name, driver := range d {
-		driver.Start(st.Connection(name).FrameworkID, []string{role}, nil)
+		driver.Start(snap.Connection(name).FrameworkID, []string{role}, nil)
 	}
 }
 
@@ -150,46 +150,72 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 	t.drivers = make(drivers)
 	callers := make(map[core.Engine]loop.Caller)
 	for _, e := range t.opts.Engines {
-		l := Leadership{Log: t.log.Named(e.Name.String()), Address: t.address, Extend: t.lease.Extend,
-			Specs:   func() iter.Seq[core.RunSpec] { return t.loop.Snapshot().SpecsBelow(core.Root) },
-			Waiting: func() iter.Seq2[core.RunSpec, int] { return t.specsWithoutCapacity(e.Name) },
-			Gate:    t.gates[e.Name]}
-		l.Revisions = func() iter.Seq2[core.RunSpec, uint64] { return t.loop.Snapshot().SpecRevisions(core.Root) }
-		l.HasDefinition = func(id core.PathID, job core.JobKey) bool {
-			if job != "" {
-				_, exists := t.loop.Snapshot().Job(job)
-				return exists
-			}
-			_, exists := t.loop.Snapshot().Spec(id)
-			return exists
-		}
-		l.IsUnknownApp = func(id core.PathID) bool {
-			snap := t.loop.Snapshot()
-			for range snap.EndedDeploymentsOf(id) {
-				return false
-			}
-			return len(snap.SpecVersions(id)) == 0
-		}
-		l.Jobs = func() (keys []core.JobKey) {
-			for job := range t.loop.Snapshot().Jobs("") {
-				keys = append(keys, job.Key)
-			}
-			return keys
-		}
-		l.MesosEndpoints = func(id core.PathID) []offers.Endpoint {
-			return observed.Endpoints(&t.loop.Snapshot().View, id, core.Mesos)
-		}
-		l.RouteDefinition = func(spec core.RunSpec) core.RunSpec { return observed.RouteDefinition(&t.loop.Snapshot().View, spec) }
-		l.Admissions = func(id core.PathID) iter.Seq2[core.TaskID, bool] {
-			return observed.Admissions(&t.loop.Snapshot().View, id, e.Name)
-		}
-		driver := e.New(l, func(ev offers.Event) { t.onEvent(e.Name, ev) })
+
+		driver := e.New(t.leadershipFor(e.Name), func(ev offers.Event) { t.onEvent(e.Name, ev) })
+
 		t.drivers[e.Name] = driver
-		callers[e.Name] = t.failpoint.wrapCaller(
-			loggedCaller{debugLog{t.log}, meteredCaller{meter{t.front.metrics, e.Name}, t.withSecrets(e.Name, driver)}}, driver)
-		callers[e.Name] = listingCaller{t, e.Name, t.withCapacity(e.Name, callers[e.Name])}
+
+		// A call passes through these layers from the last to the first.
+		caller := t.withSecrets(e.Name, driver)
+		caller = meteredCaller{meter{t.front.metrics, e.Name}, caller}
+		caller = loggedCaller{debugLog{t.log}, caller}
+		caller = t.failpoint.wrapCaller(caller, driver)
+		caller = t.withCapacity(e.Name, caller)
+		callers[e.Name] = listingCaller{t, e.Name, caller}
 	}
 	return callers
+}
+
+// leadershipFor returns the access to the term that the driver of an engine gets.
+func (t *term) leadershipFor(engine core.Engine) Leadership {
+	return Leadership{
+		Log:           t.log.Named(engine.String()),
+		Address:       t.address,
+		Gate:          t.gates[engine],
+		Extend:        t.lease.Extend,
+		Specs:         func() iter.Seq[core.RunSpec] { return t.loop.Snapshot().SpecsBelow(core.Root) },
+		Waiting:       func() iter.Seq2[core.RunSpec, int] { return t.specsWithoutCapacity(engine) },
+		Revisions:     func() iter.Seq2[core.RunSpec, uint64] { return t.loop.Snapshot().SpecRevisions(core.Root) },
+		HasDefinition: t.hasDefinition,
+		IsUnknownApp:  t.isUnknownApp,
+		Jobs:          t.jobKeys,
+		MesosEndpoints: func(id core.PathID) []offers.Endpoint {
+			return observed.Endpoints(&t.loop.Snapshot().View, id, core.Mesos)
+		},
+		RouteDefinition: func(spec core.RunSpec) core.RunSpec {
+			return observed.RouteDefinition(&t.loop.Snapshot().View, spec)
+		},
+		Admissions: func(id core.PathID) iter.Seq2[core.TaskID, bool] {
+			return observed.Admissions(&t.loop.Snapshot().View, id, engine)
+		},
+	}
+}
+
+// hasDefinition implements Leadership.HasDefinition.
+func (t *term) hasDefinition(id core.PathID, job core.JobKey) bool {
+	if job != "" {
+		_, exists := t.loop.Snapshot().Job(job)
+		return exists
+	}
+	_, exists := t.loop.Snapshot().Spec(id)
+	return exists
+}
+
+// isUnknownApp implements Leadership.IsUnknownApp.
+func (t *term) isUnknownApp(id core.PathID) bool {
+	snap := t.loop.Snapshot()
+	for range snap.EndedDeploymentsOf(id) {
+		return false
+	}
+	return len(snap.SpecVersions(id)) == 0
+}
+
+// jobKeys implements Leadership.Jobs.
+func (t *term) jobKeys() (keys []core.JobKey) {
+	for job := range t.loop.Snapshot().Jobs("") {
+		keys = append(keys, job.Key)
+	}
+	return keys
 }
 
 // noCapacityAfter is how long an instance must wait for an offer before the engine is assumed to have no capacity for it.
@@ -199,7 +225,8 @@ const noCapacityAfter = 10 * time.Second
 // number of instances that have been waiting for at least noCapacityAfter.
 func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, int] {
 	return func(yield func(core.RunSpec, int) bool) {
-		snap, now := t.loop.Snapshot(), core.NewTimestamp(time.Now())
+		snap := t.loop.Snapshot()
+		now := core.NewTimestamp(time.Now())
 		for r := range snap.LiveRunsBelow(core.Root) {
 			if i := snap.InstanceOfRun(r); i != nil && i.IsScheduled() && now.Sub(i.QueuedAt) >= noCapacityAfter {
 				requirements := snap.RequirementsOfRun(i)
@@ -208,6 +235,7 @@ func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, 
 				}
 			}
 		}
+
 		if snap.WaitingCount() == 0 {
 			return
 		}
@@ -221,7 +249,9 @@ func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, 
 			if observed.IsWaitingForTarget(&snap.View, spec) {
 				continue
 			}
-			n, compiled := 0, offers.Compile(&t.opts.Machine.Offers, spec)
+
+			n := 0
+			compiled := offers.Compile(&t.opts.Machine.Offers, spec)
 			for i := range snap.WaitingOf(spec.SpecID()) {
 				if now.Sub(i.QueuedAt) >= noCapacityAfter && compiled.RunsOn(engine, i) {
 					n++
@@ -238,6 +268,7 @@ func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, 
 func (t *term) onEvent(engine core.Engine, e offers.Event) {
 	meter{t.front.metrics, engine}.countEvent(e)
 	debugLog{t.log}.logEvent(e)
+
 	if f, ok := e.(offers.FatalError); ok {
 		select {
 		case t.fatal <- Errorf(f.ExitCode, "%s", f.Message):
@@ -245,21 +276,25 @@ func (t *term) onEvent(engine core.Engine, e offers.Event) {
 		}
 		return
 	}
+
 	if t.fresh.expired.Load() {
 		return // The server is in read-only mode. The engine sends unacknowledged updates again to the next leader.
 	}
+
 	if _, ok := e.(offers.StatusUpdate); ok {
 		t.failpoint.hit("after an update")
 		if engine == core.Mesos {
 			t.front.health.hasMesosUpdate.Store(true)
 		}
 	}
+
 	if subscribed, ok := e.(offers.Subscribed); ok {
 		e = t.withRunningTasks(engine, subscribed)
 		if engine == core.Mesos {
 			go t.reportKnownAgents(subscribed.MasterURL)
 		}
 	}
+
 	t.loop.Post(machine.EngineEvent{Engine: engine, Event: e})
 }
 
@@ -274,11 +309,13 @@ func (t *term) reportKnownAgents(masterURL string) {
 		return
 	case <-time.After(knownAgentsDelay):
 	}
+
 	agents, err := t.drivers[core.Mesos].Agents(context.Background())
 	if err != nil {
 		t.log.Debug("cannot list the agents, so only an offer or a status update can confirm the master", zap.Error(err))
 		return
 	}
+
 	known := offers.KnownAgents{MasterURL: masterURL, IDs: make(map[string]bool)}
 	for _, a := range agents {
 		known.IDs[a.ID] = true

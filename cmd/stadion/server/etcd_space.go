@@ -38,6 +38,7 @@ func (b Budget) capacity(memory int, space store.Space) machine.CapacityReport {
 		budget = min(budget, space.Quota/stateQuotaDivisor)
 	}
 	budget = cmp.Or(b.State, budget)
+
 	c := machine.CapacityReport{Budget: budget, UserBudget: budget * b.UserPercent / 100, StoreQuota: space.Quota}
 	// Round the usage so that small changes are not reported. Each report makes the scheduler start a batch, and each
 	// batch changes the ETag of all list responses in the API.
@@ -53,24 +54,30 @@ func (b Budget) capacity(memory int, space store.Space) machine.CapacityReport {
 func (t *term) watchEtcdSpace(ctx context.Context) {
 	tick := time.NewTicker(diskUsageInterval)
 	defer tick.Stop()
+
 	var reported machine.CapacityReport
 	// Unless it is configured, the quota stays 0 (unknown) until etcd responds. Assuming the default quota could
 	// underestimate it, and the scheduler would then delete history unnecessarily.
-	space, failing := store.Space{Quota: t.opts.Budget.EtcdQuota}, false
+	space := store.Space{Quota: t.opts.Budget.EtcdQuota}
+	failing := false
+
 	for {
 		readCtx, cancel := context.WithTimeout(ctx, diskUsageInterval)
 		current, err := store.ReadSpace(readCtx, t.client)
 		cancel()
 		if err == nil {
-			space, space.Quota = current, cmp.Or(t.opts.Budget.EtcdQuota, current.Quota, store.DefaultQuota)
+			space = current
+			space.Quota = cmp.Or(t.opts.Budget.EtcdQuota, current.Quota, store.DefaultQuota)
 		} else if !failing && ctx.Err() == nil {
 			t.log.Warn("cannot read etcd's disk usage; using the last known values", zap.Error(err))
 		}
 		failing = err != nil
+
 		t.space.Store(new(space))
 		if c := t.opts.Budget.capacity(t.front.memoryLimit(), space); c != reported && t.loop.Post(c) {
 			reported = c
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -85,11 +92,13 @@ func (c *currentTerm) etcdStatus() (e types.Etcd) {
 	if t == nil {
 		return e
 	}
+
 	if s := t.space.Load(); s != nil {
 		e = types.Etcd{UsedBytes: s.Used, FileBytes: s.File, QuotaBytes: s.Quota, Full: s.Full}
 	}
 	if err := t.loop.StoreError(); err != nil {
-		e.WriteError, e.Full = err.Error(), e.Full || errors.Is(err, store.ErrNoSpace)
+		e.WriteError = err.Error()
+		e.Full = e.Full || errors.Is(err, store.ErrNoSpace)
 	}
 	e.UnresponsiveSeconds = int(math.Ceil(t.fresh.age().Seconds()))
 	return e

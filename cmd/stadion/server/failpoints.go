@@ -47,6 +47,7 @@ func failpointFromEnv() (*failpoint, error) {
 	if value == "" {
 		return nil, nil
 	}
+
 	point, count, _ := strings.Cut(value, ":")
 	n, err := strconv.Atoi(count)
 	if err != nil || n < 1 || !slices.Contains(failpointNames, point) {
@@ -54,6 +55,7 @@ func failpointFromEnv() (*failpoint, error) {
 			"and a name from %q",
 			failpointEnvVar, value, failpointNames)
 	}
+
 	f := &failpoint{point: point}
 	f.remainingHits.Store(int64(n))
 	return f, nil
@@ -123,9 +125,11 @@ func (s failpointStore) Commit(ctx context.Context, seq uint64, writes []state.W
 	if len(writes) > 0 {
 		s.hit("before the commit")
 	}
+
 	s.inCommit.Store(1)
 	err := s.next.Commit(ctx, seq, writes)
 	s.inCommit.Store(0)
+
 	if err == nil && len(writes) > 0 {
 		s.hit("after the commit")
 	}
@@ -151,10 +155,12 @@ func (c failpointCaller) Send(list []offers.Call) {
 		name := fmt.Sprintf("%T", call)
 		points := callFailpoints[name]
 		if name == "offers.Accept" {
-			if launches++; launches == 2 && c.point == "between launches" {
+			launches++
+			if launches == 2 && c.point == "between launches" {
 				c.flushAndHit("between launches")
 			}
 		}
+
 		c.hit(points.before)
 		c.next.Send([]offers.Call{call})
 		if points.after == c.point {

@@ -24,36 +24,41 @@ const (
 )
 
 // beginFence reads the installation's generation and creates the gates of the engines.
-func (t *term) beginFence(ctx context.Context, st *state.State) error {
+func (t *term) beginFence(ctx context.Context, loaded *state.State) error {
 	record, err := t.store.Generation(ctx)
 	if err != nil {
 		return err
 	}
+
 	cfg := fence.Config{Address: t.address, Save: t.store.PutGeneration, HasQuorum: func() bool { return t.fresh.age() == 0 }}
 	t.fence, err = fence.Begin(ctx, cfg, record)
 	t.gates = make(map[core.Engine]*fence.Gate)
 	for _, e := range t.opts.Engines {
-		t.gates[e.Name] = t.fence.NewGate(st.Connection(e.Name).FrameworkID)
+		t.gates[e.Name] = t.fence.NewGate(loaded.Connection(e.Name).FrameworkID)
 	}
 	return err
 }
 
 // checkClaims keeps an installation that returns after a recovery from serving its outdated tasks. A standby that succeeds a
 // serving leader skips the check. An unreachable engine is checked later, by its driver.
-func (t *term) checkClaims(ctx context.Context, st *state.State) error {
+func (t *term) checkClaims(ctx context.Context, loaded *state.State) error {
 	isRecovering := t.fence.Record().IsRecovering
 	if t.isFailover && !isRecovering {
 		return nil
 	}
+
 	for _, e := range t.opts.Engines {
-		read := e.HolderReader(st.Connection(e.Name).FrameworkID)
+		read := e.HolderReader(loaded.Connection(e.Name).FrameworkID)
 		err := t.gates[e.Name].Admit(ctx, func(ctx context.Context) (fence.Holder, error) {
 			ctx, cancel := context.WithTimeout(ctx, holderReadTimeout)
 			defer cancel()
 			h, err := read(ctx)
+
 			// The tasks in an import from Marathon are current.
 			isMarathon := err == nil && h.Presence == fence.Disconnected && h.Generation == 0
-			t.hasOutdatedTasks = t.hasOutdatedTasks || isRecovering && !isMarathon && st.Connection(e.Name).FrameworkID != ""
+			if isRecovering && !isMarathon && loaded.Connection(e.Name).FrameworkID != "" {
+				t.hasOutdatedTasks = true
+			}
 			return h, err
 		})
 		if fence.IsFinal(err) {
@@ -68,12 +73,14 @@ func (t *term) checkClaims(ctx context.Context, st *state.State) error {
 func (t *term) awaitRecovery(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	reason := format.Sentence(t.fence.Record().WaitError().Error())
 	t.front.waitReason.Store(&reason)
 	defer t.front.waitReason.Store(nil)
 	if t.opts.Alerts.config.reloadable != nil {
 		go alerts.RunWithoutState(ctx, t.alertOptions(), reason)
 	}
+
 	var loggedAt time.Time
 	for {
 		if time.Since(loggedAt) > winnerLogInterval {
@@ -102,6 +109,7 @@ func (f *frontend) rejectWhileWaiting(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusServiceUnavailable)
 		_ = json.NewEncoder(w).Encode(map[string]string{"message": *reason}) // An error means that the client has disconnected.

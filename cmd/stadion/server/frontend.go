@@ -46,20 +46,42 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 	f.memoryLimit = newMemoryLimit()
 	f.current = newCurrentTerm(identity, e, f.metrics)
 	f.tokens = f.newTokenService(o.Access, a)
+
 	f.metrics.SetGauge("debug.root-group.updates.active.gauge",
 		func() float64 { return float64(f.current.inFlight.Load()) })
 	f.metrics.SetGauge("stadion.files.refused.gauge", func() float64 { return float64(health.invalidFiles.Load()) })
-	o.API.HostPort, o.API.Scheme, o.API.SecretPattern = identity, l.scheme, o.Access.AuditMask
-	f.api = handlers.New(o.API, handlers.Deps{Loop: f.current, Leadership: f.current, Standbys: e.Standbys,
-		Tokens:  f.tokens,
-		Engines: f.current.engines, Etcd: f.current.etcdStatus, MemoryLimit: f.memoryLimit, Usage: f.current.usageSource,
-		Logging: &logLevel{level: o.LogLevel}, Log: o.Log, Metrics: f.metrics, Backups: f.current, Capacity: f.current,
-		Autoscaler: &f.autoscaling, Installation: health.check, LastInstallation: health.lastResult})
+
+	o.API.HostPort = identity
+	o.API.Scheme = l.scheme
+	o.API.SecretPattern = o.Access.AuditMask
+	f.api = handlers.New(o.API, handlers.Deps{
+		Loop:             f.current,
+		Leadership:       f.current,
+		Standbys:         e.Standbys,
+		Tokens:           f.tokens,
+		Engines:          f.current.engines,
+		Etcd:             f.current.etcdStatus,
+		MemoryLimit:      f.memoryLimit,
+		Usage:            f.current.usageSource,
+		Logging:          &logLevel{level: o.LogLevel},
+		Log:              o.Log,
+		Metrics:          f.metrics,
+		Backups:          f.current,
+		Capacity:         f.current,
+		Autoscaler:       &f.autoscaling,
+		Installation:     health.check,
+		LastInstallation: health.lastResult,
+	})
+
 	// A request for a stream is authorized only once, when the stream is opened. Close all streams when users or
 	// permissions change, so that their clients must reconnect and be authorized again.
 	a.users.onReload = func() { f.api.CloseStreams("the users have changed") }
 	a.permissions.onReload = func() { f.api.CloseStreams("the permissions have changed") }
-	o.Proxy.Self, o.Proxy.Scheme, o.Proxy.TLS, o.Proxy.Log = identity, l.scheme, l.leaderTLS, o.Log
+
+	o.Proxy.Self = identity
+	o.Proxy.Scheme = l.scheme
+	o.Proxy.TLS = l.leaderTLS
+	o.Proxy.Log = o.Log
 	f.standby = forward.New(o.Proxy, f.current, f.api.Handler())
 	f.sso = a.newSSOService(f)
 	return f
@@ -81,6 +103,7 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (f *frontend) startLeading(t *term) {
 	since := time.Now()
 	f.current.begin(t)
+
 	gauges := map[string]func() float64{
 		"leadership.duration.gauge.seconds": func() float64 {
 			if f.current.term.Load() != t {
@@ -96,9 +119,16 @@ func (f *frontend) startLeading(t *term) {
 		},
 		"stadion.snapshot.age.gauge.seconds":       func() float64 { return t.loop.Lag().Seconds() },
 		"stadion.loop.max-iteration.gauge.seconds": func() float64 { return t.loop.MaxIteration().Seconds() },
-		"stadion.inbox.commands.gauge":             func() float64 { n, _ := t.loop.QueueDepths(); return float64(n) },
-		"stadion.inbox.events.gauge":               func() float64 { _, n := t.loop.QueueDepths(); return float64(n) },
+		"stadion.inbox.commands.gauge": func() float64 {
+			commands, _ := t.loop.QueueDepths()
+			return float64(commands)
+		},
+		"stadion.inbox.events.gauge": func() float64 {
+			_, events := t.loop.QueueDepths()
+			return float64(events)
+		},
 	}
+
 	for name, value := range gauges {
 		f.metrics.SetGauge(name, value)
 	}

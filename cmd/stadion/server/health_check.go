@@ -64,9 +64,17 @@ type healthCheck struct {
 
 func newHealthCheck(o Options, identity string, client *clientv3.Client, l *Listeners, e *election.Election,
 	backups *backupScheduler) *healthCheck {
-	return &healthCheck{opts: o, identity: identity, client: client, listeners: l, election: e, backups: backups, key: rand.Text(),
+	return &healthCheck{
+		opts:        o,
+		identity:    identity,
+		client:      client,
+		listeners:   l,
+		election:    e,
+		backups:     backups,
+		key:         rand.Text(),
 		settings:    digestSettings(o.API.Flags),
-		credentials: sync.OnceValue(func() string { return digestCredentials(o.Access.Credentials) })}
+		credentials: sync.OnceValue(func() string { return digestCredentials(o.Access.Credentials) }),
+	}
 }
 
 // observations holds the inputs of the diagnosis.
@@ -102,6 +110,7 @@ func (h *healthCheck) check(ctx context.Context) types.Installation {
 	if time.Since(h.checkedAt) < healthCacheTime {
 		return h.lastResult()
 	}
+
 	seen := h.observe(context.WithoutCancel(ctx)) // Other callers share the result.
 	seen.leader, _ = h.election.Current()
 	h.result.Store(new(seen.diagnose()))
@@ -129,6 +138,7 @@ func (h *healthCheck) checkPeriodically(ctx context.Context) {
 // observe collects all observations except the leader.
 func (h *healthCheck) observe(ctx context.Context) observations {
 	seen := observations{hostname: h.opts.Hostname, now: time.Now()}
+
 	var checks sync.WaitGroup
 	checks.Go(func() { seen.servers, seen.redundancyKey = h.observeServers(ctx) })
 	checks.Go(func() { seen.members, seen.membersErr = election.ReadMembers(ctx, h.client, healthTimeout) })
@@ -151,6 +161,7 @@ func (h *healthCheck) observe(ctx context.Context) observations {
 			seen.vaultErr = h.opts.Secrets.Vault.Check(vaultCtx)
 		})
 	}
+
 	checks.Wait()
 	return seen
 }
@@ -161,6 +172,7 @@ func (h *healthCheck) observeServers(ctx context.Context) (_ []observedServer, r
 	if h.identity != "" { // CheckLocally has no identity.
 		reports[h.identity] = new(h.ownReport(time.Now()))
 	}
+
 	addresses := slices.Sorted(maps.Keys(reports))
 	servers := make([]observedServer, len(addresses))
 	var probes sync.WaitGroup
@@ -182,6 +194,7 @@ func (h *healthCheck) readReports(ctx context.Context) (reports map[string]*serv
 	for _, address := range candidates {
 		reports[address] = nil
 	}
+
 	dir := election.ReportsDir(h.opts.Store.Prefix)
 	stored, err := election.ReadFromAnyMember(ctx, h.client, healthTimeout, func(ctx context.Context) (*clientv3.GetResponse, error) {
 		return h.client.Get(ctx, dir, clientv3.WithPrefix(), clientv3.WithSerializable())
@@ -189,6 +202,7 @@ func (h *healthCheck) readReports(ctx context.Context) (reports map[string]*serv
 	if err != nil {
 		return reports, ""
 	}
+
 	for _, kv := range stored.Kvs {
 		report := new(serverReport)
 		if string(kv.Key) == h.redundancyKey() {
@@ -205,10 +219,12 @@ func (h *healthCheck) readReports(ctx context.Context) (reports map[string]*serv
 func (h *healthCheck) probe(ctx context.Context, s *observedServer) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
+
 	var isHostUp atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
 		isHostUp.Store(err == nil || errors.Is(err, syscall.ECONNREFUSED))
 	}})
+
 	start := time.Now()
 	response, err := sendDirectly(ctx, h.listeners.leaderTLS(), http.MethodHead, h.listeners.scheme+"://"+s.address+"/ping", nil)
 	s.isHostUp = isHostUp.Load()
@@ -217,6 +233,7 @@ func (h *healthCheck) probe(ctx context.Context, s *observedServer) {
 		return
 	}
 	_ = response.Body.Close()
+
 	s.latency = time.Since(start)
 	remote, err := http.ParseTime(response.Header.Get("Date"))
 	if err == nil {
@@ -232,6 +249,7 @@ func sendDirectly(ctx context.Context, config *tls.Config, method, url string, h
 		return nil, err
 	}
 	maps.Copy(request.Header, header)
+
 	transport := &http.Transport{TLSClientConfig: config.Clone(), DisableKeepAlives: true}
 	defer transport.CloseIdleConnections() // This cancels a dial or handshake that has outlived the request.
 	return transport.RoundTrip(request)

@@ -38,11 +38,13 @@ func (f *frontend) serveLocalChecks(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+
 		status, err := f.api.ClusterStatus(r.Context(), "details")
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
+
 		// The caller has no credentials for Vault.
 		status.Problems = append(status.Problems, f.health.lastResult().ByAlert[types.AlertVaultUnavailable]...)
 		w.Header().Set("Content-Type", "application/json")
@@ -56,18 +58,12 @@ func (f *frontend) serveLocalChecks(next http.Handler) http.Handler {
 // The process must run as root, and runs as the server's user afterwards.
 func CheckLocally(ctx context.Context, l installation.Layout, m installation.Machine) (types.Installation, types.Cluster) {
 	units := l.InspectUnits(ctx, m)
-	var result types.Installation
-	var cluster types.Cluster
-	settings, err := l.ServerSettings() // Only root can read the package's file.
-	if err == nil {
-		err = installation.BecomeServerUser()
-	}
-	if err == nil {
-		result, cluster, err = checkFromMachine(ctx, l, settings, m.Host)
-	}
+
+	result, cluster, err := checkAsServerUser(ctx, l, m.Host)
 	if err != nil {
 		result.Problems = append(result.Problems, format.Sentence(err.Error()))
 	}
+
 	isResponding := map[string]bool{
 		installation.ServerUnit: slices.ContainsFunc(result.Servers, func(s types.ServerStatus) bool {
 			return s.Role != types.RoleDown && observedServer{address: s.Address}.host() == m.Host
@@ -76,6 +72,7 @@ func CheckLocally(ctx context.Context, l installation.Layout, m installation.Mac
 			return s.Role != types.RoleDown && s.Name == m.Host
 		}),
 	}
+
 	var causes []string
 	disk := installation.DiskProblem(l.Path(installation.EtcdDir), l.Path(installation.BackupDir))
 	if disk != "" && len(result.ByAlert[types.AlertDiskSpaceLow]) == 0 {
@@ -86,8 +83,21 @@ func CheckLocally(ctx context.Context, l installation.Layout, m installation.Mac
 			causes = append(causes, unit.Problem)
 		}
 	}
+
 	result.Problems = append(causes, result.Problems...)
 	return result, cluster
+}
+
+// checkAsServerUser reads the server's settings, gives up root, and then runs the check.
+func checkAsServerUser(ctx context.Context, l installation.Layout, host string) (types.Installation, types.Cluster, error) {
+	settings, err := l.ServerSettings() // Only root can read the package's file.
+	if err != nil {
+		return types.Installation{}, types.Cluster{}, err
+	}
+	if err := installation.BecomeServerUser(); err != nil {
+		return types.Installation{}, types.Cluster{}, err
+	}
+	return checkFromMachine(ctx, l, settings, host)
 }
 
 func checkFromMachine(ctx context.Context, l installation.Layout, settings installation.Environment,
@@ -101,16 +111,19 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 		return types.Installation{}, cluster, err
 	}
 	defer h.client.Close()
+
 	seen := h.observe(ctx)
 	if seen.membersErr != nil {
 		seen.observePeerPorts(ctx, l.ServerHosts(), etcdTLS)
 	}
+
 	if election.HasQuorum(seen.members) {
 		candidates, _ := election.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.Candidates)
 		if len(candidates) > 0 {
 			seen.leader = candidates[0]
 		}
 	}
+
 	err = errors.New("no leader responds")
 	for _, s := range seen.servers {
 		if s.address == seen.leader && s.err == nil && s.report != nil {
@@ -132,17 +145,24 @@ func newLocalCheck(l installation.Layout, settings installation.Environment, hos
 	if err != nil {
 		return nil, err
 	}
+
 	listeners := &Listeners{scheme: "http", leaderTLS: func() *tls.Config { return apiTLS }}
 	if strings.EqualFold(settings.Flag("http"), "false") {
 		listeners.scheme = "https"
 	}
+
 	client, err := election.NewClient(strings.Fields(string(installation.Directory{Hosts: l.ServerHosts()}.Endpoints())), etcdTLS)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the members in %s: %w", installation.EndpointsFile, err)
 	}
+
 	prefix := settings.EtcdPrefix()
-	return &healthCheck{opts: Options{Hostname: host, Store: Store{Prefix: prefix}}, client: client, listeners: listeners,
-		election: election.New(client, election.Options{Prefix: prefix})}, nil
+	return &healthCheck{
+		opts:      Options{Hostname: host, Store: Store{Prefix: prefix}},
+		client:    client,
+		listeners: listeners,
+		election:  election.New(client, election.Options{Prefix: prefix}),
+	}, nil
 }
 
 // observePeerPorts finds the running members when none serves clients. A member that starts without a quorum responds only on
@@ -150,6 +170,7 @@ func newLocalCheck(l installation.Layout, settings installation.Environment, hos
 func (o *observations) observePeerPorts(ctx context.Context, hosts []string, config *tls.Config) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
+
 	errs := make([]error, len(hosts))
 	var probes sync.WaitGroup
 	for n, host := range hosts {
@@ -162,6 +183,7 @@ func (o *observations) observePeerPorts(ctx context.Context, hosts []string, con
 		})
 	}
 	probes.Wait()
+
 	o.membersErr = nil
 	for n, host := range hosts {
 		member := election.Member{ID: uint64(n + 1), Name: host}
@@ -177,12 +199,14 @@ func (o *observations) observePeerPorts(ctx context.Context, hosts []string, con
 func (h *healthCheck) readLeaderStatus(ctx context.Context, s observedServer) (cluster types.Cluster, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*healthTimeout)
 	defer cancel()
+
 	response, err := sendDirectly(ctx, h.listeners.leaderTLS(), http.MethodGet, h.listeners.scheme+"://"+s.address+localCheckPath,
 		http.Header{localCheckHeader: {s.report.Key}})
 	if err != nil {
 		return cluster, err
 	}
 	defer response.Body.Close()
+
 	if response.StatusCode != http.StatusOK {
 		return cluster, fmt.Errorf("%s is not serving as the leader yet; repeat the command in a few seconds", s.address)
 	}

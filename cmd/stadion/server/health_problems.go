@@ -27,13 +27,16 @@ func (o observations) diagnose() types.Installation {
 	if o.waitErr != nil {
 		out.AddProblems(types.AlertRedundancyLost, format.Sentence(o.waitErr.Error()))
 	}
+
 	o.diagnoseMembers(&out)
 	o.diagnoseServers(&out)
 	o.diagnoseMachines(&out)
+
 	running := slices.DeleteFunc(slices.Clone(o.servers), func(s observedServer) bool { return s.err != nil })
 	out.AddProblems(types.AlertServersDiffer, clockProblems(running)...)
 	reporting := slices.DeleteFunc(running, func(s observedServer) bool { return s.report == nil })
 	out.AddProblems(types.AlertServersDiffer, differences(reporting)...)
+
 	if errors.Is(o.vaultErr, secrets.ErrSealed) {
 		out.AddProblems(types.AlertVaultUnavailable, `Vault is sealed, so secrets cannot be read. Run "vault operator unseal".`)
 	} else if o.vaultErr != nil {
@@ -55,6 +58,7 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 			"the network and --etcd_endpoints.", o.hostname))
 		return
 	}
+
 	if !election.HasQuorum(o.members) {
 		out.AddProblems(types.AlertRedundancyLost, o.quorumProblem())
 	}
@@ -62,6 +66,7 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 		out.AddProblems(types.AlertTooFewServers, `The cluster has two servers, so it stops working if either fails. `+
 			`Run "sudo stadion setup" on one of them, and the join command that it prints on a third machine.`)
 	}
+
 	for _, m := range o.members {
 		status := types.MemberStatus{Name: m.Name, Role: memberRole(m)}
 		if m.Status != nil {
@@ -85,6 +90,7 @@ func (o observations) quorumProblem() string {
 		return "Most etcd members do not respond to " + o.hostname + ", so it is unknown whether etcd has a quorum. Check the " +
 			"network, and repeat this check on the other servers."
 	}
+
 	problem := "etcd has no quorum as seen from " + o.hostname + ". Without a quorum, changes are rejected and failed tasks are " +
 		"not replaced. This machine may only be cut off, so check the network and the other machines, and start the members that are down."
 	up := 0
@@ -94,6 +100,7 @@ func (o observations) quorumProblem() string {
 			up++
 		}
 	}
+
 	if !o.hasMemberPerServer() || 2*up > len(o.members) {
 		return problem
 	}
@@ -147,6 +154,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 		if s.err != nil && o.hasMemberPerServer() && !isMember {
 			continue // The machine has been removed.
 		}
+
 		hosts = append(hosts, host)
 		status := types.ServerStatus{Address: s.address, Role: types.RoleStandby}
 		if s.err != nil {
@@ -157,6 +165,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 			status.Role = types.RoleLeader
 			hasLeader = true
 		}
+
 		if s.report != nil {
 			status.Version = s.report.Version
 			status.LastBackup = s.report.LastBackup
@@ -168,20 +177,24 @@ func (o observations) diagnoseServers(out *types.Installation) {
 		}
 		out.Servers = append(out.Servers, status)
 	}
+
+	// Without any report, as when no member serves reads, the servers are unknown.
+	areServersKnown := len(o.servers) > 0 || election.HasQuorum(o.members)
 	for _, m := range o.members {
-		// Without any report, as when no member serves reads, the servers are unknown.
-		if (len(o.servers) > 0 || election.HasQuorum(o.members)) && o.hasMemberPerServer() && !m.IsLearner &&
-			!slices.Contains(hosts, m.Name) {
+		needsServer := o.hasMemberPerServer() && !m.IsLearner
+		if areServersKnown && needsServer && !slices.Contains(hosts, m.Name) {
 			out.Servers = append(out.Servers, types.ServerStatus{Address: m.Name, Role: types.RoleDown})
 			out.AddProblems(types.AlertRedundancyLost, fmt.Sprintf(`No server is running on %s. Run "sudo systemctl start stadion" `+
 				`on that machine.`, m.Name))
 		}
 	}
+
 	if !hasLeader && len(o.servers) > 0 && o.waitErr == nil {
 		out.AddProblems(types.AlertRedundancyLost, "No server is the leader. Tasks keep running, and a standby takes over within "+
 			"seconds if etcd has a quorum.")
 	}
 	out.AddProblems(types.AlertRedundancyLost, o.reachabilityProblems()...)
+
 	if o.redundancyKey != "" && len(out.Servers) == 1 {
 		remedy := fmt.Sprintf(`Start another server. If one server is enough, run "etcdctl del %s".`, o.redundancyKey)
 		if o.hasMemberPerServer() {
@@ -199,6 +212,7 @@ func (o observations) reachabilityProblems() (problems []string) {
 			all[s.address] = reachability{Engines: s.report.Reach.Engines} // This check has just probed the servers itself.
 		}
 	}
+
 	for _, s := range o.servers {
 		handicap := findHandicap(all, s.address)
 		if handicap != "" {
@@ -218,6 +232,7 @@ func (o observations) diagnoseMachines(out *types.Installation) {
 				format.Duration(o.now.Sub(m.ReportedAt))))
 			continue
 		}
+
 		if o.now.Sub(m.ClonedAt) < cloneMemory {
 			out.AddProblems(types.AlertMachineCloned, "Two machines report as "+m.Host+", so one of them is a clone. Shut down the "+
 				`copy. To add a machine, run "stadion setup --join" on a fresh one.`)
@@ -233,6 +248,7 @@ func clockProblems(servers []observedServer) (problems []string) {
 	if len(servers) == 0 {
 		return nil
 	}
+
 	sorted := slices.SortedFunc(slices.Values(servers), func(a, b observedServer) int { return int(a.offset - b.offset) })
 	median := sorted[len(sorted)/2]
 	for _, s := range servers {
@@ -240,6 +256,7 @@ func clockProblems(servers []observedServer) (problems []string) {
 		if skew.Abs() <= maxClockSkew+(s.latency+median.latency)/2 {
 			continue
 		}
+
 		direction := "ahead of"
 		if skew < 0 {
 			direction = "behind"
@@ -261,6 +278,7 @@ func differences(servers []observedServer) (problems []string) {
 			}
 		}
 	}
+
 	compare(func(r *serverReport) string { return r.Version },
 		"The version of %s differs from that of %s. Finish the upgrade on all machines.")
 	compare(func(r *serverReport) string { return r.Users },
@@ -278,6 +296,7 @@ func differences(servers []observedServer) (problems []string) {
 				names = append(names, "--"+name)
 			}
 		}
+
 		if len(names) > 0 {
 			slices.Sort(names)
 			problems = append(problems, fmt.Sprintf("The settings of %s differ from those of %s in %s, so a failover "+
@@ -294,6 +313,7 @@ func mostCommon(servers []observedServer, value func(*serverReport) string) (usu
 	for _, s := range servers {
 		counts[value(s.report)]++
 	}
+
 	for _, s := range servers {
 		if usual.report == nil || counts[value(s.report)] > counts[value(usual.report)] {
 			usual = s

@@ -61,11 +61,11 @@ func (h *healthCheck) publishReports(ctx context.Context, stopRequested <-chan s
 	for ctx.Err() == nil {
 		if published != "" && time.Since(verifiedAt) > reachInterval {
 			verifiedAt = time.Now()
-			isReplaced := h.detectReplacedReport(ctx)
-			if isReplaced {
+			if h.detectReplacedReport(ctx) {
 				published = ""
 			}
 		}
+
 		encoded, _ := json.Marshal(h.ownReport(time.Now())) // cannot fail for strings and numbers
 		if string(encoded) != published || time.Since(publishedAt) > reportRefreshInterval {
 			var err error
@@ -75,11 +75,13 @@ func (h *healthCheck) publishReports(ctx context.Context, stopRequested <-chan s
 				publishedAt = time.Now()
 			}
 		}
+
 		select {
 		case <-time.After(reportCheckInterval):
 		case <-ctx.Done():
 		}
 	}
+
 	select {
 	case <-stopRequested:
 		deleteCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportDeleteTimeout)
@@ -95,12 +97,16 @@ func (h *healthCheck) detectReplacedReport(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	stored, err := h.client.Get(ctx, election.ReportsDir(h.opts.Store.Prefix)+h.identity)
-	if err != nil || len(stored.Kvs) == 0 {
-		return err == nil
+	if err != nil {
+		return false
+	}
+	if len(stored.Kvs) == 0 {
+		return true
 	}
 	if strings.Contains(string(stored.Kvs[0].Value), h.key) {
 		return false
 	}
+
 	h.clonedAt.Store(time.Now().Unix())
 	return true
 }
@@ -109,6 +115,7 @@ func (h *healthCheck) detectReplacedReport(ctx context.Context) bool {
 func (h *healthCheck) writeReport(ctx context.Context, lease clientv3.LeaseID, report string) (clientv3.LeaseID, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportWriteTimeout)
 	defer cancel()
+
 	if lease != clientv3.NoLease {
 		_, err := h.client.KeepAliveOnce(ctx, lease)
 		if err != nil {
@@ -122,6 +129,7 @@ func (h *healthCheck) writeReport(ctx context.Context, lease clientv3.LeaseID, r
 		}
 		lease = granted.ID
 	}
+
 	_, err := h.client.Put(ctx, election.ReportsDir(h.opts.Store.Prefix)+h.identity, report, clientv3.WithLease(lease))
 	return lease, err
 }
@@ -129,13 +137,20 @@ func (h *healthCheck) writeReport(ctx context.Context, lease clientv3.LeaseID, r
 // ownReport returns the current report of this server. Its problems contain dates instead of ages, so that the report
 // rarely changes.
 func (h *healthCheck) ownReport(now time.Time) serverReport {
-	report := serverReport{Version: h.opts.API.BuildRef, Settings: h.settings, Key: h.key, Reach: h.reach.Load(),
+	report := serverReport{
+		Version:     h.opts.API.BuildRef,
+		Settings:    h.settings,
+		Key:         h.key,
+		Reach:       h.reach.Load(),
 		Users:       digestOf(h.credentials() + significantLines(h.opts.Access.CredentialsFile)),
-		Permissions: digestOf(significantLines(h.opts.Access.PermissionsFile))}
+		Permissions: digestOf(significantLines(h.opts.Access.PermissionsFile)),
+	}
+
 	newest, problem := h.backups.status(now)
 	if !newest.IsZero() {
 		report.LastBackup = core.NewTimestamp(newest)
 	}
+
 	report.Problems = map[core.AlertName]string{}
 	add := func(alert core.AlertName, problem string) {
 		if problem != "" {
@@ -147,6 +162,7 @@ func (h *healthCheck) ownReport(now time.Time) serverReport {
 	for _, file := range slices.Compact(slices.Sorted(slices.Values(h.opts.Certificates))) {
 		add(types.AlertCertificateExpiring, checkExpiry(file, now))
 	}
+
 	if h.listeners.isOpen {
 		add(types.AlertMachineProblem, "The API accepts requests from other machines without a password, so any task or pod can "+
 			"run commands on the cluster. Set --http_credentials_file, or set --http_address 127.0.0.1.")
@@ -173,7 +189,10 @@ func digestSettings(flags map[string]any) map[string]string {
 		if slices.Contains(machineFlags, name) || strings.HasPrefix(name, "takeover_") || strings.HasPrefix(name, "backup_") {
 			continue
 		}
-		if strings.HasSuffix(name, "_file") || strings.HasSuffix(name, "_dir") || name == "kubeconfig" || name == "ssl_keystore_path" {
+
+		isPath := strings.HasSuffix(name, "_file") || strings.HasSuffix(name, "_dir") ||
+			slices.Contains([]string{"kubeconfig", "ssl_keystore_path"}, name)
+		if isPath {
 			value = value != nil
 		}
 		digests[name] = digestOf(fmt.Sprint(value))
@@ -203,6 +222,7 @@ func significantLines(file string) string {
 	if err != nil {
 		return ""
 	}
+
 	var lines []string
 	for line := range strings.Lines(string(data)) {
 		line, _, _ = strings.Cut(" "+line, " #")
@@ -211,6 +231,7 @@ func significantLines(file string) string {
 			lines = append(lines, strings.Join(fields, " "))
 		}
 	}
+
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
 }
@@ -222,16 +243,27 @@ func checkExpiry(file string, now time.Time) string {
 	if err != nil {
 		return ""
 	}
+
 	var relevant *x509.Certificate
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		cert, err := x509.ParseCertificate(block.Bytes)
-		if err == nil && (relevant == nil || relevant.IsCA && cert.NotAfter.After(relevant.NotAfter)) {
+		if err != nil {
+			continue
+		}
+		outlastsCA := relevant != nil && relevant.IsCA && cert.NotAfter.After(relevant.NotAfter)
+		if relevant == nil || outlastsCA {
 			relevant = cert
 		}
 	}
-	if relevant == nil || relevant.NotAfter.Sub(now) > min(expiryWarning, relevant.NotAfter.Sub(relevant.NotBefore)/4) {
+
+	if relevant == nil {
 		return ""
 	}
+	lifetime := relevant.NotAfter.Sub(relevant.NotBefore)
+	if relevant.NotAfter.Sub(now) > min(expiryWarning, lifetime/4) {
+		return ""
+	}
+
 	verb := "expires"
 	if now.After(relevant.NotAfter) {
 		verb = "expired"

@@ -26,6 +26,7 @@ func (p *clientTimeouts) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		body.extendDeadline()
 		r.Body = body
 	}
+
 	writer := &deadlineWriter{ResponseWriter: w, timeouts: p, control: control}
 	defer writer.extendDeadline() // net/http flushes buffered data after the handler returns
 	p.next.ServeHTTP(writer, r)

@@ -21,6 +21,7 @@ func listenID(listeners []net.Listener) string {
 	if err != nil {
 		return ""
 	}
+
 	h := sha256.New()
 	h.Write(boot)
 	h.Write([]byte(namespace))

@@ -68,39 +68,51 @@ func Listen(o HTTP) (*Listeners, error) {
 		return nil, Errorf(ExitFlag, "flag --disable_http requires --ssl_cert_file and --ssl_key_file, "+
 			"because the server would otherwise have no port")
 	}
+
 	var tlsConfig *tls.Config
 	if o.Cert != "" {
 		cert, err := newCertificate(o.Cert, o.Key)
 		if err != nil {
 			return nil, err
 		}
-		if tlsConfig, l.files, err = serverTLS(cert, o.ClientCAs); err != nil {
+		tlsConfig, l.files, err = serverTLS(cert, o.ClientCAs)
+		if err != nil {
 			return nil, err
 		}
 	}
+
 	trusted, err := newReloadable("CAs of the leader", func() (*tls.Config, error) {
 		return leaderTLS(o.Cert, o.Key, o.LeaderCAs, o.SkipLeaderHostCheck)
 	}, o.Cert, o.LeaderCAs)
 	if err != nil {
 		return nil, err
 	}
-	if l.leaderTLS = trusted.get; o.Cert != "" || o.LeaderCAs != "" {
+	l.leaderTLS = trusted.get
+	if o.Cert != "" || o.LeaderCAs != "" {
 		l.files = append(l.files, trusted)
 	}
-	if o.Plain {
-		err = l.listen("http_port", o.Address, o.Port, nil)
-	}
-	if err == nil && tlsConfig != nil {
-		err = l.listen("https_port", o.TLSAddress, o.TLSPort, tlsConfig)
-	}
-	if err == nil {
-		err = l.listenForJobs(tlsConfig)
-	}
-	if err != nil {
+
+	if err := l.listenOnAllPorts(tlsConfig); err != nil {
 		l.Close()
 		return nil, err
 	}
 	return l, nil
+}
+
+// listenOnAllPorts opens the configured ports, the main one first. tlsConfig is nil if TLS is disabled.
+func (l *Listeners) listenOnAllPorts(tlsConfig *tls.Config) error {
+	o := l.options
+	if o.Plain {
+		if err := l.listen("http_port", o.Address, o.Port, nil); err != nil {
+			return err
+		}
+	}
+	if tlsConfig != nil {
+		if err := l.listen("https_port", o.TLSAddress, o.TLSPort, tlsConfig); err != nil {
+			return err
+		}
+	}
+	return l.listenForJobs(tlsConfig)
 }
 
 // localURL returns the URL at which clients on this machine reach the main port.
@@ -113,19 +125,23 @@ func (l *Listeners) localURL() string {
 }
 
 // listenForJobs opens the Metronome and Chronos ports. They use TLS only if plain HTTP is disabled.
-func (l *Listeners) listenForJobs(tlsConfig *tls.Config) (err error) {
+func (l *Listeners) listenForJobs(tlsConfig *tls.Config) error {
 	o := l.options
 	address := o.TLSAddress
 	if o.Plain {
-		address, tlsConfig = o.Address, nil
+		address = o.Address
+		tlsConfig = nil
 	}
+
 	if o.MetronomePort != 0 {
-		err = l.listen("metronome_port", address, o.MetronomePort, tlsConfig)
+		if err := l.listen("metronome_port", address, o.MetronomePort, tlsConfig); err != nil {
+			return err
+		}
 	}
-	if o.ChronosPort != 0 && err == nil {
-		err = l.listen("chronos_port", address, o.ChronosPort, tlsConfig)
+	if o.ChronosPort != 0 {
+		return l.listen("chronos_port", address, o.ChronosPort, tlsConfig)
 	}
-	return err
+	return nil
 }
 
 // listen opens one port. The flag name is used in the error message.
@@ -134,16 +150,20 @@ func (l *Listeners) listen(flag, address string, port int, tlsConfig *tls.Config
 	if err != nil {
 		return Errorf(ExitBind, "cannot listen on --%s %d: %w", flag, port, err)
 	}
+
 	addr := listener.Addr().(*net.TCPAddr)
 	if l.scheme == "" {
-		l.scheme, l.port = "http", addr.Port
+		l.scheme = "http"
+		l.port = addr.Port
 		if tlsConfig != nil {
 			l.scheme = "https"
 		}
 	}
-	if !addr.IP.IsLoopback() && (tlsConfig == nil || l.options.ClientCAs == "") {
+	requiresClientCertificate := tlsConfig != nil && l.options.ClientCAs != ""
+	if !addr.IP.IsLoopback() && !requiresClientCertificate {
 		l.exposedAddrs = append(l.exposedAddrs, addr.String())
 	}
+
 	if limit := l.options.MaxConnections; limit > 0 {
 		listener = netutil.LimitListener(listener, limit)
 	}
@@ -166,16 +186,26 @@ func (l *Listeners) Close() {
 
 // serve starts serving h on all listeners in the background. Call stop to shut them down.
 func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
-	h = &clientTimeouts{bodyTimeout: l.options.BodyTimeout, minBodyRate: minBodyRate,
-		writeTimeout: l.options.WriteTimeout, next: h}
+	h = &clientTimeouts{
+		bodyTimeout:  l.options.BodyTimeout,
+		minBodyRate:  minBodyRate,
+		writeTimeout: l.options.WriteTimeout,
+		next:         h,
+	}
 	errorLog, err := zap.NewStdLogAt(log.Named("http"), zap.DebugLevel)
 	if err != nil {
 		errorLog = zap.NewStdLog(zap.NewNop())
 	}
+
 	l.serveErrs = make(chan error, len(l.listeners))
 	for _, listener := range l.listeners {
-		s := &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
-			MaxHeaderBytes: l.options.MaxHeaderBytes, ErrorLog: errorLog}
+		s := &http.Server{
+			Handler:           h,
+			ReadHeaderTimeout: headerTimeout,
+			IdleTimeout:       idleTimeout,
+			MaxHeaderBytes:    l.options.MaxHeaderBytes,
+			ErrorLog:          errorLog,
+		}
 		if listener.Addr().(*net.TCPAddr).Port == l.options.ChronosPort {
 			s.Handler = handlers.WithChronosCORS(h)
 		}

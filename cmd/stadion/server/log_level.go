@@ -32,12 +32,14 @@ func (l *logLevel) SetLevel(_, level string, restoreAfter time.Duration) error {
 	if err != nil {
 		return &core.Error{Kind: core.Invalid, Message: "unknown level " + level}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.restore == nil || !l.restore.Stop() {
 		// Save the level only if no temporary change is active, so that overlapping changes restore the original level.
 		l.previous = l.level.Level()
 	}
+
 	l.restore = nil
 	l.level.SetLevel(parsed)
 	if previous := l.previous; restoreAfter > 0 {

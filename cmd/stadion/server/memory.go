@@ -47,6 +47,7 @@ func sampleMemory() memorySample {
 		{Name: "/memory/classes/heap/released:bytes"}, {Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/memory/classes/metadata/mspan/inuse:bytes"}}
 	rmetrics.Read(samples)
+
 	value := func(n int) uint64 { return samples[n].Value.Uint64() }
 	m := memorySample{allocated: value(0), held: value(1) - value(2), live: value(3)}
 	if used := value(3) + value(4) + value(5); used < m.held {
@@ -68,8 +69,11 @@ func shouldReleaseMemory(before, now memorySample) bool {
 func manageMemory(ctx context.Context, memoryLimit func() int) {
 	tick := time.NewTicker(memoryInterval)
 	defer tick.Stop()
+
 	var released time.Time
-	last, wasIdle, percent, limit := sampleMemory(), false, 0, 0
+	var wasIdle bool
+	var percent, limit int
+	last := sampleMemory()
 	for {
 		if want := memoryLimit(); want != limit && os.Getenv("GOMEMLIMIT") == "" {
 			limit = want
@@ -80,17 +84,20 @@ func manageMemory(ctx context.Context, memoryLimit func() int) {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
+
 		now := sampleMemory()
 		idle := shouldReleaseMemory(last, now)
 		if idle && wasIdle && time.Since(released) >= minReleaseInterval {
 			debug.FreeOSMemory()
 			released = time.Now()
 		}
-		last, wasIdle = now, idle
+		last = now
+		wasIdle = idle
 	}
 }

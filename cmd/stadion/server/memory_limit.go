@@ -26,6 +26,7 @@ func newMemoryLimit() func() int {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		fixed = int(min(int64(fixed), debug.SetMemoryLimit(-1)))
 	}
+
 	return func() int {
 		var data syscall.Rlimit // Read the limit each time, because prlimit(1) can change it at run time.
 		if syscall.Getrlimit(syscall.RLIMIT_DATA, &data) == nil && uint64(data.Cur) < uint64(fixed) {
@@ -48,16 +49,24 @@ func systemMemory(root fs.FS) int {
 			limit = n * unit
 		}
 	}
+
 	_, total, _ := strings.Cut(read("proc/meminfo"), "MemTotal:")
 	total, _, _ = strings.Cut(total, "kB")
 	applyLimit(total, 1<<10)
+
 	for line := range strings.Lines(read("proc/self/cgroup")) {
 		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
 		controller, group, _ := strings.Cut(line, ":")
-		file, ok := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controller]
-		for group = path.Join("/", group); ok; group = path.Dir(group) {
+		file, limitsMemory := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controller]
+		if !limitsMemory {
+			continue
+		}
+
+		for group = path.Join("/", group); ; group = path.Dir(group) {
 			applyLimit(read(path.Join("sys/fs/cgroup", controller, group, file)), 1)
-			ok = group != "/"
+			if group == "/" {
+				break
+			}
 		}
 	}
 	return limit

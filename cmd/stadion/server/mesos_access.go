@@ -27,6 +27,7 @@ func (t *term) watchMesosAccess(ctx context.Context) {
 	if !canCheck || !t.opts.Machine.Offers.Secrets.RequiresProtectedMesos() {
 		return
 	}
+
 	ticker := time.NewTicker(accessPollInterval)
 	defer ticker.Stop()
 	var checkedAt time.Time
@@ -36,6 +37,7 @@ func (t *term) watchMesosAccess(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
+
 		if t.loop.Snapshot().Connection(core.Mesos).Access != nil && time.Since(checkedAt) < accessInterval {
 			continue
 		}

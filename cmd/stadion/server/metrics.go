@@ -135,6 +135,7 @@ var timerNames = map[machine.MeasurementKind]string{
 // time.
 func (m meter) Settled(b *machine.Batch, events int, took time.Duration) {
 	m.registry.Observe("stadion.batch.events.histogram", int64(events))
+
 	handledOffers := false
 	for c := range b.AllCalls() {
 		switch c := c.(type) {
@@ -150,6 +151,7 @@ func (m meter) Settled(b *machine.Batch, events int, took time.Duration) {
 	if handledOffers {
 		m.registry.Time("debug.mesos.offers.matching-duration.timer.seconds", took)
 	}
+
 	for _, measurement := range b.Measurements {
 		if measurement.Kind == machine.GarbageCollected {
 			m.registry.Count("persistence.gc.runs.counter", 1)
@@ -165,6 +167,7 @@ func (m meter) Stored(b *machine.Batch, took time.Duration, err error) {
 		m.registry.Count("debug.mesos.offers.saving-tasks-errors.counter", launches)
 		return
 	}
+
 	m.registry.Time("debug.persistence.operations.store.duration.timer.seconds", took)
 	m.registry.Observe("stadion.batch.rows.histogram", int64(len(b.Writes)))
 	m.registry.Count("stadion.store.rows.counter", len(b.Writes))
@@ -215,6 +218,7 @@ func registerProcessGauges(r *metrics.Registry) {
 			return float64(s[0].Value.Uint64())
 		}
 	}
+
 	total := read("/memory/classes/total:bytes")
 	r.SetGauge("jvm.memory.heap.used.gauge.bytes", read("/memory/classes/heap/objects:bytes"))
 	r.SetGauge("jvm.memory.heap.committed.gauge.bytes",
@@ -226,6 +230,7 @@ func registerProcessGauges(r *metrics.Registry) {
 		return total()
 	})
 	r.SetGauge("jvm.memory.total.used.gauge.bytes", total)
+
 	r.SetGauge("jvm.threads.active.gauge", read("/sched/goroutines:goroutines"))
 	r.SetGauge("jvm.gc.go.collections.count.gauge", read("/gc/cycles/total:gc-cycles"))
 	r.SetGauge("stadion.gc.longest-pause.gauge.seconds", func() float64 {

@@ -23,6 +23,7 @@ func startPreloader(ctx context.Context, background *sync.WaitGroup, client *cli
 			o.Log.Warn("cannot preload the history; a failover to this server may be slower", zap.Error(err))
 		})
 	})
+
 	select {
 	case <-p.Ready():
 	case <-time.After(maxPreloadWait):

@@ -15,12 +15,14 @@ func logPrivilegedDefinitions(view *state.View, rules *auth.Rules, log *zap.Logg
 	if rules == nil {
 		return
 	}
+
 	report := func(id core.PathID, fields []string) {
 		if len(fields) > 0 {
 			log.Warn("definition keeps running, but changing it requires the privileged permission",
 				zap.String("id", string(id)), zap.Strings("fields", fields))
 		}
 	}
+
 	for spec := range view.SpecsBelow(core.Root) {
 		report(spec.SpecID(), rules.PrivilegedSpecFields(spec))
 	}

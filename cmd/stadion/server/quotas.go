@@ -28,6 +28,7 @@ func (t *term) watchQuotas(ctx context.Context) {
 	if !hasQuotas {
 		return
 	}
+
 	ticker := time.NewTicker(quotaInterval)
 	defer ticker.Stop()
 	var reported offers.Quotas
@@ -37,6 +38,7 @@ func (t *term) watchQuotas(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
+
 		var quotas offers.Quotas
 		if t.loop.Snapshot().WaitingCount() > 0 {
 			var err error
@@ -45,6 +47,7 @@ func (t *term) watchQuotas(ctx context.Context) {
 				t.log.Debug("cannot read the quotas of Mesos", zap.Error(err))
 			}
 		}
+
 		if !maps.EqualFunc(quotas, reported, slices.Equal) {
 			t.loop.Post(machine.EngineEvent{Engine: core.Mesos, Event: quotas})
 			reported = quotas

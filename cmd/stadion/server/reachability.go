@@ -49,6 +49,7 @@ func (h *healthCheck) watchReachability(ctx context.Context) {
 		} else if time.Since(lastFit) > reachPatience {
 			h.handicap.Store(&handicap{reason: reason, checkedAt: start})
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -64,9 +65,11 @@ func (h *healthCheck) compareCandidates(ctx context.Context) string {
 		h.reach.Store(nil)
 		return ""
 	}
+
 	h.recordRedundancy(ctx)
 	own := h.measureReachability(ctx, candidates)
 	h.reach.Store(&own)
+
 	all := map[string]reachability{}
 	reports, _ := h.readReports(ctx)
 	for address, report := range reports {
@@ -83,6 +86,7 @@ func (h *healthCheck) recordRedundancy(ctx context.Context) {
 	if h.hasRecordedRedundancy {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	_, err := h.client.Put(ctx, h.redundancyKey(), "")
@@ -97,6 +101,7 @@ func (h *healthCheck) redundancyKey() string {
 func (h *healthCheck) measureReachability(ctx context.Context, candidates map[string]string) reachability {
 	ctx, cancel := context.WithTimeout(ctx, reachInterval)
 	defer cancel()
+
 	result := reachability{Engines: map[string]bool{}, Servers: map[string]bool{}}
 	var mu sync.Mutex
 	record := func(results map[string]bool, name string, err error) {
@@ -104,6 +109,7 @@ func (h *healthCheck) measureReachability(ctx context.Context, candidates map[st
 		defer mu.Unlock()
 		results[name] = err == nil
 	}
+
 	var probes sync.WaitGroup
 	h.hasMesosUpdate.Store(false)
 	for _, engine := range h.opts.Engines {
@@ -116,6 +122,7 @@ func (h *healthCheck) measureReachability(ctx context.Context, candidates map[st
 			}
 		})
 	}
+
 	for address, candidacy := range candidates {
 		if address == h.identity {
 			continue
@@ -133,6 +140,7 @@ func (h *healthCheck) measureReachability(ctx context.Context, candidates map[st
 			}
 		})
 	}
+
 	probes.Wait()
 	return result
 }
@@ -144,6 +152,7 @@ func abilitiesOf(all map[string]reachability, address string) map[string]bool {
 	for engine, isReached := range all[address].Engines {
 		abilities["reach "+engine] = isReached
 	}
+
 	for _, other := range all {
 		isReached, isKnown := other.Servers[address]
 		if isKnown {
@@ -161,11 +170,14 @@ func findHandicap(all map[string]reachability, self string) string {
 		gain := ""
 		hasLoss := false
 		for _, ability := range slices.Sorted(maps.Keys(own)) {
-			hasLoss = hasLoss || own[ability] && !other[ability]
+			if own[ability] && !other[ability] {
+				hasLoss = true
+			}
 			if !own[ability] && other[ability] {
 				gain = ability
 			}
 		}
+
 		if gain != "" && !hasLoss {
 			return "this server cannot " + gain + ", but " + address + " can"
 		}

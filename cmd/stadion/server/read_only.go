@@ -23,6 +23,7 @@ func (t *term) enterReadOnly() bool {
 	if _, events := t.loop.QueueDepths(); events >= loop.MaxEvents || !t.drivers.stopReconnecting() {
 		return false
 	}
+
 	t.fresh.expired.Store(true)
 	cause := t.loop.StoreError()
 	t.log.Warn("the lease expired while etcd was unreachable; serving stale reads until etcd recovers or "+

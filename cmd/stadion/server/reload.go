@@ -57,13 +57,16 @@ func (r *reloadable[T]) reloadIfChanged(log *zap.Logger) bool {
 	if !stable || digest == r.lastLoaded {
 		return !r.invalid
 	}
+
 	v, err := r.read()
-	r.lastLoaded, r.invalid = digest, err != nil
+	r.lastLoaded = digest
+	r.invalid = err != nil
 	if err != nil {
 		log.Error("cannot reload changed files; keeping the previous contents", zap.String("config", r.name),
 			zap.Strings("files", r.files), zap.Error(err))
 		return false
 	}
+
 	r.mu.Lock()
 	r.value = v
 	r.mu.Unlock()
@@ -100,6 +103,7 @@ func watchFiles(ctx context.Context, reloaders []reloader, log *zap.Logger, repo
 	if len(reloaders) == 0 {
 		return
 	}
+
 	tick := time.NewTicker(reloadInterval)
 	defer tick.Stop()
 	for {
@@ -108,6 +112,7 @@ func watchFiles(ctx context.Context, reloaders []reloader, log *zap.Logger, repo
 			return
 		case <-tick.C:
 		}
+
 		invalid := int64(0)
 		for _, w := range reloaders {
 			if !w.reloadIfChanged(log) {

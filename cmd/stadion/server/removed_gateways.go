@@ -25,8 +25,8 @@ func (t *term) watchRemovedGateways(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		err := t.deregisterRemovedGateways(ctx)
-		if err != nil {
+
+		if err := t.deregisterRemovedGateways(ctx); err != nil {
 			t.log.Debug("cannot deregister the gateways of removed machines", zap.Error(err))
 		}
 	}
@@ -39,6 +39,7 @@ func (t *term) deregisterRemovedGateways(ctx context.Context) error {
 	if rules == nil {
 		return nil
 	}
+
 	users := map[string]string{} // by gateway ID
 	for g := range t.loop.Snapshot().Gateways() {
 		if !rules.ActorFor(g.User).IsGateway() {
@@ -48,18 +49,19 @@ func (t *term) deregisterRemovedGateways(ctx context.Context) error {
 	if len(users) == 0 {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, removedGatewayInterval)
 	defer cancel()
 	records, err := (&installation.Cluster{Etcd: t.client}).Records(ctx)
 	if err != nil {
 		return err
 	}
+
 	for id, user := range users {
 		if !installation.IsUserOfRemovedGateway(user, records) {
 			continue
 		}
-		_, err = t.loop.Submit(ctx, machine.RemoveGateway{ID: id})
-		if err != nil {
+		if _, err := t.loop.Submit(ctx, machine.RemoveGateway{ID: id}); err != nil {
 			return fmt.Errorf("deregister %s: %w", id, err)
 		}
 		t.log.Info("deregistered the gateway of a removed machine", zap.String("gateway", id))

@@ -32,18 +32,22 @@ func (c *currentTerm) VerifyBackup(ctx context.Context, r io.Reader) (*handlers.
 	if t == nil {
 		return nil, errNotLeader
 	}
+
 	limit := max(t.front.memoryLimit()/stateMemoryDivisor, t.opts.Budget.State)
 	archive, err := store.ReadBackupWithin(r, limit)
 	if errors.Is(err, store.ErrBackupTooLarge) {
 		return nil, core.Errorf(core.TooLarge, "Cannot restore the file: %v. Raise --state_budget_bytes if the server "+
 			"has enough memory.", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, invalidBackup(err)
 	}
+
 	backup, err := t.loadBackup(ctx, archive)
 	if err != nil {
 		return nil, invalidBackup(err)
 	}
+
 	if archive.Defaults != (store.Defaults{}) && archive.Defaults != t.opts.defaults {
 		backup.Warnings = append(backup.Warnings, fmt.Sprintf("The backup has the default engine %q and the default provider of "+
 			"secrets %q, but the servers keep %q and %q. To change them, set --default_engine and --secrets_provider.",
@@ -61,18 +65,20 @@ func (t *term) loadBackup(ctx context.Context, archive *store.Archive) (*handler
 	if archive.Len() == 0 {
 		return nil, errors.New("the backup is empty")
 	}
+
 	inMemory := archive.Open()
 	if err := takeover.CheckRecord(ctx, inMemory, t.opts.Takeover); err != nil {
 		return nil, err
 	}
-	st, err := inMemory.Load(ctx)
+	loaded, err := inMemory.Load(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, row := range inMemory.Quarantined() {
 		if row.Instance == "" { // A restore would remove a definition that it cannot read.
 			return nil, fmt.Errorf("the backup is damaged: cannot read %s: %w", row.Key, row.Err)
 		}
 	}
-	return &handlers.VerifiedBackup{Created: core.NewTimestamp(archive.Created), State: &st.View}, nil
+	return &handlers.VerifiedBackup{Created: core.NewTimestamp(archive.Created), State: &loaded.View}, nil
 }

@@ -47,8 +47,15 @@ func (t *term) newRotation() *rotation {
 		}
 		return response.Status
 	}
-	return &rotation{policy: t.opts.Machine.Offers.Secrets, snapshot: t.loop.Snapshot, restart: restart, log: t.log,
-		startedAt: core.NewTimestamp(time.Now()), notBefore: make(map[core.PathID]core.Timestamp)}
+
+	return &rotation{
+		policy:    t.opts.Machine.Offers.Secrets,
+		snapshot:  t.loop.Snapshot,
+		restart:   restart,
+		log:       t.log,
+		startedAt: core.NewTimestamp(time.Now()),
+		notBefore: make(map[core.PathID]core.Timestamp),
+	}
 }
 
 func (r *rotation) run(ctx context.Context) {
@@ -68,21 +75,28 @@ func (r *rotation) run(ctx context.Context) {
 // that are being deployed or were restarted recently.
 func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) {
 	maps.DeleteFunc(r.notBefore, func(_ core.PathID, at core.Timestamp) bool { return at <= now })
+
 	snap := r.snapshot()
 	for spec := range snap.SpecsBelow(core.Root) {
 		id := spec.SpecID()
 		if spec.IsPod() || spec.SpecLabels()[deployments.LabelSecretsChanged] != deployments.RestartOnChange {
 			continue
 		}
+
 		// An earlier leader may have requested the app's last restart, in which case notBefore has no entry for it.
 		// Apply the minimum interval to such a restart too.
 		last := spec.SpecVersionInfo().RestartedAt
+		wasRecentlyRestarted := last < r.startedAt && now.Sub(last) < minRestartInterval
+
 		_, isLocked := snap.DeploymentOf(id)
 		release := snap.Release(id)
-		isDeploying := isLocked && (release == nil || release.Is(core.ReleaseRolling))
-		if isDeploying || now < r.notBefore[id] || last < r.startedAt && now.Sub(last) < minRestartInterval {
+		isRolling := isLocked && release != nil && release.Is(core.ReleaseRolling)
+		isLockedWithoutRelease := isLocked && release == nil
+		isDeploying := isRolling || isLockedWithoutRelease
+		if isDeploying || now < r.notBefore[id] || wasRecentlyRestarted {
 			continue
 		}
+
 		name := r.changedSecret(snap, spec, 0)
 		if release != nil && name == "" {
 			// The stable version may use other secrets, and a new candidate does not restart it.
@@ -93,11 +107,13 @@ func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) 
 		if name == "" || ctx.Err() != nil {
 			continue
 		}
+
 		status := r.restart(ctx, id, fmt.Sprintf("the secret %q has changed", name))
 		r.notBefore[id] = now.Add(minRestartInterval)
 		if status != http.StatusOK && status != http.StatusForbidden {
 			r.notBefore[id] = now.Add(restartRetryDelay)
 		}
+
 		fields := []zap.Field{zap.String("spec", string(id)), zap.String("secret", name), zap.Int("status", status)}
 		if status == http.StatusOK {
 			r.log.Info("restarting an app because a secret has changed", fields...)
@@ -118,18 +134,21 @@ func (r *rotation) changedSecret(snap *state.Snapshot, app core.RunSpec, since c
 			return ""
 		}
 		if version, ok := snap.SecretVersion(source.String()); ok && version.ChangedAt > changedAt {
-			changed, changedAt = name, version.ChangedAt
+			changed = name
+			changedAt = version.ChangedAt
 		}
 	}
 	if changed == "" {
 		return ""
 	}
+
 	info := app.SpecVersionInfo()
 	for i := range snap.InstancesOf(app.SpecID()) {
 		if changedAt <= info.LastConfigChangeAt && !info.IsUpToDate(i.Version) {
 			continue // A restart would resume the stopped release that has left this instance behind.
 		}
-		if i.Goal == core.GoalRunning && i.IsLaunched() && len(i.Tasks) > 0 && i.Tasks[0].StagedAt < changedAt {
+		wasStagedBeforeChange := len(i.Tasks) > 0 && i.Tasks[0].StagedAt < changedAt
+		if i.Goal == core.GoalRunning && i.IsLaunched() && wasStagedBeforeChange {
 			if wasRestartedSince(snap, app, changedAt) {
 				return ""
 			}

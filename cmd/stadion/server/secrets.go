@@ -46,19 +46,26 @@ func (o Secrets) Providers() map[string]secrets.Provider {
 
 // newSecretCache returns the term's cache of secret values, or nil if no provider is configured.
 func (t *term) newSecretCache() *secrets.Cache {
-	o, policy := t.opts.Secrets, t.opts.Machine.Offers.Secrets
+	o := t.opts.Secrets
+	policy := t.opts.Machine.Offers.Secrets
 	if policy == nil {
 		return nil
 	}
-	return secrets.NewCache(secrets.Config{Providers: o.Providers(), Refresh: o.Refresh, Stale: o.Stale, Log: t.log,
-		InUse:  func() iter.Seq[offers.SecretSource] { return slices.Values(sourcesInUse(t.loop.Snapshot(), policy)) },
-		Report: func(r machine.SecretReport) { t.loop.Post(r) },
+
+	return secrets.NewCache(secrets.Config{
+		Providers: o.Providers(),
+		Refresh:   o.Refresh,
+		Stale:     o.Stale,
+		Log:       t.log,
+		InUse:     func() iter.Seq[offers.SecretSource] { return slices.Values(sourcesInUse(t.loop.Snapshot(), policy)) },
+		Report:    func(r machine.SecretReport) { t.loop.Post(r) },
 		CountRead: func(hasFailed bool) {
 			t.front.metrics.Count("stadion.secrets.reads.counter", 1)
 			if hasFailed {
 				t.front.metrics.Count("stadion.secrets.failures.counter", 1)
 			}
-		}})
+		},
+	})
 }
 
 // startSecrets starts the term's secret cache and the controller that restarts apps when their secrets change. Both
@@ -68,6 +75,7 @@ func (t *term) startSecrets(ctx context.Context) {
 	if cache == nil {
 		return
 	}
+
 	t.front.metrics.SetGauge("stadion.secrets.stale.gauge", func() float64 { return float64(cache.StaleCount()) })
 	go cache.Run(ctx)
 	go t.newRotation().run(ctx)
@@ -86,17 +94,20 @@ func sourcesInUse(snap *state.Snapshot, policy *offers.SecretPolicy) (all []offe
 			}
 		}
 	}
+
 	addTask := func(job core.JobKey, task *core.JobTask) {
 		if task != nil && task.Secrets != nil {
 			add(task.Secrets, job.Path(), core.PathInGroup(job.Path()))
 		}
 	}
+
 	for spec := range snap.SpecsBelow(core.Root) {
 		add(offers.SecretsOf(spec), spec.SpecID())
 		if core.UnpromotedCanary(spec) != nil {
 			add(offers.SecretsOf(core.StableOf(snap, spec)), spec.SpecID())
 		}
 	}
+
 	for job := range snap.Jobs("") {
 		addTask(job.Key, job.Task)
 		if job.Workflow != nil {
@@ -113,8 +124,12 @@ func (t *term) withSecrets(engine core.Engine, next loop.Caller) loop.Caller {
 	if t.secrets == nil {
 		return next
 	}
-	return secretCaller{policy: t.opts.Machine.Offers.Secrets, value: t.secrets.Value, next: next,
-		report: func(u offers.StatusUpdate) { t.loop.Post(machine.EngineEvent{Engine: engine, Event: u}) }}
+	return secretCaller{
+		policy: t.opts.Machine.Offers.Secrets,
+		value:  t.secrets.Value,
+		next:   next,
+		report: func(u offers.StatusUpdate) { t.loop.Post(machine.EngineEvent{Engine: engine, Event: u}) },
+	}
 }
 
 // secretCaller is a loop.Caller that adds the values of secrets to launches. It drops a launch if a value is
@@ -136,6 +151,7 @@ func (c secretCaller) Send(calls []offers.Call) {
 		if !isAccept {
 			continue
 		}
+
 		operations := make([]offers.Operation, 0, len(accept.Operations))
 		for _, op := range accept.Operations {
 			failure := c.addValues(&op)
@@ -143,7 +159,10 @@ func (c secretCaller) Send(calls []offers.Call) {
 				operations = append(operations, op)
 				continue
 			}
-			failure.AgentID, failure.Source, failure.Timestamp = accept.AgentID, "MASTER", core.NewTimestamp(time.Now())
+
+			failure.AgentID = accept.AgentID
+			failure.Source = "MASTER"
+			failure.Timestamp = core.NewTimestamp(time.Now())
 			for _, task := range op.Tasks() {
 				failure.TaskID = core.TaskID(task.TaskID)
 				dropped = append(dropped, *failure)
@@ -152,6 +171,7 @@ func (c secretCaller) Send(calls []offers.Call) {
 		accept.Operations = operations
 		calls[n] = accept
 	}
+
 	c.next.Send(calls)
 	if len(dropped) > 0 {
 		go func() { // the loop calls Send, so Send must not wait for the loop's inbox
@@ -169,15 +189,20 @@ func (c secretCaller) addValues(op *offers.Operation) *offers.StatusUpdate {
 	if len(declared) == 0 {
 		return nil
 	}
+
 	op.Secrets = make(offers.SecretValues, len(declared))
 	for name, source := range c.policy.ReadSources(declared) {
 		value, ok := c.value(source)
 		if !ok {
-			return &offers.StatusUpdate{State: core.TaskDropped, Reason: offers.ReasonSecretUnavailable,
-				Message: fmt.Sprintf("The secret %s became unavailable before the launch", name)}
+			return &offers.StatusUpdate{
+				State:   core.TaskDropped,
+				Reason:  offers.ReasonSecretUnavailable,
+				Message: fmt.Sprintf("The secret %s became unavailable before the launch", name),
+			}
 		}
 		op.Secrets[name] = value
 	}
+
 	if problem := checkSecretValues(op.Spec, op.Secrets); problem != "" {
 		return &offers.StatusUpdate{State: core.TaskError, Reason: "TASK_INVALID", Message: problem}
 	}
@@ -192,8 +217,10 @@ func checkSecretValues(spec core.RunSpec, values offers.SecretValues) (problem s
 		for _, m := range container.Mounts {
 			size += len(values[m.Secret])
 		}
+
 		for variable, name := range container.Variables {
-			if size += len(values[name]); size > maxLaunchSecretBytes {
+			size += len(values[name])
+			if size > maxLaunchSecretBytes {
 				break
 			}
 			if len(variable)+len(values[name])+len("=\x00") > maxVariableBytes {
@@ -206,6 +233,7 @@ func checkSecretValues(spec core.RunSpec, values offers.SecretValues) (problem s
 				return fmt.Sprintf("The secret %s contains a null byte, which a variable cannot hold; use a secret volume", name)
 			}
 		}
+
 		if size > maxLaunchSecretBytes {
 			return fmt.Sprintf("The secret variables and volumes exceed %d MiB in total; use fewer or smaller secrets",
 				maxLaunchSecretBytes>>20)

@@ -29,12 +29,14 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 		return err
 	}
 	defer access.close()
+
 	l.isOpen = len(l.exposedAddrs) > 0 && access.users.get() == nil && access.provider == nil
 	if l.isOpen {
 		o.Log.Warn("listening without a password, so anyone who can connect can run commands on the cluster; "+
 			"set --http_credentials_file, or set --http_address 127.0.0.1 to allow only local connections",
 			zap.Strings("addresses", l.exposedAddrs))
 	}
+
 	policies, err := policyReloaders(o.Engines)
 	if err != nil {
 		return err
@@ -51,6 +53,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	if err != nil {
 		return err
 	}
+
 	client, err := connectEtcd(ctx, o.Store.Etcd, o.Log)
 	if err != nil {
 		return err
@@ -59,16 +62,17 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	if failpoint != nil {
 		client.KV = failpointKV{client.KV, failpoint}
 	}
+
 	unfenced := store.New(client, store.Fence{},
 		store.Options{Prefix: o.Store.Prefix, ReadInstallation: installation.BackupReader(client)})
 	o.Takeover.IsManaged = (&installation.Cluster{Etcd: client}).IsManaged
 	if err := checkTakeoverRecord(ctx, unfenced, o.Takeover); err != nil {
 		return err
 	}
-	err = o.inheritDefaults(ctx, unfenced)
-	if err != nil {
+	if err := o.inheritDefaults(ctx, unfenced); err != nil {
 		return err
 	}
+
 	identity := net.JoinHostPort(o.Hostname, strconv.Itoa(l.port))
 	o.Machine.Jobs.OutputURL = cmp.Or(o.Machine.Jobs.OutputURL, l.scheme+"://"+identity+workflows.OutputPath)
 	elector := election.New(client, electionOptions(o.Store, l))
@@ -76,8 +80,10 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	health := newHealthCheck(o, identity, client, l, elector, backups)
 	front := newFrontend(o, identity, l, elector, access, health)
 	front.autoscaling.queries = queries
+
 	registerProcessGauges(front.metrics)
 	reportMetrics(ctx, o.Metrics, front.metrics, o.Log)
+
 	backgroundCtx, stopBackground := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
 	background.Go(func() { elector.Observe(backgroundCtx) })
@@ -101,28 +107,46 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	}
 	defer background.Wait()
 	defer stopBackground()
+
 	preloadCtx, stopPreloader := context.WithCancel(ctx)
 	defer stopPreloader()
 	preloader := startPreloader(preloadCtx, &background, client, o)
+
 	l.serve(elector.Handler(front.rejectWhileWaiting(front.serveLocalChecks(access.guard(o, front)))), o.Log)
 	// Deferred calls run after the term has ended, so the remaining requests are forwarded to the next leader during
 	// this grace period.
 	defer l.stop(min(o.StopTimeout, requestGracePeriod))
+
 	for {
 		start := time.Now()
 		lease, err := campaign(ctx, elector, identity, o.Log)
 		if lease == nil {
 			return err
 		}
-		t := &term{opts: o, failpoint: failpoint, client: client, lease: lease, front: front, log: o.Log, listeners: l,
-			address: identity, access: access, id: lease.Rev, preloader: preloader, isFailover: time.Since(start) > 2*o.Store.LeaseTTL}
+
+		t := &term{
+			opts:       o,
+			failpoint:  failpoint,
+			client:     client,
+			lease:      lease,
+			front:      front,
+			log:        o.Log,
+			listeners:  l,
+			address:    identity,
+			access:     access,
+			id:         lease.Rev,
+			preloader:  preloader,
+			isFailover: time.Since(start) > 2*o.Store.LeaseTTL,
+		}
 		err = t.run(ctx)
+
 		if rollbackErr := elector.RolledBack(); rollbackErr != nil {
 			return rolledBackError(rollbackErr)
 		}
 		if t.fence == nil || t.fence.Record().Winner == nil {
 			return err
 		}
+
 		preloader = nil
 		t.awaitRecovery(ctx)
 	}
@@ -163,6 +187,7 @@ func (l *Listeners) peerCheck() election.PeerCheck {
 func campaign(ctx context.Context, e *election.Election, identity string, log *zap.Logger) (*election.Term, error) {
 	log.Info("campaigning for leadership", zap.String("identity", identity))
 	term, err := e.Campaign(ctx, identity)
+
 	switch {
 	case err == nil:
 		return term, nil

@@ -21,10 +21,13 @@ func (a *accessControl) configureProvider(o *SSO) (err error) {
 	if o != nil {
 		file = o.ClientSecretFile
 	}
+
 	read := func() (string, error) { return readClientSecret(file) }
-	if a.clientSecret, err = newReloadable("OIDC client secret", read, optionalFile(file)...); err != nil {
+	a.clientSecret, err = newReloadable("OIDC client secret", read, optionalFile(file)...)
+	if err != nil {
 		return Errorf(ExitFlag, "--oidc_client_secret_file: %w", err)
 	}
+
 	if o != nil {
 		a.provider = sso.NewProvider(o.Config, a.clientSecret.get)
 	}
@@ -40,6 +43,7 @@ func readClientSecret(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	secret := strings.TrimSpace(string(content))
 	if secret == "" {
 		return "", fmt.Errorf("%s is empty", file)
@@ -52,6 +56,13 @@ func (a *accessControl) newSSOService(f *frontend) *sso.Service {
 	if a.provider == nil {
 		return nil
 	}
-	return &sso.Service{Provider: a.provider, Tokens: f.tokens, Rules: a.permissions.get, Audit: a.audit,
-		HasPasswords: a.users.get() != nil, Forward: f.standby.ForwardUnverified, OnRejected: f.countRejected}
+	return &sso.Service{
+		Provider:     a.provider,
+		Tokens:       f.tokens,
+		Rules:        a.permissions.get,
+		Audit:        a.audit,
+		HasPasswords: a.users.get() != nil,
+		Forward:      f.standby.ForwardUnverified,
+		OnRejected:   f.countRejected,
+	}
 }

@@ -27,6 +27,7 @@ const (
 func (f *freshness) confirmPeriodically(ctx context.Context, term *election.Term) {
 	start := time.Now()
 	f.confirmedAt.Store(&start)
+
 	tick := time.NewTicker(confirmInterval)
 	defer tick.Stop()
 	for {

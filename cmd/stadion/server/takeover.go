@@ -40,8 +40,14 @@ func checkTakeoverRecord(ctx context.Context, s *store.Store, o takeover.Options
 
 func (t *term) takeoverServer() takeover.Server {
 	access := t.opts.Access
-	return takeover.Server{Store: t.store, Scheme: t.listeners.scheme, Address: t.address, Log: t.log,
-		RequiresPassword: access.Credentials != "" || access.CredentialsFile != "", AfterStep: t.failpoint.hit}
+	return takeover.Server{
+		Store:            t.store,
+		Scheme:           t.listeners.scheme,
+		Address:          t.address,
+		Log:              t.log,
+		RequiresPassword: access.Credentials != "" || access.CredentialsFile != "",
+		AfterStep:        t.failpoint.hit,
+	}
 }
 
 // startTakeoverMaintenance starts two goroutines that run until ctx is canceled. The first keeps the fence in ZooKeeper pointing
@@ -66,8 +72,8 @@ func (t *term) reclaimGateways(ctx context.Context) {
 	if t.opts.Takeover.URL == "" {
 		return
 	}
-	err := (&installation.Cluster{Etcd: t.client}).ReclaimGateways(ctx)
-	if err != nil {
+	cluster := &installation.Cluster{Etcd: t.client}
+	if err := cluster.ReclaimGateways(ctx); err != nil {
 		t.log.Warn("the gateways may still follow Marathon's address", zap.Error(err))
 	}
 }

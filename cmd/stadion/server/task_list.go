@@ -34,6 +34,7 @@ func (t *term) listTasks(engine core.Engine) []offers.RunningTask {
 	if !canList {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), listTasksTimeout)
 	defer cancel()
 	running, err := lister.RunningTasks(ctx)
@@ -67,7 +68,8 @@ func (c listingCaller) Send(calls []offers.Call) {
 	if n >= 0 {
 		calls = slices.Concat(calls[:n], calls[n+1:])
 		go func() {
-			c.term.loop.Post(machine.EngineEvent{Engine: c.engine, Event: offers.TaskList{Running: c.term.listTasks(c.engine)}})
+			list := offers.TaskList{Running: c.term.listTasks(c.engine)}
+			c.term.loop.Post(machine.EngineEvent{Engine: c.engine, Event: list})
 		}()
 	}
 	c.next.Send(calls)
@@ -88,6 +90,7 @@ func (t *term) awaitInheritance(ctx context.Context) {
 			time.Sleep(recoveryPoll)
 		}
 	}
+
 	await(inheritTimeout, t.areEnginesConnected)
 	await(firstCheckTimeout, func() bool {
 		snap := t.loop.Snapshot()

@@ -81,25 +81,38 @@ type term struct {
 func (t *term) run(ctx context.Context) error {
 	t.finished = make(chan struct{})
 	defer close(t.finished)
+
 	if err := t.prepare(ctx); err != nil {
 		t.resign()
 		return err
 	}
+
 	leading, stop := context.WithCancel(ctx)
 	loopDone := make(chan error, 1)
 	go func() { loopDone <- t.loop.Run(leading) }()
 	<-t.loop.Ready()
-	st := t.loop.Snapshot()
-	t.drivers.start(st, t.opts.Machine.MesosRole)
+
+	t.startServing(ctx, leading)
+	return t.superviseUntilHandover(ctx, stop, loopDone)
+}
+
+// startServing connects to the engines, starts the term's goroutines, and opens the API. The goroutines stop when leading is
+// canceled.
+func (t *term) startServing(ctx, leading context.Context) {
+	snap := t.loop.Snapshot()
+	t.drivers.start(snap, t.opts.Machine.MesosRole)
+
 	go t.watchEtcdSpace(leading)
 	go t.watchSubscribers(leading)
 	go t.fresh.confirmPeriodically(leading, t.lease)
 	go t.reportWaiting(leading)
-	go logPrivilegedDefinitions(&st.View, t.access.permissions.get(), t.log)
-	go logSharedNames(&st.View, t.access.permissions.get(), t.log)
-	if t.usage = t.newUsageCollector(); t.usage != nil {
+	go logPrivilegedDefinitions(&snap.View, t.access.permissions.get(), t.log)
+	go logSharedNames(&snap.View, t.access.permissions.get(), t.log)
+	t.usage = t.newUsageCollector()
+	if t.usage != nil {
 		go t.usage.Run(leading)
 	}
+
 	if t.hasOutdatedTasks {
 		t.awaitInheritance(leading)
 	}
@@ -107,17 +120,26 @@ func (t *term) run(ctx context.Context) error {
 	go t.finishRecovery(leading)
 	t.startControllers(leading)
 	t.startTakeoverMaintenance(leading)
+
 	t.phases.endPhase("start")
 	t.log.Info("leading", t.phases.fields...)
 	fmt.Println("ready:", t.listeners.localURL())
+
 	if t.opts.Store.Compaction {
 		_ = t.store.Compact(ctx) // The first call compacts nothing. It only records the revision for the next call.
 	}
 	t.compactedAt = time.Now()
+}
+
+// superviseUntilHandover runs the periodic checks of the term until it must end. It then hands over the leadership and returns
+// the reason, which is nil if ctx was canceled.
+func (t *term) superviseUntilHandover(ctx context.Context, stop func(), loopDone chan error) error {
 	leadingSince := time.Now()
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
-	expired, lost := t.lease.Expired(), false
+
+	expired := t.lease.Expired()
+	lost := false
 	for {
 		var err error
 		select {
@@ -142,7 +164,8 @@ func (t *term) run(ctx context.Context) error {
 		case <-t.abdicate:
 			err = Errorf(ExitLeadershipLost, "leadership ended: abdicated on request")
 		case <-expired:
-			expired, lost = nil, true
+			expired = nil
+			lost = true
 			if t.enterReadOnly() {
 				continue
 			}
@@ -153,10 +176,12 @@ func (t *term) run(ctx context.Context) error {
 		case err = <-t.fatal:
 		case err = <-loopDone:
 			loopDone <- nil
-			if err = Errorf(ExitLeadershipLost, "leadership ended: %w", err); ctx.Err() != nil {
+			err = Errorf(ExitLeadershipLost, "leadership ended: %w", err)
+			if ctx.Err() != nil {
 				err = nil // a signal also stops the loop, and select may choose either case
 			}
 		}
+
 		t.handOver(stop, loopDone, lost)
 		return err
 	}
@@ -170,7 +195,8 @@ func (t *term) checkStoreOutage() {
 		t.outageSeconds = 0
 		return
 	}
-	if t.outageSeconds++; t.outageSeconds >= maxOutageSeconds {
+	t.outageSeconds++
+	if t.outageSeconds >= maxOutageSeconds {
 		t.front.current.failWaitingCommands(err)
 	}
 }
@@ -183,10 +209,12 @@ func (t *term) compactIfDue(ctx context.Context) {
 	if !due || t.loop.StoreError() != nil {
 		return
 	}
+
 	if err := t.store.Compact(ctx); err != nil {
 		t.log.Warn("cannot compact etcd", zap.Error(err))
 	}
-	t.compactedAt, t.compactAgain = time.Now(), hasGrown
+	t.compactedAt = time.Now()
+	t.compactAgain = hasGrown
 	t.front.metrics.Time("persistence.gc.compaction.duration.timer.seconds", t.compactedAt.Sub(start))
 }
 
@@ -194,7 +222,8 @@ func (t *term) compactIfDue(ctx context.Context) {
 // normally happens once per interval. It happens sooner if hasGrown is true, which means that much data has been
 // written. This keeps a burst of changes from filling etcd.
 func (o Store) isCompactionDue(age, interval time.Duration, hasGrown bool) bool {
-	return o.Compaction && (age >= interval || hasGrown && age >= minCompactionInterval)
+	isDueEarly := hasGrown && age >= minCompactionInterval
+	return o.Compaction && (age >= interval || isDueEarly)
 }
 
 // handOver ends the term gracefully and resigns.
@@ -216,6 +245,7 @@ func (t *term) stopScheduling(stop func(), loopDone <-chan error, leaseLost bool
 		t.front.current.drain(drainTimeout)
 	}
 	phases.endPhase("drain")
+
 	stop()
 	<-loopDone
 	phases.endPhase("stopLoop")
@@ -228,39 +258,49 @@ func (t *term) stopScheduling(stop func(), loopDone <-chan error, leaseLost bool
 func (t *term) prepare(serving context.Context) error {
 	ctx, cancel := context.WithTimeout(serving, t.opts.PrepareTimeout)
 	defer cancel()
+
 	t.phases = newPhaseTimes()
-	t.fatal, t.abdicate = make(chan error, 1), make(chan struct{}, 1)
+	t.fatal = make(chan error, 1)
+	t.abdicate = make(chan struct{}, 1)
 	t.store = store.New(t.client, store.Fence{Key: t.lease.Key, Rev: t.lease.Rev},
-		store.Options{Prefix: t.opts.Store.Prefix, MaxTxnOps: t.opts.Store.MaxTxnOps,
-			ReadInstallation: installation.BackupReader(t.client)})
-	defaultsErr := t.store.PutDefaults(ctx, t.opts.defaults)
-	if defaultsErr != nil {
+		store.Options{
+			Prefix:           t.opts.Store.Prefix,
+			MaxTxnOps:        t.opts.Store.MaxTxnOps,
+			ReadInstallation: installation.BackupReader(t.client),
+		})
+
+	if err := t.store.PutDefaults(ctx, t.opts.defaults); err != nil {
 		// The record only guards later changes of flags, and the next term writes it again. A full etcd must not keep
 		// the server from leading.
-		t.log.Warn("cannot record the default engine and provider of secrets", zap.Error(defaultsErr))
+		t.log.Warn("cannot record the default engine and provider of secrets", zap.Error(err))
 	}
+
 	if err := t.runRequestedBackup(ctx); err != nil {
 		return err
 	}
 	if err := takeover.Run(serving, t.takeoverServer(), t.opts.Takeover); err != nil {
 		return TakeoverError(err)
 	}
+
 	// Restart the timeout, so that the time spent on a takeover does not count against it.
 	ctx, cancel = context.WithTimeout(serving, t.opts.PrepareTimeout)
 	defer cancel()
 	t.phases.endPhase("backupAndTakeover")
+
 	start := time.Now()
 	if t.failpoint != nil {
 		t.failpoint.loading.Store(true)
 		defer t.failpoint.loading.Store(false)
 	}
-	st, err := t.load(ctx)
+	loaded, err := t.load(ctx)
 	if err != nil {
 		return err
 	}
 	t.front.metrics.Time("debug.persistence.operations.get.duration.timer.seconds", time.Since(start))
+
 	cfg := t.opts.Machine
-	cfg.UnreadableInstances, cfg.UnreadableSpecs = make(map[core.InstanceID]bool), make(map[core.PathID]bool)
+	cfg.UnreadableInstances = make(map[core.InstanceID]bool)
+	cfg.UnreadableSpecs = make(map[core.PathID]bool)
 	for _, row := range t.store.Quarantined() {
 		if row.Instance != "" {
 			cfg.UnreadableInstances[row.Instance] = true
@@ -271,34 +311,44 @@ func (t *term) prepare(serving context.Context) error {
 		t.log.Error("skipping an unreadable stored row", zap.String("key", row.Key), zap.Error(row.Err))
 	}
 	t.phases.endPhase("load")
-	t.log.Info("elected leader", zap.Int("apps", st.SpecCount()), zap.Int("instances", st.InstanceCount()),
+
+	t.log.Info("elected leader", zap.Int("apps", loaded.SpecCount()), zap.Int("instances", loaded.InstanceCount()),
 		zap.Duration("loadTime", time.Since(start)))
-	if e, n := instancesWithoutFrameworkID(st); n > 0 {
+	if e, n := instancesWithoutFrameworkID(loaded); n > 0 {
 		return Errorf(ExitNoFrameworkID, "the framework ID for %s is missing, but %d instances run on that engine. "+
 			"A new ID would orphan their tasks. Restore the key %s/v1/framework-id", e, n, t.opts.Store.Prefix)
 	}
-	err = t.checkClaims(serving, st)
-	if err != nil {
+
+	if err := t.checkClaims(serving, loaded); err != nil {
 		return err
 	}
+
 	t.prober = probe.New(func(e machine.Input) { t.loop.Post(e) }, t.opts.MaxProbes)
 	t.secrets = t.newSecretCache()
 	t.capacity = t.newCapacityController()
 	meter := meter{registry: t.front.metrics}
-	t.loop = loop.New(t.failpoint.wrapLoop(loop.Config{Machine: machine.New(cfg, st), Store: t.store, Meter: meter,
-		Callers: t.connectEngines(), Publisher: t.front, Prober: t.prober, Log: t.log, Seq: t.store.Seq(),
-		Secrets: t.secrets,
-		Term:    t.id,
-		Seed:    rand.Uint64(),
-		MaxRows: cfg.MaxRows}))
+	t.loop = loop.New(t.failpoint.wrapLoop(loop.Config{
+		Machine:   machine.New(cfg, loaded),
+		Store:     t.store,
+		Meter:     meter,
+		Callers:   t.connectEngines(),
+		Publisher: t.front,
+		Prober:    t.prober,
+		Log:       t.log,
+		Seq:       t.store.Seq(),
+		Secrets:   t.secrets,
+		Term:      t.id,
+		Seed:      rand.Uint64(),
+		MaxRows:   cfg.MaxRows,
+	}))
 	return nil
 }
 
 // instancesWithoutFrameworkID finds instances on an engine for which no framework ID is stored. It returns the engine and the
 // number of such instances.
-func instancesWithoutFrameworkID(st *state.State) (engine core.Engine, instances int) {
-	for i := range st.Instances() {
-		if i.Agent != nil && st.Connection(i.Agent.Engine).FrameworkID == "" {
+func instancesWithoutFrameworkID(loaded *state.State) (engine core.Engine, instances int) {
+	for i := range loaded.Instances() {
+		if i.Agent != nil && loaded.Connection(i.Agent.Engine).FrameworkID == "" {
 			engine = i.Agent.Engine
 			instances++
 		}
@@ -310,13 +360,10 @@ func instancesWithoutFrameworkID(st *state.State) (engine core.Engine, instances
 // is unavailable, until the lease expires or ctx is done.
 func (t *term) load(ctx context.Context) (*state.State, error) {
 	for {
-		st, err := t.store.LoadWith(ctx, t.preloader)
-		if err == nil {
-			err = t.beginFence(ctx, st)
-		}
+		loaded, err := t.tryLoad(ctx)
 		switch {
 		case err == nil:
-			return st, nil
+			return loaded, nil
 		case errors.Is(err, fence.ErrWaiting):
 			return nil, &Error{ExitFlag, err}
 		case errors.Is(err, store.ErrFenced):
@@ -324,6 +371,7 @@ func (t *term) load(ctx context.Context) (*state.State, error) {
 		case !errors.Is(err, store.ErrUnavailable):
 			return nil, Errorf(ExitStoreLost, "load the state: %w", err)
 		}
+
 		t.log.Warn("cannot load the state; retrying", zap.Error(err))
 		select {
 		case <-time.After(loadRetryInterval):
@@ -333,6 +381,15 @@ func (t *term) load(ctx context.Context) (*state.State, error) {
 			return nil, Errorf(ExitStoreLost, "load the state: %w", err)
 		}
 	}
+}
+
+// tryLoad makes one attempt to read the state and to create the fence.
+func (t *term) tryLoad(ctx context.Context) (*state.State, error) {
+	loaded, err := t.store.LoadWith(ctx, t.preloader)
+	if err != nil {
+		return nil, err
+	}
+	return loaded, t.beginFence(ctx, loaded)
 }
 
 // resign releases the leadership, so that the next leader does not have to wait for the lease to expire.

@@ -18,6 +18,7 @@ func newCertificate(cert, key string) (*reloadable[*tls.Certificate], error) {
 			return nil, err
 		}
 	}
+
 	c, err := newReloadable("server certificate", func() (*tls.Certificate, error) {
 		pair, err := tls.LoadX509KeyPair(cert, key)
 		if err != nil {
@@ -38,6 +39,7 @@ func rejectKeystore(file string) error {
 	if err != nil {
 		return Errorf(ExitFlag, "load the server certificate: %w", err)
 	}
+
 	kind := ""
 	switch {
 	case bytes.HasPrefix(b, []byte{0xfe, 0xed, 0xfe, 0xed}), bytes.HasPrefix(b, []byte{0xce, 0xce, 0xce, 0xce}):
@@ -47,6 +49,7 @@ func rejectKeystore(file string) error {
 	default:
 		return nil
 	}
+
 	return Errorf(ExitFlag, "%s is %s, but Stadion requires PEM files. To convert it, run: "+
 		"keytool -importkeystore -srckeystore %s -destkeystore k.p12 -deststoretype PKCS12; "+
 		"openssl pkcs12 -in k.p12 -nodes -out stadion.pem; "+
@@ -56,11 +59,14 @@ func rejectKeystore(file string) error {
 // serverTLS returns the configuration of the HTTPS listener and the files to watch for changes. If clientCAs is set,
 // clients must present a certificate signed by one of those CAs. Passwords and permissions are still checked.
 func serverTLS(cert *reloadable[*tls.Certificate], clientCAs string) (*tls.Config, []reloader, error) {
-	t := &tls.Config{MinVersion: tls.VersionTLS12,
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return cert.get(), nil }}
+	t := &tls.Config{
+		MinVersion:     tls.VersionTLS12,
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return cert.get(), nil },
+	}
 	if clientCAs == "" {
 		return t, []reloader{cert}, nil
 	}
+
 	// Build a new TLS configuration each time that the file changes, so that clients cannot resume sessions that were
 	// established with the old CAs.
 	mutualTLS, err := newReloadable("client CAs", func() (*tls.Config, error) {
@@ -75,6 +81,7 @@ func serverTLS(cert *reloadable[*tls.Certificate], clientCAs string) (*tls.Confi
 	if err != nil {
 		return nil, nil, Errorf(ExitFlag, "--ssl_client_ca_file: %w", err)
 	}
+
 	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return mutualTLS.get(), nil }
 	return &tls.Config{GetConfigForClient: current}, []reloader{cert, mutualTLS}, nil
 }
@@ -91,6 +98,7 @@ func leaderTLS(certFile, keyFile, caFile string, ignoreHost bool) (*tls.Config, 
 			return nil, Errorf(ExitFlag, "load trusted CAs: %w", err)
 		}
 	}
+
 	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
 	// The leader may require a client certificate. Read the files for each connection, because they may have changed.
 	if certFile != "" {
@@ -99,6 +107,7 @@ func leaderTLS(certFile, keyFile, caFile string, ignoreHost bool) (*tls.Config, 
 			return &pair, err
 		}
 	}
+
 	if ignoreHost {
 		c.InsecureSkipVerify = true // VerifyConnection checks the chain, but not the host name
 		c.VerifyConnection = func(s tls.ConnectionState) error {
