@@ -2,7 +2,6 @@ package installation
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -62,16 +61,29 @@ func (c *Cluster) EnableBackups(ctx context.Context) error {
 		if current != nil {
 			return current, nil
 		}
+
 		// A missing key must not block a recovery.
-		createErr := c.Layout.createBackupKey()
-		key, keyErr := c.Layout.Read(BackupKeyFile)
-		identity, identityErr := parseBackupKey(key)
-		ca, caErr := c.Layout.Read(CAFile)
-		caKey, caKeyErr := c.Layout.Read(CAKeyFile)
-		err := cmp.Or(createErr, keyErr, identityErr, caErr, caKeyErr)
+		if err := c.Layout.createBackupKey(); err != nil {
+			return nil, err
+		}
+		key, err := c.Layout.Read(BackupKeyFile)
 		if err != nil {
 			return nil, err
 		}
+		identity, err := parseBackupKey(key)
+		if err != nil {
+			return nil, err
+		}
+
+		ca, err := c.Layout.Read(CAFile)
+		if err != nil {
+			return nil, err
+		}
+		caKey, err := c.Layout.Read(CAKeyFile)
+		if err != nil {
+			return nil, err
+		}
+
 		e := escrow{Recipient: identity.Recipient().String(), CA: ca}
 		e.EncryptedCAKey, err = encrypt(caKey, e.Recipient)
 		if err != nil {
@@ -86,6 +98,7 @@ func BackupReader(etcd *clientv3.Client) func(context.Context, int64) (*store.In
 	return func(ctx context.Context, revision int64) (*store.Installation, error) {
 		ctx, cancel := context.WithTimeout(ctx, taskTimeout)
 		defer cancel()
+
 		response, err := etcd.Get(ctx, keyPrefix, clientv3.WithPrefix(), clientv3.WithRev(revision))
 		if errors.Is(err, rpctypes.ErrPermissionDenied) { // The etcd of setup has no permissions.
 			return nil, nil
@@ -110,6 +123,7 @@ func encryptInstallation(keys *clientv3.GetResponse) (*store.Installation, error
 		case strings.HasPrefix(string(kv.Key), machinesPrefix):
 			err = json.Unmarshal(kv.Value, &record)
 		}
+
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("decode %s: %w", kv.Key, err)
@@ -119,15 +133,18 @@ func encryptInstallation(keys *clientv3.GetResponse) (*store.Installation, error
 			backup.Gateways = append(backup.Gateways, record)
 		}
 	}
+
 	if e.Recipient == "" {
 		return nil, nil
 	}
+
 	backup.CA = e.CA
 	backup.CAKey = e.EncryptedCAKey
 	plain, err := json.Marshal(backup)
 	if err != nil {
 		return nil, err
 	}
+
 	result.CA = digest(decodePEM(certificateBlock, e.CA))
 	result.Encrypted, err = encrypt(plain, e.Recipient)
 	return result, err
@@ -138,6 +155,7 @@ func DecryptBackup(m store.Manifest, key []byte) (*Backup, error) {
 	if m.Installation == nil {
 		return nil, errors.New(`the backup has no keys, users or settings, because "stadion setup" has not created its cluster`)
 	}
+
 	identity, err := parseBackupKey(key)
 	if err != nil {
 		return nil, err
@@ -146,19 +164,20 @@ func DecryptBackup(m store.Manifest, key []byte) (*Backup, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var b Backup
-	err = json.Unmarshal(plain, &b)
-	if err != nil {
+	if err := json.Unmarshal(plain, &b); err != nil {
 		return nil, fmt.Errorf("decode the installation in the backup: %w", err)
 	}
+
 	b.CAKey, err = decrypt(b.CAKey, identity)
 	if err != nil {
 		return nil, err
 	}
-	_, err = tls.X509KeyPair(b.CA, b.CAKey)
-	if err != nil {
+	if _, err := tls.X509KeyPair(b.CA, b.CAKey); err != nil {
 		return nil, fmt.Errorf("load the CA in the backup: %w", err)
 	}
+
 	maps.DeleteFunc(b.Files, func(name string, _ []byte) bool { return !sharedName.MatchString(name) })
 	return &b, nil
 }
@@ -173,10 +192,12 @@ func (b *Backup) RevokeMachines() {
 		}
 	}
 	b.Files[path.Base(TrustedCAsFile)] = others
+
 	gatewayLines := regexp.MustCompile(`(?m)^` + gatewayUser("") + `.*\n?`)
 	for _, name := range []string{path.Base(UsersFile), path.Base(PermissionsFile)} {
 		b.Files[name] = gatewayLines.ReplaceAll(b.Files[name], nil)
 	}
+
 	*b = Backup{Files: b.Files}
 }
 
@@ -185,11 +206,13 @@ func encrypt(plain []byte, publicKey string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encrypt the backup: %w", err)
 	}
+
 	var encrypted bytes.Buffer
 	w, err := age.Encrypt(&encrypted, recipient)
 	if err != nil {
 		return nil, fmt.Errorf("encrypt the backup: %w", err)
 	}
+
 	_, err = w.Write(plain)
 	err = errors.Join(err, w.Close())
 	return encrypted.Bytes(), err

@@ -36,21 +36,28 @@ func (l Layout) CreateCA(now time.Time) error {
 	if l.Has(CAFile) {
 		return nil
 	}
+
 	key, keyPEM, err := l.readOrGenerateKey(CAKeyFile)
 	if err != nil {
 		return err
 	}
-	err = l.Write(CAKeyFile, keyPEM, RootOnly)
-	if err == nil {
-		err = l.createBackupKey()
-	}
-	if err != nil {
+	if err := l.Write(CAKeyFile, keyPEM, RootOnly); err != nil {
 		return err
 	}
+	if err := l.createBackupKey(); err != nil {
+		return err
+	}
+
 	// The random name lets clients trust the CAs of several clusters at once.
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: "Stadion CA " + rand.Text()[:8]},
-		NotBefore: now.Add(-backdating), NotAfter: now.Add(caLifetime),
-		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign}
+	template := &x509.Certificate{
+		Subject:               pkix.Name{CommonName: "Stadion CA " + rand.Text()[:8]},
+		NotBefore:             now.Add(-backdating),
+		NotAfter:              now.Add(caLifetime),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		MaxPathLenZero:        true,
+		KeyUsage:              x509.KeyUsageCertSign,
+	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		return fmt.Errorf("create the CA certificate: %w", err)
@@ -74,9 +81,14 @@ func (l Layout) IssueCertificate(host string, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: host},
-		NotBefore: now.Add(-backdating), NotAfter: now.Add(CertificateLifetime), KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}
+
+	template := &x509.Certificate{
+		Subject:     pkix.Name{CommonName: host},
+		NotBefore:   now.Add(-backdating),
+		NotAfter:    now.Add(CertificateLifetime),
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	}
 	for _, name := range names {
 		ip := net.ParseIP(name)
 		if ip != nil {
@@ -85,6 +97,7 @@ func (l Layout) IssueCertificate(host string, now time.Time) error {
 			template.DNSNames = append(template.DNSNames, name)
 		}
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.Leaf, key.Public(), ca.PrivateKey)
 	if err != nil {
 		return fmt.Errorf("create the certificate of %s: %w", host, err)
@@ -108,6 +121,7 @@ func (l Layout) certificateNames(host string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	names := []string{host, "localhost", "127.0.0.1", "::1"}
 	external, err := url.Parse(settings.Flag("external_url"))
 	if err == nil && external.Hostname() != "" {
@@ -125,6 +139,7 @@ func (l Layout) readOrGenerateKey(name string) (key crypto.Signer, keyPEM []byte
 	if err != nil {
 		return nil, nil, err
 	}
+
 	der := decodePEM(keyBlock, contents)
 	parsed, _ := x509.ParsePKCS8PrivateKey(der) // The next check covers an error.
 	key, isSigner := parsed.(crypto.Signer)
@@ -203,10 +218,14 @@ func (l Layout) ClientTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	roots := x509.NewCertPool()
 	roots.AddCert(ca)
-	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return l.Certificate() }}, nil
+	return &tls.Config{
+		MinVersion:           tls.VersionTLS13,
+		RootCAs:              roots,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return l.Certificate() },
+	}, nil
 }
 
 func digest(data []byte) string {

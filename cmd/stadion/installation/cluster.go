@@ -79,6 +79,7 @@ func (c *Cluster) Members(ctx context.Context) ([]Member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the members of etcd: %w", err)
 	}
+
 	var members []Member
 	for _, m := range response.Members {
 		peer, err := url.Parse(m.PeerURLs[0])
@@ -124,16 +125,19 @@ func (c *Cluster) Directory(ctx context.Context) (Directory, error) {
 			d.Hosts = append(d.Hosts, m.Host)
 		}
 	}
+
 	list, err := c.Etcd.MemberList(ctx)
 	if err != nil {
 		return d, fmt.Errorf("read the ID of the etcd cluster: %w", err)
 	}
 	d.ClusterID = list.Header.ClusterId
+
 	settings, err := c.Settings(ctx)
 	if err != nil {
 		return d, err
 	}
 	d.HTTPSPort = cmp.Or(settings.Flag("https_port"), "8443")
+
 	marathon, _, err := c.read(ctx, marathonKey)
 	if err != nil {
 		return d, err
@@ -167,16 +171,16 @@ func (d Directory) Endpoints() []byte {
 // SaveDirectory updates the files from which this machine's server and gateway read the addresses of the cluster.
 func (l Layout) SaveDirectory(m Machine, d Directory) error {
 	if m.IsServer {
-		err := l.Write(EndpointsFile, d.Endpoints(), ForServer)
-		if err != nil {
+		if err := l.Write(EndpointsFile, d.Endpoints(), ForServer); err != nil {
 			return err
 		}
 	}
+
 	if !m.HasGateway {
 		return nil
 	}
-	err := l.Write(GatewayCAsFile, d.TrustedCAs, ForGateway)
-	if err != nil {
+
+	if err := l.Write(GatewayCAsFile, d.TrustedCAs, ForGateway); err != nil {
 		return err
 	}
 	return l.Write(GatewayServersFile, []byte(cmp.Or(d.Marathon, strings.Join(d.URLs(), "\n"))+"\n"), ForGateway)
@@ -209,6 +213,7 @@ func (r Record) following(stored Record) Record {
 	if r.Process == stored.Process || stored.Process == "" {
 		return r
 	}
+
 	if slices.Contains(stored.Earlier, r.Process) {
 		r.ClonedAt = r.ReportedAt
 	}
@@ -222,10 +227,10 @@ func (c *Cluster) Records(ctx context.Context) ([]Record, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the machines: %w", err)
 	}
+
 	records := make([]Record, len(response.Kvs))
 	for n, kv := range response.Kvs {
-		err = json.Unmarshal(kv.Value, &records[n])
-		if err != nil {
+		if err := json.Unmarshal(kv.Value, &records[n]); err != nil {
 			return nil, fmt.Errorf("decode %s: %w", kv.Key, err)
 		}
 	}
@@ -243,8 +248,7 @@ func (c *Cluster) Register(ctx context.Context, r Record) error {
 
 // Forget deletes the user of a machine's gateway and the record of the machine. It does not remove the etcd member.
 func (c *Cluster) Forget(ctx context.Context, host string) error {
-	err := c.setGatewayUser(ctx, host, nil)
-	if err != nil {
+	if err := c.setGatewayUser(ctx, host, nil); err != nil {
 		return err
 	}
 	return c.DeleteRecord(ctx, host)
@@ -252,8 +256,7 @@ func (c *Cluster) Forget(ctx context.Context, host string) error {
 
 // DeleteRecord deletes only the record of a machine.
 func (c *Cluster) DeleteRecord(ctx context.Context, host string) error {
-	_, err := c.Etcd.Delete(ctx, machinesPrefix+host)
-	if err != nil {
+	if _, err := c.Etcd.Delete(ctx, machinesPrefix+host); err != nil {
 		return fmt.Errorf("delete the record of %s: %w", host, err)
 	}
 	return nil
@@ -279,10 +282,15 @@ func (c *Cluster) update(ctx context.Context, key string, change func([]byte) ([
 		if err != nil {
 			return err
 		}
+
 		next, err := change(current)
-		if err != nil || revision != 0 && string(next) == string(current) {
+		if err != nil {
 			return err
 		}
+		if revision != 0 && string(next) == string(current) {
+			return nil
+		}
+
 		response, err := c.Etcd.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), "=", revision)).
 			Then(clientv3.OpPut(key, string(next), o...)).Commit()
 		if err != nil {

@@ -18,6 +18,7 @@ type addressLimiter struct {
 // observe implements http.Server.ConnState.
 func (l *addressLimiter) observe(connection net.Conn, state http.ConnState) {
 	address, _, _ := net.SplitHostPort(connection.RemoteAddr().String()) // A TCP address always has a port.
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if state == http.StateNew {

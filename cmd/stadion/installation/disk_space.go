@@ -24,6 +24,7 @@ func DiskProblem(dirs ...string) string {
 		if err != nil || disk.Blocks == 0 {
 			continue
 		}
+
 		threshold := min(max(disk.Blocks*uint64(disk.Bsize)/10, minFreeBytes), maxFreeBytes)
 		if disk.Bavail*uint64(disk.Bsize) < threshold {
 			return fmt.Sprintf("The disk that holds %s has less than %s of free space. Free up space, or enlarge the disk.",

@@ -55,12 +55,15 @@ func ParseEnvironment(contents []byte) (Environment, error) {
 		if line == "" || line[0] == '#' || line[0] == ';' {
 			continue
 		}
+
 		key, value, hasValue := strings.Cut(line, "=")
 		value = strings.TrimSpace(value)
 		isQuoted := value != "" && (value[0] == '"' || value[0] == '\'')
-		if !hasValue || isQuoted && (len(value) < 2 || value[len(value)-1] != value[0]) {
+		lacksClosingQuote := isQuoted && (len(value) < 2 || value[len(value)-1] != value[0])
+		if !hasValue || lacksClosingQuote {
 			return nil, fmt.Errorf("line %d: expected NAME=value on one line", n+1)
 		}
+
 		switch {
 		case isQuoted && value[0] == '"':
 			value = escapedValue.ReplaceAllString(value[1:len(value)-1], "$1")

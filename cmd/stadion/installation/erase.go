@@ -21,8 +21,8 @@ func (c *Cluster) setRemoved(ctx context.Context, host string, isRemoved bool) e
 	if isRemoved {
 		op = clientv3.OpPut(removedPrefix+host, "")
 	}
-	_, err := c.Etcd.Do(ctx, op)
-	if err != nil {
+
+	if _, err := c.Etcd.Do(ctx, op); err != nil {
 		return fmt.Errorf("record the membership of %s: %w", host, err)
 	}
 	return nil
@@ -53,15 +53,16 @@ func (l Layout) erase(ctx context.Context) error {
 	} else if !errors.Is(err, syscall.EROFS) {
 		return fmt.Errorf("erase the keys of this removed machine: %w", err)
 	}
+
 	for _, pattern := range erasedFiles {
 		names, _ := filepath.Glob(l.Path(pattern)) // The patterns are valid.
 		for _, name := range names {
-			err = os.RemoveAll(name)
-			if err != nil {
+			if err := os.RemoveAll(name); err != nil {
 				return fmt.Errorf("erase the keys of this removed machine: %w", err)
 			}
 		}
 	}
+
 	err = Systemctl(ctx, "disable", "--now", MachineUnit)
 	if ctx.Err() != nil { // Stopping the unit has sent a signal to this process.
 		return nil

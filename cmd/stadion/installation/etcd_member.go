@@ -47,15 +47,18 @@ func EtcdConfig(l Layout, m Machine) *embed.Config {
 	cfg := embed.NewConfig()
 	cfg.Name = m.Host
 	cfg.Dir = l.Path(EtcdDir)
+
 	cfg.ListenClientUrls = []url.URL{*httpsURL("0.0.0.0", EtcdClientPort)}
 	cfg.ListenPeerUrls = []url.URL{*httpsURL("0.0.0.0", EtcdPeerPort)}
 	cfg.AdvertiseClientUrls = []url.URL{*httpsURL(m.Host, EtcdClientPort)}
 	cfg.AdvertisePeerUrls = []url.URL{*httpsURL(m.Host, EtcdPeerPort)}
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
 	cfg.InitialClusterToken = rand.Text()
+
 	cfg.MaxLearners = maxLearners
 	cfg.EnableGRPCGateway = false
 	cfg.LogLevel = "warn"
+
 	cfg.TlsMinVersion = "TLS1.3"
 	cfg.ClientTLSInfo.MinVersion = tls.VersionTLS13
 	cfg.ClientTLSInfo.CertFile = l.Path(CertificateFile)
@@ -77,24 +80,27 @@ func RunEtcdMember(ctx context.Context, l Layout) error {
 	if err != nil {
 		return err
 	}
+
 	err = l.CheckMembership(ctx, m.Host)
 	if errors.Is(err, ErrNotMember) {
 		return err
 	}
+
 	cfg := EtcdConfig(l, m)
-	switch {
-	case l.HasEtcdData():
-	case m.IsComplete:
+	hasData := l.HasEtcdData()
+	if !hasData && m.IsComplete {
 		// Starting would create a second, empty cluster, or bring back a member that has forgotten its votes.
 		return fmt.Errorf(`%w, because the data in %s is missing; remove the machine from the cluster, and add it again `+
 			`with "stadion setup --join"`, ErrNotMember, EtcdDir)
-	case !m.IsFounder:
+	}
+	if !hasData && !m.IsFounder {
 		cfg.ClusterState = embed.ClusterStateFlagExisting
 		cfg.InitialCluster, err = initialCluster(ctx, l, m.Host)
 		if err != nil {
 			return err
 		}
 	}
+
 	log, err := newEtcdLogger()
 	if err != nil {
 		return err
@@ -104,6 +110,12 @@ func RunEtcdMember(ctx context.Context, l Layout) error {
 	if err != nil {
 		return fmt.Errorf("start etcd: %w", err)
 	}
+
+	return superviseMember(ctx, l, m.Host, member)
+}
+
+// superviseMember waits until ctx is canceled, the member fails, or the machine on host is no longer part of the cluster.
+func superviseMember(ctx context.Context, l Layout, host string, member *embed.Etcd) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -121,7 +133,7 @@ func RunEtcdMember(ctx context.Context, l Layout) error {
 			return fmt.Errorf(`%w, because it has been removed; add it again with "stadion setup --join"`, ErrNotMember)
 		case <-time.After(membershipInterval):
 			// The recovery may have happened while the network was partitioned. An unreadable file must not stop the member.
-			err = l.CheckMembership(ctx, m.Host)
+			err := l.CheckMembership(ctx, host)
 			if errors.Is(err, ErrNotMember) {
 				return err
 			}
@@ -137,6 +149,7 @@ func initialCluster(ctx context.Context, l Layout, host string) (string, error) 
 		return "", err
 	}
 	defer cluster.Close()
+
 	members, err := cluster.Members(ctx)
 	if err != nil {
 		return "", err
@@ -144,6 +157,7 @@ func initialCluster(ctx context.Context, l Layout, host string) (string, error) 
 	if !slices.ContainsFunc(members, func(m Member) bool { return m.Host == host }) {
 		return "", fmt.Errorf(`%w; run "stadion setup --join" again`, ErrNotMember)
 	}
+
 	var pairs []string
 	for _, m := range members {
 		pairs = append(pairs, m.Host+"="+PeerURL(m.Host))

@@ -54,17 +54,27 @@ func (c JoinClient) post(ctx context.Context, path string, in, out any) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout+readTimeout+handlerTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+c.Address+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
+
 	// verifyServer replaces the default verification. Unlike a Client, a Transport follows no redirects.
-	config := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: c.verifyServer,
-		Certificates: c.certificates}
-	transport := &http.Transport{TLSClientConfig: config, DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext,
-		DisableKeepAlives: true}
+	config := &tls.Config{
+		MinVersion:         tls.VersionTLS13,
+		InsecureSkipVerify: true,
+		VerifyConnection:   c.verifyServer,
+		Certificates:       c.certificates,
+	}
+	transport := &http.Transport{
+		TLSClientConfig:   config,
+		DialContext:       (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		DisableKeepAlives: true,
+	}
+
 	response, err := transport.RoundTrip(request)
 	_, isNetworkError := errors.AsType[*net.OpError](err)
 	if isNetworkError {
@@ -75,10 +85,12 @@ func (c JoinClient) post(ctx context.Context, path string, in, out any) error {
 		return fmt.Errorf("connect to %s: %w", c.Address, err)
 	}
 	defer response.Body.Close()
+
 	decoder := json.NewDecoder(io.LimitReader(response.Body, maxResponseBytes))
 	if response.StatusCode == http.StatusOK {
 		return decoder.Decode(out)
 	}
+
 	rejection := errorResponse{Message: response.Status}
 	_ = decoder.Decode(&rejection) // The status remains if the body has no message.
 	if rejection.IsRemoved {
@@ -94,10 +106,12 @@ func (c JoinClient) verifyServer(state tls.ConnectionState) error {
 	if err != nil {
 		return err
 	}
+
 	for _, ca := range state.PeerCertificates {
 		if digest(ca.Raw) != c.Pin {
 			continue
 		}
+
 		roots := x509.NewCertPool()
 		roots.AddCert(ca)
 		_, err = state.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, DNSName: host})
@@ -125,6 +139,7 @@ func (l Layout) ReportGateway(ctx context.Context, record Record) (Directory, er
 	if err != nil {
 		return d, err
 	}
+
 	err = fmt.Errorf("%s lists no server", GatewayServersFile)
 	for _, server := range strings.Fields(string(servers)) {
 		parsed, parseErr := url.Parse(server)

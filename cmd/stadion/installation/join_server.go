@@ -96,6 +96,7 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 	if err != nil {
 		return err
 	}
+
 	// The chain includes the CA, because a new machine knows only its digest.
 	chain := func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 		pair, err := c.Layout.Certificate()
@@ -105,6 +106,7 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 		pair.Certificate = append(pair.Certificate, ca.Raw)
 		return pair, nil
 	}
+
 	mux := http.NewServeMux()
 	mux.Handle("POST "+checkPath, handleJSON(logger, c.check))
 	mux.Handle("POST "+reportPath, handleJSON(logger, c.acceptReport))
@@ -116,15 +118,28 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 		}
 		return response, err
 	}))
+
 	limiter := &addressLimiter{open: map[string]int{}}
-	server := &http.Server{Handler: mux, ReadTimeout: readTimeout, WriteTimeout: readTimeout + handlerTimeout,
-		MaxHeaderBytes: maxRequestBytes, ErrorLog: log.New(io.Discard, "", 0), ConnState: limiter.observe}
+	server := &http.Server{
+		Handler:        mux,
+		ReadTimeout:    readTimeout,
+		WriteTimeout:   readTimeout + handlerTimeout,
+		MaxHeaderBytes: maxRequestBytes,
+		ErrorLog:       log.New(io.Discard, "", 0),
+		ConnState:      limiter.observe,
+	}
 	server.SetKeepAlivesEnabled(false)
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
-	config := &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: chain, ClientAuth: tls.VerifyClientCertIfGiven,
-		ClientCAs: x509.NewCertPool()}
+
+	config := &tls.Config{
+		MinVersion:     tls.VersionTLS13,
+		GetCertificate: chain,
+		ClientAuth:     tls.VerifyClientCertIfGiven,
+		ClientCAs:      x509.NewCertPool(),
+	}
 	config.ClientCAs.AddCert(ca)
+
 	err = server.Serve(tls.NewListener(netutil.LimitListener(listener, maxJoinConnections), config))
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
@@ -133,15 +148,19 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 }
 
 func handleJSON[Request, Response any](logger *zap.Logger, handle func(context.Context, Request) (Response, error)) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	respond := func(w http.ResponseWriter, r *http.Request) (any, error) {
 		ctx, cancel := context.WithTimeout(r.Context(), handlerTimeout)
 		defer cancel()
+
 		var request Request
-		var response any
-		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&request)
-		if err == nil {
-			response, err = handle(ctx, request)
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&request); err != nil {
+			return nil, err
 		}
+		return handle(ctx, request)
+	}
+
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		response, err := respond(w, r)
 		w.Header().Set("Content-Type", "application/json")
 		if err != nil {
 			logger.Warn("rejected a request", zap.String("path", r.URL.Path), zap.String("from", r.RemoteAddr), zap.Error(err))
@@ -158,6 +177,7 @@ func (c *Cluster) check(ctx context.Context, r JoinRequest) (JoinResponse, error
 	if err != nil || !r.IsServer || response.IsMember {
 		return response, err
 	}
+
 	address := net.JoinHostPort(r.Host, strconv.Itoa(EtcdPeerPort))
 	connection, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -174,17 +194,19 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 	if err != nil {
 		return response, err
 	}
+
 	stored, _, err := c.read(ctx, key)
 	if err != nil {
 		return response, fmt.Errorf(`%w; check the cluster with "stadion cluster"`, err)
 	}
-	_, err = claimedRecord(stored, r)
-	if err != nil {
+	if _, err := claimedRecord(stored, r); err != nil {
 		return response, err
 	}
+
 	if !IsValidHost(r.Host) || r.MachineSecret == "" {
 		return response, errors.New("the request needs a valid host and the secret of the machine")
 	}
+
 	response.Directory, err = c.Directory(ctx)
 	if err != nil {
 		return response, err
@@ -193,17 +215,20 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 	if response.IsMember && !r.IsServer {
 		return response, fmt.Errorf("%s is a server of the cluster; set --hostname to the address of the new machine", r.Host)
 	}
+
 	files, err := c.Files(ctx)
 	if err != nil {
 		return response, err
 	}
 	response.SharedFiles = slices.Sorted(maps.Keys(files))
+
 	settings, err := c.Layout.ServerSettings()
 	if err != nil {
 		return response, err
 	}
 	response.NeedsOwnCertificate = settings.Flag("ssl_cert_file") != CertificateFile
 	response.ReplacesMarathon = settings.Flag("takeover_from") != ""
+
 	// The joining machine does not get this machine's own settings.
 	settings, err = c.Layout.ReadEnvironment(PackageEnvFile, SettingsFile)
 	if err != nil {
@@ -215,6 +240,7 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 			response.Listeners[Variable(flag)] = settings.Flag(flag)
 		}
 	}
+
 	response.CA, err = c.Layout.Read(CAFile)
 	return response, err
 }
@@ -226,29 +252,25 @@ func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error
 	if err != nil {
 		return response, err
 	}
+
 	key, err := c.tokenKey(r.TokenSecret)
 	if err != nil {
 		return response, err
 	}
 	bind := func(stored []byte) ([]byte, error) { return claimedRecord(stored, r) }
-	err = c.update(ctx, key, bind, clientv3.WithIgnoreLease())
-	if err != nil {
+	if err := c.update(ctx, key, bind, clientv3.WithIgnoreLease()); err != nil {
 		return response, err
 	}
-	err = c.setRemoved(ctx, r.Host, false)
-	if err != nil {
+
+	if err := c.setRemoved(ctx, r.Host, false); err != nil {
 		return response, err
 	}
+
 	if r.IsServer {
-		response.CAKey, err = c.Layout.Read(CAKeyFile)
-		if err == nil {
-			response.BackupKey, err = c.Layout.Read(BackupKeyFile)
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("%w; put a copy of that file back on the server", err)
-		}
+		err := c.addServerKeys(&response)
 		return response, err
 	}
+
 	err = c.Register(ctx, Record{Host: r.Host, HasGateway: true, ReportedAt: time.Now(), SecretDigest: digest([]byte(r.MachineSecret))})
 	if err != nil {
 		return response, err
@@ -256,24 +278,51 @@ func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error
 	return response, c.AddGatewayUser(ctx, r.Host, r.MachineSecret)
 }
 
+// addServerKeys adds the keys that only a server receives to a response.
+func (c *Cluster) addServerKeys(response *JoinResponse) error {
+	read := func(name string) ([]byte, error) {
+		key, err := c.Layout.Read(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			return key, fmt.Errorf("%w; put a copy of that file back on the server", err)
+		}
+		return key, err
+	}
+
+	var err error
+	response.CAKey, err = read(CAKeyFile)
+	if err != nil {
+		return err
+	}
+	response.BackupKey, err = read(BackupKeyFile)
+	return err
+}
+
 // acceptReport stores the report of a machine that runs only a gateway, and returns the current servers. Such a machine is
 // exposed to the internet, so it can neither fill etcd, nor choose its role or the time, nor control an operator's terminal.
 func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory, error) {
-	record := Record{Host: r.Record.Host, HasGateway: true, Version: printable(r.Record.Version), ReportedAt: time.Now(),
-		SecretDigest: digest([]byte(r.MachineSecret))}
+	record := Record{
+		Host:         r.Record.Host,
+		HasGateway:   true,
+		Version:      printable(r.Record.Version),
+		ReportedAt:   time.Now(),
+		SecretDigest: digest([]byte(r.MachineSecret)),
+	}
 	record.Process = digest([]byte(r.Record.Process))
 	if len(r.Record.Problems) > 0 {
 		record.Problems = []string{printable(strings.Join(r.Record.Problems, ". "))}
 	}
+
 	err := c.update(ctx, machinesPrefix+record.Host, func(stored []byte) ([]byte, error) {
 		var known Record
 		err := json.Unmarshal(stored, &known)
 		if err != nil || subtle.ConstantTimeCompare([]byte(known.SecretDigest), []byte(record.SecretDigest)) != 1 {
 			return nil, cmp.Or(c.checkNotRemoved(ctx, record.Host), errUnknownMachine)
 		}
+
 		if r.Record.Process == "" { // The report comes from "stadion setup", which runs beside the service.
 			record.Process = known.Process
 		}
+
 		interval := minReportInterval
 		if record.Process != known.Process {
 			interval = time.Second // A clone may always report shortly after the original.
@@ -291,5 +340,6 @@ func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory,
 
 // printable returns the beginning of a string without control characters.
 func printable(s string) string {
-	return format.Truncate(strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }), " "), maxReportRunes)
+	words := strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
+	return format.Truncate(strings.Join(words, " "), maxReportRunes)
 }

@@ -78,6 +78,7 @@ func (c *Cluster) tokenKey(secret string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	mac := hmac.New(sha256.New, caKey)
 	mac.Write([]byte(secret))
 	return tokensPrefix + hex.EncodeToString(mac.Sum(nil)), nil
@@ -94,6 +95,7 @@ func (c *Cluster) CreateToken(ctx context.Context, host string, isGatewayOnly bo
 	if err != nil {
 		return Token{}, fmt.Errorf("create a join token: %w", err)
 	}
+
 	token := Token{Host: host, Pin: pin, Secret: rand.Text()}
 	if isGatewayOnly {
 		token.Secret = gatewayPrefix + token.Secret
@@ -102,9 +104,9 @@ func (c *Cluster) CreateToken(ctx context.Context, host string, isGatewayOnly bo
 	if err != nil {
 		return Token{}, fmt.Errorf("create a join token: %w", err)
 	}
+
 	create := func([]byte) ([]byte, error) { return json.Marshal(tokenRecord{ExpiresAt: now.Add(TokenLifetime)}) }
-	err = c.update(ctx, key, create, clientv3.WithLease(lease.ID))
-	if err != nil {
+	if err := c.update(ctx, key, create, clientv3.WithLease(lease.ID)); err != nil {
 		return Token{}, fmt.Errorf("create a join token: %w", err)
 	}
 	return token, nil
@@ -123,6 +125,7 @@ func claimedRecord(stored []byte, r JoinRequest) ([]byte, error) {
 	case time.Now().After(record.ExpiresAt):
 		return nil, errExpiredToken
 	}
+
 	record.Claimant = r.claimant()
 	record.Host = r.Host
 	return json.Marshal(record)
@@ -134,13 +137,13 @@ func (c *Cluster) revokeTokens(ctx context.Context, host string) error {
 	if err != nil {
 		return fmt.Errorf("list the join tokens: %w", err)
 	}
+
 	for _, kv := range response.Kvs {
 		var record tokenRecord
 		if json.Unmarshal(kv.Value, &record) != nil || record.Host != host {
 			continue
 		}
-		_, err = c.Etcd.Delete(ctx, string(kv.Key))
-		if err != nil {
+		if _, err := c.Etcd.Delete(ctx, string(kv.Key)); err != nil {
 			return fmt.Errorf("revoke the join token of %s: %w", host, err)
 		}
 	}

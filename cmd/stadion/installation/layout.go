@@ -116,6 +116,7 @@ func (l Layout) Write(name string, contents []byte, access Access) error {
 	if err == nil && string(current) == string(contents) {
 		return nil
 	}
+
 	err = atomicfile.Replace(l.Path(name), func(file *os.File) error {
 		_, err := file.Write(contents)
 		return errors.Join(err, l.setAccess(file.Name(), access))
@@ -131,8 +132,7 @@ func (l Layout) Write(name string, contents []byte, access Access) error {
 
 // MakeDir creates a directory and its parents, and sets the access to the directory itself.
 func (l Layout) MakeDir(name string, access Access) error {
-	err := os.MkdirAll(l.Path(name), 0o755)
-	if err != nil {
+	if err := os.MkdirAll(l.Path(name), 0o755); err != nil {
 		return err
 	}
 	return l.setAccess(l.Path(name), access)
@@ -143,6 +143,7 @@ func (l Layout) setAccess(path string, access Access) error {
 	if err != nil || l.Root != "" {
 		return err
 	}
+
 	uid := 0
 	gid := 0
 	if access.User != "" {
@@ -159,6 +160,7 @@ func (l Layout) setAccess(path string, access Access) error {
 		}
 		gid, _ = strconv.Atoi(group.Gid)
 	}
+
 	return os.Chown(path, uid, gid)
 }
 
@@ -186,8 +188,8 @@ func (l Layout) Machine() (Machine, error) {
 	if err != nil {
 		return m, err
 	}
-	err = json.Unmarshal(contents, &m)
-	if err != nil {
+
+	if err := json.Unmarshal(contents, &m); err != nil {
 		return m, fmt.Errorf("decode %s: %w", MachineFile, err)
 	}
 	return m, nil

@@ -25,7 +25,11 @@ const (
 // has less than a third of its lifetime left. It needs no other machine, so it also works after an expiry.
 func (l Layout) RenewCertificate(host string, now time.Time) error {
 	pair, err := l.Certificate()
-	if err == nil && l.HasCurrentCertificate(host) && now.After(pair.Leaf.NotBefore) && pair.Leaf.NotAfter.Sub(now) > renewalMargin {
+	if err != nil || !l.HasCurrentCertificate(host) {
+		return l.IssueCertificate(host, now)
+	}
+
+	if now.After(pair.Leaf.NotBefore) && pair.Leaf.NotAfter.Sub(now) > renewalMargin {
 		return nil
 	}
 	return l.IssueCertificate(host, now)
@@ -43,6 +47,7 @@ func (c *Cluster) Defragment(ctx context.Context, host string) error {
 	if own < 0 || slices.ContainsFunc(members, func(m election.Member) bool { return !m.IsHealthy() || m.IsLearner }) {
 		return nil
 	}
+
 	alarms, err := c.Etcd.AlarmList(ctx)
 	if err != nil {
 		return fmt.Errorf("list the alarms: %w", err)
@@ -52,13 +57,20 @@ func (c *Cluster) Defragment(ctx context.Context, host string) error {
 		// The server does not compact a full etcd. An error usually means that the revision is already compacted.
 		_, _ = c.Etcd.Compact(ctx, members[own].Status.Header.Revision, clientv3.WithCompactPhysical())
 	}
+
 	// A member updates its free space only when it writes, so the free space of a full member is not known.
-	shouldShrink := func(m election.Member) bool { return isFragmented(m.Status) || len(full) > 0 && isNearlyFull(m.Status) }
+	shouldShrink := func(m election.Member) bool {
+		if isFragmented(m.Status) {
+			return true
+		}
+		return len(full) > 0 && isNearlyFull(m.Status)
+	}
 	for _, m := range members {
 		if !m.IsLeader() && shouldShrink(m) {
 			return c.defragmentMember(ctx, m)
 		}
 	}
+
 	if shouldShrink(members[own]) {
 		if len(members) == 1 {
 			return c.defragmentMember(ctx, members[own])
@@ -66,9 +78,9 @@ func (c *Cluster) Defragment(ctx context.Context, host string) error {
 		// A paused leader would pause the whole cluster. The next leader defragments this member.
 		return c.moveLeader(ctx, members[own], members[(own+1)%len(members)])
 	}
+
 	for _, alarm := range full {
-		_, err = c.Etcd.AlarmDisarm(ctx, (*clientv3.AlarmMember)(alarm))
-		if err != nil {
+		if _, err := c.Etcd.AlarmDisarm(ctx, (*clientv3.AlarmMember)(alarm)); err != nil {
 			return fmt.Errorf("disarm the NOSPACE alarm: %w", err)
 		}
 	}
@@ -80,12 +92,13 @@ func isNearlyFull(s *clientv3.StatusResponse) bool { return s.DbSize > s.DbSizeQ
 // isFragmented reports whether half of a large database file is free, or a tenth of a file that approaches the quota.
 func isFragmented(s *clientv3.StatusResponse) bool {
 	free := s.DbSize - s.DbSizeInUse
-	return free > minReclaimableBytes && free > s.DbSize/2 || s.DbSize > s.DbSizeQuota/10*8 && free > s.DbSize/10
+	isMostlyFree := free > minReclaimableBytes && free > s.DbSize/2
+	canRelieveQuota := s.DbSize > s.DbSizeQuota/10*8 && free > s.DbSize/10
+	return isMostlyFree || canRelieveQuota
 }
 
 func (c *Cluster) defragmentMember(ctx context.Context, m election.Member) error {
-	_, err := c.Etcd.Defragment(ctx, m.Endpoint)
-	if err != nil {
+	if _, err := c.Etcd.Defragment(ctx, m.Endpoint); err != nil {
 		return fmt.Errorf("%s: %w; check that its disk has room for a copy of the database", m.Name, err)
 	}
 	return nil
@@ -98,6 +111,7 @@ func (c *Cluster) moveLeader(ctx context.Context, from, to election.Member) erro
 		return err
 	}
 	defer connection.Close()
+
 	_, err = etcdserverpb.NewMaintenanceClient(connection).MoveLeader(ctx, &etcdserverpb.MoveLeaderRequest{TargetID: to.ID})
 	if err != nil {
 		return fmt.Errorf("move etcd's leadership to %s: %w", to.Name, err)

@@ -41,6 +41,7 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
+
 	endpoints, _ := election.ParseEndpoints(contents)
 	verdicts := make([]verdict, len(endpoints))
 	var queries sync.WaitGroup
@@ -48,6 +49,7 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 		queries.Go(func() { verdicts[n] = queryMembership(ctx, endpoint, config, host, settings.EtcdPrefix()) })
 	}
 	queries.Wait()
+
 	n := slices.Index(verdicts, excluded)
 	if n < 0 || slices.Contains(verdicts, included) {
 		return nil
@@ -60,11 +62,14 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 func (l Layout) CheckInControl(ctx context.Context, host string) error {
 	config, configErr := l.ClientTLS()
 	settings, settingsErr := l.ServerSettings()
-	err := errors.Join(configErr, settingsErr)
-	if err == nil && queryMembership(ctx, ClientURL(host), config, host, settings.EtcdPrefix()) != included {
+	if err := errors.Join(configErr, settingsErr); err != nil {
+		return err
+	}
+
+	if queryMembership(ctx, ClientURL(host), config, host, settings.EtcdPrefix()) != included {
 		return errors.New("the server has not taken control of the tasks")
 	}
-	return err
+	return nil
 }
 
 // verdict is a cluster's view of a machine.
@@ -86,15 +91,18 @@ func (e Environment) EtcdPrefix() string {
 func queryMembership(ctx context.Context, endpoint string, config *tls.Config, host, prefix string) verdict {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), statusTimeout)
 	defer cancel()
+
 	client, err := election.NewClient([]string{endpoint}, config)
 	if err != nil {
 		return undecided
 	}
 	defer client.Close()
+
 	record, err := store.New(client, store.Fence{}, store.Options{Prefix: prefix}).Generation(ctx)
 	if err != nil || !record.IsInControl() {
 		return undecided
 	}
+
 	member, err := (&Cluster{Etcd: client}).Member(ctx, host)
 	switch {
 	case err != nil:
@@ -113,14 +121,21 @@ func retireRemovedMachine(ctx context.Context, c *Cluster, m Machine) error {
 	if err != nil || member != nil || !m.IsComplete {
 		return err
 	}
+
 	// The response may have come from a machine that was recovered while it was cut off, so it needs a confirmation.
 	removal := c.checkNotRemoved(ctx, m.Host)
-	if !errors.Is(removal, errRemoved) && (removal != nil || !errors.Is(c.Layout.CheckMembership(ctx, m.Host), ErrNotMember)) {
+	if removal != nil && !errors.Is(removal, errRemoved) {
 		return removal
 	}
-	err = cmp.Or(Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit), removal)
-	if err != nil {
+	if removal == nil && !errors.Is(c.Layout.CheckMembership(ctx, m.Host), ErrNotMember) {
+		return nil
+	}
+
+	if err := Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit); err != nil {
 		return err
+	}
+	if removal != nil {
+		return removal
 	}
 	// This unit comes last, because stopping it terminates this process.
 	return Systemctl(ctx, "disable", "--now", MachineUnit)
@@ -132,6 +147,7 @@ func (s *Service) retireSupersededMachine(ctx context.Context, m Machine) error 
 	if !m.IsComplete || !errors.Is(s.Layout.CheckMembership(ctx, m.Host), ErrNotMember) {
 		return nil
 	}
+
 	own, err := s.Layout.Connect(ctx)
 	if err == nil {
 		defer own.Close()
@@ -139,8 +155,8 @@ func (s *Service) retireSupersededMachine(ctx context.Context, m Machine) error 
 			return nil // retireRemovedMachine also erases the machine.
 		}
 	}
-	err = Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit)
-	if err != nil {
+
+	if err := Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit); err != nil {
 		return err
 	}
 	return Systemctl(ctx, "disable", "--now", MachineUnit)

@@ -38,11 +38,17 @@ func BackupPosition(m store.Manifest) Position {
 
 // SharedFilesPosition returns the position of the last change that SharedDir has received. It is zero if that is unknown.
 func (l Layout) SharedFilesPosition() Position {
-	var p Position
-	contents, readErr := l.Read(syncPositionFile)
-	info, statErr := os.Stat(l.Path(syncPositionFile))
-	err := cmp.Or(readErr, statErr, json.Unmarshal(contents, &p))
+	contents, err := l.Read(syncPositionFile)
 	if err != nil {
+		return Position{}
+	}
+	info, err := os.Stat(l.Path(syncPositionFile))
+	if err != nil {
+		return Position{}
+	}
+
+	var p Position
+	if err := json.Unmarshal(contents, &p); err != nil {
 		return Position{}
 	}
 	p.Time = info.ModTime()
@@ -55,6 +61,7 @@ func (l Layout) saveSharedFilesPosition(files *clientv3.GetResponse) error {
 	for _, kv := range files.Kvs {
 		p.Revision = max(p.Revision, kv.ModRevision)
 	}
+
 	contents, err := json.Marshal(p)
 	if err != nil {
 		return err

@@ -34,10 +34,10 @@ var ErrHasQuorum = errors.New("the cluster has a quorum")
 // CheckQuorumLost returns ErrHasQuorum if etcd has a quorum, with or without this machine. Otherwise, it returns the other servers
 // by host, each with the position of its member's data. The position is zero if the member does not respond, and has no time.
 func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Position, error) {
-	err := l.CheckMembership(ctx, host)
-	if err != nil {
+	if err := l.CheckMembership(ctx, host); err != nil {
 		return nil, err
 	}
+
 	config, err := l.ClientTLS()
 	if err != nil {
 		return nil, err
@@ -46,18 +46,21 @@ func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Po
 	if err != nil {
 		return nil, err
 	}
+
 	endpoints, _ := election.ParseEndpoints(contents)
 	client, err := election.NewClient(endpoints, config)
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
+
 	// If no member responds, there is no quorum and no better machine. The wait also lets an election finish.
 	members, _ := election.ReadMembers(ctx, client, 2*statusTimeout)
 	others := map[string]Position{}
 	for _, other := range l.ServerHosts() {
 		others[other] = Position{}
 	}
+
 	for _, m := range members {
 		// One member with a leader is enough, because this machine may be cut off from the rest of the majority.
 		if m.IsHealthy() {
@@ -79,10 +82,12 @@ func (l Layout) ReadEtcdData(ctx context.Context, m Machine, read func(*Cluster)
 		return err
 	}
 	defer os.RemoveAll(dir)
+
 	err = copyWithoutLinks(dir, l.Path(EtcdDir))
 	if err != nil {
 		return fmt.Errorf("copy %s: %w", EtcdDir, err)
 	}
+
 	defer func() {
 		damage := recover() // etcd panics if its files are damaged.
 		if damage != nil {
@@ -102,6 +107,7 @@ func (l Layout) RebuildEtcd(ctx context.Context, m Machine, fill func(*Cluster) 
 		return "", err
 	}
 	defer os.RemoveAll(scratch)
+
 	newDir := l.Path(EtcdDir + ".before-recovery-" + time.Now().UTC().Format("20060102T150405Z"))
 	built := filepath.Join(scratch, "new")
 	err = l.withPrivateEtcd(ctx, m, built, false, func(target *clientv3.Client) error {
@@ -110,24 +116,17 @@ func (l Layout) RebuildEtcd(ctx context.Context, m Machine, fill func(*Cluster) 
 	if err != nil {
 		return "", err
 	}
-	err = filepath.WalkDir(built, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		access := Access{Mode: 0o600, User: ServerUser, Group: ServerUser}
-		if entry.IsDir() {
-			access.Mode = 0o700
-		}
-		return l.setAccess(path, access)
-	})
-	if err != nil {
+
+	if err := l.giveToServerUser(built); err != nil {
 		return "", err
 	}
+
 	// The endpoints come first, so that no process of this machine can reach the old cluster afterwards.
 	err = l.Write(EndpointsFile, Directory{Hosts: []string{m.Host}}.Endpoints(), ForServer)
 	if err != nil {
 		return "", err
 	}
+
 	if !l.Has(EtcdDir) {
 		return "", errors.Join(os.Rename(built, l.Path(EtcdDir)), atomicfile.SyncDir(l.Path(StateDir)))
 	}
@@ -136,6 +135,21 @@ func (l Layout) RebuildEtcd(ctx context.Context, m Machine, fill func(*Cluster) 
 		return "", err
 	}
 	return newDir, errors.Join(exchangeDirs(newDir, l.Path(EtcdDir)), atomicfile.SyncDir(l.Path(StateDir)))
+}
+
+// giveToServerUser makes ServerUser the owner and the only reader of a directory and everything in it.
+func (l Layout) giveToServerUser(dir string) error {
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+
+		access := Access{Mode: 0o600, User: ServerUser, Group: ServerUser}
+		if entry.IsDir() {
+			access.Mode = 0o700
+		}
+		return l.setAccess(path, access)
+	})
 }
 
 // CopyOldKeys copies the keys in EtcdDir to the new cluster of RebuildEtcd. It omits keys with a lease, which belong to processes
@@ -147,6 +161,7 @@ func (c *Cluster) CopyOldKeys(ctx context.Context, m Machine) error {
 			if err != nil || len(page.Kvs) == 0 {
 				return err
 			}
+
 			var puts []clientv3.Op
 			size := 0
 			for _, kv := range page.Kvs {
@@ -159,8 +174,8 @@ func (c *Cluster) CopyOldKeys(ctx context.Context, m Machine) error {
 					puts = append(puts, clientv3.OpPut(string(kv.Key), string(kv.Value)))
 				}
 			}
-			_, err = c.Etcd.Txn(ctx).Then(puts...).Commit()
-			if err != nil {
+
+			if _, err := c.Etcd.Txn(ctx).Then(puts...).Commit(); err != nil {
 				return fmt.Errorf("write to the new etcd: %w", err)
 			}
 		}
@@ -175,10 +190,11 @@ func copyWithoutLinks(target, source string) error {
 		return err
 	}
 	defer root.Close()
-	err = os.CopyFS(target, root.FS())
-	if err != nil {
+
+	if err := os.CopyFS(target, root.FS()); err != nil {
 		return err
 	}
+
 	// The copy is checked, because the source can still change.
 	return fs.WalkDir(os.DirFS(target), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type()&fs.ModeSymlink != 0 {
@@ -196,16 +212,19 @@ func (l Layout) withPrivateEtcd(ctx context.Context, m Machine, dir string, hasP
 	cfg.ListenPeerUrls = nil
 	cfg.ForceNewCluster = hasPeers
 	cfg.LogLevel = "panic"
+
 	member, err := embed.StartEtcd(cfg)
 	if err != nil {
 		return fmt.Errorf("open the data of etcd: %w", err)
 	}
 	defer member.Close()
+
 	select {
 	case <-member.Server.ReadyNotify():
 	case <-ctx.Done():
 		return fmt.Errorf("open the data of etcd: %w", ctx.Err())
 	}
+
 	client := v3client.New(member.Server)
 	defer client.Close()
 	return use(client)

@@ -19,31 +19,33 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 		return err
 	}
 	isKnown := slices.ContainsFunc(records, func(r Record) bool { return r.Host == host })
+
 	for {
 		members, err := election.ReadMembers(ctx, c.Etcd, statusTimeout)
 		if err != nil {
 			return err
 		}
+
 		n := slices.IndexFunc(members, func(m election.Member) bool { return m.Name == host })
 		if n < 0 && !isKnown {
 			return fmt.Errorf(`the cluster has no machine %q; "stadion cluster" lists the machines`, host)
 		}
 		if n < 0 {
-			err = errors.Join(c.revokeTokens(ctx, host), c.setRemoved(ctx, host, true))
-			if err != nil {
+			if err := errors.Join(c.revokeTokens(ctx, host), c.setRemoved(ctx, host, true)); err != nil {
 				return err
 			}
 			return c.Forget(ctx, host)
 		}
+
 		isKnown = true
 		err = checkRemainingQuorum(slices.Delete(slices.Clone(members), n, n+1))
 		if err != nil {
 			return fmt.Errorf("cannot remove %s: %w", host, err)
 		}
-		err = c.setRemoved(ctx, host, true)
-		if err != nil {
+		if err := c.setRemoved(ctx, host, true); err != nil {
 			return err
 		}
+
 		// etcd rejects the change just after a member has connected, and the removed member may exit before it responds.
 		// The next round therefore checks the outcome.
 		_, err = c.Etcd.MemberRemove(ctx, members[n].ID)
@@ -62,6 +64,7 @@ func checkRemainingQuorum(remaining []election.Member) error {
 	if election.HasQuorum(remaining) {
 		return nil
 	}
+
 	var down []string
 	for _, m := range remaining {
 		if !m.IsHealthy() {

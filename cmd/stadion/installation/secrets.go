@@ -1,7 +1,6 @@
 package installation
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -62,6 +61,7 @@ func (l Layout) Peers(ownHost string, hosts []string) (peers []JoinClient, err e
 	if err != nil {
 		return nil, err
 	}
+
 	for _, host := range hosts {
 		if host != ownHost {
 			peer := NewJoinClient(host, pin)
@@ -90,6 +90,7 @@ func (l Layout) serveSecrets(_ context.Context, r secretsRequest) (response secr
 		response.Versions, err = l.listSecrets()
 		return response, err
 	}
+
 	root, err := os.OpenRoot(l.Path(SecretsDir))
 	if err != nil {
 		return response, err
@@ -111,34 +112,39 @@ func (l Layout) listSecrets() (map[string]int64, error) {
 		if err != nil || !entry.Type().IsRegular() || CheckSecretName(name) != nil {
 			return err
 		}
+
 		info, err := entry.Info()
-		if err == nil && info.Size() <= MaxSecretBytes {
+		if err != nil {
+			return err
+		}
+		if info.Size() <= MaxSecretBytes {
 			versions[name] = info.ModTime().UnixMilli()
 		}
-		return err
+		return nil
 	})
 	return versions, err
 }
 
 // writeSecret stores a version of a secret, unless this machine already has that version or a later one.
 func (l Layout) writeSecret(name string, value []byte, version int64) error {
-	err := CheckSecretName(name)
-	if err != nil {
+	if err := CheckSecretName(name); err != nil {
 		return err
 	}
+
 	lock, err := l.Lock(secretsLockFile, true)
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
+
 	dir := SecretsDir
 	for element := range strings.SplitSeq(path.Dir(name), "/") {
 		dir = path.Join(dir, element)
-		err = l.MakeDir(dir, Access{Mode: 0o750, Group: ServerUser})
-		if err != nil {
+		if err := l.MakeDir(dir, Access{Mode: 0o750, Group: ServerUser}); err != nil {
 			return err
 		}
 	}
+
 	target := l.Path(SecretsDir + "/" + name)
 	info, err := os.Stat(target)
 	if err == nil && info.IsDir() {
@@ -147,6 +153,7 @@ func (l Layout) writeSecret(name string, value []byte, version int64) error {
 	if err == nil && info.ModTime().UnixMilli() >= version {
 		return nil
 	}
+
 	return atomicfile.Replace(target, func(file *os.File) error {
 		_, err := file.Write(value)
 		return errors.Join(err, l.setAccess(file.Name(), ForServer), os.Chtimes(file.Name(), time.Time{}, time.UnixMilli(version)))
@@ -163,18 +170,26 @@ func (l Layout) copySecrets(ctx context.Context, peers []JoinClient) error {
 		if err != nil {
 			continue
 		}
+
 		for name, version := range remote.Versions {
 			if version <= local[name] {
 				continue
 			}
-			secret, err := peer.fetchSecrets(ctx, name)
-			if err == nil {
-				err = l.writeSecret(name, secret.Value, version)
+			if err := l.copySecret(ctx, peer, name, version); err != nil && firstErr == nil {
+				firstErr = err
 			}
-			firstErr = cmp.Or(firstErr, err)
 		}
 	}
 	return firstErr
+}
+
+// copySecret fetches one secret from a peer and stores it with the given version.
+func (l Layout) copySecret(ctx context.Context, peer JoinClient, name string, version int64) error {
+	secret, err := peer.fetchSecrets(ctx, name)
+	if err != nil {
+		return err
+	}
+	return l.writeSecret(name, secret.Value, version)
 }
 
 // SetSecret stores a secret and waits until all peers have copied it, or until ctx expires. If a peer is unreachable at the
@@ -189,6 +204,7 @@ func (l Layout) SetSecret(ctx context.Context, peers []JoinClient, name string, 
 	case local[name] == 0 && len(local) >= maxSecrets:
 		return fmt.Errorf("the limit of %d secrets has been reached; delete unused secrets, or use Vault", maxSecrets)
 	}
+
 	version := max(time.Now().UnixMilli(), local[name]+1) // The new value must win even if this machine's clock is behind.
 	for _, peer := range peers {
 		remote, err := peer.fetchSecrets(ctx, "")
@@ -198,10 +214,11 @@ func (l Layout) SetSecret(ctx context.Context, peers []JoinClient, name string, 
 		}
 		version = max(version, remote.Versions[name]+1)
 	}
-	err = l.writeSecret(name, value, version)
-	if err != nil {
+
+	if err := l.writeSecret(name, value, version); err != nil {
 		return fmt.Errorf("save the secret: %w", err)
 	}
+
 	for len(peers) > 0 {
 		remote, err := peers[0].fetchSecrets(ctx, "")
 		if err == nil && remote.Versions[name] >= version {

@@ -18,6 +18,7 @@ func BecomeServerUser() error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
+
 	uid, gid := UnprivilegedIDs()
 	err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(gid), syscall.Setuid(uid))
 	if err != nil {
@@ -47,10 +48,12 @@ func StageFiles(files map[string][]byte) (dir string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	for name, contents := range files {
 		file := filepath.Join(dir, name)
 		err = errors.Join(err, os.WriteFile(file, contents, 0o600), os.Chmod(file, 0o644))
 	}
+
 	_, gid := UnprivilegedIDs()
 	return dir, errors.Join(err, os.Chown(dir, 0, gid), os.Chmod(dir, 0o750))
 }

@@ -97,6 +97,7 @@ func (s *Service) Run(ctx context.Context) error {
 	tasksCtx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	s.stop = stop
+
 	err := s.runTasks(tasksCtx)
 	if !errors.Is(context.Cause(tasksCtx), errRemoved) {
 		return err
@@ -110,6 +111,7 @@ func (s *Service) runTasks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	s.problems = map[string]string{}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -118,15 +120,18 @@ func (s *Service) runTasks(ctx context.Context) error {
 	for _, t := range s.tasks(m) {
 		running.Go(func() { s.repeat(ctx, t) })
 	}
+
 	if !m.IsServer {
 		<-ctx.Done()
 		return nil
 	}
+
 	cluster := s.connect(ctx)
 	if cluster == nil {
 		return nil
 	}
 	defer cluster.Close()
+
 	listener, err := net.Listen("tcp", ":"+strconv.Itoa(JoinPort))
 	if err != nil {
 		return err
@@ -156,22 +161,18 @@ func (s *Service) connect(ctx context.Context) *Cluster {
 // repeat runs a task at its interval until ctx is canceled.
 func (s *Service) repeat(ctx context.Context, t task) {
 	for {
-		runCtx, cancel := context.WithTimeout(ctx, t.timeout)
-		// Setup can change the machine, for example by adding a gateway.
-		m, err := s.Layout.Machine()
-		if err == nil {
-			err = t.run(runCtx, m)
-		}
-		cancel()
+		err := s.runOnce(ctx, t)
 		if errors.Is(err, errRemoved) {
 			s.stop(err)
 		}
+
 		wait := t.interval
 		if errors.Is(err, errNotConnected) {
 			wait = syncInterval
 		} else if ctx.Err() == nil {
 			s.recordResult(t.name, err)
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -180,10 +181,24 @@ func (s *Service) repeat(ctx context.Context, t task) {
 	}
 }
 
+// runOnce runs a task within its timeout.
+func (s *Service) runOnce(ctx context.Context, t task) error {
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
+	defer cancel()
+
+	// Setup can change the machine, for example by adding a gateway.
+	m, err := s.Layout.Machine()
+	if err != nil {
+		return err
+	}
+	return t.run(ctx, m)
+}
+
 // recordResult keeps the result of a task for the next report, and logs it if it has changed.
 func (s *Service) recordResult(name string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	previous, wasFailing := s.problems[name]
 	if err == nil {
 		delete(s.problems, name)
@@ -192,6 +207,7 @@ func (s *Service) recordResult(name string, err error) {
 		}
 		return
 	}
+
 	s.problems[name] = fmt.Sprintf("cannot %s: %v", name, err)
 	if previous != s.problems[name] {
 		s.Log.Warn("a task has failed; retrying", zap.String("task", name), zap.Error(err))
@@ -201,8 +217,15 @@ func (s *Service) recordResult(name string, err error) {
 func (s *Service) record(m Machine) Record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Record{Host: m.Host, IsServer: m.IsServer, HasGateway: m.HasGateway, Version: s.Version, ReportedAt: time.Now(),
-		Problems: slices.Sorted(maps.Values(s.problems)), Process: processID}
+	return Record{
+		Host:       m.Host,
+		IsServer:   m.IsServer,
+		HasGateway: m.HasGateway,
+		Version:    s.Version,
+		ReportedAt: time.Now(),
+		Problems:   slices.Sorted(maps.Values(s.problems)),
+		Process:    processID,
+	}
 }
 
 func (s *Service) reportGateway(ctx context.Context, m Machine) error {
@@ -233,19 +256,26 @@ func defragment(ctx context.Context, c *Cluster, m Machine) error { return c.Def
 
 func (s *Service) updateDirectory(ctx context.Context, c *Cluster, m Machine) error {
 	d, err := c.Directory(ctx)
-	// A list without this machine may come from a machine that was recovered while it was cut off.
-	if err != nil || m.IsComplete && !slices.Contains(d.Hosts, m.Host) {
+	if err != nil {
 		return err
+	}
+
+	// A list without this machine may come from a machine that was recovered while it was cut off.
+	if m.IsComplete && !slices.Contains(d.Hosts, m.Host) {
+		return nil
 	}
 	return s.Layout.SaveDirectory(m, d)
 }
 
 func (s *Service) syncFiles(ctx context.Context, c *Cluster, _ Machine) error {
 	problems, err := c.SyncFiles(ctx, SyncOptions{Validate: s.Validate, MinAge: syncInterval})
-	if err == nil && len(problems) > 0 {
+	if err != nil {
+		return err
+	}
+	if len(problems) > 0 {
 		return errors.New(strings.Join(problems, ". "))
 	}
-	return err
+	return nil
 }
 
 func (s *Service) copySecrets(ctx context.Context, m Machine) error {
@@ -263,6 +293,7 @@ func (s *Service) startConfirmedTakeover(ctx context.Context, c *Cluster, m Mach
 	if err != nil {
 		return err
 	}
+
 	isNew := s.takeoverRevision != nil && *s.takeoverRevision != revision
 	if revision != 0 && (isNew || s.Layout.Has(TakeoverHoldFile)) {
 		// The server must start with the settings that were confirmed. The task for the files reports their problems.
@@ -271,12 +302,13 @@ func (s *Service) startConfirmedTakeover(ctx context.Context, c *Cluster, m Mach
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+
 		s.Log.Info("the takeover is confirmed; starting the server")
-		err = Systemctl(ctx, "enable", "--now", ServerUnit)
-		if err != nil {
+		if err := Systemctl(ctx, "enable", "--now", ServerUnit); err != nil {
 			return err
 		}
 	}
+
 	s.takeoverRevision = &revision
 	return nil
 }
@@ -287,11 +319,13 @@ func (s *Service) removeAbandonedLearners(ctx context.Context, c *Cluster, _ Mac
 	if err != nil {
 		return err
 	}
+
 	since := map[uint64]time.Time{}
 	for _, member := range members {
 		if !member.IsLearner {
 			continue
 		}
+
 		first, isKnown := s.learnerSince[member.ID]
 		if !isKnown {
 			first = time.Now()
@@ -300,20 +334,20 @@ func (s *Service) removeAbandonedLearners(ctx context.Context, c *Cluster, _ Mac
 		if time.Since(first) < learnerTimeout {
 			continue
 		}
+
 		s.Log.Info("removing the learner of an abandoned join", zap.String("host", member.Host))
-		err = c.RemoveLearner(ctx, member)
-		if err != nil {
+		if err := c.RemoveLearner(ctx, member); err != nil {
 			return err
 		}
 	}
+
 	s.learnerSince = since
 	return nil
 }
 
 // RemoveLearner removes a member that has not been promoted, together with the traces of its machine.
 func (c *Cluster) RemoveLearner(ctx context.Context, learner Member) error {
-	_, err := c.Etcd.MemberRemove(ctx, learner.ID)
-	if err != nil {
+	if _, err := c.Etcd.MemberRemove(ctx, learner.ID); err != nil {
 		return fmt.Errorf("remove the learner on %s: %w", learner.Host, err)
 	}
 	return c.Forget(ctx, learner.Host)

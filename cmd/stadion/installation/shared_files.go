@@ -77,10 +77,12 @@ func (l Layout) NewestFiles(other map[string][]byte, at Position, validate func(
 	if err != nil {
 		return nil, err
 	}
+
 	files := map[string][]byte{}
 	maps.Copy(files, other)
 	synced := l.syncedDigests()
 	isLocalNewer := l.SharedFilesPosition().Compare(at) > 0
+
 	for _, entry := range entries {
 		name := entry.Name()
 		if !sharedName.MatchString(name) || !entry.Type().IsRegular() {
@@ -90,14 +92,16 @@ func (l Layout) NewestFiles(other map[string][]byte, at Position, validate func(
 		if err != nil {
 			return nil, err
 		}
+
 		isEdited := digest(local) != synced[name]
 		if isEdited {
-			err = validate(l.Path(SharedDir + "/" + name))
+			if err := validate(l.Path(SharedDir + "/" + name)); err != nil {
+				return nil, fmt.Errorf("%s/%s is invalid: %w; correct it first", SharedDir, name, err)
+			}
 		}
-		if err != nil {
-			return nil, fmt.Errorf("%s/%s is invalid: %w; correct it first", SharedDir, name, err)
-		}
-		if len(local) <= MaxSharedFileBytes && (isLocalNewer || isEdited || other[name] == nil) {
+
+		isLocalPreferred := isLocalNewer || isEdited || other[name] == nil
+		if len(local) <= MaxSharedFileBytes && isLocalPreferred {
 			files[name] = local
 		}
 	}
@@ -132,11 +136,13 @@ func (c *Cluster) SyncFiles(ctx context.Context, o SyncOptions) (problems []stri
 		return nil, err
 	}
 	defer lock.Close()
+
 	response, err := c.Etcd.Get(ctx, filesPrefix, clientv3.WithPrefix())
 	if err != nil {
 		return nil, fmt.Errorf("read the shared files from etcd: %w", err)
 	}
 	remote := sharedFilesIn(response)
+
 	entries, err := os.ReadDir(c.Layout.Path(SharedDir))
 	if err != nil {
 		return nil, err
@@ -148,6 +154,7 @@ func (c *Cluster) SyncFiles(ctx context.Context, o SyncOptions) (problems []stri
 		}
 	}
 	slices.Sort(names)
+
 	s := &fileSync{cluster: c, options: o, remote: remote, synced: c.Layout.syncedDigests()}
 	for _, name := range names {
 		err := s.syncFile(ctx, name)
@@ -155,6 +162,7 @@ func (c *Cluster) SyncFiles(ctx context.Context, o SyncOptions) (problems []stri
 			problems = append(problems, fmt.Sprintf("%s/%s differs from the other servers: %v", SharedDir, name, err))
 		}
 	}
+
 	state, err := json.Marshal(s.synced)
 	if err != nil {
 		return problems, err
@@ -177,6 +185,7 @@ func (s *fileSync) syncFile(ctx context.Context, name string) error {
 	layout := s.cluster.Layout
 	file := SharedDir + "/" + name
 	remote, isPublished := s.remote[name]
+
 	info, err := os.Lstat(layout.Path(file))
 	if errors.Is(err, fs.ErrNotExist) {
 		return s.download(name)
@@ -187,6 +196,7 @@ func (s *fileSync) syncFile(ctx context.Context, name string) error {
 	if !info.Mode().IsRegular() || info.Size() > MaxSharedFileBytes {
 		return fmt.Errorf("only regular files of up to %d KiB are shared; move it to another directory", MaxSharedFileBytes>>10)
 	}
+
 	local, err := layout.Read(file)
 	if err != nil {
 		return err
@@ -210,8 +220,8 @@ func (s *fileSync) download(name string) error {
 	if !isPublished {
 		return nil
 	}
-	err := s.cluster.Layout.Write(SharedDir+"/"+name, contents, ForServer)
-	if err != nil {
+
+	if err := s.cluster.Layout.Write(SharedDir+"/"+name, contents, ForServer); err != nil {
 		return err
 	}
 	s.synced[name] = digest(contents)
@@ -222,21 +232,22 @@ func (s *fileSync) publish(ctx context.Context, name string, contents []byte) er
 	layout := s.cluster.Layout
 	file := layout.Path(SharedDir + "/" + name)
 	previous, isPublished := s.remote[name]
+
 	if !isPublished && len(s.remote) >= maxSharedFiles {
 		return fmt.Errorf("at most %d files are shared; move it to another directory", maxSharedFiles)
 	}
 	if s.options.Validate != nil {
-		err := s.options.Validate(file)
-		if err != nil {
+		if err := s.options.Validate(file); err != nil {
 			return fmt.Errorf("%w; correct it, or delete it to get the cluster's version", err)
 		}
 	}
+
 	// The operator may have created the file with an owner or a mode that hides it from the server.
-	err := layout.setAccess(file, ForServer)
-	if err != nil {
+	if err := layout.setAccess(file, ForServer); err != nil {
 		return err
 	}
-	err = s.cluster.UpdateFile(ctx, name, func(current []byte) ([]byte, error) {
+
+	err := s.cluster.UpdateFile(ctx, name, func(current []byte) ([]byte, error) {
 		if string(current) != string(previous) {
 			return nil, errConflict
 		}
@@ -245,6 +256,7 @@ func (s *fileSync) publish(ctx context.Context, name string, contents []byte) er
 	if err != nil {
 		return err
 	}
+
 	s.remote[name] = contents
 	s.synced[name] = digest(contents)
 	return nil
@@ -257,12 +269,12 @@ func (l Layout) Lock(name string, shouldWait bool) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	how := syscall.LOCK_EX
 	if !shouldWait {
 		how |= syscall.LOCK_NB
 	}
-	err = syscall.Flock(int(file.Fd()), how)
-	if err != nil {
+	if err := syscall.Flock(int(file.Fd()), how); err != nil {
 		_ = file.Close()
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
@@ -302,6 +314,7 @@ func (c *Cluster) setGatewayUser(ctx context.Context, host string, hash []byte) 
 	name := gatewayUser(host)
 	lines := map[string]string{UsersFile: name + ":" + string(hash) + "\n", PermissionsFile: name + " view,gateway /\n"}
 	linesOfUser := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(name) + `[: \t].*\n?`)
+
 	for _, file := range []string{PermissionsFile, UsersFile} {
 		err := c.UpdateFile(ctx, file, func(current []byte) ([]byte, error) {
 			next := linesOfUser.ReplaceAll(current, nil)

@@ -16,6 +16,7 @@ import (
 func (c *Cluster) IsManaged(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, taskTimeout)
 	defer cancel()
+
 	_, exists, err := c.ReadFile(ctx, SettingsFile)
 	if errors.Is(err, rpctypes.ErrPermissionDenied) { // The etcd of setup has no permissions.
 		return false, nil
@@ -26,8 +27,7 @@ func (c *Cluster) IsManaged(ctx context.Context) (bool, error) {
 // StartServers makes every machine enable and start its server. A later call starts the servers that have exited since.
 // It does not permit a takeover, which needs a confirmation in the servers' store.
 func (c *Cluster) StartServers(ctx context.Context) error {
-	_, err := c.Etcd.Put(ctx, takeoverKey, time.Now().UTC().Format(time.RFC3339))
-	if err != nil {
+	if _, err := c.Etcd.Put(ctx, takeoverKey, time.Now().UTC().Format(time.RFC3339)); err != nil {
 		return fmt.Errorf("request the start of the servers: %w", err)
 	}
 	return nil
@@ -57,6 +57,7 @@ func (c *Cluster) HandBack(ctx context.Context, marathonURL string) error {
 		}
 		ops = append(ops, clientv3.OpPut(marathonKey, u.String()))
 	}
+
 	return c.applyIfManaged(ctx, ops...)
 }
 
@@ -68,6 +69,7 @@ func (c *Cluster) ReclaimGateways(ctx context.Context) error {
 func (c *Cluster) applyIfManaged(ctx context.Context, ops ...clientv3.Op) error {
 	ctx, cancel := context.WithTimeout(ctx, taskTimeout)
 	defer cancel()
+
 	isManaged, err := c.IsManaged(ctx)
 	if isManaged {
 		_, err = c.Etcd.Txn(ctx).Then(ops...).Commit()

@@ -46,6 +46,7 @@ func writeExit(path string, reason error) {
 		return
 	}
 	defer file.Close()
+
 	text := ""
 	if reason != nil {
 		text = reason.Error()
@@ -99,6 +100,7 @@ func (l Layout) InspectUnits(ctx context.Context, m Machine) (exits []UnitExit) 
 	if m.HasGateway {
 		units = append(units, GatewayUnit)
 	}
+
 	for _, unit := range units {
 		err := Systemctl(ctx, "is-active", unit)
 		exit := UnitExit{Name: unit, IsActive: err == nil}
@@ -141,6 +143,7 @@ func (l Layout) ExitReason(ctx context.Context, unit string) string {
 			return reason
 		}
 	}
+
 	output, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Result", "--value", unit).Output()
 	result := strings.TrimSpace(string(output))
 	if err != nil || result == "" || result == "success" {

@@ -42,30 +42,39 @@ func (r *run) planFiles(ctx context.Context) error {
 	m := r.machine
 	r.add(file{name: installation.MachineFile, access: installation.ForServer, preview: string(m.Encode())},
 		file{name: installation.SecretFile, access: installation.RootOnly, preview: "(a random secret that identifies this machine)"})
+
 	authority := file{name: installation.CAFile, access: installation.Public, preview: "(the certificate of the cluster's CA)"}
 	if m.IsFounder && !m.IsComplete {
 		authority.create = func() error { return r.Layout.CreateCA(time.Now()) }
 	}
 	r.add(authority)
+
 	if m.IsServer {
-		err := r.planServerFiles(ctx)
-		if err != nil {
+		if err := r.planServerFiles(ctx); err != nil {
 			return err
 		}
 	}
 	if m.HasGateway {
 		r.planGatewayFiles()
 	}
+
 	return r.planUnits()
 }
 
 func (r *run) planGatewayFiles() {
 	header := "# Settings of this machine's gateway. Each flag of \"stadion gateway --help\" can be set as MARATHON_<NAME>=value.\n" +
 		"# Run \"systemctl restart stadion-gateway\" after a change.\n"
-	r.add(file{name: installation.GatewayEnvFile, access: installation.ForGateway,
-		contents: []byte(header + r.defaultGatewaySettings().Encode())},
-		file{name: installation.GatewayCredentialsFile, access: installation.ForGateway,
-			contents: installation.GatewayCredentials(r.machine.Host, r.secret), preview: "(the gateway's user and password)"},
+	r.add(file{
+		name:     installation.GatewayEnvFile,
+		access:   installation.ForGateway,
+		contents: []byte(header + r.defaultGatewaySettings().Encode()),
+	},
+		file{
+			name:     installation.GatewayCredentialsFile,
+			access:   installation.ForGateway,
+			contents: installation.GatewayCredentials(r.machine.Host, r.secret),
+			preview:  "(the gateway's user and password)",
+		},
 		file{name: installation.GatewayCAsFile, access: installation.ForGateway, preview: "(the CAs of the servers)"},
 		file{name: installation.GatewayServersFile, access: installation.ForGateway, preview: "(the URLs of the servers)"})
 }
@@ -73,11 +82,13 @@ func (r *run) planGatewayFiles() {
 func (r *run) defaultGatewaySettings() installation.Environment {
 	const sshPort = "22"
 	settings := installation.Environment{installation.Variable("group"): "external", installation.Variable("hostname"): r.machine.Host}
+
 	// systemd-resolved listens on port 53 of a loopback address, which rules out listening on all addresses.
 	external := net.JoinHostPort(r.machine.Host, "53")
 	if isTaken("udp", ":53") && !isTaken("udp", external) {
 		settings[installation.Variable("dns")] = external
 	}
+
 	reserved := []string{sshPort}
 	if r.machine.IsServer {
 		for _, p := range r.serverPorts() {
@@ -99,29 +110,29 @@ func (r *run) gatewaySettings() (installation.Environment, error) {
 
 // prepareMachine creates everything that must exist before the machine has a CA.
 func (r *run) prepareMachine(ctx context.Context) error {
-	err := installation.Systemctl(ctx, "daemon-reload")
-	if err != nil {
+	if err := installation.Systemctl(ctx, "daemon-reload"); err != nil {
 		return fmt.Errorf(`%w; without a running systemd, follow "Set up a cluster manually" in the manual`, err)
 	}
-	err = addSystemUser(ctx, installation.ServerUser)
-	if err == nil && r.machine.HasGateway {
-		err = addSystemUser(ctx, installation.GatewayUser)
-	}
-	if err != nil {
+
+	if err := addSystemUser(ctx, installation.ServerUser); err != nil {
 		return err
 	}
-	if r.hasStaleData {
-		err = r.retireData(ctx)
-		if err != nil {
+	if r.machine.HasGateway {
+		if err := addSystemUser(ctx, installation.GatewayUser); err != nil {
 			return err
 		}
 	}
-	err = r.makeDirectories()
-	if err != nil {
+
+	if r.hasStaleData {
+		if err := r.retireData(ctx); err != nil {
+			return err
+		}
+	}
+
+	if err := r.makeDirectories(); err != nil {
 		return err
 	}
-	err = r.Layout.Write(installation.SecretFile, []byte(r.secret), installation.RootOnly)
-	if err != nil {
+	if err := r.Layout.Write(installation.SecretFile, []byte(r.secret), installation.RootOnly); err != nil {
 		return err
 	}
 	return r.Layout.SaveMachine(r.machine)
@@ -133,11 +144,11 @@ func (r *run) retireData(ctx context.Context) error {
 		if !r.hasUnit(unit) {
 			continue
 		}
-		err := installation.Systemctl(ctx, "stop", unit)
-		if err != nil {
+		if err := installation.Systemctl(ctx, "stop", unit); err != nil {
 			return err
 		}
 	}
+
 	if !r.Layout.HasEtcdData() {
 		return nil
 	}
@@ -151,6 +162,7 @@ func addSystemUser(ctx context.Context, name string) error {
 	if err == nil {
 		return nil
 	}
+
 	args := []string{"--system", "--no-create-home", "--home-dir", "/nonexistent", "--shell", "/usr/sbin/nologin"}
 	_, err = user.LookupGroup(name)
 	if err == nil {
@@ -158,6 +170,7 @@ func addSystemUser(ctx context.Context, name string) error {
 	} else {
 		args = append(args, "--user-group")
 	}
+
 	output, err := exec.CommandContext(ctx, "useradd", append(args, name)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("create the system user %s: %w: %s", name, err, output)
@@ -171,6 +184,7 @@ func (r *run) makeDirectories() error {
 	const server = installation.ServerUser
 	const gateway = installation.GatewayUser
 	m := r.machine
+
 	for _, d := range []struct {
 		name        string
 		mode        fs.FileMode
@@ -191,10 +205,12 @@ func (r *run) makeDirectories() error {
 		{installation.GatewayDir, 0o750, "", gateway, m.HasGateway},
 		{installation.GatewayStateDir, 0o700, gateway, gateway, m.HasGateway},
 	} {
-		isSettled := m.IsComplete && r.Layout.Has(d.name) && (d.group != gateway || r.hasUnit(installation.GatewayUnit))
+		isNewGatewayDir := func() bool { return d.group == gateway && !r.hasUnit(installation.GatewayUnit) }
+		isSettled := m.IsComplete && r.Layout.Has(d.name) && !isNewGatewayDir()
 		if !d.isNeeded || isSettled {
 			continue
 		}
+
 		err := r.Layout.MakeDir(d.name, installation.Access{Mode: d.mode, User: d.user, Group: d.group})
 		if err != nil {
 			return fmt.Errorf("create the directory %s: %w", d.name, err)
@@ -205,9 +221,12 @@ func (r *run) makeDirectories() error {
 
 func (r *run) writeFiles(ctx context.Context) error {
 	for _, f := range r.files {
+		if r.Layout.Has(f.name) {
+			continue
+		}
+
 		var err error
 		switch {
-		case r.Layout.Has(f.name):
 		case f.create != nil:
 			err = f.create()
 		case f.contents != nil:
@@ -217,10 +236,10 @@ func (r *run) writeFiles(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if r.join != nil && r.machine.IsServer {
 		// The certificate of a machine that joins again may have expired.
-		err := r.Layout.IssueCertificate(r.machine.Host, time.Now())
-		if err != nil {
+		if err := r.Layout.IssueCertificate(r.machine.Host, time.Now()); err != nil {
 			return err
 		}
 	}

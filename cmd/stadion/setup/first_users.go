@@ -30,6 +30,7 @@ func (r *run) planUsers(marathon *Marathon) error {
 	if err != nil {
 		return err
 	}
+
 	users, err := r.readGiven("http_credentials_file")
 	if err != nil {
 		return err
@@ -38,6 +39,7 @@ func (r *run) planUsers(marathon *Marathon) error {
 	if err != nil {
 		return err
 	}
+
 	name, password, isGiven := strings.Cut(r.ServerFlags["http_credentials"], ":")
 	if isGiven {
 		users, err = withUser(users, name, password)
@@ -45,23 +47,26 @@ func (r *run) planUsers(marathon *Marathon) error {
 			return err
 		}
 	}
+
 	source, err := url.Parse(r.ServerFlags["takeover_from"])
-	if err == nil && marathon != nil && marathon.RequiresPassword && source.User != nil {
+	needsMarathonUser := marathon != nil && marathon.RequiresPassword
+	if err == nil && needsMarathonUser && source.User != nil {
 		password, _ = source.User.Password()
 		users, err = withUser(users, source.User.Username(), password)
 		if err != nil {
 			return err
 		}
 	}
+
 	if permissions == "" {
 		permissions = permissionsHeader
 		for _, name := range userNames(users) {
 			permissions += name + " * /\n"
 		}
 	}
+
 	if !slices.Contains(userNames(users), administrator) {
-		err = r.planPassword()
-		if err != nil {
+		if err := r.planPassword(); err != nil {
 			return err
 		}
 		users, err = withUser(users, administrator, r.password)
@@ -70,8 +75,13 @@ func (r *run) planUsers(marathon *Marathon) error {
 		}
 		permissions += administrator + " * /\n"
 	}
-	r.add(file{name: installation.UsersFile, access: installation.ForServer, contents: []byte(users),
-		preview: "(the password hashes of " + strings.Join(userNames(users), ", ") + ")"},
+
+	r.add(file{
+		name:     installation.UsersFile,
+		access:   installation.ForServer,
+		contents: []byte(users),
+		preview:  "(the password hashes of " + strings.Join(userNames(users), ", ") + ")",
+	},
 		file{name: installation.PermissionsFile, access: installation.ForServer, contents: []byte(permissions)})
 	return nil
 }
@@ -84,6 +94,7 @@ func (r *run) planPassword() error {
 	} else if err != nil {
 		return err
 	}
+
 	r.password = strings.TrimSpace(string(saved))
 	r.add(file{name: installation.PasswordFile, access: installation.RootOnly, contents: saved, preview: "(a random password)"})
 	return nil

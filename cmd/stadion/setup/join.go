@@ -27,6 +27,7 @@ func (r *run) checkToken(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	hasCA := r.Layout.Has(installation.CAFile)
 	if hasCA {
 		pin, err := r.Layout.Pin()
@@ -37,21 +38,33 @@ func (r *run) checkToken(ctx context.Context) error {
 			return errors.New("this machine belongs to a cluster whose CA does not match the join token; " + startOver)
 		}
 	}
-	j := &join{client: installation.NewJoinClient(token.Host, token.Pin), request: installation.JoinRequest{
-		TokenSecret: token.Secret, MachineSecret: r.secret, Host: r.machine.Host, IsServer: r.machine.IsServer}}
+
+	j := &join{
+		client: installation.NewJoinClient(token.Host, token.Pin),
+		request: installation.JoinRequest{
+			TokenSecret:   token.Secret,
+			MachineSecret: r.secret,
+			Host:          r.machine.Host,
+			IsServer:      r.machine.IsServer,
+		},
+	}
+
 	// The cluster tests its connection to this port. If the port is taken, checkPorts decides whether that is a problem.
 	listener, err := net.Listen("tcp", ":"+strconv.Itoa(installation.EtcdPeerPort))
 	if err == nil {
 		defer listener.Close()
 	}
+
 	j.cluster, err = j.client.Check(ctx, j.request)
-	if err != nil && hasCA && !r.hasStaleData && r.Layout.Has(installation.MachineFile) {
+	mayHaveJoined := hasCA && !r.hasStaleData
+	if err != nil && mayHaveJoined && r.Layout.Has(installation.MachineFile) {
 		fmt.Fprintf(r.Out, "Continuing without the token, because this machine has joined before. The token was not accepted: %v\n", err)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
+
 	if j.cluster.IsMember && (r.hasStaleData || !r.Layout.HasEtcdData()) {
 		return fmt.Errorf("the cluster already has a server at %s; set --hostname to the address of this machine, or remove "+
 			"the old machine from the cluster first", r.machine.Host)
@@ -59,6 +72,7 @@ func (r *run) checkToken(ctx context.Context) error {
 	if j.cluster.IsMember && r.machine.IsComplete {
 		return nil
 	}
+
 	if r.machine.IsServer && r.machine.IsComplete {
 		// The machine has been removed, or the cluster has been recovered without it.
 		r.hasStaleData = true
@@ -74,6 +88,7 @@ func (r *run) claimToken(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if r.machine.IsServer {
 		err = errors.Join(r.Layout.Write(installation.CAKeyFile, response.CAKey, installation.RootOnly),
 			r.Layout.Write(installation.BackupKeyFile, response.BackupKey, installation.RootOnly))
@@ -81,8 +96,8 @@ func (r *run) claimToken(ctx context.Context) error {
 			return err
 		}
 	}
-	err = r.Layout.SaveDirectory(r.machine, response.Directory)
-	if err != nil {
+
+	if err := r.Layout.SaveDirectory(r.machine, response.Directory); err != nil {
 		return err
 	}
 	// The CA comes last, because it tells the next run that the claim is complete.
@@ -101,32 +116,33 @@ func (r *run) connect(ctx context.Context) error {
 // addLearner adds this machine as a learner without data. It replaces the learner of an earlier run, whose data may be
 // incomplete. A member that has already been promoted is kept.
 func (r *run) addLearner(ctx context.Context) error {
-	err := r.connect(ctx)
+	if err := r.connect(ctx); err != nil {
+		return err
+	}
+
+	member, err := r.cluster.Member(ctx, r.machine.Host)
 	if err != nil {
 		return err
 	}
-	member, err := r.cluster.Member(ctx, r.machine.Host)
-	if err != nil || member != nil && !member.IsLearner {
-		return err
+	if member != nil && !member.IsLearner {
+		return nil
 	}
 	if member != nil {
-		err = r.cluster.RemoveLearner(ctx, *member)
-		if err != nil {
+		if err := r.cluster.RemoveLearner(ctx, *member); err != nil {
 			return err
 		}
 	}
-	err = installation.Systemctl(ctx, "stop", installation.EtcdUnit)
-	if err != nil {
+
+	if err := installation.Systemctl(ctx, "stop", installation.EtcdUnit); err != nil {
 		return err
 	}
-	err = os.RemoveAll(r.Layout.Path(installation.EtcdDir))
-	if err != nil {
+	if err := os.RemoveAll(r.Layout.Path(installation.EtcdDir)); err != nil {
 		return err
 	}
-	err = r.makeDirectories()
-	if err != nil {
+	if err := r.makeDirectories(); err != nil {
 		return err
 	}
+
 	// etcd rejects the change until its members have been connected for five seconds, such as just after another join. It also
 	// derives the ID from the URL and the current second, and reports the ID of a learner that was just removed as not found.
 	const patience = 30 * time.Second
@@ -154,9 +170,9 @@ func (r *run) promoteLearner(ctx context.Context) error {
 		case !member.IsLearner:
 			return nil
 		}
+
 		// etcd would also promote a learner that has caught up and then died, which could cost the quorum.
-		err = r.checkLocalMember(ctx)
-		if err != nil {
+		if err := r.checkLocalMember(ctx); err != nil {
 			return err
 		}
 		_, err = r.cluster.Etcd.MemberPromote(ctx, member.ID)
@@ -166,11 +182,10 @@ func (r *run) promoteLearner(ctx context.Context) error {
 
 // checkLocalMember returns an error unless this machine's member serves clients.
 func (r *run) checkLocalMember(ctx context.Context) error {
-	err := dial(ctx, net.JoinHostPort(r.machine.Host, strconv.Itoa(installation.EtcdClientPort)))
-	if err != nil {
+	if err := dial(ctx, net.JoinHostPort(r.machine.Host, strconv.Itoa(installation.EtcdClientPort))); err != nil {
 		return err
 	}
-	_, err = r.cluster.Etcd.Status(ctx, installation.ClientURL(r.machine.Host))
+	_, err := r.cluster.Etcd.Status(ctx, installation.ClientURL(r.machine.Host))
 	return err
 }
 
@@ -179,20 +194,22 @@ func (r *run) withdrawLearner(ctx context.Context) error {
 	if r.cluster == nil || r.machine.IsComplete {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
 	defer cancel()
 	member, err := r.cluster.Member(ctx, r.machine.Host)
 	if err != nil || member == nil || !member.IsLearner {
 		return err
 	}
+
 	// etcd stops last, because a promotion that is still in flight would make it a voter.
 	others := []string{"disable", "--now", installation.MachineUnit, installation.ServerUnit}
 	if r.machine.HasGateway {
 		others = append(others, installation.GatewayUnit)
 	}
 	stopErr := installation.Systemctl(ctx, others...)
-	err = r.cluster.RemoveLearner(ctx, *member)
-	if err != nil {
+
+	if err := r.cluster.RemoveLearner(ctx, *member); err != nil {
 		return errors.Join(stopErr, err)
 	}
 	fmt.Fprintln(r.Out, "Removed the learner. The cluster is as it was before.")

@@ -31,12 +31,14 @@ func defaultHost(ctx context.Context) (string, error) {
 	if slices.ContainsFunc(resolved, net.IP.IsGlobalUnicast) && !slices.ContainsFunc(resolved, net.IP.IsLoopback) {
 		return strings.ToLower(name), nil
 	}
+
 	// Connecting a UDP socket selects a route and sends nothing. The address is reserved for documentation.
 	route, err := net.Dial("udp", "192.0.2.1:9")
 	if err == nil {
 		defer route.Close()
 		return route.LocalAddr().(*net.UDPAddr).IP.String(), nil
 	}
+
 	addresses, _ := net.InterfaceAddrs() // The error below covers a failure.
 	var external []string
 	for _, address := range addresses {
@@ -73,13 +75,15 @@ func (r *run) serverPorts() []port {
 		{installation.EtcdUnit, "tcp", ":" + strconv.Itoa(installation.EtcdPeerPort), ""},
 		{installation.MachineUnit, "tcp", ":" + strconv.Itoa(installation.JoinPort), ""},
 	}
+
 	for _, name := range []string{"https_port", "http_port", "metronome_port", "chronos_port"} {
 		number := cmp.Or(flagValue(flags.Server, r.settings, name), "0")
 		host := r.settings.Flag("https_address")
 		if name != "https_port" && servesHTTP(r.settings) {
 			host = r.settings.Flag("http_address")
 		}
-		if number != "0" && (name != "http_port" || servesHTTP(r.settings)) {
+		isDisabled := name == "http_port" && !servesHTTP(r.settings)
+		if number != "0" && !isDisabled {
 			ports = append(ports, port{installation.ServerUnit, "tcp", net.JoinHostPort(host, number),
 				", or choose another port with --" + name + " when you set up the first machine"})
 		}
@@ -98,6 +102,7 @@ func gatewayPorts(settings installation.Environment) []port {
 		if address == "" {
 			continue
 		}
+
 		alternative := fmt.Sprintf(", or set %s to another address in %s", installation.Variable(name), installation.GatewayEnvFile)
 		ports = append(ports, port{installation.GatewayUnit, "tcp", address, alternative})
 		if name == "dns" {
@@ -120,6 +125,7 @@ func (r *run) checkPorts(ctx context.Context) error {
 		}
 		ports = append(ports, gatewayPorts(settings)...)
 	}
+
 	for _, p := range ports {
 		if isTaken(p.network, p.address) && installation.Systemctl(ctx, "is-active", "--quiet", p.unit) != nil {
 			return fmt.Errorf(`%s needs the %s port %s, which is in use; stop the program that "ss -tulpn" shows for it%s`,
@@ -136,6 +142,7 @@ func (r *run) avoidTakenPort(values map[string]string, flag string, settings ins
 	if err != nil || r.ServerFlags[flag] != "" {
 		return
 	}
+
 	free := wanted
 	for isTaken("tcp", ":"+strconv.Itoa(free)) {
 		free++
@@ -155,6 +162,7 @@ func isTaken(network, address string) bool {
 		}
 		return errors.Is(err, syscall.EADDRINUSE)
 	}
+
 	listener, err := net.Listen(network, address)
 	if err == nil {
 		_ = listener.Close()
@@ -167,16 +175,18 @@ func (r *run) checkDiskSpace() error {
 	if r.machine.IsServer && (r.hasStaleData || !r.Layout.HasEtcdData()) {
 		needed[installation.EtcdDir] = minEtcdBytes
 	}
+
 	for name, bytes := range needed {
 		dir := name
 		for !r.Layout.Has(dir) {
 			dir = filepath.Dir(dir)
 		}
+
 		var disk syscall.Statfs_t
-		err := syscall.Statfs(r.Layout.Path(dir), &disk)
-		if err != nil {
+		if err := syscall.Statfs(r.Layout.Path(dir), &disk); err != nil {
 			return fmt.Errorf("check the free space in %s: %w", dir, err)
 		}
+
 		free := disk.Bavail * uint64(disk.Bsize)
 		if free < bytes {
 			return fmt.Errorf("the disk that holds %s is full: it has %d MiB free, but %s needs %d MiB; free up space on it",

@@ -37,6 +37,7 @@ func (m Maintenance) onServer(change func(installation.Machine) error) error {
 		return err
 	}
 	defer lock.Close()
+
 	machine, err := m.Layout.Machine()
 	if err != nil {
 		return err
@@ -52,6 +53,7 @@ func (m Maintenance) withQuorum(ctx context.Context, change func(context.Context
 	return m.onServer(func(machine installation.Machine) error {
 		ctx, cancel := context.WithTimeout(ctx, maintenanceTimeout)
 		defer cancel()
+
 		cluster, err := m.Layout.Connect(ctx)
 		if err != nil {
 			return fmt.Errorf(`%w; check the network between the servers, and run "sudo stadion cluster" on each of them`, err)
@@ -68,18 +70,20 @@ func (m Maintenance) Remove(ctx context.Context, name string, shouldReplace bool
 	if err != nil {
 		host = name
 	}
+
 	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, ownHost string) error {
 		if host == ownHost {
 			return errors.New("a machine cannot remove itself; run the command on a server that stays in the cluster")
 		}
+
 		records, err := cluster.Records(ctx)
 		if err != nil {
 			return err
 		}
-		err = cluster.RemoveMachine(ctx, host)
-		if err != nil {
+		if err := cluster.RemoveMachine(ctx, host); err != nil {
 			return err
 		}
+
 		fmt.Fprintf(m.Out, "Removed %s. It erases its keys when it next reaches the cluster.\nIf a server cannot do that, erase its "+
 			"disk, or follow \"Lock out a stolen machine\" in the manual.\n", host)
 		roleFlag := gatewayFlagOf(records, host)
@@ -93,13 +97,13 @@ func (m Maintenance) Remove(ctx context.Context, name string, shouldReplace bool
 // gatewayFlagOf returns the flag with which a machine got its gateway, with a leading space, or "" if it has none.
 func gatewayFlagOf(records []installation.Record, host string) string {
 	for _, r := range records {
-		switch {
-		case r.Host != host || !r.HasGateway:
-		case r.IsServer:
-			return " --gateway"
-		default:
-			return gatewayOnlyFlag
+		if r.Host != host || !r.HasGateway {
+			continue
 		}
+		if r.IsServer {
+			return " --gateway"
+		}
+		return gatewayOnlyFlag
 	}
 	return ""
 }
@@ -112,12 +116,14 @@ func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cl
 	if err != nil {
 		return err
 	}
+
 	if len(d.Hosts) < MinServers {
 		fmt.Fprintf(m.Out, "The cluster needs %d servers to survive the loss of one, and now has %d.\n", MinServers, len(d.Hosts))
 	}
 	if !shouldInvite {
 		return nil
 	}
+
 	token, err := cluster.CreateToken(ctx, host, roleFlag == gatewayOnlyFlag, time.Now())
 	if err != nil {
 		return err
@@ -138,13 +144,14 @@ func (m Maintenance) SetUser(ctx context.Context, name, permissions string, read
 	if !userName.MatchString(name) {
 		return fmt.Errorf("invalid user name %q: expected letters, digits and the characters _.@+-", name)
 	}
+
 	rule := name + " " + strings.Join(strings.Fields(permissions), " ") + "\n"
 	if permissions != "" {
-		err := checkRule(rule)
-		if err != nil {
+		if err := checkRule(rule); err != nil {
 			return fmt.Errorf("invalid value of --allow: %w", err)
 		}
 	}
+
 	password, err := readPassword()
 	if err != nil {
 		return err
@@ -153,14 +160,15 @@ func (m Maintenance) SetUser(ctx context.Context, name, permissions string, read
 	if err != nil {
 		return fmt.Errorf("hash the password: %w", err)
 	}
+
 	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, _ string) error {
-		err := syncCleanly(ctx, cluster)
-		if err != nil {
+		if err := syncCleanly(ctx, cluster); err != nil {
 			return err
 		}
+
 		oldLine := regexp.MustCompile(`(?m)^[ \t]*` + regexp.QuoteMeta(name) + `:.*\n?`)
 		isNew := false
-		err = cluster.UpdateFile(ctx, installation.UsersFile, func(users []byte) ([]byte, error) {
+		err := cluster.UpdateFile(ctx, installation.UsersFile, func(users []byte) ([]byte, error) {
 			isNew = !oldLine.Match(users)
 			return appendLine(oldLine.ReplaceAll(users, nil), name+":"+string(hash)+"\n"), nil
 		})
@@ -169,10 +177,12 @@ func (m Maintenance) SetUser(ctx context.Context, name, permissions string, read
 				return appendLine(rules, rule), nil
 			})
 		}
-		err = cmp.Or(err, syncCleanly(ctx, cluster))
-		if err != nil {
+
+		// The files are synchronized even if an update has failed.
+		if err := cmp.Or(err, syncCleanly(ctx, cluster)); err != nil {
 			return err
 		}
+
 		fmt.Fprintf(m.Out, "Saved the password of %s. All servers accept it within a few seconds.\n", name)
 		if isNew && permissions == "" {
 			fmt.Fprintf(m.Out, "Grant the new user permissions in %s.\n", installation.PermissionsFile)
@@ -184,14 +194,15 @@ func (m Maintenance) SetUser(ctx context.Context, name, permissions string, read
 // SetSecret creates or replaces a secret, such as shop/db, and returns when all servers have it.
 func (m Maintenance) SetSecret(ctx context.Context, name string, readValue func() ([]byte, error)) error {
 	name = strings.TrimPrefix(name, "/")
-	err := installation.CheckSecretName(name)
-	if err != nil {
+	if err := installation.CheckSecretName(name); err != nil {
 		return err
 	}
+
 	value, err := readValue()
 	if err != nil {
 		return err
 	}
+
 	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, host string) error {
 		settings, err := m.Layout.ServerSettings()
 		if err != nil {
@@ -201,17 +212,19 @@ func (m Maintenance) SetSecret(ctx context.Context, name string, readValue func(
 			return fmt.Errorf("the servers would not read the secret; set %s=%s in %s, and restart them one at a time",
 				installation.Variable("secrets_dir"), installation.SecretsDir, installation.SettingsFile)
 		}
+
 		d, err := cluster.Directory(ctx)
 		if err != nil {
 			return err
 		}
 		peers, err := m.Layout.Peers(host, d.Hosts)
-		if err == nil {
-			err = m.Layout.SetSecret(ctx, peers, name, value)
-		}
 		if err != nil {
 			return err
 		}
+		if err := m.Layout.SetSecret(ctx, peers, name, value); err != nil {
+			return err
+		}
+
 		fmt.Fprintf(m.Out, "Saved the secret on %s. Its source in a definition is file:%s.\n", strings.Join(d.Hosts, ", "), name)
 		if strings.IndexByte(string(value), '\n') == len(value)-1 {
 			fmt.Fprintln(m.Out, "The value ends with a newline. If you did not intend that, use printf instead of echo.")
@@ -223,10 +236,13 @@ func (m Maintenance) SetSecret(ctx context.Context, name string, readValue func(
 // syncCleanly synchronizes the shared files, and returns an error if one of them has a conflict or is invalid.
 func syncCleanly(ctx context.Context, cluster *installation.Cluster) error {
 	problems, err := cluster.SyncFiles(ctx, installation.SyncOptions{Validate: ValidateSharedFile})
-	if err == nil && len(problems) > 0 {
+	if err != nil {
+		return err
+	}
+	if len(problems) > 0 {
 		return errors.New(problems[0])
 	}
-	return err
+	return nil
 }
 
 // appendLine adds a line to a file's contents, unless they already have it.
@@ -248,11 +264,12 @@ func checkRule(rule string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+
 	file := filepath.Join(dir, path.Base(installation.PermissionsFile))
-	err = os.WriteFile(file, []byte(rule), 0o600)
-	if err != nil {
+	if err := os.WriteFile(file, []byte(rule), 0o600); err != nil {
 		return err
 	}
+
 	err = ValidateSharedFile(file)
 	if err != nil { // The temporary file means nothing to the user.
 		return errors.New(strings.TrimPrefix(err.Error(), file+", line 1: "))

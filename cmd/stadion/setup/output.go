@@ -28,12 +28,14 @@ func (r *run) printPlan() {
 		}
 		fmt.Fprintln(r.Out)
 	}
+
 	fmt.Fprintln(r.Out, "Steps:")
 	for _, s := range r.steps() {
 		if s.isNeeded {
 			fmt.Fprintln(r.Out, "   ", s.title)
 		}
 	}
+
 	if r.machine.IsServer && r.join == nil {
 		r.printWeaknesses()
 	}
@@ -51,6 +53,7 @@ func (r *run) printSummary(ctx context.Context) error {
 		fmt.Fprintf(r.Out, "\nThe gateway is running on %s. Its settings are in %s.\n", r.machine.Host, installation.GatewayEnvFile)
 		return nil
 	}
+
 	d, err := r.cluster.Directory(ctx)
 	if err != nil {
 		return err
@@ -63,6 +66,7 @@ func (r *run) printSummary(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(r.Out, "\nThis machine is set up. Servers: %s\n", strings.Join(d.Hosts, ", "))
 	if len(d.Hosts) < MinServers {
 		fmt.Fprintf(r.Out, "The cluster needs %d servers to survive the loss of a machine.\n", MinServers)
@@ -73,6 +77,7 @@ func (r *run) printSummary(ctx context.Context) error {
 			"a backup restores the CA, the users and the settings only with this key.\n", installation.BackupKeyFile)
 	}
 	r.printWeaknesses()
+
 	ownFlags := ""
 	if r.settings.Flag("ssl_cert_file") != installation.CertificateFile {
 		ownFlags = " --ssl_cert_file FILE --ssl_key_file FILE"
@@ -81,6 +86,7 @@ func (r *run) printSummary(ctx context.Context) error {
 		"Add --gateway to also run a gateway there.\n\n  sudo stadion setup --join %s%s\n", token, ownFlags)
 	fmt.Fprintf(r.Out, "\nFor a machine that runs only a gateway, use this command. Its token cannot add a server.\n\n"+
 		"  sudo stadion setup --join %s%s\n", gatewayToken, gatewayOnlyFlag)
+
 	if r.Layout.Has(installation.TakeoverHoldFile) {
 		fmt.Fprint(r.Out, "\nMarathon is still in charge. When all servers have joined, start the takeover on any of them:\n\n"+
 			"  sudo stadion takeover start\n")
@@ -105,6 +111,7 @@ func (r *run) printLogin(d installation.Directory) {
 		}
 		login += " --user " + administrator
 	}
+
 	if r.settings.Flag("ssl_cert_file") == installation.CertificateFile {
 		login += " --ca-file " + installation.CAFile
 	} else if strings.Count(string(d.TrustedCAs), "BEGIN CERTIFICATE") > 1 {
@@ -131,6 +138,7 @@ func (r *run) printWeaknesses() {
 		lines = append(lines, "Marathon's users have all permissions unless you restrict them in "+installation.PermissionsFile+".\n"+
 			"    Setup knows only the user in the URL and those in --http_credentials_file, so add all others before the takeover.")
 	}
+
 	if len(lines) > 0 {
 		fmt.Fprintf(r.Out, "\nTo keep existing clients working, this cluster is less secure than it could be:\n  - %s\n"+
 			"These settings are in %s. Restart the servers after a change.\n", strings.Join(lines, "\n  - "), installation.SettingsFile)

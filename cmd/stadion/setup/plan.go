@@ -19,14 +19,13 @@ const startOver = "to start over, disable the stadion units and delete " + insta
 
 // plan decides the machine's role and files, and checks that the run can succeed. It changes nothing.
 func (r *run) plan(ctx context.Context) error {
-	err := r.checkFlags()
-	if err != nil {
+	if err := r.checkFlags(); err != nil {
 		return err
 	}
-	err = r.identify(ctx)
-	if err != nil {
+	if err := r.identify(ctx); err != nil {
 		return err
 	}
+
 	secret, err := r.Layout.Read(installation.SecretFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		secret = []byte(rand.Text())
@@ -34,12 +33,13 @@ func (r *run) plan(ctx context.Context) error {
 		return err
 	}
 	r.secret = string(secret)
+
 	if r.Token != "" {
-		err = r.checkToken(ctx)
-		if err != nil {
+		if err := r.checkToken(ctx); err != nil {
 			return err
 		}
 	}
+
 	if r.machine.IsServer && r.machine.IsComplete {
 		// Other errors concern missing files, which this run creates again.
 		err = r.Layout.CheckMembership(ctx, r.machine.Host)
@@ -47,23 +47,25 @@ func (r *run) plan(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if r.Restore != nil {
-		err = r.readBackup()
-		if err != nil {
+		if err := r.readBackup(); err != nil {
 			return err
 		}
 	}
-	err = r.planFiles(ctx)
-	if err != nil {
+
+	if err := r.planFiles(ctx); err != nil {
 		return err
 	}
-	err = r.checkPorts(ctx)
-	if err != nil {
+	if err := r.checkPorts(ctx); err != nil {
 		return err
 	}
-	err = r.checkDiskSpace()
-	if err != nil || r.Restore == nil || !r.isCreatingSettings() {
+	if err := r.checkDiskSpace(); err != nil {
 		return err
+	}
+
+	if r.Restore == nil || !r.isCreatingSettings() {
+		return nil
 	}
 	return r.previewRestore(ctx)
 }
@@ -102,11 +104,14 @@ func (r *run) identify(ctx context.Context) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	host := strings.ToLower(r.ServerFlags["hostname"])
 	// A machine belongs to a cluster once it has the cluster's CA. Before that, a run may choose another role or host.
-	if err != nil || !m.IsComplete && !r.Layout.Has(installation.CAFile) {
+	belongsToCluster := err == nil && (m.IsComplete || r.Layout.Has(installation.CAFile))
+	if !belongsToCluster {
 		return r.identifyNew(ctx, host)
 	}
+
 	switch {
 	case host != "" && host != m.Host:
 		return fmt.Errorf("this machine was set up with --hostname %s, which cannot be changed; %s", m.Host, startOver)
@@ -115,6 +120,7 @@ func (r *run) identify(ctx context.Context) error {
 	case r.Token != "" && !r.IsGatewayOnly && !m.IsServer:
 		return errors.New("this machine was set up with --gateway_only, so that flag is required; " + startOver)
 	}
+
 	m.HasGateway = m.HasGateway || r.HasGateway
 	r.machine = m
 	return nil
@@ -125,6 +131,7 @@ func (r *run) identifyNew(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
+
 	isFounder := r.Token == ""
 	switch {
 	case r.IsGatewayOnly && isFounder:
@@ -136,6 +143,7 @@ func (r *run) identifyNew(ctx context.Context, host string) error {
 		return fmt.Errorf("%s has the data of a cluster, but %s is missing; restore that file, or %s",
 			installation.StateDir, installation.MachineFile, startOver)
 	}
+
 	if host == "" {
 		host, err = defaultHost(ctx)
 		if err != nil {
@@ -145,8 +153,13 @@ func (r *run) identifyNew(ctx context.Context, host string) error {
 	if !installation.IsValidHost(host) {
 		return fmt.Errorf("%q is not a valid host name or IP address; set --hostname", host)
 	}
-	r.machine = installation.Machine{Host: host, IsServer: !r.IsGatewayOnly, HasGateway: r.HasGateway || r.IsGatewayOnly,
-		IsFounder: isFounder}
+
+	r.machine = installation.Machine{
+		Host:       host,
+		IsServer:   !r.IsGatewayOnly,
+		HasGateway: r.HasGateway || r.IsGatewayOnly,
+		IsFounder:  isFounder,
+	}
 	r.hasStaleData = r.Layout.HasEtcdData()
 	return nil
 }

@@ -53,7 +53,9 @@ func withNewestBackup(out io.Writer, sources []source, dir, pin string) []source
 			positions[name] = installation.BackupPosition(*m)
 		}
 	}
-	for _, name := range slices.SortedFunc(maps.Keys(positions), func(a, b string) int { return positions[b].Compare(positions[a]) }) {
+
+	newestFirst := slices.SortedFunc(maps.Keys(positions), func(a, b string) int { return positions[b].Compare(positions[a]) })
+	for _, name := range newestFirst {
 		if slices.ContainsFunc(sources, func(s source) bool { return filepath.Clean(s.name) == name }) {
 			break
 		}
@@ -80,6 +82,7 @@ func printSources(ctx context.Context, out io.Writer, sources []source, chosen s
 		}
 		fmt.Fprintf(out, "  %s: %s%s\n", s.name, formatAge(s.archive.Created), note)
 	}
+
 	fmt.Fprintln(out, "All changes that are newer than the selected data will be lost.")
 	if newest == chosen {
 		return nil
@@ -106,6 +109,7 @@ func PrintPreview(ctx context.Context, out io.Writer, current, backup *store.Arc
 	if err != nil {
 		return err
 	}
+
 	now := core.NewTimestamp(time.Now())
 	verified := &handlers.VerifiedBackup{Created: core.NewTimestamp(backup.Created), State: &after.View}
 	plan, err := handlers.PlanRestore(&before.View, verified, backup.WithTokens, now)
@@ -132,21 +136,24 @@ func (r Recovery) checkEngines(ctx context.Context, l installation.Layout, out i
 	if err != nil {
 		return err
 	}
+
 	var backup bytes.Buffer
-	_, _, _, err = archive.Open().Backup(ctx, &backup)
-	if err != nil {
+	if _, _, _, err := archive.Open().Backup(ctx, &backup); err != nil {
 		return err
 	}
+
 	dir, err := installation.StageFiles(files)
 	defer os.RemoveAll(dir)
 	if err != nil {
 		return fmt.Errorf("copy the settings to a temporary directory: %w", err)
 	}
+
 	result, resultWriter, err := os.Pipe()
 	if err != nil {
 		return err
 	}
 	defer result.Close()
+
 	var failure strings.Builder
 	child := exec.CommandContext(ctx, "/proc/self/exe", CheckEnginesCommand, fmt.Sprint("--force=", r.IsForced))
 	child.ExtraFiles = []*os.File{resultWriter}
@@ -154,12 +161,14 @@ func (r Recovery) checkEngines(ctx context.Context, l installation.Layout, out i
 	child.Stdin = &backup
 	child.Stdout = struct{ io.Writer }{out} // The child gets a pipe instead of root's terminal.
 	child.Stderr = &failure
+
 	uid, gid := installation.UnprivilegedIDs()
 	child.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
 	child.Env = []string{"PATH=" + os.Getenv("PATH")}
 	for _, variable := range settings.List() {
 		child.Env = append(child.Env, strings.ReplaceAll(variable, installation.SharedDir, dir))
 	}
+
 	err = errors.Join(child.Run(), resultWriter.Close())
 	if err != nil {
 		reason := strings.TrimPrefix(strings.TrimSpace(failure.String()), "stadion: ")
@@ -177,6 +186,7 @@ func settingsWith(l installation.Layout, files map[string][]byte) (installation.
 	if err != nil {
 		return nil, fmt.Errorf("read the server's settings: %w", err)
 	}
+
 	maps.Copy(settings, shared)
 	maps.Copy(settings, local)
 	return settings, nil

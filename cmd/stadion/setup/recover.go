@@ -42,8 +42,8 @@ func (r Recovery) Approve(out io.Writer, check func() error) error {
 	case err != nil || r.Confirm == nil:
 		return err
 	}
-	err = r.Confirm()
-	if err != nil {
+
+	if err := r.Confirm(); err != nil {
 		return err
 	}
 	return check() // The old servers may have returned while the operator was reading.
@@ -64,11 +64,13 @@ func (m Maintenance) Recover(ctx context.Context, r Recovery) error {
 		if err != nil {
 			return err
 		}
+
 		fmt.Fprintln(m.Out, "This machine will become the only server.")
 		err = r.Approve(m.Out, func() error { return r.checkEngines(ctx, m.Layout, m.Out, plan.archive, plan.files) })
 		if err != nil || r.IsDryRun {
 			return err
 		}
+
 		if r.Confirm != nil { // A member with newer data may have started in the meantime.
 			check := plan.archive.EngineCheck
 			plan, err = Maintenance{Layout: m.Layout, Out: io.Discard}.planRecovery(ctx, machine, r.Backup)
@@ -77,6 +79,7 @@ func (m Maintenance) Recover(ctx context.Context, r Recovery) error {
 			}
 			plan.archive.EngineCheck = check
 		}
+
 		err = m.rebuild(ctx, machine, plan)
 		if err != nil || r.IsForced || m.Layout.Has(installation.TakeoverHoldFile) {
 			return err
@@ -84,6 +87,7 @@ func (m Maintenance) Recover(ctx context.Context, r Recovery) error {
 		fmt.Fprintln(m.Out, "Waiting for the server to take control of the tasks ...")
 		return awaitControl(ctx, m.Layout, machine.Host)
 	})
+
 	if err != nil || r.IsDryRun {
 		return err
 	}
@@ -103,24 +107,28 @@ func (m Maintenance) planRecovery(ctx context.Context, machine installation.Mach
 	if err != nil {
 		return nil, err
 	}
+
 	newest := newestSource(sources)
 	plan := &recoveryPlan{source: newest}
 	if backup != "" {
 		plan.source = sources[0]
 	}
 	plan.archive.WithTokens = true
-	err = printSources(ctx, m.Out, sources, plan.source)
-	if err != nil {
+
+	if err := printSources(ctx, m.Out, sources, plan.source); err != nil {
 		return nil, err
 	}
+
 	for _, s := range sources {
 		if s.name == installation.EtcdDir && s.position().Compare(plan.position()) > 0 {
 			return nil, fmt.Errorf("the data in %s is newer than the backup; run the command without a backup, or move that "+
 				"directory away if it is damaged", s.name)
 		}
 	}
+
 	for _, host := range slices.Sorted(maps.Keys(others)) {
-		switch p := others[host]; {
+		p := others[host]
+		switch {
 		case p.Revision == 0:
 			fmt.Fprintf(m.Out, "The etcd member on %s does not respond. It may have newer data.\n", host)
 		case p.EtcdCluster != newest.position().EtcdCluster || p.Compare(newest.position()) > 0:
@@ -140,12 +148,14 @@ func (m Maintenance) findSources(ctx context.Context, machine installation.Machi
 		}
 		sources = append(sources, source{backup, archive})
 	}
+
 	pin, pinErr := m.Layout.Pin()
 	settings, settingsErr := m.Layout.ServerSettings()
 	err := errors.Join(pinErr, settingsErr)
 	if err != nil {
 		return nil, err
 	}
+
 	if m.Layout.HasEtcdData() {
 		err = m.Layout.ReadEtcdData(ctx, machine, func(c *installation.Cluster) error {
 			archive, err := archiveOldData(ctx, c, settings.EtcdPrefix())
@@ -156,6 +166,7 @@ func (m Maintenance) findSources(ctx context.Context, machine installation.Machi
 			return nil, fmt.Errorf("%w; if %s is damaged, move it away to recover from a backup", err, installation.EtcdDir)
 		}
 	}
+
 	sources = withNewestBackup(m.Out, sources, m.Layout.Path(cmp.Or(settings.Flag("backup_dir"), installation.BackupDir)), pin)
 	if len(sources) == 0 {
 		return nil, fmt.Errorf("this machine has no data in %s and no backup; run the command on another server, or name a backup",
@@ -171,6 +182,7 @@ func archiveOldData(ctx context.Context, c *installation.Cluster, prefix string)
 	if err != nil {
 		return nil, err
 	}
+
 	records, err := c.Records(ctx)
 	archive.Created = time.Time{}
 	for _, r := range records {
@@ -189,6 +201,7 @@ func (m Maintenance) selectFiles(plan *recoveryPlan, newest source) error {
 		fmt.Fprintf(m.Out, "Warning: cannot read the users and settings in %s: %v\n", newest.name, cmp.Or(readErr, err))
 		saved = &installation.Backup{}
 	}
+
 	plan.gateways = saved.Gateways
 	plan.files, err = m.Layout.NewestFiles(saved.Files, newest.position(), ValidateSharedFile)
 	for _, name := range slices.Sorted(maps.Keys(plan.files)) {
@@ -201,15 +214,15 @@ func (m Maintenance) selectFiles(plan *recoveryPlan, newest source) error {
 
 func (m Maintenance) rebuild(ctx context.Context, machine installation.Machine, plan *recoveryPlan) error {
 	// The check of the engines takes long enough for a machine to boot.
-	_, err := m.Layout.CheckQuorumLost(ctx, machine.Host)
-	if err != nil {
+	if _, err := m.Layout.CheckQuorumLost(ctx, machine.Host); err != nil {
 		return err
 	}
+
 	units := []string{installation.EtcdUnit, installation.MachineUnit, installation.ServerUnit}
-	err = installation.Systemctl(ctx, "stop", installation.ServerUnit, installation.MachineUnit, installation.EtcdUnit)
-	if err != nil {
+	if err := installation.Systemctl(ctx, "stop", installation.ServerUnit, installation.MachineUnit, installation.EtcdUnit); err != nil {
 		return err
 	}
+
 	oldData, err := m.Layout.RebuildEtcd(ctx, machine, func(c *installation.Cluster) error { return plan.fill(ctx, c, machine) })
 	if err == nil && oldData != "" {
 		fmt.Fprintf(m.Out, "The previous data is in %s. Delete it when the cluster works again.\n", oldData)
@@ -229,17 +242,21 @@ func (p *recoveryPlan) fill(ctx context.Context, c *installation.Cluster, machin
 	for name, contents := range p.files {
 		err = cmp.Or(err, c.UpdateFile(ctx, name, func([]byte) ([]byte, error) { return contents, nil }))
 	}
+
 	if err != nil {
 		return err
 	}
+
 	_, err = c.SyncFiles(ctx, installation.SyncOptions{})
 	err = cmp.Or(err, c.EnableBackups(ctx))
 	if err != nil {
 		return err
 	}
+
 	if p.name != installation.EtcdDir {
 		return restoreState(ctx, c, p.archive, p.gateways)
 	}
+
 	// The member's data can be outdated too. Restoring it onto itself applies the precautions for task IDs and volumes. It is
 	// read again, because the member was still running during the preview.
 	copied, err := archiveOldData(ctx, c, p.archive.Prefix)

@@ -28,10 +28,12 @@ func (r *run) readBackup() error {
 	if err != nil || !r.machine.IsFounder || r.machine.IsComplete {
 		return err
 	}
+
 	r.backup.WithTokens = !r.Restore.HasNewKeys
 	if r.Restore.HasNewKeys && r.Layout.Has(installation.BackupKeyFile) && !r.Layout.Has(installation.MachineFile) {
 		return fmt.Errorf("--new_keys replaces %s; move that file to another directory", installation.BackupKeyFile)
 	}
+
 	if r.Restore.KeyFile == "" {
 		return nil
 	}
@@ -44,10 +46,12 @@ func (r *run) readBackup() error {
 		return fmt.Errorf("--backup_key: %w", err)
 	}
 	r.restored = *restored
+
 	existing, err := r.Layout.Read(installation.CAKeyFile)
 	if err == nil && bytes.Equal(existing, restored.CAKey) == r.Restore.HasNewKeys {
 		return errors.New("an earlier run with other flags has written the CA's key; " + startOver)
 	}
+
 	if r.Restore.HasNewKeys {
 		r.restored.RevokeMachines()
 		return nil
@@ -68,11 +72,12 @@ func (r *run) planRestoredSettings() error {
 				"files in %s afterwards", name, installation.SharedDir)
 		}
 	}
+
 	overrides := environmentOf(withoutFlags(r.ServerFlags, machineFlags))
-	err := r.planReferencedFiles(overrides)
-	if err != nil {
+	if err := r.planReferencedFiles(overrides); err != nil {
 		return err
 	}
+
 	files := r.restored.Files
 	trusted := files[path.Base(installation.TrustedCAsFile)]
 	if r.Restore.HasNewKeys {
@@ -80,10 +85,15 @@ func (r *run) planRestoredSettings() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if name != path.Base(installation.SettingsFile) {
-			r.add(file{name: installation.SharedDir + "/" + name, access: installation.ForServer,
-				contents: append([]byte{}, files[name]...), preview: fromBackup})
+			r.add(file{
+				name:     installation.SharedDir + "/" + name,
+				access:   installation.ForServer,
+				contents: append([]byte{}, files[name]...),
+				preview:  fromBackup,
+			})
 		}
 	}
+
 	var contents []byte
 	for line := range bytes.Lines(files[path.Base(installation.SettingsFile)]) {
 		variable, _, _ := strings.Cut(string(line), "=")
@@ -93,6 +103,7 @@ func (r *run) planRestoredSettings() error {
 		}
 	}
 	contents = append(appendLine(contents, ""), overrides.Encode()...)
+
 	settings, err := installation.ParseEnvironment(contents)
 	if err != nil {
 		return fmt.Errorf("read the settings in the backup: %w", err)
@@ -110,6 +121,7 @@ func (r *run) previewRestore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	r.printSurvivors(ctx, saved.Servers)
 	switch {
 	case r.Restore.KeyFile == "":
@@ -120,6 +132,7 @@ func (r *run) previewRestore(ctx context.Context) error {
 	default:
 		fmt.Fprintln(r.Out, "The CA, users, API tokens and settings will be restored, including credentials revoked since the backup.")
 	}
+
 	fmt.Fprintln(r.Out, `Backups do not include the files from "stadion setup secret". Set them again before you reset an old machine.`)
 	files := map[string][]byte{}
 	for _, f := range r.files {
@@ -144,10 +157,10 @@ func (r *run) printSurvivors(ctx context.Context, hosts []string) {
 
 // restoreBackup restores the backup unless a server may have run. No server starts before the settings have been shared.
 func (r *run) restoreBackup(ctx context.Context) error {
-	err := r.connect(ctx)
-	if err != nil {
+	if err := r.connect(ctx); err != nil {
 		return err
 	}
+
 	_, isShared, err := r.cluster.ReadFile(ctx, installation.SettingsFile)
 	if err != nil {
 		return err
@@ -169,10 +182,12 @@ func restoreState(ctx context.Context, c *installation.Cluster, archive *store.A
 	if err != nil {
 		return err
 	}
+
 	leadership, err := election.New(c.Etcd, election.Options{Prefix: settings.EtcdPrefix(), Exclusive: true}).Campaign(ctx, "recovery")
 	if err != nil {
 		return err
 	}
+
 	s := store.New(c.Etcd, store.Fence{Key: leadership.Key, Rev: leadership.Rev}, store.Options{Prefix: settings.EtcdPrefix()})
 	_, err = s.Restore(ctx, archive)
 	return errors.Join(err, leadership.Resign(ctx))

@@ -20,8 +20,8 @@ func (r *run) start(ctx context.Context, unit string, isRequested bool, isReady 
 		fmt.Fprintf(r.Out, "  %s is disabled and was not started.\n", unit)
 		return nil
 	}
-	err := installation.Systemctl(ctx, "enable", "--now", unit)
-	if err != nil {
+
+	if err := installation.Systemctl(ctx, "enable", "--now", unit); err != nil {
 		return err
 	}
 	return await(ctx, unit, isReady)
@@ -37,12 +37,10 @@ func dial(ctx context.Context, address string) error {
 
 func (r *run) startEtcd(ctx context.Context) error {
 	return r.start(ctx, installation.EtcdUnit, false, func(ctx context.Context) error {
-		err := dial(ctx, ":"+strconv.Itoa(installation.EtcdClientPort))
-		if err != nil {
+		if err := dial(ctx, ":"+strconv.Itoa(installation.EtcdClientPort)); err != nil {
 			return err
 		}
-		err = r.connect(ctx)
-		if err != nil {
+		if err := r.connect(ctx); err != nil {
 			return err
 		}
 		return r.checkLocalMember(ctx)
@@ -51,24 +49,24 @@ func (r *run) startEtcd(ctx context.Context) error {
 
 // shareFiles publishes the shared files of the first machine, and fetches them on every other machine.
 func (r *run) shareFiles(ctx context.Context) error {
-	err := r.connect(ctx)
-	if err != nil {
+	if err := r.connect(ctx); err != nil {
 		return err
 	}
-	err = errors.Join(r.cluster.EnableBackups(ctx), r.syncFiles(ctx))
-	if err != nil {
+
+	if err := errors.Join(r.cluster.EnableBackups(ctx), r.syncFiles(ctx)); err != nil {
 		return err
 	}
+
 	if r.machine.HasGateway && (r.HasGateway || !r.machine.IsComplete) {
-		err = r.cluster.AddGatewayUser(ctx, r.machine.Host, r.secret)
-		if err != nil {
+		if err := r.cluster.AddGatewayUser(ctx, r.machine.Host, r.secret); err != nil {
 			return err
 		}
-		err = r.syncFiles(ctx)
-		if err != nil {
+		if err := r.syncFiles(ctx); err != nil {
 			return err
 		}
 	}
+
+	var err error
 	r.settings, err = r.Layout.ServerSettings()
 	if err != nil {
 		return err
@@ -109,29 +107,32 @@ func (r *run) startServer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if isOnHold && !r.machine.IsComplete {
 		note := "The server does not start while this file exists. \"stadion takeover start\" removes it on all machines.\n"
-		err = r.Layout.Write(installation.TakeoverHoldFile, []byte(note), installation.Public)
-		if err != nil {
+		if err := r.Layout.Write(installation.TakeoverHoldFile, []byte(note), installation.Public); err != nil {
 			return err
 		}
 	}
+
 	if isOnHold && !r.machine.IsComplete && !r.machine.IsFounder {
 		fmt.Fprintln(r.Out, "  Rehearsing the health checks and the secrets from this machine.")
-		err = r.Rehearse(ctx, r.settings)
-		if err != nil {
+		if err := r.Rehearse(ctx, r.settings); err != nil {
 			return err
 		}
 	}
+
 	if r.Layout.Has(installation.TakeoverHoldFile) {
 		fmt.Fprintln(r.Out, "  The server waits until you confirm the takeover.")
 		return installation.Systemctl(ctx, "enable", installation.ServerUnit)
 	}
+
 	address := net.JoinHostPort(r.machine.Host, flagValue(flags.Server, r.settings, "https_port"))
 	if r.machine.IsComplete {
 		// The operator may have changed the settings since the server was started.
 		return r.start(ctx, installation.ServerUnit, false, func(context.Context) error { return nil })
 	}
+
 	api, err := client.New([]string{"https://" + address},
 		client.Options{CAFile: r.Layout.Path(installation.TrustedCAsFile), IsInCluster: true})
 	if err != nil {
@@ -151,13 +152,14 @@ func (r *run) startGateway(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if !r.machine.IsComplete {
 		// The gateway of a removed machine still runs with the credentials and the CA of its former cluster.
-		err = installation.Systemctl(ctx, "stop", installation.GatewayUnit)
-		if err != nil {
+		if err := installation.Systemctl(ctx, "stop", installation.GatewayUnit); err != nil {
 			return err
 		}
 	}
+
 	address := cmp.Or(flagValue(flags.Gateway, settings, "admin"), flagValue(flags.Gateway, settings, "http"))
 	return r.start(ctx, installation.GatewayUnit, r.HasGateway, func(ctx context.Context) error {
 		if address == "" {
@@ -169,11 +171,11 @@ func (r *run) startGateway(ctx context.Context) error {
 
 func (r *run) finish(ctx context.Context) error {
 	if r.machine.IsServer {
-		err := r.saveDirectory(ctx)
-		if err != nil {
+		if err := r.saveDirectory(ctx); err != nil {
 			return err
 		}
 	}
+
 	r.machine.IsComplete = true
 	return r.Layout.SaveMachine(r.machine)
 }

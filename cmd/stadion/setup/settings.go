@@ -42,16 +42,19 @@ func (r *run) planServerFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	endpoints := file{name: installation.EndpointsFile, access: installation.ForServer, preview: "(the URLs of the etcd members)"}
 	if r.machine.IsFounder {
 		endpoints.contents = installation.Directory{Hosts: []string{r.machine.Host}}.Endpoints()
 	}
 	r.add(endpoints, file{name: installation.CAKeyFile, access: installation.RootOnly, preview: "(the key of the cluster's CA)"},
 		file{name: installation.BackupKeyFile, access: installation.RootOnly, preview: "(the key that decrypts backups)"})
+
 	r.settings, err = r.Layout.ReadEnvironment(installation.PackageEnvFile, installation.SettingsFile)
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case r.join != nil:
 		err = r.planJoinedSettings(local)
@@ -62,10 +65,14 @@ func (r *run) planServerFiles(ctx context.Context) error {
 	default:
 		r.printIgnoredFlags()
 	}
+
 	maps.Copy(r.settings, local)
-	r.add(file{name: installation.CertificateFile, access: installation.ForServer,
+	r.add(file{
+		name:    installation.CertificateFile,
+		access:  installation.ForServer,
 		preview: "(a certificate for " + r.machine.Host + " and its key)",
-		create:  func() error { return r.Layout.IssueCertificate(r.machine.Host, time.Now()) }})
+		create:  func() error { return r.Layout.IssueCertificate(r.machine.Host, time.Now()) },
+	})
 	return err
 }
 
@@ -82,6 +89,7 @@ func (r *run) planMachineSettings() (installation.Environment, error) {
 		"ssl_cert_file":  installation.CertificateFile,
 		"ssl_key_file":   installation.CertificateFile,
 	}
+
 	if r.ServerFlags["ssl_cert_file"] != "" {
 		values["ssl_cert_file"] = installation.OwnCertificateFile
 		values["ssl_key_file"] = installation.OwnKeyFile
@@ -91,14 +99,17 @@ func (r *run) planMachineSettings() (installation.Environment, error) {
 			return nil, fmt.Errorf("--ssl_cert_file and --ssl_key_file: %w", err)
 		}
 	}
-	if r.join != nil && r.join.cluster.ReplacesMarathon && servesHTTP(r.join.cluster.Listeners) &&
-		!r.Layout.Has(installation.MachineEnvFile) {
+
+	joinsTakeover := r.join != nil && r.join.cluster.ReplacesMarathon
+	if joinsTakeover && servesHTTP(r.join.cluster.Listeners) && !r.Layout.Has(installation.MachineEnvFile) {
 		r.avoidTakenPort(values, "http_port", r.join.cluster.Listeners)
 	}
+
 	maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
 	local := environmentOf(values)
 	header := "# Settings of this machine's server. They take precedence over " + installation.SettingsFile + ".\n"
 	r.add(file{name: installation.MachineEnvFile, access: installation.ForServer, contents: []byte(header + local.Encode())})
+
 	if r.Layout.Has(installation.MachineEnvFile) {
 		return r.Layout.ReadEnvironment(installation.MachineEnvFile)
 	}
@@ -127,6 +138,7 @@ func (r *run) checkOwnCertificate(trustedCAs []byte) error {
 	if err != nil {
 		return fmt.Errorf("load --ssl_cert_file and --ssl_key_file: %w", err)
 	}
+
 	o := x509.VerifyOptions{DNSName: r.machine.Host, Roots: cafile.SystemPool(), Intermediates: x509.NewCertPool()}
 	o.Roots.AppendCertsFromPEM(trustedCAs)
 	for _, der := range pair.Certificate[1:] {
@@ -136,8 +148,8 @@ func (r *run) checkOwnCertificate(trustedCAs []byte) error {
 		}
 		o.Intermediates.AddCert(intermediate)
 	}
-	_, err = pair.Leaf.Verify(o)
-	if err != nil {
+
+	if _, err := pair.Leaf.Verify(o); err != nil {
 		return fmt.Errorf("the other servers would reject --ssl_cert_file: %w; set --hostname to a name in the certificate, "+
 			"and pass its CA as --ssl_ca_file on the first machine", err)
 	}
@@ -163,6 +175,7 @@ func (r *run) planJoinedSettings(local installation.Environment) error {
 		return errors.New("the servers of this cluster use your own certificates; add --ssl_cert_file and --ssl_key_file " +
 			"with a certificate for " + r.machine.Host)
 	}
+
 	maps.Copy(r.settings, cluster.Listeners)
 	for _, name := range cluster.SharedFiles {
 		r.add(file{name: installation.SharedDir + "/" + name, access: installation.ForServer, preview: "(a copy from the cluster)"})
@@ -177,6 +190,7 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 	if err != nil {
 		return err
 	}
+
 	values := map[string]string{"http": "false", "http_open_ping": "true", "ssl_ca_file": installation.TrustedCAsFile,
 		"backup_dir": installation.BackupDir, "mesos_user": cmp.Or(r.settings.Flag("mesos_user"), "nobody")}
 	if marathon != nil {
@@ -193,6 +207,7 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 	} else if r.ServerFlags["master"] != "" {
 		values["mesos_authentication_principal"] = "stadion" // Persistent volumes require a principal.
 	}
+
 	maps.Copy(values, withoutFlags(r.ServerFlags, slices.Concat(machineFlags, mergedFlags)))
 	if marathon != nil && servesHTTP(environmentOf(values)) == marathon.ForwardsHTTPS {
 		return errors.New("--http and --disable_http cannot change the scheme that Marathon's standbys use; remove the flag")
@@ -200,6 +215,7 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 	if values["https_port"] == "0" {
 		return errors.New("invalid value 0 of --https_port: the other machines need a fixed port")
 	}
+
 	settings := environmentOf(values)
 	for _, variable := range os.Environ() {
 		key, value, _ := strings.Cut(variable, "=")
@@ -207,10 +223,11 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 			settings[key] = value
 		}
 	}
-	err = errors.Join(r.planReferencedFiles(settings), r.planTrustedCAs(), r.planUsers(marathon))
-	if err != nil {
+
+	if err := errors.Join(r.planReferencedFiles(settings), r.planTrustedCAs(), r.planUsers(marathon)); err != nil {
 		return err
 	}
+
 	access := environmentOf(map[string]string{"http_credentials_file": installation.UsersFile,
 		"http_permissions_file": installation.PermissionsFile})
 	// A second provider would make the sources without a prefix ambiguous, and a takeover keeps Marathon's features.
@@ -218,6 +235,7 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 	if provider == "" && marathon == nil {
 		access[installation.Variable("secrets_dir")] = installation.SecretsDir
 	}
+
 	footer := ""
 	if marathon != nil && !marathon.RequiresPassword && !r.hasGivenUsers() {
 		footer = "\n# Marathon required no password. Enable these lines when all clients have a user or a token.\n#" +
@@ -225,8 +243,13 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 	} else {
 		maps.Copy(settings, access)
 	}
-	r.add(file{name: installation.SettingsFile, access: installation.ForServer,
-		contents: []byte(settingsHeader + settings.Encode() + footer), preview: settingsHeader + masked(settings).Encode() + footer})
+
+	r.add(file{
+		name:     installation.SettingsFile,
+		access:   installation.ForServer,
+		contents: []byte(settingsHeader + settings.Encode() + footer),
+		preview:  settingsHeader + masked(settings).Encode() + footer,
+	})
 	maps.Copy(r.settings, settings)
 	return nil
 }
@@ -260,9 +283,13 @@ func (r *run) planReferencedFiles(settings installation.Environment) error {
 		name := strings.ToLower(strings.TrimPrefix(key, "MARATHON_"))
 		shared := installation.SharedDir + "/" + strings.TrimSuffix(name, "_file")
 		source := settings[key]
+
+		if source == "" || slices.Contains(mergedFlags, name) || slices.Contains(unsharedFileFlags, name) {
+			continue
+		}
+
 		var err error
 		switch {
-		case source == "" || slices.Contains(mergedFlags, name) || slices.Contains(unsharedFileFlags, name):
 		case name == "kubeconfig":
 			var contents []byte
 			var dependency string
@@ -271,8 +298,12 @@ func (r *run) planReferencedFiles(settings installation.Environment) error {
 				fmt.Fprintf(r.Out, "Note: the kubeconfig needs %s on every server. It must work for the user stadion, who cannot "+
 					"read /home, /root or /tmp.\n", dependency)
 			}
-			r.add(file{name: shared, access: installation.ForServer, contents: contents,
-				preview: "(the current context of " + source + ")"})
+			r.add(file{
+				name:     shared,
+				access:   installation.ForServer,
+				contents: contents,
+				preview:  "(the current context of " + source + ")",
+			})
 			settings[key] = shared
 		case name == "master" && strings.HasPrefix(source, "file://"):
 			err = r.planCopy(strings.TrimPrefix(source, "file://"), shared)
@@ -306,8 +337,12 @@ func (r *run) addTrustedCAs(operators string) {
 		}
 		return r.Layout.Write(installation.TrustedCAsFile, append(own, operators...), installation.ForServer)
 	}
-	r.add(file{name: installation.TrustedCAsFile, access: installation.ForServer, create: create,
-		preview: "(the cluster's CA, and the CAs in --ssl_ca_file)"})
+	r.add(file{
+		name:    installation.TrustedCAsFile,
+		access:  installation.ForServer,
+		create:  create,
+		preview: "(the cluster's CA, and the CAs in --ssl_ca_file)",
+	})
 }
 
 // readGiven returns the contents of the file that a flag names, ending with a line break. It returns "" if the flag is not set.
@@ -328,12 +363,15 @@ func (r *run) printIgnoredFlags() {
 	if err != nil {
 		return // The caller has read the same files.
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(r.ServerFlags)) {
 		value := current.Flag(name)
 		isCopied := strings.Contains(value, installation.ConfigDir) && value != installation.CertificateFile
-		if name == "hostname" || name == "http_credentials" || isCopied || value == r.ServerFlags[name] {
+		isStoredElsewhere := name == "hostname" || name == "http_credentials" || isCopied
+		if isStoredElsewhere || value == r.ServerFlags[name] {
 			continue
 		}
+
 		edit := installation.SettingsFile
 		if slices.Contains(machineFlags, name) {
 			edit = installation.MachineEnvFile
@@ -354,32 +392,40 @@ func ValidateSharedFile(file string) error {
 	case path.Base(installation.TrustedCAsFile):
 		err = checkTrustedCAs(file)
 	case path.Base(installation.SettingsFile):
-		var settings installation.Environment
-		settings, err = installation.Layout{}.ReadEnvironment(file)
-		if err == nil {
-			_, err = flags.Server.Parse(nil, settings.List())
-		}
-		if err == nil && settings.Flag("master") == "" && settings.Flag("kubeconfig") == "" {
-			err = errors.New("it sets neither MARATHON_MASTER nor MARATHON_KUBECONFIG")
-		}
+		err = checkSettings(file)
 	}
 	return err
+}
+
+// checkSettings returns an error unless a file contains valid settings of a server, including an engine.
+func checkSettings(file string) error {
+	settings, err := installation.Layout{}.ReadEnvironment(file)
+	if err != nil {
+		return err
+	}
+	if _, err := flags.Server.Parse(nil, settings.List()); err != nil {
+		return err
+	}
+
+	if settings.Flag("master") == "" && settings.Flag("kubeconfig") == "" {
+		return errors.New("it sets neither MARATHON_MASTER nor MARATHON_KUBECONFIG")
+	}
+	return nil
 }
 
 // checkTrustedCAs returns an error unless a file contains the cluster's CA. Without it, gateways and standbys would reject
 // the servers. That happens if an operator copies the file from an earlier cluster.
 func checkTrustedCAs(file string) error {
 	roots := x509.NewCertPool()
-	err := cafile.Append(roots, file)
-	if err != nil {
+	if err := cafile.Append(roots, file); err != nil {
 		return err
 	}
+
 	ca, err := installation.Layout{}.CA()
 	if err != nil {
 		return err
 	}
-	_, err = ca.Verify(x509.VerifyOptions{Roots: roots})
-	if err != nil {
+	if _, err := ca.Verify(x509.VerifyOptions{Roots: roots}); err != nil {
 		return fmt.Errorf("it must contain the cluster's CA from %s: %w", installation.CAFile, err)
 	}
 	return nil

@@ -79,6 +79,8 @@ type step struct {
 func (r *run) steps() []step {
 	m := r.machine
 	isJoiningServer := m.IsServer && !m.IsFounder && !m.IsComplete
+
+	isRestoring := r.Restore != nil && m.IsFounder && !m.IsComplete
 	return []step{
 		{"Creating system users and directories", true, r.prepareMachine},
 		{"Claiming the join token", r.join != nil, r.claimToken},
@@ -89,7 +91,7 @@ func (r *run) steps() []step {
 		{"Sharing users and settings", m.IsServer, r.shareFiles},
 		{"Starting the machine service", true, r.startMachineService},
 		{"Starting the server", m.IsServer, r.startServer},
-		{"Waiting for the server to take control of the tasks", r.Restore != nil && !r.Restore.IsForced && m.IsFounder && !m.IsComplete,
+		{"Waiting for the server to take control of the tasks", isRestoring && !r.Restore.IsForced,
 			func(ctx context.Context) error { return awaitControl(ctx, r.Layout, m.Host) }},
 		{"Starting the gateway", m.HasGateway, r.startGateway},
 		{"Promoting the etcd member", isJoiningServer, r.promoteLearner},
@@ -106,15 +108,16 @@ func Run(ctx context.Context, o Options) error {
 		}
 		defer lock.Close()
 	}
+
 	r := &run{Options: o}
-	err := r.plan(ctx)
-	if err != nil {
+	if err := r.plan(ctx); err != nil {
 		return err
 	}
 	if o.IsDryRun {
 		r.printPlan()
 		return nil
 	}
+
 	defer r.disconnect()
 	for _, s := range r.steps() {
 		if !s.isNeeded {
@@ -122,12 +125,13 @@ func Run(ctx context.Context, o Options) error {
 		}
 		fmt.Fprintf(r.Out, "%s ...\n", s.title)
 		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
-		err = s.run(stepCtx)
+		err := s.run(stepCtx)
 		cancel()
 		if err != nil {
 			return errors.Join(err, r.withdrawLearner(ctx), errors.New("setup is incomplete; fix the cause and run the same command again"))
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	return r.printSummary(ctx)
@@ -138,12 +142,13 @@ func Lock(l installation.Layout) (io.Closer, error) {
 	if os.Geteuid() != 0 {
 		return nil, errors.New("this command changes system files and services; run it with sudo")
 	}
-	_, err := exec.LookPath("systemctl")
-	if err != nil {
+	if _, err := exec.LookPath("systemctl"); err != nil {
 		return nil, errors.New(`this command requires systemd; without it, follow "Set up a cluster manually" in the manual`)
 	}
+
 	lock, err := l.Lock(installation.SetupLockFile, false)
-	for deadline := time.Now().Add(lockTimeout); errors.Is(err, syscall.EWOULDBLOCK) && time.Now().Before(deadline); {
+	deadline := time.Now().Add(lockTimeout)
+	for errors.Is(err, syscall.EWOULDBLOCK) && time.Now().Before(deadline) {
 		time.Sleep(pollInterval)
 		lock, err = l.Lock(installation.SetupLockFile, false)
 	}
@@ -173,6 +178,7 @@ func await(ctx context.Context, unit string, try func(ctx context.Context) error
 		if err == nil {
 			return nil
 		}
+
 		if errors.Is(ctx.Err(), context.Canceled) {
 			return errors.New("interrupted")
 		}

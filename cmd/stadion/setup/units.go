@@ -104,6 +104,7 @@ func (r *run) planUnits() error {
 	if err != nil {
 		return err
 	}
+
 	add := func(name, text string) {
 		if !r.hasUnit(name) || r.Layout.Has(unitDir+"/"+name) {
 			r.add(file{name: unitDir + "/" + name, access: installation.Public, contents: []byte(text)})
@@ -112,6 +113,7 @@ func (r *run) planUnits() error {
 	unit := func(description, service string) string {
 		return fmt.Sprintf(unitTemplate, description, fmt.Sprintf(service, binary))
 	}
+
 	r.planExitFile(installation.MachineUnit, "")
 	add(installation.MachineUnit, unit("Stadion's machine service, which admits machines and shares settings", machineService))
 	if r.machine.IsServer {
@@ -125,6 +127,7 @@ func (r *run) planUnits() error {
 		r.planExitFile(installation.GatewayUnit, installation.GatewayUser)
 		add(installation.GatewayUnit, unit("Stadion's gateway", gatewayService))
 	}
+
 	isMissing := func(f file) bool { return filepath.Dir(f.name) == unitDir && !r.Layout.Has(f.name) }
 	if !r.IsDryRun && hiddenFromUnits.MatchString(binary) && slices.ContainsFunc(r.files, isMissing) {
 		return fmt.Errorf("the systemd units cannot start %s from that directory; install the package, or copy the binary "+
@@ -135,8 +138,12 @@ func (r *run) planUnits() error {
 
 // planExitFile adds the file in which a unit that runs as the user records why it has exited.
 func (r *run) planExitFile(unit, user string) {
-	r.add(file{name: installation.ExitsDir + "/" + unit, access: installation.Access{Mode: 0o600, User: user, Group: user},
-		contents: installation.ExitRecord(""), preview: "(the reason for the unit's last exit)"})
+	r.add(file{
+		name:     installation.ExitsDir + "/" + unit,
+		access:   installation.Access{Mode: 0o600, User: user, Group: user},
+		contents: installation.ExitRecord(""),
+		preview:  "(the reason for the unit's last exit)",
+	})
 }
 
 // hasUnit reports whether a package, the operator or an earlier run has installed a unit.
