@@ -28,9 +28,11 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 	if err != nil {
 		return err
 	}
+
 	if err := f.SetDefaults(assessDefaults(estate)); err != nil {
 		return err
 	}
+
 	cfg, err := kubernetesConfig(f)
 	if err != nil {
 		return err
@@ -39,29 +41,44 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 	if err := cfg.Validate(); err != nil {
 		return exitWith(exitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
 	}
-	env := assess.Environment{Remarks: estate.Remarks, LacksPullSecrets: cfg.Kubeconfig != "" && len(cfg.ImagePullSecrets) == 0,
-		Network: assess.Network{Framework: f.Mesos.Framework.Name, HasGateway: f.Assess.HasGateway,
-			HasConsul: f.Assess.HasGateway && f.Assess.HasConsul, IsRouted: f.Assess.IsRouted}}
+
 	installed, _ := estate.Settings["move_assumes"].(string)
-	env.Installed = assumedNetwork(strings.Fields(strings.ReplaceAll(installed, ",", " ")))
-	env.HasPullSecrets = len(cfg.ImagePullSecrets) > 0
-	env.HasFetchImage = cfg.HelperImage != ""
+	env := assess.Environment{
+		Remarks:          estate.Remarks,
+		LacksPullSecrets: cfg.Kubeconfig != "" && len(cfg.ImagePullSecrets) == 0,
+		Network: assess.Network{
+			Framework:  f.Mesos.Framework.Name,
+			HasGateway: f.Assess.HasGateway,
+			HasConsul:  f.Assess.HasGateway && f.Assess.HasConsul,
+			IsRouted:   f.Assess.IsRouted,
+		},
+		Installed:      assumedNetwork(strings.Fields(strings.ReplaceAll(installed, ",", " "))),
+		HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
+		HasFetchImage:  cfg.HelperImage != "",
+	}
+
 	// The translation to Kubernetes rejects a definition if it needs a server flag that is not set, such as the default
 	// image. The user may not have a server yet, so assume that these flags will be set and use placeholders. The
 	// assessment still reports each definition that depends on one of the flags.
 	const placeholder = "not-configured"
-	cfg.DefaultImage, cfg.HelperImage = cmp.Or(cfg.DefaultImage, placeholder), cmp.Or(cfg.HelperImage, placeholder)
+	cfg.DefaultImage = cmp.Or(cfg.DefaultImage, placeholder)
+	cfg.HelperImage = cmp.Or(cfg.HelperImage, placeholder)
 	hasPullSecrets := len(cfg.ImagePullSecrets) > 0
 	if !hasPullSecrets {
 		cfg.ImagePullSecrets = []string{placeholder}
 	}
+
 	cfg.Secrets = assumedSecretPolicy(estate)
-	env.Unsupported, env.Warnings, env.Secrets = cfg.Unsupported, cfg.Warnings, cfg.Secrets
+	env.Unsupported = cfg.Unsupported
+	env.Warnings = cfg.Warnings
+	env.Secrets = cfg.Secrets
+
 	if cfg.Kubeconfig != "" {
 		if err := surveyCluster(ctx, cfg, f.Assess.ClusterDNS, hasPullSecrets, estate.Definitions, &env); err != nil {
 			return err
 		}
 	}
+
 	return writeAssessment(f, assess.Assess(estate.Definitions, env))
 }
 
@@ -72,12 +89,14 @@ func assessDefaults(estate *cli.Estate) map[string]string {
 	list, _ := estate.Settings["move_assumes"].(string)
 	assumed := assumedNetwork(strings.Fields(strings.ReplaceAll(list, ",", " ")))
 	defaults["routed_containers"] = fmt.Sprint(assumed.IsRouted)
+
 	// Copy the server's Consul setting only if the server has a gateway. Otherwise, keep the default, so that a user
 	// who passes --gateway gets an assessment for a gateway with all features.
 	if assumed.HasGateway {
 		defaults["gateway"] = "true"
 		defaults["gateway_consul"] = fmt.Sprint(assumed.HasConsul)
 	}
+
 	if estate.Framework != "" {
 		defaults["framework_name"] = estate.Framework
 	}
@@ -86,16 +105,20 @@ func assessDefaults(estate *cli.Estate) map[string]string {
 
 // assumedNetwork returns the network that the elements of --move_assumes describe.
 func assumedNetwork(assumptions []string) assess.Network {
-	return assess.Network{HasGateway: slices.Contains(assumptions, "gateway"),
-		HasConsul: slices.Contains(assumptions, "gateway_consul"),
-		IsRouted:  slices.Contains(assumptions, "routed_containers")}
+	return assess.Network{
+		HasGateway: slices.Contains(assumptions, "gateway"),
+		HasConsul:  slices.Contains(assumptions, "gateway_consul"),
+		IsRouted:   slices.Contains(assumptions, "routed_containers"),
+	}
 }
 
 // assumedSecretPolicy returns a policy that allows all secret providers. The default provider, which serves the secrets
 // that name no provider, is the --secrets_provider of the assessed server. If that flag is not set, it is Kubernetes.
 func assumedSecretPolicy(estate *cli.Estate) *offers.SecretPolicy {
-	p := &offers.SecretPolicy{Providers: []string{offers.ProviderFile, offers.ProviderVault, offers.ProviderKubernetes},
-		Default: offers.ProviderKubernetes}
+	p := &offers.SecretPolicy{
+		Providers: []string{offers.ProviderFile, offers.ProviderVault, offers.ProviderKubernetes},
+		Default:   offers.ProviderKubernetes,
+	}
 	if provider, _ := estate.Settings["secrets_provider"].(string); slices.Contains(p.Providers, provider) {
 		p.Default = provider
 	}
@@ -106,21 +129,29 @@ func assumedSecretPolicy(estate *cli.Estate) *offers.SecretPolicy {
 // it adds the Kubernetes objects that the definition needs and any error from a dry run.
 func surveyCluster(ctx context.Context, cfg kubernetes.Config, dnsAddress string, withPullSecrets bool,
 	definitions []assess.Definition, env *assess.Environment) (err error) {
-	survey, dryRun := cfg.NewSurvey(), cfg.DryRunner()
-	if env.Nodes, err = survey.Nodes(ctx); err != nil {
+	survey := cfg.NewSurvey()
+	dryRun := cfg.DryRunner()
+
+	env.Nodes, err = survey.Nodes(ctx)
+	if err != nil {
 		return exitWith(exitStoreUnreachable, "%w; check --kubeconfig", err)
 	}
-	env.HasNodes, env.PolicyOf = true, cfg.Patches.PolicyOf
+	env.HasNodes = true
+	env.PolicyOf = cfg.Patches.PolicyOf
+
 	names := assess.NamesByZone(definitions, env.Framework)
-	if env.Zones = survey.Zones(ctx, names, dnsAddress); len(env.Zones) < len(names) {
+	env.Zones = survey.Zones(ctx, names, dnsAddress)
+	if len(env.Zones) < len(names) {
 		env.Remarks = append(env.Remarks, "The cluster's DNS was not checked, because it is unreachable and its "+
 			"configuration cannot be read. Set --cluster_dns to its address.")
 	}
+
 	if err := survey.CanDryRun(ctx); err != nil {
 		dryRun = func(context.Context, core.RunSpec) error { return nil }
 		env.Remarks = append(env.Remarks, fmt.Sprintf("Quotas and policies were not checked: %v.", err))
 	}
 	env.IsBaseline = survey.IsBaseline(ctx)
+
 	for n := range definitions {
 		d := &definitions[n]
 		for _, spec := range d.Specs {
@@ -128,11 +159,13 @@ func surveyCluster(ctx context.Context, cfg kubernetes.Config, dnsAddress string
 			if len(cfg.Unsupported(spec)) > 0 {
 				continue
 			}
+
 			if err := dryRun(ctx, spec); err != nil {
 				d.Rejection = err.Error()
 			}
 		}
 	}
+
 	return ctx.Err()
 }
 
@@ -145,6 +178,7 @@ func writeAssessment(f *flags.Values, a *types.Assessment) error {
 		encoder.SetIndent("", "  ")
 		return encoder.Encode(a)
 	}
+
 	return assess.WriteText(os.Stdout, a, f.Assess.PrintsNotes)
 }
 
@@ -154,18 +188,28 @@ func moveConfig(f *flags.Values, patches *translate.PodPatches) (*handlers.Move,
 	if f.Kubeconfig == "" {
 		return nil, nil
 	}
+
 	cfg, err := serverKubernetesConfig(f)
 	if err != nil {
 		return nil, err
 	}
 	cfg.Patches = patches
+
 	survey := cfg.NewSurvey()
 	network := assumedNetwork(f.MoveAssumptions)
 	network.Framework = f.Mesos.Framework.Name
-	return &handlers.Move{Engine: translate.EngineName,
-		Environment: assess.Environment{Unsupported: cfg.Unsupported, Warnings: cfg.Warnings, PolicyOf: patches.PolicyOf,
-			Secrets: cfg.Secrets, Network: network, Installed: network, HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
-			HasFetchImage: cfg.HelperImage != ""},
+	return &handlers.Move{
+		Engine: translate.EngineName,
+		Environment: assess.Environment{
+			Unsupported:    cfg.Unsupported,
+			Warnings:       cfg.Warnings,
+			PolicyOf:       patches.PolicyOf,
+			Secrets:        cfg.Secrets,
+			Network:        network,
+			Installed:      network,
+			HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
+			HasFetchImage:  cfg.HelperImage != "",
+		},
 		IsBaseline: survey.IsBaseline,
 		Objects:    func(ctx context.Context, spec core.RunSpec) []inspect.Object { return survey.Objects(ctx, spec, false) },
 	}, nil

@@ -27,8 +27,11 @@ func directEtcdCommand(args []string) *cobra.Command {
 	if !slices.ContainsFunc(args, isEtcdFlag) || args[0] != flags.Backup.Name {
 		return nil
 	}
+
 	c := newCommand(flags.Backup, runBackup)
-	c.SilenceUsage, c.SilenceErrors, c.CompletionOptions.DisableDefaultCmd = true, true, true
+	c.SilenceUsage = true
+	c.SilenceErrors = true
+	c.CompletionOptions.DisableDefaultCmd = true
 	c.SetArgs(args[1:])
 	return c
 }
@@ -56,20 +59,26 @@ func runBackup(ctx context.Context, f *flags.Values) error {
 		return err
 	}
 	defer client.Close()
+
 	if err := checkOutputFile(f); err != nil {
 		return err
 	}
+
 	s := store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix, ReadInstallation: installation.BackupReader(client)})
-	if empty, err := s.IsEmpty(ctx); err != nil {
+	isEmpty, err := s.IsEmpty(ctx)
+	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)
-	} else if empty {
+	}
+	if isEmpty {
 		return exitWith(exitFlag, "etcd has no data below %s; check that --etcd_prefix matches the servers",
 			o.Prefix)
 	}
+
 	manifest, keys, err := s.BackupFile(ctx, f.Operand())
 	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)
 	}
+
 	fmt.Printf("backed up %d keys below %s as of revision %d to %s\n", keys, manifest.Prefix, manifest.Revision, f.Operand())
 	return nil
 }
@@ -88,12 +97,14 @@ func awaitServersStopped(ctx context.Context, e *election.Election, ttl time.Dur
 	if len(candidates) == 0 {
 		return nil
 	}
+
 	for _, server := range candidates {
 		if (election.PeerCheck{}).Probe(ctx, server, "") == nil {
 			return exitWith(exitFlag, "the cluster has a quorum, and the server %s is running; "+
 				`use "stadion restore" to return to a backup, or stop all servers first`, server)
 		}
 	}
+
 	fmt.Fprintf(os.Stderr, "the server %s is not responding; waiting for its lease to expire\n", candidates[0])
 	waitCtx, stop := context.WithTimeout(ctx, ttl+leaseGracePeriod)
 	defer stop()
@@ -109,10 +120,12 @@ func dialStore(ctx context.Context, f *flags.Values) (server.Store, *clientv3.Cl
 	if len(f.Store.Etcd.Endpoints) == 0 {
 		return server.Store{}, nil, exitWith(exitFlag, "flag --etcd_endpoints is required")
 	}
+
 	o, err := storeOptions(f)
 	if err != nil {
 		return o, nil, err
 	}
+
 	client, err := election.Dial(ctx, o.Etcd)
 	if err != nil {
 		return o, nil, exitWith(exitStoreUnreachable, "cannot connect to etcd: %w", err)

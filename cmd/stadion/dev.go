@@ -37,6 +37,7 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return err
 	}
+
 	dir, err := ensureDataDir(f.Emulator.Dir)
 	if err != nil {
 		return err
@@ -47,31 +48,37 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	}
 	defer unlock()
 	log.Info("using data directory", zap.String("dir", dir))
+
 	for _, name := range []string{"master", "etcd_endpoints"} {
 		if f.IsSet(name) {
 			return exitWith(exitFlag, "--%s is not supported, because stadion dev runs its own Mesos and etcd; "+
 				"use stadion server to connect to an existing cluster", name)
 		}
 	}
+
 	// A user who passes --kubeconfig expects apps to run on Kubernetes. Mesos stays enabled, so that the user can try
 	// "stadion move".
 	f.PrefersKubernetes = true
+
 	// Write the audit log to a file. Its entries contain whole definitions and would make other log messages hard to
 	// find.
 	if err := f.SetDefaults(map[string]string{"audit_log_file": filepath.Join(dir, "audit.log")}); err != nil {
 		return err
 	}
 	log.Info("writing the audit log", zap.String("file", f.Access.AuditFile))
+
 	listeners, err := server.Listen(httpOptions(f))
 	if err != nil {
 		return err
 	}
+
 	etcd, endpoint, err := startEtcd(filepath.Join(dir, "etcd"), freeLoopbackURL, etcdFatalHook{dir: dir})
 	if err != nil {
 		return exitWith(exitStoreUnreachable, "start the embedded etcd in %s: %w%s", dir, err, diskFullAdvice(dir, err))
 	}
 	defer etcd.Close()
 	log.Info("embedded etcd is listening", zap.String("endpoint", endpoint))
+
 	emulator := f.Emulator
 	emulator.Dir = filepath.Join(dir, "mesos")
 	cluster, err := startMinimesos(minimesosOptions{Emulator: emulator, log: log})
@@ -79,17 +86,20 @@ func runDev(ctx context.Context, f *flags.Values) error {
 		return err
 	}
 	defer stopTasks(cluster, log)
+
 	// Agents of an earlier run may have been removed. Their tasks may still hold ports that the remaining agents offer.
 	if err := cluster.KillRemovedAgents(); err != nil {
 		log.Warn("cannot kill the tasks of removed agents; they may still be running", zap.Error(err))
 	}
 	log.Info("emulated Mesos is listening", zap.String("url", "http://"+cluster.Addr()))
+
 	for name, value := range map[string]string{"etcd_endpoints": endpoint, "master": "http://" + cluster.Addr()} {
 		if err := f.Set(name, value); err != nil {
 			return err
 		}
 	}
 	f.Store.MaxTxnOps = devEtcdTxnOps
+
 	o, err := serverOptions(f, log)
 	if err != nil {
 		return err
@@ -97,11 +107,13 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	o.Store.Exclusive = true
 	o.Access.AllowedHost = f.Hostname
 	o.Machine.MassLossMin = 0 // Disable safe mode, because all tasks are expected to be lost at each restart.
+
 	stopGateway, err := startDevGateway(ctx, f, listeners, &o)
 	if err != nil {
 		return err
 	}
 	defer stopGateway()
+
 	return serve(ctx, f, listeners, o)
 }
 
@@ -110,6 +122,7 @@ func runDev(ctx context.Context, f *flags.Values) error {
 func stopTasks(cluster *minimesos.Cluster, log *zap.Logger) {
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	hint := time.AfterFunc(hintDelay, func() {
 		log.Info("waiting for tasks to exit within their grace period; press Ctrl-C again to kill them now")
 	})
@@ -133,6 +146,7 @@ func ensureDataDir(configured string) (string, error) {
 		}
 		dir = filepath.Join(base, "stadion", "dev")
 	}
+
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return "", exitWith(exitFlag, "--data_dir: %w", err)
@@ -150,6 +164,7 @@ func lockDir(dir string) (unlock func(), err error) {
 	if err != nil {
 		return nil, exitWith(exitFlag, "--data_dir: %w", err)
 	}
+
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = f.Close()
 		return nil, exitWith(exitFlag, "--data_dir %s is in use by another process; "+
@@ -179,21 +194,29 @@ func tryStartEtcd(dir string, pickURL func() (url.URL, error), onFatal zapcore.C
 	if err != nil {
 		return nil, "", err
 	}
+
 	cfg := embed.NewConfig()
-	cfg.Name, cfg.Dir = "dev", dir
-	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{client}, []url.URL{client}
-	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{peer}, []url.URL{peer}
+	cfg.Name = "dev"
+	cfg.Dir = dir
+	cfg.ListenClientUrls = []url.URL{client}
+	cfg.AdvertiseClientUrls = []url.URL{client}
+	cfg.ListenPeerUrls = []url.URL{peer}
+	cfg.AdvertisePeerUrls = []url.URL{peer}
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
-	cfg.TickMs, cfg.ElectionMs, cfg.MaxTxnOps = devEtcdTickMs, devEtcdElectionMs, devEtcdTxnOps
+	cfg.TickMs = devEtcdTickMs
+	cfg.ElectionMs = devEtcdElectionMs
+	cfg.MaxTxnOps = devEtcdTxnOps
 	// Disable etcd's HTTP API, through which any web page in the user's browser could write to etcd.
 	cfg.EnableGRPCGateway = false
 	cfg.LogLevel = "error"
 	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop().WithOptions(zap.WithFatalHook(onFatal),
 		zap.WithPanicHook(onFatal)))
+
 	e, err := embed.StartEtcd(cfg)
 	if err != nil {
 		return nil, "", err
 	}
+
 	select {
 	case <-e.Server.ReadyNotify():
 		return e, client.String(), nil
@@ -215,9 +238,11 @@ func (l etcdFatalHook) OnWrite(entry *zapcore.CheckedEntry, fields []zap.Field) 
 	var cause error
 	for _, f := range fields {
 		if err, ok := f.Interface.(error); ok {
-			message, cause = message+": "+err.Error(), err
+			message += ": " + err.Error()
+			cause = err
 		}
 	}
+
 	fmt.Fprintf(os.Stderr, "stadion: the embedded etcd in %s failed: %s%s. "+
 		"Tasks keep running and are recovered at the next start\n", l.dir, message, diskFullAdvice(l.dir, cause))
 	os.Exit(exitStoreLost)

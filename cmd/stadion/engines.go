@@ -33,10 +33,12 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 			cfg.ExtraHostPorts = map[core.Engine]func(core.RunSpec) []int{e.Name: translate.ExtraHostPorts}
 		}
 	}
+
 	cfg.DefaultEngine = cfg.Engines[0].Name
 	if f.PrefersKubernetes && f.Kubeconfig != "" {
 		cfg.DefaultEngine = translate.EngineName
 	}
+
 	cfg.EngineOfGroup = make(map[core.PathID]core.Engine)
 	isListed := map[core.PathID]bool{}
 	for _, element := range f.DefaultEngines {
@@ -45,17 +47,20 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 			group = "/"
 			name = element
 		}
+
 		id, err := core.ParsePath(group, core.Root)
 		if err != nil || group == "" || isListed[id] {
 			return exitWith(exitFlag, "invalid value %q of --default_engine: expected one ENGINE, and one "+
 				"/GROUP=ENGINE for each group", element)
 		}
 		isListed[id] = true
+
 		engine := core.ParseEngine(name)
 		if !cfg.HasEngine(engine) {
 			return exitWith(exitFlag, "invalid value of --default_engine: engine %q is not enabled (enabled engines: "+
 				"%s); enable engines with --master and --kubeconfig", name, strings.Join(cfg.EngineNames(), ", "))
 		}
+
 		if id == core.Root {
 			cfg.DefaultEngine = engine
 		} else {
@@ -67,7 +72,9 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 
 // isDefaultEngineSet reports whether --default_engine names an engine for the root group.
 func isDefaultEngineSet(f *flags.Values) bool {
-	return slices.ContainsFunc(f.DefaultEngines, func(e string) bool { return !strings.Contains(e, "=") || strings.HasPrefix(e, "/=") })
+	return slices.ContainsFunc(f.DefaultEngines, func(element string) bool {
+		return !strings.Contains(element, "=") || strings.HasPrefix(element, "/=")
+	})
 }
 
 // enabledEngines returns the engines that --master and --kubeconfig enable.
@@ -81,45 +88,79 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *tr
 		if err := cfg.Validate(); err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --master or a related flag: %w", err)
 		}
-		out = append(out, server.Engine{Name: core.Mesos, Probe: cfg.Probe,
-			HolderReader: func(id string) fence.Reader { return mesos.HolderReader(cfg, id) },
-			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
-				cfg := cfg
-				cfg.Log, cfg.Framework.WebUIURL = l.Log, cmp.Or(cfg.Framework.WebUIURL, "http://"+l.Address)
-				cfg.Gate = l.Gate
-				return mesos.New(cfg, sink)
-			}})
+
+		out = append(out, mesosEngine(cfg))
 	}
+
 	if f.Kubeconfig != "" {
 		cfg, err := serverKubernetesConfig(f)
 		if err != nil {
 			return nil, err
 		}
+
 		cfg.ShortWorkAgents = m.Offers.ShortWorkAgents
 		cfg.Recover = f.Mesos.Recover
 		cfg.Patches = patches
 		cfg.Hints = &kubernetes.PlacementHints{}
+
 		if err := cfg.Validate(); err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
 		}
-		out = append(out, server.Engine{Name: translate.EngineName,
-			Unsupported: cfg.Checker(), DryRun: cfg.DryRunner(), Preflight: cfg.Preflight(), Probe: cfg.Prober(),
-			PolicyOf: cfg.PolicyOf, PolicyFile: f.Kubernetes.PatchFile, LoadPolicies: cfg.Patches.Load,
-			HolderReader: func(string) fence.Reader { return kubernetes.HolderReader(cfg) },
-			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
-				cfg := cfg
-				cfg.Log, cfg.Address, cfg.Gate, cfg.Extend, cfg.Specs = l.Log, l.Address, l.Gate, l.Extend, l.Specs
-				cfg.Waiting, cfg.MesosEndpoints = l.Waiting, l.MesosEndpoints
-				cfg.Revisions = l.Revisions
-				cfg.RouteDefinition = l.RouteDefinition
-				cfg.Admissions = l.Admissions
-				cfg.HasDefinition = l.HasDefinition
-				cfg.Jobs = l.Jobs
-				cfg.IsUnknownApp = l.IsUnknownApp
-				return kubernetes.New(cfg, sink)
-			}})
+
+		out = append(out, kubernetesEngine(cfg, f.Kubernetes.PatchFile))
 	}
+
 	return out, nil
+}
+
+// mesosEngine returns the Mesos engine. Each term gets a driver with its own copy of cfg.
+func mesosEngine(cfg mesos.Config) server.Engine {
+	return server.Engine{
+		Name:         core.Mesos,
+		Probe:        cfg.Probe,
+		HolderReader: func(id string) fence.Reader { return mesos.HolderReader(cfg, id) },
+		New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
+			cfg := cfg
+			cfg.Log = l.Log
+			cfg.Framework.WebUIURL = cmp.Or(cfg.Framework.WebUIURL, "http://"+l.Address)
+			cfg.Gate = l.Gate
+			return mesos.New(cfg, sink)
+		},
+	}
+}
+
+// kubernetesEngine returns the Kubernetes engine. Each term gets a driver with its own copy of cfg.
+func kubernetesEngine(cfg kubernetes.Config, patchFile string) server.Engine {
+	return server.Engine{
+		Name:         translate.EngineName,
+		Unsupported:  cfg.Checker(),
+		DryRun:       cfg.DryRunner(),
+		Preflight:    cfg.Preflight(),
+		Probe:        cfg.Prober(),
+		PolicyOf:     cfg.PolicyOf,
+		PolicyFile:   patchFile,
+		LoadPolicies: cfg.Patches.Load,
+		HolderReader: func(string) fence.Reader { return kubernetes.HolderReader(cfg) },
+		New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
+			cfg := cfg
+			cfg.Log = l.Log
+			cfg.Address = l.Address
+			cfg.Gate = l.Gate
+			cfg.Extend = l.Extend
+
+			cfg.Specs = l.Specs
+			cfg.Waiting = l.Waiting
+			cfg.MesosEndpoints = l.MesosEndpoints
+			cfg.Revisions = l.Revisions
+			cfg.RouteDefinition = l.RouteDefinition
+			cfg.Admissions = l.Admissions
+			cfg.HasDefinition = l.HasDefinition
+			cfg.Jobs = l.Jobs
+			cfg.IsUnknownApp = l.IsUnknownApp
+
+			return kubernetes.New(cfg, sink)
+		},
+	}
 }
 
 func mesosConfig(f *flags.Values, host string, enabled map[string]bool) (mesos.Config, error) {
@@ -127,8 +168,10 @@ func mesosConfig(f *flags.Values, host string, enabled map[string]bool) (mesos.C
 	if err != nil {
 		return cfg, err
 	}
+
 	cfg.Framework.User = mesosUser(f)
 	cfg.Framework.Hostname = host
+
 	cfg.Framework.Capabilities = []string{"PARTITION_AWARE", "REGION_AWARE", "MULTI_ROLE"}
 	if enabled["task_killing"] {
 		cfg.Framework.Capabilities = append(cfg.Framework.Capabilities, "TASK_KILLING_STATE")
@@ -156,23 +199,28 @@ func kubernetesConfig(f *flags.Values) (kubernetes.Config, error) {
 	c.DiskLimits = slices.Contains(k.Limits, "disk")
 	c.StopDelay = serviceStopDelay(f)
 	c.DefaultUser = f.Mesos.Framework.User
+
 	c.Patches = &translate.PodPatches{}
 	if k.PatchFile != "" {
 		if err := c.Patches.Load(k.PatchFile); err != nil {
 			return c, exitWith(exitFlag, "invalid value of --kubernetes_pod_patch_file: %w", err)
 		}
 	}
+
 	for _, entry := range k.UserIDs {
 		if err := c.AddUser(entry); err != nil {
 			return c, exitWith(exitFlag, "invalid value of --kubernetes_users: %w", err)
 		}
 	}
+
 	r := &c.HostPorts
 	_, err := fmt.Sscanf(k.HostPortRange, "%d-%d", &r.Begin, &r.End)
-	if err != nil || r.Begin < 1 || r.End < r.Begin || r.End >= kubernetes.FirstNodePort {
+	isValidRange := r.Begin >= 1 && r.Begin <= r.End && r.End < kubernetes.FirstNodePort
+	if err != nil || !isValidRange {
 		return c, exitWith(exitFlag, "invalid value of --kubernetes_host_ports: expected FIRST-LAST; "+
 			"ports above %d are reserved for Kubernetes Services", kubernetes.FirstNodePort-1)
 	}
+
 	return c, nil
 }
 
@@ -189,12 +237,14 @@ func serverKubernetesConfig(f *flags.Values) (kubernetes.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
+
 	cfg.Kubeconfig = f.Kubeconfig
 	cfg.EnvPrefix = f.Machine.Offers.EnvPrefix
 	cfg.Secrets, err = secretPolicy(f)
 	if err != nil {
 		return cfg, err
 	}
+
 	if err := cfg.SetDefaultUser(mesosUser(f)); err != nil {
 		return cfg, exitWith(exitFlag, "invalid value of --mesos_user: %w", err)
 	}

@@ -25,13 +25,16 @@ func exitCodeOf(err error) int {
 	if err == nil {
 		return 0
 	}
+
 	var serverErr *server.Error
 	if errors.As(err, &serverErr) {
 		return serverErr.Code
 	}
+
 	var cliErr *cli.Error
 	if errors.As(err, &cliErr) {
 		return cliErr.Code
 	}
+
 	return server.ExitInternal
 }

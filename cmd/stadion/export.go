@@ -47,17 +47,19 @@ type exportJob struct {
 // runExportKubernetes exports an app, pod, job or group, and hands it over if the flags say so. If a definition cannot
 // be translated, it writes the other manifests and then returns an error.
 func runExportKubernetes(ctx context.Context, f *flags.Values, connection cli.Connection) error {
-	err := checkExportFlags(f)
-	if err != nil {
+	if err := checkExportFlags(f); err != nil {
 		return err
 	}
+
 	e, err := readExportJob(ctx, f, connection)
 	if err != nil {
 		return err
 	}
+
 	if f.Export.IsHandover {
 		return e.handOver(ctx, f)
 	}
+
 	var missing []core.PathID
 	if dir := f.Export.Directory; dir != "" {
 		missing, err = export.ToDirectory(&e.config.Options, dir, e.selected, &e.options)
@@ -67,6 +69,7 @@ func runExportKubernetes(ctx context.Context, f *flags.Values, connection cli.Co
 	if err != nil {
 		return err
 	}
+
 	if len(missing) > 0 {
 		return exitWith(exitIncomplete, "the export is incomplete, because there is no manifest for %v; search the output for "+
 			"\"NO MANIFEST\" to see the reasons", missing)
@@ -79,6 +82,7 @@ func (e *exportJob) printManifests() (missing []core.PathID, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	_, err = os.Stdout.Write(manifests)
 	return missing, err
 }
@@ -87,12 +91,14 @@ func (e *exportJob) printManifests() (missing []core.PathID, err error) {
 func checkExportFlags(f *flags.Values) error {
 	isHandover := f.Export.IsHandover
 	hasDirectory := f.Export.Directory != ""
+
+	hasHandoverArguments := hasDirectory && f.Export.Kubeconfig != "" && f.Operand() != ""
 	switch {
 	case f.Export.NamespacePerGroup && isHandover:
 		return exitWith(exitFlag, "--hand_over keeps the Services and claims in their namespace; remove --namespace_per_group")
 	case f.Export.NamespacePerGroup && !hasDirectory:
 		return exitWith(exitFlag, "--namespace_per_group requires --output_dir")
-	case isHandover && (!hasDirectory || f.Export.Kubeconfig == "" || f.Operand() == ""):
+	case isHandover && !hasHandoverArguments:
 		return exitWith(exitFlag, "--hand_over requires an ID, --kubeconfig and --output_dir")
 	case !isHandover && f.Export.Kubeconfig != "":
 		return exitWith(exitFlag, "--kubeconfig has no effect without --hand_over")
@@ -107,11 +113,13 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 	if err != nil {
 		return nil, exitWith(exitFlag, "%w", err)
 	}
+
 	e := &exportJob{options: export.Settings{NamespacePerGroup: f.Export.NamespacePerGroup}}
 	e.options.IngressClasses, err = parseIngressClasses(f.Export.IngressClasses)
 	if err != nil {
 		return nil, err
 	}
+
 	e.readSecret, err = newSecretReader(ctx, f)
 	if err != nil {
 		return nil, err
@@ -119,6 +127,7 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 	if f.Export.HasSecretValues {
 		e.options.ReadSecret = e.readSecret
 	}
+
 	e.api, err = connection.Connect()
 	if err != nil {
 		return nil, err
@@ -130,9 +139,9 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 	if len(e.estate.Remarks) > 0 {
 		return nil, exitWith(exitIncomplete, "cannot read all definitions: %s", strings.Join(e.estate.Remarks, " "))
 	}
+
 	e.options.Framework = e.estate.Framework
-	err = e.readConfig(f)
-	if err != nil {
+	if err := e.readConfig(f); err != nil {
 		return nil, err
 	}
 	return e, e.selectDefinitions(ctx, id)
@@ -143,10 +152,12 @@ func (e *exportJob) readConfig(f *flags.Values) error {
 	if e.estate.Settings == nil {
 		fmt.Fprintln(os.Stderr, "warning: reading the server's Kubernetes settings requires the permission system; using the defaults")
 	}
-	err := f.SetDefaults(flags.TranslationDefaults(e.estate.Settings))
-	if err != nil {
+
+	if err := f.SetDefaults(flags.TranslationDefaults(e.estate.Settings)); err != nil {
 		return err
 	}
+
+	var err error
 	e.config, err = kubernetesConfig(f)
 	e.config.EnvPrefix, _ = e.estate.Settings["env_vars_prefix"].(string)
 	e.config.Secrets = assumedSecretPolicy(e.estate)
@@ -174,6 +185,7 @@ func newSecretReader(ctx context.Context, f *flags.Values) (func(offers.SecretSo
 	if err != nil {
 		return nil, err
 	}
+
 	providers := make(map[string]secrets.Provider)
 	if o.Dir != "" {
 		providers[offers.ProviderFile] = secrets.Files(o.Dir)
@@ -181,12 +193,14 @@ func newSecretReader(ctx context.Context, f *flags.Values) (func(offers.SecretSo
 	if o.Vault != nil {
 		providers[offers.ProviderVault] = o.Vault
 	}
+
 	return func(source offers.SecretSource) ([]byte, error) {
 		provider := providers[source.Provider]
 		if provider == nil {
 			return nil, fmt.Errorf("the command has no access to the provider %s; set --secrets_dir or the --vault_* flags",
 				source.Provider)
 		}
+
 		value, err := provider.Read(ctx, source.Path, source.Key)
 		return value.Data, err
 	}, nil
@@ -220,6 +234,7 @@ func awaitServices(ctx context.Context, api *client.Client) (serviceList, error)
 		if !isResponse || e.Kind != core.Unavailable || time.Now().After(deadline) {
 			return list, err
 		}
+
 		select {
 		case <-time.After(250 * time.Millisecond):
 		case <-ctx.Done():
@@ -234,14 +249,17 @@ func replaceCandidates(ctx context.Context, api *client.Client, specs []core.Run
 	if err != nil {
 		return err
 	}
+
 	var deploying []core.PathID
 	for _, d := range running {
 		deploying = slices.Concat(deploying, d.AffectedApps, d.AffectedPods)
 	}
+
 	for n, spec := range specs {
 		if !slices.Contains(deploying, spec.SpecID()) {
 			continue
 		}
+
 		stable, err := readStableVersion(ctx, api, spec)
 		if err != nil {
 			return fmt.Errorf("read the stable version of %s: %w", spec.SpecID(), err)
@@ -264,6 +282,7 @@ func readStableVersion(ctx context.Context, api *client.Client, spec core.RunSpe
 		pod, err := api.PodVersion(ctx, spec.SpecID(), status.Serving.StableVersion)
 		return &pod, err
 	}
+
 	status, err := api.App(ctx, spec.SpecID(), "app.serving")
 	if err != nil || status.Serving == nil || status.Serving.StableVersion == 0 {
 		return spec, err
@@ -279,10 +298,11 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 	if err != nil {
 		return err
 	}
-	err = replaceCandidates(ctx, e.api, specs)
-	if err != nil {
+
+	if err := replaceCandidates(ctx, e.api, specs); err != nil {
 		return err
 	}
+
 	list, err := awaitServices(ctx, e.api)
 	if err != nil {
 		return err
@@ -292,6 +312,7 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 		services[s.ID] = s.Name
 	}
 	e.options.HandedOver = slices.DeleteFunc(list.Handovers, func(h inspect.Handover) bool { return !h.IsComplete })
+
 	add := func(s export.Item, isSelected bool) {
 		if isSelected {
 			e.selected = append(e.selected, s)
@@ -299,6 +320,7 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 			e.options.Others = append(e.options.Others, s)
 		}
 	}
+
 	portable := routing.FindPortableRoutes(specs)
 	for _, spec := range specs {
 		p := portable[spec.SpecID()]
@@ -306,17 +328,20 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 		for _, route := range p.Routes {
 			exported.Routes = append(exported.Routes, export.Route(route))
 		}
+
 		if p.IsRestricted && spec.SpecID().IsWithin(id) {
 			fmt.Fprintf(os.Stderr, "warning: routes of %s are not exported, because an Ingress cannot restrict access\n",
 				spec.SpecID())
 		}
 		add(exported, spec.SpecID().IsWithin(id))
 	}
+
 	isSpec := slices.ContainsFunc(specs, func(spec core.RunSpec) bool { return spec.SpecID() == id })
 	for _, d := range e.estate.Definitions {
 		if d.Kind != assess.KindJob {
 			continue
 		}
+
 		key := core.JobKey(d.ID)
 		isSelected := !isSpec && (key.Path().IsWithin(id) || key.Group().IsWithin(id))
 		if d.Job != nil {
@@ -325,6 +350,7 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 			return exitWith(exitIncomplete, "cannot read the job %s: %s", d.ID, d.Invalid)
 		}
 	}
+
 	if len(e.selected) == 0 {
 		// Nothing is selected by both an empty group and an unknown ID. This lookup returns an error for an unknown ID.
 		_, err = cli.Find(ctx, e.api, id)

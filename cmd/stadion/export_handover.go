@@ -37,19 +37,32 @@ func (e *exportJob) handOver(ctx context.Context, f *flags.Values) error {
 		fmt.Fprintf(os.Stderr, "Stadion runs no app, pod or job in %s.\n", f.Operand())
 		return nil
 	}
+
 	server := &handoverServer{api: e.api, jobs: make(map[core.JobKey]string)}
-	options := &export.HandoverOptions{Settings: e.options, Server: server, Directory: f.Export.Directory,
-		ReadProvider: e.readSecret, Timeout: f.Export.HandoverTimeout, Log: os.Stderr}
-	members, err := e.readMembers(ctx, server, options)
-	done := 0
-	if err == nil {
-		done, err = export.HandOver(ctx, &e.config, members, options)
+	options := &export.HandoverOptions{
+		Settings:     e.options,
+		Server:       server,
+		Directory:    f.Export.Directory,
+		ReadProvider: e.readSecret,
+		Timeout:      f.Export.HandoverTimeout,
+		Log:          os.Stderr,
 	}
+
+	done, err := e.handOverMembers(ctx, server, options)
 	fmt.Fprintf(os.Stderr, "%d handed over, %d remaining\n", done, len(e.selected)-done)
 	if err != nil {
 		return exitWith(exitIncomplete, "the handover is incomplete; fix these problems and run the command again:\n%w", err)
 	}
 	return nil
+}
+
+// handOverMembers checks the selected definitions and hands them over. It returns the number that were handed over.
+func (e *exportJob) handOverMembers(ctx context.Context, server *handoverServer, options *export.HandoverOptions) (int, error) {
+	members, err := e.readMembers(ctx, server, options)
+	if err != nil {
+		return 0, err
+	}
+	return export.HandOver(ctx, &e.config, members, options)
 }
 
 // readMembers returns the selected definitions with their instances and volumes, and sets options.OnMesos. Its error
@@ -65,6 +78,7 @@ func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, opt
 			options.OnMesos = append(options.OnMesos, m.ID)
 		}
 	}
+
 	deployments, err := e.api.Deployments(ctx)
 	if err != nil {
 		return nil, err
@@ -73,6 +87,7 @@ func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, opt
 	if err != nil {
 		return nil, err
 	}
+
 	var members []export.HandoverMember
 	var problems []error
 	for _, s := range e.selected {
@@ -88,6 +103,7 @@ func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, opt
 		if err != nil {
 			return nil, err
 		}
+
 		reason := e.findObstacle(&member, options.OnMesos, deployments)
 		if reason == "" && !server.mayDelete(ctx, &member) {
 			reason = "a handover deletes it from Stadion; log in with the permission delete"
@@ -97,6 +113,7 @@ func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, opt
 		}
 		members = append(members, member)
 	}
+
 	return members, errors.Join(problems...)
 }
 
@@ -121,25 +138,33 @@ func (e *exportJob) findObstacle(member *export.HandoverMember, onMesos []core.P
 	case member.Spec.IsResident() && len(member.Volumes) < member.Instances:
 		return "some of its instances have no volumes yet; wait until they run"
 	}
+
 	for _, d := range deployments {
 		if slices.Contains(d.AffectedApps, id) || slices.Contains(d.AffectedPods, id) {
 			return fmt.Sprintf("the deployment %s is changing it; wait until it has finished", d.ID)
 		}
 	}
+
 	for _, d := range e.estate.Definitions {
-		if member.Job != nil && d.Job != nil && slices.Contains(d.DependsOn, string(member.Job.Key)) {
+		if member.Job == nil || d.Job == nil {
+			continue
+		}
+		if slices.Contains(d.DependsOn, string(member.Job.Key)) {
 			return fmt.Sprintf("the job %s depends on it, and Kubernetes has no dependencies between jobs", d.ID)
 		}
-		if member.Job != nil && d.Job != nil && d.Path == id && d.Job != member.Job {
+		if d.Path == id && d.Job != member.Job {
 			return fmt.Sprintf("the job %s has the same path; rename one of the two jobs", d.ID)
 		}
 	}
+
 	for _, other := range slices.Concat(e.selected, e.options.Others) {
-		target, err := core.ParsePath(other.Spec.SpecLabels()[core.LabelBoundTo], other.Spec.SpecID().Parent())
-		if _, isBound := other.Spec.SpecLabels()[core.LabelBoundTo]; isBound && err == nil && target == id {
+		boundTo, isBound := other.Spec.SpecLabels()[core.LabelBoundTo]
+		target, err := core.ParsePath(boundTo, other.Spec.SpecID().Parent())
+		if isBound && err == nil && target == id {
 			return fmt.Sprintf("%s is bound to it; remove the label %s first", other.Spec.SpecID(), core.LabelBoundTo)
 		}
 	}
+
 	return ""
 }
 
@@ -166,6 +191,7 @@ func readVolumes(ctx context.Context, api *client.Client) (map[core.PathID][]map
 	if err != nil {
 		return nil, err
 	}
+
 	bySpec := make(map[core.PathID][]map[string]string)
 	for _, isMounted := range []bool{true, false} {
 		byInstance := make(map[string]map[string]string)
@@ -174,12 +200,14 @@ func readVolumes(ctx context.Context, api *client.Client) (map[core.PathID][]map
 			if v.Mounted != isMounted || v.State != "used" || v.Engine != translate.EngineName.String() {
 				continue
 			}
+
 			if byInstance[v.InstanceID] == nil {
 				byInstance[v.InstanceID] = make(map[string]string)
 			}
 			byInstance[v.InstanceID][v.ContainerPath] = v.PersistenceID
 			specs[v.InstanceID] = v.RunSpecID
 		}
+
 		for _, instance := range slices.Sorted(maps.Keys(byInstance)) {
 			bySpec[specs[instance]] = append(bySpec[specs[instance]], byInstance[instance])
 		}
@@ -213,7 +241,8 @@ func (s *handoverServer) readJobDefinition(ctx context.Context, key core.JobKey)
 // IsIdle implements export.HandoverServer.
 func (s *handoverServer) IsIdle(ctx context.Context, key core.JobKey) (bool, error) {
 	job, err := s.readJob(ctx, key)
-	return job.Active == 0 && (job.NextRunAt == 0 || time.Until(job.NextRunAt.Time()) > jobGap), err
+	isDueSoon := job.NextRunAt != 0 && time.Until(job.NextRunAt.Time()) <= jobGap
+	return job.Active == 0 && !isDueSoon, err
 }
 
 var errChangedDuringHandover = errors.New("its definition was changed during the handover")
@@ -222,15 +251,20 @@ var errChangedDuringHandover = errors.New("its definition was changed during the
 func (s *handoverServer) CheckUnchanged(ctx context.Context, member *export.HandoverMember) error {
 	if member.Job != nil {
 		definition, err := s.readJobDefinition(ctx, member.Job.Key)
-		if err == nil && definition != s.jobs[member.Job.Key] {
+		if err != nil {
+			return err
+		}
+		if definition != s.jobs[member.Job.Key] {
 			return errChangedDuringHandover
 		}
-		return err
+		return nil
 	}
+
 	current, err := cli.Find(ctx, s.api, member.Spec.SpecID())
 	if err != nil {
 		return err
 	}
+
 	version := func(spec core.RunSpec) core.Timestamp {
 		if core.IsAutoscaled(spec) && !spec.IsResident() {
 			return cmp.Or(spec.SpecVersionInfo().LastConfigChangeAt, spec.SpecVersion())
@@ -240,6 +274,7 @@ func (s *handoverServer) CheckUnchanged(ctx context.Context, member *export.Hand
 	if len(current) != 1 || version(current[0]) != version(member.Spec) {
 		return errChangedDuringHandover
 	}
+
 	if !member.Spec.IsResident() {
 		return nil
 	}

@@ -41,12 +41,18 @@ var faults = map[string]func(*minimesos.Cluster, url.Values) error{
 		c.SlowRecovery(time.Duration(intParam(q, "ms")) * time.Millisecond)
 		return nil
 	},
-	"cut_streams": func(c *minimesos.Cluster, q url.Values) error { c.AbortStreams(q.Get("inside") != ""); return nil },
+	"cut_streams": func(c *minimesos.Cluster, q url.Values) error {
+		c.AbortStreams(q.Get("inside") != "")
+		return nil
+	},
 	"delay_updates": func(c *minimesos.Cluster, q url.Values) error {
 		c.DelayUpdates(intParam(q, "n"), time.Duration(intParam(q, "ms"))*time.Millisecond)
 		return nil
 	},
-	"drop_updates": func(c *minimesos.Cluster, q url.Values) error { c.DropUpdates(intParam(q, "n")); return nil },
+	"drop_updates": func(c *minimesos.Cluster, q url.Values) error {
+		c.DropUpdates(intParam(q, "n"))
+		return nil
+	},
 	"duplicate_updates": func(c *minimesos.Cluster, q url.Values) error {
 		c.DuplicateUpdates(intParam(q, "n"), max(intParam(q, "times"), 1))
 		return nil
@@ -59,12 +65,18 @@ var faults = map[string]func(*minimesos.Cluster, url.Values) error{
 		c.IgnoreFilters(q.Get("off") == "")
 		return nil
 	},
-	"rescind_accepted": func(c *minimesos.Cluster, q url.Values) error { c.RescindAccepted(intParam(q, "n")); return nil },
+	"rescind_accepted": func(c *minimesos.Cluster, q url.Values) error {
+		c.RescindAccepted(intParam(q, "n"))
+		return nil
+	},
 	"rescind_new": func(c *minimesos.Cluster, q url.Values) error {
 		c.RescindNew(intParam(q, "n"), intParam(q, "step"))
 		return nil
 	},
-	"record_calls": func(c *minimesos.Cluster, _ url.Values) error { c.RecordCalls(); return nil },
+	"record_calls": func(c *minimesos.Cluster, _ url.Values) error {
+		c.RecordCalls()
+		return nil
+	},
 	"replay_updates": func(c *minimesos.Cluster, q url.Values) error {
 		return requireUpdates(c.ReplayUpdates(intParam(q, "times"), uint64(intParam(q, "seed"))))
 	},
@@ -88,11 +100,13 @@ func setUsage(c *minimesos.Cluster, q url.Values) error {
 		c.SetUsage(q.Get("prefix"), nil)
 		return nil
 	}
+
 	cpus, cpusErr := strconv.ParseFloat(q.Get("cpus"), 64)
 	mem, memErr := strconv.ParseFloat(q.Get("mem"), 64)
 	if cpusErr != nil || memErr != nil {
 		return fmt.Errorf("cpus and mem must both be numbers")
 	}
+
 	c.SetUsage(q.Get("prefix"), &minimesos.TaskUsage{CPUs: cpus, Mem: mem})
 	return nil
 }
@@ -123,24 +137,29 @@ func serveFaults(port int, c *minimesos.Cluster) (string, func(), error) {
 	if err != nil {
 		return "", nil, exitWith(exitBind, "cannot listen on --faults_port %d: %w", port, err)
 	}
-	s := &http.Server{ReadHeaderTimeout: 5 * time.Second,
-		Handler: minimesos.RejectBrowserRequests(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			fault := faults[strings.Trim(r.URL.Path, "/")]
-			switch {
-			case r.URL.Path == callStatsPath && r.Method == http.MethodGet:
-				_ = json.NewEncoder(w).Encode(c.CallStats())
-			case fault == nil:
-				http.Error(w, "unknown fault", http.StatusNotFound)
-			case r.Method != http.MethodPost:
-				http.Error(w, "use POST", http.StatusMethodNotAllowed)
-			default:
-				if err := fault(c, r.URL.Query()); err != nil {
-					http.Error(w, err.Error(), http.StatusBadRequest)
-				}
-			}
-		}))}
+
+	s := &http.Server{ReadHeaderTimeout: 5 * time.Second, Handler: minimesos.RejectBrowserRequests(faultHandler(c))}
 	go func() { _ = s.Serve(l) }()
 	return l.Addr().String(), func() { _ = s.Close() }, nil
+}
+
+// faultHandler returns the handler of the fault injection API.
+func faultHandler(c *minimesos.Cluster) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		fault := faults[strings.Trim(r.URL.Path, "/")]
+		switch {
+		case r.URL.Path == callStatsPath && r.Method == http.MethodGet:
+			_ = json.NewEncoder(w).Encode(c.CallStats())
+		case fault == nil:
+			http.Error(w, "unknown fault", http.StatusNotFound)
+		case r.Method != http.MethodPost:
+			http.Error(w, "use POST", http.StatusMethodNotAllowed)
+		default:
+			if err := fault(c, r.URL.Query()); err != nil {
+				http.Error(w, err.Error(), http.StatusBadRequest)
+			}
+		}
+	}
 }
 
 // readCredentials reads lines of "principal secret", as the Mesos master's --credentials does.
@@ -148,10 +167,12 @@ func readCredentials(file string) (map[string]string, error) {
 	if file == "" {
 		return nil, nil
 	}
+
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return nil, exitWith(exitFlag, "--credentials: %w", err)
 	}
+
 	secrets := make(map[string]string)
 	for n, line := range strings.Split(strings.TrimSpace(string(b)), "\n") {
 		fields := strings.Fields(line)

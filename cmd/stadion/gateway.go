@@ -35,13 +35,16 @@ func runGateway(ctx context.Context, f *flags.Values, connection cli.Connection)
 	if err != nil {
 		return err
 	}
+
 	// A gateway is a service, so it must not depend on the current context of the user who starts it.
 	api := gateway.API{CAFile: connection.CAFile()}
 	if connection.SelectsServer() {
-		if api, err = resolveGatewayAPI(f, connection); err != nil {
+		api, err = resolveGatewayAPI(f, connection)
+		if err != nil {
 			return err
 		}
 	}
+
 	config, err := gateway.ParseConfig(f.Gateway, api)
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
@@ -49,6 +52,7 @@ func runGateway(ctx context.Context, f *flags.Values, connection cli.Connection)
 	for _, warning := range f.Warnings() {
 		log.Warn(warning)
 	}
+
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	config.DNS.Version = version.String()
@@ -56,6 +60,7 @@ func runGateway(ctx context.Context, f *flags.Values, connection cli.Connection)
 	if err != nil {
 		return exitWith(exitBind, "%w", err)
 	}
+
 	go func() {
 		for range hangups {
 			g.Refresh()
@@ -74,6 +79,7 @@ func resolveGatewayAPI(f *flags.Values, connection cli.Connection) (gateway.API,
 		}
 		return gateway.API{CAFile: connection.CAFile()}, nil
 	}
+
 	urls, o, err := connection.Resolve()
 	return gateway.API{URLs: urls, User: o.User, Password: o.Password, Token: o.Token, CAFile: o.CAFile}, err
 }
@@ -88,22 +94,29 @@ func runGatewayCheck(ctx context.Context, f *flags.Values, connection cli.Connec
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
+
 	apps, skipped, err := readAppsToCheck(ctx, f, connection)
 	if err != nil {
 		return err
 	}
+
 	report := gateway.Check(apps, options, provider)
 	if f.OutputFormat == "json" {
 		err = report.WriteJSON(os.Stdout)
 	} else {
 		err = report.WriteText(os.Stdout)
 	}
-	if err == nil && report.HasProblems() {
+	if err != nil {
+		return err
+	}
+
+	if report.HasProblems() {
 		return exitWith(exitProblems, "some routes or labels do not work as written")
-	} else if err == nil && skipped > 0 {
+	}
+	if skipped > 0 {
 		return exitWith(exitProblems, "some definitions could not be checked")
 	}
-	return err
+	return nil
 }
 
 // readAppsToCheck reads the definitions in the files given as arguments. Without arguments, it reads the cluster's
@@ -119,23 +132,28 @@ func readAppsToCheck(ctx context.Context, f *flags.Values,
 		if err != nil {
 			return nil, 0, exitWith(exitFlag, "%w", err)
 		}
-		if apps, err = watch.List(ctx, api); err != nil {
+
+		apps, err = watch.List(ctx, api)
+		if err != nil {
 			return nil, 0, exitWith(exitStoreUnreachable, "%w; check --server or --marathon", err)
 		}
 		return apps, 0, nil
 	}
+
 	config := &definitions.Config{}
 	err = cli.ReadDefinitions(ctx, f.Operands(), func(file string, isPod bool, definition []byte) {
 		read := config.ImportApp
 		if isPod {
 			read = config.ImportPod
 		}
-		if imported, err := read(definition); err != nil {
+
+		imported, err := read(definition)
+		if err != nil {
 			skipped++
 			fmt.Fprintf(os.Stderr, "Skipped an invalid definition in %s: %v\n", file, err)
-		} else {
-			apps = append(apps, gateway.StateOf(imported.Spec))
+			return
 		}
+		apps = append(apps, gateway.StateOf(imported.Spec))
 	})
 	return apps, skipped, err
 }
@@ -147,11 +165,14 @@ func startDevGateway(ctx context.Context, f *flags.Values, l *server.Listeners, 
 	if f.Gateway.HTTP+f.Gateway.HTTPS+f.Gateway.DNS == "" && !f.Gateway.ServicePorts {
 		return func() {}, nil
 	}
-	if !f.HTTP.Plain || f.Access.CredentialsFile != "" && f.Access.Credentials == "" {
+
+	hasOnlyCredentialsFile := f.Access.CredentialsFile != "" && f.Access.Credentials == ""
+	if !f.HTTP.Plain || hasOnlyCredentialsFile {
 		o.Log.Info("the embedded gateway is off, because it cannot use --disable_http or --http_credentials_file; " +
 			"run stadion gateway separately")
 		return func() {}, nil
 	}
+
 	config, err := flags.DevGatewayConfig(f, "http://"+l.Addr().String())
 	if err != nil {
 		return nil, exitWith(exitFlag, "%w", err)
@@ -161,9 +182,15 @@ func startDevGateway(ctx context.Context, f *flags.Values, l *server.Listeners, 
 	if err != nil {
 		return nil, err
 	}
-	o.API.AppURL, o.API.GatewayPage = g.AppURL, g.StatusPage()
+
+	o.API.AppURL = g.AppURL
+	o.API.GatewayPage = g.StatusPage()
+
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { g.Run(ctx) })
-	return func() { cancel(); running.Wait() }, nil
+	return func() {
+		cancel()
+		running.Wait()
+	}, nil
 }

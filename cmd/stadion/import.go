@@ -25,12 +25,18 @@ func runImport(ctx context.Context, f *flags.Values) error {
 	if err := checkOutputFile(f); err != nil {
 		return err
 	}
+
 	master, err := masterAccess(f)
 	if err != nil {
 		return err
 	}
-	fetcher, err := importer.NewFetcher(importer.Options{From: f.Migration.URL, CAFile: f.Migration.CAFile,
-		TokenFile: f.Takeover.TokenFile, Mesos: master, Principal: master.Framework.Principal})
+	fetcher, err := importer.NewFetcher(importer.Options{
+		From:      f.Migration.URL,
+		CAFile:    f.Migration.CAFile,
+		TokenFile: f.Takeover.TokenFile,
+		Mesos:     master,
+		Principal: master.Framework.Principal,
+	})
 	if err != nil {
 		return exitWith(exitFlag, "invalid --from or --from_ca_file: %w", err)
 	}
@@ -38,10 +44,12 @@ func runImport(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return exitWith(exitStoreUnreachable, "%w", err)
 	}
-	st, report, err := importer.Build(src)
+
+	imported, report, err := importer.Build(src)
 	if err != nil {
 		return exitWith(exitFlag, "cannot import this Marathon: %w", err)
 	}
+
 	err = report.Err()
 	for _, line := range report.Extensions.Describe(false) {
 		err = errors.Join(err, errors.New(line))
@@ -50,15 +58,17 @@ func runImport(ctx context.Context, f *flags.Values) error {
 		return exitWith(exitFlag, "cannot import this Marathon without loss; fix these problems, or accept them with "+
 			"--force:\n%w", err)
 	}
+
 	if master.Framework.Principal == "" && report.Info.Principal != "" {
 		report.Warnings = append(report.Warnings, fmt.Sprintf("Marathon registered with the principal %s; start the server with "+
 			"--mesos_authentication_principal %[1]s, or Mesos rejects it", report.Info.Principal))
 	}
-	for spec := range st.SpecsBelow(core.Root) {
+	for spec := range imported.SpecsBelow(core.Root) {
 		if len(offers.SecretsOf(spec)) > 0 {
 			report.Unsupported.Add("", spec.SpecID(), "no new task starts until the servers find its secrets in --secrets_dir or Vault")
 		}
 	}
+
 	// The operator stops Marathon next, so this is the last chance to learn that the server cannot replace it.
 	if src.Mesos != nil {
 		master.Master = cmp.Or(master.Master, report.Info.MesosURL)
@@ -66,13 +76,15 @@ func runImport(ctx context.Context, f *flags.Values) error {
 			report.Warnings = append(report.Warnings, "a server with these settings could not subscribe to Mesos: "+err.Error())
 		}
 	}
-	s, err := takeover.NewImport(ctx, f.Migration.URL, src, st, report.Info)
+
+	s, err := takeover.NewImport(ctx, f.Migration.URL, src, imported, report.Info)
 	if err != nil {
 		return fmt.Errorf("write the state: %w", err)
 	}
 	if _, _, err := s.BackupFile(ctx, f.Operand()); err != nil {
 		return exitWith(exitStoreLost, "%w", err)
 	}
+
 	printImportReport(f.Operand(), report)
 	return nil
 }
@@ -83,6 +95,7 @@ func printImportReport(file string, report *importer.Report) {
 		report.Forgotten) {
 		fmt.Fprintln(os.Stderr, "warning:", w)
 	}
+
 	for _, item := range report.Items {
 		if item.Outcome != importer.Kept {
 			fmt.Fprintln(os.Stderr, "not taken over:", item)
@@ -90,6 +103,7 @@ func printImportReport(file string, report *importer.Report) {
 			fmt.Fprintln(os.Stderr, item)
 		}
 	}
+
 	fmt.Printf("%s: framework %s with %d groups, %d apps, %d pods, %d tasks, %d volumes; compatibility version %s\n",
 		file, report.Info.FrameworkID, report.CountKept(importer.KindGroup), report.CountKept(importer.KindApp),
 		report.CountKept(importer.KindPod), report.CountKept(importer.KindTask), report.CountKept(importer.KindVolume),

@@ -24,6 +24,7 @@ func newLogger(level string) (*zap.Logger, error) {
 			"invalid value %q of --logging_level: expected off, error, warn, info, debug, trace or all", level)
 	}
 	logLevel.SetLevel(l)
+
 	cfg := zap.NewProductionConfig()
 	cfg.Encoding = "console"
 	cfg.Level = logLevel

@@ -43,10 +43,12 @@ func main() {
 	if len(os.Args) > 1 && hiddenCommands[os.Args[1]] != nil {
 		os.Exit(hiddenCommands[os.Args[1]](os.Args[2:]))
 	}
+
 	envproxy.Exempt(installation.Layout{}.ServerHosts()...)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := commandFor(os.Args[1:]).ExecuteContext(withLocalCheck(ctx))
 	stop()
+
 	installation.RecordExit(err)
 	if e, ok := errors.AsType[*cli.Error](err); ok {
 		e.Print(os.Stderr)
@@ -63,8 +65,11 @@ func withLocalCheck(ctx context.Context) context.Context {
 	if err != nil || !machine.IsServer || os.Geteuid() != 0 {
 		return ctx
 	}
-	return cli.WithLocalCheck(ctx, cli.LocalCheck{Hosts: append([]string{machine.Host}, layout.ServerHosts()...),
-		Run: func() (types.Installation, types.Cluster) { return server.CheckLocally(ctx, layout, machine) }})
+
+	return cli.WithLocalCheck(ctx, cli.LocalCheck{
+		Hosts: append([]string{machine.Host}, layout.ServerHosts()...),
+		Run:   func() (types.Installation, types.Cluster) { return server.CheckLocally(ctx, layout, machine) },
+	})
 }
 
 // commandFor returns the command that executes the program's arguments.
@@ -102,11 +107,14 @@ func rootCommand() *cobra.Command {
 // newCommand returns a subcommand that parses the flags described by spec and then calls the run function.
 func newCommand(spec flags.Command, run runFunc) *cobra.Command {
 	name := spec.Name[strings.LastIndexByte(spec.Name, ' ')+1:]
-	return &cobra.Command{Use: strings.TrimSpace(name + " " + spec.Operand), Short: spec.Summary,
+	return &cobra.Command{
+		Use:                strings.TrimSpace(name + " " + spec.Operand),
+		Short:              spec.Summary,
 		DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, args []string) error {
 			return parseAndRun(c, spec, args, "", run)
-		}}
+		},
+	}
 }
 
 // newClientCommand is like newCommand, but for a command that talks to a server. The command also gets the same
@@ -131,6 +139,7 @@ func parseAndRun(c *cobra.Command, spec flags.Command, args []string, moreHelp s
 	if c.HasSubCommands() && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		return cli.UnknownCommand(c, args[0])
 	}
+
 	values, err := spec.Parse(args, os.Environ())
 	if all := errors.Is(err, flags.ErrHelpAll); all || errors.Is(err, flags.ErrHelp) {
 		width, _, _ := term.GetSize(int(os.Stdout.Fd())) // The width is 0 if the output is not a terminal.
@@ -140,6 +149,7 @@ func parseAndRun(c *cobra.Command, spec flags.Command, args []string, moreHelp s
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
+
 	cli.WarnAboutEnvironment(c.ErrOrStderr(), values.VariableWarning)
 	return run(c.Context(), values)
 }

@@ -30,10 +30,12 @@ func runMinimesos(ctx context.Context, f *flags.Values) error {
 	if f.Emulator.Dir == "" {
 		return exitWith(exitFlag, "flag --work_dir is required")
 	}
+
 	c, err := startMinimesos(minimesosOptions{Emulator: f.Emulator, log: log})
 	if err != nil {
 		return err
 	}
+
 	if f.IsSet("faults_port") {
 		addr, stop, err := serveFaults(f.Emulator.FaultsPort, c)
 		if err != nil {
@@ -42,6 +44,7 @@ func runMinimesos(ctx context.Context, f *flags.Values) error {
 		defer stop()
 		fmt.Printf("faults: http://%s\n", addr)
 	}
+
 	fmt.Printf("ready: http://%s\n", strings.Join(c.Masters(), ","))
 	<-ctx.Done()
 	return c.Close(false)
@@ -67,6 +70,7 @@ func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
 	if err != nil {
 		return nil, exitWith(exitFlag, "--work_dir: %w", err)
 	}
+
 	agents, err := agentConfigs(o, dir)
 	if err != nil {
 		return nil, err
@@ -75,23 +79,40 @@ func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the path of this executable: %w", err)
 	}
+
 	sugar := o.log.Named("minimesos").Sugar()
-	cfg := minimesos.Config{Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(o.Port)), Agents: agents, WorkDir: dir,
-		SecretsDir: o.SecretsDir, AbortsOnReusedTaskID: o.abortsOnReusedTaskID, AuthenticatesReads: o.AuthenticatesReads,
-		AllocationInterval: o.AllocationInterval, AgentPingTimeout: o.PingTimeout,
-		AgentReregisterSpread: o.ReregisterSpread, OfferTimeout: o.OfferTimeout,
-		Masters: o.Masters, HTTPCommandExecutor: o.HTTPExecutor, Helper: []string{self, shimCommand}, Log: sugar.Debugf}
-	if cfg.Credentials, err = readCredentials(o.CredentialsFile); err != nil {
+	cfg := minimesos.Config{
+		Addr:                  net.JoinHostPort("127.0.0.1", strconv.Itoa(o.Port)),
+		Agents:                agents,
+		WorkDir:               dir,
+		SecretsDir:            o.SecretsDir,
+		AbortsOnReusedTaskID:  o.abortsOnReusedTaskID,
+		AuthenticatesReads:    o.AuthenticatesReads,
+		AllocationInterval:    o.AllocationInterval,
+		AgentPingTimeout:      o.PingTimeout,
+		AgentReregisterSpread: o.ReregisterSpread,
+		OfferTimeout:          o.OfferTimeout,
+		Masters:               o.Masters,
+		HTTPCommandExecutor:   o.HTTPExecutor,
+		Helper:                []string{self, shimCommand},
+		Log:                   sugar.Debugf,
+	}
+
+	cfg.Credentials, err = readCredentials(o.CredentialsFile)
+	if err != nil {
 		return nil, err
 	}
-	if cfg.Domain, err = minimesos.ParseDomain(strings.ReplaceAll(o.Domain, "%d", "0")); err != nil {
+	cfg.Domain, err = minimesos.ParseDomain(strings.ReplaceAll(o.Domain, "%d", "0"))
+	if err != nil {
 		return nil, exitWith(exitFlag, "invalid value of --domain: %w", err)
 	}
 	if o.IsSimulated {
-		if cfg.Simulated, err = parseSimulation(o.Simulation); err != nil {
+		cfg.Simulated, err = parseSimulation(o.Simulation)
+		if err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --simulation: %w", err)
 		}
 	}
+
 	c, err := minimesos.Start(cfg)
 	if err != nil {
 		return nil, exitWith(exitBind, "start minimesos: %w", err)
@@ -103,9 +124,15 @@ func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
 // delay and no failures.
 func parseSimulation(pairs string) (*minimesos.Simulation, error) {
 	s := &minimesos.Simulation{}
-	durations := map[string]*time.Duration{"start": &s.StartDelay, "run": &s.RunDelay, "health": &s.HealthDelay,
-		"kill": &s.KillDelay, "duration": &s.TaskDuration}
+	durations := map[string]*time.Duration{
+		"start":    &s.StartDelay,
+		"run":      &s.RunDelay,
+		"health":   &s.HealthDelay,
+		"kill":     &s.KillDelay,
+		"duration": &s.TaskDuration,
+	}
 	rates := map[string]*float64{"launch_failures": &s.LaunchFailures, "task_failures": &s.TaskFailures}
+
 	for _, pair := range strings.FieldsFunc(pairs, func(r rune) bool { return r == ',' }) {
 		key, value, _ := strings.Cut(pair, "=")
 		var err error
@@ -143,15 +170,24 @@ func agentConfigs(o minimesosOptions, dir string) ([]minimesos.AgentConfig, erro
 		if err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --domain: %w", err)
 		}
-		configs = append(configs, minimesos.AgentConfig{Domain: domain, Hostname: "127.0.0.1", IP: "127.0.0.1", Resources: res,
-			Attributes: attrs})
+
+		configs = append(configs, minimesos.AgentConfig{
+			Domain:     domain,
+			Hostname:   "127.0.0.1",
+			IP:         "127.0.0.1",
+			Resources:  res,
+			Attributes: attrs,
+		})
 	}
-	if len(configs) > 1 { // give each agent its own loopback address, so that hostname constraints work
+
+	// Give each agent its own loopback address, so that hostname constraints work.
+	if len(configs) > 1 {
 		for n := range configs {
 			configs[n].Hostname = fmt.Sprintf("127.0.%d.%d", n/250, n%250+1)
 			configs[n].IP = configs[n].Hostname
 		}
 	}
+
 	// Apply --agent_hostname only to the host name. The IP stays a loopback address, because the agents' API has no
 	// authentication.
 	for n := range configs {
@@ -175,10 +211,12 @@ func shareOfMachine(dir string, n, agents int) string {
 	if syscall.Statfs(dir, &fs) == nil {
 		disk = fs.Blocks * uint64(fs.Bsize) >> 20
 	}
+
 	mem := cmp.Or(totalMemoryMiB(), 4096)
 	if mem > 2*reservedMemoryMiB {
 		mem -= reservedMemoryMiB
 	}
+
 	ports := max((lastHostPort-firstHostPort+1)/agents, minPortsPerAgent)
 	first := firstHostPort + n%((math.MaxUint16+1-firstHostPort)/ports)*ports
 	cpus := math.Floor(float64(runtime.NumCPU())/float64(agents)*1000) / 1000

@@ -44,49 +44,64 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 	o.LogLevel = logLevel
 	o.Metrics = metricsOptions(f)
 	o.Manual = manual.New(manualFiles, version.String())
+
 	serverCert, _ := certFiles(f)
 	if serverCert == "" && f.HTTP.ClientCAs != "" {
 		return o, exitWith(exitFlag, "--ssl_client_ca_file requires --ssl_cert_file, "+
 			"because client certificates need TLS")
 	}
 	o.Certificates = []string{serverCert, f.HTTP.LeaderCAs, f.EtcdTLS.Cert, f.EtcdTLS.CA}
+
 	if err := completeNotifications(f, &o); err != nil {
 		return o, err
 	}
+
 	var err error
-	if o.Access, err = accessOptions(f); err != nil {
+	o.Access, err = accessOptions(f)
+	if err != nil {
 		return o, err
 	}
-	if o.Store, err = storeOptions(f); err != nil {
+	o.Store, err = storeOptions(f)
+	if err != nil {
 		return o, err
 	}
-	if o.Hostname, err = hostname(f); err != nil {
+	o.Hostname, err = hostname(f)
+	if err != nil {
 		return o, err
 	}
-	if o.Secrets, err = secretOptions(f, log); err != nil {
+	o.Secrets, err = secretOptions(f, log)
+	if err != nil {
 		return o, err
 	}
-	if o.Machine, err = machineConfig(f); err != nil {
+	o.Machine, err = machineConfig(f)
+	if err != nil {
 		return o, err
 	}
+
 	// The Kubernetes engine and the checks before a move share these patches, so that both see the file's current
 	// contents after a reload.
 	patches := &translate.PodPatches{}
-	if o.Engines, err = enabledEngines(f, o.Hostname, &o.Machine, patches); err != nil {
+	o.Engines, err = enabledEngines(f, o.Hostname, &o.Machine, patches)
+	if err != nil {
 		return o, err
 	}
+
 	o.RecoversFramework = f.Mesos.Recover
-	if o.Takeover, err = takeoverOptions(f, o.Hostname); err != nil {
+	o.Takeover, err = takeoverOptions(f, o.Hostname)
+	if err != nil {
 		return o, err
 	}
-	if err = chooseEngines(f, &o.Machine.Offers, o.Engines); err != nil {
+	if err := chooseEngines(f, &o.Machine.Offers, o.Engines); err != nil {
 		return o, err
 	}
 	o.Takeover.Launch = launchSettings(f, o.Machine.Offers, o.Secrets)
 	o.IsDefaultEngineSet = isDefaultEngineSet(f)
-	if o.Capacity, err = server.ReadCapacityFile(f.CapacityFile, &o.Machine.Offers); err != nil {
+
+	o.Capacity, err = server.ReadCapacityFile(f.CapacityFile, &o.Machine.Offers)
+	if err != nil {
 		return o, err
 	}
+
 	o.API = apiConfig(f, o.Machine)
 	o.API.DryRunFuncs = make(map[core.Engine]func(context.Context, core.RunSpec) error)
 	for _, e := range o.Engines {
@@ -94,6 +109,7 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 			o.API.DryRunFuncs[e.Name] = e.DryRun
 		}
 	}
+
 	o.API.Move, err = moveConfig(f, patches)
 	return o, err
 }
@@ -113,6 +129,7 @@ func completeNotifications(f *flags.Values, o *server.Options) error {
 	if _, err := mail.ParseAddress(n.MailFrom); err != nil && n.MailServer != "" {
 		return exitWith(exitFlag, "--mail_server requires a valid email address in --mail_from")
 	}
+
 	o.Alerts.HasMailServer = n.MailServer != ""
 	o.Alerts.SlackURL = cmp.Or(n.SlackURL, n.MattermostURL)
 	o.Alerts.LinkURL = externalURL(f, "")
@@ -140,9 +157,11 @@ func certFiles(f *flags.Values) (cert, key string) {
 func accessOptions(f *flags.Values) (server.Access, error) {
 	a := f.Access
 	var err error
-	if a.SSO, err = ssoOptions(f); err != nil {
+	a.SSO, err = ssoOptions(f)
+	if err != nil {
 		return a, err
 	}
+
 	noUsers := a.Credentials == "" && a.CredentialsFile == "" && a.SSO == nil
 	if noUsers && a.PermissionsFile != "" {
 		return a, exitWith(exitFlag, "--http_permissions_file requires "+
@@ -169,17 +188,22 @@ func storeOptions(f *flags.Values) (server.Store, error) {
 			o.Prefix = path.Clean("/" + rest)
 		}
 	}
+
 	if !strings.HasPrefix(o.Prefix, "/") {
 		return o, exitWith(exitFlag, "invalid value %q of --etcd_prefix: expected an absolute path", o.Prefix)
 	}
+
 	var err error
-	if o.Etcd.Password, err = readSecretFile("etcd_password_file", f.EtcdPasswordFile); err != nil {
+	o.Etcd.Password, err = readSecretFile("etcd_password_file", f.EtcdPasswordFile)
+	if err != nil {
 		return o, err
 	}
 	if (o.Etcd.Username == "") != (o.Etcd.Password == "") {
 		return o, exitWith(exitFlag, "--etcd_username and --etcd_password_file must be set together")
 	}
-	if o.Etcd.TLS, err = f.EtcdTLS.Config(); err != nil {
+
+	o.Etcd.TLS, err = f.EtcdTLS.Config()
+	if err != nil {
 		return o, exitWith(exitFlag, "configure TLS for etcd: %w", err)
 	}
 	return o, nil
@@ -203,16 +227,20 @@ func machineConfig(f *flags.Values) (machine.Config, error) {
 		return c, exitWith(exitFlag, "invalid range of service ports: --local_port_min %d, --local_port_max %d",
 			c.Plan.PortMin, c.Plan.PortMax)
 	}
+
 	var err error
-	if c.Offers.ShortWorkAgents, err = offers.ParseShortWorkAgents(f.ShortWorkAgents); err != nil {
+	c.Offers.ShortWorkAgents, err = offers.ParseShortWorkAgents(f.ShortWorkAgents)
+	if err != nil {
 		return c, exitWith(exitFlag, "invalid value of --short_work_agents: %w", err)
 	}
 	if err := c.InitialCompatVersion.UnmarshalText([]byte(f.InitialCompatVersion)); err != nil {
 		return c, exitWith(exitFlag, "invalid --initial_compat_version: %v", err)
 	}
-	if c.Offers.Secrets, err = secretPolicy(f); err != nil {
+	c.Offers.Secrets, err = secretPolicy(f)
+	if err != nil {
 		return c, err
 	}
+
 	c.Features = map[string]bool{}
 	for _, feature := range f.Features {
 		if feature == maintenanceFeature {
@@ -227,6 +255,7 @@ func machineConfig(f *flags.Values) (machine.Config, error) {
 	if c.Offers.Secrets != nil {
 		c.Features["secrets"] = true
 	}
+
 	if c.Offers.GPUBehavior == "undefined" { // This was the default before Marathon 1.8.
 		c.Offers.GPUBehavior = "unrestricted"
 	}
@@ -234,6 +263,7 @@ func machineConfig(f *flags.Values) (machine.Config, error) {
 	c.Offers.AcceptedRolesDefault = acceptedRolesDefault(f)
 	c.Offers.MaxInstancesPerOffer = max(c.Offers.MaxInstancesPerOffer, 1)
 	c.Plan.NewGroupEnforceRole = f.NewGroupEnforceRole == "top"
+
 	c.MaxRows = max(min(store.NestedOps(f.Store.MaxTxnOps), maxBatchRows)-reservedTxnOps, 1)
 	c.MaxKillsInFlight = max(c.MaxKillsInFlight, 1)
 	if f.Kubeconfig != "" {
@@ -261,6 +291,7 @@ func readCertificates(file string) string {
 		if block.Type != "CERTIFICATE" {
 			continue
 		}
+
 		encoded := pem.EncodeToMemory(block)
 		if len(certificates)+len(encoded) > maxTaskCABytes {
 			return string(certificates)
@@ -277,10 +308,12 @@ func apiConfig(f *flags.Values, m machine.Config) handlers.Config {
 	c.Definitions.Features = m.Features
 	c.Definitions.NewGroupEnforceRole = m.Plan.NewGroupEnforceRole
 	c.Definitions.Engines = m.Offers.EngineNames()
+
 	c.Plan = m.Plan
 	c.Offers = m.Offers
 	c.Engine = m.Offers.Engines[0].Name
 	c.OrphanRetention = time.Duration(m.OrphanRetentionMs) * time.Millisecond
+
 	c.HTTPPort = f.HTTP.Port
 	c.HTTPSPort = f.HTTP.TLSPort
 	c.Chronos.User = mesosUser(f)
@@ -288,6 +321,7 @@ func apiConfig(f *flags.Values, m machine.Config) handlers.Config {
 	c.BuildRef = version.String()
 	c.Flags = f.WithoutSecrets()
 	c.MesosUser = mesosUser(f)
+
 	// Clients read the features from /v2/info, so it must also list the feature that a provider of secrets implies.
 	if m.Features["secrets"] && !slices.Contains(f.Features, "secrets") {
 		c.Flags["enable_features"] = strings.Join(append(slices.Clone(f.Features), "secrets"), ",")
@@ -302,6 +336,7 @@ func metricsOptions(f *flags.Values) server.Metrics {
 	if f.ResetsHistograms {
 		m.ResetInterval = max(f.Metrics.ResetInterval, time.Second)
 	}
+
 	for name, t := range map[string]flags.MetricsTarget{"StatsD": f.StatsD, "DataDog": f.Datadog} {
 		if !t.IsEnabled {
 			continue

@@ -47,11 +47,19 @@ func withRecoverAliases(args []string) []string {
 
 // runRecover implements stadion recover. It writes to a working etcd, and otherwise builds a new one on this machine.
 func runRecover(ctx context.Context, f *flags.Values) error {
-	r := setup.Recovery{Backup: f.Operand(), KeyFile: f.Setup.BackupKeyFile, HasNewKeys: f.Setup.HasNewKeys, IsDryRun: f.IsDryRun,
-		IsForced: f.Force, Confirm: confirmRecovery(ctx, f, true)}
+	r := setup.Recovery{
+		Backup:     f.Operand(),
+		KeyFile:    f.Setup.BackupKeyFile,
+		HasNewKeys: f.Setup.HasNewKeys,
+		IsDryRun:   f.IsDryRun,
+		IsForced:   f.Force,
+		Confirm:    confirmRecovery(ctx, f, true),
+	}
+
 	host, err := installation.Layout{}.Machine()
 	// With these flags, the command sets up the machine. Like "stadion setup", it can then be repeated without any effect.
 	hasSetupFlags := r.KeyFile != "" || r.HasNewKeys || f.Setup.HasGateway
+
 	switch {
 	case f.IsSet("etcd_endpoints") && hasSetupFlags:
 		return exitWith(exitFlag, "--backup_key, --new_keys and --gateway apply only to an empty machine; omit them here")
@@ -68,6 +76,7 @@ func runRecover(ctx context.Context, f *flags.Values) error {
 	case f.IsSet("takeover_from"):
 		return exitWith(exitFlag, "--takeover_from cannot be used with a backup")
 	}
+
 	r.Confirm = confirmRecovery(ctx, f, false)
 	o := setupOptions(f)
 	o.Restore = &r
@@ -77,9 +86,13 @@ func runRecover(ctx context.Context, f *flags.Values) error {
 // confirmRecovery returns a function that prompts the operator, or nil if no confirmation is needed. A script has to confirm
 // only a recovery that replaces data.
 func confirmRecovery(ctx context.Context, f *flags.Values, replacesData bool) func() error {
-	if f.IsConfirmed || !replacesData && !term.IsTerminal(int(os.Stdin.Fd())) {
+	if f.IsConfirmed {
 		return nil
 	}
+	if !replacesData && !term.IsTerminal(int(os.Stdin.Fd())) {
+		return nil
+	}
+
 	return func() error {
 		fmt.Print("\nThis data will take control of the tasks, even if the old servers return.\nType \"recover\" to continue: ")
 		answer, err := readInputLine(ctx, false)
@@ -95,47 +108,56 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 	var archive *store.Archive
 	if f.Operand() != "" {
 		archive, err = store.ReadBackupFile(f.Operand())
+		if err != nil {
+			return exitWith(exitFlag, "%w", err)
+		}
 	}
-	if err == nil {
-		err = useMachineSettings(f, flags.Recover) // This gives up root, so the backup is read first.
-	}
-	if err != nil {
+
+	// This gives up root, so the backup is read first.
+	if err := useMachineSettings(f, flags.Recover); err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
+
 	o, client, err := dialStore(ctx, f)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+
 	s := store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix})
 	archive, hasData, err := previewStoreRecovery(ctx, s, archive)
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
+
 	// A server that starts after the check loses its leadership. It would otherwise block the command.
 	elector := election.New(client, election.Options{Prefix: o.Prefix, TTL: o.LeaseTTL, Exclusive: true})
 	r := setup.Recovery{IsDryRun: f.IsDryRun, Confirm: confirmRecovery(ctx, f, hasData)}
 	err = r.Approve(os.Stdout, func() error {
-		err := awaitServersStopped(ctx, elector, o.LeaseTTL)
-		if err == nil {
-			archive.EngineCheck, err = checkEngines(ctx, f, archive, f.Force)
+		if err := awaitServersStopped(ctx, elector, o.LeaseTTL); err != nil {
+			return err
 		}
+		check, err := checkEngines(ctx, f, archive, f.Force)
+		archive.EngineCheck = check
 		return err
 	})
 	if err != nil || r.IsDryRun {
 		return withSetupExitCode(err)
 	}
+
 	before, _ := s.Generation(ctx) // It only selects the last message.
 	lease, err := elector.Campaign(ctx, "recovery")
 	if err != nil {
 		return exitWith(exitStoreLost, "acquire leadership: %w", err)
 	}
+
 	s = store.New(client, store.Fence{Key: lease.Key, Rev: lease.Rev}, store.Options{Prefix: o.Prefix, MaxTxnOps: o.MaxTxnOps})
 	kept, err := s.Restore(ctx, archive)
 	_ = lease.Resign(context.WithoutCancel(ctx)) // If this fails, the lease expires by itself.
 	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)
 	}
+
 	if kept > 0 {
 		fmt.Printf("The recovery kept %d volumes that the backup lacks. See \"stadion volume list\".\n", kept)
 	}
@@ -152,6 +174,7 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 func previewStoreRecovery(ctx context.Context, s *store.Store, backup *store.Archive) (_ *store.Archive, hasData bool, _ error) {
 	current, err := s.Archive(ctx)
 	hasData = err != nil || current.Len() > 0
+
 	if backup == nil {
 		if !hasData {
 			err = errors.New("etcd has no data; name a backup, or check --etcd_prefix")
@@ -159,6 +182,7 @@ func previewStoreRecovery(ctx context.Context, s *store.Store, backup *store.Arc
 		fmt.Println("The data in etcd is selected. Changes in any other installation will be lost.")
 		return current, hasData, err
 	}
+
 	if err == nil {
 		backup.WithTokens = !current.HasTokens() // Otherwise, revoked tokens would work again.
 		err = setup.PrintPreview(ctx, os.Stdout, current, backup)
@@ -189,14 +213,16 @@ func runCheckEngines(ctx context.Context) error {
 // checkEngines returns an error if a scheduler controls the tasks in an archive or, unless isForced is set, if an engine cannot
 // rule that out. The result is nil if the flags name no engine. It changes nothing and takes up to 35 seconds.
 func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, isForced bool) (*fence.Check, error) {
-	st, unreadable, err := archive.Load(ctx)
+	restored, unreadable, err := archive.Load(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, row := range unreadable {
 		fmt.Printf("Warning: the servers will skip the unreadable row %s: %v\n", row.Key, row.Err)
 	}
-	fmt.Printf("The selected data can be loaded. Apps and pods: %d. Jobs: %d.\n", st.SpecCount(), st.JobTotals().Jobs)
+	fmt.Printf("The selected data can be loaded. Apps and pods: %d. Jobs: %d.\n", restored.SpecCount(), restored.JobTotals().Jobs)
+
 	engines, err := enabledEngines(f, f.Hostname, &machine.Config{}, &translate.PodPatches{})
 	if err != nil {
 		return nil, err
@@ -205,21 +231,23 @@ func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, 
 		fmt.Println("Without --master or --kubeconfig, the first server checks that no other scheduler is running.")
 		return nil, nil
 	}
-	err = printNewerTasks(ctx, f, &st.View)
-	if err != nil {
+
+	if err := printNewerTasks(ctx, f, &restored.View); err != nil {
 		fmt.Printf("Warning: cannot compare the data with the tasks on Mesos: %v\n", err)
 	}
+
 	fmt.Println("Checking that no other server controls the tasks. This can take half a minute.")
 	generations := make([]uint64, len(engines))
 	checks, ctx := errgroup.WithContext(ctx)
 	for n, e := range engines {
 		checks.Go(func() error {
-			h, err := fence.CheckVacant(ctx, e.HolderReader(st.Connection(e.Name).FrameworkID))
+			h, err := fence.CheckVacant(ctx, e.HolderReader(restored.Connection(e.Name).FrameworkID))
 			generations[n] = h.Generation
 			if err == nil && h.Presence == fence.Unknown {
 				err = errors.New("the master does not show the framework, because it is new, has just restarted or has an ACL " +
 					"(after a restart, wait until its agents have registered)")
 			}
+
 			switch {
 			case errors.Is(err, fence.ErrOccupied):
 				return fmt.Errorf("%w; the cluster is not lost, so repair the connection to it, or stop all its servers first", err)
@@ -230,6 +258,7 @@ func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, 
 			return nil
 		})
 	}
+
 	err = checks.Wait()
 	return &fence.Check{Generation: slices.Max(generations)}, err
 }
@@ -241,21 +270,25 @@ func printNewerTasks(ctx context.Context, f *flags.Values, restored *state.View)
 	if f.Mesos.Master == "" || framework == "" {
 		return nil
 	}
+
 	master, err := masterAccess(f)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	newer, err := mesos.ActiveTasks(ctx, master, framework)
 	if err != nil {
 		return err
 	}
+
 	for i := range restored.Instances() {
 		for _, task := range i.Tasks {
 			delete(newer, task.ID)
 		}
 	}
+
 	if len(newer) > 0 {
 		fmt.Println("These tasks on Mesos are newer than the selected data. They keep running, but their definitions may be lost:")
 	}

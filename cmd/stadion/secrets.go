@@ -27,9 +27,11 @@ func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
 	if len(p.Providers) == 0 && p.Default == "" {
 		return nil, nil
 	}
+
 	if f.Kubeconfig != "" {
 		p.Providers = append(p.Providers, offers.ProviderKubernetes)
 	}
+
 	if p.Default != "" && !slices.Contains(p.Providers, p.Default) {
 		return nil, exitWith(exitFlag, "invalid value %q of --secrets_provider: expected file (with --secrets_dir), "+
 			"vault (with --vault_path) or kubernetes (with --kubeconfig)", p.Default)
@@ -45,6 +47,7 @@ func secretOptions(f *flags.Values, log *zap.Logger) (server.Secrets, error) {
 			return o, exitWith(exitFlag, "invalid value %q of --secrets_dir: expected an existing directory", o.Dir)
 		}
 	}
+
 	vault := f.Vault
 	vault.Log = log
 	logins := slices.DeleteFunc([]string{vault.TokenFile, vault.RoleIDFile}, func(value string) bool { return value == "" })
@@ -59,8 +62,10 @@ func secretOptions(f *flags.Values, log *zap.Logger) (server.Secrets, error) {
 		return o, exitWith(exitFlag, "--vault_path requires exactly one of --vault_token_file and --vault_role_id_file; "+
 			"the variable VAULT_TOKEN is not used")
 	}
+
 	var err error
-	if o.Vault, err = secrets.NewVault(vault); err != nil {
+	o.Vault, err = secrets.NewVault(vault)
+	if err != nil {
 		return o, exitWith(exitFlag, "configure Vault: %w", err)
 	}
 	return o, nil

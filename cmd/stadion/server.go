@@ -13,6 +13,7 @@ func runServer(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return err
 	}
+
 	if f.Mesos.Master == "" && f.Kubeconfig == "" {
 		return exitWith(exitFlag, "flag --master is required for Mesos, or --kubeconfig for Kubernetes")
 	}
@@ -22,6 +23,7 @@ func runServer(ctx context.Context, f *flags.Values) error {
 		}
 		return exitWith(exitFlag, "flag --etcd_endpoints is required, because Stadion stores its state in etcd")
 	}
+
 	o, err := serverOptions(f, log)
 	if err != nil {
 		return err

@@ -35,6 +35,7 @@ func unreportedFlagsNote(marathonVersion string) string {
 	if version.AtLeast(core.Compat1_5) {
 		names = append(names, "--gpu_scheduling_behavior", "--draining_seconds", "--max_running_deployments")
 	}
+
 	return fmt.Sprintf("Does Marathon run with %s or --kill_chunk_size? Marathon %s does not report these flags, so look at its "+
 		"command line, its environment and /etc/marathon/conf, and add those that it has. Otherwise, tasks may move to reserved agents.",
 		strings.Join(names, ", "), marathonVersion)
@@ -61,9 +62,11 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 	if err := json.Unmarshal(r.Info.Raw, &info); err != nil {
 		return nil, fmt.Errorf("decode Marathon's /v2/info: %w", err)
 	}
+
 	c := &serverCommand{etcdEndpoints: rehearsal.Migration.EtcdEndpoints}
 	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.Migration.URL))
 	c.add("ssl_ca_file", rehearsal.Migration.CAFile)
+
 	given := rehearsal.Given()
 	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
 	features := strings.Split(formatFlagValue(info.Marathon["features"]), ",")
@@ -87,16 +90,19 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 				value = "unrestricted" // the default of these releases
 			}
 		}
+
 		if override, isGiven := given[name]; isGiven && name != "master" {
 			value = override
 		}
 		c.add(name, value)
 	}
+
 	if p := r.Identity.Principal; p != nil {
 		c.add("mesos_authentication_principal", *p)
 	}
 	c.add("mesos_authentication", strconv.FormatBool(rehearsal.MesosAuth.IsEnabled))
 	c.add("mesos_authentication_secret_file", rehearsal.MesosAuth.SecretFile)
+
 	c.inherited = len(c.flags)
 	c.addGiven(given)
 	c.addNotes(r, rehearsal)
@@ -109,11 +115,13 @@ func (c *serverCommand) addGiven(given map[string]string) {
 		flag, isServerFlag := flags.Server.Lookup(name)
 		isHandled := slices.Contains(inheritedFlags, name) || slices.Contains(c.args(), "--"+name) ||
 			slices.Contains([]string{"zk", "etcd_endpoints", "hostname", "mesos_authentication_secret"}, name)
-		switch {
-		case !isServerFlag || isHandled || flag.Support == flags.NoEffect:
-		case flag.IsSecret:
+		if !isServerFlag || isHandled || flag.Support == flags.NoEffect {
+			continue
+		}
+
+		if flag.IsSecret {
 			c.notes = append(c.notes, "Add --"+name+", whose value is not printed.")
-		default:
+		} else {
 			c.add(name, given[name])
 		}
 	}
@@ -139,8 +147,11 @@ func formatFlagValue(v any) string {
 // add appends a flag unless its value is empty or the default.
 func (c *serverCommand) add(name, value string) {
 	flag, _ := flags.Server.Lookup(name)
+	if value == "" || value == flag.Default {
+		return
+	}
+
 	switch {
-	case value == "" || value == flag.Default:
 	case flag.Kind != flags.KindBool:
 		c.flags = append(c.flags, []string{"--" + name, value})
 	case value == "true":
@@ -165,6 +176,7 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 			c.notes = append(c.notes, text)
 		}
 	}
+
 	note(c.etcdEndpoints == "", "Set ETCD_ENDPOINTS to the URLs of your etcd.")
 	hasToken := rehearsal.Takeover.TokenFile != ""
 	note(hasToken, tokenNote)
@@ -178,6 +190,7 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 		"--mesos_authentication_principal.")
 	note(rehearsal.IsSet("mesos_authentication_secret"), "Add the Mesos secret with --mesos_authentication_secret_file.")
 	note(os.Getenv("LIBPROCESS_SSL_ENABLED") != "", "Give the servers the same LIBPROCESS_SSL_* variables as this command.")
+
 	c.notes = append(c.notes, rehearsal.Warnings()...)
 	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
 	note(version.AtLeast(core.Compat1_5), "Stadion writes backups only to file: locations. If --backup_location or a backup job "+
@@ -193,6 +206,7 @@ func (c *serverCommand) print(out io.Writer) {
 	if c.etcdEndpoints != "" {
 		endpoints = takeover.ShellQuote(c.etcdEndpoints)
 	}
+
 	fmt.Fprint(out, "To take over, run this command on each Stadion host:\n\n  stadion server \\\n")
 	for _, flag := range c.flags {
 		fmt.Fprint(out, "   ")
@@ -202,6 +216,7 @@ func (c *serverCommand) print(out io.Writer) {
 		fmt.Fprint(out, " \\\n")
 	}
 	fmt.Fprintf(out, "    --etcd_endpoints %s \\\n    --hostname \"$(hostname -f)\"\n\n", endpoints)
+
 	for _, note := range c.notes {
 		fmt.Fprintln(out, "Note:", note)
 	}

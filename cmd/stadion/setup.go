@@ -52,11 +52,18 @@ func setupOptions(f *flags.Values) setup.Options {
 		_, isServerFlag := flags.Server.Lookup(name)
 		return !isServerFlag
 	})
-	o := setup.Options{Token: f.Setup.JoinToken, HasGateway: f.Setup.HasGateway,
-		IsGatewayOnly: f.Setup.IsGatewayOnly, IsDryRun: f.IsDryRun, ServerFlags: serverFlags, Out: os.Stdout,
-		Version: version.String(), Inspect: func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) }}
-	o.Rehearse = rehearseOnJoin
-	return o
+
+	return setup.Options{
+		Token:         f.Setup.JoinToken,
+		HasGateway:    f.Setup.HasGateway,
+		IsGatewayOnly: f.Setup.IsGatewayOnly,
+		IsDryRun:      f.IsDryRun,
+		ServerFlags:   serverFlags,
+		Out:           os.Stdout,
+		Version:       version.String(),
+		Inspect:       func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) },
+		Rehearse:      rehearseOnJoin,
+	}
 }
 
 // inspectEngines checks the flags of a new cluster as its servers will, and checks that the engines respond. For a takeover,
@@ -70,25 +77,32 @@ func inspectEngines(ctx context.Context, f *flags.Values) (*setup.Marathon, erro
 			return nil, err
 		}
 	}
+
 	if f.Mesos.Master == "" && f.Kubeconfig == "" {
 		return nil, exitWith(exitFlag, "the first machine of a cluster requires --master for Mesos, --kubeconfig for Kubernetes, "+
 			"or --takeover_from to replace a Marathon; to add this machine to a cluster, use --join")
 	}
+
 	// The servers will have users even if the flags name none.
 	f.Access.CredentialsFile = installation.UsersFile
-	_, err := serverOptions(f, zap.NewNop())
-	if err == nil && f.Kubeconfig != "" {
-		err = inspectKubernetes(ctx, f)
-	}
-	if err != nil || f.Mesos.Master == "" {
+	if _, err := serverOptions(f, zap.NewNop()); err != nil {
 		return marathon, err
 	}
+
+	if f.Kubeconfig != "" {
+		if err := inspectKubernetes(ctx, f); err != nil {
+			return marathon, err
+		}
+	}
+	if f.Mesos.Master == "" {
+		return marathon, nil
+	}
+
 	master, err := masterAccess(f)
 	if err != nil {
 		return nil, err
 	}
-	_, err = mesos.CheckMaster(ctx, master)
-	if err != nil {
+	if _, err := mesos.CheckMaster(ctx, master); err != nil {
 		return nil, fmt.Errorf("%w; check --master", err)
 	}
 	return marathon, nil
@@ -101,6 +115,7 @@ func inspectKubernetes(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return err
 	}
+
 	hasPods, err := config.HasManagedPods(ctx)
 	if err != nil {
 		return fmt.Errorf("%w; check --kubeconfig and the permissions of its user", err)
@@ -117,14 +132,15 @@ func rehearseServer(ctx context.Context, f *flags.Values, out io.Writer) (*takeo
 	given := f.Given()
 	given["from"] = f.Takeover.URL
 	given["from_ca_file"] = f.HTTP.LeaderCAs
+
 	rehearsalFlags, err := flags.Rehearse.Parse(nil, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	err = setKnownFlags(rehearsalFlags, flags.Rehearse, given)
-	if err != nil {
+	if err := setKnownFlags(rehearsalFlags, flags.Rehearse, given); err != nil {
 		return nil, nil, err
 	}
+
 	return rehearse(ctx, rehearsalFlags, out)
 }
 
@@ -137,12 +153,13 @@ func rehearseOnJoin(ctx context.Context, settings installation.Environment) erro
 			err = errors.Join(err, os.Setenv(key, value))
 		}
 	}
-	if err == nil {
-		_, err = secretOptions(f, zap.NewNop())
-	}
 	if err != nil {
 		return err
 	}
+	if _, err := secretOptions(f, zap.NewNop()); err != nil {
+		return err
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, joinRehearsalTimeout)
 	defer cancel()
 	r, _, err := rehearseServer(ctx, f, io.Discard)
@@ -163,20 +180,23 @@ func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, err
 	if err != nil {
 		return nil, err
 	}
-	err = checkRehearsal(r)
-	if err != nil {
+
+	if err := checkRehearsal(r); err != nil {
 		return nil, err
 	}
+
 	inherited, err := flags.Server.Parse(command.args(), nil)
 	if err != nil {
 		return nil, err
 	}
+
 	notes := append(f.Warnings(), unreportedFlagsNote(r.Info.Version),
 		"After setup, add flags to "+installation.SettingsFile+" as MARATHON_<NAME>=value.")
 	if f.Takeover.TokenFile != "" {
 		notes = append(notes, tokenNote)
 	}
 	fmt.Printf("The rehearsal found no problems.\n%s\n\n", strings.Join(notes, "\n"))
+
 	marathon := &setup.Marathon{Flags: inherited.Given(), RequiresPassword: r.RequiresPassword, ForwardsHTTPS: r.ForwardsHTTPS}
 	return marathon, f.SetDefaults(marathon.Flags)
 }
@@ -199,14 +219,15 @@ func useMachineSettings(f *flags.Values, command flags.Command) error {
 	if f.IsSet("etcd_endpoints") || !layout.Has(installation.CAFile) {
 		return nil
 	}
+
 	settings, err := layout.ServerSettings()
 	if err != nil {
 		return exitWith(exitFlag, "read the settings of this machine: %w; run this command with sudo", err)
 	}
-	err = installation.BecomeServerUser()
-	if err != nil {
+	if err := installation.BecomeServerUser(); err != nil {
 		return err
 	}
+
 	values := map[string]string{"to": settings.Flag("takeover_from"), "to_ca_file": settings.Flag("ssl_ca_file")}
 	for key, value := range settings {
 		name, isFlag := strings.CutPrefix(key, "MARATHON_")

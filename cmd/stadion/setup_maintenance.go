@@ -25,11 +25,13 @@ func setupCommand() *cobra.Command {
 	parent.RunE = func(c *cobra.Command, args []string) error {
 		return parseAndRun(c, flags.Setup, args, help, requireLinux(runtime.GOOS, runSetup))
 	}
+
 	m := setup.Maintenance{Out: os.Stdout}
 	add := func(spec flags.Command, run runFunc) {
 		help += fmt.Sprintf("  %-9s%s\n", strings.TrimPrefix(spec.Name, "setup "), spec.Summary)
 		parent.AddCommand(newCommand(spec, func(ctx context.Context, f *flags.Values) error { return withSetupExitCode(run(ctx, f)) }))
 	}
+
 	add(flags.SetupRemove, func(ctx context.Context, f *flags.Values) error { return m.Remove(ctx, f.Operand(), false) })
 	add(flags.SetupReplace, func(ctx context.Context, f *flags.Values) error { return m.Remove(ctx, f.Operand(), true) })
 	add(flags.SetupUser, func(ctx context.Context, f *flags.Values) error {
@@ -46,6 +48,7 @@ func readSecretValue(ctx context.Context) ([]byte, error) {
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
 		return io.ReadAll(io.LimitReader(os.Stdin, installation.MaxSecretBytes+1))
 	}
+
 	fmt.Fprint(os.Stderr, "Value: ")
 	line, err := readInputLine(ctx, true)
 	return []byte(line), err
@@ -58,6 +61,7 @@ func readNewPassword(ctx context.Context) (string, error) {
 	if isTerminal {
 		prompts = []string{"New password: ", "Repeat the password: "}
 	}
+
 	var password string
 	for n, prompt := range prompts {
 		fmt.Fprint(os.Stderr, prompt)
@@ -90,6 +94,7 @@ func readInputLine(ctx context.Context, isHidden bool) (string, error) {
 		}()
 		read = func() ([]byte, error) { return term.ReadPassword(fd) }
 	}
+
 	var line []byte
 	done := make(chan error, 1)
 	go func() {
@@ -97,6 +102,7 @@ func readInputLine(ctx context.Context, isHidden bool) (string, error) {
 		line, err = read()
 		done <- err
 	}()
+
 	select {
 	case <-ctx.Done():
 		return "", ctx.Err()

@@ -12,8 +12,10 @@ import (
 func ssoOptions(f *flags.Values) (*server.SSO, error) {
 	o := f.SSO
 	o.RedirectURL = externalURL(f, sso.CallbackPath)
+
+	hasClient := o.ClientID != "" || o.ClientSecretFile != ""
 	switch {
-	case o.Issuer == "" && (o.ClientID != "" || o.ClientSecretFile != ""):
+	case o.Issuer == "" && hasClient:
 		return nil, exitWith(exitFlag, "single sign-on requires --oidc_issuer; set it, or remove --oidc_client_id and "+
 			"--oidc_client_secret_file")
 	case o.Issuer == "":

@@ -27,17 +27,22 @@ func takeoverOptions(f *flags.Values, host string) (takeover.Options, error) {
 	o := f.Takeover
 	o.CAFile = f.HTTP.LeaderCAs
 	o.ZooKeeper = f.ZooKeeperURL
-	o.Identity = takeover.Identity{FrameworkName: new(f.Mesos.Framework.Name), Role: new(f.Machine.MesosRole),
-		Principal: new(f.Mesos.Framework.Principal)}
+	o.Identity = takeover.Identity{
+		FrameworkName: new(f.Mesos.Framework.Name),
+		Role:          new(f.Machine.MesosRole),
+		Principal:     new(f.Mesos.Framework.Principal),
+	}
 	if o.URL == "" {
 		return o, nil
 	}
+
 	if f.Mesos.Master == "" {
 		return o, exitWith(exitFlag, "--takeover_from requires --master, because Marathon's tasks run on Mesos")
 	}
 	if err := o.Validate(); err != nil {
 		return o, exitWith(exitFlag, "--takeover_from: %w", err)
 	}
+
 	var err error
 	o.Mesos, err = mesosConfig(f, host, nil)
 	return o, err
@@ -54,6 +59,7 @@ func masterAccess(f *flags.Values) (mesos.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
+
 	if f.MesosAuth.IsEnabled {
 		cfg.Secret = cmp.Or(fileSecret, f.MesosAuth.Secret)
 	}
@@ -64,9 +70,12 @@ func masterAccess(f *flags.Values) (mesos.Config, error) {
 }
 
 func takeoverCommand() *cobra.Command {
-	c := &cobra.Command{Use: "takeover", Short: "Rehearse, start or revert a takeover from Marathon",
+	c := &cobra.Command{
+		Use:   "takeover",
+		Short: "Rehearse, start or revert a takeover from Marathon",
 		Long: `To take over from Marathon, run "stadion setup --takeover_from URL", add the
-other machines, and then run "stadion takeover start".`}
+other machines, and then run "stadion takeover start".`,
+	}
 	c.AddCommand(newCommand(flags.Rehearse, runRehearse), newCommand(flags.TakeoverStart, runTakeoverStart),
 		newCommand(flags.Revert, runRevert))
 	return c
@@ -77,13 +86,14 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 	if f.Migration.URL == "" {
 		return exitWith(exitFlag, "flag --from is required; set it to the URL of Marathon")
 	}
+
 	r, command, err := rehearse(ctx, f, os.Stdout)
 	if err != nil {
 		return err
 	}
+
 	command.print(os.Stdout)
-	err = checkRehearsal(r)
-	if err != nil {
+	if err := checkRehearsal(r); err != nil {
 		return err
 	}
 	fmt.Println("The rehearsal found no problems and changed nothing.")
@@ -97,11 +107,12 @@ func rehearse(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Re
 	if err != nil {
 		return nil, nil, err
 	}
-	r, err := takeover.Rehearse(ctx, takeover.Source{URL: f.Migration.URL, CAFile: f.Migration.CAFile,
-		TokenFile: f.Takeover.TokenFile, ZooKeeper: f.ZooKeeperURL}, master)
+	source := takeover.Source{URL: f.Migration.URL, CAFile: f.Migration.CAFile, TokenFile: f.Takeover.TokenFile, ZooKeeper: f.ZooKeeperURL}
+	r, err := takeover.Rehearse(ctx, source, master)
 	if err != nil {
 		return nil, nil, server.TakeoverError(err)
 	}
+
 	command, err := newServerCommand(r, f)
 	if err != nil {
 		return nil, nil, err
@@ -114,10 +125,11 @@ func rehearse(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Re
 	if err != nil {
 		return nil, nil, err
 	}
-	err = verifyRehearsal(ctx, r, f, serverFlags.Given())
-	if err != nil {
+
+	if err := verifyRehearsal(ctx, r, f, serverFlags.Given()); err != nil {
 		return nil, nil, err
 	}
+
 	fmt.Fprintf(out, "Marathon %s, framework %s\n\n", r.Info.Version, r.Info.FrameworkID)
 	r.IsVerbose = f.Migration.IsVerbose
 	r.PrintSummary(out)
@@ -129,10 +141,10 @@ func rehearse(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Re
 
 // verifyRehearsal verifies the launches of a server that has the flags of the rehearsal, and otherwise the inherited ones.
 func verifyRehearsal(ctx context.Context, r *takeover.Rehearsal, f *flags.Values, inherited map[string]string) error {
-	err := f.SetDefaults(inherited)
-	if err != nil {
+	if err := f.SetDefaults(inherited); err != nil {
 		return err
 	}
+
 	m, err := machineConfig(f)
 	if err != nil {
 		return err
@@ -141,12 +153,14 @@ func verifyRehearsal(ctx context.Context, r *takeover.Rehearsal, f *flags.Values
 	if err != nil {
 		return err
 	}
+
 	if policy := m.Offers.Secrets; policy != nil && policy.Default == "" {
 		if len(secrets.Providers()) > 1 {
 			return exitWith(exitFlag, "--secrets_provider is required with several providers; set it to file or vault")
 		}
 		policy.Default = policy.Providers[0]
 	}
+
 	f.Takeover.Launch = launchSettings(f, m.Offers, secrets)
 	r.Verify(ctx, f.Takeover)
 	return ctx.Err()
@@ -166,28 +180,33 @@ func runRevert(ctx context.Context, f *flags.Values) error { return revertTakeov
 
 // revertTakeover withdraws the confirmation of a takeover, and then calls takeover.Revert.
 func revertTakeover(ctx context.Context, f *flags.Values, onlyCancel bool) error {
-	err := useMachineSettings(f, flags.Revert)
-	if err != nil {
+	if err := useMachineSettings(f, flags.Revert); err != nil {
 		return err
 	}
 	master, err := masterAccess(f)
 	if err != nil {
 		return err
 	}
+
 	o, client, err := dialStore(ctx, f)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+
 	state := store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix})
 	cluster := &installation.Cluster{Etcd: client}
 	isManaged, err := cluster.IsManaged(ctx)
-	if err == nil && !f.IsDryRun {
-		_, err = client.Delete(ctx, state.TakeoverConfirmationKey())
-	}
 	if err != nil {
 		return exitWith(exitStoreUnreachable, "withdraw the confirmation of the takeover: %w", err)
 	}
+
+	if !f.IsDryRun {
+		if _, err := client.Delete(ctx, state.TakeoverConfirmationKey()); err != nil {
+			return exitWith(exitStoreUnreachable, "withdraw the confirmation of the takeover: %w", err)
+		}
+	}
+
 	confirm := func(ctx context.Context) bool {
 		return f.IsConfirmed || promptYes(ctx, "Hand the cluster back to Marathon?")
 	}
@@ -198,9 +217,24 @@ func revertTakeover(ctx context.Context, f *flags.Values, onlyCancel bool) error
 		// If resigning fails, the lease expires by itself.
 		return func() { _ = term.Resign(context.WithoutCancel(ctx)) }, err
 	}
-	return server.TakeoverError(takeover.Revert(ctx, takeover.RevertOptions{
-		Source: takeover.Source{URL: f.Migration.URL, CAFile: f.Migration.CAFile, ZooKeeper: f.ZooKeeperURL,
-			TokenFile: f.Takeover.TokenFile},
-		Store: state, Campaign: campaign, Confirm: confirm, HandBack: cluster.HandBack, IsManaged: isManaged, OnlyCancel: onlyCancel,
-		Mesos: master, DryRun: f.IsDryRun, Force: f.Force, Out: os.Stdout}))
+
+	err = takeover.Revert(ctx, takeover.RevertOptions{
+		Source: takeover.Source{
+			URL:       f.Migration.URL,
+			CAFile:    f.Migration.CAFile,
+			ZooKeeper: f.ZooKeeperURL,
+			TokenFile: f.Takeover.TokenFile,
+		},
+		Store:      state,
+		Campaign:   campaign,
+		Confirm:    confirm,
+		HandBack:   cluster.HandBack,
+		IsManaged:  isManaged,
+		OnlyCancel: onlyCancel,
+		Mesos:      master,
+		DryRun:     f.IsDryRun,
+		Force:      f.Force,
+		Out:        os.Stdout,
+	})
+	return server.TakeoverError(err)
 }

@@ -49,20 +49,22 @@ func runTakeoverStart(ctx context.Context, f *flags.Values) error {
 	if s.etcd != nil {
 		defer s.etcd.Close()
 	}
-	if err == nil {
-		err = s.run(ctx)
+	if err != nil {
+		return withSetupExitCode(err)
 	}
-	return withSetupExitCode(err)
+	return withSetupExitCode(s.run(ctx))
 }
 
 func (s *takeoverStart) connect(ctx context.Context) error {
 	if s.flags.IsSet("etcd_endpoints") {
 		storage, client, err := dialStore(ctx, s.flags)
-		if err == nil {
-			s.open(client, storage.Prefix)
+		if err != nil {
+			return err
 		}
-		return err
+		s.open(client, storage.Prefix)
+		return nil
 	}
+
 	layout := installation.Layout{}
 	machine, err := layout.Machine()
 	if err != nil {
@@ -80,6 +82,7 @@ func (s *takeoverStart) connect(ctx context.Context) error {
 		return errors.New(`no takeover has been prepared here; run this command on a server of a cluster that was created with ` +
 			`"stadion setup --takeover_from URL"`)
 	}
+
 	storage, err := storeOptions(serverFlags)
 	if err != nil {
 		return err
@@ -89,6 +92,7 @@ func (s *takeoverStart) connect(ctx context.Context) error {
 		return err
 	}
 	s.open(s.cluster.Etcd, storage.Prefix)
+
 	// An edit that was made just before this command must reach the other machines before their servers start.
 	problems, err := s.cluster.SyncFiles(ctx, installation.SyncOptions{Validate: setup.ValidateSharedFile})
 	if err != nil {
@@ -97,6 +101,7 @@ func (s *takeoverStart) connect(ctx context.Context) error {
 	if len(problems) > 0 {
 		return errors.New(problems[0])
 	}
+
 	d, err := s.cluster.Directory(ctx)
 	s.hosts = d.Hosts
 	s.question = fmt.Sprintf("The servers on %s will take over from the Marathon at %s.", strings.Join(d.Hosts, ", "),
@@ -112,16 +117,20 @@ func (s *takeoverStart) open(client *clientv3.Client, prefix string) {
 
 func (s *takeoverStart) run(ctx context.Context) error {
 	isDone, err := takeover.IsActive(ctx, s.state)
-	if err == nil && !isDone {
-		err = s.takeOver(ctx)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = s.awaitServers(ctx)
+	if !isDone {
+		if err := s.takeOver(ctx); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		fmt.Println(`Stadion has taken over, and Marathon's standbys forward requests to it. To go back, run "stadion takeover revert".`)
+
+	if err := s.awaitServers(ctx); err != nil {
+		return err
 	}
-	return err
+	fmt.Println(`Stadion has taken over, and Marathon's standbys forward requests to it. To go back, run "stadion takeover revert".`)
+	return nil
 }
 
 // takeOver prompts the operator and makes one attempt. Unless the attempt succeeds, it is canceled.
@@ -130,23 +139,20 @@ func (s *takeoverStart) takeOver(ctx context.Context) error {
 		return fmt.Errorf(`the cluster has %s and would not survive the loss of a machine; add machines with "stadion setup --join" `+
 			"until it has %d, or add --force", format.Count(len(s.hosts), "server"), setup.MinServers)
 	}
+
 	fmt.Println(s.question + "\nTasks keep running. Pause deployment pipelines and autoscalers first.")
 	if !s.flags.IsConfirmed && !promptYes(ctx, "Start the takeover?") {
 		return errors.New("the takeover was not confirmed, so nothing has been changed; answer yes, or add --yes")
 	}
+
 	failure := s.attempt(ctx)
 	if failure == nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
-	revertFlags, err := flags.Revert.Parse(nil, nil)
-	if err == nil {
-		err = setKnownFlags(revertFlags, flags.Revert, s.flags.Given())
-	}
-	if err == nil {
-		err = revertTakeover(ctx, revertFlags, true)
-	}
+	err := s.withdraw(ctx)
 	switch {
 	case errors.Is(err, takeover.ErrActive):
 		return nil
@@ -154,6 +160,18 @@ func (s *takeoverStart) takeOver(ctx context.Context) error {
 		return fmt.Errorf("%w\ncancel the takeover: %w; run \"stadion takeover revert\"", failure, err)
 	}
 	return fmt.Errorf("%w\nThe confirmation has been withdrawn. To try again, repeat this command", failure)
+}
+
+// withdraw cancels a takeover that has not finished. It returns takeover.ErrActive if the takeover has succeeded after all.
+func (s *takeoverStart) withdraw(ctx context.Context) error {
+	revertFlags, err := flags.Revert.Parse(nil, nil)
+	if err != nil {
+		return err
+	}
+	if err := setKnownFlags(revertFlags, flags.Revert, s.flags.Given()); err != nil {
+		return err
+	}
+	return revertTakeover(ctx, revertFlags, true)
 }
 
 // promptYes prints a question and reports whether the next line of standard input is "y" or "yes".
@@ -174,15 +192,24 @@ func (s *takeoverStart) attempt(ctx context.Context) error {
 		return fmt.Errorf("confirm the takeover: %w", err)
 	}
 	defer session.Close()
+
 	_, err = s.etcd.Put(ctx, s.state.TakeoverConfirmationKey(), "true", clientv3.WithLease(session.Lease()))
-	if err == nil && s.cluster != nil {
-		s.cluster.Layout.ForgetExit(ctx, installation.ServerUnit)
-		err = s.cluster.StartServers(ctx)
-	}
 	if err != nil {
 		return fmt.Errorf("confirm the takeover: %w", err)
 	}
+	if s.cluster != nil {
+		s.cluster.Layout.ForgetExit(ctx, installation.ServerUnit)
+		if err := s.cluster.StartServers(ctx); err != nil {
+			return fmt.Errorf("confirm the takeover: %w", err)
+		}
+	}
+
 	fmt.Println("Waiting for the takeover. Press Ctrl-C to cancel it.")
+	return s.awaitOutcome(ctx)
+}
+
+// awaitOutcome polls until the confirmed takeover has finished or failed.
+func (s *takeoverStart) awaitOutcome(ctx context.Context) error {
 	lastReason := ""
 	for {
 		isDone, _ := takeover.IsActive(ctx, s.state) // The next round repeats a failed read.
@@ -193,6 +220,7 @@ func (s *takeoverStart) attempt(ctx context.Context) error {
 			hasFailed = installation.Systemctl(ctx, "is-failed", "--quiet", installation.ServerUnit) == nil
 			reason = s.cluster.Layout.ExitReason(ctx, installation.ServerUnit)
 		}
+
 		switch {
 		case isDone:
 			return nil
@@ -215,6 +243,7 @@ func (s *takeoverStart) awaitServers(ctx context.Context) error {
 	if s.cluster == nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, serversTimeout)
 	defer cancel()
 	missing := s.hosts
@@ -228,9 +257,11 @@ func (s *takeoverStart) awaitServers(ctx context.Context) error {
 		if len(missing) == 0 {
 			return nil
 		}
+
 		_ = s.cluster.StartServers(ctx) // The next round repeats a failed request.
 		time.Sleep(takeoverPollInterval)
 	}
+
 	return fmt.Errorf(`the takeover has finished, but no server runs on %s; run "sudo stadion cluster" there, fix the cause, `+
 		"and repeat this command", strings.Join(missing, ", "))
 }
