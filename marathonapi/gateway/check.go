@@ -43,10 +43,12 @@ func Check(apps []*routing.AppState, options routing.Options, provider *traefik.
 		if isSeen[app.ID] {
 			problems = append(problems, findProblems([]*routing.AppState{app}, options, provider)...)
 		} else {
-			unique, isSeen[app.ID] = append(unique, app), true
+			unique = append(unique, app)
+			isSeen[app.ID] = true
 		}
 	}
 	problems = append(problems, findProblems(unique, options, provider)...)
+
 	report := Report{Apps: len(apps), Problems: routing.SortProblems(problems)}
 	for _, app := range apps {
 		if !options.Traefik && routing.HasTraefikLabels(app.Labels) {
@@ -65,6 +67,7 @@ func findProblems(apps []*routing.AppState, options routing.Options, provider *t
 			}
 		}
 	}
+
 	var problems []routing.Problem
 	for _, groups := range gateways {
 		options.Groups = groups
@@ -72,6 +75,7 @@ func findProblems(apps []*routing.AppState, options routing.Options, provider *t
 		for _, app := range apps {
 			builder.SetApp(app)
 		}
+
 		table := builder.Build()
 		problems = append(problems, table.Problems...)
 		if provider != nil {
@@ -102,6 +106,7 @@ func (r Report) WriteText(w io.Writer) error {
 		if n == 0 || p.App != r.Problems[n-1].App {
 			text = fmt.Appendf(text, "%s\n", p.App)
 		}
+
 		prefix := ""
 		if p.Label != "" {
 			prefix = fmt.Sprintf("%+q", p.Label) // The name of a label can contain control characters.
@@ -112,12 +117,15 @@ func (r Report) WriteText(w io.Writer) error {
 		} else {
 			count++
 		}
+
 		text = fmt.Appendf(text, "  %s%s\n", prefix, p.Message)
 	}
+
 	if r.UncheckedTraefikApps > 0 {
 		text = fmt.Appendf(text, "The Traefik labels of %s were not checked. Add --traefik to this command and to the gateway.\n",
 			format.Count(r.UncheckedTraefikApps, "app"))
 	}
+
 	found := "no problems"
 	if count > 0 {
 		found = format.Count(count, "problem")

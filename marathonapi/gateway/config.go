@@ -25,8 +25,10 @@ const shutdownDelay = 5 * time.Second
 
 // apiDialer uses TCP keep-alives to detect an unreachable server within 5 s. This is shorter than the leader's default
 // lease, so the gateway is already looking for the next leader when that leader starts to kill tasks.
-var apiDialer = &net.Dialer{Timeout: 3 * time.Second,
-	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3}}
+var apiDialer = &net.Dialer{
+	Timeout:         3 * time.Second,
+	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3},
+}
 
 // Flags holds the unvalidated flags of stadion gateway, whose help describes them. ParseConfig converts them to a Config.
 type Flags struct {
@@ -95,41 +97,61 @@ type Config struct {
 
 // ParseConfig validates the flags of a gateway. Its errors name the invalid flag.
 func ParseConfig(f Flags, api API) (Config, error) {
-	c := Config{AdminAddr: f.Admin, StateDir: f.StateDir, AccessLog: f.AccessLog,
-		DrainTimeout: f.DrainTimeout, Hostname: f.Hostname,
-		DNS: nameserver.Config{Addr: f.DNS, TTL: f.DNSTTL, Resolvers: f.Resolvers,
-			ResolvConf: "/etc/resolv.conf", MesosDNS: f.MesosDNS, InCluster: f.InCluster}}
+	c := Config{
+		AdminAddr:    f.Admin,
+		StateDir:     f.StateDir,
+		AccessLog:    f.AccessLog,
+		DrainTimeout: f.DrainTimeout,
+		Hostname:     f.Hostname,
+		DNS: nameserver.Config{
+			Addr:       f.DNS,
+			TTL:        f.DNSTTL,
+			Resolvers:  f.Resolvers,
+			ResolvConf: "/etc/resolv.conf",
+			MesosDNS:   f.MesosDNS,
+			InCluster:  f.InCluster,
+		},
+	}
+
 	for _, l := range f.listeners() {
 		if _, _, err := net.SplitHostPort(l.addr); err != nil && l.addr != "" {
 			return c, fmt.Errorf("invalid value %q of --%s: expected HOST:PORT or :PORT", l.addr, l.name)
 		}
 	}
+
 	var err error
-	if c.Client, err = NewClient(f, api); err != nil {
+	c.Client, err = NewClient(f, api)
+	if err != nil {
 		return c, err
 	}
 	c.DNS.Domain, err = routing.ParseDomain(strings.TrimSuffix(f.DNSDomain, "."))
 	if err != nil {
 		return c, fmt.Errorf("--dns_domain: %w", err)
 	}
+
 	c.Consul = consul.Config{URL: f.ConsulURL, Token: os.Getenv("CONSUL_HTTP_TOKEN"), Client: c.Client}
 	if url := c.Consul.URL; url != "" && !strings.HasPrefix(url, "http://") && !strings.HasPrefix(url, "https://") {
 		return c, errors.New("invalid value of --consul: expected a URL such as http://127.0.0.1:8500")
 	}
-	if c.Routing, err = ParseRoutingOptions(f); err != nil {
+
+	c.Routing, err = ParseRoutingOptions(f)
+	if err != nil {
 		return c, err
 	}
 	c.Routing.OwnPorts = listenerPorts(f)
 	c.Routing.OwnAddrs = machineAddrs()
+
 	if c.DNS.InCluster {
 		c.Routing.Groups = nil
 		return c, checkServerNames(f.MarathonURLs, c.DNS.Domain)
 	}
+
 	if len(c.Routing.Groups) == 0 {
 		return c, errors.New("flag --group is required; name the HAPROXY_GROUP to serve, or '*' for all apps")
 	}
 	c.DNSHTTPAddr = f.DNSHTTP
-	if c.Proxy, err = parseProxyConfig(f); err != nil {
+	c.Proxy, err = parseProxyConfig(f)
+	if err != nil {
 		return c, err
 	}
 	return c, c.parseTraefikFlags(f)
@@ -174,7 +196,9 @@ func (c *Config) parseTraefikFlags(f Flags) error {
 	if provider == nil {
 		return err
 	}
-	c.Traefik, c.TraefikAddr = *provider, f.TraefikProvider
+
+	c.Traefik = *provider
+	c.TraefikAddr = f.TraefikProvider
 	if !f.IsHTTPSet {
 		c.Proxy.HTTP = ""
 	}
@@ -200,16 +224,26 @@ func ParseTraefikConfig(f Flags) (*traefik.Config, error) {
 }
 
 func parseProxyConfig(f Flags) (proxy.Config, error) {
-	c := proxy.Config{HTTP: f.HTTP, HTTPS: f.HTTPS, AppID: f.AppID,
-		AcceptProxy: f.AcceptProxy, VIPs: f.VIPNetwork != "", CertPaths: f.CertPaths,
-		CertDir: f.CertDir, ResponseTimeout: f.ResponseTimeout,
-		MaxConnections: f.MaxConnections, ShutdownDelay: shutdownDelay}
+	c := proxy.Config{
+		HTTP:            f.HTTP,
+		HTTPS:           f.HTTPS,
+		AppID:           f.AppID,
+		AcceptProxy:     f.AcceptProxy,
+		VIPs:            f.VIPNetwork != "",
+		CertPaths:       f.CertPaths,
+		CertDir:         f.CertDir,
+		ResponseTimeout: f.ResponseTimeout,
+		MaxConnections:  f.MaxConnections,
+		ShutdownDelay:   shutdownDelay,
+	}
+
 	if pem := os.Getenv("HAPROXY_SSL_CERT"); pem != "" {
 		c.CertPEM = []byte(pem)
 	}
 	if f.ServicePorts {
 		c.ServesPort = func(routing.ServicePort) bool { return true }
 	}
+
 	var err error
 	c.ReservedPorts, err = parseReservedPorts(f.ReservedPorts)
 	if err != nil {
@@ -227,11 +261,13 @@ func parseReservedPorts(values []string) (map[uint16]bool, error) {
 		if !isRange {
 			to = from
 		}
+
 		first, firstErr := strconv.ParseUint(from, 10, 16)
 		last, lastErr := strconv.ParseUint(to, 10, 16)
 		if firstErr != nil || lastErr != nil || first > last {
 			return nil, fmt.Errorf("invalid value %q of --reserved_ports: expected a port or a range, such as 31000-32000", value)
 		}
+
 		for port := first; port <= last; port++ {
 			ports[uint16(port)] = true
 		}
@@ -265,18 +301,23 @@ type API struct {
 // NewClient returns the client for an API. The flags that are compatible with marathon-lb supply the URLs if api has none,
 // and they take precedence for the credentials and the CA file.
 func NewClient(f Flags, api API) (*client.Client, error) {
-	credentials, source := f.Credentials, "--auth_credentials"
+	credentials := f.Credentials
+	source := "--auth_credentials"
 	if file := f.CredentialsFile; file != "" {
 		content, err := os.ReadFile(file)
 		if err != nil {
 			return nil, fmt.Errorf("read --marathon_auth_credential_file: %w", err)
 		}
-		credentials, source = strings.TrimRight(string(content), "\r\n"), file
+		credentials = strings.TrimRight(string(content), "\r\n")
+		source = file
 	}
+
 	user, password, hasPassword := strings.Cut(credentials, ":")
-	if !hasPassword && (credentials != "" || source != "--auth_credentials") {
+	areCredentialsGiven := credentials != "" || source != "--auth_credentials"
+	if areCredentialsGiven && !hasPassword {
 		return nil, fmt.Errorf("invalid credentials in %s: expected user:password", source)
 	}
+
 	token := client.TokenFromFile(f.TokenFile)
 	if token != nil {
 		if hasPassword {
@@ -286,6 +327,7 @@ func NewClient(f Flags, api API) (*client.Client, error) {
 			return nil, fmt.Errorf("--auth_token_file: %w", err)
 		}
 	}
+
 	if hasPassword || token != nil {
 		api.User = user
 		api.Password = password
@@ -294,9 +336,17 @@ func NewClient(f Flags, api API) (*client.Client, error) {
 	if api.URLs == nil {
 		api.URLs = f.MarathonURLs
 	}
-	c, err := client.New(api.URLs, client.Options{User: api.User, Password: api.Password, Token: api.Token,
-		CAFile: cmp.Or(f.CAFile, api.CAFile), UserAgent: "stadion-gateway",
-		StreamTimeout: watch.StreamTimeout, Dialer: apiDialer, IsInCluster: true})
+
+	c, err := client.New(api.URLs, client.Options{
+		User:          api.User,
+		Password:      api.Password,
+		Token:         api.Token,
+		CAFile:        cmp.Or(f.CAFile, api.CAFile),
+		UserAgent:     "stadion-gateway",
+		StreamTimeout: watch.StreamTimeout,
+		Dialer:        apiDialer,
+		IsInCluster:   true,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("--marathon: %w", err)
 	}
@@ -305,19 +355,27 @@ func NewClient(f Flags, api API) (*client.Client, error) {
 
 // ParseRoutingOptions validates the flags that affect the routing table.
 func ParseRoutingOptions(f Flags) (routing.Options, error) {
-	o := routing.Options{Groups: f.Groups, StrictMode: f.StrictMode, Traefik: f.Traefik,
-		CertDir: f.CertDir}
+	o := routing.Options{
+		Groups:     f.Groups,
+		StrictMode: f.StrictMode,
+		Traefik:    f.Traefik,
+		CertDir:    f.CertDir,
+	}
+
 	var err error
 	if domain := f.Domain; domain != "" {
-		if o.Domain, err = routing.ParseDomain(domain); err != nil {
+		o.Domain, err = routing.ParseDomain(domain)
+		if err != nil {
 			return o, fmt.Errorf("--domain: %w", err)
 		}
 	}
 	if network := f.VIPNetwork; network != "" {
-		if o.VIPNetwork, err = routing.ParseNetwork(network); err != nil {
+		o.VIPNetwork, err = routing.ParseNetwork(network)
+		if err != nil {
 			return o, fmt.Errorf("--vip_network: %w", err)
 		}
 	}
+
 	for _, value := range f.Hosts {
 		// A value without "=" belongs to the previous owner, as in /team=a.example,b.example.
 		if n := len(o.Reservations); n > 0 && !strings.Contains(value, "=") {
@@ -329,6 +387,7 @@ func ParseRoutingOptions(f Flags) (routing.Options, error) {
 		}
 		o.Reservations = append(o.Reservations, reservation)
 	}
+
 	o.UnroutableNetworks, err = parseNetworks("unroutable_networks", f.UnroutableNetworks)
 	return o, err
 }

@@ -51,8 +51,16 @@ type Gateway struct {
 // which closes the listeners before it returns.
 func New(config Config, log *zap.Logger) (*Gateway, error) {
 	g := &Gateway{config: config, log: log}
-	g.watcher = watch.New(watch.Config{Client: config.Client, Routing: config.Routing, StateDir: config.StateDir,
-		InCluster: config.DNS.InCluster, Publish: g.update, Log: log, Member: g.newMember()})
+	g.watcher = watch.New(watch.Config{
+		Client:    config.Client,
+		Routing:   config.Routing,
+		StateDir:  config.StateDir,
+		InCluster: config.DNS.InCluster,
+		Publish:   g.update,
+		Log:       log,
+		Member:    g.newMember(),
+	})
+
 	if err := g.open(); err != nil {
 		g.close(0)
 		return nil, err
@@ -62,21 +70,29 @@ func New(config Config, log *zap.Logger) (*Gateway, error) {
 
 func (g *Gateway) open() (err error) {
 	c := &g.config
-	c.Proxy.Logger, c.DNS.Log = g.log, g.log
-	if c.Proxy.AccessLog, err = g.openAccessLog(); err != nil {
+	c.Proxy.Logger = g.log
+	c.DNS.Log = g.log
+
+	c.Proxy.AccessLog, err = g.openAccessLog()
+	if err != nil {
 		return err
 	}
-	if g.proxy, err = proxy.New(c.Proxy); err != nil {
+	g.proxy, err = proxy.New(c.Proxy)
+	if err != nil {
 		return err
 	}
-	if g.dns, err = nameserver.New(c.DNS); err != nil {
+
+	g.dns, err = nameserver.New(c.DNS)
+	if err != nil {
 		if err := g.listenError("dns", err); err != nil {
 			return err
 		}
 	} else if err := g.serve("dns_http", c.DNSHTTPAddr, g.dns.Handler()); err != nil {
 		return err
 	}
-	if c.Consul.Log = g.log; c.Consul.URL != "" {
+
+	c.Consul.Log = g.log
+	if c.Consul.URL != "" {
 		g.consul = consul.New(c.Consul)
 	}
 	if c.TraefikAddr != "" {
@@ -112,6 +128,7 @@ func (g *Gateway) openAccessLog() (io.Writer, error) {
 	case "-":
 		return os.Stdout, nil
 	}
+
 	file, err := os.OpenFile(g.config.AccessLog, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
 	if err != nil {
 		return nil, fmt.Errorf("open --access_log: %w", err)
@@ -125,10 +142,12 @@ func (g *Gateway) serve(flag, address string, handler http.Handler) error {
 	if address == "" {
 		return nil
 	}
+
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return g.listenError(flag, err)
 	}
+
 	server := &http.Server{Handler: handler, ReadTimeout: requestTimeout, WriteTimeout: writeTimeout}
 	g.closers = append(g.closers, server, listener)
 	go func() {
@@ -160,6 +179,7 @@ func (g *Gateway) Run(ctx context.Context) {
 		}
 		return
 	}
+
 	watchCtx, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWatching()
 	go tuneGarbageCollector(watchCtx)
@@ -169,6 +189,7 @@ func (g *Gateway) Run(ctx context.Context) {
 	if g.consul != nil {
 		go g.consul.Run(watchCtx)
 	}
+
 	go func() {
 		<-ctx.Done()
 		g.close(g.config.DrainTimeout)
@@ -199,6 +220,7 @@ func (g *Gateway) close(drainTimeout time.Duration) {
 			g.log.Warn("closed the connections that were still open after --drain_timeout")
 		}
 	}
+
 	if g.dns != nil {
 		g.dns.Close()
 	}
@@ -219,12 +241,14 @@ func (g *Gateway) update(table *routing.Table) {
 	if g.consul != nil {
 		g.consul.Update(table)
 	}
+
 	previous := g.table.Swap(table)
 	if previous == nil {
 		previous = &routing.Table{}
 		g.log.Info("gateway is serving", zap.Int("apps", len(table.Apps)), zap.Int("routes", len(table.Routes)),
 			zap.String("http", g.config.Proxy.HTTP), zap.String("dns", g.config.DNS.Addr))
 	}
+
 	if slices.Equal(table.Problems, previous.Problems) {
 		return
 	}
@@ -232,6 +256,7 @@ func (g *Gateway) update(table *routing.Table) {
 	for _, p := range previous.Problems {
 		isLogged[p] = true
 	}
+
 	for _, p := range table.Problems {
 		if !p.IsNote && !isLogged[p] {
 			g.log.Warn("routing problem", zap.String("app", string(p.App)), zap.String("label", p.Label),
@@ -250,6 +275,7 @@ func (g *Gateway) AppURL(id core.PathID) string {
 	if table == nil || !isOpen {
 		return ""
 	}
+
 	for _, route := range table.Routes {
 		isInDomain := strings.HasSuffix(route.Host, "."+g.config.Routing.Domain) && route.Host[0] != '*'
 		if route.Backend.App == id && isInDomain {

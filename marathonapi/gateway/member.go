@@ -53,23 +53,31 @@ func (g *Gateway) newMember() *watch.Member {
 	c := &g.config
 	hostname, _ := os.Hostname() // identify replaces an unknown name.
 	id, host := identify(cmp.Or(c.Hostname, hostname), cmp.Or(c.Proxy.HTTP, c.Proxy.HTTPS, c.AdminAddr, c.DNS.Addr, c.TraefikAddr))
+
 	if c.IsEmbedded {
 		id = embeddedID
 		host = "localhost"
 	}
+
 	d := &describer{gateway: g, host: host, sampledAt: time.Now()}
-	return &watch.Member{ID: id, Version: c.DNS.Version, Describe: d.describe,
-		Draining: func() []core.InstanceID { return g.proxy.DrainingInstances() }}
+	return &watch.Member{
+		ID:       id,
+		Version:  c.DNS.Version,
+		Describe: d.describe,
+		Draining: func() []core.InstanceID { return g.proxy.DrainingInstances() },
+	}
 }
 
 // identify returns the ID of a gateway with the given first listener, and the host at which clients reach it. The ID stays
 // the same across restarts, and differs between the gateways of one machine.
 func identify(hostname, address string) (id, host string) {
 	host = cmp.Or(invalidHostCharacters.ReplaceAllString(hostname, ""), "localhost")
+
 	listenHost, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return host, host
 	}
+
 	ip, err := netip.ParseAddr(listenHost)
 	switch {
 	case err != nil || ip.IsUnspecified():
@@ -77,6 +85,7 @@ func identify(hostname, address string) (id, host string) {
 	case ip == netip.IPv6Loopback() || ip.String() == "127.0.0.1":
 		return host + ":" + port, ip.String()
 	}
+
 	// The address alone is not unique either, because several machines can listen on one floating address.
 	ip = ip.WithZone("")
 	return host + ":" + ip.String() + ":" + port, ip.String()
@@ -94,7 +103,10 @@ func (d *describer) describe(needsURLs bool) (urls map[core.PathID][]string, tra
 // servesPort reports whether the gateway listens on a service port, or configures a Traefik that may.
 func (d *describer) servesPort(port routing.ServicePort) bool {
 	c := &d.gateway.config
-	return c.TraefikAddr != "" || c.Proxy.ServesPort != nil && c.Proxy.ServesPort(port)
+	if c.TraefikAddr != "" {
+		return true
+	}
+	return c.Proxy.ServesPort != nil && c.Proxy.ServesPort(port)
 }
 
 // sharedPort returns the number of a shared port, or 0 if it is not open.
@@ -106,6 +118,9 @@ func (d *describer) sharedPort(kind proxy.Kind) int {
 	return addr.Port
 }
 
+// defaultPorts holds the port that a URL omits, by scheme.
+var defaultPorts = map[string]int{"http": 80, "https": 443}
+
 // listURLs returns the URLs of each app. The host argument stands for the gateway in routes without a host of their own.
 // A port is 0 if the gateway does not listen on it. If both are 0, Traefik is assumed to serve the default ports.
 func listURLs(table *routing.Table, host string, httpPort, httpsPort int,
@@ -113,39 +128,47 @@ func listURLs(table *routing.Table, host string, httpPort, httpsPort int,
 	urls := map[core.PathID][]string{}
 	totalBytes := 0
 	add := func(app core.PathID, scheme, host string, port int, path string) {
-		if port != 0 && (scheme != "http" || port != 80) && (scheme != "https" || port != 443) {
+		if port != 0 && port != defaultPorts[scheme] {
 			host = net.JoinHostPort(host, strconv.Itoa(port))
 		} else if strings.Contains(host, ":") {
 			host = "[" + host + "]"
 		}
+
 		if len(host)+len(path) > maxURLBytes || totalBytes >= maxTotalURLBytes {
 			return
 		}
+
 		url := scheme + "://" + host + path
 		if app != "" && len(urls[app]) < maxReportedURLs && !slices.Contains(urls[app], url) {
 			urls[app] = append(urls[app], url)
 			totalBytes += len(url)
 		}
 	}
+
 	redirects := map[string][]routing.Match{}
 	for _, match := range table.Redirects {
 		redirects[match.Host] = append(redirects[match.Host], match)
 	}
+
+	servesOnlyHTTPS := httpPort == 0 && httpsPort != 0
 	for _, route := range table.Routes {
 		isRedirected := slices.ContainsFunc(redirects[route.Host], func(m routing.Match) bool { return m.Covers(route.Match) })
-		if isRedirected || httpPort == 0 && httpsPort != 0 {
+		if isRedirected || servesOnlyHTTPS {
 			add(route.Backend.App, "https", cmp.Or(route.Host, host), httpsPort, route.Path)
 		} else {
 			add(route.Backend.App, "http", cmp.Or(route.Host, host), httpPort, route.Path)
 		}
 	}
+
 	for _, route := range table.Passthroughs {
 		add(route.Backend.App, "https", route.Host, httpsPort, "")
 	}
+
 	for _, port := range table.ServicePorts {
 		if !servesPort(port) {
 			continue
 		}
+
 		scheme := string(port.Protocol)
 		if port.Protocol == routing.HTTP && port.CertFile != "" {
 			scheme = "https"
@@ -154,6 +177,7 @@ func listURLs(table *routing.Table, host string, httpPort, httpsPort int,
 		if port.Addr.IsValid() && !port.Addr.IsUnspecified() {
 			address = port.Addr.String()
 		}
+
 		add(port.Backend.App, scheme, address, int(port.Port), "")
 	}
 	return urls
@@ -165,6 +189,7 @@ func (d *describer) sampleTraffic(backends []proxy.BackendStats, now time.Time) 
 	if seconds < 1 {
 		return nil
 	}
+
 	totals := map[trafficKey]trafficTotals{}
 	for n := range backends {
 		b := &backends[n]
@@ -173,6 +198,7 @@ func (d *describer) sampleTraffic(backends []proxy.BackendStats, now time.Time) 
 			totals[trafficKey{b.Backend.Name, v.App, v.Version}] = trafficTotals{v.Total(), v.Errors}
 		}
 	}
+
 	traffic := map[core.PathID][]types.VersionTraffic{}
 	for key, total := range totals {
 		previous := d.totals[key]
@@ -182,11 +208,15 @@ func (d *describer) sampleTraffic(backends []proxy.BackendStats, now time.Time) 
 		if key.app == "" || total.requests == previous.requests {
 			continue
 		}
+
 		version, _ := core.ParseTimestamp(key.version) // The empty version becomes 0.
-		traffic[key.app] = append(traffic[key.app], types.VersionTraffic{Version: version,
+		traffic[key.app] = append(traffic[key.app], types.VersionTraffic{
+			Version:           version,
 			RequestsPerSecond: float64(total.requests-previous.requests) / seconds,
-			ErrorsPerSecond:   float64(total.errors-previous.errors) / seconds})
+			ErrorsPerSecond:   float64(total.errors-previous.errors) / seconds,
+		})
 	}
+
 	d.totals = totals
 	d.sampledAt = now
 	return traffic

@@ -17,9 +17,11 @@ func tuneGarbageCollector(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
+
 	const minHeap = 4 << 20 // The runtime scales this minimum by GOGC.
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
+
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	percent := 100
 	for {
@@ -29,6 +31,7 @@ func tuneGarbageCollector(ctx context.Context) {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
+
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():

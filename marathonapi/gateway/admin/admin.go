@@ -74,8 +74,8 @@ func (s Sources) Handler() http.Handler {
 	mux.HandleFunc("GET /{$}", s.ServeStatusPage)
 	mux.Handle("GET /metrics", s.metricsHandler())
 	mux.HandleFunc("GET "+profiles.Path, s.serveProfile)
-	mux.HandleFunc("GET /_haproxy_getpids", func(w http.ResponseWriter,
-		_ *http.Request) {
+
+	mux.HandleFunc("GET /_haproxy_getpids", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, os.Getpid())
 	})
 	mux.HandleFunc("GET /_haproxy_getvhostmap", s.serveHostMap)
@@ -96,6 +96,7 @@ func (s Sources) Handler() http.Handler {
 			s.ServeStatusPage(w, r)
 		}
 	})
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -115,6 +116,7 @@ func (s Sources) serveProfile(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Profiles are available only on the gateway's machine, at 127.0.0.1.", http.StatusForbidden)
 		return
 	}
+
 	status, err := s.StatusAs(r.Context(), r.Header.Get("Authorization"), profiles.Path+"threadcreate")
 	switch {
 	case err != nil:
@@ -133,6 +135,7 @@ func (s Sources) serveHealthCheck(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
+
 	fmt.Fprintln(w, "OK")
 	api := s.Watcher.Status()
 	if api.IsStale {
@@ -147,6 +150,7 @@ func (s Sources) serveReadiness(w http.ResponseWriter, r *http.Request) {
 		s.serveHealthCheck(w, r)
 		return
 	}
+
 	message := describeStaleness(api)
 	if isFromPrivateNetwork(r) {
 		message += "\n" + api.Error
@@ -172,6 +176,7 @@ func isFromPrivateNetwork(r *http.Request) bool {
 			}
 		}
 	}
+
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
 	return isPrivate(peer.Addr())
 }

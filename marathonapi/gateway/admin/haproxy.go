@@ -37,37 +37,64 @@ func (s Sources) serveStatsCSV(w http.ResponseWriter) {
 		http.Error(w, "Statistics are not available with --traefik_provider. Use the metrics of Traefik.", http.StatusNotFound)
 		return
 	}
+
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	out := bufio.NewWriter(w)
 	defer out.Flush()
+
 	fmt.Fprintf(out, "# %s,\n", strings.Join(csvColumns, ","))
 	for _, b := range s.Proxy.Stats().Backends {
-		total, status := b.Local, routing.Down
+		total := b.Local
+		status := routing.Down
 		var active, usable, weight int64
 		for i := range b.Targets {
 			t := &b.Targets[i]
 			writeCSVRow(out, t.Counts, map[string]any{
-				"pxname": b.Backend.Name, "svname": t.Name, "type": serverRow, "status": csvStatus(t), "act": 1,
-				"bck":  0,
-				"qcur": 0, "scur": t.Active, "weight": t.Weight, "rate": int64(t.RequestsPerSecond),
+				"pxname": b.Backend.Name,
+				"svname": t.Name,
+				"type":   serverRow,
+				"status": csvStatus(t),
+				"act":    1,
+				"bck":    0,
+				"qcur":   0,
+				"scur":   t.Active,
+				"weight": t.Weight,
+				"rate":   int64(t.RequestsPerSecond),
 			})
+
 			total.ConnectFailures += t.ConnectFailures
 			active += t.Active
 			if isUsable(t) {
-				status, usable, weight = routing.Up, usable+1, weight+int64(t.Weight)
+				status = routing.Up
+				usable++
+				weight += int64(t.Weight)
 			}
 		}
 		for _, version := range b.Versions {
 			total.Add(version.Counts)
 		}
+
 		writeCSVRow(out, total, map[string]any{
-			"pxname": b.Backend.Name, "svname": "BACKEND", "type": backendRow, "status": status, "act": usable,
-			"bck":  0,
-			"qcur": b.Queued, "scur": active, "weight": weight, "rate": b.Arrivals,
+			"pxname": b.Backend.Name,
+			"svname": "BACKEND",
+			"type":   backendRow,
+			"status": status,
+			"act":    usable,
+			"bck":    0,
+			"qcur":   b.Queued,
+			"scur":   active,
+			"weight": weight,
+			"rate":   b.Arrivals,
 		})
 		writeCSVRow(out, total, map[string]any{
-			"pxname": b.Backend.Name, "svname": "FRONTEND", "type": frontendRow, "status": "OPEN", "scur": active + b.Queued,
-			"rate": b.Arrivals, "req_rate": b.Arrivals, "req_tot": total.Total(),
+			"pxname":   b.Backend.Name,
+			"svname":   "FRONTEND",
+			"type":     frontendRow,
+			"status":   "OPEN",
+			"scur":     active + b.Queued,
+			"rate":     b.Arrivals,
+			"req_rate": b.Arrivals,
+			"req_tot":  total.Total(),
 		})
 	}
 }
@@ -82,11 +109,14 @@ func csvStatus(t *proxy.TargetStats) routing.TargetState {
 // writeCSVRow writes one row, which consists of the given fields and the columns computed from counts. Every field is
 // followed by a comma.
 func writeCSVRow(out *bufio.Writer, counts proxy.Counts, fields map[string]any) {
-	fields["stot"], fields["econ"] = counts.Total(), counts.ConnectFailures
-	fields["bin"], fields["bout"] = counts.BytesIn, counts.BytesOut
+	fields["stot"] = counts.Total()
+	fields["econ"] = counts.ConnectFailures
+	fields["bin"] = counts.BytesIn
+	fields["bout"] = counts.BytesOut
 	for class := 1; class < len(counts.ByClass); class++ {
 		fields["hrsp_"+statusClasses[class]] = counts.ByClass[class]
 	}
+
 	for _, column := range csvColumns {
 		if value, ok := fields[column]; ok {
 			_, _ = csvFieldCleaner.WriteString(out, fmt.Sprint(value))

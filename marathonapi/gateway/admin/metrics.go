@@ -75,7 +75,8 @@ func (s Sources) metricsHandler() http.Handler {
 	registry.MustRegister(collector{s}, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{
-		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxConcurrentScrapes,
+		ErrorHandling:       promhttp.ContinueOnError,
+		MaxRequestsInFlight: maxConcurrentScrapes,
 	})
 }
 
@@ -96,7 +97,8 @@ func (out sink) add(m metric, value float64, labels ...string) {
 }
 
 func (c collector) Collect(samples chan<- prometheus.Metric) {
-	out, stats := sink(samples), c.Proxy.Stats()
+	out := sink(samples)
+	stats := c.Proxy.Stats()
 	out.add(readyMetric, boolValue(c.Proxy.Ready() == nil))
 	out.add(connectionsMetric, float64(stats.Connections))
 	out.add(rejectedMetric, float64(stats.RejectedConnections))
@@ -151,6 +153,7 @@ func (out sink) addBackend(b *proxy.BackendStats) {
 	out.addCounts(b.Local, string(b.Backend.App), "", name)
 	for _, v := range b.Versions {
 		out.addCounts(v.Counts, string(v.App), v.Version, name)
+
 		var active int64
 		byState := map[string]float64{stateUp: 0}
 		for i := range b.Targets {
@@ -159,6 +162,7 @@ func (out sink) addBackend(b *proxy.BackendStats) {
 				byState[targetState(t)]++
 			}
 		}
+
 		out.add(activeMetric, float64(active), string(v.App), v.Version, name)
 		for state, n := range byState {
 			out.add(targetsMetric, n, string(v.App), v.Version, name, state)
@@ -172,6 +176,7 @@ func (out sink) addCounts(counts proxy.Counts, app, version, backend string) {
 	if counts.Total() == 0 {
 		return
 	}
+
 	for class, n := range counts.ByClass {
 		if n > 0 {
 			out.add(requestsMetric, float64(n), app, version, backend, statusClasses[class])
@@ -184,7 +189,8 @@ func (out sink) addCounts(counts proxy.Counts, app, version, backend string) {
 	buckets := map[float64]uint64{}
 	var total uint64
 	for i, n := range counts.LatencyBuckets {
-		if total += n; i < len(proxy.LatencyBounds) {
+		total += n
+		if i < len(proxy.LatencyBounds) {
 			buckets[proxy.LatencyBounds[i].Seconds()] = total
 		}
 	}

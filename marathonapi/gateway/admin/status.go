@@ -109,11 +109,13 @@ type backendSection struct {
 
 // ServeStatusPage responds with the status page. The query parameter "q" filters all its tables.
 func (s Sources) ServeStatusPage(w http.ResponseWriter, r *http.Request) {
+	page := s.buildStatusPage(strings.TrimSpace(r.URL.Query().Get("q")))
 	var body bytes.Buffer
-	if err := statusTemplate.Execute(&body, s.buildStatusPage(strings.TrimSpace(r.URL.Query().Get("q")))); err != nil {
+	if err := statusTemplate.Execute(&body, page); err != nil {
 		http.Error(w, "Cannot render the status page: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
+
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", contentPolicy)
 	w.Header().Set("Cache-Control", "no-store")
@@ -123,9 +125,13 @@ func (s Sources) ServeStatusPage(w http.ResponseWriter, r *http.Request) {
 func (s Sources) buildStatusPage(query string) *statusPage {
 	stats := s.Proxy.Stats()
 	table := tableOf(stats)
-	page := &statusPage{Query: query, Warnings: s.warnings(), Summary: fmt.Sprintf("%s, %s and %s.",
-		format.Count(len(table.Apps), "app"), format.Count(len(table.Routes), "route"),
-		format.Count(stats.Connections, "open connection"))}
+	page := &statusPage{
+		Query:    query,
+		Warnings: s.warnings(),
+		Summary: fmt.Sprintf("%s, %s and %s.",
+			format.Count(len(table.Apps), "app"), format.Count(len(table.Routes), "route"),
+			format.Count(stats.Connections, "open connection")),
+	}
 
 	problems := s.problems(table)
 	slices.SortStableFunc(problems, func(a, b routing.Problem) int {
@@ -136,15 +142,18 @@ func (s Sources) buildStatusPage(query string) *statusPage {
 			page.Problems.add(problem, maxRows)
 		}
 	}
+
 	for _, port := range slices.Concat(s.dnsPorts(), stats.Ports) {
 		if page.matches(port.Address, string(port.App), string(port.Kind)) {
 			page.Ports.add(port, maxRows)
 		}
 	}
+
 	routed := page.addRoutes(table)
 	for i := range stats.Backends {
 		page.addBackend(&stats.Backends[i], routed[stats.Backends[i].Backend.Name])
 	}
+
 	for _, cert := range s.Proxy.Certificates() {
 		if page.matches(cert.Source) || page.matches(cert.Names...) {
 			page.Certificates.add(cert, maxRows)
@@ -159,6 +168,7 @@ func (s Sources) warnings() []string {
 	if err := s.Proxy.Ready(); err != nil {
 		warnings = append(warnings, fmt.Sprintf("The health check fails: %v.", err))
 	}
+
 	if api := s.Watcher.Status(); api.Error != "" || !api.IsConnected {
 		warnings = append(warnings, fmt.Sprintf("The routes may be out of date: %s.",
 			cmp.Or(strings.TrimSuffix(api.Error, "."), "the gateway is not connected to the event stream")))
@@ -166,6 +176,7 @@ func (s Sources) warnings() []string {
 		warnings = append(warnings, fmt.Sprintf("The API no longer lists %s that the gateway still uses. "+
 			"Check --marathon and the gateway's permissions.", format.Count(api.RetainedTargets, "target")))
 	}
+
 	for _, cert := range s.Proxy.Certificates() {
 		if isExpiring(cert) {
 			warnings = append(warnings, fmt.Sprintf("The certificate %s is valid only until %s. Replace it.",
@@ -190,8 +201,7 @@ func (s Sources) dnsPorts() []proxy.PortStats {
 func (p *statusPage) matches(values ...string) bool {
 	query := strings.ToLower(p.Query)
 	return slices.ContainsFunc(values, func(value string) bool {
-		return strings.Contains(strings.ToLower(value),
-			query)
+		return strings.Contains(strings.ToLower(value), query)
 	})
 }
 
@@ -202,6 +212,7 @@ func (p *statusPage) addRoutes(table *routing.Table) map[string]bool {
 		if !p.matches(route.Match.String(), string(route.Backend.App), route.Backend.Name) {
 			continue
 		}
+
 		routed[route.Backend.Name] = true
 		row := routeRow{Match: route.Match.String(), Backend: route.Backend}
 		if i < len(table.Passthroughs) {
@@ -241,19 +252,22 @@ func describeRoute(table *routing.Table, route *routing.Route) []string {
 func (p *statusPage) addBackend(b *proxy.BackendStats, isRouted bool) {
 	showAll := isRouted || p.matches(string(b.Backend.App), b.Backend.Name)
 	section := backendSection{BackendStats: b}
+
 	var usable, others []*proxy.TargetStats
 	for i := range b.Targets {
 		t := &b.Targets[i]
 		isShown := showAll || p.matches(t.Name, t.Addr.String(), t.Version, string(t.App), targetState(t))
 		switch {
 		case isUsable(t):
-			if section.Usable++; isShown {
+			section.Usable++
+			if isShown {
 				usable = append(usable, t)
 			}
 		case isShown:
 			others = append(others, t)
 		}
 	}
+
 	for _, t := range slices.Concat(others, usable) {
 		section.Shown.add(t, maxTargetsPerBackend)
 	}

@@ -82,6 +82,7 @@ func (r *Registrar) Update(table *routing.Table) {
 func (r *Registrar) Run(ctx context.Context) {
 	resync := time.NewTicker(resyncInterval)
 	defer resync.Stop()
+
 	for isFailing := false; ; {
 		if !isFailing {
 			select {
@@ -92,13 +93,17 @@ func (r *Registrar) Run(ctx context.Context) {
 				return
 			}
 		}
-		err, pause := r.sync(ctx), minSyncInterval
+
+		err := r.sync(ctx)
+		pause := minSyncInterval
 		if err != nil && !isFailing && ctx.Err() == nil {
 			r.config.Log.Warn("cannot update Consul; retrying", zap.Error(err))
 		} else if err == nil && isFailing {
 			r.config.Log.Info("Consul is up to date again")
 		}
-		if isFailing = err != nil; isFailing {
+
+		isFailing = err != nil
+		if isFailing {
 			pause = retryInterval
 		}
 		select {
@@ -116,15 +121,18 @@ func (r *Registrar) sync(ctx context.Context) error {
 	if table == nil {
 		return nil
 	}
+
 	node := "stadion-" + discovery.ToDNSLabel(cmp.Or(table.Cluster.Framework, "marathon"))
 	current := r.synced
-	if r.synced = nil; current == nil {
+	r.synced = nil
+	if current == nil {
 		var listed struct{ Services map[string]service }
 		if err := r.send(ctx, http.MethodGet, "node/"+url.PathEscape(node), nil, &listed); err != nil {
 			return err
 		}
 		current = listed.Services
 	}
+
 	wanted, firstErr := r.wantedServices(ctx, table, current)
 	for id, s := range wanted {
 		if old, exists := current[id]; !exists || !old.equals(s) {
@@ -134,12 +142,14 @@ func (r *Registrar) sync(ctx context.Context) error {
 			firstErr = cmp.Or(firstErr, r.send(ctx, http.MethodPut, "register", body, nil))
 		}
 	}
+
 	for id := range current {
 		if _, isWanted := wanted[id]; !isWanted {
 			body := map[string]string{"Node": node, "ServiceID": id}
 			firstErr = cmp.Or(firstErr, r.send(ctx, http.MethodPut, "deregister", body, nil))
 		}
 	}
+
 	if firstErr == nil {
 		r.synced = wanted
 	}
@@ -151,7 +161,8 @@ func (r *Registrar) sync(ctx context.Context) error {
 // returned together with the result.
 func (r *Registrar) wantedServices(ctx context.Context, table *routing.Table,
 	current map[string]service) (map[string]service, error) {
-	wanted, isNode := make(map[string]service), make(map[string]bool)
+	wanted := make(map[string]service)
+	isNode := make(map[string]bool)
 	var lookupErr error
 	for _, app := range table.Apps {
 		for n := range app.Tasks {
@@ -159,9 +170,11 @@ func (r *Registrar) wantedServices(ctx context.Context, table *routing.Table,
 			if len(task.ConsulServices) == 0 || !task.Eligible || task.Draining {
 				continue
 			}
+
 			isPod, isKnown := r.isNode[task.AgentID]
 			if _, isLookedUp := isNode[task.AgentID]; isLookedUp {
-				isPod, isKnown = isNode[task.AgentID], true
+				isPod = isNode[task.AgentID]
+				isKnown = true
 			}
 			if !isKnown && lookupErr == nil {
 				isPod, lookupErr = r.lookUpAgent(ctx, task.AgentID)
@@ -170,13 +183,17 @@ func (r *Registrar) wantedServices(ctx context.Context, table *routing.Table,
 			if isKnown {
 				isNode[task.AgentID] = isPod
 			}
+
 			for _, s := range servicesOf(task) {
-				if _, isRegistered := current[s.ID]; isPod || !isKnown && isRegistered {
+				_, isRegistered := current[s.ID]
+				staysRegistered := !isKnown && isRegistered
+				if isPod || staysRegistered {
 					wanted[s.ID] = s
 				}
 			}
 		}
 	}
+
 	r.isNode = isNode
 	return wanted, lookupErr
 }
@@ -186,10 +203,12 @@ func (r *Registrar) wantedServices(ctx context.Context, table *routing.Table,
 func (r *Registrar) lookUpAgent(ctx context.Context, id string) (isNode bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+
 	agent, err := r.config.Client.Agent(ctx, id)
 	if e, isAPIError := errors.AsType[*core.Error](err); isAPIError && e.Kind == core.NotFound {
 		return false, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return false, fmt.Errorf("look up the engine of agent %s: %w", id, err)
 	}
 	return agent.Engine == "kubernetes", nil
@@ -199,13 +218,20 @@ func (r *Registrar) lookUpAgent(ctx context.Context, id string) (isNode bool, er
 // the pod's address.
 func servicesOf(task *routing.Task) (services []service) {
 	for _, s := range task.ConsulServices {
-		addrs, port := task.ContainerAddrs, s.ContainerPort
+		addrs := task.ContainerAddrs
+		port := s.ContainerPort
 		if s.PortIndex != routing.NoPort && s.PortIndex < len(task.Ports) && task.Ports[s.PortIndex].HostPort != 0 {
-			addrs, port = task.AgentAddrs, int(task.Ports[s.PortIndex].HostPort)
+			addrs = task.AgentAddrs
+			port = int(task.Ports[s.PortIndex].HostPort)
 		}
 		if len(addrs) > 0 {
-			services = append(services, service{ID: fmt.Sprintf("%s:%d", task.ID, s.PortIndex), Service: s.Name, Tags: s.Tags,
-				Address: addrs[0].String(), Port: port})
+			services = append(services, service{
+				ID:      fmt.Sprintf("%s:%d", task.ID, s.PortIndex),
+				Service: s.Name,
+				Tags:    s.Tags,
+				Address: addrs[0].String(),
+				Port:    port,
+			})
 		}
 	}
 	return services
@@ -217,6 +243,7 @@ func (r *Registrar) send(ctx context.Context, method, path string, body, out any
 	if body != nil {
 		data, _ = json.Marshal(body) // cannot fail: the bodies consist of strings and numbers
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(r.config.URL, "/")+"/v1/catalog/"+path,
@@ -227,12 +254,15 @@ func (r *Registrar) send(ctx context.Context, method, path string, body, out any
 	if r.config.Token != "" {
 		request.Header.Set("X-Consul-Token", r.config.Token)
 	}
+
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
-	if data, err = io.ReadAll(io.LimitReader(response.Body, maxResponseBytes)); err != nil {
+
+	data, err = io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	if err != nil {
 		return err
 	}
 	if response.StatusCode != http.StatusOK {

@@ -41,14 +41,17 @@ func (s *Server) serveDNS(w dns.ResponseWriter, request *dns.Msg) {
 			_ = w.WriteMsg(new(dns.Msg).SetRcode(request, dns.RcodeServerFailure))
 		}
 	}()
+
 	var client netip.AddrPort
 	var isUDP bool
 	switch addr := w.RemoteAddr().(type) {
 	case *net.UDPAddr:
-		client, isUDP = addr.AddrPort(), true
+		client = addr.AddrPort()
+		isUDP = true
 	case *net.TCPAddr:
 		client = addr.AddrPort()
 	}
+
 	response := s.respond(request, client.Addr().Unmap(), isUDP)
 	s.countResponse(response)
 	if err := w.WriteMsg(response); err != nil {
@@ -67,6 +70,7 @@ func (s *Server) respond(request *dns.Msg, client netip.Addr, isUDP bool) *dns.M
 			size = min(max(size, int(edns.UDPSize())), maxUDPSize)
 		}
 	}
+
 	mayRecurse := s.resolvers != nil && isPrivate(client)
 	var response *dns.Msg
 	if rcode := validateRequest(request); rcode != dns.RcodeSuccess {
@@ -75,13 +79,16 @@ func (s *Server) respond(request *dns.Msg, client netip.Addr, isUDP bool) *dns.M
 		q := query{request.Question[0], edns != nil && edns.Do(), request.CheckingDisabled}
 		response = s.resolve(s.ctx, q, mayRecurse, size/minRecordSize)
 	}
+
 	response.SetRcode(request, response.Rcode)
 	response.RecursionAvailable = mayRecurse
 	// Set the AD bit only if the request shows that the client understands it (RFC 6840).
-	response.AuthenticatedData = response.AuthenticatedData && (request.AuthenticatedData || edns != nil && edns.Do())
+	understandsAD := request.AuthenticatedData || (edns != nil && edns.Do())
+	response.AuthenticatedData = response.AuthenticatedData && understandsAD
 	if edns != nil {
 		response.SetEdns0(maxUDPSize, edns.Do())
 	}
+
 	answers := len(response.Answer)
 	response.Truncate(size)
 	if !isUDP {
@@ -103,8 +110,11 @@ func validateRequest(request *dns.Msg) int {
 	case edns != nil && edns.Version() != 0:
 		return dns.RcodeBadVers
 	}
+
 	q := request.Question[0]
-	if q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR || q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY {
+	isZoneTransfer := q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR
+	isSupportedClass := q.Qclass == dns.ClassINET || q.Qclass == dns.ClassANY
+	if isZoneTransfer || !isSupportedClass {
 		return dns.RcodeRefused
 	}
 	return dns.RcodeSuccess
@@ -125,6 +135,7 @@ func (s *Server) resolve(ctx context.Context, q query, mayRecurse bool, limit in
 	if isWithin(name, s.index.zone.name()) {
 		zone = s.index.zone.name()
 	}
+
 	switch {
 	case r.outcome == notLoaded:
 		return newResponse(dns.RcodeServerFailure)
@@ -139,8 +150,10 @@ func (s *Server) resolve(ctx context.Context, q query, mayRecurse bool, limit in
 	case r.outcome == foreign && zone != s.index.zone.name():
 		return newResponse(dns.RcodeRefused)
 	}
+
 	response := newResponse(dns.RcodeSuccess)
 	response.Authoritative = true
+	wantsEndpoints := q.Qtype == dns.TypeANY && len(r.endpoints) > 0
 	switch {
 	case r.outcome != found && !r.isParent:
 		response.Rcode = dns.RcodeNameError
@@ -148,11 +161,12 @@ func (s *Server) resolve(ctx context.Context, q query, mayRecurse bool, limit in
 		response.Answer = []dns.RR{s.newSOA(q.Name, r.serial)}
 	case name == zone && q.Qtype == dns.TypeNS:
 		response.Answer = []dns.RR{&dns.NS{Hdr: s.newHeader(q.Name, dns.TypeNS), Ns: s.index.zone.nameserver()}}
-	case q.Qtype == dns.TypeSRV || q.Qtype == dns.TypeANY && len(r.endpoints) > 0:
+	case q.Qtype == dns.TypeSRV || wantsEndpoints:
 		s.addServiceRecords(response, q.Name, r, limit)
 	default:
 		s.addAddressRecords(response, q.Question, r.addrs, limit)
 	}
+
 	if len(response.Answer) == 0 {
 		response.Ns = []dns.RR{s.newSOA(zone, r.serial)}
 	}
@@ -168,9 +182,11 @@ func (s *Server) addAddressRecords(response *dns.Msg, q dns.Question, addrs []ne
 	case dns.TypeAAAA:
 		addrs = addrs[firstIPv6:]
 	case dns.TypeANY:
+		// The response has the addresses of both types.
 	default:
 		return
 	}
+
 	addrs = sample(addrs, limit)
 	response.Answer = make([]dns.RR, len(addrs))
 	for i, addr := range addrs {
@@ -208,9 +224,11 @@ func sample[T any](items []T, limit int) []T {
 			if isChosen[i] {
 				i = last
 			}
-			chosen, isChosen[i] = append(chosen, items[i]), true
+			chosen = append(chosen, items[i])
+			isChosen[i] = true
 		}
 	}
+
 	rand.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
 	return chosen
 }
@@ -234,6 +252,14 @@ func (s *Server) newAddressRecord(name string, addr netip.Addr) dns.RR {
 }
 
 func (s *Server) newSOA(zone string, serial uint32) dns.RR {
-	return &dns.SOA{Hdr: s.newHeader(zone, dns.TypeSOA), Ns: s.index.zone.nameserver(), Mbox: s.index.zone.mailbox(), Serial: serial,
-		Refresh: soaRefresh, Retry: soaRetry, Expire: soaExpire, Minttl: s.ttl}
+	return &dns.SOA{
+		Hdr:     s.newHeader(zone, dns.TypeSOA),
+		Ns:      s.index.zone.nameserver(),
+		Mbox:    s.index.zone.mailbox(),
+		Serial:  serial,
+		Refresh: soaRefresh,
+		Retry:   soaRetry,
+		Expire:  soaExpire,
+		Minttl:  s.ttl,
+	}
 }

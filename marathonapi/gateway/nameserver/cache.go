@@ -50,6 +50,7 @@ func (c *cache) get(key query, now time.Time) *dns.Msg {
 	if entry == nil || response.Unpack(entry.message) != nil {
 		return nil
 	}
+
 	age := uint32(max(0, now.Sub(entry.stored)/time.Second))
 	for _, record := range slices.Concat(response.Answer, response.Ns, response.Extra) {
 		record.Header().Ttl -= min(age, record.Header().Ttl)
@@ -64,6 +65,7 @@ func (c *cache) findEntry(key query, now time.Time) *cacheEntry {
 	if element == nil {
 		return nil
 	}
+
 	entry := element.Value.(*cacheEntry)
 	if !now.Before(entry.expires) {
 		c.remove(element)
@@ -79,11 +81,13 @@ func (c *cache) put(key query, response *dns.Msg, now time.Time) {
 	if ttl == 0 {
 		return
 	}
+
 	message, err := response.Pack()
 	if err != nil {
 		return
 	}
 	entry := &cacheEntry{key, slices.Clone(message), now, now.Add(time.Duration(ttl) * time.Second)}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if old := c.entries[key]; old != nil {
@@ -91,6 +95,7 @@ func (c *cache) put(key query, response *dns.Msg, now time.Time) {
 	}
 	c.entries[key] = c.order.PushFront(entry)
 	c.bytes += entry.size()
+
 	for c.bytes > c.maxBytes {
 		c.remove(c.order.Back())
 	}
@@ -112,19 +117,24 @@ func (c *cache) size() int {
 // cacheTTL returns how many seconds a response may be cached, or 0 if it is not cacheable. A negative response is
 // cacheable only if it has an SOA record (RFC 2308).
 func cacheTTL(response *dns.Msg) uint32 {
-	if response.Truncated || response.Rcode != dns.RcodeSuccess && response.Rcode != dns.RcodeNameError {
+	if response.Truncated || !isResolved(response) {
 		return 0
 	}
-	ttl, hasSOA := uint32(maxCacheTTL), false
+
+	ttl := uint32(maxCacheTTL)
+	hasSOA := false
 	for _, record := range slices.Concat(response.Answer, response.Ns, response.Extra) {
 		ttl = min(ttl, record.Header().Ttl)
 	}
 	for _, record := range response.Ns {
 		if soa, ok := record.(*dns.SOA); ok {
-			ttl, hasSOA = min(ttl, soa.Minttl, maxNegativeCacheTTL), true
+			ttl = min(ttl, soa.Minttl, maxNegativeCacheTTL)
+			hasSOA = true
 		}
 	}
-	if !hasSOA && (len(response.Answer) == 0 || response.Rcode == dns.RcodeNameError) {
+
+	isNegative := len(response.Answer) == 0 || response.Rcode == dns.RcodeNameError
+	if isNegative && !hasSOA {
 		return 0
 	}
 	return ttl

@@ -47,8 +47,14 @@ func newForwarder(servers []netip.AddrPort, log *zap.Logger) *forwarder {
 	if len(servers) == 0 {
 		return nil
 	}
-	return &forwarder{servers: servers, timeout: upstreamTimeout, cache: newCache(maxCacheBytes), log: log,
-		pending: make(chan struct{}, maxPendingForwards), silentAt: make([]atomic.Pointer[time.Time], len(servers))}
+	return &forwarder{
+		servers:  servers,
+		timeout:  upstreamTimeout,
+		cache:    newCache(maxCacheBytes),
+		log:      log,
+		pending:  make(chan struct{}, maxPendingForwards),
+		silentAt: make([]atomic.Pointer[time.Time], len(servers)),
+	}
 }
 
 // forward resolves q from the cache or an upstream server. The caller may modify the response, which has no OPT record.
@@ -57,16 +63,19 @@ func newForwarder(servers []netip.AddrPort, log *zap.Logger) *forwarder {
 func (f *forwarder) forward(ctx context.Context, q query) *dns.Msg {
 	originalName := q.Name
 	q.Name = strings.ToLower(q.Name)
+
 	response := f.cache.get(q, time.Now())
 	if response != nil {
 		f.hits.Add(1)
 	} else {
 		f.misses.Add(1)
-		if response = f.fetch(ctx, q); response == nil {
+		response = f.fetch(ctx, q)
+		if response == nil {
 			f.failures.Add(1)
 			return newResponse(dns.RcodeServerFailure)
 		}
 	}
+
 	for _, record := range response.Answer {
 		if strings.EqualFold(record.Header().Name, originalName) {
 			record.Header().Name = originalName
@@ -84,16 +93,20 @@ func (f *forwarder) fetch(ctx context.Context, q query) *dns.Msg {
 	default:
 		return nil
 	}
+
 	key := fmt.Sprint(q.Qtype, q.Qclass, q.dnssecOK, q.checkingDisabled, " ", q.Name)
 	shared, err, _ := f.flights.Do(key, func() (any, error) {
 		response, err := f.queryServers(ctx, q)
-		if wasFailing := f.isFailing.Swap(err != nil); err != nil {
+		wasFailing := f.isFailing.Swap(err != nil)
+		if err != nil {
 			if !wasFailing && ctx.Err() == nil {
 				f.log.Warn("No upstream DNS server responded", zap.Error(err))
 			}
 			return nil, err
 		}
-		response.Authoritative, response.Compress = false, true
+
+		response.Authoritative = false
+		response.Compress = true
 		response.Extra = slices.DeleteFunc(response.Extra, func(record dns.RR) bool {
 			return record.Header().Rrtype == dns.TypeOPT || record.Header().Rrtype == dns.TypeTSIG
 		})
@@ -118,21 +131,24 @@ func (f *forwarder) queryServers(ctx context.Context, q query) (*dns.Msg, error)
 		if isSilent && i < len(f.servers)-1 {
 			timeout /= silentDivisor
 		}
+
 		response, err := f.queryServer(ctx, server, q, timeout)
 		if err == nil {
 			f.silentAt[i].Store(nil)
 		} else if !isSilent {
 			f.silentAt[i].Store(new(time.Now()))
 		}
+
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("query %s: %w", f.servers[i], err))
-		case response.Rcode == dns.RcodeSuccess || response.Rcode == dns.RcodeNameError:
+		case isResolved(response):
 			return response, nil
 		default:
 			rejection = response
 		}
 	}
+
 	if rejection == nil {
 		return nil, errors.Join(errs...)
 	}
@@ -143,14 +159,22 @@ func (f *forwarder) queryServers(ctx context.Context, q query) (*dns.Msg, error)
 // response is truncated. It builds a new message instead of forwarding the client's, so that the client cannot choose
 // the message ID.
 func (f *forwarder) queryServer(ctx context.Context, server netip.AddrPort, q query, timeout time.Duration) (*dns.Msg, error) {
-	request := &dns.Msg{Question: []dns.Question{q.Question}, MsgHdr: dns.MsgHdr{
-		RecursionDesired: true, AuthenticatedData: true, CheckingDisabled: q.checkingDisabled}}
+	request := &dns.Msg{
+		Question: []dns.Question{q.Question},
+		MsgHdr: dns.MsgHdr{
+			RecursionDesired:  true,
+			AuthenticatedData: true,
+			CheckingDisabled:  q.checkingDisabled,
+		},
+	}
 	request.SetEdns0(maxUDPSize, q.dnssecOK)
+
 	response, err := f.exchange(ctx, "udp", server, request, timeout)
 	if err == nil && response.Rcode == dns.RcodeFormatError {
 		request.Extra = nil
 		response, err = f.exchange(ctx, "udp", server, request, timeout)
 	}
+
 	// Check for truncation before err. If the server cut the message in the middle of a record, the library returns
 	// both an error and a truncated response.
 	if response != nil && response.Truncated {
@@ -159,11 +183,12 @@ func (f *forwarder) queryServer(ctx context.Context, server netip.AddrPort, q qu
 	if err != nil {
 		return nil, err
 	}
+
 	if response.Rcode > 0xF {
 		return nil, fmt.Errorf("unexpected extended response code %d", response.Rcode)
 	}
-	isResolved := response.Rcode == dns.RcodeSuccess || response.Rcode == dns.RcodeNameError
-	if !response.Response || isResolved && !hasQuestion(response, q.Question) {
+	answersOtherQuestion := isResolved(response) && !hasQuestion(response, q.Question)
+	if !response.Response || answersOtherQuestion {
 		return nil, errors.New("the response does not match the query")
 	}
 	return response, nil
@@ -179,9 +204,15 @@ func (f *forwarder) exchange(
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+
 	request.Id = dns.Id()
 	response, _, err := client.ExchangeWithConnContext(ctx, request, conn)
 	return response, err
+}
+
+// isResolved reports whether a response has the records of a name, or proves that the name does not exist.
+func isResolved(response *dns.Msg) bool {
+	return response.Rcode == dns.RcodeSuccess || response.Rcode == dns.RcodeNameError
 }
 
 func hasQuestion(response *dns.Msg, q dns.Question) bool {
@@ -200,6 +231,7 @@ func parseServers(values []string) ([]netip.AddrPort, error) {
 		if addr, addrErr := netip.ParseAddr(value); addrErr == nil {
 			server, err = netip.AddrPortFrom(addr, 53), nil
 		}
+
 		if err != nil || server.Port() == 0 {
 			return nil, fmt.Errorf("%q is not a valid DNS server; use an IP address with an optional port, "+
 				"such as 10.0.0.2 or 10.0.0.2:53", value)

@@ -28,6 +28,7 @@ func (s *Server) Handler() http.Handler {
 				return
 			}
 			defer func() { <-listing }()
+
 			state := s.index.takeSnapshot()
 			if state == nil {
 				writeUnavailable(w)
@@ -36,6 +37,7 @@ func (s *Server) Handler() http.Handler {
 			writeJSON(w, build(state))
 		}
 	}
+
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/version", s.serveVersion)
 	mux.HandleFunc("GET /v1/config", s.serveConfig)
@@ -76,20 +78,24 @@ func (s *Server) serveConfig(w http.ResponseWriter, r *http.Request) {
 	if !host.IsValid() {
 		host = netip.IPv4Unspecified()
 	}
+
 	var port uint16
 	if addrs := s.Addrs(); len(addrs) > 0 {
 		port = addrs[0].Port()
 	}
+
 	httpAddr := netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
 		httpAddr = local.AddrPort()
 	}
+
 	resolvers := []string{}
 	if s.resolvers != nil {
 		for _, server := range s.resolvers.servers {
 			resolvers = append(resolvers, server.String())
 		}
 	}
+
 	writeJSON(w, map[string]any{
 		"Domain": s.index.zone.domain(), "TTL": s.ttl, "RefreshSeconds": s.ttl, "SRVRecordDefaultWeight": 1,
 		"Listener": host, "Port": port, "HTTPListener": httpAddr.Addr().Unmap(), "HttpPort": httpAddr.Port(),
@@ -141,6 +147,7 @@ func (s *Server) serveHost(w http.ResponseWriter, r *http.Request) {
 			writeUnavailable(w)
 			return
 		}
+
 		for _, record := range response.Answer {
 			if ip := recordAddress(record); ip != "" {
 				records = append(records, hostRecord{record.Header().Name, ip})
@@ -165,6 +172,7 @@ func (s *Server) serveService(w http.ResponseWriter, r *http.Request) {
 		writeUnavailable(w)
 		return
 	}
+
 	addrs := map[string][]dns.RR{}
 	for _, record := range response.Extra {
 		header := record.Header()
@@ -173,6 +181,7 @@ func (s *Server) serveService(w http.ResponseWriter, r *http.Request) {
 			addrs[header.Name] = append(addrs[header.Name], record)
 		}
 	}
+
 	var records []serviceRecord
 	for _, record := range response.Answer {
 		if srv, ok := record.(*dns.SRV); ok {

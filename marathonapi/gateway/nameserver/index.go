@@ -69,8 +69,13 @@ type result struct {
 }
 
 func newIndex(zone mesosZone, inCluster bool) *index {
-	return &index{zone: zone, inCluster: inCluster, nodes: map[string][]*node{}, parents: map[string]int{},
-		apps: map[core.PathID]*appRecords{}}
+	return &index{
+		zone:      zone,
+		inCluster: inCluster,
+		nodes:     map[string][]*node{},
+		parents:   map[string]int{},
+		apps:      map[core.PathID]*appRecords{},
+	}
 }
 
 // update replaces the routing table. Calls must not overlap.
@@ -98,7 +103,11 @@ func (x *index) update(table *routing.Table) {
 	for _, records := range added {
 		records.forEachName(x.apps[records.app.ID], x.addName)
 	}
-	x.table, x.apps, x.vips, x.serial = table, apps, vips, uint32(time.Now().Unix())
+
+	x.table = table
+	x.apps = apps
+	x.vips = vips
+	x.serial = uint32(time.Now().Unix())
 	x.setCluster(table.Cluster)
 }
 
@@ -114,8 +123,10 @@ func (x *index) removeName(name string, n *node) {
 	if len(x.nodes[name]) == 0 {
 		delete(x.nodes, name)
 	}
+
 	for _, parent, ok := strings.Cut(name, "."); ok; _, parent, ok = strings.Cut(parent, ".") {
-		if x.parents[parent]--; x.parents[parent] == 0 {
+		x.parents[parent]--
+		if x.parents[parent] == 0 {
 			delete(x.parents, parent)
 		}
 	}
@@ -133,7 +144,9 @@ func (x *index) setCluster(cluster routing.Cluster) {
 		{framework + ".containerip.dcos." + dcosZone, containerAddrs, false},
 	}
 	x.vipDomain = framework + ".l4lb." + dcosZone
-	leader, mesosLeader := uniqueAddrs(cluster.LeaderAddrs), uniqueAddrs(cluster.MesosLeaderAddrs)
+
+	leader := uniqueAddrs(cluster.LeaderAddrs)
+	mesosLeader := uniqueAddrs(cluster.MesosLeaderAddrs)
 	if len(mesosLeader) == 0 {
 		mesosLeader = leader
 	}
@@ -162,6 +175,7 @@ func resolveVIPs(vips []*routing.VIP, inCluster bool) map[string][]netip.Addr {
 			byName[name] = append(byName[name], vip)
 		}
 	}
+
 	addrs := make(map[string][]netip.Addr, len(byName))
 	for name, ports := range byName {
 		if inCluster {
@@ -189,6 +203,7 @@ func findClusterIPs(ports []*routing.VIP) []netip.Addr {
 			})
 		}
 	}
+
 	var addrs []netip.Addr
 	for app, ok := range hasTargets {
 		if ok || len(hasTargets) == 1 {
@@ -203,6 +218,7 @@ func (x *index) lookup(name string) result {
 	if !isWithin(name, x.zone.name()) && !isWithin(name, dcosZone) {
 		return result{outcome: foreign}
 	}
+
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	if x.table == nil {
@@ -223,6 +239,7 @@ func (x *index) lookupInZones(name string) result {
 	if name == x.zone.nameserver() {
 		return result{addrs: x.ownAddrs}
 	}
+
 	for _, d := range x.domains {
 		if prefix, ok := cutDomain(name, d.name); ok {
 			return x.lookupInDomain(prefix, d)
@@ -235,6 +252,7 @@ func (x *index) lookupInZones(name string) result {
 		}
 		return result{addrs: addrs}
 	}
+
 	isParent := func(d domain) bool { return isWithin(d.name, name) }
 	if isWithin(name, dcosZone) && (isWithin(x.vipDomain, name) || slices.ContainsFunc(x.domains, isParent)) {
 		return result{}
@@ -247,15 +265,23 @@ func (x *index) lookupInDomain(name string, d domain) result {
 	if service, ok := parseServiceName(name); ok && d.hasServices {
 		return x.lookupService(service, d)
 	}
-	nodes := x.nodes[name]
-	switch {
-	case name == "" || d.hasServices && x.isServiceParent(name):
+
+	if name == "" {
 		return result{}
-	case strings.HasPrefix(name, "_") || len(nodes) == 0 && x.parents[name] == 0:
+	}
+	if d.hasServices && x.isServiceParent(name) {
+		return result{}
+	}
+
+	nodes := x.nodes[name]
+	exists := len(nodes) > 0 || x.parents[name] != 0
+	switch {
+	case strings.HasPrefix(name, "_") || !exists:
 		return result{outcome: unknown}
 	case len(nodes) == 1:
 		return result{addrs: nodes[0].addrs()[d.kind]}
 	}
+
 	var addrs []netip.Addr
 	for _, n := range nodes {
 		addrs = append(addrs, n.addrs()[d.kind]...)
@@ -281,6 +307,7 @@ func (x *index) lookupService(service serviceName, d domain) result {
 	if len(nodes) == 0 {
 		return result{outcome: unknown}
 	}
+
 	r := result{domain: d}
 	for _, n := range nodes {
 		for _, task := range n.tasks {

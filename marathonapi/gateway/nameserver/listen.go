@@ -45,6 +45,7 @@ func parseListenAddr(value string) (netip.Addr, uint16, error) {
 	if err != nil {
 		return netip.Addr{}, 0, invalid
 	}
+
 	if host == "localhost" {
 		host = "127.0.0.1"
 	}
@@ -61,6 +62,7 @@ func listInterfaceAddrs() ([]netip.Addr, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses of this machine: %w", err)
 	}
+
 	var addrs []netip.Addr
 	for _, network := range networks {
 		prefix, err := netip.ParsePrefix(network.String())
@@ -79,6 +81,7 @@ func (s *Server) bindAddrs() error {
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for addr, l := range s.listeners {
@@ -87,6 +90,7 @@ func (s *Server) bindAddrs() error {
 			delete(s.listeners, addr)
 		}
 	}
+
 	failures := map[netip.Addr]error{}
 	for _, addr := range addrs {
 		if s.listeners[addr] != nil {
@@ -97,14 +101,17 @@ func (s *Server) bindAddrs() error {
 			failures[addr] = err
 			continue
 		}
-		s.listeners[addr], s.port = l, l.port
+		s.listeners[addr] = l
+		s.port = l.port
 	}
+
 	if len(s.listeners) == 0 {
 		if len(failures) == 0 {
 			return errors.New("this machine has no matching address")
 		}
 		return errors.Join(slices.Collect(maps.Values(failures))...)
 	}
+
 	for addr, err := range failures {
 		if s.bindFailures[addr] == nil {
 			s.log.Warn("Failed to serve DNS on an address; retrying periodically", zap.Error(err))
@@ -166,14 +173,19 @@ func listen(addr netip.AddrPort) (*listener, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		bound := tcp.Addr().(*net.TCPAddr).AddrPort()
 		udp, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(bound))
 		if err == nil {
 			// Ignore a failure. The default buffer size also works, although more queries are dropped during a burst.
 			_ = udp.SetReadBuffer(udpReceiveBuffer)
-			return &listener{port: bound.Port(), udp: boundPacketConn{udp},
-				tcp: netutil.LimitListener(deadlineListener{tcp}, maxTCPConnections)}, nil
+			return &listener{
+				port: bound.Port(),
+				udp:  boundPacketConn{udp},
+				tcp:  netutil.LimitListener(deadlineListener{tcp}, maxTCPConnections),
+			}, nil
 		}
+
 		_ = tcp.Close()
 		if addr.Port() != 0 || !errors.Is(err, syscall.EADDRINUSE) || attempt == maxAttempts {
 			return nil, err
@@ -185,13 +197,15 @@ func listen(addr netip.AddrPort) (*listener, error) {
 func (l *listener) start(handler dns.Handler, log *zap.Logger) error {
 	for _, server := range []*dns.Server{{PacketConn: l.udp, UDPSize: maxUDPSize}, {Listener: l.tcp}} {
 		started := make(chan error, 2)
-		server.Handler, server.NotifyStartedFunc = handler, func() { started <- nil }
+		server.Handler = handler
+		server.NotifyStartedFunc = func() { started <- nil }
 		go func() {
 			if err := server.ActivateAndServe(); err != nil {
 				log.Error("DNS listener stopped", zap.Error(err))
 				started <- err
 			}
 		}()
+
 		if err := <-started; err != nil {
 			return err
 		}

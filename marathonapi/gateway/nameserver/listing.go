@@ -25,8 +25,13 @@ func (x *index) takeSnapshot() *snapshot {
 	if x.table == nil {
 		return nil
 	}
-	state := &snapshot{framework: x.table.Cluster.Framework, serial: x.serial, domains: x.domains[:2],
-		hosts: maps.Clone(x.hosts)}
+
+	state := &snapshot{
+		framework: x.table.Cluster.Framework,
+		serial:    x.serial,
+		domains:   x.domains[:2],
+		hosts:     maps.Clone(x.hosts),
+	}
 	state.hosts[x.zone.nameserver()] = x.ownAddrs
 	for _, app := range x.table.Apps {
 		state.apps = append(state.apps, x.apps[app.ID])
@@ -56,11 +61,13 @@ func (s *snapshot) listTasks() []listedTask {
 		for _, task := range app.listed.tasks {
 			isListed[task] = true
 		}
+
 		for _, task := range app.tasks {
 			var appNames []string
 			if isListed[task] {
 				appNames = app.names
 			}
+
 			listed := listedTask{Name: app.app.ID.Hostname(), ID: task.ID, Records: []listedRecord{}}
 			for _, d := range s.domains {
 				for _, record := range listRecords(task, appNames, d) {
@@ -83,6 +90,7 @@ func listRecords(task *taskRecords, appNames []string, d domain) []listedRecord 
 	for _, name := range slices.Concat(appNames, task.names) {
 		records = append(records, listAddrs(name+"."+d.name, task.addrs[d.kind])...)
 	}
+
 	for _, port := range append([]string{""}, task.portNames...) {
 		for _, protocol := range []string{"._tcp.", "._udp."} {
 			for _, e := range task.appendEndpoints(nil, serviceName{port: port, udp: protocol == "._udp."}, d.kind) {
@@ -122,12 +130,14 @@ func (s *Server) buildZoneTransfer(state *snapshot) any {
 			set[record.Name] = append(set[record.Name], record.Host)
 		}
 	}
+
 	for name, addrs := range state.hosts {
 		add(listAddrs(name, addrs))
 	}
 	for _, task := range state.listTasks() {
 		add(task.Records)
 	}
+
 	return map[string]any{"TTL": s.ttl, "Serial": state.serial, "RefreshSeconds": s.ttl, "Mname": s.index.zone.nameserver(),
 		"Rname": s.index.zone.mailbox(), "Domain": s.index.zone.domain(), "Records": sets}
 }

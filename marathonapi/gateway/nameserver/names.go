@@ -70,9 +70,11 @@ func parseServiceName(name string) (serviceName, bool) {
 	if !ok {
 		rest, service.udp = strings.CutSuffix(name, "._udp")
 	}
-	if !ok && !service.udp || !strings.HasPrefix(rest, "_") {
+	hasProtocol := ok || service.udp
+	if !hasProtocol || !strings.HasPrefix(rest, "_") {
 		return serviceName{}, false
 	}
+
 	service.app = rest
 	if i := strings.Index(rest, "._"); i >= 0 {
 		service.port, service.app = rest[:i], rest[i+1:]

@@ -55,8 +55,12 @@ type endpoint struct {
 // newAppRecords returns the records of an app. It reuses the unchanged tasks of previous, which may be nil.
 func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 	hostname := app.ID.Hostname()
-	records := &appRecords{app: app, names: discovery.Spellings(hostname),
-		tasks: make([]*taskRecords, 0, len(app.Tasks))}
+	records := &appRecords{
+		app:   app,
+		names: discovery.Spellings(hostname),
+		tasks: make([]*taskRecords, 0, len(app.Tasks)),
+	}
+
 	var old []*taskRecords
 	if previous != nil {
 		old = previous.tasks
@@ -73,6 +77,7 @@ func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 			records.tasks = append(records.tasks, newTaskRecords(task, records.names))
 		}
 	}
+
 	records.listed.tasks = selectTasks(records.tasks)
 	records.listed.addrs = sync.OnceValue(func() *addrSets {
 		var sets addrSets
@@ -89,10 +94,17 @@ func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 
 // hasSameRecords compares the fields of two tasks that this package uses.
 func hasSameRecords(a, b *routing.Task) bool {
-	return a.ID == b.ID && a.AgentID == b.AgentID && a.Healthy == b.Healthy && a.Draining == b.Draining &&
-		a.Eligible == b.Eligible && a.Withheld == b.Withheld &&
-		a.Unreachable == b.Unreachable && slices.Equal(a.Ports, b.Ports) && slices.Equal(a.Addrs, b.Addrs) &&
-		slices.Equal(a.AgentAddrs, b.AgentAddrs) && slices.Equal(a.ContainerAddrs, b.ContainerAddrs)
+	hasSameID := a.ID == b.ID && a.AgentID == b.AgentID
+	hasSameHealth := a.Healthy == b.Healthy && a.Eligible == b.Eligible && a.Unreachable == b.Unreachable
+	hasSameTraffic := a.Draining == b.Draining && a.Withheld == b.Withheld
+	if !hasSameID || !hasSameHealth || !hasSameTraffic {
+		return false
+	}
+	return slices.Equal(a.Ports, b.Ports) && hasSameAddrs(a, b)
+}
+
+func hasSameAddrs(a, b *routing.Task) bool {
+	return slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.AgentAddrs, b.AgentAddrs) && slices.Equal(a.ContainerAddrs, b.ContainerAddrs)
 }
 
 func newTaskRecords(task *routing.Task, appNames []string) *taskRecords {
@@ -103,6 +115,7 @@ func newTaskRecords(task *routing.Task, appNames []string) *taskRecords {
 		agentAddrs:     uniqueAddrs(task.AgentAddrs),
 		containerAddrs: uniqueAddrs(task.ContainerAddrs),
 	}
+
 	suffix := taskSuffix(task.ID, task.AgentID)
 	for _, name := range appNames {
 		records.names = append(records.names, addSuffix(name, suffix))
@@ -147,17 +160,22 @@ func (t *taskRecords) appendEndpoints(endpoints []endpoint, service serviceName,
 	if len(t.addrs[kind]) == 0 {
 		return endpoints
 	}
+
 	start := len(endpoints)
 	for i, port := range t.Ports {
-		found, hasProtocol := endpoint{t, port.Port}, port.TCP
+		found := endpoint{t, port.Port}
+		hasProtocol := port.TCP
 		if service.udp {
 			hasProtocol = port.UDP
 		}
 		if kind == agentAddrs {
-			found.port, hasProtocol = port.HostPort, true
+			found.port = port.HostPort
+			hasProtocol = true
 		}
+
 		hasName := service.port == "" || service.port == t.portNames[i]
-		if hasProtocol && hasName && found.port != 0 && !slices.Contains(endpoints[start:], found) {
+		isMatch := hasProtocol && hasName && found.port != 0
+		if isMatch && !slices.Contains(endpoints[start:], found) {
 			endpoints = append(endpoints, found)
 		}
 	}
@@ -171,6 +189,7 @@ func (a *appRecords) forEachName(other *appRecords, f func(name string, n *node)
 		f(name, &a.listed)
 		f(addUnderscore(name), &a.listed)
 	}
+
 	var shared []*taskRecords
 	if other != nil {
 		shared = other.tasks

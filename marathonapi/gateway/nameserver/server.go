@@ -74,8 +74,14 @@ func newServer(config Config, listMachineAddrs func() ([]netip.Addr, error)) (*S
 		return nil, fmt.Errorf("%s is not a valid DNS TTL; use a whole number of seconds that is not negative",
 			config.TTL)
 	}
-	s := &Server{config: config, ttl: uint32(config.TTL / time.Second), log: cmp.Or(config.Log, zap.NewNop()),
-		index: newIndex(mesosZone(cmp.Or(config.Domain, "mesos")+"."), config.InCluster), listeners: map[netip.Addr]*listener{}}
+
+	s := &Server{
+		config:    config,
+		ttl:       uint32(config.TTL / time.Second),
+		log:       cmp.Or(config.Log, zap.NewNop()),
+		index:     newIndex(mesosZone(cmp.Or(config.Domain, "mesos")+"."), config.InCluster),
+		listeners: map[netip.Addr]*listener{},
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.start(listMachineAddrs); err != nil {
 		s.Close()
@@ -90,6 +96,7 @@ func (s *Server) start(listMachineAddrs func() ([]netip.Addr, error)) error {
 	if s.config.Addr == "" {
 		return s.createForwarders()
 	}
+
 	host, port, err := parseListenAddr(s.config.Addr)
 	if err != nil {
 		return err
@@ -102,6 +109,7 @@ func (s *Server) start(listMachineAddrs func() ([]netip.Addr, error)) error {
 		addrs, err := listMachineAddrs()
 		return slices.DeleteFunc(addrs, func(addr netip.Addr) bool { return host.Is4() && !addr.Is4() }), err
 	}
+
 	if err := s.bindAddrs(); err != nil {
 		return fmt.Errorf("listen for DNS queries on %s: %w", s.config.Addr, err)
 	}
@@ -118,6 +126,7 @@ func (s *Server) start(listMachineAddrs func() ([]netip.Addr, error)) error {
 func (s *Server) createForwarders() error {
 	own := s.Addrs()
 	isOwn := func(server netip.AddrPort) bool { return slices.Contains(own, server) }
+
 	mesosDNS, err := parseServers(s.config.MesosDNS)
 	if err != nil {
 		return fmt.Errorf("--mesos_dns: %w", err)
@@ -126,17 +135,21 @@ func (s *Server) createForwarders() error {
 		return fmt.Errorf("--mesos_dns: %s is the gateway's own address; name the address of Mesos-DNS", mesosDNS[i])
 	}
 	s.mesosDNS = newForwarder(mesosDNS, s.log)
+
 	resolvers, err := parseServers(s.config.Resolvers)
 	if err != nil {
 		return fmt.Errorf("--resolvers: %w", err)
 	}
-	if s.config.InCluster || len(resolvers) == 0 && s.config.ResolvConf == "" {
+	lacksResolvers := len(resolvers) == 0 && s.config.ResolvConf == ""
+	if s.config.InCluster || lacksResolvers {
 		return nil
 	}
+
 	if len(resolvers) == 0 {
 		resolvers, err = readResolvConf(s.config.ResolvConf)
 	}
-	if s.resolvers = newForwarder(slices.DeleteFunc(resolvers, isOwn), s.log); s.resolvers == nil {
+	s.resolvers = newForwarder(slices.DeleteFunc(resolvers, isOwn), s.log)
+	if s.resolvers == nil {
 		s.log.Warn("No upstream DNS server is known, so queries for other names are refused; set --resolvers",
 			zap.Error(err))
 	}
@@ -167,6 +180,7 @@ func (s *Server) Addrs() []netip.AddrPort {
 func (s *Server) Close() {
 	s.cancel()
 	s.background.Wait()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range s.listeners {
@@ -189,7 +203,8 @@ type Stats struct {
 func (s *Server) Stats() Stats {
 	stats := Stats{Responses: map[string]uint64{}, Truncated: s.truncated.Load()}
 	for rcode := range s.responses {
-		name, count := dns.RcodeToString[rcode], s.responses[rcode].Load()
+		name := dns.RcodeToString[rcode]
+		count := s.responses[rcode].Load()
 		if rcode == dns.RcodeBadVers {
 			name = "BADVERS" // the library calls this code BADSIG, which is its meaning in TSIG records
 		}
@@ -197,6 +212,7 @@ func (s *Server) Stats() Stats {
 			stats.Responses[cmp.Or(name, "OTHER")] += count
 		}
 	}
+
 	for _, f := range []*forwarder{s.resolvers, s.mesosDNS} {
 		if f != nil {
 			stats.CacheHits += f.hits.Load()

@@ -43,11 +43,20 @@ type logEntry struct {
 // setRequest. Both p and m may be nil.
 func newLogEntry(start time.Time, client netip.Addr, p *pool, m *member, r result, reason string) *logEntry {
 	entry := &logEntry{
-		Time: start.UTC(), Client: client, Protocol: "TCP", Status: r.status, Error: truncateField(reason),
-		DurationMs: float64(time.Since(start).Microseconds()) / 1000, BytesIn: r.bytesIn, BytesOut: r.bytesOut,
+		Time:       start.UTC(),
+		Client:     client,
+		Protocol:   "TCP",
+		Status:     r.status,
+		Error:      truncateField(reason),
+		DurationMs: float64(time.Since(start).Microseconds()) / 1000,
+		BytesIn:    r.bytesIn,
+		BytesOut:   r.bytesOut,
 	}
+
 	if m != nil {
-		entry.App, entry.Version, entry.Target = m.spec.App, m.spec.Version, m.address
+		entry.App = m.spec.App
+		entry.Version = m.spec.Version
+		entry.Target = m.address
 	} else if p != nil {
 		entry.App = p.App
 	}
@@ -56,9 +65,12 @@ func newLogEntry(start time.Time, client netip.Addr, p *pool, m *member, r resul
 
 // setRequest adds the details of an HTTP request to the entry.
 func (e *logEntry) setRequest(r *http.Request, path string) {
-	e.Protocol, e.Method = truncateField(r.Proto), truncateField(r.Method)
-	e.Host, e.Path = truncateField(r.Host), truncateField(path)
-	e.UserAgent, e.Traceparent = truncateField(r.UserAgent()), truncateField(r.Header.Get("Traceparent"))
+	e.Protocol = truncateField(r.Proto)
+	e.Method = truncateField(r.Method)
+	e.Host = truncateField(r.Host)
+	e.Path = truncateField(path)
+	e.UserAgent = truncateField(r.UserAgent())
+	e.Traceparent = truncateField(r.Header.Get("Traceparent"))
 }
 
 // truncateField returns a copy of the first maxLogFieldBytes of s. Copying prevents a queued entry from keeping a large
@@ -91,6 +103,7 @@ func (l *accessLog) write(w io.Writer) {
 	defer close(l.done)
 	buffered := bufio.NewWriter(w)
 	defer buffered.Flush()
+
 	for entry := <-l.queue; entry != nil; entry = <-l.queue {
 		err := json.NewEncoder(buffered).Encode(entry)
 		if err == nil && len(l.queue) == 0 {

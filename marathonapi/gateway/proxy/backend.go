@@ -78,14 +78,17 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 	if old.Backend == spec {
 		return
 	}
+
 	leftover := make(map[targetKey]*member, len(old.members))
 	for _, m := range old.members {
 		leftover[m.key] = m
 	}
+
 	next := &pool{Backend: spec, isUDP: udp, appLoad: appLoad, versions: map[versionKey]*counters{}}
 	if spec.Sticky {
 		next.byCookie = map[string]*member{}
 	}
+
 	members := make([]member, len(spec.Targets))
 	next.members = make([]*member, 0, len(members))
 	for i := range spec.Targets {
@@ -102,9 +105,11 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 		m.setUnreachable(m.spec.Unreachable && !udp)
 		next.add(m, old)
 	}
+
 	for i := range next.groups {
 		next.groups[i].computeStride()
 	}
+
 	b.pool.Store(next)
 	for _, removed := range leftover {
 		removed.retire()
@@ -119,12 +124,15 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 func (p *pool) add(m *member, old *pool) {
 	key := versionKey{m.spec.App, m.spec.Version}
 	if p.versions[key] == nil {
-		if p.versions[key] = old.versions[key]; p.versions[key] == nil {
+		p.versions[key] = old.versions[key]
+		if p.versions[key] == nil {
 			p.versions[key] = new(counters)
 		}
 	}
+
 	m.version = p.versions[key]
 	p.members = append(p.members, m)
+
 	if m.spec.State != routing.Up {
 		return
 	}
@@ -193,9 +201,12 @@ func (b *backend) connect(ctx context.Context, s selection, attempt func(*member
 		if _, unsent := errors.AsType[*dialError](err); !unsent || ctx.Err() != nil {
 			return m, err
 		}
-		if s.tried = append(s.tried, m.target); len(s.tried) == maxAttempts {
+
+		s.tried = append(s.tried, m.target)
+		if len(s.tried) == maxAttempts {
 			return m, err
 		}
+
 		// Release this slot before acquiring the next one. Otherwise, two requests could wait for each other's slots.
 		b.release(m)
 		next, acquireErr := b.acquire(ctx, &s)
@@ -213,6 +224,7 @@ func (b *backend) acquire(ctx context.Context, s *selection) (*member, error) {
 	if !errors.Is(err, errTargetsBusy) {
 		return m, err
 	}
+
 	b.queued.Add(1)
 	defer b.wakeQueued() // Wake the next request too, because more than one slot may have become free.
 	defer b.queued.Add(-1)
@@ -233,13 +245,19 @@ func (b *backend) tryAcquire(s *selection) (*member, error) {
 	p := b.pool.Load()
 	for _, lastResort := range [...]bool{false, true} {
 		isCandidate := func(m *member) bool {
-			return (!m.failed.Load() || lastResort && !m.unreachable.Load()) && !slices.Contains(s.tried, m.target)
+			isInBackoff := m.failed.Load()
+			if isInBackoff && (!lastResort || m.unreachable.Load()) {
+				return false
+			}
+			return !slices.Contains(s.tried, m.target)
 		}
+
 		for {
 			g := b.chooseGroup(p, isCandidate)
 			if g < 0 {
 				break
 			}
+
 			m := p.stickyMember(s.cookie, isCandidate)
 			if m == nil && s.pinned != nil {
 				m = p.pinnedMember(s.pinned, isCandidate)
@@ -249,6 +267,7 @@ func (b *backend) tryAcquire(s *selection) (*member, error) {
 					return isCandidate(m) && m.hasFreeSlot(p.MaxConns)
 				})
 			}
+
 			if m == nil || !m.hasFreeSlot(p.MaxConns) {
 				return nil, errTargetsBusy
 			}
@@ -288,6 +307,7 @@ func (b *backend) chooseGroup(p *pool, isCandidate func(*member) bool) int {
 	if p.Canary != nil && int(b.canaryCounter.Add(1)*61%100) < p.Canary.Percent {
 		slices.Reverse(order[:])
 	}
+
 	for _, g := range order {
 		if g == canaryGroup && p.Canary != nil && p.Canary.Percent == 0 {
 			continue // The version was excluded from all traffic, so it is not a fallback either.
@@ -312,7 +332,8 @@ func (p *pool) stickyMember(cookie string, isCandidate func(*member) bool) *memb
 // pinnedMember is like stickyMember for the target of a private connection.
 func (p *pool) pinnedMember(t *target, isCandidate func(*member) bool) *member {
 	for _, m := range p.members {
-		if m.target == t && m.spec.State == routing.Up && isCandidate(m) && !p.isVersionExcluded(m) {
+		isPinnedAndUp := m.target == t && m.spec.State == routing.Up
+		if isPinnedAndUp && isCandidate(m) && !p.isVersionExcluded(m) {
 			return m
 		}
 	}
@@ -321,8 +342,13 @@ func (p *pool) pinnedMember(t *target, isCandidate func(*member) bool) *member {
 
 // isVersionExcluded reports whether the member's version is set to receive 0% of the traffic.
 func (p *pool) isVersionExcluded(m *member) bool {
-	c := p.Canary
-	return c != nil && (m.spec.IsCanary && c.Percent == 0 || !m.spec.IsCanary && c.Percent == 100)
+	if p.Canary == nil {
+		return false
+	}
+	if m.spec.IsCanary {
+		return p.Canary.Percent == 0
+	}
+	return p.Canary.Percent == 100
 }
 
 // selectionFor returns the selection for a TCP connection or UDP session. These have no path or headers, so "source" is

@@ -92,7 +92,8 @@ func (g *group) pickLowest(start uint64, isUsable func(*member) bool, score func
 	for i := range count {
 		if m := g.members[(start+i)%count]; isUsable(m) {
 			if s := score(m); best == nil || s < bestScore {
-				best, bestScore = m, s
+				best = m
+				bestScore = s
 			}
 		}
 	}

@@ -59,13 +59,17 @@ func newCertificateStore(config Config) (*certificateStore, error) {
 	s := &certificateStore{paths: config.CertPaths, labelDir: config.CertDir}
 	var err error
 	if len(config.CertPEM) > 0 {
-		if s.inline, err = parseCertificate("HAPROXY_SSL_CERT", config.CertPEM); err != nil {
+		s.inline, err = parseCertificate("HAPROXY_SSL_CERT", config.CertPEM)
+		if err != nil {
 			return nil, fmt.Errorf("load the certificate in HAPROXY_SSL_CERT: %w", err)
 		}
 	}
-	if s.fallback, err = newSelfSignedCertificate(); err != nil {
+
+	s.fallback, err = newSelfSignedCertificate()
+	if err != nil {
 		return nil, fmt.Errorf("generate a self-signed certificate: %w", err)
 	}
+
 	for _, path := range s.paths {
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
 			continue
@@ -74,6 +78,7 @@ func newCertificateStore(config Config) (*certificateStore, error) {
 			return nil, fmt.Errorf("load --ssl_certs %s: %w", path, err)
 		}
 	}
+
 	s.current.Store(&certificateSet{})
 	s.reload()
 	return s, nil
@@ -97,10 +102,15 @@ func loadCertificate(path string, previous *certificate) (*certificate, error) {
 	if !info.Mode().IsRegular() || info.Size() > maxCertFileBytes {
 		return previous, errors.New("expected a regular file of at most 1 MiB")
 	}
+
 	pem, err := os.ReadFile(path)
-	if err != nil || previous != nil && bytes.Equal(pem, previous.pem) {
+	if err != nil {
 		return previous, err
 	}
+	if previous != nil && bytes.Equal(pem, previous.pem) {
+		return previous, nil
+	}
+
 	loaded, err := parseCertificate(path, pem)
 	return cmp.Or(loaded, previous), err
 }
@@ -110,15 +120,19 @@ func newSelfSignedCertificate() (*certificate, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	template := &x509.Certificate{
-		Subject:   pkix.Name{CommonName: "Stadion gateway"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(10, 0, 0),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		Subject:     pkix.Name{CommonName: "Stadion gateway"},
+		NotBefore:   time.Now().Add(-time.Hour),
+		NotAfter:    time.Now().AddDate(10, 0, 0),
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		return nil, err
 	}
+
 	leaf, err := x509.ParseCertificate(der)
 	pair := &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 	return &certificate{source: "self-signed", Certificate: pair}, err
@@ -130,6 +144,7 @@ func (s *certificateStore) setLabelFiles(files map[string]core.PathID) {
 	changed := !maps.Equal(files, s.labelFiles)
 	s.labelFiles = files
 	s.mu.Unlock()
+
 	if changed {
 		s.reload()
 	}
@@ -138,21 +153,28 @@ func (s *certificateStore) setLabelFiles(files map[string]core.PathID) {
 func (s *certificateStore) reload() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	old := s.current.Load()
 	next := &certificateSet{
-		byPath: map[string]*certificate{}, byLabel: map[string]*certificate{}, byName: map[string]*certificate{},
+		byPath:  map[string]*certificate{},
+		byLabel: map[string]*certificate{},
+		byName:  map[string]*certificate{},
 	}
 	load := func(path string, app core.PathID) *certificate {
 		loaded, err := loadCertificate(path, old.byPath[path])
 		if err != nil {
-			next.problems = append(next.problems, routing.Problem{App: app, Message: fmt.Sprintf(
-				"Cannot load the certificate %s: %v. Correct the file; the gateway will read it again.", path, err)})
+			next.problems = append(next.problems, routing.Problem{
+				App: app,
+				Message: fmt.Sprintf(
+					"Cannot load the certificate %s: %v. Correct the file; the gateway will read it again.", path, err),
+			})
 		}
 		if loaded != nil {
 			next.byPath[path] = loaded
 		}
 		return loaded
 	}
+
 	for _, path := range expandDirectories(s.paths) {
 		next.addDefault(load(path, ""))
 	}
@@ -160,12 +182,14 @@ func (s *certificateStore) reload() {
 	if len(next.defaults) == 0 {
 		next.addDefault(s.fallback)
 	}
+
 	for file, app := range s.labelFiles {
 		// Skip files outside the directory silently, because the routing table already reports them as problems.
 		if path, ok := resolveWithin(s.labelDir, file); ok {
 			next.byLabel[file] = load(path, app)
 		}
 	}
+
 	s.current.Store(next)
 }
 
@@ -193,6 +217,7 @@ func resolveWithin(dir, file string) (string, bool) {
 	if dir == "" || err != nil {
 		return "", false
 	}
+
 	if !filepath.IsAbs(file) {
 		file = filepath.Join(base, file)
 	}
@@ -241,14 +266,18 @@ func (p *Proxy) newTLSConfig(protocols ...string) *tls.Config {
 // host, that certificate takes precedence. Otherwise, the result is the default certificate that matches the server
 // name, or else the first default certificate.
 func (p *Proxy) chooseCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	conn, name := hello.Conn.(*clientConn), routing.NormalizeHost(hello.ServerName)
-	s, set := p.snapshot.Load(), p.certificates.current.Load()
+	conn := hello.Conn.(*clientConn)
+	name := routing.NormalizeHost(hello.ServerName)
+	s := p.snapshot.Load()
+	set := p.certificates.current.Load()
+
 	var file string
 	if f := s.frontendFor(conn.socket, conn.localIP); f != nil && f.certFile != "" {
 		file = f.certFile
 	} else if i := s.certHosts.find(name, "/"); i >= 0 {
 		file = s.certHostFiles[i]
 	}
+
 	_, parent, _ := strings.Cut(name, ".")
 	return cmp.Or(set.byLabel[file], set.byName[name], set.byName["*."+parent], set.defaults[0]).Certificate, nil
 }

@@ -43,7 +43,8 @@ type clientConn struct {
 
 func newClientConn(conn *net.TCPConn, socket endpoint, set *connectionSet) *clientConn {
 	c := &clientConn{Conn: conn, set: set, socket: socket}
-	c.source, c.destination = tcpAddrPort(conn.RemoteAddr()), tcpAddrPort(conn.LocalAddr())
+	c.source = tcpAddrPort(conn.RemoteAddr())
+	c.destination = tcpAddrPort(conn.LocalAddr())
 	c.localIP = c.destination.Addr()
 	return c
 }
@@ -63,8 +64,10 @@ func (c *clientConn) Read(buffer []byte) (int, error) {
 	if len(c.unread) == 0 {
 		return c.Conn.Read(buffer)
 	}
+
 	n := copy(buffer, c.unread)
-	if c.unread = c.unread[n:]; len(c.unread) == 0 {
+	c.unread = c.unread[n:]
+	if len(c.unread) == 0 {
 		c.unread = nil
 	}
 	return n, nil
@@ -93,8 +96,10 @@ func (c *clientConn) readProxyHeader() error {
 	if err != nil {
 		return err
 	}
+
 	if source, destination, ok := header.TCPAddrs(); ok && header.Command.IsProxy() {
-		c.source, c.destination = tcpAddrPort(source), tcpAddrPort(destination)
+		c.source = tcpAddrPort(source)
+		c.destination = tcpAddrPort(destination)
 	}
 	c.unread, err = reader.Peek(reader.Buffered())
 	return err
@@ -109,6 +114,7 @@ func (c *clientConn) peekServerName() string {
 		name = hello.ServerName
 		return nil, io.EOF // Any error stops the handshake.
 	}}
+
 	_ = tls.Server(readOnlyConn{c, io.TeeReader(c, &consumed)}, config).Handshake()
 	c.unread = append(consumed.Bytes(), c.unread...)
 	return routing.NormalizeHost(name)
@@ -127,22 +133,31 @@ func (c readOnlyConn) Write(buffer []byte) (int, error) { return len(buffer), ni
 func (p *Proxy) serveConnection(c *clientConn) {
 	s := p.snapshot.Load()
 	f := s.frontendFor(c.socket, c.localIP)
-	// A connection to an app's own port counts in that app's share even before the client has sent anything.
-	if f == nil || f.backend != nil && !c.overflow && !p.connections.assign(c, f.app, p.config.MaxConnections) {
+	if f == nil {
 		_ = c.Close()
 		return
 	}
+
+	// A connection to an app's own port counts in that app's share even before the client has sent anything.
+	countsInShare := f.backend != nil && !c.overflow
+	if countsInShare && !p.connections.assign(c, f.app, p.config.MaxConnections) {
+		_ = c.Close()
+		return
+	}
+
 	_ = c.SetDeadline(time.Now().Add(p.limits.headerTimeout))
 	if f.acceptProxy && (!p.isTrusted(c.source.Addr()) || c.readProxyHeader() != nil) {
 		_ = c.Close()
 		return
 	}
+
 	if f.kind == KindHTTPS && len(s.table.Passthroughs) > 0 {
 		if b := s.findPassthrough(c.peekServerName()); b != nil {
 			p.serveTunnel(c, c, b, false)
 			return
 		}
 	}
+
 	var conn net.Conn = c
 	if f.kind == KindHTTPS || f.certFile != "" {
 		secured := tls.Server(c, p.tlsConfig(f))
@@ -152,6 +167,7 @@ func (p *Proxy) serveConnection(c *clientConn) {
 		}
 		conn = secured
 	}
+
 	if f.protocol == routing.TCP {
 		p.serveTunnel(c, conn, f.backend, f.kind == KindService)
 		return
@@ -184,13 +200,16 @@ type connectionSet struct {
 func (s *connectionSet) add(c *clientConn, limit, overflowLimit int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c.overflow = len(s.open)-s.overflow >= limit; c.overflow {
+
+	c.overflow = len(s.open)-s.overflow >= limit
+	if c.overflow {
 		s.rejected++
 		if s.overflow >= overflowLimit {
 			return false
 		}
 		s.overflow++
 	}
+
 	if s.open == nil {
 		s.open = map[*clientConn]struct{}{}
 		s.byApp = map[core.PathID]int{}
@@ -205,16 +224,19 @@ func (s *connectionSet) assign(c *clientConn, app core.PathID, limit int) bool {
 	if current := c.app.Load(); current != nil && *current == app {
 		return true
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, isOpen := s.open[c]; !isOpen {
 		return false
 	}
+
 	others := len(s.open) - s.overflow - 1
 	if !fair.CanAcquire(limit, others, func() int { return s.byApp[app] }) {
 		s.rejected++
 		return false
 	}
+
 	s.unassign(c)
 	s.byApp[app]++
 	c.app.Store(new(app))

@@ -62,10 +62,17 @@ func exchangeOf(r *http.Request) *exchange { return r.Context().Value(exchangeKe
 func (p *Proxy) newExchange(w http.ResponseWriter, r *http.Request) *exchange {
 	conn := r.Context().Value(clientConnKey{}).(*clientConn)
 	x := &exchange{
-		ResponseWriter: w, proxy: p, request: r, conn: conn, start: time.Now(),
-		host: routing.NormalizeHost(r.Host), path: rawPath(r), trusted: p.isTrusted(conn.source.Addr()),
-		clientIP: p.originalClient(conn.source.Addr(), r.Header["X-Forwarded-For"]),
+		ResponseWriter: w,
+		proxy:          p,
+		request:        r,
+		conn:           conn,
+		start:          time.Now(),
+		host:           routing.NormalizeHost(r.Host),
+		path:           rawPath(r),
+		trusted:        p.isTrusted(conn.source.Addr()),
+		clientIP:       p.originalClient(conn.source.Addr(), r.Header["X-Forwarded-For"]),
 	}
+
 	if r.ContentLength != 0 {
 		x.body = &requestBody{exchange: x}
 		// Without this, net/http discards the rest of the request body as soon as the response begins.
@@ -108,6 +115,7 @@ func (x *exchange) startWatchdog() (context.Context, context.CancelCauseFunc) {
 			_ = x.controller().SetReadDeadline(time.Now())
 		}
 	}
+
 	x.armServerTimeout()
 	return ctx, cancel
 }
@@ -119,14 +127,16 @@ func (x *exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
 
 func (x *exchange) WriteHeader(status int) {
 	if status >= http.StatusOK {
-		x.status, x.latency = status, time.Since(x.start)
+		x.status = status
+		x.latency = time.Since(x.start)
 		header := x.Header()
 		if _, ok := header["Content-Type"]; !ok {
 			header["Content-Type"] = nil // This keeps net/http from guessing a type.
 		}
 		// Close an HTTP/1 connection that has an unread body, so that the remaining bytes are not parsed as the next
 		// request. On HTTP/2, net/http turns "Connection: close" into a GOAWAY frame.
-		if x.closeAfter || x.proxy.closing.Load() || x.request.ProtoMajor == 1 && x.hasUnreadBody() {
+		mayMisparseBody := x.request.ProtoMajor == 1 && x.hasUnreadBody()
+		if x.closeAfter || x.proxy.closing.Load() || mayMisparseBody {
 			header.Set("Connection", "close")
 		}
 	}
@@ -152,15 +162,18 @@ func (x *exchange) finish() {
 		// net/http flushes the rest of the response after the handler returns. Set a deadline for that write.
 		_ = x.controller().SetWriteDeadline(time.Now().Add(x.clientTimeout()))
 	}
+
 	if x.hasUnreadBody() {
 		x.body.abandon()
 	}
+
 	result := result{status: x.status, latency: x.latency, bytesIn: x.bytesIn.Load(), bytesOut: x.bytesOut.Load()}
 	if x.backend != nil {
 		x.backend.finish(x.member, result)
 	} else {
 		x.proxy.unrouted.record(result)
 	}
+
 	if x.proxy.accessLog != nil {
 		entry := newLogEntry(x.start, x.clientIP, x.pool, x.member, result, x.reason)
 		entry.setRequest(x.request, x.path)
@@ -188,15 +201,19 @@ func (b *requestBody) Read(buffer []byte) (int, error) {
 	if b.complete.Load() {
 		return 0, io.EOF
 	}
+
 	x := b.exchange
 	// Apply the client timeout only before the response begins. After that, the client of a bidirectional stream may be
 	// silent because it is waiting for the app.
 	if !x.watchdog.isResponding() {
 		x.armClientTimeout()
 	}
+
 	n, err := x.request.Body.Read(buffer)
 	x.armServerTimeout()
-	switch total := x.bytesIn.Add(int64(n)); {
+	total := x.bytesIn.Add(int64(n))
+
+	switch {
 	case x.pool.MaxBodyBytes > 0 && total > x.pool.MaxBodyBytes:
 		b.failure.Store(&errBodyTooLarge)
 		return 0, errBodyTooLarge
@@ -245,9 +262,12 @@ func (w *watchdog) reset(timeout time.Duration, cause error) {
 	if w.onExpiry == nil || w.stopped {
 		return
 	}
-	w.deadline, w.cause = time.Now().Add(timeout), cause
+
+	w.deadline = time.Now().Add(timeout)
+	w.cause = cause
 	if w.timer == nil {
-		w.timer, w.fireAt = time.AfterFunc(timeout, w.fire), w.deadline
+		w.timer = time.AfterFunc(timeout, w.fire)
+		w.fireAt = w.deadline
 	} else if w.deadline.Before(w.fireAt) {
 		w.timer.Reset(timeout)
 		w.fireAt = w.deadline
@@ -260,12 +280,15 @@ func (w *watchdog) fire() {
 	if w.stopped {
 		return
 	}
+
 	if remaining := time.Until(w.deadline); remaining > 0 {
 		w.timer.Reset(remaining)
 		w.fireAt = w.deadline
 		return
 	}
-	w.expired, w.stopped = true, true
+
+	w.expired = true
+	w.stopped = true
 	w.onExpiry(w.cause, w.responding)
 }
 

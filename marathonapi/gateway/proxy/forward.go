@@ -57,18 +57,24 @@ func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 	x := exchangeOf(out)
 	var response *http.Response
 	var err error
+
 	choice := selection{hashKey: x.hashKey(), cookie: x.cookie, pinned: x.conn.private.pinnedTarget(x.backend)}
 	isPrivate := choice.pinned != nil || authenticatesConnection(out.Header)
+
 	attempts := 0
 	x.member, err = x.backend.connect(out.Context(), choice, func(m *member) (err error) {
 		// Retry with a copy, because the transport may still be reading the request of the failed attempt.
-		if attempts++; attempts > 1 {
+		attempts++
+		if attempts > 1 {
 			out = out.Clone(out.Context())
 		}
-		out.URL.Scheme, out.URL.Host = "http", m.address
+
+		out.URL.Scheme = "http"
+		out.URL.Host = m.address
 		if m.key.scheme == "https" {
 			out.URL.Scheme = "https"
 		}
+
 		x.armServerTimeout()
 		transport := m.transport()
 		if isPrivate {
@@ -103,8 +109,10 @@ func (x *exchange) hashKey() string {
 func (x *exchange) acceptResponse(response *http.Response) error {
 	x.rewriteResponse(response.Header)
 	x.watchdog.setResponding()
+
 	if stream, ok := response.Body.(io.ReadWriteCloser); ok && response.StatusCode == http.StatusSwitchingProtocols {
-		x.status, x.latency = response.StatusCode, time.Since(x.start)
+		x.status = response.StatusCode
+		x.latency = time.Since(x.start)
 		streams := &x.member.streams
 		streams.Add(1)
 		// Close the stream when the request finishes. ReverseProxy leaks it if the app switched to a protocol that the
@@ -116,9 +124,11 @@ func (x *exchange) acceptResponse(response *http.Response) error {
 		response.Body = &upgradedStream{stream, x, cmp.Or(x.pool.TunnelTimeout, x.proxy.limits.tunnelTimeout)}
 		return nil
 	}
+
 	if response.StatusCode < http.StatusOK {
 		return errors.New("the app switched protocols without naming one")
 	}
+
 	x.bodyLength = response.ContentLength
 	response.Body = &responseBody{response.Body, x}
 	return nil
@@ -132,6 +142,7 @@ func (x *exchange) failForward(out *http.Request, err error) {
 		bodyErr = *x.body.failure.Load()
 	}
 	netErr, isNetErr := errors.AsType[net.Error](err)
+
 	switch {
 	case errors.Is(err, errNoTargets) || errors.Is(err, errTargetsBusy):
 		x.fail(http.StatusServiceUnavailable, err.Error())

@@ -21,6 +21,7 @@ const (
 func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	x := p.newExchange(w, r)
 	defer x.finish()
+
 	s := p.snapshot.Load()
 	f := s.frontendFor(x.conn.socket, x.conn.localIP)
 	switch {
@@ -56,11 +57,13 @@ func (x *exchange) serveSharedPort(s *snapshot) {
 		x.redirect(x.httpsURL())
 		return
 	}
+
 	x.route = s.findRoute(x.host, x.path, x.request.TLS != nil)
 	if x.route == nil {
 		x.fail(http.StatusServiceUnavailable, "no app is configured for this host and path")
 		return
 	}
+
 	if !x.checkPasswords(s.passwords[x.route.App], cleaned) {
 		return
 	}
@@ -70,9 +73,11 @@ func (x *exchange) serveSharedPort(s *snapshot) {
 // serveBackend applies the backend's restrictions and forwards the request.
 func (x *exchange) serveBackend(b *backend) {
 	pool := b.pool.Load()
-	x.backend, x.pool = b, pool
+	x.backend = b
+	x.pool = pool
 	load := pool.appLoad.Add(1)
 	defer pool.appLoad.Add(-1)
+
 	switch {
 	case !x.proxy.connections.assign(x.conn, pool.App, x.proxy.config.MaxConnections):
 		x.closeAfter = true
@@ -107,6 +112,7 @@ func (x *exchange) isRootRedirected() bool {
 	if x.pool.RootRedirect == "" || x.pool.RootRedirect == "/" || x.forwardedPath() != "/" {
 		return false
 	}
+
 	host := x.host
 	for _, rule := range x.pool.RequestHeaders {
 		if strings.EqualFold(rule.Name, "Host") {
@@ -121,6 +127,7 @@ func (x *exchange) fail(status int, reason string) {
 	if status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests {
 		x.Header().Set("Retry-After", "1")
 	}
+
 	x.Header().Set("Cache-Control", "no-store")
 	x.reason = reason
 	http.Error(x, strconv.Itoa(status)+" "+http.StatusText(status)+": "+reason, status)
@@ -149,6 +156,7 @@ func (x *exchange) httpsURL() string {
 			host += ":" + strconv.Itoa(int(tcpAddrPort(addr).Port()))
 		}
 	}
+
 	if query := x.request.URL.RawQuery; query != "" {
 		return "https://" + host + x.path + "?" + query
 	}
@@ -161,6 +169,7 @@ func rawPath(r *http.Request) string {
 	if strings.HasPrefix(target, "/") {
 		return target
 	}
+
 	_, afterScheme, isAbsolute := strings.Cut(target, "://")
 	if !isAbsolute || r.URL.Opaque != "" {
 		return ""
@@ -181,6 +190,7 @@ func cleanPath(decoded string) string {
 		}
 		decoded = strings.Join(segments, "/")
 	}
+
 	cleaned := path.Clean(decoded)
 	isDirectory := strings.HasSuffix(decoded, "/") || strings.HasSuffix(decoded, "/.") ||
 		strings.HasSuffix(decoded, "/..")
@@ -199,7 +209,8 @@ func (p *Proxy) originalClient(peer netip.Addr, forwardedFor []string) netip.Add
 		if err != nil {
 			break
 		}
-		peer, list = addr.Unmap().WithZone(""), list[:max(comma, 0)]
+		peer = addr.Unmap().WithZone("")
+		list = list[:max(comma, 0)]
 	}
 	return peer
 }

@@ -64,6 +64,7 @@ func parseHash(hash string) (func(password []byte) bool, error) {
 	if desHashPattern.MatchString(hash) {
 		return func(password []byte) bool { return isEqualSecret(desCrypt(password, hash[:2]), hash) }, nil
 	}
+
 	parts := cryptHashPattern.FindStringSubmatch(hash)
 	if parts == nil {
 		return nil, errors.New(`the password hash has an unsupported format; create one with "htpasswd -nB USER"`)
@@ -71,6 +72,7 @@ func parseHash(hash string) (func(password []byte) bool, error) {
 	if rounds, _ := strconv.Atoi(parts[2]); rounds > maxCryptRounds {
 		return nil, fmt.Errorf("the password hash has %s rounds; use at most %d", parts[2], maxCryptRounds)
 	}
+
 	// The library's Verify misparses a short salt after "rounds=". Instead, remove the digest, compute the hash from
 	// the remaining settings, and compare the result.
 	setting := hash[:strings.LastIndexByte(hash, '$')]
@@ -89,6 +91,7 @@ func (v *verifier) verify(ctx context.Context, password string, sharedSlots chan
 	if len(password) > maxPasswordBytes {
 		return false, nil
 	}
+
 	digest := sha256.Sum256([]byte(password))
 	isCached := func() bool {
 		accepted := v.accepted.Load()
@@ -97,6 +100,7 @@ func (v *verifier) verify(ctx context.Context, password string, sharedSlots chan
 	if isCached() {
 		return true, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, hashWaitTimeout)
 	defer cancel()
 	for _, slots := range [...]chan struct{}{v.slot, sharedSlots} {
@@ -107,6 +111,7 @@ func (v *verifier) verify(ctx context.Context, password string, sharedSlots chan
 			return false, ctx.Err()
 		}
 	}
+
 	if !isCached() && !v.matches([]byte(password)) {
 		return false, nil
 	}
@@ -143,6 +148,7 @@ func (x *exchange) authorize(required requiredPassword) bool {
 		x.fail(http.StatusForbidden, unappliedRuleReason)
 		return false
 	}
+
 	if user, password, ok := x.request.BasicAuth(); ok {
 		correct, err := v.verify(x.request.Context(), password, x.proxy.passwordCheckSlots)
 		if err != nil {
@@ -153,6 +159,7 @@ func (x *exchange) authorize(required requiredPassword) bool {
 			return true
 		}
 	}
+
 	x.Header().Set("WWW-Authenticate", `Basic realm="`+quotedStringEscaper.Replace(required.Realm)+`"`)
 	x.fail(http.StatusUnauthorized, "a valid user name and password are required")
 	return false

@@ -16,8 +16,8 @@ import (
 //   - The path contains "#". Some apps ignore the rest of the path.
 //   - The host contains a colon in addition to the colon before the port. Some apps cut the host at its first colon.
 func (x *exchange) isAmbiguous() bool {
-	return strings.IndexByte(x.request.RequestURI, ' ') >= 0 || strings.IndexByte(x.path, '#') >= 0 ||
-		strings.IndexByte(x.host, ':') >= 0 && !strings.HasSuffix(x.host, "]")
+	hasExtraColon := strings.IndexByte(x.host, ':') >= 0 && !strings.HasSuffix(x.host, "]")
+	return strings.IndexByte(x.request.RequestURI, ' ') >= 0 || strings.IndexByte(x.path, '#') >= 0 || hasExtraColon
 }
 
 // checkPasswords checks the request's credentials against the passwords of its app, which may be nil. Apps decode and
@@ -27,18 +27,21 @@ func (x *exchange) checkPasswords(passwords *appPasswords, cleaned string) bool 
 	if passwords == nil {
 		return true
 	}
+
 	// A stripped prefix need not end at a slash. With the prefix "/wiki", a request for "/wikiadmin" reaches the app as
 	// "/admin", so it must be checked like "/wiki/admin".
 	decoded := x.request.URL.Path
 	if forwarded := x.forwardedPath(); forwarded != x.path {
 		decoded = decodePath(x.route.StripPrefix + forwarded)
 	}
+
 	for _, i := range [...]int{passwords.raw.find(x.host, x.path), passwords.decoded.find(x.host, cleaned),
 		passwords.decoded.find(x.host, cleanPath(decoded))} {
 		if i >= 0 && !x.authorize(passwords.required[i]) {
 			return false
 		}
 	}
+
 	// Apps disagree on whether and when they resolve "..", so the proxy cannot know which password such a path needs.
 	if hasParentSegment(decoded) && passwords.raw.hasPathsOn(x.host) {
 		x.fail(http.StatusBadRequest, `the path must not contain ".." on this host`)

@@ -54,16 +54,19 @@ func (p *privateConns) transportFor(b *backend, t *target) *http.Transport {
 	if p.byBackend[b].target == t {
 		return p.byBackend[b].transport
 	}
+
 	p.remove(b)
 	for other := range p.byBackend {
 		if len(p.byBackend) >= maxPrivateBackends {
 			p.remove(other)
 		}
 	}
+
 	transport := t.newTransport()
 	transport.DisableKeepAlives = false // A PROXY header names the only client of this connection.
 	transport.MaxIdleConnsPerHost = 1
 	transport.IdleConnTimeout = t.proxy.limits.clientTimeout
+
 	if p.byBackend == nil {
 		p.byBackend = map[*backend]privateConn{}
 	}

@@ -71,11 +71,17 @@ type limits struct {
 }
 
 var defaultLimits = limits{
-	headerTimeout: 15 * time.Second, clientTimeout: 30 * time.Second, tunnelTimeout: time.Hour,
-	udpTimeout: time.Minute,
-	minBackoff: time.Second, maxBackoff: 30 * time.Second, unreachableInterval: 2 * time.Second,
+	headerTimeout:       15 * time.Second,
+	clientTimeout:       30 * time.Second,
+	tunnelTimeout:       time.Hour,
+	udpTimeout:          time.Minute,
+	minBackoff:          time.Second,
+	maxBackoff:          30 * time.Second,
+	unreachableInterval: 2 * time.Second,
 	maintenanceInterval: 10 * time.Second,
-	requestsPerApp:      10_000, overflowConnections: 1000, udpSessionsPerPort: 10_000,
+	requestsPerApp:      10_000,
+	overflowConnections: 1000,
+	udpSessionsPerPort:  10_000,
 }
 
 const (
@@ -121,27 +127,36 @@ func New(config Config) (*Proxy, error) { return newWithLimits(config, defaultLi
 func newWithLimits(config Config, limits limits) (*Proxy, error) {
 	config.ResponseTimeout = cmp.Or(config.ResponseTimeout, time.Minute)
 	config.MaxConnections = cmp.Or(config.MaxConnections, 50_000)
+
 	p := &Proxy{
-		config: config, limits: limits, log: cmp.Or(config.Logger, zap.NewNop()),
+		config:             config,
+		limits:             limits,
+		log:                cmp.Or(config.Logger, zap.NewNop()),
 		sockets:            map[endpoint]*socket{},
 		draining:           map[*target]core.InstanceID{},
 		passwordCheckSlots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		httpConns:          newConnQueue(),
 	}
+
 	var err error
-	if p.sharedPorts, err = sharedFrontends(config); err != nil {
+	p.sharedPorts, err = sharedFrontends(config)
+	if err != nil {
 		return nil, err
 	}
-	if p.certificates, err = newCertificateStore(config); err != nil {
+	p.certificates, err = newCertificateStore(config)
+	if err != nil {
 		return nil, err
 	}
+
 	// Log the errors of net/http at debug level. Clients can trigger most of them, such as failed handshakes, and could
 	// otherwise flood the log.
 	errorLog, err := zap.NewStdLogAt(p.log, zap.DebugLevel)
 	if err != nil {
 		return nil, fmt.Errorf("create the proxy's logger: %w", err)
 	}
-	p.httpTLS, p.streamTLS = p.newTLSConfig("h2", "http/1.1"), p.newTLSConfig()
+
+	p.httpTLS = p.newTLSConfig("h2", "http/1.1")
+	p.streamTLS = p.newTLSConfig()
 	p.forwarder = newForwarder(errorLog)
 	p.server = &http.Server{
 		Handler:           http.HandlerFunc(p.serveHTTP),
@@ -156,9 +171,11 @@ func newWithLimits(config Config, limits limits) (*Proxy, error) {
 	p.server.Protocols.SetHTTP1(true)
 	p.server.Protocols.SetHTTP2(true)
 	p.server.Protocols.SetUnencryptedHTTP2(true)
+
 	if config.AccessLog != nil {
 		p.accessLog = newAccessLog(config.AccessLog)
 	}
+
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	go func() { _ = p.server.Serve(p.httpConns) }()
 	go p.maintain()
@@ -172,6 +189,7 @@ func (p *Proxy) Update(table *routing.Table) {
 	if p.closing.Load() {
 		return
 	}
+
 	next := p.buildSnapshot(table, p.snapshot.Load())
 	p.certificates.setLabelFiles(next.certFiles)
 	p.snapshot.Store(next)
@@ -188,11 +206,13 @@ func (p *Proxy) maintain() {
 			return
 		case <-ticker.C:
 		}
+
 		p.socketsMu.Lock()
 		if p.snapshot.Load() != nil && !p.closing.Load() {
 			p.reconcileSockets(true)
 		}
 		p.socketsMu.Unlock()
+
 		p.certificates.reload()
 		p.sampleRates()
 	}
@@ -207,6 +227,7 @@ func (p *Proxy) Ready() error {
 	if p.shuttingDown.Load() {
 		return errors.New("the gateway is shutting down")
 	}
+
 	p.socketsMu.Lock()
 	defer p.socketsMu.Unlock()
 	if p.snapshot.Load() == nil {
@@ -241,13 +262,18 @@ func (p *Proxy) Problems() []routing.Problem {
 	if s == nil {
 		return nil
 	}
+
 	problems := slices.Concat(s.problems, p.certificates.problems())
 	for _, f := range s.frontends {
 		if err := p.listenFailure[s.socketFor(f.endpoint)]; err != nil && f.shouldListen() {
-			problems = append(problems, routing.Problem{App: f.app, Message: fmt.Sprintf(
-				"Cannot open the port: %v. %s The gateway keeps trying.", err, listenRemedy(err))})
+			problems = append(problems, routing.Problem{
+				App: f.app,
+				Message: fmt.Sprintf(
+					"Cannot open the port: %v. %s The gateway keeps trying.", err, listenRemedy(err)),
+			})
 		}
 	}
+
 	slices.SortFunc(problems, func(a, b routing.Problem) int {
 		return cmp.Or(cmp.Compare(a.App, b.App), cmp.Compare(a.Message, b.Message))
 	})
@@ -274,6 +300,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	notice, cancel := context.WithTimeout(ctx, closeNoticePeriod)
 	_ = p.connections.waitUntilEmpty(notice)
 	cancel()
+
 	_ = p.server.Shutdown(ctx) // If ctx has expired, waitUntilEmpty returns the error.
 	err := p.connections.waitUntilEmpty(ctx)
 	p.connections.closeAll()

@@ -25,14 +25,19 @@ func (l *rateLimiter) allow(client netip.Addr, perSecond float64) bool {
 	if perSecond <= 0 {
 		return true
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if perSecond != l.perSecond {
-		l.perSecond, l.current, l.previous = perSecond, map[netip.Addr]*rate.Limiter{}, nil
+		l.perSecond = perSecond
+		l.current = map[netip.Addr]*rate.Limiter{}
+		l.previous = nil
 	}
+
 	bucket := l.current[client]
 	if bucket == nil {
-		if bucket = l.previous[client]; bucket == nil {
+		bucket = l.previous[client]
+		if bucket == nil {
 			bucket = rate.NewLimiter(rate.Limit(perSecond), int(min(math.Ceil(perSecond), math.MaxInt32)))
 		}
 		if len(l.current) >= clientsPerGeneration {

@@ -21,19 +21,22 @@ func (x *exchange) rewriteRequest(out *http.Request) {
 		out.Body = x.body
 		out.Trailer = x.request.Trailer // net/http fills this map when the body is complete.
 	}
+
 	out.URL = &url.URL{RawQuery: x.request.URL.RawQuery, ForceQuery: x.request.URL.ForceQuery}
 	setRawPath(out.URL, x.forwardedPath())
 	x.setForwardedHeaders(out.Header)
 	if x.pool.HasTraefikHeaders {
 		x.setTraefikHeaders(out.Header)
 	}
+
 	// Block upgrades to h2c. The client could use the upgraded connection to send requests that bypass routing and
 	// password checks.
-	if upgrade := out.Header.Get("Upgrade"); upgrade != "" &&
-		(strings.Contains(strings.ToLower(upgrade), "h2c") || x.pool.Scheme == "h2c") {
+	upgrade := out.Header.Get("Upgrade")
+	if upgrade != "" && (strings.Contains(strings.ToLower(upgrade), "h2c") || x.pool.Scheme == "h2c") {
 		out.Header.Del("Upgrade")
 		out.Header.Del("Connection")
 	}
+
 	if x.pool.Sticky {
 		x.cookie = takeCookie(out.Header, stickyCookieName)
 	}
@@ -55,10 +58,12 @@ func (x *exchange) forwardedPath() string {
 	} else if x.pool != nil {
 		prefix = x.pool.StripPrefix
 	}
+
 	if prefix == "" || len(x.path) < len(prefix) {
 		return x.path
 	}
-	if head := x.path[:len(prefix)]; head == prefix || ignoreCase && strings.EqualFold(head, prefix) {
+	head := x.path[:len(prefix)]
+	if head == prefix || (ignoreCase && strings.EqualFold(head, prefix)) {
 		return "/" + strings.TrimPrefix(x.path[len(prefix):], "/")
 	}
 	return x.path
@@ -72,6 +77,7 @@ func setRawPath(u *url.URL, path string) {
 		u.Opaque = path
 		return
 	}
+
 	var escaped strings.Builder
 	for i := range len(path) {
 		if c := path[i : i+1]; strings.Contains("%/!$&'()*+,;=:@[]", c) {
@@ -112,6 +118,7 @@ func (x *exchange) setForwardedHeaders(header http.Header) {
 		}
 		header["X-Real-Ip"] = realIP
 	}
+
 	proto := "http"
 	if x.request.TLS != nil {
 		proto = "https"
@@ -119,6 +126,7 @@ func (x *exchange) setForwardedHeaders(header http.Header) {
 	forwardedFor := x.conn.source.Addr().String()
 	header["X-Forwarded-Proto"] = []string{proto}
 	header["X-Forwarded-Port"] = []string{strconv.Itoa(int(x.conn.destination.Port()))}
+
 	if x.trusted {
 		in := x.request.Header
 		for _, name := range [...]string{"X-Forwarded-Proto", "X-Forwarded-Port", "X-Forwarded-Host", "Forwarded"} {
@@ -173,6 +181,7 @@ func (x *exchange) rewriteResponse(header http.Header) {
 		header.Add("Set-Cookie", stickyCookieName+"="+x.member.cookie+"; path=/")
 		header.Add("Cache-Control", "private") // Otherwise, a shared cache would give every client the same cookie.
 	}
+
 	if x.pool.HSTS {
 		header.Set("Strict-Transport-Security", "max-age=15768000")
 	}

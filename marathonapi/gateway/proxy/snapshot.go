@@ -34,7 +34,8 @@ type endpoint struct {
 }
 
 func newEndpoint(protocol routing.Protocol, addr netip.Addr, port uint16) endpoint {
-	if addr = addr.Unmap(); addr.IsUnspecified() {
+	addr = addr.Unmap()
+	if addr.IsUnspecified() {
 		addr = netip.Addr{}
 	}
 	return endpoint{udp: protocol == routing.UDP, addr: addr, port: port}
@@ -80,14 +81,18 @@ func sharedFrontends(config Config) ([]*frontend, error) {
 		if port.address == "" {
 			continue
 		}
+
 		addr, err := net.ResolveTCPAddr("tcp", port.address)
 		if err != nil {
 			return nil, fmt.Errorf("--%s must have the form host:port or :port: %w", port.kind, err)
 		}
 		f := &frontend{
-			endpoint: newEndpoint(routing.HTTP, addr.AddrPort().Addr(), addr.AddrPort().Port()),
-			kind:     port.kind, protocol: routing.HTTP, acceptProxy: config.AcceptProxy && port.kind != KindAppID,
+			endpoint:    newEndpoint(routing.HTTP, addr.AddrPort().Addr(), addr.AddrPort().Port()),
+			kind:        port.kind,
+			protocol:    routing.HTTP,
+			acceptProxy: config.AcceptProxy && port.kind != KindAppID,
 		}
+
 		for _, other := range frontends {
 			if f.overlaps(other.endpoint) {
 				return nil, fmt.Errorf("--%s and --%s both use %s; choose different ports", other.kind, f.kind, f)
@@ -127,18 +132,26 @@ func (p *Proxy) buildSnapshot(table *routing.Table, previous *snapshot) *snapsho
 	if previous == nil {
 		previous = &snapshot{}
 	}
-	b := snapshotBuilder{proxy: p, previous: previous, machineAddrs: sync.OnceValues(net.InterfaceAddrs), snapshot: &snapshot{
-		table:     table,
-		frontends: make(map[endpoint]*frontend, len(previous.frontends)),
-		backends:  make(map[string]*backend, len(previous.backends)),
-		appLoad:   make(map[core.PathID]*atomic.Int64, len(previous.appLoad)),
-		passwords: map[core.PathID]*appPasswords{},
-		verifiers: map[string]*verifier{},
-		certFiles: map[string]core.PathID{},
-	}}
+
+	b := snapshotBuilder{
+		proxy:        p,
+		previous:     previous,
+		machineAddrs: sync.OnceValues(net.InterfaceAddrs),
+		snapshot: &snapshot{
+			table:     table,
+			frontends: make(map[endpoint]*frontend, len(previous.frontends)),
+			backends:  make(map[string]*backend, len(previous.backends)),
+			appLoad:   make(map[core.PathID]*atomic.Int64, len(previous.appLoad)),
+			passwords: map[core.PathID]*appPasswords{},
+			verifiers: map[string]*verifier{},
+			certFiles: map[string]core.PathID{},
+		},
+	}
+
 	b.addRoutes()
 	b.addPasswords()
 	b.addFrontends()
+
 	for name, old := range previous.backends {
 		if b.backends[name] != old {
 			old.retire()
@@ -157,10 +170,12 @@ func (b snapshotBuilder) addRoutes() {
 			b.certFiles[file] = route.Backend.App
 		}
 	}
+
 	for _, route := range b.table.Passthroughs {
 		b.passthroughs.add(routing.Match{Host: route.Host})
 		b.addBackend(route.Backend, routing.TCP)
 	}
+
 	for _, match := range b.table.Redirects {
 		b.redirects.add(match)
 	}
@@ -179,15 +194,20 @@ func (b snapshotBuilder) addPasswords() {
 			b.passwords[password.App].add(password, nil)
 			continue
 		}
+
 		v := cmp.Or(b.verifiers[password.Hash], b.previous.verifiers[password.Hash])
 		if v == nil {
 			v = newVerifier(password.Hash)
 		}
 		b.verifiers[password.Hash] = v
 		b.passwords[password.App].add(password, v)
+
 		if v.err != nil {
-			b.problems = append(b.problems, routing.Problem{App: password.App, Message: fmt.Sprintf(
-				"All requests for %s%s are denied: %v.", password.Host, password.Path, v.err)})
+			b.problems = append(b.problems, routing.Problem{
+				App: password.App,
+				Message: fmt.Sprintf(
+					"All requests for %s%s are denied: %v.", password.Host, password.Path, v.err),
+			})
 		}
 	}
 }
@@ -197,18 +217,25 @@ func (b snapshotBuilder) addFrontends() {
 	for _, f := range b.proxy.sharedPorts {
 		b.frontends[f.endpoint] = f
 	}
+
 	for _, port := range b.table.ServicePorts {
 		if config.ServesPort != nil && config.ServesPort(port) {
 			b.addAppFrontend(port.Backend, &frontend{
-				endpoint: newEndpoint(port.Protocol, port.Addr, port.Port), kind: KindService,
-				protocol: port.Protocol, acceptProxy: port.AcceptProxy, certFile: port.CertFile,
+				endpoint:    newEndpoint(port.Protocol, port.Addr, port.Port),
+				kind:        KindService,
+				protocol:    port.Protocol,
+				acceptProxy: port.AcceptProxy,
+				certFile:    port.CertFile,
 			})
 		}
 	}
+
 	for _, vip := range b.table.VIPs {
 		if config.VIPs && vip.Addr.IsValid() && !vip.Addr.IsUnspecified() {
 			b.addAppFrontend(vip.Backend, &frontend{
-				endpoint: newEndpoint(vip.Protocol, vip.Addr, vip.Port), kind: KindVIP, protocol: vip.Protocol,
+				endpoint: newEndpoint(vip.Protocol, vip.Addr, vip.Port),
+				kind:     KindVIP,
+				protocol: vip.Protocol,
 			})
 		}
 	}
@@ -219,10 +246,14 @@ func (b snapshotBuilder) addFrontends() {
 // the VIP's address is assigned to an interface of this machine.
 func (b snapshotBuilder) addAppFrontend(spec *routing.Backend, f *frontend) {
 	if b.proxy.config.ReservedPorts[f.port] {
-		b.problems = append(b.problems, routing.Problem{App: spec.App, Message: fmt.Sprintf(
-			"The port %d is not served, because --reserved_ports keeps it for another program. Choose another port.", f.port)})
+		b.problems = append(b.problems, routing.Problem{
+			App: spec.App,
+			Message: fmt.Sprintf(
+				"The port %d is not served, because --reserved_ports keeps it for another program. Choose another port.", f.port),
+		})
 		return
 	}
+
 	owner := b.frontends[f.endpoint]
 	for _, shared := range b.proxy.sharedPorts {
 		if f.kind == KindService && f.overlaps(shared.endpoint) {
@@ -232,16 +263,22 @@ func (b snapshotBuilder) addAppFrontend(spec *routing.Backend, f *frontend) {
 	if other := b.frontends[f.wildcard()]; f.kind == KindVIP && other != nil && b.isMachineAddr(f.addr) {
 		owner = other
 	}
+
 	if owner != nil {
 		user := string(owner.app)
 		if owner.backend == nil {
 			user = "the gateway's --" + string(owner.kind)
 		}
-		b.problems = append(b.problems, routing.Problem{App: spec.App, Message: fmt.Sprintf(
-			"The address %s is already used by %s. Choose another port.", f, user)})
+		b.problems = append(b.problems, routing.Problem{
+			App: spec.App,
+			Message: fmt.Sprintf(
+				"The address %s is already used by %s. Choose another port.", f, user),
+		})
 		return
 	}
-	f.app, f.backend = spec.App, b.addBackend(spec, f.protocol)
+
+	f.app = spec.App
+	f.backend = b.addBackend(spec, f.protocol)
 	b.frontends[f.endpoint] = f
 	if f.certFile != "" {
 		b.certFiles[f.certFile] = spec.App
@@ -261,19 +298,23 @@ func (b snapshotBuilder) addBackend(spec *routing.Backend, protocol routing.Prot
 	if existing := b.backends[spec.Name]; existing != nil {
 		return existing
 	}
+
 	load := b.appLoad[spec.App]
 	if load == nil {
-		if load = b.previous.appLoad[spec.App]; load == nil {
+		load = b.previous.appLoad[spec.App]
+		if load == nil {
 			load = new(atomic.Int64)
 		}
 		b.appLoad[spec.App] = load
 	}
+
 	result := b.previous.backends[spec.Name]
 	// Create a new backend if an unrelated app has taken over the name. Requests that were routed with the previous
 	// snapshot still use the old backend, and they must not reach the other app.
 	if result == nil || !result.pool.Load().serves(spec.App) {
 		result = newBackend(b.proxy)
 	}
+
 	result.update(spec, load, protocol == routing.UDP)
 	b.backends[spec.Name] = result
 	return result
@@ -285,6 +326,7 @@ func (s *snapshot) findRoute(host, path string, isTLS bool) *routing.Route {
 	if isTLS {
 		otherScheme = routing.SchemeHTTP
 	}
+
 	i := s.routes.find(host, path)
 	for i >= 0 && s.table.Routes[i].Scheme == otherScheme {
 		i = s.routes.findFrom(i+1, host, path)
@@ -299,8 +341,13 @@ func (s *snapshot) findRoute(host, path string, isTLS bool) *routing.Route {
 // terminates TLS itself. An app's HTTP route for the exact host takes precedence over a wildcard pass-through route.
 func (s *snapshot) findPassthrough(name string) *backend {
 	i := s.passthroughs.find(name, "/")
+	if i < 0 {
+		return nil
+	}
+
 	isServed := func(position int) bool { return s.table.Routes[position].Backend.App != "" }
-	if i < 0 || s.table.Passthroughs[i].Host != name && slices.ContainsFunc(s.routes.byHost[name], isServed) {
+	isWildcard := s.table.Passthroughs[i].Host != name
+	if isWildcard && slices.ContainsFunc(s.routes.byHost[name], isServed) {
 		return nil
 	}
 	return s.backends[s.table.Passthroughs[i].Backend.Name]
@@ -339,6 +386,7 @@ func (x *matchIndex) add(match routing.Match) {
 		x.others = append(x.others, position)
 		return
 	}
+
 	if x.byHost == nil {
 		x.byHost = map[string][]int{}
 	}

@@ -31,22 +31,26 @@ func (p *Proxy) reconcileSockets(retry bool) {
 			wanted[s.socketFor(f.endpoint)] = true
 		}
 	}
+
 	for e, open := range p.sockets {
 		if !wanted[e] {
 			open.close()
 			delete(p.sockets, e)
 		}
 	}
+
 	failures := map[endpoint]error{}
 	for e := range wanted {
 		if p.sockets[e] != nil {
 			continue
 		}
+
 		previous := p.listenFailure[e]
 		if previous != nil && !retry {
 			failures[e] = previous
 			continue
 		}
+
 		opened, err := p.listen(e)
 		if err == nil {
 			p.sockets[e] = opened
@@ -64,6 +68,7 @@ func (p *Proxy) listen(e endpoint) (*socket, error) {
 	if e.udp {
 		return p.listenUDP(e)
 	}
+
 	listener, err := net.Listen("tcp", e.String())
 	if err != nil {
 		return nil, err
@@ -87,6 +92,7 @@ func (p *Proxy) acceptConnections(e endpoint, listener net.Listener) {
 			time.Sleep(acceptRetryDelay)
 			continue
 		}
+
 		failing = false
 		client := newClientConn(conn.(*net.TCPConn), e, &p.connections)
 		if p.connections.add(client, p.config.MaxConnections, p.limits.overflowConnections) {

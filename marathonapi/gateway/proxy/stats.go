@@ -43,6 +43,7 @@ func (c *counters) record(r result) {
 	if r.failed || r.status >= http.StatusInternalServerError {
 		c.errors.Add(1)
 	}
+
 	c.bytesIn.Add(r.bytesIn)
 	c.bytesOut.Add(r.bytesOut)
 	c.latencySum.Add(int64(r.latency))
@@ -52,8 +53,11 @@ func (c *counters) record(r result) {
 
 func (c *counters) load() Counts {
 	counts := Counts{
-		Errors: c.errors.Load(), ConnectFailures: c.connectFailures.Load(),
-		BytesIn: c.bytesIn.Load(), BytesOut: c.bytesOut.Load(), LatencySum: time.Duration(c.latencySum.Load()),
+		Errors:          c.errors.Load(),
+		ConnectFailures: c.connectFailures.Load(),
+		BytesIn:         c.bytesIn.Load(),
+		BytesOut:        c.bytesOut.Load(),
+		LatencySum:      time.Duration(c.latencySum.Load()),
 	}
 	for i := range c.byClass {
 		counts.ByClass[i] = c.byClass[i].Load()
@@ -128,7 +132,10 @@ func (s *rateSampler) sample(counts Counts, interval time.Duration) {
 			MeanLatency:       (counts.LatencySum - s.latencySum) / time.Duration(n),
 		}
 	}
-	s.total, s.errors, s.latencySum = counts.Total(), counts.Errors, counts.LatencySum
+
+	s.total = counts.Total()
+	s.errors = counts.Errors
+	s.latencySum = counts.LatencySum
 }
 
 func (s *rateSampler) load() Rates {
@@ -150,6 +157,7 @@ func (r *arrivalRate) advance(now time.Time) {
 	if now.Unix() == r.second {
 		return
 	}
+
 	r.previous = 0
 	if now.Unix() == r.second+1 {
 		r.previous = r.current
@@ -237,11 +245,14 @@ func (p *Proxy) Stats() Stats {
 	if p.accessLog != nil {
 		stats.DroppedLogEntries = p.accessLog.dropped.Load()
 	}
+
 	s := p.snapshot.Load()
 	if s == nil {
 		return stats
 	}
-	stats.Table, stats.Ports = s.table, p.portStats(s)
+
+	stats.Table = s.table
+	stats.Ports = p.portStats(s)
 	for _, b := range s.backends {
 		stats.Backends = append(stats.Backends, b.stats())
 	}
@@ -253,13 +264,17 @@ func (p *Proxy) portStats(s *snapshot) []PortStats {
 	frontends := slices.SortedFunc(maps.Values(s.frontends), func(a, b *frontend) int {
 		return cmp.Or(cmp.Compare(a.port, b.port), a.addr.Compare(b.addr), cmp.Compare(a.protocol, b.protocol))
 	})
+
 	p.socketsMu.Lock()
 	defer p.socketsMu.Unlock()
 	ports := make([]PortStats, len(frontends))
 	for i, f := range frontends {
 		ports[i] = PortStats{
-			Kind: f.kind, Protocol: f.protocol, Address: f.String(), App: f.app,
-			Open: f.shouldListen() && p.sockets[s.socketFor(f.endpoint)] != nil,
+			Kind:     f.kind,
+			Protocol: f.protocol,
+			Address:  f.String(),
+			App:      f.app,
+			Open:     f.shouldListen() && p.sockets[s.socketFor(f.endpoint)] != nil,
 		}
 	}
 	return ports
@@ -268,16 +283,21 @@ func (p *Proxy) portStats(s *snapshot) []PortStats {
 func (b *backend) stats() BackendStats {
 	pool := b.pool.Load()
 	stats := BackendStats{Backend: pool.Backend, Queued: b.queued.Load(), Arrivals: b.arrivals.perSecond(), Local: b.local.load()}
+
 	for key, c := range pool.versions {
 		stats.Versions = append(stats.Versions, VersionStats{App: key.app, Version: key.version, Counts: c.load()})
 	}
 	slices.SortFunc(stats.Versions, func(a, b VersionStats) int {
 		return cmp.Or(cmp.Compare(a.App, b.App), cmp.Compare(a.Version, b.Version))
 	})
+
 	for _, m := range pool.members {
 		stats.Targets = append(stats.Targets, TargetStats{
-			Target: *m.spec, InBackoff: m.failed.Load(), Active: m.active.Load(),
-			Counts: m.counters.load(), Rates: m.rates.load(),
+			Target:    *m.spec,
+			InBackoff: m.failed.Load(),
+			Active:    m.active.Load(),
+			Counts:    m.counters.load(),
+			Rates:     m.rates.load(),
 		})
 	}
 	return stats

@@ -48,8 +48,12 @@ type targetKey struct {
 
 func newTargetKey(b *routing.Backend, t *routing.Target) targetKey {
 	return targetKey{
-		name: t.Name, addr: t.Addr, serverName: t.ServerName,
-		scheme: b.Scheme, skipVerify: b.SkipVerify, sendProxy: b.SendProxy,
+		name:       t.Name,
+		addr:       t.Addr,
+		serverName: t.ServerName,
+		scheme:     b.Scheme,
+		skipVerify: b.SkipVerify,
+		sendProxy:  b.SendProxy,
 	}
 }
 
@@ -79,8 +83,11 @@ type target struct {
 
 func newTarget(p *Proxy, key targetKey) *target {
 	t := &target{
-		proxy: p, key: key, address: key.addr.String(),
-		cookie: stickyCookieValue(key.name), nameHash: hashString(key.name),
+		proxy:    p,
+		key:      key,
+		address:  key.addr.String(),
+		cookie:   stickyCookieValue(key.name),
+		nameHash: hashString(key.name),
 	}
 	t.transport = sync.OnceValue(t.newTransport)
 	return t
@@ -148,8 +155,10 @@ func (t *target) dial(ctx context.Context, client *clientConn) (net.Conn, error)
 		}
 		return nil, &dialError{err}
 	}
+
 	if t.key.sendProxy {
-		source, destination := net.TCPAddrFromAddrPort(client.source), net.TCPAddrFromAddrPort(client.destination)
+		source := net.TCPAddrFromAddrPort(client.source)
+		destination := net.TCPAddrFromAddrPort(client.destination)
 		if _, err := proxyproto.HeaderProxyFromAddrs(1, source, destination).WriteTo(conn); err != nil {
 			_ = conn.Close()
 			return nil, &dialError{err}
@@ -217,6 +226,7 @@ func (t *target) probe(ctx context.Context, delay time.Duration) {
 		if err == nil {
 			_ = conn.Close()
 		}
+
 		t.mu.Lock()
 		if ctx.Err() == nil {
 			t.failed.Store(err != nil)

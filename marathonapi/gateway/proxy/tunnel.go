@@ -23,13 +23,16 @@ var (
 func (p *Proxy) serveTunnel(client *clientConn, stream net.Conn, b *backend, mayEncrypt bool) {
 	defer stream.Close()
 	_ = stream.SetDeadline(time.Time{})
-	start, pool := time.Now(), b.pool.Load()
+
+	start := time.Now()
+	pool := b.pool.Load()
 	m, upstream, err := p.openTunnel(client, b, mayEncrypt)
 	result := result{latency: time.Since(start), failed: err != nil}
 	if err == nil {
 		result.bytesIn, result.bytesOut, err = p.relay(stream, upstream, m,
 			cmp.Or(pool.TunnelTimeout, p.limits.tunnelTimeout))
 	}
+
 	b.finish(m, result)
 	if p.accessLog != nil {
 		reason := ""
@@ -43,7 +46,8 @@ func (p *Proxy) serveTunnel(client *clientConn, stream net.Conn, b *backend, may
 // openTunnel applies the backend's restrictions and connects to a target. If the returned member is not nil, the caller
 // must release it, even after an error.
 func (p *Proxy) openTunnel(client *clientConn, b *backend, mayEncrypt bool) (*member, net.Conn, error) {
-	pool, source := b.pool.Load(), client.source.Addr()
+	pool := b.pool.Load()
+	source := client.source.Addr()
 	switch {
 	case client.overflow:
 		return nil, nil, errOverloaded
@@ -54,15 +58,19 @@ func (p *Proxy) openTunnel(client *clientConn, b *backend, mayEncrypt bool) (*me
 	case !b.rateLimiter.allow(source, pool.RateLimit):
 		return nil, nil, errRateLimited
 	}
+
 	ctx, cancel := context.WithTimeout(p.ctx, cmp.Or(pool.ServerTimeout, p.config.ResponseTimeout))
 	defer cancel()
 	var upstream net.Conn
 	m, err := b.connect(ctx, pool.selectionFor(source), func(m *member) (err error) {
-		if upstream, err = m.dial(ctx, client); err != nil || !mayEncrypt || m.key.scheme != "https" {
+		upstream, err = m.dial(ctx, client)
+		if err != nil || !mayEncrypt || m.key.scheme != "https" {
 			return err
 		}
+
 		secured := tls.Client(upstream, m.tlsConfig())
-		if err = secured.HandshakeContext(ctx); err != nil {
+		err = secured.HandshakeContext(ctx)
+		if err != nil {
 			_ = upstream.Close()
 		}
 		upstream = secured
@@ -77,6 +85,7 @@ func (p *Proxy) relay(client, upstream net.Conn, m *member, timeout time.Duratio
 	defer upstream.Close()
 	m.streams.Add(1)
 	defer m.streams.Add(-1)
+
 	// Setting an expired deadline interrupts both directions. Close is not used because it can block on a TLS
 	// connection.
 	abort := func() {
@@ -84,6 +93,7 @@ func (p *Proxy) relay(client, upstream net.Conn, m *member, timeout time.Duratio
 		_ = upstream.SetDeadline(time.Now())
 	}
 	defer context.AfterFunc(p.ctx, abort)()
+
 	idle := watchdog{onExpiry: func(error, bool) { abort() }}
 	errs := make(chan error, 2)
 	copyOneWay := func(to, from net.Conn, total *int64) {
@@ -94,9 +104,11 @@ func (p *Proxy) relay(client, upstream net.Conn, m *member, timeout time.Duratio
 			abort()
 		}
 	}
+
 	go copyOneWay(upstream, client, &in)
 	copyOneWay(client, upstream, &out)
 	err = cmp.Or(<-errs, <-errs)
+
 	if opErr, ok := errors.AsType[*net.OpError](err); ok && opErr.Addr == upstream.RemoteAddr() {
 		m.backOffIfHostDown(err)
 	}

@@ -48,12 +48,14 @@ func (p *Proxy) listenUDP(e endpoint) (*socket, error) {
 		return nil, err
 	}
 	conn := packetConn.(*net.UDPConn)
+
 	if !e.addr.IsValid() {
 		// A reply must come from the address that the client sent to, so ask the kernel to report that address. Errors
 		// are ignored because one of the two calls fails on a machine with only IPv4 or only IPv6.
 		_ = ipv4.NewPacketConn(conn).SetControlMessage(ipv4.FlagDst, true)
 		_ = ipv6.NewPacketConn(conn).SetControlMessage(ipv6.FlagDst, true)
 	}
+
 	relay := &udpRelay{proxy: p, endpoint: e, conn: conn, sessions: map[udpFlow]*udpSession{}}
 	go relay.receive()
 	return &socket{addr: conn.LocalAddr(), closer: conn}, nil
@@ -62,7 +64,8 @@ func (p *Proxy) listenUDP(e endpoint) (*socket, error) {
 // receive forwards the clients' datagrams until the socket is closed.
 func (r *udpRelay) receive() {
 	defer r.closeSessions()
-	buffer, control := make([]byte, maxDatagramSize), make([]byte, 256)
+	buffer := make([]byte, maxDatagramSize)
+	control := make([]byte, 256)
 	for {
 		n, controlLength, _, client, err := r.conn.ReadMsgUDPAddrPort(buffer, control)
 		if errors.Is(err, net.ErrClosed) {
@@ -72,6 +75,7 @@ func (r *udpRelay) receive() {
 			time.Sleep(acceptRetryDelay)
 			continue
 		}
+
 		flow := udpFlow{client: client, local: destinationOf(control[:controlLength])}
 		if session := r.sessionFor(flow); session != nil {
 			session.bytesIn.Add(int64(n))
@@ -90,10 +94,14 @@ func (r *udpRelay) sessionFor(flow udpFlow) *udpSession {
 	if f == nil {
 		return nil
 	}
-	b, pool, source := f.backend, f.backend.pool.Load(), plainAddrPort(flow.client).Addr()
+
+	b := f.backend
+	pool := f.backend.pool.Load()
+	source := plainAddrPort(flow.client).Addr()
 	if !pool.allowsClient(source) {
 		return nil
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if session := r.sessions[flow]; session != nil {
@@ -103,20 +111,24 @@ func (r *udpRelay) sessionFor(flow udpFlow) *udpSession {
 		_ = session.upstream.Close()
 		delete(r.sessions, flow)
 	}
+
 	if len(r.sessions) >= r.proxy.limits.udpSessionsPerPort || !b.rateLimiter.allow(source, pool.RateLimit) {
 		b.finish(nil, result{failed: true})
 		return nil
 	}
+
 	choice := pool.selectionFor(source)
 	m, err := b.tryAcquire(&choice)
-	var upstream *net.UDPConn
-	if err == nil {
-		upstream, err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(m.key.addr))
+	if err != nil {
+		b.finish(nil, result{failed: true})
+		return nil
 	}
+	upstream, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(m.key.addr))
 	if err != nil {
 		b.finish(m, result{failed: true})
 		return nil
 	}
+
 	session := &udpSession{backend: b, member: m, upstream: upstream}
 	r.sessions[flow] = session
 	go r.forwardReplies(flow, session)
@@ -136,6 +148,7 @@ func (r *udpRelay) forwardReplies(flow udpFlow, session *udpSession) {
 			_, _, _ = r.conn.WriteMsgUDPAddrPort(datagram, control, flow.client)
 		})
 	}
+
 	r.mu.Lock()
 	if r.sessions[flow] == session {
 		delete(r.sessions, flow)
@@ -153,16 +166,19 @@ func readDatagram(conn *net.UDPConn, handle func([]byte)) error {
 	if err != nil {
 		return err
 	}
+
 	var readErr error
 	err = raw.Read(func(fd uintptr) bool {
 		buffer := datagramBuffers.Get().(*[maxDatagramSize]byte)
 		defer datagramBuffers.Put(buffer)
 		var n int
-		if n, readErr = syscall.Read(int(fd), buffer[:]); readErr == nil {
+		n, readErr = syscall.Read(int(fd), buffer[:])
+		if readErr == nil {
 			handle(buffer[:n])
 		}
 		return readErr != syscall.EAGAIN
 	})
+
 	if err != nil {
 		return err
 	}

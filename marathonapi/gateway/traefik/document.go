@@ -36,6 +36,7 @@ func translate(table *routing.Table, config Config, failed addrSet) ([]byte, []r
 	t.addSharedPorts(table)
 	t.addPassthroughs(table.Passthroughs)
 	t.addServicePorts(table.ServicePorts)
+
 	document, err := json.Marshal(t.document)
 	if err != nil {
 		panic(err) // The document holds only strings, integers, booleans, lists and objects.
@@ -75,11 +76,14 @@ func (t *translator) note(app core.PathID, message string) {
 // contains "@", which Traefik uses to refer to another provider.
 func newName(label string, identity ...any) string {
 	readable := strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' || r == '_' {
+		isLetter := 'a' <= r && r <= 'z'
+		isDigit := '0' <= r && r <= '9'
+		if isLetter || isDigit || r == '_' {
 			return r
 		}
 		return '-'
 	}, strings.ToLower(label[:min(len(label), maxNameLength)]))
+
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %#v", label, identity))
 	return fmt.Sprintf("%s-%x", readable, sum[:8])
 }

@@ -57,9 +57,11 @@ func (t *translator) routeMiddlewares(backend httpBackend, route *routing.Route)
 	if route.Backend != nil {
 		middlewares = append(middlewares, t.addRootRedirect(route.Backend)...)
 	}
+
 	ignoreCase := route.IgnoreCase || route.Backend == nil || route.Backend.StripPrefix != ""
 	switch prefix := route.StripPrefix; {
 	case prefix == "":
+		// The route strips nothing.
 	case !ignoreCase && isPrintableASCII(prefix) && !strings.ContainsAny(prefix, "%"+listSeparators):
 		middlewares = append(middlewares,
 			t.addMiddleware(routing.HTTP, "stripPrefix", object{"prefixes": []string{cmp.Or(route.ForwardedPrefix, prefix)}}))
@@ -71,6 +73,7 @@ func (t *translator) routeMiddlewares(backend httpBackend, route *routing.Route)
 		middlewares = append(middlewares,
 			t.addMiddleware(routing.HTTP, "replacePathRegex", object{"regex": pattern, "replacement": "/"}))
 	}
+
 	return append(middlewares, t.addMiddleware(routing.HTTP, "retry", object{"attempts": maxAttempts}))
 }
 
@@ -105,6 +108,7 @@ func (t *translator) addAllowList(protocol routing.Protocol, b *routing.Backend)
 	if !b.DenyAll && len(b.AllowedNetworks) == 0 {
 		return nil
 	}
+
 	var networks []string
 	for _, network := range b.AllowedNetworks {
 		if network.IsValid() {
@@ -121,6 +125,7 @@ func (t *translator) addRateLimit(b *routing.Backend) []string {
 	if !(b.RateLimit > 0) {
 		return nil
 	}
+
 	// Traefik accepts only an integer number of requests per period. A period of 1000 s allows fractional rates.
 	rate := min(b.RateLimit, maxRate)
 	return []string{t.addMiddleware(routing.HTTP, "rateLimit", object{
@@ -141,6 +146,7 @@ func (t *translator) addHeaders(b *routing.Backend) []string {
 		hsts := routing.HeaderRule{Action: "set", Name: "Strict-Transport-Security", Value: "max-age=15768000"}
 		responseRules = slices.Concat([]routing.HeaderRule{hsts}, responseRules)
 	}
+
 	settings := object{}
 	if headers := t.translateHeaderRules(b, b.RequestHeaders); len(headers) > 0 {
 		settings["customRequestHeaders"] = headers
@@ -148,6 +154,7 @@ func (t *translator) addHeaders(b *routing.Backend) []string {
 	if headers := t.translateHeaderRules(b, responseRules); len(headers) > 0 {
 		settings["customResponseHeaders"] = headers
 	}
+
 	if len(settings) == 0 {
 		return nil
 	}
@@ -163,6 +170,7 @@ func (t *translator) translateHeaderRules(b *routing.Backend, rules []routing.He
 				"value.", rule.Name)
 			continue
 		}
+
 		if rule.Action == "add" {
 			t.note(b.App, "Traefik cannot add a value to a header, so add-header and rspadd replace existing values.")
 		}

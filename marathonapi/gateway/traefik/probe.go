@@ -44,7 +44,9 @@ func (p *Provider) probeTargets(ctx context.Context) {
 	if table == nil {
 		return
 	}
+
 	failed := findFailed(ctx, listUnreachable(table, p.config.EntryPoints))
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ctx.Err() == nil && !maps.Equal(failed, p.failed) {
@@ -66,6 +68,7 @@ func listUnreachable(table *routing.Table, entryPoints EntryPoints) addrSet {
 			backends[port.Backend] = true
 		}
 	}
+
 	addrs := addrSet{}
 	for backend := range backends {
 		for _, target := range backend.Targets {
@@ -83,12 +86,14 @@ func findFailed(ctx context.Context, addrs addrSet) addrSet {
 	failed := addrSet{}
 	var probes errgroup.Group
 	probes.SetLimit(maxParallelProbes)
+
 	for addr := range addrs {
 		probes.Go(func() error {
 			conn, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", addr.String())
 			if err == nil {
 				return conn.Close()
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			failed[addr] = true

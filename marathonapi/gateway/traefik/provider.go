@@ -51,11 +51,19 @@ func ParseEntryPoints(value string) (EntryPoints, error) {
 		digits, isUDP := strings.CutSuffix(strings.TrimSuffix(key, "/tcp"), "/udp")
 		number, err := strconv.ParseUint(digits, 10, 16)
 		port := portKey{uint16(number), isUDP}
+
+		isSharedPort := key == "http" || key == "https"
+		isServicePort := err == nil && number != 0
+		isValidKey := isSharedPort || isServicePort
+		repeatsHTTP := key == "http" && e.http != ""
+		repeatsHTTPS := key == "https" && e.https != ""
+		repeatsPort := repeatsHTTP || repeatsHTTPS || e.ports[port] != ""
+
 		switch {
-		case !entryPointPattern.MatchString(name) || key != "http" && key != "https" && (err != nil || number == 0):
+		case !entryPointPattern.MatchString(name) || !isValidKey:
 			return EntryPoints{}, fmt.Errorf("%q is not a valid entry point; use http=NAME, https=NAME, PORT=NAME or "+
 				"PORT/udp=NAME", item)
-		case isUsed[name] || key == "http" && e.http != "" || key == "https" && e.https != "" || e.ports[port] != "":
+		case isUsed[name] || repeatsPort:
 			return EntryPoints{}, fmt.Errorf("%q repeats a port or an entry point; list each only once", item)
 		case key == "http":
 			e.http = name

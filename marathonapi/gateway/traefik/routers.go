@@ -36,7 +36,8 @@ type region struct {
 func (g *guards) split(r region, isRouted map[routing.Match]bool) []region {
 	var regions []region
 	for _, i := range g.findOverlapping(r.parts) {
-		match, middlewares := g.matches[i], slices.Concat(g.middlewares[i:i+1], r.middlewares)
+		match := g.matches[i]
+		middlewares := slices.Concat(g.middlewares[i:i+1], r.middlewares)
 		if slices.ContainsFunc(r.parts, match.Covers) {
 			return append(regions, region{r.parts, middlewares})
 		}
@@ -54,17 +55,20 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 	if len(entryPoints) == 0 {
 		return // Add no routers, because Traefik attaches a router without entry points to all entry points.
 	}
+
 	var redirects guards
 	for _, match := range table.Redirects {
 		redirects.add(match,
 			t.addMiddleware(routing.HTTP, "redirectScheme", object{"scheme": "https", "permanent": true}))
 	}
+
 	passwords := map[core.PathID]guards{}
 	for _, password := range table.Passwords {
 		ofApp := passwords[password.App]
 		ofApp.add(password.Match, t.addPassword(password))
 		passwords[password.App] = ofApp
 	}
+
 	var routers []object
 	isRouted := map[routing.Match]bool{}
 	addRouters := func(match routing.Match, scheme string, passwords guards, service string, middlewares []string) {
@@ -78,6 +82,7 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 		if entryPoints[0] == "" {
 			return
 		}
+
 		for _, protected := range passwords.split(region{[]routing.Match{match}, middlewares}, isRouted) {
 			for _, r := range redirects.split(protected, isRouted) {
 				router := newRouter(entryPoints, service, r.middlewares)
@@ -87,6 +92,7 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 		}
 		isRouted[match] = isRouted[match] || scheme == ""
 	}
+
 	backends := map[*routing.Backend]httpBackend{}
 	for _, route := range table.Routes {
 		if !isValidMatch(route.Match) {
@@ -99,6 +105,7 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 		}
 		addRouters(route.Unescaped(), route.Scheme, passwords[route.App], backend.service, t.routeMiddlewares(backend, route))
 	}
+
 	// Send unmatched requests to a service without servers, so that Traefik returns 503 instead of 404.
 	unmatched := t.add(routing.HTTP, "services", "unmatched", object{"loadBalancer": object{"passHostHeader": true}})
 	addRouters(routing.Match{}, "", guards{}, unmatched, nil)
@@ -139,6 +146,7 @@ func (t *translator) addPassthroughs(routes []*routing.Route) {
 				"has no https entry point.")
 			continue
 		}
+
 		router := t.newTCPRouter(t.config.EntryPoints.https, route.Backend)
 		router["rule"] = cmp.Or(hostCondition("HostSNI", route.Host), "HostSNI(`*`)")
 		router["tls"] = object{"passthrough": true}
@@ -160,6 +168,7 @@ func (t *translator) addServicePorts(ports []routing.ServicePort) {
 		if entryPoint == "" {
 			continue
 		}
+
 		if owner := owners[entryPoint]; owner != nil {
 			t.report(port.Backend.App, "Port %d is unavailable, because Traefik's entry point %s serves %s. Choose "+
 				"another port.", port.Port, entryPoint, owner.App)
@@ -171,6 +180,7 @@ func (t *translator) addServicePorts(ports []routing.ServicePort) {
 				port.Port, port.Addr, entryPoint)
 			continue
 		}
+
 		owners[entryPoint] = port.Backend
 		if port.AcceptProxy {
 			t.report(port.Backend.App, "The option accept-proxy has no effect with Traefik. Enable proxyProtocol on "+
@@ -201,6 +211,7 @@ func (t *translator) newPortRouter(entryPoint string, port routing.ServicePort) 
 		}
 		return router
 	}
+
 	if port.Backend.DenyAll || len(port.Backend.AllowedNetworks) > 0 {
 		t.report(port.Backend.App, "UDP port %d is not served, because Traefik cannot restrict UDP clients by "+
 			"network. Remove the port from --traefik_entrypoints, so that the built-in proxy serves it.",

@@ -81,10 +81,12 @@ func mayOverlap(a, b routing.Match) bool {
 	if !hostA.Covers(hostB) && !hostB.Covers(hostA) {
 		return false
 	}
+
 	if a.IgnoreCase || b.IgnoreCase {
 		// Fold the case before comparing prefixes. Traefik folds all Unicode letters, and a letter's uppercase and
 		// lowercase forms can differ in byte length.
-		a.Path, b.Path = strings.ToLower(strings.ToUpper(a.Path)), strings.ToLower(strings.ToUpper(b.Path))
+		a.Path = strings.ToLower(strings.ToUpper(a.Path))
+		b.Path = strings.ToLower(strings.ToUpper(b.Path))
 	}
 	return strings.HasPrefix(a.Path, b.Path) || strings.HasPrefix(b.Path, a.Path)
 }
@@ -122,6 +124,7 @@ func (x *matchIndex) findOverlapping(parts []routing.Match) []int {
 			candidates = append(candidates, i)
 		}
 	}
+
 	return slices.DeleteFunc(candidates, func(i int) bool {
 		return slices.ContainsFunc(parts, func(part routing.Match) bool { return !mayOverlap(part, x.matches[i]) })
 	})

@@ -30,8 +30,10 @@ type server struct {
 // percentage of the traffic.
 func selectServers(b *routing.Backend, failed addrSet) []server {
 	targets := slices.DeleteFunc(slices.Clone(b.Targets), func(t routing.Target) bool {
-		return t.State != routing.Up || !t.Addr.IsValid() || t.Unreachable && failed[t.Addr]
+		hasFailedProbe := t.Unreachable && failed[t.Addr]
+		return t.State != routing.Up || !t.Addr.IsValid() || hasFailedProbe
 	})
+
 	var oldTotal, newTotal int
 	for _, t := range targets {
 		if t.IsCanary {
@@ -40,13 +42,16 @@ func selectServers(b *routing.Backend, failed addrSet) []server {
 			oldTotal += t.Weight
 		}
 	}
+
 	oldFactor, newFactor := 1, 1
 	if b.Canary != nil && oldTotal > 0 && newTotal > 0 {
-		oldFactor, newFactor = (100-b.Canary.Percent)*newTotal, b.Canary.Percent*oldTotal
+		oldFactor = (100 - b.Canary.Percent) * newTotal
+		newFactor = b.Canary.Percent * oldTotal
 	}
 	if b.Canary != nil && b.Canary.Percent == 0 {
 		newFactor = 0 // even if the old version has no targets
 	}
+
 	var servers []server
 	divisor := 0
 	for _, t := range targets {
@@ -57,9 +62,11 @@ func selectServers(b *routing.Backend, failed addrSet) []server {
 		if weight > 0 {
 			// Remove the IPv6 zone, which would make the server's URL invalid.
 			addr := netip.AddrPortFrom(t.Addr.Addr().WithZone(""), t.Addr.Port())
-			servers, divisor = append(servers, server{addr.String(), weight}), gcd(divisor, weight)
+			servers = append(servers, server{addr.String(), weight})
+			divisor = gcd(divisor, weight)
 		}
 	}
+
 	for i := range servers {
 		servers[i].weight /= divisor
 	}
@@ -75,16 +82,23 @@ func gcd(a, b int) int {
 
 // addHTTPService adds the service of a backend and returns its name.
 func (t *translator) addHTTPService(b *routing.Backend) string {
-	transport := object{"insecureSkipVerify": b.SkipVerify, "forwardingTimeouts": object{
-		"dialTimeout": dialTimeout, "idleConnTimeout": idleTimeout,
-		"responseHeaderTimeout": cmp.Or(b.ServerTimeout, t.config.ResponseTimeout).String(),
-	}, "maxIdleConnsPerHost": 200} // Traefik's default, which custom transports do not inherit
+	transport := object{
+		"insecureSkipVerify": b.SkipVerify,
+		"forwardingTimeouts": object{
+			"dialTimeout":           dialTimeout,
+			"idleConnTimeout":       idleTimeout,
+			"responseHeaderTimeout": cmp.Or(b.ServerTimeout, t.config.ResponseTimeout).String(),
+		},
+		"maxIdleConnsPerHost": 200, // Traefik's default, which custom transports do not inherit
+	}
 	balancer := object{"passHostHeader": true, "strategy": t.selectStrategy(b),
 		"serversTransport": t.add(routing.HTTP, "serversTransports", newName("transport", transport), transport)}
+
 	scheme := "http"
 	if b.Scheme == "https" || b.Scheme == "h2c" {
 		scheme = b.Scheme
 	}
+
 	var servers []object
 	for _, s := range selectServers(b, t.failed) {
 		servers = append(servers, object{"url": scheme + "://" + s.addr, "weight": s.weight})
@@ -92,6 +106,7 @@ func (t *translator) addHTTPService(b *routing.Backend) string {
 	if len(servers) > 0 {
 		balancer["servers"] = servers
 	}
+
 	if b.Sticky {
 		balancer["sticky"] = object{"cookie": object{"name": stickyCookieName}}
 	}
@@ -121,6 +136,7 @@ func (t *translator) addStreamService(protocol routing.Protocol, b *routing.Back
 	if b.Balance != "" && b.Balance != "roundrobin" {
 		t.note(b.App, "Traefik uses round robin instead of the algorithm "+b.Balance+" on TCP and UDP ports.")
 	}
+
 	addBalancer := func(name string, servers []object) string {
 		balancer := object{}
 		if len(servers) > 0 {
@@ -131,13 +147,17 @@ func (t *translator) addStreamService(protocol routing.Protocol, b *routing.Back
 		}
 		return t.add(protocol, "services", name, object{"loadBalancer": balancer})
 	}
-	byWeight, anyWeight := map[int][]object{}, 0
+
+	byWeight := map[int][]object{}
+	anyWeight := 0
 	for _, s := range selectServers(b, t.failed) {
-		byWeight[s.weight], anyWeight = append(byWeight[s.weight], object{"address": s.addr}), s.weight
+		byWeight[s.weight] = append(byWeight[s.weight], object{"address": s.addr})
+		anyWeight = s.weight
 	}
 	if len(byWeight) <= 1 {
 		return addBalancer(newName(b.Name), byWeight[anyWeight])
 	}
+
 	var services []object
 	for _, weight := range slices.Sorted(maps.Keys(byWeight)) {
 		services = append(services, object{"name": addBalancer(newName(b.Name, weight), byWeight[weight]),

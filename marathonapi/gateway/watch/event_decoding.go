@@ -15,6 +15,7 @@ func decodeEvent(data []byte, body any) error {
 	if !gjson.ValidBytes(data) {
 		return json.Unmarshal(data, body) // This describes the syntax error.
 	}
+
 	switch e := body.(type) {
 	case *core.StatusUpdated:
 		return decodeStatusUpdate(gjson.ParseBytes(data), e)
@@ -43,6 +44,7 @@ func decodeStatusUpdate(event gjson.Result, e *core.StatusUpdated) (err error) {
 		if value.Type == gjson.Null {
 			continue
 		}
+
 		switch key.Str {
 		case "appId":
 			e.AppID = core.PathID(value.Str)

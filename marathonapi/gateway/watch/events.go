@@ -74,34 +74,42 @@ func (w *Watcher) streamEvents(ctx context.Context, lastID string) {
 	for eventType := range eventHandlers {
 		query.Add("event_type", eventType)
 	}
+
 	backoff := w.intervals.minRetry
 	for isFirst := true; ; isFirst = false {
-		header, isResuming := http.Header{}, lastID != ""
+		header := http.Header{}
+		isResuming := lastID != ""
 		if isResuming {
 			header.Set("Last-Event-ID", lastID)
 		}
+
 		attemptCtx, cancel := context.WithCancelCause(ctx)
 		w.post(ctx, func() {
 			w.stream.cancel = cancel
 			w.stream.activeAt = time.Now()
 		})
+
 		stream, err := w.config.Client.OpenStream(attemptCtx, query, header)
 		if err == nil {
 			w.post(ctx, func() { w.onConnect(isFirst, isResuming) })
 			openedAt := time.Now()
-			if lastID, err = w.readStream(ctx, stream, lastID); time.Since(openedAt) > backoff {
+			lastID, err = w.readStream(ctx, stream, lastID)
+			if time.Since(openedAt) > backoff {
 				backoff = w.intervals.minRetry
 			}
 		}
+
 		isAbandoned := attemptCtx.Err() != nil
 		cancel(nil)
 		if ctx.Err() != nil {
 			return
 		}
+
 		w.post(ctx, func() { w.onDisconnect(err) })
 		if isAbandoned {
 			continue // A report has just reached the leader through the current server.
 		}
+
 		w.config.Client.SwitchServer()
 		select {
 		case <-time.After(jitter(backoff)):
@@ -131,9 +139,11 @@ func (w *Watcher) onConnect(isFirst, isResuming bool) {
 	if w.streamErr != nil {
 		w.config.Log.Info("reconnected to the event stream")
 	}
-	w.status.IsConnected, w.streamErr = true, nil
+	w.status.IsConnected = true
+	w.streamErr = nil
 	w.reads.retryAt = time.Time{}
 	w.requestReport()
+
 	switch {
 	case !isResuming:
 		w.scheduleList(0)
@@ -146,11 +156,13 @@ func (w *Watcher) onDisconnect(err error) {
 	if w.streamErr == nil {
 		w.config.Log.Warn("lost the event stream; keeping the current routes", zap.Error(err))
 	}
+
 	// A read may be waiting for the same server as the stream. A failed attempt to connect says nothing about that.
 	if w.status.IsConnected {
 		w.abandonRead()
 	}
-	w.status.IsConnected, w.streamErr = false, fmt.Errorf("follow events: %w", err)
+	w.status.IsConnected = false
+	w.streamErr = fmt.Errorf("follow events: %w", err)
 	w.status.Failures++
 }
 
@@ -160,6 +172,7 @@ func (w *Watcher) onEvent(event client.Event) {
 		w.stream.received.eventID = event.ID
 	}
 	w.stream.activeAt = time.Now()
+
 	if handle := eventHandlers[event.Type]; handle != nil {
 		if err := handle(w, event.Data); err != nil {
 			w.config.Log.Warn("cannot decode an event", zap.String("type", event.Type), zap.Error(err))
@@ -177,10 +190,12 @@ const listSpacing = 30 * time.Millisecond
 func (w *Watcher) onReregistration(*core.SchedulerRegistered) {
 	w.reads.pending.hasCluster = true
 	w.reads.hasGap = true
+
 	spread := w.intervals.newLeader
 	if w.reports.gateways > 0 {
 		spread = min(spread, time.Duration(w.reports.gateways)*listSpacing)
 	}
+
 	// Do not postpone a listing that is already due.
 	if now := time.Now(); w.reads.listAt.IsZero() || w.reads.listAt.After(now) {
 		w.reads.listAt = now.Add(rand.N(spread))
@@ -234,11 +249,14 @@ func (w *Watcher) applyTaskEvent(app core.PathID, apply func()) {
 	if !w.handBack.held[app] {
 		apply()
 	}
-	switch r := &w.reads; {
-	case !r.isRunning:
-	case len(r.eventsToReplay) >= maxReplayEvents:
+
+	r := &w.reads
+	if !r.isRunning {
+		return
+	}
+	if len(r.eventsToReplay) >= maxReplayEvents {
 		r.overflow = true
-	default:
+	} else {
 		r.eventsToReplay = append(r.eventsToReplay, taskEvent{app, apply})
 	}
 }
@@ -256,33 +274,53 @@ func (w *Watcher) onStatusUpdate(e *core.StatusUpdated) {
 	if isTerminal {
 		w.terminated.add(string(e.TaskID))
 	}
+
 	if tasks == nil && (isTerminal || e.AppID.IsRun()) {
 		return
 	}
+
 	w.applyTaskEvent(e.AppID, func() { w.applyStatus(e) })
-	// Read the app if the event has too little information. For a pod, the event covers only one container. A TASK_LOST
-	// event does not say whether the task is permanently gone.
-	if tasks == nil || tasks.App().IsPod || e.TaskStatus == core.TaskLost {
+	if needsReadAfterStatus(tasks, e, isTerminal) {
 		w.scheduleRead(e.AppID)
-	} else if (isTerminal || e.TaskStatus == core.TaskKilling) && tasks.HasUnreadyTask() {
-		// The server may have killed this task because its replacement has become ready. Marathon sends no event when a
-		// task becomes ready, so read the app.
-		w.scheduleRead(e.AppID)
-	} else if app := tasks.App(); isTerminal && app.HasVerdicts && len(app.OldDefinitions) > 0 && app.IsRouteVersion(e.Version) {
-		w.scheduleRead(e.AppID) // Without this task, another version may govern the routes.
 	}
+}
+
+// needsReadAfterStatus reports whether a status update leaves the app's state incomplete. tasks is nil for an unknown app.
+func needsReadAfterStatus(tasks *routing.TaskEditor, e *core.StatusUpdated, isTerminal bool) bool {
+	// The event may have too little information. For a pod, the event covers only one container. A TASK_LOST event does
+	// not say whether the task is permanently gone.
+	if tasks == nil || tasks.App().IsPod || e.TaskStatus == core.TaskLost {
+		return true
+	}
+
+	// The server may have killed this task because its replacement has become ready. Marathon sends no event when a
+	// task becomes ready.
+	isLeaving := isTerminal || e.TaskStatus == core.TaskKilling
+	if isLeaving && tasks.HasUnreadyTask() {
+		return true
+	}
+
+	// Without this task, another version may govern the routes.
+	app := tasks.App()
+	hasOtherVersions := app.HasVerdicts && len(app.OldDefinitions) > 0
+	return isTerminal && hasOtherVersions && app.IsRouteVersion(e.Version)
 }
 
 func (w *Watcher) applyStatus(e *core.StatusUpdated) {
 	tasks := w.builder.EditTasks(e.AppID)
+	if tasks == nil {
+		return
+	}
+
 	id := string(e.TaskID)
 	isGone := w.terminated.has(id) || e.TaskStatus == core.TaskGoneByOperator || e.TaskStatus == core.TaskUnknown
+
 	switch {
-	case tasks == nil:
 	case tasks.App().IsPod:
 		// Drain the pod instance when one of its containers is being killed or has terminated. The exception is a
 		// container that finished normally, because the other containers then keep running.
-		if e.TaskStatus == core.TaskKilling || e.TaskStatus != core.TaskFinished && isGone {
+		hasEndedAbnormally := isGone && e.TaskStatus != core.TaskFinished
+		if e.TaskStatus == core.TaskKilling || hasEndedAbnormally {
 			w.updateInstance(e.AppID, routing.InstanceOf(e.TaskID), func(t *routing.TaskState) { t.IsStopping = true })
 		}
 	case isGone:
@@ -300,35 +338,46 @@ func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
 	if !found {
 		version := cmp.Or(e.Version, state.Version)
 		definition, isKnown := state.DefinitionAt(version)
-		t = routing.TaskState{ID: string(e.TaskID), Version: version,
-			InstanceID: routing.InstanceOf(e.TaskID), IsReady: isKnown && !definition.HasReadinessChecks}
+		t = routing.TaskState{
+			ID:         string(e.TaskID),
+			Version:    version,
+			InstanceID: routing.InstanceOf(e.TaskID),
+			IsReady:    isKnown && !definition.HasReadinessChecks,
+		}
 		if state.HasVerdicts {
 			t.Availability = core.Unproven
 			t.IsReady = state.IsRouteVersion(version)
 		}
 	}
+
 	if step := stateOrder[e.TaskStatus]; step != 0 && step < stateOrder[t.State] {
 		return
 	}
+
 	t.IsStopping = t.IsStopping || t.State == core.TaskKilling
-	t.State, t.IsRetained = e.TaskStatus, false
-	t.AgentID, t.Host = cmp.Or(e.SlaveID, t.AgentID), cmp.Or(e.Host, t.Host)
+	t.State = e.TaskStatus
+	t.IsRetained = false
+	t.AgentID = cmp.Or(e.SlaveID, t.AgentID)
+	t.Host = cmp.Or(e.Host, t.Host)
 	if len(e.Ports) > 0 {
 		t.HostPorts = e.Ports
 	}
 	if len(e.IPAddresses) > 0 {
 		t.IPs = routing.ParseIPAddresses(e.IPAddresses)
 	}
+
 	if t.State == core.TaskRunning {
 		definition, isKnown := state.DefinitionAt(t.Version)
-		if state.HasVerdicts && isKnown && definition.HealthChecks == 0 && !definition.HasReadinessChecks &&
-			!strings.HasPrefix(e.Message, core.NotReadyPrefix) {
+		hasNoChecks := isKnown && definition.HealthChecks == 0 && !definition.HasReadinessChecks
+		if state.HasVerdicts && hasNoChecks && !strings.HasPrefix(e.Message, core.NotReadyPrefix) {
 			w.setAvailability(state, &t, core.Available) // The server sends no event for a task without checks.
 		}
-		if t.StartedAt = cmp.Or(t.StartedAt, core.NewTimestamp(time.Now())); !t.IsReady {
+		t.StartedAt = cmp.Or(t.StartedAt, core.NewTimestamp(time.Now()))
+		if !t.IsReady {
 			w.scheduleRead(state.ID)
 		}
 	}
+
 	tasks.Put(t)
 	w.isChanged = true
 }
@@ -338,6 +387,7 @@ func (w *Watcher) onAvailabilityChange(e *core.AvailabilityChanged) {
 		w.scheduleRead(e.AppID)
 		return
 	}
+
 	w.applyTaskEvent(e.AppID, func() {
 		tasks := w.builder.EditTasks(e.AppID)
 		if tasks == nil {
@@ -348,6 +398,7 @@ func (w *Watcher) onAvailabilityChange(e *core.AvailabilityChanged) {
 			w.scheduleRead(e.AppID)
 			return
 		}
+
 		w.setAvailability(tasks.App(), &t, e.Availability)
 		tasks.Put(t)
 		w.isChanged = true
@@ -400,18 +451,26 @@ func (w *Watcher) onInstanceStopping(e *instanceStopping) {
 	tasks := w.builder.EditTasks(e.AppID)
 	r := &w.reads
 	w.stream.received.stops++
+
 	// After a gap in the stream, the gateway may not know the replacement at all.
 	hasGap := r.hasGap || r.isClosingGap
 	if r.hasGap {
 		w.scheduleList(0)
 	}
-	mayBeStale := tasks != nil && (tasks.HasUnreadyTask() || tasks.App().IsPod || tasks.App().HasPendingRoutes)
+
+	mayBeStale := tasks != nil && needsReadBeforeDrain(tasks)
 	mayWait := w.readError == nil || w.isAwaited()
-	if !hasGap && (!mayBeStale || !mayWait) || len(r.pending.stops) >= maxReplayEvents {
+	shouldDefer := hasGap || (mayBeStale && mayWait)
+	if !shouldDefer || len(r.pending.stops) >= maxReplayEvents {
 		w.applyTaskEvent(e.AppID, func() { w.markStopping(e) })
 		return
 	}
 	w.deferStop(e)
+}
+
+// needsReadBeforeDrain reports whether only a read of the app shows that a stopping instance has been replaced.
+func needsReadBeforeDrain(tasks *routing.TaskEditor) bool {
+	return tasks.HasUnreadyTask() || tasks.App().IsPod || tasks.App().HasPendingRoutes
 }
 
 // deferStop drains an instance after the next read of its app.
@@ -428,7 +487,8 @@ func (w *Watcher) deferStop(e *instanceStopping) {
 func (w *Watcher) markStopping(e *instanceStopping) {
 	w.updateInstance(e.AppID, e.InstanceID, func(t *routing.TaskState) {
 		isPod := t.ID == string(t.InstanceID)
-		t.IsStopping = t.IsStopping || isPod || len(e.TaskIDs) == 0 || slices.Contains(e.TaskIDs, core.TaskID(t.ID))
+		isAffected := isPod || len(e.TaskIDs) == 0 || slices.Contains(e.TaskIDs, core.TaskID(t.ID))
+		t.IsStopping = t.IsStopping || isAffected
 	})
 }
 
@@ -438,6 +498,7 @@ func (w *Watcher) updateInstance(app core.PathID, instance core.InstanceID, upda
 	if tasks == nil {
 		return
 	}
+
 	for _, id := range tasks.TaskIDs(instance) {
 		t, _ := tasks.Get(id)
 		update(&t)

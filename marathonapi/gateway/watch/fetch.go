@@ -71,7 +71,8 @@ func List(ctx context.Context, c *client.Client) ([]*routing.AppState, error) {
 
 func (f *fetcher) fetch(ctx context.Context, r request) {
 	if r.isList {
-		if f.err = f.fetchList(ctx); f.err != nil {
+		f.err = f.fetchList(ctx)
+		if f.err != nil {
 			return
 		}
 	} else if len(r.apps) > 0 {
@@ -80,14 +81,17 @@ func (f *fetcher) fetch(ctx context.Context, r request) {
 			f.result = result{needsList: true}
 		}
 	}
+
 	forEach(f.apps, concurrentRequests, func(state *routing.AppState) { f.fetchOldDefinitions(ctx, state) })
 	if r.isList {
 		f.holdRoutes(ctx)
 	}
+
 	if r.hasCluster {
 		f.err = cmp.Or(f.err, f.fetchCluster(ctx))
 	}
-	if r.hasServices || r.hasCluster && f.eventID != "" { // Only Stadion sends event IDs.
+	isStadion := f.eventID != "" // Only Stadion sends event IDs.
+	if r.hasServices || (r.hasCluster && isStadion) {
 		err := f.fetchServices(ctx)
 		// Outside the cluster, an outage of Kubernetes must not delay the updates of the apps on Mesos.
 		if f.inCluster {
@@ -105,10 +109,12 @@ func (f *fetcher) fetchList(ctx context.Context) error {
 	if err != nil && !isAbsent(err) {
 		return fmt.Errorf("list pods: %w", err)
 	}
+
 	if err := f.convert(ctx, list.Apps, pods); err != nil {
 		return err
 	}
-	f.hasList, f.eventID = true, list.EventID()
+	f.hasList = true
+	f.eventID = list.EventID()
 	return nil
 }
 
@@ -123,6 +129,7 @@ func (f *fetcher) fetchApps(ctx context.Context, wanted map[core.PathID]bool) {
 		if hasKind(err, core.NotFound) {
 			pod, err = f.client.PodStatus(ctx, id, podEmbeds...)
 		}
+
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		switch {
@@ -138,8 +145,10 @@ func (f *fetcher) fetchApps(ctx context.Context, wanted map[core.PathID]bool) {
 			apps = append(apps, app)
 		}
 	})
+
 	if err := f.convert(ctx, apps, pods); err != nil {
-		f.failed, f.err = ids, err
+		f.failed = ids
+		f.err = err
 	}
 }
 
@@ -152,6 +161,7 @@ func (f *fetcher) fetchApp(ctx context.Context, id core.PathID) (types.App, erro
 	if !hasKind(err, core.BadRequest) && !hasKind(err, core.Invalid) {
 		return app, err
 	}
+
 	list, err := f.client.Apps(ctx, client.AppQuery{ID: string(id), Embed: embeds})
 	if err != nil {
 		return types.App{}, err
@@ -164,7 +174,8 @@ func (f *fetcher) fetchApp(ctx context.Context, id core.PathID) (types.App, erro
 }
 
 func (f *fetcher) fail(id core.PathID, err error) {
-	f.failed, f.err = append(f.failed, id), fmt.Errorf("read %s: %w", id, err)
+	f.failed = append(f.failed, id)
+	f.err = fmt.Errorf("read %s: %w", id, err)
 }
 
 // convert converts apps and pods to AppStates and adds them to the result. It first fetches the deployments if pods is
@@ -173,10 +184,12 @@ func (f *fetcher) convert(ctx context.Context, apps []types.App, pods []types.Po
 	var deployments []types.Deployment
 	if len(pods) > 0 || slices.ContainsFunc(apps, func(app types.App) bool { return len(app.Deployments) > 0 }) {
 		var err error
-		if deployments, err = f.client.Deployments(ctx, "weight"); err != nil && !isAbsent(err) {
+		deployments, err = f.client.Deployments(ctx, "weight")
+		if err != nil && !isAbsent(err) {
 			return fmt.Errorf("list deployments: %w", err)
 		}
 	}
+
 	for n := range apps {
 		f.apps = append(f.apps, routing.NewAppState(&apps[n], deployments))
 	}
@@ -195,6 +208,7 @@ func (f *fetcher) fetchOldDefinitions(ctx context.Context, state *routing.AppSta
 		if _, isKnown := state.DefinitionAt(task.Version); isKnown || task.Version == 0 {
 			continue
 		}
+
 		definition, err := f.fetchDefinition(ctx, state, task.Version)
 		if isAbsent(err) {
 			definition = state.Definition
@@ -204,6 +218,7 @@ func (f *fetcher) fetchOldDefinitions(ctx context.Context, state *routing.AppSta
 			f.mu.Unlock()
 			return
 		}
+
 		if state.OldDefinitions == nil {
 			state.OldDefinitions = make(map[core.Timestamp]*routing.Definition)
 		}
@@ -218,6 +233,7 @@ func (f *fetcher) fetchDefinition(ctx context.Context, state *routing.AppState, 
 			return definition, nil
 		}
 	}
+
 	if state.IsPod {
 		pod, err := f.client.PodVersion(ctx, state.ID, version)
 		return routing.NewPodDefinition(&pod), err
@@ -230,9 +246,11 @@ func (f *fetcher) fetchCluster(ctx context.Context) error {
 	info, err := f.client.Info(ctx, "engine")
 	if isAbsent(err) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("read /v2/info: %w", err)
 	}
+
 	f.cluster = &routing.Cluster{Framework: cmp.Or(info.FrameworkName(), defaultFramework)}
 	if info.Leader != nil {
 		f.cluster.LeaderAddrs = f.resolveURL(ctx, "http://"+*info.Leader)
@@ -247,6 +265,7 @@ func (f *fetcher) resolveURL(ctx context.Context, text string) []netip.Addr {
 	if err != nil || u.Hostname() == "" {
 		return nil
 	}
+
 	if ip, err := netip.ParseAddr(u.Hostname()); err == nil {
 		return []netip.Addr{ip}
 	}
@@ -266,12 +285,14 @@ func (f *fetcher) fetchServices(ctx context.Context) error {
 	if err := f.client.Get(ctx, "/v2/services", &body); err != nil && !isAbsent(err) {
 		return fmt.Errorf("list Services: %w", err)
 	}
+
 	f.clusterIPs = make(map[core.PathID][]netip.Addr)
 	if f.inCluster {
 		for _, service := range body.Services {
 			f.clusterIPs[service.ID] = parseAddrs(service.ClusterIPs)
 		}
 	}
+
 	f.handedOver = make(map[core.PathID]*routing.AppState)
 	for n := range body.Handovers {
 		state := newHandedOverState(&body.Handovers[n], body.Nodes, f.inCluster)
@@ -304,6 +325,7 @@ func forEach[T any](items []T, limit int, call func(T)) {
 			}
 		})
 	}
+
 	for _, item := range items {
 		queue <- item
 	}

@@ -45,6 +45,7 @@ func (f *fetcher) holdRoutes(ctx context.Context) {
 		f.handBack = handBack{}
 		return
 	}
+
 	next := handBack{since: f.handBack.since, held: map[core.PathID]bool{}, owners: map[string]string{}}
 	maps.Copy(next.owners, f.handBack.owners)
 	var ids []core.PathID
@@ -60,6 +61,7 @@ func (f *fetcher) holdRoutes(ctx context.Context) {
 			}
 		}
 	}
+
 	listed := map[core.PathID]*routing.AppState{}
 	for _, state := range f.apps {
 		listed[state.ID] = state
@@ -67,8 +69,10 @@ func (f *fetcher) holdRoutes(ctx context.Context) {
 			ids = append(ids, state.ID)
 		}
 	}
+
 	forEach(ids, concurrentProbes, func(id core.PathID) {
-		if time.Since(next.since) < maxHold && next.mustHold(ctx, f.known[id], listed[id]) || ctx.Err() != nil {
+		isHeld := time.Since(next.since) < maxHold && next.mustHold(ctx, f.known[id], listed[id])
+		if isHeld || ctx.Err() != nil {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			next.held[id] = true
@@ -82,15 +86,23 @@ func (h *handBack) mustHold(ctx context.Context, last, listed *routing.AppState)
 	if last == nil {
 		return h.countServing(ctx, listed) == 0
 	}
-	isCurrent := listed != nil && (listed.Version >= last.Version || listed.Instances == last.Instances &&
-		maps.Equal(listed.Labels, last.Labels) && reflect.DeepEqual(listed.Definition, last.Definition))
-	if isCurrent && slices.EqualFunc(last.Tasks, listed.Tasks, func(a, b routing.TaskState) bool {
-		return a.ID == b.ID && a.Launch == b.Launch
-	}) {
+
+	isCurrent := listed != nil && (listed.Version >= last.Version || hasSameDefinition(listed, last))
+	isSameLaunch := func(a, b routing.TaskState) bool { return a.ID == b.ID && a.Launch == b.Launch }
+	if isCurrent && slices.EqualFunc(last.Tasks, listed.Tasks, isSameLaunch) {
 		return false
 	}
+
 	serving := h.countServing(ctx, last)
-	return serving > 0 && (!isCurrent || h.countServing(ctx, listed) < min(serving, listed.Instances))
+	if serving == 0 {
+		return false
+	}
+	return !isCurrent || h.countServing(ctx, listed) < min(serving, listed.Instances)
+}
+
+// hasSameDefinition reports whether two states of an app agree in their instance count, labels and definition.
+func hasSameDefinition(a, b *routing.AppState) bool {
+	return a.Instances == b.Instances && maps.Equal(a.Labels, b.Labels) && reflect.DeepEqual(a.Definition, b.Definition)
 }
 
 // countServing returns the number of available tasks that accept connections. A terminated task does not count if another
@@ -98,7 +110,8 @@ func (h *handBack) mustHold(ctx context.Context, last, listed *routing.AppState)
 func (h *handBack) countServing(ctx context.Context, state *routing.AppState) (count int) {
 	for _, t := range state.Tasks {
 		isTaken := slices.ContainsFunc(addressKeys(state, &t), func(key string) bool { return cmp.Or(h.owners[key], t.ID) != t.ID })
-		if isTarget(state, &t) && state.AvailabilityOf(&t) != core.Unproven && !isTaken && isListening(ctx, state, &t) {
+		isAvailable := isTarget(state, &t) && state.AvailabilityOf(&t) != core.Unproven
+		if isAvailable && !isTaken && isListening(ctx, state, &t) {
 			count++
 		}
 	}
@@ -111,6 +124,7 @@ func isListening(ctx context.Context, state *routing.AppState, t *routing.TaskSt
 	if !slices.ContainsFunc(definition.Ports, func(p routing.PortDefinition) bool { return p.TCP }) {
 		return true
 	}
+
 	var addresses []string
 	for _, port := range t.HostPorts {
 		addresses = append(addresses, net.JoinHostPort(t.Host, strconv.Itoa(port)))
@@ -120,6 +134,7 @@ func isListening(ctx context.Context, state *routing.AppState, t *routing.TaskSt
 			addresses = append(addresses, net.JoinHostPort(t.IPs[0].String(), strconv.Itoa(int(port.ContainerPort))))
 		}
 	}
+
 	dialer := net.Dialer{Timeout: probeTimeout}
 	for _, address := range addresses {
 		conn, err := dialer.DialContext(ctx, "tcp", address)

@@ -26,12 +26,14 @@ func newHandedOverState(h *handover, nodes []string, inCluster bool) *routing.Ap
 	if err != nil || state.Definition == nil || len(h.ClusterIPs) == 0 {
 		return nil
 	}
+
 	state.ID = h.ID
 	state.IsHandedOver = true
 	state.Definition.HasContainerNetwork = false
 	for n := range state.Definition.Ports {
 		state.Definition.Ports[n].HasHostPort = true
 	}
+
 	hosts := nodes
 	ports := h.NodePorts
 	if inCluster {
@@ -39,10 +41,21 @@ func newHandedOverState(h *handover, nodes []string, inCluster bool) *routing.Ap
 		ports = h.Ports
 		state.ClusterIPs = parseAddrs(h.ClusterIPs)
 	}
+
 	for _, host := range slices.Sorted(slices.Values(hosts)) {
-		state.Tasks = append(state.Tasks, routing.TaskState{ID: string(h.ID) + "@" + host, AgentID: host, Host: host,
-			State: core.TaskRunning, Version: state.Version, StartedAt: state.Version, IPs: state.ClusterIPs,
-			HostPorts: ports, Health: routing.Passing, WasHealthy: true, IsReady: true})
+		state.Tasks = append(state.Tasks, routing.TaskState{
+			ID:         string(h.ID) + "@" + host,
+			AgentID:    host,
+			Host:       host,
+			State:      core.TaskRunning,
+			Version:    state.Version,
+			StartedAt:  state.Version,
+			IPs:        state.ClusterIPs,
+			HostPorts:  ports,
+			Health:     routing.Passing,
+			WasHealthy: true,
+			IsReady:    true,
+		})
 	}
 	state.Instances = len(state.Tasks)
 	return state
@@ -67,6 +80,7 @@ func (w *Watcher) setHandedOver(states map[core.PathID]*routing.AppState) {
 			w.scheduleRead(id) // The read returns the traffic to Stadion's tasks, or removes the app.
 		}
 	}
+
 	w.handedOver = states
 	for id, state := range states {
 		if !reflect.DeepEqual(state, w.builder.App(id)) {

@@ -31,6 +31,7 @@ func (w *Watcher) trackHosts() {
 			w.builder.SetHost(name, nil)
 		}
 	}
+
 	for name := range names {
 		if w.hosts[name] == nil {
 			w.hosts[name] = &hostState{}
@@ -47,9 +48,11 @@ func (w *Watcher) startLookups(ctx context.Context, now time.Time) {
 			if !host.lookupAt.IsZero() {
 				limit /= 2 // Reserve half of the capacity for new names, in case refreshes are slow.
 			}
-			if host.isRunning || w.lookups >= limit || now.Before(host.lookupAt) || onlyNew != host.lookupAt.IsZero() {
+			isReady := !host.isRunning && !now.Before(host.lookupAt)
+			if !isReady || w.lookups >= limit || onlyNew != host.lookupAt.IsZero() {
 				continue
 			}
+
 			host.isRunning = true
 			w.lookups++
 			w.workers.Go(func() {
@@ -63,16 +66,20 @@ func (w *Watcher) startLookups(ctx context.Context, now time.Time) {
 // finishLookup applies the result of a lookup. After a failure, the name keeps its previous addresses.
 func (w *Watcher) finishLookup(name string, host *hostState, addrs []netip.Addr, err error) {
 	w.lookups--
-	host.isRunning, host.lookupAt = false, time.Now().Add(jitter(w.intervals.lookup))
+	host.isRunning = false
+	host.lookupAt = time.Now().Add(jitter(w.intervals.lookup))
+
 	switch {
 	case w.hosts[name] != host:
+		// The table no longer uses this entry, so the result is discarded.
 	case err != nil:
 		if !host.hasFailed {
 			w.config.Log.Warn("cannot resolve a host name", zap.String("host", name), zap.Error(err))
 		}
 		host.lookupAt = time.Now().Add(jitter(w.intervals.maxRetry))
 	case !slices.Equal(addrs, host.addrs):
-		host.addrs, w.isChanged = addrs, true
+		host.addrs = addrs
+		w.isChanged = true
 		w.builder.SetHost(name, addrs)
 	}
 	host.hasFailed = err != nil
@@ -84,6 +91,7 @@ func lookUp(ctx context.Context, lookupHost func(context.Context, string) ([]net
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	found, err := lookupHost(ctx, name)
+
 	var addrs []netip.Addr
 	for _, addr := range found {
 		addrs = append(addrs, addr.Unmap())

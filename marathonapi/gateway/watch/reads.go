@@ -74,7 +74,13 @@ func parsePosition(eventID string) (p position) {
 }
 
 func (p position) isBefore(other position) bool {
-	return p != position{} && (p.term < other.term || p.term == other.term && p.sequence < other.sequence)
+	if p == (position{}) {
+		return false
+	}
+	if p.term != other.term {
+		return p.term < other.term
+	}
+	return p.sequence < other.sequence
 }
 
 // scheduleList schedules a full listing after the given delay, unless a listing is already scheduled for an earlier
@@ -88,8 +94,11 @@ func (w *Watcher) scheduleList(delay time.Duration) {
 // scheduleRead makes sure that an app or pod is read again.
 func (w *Watcher) scheduleRead(id core.PathID) {
 	pending := &w.reads.pending
+	if id == "" || pending.apps[id] || w.handBack.held[id] {
+		return
+	}
+
 	switch {
-	case id == "" || pending.apps[id] || w.handBack.held[id]:
 	case len(pending.apps) >= maxSingleReads:
 		w.scheduleList(0)
 	case pending.apps == nil:
@@ -105,9 +114,11 @@ func (w *Watcher) schedulePolls(now time.Time) {
 	if !r.isStreaming {
 		return
 	}
+
 	if (w.config.InCluster || r.position != position{}) && isDue(&r.servicesAt, now, w.intervals.services) {
 		r.pending.hasServices = true
 	}
+
 	if isDue(&r.readinessAt, now, w.intervals.readiness) {
 		for state := range w.builder.Apps() {
 			if hasUnreadyTask(state) {
@@ -115,6 +126,7 @@ func (w *Watcher) schedulePolls(now time.Time) {
 			}
 		}
 	}
+
 	if isDue(&r.unreachableAt, now, w.intervals.unreachable) {
 		for state := range w.builder.Apps() {
 			if hasUnreachableTask(state) {
@@ -122,6 +134,7 @@ func (w *Watcher) schedulePolls(now time.Time) {
 			}
 		}
 	}
+
 	if r.changedVersion > r.plannedVersion && now.After(r.groupsAt) {
 		r.plannedVersion = r.changedVersion
 		w.scheduleList(0)
@@ -140,17 +153,26 @@ func hasUnreadyTask(state *routing.AppState) bool {
 
 // startRead starts the pending reads in the background, unless a read is running or has failed recently.
 func (w *Watcher) startRead(ctx context.Context) {
-	r, now := &w.reads, time.Now()
+	r := &w.reads
+	now := time.Now()
 	req := r.pending
 	req.isList = r.isListDue(now)
 	hasWork := req.isList || req.hasCluster || req.hasServices || len(req.apps) > 0
 	if r.isRunning || now.Before(r.retryAt) || !hasWork {
 		return
 	}
-	f := &fetcher{client: w.config.Client, lookupHost: w.config.LookupHost, inCluster: w.config.InCluster,
-		known: make(map[core.PathID]*routing.AppState), result: result{handBack: w.handBack}}
+
+	f := &fetcher{
+		client:     w.config.Client,
+		lookupHost: w.config.LookupHost,
+		inCluster:  w.config.InCluster,
+		known:      make(map[core.PathID]*routing.AppState),
+		result:     result{handBack: w.handBack},
+	}
 	if req.isList {
-		r.listAt, req.hasCluster, req.hasServices = time.Time{}, true, w.config.InCluster
+		r.listAt = time.Time{}
+		req.hasCluster = true
+		req.hasServices = w.config.InCluster
 		for state := range w.builder.Apps() {
 			f.known[state.ID] = state
 		}
@@ -158,15 +180,19 @@ func (w *Watcher) startRead(ctx context.Context) {
 	for id := range req.apps {
 		f.known[id] = w.builder.App(id)
 	}
-	r.pending, r.isRunning = request{}, true
+
+	r.pending = request{}
+	r.isRunning = true
 	if req.isList {
 		r.isClosingGap = r.hasGap
 		r.hasGap = false
 	}
+
 	r.covering = r.covered
 	if !r.hasGap {
 		r.covering = w.stream.received
 	}
+
 	abandonCtx, abandon := context.WithCancelCause(ctx)
 	r.cancel = abandon
 	r.isAbandoned = false
@@ -176,7 +202,8 @@ func (w *Watcher) startRead(ctx context.Context) {
 		defer abandon(nil)
 		readCtx, cancel := context.WithTimeout(abandonCtx, readTimeout)
 		defer cancel()
-		if f.fetch(readCtx, req); f.hasList && parsePosition(f.eventID).isBefore(startedAt) {
+		f.fetch(readCtx, req)
+		if f.hasList && parsePosition(f.eventID).isBefore(startedAt) {
 			f.result = result{err: errStaleList}
 		}
 		if ctx.Err() == nil {
@@ -198,9 +225,13 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 	r := &w.reads
 	replay := r.eventsToReplay
 	if r.overflow {
-		req.isList, res = true, &result{err: errors.New("too many events arrived while the API was being read")}
+		req.isList = true
+		res = &result{err: errors.New("too many events arrived while the API was being read")}
 	}
-	r.isRunning, r.eventsToReplay, r.overflow = false, nil, false
+	r.isRunning = false
+	r.eventsToReplay = nil
+	r.overflow = false
+
 	if res.cluster != nil && !reflect.DeepEqual(*res.cluster, w.cluster) {
 		w.setCluster(*res.cluster)
 	}
@@ -211,15 +242,20 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 	if res.needsList {
 		w.scheduleList(0)
 	}
+
 	if res.hasList {
 		w.applyList(ctx, res, replay)
 	} else {
 		w.applyApps(res, replay)
 	}
-	r.hasGap = r.hasGap || r.isClosingGap && !res.hasList
+
+	if r.isClosingGap && !res.hasList {
+		r.hasGap = true
+	}
 	r.isClosingGap = false
+	hasListFailed := req.isList && !res.hasList
 	for _, stop := range req.stops {
-		isUnread := req.isList && !res.hasList || slices.Contains(res.failed, stop.AppID)
+		isUnread := hasListFailed || slices.Contains(res.failed, stop.AppID)
 		switch {
 		case r.hasGap:
 			w.deferStop(stop)
@@ -230,9 +266,11 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 			w.markStopping(stop)
 		}
 	}
+
 	if res.err == nil {
 		r.covered = r.covering
-		w.readError, r.backoff = nil, 0
+		w.readError = nil
+		r.backoff = 0
 		return
 	}
 	w.retryRead(req, res)
@@ -243,11 +281,13 @@ func (w *Watcher) retryRead(req request, res *result) {
 	if w.readError == nil || w.readError.Error() != res.err.Error() {
 		w.config.Log.Warn("cannot read from the API; keeping the current routes", zap.Error(res.err))
 	}
+
 	w.readError = res.err
 	w.status.Failures++
 	if errors.Is(res.err, errStaleList) {
 		w.status.StaleLists++
 	}
+
 	if !r.isAbandoned {
 		w.config.Client.SwitchServer()
 	}
@@ -258,10 +298,13 @@ func (w *Watcher) retryRead(req request, res *result) {
 		r.backoff = w.intervals.minRetry
 	}
 	r.retryAt = time.Now().Add(jitter(r.backoff))
+
 	if req.isList && !res.hasList {
 		w.scheduleList(0)
 	}
-	r.pending.hasCluster = r.pending.hasCluster || req.hasCluster && res.cluster == nil
+	if req.hasCluster && res.cluster == nil {
+		r.pending.hasCluster = true
+	}
 	for _, id := range res.failed {
 		w.scheduleRead(id)
 	}
@@ -289,10 +332,12 @@ func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent
 			previous[n] = &routing.AppState{ID: state.ID, Definition: state.Definition}
 		}
 	}
+
 	w.applyApps(res, replay)
 	w.reconcileOmissions(previous, res.apps)
 
-	r, listed := &w.reads, parsePosition(res.eventID)
+	r := &w.reads
+	listed := parsePosition(res.eventID)
 	if r.position == (position{}) || r.position.isBefore(listed) {
 		r.position = listed
 	}
@@ -306,14 +351,18 @@ func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent
 	default:
 		w.scheduleList(jitter(w.intervals.stadion))
 	}
-	w.hasState, w.status.ListedAt = true, time.Now()
+
+	w.hasState = true
+	w.status.ListedAt = time.Now()
 	// Without a stream, the list replaces the events that it reflects.
 	if !w.status.IsConnected && parsePosition(w.stream.received.eventID).isBefore(listed) {
 		w.stream.received.eventID = res.eventID
 		w.stream.received.stops++
 	}
+
 	if !r.isStreaming {
-		r.isStreaming, w.holdUntil = true, time.Now().Add(w.intervals.startup)
+		r.isStreaming = true
+		w.holdUntil = time.Now().Add(w.intervals.startup)
 		r.unreachableAt = time.Now().Add(w.intervals.unreachable)
 		w.stream.received.eventID = res.eventID
 		w.workers.Go(func() { w.streamEvents(ctx, res.eventID) })
@@ -325,6 +374,7 @@ func (w *Watcher) applyApps(res *result, replay []taskEvent) {
 	for _, id := range res.missing {
 		w.removeApp(id)
 	}
+
 	isRead := make(map[core.PathID]bool, len(res.apps))
 	for _, state := range res.apps {
 		if w.handBack.held[state.ID] {
@@ -332,16 +382,19 @@ func (w *Watcher) applyApps(res *result, replay []taskEvent) {
 		}
 		isRead[state.ID] = true
 		delete(w.retention.unlistedApps, state.ID)
+
 		previous := w.builder.App(state.ID)
 		state.ClusterIPs = w.clusterIPs[state.ID]
 		state.Tasks = slices.DeleteFunc(state.Tasks, func(t routing.TaskState) bool { return w.terminated.has(t.ID) })
 		if previous != nil {
 			inheritHistory(state, previous, res.hasList)
 		}
+
 		if !reflect.DeepEqual(state, previous) {
 			w.setApp(state)
 		}
 	}
+
 	for _, event := range replay {
 		if isRead[event.app] {
 			event.apply()
@@ -360,6 +413,7 @@ func inheritHistory(state, previous *routing.AppState, isList bool) {
 		if !found || previous.Tasks[at].Launch != task.Launch {
 			continue
 		}
+
 		old := &previous.Tasks[at]
 		if task.Availability == core.Unproven && previous.AvailabilityOf(old) != core.Unproven {
 			task.Availability = core.Lapsed
@@ -372,11 +426,14 @@ func inheritHistory(state, previous *routing.AppState, isList bool) {
 		if old.Availability == core.Available && !state.HasVerdicts {
 			task.SetHealth(cmp.Or(task.Health, routing.Passing))
 		}
+
 		task.Health = cmp.Or(task.Health, old.Health)
 		task.WasHealthy = task.WasHealthy || old.WasHealthy
 		task.IsReady = task.IsReady || old.IsReady
 		// A pod status may lack task IDs, so inherit the flag only while the instance stays running.
-		isSameLaunch := !state.IsPod || task.IsRunning() && old.IsRunning()
-		task.IsStopping = task.IsStopping || old.IsStopping && isSameLaunch && !isList
+		isSameLaunch := !state.IsPod || (task.IsRunning() && old.IsRunning())
+		if old.IsStopping && isSameLaunch && !isList {
+			task.IsStopping = true
+		}
 	}
 }

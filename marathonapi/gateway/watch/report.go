@@ -70,13 +70,13 @@ func (w *Watcher) sendReports(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+
 	if r.rejection != "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer cancel()
-	err := w.config.Client.RemoveGateway(ctx, w.config.Member.ID)
-	if err != nil {
+	if err := w.config.Client.RemoveGateway(ctx, w.config.Member.ID); err != nil {
 		w.config.Log.Debug("cannot deregister from the leader", zap.Error(err))
 	}
 }
@@ -93,10 +93,12 @@ func (w *Watcher) requestReport() {
 func (r *reporter) send(ctx context.Context) time.Duration {
 	w := r.watcher
 	report := r.build()
+
 	sentAt := time.Now()
 	reportCtx, cancel := context.WithTimeout(ctx, w.intervals.reportTimeout)
 	defer cancel()
 	receipt, err := w.config.Client.ReportGateway(reportCtx, report)
+
 	switch {
 	case ctx.Err() != nil:
 		return 0
@@ -119,6 +121,7 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 		w.post(ctx, func() { w.onReceipt(types.GatewayReceipt{}, sentAt) })
 		return w.intervals.marathon
 	}
+
 	r.needsURLs = r.needsURLs || report.URLs != nil
 	w.config.Client.SwitchServer()
 	w.post(ctx, func() { w.reports.err = fmt.Errorf("report to the leader: %w", err) })
@@ -132,14 +135,21 @@ func (r *reporter) build() types.GatewayReport {
 	w := r.watcher
 	member := w.config.Member
 	status := w.Status()
-	report := types.GatewayReport{ID: member.ID, Version: member.Version, StartedAt: r.startedAt, Applied: status.Applied,
-		Error: status.Error}
+	report := types.GatewayReport{
+		ID:        member.ID,
+		Version:   member.Version,
+		StartedAt: r.startedAt,
+		Applied:   status.Applied,
+		Error:     status.Error,
+	}
+
 	// The list is read after the status, so that it covers every instance that the report acknowledges.
 	draining := member.Draining()
 	report.Draining = draining[:min(len(draining), types.MaxDrainingInstances)]
 	if status.Error != "" {
 		report.ErrorSeconds = int(time.Since(status.ErrorSince).Seconds())
 	}
+
 	now := time.Now()
 	if r.rejection != "" || now.Before(r.omitUntil) {
 		return report
@@ -171,6 +181,7 @@ func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
 	previous := w.reports
 	expected := parsePosition(receipt.Expected)
 	w.reports = reportState{gateways: receipt.Gateways, term: expected.term, isLate: receipt.IsLate}
+
 	hasNewLeader := previous.term != 0 && previous.term != expected.term
 	if previous.err != nil || hasNewLeader {
 		w.reads.retryAt = time.Time{}
@@ -181,22 +192,26 @@ func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
 	if hasNewLeader && expected.term == 0 { // Marathon may have replaced Stadion.
 		w.scheduleList(0)
 	}
+
 	stream := &w.stream
 	if receipt.Expected == "" || stream.cancel == nil {
 		return
 	}
+
 	reached := parsePosition(stream.received.eventID)
 	isSameTerm := reached.term == expected.term
 	isBehind := !isSameTerm || reached.isBefore(expected)
 	if w.status.IsConnected && !isBehind {
 		return
 	}
+
 	// A standby forwards reports and reads, but redirects the stream. If the gateway can reach only a standby, it therefore
 	// learns of kills by listing the apps.
 	isListing := w.reads.listAt.IsZero()
 	if !w.status.IsConnected && isBehind && !isListing {
 		w.scheduleList(0)
 	}
+
 	// An event of the same term may be on its way, so the stream has until the next receipt to deliver it.
 	w.reports.behindAt = stream.received.eventID
 	isStuck := !isSameTerm || !w.status.IsConnected || previous.behindAt == stream.received.eventID

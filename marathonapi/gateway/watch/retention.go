@@ -32,7 +32,8 @@ type retentionState struct {
 // isTarget reports whether a task can receive connections.
 func isTarget(state *routing.AppState, t *routing.TaskState) bool {
 	definition, _ := state.DefinitionAt(t.Version)
-	return t.IsRunning() && !t.IsStopping && t.State != core.TaskKilling && len(definition.Ports) > 0
+	isStopping := t.IsStopping || t.State == core.TaskKilling
+	return t.IsRunning() && !isStopping && len(definition.Ports) > 0
 }
 
 // reconcileOmissions removes the apps that are missing from a full listing. However, if more than half of the known
@@ -43,6 +44,7 @@ func (w *Watcher) reconcileOmissions(previous, listed []*routing.AppState) {
 	for _, state := range listed {
 		isListed[state.ID] = true
 	}
+
 	omitted := make(map[core.PathID][]routing.TaskState)
 	known, omittedCount := 0, 0
 	for _, old := range previous {
@@ -57,11 +59,13 @@ func (w *Watcher) reconcileOmissions(previous, listed []*routing.AppState) {
 			}
 		}
 	}
+
 	isSuspicious := 2*omittedCount > known
 	if isSuspicious && w.status.RetainedTargets == 0 {
 		w.config.Log.Warn("the API omitted most targets; keeping them while they accept connections",
 			zap.Int("omitted", omittedCount), zap.Int("known", known))
 	}
+
 	unlisted := make(map[core.PathID]bool)
 	for _, old := range previous {
 		tasks := slices.DeleteFunc(omitted[old.ID], func(t routing.TaskState) bool {
@@ -80,7 +84,9 @@ func (w *Watcher) reconcileOmissions(previous, listed []*routing.AppState) {
 			w.retainTasks(w.builder.App(old.ID), old, tasks)
 		}
 	}
-	w.retention.unlistedApps, w.retention.probeAt = unlisted, time.Time{}
+
+	w.retention.unlistedApps = unlisted
+	w.retention.probeAt = time.Time{}
 	w.removeSupersededTasks()
 }
 
@@ -89,6 +95,7 @@ func (w *Watcher) retainTasks(state, old *routing.AppState, tasks []routing.Task
 	state = state.Clone()
 	definitions := make(map[core.Timestamp]*routing.Definition)
 	maps.Copy(definitions, state.OldDefinitions)
+
 	for _, t := range tasks {
 		t.IsRetained = true
 		at, _ := state.FindTask(t.ID)
@@ -123,6 +130,7 @@ func (w *Watcher) removeSupersededTasks() {
 			withUnreachable = append(withUnreachable, state)
 		}
 	}
+
 	w.status.RetainedTargets = 0
 	if len(withUnreachable) > 0 {
 		taken := w.takenAddresses()
@@ -138,6 +146,7 @@ func (w *Watcher) removeSupersededTasks() {
 			}
 		}
 	}
+
 	if w.status.RetainedTargets == 0 {
 		for id := range w.retention.unlistedApps {
 			w.removeApp(id)
@@ -164,9 +173,13 @@ func (w *Watcher) takenAddresses() map[string]bool {
 // startProbes probes all retained tasks in the background, and removes the tasks that do not accept connections.
 func (w *Watcher) startProbes(ctx context.Context, now time.Time) {
 	r := &w.retention
-	if w.status.RetainedTargets == 0 || w.table == nil || r.isProbing || !isDue(&r.probeAt, now, w.intervals.probe) {
+	if w.status.RetainedTargets == 0 || w.table == nil {
 		return
 	}
+	if r.isProbing || !isDue(&r.probeAt, now, w.intervals.probe) {
+		return
+	}
+
 	var tasks []routing.Task
 	for _, app := range w.table.Apps {
 		state := w.builder.App(app.ID)
@@ -176,6 +189,7 @@ func (w *Watcher) startProbes(ctx context.Context, now time.Time) {
 			}
 		}
 	}
+
 	r.isProbing = true
 	w.workers.Go(func() {
 		var dead sync.Map
@@ -184,6 +198,7 @@ func (w *Watcher) startProbes(ctx context.Context, now time.Time) {
 				dead.Store(task.ID, true)
 			}
 		})
+
 		w.post(ctx, func() {
 			r.isProbing = false
 			for state := range w.builder.Apps() {

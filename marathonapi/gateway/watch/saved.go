@@ -45,6 +45,7 @@ func (w *Watcher) loadState() {
 	if w.config.StateDir == "" {
 		return
 	}
+
 	saved, err := readStateFile(filepath.Join(w.config.StateDir, stateFile))
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -52,6 +53,7 @@ func (w *Watcher) loadState() {
 		}
 		return
 	}
+
 	w.setCluster(saved.Cluster)
 	w.clusterIPs = make(map[core.PathID][]netip.Addr)
 	w.handedOver = make(map[core.PathID]*routing.AppState)
@@ -62,6 +64,7 @@ func (w *Watcher) loadState() {
 		w.setApp(state)
 		w.clusterIPs[state.ID] = state.ClusterIPs
 	}
+
 	for name, addrs := range saved.Hosts {
 		w.hosts[name] = &hostState{addrs: addrs}
 		w.builder.SetHost(name, addrs)
@@ -78,6 +81,7 @@ func readStateFile(file string) (*savedState, error) {
 	if err := json.Unmarshal(data, &saved); err != nil {
 		return nil, fmt.Errorf("decode %s: %w", file, err)
 	}
+
 	isDamaged := func(state *routing.AppState) bool { return state == nil || state.Definition == nil }
 	if saved.Format != stateFormat || slices.ContainsFunc(saved.Apps, isDamaged) {
 		return nil, fmt.Errorf("%s has an unknown format", file)
@@ -96,7 +100,9 @@ func (w *Watcher) startSave(ctx context.Context, now time.Time) {
 	if !w.needsSave() || s.isRunning || !isDue(&s.saveAt, now, w.intervals.save) {
 		return
 	}
-	s.isDirty, s.isRunning = false, true
+
+	s.isDirty = false
+	s.isRunning = true
 	saved := w.snapshot()
 	w.workers.Go(func() {
 		err := writeStateFile(w.config.StateDir, saved)
@@ -115,12 +121,19 @@ func (w *Watcher) finishSave(err error) {
 	if err != nil && !s.hasFailed {
 		w.config.Log.Warn("cannot save the state; check --state_dir", zap.Error(err))
 	}
-	s.isRunning, s.hasFailed, s.isDirty = false, err != nil, s.isDirty || err != nil
+
+	s.isRunning = false
+	s.hasFailed = err != nil
+	s.isDirty = s.isDirty || s.hasFailed
 }
 
 func (w *Watcher) snapshot() *savedState {
-	saved := &savedState{Format: stateFormat, Cluster: w.cluster, Apps: slices.Collect(w.builder.Apps()),
-		Hosts: make(map[string][]netip.Addr, len(w.hosts))}
+	saved := &savedState{
+		Format:  stateFormat,
+		Cluster: w.cluster,
+		Apps:    slices.Collect(w.builder.Apps()),
+		Hosts:   make(map[string][]netip.Addr, len(w.hosts)),
+	}
 	for name, host := range w.hosts {
 		saved.Hosts[name] = host.addrs
 	}

@@ -29,10 +29,13 @@ func (r *readState) isListDue(now time.Time) bool { return !r.listAt.IsZero() &&
 // the strength of this position, so an event counts only after the reads and host lookups that it required.
 func (w *Watcher) acknowledge(now time.Time) {
 	r := &w.reads
-	if !r.isRunning && !r.hasGap && len(r.pending.apps) == 0 && !r.isListDue(now) {
+	hasPendingRead := len(r.pending.apps) > 0 || r.isListDue(now)
+	if !r.isRunning && !r.hasGap && !hasPendingRead {
 		r.covered = w.stream.received
 	}
-	if r.covered == w.applied || w.isChanged || !w.hasPublished || w.isResolvingNewHost() {
+
+	isTablePublished := w.hasPublished && !w.isChanged
+	if r.covered == w.applied || !isTablePublished || w.isResolvingNewHost() {
 		return
 	}
 	w.hasNewStops = w.hasNewStops || r.covered.stops != w.applied.stops ||
@@ -62,22 +65,26 @@ func (w *Watcher) outdatedReason() (isRejected bool, err error) {
 				"permissions: %w", cause)
 		}
 	}
-	err = cmp.Or(w.readError, w.streamErr, w.reports.err)
-	switch {
-	case err != nil:
-	case w.reports.isLate:
-		err = errLate
-	case w.status.RetainedTargets > 0:
-		err = errTargetsOmitted
-	case w.status.ListedAt.IsZero():
-		err = errNotListed
+
+	if err := cmp.Or(w.readError, w.streamErr, w.reports.err); err != nil {
+		return false, err
 	}
-	return false, err
+
+	switch {
+	case w.reports.isLate:
+		return false, errLate
+	case w.status.RetainedTargets > 0:
+		return false, errTargetsOmitted
+	case w.status.ListedAt.IsZero():
+		return false, errNotListed
+	}
+	return false, nil
 }
 
 // publishStatus publishes how current the table is, and logs when it becomes stale or recovers.
 func (w *Watcher) publishStatus(now time.Time) {
 	w.acknowledge(now)
+
 	previous := w.Status()
 	status := w.status
 	status.Applied = w.applied.eventID
@@ -89,6 +96,7 @@ func (w *Watcher) publishStatus(now time.Time) {
 		status.IsStale = isRejected || w.reports.isLate || now.Sub(status.ErrorSince) >= w.intervals.stale
 	}
 	w.published.Store(&status)
+
 	switch {
 	case status.IsRejected && !previous.IsRejected:
 		w.config.Log.Error("the server rejects the gateway's credentials, so the routes are stale", zap.Error(err))
@@ -97,8 +105,10 @@ func (w *Watcher) publishStatus(now time.Time) {
 	case err == nil && w.wasStale:
 		w.config.Log.Info("the routes are current again")
 	}
+
 	w.wasStale = err != nil && (w.wasStale || status.IsStale)
-	if w.hasNewStops || err == nil && previous.Error != "" {
+	hasRecovered := err == nil && previous.Error != ""
+	if w.hasNewStops || hasRecovered {
 		w.hasNewStops = false
 		w.requestReport()
 	}

@@ -59,12 +59,26 @@ type intervals struct {
 	stale         time.Duration // time for which the table may be out of date before it counts as stale
 }
 
-var defaultIntervals = intervals{tick: 100 * time.Millisecond, startup: time.Second,
-	minRetry: 200 * time.Millisecond, maxRetry: 5 * time.Second, reconnect: 300 * time.Millisecond,
-	newLeader: 30 * time.Second, marathon: time.Minute, stadion: 10 * time.Minute, readiness: 500 * time.Millisecond,
-	unreachable: 30 * time.Second, services: 5 * time.Second, probe: 2 * time.Second, save: 10 * time.Second,
-	lookup: 30 * time.Second, report: 2 * time.Second, reportTimeout: 3 * time.Second, describe: 10 * time.Second,
-	stale: core.GatewayTimeout}
+var defaultIntervals = intervals{
+	tick:          100 * time.Millisecond,
+	startup:       time.Second,
+	minRetry:      200 * time.Millisecond,
+	maxRetry:      5 * time.Second,
+	reconnect:     300 * time.Millisecond,
+	newLeader:     30 * time.Second,
+	marathon:      time.Minute,
+	stadion:       10 * time.Minute,
+	readiness:     500 * time.Millisecond,
+	unreachable:   30 * time.Second,
+	services:      5 * time.Second,
+	probe:         2 * time.Second,
+	save:          10 * time.Second,
+	lookup:        30 * time.Second,
+	report:        2 * time.Second,
+	reportTimeout: 3 * time.Second,
+	describe:      10 * time.Second,
+	stale:         core.GatewayTimeout,
+}
 
 // Config holds the settings of a Watcher.
 type Config struct {
@@ -148,9 +162,16 @@ func New(config Config) *Watcher {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		}
 	}
-	w := &Watcher{config: config, intervals: defaultIntervals, inbox: make(chan func(), inboxSize),
-		refresh: make(chan struct{}, 1), builder: routing.NewBuilder(config.Routing),
-		hosts: make(map[string]*hostState), reportNow: make(chan struct{}, 1)}
+
+	w := &Watcher{
+		config:    config,
+		intervals: defaultIntervals,
+		inbox:     make(chan func(), inboxSize),
+		refresh:   make(chan struct{}, 1),
+		builder:   routing.NewBuilder(config.Routing),
+		hosts:     make(map[string]*hostState),
+		reportNow: make(chan struct{}, 1),
+	}
 	w.setCluster(routing.Cluster{Framework: defaultFramework})
 	w.published.Store(&Status{})
 	return w
@@ -175,15 +196,18 @@ func (w *Watcher) Run(ctx context.Context) {
 	if w.config.Member != nil {
 		w.workers.Go(func() { w.sendReports(ctx) })
 	}
+
 	ticker := time.NewTicker(w.intervals.tick)
 	defer ticker.Stop()
 	for {
 		w.startRead(ctx)
 		w.publish(ctx)
+
 		var rebuild <-chan time.Time
 		if w.hasState && w.isChanged {
 			rebuild = time.After(time.Until(w.rebuildAt))
 		}
+
 		select {
 		case <-rebuild:
 		case <-ctx.Done():
@@ -220,17 +244,35 @@ func (w *Watcher) publish(ctx context.Context) {
 	isNew := w.hasState && w.isChanged && !now.Before(w.rebuildAt)
 	if isNew {
 		w.removeSupersededTasks()
-		w.table, w.isChanged, w.saving.isDirty = w.builder.Build(), false, true
+		w.table = w.builder.Build()
+		w.isChanged = false
+		w.saving.isDirty = true
 		w.rebuildAt = time.Now().Add(min(time.Duration(w.builder.RebuiltTasks())*rebuildPausePerTask, maxRebuildPause))
 		w.trackHosts()
 		w.startLookups(ctx, now)
 	}
-	isIncomplete := w.lookups > 0 || w.status.ListedAt.IsZero() && w.readError == nil
-	if w.hasPublished && isNew || !w.hasPublished && w.hasState && !w.isChanged && (!isIncomplete || now.After(w.holdUntil)) {
+
+	if w.shouldPublishTable(isNew, now) {
 		w.hasPublished = true
 		w.config.Publish(w.table)
 	}
+
 	w.publishStatus(now)
+}
+
+// shouldPublishTable reports whether the last table must be published now. isNew means that it has just been built.
+func (w *Watcher) shouldPublishTable(isNew bool, now time.Time) bool {
+	if w.hasPublished {
+		return isNew
+	}
+	if !w.hasState || w.isChanged {
+		return false
+	}
+
+	// The first table waits for the listing and the host lookups, but only until holdUntil.
+	isListing := w.status.ListedAt.IsZero() && w.readError == nil
+	isIncomplete := w.lookups > 0 || isListing
+	return !isIncomplete || now.After(w.holdUntil)
 }
 
 func (w *Watcher) setApp(state *routing.AppState) {
@@ -255,7 +297,8 @@ func (w *Watcher) removeTasks(state *routing.AppState, isSelected func(routing.T
 }
 
 func (w *Watcher) setCluster(cluster routing.Cluster) {
-	w.cluster, w.isChanged = cluster, true
+	w.cluster = cluster
+	w.isChanged = true
 	w.builder.SetCluster(cluster)
 }
 
