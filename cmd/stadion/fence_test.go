@@ -77,16 +77,3 @@ func (s *process) awaitWaitingFor(winner *process) {
 		return status == 503 && strings.Contains(text, winner.addr) && strings.Contains(text, "stadion recover")
 	})
 }
-
-func TestRecoverAliases(t *testing.T) {
-	for line, want := range map[string]string{
-		"setup recover --yes":                  "recover --yes",
-		"setup --hostname a --restore b":       "recover --hostname a b",
-		"restore --etcd_endpoints a --force b": "recover --yes --etcd_endpoints a --force b",
-		"restore b":                            "restore b",
-	} {
-		if got := strings.Join(withRecoverAliases(strings.Fields(line)), " "); got != want {
-			t.Errorf("%q becomes %q, want %q", line, got, want)
-		}
-	}
-}

@@ -78,7 +78,7 @@ func commandFor(args []string) *cobra.Command {
 		return direct
 	}
 	root := rootCommand()
-	root.SetArgs(cli.Args(withRecoverAliases(args)))
+	root.SetArgs(cli.Args(args))
 	return root
 }
 

@@ -26,25 +26,6 @@ import (
 	"stadion/offers/mesos"
 )
 
-// withRecoverAliases translates "setup recover", "setup --restore FILE" and "restore --etcd_endpoints" to "recover", so that
-// existing scripts keep working. It returns any other arguments unchanged.
-func withRecoverAliases(args []string) []string {
-	name := []string{flags.Recover.Name}
-	switch n := slices.Index(args, "--restore"); {
-	case len(args) < 2:
-	case args[0] == "setup" && args[1] == "recover":
-		return args[1:]
-	case args[0] == "setup" && n > 0:
-		return slices.Concat(name, args[1:n], args[n+1:])
-	case args[0] == "restore" && slices.ContainsFunc(args, isEtcdFlag):
-		if slices.Contains(args, "--force") && !slices.Contains(args, "--yes") {
-			name = append(name, "--yes")
-		}
-		return slices.Concat(name, args[1:])
-	}
-	return args
-}
-
 // runRecover implements stadion recover. It writes to a working etcd, and otherwise builds a new one on this machine.
 func runRecover(ctx context.Context, f *flags.Values) error {
 	r := setup.Recovery{
