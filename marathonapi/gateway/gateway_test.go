@@ -161,6 +161,30 @@ func TestCheckSuggestsTraefik(t *testing.T) {
 	}
 }
 
+// T-16, T-51: The check reports a DES hash with its remedy and without quoting it, and the password denies access.
+func TestCheckReportsDESHash(t *testing.T) {
+	const hash = "abNANd1rDfiNc"
+	app := gateway.StateOf(&core.App{ID: "/a", Instances: 1, PortDefinitions: []core.PortDefinition{{}},
+		Labels: map[string]string{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "a.example", "HAPROXY_0_AUTH": "Staff:anna:" + hash}})
+
+	report := gateway.Check([]*routing.AppState{app}, routing.Options{}, nil)
+	var text strings.Builder
+	if err := report.WriteText(&text); err != nil {
+		t.Fatal(err)
+	}
+	want := "HAPROXY_0_AUTH: DES password hashes are not supported, so the route returns 403. Hash the password again"
+	if !report.HasProblems() || !strings.Contains(text.String(), want) || strings.Contains(text.String(), hash) {
+		t.Errorf("WriteText() = %q, want a problem with %q and without the hash", text.String(), want)
+	}
+
+	builder := routing.NewBuilder(routing.Options{Groups: []string{"external"}})
+	builder.SetApp(app)
+	passwords := builder.Build().Passwords
+	if len(passwords) == 0 || slices.ContainsFunc(passwords, func(p routing.Password) bool { return !p.Invalid }) {
+		t.Errorf("Passwords = %+v, want only passwords that deny access", passwords)
+	}
+}
+
 // T-51: Without --group, each group is checked separately, and every definition of an ID is checked.
 func TestCheck(t *testing.T) {
 	app := func(id core.PathID, group, balance string) *routing.AppState {

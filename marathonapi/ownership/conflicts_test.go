@@ -98,7 +98,7 @@ func TestNamesOfAnotherTeamAreRejected(t *testing.T) {
 		{api, shop, ""},
 		{api, shop + "|0_BACKEND_WEIGHT=2", "/labels/HAPROXY_0_VHOST"},
 		{shop, shop + "|0_BACKEND_WEIGHT=-2", "/labels/HAPROXY_0_VHOST"},
-		{api, shop + "|0_AUTH=realm:user:abcdefghijklm", "/labels/HAPROXY_0_AUTH"},
+		{api, shop + "|0_AUTH=realm:user:$1$salt$ez2vlPGdaLYkJam5pWs/Y1", "/labels/HAPROXY_0_AUTH"},
 		{shop, "0_VHOST=*.example|0_AUTH=invalid", "/labels/HAPROXY_0_AUTH"},
 		{api, shop + "|0_REDIRECT_TO_HTTPS=true", "/labels/HAPROXY_0_REDIRECT_TO_HTTPS"},
 		{shop, "0_VHOST=*.example|0_MODE=tcp", "/labels/HAPROXY_0_VHOST"},
@@ -185,9 +185,9 @@ func TestTeamKeepsSharedNameButCannotExtendIt(t *testing.T) {
 		{"alice", "id=/a/api|" + api + " /blog", false},
 		{"alice", "id=/a/api|0_VHOST=shop.example", false},
 		{"alice", "id=/a/v2|" + api + "/v2", true},
-		{"alice", "id=/a/api|0_AUTH=realm:user:abcdefghijklm|0_BACKEND_WEIGHT=9|" + api, true},
+		{"alice", "id=/a/api|0_AUTH=realm:user:$1$salt$ez2vlPGdaLYkJam5pWs/Y1|0_BACKEND_WEIGHT=9|" + api, true},
 		{"bob", "id=/b/web|0_VHOST=shop.example|0_BACKEND_WEIGHT=9", false},
-		{"bob", "id=/b/web|0_VHOST=shop.example|0_AUTH=realm:user:abcdefghijklm", false},
+		{"bob", "id=/b/web|0_VHOST=shop.example|0_AUTH=realm:user:$1$salt$ez2vlPGdaLYkJam5pWs/Y1", false},
 		{"bob", "id=/b/green|0_VHOST=shop.example", true},
 		{"bob", "id=/b/blog|0_VHOST=shop.example|0_PATH=/blog", true},
 		{"bob", "id=/b/api|" + api + "/v2", false},
@@ -206,7 +206,7 @@ func TestOwnershipAgreesWithRoutingTable(t *testing.T) {
 	pick := func(values ...string) string { return values[random.IntN(len(values))] }
 	generate := func(id string) *core.App {
 		return newApp(core.PathID(id), "0_VHOST="+pick("a.example", "*.example")+"|0_PATH="+pick("", "/x", "/x/y", "-i /x", "/z")+
-			"|0_BACKEND_WEIGHT="+pick("0", "0", "1", "5", "-1")+pick("", "", "|0_AUTH=realm:user:abcdefghijklm"))
+			"|0_BACKEND_WEIGHT="+pick("0", "0", "1", "5", "-1")+pick("", "", "|0_AUTH=realm:user:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"))
 	}
 	for range 2000 {
 		foreign := generate("/b/web")

@@ -12,7 +12,7 @@ import (
 // T-01: After any sequence of changes, the table equals one that is built from scratch, and earlier tables are intact.
 func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 	labelSets := [][]string{
-		nil, {"0_VHOST=a"}, {"0_VHOST=a b", "0_PATH=/x", "0_AUTH=r:u:abcdefghijklm"}, {"0_VHOST=a", "0_MODE=tcp"},
+		nil, {"0_VHOST=a"}, {"0_VHOST=a b", "0_PATH=/x", "0_AUTH=r:u:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"}, {"0_VHOST=a", "0_MODE=tcp"},
 		{"0_PORT=80"}, {"0_PORT=7"}, {"0_VHOST=g", "HAPROXY_DEPLOYMENT_GROUP=g"}, {"0_VHOST=t.test", "0_BALANCE=x"},
 		{"traefik.frontend.rule=Host:t", "traefik.backend=shared"}, {"VIP_0=/db:1"}, {"VIP_0=/db:1", "VIP_1=/db:2"},
 	}

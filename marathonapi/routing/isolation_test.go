@@ -97,8 +97,8 @@ func TestFixedPortOfContainerNetworkExcludesAgent(t *testing.T) {
 // T-18: A password also protects the routes of other apps, but it replaces no password and respects --hosts.
 func TestPasswordProtectsRoutesOfOtherApps(t *testing.T) {
 	table := build(Options{Domain: "example", Reservations: []Reservation{{"/", "*.example"}, {"/team", "team.example"}}},
-		newApp("/default-host", 6), newApp("/web", 1, "0_VHOST=*.example", "0_PATH=/api", "0_AUTH=web:user:abcdefghijklm"),
-		newApp("/api", 2, "0_VHOST=a.example"), newApp("/locked", 3, "0_VHOST=b.example", "0_AUTH=own:user:abcdefghijklm"),
+		newApp("/default-host", 6), newApp("/web", 1, "0_VHOST=*.example", "0_PATH=/api", "0_AUTH=web:user:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"),
+		newApp("/api", 2, "0_VHOST=a.example"), newApp("/locked", 3, "0_VHOST=b.example", "0_AUTH=own:user:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"),
 		newApp("/open", 4, "0_VHOST=open.test"), newApp("/team/web", 5, "0_VHOST=team.example"))
 	realms := map[core.PathID][]string{}
 	for _, password := range table.Passwords {

@@ -189,7 +189,7 @@ func TestListenerTemplates(t *testing.T) {
 
 // T-16, T-18: The longest path comes first, and an invalid password denies access without being quoted.
 func TestPasswords(t *testing.T) {
-	table := build(Options{}, newApp("/a", 1, "0_VHOST=a", "0_AUTH=Staff Only:ann:abcdefghijklm"),
+	table := build(Options{}, newApp("/a", 1, "0_VHOST=a", "0_AUTH=Staff Only:ann:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"),
 		newApp("/b", 2, "0_VHOST=a", "0_PATH=/b", "0_AUTH=realm:bob:hunter2"))
 	if p := table.Passwords; len(p) != 4 || !p[0].Invalid || p[1].Invalid || p[1].Realm != "Staff Only" {
 		t.Errorf("Passwords = %+v, want the invalid one of /b before the valid one of /a, and a copy of each", p)

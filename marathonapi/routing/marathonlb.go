@@ -357,11 +357,17 @@ func (c *portConfig) setBalance(value string) error {
 func (c *portConfig) setPassword(value string) error {
 	c.restrictedBy = c.label("AUTH")
 	c.password = &Password{App: c.state.ID, Invalid: true}
-	if m := credentialsPattern.FindStringSubmatch(value); m != nil {
-		c.password = &Password{App: c.state.ID, Realm: m[1], User: m[2], Hash: m[3]}
-	} else {
+
+	m := credentialsPattern.FindStringSubmatch(value)
+	switch {
+	case m == nil:
 		c.report(c.label("AUTH"), "The value is invalid, so the route returns 403. Use the form realm:user:hash "+
-			"with a crypt(3) or bcrypt hash.")
+			"with a bcrypt, SHA-512, SHA-256 or MD5 hash.")
+	case !strings.HasPrefix(m[3], "$"): // Only a DES hash has no prefix.
+		c.report(c.label("AUTH"), "DES password hashes are not supported, so the route returns 403. Hash the password "+
+			"again with \"htpasswd -nB USER\".")
+	default:
+		c.password = &Password{App: c.state.ID, Realm: m[1], User: m[2], Hash: m[3]}
 	}
 	return nil
 }

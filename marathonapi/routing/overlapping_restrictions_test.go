@@ -85,7 +85,7 @@ func TestRestrictionOfNewerGroupMember(t *testing.T) {
 	const (
 		group    = "HAPROXY_DEPLOYMENT_GROUP=web"
 		later    = "HAPROXY_DEPLOYMENT_STARTED_AT=2026-01-01T00:00:00Z"
-		password = "0_AUTH=realm:ann:abcdefghijklm"
+		password = "0_AUTH=realm:ann:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"
 	)
 	blue := newApp("/blue", 1, group, "0_VHOST=a")
 	table := build(Options{}, blue, newApp("/green", 2, group, "0_VHOST=a", password, later))

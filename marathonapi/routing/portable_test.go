@@ -23,7 +23,7 @@ func appWithLabels(id core.PathID, labels ...string) *core.App {
 // K-44: a route is portable only if it cannot bypass an access restriction, and all other labels are listed.
 func TestFindPortableRoutes(t *testing.T) {
 	const host, rule = "HAPROXY_0_VHOST=a.example", "traefik.frontend.rule=Host:a.example"
-	const auth = "AUTH=realm:user:abcdefghijklm"
+	const auth = "AUTH=realm:user:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"
 	for name, c := range map[string]struct {
 		labels, otherApp []string
 		routes           []string // host, path, port index and groups

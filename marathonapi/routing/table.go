@@ -115,7 +115,7 @@ const (
 type Password struct {
 	Match
 	App               core.PathID
-	Realm, User, Hash string // Hash is in a crypt(3) or bcrypt format
+	Realm, User, Hash string // Hash is in a crypt(3) format other than DES, or in bcrypt format
 	Invalid           bool   // the label is malformed or unsupported, so every matching request is denied with 403
 }
 

@@ -32,7 +32,6 @@ const (
 
 var (
 	cryptHashPattern = regexp.MustCompile(`^\$([156])\$(?:rounds=([0-9]+)\$)?[^$]*\$[./0-9A-Za-z]+$`)
-	desHashPattern   = regexp.MustCompile(`^[./0-9A-Za-z]{13}$`)
 	crypters         = map[string]func() crypt.Crypter{
 		"1": md5_crypt.New, "5": sha256_crypt.New, "6": sha512_crypt.New,
 	}
@@ -60,9 +59,6 @@ func parseHash(hash string) (func(password []byte) bool, error) {
 			return nil, fmt.Errorf("the password hash has the bcrypt cost %d; use at most %d", cost, maxBcryptCost)
 		}
 		return func(password []byte) bool { return bcrypt.CompareHashAndPassword([]byte(hash), password) == nil }, nil
-	}
-	if desHashPattern.MatchString(hash) {
-		return func(password []byte) bool { return isEqualSecret(desCrypt(password, hash[:2]), hash) }, nil
 	}
 
 	parts := cryptHashPattern.FindStringSubmatch(hash)

@@ -10,14 +10,15 @@ import (
 
 // secretHashes holds hashes of the password "secret" that the C library has generated.
 var secretHashes = []string{
-	"abNANd1rDfiNc",
-	"Z/o5bzChXa5J6",
 	"$1$salt$ez2vlPGdaLYkJam5pWs/Y1",
 	"$5$stadion1$oZf.TTzfTasxbWQoVQNc8TPfX9LUJcaeY9kcaPLsb1C",
 	"$5$rounds=1000$ab$bw4PhTdETPYycBP1S/MfHGVqzf4cldTXkxqJJ2X8w.3",
 	"$6$saltsalt$TVLlQcbpFVof5W3Yz4DTP6gRstiNuHwwTt6GLc1E5n0U0aDehy0S5knV8wiOQSpT0Y77vwPZN.Pq.H91p5hVO1",
 	"$2y$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW",
 }
+
+// desSecretHash is a DES hash of the password "secret". The proxy does not support that format.
+const desSecretHash = "abNANd1rDfiNc"
 
 func basicAuth(credentials string) string {
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(credentials))
@@ -33,7 +34,7 @@ func TestHashFormats(t *testing.T) {
 	}
 	for _, hash := range []string{
 		"", "secret", "$7$a$b", "$5$", "$6$rounds=999999999$a$b", "$6$rounds=99999999999999999999$a$b",
-		"$2y$31$" + strings.Repeat("a", 53),
+		"$2y$31$" + strings.Repeat("a", 53), desSecretHash,
 	} {
 		if _, err := parseHash(hash); err == nil {
 			t.Errorf("parseHash(%q) succeeded, want an error", hash)
@@ -49,8 +50,8 @@ func TestPasswords(t *testing.T) {
 	}
 	table := tableOf(backendOf("web", echoTarget(t, "a")))
 	table.Passwords = []routing.Password{
-		password("", "/admin/root", "root", secretHashes[0]), password("web", "/admin/", "anna", secretHashes[3]),
-		password("web", "/broken", "anna", "plain"), password("gone", "", "anna", secretHashes[2]),
+		password("", "/admin/root", "root", secretHashes[0]), password("web", "/admin/", "anna", secretHashes[1]),
+		password("web", "/broken", "anna", "plain"), password("gone", "", "anna", secretHashes[0]),
 	}
 	f := start(t, table)
 	for _, c := range []struct {
@@ -71,6 +72,18 @@ func TestPasswords(t *testing.T) {
 	expect(t, "challenge", f.get("web", "/admin/").Header.Get("WWW-Authenticate"), `Basic realm="Staff"`)
 	expect(t, "status of a host without a route", f.get("gone", "/").StatusCode, 503)
 	expect(t, "number of problems", len(f.Problems()), 1)
+}
+
+// T-16: A DES hash denies every request, even one with the correct password.
+func TestDESHashDeniesAccess(t *testing.T) {
+	table := tableOf(backendOf("web", echoTarget(t, "a")))
+	table.Passwords = []routing.Password{{Match: routing.Match{Host: "web"}, App: "/web", User: "anna", Hash: desSecretHash}}
+	f := start(t, table)
+
+	expect(t, "status without credentials", f.get("web", "/").StatusCode, 403)
+	for _, credentials := range []string{"anna:secret", "anna:" + desSecretHash, "anna:"} {
+		expect(t, "status as "+credentials, f.get("web", "/", basicAuth(credentials)).StatusCode, 403)
+	}
 }
 
 func TestKnownPasswordIsAcceptedWhileHashingIsSaturated(t *testing.T) {
