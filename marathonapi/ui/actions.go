@@ -87,26 +87,44 @@ func (p *page) handleDialog() (done bool, err error) {
 	if !known || len(ids) == 0 {
 		return false, &core.Error{Kind: core.BadRequest, Message: "Select at least one item and an action."}
 	}
-	q := &dialog{Verb: p.Query.Get("ask"), Label: a.label, Input: a.input, IDs: ids,
-		Value: strings.TrimSpace(p.r.Form.Get("value"))}
+
+	q := &dialog{
+		Verb:  p.Query.Get("ask"),
+		Label: a.label,
+		Input: a.input,
+		IDs:   ids,
+		Value: strings.TrimSpace(p.r.Form.Get("value")),
+	}
 	p.Dialog = q
 	q.setHeadingAndCommand(a)
 	if a.input != "" && q.Value == "" {
 		return false, nil
 	}
-	if err = a.run(p, q, true); err == nil && p.r.Method == http.MethodPost && p.isConfirmed(q) {
-		if err = a.run(p, q, false); err == nil {
-			return true, p.redirect(cmp.Or(q.redirectTo, strings.TrimPrefix(p.r.URL.EscapedPath(), "/ui/")+p.URLWith()))
-		}
+
+	if err := a.run(p, q, true); err != nil {
+		p.showDialogError(a, q, err)
+		return false, nil
 	}
-	if err != nil {
-		q.Problem = p.newProblem(err)
-		q.Rejected = a.input == "" && p.statusCode < http.StatusInternalServerError
-		if strings.HasPrefix(q.Problem.Text, "Not Authorized") {
-			q.Problem.Text, q.Problem.Details = permissionMessage(a.permission, q.Conflicts, q.targetNames()), nil
-		}
+	if p.r.Method != http.MethodPost || !p.isConfirmed(q) {
+		return false, nil
 	}
-	return false, nil
+
+	if err := a.run(p, q, false); err != nil {
+		p.showDialogError(a, q, err)
+		return false, nil
+	}
+	currentPage := strings.TrimPrefix(p.r.URL.EscapedPath(), "/ui/") + p.URLWith()
+	return true, p.redirect(cmp.Or(q.redirectTo, currentPage))
+}
+
+// showDialogError shows the error of an action, or of its dry run, in the action's dialog.
+func (p *page) showDialogError(a action, q *dialog, err error) {
+	q.Problem = p.newProblem(err)
+	q.Rejected = a.input == "" && p.statusCode < http.StatusInternalServerError
+	if strings.HasPrefix(q.Problem.Text, "Not Authorized") {
+		q.Problem.Text = permissionMessage(a.permission, q.Conflicts, q.targetNames())
+		q.Problem.Details = nil
+	}
 }
 
 // permissionMessage returns a message that names the missing permission.
@@ -135,12 +153,15 @@ func (q *dialog) setHeadingAndCommand(a action) {
 	case "weight":
 		q.Heading = "Set the canary weight"
 	}
+
+	lacksValue := a.input != "" && q.Value == ""
+	if a.command == "" || lacksValue {
+		return
+	}
 	for _, id := range q.IDs[:min(len(q.IDs), types.DefaultLimit)] {
-		if a.command != "" && (a.input == "" || q.Value != "") {
-			// The values come from the URL. Without quotes, a crafted link could inject a command that the user copies.
-			line := strings.NewReplacer("ID", format.ShellQuote(id), "VALUE", format.ShellQuote(q.Value)).Replace(a.command)
-			q.Command += "stadion " + strings.TrimSpace(line) + "\n"
-		}
+		// The values come from the URL. Without quotes, a crafted link could inject a command that the user copies.
+		line := strings.NewReplacer("ID", format.ShellQuote(id), "VALUE", format.ShellQuote(q.Value)).Replace(a.command)
+		q.Command += "stadion " + strings.TrimSpace(line) + "\n"
 	}
 }
 
@@ -174,7 +195,9 @@ func (p *page) sendChange(method, path string, body any, plan *types.Plan, dryRu
 	if strings.Contains(path, "?") {
 		separator = "&"
 	}
-	if path += separator; dryRun {
+	path += separator
+
+	if dryRun {
 		return p.api.Do(p.r.Context(), method, path+"dryRun=true&embed=plan", body, &struct{ Plan *types.Plan }{plan})
 	}
 	return p.api.Do(p.r.Context(), method, path+"force="+strconv.FormatBool(plan.NeedsForce()), body, nil)
@@ -193,12 +216,14 @@ func changeAction(verb, value string) func(*page, *dialog, bool) error {
 		}
 		err := p.sendChange("POST", path, types.Change{Verb: verb, IDs: q.IDs, Value: cmp.Or(value, q.Value)},
 			&q.Plan, dryRun)
+
 		first := core.PathID(q.IDs[0])
 		switch {
 		case (verb == "delete" || q.Destroys > 0) && len(q.IDs) > 1:
 			q.ConfirmText = fmt.Sprint(verb, " ", len(q.IDs))
 		case verb == "delete":
-			q.ConfirmText, q.redirectTo = cmp.Or(first.Name(), "everything"), "apps"+escapePath(string(first.Parent()))
+			q.ConfirmText = cmp.Or(first.Name(), "everything")
+			q.redirectTo = "apps" + escapePath(string(first.Parent()))
 		case q.Destroys > 0:
 			q.ConfirmText = format.ShortID(q.IDs[0])
 		case verb == "rollback" && err == nil:
@@ -212,7 +237,8 @@ func changeAction(verb, value string) func(*page, *dialog, bool) error {
 // a preview.
 func requestAction(method, path, effect string) func(*page, *dialog, bool) error {
 	return func(p *page, q *dialog, dryRun bool) error {
-		if q.Effects = []string{effect}; dryRun {
+		q.Effects = []string{effect}
+		if dryRun {
 			return nil
 		}
 		return p.api.Do(p.r.Context(), method, strings.Replace(path, "ID", url.PathEscape(q.IDs[0]), 1), nil, nil)
@@ -222,10 +248,12 @@ func requestAction(method, path, effect string) func(*page, *dialog, bool) error
 // loadDeployment fetches the deployment that a dialog refers to, and sets the dialog's heading and full ID.
 func (p *page) loadDeployment(q *dialog) (d types.DeploymentStatus, err error) {
 	d, err = p.api.DeploymentStatus(p.r.Context(), q.IDs[0], "")
-	if err == nil {
-		q.Heading, q.IDs = fmt.Sprintf("%s the deployment of %s?", q.Label, d.Title), []string{d.ID}
+	if err != nil {
+		return d, err
 	}
-	return d, err
+	q.Heading = fmt.Sprintf("%s the deployment of %s?", q.Label, d.Title)
+	q.IDs = []string{d.ID}
+	return d, nil
 }
 
 // deploymentAction is like requestAction, for a request that acts on a deployment. The effect argument is a format
@@ -236,9 +264,11 @@ func deploymentAction(method, path, effect string) func(*page, *dialog, bool) er
 		if err != nil {
 			return err
 		}
+
 		updated, old := 0, 0
 		for _, s := range d.Steps {
-			updated, old = updated+s.New.Total(), old+s.Old.Total()
+			updated += s.New.Total()
+			old += s.Old.Total()
 		}
 		return requestAction(method, path, fmt.Sprintf(effect, updated, old))(p, q, dryRun)
 	}
@@ -249,6 +279,7 @@ func rollBackDeployment(p *page, q *dialog, dryRun bool) error {
 	if err != nil {
 		return err
 	}
+
 	err = p.sendChange("DELETE", "/v2/deployments/"+d.ID, nil, &q.Plan, dryRun)
 	// Clear the conflicts so that the request is not forced. The only conflict is the deployment itself, and a forced
 	// request would stop it instead of rolling it back.
@@ -266,10 +297,13 @@ func drainAction(start bool) func(*page, *dialog, bool) error {
 			send = p.api.Drain
 		}
 		result, err := send(p.r.Context(), q.IDs[0], dryRun)
-		if err == nil {
-			q.Heading, q.Effects = q.Label+" "+result.Agent.Host+"?", []string{result.Sentence}
+		if err != nil {
+			return err
 		}
-		return err
+
+		q.Heading = q.Label + " " + result.Agent.Host + "?"
+		q.Effects = []string{result.Sentence}
+		return nil
 	}
 }
 
@@ -278,6 +312,8 @@ func createGroup(p *page, q *dialog, dryRun bool) error {
 	if err != nil {
 		return &core.Error{Kind: core.Invalid, Message: "Use only lowercase letters, digits, hyphens and dots."}
 	}
-	q.Effects, q.redirectTo = []string{"Creates the empty group " + string(id) + "."}, "apps"+string(id)
+
+	q.Effects = []string{"Creates the empty group " + string(id) + "."}
+	q.redirectTo = "apps" + string(id)
 	return p.sendChange("POST", "/v2/groups", map[string]any{"id": id}, &types.Plan{}, dryRun)
 }

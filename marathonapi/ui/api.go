@@ -21,13 +21,16 @@ func (h *Handler) newClient(page http.ResponseWriter, browserRequest *http.Reque
 		} else {
 			auth.AuditRecordFrom(ctx).SetAPICall(req.Method, req.URL.Path)
 		}
+
 		inner := req.WithContext(ctx)
-		inner.Host, inner.RemoteAddr = browserRequest.Host, browserRequest.RemoteAddr
+		inner.Host = browserRequest.Host
+		inner.RemoteAddr = browserRequest.RemoteAddr
 		inner.Header = browserRequest.Header.Clone()
 		for _, name := range []string{"Accept", "Content-Type", "If-None-Match"} {
 			inner.Header[name] = req.Header[name]
 		}
 		inner.Header.Set(types.CompatVersionHeader, types.NewestCompatVersion)
+
 		h.API.ServeHTTP(w, inner)
 		if id := w.Header().Get("Marathon-Deployment-Id"); id != "" {
 			page.Header().Set("Marathon-Deployment-Id", id)

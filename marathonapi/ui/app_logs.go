@@ -38,11 +38,13 @@ func (p *page) appLogs(id core.PathID) (*appLogs, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	hasNoLog := func(i types.InstanceStatus) bool { return i.Host == "" || len(i.Tasks) == 0 }
 	instances := slices.DeleteFunc(list.Rows, hasNoLog)
 	if ended := slices.DeleteFunc(list.Ended, hasNoLog); len(instances) == 0 && len(ended) > 0 {
 		instances = ended[:1]
 	}
+
 	logs := &appLogs{Pager: p.pagerWithSize(list.Total, instancesPerLogPage)}
 	for _, i := range instances {
 		for _, task := range i.Tasks {
@@ -53,6 +55,7 @@ func (p *page) appLogs(id core.PathID) (*appLogs, error) {
 			logs.Tasks = append(logs.Tasks, log)
 		}
 	}
+
 	// Read the logs in parallel, so that the timeouts of several unresponsive agents do not add up.
 	stream, find := p.Query.Get("stream"), p.Query.Get("find")
 	var reads sync.WaitGroup

@@ -31,6 +31,7 @@ func (p *page) serveApps(rest string) error {
 	if err := p.get("/v2/status/apps/"+rest, &d, "version", p.Query.Get("version")); err != nil {
 		return err
 	}
+
 	switch d.Kind {
 	case types.KindGroup:
 		return p.serveList(d.ID)
@@ -58,26 +59,37 @@ func (p *page) serveList(group core.PathID) error {
 		query.Add("embed", "members")
 	}
 	params := []string{"group", string(group), "q", l.Search, "sort", p.Query.Get("sort"), "offset", strconv.Itoa(p.offset())}
-	err := p.api.Get(p.r.Context(), "/v2/status/apps"+encodeQuery(query, params), &l.StatusList)
+	if err := p.api.Get(p.r.Context(), "/v2/status/apps"+encodeQuery(query, params), &l.StatusList); err != nil {
+		return err
+	}
+
+	l.Graph = dependencyGraph(group, l.Dependencies)
+	jobs, err := p.findJobs(group, l.Search)
 	if err != nil {
 		return err
 	}
-	l.Graph = dependencyGraph(group, l.Dependencies)
-	if l.Jobs, err = p.findJobs(group, l.Search); err != nil {
-		return err
-	}
-	// If a search term matches exactly one app or job, go straight to its page. A search with a filter, such as
-	// is:failing, always shows a list, so that its URL can be bookmarked.
-	isSingleMatch := p.Query.Has("go") && len(l.Rows)+l.Jobs.Total == 1 && l.Search != "" &&
-		!strings.Contains(l.Search, ":")
-	if isSingleMatch && l.Jobs.Total == 1 {
-		return p.redirect(escapePath("jobs/" + string(l.Jobs.Jobs[0].Dialect.Key(l.Jobs.Jobs[0].Name))))
-	} else if isSingleMatch {
-		return p.redirect("apps" + string(l.Rows[0].ID))
-	} else if p.Query.Has("go") {
-		return p.redirect("apps" + strings.TrimSuffix(string(group), "/") + p.URLWith("go", ""))
+	l.Jobs = jobs
+
+	if p.Query.Has("go") {
+		return p.redirectToResult(l)
 	}
 	return p.render("list", cmp.Or(group.Name(), "Apps"), l)
+}
+
+// redirectToResult redirects a submitted search to its result. If a search term matches exactly one app or job, that
+// is its page. A search with a filter, such as is:failing, always shows a list, so that its URL can be bookmarked.
+func (p *page) redirectToResult(l *listPage) error {
+	isPlainTerm := l.Search != "" && !strings.Contains(l.Search, ":")
+	isSingleMatch := isPlainTerm && len(l.Rows)+l.Jobs.Total == 1
+
+	switch {
+	case !isSingleMatch:
+		return p.redirect("apps" + strings.TrimSuffix(string(l.Group), "/") + p.URLWith("go", ""))
+	case l.Jobs.Total == 1:
+		job := l.Jobs.Jobs[0]
+		return p.redirect(escapePath("jobs/" + string(job.Dialect.Key(job.Name))))
+	}
+	return p.redirect("apps" + string(l.Rows[0].ID))
 }
 
 // Scope returns the group to which the search field is restricted, or "" for the root group.
@@ -182,17 +194,20 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 		_, err := p.w.Write([]byte(indentJSON(d.Definition)))
 		return err
 	}
+
 	a := &appPage{StatusDetail: d, Panel: p.newDiagnosisPanel(d.ID, d.Status, d.Diagnosis, d.Cause), Tab: p.Query.Get("tab")}
 	for name, value := range gjson.GetBytes(d.Definition, "labels").ForEach {
 		if text := value.Str; len(a.Labels) < maxLabels && specdiff.DisplayValue(p.Secret, name.Str, text) == text {
 			a.Labels = append(a.Labels, types.Fact{Name: name.Str, Text: text})
 		}
 	}
+
 	switch a.Tab {
 	case "logs":
 		a.Logs, err = p.appLogs(d.ID)
 	case "configuration", "json", "history":
-		a.Settings, a.JSON = p.settings(d.Definition), indentJSON(d.Definition)
+		a.Settings = p.settings(d.Definition)
+		a.JSON = indentJSON(d.Definition)
 		err = p.getPage("/v2/status/history"+string(d.ID), &a.History)
 	default:
 		a.Tab = ""
@@ -221,6 +236,7 @@ func (p *page) serveDiff(string) error {
 	if ids := slices.Compact(slices.Sorted(slices.Values(p.Query["id"]))); len(ids) > 0 {
 		return p.redirect("diff" + encodeQuery(map[string][]string{}, []string{"a", ids[0], "b", append(ids, "")[1]}))
 	}
+
 	data := struct {
 		*types.Diff
 		A, B    string
@@ -243,6 +259,7 @@ func (p *page) serveDeployments(id string) error {
 		}
 		return p.render("deployments", "Deployments", list)
 	}
+
 	d, err := p.api.DeploymentStatus(p.r.Context(), id, "")
 	if err != nil {
 		return err

@@ -25,6 +25,7 @@ func (p *page) loadCanaries(q *dialog) (d types.DeploymentStatus, app core.PathI
 		app = detail.ID
 		id = detail.Deployment
 	}
+
 	d, err = p.api.DeploymentStatus(p.r.Context(), id, app)
 	return d, app, err
 }
@@ -37,9 +38,11 @@ func promoteCanaries(p *page, q *dialog, dryRun bool) error {
 	if !dryRun {
 		return p.api.Promote(p.r.Context(), d.ID, app)
 	}
+
 	ids, steps := d.Promotion(app)
 	q.Heading = fmt.Sprintf("Promote %s?", cmp.Or(app, d.Title))
 	q.Digest = fmt.Sprint(d.ID, ids) // A newer candidate needs a new confirmation.
+
 	details := make(map[core.PathID]string)
 	for _, s := range steps {
 		details[s.Spec] = fmt.Sprintf(" (%s). Keeps %d new and replaces %d old instances", s.Text, s.New.Total(), s.Old.Total())
@@ -47,6 +50,7 @@ func promoteCanaries(p *page, q *dialog, dryRun bool) error {
 			q.Differences = append(q.Differences, types.Difference{A: s.Spec, B: s.Spec, Fields: s.Fields})
 		}
 	}
+
 	for _, id := range ids {
 		q.Effects = append(q.Effects, fmt.Sprintf("Releases %s%s.", id, details[id]))
 	}
@@ -58,11 +62,13 @@ func setCanaryWeight(p *page, q *dialog, dryRun bool) error {
 	if err != nil {
 		return err
 	}
+
 	q.Heading = "Set the canary weight of " + string(cmp.Or(app, d.Title))
 	percent, isValid := core.ParsePercent(strings.TrimSuffix(q.Value, "%"))
 	if !isValid {
 		return &core.Error{Kind: core.BadRequest, Message: "The weight must be a whole percentage from 0 to 100."}
 	}
+
 	if dryRun {
 		q.Effects = []string{fmt.Sprintf("The gateway sends %d%% of the traffic to the canaries. No instance is replaced.", percent)}
 		return nil

@@ -31,6 +31,7 @@ func allocateCells(segments []segment, limit int) []int {
 	for _, a := range segments {
 		total += max(0, a.count)
 	}
+
 	cells := make([]int, len(segments))
 	for k, a := range segments {
 		if a.count > 0 {
@@ -38,8 +39,13 @@ func allocateCells(segments []segment, limit int) []int {
 			drawn += cells[k]
 		}
 	}
-	for ; drawn != min(limit, total); drawn += cmp.Compare(min(limit, total), drawn) {
-		cells[slices.Index(cells, slices.Max(cells))] += cmp.Compare(min(limit, total), drawn)
+
+	// Rounding may leave too many or too few cells. The largest segment absorbs the difference.
+	wanted := min(limit, total)
+	for drawn != wanted {
+		step := cmp.Compare(wanted, drawn)
+		cells[slices.Index(cells, slices.Max(cells))] += step
+		drawn += step
 	}
 	return cells
 }
@@ -53,6 +59,7 @@ func drawBar(class string, limit int, segments ...segment) template.HTML {
 			labels = append(labels, fmt.Sprint(segments[k].count, " ", segments[k].name))
 		}
 	}
+
 	label := template.HTMLEscapeString(cmp.Or(strings.Join(labels, ", "), "none"))
 	return template.HTML(`<span class="` + class + `" role="img" aria-label="` + label + `" title="` + label + `">` +
 		cells.String() + `</span>`)
@@ -82,7 +89,9 @@ func loadCells(used, total float64) template.HTML {
 	if total <= 0 {
 		return ""
 	}
-	percent, class := min(100, int(math.Ceil(100*used/total))), "old"
+
+	percent := min(100, int(math.Ceil(100*used/total)))
+	class := "old"
 	if percent >= 90 {
 		class = "full"
 	}

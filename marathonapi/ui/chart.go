@@ -76,6 +76,7 @@ func newChart(name string, points []point, reference float64, s scale) chart {
 			c.Minutes *= 2
 		}
 	}
+
 	top := s.top(max(peak, reference))
 	y := func(value float64) float64 { return chartHeight * (1 - value/top) }
 	c.ValueTicks = []string{s.format(top), s.format(top / 2), "0"}
@@ -83,27 +84,32 @@ func newChart(name string, points []point, reference float64, s scale) chart {
 		c.TimeTicks = append(c.TimeTicks, fmt.Sprintf("−%d min", c.Minutes*n/3))
 	}
 	c.TimeTicks = append(c.TimeTicks, "now")
+
 	if reference > 0 {
 		c.Reference = fmt.Sprintf("M0 %.1fH%d", y(reference), c.Minutes)
 	}
+
 	var line, area strings.Builder
 	for n, p := range points {
 		x := c.Minutes - 1 - p.minutesAgo
 		if x < 0 {
 			continue
 		}
+
 		if line.Len() > 0 && points[n-1].minutesAgo == p.minutesAgo+1 {
 			fmt.Fprintf(&line, "V%.1fh1", y(p.value))
 		} else {
 			fmt.Fprintf(&line, "M%d %.1fh1", x, y(p.value))
 		}
 		fmt.Fprintf(&area, "M%d %.1fh1V%dh-1z", x, y(p.value), chartHeight)
+
 		when := "this minute"
 		if p.minutesAgo > 0 {
 			when = fmt.Sprintf("%d min ago", p.minutesAgo)
 		}
 		c.Tooltips = append(c.Tooltips, tooltip{x, s.format(p.value) + ", " + when})
 	}
+
 	c.Line = line.String()
 	c.Area = area.String()
 	return c

@@ -10,8 +10,8 @@ import (
 // serveAgents shows one agent, or the list of agents if name is empty.
 func (p *page) serveAgents(name string) error {
 	if name == "" {
-		list, err := p.api.Agents(p.r.Context(), client.AgentQuery{Search: p.Query.Get("find"), Offset: p.offset(),
-			Limit: types.DefaultLimit})
+		query := client.AgentQuery{Search: p.Query.Get("find"), Offset: p.offset(), Limit: types.DefaultLimit}
+		list, err := p.api.Agents(p.r.Context(), query)
 		if err != nil {
 			return err
 		}
@@ -21,6 +21,7 @@ func (p *page) serveAgents(name string) error {
 		}
 		return p.render("agents", "Agents", agentsPage{list, report, assignColors(list.Agents)})
 	}
+
 	agent, err := p.api.Agent(p.r.Context(), name)
 	if err != nil {
 		return err
@@ -56,6 +57,7 @@ func clusterChart(name string, samples []types.Sample, now core.Timestamp, value
 			points = append(points, point{points[len(points)-1].minutesAgo - 1, current})
 		}
 	}
+
 	for _, s := range samples {
 		minutesAgo := min(minutesSince(s.At, now), 59)
 		extendTo(minutesAgo + 1)
@@ -67,6 +69,7 @@ func clusterChart(name string, samples []types.Sample, now core.Timestamp, value
 		}
 	}
 	extendTo(0)
+
 	c := newChart(name, points, 0, countScale)
 	c.Current = format.Number(current)
 	return c
@@ -80,6 +83,7 @@ func (p *page) serveCluster(string) error {
 		Plots         []chart
 		NeedAttention int
 	}
+
 	c := &p.Cluster
 	if err := p.get("/v2/status", c, "embed", "details"); err != nil {
 		return err
@@ -90,16 +94,19 @@ func (p *page) serveCluster(string) error {
 	if err := p.getPage("/v2/status/history", &data.History); err != nil {
 		return err
 	}
+
 	for state, n := range data.Apps.Counts {
 		if state.NeedsAttention() {
 			data.NeedAttention += n
 		}
 	}
+
 	if len(c.Samples) > 0 {
 		data.Plots = []chart{
 			clusterChart("Running instances", c.Samples, c.Now, func(s types.Sample) int { return s.Running }),
 			clusterChart("Waiting instances", c.Samples, c.Now, func(s types.Sample) int { return s.Waiting }),
-			clusterChart("Deployments", c.Samples, c.Now, func(s types.Sample) int { return s.Deployments })}
+			clusterChart("Deployments", c.Samples, c.Now, func(s types.Sample) int { return s.Deployments }),
+		}
 	}
 	return p.render("cluster", "Cluster", data)
 }

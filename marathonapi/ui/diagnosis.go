@@ -33,13 +33,17 @@ func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, a *core.Diag
 	if a == nil {
 		return nil
 	}
+
 	panel := &diagnosisPanel{Diagnosis: a, Status: state}
 	if !a.HasProblem {
 		return panel
 	}
-	if panel.Cause = cause; a.Task != "" {
+
+	panel.Cause = cause
+	if a.Task != "" {
 		panel.Lines = p.readExcerpt(client.TaskRef{ID: string(a.Task)}, diagnosisLogLines)
 	}
+
 	for _, advice := range a.Advice {
 		if b, mutates := p.adviceButton(advice); !mutates || p.May("update", id) {
 			panel.Buttons = append(panel.Buttons, b)
@@ -53,7 +57,9 @@ func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, a *core.Diag
 
 func (p *page) adviceButton(a core.Advice) (b button, mutates bool) {
 	link := func(to string) button { return button{Label: a.Label, URL: "/ui/" + strings.TrimSuffix(to, "/")} }
-	switch target := escapePath(a.Target); a.Verb {
+	target := escapePath(a.Target)
+
+	switch a.Verb {
 	case core.AdviceShow:
 		return link("apps" + target), false
 	case core.AdviceShowHistory:

@@ -60,8 +60,9 @@ func (p *page) serveCreate(string) error {
 	if !p.MayBelow("create", core.Root) {
 		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("create", nil, "a group")}
 	}
+
 	group := strings.TrimSuffix(cmp.Or(p.Query.Get("group"), string(p.actor.VisibleRoot())), "/") + "/"
-	e, d := &editor{}, blankDefinition(group)
+	d := blankDefinition(group)
 	if from := p.Query.Get("copy"); from != "" && p.r.Method != http.MethodPost {
 		original, err := p.loadDetail(from)
 		if err != nil {
@@ -69,7 +70,7 @@ func (p *page) serveCreate(string) error {
 		}
 		d = copyDefinition(original)
 	}
-	return p.serveEditor(e, d, "Create app")
+	return p.serveEditor(&editor{}, d, "Create app")
 }
 
 // copyDefinition returns a copy of a definition with a new ID. It resets the service ports, because each service port
@@ -85,10 +86,13 @@ func copyDefinition(original types.StatusDetail) definition {
 }
 
 func (p *page) loadDetail(id string) (d types.StatusDetail, err error) {
-	if err = p.get("/v2/status/apps/"+id, &d); err == nil && d.Definition == nil {
-		err = &core.Error{Kind: core.NotFound, Message: "There is no app or pod " + string(d.ID) + "."}
+	if err := p.get("/v2/status/apps/"+id, &d); err != nil {
+		return d, err
 	}
-	return d, err
+	if d.Definition == nil {
+		return d, &core.Error{Kind: core.NotFound, Message: "There is no app or pod " + string(d.ID) + "."}
+	}
+	return d, nil
 }
 
 func (p *page) serveEdit(id string) error {
@@ -99,6 +103,7 @@ func (p *page) serveEdit(id string) error {
 	if !p.May("update", current.ID) {
 		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("update", nil, string(current.ID))}
 	}
+
 	e := &editor{ID: current.ID, Stamp: cmp.Or(p.r.PostForm.Get("over"), p.r.Form.Get("stamp"), current.Stamp.String())}
 	if e.Stamp != current.Stamp.String() && current.Kind != types.KindNone {
 		e.OtherChange = &types.HistoryEvent{ChangeInfo: current.Changed, Stamp: current.Stamp}
@@ -107,6 +112,7 @@ func (p *page) serveEdit(id string) error {
 			e.OtherChange.Fields = diff.Rows[0].Fields
 		}
 	}
+
 	p.RefreshQuery = p.URLWith("stamp", e.Stamp)
 	return p.serveEditor(e, definition(current.Definition), "Edit "+string(current.ID))
 }
@@ -118,14 +124,15 @@ func (p *page) serveEditor(e *editor, d definition, title string) error {
 	form := p.r.PostForm
 	e.Canaries = strings.TrimSpace(form.Get("canary"))
 	e.JSON = cmp.Or(p.postedValue("json"), indentJSON([]byte(d)))
-	err := p.syncForm(e, d)
-	if err == nil && (p.r.Method == http.MethodPost || p.Query.Has("copy")) {
-		_, err = p.deploy(e, true)
-	}
-	deploy := err == nil && (form.Has("deploy") || form.Has("over")) && e.OtherChange == nil
+
+	err := p.checkEditor(e, d)
+	isSubmitted := form.Has("deploy") || form.Has("over")
+	deploy := err == nil && isSubmitted && e.OtherChange == nil
+
 	if deploy && p.acceptedConflicts(e.Plan.Conflicts) {
 		var id core.PathID
-		if id, err = p.deploy(e, false); err == nil {
+		id, err = p.deploy(e, false)
+		if err == nil {
 			return p.redirect("apps" + string(id))
 		}
 	} else {
@@ -134,11 +141,24 @@ func (p *page) serveEditor(e *editor, d definition, title string) error {
 			e.Problem = &problem{Text: "Another deployment is in progress.", Advice: "Deploy again to cancel it."}
 		}
 	}
+
 	p.showAppMistakes(e, err)
 	if !form.Has("deploy") && p.statusCode < http.StatusInternalServerError {
 		p.statusCode = http.StatusOK // Validation errors are normal while the user is still typing.
 	}
 	return p.render("editor", title, e)
+}
+
+// checkEditor synchronizes the fields of the form with its JSON. It previews a definition that was submitted or copied.
+func (p *page) checkEditor(e *editor, stored definition) error {
+	if err := p.syncForm(e, stored); err != nil {
+		return err
+	}
+	if p.r.Method != http.MethodPost && !p.Query.Has("copy") {
+		return nil
+	}
+	_, err := p.deploy(e, true)
+	return err
 }
 
 func (p *page) postedValue(name string) string {
@@ -158,8 +178,10 @@ func (p *page) syncForm(e *editor, stored definition) error {
 // fillSections writes the form fields that the user has changed into the JSON, and fills the other form fields from the
 // JSON.
 func (p *page) fillSections(e *editor, sections []formSection, stored definition) error {
-	d, syntaxErr := definition(e.JSON), checkJSON(e.JSON)
+	d := definition(e.JSON)
+	syntaxErr := checkJSON(e.JSON)
 	err := syntaxErr
+
 	for n, s := range sections {
 		rendered := section{Title: s.title, Collapsible: n > 1}
 		var values []string
@@ -175,6 +197,7 @@ func (p *page) fillSections(e *editor, sections []formSection, stored definition
 		rendered.Summary = format.Truncate(format.List(values, 3), 80)
 		e.Sections = append(e.Sections, rendered)
 	}
+
 	if string(d) != e.JSON {
 		e.JSON = indentJSON([]byte(d))
 	}
@@ -194,6 +217,7 @@ func (in *input) sync(d, stored *definition) bool {
 	} else if err := in.write(d, strings.TrimSpace(in.Text)); err != nil {
 		in.Error = format.Sentence(err.Error())
 	}
+
 	if in.Error == "" {
 		in.Rendered = in.Text
 	}
@@ -203,7 +227,8 @@ func (in *input) sync(d, stored *definition) bool {
 // summaryValues returns the values of an input for the summary line of its collapsed section.
 func (in *input) summaryValues() (values []string) {
 	for _, line := range nonEmptyLines(in.Text) {
-		if name, _, _ := strings.Cut(line, "="); in.Lines {
+		if in.Lines {
+			name, _, _ := strings.Cut(line, "=")
 			values = append(values, name)
 		} else if line != "0" && line != "*" {
 			values = append(values, strings.ToLower(in.Label)+" "+line)
@@ -213,32 +238,38 @@ func (in *input) summaryValues() (values []string) {
 }
 
 func checkJSON(text string) error {
-	message := "The JSON must be a single object."
+	if len(text) > maxDefinitionBytes {
+		return &core.Error{Kind: core.Invalid, Message: "The JSON exceeds the maximum size of a definition."}
+	}
+
 	err := json.Unmarshal([]byte(text), &map[string]json.RawMessage{})
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		message = fmt.Sprintf("Invalid JSON on line %d: %v.", 1+strings.Count(text[:syntax.Offset], "\n"), err)
+		line := 1 + strings.Count(text[:syntax.Offset], "\n")
+		return &core.Error{Kind: core.Invalid, Message: fmt.Sprintf("Invalid JSON on line %d: %v.", line, err)}
 	}
-	if len(text) > maxDefinitionBytes {
-		message = "The JSON exceeds the maximum size of a definition."
-	} else if err == nil && strings.TrimSpace(text) != "null" {
-		return nil
+	if err != nil || strings.TrimSpace(text) == "null" {
+		return &core.Error{Kind: core.Invalid, Message: "The JSON must be a single object."}
 	}
-	return &core.Error{Kind: core.Invalid, Message: message}
+	return nil
 }
 
 // deploy submits the definition, or previews it if dryRun is set. It returns the definition's ID.
 func (p *page) deploy(e *editor, dryRun bool) (core.PathID, error) {
 	id, _ := core.ParsePath(definition(e.JSON).Get("id").Str, core.Root) // the API reports an invalid ID
 	idError := func(text string) error { return core.Violations{{Path: "/id", Errors: []string{text}}}.Err("") }
+	isNew := e.ID == ""
+	isValidID := id != "" && id != core.Root
+
 	var existing types.StatusDetail
 	switch {
-	case e.ID != "" && id != e.ID:
+	case !isNew && id != e.ID:
 		return id, idError("the ID cannot be changed; use \"Copy as a new app\" in the app's menu instead")
-	case e.ID == "" && p.get("/v2/status/apps"+string(id), &existing) == nil && existing.Apps > 0:
+	case isNew && p.get("/v2/status/apps"+string(id), &existing) == nil && existing.Apps > 0:
 		return id, idError(string(id) + " already exists; choose another ID")
-	case e.ID == "" && id != "" && id != core.Root && !p.May("create", id):
+	case isNew && isValidID && !p.May("create", id):
 		return id, idError(permissionMessage("create", nil, string(id)))
 	}
+
 	change := types.Change{Verb: "deploy", Definitions: []json.RawMessage{[]byte(e.JSON)}}
 	path := releasePath + "&embed=warnings"
 	if e.Canaries != "" && e.Canaries != "0" {
@@ -249,15 +280,18 @@ func (p *page) deploy(e *editor, dryRun bool) (core.PathID, error) {
 
 // attachFieldErrors shows each validation error from the API under its field, in addition to the form's footer.
 func (e *editor) attachFieldErrors(problem *problem) {
-	if e.Problem = problem; len(problem.Details) > 0 {
+	e.Problem = problem
+	if len(problem.Details) > 0 {
 		problem.Text = "The definition is not valid."
 	}
+
 	for _, detail := range problem.Details {
 		matchesPath := func(path string) bool { return strings.HasPrefix(detail.Path, path) }
 		for n, s := range e.Sections {
 			for _, in := range s.Inputs {
 				if slices.ContainsFunc(in.paths, matchesPath) {
-					in.Error, e.Sections[n].Open = format.Sentence(strings.Join(detail.Errors, "; ")), true
+					in.Error = format.Sentence(strings.Join(detail.Errors, "; "))
+					e.Sections[n].Open = true
 				}
 			}
 		}

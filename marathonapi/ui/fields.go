@@ -77,28 +77,33 @@ func nilIfEmpty(text string) any {
 }
 
 func textField(path, label, hint string) field {
-	return field{Name: path, Label: label, Hint: hint, Lines: path == "cmd", paths: errorPath(path), read: stringReader(path),
-		write: func(d *definition, text string) error { d.Set(path, nilIfEmpty(text)); return nil }}
+	write := func(d *definition, text string) error {
+		d.Set(path, nilIfEmpty(text))
+		return nil
+	}
+	return field{Name: path, Label: label, Hint: hint, Lines: path == "cmd", paths: errorPath(path), read: stringReader(path), write: write}
 }
 
 func numberField(path, label, unit string) field {
-	return field{Name: path, Label: label, Unit: unit, paths: errorPath(path), read: stringReader(path),
-		write: func(d *definition, text string) error {
-			n, err := strconv.ParseFloat(text, 64)
-			// Accept a size with a unit, such as 2G.
-			if size, sizeErr := units.RAMInBytes(text); err != nil && sizeErr == nil && unit == "MiB" {
-				n, err = float64(size)/units.MiB, nil
-			}
-			switch {
-			case text == "":
-				d.Set(path, nil)
-			case err != nil || strings.ContainsAny(text, "nN"): // ParseFloat accepts NaN and Inf
-				return errors.New("enter a number, such as 2 or 0.5")
-			default:
-				d.Set(path, n)
-			}
+	write := func(d *definition, text string) error {
+		if text == "" {
+			d.Set(path, nil)
 			return nil
-		}}
+		}
+
+		n, err := strconv.ParseFloat(text, 64)
+		// Accept a size with a unit, such as 2G.
+		if size, sizeErr := units.RAMInBytes(text); err != nil && sizeErr == nil && unit == "MiB" {
+			n, err = float64(size)/units.MiB, nil
+		}
+		if err != nil || strings.ContainsAny(text, "nN") { // ParseFloat accepts NaN and Inf.
+			return errors.New("enter a number, such as 2 or 0.5")
+		}
+
+		d.Set(path, n)
+		return nil
+	}
+	return field{Name: path, Label: label, Unit: unit, paths: errorPath(path), read: stringReader(path), write: write}
 }
 
 func writeImage(d *definition, image string) error {
@@ -127,9 +132,11 @@ func nonEmptyLines(text string) (lines []string) {
 func mapField(path, label, hint string) field {
 	fitsOnLine := func(name string, v gjson.Result) bool {
 		line := name + "=" + v.Str
-		return v.Type == gjson.String && name != "" && !strings.Contains(name, "=") &&
-			!strings.ContainsAny(line, "\r\n") && line == strings.TrimSpace(line)
+		isPlainName := name != "" && !strings.Contains(name, "=")
+		isOneLine := !strings.ContainsAny(line, "\r\n") && line == strings.TrimSpace(line)
+		return v.Type == gjson.String && isPlainName && isOneLine
 	}
+
 	f := field{Name: path, Label: label, Hint: hint, Lines: true, paths: errorPath(path)}
 	f.read = func(d *definition) string {
 		var lines []string
@@ -140,6 +147,7 @@ func mapField(path, label, hint string) field {
 		}
 		return strings.Join(lines, "\n")
 	}
+
 	f.write = func(d *definition, text string) error {
 		entries := map[string]any{}
 		for name, v := range d.Get(path).Map() {
@@ -147,6 +155,7 @@ func mapField(path, label, hint string) field {
 				entries[name] = json.RawMessage(v.Raw)
 			}
 		}
+
 		for _, line := range nonEmptyLines(text) {
 			name, value, ok := strings.Cut(line, "=")
 			if !ok || name == "" {
@@ -173,8 +182,16 @@ type listEditor struct {
 const maxListEntries = 200
 
 func (l listEditor) field(name, label, hint string) field {
-	return field{Name: name, Label: label, Hint: hint, Lines: true, paths: errorPath(l.path),
-		read: l.read, write: l.write, list: func(*definition) listEditor { return l }}
+	return field{
+		Name:  name,
+		Label: label,
+		Hint:  hint,
+		Lines: true,
+		paths: errorPath(l.path),
+		read:  l.read,
+		write: l.write,
+		list:  func(*definition) listEditor { return l },
+	}
 }
 
 func (l listEditor) lines(d *definition) (lines []string) {
@@ -190,7 +207,10 @@ func (l listEditor) read(d *definition) string { return strings.Join(l.lines(d),
 // element, so the other fields would be lost. restoreElements prevents that by copying the whole element back from the
 // stored definition.
 func (l listEditor) restoreElements(d, stored *definition, text string) {
-	elements, current, lines := stored.Get(l.path).Array(), l.lines(d), nonEmptyLines(text)
+	elements := stored.Get(l.path).Array()
+	current := l.lines(d)
+	lines := nonEmptyLines(text)
+
 	for n, line := range l.lines(stored) {
 		if n < maxListEntries && slices.Contains(lines, line) && !slices.Contains(current, line) {
 			d.Set(l.path+".-1", json.RawMessage(elements[n].Raw))
@@ -199,20 +219,26 @@ func (l listEditor) restoreElements(d, stored *definition, text string) {
 }
 
 func (l listEditor) write(d *definition, text string) error {
-	old, oldLines, lines := d.Get(l.path).Array(), l.lines(d), nonEmptyLines(text)
+	old := d.Get(l.path).Array()
+	oldLines := l.lines(d)
+	lines := nonEmptyLines(text)
 	if max(len(lines), len(oldLines)) > maxListEntries {
 		return fmt.Errorf("edit lists with more than %d entries in the JSON", maxListEntries)
 	}
+
 	elements := make([]json.RawMessage, len(lines))
 	for n, line := range lines {
 		if k := slices.Index(oldLines, line); k >= 0 {
-			elements[n], oldLines[k] = json.RawMessage(old[k].Raw), ""
+			elements[n] = json.RawMessage(old[k].Raw)
+			oldLines[k] = ""
 		}
 	}
+
 	for n, line := range lines {
 		if elements[n] != nil {
 			continue
 		}
+
 		element := definition("{}")
 		if n < len(old) && oldLines[n] != "" {
 			element = definition(old[n].Raw)
@@ -222,6 +248,7 @@ func (l listEditor) write(d *definition, text string) error {
 		}
 		elements[n] = json.RawMessage(element)
 	}
+
 	if strings.HasPrefix(l.path, "container.") && !d.Get("container").Exists() {
 		d.Set("container.type", "MESOS")
 	}
@@ -238,20 +265,24 @@ func portList(d *definition) listEditor {
 	if strings.HasPrefix(d.Get("networks.0.mode").Str, "container") {
 		path, portField = "container.portMappings", "containerPort"
 	}
-	return listEditor{path, func(p gjson.Result) string {
+
+	formatLine := func(p gjson.Result) string {
 		protocol := strings.TrimSuffix("/"+cmp.Or(p.Get("protocol").Str, "tcp"), "/tcp")
 		return fmt.Sprint(p.Get(portField).Int(), protocol, " ", p.Get("name").Str)
-	}, func(line string, p *definition) error {
+	}
+	parseLine := func(line string, p *definition) error {
 		m := portPattern.FindStringSubmatch(line)
 		if m == nil {
 			return errors.New("enter a port such as 8080, 53/udp or 8080 http")
 		}
+
 		port, _ := strconv.Atoi(m[1])
 		p.Set(portField, port)
 		p.Set("protocol", nilIfEmpty(m[2]))
 		p.Set("name", nilIfEmpty(m[3]))
 		return nil
-	}}
+	}
+	return listEditor{path, formatLine, parseLine}
 }
 
 func writePorts(d *definition, text string) error {
@@ -262,7 +293,9 @@ func writePorts(d *definition, text string) error {
 	return portList(d).write(d, text)
 }
 
-var healthList = listEditor{"healthChecks", func(h gjson.Result) string {
+var healthList = listEditor{"healthChecks", formatHealthCheck, parseHealthCheck}
+
+func formatHealthCheck(h gjson.Result) string {
 	switch {
 	case h.Get("command").Exists():
 		return "$ " + h.Get("command.value").Str
@@ -270,7 +303,9 @@ var healthList = listEditor{"healthChecks", func(h gjson.Result) string {
 		return "tcp"
 	}
 	return "/" + strings.TrimPrefix(h.Get("path").Str, "/")
-}, func(line string, h *definition) error {
+}
+
+func parseHealthCheck(line string, h *definition) error {
 	command, isCommand := strings.CutPrefix(line, "$")
 	protocol := "HTTP"
 	switch {
@@ -281,23 +316,27 @@ var healthList = listEditor{"healthChecks", func(h gjson.Result) string {
 	case line[0] != '/':
 		return errors.New("enter a path such as /health, tcp, or $ followed by a command")
 	}
+
 	if !strings.Contains(h.Get("protocol").Str, protocol) {
 		*h = definition(`{"protocol":"` + protocol + `","intervalSeconds":10,"timeoutSeconds":5}`)
 	}
+
 	if isCommand {
 		h.Set("command.value", strings.TrimSpace(command))
 	} else if line != "tcp" {
 		h.Set("path", line)
 	}
 	return nil
-}}
+}
 
 var (
 	hostVolumePattern       = regexp.MustCompile(`^([^:]+):([^:]+)(?::(ro|rw))?$`)
 	persistentVolumePattern = regexp.MustCompile(`^(\S+) +(\d{1,9})(?: *MiB)?$`)
 )
 
-var volumeList = listEditor{"container.volumes", func(v gjson.Result) string {
+var volumeList = listEditor{"container.volumes", formatVolume, parseVolume}
+
+func formatVolume(v gjson.Result) string {
 	switch path := v.Get("containerPath").Str; {
 	case v.Get("persistent").Exists():
 		return path + " " + v.Get("persistent.size").String() + " MiB"
@@ -306,7 +345,9 @@ var volumeList = listEditor{"container.volumes", func(v gjson.Result) string {
 	default:
 		return path + " (see JSON)"
 	}
-}, func(line string, v *definition) error {
+}
+
+func parseVolume(line string, v *definition) error {
 	if m := hostVolumePattern.FindStringSubmatch(line); m != nil {
 		*v = "{}"
 		v.Set("hostPath", m[1])
@@ -314,10 +355,12 @@ var volumeList = listEditor{"container.volumes", func(v gjson.Result) string {
 		v.Set("mode", strings.ToUpper(cmp.Or(m[3], "rw")))
 		return nil
 	}
+
 	m := persistentVolumePattern.FindStringSubmatch(line)
 	if m == nil {
 		return errors.New("enter a volume such as /host/path:/container/path or data 512 MiB")
 	}
+
 	if !v.Get("persistent").Exists() {
 		*v = `{"mode":"RW"}`
 	}
@@ -325,11 +368,15 @@ var volumeList = listEditor{"container.volumes", func(v gjson.Result) string {
 	v.Set("containerPath", m[1])
 	v.Set("persistent.size", size)
 	return nil
-}}
+}
 
-var constraintList = listEditor{"constraints", func(c gjson.Result) string {
+var constraintList = listEditor{"constraints", formatConstraint, parseConstraint}
+
+func formatConstraint(c gjson.Result) string {
 	return c.Get("0").String() + " " + c.Get("1").String() + " " + c.Get("2").String()
-}, func(line string, c *definition) error {
+}
+
+func parseConstraint(line string, c *definition) error {
 	parts := strings.SplitN(line, " ", 3)
 	if len(parts) < 2 {
 		return errors.New("enter a field, an operator and an optional value, such as rack IS r1")
@@ -338,4 +385,4 @@ var constraintList = listEditor{"constraints", func(c gjson.Result) string {
 	text, err := core.EncodeJSON(parts)
 	*c = definition(text)
 	return err
-}}
+}

@@ -84,6 +84,7 @@ func newGraph(label string, nodes []*graphNode) *graph {
 	if len(nodes) == 0 || len(nodes) > maxGraphNodes || edges > maxGraphEdges {
 		return nil
 	}
+
 	columns := assignColumns(nodes, byID)
 
 	// An edge that skips columns gets a lane in each of them, so that it does not cross a node.
@@ -106,6 +107,7 @@ func newGraph(label string, nodes []*graphNode) *graph {
 			routes = append(routes, append(route, n))
 		}
 	}
+
 	g.placeNodes(columns)
 	for _, route := range routes {
 		g.Edges = append(g.Edges, graphEdge{g.edgePath(route), route[0].Tone})
@@ -123,6 +125,7 @@ func assignColumns(nodes []*graphNode, byID map[string]*graphNode) [][]*graphNod
 		if n == nil || isVisited[n] {
 			return
 		}
+
 		isVisited[n] = true
 		for _, id := range n.After {
 			visit(byID[id])
@@ -130,12 +133,14 @@ func assignColumns(nodes []*graphNode, byID map[string]*graphNode) [][]*graphNod
 				n.column = max(n.column, byID[id].column+1)
 			}
 		}
+
 		isDone[n] = true
 		if n.column == len(columns) {
 			columns = append(columns, nil)
 		}
 		columns[n.column] = append(columns[n.column], n)
 	}
+
 	for _, n := range nodes {
 		visit(n)
 	}
@@ -152,6 +157,7 @@ func (g *graph) placeNodes(columns [][]*graphNode) {
 		}
 		return sum / max(1, len(n.sources))
 	}
+
 	for c, column := range columns {
 		slices.SortStableFunc(column, func(a, b *graphNode) int { return idealCenter(a) - idealCenter(b) })
 		free := graphMargin
@@ -186,6 +192,7 @@ func dependencyGraph(group core.PathID, dependencies *types.DependencyGraph) *gr
 	if dependencies == nil {
 		return nil
 	}
+
 	var nodes []*graphNode
 	for _, d := range dependencies.Nodes {
 		n := &graphNode{ID: string(d.ID), Name: strings.TrimPrefix(string(d.ID), string(group)+"/"), Status: "Not found"}
@@ -230,6 +237,7 @@ func workflowGraph(definition []byte, run types.Run, runURL string) *graph {
 	for _, step := range run.Steps {
 		inRun[step.ID] = step
 	}
+
 	var steps []types.RunStep
 	for _, defined := range gjson.GetBytes(definition, "steps").Array() {
 		step := inRun[defined.Get("id").Str]

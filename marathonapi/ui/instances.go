@@ -32,12 +32,14 @@ func (p *page) serveInstance(rest string) error {
 	if id == "" {
 		return p.redirect("apps")
 	}
+
 	if err := p.get("/v2/status/instances/"+id, &i.InstanceStatus); err != nil {
 		return err
 	}
 	if id == format.ShortID(id) {
 		return p.redirect(path.Join("instances", string(i.ID), tab))
 	}
+
 	p.Section = "apps"
 	return p.serveInstanceTab(i)
 }
@@ -52,11 +54,13 @@ func (p *page) serveInstanceTab(i *instancePage) error {
 			i.Problem = err.Error()
 		}
 		from := min(p.offset(), len(dir.Files))
-		dir.Total, dir.Files = len(dir.Files), dir.Files[from:min(len(dir.Files), from+types.DefaultLimit)]
+		dir.Total = len(dir.Files)
+		dir.Files = dir.Files[from:min(len(dir.Files), from+types.DefaultLimit)]
 		i.Dir = dir
-	case "shell":
+	case "shell": // The page's script opens the connection, so there is nothing to load.
 	default:
-		i.Tab, i.Lines = "", p.readExcerpt(i.Ref, 2*diagnosisLogLines)
+		i.Tab = ""
+		i.Lines = p.readExcerpt(i.Ref, 2*diagnosisLogLines)
 		if i.Status != core.StatusEnded {
 			i.UsagePanel = p.loadUsage(i.Spec, i.ID)
 		}
@@ -73,6 +77,7 @@ const (
 func (p *page) loadLog(i *instancePage) {
 	lines, _ := strconv.Atoi(p.Query.Get("lines"))
 	lines = min(max(lines, defaultLogLines), maxLogLines)
+
 	// Unless the user chose a stream, show the first one that has output. For a failed task, try stderr first.
 	streams := []string{"stdout", "stderr"}
 	if chosen := p.Query.Get("stream"); chosen != "" {
@@ -80,12 +85,16 @@ func (p *page) loadLog(i *instancePage) {
 	} else if i.Failed || i.Note != "" {
 		streams = []string{"stderr", "stdout"}
 	}
-	for _, i.Stream = range streams {
-		if i.Lines = p.readLog(i.Ref, i.Stream, lines, p.Query.Get("find")); len(i.Lines.Lines) > 0 {
+
+	for _, stream := range streams {
+		i.Stream = stream
+		i.Lines = p.readLog(i.Ref, stream, lines, p.Query.Get("find"))
+		if len(i.Lines.Lines) > 0 {
 			p.RefreshQuery = p.URLWith("stream", i.Stream)
 			break
 		}
 	}
+
 	if i.Lines.Cut && lines < maxLogLines {
 		i.MoreLines = strconv.Itoa(4 * lines)
 	}

@@ -18,7 +18,10 @@ func deleteJob(p *page, q *dialog, dryRun bool) error {
 	if err != nil {
 		return err
 	}
-	q.Heading, q.ConfirmText, q.redirectTo = "Delete the job "+job.Name+"?", job.Name, "jobs"
+
+	q.Heading = "Delete the job " + job.Name + "?"
+	q.ConfirmText = job.Name
+	q.redirectTo = "jobs"
 	q.Effects = []string{"Permanently deletes the definition and the history of its runs."}
 	if job.Active > 0 {
 		q.Effects = append(q.Effects, "Stops "+format.Count(job.Active, "active run")+".")
@@ -26,6 +29,7 @@ func deleteJob(p *page, q *dialog, dryRun bool) error {
 		// Change the digest, so that the user must confirm again if a run starts while the dialog is open.
 		q.Digest = "active"
 	}
+
 	path := fmt.Sprint(jobfile.Path(job.Dialect.Key(job.Name)), "?dryRun=", dryRun)
 	if job.Dialect != core.Chronos {
 		path += "&stopCurrentJobRuns=true"
@@ -37,10 +41,12 @@ func deleteJob(p *page, q *dialog, dryRun bool) error {
 // workflow, the action continues the same run. For any other job, it starts a new run.
 func retryRun(p *page, q *dialog, dryRun bool) error {
 	split := max(0, strings.LastIndex(q.IDs[0], "/"))
-	key, run := core.JobKey(q.IDs[0][:split]), strings.TrimPrefix(q.IDs[0][split:], "/")
+	key := core.JobKey(q.IDs[0][:split])
+	run := strings.TrimPrefix(q.IDs[0][split:], "/")
 	if _, err := p.jobDetail(string(key)); err != nil {
 		return err
 	}
+
 	q.Heading = "Retry " + key.Name() + "?"
 	q.Effects = []string{"Starts a new run with the current definition. The schedule is not affected."}
 	q.Command = "stadion job run " + format.ShellQuote(string(key))
@@ -50,9 +56,11 @@ func retryRun(p *page, q *dialog, dryRun bool) error {
 		q.Command = "stadion job retry " + format.ShellQuote(string(key)) + " " + format.ShellQuote(run)
 		path = jobfile.Path(key) + "/runs/" + url.PathEscape(run) + "/actions/retry"
 	}
+
 	if dryRun {
 		return nil
 	}
+
 	var started types.Run
 	err := p.api.Do(p.r.Context(), http.MethodPost, path, nil, &started)
 	q.redirectTo = escapePath("jobs/" + string(key) + "/" + started.ID)

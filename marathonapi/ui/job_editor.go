@@ -68,14 +68,14 @@ func writeJobImage(d *definition, image string) error {
 // replaces its text.
 func scheduleField(name, label, hint string) field {
 	path := "schedules.0." + name
-	return field{Name: name, Label: label, Hint: hint, paths: []string{"/schedules(0)/" + name}, read: stringReader(path),
-		write: func(d *definition, text string) error {
-			if !d.Get("schedules.0").Exists() {
-				d.Set("schedules", json.RawMessage(`[{"id":"default","cron":""}]`))
-			}
-			d.Set(path, text)
-			return nil
-		}}
+	write := func(d *definition, text string) error {
+		if !d.Get("schedules.0").Exists() {
+			d.Set("schedules", json.RawMessage(`[{"id":"default","cron":""}]`))
+		}
+		d.Set(path, text)
+		return nil
+	}
+	return field{Name: name, Label: label, Hint: hint, paths: []string{"/schedules(0)/" + name}, read: stringReader(path), write: write}
 }
 
 // serveCreateJob shows the form for a new job, or for a new workflow at new-job/workflow.
@@ -99,10 +99,12 @@ func (p *page) serveEditJob(key string) error {
 	if !p.May("update", job.Path) {
 		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("update", nil, string(job.Path))}
 	}
+
 	var stored json.RawMessage
 	if err := p.api.Get(p.r.Context(), jobfile.Path(job.Dialect.Key(job.Name)), &stored); err != nil {
 		return err
 	}
+
 	e := &jobEditor{editor: editor{ID: job.Path, Stamp: cmp.Or(p.r.PostForm.Get("stamp"), jobDigest(job))}, Job: job}
 	d := definition(stored)
 	d.Set("schedules.0.nextRunAt", nil)
@@ -128,29 +130,21 @@ func jobDigest(job *types.JobDetail) string {
 
 // serveJobEditor shows the form with the submitted values, or with the stored definition if nothing was submitted. If
 // the user has clicked Save, it saves the job.
-func (p *page) serveJobEditor(e *jobEditor, stored definition, title string) (err error) {
+func (p *page) serveJobEditor(e *jobEditor, stored definition, title string) error {
 	p.Section = "jobs"
 	e.JSON = cmp.Or(p.postedValue("json"), indentJSON([]byte(stored)))
-	job, syntaxErr := e.parse()
-	if hasFields := jobfile.Key(job).Dialect() == core.Metronome && (syntaxErr == nil || p.r.PostForm.Has("was.id")); hasFields {
-		err = p.fillSections(&e.editor, jobSections, stored)
-		job, syntaxErr = e.parse()
-	}
-	err = cmp.Or(syntaxErr, err)
-	if err == nil && p.r.Method == http.MethodPost {
-		err = p.saveJob(e, job, true)
-	}
 	isSaving := p.r.PostForm.Has("save")
-	if err == nil && isSaving && e.Job != nil && e.Stamp != jobDigest(e.Job) {
-		e.Stamp = jobDigest(e.Job)
-		err = &core.Error{Kind: core.Conflict,
-			Message: "The job was changed while you were editing. Save again to overwrite that change."}
-	}
+
+	job, err := p.checkJobEditor(e, stored, isSaving)
 	if err != nil || !isSaving {
 		auth.AuditRecordFrom(p.r.Context()).MarkDryRun()
-	} else if err = p.saveJob(e, job, false); err == nil {
-		return p.redirect(escapePath("jobs/" + string(jobfile.Key(job))))
+	} else {
+		err = p.saveJob(e, job, false)
+		if err == nil {
+			return p.redirect(escapePath("jobs/" + string(jobfile.Key(job))))
+		}
 	}
+
 	var failure *problem
 	if err != nil {
 		failure = p.newProblem(err)
@@ -162,31 +156,74 @@ func (p *page) serveJobEditor(e *jobEditor, stored definition, title string) (er
 	return p.render("job_editor", title, e)
 }
 
+// checkJobEditor synchronizes the fields of the form with its JSON, and validates a submitted job. It returns the job
+// in the form even if that job is invalid.
+func (p *page) checkJobEditor(e *jobEditor, stored definition, isSaving bool) (definition, error) {
+	job, syntaxErr := e.parse()
+	var fieldsErr error
+	hasFields := jobfile.Key(job).Dialect() == core.Metronome && (syntaxErr == nil || p.r.PostForm.Has("was.id"))
+	if hasFields {
+		fieldsErr = p.fillSections(&e.editor, jobSections, stored)
+		job, syntaxErr = e.parse()
+	}
+	if syntaxErr != nil {
+		return job, syntaxErr
+	}
+	if fieldsErr != nil {
+		return job, fieldsErr
+	}
+
+	if p.r.Method == http.MethodPost {
+		if err := p.saveJob(e, job, true); err != nil {
+			return job, err
+		}
+	}
+
+	if isSaving && e.Job != nil && e.Stamp != jobDigest(e.Job) {
+		e.Stamp = jobDigest(e.Job)
+		return job, &core.Error{
+			Kind:    core.Conflict,
+			Message: "The job was changed while you were editing. Save again to overwrite that change.",
+		}
+	}
+	return job, nil
+}
+
 // saveJob creates or replaces the job that the editor holds. If isDryRun is set, it only validates the job.
 func (p *page) saveJob(e *jobEditor, job definition, isDryRun bool) error {
 	key := jobfile.Key(job)
 	if err := p.checkJobName(e, key); err != nil {
 		return err
 	}
+
 	job = jobfile.Complete(job)
-	if key.Dialect() == core.Metronome {
-		if cron := job.Get("schedules.0.cron"); !job.Get("schedules.0").Exists() || cron.Exists() && cron.String() == "" {
-			// An empty list removes the schedule. If the job has no schedule, omit the list, because sending it would
-			// resume a paused job.
-			job.Set("schedules", []any{})
-			if e.Job == nil || e.Job.Schedule == "" {
-				job.Set("schedules", nil)
-			}
+	if key.Dialect() == core.Metronome && !hasSchedule(job) {
+		// An empty list removes the schedule. If the job has no schedule, omit the list, because sending it would
+		// resume a paused job.
+		job.Set("schedules", []any{})
+		if e.Job == nil || e.Job.Schedule == "" {
+			job.Set("schedules", nil)
 		}
 	}
-	if e.Summary = "Creates " + key.Name() + "."; e.Job != nil {
+
+	switch {
+	case e.Job == nil:
+		e.Summary = "Creates " + key.Name() + "."
+	case key.Dialect() == core.Chronos:
+		e.Summary = "Replaces the definition of " + key.Name() + ". Waiting runs and retries use the new definition."
+	default:
 		e.Summary = "Replaces the definition of " + key.Name() + ". Active runs keep the previous definition."
-		if key.Dialect() == core.Chronos {
-			e.Summary = "Replaces the definition of " + key.Name() + ". Waiting runs and retries use the new definition."
-		}
 	}
+
 	method, path := jobfile.SaveRequest(job, e.Job != nil)
 	return p.api.Do(p.r.Context(), method, fmt.Sprint(path, "?dryRun=", isDryRun), job, nil)
+}
+
+// hasSchedule reports whether a Metronome job has a schedule whose cron expression the user has not cleared.
+func hasSchedule(job definition) bool {
+	cron := job.Get("schedules.0.cron")
+	isCleared := cron.Exists() && cron.String() == ""
+	return job.Get("schedules.0").Exists() && !isCleared
 }
 
 // checkJobName returns an error if key is not an acceptable name for the job in the editor.
@@ -195,6 +232,7 @@ func (p *page) checkJobName(e *jobEditor, key core.JobKey) error {
 	if key.Dialect() == core.Chronos {
 		path = "/name"
 	}
+
 	switch {
 	case e.Job != nil && key != e.Job.Dialect.Key(e.Job.Name):
 		return core.NewValidationError(path, "the name and the format of a job cannot be changed; create another job instead")
@@ -205,11 +243,15 @@ func (p *page) checkJobName(e *jobEditor, key core.JobKey) error {
 	case !p.May("create", key.Path()):
 		return core.NewValidationError(path, permissionMessage("create", nil, string(key.Path())))
 	}
+
 	// Check for an existing job here, because the Chronos API would replace it without an error.
 	_, err := p.jobDetail(string(key))
-	if rejection, ok := errors.AsType[*core.Error](err); ok &&
-		(rejection.Kind == core.NotFound || rejection.Kind == core.Forbidden) {
+	if err == nil {
+		return core.NewValidationError(path, key.Name()+" already exists; choose another name")
+	}
+	rejection, ok := errors.AsType[*core.Error](err)
+	if ok && (rejection.Kind == core.NotFound || rejection.Kind == core.Forbidden) {
 		return nil
 	}
-	return cmp.Or(err, error(core.NewValidationError(path, key.Name()+" already exists; choose another name")))
+	return err
 }

@@ -33,29 +33,45 @@ func (p *page) serveJobs(rest string) error {
 		}
 		return p.render("jobs", "Jobs", list)
 	}
+
 	j := &jobPage{Key: parts[0] + "/" + parts[1]}
 	if err := p.getPage("/v2/jobs/"+j.Key, &j.JobDetail); err != nil {
 		return err
 	}
 	if len(parts) == 2 {
-		j.JSON = indentJSON(j.Definition)
-		ended := slices.IndexFunc(j.Runs, func(r types.Run) bool { return r.EndedAt != 0 })
-		if ended >= 0 && j.LastResult == core.StateFailed && p.offset() == 0 {
-			if j.Run = j.Runs[ended]; len(j.Run.Tasks) > 0 {
-				j.Lines = p.readExcerpt(client.TaskRef{ID: lastTaskID(j.Run.Tasks)}, diagnosisLogLines)
-			}
-		}
-		if j.Dialect == core.Workflows {
-			if err := p.loadWorkflowGraph(j); err != nil {
-				return err
-			}
-		}
-		return p.render("job", j.Name, j)
+		return p.serveJob(j)
 	}
-	if err := p.get("/v2/jobs/"+j.Key+"/runs/"+parts[2], &j.Run, "limit", strconv.Itoa(maxListedElements)); err != nil {
+	return p.serveRun(j, parts[2])
+}
+
+// serveJob shows a job. If its last run failed, the first page includes the end of that run's log.
+func (p *page) serveJob(j *jobPage) error {
+	j.JSON = indentJSON(j.Definition)
+
+	ended := slices.IndexFunc(j.Runs, func(r types.Run) bool { return r.EndedAt != 0 })
+	if ended >= 0 && j.LastResult == core.StateFailed && p.offset() == 0 {
+		j.Run = j.Runs[ended]
+		if len(j.Run.Tasks) > 0 {
+			j.Lines = p.readExcerpt(client.TaskRef{ID: lastTaskID(j.Run.Tasks)}, diagnosisLogLines)
+		}
+	}
+
+	if j.Dialect == core.Workflows {
+		if err := p.loadWorkflowGraph(j); err != nil {
+			return err
+		}
+	}
+	return p.render("job", j.Name, j)
+}
+
+// serveRun shows a run of a job, with the log of the selected task or of its last task.
+func (p *page) serveRun(j *jobPage, id string) error {
+	if err := p.get("/v2/jobs/"+j.Key+"/runs/"+id, &j.Run, "limit", strconv.Itoa(maxListedElements)); err != nil {
 		return err
 	}
-	if j.Ref.ID = cmp.Or(p.Query.Get("task"), lastTaskID(j.Run.Tasks)); j.Ref.ID != "" {
+
+	j.Ref.ID = cmp.Or(p.Query.Get("task"), lastTaskID(j.Run.Tasks))
+	if j.Ref.ID != "" {
 		j.Note = j.Run.Message
 		p.loadLog(&j.instancePage)
 	}
@@ -135,12 +151,14 @@ func runJob(p *page, q *dialog, dryRun bool) error {
 	if dryRun {
 		var job types.JobDetail
 		err := p.get(path, &job, "limit", "1")
-		q.Heading, q.Effects = "Run "+job.Name+" now?", []string{"Starts one run. The schedule is not affected."}
+		q.Heading = "Run " + job.Name + " now?"
+		q.Effects = []string{"Starts one run. The schedule is not affected."}
 		if job.Active > 0 {
 			q.Effects = append(q.Effects, "Runs that are already active: "+strconv.Itoa(job.Active)+".")
 		}
 		return err
 	}
+
 	var run types.Run
 	err := p.api.Do(p.r.Context(), http.MethodPost, escapePath(path+"/runs"), nil, &run)
 	q.redirectTo = escapePath("jobs/" + q.IDs[0] + "/" + run.ID)

@@ -42,30 +42,39 @@ type logLine struct {
 func (p *page) readLog(task client.TaskRef, stream string, lines int, search string) *logExcerpt {
 	ctx, cancel := context.WithTimeout(p.r.Context(), agentTimeout)
 	defer cancel()
+
 	o := client.LogOptions{Stream: stream, Tail: lines}
 	if search != "" {
 		o.Tail = maxLogLines
 	}
-	var text []byte
-	body, err := p.api.Logs(ctx, task, o)
-	if err == nil {
-		defer body.Close()
-		text, err = io.ReadAll(body)
-	}
+	text, err := p.downloadLog(ctx, task, o)
+
 	if stream == "" {
 		lines *= 2
 	}
 	e := newLogExcerpt(string(text), lines, search)
-	if e.Task = task.ID; err != nil {
+	e.Task = task.ID
+	if err != nil {
 		e.Problem = format.Sentence("cannot read the log: " + err.Error())
 	}
 	return e
+}
+
+// downloadLog returns a log. If the transfer fails, it returns the text that it has read together with the error.
+func (p *page) downloadLog(ctx context.Context, task client.TaskRef, o client.LogOptions) ([]byte, error) {
+	body, err := p.api.Logs(ctx, task, o)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(body)
 }
 
 // readExcerpt reads the last lines of both streams for a diagnosis. It omits the informational lines of Mesos.
 func (p *page) readExcerpt(task client.TaskRef, lines int) *logExcerpt {
 	ctx, cancel := context.WithTimeout(p.r.Context(), agentTimeout)
 	defer cancel()
+
 	text, err := p.api.LogExcerpt(ctx, task, lines)
 	e := newLogExcerpt(text, 2*lines, "")
 	e.Task = task.ID
@@ -76,22 +85,31 @@ func (p *page) readExcerpt(task client.TaskRef, lines int) *logExcerpt {
 }
 
 func newLogExcerpt(text string, limit int, search string) *logExcerpt {
-	e, budget := &logExcerpt{}, limit*bytesPerLine+maxLineLength
-	for _, l := range slices.Backward(slices.Collect(strings.Lines(strings.ToValidUTF8(text, "�")))) {
-		if l = strings.TrimRight(l, "\r\n"); strings.Contains(strings.ToLower(l), strings.ToLower(search)) {
+	e := &logExcerpt{}
+	budget := limit*bytesPerLine + maxLineLength
+	lines := slices.Collect(strings.Lines(strings.ToValidUTF8(text, "�")))
+
+	for _, l := range slices.Backward(lines) {
+		l = strings.TrimRight(l, "\r\n")
+		if strings.Contains(strings.ToLower(l), strings.ToLower(search)) {
 			// Progress bars overwrite themselves with carriage returns, so keep only the final state.
 			html := colorize(format.Truncate(l[strings.LastIndexByte(l, '\r')+1:], maxLineLength))
 			e.Lines = append(e.Lines, logLine{fmt.Sprintf("L%x", crc32.ChecksumIEEE([]byte(l))), html})
 			budget -= len(html)
 		}
-		if e.Cut = len(e.Lines) == limit || budget < 0; e.Cut {
+		e.Cut = len(e.Lines) == limit || budget < 0
+		if e.Cut {
 			break
 		}
 	}
+
 	slices.Reverse(e.Lines)
+
+	// Equal lines have the same hash, so number them to keep the IDs unique.
 	seen := map[string]int{}
 	for n, l := range e.Lines {
-		if seen[l.ID]++; seen[l.ID] > 1 {
+		seen[l.ID]++
+		if seen[l.ID] > 1 {
 			e.Lines[n].ID += "-" + strconv.Itoa(seen[l.ID])
 		}
 	}
@@ -108,14 +126,17 @@ func colorize(text string) template.HTML {
 	var out strings.Builder
 	color, from := "", 0
 	write := func(part string) {
-		if part = template.HTMLEscapeString(part); part != "" && color != "" {
+		part = template.HTMLEscapeString(part)
+		if part != "" && color != "" {
 			part = `<span class="c` + color + `">` + part + `</span>`
 		}
 		out.WriteString(part)
 	}
+
 	for _, m := range escapePattern.FindAllStringSubmatchIndex(text, -1) {
 		write(text[from:m[0]])
-		if from = m[1]; m[2] >= 0 {
+		from = m[1]
+		if setsColor := m[2] >= 0; setsColor {
 			color = nextColor(color, text[m[2]:m[3]])
 		}
 	}

@@ -24,6 +24,7 @@ func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, probl
 			location = all[0]
 		}
 	}
+
 	mistakes := schema.FindMistakes(kind, definition, location)
 	for _, w := range mistakes.Warnings {
 		e.Warnings = append(e.Warnings, fmt.Sprintf("Line %d: %s", w.Line, w.Message))
@@ -31,6 +32,7 @@ func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, probl
 	for _, w := range e.Plan.Warnings {
 		e.Warnings = append(e.Warnings, w.Message)
 	}
+
 	if problem == nil {
 		return
 	}
@@ -40,7 +42,8 @@ func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, probl
 	if len(details) > 0 {
 		problem.Details = schema.FindMistakes(kind, definition, nil).Explain(details)
 	}
-	if e.attachFieldErrors(problem); len(details) > 0 {
+	e.attachFieldErrors(problem)
+	if len(details) > 0 {
 		problem.Details = mistakes.Explain(details)
 	}
 }
@@ -53,6 +56,7 @@ func (p *page) showAppMistakes(e *editor, err error) {
 	if schema.KindOf(definition) == schema.Pod {
 		kind = schema.Pod
 	}
+
 	var failure *problem
 	if err != nil {
 		failure = p.newProblem(err)

@@ -24,6 +24,7 @@ func moveAction(p *page, q *dialog, dryRun bool) error {
 			return &core.Error{Kind: core.Invalid, Message: "The move is not possible until the blockers are resolved."}
 		}
 	}
+
 	change := types.Change{Verb: "move", IDs: q.IDs, Value: q.Value}
 	if dryRun {
 		err := p.sendChange("POST", "/v2/changes", change, &q.Plan, true)
@@ -33,6 +34,7 @@ func moveAction(p *page, q *dialog, dryRun bool) error {
 		}
 		q.requireAcceptance()
 	}
+
 	// The dialog is not confirmed unless the user has accepted the warnings.
 	return p.sendChange("POST", "/v2/changes?anyway="+strconv.FormatBool(len(q.ErasedData) > 0), change, &q.Plan, dryRun)
 }
@@ -54,6 +56,7 @@ func (q *dialog) setAssessment(a *types.Assessment) {
 			}
 		}
 	}
+
 	q.OmittedCount = max(len(q.Assessed)-maxAssessedInDialog, 0)
 	q.Assessed = slices.Clip(q.Assessed[:len(q.Assessed)-q.OmittedCount])
 	if a.Totals.NeedsAttention > 0 && a.Totals.CannotMove == 0 {

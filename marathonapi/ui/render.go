@@ -29,6 +29,7 @@ var assets embed.FS
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	base := template.Must(template.New("layout.html").Funcs(templateFuncs).
 		ParseFS(assets, "templates/layout.html", "templates/parts.html"))
+
 	all := map[string]*template.Template{}
 	names, _ := fs.Glob(assets, "templates/*.html")
 	for _, name := range names {
@@ -54,6 +55,7 @@ func serveStatic(w http.ResponseWriter, r *http.Request, name string) {
 		http.NotFound(w, r)
 		return
 	}
+
 	if r.URL.RawQuery == staticVersion() {
 		w.Header().Set("Cache-Control", "private, max-age=31536000, immutable")
 		w.Header().Del("Pragma")
@@ -63,13 +65,17 @@ func serveStatic(w http.ResponseWriter, r *http.Request, name string) {
 
 // render writes the response from the named template, with all links made relative.
 func (p *page) render(name, title string, data any) error {
-	p.Title, p.Data = title, data
+	p.Title = title
+	p.Data = data
+
 	var html strings.Builder
 	if err := templates()[name].Execute(&html, p); err != nil {
 		return err
 	}
+
 	p.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	p.w.WriteHeader(p.statusCode)
+
 	// Plain string replacement cannot alter user-supplied text. Each pattern contains a quote, and the templates escape
 	// all quotes in such text.
 	var links []string
@@ -187,6 +193,7 @@ func (p *page) pagerWithSize(total, size int) *pager {
 	if to-from == total {
 		return nil
 	}
+
 	out := &pager{Text: fmt.Sprintf("%d to %d of %s", min(from+1, to), to, format.Number(float64(total)))}
 	if from > 0 {
 		out.Previous = p.URLWith("offset", strconv.Itoa(max(0, from-size)))

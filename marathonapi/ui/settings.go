@@ -42,9 +42,11 @@ var podContainerPrefix = regexp.MustCompile(`^containers\[\d+\]\.`)
 // and it masks secrets.
 func (p *page) settings(definition []byte) []settingsSection {
 	values := slices.DeleteFunc(specdiff.Values(definition), func(v types.Fact) bool {
-		return !strings.Contains(v.Name, ".") && v.Name != "instances" &&
-			slices.Contains([]string{`""`, "0", "0 MiB", "false"}, v.Text)
+		isTopLevel := !strings.Contains(v.Name, ".")
+		isZero := slices.Contains([]string{`""`, "0", "0 MiB", "false"}, v.Text)
+		return isTopLevel && isZero && v.Name != "instances"
 	})
+
 	all := make([]settingsSection, len(settingsLayout))
 	for _, v := range values {
 		name := podContainerPrefix.ReplaceAllString(v.Name, "")
@@ -56,6 +58,7 @@ func (p *page) settings(definition []byte) []settingsSection {
 			}
 		}
 	}
+
 	for n := range all {
 		shown := all[n].Values[:min(len(all[n].Values), maxSettings)]
 		for k, v := range shown {

@@ -23,13 +23,16 @@ func (p *page) serveTokens(string) error {
 	if err != nil {
 		return err
 	}
+
 	data := tokensPage{User: user, ShowsAll: p.Query.Get("all") == "true", MayCreate: p.actor.MayCreateTokens()}
 	list, err := p.api.Tokens(p.r.Context(), data.ShowsAll)
 	if err != nil {
 		return err
 	}
+
 	rest := list.Tokens[min(p.offset(), len(list.Tokens)):]
-	data.Tokens, data.Matches = rest[:min(types.DefaultLimit, len(rest))], len(list.Tokens)
+	data.Tokens = rest[:min(types.DefaultLimit, len(rest))]
+	data.Matches = len(list.Tokens)
 	return p.render("tokens", "User and tokens", data)
 }
 
@@ -39,6 +42,7 @@ func revokeToken(p *page, q *dialog, dryRun bool) error {
 		_, err := p.api.RevokeToken(p.r.Context(), q.IDs[0])
 		return err
 	}
+
 	list, err := p.api.Tokens(p.r.Context(), p.actor.AllowedOnServer(auth.Tokens))
 	if err != nil {
 		return err
@@ -47,6 +51,7 @@ func revokeToken(p *page, q *dialog, dryRun bool) error {
 	if n < 0 {
 		return core.Errorf(core.NotFound, "There is no token with this ID.")
 	}
+
 	q.Heading = fmt.Sprintf("Revoke the token %s of %s?", list.Tokens[n].Name, list.Tokens[n].Owner)
 	q.Effects = []string{"Requests with this token fail immediately. A revoked token cannot be reactivated."}
 	return nil

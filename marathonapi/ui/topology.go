@@ -50,6 +50,7 @@ func resourceBars(a types.Agent) []resourceBar {
 		}
 		return bar
 	}
+
 	cpus := newBar("CPUs", func(r types.Resources) float64 { return r.CPUs }, format.Number)
 	memory := newBar("Memory", func(r types.Resources) float64 { return r.Mem }, format.Size)
 	if a.Measured != nil {
@@ -58,6 +59,7 @@ func resourceBars(a types.Agent) []resourceBar {
 		memory.Measured = formatMemory(a.Measured.Mem)
 		memory.MeasuredSpan = newSpan(0, a.Measured.Mem, a.Total.Mem)
 	}
+
 	if a.Total.GPUs == 0 {
 		return []resourceBar{cpus, memory}
 	}
@@ -72,6 +74,7 @@ func assignColors(agents []types.Agent) map[core.PathID]int {
 			ids = append(ids, app.ID)
 		}
 	}
+
 	slices.Sort(ids)
 	colors := map[core.PathID]int{}
 	for n, id := range slices.Compact(ids) {

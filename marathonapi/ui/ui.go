@@ -36,12 +36,22 @@ type Handler struct {
 
 // pages maps the first segment of the path to its handler, which receives the rest of the path.
 var pages = map[string]func(p *page, rest string) error{
-	"": (*page).serveHome, "index.html": (*page).serveHome, "apps": (*page).serveApps, "instances": (*page).serveInstance,
-	"alerts": (*page).serveAlerts,
-	"new":    (*page).serveCreate, "edit": (*page).serveEdit, "diff": (*page).serveDiff, "deployments": (*page).serveDeployments,
-	"agents": (*page).serveAgents, "cluster": (*page).serveCluster, "jobs": (*page).serveJobs,
-	"tokens":  (*page).serveTokens,
-	"new-job": (*page).serveCreateJob, "edit-job": (*page).serveEditJob, "gateway": (*page).serveGateway,
+	"":            (*page).serveHome,
+	"index.html":  (*page).serveHome,
+	"apps":        (*page).serveApps,
+	"instances":   (*page).serveInstance,
+	"alerts":      (*page).serveAlerts,
+	"new":         (*page).serveCreate,
+	"edit":        (*page).serveEdit,
+	"diff":        (*page).serveDiff,
+	"deployments": (*page).serveDeployments,
+	"agents":      (*page).serveAgents,
+	"cluster":     (*page).serveCluster,
+	"jobs":        (*page).serveJobs,
+	"tokens":      (*page).serveTokens,
+	"new-job":     (*page).serveCreateJob,
+	"edit-job":    (*page).serveEditJob,
+	"gateway":     (*page).serveGateway,
 }
 
 // page holds the state of one request. It is passed to the templates, with the page-specific values in Data.
@@ -70,8 +80,17 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		serveStatic(w, r, rest)
 		return
 	}
-	p := &page{Handler: h, w: w, r: r, api: h.newClient(w, r), actor: auth.ActorFromContext(r.Context()),
-		statusCode: http.StatusOK, Query: r.URL.Query(), Section: section}
+
+	p := &page{
+		Handler:    h,
+		w:          w,
+		r:          r,
+		api:        h.newClient(w, r),
+		actor:      auth.ActorFromContext(r.Context()),
+		statusCode: http.StatusOK,
+		Query:      r.URL.Query(),
+		Section:    section,
+	}
 	p.RefreshQuery = p.URLWith()
 	if err := p.serve(strings.Trim(rest, "/")); err != nil {
 		p.renderError(err)
@@ -86,10 +105,12 @@ func (p *page) serve(rest string) error {
 	if age, err := strconv.Atoi(p.w.Header().Get("Age")); err == nil {
 		p.AsOf = p.Cluster.Now.Add(-time.Duration(age) * time.Second)
 	}
+
 	handler := pages[p.Section]
 	if handler == nil {
 		return &core.Error{Kind: core.NotFound, Message: "Page not found."}
 	}
+
 	if err := p.r.ParseForm(); err != nil {
 		return &core.Error{Kind: core.BadRequest, Message: "Cannot parse the form: " + err.Error()}
 	}
@@ -120,8 +141,11 @@ func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath(
 
 func encodeQuery(q url.Values, params []string) string {
 	for n := 0; n+1 < len(params); n += 2 {
-		if q.Set(params[n], params[n+1]); params[n+1] == "" {
-			q.Del(params[n])
+		name, value := params[n], params[n+1]
+		if value == "" {
+			q.Del(name)
+		} else {
+			q.Set(name, value)
 		}
 	}
 	return "?" + strings.NewReplacer("%2F", "/", "%40", "@").Replace(q.Encode())
@@ -193,15 +217,19 @@ func (p *page) newProblem(err error) *problem {
 	if !known {
 		e = &core.Error{Message: err.Error()}
 	}
+
 	out := &problem{Text: strings.TrimSuffix(e.Message+": "+e.DetailText, ": "), Details: e.Details}
 	for _, d := range out.Details {
 		for n, text := range d.Errors {
 			d.Errors[n] = format.Violation(text)
 		}
 	}
+
 	p.statusCode, out.Request = p.LogError(p.r, err)
+
 	posted := p.r.Method == http.MethodPost
-	switch outcomeUnknown := e.Kind == core.Unavailable || e.Kind == core.Internal; {
+	outcomeUnknown := e.Kind == core.Unavailable || e.Kind == core.Internal
+	switch {
 	case outcomeUnknown && posted:
 		out.Advice = "The change may have been applied. Check Deployments before you try again."
 	case outcomeUnknown:

@@ -53,10 +53,12 @@ func newUsagePanel(u types.Usage, history []types.UsageSample, now core.Timestam
 	if u.Running == 0 && len(history) == 0 {
 		return nil
 	}
+
 	panel := &usagePanel{Note: u.Reason}
 	if u.Measured > 0 && u.Measured < u.Running {
 		panel.Note = fmt.Sprintf("These values cover %d of %d instances. %s", u.Measured, u.Running, u.Reason)
 	}
+
 	for _, resource := range []struct {
 		name            string
 		value           func(types.Amount) float64
@@ -70,6 +72,7 @@ func newUsagePanel(u types.Usage, history []types.UsageSample, now core.Timestam
 		for _, s := range history {
 			points = append(points, point{minutesSince(s.At, now), resource.value(s.Amount)})
 		}
+
 		requested := resource.value(u.Requested)
 		c := newChart(resource.name, points, requested, resource.scale)
 		switch {
@@ -105,6 +108,7 @@ func resourceUses(row types.Row) []resourceUse {
 	if u == nil || u.Used == nil {
 		return []resourceUse{{Unit: "CPUs", Requested: format.Number(row.CPUs)}, {Requested: format.Size(row.Mem)}}
 	}
+
 	percent := func(used, requested float64) int {
 		if used >= requested {
 			return 100

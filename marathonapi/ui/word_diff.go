@@ -16,6 +16,7 @@ func markChanges(value, other string) template.HTML {
 	words := wordPattern.FindAllString(value, -1)
 	matcher := difflib.NewMatcher(words, wordPattern.FindAllString(other, -1))
 	areSimilar := matcher.Ratio() >= 0.5
+
 	var out strings.Builder
 	for _, op := range matcher.GetOpCodes() {
 		part := template.HTMLEscapeString(strings.Join(words[op.I1:op.I2], ""))
