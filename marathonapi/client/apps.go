@@ -38,18 +38,21 @@ func (c *Client) Apps(ctx context.Context, q AppQuery) (AppList, error) {
 	if q.Label != "" {
 		query.Set("label", q.Label)
 	}
+
 	path := requestURI("/v2/apps", query)
 	res, err := c.Send(ctx, http.MethodGet, path, nil)
-	if err == nil {
-		err = res.Err()
-	}
 	if err != nil {
 		return AppList{}, err
 	}
+	if err := res.Err(); err != nil {
+		return AppList{}, err
+	}
+
 	list := AppList{ETag: res.Header.Get("ETag")}
 	if err := json.Unmarshal(res.Body, &list); err != nil {
 		return AppList{}, fmt.Errorf("GET %s: decode response: %w", path, err)
 	}
+
 	// Without this check, a response from some other service could be mistaken for an empty cluster.
 	if list.Apps == nil {
 		return AppList{}, fmt.Errorf("GET %s: the response has no apps field", path)

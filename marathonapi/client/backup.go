@@ -22,14 +22,20 @@ func (c *Client) Backup(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	contents, err := gzip.NewReader(bytes.NewReader(backup))
-	if err == nil {
-		_, err = io.Copy(io.Discard, contents) // Reading to the end verifies the checksum.
-	}
-	if err != nil {
+	if err := verifyGzip(backup); err != nil {
 		return nil, fmt.Errorf("the response is not a complete backup: %w", err)
 	}
 	return backup, nil
+}
+
+// verifyGzip reads compressed data to the end, which verifies its checksum.
+func verifyGzip(data []byte) error {
+	contents, err := gzip.NewReader(bytes.NewReader(data))
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, contents)
+	return err
 }
 
 // RestoreOptions holds the options of Restore.
@@ -44,10 +50,12 @@ func (c *Client) Restore(ctx context.Context, backup []byte, o RestoreOptions) (
 	// request during the upload, the client would see only a broken connection and not the reason.
 	header := http.Header{"Content-Type": {types.BackupContentType}, "Expect": {"100-continue"}}
 	path := fmt.Sprintf("%s?dryRun=%t&withTokens=%t", types.RestorePath, o.DryRun, o.WithTokens)
+
 	body, err := c.postSlow(ctx, path, header, backup)
 	if err != nil {
 		return result, err
 	}
+
 	if err := json.Unmarshal(body, &result); err != nil {
 		return result, fmt.Errorf("POST /v2/restore: decode response: %w", err)
 	}
@@ -58,6 +66,7 @@ func (c *Client) Restore(ctx context.Context, backup []byte, o RestoreOptions) (
 func (c *Client) postSlow(ctx context.Context, path string, header http.Header, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
+
 	res, err := c.send(ctx, c.streamHTTP, http.MethodPost, path, header, body)
 	if err != nil {
 		return nil, err
@@ -66,6 +75,7 @@ func (c *Client) postSlow(ctx context.Context, path string, header http.Header, 
 		return nil, responseError(res)
 	}
 	defer res.Body.Close()
+
 	data, err := io.ReadAll(http.MaxBytesReader(nil, res.Body, maxResponseBytes))
 	if err != nil {
 		return nil, fmt.Errorf("POST %s: read response: %w", path, err)

@@ -69,9 +69,18 @@ func New(urls []string, opts Options) (*Client, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("no server URL specified")
 	}
-	c := &Client{user: opts.User, password: opts.Password, token: opts.Token, userAgent: opts.UserAgent, http: opts.HTTP,
-		idleTimeout: cmp.Or(opts.StreamTimeout, defaultIdleTimeout), compatVersion: opts.CompatVersion,
-		tokenPrefix: cmp.Or(opts.TokenPrefix, "Bearer ")}
+
+	c := &Client{
+		user:          opts.User,
+		password:      opts.Password,
+		token:         opts.Token,
+		tokenPrefix:   cmp.Or(opts.TokenPrefix, "Bearer "),
+		userAgent:     opts.UserAgent,
+		compatVersion: opts.CompatVersion,
+		http:          opts.HTTP,
+		idleTimeout:   cmp.Or(opts.StreamTimeout, defaultIdleTimeout),
+	}
+
 	if len(urls) == 1 && strings.HasPrefix(urls[0], "file://") {
 		c.serverFile = strings.TrimPrefix(urls[0], "file://")
 		var err error
@@ -80,24 +89,25 @@ func New(urls []string, opts Options) (*Client, error) {
 			return nil, err
 		}
 	}
+
 	for _, rawURL := range urls {
-		u, err := url.Parse(strings.TrimSuffix(rawURL, "/"))
-		if strings.Contains(rawURL, "@") && (err != nil || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@")) {
-			return nil, errors.New("invalid server URL: percent-encode special characters in the password, such as %23 for #")
+		u, err := parseServerURL(rawURL)
+		if err != nil {
+			return nil, err
 		}
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			// Do not quote the URL, because it may contain a password.
-			return nil, errors.New("invalid server URL: expected http(s)://host:port")
-		}
-		if c.user == "" && c.password == "" && u.User != nil && c.serverFile == "" {
-			c.user = u.User.Username()
-			c.password, _ = u.User.Password()
-		}
+
+		// A URL from a file keeps its credentials, which authenticate applies to each request.
 		if c.serverFile == "" {
+			hasCredentials := c.user != "" || c.password != ""
+			if !hasCredentials && u.User != nil {
+				c.user = u.User.Username()
+				c.password, _ = u.User.Password()
+			}
 			u.User = nil
 		}
 		c.servers = append(c.servers, u.String())
 	}
+
 	if c.http == nil {
 		transport, err := newTransport(opts.CAFile)
 		if err != nil {
@@ -115,11 +125,26 @@ func New(urls []string, opts Options) (*Client, error) {
 	return c, nil
 }
 
+// parseServerURL parses the URL of a server. Its errors do not quote the URL, because it may contain a password.
+func parseServerURL(rawURL string) (*url.URL, error) {
+	u, err := url.Parse(strings.TrimSuffix(rawURL, "/"))
+	if strings.Contains(rawURL, "@") && (err != nil || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@")) {
+		return nil, errors.New("invalid server URL: percent-encode special characters in the password, such as %23 for #")
+	}
+
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" {
+		return nil, errors.New("invalid server URL: expected http(s)://host:port")
+	}
+	return u, nil
+}
+
 func newTransport(caFile string) (*http.Transport, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	if caFile == "" {
 		return transport, nil
 	}
+
 	roots := cafile.SystemPool()
 	if err := cafile.Append(roots, caFile); err != nil {
 		return nil, err
@@ -152,11 +177,15 @@ func (c *Client) Get(ctx context.Context, path string, out any) error {
 // the status is not 2xx.
 func (c *Client) Do(ctx context.Context, method, path string, body, out any) error {
 	res, err := c.Send(ctx, method, path, body)
-	if err == nil {
-		err = res.Err()
-	}
-	if err != nil || out == nil {
+	if err != nil {
 		return err
+	}
+	if err := res.Err(); err != nil {
+		return err
+	}
+
+	if out == nil {
+		return nil
 	}
 	if err := json.Unmarshal(res.Body, out); err != nil {
 		return fmt.Errorf("%s %s: decode response: %w", method, path, err)
@@ -167,33 +196,40 @@ func (c *Client) Do(ctx context.Context, method, path string, body, out any) err
 // Send sends a request and returns the response regardless of its status. A body of type string or []byte is sent
 // unchanged, a nil body is omitted, and any other body is encoded as JSON.
 func (c *Client) Send(ctx context.Context, method, path string, body any) (*Response, error) {
-	var data []byte
-	switch b := body.(type) {
-	case nil:
-	case string:
-		data = []byte(b)
-	case []byte:
-		data = b
-	default:
-		var err error
-		if data, err = json.Marshal(b); err != nil {
-			return nil, fmt.Errorf("%s %s: encode request body: %w", method, path, err)
-		}
+	data, err := encodeBody(body)
+	if err != nil {
+		return nil, fmt.Errorf("%s %s: encode request body: %w", method, path, err)
 	}
+
 	header := http.Header{"Accept": {"application/json, */*;q=0.1"}} // /ping serves only plain text
 	if body != nil {
 		header.Set("Content-Type", "application/json")
 	}
+
 	res, err := c.send(ctx, c.http, method, path, header, data)
 	if err != nil {
 		return nil, err
 	}
 	defer res.Body.Close()
+
 	data, err = io.ReadAll(http.MaxBytesReader(nil, res.Body, maxResponseBytes))
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: read response: %w", method, path, err)
 	}
 	return &Response{Status: res.StatusCode, Header: res.Header, Body: data}, nil
+}
+
+// encodeBody converts the body argument of Send to bytes.
+func encodeBody(body any) ([]byte, error) {
+	switch b := body.(type) {
+	case nil:
+		return nil, nil
+	case string:
+		return []byte(b), nil
+	case []byte:
+		return b, nil
+	}
+	return json.Marshal(body)
 }
 
 // send sends a request to the current server. It fails over to the next server only if it cannot connect, because after
@@ -208,6 +244,7 @@ func (c *Client) send(ctx context.Context, httpClient *http.Client, method, path
 		if err != nil {
 			return nil, err
 		}
+
 		req.Header = header.Clone()
 		if reason, _ := ctx.Value(reasonKey{}).(string); reason != "" {
 			req.Header.Set(types.ReasonHeader, strings.Join(strings.Fields(reason), " "))
@@ -221,9 +258,11 @@ func (c *Client) send(ctx context.Context, httpClient *http.Client, method, path
 		if err := c.authenticate(req); err != nil {
 			return nil, err
 		}
+
 		res, err := httpClient.Do(req)
 		var opErr *net.OpError
-		if !errors.As(err, &opErr) || opErr.Op != "dial" || attempt == len(servers) || ctx.Err() != nil {
+		isDialError := errors.As(err, &opErr) && opErr.Op == "dial"
+		if !isDialError || attempt == len(servers) || ctx.Err() != nil {
 			return res, err
 		}
 		c.current.CompareAndSwap(current, current+1)
@@ -246,8 +285,11 @@ func (c *Client) SwitchServer() { c.current.Add(1) }
 
 // authenticate adds the client's credentials to a request, unless the request already has an Authorization header.
 func (c *Client) authenticate(req *http.Request) error {
+	if req.Header.Get("Authorization") != "" {
+		return nil
+	}
+
 	switch {
-	case req.Header.Get("Authorization") != "":
 	case req.URL.User != nil:
 		if user := req.URL.User; user.Username() != "" {
 			password, _ := user.Password()

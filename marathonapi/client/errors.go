@@ -34,6 +34,7 @@ func (r *Response) Err() error {
 	if r.Status/100 == 2 {
 		return nil
 	}
+
 	var body struct {
 		Message     string          `json:"message"`
 		Details     json.RawMessage `json:"details"` // a list, or a JSON parser's message
@@ -50,12 +51,14 @@ func (r *Response) Err() error {
 		e.Message = strings.TrimSuffix(fmt.Sprintf("%d %s: %s", r.Status, http.StatusText(r.Status), excerpt), ": ")
 		return e
 	}
+
 	e.Message = body.Message
 	if json.Unmarshal(body.Details, &e.Details) != nil {
 		_ = json.Unmarshal(body.Details, &e.DetailText)
 	}
 	for _, d := range body.Deployments {
-		e.Kind, e.Deployments = core.Locked, append(e.Deployments, d.ID)
+		e.Kind = core.Locked
+		e.Deployments = append(e.Deployments, d.ID)
 	}
 	return e
 }

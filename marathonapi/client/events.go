@@ -51,19 +51,24 @@ func (c *Client) Events(ctx context.Context, eventTypes ...string) iter.Seq2[Eve
 // the ID is empty, it starts with the next event.
 func (c *Client) EventsAfter(ctx context.Context, id string, eventTypes ...string) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		header, backoff := http.Header{}, initialBackoff
+		backoff := initialBackoff
+		header := http.Header{}
 		if id != "" {
 			header.Set("Last-Event-ID", id)
 		}
+
 		for ctx.Err() == nil {
 			stream, err := c.OpenStream(ctx, url.Values{"event_type": eventTypes}, header)
 			for err == nil {
 				var e Event
-				if e, err = stream.Next(); err != nil {
+				e, err = stream.Next()
+				if err != nil {
 					stream.Close()
 					break
 				}
-				if backoff = initialBackoff; e.ID != "" {
+
+				backoff = initialBackoff
+				if e.ID != "" {
 					header.Set("Last-Event-ID", e.ID)
 				}
 				if !yield(e, nil) {
@@ -74,6 +79,7 @@ func (c *Client) EventsAfter(ctx context.Context, id string, eventTypes ...strin
 			if ctx.Err() != nil || !yield(Event{}, err) {
 				return
 			}
+
 			c.SwitchServer() // another server may know the leader
 			select {
 			case <-time.After(backoff/2 + rand.N(backoff/2)): // jitter keeps clients from reconnecting together
@@ -105,22 +111,27 @@ func (c *Client) OpenStream(ctx context.Context, query url.Values, header http.H
 	if data := query.Encode(); data != "" {
 		path += "?" + data
 	}
+
 	header = header.Clone()
 	if header == nil {
 		header = http.Header{}
 	}
 	header.Set("Accept", "text/event-stream") // The server compares the whole header, so it must list no other type.
+
 	s := &Stream{idleTimeout: c.idleTimeout}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.idleTimer = time.AfterFunc(c.idleTimeout, func() { s.cancel(errIdleTimeout) })
+
 	res, err := c.send(s.ctx, c.streamHTTP, http.MethodGet, path, header, nil)
 	if err != nil {
 		s.idleTimer.Stop()
 		s.cancel(nil)
 		return nil, err
 	}
+
 	s.Server = res.Request.URL.Scheme + "://" + res.Request.URL.Host
-	s.body, s.lines = res.Body, bufio.NewReader(res.Body)
+	s.body = res.Body
+	s.lines = bufio.NewReader(res.Body)
 	if res.StatusCode != http.StatusOK {
 		defer s.Close()
 		data, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))
@@ -142,6 +153,7 @@ func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
 	if via[0].URL.Scheme == "https" && req.URL.Scheme != "https" {
 		return errors.New("the server redirected an HTTPS request to HTTP")
 	}
+
 	credentials := via[0].Header.Get("Authorization")
 	if req.URL.Path == eventsPath && req.URL.Scheme == via[0].URL.Scheme && credentials != "" {
 		req.Header.Set("Authorization", credentials)
@@ -152,6 +164,7 @@ func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
 // Next waits for the next event and returns it. After any error, the stream is no longer usable.
 func (s *Stream) Next() (Event, error) {
 	defer s.idleTimer.Stop() // Time spent in the caller must not count toward the idle timeout.
+
 	var e Event
 	var data [][]byte
 	for {
@@ -160,6 +173,7 @@ func (s *Stream) Next() (Event, error) {
 		if err != nil {
 			return Event{}, s.closeError(err)
 		}
+
 		line = bytes.TrimRight(line, "\r\n")
 		if len(line) == 0 {
 			if data != nil {
@@ -169,6 +183,7 @@ func (s *Stream) Next() (Event, error) {
 			e = Event{}
 			continue
 		}
+
 		name, value, _ := bytes.Cut(line, []byte(":"))
 		value = bytes.TrimPrefix(value, []byte(" "))
 		switch string(name) {

@@ -41,6 +41,7 @@ func (c *Client) readWithoutMesosLines(ctx context.Context, task TaskRef, tail i
 		return "", 0, err
 	}
 	defer log.Close()
+
 	data, err := io.ReadAll(io.LimitReader(log, maxExcerptBytes))
 	var kept strings.Builder
 	for line := range strings.Lines(string(data)) {

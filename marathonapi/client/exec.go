@@ -22,8 +22,13 @@ import (
 func (c *Client) Exec(ctx context.Context, task TaskRef, p core.Process) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	path := task.path("exec", url.Values{"command": p.Command, "tty": {strconv.FormatBool(p.TTY)},
-		"rows": {fmt.Sprint(p.Size.Rows)}, "columns": {fmt.Sprint(p.Size.Columns)}})
+
+	path := task.path("exec", url.Values{
+		"command": p.Command,
+		"tty":     {strconv.FormatBool(p.TTY)},
+		"rows":    {fmt.Sprint(p.Size.Rows)},
+		"columns": {fmt.Sprint(p.Size.Columns)},
+	})
 	conn, res, err := websocket.Dial(ctx, c.currentServers()[0]+path,
 		&websocket.DialOptions{HTTPClient: &http.Client{Transport: handshakeTransport{c, path}}})
 	if err != nil {
@@ -33,6 +38,7 @@ func (c *Client) Exec(ctx context.Context, task TaskRef, p core.Process) (int, e
 		return 0, err
 	}
 	defer conn.CloseNow()
+
 	conn.SetReadLimit(types.MaxExecMessage)
 	go sendInput(ctx, conn, p.Stdin)
 	go sendSizes(ctx, conn, p.Resize)
@@ -53,13 +59,24 @@ func (h handshakeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // sendInput copies the process's standard input to the connection and then signals EOF. It ignores errors, because
 // receiveOutput reports a broken connection.
 func sendInput(ctx context.Context, conn *websocket.Conn, in io.Reader) {
-	for buf := make([]byte, 32<<10); in != nil; {
-		n, err := in.Read(buf)
-		if n > 0 && conn.Write(ctx, websocket.MessageBinary, buf[:n]) != nil || err != nil {
-			break
-		}
+	if in != nil {
+		copyInput(ctx, conn, in)
 	}
 	_ = wsjson.Write(ctx, conn, types.ExecControl{EOF: true})
+}
+
+// copyInput sends the data from in as binary messages until a read or a write fails.
+func copyInput(ctx context.Context, conn *websocket.Conn, in io.Reader) {
+	buf := make([]byte, 32<<10)
+	for {
+		n, err := in.Read(buf)
+		if n > 0 && conn.Write(ctx, websocket.MessageBinary, buf[:n]) != nil {
+			return
+		}
+		if err != nil {
+			return
+		}
+	}
 }
 
 func sendSizes(ctx context.Context, conn *websocket.Conn, sizes <-chan core.TerminalSize) {
@@ -78,9 +95,11 @@ func sendSizes(ctx context.Context, conn *websocket.Conn, sizes <-chan core.Term
 func receiveOutput(ctx context.Context, conn *websocket.Conn, writers map[byte]io.Writer) (int, error) {
 	for {
 		kind, data, err := conn.Read(ctx)
-		switch {
-		case err != nil:
+		if err != nil {
 			return 0, fmt.Errorf("connection closed before the command finished: %w", err)
+		}
+
+		switch {
 		case kind == websocket.MessageText:
 			var result types.ExecResult
 			if err := json.Unmarshal(data, &result); err != nil {

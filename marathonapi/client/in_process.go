@@ -29,14 +29,22 @@ func (t handlerTransport) RoundTrip(req *http.Request) (res *http.Response, err 
 			res, err = nil, fmt.Errorf("the request was aborted: %v", p)
 		}
 	}()
+
 	inner := req.Clone(req.Context())
 	inner.Body = cmp.Or[io.ReadCloser](req.Body, http.NoBody)
 	w := &responseBuffer{header: http.Header{}, maxBytes: t.maxBytes}
-	if t.handler.ServeHTTP(w, inner); w.err != nil {
+	t.handler.ServeHTTP(w, inner)
+	if w.err != nil {
 		return nil, w.err
 	}
-	return &http.Response{StatusCode: cmp.Or(w.code, http.StatusOK), Header: w.header, Trailer: maps.Clone(w.header),
-		Body: io.NopCloser(&w.body), Request: req}, nil
+
+	return &http.Response{
+		StatusCode: cmp.Or(w.code, http.StatusOK),
+		Header:     w.header,
+		Trailer:    maps.Clone(w.header),
+		Body:       io.NopCloser(&w.body),
+		Request:    req,
+	}, nil
 }
 
 // responseBuffer is an http.ResponseWriter that keeps the response in memory.

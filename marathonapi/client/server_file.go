@@ -12,6 +12,7 @@ func readServerFile(file string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the server URLs: %w", err)
 	}
+
 	urls := strings.Fields(string(contents))
 	if len(urls) == 0 {
 		return nil, fmt.Errorf("%s contains no server URL; write one URL per line", file)

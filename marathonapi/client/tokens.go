@@ -30,6 +30,7 @@ func TokenFromFile(file string) func() (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("read the token: %w", err)
 		}
+
 		fields := strings.Fields(string(data))
 		if len(fields) != 1 {
 			return "", fmt.Errorf("read the token: %s must contain one token and nothing else", file)

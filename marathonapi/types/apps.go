@@ -25,9 +25,13 @@ type App struct {
 // Container.PortMappings.
 func (a *App) UnmarshalJSON(data []byte) error {
 	type withoutMethods App
-	if err := json.Unmarshal(data, (*withoutMethods)(a)); err != nil || len(a.Networks) > 0 {
+	if err := json.Unmarshal(data, (*withoutMethods)(a)); err != nil {
 		return err
 	}
+	if len(a.Networks) > 0 {
+		return nil
+	}
+
 	var legacy legacyNetworking
 	if err := json.Unmarshal(data, &legacy); err != nil {
 		return err
@@ -58,12 +62,14 @@ type legacyNetworking struct {
 
 // applyTo sets the app's network and port mappings as Marathon 1.5 and newer would report them.
 func (l *legacyNetworking) applyTo(app *core.App) {
-	network, mappings := core.Network{Mode: core.NetworkContainer}, l.Container.Docker.PortMappings
+	network := core.Network{Mode: core.NetworkContainer}
+	mappings := l.Container.Docker.PortMappings
 	switch mode := l.Container.Docker.Network; {
 	case mode == "BRIDGE":
 		network.Mode = core.NetworkBridge
 	case l.IPAddress != nil:
-		network.Name, network.Labels = l.IPAddress.NetworkName, l.IPAddress.Labels
+		network.Name = l.IPAddress.NetworkName
+		network.Labels = l.IPAddress.Labels
 		for _, port := range l.IPAddress.Discovery.Ports {
 			port.ContainerPort = port.Number
 			mappings = append(mappings, port.PortMapping)
@@ -72,12 +78,17 @@ func (l *legacyNetworking) applyTo(app *core.App) {
 		app.Networks = []core.Network{{Mode: core.NetworkHost}}
 		return
 	}
+
 	if app.Container == nil {
 		app.Container = &core.Container{Type: "MESOS"}
 	}
+
+	app.Networks = []core.Network{network}
+	app.Container.PortMappings = mappings
+
 	// Drop the port definitions. In bridge mode, Marathon 1.4 uses them only to repeat the service ports of the
 	// mappings.
-	app.Networks, app.Container.PortMappings, app.PortDefinitions = []core.Network{network}, mappings, nil
+	app.PortDefinitions = nil
 }
 
 // Task is a task of an app.

@@ -19,9 +19,15 @@ func HasOnlyDefaultMapping(app *core.App) bool {
 	if app.Container == nil || len(app.Container.PortMappings) != 1 {
 		return false
 	}
+
 	m := app.Container.PortMappings[0]
-	isDefault := m.ContainerPort == 0 && m.Name != nil && *m.Name == "default" && len(m.Labels) == 0
-	isUsed := app.Cmd != nil && portVariable.MatchString(*app.Cmd) || slices.ContainsFunc(app.Args, portVariable.MatchString) ||
-		slices.ContainsFunc(app.HealthChecks, func(check core.HealthCheck) bool { return check.PortIndex != nil })
+	hasDefaultName := m.Name != nil && *m.Name == "default"
+	isDefault := hasDefaultName && m.ContainerPort == 0 && len(m.Labels) == 0
+
+	isUsedByCommand := app.Cmd != nil && portVariable.MatchString(*app.Cmd)
+	isUsedByArgs := slices.ContainsFunc(app.Args, portVariable.MatchString)
+	isUsedByCheck := slices.ContainsFunc(app.HealthChecks, func(check core.HealthCheck) bool { return check.PortIndex != nil })
+	isUsed := isUsedByCommand || isUsedByArgs || isUsedByCheck
+
 	return isDefault && !isUsed
 }

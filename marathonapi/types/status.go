@@ -269,6 +269,7 @@ func (d *DeploymentStatus) Promotion(app core.PathID) (ids []core.PathID, steps 
 	if app == "" || slices.Equal(d.Candidates, ids) {
 		ids = slices.Concat(d.Candidates, d.Held)
 	}
+
 	for _, step := range d.Steps {
 		if slices.Contains(ids, step.Spec) {
 			steps = append(steps, step)

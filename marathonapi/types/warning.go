@@ -19,6 +19,10 @@ type Warning struct {
 
 // MissingDependency returns the warning for an app or group that depends on an ID that does not exist.
 func MissingDependency(id, dependency core.PathID) Warning {
-	return Warning{ID: id, Field: "dependencies", Dependency: dependency,
-		Message: fmt.Sprintf("%s depends on %s, which does not exist", id, dependency)}
+	return Warning{
+		ID:         id,
+		Field:      "dependencies",
+		Dependency: dependency,
+		Message:    fmt.Sprintf("%s depends on %s, which does not exist", id, dependency),
+	}
 }
