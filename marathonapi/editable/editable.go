@@ -27,6 +27,7 @@ func Parse(data []byte) (Definition, error) {
 	if err := json.Unmarshal(data, new(json.RawMessage)); err != nil {
 		return "", err
 	}
+
 	value := gjson.Parse(strings.ToValidUTF8(strings.TrimSpace(string(data)), "\uFFFD"))
 	if !value.IsObject() {
 		return "", errors.New("a definition must be a JSON or YAML object")
@@ -38,6 +39,7 @@ func removeDuplicates(value gjson.Result, depth int) string {
 	if depth == 0 || value.Type != gjson.JSON {
 		return value.Raw
 	}
+
 	var parts []string
 	if value.IsArray() {
 		for _, item := range value.Array() {
@@ -45,6 +47,7 @@ func removeDuplicates(value gjson.Result, depth int) string {
 		}
 		return "[" + strings.Join(parts, ",") + "]"
 	}
+
 	positions := map[string]int{}
 	for name, inner := range value.ForEach {
 		if _, isDuplicate := positions[name.Str]; !isDuplicate {
@@ -114,13 +117,17 @@ func (d Definition) ID(base core.PathID) core.PathID {
 // Set sets the value at path, or removes it if value is nil. A new field comes last. If the existing JSON has an
 // incompatible structure, Set leaves it unchanged, and the API rejects it later.
 func (d *Definition) Set(path string, value any) {
-	text, err := sjson.Delete(string(*d), path)
-	if raw, _ := core.EncodeJSON(value); string(raw) != "null" {
+	var text string
+	var err error
+	if raw, _ := core.EncodeJSON(value); string(raw) == "null" {
+		text, err = sjson.Delete(string(*d), path)
+	} else {
 		text, err = sjson.SetRaw(string(*d), path, string(raw))
 	}
-	if err == nil {
-		*d = Definition(text)
+	if err != nil {
+		return
 	}
+	*d = Definition(text)
 }
 
 // Field is like Get for a top-level field whose name may contain any characters, such as the name of a label.
@@ -141,6 +148,7 @@ func (d *Definition) SetField(name string, value json.RawMessage) {
 			parts = append(parts, key.Raw+":"+string(value))
 		}
 	}
+
 	if isNew && value != nil {
 		quoted, _ := core.EncodeJSON(name) // cannot fail for a string
 		parts = append(parts, string(quoted)+":"+string(value))
@@ -158,6 +166,7 @@ func (d *Definition) EditEach(path string, edit func(*Definition)) {
 		}
 		edited = append(edited, element.JSON())
 	}
+
 	if edited != nil {
 		d.Set(path, edited)
 	}

@@ -15,12 +15,15 @@ func JSONSchema(kind Kind) ([]byte, error) {
 	if Of(kind) == nil {
 		return nil, fmt.Errorf("unknown kind of definition %q; valid kinds are %s", kind, kindNames())
 	}
+
 	w := schemaWriter{kind: kind, isStrict: true, refs: map[Kind]string{Group: "#", App: "#/definitions/app"}}
 	document := w.write(Of(kind))
-	document["$schema"], document["title"] = "http://json-schema.org/draft-07/schema#", "Stadion "+string(kind)
+	document["$schema"] = "http://json-schema.org/draft-07/schema#"
+	document["title"] = "Stadion " + string(kind)
 	if kind == Group {
 		document["definitions"] = map[Kind]any{App: w.write(Of(App))}
 	}
+
 	text, err := json.MarshalIndent(document, "", "  ")
 	return append(text, '\n'), err
 }
@@ -50,12 +53,14 @@ func (w schemaWriter) write(f *Field) map[string]any {
 	if f.Ref != "" {
 		return map[string]any{"$ref": w.refs[f.Ref]}
 	}
+
 	s := map[string]any{}
 	set := func(keyword string, value any, isPresent bool) {
 		if isPresent {
 			s[keyword] = value
 		}
 	}
+
 	set("description", f.Description, f.Description != "")
 	set("type", w.types(f), len(f.Types) > 0)
 	set("default", f.Default, f.Default != nil)
@@ -66,10 +71,13 @@ func (w schemaWriter) write(f *Field) map[string]any {
 	// The enum lets editors suggest values. The pattern additionally accepts non-string values and, if the API ignores
 	// letter case, any capitalization.
 	set("anyOf", []map[string]any{{"enum": f.Enum}, {"pattern": w.enumPattern(f.Enum)}}, f.Enum != nil)
+
 	if len(f.Fields) > 0 {
-		properties, required := map[string]any{}, []string{}
+		properties := map[string]any{}
+		required := []string{}
 		for _, child := range f.Fields {
-			if properties[child.Name] = w.write(child); child.Required {
+			properties[child.Name] = w.write(child)
+			if child.Required {
 				required = append(required, child.Name)
 			}
 		}
@@ -78,6 +86,7 @@ func (w schemaWriter) write(f *Field) map[string]any {
 		set("additionalProperties", false, w.isStrict)
 		set("patternProperties", map[string]any{commentPattern: true}, w.isStrict && w.kind.ignoresUnknownFields())
 	}
+
 	if f.Values != nil {
 		s["additionalProperties"] = w.write(f.Values)
 	}
@@ -94,14 +103,17 @@ func (w schemaWriter) write(f *Field) map[string]any {
 // an omitted field. For Chronos jobs, it also reflects that the API converts between strings, numbers and booleans.
 func (w schemaWriter) types(f *Field) []string {
 	types := slices.Clone(f.Types)
-	switch {
-	case w.kind != ChronosJob, f.allows(typeObject), f.allows(typeArray):
-	case f.allows(typeString):
-		types = append(types, typeNumber, typeBoolean)
-	default:
-		types = append(types, typeString)
+	convertsScalars := w.kind == ChronosJob && !f.allows(typeObject) && !f.allows(typeArray)
+	if convertsScalars {
+		if f.allows(typeString) {
+			types = append(types, typeNumber, typeBoolean)
+		} else {
+			types = append(types, typeString)
+		}
 	}
-	if f.Name != "" && !(f.Required && w.isStrict) {
+
+	isEnforced := f.Required && w.isStrict
+	if f.Name != "" && !isEnforced {
 		types = append(types, "null")
 	}
 	return types

@@ -49,12 +49,15 @@ func Locate(data []byte) []*Location {
 	if IsJSON(data) {
 		return locateJSON(data)
 	}
+
 	var all []*Location
-	for decoder := yaml.NewDecoder(bytes.NewReader(data)); ; {
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	for {
 		var document yaml.Node
 		if decoder.Decode(&document) != nil {
 			return all
 		}
+
 		switch root := document.Content[0]; root.Kind {
 		case yaml.MappingNode:
 			all = append(all, locateYAML(root, root.Line))
@@ -89,17 +92,20 @@ type jsonScanner struct {
 }
 
 func (s *jsonScanner) next() (token json.Token) {
-	if s.err == nil {
-		token, s.err = s.decoder.Token()
-		s.line += bytes.Count(s.data[s.offset:s.decoder.InputOffset()], []byte("\n"))
-		s.offset = s.decoder.InputOffset()
+	if s.err != nil {
+		return nil
 	}
+
+	token, s.err = s.decoder.Token()
+	s.line += bytes.Count(s.data[s.offset:s.decoder.InputOffset()], []byte("\n"))
+	s.offset = s.decoder.InputOffset()
 	return token
 }
 
 func locateJSON(data []byte) (all []*Location) {
 	s := &jsonScanner{decoder: json.NewDecoder(bytes.NewReader(data)), data: data, line: 1}
 	s.decoder.UseNumber()
+
 	for {
 		first := s.next()
 		l := s.locate(first, s.line, 0)
@@ -125,9 +131,11 @@ func (s *jsonScanner) locate(first json.Token, line, depth int) *Location {
 	if _, isContainer := first.(json.Delim); !isContainer || depth > maxNesting {
 		return l
 	}
+
 	l.children = map[string]*Location{}
 	for n := 0; s.err == nil && s.decoder.More(); n++ {
-		token, step := s.next(), strconv.Itoa(n)
+		token := s.next()
+		step := strconv.Itoa(n)
 		childLine := s.line
 		if first == json.Delim('{') {
 			step, _ = token.(string)

@@ -19,16 +19,19 @@ func KindOf(definition map[string]any) Kind {
 	has := func(name string) bool { return definition[name] != nil }
 	_, hasRun := definition["run"].(map[string]any)
 	_, hasSteps := definition["steps"].([]any)
+	runsSomething := has("cmd") || has("args") || has("container")
+	hasChronosField := has("schedule") || has("parents") || has("command")
+
 	switch {
 	case has("containers"):
 		return Pod
-	case has("apps"), has("groups"), has("enforceRole") && !has("cmd") && !has("args") && !has("container"):
+	case has("apps"), has("groups"), has("enforceRole") && !runsSomething:
 		return Group
 	case hasSteps:
 		return Workflow
 	case hasRun:
 		return Job
-	case has("name") && !has("id") && (has("schedule") || has("parents") || has("command")):
+	case has("name") && !has("id") && hasChronosField:
 		return ChronosJob
 	}
 	return App
@@ -112,6 +115,7 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 	if f.Ref != "" {
 		f, outer = Of(f.Ref), nil
 	}
+
 	// In a response, each element of pods is a status with the field spec.
 	if pods, _ := value.([]any); f.Name == "pods" && len(pods) > 0 && valueAt(pods[0], "spec") == nil {
 		m.warnAboutValue(namesOf(path), "the pods of a group are ignored; deploy each pod as a separate definition")
@@ -119,6 +123,7 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 	if f.ReadOnly || len(path) > 4*core.MaxPathDepth {
 		return
 	}
+
 	switch value := value.(type) {
 	case map[string]any:
 		m.checkObject(value, f, path, outer)
@@ -130,13 +135,15 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 		for _, match := range variableReference.FindAllStringSubmatch(value, maxMistakes) {
 			m.warnAboutValue(namesOf(path), VariableWarning(match[1]))
 		}
-		if f.Name == "uri" || len(path) > 1 && path[len(path)-2].name == "uris" {
+		isInURIList := len(path) > 1 && path[len(path)-2].name == "uris"
+		if f.Name == "uri" || isInURIList {
 			m.warnAboutValue(namesOf(path), relativeURIWarning(value))
 		}
 		if f.Name == "cron" {
 			m.warnAboutValue(namesOf(path), CronWarning(value))
 		}
 	}
+
 	advice := cmp.Or(structureAdvice(value, f), typeAdvice(value, f))
 	if advice != "" && m.kind != ChronosJob && len(m.wrongTypes) < maxMistakes {
 		m.wrongTypes = append(m.wrongTypes,
@@ -148,35 +155,45 @@ func (m *Mistakes) checkObject(object map[string]any, f *Field, path []step, out
 	if len(f.Fields) > 0 {
 		outer = slices.Concat([]scope{{f, displayPath(path)}}, outer)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		at := append(slices.Clip(path), step{name: name})
 		if l := m.location.At(namesOf(at)...); l != nil && l.isRepeated && !commentName.MatchString(name) {
 			m.warnAboutValue(namesOf(at), fmt.Sprintf("the field %q is repeated, and only its last value is used", displayPath(at)))
 		}
-		known := f.Field(name)
-		if known == nil && f.Values == nil && len(f.Fields) > 0 && len(m.UnknownFields) < maxMistakes {
-			names := slices.DeleteFunc(slices.Clone(at), func(s step) bool { return s.isIndex })
-			m.UnknownFields = append(m.UnknownFields, displayPath(names))
-		}
-		switch {
-		case known != nil:
+
+		if known := f.Field(name); known != nil {
 			m.checkValue(object[name], known, at, outer)
-		case f.Values != nil:
+		} else if f.Values != nil {
 			m.warnAboutValue(namesOf(at), keyWarning(f, name))
 			m.checkValue(object[name], f.Values, at, outer)
-		case len(f.Fields) == 0, len(m.Warnings) == maxMistakes:
-		case m.kind.ignoresUnknownFields() && commentName.MatchString(name):
-		default:
-			message := fmt.Sprintf("unknown field %q", displayPath(at))
-			if m.kind.ignoresUnknownFields() {
-				message += " is ignored"
-			}
-			if advice := suggest(name, object, outer); advice != "" {
-				message += "; " + advice
-			}
-			m.Warnings = append(m.Warnings, Warning{m.location.At(namesOf(at)...).Line(), message, true})
+		} else if len(f.Fields) > 0 {
+			m.addUnknownField(name, object, at, outer)
 		}
 	}
+}
+
+// addUnknownField records an unknown field of an object, and warns about it unless it is a comment. The argument at is
+// the path of the field.
+func (m *Mistakes) addUnknownField(name string, object map[string]any, at []step, outer []scope) {
+	if len(m.UnknownFields) < maxMistakes {
+		names := slices.DeleteFunc(slices.Clone(at), func(s step) bool { return s.isIndex })
+		m.UnknownFields = append(m.UnknownFields, displayPath(names))
+	}
+
+	isComment := m.kind.ignoresUnknownFields() && commentName.MatchString(name)
+	if isComment || len(m.Warnings) == maxMistakes {
+		return
+	}
+
+	message := fmt.Sprintf("unknown field %q", displayPath(at))
+	if m.kind.ignoresUnknownFields() {
+		message += " is ignored"
+	}
+	if advice := suggest(name, object, outer); advice != "" {
+		message += "; " + advice
+	}
+	m.Warnings = append(m.Warnings, Warning{Line: m.location.At(namesOf(at)...).Line(), Message: message, IsUnknownField: true})
 }
 
 // typeAdvice explains how to fix a value that lacks quotes or must not be quoted. It returns "" for any other value.

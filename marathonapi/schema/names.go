@@ -48,10 +48,12 @@ func describeUnknown(noun, name string, known []string) string {
 	if !isTypo(upper[:min(len(upper), len(namePrefix))], namePrefix) || slices.Contains(known, name) {
 		return ""
 	}
+
 	nearest, edits := core.NearestName(upper, known)
 	if !strings.HasPrefix(upper, namePrefix) && edits > 2 {
 		return ""
 	}
+
 	// An omitted ending, such as _SECONDS, takes many edits.
 	if n := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, upper) }); n >= 0 && edits > 2 {
 		nearest = known[n]
@@ -103,6 +105,7 @@ func (w schemaWriter) addLabels(s map[string]any, kind Kind) {
 			}
 		}
 	}
+
 	s["properties"] = properties
 	if w.isStrict {
 		s["propertyNames"] = map[string]any{"anyOf": []map[string]any{{"enum": slices.Sorted(maps.Keys(properties))},

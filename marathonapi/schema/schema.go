@@ -114,20 +114,28 @@ var annotationFiles embed.FS
 // allKinds builds the descriptions on first use. It panics if the embedded files are invalid.
 var allKinds = sync.OnceValue(func() map[Kind]*Field {
 	all := map[Kind]*Field{
-		App: fromType(reflect.TypeFor[core.App]()), Pod: fromType(reflect.TypeFor[core.Pod]()),
-		Group: {Types: []string{typeObject}}, Job: fromType(metronome.RequestType),
-		Workflow: fromType(workflows.RequestType), ChronosJob: fromType(chronos.RequestType),
+		App:        fromType(reflect.TypeFor[core.App]()),
+		Pod:        fromType(reflect.TypeFor[core.Pod]()),
+		Group:      {Types: []string{typeObject}},
+		Job:        fromType(metronome.RequestType),
+		Workflow:   fromType(workflows.RequestType),
+		ChronosJob: fromType(chronos.RequestType),
 	}
+
 	for _, name := range []string{"apps.yaml", "jobs.yaml"} {
-		var annotations map[Kind]annotation
 		text, err := annotationFiles.ReadFile(name)
-		if err = cmp.Or(err, yaml.UnmarshalStrict(text, &annotations)); err != nil {
+		if err != nil {
+			panic(fmt.Sprintf("schema: read %s: %v", name, err))
+		}
+		var annotations map[Kind]annotation
+		if err := yaml.UnmarshalStrict(text, &annotations); err != nil {
 			panic(fmt.Sprintf("schema: read %s: %v", name, err))
 		}
 		for kind, a := range annotations {
 			a.applyTo(all[kind])
 		}
 	}
+
 	for _, kind := range []Kind{App, Pod, Job, Workflow} {
 		all[kind].Field("labels").labelsOf = kind
 	}
@@ -144,7 +152,9 @@ var customForms = []reflect.Type{reflect.TypeFor[core.EnvValue](), reflect.TypeF
 // fromType describes the JSON form of a Go type.
 func fromType(t reflect.Type) *Field {
 	ofType := func(name string) *Field { return &Field{Types: []string{name}} }
-	switch kind := t.Kind(); {
+
+	kind := t.Kind()
+	switch {
 	case kind == reflect.Pointer:
 		return fromType(t.Elem())
 	case slices.Contains(customForms, t):
@@ -182,15 +192,21 @@ func fromStructField(name string, source reflect.StructField) *Field {
 	if values := source.Tag.Get("enum"); values != "" {
 		f.Enum = strings.Split(values, "|")
 	}
+
 	isNumeric := f.allows(typeNumber) || f.allows(typeInteger)
 	if isNumeric {
-		f.Min, f.Max = limitOf(source.Tag, "min"), limitOf(source.Tag, "max")
+		f.Min = limitOf(source.Tag, "min")
+		f.Max = limitOf(source.Tag, "max")
 	}
+
 	text, hasDefault := source.Tag.Lookup("default")
-	isPointer := source.Type.Kind() == reflect.Pointer
+	isOptionalPointer := source.Type.Kind() == reflect.Pointer && !hasDefault
+	if f.Required || isOptionalPointer {
+		return f
+	}
+
 	number, _ := strconv.ParseFloat(text, 64) // 0 without a tag
 	switch {
-	case f.Required, isPointer && !hasDefault:
 	case isNumeric:
 		f.Default = number
 	case f.allows(typeBoolean):
@@ -252,11 +268,17 @@ func (a *annotation) UnmarshalJSON(text []byte) error {
 func (a annotation) applyTo(f *Field) {
 	if a.Type != "" {
 		parsed := parseType(a.Type)
-		f.Types, f.Items, f.Values = parsed.Types, parsed.Items, parsed.Values
+		f.Types = parsed.Types
+		f.Items = parsed.Items
+		f.Values = parsed.Values
 	}
-	f.Description, f.Deprecated, f.ReadOnly = a.Doc, a.Deprecated, a.ReadOnly
+
+	f.Description = a.Doc
+	f.Deprecated = a.Deprecated
+	f.ReadOnly = a.ReadOnly
 	if a.Required != nil {
-		f.Required, f.Default = *a.Required, nil
+		f.Required = *a.Required
+		f.Default = nil
 	}
 	if a.Default != nil {
 		f.Default = a.Default
@@ -264,6 +286,7 @@ func (a annotation) applyTo(f *Field) {
 	if a.Enum != nil {
 		f.Enum = a.Enum
 	}
+
 	object := f.element()
 	for _, name := range slices.Sorted(maps.Keys(a.Fields)) {
 		if object.Field(name) == nil {

@@ -70,11 +70,20 @@ func isTypo(written, field string) bool {
 	if len(a) < 3 || len(a) > len(b)+2 {
 		return false
 	}
+
 	edits := core.EditDistance(string(a), string(b))
+	if edits != 2 {
+		return edits < 2
+	}
+
 	slices.Sort(a)
 	slices.Sort(b)
-	return edits <= 1 || edits == 2 && (len(a) >= 7 || slices.Equal(a, b))
+	hasSameLetters := slices.Equal(a, b)
+	return len(a) >= 7 || hasSameLetters
 }
+
+// isSuggestible reports whether advice may point a user to the field.
+func (f *Field) isSuggestible() bool { return !f.Deprecated && !f.ReadOnly }
 
 // suggest returns advice for an unknown field of an object, or "" if no known field resembles it. The first element of
 // scopes is the object itself, followed by the objects that enclose it.
@@ -84,12 +93,14 @@ func suggest(name string, object map[string]any, scopes []scope) string {
 			// Do not suggest a synonym that the object already has. For example, "name" probably does not mean "id" if
 			// the object has an "id" field.
 			_, isPresent := object[f.Name]
-			if !f.Deprecated && !f.ReadOnly && matches(name, f.Name) && !(isPresent && isSynonym(name, f.Name)) {
+			isRedundant := isPresent && isSynonym(name, f.Name)
+			if f.isSuggestible() && matches(name, f.Name) && !isRedundant {
 				names = append(names, f.Name+commandSuffix(name, f))
 			}
 		}
 		return names
 	}
+
 	elsewhere := func(matches matcher) []string {
 		if paths := nearestFields(name, scopes, matches); len(paths) == 1 {
 			return paths
@@ -98,14 +109,22 @@ func suggest(name string, object map[string]any, scopes []scope) string {
 		// ambiguous.
 		return nil
 	}
+
 	if isWrapper(object[name], scopes[0].field) && len(siblings(isTypo)) == 0 {
 		return "move its fields up one level"
 	}
+
 	for _, attempt := range []struct {
 		search  func(matcher) []string
 		matches matcher
-	}{{siblings, isSameWord}, {siblings, isSynonym}, {elsewhere, isSameWord}, {siblings, isTypo},
-		{siblings, isAbbreviation}, {elsewhere, isSynonym}} {
+	}{
+		{siblings, isSameWord},
+		{siblings, isSynonym},
+		{elsewhere, isSameWord},
+		{siblings, isTypo},
+		{siblings, isAbbreviation},
+		{elsewhere, isSynonym},
+	} {
 		names := attempt.search(attempt.matches)
 		switch {
 		case len(names) == 1 && names[0] == name:
@@ -153,14 +172,16 @@ func nearestFields(name string, scopes []scope, matches matcher) (paths []string
 	for n, s := range scopes {
 		queue = append(queue, candidate{s, n})
 	}
+
 	isVisited := func(f *Field) bool { return slices.ContainsFunc(scopes, func(s scope) bool { return s.field == f }) }
 	best := 0
 	for ; len(queue) > 0; queue = queue[1:] {
 		c := queue[0]
 		for _, f := range c.field.Fields {
-			if f.Deprecated || f.ReadOnly || isVisited(f) || isVisited(f.element()) {
+			if !f.isSuggestible() || isVisited(f) || isVisited(f.element()) {
 				continue
 			}
+
 			path := strings.TrimPrefix(c.path+"."+f.Name, ".")
 			if c.distance > 0 && matches(name, f.Name) {
 				if len(paths) == 0 || c.distance < best {
@@ -169,11 +190,13 @@ func nearestFields(name string, scopes []scope, matches matcher) (paths []string
 					paths = append(paths, path)
 				}
 			}
-			switch {
-			case slices.Contains(lookalikes, f.Name):
-			case f.Items != nil:
+
+			if slices.Contains(lookalikes, f.Name) {
+				continue
+			}
+			if f.Items != nil {
 				queue = append(queue, candidate{scope{f.Items, path + "[]"}, c.distance + 1})
-			default:
+			} else {
 				queue = append(queue, candidate{scope{f, path}, c.distance + 1})
 			}
 		}

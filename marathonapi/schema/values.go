@@ -57,8 +57,8 @@ func (m *Mistakes) checkPortVariables(pod map[string]any) {
 			command, _ := valueAt(container, path...).(string)
 			for _, match := range portVariable.FindAllStringSubmatch(command, maxMistakes) {
 				name := match[1] + match[2]
-				if valueAt(pod, "environment", name) != nil || valueAt(container, "environment", name) != nil ||
-					strings.Contains(command, name+"=") {
+				isInEnvironment := valueAt(pod, "environment", name) != nil || valueAt(container, "environment", name) != nil
+				if isInEnvironment || strings.Contains(command, name+"=") {
 					continue
 				}
 				m.warnAboutValue(append([]string{"containers", strconv.Itoa(n)}, path...),
@@ -97,17 +97,19 @@ func isCommand(f *Field) bool { return f != nil && f.Field("shell") != nil }
 // replaces the API's errors for these fields, which are misleading. The result is "" if the value has the correct form
 // or belongs to another field.
 func structureAdvice(value any, f *Field) string {
+	if value == nil {
+		return ""
+	}
+
 	object, isObject := value.(map[string]any)
 	switch {
-	case value == nil:
 	case f.Name == "scaling" && !isObject:
 		return `must be an object, such as {"kind": "fixed", "instances": 2}`
 	case f.Name == "scaling" && object["kind"] == nil:
 		return `needs the field "kind"; add "kind": "fixed"`
-	case isObject:
-	case isCommand(f):
+	case !isObject && isCommand(f):
 		return `must be an object, such as {"shell": "sleep 60"} or {"argv": ["sleep", "60"]}`
-	case isCommand(f.Field("command")):
+	case !isObject && isCommand(f.Field("command")):
 		return `must be an object, such as {"command": {"shell": "sleep 60"}}`
 	}
 	return ""

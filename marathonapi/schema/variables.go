@@ -27,10 +27,10 @@ var referencePattern = regexp.MustCompile(`\$\$\{var\.|\$\{var\.[\w-]*\}?`)
 // become 1.1. A name without a value is an error.
 func ParseVariables(data []byte) (Variables, error) {
 	var nodes map[string]yaml.Node
-	err := yaml.Unmarshal(data, &nodes)
-	if err != nil {
+	if err := yaml.Unmarshal(data, &nodes); err != nil {
 		return nil, fmt.Errorf("expected lines of the form NAME: VALUE: %w", err)
 	}
+
 	variables := Variables{}
 	for name, node := range nodes {
 		if node.Alias != nil {
@@ -39,14 +39,17 @@ func ParseVariables(data []byte) (Variables, error) {
 		if node.ShortTag() == "!!null" {
 			return nil, fmt.Errorf(`the variable %s has no value; write "" for an empty string`, name)
 		}
+
 		if node.Kind == yaml.ScalarNode {
 			variables[name] = node.Value
 			continue
 		}
+
 		var value any
-		decodeErr := node.Decode(&value)
-		encoded, encodeErr := core.EncodeJSON(value)
-		err = cmp.Or(decodeErr, encodeErr)
+		if err := node.Decode(&value); err != nil {
+			return nil, fmt.Errorf("convert the variable %s to JSON: %w", name, err)
+		}
+		encoded, err := core.EncodeJSON(value)
 		if err != nil {
 			return nil, fmt.Errorf("convert the variable %s to JSON: %w", name, err)
 		}
@@ -83,10 +86,12 @@ func (s *substitution) replaceInValue(value gjson.Result, f *Field) string {
 	if !strings.Contains(value.Raw, referencePrefix) {
 		return value.Raw
 	}
+
 	f = cmp.Or(f, &Field{})
 	if f.Ref != "" {
 		f = Of(f.Ref)
 	}
+
 	var parts []string
 	switch {
 	case value.IsObject():
@@ -100,8 +105,10 @@ func (s *substitution) replaceInValue(value gjson.Result, f *Field) string {
 		}
 		return "[" + strings.Join(parts, ",") + "]"
 	}
+
 	replaced := referencePattern.ReplaceAllStringFunc(value.Str, s.resolve)
-	needsString := len(f.Types) == 0 || f.allows(typeString) && f.Enum == nil
+	isFreeText := f.allows(typeString) && f.Enum == nil
+	needsString := len(f.Types) == 0 || isFreeText
 	if !needsString && json.Valid([]byte(replaced)) {
 		return replaced
 	}
@@ -114,6 +121,7 @@ func (s *substitution) resolve(match string) string {
 	if match == "$"+referencePrefix {
 		return referencePrefix
 	}
+
 	name, isClosed := strings.CutSuffix(strings.TrimPrefix(match, referencePrefix), "}")
 	value, isDefined := s.variables[name]
 	if !isClosed || name == "" {

@@ -55,6 +55,7 @@ func Values(definition []byte) (values []types.Fact) {
 				walk(fmt.Sprintf("%s[%d]", path, n), inner)
 			}
 		case path == "id", v.Raw == "[]", v.Type == gjson.Null:
+			return // The ID and empty values are not listed.
 		case path == "container.docker.image":
 			values = append(values, types.Fact{Name: "image", Text: v.Str})
 		case v.Type == gjson.Number && (path == "mem" || path == "disk"):
@@ -63,6 +64,7 @@ func Values(definition []byte) (values []types.Fact) {
 			values = append(values, types.Fact{Name: path, Text: cmp.Or(v.String(), `""`)})
 		}
 	}
+
 	walk("", gjson.ParseBytes(definition))
 	return values
 }
@@ -74,12 +76,14 @@ func DiffFields(from, to []byte) (fields []types.Field) {
 	for _, v := range before {
 		remaining[v.Name] = v.Text
 	}
+
 	for _, v := range Values(to) {
 		if remaining[v.Name] != v.Text {
 			fields = append(fields, types.Field{Name: v.Name, From: remaining[v.Name], To: v.Text})
 		}
 		delete(remaining, v.Name)
 	}
+
 	for _, v := range before {
 		if remaining[v.Name] != "" {
 			fields = append(fields, types.Field{Name: v.Name, From: v.Text})
@@ -91,12 +95,22 @@ func DiffFields(from, to []byte) (fields []types.Field) {
 // DisplayValue prepares a value for display. It returns Hidden if the name matches the secret pattern. Otherwise, it
 // redacts passwords within the value and truncates it.
 func DisplayValue(secret *regexp.Regexp, name, value string) string {
-	// A Docker parameter has the variable's name inside its value, as in {"key": "env", "value": "PASSWORD=…"}.
-	if value != "" && secret != nil &&
-		(secret.MatchString(name) || strings.HasSuffix(name, ".value") && secret.MatchString(value)) {
+	if value != "" && isSecret(secret, name, value) {
 		return Hidden
 	}
 	return format.Truncate(redact.StringWith(secret, value), MaxValueLength)
+}
+
+// isSecret reports whether a value must be hidden. The pattern may be nil.
+func isSecret(pattern *regexp.Regexp, name, value string) bool {
+	if pattern == nil {
+		return false
+	}
+	if pattern.MatchString(name) {
+		return true
+	}
+	// A Docker parameter has the variable's name inside its value, as in {"key": "env", "value": "PASSWORD=…"}.
+	return strings.HasSuffix(name, ".value") && pattern.MatchString(value)
 }
 
 // assignedPortField matches the fields for automatically assigned service ports, which differ between any two apps.
@@ -119,8 +133,11 @@ func Compare(rootA core.PathID, a []core.RunSpec, rootB core.PathID, b []core.Ru
 			pairs[name] = pair
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(pairs)) {
-		if d := compareSpecs(pairs[name][0], pairs[name][1], twoClusters); d.A == "" || d.B == "" || len(d.Fields) > 0 {
+		d := compareSpecs(pairs[name][0], pairs[name][1], twoClusters)
+		isOnOneSide := d.A == "" || d.B == ""
+		if isOnOneSide || len(d.Fields) > 0 {
 			diffs = append(diffs, d)
 		}
 	}
@@ -134,8 +151,10 @@ func compareSpecs(a, b core.RunSpec, twoClusters bool) types.Difference {
 	case b == nil:
 		return types.Difference{A: a.SpecID()}
 	}
+
 	d := types.Difference{A: a.SpecID(), B: b.SpecID(), Fields: DiffFields(Definition(a), Definition(b))}
-	if app, ok := a.(*core.App); ok && (twoClusters || d.A != d.B) && !app.RequirePorts {
+	areSeparateApps := twoClusters || d.A != d.B
+	if app, ok := a.(*core.App); ok && areSeparateApps && !app.RequirePorts {
 		d.Fields = slices.DeleteFunc(d.Fields, func(f types.Field) bool { return assignedPortField.MatchString(f.Name) })
 	}
 	return d
