@@ -21,11 +21,15 @@ func (s *Service) Authenticate(r *http.Request) (auth.Identity, error) {
 	if !s.acceptsCookie(r) {
 		return auth.Identity{}, errors.New("the session cookie was sent by a page outside the web UI")
 	}
+
 	id, err := s.Tokens.Verify(cookie.Value)
-	if err == nil && id.Method != auth.MethodSession {
+	if err != nil {
+		return id, err
+	}
+	if id.Method != auth.MethodSession {
 		return auth.Identity{Name: id.Name}, errors.New("the session cookie contains an API token")
 	}
-	return id, err
+	return id, nil
 }
 
 func (u user) identity() auth.Identity {

@@ -84,6 +84,7 @@ func (s *Service) startBrowserLogin(w http.ResponseWriter, r *http.Request) {
 		s.render(w, page, nil)
 		return
 	}
+
 	if !isHTTPS(r) && s.Provider.cfg.RedirectURL == "" {
 		s.render(w, page, core.Errorf(core.BadRequest, "Single sign-on requires HTTPS. Open this page with https://. "+
 			"Behind a proxy, an administrator must set the header X-Forwarded-Proto or the flag --external_url."))
@@ -101,6 +102,7 @@ func (s *Service) redirectToProvider(w http.ResponseWriter, r *http.Request, pag
 		s.render(w, page, s.rejectLogin(r, browserSession, "", err))
 		return
 	}
+
 	setCookie(w, loginCookie, state+"."+verifier+"."+base64.RawURLEncoding.EncodeToString([]byte(page.Next)), loginTimeout)
 	w.Header().Set("Location", target)
 	w.WriteHeader(http.StatusSeeOther)
@@ -112,11 +114,13 @@ func (s *Service) finishBrowserLogin(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	state, verifier, next := readLoginCookie(r)
 	page := loginPage{Next: next}
+
 	isOwnLogin := state != "" && subtle.ConstantTimeCompare([]byte(state), []byte(query.Get("state"))) == 1
 	if isOwnLogin && query.Get("error") == "invalid_scope" && !strings.HasPrefix(state, retryPrefix) {
 		s.redirectToProvider(w, r, page, retryPrefix+rand.Text())
 		return
 	}
+
 	result, err := s.logIn(r, browserSession, func() (user, error) {
 		if !isOwnLogin {
 			return user{}, core.Errorf(core.BadRequest, "The login has expired or was started elsewhere. Log in again.")
@@ -131,24 +135,30 @@ func (s *Service) finishBrowserLogin(w http.ResponseWriter, r *http.Request) {
 		s.render(w, page, err)
 		return
 	}
+
 	setCookie(w, sessionCookie, result.Token, browserSession.lifetime)
 	if len(result.Warnings) == 0 {
 		redirect(w, r, page.Next)
 		return
 	}
-	page.User, page.Warnings = result.User, result.Warnings
+	page.User = result.User
+	page.Warnings = result.Warnings
 	s.render(w, page, nil)
 }
 
 // readLoginCookie returns the state of the login in progress. The state is empty if there is none.
 func readLoginCookie(r *http.Request) (state, verifier, next string) {
-	if cookie, err := r.Cookie(loginCookie); err == nil {
-		if parts := strings.Split(cookie.Value, "."); len(parts) == 3 {
-			page, _ := base64.RawURLEncoding.DecodeString(parts[2]) // safePage rejects an invalid value
-			return parts[0], parts[1], safePage(string(page))
-		}
+	cookie, err := r.Cookie(loginCookie)
+	if err != nil {
+		return "", "", defaultPage
 	}
-	return "", "", defaultPage
+	parts := strings.Split(cookie.Value, ".")
+	if len(parts) != 3 {
+		return "", "", defaultPage
+	}
+
+	page, _ := base64.RawURLEncoding.DecodeString(parts[2]) // safePage rejects an invalid value
+	return parts[0], parts[1], safePage(string(page))
 }
 
 // logOutBrowser revokes the session in the cookie. If that fails, it keeps the cookie so that the user can try again.
@@ -157,12 +167,14 @@ func (s *Service) logOutBrowser(w http.ResponseWriter, r *http.Request) {
 		writeError(w, core.Errorf(core.Forbidden, "Cross-origin write requests are not allowed"))
 		return
 	}
+
 	if cookie, err := r.Cookie(sessionCookie); err == nil {
 		if err := s.revokeSession(r, cookie.Value); err != nil {
 			s.render(w, loginPage{}, core.Errorf(kindOf(err), "You are still logged in. Go back and try again. %s", err))
 			return
 		}
 	}
+
 	deleteCookie(w, sessionCookie)
 	redirect(w, r, loginPath+"?loggedOut")
 }
@@ -175,10 +187,12 @@ func (s *Service) redirectURL(r *http.Request) string {
 
 // render responds with the login page. If err is not nil, the page shows the error.
 func (s *Service) render(w http.ResponseWriter, page loginPage, err error) {
-	page.Next, page.HasPasswords = safePage(page.Next), s.HasPasswords
+	page.Next = safePage(page.Next)
+	page.HasPasswords = s.HasPasswords
 	if err != nil {
 		page.Error = err.Error()
 	}
+
 	ui.SetSecurityHeaders(w.Header())
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(statusOf(err))
@@ -205,8 +219,15 @@ func redirect(w http.ResponseWriter, r *http.Request, target string) {
 }
 
 func setCookie(w http.ResponseWriter, name, value string, lifetime time.Duration) {
-	http.SetCookie(w, &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: int(lifetime.Seconds()),
-		HttpOnly: true, Secure: true, SameSite: http.SameSiteLaxMode})
+	http.SetCookie(w, &http.Cookie{
+		Name:     name,
+		Value:    value,
+		Path:     "/",
+		MaxAge:   int(lifetime.Seconds()),
+		HttpOnly: true,
+		Secure:   true,
+		SameSite: http.SameSiteLaxMode,
+	})
 }
 
 func deleteCookie(w http.ResponseWriter, name string) { setCookie(w, name, "", -time.Second) }

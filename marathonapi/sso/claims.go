@@ -38,6 +38,7 @@ func (p *Provider) verify(ctx context.Context, rawToken string) (user, error) {
 	if err := token.Claims(&claims); err != nil {
 		return user{}, invalidTokenError(err.Error())
 	}
+
 	u := user{nonce: token.Nonce}
 	if json.Unmarshal(claims[p.cfg.UsernameClaim], &u.name) != nil || u.name == "" {
 		return user{}, core.Errorf(core.Forbidden, "The ID token has no claim %q. An administrator must add it in the "+
@@ -46,12 +47,14 @@ func (p *Provider) verify(ctx context.Context, rawToken string) (user, error) {
 	if err := p.checkValidity(claims, token.Expiry.Add(clockTolerance)); err != nil {
 		return u, err
 	}
+
 	// Some providers, such as Amazon Cognito, encode the boolean as a string.
 	verified := string(claims["email_verified"])
 	if p.cfg.UsernameClaim == "email" && verified != "true" && verified != `"true"` {
 		return u, core.Errorf(core.Forbidden, "The identity provider has not verified your email address. "+
 			"Verify it there and log in again.")
 	}
+
 	u.groups, u.hasGroupsClaim = parseGroups(findClaim(claims, p.cfg.GroupsClaim))
 	return u, nil
 }
@@ -64,6 +67,7 @@ func (p *Provider) verifySignature(ctx context.Context, rawToken string) (*oidc.
 			return token, nil
 		}
 	}
+
 	m, err := p.refresh(ctx)
 	if err != nil {
 		return nil, err
@@ -82,6 +86,7 @@ func (p *Provider) checkValidity(claims map[string]json.RawMessage, validUntil t
 	if now.After(validUntil) {
 		return invalidTokenError("it has expired")
 	}
+
 	if encoded := claims["nbf"]; encoded != nil {
 		var number json.Number
 		err := json.Unmarshal(encoded, &number)
@@ -89,6 +94,7 @@ func (p *Provider) checkValidity(claims map[string]json.RawMessage, validUntil t
 			return invalidTokenError("it is not valid yet; check the clocks of the server and the identity provider")
 		}
 	}
+
 	// A provider may list this client in the audience of tokens that it issues to another client. Reject such tokens,
 	// because the other client could otherwise impersonate its users on this server.
 	for _, name := range clientClaims {
@@ -97,6 +103,7 @@ func (p *Provider) checkValidity(claims map[string]json.RawMessage, validUntil t
 			return invalidTokenError("it was issued to another client")
 		}
 	}
+
 	if claims["events"] != nil {
 		return invalidTokenError("it is a logout token or a security event")
 	}

@@ -19,6 +19,7 @@ func (s *Service) startDeviceLogin(w http.ResponseWriter, r *http.Request) {
 		writeError(w, err)
 		return
 	}
+
 	login, err := s.Provider.startDeviceLogin(r.Context())
 	if err != nil && kindOf(err) != core.NotImplemented {
 		err = s.rejectLogin(r, cliSession, "", err)
@@ -28,14 +29,15 @@ func (s *Service) startDeviceLogin(w http.ResponseWriter, r *http.Request) {
 
 func (s *Service) startLoopbackLogin(w http.ResponseWriter, r *http.Request) {
 	var request types.LoopbackRequest
-	err := readJSON(r, &request)
-	if err == nil && (!isPort(request.Port) || request.State == "" || request.CodeChallenge == "") {
-		err = core.Errorf(core.BadRequest, "The request needs the fields port, state and codeChallenge.")
-	}
-	if err != nil {
+	if err := readJSON(r, &request); err != nil {
 		writeError(w, err)
 		return
 	}
+	if !isPort(request.Port) || request.State == "" || request.CodeChallenge == "" {
+		writeError(w, core.Errorf(core.BadRequest, "The request needs the fields port, state and codeChallenge."))
+		return
+	}
+
 	page, err := s.Provider.authorizationURL(r.Context(), loopbackURL(request.Port), request.State, request.CodeChallenge, request.IsRetry)
 	if err != nil {
 		err = s.rejectLogin(r, cliSession, "", err)
@@ -47,9 +49,11 @@ func (s *Service) startLoopbackLogin(w http.ResponseWriter, r *http.Request) {
 func (s *Service) finishCLILogin(w http.ResponseWriter, r *http.Request) {
 	result, err := s.logIn(r, cliSession, func() (user, error) {
 		var request types.SessionRequest
-		switch err := readJSON(r, &request); {
-		case err != nil:
+		if err := readJSON(r, &request); err != nil {
 			return user{}, err
+		}
+
+		switch {
 		case request.DeviceCode != "":
 			return s.Provider.redeemDeviceCode(r.Context(), request.DeviceCode)
 		case request.Code != "" && request.CodeVerifier != "" && isPort(request.Port):

@@ -45,6 +45,7 @@ func (p *Provider) authorizationURL(ctx context.Context, redirectURL, state, cod
 	if err != nil {
 		return "", err
 	}
+
 	config := p.oauthConfig(m, redirectURL)
 	config.Scopes = m.scopes(isRetry)
 	return config.AuthCodeURL(state, oidc.Nonce(nonceFor(codeChallenge)),
@@ -57,19 +58,25 @@ func (p *Provider) redeemCode(ctx context.Context, redirectURL, code, codeVerifi
 	if err != nil {
 		return user{}, err
 	}
+
 	token, err := p.oauthConfig(m, redirectURL).
 		Exchange(oidc.ClientContext(ctx, p.http), code, oauth2.VerifierOption(codeVerifier))
 	if rejected, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		return user{}, rejectionError(rejected.Response.StatusCode, rejected.ErrorCode)
-	} else if err != nil {
+	}
+	if err != nil {
 		return user{}, unavailableError(err)
 	}
+
 	idToken, _ := token.Extra("id_token").(string)
 	u, err := p.verifyIssued(ctx, idToken)
-	if err == nil && u.nonce != nonceFor(oauth2.S256ChallengeFromVerifier(codeVerifier)) {
-		err = invalidTokenError("its nonce belongs to another login")
+	if err != nil {
+		return u, err
 	}
-	return u, err
+	if u.nonce != nonceFor(oauth2.S256ChallengeFromVerifier(codeVerifier)) {
+		return u, invalidTokenError("its nonce belongs to another login")
+	}
+	return u, nil
 }
 
 // verifyIssued is like verify, but for the ID token in a response from the token endpoint. It also reports a missing
@@ -92,6 +99,7 @@ func (p *Provider) startDeviceLogin(ctx context.Context) (types.DeviceLogin, err
 	if m.endpoint.DeviceAuthURL == "" {
 		return types.DeviceLogin{}, core.Errorf(core.NotImplemented, "The identity provider does not support the device flow.")
 	}
+
 	var device oauth2.DeviceAuthResponse
 	verifier := oauth2.GenerateVerifier()
 	form := url.Values{"code_challenge": {oauth2.S256ChallengeFromVerifier(verifier)}, "code_challenge_method": {"S256"}}
@@ -107,13 +115,18 @@ func (p *Provider) startDeviceLogin(ctx context.Context) (types.DeviceLogin, err
 		}
 		return types.DeviceLogin{}, err
 	}
+
 	page := cmp.Or(device.VerificationURIComplete, device.VerificationURI)
 	if err := CheckProviderURL(page); err != nil {
 		return types.DeviceLogin{}, unavailableError(fmt.Errorf("invalid verification_uri: %w", err))
 	}
 	// The server keeps no state, so the client holds the PKCE verifier as a part of its device code.
-	return types.DeviceLogin{DeviceCode: verifier + "." + device.DeviceCode, UserCode: device.UserCode, VerificationURL: page,
-		IntervalSeconds: cmp.Or(int(max(device.Interval, 0)), defaultPollSeconds)}, nil
+	return types.DeviceLogin{
+		DeviceCode:      verifier + "." + device.DeviceCode,
+		UserCode:        device.UserCode,
+		VerificationURL: page,
+		IntervalSeconds: cmp.Or(int(max(device.Interval, 0)), defaultPollSeconds),
+	}, nil
 }
 
 // redeemDeviceCode polls the provider once. It returns errPending or errSlowDown until the user has confirmed the login.
@@ -125,6 +138,7 @@ func (p *Provider) redeemDeviceCode(ctx context.Context, deviceCode string) (use
 			return user{}, err
 		}
 	}
+
 	var response struct {
 		IDToken string `json:"id_token"`
 	}
@@ -152,14 +166,18 @@ func (p *Provider) postForm(ctx context.Context, endpoint string, form url.Value
 		if err != nil {
 			return unavailableError(err)
 		}
+
 		var failure struct{ Error string }
 		_ = json.Unmarshal(body, &failure) // If the body has no error code, the HTTP status determines the result.
-		switch code := failure.Error; {
+		code := failure.Error
+		mayRejectCredentials := status == http.StatusUnauthorized || strings.HasSuffix(code, "_client") || code == "invalid_request"
+
+		switch {
 		case code == "authorization_pending":
 			return errPending
 		case code == "slow_down":
 			return errSlowDown
-		case inHeader && (status == http.StatusUnauthorized || strings.HasSuffix(code, "_client") || code == "invalid_request"):
+		case inHeader && mayRejectCredentials:
 			continue
 		case status != http.StatusOK || code != "":
 			return rejectionError(status, code)
@@ -178,10 +196,12 @@ func (p *Provider) newFormRequest(ctx context.Context, endpoint string, form url
 	if secret != "" && !inHeader {
 		form.Set("client_secret", secret)
 	}
+
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form.Encode()))
 	if err != nil {
 		return nil, err
 	}
+
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	if inHeader {
 		request.SetBasicAuth(url.QueryEscape(p.cfg.ClientID), url.QueryEscape(secret))

@@ -35,24 +35,34 @@ func (s *Service) isFromOwnPage(r *http.Request) bool {
 // response.
 func isPageVisit(r *http.Request) bool {
 	destination := r.Header.Get("Sec-Fetch-Dest")
-	return r.Method == http.MethodGet && !auth.IsWebSocket(r) && isPagePath(r.URL.Path) &&
-		r.Header.Get("Origin") == "" && (destination == "document" || destination == "")
+	opensDocument := r.Header.Get("Origin") == "" && (destination == "document" || destination == "")
+	isPlainGet := r.Method == http.MethodGet && !auth.IsWebSocket(r)
+	return isPlainGet && opensDocument && isPagePath(r.URL.Path)
 }
 
 // isPagePath reports whether a path belongs to the UI or the manual.
 func isPagePath(urlPath string) bool {
-	section, _, _ := strings.Cut(strings.TrimPrefix(urlPath, "/"), "/")
-	return urlPath == "/" || strings.HasPrefix(urlPath, "/") && (section == "ui" || section == "docs")
+	if urlPath == "/" {
+		return true
+	}
+	relative, isAbsolute := strings.CutPrefix(urlPath, "/")
+	section, _, _ := strings.Cut(relative, "/")
+	return isAbsolute && (section == "ui" || section == "docs")
 }
 
 // safePage returns target if it is the path and query of a page on this server, and defaultPage otherwise. This prevents
 // redirects to other sites after a login.
 func safePage(target string) string {
 	u, err := url.ParseRequestURI(target)
-	if err != nil || u.Scheme != "" || !isPagePath(u.Path) || strings.Contains(u.Path, `\`) ||
-		u.Path != "/" && path.Clean(u.Path) != strings.TrimSuffix(u.Path, "/") {
+	if err != nil || u.Scheme != "" || !isPagePath(u.Path) {
 		return defaultPage
 	}
+
+	isClean := u.Path == "/" || path.Clean(u.Path) == strings.TrimSuffix(u.Path, "/")
+	if !isClean || strings.Contains(u.Path, `\`) {
+		return defaultPage
+	}
+
 	if page := (&url.URL{Path: u.Path, RawQuery: u.Query().Encode()}).RequestURI(); len(page) <= maxPageLength {
 		return page
 	}

@@ -73,8 +73,12 @@ type metadata struct {
 func NewProvider(cfg Config, clientSecret func() string) *Provider {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxConnsPerHost = maxProviderConnections
-	return &Provider{cfg: cfg, clientSecret: clientSecret, now: time.Now,
-		http: &http.Client{Transport: providerTransport{transport}, CheckRedirect: checkRedirect}}
+	return &Provider{
+		cfg:          cfg,
+		clientSecret: clientSecret,
+		now:          time.Now,
+		http:         &http.Client{Transport: providerTransport{transport}, CheckRedirect: checkRedirect},
+	}
 }
 
 // CheckProviderURL returns an error unless a URL uses HTTPS, or uses HTTP with a loopback address.
@@ -83,6 +87,7 @@ func CheckProviderURL(rawURL string) error {
 	if err != nil || u.Hostname() == "" || u.User != nil {
 		return errors.New("expected a URL of the form https://HOST/PATH")
 	}
+
 	isLoopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
 	if u.Scheme != "https" && (u.Scheme != "http" || !isLoopback) {
 		return errors.New("the URL must start with https://")
@@ -98,10 +103,11 @@ func (t providerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	response, err := t.next.RoundTrip(r)
-	if err == nil {
-		response.Body = http.MaxBytesReader(nil, response.Body, maxProviderResponse)
+	if err != nil {
+		return response, err
 	}
-	return response, err
+	response.Body = http.MaxBytesReader(nil, response.Body, maxProviderResponse)
+	return response, nil
 }
 
 // checkRedirect follows redirects only for GET requests, because the other requests contain the client secret.
@@ -144,6 +150,7 @@ func (p *Provider) refresh(ctx context.Context) (*metadata, error) {
 			return nil, unavailableError(ctx.Err())
 		}
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.refreshErr != nil {
@@ -160,19 +167,23 @@ func (p *Provider) startRefresh() <-chan struct{} {
 	if p.refreshDone != nil || p.now().Sub(p.refreshedAt) < minRefreshInterval {
 		return p.refreshDone
 	}
+
 	p.refreshDone = make(chan struct{})
 	go func() {
 		// The refresh has its own context, so that a client cannot make it fail for others by disconnecting.
 		ctx, cancel := context.WithTimeout(context.Background(), providerTimeout)
 		defer cancel()
 		m, err := p.discover(ctx)
+
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if err == nil {
 			p.metadata = m
 		}
 		close(p.refreshDone)
-		p.refreshErr, p.refreshedAt, p.refreshDone = err, p.now(), nil
+		p.refreshErr = err
+		p.refreshedAt = p.now()
+		p.refreshDone = nil
 	}()
 	return p.refreshDone
 }
@@ -183,6 +194,7 @@ func (p *Provider) discover(ctx context.Context) (*metadata, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var document struct {
 		KeysURL string   `json:"jwks_uri"`
 		Scopes  []string `json:"scopes_supported"`
@@ -193,10 +205,12 @@ func (p *Provider) discover(ctx context.Context) (*metadata, error) {
 	if err := CheckProviderURL(provider.Endpoint().AuthURL); err != nil {
 		return nil, fmt.Errorf("invalid authorization_endpoint: %w", err)
 	}
+
 	keys, err := p.readKeys(ctx, document.KeysURL)
 	if err != nil {
 		return nil, fmt.Errorf("read the signing keys: %w", err)
 	}
+
 	// The library's RemoteKeySet is not used, because it sends a request for every forged token and never drops a
 	// withdrawn key by itself. The library's expiry check is skipped, because checkValidity checks the token's times.
 	verifier := oidc.NewVerifier(p.cfg.Issuer, &oidc.StaticKeySet{PublicKeys: keys},
@@ -218,10 +232,12 @@ func (p *Provider) readKeys(ctx context.Context, keysURL string) (keys []crypto.
 	if err != nil {
 		return nil, err
 	}
+
 	var set struct{ Keys []json.RawMessage }
 	if status != http.StatusOK || json.Unmarshal(body, &set) != nil {
 		return nil, fmt.Errorf("%s returned status %d without a key set", keysURL, status)
 	}
+
 	for _, encoded := range set.Keys {
 		var key jose.JSONWebKey
 		if json.Unmarshal(encoded, &key) == nil && key.IsPublic() && key.Use != "enc" {

@@ -79,6 +79,7 @@ func (s *Service) Wrap(next http.Handler) http.Handler {
 			s.Forward(w, r, s.Wrap(next))
 			return
 		}
+
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Frame-Options", "DENY")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -87,6 +88,7 @@ func (s *Service) Wrap(next http.Handler) http.Handler {
 			writeJSON(w, http.StatusMethodNotAllowed, errorBody{"Method not allowed"})
 			return
 		}
+
 		r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
 		ctx, cancel := context.WithTimeout(r.Context(), providerTimeout)
 		defer cancel()
@@ -104,10 +106,12 @@ func (s *Service) logIn(r *http.Request, kind sessionKind, redeem func() (user, 
 	if err != nil {
 		return types.LoginResult{}, s.rejectLogin(r, kind, u.name, err)
 	}
+
 	secret, token, err := s.Tokens.CreateSession(r.Context(), u.name, u.groups, kind.client, kind.lifetime)
 	if err != nil {
 		return types.LoginResult{}, s.rejectLogin(r, kind, u.name, err)
 	}
+
 	s.audit(r, "login", u.name, nil, zap.String("client", kind.client), zap.String("token", token.ID),
 		zap.Strings("groups", u.groups))
 	return types.LoginResult{Token: secret, User: u.name, ExpiresAt: token.ExpiresAt, Warnings: s.warningsFor(u)}, nil
@@ -126,6 +130,7 @@ func (s *Service) warningsFor(u user) []string {
 	if s.Rules().ActorOf(u.identity()).HasAny() {
 		return nil
 	}
+
 	warnings := []string{"You have no permissions. Ask an administrator to add you or one of your groups to the permissions file."}
 	if !u.hasGroupsClaim {
 		warnings = append(warnings, fmt.Sprintf("You are in no group, or the identity provider does not send the claim %q.",
@@ -158,6 +163,7 @@ func (s *Service) revokeSession(r *http.Request, secret string) error {
 	case id.Method != auth.MethodSession:
 		return core.Errorf(core.Conflict, "The token is an API token, not a session.")
 	}
+
 	err = s.Tokens.Revoke(r.Context(), id.Token.ID)
 	s.audit(r, "logout", id.Name, err, zap.String("token", id.Token.ID))
 	return err
@@ -166,9 +172,14 @@ func (s *Service) revokeSession(r *http.Request, secret string) error {
 // audit writes the audit entry of a login or logout. It omits the query and the body, because they contain
 // authorization codes and device codes.
 func (s *Service) audit(r *http.Request, action, name string, err error, details ...zap.Field) {
-	fields := []zap.Field{zap.String("user", fmt.Sprintf("%.*s", maxQuotedLength, name)), zap.String("from", r.RemoteAddr),
-		zap.String("method", r.Method), zap.String("path", r.URL.Path), zap.Int("status", statusOf(err)),
-		zap.String("action", action)}
+	fields := []zap.Field{
+		zap.String("user", fmt.Sprintf("%.*s", maxQuotedLength, name)),
+		zap.String("from", r.RemoteAddr),
+		zap.String("method", r.Method),
+		zap.String("path", r.URL.Path),
+		zap.Int("status", statusOf(err)),
+		zap.String("action", action),
+	}
 	if via := auth.ForwardedFor(r); len(via) > 0 {
 		fields = append(fields, zap.Strings("for", via))
 	}
