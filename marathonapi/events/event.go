@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -51,7 +52,10 @@ type event struct {
 // isAfter reports whether the event comes after event number n in batch seq. If n is 0, it reports whether the event
 // comes after the whole batch.
 func (e *event) isAfter(seq uint64, n uint32) bool {
-	return e.seq > seq || e.seq == seq && n > 0 && e.index > n
+	if e.seq != seq {
+		return e.seq > seq
+	}
+	return n > 0 && e.index > n
 }
 
 // subject identifies what an event is about, so that it can be filtered by permissions. The zero value represents the
@@ -83,9 +87,7 @@ func specsOf(p core.Plan) []core.PathID {
 	out := []core.PathID{}
 	for _, s := range p.Steps {
 		for _, a := range s.Actions {
-			if out = append(out, a.App); a.App == "" {
-				out[len(out)-1] = a.Pod
-			}
+			out = append(out, cmp.Or(a.App, a.Pod))
 		}
 	}
 	return out
@@ -95,8 +97,9 @@ func specsOf(p core.Plan) []core.PathID {
 // require permission to view the whole tree. As an exception, every client sees the event_stream_attached event for its
 // own stream.
 func (s *subject) isVisibleTo(actor *auth.Actor, receiver *stream) bool {
+	isOwnAttachment := s.attached != nil && s.attached == receiver
 	switch {
-	case !actor.IsRestricted(), s.unknown, s.attached != nil && s.attached == receiver:
+	case !actor.IsRestricted(), s.unknown, isOwnAttachment:
 		return true
 	case s.isJob:
 		return actor.AllowedOnJob(auth.View, s.id)
@@ -133,13 +136,15 @@ func ParsePosition(id string) (term int64, position core.EventPosition, ok bool)
 func parseEventID(s string) (term int64, seq uint64, n uint32, ok bool) {
 	termPart, rest, found := strings.Cut(s, "-")
 	seqPart, indexPart, hasIndex := strings.Cut(rest, ".")
-	term, err1 := strconv.ParseInt(termPart, 10, 64)
-	seq, err2 := strconv.ParseUint(seqPart, 10, 64)
-	if hasIndex {
-		v, err := strconv.ParseUint(indexPart, 10, 32)
-		n, found = uint32(v), found && err == nil && v > 0
+	term, termErr := strconv.ParseInt(termPart, 10, 64)
+	seq, seqErr := strconv.ParseUint(seqPart, 10, 64)
+	ok = found && termErr == nil && seqErr == nil
+	if !hasIndex {
+		return term, seq, 0, ok
 	}
-	return term, seq, n, found && err1 == nil && err2 == nil
+
+	index, indexErr := strconv.ParseUint(indexPart, 10, 32)
+	return term, seq, uint32(index), ok && indexErr == nil && index > 0
 }
 
 // encode returns the JSON payload of an event.
@@ -154,8 +159,11 @@ func encode(e *core.Event) ([]byte, error) {
 // appendFrame appends one event in the server-sent events format. Marathon does not send an id line, and its clients
 // expect the data line to follow the event line directly. The id line therefore comes first.
 func appendFrame(buf []byte, id, kind string, payload []byte) []byte {
-	buf = append(append(buf, "id: "...), id...)
-	buf = append(append(buf, "\r\nevent: "...), kind...)
-	buf = append(append(buf, "\r\ndata: "...), payload...)
+	buf = append(buf, "id: "...)
+	buf = append(buf, id...)
+	buf = append(buf, "\r\nevent: "...)
+	buf = append(buf, kind...)
+	buf = append(buf, "\r\ndata: "...)
+	buf = append(buf, payload...)
 	return append(buf, "\r\n\r\n"...)
 }

@@ -14,11 +14,13 @@ import (
 func (h *Hub) Follow(ctx context.Context, term int64, fromStart bool) iter.Seq[[]byte] {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.switchTerm(term)
 	s := newStream(nil, nil)
 	if !fromStart {
 		s.cursor = h.next
 	}
+
 	return func(yield func([]byte) bool) {
 		for ctx.Err() == nil {
 			payload := h.nextPayload(s)
@@ -39,7 +41,9 @@ func (h *Hub) nextPayload(s *stream) []byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer h.dropLargeEvents() // Deferred encoding may push the large events over their size limit.
-	for s.cursor = max(s.cursor, h.first); s.cursor < h.next; {
+
+	s.cursor = max(s.cursor, h.first)
+	for s.cursor < h.next {
 		ev := h.eventAt(s.cursor)
 		s.cursor++
 		if !s.wants(ev) {
@@ -49,6 +53,7 @@ func (h *Hub) nextPayload(s *stream) []byte {
 			return bytes.TrimSpace(payload)
 		}
 	}
+
 	h.waiting = append(h.waiting, s)
 	return nil
 }

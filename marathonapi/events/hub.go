@@ -90,8 +90,14 @@ func NewHub(cfg Config) *Hub {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	return &Hub{cfg: cfg, keepAlive: keepAliveInterval, writeTimeout: writeTimeout,
-		ring: make([]event, ringSize), streams: map[*stream]struct{}{}}
+
+	return &Hub{
+		cfg:          cfg,
+		keepAlive:    keepAliveInterval,
+		writeTimeout: writeTimeout,
+		ring:         make([]event, ringSize),
+		streams:      map[*stream]struct{}{},
+	}
 }
 
 // Publish adds the events of a batch to the ring and wakes the streams. A new term starts with an empty ring. Events
@@ -100,6 +106,7 @@ func (h *Hub) Publish(term int64, seq uint64, events []core.Event) error {
 	if len(events) == 0 {
 		return nil
 	}
+
 	var payloads [][]byte // nil if there are no subscribers; encoding is then deferred until a stream needs it
 	var errs error
 	if h.Count() > 0 {
@@ -110,19 +117,23 @@ func (h *Hub) Publish(term int64, seq uint64, events []core.Event) error {
 			errs = errors.Join(errs, err)
 		}
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.switchTerm(term)
 	seq = max(seq, h.seq)
 	for i := range events {
 		switch {
 		case payloads == nil:
-			h.storeUnencoded(h.appendEvent(seq, event{kind: events[i].Type, subject: subjectOf(&events[i])}), events[i])
+			slot := h.appendEvent(seq, event{kind: events[i].Type, subject: subjectOf(&events[i])})
+			h.storeUnencoded(slot, events[i])
 		case payloads[i] != nil:
 			h.appendEncoded(seq, events[i].Type, subjectOf(&events[i]), payloads[i])
 		}
 		h.dropLargeEvents()
 	}
+
 	h.wakeAll()
 	errs = errors.Join(errs, h.deferredErr)
 	h.deferredErr = nil
@@ -169,10 +180,14 @@ func (h *Hub) appendEncoded(seq uint64, kind string, about subject, payload []by
 // appendEvent appends an event to the ring, assigns its index within batch seq, and returns its slot.
 func (h *Hub) appendEvent(seq uint64, ev event) *event {
 	if seq != h.seq {
-		h.seq, h.index = seq, 0
+		h.seq = seq
+		h.index = 0
 	}
 	h.index++
-	ev.seq, ev.index, ev.isExtension = seq, h.index, !marathonTypes[ev.kind]
+	ev.seq = seq
+	ev.index = h.index
+	ev.isExtension = !marathonTypes[ev.kind]
+
 	slot := h.eventAt(h.next)
 	h.setPayloadSize(slot, 0)
 	*slot = ev
@@ -190,15 +205,18 @@ func (h *Hub) isFull() bool { return h.next-h.first == uint64(len(h.ring)) }
 // buildFrame builds the bytes that streams send for an event. A large frame gets its own buffer, so that it can be
 // freed independently of other frames.
 func (h *Hub) buildFrame(ev *event, payload []byte) {
-	if h.setPayloadSize(ev, len(payload)); ev.largeBytes > 0 {
+	h.setPayloadSize(ev, len(payload))
+	if ev.largeBytes > 0 {
 		ev.frame = appendFrame(nil, ID(h.term, ev.seq, ev.index), ev.kind, payload)
 		return
 	}
+
 	if need := len(payload) + len(ev.kind) + 64; cap(h.buffer)-len(h.buffer) < need {
 		h.buffer = make([]byte, 0, max(bufferSize, need))
 		h.bufferCount++
 	}
-	ev.bufferID, ev.offset = h.bufferCount, len(h.buffer)
+	ev.bufferID = h.bufferCount
+	ev.offset = len(h.buffer)
 	h.buffer = appendFrame(h.buffer, ID(h.term, ev.seq, ev.index), ev.kind, payload)
 	ev.frame = h.buffer[ev.offset:]
 }
@@ -209,14 +227,18 @@ func (h *Hub) frameOf(ev *event) []byte {
 	if ev.frame != nil || ev.dropped {
 		return ev.frame
 	}
+
 	payload, err := encode(&ev.source)
 	ev.source = core.Event{}
 	if err != nil {
-		h.deferredErr, ev.frame = errors.Join(h.deferredErr, err), []byte{}
+		h.deferredErr = errors.Join(h.deferredErr, err)
+		ev.frame = []byte{}
 		return nil
 	}
+
 	wasSmall := ev.largeBytes == 0
-	if h.buildFrame(ev, payload); wasSmall && ev.largeBytes > 0 {
+	h.buildFrame(ev, payload)
+	if wasSmall && ev.largeBytes > 0 {
 		// dropLargeEvents may have skipped this event while it counted as small, so make dropLargeEvents scan the whole
 		// ring again.
 		h.dropScanStart = 0
@@ -226,7 +248,8 @@ func (h *Hub) frameOf(ev *event) []byte {
 
 // wakeAll wakes all streams that wait for events.
 func (h *Hub) wakeAll() {
-	if h.toWake = len(h.waiting); !h.waking {
+	h.toWake = len(h.waiting)
+	if !h.waking {
 		h.wakeNext()
 	}
 }
@@ -240,8 +263,11 @@ func (h *Hub) wakeNext() {
 		default:
 		}
 	}
-	h.waiting, h.toWake = h.waiting[n:], h.toWake-n
-	if h.waking = h.toWake > 0; h.waking {
+
+	h.waiting = h.waiting[n:]
+	h.toWake -= n
+	h.waking = h.toWake > 0
+	if h.waking {
 		time.AfterFunc(coalesceDelay, func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -261,6 +287,7 @@ func (h *Hub) attach(s *stream, term int64, lastID string, attached core.Event) 
 	if err != nil {
 		return "", err
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
@@ -269,6 +296,7 @@ func (h *Hub) attach(s *stream, term int64, lastID string, attached core.Event) 
 	if !h.canAdmit(s.actor) {
 		return "", errTooManyStreams
 	}
+
 	h.switchTerm(term)
 	s.cursor = h.next
 	hasGap := lastID != "" && !h.rewind(s, lastID)
@@ -278,6 +306,7 @@ func (h *Hub) attach(s *stream, term int64, lastID string, attached core.Event) 
 		s.cursor = h.afterLastDropped(s, h.first)
 		gapID = h.idBefore(s.cursor)
 	}
+
 	h.wakeAll()
 	return gapID, nil
 }
@@ -315,6 +344,7 @@ func (h *Hub) rewind(s *stream, lastID string) bool {
 	if !ok || term != h.term {
 		return false
 	}
+
 	number := h.next
 	for number > h.first && h.eventAt(number-1).isAfter(seq, n) {
 		number--
@@ -322,6 +352,7 @@ func (h *Hub) rewind(s *stream, lastID string) bool {
 	if number == h.first && h.isFull() {
 		return false // the events directly after lastID may have been overwritten
 	}
+
 	s.cursor = number
 	return h.afterLastDropped(s, number) == number
 }
@@ -344,6 +375,7 @@ func (h *Hub) detach(s *stream, detached core.Event) {
 func (h *Hub) nextFrames(s *stream, buf []byte) (frames []byte, more bool, reason string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if s.closeReason != "" {
 		return nil, false, s.closeReason
 	}
@@ -354,6 +386,7 @@ func (h *Hub) nextFrames(s *stream, buf []byte) (frames []byte, more bool, reaso
 	if s.nextAtLastWrite > 0 && h.lag(s) > h.cfg.Backlog {
 		return nil, false, reasonTooSlow
 	}
+
 	if s.unfiltered {
 		buf = h.adjacentFrames(s)
 	}
@@ -361,6 +394,7 @@ func (h *Hub) nextFrames(s *stream, buf []byte) (frames []byte, more bool, reaso
 		buf = h.copyFrames(s, buf)
 		h.dropLargeEvents() // Deferred encoding may have pushed the large events over their size limit.
 	}
+
 	if len(buf) == 0 && s.cursor < h.next { // The next event that the stream wants was dropped.
 		return nil, false, reasonTooSlow
 	}
@@ -382,14 +416,21 @@ func (h *Hub) adjacentFrames(s *stream) (out []byte) {
 			continue
 		}
 		frame := h.frameOf(ev)
-		switch {
-		case ev.largeBytes > 0 || ev.dropped:
+		if ev.largeBytes > 0 || ev.dropped {
 			return out
-		case len(frame) == 0:
+		}
+		if len(frame) == 0 {
+			continue
+		}
+
+		switch {
 		case out == nil:
-			out, buffer, end = frame, ev.bufferID, ev.offset+len(frame)
+			out = frame
+			buffer = ev.bufferID
+			end = ev.offset + len(frame)
 		case ev.bufferID == buffer && ev.offset == end:
-			out, end = out[:len(out)+len(frame)], end+len(frame)
+			out = out[:len(out)+len(frame)]
+			end += len(frame)
 		default:
 			return out
 		}
@@ -397,8 +438,11 @@ func (h *Hub) adjacentFrames(s *stream) (out []byte) {
 	return out
 }
 
+// wants reports whether the stream has subscribed to an event and may see it.
 func (s *stream) wants(ev *event) bool {
-	return (s.kinds[ev.kind] || len(s.kinds) == 0 && !ev.isExtension) && ev.subject.isVisibleTo(s.actor, s)
+	isDefaultType := len(s.kinds) == 0 && !ev.isExtension
+	isSubscribed := isDefaultType || s.kinds[ev.kind]
+	return isSubscribed && ev.subject.isVisibleTo(s.actor, s)
 }
 
 // lag returns the number of events by which a stream has fallen behind. It counts the events that the stream has
@@ -421,8 +465,10 @@ func (h *Hub) enqueueWaiter(s *stream) bool {
 	if s.closeReason != "" || h.lag(s) > h.cfg.Backlog {
 		return false
 	}
+
 	s.nextAtLastWrite = 0
-	if h.waiting = append(h.waiting, s); s.cursor < h.next {
+	h.waiting = append(h.waiting, s)
+	if s.cursor < h.next {
 		h.wakeAll()
 	}
 	return true

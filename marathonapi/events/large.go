@@ -56,8 +56,11 @@ func (h *Hub) dropLargeEvents() {
 		if ev.largeBytes == 0 {
 			continue
 		}
+
 		h.setPayloadSize(ev, 0)
-		ev.source, ev.frame, ev.dropped = core.Event{}, nil, true
+		ev.source = core.Event{}
+		ev.frame = nil
+		ev.dropped = true
 		if core.Footprint(ev.subject.specs) > maxSmallEvent {
 			ev.subject = subject{unknown: true}
 		}
@@ -88,12 +91,14 @@ func (h *Hub) copyFrames(s *stream, buf []byte) []byte {
 		if ev.dropped {
 			break
 		}
+
 		rest := h.frameOf(ev)[s.sentBytes:]
 		if available := maxWriteBytes - len(buf); ev.largeBytes > 0 && len(rest) > available {
 			s.sentBytes += available
 			return append(buf, rest[:available]...)
 		}
-		buf, s.sentBytes = append(buf, rest...), 0
+		buf = append(buf, rest...)
+		s.sentBytes = 0
 	}
 	return buf
 }

@@ -35,6 +35,7 @@ func (h *Hub) Serve(ctx context.Context, w http.ResponseWriter, sub Subscription
 		return err
 	}
 	defer func() { h.detach(s, h.attachmentEvent("event_stream_detached", sub.Remote)) }()
+
 	w.Header().Set("Content-Type", "text/event-stream;charset=utf-8")
 	w.Header().Set("X-Accel-Buffering", "no")
 	w.WriteHeader(http.StatusOK)
@@ -43,12 +44,18 @@ func (h *Hub) Serve(ctx context.Context, w http.ResponseWriter, sub Subscription
 	if out.controller.Flush() != nil { // send the headers now, because a filtered stream may be idle for a long time
 		return nil
 	}
-	if gapID != "" && (len(s.kinds) == 0 || s.kinds[typeReregistered]) {
+
+	wantsReregistered := len(s.kinds) == 0 || s.kinds[typeReregistered]
+	if gapID != "" && wantsReregistered {
 		frame, err := h.reregisteredFrame(&sub, gapID)
-		if err != nil || out.write(frame) != nil {
+		if err != nil {
 			return err
 		}
+		if out.write(frame) != nil {
+			return nil
+		}
 	}
+
 	h.send(ctx, s, &out)
 	return nil
 }
@@ -75,6 +82,7 @@ func (h *Hub) reregisteredFrame(sub *Subscription, id string) ([]byte, error) {
 	if server := (subject{}); server.isVisibleTo(sub.Actor, nil) {
 		body.Master = sub.Master
 	}
+
 	payload, err := encode(&core.Event{Type: typeReregistered, At: core.NewTimestamp(h.cfg.Now()), Body: body})
 	if err != nil {
 		return nil, err
@@ -87,6 +95,7 @@ func (h *Hub) reregisteredFrame(sub *Subscription, id string) ([]byte, error) {
 func (h *Hub) send(ctx context.Context, s *stream, w *streamWriter) {
 	idle := time.NewTimer(h.keepAlive)
 	defer idle.Stop()
+
 	var buf []byte // reused between writes if the stream is filtered
 	for {
 		frames, more, reason := h.nextFrames(s, buf[:0])
@@ -98,6 +107,7 @@ func (h *Hub) send(ctx context.Context, s *stream, w *streamWriter) {
 			}
 			return
 		}
+
 		if !s.unfiltered {
 			buf = frames
 		}
@@ -107,24 +117,33 @@ func (h *Hub) send(ctx context.Context, s *stream, w *streamWriter) {
 			}
 			idle.Reset(h.keepAlive)
 		}
+
 		if more || !h.enqueueWaiter(s) {
 			continue
 		}
 		if cap(buf) > 2*maxWriteBytes {
 			buf = nil
 		}
-		for waiting := true; waiting; {
-			select {
-			case <-s.wake:
-				waiting = false
-			case <-idle.C:
-				if w.write([]byte("\r\n")) != nil {
-					return
-				}
-				idle.Reset(h.keepAlive)
-			case <-ctx.Done():
-				return
+		if !h.waitForEvents(ctx, s, w, idle) {
+			return
+		}
+	}
+}
+
+// waitForEvents waits until a stream is woken, and sends keep-alive lines in the meantime. It returns false if the
+// client has disconnected.
+func (h *Hub) waitForEvents(ctx context.Context, s *stream, w *streamWriter, idle *time.Timer) bool {
+	for {
+		select {
+		case <-s.wake:
+			return true
+		case <-idle.C:
+			if w.write([]byte("\r\n")) != nil {
+				return false
 			}
+			idle.Reset(h.keepAlive)
+		case <-ctx.Done():
+			return false
 		}
 	}
 }
