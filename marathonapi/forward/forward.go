@@ -101,18 +101,38 @@ func New(cfg Config, leadership Leadership, local http.Handler) *Handler {
 	if cfg.Log == nil {
 		cfg.Log = zap.NewNop()
 	}
-	p := &Handler{cfg: cfg, via: "1.1 " + cfg.Self, leader: leadership, local: local,
-		slots: make(chan struct{}, cfg.MaxConnections)}
+
+	p := &Handler{
+		cfg:    cfg,
+		via:    "1.1 " + cfg.Self,
+		leader: leadership,
+		local:  local,
+		slots:  make(chan struct{}, cfg.MaxConnections),
+	}
+
+	transport := &http.Transport{
+		DialContext:           p.dial,
+		DialTLSContext:        p.dialTLS,
+		ResponseHeaderTimeout: cfg.ReadTimeout,
+		ExpectContinueTimeout: time.Second,
+		MaxIdleConnsPerHost:   cfg.MaxConnections,
+		IdleConnTimeout:       proxyIdleTimeout,
+		// Leave compression to the client and the leader, which negotiate it with each other.
+		DisableCompression: true,
+	}
+	newBuffer := func() any {
+		b := make([]byte, proxyBufferSize)
+		return &b
+	}
 	p.reverse = &httputil.ReverseProxy{
-		Rewrite: p.rewrite, ModifyResponse: p.modifyResponse, ErrorHandler: p.handleError, FlushInterval: -1,
+		Rewrite:        p.rewrite,
+		ModifyResponse: p.modifyResponse,
+		ErrorHandler:   p.handleError,
+		FlushInterval:  -1,
+		BufferPool:     &bufferPool{sync.Pool{New: newBuffer}},
+		Transport:      newLeaderTransport(transport),
 		// Discard the proxy's error log. It only reports truncated responses, which the client notices anyway.
-		ErrorLog:   log.New(io.Discard, "", 0),
-		BufferPool: &bufferPool{sync.Pool{New: func() any { b := make([]byte, proxyBufferSize); return &b }}},
-		Transport: newLeaderTransport(&http.Transport{
-			DialContext: p.dial, DialTLSContext: p.dialTLS, ResponseHeaderTimeout: cfg.ReadTimeout,
-			// Leave compression to the client and the leader, which negotiate it with each other.
-			ExpectContinueTimeout: time.Second, DisableCompression: true,
-			MaxIdleConnsPerHost: cfg.MaxConnections, IdleConnTimeout: proxyIdleTimeout}),
+		ErrorLog: log.New(io.Discard, "", 0),
 	}
 	return p
 }
@@ -131,11 +151,13 @@ func (p *Handler) dialTLS(ctx context.Context, network, address string) (net.Con
 	if err != nil {
 		return nil, err
 	}
+
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if p.cfg.TLS != nil {
 		cfg = p.cfg.TLS().Clone()
 	}
 	cfg.ServerName, _, _ = net.SplitHostPort(address)
+
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.ConnectTimeout)
 	defer cancel()
 	secure := tls.Client(c, cfg)
@@ -193,6 +215,7 @@ func (p *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, local ht
 		http.Error(w, msgProxyLoop, http.StatusBadGateway)
 		return
 	}
+
 	leader, ok := p.awaitLeader(r.Context())
 	switch {
 	case !ok:
@@ -230,14 +253,16 @@ func (p *Handler) hasForwarded(r *http.Request) bool {
 // of rejecting it as a loop.
 func (p *Handler) isElected() bool {
 	leader, known := p.leader.Leader()
-	return p.leader.Leading() || known && leader == p.cfg.Self
+	isNamedLeader := known && leader == p.cfg.Self
+	return p.leader.Leading() || isNamedLeader
 }
 
 // isLocalPath reports whether a standby serves the request itself. That applies to /ping, to the health check of
 // the installation, to profiles, and to metrics with local=true.
 func isLocalPath(r *http.Request) bool {
-	return r.URL.Path == pingPath || r.URL.Path == types.InstallationPath || isLocalMetricsRequest(r) ||
-		strings.HasPrefix(r.URL.Path, profiles.Path)
+	isHealthCheck := r.URL.Path == pingPath || r.URL.Path == types.InstallationPath
+	isProfile := strings.HasPrefix(r.URL.Path, profiles.Path)
+	return isHealthCheck || isProfile || isLocalMetricsRequest(r)
 }
 
 func isLocalMetricsRequest(r *http.Request) bool {
@@ -293,6 +318,7 @@ func (p *Handler) forward(w http.ResponseWriter, r *http.Request, leader string)
 		http.Error(w, msgNotConnected, http.StatusBadGateway)
 		return false
 	}
+
 	release := sync.OnceFunc(func() { <-p.slots })
 	defer release()
 	// Streams do not hold a slot, because they are long-lived and would block other requests. The leader limits the
@@ -300,9 +326,11 @@ func (p *Handler) forward(w http.ResponseWriter, r *http.Request, leader string)
 	if types.IsStreamPath(r.URL.Path) {
 		release()
 	}
+
 	if p.isReplaced(leader) {
 		return true
 	}
+
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
 	fwd := &forwardedRequest{leader: leader, cancel: cancel}
@@ -311,6 +339,7 @@ func (p *Handler) forward(w http.ResponseWriter, r *http.Request, leader string)
 		fwd.body = &watchedBody{ReadCloser: r.Body}
 		r.Body = fwd.body
 	}
+
 	go p.cancelIfLeaderDies(ctx, fwd)
 	p.reverse.ServeHTTP(w, r)
 	return fwd.retry
@@ -337,6 +366,7 @@ func (p *Handler) cancelIfLeaderDies(ctx context.Context, fwd *forwardedRequest)
 			return
 		}
 	}
+
 	if !p.isAlive(ctx, fwd.leader) {
 		fwd.cancel(errLeaderReplaced)
 	}
@@ -346,11 +376,13 @@ func (p *Handler) cancelIfLeaderDies(ctx context.Context, fwd *forwardedRequest)
 func (p *Handler) isAlive(ctx context.Context, server string) bool {
 	ctx, cancel := context.WithTimeout(ctx, livenessTimeout)
 	defer cancel()
+
 	u := url.URL{Scheme: p.cfg.Scheme, Host: server, Path: pingPath}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return false
 	}
+
 	res, err := p.reverse.Transport.RoundTrip(req)
 	if err != nil {
 		return false
@@ -363,9 +395,12 @@ func (p *Handler) isAlive(ctx context.Context, server string) bool {
 // removed the hop-by-hop headers.
 func (p *Handler) rewrite(pr *httputil.ProxyRequest) {
 	fwd := pr.In.Context().Value(forwardedKey{}).(*forwardedRequest)
-	pr.Out.URL.Scheme, pr.Out.URL.Host, pr.Out.Host = p.cfg.Scheme, fwd.leader, ""
+	pr.Out.URL.Scheme = p.cfg.Scheme
+	pr.Out.URL.Host = fwd.leader
+	pr.Out.Host = ""
 	// Forward the query exactly as the client sent it. ReverseProxy would remove the parts that it cannot parse.
 	pr.Out.URL.RawQuery = pr.In.URL.RawQuery
+
 	for _, name := range []string{"Forwarded", "X-Forwarded-Host", "X-Forwarded-Proto"} {
 		if v, ok := pr.In.Header[name]; ok {
 			pr.Out.Header[name] = v
@@ -375,6 +410,7 @@ func (p *Handler) rewrite(pr *httputil.ProxyRequest) {
 	if pr.Out.Header.Get("X-Forwarded-Host") == "" {
 		pr.Out.Header.Set("X-Forwarded-Host", pr.In.Host)
 	}
+
 	client := peerIP(pr.In)
 	pr.Out.Header.Set("X-Forwarded-For", strings.Join(append(pr.In.Header.Values("X-Forwarded-For"), client), ", "))
 	pr.Out.Header.Add(types.ViaHeader, p.via)
@@ -395,11 +431,15 @@ func peerIP(r *http.Request) string {
 // applies the read timeout to the body.
 func (p *Handler) modifyResponse(res *http.Response) error {
 	res.Header.Add(types.ViaHeader, p.via)
-	if fwd, ok := res.Request.Context().Value(forwardedKey{}).(*forwardedRequest); ok &&
-		!types.IsStreamPath(res.Request.URL.Path) &&
-		res.StatusCode != http.StatusSwitchingProtocols {
-		res.Body = &deadlineBody{ReadCloser: res.Body, timeout: p.cfg.ReadTimeout,
-			timer: time.AfterFunc(p.cfg.ReadTimeout, func() { fwd.cancel(errReadTimeout) })}
+
+	fwd, isForwarded := res.Request.Context().Value(forwardedKey{}).(*forwardedRequest)
+	isStream := types.IsStreamPath(res.Request.URL.Path) || res.StatusCode == http.StatusSwitchingProtocols
+	if isForwarded && !isStream {
+		res.Body = &deadlineBody{
+			ReadCloser: res.Body,
+			timeout:    p.cfg.ReadTimeout,
+			timer:      time.AfterFunc(p.cfg.ReadTimeout, func() { fwd.cancel(errReadTimeout) }),
+		}
 	}
 	return nil
 }
@@ -412,8 +452,9 @@ func (p *Handler) handleError(w http.ResponseWriter, r *http.Request, err error)
 	var timeoutErr interface{ Timeout() bool }
 	switch {
 	case errors.Is(context.Cause(r.Context()), errLeaderReplaced):
-		if fwd.retry = fwd.body == nil && (r.Method == http.MethodGet || r.Method == http.MethodHead ||
-			r.Method == http.MethodOptions); !fwd.retry {
+		isRead := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
+		fwd.retry = isRead && fwd.body == nil
+		if !fwd.retry {
 			w.Header().Set("Retry-After", "1")
 			http.Error(w, msgLeaderReplaced, http.StatusServiceUnavailable)
 		}
@@ -437,6 +478,7 @@ func (p *Handler) logFailure(err error) {
 	if now-last < failureLogInterval.Milliseconds() || !p.lastFailureLog.CompareAndSwap(last, now) {
 		return
 	}
+
 	fields := []zap.Field{zap.Error(err)}
 	var untrusted *tls.CertificateVerificationError
 	if errors.As(err, &untrusted) {

@@ -116,7 +116,8 @@ func (r *rates) json(age time.Duration) map[string]any {
 
 func (m *meter) json() map[string]any {
 	out := m.rates.json(m.age())
-	out["count"], out["units"] = m.count.Load(), "events/second"
+	out["count"] = m.count.Load()
+	out["units"] = "events/second"
 	return out
 }
 
@@ -136,11 +137,15 @@ type histogram struct {
 }
 
 func newHistogram(name, help string, bucketsName string) *histogram {
-	h := &histogram{gauges: newGauges(help, name+"_min", name+"_max", name+"_mean", name+"_stddev"),
-		summary: prometheus.NewDesc(name, help, nil, nil)}
+	h := &histogram{
+		gauges:  newGauges(help, name+"_min", name+"_max", name+"_mean", name+"_stddev"),
+		summary: prometheus.NewDesc(name, help, nil, nil),
+	}
+
 	o := prometheus.HistogramOpts{Name: bucketsName, Help: help, Buckets: buckets}
 	if bucketsName == "" {
-		o.Name, o.Buckets = name, []float64{math.Inf(1)}
+		o.Name = name
+		o.Buckets = []float64{math.Inf(1)}
 	}
 	h.total = prometheus.NewHistogram(o)
 	return h
@@ -168,10 +173,12 @@ func (h *histogram) Describe(ch chan<- *prometheus.Desc) {
 func (h *histogram) Collect(ch chan<- prometheus.Metric) {
 	n, sum := h.countAndSum()
 	s := h.sample.summary()
+
 	q := map[float64]float64{}
 	for i := range quantiles {
 		q[quantiles[i]] = s.quantiles[i]
 	}
+
 	ch <- prometheus.MustNewConstSummary(h.summary, n, sum, q)
 	h.send(ch, s.min, s.max, s.mean, s.stddev)
 }
@@ -201,9 +208,10 @@ type timer struct {
 }
 
 func newTimer(name, help, bucketsName string, age func() time.Duration) *timer {
-	return &timer{newHistogram(name, help, bucketsName),
-		&meter{gauges: newGauges(help, name+"_m1_rate", name+"_m5_rate", name+"_m15_rate", name+"_mean_rate"),
-			age: age}}
+	return &timer{
+		histogram: newHistogram(name, help, bucketsName),
+		meter:     &meter{gauges: newGauges(help, name+"_m1_rate", name+"_m5_rate", name+"_m15_rate", name+"_mean_rate"), age: age},
+	}
 }
 
 func (t *timer) add(d time.Duration) {
@@ -227,7 +235,8 @@ func (t *timer) json() map[string]any {
 	for k, v := range t.histogram.json() {
 		out[k] = v
 	}
-	out["duration_units"], out["rate_units"] = "seconds", "calls/second"
+	out["duration_units"] = "seconds"
+	out["rate_units"] = "calls/second"
 	return out
 }
 

@@ -29,11 +29,17 @@ type Registry struct {
 // New returns a Registry with every metric of the table. The names start with prefix, which defaults to "marathon".
 // Each of the additional engines gets its own copy of the Mesos metrics. Call Run to keep the rates up to date.
 func New(prefix string, engines ...string) *Registry {
-	prefix = cmp.Or(prefix, "marathon")
-	r := &Registry{prefix: prefix, counters: map[string]counter{}, updates: map[[2]string]counter{},
-		gauges: map[string]*gauge{},
-		meters: map[string]*meter{}, timers: map[string]*timer{},
-		histograms: map[string]*histogram{}, promRegistry: prometheus.NewRegistry()}
+	r := &Registry{
+		prefix:       cmp.Or(prefix, "marathon"),
+		counters:     map[string]counter{},
+		updates:      map[[2]string]counter{},
+		gauges:       map[string]*gauge{},
+		meters:       map[string]*meter{},
+		timers:       map[string]*timer{},
+		histograms:   map[string]*histogram{},
+		promRegistry: prometheus.NewRegistry(),
+	}
+
 	start := time.Now()
 	age := func() time.Duration { return time.Since(start) }
 	r.rows = rowsFor(engines)
@@ -42,11 +48,13 @@ func New(prefix string, engines ...string) *Registry {
 		r.entries = append(r.entries, e)
 		r.promRegistry.MustRegister(e)
 	}
+
 	for _, engine := range append([]string{mesosEngine}, engines...) {
 		for state, name := range taskUpdateCounters {
 			r.updates[[2]string{engine, state}] = r.counters[engine+"."+name]
 		}
 	}
+
 	r.promRegistry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r
 }
@@ -83,18 +91,18 @@ func (r *Registry) add(row Metric, age func() time.Duration) entry {
 	case HistogramKind:
 		r.histograms[row.Name] = newHistogram(name, help, "")
 		return r.histograms[row.Name]
-	default:
-		bucketsName := ""
-		if bucketedTimers[row.Name] {
-			bucketsName = r.prometheusName(strings.Replace(row.Name, ".timer.", ".histogram.", 1))
-		}
-		t := newTimer(name, help, bucketsName, age)
-		if bucketsName != "" {
-			r.promRegistry.MustRegister(t.total)
-		}
-		r.timers[row.Name] = t
-		return t
 	}
+
+	bucketsName := ""
+	if bucketedTimers[row.Name] {
+		bucketsName = r.prometheusName(strings.Replace(row.Name, ".timer.", ".histogram.", 1))
+	}
+	t := newTimer(name, help, bucketsName, age)
+	if bucketsName != "" {
+		r.promRegistry.MustRegister(t.total)
+	}
+	r.timers[row.Name] = t
+	return t
 }
 
 var invalidNameChars = regexp.MustCompile(`[^a-zA-Z0-9_]`)
@@ -114,12 +122,14 @@ func (r *Registry) prometheusName(name string) string {
 func (r *Registry) Run(ctx context.Context, resetInterval time.Duration) {
 	rate := time.NewTicker(rateTick)
 	defer rate.Stop()
+
 	var resets <-chan time.Time
 	if resetInterval > 0 {
 		tick := time.NewTicker(resetInterval)
 		defer tick.Stop()
 		resets = tick.C
 	}
+
 	for {
 		select {
 		case <-ctx.Done():

@@ -31,6 +31,7 @@ func (r *Registry) Report(ctx context.Context, t Target, onFailure func(error)) 
 	isFailing := false
 	tick := time.NewTicker(t.Interval)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -63,6 +64,7 @@ func (r *Registry) sendUDP(_ context.Context, t Target) error {
 		return fmt.Errorf("send metrics to %s: %w", t.Address, err)
 	}
 	defer c.Close()
+
 	var b bytes.Buffer
 	flush := func() {
 		if b.Len() > 0 && err == nil {
@@ -70,6 +72,7 @@ func (r *Registry) sendUDP(_ context.Context, t Target) error {
 		}
 		b.Reset()
 	}
+
 	r.eachValue(func(name string, v float64) {
 		line := name + ":" + strconv.FormatFloat(v, 'g', -1, 64) + "|g\n"
 		if b.Len()+len(line) > maxDatagram {
@@ -78,6 +81,7 @@ func (r *Registry) sendUDP(_ context.Context, t Target) error {
 		b.WriteString(line)
 	})
 	flush()
+
 	if err != nil {
 		return fmt.Errorf("send metrics to %s: %w", t.Address, err)
 	}
@@ -91,6 +95,7 @@ func (r *Registry) sendAPI(ctx context.Context, t Target) error {
 		Points [][2]float64 `json:"points"`
 		Type   string       `json:"type"`
 	}
+
 	var all []series
 	now := float64(time.Now().Unix())
 	r.eachValue(func(name string, v float64) {
@@ -100,6 +105,7 @@ func (r *Registry) sendAPI(ctx context.Context, t Target) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.APIURL, bytes.NewReader(body))
@@ -108,6 +114,7 @@ func (r *Registry) sendAPI(ctx context.Context, t Target) error {
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("DD-API-KEY", t.APIKey)
+
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return fmt.Errorf("send metrics: %w", err)

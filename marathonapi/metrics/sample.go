@@ -38,7 +38,8 @@ func (s *sample) add(v float64) {
 func (s *sample) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.seen, s.values = 0, s.values[:0]
+	s.seen = 0
+	s.values = s.values[:0]
 }
 
 // summary holds the statistics of a sample. All fields are zero for an empty sample.
@@ -54,15 +55,18 @@ func (s *sample) summary() (out summary) {
 	if len(v) == 0 {
 		return out
 	}
+
 	slices.Sort(v)
 	out.min, out.max = v[0], v[len(v)-1]
 	for _, x := range v {
 		out.mean += x / float64(len(v))
 	}
+
 	for _, x := range v {
 		out.stddev += (x - out.mean) * (x - out.mean) / float64(len(v))
 	}
 	out.stddev = math.Sqrt(out.stddev)
+
 	for i, q := range quantiles {
 		out.quantiles[i] = percentile(v, q)
 	}
@@ -98,9 +102,11 @@ type rates struct {
 func (r *rates) tick() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	count := r.count.Load()
 	current := float64(count-r.lastCount) / rateTick.Seconds()
 	r.lastCount = count
+
 	for i, minutes := range [3]float64{1, 5, 15} {
 		if r.ticked {
 			r.average[i] += (1 - math.Exp(-rateTick.Minutes()/minutes)) * (current - r.average[i])

@@ -19,6 +19,7 @@ func (r *Registry) JSONWithPrefix(prefix string) map[string]any {
 		maps[kind] = map[string]any{}
 		out[name] = maps[kind]
 	}
+
 	for i, row := range r.rows {
 		maps[row.Kind][prefix+"."+row.Name] = r.entries[i].json()
 	}
@@ -44,10 +45,12 @@ func (r *Registry) AddLegacyGauges(all map[string]any) {
 		if !isLegacy {
 			continue
 		}
+
 		value := r.entries[i].(*gauge).value()
 		if strings.HasSuffix(row.Name, ".seconds") {
 			value *= 1000
 		}
+
 		fields := map[string]any{"count": 1}
 		for _, field := range []string{"value", "min", "max", "mean", "p50", "p75", "p98", "p99", "p999"} {
 			fields[field] = int64(value)
@@ -69,6 +72,7 @@ func (r *Registry) WritePrometheus(w io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("gather metrics: %w", err)
 	}
+
 	encoder := expfmt.NewEncoder(w, expfmt.NewFormat(expfmt.TypeTextPlain))
 	for _, f := range families {
 		if err := encoder.Encode(f); err != nil {

@@ -21,7 +21,9 @@ func newChatSender(url string) func(context.Context, *Message, string) error {
 func (n *Notifier) sendHTTP(ctx context.Context, msg *Message, to string) error {
 	fields := map[string]string{}
 	maps.Copy(fields, msg.Fields)
-	fields["subject"], fields["message"], fields["to"] = msg.Subject, msg.Text, to
+	fields["subject"] = msg.Subject
+	fields["message"] = msg.Text
+	fields["to"] = to
 	return PostJSON(ctx, n.cfg.URL, n.cfg.Credentials, fields)
 }
 
@@ -29,13 +31,14 @@ func (n *Notifier) sendMail(ctx context.Context, msg *Message, owner string) err
 	if !strings.Contains(owner, "@") { // The owner is empty or is a name rather than an email address.
 		return nil
 	}
+
 	message := mail.NewMsg(mail.WithNoDefaultUserAgent())
-	err := errors.Join(message.From(n.cfg.MailFrom), message.To(owner))
-	if err != nil {
+	if err := errors.Join(message.From(n.cfg.MailFrom), message.To(owner)); err != nil {
 		return err
 	}
 	message.Subject(msg.Subject)
 	message.SetBodyString(mail.TypeTextPlain, msg.Text)
+
 	client, err := n.newMailClient(ctx)
 	if err != nil {
 		return err
@@ -53,6 +56,7 @@ func (n *Notifier) newMailClient(ctx context.Context) (*mail.Client, error) {
 	// Without a password or required TLS, the alternative to an unverified connection is plain text (RFC 7435). Local relays
 	// usually have a self-signed certificate.
 	tlsConfig := &tls.Config{ServerName: host, InsecureSkipVerify: !n.cfg.MailTLS && n.cfg.MailUser == ""}
+
 	dial := func(dialCtx context.Context, network, _ string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(dialCtx, network, n.cfg.MailServer)
 		if err != nil {
@@ -64,6 +68,7 @@ func (n *Notifier) newMailClient(ctx context.Context) (*mail.Client, error) {
 		}
 		return conn, nil
 	}
+
 	options := []mail.Option{mail.WithDialContextFunc(dial), mail.WithTLSConfig(tlsConfig), mail.WithTLSPolicy(mail.TLSOpportunistic)}
 	if n.cfg.MailUser != "" {
 		options = append(options, mail.WithSMTPAuth(mail.SMTPAuthPlain),

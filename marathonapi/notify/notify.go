@@ -77,6 +77,7 @@ func New(cfg Config, onFailure func(error)) *Notifier {
 				&channel{name: name, perOwner: perOwner, send: send, wake: make(chan struct{}, 1)})
 		}
 	}
+
 	add(cfg.MailServer, "mail", true, n.sendMail)
 	add(cfg.URL, "HTTP", true, n.sendHTTP)
 	add(cfg.SlackURL, "Slack", false, newChatSender(cfg.SlackURL))
@@ -108,10 +109,12 @@ func (n *Notifier) enqueue(c *channel, d *delivery) {
 		dropped = c.pending.Evict()
 	}
 	c.mu.Unlock()
+
 	if dropped != nil {
 		n.onFailure(fmt.Errorf("%s, %s: dropped because %d notifications are waiting", c.name, dropped.About,
 			MaxPending))
 	}
+
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -156,10 +159,14 @@ func (n *Notifier) sendNext(ctx context.Context, c *channel, d *delivery) {
 	if c.perOwner {
 		to, rest, _ = strings.Cut(d.recipients, ",")
 	}
+
 	sendCtx, cancel := context.WithTimeout(ctx, sendTimeout)
 	err := c.send(sendCtx, d.Message, strings.TrimSpace(to))
 	cancel()
-	if d.attempts++; err != nil && d.attempts < maxSendAttempts && ctx.Err() == nil {
+
+	d.attempts++
+	mayRetry := d.attempts < maxSendAttempts && ctx.Err() == nil
+	if err != nil && mayRetry {
 		c.addRetrying(1)
 		time.AfterFunc(initialBackoff<<(d.attempts-1), func() {
 			c.addRetrying(-1)
@@ -167,6 +174,7 @@ func (n *Notifier) sendNext(ctx context.Context, c *channel, d *delivery) {
 		})
 		return
 	}
+
 	if err != nil {
 		n.onFailure(fmt.Errorf("%s, %s: %w", c.name, d.About, err))
 	}

@@ -33,6 +33,7 @@ func PostJSON(ctx context.Context, url, credentials string, payload any) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
@@ -43,6 +44,7 @@ func PostJSON(ctx context.Context, url, credentials string, payload any) error {
 	if user, password, ok := strings.Cut(credentials, ":"); ok {
 		req.SetBasicAuth(user, password)
 	}
+
 	res, err := webhookClient.Do(req)
 	if err != nil {
 		return redactError(err)

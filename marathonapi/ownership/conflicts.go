@@ -23,6 +23,7 @@ func NewRequests(tree core.Tree, specs []core.RunSpec) []routing.Claim {
 				isHeld[claim.Name] = true
 			}
 		}
+
 		for _, claim := range routing.Claims(spec) {
 			if !isHeld[claim.Name] {
 				requests = append(requests, claim)
@@ -38,6 +39,7 @@ func (x *Index) Check(view *state.View, actor *auth.Actor, requests []routing.Cl
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.update(view)
+
 	var violations core.Violations
 	count := 0
 	for _, request := range requests {
@@ -59,11 +61,13 @@ func (x *Index) findProblem(actor *auth.Actor, request routing.Claim) string {
 	const share = "ask an administrator to share it by deploying this definition"
 	isOwn := func(id core.PathID) bool { return id == request.ID || actor.Allowed(auth.Update, id) }
 	own := x.listOwnClaims(request.Name, isOwn)
+
 	isHeld := func(c *routing.Claim) bool { return c.Name == request.Name }
 	if request.IsForAllHosts() && !slices.ContainsFunc(own, isHeld) && !actor.Allowed(auth.Update, core.Root) {
 		return fmt.Sprintf("%s of %s can affect the hosts of every team; list a few hosts of your own, or %s",
 			request.Name, request.ID, share)
 	}
+
 	rival := x.findRival(&request, own, isOwn)
 	if rival == nil {
 		return ""
@@ -102,15 +106,18 @@ func (x *Index) Conflicts(view *state.View, rules *auth.Rules, specs []core.RunS
 	if rules == nil {
 		return nil
 	}
+
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.update(view)
+
 	var conflicts []Conflict
 	for _, spec := range specs {
 		h := x.holders[source{spec: spec}]
 		if h == nil {
 			h = newHolder(source{spec: spec})
 		}
+
 		isOwn := rules.TeamOf(h.id)
 		limit := len(conflicts) + maxConflicts
 		for _, claim := range h.claims {
@@ -133,6 +140,7 @@ func FindServiceConflict(view *state.View, specs []core.RunSpec) core.RunSpec {
 			holders[name] = append(holders[name], spec.SpecID())
 		}
 	}
+
 	for _, spec := range specs {
 		name := core.RequestedServiceName(spec)
 		if slices.ContainsFunc(holders[name], func(id core.PathID) bool { return id != spec.SpecID() }) {

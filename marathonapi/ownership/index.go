@@ -74,6 +74,7 @@ func newHolder(from source) *holder {
 		h.id = app.ID
 		h.claims = routing.ClaimsOfState(&app)
 	}
+
 	var assigned []int
 	if app, isApp := from.spec.(*core.App); isApp {
 		assigned = app.ServicePorts()
@@ -98,6 +99,7 @@ func (x *Index) update(view *state.View) {
 		x.byKey = buckets{}
 		x.enclosed = buckets{}
 	}
+
 	x.pass++
 	count := 0
 	keep := func(from source, isCurrent bool) {
@@ -112,6 +114,7 @@ func (x *Index) update(view *state.View) {
 		}
 		h.isCurrent = h.isCurrent || isCurrent
 	}
+
 	for spec, isCurrent := range heldVersions(view) {
 		keep(source{spec: spec}, isCurrent)
 	}
@@ -120,6 +123,7 @@ func (x *Index) update(view *state.View) {
 			keep(source{handedOver: app}, true)
 		}
 	}
+
 	if count == len(x.holders) {
 		return
 	}
@@ -174,6 +178,7 @@ func heldVersions(view *state.View) iter.Seq2[core.RunSpec, bool] {
 				}
 			}
 		}
+
 		hasOutdated := view.OutdatedTotal() > 0
 		for spec := range view.SpecsBelow(core.Root) {
 			if !yield(spec, true) {
@@ -189,6 +194,7 @@ func heldVersions(view *state.View) iter.Seq2[core.RunSpec, bool] {
 				addVersionsOfInstances(spec.SpecID())
 			}
 		}
+
 		for d := range view.Deployments() {
 			for _, change := range d.Specs {
 				if from, isStored := view.SpecAt(change.ID, change.From); isStored && change.From != 0 {
@@ -200,6 +206,7 @@ func heldVersions(view *state.View) iter.Seq2[core.RunSpec, bool] {
 				}
 			}
 		}
+
 		for _, spec := range earlier {
 			if !yield(spec, false) {
 				return
@@ -236,7 +243,10 @@ func (x *Index) findRival(claim *routing.Claim, own []*routing.Claim, isOwn func
 	var rival *holder
 	for _, bucket := range x.relatedBuckets(claim.Name) {
 		for h, claims := range bucket {
-			if rival != nil && !h.precedes(rival) || isOwn(h.id) {
+			if rival != nil && !h.precedes(rival) {
+				continue
+			}
+			if isOwn(h.id) {
 				continue
 			}
 			if slices.ContainsFunc(claims, func(c *routing.Claim) bool { return claim.TakesFrom(c, own) }) {
@@ -261,6 +271,7 @@ func (x *Index) ReservedPorts(view *state.View, added []core.RunSpec) map[int]bo
 	for _, spec := range added {
 		ports = append(ports, newHolder(source{spec: spec}).labelPorts...)
 	}
+
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.update(view)
@@ -271,6 +282,7 @@ func (x *Index) ReservedPorts(view *state.View, added []core.RunSpec) map[int]bo
 			ports = append(ports, h.ports...)
 		}
 	}
+
 	reserved := make(map[int]bool, len(ports))
 	for _, port := range ports {
 		reserved[port] = true
