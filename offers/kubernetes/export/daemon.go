@@ -29,13 +29,23 @@ func (m *manifest) daemonSet(meta metav1.ObjectMeta, selector *metav1.LabelSelec
 		t.Spec.NodeSelector[labelSuspended] = "true"
 		m.reportNotExported("instances: 0; the DaemonSet runs no pods until you remove %s from its nodeSelector", labelSuspended)
 	}
+
 	percent := 10
 	if minimum := float64(m.spec.UpgradePolicy().MinimumHealthCapacity); minimum < 1 {
 		percent = max(1, int(math.Round((1-minimum)*100)))
 	}
 	unavailable := intstr.FromString(fmt.Sprintf("%d%%", percent))
-	return &appsv1.DaemonSet{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "DaemonSet"}, ObjectMeta: meta,
-		Spec: appsv1.DaemonSetSpec{Selector: selector, Template: t,
-			UpdateStrategy: appsv1.DaemonSetUpdateStrategy{Type: appsv1.RollingUpdateDaemonSetStrategyType,
-				RollingUpdate: &appsv1.RollingUpdateDaemonSet{MaxUnavailable: &unavailable}}}}
+
+	return &appsv1.DaemonSet{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "DaemonSet"},
+		ObjectMeta: meta,
+		Spec: appsv1.DaemonSetSpec{
+			Selector: selector,
+			Template: t,
+			UpdateStrategy: appsv1.DaemonSetUpdateStrategy{
+				Type:          appsv1.RollingUpdateDaemonSetStrategyType,
+				RollingUpdate: &appsv1.RollingUpdateDaemonSet{MaxUnavailable: &unavailable},
+			},
+		},
+	}
 }

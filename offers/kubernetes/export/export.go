@@ -69,13 +69,14 @@ func ToYAML(c *translate.Options, specs []Item, options *Settings) ([]byte, []co
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var out bytes.Buffer
 	for _, m := range e.manifests {
-		err = m.write(&out, "")
-		if err != nil {
+		if err := m.write(&out, ""); err != nil {
 			return nil, nil, err
 		}
 	}
+
 	err = writeObjects(&out, "", e.dnsConfigMap())
 	return out.Bytes(), e.missing(), err
 }
@@ -128,15 +129,17 @@ func newExport(c *translate.Options, specs []Item, options *Settings, kept map[c
 	for _, s := range e.Others {
 		e.others = append(e.others, e.newManifest(s))
 	}
+
 	e.assignNames()
 	e.indexCallees()
+
 	for n, m := range e.manifests {
-		err := m.build()
-		if err != nil {
+		if err := m.build(); err != nil {
 			return nil, fmt.Errorf("export %s: %w", m.spec.SpecID(), err)
 		}
 		m.notExported = append(m.notExported, specs[n].Dropped...)
 	}
+
 	for _, m := range e.manifests {
 		m.reportCalledNames()
 		m.reportShortNames()
@@ -145,8 +148,15 @@ func newExport(c *translate.Options, specs []Item, options *Settings, kept map[c
 }
 
 func (e *export) newManifest(s Item) *manifest {
-	m := &manifest{export: e, spec: s.Spec, job: s.Job, routes: s.Routes, serviceName: s.Service, namespace: e.Namespace,
-		mentions: findMentions(searchableText(s.Spec))}
+	m := &manifest{
+		export:      e,
+		spec:        s.Spec,
+		job:         s.Job,
+		routes:      s.Routes,
+		serviceName: s.Service,
+		namespace:   e.Namespace,
+		mentions:    findMentions(searchableText(s.Spec)),
+	}
 	if e.NamespacePerGroup {
 		m.namespace = m.groupNamespace()
 	}
@@ -169,6 +179,7 @@ func (e *export) assignNames() {
 			users[translate.ReadableName(h.ID)]++
 		}
 	}
+
 	var apps []*manifest
 	var specs []core.RunSpec
 	for _, m := range e.all() {
@@ -178,6 +189,7 @@ func (e *export) assignNames() {
 			specs = append(specs, m.spec)
 		}
 	}
+
 	for _, m := range e.manifests {
 		id := m.spec.SpecID()
 		m.name = translate.ReadableName(id)
@@ -185,6 +197,7 @@ func (e *export) assignNames() {
 			m.name = translate.ObjectName(id, m.identity())
 		}
 	}
+
 	for n, name := range kubernetes.ServiceNames(specs) {
 		apps[n].serviceName = cmp.Or(apps[n].serviceName, name)
 	}
@@ -233,6 +246,7 @@ func (m *manifest) write(out *bytes.Buffer, namespace string) error {
 	for _, text := range m.notExported {
 		fmt.Fprintf(out, "# not exported: %s\n", oneLine(text))
 	}
+
 	return writeObjects(out, namespace, m.objects...)
 }
 
@@ -249,11 +263,13 @@ func writeObjects(out *bytes.Buffer, namespace string, objects ...any) error {
 		if err != nil {
 			return err
 		}
+
 		fields.SetNamespace(namespace)
 		text, err := yaml.Marshal(fields.Object)
 		if err != nil {
 			return err
 		}
+
 		out.Write(text)
 		out.WriteString("---\n")
 	}
@@ -266,6 +282,7 @@ func toUnstructured(o any) (*unstructured.Unstructured, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	fields := &unstructured.Unstructured{}
 	err = fields.UnmarshalJSON(data)
 	delete(fields.Object, "status")
@@ -278,11 +295,13 @@ func (m *manifest) build() error {
 		m.reportNotExported("the whole workflow, because Kubernetes has no workflows; use a workflow engine such as Argo Workflows")
 		return nil
 	}
+
 	op := m.exportedLaunch()
 	if op == nil {
 		m.reportNotExported("the whole definition, because no node can satisfy its requirements")
 		return nil
 	}
+
 	pod, err := m.BuildPod(translate.SampleName, translate.SampleName, op)
 	var problems translate.UnsupportedError
 	if errors.As(err, &problems) {
@@ -292,16 +311,19 @@ func (m *manifest) build() error {
 	if err != nil {
 		return err
 	}
+
 	m.usesNodeNetwork = canKeepNodeNetwork(m.spec) && (pod.Spec.HostNetwork || hasHostPort(&pod.Spec))
 	if m.job == nil {
 		m.reportFields("", reflect.ValueOf(m.spec))
 	}
 	m.notExported = append(m.notExported, m.Warnings(m.spec)...)
+
 	m.template = new(m.podTemplate(pod))
 	m.setPlacement(&m.template.Spec)
 	m.reportConditionalFields(m.template)
 	m.reportReferences()
 	m.useOwnSecret()
+
 	if m.job != nil {
 		m.objects = append(m.objects, m.cronJob())
 	} else {
@@ -324,13 +346,16 @@ func (m *manifest) buildApp(op *offers.Operation) {
 		}
 		m.objects = []any{m.workload(replicas, *m.template, claims)}
 	}
+
 	m.ports = m.exportedPorts()
 	ingresses := m.ingresses(&m.template.Spec, &m.ports)
-	m.hasService = len(m.ports) > 0 && translate.WantsService(m.spec) || len(ingresses) > 0
+	servesPorts := len(m.ports) > 0 && translate.WantsService(m.spec)
+	m.hasService = servesPorts || len(ingresses) > 0
 	if m.hasService {
 		m.objects = append(m.objects, m.service())
 	}
 	m.reportOwnNames()
+
 	m.objects = append(m.objects, ingresses...)
 	if budget := m.disruptionBudget(scaler != nil); budget != nil {
 		m.objects = append(m.objects, budget)

@@ -62,9 +62,13 @@ var fieldAdvice = map[string]string{
 }
 
 // implicitDefaults maps the path of a field to its default value. It covers the fields that have no default struct tag.
-var implicitDefaults = map[string]string{"role": "*", "acceptedResourceRoles": "[*]",
-	"scheduling.placement.acceptedResourceRoles": "[*]", "container.volumes.persistent.type": "root",
-	"volumes.persistent.type": "root"}
+var implicitDefaults = map[string]string{
+	"role":                  "*",
+	"acceptedResourceRoles": "[*]",
+	"scheduling.placement.acceptedResourceRoles": "[*]",
+	"container.volumes.persistent.type":          "root",
+	"volumes.persistent.type":                    "root",
+}
 
 func makeSet(lines ...string) map[string]bool {
 	set := make(map[string]bool)
@@ -86,7 +90,8 @@ func jsonFieldPath(parent string, field reflect.StructField) string {
 // reportFields adds the fields of v to m.notExported if they are set and are not in exportedFields. The path argument
 // is the path of v in the definition.
 func (m *manifest) reportFields(path string, v reflect.Value) {
-	if v = reflect.Indirect(v); v.Kind() == reflect.Slice {
+	v = reflect.Indirect(v)
+	if v.Kind() == reflect.Slice {
 		for n := range v.Len() {
 			m.reportFields(path, v.Index(n))
 		}
@@ -94,10 +99,18 @@ func (m *manifest) reportFields(path string, v reflect.Value) {
 	if v.Kind() != reflect.Struct {
 		return
 	}
+
 	for field, value := range v.Fields() {
-		switch p := jsonFieldPath(path, field); {
-		case p == "" || exportedFields[p] || generatedFields[p] || isDefault(p, field, value):
-		case m.usesNodeNetwork && nodePortFields[p]:
+		p := jsonFieldPath(path, field)
+		if p == "" || generatedFields[p] {
+			continue
+		}
+		isKeptNodePort := m.usesNodeNetwork && nodePortFields[p]
+		if exportedFields[p] || isKeptNodePort || isDefault(p, field, value) {
+			continue
+		}
+
+		switch {
 		case hasExportedField(p):
 			m.reportFields(p, value)
 		case fieldAdvice[p] != "":
@@ -124,6 +137,7 @@ func isDefault(path string, field reflect.StructField, v reflect.Value) bool {
 	if v.Kind() == reflect.Pointer && !v.IsNil() && v.Elem().Kind() != reflect.Struct {
 		v = v.Elem()
 	}
+
 	switch v.Kind() {
 	case reflect.Struct:
 		for f, value := range v.Fields() {
@@ -137,6 +151,7 @@ func isDefault(path string, field reflect.StructField, v reflect.Value) bool {
 			return true
 		}
 	}
+
 	text := fmt.Sprint(v.Interface())
 	if v.CanFloat() {
 		text = fmt.Sprint(v.Float())
@@ -160,6 +175,7 @@ func (m *manifest) reportConditionalFields(t *corev1.PodTemplateSpec) {
 			m.reportNotExported("labels.%s", key)
 		}
 	}
+
 	if spec, isApp := m.spec.(*core.App); isApp {
 		m.reportHealthChecks(spec, &t.Spec.Containers[0])
 		if spec.User != nil && spec.Container != nil && spec.Container.Type == "DOCKER" {
@@ -169,6 +185,7 @@ func (m *manifest) reportConditionalFields(t *corev1.PodTemplateSpec) {
 			m.reportNotExported("data of the external volume %s: the pods mount the PersistentVolumeClaim of this name", v.External.Name)
 		}
 	}
+
 	for _, v := range t.Spec.Volumes {
 		if v.HostPath != nil {
 			m.reportNotExported("contents of the host path %s: the nodes must provide them", v.HostPath.Path)
@@ -195,6 +212,7 @@ func (m *manifest) reportHealthChecks(a *core.App, ctr *corev1.Container) {
 		case h.MaxConsecutiveFailures == 0 && ctr.LivenessProbe != nil:
 			m.reportNotExported("healthChecks[%d].maxConsecutiveFailures: the liveness probe restarts a container after 1 failure", n)
 		}
+
 		if h.IgnoreHTTP1xx != nil && *h.IgnoreHTTP1xx {
 			m.reportNotExported("healthChecks[%d].ignoreHttp1xx", n)
 		}

@@ -43,19 +43,21 @@ func (h *handover) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("it stays with Stadion: %w", err)
 	}
+
 	uninterrupted := context.WithoutCancel(ctx)
-	err = h.awaitServer(ctx)
-	if err != nil {
+	if err := h.awaitServer(ctx); err != nil {
 		// The guard owns nothing yet, and there may be no server that would delete it.
 		cleanupErr := kubernetes.DeleteObject(uninterrupted, h.guard.service, h.guard.api.Delete)
 		return fmt.Errorf("it stays with Stadion: %w", errors.Join(err, cleanupErr))
 	}
+
 	guarded, cancel := context.WithCancelCause(ctx)
 	var renewing sync.WaitGroup
 	renewing.Go(func() { cancel(h.guard.keepRenewing(guarded)) })
 	err = h.prepare(guarded)
 	cancel(nil)
 	renewing.Wait()
+
 	if err != nil {
 		return h.undo(uninterrupted, err)
 	}
@@ -87,17 +89,17 @@ func (h *handover) prepare(ctx context.Context) error {
 	} else if h.job != nil {
 		steps = []func(context.Context) error{h.moveTraffic, h.awaitIdleJob, h.startWorkloads}
 	}
+
 	// A member of a large group may have waited for a long time, so it is also checked before anything is stopped.
 	for _, step := range slices.Concat([]func(context.Context) error{h.checkUnchanged}, steps) {
-		err := step(ctx)
-		if err != nil {
+		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	err := h.checkUnchanged(ctx)
-	if err != nil {
+	if err := h.checkUnchanged(ctx); err != nil {
 		return err
 	}
+
 	// The manifests are written as late as possible, because a tool that applies them would start the app twice.
 	directoryMutex.Lock()
 	defer directoryMutex.Unlock()
@@ -114,20 +116,22 @@ func (h *handover) commit(ctx context.Context) error {
 	if err != nil {
 		return h.undo(ctx, errors.Join(err, h.removeManifests()))
 	}
+
 	// The deletion must not arrive after the server has removed the exported objects, even if this process is suspended now.
 	request, cancel := context.WithDeadline(ctx, h.guard.lastRenewal().Add(kubernetes.GuardTimeout/2))
 	defer cancel()
 	deleteErr := h.options.Server.Delete(request, h.member)
-	e, ok := errors.AsType[*core.Error](deleteErr)
-	if ok && (e.Kind == core.Conflict || e.Kind == core.Forbidden || e.Kind == core.Invalid) {
+	if isRejectedDeletion(deleteErr) {
 		return h.undo(ctx, errors.Join(deleteErr, h.removeManifests()))
 	}
+
 	// After any other error, only the server knows whether the definition is deleted.
 	err = h.awaitGuardDeletion(ctx, "Deleting it from Stadion")
 	if err != nil {
 		return fmt.Errorf("the server will complete the handover if it no longer has the definition, and undo it otherwise: %w",
 			errors.Join(deleteErr, err))
 	}
+
 	_, err = h.guard.api.Get(ctx, kubernetes.HandoverServiceName(kubernetes.RoleForwarder, &h.record), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) && deleteErr != nil {
 		return fmt.Errorf("it stays with Stadion: %w", errors.Join(deleteErr, h.removeManifests()))
@@ -135,11 +139,21 @@ func (h *handover) commit(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the outcome of the handover: %w", err)
 	}
+
 	h.report("It runs without Stadion")
 	for _, text := range h.notExported {
 		h.report("Not exported: %s", oneLine(text))
 	}
 	return nil
+}
+
+// isRejectedDeletion reports whether an error of HandoverServer.Delete proves that the definition still exists.
+func isRejectedDeletion(err error) bool {
+	e, ok := errors.AsType[*core.Error](err)
+	if !ok {
+		return false
+	}
+	return e.Kind == core.Conflict || e.Kind == core.Forbidden || e.Kind == core.Invalid
 }
 
 // undo cancels the handover, waits until the server has removed the exported objects, and returns the cause.
@@ -181,6 +195,7 @@ func (h *handover) create(ctx context.Context, objects ...*unstructured.Unstruct
 		if hasExpired(h.guard.lastRenewal()) {
 			return errGuardExpired
 		}
+
 		o.SetOwnerReferences(h.guard.ownerReferences())
 		_, err := h.resourceOf(o).Create(ctx, o, metav1.CreateOptions{})
 		if err != nil {
@@ -192,18 +207,23 @@ func (h *handover) create(ctx context.Context, objects ...*unstructured.Unstruct
 
 // startWorkloads creates the workloads and waits until their pods are ready.
 func (h *handover) startWorkloads(ctx context.Context) error {
-	err := h.create(ctx, h.workloads...)
-	if err != nil || h.job != nil || h.member.Instances == 0 {
+	if err := h.create(ctx, h.workloads...); err != nil {
 		return err
 	}
+	if h.job != nil || h.member.Instances == 0 {
+		return nil
+	}
+
 	h.report("Starting the exported pods")
-	err = h.awaitReadyPods(ctx)
-	if err != nil || slices.ContainsFunc(h.template.Spec.Containers, func(c corev1.Container) bool { return c.ReadinessProbe != nil }) {
+	if err := h.awaitReadyPods(ctx); err != nil {
 		return err
 	}
+	if slices.ContainsFunc(h.template.Spec.Containers, func(c corev1.Container) bool { return c.ReadinessProbe != nil }) {
+		return nil
+	}
+
 	h.report("Watching the pods for %s, because there is no health check", steadyTime)
-	err = sleep(ctx, steadyTime)
-	if err != nil {
+	if err := sleep(ctx, steadyTime); err != nil {
 		return err
 	}
 	return h.awaitReadyPods(ctx)
@@ -211,25 +231,26 @@ func (h *handover) startWorkloads(ctx context.Context) error {
 
 // moveTraffic adds the exported pods to the app's Services, and points the gateways to the forwarder.
 func (h *handover) moveTraffic(ctx context.Context) error {
-	err := h.openOwnServices(ctx)
-	if err != nil {
+	if err := h.openOwnServices(ctx); err != nil {
 		return err
 	}
+
 	forwarder, err := h.newForwarder()
 	if err != nil {
 		return err
 	}
-	err = h.create(ctx, append(h.routing, forwarder)...)
-	if err != nil || len(h.ports) == 0 || h.member.Instances == 0 {
+	if err := h.create(ctx, append(h.routing, forwarder)...); err != nil {
 		return err
 	}
+	if len(h.ports) == 0 || h.member.Instances == 0 {
+		return nil
+	}
+
 	h.report("Moving the traffic")
-	err = sleep(ctx, proxyDelay)
-	if err != nil {
+	if err := sleep(ctx, proxyDelay); err != nil {
 		return err
 	}
-	err = h.guard.renew(ctx, kubernetes.PhaseForwarding)
-	if err != nil {
+	if err := h.guard.renew(ctx, kubernetes.PhaseForwarding); err != nil {
 		return err
 	}
 	return sleep(ctx, kubernetes.TrafficDelay)
@@ -240,16 +261,21 @@ func (h *handover) openOwnServices(ctx context.Context) error {
 	if !h.hasService {
 		return nil
 	}
+
 	list, err := h.guard.api.List(ctx, metav1.ListOptions{LabelSelector: h.ownSelector()})
 	if err != nil {
 		return fmt.Errorf("list the app's Services: %w", err)
 	}
+
 	// The whole selector is replaced, because the exported pods have none of the labels that only Stadion sets.
-	patch, err := json.Marshal([]map[string]any{{"op": "add", "path": "/spec/selector", "value": h.serviceSelector()},
-		{"op": "add", "path": "/spec/ports", "value": h.ports}})
+	patch, err := json.Marshal([]map[string]any{
+		{"op": "add", "path": "/spec/selector", "value": h.serviceSelector()},
+		{"op": "add", "path": "/spec/ports", "value": h.ports},
+	})
 	if err != nil {
 		return err
 	}
+
 	for n := range list.Items {
 		_, err = h.guard.api.Patch(ctx, list.Items[n].Name, types.JSONPatchType, patch, metav1.PatchOptions{})
 		if err != nil {
@@ -274,10 +300,15 @@ func (h *handover) newForwarder() (*unstructured.Unstructured, error) {
 	if len(h.ports) == 0 {
 		return toUnstructured(s)
 	}
+
 	s.Spec = corev1.ServiceSpec{Type: corev1.ServiceTypeNodePort, Selector: h.serviceSelector()}
 	for _, p := range firstPortPerTarget(h.ports) {
-		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Name: p.TargetPort.StrVal, Protocol: *p.Protocol, Port: *p.Port,
-			TargetPort: *p.TargetPort})
+		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{
+			Name:       p.TargetPort.StrVal,
+			Protocol:   *p.Protocol,
+			Port:       *p.Port,
+			TargetPort: *p.TargetPort,
+		})
 	}
 	if len(s.Spec.Ports) == 0 { // The app listens only on ports that it does not declare.
 		s.Spec.Ports = []corev1.ServicePort{{Name: "undeclared", Port: *h.ports[0].Port}}
@@ -298,6 +329,7 @@ func (h *handover) stopOwnPods(ctx context.Context) error {
 		if hasExpired(h.guard.lastRenewal()) { // The pods may be those that Stadion has started again.
 			return "", errGuardExpired
 		}
+
 		pending := ""
 		for n := range list.Items {
 			p := &list.Items[n]
@@ -328,17 +360,17 @@ func (h *handover) awaitIdleJob(ctx context.Context) error {
 // has exited.
 func (h *handover) awaitReadyPods(ctx context.Context) error {
 	return pollUntil(ctx, h.options.Timeout, func() (string, error) {
-		list, err := h.api.Pods(h.Namespace).List(ctx, metav1.ListOptions{
-			LabelSelector: labelInstance + "=" + h.name + "," + translate.LabelApp + "=" + h.serviceSelector()[translate.LabelApp]})
+		selector := labelInstance + "=" + h.name + "," + translate.LabelApp + "=" + h.serviceSelector()[translate.LabelApp]
+		list, err := h.api.Pods(h.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
 		if err != nil {
 			return err.Error(), nil
 		}
+
 		ready := 0
 		reason := ""
 		for n := range list.Items {
 			p := &list.Items[n]
-			err = checkNoExit(p)
-			if err != nil {
+			if err := checkNoExit(p); err != nil {
 				return "", err
 			}
 			if why := whyNotReady(p); why != "" {
@@ -347,6 +379,7 @@ func (h *handover) awaitReadyPods(ctx context.Context) error {
 				ready++
 			}
 		}
+
 		if ready >= h.member.Instances {
 			return "", nil
 		}
@@ -382,6 +415,7 @@ func whyNotReady(p *corev1.Pod) string {
 			reasons = append(reasons, c.Message)
 		}
 	}
+
 	for _, status := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
 		if waiting := status.State.Waiting; waiting != nil {
 			reasons = append(reasons, waiting.Reason, waiting.Message)
@@ -406,8 +440,7 @@ func pollUntil(ctx context.Context, timeout time.Duration, check func() (pending
 		if time.Now().After(deadline) {
 			return fmt.Errorf("timed out after %s: %s", timeout, pending)
 		}
-		err = sleep(ctx, handoverPollInterval)
-		if err != nil {
+		if err := sleep(ctx, handoverPollInterval); err != nil {
 			return err
 		}
 	}

@@ -38,6 +38,7 @@ func createGuard(ctx context.Context, api typedcorev1.ServiceInterface, record *
 	if err != nil {
 		return nil, err
 	}
+
 	g := &guard{api: api, renewedAt: time.Now().Round(0)}
 	g.service, err = api.Create(ctx, service, metav1.CreateOptions{})
 	if err != nil {
@@ -48,8 +49,13 @@ func createGuard(ctx context.Context, api typedcorev1.ServiceInterface, record *
 
 // ownerReferences returns the owner of the objects that are deleted if the handover is undone.
 func (g *guard) ownerReferences() []metav1.OwnerReference {
-	return []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: g.service.Name, UID: g.service.UID,
-		BlockOwnerDeletion: new(true)}}
+	return []metav1.OwnerReference{{
+		APIVersion:         "v1",
+		Kind:               "Service",
+		Name:               g.service.Name,
+		UID:                g.service.UID,
+		BlockOwnerDeletion: new(true),
+	}}
 }
 
 // lastRenewal returns the time at which the last successful renewal began.
@@ -83,10 +89,12 @@ func (g *guard) keepRenewing(ctx context.Context) error {
 func (g *guard) renew(ctx context.Context, phase string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	now := time.Now().Round(0)
 	if hasExpired(g.renewedAt) {
 		return errGuardExpired
 	}
+
 	annotations := map[string]string{kubernetes.AnnotationRenewed: now.UTC().Format(time.RFC3339Nano)}
 	if phase != "" {
 		annotations[kubernetes.AnnotationPhase] = phase
@@ -95,6 +103,7 @@ func (g *guard) renew(ctx context.Context, phase string) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, guardRenewalInterval)
 	defer cancel()
 	patched, err := g.api.Patch(ctx, g.service.Name, types.MergePatchType, patch, metav1.PatchOptions{})
@@ -104,6 +113,7 @@ func (g *guard) renew(ctx context.Context, phase string) error {
 	case err != nil:
 		return fmt.Errorf("renew the Service %s: %w", g.service.Name, err)
 	}
+
 	g.renewedAt = now
 	return nil
 }

@@ -93,10 +93,10 @@ func HandOver(ctx context.Context, c *kubernetes.Config, members []HandoverMembe
 	if err != nil {
 		return 0, err
 	}
-	err = all[0].storeDNSRules(ctx)
-	if err != nil {
+	if err := all[0].storeDNSRules(ctx); err != nil {
 		return 0, err
 	}
+
 	// A slot of errs stays errNotStarted if an earlier member has failed.
 	errs := slices.Repeat([]error{errNotStarted}, len(all))
 	proceed, stop := context.WithCancel(ctx)
@@ -120,6 +120,7 @@ func HandOver(ctx context.Context, c *kubernetes.Config, members []HandoverMembe
 		}
 		_ = running.Wait() // the errors are in errs
 	}
+
 	done := 0
 	for n, err := range errs {
 		if err == nil {
@@ -139,6 +140,7 @@ func planHandovers(ctx context.Context, c *kubernetes.Config, members []Handover
 	if err != nil {
 		return nil, err
 	}
+
 	rest.UserAgent = handoverManager
 	rest.Timeout = time.Minute
 	api, err := typedcorev1.NewForConfig(rest)
@@ -149,6 +151,7 @@ func planHandovers(ctx context.Context, c *kubernetes.Config, members []Handover
 	if err != nil {
 		return nil, fmt.Errorf("create Kubernetes client: %w", err)
 	}
+
 	var specs []Item
 	kept := make(map[core.PathID][]keptVolumes)
 	for _, member := range members {
@@ -158,6 +161,7 @@ func planHandovers(ctx context.Context, c *kubernetes.Config, members []Handover
 			return nil, fmt.Errorf("%s: %w", member.Spec.SpecID(), err)
 		}
 	}
+
 	exportOptions := options.Settings
 	exportOptions.HandedOver, err = readCompletedHandovers(ctx, c, api)
 	if err != nil {
@@ -167,12 +171,12 @@ func planHandovers(ctx context.Context, c *kubernetes.Config, members []Handover
 	if err != nil {
 		return nil, err
 	}
+
 	var all []*handover
 	var problems []error
 	for n, m := range e.manifests {
 		h := &handover{manifest: m, options: options, api: api, dynamic: dynamicAPI, member: &members[n]}
-		err = h.plan(ctx)
-		if err != nil {
+		if err := h.plan(ctx); err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", m.spec.SpecID(), err))
 		}
 		all = append(all, h)
@@ -188,10 +192,12 @@ func readCompletedHandovers(ctx context.Context, c *kubernetes.Config, api typed
 	if err != nil {
 		return nil, fmt.Errorf("list the earlier handovers: %w", err)
 	}
+
 	forwarders := make(map[string]*corev1.Service)
 	for n := range list.Items {
 		forwarders[list.Items[n].Name] = &list.Items[n]
 	}
+
 	var completed []inspect.Handover
 	for _, h := range kubernetes.FindHandovers(forwarders) {
 		if h.IsCommitted() {
@@ -232,15 +238,16 @@ func (h *handover) plan(ctx context.Context) error {
 	if obstacles := h.findObstacles(); len(obstacles) > 0 {
 		return errors.New(strings.Join(obstacles, "; "))
 	}
+
 	h.record = h.newRecord()
 	// The objects of an interrupted handover would look like name conflicts.
 	err := h.awaitGuardDeletion(ctx, "Waiting until the server has undone an earlier handover")
 	if err != nil {
 		return fmt.Errorf("another handover is in progress: %w", err)
 	}
+
 	for _, object := range h.objects {
-		err = h.planObject(ctx, object)
-		if err != nil {
+		if err := h.planObject(ctx, object); err != nil {
 			return err
 		}
 	}
@@ -270,15 +277,18 @@ func (h *handover) newRecord() inspect.HandoverRecord {
 			record.Calls = append(record.Calls, fmt.Sprintf("%s:%d", called.name, called.port))
 		}
 	}
+
 	if h.job != nil {
 		record.Job = h.job.Key
 		return record
 	}
+
 	record.StopsFirst = h.mustStopFirst()
 	if h.hasService {
 		record.Service = h.serviceName
 		record.DNSRules = h.dnsRules()
 	}
+
 	for _, volumes := range h.kept {
 		for _, path := range slices.Sorted(maps.Keys(volumes)) {
 			record.Claims = append(record.Claims, volumes[path].Name)
@@ -290,8 +300,12 @@ func (h *handover) newRecord() inspect.HandoverRecord {
 // mustStopFirst reports whether the exported pods must not run beside Stadion's pods. Unlike in a move between engines,
 // the two kinds of pods can meet on one node, where they would compete for its ports and files.
 func (m *manifest) mustStopFirst() bool {
+	if core.StopsBeforeMoving(m.spec) || m.usesNodeNetwork {
+		return true
+	}
+
 	neverOverlaps := core.IsDaemon(m.spec) || m.spec.UpgradePolicy().MaximumOverCapacity == 0
-	return core.StopsBeforeMoving(m.spec) || m.usesNodeNetwork || neverOverlaps && writesToNode(&m.template.Spec)
+	return neverOverlaps && writesToNode(&m.template.Spec)
 }
 
 // writesToNode reports whether a container of a pod has write access to a directory of its node.
@@ -313,31 +327,29 @@ func (h *handover) planObject(ctx context.Context, object any) error {
 	if err != nil {
 		return err
 	}
-	kind := o.GetKind()
+
 	existing, err := h.resourceOf(o).Get(ctx, o.GetName(), metav1.GetOptions{})
-	switch {
-	case apierrors.IsNotFound(err):
-		err = nil
-	case err != nil:
-		return fmt.Errorf("read the %s %s: %w", kind, o.GetName(), err)
-	case kind == "Service" && existing.GetLabels()[translate.LabelFramework] != "" &&
-		existing.GetLabels()[translate.LabelApp] == h.serviceSelector()[translate.LabelApp]:
-		return nil // The app's Service is changed and not replaced, so that it keeps its address.
-	case kind == "Secret":
-		return h.checkPreparedSecret(existing)
-	case kind == "Ingress" && existing.GetLabels()[translate.LabelAppName] == h.name:
-		return nil // The operator has prepared the object.
-	default:
-		return fmt.Errorf("the %s %s already exists; delete or rename it", kind, o.GetName())
+	if err == nil {
+		return h.checkExisting(o, existing)
 	}
+	kind := o.GetKind()
+	if !apierrors.IsNotFound(err) {
+		return fmt.Errorf("read the %s %s: %w", kind, o.GetName(), err)
+	}
+
 	switch kind {
 	case "Secret":
 		o, err = h.secretWithValues(ctx)
+		if err != nil {
+			return err
+		}
 		h.workloads = slices.Insert(h.workloads, 0, o)
 	case "Deployment", "StatefulSet":
 		// An autoscaled workload has no count, and would have to take all traffic with one pod.
 		if _, hasCount, _ := unstructured.NestedInt64(o.Object, "spec", "replicas"); !hasCount {
-			err = unstructured.SetNestedField(o.Object, int64(h.member.Instances), "spec", "replicas")
+			if err := unstructured.SetNestedField(o.Object, int64(h.member.Instances), "spec", "replicas"); err != nil {
+				return err
+			}
 		}
 		h.workloads = append(h.workloads, o)
 	case "DaemonSet", "CronJob":
@@ -345,14 +357,30 @@ func (h *handover) planObject(ctx context.Context, object any) error {
 	default:
 		h.routing = append(h.routing, o)
 	}
-	if err != nil {
-		return err
-	}
+
 	_, err = h.resourceOf(o).Create(ctx, o, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	if err != nil {
 		return fmt.Errorf("the cluster rejects the %s %s: %w", kind, o.GetName(), err)
 	}
 	return nil
+}
+
+// checkExisting returns an error unless the existing object may take the place of the exported object o.
+func (h *handover) checkExisting(o, existing *unstructured.Unstructured) error {
+	kind := o.GetKind()
+	labels := existing.GetLabels()
+	isManagedForApp := labels[translate.LabelFramework] != "" && labels[translate.LabelApp] == h.serviceSelector()[translate.LabelApp]
+
+	switch {
+	case kind == "Service" && isManagedForApp:
+		return nil // The app's Service is changed and not replaced, so that it keeps its address.
+	case kind == "Secret":
+		return h.checkPreparedSecret(existing)
+	case kind == "Ingress" && labels[translate.LabelAppName] == h.name:
+		return nil // The operator has prepared the object.
+	default:
+		return fmt.Errorf("the %s %s already exists; delete or rename it", kind, o.GetName())
+	}
 }
 
 // checkPreparedSecret checks a Secret that the operator has created. A job does not run during its handover, so a missing
@@ -375,6 +403,7 @@ func (h *handover) secretWithValues(ctx context.Context) (*unstructured.Unstruct
 	} else if err != nil {
 		return nil, fmt.Errorf("read the app's Secret: %w", err)
 	}
+
 	secret, err := h.newSecret(func(source offers.SecretSource) ([]byte, error) {
 		if value, exists := current.Data[translate.ShortHash(source.String())]; exists {
 			return value, nil
@@ -400,6 +429,7 @@ func (h *handover) storeDNSRules(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	api := h.api.ConfigMaps(h.Namespace)
 	rules := h.dnsConfigMap()
 	_, err = api.Update(ctx, rules, metav1.UpdateOptions{})

@@ -55,6 +55,7 @@ func (m *manifest) ingresses(pod *corev1.PodSpec, ports *servicePortList) (out [
 		case strings.HasPrefix(r.Host, "*"):
 			m.reportNotExported("nested subdomains of the route %s: a wildcard in an Ingress matches one level", name)
 		}
+
 		port := ensureServicePort(ports, target)
 		for _, class := range m.ingressClassesOf(&r) {
 			if byClass[class] == nil {
@@ -63,6 +64,7 @@ func (m *manifest) ingresses(pod *corev1.PodSpec, ports *servicePortList) (out [
 			m.addIngressRule(&byClass[class].Spec, &r, port)
 		}
 	}
+
 	for _, class := range slices.Sorted(maps.Keys(byClass)) {
 		if len(byClass) > 1 && class != "" {
 			// App names contain no dots, so this name cannot collide with the Ingress of another app.
@@ -85,6 +87,7 @@ func (m *manifest) ingressClassesOf(r *Route) (classes []string) {
 	if len(r.Groups) == 0 {
 		return []string{""}
 	}
+
 	for _, group := range r.Groups {
 		class := cmp.Or(m.IngressClasses[group], strings.ReplaceAll(strings.ToLower(group), "_", "-"))
 		if len(validation.IsDNS1123Subdomain(class)) > 0 {
@@ -97,8 +100,10 @@ func (m *manifest) ingressClassesOf(r *Route) (classes []string) {
 }
 
 func (m *manifest) newIngress(class string) *networkingv1.Ingress {
-	out := &networkingv1.Ingress{TypeMeta: metav1.TypeMeta{APIVersion: "networking.k8s.io/v1", Kind: "Ingress"},
-		ObjectMeta: metav1.ObjectMeta{Name: m.name, Labels: map[string]string{translate.LabelAppName: m.name}}}
+	out := &networkingv1.Ingress{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "networking.k8s.io/v1", Kind: "Ingress"},
+		ObjectMeta: m.metadata(m.name),
+	}
 	if class != "" {
 		out.Spec.IngressClassName = &class
 	}
@@ -111,14 +116,21 @@ func (m *manifest) addIngressRule(s *networkingv1.IngressSpec, r *Route, port in
 	if r.ExactPath {
 		pathType = networkingv1.PathTypeExact
 	}
+
 	n := slices.IndexFunc(s.Rules, func(rule networkingv1.IngressRule) bool { return rule.Host == r.Host })
 	if n < 0 {
-		n, s.Rules = len(s.Rules), append(s.Rules, networkingv1.IngressRule{Host: r.Host})
+		n = len(s.Rules)
+		s.Rules = append(s.Rules, networkingv1.IngressRule{Host: r.Host})
 		s.Rules[n].HTTP = &networkingv1.HTTPIngressRuleValue{}
 	}
-	s.Rules[n].HTTP.Paths = append(s.Rules[n].HTTP.Paths, networkingv1.HTTPIngressPath{Path: cmp.Or(r.Path, "/"),
-		PathType: &pathType, Backend: networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{
-			Name: m.serviceName, Port: networkingv1.ServiceBackendPort{Number: port}}}})
+
+	service := &networkingv1.IngressServiceBackend{Name: m.serviceName, Port: networkingv1.ServiceBackendPort{Number: port}}
+	s.Rules[n].HTTP.Paths = append(s.Rules[n].HTTP.Paths, networkingv1.HTTPIngressPath{
+		Path:     cmp.Or(r.Path, "/"),
+		PathType: &pathType,
+		Backend:  networkingv1.IngressBackend{Service: service},
+	})
+
 	hasTLS := slices.ContainsFunc(s.TLS, func(tls networkingv1.IngressTLS) bool { return tls.Hosts[0] == r.Host })
 	if r.NeedsTLS && r.Host != "" && !hasTLS {
 		s.TLS = append(s.TLS, networkingv1.IngressTLS{Hosts: []string{r.Host}})
@@ -132,6 +144,7 @@ func (m *manifest) routeTarget(pod *corev1.PodSpec, r *Route) (corev1.ContainerP
 	if r.TargetPort != 0 {
 		index = slices.Index(core.HostPorts(m.spec), int(r.TargetPort))
 	}
+
 	for i := range pod.Containers {
 		for _, p := range pod.Containers[i].Ports {
 			if index >= 0 && p.Name == translate.PortName(index, corev1.ProtocolTCP) {
@@ -149,6 +162,7 @@ func ensureServicePort(ports *servicePortList, target corev1.ContainerPort) int3
 	if target.Name == "" {
 		targetPort = intstr.FromInt32(target.ContainerPort)
 	}
+
 	taken := make(map[int32]bool)
 	for _, p := range *ports {
 		if *p.TargetPort == targetPort {
@@ -156,6 +170,7 @@ func ensureServicePort(ports *servicePortList, target corev1.ContainerPort) int3
 		}
 		taken[*p.Port] = true
 	}
+
 	number := target.ContainerPort
 	for taken[number] {
 		number++

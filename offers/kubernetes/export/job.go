@@ -29,13 +29,17 @@ func (m *manifest) cronJob() *batchv1.CronJob {
 	t.Labels[translate.LabelComponent] = "job"
 	t.Annotations["cluster-autoscaler.kubernetes.io/safe-to-evict"] = "false" // evicting a run would discard its work
 	t.Annotations["karpenter.sh/do-not-disrupt"] = "true"
+
 	task := m.job.Task
 	if task.TimeoutMs > 0 {
 		t.Spec.ActiveDeadlineSeconds = new(int64(translate.CeilSeconds(float64(task.TimeoutMs) / 1000)))
 	}
-	out := &batchv1.CronJob{TypeMeta: metav1.TypeMeta{APIVersion: "batch/v1", Kind: "CronJob"},
+
+	out := &batchv1.CronJob{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "batch/v1", Kind: "CronJob"},
 		ObjectMeta: m.metadata(translate.ShortenName(m.name)),
-		Spec:       batchv1.CronJobSpec{Schedule: placeholderSchedule, Suspend: new(true), ConcurrencyPolicy: batchv1.AllowConcurrent}}
+		Spec:       batchv1.CronJobSpec{Schedule: placeholderSchedule, Suspend: new(true), ConcurrencyPolicy: batchv1.AllowConcurrent},
+	}
 	out.Spec.JobTemplate.Spec.Template = t
 	if task.Retry.MaxAttempts > 0 {
 		out.Spec.JobTemplate.Spec.BackoffLimit = new(int32(task.Retry.MaxAttempts - 1))
@@ -43,6 +47,7 @@ func (m *manifest) cronJob() *batchv1.CronJob {
 	if m.job.ForbidConcurrent {
 		out.Spec.ConcurrencyPolicy = batchv1.ForbidConcurrent
 	}
+
 	m.setSchedule(&out.Spec)
 	m.reportJobFields()
 	return out
@@ -57,6 +62,7 @@ func (m *manifest) setSchedule(out *batchv1.CronJobSpec) {
 	if s == nil {
 		return
 	}
+
 	schedule, zone, err := toCronSchedule(s, time.Now())
 	if err != nil {
 		m.reportObstacle("the schedule %s: %v, so the CronJob is suspended", cmp.Or(s.Cron, s.Interval), err)
@@ -65,6 +71,7 @@ func (m *manifest) setSchedule(out *batchv1.CronJobSpec) {
 	if interval, isInterval := s.Calendar.(*calendar.Interval); isInterval && interval.Start.Second() != 0 {
 		m.reportNotExported("the seconds of the schedule: a CronJob starts at the beginning of a minute")
 	}
+
 	out.Schedule = schedule
 	out.TimeZone = &zone
 	out.Suspend = &m.job.Paused
@@ -80,6 +87,7 @@ func (m *manifest) reportJobFields() {
 	m.reportFields("container", reflect.ValueOf(task.Container))
 	m.reportFields("fetch", reflect.ValueOf(task.Fetch))
 	m.reportFields("networks", reflect.ValueOf(task.Networks))
+
 	m.reportNotExported("the history of the runs, their notifications, and the variables that identify a run")
 	if task.Retry.MaxAttempts == 0 || task.Retry.DeadlineMs > 0 {
 		m.reportNotExported("retries without a limit or until a deadline: Kubernetes counts the attempts, and allows 7 by default")
@@ -116,12 +124,14 @@ func toCronSchedule(s *core.Schedule, now time.Time) (schedule, zone string, err
 	if err != nil {
 		return "", "", err
 	}
+
 	// Stadion also accepts offsets such as GMT+2, which it represents as zones that are not in the database.
-	_, err = time.LoadLocation(location.String())
-	if err != nil || location.String() == "" || strings.ContainsAny(location.String(), "+:") && !strings.Contains(location.String(), "/") {
+	zone = location.String()
+	isOffset := strings.ContainsAny(zone, "+:") && !strings.Contains(zone, "/")
+	if _, err := time.LoadLocation(zone); err != nil || zone == "" || isOffset {
 		return "", "", fmt.Errorf("the time zone %s is not in the IANA database", s.Zone)
 	}
-	return schedule, location.String(), nil
+	return schedule, zone, nil
 }
 
 // cronItem matches an element of a list in a standard cron field. Its groups are the first and last value.
@@ -137,6 +147,7 @@ func toStandardCron(expression string) (string, error) {
 	if fields[dayField] != "*" && fields[weekdayField] != "*" {
 		return "", errors.New("a CronJob runs if either the day or the weekday matches, and not only if both match")
 	}
+
 	for _, field := range fields[:fieldCount] {
 		for item := range strings.SplitSeq(field, ",") {
 			match := cronItem.FindStringSubmatch(item)
@@ -150,6 +161,7 @@ func toStandardCron(expression string) (string, error) {
 			}
 		}
 	}
+
 	weekdays, err := listWeekdays(fields[weekdayField])
 	fields[weekdayField] = weekdays
 	return strings.Join(fields[:fieldCount], " "), err
@@ -165,6 +177,7 @@ func listWeekdays(field string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	var list []string
 	sunday := time.Date(2023, time.January, 1, 0, 0, 0, 0, time.UTC)
 	for at := days.Next(sunday); !at.IsZero() && at.Before(sunday.AddDate(0, 0, 7)); at = days.Next(at) {
@@ -187,10 +200,13 @@ func intervalToCron(interval *calendar.Interval, text string, zone *time.Locatio
 	if interval.Start.After(now.Add(p.Duration())) {
 		return "", errors.New("a CronJob cannot postpone its first run")
 	}
+
 	start := interval.Start.In(zone)
 	minutes := int(p.Elapsed / time.Minute)
 	hours := int(p.Elapsed / time.Hour)
-	isElapsed := p.Months == 0 && p.Days == 0 && minutes > 0 && p.Elapsed%time.Minute == 0
+	isWholeMinutes := minutes > 0 && p.Elapsed%time.Minute == 0
+	isElapsed := p.Months == 0 && p.Days == 0 && isWholeMinutes
+
 	switch {
 	case p == calendar.Period{Months: 1} && start.Day() <= lastDayOfEveryMonth:
 		return fmt.Sprintf("%d %d %d * *", start.Minute(), start.Hour(), start.Day()), nil

@@ -29,6 +29,7 @@ func (m *manifest) statefulSetsWithKeptVolumes(op *offers.Operation) (sets []any
 	for _, r := range persistentResources(op) {
 		paths[translate.ClaimName(r.Disk.PersistenceID)] = r.Disk.ContainerPath
 	}
+
 	for n, volumes := range m.kept {
 		t := m.template.DeepCopy()
 		for _, v := range t.Spec.Volumes {
@@ -45,9 +46,11 @@ func (m *manifest) statefulSetsWithKeptVolumes(op *offers.Operation) (sets []any
 			kubernetes.MountDataDirectory(&t.Spec, v.Name)
 			m.reportNotExported("the PersistentVolumeClaim %s: it is left out, so that pruning never deletes the data", claim.Name)
 		}
+
 		selector := m.selector()
 		selector.MatchLabels[labelOrdinal] = strconv.Itoa(n)
 		maps.Copy(t.Labels, selector.MatchLabels)
+
 		name := m.name
 		if len(m.kept) > 1 {
 			name = fmt.Sprintf("%s-%d", m.name, n)
@@ -56,10 +59,14 @@ func (m *manifest) statefulSetsWithKeptVolumes(op *offers.Operation) (sets []any
 		if n < m.spec.InstanceCount() {
 			replicas = 1
 		}
-		sets = append(sets, &appsv1.StatefulSet{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "StatefulSet"},
+
+		sets = append(sets, &appsv1.StatefulSet{
+			TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "StatefulSet"},
 			ObjectMeta: m.metadata(translate.ShortenName(name)),
-			Spec:       appsv1.StatefulSetSpec{Replicas: &replicas, Selector: selector, Template: *t, ServiceName: m.serviceName}})
+			Spec:       appsv1.StatefulSetSpec{Replicas: &replicas, Selector: selector, Template: *t, ServiceName: m.serviceName},
+		})
 	}
+
 	m.reportNotExported("scaling: each StatefulSet mounts the claims of one instance, so it must never have more than 1 replica")
 	if _, isSet := m.spec.SpecLabels()[core.LabelAutoscale]; isSet {
 		m.reportNotExported("labels.%s", core.LabelAutoscale)
@@ -76,6 +83,7 @@ func persistentResources(op *offers.Operation) (volumes []offers.Resource) {
 			}
 		}
 	}
+
 	for _, task := range op.Tasks() {
 		add(task.Resources)
 	}

@@ -30,12 +30,12 @@ func ToDirectory(c *translate.Options, dir string, specs []Item, options *Settin
 	if err != nil {
 		return nil, err
 	}
+
 	for _, m := range e.manifests {
 		if m.isHandedOver() { // A restored backup has brought the definition back, and the file describes what runs.
 			continue
 		}
-		err = m.writeFile(dir)
-		if err != nil {
+		if err := m.writeFile(dir); err != nil {
 			return nil, err
 		}
 	}
@@ -68,7 +68,8 @@ func (m *manifest) group() string {
 // so a definition with claims stays in the namespace of the server.
 func (m *manifest) groupNamespace() string {
 	app, isApp := m.spec.(*core.App)
-	if m.group() == "" || m.spec.IsResident() || isApp && len(app.ExternalVolumes()) > 0 {
+	hasExternalVolumes := isApp && len(app.ExternalVolumes()) > 0
+	if m.group() == "" || m.spec.IsResident() || hasExternalVolumes {
 		return m.Namespace
 	}
 	if reservedNamespace.MatchString(m.group()) {
@@ -86,23 +87,24 @@ var reservedNamespace = regexp.MustCompile(`^(default|kube-.*|stadion|stadion-.*
 func (m *manifest) writeFile(root string) error {
 	dir := filepath.Join(root, m.group())
 	if m.namespace != m.Namespace {
-		err := writeObjectFile(filepath.Join(dir, namespaceFile), "", &corev1.Namespace{
-			TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}, ObjectMeta: metav1.ObjectMeta{Name: m.namespace}})
-		if err != nil {
+		namespace := &corev1.Namespace{
+			TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"},
+			ObjectMeta: metav1.ObjectMeta{Name: m.namespace},
+		}
+		if err := writeObjectFile(filepath.Join(dir, namespaceFile), "", namespace); err != nil {
 			return err
 		}
 	}
+
 	var out bytes.Buffer
-	err := m.write(&out, m.namespace)
-	if err != nil {
+	if err := m.write(&out, m.namespace); err != nil {
 		return err
 	}
-	err = writePrivateFile(filepath.Join(dir, m.fileName()), out.Bytes())
-	if err != nil {
+	if err := writePrivateFile(filepath.Join(dir, m.fileName()), out.Bytes()); err != nil {
 		return err
 	}
-	err = updateKustomization(dir)
-	if err != nil {
+
+	if err := updateKustomization(dir); err != nil {
 		return err
 	}
 	return updateKustomization(root)
@@ -157,17 +159,18 @@ func writePrivateFile(path string, data []byte) error {
 // subdirectories that have a kustomization. It keeps all other settings.
 func updateKustomization(dir string) error {
 	path := filepath.Join(dir, kustomizationFile)
-	var settings map[string]any
 	old, err := os.ReadFile(path)
-	if err == nil {
-		err = yaml.Unmarshal(old, &settings)
-	}
 	if err != nil && !os.IsNotExist(err) {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	var settings map[string]any
+	if err := yaml.Unmarshal(old, &settings); err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 	if settings == nil { // The file is missing or empty.
 		settings = map[string]any{"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -175,10 +178,13 @@ func updateKustomization(dir string) error {
 	resources := []string{}
 	for _, entry := range entries {
 		_, err := os.Stat(filepath.Join(dir, entry.Name(), kustomizationFile))
-		if err == nil || filepath.Ext(entry.Name()) == ".yaml" && entry.Name() != kustomizationFile {
+		hasKustomization := err == nil
+		isManifest := filepath.Ext(entry.Name()) == ".yaml" && entry.Name() != kustomizationFile
+		if hasKustomization || isManifest {
 			resources = append(resources, entry.Name())
 		}
 	}
+
 	settings["resources"] = resources
 	data, err := yaml.Marshal(settings)
 	if err != nil {

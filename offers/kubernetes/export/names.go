@@ -135,6 +135,7 @@ func (e *export) indexCallees() {
 	for _, h := range e.HandedOver {
 		e.allMentions = append(e.allMentions, findMentions(strings.Join(h.Calls, " "))...)
 	}
+
 	for _, m := range e.all() {
 		e.allMentions = append(e.allMentions, m.mentions...)
 		if m.job != nil {
@@ -174,6 +175,7 @@ func (m *manifest) exportedPorts() servicePortList {
 			m.reportNotExported("port %d of the Service leads to %s and not to %s", number, ports[n].TargetPort, &target)
 		}
 	}
+
 	declared := offers.DeclaredPorts(m.spec)
 	hostPorts := core.HostPorts(m.spec)
 	for i := range m.template.Spec.Containers {
@@ -182,6 +184,7 @@ func (m *manifest) exportedPorts() servicePortList {
 			if !isDeclared || index >= len(declared) {
 				continue
 			}
+
 			target := intstr.FromString(p.Name)
 			if index < len(hostPorts) && hostPorts[index] > 0 {
 				add(int32(hostPorts[index]), p.Protocol, target)
@@ -194,6 +197,7 @@ func (m *manifest) exportedPorts() servicePortList {
 			}
 		}
 	}
+
 	// On the host's network, an app can listen on a port that its definition does not declare.
 	for _, number := range m.calledPorts(m.allMentions) {
 		if find(number, corev1.ProtocolTCP) < 0 {
@@ -224,11 +228,13 @@ func (m *manifest) reportOwnNames() {
 		m.reportNotExported("the name %s and the VIPs: the DNS rules need a Service; remove the label %s", m.taskNames()[0],
 			core.LabelService)
 	}
+
 	for _, name := range slices.Concat(m.taskNames()[:1], m.vipNames()) {
 		if m.callees[name] != m {
 			m.reportNotExported("the name %s: another app shares it, and a DNS rule leads to only one Service", name)
 		}
 	}
+
 	for _, port := range offers.DeclaredPorts(m.spec) {
 		for _, key := range slices.Sorted(maps.Keys(port.Labels)) {
 			vip, err := discovery.ParseVIP(port.Labels[key])
@@ -242,6 +248,7 @@ func (m *manifest) reportOwnNames() {
 			}
 		}
 	}
+
 	if m.hasService && m.namespace != m.Namespace {
 		m.reportNotExported("the name %[1]s.%[2]s.svc: it becomes %[1]s.%[3]s.svc", m.serviceName, m.Namespace, m.namespace)
 	}
@@ -256,8 +263,12 @@ func (m *manifest) reportCalledNames() {
 			}
 			return o.hasService && m.callees[called.name] == o
 		})
-		switch callee := m.callees[called.name]; {
-		case isKept || m.wasHandedOver(called.name):
+		if isKept || m.wasHandedOver(called.name) {
+			continue
+		}
+
+		callee := m.callees[called.name]
+		switch {
 		case callee != nil && !callee.isExported:
 			m.reportNotExported("the name %s: export %s too, or it stops resolving without Stadion", called.name, callee.spec.SpecID())
 		default:
@@ -274,6 +285,7 @@ func (m *manifest) reportShortNames() {
 	if !m.NamespacePerGroup {
 		return
 	}
+
 	words := makeSet(hostPattern.FindAllString(searchableText(m.spec), -1)...)
 	for _, callee := range slices.Concat(m.manifests, m.others) {
 		if callee.job == nil && callee.namespace != m.namespace && words[callee.serviceName] {
@@ -314,8 +326,10 @@ func (m *manifest) dnsRules() string {
 		}
 		out.WriteString("        fallthrough\n    }\n")
 	}
+
 	spellings := "(" + strings.Join(discovery.Spellings(m.spec.SpecID().Hostname()), "|") + ")"
 	writeRule("ANY", append([]string{spellings + "." + m.frameworkDomain() + "." + taskZonesPattern}, m.vipNames()...), "CNAME")
+
 	records := m.srvRecords(spellings)
 	names := slices.Sorted(maps.Keys(records))
 	for len(names) > 0 {
@@ -324,6 +338,7 @@ func (m *manifest) dnsRules() string {
 		for _, port := range ports {
 			answers = append(answers, fmt.Sprint("SRV 0 1 ", port))
 		}
+
 		var same, rest []string
 		for _, name := range names {
 			if slices.Equal(records[name], ports) {
@@ -343,19 +358,32 @@ func (m *manifest) dnsRules() string {
 func (e *export) dnsConfigMap() *corev1.ConfigMap {
 	rules := make(map[core.PathID]string)
 	for _, m := range e.all() {
-		if m.hasService || !m.isExported && m.job == nil && translate.WantsService(m.spec) && len(translate.PortsOfService(m.spec)) > 0 {
+		if m.hasService || m.hasManagedService() {
 			rules[m.spec.SpecID()] = m.dnsRules()
 		}
 	}
 	for _, h := range e.HandedOver {
 		rules[h.ID] = h.DNSRules
 	}
+
 	var block strings.Builder
 	block.WriteString("mesos:53 thisdcos.directory:53 {\n    errors\n")
 	for _, id := range slices.Sorted(maps.Keys(rules)) {
 		block.WriteString(rules[id])
 	}
 	block.WriteString("    template ANY ANY {\n        rcode NXDOMAIN\n    }\n}\n")
-	return &corev1.ConfigMap{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
-		ObjectMeta: metav1.ObjectMeta{Name: dnsConfigMapName}, Data: map[string]string{dnsConfigMapKey: block.String()}}
+
+	return &corev1.ConfigMap{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
+		ObjectMeta: metav1.ObjectMeta{Name: dnsConfigMapName},
+		Data:       map[string]string{dnsConfigMapKey: block.String()},
+	}
+}
+
+// hasManagedService reports whether the definition stays with Stadion, which maintains a Service for it.
+func (m *manifest) hasManagedService() bool {
+	if m.isExported || m.job != nil {
+		return false
+	}
+	return translate.WantsService(m.spec) && len(translate.PortsOfService(m.spec)) > 0
 }

@@ -27,11 +27,13 @@ func (m *manifest) exportedLaunch() *offers.Operation {
 	if canKeepNodeNetwork(m.spec) {
 		return m.SampleLaunch(m.spec)
 	}
+
 	// Variables such as PORT0 must name the container ports, because HOST is the pod's address.
 	op := m.SampleLaunch(core.WithHostPorts(m.spec, func(host, container *int) *int { return cmp.Or(container, host) }))
 	if op == nil {
 		return nil
 	}
+
 	for _, t := range op.Tasks() {
 		for i := range t.Ports {
 			t.Ports[i].Host = 0
@@ -55,6 +57,7 @@ func (m *manifest) leaveNodeNetwork(pod *corev1.PodSpec) {
 	for _, port := range translate.ExtraHostPorts(m.spec) {
 		m.reportNotExported("the host port %d of the Docker parameters: the port is not opened on the node; use the Service", port)
 	}
+
 	if pod.HostNetwork {
 		pod.HostNetwork = false
 		if pod.DNSPolicy == corev1.DNSClusterFirstWithHostNet {
@@ -65,6 +68,7 @@ func (m *manifest) leaveNodeNetwork(pod *corev1.PodSpec) {
 	if core.IsDaemon(m.spec) && !canKeepNodeNetwork(m.spec) {
 		m.reportNotExported("the daemon's ports on the node: to keep them, give all ports fixed numbers or remove them")
 	}
+
 	for i := range pod.Containers {
 		ctr := &pod.Containers[i]
 		for n := range ctr.Ports {

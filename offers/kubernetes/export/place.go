@@ -26,23 +26,34 @@ func (m *manifest) setPlacement(s *corev1.PodSpec) {
 	sameVersion := []string{appsv1.DefaultDeploymentUniqueLabelKey}
 	var nodes []corev1.NodeSelectorRequirement
 	var antiAffinity []corev1.PodAffinityTerm
+
 	for _, c := range m.spec.PlacementConstraints() {
-		key, match := nodeLabel(c.Field), literalAlternatives.FindStringSubmatch(c.Value)
+		key := nodeLabel(c.Field)
+		match := literalAlternatives.FindStringSubmatch(c.Value)
+		requiresValue := c.Operator == "IS" || c.Operator == "CLUSTER"
 		require := func(op corev1.NodeSelectorOperator, values ...string) {
 			nodes = append(nodes, corev1.NodeSelectorRequirement{Key: key, Operator: op, Values: values})
 		}
+
 		switch {
 		case c.Field == "@engine", len(validation.IsQualifiedName(key)) > 0:
 			m.reportNotExported("constraint %s", c.Describe())
 		case c.Operator == "UNIQUE" && core.IsDaemon(m.spec): // A DaemonSet has one pod per node anyway.
 		case c.Operator == "UNIQUE", c.Operator == "MAX_PER" && c.Value == "1":
-			antiAffinity = append(antiAffinity, corev1.PodAffinityTerm{LabelSelector: selector, TopologyKey: key,
-				MatchLabelKeys: sameVersion})
+			antiAffinity = append(antiAffinity, corev1.PodAffinityTerm{
+				LabelSelector:  selector,
+				TopologyKey:    key,
+				MatchLabelKeys: sameVersion,
+			})
 		case c.Operator == "GROUP_BY":
 			s.TopologySpreadConstraints = append(s.TopologySpreadConstraints, corev1.TopologySpreadConstraint{
-				MaxSkew: 1, TopologyKey: key, WhenUnsatisfiable: corev1.DoNotSchedule, LabelSelector: selector,
-				MatchLabelKeys: sameVersion})
-		case (c.Operator == "IS" || c.Operator == "CLUSTER") && c.Value != "" && len(validation.IsValidLabelValue(c.Value)) == 0:
+				MaxSkew:           1,
+				TopologyKey:       key,
+				WhenUnsatisfiable: corev1.DoNotSchedule,
+				LabelSelector:     selector,
+				MatchLabelKeys:    sameVersion,
+			})
+		case requiresValue && c.Value != "" && len(validation.IsValidLabelValue(c.Value)) == 0:
 			require(corev1.NodeSelectorOpIn, c.Value)
 		case c.Operator == core.Like && c.Value == ".*":
 			require(corev1.NodeSelectorOpExists)
@@ -54,9 +65,11 @@ func (m *manifest) setPlacement(s *corev1.PodSpec) {
 			m.reportNotExported("constraint %s", c.Describe())
 		}
 	}
+
 	if len(nodes)+len(antiAffinity) == 0 {
 		return
 	}
+
 	s.Affinity = &corev1.Affinity{}
 	if len(nodes) > 0 {
 		required := &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: nodes}}}
@@ -77,6 +90,7 @@ func (m *manifest) autoscaler(stateful bool) any {
 		}
 		return nil
 	}
+
 	policy, _ := core.AutoscalePolicyOf(m.spec)
 	kind := "Deployment"
 	name := m.name
@@ -84,11 +98,17 @@ func (m *manifest) autoscaler(stateful bool) any {
 		kind = "StatefulSet"
 		name = translate.ShortenName(name)
 	}
+
 	out := &autoscalingv2.HorizontalPodAutoscaler{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "autoscaling/v2", Kind: "HorizontalPodAutoscaler"},
 		ObjectMeta: metav1.ObjectMeta{Name: m.name, Labels: map[string]string{translate.LabelAppName: m.name}},
-		Spec: autoscalingv2.HorizontalPodAutoscalerSpec{MinReplicas: new(int32(policy.Min)), MaxReplicas: int32(policy.Max),
-			ScaleTargetRef: autoscalingv2.CrossVersionObjectReference{APIVersion: "apps/v1", Kind: kind, Name: name}}}
+		Spec: autoscalingv2.HorizontalPodAutoscalerSpec{
+			MinReplicas:    new(int32(policy.Min)),
+			MaxReplicas:    int32(policy.Max),
+			ScaleTargetRef: autoscalingv2.CrossVersionObjectReference{APIVersion: "apps/v1", Kind: kind, Name: name},
+		},
+	}
+
 	for _, target := range policy.Targets {
 		resource := map[string]corev1.ResourceName{core.MetricCPU: corev1.ResourceCPU,
 			core.MetricMem: corev1.ResourceMemory}[target.Metric]
@@ -102,6 +122,7 @@ func (m *manifest) autoscaler(stateful bool) any {
 			Type:     autoscalingv2.ResourceMetricSourceType,
 			Resource: &autoscalingv2.ResourceMetricSource{Name: resource, Target: usage}})
 	}
+
 	if len(out.Spec.Metrics) == 0 {
 		return nil
 	}

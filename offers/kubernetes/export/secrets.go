@@ -23,6 +23,7 @@ func (m *manifest) useOwnSecret() {
 	if m.Secrets == nil {
 		return
 	}
+
 	m.secretKeys = make(map[string]offers.SecretSource)
 	keys := make(map[string]string) // by the key in the server's Secret
 	for name, source := range m.Secrets.ReadSources(offers.SecretsOf(m.spec)) {
@@ -36,6 +37,7 @@ func (m *manifest) useOwnSecret() {
 		}
 		m.secretKeys[keys[hash]] = source
 	}
+
 	serverSecret := translate.AppSecretName(m.spec.SpecID())
 	pod := &m.template.Spec
 	for _, ctr := range slices.Concat(pod.InitContainers, pod.Containers) {
@@ -46,6 +48,7 @@ func (m *manifest) useOwnSecret() {
 			}
 		}
 	}
+
 	for _, v := range pod.Volumes {
 		if v.Secret != nil && v.Secret.SecretName == serverSecret {
 			v.Secret.SecretName = m.secretName()
@@ -63,6 +66,7 @@ func (m *manifest) newSecret(read func(offers.SecretSource) ([]byte, error)) (*c
 	if read == nil {
 		return secret, nil
 	}
+
 	secret.Data = make(map[string][]byte)
 	for key, source := range m.secretKeys {
 		value, err := read(source)
@@ -79,11 +83,13 @@ func (m *manifest) addSecret() error {
 	if len(m.secretKeys) == 0 {
 		return nil
 	}
+
 	secret, err := m.newSecret(m.ReadSecret)
 	if err != nil {
 		return err
 	}
 	m.objects = append(m.objects, secret)
+
 	for _, key := range slices.Sorted(maps.Keys(m.secretKeys)) {
 		if m.ReadSecret == nil {
 			m.reportNotExported("the value of the secret %s: it belongs in the key %s of the Secret %s", m.secretKeys[key], key,
@@ -103,12 +109,14 @@ func (m *manifest) reportReferences() {
 			m.reportNotExported("the Secret %s: it must exist in the namespace %s", name, m.namespace)
 		}
 	}
-	for _, ref := range pod.ImagePullSecrets {
-		reportSecret(ref.Name)
-	}
 	reportConfigMap := func(name string) {
 		m.reportNotExported("the ConfigMap %s: it must exist in the namespace %s", name, m.namespace)
 	}
+
+	for _, ref := range pod.ImagePullSecrets {
+		reportSecret(ref.Name)
+	}
+
 	for _, ctr := range slices.Concat(pod.InitContainers, pod.Containers) {
 		for _, v := range ctr.Env {
 			if v.ValueFrom != nil && v.ValueFrom.SecretKeyRef != nil {
@@ -127,6 +135,7 @@ func (m *manifest) reportReferences() {
 			}
 		}
 	}
+
 	for _, v := range pod.Volumes {
 		if v.Secret != nil {
 			reportSecret(v.Secret.SecretName)
@@ -135,6 +144,7 @@ func (m *manifest) reportReferences() {
 			reportConfigMap(v.ConfigMap.Name)
 		}
 	}
+
 	if pod.ServiceAccountName != "" {
 		m.reportNotExported("the ServiceAccount %s: it must exist in the namespace %s", pod.ServiceAccountName, m.namespace)
 	}

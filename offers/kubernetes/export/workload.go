@@ -34,19 +34,24 @@ func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
 	delete(p.Labels, translate.LabelManagedBy)
 	delete(p.Labels, dockerTaskLabel)
 	delete(p.Annotations, dockerTaskLabel)
+
 	p.Labels[translate.LabelAppName] = m.name
 	p.Labels[labelInstance] = m.name
 	if m.job == nil {
 		maps.Copy(p.Labels, m.serviceSelector())
 	}
+
 	s := &p.Spec
-	s.RestartPolicy, s.NodeName, s.Affinity = corev1.RestartPolicyAlways, "", nil
+	s.RestartPolicy = corev1.RestartPolicyAlways
+	s.NodeName = ""
+	s.Affinity = nil
 	if !m.usesNodeNetwork {
 		m.leaveNodeNetwork(s)
 	}
 	s.Tolerations = slices.DeleteFunc(s.Tolerations, func(t corev1.Toleration) bool {
 		return !slices.Contains(m.Tolerations, t.Key) && !m.IsPatchToleration(m.spec.SpecID(), t)
 	})
+
 	for i := range s.Containers {
 		ctr := &s.Containers[i]
 		ctr.Env = m.exportEnv(ctr.Env)
@@ -55,14 +60,22 @@ func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
 		}
 		m.setLiveness(ctr)
 	}
+
 	return corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: p.Labels, Annotations: p.Annotations}, Spec: *s}
 }
 
 // perInstanceEnv maps each variable that differs between instances to the pod field that provides its value. Variables
 // that map to "" are omitted from the export.
-var perInstanceEnv = map[string]string{"HOST": "status.podIP", "MESOS_TASK_ID": "metadata.name",
-	"MESOS_EXECUTOR_ID": "metadata.name", "MESOS_SLAVE_ID": "spec.nodeName", "MESOS_FRAMEWORK_ID": "",
-	"MESOS_ALLOCATION_ROLE": "", "MARATHON_APP_VERSION": "", "MARATHON_APP_ENFORCE_GROUP_ROLE": ""}
+var perInstanceEnv = map[string]string{
+	"HOST":                            "status.podIP",
+	"MESOS_TASK_ID":                   "metadata.name",
+	"MESOS_EXECUTOR_ID":               "metadata.name",
+	"MESOS_SLAVE_ID":                  "spec.nodeName",
+	"MESOS_FRAMEWORK_ID":              "",
+	"MESOS_ALLOCATION_ROLE":           "",
+	"MARATHON_APP_VERSION":            "",
+	"MARATHON_APP_ENFORCE_GROUP_ROLE": "",
+}
 
 // exportEnv returns the variables with the values of the sample launch replaced according to perInstanceEnv. A variable
 // that the definition overrides keeps its value.
@@ -76,6 +89,7 @@ func (m *manifest) exportEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
 		if field == perInstanceEnv["HOST"] && m.usesNodeNetwork {
 			field = "status.hostIP"
 		}
+
 		isSample := v.Value == translate.SampleName || strings.Contains(v.Value, translate.SampleUUID)
 		switch {
 		case !differs, !isSample && setsVariable(m.spec, v.Name):
@@ -130,6 +144,7 @@ func (m *manifest) extractClaims(op *offers.Operation, t *corev1.PodTemplateSpec
 	for _, r := range persistentResources(op) {
 		sizes[translate.ClaimName(r.Disk.PersistenceID)] = r.Value
 	}
+
 	t.Spec.Volumes = slices.DeleteFunc(t.Spec.Volumes, func(v corev1.Volume) bool {
 		if v.PersistentVolumeClaim == nil || sizes[v.PersistentVolumeClaim.ClaimName] == 0 {
 			return false
@@ -144,6 +159,7 @@ func (m *manifest) extractClaims(op *offers.Operation, t *corev1.PodTemplateSpec
 		out = append(out, claim)
 		return true
 	})
+
 	for _, claim := range out {
 		kubernetes.MountDataDirectory(&t.Spec, claim.Name)
 	}
@@ -161,45 +177,73 @@ func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []
 		return m.daemonSet(meta, selector, t)
 	}
 	if len(claims) > 0 {
-		return &appsv1.StatefulSet{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "StatefulSet"},
+		return &appsv1.StatefulSet{
+			TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "StatefulSet"},
 			ObjectMeta: m.metadata(translate.ShortenName(m.name)),
-			Spec: appsv1.StatefulSetSpec{Replicas: replicas, Selector: selector, Template: t,
-				ServiceName: m.serviceName, VolumeClaimTemplates: claims,
-				PodManagementPolicy: appsv1.ParallelPodManagement}}
+			Spec: appsv1.StatefulSetSpec{
+				Replicas:             replicas,
+				Selector:             selector,
+				Template:             t,
+				ServiceName:          m.serviceName,
+				VolumeClaimTemplates: claims,
+				PodManagementPolicy:  appsv1.ParallelPodManagement,
+			},
+		}
 	}
+
 	percent := func(share core.Num) *intstr.IntOrString {
 		return new(intstr.FromString(fmt.Sprintf("%d%%", int(math.Round(float64(share)*100)))))
 	}
 	u := m.spec.UpgradePolicy()
-	surge, unavailable := percent(u.MaximumOverCapacity), percent(1-u.MinimumHealthCapacity)
+	surge := percent(u.MaximumOverCapacity)
+	unavailable := percent(1 - u.MinimumHealthCapacity)
 	if surge.StrVal == "0%" && unavailable.StrVal == "0%" { // Marathon allows one extra instance in this case
 		surge = new(intstr.FromInt32(1))
 	}
-	strategy := appsv1.DeploymentStrategy{Type: appsv1.RollingUpdateDeploymentStrategyType,
-		RollingUpdate: &appsv1.RollingUpdateDeployment{MaxSurge: surge, MaxUnavailable: unavailable}}
+
+	strategy := appsv1.DeploymentStrategy{
+		Type:          appsv1.RollingUpdateDeploymentStrategyType,
+		RollingUpdate: &appsv1.RollingUpdateDeployment{MaxSurge: surge, MaxUnavailable: unavailable},
+	}
 	if core.StopsBeforeMoving(m.spec) { // A rolling update starts the new pod while the old pod is still terminating.
 		strategy = appsv1.DeploymentStrategy{Type: appsv1.RecreateDeploymentStrategyType}
 	}
-	return &appsv1.Deployment{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "Deployment"}, ObjectMeta: meta,
-		Spec: appsv1.DeploymentSpec{Replicas: replicas, Selector: selector, Template: t, Strategy: strategy}}
+
+	return &appsv1.Deployment{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "Deployment"},
+		ObjectMeta: meta,
+		Spec:       appsv1.DeploymentSpec{Replicas: replicas, Selector: selector, Template: t, Strategy: strategy},
+	}
 }
 
 // disruptionBudget returns a budget that allows as many unavailable pods as the upgrade strategy does, and at least one.
 // It returns nil for a single instance, and for a daemon, whose pods a drain does not evict.
 func (m *manifest) disruptionBudget(isAutoscaled bool) any {
 	count := m.spec.InstanceCount()
-	if core.IsDaemon(m.spec) || count < 2 && !isAutoscaled {
+	isSingleInstance := count < 2 && !isAutoscaled
+	if core.IsDaemon(m.spec) || isSingleInstance {
 		return nil
 	}
+
 	minAvailable := int(math.Ceil(float64(count) * float64(m.spec.UpgradePolicy().MinimumHealthCapacity)))
-	return &policyv1.PodDisruptionBudget{TypeMeta: metav1.TypeMeta{APIVersion: "policy/v1", Kind: "PodDisruptionBudget"},
+	return &policyv1.PodDisruptionBudget{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "policy/v1", Kind: "PodDisruptionBudget"},
 		ObjectMeta: m.metadata(m.name + ".budget"), // Without the dot, the name could be that of Stadion's own budget.
-		Spec: policyv1.PodDisruptionBudgetSpec{Selector: m.selector(), UnhealthyPodEvictionPolicy: new(policyv1.AlwaysAllow),
-			MaxUnavailable: new(intstr.FromInt(max(count-minAvailable, 1)))}}
+		Spec: policyv1.PodDisruptionBudgetSpec{
+			Selector:                   m.selector(),
+			UnhealthyPodEvictionPolicy: new(policyv1.AlwaysAllow),
+			MaxUnavailable:             new(intstr.FromInt(max(count-minAvailable, 1))),
+		},
+	}
 }
 
 // nodeLabel returns the node label that corresponds to a constraint field.
 func nodeLabel(field string) string {
-	return cmp.Or(map[string]string{"hostname": corev1.LabelHostname, "@hostname": corev1.LabelHostname,
-		"@region": corev1.LabelTopologyRegion, "@zone": corev1.LabelTopologyZone}[field], field)
+	builtIn := map[string]string{
+		"hostname":  corev1.LabelHostname,
+		"@hostname": corev1.LabelHostname,
+		"@region":   corev1.LabelTopologyRegion,
+		"@zone":     corev1.LabelTopologyZone,
+	}
+	return cmp.Or(builtIn[field], field)
 }

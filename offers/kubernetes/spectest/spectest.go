@@ -19,10 +19,14 @@ func ParseWithDefaults(t *testing.T, text []byte) core.RunSpec {
 	spec := Parse(t, text)
 	switch s := spec.(type) {
 	case *core.App:
-		s.BackoffSeconds, s.BackoffFactor, s.MaxLaunchDelaySeconds, s.KillSelection = 1, 1.15, 300, "YOUNGEST_FIRST"
+		s.BackoffSeconds = 1
+		s.BackoffFactor = 1.15
+		s.MaxLaunchDelaySeconds = 300
+		s.KillSelection = "YOUNGEST_FIRST"
 	case *core.Pod:
 		s.Scheduling.Backoff = core.PodBackoff{Backoff: 1, BackoffFactor: 1.15, MaxLaunchDelay: 300}
-		s.Scheduling.KillSelection, s.ExecutorResources = "YOUNGEST_FIRST", core.ExecutorResources{CPUs: 0.1, Mem: 32, Disk: 10}
+		s.Scheduling.KillSelection = "YOUNGEST_FIRST"
+		s.ExecutorResources = core.ExecutorResources{CPUs: 0.1, Mem: 32, Disk: 10}
 	}
 	return spec
 }
@@ -72,12 +76,23 @@ var Update = flag.Bool("update", false, "regenerate the golden pods")
 // Parse parses an app, or a pod if it has containers, and fills in defaults.
 func Parse(t testing.TB, text []byte) core.RunSpec {
 	t.Helper()
-	var spec core.RunSpec = &core.App{ID: "/prod/shop", Role: "web", Instances: 1, Version: 1_700_000_000_000, CPUs: 1,
-		Mem: 128}
-	if bytes.Contains(text, []byte(`"containers"`)) {
-		spec = &core.Pod{ID: "/prod/shop", Role: "web", Version: 1_700_000_000_000,
-			Scaling: core.PodScaling{Kind: "fixed", Instances: 1}}
+	var spec core.RunSpec = &core.App{
+		ID:        "/prod/shop",
+		Role:      "web",
+		Instances: 1,
+		Version:   1_700_000_000_000,
+		CPUs:      1,
+		Mem:       128,
 	}
+	if bytes.Contains(text, []byte(`"containers"`)) {
+		spec = &core.Pod{
+			ID:      "/prod/shop",
+			Role:    "web",
+			Version: 1_700_000_000_000,
+			Scaling: core.PodScaling{Kind: "fixed", Instances: 1},
+		}
+	}
+
 	if err := json.Unmarshal(text, spec); err != nil {
 		t.Fatalf("definition %s: %v", text, err)
 	}

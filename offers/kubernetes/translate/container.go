@@ -43,15 +43,18 @@ type containerBuilder struct {
 func (t *translation) translateApp(a *core.App, task *offers.TaskInfo) {
 	t.secrets = a.Secrets
 	t.setHostNamespaces(usesHostNetwork(a), task.Container)
+
 	if e := task.Executor; e != nil {
 		t.reject("executor", "custom executors require Mesos; remove the field or run the app on Mesos")
 		command := *task
-		command.Command, command.Container = e.Command, e.Container
+		command.Command = e.Command
+		command.Container = e.Container
 		task = &command
 	}
 	if usesHostNetwork(a) && !a.HostNetworking() {
 		task = withoutPortMapping(task)
 	}
+
 	c := t.newContainer(AppContainer, appFields, task)
 	if a.Container != nil {
 		for _, v := range a.Container.Volumes {
@@ -61,6 +64,7 @@ func (t *translation) translateApp(a *core.App, task *offers.TaskInfo) {
 		}
 	}
 	c.setSecretEnv(a.Env)
+
 	c.setReadiness(a)
 	if a.Check != nil {
 		t.ignore("check", "the check does not run, so task statuses do not report its result")
@@ -70,14 +74,18 @@ func (t *translation) translateApp(a *core.App, task *offers.TaskInfo) {
 
 // translatePod builds the containers of a Marathon pod.
 func (t *translation) translatePod(p *core.Pod, g *offers.TaskGroup) {
-	t.secrets, t.executor = p.Secrets, &g.Executor
+	t.secrets = p.Secrets
+	t.executor = &g.Executor
 	t.setHostNamespaces(p.HostNetworking(), g.Executor.Container)
+
 	for i := range g.Tasks {
 		t.fieldPrefix = "containers." + g.Tasks[i].Name + "."
-		c, def := t.newContainer(g.Tasks[i].Name, podFields, &g.Tasks[i]), &p.Containers[i]
+		c := t.newContainer(g.Tasks[i].Name, podFields, &g.Tasks[i])
+		def := &p.Containers[i]
 		if def.Image != nil && def.Image.Kind == "APPC" {
 			t.reject("image.kind", "Kubernetes cannot run APPC images; use a Docker image")
 		}
+
 		for _, m := range def.VolumeMounts {
 			for _, v := range p.Volumes {
 				if v.Name == m.Name && v.Secret != nil {
@@ -87,6 +95,7 @@ func (t *translation) translatePod(p *core.Pod, g *offers.TaskGroup) {
 		}
 		c.setSecretEnv(p.Environment)
 		c.setSecretEnv(def.Environment)
+
 		c.addToPod()
 	}
 	t.fieldPrefix = ""
@@ -96,13 +105,16 @@ func (t *translation) translatePod(p *core.Pod, g *offers.TaskGroup) {
 // task, such as secrets.
 func (t *translation) newContainer(name string, names fieldNames, task *offers.TaskInfo) *containerBuilder {
 	c := &containerBuilder{translation: t, fields: names, task: task, env: make(map[string]corev1.EnvVar)}
-	c.Name, c.TerminationMessagePolicy = name, corev1.TerminationMessageFallbackToLogsOnError
+	c.Name = name
+	c.TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError
+
 	c.setCommand()
 	c.setEnv()
 	c.setPorts()
 	c.setResources()
 	c.setVolumes()
 	c.setProbes()
+
 	info := task.Container
 	if info == nil {
 		info = &offers.ContainerInfo{}
@@ -131,7 +143,8 @@ func (c *containerBuilder) addToPod() {
 func (c *containerBuilder) setImage(name string, force bool) {
 	if name == "" {
 		c.WorkingDir = SandboxDir
-		if name = c.DefaultImage; name == "" {
+		name = c.DefaultImage
+		if name == "" {
 			c.reject(c.fields.image, "an image is required on Kubernetes; specify one or set --kubernetes_default_image")
 			return
 		}
@@ -139,10 +152,12 @@ func (c *containerBuilder) setImage(name string, force bool) {
 			c.reject("exec", "a container without an image needs a command")
 		}
 	}
+
 	c.ImagePullPolicy = corev1.PullIfNotPresent
 	if force {
 		c.ImagePullPolicy = corev1.PullAlways
 	}
+
 	// the name has the form USER:PASSWORD@REGISTRY/NAME
 	if _, rest, _ := strings.Cut(name, "@"); strings.Contains(rest, "/") {
 		c.reject(c.fields.image, "an image name cannot contain credentials; use --kubernetes_image_pull_secrets")
@@ -159,7 +174,8 @@ func (c *containerBuilder) setImage(name string, force bool) {
 // setCommand sets the command. A task's command replaces the image's entrypoint. If the task has only arguments, they
 // are passed to the entrypoint.
 func (c *containerBuilder) setCommand() {
-	switch cmd := c.task.Command; {
+	cmd := c.task.Command
+	switch {
 	case cmd.Shell:
 		c.Command = shellCommand(*cmd.Value)
 	case cmd.Value != nil:
@@ -185,16 +201,23 @@ func escapeAllVars(list []string) []string {
 // setEnv sets the variables that a Mesos agent would provide. It then sets the task's own variables, which take
 // precedence.
 func (c *containerBuilder) setEnv() {
-	for name, value := range map[string]string{
-		"MESOS_SANDBOX": SandboxDir, "MESOS_DIRECTORY": SandboxDir, "MESOS_SLAVE_ID": c.task.AgentID,
-		"MESOS_FRAMEWORK_ID": c.framework, "MESOS_EXECUTOR_ID": c.task.TaskID,
-		"MESOS_ALLOCATION_ROLE": c.role} {
+	agentVariables := map[string]string{
+		"MESOS_SANDBOX":         SandboxDir,
+		"MESOS_DIRECTORY":       SandboxDir,
+		"MESOS_SLAVE_ID":        c.task.AgentID,
+		"MESOS_FRAMEWORK_ID":    c.framework,
+		"MESOS_EXECUTOR_ID":     c.task.TaskID,
+		"MESOS_ALLOCATION_ROLE": c.role,
+	}
+	for name, value := range agentVariables {
 		c.setVariable(name, value)
 	}
+
 	for _, name := range []string{"MESOS_CONTAINER_IP", "LIBPROCESS_IP"} {
 		c.env[name] = corev1.EnvVar{Name: name, ValueFrom: &corev1.EnvVarSource{
 			FieldRef: &corev1.ObjectFieldSelector{FieldPath: "status.podIP"}}}
 	}
+
 	for _, v := range c.task.Command.Env {
 		c.addDefinedVariable(c.fields.env, literalVariable(v.Name, v.Value))
 	}
@@ -213,12 +236,17 @@ func (c *containerBuilder) setPorts() {
 		if p.Container == 0 {
 			continue
 		}
+
 		seen := make(map[corev1.Protocol]bool)
 		for _, name := range p.Protocols {
 			if protocol := ProtocolOf(name); !seen[protocol] {
 				seen[protocol] = true
-				c.Ports = append(c.Ports, corev1.ContainerPort{Name: PortName(n, protocol), Protocol: protocol,
-					ContainerPort: int32(p.Container), HostPort: int32(p.Host)})
+				c.Ports = append(c.Ports, corev1.ContainerPort{
+					Name:          PortName(n, protocol),
+					Protocol:      protocol,
+					ContainerPort: int32(p.Container),
+					HostPort:      int32(p.Host),
+				})
 			}
 		}
 	}

@@ -34,6 +34,7 @@ func (c *containerBuilder) setMesosContainer(info *offers.ContainerInfo) {
 	if credentials := image.PullConfigSecret + image.Principal; credentials != "" {
 		c.requirePullSecret(c.fields.image, credentials)
 	}
+
 	// A process with PID 1 ignores SIGTERM unless it installs a handler. On Mesos, the command is never PID 1. Sharing
 	// the process namespace ensures the same on Kubernetes.
 	c.pod.Spec.ShareProcessNamespace = new(true)
@@ -53,6 +54,7 @@ func (c *containerBuilder) setMesosUser() {
 	if name == "" {
 		return
 	}
+
 	a, err := c.lookupAgentAccount(name)
 	if err != nil {
 		c.reject(field, "%v", err)
@@ -62,20 +64,26 @@ func (c *containerBuilder) setMesosUser() {
 	if c.Restricted && a.user == 0 && field != "user" {
 		return
 	}
+
 	if a.isAssumed {
 		c.warn(field, "%s", a.assumption(name))
 	}
+
 	if field == "user" {
-		ensureSecurity(c).RunAsUser, ensureSecurity(c).RunAsGroup = &a.user, a.group
+		s := ensureSecurity(c)
+		s.RunAsUser, s.RunAsGroup = &a.user, a.group
 	} else {
-		ensurePodSecurity(c).RunAsUser, ensurePodSecurity(c).RunAsGroup = &a.user, a.group
+		s := ensurePodSecurity(c)
+		s.RunAsUser, s.RunAsGroup = &a.user, a.group
 	}
 	c.keepFileModes = true
+
 	// Mesos makes the task's user the owner of a persistent volume. Kubernetes can change only the group of a volume,
 	// so use the user's group.
 	if a.user != 0 && c.hasPersistentVolume() {
 		s := ensurePodSecurity(c)
-		s.FSGroup, s.FSGroupChangePolicy = cmp.Or(s.FSGroup, a.group), new(corev1.FSGroupChangeOnRootMismatch)
+		s.FSGroup = cmp.Or(s.FSGroup, a.group)
+		s.FSGroupChangePolicy = new(corev1.FSGroupChangeOnRootMismatch)
 	}
 }
 
@@ -104,12 +112,14 @@ func (c *containerBuilder) setMesosCommand() {
 	if c.WorkingDir == "" {
 		prefix = enterSandbox
 	}
+
 	if cmd := c.task.Command; cmd.Shell {
 		c.Command = append(shellCommand(prefix+superviseShell), "sh", escapeVars(*cmd.Value))
 	} else if prefix != "" && c.usesSandbox() {
 		c.warn(c.fields.image, "if the image has no WORKDIR, the command starts in / instead of the sandbox; "+
 			"use a shell command or paths below $MESOS_SANDBOX")
 	}
+
 	if h := c.task.HealthCheck; h != nil && h.Type == "COMMAND" && h.Command.Shell {
 		for _, probe := range []*corev1.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
 			probe.Exec.Command = shellCommand(prefix + *h.Command.Value)

@@ -40,9 +40,11 @@ func (c *containerBuilder) setDocker(info *offers.DockerInfo) {
 	if info.Privileged {
 		d.security().Privileged = new(true)
 	}
+
 	for _, p := range info.Parameters {
 		d.current = parseParameter(p.Key, p.Value)
-		switch rule := rulesByOption[d.current.option]; {
+		rule := rulesByOption[d.current.option]
+		switch {
 		case rule == nil:
 			c.reject(parametersField, "%q is not an option of docker run; correct or remove it", p.Key)
 		case rule.consequence != "":
@@ -55,6 +57,7 @@ func (c *containerBuilder) setDocker(info *offers.DockerInfo) {
 			}
 		}
 	}
+
 	d.resolveCombinations()
 	d.declarePorts(info)
 }
@@ -69,9 +72,15 @@ func (d *dockerRun) setDockerDefaults() {
 	d.setVariable("MESOS_ALLOCATION_ROLE", d.role)
 	d.env["MESOS_CONTAINER_NAME"] = corev1.EnvVar{Name: "MESOS_CONTAINER_NAME",
 		ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "metadata.name"}}}
+
 	owner, err := d.lookupAgentAccount(*cmp.Or(d.task.Command.User, &d.DefaultUser))
-	if mayForbidRoot := d.Restricted || d.patch != nil; err == nil && (owner.user != 0 || !mayForbidRoot) {
-		d.fileOwner, d.keepFileModes = &owner, true
+	if err != nil {
+		return
+	}
+	mayForbidRoot := d.Restricted || d.patch != nil
+	if owner.user != 0 || !mayForbidRoot {
+		d.fileOwner = &owner
+		d.keepFileModes = true
 	}
 }
 
@@ -105,6 +114,7 @@ func (d *dockerRun) resolveCombinations() {
 		d.pod.Spec.ShareProcessNamespace = nil // Kubernetes rejects the combination
 	}
 	d.allowLowPorts()
+
 	s := d.security()
 	if s.Privileged == nil || !*s.Privileged {
 		// Docker applies its default seccomp profile, whereas Kubernetes applies none unless the pod requests one.
@@ -125,6 +135,7 @@ func (d *dockerRun) allowLowPorts() {
 	if d.pod.Spec.HostNetwork || !slices.ContainsFunc(d.task.Ports, isLow) {
 		return
 	}
+
 	s := ensurePodSecurity(d.containerBuilder)
 	if !slices.ContainsFunc(s.Sysctls, func(own corev1.Sysctl) bool { return own.Name == name }) {
 		s.Sysctls = append(s.Sysctls, corev1.Sysctl{Name: name, Value: "0"})
@@ -139,6 +150,7 @@ func (d *dockerRun) setEntrypoint(value string) error {
 		d.Command = []string{escapeVars(value)}
 		return nil
 	}
+
 	if len(d.Args) == 0 {
 		return errors.New("an empty entrypoint needs a command; set args")
 	}
@@ -165,7 +177,8 @@ func (d *dockerRun) addDockerLabel(value string) error {
 }
 
 func (d *dockerRun) setWorkingDir(value string) error {
-	if d.WorkingDir = value; value != "" && !strings.HasPrefix(value, "/") {
+	d.WorkingDir = value
+	if value != "" && !strings.HasPrefix(value, "/") {
 		return errors.New("the directory must be an absolute path")
 	}
 	return nil
@@ -188,6 +201,7 @@ func (d *dockerRun) setRuntime(value string) error {
 		d.pod.Spec.RuntimeClassName = nil
 		return nil
 	}
+
 	if len(validation.IsDNS1123Subdomain(name)) > 0 {
 		return errors.New("the value must be the name of a RuntimeClass")
 	}
@@ -209,6 +223,7 @@ func (d *dockerRun) setLimit(name corev1.ResourceName, limit resource.Quantity) 
 		delete(d.Resources.Limits, name)
 		return
 	}
+
 	d.Resources.Limits[name] = limit
 	// Always set the request, even to zero. Kubernetes would replace a missing request with the limit, and the offer
 	// may not have included that amount.
@@ -222,7 +237,8 @@ func (d *dockerRun) setLimit(name corev1.ResourceName, limit resource.Quantity) 
 func (d *dockerRun) setCPUs(value string) error {
 	const maxCPUs = 1 << 20
 	cpus, err := strconv.ParseFloat(keyword(value), 64)
-	if isValid := err == nil && cpus >= 0 && cpus <= maxCPUs; !isValid {
+	isValid := err == nil && cpus >= 0 && cpus <= maxCPUs
+	if !isValid {
 		return errors.New("the value must be a number of CPUs")
 	}
 	d.setLimit(corev1.ResourceCPU, cpuQuantity(cpus))
@@ -230,7 +246,8 @@ func (d *dockerRun) setCPUs(value string) error {
 }
 
 func (d *dockerRun) setCPUQuota(value string) (err error) {
-	if d.cpuQuota, err = strconv.ParseInt(keyword(value), 10, 32); err != nil {
+	d.cpuQuota, err = strconv.ParseInt(keyword(value), 10, 32)
+	if err != nil {
 		return errors.New("the value must be a number of microseconds")
 	}
 	if d.cpuQuota <= 0 {
@@ -250,10 +267,11 @@ func (d *dockerRun) setCPUPeriod(value string) error {
 
 func (d *dockerRun) setMemory(value string) error {
 	size, err := parseSize(value)
-	if err == nil {
-		d.setLimit(corev1.ResourceMemory, *resource.NewQuantity(size, resource.BinarySI))
+	if err != nil {
+		return err
 	}
-	return err
+	d.setLimit(corev1.ResourceMemory, *resource.NewQuantity(size, resource.BinarySI))
+	return nil
 }
 
 func (d *dockerRun) setSharedMemory(value string) (err error) {
@@ -271,13 +289,15 @@ func parseSize(value string) (int64, error) {
 }
 
 func (d *dockerRun) setDockerUser(value string) error {
-	if value = strings.TrimSpace(value); value == "" {
+	value = strings.TrimSpace(value)
+	if value == "" {
 		return nil
 	}
 	a, err := d.lookupAccount(value)
 	if err != nil {
 		return err
 	}
+
 	d.security().RunAsUser, d.security().RunAsGroup = &a.user, a.group
 	if a.isAssumed {
 		d.warnOfChange("%s", a.assumption(value))
@@ -290,6 +310,7 @@ func (d *dockerRun) addGroup(value string) error {
 	if isAssumed {
 		d.warnOfChange("%s is assumed to be the group %d; if the image has another ID, set it in --kubernetes_users", value, id)
 	}
+
 	s := ensurePodSecurity(d.containerBuilder)
 	s.SupplementalGroups = append(s.SupplementalGroups, id)
 	return err
@@ -318,8 +339,10 @@ func (d *dockerRun) setSecurityOption(option string) error {
 	if i := strings.IndexAny(name, ":="); i >= 0 {
 		name, value = name[:i], name[i+1:]
 	}
+
 	s := d.security()
-	switch name = keyword(name); {
+	name = keyword(name)
+	switch {
 	case name == "no-new-privileges":
 		on, err := parseBool(value)
 		s.AllowPrivilegeEscalation = new(!on)
@@ -347,7 +370,8 @@ func (d *dockerRun) setSecurityOption(option string) error {
 
 // setSELinuxLabel applies a value of the form PART:VALUE, or the keyword disable.
 func setSELinuxLabel(o *corev1.SELinuxOptions, label string) error {
-	switch part, value, _ := strings.Cut(label, ":"); keyword(part) {
+	part, value, _ := strings.Cut(label, ":")
+	switch keyword(part) {
 	case "disable":
 		o.Type = "spc_t" // the type of unconfined containers
 	case "user":
@@ -371,7 +395,8 @@ var safeSysctls = strings.Fields(`kernel.shm_rmid_forced net.ipv4.ip_local_port_
 
 func (d *dockerRun) addSysctl(setting string) error {
 	name, value, ok := strings.Cut(setting, "=")
-	switch name = strings.TrimSpace(name); {
+	name = strings.TrimSpace(name)
+	switch {
 	case !ok:
 		return errors.New("the value must have the form NAME=VALUE")
 	case d.pod.Spec.HostNetwork && strings.HasPrefix(name, "net."):
@@ -379,6 +404,7 @@ func (d *dockerRun) addSysctl(setting string) error {
 	case !slices.Contains(safeSysctls, name):
 		d.warnOfChange("nodes reject the pod unless their kubelet lists %s in allowedUnsafeSysctls", name)
 	}
+
 	s := ensurePodSecurity(d.containerBuilder)
 	s.Sysctls = slices.DeleteFunc(s.Sysctls, func(earlier corev1.Sysctl) bool { return earlier.Name == name })
 	s.Sysctls = append(s.Sysctls, corev1.Sysctl{Name: name, Value: strings.TrimSpace(value)})
@@ -389,7 +415,8 @@ func (d *dockerRun) addSysctl(setting string) error {
 var errSharedNamespace = errNoEquivalent("use host, or define a pod whose containers share their namespaces")
 
 func (d *dockerRun) setPIDNamespace(value string) error {
-	if d.pod.Spec.HostPID = keyword(value) == "host"; !d.pod.Spec.HostPID && keyword(value) != "" {
+	d.pod.Spec.HostPID = keyword(value) == "host"
+	if !d.pod.Spec.HostPID && keyword(value) != "" {
 		return errSharedNamespace
 	}
 	return nil
@@ -404,7 +431,8 @@ func (d *dockerRun) setIPCNamespace(value string) error {
 }
 
 func (d *dockerRun) checkUTSNamespace(value string) error {
-	if keyword(value) == "" || keyword(value) == "host" && d.pod.Spec.HostNetwork {
+	isHostOnHostNetwork := keyword(value) == "host" && d.pod.Spec.HostNetwork
+	if keyword(value) == "" || isHostOnHostNetwork {
 		return nil
 	}
 	return errors.New("a pod shares the node's hostname only on the host network; use that network or read $HOST")

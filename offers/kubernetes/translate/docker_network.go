@@ -28,6 +28,7 @@ func ParameterValues(a *core.App, option string) (values []string) {
 	if a.Container == nil || a.Container.Type != "DOCKER" || a.Container.Docker == nil {
 		return nil
 	}
+
 	for _, p := range a.Container.Docker.Parameters {
 		if p := parseParameter(p.Key, p.Value); p.option == option {
 			values = append(values, p.value)
@@ -55,6 +56,7 @@ func ExtraHostPorts(spec core.RunSpec) (ports []int) {
 	if !ok {
 		return nil
 	}
+
 	if usesHostNetwork(a) {
 		if !a.HostNetworking() { // see withoutPortMapping
 			for _, m := range a.Container.PortMappings {
@@ -67,7 +69,8 @@ func ExtraHostPorts(spec core.RunSpec) (ports []int) {
 		var published []corev1.ContainerPort
 		for _, value := range ParameterValues(a, "publish") {
 			var err error
-			if published, err = appendPublished(published, value); err != nil {
+			published, err = appendPublished(published, value)
+			if err != nil {
 				return nil // Options.Unsupported reports the error
 			}
 		}
@@ -75,6 +78,7 @@ func ExtraHostPorts(spec core.RunSpec) (ports []int) {
 			ports = append(ports, int(p.HostPort))
 		}
 	}
+
 	slices.Sort(ports)
 	return slices.DeleteFunc(slices.Compact(ports), func(port int) bool { return port == 0 })
 }
@@ -108,6 +112,7 @@ func (d *dockerRun) checkNetwork(value string) error {
 	case !slices.Contains([]string{"", hostNetworkName, "bridge", "default"}, name):
 		d.warnOfChange("the container joins the cluster's pod network instead of %s", name)
 	}
+
 	d.network = cmp.Or(name, "default")
 	return nil
 }
@@ -120,6 +125,7 @@ func (d *dockerRun) publish(value string) error {
 	if len(d.published) > maxPublishedPorts {
 		return nil // an earlier parameter was rejected for exceeding the limit
 	}
+
 	var err error
 	d.published, err = appendPublished(d.published, value)
 	if slices.ContainsFunc(d.published, func(p corev1.ContainerPort) bool { return p.HostPort == 0 }) {
@@ -134,16 +140,20 @@ func appendPublished(list []corev1.ContainerPort, value string) ([]corev1.Contai
 	if err != nil {
 		return list, fmt.Errorf("%w; use [[IP:]HOST_PORT:]PORT[/PROTOCOL]", err)
 	}
+
 	for _, m := range mappings {
 		host, err := strconv.ParseUint(cmp.Or(m.Binding.HostPort, "0"), 10, 16)
 		if err != nil || m.Port.Int() == 0 {
 			return list, errNoEquivalent("map one host port to one container port, or use container.portMappings")
 		}
+
 		p := corev1.ContainerPort{ContainerPort: int32(m.Port.Int()), Protocol: ProtocolOf(m.Port.Proto())}
 		if host != 0 {
-			p.HostPort, p.HostIP = int32(host), strings.TrimPrefix(m.Binding.HostIP, "0.0.0.0")
+			p.HostPort = int32(host)
+			p.HostIP = strings.TrimPrefix(m.Binding.HostIP, "0.0.0.0")
 		}
-		if list = append(list, p); len(list) > maxPublishedPorts {
+		list = append(list, p)
+		if len(list) > maxPublishedPorts {
 			return list, fmt.Errorf("at most %d ports can be published; use the host network", maxPublishedPorts)
 		}
 	}
@@ -165,8 +175,10 @@ func (d *dockerRun) declarePorts(info *offers.DockerInfo) {
 			}
 		}
 	}
+
 	for _, p := range d.published {
-		switch at := indexOfHostPort(d.Ports, p); {
+		at := indexOfHostPort(d.Ports, p)
+		switch {
 		case at < 0 || d.Ports[at].HostIP != p.HostIP:
 			d.Ports = append(d.Ports, p)
 		case d.Ports[at].ContainerPort != p.ContainerPort:
@@ -188,12 +200,15 @@ func (d *dockerRun) setHostname(value string) error {
 		d.drop("a pod on the host network has the hostname of its node")
 		return nil
 	}
+
 	first, _, _ := strings.Cut(value, ".")
 	name := core.DNSLabel(first)
 	if value != "" && len(validation.IsDNS1123Label(name)) > 0 {
 		return errors.New("the hostname must start with a DNS label of at most 63 characters")
 	}
-	if d.pod.Spec.Hostname = name; name != value {
+
+	d.pod.Spec.Hostname = name
+	if name != value {
 		d.warnOfChange("the hostname is %s instead of %s, because it must be one lowercase DNS label", name, value)
 	}
 	return nil
@@ -205,6 +220,7 @@ func (d *dockerRun) addHost(value string) error {
 	if !ok {
 		name, address, _ = strings.Cut(name, ":")
 	}
+
 	address = strings.Trim(address, "[] ")
 	if address == "host-gateway" {
 		return errNoEquivalent("connect to the node at $HOST")
@@ -212,10 +228,12 @@ func (d *dockerRun) addHost(value string) error {
 	if _, err := netip.ParseAddr(address); err != nil {
 		return fmt.Errorf("%q is not a valid IP address", address)
 	}
+
 	aliases := &d.pod.Spec.HostAliases
 	at := slices.IndexFunc(*aliases, func(a corev1.HostAlias) bool { return a.IP == address })
 	if at < 0 {
-		at, *aliases = len(*aliases), append(*aliases, corev1.HostAlias{IP: address})
+		at = len(*aliases)
+		*aliases = append(*aliases, corev1.HostAlias{IP: address})
 	}
 	for name := range strings.FieldsSeq(name) { // Docker copies the names to a line of /etc/hosts
 		if len(validation.IsDNS1123Subdomain(name)) > 0 {
@@ -235,7 +253,8 @@ func (d *dockerRun) dnsConfig() *corev1.PodDNSConfig {
 
 // addNameServer adds a name server. As in Docker, the added name servers replace the default name servers.
 func (d *dockerRun) addNameServer(value string) error {
-	address, dns := keyword(value), d.dnsConfig()
+	address := keyword(value)
+	dns := d.dnsConfig()
 	if _, err := netip.ParseAddr(address); err != nil {
 		return fmt.Errorf("%q is not a valid IP address", address)
 	}
@@ -243,7 +262,9 @@ func (d *dockerRun) addNameServer(value string) error {
 		d.drop("only the first three name servers are used")
 		return nil
 	}
-	d.pod.Spec.DNSPolicy, dns.Nameservers = corev1.DNSNone, append(dns.Nameservers, address)
+
+	d.pod.Spec.DNSPolicy = corev1.DNSNone
+	dns.Nameservers = append(dns.Nameservers, address)
 	return nil
 }
 

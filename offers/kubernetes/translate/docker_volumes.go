@@ -43,6 +43,7 @@ func (d *dockerRun) mountSource(source, target string, options []string) error {
 	default:
 		return errors.New("the source must be an absolute path or the name of a volume")
 	}
+
 	m := &d.VolumeMounts[len(d.VolumeMounts)-1]
 	for _, option := range options {
 		switch keyword(option) {
@@ -73,20 +74,25 @@ func (d *dockerRun) mountTmpfs(target string, options []string) (err error) {
 	if !path.IsAbs(target) {
 		return errors.New("the path in the container must be absolute")
 	}
-	size, readOnly := int64(0), false
+
+	var size int64
+	readOnly := false
 	for _, option := range options {
-		switch name, value, _ := strings.Cut(keyword(option), "="); name {
+		name, value, _ := strings.Cut(keyword(option), "=")
+		switch name {
 		case "", "exec", "suid", "dev":
 		case "ro", "rw":
 			readOnly = name == "ro"
 		case "size":
-			if size, err = parseSize(value); err != nil {
+			size, err = parseSize(value)
+			if err != nil {
 				return err
 			}
 		default:
 			d.warnOfChange("%s is mounted without the option %s", target, option)
 		}
 	}
+
 	d.mountMemoryVolume(d.Name, target, size)
 	d.VolumeMounts[len(d.VolumeMounts)-1].ReadOnly = readOnly
 	return nil
@@ -98,10 +104,13 @@ func (d *dockerRun) addMount(value string) error {
 	if err != nil {
 		return errors.New("the value must be a comma-separated list of KEY=VALUE pairs")
 	}
-	kind, source, target := "volume", "", ""
+
+	kind := "volume"
+	var source, target string
 	var options []string
 	for _, field := range fields {
-		switch key, value, _ := strings.Cut(field, "="); strings.ToLower(key) {
+		key, value, _ := strings.Cut(field, "=")
+		switch strings.ToLower(key) {
 		case "type":
 			kind = keyword(value)
 		case "source", "src":
@@ -127,6 +136,7 @@ func (d *dockerRun) addMount(value string) error {
 			return errNoEquivalent("remove " + key)
 		}
 	}
+
 	switch {
 	case kind == "tmpfs":
 		return d.mountTmpfs(target, options)
@@ -147,6 +157,7 @@ func (d *dockerRun) addDevice(value string) error {
 	if !path.IsAbs(source) {
 		return errNoEquivalent("give the absolute path of the device")
 	}
+
 	d.mountHostPath(source, target, false)
 	d.needsPrivileged = append(d.needsPrivileged, d.current)
 	return nil

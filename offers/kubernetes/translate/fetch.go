@@ -42,6 +42,7 @@ func (c *containerBuilder) setFetch() {
 			list = append(list, artifact{scheme + "://" + rest, u.Executable, u.Extract, u.OutputFile})
 		}
 	}
+
 	if len(list) == 0 {
 		return
 	}
@@ -49,6 +50,7 @@ func (c *containerBuilder) setFetch() {
 		c.reject(c.fields.fetch, "fetching artifacts requires the Stadion image; set --kubernetes_image")
 		return
 	}
+
 	data, err := json.Marshal(list)
 	if err != nil {
 		c.reject(c.fields.fetch, "%v", err)
@@ -71,11 +73,13 @@ func (c *containerBuilder) fetcher(artifacts string) corev1.Container {
 		VolumeMounts:             []corev1.VolumeMount{{Name: c.addEmptyDir("sandbox", c.Name), MountPath: SandboxDir}},
 		TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
 	}
+
 	delete(f.Resources.Requests, corev1.ResourceName(c.GPUResource))
 	delete(f.Resources.Limits, corev1.ResourceName(c.GPUResource))
 	if limit, ok := f.Resources.Limits[corev1.ResourceMemory]; ok && limit.Value() < minFetchMemoryMiB*mebibyte {
 		f.Resources.Limits[corev1.ResourceMemory] = *resource.NewQuantity(minFetchMemoryMiB*mebibyte, resource.BinarySI)
 	}
+
 	if c.keepFileModes {
 		f.Env = []corev1.EnvVar{{Name: "STADION_FETCH_KEEP_MODES", Value: "true"}}
 	}
@@ -90,7 +94,8 @@ func (c *containerBuilder) fetcher(artifacts string) corev1.Container {
 // requirePullSecret rejects registry credentials in a definition unless image pull secrets are configured. The kubelet
 // cannot use credentials from a definition, and only the operator can configure pull secrets.
 func (c *containerBuilder) requirePullSecret(field, source string) {
-	if len(c.ImagePullSecrets) == 0 && (c.patch == nil || !c.patch.hasPullSecrets) {
+	hasPatchSecrets := c.patch != nil && c.patch.hasPullSecrets
+	if len(c.ImagePullSecrets) == 0 && !hasPatchSecrets {
 		c.reject(field, "%s holds registry credentials; store them in a Secret and add its name to "+
 			"--kubernetes_image_pull_secrets", source)
 		return

@@ -36,6 +36,10 @@ type Options struct {
 
 // DefaultOptions returns the default settings.
 func DefaultOptions() Options {
-	return Options{Namespace: "marathon", HostPorts: offers.Range{Begin: 21000, End: 29999}, GPUResource: "nvidia.com/gpu",
-		StopDelay: 3 * time.Second}
+	return Options{
+		Namespace:   "marathon",
+		HostPorts:   offers.Range{Begin: 21000, End: 29999},
+		GPUResource: "nvidia.com/gpu",
+		StopDelay:   3 * time.Second,
+	}
 }

@@ -132,7 +132,8 @@ var parameterRules = []parameterRule{
 var rulesByOption, optionsByAlias = indexParameterRules()
 
 func indexParameterRules() (rules map[string]*parameterRule, options map[string]string) {
-	rules, options = make(map[string]*parameterRule), make(map[string]string)
+	rules = make(map[string]*parameterRule)
+	options = make(map[string]string)
 	for i := range parameterRules {
 		for names := range strings.FieldsSeq(parameterRules[i].names) {
 			aliases := strings.Split(names, ",")
@@ -158,6 +159,7 @@ func parseParameter(key, value string) parameter {
 	case hasPrefix:
 		value = prefix + "=" + value
 	}
+
 	key = strings.TrimLeft(strings.TrimSpace(key), "-")
 	if len(key) > 1 { // short options are case-sensitive: -p and -P differ
 		key = strings.ToLower(key)
@@ -195,10 +197,13 @@ func withBool(set func(*dockerRun, bool)) func(*dockerRun, string) error {
 func onlyIf(accepted bool, remedy string) func(*dockerRun, string) error {
 	return func(_ *dockerRun, value string) error {
 		on, err := parseBool(value)
-		if err == nil && on != accepted {
+		if err != nil {
+			return err
+		}
+		if on != accepted {
 			return errNoEquivalent(remedy)
 		}
-		return err
+		return nil
 	}
 }
 

@@ -28,11 +28,17 @@ func checkPatch(patch map[string]any) (*corev1.Pod, error) {
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(patch, pod, true); err != nil {
 		return nil, err
 	}
+
 	metadata, _ := patch["metadata"].(map[string]any)
 	spec, _ := patch["spec"].(map[string]any)
-	problems := []error{checkFields("", patch, []string{"metadata", "spec"}),
-		checkFields("metadata.", metadata, patchableMetadata), checkFields("spec.", spec, patchableSpec),
-		checkPatchMetadata(pod), checkTolerations(pod.Spec.Tolerations)}
+	problems := []error{
+		checkFields("", patch, []string{"metadata", "spec"}),
+		checkFields("metadata.", metadata, patchableMetadata),
+		checkFields("spec.", spec, patchableSpec),
+		checkPatchMetadata(pod),
+		checkTolerations(pod.Spec.Tolerations),
+	}
+
 	for _, list := range containerLists {
 		containers, _ := spec[list].([]any)
 		for _, c := range containers {
@@ -41,6 +47,7 @@ func checkPatch(patch map[string]any) (*corev1.Pod, error) {
 			}
 		}
 	}
+
 	if name := pod.Spec.ServiceAccountName; name != "" && len(validation.IsDNS1123Subdomain(name)) > 0 {
 		problems = append(problems, fmt.Errorf("spec.serviceAccountName: %q is not a valid name", name))
 	}
@@ -80,6 +87,7 @@ func checkTolerations(list []corev1.Toleration) error {
 	operators := []corev1.TolerationOperator{"", corev1.TolerationOpEqual, corev1.TolerationOpExists}
 	effects := []corev1.TaintEffect{"", corev1.TaintEffectNoSchedule, corev1.TaintEffectPreferNoSchedule,
 		corev1.TaintEffectNoExecute}
+
 	for n, t := range list {
 		problem := ""
 		switch {
@@ -115,6 +123,7 @@ func checkPatchedPod(pod *corev1.Pod) error {
 			return fmt.Errorf("the container %s has a hostPort; remove it, because Stadion assigns the host ports", c.Name)
 		}
 		names[c.Name] = true
+
 		for _, v := range c.Env {
 			if err := checkVariableName(v.Name); err != nil {
 				return fmt.Errorf("env: %w", err)

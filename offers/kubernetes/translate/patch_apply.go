@@ -36,10 +36,14 @@ func newGroupPatch(parent *groupPatch, patch map[string]any, typed *corev1.Pod) 
 	if spec, ok := patch["spec"].(map[string]any); ok {
 		delete(spec, "tolerations")
 	}
-	g := &groupPatch{patches: append(slices.Clip(parent.patches), patch),
-		tolerations: slices.Concat(parent.tolerations, typed.Spec.Tolerations),
-		containers:  slices.Clone(parent.containers), volumes: slices.Clone(parent.volumes),
-		hasPullSecrets: parent.hasPullSecrets || len(typed.Spec.ImagePullSecrets) > 0}
+
+	g := &groupPatch{
+		patches:        append(slices.Clip(parent.patches), patch),
+		tolerations:    slices.Concat(parent.tolerations, typed.Spec.Tolerations),
+		containers:     slices.Clone(parent.containers),
+		volumes:        slices.Clone(parent.volumes),
+		hasPullSecrets: parent.hasPullSecrets || len(typed.Spec.ImagePullSecrets) > 0,
+	}
 	for _, c := range allContainers(typed) {
 		if c.Name != everyContainer {
 			g.containers = append(g.containers, c.Name)
@@ -48,9 +52,12 @@ func newGroupPatch(parent *groupPatch, patch map[string]any, typed *corev1.Pod) 
 	for _, v := range typed.Spec.Volumes {
 		g.volumes = append(g.volumes, v.Name)
 	}
-	sample, err := g.apply(&corev1.Pod{Spec: corev1.PodSpec{Volumes: []corev1.Volume{{Name: "sandbox-0"}},
+
+	sample, err := g.apply(&corev1.Pod{Spec: corev1.PodSpec{
+		Volumes:        []corev1.Volume{{Name: "sandbox-0"}},
 		Containers:     []corev1.Container{{Name: AppContainer, Image: SampleName}},
-		InitContainers: []corev1.Container{{Name: "stadion-fetch-0", Image: SampleName}}}})
+		InitContainers: []corev1.Container{{Name: "stadion-fetch-0", Image: SampleName}},
+	}})
 	if err != nil {
 		return nil, err
 	}
@@ -63,9 +70,14 @@ func newGroupPatch(parent *groupPatch, patch map[string]any, typed *corev1.Pod) 
 func policyOf(sample *corev1.Pod, tolerations []corev1.Toleration) offers.Policy {
 	p := offers.Policy{Engine: EngineName}
 	for _, t := range tolerations {
-		p.Tolerations = append(p.Tolerations, offers.Toleration{Key: t.Key, Value: t.Value, Effect: string(t.Effect),
-			IsWildcard: t.Operator == corev1.TolerationOpExists})
+		p.Tolerations = append(p.Tolerations, offers.Toleration{
+			Key:        t.Key,
+			Value:      t.Value,
+			Effect:     string(t.Effect),
+			IsWildcard: t.Operator == corev1.TolerationOpExists,
+		})
 	}
+
 	p.Minimum = roundedRequests(sample)
 	running := sample.DeepCopy() // without the init containers that exit before the app starts
 	running.Spec.InitContainers = slices.DeleteFunc(running.Spec.InitContainers, func(c corev1.Container) bool {
@@ -95,6 +107,7 @@ func (t *translation) applyPatch() {
 		t.reject("pod patch", "%v", err)
 		return
 	}
+
 	t.pod = patched
 	t.pod.Spec.Tolerations = append(t.pod.Spec.Tolerations, t.patch.tolerations...)
 }
@@ -105,25 +118,30 @@ func (g *groupPatch) apply(pod *corev1.Pod) (*corev1.Pod, error) {
 	if err := g.checkNames(pod); err != nil {
 		return nil, err
 	}
+
 	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(pod)
 	if err != nil {
 		return nil, err
 	}
 	for _, patch := range g.patches {
-		if fields, err = strategicpatch.StrategicMergeMapPatch(fields, expandWildcards(patch, pod), pod); err != nil {
+		fields, err = strategicpatch.StrategicMergeMapPatch(fields, expandWildcards(patch, pod), pod)
+		if err != nil {
 			return nil, err
 		}
 	}
+
 	out := &corev1.Pod{}
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(fields, out); err != nil {
 		return nil, err
 	}
+
 	// The pod's own containers have the position -1. The added containers follow in the order of the patch file.
 	position := func(c corev1.Container) int { return slices.Index(g.containers, c.Name) }
 	slices.SortStableFunc(out.Spec.Containers, func(a, b corev1.Container) int { return position(a) - position(b) })
 	slices.SortStableFunc(out.Spec.InitContainers, func(a, b corev1.Container) int {
 		return cmp.Compare(uint(position(a)), uint(position(b))) // the conversion turns -1 into the largest value
 	})
+
 	for _, c := range allContainers(out) {
 		if position(*c) >= 0 {
 			defaultRequestsToLimits(c)
@@ -159,6 +177,7 @@ func expandWildcards(patch map[string]any, pod *corev1.Pod) map[string]any {
 		if !isSet {
 			continue
 		}
+
 		expanded := []any{}
 		for _, entry := range entries {
 			fields, _ := entry.(map[string]any)

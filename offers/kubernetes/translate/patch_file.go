@@ -91,16 +91,19 @@ func parsePatchSet(data []byte) (*PatchSet, error) {
 	if err := json.Unmarshal(text, &entries); err != nil || entries == nil {
 		return nil, errors.New(`expected a mapping from group IDs to pod patches; write "{}" for no patches`)
 	}
+
 	set := &PatchSet{groups: make(map[core.PathID]*groupPatch)}
 	for _, key := range slices.Sorted(maps.Keys(entries)) { // a group sorts before its subgroups
 		id, err := core.ParsePath(key, core.Root)
 		if err != nil || string(id) != key {
 			return nil, fmt.Errorf("%q is not a valid group ID; use an absolute ID such as /shop, or / for all groups", key)
 		}
+
 		typed, err := checkPatch(entries[key])
-		if err == nil {
-			set.groups[id], err = newGroupPatch(set.find(id), entries[key], typed)
+		if err != nil {
+			return nil, fmt.Errorf("patch of %s: %w", key, err)
 		}
+		set.groups[id], err = newGroupPatch(set.find(id), entries[key], typed)
 		if err != nil {
 			return nil, fmt.Errorf("patch of %s: %w", key, err)
 		}

@@ -70,15 +70,28 @@ func (c *Options) BuildPod(framework, node string, op *offers.Operation) (*corev
 
 // translate translates a launch on a node. The pod in the result is valid only if there are no problems.
 func (c *Options) translate(framework, node string, op *offers.Operation) *translation {
-	t := &translation{Options: c, framework: framework, specID: op.Spec.SpecID(), role: roleOf(op), pod: &corev1.Pod{},
-		volumes: make(map[string]string)}
-	t.patch = c.Patches.Current().find(op.Spec.SpecID())
-	t.pod.Annotations, t.pod.Labels = make(map[string]string), make(map[string]string)
-	t.pod.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, EnableServiceLinks: new(false),
-		AutomountServiceAccountToken: new(false), PriorityClassName: op.Spec.SpecLabels()[core.LabelPriorityClass]}
+	t := &translation{
+		Options:   c,
+		pod:       &corev1.Pod{},
+		framework: framework,
+		specID:    op.Spec.SpecID(),
+		role:      roleOf(op),
+		volumes:   make(map[string]string),
+		patch:     c.Patches.Current().find(op.Spec.SpecID()),
+	}
+
+	t.pod.Annotations = make(map[string]string)
+	t.pod.Labels = make(map[string]string)
+	t.pod.Spec = corev1.PodSpec{
+		RestartPolicy:                corev1.RestartPolicyNever,
+		EnableServiceLinks:           new(false),
+		AutomountServiceAccountToken: new(false),
+		PriorityClassName:            op.Spec.SpecLabels()[core.LabelPriorityClass],
+	}
 	for _, name := range c.ImagePullSecrets {
 		t.pod.Spec.ImagePullSecrets = append(t.pod.Spec.ImagePullSecrets, corev1.LocalObjectReference{Name: name})
 	}
+
 	var tasks []offers.TaskInfo
 	switch spec := op.Spec.(type) {
 	case *core.App:
@@ -88,6 +101,7 @@ func (c *Options) translate(framework, node string, op *offers.Operation) *trans
 		tasks = op.LaunchGroup.Tasks
 		t.translatePod(spec, op.LaunchGroup)
 	}
+
 	t.setMetadata(op.Spec, tasks)
 	t.setTermination(op.Spec, tasks)
 	t.applyOperatorSettings()
@@ -104,6 +118,7 @@ func (t *translation) applyOperatorSettings() {
 		t.applyPatch()
 		return
 	}
+
 	t.setRestrictedDefaults()
 	t.applyPatch()
 	t.enforceRestricted()
@@ -116,10 +131,13 @@ func (t *translation) reject(field, format string, args ...any) {
 
 // setMetadata sets the pod's name, labels and annotations.
 func (t *translation) setMetadata(spec core.RunSpec, tasks []offers.TaskInfo) {
-	t.pod.Name, t.pod.Namespace = PodName(core.TaskID(tasks[0].TaskID)), t.Namespace
+	t.pod.Name = PodName(core.TaskID(tasks[0].TaskID))
+	t.pod.Namespace = t.Namespace
+
 	_, keep := spec.SpecLabels()[LabelKeepNode]
 	if spec.SpecID().IsRun() { // evicting a job run would discard its work
-		keep, t.pod.Finalizers = true, []string{Finalizer}
+		keep = true
+		t.pod.Finalizers = []string{Finalizer}
 	}
 	t.pod.Annotations["cluster-autoscaler.kubernetes.io/safe-to-evict"] = fmt.Sprint(!keep)
 	if core.IsDaemon(spec) { // The cluster autoscaler then does not look for another node for the pod.
@@ -128,14 +146,18 @@ func (t *translation) setMetadata(spec core.RunSpec, tasks []offers.TaskInfo) {
 	if keep {
 		t.pod.Annotations["karpenter.sh/do-not-disrupt"] = "true"
 	}
+
 	if len(t.ignored) > 0 {
 		t.pod.Annotations[annotationIgnored] = strings.Join(slices.Compact(t.ignored), ", ")
 	}
+
 	for key, value := range spec.SpecLabels() {
 		t.addLabel(key, value)
 	}
-	t.pod.Labels[LabelFramework], t.pod.Labels[LabelApp] = t.framework, ShortHash(string(spec.SpecID()))
+	t.pod.Labels[LabelFramework] = t.framework
+	t.pod.Labels[LabelApp] = ShortHash(string(spec.SpecID()))
 	t.setRecommendedLabels(spec.SpecID())
+
 	t.pod.Annotations[AnnotationApp] = string(spec.SpecID())
 	for i := range tasks {
 		t.pod.Annotations[AnnotationTask+t.pod.Spec.Containers[i].Name] = tasks[i].TaskID
@@ -148,10 +170,13 @@ func (t *translation) setRecommendedLabels(id core.PathID) {
 	// Remove the run IDs from the ID. The path of a workflow step contains two run IDs, so check every level.
 	for path := id; path != core.Root; path = path.Parent() {
 		if path.IsRun() {
-			id, t.pod.Labels[LabelComponent] = path.Parent(), "job"
+			id = path.Parent()
+			t.pod.Labels[LabelComponent] = "job"
 		}
 	}
-	t.pod.Labels[LabelAppName], t.pod.Labels[LabelManagedBy] = ReadableName(id), FieldManager
+
+	t.pod.Labels[LabelAppName] = ReadableName(id)
+	t.pod.Labels[LabelManagedBy] = FieldManager
 	if id.Parent() != core.Root {
 		t.pod.Labels[labelPartOf] = ReadableName(id.TopLevel())
 	}
@@ -162,11 +187,13 @@ func (t *translation) setRecommendedLabels(id core.PathID) {
 func (t *translation) addLabel(key, value string) {
 	domain, _, qualified := strings.Cut(key, "/")
 	inDomain := func(parent string) bool {
-		return qualified && (domain == parent || strings.HasSuffix(domain, "."+parent))
+		isWithin := domain == parent || strings.HasSuffix(domain, "."+parent)
+		return qualified && isWithin
 	}
 	if inDomain("stadion.io") || len(validation.IsQualifiedName(key)) > 0 {
 		return
 	}
+
 	t.pod.Annotations[key] = value
 	if !inDomain("kubernetes.io") && !inDomain("k8s.io") && len(validation.IsValidLabelValue(value)) == 0 {
 		t.pod.Labels[key] = value
@@ -177,11 +204,13 @@ func (t *translation) addLabel(key, value string) {
 // proxies can stop sending it traffic first. The label core.LabelKillDelay overrides that delay, and applies even if
 // the app has no Service.
 func (t *translation) setTermination(spec core.RunSpec, tasks []offers.TaskInfo) {
-	grace, hasPorts := time.Duration(0), false
+	var grace time.Duration
+	hasPorts := false
 	for i := range tasks {
 		grace = max(grace, gracePeriod(tasks[i].KillGraceMillis))
 		hasPorts = hasPorts || len(tasks[i].Ports) > 0
 	}
+
 	stopDelay, hasLabel := core.ParseKillDelay(spec.SpecLabels()[core.LabelKillDelay])
 	if !hasLabel && WantsService(spec) {
 		stopDelay = t.StopDelay
@@ -193,6 +222,7 @@ func (t *translation) setTermination(spec core.RunSpec, tasks []offers.TaskInfo)
 				PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: delay}}}
 		}
 	}
+
 	t.pod.Spec.TerminationGracePeriodSeconds = new(int64(math.Ceil(grace.Seconds())))
 }
 
@@ -214,6 +244,7 @@ func (t *translation) setPlacement(node string) {
 		}
 		t.pod.Spec.Tolerations = append(t.pod.Spec.Tolerations, out)
 	}
+
 	// Tolerate these taints indefinitely, so that Kubernetes does not evict the pod. The app's unreachableStrategy
 	// decides what happens to unreachable instances.
 	tolerate(corev1.TaintNodeNotReady, "", corev1.TaintEffectNoExecute)
@@ -224,6 +255,7 @@ func (t *translation) setPlacement(node string) {
 	for _, key := range t.Tolerations {
 		tolerate(key, "", "")
 	}
+
 	hasClaims := slices.ContainsFunc(t.pod.Spec.Volumes, func(v corev1.Volume) bool {
 		return v.PersistentVolumeClaim != nil
 	})
@@ -236,8 +268,11 @@ func (t *translation) setPlacement(node string) {
 
 // AffinityForNode returns an affinity that restricts the Kubernetes scheduler to one node.
 func AffinityForNode(node string) *corev1.Affinity {
-	term := corev1.NodeSelectorTerm{MatchFields: []corev1.NodeSelectorRequirement{{Key: metav1.ObjectNameField,
-		Operator: corev1.NodeSelectorOpIn, Values: []string{node}}}}
+	term := corev1.NodeSelectorTerm{MatchFields: []corev1.NodeSelectorRequirement{{
+		Key:      metav1.ObjectNameField,
+		Operator: corev1.NodeSelectorOpIn,
+		Values:   []string{node},
+	}}}
 	return &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
 		RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{
 			NodeSelectorTerms: []corev1.NodeSelectorTerm{term}}}}

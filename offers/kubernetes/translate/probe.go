@@ -26,8 +26,13 @@ func (c *containerBuilder) setProbes() {
 	if h == nil {
 		return
 	}
-	DeriveProbes(&c.Container, corev1.Probe{ProbeHandler: c.probeHandler(h), PeriodSeconds: CeilSeconds(h.Interval),
-		TimeoutSeconds: CeilSeconds(h.Timeout)}, h.Grace, int(h.ConsecutiveFailures))
+
+	probe := corev1.Probe{
+		ProbeHandler:   c.probeHandler(h),
+		PeriodSeconds:  CeilSeconds(h.Interval),
+		TimeoutSeconds: CeilSeconds(h.Timeout),
+	}
+	DeriveProbes(&c.Container, probe, h.Grace, int(h.ConsecutiveFailures))
 	c.StartupProbe.InitialDelaySeconds = int32(h.Delay)
 }
 
@@ -53,19 +58,26 @@ func (c *containerBuilder) probeHandler(h *offers.HealthCheck) (out corev1.Probe
 		out.Exec = &corev1.ExecAction{Command: command}
 		return out
 	}
-	host, port := "", intstr.FromInt(h.Port)
+
+	host := ""
+	port := intstr.FromInt(h.Port)
 	if c.pod.Spec.HostNetwork { // Mesos probes 127.0.0.1; the kubelet can do so only on the host network
 		host = "127.0.0.1"
 		if h.IPv6 {
 			host = "::1"
 		}
 	}
+
 	if h.Type == "TCP" {
 		out.TCPSocket = &corev1.TCPSocketAction{Host: host, Port: port}
 		return out
 	}
-	out.HTTPGet = &corev1.HTTPGetAction{Host: host, Port: port, Path: h.Path,
-		Scheme: corev1.URIScheme(strings.ToUpper(h.Scheme))}
+	out.HTTPGet = &corev1.HTTPGetAction{
+		Host:   host,
+		Port:   port,
+		Path:   h.Path,
+		Scheme: corev1.URIScheme(strings.ToUpper(h.Scheme)),
+	}
 	return out
 }
 
@@ -77,13 +89,18 @@ func (c *containerBuilder) setReadiness(a *core.App) {
 	if c.ReadinessProbe != nil || first < 0 {
 		return
 	}
+
 	h := &a.HealthChecks[first]
 	port := c.checkPort(h, a)
 	if port == 0 {
 		return
 	}
-	p := &corev1.Probe{FailureThreshold: 1, TimeoutSeconds: CeilSeconds(float64(h.TimeoutSeconds)),
-		PeriodSeconds: min(CeilSeconds(float64(h.IntervalSeconds)), maxReadinessPeriod)}
+
+	p := &corev1.Probe{
+		FailureThreshold: 1,
+		TimeoutSeconds:   CeilSeconds(float64(h.TimeoutSeconds)),
+		PeriodSeconds:    min(CeilSeconds(float64(h.IntervalSeconds)), maxReadinessPeriod),
+	}
 	if h.Protocol == "TCP" {
 		p.TCPSocket = &corev1.TCPSocketAction{Port: intstr.FromInt(port)}
 	} else {
@@ -105,6 +122,7 @@ func (c *containerBuilder) setProbeHost(get *corev1.HTTPGetAction, a *core.App) 
 	if _, isOverridden := a.Env[variable]; isOverridden || host == "" || c.HasPrivatePorts() {
 		host = "localhost"
 	}
+
 	SetHostHeader(get, host)
 	address, err := netip.ParseAddr(host)
 	if err == nil && c.pod.Spec.HostNetwork { // The pod has the node's address, so the probe needs another spelling.
@@ -132,6 +150,7 @@ func (c *containerBuilder) checkPort(h *core.HealthCheck, a *core.App) int {
 	case h.PortIndex != nil:
 		index = *h.PortIndex
 	}
+
 	if index < 0 || index >= len(c.task.Ports) {
 		return 0
 	}

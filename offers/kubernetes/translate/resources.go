@@ -19,13 +19,19 @@ const executorMemoryMiB = 32
 func (c *containerBuilder) setResources() {
 	requests := make(map[string]float64)
 	for _, r := range c.task.Resources {
-		if r.Type == offers.Scalar && (r.Disk == nil || r.Disk.PersistenceID == "") {
+		isVolume := r.Disk != nil && r.Disk.PersistenceID != ""
+		if r.Type == offers.Scalar && !isVolume {
 			requests[r.Name] += r.Value
 		}
 	}
+
 	unlimited := math.Inf(1)
-	limits := map[string]float64{"cpus": unlimited, "mem": requests["mem"] + executorMemoryMiB, "disk": unlimited,
-		"gpus": requests["gpus"]}
+	limits := map[string]float64{
+		"cpus": unlimited,
+		"mem":  requests["mem"] + executorMemoryMiB,
+		"disk": unlimited,
+		"gpus": requests["gpus"],
+	}
 	if c.CPULimits {
 		limits["cpus"] = requests["cpus"]
 	}
@@ -33,6 +39,7 @@ func (c *containerBuilder) setResources() {
 		limits["disk"] = requests["disk"]
 	}
 	maps.Copy(limits, c.task.Limits)
+
 	c.Resources = corev1.ResourceRequirements{Requests: make(corev1.ResourceList), Limits: make(corev1.ResourceList)}
 	for _, r := range []struct {
 		name     string
@@ -73,8 +80,12 @@ func roundedRequests(p *corev1.Pod) core.Resources {
 	requests := podresource.PodRequests(p, podresource.PodResourcesOptions{})
 	gpus := requests[corev1.ResourceName(DefaultOptions().GPUResource)]
 	toMebibytes := func(q *resource.Quantity) float64 { return float64((q.Value() + mebibyte - 1) / mebibyte) }
-	return core.Resources{CPUs: float64(requests.Cpu().MilliValue()) / 1000, Mem: toMebibytes(requests.Memory()),
-		Disk: toMebibytes(requests.StorageEphemeral()), GPUs: float64(gpus.Value())}
+	return core.Resources{
+		CPUs: float64(requests.Cpu().MilliValue()) / 1000,
+		Mem:  toMebibytes(requests.Memory()),
+		Disk: toMebibytes(requests.StorageEphemeral()),
+		GPUs: float64(gpus.Value()),
+	}
 }
 
 const mebibyte = 1 << 20

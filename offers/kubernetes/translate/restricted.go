@@ -21,9 +21,11 @@ const (
 // with private ports.
 func (t *translation) usePodNetwork() {
 	s := &t.pod.Spec
-	if s.HostNetwork = false; s.DNSPolicy == corev1.DNSClusterFirstWithHostNet {
+	s.HostNetwork = false
+	if s.DNSPolicy == corev1.DNSClusterFirstWithHostNet {
 		s.DNSPolicy = corev1.DNSClusterFirst
 	}
+
 	for _, c := range allContainers(t.pod) {
 		for n, p := range c.Ports {
 			if p.HostPort != 0 && p.HostPort != p.ContainerPort { // only a Docker parameter can still map a port
@@ -32,12 +34,14 @@ func (t *translation) usePodNetwork() {
 			}
 			c.Ports[n].HostPort, c.Ports[n].HostIP = 0, ""
 		}
+
 		for n, v := range c.Env {
 			if v.Value == offers.OwnAddress {
 				c.Env[n] = corev1.EnvVar{Name: v.Name,
 					ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "status.podIP"}}}
 			}
 		}
+
 		for _, probe := range []*corev1.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
 			if probe != nil && probe.HTTPGet != nil {
 				probe.HTTPGet.Host = ""
@@ -54,11 +58,15 @@ func (t *translation) usePodNetwork() {
 func (t *translation) setRestrictedDefaults() {
 	s := cmp.Or(t.pod.Spec.SecurityContext, &corev1.PodSecurityContext{})
 	t.pod.Spec.SecurityContext = s
+
 	s.RunAsNonRoot = new(true)
-	s.RunAsUser, s.RunAsGroup = cmp.Or(s.RunAsUser, new(int64(restrictedUser))), cmp.Or(s.RunAsGroup, new(int64(restrictedUser)))
+	s.RunAsUser = cmp.Or(s.RunAsUser, new(int64(restrictedUser)))
+	s.RunAsGroup = cmp.Or(s.RunAsGroup, new(int64(restrictedUser)))
 	s.SeccompProfile = cmp.Or(s.SeccompProfile, &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault})
+
 	if len(ClaimsOf(t.pod)) > 0 && s.FSGroup == nil { // without an FSGroup, only root could write to a new volume
-		s.FSGroup, s.FSGroupChangePolicy = new(int64(restrictedUser)), new(corev1.FSGroupChangeOnRootMismatch)
+		s.FSGroup = new(int64(restrictedUser))
+		s.FSGroupChangePolicy = new(corev1.FSGroupChangeOnRootMismatch)
 	}
 	if !slices.ContainsFunc(s.Sysctls, func(x corev1.Sysctl) bool { return x.Name == unprivilegedPortsSysctl }) {
 		s.Sysctls = append(s.Sysctls, corev1.Sysctl{Name: unprivilegedPortsSysctl, Value: "0"})
@@ -77,6 +85,7 @@ func (t *translation) enforceRestricted() {
 	if s.HostPID || s.HostIPC {
 		t.reject("container", "sharing the node's process or IPC namespace %s", restrictedRemedy)
 	}
+
 	for _, c := range allContainers(t.pod) {
 		dropPrivileges(c)
 		for _, setting := range forbiddenSettings(c.SecurityContext, s.SecurityContext) {
@@ -100,7 +109,8 @@ func forbiddenSettings(s *corev1.SecurityContext, pod *corev1.PodSecurityContext
 	if user := cmp.Or(s.RunAsUser, pod.RunAsUser); user != nil && *user == 0 {
 		settings = append(settings, "the user root")
 	}
-	if s.Privileged != nil && *s.Privileged || *s.AllowPrivilegeEscalation {
+	isPrivileged := s.Privileged != nil && *s.Privileged
+	if isPrivileged || *s.AllowPrivilegeEscalation {
 		settings = append(settings, "privileged mode or privilege escalation")
 	}
 	for _, capability := range s.Capabilities.Add {
@@ -108,6 +118,7 @@ func forbiddenSettings(s *corev1.SecurityContext, pod *corev1.PodSecurityContext
 			settings = append(settings, "the capability "+string(capability))
 		}
 	}
+
 	if p := s.SeccompProfile; p != nil && p.Type == corev1.SeccompProfileTypeUnconfined {
 		settings = append(settings, "disabling seccomp")
 	}
@@ -122,9 +133,14 @@ func forbiddenSettings(s *corev1.SecurityContext, pod *corev1.PodSecurityContext
 // the placeholder.
 func (c *Options) CompletePlaceholder(placeholder, sample *corev1.Pod) {
 	for _, from := range sample.Spec.InitContainers {
-		placeholder.Spec.InitContainers = append(placeholder.Spec.InitContainers, corev1.Container{Name: from.Name,
-			Image: "none", RestartPolicy: from.RestartPolicy, Resources: from.Resources})
+		placeholder.Spec.InitContainers = append(placeholder.Spec.InitContainers, corev1.Container{
+			Name:          from.Name,
+			Image:         "none",
+			RestartPolicy: from.RestartPolicy,
+			Resources:     from.Resources,
+		})
 	}
+
 	placeholder.Spec.RuntimeClassName = sample.Spec.RuntimeClassName
 	if c.Restricted {
 		placeholder.Spec.SecurityContext = sample.Spec.SecurityContext

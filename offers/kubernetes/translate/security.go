@@ -12,7 +12,8 @@ const sharedMemoryDir = "/dev/shm"
 // setHostNamespaces makes the pod share the node's network and IPC namespaces where the Mesos container would.
 func (t *translation) setHostNamespaces(hostNetwork bool, c *offers.ContainerInfo) {
 	if hostNetwork {
-		t.pod.Spec.HostNetwork, t.pod.Spec.DNSPolicy = true, corev1.DNSClusterFirstWithHostNet
+		t.pod.Spec.HostNetwork = true
+		t.pod.Spec.DNSPolicy = corev1.DNSClusterFirstWithHostNet
 	}
 	t.pod.Spec.HostIPC = c != nil && c.LinuxInfo != nil && c.LinuxInfo.IPCMode == "SHARE_PARENT"
 }
@@ -31,9 +32,11 @@ func (c *containerBuilder) setLinux(own *offers.LinuxInfo) {
 			l.SeccompProfile, l.SeccompUnconfined = pod.SeccompProfile, pod.SeccompUnconfined
 		}
 		if l.ShmSize == 0 {
-			l.ShmSize, owner = pod.ShmSize, ""
+			l.ShmSize = pod.ShmSize
+			owner = ""
 		}
 	}
+
 	switch {
 	case l.SeccompUnconfined:
 		ensureSecurity(c).SeccompProfile = &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeUnconfined}
@@ -41,9 +44,11 @@ func (c *containerBuilder) setLinux(own *offers.LinuxInfo) {
 		ensureSecurity(c).SeccompProfile = &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeLocalhost,
 			LocalhostProfile: &l.SeccompProfile}
 	}
+
 	// Mesos does not limit /dev/shm by default, whereas container runtimes allow only 64 MiB. Mount a memory volume
 	// there even if no size is set.
-	if l.ShmSize > 0 || !c.pod.Spec.HostIPC && !c.isMountPoint(sharedMemoryDir) && !c.isMountPoint("/dev") {
+	hasSharedMemory := c.pod.Spec.HostIPC || c.isMountPoint(sharedMemoryDir) || c.isMountPoint("/dev")
+	if l.ShmSize > 0 || !hasSharedMemory {
 		c.mountMemoryVolume(owner, sharedMemoryDir, int64(l.ShmSize)*mebibyte)
 	}
 }

@@ -46,6 +46,7 @@ func PortsOfService(spec core.RunSpec) (ports []ServicePort) {
 			ports = append(ports, p)
 		}
 	}
+
 	var withoutVIP []int
 	for index, port := range declared {
 		vips := discovery.ParseVIPs(port.Labels)
@@ -56,12 +57,14 @@ func PortsOfService(spec core.RunSpec) (ports []ServicePort) {
 			withoutVIP = append(withoutVIP, index)
 		}
 	}
+
 	if app, ok := spec.(*core.App); ok {
 		servicePorts := app.ServicePorts()
 		for _, index := range withoutVIP {
 			add(index, cmp.Or(declared[index].Requested, servicePorts[index]))
 		}
 	}
+
 	slices.SortStableFunc(ports, func(a, b ServicePort) int { return a.index - b.index })
 	return ports
 }

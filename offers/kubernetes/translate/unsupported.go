@@ -19,6 +19,7 @@ func (c *Options) Unsupported(spec core.RunSpec) []string {
 	if op == nil {
 		return nil // the spec fits no node on any engine, which is reported elsewhere
 	}
+
 	_, err := c.BuildPod(SampleName, SampleName, op)
 	var problems UnsupportedError
 	errors.As(err, &problems)
@@ -73,6 +74,7 @@ func (c Options) Checker() func(core.RunSpec) []string {
 		patches *PatchSet
 	}
 	cached := make(map[key][]string)
+
 	return func(spec core.RunSpec) []string {
 		k := key{spec, c.Patches.Current()}
 		mu.Lock()
@@ -81,6 +83,7 @@ func (c Options) Checker() func(core.RunSpec) []string {
 		if ok {
 			return list
 		}
+
 		list = c.Unsupported(spec)
 		mu.Lock()
 		defer mu.Unlock()
@@ -101,21 +104,31 @@ const (
 // SampleLaunch builds a launch of the definition on an imaginary node with unlimited resources. It returns nil if the
 // definition does not fit even that node.
 func (c *Options) SampleLaunch(spec core.RunSpec) *offers.Operation {
-	cfg := &offers.Config{FrameworkID: SampleName, Principal: SampleName, AcceptedRolesDefault: "any",
-		GPUBehavior: "unrestricted", EnvPrefix: c.EnvPrefix}
+	cfg := &offers.Config{
+		FrameworkID:          SampleName,
+		Principal:            SampleName,
+		AcceptedRolesDefault: "any",
+		GPUBehavior:          "unrestricted",
+		EnvPrefix:            c.EnvPrefix,
+	}
 	spec = withoutPlacement(spec)
-	inst := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), SampleUUID),
-		Spec: spec.SpecID(), Role: spec.SpecRole()}
-	offer := &offers.Offer{Agent: &core.AgentInfo{ID: SampleName, Host: SampleName, HasPrivatePorts: c.HasPrivatePorts()},
-		Role: spec.SpecRole(), Resources: c.unlimitedResources(spec.SpecRole())}
+	inst := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), SampleUUID), Spec: spec.SpecID(), Role: spec.SpecRole()}
+	offer := &offers.Offer{
+		Agent:     &core.AgentInfo{ID: SampleName, Host: SampleName, HasPrivatePorts: c.HasPrivatePorts()},
+		Role:      spec.SpecRole(),
+		Resources: c.unlimitedResources(spec.SpecRole()),
+	}
+
 	m := offers.TryMatch(cfg, 0, nil, offer, offer.Resources, &offers.Need{Spec: spec, Instance: inst})
 	if m.Reservation != nil { // match again to launch on the reserved resources
-		inst.Reservation, offer.Resources = m.Reservation, nil
+		inst.Reservation = m.Reservation
+		offer.Resources = nil
 		for _, op := range m.Operations {
 			offer.Resources = slices.Concat(offer.Resources, op.Reserve, op.Create)
 		}
 		m = offers.TryMatch(cfg, 0, nil, offer, offer.Resources, &offers.Need{Spec: spec, Instance: inst})
 	}
+
 	if len(m.Operations) == 0 {
 		return nil
 	}
@@ -127,8 +140,8 @@ func (c *Options) unlimitedResources(role string) (all []offers.Resource) {
 	for _, name := range []string{"cpus", "mem", "disk", "gpus"} {
 		all = append(all, offers.Resource{Name: name, Value: math.MaxInt32, AllocationRole: role})
 	}
-	return append(all, offers.Resource{Name: "ports", Type: offers.Ranges, AllocationRole: role, Ranges: []offers.Range{
-		c.HostPorts, {Begin: 1, End: c.HostPorts.Begin - 1}, {Begin: c.HostPorts.End + 1, End: math.MaxUint16}}})
+	ports := []offers.Range{c.HostPorts, {Begin: 1, End: c.HostPorts.Begin - 1}, {Begin: c.HostPorts.End + 1, End: math.MaxUint16}}
+	return append(all, offers.Resource{Name: "ports", Type: offers.Ranges, AllocationRole: role, Ranges: ports})
 }
 
 // withoutPlacement returns the definition without its placement restrictions.

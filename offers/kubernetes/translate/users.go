@@ -56,14 +56,18 @@ func (c *Options) lookupAccount(value string) (a account, err error) {
 		}
 	} else if ids, ok := standardUsers[name]; ok {
 		a = account{ids.user, &ids.group, !hasUniversalID(name)}
-	} else if a.user, ok = parseID(name); !ok {
+	} else if id, ok := parseID(name); ok {
+		a.user = id
+	} else {
 		return a, fmt.Errorf("%s has no known user ID; use a numeric ID or add the name to --kubernetes_users", name)
 	}
+
 	if group == "" {
 		return a, nil
 	}
 	id, isAssumed, err := c.lookupGroup(group)
-	a.group, a.isAssumed = &id, a.isAssumed || isAssumed
+	a.group = &id
+	a.isAssumed = a.isAssumed || isAssumed
 	return a, err
 }
 
@@ -74,6 +78,7 @@ func (c *Options) lookupGroup(name string) (id int64, isAssumed bool, err error)
 			return id, false, nil
 		}
 	}
+
 	if id, ok := standardGroups[name]; ok {
 		return id, !hasUniversalID(name), nil
 	}
@@ -92,16 +97,19 @@ func (c *Options) AddUser(entry string) error {
 	first, second, hasGroup := strings.Cut(ids, ":")
 	uid, isUser := parseID(first)
 	gid, isGroup := parseID(second)
-	if name == "" || !isUser || hasGroup && !isGroup {
+	hasInvalidGroup := hasGroup && !isGroup
+	if name == "" || !isUser || hasInvalidGroup {
 		return fmt.Errorf("expected NAME=UID or NAME=UID:GID, got %q", entry)
 	}
+
 	if c.Users == nil {
 		c.Users = make(map[string]int64)
 	}
 	if c.Groups == nil {
 		c.Groups = make(map[string]int64)
 	}
-	if c.Users[name] = uid; hasGroup {
+	c.Users[name] = uid
+	if hasGroup {
 		c.Groups[name] = gid
 	}
 	return nil

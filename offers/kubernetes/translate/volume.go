@@ -40,8 +40,12 @@ func (c *containerBuilder) mount(volume, target, subPath string, readOnly bool) 
 	if !path.IsAbs(target) {
 		target = path.Join(SandboxDir, target)
 	}
-	c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: volume, MountPath: target, SubPath: subPath,
-		ReadOnly: readOnly})
+	c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{
+		Name:      volume,
+		MountPath: target,
+		SubPath:   subPath,
+		ReadOnly:  readOnly,
+	})
 }
 
 // setVolumes adds the container's sandbox and all volumes of its task. Relative host paths come last, because they
@@ -53,9 +57,11 @@ func (c *containerBuilder) setVolumes() {
 			c.mount(c.addClaim(ClaimName(r.Disk.PersistenceID)), r.Disk.ContainerPath, "", r.Disk.Mode == "RO")
 		}
 	}
+
 	if c.task.Container == nil {
 		return
 	}
+
 	var relative []offers.VolumeInfo
 	for _, v := range c.task.Container.Volumes {
 		readOnly := v.Mode == "RO"
@@ -76,6 +82,7 @@ func (c *containerBuilder) setVolumes() {
 			}
 		}
 	}
+
 	for _, v := range relative {
 		if !filepath.IsLocal(*v.HostPath) {
 			c.reject(c.fields.volumes, "%s: host path %s is outside the sandbox", v.ContainerPath, *v.HostPath)
@@ -94,6 +101,7 @@ func (c *containerBuilder) mountSandboxPath(source, target string, readOnly bool
 	if !path.IsAbs(target) && path.Join(SandboxDir, target) == full && c.isMountPoint(full) {
 		return // Kubernetes rejects a second mount at the same path
 	}
+
 	mounts := slices.Clone(c.VolumeMounts)
 	outer := mounts[0] // the sandbox
 	for _, m := range mounts {
@@ -105,9 +113,11 @@ func (c *containerBuilder) mountSandboxPath(source, target string, readOnly bool
 	if first, rest, _ := strings.Cut(source, "/"); c.executor != nil && outer.MountPath == SandboxDir {
 		// The path starts with the name of one of the pod's persistent volumes.
 		if id := persistenceID(c.executor.Resources, first); id != "" {
-			outer, below = corev1.VolumeMount{Name: c.addClaim(ClaimName(id))}, rest
+			outer = corev1.VolumeMount{Name: c.addClaim(ClaimName(id))}
+			below = rest
 		}
 	}
+
 	c.mount(outer.Name, target, path.Join(outer.SubPath, below), readOnly || outer.ReadOnly)
 	for _, m := range mounts {
 		if inner, ok := pathWithin(full, m.MountPath); ok && inner != "" {
@@ -123,7 +133,8 @@ func (c *containerBuilder) isMountPoint(target string) bool {
 // pathWithin reports whether the clean path p equals dir or is inside it. If so, it returns p relative to dir, or "" if
 // they are equal.
 func pathWithin(dir, p string) (below string, ok bool) {
-	if dir = path.Clean(dir); p == dir {
+	dir = path.Clean(dir)
+	if p == dir {
 		return "", true
 	}
 	return strings.CutPrefix(p, dir+"/")
@@ -165,6 +176,7 @@ func (t *translation) resolveSecret(name string) *corev1.SecretKeySelector {
 	if provided := t.providedSecret(name); provided != nil {
 		return provided
 	}
+
 	source := t.secrets[name].Source
 	object, key := core.KubernetesSecret(source)
 	if strings.HasPrefix(object, offers.AppSecretPrefix) {
@@ -201,9 +213,12 @@ func (c *containerBuilder) mountSecret(name, target string) {
 	if s == nil {
 		return
 	}
-	volume, source := s.Name, &corev1.SecretVolumeSource{SecretName: s.Name}
+
+	volume := s.Name
+	source := &corev1.SecretVolumeSource{SecretName: s.Name}
 	if c.Secrets != nil {
-		volume, source.Items = s.Name+"/"+s.Key, []corev1.KeyToPath{{Key: s.Key, Path: s.Key}}
+		volume = s.Name + "/" + s.Key
+		source.Items = []corev1.KeyToPath{{Key: s.Key, Path: s.Key}}
 	}
 	c.mount(c.addVolume("secret", volume, corev1.VolumeSource{Secret: source}), target, s.Key, true)
 }
@@ -214,6 +229,7 @@ func (t *translation) providedSecret(name string) *corev1.SecretKeySelector {
 	if t.Secrets == nil {
 		return nil
 	}
+
 	source, err := t.Secrets.Parse(t.secrets[name].Source)
 	if err != nil || source.Provider == offers.ProviderKubernetes {
 		return nil
