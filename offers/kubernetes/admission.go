@@ -31,6 +31,7 @@ func setInitialAdmission(pod *corev1.Pod, spec core.RunSpec) {
 	if app, isApp := spec.(*core.App); isApp && app.HasHealthChecks() {
 		isAdmitted = isAdmitted && len(app.HealthChecks) == 1 && pod.Spec.Containers[0].ReadinessProbe != nil
 	}
+
 	pod.Labels[labelAdmitted] = strconv.FormatBool(isAdmitted)
 }
 
@@ -47,25 +48,28 @@ type admissionController struct {
 func (c *admissionController) sync(ctx context.Context, app string) (failure error) {
 	stored, _ := c.known.LoadAndDelete(app)
 	before, _ := stored.(map[core.TaskID]bool)
+
 	after := make(map[core.TaskID]bool, len(before))
 	for task, wanted := range c.d.cfg.Admissions(core.PathID(app)) {
 		actual, isKnown := before[task]
 		if !isKnown {
 			actual, isKnown = c.cachedLabel(task)
 		}
+
 		if !isKnown || actual != wanted {
-			err := c.writeLabel(ctx, task, wanted)
-			if err != nil {
+			if err := c.writeLabel(ctx, task, wanted); err != nil {
 				failure = err
 				continue
 			}
 		}
 		after[task] = wanted
 	}
+
 	c.d.recordWrite(core.PathID(app), writeAdmission, failure)
 	if len(after) > 0 {
 		c.known.Store(app, after)
 	}
+
 	if failure != nil && !errors.Is(failure, context.Canceled) && c.queue.NumRequeues(app) == failuresBeforeWarning {
 		c.d.cfg.Log.Warn("failed to label a pod for its Service; retrying", zap.String("app", app), zap.Error(failure))
 	}
@@ -94,9 +98,13 @@ const indexUnadmitted = "unadmitted"
 
 func unadmittedKeys(o any) ([]string, error) {
 	p, isPacked := o.(*packedPod)
-	if !isPacked || p.isAdmitted || !p.isReady || p.deleted {
+	if !isPacked || p.deleted {
 		return nil, nil
 	}
+	if p.isAdmitted || !p.isReady {
+		return nil, nil
+	}
+
 	return []string{p.app.Value()}, nil
 }
 
@@ -111,10 +119,12 @@ func (o *appObjects) checkAdmissions(name string) error {
 	if !exists || !p.isAdmitted || !p.isReady {
 		return nil
 	}
+
 	waiting, _ := o.pods.(cache.Indexer).IndexKeys(indexUnadmitted, p.app.Value())
 	if len(waiting) == 0 {
 		return nil
 	}
+
 	for task, isWanted := range o.d.cfg.Admissions(core.PathID(p.app.Value())) {
 		if isWanted && slices.Contains(waiting, prefix+translate.PodName(task)) {
 			return errAdmissionPending

@@ -34,6 +34,7 @@ func encodeLaunch(op *offers.Operation, hasPrivatePorts bool) string {
 			record.HostPorts[t.TaskID] = append(record.HostPorts[t.TaskID], p.Host)
 		}
 	}
+
 	encoded, _ := json.Marshal(record) // Plain values cannot fail.
 	return string(encoded)
 }
@@ -45,12 +46,14 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 	if err != nil {
 		return nil, fmt.Errorf("list the nodes: %w", err)
 	}
+
 	agents := make(map[string]*core.AgentInfo)
 	for i := range nodes.Items {
 		var n node
 		n.update(&d.cfg, &nodes.Items[i])
 		agents[n.agent.ID] = n.agent
 	}
+
 	running = []offers.RunningTask{}
 	options := metav1.ListOptions{LabelSelector: translate.LabelFramework + "=" + d.framework, Limit: podsPerPage}
 	for {
@@ -58,6 +61,7 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 		if err != nil {
 			return nil, fmt.Errorf("list the pods: %w", err)
 		}
+
 		for i := range page.Items {
 			o := &page.Items[i]
 			name := cmp.Or(o.Spec.NodeName, chosenNode(o))
@@ -66,6 +70,7 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 				running = append(running, runningTasksOf(o, agent)...)
 			}
 		}
+
 		if page.Continue == "" {
 			return running, nil
 		}
@@ -84,11 +89,16 @@ func runningTasksOf(o metav1.Object, agent *core.AgentInfo) (tasks []offers.Runn
 		agent = new(*agent)
 		agent.HasPrivatePorts = record.HasPrivatePorts
 	}
+
 	for name, id := range o.GetAnnotations() {
 		if strings.HasPrefix(name, translate.AnnotationTask) {
-			tasks = append(tasks, offers.RunningTask{ID: core.TaskID(id), Agent: agent, IsUnreachable: agent.Host == "",
-				HostPorts:   append([]int{}, record.HostPorts[id]...),
-				DiffersFrom: func(spec core.RunSpec) bool { return offers.ConfigDigest(spec) != record.Config }})
+			tasks = append(tasks, offers.RunningTask{
+				ID:            core.TaskID(id),
+				Agent:         agent,
+				IsUnreachable: agent.Host == "",
+				HostPorts:     append([]int{}, record.HostPorts[id]...),
+				DiffersFrom:   func(spec core.RunSpec) bool { return offers.ConfigDigest(spec) != record.Config },
+			})
 		}
 	}
 	return tasks

@@ -30,8 +30,13 @@ func (a amounts) minus(b amounts) amounts {
 // amountsOf converts a Kubernetes resource list to amounts.
 func (c *Config) amountsOf(l corev1.ResourceList) amounts {
 	gpus := l[corev1.ResourceName(c.GPUResource)]
-	return amounts{l.Cpu().MilliValue(), l.Memory().Value(), l.StorageEphemeral().Value(), gpus.Value(),
-		l.Pods().Value()}
+	return amounts{
+		cpus:   l.Cpu().MilliValue(),
+		memory: l.Memory().Value(),
+		disk:   l.StorageEphemeral().Value(),
+		gpus:   gpus.Value(),
+		pods:   l.Pods().Value(),
+	}
 }
 
 // podRequests returns the total resources that the Kubernetes scheduler charges to a pod, including sidecars, init
@@ -44,7 +49,8 @@ func (c *Config) podRequests(p *corev1.Pod) amounts {
 
 // roundedUp converts the amounts to resources, with memory and disk rounded up to whole mebibytes.
 func (a amounts) roundedUp() core.Resources {
-	a.memory, a.disk = a.memory+mebibyte-1, a.disk+mebibyte-1
+	a.memory += mebibyte - 1
+	a.disk += mebibyte - 1
 	return a.toCore()
 }
 
@@ -53,11 +59,15 @@ func (a amounts) withPolicy(p *offers.Policy) amounts {
 	if p == nil {
 		return a
 	}
+
 	total := func(own int64, overhead, minimum, unit float64) int64 {
 		return max(own+int64(overhead*unit), int64(minimum*unit))
 	}
-	return amounts{cpus: total(a.cpus, p.Overhead.CPUs, p.Minimum.CPUs, 1000),
+	return amounts{
+		cpus:   total(a.cpus, p.Overhead.CPUs, p.Minimum.CPUs, 1000),
 		memory: total(a.memory, p.Overhead.Mem, p.Minimum.Mem, mebibyte),
 		disk:   total(a.disk, p.Overhead.Disk, p.Minimum.Disk, mebibyte),
-		gpus:   total(a.gpus, p.Overhead.GPUs, p.Minimum.GPUs, 1), pods: a.pods}
+		gpus:   total(a.gpus, p.Overhead.GPUs, p.Minimum.GPUs, 1),
+		pods:   a.pods,
+	}
 }

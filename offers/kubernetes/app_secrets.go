@@ -61,6 +61,7 @@ func (s *appSecrets) add(policy *offers.SecretPolicy, call offers.Accept, now ti
 		if len(op.Secrets) == 0 {
 			continue
 		}
+
 		s.mu.Lock()
 		if s.byApp == nil {
 			s.byApp = make(map[core.PathID]*appSecret)
@@ -85,21 +86,31 @@ func (o *appObjects) writeSecret(ctx context.Context, p *corev1.Pod, owner metav
 	if s == nil {
 		return nil
 	}
+
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
 	data := make(map[string][]byte)
 	o.secrets.mu.Lock()
 	for key, value := range s.values {
 		data[key] = value.data
 	}
 	o.secrets.mu.Unlock()
-	if len(data) == 0 || s.writtenOwner == owner.UID && time.Since(s.writtenAt) < secretRewriteInterval &&
-		maps.EqualFunc(data, s.written, bytes.Equal) {
+	if len(data) == 0 {
 		return nil
 	}
-	secret := &corev1.Secret{Data: data,
-		ObjectMeta: metav1.ObjectMeta{Name: translate.AppSecretName(app), OwnerReferences: []metav1.OwnerReference{owner}}}
+
+	isRecentlyWritten := s.writtenOwner == owner.UID && time.Since(s.writtenAt) < secretRewriteInterval
+	if isRecentlyWritten && maps.EqualFunc(data, s.written, bytes.Equal) {
+		return nil
+	}
+
+	secret := &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Name: translate.AppSecretName(app), OwnerReferences: []metav1.OwnerReference{owner}},
+		Data:       data,
+	}
 	secret.Labels, secret.Annotations = o.d.appMetadata(app, 0)
+
 	s.written = nil // the outcome of a failed request is unknown
 	_, err := o.d.api.core.Secrets(o.d.cfg.Namespace).Create(ctx, secret, metav1.CreateOptions{})
 	if apierrors.IsAlreadyExists(err) {
@@ -109,7 +120,10 @@ func (o *appObjects) writeSecret(ctx context.Context, p *corev1.Pod, owner metav
 	if err != nil {
 		return fmt.Errorf("write the Secret %s: %w", secret.Name, err)
 	}
-	s.written, s.writtenOwner, s.writtenAt = data, owner.UID, time.Now()
+
+	s.written = data
+	s.writtenOwner = owner.UID
+	s.writtenAt = time.Now()
 	return nil
 }
 
@@ -132,6 +146,7 @@ func (o *appObjects) patchOwnSecret(ctx context.Context, app core.PathID, steps 
 	if err != nil {
 		return "", err
 	}
+
 	secrets := o.d.api.core.Secrets(o.d.cfg.Namespace)
 	secret, err := secrets.Patch(ctx, translate.AppSecretName(app), types.JSONPatchType, body, metav1.PatchOptions{})
 	var status *apierrors.StatusError
@@ -160,26 +175,35 @@ func (o *appObjects) sweepSecrets(ctx context.Context, specs map[string]core.Run
 		if len(s.values) > 0 {
 			continue
 		}
+
 		spec := specs[translate.ShortHash(string(app))]
 		if spec != nil && len(maps.Collect(o.d.cfg.Secrets.ReadSources(offers.SecretsOf(spec)))) > 0 {
 			// Replace the entry, so that the copy of the last written values is dropped from memory too.
 			o.secrets.byApp[app] = &appSecret{values: make(map[string]launchedValue)}
 			continue
 		}
+
 		delete(o.secrets.byApp, app)
 		if spec != nil { // otherwise, Kubernetes deletes the Secret together with its owner
 			obsolete = append(obsolete, app)
 		}
 	}
 	o.secrets.mu.Unlock()
+
 	for _, app := range obsolete {
-		uid, err := o.patchOwnSecret(ctx, app)
-		if err == nil {
-			options := metav1.NewPreconditionDeleteOptions(string(uid))
-			err = o.d.api.core.Secrets(o.d.cfg.Namespace).Delete(ctx, translate.AppSecretName(app), *options)
-		}
-		if !apierrors.IsNotFound(err) {
+		if err := o.deleteOwnSecret(ctx, app); !apierrors.IsNotFound(err) {
 			o.logWriteError("secret", translate.AppSecretName(app), err)
 		}
 	}
+}
+
+// deleteOwnSecret deletes the Secret of an app, unless another owner has created it.
+func (o *appObjects) deleteOwnSecret(ctx context.Context, app core.PathID) error {
+	uid, err := o.patchOwnSecret(ctx, app)
+	if err != nil {
+		return err
+	}
+
+	options := metav1.NewPreconditionDeleteOptions(string(uid))
+	return o.d.api.core.Secrets(o.d.cfg.Namespace).Delete(ctx, translate.AppSecretName(app), *options)
 }

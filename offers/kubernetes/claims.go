@@ -69,6 +69,7 @@ func (c *cluster) applyVolumeOperations(node string, ops []offers.Operation) {
 			}
 		}
 	}
+
 	for i := range ops {
 		for _, v := range ops[i].Create {
 			id := reservationID(&v)
@@ -79,11 +80,13 @@ func (c *cluster) applyVolumeOperations(node string, ops []offers.Operation) {
 			}
 			c.writer.createClaim(c.newClaim(&v, string(data)))
 		}
+
 		for _, v := range ops[i].Destroy {
 			name := translate.ClaimName(v.Disk.PersistenceID)
-			if r := c.reservations[reservationID(&v)]; r != nil && r.claims[name] != nil &&
+			r := c.reservations[reservationID(&v)]
+			isUnbound := r != nil && r.claims[name] != nil && r.claims[name].Spec.VolumeName == ""
+			if isUnbound {
 				// An unbound claim holds no data. Delete it now, because it could otherwise still be bound to a disk.
-				r.claims[name].Spec.VolumeName == "" {
 				c.writer.deleteClaim(name)
 			} else {
 				c.writer.markClaimForDeletion(name)
@@ -100,10 +103,13 @@ func reservationID(r *offers.Resource) string {
 
 func (c *cluster) newClaim(v *offers.Resource, record string) *corev1.PersistentVolumeClaim {
 	app, _ := core.Volume{ID: v.Disk.PersistenceID}.Owner()
-	out := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: translate.ClaimName(v.Disk.PersistenceID),
+	out := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{
+		Name:        translate.ClaimName(v.Disk.PersistenceID),
 		Namespace:   c.cfg.Namespace,
 		Labels:      map[string]string{translate.LabelFramework: c.framework, translate.LabelApp: translate.ShortHash(string(app))},
-		Annotations: map[string]string{translate.AnnotationApp: string(app), annotationVolume: record}}}
+		Annotations: map[string]string{translate.AnnotationApp: string(app), annotationVolume: record},
+	}}
+
 	out.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	out.Spec.Resources.Requests = corev1.ResourceList{
 		corev1.ResourceStorage: *resource.NewQuantity(int64(v.Value*mebibyte), resource.BinarySI)}
@@ -125,6 +131,7 @@ func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
 	if disk := record.Volume.Disk; disk == nil || claim.Name != translate.ClaimName(disk.PersistenceID) {
 		return
 	}
+
 	if mark, isMarked := claim.Annotations[annotationMarkedForDeletion]; isMarked {
 		watchedSince := c.markedClaims[claim.Name]
 		c.onClaimDelete(claim)
@@ -133,12 +140,14 @@ func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
 		}
 		return
 	}
+
 	delete(c.markedClaims, claim.Name) // an administrator may have removed the mark to rescue the data
 	r := c.reservations[record.Reservation]
 	if r == nil {
 		r = &reservation{ClaimRecord: record, claims: make(map[string]*corev1.PersistentVolumeClaim)}
 		c.reservations[record.Reservation] = r
 	}
+
 	if r.claims[claim.Name] == nil {
 		r.claims[claim.Name] = claim
 		c.reofferReservation(r)
@@ -150,7 +159,8 @@ func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
 func (c *cluster) onClaimDelete(claim *corev1.PersistentVolumeClaim) {
 	delete(c.markedClaims, claim.Name)
 	for id, r := range c.reservations {
-		if delete(r.claims, claim.Name); len(r.claims) == 0 {
+		delete(r.claims, claim.Name)
+		if len(r.claims) == 0 {
 			delete(c.reservations, id)
 		}
 	}
@@ -162,14 +172,19 @@ func (c *cluster) setClaimsInUse(p *pod, inUse bool) {
 	if len(p.claims) == 0 || p.usesClaims == inUse {
 		return
 	}
+
 	p.usesClaims = inUse
 	for _, name := range p.claims {
 		if inUse {
 			c.claimUsers[name]++
-		} else if c.claimUsers[name]--; c.claimUsers[name] == 0 {
+			continue
+		}
+		c.claimUsers[name]--
+		if c.claimUsers[name] == 0 {
 			delete(c.claimUsers, name)
 		}
 	}
+
 	for _, r := range c.reservations {
 		if !inUse && r.claims[p.claims[0]] != nil {
 			r.Node = p.node
@@ -201,12 +216,16 @@ func (c *cluster) reofferReservation(r *reservation) {
 func (c *cluster) nodeFor(r *reservation) *node {
 	now := time.Now()
 	suitable := func(n *node) bool {
-		return n != nil && c.isOfferable(n, now) && c.cfg.isTolerated(n, r.app(), r.Role) && c.canMount(n, r) &&
-			!c.cfg.PolicyOf(r.app()).Excludes(n.agent)
+		if n == nil || !c.isOfferable(n, now) {
+			return false
+		}
+		return c.cfg.isTolerated(n, r.app(), r.Role) && c.canMount(n, r) && !c.cfg.PolicyOf(r.app()).Excludes(n.agent)
 	}
+
 	if last := c.nodes[r.Node]; suitable(last) {
 		return last
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(c.nodes)) {
 		if suitable(c.nodes[name]) {
 			return c.nodes[name]
@@ -234,12 +253,16 @@ func (c *cluster) offerReservations(n *node, role string, free *amounts, taken [
 	for _, id := range slices.Sorted(maps.Keys(c.reservations)) {
 		r := c.reservations[id]
 		needs := amountsOfResources(r.Beside).withPolicy(c.cfg.Patches.PolicyOf(r.app()))
-		if r.Role != role || r.offered || !c.isUnused(r) || c.nodeFor(r) != n || !free.covers(needs) {
+		isAvailable := r.Role == role && !r.offered && c.isUnused(r)
+		fitsNode := isAvailable && c.nodeFor(r) == n && free.covers(needs)
+		if !fitsNode {
 			continue
 		}
+
 		*free = free.minus(needs)
 		r.offered = true
 		offered = append(offered, r)
+
 		for _, res := range r.Beside {
 			if res.Name == "ports" {
 				res.Ranges = replaceTakenPorts(c.cfg, res.Ranges, taken)
@@ -250,6 +273,7 @@ func (c *cluster) offerReservations(n *node, role string, free *amounts, taken [
 			}
 			out = append(out, withAllocationRole(res, role))
 		}
+
 		for _, claim := range slices.Sorted(maps.Keys(r.claims)) {
 			record, err := ClaimRecordOf(r.claims[claim])
 			if err == nil {
@@ -257,6 +281,7 @@ func (c *cluster) offerReservations(n *node, role string, free *amounts, taken [
 			}
 		}
 	}
+
 	return out, offered, taken
 }
 
@@ -273,6 +298,7 @@ func replaceTakenPorts(cfg *Config, reserved []offers.Range, taken []int32) (out
 		_, busy := slices.BinarySearch(taken, int32(p))
 		return busy || slices.Contains(out, offers.Range{Begin: p, End: p})
 	}
+
 	for _, r := range reserved {
 		for p := r.Begin; p <= r.End; p++ {
 			port := p
@@ -338,15 +364,21 @@ func (w *writer) markClaimForDeletion(name string) {
 		w.deleteClaim(name)
 		return
 	}
-	w.changeClaim("mark claim ", name, func(ctx context.Context, uid types.UID) error { return w.patchDeletionMark(ctx, name, uid) })
+	w.changeClaim("mark claim ", name, func(ctx context.Context, uid types.UID) error {
+		return w.patchDeletionMark(ctx, name, uid)
+	})
 }
 
 func (w *writer) patchDeletionMark(ctx context.Context, name string, uid types.UID) error {
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": uid,
-		"annotations": map[string]string{annotationMarkedForDeletion: w.d.clock.At(time.Now()).UTC().Format(time.RFC3339)}}})
+	markedAt := w.d.clock.At(time.Now()).UTC().Format(time.RFC3339)
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{
+		"uid":         uid,
+		"annotations": map[string]string{annotationMarkedForDeletion: markedAt},
+	}})
 	if err != nil {
 		return err
 	}
+
 	_, err = w.claims().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
 	return err
 }
@@ -358,6 +390,7 @@ func (w *writer) foreignUserOf(ctx context.Context, claim string) (string, error
 	if err != nil {
 		return "", err
 	}
+
 	for i := range pods.Items {
 		p := &pods.Items[i]
 		if !IsTerminated(p) && slices.Contains(translate.ClaimsOf(p), claim) {
@@ -379,10 +412,12 @@ func (w *writer) deleteClaim(name string) {
 		if err != nil {
 			return err
 		}
+
 		if user != "" {
 			w.d.cfg.Log.Warn("keeping a destroyed volume while a pod uses it", zap.String("claim", name), zap.String("pod", user))
 			return w.patchDeletionMark(ctx, name, uid)
 		}
+
 		return w.claims().Delete(ctx, name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid}})
 	})
 }
@@ -399,12 +434,15 @@ func (w *writer) changeClaim(action, name string, write func(context.Context, ty
 		if claim.Labels[translate.LabelFramework] != w.d.framework {
 			return errNameTaken("PersistentVolumeClaim", name)
 		}
+
 		if w.d.handedOverOwner(name) != "" || claim.Annotations[annotationHandedOver] != "" {
 			_, err = w.claims().Patch(ctx, name, types.MergePatchType, releasePatch(claim.UID), metav1.PatchOptions{})
 			return err
 		}
+
 		return write(ctx, claim.UID)
 	}
+
 	w.enqueue(action+name, func(ctx context.Context) error {
 		err := w.d.writeAsLeader(ctx, change)
 		if isRejection(err) && !isRetryable(err) {

@@ -27,6 +27,7 @@ func (c *Config) newClient(timeout time.Duration) (*clientset, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create Kubernetes client: %w", err)
 	}
+
 	client := &http.Client{Transport: &reloadingTransport{cfg: c, current: transport}, Timeout: timeout}
 	return newClientsetWith(config, client)
 }
@@ -45,18 +46,23 @@ func (t *reloadingTransport) RoundTrip(r *http.Request) (*http.Response, error) 
 	t.mu.Lock()
 	transport := t.current
 	t.mu.Unlock()
+
 	response, err := transport.RoundTrip(r.Clone(r.Context())) // An exec plugin adds its token to the request that it is given.
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	if !isUntrusted && (err != nil || response.StatusCode != http.StatusUnauthorized) {
+	isUnauthorized := err == nil && response.StatusCode == http.StatusUnauthorized
+	if !isUntrusted && !isUnauthorized {
 		return response, err
 	}
+
 	transport = t.reload()
-	if r.Body != nil && r.GetBody == nil {
+	isRepeatable := r.Body == nil || r.GetBody != nil
+	if !isRepeatable {
 		return response, err
 	}
 	if response != nil {
 		response.Body.Close()
 	}
+
 	retry := r.Clone(r.Context())
 	if r.Body != nil {
 		retry.Body, err = r.GetBody()
@@ -74,17 +80,24 @@ func (t *reloadingTransport) reload() http.RoundTripper {
 	if time.Since(t.loadedAt) < reloadInterval {
 		return t.current
 	}
+
 	t.loadedAt = time.Now()
-	config, err := t.cfg.RESTConfig()
-	var transport http.RoundTripper
-	if err == nil {
-		transport, err = rest.TransportFor(config)
-	}
+	transport, err := t.load()
 	if err != nil {
 		t.cfg.Log.Warn("failed to reload the kubeconfig", zap.Error(err))
 		return t.current
 	}
+
 	utilnet.CloseIdleConnectionsFor(t.current)
 	t.current = transport
 	return transport
+}
+
+// load reads the kubeconfig and returns a new transport for it.
+func (t *reloadingTransport) load() (http.RoundTripper, error) {
+	config, err := t.cfg.RESTConfig()
+	if err != nil {
+		return nil, err
+	}
+	return rest.TransportFor(config)
 }

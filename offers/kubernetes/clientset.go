@@ -33,6 +33,7 @@ func newClientset(config *rest.Config) (*clientset, error) {
 func newClientsetWith(config *rest.Config, client *http.Client) (*clientset, error) {
 	var c clientset
 	var err error
+
 	c.authorization, err = typedauthorizationv1.NewForConfigAndClient(config, client)
 	if err != nil {
 		return nil, err
@@ -53,5 +54,6 @@ func newClientsetWith(config *rest.Config, client *http.Client) (*clientset, err
 	if err != nil {
 		return nil, err
 	}
+
 	return &c, nil
 }

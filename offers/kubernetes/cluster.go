@@ -81,13 +81,24 @@ type cluster struct {
 }
 
 func newCluster(cfg *Config, emit func(offers.Event), framework string, roles, suppressed []string) cluster {
-	c := cluster{cfg: cfg, emit: emit, framework: framework, nodes: make(map[string]*node),
-		pods: make(map[string]*pod), dirtyNodes: make(map[string]bool), nodeByOffer: make(map[string]*node),
-		reservations: make(map[string]*reservation), claimUsers: make(map[string]int),
-		markedClaims: make(map[string]time.Time), cordons: make(map[string]bool),
-		persistentVolumes: make(map[string]*corev1.PersistentVolume), clock: remoteclock.New(cfg.Log)}
-	c.writeEvent = func(core.PathID, writeKind, string) {}
-	c.preemptBelow = math.MinInt32
+	c := cluster{
+		cfg:               cfg,
+		emit:              emit,
+		clock:             remoteclock.New(cfg.Log),
+		writeEvent:        func(core.PathID, writeKind, string) {},
+		framework:         framework,
+		nodes:             make(map[string]*node),
+		pods:              make(map[string]*pod),
+		dirtyNodes:        make(map[string]bool),
+		nodeByOffer:       make(map[string]*node),
+		cordons:           make(map[string]bool),
+		reservations:      make(map[string]*reservation),
+		claimUsers:        make(map[string]int),
+		markedClaims:      make(map[string]time.Time),
+		persistentVolumes: make(map[string]*corev1.PersistentVolume),
+		preemptBelow:      math.MinInt32,
+	}
+
 	cfg.Hints = cmp.Or(cfg.Hints, &PlacementHints{})
 	cfg.Hints.reset()
 	c.setRoles(roles, suppressed)
@@ -98,8 +109,13 @@ func newCluster(cfg *Config, emit func(offers.Event), framework string, roles, s
 func (c *cluster) ensureNode(name string) *node {
 	n := c.nodes[name]
 	if n == nil {
-		n = &node{foreignPods: make(map[types.UID]podUsage), ownPods: make(map[string]*pod),
-			filters: make(map[string]offerFilter), lost: true, unresponsiveSince: time.Now()}
+		n = &node{
+			foreignPods:       make(map[types.UID]podUsage),
+			ownPods:           make(map[string]*pod),
+			filters:           make(map[string]offerFilter),
+			lost:              true,
+			unresponsiveSince: time.Now(),
+		}
 		c.nodes[name] = n
 	}
 	return n
@@ -115,18 +131,25 @@ func (c *cluster) onNodeUpdate(o *corev1.Node) {
 		c.rescind(n)
 		clear(n.filters)
 	}
+
 	n.updateReadiness(o, c.clock, time.Now())
 	c.recordCordon(o.Name, o.Spec.Unschedulable)
-	if n.ready && n.schedulable && len(n.taints) == 0 && (c.firstReadyAt.IsZero() || n.readySince.Before(c.firstReadyAt)) {
+
+	isUsable := n.ready && n.schedulable && len(n.taints) == 0
+	isEarliest := c.firstReadyAt.IsZero() || n.readySince.Before(c.firstReadyAt)
+	if isUsable && isEarliest {
 		c.firstReadyAt = n.readySince
 	}
+
 	c.dirtyNodes[o.Name] = true
 	c.checkNodeLost(n, time.Now())
 }
 
 // checkNodeLost updates whether a node counts as lost, and reports the resulting status changes of its pods.
 func (c *cluster) checkNodeLost(n *node, now time.Time) {
-	if lost := !n.exists || n.unresponsive && now.Sub(n.unresponsiveSince) >= nodeLostTimeout; lost != n.lost {
+	hasTimedOut := n.unresponsive && now.Sub(n.unresponsiveSince) >= nodeLostTimeout
+	lost := !n.exists || hasTimedOut
+	if lost != n.lost {
 		n.lost = lost
 		c.emitNodeChanges(n)
 	}
@@ -137,9 +160,11 @@ func (c *cluster) onNodeDelete(name string) {
 	n := c.ensureNode(name)
 	n.readySince = time.Time{}
 	c.recordCordon(name, false)
-	if n.exists = false; !n.unresponsive {
+	n.exists = false
+	if !n.unresponsive {
 		n.unresponsiveSince = time.Now()
 	}
+
 	c.dirtyNodes[name] = true
 	c.checkNodeLost(n, time.Now())
 	c.removeNodeIfUnused(name, n)
@@ -166,6 +191,7 @@ func (c *cluster) onForeignPodDelete(p *corev1.Pod) {
 	if n.foreignPods[p.UID].priority < c.preemptBelow { // The offered amounts stay the same, but all specs may use them now.
 		clear(n.filters)
 	}
+
 	delete(n.foreignPods, p.UID)
 	c.dirtyNodes[p.Spec.NodeName] = true
 	c.removeNodeIfUnused(p.Spec.NodeName, n)
@@ -173,9 +199,16 @@ func (c *cluster) onForeignPodDelete(p *corev1.Pod) {
 
 // markConnected starts a connection and emits Subscribed.
 func (c *cluster) markConnected(url string) {
-	c.offerIDPrefix, c.connected = uuid.NewString(), true
-	c.emit(offers.Subscribed{FrameworkID: c.framework, MasterURL: url, HomeRegion: c.homeRegion(),
-		Principal: principal, Cordoned: c.cordonedNodes()})
+	c.offerIDPrefix = uuid.NewString()
+	c.connected = true
+	c.emit(offers.Subscribed{
+		FrameworkID: c.framework,
+		MasterURL:   url,
+		HomeRegion:  c.homeRegion(),
+		Principal:   principal,
+		Cordoned:    c.cordonedNodes(),
+	})
+
 	for name := range c.nodes {
 		c.dirtyNodes[name] = true
 	}
@@ -198,8 +231,10 @@ func (c *cluster) homeRegion() (home string) {
 			count[n.agent.Region]++
 		}
 	}
+
 	for region, n := range count {
-		if n > count[home] || n == count[home] && region < home {
+		winsTie := n == count[home] && region < home
+		if n > count[home] || winsTie {
 			home = region
 		}
 	}
@@ -208,7 +243,8 @@ func (c *cluster) homeRegion() (home string) {
 
 // setRoles sets the framework's roles and the subset of roles for which offers are suppressed.
 func (c *cluster) setRoles(roles, suppressed []string) {
-	c.roles, c.suppressed = slices.Clone(roles), make(map[string]bool)
+	c.roles = slices.Clone(roles)
+	c.suppressed = make(map[string]bool)
 	for _, r := range suppressed {
 		c.suppressed[r] = true
 	}
@@ -250,23 +286,25 @@ func (c *cluster) sendOffers(now time.Time) {
 	if !c.connected || len(c.dirtyNodes) == 0 {
 		return
 	}
+
 	var created []offers.Offer
 	for name := range c.dirtyNodes {
 		n := c.nodes[name]
 		free, preemptible := c.offerable(n)
 		if n.offer != nil {
-			if !c.isOfferable(n, now) || !free.covers(n.offer.resources) {
-				c.rescind(n)
-			} else {
+			if c.isOfferable(n, now) && free.covers(n.offer.resources) {
 				continue
 			}
+			c.rescind(n)
 		}
+
 		if role, ok := c.nextRole(n, free, now); ok {
 			offer := c.newOffer(n, role, free, now)
 			offer.Preemptible = preemptible
 			created = append(created, offer)
 		}
 	}
+
 	clear(c.dirtyNodes)
 	if len(created) > 0 {
 		c.emit(offers.ResourceOffers{Offers: created})
@@ -277,16 +315,23 @@ func (c *cluster) sendOffers(now time.Time) {
 // minNodeReadyTime. The nodes that became ready at about the same time as the cluster's first node are exempt, because
 // apps would otherwise have nowhere to run.
 func (c *cluster) isOfferable(n *node, now time.Time) bool {
-	return n.exists && n.schedulable && n.ready &&
-		(now.Sub(n.readySince) >= minNodeReadyTime || n.readySince.Sub(c.firstReadyAt) < minNodeReadyTime)
+	if !n.exists || !n.schedulable || !n.ready {
+		return false
+	}
+
+	hasSettled := now.Sub(n.readySince) >= minNodeReadyTime
+	isAmongFirst := n.readySince.Sub(c.firstReadyAt) < minNodeReadyTime
+	return hasSettled || isAmongFirst
 }
 
 // nextRole returns the role that receives the next offer for a node. Roles take turns, and a node is offered to one role at
 // a time. A tainted node is offered too, because the scheduler decides which specs tolerate it.
 func (c *cluster) nextRole(n *node, free amounts, now time.Time) (string, bool) {
-	if !c.isOfferable(n, now) || free.pods < 1 || free.cpus < minOfferCPUs && free.memory < minOfferMemory {
+	isTooSmall := free.cpus < minOfferCPUs && free.memory < minOfferMemory
+	if !c.isOfferable(n, now) || free.pods < 1 || isTooSmall {
 		return "", false
 	}
+
 	start := slices.Index(c.roles, n.lastRole) + 1
 	for i := range c.roles {
 		role := c.roles[(start+i)%len(c.roles)]
@@ -304,15 +349,25 @@ func (c *cluster) nextRole(n *node, free amounts, now time.Time) (string, bool) 
 func (c *cluster) newOffer(n *node, role string, free amounts, now time.Time) offers.Offer {
 	c.offerCount++
 	id := fmt.Sprintf("%s-O%d", c.offerIDPrefix, c.offerCount)
-	n.offer, n.lastRole = &outstandingOffer{id: id, role: role, resources: free}, role
+	n.offer = &outstandingOffer{id: id, role: role, resources: free}
+	n.lastRole = role
+
 	taken := n.takenPorts()
 	reserved, offered, taken := c.offerReservations(n, role, &free, taken)
 	n.offer.reservations = offered
 	delete(n.filters, role)
 	c.nodeByOffer[id] = n
-	return offers.Offer{ID: id, FrameworkID: c.framework, Agent: n.agent, Role: role,
-		Resources:  append(reserved, n.offerResources(c.cfg, role, free, taken, c.nodePorts.free)...),
-		ReceivedAt: core.NewTimestamp(now), Attributes: n.attributes, Taints: n.taintsFor(role)}
+
+	return offers.Offer{
+		ID:          id,
+		FrameworkID: c.framework,
+		Agent:       n.agent,
+		Role:        role,
+		Resources:   append(reserved, n.offerResources(c.cfg, role, free, taken, c.nodePorts.free)...),
+		ReceivedAt:  core.NewTimestamp(now),
+		Attributes:  n.attributes,
+		Taints:      n.taintsFor(role),
+	}
 }
 
 func (c *cluster) rescind(n *node) {
@@ -358,6 +413,7 @@ func (c *cluster) declineOffer(n *node, now time.Time, seconds float64) {
 func (c *cluster) tick(now time.Time) {
 	c.checkPatchesChanged()
 	c.updateHints(now)
+
 	wantsOffers := slices.ContainsFunc(c.roles, func(role string) bool { return !c.suppressed[role] })
 	for name, n := range c.nodes {
 		if wantsOffers && n.offer == nil && n.exists {
@@ -365,9 +421,11 @@ func (c *cluster) tick(now time.Time) {
 		}
 		c.checkNodeLost(n, now)
 	}
+
 	for _, p := range c.pods {
 		c.checkStuckPod(p, now)
 	}
+
 	if c.needsQuota || now.Sub(c.lastSweep) >= sweepInterval {
 		c.lastSweep = now
 		c.sweepPods(now)

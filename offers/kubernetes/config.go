@@ -73,8 +73,14 @@ type Config struct {
 
 // DefaultConfig returns the default configuration.
 func DefaultConfig() Config {
-	return Config{Options: translate.DefaultOptions(), NodeAddress: "InternalIP", NodeSelector: "kubernetes.io/os=linux",
-		StopTimeout: 5 * time.Second, VolumeRetention: 7 * 24 * time.Hour, Log: zap.NewNop()}
+	return Config{
+		Options:         translate.DefaultOptions(),
+		NodeAddress:     "InternalIP",
+		NodeSelector:    "kubernetes.io/os=linux",
+		StopTimeout:     5 * time.Second,
+		VolumeRetention: 7 * 24 * time.Hour,
+		Log:             zap.NewNop(),
+	}
 }
 
 // RESTConfig returns the client configuration for the API server. Client-side rate limiting is disabled, because the
@@ -85,6 +91,7 @@ func (c *Config) RESTConfig() (*rest.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load Kubernetes client configuration: %w", err)
 	}
+
 	if out.Proxy == nil { // The kubeconfig has no proxy-url.
 		out.Proxy = envproxy.Never
 	}
@@ -128,6 +135,7 @@ func (c *Config) adaptToBaseline(err error) *Config {
 	if err == nil || c.HasPrivatePorts() || !baselineViolation.MatchString(err.Error()) {
 		return nil
 	}
+
 	adapted := *c
 	adapted.IsBaseline = true
 	return &adapted

@@ -13,11 +13,13 @@ func (c *cluster) recordCordon(name string, isCordoned bool) {
 	if isCordoned == c.cordons[name] {
 		return
 	}
+
 	if isCordoned {
 		c.cordons[name] = true
 	} else {
 		delete(c.cordons, name)
 	}
+
 	if c.connected {
 		c.emit(offers.Cordons{AgentIDs: c.cordonedNodes()})
 	}

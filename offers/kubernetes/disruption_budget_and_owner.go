@@ -69,8 +69,12 @@ type ownerUse struct {
 }
 
 func newAppObjects(d *Driver) *appObjects {
-	return &appObjects{d: d, lastErrors: make(map[string]string), owners: make(map[string]ownerUse),
-		exhaustedSince: make(map[string]time.Time)}
+	return &appObjects{
+		d:              d,
+		lastErrors:     make(map[string]string),
+		owners:         make(map[string]ownerUse),
+		exhaustedSince: make(map[string]time.Time),
+	}
 }
 
 // reconcileLoop reconciles the objects periodically until the driver stops.
@@ -93,7 +97,9 @@ func (o *appObjects) reconcile(ctx context.Context) {
 	for s := range o.d.cfg.Specs() {
 		specs[translate.ShortHash(string(s.SpecID()))] = s
 	}
-	namespace, wanted := o.d.cfg.Namespace, make(map[string]bool)
+
+	namespace := o.d.cfg.Namespace
+	wanted := make(map[string]bool)
 	for _, obj := range o.templates.List() {
 		owner := obj.(*corev1.PodTemplate)
 		spec := specs[owner.Labels[translate.LabelApp]]
@@ -105,6 +111,7 @@ func (o *appObjects) reconcile(ctx context.Context) {
 			wanted["budget "+owner.Name] = true
 		}
 	}
+
 	owners := make(map[string]bool)
 	for _, obj := range o.pods.List() { // keep owners that have pods, or Kubernetes would delete those pods
 		owners[obj.(*packedPod).owner.Value()] = true
@@ -112,14 +119,17 @@ func (o *appObjects) reconcile(ctx context.Context) {
 	for name := range owners {
 		wanted["owner "+name] = true
 	}
+
 	for _, obj := range o.budgets.List() {
 		if budget := obj.(metav1.Object); o.d.isInherited(budget) {
 			wanted["budget "+budget.GetName()] = true
 		}
 	}
+
 	maps.DeleteFunc(o.exhaustedSince, func(name string, _ time.Time) bool { return !wanted["budget "+name] })
 	o.deleteUnwanted(ctx, "budget", o.budgets.List(), wanted, o.d.api.policy.PodDisruptionBudgets(namespace).Delete)
 	o.syncPlaceholders(ctx)
+
 	// A former leader's list of apps may be outdated. The next reconciliation repeats a write that fails.
 	_ = o.d.writeAsLeader(ctx, func(ctx context.Context) error {
 		o.sweepSecrets(ctx, specs, time.Now())
@@ -136,6 +146,7 @@ func (o *appObjects) ensureBudget(ctx context.Context, name string, spec core.Ru
 	if b == nil {
 		return false
 	}
+
 	existing, owned := o.lookup(o.budgets, name, spec)
 	if owned {
 		current := existing.(*policyv1.PodDisruptionBudget)
@@ -146,6 +157,7 @@ func (o *appObjects) ensureBudget(ctx context.Context, name string, spec core.Ru
 		b.Spec.WithMinAvailable(limit)
 		b.WithUID(existing.GetUID())
 	}
+
 	err := o.d.writeObject(ctx, o.d.api.policy.RESTClient(), "poddisruptionbudgets", name, b, owned)
 	o.logWriteError("budget", name, err)
 	o.d.recordWrite(spec.SpecID(), writeBudget, err)
@@ -159,17 +171,20 @@ func (o *appObjects) maxProtected(b *policyv1.PodDisruptionBudget, now time.Time
 	if b.Spec.MinAvailable == nil {
 		return math.MaxInt32
 	}
+
 	current := b.Spec.MinAvailable.IntVal
 	healthy := b.Status.CurrentHealthy
 	if healthy == 0 || healthy > current {
 		delete(o.exhaustedSince, b.Name)
 		return max(current, healthy-1)
 	}
+
 	since := cmp.Or(o.exhaustedSince[b.Name], now)
 	if now.Sub(since) < maxEvictionDelay {
 		o.exhaustedSince[b.Name] = since
 		return current
 	}
+
 	delete(o.exhaustedSince, b.Name)
 	return healthy - 1
 }
@@ -198,10 +213,12 @@ func (d *Driver) writeObject(ctx context.Context, api rest.Interface, resource, 
 	if err != nil {
 		return err
 	}
+
 	request := api.Post().SetHeader("Content-Type", runtime.ContentTypeJSON)
 	if update {
 		request = api.Patch(types.MergePatchType).Name(name)
 	}
+
 	err = request.Namespace(d.cfg.Namespace).Resource(resource).Timeout(writeTimeout).Body(body).Do(ctx).Error()
 	if apierrors.IsAlreadyExists(err) {
 		return errNameTaken("object", resource+"/"+name)
@@ -215,15 +232,18 @@ func (d *Driver) writeObject(ctx context.Context, api rest.Interface, resource, 
 func (o *appObjects) markUnusedOwners(wanted map[string]bool) []any {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	all := o.templates.List()
 	maps.DeleteFunc(o.owners, func(name string, use ownerUse) bool {
 		_, exists, _ := o.templates.GetByKey(o.d.cfg.Namespace + "/" + name)
 		return !exists && time.Since(use.lastUsed) >= ownerRetention
 	})
+
 	for _, x := range all {
 		t := x.(*corev1.PodTemplate)
 		use := o.owners[t.Name]
-		if use.deleting == t.UID || !wanted["owner "+t.Name] && time.Since(use.lastUsed) >= ownerRetention {
+		isUnused := !wanted["owner "+t.Name] && time.Since(use.lastUsed) >= ownerRetention
+		if use.deleting == t.UID || isUnused {
 			use.deleting = t.UID
 			o.owners[t.Name] = use
 		}
@@ -263,6 +283,7 @@ func (o *appObjects) logWriteError(kind, name string, err error) {
 		delete(o.lastErrors, kind+name)
 		return
 	}
+
 	if o.lastErrors[kind+name] != err.Error() {
 		o.d.cfg.Log.Warn("failed to write a Kubernetes object of an app", zap.String("kind", kind),
 			zap.String("name", name), zap.Error(err))
@@ -288,20 +309,32 @@ func (o *appObjects) setOwner(ctx context.Context, p *corev1.Pod) error {
 	app := core.PathID(p.Annotations[translate.AnnotationApp])
 	owner, err := o.ownerReference(ctx, p)
 	o.d.recordWrite(app, writeOwner, err)
+
 	o.secrets.mu.Lock()
 	hasSecret := o.secrets.byApp[app] != nil
 	o.secrets.mu.Unlock()
-	switch {
-	case err == nil:
-	case hasSecret || !notNowPattern.MatchString(err.Error()) && !strings.Contains(err.Error(), "failed calling webhook"):
-		return err
-	default:
+
+	if err != nil {
+		if hasSecret || !isPolicyFailure(err) {
+			return err
+		}
 		cluster, _, _ := strings.Cut(o.d.framework, ".")
-		owner = &metav1.OwnerReference{APIVersion: "v1", Kind: "Namespace", Name: metav1.NamespaceSystem, UID: types.UID(cluster),
-			Controller: new(true)}
+		owner = &metav1.OwnerReference{
+			APIVersion: "v1",
+			Kind:       "Namespace",
+			Name:       metav1.NamespaceSystem,
+			UID:        types.UID(cluster),
+			Controller: new(true),
+		}
 	}
+
 	p.OwnerReferences = []metav1.OwnerReference{*owner}
 	return nil
+}
+
+// isPolicyFailure reports whether a write failed because of a quota, an admission policy or a webhook.
+func isPolicyFailure(err error) bool {
+	return notNowPattern.MatchString(err.Error()) || strings.Contains(err.Error(), "failed calling webhook")
 }
 
 // ownerReference returns the controller reference for the pods of an app. Draining a node requires every pod to have a
@@ -313,6 +346,7 @@ func (o *appObjects) ownerReference(ctx context.Context, firstPod *corev1.Pod) (
 	// This call must come first to avoid a race with markUnusedOwners. Afterwards, markUnusedOwners either keeps the
 	// owner, or has already marked it for deletion, which isBeingDeleted detects below.
 	o.markOwnerUsed(name)
+
 	found, exists, _ := o.templates.GetByKey(o.d.cfg.Namespace + "/" + name)
 	t, _ := found.(*corev1.PodTemplate)
 	if !exists {
@@ -322,6 +356,7 @@ func (o *appObjects) ownerReference(ctx context.Context, firstPod *corev1.Pod) (
 		}
 		t = created.(*corev1.PodTemplate)
 	}
+
 	// Never use another party's PodTemplate as the owner, because deleting it would also delete the app's pods.
 	if !o.d.ownsForApp(t, app) {
 		return nil, errNameTaken("PodTemplate", name)
@@ -329,16 +364,20 @@ func (o *appObjects) ownerReference(ctx context.Context, firstPod *corev1.Pod) (
 	if o.isBeingDeleted(t) {
 		return nil, errOwnerDeleting
 	}
-	return &metav1.OwnerReference{APIVersion: "v1", Kind: "PodTemplate", Name: name, UID: t.UID, Controller: new(true)},
-		nil
+
+	return &metav1.OwnerReference{APIVersion: "v1", Kind: "PodTemplate", Name: name, UID: t.UID, Controller: new(true)}, nil
 }
 
 func (o *appObjects) createOwner(ctx context.Context, name string, app core.PathID, firstPod *corev1.Pod) (
 	*corev1.PodTemplate, error) {
 	api := o.d.api.core.PodTemplates(o.d.cfg.Namespace)
 	labels, annotations := o.d.appMetadata(app, 0)
-	t, err := api.Create(ctx, &corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels,
-		Annotations: annotations}, Template: corev1.PodTemplateSpec{Spec: firstPod.Spec}}, metav1.CreateOptions{})
+	template := &corev1.PodTemplate{
+		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels, Annotations: annotations},
+		Template:   corev1.PodTemplateSpec{Spec: firstPod.Spec},
+	}
+
+	t, err := api.Create(ctx, template, metav1.CreateOptions{})
 	if apierrors.IsAlreadyExists(err) {
 		t, err = api.Get(ctx, name, metav1.GetOptions{})
 	}
@@ -354,9 +393,14 @@ func (o *appObjects) budget(spec core.RunSpec) *applypolicyv1.PodDisruptionBudge
 	if n < 2 {
 		return nil
 	}
+
 	labels, annotations := o.d.appMetadata(spec.SpecID(), spec.SpecVersion())
+	budgetSpec := applypolicyv1.PodDisruptionBudgetSpec().
+		WithMinAvailable(intstr.FromInt32(int32(minAvailable))).
+		WithUnhealthyPodEvictionPolicy(policyv1.AlwaysAllow).
+		WithSelector(applymetav1.LabelSelector().WithMatchLabels(labels))
 	return applypolicyv1.PodDisruptionBudget(translate.ObjectName(spec.SpecID(), string(spec.SpecID())), o.d.cfg.Namespace).
-		WithLabels(labels).WithAnnotations(annotations).WithSpec(applypolicyv1.PodDisruptionBudgetSpec().
-		WithMinAvailable(intstr.FromInt32(int32(minAvailable))).WithUnhealthyPodEvictionPolicy(policyv1.AlwaysAllow).
-		WithSelector(applymetav1.LabelSelector().WithMatchLabels(labels)))
+		WithLabels(labels).
+		WithAnnotations(annotations).
+		WithSpec(budgetSpec)
 }

@@ -65,8 +65,13 @@ type Driver struct {
 
 // New returns a driver that delivers events to sink. The sink may block, which applies backpressure to the informers.
 func New(cfg Config, sink func(offers.Event)) *Driver {
-	d := &Driver{cfg: cfg, sink: sink, done: make(chan struct{}), inputs: make(chan func(), maxInputs),
-		wake: make(chan struct{}, 1)}
+	d := &Driver{
+		cfg:    cfg,
+		sink:   sink,
+		done:   make(chan struct{}),
+		inputs: make(chan func(), maxInputs),
+		wake:   make(chan struct{}, 1),
+	}
 	d.lease = &leaseKeeper{d: d, lost: make(chan struct{})}
 	d.ctx, d.cancel = context.WithCancel(cfg.WithLogger(context.Background()))
 	return d
@@ -80,8 +85,10 @@ func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 	if d.started || d.ctx.Err() != nil {
 		return
 	}
+
 	d.started = true
 	d.cluster = newCluster(&d.cfg, d.emit, frameworkID, roles, suppressed)
+
 	go func() {
 		defer close(d.done)
 		var wg sync.WaitGroup
@@ -93,6 +100,7 @@ func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 			}
 			d.emit(fatal)
 		}
+
 		d.cancel()
 		wg.Wait()
 	}()
@@ -103,6 +111,7 @@ func (d *Driver) Send(calls []offers.Call) {
 	d.mu.Lock()
 	d.calls = append(d.calls, calls...)
 	d.mu.Unlock()
+
 	select {
 	case d.wake <- struct{}{}:
 	default:
@@ -115,6 +124,7 @@ func (d *Driver) runQueuedCalls() {
 	calls := d.calls
 	d.calls = nil
 	d.mu.Unlock()
+
 	for _, c := range calls {
 		d.handleCall(c)
 	}
@@ -140,23 +150,24 @@ func (d *Driver) Stop(failover bool) {
 
 func (d *Driver) flush(ctx context.Context, teardown bool) error {
 	enqueued := make(chan error, 1)
-	select {
-	case d.inputs <- func() {
-		if !d.connected {
-			enqueued <- nil
-			return
-		}
-		d.runQueuedCalls()
-		if teardown {
-			for _, p := range d.pods {
-				d.deletePod(p, nil)
+	enqueueWrites := func() {
+		if d.connected {
+			d.runQueuedCalls()
+			if teardown {
+				for _, p := range d.pods {
+					d.deletePod(p, nil)
+				}
 			}
 		}
 		enqueued <- nil
-	}:
+	}
+
+	select {
+	case d.inputs <- enqueueWrites:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	select {
 	case <-enqueued:
 		return d.writer.flush(ctx)
@@ -168,6 +179,7 @@ func (d *Driver) flush(ctx context.Context, teardown bool) error {
 // Close stops the driver immediately and waits for its goroutines to exit. Pods keep running.
 func (d *Driver) Close() {
 	d.cancel()
+
 	d.mu.Lock()
 	started := d.started
 	d.mu.Unlock()
@@ -197,6 +209,7 @@ func (d *Driver) run(wg *sync.WaitGroup) error {
 		return err
 	}
 	d.server = rest.Host
+
 	timed := d.cfg
 	timed.wrapTransport = transport.Wrappers(d.cfg.wrapTransport,
 		func(next http.RoundTripper) http.RoundTripper { return clockTransport{next, d.clock} })
@@ -204,15 +217,20 @@ func (d *Driver) run(wg *sync.WaitGroup) error {
 	if err != nil {
 		return err
 	}
+
 	if err := d.register(); err != nil {
 		return err
 	}
-	d.writer, d.objects = newWriter(d), newAppObjects(d)
+
+	d.writer = newWriter(d)
+	d.objects = newAppObjects(d)
 	d.cluster.writer = d.writer
 	d.cluster.writeEvent = d.reportProblem
+
 	wg.Go(d.writer.run)
 	wg.Go(func() { d.lease.renewLoop(d.ctx) })
 	wg.Go(func() { d.startInformers(wg) })
+
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for d.fatalErr == nil {
@@ -254,19 +272,25 @@ func (t clockTransport) WrappedRoundTripper() http.RoundTripper { return t.next 
 // register identifies the cluster and acquires the Lease. It retries while the errors are transient.
 func (d *Driver) register() error {
 	for {
-		err := d.identifyCluster(d.ctx)
-		if err == nil {
-			err = d.lease.acquire(d.ctx)
-		}
+		err := d.registerOnce()
 		if err == nil || !IsTransient(err) || d.ctx.Err() != nil {
 			return err
 		}
+
 		d.cfg.Log.Warn("failed to connect to Kubernetes; retrying", zap.Error(err))
 		select {
 		case <-time.After(tickInterval):
 		case <-d.ctx.Done():
 		}
 	}
+}
+
+// registerOnce makes one attempt to identify the cluster and acquire the Lease.
+func (d *Driver) registerOnce() error {
+	if err := d.identifyCluster(d.ctx); err != nil {
+		return err
+	}
+	return d.lease.acquire(d.ctx)
 }
 
 // drainInputs executes the queued inputs, so that one round of offers covers many changes.
@@ -284,6 +308,7 @@ func (d *Driver) drainInputs() {
 // handleCall executes one call from the state machine.
 func (d *Driver) handleCall(c offers.Call) {
 	now := time.Now()
+
 	switch c := c.(type) {
 	case offers.Accept:
 		d.objects.secrets.add(d.cfg.Secrets, c, now)
@@ -313,7 +338,8 @@ func (d *Driver) handleCall(c offers.Call) {
 
 // onConnected marks the driver as connected and emits Subscribed.
 func (d *Driver) onConnected() {
-	d.lastResponse, d.synced = time.Now(), true
+	d.lastResponse = time.Now()
+	d.synced = true
 	d.online.Store(true)
 	d.cfg.Log.Info("connected to Kubernetes", zap.String("server", d.server), zap.String("framework", d.framework))
 	d.markConnected(d.server)

@@ -34,11 +34,13 @@ func (c Config) DryRunner() func(context.Context, core.RunSpec) error {
 		if err != nil {
 			return err
 		}
+
 		ctx = c.WithLogger(ctx)
 		pod, err := c.dryRunPod(ctx, api, spec)
 		if err != nil || pod == nil {
 			return err
 		}
+
 		objects := c.sampleObjects(api, spec, pod)
 		failures := make([]error, len(objects))
 		var wg sync.WaitGroup
@@ -46,6 +48,7 @@ func (c Config) DryRunner() func(context.Context, core.RunSpec) error {
 			wg.Go(func() { failures[n] = o.dryRun(ctx, c.Namespace, spec.SpecID()) })
 		}
 		wg.Wait()
+
 		return errors.Join(append(failures, c.checkNodePorts(ctx, api, pod))...)
 	}
 }
@@ -61,6 +64,7 @@ func (c *Config) dryRunPod(ctx context.Context, api *clientset, spec core.RunSpe
 	if err != nil {
 		return nil, err
 	}
+
 	admitted, err := submitDryRun(ctx, api, pod)
 	adapted := c.adaptToBaseline(err)
 	if adapted != nil {
@@ -74,9 +78,14 @@ func (c *Config) dryRunPod(ctx context.Context, api *clientset, spec core.RunSpe
 
 // submitDryRun creates a pod as a dry run. It gives the pod an owner, because some policies reject pods without one.
 func submitDryRun(ctx context.Context, api *clientset, pod *corev1.Pod) (*corev1.Pod, error) {
-	pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "PodTemplate",
-		Name: translate.SampleName, UID: translate.SampleUUID,
-		Controller: new(true)}}
+	pod.OwnerReferences = []metav1.OwnerReference{{
+		APIVersion: "v1",
+		Kind:       "PodTemplate",
+		Name:       translate.SampleName,
+		UID:        translate.SampleUUID,
+		Controller: new(true),
+	}}
+
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	return api.core.Pods(pod.Namespace).Create(ctx, pod, dryRunOptions)
@@ -96,21 +105,25 @@ func (c *Config) sampleObjects(api *clientset, spec core.RunSpec, pod *corev1.Po
 	v1 := api.core.RESTClient()
 	meta := metav1.ObjectMeta{Name: translate.ObjectName(id, string(id))}
 	meta.Labels, meta.Annotations = d.appMetadata(id, 0)
+
 	objects := []sampleObject{{v1, "PodTemplate", &corev1.PodTemplate{ObjectMeta: meta, Template: corev1.PodTemplateSpec{Spec: pod.Spec}}}}
 	if budget := newAppObjects(d).budget(spec); budget != nil {
 		objects = append(objects, sampleObject{api.policy.RESTClient(), "PodDisruptionBudget", budget})
 	}
+
 	if translate.WantsService(spec) && len(translate.PortsOfService(spec)) > 0 {
 		name := d.planServices([]core.RunSpec{spec}, nil)[0].name
 		slice := &discoveryv1.EndpointSlice{ObjectMeta: meta, AddressType: discoveryv1.AddressTypeIPv4}
 		objects = append(objects, sampleObject{v1, "Service", d.buildService(name, spec)},
 			sampleObject{api.discovery.RESTClient(), "EndpointSlice", slice})
 	}
+
 	for _, v := range core.PersistentVolumes(spec) {
 		claim := d.newClaim(&offers.Resource{Value: float64(v.Size), Disk: &offers.DiskInfo{}}, "")
 		claim.ObjectMeta = meta
 		objects = append(objects, sampleObject{v1, "PersistentVolumeClaim", claim})
 	}
+
 	if c.Secrets != nil && len(maps.Collect(c.Secrets.ReadSources(offers.SecretsOf(spec)))) > 0 {
 		meta.Name = translate.AppSecretName(id)
 		objects = append(objects, sampleObject{v1, "Secret", &corev1.Secret{ObjectMeta: meta}})
@@ -124,12 +137,14 @@ func (o sampleObject) dryRun(ctx context.Context, namespace string, app core.Pat
 	if err != nil {
 		return err
 	}
+
 	resource := strings.ToLower(o.kind) + "s"
 	err = o.api.Post().Namespace(namespace).Resource(resource).Param("dryRun", metav1.DryRunAll).
 		SetHeader("Content-Type", runtime.ContentTypeJSON).Body(body).Do(ctx).Error()
 	if err == nil || apierrors.IsAlreadyExists(err) {
 		return nil
 	}
+
 	existing, listErr := o.api.Get().Namespace(namespace).Resource(resource).
 		Param("labelSelector", translate.LabelApp+"="+translate.ShortHash(string(app))).Do(ctx).Get()
 	if listErr == nil && apimeta.LenList(existing) > 0 {

@@ -44,22 +44,29 @@ func (d *Driver) buildSlices(s *corev1.Service, instances []offers.Endpoint, res
 			if !ok {
 				continue
 			}
+
 			if byPorts[key] == nil {
 				byPorts[key] = &discoveryv1.EndpointSlice{Ports: ports}
 			}
 			byPorts[key].Endpoints = append(byPorts[key].Endpoints, endpoint)
 		}
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(byPorts)) {
 		part := 0
 		for endpoints := range slices.Chunk(uniqueEndpoints(byPorts[key].Endpoints), maxEndpointsPerSlice) {
 			for ports := range slices.Chunk(byPorts[key].Ports, maxPortsPerSlice) {
-				all = append(all, &discoveryv1.EndpointSlice{ObjectMeta: d.sliceMetadata(s, fmt.Sprint(key, part)),
-					AddressType: addressTypeOf(s), Ports: ports, Endpoints: endpoints})
+				all = append(all, &discoveryv1.EndpointSlice{
+					ObjectMeta:  d.sliceMetadata(s, fmt.Sprint(key, part)),
+					AddressType: addressTypeOf(s),
+					Ports:       ports,
+					Endpoints:   endpoints,
+				})
 				part++
 			}
 		}
 	}
+
 	rank := func(slice *discoveryv1.EndpointSlice) int {
 		return rankOf(slices.MinFunc(slice.Endpoints, compareReadiness))
 	}
@@ -75,10 +82,15 @@ func slicePorts(s *corev1.Service, instance offers.Endpoint, isHostPort bool) (p
 	for _, wanted := range s.Spec.Ports {
 		for index, p := range instance.Ports {
 			number := int32(cmp.Or(p.Host, p.Container))
-			if number == 0 || (p.Host != 0) != isHostPort || translate.PortName(index, wanted.Protocol) != wanted.TargetPort.StrVal ||
-				!slices.ContainsFunc(p.Protocols, func(name string) bool { return translate.ProtocolOf(name) == wanted.Protocol }) {
+			if number == 0 || (p.Host != 0) != isHostPort {
 				continue
 			}
+			isTarget := translate.PortName(index, wanted.Protocol) == wanted.TargetPort.StrVal &&
+				slices.ContainsFunc(p.Protocols, func(name string) bool { return translate.ProtocolOf(name) == wanted.Protocol })
+			if !isTarget {
+				continue
+			}
+
 			ports = append(ports, discoveryv1.EndpointPort{Name: &wanted.Name, Protocol: &wanted.Protocol, Port: &number})
 			key += fmt.Sprintf("%s=%d ", wanted.Name, number)
 		}
@@ -91,11 +103,15 @@ func slicePorts(s *corev1.Service, instance offers.Endpoint, isHostPort bool) (p
 func buildEndpoint(s *corev1.Service, instance offers.Endpoint, isHostPort bool, resolve func(string) []netip.Addr) (
 	discoveryv1.Endpoint, bool) {
 	endpoint := discoveryv1.Endpoint{Conditions: discoveryv1.EndpointConditions{
-		Ready:   new(instance.IsEligible && !instance.IsStopping),
-		Serving: &instance.IsEligible, Terminating: &instance.IsStopping}}
+		Ready:       new(instance.IsEligible && !instance.IsStopping),
+		Serving:     &instance.IsEligible,
+		Terminating: &instance.IsStopping,
+	}}
+
 	var addrs []netip.Addr
 	if isHostPort {
-		addrs, endpoint.TargetRef = resolve(instance.Host), &corev1.ObjectReference{Kind: agentKind, Name: instance.Host}
+		addrs = resolve(instance.Host)
+		endpoint.TargetRef = &corev1.ObjectReference{Kind: agentKind, Name: instance.Host}
 	} else {
 		for _, ip := range instance.IPs {
 			if addr, err := netip.ParseAddr(ip.Address); err == nil {
@@ -103,8 +119,11 @@ func buildEndpoint(s *corev1.Service, instance offers.Endpoint, isHostPort bool,
 			}
 		}
 	}
+
 	for _, addr := range addrs {
-		if addr = addr.Unmap(); addr.IsGlobalUnicast() && addr.Is6() == (addressTypeOf(s) == discoveryv1.AddressTypeIPv6) {
+		addr = addr.Unmap()
+		isSameFamily := addr.Is6() == (addressTypeOf(s) == discoveryv1.AddressTypeIPv6)
+		if addr.IsGlobalUnicast() && isSameFamily {
 			endpoint.Addresses = []string{addr.WithZone("").String()}
 			return endpoint, true
 		}
@@ -142,11 +161,20 @@ func addressTypeOf(s *corev1.Service) discoveryv1.AddressType {
 // sliceMetadata returns the metadata of a slice. Its name is derived from the key, so that a new leader finds the same
 // slices. The Service owns the slice, so Kubernetes deletes both together.
 func (d *Driver) sliceMetadata(s *corev1.Service, key string) metav1.ObjectMeta {
-	labels := map[string]string{translate.LabelFramework: d.framework, translate.LabelApp: s.Labels[translate.LabelApp],
-		discoveryv1.LabelServiceName: s.Name, discoveryv1.LabelManagedBy: sliceManager}
+	labels := map[string]string{
+		translate.LabelFramework:     d.framework,
+		translate.LabelApp:           s.Labels[translate.LabelApp],
+		discoveryv1.LabelServiceName: s.Name,
+		discoveryv1.LabelManagedBy:   sliceManager,
+	}
 	if s.Spec.ClusterIP == corev1.ClusterIPNone {
 		labels[corev1.IsHeadlessService] = ""
 	}
-	return metav1.ObjectMeta{Name: translate.ObjectName(core.PathID(s.Name), fmt.Sprint(s.UID, " ", key)), Namespace: s.Namespace,
-		Labels: labels, OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: s.Name, UID: s.UID}}}
+
+	return metav1.ObjectMeta{
+		Name:            translate.ObjectName(core.PathID(s.Name), fmt.Sprint(s.UID, " ", key)),
+		Namespace:       s.Namespace,
+		Labels:          labels,
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: s.Name, UID: s.UID}},
+	}
 }

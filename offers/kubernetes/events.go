@@ -20,6 +20,7 @@ func (d *Driver) ReportWaiting(app core.PathID, message string) {
 	if !d.online.Load() {
 		return
 	}
+
 	name := translate.ObjectName(app, string(app))
 	now := metav1.NewTime(d.clock.At(time.Now()))
 	event := &corev1.Event{
@@ -33,6 +34,7 @@ func (d *Driver) ReportWaiting(app core.PathID, message string) {
 		LastTimestamp:  now,
 		Count:          1,
 	}
+
 	d.writer.enqueue("write an Event for "+string(app), func(ctx context.Context) error {
 		_, err := d.api.core.Events(d.cfg.Namespace).Create(ctx, event, metav1.CreateOptions{})
 		if isRejection(err) {

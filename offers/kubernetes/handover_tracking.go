@@ -118,19 +118,27 @@ func (h *HandoverState) isUndoDue() bool {
 
 // Describe returns the state that the API reports. The existing argument holds all Services by name.
 func (h *HandoverState) Describe(existing map[string]*corev1.Service) inspect.Handover {
-	out := inspect.Handover{HandoverRecord: h.record, IsComplete: h.IsCommitted(),
-		Forwarder: HandoverServiceName(RoleForwarder, &h.record)}
+	out := inspect.Handover{
+		HandoverRecord: h.record,
+		IsComplete:     h.IsCommitted(),
+		Forwarder:      HandoverServiceName(RoleForwarder, &h.record),
+	}
 	if h.forwarder == nil || len(h.forwarder.Spec.Ports) == 0 {
 		return out
 	}
-	if !out.IsComplete && (h.abandonedFor() >= 0 || h.guard.Annotations[AnnotationPhase] == "") {
-		return out
+	if !out.IsComplete {
+		isForwarding := h.abandonedFor() < 0 && h.guard.Annotations[AnnotationPhase] != ""
+		if !isForwarding {
+			return out
+		}
 	}
+
 	// Prefer the app's own Service, because clients may cache its address for longer than the forwarder exists.
 	out.ClusterIPs = h.forwarder.Spec.ClusterIPs
 	if own := existing[h.record.Service]; own != nil && len(own.Spec.ClusterIPs) > 0 && own.Spec.ClusterIP != corev1.ClusterIPNone {
 		out.ClusterIPs = own.Spec.ClusterIPs
 	}
+
 	for _, p := range h.forwarder.Spec.Ports {
 		index, isValid := PortIndex(p.Name)
 		if !isValid {
@@ -162,11 +170,13 @@ func FindHandovers(existing map[string]*corev1.Service) map[string]*HandoverStat
 		if role != RoleGuard && role != RoleForwarder {
 			continue
 		}
+
 		var record inspect.HandoverRecord
 		err := json.Unmarshal([]byte(s.Annotations[annotationHandover]), &record)
 		if err != nil || name != HandoverServiceName(role, &record) {
 			continue
 		}
+
 		key := handoverKey(record.ID, record.Job != "")
 		if found[key] == nil {
 			found[key] = &HandoverState{record: record}
@@ -195,6 +205,7 @@ func (c *serviceController) publishHandovers(existing map[string]*corev1.Service
 			h.idle = now.Sub(seen.since)
 			h.hasDefinition = c.d.cfg.HasDefinition(h.record.ID, h.record.Job)
 		}
+
 		described := h.Describe(existing)
 		index.list = append(index.list, described)
 		index.byKey[key] = &described
@@ -202,6 +213,7 @@ func (c *serviceController) publishHandovers(existing map[string]*corev1.Service
 			index.claims[claim] = h.record.ID
 		}
 	}
+
 	slices.SortFunc(index.list, func(a, b inspect.Handover) int { return cmp.Compare(a.ID, b.ID) })
 	c.guards = sightings
 	c.d.handovers.Store(index)
@@ -212,8 +224,11 @@ func (c *serviceController) publishHandovers(existing map[string]*corev1.Service
 func (c *serviceController) listHandoverWrites(states map[string]*HandoverState, existing map[string]*corev1.Service) (
 	writes []serviceWrite) {
 	for _, h := range states {
+		if h.guard == nil || h.guard.DeletionTimestamp != nil {
+			continue
+		}
+
 		switch {
-		case h.guard == nil || h.guard.DeletionTimestamp != nil:
 		case h.IsCommitted():
 			writes = append(writes, serviceWrite{h.guard.Name, func(ctx context.Context) error {
 				return c.commitHandover(ctx, h, existing)
@@ -244,6 +259,7 @@ func (c *serviceController) commitHandover(ctx context.Context, h *HandoverState
 			return err
 		}
 	}
+
 	for name, s := range existing {
 		if h.record.Job != "" || !c.d.ownsForApp(s, h.record.ID) {
 			continue
@@ -254,6 +270,7 @@ func (c *serviceController) commitHandover(ctx context.Context, h *HandoverState
 			return err
 		}
 	}
+
 	return c.deleteGuard(ctx, h.guard, metav1.DeletePropagationOrphan)
 }
 
@@ -306,9 +323,14 @@ func (d *Driver) handedOverOwner(claim string) core.PathID {
 // This also stops a definition that a restored backup has brought back.
 func (d *Driver) checkNotHandedOver(p *corev1.Pod) error {
 	h := d.handoverOf(core.PathID(p.Annotations[translate.AnnotationApp]))
-	if h == nil || !h.IsComplete && !h.StopsFirst {
+	if h == nil {
 		return nil
 	}
+	mayRunTwice := !h.IsComplete && !h.StopsFirst
+	if mayRunTwice {
+		return nil
+	}
+
 	message := fmt.Sprintf("%s is being handed over to plain Kubernetes and must not run twice", h.ID)
 	if h.IsComplete {
 		message = fmt.Sprintf("%s was handed over to plain Kubernetes and runs there; delete it from Stadion, "+
@@ -320,8 +342,13 @@ func (d *Driver) checkNotHandedOver(p *corev1.Pod) error {
 // NewHandoverService returns a guard or a forwarder without ports.
 func NewHandoverService(role string, record *inspect.HandoverRecord) (*corev1.Service, error) {
 	data, err := json.Marshal(record)
-	return &corev1.Service{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
-		ObjectMeta: metav1.ObjectMeta{Name: HandoverServiceName(role, record), Labels: map[string]string{LabelHandover: role},
-			Annotations: map[string]string{annotationHandover: string(data)}},
-		Spec: corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone}}, err
+	return &corev1.Service{
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
+		ObjectMeta: metav1.ObjectMeta{
+			Name:        HandoverServiceName(role, record),
+			Labels:      map[string]string{LabelHandover: role},
+			Annotations: map[string]string{annotationHandover: string(data)},
+		},
+		Spec: corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone},
+	}, err
 }

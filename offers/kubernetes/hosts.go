@@ -40,8 +40,13 @@ type hostEntry struct {
 }
 
 func newHostCache(log *zap.Logger, onChange func(service string)) *hostCache {
-	return &hostCache{log: log, lookUp: net.DefaultResolver.LookupNetIP, onChange: onChange,
-		hosts: make(map[string]*hostEntry), byService: make(map[string][]string)}
+	return &hostCache{
+		log:       log,
+		lookUp:    net.DefaultResolver.LookupNetIP,
+		onChange:  onChange,
+		hosts:     make(map[string]*hostEntry),
+		byService: make(map[string][]string),
+	}
 }
 
 // addresses returns the known addresses of a host name or IP address. It does not block.
@@ -49,6 +54,7 @@ func (c *hostCache) addresses(host string) []netip.Addr {
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{addr}
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if entry := c.hosts[host]; entry != nil {
@@ -61,18 +67,23 @@ func (c *hostCache) addresses(host string) []netip.Addr {
 func (c *hostCache) restore(host string, addr netip.Addr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.hosts[host] = &hostEntry{addrs: []netip.Addr{addr}, services: make(map[string]bool),
-		lookUpAt: time.Now().Add(lookupInterval)}
+	c.hosts[host] = &hostEntry{
+		addrs:    []netip.Addr{addr},
+		services: make(map[string]bool),
+		lookUpAt: time.Now().Add(lookupInterval),
+	}
 }
 
 // track replaces the hosts that a Service uses.
 func (c *hostCache) track(service string, hosts []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for _, host := range c.byService[service] {
 		delete(c.hosts[host].services, service)
 	}
 	delete(c.byService, service)
+
 	for _, host := range hosts {
 		if _, err := netip.ParseAddr(host); err == nil {
 			continue
@@ -89,6 +100,7 @@ func (c *hostCache) track(service string, hosts []string) {
 func (c *hostCache) run(ctx context.Context) {
 	var lookups sync.WaitGroup
 	defer lookups.Wait()
+
 	tick := time.NewTicker(revisionsInterval)
 	defer tick.Stop()
 	for {
@@ -107,12 +119,21 @@ func (c *hostCache) run(ctx context.Context) {
 func (c *hostCache) startLookups(ctx context.Context, now time.Time, lookups *sync.WaitGroup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for host, entry := range c.hosts {
-		switch {
-		case entry.isRunning || now.Before(entry.lookUpAt):
-		case len(entry.services) == 0:
+		if entry.isRunning || now.Before(entry.lookUpAt) {
+			continue
+		}
+		if len(entry.services) == 0 {
 			delete(c.hosts, host)
-		case c.running < maxLookups/2 || c.running < maxLookups && entry.lookUpAt.IsZero():
+			continue
+		}
+
+		limit := maxLookups / 2
+		if entry.lookUpAt.IsZero() {
+			limit = maxLookups
+		}
+		if c.running < limit {
 			entry.isRunning = true
 			c.running++
 			lookups.Go(func() { c.resolve(ctx, host, entry) })
@@ -129,10 +150,13 @@ func (c *hostCache) resolve(ctx context.Context, host string, entry *hostEntry) 
 		addrs[n] = addrs[n].Unmap()
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.running--
-	entry.isRunning, entry.lookUpAt = false, time.Now().Add(lookupInterval)
+	entry.isRunning = false
+	entry.lookUpAt = time.Now().Add(lookupInterval)
+
 	if err != nil {
 		if !entry.hasFailed && ctx.Err() == nil {
 			c.log.Warn("cannot resolve the host name of a Mesos agent", zap.String("host", host), zap.Error(err))

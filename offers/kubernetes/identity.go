@@ -23,8 +23,10 @@ func (d *Driver) identifyCluster(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("identify the Kubernetes cluster: %w", err)
 	}
+
 	cluster := string(system.UID)
-	switch sameCluster := strings.HasPrefix(d.framework, cluster+"."); {
+	sameCluster := strings.HasPrefix(d.framework, cluster+".")
+	switch {
 	case d.framework == "", !sameCluster && d.cfg.Recover:
 		d.framework = cluster + "." + translate.ShortHash(d.cfg.Namespace)
 	case !sameCluster:
@@ -32,15 +34,18 @@ func (d *Driver) identifyCluster(ctx context.Context) error {
 			"namespace has the UID %s); connect to the original cluster, or pass --recover_framework to "+
 			"register a new framework here", d.framework, cluster)
 	}
+
 	// The namespace has the Pod Security level "privileged" by default, because the other levels
 	// reject host ports and host networking.
 	level := "privileged"
 	if d.cfg.Restricted {
 		level = "restricted"
 	}
-	_, err = d.api.core.Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
-		Name: d.cfg.Namespace, Labels: map[string]string{"pod-security.kubernetes.io/enforce": level}}},
-		metav1.CreateOptions{})
+	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
+		Name:   d.cfg.Namespace,
+		Labels: map[string]string{"pod-security.kubernetes.io/enforce": level},
+	}}
+	_, err = d.api.core.Namespaces().Create(ctx, namespace, metav1.CreateOptions{})
 	if err != nil && !apierrors.IsAlreadyExists(err) && !apierrors.IsForbidden(err) {
 		return fmt.Errorf("create namespace %s: %w", d.cfg.Namespace, err)
 	}

@@ -31,6 +31,7 @@ func (d *Driver) Agents(ctx context.Context) ([]inspect.Agent, error) {
 	if !d.online.Load() {
 		return nil, errOffline
 	}
+
 	result := make(chan []inspect.Agent, 1)
 	d.enqueue(func() { result <- d.agents() })
 	select {
@@ -44,9 +45,15 @@ func (d *Driver) Agents(ctx context.Context) ([]inspect.Agent, error) {
 func (c *cluster) agents() (all []inspect.Agent) {
 	for _, n := range c.nodes {
 		if n.exists && (n.selected || len(n.ownPods) > 0) {
-			all = append(all, inspect.Agent{AgentInfo: n.agent, Total: n.allocatable.toCore(), Role: n.role,
-				Used: n.allocatable.minus(n.available()).toCore(), Unreachable: !n.ready,
-				Closed: n.ready && c.cfg.isClosed(n), Taints: n.taints})
+			all = append(all, inspect.Agent{
+				AgentInfo:   n.agent,
+				Total:       n.allocatable.toCore(),
+				Role:        n.role,
+				Used:        n.allocatable.minus(n.available()).toCore(),
+				Unreachable: !n.ready,
+				Closed:      n.ready && c.cfg.isClosed(n),
+				Taints:      n.taints,
+			})
 		}
 	}
 	return all
@@ -58,8 +65,12 @@ func (c *Config) isClosed(n *node) bool {
 }
 
 func (a amounts) toCore() core.Resources {
-	return core.Resources{CPUs: float64(a.cpus) / 1000, Mem: float64(a.memory / mebibyte),
-		Disk: float64(a.disk / mebibyte), GPUs: float64(a.gpus)}
+	return core.Resources{
+		CPUs: float64(a.cpus) / 1000,
+		Mem:  float64(a.memory / mebibyte),
+		Disk: float64(a.disk / mebibyte),
+		GPUs: float64(a.gpus),
+	}
 }
 
 // containerStatus returns the status of a task's container.
@@ -67,13 +78,16 @@ func (d *Driver) containerStatus(ctx context.Context, t inspect.Task) (*corev1.C
 	if !d.online.Load() {
 		return nil, errOffline
 	}
+
 	p, err := d.api.core.Pods(d.cfg.Namespace).Get(ctx, translate.PodName(t.ID), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil, core.Errorf(core.NotFound, "The pod of this task no longer exists. A killed pod is deleted "+
 			"together with its log. Of the pods that exit on their own, the last %d per app are kept.", maxFinishedPerApp)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
+
 	for _, c := range p.Status.ContainerStatuses {
 		if p.Annotations[translate.AnnotationTask+c.Name] == string(t.ID) && c.State.Waiting == nil {
 			return &c, nil
@@ -88,6 +102,7 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 	if err != nil {
 		return err
 	}
+
 	options := &corev1.PodLogOptions{Container: c.Name, Follow: o.Follow != nil}
 	if o.Tail != inspect.AllLines {
 		options.TailLines = new(int64(o.Tail))
@@ -97,9 +112,11 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 		return err
 	}
 	defer log.Close()
-	if _, err = w.Write(nil); err == nil {
-		_, err = io.Copy(w, log)
+
+	if _, err := w.Write(nil); err != nil {
+		return err
 	}
+	_, err = io.Copy(w, log)
 	return err
 }
 
@@ -108,6 +125,7 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int, error) {
 	ctx, cancel := context.WithCancel(d.cfg.WithLogger(ctx))
 	defer cancel()
+
 	c, err := d.containerStatus(ctx, t)
 	if err != nil {
 		return 0, err
@@ -115,9 +133,18 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	if c.State.Running == nil {
 		return 0, core.Errorf(core.NotFound, "The container has exited. Only its log is still available.")
 	}
+
+	options := &corev1.PodExecOptions{
+		Container: c.Name,
+		Command:   p.Command,
+		Stdin:     p.Stdin != nil,
+		Stdout:    true,
+		Stderr:    !p.TTY,
+		TTY:       p.TTY,
+	}
 	execURL := d.api.core.RESTClient().Get().Namespace(d.cfg.Namespace).Resource("pods").Name(translate.PodName(t.ID)).
-		SubResource("exec").VersionedParams(&corev1.PodExecOptions{Container: c.Name, Command: p.Command,
-		Stdin: p.Stdin != nil, Stdout: true, Stderr: !p.TTY, TTY: p.TTY}, scheme.ParameterCodec).URL()
+		SubResource("exec").VersionedParams(options, scheme.ParameterCodec).URL()
+
 	config, err := d.cfg.RESTConfig() // The credentials may have been rotated.
 	if err != nil {
 		return 0, err
@@ -126,8 +153,14 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	if err != nil {
 		return 0, err
 	}
-	err = executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdin: p.Stdin, Stdout: p.Stdout,
-		Stderr: p.Stderr, Tty: p.TTY, TerminalSizeQueue: &terminalSizes{ctx.Done(), &p.Size, p.Resize}})
+
+	err = executor.StreamWithContext(ctx, remotecommand.StreamOptions{
+		Stdin:             p.Stdin,
+		Stdout:            p.Stdout,
+		Stderr:            p.Stderr,
+		Tty:               p.TTY,
+		TerminalSizeQueue: &terminalSizes{ctx.Done(), &p.Size, p.Resize},
+	})
 	if exit, ok := errors.AsType[exec.CodeExitError](err); ok {
 		return exit.Code, nil
 	}
@@ -142,7 +175,8 @@ type terminalSizes struct {
 
 func (q *terminalSizes) Next() *remotecommand.TerminalSize {
 	size := q.first
-	if q.first = nil; size == nil {
+	q.first = nil
+	if size == nil {
 		select {
 		case next := <-q.resizes:
 			size = &next
@@ -171,12 +205,17 @@ const (
 func (d *Driver) readSandbox(ctx context.Context, t inspect.Task, script, kind, name string, w io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	// client-go may still write output after Exec has returned. The pipe keeps such late writes from reaching w.
 	output, pipe := io.Pipe()
 	defer output.Close()
+
 	go func() {
-		code, err := d.Exec(ctx, t, core.Process{Stdout: pipe, Stderr: io.Discard,
-			Command: []string{"sh", "-c", resolveScript + script, "sh", path.Join(translate.SandboxDir, name)}})
+		code, err := d.Exec(ctx, t, core.Process{
+			Stdout:  pipe,
+			Stderr:  io.Discard,
+			Command: []string{"sh", "-c", resolveScript + script, "sh", path.Join(translate.SandboxDir, name)},
+		})
 		switch {
 		case code == exitNoSuchFile:
 			err = inspect.NotFoundError(kind, name)
@@ -186,6 +225,7 @@ func (d *Driver) readSandbox(ctx context.Context, t inspect.Task, script, kind, 
 		}
 		_ = pipe.CloseWithError(err)
 	}()
+
 	_, err := io.Copy(w, output)
 	return err
 }
@@ -201,13 +241,18 @@ func (d *Driver) Files(ctx context.Context, t inspect.Task, dir string) (files [
 	if err := d.readSandbox(ctx, t, listScript, "directory", dir, &out); err != nil {
 		return nil, err
 	}
+
 	// The separator contains slashes, because a file name may contain any other character.
 	for entry := range strings.SplitSeq(out.buf.String(), "//\n") {
 		numbers, name, _ := strings.Cut(entry, " ./")
 		var mode, size, seconds int64
 		if _, err := fmt.Sscanf(numbers, "%x %d %d", &mode, &size, &seconds); err == nil {
-			files = append(files, core.File{Name: name, Dir: mode&syscall.S_IFMT == syscall.S_IFDIR, Size: size,
-				Modified: core.Timestamp(seconds * 1000)})
+			files = append(files, core.File{
+				Name:     name,
+				Dir:      mode&syscall.S_IFMT == syscall.S_IFDIR,
+				Size:     size,
+				Modified: core.Timestamp(seconds * 1000),
+			})
 		}
 	}
 	return files, nil

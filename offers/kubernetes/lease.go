@@ -63,6 +63,7 @@ func HolderReader(cfg Config) fence.Reader {
 func getLease(ctx context.Context, api *clientset, namespace string) (*coordinationv1.Lease, error) {
 	ctx, cancel := context.WithTimeout(ctx, renewInterval)
 	defer cancel()
+
 	l, err := api.coordination.Leases(namespace).Get(ctx, leaseName, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
@@ -93,16 +94,28 @@ func (r *leaseKeeper) acquire(ctx context.Context) error {
 			old, err = getLease(ctx, r.d.api, cfg.Namespace)
 			return holderOf(old), err
 		})
-		if err == nil {
-			err = r.replace(ctx, old)
+		if isLostRace(err) {
+			continue
 		}
-		if err == nil {
-			return cfg.Gate.Enter(ctx, nil)
-		}
-		if !apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) {
+		if err != nil {
 			return err
 		}
+
+		err = r.replace(ctx, old)
+		if isLostRace(err) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+
+		return cfg.Gate.Enter(ctx, nil)
 	}
+}
+
+// isLostRace reports whether a write failed because another client has changed or created the object first.
+func isLostRace(err error) bool {
+	return apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
 }
 
 // replace writes this server's claim to a Lease, or creates the Lease if old is nil.
@@ -110,18 +123,23 @@ func (r *leaseKeeper) replace(ctx context.Context, old *coordinationv1.Lease) er
 	if old == nil {
 		return r.create(ctx)
 	}
+
 	r.setHolder(old)
 	updated, err := r.d.api.coordination.Leases(r.d.cfg.Namespace).Update(ctx, old, metav1.UpdateOptions{})
-	if err == nil {
-		r.last = updated
+	if err != nil {
+		return err
 	}
-	return err
+	r.last = updated
+	return nil
 }
 
 // isHeldByOther reports whether another server or another term holds a Lease, which may be nil.
 func (r *leaseKeeper) isHeldByOther(l *coordinationv1.Lease) bool {
 	h := holderOf(l)
-	return h.Presence != fence.Vacant && (leaseHolder(l) != r.d.cfg.Address || h.Term != r.d.cfg.Gate.NextClaim().Term)
+	if h.Presence == fence.Vacant {
+		return false
+	}
+	return leaseHolder(l) != r.d.cfg.Address || h.Term != r.d.cfg.Gate.NextClaim().Term
 }
 
 // verify returns an error if another server holds the Lease. Unlike Mesos, Kubernetes accepts the writes of a displaced
@@ -129,10 +147,12 @@ func (r *leaseKeeper) isHeldByOther(l *coordinationv1.Lease) bool {
 func (r *leaseKeeper) verify(ctx context.Context) error {
 	r.verifyMu.Lock()
 	defer r.verifyMu.Unlock()
+
 	start := time.Now()
 	if r.d.cfg.Gate == nil || start.Sub(r.verifiedAt) < verifyInterval {
 		return nil
 	}
+
 	l, err := getLease(ctx, r.d.api, r.d.cfg.Namespace)
 	if err != nil {
 		return errors.New(err.Error()) // The status code of this request says nothing about the write.
@@ -144,6 +164,7 @@ func (r *leaseKeeper) verify(ctx context.Context) error {
 		}
 		return &replacedError{leaseHolder(l)}
 	}
+
 	r.verifiedAt = start
 	return nil
 }
@@ -154,6 +175,7 @@ func (r *leaseKeeper) reacquire(ctx context.Context, loss error) error {
 		r.d.online.Store(false)
 		r.d.markDisconnected(loss.Error())
 	})
+
 	err := r.acquire(ctx)
 	if errors.Is(err, fence.ErrSuperseded) {
 		return loss
@@ -165,16 +187,20 @@ func (r *leaseKeeper) create(ctx context.Context) error {
 	l := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: leaseName}}
 	r.setHolder(l)
 	created, err := r.d.api.coordination.Leases(r.d.cfg.Namespace).Create(ctx, l, metav1.CreateOptions{})
-	if err == nil {
-		r.last = created
+	if err != nil {
+		return err
 	}
-	return err
+	r.last = created
+	return nil
 }
 
 func (r *leaseKeeper) setHolder(l *coordinationv1.Lease) {
 	l.Annotations = map[string]string{fence.Key: r.d.cfg.Gate.NextClaim().String()}
-	l.Spec = coordinationv1.LeaseSpec{HolderIdentity: &r.d.cfg.Address, RenewTime: new(metav1.NowMicro()),
-		LeaseDurationSeconds: new(int32(connectionTimeout.Seconds()))}
+	l.Spec = coordinationv1.LeaseSpec{
+		HolderIdentity:       &r.d.cfg.Address,
+		RenewTime:            new(metav1.NowMicro()),
+		LeaseDurationSeconds: new(int32(connectionTimeout.Seconds())),
+	}
 }
 
 // leaseHolder returns the holder of a Lease, or "" if it has none.
@@ -190,14 +216,18 @@ func (r *leaseKeeper) renew(ctx context.Context) error {
 	api := r.d.api.coordination.Leases(r.d.cfg.Namespace)
 	next := r.last.DeepCopy()
 	r.setHolder(next)
+
 	current, err := api.Update(ctx, next, metav1.UpdateOptions{})
-	r.needsRelist = r.needsRelist || err != nil && !apierrors.IsNotFound(err)
+	if err != nil && !apierrors.IsNotFound(err) {
+		r.needsRelist = true
+	}
 	if apierrors.IsConflict(err) { // the Lease was changed or deleted, or a renewal's response was lost
 		current, err = api.Get(ctx, leaseName, metav1.GetOptions{})
 		if err == nil && r.isHeldByOther(current) {
 			return &replacedError{leaseHolder(current)}
 		}
 	}
+
 	switch {
 	case err == nil:
 		r.last = current
@@ -224,12 +254,14 @@ func (r *leaseKeeper) renewLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		request, cancel := context.WithTimeout(ctx, writeTimeout)
 		err := r.renew(request)
 		cancel()
 		if _, isReplaced := errors.AsType[*replacedError](err); isReplaced && r.d.cfg.Gate != nil {
 			err = r.reacquire(ctx, err)
 		}
+
 		if err == nil && r.needsRelist {
 			r.needsRelist = false
 			r.d.enqueue(r.d.relistAll)

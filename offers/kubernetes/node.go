@@ -74,9 +74,13 @@ func (n *node) addFilter(role string, now time.Time, seconds float64, declined a
 
 // update copies the fields of the Node object to n, except for the Ready condition.
 func (n *node) update(c *Config, o *corev1.Node) {
-	n.exists, n.allocatable = true, c.amountsOf(o.Status.Allocatable)
+	n.exists = true
+	n.allocatable = c.amountsOf(o.Status.Allocatable)
 	n.selected = c.selectsNode(o)
-	n.schedulable, n.role, n.taints = !o.Spec.Unschedulable && n.selected, "", nil
+	n.schedulable = !o.Spec.Unschedulable && n.selected
+
+	n.role = ""
+	n.taints = nil
 	for i := range o.Spec.Taints {
 		t := &o.Spec.Taints[i]
 		switch {
@@ -86,9 +90,17 @@ func (n *node) update(c *Config, o *corev1.Node) {
 			n.taints = append(n.taints, offers.Taint{Key: t.Key, Value: t.Value, Effect: string(t.Effect)})
 		}
 	}
-	n.attributes, n.labels = labelAttributes(o.Labels), o.Labels
-	n.agent = &core.AgentInfo{Engine: translate.EngineName, ID: o.Name, Host: c.hostname(o), HasPrivatePorts: c.HasPrivatePorts(),
-		Region: o.Labels[corev1.LabelTopologyRegion], Zone: o.Labels[corev1.LabelTopologyZone]}
+
+	n.attributes = labelAttributes(o.Labels)
+	n.labels = o.Labels
+	n.agent = &core.AgentInfo{
+		Engine:          translate.EngineName,
+		ID:              o.Name,
+		Host:            c.hostname(o),
+		HasPrivatePorts: c.HasPrivatePorts(),
+		Region:          o.Labels[corev1.LabelTopologyRegion],
+		Zone:            o.Labels[corev1.LabelTopologyZone],
+	}
 	for _, a := range n.attributes {
 		n.agent.Attributes = append(n.agent.Attributes, core.Attribute{Name: a.Name, Value: *a.Text})
 	}
@@ -119,11 +131,14 @@ func (n *node) updateReadiness(o *corev1.Node, clock *remoteclock.Clock, now tim
 			current = x
 		}
 	}
+
 	since := now
 	if n.readyStatus == "" {
 		since = now.Add(-clock.Age(current.LastTransitionTime.Time, now))
 	}
-	n.ready, n.unresponsive = current.Status == corev1.ConditionTrue, current.Status == corev1.ConditionUnknown
+
+	n.ready = current.Status == corev1.ConditionTrue
+	n.unresponsive = current.Status == corev1.ConditionUnknown
 	if n.ready && n.readySince.IsZero() {
 		n.readySince = since
 	}
@@ -156,17 +171,21 @@ func labelAttributes(labels map[string]string) []offers.Attribute {
 			shortNameCount[shortName]++
 		}
 	}
+
 	var out []offers.Attribute
 	add := func(name, value string) { out = append(out, offers.Attribute{Name: name, Text: &value}) }
 	for name, value := range labels {
 		_, shortName, prefixed := strings.Cut(name, "/")
-		if _, taken := labels[shortName]; prefixed && !taken && shortNameCount[shortName] == 1 && shortName != "hostname" {
+		_, taken := labels[shortName]
+		isUnambiguous := prefixed && !taken && shortNameCount[shortName] == 1
+		if isUnambiguous && shortName != "hostname" {
 			add(shortName, value)
 		}
 		if name != "hostname" {
 			add(name, value)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b offers.Attribute) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
@@ -207,31 +226,55 @@ func (n *node) offerResources(c *Config, role string, free amounts, taken []int3
 	if n.role == role {
 		reserved = []offers.ReservationInfo{{Role: n.role}}
 	}
+
 	var out []offers.Resource
 	scalar := func(name string, v float64) {
 		if v > 0 {
-			out = append(out, offers.Resource{Name: name, Type: offers.Scalar, Value: v, AllocationRole: role,
-				Reservations: reserved})
+			out = append(out, offers.Resource{
+				Name:           name,
+				Type:           offers.Scalar,
+				Value:          v,
+				AllocationRole: role,
+				Reservations:   reserved,
+			})
 		}
 	}
 	scalar("cpus", float64(free.cpus)/1000)
 	scalar("mem", float64(free.memory/mebibyte))
 	scalar("disk", float64(free.disk/mebibyte))
 	scalar("gpus", float64(free.gpus))
+
 	ports := func(byNumber bool, ranges ...offers.Range) {
 		if unused := subtractPorts(ranges, taken); len(unused) > 0 {
-			out = append(out, offers.Resource{Name: "ports", Type: offers.Ranges, Ranges: unused, ByNumber: byNumber,
-				AllocationRole: role, Reservations: reserved})
+			out = append(out, offers.Resource{
+				Name:           "ports",
+				Type:           offers.Ranges,
+				Ranges:         unused,
+				ByNumber:       byNumber,
+				AllocationRole: role,
+				Reservations:   reserved,
+			})
 		}
 	}
 	ports(false, c.HostPorts)
-	out = append(out, offers.Resource{Name: "disk", Type: offers.Scalar, Value: claimDiskSize, AllocationRole: role,
-		Reservations: reserved, Disk: &offers.DiskInfo{Source: &offers.DiskSource{Type: "CLAIM"}}})
+
+	out = append(out, offers.Resource{
+		Name:           "disk",
+		Type:           offers.Scalar,
+		Value:          claimDiskSize,
+		AllocationRole: role,
+		Reservations:   reserved,
+		Disk:           &offers.DiskInfo{Source: &offers.DiskSource{Type: "CLAIM"}},
+	})
+
 	if c.HasPrivatePorts() { // node ports cannot collide with the ports inside a pod
 		freeNodePorts = []offers.Range{{Begin: FirstNodePort, End: math.MaxUint16}}
 	}
-	ports(true, append([]offers.Range{{Begin: 1, End: c.HostPorts.Begin - 1},
-		{Begin: c.HostPorts.End + 1, End: FirstNodePort - 1}}, freeNodePorts...)...)
+	besideHostPorts := []offers.Range{
+		{Begin: 1, End: c.HostPorts.Begin - 1},
+		{Begin: c.HostPorts.End + 1, End: FirstNodePort - 1},
+	}
+	ports(true, append(besideHostPorts, freeNodePorts...)...)
 	return out
 }
 
@@ -241,6 +284,7 @@ func (n *node) takenPorts() []int32 {
 	if n.agent.HasPrivatePorts {
 		return nil
 	}
+
 	var out []int32
 	for usage := range n.usages {
 		out = append(out, usage.ports...)
@@ -274,6 +318,7 @@ func (c *Config) usageOf(p *corev1.Pod) podUsage {
 	if p.Spec.Priority != nil {
 		usage.priority = *p.Spec.Priority
 	}
+
 	for _, list := range [][]corev1.Container{p.Spec.InitContainers, p.Spec.Containers} {
 		for i := range list {
 			for _, port := range list[i].Ports {

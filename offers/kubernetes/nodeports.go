@@ -33,6 +33,7 @@ func (d *Driver) watchNodePorts(wg *sync.WaitGroup) {
 	source := cache.NewFilteredListWatchFromClient(d.api.core.RESTClient(), "services", "", func(*metav1.ListOptions) {})
 	startInformer(w, source, &corev1.Service{}, trimService,
 		func(o *corev1.Service) { d.setNodePorts(o, nodePortsOf(o)) }, func(o *corev1.Service) { d.setNodePorts(o, nil) })
+
 	wg.Go(func() {
 		if cache.WaitForCacheSync(d.ctx.Done(), w.synced...) {
 			d.enqueue(d.markNodePortsKnown)
@@ -42,8 +43,11 @@ func (d *Driver) watchNodePorts(wg *sync.WaitGroup) {
 
 // trimService reduces a Service to its identity and its node ports.
 func trimService(o *corev1.Service) *corev1.Service {
-	out := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: o.Name, Namespace: o.Namespace,
-		ResourceVersion: o.ResourceVersion}}
+	out := &corev1.Service{ObjectMeta: metav1.ObjectMeta{
+		Name:            o.Name,
+		Namespace:       o.Namespace,
+		ResourceVersion: o.ResourceVersion,
+	}}
 	for _, port := range nodePortsOf(o) {
 		out.Spec.Ports = append(out.Spec.Ports, corev1.ServicePort{NodePort: port})
 	}
@@ -64,12 +68,15 @@ func (c *cluster) setNodePorts(o *corev1.Service, ports []int32) {
 	if slices.Equal(c.nodePorts.byService[key], ports) {
 		return
 	}
+
 	if c.nodePorts.byService == nil {
 		c.nodePorts.byService = make(map[string][]int32)
 	}
-	if c.nodePorts.byService[key] = ports; len(ports) == 0 {
+	c.nodePorts.byService[key] = ports
+	if len(ports) == 0 {
 		delete(c.nodePorts.byService, key)
 	}
+
 	if c.nodePorts.isKnown {
 		c.updateFreeNodePorts()
 	}
@@ -88,6 +95,7 @@ func (c *cluster) updateFreeNodePorts() {
 	}
 	slices.Sort(taken)
 	c.nodePorts.free = subtractPorts([]offers.Range{{Begin: FirstNodePort, End: math.MaxUint16}}, taken)
+
 	for _, n := range c.nodes {
 		c.rescind(n)
 		clear(n.filters)
@@ -101,10 +109,12 @@ func (c *Config) checkNodePorts(ctx context.Context, api *clientset, pod *corev1
 	if len(wanted) == 0 {
 		return nil
 	}
+
 	list, err := api.core.Services("").List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return fmt.Errorf("host port %d is available only if the server may list and watch all Services: %w", wanted[0], err)
 	}
+
 	for i := range list.Items {
 		s := &list.Items[i]
 		for _, port := range nodePortsOf(s) {

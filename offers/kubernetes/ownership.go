@@ -21,9 +21,13 @@ var _ inspect.Namespace = (*Driver)(nil)
 // an administrator's copy of an object has the same labels. If the object's managed fields were cleared, the label
 // alone decides.
 func (d *Driver) owns(o metav1.Object) bool {
+	if o.GetLabels()[translate.LabelFramework] != d.framework {
+		return false
+	}
+
 	fields := o.GetManagedFields()
-	return o.GetLabels()[translate.LabelFramework] == d.framework && (len(fields) == 0 ||
-		slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return f.Manager == translate.FieldManager }))
+	return len(fields) == 0 ||
+		slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return f.Manager == translate.FieldManager })
 }
 
 // ownsForApp reports whether this installation created an object for the given app.
@@ -34,9 +38,12 @@ func (d *Driver) ownsForApp(o metav1.Object, app core.PathID) bool {
 // errNameTaken returns the error for a name that is already used by an object that Stadion does not own. Requests that
 // fail with this error are not retried.
 func errNameTaken(kind, name string) error {
-	return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure, Code: http.StatusConflict,
+	return &apierrors.StatusError{ErrStatus: metav1.Status{
+		Status: metav1.StatusFailure,
+		Code:   http.StatusConflict,
 		Message: fmt.Sprintf("the %s %s already exists and this installation did not create it for this app; "+
-			"rename or delete it", kind, name)}}
+			"rename or delete it", kind, name),
+	}}
 }
 
 // IsServiceNameTaken implements inspect.Namespace.
@@ -44,6 +51,7 @@ func (d *Driver) IsServiceNameTaken(ctx context.Context, name string, app core.P
 	if !d.online.Load() {
 		return false, errOffline
 	}
+
 	ctx, cancel := context.WithTimeout(d.cfg.WithLogger(ctx), requestTimeout)
 	defer cancel()
 	s, err := d.api.core.Services(d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
@@ -53,8 +61,15 @@ func (d *Driver) IsServiceNameTaken(ctx context.Context, name string, app core.P
 	if err != nil {
 		return false, fmt.Errorf("get Service %s: %w", name, err)
 	}
+
+	if !d.owns(s) {
+		return true, nil
+	}
 	owner := core.PathID(s.Annotations[translate.AnnotationApp])
-	return !d.owns(s) || owner != app && (name == defaultServiceName(owner) || name == fallbackServiceName(owner)), nil
+	if owner == app {
+		return false, nil
+	}
+	return name == defaultServiceName(owner) || name == fallbackServiceName(owner), nil
 }
 
 // generatedName matches every name that objectName returns.
@@ -68,9 +83,11 @@ func (d *Driver) VolumeOwner(claim string) (core.PathID, error) {
 	if !d.online.Load() {
 		return "", errOffline
 	}
+
 	if owner := d.handedOverOwner(claim); owner != "" {
 		return owner, nil
 	}
+
 	found, exists, err := d.objects.claims.GetByKey(d.cfg.Namespace + "/" + claim)
 	if !exists {
 		return "", err

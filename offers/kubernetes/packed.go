@@ -32,17 +32,30 @@ func packPod(o *corev1.Pod) *packedPod {
 	if err != nil {
 		panic(err) // cannot fail for plain values
 	}
+
 	owner := ""
 	for _, r := range o.OwnerReferences {
 		if r.Kind == "PodTemplate" {
 			owner = r.Name
 		}
 	}
-	return &packedPod{name: o.Name, version: o.ResourceVersion, namespace: unique.Make(o.Namespace),
-		owner: unique.Make(owner), uid: o.UID, pending: o.Status.Phase == corev1.PodPending, terminated: IsTerminated(o),
-		deleted: o.DeletionTimestamp != nil, hasFinalizer: slices.Contains(o.Finalizers, translate.Finalizer),
-		changedAt: lastReadinessChange(o), isAdmitted: o.Labels[labelAdmitted] == "true", data: data,
-		app: unique.Make(o.Annotations[translate.AnnotationApp]), isReady: podCondition(o, corev1.PodReady).Status == corev1.ConditionTrue}
+
+	return &packedPod{
+		name:         o.Name,
+		version:      o.ResourceVersion,
+		namespace:    unique.Make(o.Namespace),
+		owner:        unique.Make(owner),
+		app:          unique.Make(o.Annotations[translate.AnnotationApp]),
+		uid:          o.UID,
+		pending:      o.Status.Phase == corev1.PodPending,
+		terminated:   IsTerminated(o),
+		deleted:      o.DeletionTimestamp != nil,
+		hasFinalizer: slices.Contains(o.Finalizers, translate.Finalizer),
+		isAdmitted:   o.Labels[labelAdmitted] == "true",
+		isReady:      podCondition(o, corev1.PodReady).Status == corev1.ConditionTrue,
+		changedAt:    lastReadinessChange(o),
+		data:         data,
+	}
 }
 
 // GetObjectMeta returns the metadata by which client-go's caches identify the pod.

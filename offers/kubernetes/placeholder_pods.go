@@ -30,7 +30,10 @@ func (o *appObjects) syncPlaceholders(ctx context.Context) {
 	if o.placeholders == nil {
 		return
 	}
-	api, wanted, total := o.d.api.core.Pods(o.d.cfg.WaitingNamespace), make(map[string]bool), 0
+
+	api := o.d.api.core.Pods(o.d.cfg.WaitingNamespace)
+	wanted := make(map[string]bool)
+	total := 0
 	for spec, n := range o.d.cfg.Waiting() {
 		for i := range min(n, maxPlaceholdersPerApp, maxPlaceholders-total) {
 			total++
@@ -39,6 +42,7 @@ func (o *appObjects) syncPlaceholders(ctx context.Context) {
 				break
 			}
 			wanted["waiting "+p.Name] = true
+
 			found, exists, _ := o.placeholders.GetByKey(p.Namespace + "/" + p.Name)
 			if !exists {
 				created, err := api.Create(ctx, p, metav1.CreateOptions{})
@@ -49,17 +53,22 @@ func (o *appObjects) syncPlaceholders(ctx context.Context) {
 				o.d.recordWrite(spec.SpecID(), writePlaceholder, err)
 				found = created
 			}
+
 			if current, _ := found.(*corev1.Pod); current != nil && podCondition(current, corev1.PodScheduled).Status == "" {
 				updated := current.DeepCopy()
-				updated.Status.Conditions = append(updated.Status.Conditions, corev1.PodCondition{Type: corev1.PodScheduled,
-					Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable,
+				updated.Status.Conditions = append(updated.Status.Conditions, corev1.PodCondition{
+					Type:               corev1.PodScheduled,
+					Status:             corev1.ConditionFalse,
+					Reason:             corev1.PodReasonUnschedulable,
 					LastTransitionTime: metav1.Now(),
-					Message:            "placeholder for an unschedulable instance of " + string(spec.SpecID())})
+					Message:            "placeholder for an unschedulable instance of " + string(spec.SpecID()),
+				})
 				_, err := api.UpdateStatus(ctx, updated, metav1.UpdateOptions{})
 				o.logWriteError("placeholder status", p.Name, err)
 			}
 		}
 	}
+
 	o.deleteUnwanted(ctx, "waiting", o.placeholders.List(), wanted, api.Delete)
 }
 
@@ -74,38 +83,55 @@ func (o *appObjects) placeholder(spec core.RunSpec, n int) *corev1.Pod {
 	if err != nil {
 		return nil
 	}
+
 	app := translate.ShortHash(string(spec.SpecID()))
 	out := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
-		Name:      translate.ObjectName(spec.SpecID(), fmt.Sprintf("%s %s %d", spec.SpecID(), spec.SpecVersion(), n)),
-		Namespace: o.d.cfg.WaitingNamespace, Labels: map[string]string{translate.LabelFramework: o.d.framework,
-			labelWaiting: app},
-		Annotations: map[string]string{translate.AnnotationApp: string(spec.SpecID())}}}
-	out.Spec = corev1.PodSpec{SchedulerName: placeholderScheduler, Tolerations: samplePod.Spec.Tolerations,
-		PriorityClassName: samplePod.Spec.PriorityClassName, AutomountServiceAccountToken: new(false),
-		TerminationGracePeriodSeconds: new(int64(0)), NodeSelector: make(map[string]string)}
+		Name:        translate.ObjectName(spec.SpecID(), fmt.Sprintf("%s %s %d", spec.SpecID(), spec.SpecVersion(), n)),
+		Namespace:   o.d.cfg.WaitingNamespace,
+		Labels:      map[string]string{translate.LabelFramework: o.d.framework, labelWaiting: app},
+		Annotations: map[string]string{translate.AnnotationApp: string(spec.SpecID())},
+	}}
+	out.Spec = corev1.PodSpec{
+		SchedulerName:                 placeholderScheduler,
+		Tolerations:                   samplePod.Spec.Tolerations,
+		PriorityClassName:             samplePod.Spec.PriorityClassName,
+		AutomountServiceAccountToken:  new(false),
+		TerminationGracePeriodSeconds: new(int64(0)),
+		NodeSelector:                  make(map[string]string),
+	}
 	for _, c := range samplePod.Spec.Containers {
-		out.Spec.Containers = append(out.Spec.Containers, corev1.Container{Name: c.Name, Image: "none",
-			Resources: c.Resources}) // includes the limits, because a GPU request is invalid without a limit
+		out.Spec.Containers = append(out.Spec.Containers, corev1.Container{
+			Name:      c.Name,
+			Image:     "none",
+			Resources: c.Resources,
+		}) // includes the limits, because a GPU request is invalid without a limit
 	}
 	o.d.cfg.CompletePlaceholder(out, samplePod)
+
 	for _, c := range spec.PlacementConstraints() {
 		label := map[string]string{"@zone": corev1.LabelTopologyZone, "@region": corev1.LabelTopologyRegion}[c.Field]
+		requiresValue := c.Operator == "IS" || c.Operator == "CLUSTER"
+		isOnHost := c.Field == "hostname" || c.Field == "@hostname"
 		switch {
-		case (c.Operator == "IS" || c.Operator == "CLUSTER") && label != "" && c.Value != "":
+		case requiresValue && label != "" && c.Value != "":
 			out.Spec.NodeSelector[label] = c.Value
-		case c.Operator == "UNIQUE" && (c.Field == "hostname" || c.Field == "@hostname"):
+		case c.Operator == "UNIQUE" && isOnHost:
 			out.Spec.Affinity = &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{
 				RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{
 					antiAffinityTerm(labelWaiting, app, o.d.cfg.WaitingNamespace),
 					antiAffinityTerm(translate.LabelApp, app, o.d.cfg.Namespace)}}}
 		}
 	}
+
 	o.d.cfg.separatePlaceholder(out, spec)
 	return out
 }
 
 // antiAffinityTerm returns an anti-affinity term that excludes nodes running a pod with the given label.
 func antiAffinityTerm(label, value, namespace string) corev1.PodAffinityTerm {
-	return corev1.PodAffinityTerm{TopologyKey: corev1.LabelHostname, Namespaces: []string{namespace},
-		LabelSelector: &metav1.LabelSelector{MatchLabels: map[string]string{label: value}}}
+	return corev1.PodAffinityTerm{
+		TopologyKey:   corev1.LabelHostname,
+		Namespaces:    []string{namespace},
+		LabelSelector: &metav1.LabelSelector{MatchLabels: map[string]string{label: value}},
+	}
 }

@@ -64,6 +64,7 @@ func (c *Config) PolicyOf(id core.PathID) *offers.Policy {
 	if c.Hints == nil {
 		return patched
 	}
+
 	c.Hints.mu.Lock()
 	defer c.Hints.mu.Unlock()
 	excluded, isExcluded := c.Hints.exclusions[workloadOf(id)]
@@ -71,6 +72,7 @@ func (c *Config) PolicyOf(id core.PathID) *offers.Policy {
 	if !isExcluded && !isPreviewed {
 		return patched
 	}
+
 	policy := *cmp.Or(patched, &offers.Policy{Engine: translate.EngineName})
 	policy.Excluded = excluded.nodes
 	policy.Exclusion = excluded.message
@@ -89,6 +91,7 @@ func (c *cluster) excludeNodes(p *pod, o *corev1.Pod, message string, now time.T
 		requiredNodeTerms(unpinned)[n].MatchFields = []corev1.NodeSelectorRequirement{
 			{Key: metav1.ObjectNameField, Operator: corev1.NodeSelectorOpNotIn, Values: []string{p.node}}}
 	}
+
 	required := nodeaffinity.GetRequiredNodeAffinity(unpinned)
 	nodes := map[string]bool{p.node: true}
 	for name, n := range c.nodes {
@@ -97,11 +100,13 @@ func (c *cluster) excludeNodes(p *pod, o *corev1.Pod, message string, now time.T
 			nodes[name] = true
 		}
 	}
+
 	h := c.cfg.Hints
 	h.mu.Lock()
 	maps.Copy(nodes, h.exclusions[workloadOf(p.app())].nodes)
 	h.exclusions[workloadOf(p.app())] = exclusion{nodes, message, now}
 	h.mu.Unlock()
+
 	c.emit(offers.PoliciesChanged{})
 }
 
@@ -124,15 +129,22 @@ func (c *cluster) retryNode(name string) {
 func (c *cluster) onPreview(id core.PathID, admitted *corev1.Pod, now time.Time) {
 	current := preview{priority: math.MinInt32, at: now}
 	policy := admitted.Spec.PreemptionPolicy
-	if admitted.Spec.Priority != nil && !c.cfg.DirectBinding && (policy == nil || *policy != corev1.PreemptNever) {
+	neverPreempts := policy != nil && *policy == corev1.PreemptNever
+	if admitted.Spec.Priority != nil && !c.cfg.DirectBinding && !neverPreempts {
 		current.priority = *admitted.Spec.Priority
 	}
+
 	for _, t := range admitted.Spec.Tolerations {
 		if t.TolerationSeconds == nil && !c.cfg.IsPatchToleration(id, t) {
-			current.tolerations = append(current.tolerations, offers.Toleration{Key: t.Key, Value: t.Value, Effect: string(t.Effect),
-				IsWildcard: t.Operator == corev1.TolerationOpExists})
+			current.tolerations = append(current.tolerations, offers.Toleration{
+				Key:        t.Key,
+				Value:      t.Value,
+				Effect:     string(t.Effect),
+				IsWildcard: t.Operator == corev1.TolerationOpExists,
+			})
 		}
 	}
+
 	h := c.cfg.Hints
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -151,11 +163,13 @@ func (c *cluster) updateHints(now time.Time) {
 	maps.DeleteFunc(h.exclusions, func(_ core.PathID, e exclusion) bool { return now.Sub(e.at) >= hintLifetime })
 	maps.DeleteFunc(h.previews, func(_ core.PathID, p preview) bool { return now.Sub(p.at) >= hintLifetime })
 	hasChanged := c.hasNewHints || before != len(h.exclusions)+len(h.previews)
+
 	c.preemptBelow = math.MinInt32
 	for _, p := range h.previews {
 		c.preemptBelow = max(c.preemptBelow, p.priority)
 	}
 	h.mu.Unlock()
+
 	c.hasNewHints = false
 	if hasChanged {
 		c.emit(offers.PoliciesChanged{})
@@ -169,6 +183,7 @@ func (c *cluster) offerable(n *node) (free amounts, preemptible []offers.Preempt
 	if c.preemptBelow == math.MinInt32 {
 		return free, nil
 	}
+
 	for usage := range n.usages {
 		if usage.priority < c.preemptBelow {
 			free = free.plus(usage.amounts)
@@ -188,6 +203,7 @@ func (d *Driver) previewWaiting(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		var due []core.RunSpec
 		waiting := make(map[core.PathID]time.Time)
 		for spec := range d.cfg.Waiting() {
@@ -199,6 +215,7 @@ func (d *Driver) previewWaiting(ctx context.Context) {
 			}
 		}
 		previewedAt = waiting
+
 		slices.SortFunc(due, func(a, b core.RunSpec) int {
 			return previewedAt[workloadOf(a.SpecID())].Compare(previewedAt[workloadOf(b.SpecID())])
 		})

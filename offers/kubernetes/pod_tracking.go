@@ -61,8 +61,20 @@ type reportedStatus struct {
 }
 
 func (t *reportedStatus) record(u *offers.StatusUpdate) {
-	t.state, t.reason, t.healthy, t.ips, t.isDeleting = u.State, u.Reason, u.Healthy, u.IPs, u.IsDeleting
+	t.state = u.State
+	t.reason = u.Reason
+	t.healthy = u.Healthy
+	t.ips = u.IPs
+	t.isDeleting = u.IsDeleting
 	t.message = lastingMessage(u)
+}
+
+// matches reports whether an update only repeats the status. A changed reason matters only if it is a failed launch.
+func (t *reportedStatus) matches(u *offers.StatusUpdate) bool {
+	hasSameState := t.state == u.State && t.healthy == u.Healthy && t.isDeleting == u.IsDeleting
+	hasSameDetails := slices.Equal(t.ips, u.IPs) && t.message == lastingMessage(u)
+	isNewLaunchFailure := u.Reason == offers.LaunchFailed && t.reason != u.Reason
+	return hasSameState && hasSameDetails && !isNewLaunchFailure
 }
 
 // lastingMessage returns the message of a status whose reason can begin and end within one task state, and otherwise "".
@@ -84,7 +96,8 @@ func (p *pod) app() core.PathID {
 
 // withFailure turns the deletion of a pod with an exited sidecar into a failure, so that the backoff applies.
 func (p *pod) withFailure(u offers.StatusUpdate) offers.StatusUpdate {
-	if p.failure != "" && (u.State == core.TaskKilling || u.State == core.TaskKilled) {
+	isKill := u.State == core.TaskKilling || u.State == core.TaskKilled
+	if p.failure != "" && isKill {
 		u.IsDeleting = false // An early replacement would bypass the backoff.
 		u.Message = p.failure
 		if u.State == core.TaskKilled {
@@ -113,23 +126,23 @@ func (p *pod) usesResources() bool { return p.observed == nil || !p.observed.ter
 func (c *cluster) accept(now time.Time, a offers.Accept) {
 	var n *node
 	for _, id := range a.OfferIDs {
-		if found := c.nodeByOffer[id]; found != nil {
-			n = found
-			c.declineOffer(n, now, 0)
-		} else {
-			n = nil
+		n = c.nodeByOffer[id]
+		if n == nil {
 			break
 		}
+		c.declineOffer(n, now, 0)
 	}
 	if n != nil {
 		c.applyVolumeOperations(a.AgentID, a.Operations)
 	}
+
 	for i := range a.Operations {
 		op := &a.Operations[i]
 		ids := launchedTaskIDs(op)
 		if len(ids) == 0 {
 			continue
 		}
+
 		// Check the taints again, because the patches may have been reloaded since the offer was matched.
 		if n == nil || !c.cfg.isTolerated(n, op.Spec.SpecID(), n.lastRole) {
 			c.emitWithoutPod(ids, a.AgentID, core.TaskDropped, "INVALID_OFFERS", "The offer was no longer valid")
@@ -140,6 +153,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			c.emitWithoutPod(ids, a.AgentID, core.TaskError, "TASK_INVALID", err.Error())
 			continue
 		}
+
 		// The store was restored from a backup, and this pod is left over from a launch that happened after the backup
 		// was taken.
 		if other := c.pods[wanted.Name]; other != nil {
@@ -147,14 +161,19 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			c.deletePod(other, nil)
 			continue
 		}
+
 		c.applyClaimLayout(wanted)
 		wanted.Annotations[annotationLaunch] = encodeLaunch(op, c.cfg.HasPrivatePorts())
 		setInitialAdmission(wanted, op.Spec)
+
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}
-		c.pods[p.name], n.ownPods[p.name], p.claims = p, p, translate.ClaimsOf(wanted)
+		p.claims = translate.ClaimsOf(wanted)
+		c.pods[p.name] = p
+		n.ownPods[p.name] = p
 		c.setClaimsInUse(p, true)
 		c.writer.create(wanted, op.Spec.SpecVersionInfo().LastConfigChangeAt)
 	}
+
 	if n != nil && a.RefuseSeconds > 0 {
 		free, _ := c.offerable(n)
 		n.addFilter(n.lastRole, now, a.RefuseSeconds, free)
@@ -172,8 +191,15 @@ func launchedTaskIDs(op *offers.Operation) (ids []core.TaskID) {
 // emitWithoutPod emits the same status for several tasks that have no pod.
 func (c *cluster) emitWithoutPod(ids []core.TaskID, agent string, state core.TaskState, reason, message string) {
 	for _, id := range ids {
-		c.emit(offers.StatusUpdate{TaskID: id, AgentID: agent, State: state, Reason: reason, Message: message,
-			Source: "MASTER", Timestamp: core.NewTimestamp(time.Now())})
+		c.emit(offers.StatusUpdate{
+			TaskID:    id,
+			AgentID:   agent,
+			State:     state,
+			Reason:    reason,
+			Message:   message,
+			Source:    "MASTER",
+			Timestamp: core.NewTimestamp(time.Now()),
+		})
 	}
 }
 
@@ -181,50 +207,70 @@ func (c *cluster) emitWithoutPod(ids []core.TaskID, agent string, state core.Tas
 func (c *cluster) onPodUpdate(observed *packedPod) {
 	o := observed.unpack()
 	p := c.pods[o.Name]
-	if p == nil || p.uid != "" && p.uid != o.UID {
-		p = &pod{name: o.Name}
-		for name, value := range o.Annotations {
-			if strings.HasPrefix(name, translate.AnnotationTask) {
-				p.tasks = append(p.tasks, core.TaskID(value))
-			}
+	isReplaced := p != nil && p.uid != "" && p.uid != o.UID
+	if p == nil || isReplaced {
+		p = newAdoptedPod(o)
+		c.pods[p.name] = p
+	}
+
+	if p.observed != nil && !IsTerminated(o) {
+		isUndeleted := p.observed.deleted && !observed.deleted
+		if p.observed.terminated || isUndeleted {
+			// A terminated or deleted pod is active again, so the cluster was restored from a backup. Report its statuses
+			// again.
+			p.reported = nil
+			p.deleting = false
 		}
-		slices.Sort(p.tasks)
-		c.pods[p.name], p.claims = p, translate.ClaimsOf(o)
 	}
-	if p.observed != nil && !IsTerminated(o) && (p.observed.terminated || p.observed.deleted && !observed.deleted) {
-		// A terminated or deleted pod is active again, so the cluster was restored from a backup. Report its statuses
-		// again.
-		p.reported, p.deleting = nil, false
-	}
+
 	if stage := startStageOf(o); p.observed == nil || stage != p.stage {
-		p.stage, p.stageSince = stage, time.Now()
+		p.stage = stage
+		p.stageSince = time.Now()
 	}
+
 	if p.postponement != "" { // An attempt without a response may have succeeded.
 		p.postponement = ""
 		c.writer.finishCreate(p.name)
 	}
+
 	if chosen := c.nodes[p.node]; chosen != nil && o.Spec.NodeName != "" && o.Spec.NodeName != p.node {
 		delete(chosen.ownPods, p.name) // A webhook has replaced the pod's affinity.
 		c.dirtyNodes[p.node] = true
 	}
-	p.uid, p.observed = observed.uid, observed
-	if p.node = cmp.Or(o.Spec.NodeName, p.node, chosenNode(o)); p.node != "" {
+	p.uid = observed.uid
+	p.observed = observed
+	p.node = cmp.Or(o.Spec.NodeName, p.node, chosenNode(o))
+	if p.node != "" {
 		n := c.ensureNode(p.node)
 		n.ownPods[p.name] = p
 		p.usage = c.cfg.usageOf(o) // an admission webhook may have added containers
 		c.dirtyNodes[p.node] = true
 	}
+
 	c.setClaimsInUse(p, !IsTerminated(o))
 	c.emitChanges(p, c.statusesOf(p, o))
 	if !p.deleting && hasOnlySidecarsLeft(o) {
 		c.deletePod(p, nil)
 	}
+
 	// Kubernetes does not restart the containers of this pod, so it would never be ready again. A run needs no traffic.
 	if exit := describeExitedSidecar(o); exit != "" && !p.deleting && !p.app().IsRun() {
 		p.failure = exit
 		c.writeEvent(p.app(), writeDeletion, exit)
 		c.deletePod(p, nil)
 	}
+}
+
+// newAdoptedPod returns the record of a pod that this driver has not launched.
+func newAdoptedPod(o *corev1.Pod) *pod {
+	p := &pod{name: o.Name, claims: translate.ClaimsOf(o)}
+	for name, value := range o.Annotations {
+		if strings.HasPrefix(name, translate.AnnotationTask) {
+			p.tasks = append(p.tasks, core.TaskID(value))
+		}
+	}
+	slices.Sort(p.tasks)
+	return p
 }
 
 // chosenNode returns the node to which a pod's affinity restricts it, or "" if there is none.
@@ -255,11 +301,14 @@ func (c *cluster) onPodDelete(o *corev1.Pod) {
 	if p == nil || p.uid != o.UID {
 		return
 	}
+
 	lost := c.isOnLostNode(p)
 	c.removePod(p)
 	for _, u := range deletedPodStatuses(o) {
 		if lost && !IsTerminated(o) { // the pod disappeared with its node
-			u.State, u.Reason, u.Message = core.TaskGone, "AGENT_REMOVED", "The pod was removed together with its node"
+			u.State = core.TaskGone
+			u.Reason = "AGENT_REMOVED"
+			u.Message = "The pod was removed together with its node"
 		}
 		c.emitIfChanged(p, u)
 	}
@@ -301,8 +350,14 @@ func (c *cluster) statuses(p *pod) []offers.StatusUpdate {
 	if p.observed == nil {
 		out := make([]offers.StatusUpdate, len(p.tasks))
 		for i, id := range p.tasks {
-			out[i] = offers.StatusUpdate{TaskID: id, AgentID: p.node, State: core.TaskStaging, Source: "MASTER",
-				Timestamp: core.NewTimestamp(time.Now()), Message: p.postponement}
+			out[i] = offers.StatusUpdate{
+				TaskID:    id,
+				AgentID:   p.node,
+				State:     core.TaskStaging,
+				Source:    "MASTER",
+				Timestamp: core.NewTimestamp(time.Now()),
+				Message:   p.postponement,
+			}
 			if p.postponement != "" {
 				out[i].Reason = offers.LaunchPostponed
 			}
@@ -321,9 +376,16 @@ func (c *cluster) statusesOf(p *pod, o *corev1.Pod) []offers.StatusUpdate {
 		// result.
 		since := core.NewTimestamp(now.Add(-now.Sub(c.nodes[p.node].unresponsiveSince)))
 		for i := range out {
-			out[i] = offers.StatusUpdate{TaskID: out[i].TaskID, AgentID: p.node, State: core.TaskUnreachable,
-				Reason: "AGENT_DISCONNECTED", Source: "MASTER", Message: "The node has stopped reporting to Kubernetes",
-				Timestamp: core.NewTimestamp(now), UnreachableSince: since}
+			out[i] = offers.StatusUpdate{
+				TaskID:           out[i].TaskID,
+				AgentID:          p.node,
+				State:            core.TaskUnreachable,
+				Reason:           "AGENT_DISCONNECTED",
+				Source:           "MASTER",
+				Message:          "The node has stopped reporting to Kubernetes",
+				Timestamp:        core.NewTimestamp(now),
+				UnreachableSince: since,
+			}
 		}
 	}
 	return out
@@ -343,11 +405,10 @@ func (c *cluster) completeStatus(p *pod, u offers.StatusUpdate) offers.StatusUpd
 func (c *cluster) emitIfChanged(p *pod, u offers.StatusUpdate) {
 	u = c.completeStatus(p, u)
 	last := p.lastReported(u.TaskID)
-	if isTerminal(last.state) || last.state == u.State && last.healthy == u.Healthy && slices.Equal(last.ips, u.IPs) &&
-		last.isDeleting == u.IsDeleting && last.message == lastingMessage(&u) &&
-		(last.reason == u.Reason || u.Reason != offers.LaunchFailed) {
+	if isTerminal(last.state) || last.matches(&u) {
 		return
 	}
+
 	last.record(&u)
 	if c.connected {
 		c.emit(p.withAckUUID(u))
@@ -372,8 +433,10 @@ func (c *cluster) reconcile(tasks []offers.TaskRef) {
 	if len(tasks) > 0 {
 		return
 	}
+
 	for _, p := range c.pods {
-		if p.observed != nil && !p.observed.terminated || p.awaitsAck() {
+		isActive := p.observed != nil && !p.observed.terminated
+		if isActive || p.awaitsAck() {
 			for _, u := range c.statuses(p) {
 				c.emitReconciled(p, u)
 			}
@@ -397,10 +460,12 @@ func (c *cluster) kill(k offers.Kill) {
 			"The pod does not exist")
 		return
 	}
+
 	if p.observed != nil && p.observed.terminated {
 		c.reconcile([]offers.TaskRef{{TaskID: k.TaskID}})
 		return
 	}
+
 	// The finalizer only preserves the run's result. It is no longer needed, because the scheduler has already stored
 	// why it killed the run.
 	if p.awaitsAck() {
@@ -416,6 +481,7 @@ func (c *cluster) checkStuckPod(p *pod, now time.Time) {
 		p.createdAt = now
 		c.writer.fetchPod(p.name)
 	}
+
 	if p.observed == nil || p.deleting || !p.observed.pending {
 		return
 	}
@@ -429,9 +495,14 @@ func (c *cluster) checkStuckPod(p *pod, now time.Time) {
 // because the watch may have missed the pod's progress during an outage.
 func (c *cluster) onPodFetched(o *corev1.Pod, now time.Time) {
 	p := c.pods[o.Name]
-	if p == nil || p.observed == nil || p.uid != o.UID || p.deleting || startStageOf(o) != p.stage {
+	if p == nil || p.observed == nil || p.uid != o.UID {
 		return
 	}
+	hasProgressed := startStageOf(o) != p.stage
+	if p.deleting || hasProgressed {
+		return
+	}
+
 	if failures := timedOutStatuses(o, now.Sub(p.stageSince)); len(failures) > 0 {
 		if failures[0].Reason == offers.LaunchPostponed {
 			c.excludeNodes(p, o, failures[0].Message, now)
@@ -478,13 +549,16 @@ func (c *cluster) sweepPods(now time.Time) {
 		}
 	}
 	slices.SortFunc(finished, func(a, b *pod) int { return b.observed.changedAt.Time().Compare(a.observed.changedAt.Time()) })
+
 	jobs := make(map[core.PathID]bool)
 	if c.cfg.Jobs != nil {
 		for _, job := range c.cfg.Jobs() {
 			jobs[jobOfRun(job.RunPath("run"))] = true
 		}
 	}
-	kept, keptPerApp := 0, make(map[string]int)
+
+	kept := 0
+	keptPerApp := make(map[string]int)
 	for _, p := range finished {
 		o := p.observed.unpack()
 		app, limit := o.Labels[translate.LabelApp], maxFinishedPerApp
@@ -494,8 +568,9 @@ func (c *cluster) sweepPods(now time.Time) {
 				limit = 0
 			}
 		}
-		if !c.needsQuota && kept < maxFinishedPods && keptPerApp[app] < limit &&
-			c.clock.Age(p.observed.changedAt.Time(), now) < finishedRetention {
+
+		hasRoom := !c.needsQuota && kept < maxFinishedPods && keptPerApp[app] < limit
+		if hasRoom && c.clock.Age(p.observed.changedAt.Time(), now) < finishedRetention {
 			kept++
 			keptPerApp[app]++
 			continue
@@ -511,12 +586,14 @@ func (c *cluster) onCreateResult(name string, o *corev1.Pod, err error) {
 	if p == nil {
 		return
 	}
+
 	if err != nil {
 		c.removePod(p)
 		c.emitWithoutPod(p.tasks, p.node, core.TaskFailed, offers.LaunchFailed,
 			"Kubernetes rejected the pod: "+err.Error())
 		return
 	}
+
 	p.createdAt = time.Now()
 	if p.uid == "" {
 		p.uid = o.UID

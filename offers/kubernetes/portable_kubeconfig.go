@@ -16,13 +16,13 @@ func PortableKubeconfig(file string) (contents []byte, dependency string, err er
 	if err != nil {
 		return nil, "", err
 	}
-	err = clientcmdapi.MinifyConfig(config)
-	if err == nil {
-		err = clientcmdapi.FlattenConfig(config)
-	}
-	if err != nil {
+	if err := clientcmdapi.MinifyConfig(config); err != nil {
 		return nil, "", fmt.Errorf("%s: %w", file, err)
 	}
+	if err := clientcmdapi.FlattenConfig(config); err != nil {
+		return nil, "", fmt.Errorf("%s: %w", file, err)
+	}
+
 	for _, user := range config.AuthInfos {
 		dependency = user.TokenFile
 		if user.Exec == nil {
@@ -36,6 +36,7 @@ func PortableKubeconfig(file string) (contents []byte, dependency string, err er
 		user.Exec.Command = dependency
 		user.Exec.InteractiveMode = clientcmdapi.NeverExecInteractiveMode
 	}
+
 	contents, err = clientcmd.Write(*config)
 	return contents, dependency, err
 }

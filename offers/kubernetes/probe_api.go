@@ -18,6 +18,7 @@ func (c Config) Prober() func(context.Context) error {
 			}
 			api = client
 		}
+
 		_, err := api.core.Namespaces().Get(c.WithLogger(ctx), metav1.NamespaceSystem, metav1.GetOptions{})
 		return err
 	}

@@ -74,12 +74,14 @@ type rejection struct {
 
 // recordWrite records the result of a write, so that the app's diagnosis and an Event show a rejection.
 func (d *Driver) recordWrite(app core.PathID, kind writeKind, err error) {
-	if app == "" || err != nil && !isRejection(err) {
+	isInconclusive := err != nil && !isRejection(err)
+	if app == "" || isInconclusive {
 		return
 	}
 	if err != nil {
 		d.reportProblem(app, kind, kind.describe(err))
 	}
+
 	l := &d.rejections
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,6 +89,7 @@ func (d *Driver) recordWrite(app core.PathID, kind writeKind, err error) {
 		delete(l.entries, rejectionKey{app, kind})
 		return
 	}
+
 	if l.entries == nil {
 		l.entries = make(map[rejectionKey]rejection)
 	}
@@ -98,10 +101,12 @@ func (d *Driver) reportProblem(app core.PathID, kind writeKind, message string) 
 	l := &d.rejections
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	key := rejectionKey{workloadOf(app), kind}
 	if !l.events[key].IsZero() {
 		return
 	}
+
 	if l.events == nil {
 		l.events = make(map[rejectionKey]time.Time)
 	}
@@ -113,6 +118,7 @@ func (d *Driver) reportProblem(app core.PathID, kind writeKind, message string) 
 func (d *Driver) publishRejections(now time.Time) {
 	l := &d.rejections
 	current := make(offers.Rejections)
+
 	l.mu.Lock()
 	maps.DeleteFunc(l.events, func(_ rejectionKey, at time.Time) bool { return now.Sub(at) >= eventInterval })
 	maps.DeleteFunc(l.entries, func(_ rejectionKey, r rejection) bool { return now.Sub(r.at) >= rejectionLifetime })
@@ -120,6 +126,7 @@ func (d *Driver) publishRejections(now time.Time) {
 		current[key.app] = append(current[key.app], core.Rejection{Message: r.message, IsBlocking: key.kind.isBlocking})
 	}
 	l.mu.Unlock()
+
 	for _, list := range current {
 		slices.SortFunc(list, func(a, b core.Rejection) int { return strings.Compare(a.Message, b.Message) })
 	}
@@ -135,9 +142,11 @@ func (c *cluster) onCreatePostponed(name string, err error) {
 	if p == nil || p.observed != nil {
 		return
 	}
+
 	p.postponement = writePod.describe(err)
 	c.emitChanges(p, c.statuses(p))
 	c.writeEvent(p.app(), writePod, p.postponement)
+
 	if isRejection(err) && !isRetryable(err) {
 		// A rejected app must not keep other apps off the node. If they fill it, this pod will be placed again.
 		p.usage.amounts = amounts{}
@@ -164,6 +173,7 @@ func (c *cluster) onCreateAbandoned(name string, err error) {
 		}
 		c.markAllNodesDirty()
 	}
+
 	p := c.pods[name]
 	if p != nil && p.observed == nil {
 		c.removePod(p)

@@ -33,7 +33,8 @@ func (r *relister) listWatch() *cache.ListWatch {
 func (r *relister) expire() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.expired = true; r.stop != nil {
+	r.expired = true
+	if r.stop != nil {
 		r.stop()
 	}
 }
@@ -42,11 +43,14 @@ func (r *relister) expire() {
 func (r *relister) startRequest(ctx context.Context, fullList bool, o *metav1.ListOptions) (context.Context, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if fullList {
-		r.expired, o.ResourceVersion = false, ""
+		r.expired = false
+		o.ResourceVersion = ""
 	} else if r.expired {
 		return nil, apierrors.NewResourceExpired("the API server was down and may have been restored from a backup")
 	}
+
 	if r.stop != nil {
 		r.stop()
 	}

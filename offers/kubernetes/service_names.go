@@ -48,20 +48,25 @@ func (d *Driver) planServices(specs []core.RunSpec, existing map[string]*corev1.
 			}
 		}
 	}
+
 	hasService := func(app core.PathID, name string) bool {
 		return existing[name] != nil && d.ownsForApp(existing[name], app)
 	}
 	isForeign := func(name string) bool { return existing[name] != nil && !d.owns(existing[name]) }
+
 	for n, spec := range specs {
 		plans[n] = servicePlan{spec: spec, name: cmp.Or(core.RequestedServiceName(spec), defaultServiceName(spec.SpecID()))}
 		holders[fallbackServiceName(spec.SpecID())] = spec.SpecID()
 	}
+
 	assign(func(p *servicePlan) bool { return hasService(p.spec.SpecID(), p.name) })
 	assign(func(p *servicePlan) bool { return !isForeign(p.name) && core.RequestedServiceName(p.spec) != "" })
 	assign(func(p *servicePlan) bool { return !isForeign(p.name) && core.IsServiceName(p.name) })
+
 	for n := range plans {
 		p := &plans[n]
-		app, reason := p.spec.SpecID(), "belongs to another app"
+		app := p.spec.SpecID()
+		reason := "belongs to another app"
 		fallback := fallbackServiceName(app)
 		switch {
 		case holders[p.name] == app:
@@ -74,8 +79,10 @@ func (d *Driver) planServices(specs []core.RunSpec, existing map[string]*corev1.
 		case isForeign(p.name):
 			reason = "belongs to a Service that Stadion did not create"
 		}
-		p.name, p.note = fallback, fmt.Sprintf("The name has a hash suffix because %q %s. To choose a name, set the label %s.",
+
+		p.note = fmt.Sprintf("The name has a hash suffix because %q %s. To choose a name, set the label %s.",
 			p.name, reason, core.LabelService)
+		p.name = fallback
 	}
 	return plans
 }

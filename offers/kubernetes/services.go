@@ -54,6 +54,7 @@ type serviceController struct {
 func newServiceController(w *watches) *serviceController {
 	c := &serviceController{d: w.d, failures: make(map[string]string)}
 	c.slices = newSliceController(w.d, func() { c.isStale.Store(true) })
+
 	onChange := func(s *corev1.Service) {
 		c.isStale.Store(true)
 		c.slices.queue.Add(s.Name)
@@ -62,6 +63,7 @@ func newServiceController(w *watches) *serviceController {
 		func(*metav1.ListOptions) {})
 	c.services = startInformer(w, source, &corev1.Service{}, untrimmed, onChange, onChange).(cache.Indexer)
 	c.slices.services = c.services
+
 	w.wg.Go(func() { c.slices.run(w.d.ctx, w.wg) })
 	return c
 }
@@ -86,9 +88,11 @@ func indexersFor(kind runtime.Object) cache.Indexers {
 // run reconciles the Services after each change until ctx is done. It retries failed writes every objectsInterval.
 func (c *serviceController) run(ctx context.Context) {
 	close(c.slices.servicesListed)
+
 	tick := time.NewTicker(servicesInterval)
 	defer tick.Stop()
-	for last := (time.Time{}); ; {
+	var last time.Time
+	for {
 		if c.isStale.Swap(false) || time.Since(last) >= objectsInterval {
 			c.reconcile(ctx)
 			last = time.Now()
@@ -114,6 +118,7 @@ func (c *serviceController) listServices() map[string]*corev1.Service {
 func (c *serviceController) reconcile(ctx context.Context) {
 	existing := c.listServices()
 	handovers := c.publishHandovers(existing, time.Now())
+
 	var specs []core.RunSpec
 	for spec := range c.d.cfg.Specs() {
 		spec = c.d.cfg.RouteDefinition(spec)
@@ -123,16 +128,29 @@ func (c *serviceController) reconcile(ctx context.Context) {
 	}
 	plans := c.d.planServices(specs, existing)
 	c.publish(plans, existing)
+
 	writes := append(c.listWrites(plans, existing), c.listHandoverWrites(handovers, existing)...)
 	// The order is random, so that writes that keep failing cannot starve the others.
 	rand.Shuffle(len(writes), func(a, b int) { writes[a], writes[b] = writes[b], writes[a] })
-	previous, failed, start := c.failures, 0, time.Now()
+	c.sendWrites(ctx, writes)
+}
+
+// sendWrites sends the writes in order and records their failures. A postponed write keeps its previous failure.
+func (c *serviceController) sendWrites(ctx context.Context, writes []serviceWrite) {
+	previous := c.failures
 	c.failures = make(map[string]string)
+
+	failed := 0
+	start := time.Now()
 	for _, w := range writes {
 		if failed >= maxServiceFailures || time.Since(start) > maxServiceWriteTime {
 			c.failures[w.name] = previous[w.name]
-		} else if err := c.d.writeAsLeader(ctx, w.request); err != nil && ctx.Err() == nil {
-			if c.failures[w.name] = err.Error(); previous[w.name] != err.Error() {
+			continue
+		}
+
+		if err := c.d.writeAsLeader(ctx, w.request); err != nil && ctx.Err() == nil {
+			c.failures[w.name] = err.Error()
+			if previous[w.name] != err.Error() {
 				c.d.cfg.Log.Warn("failed to write a Kubernetes Service", zap.String("name", w.name), zap.Error(err))
 			}
 			failed++
@@ -156,14 +174,16 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 			continue
 		}
 		for _, name := range []string{p.name, p.formerName} {
-			old := existing[name]
-			if name == "" || old != nil && !c.canUpdate(old, p.spec) {
+			if name == "" {
 				continue
 			}
+			old := existing[name]
+			if old != nil && !c.canUpdate(old, p.spec) {
+				continue
+			}
+
 			isKept[name] = true
-			// A handover that was undone leaves a selector that also matches the exported pods.
-			if old == nil || !c.d.isCurrent(old, p.spec) || !hasPorts(old, translate.PortsOfService(p.spec)) ||
-				old.Spec.Selector[translate.LabelFramework] != c.d.framework {
+			if old == nil || c.isOutdated(old, p.spec) {
 				writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
 					err := c.write(ctx, name, p.spec, old)
 					c.d.recordWrite(p.spec.SpecID(), writeService, err)
@@ -172,16 +192,27 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 			}
 		}
 	}
+
 	api := c.d.api.core.Services(c.d.cfg.Namespace)
 	for name, s := range existing {
 		hasHandover := c.d.handoverOf(core.PathID(s.Annotations[translate.AnnotationApp])) != nil
-		if !isKept[name] && !hasHandover && c.d.owns(s) && !c.d.isInherited(s) && s.DeletionTimestamp == nil {
+		if isKept[name] || hasHandover {
+			continue
+		}
+		if c.d.owns(s) && !c.d.isInherited(s) && s.DeletionTimestamp == nil {
 			writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
 				return DeleteObject(ctx, s, api.Delete)
 			}})
 		}
 	}
 	return writes
+}
+
+// isOutdated reports whether a Service differs from its app's definition.
+func (c *serviceController) isOutdated(s *corev1.Service, spec core.RunSpec) bool {
+	// A handover that was undone leaves a selector that also matches the exported pods.
+	hasOwnSelector := s.Spec.Selector[translate.LabelFramework] == c.d.framework
+	return !c.d.isCurrent(s, spec) || !hasPorts(s, translate.PortsOfService(spec)) || !hasOwnSelector
 }
 
 // canUpdate reports whether a Service belongs to an app and can be changed to match the app's definition. Kubernetes
@@ -235,6 +266,7 @@ func (c *serviceController) publish(plans []servicePlan, existing map[string]*co
 					func(ip string) bool { return ip == corev1.ClusterIPNone })
 			}
 		}
+
 		if failure := c.failures[p.name]; failure != "" && service.Name != p.name {
 			service.Note = fmt.Sprintf("The Service %s cannot be created: %s", p.name, failure)
 		}
@@ -242,6 +274,7 @@ func (c *serviceController) publish(plans []servicePlan, existing map[string]*co
 			service.Note = fmt.Sprintf("The Service %s cannot be created, because a Service of that name exists that "+
 				"Stadion did not create.", p.name)
 		}
+
 		known[p.spec.SpecID()] = service
 	}
 	c.d.knownServices.Store(&known)

@@ -18,10 +18,12 @@ func (c *Config) HasManagedPods(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	_, err = api.core.Namespaces().Get(ctx, metav1.NamespaceSystem, metav1.GetOptions{})
 	if err != nil {
 		return false, fmt.Errorf("identify the Kubernetes cluster: %w", err)
 	}
+
 	pods, err := api.core.Pods(c.Namespace).List(ctx, metav1.ListOptions{LabelSelector: translate.LabelFramework, Limit: 1})
 	if err != nil {
 		return false, fmt.Errorf("list the pods in the namespace %s: %w", c.Namespace, err)

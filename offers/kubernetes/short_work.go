@@ -17,11 +17,15 @@ func (c *Config) separatePlaceholder(placeholder *corev1.Pod, spec core.RunSpec)
 		placeholder.Spec.NodeSelector[dedicated.Name] = dedicated.Value
 		return
 	}
+
 	if placeholder.Spec.Affinity == nil {
 		placeholder.Spec.Affinity = &corev1.Affinity{}
 	}
-	notDedicated := corev1.NodeSelectorRequirement{Key: dedicated.Name, Operator: corev1.NodeSelectorOpNotIn,
-		Values: []string{dedicated.Value}}
+	notDedicated := corev1.NodeSelectorRequirement{
+		Key:      dedicated.Name,
+		Operator: corev1.NodeSelectorOpNotIn,
+		Values:   []string{dedicated.Value},
+	}
 	placeholder.Spec.Affinity.NodeAffinity = &corev1.NodeAffinity{
 		RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{
 			NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: []corev1.NodeSelectorRequirement{notDedicated}}}}}

@@ -57,8 +57,14 @@ func newSliceController(d *Driver, onSpecChange func()) *sliceController {
 		return workqueue.NewTypedRateLimitingQueue(
 			workqueue.NewTypedItemExponentialFailureRateLimiter[string](50*time.Millisecond, 30*time.Second))
 	}
-	c := &sliceController{d: d, onSpecChange: onSpecChange, servicesListed: make(chan struct{}), queue: newQueue(),
-		admission: admissionController{d: d, queue: newQueue()}}
+
+	c := &sliceController{
+		d:              d,
+		onSpecChange:   onSpecChange,
+		servicesListed: make(chan struct{}),
+		queue:          newQueue(),
+		admission:      admissionController{d: d, queue: newQueue()},
+	}
 	c.hosts = newHostCache(d.cfg.Log, c.queue.Add)
 	return c
 }
@@ -68,6 +74,7 @@ func newSliceController(d *Driver, onSpecChange func()) *sliceController {
 func (c *sliceController) run(ctx context.Context, wg *sync.WaitGroup) {
 	defer c.queue.ShutDown()
 	defer c.admission.queue.ShutDown()
+
 	w := &watches{d: c.d, wg: wg}
 	// The slices that Kubernetes creates inherit the labels of their Service, including the framework label. The
 	// selector therefore also checks the managed-by label.
@@ -76,23 +83,28 @@ func (c *sliceController) run(ctx context.Context, wg *sync.WaitGroup) {
 		func(o *metav1.ListOptions) { o.LabelSelector = selector })
 	onChange := func(s *discoveryv1.EndpointSlice) { c.queue.Add(s.Labels[discoveryv1.LabelServiceName]) }
 	c.slices = startInformer(w, source, &discoveryv1.EndpointSlice{}, untrimmed, onChange, onChange).(cache.Indexer)
+
 	select {
 	case <-c.servicesListed:
 	case <-ctx.Done():
 		return
 	}
+
 	wg.Go(func() { c.watchRevisions(ctx) })
 	for range sliceWorkers {
 		wg.Go(func() { runWorker(c.admission.queue, func(app string) error { return c.admission.sync(ctx, app) }) })
 	}
+
 	warning := time.AfterFunc(slicesListTimeout, func() {
 		c.d.cfg.Log.Warn("cannot list EndpointSlices, so Services omit the instances on Mesos; " +
 			"grant access to endpointslices as in the Role of stadion-roles.yaml")
 	})
 	isSynced := cache.WaitForCacheSync(ctx.Done(), w.synced...)
-	if warning.Stop(); !isSynced {
+	warning.Stop()
+	if !isSynced {
 		return
 	}
+
 	c.restoreHosts()
 	for range sliceWorkers {
 		wg.Go(func() { runWorker(c.queue, func(name string) error { return c.sync(ctx, name) }) })
@@ -106,7 +118,8 @@ func (c *sliceController) restoreHosts() {
 	for _, o := range c.slices.List() {
 		slice := o.(*discoveryv1.EndpointSlice)
 		for _, e := range slice.Endpoints {
-			if e.TargetRef == nil || e.TargetRef.Kind != agentKind || len(e.Addresses) == 0 || !c.d.owns(slice) {
+			isAgent := e.TargetRef != nil && e.TargetRef.Kind == agentKind
+			if !isAgent || len(e.Addresses) == 0 || !c.d.owns(slice) {
 				continue
 			}
 			if addr, err := netip.ParseAddr(e.Addresses[0]); err == nil {
@@ -124,9 +137,11 @@ func (c *sliceController) watchRevisions(ctx context.Context) {
 		revision uint64
 		round    int
 	}
+
 	apps := make(map[core.PathID]seen)
 	tick := time.NewTicker(revisionsInterval)
 	defer tick.Stop()
+
 	for round := 0; ; round++ {
 		count := 0
 		for spec, revision := range c.d.cfg.Revisions() {
@@ -146,6 +161,7 @@ func (c *sliceController) watchRevisions(ctx context.Context) {
 			apps[spec.SpecID()] = seen{spec.SpecVersion(), routed, revision, round}
 			count++
 		}
+
 		if count < len(apps) {
 			for id, s := range apps {
 				if s.round != round {
@@ -155,6 +171,7 @@ func (c *sliceController) watchRevisions(ctx context.Context) {
 			}
 			c.onSpecChange()
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -169,6 +186,7 @@ func (c *sliceController) sync(ctx context.Context, service string) error {
 	if s, ok := found.(*corev1.Service); ok && c.d.owns(s) && c.d.isInherited(s) {
 		return nil
 	}
+
 	objects, _ := c.slices.ByIndex(indexParent, service)
 	existing := make(map[string]*discoveryv1.EndpointSlice)
 	for _, o := range objects {
@@ -176,12 +194,15 @@ func (c *sliceController) sync(ctx context.Context, service string) error {
 			existing[slice.Name] = slice
 		}
 	}
+
 	api := c.d.api.discovery.EndpointSlices(c.d.cfg.Namespace)
 	var writes errgroup.Group
 	writes.SetLimit(sliceWriters)
 	send := func(request requestFunc) { writes.Go(func() error { return c.d.writeAsLeader(ctx, request) }) }
+
 	for _, wanted := range c.wantedSlices(service, len(existing)) {
-		switch old := existing[wanted.Name]; {
+		old := existing[wanted.Name]
+		switch {
 		case old == nil:
 			send(func(ctx context.Context) error {
 				_, err := api.Create(ctx, wanted, metav1.CreateOptions{})
@@ -198,9 +219,11 @@ func (c *sliceController) sync(ctx context.Context, service string) error {
 		}
 		delete(existing, wanted.Name)
 	}
+
 	for _, unwanted := range existing {
 		send(func(ctx context.Context) error { return DeleteObject(ctx, unwanted, api.Delete) })
 	}
+
 	err := writes.Wait()
 	if s, ok := found.(*corev1.Service); ok && c.d.owns(s) {
 		c.d.recordWrite(core.PathID(s.Annotations[translate.AnnotationApp]), writeSlices, err)
@@ -227,6 +250,7 @@ func (c *sliceController) wantedSlices(name string, current int) (wanted []*disc
 	} else {
 		c.hosts.track(name, nil)
 	}
+
 	limit := minSlicesPerService
 	if len(wanted) > limit {
 		limit = sliceLimit(len(c.slices.ListKeys()) - current)
@@ -235,6 +259,7 @@ func (c *sliceController) wantedSlices(name string, current int) (wanted []*disc
 		c.truncated.Delete(name)
 		return wanted
 	}
+
 	if _, isLogged := c.truncated.Swap(name, true); !isLogged {
 		c.d.cfg.Log.Warn("a Service omits some Mesos instances because they need too many EndpointSlices",
 			zap.String("service", name), zap.Int("needed", len(wanted)), zap.Int("limit", limit))

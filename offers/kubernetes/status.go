@@ -63,9 +63,12 @@ func timedOutStatuses(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate
 	if p.DeletionTimestamp != nil || p.Status.Phase != corev1.PodPending {
 		return nil
 	}
-	scheduled, timeout := podCondition(p, corev1.PodScheduled), startTimeout
+
+	scheduled := podCondition(p, corev1.PodScheduled)
+	timeout := startTimeout
 	u := offers.StatusUpdate{State: core.TaskFailed, Reason: offers.LaunchFailed, Timestamp: lastReadinessChange(p).Add(waited)}
-	switch waitErr := waitingError(p); {
+	waitErr := waitingError(p)
+	switch {
 	case scheduled.Reason == corev1.PodReasonUnschedulable && p.Status.NominatedNodeName == "":
 		u.State = core.TaskDropped
 		u.Reason = offers.LaunchPostponed
@@ -81,6 +84,7 @@ func timedOutStatuses(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate
 	default:
 		return nil
 	}
+
 	if waited < timeout {
 		return nil
 	}
@@ -116,11 +120,13 @@ func taskStatus(p *corev1.Pod, c *corev1.Container) offers.StatusUpdate {
 			s = p.Status.ContainerStatuses[i]
 		}
 	}
+
 	switch {
 	case s.State.Terminated != nil:
 		u := exitedStatus(p, s.State.Terminated)
-		if c.LivenessProbe != nil && s.State.Terminated.ExitCode > signalExitBase && u.State == core.TaskFailed &&
-			u.Reason == "" {
+		isUnexplainedFailure := u.State == core.TaskFailed && u.Reason == ""
+		isSignaled := s.State.Terminated.ExitCode > signalExitBase
+		if c.LivenessProbe != nil && isSignaled && isUnexplainedFailure {
 			u.Message += fmt.Sprintf("; the kubelet may have killed the task because its health check failed. "+
 				"For details, run: kubectl -n %s describe pod %s", p.Namespace, p.Name)
 		}
@@ -136,9 +142,11 @@ func taskStatus(p *corev1.Pod, c *corev1.Container) offers.StatusUpdate {
 		u, _ := killingStatus(p)
 		return u
 	}
+
 	u := offers.StatusUpdate{State: core.TaskStaging, Timestamp: toTimestamp(p.CreationTimestamp), Message: waitingError(p)}
 	if initialized := podCondition(p, corev1.PodInitialized); initialized.Status == corev1.ConditionTrue {
-		u.State, u.Timestamp = core.TaskStarting, toTimestamp(initialized.LastTransitionTime)
+		u.State = core.TaskStarting
+		u.Timestamp = toTimestamp(initialized.LastTransitionTime)
 	}
 	if u.Message != "" { // The kubelet retries the start, but users should see the error before startTimeout expires.
 		u.Reason = offers.LaunchFailed
@@ -149,7 +157,8 @@ func taskStatus(p *corev1.Pod, c *corev1.Container) offers.StatusUpdate {
 // killingStatus returns the status of a container that has not terminated yet, if its pod is being evicted or deleted.
 func killingStatus(p *corev1.Pod) (offers.StatusUpdate, bool) {
 	u, isStopping := stopStatus(p)
-	u.State, u.IsDeleting = core.TaskKilling, p.DeletionTimestamp != nil
+	u.State = core.TaskKilling
+	u.IsDeleting = p.DeletionTimestamp != nil
 	return u, isStopping
 }
 
@@ -164,6 +173,7 @@ func runningStatus(p *corev1.Pod, c *corev1.Container, s *corev1.ContainerStatus
 		}
 		u.IPs = append(u.IPs, core.IPAddress{Address: ip.IP, Protocol: protocol})
 	}
+
 	if !isPodReady(p) {
 		u.Reason = core.ReasonNotReady
 		u.Message = describeNotReady(p)
@@ -171,6 +181,7 @@ func runningStatus(p *corev1.Pod, c *corev1.Container, s *corev1.ContainerStatus
 	if c.ReadinessProbe == nil {
 		return u
 	}
+
 	changed := toTimestamp(podCondition(p, corev1.ContainersReady).LastTransitionTime)
 	if s.Ready {
 		u.Healthy = core.Healthy
@@ -194,7 +205,9 @@ func isPodReady(p *corev1.Pod) bool {
 			areOthersReady = areOthersReady && s.Ready
 		}
 	}
-	return podCondition(p, corev1.PodReady).Status == corev1.ConditionTrue || hasFinishedTask && areOthersReady
+
+	isRestReady := hasFinishedTask && areOthersReady
+	return podCondition(p, corev1.PodReady).Status == corev1.ConditionTrue || isRestReady
 }
 
 // describeNotReady quotes the reasons why a pod is not ready.
@@ -213,6 +226,7 @@ func describeExitedSidecar(p *corev1.Pod) string {
 	if isStopping || IsTerminated(p) {
 		return ""
 	}
+
 	for _, s := range p.Status.ContainerStatuses {
 		isRestarted := slices.ContainsFunc(p.Spec.Containers, func(c corev1.Container) bool {
 			return c.Name == s.Name && c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
@@ -227,10 +241,13 @@ func describeExitedSidecar(p *corev1.Pod) string {
 // exitedStatus returns the status of a container that has terminated or could not be started.
 func exitedStatus(p *corev1.Pod, t *corev1.ContainerStateTerminated) offers.StatusUpdate {
 	u := offers.StatusUpdate{State: core.TaskFailed, Timestamp: toTimestamp(t.FinishedAt)}
-	if stop, ok := stopStatus(p); ok && (stop.Timestamp <= u.Timestamp || t.FinishedAt.IsZero()) {
+	stop, isStopping := stopStatus(p)
+	wasStoppedFirst := stop.Timestamp <= u.Timestamp || t.FinishedAt.IsZero()
+	if isStopping && wasStoppedFirst {
 		stop.Timestamp = max(stop.Timestamp, u.Timestamp, lastReadinessChange(p))
 		return stop
 	}
+
 	switch {
 	case t.ExitCode == 0:
 		// Exit code 0 is a success even if the reason is OOMKilled. In that case, only a child process was killed.
@@ -242,6 +259,7 @@ func exitedStatus(p *corev1.Pod, t *corev1.ContainerStateTerminated) offers.Stat
 	default:
 		u.Reason, u.Message = offers.LaunchFailed, t.Reason
 	}
+
 	if msg := strings.TrimSpace(t.Message); msg != "" {
 		u.Message += ": " + msg
 	}
@@ -257,6 +275,7 @@ func neverStartedStatus(p *corev1.Pod) offers.StatusUpdate {
 		u.Timestamp = max(u.Timestamp, lastReadinessChange(p))
 		return u
 	}
+
 	for i := range p.Status.InitContainerStatuses {
 		if t := p.Status.InitContainerStatuses[i].State.Terminated; t != nil && t.ExitCode != 0 {
 			u := exitedStatus(p, t)
@@ -264,8 +283,13 @@ func neverStartedStatus(p *corev1.Pod) offers.StatusUpdate {
 			return u
 		}
 	}
-	return offers.StatusUpdate{State: core.TaskDropped, Reason: "INVALID_OFFERS", Message: p.Status.Message,
-		Timestamp: lastReadinessChange(p)}
+
+	return offers.StatusUpdate{
+		State:     core.TaskDropped,
+		Reason:    "INVALID_OFFERS",
+		Message:   p.Status.Message,
+		Timestamp: lastReadinessChange(p),
+	}
 }
 
 // stopStatus reports whether the whole pod was evicted or deleted, in which case the exit codes of its containers are
@@ -274,16 +298,27 @@ func neverStartedStatus(p *corev1.Pod) offers.StatusUpdate {
 // For a deleted pod, the time is the deletion timestamp minus the grace period. That time can be later than the real
 // request if the pod has already terminated. exitedStatus then uses the exit codes of the containers.
 func stopStatus(p *corev1.Pod) (offers.StatusUpdate, bool) {
-	switch c := podCondition(p, corev1.DisruptionTarget); {
+	c := podCondition(p, corev1.DisruptionTarget)
+	switch {
 	case p.Status.Reason == "Evicted": // the kubelet evicted the pod for exceeding a limit or because of node pressure
-		return offers.StatusUpdate{State: core.TaskFailed, Reason: "CONTAINER_LIMITATION", Message: p.Status.Message},
-			true
+		return offers.StatusUpdate{State: core.TaskFailed, Reason: "CONTAINER_LIMITATION", Message: p.Status.Message}, true
+
 	case c.Reason == "DeletionByPodGC": // the node no longer exists
-		return offers.StatusUpdate{State: core.TaskGone, Reason: "AGENT_REMOVED", Message: c.Message,
-			Timestamp: toTimestamp(c.LastTransitionTime)}, true
+		return offers.StatusUpdate{
+			State:     core.TaskGone,
+			Reason:    "AGENT_REMOVED",
+			Message:   c.Message,
+			Timestamp: toTimestamp(c.LastTransitionTime),
+		}, true
+
 	case c.Status == corev1.ConditionTrue:
-		return offers.StatusUpdate{State: core.TaskKilled, Reason: "AGENT_DRAINING", Message: c.Message,
-			Timestamp: toTimestamp(c.LastTransitionTime)}, true
+		return offers.StatusUpdate{
+			State:     core.TaskKilled,
+			Reason:    "AGENT_DRAINING",
+			Message:   c.Message,
+			Timestamp: toTimestamp(c.LastTransitionTime),
+		}, true
+
 	case p.DeletionTimestamp != nil:
 		at := toTimestamp(*p.DeletionTimestamp) // the end of the grace period
 		if grace := p.DeletionGracePeriodSeconds; grace != nil {
@@ -310,6 +345,7 @@ func hasOnlySidecarsLeft(p *corev1.Pod) bool {
 		}
 		alive = alive || s.State.Running != nil
 	}
+
 	return alive && !IsTerminated(p) && p.DeletionTimestamp == nil
 }
 
@@ -321,6 +357,7 @@ func waitingError(p *corev1.Pod) string {
 			return msg
 		}
 	}
+
 	for i := range p.Status.ContainerStatuses {
 		s := &p.Status.ContainerStatuses[i]
 		if msg := containerWaitError(s); msg != "" && p.Annotations[translate.AnnotationTask+s.Name] != "" {
@@ -332,7 +369,11 @@ func waitingError(p *corev1.Pod) string {
 
 func containerWaitError(s *corev1.ContainerStatus) string {
 	w := s.State.Waiting
-	if w == nil || w.Reason == "" || w.Reason == "ContainerCreating" || w.Reason == "PodInitializing" {
+	if w == nil || w.Reason == "" {
+		return ""
+	}
+	isProgressing := w.Reason == "ContainerCreating" || w.Reason == "PodInitializing"
+	if isProgressing {
 		return ""
 	}
 	return strings.TrimSuffix(w.Reason+": "+w.Message, ": ")

@@ -50,6 +50,7 @@ func (s *Survey) Nodes(ctx context.Context) ([]inspect.Agent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the nodes of the Kubernetes cluster: %w", err)
 	}
+
 	agents := make([]inspect.Agent, len(list.Items))
 	for i := range list.Items {
 		var n node
@@ -57,8 +58,14 @@ func (s *Survey) Nodes(ctx context.Context) ([]inspect.Agent, error) {
 		isReady := slices.ContainsFunc(list.Items[i].Status.Conditions, func(c corev1.NodeCondition) bool {
 			return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
 		})
-		agents[i] = inspect.Agent{AgentInfo: n.agent, Total: n.allocatable.toCore(), Role: n.role, Unreachable: !isReady,
-			Closed: s.cfg.isClosed(&n), Taints: n.taints}
+		agents[i] = inspect.Agent{
+			AgentInfo:   n.agent,
+			Total:       n.allocatable.toCore(),
+			Role:        n.role,
+			Unreachable: !isReady,
+			Closed:      s.cfg.isClosed(&n),
+			Taints:      n.taints,
+		}
 	}
 	return agents, nil
 }
@@ -79,12 +86,14 @@ func (s *Survey) Objects(ctx context.Context, spec core.RunSpec, withPullSecrets
 	if err != nil {
 		return nil
 	}
+
 	objects := objectsOf(pod)
 	if withPullSecrets {
 		for _, secret := range pod.Spec.ImagePullSecrets {
 			objects = append(objects, inspect.Object{Kind: inspect.PullSecret, Name: secret.Name})
 		}
 	}
+
 	for n := range objects {
 		objects[n].Namespace = s.cfg.Namespace
 		objects[n].State = s.lookUp(s.cfg.WithLogger(ctx), objects[n])
@@ -102,10 +111,12 @@ func objectsOf(pod *corev1.Pod) (objects []inspect.Object) {
 			objects = append(objects, o)
 		}
 	}
+
 	volumes := make(map[string]corev1.VolumeSource)
 	for _, v := range pod.Spec.Volumes {
 		volumes[v.Name] = v.VolumeSource
 	}
+
 	for _, c := range pod.Spec.Containers {
 		for _, v := range c.Env {
 			if v.ValueFrom != nil && v.ValueFrom.SecretKeyRef != nil {
@@ -128,15 +139,18 @@ func (s *Survey) lookUp(ctx context.Context, o inspect.Object) inspect.ObjectSta
 	if err != nil {
 		return inspect.ObjectUnknown
 	}
+
 	hasKey := true
 	if o.Kind == inspect.Claim {
 		_, err = api.core.PersistentVolumeClaims(o.Namespace).Get(ctx, o.Name, metav1.GetOptions{})
 	} else {
 		var secret *corev1.Secret
-		if secret, err = api.core.Secrets(o.Namespace).Get(ctx, o.Name, metav1.GetOptions{}); err == nil && o.Key != "" {
+		secret, err = api.core.Secrets(o.Namespace).Get(ctx, o.Name, metav1.GetOptions{})
+		if err == nil && o.Key != "" {
 			_, hasKey = secret.Data[o.Key]
 		}
 	}
+
 	switch {
 	case apierrors.IsNotFound(err) || !hasKey:
 		return inspect.ObjectMissing
@@ -153,16 +167,20 @@ func (s *Survey) CanDryRun(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	ctx = s.cfg.WithLogger(ctx)
 	if _, err := api.core.Namespaces().Get(ctx, s.cfg.Namespace, metav1.GetOptions{}); apierrors.IsNotFound(err) {
 		return fmt.Errorf("the namespace %s does not exist", s.cfg.Namespace)
 	}
+
 	for _, name := range []string{"pods", "podtemplates", "services", "persistentvolumeclaims", "secrets",
 		"poddisruptionbudgets.policy", "endpointslices.discovery.k8s.io"} {
 		resource, group, _ := strings.Cut(name, ".")
-		review, err := api.authorization.SelfSubjectAccessReviews().Create(ctx, &authorizationv1.SelfSubjectAccessReview{
-			Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &authorizationv1.ResourceAttributes{
-				Namespace: s.cfg.Namespace, Verb: "create", Group: group, Resource: resource}}}, metav1.CreateOptions{})
+		attributes := &authorizationv1.ResourceAttributes{Namespace: s.cfg.Namespace, Verb: "create", Group: group, Resource: resource}
+		request := &authorizationv1.SelfSubjectAccessReview{
+			Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: attributes},
+		}
+		review, err := api.authorization.SelfSubjectAccessReviews().Create(ctx, request, metav1.CreateOptions{})
 		if err != nil {
 			return err
 		}
@@ -179,6 +197,7 @@ func (s *Survey) IsBaseline(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
+
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{GenerateName: translate.SampleName},
 		Spec: corev1.PodSpec{HostNetwork: true, Containers: []corev1.Container{{Name: translate.SampleName, Image: translate.SampleName}}}}
 	_, err = api.core.Pods(s.cfg.Namespace).Create(s.cfg.WithLogger(ctx), pod, dryRunOptions)
@@ -197,16 +216,20 @@ func (s *Survey) Zones(ctx context.Context, names map[string][]string, address s
 	if err != nil || len(names) == 0 {
 		return nil
 	}
+
 	ctx = s.cfg.WithLogger(ctx)
 	if address == "" {
 		if service, err := api.core.Services(metav1.NamespaceSystem).Get(ctx, "kube-dns", metav1.GetOptions{}); err == nil {
 			address = net.JoinHostPort(service.Spec.ClusterIP, "53")
 		}
 	}
+
 	// Every working cluster DNS server can resolve the Service of the API server, so use that name to test the
 	// connection.
 	isReachable := address != "" && queryDNS(ctx, address, "kubernetes.default.svc.cluster.local")
-	configuration, zones := readDNSConfiguration(ctx, api), make(map[string]bool)
+	configuration := readDNSConfiguration(ctx, api)
+
+	zones := make(map[string]bool)
 	for zone, list := range names {
 		if isReachable {
 			zones[zone] = slices.ContainsFunc(list[:min(len(list), maxDNSQueries)],
@@ -225,6 +248,7 @@ func queryDNS(ctx context.Context, address, name string) bool {
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}}
+
 	if strings.HasPrefix(name, "_") {
 		_, records, _ := resolver.LookupSRV(ctx, "", "", name+".")
 		return len(records) > 0
@@ -248,6 +272,7 @@ var corefileComment = regexp.MustCompile(`#.*`)
 // forwardsZone reports whether a configuration has a server block, a forward directive or a stub domain for the zone.
 func forwardsZone(configuration, zone string) bool {
 	name := regexp.QuoteMeta(zone) + `\.?`
-	return regexp.MustCompile(`(?m)^(?:[^{\n]*[\s,/])?` + name + `(?::53)?(?:[\s,][^{\n]*)?\{|^\s*forward\s+` + name + `\s|"` +
-		name + `"\s*:`).MatchString(corefileComment.ReplaceAllString(configuration, ""))
+	directive := regexp.MustCompile(`(?m)^(?:[^{\n]*[\s,/])?` + name + `(?::53)?(?:[\s,][^{\n]*)?\{|^\s*forward\s+` + name + `\s|"` +
+		name + `"\s*:`)
+	return directive.MatchString(corefileComment.ReplaceAllString(configuration, ""))
 }

@@ -31,6 +31,7 @@ func (d *Driver) listPodMetrics(ctx context.Context) ([]metrics.PodMetrics, erro
 	if !d.online.Load() {
 		return nil, errOffline
 	}
+
 	ctx, cancel := context.WithTimeout(d.cfg.WithLogger(ctx), usageTimeout)
 	defer cancel()
 	body, err := d.api.core.RESTClient().Get().AbsPath("/apis", metrics.SchemeGroupVersion.String()).
@@ -47,6 +48,7 @@ func (d *Driver) listPodMetrics(ctx context.Context) ([]metrics.PodMetrics, erro
 	case err != nil:
 		return nil, fmt.Errorf("list pods.metrics.k8s.io: %w", err)
 	}
+
 	var list metrics.PodMetricsList
 	if err := json.Unmarshal(body, &list); err != nil {
 		return nil, fmt.Errorf("decode pods.metrics.k8s.io: %w", err)
@@ -60,16 +62,19 @@ func usageOfInstances(pods []metrics.PodMetrics, instances []*core.Instance, now
 	if len(pods) == 0 {
 		return nil
 	}
+
 	byName := make(map[string]*metrics.PodMetrics, len(pods))
 	for n := range pods {
 		byName[pods[n].Name] = &pods[n]
 	}
+
 	usage := make(map[core.InstanceID]inspect.Usage, len(instances))
 	for _, i := range instances {
 		pod := byName[translate.PodName(i.Tasks[0].ID)]
 		if pod == nil || len(pod.Containers) == 0 {
 			continue
 		}
+
 		total := inspect.Usage{At: pod.Timestamp.Time, Window: pod.Window.Duration}
 		if total.At.After(now) {
 			total.At = now

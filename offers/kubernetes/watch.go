@@ -36,19 +36,23 @@ func (d *Driver) startInformers(wg *sync.WaitGroup) {
 	listOwned := func(c cache.Getter, resource string) *cache.ListWatch {
 		return cache.NewFilteredListWatchFromClient(c, resource, d.cfg.Namespace, ownedOnly)
 	}
+
 	startInformer(w, cache.NewFilteredListWatchFromClient(core, "nodes", "", func(*metav1.ListOptions) {}), &corev1.Node{},
 		trimNode, d.onNodeUpdate,
 		func(o *corev1.Node) { d.onNodeDelete(o.Name) })
 	startInformer(w, cache.NewFilteredListWatchFromClient(core, "pods", "", func(o *metav1.ListOptions) {
 		o.FieldSelector, o.LabelSelector = boundPodsSelector, translate.LabelFramework+"!="+d.framework
 	}), &corev1.Pod{}, trimAndPack(trimForeignPod), withUnpackedPod(d.onForeignPodUpdate), withUnpackedPod(d.onForeignPodDelete))
+
 	d.objects.pods = startInformer(w, listOwned(core, "pods"), &corev1.Pod{}, trimAndPack(trimPod), d.onPodUpdate,
 		withUnpackedPod(d.onPodDelete))
+
 	d.objects.claims = startInformer(w, listOwned(core, "persistentvolumeclaims"), &corev1.PersistentVolumeClaim{}, untrimmed,
 		d.onClaimUpdate, d.onClaimDelete)
 	startInformer(w, cache.NewFilteredListWatchFromClient(core, "persistentvolumes", "", func(*metav1.ListOptions) {}),
 		&corev1.PersistentVolume{}, untrimmed, func(o *corev1.PersistentVolume) { d.persistentVolumes[o.Name] = o },
 		func(o *corev1.PersistentVolume) { delete(d.persistentVolumes, o.Name) })
+
 	if d.cfg.WaitingNamespace != "" {
 		d.objects.placeholders = startInformer(w, cache.NewFilteredListWatchFromClient(core, "pods", d.cfg.WaitingNamespace,
 			func(o *metav1.ListOptions) {
@@ -56,11 +60,13 @@ func (d *Driver) startInformers(wg *sync.WaitGroup) {
 			}),
 			&corev1.Pod{}, untrimmed, nil, nil)
 	}
+
 	d.objects.templates = startInformer(w, listOwned(core, "podtemplates"), &corev1.PodTemplate{}, untrimmed, nil, nil)
 	services := newServiceController(w)
 	d.objects.budgets = startInformer(w, listOwned(policy, "poddisruptionbudgets"), &policyv1.PodDisruptionBudget{},
 		untrimmed, nil, nil)
 	d.watchNodePorts(wg)
+
 	if cache.WaitForCacheSync(d.ctx.Done(), w.synced...) {
 		services.publishHandovers(services.listServices(), time.Now()) // before any pod is created or claim is deleted
 		d.enqueue(d.onConnected)                                       // queued after all events of the initial lists
@@ -83,11 +89,16 @@ func startInformer[T runtime.Object, K any](w *watches, source *cache.ListWatch,
 			w.d.enqueue(func() { handler(o) })
 		}
 	}
+
 	list := &relister{upstream: source}
 	w.d.enqueue(func() { w.d.relisters = append(w.d.relisters, list) })
+
 	log := logr.FromContextOrDiscard(w.d.ctx)
-	store, c := cache.NewInformerWithOptions(cache.InformerOptions{Logger: &log, ListerWatcher: list.listWatch(),
-		ObjectType: kind, Indexers: indexersFor(kind),
+	store, c := cache.NewInformerWithOptions(cache.InformerOptions{
+		Logger:        &log,
+		ListerWatcher: list.listWatch(),
+		ObjectType:    kind,
+		Indexers:      indexersFor(kind),
 		Transform: func(o any) (any, error) {
 			if o, ok := o.(T); ok {
 				return transform(o), nil
@@ -110,7 +121,9 @@ func startInformer[T runtime.Object, K any](w *watches, source *cache.ListWatch,
 				}
 				dispatch(onDelete, o)
 			},
-		}})
+		},
+	})
+
 	w.synced = append(w.synced, c.HasSynced)
 	w.wg.Go(func() { c.RunWithContext(w.d.ctx) })
 	return store
@@ -134,8 +147,14 @@ func trimNode(o *corev1.Node) *corev1.Node {
 // resource requests.
 func trimForeignPod(o *corev1.Pod) {
 	meta := metav1.ObjectMeta{Name: o.Name, Namespace: o.Namespace, UID: o.UID, ResourceVersion: o.ResourceVersion}
-	spec := corev1.PodSpec{NodeName: o.Spec.NodeName, Priority: o.Spec.Priority, Overhead: o.Spec.Overhead, Resources: o.Spec.Resources,
-		InitContainers: trimContainers(o.Spec.InitContainers), Containers: trimContainers(o.Spec.Containers)}
+	spec := corev1.PodSpec{
+		NodeName:       o.Spec.NodeName,
+		Priority:       o.Spec.Priority,
+		Overhead:       o.Spec.Overhead,
+		Resources:      o.Spec.Resources,
+		InitContainers: trimContainers(o.Spec.InitContainers),
+		Containers:     trimContainers(o.Spec.Containers),
+	}
 	o.ObjectMeta, o.Spec, o.Status = meta, spec, corev1.PodStatus{}
 }
 
@@ -146,8 +165,12 @@ func trimContainers(in []corev1.Container) []corev1.Container {
 	}
 	out := make([]corev1.Container, len(in))
 	for i := range in {
-		out[i] = corev1.Container{Name: in[i].Name, Ports: in[i].Ports, RestartPolicy: in[i].RestartPolicy,
-			Resources: corev1.ResourceRequirements{Requests: in[i].Resources.Requests}}
+		out[i] = corev1.Container{
+			Name:          in[i].Name,
+			Ports:         in[i].Ports,
+			RestartPolicy: in[i].RestartPolicy,
+			Resources:     corev1.ResourceRequirements{Requests: in[i].Resources.Requests},
+		}
 	}
 	return out
 }
@@ -160,34 +183,51 @@ func trimPod(o *corev1.Pod) {
 	maps.DeleteFunc(o.Annotations, func(name, _ string) bool {
 		return name != translate.AnnotationApp && !strings.HasPrefix(name, translate.AnnotationTask)
 	})
-	spec := corev1.PodSpec{NodeName: o.Spec.NodeName, Priority: o.Spec.Priority, InitContainers: trimContainers(o.Spec.InitContainers),
-		Containers: trimContainers(o.Spec.Containers)}
+
+	spec := corev1.PodSpec{
+		NodeName:       o.Spec.NodeName,
+		Priority:       o.Spec.Priority,
+		InitContainers: trimContainers(o.Spec.InitContainers),
+		Containers:     trimContainers(o.Spec.Containers),
+	}
 	for _, v := range o.Spec.Volumes {
 		if v.PersistentVolumeClaim != nil {
 			spec.Volumes = append(spec.Volumes, v)
 		}
 	}
+
 	for i := range spec.Containers {
 		to, from := &spec.Containers[i], &o.Spec.Containers[i]
-		to.ReadinessProbe, to.StartupProbe, to.LivenessProbe = from.ReadinessProbe, from.StartupProbe,
-			from.LivenessProbe
+		to.ReadinessProbe = from.ReadinessProbe
+		to.StartupProbe = from.StartupProbe
+		to.LivenessProbe = from.LivenessProbe
 		to.Lifecycle = from.Lifecycle
 	}
 	if spec.NodeName == "" {
 		spec.Affinity = o.Spec.Affinity
 	}
+
 	o.Spec = spec
 	trimStatus(&o.Status)
 }
 
 // trimStatus keeps only the fields from which task statuses are derived.
 func trimStatus(s *corev1.PodStatus) {
-	*s = corev1.PodStatus{Phase: s.Phase, Reason: s.Reason, Message: s.Message, NominatedNodeName: s.NominatedNodeName,
-		PodIPs: s.PodIPs, InitContainerStatuses: s.InitContainerStatuses, ContainerStatuses: s.ContainerStatuses,
-		Conditions: slices.DeleteFunc(s.Conditions, func(c corev1.PodCondition) bool {
-			return s.Phase != corev1.PodPending &&
-				(c.Type == corev1.PodScheduled || c.Type == corev1.PodReadyToStartContainers)
-		})}
+	conditions := slices.DeleteFunc(s.Conditions, func(c corev1.PodCondition) bool {
+		isAboutStart := c.Type == corev1.PodScheduled || c.Type == corev1.PodReadyToStartContainers
+		return isAboutStart && s.Phase != corev1.PodPending
+	})
+	*s = corev1.PodStatus{
+		Phase:                 s.Phase,
+		Reason:                s.Reason,
+		Message:               s.Message,
+		NominatedNodeName:     s.NominatedNodeName,
+		PodIPs:                s.PodIPs,
+		InitContainerStatuses: s.InitContainerStatuses,
+		ContainerStatuses:     s.ContainerStatuses,
+		Conditions:            conditions,
+	}
+
 	for _, list := range [][]corev1.ContainerStatus{s.InitContainerStatuses, s.ContainerStatuses} {
 		for i, c := range list {
 			list[i] = corev1.ContainerStatus{Name: c.Name, State: c.State, Ready: c.Ready}

@@ -74,12 +74,19 @@ func newWriter(d *Driver) *writer {
 	limit := func() workqueue.TypedRateLimiter[string] {
 		return workqueue.NewTypedItemExponentialFailureRateLimiter[string](100*time.Millisecond, 10*time.Second)
 	}
-	w := &writer{d: d, createQueue: workqueue.NewTypedRateLimitingQueue(limit()),
-		deleteQueue: workqueue.NewTypedRateLimitingQueue(limit()), requestQueue: workqueue.NewTypedRateLimitingQueue(limit()),
-		toCreate: make(map[string]*creation), toDelete: make(map[string]deletion), requests: make(map[string]requestFunc)}
-	w.postponed = make(map[string]time.Time)
-	w.overQuota = make(map[string]*creation)
-	w.rejectedRetries = flowcontrol.NewTokenBucketRateLimiter(rejectedRetriesPerSecond, createWorkers)
+
+	w := &writer{
+		d:               d,
+		createQueue:     workqueue.NewTypedRateLimitingQueue(limit()),
+		deleteQueue:     workqueue.NewTypedRateLimitingQueue(limit()),
+		requestQueue:    workqueue.NewTypedRateLimitingQueue(limit()),
+		rejectedRetries: flowcontrol.NewTokenBucketRateLimiter(rejectedRetriesPerSecond, createWorkers),
+		toCreate:        make(map[string]*creation),
+		postponed:       make(map[string]time.Time),
+		overQuota:       make(map[string]*creation),
+		toDelete:        make(map[string]deletion),
+		requests:        make(map[string]requestFunc),
+	}
 	w.done.L = &w.mu
 	return w
 }
@@ -94,6 +101,7 @@ func (w *writer) run() {
 		running.Go(func() { runWorker(w.deleteQueue, w.deleteOne) })
 		running.Go(func() { runWorker(w.requestQueue, w.runRequest) })
 	}
+
 	<-w.d.ctx.Done()
 	w.createQueue.ShutDown()
 	w.deleteQueue.ShutDown()
@@ -109,6 +117,7 @@ func runWorker(q workqueue.TypedRateLimitingInterface[string], process func(stri
 		if stop {
 			return
 		}
+
 		err := process(name)
 		if err == nil {
 			q.Forget(name)
@@ -123,8 +132,13 @@ func runWorker(q workqueue.TypedRateLimitingInterface[string], process func(stri
 
 // flush waits until all pending writes have finished or ctx is done.
 func (w *writer) flush(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, func() { w.mu.Lock(); defer w.mu.Unlock(); w.done.Broadcast() })
+	stop := context.AfterFunc(ctx, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.done.Broadcast()
+	})
 	defer stop()
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for len(w.toCreate)+len(w.toDelete)+len(w.requests) > 0 && ctx.Err() == nil {
@@ -180,6 +194,7 @@ func (w *writer) runRequest(desc string) error {
 	if request == nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(w.d.ctx, writeTimeout)
 	defer cancel()
 	err := request(ctx)
@@ -189,6 +204,7 @@ func (w *writer) runRequest(desc string) error {
 			return err
 		}
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.requests, desc)
@@ -206,6 +222,7 @@ func (w *writer) createOne(name string) error {
 		w.finishCreate(name)
 		return nil
 	}
+
 	isExpired := isPostponed && time.Since(postponedAt) >= maxPostponement
 	if isPostponed && !isExpired && !w.rejectedRetries.TryAccept() {
 		return errCreatePending
@@ -213,17 +230,22 @@ func (w *writer) createOne(name string) error {
 	if w.yieldToOlderPod(p) {
 		return errCreatePending
 	}
+
 	created, err := w.postPod(w.d.ctx, p.unpack())
 	if err == nil || isFinal(err) {
 		w.finishCreate(name)
 		w.d.enqueue(func() { w.d.onCreateResult(name, created, err) })
 		return nil
 	}
-	if (isExpired && isRejection(err) || needsNewLaunch(p.packedPod, err)) && w.isAbsent(name) {
+
+	isRejectedTooLong := isExpired && isRejection(err)
+	shouldAbandon := isRejectedTooLong || needsNewLaunch(p.packedPod, err)
+	if shouldAbandon && w.isAbsent(name) {
 		w.finishCreate(name)
 		w.d.enqueue(func() { w.d.onCreateAbandoned(name, err) })
 		return nil
 	}
+
 	if exceedsQuota(err) {
 		w.recordOverQuota(p)
 	}
@@ -246,7 +268,8 @@ func (w *writer) recordOverQuota(p *creation) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	oldest := w.overQuota[p.app.Value()]
-	if w.toCreate[p.name] == p && (oldest == nil || p.config < oldest.config) {
+	isOldest := oldest == nil || p.config < oldest.config
+	if w.toCreate[p.name] == p && isOldest {
 		w.overQuota[p.app.Value()] = p
 	}
 }
@@ -261,6 +284,7 @@ func (w *writer) yieldToOlderPod(p *creation) bool {
 	if older == nil || older.config >= p.config {
 		return false
 	}
+
 	_, err := submitDryRun(w.d.ctx, w.d.api, older.unpack())
 	if err != nil {
 		return false
@@ -301,11 +325,11 @@ func (w *writer) isAbsent(name string) bool {
 // the existing pod. Pod names are derived from task IDs, so that pod must come from an earlier attempt at the same
 // launch.
 func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
-	err := w.d.checkNotHandedOver(p)
-	if err != nil {
+	if err := w.d.checkNotHandedOver(p); err != nil {
 		return nil, err
 	}
-	err = w.d.writeAsLeader(ctx, func(ctx context.Context) error { return w.d.objects.setOwner(ctx, p) })
+
+	err := w.d.writeAsLeader(ctx, func(ctx context.Context) error { return w.d.objects.setOwner(ctx, p) })
 	if err != nil {
 		return nil, err
 	}
@@ -314,6 +338,7 @@ func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error
 		return nil, err
 	}
 	w.d.objects.markOwnerUsed(p.OwnerReferences[0].Name) // The previous writes may have been slow.
+
 	pods := w.d.api.core.Pods(p.Namespace)
 	var created *corev1.Pod
 	err = w.d.writeAsLeader(ctx, func(ctx context.Context) (err error) {
@@ -333,10 +358,10 @@ func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error
 // deletePod deletes a pod of this installation. If the UID is not known yet, it reads the pod first, and returns
 // NotFound if the pod does not belong to this installation.
 func (w *writer) deletePod(ctx context.Context, name string, del deletion) error {
-	err := w.d.lease.verify(ctx)
-	if err != nil {
+	if err := w.d.lease.verify(ctx); err != nil {
 		return err
 	}
+
 	pods := w.d.api.core.Pods(w.d.cfg.Namespace)
 	if del.uid == "" {
 		found, err := pods.Get(ctx, name, metav1.GetOptions{})
@@ -348,6 +373,7 @@ func (w *writer) deletePod(ctx context.Context, name string, del deletion) error
 		}
 		del.uid = found.UID
 	}
+
 	return pods.Delete(ctx, name, metav1.DeleteOptions{GracePeriodSeconds: del.grace,
 		Preconditions: &metav1.Preconditions{UID: &del.uid}})
 }
@@ -364,25 +390,27 @@ func (w *writer) deleteOne(name string) error {
 		w.createQueue.Add(name)
 		return errCreatePending // createOne will see the deletion and cancel the creation
 	}
-	err := w.d.objects.checkAdmissions(name)
-	if err != nil {
+	if err := w.d.objects.checkAdmissions(name); err != nil {
 		return err
 	}
+
 	app := w.d.objects.appOfPod(name)
 	ctx, cancel := context.WithTimeout(w.d.ctx, writeTimeout)
 	defer cancel()
-	err = w.deletePod(ctx, name, del)
+	err := w.deletePod(ctx, name, del)
 	w.d.recordWrite(app, writeDeletion, err)
 	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 		w.d.cfg.Log.Warn("failed to delete a pod; retrying", zap.String("pod", name), zap.Error(err))
 		return err
 	}
+
 	w.mu.Lock()
 	if w.toDelete[name] == del { // otherwise, a different deletion was requested in the meantime
 		delete(w.toDelete, name)
 	}
 	w.done.Broadcast()
 	w.mu.Unlock()
+
 	if apierrors.IsNotFound(err) {
 		w.d.enqueue(func() { w.d.onPodNotFound(name) })
 	}
@@ -395,10 +423,10 @@ func (w *writer) deleteOne(name string) error {
 func (d *Driver) writeAsLeader(ctx context.Context, request requestFunc) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	err := d.writer.checkLeadership(ctx)
-	if err != nil {
+	if err := d.writer.checkLeadership(ctx); err != nil {
 		return err
 	}
+
 	expiry := time.AfterFunc(requestTimeout, cancel)
 	go func() {
 		defer expiry.Stop()
@@ -414,26 +442,32 @@ func (d *Driver) writeAsLeader(ctx context.Context, request requestFunc) error {
 			}
 		}
 	}()
+
 	return request(ctx)
 }
 
 // checkLeadership returns an error unless this server is certain to remain the leader for requestTimeout.
 // Without this check, a pod could be created after the next leader has already listed the pods.
 func (w *writer) checkLeadership(ctx context.Context) error {
-	err := w.d.lease.verify(ctx)
-	if err != nil || w.d.cfg.Extend == nil {
+	if err := w.d.lease.verify(ctx); err != nil {
 		return err
 	}
+	if w.d.cfg.Extend == nil {
+		return nil
+	}
+
 	w.leaseMu.Lock()
 	defer w.leaseMu.Unlock()
 	if time.Until(w.leaseUntil) >= requestTimeout {
 		return nil
 	}
+
 	until, err := w.d.cfg.Extend(ctx)
 	if err != nil {
 		return err
 	}
-	if w.leaseUntil = until; time.Until(until) < requestTimeout {
+	w.leaseUntil = until
+	if time.Until(until) < requestTimeout {
 		return errShortLease
 	}
 	return nil
@@ -450,16 +484,22 @@ func isFinal(err error) bool {
 	if !hasStatus || notNowPattern.MatchString(err.Error()) {
 		return false
 	}
+
 	isOwnVeto := status.ErrStatus.Code == http.StatusConflict && status.ErrStatus.Reason == ""
-	return isOwnVeto || apierrors.IsInvalid(err) && hasInvalidFields(status) || apierrors.IsRequestEntityTooLargeError(err)
+	isMalformed := apierrors.IsInvalid(err) && hasInvalidFields(status)
+	return isOwnVeto || isMalformed || apierrors.IsRequestEntityTooLargeError(err)
 }
 
 // isRejection reports whether the API server has responded that it will not perform a write. It excludes overload and
 // races with other writes.
 func isRejection(err error) bool {
-	_, hasStatus := errors.AsType[*apierrors.StatusError](err)
-	return hasStatus && !apierrors.IsTooManyRequests(err) && !apierrors.IsTimeout(err) && !apierrors.IsServerTimeout(err) &&
-		!apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) && !apierrors.IsNotFound(err)
+	if _, hasStatus := errors.AsType[*apierrors.StatusError](err); !hasStatus {
+		return false
+	}
+
+	isOverload := apierrors.IsTooManyRequests(err) || apierrors.IsTimeout(err) || apierrors.IsServerTimeout(err)
+	isRace := isLostRace(err) || apierrors.IsNotFound(err)
+	return !isOverload && !isRace
 }
 
 // isRetryable reports whether err is an outage of the API server. The outcome of a request that timed out is unknown,
