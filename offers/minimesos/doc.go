@@ -1,10 +1,10 @@
 // Package minimesos emulates Apache Mesos. It provides agents and a master that serves the v1 scheduler HTTP API and
 // the operator API. "stadion dev", the tests and the benchmarks use it so that they do not need a Mesos installation.
 //
-// Any difference from Apache Mesos 1.12 is a bug in minimesos, with two exceptions. First, offer constraints are not
-// implemented, because no framework in this repository sends them. Second, containers differ in the ways that are
-// listed in compat-tests/mesosproto/FACTS.md. That file also summarizes recordings of a real Mesos cluster. Comments
-// cite these recordings by number, as in "recording 33".
+// minimesos models the behavior of Apache Mesos 1.12 that Stadion's features and tests need, and is not a complete
+// implementation. For example, it has no offer constraints, because no framework in this repository sends them.
+// compat-tests/mesosproto/FACTS.md lists how its containers differ, and summarizes recordings of a real Mesos cluster.
+// Comments cite these recordings by number, as in "recording 33".
 //
 //	      POST /api/v1/scheduler                  GET /state, POST /api/v1 ...
 //	               |                                        |
