@@ -23,6 +23,7 @@ func (m *master) accept(fw *framework, call *scheduler.Call_Accept) {
 	msg := m.checkOffers(fw, call.OfferIDs)
 	m.c.callLog.offers.recordResponse(call.OfferIDs)
 	m.c.callLog.launchReceived(call.Operations, msg != "")
+
 	x := &acceptance{m: m, fw: fw}
 	for _, id := range call.OfferIDs {
 		o := m.offers[id.Value]
@@ -34,13 +35,15 @@ func (m *master) accept(fw *framework, call *scheduler.Call_Accept) {
 			m.release(o.agent, o.fw, o.role, o.resources)
 			continue
 		}
-		x.agent, x.role = o.agent, o.role
+		x.agent = o.agent
+		x.role = o.role
 		x.remaining = x.remaining.plus(o.resources)
 	}
 	if msg != "" {
 		m.rejectOperations(fw, call.Operations, msg)
 		return
 	}
+
 	for i := range call.Operations {
 		x.apply(&call.Operations[i])
 	}
@@ -54,6 +57,7 @@ func (m *master) checkOffers(fw *framework, ids []mesos.OfferID) string {
 	if len(ids) == 0 {
 		return "No offers specified"
 	}
+
 	seen := make(map[string]bool, len(ids))
 	for _, id := range ids {
 		if seen[id.Value] {
@@ -61,6 +65,7 @@ func (m *master) checkOffers(fw *framework, ids []mesos.OfferID) string {
 		}
 		seen[id.Value] = true
 	}
+
 	for _, id := range ids {
 		if m.offers[id.Value] == nil {
 			return "Offer " + id.Value + " is no longer valid"
@@ -72,6 +77,7 @@ func (m *master) checkOffers(fw *framework, ids []mesos.OfferID) string {
 				" is expected"
 		}
 	}
+
 	first := m.offers[ids[0].Value]
 	for _, id := range ids[1:] {
 		if o := m.offers[id.Value]; o.role != first.role {
@@ -134,11 +140,13 @@ func (x *acceptance) launch(op *mesos.Offer_Operation) {
 			x.rejectTask(info, mesos.REASON_TASK_INVALID, resourceErr)
 			continue
 		}
+
 		uses, execUses, msg := x.checkLaunch(info)
 		if msg != "" {
 			x.rejectTask(info, mesos.REASON_TASK_INVALID, msg)
 			continue
 		}
+
 		x.remaining = x.remaining.minus(uses)
 		if info.Executor != nil {
 			x.addExecutor(info.Executor, execUses)
@@ -160,11 +168,13 @@ func (x *acceptance) prepareResources(op *mesos.Offer_Operation) string {
 	for i := range tasks {
 		lists = append(lists, tasks[i].Resources, tasks[i].Executor.GetResources())
 	}
+
 	for _, rs := range lists {
 		if msg := validateResources(rs); msg != "" {
 			return msg
 		}
 	}
+
 	for _, rs := range lists {
 		x.setAllocationRole(rs)
 	}
@@ -188,12 +198,20 @@ func (x *acceptance) setAllocationRole(rs []mesos.Resource) {
 
 // addTask adds a task to the master's tables, just before the task is launched.
 func (x *acceptance) addTask(info *mesos.TaskInfo, ex *mesos.ExecutorInfo, uses resources) {
-	t := &task{id: info.TaskID.Value, fw: x.fw, agent: x.agent, info: info, resources: uses, role: x.role,
-		state: mesos.TASK_STAGING}
+	t := &task{
+		id:        info.TaskID.Value,
+		fw:        x.fw,
+		agent:     x.agent,
+		info:      info,
+		resources: uses,
+		role:      x.role,
+		state:     mesos.TASK_STAGING,
+	}
 	if ex != nil {
 		t.executor = ex.ExecutorID.Value
 		x.agent.executors[taskKey{x.fw.id, t.executor}].tasks++
 	}
+
 	x.fw.tasks[t.id] = t
 	x.agent.tasks[taskKey{x.fw.id, t.id}] = t
 	x.m.notifyTaskAdded(t)
@@ -218,7 +236,8 @@ func (x *acceptance) rejectGroup(tasks []mesos.TaskInfo, msg string) {
 }
 
 func (x *acceptance) launchGroup(op *mesos.Offer_Operation) {
-	ex, tasks := &op.LaunchGroup.Executor, op.LaunchGroup.TaskGroup.Tasks
+	ex := &op.LaunchGroup.Executor
+	tasks := op.LaunchGroup.TaskGroup.Tasks
 	if op.ID != nil {
 		for i := range tasks {
 			x.rejectTask(&tasks[i], mesos.REASON_TASK_INVALID,
@@ -226,16 +245,17 @@ func (x *acceptance) launchGroup(op *mesos.Offer_Operation) {
 		}
 		return
 	}
-	var uses []resources
-	var execUses resources
-	msg := x.prepareResources(op)
-	if msg == "" {
-		uses, execUses, msg = x.checkGroup(ex, tasks)
+
+	if msg := x.prepareResources(op); msg != "" {
+		x.rejectGroup(tasks, msg)
+		return
 	}
+	uses, execUses, msg := x.checkGroup(ex, tasks)
 	if msg != "" {
 		x.rejectGroup(tasks, msg)
 		return
 	}
+
 	x.addExecutor(ex, execUses)
 	for i := range tasks {
 		x.remaining = x.remaining.minus(uses[i])

@@ -17,6 +17,7 @@ func (n *node) handleV1(w http.ResponseWriter, r *http.Request) {
 		n.attachInput(w, r)
 		return
 	}
+
 	call := &api.Call{}
 	if !readCall(w, r, call) {
 		return
@@ -25,25 +26,34 @@ func (n *node) handleV1(w http.ResponseWriter, r *http.Request) {
 		n.launchSession(w, r, call.LaunchNestedContainerSession)
 		return
 	}
+
 	asJSON, ok := acceptedCodec(w, r)
 	if !ok {
 		return
 	}
+
 	resp, res := n.handleCall(call)
 	if resp == nil {
 		res.write(w)
 		return
 	}
-	data, contentType := appendJSON(nil, resp), typeJSON
-	var err error
-	if !asJSON {
-		if data, err = resp.Marshal(); err != nil {
-			writeText(w, http.StatusInternalServerError, err.Error())
-			return
-		}
-		contentType = typeProtobuf
+	writeMessage(w, resp, asJSON)
+}
+
+// writeMessage writes the response message of an operator or agent API call as JSON or protobuf.
+func writeMessage(w http.ResponseWriter, resp interface{ Marshal() ([]byte, error) }, asJSON bool) {
+	if asJSON {
+		w.Header().Set("Content-Type", typeJSON)
+		w.Write(appendJSON(nil, resp)) //nolint:errcheck // the client is gone
+		return
 	}
-	w.Header().Set("Content-Type", contentType)
+
+	data, err := resp.Marshal()
+	if err != nil {
+		writeText(w, http.StatusInternalServerError, err.Error())
+		return
+	}
+	w.Header().Set("Content-Type", typeProtobuf)
 	w.Write(data) //nolint:errcheck // the client is gone
 }
 
@@ -59,6 +69,7 @@ func (n *node) handleCall(call *api.Call) (*api.Response, httpResult) {
 			GetVersion: &api.Response_GetVersion{VersionInfo: mesos.VersionInfo{Version: mesosVersion}}}, httpResult{}
 	case api.Call_GET_EXECUTORS:
 		return &api.Response{Type: api.Response_GET_EXECUTORS, GetExecutors: n.listExecutors()}, httpResult{}
+
 	case api.Call_LIST_FILES:
 		if call.ListFiles == nil {
 			return nil, badRequest("Failed to validate agent::Call: Expecting 'list_files' to be present")
@@ -75,6 +86,7 @@ func (n *node) handleCall(call *api.Call) (*api.Response, httpResult) {
 		n.sessions.Delete(call.RemoveNestedContainer.GetContainerID().Value)
 		return nil, httpResult{status: http.StatusOK}
 	}
+
 	return nil, httpResult{http.StatusNotImplemented, "The call " + call.Type.String() + " is not supported"}
 }
 
@@ -84,6 +96,7 @@ func (n *node) listExecutors() *api.Response_GetExecutors {
 	defer n.c.mu.Unlock()
 	keys := maps.Clone(n.exitingCommandExecutors)
 	maps.Copy(keys, n.exitingDefaultExecutors)
+
 	infos := map[taskKey]mesos.ExecutorInfo{}
 	for key, t := range n.tasks {
 		if t.executor != nil {
@@ -91,11 +104,16 @@ func (n *node) listExecutors() *api.Response_GetExecutors {
 			infos[key] = *t.executor
 		} else { // A command executor inherits these fields from its task.
 			command := &mesos.CommandInfo{URIs: t.info.Command.GetURIs(), Environment: t.info.Command.GetEnvironment()}
-			infos[key] = mesos.ExecutorInfo{Command: command, Container: t.info.Container, Labels: t.info.Labels,
-				Discovery: t.info.Discovery}
+			infos[key] = mesos.ExecutorInfo{
+				Command:   command,
+				Container: t.info.Container,
+				Labels:    t.info.Labels,
+				Discovery: t.info.Discovery,
+			}
 		}
 		keys[key] = true
 	}
+
 	list := &api.Response_GetExecutors{}
 	for key := range keys {
 		info := infos[key]
@@ -111,18 +129,25 @@ func (n *node) listFiles(virtual string) (*api.Response, httpResult) {
 	if err != nil {
 		return nil, httpResult{status: http.StatusNotFound}
 	}
+
 	resp := &api.Response{Type: api.Response_LIST_FILES, ListFiles: &api.Response_ListFiles{}}
 	for _, e := range entries {
 		info, err := e.Info()
 		if err != nil {
 			continue // the file was removed after the listing
 		}
+
 		size := uint64(info.Size())
-		f := mesos.FileInfo{Path: filepath.Join(virtual, e.Name()), Size_: &size,
-			Mtime: &mesos.TimeInfo{Nanoseconds: info.ModTime().UnixNano()}}
-		if st, ok := info.Sys().(*syscall.Stat_t); ok {
-			links, mode, uid, gid := int32(st.Nlink), uint32(st.Mode), userName(st.Uid), groupName(st.Gid)
-			f.Nlink, f.Mode, f.UID, f.GID = &links, &mode, &uid, &gid
+		f := mesos.FileInfo{
+			Path:  filepath.Join(virtual, e.Name()),
+			Size_: &size,
+			Mtime: &mesos.TimeInfo{Nanoseconds: info.ModTime().UnixNano()},
+		}
+		if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+			f.Nlink = new(int32(stat.Nlink))
+			f.Mode = new(uint32(stat.Mode))
+			f.UID = new(userName(stat.Uid))
+			f.GID = new(groupName(stat.Gid))
 		}
 		resp.ListFiles.FileInfos = append(resp.ListFiles.FileInfos, f)
 	}
@@ -134,10 +159,12 @@ func (n *node) readFile(call *api.Call_ReadFile) (*api.Response, httpResult) {
 	if hostPath == "" {
 		return nil, httpResult{status: http.StatusNotFound}
 	}
+
 	length := int64(-1)
 	if call.Length != nil {
 		length = int64(min(*call.Length, maxReadBytes))
 	}
+
 	data, size, err := readChunk(hostPath, int64(call.Offset), length)
 	if err != nil {
 		return nil, badRequest("%s", err.Error())
@@ -157,10 +184,12 @@ func readCall(w http.ResponseWriter, r *http.Request, call interface{ Unmarshal(
 	if !ok {
 		return false
 	}
+
 	body, err := readBody(r)
 	if err != nil {
 		return false // the client is gone
 	}
+
 	if contentType == typeProtobuf {
 		if call.Unmarshal(body) != nil {
 			badRequest("Failed to parse body into Call protobuf").write(w)

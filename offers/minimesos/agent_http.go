@@ -18,10 +18,12 @@ import (
 func (n *node) listen() error {
 	l, err := n.c.listen(net.JoinHostPort(n.cfg.IP, "0"))
 	if err != nil {
-		if l, err = n.c.listen("127.0.0.1:0"); err != nil {
+		l, err = n.c.listen("127.0.0.1:0")
+		if err != nil {
 			return fmt.Errorf("minimesos: listen for agent %s: %w", n.cfg.Hostname, err)
 		}
 	}
+
 	n.port = int32(l.Addr().(*net.TCPAddr).Port)
 	n.server = &http.Server{Handler: RejectBrowserRequests(n.routes()), ReadHeaderTimeout: time.Minute}
 	go func() {
@@ -34,7 +36,7 @@ func (n *node) listen() error {
 
 func (n *node) routes() http.Handler {
 	mux := http.NewServeMux()
-	for path, h := range map[string]http.HandlerFunc{
+	handlers := map[string]http.HandlerFunc{
 		"/health": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) },
 		"/version": func(w http.ResponseWriter, r *http.Request) {
 			writeJSON(w, r, object{"version": mesosVersion})
@@ -45,7 +47,9 @@ func (n *node) routes() http.Handler {
 		"/files/read":         n.c.fileHandler(readFile),
 		"/files/browse":       n.c.fileHandler(browseFiles),
 		"/files/download":     n.c.fileHandler(downloadFile),
-	} {
+	}
+
+	for path, h := range handlers {
 		mux.HandleFunc(path, h)
 		mux.HandleFunc("/slave(1)"+path, h)
 	}
@@ -58,8 +62,12 @@ func (n *node) routes() http.Handler {
 func (n *node) handleState(w http.ResponseWriter, r *http.Request) {
 	n.c.mu.Lock()
 	out := object{
-		"id": n.id, "hostname": n.cfg.Hostname, "pid": n.pid(), "version": mesosVersion,
-		"resources": n.total.object(true), "reserved_resources": n.total.byRole(),
+		"id":                   n.id,
+		"hostname":             n.cfg.Hostname,
+		"pid":                  n.pid(),
+		"version":              mesosVersion,
+		"resources":            n.total.object(true),
+		"reserved_resources":   n.total.byRole(),
 		"unreserved_resources": n.total.filter(isUnreserved).object(true),
 		"attributes":           attributesObject(n.cfg.Attributes),
 		"capabilities":         capabilityNames(agentCapabilities),
@@ -67,18 +75,22 @@ func (n *node) handleState(w http.ResponseWriter, r *http.Request) {
 	if n.c.master != nil {
 		out["master_hostname"] = n.c.master.info.GetHostname()
 	}
+
 	directories := map[taskKey][]object{}
 	executorOf := func(key taskKey, t *nodeTask) any {
 		e := t.executorObject(n.id, key)
 		directories[key] = append(directories[key], e)
 		return e
 	}
+
 	finished := map[string][]any{}
 	infos := map[string]*mesos.FrameworkInfo{}
 	for _, e := range n.completedTasks {
 		fid := e.key.framework
-		finished[fid], infos[fid] = append(finished[fid], executorOf(e.key, e.task)), e.framework
+		finished[fid] = append(finished[fid], executorOf(e.key, e.task))
+		infos[fid] = e.framework
 	}
+
 	frameworks, completed := []any{}, []any{}
 	for _, fid := range slices.Sorted(maps.Keys(n.frameworks)) {
 		executors := []any{}
@@ -91,8 +103,10 @@ func (n *node) handleState(w http.ResponseWriter, r *http.Request) {
 	for _, fid := range slices.Sorted(maps.Keys(finished)) {
 		completed = append(completed, agentFramework(fid, infos[fid], nil, finished[fid]))
 	}
-	out["frameworks"], out["completed_frameworks"] = frameworks, completed
+	out["frameworks"] = frameworks
+	out["completed_frameworks"] = completed
 	n.c.mu.Unlock()
+
 	// Look up the sandboxes after releasing the cluster's lock, because the runner takes its own lock.
 	for key, list := range directories {
 		for _, e := range list {
@@ -104,9 +118,15 @@ func (n *node) handleState(w http.ResponseWriter, r *http.Request) {
 
 // agentFramework builds a framework entry for an agent's /state.
 func agentFramework(fid string, info *mesos.FrameworkInfo, executors, finished []any) object {
-	return object{"id": fid, "name": info.Name, "user": info.User, "checkpoint": info.GetCheckpoint(),
-		"failover_timeout": info.GetFailoverTimeout(),
-		"executors":        append([]any{}, executors...), "completed_executors": append([]any{}, finished...)}
+	return object{
+		"id":                  fid,
+		"name":                info.Name,
+		"user":                info.User,
+		"checkpoint":          info.GetCheckpoint(),
+		"failover_timeout":    info.GetFailoverTimeout(),
+		"executors":           append([]any{}, executors...),
+		"completed_executors": append([]any{}, finished...),
+	}
 }
 
 // executorID returns the ID of the task's executor. It returns "" for a command task, because a command executor has no
@@ -121,15 +141,30 @@ func executorID(t *nodeTask) string {
 // executorObject builds the entry for a task's executor in an agent's /state. The entry always has the fields tasks,
 // completed_tasks and queued_tasks, even if they are empty, because clients search all three lists.
 func (t *nodeTask) executorObject(agent string, key taskKey) object {
-	e := object{"id": cmp.Or(executorID(t), key.task), "resources": t.resources.object(true), "role": t.role,
-		"source": key.task, "tasks": []object{}, "completed_tasks": []object{}, "queued_tasks": []object{}}
+	e := object{
+		"id":              cmp.Or(executorID(t), key.task),
+		"resources":       t.resources.object(true),
+		"role":            t.role,
+		"source":          key.task,
+		"tasks":           []object{},
+		"completed_tasks": []object{},
+		"queued_tasks":    []object{},
+	}
+
 	list := "tasks"
 	if isTerminal(t.state) {
 		list = "completed_tasks"
 	}
-	e[list] = []object{{"id": key.task, "name": t.info.Name, "framework_id": key.framework,
-		"executor_id": executorID(t), "slave_id": agent,
-		"state": t.state.String(), "resources": t.resources.object(true), "role": t.role}}
+	e[list] = []object{{
+		"id":           key.task,
+		"name":         t.info.Name,
+		"framework_id": key.framework,
+		"executor_id":  executorID(t),
+		"slave_id":     agent,
+		"state":        t.state.String(),
+		"resources":    t.resources.object(true),
+		"role":         t.role,
+	}}
 	if t.lastStatus != nil && t.lastStatus.ContainerStatus != nil {
 		e["container"] = t.lastStatus.ContainerStatus.ContainerID.GetValue()
 	}

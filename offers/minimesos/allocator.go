@@ -49,11 +49,13 @@ func (m *master) allocate(target *framework) {
 	if len(all) == 0 {
 		return
 	}
+
 	cluster := m.clusterTotals()
 	roleShare := m.roleShares(cluster)
 	for i := range all {
 		all[i].share = dominantShare(all[i].fw.used[all[i].role], cluster)
 	}
+
 	now := time.Now()
 	created := map[*framework][]mesos.Offer{}
 	order := m.rotatedAgents()
@@ -65,6 +67,7 @@ func (m *master) allocate(target *framework) {
 		if best == nil {
 			continue
 		}
+
 		part := resourcesFor(a, best)
 		o := m.createOffer(best.fw, a, best.role, part)
 		created[best.fw] = append(created[best.fw], m.offerMessage(o))
@@ -73,6 +76,7 @@ func (m *master) allocate(target *framework) {
 			roleShare[best.role] += dominantShare(part, cluster)
 		}
 	}
+
 	for _, fw := range m.sortedFrameworks() {
 		if offers := created[fw]; len(offers) > 0 {
 			fw.send(&scheduler.Event{Type: scheduler.Event_OFFERS, Offers: &scheduler.Event_Offers{Offers: offers}})
@@ -85,7 +89,8 @@ func (m *master) allocate(target *framework) {
 func (m *master) candidates(target *framework) []candidate {
 	var all []candidate
 	for _, fw := range m.frameworks {
-		if fw.stream == nil || (target != nil && fw != target) {
+		isExcluded := target != nil && fw != target
+		if fw.stream == nil || isExcluded {
 			continue
 		}
 		for _, role := range fw.roles {
@@ -94,6 +99,7 @@ func (m *master) candidates(target *framework) []candidate {
 			}
 		}
 	}
+
 	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(strings.Compare(a.fw.id, b.fw.id), strings.Compare(a.role, b.role))
 	})
@@ -129,11 +135,13 @@ func (m *master) nextCandidate(all []candidate, roleShare map[string]float64, a 
 	for i := range all {
 		c := &all[i]
 		if best != nil {
-			r, b := roleShare[c.role], roleShare[best.role]
-			if r > b || (r == b && c.share >= best.share) {
+			share, bestShare := roleShare[c.role], roleShare[best.role]
+			losesTie := share == bestShare && c.share >= best.share
+			if share > bestShare || losesTie {
 				continue
 			}
 		}
+
 		part := resourcesFor(a, c)
 		if !isAllocatable(part) || c.fw.isFiltered(a, c.role, part, now) || !m.mayUseAgent(c, a) {
 			continue
@@ -153,8 +161,11 @@ func (m *master) mayUseAgent(c *candidate, a *agent) bool {
 }
 
 func isRemoteRegion(master, agent *mesos.DomainInfo) bool {
-	if master == nil || agent == nil || master.FaultDomain == nil || agent.FaultDomain == nil {
-		return master == nil && agent != nil
+	if master == nil {
+		return agent != nil
+	}
+	if agent == nil || master.FaultDomain == nil || agent.FaultDomain == nil {
+		return false
 	}
 	return master.FaultDomain.Region.Name != agent.FaultDomain.Region.Name
 }
@@ -191,12 +202,14 @@ func (fw *framework) isFiltered(a *agent, role string, part resources, now time.
 	if !hasFilters {
 		return false
 	}
+
 	list = slices.DeleteFunc(list, func(f filter) bool { return !f.until.After(now) })
 	if len(list) == 0 {
 		delete(fw.filters, key)
 		return false
 	}
 	fw.filters[key] = list
+
 	for i := range list {
 		if list[i].declined.contains(part) {
 			return true
@@ -237,6 +250,7 @@ func (m *master) roleShares(all totals) map[string]float64 {
 			used[role] = used[role].plus(b)
 		}
 	}
+
 	shares := make(map[string]float64, len(used))
 	for role, b := range used {
 		shares[role] = dominantShare(b, all)
@@ -249,7 +263,10 @@ func (m *master) createOffer(fw *framework, a *agent, role string, part resource
 	part = part.inOfferOrder()
 	o := &offer{id: fmt.Sprintf("%s-O%d", m.id, m.nextOffer), fw: fw, agent: a, role: role, resources: part}
 	m.nextOffer++
-	m.offers[o.id], fw.offers[o.id], a.offers[o.id] = o, o, o
+	m.offers[o.id] = o
+	fw.offers[o.id] = o
+	a.offers[o.id] = o
+
 	m.c.callLog.offers.recordSent(o.id)
 	m.allocateTo(a, fw, role, part)
 	if d := m.c.cfg.OfferTimeout; d > 0 {
@@ -336,6 +353,7 @@ func (m *master) addFilter(fw *framework, a *agent, role string, part resources,
 	if wait == 0 || len(part) == 0 || m.c.faults.ignoreFilters {
 		return
 	}
+
 	wait = max(wait, m.c.cfg.AllocationInterval)
 	key := filterKey{role, a}
 	fw.filters[key] = append(fw.filters[key], filter{declined: part, until: time.Now().Add(wait)})
@@ -346,15 +364,22 @@ func (m *master) addFilter(fw *framework, a *agent, role string, part resources,
 func (m *master) offerMessage(o *offer) mesos.Offer {
 	n := o.agent.node
 	msg := mesos.Offer{
-		ID: mesos.OfferID{Value: o.id}, FrameworkID: mesos.FrameworkID{Value: o.fw.id},
-		AgentID: mesos.AgentID{Value: o.agent.id}, Hostname: n.cfg.Hostname, URL: n.url(),
-		Domain: n.cfg.Domain, Attributes: n.cfg.Attributes, Unavailability: m.unavailability(n),
+		ID:             mesos.OfferID{Value: o.id},
+		FrameworkID:    mesos.FrameworkID{Value: o.fw.id},
+		AgentID:        mesos.AgentID{Value: o.agent.id},
+		Hostname:       n.cfg.Hostname,
+		URL:            n.url(),
+		Domain:         n.cfg.Domain,
+		Attributes:     n.cfg.Attributes,
+		Unavailability: m.unavailability(n),
 	}
+
 	for key, ex := range o.agent.executors {
 		if key.framework == o.fw.id {
 			msg.ExecutorIDs = append(msg.ExecutorIDs, ex.info.ExecutorID)
 		}
 	}
+
 	if o.fw.capabilities.multiRole {
 		msg.AllocationInfo = &mesos.Resource_AllocationInfo{Role: &o.role}
 		msg.Resources = o.resources.toProto(o.role)
@@ -379,13 +404,17 @@ func toOldFormat(r *mesos.Resource) {
 			r.Reservation = &mesos.Resource_ReservationInfo{Principal: last.Principal, Labels: last.Labels}
 		}
 	}
-	r.Role, r.Reservations = &role, nil
+	r.Role = &role
+	r.Reservations = nil
 }
 
 func (n *node) url() *mesos.URL {
 	path := "/" + n.process
-	return &mesos.URL{Scheme: "http", Path: &path,
-		Address: mesos.Address{Hostname: &n.cfg.Hostname, IP: &n.ip, Port: n.port}}
+	return &mesos.URL{
+		Scheme:  "http",
+		Path:    &path,
+		Address: mesos.Address{Hostname: &n.cfg.Hostname, IP: &n.ip, Port: n.port},
+	}
 }
 
 func (m *master) sortedFrameworks() []*framework {

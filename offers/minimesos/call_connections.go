@@ -69,6 +69,7 @@ func (f *callConns) Close() error {
 	if f.closed {
 		return nil
 	}
+
 	f.closed = true
 	close(f.quit)
 	for conn := range f.open {
@@ -117,10 +118,10 @@ func connContext(ctx context.Context, conn net.Conn) context.Context {
 // response to w.
 func (c *Cluster) hijack(w http.ResponseWriter, r *http.Request, contentType string, res httpResult) bool {
 	conns, _ := r.Context().Value(callConnsKey{}).(*callConns)
-	if conns == nil || contentType != typeProtobuf || c.cfg.Credentials != nil || r.ProtoMinor != 1 ||
-		r.ProtoMajor != 1 || r.Close || r.Context().Value(returnedConnKey{}) != nil {
+	if conns == nil || !c.canHijack(r, contentType) {
 		return false
 	}
+
 	conn, rw, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return false
@@ -129,12 +130,17 @@ func (c *Cluster) hijack(w http.ResponseWriter, r *http.Request, contentType str
 		_ = conn.Close() // the master has stopped
 		return true
 	}
+
 	pending, _ := rw.Reader.Peek(rw.Reader.Buffered()) // peeking at buffered bytes cannot fail
-	f := &callConn{c: c, w: bufio.NewWriterSize(conn, connBufferSize),
-		r: bufio.NewReaderSize(io.MultiReader(bytes.NewReader(bytes.Clone(pending)), conn), connBufferSize)}
+	f := &callConn{
+		c: c,
+		w: bufio.NewWriterSize(conn, connBufferSize),
+		r: bufio.NewReaderSize(io.MultiReader(bytes.NewReader(bytes.Clone(pending)), conn), connBufferSize),
+	}
 	f.writeResponse(res)
 	err = f.serve()
 	conns.remove(conn)
+
 	if !errors.Is(err, errOtherRequest) {
 		_ = conn.Close() // the client is gone
 		return true
@@ -145,6 +151,14 @@ func (c *Cluster) hijack(w http.ResponseWriter, r *http.Request, contentType str
 		_ = conn.Close() // the server is gone
 	}
 	return true
+}
+
+// canHijack reports whether a request and its connection are simple enough to be served without net/http.
+func (c *Cluster) canHijack(r *http.Request, contentType string) bool {
+	isPlainProtobuf := contentType == typeProtobuf && c.cfg.Credentials == nil
+	isPersistentHTTP11 := r.ProtoMajor == 1 && r.ProtoMinor == 1 && !r.Close
+	wasReturned := r.Context().Value(returnedConnKey{}) != nil
+	return isPlainProtobuf && isPersistentHTTP11 && !wasReturned
 }
 
 // callConnsKey is the context key of the callConns of a server.
@@ -167,13 +181,15 @@ func (f *callConn) serve() error {
 		if err := f.flushBeforeWait(); err != nil {
 			return err
 		}
+
 		streamID, size, err := f.readHead()
-		if err == nil {
-			err = f.readBody(size)
-		}
 		if err != nil {
 			return errors.Join(err, f.w.Flush())
 		}
+		if err := f.readBody(size); err != nil {
+			return errors.Join(err, f.w.Flush())
+		}
+
 		body := f.request[len(f.request)-size:]
 		res, err := f.c.handleHijackedCall(body, streamID)
 		if err != nil {
@@ -194,20 +210,25 @@ func (f *callConn) flushBeforeWait() error {
 
 // readHead reads the request line and headers into f.request, and returns the stream ID and the body size.
 func (f *callConn) readHead() (streamID string, size int, err error) {
-	if f.request = f.request[:0]; cap(f.request) > maxReusedBuffer {
+	f.request = f.request[:0]
+	if cap(f.request) > maxReusedBuffer {
 		f.request = nil
 	}
-	start, hasHost := 0, false
+
+	start := 0
+	hasHost := false
 	size = -1
 	for {
 		line, err := f.r.ReadSlice('\n')
 		f.request = append(f.request, line...)
 		if err != nil || len(f.request) > maxRequestHead {
-			if len(f.request) > 0 && (err == nil || errors.Is(err, bufio.ErrBufferFull)) {
+			isTooLong := err == nil || errors.Is(err, bufio.ErrBufferFull)
+			if len(f.request) > 0 && isTooLong {
 				err = errOtherRequest
 			}
 			return "", 0, err
 		}
+
 		header := strings.TrimSuffix(string(f.request[start:]), "\r\n")
 		switch {
 		case start == 0:
@@ -221,7 +242,8 @@ func (f *callConn) readHead() (streamID string, size int, err error) {
 			return streamID, size, nil
 		default:
 			isHost := strings.EqualFold(header[:min(len(header), len("Host:"))], "Host:")
-			if isHost && hasHost || !readHeader(header, &streamID, &size) {
+			isSecondHost := isHost && hasHost
+			if isSecondHost || !readHeader(header, &streamID, &size) {
 				return "", 0, errOtherRequest
 			}
 			hasHost = hasHost || isHost
@@ -236,6 +258,7 @@ func readHeader(line string, streamID *string, size *int) bool {
 	if !ok || !httpguts.ValidHeaderFieldValue(value) {
 		return false
 	}
+
 	value = strings.Trim(value, " \t")
 	switch {
 	case strings.EqualFold(name, streamHeader):
@@ -265,6 +288,7 @@ func (f *callConn) readBody(size int) error {
 			return err
 		}
 	}
+
 	start := len(f.request)
 	f.request = append(f.request, make([]byte, size)...)
 	_, err := io.ReadFull(f.r, f.request[start:])
@@ -281,9 +305,11 @@ func (c *Cluster) handleHijackedCall(body []byte, streamID string) (httpResult, 
 	if problem := validateCall(call); problem != "" {
 		return badRequest("Failed to validate scheduler::Call: %s", problem), nil
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if call.FrameworkID == nil || call.Subscribe != nil || streamID == "" || c.faults.rejectCalls > 0 {
+	isOnStream := call.FrameworkID != nil && call.Subscribe == nil && streamID != ""
+	if !isOnStream || c.faults.rejectCalls > 0 {
 		return httpResult{}, errOtherRequest
 	}
 	if c.master == nil {
@@ -296,9 +322,11 @@ func (c *Cluster) handleHijackedCall(body []byte, streamID string) (httpResult, 
 func (f *callConn) writeResponse(res httpResult) {
 	if now := time.Now(); now.Sub(f.dateUpdatedAt) >= time.Second {
 		f.dateUpdatedAt = now
-		f.dateHeader = append(now.UTC().AppendFormat(append(f.dateHeader[:0], "\r\nDate: "...), http.TimeFormat),
-			"\r\nContent-Length: "...)
+		f.dateHeader = append(f.dateHeader[:0], "\r\nDate: "...)
+		f.dateHeader = now.UTC().AppendFormat(f.dateHeader, http.TimeFormat)
+		f.dateHeader = append(f.dateHeader, "\r\nContent-Length: "...)
 	}
+
 	// Write errors can be ignored here, because bufio.Writer keeps the first error and returns it from the next Flush.
 	_, _ = f.w.WriteString("HTTP/1.1 " + strconv.Itoa(res.status) + " " + http.StatusText(res.status))
 	if res.body != "" {

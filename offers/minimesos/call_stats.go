@@ -73,11 +73,16 @@ type sentUpdate struct {
 func (c *Cluster) RecordCalls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.callLog = callLog{stats: CallStats{Kills: map[string]int{}}, updates: map[string]*updateCounts{},
-		offers: offerLog{outcomes: map[string]outcome{}}, inverse: offerLog{outcomes: map[string]outcome{}}}
+	c.callLog = callLog{
+		stats:   CallStats{Kills: map[string]int{}},
+		updates: map[string]*updateCounts{},
+		offers:  offerLog{outcomes: map[string]outcome{}},
+		inverse: offerLog{outcomes: map[string]outcome{}},
+	}
 	if c.master == nil {
 		return
 	}
+
 	// record the offers that are already open, so that their responses are not counted as unknown
 	for id := range c.master.offers {
 		c.callLog.offers.recordSent(id)
@@ -91,9 +96,12 @@ func (c *Cluster) RecordCalls() {
 func (c *Cluster) CallStats() CallStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	s := c.callLog.stats
 	s.Kills = maps.Clone(s.Kills)
-	s.Offers, s.Inverse = c.callLog.offers.count(), c.callLog.inverse.count()
+	s.Offers = c.callLog.offers.count()
+	s.Inverse = c.callLog.inverse.count()
+
 	s.Updates.Made = len(c.callLog.updates)
 	for _, u := range c.callLog.updates {
 		if u.acknowledged == 0 {
@@ -154,6 +162,7 @@ func (l *callLog) updateSent(framework string, st *mesos.TaskStatus) {
 	if l.updates == nil || len(st.UUID) == 0 {
 		return
 	}
+
 	l.stats.Updates.Sent++
 	u := l.updates[string(st.UUID)]
 	if u == nil {
@@ -168,6 +177,7 @@ func (l *callLog) updateAcknowledged(uuid []byte) {
 	if l.updates == nil {
 		return
 	}
+
 	l.stats.Updates.Acknowledged++
 	if u := l.updates[string(uuid)]; u != nil {
 		u.acknowledged++

@@ -31,6 +31,7 @@ func (m *master) serveCall(call *scheduler.Call, principal, streamID string) htt
 	if call.Type == scheduler.Call_REQUEST {
 		fw.requests++
 	}
+
 	if msg := principalMismatch(principal, fw.info.Principal); msg != "" {
 		return badRequest("%s", msg)
 	}
@@ -45,6 +46,7 @@ func (m *master) serveCall(call *scheduler.Call, principal, streamID string) htt
 			"The stream ID '%s' included in this request didn't match the stream ID currently associated with framework ID %s",
 			streamID, fw.id)
 	}
+
 	m.counters.calls[call.Type]++
 	if call.Type == scheduler.Call_UPDATE_FRAMEWORK {
 		return m.updateFramework(fw, call.UpdateFramework)
@@ -62,18 +64,22 @@ func (m *master) handleCall(fw *framework, call *scheduler.Call) {
 		m.accept(fw, call.Accept)
 	case scheduler.Call_DECLINE:
 		m.decline(fw, call.Decline)
+
 	case scheduler.Call_ACCEPT_INVERSE_OFFERS:
 		m.handleInverseResponse(fw, call.AcceptInverseOffers.InverseOfferIDs, call.AcceptInverseOffers.Filters, true)
 	case scheduler.Call_DECLINE_INVERSE_OFFERS:
 		m.handleInverseResponse(fw, call.DeclineInverseOffers.InverseOfferIDs, call.DeclineInverseOffers.Filters, false)
+
 	case scheduler.Call_REVIVE:
 		m.revive(fw, call.Revive.GetRoles())
 	case scheduler.Call_SUPPRESS:
 		m.suppress(fw, call.Suppress.GetRoles())
+
 	case scheduler.Call_KILL:
 		m.kill(fw, call.Kill)
 	case scheduler.Call_SHUTDOWN:
 		m.shutdownExecutor(fw, call.Shutdown)
+
 	case scheduler.Call_ACKNOWLEDGE:
 		m.acknowledge(fw, call.Acknowledge)
 	case scheduler.Call_ACKNOWLEDGE_OPERATION_STATUS:
@@ -107,6 +113,7 @@ func (m *master) revive(fw *framework, roles []string) {
 	if !fw.hasRoles(roles) {
 		return
 	}
+
 	if len(roles) == 0 {
 		clear(fw.suppressed)
 		clear(fw.filters)
@@ -116,6 +123,7 @@ func (m *master) revive(fw *framework, roles []string) {
 		delete(fw.suppressed, role)
 		fw.removeFilters(role)
 	}
+
 	m.allocate(fw)
 }
 
@@ -146,6 +154,7 @@ func (m *master) shutdownExecutor(fw *framework, call *scheduler.Call_Shutdown) 
 	if a == nil || !a.connected {
 		return
 	}
+
 	id := call.ExecutorID.Value
 	for _, key := range a.node.tasksOf(fw.id) {
 		t := a.node.tasks[key]
@@ -175,10 +184,12 @@ func (m *master) updateFramework(fw *framework, call *scheduler.Call_UpdateFrame
 	if msg := m.authorizeRoles(info); msg != "" {
 		return httpResult{http.StatusForbidden, msg}
 	}
+
 	info = cloneFramework(info)
 	if info.Principal == nil {
 		info.Principal = fw.info.Principal
 	}
+
 	oldRoles := fw.roles
 	fw.setInfo(info)
 	for _, role := range oldRoles {
@@ -192,6 +203,7 @@ func (m *master) updateFramework(fw *framework, call *scheduler.Call_UpdateFrame
 		}
 		fw.removeFilters(role)
 	}
+
 	wasSuppressed := fw.suppressed
 	fw.suppressed = setOf(call.SuppressedRoles)
 	for role := range wasSuppressed { // roles that are no longer suppressed are revived
@@ -199,6 +211,7 @@ func (m *master) updateFramework(fw *framework, call *scheduler.Call_UpdateFrame
 			fw.removeFilters(role)
 		}
 	}
+
 	m.updateFrameworkOnAgents(fw)
 	m.notifyFramework(fw, operator.Event_FRAMEWORK_UPDATED)
 	m.allocate(fw)

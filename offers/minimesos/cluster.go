@@ -54,25 +54,23 @@ type registry struct {
 func Start(cfg Config) (*Cluster, error) {
 	cfg = cfg.withDefaults()
 	c := &Cluster{cfg: cfg, log: cfg.Log, kinds: newResourceKinds(), registryChanged: make(chan struct{}, 1)}
-	c.timers, c.simulatedUsage = newTimers(&c.mu), map[string]TaskUsage{}
+	c.timers = newTimers(&c.mu)
+	c.simulatedUsage = map[string]TaskUsage{}
 	c.registry = registry{
-		admitted: map[string]*node{}, unreachable: map[string]time.Time{},
-		gone: map[string]time.Time{}, machines: map[string]*machine{},
+		admitted:    map[string]*node{},
+		unreachable: map[string]time.Time{},
+		gone:        map[string]time.Time{},
+		machines:    map[string]*machine{},
 	}
 	c.handler = c.routes()
-	err := c.listenMasters()
-	if err == nil {
-		err = c.startMaster()
+
+	if err := c.listenMasters(); err != nil {
+		return nil, c.abortStart(err)
 	}
-	if err != nil {
-		for _, n := range c.nodes {
-			err = errors.Join(err, n.close(false))
-		}
-		for _, s := range c.servers {
-			err = errors.Join(err, s.stop())
-		}
-		return nil, err
+	if err := c.startMaster(); err != nil {
+		return nil, c.abortStart(err)
 	}
+
 	go c.timers.loop()
 	c.registryWriter.Add(1)
 	go c.writeRegistryOnChange()
@@ -80,6 +78,18 @@ func Start(cfg Config) (*Cluster, error) {
 		s.serve()
 	}
 	return c, nil
+}
+
+// abortStart closes the agents and masters of a cluster that failed to start. It returns err together with the errors of
+// closing them.
+func (c *Cluster) abortStart(err error) error {
+	for _, n := range c.nodes {
+		err = errors.Join(err, n.close(false))
+	}
+	for _, s := range c.servers {
+		err = errors.Join(err, s.stop())
+	}
+	return err
 }
 
 // startMaster creates the agents and the leading master, and registers the agents.
@@ -90,6 +100,7 @@ func (c *Cluster) startMaster() error {
 	if err := c.addNodes(); err != nil {
 		return err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, n := range c.nodes {
@@ -97,6 +108,7 @@ func (c *Cluster) startMaster() error {
 			c.registry.admitted[n.id] = n
 		}
 	}
+
 	c.master = newMaster(c)
 	c.master.start()
 	for _, n := range c.nodes {
@@ -114,26 +126,17 @@ func (c *Cluster) addNodes() error {
 		if a.IP == "" {
 			a.IP = "127.0.0.1"
 		}
+
 		n := newNode(c, a, i)
 		if err := n.restore(); err != nil {
 			return fmt.Errorf("minimesos: %w", err)
 		}
 		if c.cfg.Simulated != nil {
 			n.runner = newSimRunner(n, *c.cfg.Simulated, uint64(i))
-		} else {
-			n.dir = filepath.Join(c.cfg.WorkDir, "agents", n.name)
-			if err := os.MkdirAll(n.dir, 0o755); err != nil {
-				return fmt.Errorf("minimesos: create work directory of agent %s: %w", a.Hostname, err)
-			}
-			r, err := newProcessRunner(n)
-			if err != nil {
-				return fmt.Errorf("minimesos: agent %s: %w", a.Hostname, err)
-			}
-			n.runner = r
-			if err := n.listen(); err != nil {
-				return errors.Join(err, r.close(false))
-			}
+		} else if err := n.startProcessRunner(); err != nil {
+			return err
 		}
+
 		c.nodes = append(c.nodes, n)
 		if r, ok := n.runner.(*processRunner); ok {
 			if err := r.recover(); err != nil {
@@ -142,8 +145,28 @@ func (c *Cluster) addNodes() error {
 			n.killInheritedTasks()
 		}
 	}
+
 	if c.cfg.Simulated != nil {
 		return c.listenForSimulatedAgents()
+	}
+	return nil
+}
+
+// startProcessRunner creates the directory, the runner and the HTTP API of an agent that runs real processes.
+func (n *node) startProcessRunner() error {
+	n.dir = filepath.Join(n.c.cfg.WorkDir, "agents", n.name)
+	if err := os.MkdirAll(n.dir, 0o755); err != nil {
+		return fmt.Errorf("minimesos: create work directory of agent %s: %w", n.cfg.Hostname, err)
+	}
+
+	r, err := newProcessRunner(n)
+	if err != nil {
+		return fmt.Errorf("minimesos: agent %s: %w", n.cfg.Hostname, err)
+	}
+	n.runner = r
+
+	if err := n.listen(); err != nil {
+		return errors.Join(err, r.close(false))
 	}
 	return nil
 }
@@ -169,6 +192,7 @@ func (c *Cluster) Close(killTasks bool) error {
 		c.mu.Unlock()
 		return nil
 	}
+
 	c.closed = true
 	if c.master != nil {
 		c.master.stop()
@@ -177,6 +201,7 @@ func (c *Cluster) Close(killTasks bool) error {
 	c.timers.close()
 	dead := c.killed
 	c.mu.Unlock()
+
 	var err error
 	for _, s := range c.servers {
 		if s != dead {
@@ -186,6 +211,7 @@ func (c *Cluster) Close(killTasks bool) error {
 	if c.simulatedAgents != nil {
 		err = errors.Join(err, c.simulatedAgents.Close())
 	}
+
 	close(c.registryChanged)
 	c.registryWriter.Wait()
 	err = errors.Join(err, c.writeRegistry())

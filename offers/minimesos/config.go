@@ -67,8 +67,12 @@ type Config struct {
 // DefaultTLS returns the TLS settings that Mesos has by default: TLS 1.2 with RSA key exchange. The certificate must
 // have an RSA key.
 func DefaultTLS(certificate tls.Certificate) *tls.Config {
-	return &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12,
-		CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_256_CBC_SHA}}
+	return &tls.Config{
+		Certificates: []tls.Certificate{certificate},
+		MinVersion:   tls.VersionTLS12,
+		MaxVersion:   tls.VersionTLS12,
+		CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_256_CBC_SHA},
+	}
 }
 
 // listen opens the port of a master or an agent.
@@ -125,6 +129,7 @@ func (c Config) withDefaults() Config {
 			*d = to
 		}
 	}
+
 	set(&c.AllocationInterval, time.Second)
 	set(&c.HeartbeatInterval, 15*time.Second)
 	set(&c.AgentPingTimeout, 75*time.Second)
@@ -135,6 +140,7 @@ func (c Config) withDefaults() Config {
 	set(&c.ExecutorExitDelay, time.Second)
 	set(&c.ExecutorStartDelay, 100*time.Millisecond)
 	set(&c.DiskWatchInterval, time.Second)
+
 	c.Masters = max(c.Masters, 1)
 	if c.Addr == "" {
 		c.Addr = "127.0.0.1:0"

@@ -43,11 +43,13 @@ func (c *Cluster) SlowRecovery(d time.Duration) {
 func (c *Cluster) RejectCalls(n, status int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	msg := "Rejected by an injected fault"
 	if status == 503 {
 		msg = "Master has not finished recovery"
 	}
-	c.faults.rejectCalls, c.faults.rejectWith = n, httpResult{status, msg}
+	c.faults.rejectCalls = n
+	c.faults.rejectWith = httpResult{status, msg}
 }
 
 // AbortStreams aborts the connection of every framework's event stream. If midRecord is true, the stream breaks in the
@@ -58,12 +60,14 @@ func (c *Cluster) AbortStreams(midRecord bool) {
 	if c.master == nil {
 		return
 	}
+
 	for _, fw := range c.master.frameworks {
-		switch {
-		case fw.stream == nil:
-		case midRecord:
+		if fw.stream == nil {
+			continue
+		}
+		if midRecord {
 			fw.stream.abortMidRecord()
-		default:
+		} else {
 			fw.stream.abort()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 func (c *Cluster) DisconnectAgent(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	n := c.nodeByHost(hostname)
 	if n != nil {
 		n.disconnect()
@@ -33,6 +34,7 @@ func (n *node) disconnect() {
 func (c *Cluster) ReconnectAgent(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	n := c.nodeByHost(hostname)
 	if n == nil {
 		return false
@@ -49,6 +51,7 @@ func (c *Cluster) ReconnectAgent(hostname string) bool {
 func (c *Cluster) ExpireAgent(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	n := c.nodeByHost(hostname)
 	if n == nil || c.master == nil {
 		return false
@@ -57,6 +60,7 @@ func (c *Cluster) ExpireAgent(hostname string) bool {
 	if a == nil || a.connected {
 		return false
 	}
+
 	c.timers.stop(n.pingTimeout)
 	c.master.markUnreachable(a)
 	return true
@@ -68,12 +72,14 @@ func (c *Cluster) StopAgent(hostname string) error {
 	if !c.DisconnectAgent(hostname) {
 		return fmt.Errorf("unknown agent %s", hostname)
 	}
+
 	c.mu.Lock()
 	n := c.nodeByHost(hostname)
 	old, runsProcesses := n.runner.(*processRunner)
 	stopped := n.stopped
 	n.stopped = true
 	c.mu.Unlock()
+
 	if !runsProcesses || stopped {
 		return nil
 	}
@@ -94,6 +100,7 @@ func (c *Cluster) StartAgent(hostname string) error {
 	}
 	_, runsProcesses := n.runner.(*processRunner)
 	c.mu.Unlock()
+
 	if runsProcesses {
 		fresh, err := newProcessRunner(n)
 		if err != nil {
@@ -106,6 +113,7 @@ func (c *Cluster) StartAgent(hostname string) error {
 			return fmt.Errorf("recover agent %s: %w", hostname, err)
 		}
 	}
+
 	c.mu.Lock()
 	n.stopped = false
 	c.mu.Unlock()
@@ -126,12 +134,15 @@ func (c *Cluster) RestartAgent(hostname string) error {
 func (c *Cluster) UnregisterAgent(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	n := c.nodeByHost(hostname)
 	if n == nil || n.master() == nil {
 		return false
 	}
+
 	c.master.unregister(c.master.agents[n.id], "the agent unregistered")
-	n.disconnected, n.id = true, ""
+	n.disconnected = true
+	n.id = ""
 	return true
 }
 
@@ -149,25 +160,39 @@ func (c *Cluster) MarkAgentGone(hostname string) bool {
 func (c *Cluster) StartForeignTask(hostname, task string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	n := c.nodeByHost(hostname)
 	if n == nil || n.master() == nil {
 		return false
 	}
-	a, started := c.master.agents[n.id], false
+
+	a := c.master.agents[n.id]
+	started := false
 	for _, fw := range c.master.sortedFrameworks() {
 		if fw.stream == nil || fw.tasks[task] != nil {
 			continue
 		}
-		role, cpus, value := fw.roles[0], float64(minCpusMilli)/1000, "exec sleep 1000000"
-		res := []mesos.Resource{{Name: "cpus", Type: mesos.SCALAR.Enum(), Scalar: &mesos.Value_Scalar{Value: cpus},
-			AllocationInfo: &mesos.Resource_AllocationInfo{Role: &role}}}
+
+		role := fw.roles[0]
+		cpus := float64(minCpusMilli) / 1000
+		res := []mesos.Resource{{
+			Name:           "cpus",
+			Type:           mesos.SCALAR.Enum(),
+			Scalar:         &mesos.Value_Scalar{Value: cpus},
+			AllocationInfo: &mesos.Resource_AllocationInfo{Role: &role},
+		}}
 		uses := c.kinds.fromProto(res)
 		if !a.free.contains(uses) {
 			continue
 		}
-		info := &mesos.TaskInfo{Name: task, TaskID: mesos.TaskID{Value: task}, AgentID: mesos.AgentID{Value: n.id},
+
+		info := &mesos.TaskInfo{
+			Name:      task,
+			TaskID:    mesos.TaskID{Value: task},
+			AgentID:   mesos.AgentID{Value: n.id},
 			Resources: res,
-			Command:   &mesos.CommandInfo{Value: &value}}
+			Command:   &mesos.CommandInfo{Value: new("exec sleep 1000000")},
+		}
 		c.master.allocateTo(a, fw, role, uses)
 		x := &acceptance{m: c.master, fw: fw, agent: a, role: role}
 		x.addTask(info, nil, uses)

@@ -9,6 +9,7 @@ import (
 func (c *Cluster) IgnoreFilters(on bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.faults.ignoreFilters = on
 	if c.master == nil || !on {
 		return
@@ -36,6 +37,7 @@ func (m *master) rescindBeforeAccept(ids []mesos.OfferID, ops []mesos.Offer_Oper
 	if m.c.faults.rescindAccepts == 0 || !launches {
 		return
 	}
+
 	m.c.faults.rescindAccepts--
 	for _, id := range ids {
 		if o := m.offers[id.Value]; o != nil {
@@ -48,7 +50,8 @@ func (m *master) rescindBeforeAccept(ids []mesos.OfferID, ops []mesos.Offer_Oper
 func (c *Cluster) RescindNew(n, step int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.faults.rescindNew, c.faults.rescindEvery = n, max(step, 1)
+	c.faults.rescindNew = n
+	c.faults.rescindEvery = max(step, 1)
 }
 
 // rescindNewOffers rescinds some of the offers that were just sent, as requested by RescindNew.

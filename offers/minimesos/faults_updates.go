@@ -44,7 +44,8 @@ func (c *Cluster) DropUpdates(n int) {
 func (c *Cluster) DelayUpdates(n int, d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.faults.delayUpdates, c.faults.delay = n, d
+	c.faults.delayUpdates = n
+	c.faults.delay = d
 }
 
 // DuplicateUpdates repeats each of the next n status updates. The times argument is the number of extra copies of each
@@ -52,7 +53,8 @@ func (c *Cluster) DelayUpdates(n int, d time.Duration) {
 func (c *Cluster) DuplicateUpdates(n, times int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.faults.duplicateUpdates, c.faults.duplicates = n, times
+	c.faults.duplicateUpdates = n
+	c.faults.duplicates = times
 }
 
 // ReplayUpdates resends every status update that was recorded since RecordCalls was called. The times argument is the
@@ -64,12 +66,14 @@ func (c *Cluster) ReplayUpdates(times int, seed uint64) int {
 	if c.master == nil {
 		return 0
 	}
+
 	var all []sentUpdate
 	for range times {
 		all = append(all, c.callLog.sent...)
 	}
 	rng := rand.New(rand.NewPCG(seed, 0))
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+
 	n := 0
 	for _, s := range all {
 		if fw := c.master.frameworks[s.framework]; fw != nil && fw.stream != nil {
@@ -86,16 +90,23 @@ func (c *Cluster) ReplayUpdates(times int, seed uint64) int {
 func (c *Cluster) SendUnknownUpdate(hostname, task, state string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	n := c.nodeByHost(hostname)
 	code, ok := mesos.TaskState_value[state]
 	if n == nil || n.master() == nil || !ok {
 		return false
 	}
+
 	now := nowSeconds()
 	for _, fw := range c.master.sortedFrameworks() {
-		fw.sendStatus(&mesos.TaskStatus{TaskID: mesos.TaskID{Value: task}, State: mesos.TaskState(code).Enum(),
-			UUID: newUUID(), Timestamp: &now,
-			Source: mesos.SOURCE_EXECUTOR.Enum(), AgentID: &mesos.AgentID{Value: n.id}})
+		fw.sendStatus(&mesos.TaskStatus{
+			TaskID:    mesos.TaskID{Value: task},
+			State:     mesos.TaskState(code).Enum(),
+			UUID:      newUUID(),
+			Timestamp: &now,
+			Source:    mesos.SOURCE_EXECUTOR.Enum(),
+			AgentID:   &mesos.AgentID{Value: n.id},
+		})
 	}
 	return true
 }
@@ -106,6 +117,7 @@ func (c *Cluster) SendUnknownUpdate(hostname, task, state string) bool {
 func (c *Cluster) ReportHealth(healthy bool, times int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	n := 0
 	for _, node := range c.nodes {
 		r, ok := node.runner.(*simRunner)

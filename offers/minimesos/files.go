@@ -27,6 +27,7 @@ func (c *Cluster) fileHandler(
 			badRequest("Expecting 'path=value' in query.\n").write(w)
 			return
 		}
+
 		hostPath := c.sandboxPath(virtual)
 		if hostPath == "" {
 			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -41,6 +42,7 @@ func (c *Cluster) fileHandler(
 // and virtual paths of the form /frameworks/<id>/executors/<id>/runs/latest.
 func (c *Cluster) sandboxPath(path string) string {
 	path = filepath.Clean("/" + path)
+
 	c.mu.Lock()
 	var roots []string
 	for _, n := range c.nodes {
@@ -52,6 +54,7 @@ func (c *Cluster) sandboxPath(path string) string {
 		}
 	}
 	c.mu.Unlock()
+
 	for _, root := range roots {
 		candidates := []string{path}
 		if strings.HasPrefix(path, "/frameworks/") {
@@ -79,6 +82,7 @@ func isInSandbox(root, p string) bool {
 	if !below || !runDirPattern.MatchString(rest) {
 		return false
 	}
+
 	sandbox, err := filepath.EvalSymlinks(root + runDirPattern.FindString(rest))
 	if err != nil {
 		return false
@@ -101,6 +105,7 @@ func readFile(w http.ResponseWriter, r *http.Request, _, path string) {
 		}
 		return n, true
 	}
+
 	offset, ok := intParam("offset")
 	if !ok {
 		return
@@ -113,6 +118,7 @@ func readFile(w http.ResponseWriter, r *http.Request, _, path string) {
 		badRequest("Negative offset provided: %d.\n", offset).write(w)
 		return
 	}
+
 	data, size, err := readChunk(path, offset, length)
 	if errors.Is(err, syscall.EISDIR) {
 		badRequest("Cannot read a directory.\n").write(w)
@@ -122,6 +128,7 @@ func readFile(w http.ResponseWriter, r *http.Request, _, path string) {
 		writeText(w, http.StatusInternalServerError, err.Error())
 		return
 	}
+
 	if offset == -1 {
 		writeJSON(w, r, object{"data": "", "offset": size})
 		return
@@ -136,6 +143,7 @@ func readChunk(path string, offset, length int64) ([]byte, int64, error) {
 		return nil, 0, fmt.Errorf("open %s: %w", path, err)
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
+
 	info, err := f.Stat()
 	if err != nil {
 		return nil, 0, fmt.Errorf("stat %s: %w", path, err)
@@ -146,6 +154,7 @@ func readChunk(path string, offset, length int64) ([]byte, int64, error) {
 	if offset < 0 || offset >= info.Size() {
 		return nil, info.Size(), nil
 	}
+
 	if length < 0 || length > maxReadBytes {
 		length = maxReadBytes
 	}
@@ -163,14 +172,23 @@ func browseFiles(w http.ResponseWriter, r *http.Request, virtual, path string) {
 		w.WriteHeader(http.StatusNotFound)
 		return
 	}
+
 	out := []object{}
 	for _, e := range entries {
 		info, err := e.Info()
 		if err != nil {
 			continue // the file was removed after the listing
 		}
-		entry := object{"path": filepath.Join(virtual, e.Name()), "size": info.Size(), "mode": formatMode(info.Mode()),
-			"mtime": float64(info.ModTime().Unix()), "nlink": 1, "uid": "root", "gid": "root"}
+
+		entry := object{
+			"path":  filepath.Join(virtual, e.Name()),
+			"size":  info.Size(),
+			"mode":  formatMode(info.Mode()),
+			"mtime": float64(info.ModTime().Unix()),
+			"nlink": 1,
+			"uid":   "root",
+			"gid":   "root",
+		}
 		if st, ok := info.Sys().(*syscall.Stat_t); ok {
 			entry["nlink"] = st.Nlink
 			entry["uid"] = userName(st.Uid)

@@ -27,19 +27,16 @@ func parseJSON(body []byte, v any, call string) error {
 	dec := json.NewDecoder(bytes.NewReader(body))
 	dec.UseNumber()
 	var tree any
-	err := dec.Decode(&tree)
-	if err == nil {
-		if _, more := dec.Token(); !errors.Is(more, io.EOF) {
-			err = fmt.Errorf("unexpected data after the JSON value")
-		}
-	}
-	if err != nil {
+	decodeErr := dec.Decode(&tree)
+	if decodeErr != nil || hasTrailingData(dec) {
 		return jsonError("Failed to parse body into JSON: syntax error at line 1 near: ")
 	}
+
 	object, ok := tree.(map[string]any)
 	if !ok {
 		return jsonError("Failed to convert JSON into " + call + " protobuf: Expecting a JSON object")
 	}
+
 	var missing []string
 	if err := readMessage(object, reflect.ValueOf(v).Elem(), "", &missing); err != nil {
 		return jsonError("Failed to convert JSON into " + call + " protobuf: " + err.Error())
@@ -51,6 +48,12 @@ func parseJSON(body []byte, v any, call string) error {
 	return nil
 }
 
+// hasTrailingData reports whether anything other than white space follows the value that dec has decoded.
+func hasTrailingData(dec *json.Decoder) bool {
+	_, err := dec.Token()
+	return !errors.Is(err, io.EOF)
+}
+
 func readMessage(object map[string]any, v reflect.Value, path string, missing *[]string) error {
 	var nested []string // missing fields of nested messages, which are reported last
 	for _, f := range protoFields(v.Type()) {
@@ -58,6 +61,7 @@ func readMessage(object map[string]any, v reflect.Value, path string, missing *[
 		if present && raw == nil {
 			present = false
 		}
+
 		set := false
 		if present {
 			var err error
@@ -85,10 +89,12 @@ func readField(raw any, v reflect.Value, f protoField, path string, missing *[]s
 	if v.Kind() == reflect.Map {
 		return readMap(raw, v, f, path, missing)
 	}
+
 	list, isList := raw.([]any)
 	if !isList {
 		list = []any{raw}
 	}
+
 	out := reflect.MakeSlice(v.Type(), 0, len(list))
 	for i, item := range list {
 		slot := reflect.New(v.Type().Elem()).Elem()
@@ -110,6 +116,7 @@ func readMap(raw any, v reflect.Value, f protoField, path string, missing *[]str
 	if !ok {
 		return false, unexpectedTypeError(raw, f)
 	}
+
 	out := reflect.MakeMapWithSize(v.Type(), len(object))
 	for key, item := range object {
 		slot := reflect.New(v.Type().Elem()).Elem()
@@ -134,6 +141,7 @@ func readValue(raw any, v reflect.Value, f protoField, path string, missing *[]s
 		}
 		return set, err
 	}
+
 	if v.Kind() == reflect.Slice {
 		return readBytes(raw, v, f)
 	}
@@ -172,6 +180,7 @@ func readBytes(raw any, v reflect.Value, f protoField) (bool, error) {
 	if !ok {
 		return false, unexpectedTypeError(raw, f)
 	}
+
 	b, err := base64.StdEncoding.DecodeString(s)
 	if err != nil {
 		detail := err.Error()
@@ -227,6 +236,7 @@ func readScalar(raw any, v reflect.Value, f protoField) (bool, error) {
 		}
 		return false, unexpectedTypeError(raw, f)
 	}
+
 	text := ""
 	switch x := raw.(type) {
 	case json.Number:
@@ -236,6 +246,7 @@ func readScalar(raw any, v reflect.Value, f protoField) (bool, error) {
 	default:
 		return false, unexpectedTypeError(raw, f)
 	}
+
 	if err := setNumber(v, text); err != nil {
 		return false, jsonErrorf("Failed to parse '%s' as a JSON number for field '%s': syntax error at line 1 near: %s",
 			text, f.name, text)
@@ -249,6 +260,7 @@ func setNumber(v reflect.Value, text string) error {
 	if err != nil && !errors.Is(err, strconv.ErrRange) {
 		return err
 	}
+
 	switch v.Kind() {
 	case reflect.Float32, reflect.Float64:
 		v.SetFloat(fl)

@@ -32,6 +32,7 @@ func protoFields(t reflect.Type) []protoField {
 	if f, ok := protoFieldCache.Load(t); ok {
 		return f.([]protoField)
 	}
+
 	var out []protoField
 	for i := range t.NumField() {
 		tag := t.Field(i).Tag.Get("protobuf")
@@ -49,10 +50,12 @@ func protoFields(t reflect.Type) []protoField {
 				f.name = part[len("name="):]
 			}
 		}
+
 		ft := t.Field(i).Type
 		f.bytes = ft.Kind() == reflect.Slice && ft.Elem().Kind() == reflect.Uint8
 		out = append(out, f)
 	}
+
 	protoFieldCache.Store(t, out)
 	return out
 }
@@ -71,6 +74,7 @@ func appendMessage(dst []byte, v reflect.Value) []byte {
 		if skipField(f, fv) {
 			continue
 		}
+
 		if !first {
 			dst = append(dst, ',')
 		}
@@ -78,6 +82,7 @@ func appendMessage(dst []byte, v reflect.Value) []byte {
 		dst = append(dst, '"')
 		dst = append(dst, f.name...)
 		dst = append(dst, '"', ':')
+
 		switch {
 		case f.bytes:
 			dst = append(dst, '"')
@@ -105,6 +110,7 @@ func appendMessage(dst []byte, v reflect.Value) []byte {
 func appendMap(dst []byte, v reflect.Value) []byte {
 	keys := v.MapKeys()
 	slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
+
 	dst = append(dst, '{')
 	for i, key := range keys {
 		if i > 0 {
@@ -127,7 +133,8 @@ func skipField(f protoField, v reflect.Value) bool {
 	case reflect.Map:
 		return v.Len() == 0
 	case reflect.Slice:
-		return v.Len() == 0 && !(f.bytes && f.required)
+		isRequiredBytes := f.bytes && f.required
+		return v.Len() == 0 && !isRequiredBytes
 	case reflect.Int32:
 		return v.Int() == 0 && !f.required
 	}
@@ -138,6 +145,7 @@ func appendValue(dst []byte, v reflect.Value) []byte {
 	if v.Kind() == reflect.Pointer {
 		v = v.Elem()
 	}
+
 	switch v.Kind() {
 	case reflect.Struct:
 		return appendMessage(dst, v)
@@ -168,12 +176,16 @@ func appendFloat(dst []byte, f float64) []byte {
 	if math.IsInf(f, 0) || math.IsNaN(f) {
 		return append(dst, "null"...)
 	}
+
 	start := len(dst)
 	format := byte('f')
-	if abs := math.Abs(f); abs != 0 && (abs < 1e-6 || abs >= 1e21) {
+	abs := math.Abs(f)
+	isExtreme := abs < 1e-6 || abs >= 1e21
+	if abs != 0 && isExtreme {
 		format = 'e'
 	}
 	dst = strconv.AppendFloat(dst, f, format, -1, 64)
+
 	for _, c := range dst[start:] {
 		if c == '.' || c == 'e' {
 			return dst

@@ -64,6 +64,7 @@ func (m *master) updateMaintenanceSchedule(s *maintenance.Schedule) string {
 			wanted[key] = &machine{id: id, window: &window}
 		}
 	}
+
 	for key, mc := range m.c.registry.machines {
 		if mc.down && wanted[key] == nil {
 			return "Machine '" + formatMachine(mc.id) + "' is deactivated and cannot be removed from the schedule"
@@ -72,15 +73,16 @@ func (m *master) updateMaintenanceSchedule(s *maintenance.Schedule) string {
 			wanted[key].down = true
 		}
 	}
+
 	before := m.c.registry.machines
 	m.c.registry.machines = wanted
 	changed := false
 	for _, a := range m.agentOrder {
 		key := machineKey(a.node.cfg.Hostname, a.node.cfg.IP)
-		old, updated := before[key], wanted[key]
-		if old == nil && updated == nil || old != nil && updated != nil && old.window.Equal(updated.window) {
+		if hasSameWindow(before[key], wanted[key]) {
 			continue
 		}
+
 		changed = true
 		m.rescindOffersOf(a)
 		m.rescindInverseOffersOf(a)
@@ -89,11 +91,20 @@ func (m *master) updateMaintenanceSchedule(s *maintenance.Schedule) string {
 			delete(fw.inverseFilters, a.id)
 		}
 	}
+
 	if changed {
 		m.allocate(nil)
 		m.sendInverseOffers()
 	}
 	return ""
+}
+
+// hasSameWindow reports whether two entries of a schedule have the same window. A nil entry has none.
+func hasSameWindow(a, b *machine) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.window.Equal(b.window)
 }
 
 func formatMachine(id mesos.MachineID) string {
@@ -107,6 +118,7 @@ func (m *master) startMaintenance(ids []mesos.MachineID) string {
 			return "Machine '" + formatMachine(id) + "' is not in DRAINING mode and cannot be brought down"
 		}
 	}
+
 	for _, id := range ids {
 		m.c.registry.machines[machineKey(id.GetHostname(), id.GetIP())].down = true
 		for _, a := range slices.Clone(m.agentOrder) {
@@ -125,6 +137,7 @@ func (m *master) stopMaintenance(ids []mesos.MachineID) string {
 			return "Machine '" + formatMachine(id) + "' is not in DOWN mode and cannot be brought up"
 		}
 	}
+
 	for _, id := range ids {
 		delete(m.c.registry.machines, machineKey(id.GetHostname(), id.GetIP()))
 		for _, n := range m.c.nodes {
@@ -143,6 +156,7 @@ func (m *master) sendInverseOffers() {
 	if len(m.c.registry.machines) == 0 {
 		return
 	}
+
 	now := time.Now()
 	created := map[*framework][]mesos.InverseOffer{}
 	for _, a := range m.agentOrder {
@@ -154,16 +168,22 @@ func (m *master) sendInverseOffers() {
 			if fw.stream == nil || fw.inverseFilters[a.id].After(now) || fw.hasInverseOffer(a) {
 				continue
 			}
+
 			o := &inverseOffer{id: fmt.Sprintf("%s-O%d", m.id, m.nextOffer), fw: fw, agent: a, window: *window}
 			m.nextOffer++
-			m.inverseOffers[o.id], fw.inverseOffers[o.id] = o, o
+			m.inverseOffers[o.id] = o
+			fw.inverseOffers[o.id] = o
 			m.c.callLog.inverse.recordSent(o.id)
 			created[fw] = append(created[fw], mesos.InverseOffer{
-				OfferID: mesos.OfferID{Value: o.id}, URL: a.node.url(), FrameworkID: mesos.FrameworkID{Value: fw.id},
-				AgentID: &mesos.AgentID{Value: a.id}, Unavailability: *window,
+				OfferID:        mesos.OfferID{Value: o.id},
+				URL:            a.node.url(),
+				FrameworkID:    mesos.FrameworkID{Value: fw.id},
+				AgentID:        &mesos.AgentID{Value: a.id},
+				Unavailability: *window,
 			})
 		}
 	}
+
 	for _, fw := range m.sortedFrameworks() {
 		if offers := created[fw]; len(offers) > 0 {
 			fw.send(&scheduler.Event{Type: scheduler.Event_INVERSE_OFFERS,
@@ -203,6 +223,7 @@ func (m *master) handleInverseResponse(fw *framework, ids []mesos.OfferID, f *me
 	if m.c.faults.ignoreFilters {
 		wait = 0
 	}
+
 	for _, id := range ids {
 		o := m.inverseOffers[id.Value]
 		if o == nil || o.fw != fw {
@@ -232,6 +253,7 @@ func (m *master) rescindInverseOffersOf(a *agent) {
 		if o.agent != a {
 			continue
 		}
+
 		m.c.callLog.inverse.recordRescinded(o.id)
 		m.removeInverseOffer(o)
 		o.fw.send(&scheduler.Event{Type: scheduler.Event_RESCIND_INVERSE_OFFER,

@@ -144,11 +144,17 @@ func capabilitiesOf(info *mesos.FrameworkInfo) capabilities {
 
 func newMaster(c *Cluster) *master {
 	m := &master{
-		c: c, id: uuid.NewString(), started: time.Now(),
-		frameworks: map[string]*framework{}, completedIDs: map[string]bool{}, agents: map[string]*agent{},
-		offers: map[string]*offer{}, inverseOffers: map[string]*inverseOffer{}, recoveredAgents: map[string]bool{},
-		subscribers: map[*subscriber]bool{},
-		counters:    masterCounters{tasks: map[mesos.TaskState]int64{}, calls: map[scheduler.Call_Type]int64{}},
+		c:               c,
+		id:              uuid.NewString(),
+		started:         time.Now(),
+		frameworks:      map[string]*framework{},
+		completedIDs:    map[string]bool{},
+		agents:          map[string]*agent{},
+		offers:          map[string]*offer{},
+		inverseOffers:   map[string]*inverseOffer{},
+		recoveredAgents: map[string]bool{},
+		subscribers:     map[*subscriber]bool{},
+		counters:        masterCounters{tasks: map[mesos.TaskState]int64{}, calls: map[scheduler.Call_Type]int64{}},
 	}
 	m.info = masterInfo(m.id, c.leader.addr, c.cfg.Domain)
 	for id := range c.registry.admitted {
@@ -164,16 +170,23 @@ func masterInfo(id, addr string, domain *mesos.DomainInfo) *mesos.MasterInfo {
 	host, portText, _ := net.SplitHostPort(addr)
 	port64, _ := strconv.ParseUint(portText, 10, 16)
 	port := uint32(port64)
+
 	ip := net.ParseIP(host).To4()
 	if ip == nil || ip.IsUnspecified() {
 		ip = net.IPv4(127, 0, 0, 1).To4()
 		host = ip.String()
 	}
-	pid, version, ipString := fmt.Sprintf("master@%s:%d", ip, port), mesosVersion, ip.String()
+
+	pid := fmt.Sprintf("master@%s:%d", ip, port)
 	return &mesos.MasterInfo{
-		ID: id, IP: uint32(ip[0]) | uint32(ip[1])<<8 | uint32(ip[2])<<16 | uint32(ip[3])<<24,
-		Port: &port, PID: &pid, Hostname: &host, Version: &version, Domain: domain,
-		Address: &mesos.Address{Hostname: &host, IP: &ipString, Port: int32(port)},
+		ID:       id,
+		IP:       uint32(ip[0]) | uint32(ip[1])<<8 | uint32(ip[2])<<16 | uint32(ip[3])<<24,
+		Port:     &port,
+		PID:      &pid,
+		Hostname: &host,
+		Version:  new(mesosVersion),
+		Domain:   domain,
+		Address:  &mesos.Address{Hostname: &host, IP: new(ip.String()), Port: int32(port)},
 		Capabilities: []mesos.MasterInfo_Capability{
 			{Type: mesos.MasterInfo_Capability_AGENT_UPDATE}, {Type: mesos.MasterInfo_Capability_AGENT_DRAINING},
 			{Type: capabilityQuotaV2},
@@ -216,6 +229,7 @@ func (m *master) allocateSoon() {
 func (m *master) stop() {
 	m.c.timers.stop(m.roundTimer)
 	m.c.timers.stop(m.reregisterTimer)
+
 	for _, o := range m.offers {
 		m.c.timers.stop(o.timeout)
 		m.c.callLog.offers.recordRescinded(o.id)
@@ -223,6 +237,7 @@ func (m *master) stop() {
 	for _, o := range m.inverseOffers {
 		m.c.callLog.inverse.recordRescinded(o.id)
 	}
+
 	for _, fw := range m.frameworks {
 		m.c.timers.stop(fw.failoverTimer)
 		if fw.stream != nil {
@@ -243,10 +258,12 @@ func (m *master) subscribe(s *stream, call *scheduler.Call, principal string) *f
 	if msg == "" {
 		msg = m.authorizeRoles(info)
 	}
+
 	info = cloneFramework(info)
 	if principal != "" && info.Principal == nil {
 		info.Principal = &principal
 	}
+
 	var fw *framework
 	if info.ID != nil && msg == "" {
 		fw = m.frameworks[info.ID.Value]
@@ -260,24 +277,31 @@ func (m *master) subscribe(s *stream, call *scheduler.Call, principal string) *f
 		s.fail(msg)
 		return nil
 	}
-	known, hadID := fw != nil, info.ID != nil
+
+	known := fw != nil
+	hadID := info.ID != nil
 	if fw == nil {
 		fw = m.addFramework(info)
 	} else {
 		m.resubscribe(fw, info)
 	}
+
 	fw.suppressed = setOf(suppressed)
 	fw.stream = s
 	interval := m.c.cfg.HeartbeatInterval.Seconds()
 	fw.send(&scheduler.Event{Type: scheduler.Event_SUBSCRIBED, Subscribed: &scheduler.Event_Subscribed{
-		FrameworkID: &mesos.FrameworkID{Value: fw.id}, HeartbeatIntervalSeconds: &interval, MasterInfo: m.info,
+		FrameworkID:              &mesos.FrameworkID{Value: fw.id},
+		HeartbeatIntervalSeconds: &interval,
+		MasterInfo:               m.info,
 	}})
 	fw.send(&scheduler.Event{Type: scheduler.Event_HEARTBEAT})
+
 	if known {
 		m.notifyFramework(fw, operator.Event_FRAMEWORK_UPDATED)
 	} else {
 		m.notifyFramework(fw, operator.Event_FRAMEWORK_ADDED)
 	}
+
 	// Ask the agents to resend their unacknowledged updates if the framework is resubscribing. Do this even if this
 	// master does not know the framework. A new master learns of frameworks only through their live tasks, but agents
 	// may still hold updates for terminated tasks.
@@ -297,11 +321,19 @@ func (m *master) addFramework(info *mesos.FrameworkInfo) *framework {
 		info.ID = &mesos.FrameworkID{Value: fmt.Sprintf("%s-%04d", m.id, m.nextFramework)}
 		m.nextFramework++
 	}
+
 	fw := &framework{
-		c: m.c, id: info.ID.Value, registeredAt: time.Now(), offers: map[string]*offer{},
-		inverseOffers: map[string]*inverseOffer{},
-		tasks:         map[string]*task{}, unreachable: map[string]*task{}, filters: map[filterKey][]filter{},
-		inverseFilters: map[string]time.Time{}, operations: map[string]*operation{}, used: map[string]resources{},
+		c:              m.c,
+		id:             info.ID.Value,
+		registeredAt:   time.Now(),
+		offers:         map[string]*offer{},
+		inverseOffers:  map[string]*inverseOffer{},
+		tasks:          map[string]*task{},
+		unreachable:    map[string]*task{},
+		filters:        map[filterKey][]filter{},
+		inverseFilters: map[string]time.Time{},
+		operations:     map[string]*operation{},
+		used:           map[string]resources{},
 	}
 	fw.setInfo(info)
 	m.frameworks[fw.id] = fw
@@ -309,7 +341,8 @@ func (m *master) addFramework(info *mesos.FrameworkInfo) *framework {
 }
 
 func (fw *framework) setInfo(info *mesos.FrameworkInfo) {
-	fw.info, fw.capabilities = info, capabilitiesOf(info)
+	fw.info = info
+	fw.capabilities = capabilitiesOf(info)
 	fw.roles = rolesOf(info)
 }
 
@@ -330,12 +363,14 @@ func (m *master) resubscribe(fw *framework, info *mesos.FrameworkInfo) {
 		fw.stream.fail("Framework failed over")
 		fw.stream = nil
 	}
+
 	m.c.timers.stop(fw.failoverTimer)
 	fw.failoverTimer = nil
 	m.discardOffers(fw)
 	m.discardInverseOffers(fw)
 	clear(fw.filters)
 	clear(fw.inverseFilters)
+
 	info.User, info.Checkpoint = fw.info.User, fw.info.Checkpoint
 	fw.reregisteredAt = time.Now()
 	fw.recovered = false
@@ -358,6 +393,7 @@ func (m *master) onDisconnect(fw *framework, s *stream) {
 	if m.c.master != m || fw.stream != s {
 		return
 	}
+
 	fw.stream = nil
 	fw.disconnectedAt = time.Now()
 	m.discardOffers(fw)
@@ -373,6 +409,7 @@ func (m *master) startFailover(fw *framework) {
 	if sec := fw.info.GetFailoverTimeout(); sec > 0 {
 		d = secondsToDuration(sec)
 	}
+
 	if d == 0 {
 		m.removeFramework(fw)
 		return
@@ -401,6 +438,7 @@ func (m *master) removeFramework(fw *framework) {
 		fw.stream.end()
 		fw.stream = nil
 	}
+
 	for _, t := range sortedTasks(fw.tasks) {
 		if !isTerminal(t.state) {
 			t.state = mesos.TASK_KILLED
@@ -411,6 +449,7 @@ func (m *master) removeFramework(fw *framework) {
 		fw.addCompleted(t)
 	}
 	clear(fw.unreachable)
+
 	for _, a := range m.agentOrder {
 		if a.connected {
 			a.node.shutdownFramework(fw.id)
@@ -419,6 +458,7 @@ func (m *master) removeFramework(fw *framework) {
 	for _, op := range fw.operations {
 		m.dropOperation(op)
 	}
+
 	delete(m.frameworks, fw.id)
 	fw.disconnectedAt = time.Now()
 	m.completed = append(m.completed, fw)

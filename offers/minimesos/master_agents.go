@@ -24,6 +24,7 @@ func (n *node) register() {
 	if n.isMachineDown() {
 		return
 	}
+
 	n.c.timers.stop(n.pingTimeout)
 	n.pingTimeout = nil
 	if n.id == "" {
@@ -42,8 +43,13 @@ func (m *master) admit(n *node) {
 	known := a != nil
 	if !known {
 		a = &agent{
-			id: n.id, node: n, offers: map[string]*offer{}, tasks: map[taskKey]*task{},
-			executors: map[taskKey]*executor{}, registeredAt: time.Now(), inverseResponses: map[string]inverseResponse{},
+			id:               n.id,
+			node:             n,
+			offers:           map[string]*offer{},
+			tasks:            map[taskKey]*task{},
+			executors:        map[taskKey]*executor{},
+			registeredAt:     time.Now(),
+			inverseResponses: map[string]inverseResponse{},
 		}
 		a.total = n.total
 		a.free = n.total
@@ -53,18 +59,21 @@ func (m *master) admit(n *node) {
 		a.reregisteredAt = time.Now()
 	}
 	a.connected = true
+
 	_, wasUnreachable := m.c.registry.unreachable[n.id]
 	delete(m.c.registry.unreachable, n.id)
 	delete(m.recoveredAgents, n.id)
 	if len(m.recoveredAgents) == 0 {
 		m.c.timers.stop(m.reregisterTimer)
 	}
+
 	// Write the registry only if it changed. This avoids one write per agent when all agents reregister with a new
 	// master.
 	if m.c.registry.admitted[n.id] != n || wasUnreachable {
 		m.c.registry.admitted[n.id] = n
 		m.c.markRegistryDirty()
 	}
+
 	m.syncTasks(a, wasUnreachable)
 	if !known {
 		m.notifyAgentAdded(a)
@@ -86,6 +95,7 @@ func (m *master) syncTasks(a *agent, wasUnreachable bool) {
 		if t := a.tasks[key]; t != nil {
 			continue
 		}
+
 		fw := m.frameworks[key.framework]
 		if fw == nil && a.node.frameworks[key.framework] == nil {
 			// The task has terminated, and the agent keeps only its terminal update until the framework resubscribes.
@@ -94,16 +104,20 @@ func (m *master) syncTasks(a *agent, wasUnreachable bool) {
 		if fw == nil {
 			fw = m.recoverFramework(a.node.frameworks[key.framework].info)
 		}
+
 		t := fw.unreachable[key.task]
 		delete(fw.unreachable, key.task)
 		if t == nil {
 			t = &task{id: key.task, fw: fw, info: nt.info, resources: nt.resources, role: nt.role}
 		}
-		t.agent, t.state, t.lastStatus = a, nt.state, nt.lastStatus
+		t.agent = a
+		t.state, t.lastStatus = nt.state, nt.lastStatus
 		if len(nt.updates) > 0 {
 			t.state, t.lastStatus = nt.updates[0].GetState(), nt.updates[0]
 		}
-		fw.tasks[t.id], a.tasks[key] = t, t
+
+		fw.tasks[t.id] = t
+		a.tasks[key] = t
 		m.allocateTo(a, fw, t.role, t.resources)
 		m.syncExecutor(a, t, nt)
 		if wasUnreachable && !isTerminal(t.state) {
@@ -111,6 +125,7 @@ func (m *master) syncTasks(a *agent, wasUnreachable bool) {
 				"Unreachable agent re-reregistered"))
 		}
 	}
+
 	for key, t := range a.tasks { // drop the tasks whose launch never reached the agent
 		if a.node.tasks[key] == nil && !isTerminal(t.state) {
 			t.state = t.fw.stateOrLost(mesos.TASK_DROPPED)
@@ -125,6 +140,7 @@ func (m *master) syncExecutor(a *agent, t *task, nt *nodeTask) {
 	if nt.executor == nil {
 		return
 	}
+
 	t.executor = nt.executor.ExecutorID.Value
 	key := taskKey{t.fw.id, t.executor}
 	ex := a.executors[key]
@@ -167,9 +183,11 @@ func (m *master) onAgentDisconnect(a *agent) {
 	if !a.connected {
 		return
 	}
+
 	a.connected = false
 	m.rescindOffersOf(a)
 	m.rescindInverseOffersOf(a)
+
 	for _, t := range sortedAgentTasks(a) {
 		if t.fw.info.GetCheckpoint() {
 			continue
@@ -181,6 +199,7 @@ func (m *master) onAgentDisconnect(a *agent) {
 		a.node.removeTask(taskKey{t.fw.id, t.id})
 		a.node.runner.kill(t.fw.id, t.id, nil)
 	}
+
 	a.node.pingTimeout = m.c.timers.after(m.c.cfg.AgentPingTimeout, func() {
 		if m.c.master == m && m.agents[a.id] == a && !a.connected {
 			m.markUnreachable(a)
@@ -203,10 +222,12 @@ func (m *master) markUnreachable(a *agent) {
 			m.completeTask(t)
 			continue
 		}
+
 		delete(t.fw.tasks, t.id)
 		m.releaseTask(t)
 		t.state = t.fw.stateOrLost(mesos.TASK_UNREACHABLE)
 		t.fw.unreachable[t.id] = t
+
 		st := masterStatusOf(t, t.state, mesos.REASON_AGENT_REMOVED, "health check timed out")
 		st.UnreachableTime = &mesos.TimeInfo{Nanoseconds: now.UnixNano()}
 		t.lastStatus = st
@@ -220,10 +241,12 @@ func (m *master) markUnreachable(a *agent) {
 func (m *master) removeAgent(a *agent) {
 	m.rescindOffersOf(a)
 	m.rescindInverseOffersOf(a)
+
 	delete(m.agents, a.id)
 	m.agentOrder = slices.DeleteFunc(m.agentOrder, func(x *agent) bool { return x == a })
 	delete(m.c.registry.admitted, a.id)
 	m.c.markRegistryDirty()
+
 	for _, fw := range m.sortedFrameworks() {
 		maps.DeleteFunc(fw.filters, func(key filterKey, _ []filter) bool { return key.agent == a })
 		fw.send(&scheduler.Event{Type: scheduler.Event_FAILURE,
@@ -254,15 +277,18 @@ func (m *master) markGone(id string) bool {
 	if _, already := m.c.registry.gone[id]; already {
 		return true
 	}
+
 	a := m.agents[id]
 	_, unreachable := m.c.registry.unreachable[id]
 	if a == nil && !unreachable && !m.recoveredAgents[id] {
 		return false
 	}
+
 	m.c.registry.gone[id] = time.Now()
 	delete(m.c.registry.unreachable, id)
 	delete(m.recoveredAgents, id)
 	delete(m.c.registry.admitted, id)
+
 	if a != nil {
 		m.rescindOffersOf(a)
 		m.terminateTasks(a, func(fw *framework) (mesos.TaskState, mesos.TaskStatus_Reason) {
@@ -273,6 +299,7 @@ func (m *master) markGone(id string) bool {
 		}, "Agent has been marked gone")
 		m.removeAgent(a)
 	}
+
 	for _, fw := range m.sortedFrameworks() {
 		for _, t := range sortedTasks(fw.unreachable) {
 			if t.agent.id == id {
@@ -282,6 +309,7 @@ func (m *master) markGone(id string) bool {
 			}
 		}
 	}
+
 	for _, n := range m.c.nodes {
 		if n.id == id {
 			n.removeAllTasks()
@@ -320,7 +348,9 @@ func (n *node) onExecutorExit(fid, executorID string, status int32) {
 	}
 	if fw := m.frameworks[fid]; fw != nil {
 		fw.send(&scheduler.Event{Type: scheduler.Event_FAILURE, Failure: &scheduler.Event_Failure{
-			AgentID: &mesos.AgentID{Value: n.id}, ExecutorID: &mesos.ExecutorID{Value: executorID}, Status: &status,
+			AgentID:    &mesos.AgentID{Value: n.id},
+			ExecutorID: &mesos.ExecutorID{Value: executorID},
+			Status:     &status,
 		}})
 	}
 }
@@ -339,11 +369,12 @@ func (m *master) drainAgent(a *agent, grace *mesos.DurationInfo, gone bool) {
 	a.deactivated = true
 	m.rescindOffersOf(a)
 	m.rescindInverseOffersOf(a)
+
 	for _, key := range a.node.tasksOf("") {
 		nt := a.node.tasks[key]
 		nt.draining = true
-		a.node.runner.kill(key.framework, key.task, m.c.effectiveKillPolicy(drainPolicy(grace, nt.info.KillPolicy),
-			nt.executor != nil))
+		policy := m.c.effectiveKillPolicy(drainPolicy(grace, nt.info.KillPolicy), nt.executor != nil)
+		a.node.runner.kill(key.framework, key.task, policy)
 	}
 	m.checkDrained(a)
 }
@@ -352,7 +383,10 @@ func (m *master) drainAgent(a *agent, grace *mesos.DurationInfo, gone bool) {
 // maxGrace. The result is nil if maxGrace is nil, or if the task's own grace period is set and does not exceed
 // maxGrace.
 func drainPolicy(maxGrace *mesos.DurationInfo, taskPolicy *mesos.KillPolicy) *mesos.KillPolicy {
-	if maxGrace == nil || taskPolicy.GetGracePeriod() != nil && taskPolicy.GracePeriod.Nanoseconds <= maxGrace.Nanoseconds {
+	if maxGrace == nil {
+		return nil
+	}
+	if own := taskPolicy.GetGracePeriod(); own != nil && own.Nanoseconds <= maxGrace.Nanoseconds {
 		return nil
 	}
 	return &mesos.KillPolicy{GracePeriod: maxGrace}
@@ -361,9 +395,12 @@ func drainPolicy(maxGrace *mesos.DurationInfo, taskPolicy *mesos.KillPolicy) *me
 // checkDrained marks a draining agent as drained once all its tasks have terminated and their updates have been
 // acknowledged.
 func (m *master) checkDrained(a *agent) {
-	if a.drain == nil || a.drain.drained || len(a.tasks) > 0 || len(a.node.tasks) > 0 {
+	isDraining := a.drain != nil && !a.drain.drained
+	hasTasks := len(a.tasks) > 0 || len(a.node.tasks) > 0
+	if !isDraining || hasTasks {
 		return
 	}
+
 	a.drain.drained = true
 	if a.drain.markGone {
 		m.markGone(a.id)

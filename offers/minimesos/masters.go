@@ -32,6 +32,7 @@ func masterAddr(addr string, i int) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("minimesos: invalid master port: %w", err)
 	}
+
 	if port != 0 {
 		port += i
 	}
@@ -60,7 +61,8 @@ func (s *masterServer) listen() error {
 	if err != nil {
 		return fmt.Errorf("minimesos: listen on %s: %w", s.addr, err)
 	}
-	s.listener, s.addr = l, l.Addr().String()
+	s.listener = l
+	s.addr = l.Addr().String()
 	return nil
 }
 
@@ -79,11 +81,16 @@ func RejectBrowserRequests(next http.Handler) http.Handler {
 
 func (s *masterServer) serve() {
 	conns := newCallConns(s.listener.Addr())
-	server := &http.Server{Handler: RejectBrowserRequests(s), ReadHeaderTimeout: time.Minute, ConnContext: connContext,
+	server := &http.Server{
+		Handler:           RejectBrowserRequests(s),
+		ReadHeaderTimeout: time.Minute,
+		ConnContext:       connContext,
 		BaseContext: func(net.Listener) context.Context {
 			return context.WithValue(context.Background(), callConnsKey{}, conns)
-		}}
+		},
+	}
 	s.server = server
+
 	for _, l := range []net.Listener{s.listener, conns} {
 		s.serving.Go(func() {
 			if err := server.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
@@ -113,6 +120,7 @@ func (s *masterServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.c.mu.Lock()
 	leader := s.c.leader
 	s.c.mu.Unlock()
+
 	path := strings.TrimPrefix(r.URL.Path, "/master")
 	switch {
 	case path == "/redirect" && leader != nil:
@@ -149,10 +157,12 @@ func (c *Cluster) KillMaster() error {
 		c.mu.Unlock()
 		return nil
 	}
+
 	c.master.stop()
 	c.master = nil
 	dead := c.leader
-	c.leader, c.killed = nil, dead
+	c.leader = nil
+	c.killed = dead
 	c.mu.Unlock()
 	return dead.stop()
 }
@@ -169,6 +179,7 @@ func (c *Cluster) StartMaster() error {
 	if err := c.killed.listen(); err != nil {
 		return err
 	}
+
 	index := 0
 	for i, s := range c.servers {
 		if s == c.killed {
@@ -178,11 +189,14 @@ func (c *Cluster) StartMaster() error {
 	c.leader = c.servers[(index+1)%len(c.servers)]
 	c.master = newMaster(c)
 	c.master.start()
+
 	wait := max(c.cfg.AgentReregisterBackoff, c.master.delayRecovery(c.faults.recoveryTime))
 	for i, n := range c.nodes {
 		c.timers.stop(n.pingTimeout)
-		c.timers.after(wait+c.cfg.AgentReregisterSpread*time.Duration(i)/time.Duration(len(c.nodes)), n.register)
+		offset := c.cfg.AgentReregisterSpread * time.Duration(i) / time.Duration(len(c.nodes))
+		c.timers.after(wait+offset, n.register)
 	}
+
 	c.killed.serve()
 	c.killed = nil
 	return nil

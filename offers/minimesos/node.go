@@ -97,14 +97,21 @@ type nodeFramework struct {
 
 func newNode(c *Cluster, cfg AgentConfig, index int) *node {
 	n := &node{
-		c: c, cfg: cfg, name: cfg.Hostname, process: "slave(1)", ip: cfg.IP,
-		tasks: map[taskKey]*nodeTask{}, frameworks: map[string]*nodeFramework{},
-		operations: map[string]*nodeOperation{}, exitingCommandExecutors: map[taskKey]bool{},
+		c:                       c,
+		cfg:                     cfg,
+		name:                    cfg.Hostname,
+		process:                 "slave(1)",
+		ip:                      cfg.IP,
+		tasks:                   map[taskKey]*nodeTask{},
+		frameworks:              map[string]*nodeFramework{},
+		operations:              map[string]*nodeOperation{},
+		exitingCommandExecutors: map[taskKey]bool{},
 		exitingDefaultExecutors: map[taskKey]bool{},
 	}
 	if c.nodeByHost(n.name) != nil {
 		n.name = fmt.Sprintf("%s-%d", cfg.Hostname, index+1)
 	}
+
 	n.total = c.kinds.fromProto(cfg.Resources).inOfferOrder()
 	proto := mesos.IPv4
 	n.networks = []mesos.NetworkInfo{{IPAddresses: []mesos.NetworkInfo_IPAddress{{Protocol: &proto,
@@ -138,8 +145,14 @@ func nowSeconds() float64 { return float64(time.Now().UnixMicro()) / 1e6 }
 // launch runs a task that the master has assigned to this agent.
 func (n *node) launch(fw *mesos.FrameworkInfo, task *mesos.TaskInfo, uses resources, role string) {
 	key := taskKey{fw.ID.Value, task.TaskID.Value}
-	n.addTask(fw, key, &nodeTask{info: task, executor: task.Executor, resources: uses, role: role,
-		state: mesos.TASK_STAGING})
+	n.addTask(fw, key, &nodeTask{
+		info:      task,
+		executor:  task.Executor,
+		resources: uses,
+		role:      role,
+		state:     mesos.TASK_STAGING,
+	})
+
 	if n.exitingCommandExecutors[key] && task.Executor == nil {
 		if n.c.cfg.AbortsOnReusedTaskID {
 			n.c.timers.after(0, n.disconnect) // The master is still processing the launch.
@@ -157,9 +170,13 @@ func (n *node) rejectLaunch(key taskKey, message string) {
 		!hasCapability(fw.info, mesos.FrameworkInfo_Capability_PARTITION_AWARE) {
 		state = mesos.TASK_LOST
 	}
+
 	n.emit(key.framework, &mesos.TaskStatus{
-		TaskID: mesos.TaskID{Value: key.task}, State: state.Enum(),
-		Source: mesos.SOURCE_AGENT.Enum(), Reason: mesos.REASON_TASK_INVALID.Enum(), Message: &message,
+		TaskID:     mesos.TaskID{Value: key.task},
+		State:      state.Enum(),
+		Source:     mesos.SOURCE_AGENT.Enum(),
+		Reason:     mesos.REASON_TASK_INVALID.Enum(),
+		Message:    &message,
 		ExecutorID: &mesos.ExecutorID{Value: key.task},
 	})
 }
@@ -168,42 +185,57 @@ func (n *node) launchGroup(fw *mesos.FrameworkInfo, ex *mesos.ExecutorInfo, task
 	role string) {
 	for i := range tasks {
 		key := taskKey{fw.ID.Value, tasks[i].TaskID.Value}
-		n.addTask(fw, key, &nodeTask{info: &tasks[i], executor: ex, resources: uses[i], role: role,
-			state: mesos.TASK_STAGING})
+		n.addTask(fw, key, &nodeTask{
+			info:      &tasks[i],
+			executor:  ex,
+			resources: uses[i],
+			role:      role,
+			state:     mesos.TASK_STAGING,
+		})
 	}
+
 	if !n.exitingDefaultExecutors[taskKey{fw.ID.Value, ex.ExecutorID.Value}] {
 		n.runner.launchGroup(fw, ex, tasks)
 		return
 	}
+
 	// The previous executor with this ID is still exiting. Mesos sends the tasks to that executor, so they fail.
 	for i := range tasks {
 		message := "Executor terminated"
 		n.emit(fw.ID.Value, &mesos.TaskStatus{
-			TaskID: tasks[i].TaskID, State: mesos.TASK_FAILED.Enum(), ExecutorID: &ex.ExecutorID,
-			Source: mesos.SOURCE_AGENT.Enum(), Reason: mesos.REASON_EXECUTOR_TERMINATED.Enum(), Message: &message,
+			TaskID:     tasks[i].TaskID,
+			State:      mesos.TASK_FAILED.Enum(),
+			ExecutorID: &ex.ExecutorID,
+			Source:     mesos.SOURCE_AGENT.Enum(),
+			Reason:     mesos.REASON_EXECUTOR_TERMINATED.Enum(),
+			Message:    &message,
 		})
 	}
 }
 
 // emit queues a status update for its task. The update is dropped if the task is unknown or already terminal.
-func (n *node) emit(fid string, st *mesos.TaskStatus) {
-	key := taskKey{fid, st.TaskID.Value}
+func (n *node) emit(fid string, status *mesos.TaskStatus) {
+	key := taskKey{fid, status.TaskID.Value}
 	t := n.tasks[key]
 	if t == nil || isTerminal(t.state) {
 		return
 	}
-	st.UUID = newUUID()
-	st.AgentID = &mesos.AgentID{Value: n.id}
-	if st.Timestamp == nil {
-		now := nowSeconds()
-		st.Timestamp = &now
+
+	status.UUID = newUUID()
+	status.AgentID = &mesos.AgentID{Value: n.id}
+	if status.Timestamp == nil {
+		status.Timestamp = new(nowSeconds())
 	}
-	if t.draining && st.Reason == nil && (st.GetState() == mesos.TASK_KILLING || st.GetState() == mesos.TASK_KILLED) {
-		st.Reason = mesos.REASON_AGENT_DRAINING.Enum()
+	isKill := status.GetState() == mesos.TASK_KILLING || status.GetState() == mesos.TASK_KILLED
+	if t.draining && isKill && status.Reason == nil {
+		status.Reason = mesos.REASON_AGENT_DRAINING.Enum()
 	}
-	t.state, t.lastStatus = st.GetState(), st
-	t.updates = append(t.updates, st)
-	n.logUpdate(key, st)
+
+	t.state = status.GetState()
+	t.lastStatus = status
+	t.updates = append(t.updates, status)
+	n.logUpdate(key, status)
+
 	if isTerminal(t.state) {
 		n.markExecutorExiting(key, t.executor)
 	}
@@ -216,15 +248,19 @@ func (n *node) emit(fid string, st *mesos.TaskStatus) {
 // ID in use for ExecutorExitDelay, to simulate the time that the exit takes. A command executor exits with its task,
 // and a default executor exits with its last live task.
 func (n *node) markExecutorExiting(key taskKey, ex *mesos.ExecutorInfo) {
-	exiting := n.exitingCommandExecutors
-	switch {
-	case n.c.cfg.Simulated != nil && !n.c.cfg.AbortsOnReusedTaskID:
+	if n.c.cfg.Simulated != nil && !n.c.cfg.AbortsOnReusedTaskID {
 		return
-	case ex != nil && (ex.Type != mesos.ExecutorInfo_DEFAULT || n.hasLiveTasks(key.framework, ex.ExecutorID.Value)):
-		return
-	case ex != nil:
-		key.task, exiting = ex.ExecutorID.Value, n.exitingDefaultExecutors
 	}
+
+	exiting := n.exitingCommandExecutors
+	if ex != nil {
+		if ex.Type != mesos.ExecutorInfo_DEFAULT || n.hasLiveTasks(key.framework, ex.ExecutorID.Value) {
+			return
+		}
+		key.task = ex.ExecutorID.Value
+		exiting = n.exitingDefaultExecutors
+	}
+
 	exiting[key] = true
 	n.c.timers.after(n.c.cfg.ExecutorExitDelay, func() { delete(exiting, key) })
 }
@@ -232,7 +268,8 @@ func (n *node) markExecutorExiting(key taskKey, ex *mesos.ExecutorInfo) {
 // hasLiveTasks reports whether an executor has any non-terminal tasks.
 func (n *node) hasLiveTasks(fid, executor string) bool {
 	for key, t := range n.tasks {
-		if key.framework == fid && t.executor != nil && t.executor.ExecutorID.Value == executor && !isTerminal(t.state) {
+		isOfExecutor := key.framework == fid && t.executor != nil && t.executor.ExecutorID.Value == executor
+		if isOfExecutor && !isTerminal(t.state) {
 			return true
 		}
 	}
@@ -245,6 +282,7 @@ func (n *node) sendNextUpdate(key taskKey, t *nodeTask) {
 	if t.retryDelay == 0 {
 		t.retryDelay = n.c.cfg.UpdateRetry
 	}
+
 	t.retryTimer = n.c.timers.after(t.retryDelay, func() {
 		if len(t.updates) == 0 {
 			return
@@ -252,6 +290,7 @@ func (n *node) sendNextUpdate(key taskKey, t *nodeTask) {
 		t.retryDelay = min(2*t.retryDelay, maxUpdateRetry)
 		n.sendNextUpdate(key, t)
 	})
+
 	if m := n.master(); m != nil {
 		m.forwardUpdate(n, key, t)
 	}
@@ -273,10 +312,12 @@ func (n *node) master() *master {
 func (n *node) resendAll(fid string) {
 	var keys []taskKey
 	for key, t := range n.tasks {
-		if len(t.updates) > 0 && (fid == "" || key.framework == fid) {
+		isSelected := fid == "" || key.framework == fid
+		if isSelected && len(t.updates) > 0 {
 			keys = append(keys, key)
 		}
 	}
+
 	for _, key := range keys {
 		t := n.tasks[key]
 		t.retryDelay = 0
@@ -291,12 +332,14 @@ func (n *node) acknowledge(fid, task string, uuid []byte) {
 	if t == nil || len(t.updates) == 0 || !bytes.Equal(t.updates[0].UUID, uuid) {
 		return
 	}
+
 	acked := t.updates[0]
 	t.updates = t.updates[1:]
 	n.logUpdate(key, nil)
 	t.retryDelay = 0
 	n.c.timers.stop(t.retryTimer)
 	t.retryTimer = nil
+
 	if isTerminal(acked.GetState()) {
 		n.removeTask(key)
 		return
@@ -324,10 +367,12 @@ func (n *node) removeTask(key taskKey) {
 	if t == nil {
 		return
 	}
+
 	n.c.timers.stop(t.retryTimer)
 	for range t.updates {
 		n.logUpdate(key, nil)
 	}
+
 	// Keep the task for the agent's /state endpoint. Simulated agents do not serve that endpoint.
 	if f := n.frameworks[key.framework]; f != nil && n.server != nil {
 		if !isTerminal(t.state) {
@@ -344,7 +389,8 @@ func (n *node) removeTask(key taskKey) {
 func (n *node) dropTask(key taskKey) {
 	delete(n.tasks, key)
 	if f := n.frameworks[key.framework]; f != nil {
-		if f.tasks--; f.tasks == 0 {
+		f.tasks--
+		if f.tasks == 0 {
 			delete(n.frameworks, key.framework)
 		}
 	}
@@ -366,6 +412,7 @@ func (n *node) tasksOf(fid string) []taskKey {
 			keys = append(keys, key)
 		}
 	}
+
 	slices.SortFunc(keys, func(a, b taskKey) int {
 		return cmp.Or(strings.Compare(a.framework, b.framework), strings.Compare(a.task, b.task))
 	})

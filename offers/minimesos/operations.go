@@ -57,6 +57,7 @@ func (x *acceptance) applyOperation(op *mesos.Offer_Operation) {
 		conv.errMsg = x.remaining.format(x.role) + " does not contain " + conv.consumed.format(x.role)
 		conv.omitAgent = true
 	}
+
 	n := x.agent.node
 	if conv.errMsg != "" {
 		if !conv.omitAgent {
@@ -65,11 +66,13 @@ func (x *acceptance) applyOperation(op *mesos.Offer_Operation) {
 		x.m.sendOperationError(x.fw, op.ID, conv.errMsg)
 		return
 	}
+
 	x.remaining = x.remaining.minus(conv.consumed).plus(conv.converted)
 	n.total = n.total.minus(conv.consumed).plus(conv.converted).inOfferOrder()
 	x.agent.total = n.total
 	x.fw.addUsed(x.role, conv.consumed, -1)
 	x.fw.addUsed(x.role, conv.converted, 1)
+
 	x.updateVolumes(op, conv)
 	x.m.c.markRegistryDirty()
 	if op.ID != nil {
@@ -108,6 +111,7 @@ func (x *acceptance) convert(op *mesos.Offer_Operation) resourceConversion {
 	case mesos.Offer_Operation_DESTROY:
 		rs = op.Destroy.GetVolumes()
 	}
+
 	if msg := validateResources(rs); msg != "" {
 		return resourceConversion{errMsg: "Operation attempted with invalid resources: " + msg, omitAgent: true}
 	}
@@ -116,6 +120,7 @@ func (x *acceptance) convert(op *mesos.Offer_Operation) resourceConversion {
 			return resourceConversion{errMsg: "Invalid resources: " + msg}
 		}
 	}
+
 	switch op.Type {
 	case mesos.Offer_Operation_RESERVE:
 		return x.convertReserve(rs)
@@ -162,12 +167,19 @@ func (x *acceptance) convertReserve(rs []mesos.Resource) resourceConversion {
 			return resourceConversion{errMsg: "A persistent volume " + formatResource(&rs[i]) +
 				" must already be reserved"}
 		}
-		source[i] = rs[i]
-		stack := reservationsOf(&rs[i])
-		source[i].Reservations = slices.Clone(stack[:len(stack)-1])
-		source[i].Role, source[i].Reservation = nil, nil
+
+		source[i] = withoutLastReservation(&rs[i])
 	}
 	return resourceConversion{consumed: x.m.c.kinds.fromProto(source), converted: x.m.c.kinds.fromProto(rs)}
+}
+
+// withoutLastReservation returns a copy of a reserved resource without its innermost reservation.
+func withoutLastReservation(r *mesos.Resource) mesos.Resource {
+	stack := reservationsOf(r)
+	out := *r
+	out.Reservations = slices.Clone(stack[:len(stack)-1])
+	out.Role, out.Reservation = nil, nil
+	return out
 }
 
 func (x *acceptance) convertUnreserve(rs []mesos.Resource) resourceConversion {
@@ -180,10 +192,8 @@ func (x *acceptance) convertUnreserve(rs []mesos.Resource) resourceConversion {
 			return resourceConversion{errMsg: "A dynamically reserved persistent volume " + formatResource(&rs[i]) +
 				" cannot be unreserved directly. Please destroy the persistent volume first then unreserve the resource"}
 		}
-		target[i] = rs[i]
-		stack := reservationsOf(&rs[i])
-		target[i].Reservations = slices.Clone(stack[:len(stack)-1])
-		target[i].Role, target[i].Reservation = nil, nil
+
+		target[i] = withoutLastReservation(&rs[i])
 	}
 	return resourceConversion{consumed: x.m.c.kinds.fromProto(rs), converted: x.m.c.kinds.fromProto(target)}
 }
@@ -209,22 +219,31 @@ func (x *acceptance) convertCreate(rs []mesos.Resource) resourceConversion {
 		if x.volumeInUse(&rs[i]) {
 			return resourceConversion{errMsg: "Persistence ID '" + d.Persistence.ID + "' is not unique"}
 		}
-		source[i] = rs[i]
-		source[i].Disk = nil
-		if d.Source != nil {
-			source[i].Disk = &mesos.Resource_DiskInfo{Source: d.Source}
-		}
-		source[i].Shared = nil
+
+		source[i] = withoutVolume(&rs[i])
 	}
+
 	if msg := validateUniqueVolumes(rs); msg != "" {
 		return resourceConversion{errMsg: msg}
 	}
 	return resourceConversion{consumed: x.m.c.kinds.fromProto(source), converted: x.m.c.kinds.fromProto(rs)}
 }
 
+// withoutVolume returns the plain disk resource on which a persistent volume lies.
+func withoutVolume(r *mesos.Resource) mesos.Resource {
+	out := *r
+	out.Disk = nil
+	if r.Disk.Source != nil {
+		out.Disk = &mesos.Resource_DiskInfo{Source: r.Disk.Source}
+	}
+	out.Shared = nil
+	return out
+}
+
 // validatePersistent checks that r is a volume that can be created or destroyed.
 func validatePersistent(r *mesos.Resource) string {
-	switch d := r.Disk; {
+	d := r.Disk
+	switch {
 	case d == nil:
 		return "Not a persistent volume: Resource " + formatResource(r) + " does not have DiskInfo"
 	case d.Persistence == nil:
@@ -256,12 +275,8 @@ func (x *acceptance) convertDestroy(rs []mesos.Resource) resourceConversion {
 		if !x.agent.total.contains(x.m.c.kinds.fromProto(rs[i : i+1])) {
 			return resourceConversion{errMsg: "Persistent volumes not found"}
 		}
-		source[i] = rs[i]
-		source[i].Disk = nil
-		if s := rs[i].Disk.Source; s != nil {
-			source[i].Disk = &mesos.Resource_DiskInfo{Source: s}
-		}
-		source[i].Shared = nil
+
+		source[i] = withoutVolume(&rs[i])
 	}
 	return resourceConversion{consumed: x.m.c.kinds.fromProto(rs), converted: x.m.c.kinds.fromProto(source)}
 }
@@ -270,10 +285,13 @@ func (x *acceptance) convertDestroy(rs []mesos.Resource) resourceConversion {
 func (m *master) startOperation(fw *framework, a *agent, info *mesos.Offer_Operation) {
 	op := &operation{uuid: uuid.NewString(), fw: fw, agent: a, info: info}
 	op.status = &mesos.OperationStatus{
-		OperationID: info.ID, State: mesos.OPERATION_FINISHED,
-		UUID: &mesos.UUID{Value: newUUID()}, AgentID: &mesos.AgentID{Value: a.id},
+		OperationID: info.ID,
+		State:       mesos.OPERATION_FINISHED,
+		UUID:        &mesos.UUID{Value: newUUID()},
+		AgentID:     &mesos.AgentID{Value: a.id},
 	}
 	fw.operations[op.uuid] = op
+
 	nop := &nodeOperation{framework: fw.id, op: op, status: op.status, retryDelay: m.c.cfg.UpdateRetry}
 	a.node.operations[op.uuid] = nop
 	a.node.sendOperation(nop)
@@ -284,10 +302,12 @@ func (n *node) sendOperation(nop *nodeOperation) {
 		nop.retryDelay = min(2*nop.retryDelay, maxUpdateRetry)
 		n.sendOperation(nop)
 	})
+
 	if m := n.master(); m != nil {
 		if fw := m.frameworks[nop.framework]; fw != nil {
 			if fw.operations[nop.op.uuid] == nil { // a new master does not know the operation yet
-				nop.op.fw, nop.op.agent = fw, m.agents[n.id]
+				nop.op.fw = fw
+				nop.op.agent = m.agents[n.id]
 				fw.operations[nop.op.uuid] = nop.op
 			}
 			fw.sendOperation(nop.status)
@@ -329,13 +349,16 @@ func (m *master) reconcileOperations(fw *framework, call *scheduler.Call_Reconci
 		}
 		return
 	}
+
 	for i := range call.Operations {
 		q := &call.Operations[i]
 		if op := fw.operationByID(q.OperationID.Value); op != nil {
 			fw.sendOperation(op.reconciliationStatus())
 			continue
 		}
-		id, state := q.OperationID, mesos.OPERATION_UNKNOWN
+
+		id := q.OperationID
+		state := mesos.OPERATION_UNKNOWN
 		msg := "Reconciliation: Operation is unknown"
 		if q.AgentID == nil {
 			msg += " and no 'agent_id' was provided"

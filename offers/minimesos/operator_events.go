@@ -18,6 +18,7 @@ func (c *Cluster) serveSubscriber(w http.ResponseWriter, r *http.Request, asJSON
 		c.mu.Unlock()
 		panic(http.ErrAbortHandler)
 	}
+
 	sub := &subscriber{stream: newStream("", asJSON)}
 	m.subscribers[sub] = true
 	interval := c.cfg.HeartbeatInterval.Seconds()
@@ -26,6 +27,7 @@ func (c *Cluster) serveSubscriber(w http.ResponseWriter, r *http.Request, asJSON
 	heartbeat := &operator.Event{Type: operator.Event_HEARTBEAT}
 	sub.stream.push(heartbeat)
 	c.mu.Unlock()
+
 	if asJSON {
 		w.Header().Set("Content-Type", typeJSON)
 	} else {
@@ -33,6 +35,7 @@ func (c *Cluster) serveSubscriber(w http.ResponseWriter, r *http.Request, asJSON
 	}
 	w.WriteHeader(http.StatusOK)
 	clean := sub.stream.run(w, r.Context().Done(), c.cfg.HeartbeatInterval, heartbeat)
+
 	c.mu.Lock()
 	delete(m.subscribers, sub)
 	c.mu.Unlock()
@@ -63,7 +66,10 @@ func (m *master) notifyTaskAdded(t *task) {
 func (m *master) notifyTaskUpdated(t *task) {
 	m.notify(func() *operator.Event {
 		return &operator.Event{Type: operator.Event_TASK_UPDATED, TaskUpdated: &operator.Event_TaskUpdated{
-			FrameworkID: mesos.FrameworkID{Value: t.fw.id}, Status: *t.lastStatus, State: t.state.Enum()}}
+			FrameworkID: mesos.FrameworkID{Value: t.fw.id},
+			Status:      *t.lastStatus,
+			State:       t.state.Enum(),
+		}}
 	})
 }
 

@@ -1,6 +1,7 @@
 package minimesos
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"net/http"
@@ -35,6 +36,7 @@ func writeJSON(w http.ResponseWriter, r *http.Request, v any) {
 		writeText(w, http.StatusInternalServerError, err.Error())
 		return
 	}
+
 	if callback := r.FormValue("jsonp"); callback != "" {
 		w.Header().Set("Content-Type", "text/javascript")
 		data = slices.Concat([]byte(callback+"("), data, []byte(");"))
@@ -52,6 +54,7 @@ func (c *Cluster) jsonEndpoint(build func(m *master, r *http.Request) any) http.
 			writeUnauthorized(w, "mesos-master-readonly")
 			return
 		}
+
 		c.mu.Lock()
 		m := c.master
 		if m == nil {
@@ -71,6 +74,7 @@ func (b resources) object(full bool) object {
 	if full {
 		out = object{"cpus": 0.0, "mem": 0.0, "disk": 0.0, "gpus": 0.0}
 	}
+
 	spans, items := map[string][]span{}, map[string][]string{}
 	for _, q := range b {
 		if q.kind.template.Revocable != nil {
@@ -86,6 +90,7 @@ func (b resources) object(full bool) object {
 			items[q.kind.name] = append(items[q.kind.name], q.items...)
 		}
 	}
+
 	for name, s := range spans {
 		out[name] = formatSpans(s)
 	}
@@ -151,13 +156,23 @@ func (m *master) agentObject(a *agent, full bool) object {
 	n := a.node
 	used, offered := a.usedResources(), a.offeredResources()
 	out := object{
-		"id": a.id, "hostname": n.cfg.Hostname, "port": n.port, "attributes": attributesObject(n.cfg.Attributes),
-		"pid": n.pid(), "registered_time": unixSeconds(a.registeredAt), "resources": a.total.object(true),
-		"used_resources": used.object(true), "offered_resources": offered.object(true),
-		"reserved_resources": a.total.byRole(), "unreserved_resources": a.total.filter(isUnreserved).object(true),
-		"active": a.connected && !a.deactivated, "deactivated": a.deactivated, "version": mesosVersion,
-		"capabilities": capabilityNames(agentCapabilities),
+		"id":                   a.id,
+		"hostname":             n.cfg.Hostname,
+		"port":                 n.port,
+		"attributes":           attributesObject(n.cfg.Attributes),
+		"pid":                  n.pid(),
+		"registered_time":      unixSeconds(a.registeredAt),
+		"resources":            a.total.object(true),
+		"used_resources":       used.object(true),
+		"offered_resources":    offered.object(true),
+		"reserved_resources":   a.total.byRole(),
+		"unreserved_resources": a.total.filter(isUnreserved).object(true),
+		"active":               a.connected && !a.deactivated,
+		"deactivated":          a.deactivated,
+		"version":              mesosVersion,
+		"capabilities":         capabilityNames(agentCapabilities),
 	}
+
 	if !a.reregisteredAt.IsZero() {
 		out["reregistered_time"] = unixSeconds(a.reregisteredAt)
 	}
@@ -168,6 +183,7 @@ func (m *master) agentObject(a *agent, full bool) object {
 		out["drain_info"] = protoJSON(m.agentMessage(a).DrainInfo)
 		out["estimated_drain_start_time_seconds"] = float64(a.drain.since.Unix())
 	}
+
 	if full {
 		reserved := map[string][]json.RawMessage{}
 		for _, q := range a.total {
@@ -194,9 +210,16 @@ func (m *master) slaves() []any {
 // object returns the task in the JSON format of the unversioned endpoints.
 func (t *task) object() object {
 	out := object{
-		"id": t.id, "name": t.info.Name, "framework_id": t.fw.id, "executor_id": t.executor, "slave_id": t.agent.id,
-		"state": t.state.String(), "resources": t.resources.object(true), "role": t.role,
+		"id":           t.id,
+		"name":         t.info.Name,
+		"framework_id": t.fw.id,
+		"executor_id":  t.executor,
+		"slave_id":     t.agent.id,
+		"state":        t.state.String(),
+		"resources":    t.resources.object(true),
+		"role":         t.role,
 	}
+
 	statuses := []object{}
 	for _, st := range t.statuses {
 		s := object{"state": st.GetState().String(), "timestamp": st.GetTimestamp()}
@@ -211,6 +234,7 @@ func (t *task) object() object {
 		statuses = append(statuses, s)
 	}
 	out["statuses"] = statuses
+
 	if list := t.info.Labels.GetLabels(); len(list) > 0 {
 		out["labels"] = protoJSONList(list)
 	}
@@ -239,38 +263,63 @@ func (m *master) frameworkObject(fw *framework) object {
 	for i := range fw.info.Capabilities {
 		names = append(names, fw.info.Capabilities[i].Type.String())
 	}
+
 	used := fw.usedResources()
 	var offered resources
 	offers := []any{}
 	for _, o := range sortedOffers(fw.offers) {
 		offered = offered.plus(o.resources)
 		offers = append(offers, object{
-			"id": o.id, "framework_id": fw.id, "slave_id": o.agent.id,
-			"resources": o.resources.object(true), "allocation_info": object{"role": o.role},
+			"id":              o.id,
+			"framework_id":    fw.id,
+			"slave_id":        o.agent.id,
+			"resources":       o.resources.object(true),
+			"allocation_info": object{"role": o.role},
 		})
 	}
+
 	executors := []any{}
 	for _, a := range m.agentOrder {
 		for key, ex := range a.executors {
 			if key.framework == fw.id {
-				executors = append(executors, object{"executor_id": key.task, "name": ex.info.GetName(),
+				executors = append(executors, object{
+					"executor_id":  key.task,
+					"name":         ex.info.GetName(),
 					"framework_id": fw.id,
-					"slave_id":     a.id, "resources": ex.resources.object(true), "role": ex.role})
+					"slave_id":     a.id,
+					"resources":    ex.resources.object(true),
+					"role":         ex.role,
+				})
 			}
 		}
 	}
+
 	out := object{
-		"id": fw.id, "name": fw.info.Name, "user": fw.info.User, "roles": fw.roles, "capabilities": names,
-		"hostname": fw.info.GetHostname(), "webui_url": fw.info.GetWebUiURL(), "checkpoint": fw.info.GetCheckpoint(),
-		"failover_timeout": fw.info.GetFailoverTimeout(), "active": fw.stream != nil, "connected": fw.stream != nil,
-		"recovered": fw.recovered, "registered_time": unixSeconds(fw.registeredAt),
+		"id":                fw.id,
+		"name":              fw.info.Name,
+		"user":              fw.info.User,
+		"roles":             fw.roles,
+		"capabilities":      names,
+		"hostname":          fw.info.GetHostname(),
+		"webui_url":         fw.info.GetWebUiURL(),
+		"checkpoint":        fw.info.GetCheckpoint(),
+		"failover_timeout":  fw.info.GetFailoverTimeout(),
+		"active":            fw.stream != nil,
+		"connected":         fw.stream != nil,
+		"recovered":         fw.recovered,
+		"registered_time":   unixSeconds(fw.registeredAt),
 		"unregistered_time": unixSeconds(fw.disconnectedAt),
-		"used_resources":    used.object(true), "offered_resources": offered.object(true),
-		"resources": used.plus(offered).object(true), "tasks": taskObjects(sortedTasks(fw.tasks)),
+		"used_resources":    used.object(true),
+		"offered_resources": offered.object(true),
+		"resources":         used.plus(offered).object(true),
+		"tasks":             taskObjects(sortedTasks(fw.tasks)),
 		"unreachable_tasks": taskObjects(sortedTasks(fw.unreachable)),
 		"completed_tasks":   taskObjects(fw.completedTasks),
-		"offers":            offers, "executors": executors, "offer_constraints": object{},
+		"offers":            offers,
+		"executors":         executors,
+		"offer_constraints": object{},
 	}
+
 	if !fw.capabilities.multiRole && len(fw.roles) > 0 {
 		out["role"] = fw.roles[0]
 	}
@@ -320,26 +369,40 @@ func (m *master) state() object {
 			activated++
 		}
 	}
+
 	recovered := []any{}
 	for _, id := range slices.Sorted(maps.Keys(m.recoveredAgents)) {
 		if n := m.c.registry.admitted[id]; n != nil {
 			recovered = append(recovered, object{"id": id, "hostname": n.cfg.Hostname, "port": n.port})
 		}
 	}
+
 	at := unixSeconds(m.started)
-	for k, v := range (object{
-		"version": mesosVersion, "start_time": at, "elected_time": at, "id": m.id, "pid": m.info.GetPID(),
-		"hostname": m.info.GetHostname(), "capabilities": names, "activated_slaves": activated,
+	fields := object{
+		"version":            mesosVersion,
+		"start_time":         at,
+		"elected_time":       at,
+		"id":                 m.id,
+		"pid":                m.info.GetPID(),
+		"hostname":           m.info.GetHostname(),
+		"capabilities":       names,
+		"activated_slaves":   activated,
 		"deactivated_slaves": float64(len(m.agentOrder)) - activated,
 		"unreachable_slaves": float64(len(m.c.registry.unreachable)),
-		"leader":             m.info.GetPID(), "flags": m.flagsObject(),
-		"slaves": m.slaves(), "recovered_slaves": recovered,
-		"leader_info": object{"id": m.id, "pid": m.info.GetPID(), "port": m.info.GetPort(),
-			"hostname": m.info.GetHostname()},
+		"leader":             m.info.GetPID(),
+		"flags":              m.flagsObject(),
+		"slaves":             m.slaves(),
+		"recovered_slaves":   recovered,
+		"leader_info": object{
+			"id":       m.id,
+			"pid":      m.info.GetPID(),
+			"port":     m.info.GetPort(),
+			"hostname": m.info.GetHostname(),
+		},
 		"orphan_tasks": []any{},
-	}) {
-		out[k] = v
 	}
+	maps.Copy(out, fields)
+
 	if d := m.c.cfg.Domain; d != nil {
 		out["domain"] = protoJSON(d)
 	}
@@ -350,32 +413,30 @@ func (m *master) state() object {
 // order=asc.
 func (m *master) tasksObject(r *http.Request) any {
 	var all []*task
-	wantedFramework, wantedTask := r.FormValue("framework_id"), r.FormValue("task_id")
+	wantedFramework := r.FormValue("framework_id")
+	wantedTask := r.FormValue("task_id")
 	for _, fw := range slices.Concat(m.sortedFrameworks(), m.completed) {
+		if wantedFramework != "" && fw.id != wantedFramework {
+			continue
+		}
 		for _, t := range slices.Concat(sortedTasks(fw.tasks), sortedTasks(fw.unreachable), fw.completedTasks) {
-			if (wantedFramework == "" || fw.id == wantedFramework) && (wantedTask == "" || t.id == wantedTask) {
+			if wantedTask == "" || t.id == wantedTask {
 				all = append(all, t)
 			}
 		}
 	}
+
 	startTime := func(t *task) float64 {
 		if len(t.statuses) == 0 {
 			return 0
 		}
 		return t.statuses[0].GetTimestamp()
 	}
-	slices.SortStableFunc(all, func(a, b *task) int {
-		switch x, y := startTime(a), startTime(b); {
-		case x < y:
-			return 1
-		case x > y:
-			return -1
-		}
-		return 0
-	})
+	slices.SortStableFunc(all, func(a, b *task) int { return cmp.Compare(startTime(b), startTime(a)) })
 	if r.FormValue("order") == "asc" {
 		slices.Reverse(all)
 	}
+
 	limit, offset := 100, 0
 	if n, err := strconv.Atoi(r.FormValue("limit")); err == nil && n >= 0 {
 		limit = n
@@ -389,11 +450,12 @@ func (m *master) tasksObject(r *http.Request) any {
 
 // summary builds the /state-summary response, which lists agents and frameworks with their task counts by state.
 func (m *master) summary() object {
+	states := []mesos.TaskState{
+		mesos.TASK_STAGING, mesos.TASK_STARTING, mesos.TASK_RUNNING, mesos.TASK_KILLING, mesos.TASK_FINISHED,
+		mesos.TASK_KILLED, mesos.TASK_FAILED, mesos.TASK_LOST, mesos.TASK_ERROR, mesos.TASK_UNREACHABLE,
+	}
 	count := func(out object, tasks []*task) {
-		for _, s := range []mesos.TaskState{mesos.TASK_STAGING, mesos.TASK_STARTING, mesos.TASK_RUNNING,
-			mesos.TASK_KILLING,
-			mesos.TASK_FINISHED, mesos.TASK_KILLED, mesos.TASK_FAILED, mesos.TASK_LOST, mesos.TASK_ERROR,
-			mesos.TASK_UNREACHABLE} {
+		for _, s := range states {
 			n := 0
 			for _, t := range tasks {
 				if t.state == s {
@@ -403,6 +465,7 @@ func (m *master) summary() object {
 			out[s.String()] = n
 		}
 	}
+
 	slaves, frameworks := []any{}, []any{}
 	byAgent := map[*agent][]*task{}
 	for _, fw := range m.sortedFrameworks() {
@@ -414,6 +477,7 @@ func (m *master) summary() object {
 			out[k] = f[k]
 		}
 		count(out, all)
+
 		ids := []string{}
 		for _, t := range all {
 			byAgent[t.agent] = append(byAgent[t.agent], t)
@@ -424,6 +488,7 @@ func (m *master) summary() object {
 		out["slave_ids"] = ids
 		frameworks = append(frameworks, out)
 	}
+
 	for _, a := range m.agentOrder {
 		out := m.agentObject(a, false)
 		count(out, byAgent[a])
@@ -446,8 +511,12 @@ func (m *master) rolesObject() object {
 		for _, f := range r.Frameworks {
 			ids = append(ids, f.Value)
 		}
-		out = append(out, object{"name": r.Name, "weight": r.Weight, "frameworks": ids,
-			"resources": m.c.kinds.fromProto(r.Resources).object(false)})
+		out = append(out, object{
+			"name":       r.Name,
+			"weight":     r.Weight,
+			"frameworks": ids,
+			"resources":  m.c.kinds.fromProto(r.Resources).object(false),
+		})
 	}
 	return object{"roles": out}
 }

@@ -22,8 +22,12 @@ func timeInfo(t time.Time) *mesos.TimeInfo {
 func (n *node) info() mesos.AgentInfo {
 	port := n.port
 	return mesos.AgentInfo{
-		Hostname: n.cfg.Hostname, Port: &port, Resources: n.cfg.Resources, Attributes: n.cfg.Attributes,
-		ID: &mesos.AgentID{Value: n.id}, Domain: n.cfg.Domain,
+		Hostname:   n.cfg.Hostname,
+		Port:       &port,
+		Resources:  n.cfg.Resources,
+		Attributes: n.cfg.Attributes,
+		ID:         &mesos.AgentID{Value: n.id},
+		Domain:     n.cfg.Domain,
 	}
 }
 
@@ -58,14 +62,22 @@ func (a *agent) offeredResources() resources {
 }
 
 func (m *master) agentMessage(a *agent) operator.Response_GetAgents_Agent {
-	pid, deactivated := a.node.pid(), a.deactivated
+	pid := a.node.pid()
+	deactivated := a.deactivated
 	msg := operator.Response_GetAgents_Agent{
-		AgentInfo: a.node.info(), Active: a.connected && !a.deactivated, Deactivated: &deactivated,
-		Version: mesosVersion,
-		PID:     &pid, RegisteredTime: timeInfo(a.registeredAt), ReregisteredTime: timeInfo(a.reregisteredAt),
-		TotalResources: a.total.toProto(""), AllocatedResources: a.usedResources().toProto(""),
-		OfferedResources: a.offeredResources().toProto(""), Capabilities: agentCapabilities,
+		AgentInfo:          a.node.info(),
+		Active:             a.connected && !a.deactivated,
+		Deactivated:        &deactivated,
+		Version:            mesosVersion,
+		PID:                &pid,
+		RegisteredTime:     timeInfo(a.registeredAt),
+		ReregisteredTime:   timeInfo(a.reregisteredAt),
+		TotalResources:     a.total.toProto(""),
+		AllocatedResources: a.usedResources().toProto(""),
+		OfferedResources:   a.offeredResources().toProto(""),
+		Capabilities:       agentCapabilities,
 	}
+
 	if a.drain != nil {
 		gone := a.drain.markGone
 		msg.DrainInfo = &mesos.DrainInfo{State: mesos.DrainState_DRAINING,
@@ -83,11 +95,17 @@ func (m *master) frameworkMessage(fw *framework) operator.Response_GetFrameworks
 	if reregisteredAt.IsZero() {
 		reregisteredAt = fw.registeredAt
 	}
+
 	msg := operator.Response_GetFrameworks_Framework{
-		FrameworkInfo: *fw.info, Active: fw.stream != nil, Connected: fw.stream != nil, Recovered: fw.recovered,
-		RegisteredTime: timeInfo(fw.registeredAt), ReregisteredTime: timeInfo(reregisteredAt),
+		FrameworkInfo:    *fw.info,
+		Active:           fw.stream != nil,
+		Connected:        fw.stream != nil,
+		Recovered:        fw.recovered,
+		RegisteredTime:   timeInfo(fw.registeredAt),
+		ReregisteredTime: timeInfo(reregisteredAt),
 		UnregisteredTime: timeInfo(fw.disconnectedAt),
 	}
+
 	var offered resources
 	for _, o := range sortedOffers(fw.offers) {
 		msg.Offers = append(msg.Offers, m.offerMessage(o))
@@ -118,11 +136,19 @@ func (fw *framework) usedResources() resources {
 // message returns the task's representation in the operator API.
 func (t *task) message() mesos.Task {
 	msg := mesos.Task{
-		Name: t.info.Name, TaskID: mesos.TaskID{Value: t.id}, FrameworkID: mesos.FrameworkID{Value: t.fw.id},
-		AgentID: mesos.AgentID{Value: t.agent.id}, State: t.state.Enum(), Resources: t.resources.toProto(t.role),
-		Labels: t.info.Labels, Discovery: t.info.Discovery, Container: t.info.Container,
-		HealthCheck: t.info.HealthCheck, KillPolicy: t.info.KillPolicy,
+		Name:        t.info.Name,
+		TaskID:      mesos.TaskID{Value: t.id},
+		FrameworkID: mesos.FrameworkID{Value: t.fw.id},
+		AgentID:     mesos.AgentID{Value: t.agent.id},
+		State:       t.state.Enum(),
+		Resources:   t.resources.toProto(t.role),
+		Labels:      t.info.Labels,
+		Discovery:   t.info.Discovery,
+		Container:   t.info.Container,
+		HealthCheck: t.info.HealthCheck,
+		KillPolicy:  t.info.KillPolicy,
 	}
+
 	if t.executor != "" {
 		msg.ExecutorID = &mesos.ExecutorID{Value: t.executor}
 	}
@@ -170,8 +196,9 @@ func (m *master) flags() []mesos.Flag {
 func (m *master) metrics() []mesos.Metric {
 	var out []mesos.Metric
 	put := func(name string, v float64) { out = append(out, mesos.Metric{Name: name, Value: &v}) }
+
 	states := map[mesos.TaskState]int{}
-	connected, used := 0, totals{}
+	connected := 0
 	for _, fw := range m.frameworks {
 		put("master/frameworks/"+url.PathEscape(fw.info.Name)+"/"+fw.id+"/calls/request", float64(fw.requests))
 		for _, t := range fw.tasks {
@@ -184,7 +211,9 @@ func (m *master) metrics() []mesos.Metric {
 			connected++
 		}
 	}
+
 	active := 0
+	var used totals
 	for _, a := range m.agentOrder {
 		if a.connected && !a.deactivated {
 			active++
@@ -194,6 +223,7 @@ func (m *master) metrics() []mesos.Metric {
 		used.mem += b.scalar("mem")
 		used.disk += b.scalar("disk")
 	}
+
 	all := m.clusterTotals()
 	put("allocator/mesos/allocation_runs", float64(m.rounds))
 	for _, x := range []struct {
@@ -203,6 +233,7 @@ func (m *master) metrics() []mesos.Metric {
 		put("master/"+x.name+"_total", float64(x.total)/1000)
 		put("master/"+x.name+"_used", float64(x.has)/1000)
 	}
+
 	put("master/elected", 1)
 	put("master/frameworks_active", float64(connected))
 	put("master/frameworks_connected", float64(connected))
@@ -211,6 +242,7 @@ func (m *master) metrics() []mesos.Metric {
 	put("master/slaves_active", float64(active))
 	put("master/slaves_connected", float64(len(m.agentOrder)))
 	put("master/slaves_unreachable", float64(len(m.c.registry.unreachable)))
+
 	for _, x := range []struct {
 		name  string
 		state mesos.TaskState
@@ -225,6 +257,7 @@ func (m *master) metrics() []mesos.Metric {
 		{"lost", mesos.TASK_LOST}, {"error", mesos.TASK_ERROR}, {"dropped", mesos.TASK_DROPPED}} {
 		put("master/tasks_"+x.name, float64(m.counters.tasks[x.state]))
 	}
+
 	put("master/uptime_secs", time.Since(m.started).Seconds())
 	put("master/valid_status_updates", float64(m.counters.messages))
 	return out

@@ -20,6 +20,7 @@ func (c *Cluster) handleOperator(w http.ResponseWriter, r *http.Request) {
 	if c.rejectIfRecovering(w) {
 		return
 	}
+
 	call := &operator.Call{}
 	if !readCall(w, r, call) {
 		return
@@ -32,6 +33,7 @@ func (c *Cluster) handleOperator(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+
 	if call.Type == operator.Call_SUBSCRIBE {
 		c.serveSubscriber(w, r, asJSON)
 		return
@@ -41,18 +43,7 @@ func (c *Cluster) handleOperator(w http.ResponseWriter, r *http.Request) {
 		res.write(w)
 		return
 	}
-	if asJSON {
-		w.Header().Set("Content-Type", typeJSON)
-		w.Write(appendJSON(nil, resp)) //nolint:errcheck // the client is gone
-		return
-	}
-	data, err := resp.Marshal()
-	if err != nil {
-		writeText(w, http.StatusInternalServerError, err.Error())
-		return
-	}
-	w.Header().Set("Content-Type", typeProtobuf)
-	w.Write(data) //nolint:errcheck // the client is gone
+	writeMessage(w, resp, asJSON)
 }
 
 func rejectNonPost(w http.ResponseWriter, r *http.Request) {
@@ -65,6 +56,7 @@ func validateOperatorCall(call *operator.Call) string {
 	if call.Type == operator.Call_UNKNOWN || operator.Call_Type_name[int32(call.Type)] == "" {
 		return "Expecting 'type' to be present"
 	}
+
 	for _, x := range []struct {
 		kind operator.Call_Type
 		name string
@@ -98,9 +90,11 @@ func (c *Cluster) handleOperatorCall(call *operator.Call) (*operator.Response, h
 	if m == nil {
 		panic(http.ErrAbortHandler)
 	}
+
 	if resp := m.handleReadCall(call); resp != nil {
 		return resp, httpResult{}
 	}
+
 	switch call.Type {
 	case operator.Call_LIST_FILES, operator.Call_READ_FILE:
 		return nil, httpResult{status: http.StatusNotFound} // the master has no files of its own
@@ -151,10 +145,12 @@ func (m *master) handleAgentCall(call *operator.Call) httpResult {
 	default:
 		id = call.ReactivateAgent.AgentID.Value
 	}
+
 	a := m.agents[id]
 	if a == nil {
 		return badRequest("Unknown agent")
 	}
+
 	switch call.Type {
 	case operator.Call_DRAIN_AGENT:
 		var grace *mesos.DurationInfo
@@ -173,7 +169,8 @@ func (m *master) handleAgentCall(call *operator.Call) httpResult {
 		if a.drain != nil && !a.drain.drained {
 			return badRequest("Agent is still in the DRAINING state")
 		}
-		a.deactivated, a.drain = false, nil
+		a.deactivated = false
+		a.drain = nil
 	}
 	return httpResult{status: http.StatusOK}
 }
@@ -189,6 +186,7 @@ func (m *master) handleReadCall(call *operator.Call) *operator.Response {
 	case operator.Call_GET_MASTER:
 		at := float64(m.started.UnixMicro()) / 1e6
 		resp.GetMaster = &operator.Response_GetMaster{MasterInfo: m.info, StartTime: &at, ElectedTime: &at}
+
 	case operator.Call_GET_AGENTS:
 		resp.GetAgents = m.viewAgents()
 	case operator.Call_GET_FRAMEWORKS:
@@ -212,6 +210,7 @@ func (m *master) handleReadCall(call *operator.Call) *operator.Response {
 	case operator.Call_GET_WEIGHTS:
 	case operator.Call_GET_LOGGING_LEVEL:
 		resp.GetLoggingLevel = &operator.Response_GetLoggingLevel{}
+
 	case operator.Call_GET_MAINTENANCE_SCHEDULE:
 		resp.GetMaintenanceSchedule = &operator.Response_GetMaintenanceSchedule{Schedule: m.viewSchedule()}
 	case operator.Call_GET_MAINTENANCE_STATUS:
@@ -224,8 +223,10 @@ func (m *master) handleReadCall(call *operator.Call) *operator.Response {
 
 func (m *master) viewState() *operator.Response_GetState {
 	return &operator.Response_GetState{
-		GetTasks: m.viewTasks(), GetExecutors: m.viewExecutors(),
-		GetFrameworks: m.viewFrameworks(), GetAgents: m.viewAgents(),
+		GetTasks:      m.viewTasks(),
+		GetExecutors:  m.viewExecutors(),
+		GetFrameworks: m.viewFrameworks(),
+		GetAgents:     m.viewAgents(),
 	}
 }
 
@@ -292,6 +293,7 @@ func (m *master) viewRoles() *operator.Response_GetRoles {
 			used[name] = used[name].plus(fw.used[name])
 		}
 	}
+
 	out := &operator.Response_GetRoles{}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		byName[name].Resources = used[name].toProto("")
@@ -306,9 +308,12 @@ func (m *master) viewOperations() *operator.Response_GetOperations {
 		for _, key := range slices.Sorted(maps.Keys(fw.operations)) {
 			op := fw.operations[key]
 			out.Operations = append(out.Operations, mesos.Operation{
-				FrameworkID: &mesos.FrameworkID{Value: fw.id}, AgentID: &mesos.AgentID{Value: op.agent.id},
-				Info: *op.info, LatestStatus: *op.status, Statuses: []mesos.OperationStatus{*op.status},
-				UUID: mesos.UUID{Value: []byte(op.uuid)},
+				FrameworkID:  &mesos.FrameworkID{Value: fw.id},
+				AgentID:      &mesos.AgentID{Value: op.agent.id},
+				Info:         *op.info,
+				LatestStatus: *op.status,
+				Statuses:     []mesos.OperationStatus{*op.status},
+				UUID:         mesos.UUID{Value: []byte(op.uuid)},
 			})
 		}
 	}
@@ -333,6 +338,7 @@ func (m *master) viewMachines() maintenance.ClusterStatus {
 			s.DownMachines = append(s.DownMachines, mc.id)
 			continue
 		}
+
 		d := maintenance.ClusterStatus_DrainingMachine{ID: mc.id}
 		for _, a := range m.agentOrder {
 			if a.node.machine() != mc {
@@ -343,9 +349,11 @@ func (m *master) viewMachines() maintenance.ClusterStatus {
 				if a.inverseResponses[fid].accepted {
 					status = allocator.InverseOfferStatus_ACCEPT
 				}
-				d.Statuses = append(d.Statuses, allocator.InverseOfferStatus{Status: status.Enum(),
+				d.Statuses = append(d.Statuses, allocator.InverseOfferStatus{
+					Status:      status.Enum(),
 					FrameworkID: mesos.FrameworkID{Value: fid},
-					Timestamp:   mesos.TimeInfo{Nanoseconds: a.inverseResponses[fid].at.UnixNano()}})
+					Timestamp:   mesos.TimeInfo{Nanoseconds: a.inverseResponses[fid].at.UnixNano()},
+				})
 			}
 		}
 		s.DrainingMachines = append(s.DrainingMachines, d)

@@ -21,6 +21,7 @@ func AgentResources(configured, defaults string) ([]mesos.Resource, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	named := list
 	for _, r := range fallback {
 		if !slices.ContainsFunc(named, func(g mesos.Resource) bool { return g.Name == r.Name }) {
@@ -38,12 +39,14 @@ func ParseResources(s string, defaultRole string) ([]mesos.Resource, error) {
 	if strings.HasPrefix(s, "[") {
 		return parseResourcesJSON(s, defaultRole)
 	}
+
 	var out []mesos.Resource
 	for _, part := range splitEntries(s) {
 		name, value, ok := strings.Cut(part, ":")
 		if !ok {
 			return nil, fmt.Errorf("resource %q: expected name:value", part)
 		}
+
 		name = strings.TrimSpace(name)
 		role := defaultRole
 		if open := strings.IndexByte(name, '('); open >= 0 {
@@ -53,6 +56,7 @@ func ParseResources(s string, defaultRole string) ([]mesos.Resource, error) {
 			role = name[open+1 : len(name)-1]
 			name = strings.TrimSpace(name[:open])
 		}
+
 		r := mesos.Resource{Name: name}
 		v, err := parseValue(value)
 		if err != nil {
@@ -61,6 +65,7 @@ func ParseResources(s string, defaultRole string) ([]mesos.Resource, error) {
 		if v.valueType == mesos.TEXT || name == "" {
 			return nil, fmt.Errorf("resource %q: expected a name followed by a number, ranges or a set", part)
 		}
+
 		r.Type, r.Scalar, r.Ranges, r.Set = v.valueType.Enum(), v.scalar, v.ranges, v.set
 		if err := reserveAndValidate(&r, role); err != nil {
 			return nil, err
@@ -88,11 +93,13 @@ func parseResourcesJSON(s, defaultRole string) ([]mesos.Resource, error) {
 	if err := json.Unmarshal([]byte(s), &items); err != nil {
 		return nil, fmt.Errorf("parse resources as JSON: %w", err)
 	}
+
 	out := make([]mesos.Resource, len(items))
 	for i, item := range items {
 		if err := parseJSON(item, &out[i], "Resource"); err != nil {
 			return nil, fmt.Errorf("resource %d: %w", i, err)
 		}
+
 		role := defaultRole
 		if out[i].Role != nil {
 			role = *out[i].Role
@@ -115,12 +122,19 @@ func ParseAttributes(s string) ([]mesos.Attribute, error) {
 		if !ok || name == "" {
 			return nil, fmt.Errorf("attribute %q: expected name:value", part)
 		}
+
 		v, err := parseValue(value)
 		if err != nil {
 			return nil, fmt.Errorf("attribute %q: %w", part, err)
 		}
-		out = append(out, mesos.Attribute{Name: name, Type: v.valueType, Scalar: v.scalar, Ranges: v.ranges, Set: v.set,
-			Text: v.text})
+		out = append(out, mesos.Attribute{
+			Name:   name,
+			Type:   v.valueType,
+			Scalar: v.scalar,
+			Ranges: v.ranges,
+			Set:    v.set,
+			Text:   v.text,
+		})
 	}
 	return out, nil
 }
@@ -151,30 +165,38 @@ func parseValue(s string) (parsedValue, error) {
 	case s == "":
 		return parsedValue{}, fmt.Errorf("empty value")
 	case strings.HasPrefix(s, "["):
-		if !strings.HasSuffix(s, "]") {
-			return parsedValue{}, fmt.Errorf("missing ] after the ranges")
-		}
-		ranges := &mesos.Value_Ranges{}
-		for _, part := range splitBracketed(s) {
-			from, to, ok := strings.Cut(part, "-")
-			begin, err1 := strconv.ParseUint(strings.TrimSpace(from), 10, 64)
-			end, err2 := strconv.ParseUint(strings.TrimSpace(to), 10, 64)
-			if !ok || err1 != nil || err2 != nil || begin > end {
-				return parsedValue{}, fmt.Errorf("range %q: expected begin-end", part)
-			}
-			ranges.Range = append(ranges.Range, mesos.Value_Range{Begin: begin, End: end})
-		}
-		return parsedValue{valueType: mesos.RANGES, ranges: ranges}, nil
+		return parseRanges(s)
 	case strings.HasPrefix(s, "{"):
 		if !strings.HasSuffix(s, "}") {
 			return parsedValue{}, fmt.Errorf("missing } after the set")
 		}
 		return parsedValue{valueType: mesos.SET, set: &mesos.Value_Set{Item: splitBracketed(s)}}, nil
 	}
+
 	if f, err := strconv.ParseFloat(s, 64); err == nil && strings.ContainsAny(s[:1], "0123456789.-+") {
 		return parsedValue{valueType: mesos.SCALAR, scalar: &mesos.Value_Scalar{Value: f}}, nil
 	}
 	return parsedValue{valueType: mesos.TEXT, text: &mesos.Value_Text{Value: s}}, nil
+}
+
+// parseRanges parses a value of the form [1-5, 7-9].
+func parseRanges(s string) (parsedValue, error) {
+	if !strings.HasSuffix(s, "]") {
+		return parsedValue{}, fmt.Errorf("missing ] after the ranges")
+	}
+
+	ranges := &mesos.Value_Ranges{}
+	for _, part := range splitBracketed(s) {
+		from, to, hasDash := strings.Cut(part, "-")
+		begin, beginErr := strconv.ParseUint(strings.TrimSpace(from), 10, 64)
+		end, endErr := strconv.ParseUint(strings.TrimSpace(to), 10, 64)
+		isWellFormed := hasDash && beginErr == nil && endErr == nil
+		if !isWellFormed || begin > end {
+			return parsedValue{}, fmt.Errorf("range %q: expected begin-end", part)
+		}
+		ranges.Range = append(ranges.Range, mesos.Value_Range{Begin: begin, End: end})
+	}
+	return parsedValue{valueType: mesos.RANGES, ranges: ranges}, nil
 }
 
 // splitBracketed returns the comma-separated items between the brackets that enclose s.
@@ -193,6 +215,7 @@ func ParseDomain(text string) (*mesos.DomainInfo, error) {
 	if text == "" {
 		return nil, nil
 	}
+
 	region, zone, ok := strings.Cut(text, "/")
 	if !ok || region == "" || zone == "" {
 		return nil, fmt.Errorf("fault domain %q: expected region/zone", text)

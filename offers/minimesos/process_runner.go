@@ -27,16 +27,29 @@ type processRunner struct {
 }
 
 func newProcessRunner(n *node) (*processRunner, error) {
-	r := &processRunner{n: n, wake: make(chan struct{}, 1), quit: make(chan struct{})}
-	r.recovering, r.adopted = n.id != "", make(chan struct{})
+	r := &processRunner{
+		n:          n,
+		recovering: n.id != "",
+		adopted:    make(chan struct{}),
+		wake:       make(chan struct{}, 1),
+		quit:       make(chan struct{}),
+	}
+
 	a, err := processes.New(processes.Config{
-		AgentID: n.id, Hostname: n.cfg.Hostname, IP: n.cfg.IP, WorkDir: n.dir, SwitchUser: true, Helper: n.c.cfg.Helper,
-		ExecutorStartDelay: n.c.cfg.ExecutorStartDelay, DiskWatchInterval: n.c.cfg.DiskWatchInterval,
-		SecretsDir: n.c.cfg.SecretsDir,
+		AgentID:            n.id,
+		Hostname:           n.cfg.Hostname,
+		IP:                 n.cfg.IP,
+		WorkDir:            n.dir,
+		SwitchUser:         true,
+		Helper:             n.c.cfg.Helper,
+		ExecutorStartDelay: n.c.cfg.ExecutorStartDelay,
+		DiskWatchInterval:  n.c.cfg.DiskWatchInterval,
+		SecretsDir:         n.c.cfg.SecretsDir,
 	}, r.handleStatus, r.onExecutorExit)
 	if err != nil {
 		return nil, err
 	}
+
 	r.agent = a
 	r.done.Go(r.runRequests)
 	return r, nil
@@ -48,6 +61,7 @@ func (r *processRunner) recover() error {
 	if err != nil {
 		return err
 	}
+
 	r.n.c.mu.Lock()
 	r.n.updates = log
 	r.adoptUpdates(unacked)
@@ -63,6 +77,7 @@ func (r *processRunner) recoverTasks() error {
 	if err != nil {
 		return err
 	}
+
 	r.n.c.mu.Lock()
 	defer r.n.c.mu.Unlock()
 	for i := range running {
@@ -76,8 +91,13 @@ func (r *processRunner) recoverTasks() error {
 func (r *processRunner) adoptUpdates(unacked map[taskKey][]*mesos.TaskStatus) {
 	for key, list := range unacked {
 		last := list[len(list)-1]
-		r.n.tasks[key] = &nodeTask{info: &mesos.TaskInfo{TaskID: last.TaskID}, role: "*",
-			state: last.GetState(), lastStatus: last, updates: list}
+		r.n.tasks[key] = &nodeTask{
+			info:       &mesos.TaskInfo{TaskID: last.TaskID},
+			role:       "*",
+			state:      last.GetState(),
+			lastStatus: last,
+			updates:    list,
+		}
 	}
 }
 
@@ -88,18 +108,28 @@ func (r *processRunner) adoptTask(t *processes.RunningTask) {
 	if len(t.Task.Resources) > 0 && t.Task.Resources[0].AllocationInfo != nil {
 		role = t.Task.Resources[0].AllocationInfo.GetRole()
 	}
-	nt := &nodeTask{info: &t.Task, executor: t.Executor, resources: n.c.kinds.fromProto(t.Task.Resources), role: role,
-		state: t.State}
+
+	nt := &nodeTask{
+		info:      &t.Task,
+		executor:  t.Executor,
+		resources: n.c.kinds.fromProto(t.Task.Resources),
+		role:      role,
+		state:     t.State,
+	}
 	if t.Status.State != nil {
 		st := t.Status
 		st.AgentID = &mesos.AgentID{Value: n.id}
 		nt.lastStatus = &st
 	}
+
 	if existing := n.tasks[key]; existing != nil { // keep the updates that are awaiting acknowledgment
-		nt.updates, nt.state, nt.lastStatus, nt.retryTimer = existing.updates, existing.state, existing.lastStatus,
-			existing.retryTimer
+		nt.updates = existing.updates
+		nt.state = existing.state
+		nt.lastStatus = existing.lastStatus
+		nt.retryTimer = existing.retryTimer
 		n.dropTask(key)
 	}
+
 	fw := t.Framework
 	fw.ID = &mesos.FrameworkID{Value: t.FrameworkID}
 	n.addTask(&fw, key, nt)
@@ -110,6 +140,7 @@ func (r *processRunner) handleStatus(fid string, st mesos.TaskStatus) {
 	<-r.adopted
 	r.n.c.mu.Lock()
 	defer r.n.c.mu.Unlock()
+
 	key := taskKey{fid, st.TaskID.Value}
 	if r.n.tasks[key] == nil && r.recovering && isTerminal(st.GetState()) {
 		// The task exited while no agent was running, and Recover did not return it.
@@ -129,6 +160,7 @@ func (r *processRunner) enqueue(f func()) {
 	r.mu.Lock()
 	r.requests = append(r.requests, f)
 	r.mu.Unlock()
+
 	select {
 	case r.wake <- struct{}{}:
 	default:
@@ -141,12 +173,14 @@ func (r *processRunner) runRequests() {
 		batch := r.requests
 		r.requests = nil
 		r.mu.Unlock()
+
 		for _, f := range batch {
 			f()
 		}
 		if len(batch) > 0 {
 			continue
 		}
+
 		select {
 		case <-r.wake:
 			continue

@@ -81,17 +81,23 @@ func (c *Cluster) writeRegistry() error {
 	if path == "" {
 		return nil
 	}
+
 	c.mu.Lock()
 	f := registryFile{NextAgent: c.registry.nextAgent, Unreachable: c.registry.unreachable, Gone: c.registry.gone}
 	for _, n := range c.nodes {
-		f.Agents = append(f.Agents, registeredAgent{Hostname: n.name, ID: n.id,
-			Configured: encodeResources(n.cfg.Resources), Total: encodeResources(n.total.toProto(""))})
+		f.Agents = append(f.Agents, registeredAgent{
+			Hostname:   n.name,
+			ID:         n.id,
+			Configured: encodeResources(n.cfg.Resources),
+			Total:      encodeResources(n.total.toProto("")),
+		})
 	}
 	data, err := json.Marshal(f)
 	c.mu.Unlock()
 	if err != nil {
 		return fmt.Errorf("encode registry: %w", err)
 	}
+
 	if err := os.WriteFile(path+".new", data, 0o644); err != nil {
 		return fmt.Errorf("write registry: %w", err)
 	}
@@ -107,6 +113,7 @@ func (c *Cluster) loadRegistry() error {
 	if path == "" {
 		return nil
 	}
+
 	data, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -118,6 +125,7 @@ func (c *Cluster) loadRegistry() error {
 	if err := json.Unmarshal(data, &f); err != nil {
 		return fmt.Errorf("registry %s: %w", path, err)
 	}
+
 	c.registry.nextAgent = f.NextAgent
 	for id, at := range f.Unreachable {
 		c.registry.unreachable[id] = at
@@ -143,6 +151,7 @@ func (n *node) restore() error {
 		return nil
 	}
 	n.id = a.ID
+
 	configured, err := decodeResources(a.Configured)
 	if err != nil {
 		return fmt.Errorf("registry: agent %s: %w", n.cfg.Hostname, err)
@@ -151,6 +160,7 @@ func (n *node) restore() error {
 	if !previous.contains(current) || !current.contains(previous) {
 		return nil
 	}
+
 	total, err := decodeResources(a.Total)
 	if err != nil {
 		return fmt.Errorf("registry: agent %s: %w", n.cfg.Hostname, err)

@@ -65,21 +65,31 @@ func valueTypeOf(r *mesos.Resource) mesos.Value_Type {
 // list, so both formats have the same kind.
 func (kinds *resourceKinds) intern(r *mesos.Resource) *resourceKind {
 	valueType := valueTypeOf(r)
-	simple := len(r.Reservations) == 0 && (r.Role == nil || *r.Role == "*") && r.Reservation == nil &&
-		r.Disk == nil && r.ProviderID == nil && r.Revocable == nil && r.Shared == nil
+	hasNoRole := r.Role == nil || *r.Role == "*"
+	isUnreserved := hasNoRole && len(r.Reservations) == 0 && r.Reservation == nil
+	hasSpecialSource := r.Disk != nil || r.ProviderID != nil
+	hasSpecialUse := r.Revocable != nil || r.Shared != nil
+	simple := isUnreserved && !hasSpecialSource && !hasSpecialUse
 	if simple {
 		if kind := kinds.plain[r.Name]; kind != nil && kind.valueType == valueType {
 			return kind
 		}
 	}
+
 	template := mesos.Resource{
-		ProviderID: r.ProviderID, Name: r.Name, Type: valueType.Enum(), Reservations: reservationsOf(r),
-		Disk: r.Disk, Revocable: r.Revocable, Shared: r.Shared,
+		ProviderID:   r.ProviderID,
+		Name:         r.Name,
+		Type:         valueType.Enum(),
+		Reservations: reservationsOf(r),
+		Disk:         r.Disk,
+		Revocable:    r.Revocable,
+		Shared:       r.Shared,
 	}
 	key := kindKey(template)
 	if kind := kinds.other[key]; kind != nil {
 		return kind
 	}
+
 	kind := &resourceKind{name: r.Name, valueType: valueType, template: template}
 	if n := len(template.Reservations); n > 0 && template.Reservations[n-1].Role != nil {
 		kind.role = *template.Reservations[n-1].Role
@@ -105,11 +115,13 @@ func kindKey(template mesos.Resource) string {
 		})
 		stack[i].Labels = &mesos.Labels{Labels: labels}
 	}
+
 	template.Reservations = stack
 	if d := template.Disk; d != nil && d.Persistence != nil {
 		template.Disk = &mesos.Resource_DiskInfo{Source: d.Source,
 			Persistence: &mesos.Resource_DiskInfo_Persistence{ID: d.Persistence.ID}}
 	}
+
 	// Build the key with Marshal. String is not suitable, because it prints pointer addresses for optional fields
 	// inside lists.
 	data, err := template.Marshal()
@@ -128,6 +140,7 @@ func reservationsOf(r *mesos.Resource) []mesos.Resource_ReservationInfo {
 	if r.Role == nil || *r.Role == "*" {
 		return nil
 	}
+
 	info := mesos.Resource_ReservationInfo{Role: r.Role, Type: mesos.Resource_ReservationInfo_STATIC.Enum()}
 	if r.Reservation != nil {
 		info.Type = mesos.Resource_ReservationInfo_DYNAMIC.Enum()
@@ -180,10 +193,12 @@ func (b resources) add(q quantity) resources {
 	if q.empty() {
 		return b
 	}
+
 	i := b.find(q.kind)
 	if i < 0 {
 		return append(b, q)
 	}
+
 	switch q.kind.valueType {
 	case mesos.SCALAR:
 		b[i].milli += q.milli
@@ -241,6 +256,7 @@ func (b resources) contains(other resources) bool {
 		if i < 0 {
 			return false
 		}
+
 		switch q.kind.valueType {
 		case mesos.SCALAR:
 			if b[i].milli < q.milli {
@@ -310,6 +326,7 @@ func mergeSpans(s []span) []span {
 	if len(s) < 2 {
 		return s
 	}
+
 	slices.SortFunc(s, func(a, b span) int { return cmp.Compare(a.begin, b.begin) })
 	out := s[:1]
 	for _, x := range s[1:] {
@@ -369,6 +386,7 @@ func (b resources) toProto(role string) []mesos.Resource {
 	if role != "" {
 		alloc = &mesos.Resource_AllocationInfo{Role: &role}
 	}
+
 	for i, q := range b {
 		out[i] = q.kind.template
 		out[i].AllocationInfo = alloc
@@ -422,6 +440,7 @@ func (k *resourceKind) format(role string) string {
 	if role != "" {
 		s.WriteString("(allocated: " + role + ")")
 	}
+
 	if len(k.template.Reservations) > 0 {
 		parts := make([]string, len(k.template.Reservations))
 		for i := range k.template.Reservations {
@@ -440,6 +459,7 @@ func formatReservation(r *mesos.Resource_ReservationInfo) string {
 	if r.Principal != nil {
 		out += "," + *r.Principal
 	}
+
 	if labels := r.GetLabels().GetLabels(); len(labels) > 0 {
 		parts := make([]string, len(labels))
 		for i, l := range labels {

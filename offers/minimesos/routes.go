@@ -39,6 +39,7 @@ func (c *Cluster) routes() http.Handler {
 		"/files/download":       c.fileHandler(downloadFile),
 	}
 	handlers["/state.json"] = handlers["/state"]
+
 	for path, h := range handlers {
 		mux.HandleFunc(path, h)
 		mux.HandleFunc("/master"+path, h)
@@ -89,6 +90,7 @@ func (c *Cluster) handleTeardown(w http.ResponseWriter, r *http.Request) {
 		rejectNonPost(w, r)
 		return
 	}
+
 	body, err := readBody(r)
 	if err != nil {
 		return // the client is gone
@@ -103,6 +105,7 @@ func (c *Cluster) handleTeardown(w http.ResponseWriter, r *http.Request) {
 		badRequest("Missing 'frameworkId' query parameter in the request body").write(w)
 		return
 	}
+
 	c.mu.Lock()
 	res := badRequest("No framework found with specified ID")
 	if c.master != nil {

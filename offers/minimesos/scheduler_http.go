@@ -69,6 +69,7 @@ func (c *Cluster) authenticate(r *http.Request) (string, bool) {
 	if c.cfg.Credentials == nil {
 		return "", true
 	}
+
 	kind, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if kind != "Basic" {
 		return "", false
@@ -77,6 +78,7 @@ func (c *Cluster) authenticate(r *http.Request) (string, bool) {
 	if err != nil {
 		return "", false
 	}
+
 	principal, secret, _ := strings.Cut(string(plain), ":")
 	want, known := c.cfg.Credentials[principal]
 	if !known || want != secret {
@@ -109,11 +111,10 @@ func (c *Cluster) handleScheduler(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.Method != http.MethodPost {
-		w.Header().Set("Allow", "POST")
-		writeText(w, http.StatusMethodNotAllowed,
-			"405 Method Not Allowed. Expecting one of { 'POST' }, but received '"+r.Method+"'.")
+		rejectNonPost(w, r)
 		return
 	}
+
 	contentType, ok := contentTypeOf(w, r)
 	if !ok {
 		return
@@ -131,10 +132,12 @@ func (c *Cluster) handleScheduler(w http.ResponseWriter, r *http.Request) {
 		badRequest("Failed to validate scheduler::Call: %s", problem).write(w)
 		return
 	}
+
 	asJSON, ok := acceptedCodec(w, r)
 	if !ok {
 		return
 	}
+
 	streamID := r.Header.Get(streamHeader)
 	if call.Type == scheduler.Call_SUBSCRIBE {
 		if len(r.Header.Values(streamHeader)) > 0 {
@@ -144,6 +147,7 @@ func (c *Cluster) handleScheduler(w http.ResponseWriter, r *http.Request) {
 		c.serveStream(w, r, call, principal, asJSON)
 		return
 	}
+
 	res := c.serveCall(call, principal, streamID)
 	if !c.hijack(w, r, contentType, res) {
 		res.write(w)
@@ -208,12 +212,14 @@ func validateCall(call *scheduler.Call) string {
 		}
 		return ""
 	}
+
 	if call.FrameworkID == nil {
 		return "Expecting 'framework_id' to be present"
 	}
-	if u := call.UpdateFramework; call.Type == scheduler.Call_UPDATE_FRAMEWORK && u != nil &&
-		(u.FrameworkInfo.ID == nil || u.FrameworkInfo.ID.Value != call.FrameworkID.Value) {
-		return "'framework_id' differs from 'update_framework.framework_info.id'"
+	if u := call.UpdateFramework; call.Type == scheduler.Call_UPDATE_FRAMEWORK && u != nil {
+		if u.FrameworkInfo.ID == nil || u.FrameworkInfo.ID.Value != call.FrameworkID.Value {
+			return "'framework_id' differs from 'update_framework.framework_info.id'"
+		}
 	}
 	return validateBody(call)
 }
@@ -258,6 +264,7 @@ func validateBody(call *scheduler.Call) string {
 	default: // REVIVE, SUPPRESS and TEARDOWN have no required field
 		return ""
 	}
+
 	if !present {
 		return "Expecting '" + name + "' to be present"
 	}
@@ -277,6 +284,7 @@ func (c *Cluster) serveStream(w http.ResponseWriter, r *http.Request, call *sche
 		badRequest("Failed to validate scheduler::Call: %s", msg).write(w)
 		return
 	}
+
 	m := c.master
 	s := newStream(uuid.NewString(), asJSON)
 	fw := m.subscribe(s, call, principal)
@@ -290,6 +298,7 @@ func (c *Cluster) serveStream(w http.ResponseWriter, r *http.Request, call *sche
 	w.Header().Set(streamHeader, s.id)
 	w.WriteHeader(http.StatusOK)
 	clean := s.run(w, r.Context().Done(), c.cfg.HeartbeatInterval, &scheduler.Event{Type: scheduler.Event_HEARTBEAT})
+
 	if fw != nil {
 		c.mu.Lock()
 		m.onDisconnect(fw, s)

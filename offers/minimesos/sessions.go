@@ -35,23 +35,27 @@ func (n *node) launchSession(w http.ResponseWriter, r *http.Request, call *api.C
 		writeText(w, http.StatusNotAcceptable, "Expecting 'Accept' of "+typeRecordIO+" with messages in protobuf")
 		return
 	}
+
 	parent := call.GetContainerID().Parent
 	agent := n.agentForContainer(parent)
 	if agent == nil {
 		badRequest("Parent container %s does not exist", parent.GetValue()).write(w)
 		return
 	}
+
 	size := call.Container.GetTTYInfo().GetWindowSize()
 	started, err := agent.StartSession(r.Context(), parent.Value, call.Command, size)
 	if err != nil {
 		badRequest("%s", err.Error()).write(w)
 		return
 	}
+
 	s := &session{Session: started, tty: size != nil, exited: make(chan struct{})}
 	n.sessions.Store(call.ContainerID.Value, s)
 	w.Header().Set("Content-Type", typeRecordIO)
 	w.Header().Set("Message-Content-Type", typeProtobuf)
 	_ = http.NewResponseController(w).Flush()
+
 	var mu sync.Mutex
 	status, err := s.Wait(sessionOutput{w, &mu, api.ProcessIO_Data_STDOUT}, sessionOutput{w, &mu, api.ProcessIO_Data_STDERR})
 	if err == nil {
@@ -66,10 +70,15 @@ func (n *node) launchSession(w http.ResponseWriter, r *http.Request, call *api.C
 func (n *node) agentForContainer(container *mesos.ContainerID) *processes.Agent {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
+
 	runner, runsProcesses := n.runner.(*processRunner)
+	if !runsProcesses || container == nil {
+		return nil
+	}
+
 	for _, t := range n.tasks {
-		if runsProcesses && container != nil && container.Equal(t.lastStatus.GetContainerStatus().GetContainerID()) &&
-			(t.state == mesos.TASK_RUNNING || t.state == mesos.TASK_KILLING) {
+		isRunning := t.state == mesos.TASK_RUNNING || t.state == mesos.TASK_KILLING
+		if isRunning && container.Equal(t.lastStatus.GetContainerStatus().GetContainerID()) {
 			return runner.agent
 		}
 	}
@@ -89,6 +98,7 @@ func (o sessionOutput) Write(data []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	_, _ = fmt.Fprintf(o.w, "%d\n%s", len(record), record) // Flush reports write errors
@@ -107,14 +117,18 @@ func (n *node) attachInput(w http.ResponseWriter, r *http.Request) {
 		writeText(w, http.StatusUnsupportedMediaType, "Expecting 'Message-Content-Type' of "+typeProtobuf)
 		return
 	}
+
 	in := bufio.NewReader(r.Body)
 	s := n.session(nextInput(in).GetContainerID().GetValue())
 	if s == nil {
 		notFound(w, r)
 		return
 	}
+
 	for m := nextInput(in); m != nil; m = nextInput(in) {
-		switch data, size := m.ProcessIO.GetData(), m.ProcessIO.GetControl().GetTTYInfo().GetWindowSize(); {
+		data := m.ProcessIO.GetData()
+		size := m.ProcessIO.GetControl().GetTTYInfo().GetWindowSize()
+		switch {
 		case size != nil && s.tty:
 			s.Resize(*size)
 		case len(data.GetData()) > 0:
@@ -132,6 +146,7 @@ func nextInput(in *bufio.Reader) *api.Call_AttachContainerInput {
 	if _, err := fmt.Fscanln(in, &length); err != nil || length > maxInputRecord {
 		return nil
 	}
+
 	var call api.Call
 	record := make([]byte, length)
 	if _, err := io.ReadFull(in, record); err != nil || call.Unmarshal(record) != nil {

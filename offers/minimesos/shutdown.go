@@ -42,7 +42,9 @@ func (c *Cluster) killAndWait(ctx context.Context, override *mesos.KillPolicy) {
 		}
 	}
 	c.mu.Unlock()
-	for end := time.Now().Add(grace).Add(killWaitMargin); time.Now().Before(end) && ctx.Err() == nil && c.hasActiveTasks(); {
+
+	deadline := time.Now().Add(grace).Add(killWaitMargin)
+	for time.Now().Before(deadline) && ctx.Err() == nil && c.hasActiveTasks() {
 		time.Sleep(killPollInterval)
 	}
 }
@@ -71,7 +73,8 @@ func (c *Cluster) KillRemovedAgents() (err error) {
 		c.mu.Lock()
 		n := c.nodeByHost(e.Name())
 		c.mu.Unlock()
-		if e.IsDir() && (n == nil || n.dir == "") {
+		isRemoved := n == nil || n.dir == ""
+		if e.IsDir() && isRemoved {
 			err = errors.Join(err, processes.Abandon(filepath.Join(root, e.Name()), c.cfg.Helper))
 		}
 	}

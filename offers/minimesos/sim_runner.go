@@ -42,8 +42,11 @@ type simGroup struct {
 
 func newSimRunner(n *node, cfg Simulation, index uint64) *simRunner {
 	return &simRunner{
-		n: n, cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, index)),
-		tasks: map[taskKey]*simTask{}, groups: map[taskKey]*simGroup{},
+		n:      n,
+		cfg:    cfg,
+		rng:    rand.New(rand.NewPCG(cfg.Seed, index)),
+		tasks:  map[taskKey]*simTask{},
+		groups: map[taskKey]*simGroup{},
 	}
 }
 
@@ -62,10 +65,12 @@ func (r *simRunner) launchGroup(fw *mesos.FrameworkInfo, ex *mesos.ExecutorInfo,
 		g = &simGroup{key: key, container: &mesos.ContainerID{Value: uuid.NewString()}}
 		r.groups[key] = g
 	}
+
 	for i := range tasks { // add all tasks to the group first, so that an immediate failure kills all of them
 		t := r.newTask(fw, &tasks[i], ex.ExecutorID.Value, g)
 		g.alive = append(g.alive, t)
 	}
+
 	for _, t := range append([]*simTask(nil), g.alive...) {
 		if !t.started && t.next == nil && r.tasks[t.key] == t {
 			r.schedule(t, r.cfg.StartDelay, r.enterStarting)
@@ -80,7 +85,11 @@ func (r *simRunner) start(fw *mesos.FrameworkInfo, info *mesos.TaskInfo, executo
 
 func (r *simRunner) newTask(fw *mesos.FrameworkInfo, info *mesos.TaskInfo, executor string, g *simGroup) *simTask {
 	t := &simTask{
-		key: taskKey{fw.ID.Value, info.TaskID.Value}, fw: fw, info: info, executor: executor, group: g,
+		key:      taskKey{fw.ID.Value, info.TaskID.Value},
+		fw:       fw,
+		info:     info,
+		executor: executor,
+		group:    g,
 		container: &mesos.ContainerStatus{
 			ContainerID:  &mesos.ContainerID{Value: uuid.NewString()},
 			NetworkInfos: r.n.networks,
@@ -139,7 +148,8 @@ func (r *simRunner) reportHealthy(t *simTask) {
 // reportHealth sends a result of the task's health check.
 func (r *simRunner) reportHealth(t *simTask, healthy bool) {
 	st := r.status(t, mesos.TASK_RUNNING, "")
-	st.Healthy, st.Reason = &healthy, mesos.REASON_TASK_HEALTH_CHECK_STATUS_UPDATED.Enum()
+	st.Healthy = &healthy
+	st.Reason = mesos.REASON_TASK_HEALTH_CHECK_STATUS_UPDATED.Enum()
 	r.n.emit(t.key.framework, st)
 }
 
@@ -154,7 +164,8 @@ func (r *simRunner) finish(t *simTask) {
 // failLaunch reports a task that could not be started.
 func (r *simRunner) failLaunch(t *simTask, msg string) {
 	st := r.status(t, mesos.TASK_FAILED, msg)
-	st.Source, st.Reason = mesos.SOURCE_AGENT.Enum(), mesos.REASON_CONTAINER_LAUNCH_FAILED.Enum()
+	st.Source = mesos.SOURCE_AGENT.Enum()
+	st.Reason = mesos.REASON_CONTAINER_LAUNCH_FAILED.Enum()
 	st.ContainerStatus = nil
 	r.n.emit(t.key.framework, st)
 	r.remove(t, true)
@@ -174,12 +185,14 @@ func (r *simRunner) remove(t *simTask, killGroup bool) {
 	if g == nil {
 		return
 	}
+
 	for i, x := range g.alive {
 		if x == t {
 			g.alive = append(g.alive[:i:i], g.alive[i+1:]...)
 			break
 		}
 	}
+
 	if killGroup {
 		for _, x := range g.alive {
 			r.killOne(x)
@@ -203,16 +216,19 @@ func (r *simRunner) killOne(t *simTask) {
 	if t.killing || r.tasks[t.key] != t {
 		return
 	}
+
 	t.killing = true
 	r.n.c.timers.stop(t.next)
 	if !t.started {
 		st := r.status(t, mesos.TASK_KILLED, "Killed before delivery to the executor")
-		st.Source, st.Reason = mesos.SOURCE_AGENT.Enum(), mesos.REASON_TASK_KILLED_DURING_LAUNCH.Enum()
+		st.Source = mesos.SOURCE_AGENT.Enum()
+		st.Reason = mesos.REASON_TASK_KILLED_DURING_LAUNCH.Enum()
 		st.ContainerStatus = nil
 		r.n.emit(t.key.framework, st)
 		r.remove(t, true)
 		return
 	}
+
 	if hasCapability(t.fw, mesos.FrameworkInfo_Capability_TASK_KILLING_STATE) {
 		r.emit(t, mesos.TASK_KILLING, "")
 	}
@@ -227,8 +243,11 @@ func (r *simRunner) emit(t *simTask, state mesos.TaskState, msg string) {
 
 func (r *simRunner) status(t *simTask, state mesos.TaskState, msg string) *mesos.TaskStatus {
 	st := &mesos.TaskStatus{
-		TaskID: t.info.TaskID, State: state.Enum(), Source: mesos.SOURCE_EXECUTOR.Enum(),
-		ExecutorID: &mesos.ExecutorID{Value: t.executor}, ContainerStatus: t.container,
+		TaskID:          t.info.TaskID,
+		State:           state.Enum(),
+		Source:          mesos.SOURCE_EXECUTOR.Enum(),
+		ExecutorID:      &mesos.ExecutorID{Value: t.executor},
+		ContainerStatus: t.container,
 	}
 	if msg != "" {
 		st.Message = &msg

@@ -36,7 +36,8 @@ func (c *Cluster) simulatedUsageOf(task string) (usage TaskUsage, ok bool) {
 	longest := -1
 	for prefix, u := range c.simulatedUsage {
 		if len(prefix) > longest && strings.HasPrefix(task, prefix) {
-			longest, usage = len(prefix), u
+			longest = len(prefix)
+			usage = u
 		}
 	}
 	return usage, longest >= 0
@@ -48,6 +49,7 @@ func (c *Cluster) simulatedUsageOf(task string) (usage TaskUsage, ok bool) {
 func (r *simRunner) usage(context.Context) (all []processes.Usage, timestamp float64) {
 	r.n.c.mu.Lock()
 	defer r.n.c.mu.Unlock()
+
 	now := nowSeconds()
 	for key, t := range r.tasks {
 		if u, ok := r.n.c.simulatedUsageOf(key.task); ok && t.started {
@@ -55,8 +57,12 @@ func (r *simRunner) usage(context.Context) (all []processes.Usage, timestamp flo
 				t.cpuSeconds += u.CPUs * (now - t.measuredAt)
 			}
 			t.measuredAt = now
-			all = append(all, processes.Usage{FrameworkID: key.framework, TaskID: key.task, UserSeconds: t.cpuSeconds,
-				RSSBytes: uint64(u.Mem * (1 << 20))})
+			all = append(all, processes.Usage{
+				FrameworkID: key.framework,
+				TaskID:      key.task,
+				UserSeconds: t.cpuSeconds,
+				RSSBytes:    uint64(u.Mem * (1 << 20)),
+			})
 		}
 	}
 	return all, now
@@ -84,6 +90,7 @@ func (n *node) handleStatistics(w http.ResponseWriter, r *http.Request) {
 	if stopped {
 		panic(http.ErrAbortHandler) // a stopped agent does not respond
 	}
+
 	usage, timestamp := runner.usage(r.Context())
 	entries, byTask := n.runningExecutors(timestamp)
 	for _, u := range usage {
@@ -101,13 +108,16 @@ func (n *node) handleStatistics(w http.ResponseWriter, r *http.Request) {
 func (n *node) runningExecutors(timestamp float64) ([]*executorEntry, map[taskKey]*executorEntry) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
+
 	entries := []*executorEntry{}
-	byTask, byExecutor := map[taskKey]*executorEntry{}, map[taskKey]*executorEntry{}
+	byTask := map[taskKey]*executorEntry{}
+	byExecutor := map[taskKey]*executorEntry{}
 	for _, key := range n.tasksOf("") {
 		t := n.tasks[key]
 		if isTerminal(t.state) {
 			continue
 		}
+
 		id, name := key.task, "Command Executor (Task: "+key.task+")"
 		if t.executor != nil {
 			id, name = t.executor.ExecutorID.Value, t.executor.GetName()
@@ -115,9 +125,11 @@ func (n *node) runningExecutors(timestamp float64) ([]*executorEntry, map[taskKe
 		e := byExecutor[taskKey{key.framework, id}]
 		if e == nil {
 			e = &executorEntry{id, name, key.framework, key.task, map[string]float64{"timestamp": timestamp}}
-			entries, byExecutor[taskKey{key.framework, id}] = append(entries, e), e
+			entries = append(entries, e)
+			byExecutor[taskKey{key.framework, id}] = e
 		}
 		byTask[key] = e
+
 		for _, r := range t.info.Resources {
 			switch r.Name {
 			case "cpus":
@@ -139,11 +151,15 @@ func (c *Cluster) listenForSimulatedAgents() error {
 	if err != nil {
 		return fmt.Errorf("minimesos: listen for the simulated agents: %w", err)
 	}
+
 	byProcess := make(map[string]*node, len(c.nodes))
 	for i, n := range c.nodes {
-		n.process, n.ip, n.port = fmt.Sprintf("slave(%d)", i+1), "127.0.0.1", int32(l.Addr().(*net.TCPAddr).Port)
+		n.process = fmt.Sprintf("slave(%d)", i+1)
+		n.ip = "127.0.0.1"
+		n.port = int32(l.Addr().(*net.TCPAddr).Port)
 		byProcess[n.process] = n
 	}
+
 	mux := http.NewServeMux()
 	for path, handle := range map[string]func(*node, http.ResponseWriter, *http.Request){
 		"/monitor/statistics": (*node).handleStatistics,
@@ -157,6 +173,7 @@ func (c *Cluster) listenForSimulatedAgents() error {
 			}
 		})
 	}
+
 	c.simulatedAgents = &http.Server{Handler: RejectBrowserRequests(mux), ReadHeaderTimeout: time.Minute}
 	go func() {
 		if err := c.simulatedAgents.Serve(l); !errors.Is(err, http.ErrServerClosed) {

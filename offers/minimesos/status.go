@@ -11,8 +11,12 @@ func masterStatus(taskID, agentID string, state mesos.TaskState, reason mesos.Ta
 	message string) *mesos.TaskStatus {
 	now := nowSeconds()
 	st := &mesos.TaskStatus{
-		TaskID: mesos.TaskID{Value: taskID}, State: state.Enum(), Source: mesos.SOURCE_MASTER.Enum(),
-		Reason: reason.Enum(), Timestamp: &now, Message: &message,
+		TaskID:    mesos.TaskID{Value: taskID},
+		State:     state.Enum(),
+		Source:    mesos.SOURCE_MASTER.Enum(),
+		Reason:    reason.Enum(),
+		Timestamp: &now,
+		Message:   &message,
 	}
 	if agentID != "" {
 		st.AgentID = &mesos.AgentID{Value: agentID}
@@ -31,38 +35,49 @@ func (fw *framework) stateOrLost(state mesos.TaskState) mesos.TaskState {
 // forwardUpdate sends the first unacknowledged status of a task to the framework, and updates the master's state of the
 // task. The task's later statuses stay queued on the agent until this status is acknowledged.
 func (m *master) forwardUpdate(n *node, key taskKey, nt *nodeTask) {
-	st := nt.updates[0]
+	status := nt.updates[0]
 	m.counters.messages++
 	fw := m.frameworks[key.framework]
 	if fw == nil {
 		return
 	}
+
 	if t := fw.tasks[key.task]; t != nil && t.agent.node == n {
-		isNew := t.lastStatus != st
-		t.state, t.lastStatus = st.GetState(), st
-		if isNew {
-			if len(t.statuses) == 0 || t.statuses[len(t.statuses)-1].GetState() != st.GetState() {
-				t.statuses = append(t.statuses, st)
-			} else {
-				t.statuses[len(t.statuses)-1] = st
-			}
-			if isTerminal(t.state) {
-				m.counters.tasks[t.state]++
-			}
-			m.notifyTaskUpdated(t)
-		}
+		m.recordStatus(t, status)
 	}
+
 	if m.c.faults.dropNext() {
 		return
 	}
 	if d := m.c.faults.delayNext(); d > 0 {
-		m.c.timers.after(d, func() { fw.sendStatus(st) })
+		m.c.timers.after(d, func() { fw.sendStatus(status) })
 		return
 	}
-	fw.sendStatus(st)
+	fw.sendStatus(status)
 	for range m.c.faults.duplicateNext() {
-		fw.sendStatus(st)
+		fw.sendStatus(status)
 	}
+}
+
+// recordStatus updates the master's state of a task. A retried status is neither counted nor published again.
+func (m *master) recordStatus(t *task, status *mesos.TaskStatus) {
+	isRetry := t.lastStatus == status
+	t.state = status.GetState()
+	t.lastStatus = status
+	if isRetry {
+		return
+	}
+
+	if len(t.statuses) == 0 || t.statuses[len(t.statuses)-1].GetState() != status.GetState() {
+		t.statuses = append(t.statuses, status)
+	} else {
+		t.statuses[len(t.statuses)-1] = status
+	}
+
+	if isTerminal(t.state) {
+		m.counters.tasks[t.state]++
+	}
+	m.notifyTaskUpdated(t)
 }
 
 // acknowledge forwards an acknowledgment to the agent. When a terminal status is acknowledged, the master removes the
@@ -73,10 +88,13 @@ func (m *master) acknowledge(fw *framework, call *scheduler.Call_Acknowledge) {
 	if a == nil || !a.connected {
 		return
 	}
+
 	t := fw.tasks[call.TaskID.Value]
-	if t != nil && t.agent == a && t.lastStatus != nil && isTerminal(t.state) && string(t.lastStatus.UUID) == string(call.UUID) {
+	hasTerminated := t != nil && t.agent == a && isTerminal(t.state)
+	if hasTerminated && t.lastStatus != nil && string(t.lastStatus.UUID) == string(call.UUID) {
 		m.completeTask(t)
 	}
+
 	a.node.acknowledge(fw.id, call.TaskID.Value, call.UUID)
 	m.checkDrained(a)
 }
@@ -96,9 +114,11 @@ func (m *master) releaseTask(t *task) {
 	if t.executor == "" {
 		return
 	}
+
 	key := taskKey{t.fw.id, t.executor}
 	if ex := a.executors[key]; ex != nil {
-		if ex.tasks--; ex.tasks <= 0 {
+		ex.tasks--
+		if ex.tasks <= 0 {
 			delete(a.executors, key)
 			m.release(a, t.fw, ex.role, ex.resources)
 		}
@@ -115,6 +135,7 @@ func (m *master) reconcile(fw *framework, call *scheduler.Call_Reconcile) {
 		}
 		return
 	}
+
 	for i := range call.Tasks {
 		q := &call.Tasks[i]
 		if t := fw.tasks[q.TaskID.Value]; t != nil {
@@ -132,8 +153,11 @@ func (m *master) latestStatus(t *task) *mesos.TaskStatus {
 		st.ExecutorID = &mesos.ExecutorID{Value: t.executor}
 	}
 	if t.lastStatus != nil {
-		st.Healthy, st.CheckStatus = t.lastStatus.Healthy, t.lastStatus.CheckStatus
-		st.ContainerStatus, st.Labels, st.Data = t.lastStatus.ContainerStatus, t.lastStatus.Labels, t.lastStatus.Data
+		st.Healthy = t.lastStatus.Healthy
+		st.CheckStatus = t.lastStatus.CheckStatus
+		st.ContainerStatus = t.lastStatus.ContainerStatus
+		st.Labels = t.lastStatus.Labels
+		st.Data = t.lastStatus.Data
 	}
 	return st
 }
@@ -166,6 +190,7 @@ func (m *master) reportUnknownTask(fw *framework, taskID string, agentID *mesos.
 			state, msg = mesos.TASK_GONE_BY_OPERATOR, "Reconciliation: Task is gone"
 		}
 	}
+
 	st := masterStatus(taskID, id, fw.stateOrLost(state), mesos.REASON_RECONCILIATION, msg)
 	st.UnreachableTime = since
 	fw.sendStatus(st)
@@ -185,6 +210,7 @@ func (m *master) kill(fw *framework, call *scheduler.Call_Kill) {
 	if !t.agent.connected {
 		return // Mesos drops the call
 	}
+
 	t.agent.node.runner.kill(fw.id, t.id, m.c.effectiveKillPolicy(call.KillPolicy, t.executor != ""))
 }
 

@@ -101,6 +101,7 @@ const unbatchedRecords = 8
 func (s *stream) run(w http.ResponseWriter, clientGone <-chan struct{}, interval time.Duration, heartbeatEvent message) bool {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
+
 	control := http.NewResponseController(w)
 	var spare []message
 	var buf []byte
@@ -110,6 +111,7 @@ func (s *stream) run(w http.ResponseWriter, clientGone <-chan struct{}, interval
 			s.writePartialRecord(w, control, heartbeatEvent)
 			return false
 		}
+
 		for i, ev := range batch {
 			batch[i] = nil
 			buf = s.appendRecord(buf, ev)
@@ -124,12 +126,15 @@ func (s *stream) run(w http.ResponseWriter, clientGone <-chan struct{}, interval
 			}
 			buf = buf[:0]
 		}
+
 		if ended {
 			return true
 		}
-		if spare = batch; len(spare) > 0 {
+		spare = batch
+		if len(spare) > 0 {
 			continue
 		}
+
 		select {
 		case <-s.wake:
 		case <-clientGone:
@@ -160,9 +165,11 @@ func (s *stream) appendRecord(buf []byte, ev message) []byte {
 		buf = append(buf, '\n')
 		return append(buf, body...)
 	}
+
 	size := ev.Size()
 	buf = strconv.AppendInt(buf, int64(size), 10)
 	buf = append(buf, '\n')
+
 	start := len(buf)
 	if cap(buf)-start < size {
 		grown := make([]byte, start, 2*(start+size))

@@ -54,6 +54,7 @@ const maxTimersPerBatch = 512
 func (ts *timers) loop() {
 	idle := time.NewTimer(time.Hour)
 	defer idle.Stop()
+
 	for {
 		idle.Reset(ts.runDue())
 		select {
@@ -69,6 +70,7 @@ func (ts *timers) loop() {
 func (ts *timers) runDue() time.Duration {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
+
 	now := time.Now()
 	for range maxTimersPerBatch {
 		if ts.closed || len(ts.heap) == 0 {

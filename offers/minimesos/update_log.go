@@ -35,6 +35,7 @@ const maxLogEntries = 10000
 func openUpdateLog(dir string) (*updateLog, map[taskKey][]*mesos.TaskStatus, error) {
 	l := &updateLog{path: filepath.Join(dir, "updates.log")}
 	unacked := map[taskKey][]*mesos.TaskStatus{}
+
 	f, err := os.Open(l.path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, fmt.Errorf("open update log: %w", err)
@@ -43,6 +44,7 @@ func openUpdateLog(dir string) (*updateLog, map[taskKey][]*mesos.TaskStatus, err
 		replayLog(f, unacked)
 		f.Close() //nolint:errcheck // nothing was written
 	}
+
 	if err := l.rewrite(unacked); err != nil {
 		return nil, nil, err
 	}
@@ -59,6 +61,7 @@ func replayLog(f *os.File, unacked map[taskKey][]*mesos.TaskStatus) {
 		if json.Unmarshal(lines.Bytes(), &e) != nil {
 			return
 		}
+
 		key := taskKey{e.Framework, e.Task}
 		if len(e.Status) == 0 {
 			if len(unacked[key]) > 1 {
@@ -68,6 +71,7 @@ func replayLog(f *os.File, unacked map[taskKey][]*mesos.TaskStatus) {
 			}
 			continue
 		}
+
 		st := &mesos.TaskStatus{}
 		if st.Unmarshal(e.Status) != nil {
 			return
@@ -82,8 +86,10 @@ func (l *updateLog) rewrite(unacked map[taskKey][]*mesos.TaskStatus) error {
 	if err != nil {
 		return fmt.Errorf("compact update log: %w", err)
 	}
+
 	old := l.file
-	l.file, l.entries = f, 0
+	l.file = f
+	l.entries = 0
 	for key, list := range unacked {
 		for _, st := range list {
 			if err := l.append(key, st); err != nil {
@@ -92,6 +98,7 @@ func (l *updateLog) rewrite(unacked map[taskKey][]*mesos.TaskStatus) error {
 		}
 	}
 	l.entries = 0
+
 	if err := os.Rename(l.path+".new", l.path); err != nil {
 		return fmt.Errorf("compact update log: %w", err)
 	}
@@ -111,6 +118,7 @@ func (l *updateLog) append(key taskKey, st *mesos.TaskStatus) error {
 		}
 		e.Status = data
 	}
+
 	line, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("log update of %s: %w", key.task, err)
@@ -128,17 +136,25 @@ func (n *node) logUpdate(key taskKey, st *mesos.TaskStatus) {
 	if n.updates == nil {
 		return
 	}
-	err := n.updates.append(key, st)
-	if err == nil && n.updates.entries > maxLogEntries {
-		unacked := map[taskKey][]*mesos.TaskStatus{}
-		for k, t := range n.tasks {
-			if len(t.updates) > 0 {
-				unacked[k] = t.updates
-			}
-		}
-		err = n.updates.rewrite(unacked)
-	}
-	if err != nil {
+	if err := n.appendAndCompact(key, st); err != nil {
 		n.c.log("minimesos: agent %s: %v", n.cfg.Hostname, err)
 	}
+}
+
+// appendAndCompact appends an entry to the agent's log, and rewrites the log if it has grown too long.
+func (n *node) appendAndCompact(key taskKey, status *mesos.TaskStatus) error {
+	if err := n.updates.append(key, status); err != nil {
+		return err
+	}
+	if n.updates.entries <= maxLogEntries {
+		return nil
+	}
+
+	unacked := map[taskKey][]*mesos.TaskStatus{}
+	for k, t := range n.tasks {
+		if len(t.updates) > 0 {
+			unacked[k] = t.updates
+		}
+	}
+	return n.updates.rewrite(unacked)
 }

@@ -30,14 +30,17 @@ func (x *acceptance) checkLaunch(info *mesos.TaskInfo) (uses, execUses resources
 			return nil, nil, msg
 		}
 	}
+
 	if msg := validateCombined("Task and its executor", info.Executor.GetResources(), info.Resources); msg != "" {
 		return nil, nil, msg
 	}
 	if l := info.Container.GetLinuxInfo(); l != nil && l.ShareCgroups != nil && !*l.ShareCgroups {
 		return nil, nil, "Only tasks in a task group may have 'share_cgroups' set to 'false'"
 	}
+
 	uses, ok := x.allocatedResources(info.Resources)
-	all, needed := uses, info.Resources
+	all := uses
+	needed := info.Resources
 	if info.Executor != nil && x.agent.executors[taskKey{x.fw.id, info.Executor.ExecutorID.Value}] == nil {
 		var executorOK bool
 		execUses, executorOK = x.allocatedResources(info.Executor.Resources)
@@ -65,12 +68,14 @@ func (x *acceptance) checkTask(info *mesos.TaskInfo) string {
 	if info.AgentID.Value != x.agent.id {
 		return "Task uses invalid agent " + info.AgentID.Value + " while agent " + x.agent.id + " is expected"
 	}
+
 	if g := info.KillPolicy.GetGracePeriod(); g != nil && g.Nanoseconds < 0 {
 		return "Task's 'kill_policy.grace_period' must be non-negative"
 	}
 	if d := info.MaxCompletionTime; d != nil && d.Nanoseconds < 0 {
 		return "Task's `max_completion_time` must be non-negative"
 	}
+
 	if info.Check != nil {
 		if msg := validateCheck(info.Check); msg != "" {
 			return "Task uses invalid check: " + msg
@@ -81,12 +86,14 @@ func (x *acceptance) checkTask(info *mesos.TaskInfo) string {
 			return "Task uses invalid health check: " + msg
 		}
 	}
+
 	if len(info.Resources) == 0 {
 		return "Task uses no resources"
 	}
 	if msg := validateTaskOrExecutorResources("Task", info.Resources); msg != "" {
 		return msg
 	}
+
 	if info.Command != nil {
 		if msg := validateCommand(info.Command); msg != "" {
 			return "Task's `CommandInfo` is invalid: " + msg
@@ -110,8 +117,11 @@ func validateID(id string) string {
 	case id == "." || id == "..":
 		return "'" + id + "' is disallowed"
 	}
+
 	for i := range len(id) {
-		if c := id[i]; c < 0x20 || c == 0x7f || c == '/' || c == '\\' {
+		c := id[i]
+		isControl := c < 0x20 || c == 0x7f
+		if isControl || c == '/' || c == '\\' {
 			return "'" + id + "' contains invalid characters"
 		}
 	}
@@ -123,6 +133,7 @@ func (x *acceptance) checkExecutor(ex *mesos.ExecutorInfo) string {
 	if msg := validateID(ex.ExecutorID.Value); msg != "" {
 		return msg
 	}
+
 	switch ex.Type {
 	case mesos.ExecutorInfo_DEFAULT:
 		if ex.Command != nil {
@@ -143,6 +154,7 @@ func (x *acceptance) checkExecutor(ex *mesos.ExecutorInfo) string {
 			return "'ExecutorInfo.command' must be set"
 		}
 	}
+
 	if ex.Command != nil {
 		if msg := validateCommand(ex.Command); msg != "" {
 			return "Executor's `CommandInfo` is invalid: " + msg
@@ -153,6 +165,7 @@ func (x *acceptance) checkExecutor(ex *mesos.ExecutorInfo) string {
 			return "Executor's `ContainerInfo` is invalid: " + msg
 		}
 	}
+
 	if ex.FrameworkID == nil {
 		return "'ExecutorInfo.framework_id' must be set"
 	}
@@ -163,6 +176,7 @@ func (x *acceptance) checkExecutor(ex *mesos.ExecutorInfo) string {
 	if g := ex.GetShutdownGracePeriod(); g != nil && g.Nanoseconds < 0 {
 		return "ExecutorInfo's 'shutdown_grace_period' must be non-negative"
 	}
+
 	if msg := validateTaskOrExecutorResources("Executor", ex.Resources); msg != "" {
 		return msg
 	}
@@ -204,6 +218,7 @@ func (x *acceptance) validateExecutorMinimum(ex *mesos.ExecutorInfo) string {
 		return fmt.Sprintf("Executor '%s' uses less %s (%s) than the minimum required (%s)", ex.ExecutorID.Value, name,
 			amount, minimum)
 	}
+
 	if cpus := b.scalar("cpus"); cpus < minCpusMilli {
 		return belowMinimum("CPUs", "", cpus, "0.01")
 	}
@@ -239,12 +254,14 @@ func (x *acceptance) checkGroup(ex *mesos.ExecutorInfo, tasks []mesos.TaskInfo) 
 				ex.ExecutorID.Value + "'"
 		}
 	}
+
 	if msg := x.checkExecutor(ex); msg != "" {
 		return nil, nil, msg
 	}
 	if msg := validateGroupResources(ex, tasks); msg != "" {
 		return nil, nil, msg
 	}
+
 	var needed []mesos.Resource
 	var all resources
 	ok := true
@@ -253,14 +270,17 @@ func (x *acceptance) checkGroup(ex *mesos.ExecutorInfo, tasks []mesos.TaskInfo) 
 			return nil, nil, msg
 		}
 		execUses, ok = x.allocatedResources(ex.Resources)
-		all, needed = all.plus(execUses), ex.Resources
+		all = all.plus(execUses)
+		needed = ex.Resources
 	}
 	for i := range tasks {
 		b, allocated := x.allocatedResources(tasks[i].Resources)
 		ok = ok && allocated
-		uses, all = append(uses, b), all.plus(b)
+		uses = append(uses, b)
+		all = all.plus(b)
 		needed = slices.Concat(needed, tasks[i].Resources)
 	}
+
 	if !ok || !x.remaining.contains(all) {
 		msg := x.insufficientResources(needed, "task group and its executor")
 		return nil, nil, strings.Replace(msg, "executor is more than", "executor are more than", 1)
@@ -273,13 +293,17 @@ func (x *acceptance) checkGroup(ex *mesos.ExecutorInfo, tasks []mesos.TaskInfo) 
 
 // validateGroupTask rejects task features that the default executor does not support.
 func validateGroupTask(t *mesos.TaskInfo) string {
-	if t.Container.GetDocker() != nil || t.Container.GetType() == mesos.ContainerInfo_DOCKER && t.Container != nil {
+	hasDockerType := t.Container != nil && t.Container.GetType() == mesos.ContainerInfo_DOCKER
+	if hasDockerType || t.Container.GetDocker() != nil {
 		return "Docker ContainerInfo is not supported on the task"
 	}
-	if h := t.HealthCheck; h != nil && len(t.Container.GetNetworkInfos()) > 0 &&
-		(h.Type == mesos.HealthCheck_HTTP || h.Type == mesos.HealthCheck_TCP) {
+
+	h := t.HealthCheck
+	hasNetworkCheck := h != nil && (h.Type == mesos.HealthCheck_HTTP || h.Type == mesos.HealthCheck_TCP)
+	if hasNetworkCheck && len(t.Container.GetNetworkInfos()) > 0 {
 		return "HTTP and TCP health checks are not supported for nested containers not joining parent's network"
 	}
+
 	if len(t.Limits) > 0 && sharesCgroups(t.Container) {
 		return "Resource limits may only be set for tasks within a task group when the 'share_cgroups' field is set to 'false'."
 	}
@@ -322,6 +346,7 @@ func validateFrameworkInfo(info *mesos.FrameworkInfo) string {
 	case !multi && len(info.Roles) > 0:
 		return "'FrameworkInfo.roles' must not be set when the framework is not MULTI_ROLE capable"
 	}
+
 	if dup := duplicates(info.Roles); len(dup) > 0 {
 		return "'FrameworkInfo.roles' contains duplicate items: { " + strings.Join(dup, ", ") + " }"
 	}
@@ -335,6 +360,7 @@ func validateFrameworkInfo(info *mesos.FrameworkInfo) string {
 			return "'FrameworkInfo.role' is not a valid role: " + msg
 		}
 	}
+
 	if f := info.GetFailoverTimeout(); f > maxFailoverSeconds {
 		return "The framework failover_timeout (" + strconv.FormatFloat(f, 'g', -1, 64) + ") is invalid"
 	}
@@ -382,6 +408,7 @@ func validateRole(role string) string {
 	case strings.HasSuffix(role, "/"):
 		return "Role '" + role + "' cannot end with a slash"
 	}
+
 	for _, part := range strings.Split(role, "/") {
 		switch {
 		case part == "":

@@ -21,6 +21,7 @@ func validateCheck(c *mesos.CheckInfo) string {
 		if msg := validateCommand(&c.Command.Command); msg != "" {
 			return "Check's `CommandInfo` is invalid: " + msg
 		}
+
 	case mesos.CheckInfo_HTTP:
 		if c.HTTP == nil {
 			return "Expecting 'http' to be set for HTTP check"
@@ -28,13 +29,16 @@ func validateCheck(c *mesos.CheckInfo) string {
 		if p := c.HTTP.Path; p != nil && !strings.HasPrefix(*p, "/") {
 			return "The path '" + *p + "' of HTTP check must start with '/'"
 		}
+
 	case mesos.CheckInfo_TCP:
 		if c.TCP == nil {
 			return "Expecting 'tcp' to be set for TCP check"
 		}
+
 	default:
 		return "CheckInfo must specify 'type'"
 	}
+
 	return validateNonNegative(c.DelaySeconds, c.IntervalSeconds, c.TimeoutSeconds, nil)
 }
 
@@ -50,6 +54,7 @@ func validateHealthCheck(h *mesos.HealthCheck) string {
 		if msg := validateCommand(h.Command); msg != "" {
 			return "Health check's `CommandInfo` is invalid: " + msg
 		}
+
 	case mesos.HealthCheck_HTTP:
 		if h.HTTP == nil {
 			return "Expecting 'http' to be set for HTTP health check"
@@ -60,16 +65,19 @@ func validateHealthCheck(h *mesos.HealthCheck) string {
 		if p := h.HTTP.Path; p != nil && !strings.HasPrefix(*p, "/") {
 			return "The path '" + *p + "' of HTTP health check must start with '/'"
 		}
+
 	case mesos.HealthCheck_TCP:
 		if h.TCP == nil {
 			return "Expecting 'tcp' to be set for TCP health check"
 		}
+
 	default:
 		// Older frameworks omit the type, so accept a check without a type if it has an HTTP, TCP or command field.
 		if h.HTTP == nil && h.TCP == nil && h.Command == nil {
 			return "HealthCheck must specify 'type'"
 		}
 	}
+
 	return validateNonNegative(h.DelaySeconds, h.IntervalSeconds, h.TimeoutSeconds, h.GracePeriodSeconds)
 }
 
@@ -152,6 +160,7 @@ func validateContainer(c *mesos.ContainerInfo) string {
 			return "Invalid volume: " + msg
 		}
 	}
+
 	if c.GetType() != mesos.ContainerInfo_DOCKER {
 		return ""
 	}
@@ -197,18 +206,22 @@ func validateLimits(info *mesos.TaskInfo) string {
 			return "Only cpus and mem may be included in a task's resource limits"
 		}
 	}
+
 	requested := map[string]int64{} // in thousandths, the precision that Mesos uses
 	for i := range info.Resources {
 		requested[info.Resources[i].Name] += toMilli(info.Resources[i].GetScalar().GetValue())
 	}
-	for _, x := range [][3]string{{"cpus", "CPU", "cpu"}, {"mem", "memory", "memory"}} {
-		limit, ok := info.Limits[x[0]]
+
+	for _, x := range []struct{ name, inMissing, inTooLow string }{{"cpus", "CPU", "cpu"}, {"mem", "memory", "memory"}} {
+		limit, isLimited := info.Limits[x.name]
+		if !isLimited {
+			continue
+		}
 		switch {
-		case !ok:
-		case requested[x[0]] == 0:
-			return "When a " + x[1] + " limit is specified, a " + x[1] + " request must also be specified"
-		case limit.Value < float64(requested[x[0]])/1000:
-			return "The " + x[2] + " limit must be greater than or equal to the " + x[2] + " request"
+		case requested[x.name] == 0:
+			return "When a " + x.inMissing + " limit is specified, a " + x.inMissing + " request must also be specified"
+		case limit.Value < float64(requested[x.name])/1000:
+			return "The " + x.inTooLow + " limit must be greater than or equal to the " + x.inTooLow + " request"
 		}
 	}
 	return ""

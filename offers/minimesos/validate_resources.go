@@ -37,12 +37,15 @@ func validateValue(r *mesos.Resource) string {
 	if r.Name == "" {
 		return "Empty resource name"
 	}
+
 	switch valueTypeOf(r) {
 	case mesos.SCALAR:
 		if r.Scalar == nil || r.Ranges != nil || r.Set != nil {
 			return "Invalid scalar resource"
 		}
-		if v := r.Scalar.Value; v < 0 || (v > 0 && toMilli(v) == 0) {
+		v := r.Scalar.Value
+		roundsToZero := v > 0 && toMilli(v) == 0
+		if v < 0 || roundsToZero {
 			return "Invalid scalar resource: value <= 0"
 		}
 	case mesos.RANGES:
@@ -84,6 +87,7 @@ func validateDiskSource(r *mesos.Resource) string {
 	if r.Name != "disk" {
 		return "DiskInfo should not be set for " + r.Name + " resource"
 	}
+
 	s := r.Disk.Source
 	if s == nil {
 		return ""
@@ -112,8 +116,11 @@ func validateReservation(r *mesos.Resource) string {
 	if msg := validateRole(r.GetRole()); msg != "" {
 		return msg
 	}
-	switch info := r.Reservation; {
+
+	info := r.Reservation
+	switch {
 	case info == nil:
+		return ""
 	case info.Type != nil:
 		return "'Resource.ReservationInfo.type' must not be set for the 'Resource.reservation' field"
 	case info.Role != nil:
@@ -140,6 +147,7 @@ func validateReservations(r *mesos.Resource) string {
 			return `Invalid reservation: role "*" cannot be reserved`
 		}
 	}
+
 	for i := 1; i < len(r.Reservations); i++ {
 		outer, inner := r.Reservations[i-1].GetRole(), r.Reservations[i].GetRole()
 		if r.Reservations[i].GetType() == mesos.Resource_ReservationInfo_STATIC {
@@ -161,6 +169,7 @@ func validateOldFormat(r *mesos.Resource) string {
 		return "Invalid resource format: 'Resource.reservation' must not be set " +
 			"if there is more than one reservation in 'Resource.reservations'"
 	case len(r.Reservations) > 1:
+		return ""
 	case r.Role != nil && *r.Role != first.GetRole():
 		return "Invalid resource format: 'Resource.role' field with '" + *r.Role + "' does not match the role '" +
 			first.GetRole() + "' in 'Resource.reservations'"
@@ -177,6 +186,7 @@ func validateOldFormat(r *mesos.Resource) string {
 func validateShared(r *mesos.Resource) string {
 	switch {
 	case r.Shared == nil:
+		return ""
 	case r.Name != "disk":
 		return "Resource " + r.Name + " cannot be shared"
 	case r.Disk.GetPersistence() == nil:
@@ -202,6 +212,7 @@ func validateDisksReservationsAndGPUs(rs []mesos.Resource) string {
 				" cannot be created from revocable resources"
 		}
 	}
+
 	if gpus%1000 != 0 {
 		return "Invalid 'gpus' resource: The 'gpus' resource must be an unsigned integer"
 	}
@@ -213,11 +224,13 @@ func validateVolume(r *mesos.Resource) string {
 	d := r.Disk
 	switch {
 	case d == nil:
+		return ""
 	case d.Persistence == nil && d.Volume != nil:
 		return "Non-persistent volume not supported"
 	case d.Persistence == nil && d.Source == nil:
 		return "DiskInfo is set but empty"
 	case d.Persistence == nil:
+		return ""
 	case r.Revocable != nil:
 		return "Persistent volumes cannot be created from revocable resources"
 	case len(reservationsOf(r)) == 0:
@@ -226,10 +239,10 @@ func validateVolume(r *mesos.Resource) string {
 		return "Expecting 'volume' to be set for persistent volume"
 	case d.Volume.HostPath != nil:
 		return "Expecting 'host_path' to be unset for persistent volume"
-	default:
-		if msg := validateID(d.Persistence.ID); msg != "" {
-			return "Invalid persistence ID for persistent volume: " + msg
-		}
+	}
+
+	if msg := validateID(d.Persistence.ID); msg != "" {
+		return "Invalid persistence ID for persistent volume: " + msg
 	}
 	return ""
 }
@@ -307,6 +320,7 @@ func validateCombined(subject string, parts ...[]mesos.Resource) string {
 	if msg := validateRevocable(all); msg != "" {
 		return subject + " mix revocable and non-revocable resources: " + msg
 	}
+
 	for i := range parts {
 		if overlapsAny(parts[:i], parts[i]) {
 			return "There are overlapping resources in those of " + subject
@@ -330,16 +344,22 @@ func overlapsAny(others [][]mesos.Resource, rs []mesos.Resource) bool {
 	for _, other := range others {
 		for i := range other {
 			for j := range rs {
-				a, b := &other[i], &rs[j]
-				if a.Name == b.Name && (rangesOverlap(a.GetRanges().GetRange(), b.GetRanges().GetRange()) ||
-					slices.ContainsFunc(a.GetSet().GetItem(),
-						func(s string) bool { return slices.Contains(b.GetSet().GetItem(), s) })) {
+				if overlaps(&other[i], &rs[j]) {
 					return true
 				}
 			}
 		}
 	}
 	return false
+}
+
+// overlaps reports whether two resources of the same name share a range value or a set item.
+func overlaps(a, b *mesos.Resource) bool {
+	if a.Name != b.Name {
+		return false
+	}
+	isInB := func(item string) bool { return slices.Contains(b.GetSet().GetItem(), item) }
+	return rangesOverlap(a.GetRanges().GetRange(), b.GetRanges().GetRange()) || slices.ContainsFunc(a.GetSet().GetItem(), isInB)
 }
 
 func rangesOverlap(a, b []mesos.Value_Range) bool {
@@ -365,6 +385,7 @@ func validateProvider(rs []mesos.Resource) string {
 	case ids[""]:
 		return "Some resources have a resource provider and some do not"
 	}
+
 	names := make([]string, 0, len(ids))
 	for id := range ids {
 		names = append(names, id)

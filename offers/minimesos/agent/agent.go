@@ -105,6 +105,7 @@ func New(cfg Config, emit Emit, done ExecutorDone) (*Agent, error) {
 	if cfg.WorkDir == "" || emit == nil {
 		return nil, errors.New("an agent requires a work directory and an emit function")
 	}
+
 	dir, err := filepath.Abs(cfg.WorkDir)
 	if err != nil {
 		return nil, fmt.Errorf("set up the agent's work directory: %w", err)
@@ -113,12 +114,14 @@ func New(cfg Config, emit Emit, done ExecutorDone) (*Agent, error) {
 		return nil, fmt.Errorf("set up the agent's work directory: %w", err)
 	}
 	cfg.WorkDir = dir
+
 	if cfg.ExecutorRegistrationTimeout <= 0 {
 		cfg.ExecutorRegistrationTimeout = defaultRegistrationTimeout
 	}
 	if cfg.DiskWatchInterval <= 0 {
 		cfg.DiskWatchInterval = defaultDiskWatchInterval
 	}
+
 	docker, err := newDocker()
 	if err != nil {
 		return nil, err
@@ -126,8 +129,13 @@ func New(cfg Config, emit Emit, done ExecutorDone) (*Agent, error) {
 	if done == nil {
 		done = func(string, string, int32) {}
 	}
+
 	a := &Agent{
-		cfg: cfg, emit: emit, executorDone: done, docker: docker, agentID: cfg.AgentID,
+		cfg:             cfg,
+		emit:            emit,
+		executorDone:    done,
+		docker:          docker,
+		agentID:         cfg.AgentID,
 		fetchSlots:      make(chan struct{}, maxFetches),
 		tasks:           make(map[taskKey]*task),
 		executors:       make(map[taskKey]*executor),
@@ -150,11 +158,13 @@ func (a *Agent) Launch(fw mesos.FrameworkInfo, info mesos.TaskInfo) {
 		a.LaunchGroup(fw, *info.Executor, []mesos.TaskInfo{info})
 		return
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
 		return
 	}
+
 	t := a.newTask(fw, info, nil, uuid.NewString())
 	t.sandbox = a.runDirectory(t.agentID, t.fid, t.executorID(), t.containerID)
 	a.start(t)
@@ -163,9 +173,17 @@ func (a *Agent) Launch(fw mesos.FrameworkInfo, info mesos.TaskInfo) {
 // newTask creates a task without adding it to the agent. The caller must hold a.mu.
 func (a *Agent) newTask(fw mesos.FrameworkInfo, info mesos.TaskInfo, g *group, containerID string) *task {
 	t := &task{
-		agent: a, fw: fw, fid: fw.GetID().GetValue(), agentID: a.agentID, info: info, group: g,
-		containerID: containerID, checkpointDir: filepath.Join(a.checkpointRoot(), containerID),
-		wake: make(chan struct{}, 1), done: make(chan struct{}), launchedAt: time.Now(),
+		agent:         a,
+		fw:            fw,
+		fid:           fw.GetID().GetValue(),
+		agentID:       a.agentID,
+		info:          info,
+		group:         g,
+		containerID:   containerID,
+		checkpointDir: filepath.Join(a.checkpointRoot(), containerID),
+		wake:          make(chan struct{}, 1),
+		done:          make(chan struct{}),
+		launchedAt:    time.Now(),
 	}
 	if g == nil {
 		t.custom = info.Executor // Launch passes default executors to LaunchGroup
@@ -188,6 +206,7 @@ func (a *Agent) start(t *task) {
 		})
 		return
 	}
+
 	a.tasks[t.key()] = t
 	if t.custom != nil {
 		a.joinExecutor(t)
@@ -202,6 +221,7 @@ func (a *Agent) cleanUpTask(t *task) {
 	if !t.terminated { // the next agent process will recover the task
 		return
 	}
+
 	t.removeCheckpoint()
 	a.mu.Lock()
 	delete(a.tasks, t.key())
@@ -211,6 +231,7 @@ func (a *Agent) cleanUpTask(t *task) {
 	close(t.done)
 	old := a.addCompleted(completedRun{key: t.key(), sandbox: t.sandbox})
 	a.mu.Unlock()
+
 	removeSandboxes(old)
 	if t.group != nil {
 		a.leaveExecutor(t)
@@ -225,6 +246,7 @@ func (a *Agent) addCompleted(run completedRun) []completedRun {
 	if n <= 0 {
 		return nil
 	}
+
 	old := append([]completedRun(nil), a.completed[:n]...)
 	a.completed = append(a.completed[:0], a.completed[n:]...)
 	return old
@@ -274,6 +296,7 @@ func (a *Agent) liveTasks() []*task {
 func (a *Agent) Sandbox(fid, taskID string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	key := taskKey{fid, taskID}
 	if t := a.tasks[key]; t != nil {
 		return t.sandbox
@@ -293,6 +316,7 @@ func (a *Agent) Close(killTasks bool) error {
 	a.mu.Lock()
 	a.closed = true
 	a.mu.Unlock()
+
 	if killTasks || !a.tasksOutliveAgent() {
 		for _, t := range a.liveTasks() {
 			t.killSilently()
@@ -301,11 +325,13 @@ func (a *Agent) Close(killTasks bool) error {
 		a.awaitSilentKills()
 		a.stop()
 	}
+
 	idle := make(chan struct{})
 	go func() {
 		a.wg.Wait()
 		close(idle)
 	}()
+
 	timeout := time.NewTimer(closeTimeout)
 	defer timeout.Stop()
 	select {

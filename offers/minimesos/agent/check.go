@@ -67,6 +67,7 @@ func (t *task) startChecks(ctx context.Context, wg *sync.WaitGroup, results chan
 			})
 		}
 	}
+
 	if c := t.info.Check; c != nil {
 		s := checkSchedule{secondsOrDefault(c.DelaySeconds, defaultCheckDelay),
 			secondsOrDefault(c.IntervalSeconds, defaultCheckInterval),
@@ -87,12 +88,14 @@ func (s checkSchedule) repeat(ctx context.Context, run probe, results chan<- che
 	result func(int, bool) checkResult) {
 	pause := time.NewTimer(s.delay)
 	defer pause.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-pause.C:
 		}
+
 		probeCtx, cancel := ctx, context.CancelFunc(func() {})
 		if s.timeout > 0 {
 			probeCtx, cancel = context.WithTimeout(ctx, s.timeout)
@@ -101,6 +104,7 @@ func (s checkSchedule) repeat(ctx context.Context, run probe, results chan<- che
 		cancel()
 		r := result(value, completed)
 		r.at = time.Now()
+
 		select {
 		case <-ctx.Done():
 			return
@@ -175,6 +179,7 @@ func (t *task) httpProbe(url string) probe {
 			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
 		}}
 		defer client.CloseIdleConnections()
+
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
 			return 0, false
@@ -232,12 +237,14 @@ func (t *task) runCheck(ctx context.Context, spec processSpec) (code int, comple
 	if err != nil {
 		return 1, true
 	}
+
 	waitErr := id.awaitExit(ctx)
 	_ = id.killSession()
 	if waitErr != nil {
 		// killSession killed the process, but it must still be reaped.
 		_ = id.awaitExit(context.Background())
 	}
+
 	raw, ok := reap(id.PID)
 	ws := syscall.WaitStatus(raw)
 	if waitErr != nil || !ok {
@@ -277,6 +284,7 @@ func (t *task) handleCheck(r checkResult) {
 	if t.activeKill != nil {
 		return
 	}
+
 	if !r.isHealthCheck {
 		if t.check.Equal(r.status) {
 			return
@@ -285,18 +293,22 @@ func (t *task) handleCheck(r checkResult) {
 		t.emitRunning(mesos.REASON_TASK_CHECK_STATUS_UPDATED)
 		return
 	}
+
 	hc := t.info.HealthCheck
 	if r.ok {
-		t.everHealthy, t.failures = true, 0
+		t.everHealthy = true
+		t.failures = 0
 		if t.healthy == nil || !*t.healthy {
 			t.setHealth(true)
 		}
 		return
 	}
+
 	// Failures are ignored until the grace period expires or the check first succeeds.
 	if !t.everHealthy && r.at.Sub(t.runningAt) <= secondsOrDefault(hc.GracePeriodSeconds, defaultCheckGrace) {
 		return
 	}
+
 	t.failures++
 	t.setHealth(false)
 	limit := uint32(defaultCheckFailures)
@@ -315,6 +327,12 @@ func (t *task) setHealth(healthy bool) {
 
 // emitRunning emits TASK_RUNNING again with the latest health and check results.
 func (t *task) emitRunning(reason mesos.TaskStatus_Reason) {
-	t.emit(statusParts{state: mesos.TASK_RUNNING, source: mesos.SOURCE_EXECUTOR, reason: reason.Enum(),
-		healthy: t.healthy, check: t.check, container: containerFull})
+	t.emit(statusParts{
+		state:     mesos.TASK_RUNNING,
+		source:    mesos.SOURCE_EXECUTOR,
+		reason:    reason.Enum(),
+		healthy:   t.healthy,
+		check:     t.check,
+		container: containerFull,
+	})
 }

@@ -67,6 +67,7 @@ func writeJSON(path string, v any) error {
 	if err != nil {
 		return fmt.Errorf("encoding %s: %w", filepath.Base(path), err)
 	}
+
 	tmp := fmt.Sprintf("%s.%d.tmp", path, os.Getpid())
 	if err := os.WriteFile(tmp, b, 0o600); err != nil {
 		return err
@@ -98,6 +99,7 @@ func claimTask(dir string, id processID) (bool, error) {
 		return false, err
 	}
 	defer func() { _ = os.Remove(tmp) }()
+
 	err := os.Link(tmp, filepath.Join(dir, claimFile))
 	if errors.Is(err, os.ErrExist) {
 		return false, nil
@@ -121,6 +123,7 @@ func (t *task) saveRecord() error {
 	if err := os.MkdirAll(t.checkpointDir, 0o700); err != nil {
 		return err
 	}
+
 	rec := taskRecord{AgentID: t.agentID, FrameworkID: t.fid, ContainerID: t.containerID, Sandbox: t.sandbox}
 	var errs [3]error
 	rec.Framework, errs[0] = t.fw.Marshal()
@@ -128,8 +131,10 @@ func (t *task) saveRecord() error {
 	if t.group != nil {
 		rec.GroupID = t.group.id
 		rec.Executor, errs[2] = t.group.exec.info.Marshal()
-		rec.ExecutorContainer, rec.ExecutorSandbox = t.group.exec.containerID, t.group.exec.sandbox
+		rec.ExecutorContainer = t.group.exec.containerID
+		rec.ExecutorSandbox = t.group.exec.sandbox
 	}
+
 	if err := errors.Join(errs[:]...); err != nil {
 		return fmt.Errorf("encoding the checkpoint of %s: %w", t.info.TaskID.Value, err)
 	}

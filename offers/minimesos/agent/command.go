@@ -40,6 +40,7 @@ func (a *Agent) lookupAccount(fw mesos.FrameworkInfo, cmd *mesos.CommandInfo) (a
 	if !a.cfg.SwitchUser {
 		return account{}, "", nil
 	}
+
 	name := fw.User
 	if cmd != nil && cmd.User != nil {
 		name = *cmd.User
@@ -47,6 +48,7 @@ func (a *Agent) lookupAccount(fw mesos.FrameworkInfo, cmd *mesos.CommandInfo) (a
 	if name == "" {
 		return account{}, "", nil
 	}
+
 	u, err := user.Lookup(name)
 	if err != nil {
 		return account{}, name, fmt.Errorf("%w: %w", errUnknownUser, err)
@@ -58,11 +60,13 @@ func (a *Agent) lookupAccount(fw mesos.FrameworkInfo, cmd *mesos.CommandInfo) (a
 	if euid := os.Geteuid(); euid != 0 || int(uid) == euid {
 		return account{}, name, nil
 	}
+
 	gid, err := strconv.ParseUint(u.Gid, 10, 32)
 	if err != nil {
 		return account{}, name, fmt.Errorf("group id of %s: %w", name, err)
 	}
 	acc := account{switchUser: true, uid: uint32(uid), gid: uint32(gid)}
+
 	ids, err := u.GroupIds()
 	if err != nil {
 		return account{}, name, fmt.Errorf("groups of %s: %w", name, err)
@@ -95,18 +99,27 @@ func commandSpec(cmd *mesos.CommandInfo, dir string, base []string, acc account)
 	if err != nil {
 		return processSpec{}, err
 	}
+
 	spec := processSpec{
-		Env: env, Dir: dir,
-		Stdout: filepath.Join(dir, stdoutName), Stderr: filepath.Join(dir, stderrName),
-		SwitchUser: acc.switchUser, UID: acc.uid, GID: acc.gid, Groups: acc.groups,
+		Env:        env,
+		Dir:        dir,
+		Stdout:     filepath.Join(dir, stdoutName),
+		Stderr:     filepath.Join(dir, stderrName),
+		SwitchUser: acc.switchUser,
+		UID:        acc.uid,
+		GID:        acc.gid,
+		Groups:     acc.groups,
 	}
+
 	switch {
 	case cmd == nil || cmd.Value == nil:
 		return missingValueSpec(spec, cmd.GetShell()), errMissingValue
 	case cmd.GetShell():
-		spec.Path, spec.Args = "/bin/sh", []string{"sh", "-c", *cmd.Value}
+		spec.Path = "/bin/sh"
+		spec.Args = []string{"sh", "-c", *cmd.Value}
 	default:
-		spec.Path, spec.Args = lookPath(*cmd.Value, env), cmd.Arguments
+		spec.Path = lookPath(*cmd.Value, env)
+		spec.Args = cmd.Arguments
 		if len(spec.Args) == 0 {
 			spec.Args = []string{*cmd.Value}
 		}
@@ -122,7 +135,8 @@ func missingValueSpec(spec processSpec, shell bool) processSpec {
 	if shell {
 		field = "Shell command"
 	}
-	spec.Path, spec.Args = "/bin/sh", []string{"sh", "-c", "echo " + field + " is not specified >&2; exit 1"}
+	spec.Path = "/bin/sh"
+	spec.Args = []string{"sh", "-c", "echo " + field + " is not specified >&2; exit 1"}
 	return spec
 }
 
@@ -134,6 +148,7 @@ func (t *task) baseEnvironment() []string {
 	if t.custom == nil {
 		env = append(env, "MESOS_ALLOCATION_ROLE="+t.role())
 	}
+
 	ip := t.agent.cfg.IP
 	if t.group != nil {
 		if ip != "" {
@@ -141,6 +156,7 @@ func (t *task) baseEnvironment() []string {
 		}
 		return env
 	}
+
 	env = append(env,
 		"MESOS_DIRECTORY="+t.sandbox,
 		"MESOS_EXECUTOR_ID="+t.executorID(),
@@ -151,6 +167,7 @@ func (t *task) baseEnvironment() []string {
 		"MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD="+executorShutdownGrace,
 		"LIBPROCESS_PORT=0",
 	)
+
 	if t.usesCheckpointing() {
 		env = append(env, "MESOS_RECOVERY_TIMEOUT=15mins", "MESOS_SUBSCRIPTION_BACKOFF_MAX=2secs")
 	}
@@ -186,6 +203,7 @@ func withVariables(base []string, env *mesos.Environment) ([]string, error) {
 		name, _, _ := strings.Cut(kv, "=")
 		index[name] = i
 	}
+
 	for _, v := range env.GetVariables() {
 		value := v.GetValue()
 		if v.GetType() == mesos.Environment_Variable_SECRET {

@@ -20,7 +20,8 @@ const lostExecutorStatus = -1
 func (a *Agent) joinExecutor(t *task) {
 	key := taskKey{t.fid, t.executorID()}
 	if owner := a.customExecutors[key]; owner != nil {
-		t.owner, t.sandbox = owner, owner.sandbox
+		t.owner = owner
+		t.sandbox = owner.sandbox
 		return
 	}
 	a.customExecutors[key] = t
@@ -59,10 +60,11 @@ func (t *task) reportCustomExit(rec exitRecord) {
 		}
 		t.agent.executorDone(t.fid, t.executorID(), status)
 	}
+
 	switch {
 	case t.diskViolation != nil:
 		t.reportTerminal(t.diskLimitStatus(statusParts{}))
-	case t.activeKill != nil && t.activeKill.Cause == causeRegistration:
+	case t.wasKilledFor(causeRegistration):
 		t.reportTerminal(agentStatus(mesos.TASK_FAILED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT,
 			"Executor did not register within "+FormatDuration(t.agent.cfg.ExecutorRegistrationTimeout)))
 	case t.activeKill != nil:

@@ -55,10 +55,12 @@ func (t *task) diskQuota() (dir string, quota mesos.Resource, ok bool) {
 	if own == 0 || wantsDocker(t.info.Container) {
 		return "", quota, false
 	}
+
 	quota.Scalar.Value = own
 	if t.group == nil {
 		return t.sandbox, quota, true
 	}
+
 	e := t.group.exec
 	sum := sandboxDisk(e.info.Resources, &quota)
 	for _, other := range t.agent.liveTasks() {
@@ -76,6 +78,7 @@ func (t *task) watchDisk(ctx context.Context, wg *sync.WaitGroup, out chan<- dis
 	if _, _, ok := t.diskQuota(); !ok {
 		return
 	}
+
 	wg.Go(func() {
 		wait := t.agent.cfg.DiskWatchInterval
 		for {
@@ -83,6 +86,7 @@ func (t *task) watchDisk(ctx context.Context, wg *sync.WaitGroup, out chan<- dis
 			if ctx.Err() != nil {
 				return
 			}
+
 			start := time.Now()
 			dir, quota, _ := t.diskQuota()
 			usage := diskUsage(ctx, dir)
@@ -123,10 +127,15 @@ func (t *task) killForDiskUsage(x diskViolation) {
 			return // another task of this executor detected the violation first and kills this task
 		}
 		if t.hasCapability(mesos.FrameworkInfo_Capability_TASK_KILLING_STATE) && t.activeKill == nil {
-			t.emit(statusParts{state: mesos.TASK_KILLING, source: mesos.SOURCE_EXECUTOR,
-				check: emptyCheck(t.info.Check), container: containerOnly})
+			t.emit(statusParts{
+				state:     mesos.TASK_KILLING,
+				source:    mesos.SOURCE_EXECUTOR,
+				check:     emptyCheck(t.info.Check),
+				container: containerOnly,
+			})
 		}
 	}
+
 	t.diskViolation = &x
 	if t.group != nil {
 		for _, other := range t.agent.liveTasks() {
@@ -144,16 +153,20 @@ func (t *task) killForDiskUsage(x diskViolation) {
 func (t *task) diskLimitStatus(p statusParts) statusParts {
 	x := t.diskViolation
 	if t.group != nil && x != nil {
-		p.state, p.reason = mesos.TASK_FAILED, mesos.REASON_CONTAINER_LIMITATION_DISK.Enum()
-		p.message, p.limit = p.message+": "+x.message(), x.limitation()
+		p.state = mesos.TASK_FAILED
+		p.reason = mesos.REASON_CONTAINER_LIMITATION_DISK.Enum()
+		p.message += ": " + x.message()
+		p.limit = x.limitation()
 		return p
 	}
+
 	if x == nil && t.group != nil {
 		x = t.group.exec.quotaViolation()
 	}
 	if x == nil { // the details were lost in an agent restart
 		return executorTerminated()
 	}
+
 	status := agentStatus(mesos.TASK_FAILED, mesos.REASON_CONTAINER_LIMITATION_DISK, x.message())
 	status.limit = x.limitation()
 	return status

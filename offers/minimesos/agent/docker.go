@@ -86,6 +86,7 @@ func (a *Agent) removeOrphans() {
 	if err != nil { // Docker is unavailable
 		return
 	}
+
 	// List the containers first and read the tasks afterward. A task is added before its container is created, so this
 	// order ensures that a new container is never mistaken for an orphan.
 	a.mu.Lock()
@@ -97,6 +98,7 @@ func (a *Agent) removeOrphans() {
 		known["/"+containerName(e.containerID)] = true
 	}
 	a.mu.Unlock()
+
 	for _, c := range list.Items {
 		if len(c.Names) > 0 && !known[c.Names[0]] {
 			a.removeContainer(c.ID)

@@ -24,8 +24,13 @@ func (a *Agent) createContainer(ctx context.Context, name string, s *containerSp
 	if s.mac != nil && versions.LessThan(a.docker.ClientVersion(), endpointMACVersion) {
 		return a.createWithLegacyMAC(ctx, name, *s)
 	}
-	_, err := a.docker.ContainerCreate(ctx, client.ContainerCreateOptions{Name: name, Config: &s.config,
-		HostConfig: &s.host, NetworkingConfig: s.endpoint(), Platform: s.platform})
+	_, err := a.docker.ContainerCreate(ctx, client.ContainerCreateOptions{
+		Name:             name,
+		Config:           &s.config,
+		HostConfig:       &s.host,
+		NetworkingConfig: s.endpoint(),
+		Platform:         s.platform,
+	})
 	return err
 }
 
@@ -42,6 +47,7 @@ func (a *Agent) createWithLegacyMAC(ctx context.Context, name string, s containe
 	if err != nil {
 		return err
 	}
+
 	query := url.Values{"name": {name}}
 	if p := s.platform; p != nil {
 		query.Set("platform", path.Join(p.OS, p.Architecture, p.Variant))
@@ -53,6 +59,7 @@ func (a *Agent) createWithLegacyMAC(ctx context.Context, name string, s containe
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
+
 	transport := http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return a.docker.Dialer()(ctx) }}
 	resp, err := transport.RoundTrip(req)
@@ -60,6 +67,7 @@ func (a *Agent) createWithLegacyMAC(ctx context.Context, name string, s containe
 		return fmt.Errorf("create container: %w", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	if resp.StatusCode == http.StatusCreated {
 		return nil
 	}

@@ -33,7 +33,9 @@ type flagSetter func(value string) error
 func (s *containerSpec) applyParameters(parameters []mesos.Parameter, sandbox string) error {
 	var env, labels []string
 	flags := s.flags()
-	flags["env-file"], flags["label-file"] = fileFlag(&env, sandbox), fileFlag(&labels, sandbox)
+	flags["env-file"] = fileFlag(&env, sandbox)
+	flags["label-file"] = fileFlag(&labels, sandbox)
+
 	for _, p := range parameters {
 		set := flags[p.Key]
 		if set == nil {
@@ -43,6 +45,7 @@ func (s *containerSpec) applyParameters(parameters []mesos.Parameter, sandbox st
 			return fmt.Errorf("invalid argument %q for \"--%s\" flag: %w", p.Value, p.Key, err)
 		}
 	}
+
 	// Values from --env-file and --label-file have the lowest precedence, regardless of the order of the flags.
 	s.config.Env = append(env, s.config.Env...)
 	for _, label := range slices.Backward(labels) {
@@ -59,46 +62,93 @@ func (s *containerSpec) flags() map[string]flagSetter {
 	c, h := &s.config, &s.host
 	c.Healthcheck = &container.HealthConfig{} // empty fields are inherited from the image
 	flags := map[string]flagSetter{
-		"add-host": listFlag(&h.ExtraHosts), "blkio-weight": numberFlag(&h.BlkioWeight),
-		"cap-add": listFlag(&h.CapAdd), "cap-drop": listFlag(&h.CapDrop), "cgroup-parent": stringFlag(&h.CgroupParent),
-		"cgroupns": stringFlag(&h.CgroupnsMode), "cpu-period": numberFlag(&h.CPUPeriod),
-		"cpu-quota": numberFlag(&h.CPUQuota), "cpu-shares": numberFlag(&h.CPUShares), "cpus": s.setCPUs,
-		"cpuset-cpus": stringFlag(&h.CpusetCpus), "cpuset-mems": stringFlag(&h.CpusetMems), "device": s.addDevice,
-		"dns": s.addDNSServer, "dns-option": listFlag(&h.DNSOptions), "dns-search": listFlag(&h.DNSSearch),
-		"domainname": stringFlag(&c.Domainname), "entrypoint": s.setEntrypoint, "env": listFlag(&c.Env),
-		"expose": func(v string) error { return s.publish(v, false) }, "group-add": listFlag(&h.GroupAdd),
-		"hostname": stringFlag(&c.Hostname), "init": optionalFlag(&h.Init, strconv.ParseBool),
-		"interactive": boolFlag(&c.OpenStdin), "ip": addressFlag(&s.ip), "ipc": stringFlag(&h.IpcMode),
-		"label": pairFlag(&c.Labels), "link": listFlag(&h.Links), "log-driver": stringFlag(&h.LogConfig.Type),
-		"log-opt": pairFlag(&h.LogConfig.Config), "memory": sizeFlag(&h.Memory),
-		"memory-reservation": sizeFlag(&h.MemoryReservation), "memory-swap": sizeFlag(&h.MemorySwap),
-		"memory-swappiness": optionalFlag(&h.MemorySwappiness, parseInt), "network": stringFlag(&h.NetworkMode),
-		"network-alias": listFlag(&s.aliases), "oom-kill-disable": optionalFlag(&h.OomKillDisable, strconv.ParseBool),
-		"oom-score-adj": numberFlag(&h.OomScoreAdj), "pid": stringFlag(&h.PidMode),
-		"pids-limit": optionalFlag(&h.PidsLimit, parseInt), "privileged": boolFlag(&h.Privileged),
-		"publish": func(v string) error { return s.publish(v, true) }, "publish-all": boolFlag(&h.PublishAllPorts),
-		"read-only": boolFlag(&h.ReadonlyRootfs), "rm": boolFlag(new(bool)), // the agent removes every container
-		"runtime": stringFlag(&h.Runtime), "security-opt": listFlag(&h.SecurityOpt), "shm-size": sizeFlag(&h.ShmSize),
-		"stop-signal": stringFlag(&c.StopSignal), "storage-opt": pairFlag(&h.StorageOpt), "sysctl": pairFlag(&h.Sysctls),
-		"tmpfs": s.addTmpfs, "tty": boolFlag(&c.Tty), "ulimit": s.addUlimit, "user": stringFlag(&c.User),
-		"userns": stringFlag(&h.UsernsMode), "uts": stringFlag(&h.UTSMode), "volume": s.addVolume,
-		"volume-driver": stringFlag(&h.VolumeDriver), "volumes-from": listFlag(&h.VolumesFrom),
-		"workdir": stringFlag(&c.WorkingDir), "stop-timeout": optionalFlag(&c.StopTimeout, strconv.Atoi),
+		"add-host":           listFlag(&h.ExtraHosts),
+		"blkio-weight":       numberFlag(&h.BlkioWeight),
+		"cap-add":            listFlag(&h.CapAdd),
+		"cap-drop":           listFlag(&h.CapDrop),
+		"cgroup-parent":      stringFlag(&h.CgroupParent),
+		"cgroupns":           stringFlag(&h.CgroupnsMode),
+		"cpu-period":         numberFlag(&h.CPUPeriod),
+		"cpu-quota":          numberFlag(&h.CPUQuota),
+		"cpu-shares":         numberFlag(&h.CPUShares),
+		"cpus":               s.setCPUs,
+		"cpuset-cpus":        stringFlag(&h.CpusetCpus),
+		"cpuset-mems":        stringFlag(&h.CpusetMems),
+		"device":             s.addDevice,
+		"dns":                s.addDNSServer,
+		"dns-option":         listFlag(&h.DNSOptions),
+		"dns-search":         listFlag(&h.DNSSearch),
+		"domainname":         stringFlag(&c.Domainname),
+		"entrypoint":         s.setEntrypoint,
+		"env":                listFlag(&c.Env),
+		"expose":             func(v string) error { return s.publish(v, false) },
+		"group-add":          listFlag(&h.GroupAdd),
+		"hostname":           stringFlag(&c.Hostname),
+		"init":               optionalFlag(&h.Init, strconv.ParseBool),
+		"interactive":        boolFlag(&c.OpenStdin),
+		"ip":                 addressFlag(&s.ip),
+		"ipc":                stringFlag(&h.IpcMode),
+		"label":              pairFlag(&c.Labels),
+		"link":               listFlag(&h.Links),
+		"log-driver":         stringFlag(&h.LogConfig.Type),
+		"log-opt":            pairFlag(&h.LogConfig.Config),
+		"memory":             sizeFlag(&h.Memory),
+		"memory-reservation": sizeFlag(&h.MemoryReservation),
+		"memory-swap":        sizeFlag(&h.MemorySwap),
+		"memory-swappiness":  optionalFlag(&h.MemorySwappiness, parseInt),
+		"network":            stringFlag(&h.NetworkMode),
+		"network-alias":      listFlag(&s.aliases),
+		"oom-kill-disable":   optionalFlag(&h.OomKillDisable, strconv.ParseBool),
+		"oom-score-adj":      numberFlag(&h.OomScoreAdj),
+		"pid":                stringFlag(&h.PidMode),
+		"pids-limit":         optionalFlag(&h.PidsLimit, parseInt),
+		"privileged":         boolFlag(&h.Privileged),
+		"publish":            func(v string) error { return s.publish(v, true) },
+		"publish-all":        boolFlag(&h.PublishAllPorts),
+		"read-only":          boolFlag(&h.ReadonlyRootfs),
+		"rm":                 boolFlag(new(bool)), // the agent removes every container
+		"runtime":            stringFlag(&h.Runtime),
+		"security-opt":       listFlag(&h.SecurityOpt),
+		"shm-size":           sizeFlag(&h.ShmSize),
+		"stop-signal":        stringFlag(&c.StopSignal),
+		"storage-opt":        pairFlag(&h.StorageOpt),
+		"sysctl":             pairFlag(&h.Sysctls),
+		"tmpfs":              s.addTmpfs,
+		"tty":                boolFlag(&c.Tty),
+		"ulimit":             s.addUlimit,
+		"user":               stringFlag(&c.User),
+		"userns":             stringFlag(&h.UsernsMode),
+		"uts":                stringFlag(&h.UTSMode),
+		"volume":             s.addVolume,
+		"volume-driver":      stringFlag(&h.VolumeDriver),
+		"volumes-from":       listFlag(&h.VolumesFrom),
+		"workdir":            stringFlag(&c.WorkingDir),
+		"stop-timeout":       optionalFlag(&c.StopTimeout, strconv.Atoi),
 		"device-cgroup-rule": listFlag(&h.DeviceCgroupRules),
 		"device-read-bps":    throttleFlag(&h.BlkioDeviceReadBps, units.RAMInBytes),
 		"device-write-bps":   throttleFlag(&h.BlkioDeviceWriteBps, units.RAMInBytes),
 		"device-read-iops":   throttleFlag(&h.BlkioDeviceReadIOps, parseInt),
 		"device-write-iops":  throttleFlag(&h.BlkioDeviceWriteIOps, parseInt),
 
-		"health-cmd": s.setHealthCommand, "health-interval": durationFlag(&c.Healthcheck.Interval),
-		"health-retries": numberFlag(&c.Healthcheck.Retries), "health-timeout": durationFlag(&c.Healthcheck.Timeout),
-		"health-start-interval": durationFlag(&c.Healthcheck.StartInterval), "no-healthcheck": s.disableHealthcheck,
-		"health-start-period": durationFlag(&c.Healthcheck.StartPeriod), "ip6": addressFlag(&s.ip6),
-		"mac-address": s.setMACAddress, "mount": s.addMount, "platform": s.setPlatform, "restart": checkRestartPolicy,
+		"health-cmd":            s.setHealthCommand,
+		"health-interval":       durationFlag(&c.Healthcheck.Interval),
+		"health-retries":        numberFlag(&c.Healthcheck.Retries),
+		"health-timeout":        durationFlag(&c.Healthcheck.Timeout),
+		"health-start-interval": durationFlag(&c.Healthcheck.StartInterval),
+		"no-healthcheck":        s.disableHealthcheck,
+		"health-start-period":   durationFlag(&c.Healthcheck.StartPeriod),
+		"ip6":                   addressFlag(&s.ip6),
+		"mac-address":           s.setMACAddress,
+		"mount":                 s.addMount,
+		"platform":              s.setPlatform,
+		"restart":               checkRestartPolicy,
 	}
+
 	// Add the aliases. Single-letter aliases such as -e are omitted. Mesos prefixes every key with two dashes, so a
 	// task cannot use them.
-	flags["net"], flags["net-alias"], flags["dns-opt"] = flags["network"], flags["network-alias"], flags["dns-option"]
+	flags["net"] = flags["network"]
+	flags["net-alias"] = flags["network-alias"]
+	flags["dns-opt"] = flags["dns-option"]
 	return flags
 }
 
@@ -212,6 +262,7 @@ func fileFlag(p *[]string, dir string) flagSetter {
 			return err
 		}
 		defer func() { _ = f.Close() }()
+
 		lines := bufio.NewScanner(f)
 		for lines.Scan() {
 			if line := strings.TrimLeft(lines.Text(), "\ufeff \t"); line != "" && line[0] != '#' {
@@ -280,6 +331,7 @@ func (s *containerSpec) addMount(v string) error {
 	if err != nil {
 		return err
 	}
+
 	m := mount.Mount{Type: mount.TypeVolume}
 	for _, field := range fields {
 		key, value, found := strings.Cut(field, "=")
@@ -311,8 +363,10 @@ func mountOption(m *mount.Mount, key string) flagSetter {
 		return boolFlag(&m.ReadOnly)
 	case "consistency":
 		return stringFlag(&m.Consistency)
+
 	case "bind-propagation":
 		return stringFlag(&ensure(&m.BindOptions).Propagation)
+
 	case "volume-nocopy":
 		return boolFlag(&ensure(&m.VolumeOptions).NoCopy)
 	case "volume-label":
@@ -321,6 +375,7 @@ func mountOption(m *mount.Mount, key string) flagSetter {
 		return stringFlag(&ensure(&ensure(&m.VolumeOptions).DriverConfig).Name)
 	case "volume-opt":
 		return pairFlag(&ensure(&ensure(&m.VolumeOptions).DriverConfig).Options)
+
 	case "tmpfs-size":
 		return sizeFlag(&ensure(&m.TmpfsOptions).SizeBytes)
 	case "tmpfs-mode":
@@ -400,6 +455,7 @@ func (s *containerSpec) publish(v string, bindToHost bool) error {
 	if err != nil {
 		return err
 	}
+
 	for _, m := range mappings {
 		port, err := network.ParsePort(string(m.Port))
 		if err != nil {
@@ -409,6 +465,7 @@ func (s *containerSpec) publish(v string, bindToHost bool) error {
 		if !bindToHost {
 			continue
 		}
+
 		binding := network.PortBinding{HostPort: m.Binding.HostPort}
 		if err := addressFlag(&binding.HostIP)(m.Binding.HostIP); err != nil {
 			return err

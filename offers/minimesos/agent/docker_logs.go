@@ -71,11 +71,19 @@ type logCopier struct {
 // copyLogs starts copying the container's output. If resume is true, it continues after the last byte that the previous
 // agent copied.
 func (r *dockerRunner) copyLogs(resume bool) *logCopier {
-	c := &logCopier{runner: r, files: make(map[byte]*logFile), exited: make(chan struct{}),
-		done: make(chan struct{})}
+	c := &logCopier{
+		runner: r,
+		files:  make(map[byte]*logFile),
+		exited: make(chan struct{}),
+		done:   make(chan struct{}),
+	}
 	for stream, name := range map[byte]string{1: stdoutName, 2: stderrName} {
-		f := &logFile{path: filepath.Join(r.task.sandbox, name), owner: r.task.user, limit: maxLogSize,
-			save: func(p logPosition) { r.task.saveCheckpoint(name+positionSuffix, p) }}
+		f := &logFile{
+			path:  filepath.Join(r.task.sandbox, name),
+			owner: r.task.user,
+			limit: maxLogSize,
+			save:  func(p logPosition) { r.task.saveCheckpoint(name+positionSuffix, p) },
+		}
 		if resume {
 			var begin logPosition
 			_, _ = readJSON(filepath.Join(r.task.checkpointDir, name+positionSuffix), &begin)
@@ -83,6 +91,7 @@ func (r *dockerRunner) copyLogs(resume bool) *logCopier {
 		}
 		c.files[stream] = f
 	}
+
 	var ctx context.Context
 	ctx, c.stop = context.WithCancel(r.task.agent.ctx)
 	go func() {
@@ -105,6 +114,7 @@ func (r *dockerRunner) copyLogs(resume bool) *logCopier {
 func (c *logCopier) finish(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, finalLogTimeout)
 	defer cancel()
+
 	// Let the current request finish instead of starting a new request, because the daemon scans the whole log for each
 	// request.
 	close(c.exited)
@@ -117,6 +127,7 @@ func (c *logCopier) finish(ctx context.Context) {
 	}
 	c.stop()
 	<-c.done
+
 	for ctx.Err() == nil && !c.isComplete(ctx) {
 		err := c.copy(ctx, false)
 		if !errors.Is(err, errLogInterrupted) && !client.IsErrConnectionFailed(err) {
@@ -124,6 +135,7 @@ func (c *logCopier) finish(ctx context.Context) {
 		}
 		sleep(ctx, dockerRetryInterval)
 	}
+
 	for _, f := range c.files {
 		f.close()
 	}
@@ -145,6 +157,7 @@ func (c *logCopier) copy(ctx context.Context, follow bool) error {
 	for _, f := range c.files {
 		f.startRequest()
 	}
+
 	since := c.files[1].requestStart.At
 	if c.files[2].requestStart.At.Before(since) {
 		since = c.files[2].requestStart.At
@@ -153,12 +166,14 @@ func (c *logCopier) copy(ctx context.Context, follow bool) error {
 	if !since.IsZero() {
 		options.Since = since.Format(time.RFC3339Nano)
 	}
+
 	unsaved := 0
 	return c.read(ctx, options, func(f *logFile, part []byte) error {
 		if err := f.add(part); err != nil || !f.caughtUp {
 			return err
 		}
-		c.lastPart, unsaved = part, unsaved+len(part)
+		c.lastPart = part
+		unsaved += len(part)
 		if c.parts.Add(1)%partsPerSave == 0 || unsaved > bytesPerSave {
 			for _, f := range c.files {
 				f.savePosition()
@@ -178,6 +193,7 @@ func (c *logCopier) read(ctx context.Context, options client.ContainerLogsOption
 		return err
 	}
 	defer func() { _ = out.Close() }()
+
 	next := newlineRestorer()
 	if c.runner.TTY {
 		next = nextTTYFrame
@@ -187,7 +203,8 @@ func (c *logCopier) read(ctx context.Context, options client.ContainerLogsOption
 		stream, part, err := next(in)
 		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return errors.Join(errLogInterrupted, err)
 		}
 		if f := c.files[stream]; f != nil {
@@ -219,7 +236,8 @@ func newlineRestorer() func(*bufio.Reader) (byte, []byte, error) {
 	return func(in *bufio.Reader) (byte, []byte, error) {
 		stream, part, err := nextFrame(in)
 		_, text, _ := bytes.Cut(part, []byte(" "))
-		unterminated, full := !bytes.HasSuffix(text, []byte("\n")), len(text) >= maxLogPart
+		unterminated := !bytes.HasSuffix(text, []byte("\n"))
+		full := len(text) >= maxLogPart
 		if midLine[stream] && unterminated && !full {
 			part = append(part, '\n')
 		}
@@ -233,12 +251,16 @@ func nextTTYFrame(in *bufio.Reader) (stream byte, part []byte, err error) {
 	part, err = in.ReadBytes(' ')
 	for end := len(part) + maxLogPart; err == nil && len(part) < end; {
 		var b byte
-		if b, err = in.ReadByte(); err == nil {
-			if part = append(part, b); b == '\n' {
-				break
-			}
+		b, err = in.ReadByte()
+		if err != nil {
+			break
+		}
+		part = append(part, b)
+		if b == '\n' {
+			break
 		}
 	}
+
 	if len(part) > 0 && errors.Is(err, io.EOF) { // the last line has no newline
 		err = nil
 	}
@@ -284,13 +306,16 @@ func (f *logFile) resume(saved logPosition) {
 	if err != nil {
 		return
 	}
+
 	if inode := st.Sys().(*syscall.Stat_t).Ino; inode == saved.InodeToRotate {
 		if f.rotate() == nil {
 			_ = f.open() // create the new file now, because readers expect it even if no more output arrives
 		}
 		return
 	}
-	f.size, f.skipBytes = st.Size(), max(0, st.Size()-saved.Size)
+
+	f.size = st.Size()
+	f.skipBytes = max(0, st.Size()-saved.Size)
 }
 
 // savePosition stores how far the log has been read.
@@ -301,7 +326,11 @@ func (f *logFile) savePosition() {
 }
 
 // startRequest prepares to read the log again from the timestamp f.position.At.
-func (f *logFile) startRequest() { f.requestStart, f.reread, f.caughtUp = f.position, 0, false }
+func (f *logFile) startRequest() {
+	f.requestStart = f.position
+	f.reread = 0
+	f.caughtUp = false
+}
 
 // add appends a timestamp-prefixed part to the file, skipping any bytes that the file already contains.
 func (f *logFile) add(part []byte) error {
@@ -313,6 +342,7 @@ func (f *logFile) add(part []byte) error {
 	if f.isDuplicate(at) {
 		return nil
 	}
+
 	if f.skipBytes < int64(len(data)) {
 		if err := f.write(data[f.skipBytes:]); err != nil {
 			return err
@@ -321,6 +351,7 @@ func (f *logFile) add(part []byte) error {
 	} else {
 		f.skipBytes -= int64(len(data))
 	}
+
 	if !at.Equal(f.position.At) {
 		f.position = logPosition{At: at}
 	}
@@ -349,6 +380,7 @@ func (f *logFile) write(data []byte) error {
 	if err := f.open(); err != nil {
 		return err
 	}
+
 	if f.size > 0 && f.size+int64(len(data)) > f.limit && f.skipBytes == 0 {
 		st, err := f.file.Stat()
 		if err != nil {
@@ -365,6 +397,7 @@ func (f *logFile) write(data []byte) error {
 			return err
 		}
 	}
+
 	n, err := f.file.Write(data)
 	f.size += int64(n)
 	return err
@@ -381,6 +414,7 @@ func (f *logFile) open() error {
 	if f.file != nil {
 		return nil
 	}
+
 	if st, err := os.Lstat(f.path); err == nil && !st.Mode().IsRegular() {
 		// The task has replaced the log file with something other than a regular file. If the removal fails, openOutput
 		// reports the problem.
@@ -393,12 +427,14 @@ func (f *logFile) open() error {
 	if f.owner.switchUser {
 		_ = file.Chown(int(f.owner.uid), int(f.owner.gid))
 	}
+
 	st, err := file.Stat()
 	if err != nil {
 		_ = file.Close()
 		return err
 	}
-	f.file, f.size = file, st.Size()
+	f.file = file
+	f.size = st.Size()
 	return nil
 }
 

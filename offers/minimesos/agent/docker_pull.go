@@ -27,12 +27,14 @@ const dockerHub = "https://index.docker.io/v1/"
 // pullImage pulls the task's image if it is missing locally or if the task forces a pull. Docker's errors are returned
 // unchanged.
 func (t *task) pullImage(ctx context.Context) error {
-	docker, name := t.agent.docker, t.image()
+	docker := t.agent.docker
+	name := t.image()
 	if !t.forcesPull() {
 		if _, err := docker.ImageInspect(ctx, name); err == nil || !errdefs.IsNotFound(err) {
 			return err
 		}
 	}
+
 	ref, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
 		return err
@@ -41,15 +43,19 @@ func (t *task) pullImage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	progress, err := docker.ImagePull(ctx, reference.TagNameOnly(ref).String(),
 		client.ImagePullOptions{RegistryAuth: auth, Platforms: t.platforms()})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = progress.Close() }()
-	for messages := json.NewDecoder(progress); ; {
+
+	messages := json.NewDecoder(progress)
+	for {
 		var m struct{ Error string }
-		switch err := messages.Decode(&m); {
+		err := messages.Decode(&m)
+		switch {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
@@ -84,8 +90,11 @@ func (t *task) forcesPull() bool {
 func (t *task) registryAuth(domain string) (string, error) {
 	img := t.info.Container.GetMesos().GetImage().GetDocker()
 	if c := img.GetCredential(); c != nil {
-		return authconfig.Encode(registry.AuthConfig{Username: c.Principal, Password: c.GetSecret(),
-			ServerAddress: domain})
+		return authconfig.Encode(registry.AuthConfig{
+			Username:      c.Principal,
+			Password:      c.GetSecret(),
+			ServerAddress: domain,
+		})
 	}
 	if secret := img.GetConfig(); secret != nil {
 		config, err := resolveSecret(t.agent.cfg.SecretsDir, secret)
@@ -94,6 +103,7 @@ func (t *task) registryAuth(domain string) (string, error) {
 		}
 		return authFrom(config, domain)
 	}
+
 	home, _ := os.UserHomeDir()
 	for _, path := range []string{filepath.Join(t.sandbox, ".docker", "config.json"),
 		filepath.Join(t.sandbox, ".dockercfg"), filepath.Join(home, ".docker", "config.json")} {
@@ -114,6 +124,7 @@ func resolveSecret(dir string, secret *mesos.Secret) ([]byte, error) {
 	if dir == "" {
 		return nil, fmt.Errorf("cannot resolve secret %q; set --secrets_dir to a directory with that file", name)
 	}
+
 	file, err := os.OpenInRoot(dir, strings.TrimPrefix(name, "/"))
 	if err != nil {
 		return nil, fmt.Errorf("secret %q in %s: %w", name, dir, err)
@@ -128,22 +139,27 @@ func authFrom(config []byte, domain string) (string, error) {
 	var c struct {
 		Auths map[string]registry.AuthConfig `json:"auths"`
 	}
-	err := json.Unmarshal(config, &c)
-	if err == nil && c.Auths == nil {
-		err = json.Unmarshal(config, &c.Auths)
-	}
-	if err != nil {
+	if err := json.Unmarshal(config, &c); err != nil {
 		return "", fmt.Errorf("parsing the Docker configuration: %w", err)
 	}
+	if c.Auths == nil {
+		if err := json.Unmarshal(config, &c.Auths); err != nil {
+			return "", fmt.Errorf("parsing the Docker configuration: %w", err)
+		}
+	}
+
 	for server, auth := range c.Auths {
 		host, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(server, "https://"), "http://"), "/")
-		if host != domain && (server != dockerHub || domain != "docker.io") {
+		isDockerHub := server == dockerHub && domain == "docker.io"
+		if host != domain && !isDockerHub {
 			continue
 		}
+
 		if plain, err := base64.StdEncoding.DecodeString(auth.Auth); err == nil && auth.Username == "" {
 			auth.Username, auth.Password, _ = strings.Cut(string(plain), ":")
 		}
-		auth.Auth, auth.ServerAddress = "", server
+		auth.Auth = ""
+		auth.ServerAddress = server
 		return authconfig.Encode(auth)
 	}
 	return "", nil

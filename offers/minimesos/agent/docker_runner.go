@@ -61,7 +61,8 @@ type containerRecord struct {
 
 // startContainer creates and starts the task's container. Docker's errors are returned unchanged.
 func (t *task) startContainer() (*dockerRunner, error) {
-	ctx, docker := t.agent.ctx, t.agent.docker
+	ctx := t.agent.ctx
+	docker := t.agent.docker
 	img, err := docker.ImageInspect(ctx, t.image())
 	if err != nil {
 		return nil, err
@@ -75,10 +76,12 @@ func (t *task) startContainer() (*dockerRunner, error) {
 			return nil, err
 		}
 	}
+
 	name := containerName(t.containerID)
 	if err := t.agent.runContainer(ctx, name, spec); err != nil {
 		return nil, err
 	}
+
 	r := &dockerRunner{task: t, name: name}
 	if _, err := r.inspect(ctx); err != nil {
 		return nil, err
@@ -92,17 +95,26 @@ func (a *Agent) runContainer(ctx context.Context, name string, s *containerSpec)
 	if err := a.createContainer(ctx, name, s); err != nil {
 		return err
 	}
-	err := error(nil)
-	for _, n := range s.networks {
-		_, connectErr := a.docker.NetworkConnect(ctx, n, client.NetworkConnectOptions{Container: name})
-		err = errors.Join(err, connectErr)
-	}
-	if err == nil {
-		_, err = a.docker.ContainerStart(ctx, name, client.ContainerStartOptions{})
-	}
-	if err != nil {
+	if err := a.connectAndStart(ctx, name, s.networks); err != nil {
 		a.removeContainer(name)
+		return err
 	}
+	return nil
+}
+
+// connectAndStart connects a created container to its additional networks and starts it. The error lists every network
+// that could not be connected.
+func (a *Agent) connectAndStart(ctx context.Context, name string, networks []string) error {
+	var failures error
+	for _, n := range networks {
+		_, err := a.docker.NetworkConnect(ctx, n, client.NetworkConnectOptions{Container: name})
+		failures = errors.Join(failures, err)
+	}
+	if failures != nil {
+		return failures
+	}
+
+	_, err := a.docker.ContainerStart(ctx, name, client.ContainerStartOptions{})
 	return err
 }
 
@@ -115,10 +127,16 @@ func (t *task) findContainer() (r *dockerRunner, exited bool) {
 	if t.group != nil {
 		_ = t.group.exec.findNetwork(t)
 	}
+
 	_, _ = readJSON(filepath.Join(t.checkpointDir, containerFile), &r.containerRecord)
 	state, err := r.inspect(ctx)
-	exited = errdefs.IsNotFound(err) || err == nil && !state.Running
-	r.unstarted = err == nil && state.Status == container.StateCreated
+	if err != nil {
+		exited = errdefs.IsNotFound(err)
+	} else {
+		exited = !state.Running
+		r.unstarted = state.Status == container.StateCreated
+	}
+
 	r.logs = r.copyLogs(true)
 	return r, exited
 }
@@ -130,7 +148,11 @@ func (r *dockerRunner) inspect(ctx context.Context) (*container.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.ID, r.MainPID, r.TTY, r.StopSignal = c.ID, c.State.Pid, c.Config.Tty, c.Config.StopSignal
+
+	r.ID = c.ID
+	r.MainPID = c.State.Pid
+	r.TTY = c.Config.Tty
+	r.StopSignal = c.Config.StopSignal
 	if r.task.group != nil {
 		r.Networks = r.task.group.exec.networks
 	} else if c.State.Running { // a stopped container has no addresses
@@ -151,6 +173,7 @@ func addressesOf(c container.InspectResponse, info *mesos.ContainerInfo) []mesos
 			out = append(out, info)
 		}
 	}
+
 	for _, n := range info.GetNetworkInfos() {
 		add(dockerNetwork(n), n)
 	}
@@ -169,6 +192,7 @@ func (r *dockerRunner) signal(sig syscall.Signal) {
 	if sig == syscall.SIGTERM && r.StopSignal != "" {
 		name = r.StopSignal
 	}
+
 	r.mu.Lock()
 	r.pendingSignal = name
 	r.mu.Unlock()
@@ -181,6 +205,7 @@ func (r *dockerRunner) deliverSignal() {
 	if r.pendingSignal == "" {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), dockerTimeout)
 	defer cancel()
 	_, err := r.task.agent.docker.ContainerKill(ctx, r.name, client.ContainerKillOptions{Signal: r.pendingSignal})
@@ -198,12 +223,14 @@ func (r *dockerRunner) awaitExit(ctx context.Context) (exitRecord, error) {
 		defer cancel()
 		go r.watchMemory(ctx)
 	}
+
 	for {
 		// Remove the container on every attempt, because the previous agent's start request may still be in flight.
 		if r.unstarted {
 			r.task.agent.removeContainer(r.name)
 		}
 		r.deliverSignal()
+
 		rec, err := r.exitStatus(ctx)
 		if ctx.Err() != nil {
 			return exitRecord{}, ctx.Err()
@@ -220,7 +247,9 @@ func (r *dockerRunner) awaitExit(ctx context.Context) (exitRecord, error) {
 			sleep(ctx, dockerRetryInterval)
 			continue
 		}
-		if r.logs.finish(ctx); ctx.Err() != nil {
+
+		r.logs.finish(ctx)
+		if ctx.Err() != nil {
 			return exitRecord{}, ctx.Err()
 		}
 		if rec.Status == notFoundStatus<<8 {
@@ -241,6 +270,7 @@ func (r *dockerRunner) exitStatus(ctx context.Context) (exitRecord, error) {
 		return exitRecord{}, err
 	case <-wait.Result:
 	}
+
 	c, err := r.task.agent.inspectContainer(ctx, r.name)
 	if err != nil {
 		return exitRecord{}, err
@@ -252,11 +282,13 @@ func (r *dockerRunner) exitStatus(ctx context.Context) (exitRecord, error) {
 	if state.Status == container.StateCreated { // it was never started and never will be
 		return exitRecord{lost: true}, nil
 	}
+
 	rec := exitRecord{Status: state.ExitCode << 8, OutOfMemory: r.wasOOMKilled(ctx, state)}
 	// If a signal killed the container, Docker reports an exit code of 128 plus the signal number, like a shell. The
 	// Mesos containerizer reports the signal itself, so convert the code for its tasks.
-	if sig := state.ExitCode - signalExitBase; sig > 0 && sig <= int(unix.SIGSYS) &&
-		!wantsDocker(r.task.info.Container) {
+	sig := state.ExitCode - signalExitBase
+	isSignal := sig > 0 && sig <= int(unix.SIGSYS)
+	if isSignal && !wantsDocker(r.task.info.Container) {
 		rec.Status = sig
 	}
 	return rec, nil
@@ -273,6 +305,7 @@ func (r *dockerRunner) wasOOMKilled(ctx context.Context, state *container.State)
 	if request, silent := r.task.killState(); request != nil || silent || !killed {
 		return false
 	}
+
 	// If the daemon sees the exit before the OOM kill, it may never set OOMKilled. It still sends the OOM event, so
 	// wait for that event.
 	ctx, cancel := context.WithTimeout(ctx, oomEventTimeout)
@@ -314,6 +347,7 @@ func (r *dockerRunner) initFailure() string {
 		return ""
 	}
 	defer func() { _ = f.Close() }()
+
 	output, _ := io.ReadAll(io.LimitReader(f, maxInitFailureBytes))
 	_, reason, _ := strings.Cut(string(output), "[FATAL tini (")
 	_, reason, _ = strings.Cut(reason, "] ")
@@ -324,7 +358,8 @@ func (r *dockerRunner) initFailure() string {
 func execOptions(cmd *mesos.CommandInfo) (client.ExecCreateOptions, error) {
 	argv := []string{"/bin/sh", "-c", cmd.GetValue()}
 	if !cmd.GetShell() {
-		if argv = []string{cmd.GetValue()}; len(cmd.Arguments) > 1 {
+		argv = []string{cmd.GetValue()}
+		if len(cmd.Arguments) > 1 {
 			argv = append(argv, cmd.Arguments[1:]...)
 		}
 	}
@@ -339,6 +374,7 @@ func (r *dockerRunner) exec(ctx context.Context, cmd *mesos.CommandInfo) (code i
 	if err != nil {
 		return 0, false
 	}
+
 	id, err := docker.ExecCreate(ctx, r.name, o)
 	if err != nil {
 		return 0, false
@@ -347,6 +383,7 @@ func (r *dockerRunner) exec(ctx context.Context, cmd *mesos.CommandInfo) (code i
 	if err != nil {
 		return 0, false
 	}
+
 	stop := context.AfterFunc(ctx, conn.Close)
 	_, _ = io.Copy(io.Discard, conn.Reader)
 	if stop() {
@@ -368,6 +405,7 @@ func (r *dockerRunner) dial(ctx context.Context, network, address string) (net.C
 		runInNetNamespace(r.MainPID, func() { conn, err = dialer.DialContext(ctx, network, address) }) {
 		return conn, err
 	}
+
 	if host, port, _ := net.SplitHostPort(address); net.ParseIP(host).IsLoopback() && len(r.Networks) > 0 {
 		address = net.JoinHostPort(r.Networks[0].IPAddresses[0].GetIPAddress(), port)
 	}

@@ -64,15 +64,19 @@ func (t *task) containerSpec(img image.InspectResponse) (*containerSpec, error) 
 	if err := s.setVolumes(t); err != nil {
 		return nil, err
 	}
+
 	var err error
 	if wantsDocker(t.info.Container) {
 		err = s.setDocker(t)
 	} else {
 		err = s.setMesos(t, img)
 	}
+
 	// Keep Docker's log enabled even if the task disables logging. Mesos always writes the container's output to the
 	// sandbox, and this agent needs Docker's log to do the same.
-	if log := s.host.LogConfig; log.Type == "none" || log.Type == "" && len(log.Config) == 0 {
+	log := s.host.LogConfig
+	isUnconfigured := log.Type == "" && len(log.Config) == 0
+	if log.Type == "none" || isUnconfigured {
 		s.host.LogConfig = defaultLogConfig(s.config.Tty)
 	}
 	return s, err
@@ -81,32 +85,39 @@ func (t *task) containerSpec(img image.InspectResponse) (*containerSpec, error) 
 // newContainerSpec returns a spec with the label that the agent uses to find its containers.
 func (a *Agent) newContainerSpec(image string) *containerSpec {
 	s := &containerSpec{}
-	s.config.Image, s.config.Labels = image, map[string]string{workDirLabel: a.cfg.WorkDir}
-	s.config.ExposedPorts, s.host.PortBindings = make(network.PortSet), make(network.PortMap)
+	s.config.Image = image
+	s.config.Labels = map[string]string{workDirLabel: a.cfg.WorkDir}
+	s.config.ExposedPorts = make(network.PortSet)
+	s.host.PortBindings = make(network.PortMap)
 	return s
 }
 
 // setDocker applies the settings that are specific to the Docker containerizer.
 func (s *containerSpec) setDocker(t *task) error {
-	d, cmd := t.info.Container.Docker, t.info.Command
+	d := t.info.Container.Docker
+	cmd := t.info.Command
 	s.host.Privileged = d.Privileged != nil && *d.Privileged
+
 	env, err := withVariables(nil, cmd.GetEnvironment())
 	if err != nil {
 		return err
 	}
 	s.config.Env = append(env, "MESOS_SANDBOX="+dockerSandbox, "MESOS_CONTAINER_NAME="+containerName(t.containerID),
 		"MESOS_ALLOCATION_ROLE="+t.role())
+
 	if cmd.GetShell() {
 		if cmd == nil || cmd.Value == nil {
 			return launchError("Shell specified but no command value provided")
 		}
-		s.config.Entrypoint, s.config.Cmd = []string{"/bin/sh"}, []string{"-c", *cmd.Value}
+		s.config.Entrypoint = []string{"/bin/sh"}
+		s.config.Cmd = []string{"-c", *cmd.Value}
 	} else {
 		if cmd.Value != nil {
 			s.config.Cmd = append(s.config.Cmd, *cmd.Value)
 		}
 		s.config.Cmd = append(s.config.Cmd, cmd.Arguments...)
 	}
+
 	if err := s.setDockerNetwork(t.info.Container); err != nil {
 		return err
 	}
@@ -122,12 +133,15 @@ func (s *containerSpec) setDockerNetwork(c *mesos.ContainerInfo) error {
 		}
 		s.host.NetworkMode = container.NetworkMode(*c.NetworkInfos[0].Name)
 	}
+
 	if s.host.NetworkMode.IsHost() && c.Hostname != nil {
 		return launchError("Unable to set hostname with host network mode")
 	}
-	if len(c.Docker.PortMappings) > 0 && (s.host.NetworkMode.IsHost() || s.host.NetworkMode.IsNone()) {
+	canMapPorts := !s.host.NetworkMode.IsHost() && !s.host.NetworkMode.IsNone()
+	if len(c.Docker.PortMappings) > 0 && !canMapPorts {
 		return launchError("Port mappings are only supported for bridge and user-defined networks")
 	}
+
 	for _, m := range c.Docker.PortMappings {
 		if err := s.mapPort(m.HostPort, m.ContainerPort, m.Protocol); err != nil {
 			return err
@@ -140,11 +154,13 @@ func (s *containerSpec) setDockerNetwork(c *mesos.ContainerInfo) error {
 // the task's user. Its working directory is the sandbox unless the image sets one.
 func (s *containerSpec) setMesos(t *task, img image.InspectResponse) error {
 	s.config.Tty = t.info.Container.TTYInfo != nil
-	init := true
-	s.host.Init, s.config.User, s.config.Healthcheck = &init, t.user.String(), noHealthcheck
+	s.host.Init = new(true)
+	s.config.User = t.user.String()
+	s.config.Healthcheck = noHealthcheck
 	if img.Config == nil || img.Config.WorkingDir == "" {
 		s.config.WorkingDir = dockerSandbox
 	}
+
 	base := []string{"TINI_KILL_PROCESS_GROUP=1"} // also forward signals to the children of a shell
 	for _, kv := range t.baseEnvironment() {
 		name, _, _ := strings.Cut(kv, "=")
@@ -156,19 +172,23 @@ func (s *containerSpec) setMesos(t *task, img image.InspectResponse) error {
 			base = append(base, kv)
 		}
 	}
+
 	var err error
-	if s.config.Env, err = withVariables(base, t.info.GetCommand().GetEnvironment()); err != nil {
+	s.config.Env, err = withVariables(base, t.info.GetCommand().GetEnvironment())
+	if err != nil {
 		return err
 	}
 	if err := s.setMesosCommand(t.info.Command, img); err != nil {
 		return err
 	}
+
 	if l := t.info.Container.LinuxInfo; l != nil && l.SHMSize != nil {
 		s.host.ShmSize = int64(*l.SHMSize) << 20
 	}
 	if p := t.info.Container.GetLinuxInfo().GetSeccomp(); p != nil && p.Unconfined != nil && *p.Unconfined {
 		s.host.SecurityOpt = append(s.host.SecurityOpt, "seccomp=unconfined")
 	}
+
 	if t.group == nil {
 		return s.setMesosNetworks(t.info.Container)
 	}
@@ -182,7 +202,8 @@ func (s *containerSpec) setMesosCommand(cmd *mesos.CommandInfo, img image.Inspec
 	case cmd.GetShell() && (cmd == nil || cmd.Value == nil):
 		return launchError("Shell specified but no command value provided")
 	case cmd.GetShell():
-		s.config.Entrypoint, s.config.Cmd = []string{"/bin/sh"}, []string{"-c", *cmd.Value}
+		s.config.Entrypoint = []string{"/bin/sh"}
+		s.config.Cmd = []string{"-c", *cmd.Value}
 		return nil
 	case cmd.Value != nil: // skip the first argument, which is argv[0] and cannot be set in Docker
 		s.config.Entrypoint = []string{*cmd.Value}
@@ -193,6 +214,7 @@ func (s *containerSpec) setMesosCommand(cmd *mesos.CommandInfo, img image.Inspec
 	case img.Config == nil || len(img.Config.Entrypoint)+len(img.Config.Cmd) == 0:
 		return launchError("No executable is found")
 	}
+
 	s.config.Cmd = cmd.Arguments
 	if len(img.Config.Entrypoint) == 0 && len(cmd.Arguments) > 0 {
 		s.config.Entrypoint = img.Config.Cmd[:1]
@@ -238,6 +260,7 @@ func (s *containerSpec) mapPort(hostPort, containerPort uint32, protocol *string
 	if err != nil {
 		return err
 	}
+
 	s.expose(port)
 	binding := network.PortBinding{HostPort: strconv.FormatUint(uint64(hostPort), 10)}
 	if !slices.Contains(s.host.PortBindings[port], binding) {
@@ -256,8 +279,10 @@ func (s *containerSpec) setLimits(info *mesos.TaskInfo) {
 		s.host.CPUShares = max(minDockerShares, int64(cpus*sharesPerCPU))
 	}
 	if limit, ok := info.Limits["cpus"]; ok && !math.IsInf(limit.Value, 1) {
-		s.host.CPUPeriod, s.host.CPUQuota = cpuPeriod, max(minCPUQuota, int64(limit.Value*cpuPeriod))
+		s.host.CPUPeriod = cpuPeriod
+		s.host.CPUQuota = max(minCPUQuota, int64(limit.Value*cpuPeriod))
 	}
+
 	if mem == 0 {
 		return
 	}
@@ -292,8 +317,9 @@ func (s *containerSpec) setVolumes(t *task) error {
 			return fmt.Errorf("volume %s: %w", v.ContainerPath, err)
 		}
 	}
+
 	for _, r := range t.info.Resources {
-		if r.Disk == nil || r.Disk.Persistence == nil || r.Disk.Volume == nil {
+		if !isPersistentVolume(r) {
 			continue
 		}
 		dir, err := t.agent.existingVolume(r, t.user)
@@ -307,8 +333,12 @@ func (s *containerSpec) setVolumes(t *task) error {
 
 func (s *containerSpec) setVolume(t *task, v mesos.Volume) error {
 	if d := v.GetSource().GetDockerVolume(); d != nil {
-		m := mount.Mount{Type: mount.TypeVolume, Source: d.Name, Target: absContainerPath(v.ContainerPath),
-			ReadOnly: v.GetMode() == mesos.RO}
+		m := mount.Mount{
+			Type:     mount.TypeVolume,
+			Source:   d.Name,
+			Target:   absContainerPath(v.ContainerPath),
+			ReadOnly: v.GetMode() == mesos.RO,
+		}
 		if d.Driver != nil {
 			driver := &mount.Driver{Name: *d.Driver, Options: make(map[string]string)}
 			for _, o := range d.GetDriverOptions().GetParameter() {
@@ -319,15 +349,17 @@ func (s *containerSpec) setVolume(t *task, v mesos.Volume) error {
 		s.host.Mounts = append(s.host.Mounts, m)
 		return nil
 	}
-	if wantsDocker(t.info.Container) && v.HostPath != nil && !filepath.IsAbs(*v.HostPath) &&
-		!filepath.IsAbs(v.ContainerPath) {
+
+	isDockerHostPath := wantsDocker(t.info.Container) && v.HostPath != nil
+	if isDockerHostPath && !filepath.IsAbs(*v.HostPath) && !filepath.IsAbs(v.ContainerPath) {
 		return errors.New("in a DOCKER container, the host path or the container path must be absolute")
 	}
+
 	if source, err := t.persistentHostPath(v.GetHostPath()); source != "" || err != nil {
 		s.bind(source, v.ContainerPath, v.GetMode())
 		return err
 	}
-	if wantsDocker(t.info.Container) && v.HostPath != nil { // Docker creates a missing directory
+	if isDockerHostPath { // Docker creates a missing directory
 		source := *v.HostPath
 		if !filepath.IsAbs(source) {
 			source = filepath.Join(t.sandbox, source)
@@ -335,6 +367,7 @@ func (s *containerSpec) setVolume(t *task, v mesos.Volume) error {
 		s.bind(source, v.ContainerPath, v.GetMode())
 		return nil
 	}
+
 	parent := ""
 	if t.group != nil {
 		parent = t.group.exec.sandbox
@@ -352,13 +385,14 @@ func (s *containerSpec) setVolume(t *task, v mesos.Volume) error {
 // because it mounts persistent volumes into the sandbox on the host. This agent mounts them only inside the container.
 func (t *task) persistentHostPath(path string) (string, error) {
 	for _, r := range t.info.Resources {
-		if r.Disk.GetPersistence() == nil || r.Disk.Volume == nil || !filepath.IsLocal(path) {
+		if !isPersistentVolume(r) || !filepath.IsLocal(path) {
 			continue
 		}
 		below, err := filepath.Rel(r.Disk.Volume.ContainerPath, path)
 		if err != nil || !filepath.IsLocal(below) {
 			continue
 		}
+
 		dir, err := t.agent.existingVolume(r, t.user)
 		if err != nil {
 			return "", err
@@ -399,11 +433,13 @@ func absContainerPath(path string) string {
 
 // endpoint returns the settings for the first network, or nil if there are none.
 func (s *containerSpec) endpoint() *network.NetworkingConfig {
-	if !s.ip.IsValid() && !s.ip6.IsValid() && s.mac == nil && len(s.aliases) == 0 {
+	hasAddress := s.ip.IsValid() || s.ip6.IsValid()
+	if !hasAddress && s.mac == nil && len(s.aliases) == 0 {
 		return nil
 	}
+
 	e := &network.EndpointSettings{Aliases: s.aliases, MacAddress: s.mac}
-	if s.ip.IsValid() || s.ip6.IsValid() {
+	if hasAddress {
 		e.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: s.ip, IPv6Address: s.ip6}
 	}
 	return &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{

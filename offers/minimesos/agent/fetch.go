@@ -13,16 +13,22 @@ import (
 func (t *task) fetch(uris []mesos.CommandInfo_URI) error {
 	ctx, cancel := context.WithTimeout(t.launchCtx, fetch.Timeout)
 	defer cancel()
+
 	select {
 	case t.agent.fetchSlots <- struct{}{}:
 		defer func() { <-t.agent.fetchSlots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	artifacts := make([]fetch.URI, len(uris))
 	for n, u := range uris {
-		artifacts[n] = fetch.URI{Value: u.Value, Executable: u.GetExecutable(), Extract: u.Extract,
-			OutputFile: u.GetOutputFile()}
+		artifacts[n] = fetch.URI{
+			Value:      u.Value,
+			Executable: u.GetExecutable(),
+			Extract:    u.Extract,
+			OutputFile: u.GetOutputFile(),
+		}
 	}
 	if err := fetch.All(ctx, t.sandbox, artifacts); err != nil {
 		return err

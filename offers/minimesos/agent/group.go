@@ -51,6 +51,7 @@ func (a *Agent) LaunchGroup(fw mesos.FrameworkInfo, ex mesos.ExecutorInfo, tasks
 	if a.closed {
 		return
 	}
+
 	fid := fw.GetID().GetValue()
 	key := taskKey{fid, ex.ExecutorID.Value}
 	e := a.executors[key]
@@ -59,12 +60,14 @@ func (a *Agent) LaunchGroup(fw mesos.FrameworkInfo, ex mesos.ExecutorInfo, tasks
 		e.sandbox = a.runDirectory(a.agentID, fid, ex.ExecutorID.Value, e.containerID)
 		a.executors[key] = e
 	}
+
 	g := &group{id: uuid.NewString(), exec: e}
 	for _, info := range tasks {
 		t := a.newTask(fw, info, g, uuid.NewString())
 		t.sandbox = filepath.Join(e.sandbox, "containers", t.containerID)
 		g.tasks = append(g.tasks, t)
 	}
+
 	e.tasks += len(g.tasks)
 	g.delivered.Add(len(g.tasks))
 	for _, t := range g.tasks {
@@ -84,6 +87,7 @@ func (a *Agent) leaveExecutor(t *task) {
 		old = a.addCompleted(completedRun{sandbox: e.sandbox})
 	}
 	a.mu.Unlock()
+
 	removeSandboxes(old)
 	if last && e.hasPauseContainer {
 		a.removeContainer(containerName(e.containerID))
@@ -91,6 +95,7 @@ func (a *Agent) leaveExecutor(t *task) {
 	if _, silent := t.killState(); !last || silent {
 		return
 	}
+
 	status := int32(0)
 	switch {
 	case e.prepareErr != nil:
@@ -103,25 +108,29 @@ func (a *Agent) leaveExecutor(t *task) {
 
 // prepare creates the executor's sandbox on the first call.
 func (e *executor) prepare(t *task) error {
-	e.once.Do(func() {
-		if e.prepareErr = createRunDir(e.sandbox); e.prepareErr != nil {
-			return
-		}
-		if e.prepareErr = createOutputFiles(e.sandbox); e.prepareErr != nil {
-			return
-		}
-		if e.prepareErr = os.MkdirAll(filepath.Join(e.sandbox, "tasks"), dirMode); e.prepareErr != nil {
-			return
-		}
-		if e.prepareErr = t.user.chownTree(e.sandbox); e.prepareErr != nil {
-			return
-		}
-		if e.prepareErr = t.agent.mountPersistent(e.sandbox, e.info.Resources, t.user); e.prepareErr != nil {
-			return
-		}
-		e.prepareErr = mountVolumes(e.sandbox, "", e.info.Container, t.user)
-	})
+	e.once.Do(func() { e.prepareErr = e.createSandbox(t) })
 	return e.prepareErr
+}
+
+// createSandbox creates the executor's sandbox with its volumes. They belong to the user of the task t.
+func (e *executor) createSandbox(t *task) error {
+	if err := createRunDir(e.sandbox); err != nil {
+		return err
+	}
+	if err := createOutputFiles(e.sandbox); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Join(e.sandbox, "tasks"), dirMode); err != nil {
+		return err
+	}
+	if err := t.user.chownTree(e.sandbox); err != nil {
+		return err
+	}
+
+	if err := t.agent.mountPersistent(e.sandbox, e.info.Resources, t.user); err != nil {
+		return err
+	}
+	return mountVolumes(e.sandbox, "", e.info.Container, t.user)
 }
 
 // markUnhealthy marks the executor as unhealthy if the argument is true, which means that one of its tasks was killed

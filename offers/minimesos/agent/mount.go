@@ -51,31 +51,35 @@ func (t *task) absoluteMounts() ([]bindMount, error) {
 		}
 		return nil
 	}
+
 	type place struct {
 		sandbox, parent string
 		container       *mesos.ContainerInfo
 	}
-	resources, places := [][]mesos.Resource{t.info.Resources}, []place{{t.sandbox, "", t.container()}}
+	resources := [][]mesos.Resource{t.info.Resources}
+	places := []place{{t.sandbox, "", t.container()}}
 	if t.group != nil {
 		e := t.group.exec
 		places[0].parent = e.sandbox
-		resources, places = append(resources, e.info.Resources), append(places, place{e.sandbox, "", e.info.Container})
+		resources = append(resources, e.info.Resources)
+		places = append(places, place{e.sandbox, "", e.info.Container})
 	}
+
 	for _, rs := range resources {
 		for _, r := range rs {
-			if r.Disk == nil || r.Disk.Persistence == nil || r.Disk.Volume == nil ||
-				!filepath.IsAbs(r.Disk.Volume.ContainerPath) {
+			if !isPersistentVolume(r) || !filepath.IsAbs(r.Disk.Volume.ContainerPath) {
 				continue
 			}
 			dir, err := t.agent.existingVolume(r, t.user)
-			if err == nil {
-				err = add(*r.Disk.Volume, dir)
-			}
 			if err != nil {
+				return nil, err
+			}
+			if err := add(*r.Disk.Volume, dir); err != nil {
 				return nil, err
 			}
 		}
 	}
+
 	for _, p := range places {
 		for _, v := range p.container.GetVolumes() {
 			if !filepath.IsAbs(v.ContainerPath) {
@@ -113,6 +117,7 @@ func (acc account) firstInaccessibleDir(dir string) (string, error) {
 	if !acc.switchUser {
 		return "", nil
 	}
+
 	for end := 1; end <= len(dir); end++ {
 		if end < len(dir) && dir[end] != filepath.Separator {
 			continue
@@ -144,6 +149,7 @@ func newAbsoluteMount(v mesos.Volume, source string) (*bindMount, error) {
 	if target == filepath.Clean(source) {
 		return nil, nil
 	}
+
 	if !canMount() {
 		return nil, errors.New("an absolute container path requires an agent that runs as root")
 	}
@@ -165,11 +171,11 @@ func withMounts(mounts []bindMount, start func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that no other goroutine runs on this thread
-		err := applyPrivateMounts(mounts)
-		if err == nil {
-			err = start()
+		if err := applyPrivateMounts(mounts); err != nil {
+			done <- err
+			return
 		}
-		done <- err
+		done <- start()
 	}()
 	return <-done
 }

@@ -34,9 +34,11 @@ func pauseProgram(arch string) ([]byte, error) {
 	if code == nil {
 		return nil, fmt.Errorf("pods with images are not supported on %s", arch)
 	}
+
 	const base, headers = 0x400000, 64 + 56 // load address; ELF header plus one program header
 	machine := map[string]uint16{"amd64": 62, "arm64": 183}[arch]
 	size := uint64(headers + len(code))
+
 	var b bytes.Buffer
 	b.WriteString("\x7fELF\x02\x01\x01" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00") // 64 bits, little endian
 	for _, v := range []any{
@@ -56,16 +58,19 @@ func pauseProgram(arch string) ([]byte, error) {
 func (e *executor) shareNetwork(t *task, s *containerSpec) error {
 	e.networkMu.Lock()
 	defer e.networkMu.Unlock()
+
 	name := containerName(e.containerID)
 	err := e.findNetwork(t)
 	if errdefs.IsNotFound(err) {
-		if err = e.startPause(t, name); err == nil {
-			err = e.findNetwork(t)
+		if err := e.startPause(t, name); err != nil {
+			return err
 		}
+		err = e.findNetwork(t)
 	}
 	if err != nil {
 		return err
 	}
+
 	s.host.NetworkMode = container.NetworkMode("container:" + name)
 	ip := t.agent.cfg.IP
 	if len(e.networks) > 0 {
@@ -73,7 +78,8 @@ func (e *executor) shareNetwork(t *task, s *containerSpec) error {
 	}
 	s.config.Env = append(s.config.Env, "MESOS_CONTAINER_IP="+ip)
 	if l := t.info.Container.LinuxInfo; l != nil && l.IPCMode != nil && *l.IPCMode == mesos.LinuxInfo_SHARE_PARENT {
-		s.host.IpcMode, s.host.ShmSize = container.IpcMode("container:"+name), 0
+		s.host.IpcMode = container.IpcMode("container:" + name)
+		s.host.ShmSize = 0
 	}
 	return nil
 }
@@ -81,10 +87,12 @@ func (e *executor) shareNetwork(t *task, s *containerSpec) error {
 // findNetwork reads the pod's addresses from its pause container.
 func (e *executor) findNetwork(t *task) error {
 	c, err := t.agent.inspectContainer(t.agent.ctx, containerName(e.containerID))
-	if err == nil {
-		e.hasPauseContainer, e.networks = true, addressesOf(c, e.info.Container)
+	if err != nil {
+		return err
 	}
-	return err
+	e.hasPauseContainer = true
+	e.networks = addressesOf(c, e.info.Container)
+	return nil
 }
 
 // startPause starts the pause container that owns a pod's networks. It uses the task's image to avoid pulling another
@@ -94,6 +102,7 @@ func (e *executor) startPause(t *task, name string) error {
 	if err != nil {
 		return err
 	}
+
 	path := filepath.Join(t.agent.cfg.WorkDir, "meta", "pause")
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -105,8 +114,10 @@ func (e *executor) startPause(t *task, name string) error {
 	if err := os.Rename(tmp, path); err != nil {
 		return err
 	}
+
 	s := t.agent.newContainerSpec(t.image())
-	s.config.Entrypoint, s.config.Healthcheck = []string{"/pause"}, noHealthcheck
+	s.config.Entrypoint = []string{"/pause"}
+	s.config.Healthcheck = noHealthcheck
 	s.bind(path, "/pause", mesos.RO)
 	s.host.IpcMode = container.IPCModeShareable
 	if l := e.info.Container.GetLinuxInfo(); l != nil && l.SHMSize != nil {

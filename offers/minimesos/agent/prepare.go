@@ -27,6 +27,7 @@ func (t *task) prepare() *statusParts {
 		t.group.delivered.Done()
 		t.group.delivered.Wait()
 	}
+
 	if status != nil {
 		return status
 	}
@@ -45,6 +46,7 @@ func (t *task) setUpSandbox() *statusParts {
 		status := launchFailed(err.Error())
 		return &status
 	}
+
 	if status := t.initSandbox(); status != nil {
 		return status
 	}
@@ -52,6 +54,7 @@ func (t *task) setUpSandbox() *statusParts {
 		status := launchFailed(err.Error())
 		return &status
 	}
+
 	if t.group != nil {
 		return t.reportStarting()
 	}
@@ -65,12 +68,14 @@ func (t *task) checkSupported() *statusParts {
 		status := agentStatus(mesos.TASK_ERROR, mesos.REASON_TASK_INVALID, err.Error())
 		return &status
 	}
-	if t.group != nil && !t.inDocker() && len(t.executorContainer().GetNetworkInfos()) > 0 &&
-		slices.ContainsFunc(t.group.tasks, (*task).inDocker) {
+
+	needsPodNetwork := t.group != nil && !t.inDocker() && len(t.executorContainer().GetNetworkInfos()) > 0
+	if needsPodNetwork && slices.ContainsFunc(t.group.tasks, (*task).inDocker) {
 		status := launchFailed("in minimesos, a container without an image cannot join the network of a pod with " +
 			"images; specify an image or use host networking")
 		return &status
 	}
+
 	img, usesDocker := t.info.Container.GetMesos().GetImage(), wantsDocker(t.info.Container)
 	if inner := t.executorContainer(); inner != nil && !t.inDocker() {
 		img, usesDocker = inner.GetMesos().GetImage(), wantsDocker(inner)
@@ -78,6 +83,7 @@ func (t *task) checkSupported() *statusParts {
 	if img == nil && !usesDocker {
 		return nil
 	}
+
 	cause := errors.New("images are not supported for executors")
 	if t.inDocker() && t.custom == nil {
 		cause = t.agent.checkDocker(t.launchCtx)
@@ -88,6 +94,7 @@ func (t *task) checkSupported() *statusParts {
 	if request, silent := t.killState(); request != nil || silent { // a kill interrupted the Docker check
 		return t.reportStarting()
 	}
+
 	// Mesos omits the cause from its message. Append the cause to the message, and also write it to the task's stderr
 	// file.
 	if t.initSandbox() == nil {
@@ -143,6 +150,7 @@ func (t *task) initSandbox() *statusParts {
 				reason))
 		return &status
 	}
+
 	t.user = user
 	if err := t.createSandbox(); err != nil {
 		status := agentStatus(mesos.TASK_DROPPED, mesos.REASON_EXECUTOR_TERMINATED,
@@ -172,6 +180,7 @@ func (t *task) createSandbox() error {
 			return err
 		}
 	}
+
 	if err := createOutputFiles(t.sandbox); err != nil {
 		return err
 	}
@@ -183,6 +192,7 @@ func (t *task) mount() error {
 	if t.inDocker() { // Docker mounts the volumes
 		return nil
 	}
+
 	parent := ""
 	if t.group != nil {
 		parent = t.group.exec.sandbox
@@ -204,20 +214,25 @@ func (t *task) fetchAll() *statusParts {
 	if len(uris) == 0 {
 		return nil
 	}
+
 	err := t.fetch(uris)
-	request, silent := t.killState()
-	switch {
-	case err == nil && request == nil && !silent:
-		return nil
-	case request != nil || silent:
+	if request, silent := t.killState(); request != nil || silent {
 		return t.killedWhileFetching()
 	}
+	if err == nil {
+		return nil
+	}
+
 	t.writeToStderr(err)
 	if t.group != nil {
 		// The default executor reports a failed fetch in the same way as a failed command.
-		status := statusParts{state: mesos.TASK_FAILED, source: mesos.SOURCE_EXECUTOR,
-			message: describeExit(execFailedStatus),
-			check:   emptyCheck(t.info.Check), container: containerOnly}
+		status := statusParts{
+			state:     mesos.TASK_FAILED,
+			source:    mesos.SOURCE_EXECUTOR,
+			message:   describeExit(execFailedStatus),
+			check:     emptyCheck(t.info.Check),
+			container: containerOnly,
+		}
 		return &status
 	}
 	status := launchFailed(fmt.Sprintf("Failed to fetch all URIs for container '%s': exited with status 1", t.containerID))
@@ -229,6 +244,7 @@ func (t *task) provision() *statusParts {
 	if !t.inDocker() {
 		return nil
 	}
+
 	err := t.pullImage(t.launchCtx)
 	if request, silent := t.killState(); request != nil || silent {
 		return t.killedWhileFetching()
@@ -248,12 +264,20 @@ func (t *task) killedWhileFetching() *statusParts {
 		return t.reportStarting()
 	}
 	if t.hasCapability(mesos.FrameworkInfo_Capability_TASK_KILLING_STATE) {
-		t.emit(statusParts{state: mesos.TASK_KILLING, source: mesos.SOURCE_EXECUTOR, check: emptyCheck(t.info.Check),
-			container: containerOnly})
+		t.emit(statusParts{
+			state:     mesos.TASK_KILLING,
+			source:    mesos.SOURCE_EXECUTOR,
+			check:     emptyCheck(t.info.Check),
+			container: containerOnly,
+		})
 	}
-	return &statusParts{state: mesos.TASK_KILLED, source: mesos.SOURCE_EXECUTOR,
-		message: describeExit(int(syscall.SIGKILL)),
-		check:   emptyCheck(t.info.Check), container: containerOnly}
+	return &statusParts{
+		state:     mesos.TASK_KILLED,
+		source:    mesos.SOURCE_EXECUTOR,
+		message:   describeExit(int(syscall.SIGKILL)),
+		check:     emptyCheck(t.info.Check),
+		container: containerOnly,
+	}
 }
 
 // writeToStderr appends the cause of a failure to the task's stderr file.

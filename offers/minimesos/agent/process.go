@@ -64,6 +64,7 @@ func startProcess(spec processSpec) (processID, error) {
 		return processID{}, err
 	}
 	defer func() { _ = stderr.Close() }()
+
 	cmd.Stdout, cmd.Stderr = stdout, stderr
 	return spec.start(cmd)
 }
@@ -92,6 +93,7 @@ func (spec processSpec) start(cmd *exec.Cmd) (processID, error) {
 		_, _ = fmt.Fprintf(cmd.Stderr, "Failed to execute command: %v\n", err)
 		return processID{}, fmt.Errorf("starting %s: %w", spec.Path, err)
 	}
+
 	pid := cmd.Process.Pid
 	// The process has not been reaped, so it is in /proc even if it has already exited.
 	st, err := readStat(pid)
@@ -138,13 +140,17 @@ type procStat struct {
 
 // isDead reports whether the process has exited and only its process table entry remains. The zombie state alone does
 // not prove this. A process also has that state if its main thread has exited while other threads are still running.
-func (s procStat) isDead() bool { return (s.state == 'Z' && s.threads <= 1) || s.state == 'X' }
+func (s procStat) isDead() bool {
+	isZombie := s.state == 'Z' && s.threads <= 1
+	return isZombie || s.state == 'X'
+}
 
 func readStat(pid int) (procStat, error) {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return procStat{}, err
 	}
+
 	// The command name is in parentheses and may itself contain spaces and parentheses, so search for the last ")".
 	end := bytes.LastIndexByte(b, ')')
 	if end < 0 || end+2 >= len(b) {
@@ -155,6 +161,7 @@ func readStat(pid int) (procStat, error) {
 	if len(f) <= fieldStart {
 		return procStat{}, fmt.Errorf("/proc/%d/stat: only %d fields", pid, len(f))
 	}
+
 	st := procStat{pid: pid, state: f[0][0]}
 	var errs [4]error
 	st.ppid, errs[0] = strconv.Atoi(f[fieldPPID])
@@ -171,10 +178,12 @@ func scanProcesses() []procStat {
 		return nil
 	}
 	defer func() { _ = dir.Close() }()
+
 	names, err := dir.Readdirnames(-1)
 	if err != nil {
 		return nil
 	}
+
 	var out []procStat
 	for _, n := range names {
 		pid, err := strconv.Atoi(n)
@@ -199,7 +208,10 @@ func bootID() string {
 // isAlive reports whether the process is still running. It returns false if the PID now belongs to another process.
 func (p processID) isAlive() bool {
 	st, err := readStat(p.PID)
-	return err == nil && st.start == p.Start && !st.isDead() && p.Boot == bootID()
+	if err != nil {
+		return false
+	}
+	return st.start == p.Start && !st.isDead() && p.Boot == bootID()
 }
 
 // ownsSession reports whether the session with the ID p.PID can safely be signaled as the session of p. It returns
@@ -212,15 +224,21 @@ func (p processID) ownsSession() bool {
 	return err != nil || st.start == p.Start
 }
 
+// isLiveMember reports whether a process is running in the session that p leads.
+func (p processID) isLiveMember(stat procStat) bool {
+	return stat.session == p.PID && !stat.isDead() && stat.start >= p.Start
+}
+
 // signal sends sig to every process of the session that p leads.
 func (p processID) signal(sig syscall.Signal) {
 	if !p.ownsSession() {
 		return
 	}
+
 	_ = syscall.Kill(-p.PID, sig)
 	for _, st := range allStats() {
 		// Also signal processes outside the leader's process group, such as the jobs of an interactive shell.
-		if st.session == p.PID && !st.isDead() && st.start >= p.Start {
+		if p.isLiveMember(st) {
 			if pgid, err := syscall.Getpgid(st.pid); err == nil && pgid != p.PID {
 				_ = syscall.Kill(st.pid, sig)
 			}
@@ -232,17 +250,19 @@ func (p processID) signal(sig syscall.Signal) {
 func (p processID) killSession() error {
 	deadline := time.Now().Add(killSessionTimeout)
 	for {
-		left := 0
 		if !p.ownsSession() {
 			return nil
 		}
+
 		_ = syscall.Kill(-p.PID, syscall.SIGKILL)
+		left := 0
 		for _, st := range allStats() {
-			if st.session == p.PID && !st.isDead() && st.start >= p.Start {
+			if p.isLiveMember(st) {
 				left++
 				_ = syscall.Kill(st.pid, syscall.SIGKILL)
 			}
 		}
+
 		if left == 0 {
 			return nil
 		}
@@ -266,10 +286,12 @@ func (p processID) awaitExit(ctx context.Context) error {
 	if !p.isAlive() {
 		return nil
 	}
+
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return p.pollExit(ctx)
 	}
+
 	stop := context.AfterFunc(ctx, func() { _ = f.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	err = raw.Read(func(fd uintptr) bool {
@@ -318,6 +340,7 @@ func lookPath(name string, env []string) string {
 	if strings.Contains(name, "/") {
 		return name
 	}
+
 	for _, kv := range env {
 		dirs, ok := strings.CutPrefix(kv, "PATH=")
 		if !ok {

@@ -50,10 +50,12 @@ func (a *Agent) Recover() ([]RunningTask, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("reading the checkpoints: %w", err)
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	defer func() { go a.sweepOrphans() }() // stops with a.ctx; Close does not wait for it
 	defer a.findCompleted()
+
 	var all []*recoveredTask
 	groups := make(map[string]*group)
 	for _, e := range entries {
@@ -67,6 +69,7 @@ func (a *Agent) Recover() ([]RunningTask, error) {
 		}
 	}
 	sort.Slice(all, func(i, j int) bool { return all[i].task.info.TaskID.Value < all[j].task.info.TaskID.Value })
+
 	var running []RunningTask
 	for _, r := range all {
 		if r.task.group != nil {
@@ -77,6 +80,7 @@ func (a *Agent) Recover() ([]RunningTask, error) {
 			a.joinExecutor(r.task)
 		}
 	}
+
 	for _, r := range all {
 		if _, silent := r.task.killState(); r.hasState && !silent {
 			running = append(running, r.toRunningTask())
@@ -94,10 +98,12 @@ func Abandon(workDir string, helper []string) error {
 		return err
 	}
 	defer func() { _ = a.docker.Close() }()
+
 	if _, err := os.Stat(a.checkpointRoot()); err != nil { // the agent never had a task
 		return a.Close(true)
 	}
-	if _, err = a.Recover(); err == nil {
+	_, err = a.Recover()
+	if err == nil {
 		a.removeOrphans()
 	}
 	return errors.Join(err, a.Close(true))
@@ -114,6 +120,7 @@ func (a *Agent) quarantine(name string, cause error) error {
 			}
 		}
 	}
+
 	dest := filepath.Join(a.cfg.WorkDir, "meta", "unreadable")
 	if err := os.MkdirAll(dest, 0o700); err != nil {
 		return err
@@ -138,6 +145,7 @@ func (a *Agent) findCompleted() {
 	for _, e := range a.executors {
 		live[e.sandbox] = true
 	}
+
 	type aged struct {
 		run  completedRun
 		when time.Time
@@ -148,6 +156,7 @@ func (a *Agent) findCompleted() {
 			all = append(all, aged{completedRun{key, dir}, st.ModTime()})
 		}
 	}
+
 	// Glob fails only if the pattern is malformed.
 	runs, _ := filepath.Glob(a.runDirectory("*", "*", "*", "*"))
 	for _, dir := range runs {
@@ -168,6 +177,7 @@ func (a *Agent) findCompleted() {
 		}
 		add(dir, taskKey{})
 	}
+
 	sort.SliceStable(all, func(i, j int) bool { return all[i].when.Before(all[j].when) })
 	var old []completedRun
 	for _, r := range all {
@@ -186,6 +196,7 @@ func (a *Agent) loadCheckpoint(dir string, groups map[string]*group) (*recovered
 	if !found { // the agent exited before writing the record
 		return nil, os.RemoveAll(dir)
 	}
+
 	var fw mesos.FrameworkInfo
 	var info mesos.TaskInfo
 	if err := errors.Join(fw.Unmarshal(rec.Framework), info.Unmarshal(rec.Task)); err != nil {
@@ -195,23 +206,33 @@ func (a *Agent) loadCheckpoint(dir string, groups map[string]*group) (*recovered
 	if err != nil {
 		return nil, err
 	}
+
 	t := a.newTask(fw, info, g, rec.ContainerID)
-	t.fid, t.agentID, t.sandbox, t.checkpointDir = rec.FrameworkID, rec.AgentID, rec.Sandbox, dir
+	t.fid = rec.FrameworkID
+	t.agentID = rec.AgentID
+	t.sandbox = rec.Sandbox
+	t.checkpointDir = dir
+
 	r := &recoveredTask{task: t}
-	if r.hasState, err = readJSON(filepath.Join(dir, stateFile), &r.state); err != nil {
+	r.hasState, err = readJSON(filepath.Join(dir, stateFile), &r.state)
+	if err != nil {
 		return nil, err
 	}
-	if t.user, _, err = a.lookupAccount(fw, t.command()); err != nil {
+	t.user, _, err = a.lookupAccount(fw, t.command())
+	if err != nil {
 		return nil, err
 	}
 	var request killRequest
 	if found, err := readJSON(filepath.Join(dir, killFile), &request); err == nil && found {
 		t.killRequest = &request
 	}
+
 	if err := r.findProcess(); err != nil {
 		return nil, err
 	}
-	if !t.usesCheckpointing() || (a.agentID != "" && a.agentID != rec.AgentID) {
+
+	isFromOtherAgent := a.agentID != "" && a.agentID != rec.AgentID
+	if !t.usesCheckpointing() || isFromOtherAgent {
 		t.silent = true
 	}
 	if g != nil {
@@ -228,10 +249,12 @@ func (a *Agent) loadGroup(rec taskRecord, groups map[string]*group) (*group, err
 	if g := groups[rec.GroupID]; g != nil {
 		return g, nil
 	}
+
 	var info mesos.ExecutorInfo
 	if err := info.Unmarshal(rec.Executor); err != nil {
 		return nil, err
 	}
+
 	key := taskKey{rec.FrameworkID, info.ExecutorID.Value}
 	e := a.executors[key]
 	if e == nil {
@@ -251,23 +274,28 @@ func (r *recoveredTask) findProcess() error {
 		r.task.runner, r.exited = r.task.findContainer()
 		return nil
 	}
+
 	// Try to claim the task. If the claim succeeds, the shim has not started the task yet and can no longer start it.
 	won, err := claimTask(dir, processID{})
 	if err != nil {
 		return err
 	}
 	if won {
-		r.exited, r.exit = true, exitRecord{lost: true}
+		r.exited = true
+		r.exit = exitRecord{lost: true}
 		return nil
 	}
+
 	run := &processRunner{checkpointDir: dir}
 	if _, err := readJSON(filepath.Join(dir, claimFile), &run.shim); err != nil {
 		return err
 	}
 	if run.shim.PID == 0 { // an earlier Recover abandoned the task
-		r.exited, r.exit = true, exitRecord{lost: true}
+		r.exited = true
+		r.exit = exitRecord{lost: true}
 		return nil
 	}
+
 	if _, err := os.Stat(filepath.Join(dir, exitFile)); err == nil {
 		// The shim has written the exit record and is about to exit.
 		ctx, cancel := context.WithTimeout(r.task.agent.ctx, killSessionTimeout)
@@ -282,6 +310,7 @@ func (r *recoveredTask) findProcess() error {
 		r.task.runner = run
 		return nil
 	}
+
 	// Reap the shim in case it is a child of this process. That happens when an Agent is restarted within the same
 	// process. Otherwise, reap has no effect.
 	if st, err := readStat(run.shim.PID); err == nil && st.start == run.shim.Start {
@@ -301,21 +330,30 @@ func (r *recoveredTask) toRunningTask() RunningTask {
 		ex := t.group.exec.info
 		out.Executor = &ex
 	}
-	out.Status = t.status(statusParts{state: r.state.State, source: mesos.SOURCE_EXECUTOR, healthy: r.state.Healthy,
-		check: emptyCheck(t.info.Check), container: containerFull})
+	out.Status = t.status(statusParts{
+		state:     r.state.State,
+		source:    mesos.SOURCE_EXECUTOR,
+		healthy:   r.state.Healthy,
+		check:     emptyCheck(t.info.Check),
+		container: containerFull,
+	})
 	return out
 }
 
 // resume supervises a recovered task until it terminates, as run does for a new task.
 func (t *task) resume(r *recoveredTask) {
 	defer t.agent.cleanUpTask(t)
-	t.runningAt, t.healthy, t.check = r.state.RunningAt, r.state.Healthy, emptyCheck(t.info.Check)
+
+	t.runningAt = r.state.RunningAt
+	t.healthy = r.state.Healthy
+	t.check = emptyCheck(t.info.Check)
 	t.everHealthy = r.state.Healthy != nil && *r.state.Healthy
 	if r.hasState {
 		t.lastState = r.state.State
 	} else {
 		t.lastState = mesos.TASK_STAGING
 	}
+
 	if t.lastState == mesos.TASK_KILLING && t.killRequest != nil {
 		// TASK_KILLING was already emitted, but the previous agent may have exited before sending SIGTERM. Sending the
 		// signal again is harmless.
@@ -325,11 +363,13 @@ func (t *task) resume(r *recoveredTask) {
 			t.runner.signal(syscall.SIGTERM)
 		}
 	}
+
 	if !r.exited {
 		t.awaitProcess()
 		t.supervise()
 		return
 	}
+
 	if t.killRequest != nil && t.activeKill == nil && t.lastState != mesos.TASK_STAGING {
 		t.activeKill = t.killRequest
 	}
@@ -346,6 +386,7 @@ func (t *task) awaitProcess() {
 	if !ok {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(t.agent.ctx, shimStartTimeout)
 	defer cancel()
 	for r.proc.PID == 0 && r.shim.isAlive() && ctx.Err() == nil {

@@ -50,10 +50,12 @@ func (t *task) startProcess(spec processSpec) (*processRunner, error) {
 		id, err := startProcess(spec)
 		return &processRunner{proc: id, execFailed: err != nil}, nil
 	}
+
 	specPath := filepath.Join(t.checkpointDir, specFile)
 	if err := writeJSON(specPath, shimSpec{Dir: t.checkpointDir, Process: spec}); err != nil {
 		return nil, fmt.Errorf("writing the shim's spec: %w", err)
 	}
+
 	logFile, err := openOutput(filepath.Join(t.checkpointDir, shimLogFile))
 	if err != nil {
 		return nil, err
@@ -64,11 +66,13 @@ func (t *task) startProcess(spec processSpec) (*processRunner, error) {
 		return nil, fmt.Errorf("creating a pipe to the shim: %w", err)
 	}
 	defer func() { _ = in.Close() }()
+
 	helper := t.agent.cfg.Helper
 	cmd := exec.Command(helper[0], append(append([]string(nil), helper[1:]...), specPath)...)
 	// The shim mostly waits, so one thread is enough.
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
-	cmd.Dir, cmd.Stdout, cmd.Stderr = "/", logFile, logFile
+	cmd.Dir = "/"
+	cmd.Stdout, cmd.Stderr = logFile, logFile
 	cmd.ExtraFiles = []*os.File{out}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	err = cmd.Start()
@@ -76,6 +80,7 @@ func (t *task) startProcess(spec processSpec) (*processRunner, error) {
 	if err != nil {
 		return nil, fmt.Errorf("starting the shim: %w", err)
 	}
+
 	pid := cmd.Process.Pid
 	st, err := readStat(pid)
 	_ = cmd.Process.Release()
@@ -83,17 +88,23 @@ func (t *task) startProcess(spec processSpec) (*processRunner, error) {
 		return nil, fmt.Errorf("reading the start time of the shim: %w", err)
 	}
 	r := &processRunner{shim: processID{PID: pid, Start: st.start, Boot: bootID()}, checkpointDir: t.checkpointDir}
+
 	_ = in.SetReadDeadline(time.Now().Add(shimStartTimeout))
-	line, err := bufio.NewReader(in).ReadBytes('\n')
-	if err == nil {
-		err = json.Unmarshal(line, &r.proc)
-	}
-	if err != nil && r.shim.isAlive() && os.IsTimeout(err) {
+	if err := r.readReport(in); os.IsTimeout(err) && r.shim.isAlive() {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	// A missing report is not an error here. In that case, awaitExit determines from the checkpoint what happened to
 	// the task.
 	return r, nil
+}
+
+// readReport reads the ID of the task's process, which the shim reports once it has started the task.
+func (r *processRunner) readReport(in *os.File) error {
+	line, err := bufio.NewReader(in).ReadBytes('\n')
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(line, &r.proc)
 }
 
 func (r *processRunner) pid() int {
@@ -113,6 +124,7 @@ func (r *processRunner) awaitExit(ctx context.Context) (exitRecord, error) {
 	if r.execFailed {
 		return exitRecord{Status: execFailedStatus}, nil
 	}
+
 	if r.shim.PID == 0 {
 		if err := r.proc.awaitExit(ctx); err != nil {
 			return exitRecord{}, err
@@ -121,6 +133,7 @@ func (r *processRunner) awaitExit(ctx context.Context) (exitRecord, error) {
 		status, ok := reap(r.proc.PID)
 		return exitRecord{Status: status, lost: !ok}, nil
 	}
+
 	if err := r.shim.awaitExit(ctx); err != nil {
 		return exitRecord{}, err
 	}
@@ -136,6 +149,7 @@ func (r *processRunner) readExit() (exitRecord, error) {
 	if err == nil && found {
 		return rec, nil
 	}
+
 	if r.proc.PID == 0 {
 		_, _ = readJSON(filepath.Join(r.checkpointDir, processFile), &r.proc)
 	}

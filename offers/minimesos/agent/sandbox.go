@@ -18,7 +18,8 @@ const (
 
 // checkPathPart returns an error if id is not safe to use as a single path element.
 func checkPathPart(kind, id string) error {
-	if id == "" || id == "." || id == ".." || strings.ContainsAny(id, "/\x00") {
+	isDotEntry := id == "." || id == ".."
+	if id == "" || isDotEntry || strings.ContainsAny(id, "/\x00") {
 		return fmt.Errorf("%s %q is not a valid directory name", kind, id)
 	}
 	return nil
@@ -34,6 +35,7 @@ func createRunDir(dir string) error {
 	if err := os.MkdirAll(dir, dirMode); err != nil {
 		return err
 	}
+
 	latest := filepath.Join(filepath.Dir(dir), latestName)
 	if err := os.Remove(latest); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -106,11 +108,16 @@ func reservedRole(r mesos.Resource) string {
 	return r.AllocationInfo.GetRole()
 }
 
+// isPersistentVolume reports whether a resource is a persistent volume with a container path.
+func isPersistentVolume(r mesos.Resource) bool {
+	return r.Disk != nil && r.Disk.Persistence != nil && r.Disk.Volume != nil
+}
+
 // mountPersistent creates a link in the sandbox for each persistent volume among the given resources. The data stays in
 // the volume directory.
 func (a *Agent) mountPersistent(sandbox string, resources []mesos.Resource, acc account) error {
 	for _, r := range resources {
-		if r.Disk == nil || r.Disk.Persistence == nil || r.Disk.Volume == nil {
+		if !isPersistentVolume(r) {
 			continue
 		}
 		dir, err := a.existingVolume(r, acc)
@@ -136,6 +143,7 @@ func (a *Agent) existingVolume(r mesos.Resource, acc account) (string, error) {
 	if err != nil || !st.IsDir() {
 		return "", fmt.Errorf("persistent volume %s of role %s does not exist on this agent", id, reservedRole(r))
 	}
+
 	if acc.switchUser {
 		if err := os.Lchown(dir, int(acc.uid), int(acc.gid)); err != nil {
 			return "", fmt.Errorf("persistent volume %s: %w", id, err)
@@ -178,6 +186,7 @@ func volumeTarget(sandbox, parent string, v mesos.Volume, acc account) (string, 
 	case v.Source.Type != mesos.Volume_Source_SANDBOX_PATH || v.Source.SandboxPath == nil:
 		return "", fmt.Errorf("volumes of type %s are not supported by this agent", v.Source.Type)
 	}
+
 	root := sandbox
 	if v.Source.SandboxPath.Type == mesos.Volume_Source_SandboxPath_PARENT {
 		if parent == "" {
@@ -193,6 +202,7 @@ func sandboxTarget(root, path string, acc account) (string, error) {
 	if !filepath.IsLocal(path) {
 		return "", fmt.Errorf("sandbox path %q is outside the sandbox", path)
 	}
+
 	dir := filepath.Join(root, path)
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
@@ -225,6 +235,7 @@ func linkVolume(sandbox, containerPath, target string) error {
 	if !filepath.IsLocal(containerPath) || filepath.Clean(containerPath) == "." {
 		return fmt.Errorf("container path %q is outside the sandbox", containerPath)
 	}
+
 	link := filepath.Join(sandbox, containerPath)
 	if link == filepath.Clean(target) {
 		return nil

@@ -25,6 +25,7 @@ func secretTarget(dir string, v mesos.Volume, acc account) (string, error) {
 	if value == nil {
 		return "", errors.New("this agent cannot resolve secret references")
 	}
+
 	if err := os.MkdirAll(dir, dirMode); err != nil {
 		return "", err
 	}
@@ -32,6 +33,7 @@ func secretTarget(dir string, v mesos.Volume, acc account) (string, error) {
 	if err := os.WriteFile(file, value.Data, 0o600); err != nil {
 		return "", err
 	}
+
 	if acc.switchUser {
 		return file, os.Lchown(file, int(acc.uid), int(acc.gid))
 	}
@@ -43,6 +45,7 @@ func (t *task) removeSecrets() {
 	if t.owner != nil || t.sandbox == "" { // The task has no container of its own.
 		return
 	}
+
 	parent := ""
 	if t.group != nil {
 		parent = t.group.exec.sandbox

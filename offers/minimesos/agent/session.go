@@ -36,6 +36,7 @@ func (a *Agent) StartSession(ctx context.Context, containerID string, cmd *mesos
 		if t.containerID != containerID {
 			continue
 		}
+
 		ctx, cancel := context.WithCancel(ctx)
 		go func() {
 			defer cancel()
@@ -44,6 +45,7 @@ func (a *Agent) StartSession(ctx context.Context, containerID string, cmd *mesos
 			case <-ctx.Done():
 			}
 		}()
+
 		if t.inDocker() {
 			return t.dockerSession(ctx, cmd, size)
 		}
@@ -58,24 +60,30 @@ func (t *task) processSession(ctx context.Context, cmd *mesos.CommandInfo, size 
 	if err != nil {
 		return nil, err
 	}
+
 	parent, child, err := openStdio(size)
 	defer child.close()
-	var id processID
-	if err == nil {
-		c := spec.command()
-		c.Stdin, c.Stdout, c.Stderr, c.SysProcAttr.Setctty = child[0], child[1], child[2], size != nil
-		id, err = spec.start(c)
-	}
 	if err != nil {
 		parent.close()
 		return nil, err
 	}
+
+	c := spec.command()
+	c.Stdin, c.Stdout, c.Stderr = child[0], child[1], child[2]
+	c.SysProcAttr.Setctty = size != nil
+	id, err := spec.start(c)
+	if err != nil {
+		parent.close()
+		return nil, err
+	}
+
 	wait := func(stdout, stderr io.Writer) (int, error) {
 		defer parent.close()
 		var copies sync.WaitGroup
 		exited := make(chan struct{})
 		copies.Go(func() { copyOutput(stdout, parent[1], exited) })
 		copies.Go(func() { copyOutput(stderr, parent[2], exited) })
+
 		_ = id.awaitExit(ctx)
 		err := errors.Join(id.killSession(), id.awaitExit(context.Background()))
 		status, _ := reap(id.PID)
@@ -83,8 +91,13 @@ func (t *task) processSession(ctx context.Context, cmd *mesos.CommandInfo, size 
 		copies.Wait()
 		return status, err
 	}
-	return &Session{Stdin: parent[0], CloseStdin: parent[0].Close, Wait: wait,
-		Resize: func(s mesos.TTYInfo_WindowSize) { _ = resize(parent[0], s) }}, nil
+
+	return &Session{
+		Stdin:      parent[0],
+		CloseStdin: parent[0].Close,
+		Wait:       wait,
+		Resize:     func(s mesos.TTYInfo_WindowSize) { _ = resize(parent[0], s) },
+	}, nil
 }
 
 // copyOutput copies until EOF, or until the process has exited and no output has arrived for lastOutputTimeout.
@@ -118,11 +131,13 @@ func (s stdio) close() {
 func openStdio(size *mesos.TTYInfo_WindowSize) (parent, child stdio, err error) {
 	if size != nil {
 		master, tty, err := pty.Open()
-		if err == nil {
-			err = resize(master, *size)
+		parent, child = stdio{master, master}, stdio{tty, tty, tty}
+		if err != nil {
+			return parent, child, err
 		}
-		return stdio{master, master}, stdio{tty, tty, tty}, err
+		return parent, child, resize(master, *size)
 	}
+
 	child[0], parent[0], err = os.Pipe()
 	for i := 1; i < len(parent) && err == nil; i++ {
 		parent[i], child[i], err = os.Pipe()
@@ -141,9 +156,12 @@ func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *
 	if err != nil {
 		return nil, err
 	}
-	if o.AttachStdin = true; size != nil {
-		o.TTY, o.ConsoleSize = true, client.ConsoleSize{Height: uint(size.Rows), Width: uint(size.Columns)}
+	o.AttachStdin = true
+	if size != nil {
+		o.TTY = true
+		o.ConsoleSize = client.ConsoleSize{Height: uint(size.Rows), Width: uint(size.Columns)}
 	}
+
 	exec, err := docker.ExecCreate(ctx, containerName(t.containerID), o)
 	if err != nil {
 		return nil, err
@@ -153,6 +171,7 @@ func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *
 		return nil, err
 	}
 	context.AfterFunc(ctx, conn.Close)
+
 	resize := func(s mesos.TTYInfo_WindowSize) {
 		_, _ = docker.ExecResize(ctx, exec.ID,
 			client.ExecResizeOptions{Height: uint(s.Rows), Width: uint(s.Columns)})
@@ -160,6 +179,7 @@ func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *
 	if o.TTY {
 		resize(*size) // Docker versions before 23 ignore the initial size
 	}
+
 	wait := func(stdout, stderr io.Writer) (int, error) {
 		if o.TTY {
 			_, _ = io.Copy(stdout, conn.Reader)
@@ -177,6 +197,7 @@ func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
 	pollCtx, cancel := context.WithCancel(t.agent.ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(dockerTimeout, cancel) })()
+
 	for ; ; sleep(pollCtx, pollInterval) {
 		state, err := t.agent.docker.ExecInspect(pollCtx, id, client.ExecInspectOptions{})
 		if err != nil || !state.Running {
@@ -185,6 +206,7 @@ func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
 		if ctx.Err() == nil || state.PID == 0 { // the daemon may not know the PID until after the first output
 			continue
 		}
+
 		if st, err := readStat(state.PID); err == nil && isInContainer(state.PID, state.ContainerID) {
 			_ = processID{PID: st.pid, Start: st.start, Boot: bootID()}.killSession()
 		}

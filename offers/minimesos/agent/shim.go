@@ -45,6 +45,7 @@ func ShimMain(args []string) int {
 	// instead of ignoring them, because a child process inherits ignored signals, and the task must not ignore SIGTERM.
 	caught := make(chan os.Signal, 1)
 	signal.Notify(caught, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGPIPE)
+
 	if err := runShim(args); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		if errors.Is(err, errNotClaimed) {
@@ -61,12 +62,16 @@ func runShim(args []string) error {
 	if len(args) != 1 {
 		return fmt.Errorf("expected the spec file as the only argument, got %d arguments", len(args))
 	}
+
 	var spec shimSpec
-	if found, err := readJSON(args[0], &spec); err != nil {
+	found, err := readJSON(args[0], &spec)
+	if err != nil {
 		return fmt.Errorf("reading the spec: %w", err)
-	} else if !found {
+	}
+	if !found {
 		return fmt.Errorf("spec file %s does not exist", args[0])
 	}
+
 	self, err := selfID()
 	if err != nil {
 		return err
@@ -78,10 +83,12 @@ func runShim(args []string) error {
 	if !won {
 		return errNotClaimed
 	}
+
 	// Adopt the task's orphaned descendants, even those that left its session.
 	if err := becomeSubreaper(); err != nil {
 		return fmt.Errorf("becoming a child subreaper: %w", err)
 	}
+
 	status := execFailedStatus
 	id, startErr := startProcess(spec.Process)
 	if startErr == nil {
@@ -90,8 +97,10 @@ func runShim(args []string) error {
 		}
 	}
 	reportStarted(id)
+
 	if startErr == nil {
-		if status, err = reapUntil(id); err != nil {
+		status, err = reapUntil(id)
+		if err != nil {
 			return err
 		}
 		killOrphans(self.PID, id.PID)
@@ -128,11 +137,13 @@ func reapUntil(id processID) (int, error) {
 		if err != nil {
 			return 0, fmt.Errorf("waiting for the task: %w", err)
 		}
+
 		st, statErr := readStat(id.PID)
 		if statErr != nil || !st.isDead() {
 			reapOrphans(id.PID)
 			continue
 		}
+
 		_ = syscall.Kill(-id.PID, syscall.SIGKILL)
 		status, ok := reap(id.PID)
 		if !ok {
@@ -160,6 +171,7 @@ func killOrphans(self, group int) {
 	for deadline := time.Now().Add(groupTimeout); reapExited(-group) && time.Now().Before(deadline); {
 		time.Sleep(killPollInterval)
 	}
+
 	for deadline := time.Now().Add(orphansTimeout); reapExited(anyChild) && time.Now().Before(deadline); {
 		for _, st := range allStats() {
 			// The children of a killed process are reparented to the shim and found by the next scan.

@@ -50,7 +50,7 @@ func killedBeforeDelivery() statusParts {
 // status builds a complete status update for the task from p.
 func (t *task) status(p statusParts) mesos.TaskStatus {
 	now := float64(time.Now().UnixMicro()) / 1e6
-	st := mesos.TaskStatus{
+	update := mesos.TaskStatus{
 		TaskID:      t.info.TaskID,
 		State:       p.state.Enum(),
 		Source:      p.source.Enum(),
@@ -62,23 +62,25 @@ func (t *task) status(p statusParts) mesos.TaskStatus {
 		Limitation:  p.limit,
 	}
 	if p.message != "" {
-		st.Message = &p.message
+		update.Message = &p.message
 	}
+
 	if p.container == noContainer {
-		return st
+		return update
 	}
+
 	id := &mesos.ContainerID{Value: t.containerID}
 	if t.group != nil {
 		id.Parent = &mesos.ContainerID{Value: t.group.exec.containerID}
 	}
-	st.ContainerStatus = &mesos.ContainerStatus{ContainerID: id}
+	update.ContainerStatus = &mesos.ContainerStatus{ContainerID: id}
 	if p.container == containerFull {
-		st.ContainerStatus.NetworkInfos = t.networks()
+		update.ContainerStatus.NetworkInfos = t.networks()
 		if pid := uint32(t.executorPID()); pid != 0 {
-			st.ContainerStatus.ExecutorPID = &pid
+			update.ContainerStatus.ExecutorPID = &pid
 		}
 	}
-	return st
+	return update
 }
 
 // networks returns the addresses of the task's container, or the agent's address if the container has none.
@@ -99,12 +101,14 @@ func (t *task) memoryLimitStatus(p statusParts) statusParts {
 	if l, ok := t.info.Limits["mem"]; ok {
 		limit = l.Value
 	}
+
 	message := fmt.Sprintf("Memory limit exceeded: Requested: %.15gMB Maximum Used: %.15gMB", limit, limit)
 	resource := mesos.Resource{Name: "mem", Type: mesos.SCALAR.Enum(), Scalar: &mesos.Value_Scalar{Value: limit}}
 	if t.group == nil {
 		p = agentStatus(mesos.TASK_FAILED, mesos.REASON_CONTAINER_LIMITATION_MEMORY, message)
 	} else {
-		p.state, p.reason = mesos.TASK_FAILED, mesos.REASON_CONTAINER_LIMITATION_MEMORY.Enum()
+		p.state = mesos.TASK_FAILED
+		p.reason = mesos.REASON_CONTAINER_LIMITATION_MEMORY.Enum()
 		p.message += ": " + message
 	}
 	p.limit = &mesos.TaskResourceLimitation{Resources: []mesos.Resource{resource}}
@@ -118,6 +122,7 @@ func describeExit(raw int) string {
 	if !ws.Signaled() {
 		return fmt.Sprintf("Command exited with status %d", ws.ExitStatus())
 	}
+
 	name := ws.Signal().String()
 	msg := "Command terminated with signal " + strings.ToUpper(name[:1]) + name[1:]
 	if ws.CoreDump() {
@@ -141,6 +146,7 @@ func emptyCheck(c *mesos.CheckInfo) *mesos.CheckStatusInfo {
 	if c == nil {
 		return nil
 	}
+
 	st := &mesos.CheckStatusInfo{Type: c.Type.Enum()}
 	switch c.Type {
 	case mesos.CheckInfo_COMMAND:

@@ -29,6 +29,7 @@ func applyPrivateMounts(mounts []bindMount) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("making the task's mounts private: %w", err)
 	}
+
 	for _, m := range mounts {
 		if m.InaccessibleDir != "" {
 			if err := m.exposeTarget(); err != nil {
@@ -49,13 +50,14 @@ func applyPrivateMounts(mounts []bindMount) error {
 	return nil
 }
 
-// exposeTarget covers the directory m.Private with a mount that contains only the path to m.Target.
+// exposeTarget covers the directory m.InaccessibleDir with a mount that contains only the path to m.Target.
 func (m bindMount) exposeTarget() error {
 	fd, err := unix.Open(m.Source, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = unix.Close(fd) }()
+
 	if err := unix.Mount("tmpfs", m.InaccessibleDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=755,size=64k"); err != nil {
 		return err
 	}
@@ -74,12 +76,14 @@ func runInNetNamespace(pid int, f func()) (entered bool) {
 		return false
 	}
 	defer func() { _ = target.Close() }()
+
 	var wg sync.WaitGroup
 	wg.Go(func() { // A thread that cannot switch back stays locked, so it is destroyed when this goroutine exits.
 		runtime.LockOSThread()
 		original, err := os.Open("/proc/thread-self/ns/net")
 		defer func() { _ = original.Close() }()
-		if entered = err == nil && enter(target); entered {
+		entered = err == nil && enter(target)
+		if entered {
 			f()
 		}
 		if !entered || enter(original) {

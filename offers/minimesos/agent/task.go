@@ -117,6 +117,7 @@ func (t *task) kill(cause killCause, grace time.Duration) {
 	}
 	t.saveCheckpoint(killFile, *t.killRequest)
 	t.mu.Unlock()
+
 	t.cancelLaunch()
 	t.wakeUp()
 }
@@ -156,6 +157,7 @@ func (t *task) run() {
 		t.awaitOwner()
 		return
 	}
+
 	if status := t.prepare(); status != nil {
 		t.reportTerminal(*status)
 		return
@@ -165,8 +167,10 @@ func (t *task) run() {
 		t.reportTerminal(launchFailed(err.Error()))
 		return
 	}
+
 	if t.group == nil {
-		if t.awaitExecutorStart(); t.agent.ctx.Err() != nil {
+		t.awaitExecutorStart()
+		if t.agent.ctx.Err() != nil {
 			return // after a restart, the agent reports the task as failed, because the task never reached its executor
 		}
 		if status := t.reportStarting(); status != nil {
@@ -180,6 +184,7 @@ func (t *task) run() {
 		t.reportTerminal(executorTerminated())
 		return
 	}
+
 	started, err := t.startRunner(spec)
 	if err != nil {
 		t.reportTerminal(launchFailed(err.Error()))
@@ -226,12 +231,17 @@ func (t *task) reportStarting() *statusParts {
 		t.saveCheckpoint(stateFile, stateRecord{State: mesos.TASK_STAGING})
 		return nil
 	}
+
 	detail := containerFull
 	if t.group != nil {
 		detail = containerOnly
 	}
-	t.emit(statusParts{state: mesos.TASK_STARTING, source: mesos.SOURCE_EXECUTOR, check: emptyCheck(t.info.Check),
-		container: detail})
+	t.emit(statusParts{
+		state:     mesos.TASK_STARTING,
+		source:    mesos.SOURCE_EXECUTOR,
+		check:     emptyCheck(t.info.Check),
+		container: detail,
+	})
 	return nil
 }
 
@@ -241,9 +251,14 @@ func (t *task) supervise() {
 	if t.custom == nil && t.lastState != mesos.TASK_RUNNING && t.lastState != mesos.TASK_KILLING {
 		t.runningAt = time.Now()
 		t.check = emptyCheck(t.info.Check)
-		t.emit(statusParts{state: mesos.TASK_RUNNING, source: mesos.SOURCE_EXECUTOR, check: t.check,
-			container: containerFull})
+		t.emit(statusParts{
+			state:     mesos.TASK_RUNNING,
+			source:    mesos.SOURCE_EXECUTOR,
+			check:     t.check,
+			container: containerFull,
+		})
 	}
+
 	ctx, cancel := context.WithCancel(t.agent.ctx)
 	var helpers sync.WaitGroup
 	exited := make(chan exitRecord, 1)
@@ -252,11 +267,13 @@ func (t *task) supervise() {
 			exited <- rec
 		}
 	})
+
 	checkCtx, stopChecks := context.WithCancel(ctx)
 	results := make(chan checkResult)
 	t.startChecks(checkCtx, &helpers, results)
 	violations := make(chan diskViolation)
 	t.watchDisk(checkCtx, &helpers, violations)
+
 	rec, ok := t.waitForExit(exited, results, violations, stopChecks)
 	cancel()
 	stopChecks()
@@ -274,13 +291,15 @@ func (t *task) waitForExit(exited <-chan exitRecord, results <-chan checkResult,
 	defer escalate.Stop()
 	deadline := stoppedTimer()
 	defer deadline.Stop()
+
 	timeoutCause := causeCompletion
-	if m := t.info.MaxCompletionTime; t.custom != nil {
+	if t.custom != nil {
 		timeoutCause = causeRegistration
 		deadline.Reset(t.agent.cfg.ExecutorRegistrationTimeout)
-	} else if m != nil {
+	} else if m := t.info.MaxCompletionTime; m != nil {
 		deadline.Reset(time.Until(t.runningAt.Add(time.Duration(m.Nanoseconds))))
 	}
+
 	t.wakeUp() // a kill may already have been requested
 	for {
 		select {
@@ -320,11 +339,16 @@ func (t *task) executeKill(request killRequest, escalate *time.Timer) {
 		t.runner.signal(syscall.SIGKILL)
 		return
 	}
+
 	if t.activeKill == nil {
 		t.activeKill = &request
 		if request.Cause != causeCompletion && t.hasCapability(mesos.FrameworkInfo_Capability_TASK_KILLING_STATE) {
-			t.emit(statusParts{state: mesos.TASK_KILLING, source: mesos.SOURCE_EXECUTOR,
-				check: emptyCheck(t.info.Check), container: containerFull})
+			t.emit(statusParts{
+				state:     mesos.TASK_KILLING,
+				source:    mesos.SOURCE_EXECUTOR,
+				check:     emptyCheck(t.info.Check),
+				container: containerFull,
+			})
 		}
 		t.runner.signal(syscall.SIGTERM)
 	}
@@ -340,19 +364,29 @@ func (t *task) hasCapability(want mesos.FrameworkInfo_Capability_Type) bool {
 	return false
 }
 
+// wasKilledFor reports whether the task has acted on a kill request with the given cause.
+func (t *task) wasKilledFor(cause killCause) bool {
+	return t.activeKill != nil && t.activeKill.Cause == cause
+}
+
 // reportExit emits the terminal status, based on the process's exit status and the cause of any kill.
 func (t *task) reportExit(rec exitRecord) {
 	detail := containerFull
 	if t.group != nil {
 		detail = containerOnly
 	}
-	p := statusParts{source: mesos.SOURCE_EXECUTOR, message: t.exitMessage(rec.Status), check: emptyCheck(t.info.Check),
-		container: detail}
+	p := statusParts{
+		source:    mesos.SOURCE_EXECUTOR,
+		message:   t.exitMessage(rec.Status),
+		check:     emptyCheck(t.info.Check),
+		container: detail,
+	}
+
 	switch {
 	case t.custom != nil:
 		t.reportCustomExit(rec)
 		return
-	case t.diskViolation != nil || (t.activeKill != nil && t.activeKill.Cause == causeLimit):
+	case t.diskViolation != nil || t.wasKilledFor(causeLimit):
 		t.reportTerminal(t.diskLimitStatus(p))
 		return
 	case rec.lost:
@@ -364,8 +398,9 @@ func (t *task) reportExit(rec exitRecord) {
 	case rec.OutOfMemory && t.activeKill == nil && !wantsDocker(t.info.Container): // The Docker executor reports only the exit code.
 		t.reportTerminal(t.memoryLimitStatus(p))
 		return
-	case t.activeKill != nil && t.activeKill.Cause == causeCompletion:
-		p.state, p.reason = mesos.TASK_FAILED, mesos.REASON_MAX_COMPLETION_TIME_REACHED.Enum()
+	case t.wasKilledFor(causeCompletion):
+		p.state = mesos.TASK_FAILED
+		p.reason = mesos.REASON_MAX_COMPLETION_TIME_REACHED.Enum()
 	case t.activeKill != nil:
 		p.state = mesos.TASK_KILLED
 	case rec.Status == 0:
@@ -373,13 +408,13 @@ func (t *task) reportExit(rec exitRecord) {
 	default:
 		p.state = mesos.TASK_FAILED
 	}
-	unhealthy := t.activeKill != nil && t.activeKill.Cause == causeHealth
+
+	unhealthy := t.wasKilledFor(causeHealth)
 	if t.group != nil && t.group.exec.markUnhealthy(unhealthy) {
 		unhealthy = true
 	}
 	if unhealthy {
-		no := false
-		p.healthy = &no
+		p.healthy = new(false)
 	}
 	t.reportTerminal(p)
 }
@@ -389,6 +424,7 @@ func (t *task) emit(p statusParts) {
 	if _, silent := t.killState(); silent || t.agent.ctx.Err() != nil {
 		return // an agent that is stopping reports the state after its restart
 	}
+
 	t.agent.emit(t.fid, t.status(p))
 	t.lastState = p.state
 	t.saveCheckpoint(stateFile, stateRecord{State: t.lastState, RunningAt: t.runningAt, Healthy: t.healthy})
@@ -401,8 +437,11 @@ func (t *task) reportTerminal(p statusParts) {
 	if t.agent.ctx.Err() != nil {
 		return
 	}
+
 	t.removeSecrets()
-	t.terminated, t.finalStatus = true, p
+	t.terminated = true
+	t.finalStatus = p
+
 	_, silent := t.killState()
 	if t.group != nil && !silent && p.state != mesos.TASK_FINISHED {
 		defer t.group.killOthers(t)

@@ -31,6 +31,7 @@ func (a *Agent) Usage(ctx context.Context) (all []Usage) {
 		if root == 0 {
 			continue
 		}
+
 		u := Usage{FrameworkID: t.fid, TaskID: t.info.TaskID.Value}
 		var err error
 		if t.inDocker() {
@@ -68,6 +69,7 @@ func (u *Usage) addProcessTree(pid int, children map[int][]int) error {
 	if err := errors.Join(statErr, statusErr); err != nil {
 		return err
 	}
+
 	u.UserSeconds += float64(int(stat.UTime)+stat.CUTime) / ticksPerSecond
 	u.SystemSeconds += float64(int(stat.STime)+stat.CSTime) / ticksPerSecond
 	u.RSSBytes += status.RssAnon
@@ -86,6 +88,7 @@ func (u *Usage) addContainer(ctx context.Context, docker *client.Client, name st
 		return err
 	}
 	defer result.Body.Close()
+
 	var stats container.StatsResponse
 	if err := json.NewDecoder(result.Body).Decode(&stats); err != nil {
 		return err
@@ -93,6 +96,7 @@ func (u *Usage) addContainer(ctx context.Context, docker *client.Client, name st
 	if len(stats.MemoryStats.Stats) == 0 {
 		return errors.New("the container has exited or has no memory cgroup")
 	}
+
 	u.UserSeconds += float64(stats.CPUStats.CPUUsage.UsageInUsermode) / 1e9
 	u.SystemSeconds += float64(stats.CPUStats.CPUUsage.UsageInKernelmode) / 1e9
 	u.RSSBytes += stats.MemoryStats.Stats["total_rss"] + stats.MemoryStats.Stats["anon"] // cgroups v1 and v2, respectively
