@@ -19,9 +19,11 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 	if err := o.confirm(c, "Make leader "+former+" step down", ""); err != nil {
 		return err
 	}
+
 	if err := c.api.Do(c.ctx, http.MethodDelete, "/v2/leader", nil, nil); err != nil {
 		return err
 	}
+
 	var leader string
 	// wasVacant records that there was no leader at some point. If the former leader is reported after that, it has
 	// restarted and been elected again.
@@ -29,6 +31,7 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 	err := c.poll(electionTimeout, "stadion cluster", func() (*progress, error) {
 		var current struct{ Leader string }
 		err := c.api.Get(c.ctx, "/v2/leader", &current)
+
 		netErr, isNetError := errors.AsType[*net.OpError](err)
 		switch {
 		case isNetError && netErr.Op == "dial":
@@ -43,6 +46,7 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 		}
 		return &progress{text: former + " is stepping down"}, nil
 	})
+
 	switch {
 	case err != nil:
 		return err

@@ -21,6 +21,7 @@ func agentTable(agents ...types.Agent) *table {
 		for _, name := range slices.Sorted(maps.Keys(a.Attributes)) {
 			attributes = append(attributes, name+":"+a.Attributes[name])
 		}
+
 		t.addRow(a.Host, core.Status(a.State), a.Engine, a.Instances,
 			format.Number(a.Used.CPUs)+" of "+format.Number(a.Total.CPUs),
 			format.Size(a.Used.Mem)+" of "+format.Size(a.Total.Mem),
@@ -34,7 +35,8 @@ func (c *invocation) fetchAgents(search string) (types.AgentList, error) {
 	all := []types.Agent{}
 	for {
 		page, err := c.api.Agents(c.ctx, client.AgentQuery{Search: search, Offset: len(all), Limit: types.MaxLimit})
-		if all = append(all, page.Agents...); err != nil || len(page.Agents) < types.MaxLimit {
+		all = append(all, page.Agents...)
+		if err != nil || len(page.Agents) < types.MaxLimit {
 			page.Agents = all
 			return page, err
 		}
@@ -46,6 +48,7 @@ func (c *invocation) listAgents(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	c.log.printLine("%s", joinWords(append(list.Problems, list.Room)...))
 	return c.printList(list, agentTable(list.Agents...), "No agents found. Check the cluster: stadion cluster")
 }
@@ -62,20 +65,24 @@ func (c *invocation) showAgent(args []string) error {
 	if err != nil {
 		return withAgentHint(err)
 	}
+
 	if c.output != "" {
 		return c.printResponse(agent, agent.Host)
 	}
+
 	c.out.printTable(agentTable(agent))
 	if d := agent.Drain; d != nil {
 		t := &table{header: "DRAIN MOVING STAYING"}
 		t.addRow(cmp.Or(c.formatChanged(types.ChangeInfo{At: d.Since, By: d.By}), "by "+agent.Engine), d.Moving, d.Staying)
 		c.out.printSection(t)
 	}
+
 	t := &table{header: "APP INSTANCES CPUS MEMORY"}
 	for _, app := range agent.Apps {
 		t.addRow(app.ID, len(app.Instances), format.Number(app.Used.CPUs), format.Size(app.Used.Mem))
 	}
 	c.out.printSection(t)
+
 	for _, daemon := range agent.MissingDaemons {
 		c.out.printLine("The agent %s for the daemon %s.", daemon.Reason, daemon.ID)
 	}
@@ -99,14 +106,17 @@ func (c *invocation) drain(o *drainOptions, args []string) error {
 	if o.endDrain {
 		setDrain = c.api.EndDrain
 	}
+
 	plan, err := setDrain(c.ctx, args[0], true)
 	if err != nil {
 		return withAgentHint(err)
 	}
+
 	if o.dryRun {
 		c.out.printLine("%s: %s", c.clusterName(), plan.Sentence)
 		return nil
 	}
+
 	c.log.timestamps = o.wait && !c.log.ansi
 	c.log.printLine("%s: %s", c.clusterName(), plan.Sentence)
 	if !o.endDrain && plan.Agent.Instances > 0 {
@@ -114,10 +124,17 @@ func (c *invocation) drain(o *drainOptions, args []string) error {
 			return err
 		}
 	}
-	if _, err := setDrain(c.ctx, plan.Agent.ID, false); err != nil || o.endDrain || !o.wait {
+
+	if _, err := setDrain(c.ctx, plan.Agent.ID, false); err != nil {
 		return err
 	}
-	return c.poll(c.waitTimeout(o.timeout), c.commandLine(), func() (*progress, error) { return c.drainProgress(plan.Agent.ID) })
+	if o.endDrain || !o.wait {
+		return nil
+	}
+
+	return c.poll(c.waitTimeout(o.timeout), c.commandLine(), func() (*progress, error) {
+		return c.drainProgress(plan.Agent.ID)
+	})
 }
 
 func (c *invocation) drainProgress(id string) (*progress, error) {
@@ -135,6 +152,7 @@ func (c *invocation) drainProgress(id string) (*progress, error) {
 		}
 		return nil, nil
 	}
+
 	p := &progress{text: "Waiting for " + format.Count(agent.Drain.Moving, "instance") + " to move or finish"}
 	if n := slices.IndexFunc(agent.Apps, func(app types.AgentApp) bool { return !app.Stays }); n >= 0 {
 		if d, err := c.backend.getDetail(agent.Apps[n].ID, ""); err == nil && d.Status.NeedsAttention() {

@@ -28,21 +28,27 @@ func (c *invocation) listAlerts(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	list := types.AlertList{Alerts: []core.Alert{}}
 	for {
 		page, err := c.api.Alerts(c.ctx, id, len(list.Alerts), types.MaxLimit)
 		if err != nil {
 			return err
 		}
-		list.Enabled, list.Total, list.Alerts = page.Enabled, page.Total, append(list.Alerts, page.Alerts...)
+
+		list.Enabled = page.Enabled
+		list.Total = page.Total
+		list.Alerts = append(list.Alerts, page.Alerts...)
 		if len(page.Alerts) < types.MaxLimit {
 			break
 		}
 	}
+
 	t := &table{header: "SUBJECT ALERT SEVERITY STARTED SUMMARY"}
 	for _, a := range list.Alerts {
 		t.addRow(a.Subject(), string(a.Name), string(a.Severity), c.formatAge(a.StartedAt), a.Summary)
 	}
+
 	if !list.Enabled {
 		return c.printList(list, t, "Alerts are off. To turn them on, use --alertmanager_url or --alerts_file.")
 	}

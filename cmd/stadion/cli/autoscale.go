@@ -24,11 +24,13 @@ func (c *invocation) showAutoscalers(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	list, err := c.api.Autoscalers(c.ctx)
 	if err != nil {
 		return err
 	}
 	list = slices.DeleteFunc(list, func(a types.Autoscaler) bool { return !a.ID.IsWithin(d.ID) })
+
 	t := &table{header: "APP RANGE INSTANCES RECOMMENDED WHY"}
 	for _, a := range list {
 		t.addRow(a.ID, fmt.Sprintf("%d-%d", a.Min, a.Max), a.Instances, formatRecommended(a), a.Reason)
@@ -49,6 +51,7 @@ func (c *invocation) printAutoscaler(a *types.Autoscaler) {
 	if a == nil {
 		return
 	}
+
 	t := &table{}
 	t.addRow("Autoscaling", fmt.Sprintf("%d to %d instances. %s", a.Min, a.Max, a.Reason))
 	t.addRow("Recommended", formatRecommended(*a))

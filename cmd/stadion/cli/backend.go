@@ -41,6 +41,7 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 	if limit == 0 {
 		limit = math.MaxInt
 	}
+
 	var all *T
 	for offset := 0; offset < limit; offset += types.MaxLimit {
 		query.Set("offset", strconv.Itoa(offset))
@@ -49,6 +50,7 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 		if err != nil {
 			return nil, err
 		}
+
 		if all == nil {
 			all = page
 		} else {

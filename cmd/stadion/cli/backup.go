@@ -59,14 +59,17 @@ func (c *invocation) backup(o *backupOptions, args []string) error {
 	if err := c.checkBackupTarget(o, file); err != nil {
 		return err
 	}
+
 	backup, err := c.api.Backup(c.ctx)
 	if err != nil {
 		return err
 	}
+
 	if file == "-" {
 		_, err := c.out.Write(backup)
 		return err
 	}
+
 	if err := atomicfile.Write(file, backup); err != nil {
 		return exitErrorf(exitFailed, "Cannot write the backup to %s: %w", file, err)
 	}
@@ -83,7 +86,9 @@ func (c *invocation) checkBackupTarget(o *backupOptions, file string) error {
 		}
 		return nil
 	}
-	switch info, err := os.Stat(file); {
+
+	info, err := os.Stat(file)
+	switch {
 	case err != nil:
 		return nil
 	case !info.Mode().IsRegular():
@@ -113,6 +118,7 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	request := client.RestoreOptions{WithTokens: o.withTokens, DryRun: true}
 	result, err := c.api.Restore(c.ctx, backup, request)
 	switch {
@@ -127,20 +133,24 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 		c.out.printLine("This was a dry run. Nothing was changed.")
 		return nil
 	}
+
 	printRestorePlan(c.log, result, c.now())
 	if err := o.confirm(c, "Replace all definitions", c.clusterName()); err != nil {
 		return err
 	}
+
 	request.DryRun = false
 	if result, err = c.api.Restore(c.ctx, backup, request); err != nil {
 		return c.restoreFailure(err, args[0])
 	}
+
 	_, err = c.backend.getDeployment(result.Deployment, "")
 	isFinished := isNotFound(err) // A deployment that changes no app or pod finishes at once, and the history omits it.
 	if o.wait && !isFinished {
 		o.timeout = c.waitTimeout(o.timeout)
 		return c.awaitDeployment(o.waitOptions, result.Deployment, true)
 	}
+
 	if c.output != "" {
 		return c.printRestoreResult(result)
 	}
@@ -175,6 +185,7 @@ func readBackup(file string, stdin io.Reader) ([]byte, error) {
 		defer opened.Close()
 		source = opened
 	}
+
 	in := bufio.NewReader(io.LimitReader(source, maxBackupFile+1))
 	start, err := in.Peek(len(gzipMagic))
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -183,6 +194,7 @@ func readBackup(file string, stdin io.Reader) ([]byte, error) {
 	if !bytes.Equal(start, gzipMagic) {
 		return nil, exitErrorf(exitUsage, "%s is not a Stadion backup. Nothing was changed.", file)
 	}
+
 	backup, err := io.ReadAll(in)
 	if err != nil {
 		return nil, exitErrorf(exitUsage, "%w", err)
@@ -212,13 +224,16 @@ func printRestorePlan(out *stream, plan types.RestoreResult, now core.Timestamp)
 		out.printLine("The current definitions are newer. They were last changed %s, and the changes since the backup will be lost.",
 			format.Ago(plan.LastChange, now))
 	}
+
 	t := &table{}
 	for _, change := range plan.Changes {
 		t.addRow(change.Action, change.Kind, change.ID, strings.Join(change.Fields, ", "))
 	}
-	if out.printTable(t); len(t.rows) == 0 {
+	out.printTable(t)
+	if len(t.rows) == 0 {
 		out.printLine("Its apps, pods, groups and jobs match the current ones.")
 	}
+
 	for _, warning := range plan.Warnings {
 		out.printLine("Warning: %s", warning)
 	}

@@ -19,6 +19,7 @@ func (c *invocation) findCanaries(name string) (d *types.DeploymentStatus, app c
 	if err != nil || name[0] != '/' {
 		return d, "", err
 	}
+
 	app, err = parseID(name)
 	if err != nil {
 		return nil, "", err
@@ -45,6 +46,7 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	hasLaterCanaries := slices.ContainsFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Canary != nil && s.State == "Next" })
 	released, steps := d.Promotion(app)
 	d.Steps = steps
@@ -53,6 +55,7 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 			return err
 		}
 	}
+
 	c.log.printTable(stepTable(d))
 	if len(released) > 1 {
 		c.log.printLine("The promotion releases %s.", strings.Join(toStrings(released), ", "))
@@ -60,21 +63,28 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 	if err := o.confirm(c, "Promote", ""); err != nil {
 		return err
 	}
+
 	err = c.api.Promote(c.ctx, d.ID, app)
 	if err != nil {
 		return err
 	}
 	c.log.printLine("%s: deployment %s of %s is promoted.", c.clusterName(), shortID(d.ID), cmp.Or(app, d.Title))
+
 	waiting := slices.DeleteFunc(d.Candidates, func(id core.PathID) bool { return slices.Contains(released, id) })
 	if len(waiting) > 0 {
 		c.log.printLine("The canaries of %s keep waiting.", strings.Join(toStrings(waiting), ", "))
 	}
-	switch {
-	case !o.wait:
+
+	if !o.wait {
 		return nil
-	case app == "" || len(waiting) == 0 && !hasLaterCanaries:
+	}
+
+	// While other canaries wait for a promotion, the deployment cannot finish, so wait only for this app.
+	isLastPromotion := len(waiting) == 0 && !hasLaterCanaries
+	if app == "" || isLastPromotion {
 		return c.awaitDeployment(o.waitOptions, d.ID, true)
 	}
+
 	w := c.newWatcher(&changeOptions{waitOptions: o.waitOptions}, change{ids: []core.PathID{app}}, &preview{})
 	w.deployment = d.ID
 	w.onlyApp = app
@@ -87,6 +97,7 @@ func (w *changeWatcher) getWatchedDeployment() (*types.DeploymentStatus, error) 
 	if w.onlyApp == "" {
 		return w.backend.getDeployment(w.deployment, "")
 	}
+
 	d, err := w.backend.getDeployment(w.deployment, w.onlyApp)
 	d.Steps = slices.DeleteFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Spec != w.onlyApp })
 	for _, s := range d.Steps {
@@ -103,12 +114,18 @@ func (w *changeWatcher) getWatchedDeployment() (*types.DeploymentStatus, error) 
 // checkCanariesReady returns an error if a promotion would continue a step whose new instances are not ready.
 func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
 	for _, s := range d.Steps {
+		if s.State != "Now" || s.Desired == 0 {
+			continue
+		}
+
 		isAdvised := s.Spec == d.WaitsOn && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil
 		hasNoRoom := s.Canary != nil && s.Canary.Desired == 0
 		// The diagnosis describes one app. Check the instance counts too.
-		if isAdvised || hasNoRoom || s.State != "Now" || s.Desired == 0 || s.New.Serving >= max(1, s.New.Total()) {
+		allServe := s.New.Serving >= max(1, s.New.Total())
+		if isAdvised || hasNoRoom || allServe {
 			continue
 		}
+
 		reason := ""
 		if d.Diagnosis != nil && s.Spec == d.WaitsOn {
 			reason = d.Diagnosis.Sentence
@@ -125,14 +142,17 @@ func (c *invocation) setCanaryWeight(args []string) error {
 	if !isValid {
 		return exitErrorf(exitUsage, "The weight must be a whole percentage from 0 to 100, not %q.", args[1])
 	}
+
 	d, app, err := c.findCanaries(args[0])
 	if err != nil {
 		return err
 	}
+
 	err = c.api.SetCanaryWeight(c.ctx, d.ID, app, percent)
 	if err != nil {
 		return err
 	}
+
 	affected := cmp.Or(string(app), strings.Join(toStrings(d.Candidates), ", "))
 	c.log.printLine("%s: the canary weight of %s is %d%%.", c.clusterName(), affected, percent)
 	return nil

@@ -17,12 +17,14 @@ func (c *invocation) showCapacity([]string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, problem := range report.Problems {
 		c.log.printLine("%s", problem)
 	}
 	if n := report.Unplaceable; n > 0 {
 		c.log.printLine("%s would not fit on a new agent of any rule.", format.Count(n, "waiting instance"))
 	}
+
 	t := &table{header: "VALUE SIZE IDLE MISSING ACTION REASON"}
 	for _, s := range report.Signals {
 		action, reason := s.Action, s.Reason
@@ -34,6 +36,7 @@ func (c *invocation) showCapacity([]string) error {
 		}
 		t.addRow(s.Value, s.Size, s.Idle, s.Missing, action, reason)
 	}
+
 	if report.Enabled {
 		return c.printList(report, t, "There are no recommendations at the moment.")
 	}

@@ -54,6 +54,7 @@ func (o *releaseOptions) validate(f *pflag.FlagSet) error {
 	if f.Changed("canary") && o.canaries < 1 {
 		return exitErrorf(exitUsage, "--canary must be at least 1.")
 	}
+
 	o.rollback = cmp.Or(o.rollback, types.DefaultRollback)
 	policy, err := deployments.ParseRollbackPolicy(o.rollback)
 	if err == nil && policy.IsEnabled() && f.Changed("steady") {
@@ -66,6 +67,7 @@ func (o *releaseOptions) validate(f *pflag.FlagSet) error {
 	if err != nil {
 		return exitErrorf(exitUsage, "--rollback %w.", err)
 	}
+
 	if policy.IsEnabled() {
 		o.steady = time.Duration(policy.HealthySeconds) * time.Second
 	} else {
@@ -115,6 +117,7 @@ func (c *invocation) fetchPreview(ch change) (*preview, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := &preview{raw: res.Body}
 	err = json.Unmarshal(res.Body, p)
 	p.Plan.Title = cmp.Or(p.Plan.Title, title)
@@ -169,45 +172,42 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	if o.rollback != "" {
 		ch.query += "&rollback=" + url.QueryEscape(o.rollback)
 	}
+
 	p, err := c.previewUnlessBlocked(o, ch)
 	if err != nil {
 		return err
 	}
+
 	c.printWarnings(ch.documents, p.Plan.Warnings)
 	if err := c.enforceStrict(ch.isStrict); err != nil {
 		return err
 	}
-	if o.dryRun && len(p.Plan.Unchecked) > 0 {
-		c.log.printLine("The placement of %s was not checked, because no agents are known or the change is too large.",
-			format.List(toStrings(p.Plan.Unchecked), 3))
+
+	if o.dryRun {
+		return c.reportDryRun(ch, p)
 	}
-	if o.dryRun && c.output != "" {
-		return c.printResponse(p.raw, toStrings(ch.ids)...)
-	} else if o.dryRun {
-		c.printPlan(c.out, p)
-		return nil
-	}
+
 	prompted, err := c.confirmPlan(o, ch, p)
-	// Another user may have changed the apps while the prompt was waiting. Fetch the plan again, and stop if it differs
-	// from the plan that the user confirmed.
-	if confirmedDigest := p.Plan.Digest; err == nil && prompted {
-		if p, err = c.previewUnlessBlocked(o, ch); err == nil && p.Plan.Digest != confirmedDigest {
-			err = exitErrorf(exitFailed, "The plan changed before you confirmed it. Your change was not applied.").
-				withHint("Try again: %s", c.commandLine())
-		}
-	}
 	if err != nil {
 		return err
 	}
+	if prompted {
+		if p, err = c.recheckPlan(o, ch, p); err != nil {
+			return err
+		}
+	}
+
 	w := c.newWatcher(o, ch, p)
 	w.stopsAtCanaries = ch.cancels == ""
 	force := ch.cancels == "" && (o.force || p.Plan.NeedsForce())
 	res, err := c.send(ch.request, fmt.Sprint("force=", force))
-	if err != nil && toError(err).Code == exitNoServer {
-		return toError(err).withHint("The change may still have been applied. Check: stadion deployment list")
-	} else if err != nil {
+	if err != nil {
+		if e := toError(err); e.Code == exitNoServer {
+			return e.withHint("The change may still have been applied. Check: stadion deployment list")
+		}
 		return err
 	}
+
 	c.isApplied = true
 	w.recordResponse(res)
 	if w.unchanged && o.canaries > 0 {
@@ -215,6 +215,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	}
 	w.ignoreUnchanged(ch, p)
 	w.recordParts(res)
+
 	c.log.timestamps = o.wait && !c.log.ansi
 	if !prompted {
 		printConflicts(c.log, p)
@@ -222,6 +223,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	} else if w.deployment != "" {
 		c.log.printLine("%s", w.deploymentLabel())
 	}
+
 	if c.output != "" {
 		response := json.RawMessage(cmp.Or(string(res.Body), "{}"))
 		if err := c.printResponse(response, w.deploymentIDs()...); err != nil {
@@ -231,6 +233,34 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	return w.follow()
 }
 
+// reportDryRun prints the preview of a change that is not going to be applied.
+func (c *invocation) reportDryRun(ch change, p *preview) error {
+	if len(p.Plan.Unchecked) > 0 {
+		c.log.printLine("The placement of %s was not checked, because no agents are known or the change is too large.",
+			format.List(toStrings(p.Plan.Unchecked), 3))
+	}
+
+	if c.output != "" {
+		return c.printResponse(p.raw, toStrings(ch.ids)...)
+	}
+	c.printPlan(c.out, p)
+	return nil
+}
+
+// recheckPlan fetches the preview of a change again, because another user may have changed the apps while the prompt was
+// waiting. It returns an error if the plan differs from the plan that the user confirmed.
+func (c *invocation) recheckPlan(o *changeOptions, ch change, confirmed *preview) (*preview, error) {
+	current, err := c.previewUnlessBlocked(o, ch)
+	if err != nil {
+		return nil, err
+	}
+	if current.Plan.Digest != confirmed.Plan.Digest {
+		return nil, exitErrorf(exitFailed, "The plan changed before you confirmed it. Your change was not applied.").
+			withHint("Try again: %s", c.commandLine())
+	}
+	return current, nil
+}
+
 // previewUnlessBlocked returns the preview of a change. If the change conflicts with a deployment that only --force can
 // replace, it returns an error unless the user has set that flag.
 func (c *invocation) previewUnlessBlocked(o *changeOptions, ch change) (*preview, error) {
@@ -238,6 +268,7 @@ func (c *invocation) previewUnlessBlocked(o *changeOptions, ch change) (*preview
 	if err != nil {
 		return nil, err
 	}
+
 	for _, conflict := range p.Plan.Conflicts {
 		if !conflict.Replaceable && !conflict.RolledBack && !o.force {
 			return nil, c.blockedError(conflict).withManual(core.Locked)
@@ -252,11 +283,13 @@ func (c *invocation) previewUnlessBlocked(o *changeOptions, ch change) (*preview
 func (c *invocation) blockedError(conflict types.Conflict) *Error {
 	wait := "Wait for the deployment: stadion deployment wait " + shortID(conflict.Deployment)
 	override := "Override it: " + c.commandLine() + " --force"
+
 	// This request fails if the user may not view the deployment. The error then gives the default advice.
 	d, err := c.backend.getDeployment(conflict.Deployment, "")
 	if err != nil || !hasFailingHealthCheck(d.Diagnosis) {
 		return exitErrorf(exitConflict, "%s Nothing was changed.", conflict.Sentence).withHint("%s   %s", wait, override)
 	}
+
 	outlook := "The deployment cannot finish while its health check fails."
 	if d.Apps > 1 {
 		outlook += fmt.Sprintf(" Overriding it affects all of its %d apps.", d.Apps)
@@ -284,30 +317,47 @@ func (p *preview) deletesSpecs() bool {
 // confirmPlan prompts for confirmation if a change stops instances, deletes apps or destroys data. It reports whether
 // it prompted.
 func (c *invocation) confirmPlan(o *changeOptions, ch change, p *preview) (prompted bool, err error) {
+	deletesOmittedApps := ch.documents != nil && p.deletesSpecs()
+	isIrreversible := ch.irreversible || p.Plan.Destroys > 0 || deletesOmittedApps
 	nameToType := ""
-	if ch.irreversible || p.Plan.Destroys > 0 || ch.documents != nil && p.deletesSpecs() {
+	if isIrreversible {
 		nameToType = c.clusterName()
 		if len(ch.ids) == 1 {
 			nameToType = string(ch.ids[0])
 		}
 	}
-	if o.yes || nameToType == "" && (!c.isInteractive() || p.Plan.Stops == 0) {
+
+	if !o.needsConfirmation(c, nameToType) {
 		return false, nil
 	}
+	if nameToType == "" && p.Plan.Stops == 0 {
+		return false, nil
+	}
+
 	c.printPlan(c.log, p)
 	return true, o.confirm(c, ch.verb, nameToType)
+}
+
+// needsConfirmation reports whether the user must confirm a change. Without a terminal, only an irreversible change,
+// which has a name to type, needs a confirmation.
+func (o *confirmation) needsConfirmation(c *invocation, nameToType string) bool {
+	if o.yes {
+		return false
+	}
+	return nameToType != "" || c.isInteractive()
 }
 
 // confirm prompts the user for confirmation if there is a terminal. For an irreversible change, nameToType is the name
 // that the user must type. Without a terminal, an irreversible change requires --yes.
 func (o *confirmation) confirm(c *invocation, verb, nameToType string) error {
-	if o.yes || nameToType == "" && !c.isInteractive() {
+	if !o.needsConfirmation(c, nameToType) {
 		return nil
 	}
 	if !c.isInteractive() {
 		return exitErrorf(exitUsage, "This command requires --yes when there is no terminal. Nothing was changed.").
 			withHint("%s: %s --yes", verb, c.commandLine())
 	}
+
 	question, accepted := "[y/N]", []string{"y", "Y", "yes"}
 	if nameToType != "" {
 		question, accepted = "Type "+nameToType+":", []string{nameToType}
@@ -316,6 +366,7 @@ func (o *confirmation) confirm(c *invocation, verb, nameToType string) error {
 	if err == nil && slices.Contains(accepted, answer) {
 		return nil
 	}
+
 	declined := exitErrorf(exitFailed, "Nothing was changed.").withHint("Try again: %s", c.commandLine())
 	if err != nil {
 		declined.Code = exitInterrupt

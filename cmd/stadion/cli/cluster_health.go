@@ -36,6 +36,7 @@ func (c *invocation) showCluster([]string) error {
 	if err != nil {
 		return err
 	}
+
 	var result error
 	if health.Stale || len(health.Problems) > 0 {
 		result = &Error{Code: exitFailed}
@@ -43,36 +44,46 @@ func (c *invocation) showCluster([]string) error {
 	if c.output != "" {
 		return cmp.Or(c.printResponse(health, health.Name), result)
 	}
+
 	c.out.printLine("%s", strings.Join(append([]string{c.clusterName()}, health.Problems...), "\n"))
 	c.out.printTable(factTable(c.clusterFacts(health)))
-	servers := &table{header: "SERVER ROLE VERSION BACKUP"}
-	for _, s := range health.Servers {
-		servers.addRow(s.Address, s.Role, s.Version, cmp.Or(c.formatAge(s.LastBackup), "none"))
+	c.out.printSection(serverTable(health.Servers, c.formatAge))
+	c.out.printSection(memberTable(health.Members))
+	c.out.printSection(gatewayTable(health.Cluster))
+	c.printMoveProgress(health.Move)
+	return result
+}
+
+func serverTable(servers []types.ServerStatus, formatAge func(core.Timestamp) string) *table {
+	t := &table{header: "SERVER ROLE VERSION BACKUP"}
+	for _, s := range servers {
+		t.addRow(s.Address, s.Role, s.Version, cmp.Or(formatAge(s.LastBackup), "none"))
 	}
-	members := &table{header: "MEMBER ROLE ETCD DATABASE"}
-	for _, m := range health.Members {
+	return t
+}
+
+func memberTable(members []types.MemberStatus) *table {
+	t := &table{header: "MEMBER ROLE ETCD DATABASE"}
+	for _, m := range members {
 		size := ""
 		if m.FileBytes > 0 {
 			size = format.Bytes(m.FileBytes)
 		}
-		members.addRow(m.Name, m.Role, m.Version, size)
+		t.addRow(m.Name, m.Role, m.Version, size)
 	}
-	gateways := &table{header: "GATEWAY STATE VERSION"}
-	for _, g := range health.Gateways {
+	return t
+}
+
+func gatewayTable(cluster types.Cluster) *table {
+	t := &table{header: "GATEWAY STATE VERSION"}
+	for _, g := range cluster.Gateways {
 		state := string(g.State)
 		if g.LagSeconds > 0 {
 			state += " for " + format.Duration(time.Duration(g.LagSeconds)*time.Second)
 		}
-		gateways.addRow(g.ID, state, g.Version)
+		t.addRow(g.ID, state, g.Version)
 	}
-	for _, t := range []*table{servers, members, gateways} {
-		if len(t.rows) > 0 {
-			c.out.printLine("")
-			c.out.printTable(t)
-		}
-	}
-	c.printMoveProgress(health.Move)
-	return result
+	return t
 }
 
 func (c *invocation) clusterFacts(health clusterHealth) []types.Fact {
@@ -80,12 +91,16 @@ func (c *invocation) clusterFacts(health clusterHealth) []types.Fact {
 	if health.Version != "" {
 		facts = append(facts, types.Fact{Name: "version", Text: "Stadion " + health.Version})
 	}
+
 	standbys := strings.Join(health.Standbys, ", ")
 	if health.Stale {
 		standbys = cmp.Or(standbys, "unknown while etcd is not responding")
 	}
-	facts = append(facts, types.Fact{Name: "user", Text: c.endpoint.User}, types.Fact{Name: "leader", Text: health.Leader},
+	facts = append(facts,
+		types.Fact{Name: "user", Text: c.endpoint.User},
+		types.Fact{Name: "leader", Text: health.Leader},
 		types.Fact{Name: "standbys", Text: standbys})
+
 	for _, e := range health.Engines {
 		facts = append(facts, types.Fact{Name: e.Name, Text: e.URL})
 	}
@@ -113,17 +128,20 @@ func (c *invocation) checkHealth() (clusterHealth, error) {
 	if !isAvailable || cmp.Or(c.servers.urls, c.servers.context, serverFromEnv()) != "" {
 		return c.awaitHealth()
 	}
+
 	var problems []string
 	current, _ := c.servers.resolve() // awaitHealth returns the same error.
 	first, _, _ := strings.Cut(current.Server, ",")
 	address, err := url.Parse(first)
-	if err != nil || !slices.Contains(append([]string{"127.0.0.1", "localhost"}, local.Hosts...), address.Hostname()) {
+	localHosts := append([]string{"127.0.0.1", "localhost"}, local.Hosts...)
+	if err != nil || !slices.Contains(localHosts, address.Hostname()) {
 		health, err := c.awaitHealth()
 		if err == nil {
 			return health, nil
 		}
 		problems = append(problems, format.Sentence("showing this machine's cluster, because the current context failed: "+err.Error()))
 	}
+
 	installation, cluster := local.Run()
 	c.endpoint = endpoint{Server: local.Hosts[0]}
 	c.cluster = cluster
@@ -142,12 +160,14 @@ func (c *invocation) awaitHealth() (clusterHealth, error) {
 	if err != nil {
 		return clusterHealth{}, err
 	}
+
 	deadline := time.Now().Add(failoverTimeout)
 	for {
 		health, err := c.readHealth()
 		if !isOutage(err) || time.Now().After(deadline) {
 			return health, err
 		}
+
 		c.api.SwitchServer()
 		err = c.sleep(failoverRetryDelay)
 		if err != nil {
@@ -171,12 +191,14 @@ func (c *invocation) readHealth() (clusterHealth, error) {
 		return clusterHealth{}, err
 	}
 	hasInstallation := err == nil
+
 	err = c.withHealthTimeout(c.readLeaderStatus)
 	health := clusterHealth{Cluster: c.cluster, Servers: installation.Servers, Members: installation.Members}
 	health.Problems = slices.Concat(installation.Problems, c.cluster.Problems)
 	if err == nil || !hasInstallation || c.ctx.Err() != nil {
 		return health, err
 	}
+
 	health.Problems = append(health.Problems, "The leader is not responding, so the engines and gateways were not checked. "+
 		"Repeat the command in a few seconds.")
 	return health, nil
@@ -188,6 +210,7 @@ func (c *invocation) readLeaderStatus() error {
 	if err != nil {
 		return err
 	}
+
 	// Reset c.cluster first, because decoding would keep the old values of fields that the response omits.
 	c.cluster = types.Cluster{}
 	return c.api.Get(c.ctx, "/v2/status?embed=details", &c.cluster)
@@ -198,6 +221,7 @@ func (c *invocation) withHealthTimeout(request func() error) error {
 	parent := c.ctx
 	limited, cancel := context.WithTimeout(parent, healthRequestTimeout)
 	defer cancel()
+
 	c.ctx = limited
 	err := request()
 	c.ctx = parent

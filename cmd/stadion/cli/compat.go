@@ -37,10 +37,12 @@ func (c *invocation) compatVersion(o *compatOptions, args []string) error {
 		c.out.printLine("%s", current.Version)
 		return nil
 	}
+
 	version, err := core.ParseCompatVersion(args[0])
 	if err != nil {
 		return exitErrorf(exitUsage, "%w", err)
 	}
+
 	result, err := c.api.SetCompatVersion(c.ctx, version, o.force, true)
 	if err != nil {
 		return err
@@ -48,6 +50,7 @@ func (c *invocation) compatVersion(o *compatOptions, args []string) error {
 	for _, warning := range result.Warnings {
 		c.log.printLine("%s", warning)
 	}
+
 	outcome := "would be"
 	if !o.dryRun {
 		if err := o.confirm(c, "Set the compatibility version to "+version.String(), ""); err != nil {
@@ -58,6 +61,7 @@ func (c *invocation) compatVersion(o *compatOptions, args []string) error {
 		}
 		outcome = "is now"
 	}
+
 	if c.output != "" {
 		return c.printResponse(result, version.String())
 	}

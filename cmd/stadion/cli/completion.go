@@ -25,6 +25,7 @@ func completionFunc(flags *commonFlags, complete completer) cobra.CompletionFunc
 		var cancel context.CancelFunc
 		c.ctx, cancel = context.WithTimeout(c.ctx, completionTimeout)
 		defer cancel()
+
 		candidates, _ := complete(c, prefix) // Shell completion cannot display errors.
 		candidates = slices.DeleteFunc(candidates, func(name string) bool { return !strings.HasPrefix(name, prefix) })
 		slices.Sort(candidates)
@@ -70,9 +71,11 @@ var completeApps = withConnection(func(c *invocation, begun string) (all []strin
 	if err != nil {
 		return nil, err
 	}
+
 	for _, row := range list.Rows {
 		for id := row.ID; id != core.Root; id = id.Parent() {
-			if all = append(all, string(id)); begun != "" {
+			all = append(all, string(id))
+			if begun != "" {
 				all = append(all, string(id[1:]), id.Name())
 			}
 		}
@@ -106,6 +109,7 @@ var completeDeployments = withConnection(func(c *invocation, _ string) (all []st
 	if err != nil {
 		return nil, err
 	}
+
 	for _, d := range list.Rows {
 		if d.Ended == 0 {
 			all = append(all, shortID(d.ID)+"\t"+string(d.Title))
@@ -124,7 +128,8 @@ var completeAgents = withConnection(func(c *invocation, begun string) (all []str
 
 // printCompletion writes the completion script for a shell.
 func printCompletion(root *cobra.Command, shell string) error {
-	switch out := root.OutOrStdout(); shell {
+	out := root.OutOrStdout()
+	switch shell {
 	case "bash":
 		return root.GenBashCompletionV2(out, true)
 	case "zsh":

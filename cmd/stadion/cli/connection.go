@@ -45,12 +45,14 @@ func CutConnection(args []string) (s Connection, rest []string, err error) {
 			rest = append(rest, args[n:]...)
 			break
 		}
+
 		option, isFlag := strings.CutPrefix(args[n], "--")
 		name, value, hasValue := strings.Cut(option, "=")
 		if !isFlag || f.Lookup(name) == nil {
 			rest = append(rest, args[n])
 			continue
 		}
+
 		if !hasValue {
 			n++
 			value = optionalArg(args, n)

@@ -31,7 +31,8 @@ func newStream(w io.Writer) *stream {
 	s := &stream{Writer: w}
 	if fd, ok := terminalFD(w); ok {
 		columns, rows, _ := term.GetSize(fd)
-		s.columns, s.rows = cmp.Or(columns, 80), cmp.Or(rows, 24)
+		s.columns = cmp.Or(columns, 80)
+		s.rows = cmp.Or(rows, 24)
 		s.ansi = os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 	}
 	return s
@@ -75,6 +76,7 @@ func (s *stream) redraw(lines ...string) {
 	if s.liveLines > 0 {
 		text = fmt.Sprintf("\r\x1b[%dA\x1b[J", s.liveLines)
 	}
+
 	s.liveLines = min(len(lines), max(s.rows-1, 1))
 	for _, line := range lines[:s.liveLines] {
 		text += format.Truncate(oneLine(line), max(s.columns-1, 1)) + "\n"
@@ -115,37 +117,45 @@ func (s *stream) printTable(t *table) {
 	if len(t.rows) == 0 {
 		return
 	}
+
 	rows, indent := t.rows, "  "
 	if t.header != "" {
 		var header []any
 		for name := range strings.FieldsSeq(t.header) {
 			header = append(header, name)
 		}
-		rows, indent = append([][]any{header}, rows...), ""
+		rows = append([][]any{header}, rows...)
+		indent = ""
 	}
+
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
 		for n, cell := range row {
 			widths[n] = max(widths[n], utf8.RuneCountInString(fmt.Sprint(cell))+3)
 		}
 	}
+
 	out := bufio.NewWriter(s)
 	defer out.Flush()
 	for r, row := range rows {
+		isBodyRow := t.header != "" && r > 0
 		line, used, overflow := indent, len(indent), ""
 		for n, cell := range row {
 			text := oneLine(fmt.Sprint(cell))
-			isLastBodyCell := t.header != "" && r > 0 && n > 0 && n == len(row)-1
-			if isLastBodyCell && s.columns > 0 && used+utf8.RuneCountInString(text) > s.columns {
+			mayOverflow := isBodyRow && n > 0 && n == len(row)-1
+			if mayOverflow && s.columns > 0 && used+utf8.RuneCountInString(text) > s.columns {
 				overflow = text
 				break
 			}
+
 			gap := strings.Repeat(" ", widths[n]-utf8.RuneCountInString(text))
 			if status, _ := cell.(core.Status); s.ansi && statusColor(status) != 0 {
 				text = fmt.Sprintf("\x1b[%dm%s\x1b[0m", statusColor(status), text)
 			}
-			line, used = line+text+gap, used+widths[n]
+			line += text + gap
+			used += widths[n]
 		}
+
 		fmt.Fprintln(out, strings.TrimRight(line, " "))
 		for _, wrapped := range wrapWords(overflow, s.columns-len(overflowIndent)) {
 			fmt.Fprintln(out, overflowIndent+wrapped)
@@ -206,6 +216,7 @@ func readInterruptibly[T any](ctx context.Context, read func() (T, error)) (zero
 		result, err = read()
 		done <- err
 	}()
+
 	select {
 	case err := <-done:
 		return result, err

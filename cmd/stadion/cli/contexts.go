@@ -40,8 +40,14 @@ type endpoint struct {
 }
 
 func (e endpoint) clientOptions() client.Options {
-	return client.Options{User: e.User, Password: e.Password, CAFile: e.CAFile, UserAgent: userAgent,
-		Token: client.StaticToken(e.Token), CompatVersion: types.NewestCompatVersion}
+	return client.Options{
+		User:          e.User,
+		Password:      e.Password,
+		CAFile:        e.CAFile,
+		UserAgent:     userAgent,
+		Token:         client.StaticToken(e.Token),
+		CompatVersion: types.NewestCompatVersion,
+	}
 }
 
 func (e endpoint) newClient() (*client.Client, error) {
@@ -61,6 +67,7 @@ func parseEndpoint(urls string) (e endpoint, err error) {
 		if err != nil || u.Host == "" {
 			return e, exitErrorf(exitUsage, "Invalid server URL. Use the form http(s)://host:port.")
 		}
+
 		if u.User != nil && e.User == "" {
 			e.User = u.User.Username()
 			e.Password, _ = u.User.Password()
@@ -68,6 +75,7 @@ func parseEndpoint(urls string) (e endpoint, err error) {
 		u.User = nil
 		list[n] = u.String()
 	}
+
 	e.Server = strings.Join(list, ",")
 	return e, nil
 }
@@ -84,15 +92,19 @@ func (s Connection) resolve() (e endpoint, err error) {
 	if err != nil {
 		return e, err
 	}
+
 	acceptsEnvToken := s.context == ""
-	switch urls := cmp.Or(s.urls, serverFromEnv()); {
+	urls := cmp.Or(s.urls, serverFromEnv())
+	usesCurrentContext := urls == "" && cfg.Current != ""
+	switch {
 	case s.urls != "" && s.context != "":
 		err = exitErrorf(exitUsage, "--server and --context cannot be used together.")
-	case s.context != "" || urls == "" && cfg.Current != "":
+	case s.context != "" || usesCurrentContext:
 		e, err = cfg.lookup(cmp.Or(s.context, cfg.Current))
 	default:
 		e, err = parseEndpoint(cmp.Or(urls, defaultServer))
-		if acceptsEnvToken = e.User == ""; e.User == "" {
+		acceptsEnvToken = e.User == ""
+		if e.User == "" {
 			e.User, e.Password = os.Getenv("STADION_USER"), os.Getenv("STADION_PASSWORD")
 		}
 		if name := cfg.nameForServer(e.Server); name != "" && e.User == "" {
@@ -103,6 +115,7 @@ func (s Connection) resolve() (e endpoint, err error) {
 	if err != nil || !acceptsEnvToken {
 		return e, err
 	}
+
 	token, err := tokenFromEnv()
 	if token != "" {
 		e = endpoint{Server: e.Server, CAFile: e.CAFile, Token: token}
@@ -127,18 +140,23 @@ func configFile() string {
 
 func readConfig() (*config, error) {
 	cfg := &config{file: configFile()}
-	data, err := os.ReadFile(cfg.file)
-	if err == nil {
-		err = yaml.Unmarshal(data, cfg)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := cfg.load(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, exitErrorf(exitUsage, "Cannot read the contexts in %s: %w", cfg.file, err).
 			withHint("Fix the file, or delete it and log in again: stadion login URL")
 	}
+
 	if cfg.Contexts == nil {
 		cfg.Contexts = map[string]endpoint{}
 	}
 	return cfg, nil
+}
+
+func (cfg *config) load() error {
+	data, err := os.ReadFile(cfg.file)
+	if err != nil {
+		return err
+	}
+	return yaml.Unmarshal(data, cfg)
 }
 
 // WarnAboutEnvironment prints a warning for each unknown STADION_* variable. The function check returns the
@@ -146,7 +164,8 @@ func readConfig() (*config, error) {
 func WarnAboutEnvironment(w io.Writer, check func(name string) string) {
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
-		if warning := cmp.Or(check(name), schema.VariableWarning(name)); warning != "" && !slices.Contains(schema.ProcessVariables, name) {
+		warning := cmp.Or(check(name), schema.VariableWarning(name))
+		if warning != "" && !slices.Contains(schema.ProcessVariables, name) {
 			fmt.Fprintln(w, "warning:", warning)
 		}
 	}
@@ -160,6 +179,7 @@ func (c *invocation) warnAboutSettings() {
 	}
 	data, _ := os.ReadFile(configFile())
 	_ = yaml.Unmarshal(data, &raw)
+
 	check := func(settings map[string]any, known ...string) {
 		for _, name := range slices.Sorted(maps.Keys(settings)) {
 			if nearest, edits := core.NearestName(name, known); edits > 0 {
@@ -167,6 +187,7 @@ func (c *invocation) warnAboutSettings() {
 			}
 		}
 	}
+
 	check(raw.Others, "current", "contexts")
 	for _, settings := range raw.Contexts {
 		check(settings, "server", "user", "password", "token", "caFile")
@@ -178,8 +199,12 @@ func (cfg *config) write() error {
 	if cfg.file == "" {
 		return exitErrorf(exitUsage, "Cannot save contexts. Set HOME, or set STADION_CONFIG to a file path.")
 	}
+
 	data, err := yaml.Marshal(cfg)
-	if err = cmp.Or(err, os.MkdirAll(filepath.Dir(cfg.file), 0o700)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(cfg.file), 0o700); err != nil {
 		return err
 	}
 	return atomicfile.Write(cfg.file, data)
@@ -217,7 +242,8 @@ func (o *loginOptions) addFlags(f *pflag.FlagSet) {
 
 func (c *invocation) login(o *loginOptions, args []string) (err error) {
 	flags := c.servers
-	if flags.urls = cmp.Or(optionalArg(args, 0), flags.urls); flags.urls != "" {
+	flags.urls = cmp.Or(optionalArg(args, 0), flags.urls)
+	if flags.urls != "" {
 		// If a URL is given, --context names the context to create instead of selecting an existing context.
 		flags.context = ""
 	}
@@ -229,17 +255,12 @@ func (c *invocation) login(o *loginOptions, args []string) (err error) {
 			return err
 		}
 	}
+
 	if !o.hasGivenCredentials(flags.urls) && c.hasSSO() {
 		return c.loginWithSSO(o.callbackPort)
 	}
-	if o.user == "" {
-		err = c.connectToEndpoint()
-	}
-	if o.user != "" || isKind(err, core.Unauthorized) && c.isInteractive() {
-		if err = c.promptCredentials(o); err == nil {
-			err = c.connectToEndpoint()
-		}
-	}
+
+	err = c.connectWithPassword(o)
 	if isKind(err, core.Unauthorized) {
 		return toError(err).withHint("Log in with a password from a prompt or stdin: stadion login URL --user NAME")
 	}
@@ -249,12 +270,30 @@ func (c *invocation) login(o *loginOptions, args []string) (err error) {
 	return c.saveContext()
 }
 
+// connectWithPassword connects to c.endpoint. It prompts for credentials if the user has set --user, or if the server
+// rejects the known credentials and there is a terminal.
+func (c *invocation) connectWithPassword(o *loginOptions) error {
+	if o.user == "" {
+		err := c.connectToEndpoint()
+		shouldPrompt := isKind(err, core.Unauthorized) && c.isInteractive()
+		if !shouldPrompt {
+			return err
+		}
+	}
+
+	if err := c.promptCredentials(o); err != nil {
+		return err
+	}
+	return c.connectToEndpoint()
+}
+
 // suggestScheme adds a hint with the corrected login command to err if the URLs have no scheme. It suggests HTTPS if
 // the user has given credentials or a CA, so that the suggested command does not send a password in plain text.
 func (c *invocation) suggestScheme(o *loginOptions, err error, urls string) error {
 	if urls == "" || strings.Contains(urls, "://") {
 		return err
 	}
+
 	scheme := "http://"
 	if o.user != "" || c.servers.caFile != "" || strings.Contains(urls, "@") {
 		scheme = "https://"
@@ -263,6 +302,7 @@ func (c *invocation) suggestScheme(o *loginOptions, err error, urls string) erro
 	if parseErr != nil {
 		return err
 	}
+
 	args := format.ShellQuote(e.Server)
 	if user := cmp.Or(o.user, e.User); user != "" {
 		args += " --user " + format.ShellQuote(user)
@@ -272,11 +312,13 @@ func (c *invocation) suggestScheme(o *loginOptions, err error, urls string) erro
 
 func (c *invocation) promptCredentials(o *loginOptions) (err error) {
 	c.endpoint.Token = ""
-	if c.endpoint.User = o.user; o.user == "" {
+	c.endpoint.User = o.user
+	if o.user == "" {
 		if c.endpoint.User, err = c.prompt("User:"); err != nil {
 			return err
 		}
 	}
+
 	password, err := c.readPassword()
 	c.endpoint.Password = strings.TrimRight(string(password), "\r\n")
 	return err
@@ -287,11 +329,13 @@ func (c *invocation) readPassword() ([]byte, error) {
 	if !ok {
 		return c.readStdin()
 	}
+
 	termState, err := term.GetState(fd)
 	if err != nil {
 		return nil, err
 	}
 	defer term.Restore(fd, termState) // restores echo even after Ctrl-C
+
 	fmt.Fprint(c.log, "Password: ")
 	defer fmt.Fprintln(c.log)
 	return readInterruptibly(c.ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
@@ -302,6 +346,7 @@ func (c *invocation) saveContext() error {
 	if err != nil {
 		return err
 	}
+
 	name := cmp.Or(c.servers.context, cfg.nameForServer(c.endpoint.Server))
 	if name == "" {
 		name = cmp.Or(c.cluster.Name, "default")
@@ -311,11 +356,13 @@ func (c *invocation) saveContext() error {
 					"Choose another name: stadion login URL --context NAME", format.ShellQuote(name))
 		}
 	}
+
 	previousUser := cfg.Contexts[name].User
 	cfg.Contexts[name] = c.endpoint
 	if err := c.setCurrentContext(cfg, name); err != nil {
 		return err
 	}
+
 	if previousUser != "" && previousUser != c.endpoint.User {
 		c.log.printLine("This replaced the login of %s in that context. To keep several logins, give each its own "+
 			"context: stadion login URL --user NAME --context NAME", previousUser)
@@ -328,10 +375,12 @@ func (c *invocation) setCurrentContext(cfg *config, name string) error {
 	if err != nil {
 		return err
 	}
+
 	cfg.Current = name
 	if err := cfg.write(); err != nil {
 		return err
 	}
+
 	c.log.printLine("The current context is now %s (%s).", name, strings.TrimPrefix(e.User+" at "+e.Server, " at "))
 	c.warnIfEnvOverrides()
 	return nil
@@ -353,13 +402,15 @@ func (c *invocation) useContext(args []string) error {
 
 func (c *invocation) deleteContext(args []string) error {
 	cfg, err := readConfig()
-	if err == nil {
-		_, err = cfg.lookup(args[0])
-	}
 	if err != nil {
 		return err
 	}
-	if delete(cfg.Contexts, args[0]); cfg.Current == args[0] {
+	if _, err := cfg.lookup(args[0]); err != nil {
+		return err
+	}
+
+	delete(cfg.Contexts, args[0])
+	if cfg.Current == args[0] {
 		cfg.Current = ""
 	}
 	return cfg.write()
@@ -370,13 +421,20 @@ func (c *invocation) listContexts([]string) error {
 	if err != nil {
 		return err
 	}
+
 	t := &table{header: "CONTEXT CURRENT USER SERVER"}
 	for _, name := range cfg.names() {
 		e := cfg.Contexts[name]
 		e.Password, e.Token = "", ""
 		cfg.Contexts[name] = e
-		t.addRow(name, map[bool]string{true: "*"}[name == cfg.Current], e.User, e.Server)
+
+		marker := ""
+		if name == cfg.Current {
+			marker = "*"
+		}
+		t.addRow(name, marker, e.User, e.Server)
 	}
+
 	defer c.warnIfEnvOverrides()
 	return c.printList(cfg, t, "There are no contexts yet. Create one: stadion login URL")
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -36,17 +35,19 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 		d, err := c.diffFiles(o, args)
 		return c.reportDiff(d, err, "the cluster", "the files")
 	}
+
 	apps, jobs, err := c.prepareDeploy(o, args)
 	if err != nil {
 		return err
 	}
 	obsolete, err := c.planPruning(o, apps, jobs)
-	if err == nil {
-		err = c.confirmPruning(o, obsolete)
-	}
 	if err != nil {
 		return err
 	}
+	if err := c.confirmPruning(o, obsolete); err != nil {
+		return err
+	}
+
 	changesJobs := slices.ContainsFunc(jobs, func(j plannedJob) bool { return len(j.differences) > 0 })
 	if changesJobs && o.canaries > 0 {
 		c.log.printLine("--canary does not apply to jobs.")
@@ -62,12 +63,19 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 		}
 		return err
 	}
+
 	saved, err := c.saveJobs(jobs, o.dryRun)
-	if err == nil && len(apps) == 0 && c.output != "" {
-		err = c.printResponse(map[string]any{"jobs": saved}, saved...)
-	}
-	if err != nil || o.dryRun {
+	if err != nil {
 		return err
+	}
+	if len(apps) == 0 && c.output != "" {
+		if err := c.printResponse(map[string]any{"jobs": saved}, saved...); err != nil {
+			return err
+		}
+	}
+
+	if o.dryRun {
+		return nil
 	}
 	return c.prune(o, obsolete)
 }
@@ -79,16 +87,23 @@ func (c *invocation) prepareDeploy(o *deployOptions, files []string) (apps []doc
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, d := range docs {
 		c.warnAboutMistakes(d)
 	}
-	err = cmp.Or(c.checkValueTypes(docs), checkUniqueIDs(docs))
-	if err == nil && c.api == nil {
-		err = c.connect()
-	}
-	if err != nil {
+	if err := c.checkValueTypes(docs); err != nil {
 		return nil, nil, err
 	}
+	if err := checkUniqueIDs(docs); err != nil {
+		return nil, nil, err
+	}
+
+	if c.api == nil {
+		if err := c.connect(); err != nil {
+			return nil, nil, err
+		}
+	}
+
 	var defs []definition
 	sources := map[core.JobKey]document{}
 	for _, d := range docs {
@@ -99,6 +114,7 @@ func (c *invocation) prepareDeploy(o *deployOptions, files []string) (apps []doc
 			apps = append(apps, d)
 		}
 	}
+
 	changed := map[string]bool{}
 	for _, def := range sortParentsFirst(defs) {
 		d := sources[jobfile.Key(def)]
@@ -145,6 +161,7 @@ func (c *invocation) planJob(d document, pending map[string]bool) (plannedJob, e
 	if err := c.warnAboutParents(d, pending); err != nil && !isKind(err, core.Forbidden) {
 		return plannedJob{}, err
 	}
+
 	r := request{body: jobfile.Complete(d.definition), query: "dryRun=true&embed=plan"}
 	r.method, r.path = jobfile.SaveRequest(d.definition, old != nil)
 	hasPendingParent := slices.ContainsFunc(jobfile.Parents(d.definition), func(k core.JobKey) bool { return pending[string(k)] })
@@ -152,12 +169,13 @@ func (c *invocation) planJob(d document, pending map[string]bool) (plannedJob, e
 	if err != nil {
 		return plannedJob{}, err
 	}
+
 	var p preview
 	err = json.Unmarshal(res.Body, &p)
 	for _, w := range p.Plan.Warnings {
 		c.warn(d.file, 0, w.Message)
 	}
-	return plannedJob{d, old != nil, p.Plan.Differences}, err
+	return plannedJob{document: d, exists: old != nil, differences: p.Plan.Differences}, err
 }
 
 // saveJobs creates or replaces jobs one at a time. It returns the keys of the jobs.
@@ -172,6 +190,7 @@ func (c *invocation) saveJobs(jobs []plannedJob, dryRun bool) (keys []string, er
 			c.isApplied = true
 			verb = "is"
 		}
+
 		result := "replaced"
 		if !job.exists {
 			result = "created"
@@ -182,6 +201,7 @@ func (c *invocation) saveJobs(jobs []plannedJob, dryRun bool) (keys []string, er
 		for _, d := range job.differences {
 			c.log.printTable(fieldTable(d.Fields))
 		}
+
 		keys = append(keys, string(job.jobKey()))
 	}
 	return keys, nil
@@ -202,12 +222,14 @@ func (c *invocation) deployApps(o *deployOptions, docs []document, changesJobs b
 	if err != nil {
 		return err
 	}
+
 	ch.isStrict = o.strict
 	ch.mayChangeOnlyJobs = changesJobs
 	err = c.applyChange(&o.changeOptions, ch)
 	if !isKind(err, core.Invalid, core.BadRequest) {
 		return err
 	}
+
 	if len(docs) == 1 {
 		err = docs[0].explain(err)
 	}
@@ -217,7 +239,7 @@ func (c *invocation) deployApps(o *deployOptions, docs []document, changesJobs b
 // buildDeployChange returns a single change that deploys all of the documents. Stadion starts separate deployments for
 // documents that do not depend on each other.
 func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
-	ch.verb, ch.documents = "Deploy", docs
+	ch = change{verb: "Deploy", documents: docs}
 	body := types.Change{Verb: "deploy", Separately: len(docs) > 1}
 	for _, d := range docs {
 		id := d.ID(core.Root)
@@ -228,17 +250,21 @@ func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
 			return ch, exitErrorf(exitUsage, "%s: a group cannot be deployed together with other definitions.", d.file).
 				withHint("Deploy the group separately: stadion deploy %s", format.ShellQuote(d.file))
 		}
+
 		d.Set("id", id)
 		// A definition saved from the API has a version field, which would request a rollback.
 		d.Set("version", nil)
-		ch.ids, body.Definitions = append(ch.ids, id), append(body.Definitions, d.JSON())
+		ch.ids = append(ch.ids, id)
+		body.Definitions = append(body.Definitions, d.JSON())
 	}
+
 	if kindOf(docs[0].definition) == types.KindGroup {
 		group := []definition{definition(body.Definitions[0])}
 		err = keepInstanceCounts(c.backend, group)
 		ch.request = request{method: http.MethodPut, path: urlPath("/v2/groups", ch.ids[0]), body: group[0]}
 		return ch, err
 	}
+
 	ch.request = changeRequest(body)
 	return ch, nil
 }

@@ -48,10 +48,15 @@ func (c *invocation) listDeployments(o *listDeploymentsOptions, args []string) e
 	if err != nil {
 		return err
 	}
+
 	list.Rows = slices.DeleteFunc(list.Rows, func(d types.DeploymentStatus) bool {
-		return (d.Ended != 0) != o.ended || !d.Title.IsWithin(scope.ID) && d.ID != scope.Deployment
+		isInScope := d.Title.IsWithin(scope.ID) || d.ID == scope.Deployment
+		hasEnded := d.Ended != 0
+		return !isInScope || hasEnded != o.ended
 	})
-	list.Total, list.Rows = len(list.Rows), firstN(list.Rows, o.maxRows)
+	list.Total = len(list.Rows)
+	list.Rows = firstN(list.Rows, o.maxRows)
+
 	emptyMessage := "No deployments are running. List finished deployments: stadion deployment list --ended"
 	if o.ended {
 		emptyMessage = "There are no finished deployments in the history."
@@ -80,16 +85,19 @@ func (c *invocation) addLeadingSlash(name string) string {
 
 // findDeployment looks up a deployment by a prefix of its ID, or by the full ID of an app or pod that it affects.
 func (c *invocation) findDeployment(name string) (*types.DeploymentStatus, error) {
-	if name = c.addLeadingSlash(name); name[0] == '/' {
+	name = c.addLeadingSlash(name)
+	if name[0] == '/' {
 		target, err := c.resolve(name)
 		if err != nil {
 			return nil, err
 		}
-		if name = target.Deployment; name == "" {
+		name = target.Deployment
+		if name == "" {
 			return nil, exitErrorf(exitUsage, "No active deployment affects %s.", target.ID).
 				withHint("List active deployments: stadion deployment list")
 		}
 	}
+
 	d, err := c.backend.getDeployment(name, "")
 	if isNotFound(err) {
 		if target, err := c.resolveExisting(name); err == nil {
@@ -115,9 +123,11 @@ func (c *invocation) showDeployment(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if c.output != "" {
 		return c.printResponse(d, d.ID)
 	}
+
 	summary := *d
 	summary.Diagnosis = nil
 	c.out.printTable(c.deploymentTable(summary))
@@ -155,6 +165,7 @@ func (c *invocation) waitForDeployment(o *waitForDeploymentOptions, args []strin
 	if err != nil || name[0] != '/' {
 		return err
 	}
+
 	target, err := c.backend.getDetail(core.PathID(name), "")
 	if err != nil || target.Kind == types.KindGroup || target.Kind == types.KindNone {
 		return err
@@ -175,20 +186,23 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 			return w.await()
 		}
 	}
+
 	d, err := c.findDeployment(name)
 	if err != nil {
 		return err
 	}
-	if d.Ended != 0 && d.Status != core.Status(core.ResultDone) {
-		return incompleteError(d)
-	}
 	if d.Ended != 0 {
+		if d.Status != core.Status(core.ResultDone) {
+			return incompleteError(d)
+		}
 		if err := c.checkNotSuperseded(d); err != nil {
 			return err
 		}
 	}
+
 	w := c.newWatcher(o, change{}, &preview{})
-	w.title, w.deployment = string(d.Title), d.ID
+	w.title = string(d.Title)
+	w.deployment = d.ID
 	w.stopsAtCanaries = stopsAtCanaries
 	w.isObserver = !stopsAtCanaries
 	w.watchSteps(d)
@@ -200,6 +214,7 @@ func (c *invocation) rollBackDeployment(o *changeOptions, id string) error {
 	if err != nil {
 		return err
 	}
+
 	ch := change{verb: "Roll back", cancels: d.ID, request: request{method: http.MethodDelete, path: "/v2/deployments/" + d.ID}}
 	for _, s := range d.Steps {
 		ch.ids = append(ch.ids, s.Spec)
@@ -212,10 +227,12 @@ func (c *invocation) stopDeployment(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	err = c.api.Do(c.ctx, http.MethodDelete, "/v2/deployments/"+d.ID+"?force=true", nil, nil)
 	if err != nil {
 		return err
 	}
+
 	c.log.printLine("%s: stopped deployment %s of %s (%s).", c.clusterName(), shortID(d.ID), d.Title, progressOf(d).text)
 	for _, s := range d.Steps {
 		if s.Canary != nil {

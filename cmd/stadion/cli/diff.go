@@ -19,8 +19,8 @@ var secretNamePattern = regexp.MustCompile(auth.DefaultMask)
 
 func maskSecrets(fields []types.Field) []types.Field {
 	for n, f := range fields {
-		fields[n].From, fields[n].To = specdiff.DisplayValue(secretNamePattern, f.Name, f.From),
-			specdiff.DisplayValue(secretNamePattern, f.Name, f.To)
+		fields[n].From = specdiff.DisplayValue(secretNamePattern, f.Name, f.From)
+		fields[n].To = specdiff.DisplayValue(secretNamePattern, f.Name, f.To)
 	}
 	return fields
 }
@@ -48,6 +48,7 @@ func (c *invocation) reportDiff(d *types.Diff, err error, labels ...string) erro
 		e.Code = max(e.Code, exitUsage)
 		return e
 	}
+
 	d.Rows = append([]types.Difference{}, d.Rows...)
 	d.Total = len(d.Rows)
 	if err := c.printDiff(d, labels); err != nil || d.Total == 0 {
@@ -64,6 +65,7 @@ func (c *invocation) printDiff(d *types.Diff, labels []string) error {
 		}
 		return c.printResponse(d, names...)
 	}
+
 	for _, row := range d.Rows {
 		switch {
 		case row.B == "":
@@ -75,6 +77,7 @@ func (c *invocation) printDiff(d *types.Diff, labels []string) error {
 			c.out.printTable(fieldTable(row.Fields))
 		}
 	}
+
 	if d.Total == 0 {
 		c.log.printLine("No differences.")
 	} else if d.Same > 0 {
@@ -86,16 +89,21 @@ func (c *invocation) printDiff(d *types.Diff, labels []string) error {
 // diffFiles returns the changes that deploying the files would make.
 func (c *invocation) diffFiles(o *deployOptions, files []string) (*types.Diff, error) {
 	apps, jobs, err := c.prepareDeploy(o, files)
-	d := &types.Diff{}
-	if len(apps) > 0 {
-		d, err = c.diffApps(apps)
-	}
 	if err != nil {
 		return nil, err
 	}
+
+	d := &types.Diff{}
+	if len(apps) > 0 {
+		if d, err = c.diffApps(apps); err != nil {
+			return nil, err
+		}
+	}
+
 	for _, job := range jobs {
 		d.Rows = append(d.Rows, job.differences...)
 	}
+
 	obsolete, err := c.planPruning(o, apps, jobs)
 	for _, name := range obsolete.names() {
 		d.Rows = append(d.Rows, types.Difference{A: core.PathID(name)})
@@ -113,10 +121,12 @@ func (c *invocation) diffApps(docs []document) (*types.Diff, error) {
 		return nil, err
 	}
 	c.printWarnings(docs, p.Plan.Warnings)
+
 	d := &types.Diff{}
 	for _, s := range p.Changes {
 		row := types.Difference{A: s.ID, B: s.ID}
-		switch n := slices.IndexFunc(p.Plan.Differences, func(o types.Difference) bool { return o.A == s.ID }); {
+		n := slices.IndexFunc(p.Plan.Differences, func(o types.Difference) bool { return o.A == s.ID })
+		switch {
 		case n >= 0:
 			row = p.Plan.Differences[n]
 		case s.Change == "create":
@@ -147,17 +157,9 @@ func (c *invocation) diffIDs(refA, refB string) (*types.Diff, error) {
 	case (jobA == "") != (jobB == ""):
 		return nil, exitErrorf(exitUsage, "Only one of %s and %s is a job. Compare a job with another job.", refA, refB)
 	case jobA != "":
-		a, errA := left.fetchJobDefinition(jobA)
-		b, errB := right.fetchJobDefinition(jobB)
-		fields := slices.DeleteFunc(specdiff.DiffFields(a.JSON(), b.JSON()), func(f types.Field) bool {
-			return jobStateField.MatchString(f.Name)
-		})
-		d := &types.Diff{}
-		if len(fields) > 0 {
-			d.Rows = []types.Difference{{A: core.PathID(jobA), B: core.PathID(jobB), Fields: maskSecrets(fields)}}
-		}
-		return d, cmp.Or(errA, errB)
+		return diffJobs(&left, &right, jobA, jobB)
 	}
+
 	rootA, a, err := left.resolveDiffArg(refA)
 	if err != nil {
 		return nil, err
@@ -166,10 +168,29 @@ func (c *invocation) diffIDs(refA, refB string) (*types.Diff, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	d := &types.Diff{}
 	d.Rows, d.Same = specdiff.Compare(rootA, a, rootB, b, left.endpoint.Server != right.endpoint.Server)
 	for _, row := range d.Rows {
 		maskSecrets(row.Fields)
+	}
+	return d, nil
+}
+
+// diffJobs compares the settings of job A on the left server with those of job B on the right server.
+func diffJobs(left, right *invocation, jobA, jobB core.JobKey) (*types.Diff, error) {
+	a, errA := left.fetchJobDefinition(jobA)
+	b, errB := right.fetchJobDefinition(jobB)
+	if err := cmp.Or(errA, errB); err != nil {
+		return nil, err
+	}
+
+	fields := slices.DeleteFunc(specdiff.DiffFields(a.JSON(), b.JSON()), func(f types.Field) bool {
+		return jobStateField.MatchString(f.Name)
+	})
+	d := &types.Diff{}
+	if len(fields) > 0 {
+		d.Rows = []types.Difference{{A: core.PathID(jobA), B: core.PathID(jobB), Fields: maskSecrets(fields)}}
 	}
 	return d, nil
 }
@@ -182,8 +203,10 @@ func (c *invocation) connectForDiff(ref string) (string, core.JobKey, error) {
 		return "", "", err
 	}
 	if at := strings.LastIndex(ref, "@"); at >= 0 && slices.Contains(cfg.names(), ref[at+1:]) {
-		ref, c.servers = ref[:at], Connection{context: ref[at+1:]}
+		c.servers = Connection{context: ref[at+1:]}
+		ref = ref[:at]
 	}
+
 	if err := c.connect(); err != nil {
 		return "", "", err
 	}
@@ -201,12 +224,14 @@ func (c *invocation) resolveDiffArg(ref string) (core.PathID, []core.RunSpec, er
 		spec, err := decodeSpec(string(d.Definition), d.Kind == types.KindPod)
 		return d.ID, []core.RunSpec{spec}, err
 	}
+
 	// A known context has already been removed from ref, and groups have no named versions. Any remaining suffix is
 	// therefore reported as an unknown context.
 	if _, name, hasSuffix := strings.Cut(ref, "@"); hasSuffix {
 		_, err := new(config).lookup(name)
 		return "", nil, err
 	}
+
 	specs, err := Find(c.ctx, c.api, d.ID)
 	return d.ID, specs, err
 }

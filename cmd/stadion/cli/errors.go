@@ -76,19 +76,29 @@ func toError(err error) *Error {
 		return exitErrorf(exitNoServer, "Cannot verify the server's certificate: %w", certErr.Err).
 			withHint("%s", certificateHint(certErr))
 	}
-	_, isURLError := errors.AsType[*url.Error](err)
-	_, isNetError := errors.AsType[*net.OpError](err)
+
 	switch {
 	case errors.Is(err, context.Canceled):
 		return exitErrorf(exitInterrupt, "Interrupted.").withHint("Check for active deployments: stadion deployment list")
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return exitErrorf(exitNoServer, "Cannot reach the server: %w", err).
 			withHint("Use the server's HTTPS port, or a URL that starts with http://.")
-	case isURLError || isNetError || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded):
+	case isConnectionFailure(err):
 		return exitErrorf(exitNoServer, "Cannot reach the server: %w", err).
 			withHint("Start a local server: stadion dev   Use another server: stadion login URL")
 	}
 	return &Error{Code: exitFailed, Err: err}
+}
+
+// isConnectionFailure reports whether a request failed before a complete response had arrived.
+func isConnectionFailure(err error) bool {
+	if _, ok := errors.AsType[*url.Error](err); ok {
+		return true
+	}
+	if _, ok := errors.AsType[*net.OpError](err); ok {
+		return true
+	}
+	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // certificateHint returns the remedy for a server certificate that failed verification.
@@ -108,6 +118,7 @@ func fromAPIError(apiErr *core.Error) *Error {
 	for _, d := range apiErr.Details {
 		message += "\n  " + strings.TrimPrefix(d.Path+": ", ": ") + format.Violation(strings.Join(d.Errors, "; "))
 	}
+
 	if apiErr.Kind == core.BadRequest && strings.Contains(message, "HTTP request to an HTTPS server") {
 		return exitErrorf(exitNoServer, "The server requires HTTPS, but its URL starts with http://.").
 			withHint("Use a URL that starts with https://.")
@@ -118,6 +129,7 @@ func fromAPIError(apiErr *core.Error) *Error {
 				"On Mesos, secret variables also need --secrets_in_process_arguments, and endpoints without authentication " +
 				"need --secrets_on_open_mesos.")
 	}
+
 	switch apiErr.Kind {
 	case core.BadRequest, core.Invalid, core.NotFound, core.TooLarge:
 		return exitErrorf(exitUsage, "%s", message)

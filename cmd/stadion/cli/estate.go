@@ -17,7 +17,6 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/assess"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/schema"
@@ -41,6 +40,7 @@ func ReadEstate(ctx context.Context, sources []string, connection Connection) (*
 	if len(sources) == 0 {
 		return e, e.readServer(ctx, connection)
 	}
+
 	for _, source := range sources {
 		var err error
 		if strings.HasPrefix(source, "http://") || strings.HasPrefix(source, "https://") {
@@ -61,6 +61,7 @@ func (e *Estate) readFiles(source string) error {
 		e.addDocuments(stdinName, data, err)
 		return nil
 	}
+
 	files, err := findFiles([]string{source}, newStream(os.Stderr))
 	if err != nil {
 		return err
@@ -91,6 +92,7 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 	if err != nil {
 		return err
 	}
+
 	hasLists := false
 	for _, paths := range estateRequests {
 		for _, path := range paths {
@@ -99,13 +101,15 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 			if isNotFound(err) {
 				continue
 			}
-			if err != nil && !hasLists {
+
+			switch {
+			case err == nil:
+				e.addDocuments(target.Server, data, nil)
+			case !hasLists:
 				return toError(err)
-			} else if err != nil {
+			default:
 				e.Remarks = append(e.Remarks, fmt.Sprintf("The report lacks the definitions at %s%s. %v", target.Server, path,
 					toError(err).Err))
-			} else {
-				e.addDocuments(target.Server, data, nil)
 			}
 			hasLists = true
 			break
@@ -114,6 +118,7 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 	if !hasLists {
 		return exitErrorf(exitFailed, "%s is not a Stadion, Marathon, Metronome or Chronos server.", target.Server)
 	}
+
 	e.readSettings(ctx, api)
 	return nil
 }
@@ -135,16 +140,22 @@ func (e *Estate) addDocuments(source string, data []byte, readErr error) {
 	if string(bytes.Join(bytes.Fields(data), nil)) == "[]" {
 		return
 	}
+
 	defs, err := parseDefinitions(data)
-	if err = cmp.Or(readErr, err); err != nil {
+	if err := cmp.Or(readErr, err); err != nil {
 		// The YAML parser's message gives the position and then quotes the rejected content. Keep only the first part.
 		message, _, _ := strings.Cut(err.Error(), "map[")
-		e.Definitions = append(e.Definitions, assess.Definition{ID: source, Kind: assess.KindFile, Source: source,
-			Invalid: "the file cannot be read: " + message})
+		e.addInvalidFile(source, "the file cannot be read: "+message)
 	}
+
 	for _, d := range defs {
 		e.add(source, d, core.Root, nil)
 	}
+}
+
+// addInvalidFile records a problem of a source that concerns no single definition.
+func (e *Estate) addInvalidFile(source, problem string) {
+	e.Definitions = append(e.Definitions, assess.Definition{ID: source, Kind: assess.KindFile, Source: source, Invalid: problem})
 }
 
 // add adds a definition, or the members of a group or list. A relative ID is resolved against base. The inherited
@@ -157,19 +168,23 @@ func (e *Estate) add(source string, d definition, base core.PathID, inherited []
 			d = editable.From(inner)
 		}
 	}
+
 	kind := schema.KindOf(d.Map())
 	if kind != schema.Group && !d.Has("pods") {
 		definition := toAssessed(d, kind, base, inherited)
-		definition.ID, definition.Source = cmp.Or(definition.ID, source), source
+		definition.ID = cmp.Or(definition.ID, source)
+		definition.Source = source
 		e.Definitions = append(e.Definitions, definition)
 		return
 	}
+
 	id := cmp.Or(d.ID(base), base)
 	for _, item := range d.List("dependencies") {
 		if dependency, err := core.ParsePath(item.String(), id); err == nil {
 			inherited = append(slices.Clip(inherited), dependency)
 		}
 	}
+
 	for _, field := range []string{"apps", "pods", "groups"} {
 		members := d.List(field)
 		if d.Has(field) && !d.Get(field).IsArray() {
@@ -178,10 +193,10 @@ func (e *Estate) add(source string, d definition, base core.PathID, inherited []
 		for _, member := range members {
 			object := editable.From(member)
 			if !member.IsObject() {
-				e.Definitions = append(e.Definitions, assess.Definition{ID: source, Kind: assess.KindFile, Source: source,
-					Invalid: fmt.Sprintf("the field %s of the group %s must be a list of objects", field, id)})
+				e.addInvalidFile(source, fmt.Sprintf("the field %s of the group %s must be a list of objects", field, id))
 				continue
 			}
+
 			// Add an empty "apps" field, because schema.KindOf would otherwise mistake an empty subgroup for an app.
 			if field == "groups" && !object.Has("apps") {
 				object.Set("apps", []any{})
@@ -194,9 +209,8 @@ func (e *Estate) add(source string, d definition, base core.PathID, inherited []
 // toAssessed decodes an app, pod or job for the assessment. It applies only the validation rules that do not depend on
 // the flags of a server.
 func toAssessed(d definition, kind schema.Kind, base core.PathID, inherited []core.PathID) assess.Definition {
-	rules := &definitions.Config{MesosRole: document{definition: d, schemaKind: kind}.assumedRole(),
-		DefaultNetworkName: "default", Features: map[string]bool{definitions.FeatureSecrets: true,
-			definitions.FeatureExternalVolumes: true, definitions.FeatureGPUs: true}}
+	rules := document{definition: d, schemaKind: kind}.offlineConfig()
+
 	if kind.IsJob() {
 		job, err := jobfile.Decode(d, rules, core.NewTimestamp(time.Now()))
 		if err != nil {
@@ -204,10 +218,14 @@ func toAssessed(d definition, kind schema.Kind, base core.PathID, inherited []co
 		}
 		return assess.FromJob(job)
 	}
-	invalid, decode := assess.Definition{Kind: assess.KindApp}, rules.ImportApp
+
+	invalid := assess.Definition{Kind: assess.KindApp}
+	decode := rules.ImportApp
 	if kind == schema.Pod {
-		invalid.Kind, decode = assess.KindPod, rules.ImportPod
+		invalid.Kind = assess.KindPod
+		decode = rules.ImportPod
 	}
+
 	if id := d.ID(base); id != "" {
 		d.Set("id", id)
 	}
@@ -216,6 +234,7 @@ func toAssessed(d definition, kind schema.Kind, base core.PathID, inherited []co
 		invalid.Invalid = "the object has no id, so it is not the definition of an app or pod"
 		return invalid
 	}
+
 	imported, err := decode(d.JSON())
 	// Validation errors make a definition invalid only if it has no version. A definition with a version was exported
 	// from a server that already runs it despite those errors.
@@ -226,6 +245,7 @@ func toAssessed(d definition, kind schema.Kind, base core.PathID, inherited []co
 		invalid.Invalid = toError(err).Err.Error()
 		return invalid
 	}
+
 	out := assess.FromSpec(imported.Spec, inherited)
 	if imported.Violations != nil {
 		out.Violations = toError(imported.Violations).Err.Error()

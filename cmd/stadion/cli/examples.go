@@ -28,11 +28,12 @@ func (c *invocation) createExampleProject() error {
 	if err != nil {
 		return exitErrorf(exitUsage, "Cannot create the example: %w. Run the command in another directory.", err)
 	}
-	err = os.CopyFS(projectExample, files)
-	if err == nil {
-		c.log.printLine("Created the directory %s. Release it: sh %[1]s/release.sh staging 1.0", projectExample)
+	if err := os.CopyFS(projectExample, files); err != nil {
+		return err
 	}
-	return err
+
+	c.log.printLine("Created the directory %s. Release it: sh %[1]s/release.sh staging 1.0", projectExample)
+	return nil
 }
 
 // exampleNames returns the names of all examples in alphabetical order.
@@ -65,9 +66,11 @@ func (c *invocation) printNamedExample(o *initOptions, args []string) error {
 		return exitErrorf(exitUsage, "--example cannot be combined with an ID or with other flags. "+
 			"Save the example to a file and edit it.")
 	}
+
 	if o.exampleName == projectExample {
 		return c.createExampleProject()
 	}
+
 	definition, err := exampleFiles.ReadFile("examples/" + o.exampleName + ".json")
 	if err != nil {
 		return exitErrorf(exitUsage, "There is no example %q. The examples are %s.", o.exampleName,

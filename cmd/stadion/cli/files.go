@@ -57,6 +57,7 @@ func editSpecs(d *definition, base core.PathID, edit func(id core.PathID, spec *
 		edit(id, d)
 		return
 	}
+
 	d.EditEach("apps", func(app *definition) { editSpecs(app, id, edit) })
 	d.EditEach("groups", func(group *definition) {
 		if kindOf(*group) == types.KindGroup {
@@ -72,15 +73,18 @@ func keepInstanceCounts(b backend, defs []definition) error {
 	if err != nil {
 		return err
 	}
+
 	counts := map[core.PathID]int{}
 	for _, row := range list.Rows {
 		counts[row.ID] = row.InstanceCount()
 	}
+
 	keepCount := func(id core.PathID, spec *definition) {
 		count, exists := counts[id]
 		if !exists {
 			return
 		}
+
 		path := "instances"
 		if kindOf(*spec) == types.KindPod {
 			path = "scaling.instances"
@@ -90,6 +94,7 @@ func keepInstanceCounts(b backend, defs []definition) error {
 			spec.Set(path, count)
 		}
 	}
+
 	for n := range defs {
 		editSpecs(&defs[n], core.Root, keepCount)
 	}
@@ -97,6 +102,12 @@ func keepInstanceCounts(b backend, defs []definition) error {
 }
 
 var definitionExtensions = []string{".json", ".yaml", ".yml"}
+
+func hasDefinitionExtension(name string) bool {
+	return slices.Contains(definitionExtensions, strings.ToLower(filepath.Ext(name)))
+}
+
+func isHidden(name string) bool { return filepath.Base(name)[0] == '.' }
 
 // findFiles expands the arguments of every command that reads definitions. It replaces each directory with the JSON and YAML
 // files in it and in its subdirectories, and reports the entries that it skips. It follows symbolic links, and returns each
@@ -107,24 +118,27 @@ func findFiles(names []string, log *stream) (files []string, err error) {
 	var visit func(name string, isArgument bool) (int, error)
 	visit = func(name string, isArgument bool) (int, error) {
 		info, err := os.Stat(name)
-		hasExtension := slices.Contains(definitionExtensions, strings.ToLower(filepath.Ext(name)))
-		if !isArgument && (filepath.Base(name)[0] == '.' || err == nil && !info.IsDir() && !hasExtension) {
+		isOtherFile := err == nil && !info.IsDir() && !hasDefinitionExtension(name)
+		if !isArgument && (isHidden(name) || isOtherFile) {
 			skipped = append(skipped, name)
 			return 0, nil
 		}
 		if err != nil && name != "-" {
 			return 0, err
 		}
+
 		resolved, _ := filepath.EvalSymlinks(name) // A pipe has no real path.
 		resolved, _ = filepath.Abs(cmp.Or(resolved, name))
 		if count, isVisited := counts[resolved]; isVisited {
 			return count, nil
 		}
+
 		if name == "-" || !info.IsDir() {
 			files = append(files, name)
 			counts[resolved] = 1
 			return 1, nil
 		}
+
 		counts[resolved] = 0
 		entries, err := os.ReadDir(name)
 		for _, entry := range entries {
@@ -134,6 +148,7 @@ func findFiles(names []string, log *stream) (files []string, err error) {
 		}
 		return counts[resolved], err
 	}
+
 	for _, name := range names {
 		count, err := visit(name, true)
 		if err != nil {
@@ -144,6 +159,7 @@ func findFiles(names []string, log *stream) (files []string, err error) {
 				strings.Join(definitionExtensions, ", "))
 		}
 	}
+
 	if len(skipped) > 0 {
 		log.printLine("Skipped files that are hidden or neither JSON nor YAML: %s.", format.List(skipped, 20))
 	}
@@ -168,6 +184,7 @@ func (c *invocation) readDocuments(names []string) (docs []document, err error) 
 	if err != nil {
 		return nil, err
 	}
+
 	for _, file := range files {
 		data, err := c.readFile(file)
 		if err != nil {
@@ -176,17 +193,19 @@ func (c *invocation) readDocuments(names []string) (docs []document, err error) 
 		if file == "-" {
 			file = stdinName
 		}
+
 		data = bytes.TrimPrefix(data, []byte("\ufeff"))
 		defs, err := parseDefinitions(data)
 		if err != nil {
 			return nil, exitErrorf(exitUsage, "%s: %w", file, err).withHint("Print an example: stadion init")
 		}
+
 		locations := schema.Locate(data)
 		if len(locations) != len(defs) {
 			locations = make([]*schema.Location, len(defs))
 		}
 		for n, d := range defs {
-			docs = append(docs, document{d, file, schema.KindOf(d.Map()), locations[n]})
+			docs = append(docs, document{definition: d, file: file, schemaKind: schema.KindOf(d.Map()), location: locations[n]})
 		}
 	}
 	return docs, nil
@@ -195,11 +214,13 @@ func (c *invocation) readDocuments(names []string) (docs []document, err error) 
 // ReadDefinitions reads files and directories like the deploy command. It calls visit with
 // the JSON of each app and pod, including those inside groups. The ID in that JSON is absolute.
 func ReadDefinitions(ctx context.Context, names []string, visit func(file string, isPod bool, text []byte)) error {
-	documents, err := (&invocation{ctx: ctx, in: os.Stdin, log: newStream(os.Stderr)}).readDocuments(names)
+	c := &invocation{ctx: ctx, in: os.Stdin, log: newStream(os.Stderr)}
+	documents, err := c.readDocuments(names)
 	for _, doc := range documents {
 		if doc.schemaKind.IsJob() {
 			continue
 		}
+
 		specs := map[core.PathID]definition{}
 		editSpecs(&doc.definition, core.Root, func(id core.PathID, spec *definition) { specs[id] = *spec })
 		for _, id := range slices.Sorted(maps.Keys(specs)) {
@@ -220,16 +241,22 @@ func parseDefinitions(data []byte) (defs []definition, err error) {
 	if data, err = convertToJSON(data); err != nil {
 		return nil, err
 	}
+
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	for {
 		var v json.RawMessage
-		if err := decoder.Decode(&v); err == io.EOF {
+		err := decoder.Decode(&v)
+		if err == io.EOF {
 			break
-		} else if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-			return nil, fmt.Errorf("line %d: %w", 1+bytes.Count(data[:syntax.Offset], []byte("\n")), err)
-		} else if err != nil {
+		}
+		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+			line := 1 + bytes.Count(data[:syntax.Offset], []byte("\n"))
+			return nil, fmt.Errorf("line %d: %w", line, err)
+		}
+		if err != nil {
 			return nil, errors.New("unexpected end of input in a definition")
 		}
+
 		// Array returns nothing for null, and a list of one element for any other value that is not a list.
 		for _, item := range gjson.ParseBytes(v).Array() {
 			d, err := editable.Parse([]byte(item.Raw))
@@ -239,6 +266,7 @@ func parseDefinitions(data []byte) (defs []definition, err error) {
 			defs = append(defs, d)
 		}
 	}
+
 	if len(defs) == 0 {
 		return nil, errors.New("no definitions found")
 	}
@@ -249,6 +277,7 @@ func convertToJSON(data []byte) (out []byte, err error) {
 	if schema.IsJSON(data) {
 		return data, nil
 	}
+
 	padding := "" // Pad each document with blank lines so that errors report the line number in the file.
 	for _, part := range yamlSeparator.Split(string(data), -1) {
 		converted, err := yaml.YAMLToJSONStrict([]byte(padding + part))
@@ -289,10 +318,12 @@ func (c *invocation) printExample(o *initOptions, args []string) error {
 	if o.job {
 		return c.printExampleJob(o, optionalArg(args, 0))
 	}
+
 	id, err := parseID(cmp.Or(optionalArg(args, 0), "/hello"))
 	if err != nil {
 		return err
 	}
+
 	workload := exampleCommand
 	if o.image != "" {
 		workload = fmt.Sprintf(exampleImage, o.image, o.port)

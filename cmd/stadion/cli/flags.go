@@ -30,6 +30,7 @@ func withOptions[O any, P interface {
 		if prompts, ok := any(o).(interface{ addYesFlag(*pflag.FlagSet) }); ok {
 			prompts.addYesFlag(f)
 		}
+
 		validate := func() error { return nil }
 		if v, ok := any(o).(interface{ validate(*pflag.FlagSet) error }); ok {
 			validate = func() error { return v.validate(f) }

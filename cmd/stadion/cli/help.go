@@ -21,6 +21,7 @@ func printHelp(c *cobra.Command, _ []string) {
 		fmt.Fprintf(out, "%s %s\n  ", c.Parent().CommandPath(), c.Use)
 	}
 	fmt.Fprintln(out, strings.TrimSpace(c.Short+"\n\n"+c.Long))
+
 	isBrief := !c.HasParent() && !c.Flags().Changed(helpAllFlag)
 	printSubcommands(out, c, isBrief)
 	if isBrief {
@@ -28,6 +29,7 @@ func printHelp(c *cobra.Command, _ []string) {
 			"commands, and the flags --version and --completion.")
 		return
 	}
+
 	_ = c.Flags().MarkHidden("help") // fails harmlessly if there is no such flag
 	if flags := c.Flags().FlagUsagesWrapped(helpColumns); flags != "" {
 		fmt.Fprintf(out, "\nFlags\n%s", flags)
@@ -52,6 +54,7 @@ func printSubcommands(out io.Writer, c *cobra.Command, isBrief bool) {
 		}
 		members[section] = append(members[section], sub)
 	}
+
 	for _, section := range sections {
 		fmt.Fprintf(out, "\n%s\n", section)
 		var names []string

@@ -71,16 +71,19 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	emptyMessage := "There are no apps yet. Deploy an example: stadion init | stadion " + c.servers.commandArgs() + "deploy -"
 	if search != "" {
 		emptyMessage = joinWords("No app matches "+search+".", didYouMean(list.Similar), "List all apps: stadion list")
 	}
+
 	for _, problem := range c.cluster.Problems {
 		c.log.printLine("%s", problem)
 	}
 	if err := c.printList(list, c.appTable(list.Rows), emptyMessage); err != nil || c.output != "" {
 		return err
 	}
+
 	c.suggestReleaseActions(list.Rows)
 	c.suggestJobs(args)
 	return nil
@@ -125,6 +128,7 @@ func (c *invocation) listGroups() error {
 	if err := json.Unmarshal(response, &root); err != nil {
 		return err
 	}
+
 	t := &table{header: "GROUP APPS"}
 	var walk func(*group)
 	walk = func(g *group) {
@@ -165,6 +169,7 @@ func (c *invocation) show(o *showOptions, args []string) error {
 		d, err := c.diffIDs(args[0], o.diff)
 		return c.reportDiff(d, err, args[0], o.diff)
 	}
+
 	if err := c.connect(); err != nil {
 		return err
 	}
@@ -208,14 +213,18 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	case c.output != "":
 		return c.printResponse(d, string(d.ID))
 	}
-	if c.printTitle(d); d.Kind == types.KindGroup {
+
+	c.printTitle(d)
+	if d.Kind == types.KindGroup {
 		rows, err := c.appsInGroup(d.ID, "")
 		c.out.printSection(c.appTable(rows))
 		return err
 	}
+
 	c.printDiagnosis(d.Diagnosis, d.Cause)
 	c.out.printSection(factTable(d.Facts))
 	c.printAutoscaler(d.Autoscaler)
+
 	list, err := c.backend.listInstances(d.ID, "", maxShownInstances)
 	if err != nil {
 		return err
@@ -225,11 +234,13 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	if more := list.Total - len(list.Rows); more > 0 {
 		c.suggest("%d more not shown. List all tasks: stadion task list %s", more, d.ID)
 	}
+
 	h, err := c.backend.getHistory(d.ID, maxShownEvents)
-	if err == nil {
-		c.out.printSection(c.historyTable(h.Events))
+	if err != nil {
+		return err
 	}
-	return err
+	c.out.printSection(c.historyTable(h.Events))
+	return nil
 }
 
 func factTable(facts []types.Fact) *table {
@@ -248,6 +259,7 @@ func (c *invocation) why(args []string) error {
 	if key != "" {
 		return c.whyJob(key)
 	}
+
 	d, err := c.resolveExisting(args[0])
 	switch {
 	case err != nil:
@@ -255,11 +267,14 @@ func (c *invocation) why(args []string) error {
 	case c.output != "":
 		return c.printResponse(d, string(d.ID))
 	}
-	if c.printTitle(d); d.Kind == types.KindGroup {
+
+	c.printTitle(d)
+	if d.Kind == types.KindGroup {
 		rows, err := c.appsInGroup(d.ID, strings.Join(core.FiltersUpTo(core.StatusDeploying), " "))
 		c.out.printSection(c.appTable(rows))
 		return err
 	}
+
 	c.printDiagnosis(d.Diagnosis, d.Cause)
 	for _, note := range d.Notes {
 		c.out.printLine("%s", note)
@@ -277,10 +292,12 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 	if a == nil {
 		return
 	}
+
 	c.out.printLine("%s", joinWords(a.Headline, a.Sentence))
 	for _, line := range c.logExcerpt(a.Task) {
 		c.out.printLine("%s", line)
 	}
+
 	evidence := &table{}
 	for _, f := range a.Funnel {
 		evidence.addRow(f.Requirement, f.Agents, drawBar("■", f.Agents, a.Funnel[0].Agents))
@@ -289,10 +306,12 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 	for _, n := range a.Nearest {
 		c.out.printLine("  %s %s", n.Host, n.Text)
 	}
+
 	if cause != nil {
 		c.out.printLine("%s", format.Sentence(joinWords(c.formatAge(cause.At), cmp.Or(cause.By, "an unknown user"), cause.Text)))
 		c.out.printTable(fieldTable(cause.Fields))
 	}
+
 	if a.Outlook != "" {
 		c.out.printLine("%s", a.Outlook)
 	}
@@ -305,14 +324,20 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 
 // adviceCommands maps each kind of advice to the command that corresponds to its button in the web UI.
 var adviceCommands = map[core.AdviceVerb]string{
-	core.AdviceRollback: "rollback TARGET VALUE", core.AdviceEdit: "set TARGET --edit", core.AdviceSet: "set TARGET VALUE",
-	core.AdviceRetry: "task retry TARGET", core.AdviceRestart: "restart TARGET", core.AdviceShow: "why TARGET",
-	core.AdviceShowHistory: "history TARGET", core.AdviceShowLog: "logs TARGET",
+	core.AdviceRollback:    "rollback TARGET VALUE",
+	core.AdviceEdit:        "set TARGET --edit",
+	core.AdviceSet:         "set TARGET VALUE",
+	core.AdviceRetry:       "task retry TARGET",
+	core.AdviceRestart:     "restart TARGET",
+	core.AdviceShow:        "why TARGET",
+	core.AdviceShowHistory: "history TARGET",
+	core.AdviceShowLog:     "logs TARGET",
 	core.AdviceShowAgent:   "agent show TARGET",
-	core.AdviceShowCluster: "cluster", core.AdvicePromote: "deployment promote TARGET",
-	core.AdviceKill:   "task kill TARGET",
-	core.AdviceWipe:   "task kill TARGET --wipe",
-	core.AdviceRevert: "rollback TARGET",
+	core.AdviceShowCluster: "cluster",
+	core.AdvicePromote:     "deployment promote TARGET",
+	core.AdviceKill:        "task kill TARGET",
+	core.AdviceWipe:        "task kill TARGET --wipe",
+	core.AdviceRevert:      "rollback TARGET",
 }
 
 // commandForAdvice returns the command line for a piece of advice. It returns "" for an unknown verb, which a newer server may
@@ -327,10 +352,13 @@ func commandForAdvice(a core.Advice) string {
 	case a.Value == "":
 		template = strings.TrimSuffix(template, " VALUE")
 	}
+
 	if a.NeedsForce {
 		template += " --force"
 	}
-	return "stadion " + strings.NewReplacer("TARGET", format.ShellQuote(a.Target), "VALUE", format.ShellQuote(a.Value)).Replace(template)
+
+	arguments := strings.NewReplacer("TARGET", format.ShellQuote(a.Target), "VALUE", format.ShellQuote(a.Value))
+	return "stadion " + arguments.Replace(template)
 }
 
 func (c *invocation) historyTable(events []types.HistoryEvent) *table {
@@ -366,13 +394,17 @@ func (o *historyOptions) addFlags(f *pflag.FlagSet) {
 
 // history implements "stadion history".
 func (c *invocation) history(o *historyOptions, args []string) error {
-	ref := cmp.Or(optionalArg(args, 0), "/")
-	unused := c.rejectFlags("without --follow", "type")
+	flagErr := c.rejectFlags("without --follow", "type")
 	if o.follow {
-		unused = c.rejectFlags("with --follow", "limit")
+		flagErr = c.rejectFlags("with --follow", "limit")
 	}
+	if flagErr != nil {
+		return flagErr
+	}
+
+	ref := cmp.Or(optionalArg(args, 0), "/")
 	key, err := c.resolveJob(ref)
-	switch err := cmp.Or(unused, err); {
+	switch {
 	case err != nil:
 		return err
 	case key != "" && o.follow:
@@ -382,6 +414,7 @@ func (c *invocation) history(o *historyOptions, args []string) error {
 	case o.follow:
 		return c.followEvents(ref, o.eventTypes)
 	}
+
 	d, err := c.resolve(ref)
 	if err != nil {
 		return err
@@ -390,6 +423,7 @@ func (c *invocation) history(o *historyOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if c.output == "name" {
 		for _, e := range h.Events {
 			if e.Stamp != 0 {
@@ -406,12 +440,15 @@ func storageFacts(s *types.Storage) (facts []types.Fact) {
 	if s == nil || s.BudgetBytes == 0 {
 		return nil
 	}
+
 	var largest []string
 	for _, u := range s.Largest {
 		largest = append(largest, fmt.Sprintf("%s %s", u.Path, format.Bytes(u.Bytes)))
 	}
-	facts = []types.Fact{{Name: "state", Text: format.Bytes(s.StateBytes) + " of " + format.Bytes(s.BudgetBytes)},
-		{Name: "largest", Text: strings.Join(largest, ", ")}}
+	facts = []types.Fact{
+		{Name: "state", Text: format.Bytes(s.StateBytes) + " of " + format.Bytes(s.BudgetBytes)},
+		{Name: "largest", Text: strings.Join(largest, ", ")},
+	}
 	if e := s.Etcd; e.QuotaBytes > 0 {
 		facts = append(facts, types.Fact{Name: "etcd", Text: fmt.Sprintf("%s of %s in use, database file %s",
 			format.Bytes(e.UsedBytes), format.Bytes(e.QuotaBytes), format.Bytes(e.FileBytes))})
@@ -426,6 +463,7 @@ func (c *invocation) openPage(job core.JobKey, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	server, _, _ := strings.Cut(c.endpoint.Server, ",")
 	c.out.printLine("%s", server+path)
 	if c.out.columns > 0 {
@@ -442,6 +480,7 @@ func (c *invocation) pagePath(job core.JobKey, args []string) (string, error) {
 		}
 		return path, nil
 	}
+
 	d, err := c.resolve(args[0])
 	if err != nil {
 		return "", err

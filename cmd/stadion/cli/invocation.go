@@ -46,8 +46,14 @@ type invocation struct {
 }
 
 func newInvocation(command *cobra.Command, flags commonFlags) *invocation {
-	return &invocation{commonFlags: flags, ctx: command.Context(), command: command, in: command.InOrStdin(),
-		out: newStream(command.OutOrStdout()), log: newStream(command.ErrOrStderr())}
+	return &invocation{
+		commonFlags: flags,
+		ctx:         command.Context(),
+		command:     command,
+		in:          command.InOrStdin(),
+		out:         newStream(command.OutOrStdout()),
+		log:         newStream(command.ErrOrStderr()),
+	}
 }
 
 // connect resolves the server's address and reads the status of the cluster.
@@ -73,6 +79,7 @@ func (c *invocation) readStatus() error {
 	if err == nil {
 		c.clockSkew = time.Until(c.cluster.Now.Time())
 	}
+
 	// Marathon responds to an unknown path with one of these two errors.
 	if isKind(err, core.NotFound, core.Internal) {
 		return exitErrorf(exitNoServer, "This command requires Stadion, but %s does not serve /v2/status: %w", c.endpoint.Server, err).
@@ -93,6 +100,7 @@ func (c *invocation) commandLine() string {
 	for _, arg := range c.command.Flags().Args() {
 		line += " " + format.ShellQuote(arg)
 	}
+
 	c.command.Flags().Visit(func(f *pflag.Flag) {
 		repeated, isRepeatable := f.Value.(pflag.SliceValue)
 		if isRepeatable {
@@ -152,6 +160,7 @@ func (c *invocation) clusterName() string {
 	if c.cluster.Name != "" || !hasSeveral {
 		return cmp.Or(c.cluster.Name, firstURL)
 	}
+
 	cfg, err := readConfig()
 	if err != nil {
 		return firstURL
@@ -179,9 +188,10 @@ func (c *invocation) printResponse(response any, names ...string) error {
 		return nil
 	case "yaml":
 		encoded, err := yaml.Marshal(response)
-		if err == nil {
-			_, err = c.out.Write(encoded)
+		if err != nil {
+			return err
 		}
+		_, err = c.out.Write(encoded)
 		return err
 	}
 	return writeJSON(c.out, response)
@@ -204,7 +214,9 @@ func (c *invocation) printList(response any, t *table, emptyMessage string) erro
 		}
 		return c.printResponse(response, names...)
 	}
-	if c.out.printTable(t); len(t.rows) == 0 {
+
+	c.out.printTable(t)
+	if len(t.rows) == 0 {
 		c.suggest("%s", emptyMessage)
 	}
 	return nil
@@ -219,7 +231,8 @@ func urlPath(prefix string, id core.PathID) string {
 func parseID(arg string) (core.PathID, error) {
 	id, err := core.ParsePath(arg, core.Root)
 	// An empty string, such as an unset variable in a script, must not select the root group.
-	if err != nil || id == core.Root && arg != "/" {
+	isImplicitRoot := id == core.Root && arg != "/"
+	if err != nil || isImplicitRoot {
 		return "", exitErrorf(exitUsage, "%q is not a valid app, pod or group ID.", arg).
 			withHint("List all apps: stadion list")
 	}
@@ -235,10 +248,12 @@ func (c *invocation) resolve(ref string) (*types.StatusDetail, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	d, err := c.backend.getDetail(id, version)
 	if err != nil || d.Kind != types.KindNone {
 		return d, err
 	}
+
 	hasName := func(n int) bool { return n < len(d.Similar) && d.Similar[n].Name() == name }
 	switch {
 	case hasName(0) && !hasName(1):
@@ -264,6 +279,7 @@ func (c *invocation) resolveExact(ref string) (*types.StatusDetail, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	d, err := c.backend.getDetail(id, "")
 	if err == nil && d.Kind == types.KindNone {
 		return d, c.notFoundError(d)

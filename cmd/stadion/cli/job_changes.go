@@ -27,6 +27,7 @@ func sortParentsFirst(defs []definition) (sorted []definition) {
 	for _, d := range defs {
 		remaining[jobfile.Key(d)] = d
 	}
+
 	var visit func(core.JobKey)
 	visit = func(key core.JobKey) {
 		if d, ok := remaining[key]; ok {
@@ -37,6 +38,7 @@ func sortParentsFirst(defs []definition) (sorted []definition) {
 			sorted = append(sorted, d)
 		}
 	}
+
 	for _, d := range defs {
 		visit(jobfile.Key(d))
 	}
@@ -45,7 +47,8 @@ func sortParentsFirst(defs []definition) (sorted []definition) {
 
 // fetchJobIfExists returns a job with its most recent run, or nil if the job does not exist.
 func (c *invocation) fetchJobIfExists(key core.JobKey) (job *types.JobDetail, err error) {
-	if err = c.api.Get(c.ctx, jobPath(key)+"?limit=1", &job); isNotFound(err) {
+	err = c.api.Get(c.ctx, jobPath(key)+"?limit=1", &job)
+	if isNotFound(err) {
 		return nil, nil
 	}
 	return job, err
@@ -71,8 +74,11 @@ func withoutParents(d definition, previewed map[core.JobKey]bool) definition {
 			dependencies = append(dependencies, map[string]string{"id": key.Name()})
 		}
 	}
+	if len(names) == len(jobfile.Parents(d)) {
+		return d
+	}
+
 	switch {
-	case len(names) == len(jobfile.Parents(d)):
 	case d.Has("dependencies"):
 		d.Set("dependencies", dependencies)
 	case d.Has("parents"):
@@ -98,7 +104,9 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 	if err != nil {
 		return err
 	}
-	newSchedule, zone := args[1], cmp.Or(o.zone, job.TimeZone)
+
+	newSchedule := args[1]
+	zone := cmp.Or(o.zone, job.TimeZone)
 	setCron := func(path string) {
 		d.Set(path+".cron", newSchedule)
 		d.Set(path+".timezone", cmp.Or(zone, "UTC"))
@@ -124,16 +132,20 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 		d.Set("schedules", []definition{cmp.Or(editable.From(d.Get("schedules.0")), `{"id":"default"}`)})
 		setCron("schedules.0")
 	}
+
 	if warning := schema.CronWarning(newSchedule); warning != "" && key.Dialect() != core.Chronos {
 		c.log.printLine("warning: %s", warning)
 	}
-	if err = c.putJob(d, true, false); err == nil {
-		_, job, err = c.findJob(string(key), 1)
+	if err := c.putJob(d, true, false); err != nil {
+		return err
 	}
-	if err == nil {
-		c.log.printLine("%s: %s. %s", c.clusterName(), key, job.Text)
+
+	_, job, err = c.findJob(string(key), 1)
+	if err != nil {
+		return err
 	}
-	return err
+	c.log.printLine("%s: %s. %s", c.clusterName(), key, job.Text)
+	return nil
 }
 
 // pauseOrResumeJobs returns the implementation of the pause or resume command. The command changes nothing unless all of the
@@ -148,20 +160,21 @@ func pauseOrResumeJobs(action string) func(*invocation, []string) error {
 				return err
 			}
 		}
+
 		for n, key := range keys {
 			var summary types.JobSummary
 			if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/"+action, nil, &summary); err != nil {
 				return err
 			}
 			c.log.printLine("%s: %s is %sd.", c.clusterName(), key, action)
+
 			if action == "resume" && summary.Schedule != "" && summary.NextRunAt == 0 {
 				c.log.printLine("Its schedule has no future runs, so the job will not start automatically.")
 			}
 			if action == "resume" && before[n].Progress.Stage != "" {
-				err = c.reportResumedCopy(key, before[n].Progress)
-			}
-			if err != nil {
-				return err
+				if err := c.reportResumedCopy(key, before[n].Progress); err != nil {
+					return err
+				}
 			}
 		}
 		return nil
@@ -174,6 +187,7 @@ func (c *invocation) reportResumedCopy(key core.JobKey, before types.JobProgress
 	if err != nil {
 		return err
 	}
+
 	if skip := job.LastSkip; skip != nil && skip.Last > before.HandledUntil {
 		c.log.printLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. "+
 			"If it did not, use \"stadion job run %s\".",
@@ -201,9 +215,11 @@ func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 		c.out.printLine("%s: %s would be deleted.", c.clusterName(), key)
 		return nil
 	}
+
 	if err := o.confirm(c, "Delete", key.Name()); err != nil {
 		return err
 	}
+
 	r := request{method: http.MethodDelete, path: jobfile.Path(key)}
 	if key.Dialect() != core.Chronos {
 		r.query = fmt.Sprint("stopCurrentJobRuns=", o.force)
@@ -211,6 +227,7 @@ func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 	if _, err := c.send(r, ""); err != nil {
 		return err
 	}
+
 	c.log.printLine("%s: %s is deleted.", c.clusterName(), key)
 	return nil
 }
@@ -220,6 +237,7 @@ func (c *invocation) killRuns(o *confirmation, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	var runs []types.Run
 	for _, run := range job.Runs {
 		if run.EndedAt == 0 && (len(args) == 1 || run.ID == args[1]) {
@@ -229,13 +247,19 @@ func (c *invocation) killRuns(o *confirmation, args []string) error {
 	if len(runs) == 0 {
 		return exitErrorf(exitUsage, "%s has no matching active run.", key).withHint("List its runs: stadion history %s", key)
 	}
+
 	if err := o.confirm(c, fmt.Sprintf("Kill %s of %s", format.Count(len(runs), "run"), key), ""); err != nil {
 		return err
 	}
+
 	for _, run := range runs {
 		var stopped types.Run
-		switch err := c.api.Do(c.ctx, http.MethodPost, runPath(key, run.ID)+"/stop", nil, &stopped); {
-		case isNotFound(err): // the run has ended in the meantime
+		err := c.api.Do(c.ctx, http.MethodPost, runPath(key, run.ID)+"/stop", nil, &stopped)
+		if isNotFound(err) {
+			continue // The run has ended in the meantime.
+		}
+
+		switch {
 		case err != nil:
 			return err
 		case stopped.EndedAt == 0:
@@ -275,6 +299,7 @@ func (c *invocation) runJob(o *runJobOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	key, _, err := c.findJob(args[0], 1)
 	if err != nil {
 		return err
@@ -282,13 +307,16 @@ func (c *invocation) runJob(o *runJobOptions, args []string) error {
 	if len(args) == 1 {
 		return c.startRun(&o.runOptions, key, jobPath(key)+"/runs", nil)
 	}
+
 	parameters := map[string]any{}
 	for _, assignment := range args[1:] {
 		name, value, ok := strings.Cut(assignment, "=")
 		if !ok || key.Dialect() != core.Workflows {
 			return exitErrorf(exitUsage, "Parameters must have the form NAME=VALUE, and only workflows accept them.")
 		}
-		if parameters[name] = value; json.Valid([]byte(value)) {
+
+		parameters[name] = value
+		if json.Valid([]byte(value)) {
 			parameters[name] = json.RawMessage(value)
 		}
 	}
@@ -300,6 +328,7 @@ func (c *invocation) retryRun(o *runOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if key.Dialect() != core.Workflows {
 		return exitErrorf(exitUsage, "%s is not a workflow.", key).withHint("Start a new run: stadion job run %s", key)
 	}
@@ -314,10 +343,13 @@ func (c *invocation) startRun(o *runOptions, key core.JobKey, path string, body 
 	if err := c.api.Do(c.ctx, http.MethodPost, path, body, &run); err != nil {
 		return err
 	}
-	c.output, c.log.timestamps = cmp.Or(c.output, "name"), !c.log.ansi
+
+	c.output = cmp.Or(c.output, "name")
+	c.log.timestamps = !c.log.ansi
 	if err := c.printResponse(run, run.ID); err != nil {
 		return err
 	}
+
 	if !o.wait {
 		c.suggest("Check the run: stadion show %s %s   Show its logs: stadion logs %[1]s %[2]s",
 			format.ShellQuote(string(key)), run.ID)
@@ -333,6 +365,7 @@ func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	text := fmt.Sprintf("%s: %s", key, runStatus(run.State))
 	if run.EndedAt == 0 {
 		for _, s := range run.Steps {
@@ -342,10 +375,13 @@ func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) 
 		}
 		return &progress{text: text, reason: joinWords(format.Sentence(run.Message), format.Sentence(run.WaitsFor))}, nil
 	}
-	if text += " after " + format.Duration(run.EndedAt.Sub(run.CreatedAt)) + "."; run.State == core.StateSucceeded {
+
+	text += " after " + format.Duration(run.EndedAt.Sub(run.CreatedAt)) + "."
+	if run.State == core.StateSucceeded {
 		c.log.printLine("%s", text)
 		return nil, nil
 	}
+
 	lines := []string{joinWords(text, format.Sentence(run.Message))}
 	for _, a := range firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), 1) {
 		lines = append(lines, c.logExcerpt(a.TaskID)...)

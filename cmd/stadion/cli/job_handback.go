@@ -19,6 +19,7 @@ func (h *jobHandover) returnJobs() error {
 	if err != nil {
 		return err
 	}
+
 	err = h.repeat(func() error {
 		for _, family := range families {
 			if h.jobs[family[0].key] == nil || family[0].hasFailed {
@@ -31,10 +32,12 @@ func (h *jobHandover) returnJobs() error {
 		}
 		return nil
 	})
-	if err == nil {
-		h.log.printLine("%s: returned %s to the old scheduler. Paused jobs stay disabled.", h.clusterName(), format.Count(h.moved, "job"))
+	if err != nil {
+		return err
 	}
-	return err
+
+	h.log.printLine("%s: returned %s to the old scheduler. Paused jobs stay disabled.", h.clusterName(), format.Count(h.moved, "job"))
+	return nil
 }
 
 // findFamilies fills h.jobs, and returns the sets of jobs that are connected by dependencies, each with parents first.
@@ -43,6 +46,7 @@ func (h *jobHandover) findFamilies() (families [][]*movingJob, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var defs []definition
 	for _, summary := range list.Jobs {
 		j := &movingJob{key: jobKeyOf(summary)}
@@ -59,16 +63,19 @@ func (h *jobHandover) findFamilies() (families [][]*movingJob, err error) {
 			}
 			continue
 		}
+
 		d, err := h.fetchJobDefinition(j.key)
-		if err == nil {
-			err = h.reload(j)
-		}
 		if err != nil {
 			return nil, err
 		}
+		if err := h.reload(j); err != nil {
+			return nil, err
+		}
+
 		h.jobs[j.key] = j
 		defs = append(defs, d)
 	}
+
 	for _, d := range sortParentsFirst(defs) {
 		parents := jobfile.Parents(d)
 		var merged []*movingJob
@@ -92,29 +99,31 @@ func (h *jobHandover) returnFamily(family []*movingJob) error {
 	if err != nil || !isDrained {
 		return err
 	}
+
 	owned := slices.DeleteFunc(slices.Clone(family), func(j *movingJob) bool { return j.stored.Progress.Stage.IsCopy() })
-	err = h.restoreDependencies(family)
-	if err != nil {
+	if err := h.restoreDependencies(family); err != nil {
 		return err
 	}
 	for _, j := range owned {
-		err = h.exportJob(j)
-		if err != nil {
+		if err := h.exportJob(j); err != nil {
 			return err
 		}
 	}
+
 	for _, j := range slices.Backward(family) {
 		p := j.stored.Progress
-		if len(owned) > 0 && p.Stage != core.StageDisabled && len(p.SucceededParents) >= max(1, len(j.stored.Parents)) {
+		haveAllParentsSucceeded := len(p.SucceededParents) >= max(1, len(j.stored.Parents))
+		if len(owned) > 0 && p.Stage != core.StageDisabled && haveAllParentsSucceeded {
 			h.report(j.key, "the handover skipped the runs after the successes of its parents since it last ran.")
 		}
+
 		if p.Stage == core.StageHeldOld {
-			err = h.enableOldJob(j)
-		}
-		if err != nil {
-			return err
+			if err := h.enableOldJob(j); err != nil {
+				return err
+			}
 		}
 	}
+
 	for _, j := range family {
 		delete(h.jobs, j.key)
 	}
@@ -129,17 +138,21 @@ func (h *jobHandover) drainFamily(family []*movingJob) (bool, error) {
 			busy[j.key.Name()] = true
 			continue
 		}
-		err := h.reload(j)
-		if err == nil && j.stored.Progress.Stage.IsCopy() {
-			continue
-		}
-		// Pausing a Chronos job stops its waiting runs, so give them time to finish.
-		if err == nil && j.suspendedAt == 0 && (j.stored.Active == 0 || j.waited() > handoverPatience) {
-			err = h.pauseJob(j)
-		}
-		if err != nil {
+
+		if err := h.reload(j); err != nil {
 			return false, err
 		}
+		if j.stored.Progress.Stage.IsCopy() {
+			continue
+		}
+
+		// Pausing a Chronos job stops its waiting runs, so give them time to finish.
+		if j.suspendedAt == 0 && (j.stored.Active == 0 || j.waited() > handoverPatience) {
+			if err := h.pauseJob(j); err != nil {
+				return false, err
+			}
+		}
+
 		// Metronome would repeat the last run if its clock had not passed that time yet.
 		isTooEarly := j.key.Dialect() == core.Metronome && h.old.now() <= j.stored.Progress.HandledUntil.Add(timerTolerance)
 		if j.suspendedAt == 0 || j.stored.Active > 0 || isTooEarly {
@@ -152,15 +165,17 @@ func (h *jobHandover) drainFamily(family []*movingJob) (bool, error) {
 // pauseJob pauses a job in Stadion. It first disables the job in the old scheduler, which also proves that the old
 // scheduler accepts changes.
 func (h *jobHandover) pauseJob(j *movingJob) error {
-	err := h.old.write(h.old.jobs[j.key], false)
-	if err == nil && !j.stored.Paused {
-		err = h.setStage(j, core.StageHeldNew)
-	}
-	if err != nil {
+	if err := h.old.write(h.old.jobs[j.key], false); err != nil {
 		return err
 	}
+	if !j.stored.Paused {
+		if err := h.setStage(j, core.StageHeldNew); err != nil {
+			return err
+		}
+	}
+
 	j.suspendedAt = h.now()
-	err = h.api.Do(h.ctx, http.MethodPost, jobPath(j.key)+"/pause", nil, nil)
+	err := h.api.Do(h.ctx, http.MethodPost, jobPath(j.key)+"/pause", nil, nil)
 	return errors.Join(err, h.reload(j))
 }
 
@@ -170,32 +185,44 @@ func (h *jobHandover) restoreDependencies(family []*movingJob) error {
 	children := slices.DeleteFunc(slices.Clone(family), func(j *movingJob) bool {
 		return len(j.stored.Parents) < 2 || j.stored.Progress.Stage != core.StageHeldNew
 	})
+
 	// A replayed success would start a child that is enabled in the old scheduler.
-	if family[0].key.Dialect() != core.Chronos ||
-		slices.ContainsFunc(family, func(j *movingJob) bool { return j.suspendedAt == 0 && isJobEnabled(h.old.jobs[j.key]) }) {
+	isEnabledInOld := func(j *movingJob) bool { return j.suspendedAt == 0 && isJobEnabled(h.old.jobs[j.key]) }
+	if family[0].key.Dialect() != core.Chronos || slices.ContainsFunc(family, isEnabledInOld) {
 		for _, j := range children {
 			h.report(j.key, "the old scheduler cannot be given the progress of its parents. These have succeeded since its last run: %s.",
 				cmp.Or(strings.Join(toStrings(j.stored.Progress.SucceededParents), ", "), "none"))
 		}
 		return nil
 	}
+
 	isReset := map[*movingJob]bool{}
-	for _, parent := range slices.SortedFunc(slices.Values(family), func(a, b *movingJob) int {
+	byLastResult := slices.SortedFunc(slices.Values(family), func(a, b *movingJob) int {
 		return cmp.Compare(lastResultAt(a.stored.JobCounters), lastResultAt(b.stored.JobCounters))
-	}) {
+	})
+	for _, parent := range byLastResult {
 		waiting := slices.DeleteFunc(slices.Clone(children), func(j *movingJob) bool {
 			return !slices.Contains(j.stored.Progress.SucceededParents, parent.key)
 		})
-		err := h.resetOldChildren(waiting, isReset)
-		if err == nil && len(waiting) > 0 {
-			_, err = h.old.send(http.MethodPut, h.old.chronosPrefix+"/job/success/"+url.PathEscape(parent.key.Name()), nil)
-			err = errors.Join(err, h.old.write(h.old.jobs[parent.key], false)) // restores the counters
+		if len(waiting) == 0 {
+			continue
 		}
-		if err != nil {
+
+		if err := h.resetOldChildren(waiting, isReset); err != nil {
+			return err
+		}
+		if err := h.replaySuccess(parent.key); err != nil {
 			return err
 		}
 	}
 	return h.resetOldChildren(children, isReset)
+}
+
+// replaySuccess makes Chronos count a success of a job for its children. It then restores the job's counters, even if the
+// first request has failed.
+func (h *jobHandover) replaySuccess(key core.JobKey) error {
+	_, err := h.old.send(http.MethodPut, h.old.chronosPrefix+"/job/success/"+url.PathEscape(key.Name()), nil)
+	return errors.Join(err, h.old.write(h.old.jobs[key], false))
 }
 
 // resetOldChildren makes Chronos forget the successes of each job's parents, by removing the dependencies and adding them
@@ -206,10 +233,12 @@ func (h *jobHandover) resetOldChildren(children []*movingJob, isReset map[*movin
 			continue
 		}
 		isReset[j] = true
+
 		d, err := h.fetchJobDefinition(j.key)
 		if err != nil {
 			return err
 		}
+
 		independent := d
 		independent.Set("parents", nil)
 		independent.Set("schedule", "R0//P1D")
@@ -237,6 +266,7 @@ func (h *jobHandover) exportJob(j *movingJob) error {
 			return err
 		}
 	}
+
 	if p.Stage != core.StageHeldNew {
 		return h.setStage(j, core.StageDisabled)
 	}
@@ -255,6 +285,7 @@ func (h *jobHandover) enableOldJob(j *movingJob) error {
 	if err != nil {
 		return err
 	}
+
 	if !isJobEnabled(d) {
 		err = h.old.write(d, true)
 		if err != nil {
@@ -262,6 +293,7 @@ func (h *jobHandover) enableOldJob(j *movingJob) error {
 		}
 		h.reportMissedTimes(j, d)
 	}
+
 	h.moved++
 	return h.setStage(j, core.StageCopied)
 }
@@ -272,17 +304,20 @@ func (h *jobHandover) reportMissedTimes(j *movingJob, d definition) {
 	if s == nil {
 		return
 	}
+
 	after := j.stored.Progress.HandledUntil
 	first := s.NextDue(&core.JobState{HandledUntil: after})
 	last := s.Last(after, now)
 	if last != 0 && rulesOf(d).StaysDue {
 		last = s.Last(after, last-1)
 	}
-	switch {
-	case first == 0 || last == 0:
-	case rulesOf(d).HasEpsilon:
+	if first == 0 || last == 0 {
+		return
+	}
+
+	if rulesOf(d).HasEpsilon {
 		h.report(j.key, "the old scheduler catches up on %s only within the job's epsilon.", describeRuns(first, last))
-	default:
+	} else {
 		h.report(j.key, "the handover skipped %s.", describeRuns(first, last))
 	}
 }

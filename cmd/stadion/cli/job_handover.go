@@ -70,6 +70,7 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 	if (o.from == "") == (o.to == "") {
 		return exitErrorf(exitUsage, "Specify either --from or --to.")
 	}
+
 	h := &jobHandover{invocation: c, jobs: map[core.JobKey]*movingJob{}}
 	flag := "--from"
 	move := h.takeJobs
@@ -77,6 +78,7 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 		flag = "--to"
 		move = h.returnJobs
 	}
+
 	var err error
 	h.old, err = c.connectOldScheduler("stadion job handover", flag, o.from+o.to)
 	if err != nil {
@@ -85,6 +87,7 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 	if skew := h.old.now().Sub(c.now()).Abs(); skew > maxHandoverSkew {
 		return exitErrorf(exitFailed, "The clocks of the schedulers differ by %s. Correct them first.", format.Duration(skew))
 	}
+
 	err = move()
 	if h.named > 0 {
 		c.log.printLine("Check the output of the listed jobs, and start a job manually if its work is missing.")
@@ -103,6 +106,7 @@ func (h *jobHandover) repeat(round func() error) error {
 		if err != nil {
 			return err
 		}
+
 		var waiting []string
 		for key, j := range h.jobs {
 			if !j.hasFailed {
@@ -120,6 +124,7 @@ func (h *jobHandover) repeat(round func() error) error {
 			h.log.printLine("Waiting for the active runs of %s.", format.List(waiting, handoverBatch))
 			reported = time.Now()
 		}
+
 		err = h.sleep(handoverPoll)
 		if err != nil {
 			return err
@@ -150,11 +155,11 @@ func describeRuns(first, last core.Timestamp) string {
 
 func (h *jobHandover) reload(j *movingJob) error {
 	var stored types.JobDetail
-	err := h.api.Get(h.ctx, jobPath(j.key), &stored)
-	if err == nil {
-		j.stored = &stored
+	if err := h.api.Get(h.ctx, jobPath(j.key), &stored); err != nil {
+		return err
 	}
-	return err
+	j.stored = &stored
+	return nil
 }
 
 func (h *jobHandover) setStage(j *movingJob, stage core.JobStage) error {
@@ -172,6 +177,7 @@ func (h *jobHandover) takeJobs() error {
 	if err != nil {
 		return err
 	}
+
 	for _, key := range h.old.keys {
 		rejection := h.prepareCopy(key, isRepeated)
 		if rejection != nil {
@@ -181,10 +187,12 @@ func (h *jobHandover) takeJobs() error {
 	if err != nil {
 		return exitErrorf(exitFailed, "%w\nThe old scheduler was not changed.", err)
 	}
+
 	err = h.repeat(h.takeRound)
 	if err != nil {
 		return err
 	}
+
 	defs, err := h.old.readJobs()
 	if err != nil {
 		return err
@@ -192,6 +200,7 @@ func (h *jobHandover) takeJobs() error {
 	if n := slices.IndexFunc(defs, needsDisabling); n >= 0 {
 		return exitErrorf(exitFailed, "%s was enabled in the old scheduler during the handover.", jobfile.Key(defs[n]))
 	}
+
 	h.log.printLine("%s: took over %s. You can now stop the old scheduler.", h.clusterName(), format.Count(h.moved, "job"))
 	return nil
 }
@@ -202,6 +211,7 @@ func (h *jobHandover) hasBegun() (bool, error) {
 		if needsDisabling(h.old.jobs[key]) {
 			continue
 		}
+
 		existing, err := h.fetchJobIfExists(key)
 		if err != nil {
 			return false, err
@@ -224,22 +234,31 @@ func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
 		h.log.printLine("%s was skipped, because it may have been deleted since an earlier handover. "+
 			`To move it, run "stadion job import --from URL" and repeat the handover.`, key)
 		return nil
-	case existing == nil:
-	case needsDisabling(d) && isJobInUse(existing):
-		return errors.New("the job is in use in both schedulers; disable it in the old scheduler or delete it in Stadion")
-	case existing.Progress.Stage.IsHeld():
-		h.jobs[key] = &movingJob{key: key, stored: existing}
-		return nil
-	case existing.Progress.Stage == "" && !needsDisabling(d):
-		return nil
 	}
+
+	if existing != nil {
+		switch {
+		case needsDisabling(d) && isJobInUse(existing):
+			return errors.New("the job is in use in both schedulers; disable it in the old scheduler or delete it in Stadion")
+		case existing.Progress.Stage.IsHeld():
+			h.jobs[key] = &movingJob{key: key, stored: existing}
+			return nil
+		case existing.Progress.Stage == "" && !needsDisabling(d):
+			return nil
+		}
+	}
+
 	job, err := h.old.copyJob(d, h.old.now())
-	if err == nil {
-		err = h.storeCopy(job, existing)
-	}
-	if err != nil || !isJobEnabled(d) {
+	if err != nil {
 		return err
 	}
+	if err := h.storeCopy(job, existing); err != nil {
+		return err
+	}
+	if !isJobEnabled(d) {
+		return nil
+	}
+
 	h.warnAboutDifferences(d)
 	h.jobs[key] = &movingJob{key: key}
 	return h.reload(h.jobs[key])
@@ -248,12 +267,13 @@ func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
 func (h *jobHandover) takeRound() error {
 	// Read the activity first, so that the definition of an idle job includes the result of its last run.
 	activity, err := h.old.readActivity()
-	if err == nil {
-		_, err = h.old.readJobs()
-	}
 	if err != nil {
 		return err
 	}
+	if _, err := h.old.readJobs(); err != nil {
+		return err
+	}
+
 	readAt := time.Now()
 	for _, key := range h.old.keys {
 		if j := h.jobs[key]; j != nil && !j.hasFailed {
@@ -270,13 +290,18 @@ func (h *jobHandover) takeJob(j *movingJob, activity string, readAt time.Time) e
 	if !exists || activity == "" {
 		return errors.New("the old scheduler does not report the job's state")
 	}
+
 	for _, key := range jobfile.Parents(d) {
-		if parent := h.jobs[key]; parent != nil && parent.hasFailed {
-			return fmt.Errorf("its parent %s was not handed over", key)
-		} else if parent != nil {
-			return nil
+		parent := h.jobs[key]
+		if parent == nil {
+			continue
 		}
+		if parent.hasFailed {
+			return fmt.Errorf("its parent %s was not handed over", key)
+		}
+		return nil
 	}
+
 	switch {
 	case j.stored.Progress.Stage == core.StageHeldNew:
 		return h.resumeJob(j)
@@ -298,16 +323,10 @@ func (h *jobHandover) takeJob(j *movingJob, activity string, readAt time.Time) e
 // disableOldJob disables a job in the old scheduler. It prefers a moment at which this job is neither active nor due,
 // because the request overwrites Chronos's record of a simultaneous launch or result.
 func (h *jobHandover) disableOldJob(j *movingJob, d definition, activity string) error {
-	if h.slots == 0 {
+	if h.slots == 0 || h.shouldDelayDisabling(j, d, activity) {
 		return nil
 	}
-	isBadMoment := func(d definition) bool {
-		return isJobEnabled(d) && (activity != activityIdle && j.waited() < handoverPatience ||
-			isAboutToStart(d, h.old.now()) && j.waited() < 2*handoverPatience)
-	}
-	if isBadMoment(d) {
-		return nil
-	}
+
 	h.slots--
 	if isJobEnabled(d) && !j.stored.Progress.Stage.IsHeld() {
 		err := h.setStage(j, core.StageHeldOld)
@@ -315,16 +334,29 @@ func (h *jobHandover) disableOldJob(j *movingJob, d definition, activity string)
 			return err
 		}
 	}
+
 	d, err := h.old.readJob(j.key)
-	if err != nil || isBadMoment(d) {
+	if err != nil || h.shouldDelayDisabling(j, d, activity) {
 		return err
 	}
 	if needsDisabling(d) {
 		err = h.old.write(d, false)
 	}
+
 	j.suspendedAt = h.old.now()
 	j.idleSince = time.Time{}
 	return err
+}
+
+// shouldDelayDisabling reports whether an enabled job is active or about to start, and has not yet waited too long.
+func (h *jobHandover) shouldDelayDisabling(j *movingJob, d definition, activity string) bool {
+	if !isJobEnabled(d) {
+		return false
+	}
+	if activity != activityIdle && j.waited() < handoverPatience {
+		return true
+	}
+	return isAboutToStart(d, h.old.now()) && j.waited() < 2*handoverPatience
 }
 
 // isAboutToStart reports whether the old scheduler may start a scheduled run while a request is in progress.
@@ -346,18 +378,21 @@ func (h *jobHandover) adoptJob(j *movingJob, d definition, activity string) erro
 	if err != nil {
 		return err
 	}
+
 	if !j.stored.Progress.Stage.IsHeld() { // the old scheduler has disabled the job, for example after its last repetition
-		err = h.storeCopy(job, j.stored)
-		if err == nil {
-			delete(h.jobs, j.key)
+		if err := h.storeCopy(job, j.stored); err != nil {
+			return err
 		}
-		return err
+		delete(h.jobs, j.key)
+		return nil
 	}
+
 	s := scheduleOf(d, until)
 	if due := overdueSince(d, until); due != 0 {
 		h.report(j.key, "it is unknown whether the old scheduler started %s.", describeRuns(due, s.Last(0, until)))
 		job.definition.Set("schedule", s.Remaining(&core.JobState{HandledUntil: until, ScheduledRuns: 1}))
 	}
+
 	first, last := job.findRunsWithoutResult(s, j.stored.Progress.HandledUntil.Add(-time.Minute), until)
 	switch {
 	case last != 0:
@@ -367,6 +402,7 @@ func (h *jobHandover) adoptJob(j *movingJob, d definition, activity string) erro
 	case activity != activityIdle || j.lastRunningAt > lastResultAt(job.history.JobCounters):
 		h.report(j.key, "the old scheduler has no result for the run that was active at %s.", j.suspendedAt)
 	}
+
 	job.progress.Stage = core.StageHeldNew
 	err = h.storeCopy(job, j.stored)
 	if err != nil {
@@ -383,6 +419,7 @@ func (j *jobCopy) findRunsWithoutResult(s *core.Schedule, since, until core.Time
 	if s == nil {
 		return 0, 0
 	}
+
 	rules := rulesOf(j.definition)
 	known := lastResultAt(j.history.JobCounters)
 	interval, isInterval := s.Calendar.(*calendar.Interval)
@@ -392,10 +429,12 @@ func (j *jobCopy) findRunsWithoutResult(s *core.Schedule, since, until core.Time
 			known = max(known, run.CreatedAt.Add(timerTolerance))
 		}
 	}
+
 	last = s.Last(max(known, since), until)
 	if last != 0 && !rules.StaysDue {
 		return s.Next(max(known, since)), last
 	}
+
 	if !isInterval || !strings.Contains(s.Interval, interval.Start.Format(calendar.StartLayout)) {
 		return 0, 0 // Chronos has not advanced the schedule
 	}
@@ -406,6 +445,7 @@ func (j *jobCopy) findRunsWithoutResult(s *core.Schedule, since, until core.Time
 	if last <= known || last > until {
 		return 0, 0
 	}
+
 	first = last
 	for k := -2; rules.HasEpsilon; k-- {
 		earlier := core.NewTimestamp(interval.Occurrence(k))
@@ -420,17 +460,18 @@ func (j *jobCopy) findRunsWithoutResult(s *core.Schedule, since, until core.Time
 // resumeJob resumes a suspended job in Stadion, which catches up with one run. It names the other runs that were due.
 func (h *jobHandover) resumeJob(j *movingJob) error {
 	before := j.stored.Progress
-	err := h.api.Do(h.ctx, http.MethodPost, jobPath(j.key)+"/resume", nil, nil)
-	if err == nil {
-		err = h.reload(j)
-	}
-	if err != nil {
+	if err := h.api.Do(h.ctx, http.MethodPost, jobPath(j.key)+"/resume", nil, nil); err != nil {
 		return err
 	}
+	if err := h.reload(j); err != nil {
+		return err
+	}
+
 	s := scheduleOf(h.old.jobs[j.key], before.HandledUntil)
 	if skip := j.stored.LastSkip; s != nil && skip != nil && skip.Last > before.HandledUntil {
 		h.report(j.key, "the handover skipped %s.", describeRuns(s.Next(before.HandledUntil), skip.Last))
 	}
+
 	triggers, err := h.countTriggers(j.key, before.SucceededParents)
 	if err != nil {
 		return err
@@ -438,6 +479,7 @@ func (h *jobHandover) resumeJob(j *movingJob) error {
 	if triggers > 1 {
 		h.report(j.key, "the handover skipped up to %s, because its parents ran in the meantime.", format.Count(triggers-1, "run"))
 	}
+
 	h.moved++
 	delete(h.jobs, j.key)
 	return nil
@@ -449,12 +491,13 @@ func (h *jobHandover) countTriggers(key core.JobKey, succeeded []core.JobKey) (t
 	for n, parentKey := range jobfile.Parents(h.old.jobs[key]) {
 		parent := &movingJob{key: parentKey}
 		old, err := h.old.readHistory(h.old.jobs[parentKey])
-		if err == nil {
-			err = h.reload(parent)
-		}
 		if err != nil {
 			return 0, err
 		}
+		if err := h.reload(parent); err != nil {
+			return 0, err
+		}
+
 		runs := parent.stored.Successes + parent.stored.Failures + parent.stored.Active - old.Successes - old.Failures
 		if slices.Contains(succeeded, parentKey) {
 			runs++

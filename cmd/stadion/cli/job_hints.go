@@ -30,6 +30,7 @@ func (c *invocation) printExampleJob(o *initOptions, name string) error {
 	if err != nil || len(id.Segments()) == 0 {
 		return exitErrorf(exitUsage, "%q is not a valid job name. Use lowercase letters, digits, hyphens and dots.", name)
 	}
+
 	task := `"cmd": "echo Hello from $STADION_JOB_ID"`
 	if o.image != "" {
 		task = fmt.Sprintf(`"docker": {"image": %q}`, o.image)
@@ -53,6 +54,7 @@ func (c *invocation) suggestJobs(words []string) {
 	if list.Total == 0 {
 		return
 	}
+
 	command := "stadion job list"
 	for _, word := range words {
 		command += " " + format.ShellQuote(word)

@@ -34,24 +34,12 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 	if err != nil {
 		return err
 	}
+
 	var imported, skipped, rejected int
 	previewed := map[core.JobKey]bool{}
 	for _, key := range old.keys {
 		d := old.jobs[key]
-		existing, err := c.fetchJobIfExists(key)
-		skip := existing != nil && (!o.force || isJobInUse(existing) || existing.Progress.Stage.IsHeld())
-		var job *jobCopy
-		if err == nil && !skip {
-			job, err = old.copyJob(d, old.now())
-		}
-		switch {
-		case job == nil:
-		case o.dryRun:
-			err = c.putJob(withoutParents(job.pausedDefinition(existing), previewed), existing != nil, true)
-			previewed[key] = err == nil
-		default:
-			err = c.storeCopy(job, existing)
-		}
+		job, err := c.importJob(o, old, d, previewed)
 		switch {
 		case err != nil && toError(err).Code >= exitNoServer:
 			return err
@@ -59,7 +47,7 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 			rejected++
 			c.log.printLine("%s: %v", key, toError(err).Err)
 			continue
-		case skip:
+		case job == nil:
 			skipped++
 			c.log.printLine("%s already exists and was skipped.", key)
 		default:
@@ -67,12 +55,18 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 			c.log.printLine("%s: %s", key, job.describeNextRun(old.now()))
 			c.warnAboutDifferences(d)
 		}
+
 		if isJobEnabled(d) {
 			c.out.printLine("%s", format.ShellQuote(string(key))) // quoted so that xargs can handle names with spaces
 		}
 	}
-	c.log.printLine("%s: %s %s in a paused state, %d skipped.", c.clusterName(), format.Count(imported, "job"),
-		map[bool]string{false: "imported", true: "would be imported"}[o.dryRun], skipped)
+
+	outcome := "imported"
+	if o.dryRun {
+		outcome = "would be imported"
+	}
+	c.log.printLine("%s: %s %s in a paused state, %d skipped.", c.clusterName(), format.Count(imported, "job"), outcome, skipped)
+
 	if rejected > 0 {
 		return exitErrorf(exitFailed, "%s could not be imported.", format.Count(rejected, "job")).
 			withHint("Fix the jobs in the old scheduler and try again: stadion job import --from URL")
@@ -83,13 +77,44 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 	return nil
 }
 
+// importJob stores a paused copy of one job and returns the copy. It returns nil if the job exists and must not be replaced.
+// A dry run stores nothing, and records in previewed whether the server would accept the job.
+func (c *invocation) importJob(o *importOptions, old *oldScheduler, d definition, previewed map[core.JobKey]bool) (*jobCopy, error) {
+	key := jobfile.Key(d)
+	existing, err := c.fetchJobIfExists(key)
+	if err != nil {
+		return nil, err
+	}
+	if existing != nil {
+		isReplaceable := o.force && !isJobInUse(existing) && !existing.Progress.Stage.IsHeld()
+		if !isReplaceable {
+			return nil, nil
+		}
+	}
+
+	job, err := old.copyJob(d, old.now())
+	if err != nil {
+		return nil, err
+	}
+
+	if !o.dryRun {
+		return job, c.storeCopy(job, existing)
+	}
+	err = c.putJob(withoutParents(job.pausedDefinition(existing), previewed), existing != nil, true)
+	previewed[key] = err == nil
+	return job, err
+}
+
 // isJobInUse reports whether a job starts automatically on this server or has already run on it. An import must not
 // overwrite such a job, because that would pause it.
 func isJobInUse(j *types.JobDetail) bool {
 	if j.Progress.Stage != "" {
 		return !j.Progress.Stage.IsCopy()
 	}
-	return !j.Paused && (j.Schedule != "" || len(j.Parents) > 0) || len(j.Runs) > 0 && j.Runs[0].Reason != core.ByImport
+
+	startsAutomatically := !j.Paused && (j.Schedule != "" || len(j.Parents) > 0)
+	hasRunHere := len(j.Runs) > 0 && j.Runs[0].Reason != core.ByImport
+	return startsAutomatically || hasRunHere
 }
 
 // jobCopy is the state of a job in the old scheduler at one instant.
@@ -110,10 +135,12 @@ func (o *oldScheduler) copyJob(d definition, at core.Timestamp) (job *jobCopy, e
 			job.progress.HandledUntil = scheduleOf(d, at).Last(0, at) - 1
 		}
 	}
+
 	job.history, err = o.readHistory(d)
 	if err != nil {
 		return nil, err
 	}
+
 	succeeded, err := o.readSucceededParents(d, lastResultAt(job.history.JobCounters))
 	if err != nil {
 		return nil, err
@@ -138,14 +165,16 @@ func (j *jobCopy) pausedDefinition(existing *types.JobDetail) definition {
 // storeCopy stores a job in a paused state. The argument existing is the job that it replaces, or nil.
 func (c *invocation) storeCopy(j *jobCopy, existing *types.JobDetail) error {
 	key := jobfile.Key(j.definition)
-	err := c.putJob(j.pausedDefinition(existing), existing != nil, false)
-	if err == nil && key.Dialect() == core.Metronome { // Metronome's format can disable only schedules.
-		err = c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/pause", nil, nil)
+	if err := c.putJob(j.pausedDefinition(existing), existing != nil, false); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.api.Do(c.ctx, http.MethodPut, jobPath(key)+"/history", j.history, nil)
+	if key.Dialect() == core.Metronome { // Metronome's format can disable only schedules.
+		if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/pause", nil, nil); err != nil {
+			return err
+		}
 	}
-	if err != nil {
+
+	if err := c.api.Do(c.ctx, http.MethodPut, jobPath(key)+"/history", j.history, nil); err != nil {
 		return err
 	}
 	return c.putProgress(key, j.progress)
@@ -174,6 +203,7 @@ func (j *jobCopy) describeNextRun(now core.Timestamp) string {
 	case s == nil:
 		return "no next run, because it has no schedule."
 	}
+
 	st := core.JobState{HandledUntil: j.progress.HandledUntil}
 	overdue := s.AssumeRuns(&st, now)
 	text := "no next run, because its schedule has expired."

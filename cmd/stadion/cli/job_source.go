@@ -42,20 +42,24 @@ func (c *invocation) connectOldScheduler(command, flag, address string) (*oldSch
 		return nil, exitErrorf(exitUsage, "%s must be the URL of a Metronome or Chronos server.", flag)
 	}
 	from.CAFile = c.endpoint.CAFile
+
 	old := &oldScheduler{ctx: c.ctx}
 	old.api, err = from.newClient()
 	if err != nil {
 		return nil, err
 	}
+
 	defs, err := old.detect()
 	if err != nil {
 		return nil, toError(err).
 			withHint("The request to the old scheduler failed. Check it and try again: %s %s URL", command, flag)
 	}
+
 	workflows, err := getJSON(c.ctx, old.api, "/v1/workflows")
 	if err == nil && workflows.Get("0.steps").Exists() {
 		c.log.printLine("%s also has workflows, which are not imported. Use a backup to copy them.", from.Server)
 	}
+
 	if len(defs) == 0 {
 		return nil, exitErrorf(exitFailed, "%s has no Metronome or Chronos jobs that you can view.", from.Server)
 	}
@@ -72,6 +76,7 @@ func (o *oldScheduler) detect() ([]definition, error) {
 		return nil, err
 	}
 	o.isMetronome = err == nil
+
 	for _, prefix := range chronos.Prefixes {
 		_, err = o.send(http.MethodGet, prefix+"/jobs", nil)
 		if err == nil {
@@ -90,6 +95,7 @@ func (o *oldScheduler) send(method, path string, body any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// The header is rounded down to a second, so the largest difference is the most accurate one.
 	date, err := http.ParseTime(res.Header.Get("Date"))
 	if skew := time.Until(date); err == nil && (o.skew == nil || skew > *o.skew) {
@@ -100,10 +106,15 @@ func (o *oldScheduler) send(method, path string, body any) ([]byte, error) {
 
 // now returns the current time on the old scheduler's clock.
 func (o *oldScheduler) now() core.Timestamp {
-	if o.skew == nil || *o.skew < 0 && *o.skew > -2*time.Second { // the difference can be rounding and latency
+	if o.skew == nil {
 		return core.NewTimestamp(time.Now())
 	}
-	return core.NewTimestamp(time.Now().Add(*o.skew))
+
+	skew := *o.skew
+	if skew < 0 && skew > -2*time.Second { // Such a difference can be rounding and latency.
+		skew = 0
+	}
+	return core.NewTimestamp(time.Now().Add(skew))
 }
 
 // readJobs reads all definitions into o.jobs and returns them.
@@ -115,6 +126,7 @@ func (o *oldScheduler) readJobs() (defs []definition, err error) {
 	if o.chronosPrefix != "" {
 		paths = append(paths, o.chronosPrefix+"/jobs")
 	}
+
 	jobs := map[core.JobKey]definition{}
 	for _, path := range paths {
 		list, err := o.send(http.MethodGet, path, nil)
@@ -130,6 +142,7 @@ func (o *oldScheduler) readJobs() (defs []definition, err error) {
 			jobs[jobfile.Key(d)] = d
 		}
 	}
+
 	o.jobs = jobs
 	return defs, nil
 }
@@ -140,11 +153,15 @@ func (o *oldScheduler) parseJob(data []byte) (definition, error) {
 	if err != nil || jobfile.Key(d).Name() == "" {
 		return "", exitErrorf(exitFailed, "The old scheduler did not return a list of jobs.")
 	}
+
 	if len(d.List("fetch")) > 0 && len(d.List("uris")) == len(d.List("fetch")) {
 		d.Set("uris", []string{}) // Chronos lists each file in both fields.
 	}
+	if jobfile.Key(d).Dialect() != core.Chronos {
+		return d, nil
+	}
+
 	switch {
-	case jobfile.Key(d).Dialect() != core.Chronos:
 	case o.chronosPrefix == chronos2Prefix:
 		d.Set("epsilon", cmp.Or(d.Get("epsilon").Str, chronos.DefaultEpsilon))
 	case !o.isMetronome: // another Stadion serves both APIs and can have jobs of both versions
@@ -167,6 +184,7 @@ func (o *oldScheduler) readJob(key core.JobKey) (definition, error) {
 		}
 		return o.parseJob([]byte(o.jobs[key]))
 	}
+
 	data, err := o.send(http.MethodGet, path, nil)
 	if err != nil {
 		return "", err
@@ -192,9 +210,11 @@ func (o *oldScheduler) readActivity() (map[core.JobKey]string, error) {
 			activity[core.Metronome.Key(job.Get("id").Str)] = cmp.Or(job.Get("activeRuns.0.status").Str, activityIdle)
 		}
 	}
+
 	if o.chronosPrefix == "" {
 		return activity, nil
 	}
+
 	graph, err := o.send(http.MethodGet, o.chronosPrefix+"/graph/csv", nil)
 	for line := range strings.Lines(string(graph)) {
 		if fields := strings.Split(strings.TrimSpace(line), ","); len(fields) == 4 && fields[0] == "node" {
@@ -218,6 +238,7 @@ func (o *oldScheduler) write(d definition, isEnabled bool) (err error) {
 		body.Set("nextRunAt", nil)
 		_, err = o.send(http.MethodPut, jobfile.Path(key)+"/schedules/"+url.PathEscape(schedule.Get("id").Str), body)
 	}
+
 	if err != nil {
 		return fmt.Errorf("change the job in the old scheduler: %w", err)
 	}
@@ -246,8 +267,13 @@ func rulesOf(d definition) core.JobRules {
 
 // scheduleOf returns a job's schedule, or nil if it has no valid one. An interval without a start begins at now.
 func scheduleOf(d definition, now core.Timestamp) *core.Schedule {
-	s := &core.Schedule{Timing: core.Timing{Cron: d.Get("schedules.0.cron").Str, Interval: d.Get("schedule").Str,
-		Zone: cmp.Or(d.Get("schedules.0.timezone").Str, d.Get("scheduleTimeZone").Str), Since: now, IsBounded: rulesOf(d).HasEpsilon}}
+	s := &core.Schedule{Timing: core.Timing{
+		Cron:      d.Get("schedules.0.cron").Str,
+		Interval:  d.Get("schedule").Str,
+		Zone:      cmp.Or(d.Get("schedules.0.timezone").Str, d.Get("scheduleTimeZone").Str),
+		Since:     now,
+		IsBounded: rulesOf(d).HasEpsilon,
+	}}
 	if len(jobfile.Parents(d)) > 0 || s.Compile() != nil {
 		return nil
 	}
@@ -284,11 +310,15 @@ func (o *oldScheduler) readSucceededParents(d definition, after core.Timestamp) 
 		if !exists {
 			continue
 		}
+
 		h, err := o.readHistory(parent)
 		if err != nil {
 			return nil, err
 		}
-		if at := lastResultAt(h.JobCounters); at > after && (at == h.LastSuccess || parent.Get("softError").Bool()) {
+
+		at := lastResultAt(h.JobCounters)
+		countsAsSuccess := at == h.LastSuccess || parent.Get("softError").Bool()
+		if at > after && countsAsSuccess {
 			keys = append(keys, key)
 		}
 	}
@@ -297,30 +327,41 @@ func (o *oldScheduler) readSucceededParents(d definition, after core.Timestamp) 
 
 func chronosHistory(data json.RawMessage) types.JobHistory {
 	job := gjson.ParseBytes(data)
-	return types.JobHistory{JobCounters: core.JobCounters{Successes: int(job.Get("successCount").Int()),
-		Failures: int(job.Get("errorCount").Int()), ConsecutiveFailures: int(job.Get("errorsSinceLastSuccess").Int()),
-		LastSuccess: parseTimestamp(job.Get("lastSuccess")), LastFailure: parseTimestamp(job.Get("lastError"))}}
+	return types.JobHistory{JobCounters: core.JobCounters{
+		Successes:           int(job.Get("successCount").Int()),
+		Failures:            int(job.Get("errorCount").Int()),
+		ConsecutiveFailures: int(job.Get("errorsSinceLastSuccess").Int()),
+		LastSuccess:         parseTimestamp(job.Get("lastSuccess")),
+		LastFailure:         parseTimestamp(job.Get("lastError")),
+	}}
 }
 
 func metronomeHistory(from gjson.Result) types.JobHistory {
-	h := types.JobHistory{JobCounters: core.JobCounters{Successes: int(from.Get("successCount").Int()),
-		Failures: int(from.Get("failureCount").Int()), LastSuccess: parseTimestamp(from.Get("lastSuccessAt")),
-		LastFailure: parseTimestamp(from.Get("lastFailureAt"))}}
+	h := types.JobHistory{JobCounters: core.JobCounters{
+		Successes:   int(from.Get("successCount").Int()),
+		Failures:    int(from.Get("failureCount").Int()),
+		LastSuccess: parseTimestamp(from.Get("lastSuccessAt")),
+		LastFailure: parseTimestamp(from.Get("lastFailureAt")),
+	}}
+
 	addRuns := func(list string, state core.RunState) {
 		for _, r := range firstN(from.Get(list).Array(), types.MaxImportedRuns/2) {
 			created := parseTimestamp(r.Get("createdAt"))
-			run := types.Run{RunSummary: types.RunSummary{ID: r.Get("id").Str, State: state, CreatedAt: created,
-				// Keep the end time from being earlier than the start time. The two may have been recorded by different
-				// Metronome leaders whose clocks disagree.
-				EndedAt: max(created, parseTimestamp(r.Get("finishedAt")))}}
+			// Keep the end time from being earlier than the start time. The two may have been recorded by different
+			// Metronome leaders whose clocks disagree.
+			ended := max(created, parseTimestamp(r.Get("finishedAt")))
+			run := types.Run{RunSummary: types.RunSummary{ID: r.Get("id").Str, State: state, CreatedAt: created, EndedAt: ended}}
 			for _, task := range r.Get("tasks").Array() {
 				run.Tasks = append(run.Tasks, core.Attempt{TaskID: core.TaskID(task.Str)})
 			}
-			if h.Runs = append(h.Runs, run); state == core.StateFailed && run.EndedAt > h.LastSuccess {
+
+			h.Runs = append(h.Runs, run)
+			if state == core.StateFailed && run.EndedAt > h.LastSuccess {
 				h.ConsecutiveFailures++
 			}
 		}
 	}
+
 	addRuns("successfulFinishedRuns", core.StateSucceeded)
 	addRuns("failedFinishedRuns", core.StateFailed)
 	return h

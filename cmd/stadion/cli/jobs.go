@@ -94,18 +94,21 @@ func (c *invocation) lookUpJobs(ref string, maxRuns int) (found []*types.JobDeta
 	if err != nil {
 		return nil, err
 	}
+
 	var denial error
 	for _, key := range keys {
 		d, err := getAllPages(backend{c.ctx, c.api}, jobPath(key), url.Values{}, maxRuns,
 			func(d *types.JobDetail) *[]types.Run { return &d.Runs })
-		if err == nil {
+		switch {
+		case err == nil:
 			found = append(found, d)
-		} else if isKind(err, core.Forbidden) {
+		case isKind(err, core.Forbidden):
 			denial = err
-		} else if !isNotFound(err) {
+		case !isNotFound(err):
 			return nil, err
 		}
 	}
+
 	if len(found) == 0 {
 		return nil, denial
 	}
@@ -125,6 +128,7 @@ func (c *invocation) candidateJobKeys(ref string) (keys []core.JobKey, err error
 		}
 		return keys, nil
 	}
+
 	for _, dialect := range []core.Dialect{core.Metronome, core.Chronos, core.Workflows} {
 		if !strings.Contains(ref, "/") {
 			keys = append(keys, dialect.Key(ref))
@@ -155,18 +159,15 @@ func (c *invocation) resolveJob(ref string) (core.JobKey, error) {
 	if strings.Contains(ref, "@") {
 		return "", nil
 	}
+
 	found, err := c.lookUpJobs(ref, 1)
-	if isKind(err, core.Forbidden) { // The argument may still name an app or a task that the user may view.
-		_, appErr := c.resolve(ref)
-		_, taskErr := core.ParseTaskID(core.TaskID(ref))
-		_, isInstance := core.ParseInstanceID(ref)
-		if appErr == nil || taskErr == nil || isInstance || !strings.ContainsAny(ref, "./") {
-			return "", nil
-		}
+	if isKind(err, core.Forbidden) && c.mayNameAppOrTask(ref) {
+		return "", nil
 	}
 	if err != nil || len(found) == 0 {
 		return "", err
 	}
+
 	key := jobKeyOf(found[0].JobSummary)
 	var app core.PathID
 	if id, err := parseID(ref); err == nil && ref != string(key) {
@@ -178,6 +179,7 @@ func (c *invocation) resolveJob(ref string) (core.JobKey, error) {
 			app = d.ID
 		}
 	}
+
 	switch {
 	case string(app) == ref:
 		return "", nil
@@ -185,6 +187,18 @@ func (c *invocation) resolveJob(ref string) (core.JobKey, error) {
 		return "", ambiguousNameError(ref, app, found)
 	}
 	return key, nil
+}
+
+// mayNameAppOrTask reports whether an argument that the user may not view as a job may still name an app or a task.
+func (c *invocation) mayNameAppOrTask(ref string) bool {
+	if _, err := c.resolve(ref); err == nil {
+		return true
+	}
+
+	_, taskErr := core.ParseTaskID(core.TaskID(ref))
+	_, isInstance := core.ParseInstanceID(ref)
+	isShortName := !strings.ContainsAny(ref, "./")
+	return taskErr == nil || isInstance || isShortName
 }
 
 // resolveJobWithRun is like resolveJob for the arguments ID [RUN]. With a run, it returns an error unless ID is a job.
@@ -207,7 +221,8 @@ func ambiguousNameError(name string, app core.PathID, jobs []*types.JobDetail) e
 }
 
 func (c *invocation) fetchRun(key core.JobKey, id string) (run types.Run, err error) {
-	if err = c.api.Get(c.ctx, runPath(key, id), &run); isNotFound(err) {
+	err = c.api.Get(c.ctx, runPath(key, id), &run)
+	if isNotFound(err) {
 		return run, toError(err).withHint("List its runs: stadion history %s", key)
 	}
 	return run, err
@@ -224,21 +239,28 @@ var runSymbols = map[core.RunState]string{core.StateSucceeded: "■", core.State
 func (c *invocation) jobTable(summaries ...types.JobSummary) *table {
 	t := &table{header: "JOB LAST RUNS NEXT SCHEDULE WHY"}
 	for _, j := range summaries {
-		runs, next, schedule, reason := "", "-", joinWords(j.Schedule, j.TimeZone), ""
+		runs := ""
 		for _, run := range firstN(j.Recent, maxBarWidth) {
 			runs = cmp.Or(runSymbols[run.State], "□") + runs
 		}
+
+		next := "-"
 		if j.Paused {
 			next = "paused"
 		} else if j.NextRunAt != 0 {
 			next = "in " + format.Duration(j.NextRunAt.Sub(c.now()))
 		}
+
+		schedule := joinWords(j.Schedule, j.TimeZone)
 		if len(j.Parents) > 0 {
 			schedule = "after " + format.List(j.Parents, 2)
 		}
+
+		reason := ""
 		if j.LastResult == core.StateFailed {
 			reason = j.LastMessage
 		}
+
 		t.addRow(jobKeyOf(j), runStatus(j.LastResult), runs, next, schedule, reason)
 	}
 	return t
@@ -251,8 +273,9 @@ func (c *invocation) runTable(runs ...types.Run) *table {
 		if r.Attempts > 0 {
 			attempts = fmt.Sprint(r.Attempts)
 		}
-		t.addRow(r.ID, runStatus(r.State), c.formatChanged(types.ChangeInfo{At: r.CreatedAt, By: cmp.Or(r.By, r.Reason)}),
-			format.Duration(cmp.Or(r.EndedAt, c.now()).Sub(r.CreatedAt)), attempts, cmp.Or(r.WaitsFor, r.Message))
+		started := c.formatChanged(types.ChangeInfo{At: r.CreatedAt, By: cmp.Or(r.By, r.Reason)})
+		took := cmp.Or(r.EndedAt, c.now()).Sub(r.CreatedAt)
+		t.addRow(r.ID, runStatus(r.State), started, format.Duration(took), attempts, cmp.Or(r.WaitsFor, r.Message))
 	}
 	return t
 }
@@ -279,6 +302,7 @@ func (c *invocation) showJob(o *showOptions, key core.JobKey) error {
 	case c.output != "":
 		return c.printResponse(d, string(key))
 	}
+
 	c.out.printTable(c.jobTable(d.JobSummary))
 	c.out.printLine("%s", joinWords(format.Sentence(d.Description), d.Text))
 	c.out.printSection(c.runTable(d.Runs...))
@@ -302,14 +326,19 @@ func (c *invocation) showRun(key core.JobKey, id string) error {
 	if c.output != "" {
 		return c.printResponse(run, run.ID)
 	}
+
 	c.out.printTable(c.runTable(run))
-	steps, tasks := &table{header: "STEP STATE DONE NOTE"}, &table{header: "TASK AGENT STARTED NOTE"}
+
+	steps := &table{header: "STEP STATE DONE NOTE"}
 	for _, s := range run.Steps {
 		steps.addRow(s.ID, runStatus(s.State), formatRatio(s.Succeeded, s.Total), cmp.Or(s.WaitsFor, s.Message))
 	}
+
+	tasks := &table{header: "TASK AGENT STARTED NOTE"}
 	for _, a := range slices.Concat(run.Tasks, firstN(stepTasks(run), maxShownInstances)) {
 		tasks.addRow(a.TaskID, a.Host, c.formatAge(a.StartedAt), cmp.Or(a.Message, string(a.State)))
 	}
+
 	c.out.printSection(steps)
 	c.out.printSection(tasks)
 	return nil
@@ -337,10 +366,12 @@ func (c *invocation) whyJob(key core.JobKey) error {
 	if err != nil {
 		return err
 	}
+
 	explanation, err := getJSON(c.ctx, c.api, jobfile.Path(key)+"/explain")
 	if err != nil {
 		return err
 	}
+
 	if c.output != "" {
 		return c.printResponse(json.RawMessage(explanation.Raw), string(key))
 	}
@@ -360,11 +391,13 @@ func (c *invocation) printLatestFailure(d *types.JobDetail) {
 	if n < 0 || d.Runs[n].State == core.StateSucceeded {
 		return
 	}
+
 	key := jobKeyOf(d.JobSummary)
 	run, err := c.fetchRun(key, d.Runs[n].ID) // Only this response has the steps of a workflow.
 	if err != nil {
 		run = d.Runs[n]
 	}
+
 	diagnosis := &core.Diagnosis{Headline: "Run " + run.ID + " failed.", Sentence: format.Sentence(run.Message)}
 	if run.EndedAt == 0 {
 		diagnosis.Headline = "An attempt of run " + run.ID + " failed."
@@ -375,6 +408,7 @@ func (c *invocation) printLatestFailure(d *types.JobDetail) {
 	for _, a := range firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), 1) {
 		diagnosis.Task = a.TaskID
 	}
+
 	var cause *types.HistoryEvent
 	for _, edit := range slices.Backward(editEvents(d)) {
 		if edit.At > d.LastSuccess && edit.At <= run.CreatedAt && len(edit.Fields) > 0 {
@@ -386,8 +420,11 @@ func (c *invocation) printLatestFailure(d *types.JobDetail) {
 
 func editEvents(d *types.JobDetail) (events []types.HistoryEvent) {
 	for _, e := range d.Edits {
-		events = append(events, types.HistoryEvent{Text: e.Text, Fields: e.Fields,
-			ChangeInfo: types.ChangeInfo{At: e.At, By: e.By.Name(), With: string(e.By.Client), Reason: e.By.Reason}})
+		events = append(events, types.HistoryEvent{
+			Text:       e.Text,
+			Fields:     e.Fields,
+			ChangeInfo: types.ChangeInfo{At: e.At, By: e.By.Name(), With: string(e.By.Client), Reason: e.By.Reason},
+		})
 	}
 	return events
 }
@@ -397,6 +434,7 @@ func (c *invocation) jobHistory(key core.JobKey, maxRuns int) error {
 	if err != nil {
 		return err
 	}
+
 	err = c.printList(d.Runs, c.runTable(d.Runs...), "The job has not run yet. Run it now: stadion job run "+string(key))
 	if c.output == "" {
 		c.out.printSection(c.historyTable(firstN(editEvents(d), maxRuns)))
@@ -409,11 +447,14 @@ func (c *invocation) jobQueue(args []string) error {
 	if err != nil {
 		return err
 	}
-	t, waiting := &table{header: "JOB RUN SINCE WHY"}, map[core.JobKey][]types.Run{}
+
+	t := &table{header: "JOB RUN SINCE WHY"}
+	waiting := map[core.JobKey][]types.Run{}
 	for _, j := range list.Jobs {
 		if j.Active == 0 {
 			continue
 		}
+
 		key, d, err := c.findJob(string(jobKeyOf(j)), j.Active)
 		if err != nil {
 			return err
@@ -425,6 +466,7 @@ func (c *invocation) jobQueue(args []string) error {
 			}
 		}
 	}
+
 	return c.printList(waiting, t, "No runs are waiting.")
 }
 
@@ -433,6 +475,7 @@ func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error
 	if err := c.rejectFlags("with a job", "container", "ended"); err != nil {
 		return err
 	}
+
 	_, d, err := c.findJob(string(key), 1)
 	if err != nil {
 		return err
@@ -440,14 +483,17 @@ func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error
 	if len(d.Runs) == 0 {
 		return exitErrorf(exitFailed, "%s has not run yet.", key).withHint("Run it now: stadion job run %s", key)
 	}
+
 	run, err := c.fetchRun(key, cmp.Or(runID, d.Runs[0].ID))
 	if err != nil {
 		return err
 	}
+
 	tasks := firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), maxLogs)
 	if len(tasks) == 0 {
 		return exitErrorf(exitFailed, "Run %s has no tasks.", run.ID).withHint("Find out why: stadion why %s", key)
 	}
+
 	for _, a := range tasks {
 		if len(tasks) > 1 {
 			fmt.Fprintf(c.log, "==> %s\n", a.TaskID)

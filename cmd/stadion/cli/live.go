@@ -27,6 +27,7 @@ func (c *invocation) followEvents(ref string, eventTypes []string) error {
 	if err != nil {
 		return err
 	}
+
 	c.out.timestamps = c.output == ""
 	connected := true
 	for e, err := range c.api.Events(c.ctx, eventTypes...) {
@@ -36,7 +37,9 @@ func (c *invocation) followEvents(ref string, eventTypes []string) error {
 		if err != nil && connected {
 			c.log.printLine("Disconnected from the server, retrying: %v", err)
 		}
-		if connected = err == nil; connected {
+
+		connected = err == nil
+		if connected {
 			if err := c.printEvent(e, d.ID); err != nil {
 				return err
 			}
@@ -53,6 +56,7 @@ func (c *invocation) printEvent(e client.Event, scope core.PathID) error {
 			ids = append(ids, id.Str)
 		}
 	}
+
 	switch {
 	case len(ids) == 0 && scope != core.Root:
 		return nil
@@ -61,6 +65,7 @@ func (c *invocation) printEvent(e client.Event, scope core.PathID) error {
 	case c.output != "":
 		return c.printResponse([]any{e.Data}, e.Type)
 	}
+
 	slices.Sort(ids)
 	parts := []string{e.Type, format.List(slices.Compact(ids), 3), shortID(event.Get("plan.id").Str),
 		format.ShortID(event.Get("[taskId,instanceId].0").Str)}
@@ -80,17 +85,21 @@ func (c *invocation) top(o *listOptions, args []string) error {
 	if !c.out.ansi {
 		return c.printTop(o, c.out, args, 0)
 	}
+
 	for {
 		var frame strings.Builder
 		size := newStream(c.out.Writer)
 		c.out.columns, c.out.rows = size.columns, size.rows
 		err := c.printTop(o, &stream{Writer: &frame}, args, size.rows)
-		if err != nil && toError(err).Code == exitNoServer {
+		if err != nil {
+			if toError(err).Code != exitNoServer {
+				return err
+			}
 			frame.WriteString("Disconnected from the server, retrying: " + err.Error())
-		} else if err != nil {
-			return err
 		}
-		if c.out.redraw(strings.Split(strings.TrimSpace(frame.String()), "\n")...); c.sleep(time.Second) != nil {
+
+		c.out.redraw(strings.Split(strings.TrimSpace(frame.String()), "\n")...)
+		if c.sleep(time.Second) != nil {
 			return &Error{Code: exitInterrupt}
 		}
 	}
@@ -101,6 +110,7 @@ func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows
 	if err != nil {
 		return err
 	}
+
 	summary := []string{c.clusterName()}
 	for _, s := range core.Statuses {
 		if n := list.Counts[s]; n > 0 {
@@ -112,6 +122,7 @@ func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows
 	if note := describeMissingUsage(list.Sum.Usage); note != "" {
 		out.printLine("%s", note)
 	}
+
 	t := &table{header: "APP STATUS INSTANCES CPUS MEMORY WHY"}
 	for _, r := range list.Rows {
 		cpus, mem := formatUsage(r.Usage)

@@ -38,8 +38,10 @@ func (c *invocation) logExcerpt(task core.TaskID) (lines []string) {
 	if task == "" {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(c.ctx, logExcerptTimeout)
 	defer cancel()
+
 	// Ignore errors, because a partial excerpt is still useful.
 	excerpt, _ := c.api.LogExcerpt(ctx, client.TaskRef{ID: string(task)}, logExcerptLines)
 	for line := range strings.Lines(excerpt) {
@@ -78,6 +80,7 @@ func (c *invocation) logs(o *logOptions, args []string) error {
 	if key != "" {
 		return c.jobLogs(o, key, optionalArg(args, 1))
 	}
+
 	r := &logReader{invocation: c, logOptions: o}
 	instances, err := c.resolveInstances(args[0], maxLogs, o.ended)
 	if id, ok := errors.AsType[neverLaunchedError](err); ok && o.followLogs {
@@ -88,6 +91,7 @@ func (c *invocation) logs(o *logOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if len(instances) > 0 {
 		r.printContainerHint(instances[0])
 	}
@@ -96,6 +100,7 @@ func (c *invocation) logs(o *logOptions, args []string) error {
 			return r.followApp(d.ID, instances)
 		}
 	}
+
 	for _, i := range instances { // Continue after an error, so that one unresponsive agent does not hide the other logs.
 		err = cmp.Or(r.copyLog(i, o.tail, len(instances) > 1), err)
 	}
@@ -108,6 +113,7 @@ func (r *logReader) printContainerHint(i types.InstanceStatus) {
 	if r.container != "" || len(i.Tasks) < 2 {
 		return
 	}
+
 	var names []string
 	for _, task := range i.Tasks {
 		name, _ := core.ParseTaskID(task)
@@ -124,15 +130,19 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) e
 		return err
 	}
 	defer body.Close()
+
 	log := bufio.NewReader(body)
-	if _, err := log.Peek(1); errors.Is(err, io.EOF) {
+	_, err = log.Peek(1)
+	if errors.Is(err, io.EOF) {
 		if !r.followLogs {
 			r.reportEmptyLog(i)
 		}
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
+
 	if !withPrefix {
 		return r.out.copyUntrusted(log)
 	}
@@ -167,6 +177,7 @@ func forEachLine(r io.Reader, f func(line []byte) error) error {
 		}
 		return advance, line, err
 	})
+
 	for lines.Scan() {
 		if err := f(lines.Bytes()); err != nil {
 			return err
@@ -182,8 +193,12 @@ func (r *logReader) followApp(id core.PathID, instances []types.InstanceStatus) 
 		types.InstanceStatus
 		err error
 	}
-	start, active, results := r.now(), 0, make(chan result, maxLogs)
-	started, resumed := map[core.TaskID]bool{}, map[core.TaskID]bool{}
+	start := r.now()
+	active := 0
+	results := make(chan result, maxLogs)
+	started := map[core.TaskID]bool{}
+	resumed := map[core.TaskID]bool{}
+
 	for {
 		for _, i := range instances {
 			if task := slices.Min(i.Tasks); !started[task] && active < maxLogs {
@@ -198,12 +213,15 @@ func (r *logReader) followApp(id core.PathID, instances []types.InstanceStatus) 
 				go func() { results <- result{i, r.copyLog(i, tail, true)} }()
 			}
 		}
+
 		if r.sleep(time.Second) != nil {
 			return &Error{Code: exitInterrupt}
 		}
+
 		for ; len(results) > 0; active-- {
 			res := <-results
-			switch task := slices.Min(res.Tasks); {
+			task := slices.Min(res.Tasks)
+			switch {
 			case isKind(res.err, core.Unauthorized, core.Forbidden, core.BadRequest, core.Invalid):
 				return res.err
 			case res.err != nil:
@@ -216,6 +234,7 @@ func (r *logReader) followApp(id core.PathID, instances []types.InstanceStatus) 
 				delete(started, task)
 			}
 		}
+
 		instances = r.launchedSince(id, start)
 	}
 }
@@ -227,6 +246,7 @@ func (r *logReader) launchedSince(id core.PathID, start core.Timestamp) []types.
 	if err != nil {
 		return nil
 	}
+
 	ended := slices.DeleteFunc(list.Ended, func(i types.InstanceStatus) bool { return i.Since < start })
 	return slices.DeleteFunc(append(list.Rows, ended...), func(i types.InstanceStatus) bool {
 		return i.Host == "" || len(i.Tasks) == 0
@@ -238,10 +258,12 @@ func (c *invocation) exec(o *containerOptions, args []string) error {
 	if d, err := c.resolveExisting(args[0]); err == nil && string(d.ID) != "/"+strings.Trim(args[0], "/") {
 		return exitErrorf(exitUsage, "This command requires the full ID.").withHint("Use the full ID: stadion task exec %s", d.ID)
 	}
+
 	instances, err := c.resolveInstances(args[0], 1, false)
 	if err != nil {
 		return err
 	}
+
 	p := core.Process{Command: args[1:], Stdin: c.in, Stdout: c.out, Stderr: c.log}
 	if optionalArg(args, 1) == "--" {
 		p.Command = args[2:]
@@ -252,8 +274,11 @@ func (c *invocation) exec(o *containerOptions, args []string) error {
 			return err
 		}
 		defer term.Restore(fd, termState)
-		p.TTY, p.Size, p.Resize = true, terminalSize(fd), watchResizes(fd)
+		p.TTY = true
+		p.Size = terminalSize(fd)
+		p.Resize = watchResizes(fd)
 	}
+
 	code, err := c.api.Exec(c.ctx, o.taskRef(instances[0]), p)
 	if err == nil && code != 0 {
 		return &Error{Code: code}
@@ -268,7 +293,8 @@ func terminalSize(fd int) core.TerminalSize {
 
 // watchResizes returns a channel that receives the terminal's new size after each resize, until the program exits.
 func watchResizes(fd int) <-chan core.TerminalSize {
-	signals, sizes := make(chan os.Signal, 1), make(chan core.TerminalSize)
+	signals := make(chan os.Signal, 1)
+	sizes := make(chan core.TerminalSize)
 	notifyOnResize(signals)
 	go func() {
 		for range signals {

@@ -43,13 +43,25 @@ func (c *invocation) move(o *moveOptions, args []string) error {
 	if o.to == "" || o.parallel < 1 || o.maxFailures < 1 {
 		return exitErrorf(exitUsage, "--to is required, and --parallel and --max-failures must be at least 1.")
 	}
+
 	id, err := c.resolveMoveTarget(args[0])
 	if err != nil {
 		return err
 	}
-	m := &mover{api: c.api, out: c.out, log: c.log, target: o.to, dryRun: o.dryRun, parallel: o.parallel,
-		maxFailures: o.maxFailures, timeout: cmp.Or(o.timeout, defaultMoveTimeout), watch: o.watch, pollInterval: time.Second,
-		confirm: func(question string) error { return o.confirm(c, question, "") }}
+
+	m := &mover{
+		api:          c.api,
+		out:          c.out,
+		log:          c.log,
+		target:       o.to,
+		dryRun:       o.dryRun,
+		parallel:     o.parallel,
+		maxFailures:  o.maxFailures,
+		timeout:      cmp.Or(o.timeout, defaultMoveTimeout),
+		watch:        o.watch,
+		pollInterval: time.Second,
+		confirm:      func(question string) error { return o.confirm(c, question, "") },
+	}
 	if m.gate, err = c.fetchMoveGate(o, id); err != nil {
 		return err
 	}
@@ -63,6 +75,7 @@ func (c *invocation) resolveMoveTarget(ref string) (core.PathID, error) {
 	if err == nil {
 		return d.ID, nil
 	}
+
 	if id := core.PathID(ref); id.IsWithin(core.JobsRoot) {
 		_, err := c.api.Engines(c.ctx, id)
 		return id, err
@@ -119,9 +132,11 @@ func (m *mover) findMembers(ctx context.Context, id core.PathID) (plans []*moveP
 	status, err := m.api.Engines(ctx, id)
 	if isNotFound(err) {
 		return nil, exitErrorf(exitUsage, "There is no app, pod, group or job %s.", id)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
+
 	var jobs []*movePlan
 	members := make(map[core.PathID]types.EngineMember)
 	for _, member := range status.Members {
@@ -134,6 +149,7 @@ func (m *mover) findMembers(ctx context.Context, id core.PathID) (plans []*moveP
 	if len(members) == 0 {
 		return jobs, nil
 	}
+
 	specs, err := findWithDependencies(ctx, m.api, id)
 	for _, s := range specs {
 		plans = append(plans, &movePlan{dependentSpec: s, member: members[s.SpecID()]})
@@ -148,10 +164,12 @@ func (m *mover) run(ctx context.Context, id core.PathID) error {
 	if err != nil {
 		return err
 	}
+
 	todo, blocked, err := m.planAll(ctx, plans)
 	if err != nil {
 		return err
 	}
+
 	moved := 0
 	if !m.dryRun {
 		if err := m.confirm(fmt.Sprintf("Move %s to %s", id, m.target)); err != nil {
@@ -159,6 +177,7 @@ func (m *mover) run(ctx context.Context, id core.PathID) error {
 		}
 		moved = m.moveAll(ctx, todo)
 	}
+
 	remaining := len(todo) - moved
 	fmt.Fprintf(m.log, "%d moved, %d already on the engine, %d cannot be moved, %d remaining\n",
 		moved, len(plans)-len(todo)-blocked, blocked, remaining)
@@ -183,6 +202,7 @@ func (m *mover) storeEngine(ctx context.Context, id core.PathID) error {
 	if err != nil || result.Deployment == "" {
 		return err
 	}
+
 	d, _, err := m.awaitDeployment(ctx, result.Deployment)
 	if err == nil && d.Successor != "" {
 		return exitErrorf(exitFailed, "The engine of %s was not stored: %s.", id,
@@ -195,9 +215,11 @@ func (m *mover) storeEngine(ctx context.Context, id core.PathID) error {
 // and the number of plans that are blocked.
 func (m *mover) planAll(ctx context.Context, plans []*movePlan) (todo []*movePlan, blocked int, err error) {
 	for _, p := range plans {
-		switch err := m.planMove(ctx, p); {
-		case err != nil:
+		if err := m.planMove(ctx, p); err != nil {
 			return nil, 0, err
+		}
+
+		switch {
 		case p.onTarget:
 			fmt.Fprintf(m.out, "%s is on %s\n", p.SpecID(), m.target)
 		case p.blocker != "":
@@ -217,6 +239,7 @@ func (m *mover) planAll(ctx context.Context, plans []*movePlan) (todo []*movePla
 			}
 		}
 	}
+
 	items := m.gate.itemsOf(todo)
 	if m.dryRun {
 		fmt.Fprint(m.out, assess.FormatNotes(items), assess.FormatSetup(items))
@@ -242,9 +265,12 @@ func (m *mover) planMove(ctx context.Context, p *movePlan) error {
 			p.SpecID(), m.target)
 		return nil
 	}
-	if p.blocker = m.gate.blocker(p.SpecID()); p.blocker != "" {
+
+	p.blocker = m.gate.blocker(p.SpecID())
+	if p.blocker != "" {
 		return nil
 	}
+
 	var preview struct {
 		Changes []struct {
 			Unsupported string `json:"unsupported"`
@@ -253,6 +279,7 @@ func (m *mover) planMove(ctx context.Context, p *movePlan) error {
 	path := urlPath("/v2/engines", p.SpecID()) + "?dryRun=true"
 	err := m.api.Do(ctx, http.MethodPut, path, m.request(), &preview)
 	p.erasedData = types.ListErasedData(err)
+
 	if len(p.erasedData) > 0 {
 		if !m.gate.anyway {
 			p.blocker = "it needs attention; save its data and use --anyway\n  " + strings.Join(p.erasedData, "\n  ")
@@ -264,6 +291,7 @@ func (m *mover) planMove(ctx context.Context, p *movePlan) error {
 		p.blocker = err.Error()
 		return nil
 	}
+
 	for _, c := range preview.Changes {
 		p.blocker = cmp.Or(p.blocker, c.Unsupported)
 	}
@@ -283,16 +311,24 @@ func (m *mover) moveAll(ctx context.Context, todo []*movePlan) (moved int) {
 		err error
 	}
 	results := make(chan result)
-	waiting, active, failures := slices.Clone(todo), []*movePlan{}, 0
+	waiting := slices.Clone(todo)
+	var active []*movePlan
+	failures := 0
+
 	// An app or pod must wait until all its dependencies have moved, so it never starts if one of them fails to move. A
 	// job must wait for all apps and pods, because it may call any of them.
 	isBlocked := func(p *movePlan) bool {
 		return slices.ContainsFunc(todo, func(o *movePlan) bool {
-			return !o.onTarget && !o.isJob() && (p.isJob() || p.dependsOn(o.SpecID()))
+			isPending := !o.onTarget && !o.isJob()
+			return isPending && (p.isJob() || p.dependsOn(o.SpecID()))
 		})
 	}
+	mayStartMore := func() bool {
+		return len(active) < m.parallel && failures < m.maxFailures && ctx.Err() == nil
+	}
+
 	for {
-		for n := 0; n < len(waiting) && len(active) < m.parallel && failures < m.maxFailures && ctx.Err() == nil; n++ {
+		for n := 0; n < len(waiting) && mayStartMore(); n++ {
 			if p := waiting[n]; !isBlocked(p) {
 				waiting = slices.Delete(waiting, n, n+1)
 				n--
@@ -301,9 +337,11 @@ func (m *mover) moveAll(ctx context.Context, todo []*movePlan) (moved int) {
 				go func() { results <- result{p, m.move(ctx, p)} }()
 			}
 		}
+
 		if len(active) == 0 {
 			return moved
 		}
+
 		r := <-results
 		active = slices.DeleteFunc(active, func(p *movePlan) bool { return p == r.movePlan })
 		if r.err != nil {
@@ -320,7 +358,8 @@ func (m *mover) moveAll(ctx context.Context, todo []*movePlan) (moved int) {
 // describeStart describes a move that is about to start. If the app has no health check, the server watches its new
 // instances for m.watch. The description mentions this, so that the user knows why the move takes longer.
 func (m *mover) describeStart(p *movePlan) string {
-	if p.isJob() || p.HasHealthChecks() || p.InstanceCount() == 0 || m.watch == 0 {
+	hasUncheckedInstances := !p.isJob() && !p.HasHealthChecks() && p.InstanceCount() != 0
+	if !hasUncheckedInstances || m.watch == 0 {
 		return p.describe()
 	}
 	return p.describe() + ", watched for " + format.Duration(m.watch) + " because there is no health check"
@@ -339,10 +378,12 @@ func (m *mover) move(ctx context.Context, p *movePlan) error {
 		}
 		id = result.Deployment
 	}
+
 	d, diagnosis, err := m.awaitDeployment(ctx, id)
 	if err != nil || d.Status == core.Status(core.ResultDone) {
 		return err
 	}
+
 	status, err := m.api.Engines(ctx, p.SpecID())
 	if err != nil {
 		return err
@@ -355,12 +396,14 @@ func (m *mover) move(ctx context.Context, p *movePlan) error {
 			return m.move(ctx, &movePlan{dependentSpec: p.dependentSpec, member: member})
 		}
 	}
+
 	if d.Status == core.Status(core.ResultReplaced) {
 		return fmt.Errorf("its deployment %s was replaced by deployment %s, which changed the app", id, d.Successor)
 	}
 	if d.Reason == "" {
 		return fmt.Errorf("its deployment %s was canceled", id)
 	}
+
 	// The rollback locks the app or pod. Wait for it to finish, so that the user can retry the move immediately. If
 	// this wait times out, the rollback continues on the server.
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
@@ -379,19 +422,23 @@ func (m *mover) move(ctx context.Context, p *movePlan) error {
 func (m *mover) awaitDeployment(ctx context.Context, id string) (d types.DeploymentStatus, diagnosis string, err error) {
 	tick := time.NewTicker(m.pollInterval)
 	defer tick.Stop()
+
 	for {
 		d, err = m.api.DeploymentStatus(ctx, id, "")
+		hasEnded := err == nil && d.Ended != 0
 		switch {
-		case isNotFound(err) || err == nil && d.Ended != 0:
+		case hasEnded || isNotFound(err):
 			return d, diagnosis, nil
 		case isKind(err, core.Forbidden):
 			return d, "", err
-		case err != nil: // Keep polling, because the leader may be changing.
+		case err != nil:
+			// Keep polling, because the leader may be changing.
 		case d.Status.NeedsAttention() && d.Diagnosis != nil:
 			diagnosis = "\n  " + d.Diagnosis.Sentence
 		default:
 			diagnosis = ""
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -405,6 +452,7 @@ func (c *invocation) printMoveProgress(m types.MoveProgress) {
 	if len(m) == 0 {
 		return
 	}
+
 	c.out.printLine("\n%d of %d apps, pods and jobs are on Kubernetes.", m.Moved(), m.Total())
 	t := &table{header: "ENGINE APPS PODS JOBS INSTANCES"}
 	for _, u := range m {

@@ -27,6 +27,7 @@ func (c *invocation) fetchMoveGate(o *moveOptions, id core.PathID) (moveGate, er
 			return moveGate{}, err
 		}
 	}
+
 	gate := newMoveGate(&a)
 	gate.anyway = o.anyway
 	return gate, nil

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -32,14 +31,17 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	if !o.wait || c.output != "" {
 		return exitErrorf(exitUsage, "--wait=false and --output cannot be used with --from.")
 	}
+
 	app, err := c.readSourceApp(o)
 	if err != nil {
 		return err
 	}
+
 	job, omitted := buildOneOffJob(app, command)
 	if len(omitted) > 0 {
 		c.log.printLine("warning: the command runs without these settings of %s: %s.", app.ID, strings.Join(omitted, ", "))
 	}
+
 	// The app may have been moved. If it does not exist yet, the job gets the engine of its label or its group.
 	engines, err := c.api.Engines(c.ctx, app.ID)
 	if err == nil {
@@ -49,11 +51,13 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 			}
 		}
 	}
+
 	err = c.putJob(job, false, false)
 	if err != nil {
 		return err
 	}
 	key := jobfile.Key(job)
+
 	bounded := *c
 	if o.timeout > 0 {
 		var cancel context.CancelFunc
@@ -63,6 +67,7 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	err = bounded.followOneOff(key)
 	switch {
 	case err == nil:
+		// The command has succeeded.
 	case c.ctx.Err() != nil:
 		err = exitErrorf(exitInterrupt, "Interrupted. The command is being stopped.")
 	case errors.Is(bounded.ctx.Err(), context.DeadlineExceeded):
@@ -76,16 +81,15 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 		}
 		err = e.withHint("") // The hint would refer to the deleted job.
 	}
+
 	c.deleteOneOffJob(key)
 	return err
 }
 
 // readSourceApp returns the app that --from names, either from a file or from the cluster.
 func (c *invocation) readSourceApp(o *runJobOptions) (*core.App, error) {
-	info, err := os.Stat(o.from)
-	isFile := err == nil && !info.IsDir() || o.from == "-" || slices.Contains(definitionExtensions, filepath.Ext(o.from))
 	notAnApp := exitErrorf(exitUsage, "%s is not a single app. --from does not support pods, groups and jobs.", o.from)
-	if isFile {
+	if namesFile(o.from) {
 		docs, err := c.readWithVariables(o.variableOptions, []string{o.from})
 		if err != nil {
 			return nil, err
@@ -96,16 +100,29 @@ func (c *invocation) readSourceApp(o *runJobOptions) (*core.App, error) {
 		app, err := docs[0].offlineConfig().CreateApp(docs[0].JSON(), emptyTree{})
 		return app, docs[0].explain(err)
 	}
+
 	d, err := c.resolveExact(o.from)
-	err = cmp.Or(err, c.rejectFlags("with a deployed app", "var", "var-file"))
 	if err != nil {
+		return nil, err
+	}
+	if err := c.rejectFlags("with a deployed app", "var", "var-file"); err != nil {
 		return nil, err
 	}
 	if d.Kind != types.KindApp {
 		return nil, notAnApp
 	}
+
 	spec, err := decodeSpec(string(d.Definition), false)
 	return spec.(*core.App), err
+}
+
+// namesFile reports whether an argument names a file or stdin, as opposed to a deployed app.
+func namesFile(arg string) bool {
+	if arg == "-" || slices.Contains(definitionExtensions, filepath.Ext(arg)) {
+		return true
+	}
+	info, err := os.Stat(arg)
+	return err == nil && !info.IsDir()
 }
 
 // buildOneOffJob returns a Metronome job that runs a command once with the settings of an app. A single argument is a shell
@@ -118,6 +135,7 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 			words[n] = format.ShellQuote(words[n])
 		}
 	}
+
 	job.Set("id", strings.Join(app.ID.Segments(), ".")+".run-"+strings.ToLower(rand.Text()[:6]))
 	job.Set("description", "One-off command of "+app.ID)
 	job.Set("labels."+core.LabelAlert, "none")
@@ -127,6 +145,7 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 	if app.Labels[core.LabelBoundTo] != "" {
 		omitted = append(omitted, core.LabelBoundTo)
 	}
+
 	var run definition
 	run.Set("cmd", strings.Join(words, " "))
 	run.Set("cpus", max(app.CPUs, minJobCPUs))
@@ -138,6 +157,7 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 	run.Set("networks", app.Networks)
 	run.Set("taskKillGracePeriodSeconds", app.TaskKillGracePeriodSeconds)
 	run.Set("placement.constraints", jobConstraintsOf(app))
+
 	artifacts := slices.Clone(app.Fetch)
 	for n, artifact := range artifacts {
 		if artifact.DestPath != nil {
@@ -146,14 +166,17 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 		}
 	}
 	run.Set("artifacts", artifacts)
+
 	if app.Container != nil {
 		omitted = append(omitted, copyContainer(app.Container, &run)...)
 	}
+
 	secrets := map[string]core.Secret{} // Metronome's API rejects a secret that nothing refers to.
 	for _, name := range slices.Concat(run.List("env.@values.#.secret"), run.List("volumes.#.secret")) {
 		secrets[name.Str] = app.Secrets[name.Str]
 	}
 	run.Set("secrets", secrets)
+
 	job.Set("run", run)
 	return job, omitted
 }
@@ -173,13 +196,15 @@ func jobConstraintsOf(app *core.App) (constraints []map[string]string) {
 func copyContainer(container *core.Container, run *definition) (omitted []string) {
 	var volumes []core.AppVolume
 	for _, v := range container.Volumes {
-		if v.Secret != nil || v.HostPath != nil && strings.HasPrefix(*v.HostPath, "/") {
+		isHostVolume := v.HostPath != nil && strings.HasPrefix(*v.HostPath, "/")
+		if v.Secret != nil || isHostVolume {
 			volumes = append(volumes, v)
 		} else {
 			omitted = append(omitted, "the volume "+v.ContainerPath)
 		}
 	}
 	run.Set("volumes", volumes)
+
 	d := container.Docker
 	if d == nil {
 		return omitted
@@ -203,18 +228,24 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 	if err != nil {
 		return err
 	}
+
 	id := run.ID
 	c.log.ansi = false // The live progress says that Ctrl-C lets the operation continue.
 	err = c.poll(nonInteractiveTimeout, "", func() (*progress, error) {
 		run, err = c.fetchRun(key, id)
-		if err != nil || run.EndedAt != 0 || len(run.Tasks) > 0 && run.Tasks[0].State == "TASK_RUNNING" {
+		if err != nil {
 			return nil, err
+		}
+		isRunning := len(run.Tasks) > 0 && run.Tasks[0].State == "TASK_RUNNING"
+		if isRunning || run.EndedAt != 0 {
+			return nil, nil
 		}
 		return &progress{text: "Starting " + string(key), reason: format.Sentence(run.WaitsFor)}, nil
 	})
 	if err != nil {
 		return err
 	}
+
 	for _, attempt := range lastAttempt(run.Tasks) {
 		r := &logReader{invocation: c, logOptions: &logOptions{followLogs: true}}
 		err = r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{attempt.TaskID}}, 0, false)
@@ -222,6 +253,7 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 			c.log.printLine("warning: the log may be incomplete: %v", toError(err).Err)
 		}
 	}
+
 	return c.poll(0, "", func() (*progress, error) { return c.runProgress(key, id) })
 }
 

@@ -53,8 +53,11 @@ func timeoutError(timeout time.Duration, p *progress, resumeCommand string) *Err
 // prints each suggested fix only once.
 func (c *invocation) poll(timeout time.Duration, resumeCommand string, check func() (*progress, error)) error {
 	defer c.log.redraw()
+
 	start := time.Now()
-	lastResponse, lastPrinted, lastMessage, lastFix := start, start, "", ""
+	lastResponse, lastPrinted := start, start
+	var lastMessage, lastFix string
+
 	for {
 		requestStart := time.Now()
 		p, err := check()
@@ -68,22 +71,28 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 		default:
 			lastResponse = time.Now()
 		}
+
 		if timeout > 0 && time.Since(start) >= timeout {
 			return timeoutError(timeout, p, resumeCommand)
 		}
-		if message := elapsedPattern.ReplaceAllString(p.String(), ""); c.log.ansi {
+
+		message := elapsedPattern.ReplaceAllString(p.String(), "")
+		if c.log.ansi {
 			lines := []string{"  " + cmp.Or(p.withBars, p.text) + "   " + format.Duration(time.Since(start)), "  " + p.reason}
 			if p.fix != "" {
 				lines = append(lines, "  "+c.addServerFlags(p.fix))
 			}
 			c.log.redraw(append(lines, "Press Ctrl-C to stop waiting. The operation will continue.")...)
 		} else if message != lastMessage || time.Since(lastPrinted) >= heartbeatInterval {
-			if c.log.printLine("%s", p); p.fix != "" && p.fix != lastFix {
+			c.log.printLine("%s", p)
+			if p.fix != "" && p.fix != lastFix {
 				c.suggest("%s", p.fix)
 				lastFix = p.fix
 			}
-			lastMessage, lastPrinted = message, time.Now()
+			lastMessage = message
+			lastPrinted = time.Now()
 		}
+
 		// Poll less often if the server responds slowly. Ignore the error from sleep, because the next iteration
 		// handles Ctrl-C.
 		_ = c.sleep(min(max(pollInterval, 4*time.Since(requestStart)), 5*time.Second))

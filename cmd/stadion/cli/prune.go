@@ -31,10 +31,12 @@ func (c *invocation) planPruning(o *deployOptions, apps []document, jobs []plann
 	if o.prune == "" {
 		return p, nil
 	}
+
 	p.group, err = parseID(o.prune)
 	if err != nil {
 		return p, err
 	}
+
 	docs := slices.Clone(apps)
 	isGroupUsed := slices.ContainsFunc(apps, func(d document) bool { return d.ID(core.Root).IsBelow(p.group) })
 	for _, job := range jobs {
@@ -50,6 +52,7 @@ func (c *invocation) planPruning(o *deployOptions, apps []document, jobs []plann
 		return p, exitErrorf(exitUsage, "The files define nothing in %s, so --prune would empty it. Nothing was changed.", p.group).
 			withHint("Check the group and the variables. To delete the whole group: stadion delete %s", p.group)
 	}
+
 	p.defined = definedIDs(docs)
 	p.specs, err = c.findObsoleteSpecs(p)
 	if err != nil {
@@ -64,10 +67,12 @@ func (c *invocation) findObsoleteSpecs(p pruning) (ids []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, row := range list.Rows {
 		if !row.ID.IsBelow(p.group) || p.defined[string(row.ID)] || row.Kind == types.KindGroup {
 			continue
 		}
+
 		d, err := c.backend.getDetail(row.ID, "")
 		switch {
 		case err != nil:
@@ -86,6 +91,7 @@ func (c *invocation) findObsoleteJobs(p pruning) (keys []core.JobKey, err error)
 	if err != nil {
 		return nil, err
 	}
+
 	var defs []definition
 	for _, job := range list.Jobs {
 		key := jobKeyOf(job)
@@ -102,6 +108,7 @@ func (c *invocation) findObsoleteJobs(p pruning) (keys []core.JobKey, err error)
 		}
 		defs = append(defs, d)
 	}
+
 	for _, d := range slices.Backward(sortParentsFirst(defs)) {
 		keys = append(keys, jobfile.Key(d))
 	}
@@ -113,12 +120,14 @@ func (c *invocation) confirmPruning(o *deployOptions, p pruning) error {
 	if len(p.names()) == 0 {
 		return nil
 	}
+
 	if len(p.specs) > 0 {
 		_, err := c.fetchPreview(change{request: changeRequest(types.Change{Verb: "delete", IDs: p.specs})})
 		if isKind(err, core.Forbidden) { // The release may resolve other errors, such as a binding to an obsolete app.
 			return err
 		}
 	}
+
 	c.log.printLine("%s: Deletes %s after the release.", c.clusterName(), strings.Join(p.names(), ", "))
 	if o.dryRun {
 		return nil
@@ -131,21 +140,29 @@ func (c *invocation) prune(o *deployOptions, p pruning) error {
 	if len(p.names()) == 0 {
 		return nil
 	}
+
 	list, err := c.backend.listApps("", "", 0)
 	if err != nil {
 		return err
 	}
+
 	for _, row := range list.Rows {
-		if p.defined[string(row.ID)] && (row.Promote != nil || row.Status == core.StatusCanary) {
+		if !p.defined[string(row.ID)] {
+			continue
+		}
+
+		if row.Promote != nil || row.Status == core.StatusCanary {
 			c.log.printLine("Nothing was pruned, because %s is waiting for a promotion. Repeat the command afterward.", row.ID)
 			return nil
 		}
+
 		// The app may be the successor of an obsolete app.
-		if p.defined[string(row.ID)] && row.Desired > 0 && (row.Serving == 0 || c.isUnproven(row.ID)) {
+		if row.Desired > 0 && (row.Serving == 0 || c.isUnproven(row.ID)) {
 			return exitErrorf(exitFailed, "Nothing was pruned, because %s is not running a stable version.", row.ID).
 				withHint("Details: stadion why %s", row.ID)
 		}
 	}
+
 	c.output = "" // The output has already described the release.
 	deletion := changeOptions{confirmation: confirmation{yes: true}, waitOptions: o.waitOptions, force: o.force}
 	err = c.delete(&deleteOptions{deletion}, p.names())

@@ -46,11 +46,17 @@ type command struct {
 // which the help lists last.
 func Root(serverCommands ...*cobra.Command) *cobra.Command {
 	cobra.EnableCommandSorting = false
-	root := &cobra.Command{Use: "stadion", Short: "Stadion runs apps on a cluster. It is a drop-in replacement for Marathon.",
-		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
+	root := &cobra.Command{
+		Use:               "stadion",
+		Short:             "Stadion runs apps on a cluster. It is a drop-in replacement for Marathon.",
+		SilenceUsage:      true,
+		SilenceErrors:     true,
+		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
+	}
 	root.SetGlobalNormalizationFunc(normalizeFlagName)
 	root.SetHelpFunc(printHelp)
 	root.SetFlagErrorFunc(flagError)
+
 	add := func(section string, c *cobra.Command) {
 		if !root.ContainsGroup(section) {
 			root.AddGroup(&cobra.Group{ID: section})
@@ -104,11 +110,16 @@ var negativeNumber = regexp.MustCompile(`^-\d+$`)
 // Args prepares the program's arguments for Root. In a command such as "scale /web -2", it moves the negative number
 // after a "--" so that the number is not parsed as a flag.
 func Args(args []string) []string {
-	if n := slices.IndexFunc(args, negativeNumber.MatchString); n > 0 && slices.Contains(args[:n], "scale") &&
-		!slices.Contains(args, "--") && !slices.Contains(args[:n], "exec") {
-		return slices.Concat(args[:n], args[n+1:], []string{"--", args[n]})
+	n := slices.IndexFunc(args, negativeNumber.MatchString)
+	if n <= 0 || slices.Contains(args, "--") {
+		return args
 	}
-	return args
+
+	isScale := slices.Contains(args[:n], "scale") && !slices.Contains(args[:n], "exec")
+	if !isScale {
+		return args
+	}
+	return slices.Concat(args[:n], args[n+1:], []string{"--", args[n]})
 }
 
 func (row command) build() *cobra.Command {
@@ -126,6 +137,7 @@ func (row command) build() *cobra.Command {
 	f.SortFlags = false
 	// The flags after a subcommand or after COMMAND belong to that command.
 	f.SetInterspersed(row.subcommands == nil && !strings.Contains(row.use, "COMMAND"))
+
 	validate := func() error { return nil }
 	if row.bind != nil {
 		row.run, validate = row.bind(f)
@@ -134,6 +146,7 @@ func (row command) build() *cobra.Command {
 		new(confirmation).addYesFlag(f)
 		f.Lookup("yes").Hidden = true
 	}
+
 	var common commonFlags
 	if row.hasOutput {
 		addOutputFlag(c, &common.output)
@@ -150,17 +163,15 @@ func (row command) build() *cobra.Command {
 		if command.HasSubCommands() && len(args) > 0 {
 			return UnknownCommand(command, args[0])
 		}
+
 		c := newInvocation(command, common)
-		err := cmp.Or(row.checkArguments(c, args), checkFlagValues(f), validate())
-		if err == nil {
-			err = row.execute(c, args)
+		if err := cmp.Or(row.checkArguments(c, args), checkFlagValues(f), validate()); err != nil {
+			return c.errorWithHints(err)
 		}
-		if err == nil {
-			return nil
+		if err := row.execute(c, args); err != nil {
+			return c.errorWithHints(err)
 		}
-		e := c.userError(err)
-		hint := c.addServerFlags(cmp.Or(e.Hint, "See: "+command.CommandPath()+" --help"))
-		return e.withHint("%s", strings.TrimSpace(hint+"\n"+c.manualLink(e.manualPath)))
+		return nil
 	}
 	return c
 }
@@ -169,6 +180,7 @@ func (row command) execute(c *invocation, args []string) error {
 	if c.output != "" && !slices.Contains(outputFormats, c.output) {
 		return exitErrorf(exitUsage, "Invalid output format %q. Use json, yaml or name.", c.output)
 	}
+
 	WarnAboutEnvironment(c.log, func(string) string { return "" })
 	c.warnAboutSettings()
 	if row.needs == autoConnect {
@@ -179,14 +191,26 @@ func (row command) execute(c *invocation, args []string) error {
 	return row.run(c, args)
 }
 
+// errorWithHints returns the Error for a failed command. Its hint has the server flags and a link to the manual.
+func (c *invocation) errorWithHints(err error) *Error {
+	e := c.userError(err)
+	hint := c.addServerFlags(cmp.Or(e.Hint, "See: "+c.command.CommandPath()+" --help"))
+	return e.withHint("%s", strings.TrimSpace(hint+"\n"+c.manualLink(e.manualPath)))
+}
+
 // userError converts any error from a command to the Error that is shown to the user.
 func (c *invocation) userError(err error) *Error {
-	if _, isCLIError := errors.AsType[*Error](err); !isCLIError && isKind(err, core.Unauthorized) && c.endpoint.Token != "" {
+	if cliErr, ok := errors.AsType[*Error](err); ok {
+		return cliErr
+	}
+
+	if isKind(err, core.Unauthorized) && c.endpoint.Token != "" {
 		return exitErrorf(exitNotAllowed, "The token is invalid, or it has expired, been revoked or been suspended.").
 			withHint(`Use another token, or run "stadion login" to log in again.`)
 	}
+
 	// After Ctrl-C, report the interruption instead of the error from the canceled request.
-	if _, isCLIError := errors.AsType[*Error](err); !isCLIError && c.ctx.Err() != nil {
+	if c.ctx.Err() != nil {
 		err = c.ctx.Err()
 	}
 	return toError(err)
@@ -195,8 +219,12 @@ func (c *invocation) userError(err error) *Error {
 func (row command) checkArguments(c *invocation, args []string) error {
 	usage, _, _ := strings.Cut(row.use, " --")
 	maxArgs := len(strings.Fields(usage)) - 1
-	if len(args) < maxArgs-strings.Count(usage, "[") || len(args) > maxArgs && !strings.Contains(usage, "…") ||
-		slices.Contains(args, "") && (args[0] == "" || !strings.Contains(usage, "COMMAND")) {
+	minArgs := maxArgs - strings.Count(usage, "[")
+
+	hasTooMany := len(args) > maxArgs && !strings.Contains(usage, "…")
+	// Only the arguments of a COMMAND, which follow the first argument, may be empty.
+	hasInvalidEmpty := slices.Contains(args, "") && (args[0] == "" || !strings.Contains(usage, "COMMAND"))
+	if len(args) < minArgs || hasTooMany || hasInvalidEmpty {
 		return exitErrorf(exitUsage, "Invalid arguments. Usage: %s %s", c.command.Parent().CommandPath(), row.use)
 	}
 	return nil
@@ -227,6 +255,7 @@ func suggestCommands(parent *cobra.Command, name string) []string {
 			return []string{c.Name()}
 		}
 	}
+
 	var nested []string
 	for _, c := range parent.Commands() {
 		for _, sub := range c.Commands() {
@@ -238,6 +267,7 @@ func suggestCommands(parent *cobra.Command, name string) []string {
 	if len(nested) > 0 {
 		return nested
 	}
+
 	parent.SuggestionsMinimumDistance = 2
 	return parent.SuggestionsFor(name)
 }

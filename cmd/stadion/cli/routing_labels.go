@@ -14,11 +14,13 @@ func (c *invocation) warnAboutRoutingLabels(d document) {
 	if d.schemaKind.IsJob() {
 		return
 	}
+
 	config := &definitions.Config{}
 	for _, m := range d.members(core.Root) {
 		if m.schemaKind == schema.Group || !m.Get("labels").IsObject() {
 			continue
 		}
+
 		read := config.ImportApp
 		if m.schemaKind == schema.Pod {
 			read = config.ImportPod
@@ -29,6 +31,7 @@ func (c *invocation) warnAboutRoutingLabels(d document) {
 		if err != nil {
 			continue // Validation reports the invalid definition.
 		}
+
 		for _, problem := range routing.CheckLabels(imported.Spec) {
 			c.warn(d.file, m.location.At("labels", problem.Label).Line(),
 				fmt.Sprintf("label %q of %s in the gateway: %s", problem.Label, m.id, problem.Message))

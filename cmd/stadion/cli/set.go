@@ -42,6 +42,7 @@ func (c *invocation) set(o *setOptions, args []string) error {
 	if o.edit {
 		return c.edit(&o.releaseOptions, args)
 	}
+
 	d, err := c.resolveAppOrPod(args[0])
 	if err != nil {
 		return err
@@ -50,26 +51,28 @@ func (c *invocation) set(o *setOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	knownMistakes := schema.FindMistakes(schema.Kind(d.Kind), def.Map(), nil).Warnings
-	changed, isPartial := map[string]bool{}, d.Kind == types.KindApp
+	changed := map[string]bool{}
+	isPartial := d.Kind == types.KindApp
 	for _, argument := range args[1:] {
-		edit, err := parseEdit(def, argument)
-		if err == nil {
-			err = applyEdit(&def, edit)
-		}
+		edit, err := applyArgument(&def, argument)
 		if err != nil {
 			e := toError(err)
 			return e.withHint("%s", cmp.Or(e.Hint, "Show its fields: stadion show "+string(d.ID)+" --definition"))
 		}
+
 		changed[edit.path[0]] = true
 		// Removing a top-level field requires a full update, because a partial update leaves omitted fields unchanged.
 		isPartial = isPartial && def.Has(edit.path[0])
 	}
+
 	for _, w := range schema.FindMistakes(schema.Kind(d.Kind), def.Map(), nil).Warnings {
 		if !slices.Contains(knownMistakes, w) {
 			c.warn(string(d.ID), 0, w.Message)
 		}
 	}
+
 	put := request{method: http.MethodPut, path: urlPath("/v2/"+string(d.Kind)+"s", d.ID), body: def}
 	if isPartial {
 		for field := range def.Map() {
@@ -84,6 +87,15 @@ func (c *invocation) set(o *setOptions, args []string) error {
 	return c.applyChange(&o.changeOptions, change{verb: "Deploy", ids: []core.PathID{d.ID}, request: put})
 }
 
+// applyArgument applies an argument of stadion set to a definition, and returns the parsed argument.
+func applyArgument(d *definition, argument string) (fieldEdit, error) {
+	edit, err := parseEdit(*d, argument)
+	if err != nil {
+		return edit, err
+	}
+	return edit, applyEdit(d, edit)
+}
+
 // parseEdit parses an argument of stadion set for a definition. It rejects unknown top-level fields, because the
 // server would silently ignore a misspelled name.
 func parseEdit(d definition, argument string) (fieldEdit, error) {
@@ -95,37 +107,48 @@ func parseEdit(d definition, argument string) (fieldEdit, error) {
 	if name == "image" {
 		name = "container.docker.image"
 	}
+
 	path := splitFieldPath(name)
 	field := path[0]
 	key, isNested := strings.CutPrefix(name, field+".")
+	isPod := kindOf(d) == types.KindPod
 	specType := reflect.TypeFor[core.App]()
-	if kindOf(d) == types.KindPod {
+	if isPod {
 		specType = reflect.TypeFor[core.Pod]()
 	}
 	fields := reflect.VisibleFields(specType)
 	n := slices.IndexFunc(fields, func(f reflect.StructField) bool {
 		return strings.HasPrefix(f.Tag.Get("json")+",", field+",")
 	})
-	if kindOf(d) == types.KindPod && (n < 0 || name == "containers" && isRemoval) {
+	isKnown := n >= 0
+
+	removesContainers := name == "containers" && isRemoval
+	if isPod && (!isKnown || removesContainers) {
 		return fieldEdit{}, exitErrorf(exitUsage, "Cannot set %q on a pod. Use FIELD=VALUE, such as labels.team=shop or "+
 			"environment.COLOR=blue.", argument).withHint("Edit its containers: stadion set %v --edit", d.Get("id"))
 	}
-	if n < 0 && field != "" && (isAssignment || isRemoval) {
+
+	isWellFormed := field != "" && (isAssignment || isRemoval)
+	if isWellFormed && !isKnown {
 		var probe definition
 		probe.SetField(field, []byte(`""`))
 		if unknown := unknownFields(schema.App, probe); len(unknown) > 0 {
 			return fieldEdit{}, exitErrorf(exitUsage, "Cannot set %s: %s", name, unknown[0])
 		}
 	}
-	if !isAssignment && !isRemoval || n < 0 || field == "" || field == "id" || field == "version" {
+
+	isReadOnly := field == "id" || field == "version"
+	if !isWellFormed || !isKnown || isReadOnly {
 		return fieldEdit{}, exitErrorf(exitUsage, "Cannot set %q. Use FIELD=VALUE, such as mem=1024, image=shop/web:2 or "+
 			"env.COLOR=blue. To remove a field, append a dash, as in env.COLOR-.", argument)
 	}
+
 	edit := fieldEdit{name: name, path: path, value: rawValue}
 	switch {
 	case isNested && fields[n].Type.Kind() == reflect.Map && field != "secrets":
 		edit.path = []string{field, key} // In a map of strings such as env or labels, a key may contain dots.
 	case field == "cmd":
+		// A command is always a string, even if it looks like JSON.
 	case rawValue == "null": // Treat null as a removal, because the server would ignore it.
 		isRemoval = true
 	case isAssignment:
@@ -134,10 +157,12 @@ func parseEdit(d definition, argument string) (fieldEdit, error) {
 		if err != nil && rawValue == "" {
 			return edit, exitErrorf(exitUsage, "Cannot set %s to an empty value. To remove the field, append a dash, "+
 				"as in %s.", name, format.ShellQuote(name+"-"))
-		} else if err != nil {
+		}
+		if err != nil {
 			return edit, exitErrorf(exitUsage, "Cannot set %q. %w", argument, err)
 		}
 	}
+
 	if isRemoval {
 		edit.value = nil
 	}

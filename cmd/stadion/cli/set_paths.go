@@ -26,7 +26,8 @@ func splitFieldPath(path string) []string {
 func fieldAt(d definition, path []string) *schema.Field {
 	f := schema.Of(schema.Kind(kindOf(d)))
 	for _, name := range path {
-		switch _, indexErr := strconv.Atoi(name); {
+		_, indexErr := strconv.Atoi(name)
+		switch {
 		case f.Items != nil && indexErr == nil:
 			f = f.Items
 		case f.Field(name) != nil:
@@ -51,11 +52,15 @@ func parseFieldValue(text string, f *schema.Field) (any, error) {
 			return nil, err
 		}
 	}
+
 	allows := func(jsonType string) bool { return slices.Contains(f.Types, jsonType) }
 	allowsNumber := allows("number") || allows("integer")
 	_, isNumber := value.(json.Number)
 	_, isBool := value.(bool)
 	_, isText := value.(string)
+
+	isDisallowedNumber := isNumber && !allowsNumber
+	isDisallowedBool := isBool && !allows("boolean")
 	switch {
 	case isText && allows("array") && !allows("string"):
 		return nil, exitErrorf(exitUsage, "The value must be a list in JSON syntax.")
@@ -63,7 +68,7 @@ func parseFieldValue(text string, f *schema.Field) (any, error) {
 		return nil, exitErrorf(exitUsage, "The value must be an object in JSON syntax.")
 	case allowsNumber && !allows("string") && !isNumber:
 		return nil, errors.New(joinWords("The value must be a number without a unit.", f.Description))
-	case allows("string") && (isNumber && !allowsNumber || isBool && !allows("boolean")):
+	case allows("string") && (isDisallowedNumber || isDisallowedBool):
 		return text, nil
 	}
 	return value, nil
@@ -88,6 +93,7 @@ func applyEdit(d *definition, edit fieldEdit) error {
 	if err != nil {
 		return err
 	}
+
 	*d = definition(edited)
 	for _, message := range unknownFields(kind, *d) {
 		if !slices.Contains(before, message) {
@@ -106,14 +112,17 @@ func editNode(d definition, node gjson.Result, edit fieldEdit, depth int) (json.
 		}
 		return core.EncodeJSON(edit.value)
 	}
+
 	if node.IsArray() || fieldAt(d, edit.path[:depth]).Items != nil {
 		return editList(d, node, edit, depth)
 	}
+
 	object := editable.From(node)
 	name := edit.path[depth]
 	if edit.value == nil && !object.Field(name).Exists() {
 		return nil, edit.notSetError()
 	}
+
 	child, err := editNode(d, object.Field(name), edit, depth+1)
 	if err != nil {
 		return nil, err
@@ -131,6 +140,7 @@ func editList(d definition, node gjson.Result, edit fieldEdit, depth int) (json.
 			list = append(list, json.RawMessage(item.Raw))
 		}
 	}
+
 	listName := edit.path[depth-1]
 	n, err := strconv.Atoi(edit.path[depth])
 	switch {
@@ -147,6 +157,7 @@ func editList(d definition, node gjson.Result, edit fieldEdit, depth int) (json.
 	case n == len(list):
 		list = append(list, nil)
 	}
+
 	list[n], err = editNode(d, gjson.ParseBytes(list[n]), edit, depth+1)
 	if err != nil {
 		return nil, err

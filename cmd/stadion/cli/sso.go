@@ -49,8 +49,11 @@ func (o *loginOptions) hasGivenCredentials(urls string) bool {
 // hasSSO reports whether the server offers single sign-on.
 func (c *invocation) hasSSO() bool {
 	api, err := c.endpoint.anonymousClient()
+	if err != nil {
+		return false
+	}
 	var methods types.LoginMethods
-	return err == nil && api.Get(c.ctx, types.LoginMethodsPath, &methods) == nil && methods.Issuer != ""
+	return api.Get(c.ctx, types.LoginMethodsPath, &methods) == nil && methods.Issuer != ""
 }
 
 // loginWithSSO logs in through the server's identity provider and saves the session in a context.
@@ -59,6 +62,7 @@ func (c *invocation) loginWithSSO(callbackPort int) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(c.ctx, loginTimeout)
 	defer cancel()
 	result, err := c.loginWithDevice(ctx, api)
@@ -77,11 +81,15 @@ func (c *invocation) loginWithSSO(callbackPort int) error {
 	case err != nil:
 		return err
 	}
+
 	c.log.printLine("Logged in as %s until %s UTC.", oneLine(result.User), format.Time(result.ExpiresAt))
 	for _, warning := range result.Warnings {
 		c.log.printLine("Warning: %s", oneLine(warning))
 	}
-	c.endpoint.User, c.endpoint.Password, c.endpoint.Token = result.User, "", result.Token
+
+	c.endpoint.User = result.User
+	c.endpoint.Password = ""
+	c.endpoint.Token = result.Token
 	// A user without permissions gets a 403 response here. Save the session anyway, because it becomes useful once the
 	// user is granted permissions.
 	if err := c.connectToEndpoint(); err != nil && !isKind(err, core.Forbidden) {
@@ -97,6 +105,7 @@ func (c *invocation) loginWithDevice(ctx context.Context, api *client.Client) (r
 		return result, err
 	}
 	c.openLoginPage("Open this page, and confirm the code "+oneLine(device.UserCode)+" if the page asks for it:", device.VerificationURL)
+
 	interval := time.Duration(max(device.IntervalSeconds, 1)) * time.Second
 	for failures := 0; ; {
 		select {
@@ -104,11 +113,13 @@ func (c *invocation) loginWithDevice(ctx context.Context, api *client.Client) (r
 			return result, ctx.Err()
 		case <-time.After(interval):
 		}
+
 		result = types.LoginResult{}
 		err := api.Do(ctx, http.MethodPost, types.SessionPath, types.SessionRequest{DeviceCode: device.DeviceCode}, &result)
 		_, isTransportError := errors.AsType[*url.Error](err)
+		isTemporary := isTransportError || isKind(err, core.Unavailable)
 		switch {
-		case (isTransportError || isKind(err, core.Unavailable)) && failures < maxPollFailures:
+		case isTemporary && failures < maxPollFailures:
 			failures++
 			continue
 		case err != nil || result.Token != "":
@@ -116,6 +127,7 @@ func (c *invocation) loginWithDevice(ctx context.Context, api *client.Client) (r
 		case result.SlowDown:
 			interval += slowDownStep
 		}
+
 		failures = 0
 	}
 }
@@ -129,9 +141,13 @@ func (c *invocation) loginWithLoopback(ctx context.Context, api *client.Client,
 			withHint("Choose another port with --callback-port.")
 	}
 	defer listener.Close()
-	port, state, verifier := listener.Addr().(*net.TCPAddr).Port, rand.Text(), rand.Text()+rand.Text()
+
+	port := listener.Addr().(*net.TCPAddr).Port
+	state := rand.Text()
+	verifier := rand.Text() + rand.Text()
 	challenge := sha256.Sum256([]byte(verifier))
 	request := types.LoopbackRequest{Port: port, State: state, CodeChallenge: base64.RawURLEncoding.EncodeToString(challenge[:])}
+
 	var login, retry types.LoopbackLogin
 	err = api.Do(ctx, http.MethodPost, types.LoopbackLoginPath, request, &login)
 	if err != nil {
@@ -142,10 +158,12 @@ func (c *invocation) loginWithLoopback(ctx context.Context, api *client.Client,
 	if err != nil {
 		return result, err
 	}
+
 	redirects := make(chan url.Values, 1)
 	server := &http.Server{Handler: newCallbackHandler(state, retry.AuthorizationURL, redirects), ReadHeaderTimeout: time.Minute}
 	go func() { _ = server.Serve(listener) }() // returns when the server is closed
 	defer server.Close()
+
 	c.openLoginPage("Open this page in a browser on this machine:", login.AuthorizationURL)
 	select {
 	case <-ctx.Done():
@@ -172,11 +190,13 @@ func newCallbackHandler(state, retryURL string, redirects chan<- url.Values) htt
 			http.NotFound(w, r)
 			return
 		}
+
 		if query.Get("error") == "invalid_scope" && !hasRetried.Load() {
 			hasRetried.Store(true)
 			http.Redirect(w, r, retryURL, http.StatusSeeOther)
 			return
 		}
+
 		const text = "You can close this page. The terminal shows the result of the login.\n"
 		w.Header().Set("Content-Length", strconv.Itoa(len(text)))
 		fmt.Fprint(w, text)
@@ -206,21 +226,25 @@ func (c *invocation) logout([]string) error {
 	if err != nil {
 		return err
 	}
+
 	selected, err := c.servers.resolve()
 	if err != nil {
 		return err
 	}
+
 	name := cmp.Or(c.servers.context, cfg.nameForServer(selected.Server))
 	c.endpoint = cfg.Contexts[name]
 	if c.endpoint.Token == "" && c.endpoint.Password == "" {
 		c.log.printLine("There are no saved credentials for %s.", selected.Server)
 		return nil
 	}
+
 	if c.endpoint.Token != "" {
 		if err := c.revokeSession(selected.CAFile); err != nil {
 			return err
 		}
 	}
+
 	cfg.Contexts[name] = endpoint{Server: c.endpoint.Server, CAFile: c.endpoint.CAFile}
 	if err := cfg.write(); err != nil {
 		return err
@@ -236,6 +260,7 @@ func (c *invocation) revokeSession(caFile string) error {
 	if err != nil {
 		return err
 	}
+
 	err = api.Do(c.ctx, http.MethodPost, types.LogoutPath, nil, nil)
 	switch {
 	case isKind(err, core.Conflict, core.NotFound): // A server without single sign-on accepts only API tokens.

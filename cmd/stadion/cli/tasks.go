@@ -20,14 +20,16 @@ func shortName(i types.InstanceStatus) string { return format.ShortID(i.ID) }
 // taskName returns the full ID that identifies an instance in commands. This is the task ID if the instance has a
 // single task or has terminated, and the instance ID otherwise.
 func taskName(i types.InstanceStatus) string {
-	if len(i.Tasks) == 1 || len(i.Tasks) > 0 && i.Status == core.StatusEnded {
+	hasTerminated := len(i.Tasks) > 0 && i.Status == core.StatusEnded
+	if len(i.Tasks) == 1 || hasTerminated {
 		return string(i.Tasks[0])
 	}
 	return string(i.ID)
 }
 
 func formatAddress(i types.InstanceStatus) string {
-	return strings.TrimSuffix(cmp.Or(i.Address, i.Host)+":"+strings.ReplaceAll(strings.Trim(fmt.Sprint(i.Ports), "[]"), " ", ","), ":")
+	ports := strings.ReplaceAll(strings.Trim(fmt.Sprint(i.Ports), "[]"), " ", ",")
+	return strings.TrimSuffix(cmp.Or(i.Address, i.Host)+":"+ports, ":")
 }
 
 func (c *invocation) instanceTable(rows []types.InstanceStatus, name func(types.InstanceStatus) string) *table {
@@ -43,12 +45,14 @@ func (c *invocation) instancesOf(d *types.StatusDetail, host string) (*types.Ins
 	if d.Kind != types.KindGroup {
 		return c.backend.listInstances(d.ID, host, 0)
 	}
+
 	list, err := c.backend.listInstances("", host, 0)
-	if err == nil {
-		list.Rows = slices.DeleteFunc(list.Rows, func(i types.InstanceStatus) bool { return !i.Spec.IsBelow(d.ID) })
-		list.Total = len(list.Rows)
+	if err != nil {
+		return nil, err
 	}
-	return list, err
+	list.Rows = slices.DeleteFunc(list.Rows, func(i types.InstanceStatus) bool { return !i.Spec.IsBelow(d.ID) })
+	list.Total = len(list.Rows)
+	return list, nil
 }
 
 type listTasksOptions struct {
@@ -66,6 +70,7 @@ func (c *invocation) listTasks(o *listTasksOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if o.ended && d.Kind == types.KindGroup {
 		return exitErrorf(exitUsage, "--ended requires the ID of an app or pod.")
 	}
@@ -73,6 +78,7 @@ func (c *invocation) listTasks(o *listTasksOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	rows := list.Rows
 	if o.ended {
 		rows = list.Ended
@@ -91,6 +97,7 @@ func (c *invocation) findTask(id string) (*types.InstanceStatus, error) {
 		return nil, exitErrorf(exitUsage, `%s belongs to a job's run, which "stadion job kill" stops.`, id).
 			withHint("Show its logs: stadion logs %s", id)
 	}
+
 	i, err := c.backend.getInstance(id)
 	if isNotFound(err) {
 		return nil, toError(err).withHint("List all tasks: stadion task list")
@@ -103,9 +110,11 @@ func (c *invocation) showTask(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if c.output != "" {
 		return c.printResponse(i, taskName(*i))
 	}
+
 	c.out.printTable(c.instanceTable([]types.InstanceStatus{*i}, taskName))
 	if len(i.Tasks) > 0 {
 		for _, line := range c.logExcerpt(i.Tasks[0]) {
@@ -114,6 +123,7 @@ func (c *invocation) showTask(args []string) error {
 	}
 	c.printInstanceUsage([]types.InstanceStatus{*i})
 	c.out.printSection(c.eventTable(i.Timeline))
+
 	facts := slices.Concat(i.Env, i.Volumes)
 	if i.BoundTo != "" {
 		facts = append(facts, types.Fact{Name: "bound to", Text: string(i.BoundTo)})
@@ -135,11 +145,15 @@ func (c *invocation) eventTable(events []types.HistoryEvent) *table {
 func (c *invocation) instancesToKill(name, host string) ([]types.InstanceStatus, error) {
 	if !strings.HasPrefix(name, "/") {
 		i, err := c.findTask(name)
-		if err != nil || host != "" && i.Host != host {
+		if err != nil {
 			return nil, err
+		}
+		if host != "" && i.Host != host {
+			return nil, nil
 		}
 		return []types.InstanceStatus{*i}, nil
 	}
+
 	d, err := c.resolveExact(name)
 	if err != nil {
 		return nil, err
@@ -165,7 +179,8 @@ func (o *killOptions) addFlags(f *pflag.FlagSet) {
 }
 
 func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
-	ch, body := change{verb: "Kill", irreversible: o.wipe}, types.Change{Verb: "kill"}
+	ch := change{verb: "Kill", irreversible: o.wipe}
+	body := types.Change{Verb: "kill"}
 	switch {
 	case o.wipe && o.scaleDown:
 		return exitErrorf(exitUsage, "--scale and --wipe cannot be used together.")
@@ -174,16 +189,19 @@ func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
 	case o.scaleDown:
 		ch.verb, body.Verb = "Kill and scale down", "kill-scale"
 	}
+
 	for _, name := range args {
 		instances, err := c.instancesToKill(name, o.host)
 		if err != nil {
 			return err
 		}
 		for _, i := range instances {
-			body.IDs, ch.ids = append(body.IDs, taskName(i)), append(ch.ids, i.Spec)
+			body.IDs = append(body.IDs, taskName(i))
+			ch.ids = append(ch.ids, i.Spec)
 			ch.kills = append(ch.kills, i.Tasks...)
 		}
 	}
+
 	if len(body.IDs) == 0 {
 		return exitErrorf(exitUsage, "No matching tasks were found.").withHint("List all tasks: stadion task list")
 	}
@@ -203,6 +221,7 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 	if isRunTask(name) {
 		return []types.InstanceStatus{{Tasks: []core.TaskID{core.TaskID(name)}}}, nil
 	}
+
 	d, err := c.resolveExisting(name)
 	if err != nil && !strings.Contains(name, "/") {
 		if i, lookupErr := c.backend.getInstance(name); lookupErr == nil {
@@ -215,19 +234,18 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 	if err != nil {
 		return nil, err
 	}
+
 	if d.Kind == types.KindGroup {
 		return nil, exitErrorf(exitUsage, "%s is a group. Specify an app or pod.", d.ID).
 			withHint("List its members: stadion show %s", d.ID)
 	}
+
 	list, err := c.backend.listInstances(d.ID, "", 0)
 	if err != nil {
 		return nil, err
 	}
-	launched := slices.DeleteFunc(list.Rows, func(i types.InstanceStatus) bool {
-		return i.Host == "" || len(i.Tasks) == 0 ||
-			slices.Contains([]core.Status{core.StatusEnded, core.StatusUnreachable,
-				core.StatusWaiting, core.StatusBlocked}, i.Status)
-	})
+	launched := slices.DeleteFunc(list.Rows, func(i types.InstanceStatus) bool { return !isLaunched(i) })
+
 	switch {
 	case len(launched) > 0 && !ended:
 		if len(launched) > limit {
@@ -235,7 +253,8 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 		}
 		return firstN(launched, limit), nil
 	case len(list.Ended) > 0:
-		i := list.Ended[max(0, slices.IndexFunc(list.Ended, func(i types.InstanceStatus) bool { return i.Failed }))]
+		lastFailed := slices.IndexFunc(list.Ended, func(i types.InstanceStatus) bool { return i.Failed })
+		i := list.Ended[max(0, lastFailed)]
 		c.log.printLine("%s on %s %s, %s.", shortName(i), i.Host, i.Note, c.formatAge(i.Since))
 		return []types.InstanceStatus{i}, nil
 	case ended:
@@ -243,6 +262,15 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 			withHint("Show details: stadion show %s", d.ID)
 	}
 	return nil, exitErrorf(exitFailed, "%w", neverLaunchedError(d.ID)).withHint("Find out why: stadion why %s", d.ID)
+}
+
+// isLaunched reports whether an instance has a task on a reachable agent.
+func isLaunched(i types.InstanceStatus) bool {
+	switch i.Status {
+	case core.StatusEnded, core.StatusUnreachable, core.StatusWaiting, core.StatusBlocked:
+		return false
+	}
+	return i.Host != "" && len(i.Tasks) > 0
 }
 
 // neverLaunchedError is the error for an app or pod that has neither a launched nor a terminated instance. Its value is
@@ -275,6 +303,7 @@ func (o *containerOptions) taskRef(i types.InstanceStatus) client.TaskRef {
 	if o.container == "" {
 		return client.TaskRef{ID: taskName(i)}
 	}
+
 	for _, task := range i.Tasks {
 		if name, _ := core.ParseTaskID(task); name.Container == o.container {
 			return client.TaskRef{ID: string(task)}
@@ -289,13 +318,19 @@ func (c *invocation) listFiles(o *sandboxOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	dir, err := c.api.Files(c.ctx, o.taskRef(instances[0]), optionalArg(args, 1))
 	if err != nil {
 		return err
 	}
+
 	t := &table{header: "FILE BYTES CHANGED"}
 	for _, f := range dir.Files {
-		t.addRow(f.Name+map[bool]string{true: "/"}[f.Dir], f.Size, c.formatAge(f.Modified))
+		name := f.Name
+		if f.Dir {
+			name += "/"
+		}
+		t.addRow(name, f.Size, c.formatAge(f.Modified))
 	}
 	return c.printList(dir, t, "The directory is empty.")
 }
@@ -305,6 +340,7 @@ func (c *invocation) download(o *sandboxOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	file, err := c.api.Download(c.ctx, o.taskRef(instances[0]), args[1])
 	if err != nil {
 		return err

@@ -52,13 +52,15 @@ func (o *listTokensOptions) addFlags(f *pflag.FlagSet) {
 
 // tokenFromEnv returns the token in STADION_TOKEN or in the file that STADION_TOKEN_FILE names, or "" if neither is set.
 func tokenFromEnv() (string, error) {
-	token, read := strings.TrimSpace(os.Getenv("STADION_TOKEN")), client.TokenFromFile(os.Getenv("STADION_TOKEN_FILE"))
+	token := strings.TrimSpace(os.Getenv("STADION_TOKEN"))
+	read := client.TokenFromFile(os.Getenv("STADION_TOKEN_FILE"))
 	switch {
 	case read == nil:
 		return token, nil
 	case token != "":
 		return "", exitErrorf(exitUsage, "STADION_TOKEN and STADION_TOKEN_FILE cannot be used together.")
 	}
+
 	token, err := read()
 	if err != nil {
 		return "", exitErrorf(exitUsage, "Cannot use STADION_TOKEN_FILE: %s", auth.MaskTokens(err.Error()))
@@ -71,6 +73,7 @@ func (c *invocation) createToken(o *createTokenOptions, args []string) error {
 	if len(o.permissions) == 0 {
 		return exitErrorf(exitUsage, `A token needs at least one --permission, such as "view,update /shop".`)
 	}
+
 	request := types.TokenRequest{Name: args[0], Permissions: o.permissions, Owner: o.owner}
 	if c.command.Flags().Changed("days") {
 		request.Days = &o.days
@@ -79,6 +82,7 @@ func (c *invocation) createToken(o *createTokenOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if c.output != "" {
 		return c.printResponse(token, token.Secret)
 	}
@@ -96,6 +100,7 @@ func (c *invocation) listTokens(o *listTokensOptions, _ []string) error {
 	if err != nil {
 		return err
 	}
+
 	t := &table{header: "ID NAME OWNER EXPIRES USED PERMISSIONS"}
 	for _, token := range list.Tokens {
 		permissions := cmp.Or(strings.Join(token.Permissions, "; "), "(session)")
@@ -131,6 +136,7 @@ func (c *invocation) resolveTokenID(ref string) (string, error) {
 	if auth.MaskTokens(ref) != ref {
 		return "", exitErrorf(exitUsage, "The token is incomplete. Use its ID, which is the part between the underscores.")
 	}
+
 	list, err := c.api.Tokens(c.ctx, false)
 	if err != nil {
 		return "", err
@@ -141,6 +147,7 @@ func (c *invocation) resolveTokenID(ref string) (string, error) {
 			ids = append(ids, token.ID)
 		}
 	}
+
 	switch {
 	case len(ids) == 0 || slices.Contains(ids, ref):
 		return ref, nil
@@ -156,13 +163,16 @@ func (c *invocation) whoAmI([]string) error {
 	if err := c.connect(); err != nil && !isKind(err, core.Forbidden) {
 		return err
 	}
+
 	user, err := c.api.WhoAmI(c.ctx)
 	if err != nil {
 		return err
 	}
+
 	if c.output != "" {
 		return c.printResponse(user, user.Name)
 	}
+
 	t := &table{}
 	t.addRow("user", cmp.Or(user.Name, "anonymous"))
 	t.addRow("method", user.Method)

@@ -42,32 +42,41 @@ func Find(ctx context.Context, c *client.Client, id core.PathID) ([]core.RunSpec
 
 // findWithDependencies is like Find, but also returns the dependencies of each spec.
 func findWithDependencies(ctx context.Context, c *client.Client, id core.PathID) ([]dependentSpec, error) {
-	var app struct {
-		App *core.App `json:"app"`
-	}
-	pod, g, groups := &core.Pod{}, &group{}, "/v2/groups"
+	groups := "/v2/groups"
 	if id != core.Root {
-		groups = urlPath(groups, id)
-		err := c.Get(ctx, urlPath("/v2/apps", id), &app)
+		spec, err := fetchAppOrPod(ctx, c, id)
 		if err == nil {
-			return []dependentSpec{{RunSpec: app.App}}, nil
-		}
-		if isNotFound(err) {
-			err = c.Get(ctx, urlPath("/v2/pods", id), pod)
-		}
-		if err == nil {
-			return []dependentSpec{{RunSpec: pod}}, nil
+			return []dependentSpec{{RunSpec: spec}}, nil
 		}
 		if !isNotFound(err) {
 			return nil, toError(err)
 		}
+		groups = urlPath(groups, id)
 	}
-	if err := c.Get(ctx, groups, g); isNotFound(err) {
+
+	g := &group{}
+	err := c.Get(ctx, groups, g)
+	if isNotFound(err) {
 		return nil, exitErrorf(exitUsage, "There is no app, pod or group %s.", id)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, toError(err)
 	}
 	return sortByDependencies(g.allSpecs(nil)), nil
+}
+
+// fetchAppOrPod returns the app with the given ID, or else the pod.
+func fetchAppOrPod(ctx context.Context, c *client.Client, id core.PathID) (core.RunSpec, error) {
+	var response struct {
+		App *core.App `json:"app"`
+	}
+	err := c.Get(ctx, urlPath("/v2/apps", id), &response)
+	if !isNotFound(err) {
+		return response.App, err
+	}
+
+	pod := &core.Pod{}
+	return pod, c.Get(ctx, urlPath("/v2/pods", id), pod)
 }
 
 func (g *group) allSpecs(inherited []core.PathID) (all []dependentSpec) {
@@ -101,6 +110,7 @@ func sortByDependencies(all []dependentSpec) (sorted []dependentSpec) {
 			return
 		}
 		visited[s.SpecID()] = true
+
 		for _, other := range all {
 			// Most specs have no dependencies. Skipping them avoids quadratic time in a large group.
 			if len(s.dependencies) == 0 && s.SpecLabels()[core.LabelBoundTo] == "" {
@@ -112,6 +122,7 @@ func sortByDependencies(all []dependentSpec) (sorted []dependentSpec) {
 		}
 		sorted = append(sorted, s)
 	}
+
 	for _, s := range all {
 		visit(s)
 	}

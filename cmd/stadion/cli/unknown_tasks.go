@@ -18,6 +18,7 @@ func (c *invocation) listUnknownTasks([]string) error {
 	if err := c.api.Get(c.ctx, unknownTasksPath, &list); err != nil {
 		return err
 	}
+
 	t := &table{header: "TASK APP AGENT STATUS"}
 	for _, task := range list.Tasks {
 		status := "left running"
@@ -33,19 +34,21 @@ func (c *invocation) listUnknownTasks([]string) error {
 func (c *invocation) killUnknownTasks(o *confirmation, ids []string) error {
 	kill := func(query string) error {
 		for _, id := range ids {
-			if err := c.api.Do(c.ctx, http.MethodDelete, unknownTasksPath+"/"+url.PathEscape(id)+query, nil,
-				nil); err != nil {
+			path := unknownTasksPath + "/" + url.PathEscape(id) + query
+			if err := c.api.Do(c.ctx, http.MethodDelete, path, nil, nil); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
+
 	if err := kill("?dryRun=true"); err != nil {
 		return err
 	}
 	if err := o.confirm(c, "Kill", ""); err != nil {
 		return err
 	}
+
 	if err := kill(""); err != nil {
 		return err
 	}

@@ -20,7 +20,10 @@ func (s *stream) copyUntrusted(r io.Reader) error {
 		_, err := io.Copy(s, r)
 		return err
 	}
-	in, out, isColored := bufio.NewReader(r), bufio.NewWriter(s), false
+
+	in := bufio.NewReader(r)
+	out := bufio.NewWriter(s)
+	isColored := false
 	for {
 		c, _, err := in.ReadRune()
 		if err != nil {
@@ -32,11 +35,13 @@ func (s *stream) copyUntrusted(r io.Reader) error {
 			}
 			return errors.Join(err, out.Flush())
 		}
+
 		switch {
 		case c == '\x1b' && s.ansi && startsColorSequence(in):
 			isColored = true
 			out.WriteRune(c)
 		case c == '\r' && isNext(in, '\n'):
+			// Drop the carriage return of a Windows line break.
 		case c == '\n' || c == '\t' || !unicode.IsControl(c):
 			out.WriteRune(c) // ReadRune has already replaced invalid UTF-8 with U+FFFD
 		case c < ' ':
@@ -44,6 +49,7 @@ func (s *stream) copyUntrusted(r io.Reader) error {
 		default:
 			out.WriteRune(unicode.ReplacementChar)
 		}
+
 		if in.Buffered() == 0 {
 			if err := out.Flush(); err != nil {
 				return err
@@ -57,6 +63,7 @@ func startsColorSequence(in *bufio.Reader) bool {
 	if !isNext(in, '[') {
 		return false
 	}
+
 	for n := 2; n <= maxColorSequence; n++ {
 		text, err := in.Peek(n)
 		if err != nil {

@@ -27,9 +27,11 @@ func formatUsage(u *types.Usage) (cpus, mem string) {
 	if u == nil || u.Running == 0 {
 		return "-", "-"
 	}
+
 	cpus, mem = "?", "?"
 	if u.Used != nil {
-		cpus, mem = format.Number(math.Round(u.Used.CPUs*100)/100), format.Size(math.Round(u.Used.Mem))
+		cpus = format.Number(math.Round(u.Used.CPUs*100) / 100)
+		mem = format.Size(math.Round(u.Used.Mem))
 	}
 	return cpus + " of " + format.Number(u.Requested.CPUs), mem + " of " + format.Size(u.Requested.Mem)
 }
@@ -51,10 +53,12 @@ func (c *invocation) printInstanceUsage(rows []types.InstanceStatus) {
 		if u := i.Usage; u != nil {
 			cpus, mem := formatUsage(u)
 			t.addRow(shortName(i), cpus, mem)
-			total.Running, total.Measured = total.Running+u.Running, total.Measured+u.Measured
+			total.Running += u.Running
+			total.Measured += u.Measured
 			total.Reason = cmp.Or(total.Reason, u.Reason)
 		}
 	}
+
 	c.out.printSection(t)
 	if note := describeMissingUsage(&total); note != "" {
 		c.out.printLine("%s", note)

@@ -67,10 +67,12 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 	if o.schemaKind != "" {
 		return c.printSchema(schema.Kind(o.schemaKind))
 	}
+
 	docs, err := c.readWithVariables(o.variableOptions, args)
 	if err != nil {
 		return err
 	}
+
 	var problems []string
 	var valid []document
 	for _, d := range docs {
@@ -81,12 +83,14 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 			valid = append(valid, d)
 		}
 	}
+
 	if err := checkUniqueIDs(docs); err != nil {
 		c.warn(strings.Join(args, " "), 0, err.Error())
 	}
 	if err := c.warnAboutCluster(o, valid, definedIDs(docs)); err != nil {
 		return err
 	}
+
 	for _, d := range valid {
 		c.out.printLine("%s: the %s is valid", d.file, d.title())
 	}
@@ -114,6 +118,7 @@ func (d document) explain(err error) error {
 	if !ok || len(rejection.Details) == 0 {
 		return err
 	}
+
 	explained := *rejection
 	explained.Details = d.mistakes().Explain(rejection.Details)
 	if d.schemaKind.IsJob() {
@@ -121,6 +126,7 @@ func (d document) explain(err error) error {
 			explained.Details[n].Errors = explainJobViolations(detail.Errors)
 		}
 	}
+
 	// Marathon also reports "Invalid JSON" if the syntax is valid but a value has the wrong type. Use a less misleading
 	// message.
 	if explained.Message == "Invalid JSON" {
@@ -133,29 +139,40 @@ func (d document) explain(err error) error {
 // flags or on other apps and jobs.
 func (d document) validate() (err error) {
 	cfg := d.offlineConfig()
-	switch empty := (emptyTree{}); d.schemaKind {
+	empty := emptyTree{}
+	switch d.schemaKind {
 	case schema.App:
 		_, err = cfg.CreateApp(d.JSON(), empty)
 	case schema.Pod:
 		_, err = cfg.CreatePod(d.JSON(), empty)
 	case schema.Group:
-		group := d.definition
-		group.Set("version", nil) // a version field would request a rollback
-		var change core.Change
-		if change, err = cfg.PutGroup(core.Root, group.JSON(), false, empty); err == nil {
-			err = cfg.CheckChange(empty, change)
-		}
+		err = validateGroup(cfg, d.definition)
 	default:
 		_, err = jobfile.Decode(d.definition, cfg, core.NewTimestamp(time.Now()))
 	}
 	return d.explain(err)
 }
 
+func validateGroup(cfg *definitions.Config, group definition) error {
+	group.Set("version", nil) // A version field would request a rollback.
+	change, err := cfg.PutGroup(core.Root, group.JSON(), false, emptyTree{})
+	if err != nil {
+		return err
+	}
+	return cfg.CheckChange(emptyTree{}, change)
+}
+
 // offlineConfig returns the settings of a server that has all features and allows the document's roles.
 func (d document) offlineConfig() *definitions.Config {
-	return &definitions.Config{MesosRole: d.assumedRole(), DefaultNetworkName: "default",
-		Features: map[string]bool{definitions.FeatureSecrets: true, definitions.FeatureExternalVolumes: true,
-			definitions.FeatureGPUs: true}}
+	return &definitions.Config{
+		MesosRole:          d.assumedRole(),
+		DefaultNetworkName: "default",
+		Features: map[string]bool{
+			definitions.FeatureSecrets:         true,
+			definitions.FeatureExternalVolumes: true,
+			definitions.FeatureGPUs:            true,
+		},
+	}
 }
 
 // assumedRole guesses the server's --mesos_role for validation without a server. It returns a value that makes the
@@ -170,6 +187,7 @@ func (d document) assumedRole() string {
 			}
 			continue
 		}
+
 		path := "acceptedResourceRoles"
 		if m.Get("scheduling").IsObject() {
 			path = "scheduling.placement." + path
@@ -238,6 +256,7 @@ type member struct {
 // members returns the document's app or pod, or its group with all nested apps and groups.
 func (d document) members(base core.PathID) []member {
 	id := cmp.Or(d.ID(base), base)
+
 	if d.schemaKind != schema.Group {
 		return []member{{d, id, id.Parent()}}
 	}
@@ -245,7 +264,9 @@ func (d document) members(base core.PathID) []member {
 	for _, kind := range []schema.Kind{schema.App, schema.Group} {
 		field := string(kind) + "s"
 		for n, item := range d.List(field) {
-			all = append(all, document{editable.From(item), d.file, kind, d.location.At(field, strconv.Itoa(n))}.members(id)...)
+			location := d.location.At(field, strconv.Itoa(n))
+			nested := document{definition: editable.From(item), file: d.file, schemaKind: kind, location: location}
+			all = append(all, nested.members(id)...)
 		}
 	}
 	return all
@@ -275,6 +296,7 @@ func (c *invocation) printWarnings(all []document, warnings []types.Warning) {
 			c.log.printLine("warning: %s", w.Message)
 		}
 	}
+
 	for _, d := range all {
 		for _, m := range d.members(core.Root) {
 			for _, w := range warnings {
@@ -293,12 +315,15 @@ func (c *invocation) warnAboutCluster(o *validateOptions, all []document, define
 	if len(all) == 0 {
 		return nil
 	}
+
 	isOnline, err := c.connectIfPossible(o)
 	if err != nil {
 		return err
 	}
+
 	for _, d := range all {
 		var warnings []types.Warning
+		var err error
 		switch {
 		case isOnline && d.schemaKind.IsJob():
 			_, err = c.planJob(d, defined)
@@ -307,10 +332,14 @@ func (c *invocation) warnAboutCluster(o *validateOptions, all []document, define
 		case d.schemaKind == schema.Group:
 			warnings = d.dependenciesInsideGroup()
 		}
-		c.printWarnings([]document{d}, slices.DeleteFunc(warnings,
-			func(w types.Warning) bool { return defined[string(w.Dependency)] }))
+
+		warnings = slices.DeleteFunc(warnings, func(w types.Warning) bool { return defined[string(w.Dependency)] })
+		c.printWarnings([]document{d}, warnings)
+		if err == nil {
+			continue
+		}
+
 		switch {
-		case err == nil:
 		case c.ctx.Err() != nil:
 			return err
 		case toError(err).Code == exitUsage:
@@ -319,7 +348,6 @@ func (c *invocation) warnAboutCluster(o *validateOptions, all []document, define
 		default:
 			c.log.printLine("%s: dependencies and agents were not checked. %v", d.file, toError(err).Err)
 		}
-		err = nil
 	}
 	return nil
 }
@@ -330,16 +358,19 @@ func (c *invocation) connectIfPossible(o *validateOptions) (isOnline bool, err e
 	if o.offline {
 		return false, nil
 	}
+
 	ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
 	defer cancel()
 	probe := *c
 	probe.ctx = ctx
-	if err = probe.connect(); err == nil {
+	err = probe.connect()
+	if err == nil {
 		return true, c.connect()
 	}
-	if err != nil && (c.servers.commandArgs() != "" || c.ctx.Err() != nil) {
+	if c.servers.commandArgs() != "" || c.ctx.Err() != nil {
 		return false, err
 	}
+
 	c.log.printLine("Dependencies and agents were not checked, because no Stadion server is available.")
 	return false, nil
 }
@@ -349,6 +380,7 @@ func (c *invocation) fetchWarnings(d document) ([]types.Warning, error) {
 	if d.ID(core.Root) == "" { // A group without an ID is valid, but cannot be deployed.
 		return d.dependenciesInsideGroup(), nil
 	}
+
 	ch, err := c.buildDeployChange([]document{d})
 	if err != nil {
 		return nil, err
@@ -383,9 +415,12 @@ func (c *invocation) warnAboutParents(d document, defined map[string]bool) error
 		if defined[string(parent)] {
 			continue
 		}
-		if job, err := c.fetchJobIfExists(parent); err != nil {
+
+		job, err := c.fetchJobIfExists(parent)
+		if err != nil {
 			return err
-		} else if job == nil {
+		}
+		if job == nil {
 			c.warn(d.file, d.location.At(field[d.schemaKind]).Line(),
 				fmt.Sprintf("%s depends on the job %s, which does not exist", d.jobKey().Name(), parent.Name()))
 		}

@@ -36,12 +36,14 @@ func (c *invocation) readVariables(o variableOptions) (schema.Variables, error) 
 		}
 		maps.Copy(all, variables)
 	}
+
 	for _, assignment := range o.assignments {
 		name, value, _ := strings.Cut(assignment, "=")
 		if name == "" || value == "" { // An empty value usually comes from an unset shell variable.
 			return nil, exitErrorf(exitUsage, "--var %s must have the form NAME=VALUE. For an empty value, use --var-file.", assignment)
 		}
 		all[name] = value
+
 		file, isFile := strings.CutPrefix(value, "@")
 		if !isFile {
 			continue
@@ -69,6 +71,7 @@ func (c *invocation) readWithVariables(o variableOptions, names []string) ([]doc
 	if err != nil {
 		return nil, err
 	}
+
 	var problems []string
 	for n, d := range docs {
 		substituted, err := variables.Substitute(d.schemaKind, string(d.definition))
@@ -77,6 +80,7 @@ func (c *invocation) readWithVariables(o variableOptions, names []string) ([]doc
 		}
 		docs[n].definition = definition(substituted)
 	}
+
 	if len(problems) > 0 {
 		return nil, exitErrorf(exitUsage, "%s", strings.Join(problems, "\n")).
 			withHint("Nothing was changed. Pass --var NAME=VALUE or --var-file FILE, or write $${var.NAME} for the literal string.")

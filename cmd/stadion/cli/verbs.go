@@ -24,11 +24,13 @@ func (c *invocation) applyVerb(o *changeOptions, label, verb, value string, name
 	ch := change{verb: label, irreversible: verb == "delete"}
 	for _, name := range names {
 		d, err := c.resolveExact(name)
-		if restores := verb == "rollback" && d != nil && d.Deleted != nil; err != nil && !restores {
+		restoresDeleted := verb == "rollback" && d != nil && d.Deleted != nil
+		if err != nil && !restoresDeleted {
 			return err
 		}
 		ch.ids = append(ch.ids, d.ID)
 	}
+
 	ch.request = changeRequest(types.Change{Verb: verb, Value: value, IDs: toStrings(ch.ids)})
 	return c.applyChange(o, ch)
 }
@@ -59,11 +61,13 @@ func (c *invocation) delete(o *deleteOptions, args []string) error {
 			jobs = append(jobs, key)
 		}
 	}
+
 	for _, key := range jobs {
 		if err := c.checkJobIsIdle(key, o.force); err != nil {
 			return err
 		}
 	}
+
 	if len(apps) > 0 {
 		if err := c.applyVerb(&o.changeOptions, "Delete", "delete", "", apps); err != nil {
 			return err
@@ -82,6 +86,7 @@ func (c *invocation) scale(o *changeOptions, args []string) error {
 	if _, err := definitions.ScaledCount(1, count); err != nil {
 		return exitErrorf(exitUsage, "%w", err)
 	}
+
 	label := "Scale"
 	if count == "0" {
 		label = "Suspend"
@@ -95,6 +100,7 @@ func (c *invocation) rollBackGroup(o *changeOptions, group core.PathID) error {
 	if err != nil {
 		return err
 	}
+
 	running := slices.DeleteFunc(list.Rows, func(d types.DeploymentStatus) bool { return d.Ended != 0 || !d.Title.IsWithin(group) })
 	if len(running) != 1 {
 		return exitErrorf(exitUsage, "The group %s has %d running deployments. Roll back an app or a deployment.", group, len(running)).
@@ -114,10 +120,12 @@ func (c *invocation) rollback(o *changeOptions, args []string) error {
 			return c.rollBackDeployment(o, args[0])
 		}
 	}
+
 	err := c.applyVerb(o, "Roll back", "rollback", optionalArg(args, 1), args[:1])
 	if !isNotFound(err) {
 		return err
 	}
+
 	hint := "List its versions: stadion history " + args[0]
 	if d != nil && d.Deployment != "" {
 		hint += "   Undo its deployment: stadion rollback " + shortID(d.Deployment)
@@ -130,13 +138,18 @@ func (c *invocation) retry(args []string) error {
 	if err != nil {
 		return err
 	}
-	if err = c.api.Do(c.ctx, http.MethodDelete, urlPath("/v2/queue", d.ID)+"/delay", nil, nil); isNotFound(err) {
+
+	err = c.api.Do(c.ctx, http.MethodDelete, urlPath("/v2/queue", d.ID)+"/delay", nil, nil)
+	if isNotFound(err) {
 		c.log.printLine("No instances of %s are waiting to be launched.", d.ID)
 		return nil
-	} else if err == nil {
-		c.suggest("The backoff delay of %s was reset. Check its status: stadion why %[1]s", d.ID)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+
+	c.suggest("The backoff delay of %s was reset. Check its status: stadion why %[1]s", d.ID)
+	return nil
 }
 
 // resolveAppOrPod returns the current details of an app or pod that is about to be changed. It rejects groups.
@@ -156,6 +169,7 @@ func (c *invocation) edit(o *releaseOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if !c.isInteractive() {
 		args := string(d.ID) + " FIELD=VALUE"
 		if o.force {
@@ -164,17 +178,13 @@ func (c *invocation) edit(o *releaseOptions, args []string) error {
 		return exitErrorf(exitUsage, "--edit requires a terminal.").
 			withHint("Change fields without an editor: stadion set %s", args)
 	}
+
 	file, err := c.runEditor(d)
 	if err != nil || file == "" {
 		return err
 	}
-	current, err := c.backend.getDetail(d.ID, "")
-	if err == nil && current.Stamp != d.Stamp {
-		err = exitErrorf(exitFailed, "%s was changed while you were editing it (%s).", d.ID, c.formatChanged(current.Changed))
-	}
-	if err == nil {
-		err = c.deploy(&deployOptions{releaseOptions: *o}, []string{file})
-	}
+
+	err = c.deployEdits(o, d, file)
 	if err != nil && !c.isApplied {
 		return toError(err).
 			withHint("Your edits were saved. Compare: stadion deploy %s --diff   Deploy: stadion deploy %[1]s",
@@ -183,24 +193,53 @@ func (c *invocation) edit(o *releaseOptions, args []string) error {
 	return cmp.Or(err, os.Remove(file))
 }
 
+// deployEdits deploys an edited file, unless the app or pod has changed since its original details were read.
+func (c *invocation) deployEdits(o *releaseOptions, original *types.StatusDetail, file string) error {
+	current, err := c.backend.getDetail(original.ID, "")
+	if err != nil {
+		return err
+	}
+	if current.Stamp != original.Stamp {
+		return exitErrorf(exitFailed, "%s was changed while you were editing it (%s).", original.ID, c.formatChanged(current.Changed))
+	}
+	return c.deploy(&deployOptions{releaseOptions: *o}, []string{file})
+}
+
 // runEditor returns the name of a temporary file with the edited definition, or "" if the user changed nothing.
 func (c *invocation) runEditor(d *types.StatusDetail) (file string, err error) {
 	var before bytes.Buffer
-	f, err := os.CreateTemp("", d.ID.Name()+"-*.json")
-	if err = cmp.Or(err, writeJSON(&before, schema.EscapeReferences(d.Definition))); err != nil {
+	if err := writeJSON(&before, schema.EscapeReferences(d.Definition)); err != nil {
 		return "", err
 	}
-	_, err = f.Write(before.Bytes())
-	if err = cmp.Or(err, f.Close()); err == nil {
-		editor := editorCommand(f.Name())
-		editor.Stdin, editor.Stdout, editor.Stderr = c.in, c.log.Writer, c.log.Writer
-		err = editor.Run()
+	f, err := os.CreateTemp("", d.ID.Name()+"-*.json")
+	if err != nil {
+		return "", err
 	}
-	if after, _ := os.ReadFile(f.Name()); err != nil || bytes.Equal(after, before.Bytes()) {
+
+	err = c.fillAndEdit(f, before.Bytes())
+	after, _ := os.ReadFile(f.Name())
+	if err != nil || bytes.Equal(after, before.Bytes()) {
 		c.log.printLine("Nothing was changed.")
 		return "", cmp.Or(err, os.Remove(f.Name()))
 	}
 	return f.Name(), nil
+}
+
+// fillAndEdit writes contents to f, closes f, and waits while the user edits the file.
+func (c *invocation) fillAndEdit(f *os.File, contents []byte) error {
+	if _, err := f.Write(contents); err != nil {
+		_ = f.Close()
+		return err
+	}
+	if err := f.Close(); err != nil {
+		return err
+	}
+
+	editor := editorCommand(f.Name())
+	editor.Stdin = c.in
+	editor.Stdout = c.log.Writer
+	editor.Stderr = c.log.Writer
+	return editor.Run()
 }
 
 // callAPI sends an arbitrary request with the server and credentials of the context.
@@ -211,12 +250,14 @@ func (c *invocation) callAPI(args []string) (err error) {
 	if !strings.HasPrefix(optionalArg(args, 1), "/") {
 		return exitErrorf(exitUsage, "The path must begin with a slash, as in /v2/info.")
 	}
+
 	var body any
 	if file := optionalArg(args, 2); file != "" {
 		if body, err = c.readFile(file); err != nil {
 			return err
 		}
 	}
+
 	res, err := c.api.Send(c.ctx, strings.ToUpper(args[0]), args[1], body)
 	switch {
 	case err != nil:

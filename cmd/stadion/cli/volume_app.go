@@ -28,12 +28,24 @@ func copyAppID(original core.PathID) core.PathID { return original + copyAppSuff
 
 // newCopyApp returns the parts of a copy app's definition that do not depend on its volumes.
 func newCopyApp(spec core.RunSpec, instances int) map[string]any {
+	app := map[string]any{
+		"id":        copyAppID(spec.SpecID()),
+		"instances": instances,
+		"role":      spec.SpecRole(),
+		"user":      "root",
+		"cmd":       "trap exit TERM; sleep 2147483647 & wait",
+		"cpus":      0.1,
+		"mem":       minCopyMemory,
+		"networks":  []core.Network{{Mode: core.NetworkBridge}},
+		"labels": map[string]string{
+			labelCopyOf:         string(spec.SpecID()),
+			offers.LabelEngine:  kubernetesEngine,
+			core.LabelService:   core.ServiceNone,
+			"STADION_KEEP_NODE": "true",
+		},
+	}
+
 	w := core.WorkloadOf(spec)
-	app := map[string]any{"id": copyAppID(spec.SpecID()), "instances": instances, "role": spec.SpecRole(), "user": "root",
-		"cmd": "trap exit TERM; sleep 2147483647 & wait", "cpus": 0.1, "mem": minCopyMemory,
-		"networks": []core.Network{{Mode: core.NetworkBridge}},
-		"labels": map[string]string{labelCopyOf: string(spec.SpecID()), offers.LabelEngine: kubernetesEngine,
-			core.LabelService: core.ServiceNone, "STADION_KEEP_NODE": "true"}}
 	if len(w.Constraints) > 0 {
 		app["constraints"] = w.Constraints
 	}
@@ -46,8 +58,13 @@ func newCopyApp(spec core.RunSpec, instances int) map[string]any {
 // newResidentCopyApp returns a copy app that reserves the same volumes, resources and host ports as the given spec.
 // After the copy, the spec can therefore take over the copy app's reservations and launch on them.
 func newResidentCopyApp(spec core.RunSpec, instances int, image string) map[string]any {
-	app, r := newCopyApp(spec, instances), core.RequestedResources(spec)
-	app["cpus"], app["mem"], app["disk"], app["gpus"] = r.CPUs, max(r.Mem, minCopyMemory), r.Disk, r.GPUs
+	app := newCopyApp(spec, instances)
+	resources := core.RequestedResources(spec)
+	app["cpus"] = resources.CPUs
+	app["mem"] = max(resources.Mem, minCopyMemory)
+	app["disk"] = resources.Disk
+	app["gpus"] = resources.GPUs
+
 	var volumes []core.AppVolume
 	for _, v := range core.PersistentVolumes(spec) {
 		persistent := *v.PersistentVolume
@@ -55,14 +72,20 @@ func newResidentCopyApp(spec core.RunSpec, instances int, image string) map[stri
 		persistent.Constraints = append([]core.Constraint{}, v.Constraints...)
 		volumes = append(volumes, core.AppVolume{ContainerPath: v.Name, Mode: "RW", Persistent: &persistent})
 	}
+
 	ports := []map[string]int{}
 	for n, port := range core.HostPorts(spec) {
 		if port != core.NoHostPort {
 			ports = append(ports, map[string]int{"containerPort": n + 1, "hostPort": port})
 		}
 	}
-	app["container"] = map[string]any{"type": "MESOS", "docker": map[string]string{"image": image}, "volumes": volumes,
-		"portMappings": ports}
+
+	app["container"] = map[string]any{
+		"type":         "MESOS",
+		"docker":       map[string]string{"image": image},
+		"volumes":      volumes,
+		"portMappings": ports,
+	}
 	return app
 }
 
@@ -71,8 +94,14 @@ func newResidentCopyApp(spec core.RunSpec, instances int, image string) map[stri
 // already do so.
 func newClaimCopyApp(spec core.RunSpec, claim, image string) map[string]any {
 	app := newCopyApp(spec, 1)
-	app["container"] = map[string]any{"type": "DOCKER", "portMappings": []any{}, "docker": map[string]any{"image": image,
-		"parameters": []core.Parameter{{Key: "volume", Value: claim + ":" + claimMountPath}}}}
+	app["container"] = map[string]any{
+		"type":         "DOCKER",
+		"portMappings": []any{},
+		"docker": map[string]any{
+			"image":      image,
+			"parameters": []core.Parameter{{Key: "volume", Value: claim + ":" + claimMountPath}},
+		},
+	}
 	return app
 }
 
@@ -82,11 +111,13 @@ func (c *invocation) hasCopyApp(original core.PathID) (bool, error) {
 	switch {
 	case isNotFound(err):
 		return false, nil
-	case err == nil && app.Labels[labelCopyOf] != string(original):
+	case err != nil:
+		return false, err
+	case app.Labels[labelCopyOf] != string(original):
 		return false, exitErrorf(exitUsage, "The copy needs the ID %s for a temporary app, but another app has it. "+
 			"Rename that app.", app.ID)
 	}
-	return err == nil, err
+	return true, nil
 }
 
 // deployCopyApp creates or updates the copy app of a spec and waits for the deployment. It returns the running instances.
@@ -96,6 +127,7 @@ func (c *invocation) deployCopyApp(o *copyOptions, original core.PathID,
 	if err != nil {
 		return nil, err
 	}
+
 	id := copyAppID(original)
 	// Create the app with 0 instances, so that its engine can be set before any instance starts. The app could
 	// otherwise inherit a different engine from its group.
@@ -106,12 +138,14 @@ func (c *invocation) deployCopyApp(o *copyOptions, original core.PathID,
 			return nil, err
 		}
 	}
+
 	if err := c.storeEngine(id, kubernetesEngine); err != nil {
 		return nil, err
 	}
 	if err := c.api.Do(c.ctx, http.MethodPut, urlPath("/v2/apps", id)+"?force=true", definition, nil); err != nil {
 		return nil, err
 	}
+
 	for deadline := time.Now().Add(cmp.Or(o.timeout, copyAppTimeout)); ; {
 		app, err := c.api.App(c.ctx, id, "app.tasks", "app.deployments")
 		if err != nil {
@@ -120,6 +154,7 @@ func (c *invocation) deployCopyApp(o *copyOptions, original core.PathID,
 		if running := runningInstances(app.Tasks); len(app.Deployments) == 0 && len(running) == app.Instances {
 			return running, nil
 		}
+
 		if time.Now().After(deadline) {
 			return nil, exitErrorf(exitTimeout, "Timed out waiting for the temporary app %s. The data of %s is unchanged.",
 				id, original).withHint("Find the cause, and then run the command again: stadion why %s", id)

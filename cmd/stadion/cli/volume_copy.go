@@ -43,13 +43,17 @@ func agentRunner(command, host string) scriptRunner {
 	for n := range args {
 		args[n] = strings.ReplaceAll(args[n], "{host}", host)
 	}
+
 	return func(ctx context.Context, script string, _ io.Reader, out io.Writer) error {
 		if strings.HasPrefix(host, "-") {
 			return fmt.Errorf("%q is not a valid host name", host)
 		}
+
 		var stderr messageBuffer
 		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(script), out, &stderr
+		cmd.Stdin = strings.NewReader(script)
+		cmd.Stdout = out
+		cmd.Stderr = &stderr
 		if err := cmd.Run(); err != nil {
 			return fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, stderr.text())
 		}
@@ -108,7 +112,8 @@ type fileList map[string]fileEntry
 // which name tar stores as the file and which as the link, and that order can differ between the original and the copy.
 func readFileList(r io.Reader) (fileList, error) {
 	const permissionBits = 0o7777
-	list, archive := fileList{}, tar.NewReader(r)
+	list := fileList{}
+	archive := tar.NewReader(r)
 	for {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -118,13 +123,22 @@ func readFileList(r io.Reader) (fileList, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		hash := sha256.New()
 		size, err := io.Copy(hash, archive)
 		if err != nil {
 			return nil, err
 		}
-		e := fileEntry{kind: h.Typeflag, mode: h.Mode & permissionBits, uid: h.Uid, gid: h.Gid, size: size, link: h.Linkname,
-			checksum: [sha256.Size]byte(hash.Sum(nil))}
+
+		e := fileEntry{
+			kind:     h.Typeflag,
+			mode:     h.Mode & permissionBits,
+			uid:      h.Uid,
+			gid:      h.Gid,
+			size:     size,
+			link:     h.Linkname,
+			checksum: [sha256.Size]byte(hash.Sum(nil)),
+		}
 		if h.Typeflag == tar.TypeLink {
 			e = list[path.Clean(h.Linkname)]
 		}
@@ -136,6 +150,7 @@ func readFileList(r io.Reader) (fileList, error) {
 func (d remoteDir) archive(ctx context.Context, w io.Writer) (fileList, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	output, pipe := io.Pipe()
 	defer output.Close()
 	go func() {
@@ -143,6 +158,7 @@ func (d remoteDir) archive(ctx context.Context, w io.Writer) (fileList, error) {
 		// unreadable files would look complete.
 		_ = pipe.CloseWithError(d.runInside(ctx, "tar --numeric-owner -cf - .", nil, pipe))
 	}()
+
 	list, err := readFileList(io.TeeReader(output, w))
 	if _, hasRoot := list["."]; err == nil && !hasRoot {
 		err = errors.New("tar has produced no archive")
@@ -164,6 +180,7 @@ func copyDirectory(ctx context.Context, source, target remoteDir, progress io.Wr
 	// leave tar running and writing to the target.
 	readCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	input, pipe := io.Pipe()
 	extracted := make(chan error, 1)
 	go func() {
@@ -174,6 +191,7 @@ func copyDirectory(ctx context.Context, source, target remoteDir, progress io.Wr
 		_ = input.Close()
 		extracted <- err
 	}()
+
 	original, err := source.archive(readCtx, io.MultiWriter(pipe, progress))
 	if err != nil {
 		cancel(fmt.Errorf("read the original: %w", err))
@@ -183,9 +201,11 @@ func copyDirectory(ctx context.Context, source, target remoteDir, progress io.Wr
 		// Report the side that failed first, because its failure also makes the other side fail.
 		return nil, context.Cause(readCtx)
 	}
+
 	if err := target.runInside(ctx, "sh -e; sync -f . || sync", linkOwnerScript(original), nil); err != nil {
 		return nil, fmt.Errorf("finish the copy: %w", err)
 	}
+
 	copied, err := target.archive(ctx, progress)
 	if err != nil {
 		return nil, fmt.Errorf("read the copy back: %w", err)
@@ -215,6 +235,7 @@ func compareFileLists(original, copied fileList) error {
 			return fmt.Errorf("verify the copy: %q has %s, but the original has %s", name, got, original[name])
 		}
 	}
+
 	for name := range copied {
 		if _, exists := original[name]; !exists {
 			return fmt.Errorf("verify the copy: %q is not in the original", name)

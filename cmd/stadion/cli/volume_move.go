@@ -43,6 +43,7 @@ func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
 	if o.to != kubernetesEngine && o.to != core.Mesos.String() {
 		return exitErrorf(exitUsage, "--to must be kubernetes or mesos.")
 	}
+
 	spec, err := c.findSpec(args[0])
 	if err != nil {
 		return err
@@ -51,14 +52,19 @@ func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
 	if !spec.IsResident() {
 		return exitErrorf(exitUsage, "%s has no persistent volumes.", id).withHint("Move it: stadion move %s --to %s", id, o.to)
 	}
+
 	if !o.dryRun {
 		if err := c.checkSuspended(spec); err != nil {
 			return err
 		}
 	}
+
 	leaving, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeUsed && v.Engine != o.to })
+	if err != nil {
+		return err
+	}
+
 	switch {
-	case err != nil:
 	case len(leaving) == 0:
 		c.log.printLine("%s uses no volumes on another engine.", id)
 	case o.to == kubernetesEngine:
@@ -81,6 +87,7 @@ func (c *invocation) finishVolumeMove(o *volumeMoveOptions, id core.PathID) erro
 	if err := c.storeEngine(id, o.to); err != nil {
 		return err
 	}
+
 	used, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeUsed })
 	if err != nil {
 		return err
@@ -115,11 +122,13 @@ func (c *invocation) returnToRetainedVolumes(o *volumeMoveOptions, spec core.Run
 	if len(retained) == 0 {
 		return exitErrorf(exitUsage, "%s has no retained volumes on %s, and data is not copied in this direction.", id, o.to)
 	}
+
 	c.log.printLine("%s returns to %s with the data of %s UTC. Data that was written since then is not copied back.",
 		id, format.Count(len(retained), "volume"), retained[0].Since.Time().UTC().Format("2 Jan 2006 15:04:05"))
 	if o.dryRun {
 		return nil
 	}
+
 	if err := o.confirm(c, "Return to the old data", string(id)); err != nil {
 		return err
 	}
@@ -132,15 +141,19 @@ func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volume
 	if err := c.checkCopyPossible(o, spec, volumes); err != nil || o.dryRun {
 		return err
 	}
-	id, sources := spec.SpecID(), instancesOf(volumes)
+
+	id := spec.SpecID()
+	sources := instancesOf(volumes)
 	if err := o.confirm(c, fmt.Sprintf("Copy %s of %s to Kubernetes", format.Count(len(volumes), "volume"), id), ""); err != nil {
 		return err
 	}
+
 	c.log.printLine("Starting the temporary app %s on Kubernetes.", copyAppID(id))
 	targets, err := c.deployCopyApp(&o.copyOptions, id, newResidentCopyApp(spec, len(sources), o.copyImage))
 	if err != nil {
 		return err
 	}
+
 	request := types.VolumeSwitch{ID: id, Engine: o.to, Copies: make([]types.VolumeCopy, len(sources))}
 	for _, v := range volumes {
 		n := slices.Index(sources, v.Instance)
@@ -151,6 +164,7 @@ func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volume
 				withHint("Run the command again, or cancel the move: stadion delete %s", copyAppID(id))
 		}
 	}
+
 	if _, err := c.deployCopyApp(&o.copyOptions, id, newResidentCopyApp(spec, 0, o.copyImage)); err != nil {
 		return err
 	}
@@ -166,12 +180,14 @@ func (c *invocation) checkCopyPossible(o *volumeMoveOptions, spec core.RunSpec, 
 				withHint("List the volumes: stadion volume list %s", spec.SpecID())
 		}
 	}
+
 	if err := c.checkRunsOnKubernetes(spec); err != nil {
 		return err
 	}
 	if err := c.checkExecEnabled(); err != nil {
 		return err
 	}
+
 	for _, v := range volumes {
 		used, err := c.measureDiskUsage(o.agentDirOf(v))
 		if err != nil {
@@ -189,7 +205,8 @@ func (c *invocation) checkCopyPossible(o *volumeMoveOptions, spec core.RunSpec, 
 // The server rejects that dry run while the spec is still running on its volumes. For a running spec,
 // checkRunsOnKubernetes therefore requests a dry run of setting the engine label instead.
 func (c *invocation) checkRunsOnKubernetes(spec core.RunSpec) error {
-	collection, labeled := "/v2/apps", core.WithLabel(spec, offers.LabelEngine, kubernetesEngine)
+	collection := "/v2/apps"
+	labeled := core.WithLabel(spec, offers.LabelEngine, kubernetesEngine)
 	body := any(map[string]any{"labels": labeled.SpecLabels()})
 	switch {
 	case spec.InstanceCount() == 0:
@@ -197,6 +214,7 @@ func (c *invocation) checkRunsOnKubernetes(spec core.RunSpec) error {
 	case spec.IsPod(): // pods do not support partial updates
 		collection, body = "/v2/pods", labeled
 	}
+
 	var preview struct {
 		Changes []struct{ Unsupported string }
 	}
@@ -221,6 +239,7 @@ func (o *volumeMoveOptions) agentDirOf(v volume) remoteDir {
 		dir.enter = "cd " + format.ShellQuote(source)
 		return dir
 	}
+
 	var patterns []string
 	for _, root := range o.workDirs {
 		patterns = append(patterns, format.ShellQuote(root)+"/volumes/roles/*/"+format.ShellQuote(v.PersistenceID))
@@ -238,6 +257,7 @@ func (c *invocation) measureDiskUsage(dir remoteDir) (float64, error) {
 	if err := dir.runInside(c.ctx, "du -sk . || true", nil, &out); err != nil {
 		return 0, err
 	}
+
 	kib, err := strconv.ParseFloat(strings.TrimSpace(strings.TrimSuffix(out.text(), ".")), 64)
 	if err != nil {
 		return 0, fmt.Errorf("du printed %q instead of a size", out.text())

@@ -74,10 +74,12 @@ func (c *invocation) listVolumes(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	t := &table{header: "VOLUME APP NAME SIZE ENGINE HOST STATE"}
 	for _, v := range volumes {
 		t.addRow(v.ID, v.Spec, v.Name, format.Size(v.Size), v.Engine, v.Host, v.State)
 	}
+
 	err = c.printList(map[string]any{"volumes": volumes}, t, "No persistent volumes found.")
 	if c.output == "" && slices.ContainsFunc(volumes, func(v volume) bool { return v.State == volumeOrphaned }) {
 		c.suggest("To reuse an orphaned volume, deploy or scale up its app. To destroy it: stadion volume delete VOLUME")
@@ -93,11 +95,13 @@ func (c *invocation) deleteVolume(o *confirmation, args []string) error {
 	if len(found) == 0 {
 		return exitErrorf(exitUsage, "There is no volume %s.", args[0]).withHint("List all volumes: stadion volume list")
 	}
+
 	v := found[0]
 	question := "Destroy the " + v.State + " volume " + v.Name + " on " + v.Host + " with all its data"
 	if err := o.confirm(c, question, string(v.Spec)); err != nil {
 		return err
 	}
+
 	if err := c.api.Do(c.ctx, http.MethodDelete, "/v2/volumes/"+url.PathEscape(v.ID), nil, nil); err != nil {
 		return err
 	}
@@ -111,6 +115,7 @@ func (c *invocation) findSpec(ref string) (core.RunSpec, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	specs, err := Find(c.ctx, c.api, d.ID)
 	if err != nil {
 		return nil, err
@@ -132,6 +137,7 @@ func (c *invocation) checkSuspended(spec core.RunSpec) error {
 	if err != nil {
 		return err
 	}
+
 	if spec.InstanceCount() > 0 || len(mounted) > 0 || d.Tally.Total() > 0 {
 		return exitErrorf(exitUsage, "%s must be stopped first, so that its data does not change.", id).
 			withHint("Stop it: stadion scale %s 0 --wait", id)
@@ -182,6 +188,7 @@ func (c *invocation) copyToClaim(o *copyToClaimOptions, args []string) error {
 	if host == "" || dir == "" || strings.ContainsAny(claim, "/:") {
 		return exitErrorf(exitUsage, "Give an absolute directory and the name of a claim, such as agent1:/srv/data data.")
 	}
+
 	spec, err := c.findSpec(args[0])
 	if err != nil {
 		return err
@@ -189,25 +196,31 @@ func (c *invocation) copyToClaim(o *copyToClaimOptions, args []string) error {
 	if err := cmp.Or(c.checkSuspended(spec), c.checkExecEnabled()); err != nil {
 		return err
 	}
+
 	source := remoteDir{run: agentRunner(o.agentShell, host), enter: "cd " + format.ShellQuote("/"+dir)}
 	if _, err := c.measureDiskUsage(source); err != nil {
 		return exitErrorf(exitFailed, "Cannot read %s: %w", args[1], err)
 	}
+
 	c.log.printLine("Starting the temporary app %s on Kubernetes.", copyAppID(spec.SpecID()))
 	instances, err := c.deployCopyApp(&o.copyOptions, spec.SpecID(), newClaimCopyApp(spec, claim, o.copyImage))
 	if err != nil {
 		return err
 	}
+
 	target := remoteDir{run: taskRunner(c.api, instances[0]), enter: "cd " + claimMountPath}
 	var contents messageBuffer
 	if err := target.runInside(c.ctx, "find . -mindepth 1 -maxdepth 1 ! -name lost+found", nil, &contents); err != nil {
 		return err
 	}
 	if contents.text() != "" && !o.force {
-		return cmp.Or(c.deleteCopyApp(spec.SpecID()), error(exitErrorf(exitUsage,
-			"The claim %s is not empty. Nothing was copied.", claim).
-			withHint("Replace its contents: %s --force", c.commandLine())))
+		if err := c.deleteCopyApp(spec.SpecID()); err != nil {
+			return err
+		}
+		return exitErrorf(exitUsage, "The claim %s is not empty. Nothing was copied.", claim).
+			withHint("Replace its contents: %s --force", c.commandLine())
 	}
+
 	if err := c.copyAndReport(args[1], source, target); err != nil {
 		return exitErrorf(exitFailed, "The claim %s is incomplete and must not be used: %w", claim, err).
 			withHint("Copy the directory again with --force. The original is unchanged.")
@@ -219,10 +232,11 @@ func (c *invocation) copyToClaim(o *copyToClaimOptions, args []string) error {
 func (c *invocation) copyAndReport(name string, source, target remoteDir) error {
 	c.log.printLine("Copying %s.", name)
 	files, err := copyDirectory(c.ctx, source, target, &transferProgress{log: c.log, printedAt: time.Now()})
-	if err == nil {
-		c.out.printLine("Copied and verified %s: %s.", name, format.Count(len(files)-1, "file"))
+	if err != nil {
+		return err
 	}
-	return err
+	c.out.printLine("Copied and verified %s: %s.", name, format.Count(len(files)-1, "file"))
+	return nil
 }
 
 // transferProgressInterval is the time between two reports of the progress of a copy.
@@ -236,7 +250,8 @@ type transferProgress struct {
 }
 
 func (p *transferProgress) Write(data []byte) (int, error) {
-	if p.bytes += len(data); time.Since(p.printedAt) >= transferProgressInterval {
+	p.bytes += len(data)
+	if time.Since(p.printedAt) >= transferProgressInterval {
 		p.printedAt = time.Now()
 		p.log.printLine("%s transferred. The data is transferred twice, to copy it and to verify it.", format.Bytes(p.bytes))
 	}

@@ -69,7 +69,10 @@ type watchedSpec struct {
 
 // isProtected reports whether a release is in progress that returns to the stable version if it fails. The details may be nil.
 func isProtected(d *types.StatusDetail) bool {
-	return d != nil && d.Release != nil && d.Release.Policy.IsEnabled() && d.Stable != nil
+	if d == nil || d.Release == nil {
+		return false
+	}
+	return d.Release.Policy.IsEnabled() && d.Stable != nil
 }
 
 // isStartingBesideCanaries reports whether instances are starting while canaries wait for their promotion. The number of serving
@@ -79,21 +82,31 @@ func isStartingBesideCanaries(d *types.StatusDetail) bool {
 }
 
 func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *changeWatcher {
-	w := &changeWatcher{invocation: c, changeOptions: o, title: format.List(toStrings(ch.ids), 3), since: c.now(),
-		specs:    map[core.PathID]*watchedSpec{},
-		reported: map[core.TaskID]bool{}, unchanged: p.raw != nil && len(p.Changes) == 0}
-	w.planWarnings = p.Plan.Warnings
-	w.kills = ch.kills
+	w := &changeWatcher{
+		invocation:    c,
+		changeOptions: o,
+		title:         format.List(toStrings(ch.ids), 3),
+		since:         c.now(),
+		specs:         map[core.PathID]*watchedSpec{},
+		reported:      map[core.TaskID]bool{},
+		unchanged:     p.raw != nil && len(p.Changes) == 0,
+		planWarnings:  p.Plan.Warnings,
+		kills:         ch.kills,
+	}
+
 	for _, id := range ch.ids {
 		w.specs[id] = &watchedSpec{}
 	}
+
 	startsInstances := false
 	for _, s := range p.Changes {
 		w.specs[s.ID] = &watchedSpec{}
 		startsInstances = startsInstances || s.Start > 0 || s.Change == "create"
 	}
+
 	isRetry := w.unchanged && len(ch.documents) > 0 && slices.ContainsFunc(ch.ids, c.isUnproven)
-	if p.raw != nil && !startsInstances && !isRetry && !c.command.Flags().Changed("steady") {
+	hasNothingToProve := p.raw != nil && !startsInstances && !isRetry
+	if hasNothingToProve && !c.command.Flags().Changed("steady") {
 		w.steady = 0
 	}
 	return w
@@ -131,11 +144,13 @@ func (w *changeWatcher) ids() []core.PathID { return slices.Sorted(maps.Keys(w.s
 
 // follow runs after the change has been accepted. It waits for the result, unless the user has set --wait=false.
 func (w *changeWatcher) follow() error {
-	switch {
-	case len(w.specs) == 0:
-	case w.wait:
+	if len(w.specs) == 0 {
+		return nil
+	}
+	if w.wait {
 		return w.await()
-	case w.deployment != "":
+	}
+	if w.deployment != "" {
 		w.suggest("Follow it: %s", w.resumeCommand())
 	}
 	return nil
@@ -145,6 +160,7 @@ func (w *changeWatcher) await() error {
 	if w.parts != nil {
 		return w.awaitParts()
 	}
+
 	err := w.poll(w.timeout, w.resumeCommand(), w.checkProgress)
 	if err == nil {
 		return w.printSuccess()
@@ -157,6 +173,7 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 	if w.parts != nil {
 		return w.checkParts()
 	}
+
 	ids := w.ids()
 	w.canaryDiagnosis = nil
 	if w.deployment != "" {
@@ -165,8 +182,11 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 		if err != nil && !isNotFound(err) {
 			return nil, err
 		}
-		if w.running = err == nil && d.Ended == 0; w.running {
-			current, ids = progressOf(d), w.watchSteps(d)
+
+		w.running = err == nil && d.Ended == 0
+		if w.running {
+			current = progressOf(d)
+			ids = w.watchSteps(d)
 			if w.stopsAtCanaries && d.Status == core.StatusCanary {
 				w.canaryDiagnosis = d.Diagnosis
 				w.candidates = d.Candidates
@@ -178,21 +198,27 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 			return nil, w.explainIncomplete(d)
 		}
 	}
+
 	for _, id := range ids {
 		if err := w.refresh(id); err != nil {
 			return nil, err
 		}
 	}
+
 	if w.canaryDiagnosis != nil {
 		return w.canaryProgress(), nil
 	}
+
 	w.canariesReadyAt = time.Time{}
 	for _, id := range w.ids() {
 		if current == nil {
 			current = w.steadyProgress(w.specs[id])
 		}
 	}
-	if !w.isObserver && w.timeout == 0 && current != nil && !current.isSettling && w.now().Sub(w.since) >= stuckAfter {
+
+	isUnfinished := current != nil && !current.isSettling
+	hasDefaultLimits := !w.isObserver && w.timeout == 0
+	if isUnfinished && hasDefaultLimits && w.now().Sub(w.since) >= stuckAfter {
 		if err := w.checkUnfinished(current); err != nil {
 			return nil, err
 		}
@@ -205,6 +231,7 @@ func (w *changeWatcher) canaryProgress() *progress {
 	if w.canariesReadyAt.IsZero() {
 		w.canariesReadyAt = time.Now()
 	}
+
 	isUnproven := func(id core.PathID) bool { return w.specs[id] == nil || w.specs[id].provenFor < w.steady }
 	if !slices.ContainsFunc(w.candidates, isUnproven) || time.Since(w.canariesReadyAt) >= w.steady {
 		return nil
@@ -228,11 +255,13 @@ func (w *changeWatcher) explainIncomplete(d *types.DeploymentStatus) error {
 	if d.Status != core.Status(core.ResultRolledBack) || d.Reason == "" {
 		return e
 	}
+
 	for _, id := range w.ids() {
 		list, err := w.backend.listInstances(id, "", 1)
 		if err != nil {
 			continue
 		}
+
 		n := slices.IndexFunc(list.Ended, func(i types.InstanceStatus) bool { return i.Failed && i.Since >= d.Started.At })
 		if n >= 0 {
 			failure := fmt.Sprintf("%s: an instance %s.", id, list.Ended[n].Note)
@@ -246,9 +275,8 @@ func (w *changeWatcher) explainIncomplete(d *types.DeploymentStatus) error {
 
 func incompleteError(d *types.DeploymentStatus) error {
 	reason := "it was " + strings.ToLower(string(d.Status))
-	if n := slices.IndexFunc(d.Events, func(e types.HistoryEvent) bool {
-		return e.At == d.Ended && e.By != ""
-	}); n >= 0 {
+	n := slices.IndexFunc(d.Events, func(e types.HistoryEvent) bool { return e.At == d.Ended && e.By != "" })
+	if n >= 0 {
 		reason = d.Events[n].By + " " + d.Events[n].Text
 	}
 	return exitErrorf(exitFailed, "Deployment %s of %s did not complete: %s.", shortID(d.ID), d.Title, reason).
@@ -261,8 +289,11 @@ func progressOf(d *types.DeploymentStatus) *progress {
 		var updated, old core.Tally
 		wanted := 0
 		for _, s := range d.Steps {
-			updated, old, wanted = updated.Plus(s.New), old.Plus(s.Old), wanted+s.Desired
+			updated = updated.Plus(s.New)
+			old = old.Plus(s.Old)
+			wanted += s.Desired
 		}
+
 		p.text = fmt.Sprintf("%d of %d new instances ready", d.Ready, d.Desired)
 		p.withBars = fmt.Sprintf("new %s %d of %d ready", instanceBar(updated, wanted), d.Ready, d.Desired)
 		if old.Total() > 0 {
@@ -275,10 +306,15 @@ func progressOf(d *types.DeploymentStatus) *progress {
 	} else {
 		p.text = "waiting for the instances of " + string(d.Title) + " to stop"
 	}
-	if d.Diagnosis != nil && (d.Diagnosis.HasProblem || d.Diagnosis.Reason == "health" || d.Diagnosis.Reason == "readiness") {
+	if d.Diagnosis == nil {
+		return p
+	}
+
+	isWaitingForChecks := d.Diagnosis.Reason == "health" || d.Diagnosis.Reason == "readiness"
+	if d.Diagnosis.HasProblem || isWaitingForChecks {
 		p.reason = d.Diagnosis.Sentence
 	}
-	if d.Diagnosis != nil && d.Diagnosis.HasProblem {
+	if d.Diagnosis.HasProblem {
 		p.fix = suggestionOf(cmp.Or(d.Diagnosis.FindAdvice(core.AdvicePromote), d.Diagnosis.FindAdvice(core.AdviceRollback)))
 	}
 	return p
@@ -291,9 +327,11 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	if err != nil {
 		return err
 	}
+
 	if d.Kind == types.KindGroup && d.Apps > 0 {
 		return w.watchMembers(id)
 	}
+
 	if s.StatusDetail != nil && s.Version != d.Version {
 		// The app has been changed again. Let the next poll of the deployment report that, because it gives a more
 		// precise error.
@@ -304,26 +342,43 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 			cmp.Or(s.Version, "deleted")).
 			withHint("See who changed it: stadion history %s", id)
 	}
+
 	s.StatusDetail = d
 	if isProtected(d) {
 		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
 	}
+
 	isKilling, err := w.hasTasksToKill(id)
 	if err != nil {
 		return err
 	}
-	// A kill does not wait for another change's deployment, and no command waits for a promotion that it did not request.
-	isOfOtherChange := w.onlyApp != "" || len(w.kills) > 0 || w.stopsAtCanaries && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil
-	isOfOtherChange = isOfOtherChange || w.deployment != "" && d.Release != nil && d.Release.State == core.ReleaseWaiting
-	if isKilling || d.Serving < d.Attainable() || isStartingBesideCanaries(d) || d.Deployment != "" && (w.running || !isOfOtherChange) {
+	lacksInstances := d.Serving < d.Attainable() || isStartingBesideCanaries(d)
+	if isKilling || lacksInstances || w.mustAwaitDeploymentOf(d) {
 		s.servingSince = time.Time{}
 	} else if s.servingSince.IsZero() {
 		s.servingSince = time.Now()
 	}
+
 	if d.Desired == 0 {
 		return nil
 	}
 	return w.checkFailures(s)
+}
+
+// mustAwaitDeploymentOf reports whether an app or pod has a deployment that must finish before the change is complete.
+func (w *changeWatcher) mustAwaitDeploymentOf(d *types.StatusDetail) bool {
+	if d.Deployment == "" {
+		return false
+	}
+	if w.running {
+		return true
+	}
+
+	// A kill does not wait for another change's deployment, and no command waits for a promotion that it did not request.
+	ignoresOtherChanges := w.onlyApp != "" || len(w.kills) > 0
+	needsPromotion := w.stopsAtCanaries && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil
+	isOtherReleaseWaiting := w.deployment != "" && d.Release != nil && d.Release.State == core.ReleaseWaiting
+	return !ignoresOtherChanges && !needsPromotion && !isOtherReleaseWaiting
 }
 
 // watchMembers replaces a watched group with its apps and pods.
@@ -345,12 +400,17 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 	if err != nil {
 		return err
 	}
+
 	for n, i := range slices.Backward(list.Ended) {
 		predatesChange := i.Since < w.since && (n > 0 || s.Status != core.StatusFailing)
-		if !i.Failed || i.Outdated || predatesChange || w.reported[i.Tasks[0]] {
+		isFailureOfChange := i.Failed && !i.Outdated && !predatesChange
+		if !isFailureOfChange || w.reported[i.Tasks[0]] {
 			continue
 		}
-		w.reported[i.Tasks[0]], s.servingSince, w.canariesReadyAt = true, time.Time{}, time.Time{}
+
+		w.reported[i.Tasks[0]] = true
+		s.servingSince = time.Time{}
+		w.canariesReadyAt = time.Time{}
 		w.log.printLine("%s on %s %s", shortName(i), i.Host, i.Note)
 		if !isProtected(s.StatusDetail) {
 			return w.startFailureError(s.StatusDetail, i)
@@ -364,15 +424,19 @@ func (w *changeWatcher) startFailureError(d *types.StatusDetail, last types.Inst
 	if current, err := w.backend.getDetail(d.ID, ""); err == nil {
 		d = current
 	}
-	text, rollbackHint := fmt.Sprintf("%s: an instance %s.", d.ID, last.Note), ""
+
+	text := fmt.Sprintf("%s: an instance %s.", d.ID, last.Note)
 	// The instance may already have been relaunched, in which case the diagnosis no longer describes the failure.
 	if a := d.Diagnosis; a != nil && d.Status.NeedsAttention() {
 		text = joinWords(string(d.ID)+":", a.Headline, a.Sentence)
 	}
+	lines := append([]string{text}, w.logExcerpt(last.Tasks[0])...)
+
+	rollbackHint := ""
 	if a := d.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
 		rollbackHint = suggestionOf(a) + "   "
 	}
-	return exitErrorf(exitFailed, "%s", strings.Join(append([]string{text}, w.logExcerpt(last.Tasks[0])...), "\n")).
+	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).
 		withHint("The server keeps retrying. %sDetails: stadion why %s", rollbackHint, d.ID)
 }
 
@@ -385,8 +449,11 @@ func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
 	case isStartingBesideCanaries(s.StatusDetail):
 		return &progress{text: fmt.Sprintf("%s: %s starting", s.ID, format.Count(s.Tally.Starting, "instance"))}
 	case s.servingSince.IsZero():
-		return &progress{text: fmt.Sprintf("%s: %d of %d instances available", s.ID, s.Serving, s.Desired),
-			reason: s.Sentence, fix: suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback))}
+		return &progress{
+			text:   fmt.Sprintf("%s: %d of %d instances available", s.ID, s.Serving, s.Desired),
+			reason: s.Sentence,
+			fix:    suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback)),
+		}
 	case s.Desired > 0 && s.provenFor < w.steady && time.Since(s.servingSince) < w.steady:
 		return &progress{text: "all instances have started and must stay up for " + format.Duration(w.steady),
 			isSettling: true}
@@ -400,6 +467,7 @@ func (w *changeWatcher) printSuccess() error {
 	if slices.ContainsFunc(w.parts, func(part *watchedPart) bool { return part.canaryDiagnosis != nil }) {
 		return w.printSuccessOfParts()
 	}
+
 	if a := w.canaryDiagnosis; a != nil {
 		w.log.printLine("%s: %s", w.title, a.Sentence)
 		if len(w.candidates) > 1 {
@@ -410,37 +478,47 @@ func (w *changeWatcher) printSuccess() error {
 		}
 		return nil
 	}
+
 	serving, unchecked := 0, 0
 	for _, s := range w.specs {
 		if promote := s.Diagnosis.FindAdvice(core.AdvicePromote); promote != nil {
 			w.suggest("The canaries of %s keep waiting. %s", s.ID, suggestionOf(promote))
 		}
-		if serving += s.Serving; !hasHealthCheck(s.Definition) {
+		serving += s.Serving
+		if !hasHealthCheck(s.Definition) {
 			unchecked += s.Serving
 		}
 	}
+
 	text := "Done after " + format.Duration(w.now().Sub(w.since))
 	if serving > 0 {
 		text += fmt.Sprintf(": %s of %s %s", format.Count(serving, "instance"), w.title,
 			describeCheck(serving, unchecked, w.steady))
 	}
-	if w.log.printLine("%s.", text); len(w.specs) != 1 || w.output != "" || serving == 0 {
-		return nil
+	w.log.printLine("%s.", text)
+
+	if len(w.specs) == 1 && w.output == "" && serving != 0 {
+		w.printAddresses(w.specs[w.ids()[0]])
 	}
-	s := w.specs[w.ids()[0]]
+	return nil
+}
+
+// printAddresses prints the URL of an app or pod, if it has one, and the addresses of its up-to-date instances.
+func (w *changeWatcher) printAddresses(s *watchedSpec) {
 	if s.URL != "" {
 		w.out.printLine("%s", s.URL)
 	}
-	// Ignore errors, because the deployment has already succeeded.
-	if list, err := w.backend.listInstances(s.ID, "", maxAddresses); err == nil {
-		for _, i := range list.Rows {
-			if len(i.Ports) > 0 && !i.Outdated && i.Status != core.StatusStopping {
-				address := net.JoinHostPort(cmp.Or(i.Address, i.Host), strconv.Itoa(i.Ports[0]))
-				w.out.printLine("%s%s", schemeFromHealthChecks(s.Definition), address)
-			}
+
+	list, err := w.backend.listInstances(s.ID, "", maxAddresses)
+	if err != nil {
+		return // Ignore the error, because the deployment has already succeeded.
+	}
+	for _, i := range list.Rows {
+		if len(i.Ports) > 0 && !i.Outdated && i.Status != core.StatusStopping {
+			address := net.JoinHostPort(cmp.Or(i.Address, i.Host), strconv.Itoa(i.Ports[0]))
+			w.out.printLine("%s%s", schemeFromHealthChecks(s.Definition), address)
 		}
 	}
-	return nil
 }
 
 // describeCheck returns a phrase such as "healthy for 10 s". The instances argument is the number of serving instances,
@@ -450,6 +528,7 @@ func describeCheck(instances, unchecked int, steady time.Duration) string {
 	if steady > 0 {
 		duration = " for " + format.Duration(steady)
 	}
+
 	switch unchecked {
 	case 0:
 		return "healthy" + duration

@@ -22,25 +22,34 @@ const defaultGracePeriod = 300 * time.Second
 // saves no job, so its rerun changes only jobs. Such a deploy keeps watching the definitions that are being deployed over an
 // earlier version.
 func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
-	isRerun := len(p.Changes) == 0 && !ch.mayChangeOnlyJobs
-	if ch.documents == nil || len(ch.documents) == 1 && !ch.mayChangeOnlyJobs || !w.wait {
+	isSingleDefinition := len(ch.documents) == 1 && !ch.mayChangeOnlyJobs
+	if ch.documents == nil || isSingleDefinition || !w.wait {
 		return
 	}
+
 	unchanged := maps.Clone(w.specs)
 	for _, s := range p.Changes {
 		delete(unchanged, s.ID)
 	}
+
+	isRerun := len(p.Changes) == 0 && !ch.mayChangeOnlyJobs
+	changesOnlyJobs := len(p.Changes) == 0 && ch.mayChangeOnlyJobs
 	for _, id := range slices.Sorted(maps.Keys(unchanged)) {
 		d, err := w.backend.getDetail(id, "")
-		isUnfinished := err != nil || d.Deployment != "" || isRerun && lacksStability(d)
-		if isUnfinished && (isRerun || len(p.Changes) == 0 && w.hasPreviousVersion(id)) {
+		mayBeDeploying := err != nil || d.Deployment != ""
+		if isRerun && (mayBeDeploying || lacksStability(d)) {
 			continue
 		}
+		if changesOnlyJobs && mayBeDeploying && w.hasPreviousVersion(id) {
+			continue
+		}
+
 		delete(w.specs, id)
 		if err == nil && (d.Status.NeedsAttention() || d.Deployment != "") {
 			w.suggest("warning: %s is unchanged, but its status is %s. Details: stadion why %[1]s", id, d.Status)
 		}
 	}
+
 	w.title = format.List(toStrings(w.ids()), 3)
 }
 
@@ -52,7 +61,10 @@ func (c *invocation) isUnproven(id core.PathID) bool {
 }
 
 func lacksStability(d *types.StatusDetail) bool {
-	return d.Kind != types.KindGroup && d.Desired > 0 && (d.Stable == nil || d.Stable.Version != d.Version)
+	if d.Kind == types.KindGroup || d.Desired <= 0 {
+		return false
+	}
+	return d.Stable == nil || d.Stable.Version != d.Version
 }
 
 // hasPreviousVersion reports whether an app or pod has had another configuration. It returns true if that is unknown.
@@ -61,6 +73,7 @@ func (w *changeWatcher) hasPreviousVersion(id core.PathID) bool {
 	if err != nil {
 		return true
 	}
+
 	versions := slices.DeleteFunc(h.Events, func(e types.HistoryEvent) bool { return e.Stamp == 0 })
 	return slices.ContainsFunc(versions, func(e types.HistoryEvent) bool { return e.Version != versions[0].Version })
 }
@@ -71,6 +84,7 @@ func (c *invocation) checkNotRolledBack(id core.PathID) error {
 	if err != nil {
 		return err
 	}
+
 	n := slices.IndexFunc(h.Events, func(e types.HistoryEvent) bool { return e.Stamp != 0 })
 	if n < 0 || h.Events[n].With != string(core.ClientServer) {
 		return nil
@@ -85,9 +99,12 @@ func (w *changeWatcher) hasTasksToKill(id core.PathID) (bool, error) {
 		return false, nil
 	}
 	list, err := w.backend.listInstances(id, "", 0)
-	return err == nil && slices.ContainsFunc(list.Rows, func(i types.InstanceStatus) bool {
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(list.Rows, func(i types.InstanceStatus) bool {
 		return i.Status != core.StatusEnded && len(i.Tasks) > 0 && slices.Contains(w.kills, i.Tasks[0])
-	}), err
+	}), nil
 }
 
 // checkUnfinished returns an error if an unfinished change is unlikely to succeed with more time. This is the case if
@@ -98,22 +115,21 @@ func (w *changeWatcher) checkUnfinished(current *progress) error {
 		w.lastProgress = current.text
 		w.progressAt = time.Now()
 	}
+
 	for _, id := range w.ids() {
 		s := w.specs[id]
-		if s.StatusDetail == nil || isProtected(s.StatusDetail) && s.Release.Policy.TimeoutSeconds > 0 {
+		if s.StatusDetail == nil {
 			continue
 		}
-		problem := ""
-		isMisfit := func(warning types.Warning) bool { return warning.ID == id && warning.Unplaced > 0 }
-		if n := slices.IndexFunc(w.planWarnings, isMisfit); n >= 0 && s.Tally.Waiting > 0 && s.Status.NeedsAttention() {
-			problem = w.planWarnings[n].Message + "."
-		} else if w.isUnhealthyAfterGracePeriod(s.StatusDetail) {
-			problem = joinWords(string(id)+" is unhealthy after its grace period.", s.Sentence)
-		} else if w.hasStalled(s.StatusDetail) {
-			problem = joinWords(string(id)+" has made no progress for "+format.Duration(time.Since(w.progressAt))+".", s.Sentence)
-		} else {
+		if isProtected(s.StatusDetail) && s.Release.Policy.TimeoutSeconds > 0 {
 			continue
 		}
+
+		problem := w.describeObstacle(id, s.StatusDetail)
+		if problem == "" {
+			continue
+		}
+
 		rollbackHint := ""
 		if a := s.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
 			rollbackHint = suggestionOf(a) + "   "
@@ -124,11 +140,26 @@ func (w *changeWatcher) checkUnfinished(current *progress) error {
 	return nil
 }
 
+// describeObstacle returns the reason why an app or pod is unlikely to become ready, or "" if there is none.
+func (w *changeWatcher) describeObstacle(id core.PathID, d *types.StatusDetail) string {
+	misfit := slices.IndexFunc(w.planWarnings, func(warning types.Warning) bool { return warning.ID == id && warning.Unplaced > 0 })
+	switch {
+	case misfit >= 0 && d.Tally.Waiting > 0 && d.Status.NeedsAttention():
+		return w.planWarnings[misfit].Message + "."
+	case w.isUnhealthyAfterGracePeriod(d):
+		return joinWords(string(id)+" is unhealthy after its grace period.", d.Sentence)
+	case w.hasStalled(d):
+		return joinWords(string(id)+" has made no progress for "+format.Duration(time.Since(w.progressAt))+".", d.Sentence)
+	}
+	return ""
+}
+
 // hasStalled reports whether an app or pod has waited too long for its instances. The server watches protected releases itself,
 // and neither a slow shutdown nor the wait for a dependency counts.
 func (w *changeWatcher) hasStalled(d *types.StatusDetail) bool {
 	isWaiting := d.Tally.Total() > d.Tally.Serving || d.Status == core.StatusBlocked || d.Status == core.StatusWaiting
-	if !isWaiting || isProtected(d) || d.Diagnosis != nil && (d.Diagnosis.Reason == "deployment" || d.Diagnosis.Reason == "kill") {
+	isExcused := d.Diagnosis != nil && (d.Diagnosis.Reason == "deployment" || d.Diagnosis.Reason == "kill")
+	if !isWaiting || isProtected(d) || isExcused {
 		return false
 	}
 	return time.Since(w.progressAt) > max(progressDeadline, longestGracePeriod(d.Definition))+w.steady
@@ -140,6 +171,7 @@ func (w *changeWatcher) isUnhealthyAfterGracePeriod(d *types.StatusDetail) bool 
 	if d.Status != core.StatusUnhealthy {
 		return false
 	}
+
 	list, err := w.backend.listInstances(d.ID, "", types.DefaultLimit)
 	grace := longestGracePeriod(d.Definition) + time.Second // The server may first retry the instance on another agent.
 	return err == nil && slices.ContainsFunc(list.Rows, func(i types.InstanceStatus) bool {
@@ -170,6 +202,7 @@ func (c *invocation) checkNotSuperseded(d *types.DeploymentStatus) error {
 		if err != nil {
 			return err
 		}
+
 		isSuperseded := current.Deleted != nil && current.Deleted.At > d.Ended
 		if current.Kind != types.KindNone && current.Stamp > d.Ended {
 			h, err := c.backend.getHistory(step.Spec, 0)
@@ -180,6 +213,7 @@ func (c *invocation) checkNotSuperseded(d *types.DeploymentStatus) error {
 			n := slices.IndexFunc(versions, func(e types.HistoryEvent) bool { return e.Stamp <= d.Ended })
 			isSuperseded = n < 0 || versions[n].Version != versions[0].Version
 		}
+
 		if isSuperseded {
 			return exitErrorf(exitFailed, "Deployment %s finished %s, but its instances cannot be checked, because "+
 				"%s has been changed since.", shortID(d.ID), c.formatAge(d.Ended), step.Spec).

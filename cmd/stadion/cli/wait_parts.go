@@ -30,6 +30,7 @@ func (w *changeWatcher) recordParts(res *client.Response) {
 	if json.Unmarshal(res.Body, &response) != nil || w.unchanged || len(response.Deployments) == 0 {
 		return
 	}
+
 	unchanged := maps.Clone(w.specs)
 	var parts []*watchedPart
 	add := func(deployment string, ids []core.PathID) {
@@ -44,12 +45,14 @@ func (w *changeWatcher) recordParts(res *client.Response) {
 		}
 		parts = append(parts, part)
 	}
+
 	for _, d := range response.Deployments {
 		add(d.ID, d.Specs)
 	}
 	if len(unchanged) > 0 {
 		add("", slices.Sorted(maps.Keys(unchanged)))
 	}
+
 	if len(parts) > 1 {
 		w.parts = parts
 	}
@@ -75,10 +78,12 @@ func (w *changeWatcher) checkParts() (*progress, error) {
 		if part.isDone {
 			continue
 		}
+
 		current, err := part.checkProgress()
 		if err != nil && toError(err).Code != exitFailed {
 			return nil, err
 		}
+
 		part.progress = current
 		part.isDone = current == nil
 		if err != nil {
@@ -88,14 +93,17 @@ func (w *changeWatcher) checkParts() (*progress, error) {
 		if part.isDone {
 			continue
 		}
+
 		unfinished++
 		if shown == nil || urgencyOf(current) > urgencyOf(shown.progress) {
 			shown = part
 		}
 	}
+
 	if shown == nil {
 		return nil, nil
 	}
+
 	combined := *shown.progress
 	if !combined.isSettling {
 		prefix := shown.title + ": "
@@ -125,17 +133,20 @@ func (w *changeWatcher) awaitParts() error {
 	if err != nil && toError(err).Code != exitTimeout {
 		return err
 	}
+
 	for _, part := range w.parts {
 		if !part.isDone { // The progress is nil if the server was unreachable at every poll.
 			part.failure = timeoutError(w.timeout, cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand())
 		}
 	}
+
 	var failures []string
 	code := exitTimeout
 	for _, part := range w.parts {
 		if part.failure == nil {
 			continue
 		}
+
 		text := part.awaitRollback(part.failure).Error()
 		if !strings.Contains(part.failure.Err.Error(), part.title) {
 			text = part.title + ": " + text
@@ -145,10 +156,14 @@ func (w *changeWatcher) awaitParts() error {
 			code = exitFailed
 		}
 	}
+
 	if len(failures) == 0 {
 		return w.printSuccess()
 	}
-	return cmp.Or(w.printSuccessOfParts(), error(&Error{Code: code, Err: errors.New(strings.Join(failures, "\n"))}))
+	if err := w.printSuccessOfParts(); err != nil {
+		return err
+	}
+	return &Error{Code: code, Err: errors.New(strings.Join(failures, "\n"))}
 }
 
 // printSuccessOfParts prints the result of each deployment that has succeeded or whose canaries are ready.
@@ -164,6 +179,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 			return err
 		}
 	}
+
 	if len(deployed) > 0 {
 		w.log.printLine("Deployed %s.", format.List(toStrings(deployed), 3))
 	}

@@ -13,6 +13,7 @@ func (w *changeWatcher) startRollback() error {
 	if w.isObserver || w.deployment == "" || w.rollbackOutcome != "" {
 		return nil
 	}
+
 	outcome := "The change was rolled back."
 	if w.rollbackID == "" {
 		withdrawn, err := w.withdrawReleases()
@@ -29,6 +30,7 @@ func (w *changeWatcher) startRollback() error {
 			outcome = "The change was rolled back for the failed app and the apps that waited for it."
 		}
 	}
+
 	w.rollbackOutcome = outcome
 	return nil
 }
@@ -39,6 +41,7 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	if cause.Code != exitFailed && cause.Code != exitTimeout {
 		return cause
 	}
+
 	err := w.startRollback()
 	if err != nil {
 		return cause.withHint("The rollback could not be started: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
@@ -46,6 +49,7 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	if w.rollbackOutcome == "" {
 		return cause
 	}
+
 	cause.Code = exitFailed
 	rollback := w.newWatcher(&changeOptions{}, change{}, &preview{})
 	rollback.deployment = w.rollbackID
@@ -55,6 +59,7 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	if err != nil {
 		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
 	}
+
 	if len(w.specs) > 1 {
 		return cause.withHint("%s Details: stadion deployment show %s", w.rollbackOutcome, shortID(w.deployment))
 	}
@@ -76,9 +81,11 @@ func (w *changeWatcher) withdrawReleases() (ids []string, err error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
+
 	res, err := w.send(changeRequest(types.Change{Verb: "rollback", IDs: ids}), "")
-	if err == nil {
-		w.rollbackID = deploymentIDOf(res)
+	if err != nil {
+		return nil, err
 	}
-	return ids, err
+	w.rollbackID = deploymentIDOf(res)
+	return ids, nil
 }

@@ -32,6 +32,7 @@ func main() {
 	if err == nil {
 		return
 	}
+
 	failure, ok := errors.AsType[*cli.Error](err)
 	if !ok {
 		failure = &cli.Error{Code: exitUsage, Err: err}
@@ -43,11 +44,16 @@ func main() {
 func rootCommand() *cobra.Command {
 	root := cli.Root()
 	version.AddFlags(root)
+
 	for _, name := range linuxCommands {
-		root.AddCommand(&cobra.Command{Use: name, Hidden: true, DisableFlagParsing: true,
+		root.AddCommand(&cobra.Command{
+			Use:                name,
+			Hidden:             true,
+			DisableFlagParsing: true,
 			RunE: func(*cobra.Command, []string) error {
 				return fmt.Errorf(`"stadion %s" is available only on Linux; this build contains the client commands`, name)
-			}})
+			},
+		})
 	}
 	return root
 }
