@@ -127,8 +127,10 @@ func (f Flag) Between(lowest, highest int64) Flag {
 
 // ZeroOrBetween is like Between, but also allows 0.
 func (f Flag) ZeroOrBetween(lowest, highest int64) Flag {
-	return f.checkNumber(fmt.Sprint("0, or ", lowest, " to ", highest),
-		func(n int64) bool { return n == 0 || n >= lowest && n <= highest })
+	return f.checkNumber(fmt.Sprint("0, or ", lowest, " to ", highest), func(n int64) bool {
+		isInRange := n >= lowest && n <= highest
+		return n == 0 || isInRange
+	})
 }
 
 func (f Flag) checkNumber(expected string, isValid func(int64) bool) Flag {
@@ -145,10 +147,12 @@ func (f Flag) validate(value string) error {
 	if f.check == nil || value == f.Default {
 		return nil
 	}
+
 	elements := []string{value}
 	if f.isList {
 		elements = splitList(value)
 	}
+
 	for _, element := range elements {
 		err := f.check(element)
 		if err == nil {
@@ -178,7 +182,8 @@ func checkHostPort(value string) error {
 
 func checkURL(value string) error {
 	u, err := url.Parse(value)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" {
 		return errors.New("expected http://… or https://…")
 	}
 	return nil

@@ -84,7 +84,8 @@ func Bool(name string, defaultValue bool, help string) Flag {
 // Milliseconds returns a duration flag for which a plain number means milliseconds.
 func Milliseconds(name string, defaultValue int64, help string) Flag {
 	f := Int(name, defaultValue, help)
-	f.Kind, f.Unit = KindDuration, unitMilliseconds
+	f.Kind = KindDuration
+	f.Unit = unitMilliseconds
 	return f
 }
 
@@ -152,16 +153,20 @@ func (f Flag) normalize(value string) (string, error) {
 	if f.Kind == KindString || f.Kind == KindBool {
 		return value, nil
 	}
+
 	n, err := strconv.ParseFloat(value, 64)
-	if err == nil && n >= 0 && n < math.MaxInt64 && (f.Kind == KindFloat || n == math.Trunc(n)) {
+	isInRange := err == nil && n >= 0 && n < math.MaxInt64
+	if isInRange && (f.Kind == KindFloat || n == math.Trunc(n)) {
 		return value, nil
 	}
+
 	switch f.Kind {
 	case KindFloat:
 		return "", fmt.Errorf("invalid value %q of --%s: expected a non-negative number", value, f.Name)
 	case KindInt:
 		return "", fmt.Errorf("invalid value %q of --%s: expected a non-negative integer", value, f.Name)
 	}
+
 	d, err := time.ParseDuration(value)
 	if err != nil || d < 0 || d%f.durationUnit() != 0 {
 		return "", fmt.Errorf("invalid value %q of --%s: expected a whole, non-negative number of %s, "+

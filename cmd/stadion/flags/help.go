@@ -21,9 +21,11 @@ const (
 // common flags.
 func (c Command) Help(width int, all bool) string {
 	width = min(cmp.Or(width, defaultWidth), maxWidth)
+
 	var b strings.Builder
 	b.WriteString(strings.TrimSpace("stadion "+c.Name+" [flags] "+c.Operand) + "\n")
 	b.WriteString(wrap(c.Summary, "  ", width))
+
 	groups := c.Groups
 	if all {
 		groups = slices.Concat(c.Groups, c.ServerGroups)
@@ -31,16 +33,19 @@ func (c Command) Help(width int, all bool) string {
 		common := slices.DeleteFunc(c.Flags(), func(f Flag) bool { return !f.IsCommon })
 		groups = []Group{{Name: "Common flags", Flags: common}}
 	}
+
 	var listed []Flag
 	for _, group := range groups {
 		heading := "\n" + group.Name + "\n"
 		for _, f := range group.Flags {
 			if !f.IsHidden && (all || f.Support != NoEffect) {
 				fmt.Fprintf(&b, "%s  %s\n%s", heading, f.Syntax(), wrap(f.description(), helpIndent, width))
-				heading, listed = "", append(listed, f)
+				heading = ""
+				listed = append(listed, f)
 			}
 		}
 	}
+
 	b.WriteString("\n" + wrap(c.footer(listed), "", width))
 	return b.String()
 }
@@ -51,8 +56,13 @@ func (c Command) footer(listed []Flag) string {
 	if slices.ContainsFunc(listed, func(f Flag) bool { return f.Kind == KindDuration }) {
 		notes += " A DURATION is a plain number in the flag's unit, or a value such as 500ms, 30s, 5m or 24h."
 	}
+
+	visible := slices.DeleteFunc(c.Flags(), func(f Flag) bool { return f.IsHidden })
+	if len(listed) == len(visible) {
+		return notes
+	}
+
 	switch {
-	case len(listed) == len(slices.DeleteFunc(c.Flags(), func(f Flag) bool { return f.IsHidden })):
 	case c.HasShortHelp:
 		notes += " Marathon's flags are also accepted. Use --help-all to list all flags by topic, or read " +
 			"/docs/reference-flags on any server."
@@ -94,7 +104,9 @@ func (f Flag) FormatDefault() string {
 	if f.Kind != KindDuration || n == 0 {
 		return f.Default
 	}
-	switch d := time.Duration(n) * f.durationUnit(); {
+
+	d := time.Duration(n) * f.durationUnit()
+	switch {
 	case d%time.Hour == 0:
 		return fmt.Sprintf("%d = %dh", n, d/time.Hour)
 	case d%time.Minute == 0:
@@ -113,7 +125,8 @@ func wrap(text, indent string, width int) string {
 			b.WriteString(line + "\n")
 			line, separator = indent, ""
 		}
-		line, separator = line+separator+word, " "
+		line += separator + word
+		separator = " "
 	}
 	return b.String() + line + "\n"
 }

@@ -37,6 +37,7 @@ func (c Command) Parse(args, environ []string) (*Values, error) {
 	if err := v.parseEnvironment(environ); err != nil {
 		return nil, err
 	}
+
 	for _, f := range v.command.Flags() {
 		if err := v.apply(f); err != nil {
 			return nil, err
@@ -54,23 +55,27 @@ func newValues(c Command) *Values {
 	if c.bind != nil {
 		c = c.bind(settings)
 	}
+
 	v := &Values{Settings: settings, command: c, set: pflag.NewFlagSet(c.Name, pflag.ContinueOnError)}
 	v.set.Usage = func() {}
 	v.set.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(strings.ReplaceAll(name, "-", "_"))
 	})
+
 	for _, f := range c.Flags() {
-		if f.Kind == KindBool {
+		switch {
+		case f.Kind == KindBool:
 			v.set.Bool(f.Name, f.Default == "true", "")
 			v.set.Bool(disablePrefix+f.Name, false, "")
-		} else if f.IsRepeatable {
+		case f.IsRepeatable:
 			v.set.Var(&listValue{value: f.Default}, f.Name, "")
-		} else if f.Name == "output" {
+		case f.Name == "output":
 			v.set.StringP(f.Name, "o", f.Default, "")
-		} else {
+		default:
 			v.set.String(f.Name, f.Default, "")
 		}
 	}
+
 	if c.HasShortFlags {
 		v.addShortFlags()
 	}
@@ -90,7 +95,8 @@ func (l *listValue) Set(value string) error {
 	if l.isSet {
 		value = l.value + "," + value
 	}
-	l.value, l.isSet = value, true
+	l.value = value
+	l.isSet = true
 	return nil
 }
 
@@ -99,9 +105,9 @@ func (v *Values) parseArguments(args []string) error {
 	if n := slices.Index(args, "-h"); n >= 0 && (n == len(args)-1 || strings.HasPrefix(args[n+1], "-")) {
 		return ErrHelp
 	}
+
 	err := v.set.Parse(args)
 	unknown, isUnknown := errors.AsType[*pflag.NotExistError](err)
-	operand, count := v.command.Operand, v.set.NArg()
 	switch {
 	case errors.Is(err, pflag.ErrHelp):
 		return ErrHelp
@@ -111,9 +117,21 @@ func (v *Values) parseArguments(args []string) error {
 		return fmt.Errorf("invalid command line: %w; %s", err, v.suggestFlag(unknown.GetSpecifiedName()))
 	case err != nil:
 		return fmt.Errorf("invalid command line: %w", err)
-	case operand == "" && count > 0:
+	}
+	return v.checkOperands()
+}
+
+// checkOperands returns an error if the command does not accept the number of positional arguments.
+func (v *Values) checkOperands() error {
+	operand := v.command.Operand
+	count := v.set.NArg()
+	if operand == "" && count > 0 {
 		return fmt.Errorf("invalid command line: unexpected argument %q", v.set.Arg(0))
-	case count > 1 && !strings.Contains(operand, "...") || count == 0 && operand != "" && operand[0] != '[':
+	}
+
+	hasTooMany := count > 1 && !strings.Contains(operand, "...")
+	isMissing := count == 0 && operand != "" && operand[0] != '['
+	if hasTooMany || isMissing {
 		return fmt.Errorf("invalid command line: expected %s", operand)
 	}
 	return nil
@@ -127,6 +145,7 @@ func (v *Values) suggestFlag(unknown string) string {
 			closest, fewestEdits = f.Name, edits
 		}
 	})
+
 	advice := fmt.Sprintf("stadion %s --help lists the flags", v.command.Name)
 	if closest != "" {
 		return fmt.Sprintf("did you mean --%s? %s", closest, advice)
@@ -142,16 +161,18 @@ func (v *Values) parseEnvironment(environ []string) error {
 		key, value, _ := strings.Cut(variable, "=")
 		name, hasPrefix := strings.CutPrefix(key, "MARATHON_")
 		name = strings.TrimPrefix(name, "CMD_") // Marathon 1.4 reads MARATHON_CMD_<NAME>.
-		f := v.set.Lookup(strings.ToLower(name))
 		if !hasPrefix || strings.HasPrefix(name, "APP_") {
 			continue
 		}
+		f := v.set.Lookup(strings.ToLower(name))
 		if f == nil {
 			continue
 		}
+
 		if f.Changed {
 			return fmt.Errorf("flag --%s is set both on the command line and as %s; remove one of them", f.Name, key)
 		}
+
 		if f.Value.Type() == "bool" && value == "" {
 			value = "true"
 		}
@@ -159,6 +180,7 @@ func (v *Values) parseEnvironment(environ []string) error {
 			return fmt.Errorf("invalid value of %s: %w", key, err)
 		}
 	}
+
 	for _, variable := range environ {
 		key, value, _ := strings.Cut(variable, "=")
 		if f := v.set.Lookup(fallbackEnv[key]); f != nil && !f.Changed {

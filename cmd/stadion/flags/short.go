@@ -38,16 +38,19 @@ func (f shortFlag) Set(value string) error {
 	if name, known := knownShortFlags[f.letter]; known {
 		return f.values.set.Set(name, value)
 	}
+
 	_, err := strconv.ParseFloat(value, 64)
+	isString := err != nil
 	var all, matching []string
 	for _, name := range shortFlagCandidates {
 		if flag, exists := f.values.command.Lookup(name); exists && strings.HasPrefix(name, f.letter) {
 			all = append(all, name)
-			if (flag.Kind == KindString) == (err != nil) {
+			if (flag.Kind == KindString) == isString {
 				matching = append(matching, name)
 			}
 		}
 	}
+
 	if len(matching) == 1 {
 		return f.values.set.Set(matching[0], value)
 	}

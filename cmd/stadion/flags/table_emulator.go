@@ -33,10 +33,12 @@ func minimesosFlags(s *Settings) Group {
 		StringVar(&s.Emulator.Attributes, "attributes", "",
 			"Attributes of each agent, in Mesos agent syntax; %d is replaced with the agent's number"),
 		StringVar(&s.Emulator.Hostname, "agent_hostname", "", agentHostnameHelp),
+
 		BoolVar(&s.Emulator.IsSimulated, "simulated", false, "Simulate tasks instead of starting processes"),
 		StringVar(&s.Emulator.Simulation, "simulation", "",
 			"Delays and failure rates of simulated tasks, such as "+
 				"start=10ms,run=1s,health=1s,kill=1s,duration=5m,launch_failures=0.01,task_failures=0.01,seed=7"),
+
 		MillisecondsVar(&s.Emulator.AllocationInterval, "allocation_interval", 1000,
 			"Milliseconds between rounds of offers"),
 		MillisecondsVar(&s.Emulator.OfferTimeout, "offer_timeout", 0,
@@ -45,6 +47,7 @@ func minimesosFlags(s *Settings) Group {
 			"Milliseconds after which an unresponsive agent is marked unreachable"),
 		MillisecondsVar(&s.Emulator.ReregisterSpread, "agent_return_spread", 0,
 			"Milliseconds over which agents reregister after a master failover"),
+
 		StringVar(&s.Emulator.CredentialsFile, "credentials", "",
 			"File with one \"principal secret\" pair per line. If it is set, frameworks must authenticate"),
 		BoolVar(&s.Emulator.AuthenticatesReads, "authenticate_http_readonly", false,

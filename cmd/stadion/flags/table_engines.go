@@ -16,6 +16,7 @@ func mesosFlags(s *Settings) Group {
 		StringVar(&s.Mesos.Framework.User, "mesos_user", "",
 			"Default user to run tasks as (default: the user that runs this process)"),
 		StringVar(&s.Machine.MesosRole, "mesos_role", "*", "Default Mesos role of apps and pods").Common(),
+
 		BoolVar(&s.MesosAuth.IsEnabled, "mesos_authentication", false,
 			"Authenticate to Mesos with the principal and secret"),
 		StringVar(&s.Mesos.Framework.Principal, "mesos_authentication_principal", "",
@@ -25,10 +26,12 @@ func mesosFlags(s *Settings) Group {
 				"--mesos_authentication_secret_file").Secret().Differs(),
 		StringVar(&s.MesosAuth.SecretFile, "mesos_authentication_secret_file", "",
 			"File that contains the secret for Mesos authentication"),
+
 		Milliseconds("mesos_heartbeat_interval", 15000,
 			"Stadion uses the heartbeat interval that the Mesos master reports").Ignored(),
 		IntVar(&s.Mesos.HeartbeatFailures, "mesos_heartbeat_failure_threshold", 5,
 			"Number of missed heartbeats after which the server reconnects to Mesos"),
+
 		StringVar(&s.Machine.Offers.BridgeName, "mesos_bridge_name", "mesos-bridge",
 			"Name of the CNI network that MESOS containers use in bridge mode"),
 		StringVar(&s.API.Definitions.DefaultNetworkName, "default_network_name", "",
@@ -64,6 +67,7 @@ func kubernetesFlags(s *Settings) Group {
 		StringVar(&s.Kubernetes.WaitingNamespace, "kubernetes_waiting_namespace", "",
 			"Namespace for placeholder pods, which make an autoscaler add nodes when instances do not fit (default: "+
 				"no placeholder pods)"),
+
 		StringVar(&s.Kubernetes.DefaultImage, "kubernetes_default_image", "",
 			"Image for apps that do not specify one. If it is not set, those apps are not launched"),
 		StringVar(&s.Kubernetes.HelperImage, "kubernetes_image", "", "Stadion image that pods use to fetch artifacts"),
@@ -71,6 +75,7 @@ func kubernetesFlags(s *Settings) Group {
 			"Comma-separated names of Secrets with registry credentials"),
 		ListVar(&s.Kubernetes.UserIDs, "kubernetes_users", "",
 			"Numeric IDs for the user names in definitions, such as web=1001,batch=1002:100"),
+
 		StringVar(&s.Kubernetes.NodeSelector, "kubernetes_node_selector", "kubernetes.io/os=linux",
 			"Label selector for the nodes that may run apps"),
 		ListVar(&s.Kubernetes.Tolerations, "kubernetes_tolerations", "",
@@ -88,6 +93,7 @@ func kubernetesFlags(s *Settings) Group {
 		ListVar(&s.Kubernetes.Limits, "kubernetes_limits", "",
 			"Comma-separated resources whose amounts are also enforced as limits: cpu (tasks are throttled) and disk "+
 				"(tasks are evicted)").OneOf("cpu", "disk"),
+
 		StringVar(&s.Kubernetes.StorageClass, "kubernetes_storage_class", "",
 			"Storage class for persistent volumes (default: the cluster's default class)"),
 		MillisecondsVar(&s.Kubernetes.VolumeRetention, "kubernetes_volume_retention", 604800000,

@@ -86,17 +86,20 @@ func gatewayProxyFlags(s *Settings) Group {
 		ListVar(&s.Gateway.ReservedPorts, "reserved_ports", "",
 			"Comma-separated ports or ranges, such as 22,31000-32000, that no service port or VIP may use").
 			Repeatable(),
+
 		ListVar(&s.Gateway.CertPaths, "ssl_certs", "",
 			"Comma-separated PEM files, or directories of them, with certificates and their keys "+
 				"(default: a self-signed certificate)").Repeatable(),
 		ListVar(&s.Gateway.TrustedProxies, "trusted_proxies", "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,127.0.0.0/8,fc00::/7,::1/128",
 			"Comma-separated networks from which X-Forwarded headers and the PROXY protocol are accepted").Repeatable(),
 		BoolVar(&s.Gateway.AcceptProxy, "accept_proxy", false, "Require a PROXY protocol header on the HTTP and HTTPS ports"),
+
 		SecondsVar(&s.Gateway.ResponseTimeout, "response_timeout", 60,
 			"Seconds for which an app may send nothing before the request fails with 504"),
 		SecondsVar(&s.Gateway.DrainTimeout, "drain_timeout", 30, "Seconds after SIGTERM at which the remaining connections are closed"),
 		IntVar(&s.Gateway.MaxConnections, "max_connections", 50000, "Maximum number of client connections"),
 		StringVar(&s.Gateway.AccessLog, "access_log", "", "File to which the JSON access log is appended, or - for standard output"),
+
 		Bool("sse", false, "The gateway always follows the event stream").Ignored(),
 		Bool("haproxy_map", false, "The gateway does not generate an HAProxy configuration").Ignored(),
 		Bool("health_check", false, "The gateway always uses the results of health checks").Ignored(),

@@ -11,6 +11,7 @@ func httpFlags(s *Settings) Group {
 			"Address to listen on for HTTPS (default: all interfaces, or 127.0.0.1 for stadion dev)"),
 		IntVar(&s.HTTP.TLSPort, "https_port", 8443,
 			"Port to listen on for HTTPS if a certificate is configured, or 0 for any free port").Between(0, maxPort),
+
 		StringVar(&s.HTTP.Cert, "ssl_cert_file", "",
 			"PEM file with the server's certificate chain; reloaded when it changes").Common(),
 		StringVar(&s.HTTP.Key, "ssl_key_file", "",
@@ -21,12 +22,14 @@ func httpFlags(s *Settings) Group {
 			"PEM file with the server's certificate and private key. Java keystores are not supported; see "+
 				"--ssl_cert_file").Differs(),
 		String("ssl_keystore_password", "", "Stadion reads private keys from unencrypted PEM files").Secret().Ignored(),
+
 		StringVar(&s.Hostname, "hostname", "",
 			"Host name at which clients and other servers reach this server (default: the machine's host name)").Common(),
 		StringVar(&s.ExternalURL, "external_url", "",
 			"URL at which users and tasks reach any of the servers, such as that of a load balancer. It is the base "+
 				"of the links in alerts, the redirect URL of single sign-on and the output URL of workflow steps "+
 				"(default: the address of one server)").Check(checkBaseURL),
+
 		StringVar(&s.Access.Credentials, "http_credentials", "",
 			"Credentials for HTTP basic authentication, as user:password").Secret(),
 		StringVar(&s.Access.CredentialsFile, "http_credentials_file", "",
@@ -45,6 +48,7 @@ func httpFlags(s *Settings) Group {
 		StringVar(&s.HTTP.ClientCAs, "ssl_client_ca_file", "",
 			"PEM file with client CAs. HTTPS clients must present a certificate signed by one of them"),
 		StringVar(&s.Access.Realm, "http_realm", "Mesosphere", "Realm for HTTP basic authentication"),
+
 		BoolVar(&s.API.Exec, "task_exec", false,
 			"Allow users with the exec permission to run commands in tasks; enabled by default in stadion dev"),
 		NegatedBoolVar(&s.API.NoCompression, "http_compression", true, "Compress HTTP responses with gzip"),
@@ -52,12 +56,14 @@ func httpFlags(s *Settings) Group {
 			"Maximum number of concurrent requests, or 0 for no limit. Additional requests get status 503"),
 		ListVar(&s.API.AllowOrigins, "access_control_allow_origin", "",
 			"Comma-separated origins that may send cross-origin (CORS) requests"),
+
 		IntVar(&s.API.EventBacklog, "event_stream_max_outstanding_messages", 1024,
 			"Maximum number of events to buffer for a slow event stream client"),
 		StringVar(&s.API.EventSubscriber, "event_subscriber", "",
 			"Event callbacks: http_callback enables them while the compatibility version is 1.4"),
 		ListVar(&s.API.EventEndpoints, "http_endpoints", "", "Comma-separated URLs to subscribe to event callbacks").Secret(),
 		String("assets_path", "", "The web UI is built into the binary").Ignored(),
+
 		MillisecondsVar(&s.Proxy.ConnectTimeout, "leader_proxy_connection_timeout", 5000,
 			"Milliseconds that a standby server waits for a connection to the leader"),
 		MillisecondsVar(&s.Proxy.ReadTimeout, "leader_proxy_read_timeout", 10000,

@@ -10,6 +10,7 @@ func processFlags(s *Settings) Group {
 			"Milliseconds between measurements of the CPU and memory usage of instances; 0 disables them").
 			ZeroOrBetween(100, 60000),
 		testSettingsFlag(s),
+
 		StringVar(&s.Metrics.Prefix, "metrics_name_prefix", "marathon", "Prefix of metric names"),
 		NegatedBoolVar(&s.API.NoPrometheus, "metrics_prometheus", true, "Serve Prometheus metrics at /metrics/prometheus"),
 		BoolVar(&s.StatsD.IsEnabled, "metrics_statsd", false, "Send metrics to StatsD"),
@@ -17,6 +18,7 @@ func processFlags(s *Settings) Group {
 		IntVar(&s.StatsD.Port, "metrics_statsd_port", 8125, "Port of the StatsD server"),
 		MillisecondsVar(&s.StatsD.Interval, "metrics_statsd_transmission_interval_ms", 10000,
 			"Milliseconds between reports to StatsD"),
+
 		BoolVar(&s.Datadog.IsEnabled, "metrics_datadog", false, "Send metrics to Datadog"),
 		StringVar(&s.Datadog.Protocol, "metrics_datadog_protocol", "udp",
 			"Protocol for sending metrics to Datadog: udp (to the agent) or api (to the HTTP API)"),
@@ -26,6 +28,7 @@ func processFlags(s *Settings) Group {
 			"Datadog API key. Prefer MARATHON_METRICS_DATADOG_API_KEY, because other users can see the command line").Secret(),
 		MillisecondsVar(&s.Datadog.Interval, "metrics_datadog_transmission_interval_ms", 10000,
 			"Milliseconds between reports to Datadog"),
+
 		MillisecondsVar(&s.Metrics.ResetInterval, "metrics_histogram_reservoir_resetting_interval_ms", 5000,
 			"Milliseconds between resets of the samples in histograms and timers"),
 		BoolVar(&s.ResetsHistograms, "metrics_histogram_reservoir_reset_periodically", true,
@@ -36,6 +39,7 @@ func processFlags(s *Settings) Group {
 		Int("metrics_histogram_reservoir_significant_digits", 3, "Histograms store exact samples").Ignored(),
 		Int("metrics_histogram_reservoir_resetting_chunks", 0, "All samples of a histogram are reset at once").Ignored(),
 		Bool("metrics", true, "Metrics are always collected").Ignored(),
+
 		String("logstash", "", "Stadion logs to standard error; use a log collector to forward the logs").Ignored(),
 		String("sentry", "", "Stadion logs to standard error; use a log collector to forward the logs").Ignored(),
 		String("sentry_tags", "", "Stadion logs to standard error; use a log collector to forward the logs").Ignored(),

@@ -10,6 +10,7 @@ func appFlags(s *Settings) Group {
 		String("deprecated_features", "", "Stadion has no deprecated features to enable").Ignored(),
 		StringVar(&s.InitialCompatVersion, "initial_compat_version", "1.11",
 			"Marathon release (1.4 to 1.11) that a new cluster imitates; an existing cluster keeps its stored version"),
+
 		IntVar(&s.Machine.Plan.PortMin, "local_port_min", 10000, "Lowest port to assign as a service port"),
 		IntVar(&s.Machine.Plan.PortMax, "local_port_max", 20000,
 			"Highest port to assign as a service port").Between(0, maxPort),
@@ -21,6 +22,7 @@ func appFlags(s *Settings) Group {
 			Keyword().OneOf("any", "unreserved", "reserved"),
 		StringVar(&s.DefaultAcceptedRoles, "default_accepted_resource_roles", "",
 			"Sets --accepted_resource_roles_default_behavior: * means unreserved, and the Mesos role means reserved").Differs(),
+
 		Int("max_apps", 0, "Marathon 1.11 does not enforce this limit either").Ignored(),
 		IntVar(&s.Machine.MaxRunningDeployments, "max_running_deployments", 100,
 			"Maximum number of concurrent deployments. Additional deployments are rejected with status 403"),
@@ -46,6 +48,7 @@ func launchFlags(s *Settings) Group {
 		StringVar(&s.CapacityFile, "capacity_file", "",
 			"YAML file with the rules for recommending more or fewer Mesos agents, and the webhook that receives the "+
 				"recommendations. It is reloaded when it changes"),
+
 		IntVar(&s.Machine.LaunchTokens, "launch_tokens", 0,
 			"Maximum number of launches per --launch_token_refresh_interval, or 0 for no limit (Marathon's default is "+
 				"100)"),
@@ -61,6 +64,7 @@ func launchFlags(s *Settings) Group {
 			"Minimum interval between requests to revive offers, in milliseconds (Marathon's default is 5000)"),
 		BoolVar(&s.Machine.SuppressOffers, "suppress_offers", true,
 			"Suppress offers while no instance is waiting to launch"),
+
 		MillisecondsVar(&s.Machine.LaunchConfirmMs, "task_launch_confirm_timeout", 300000,
 			"Milliseconds to wait for the first status update of a launched task before it is killed"),
 		MillisecondsVar(&s.Machine.LaunchTimeoutMs, "task_launch_timeout", 300000,
@@ -73,6 +77,7 @@ func launchFlags(s *Settings) Group {
 		MillisecondsVar(&s.Machine.SafeModeTimeoutMs, "safe_mode_timeout", 300000,
 			"Milliseconds that safe mode may last after most instances or health checks fail at once, or 0 to disable "+
 				"safe mode"),
+
 		Milliseconds("task_lost_expunge_initial_delay", 300000,
 			"Each unreachable instance is expunged according to its unreachableStrategy").Ignored(),
 		Milliseconds("task_lost_expunge_interval", 30000,
@@ -86,12 +91,14 @@ func launchFlags(s *Settings) Group {
 			"Milliseconds before the first periodic check that all apps have their target number of instances"),
 		MillisecondsVar(&s.Machine.ScaleIntervalMs, "scale_apps_interval", 300000,
 			"Milliseconds between checks that all apps have their target number of instances"),
+
 		IntVar(&s.Machine.MaxKillsInFlight, "kill_chunk_size", 100, "Maximum number of task kills in progress at once"),
 		killDelayFlag(s),
 		MillisecondsVar(&s.Machine.KillRetryMs, "kill_retry_timeout", 30000,
 			"Milliseconds to wait before retrying an unconfirmed kill"),
 		IntVar(&s.MaxProbes, "max_concurrent_marathon_health_checks", 256,
 			"Maximum number of health checks that the server runs concurrently"),
+
 		Int("max_parallel_offers", 1, "Offers are matched by a single scheduler loop").Ignored(),
 		Int("max_queued_offers", 1024, "Use --offer_matching_timeout to limit how long offers are held").Ignored(),
 		Int("max_parallel_status_updates", 20, "Status updates are applied by a single scheduler loop").Ignored(),

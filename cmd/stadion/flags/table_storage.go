@@ -10,6 +10,7 @@ func storageFlags(s *Settings) Group {
 		StringVar(&s.EtcdTLS.CA, "etcd_ca_file", "", "PEM file with the CAs that verify etcd's certificate"),
 		StringVar(&s.EtcdTLS.Cert, "etcd_cert_file", "", "PEM file with the client certificate for etcd"),
 		StringVar(&s.EtcdTLS.Key, "etcd_key_file", "", "PEM file with the private key of the client certificate for etcd"),
+
 		IntVar(&s.Budget.EtcdQuota, "etcd_quota_bytes", 0,
 			"Value of etcd's --quota-backend-bytes. 0 uses the quota that etcd 3.6 or later reports, and otherwise 2 "+
 				"GiB").WithUnit("bytes").ZeroOrBetween(minBytes, maxBytes),
@@ -24,12 +25,14 @@ func storageFlags(s *Settings) Group {
 		BoolVar(&s.Store.Compaction, "etcd_compaction", true,
 			"Compact the history of the entire etcd cluster at least once a minute. Disable this if etcd is shared "+
 				"and has its own compaction"),
+
 		StringVar(&s.Backups.Dir, "backup_dir", "",
 			"Directory in which this server saves scheduled backups (default: no scheduled backups)"),
 		SecondsVar(&s.Backups.Interval, "backup_interval", 3600, "Seconds between scheduled backups").AtLeast(1),
 		IntVar(&s.Backups.Retention, "backup_retention", 48, "Number of scheduled backups to keep").AtLeast(1),
 		StringVar(&s.Store.BackupLocation, "backup_location", "",
 			"Location (file:// URI) of the backup that is written before stored data is migrated"),
+
 		StringVar(&s.ZooKeeperURL, "zk", "",
 			"Marathon's ZooKeeper URL. Stadion stores its state in etcd (--etcd_endpoints) and uses this URL only for "+
 				"the default --etcd_prefix and to lock Marathon out during a takeover").Differs(),

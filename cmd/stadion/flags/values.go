@@ -63,12 +63,14 @@ func (v *Values) apply(f Flag) error {
 	if err := f.validate(value); err != nil {
 		return err
 	}
+
 	if !f.IsRepeatable {
 		// Unlike FlagSet.Set, this does not mark the flag as set.
 		if err := v.set.Lookup(f.Name).Value.Set(value); err != nil {
 			return fmt.Errorf("set --%s: %w", f.Name, err)
 		}
 	}
+
 	if f.Kind == KindBool {
 		value = strconv.FormatBool(v.isOn(f))
 	}
@@ -100,6 +102,7 @@ func (v *Values) WithoutSecrets() map[string]any {
 	for _, f := range v.command.Flags() {
 		switch {
 		case f.IsSecret:
+			continue
 		case f.Kind == KindBool:
 			values[f.Name] = v.isOn(f)
 		case f.Kind == KindInt || f.Kind == KindDuration:
@@ -117,9 +120,11 @@ func (v *Values) WithoutSecrets() map[string]any {
 func (v *Values) Warnings() []string {
 	var warnings []string
 	for _, f := range v.command.Flags() {
-		if !v.IsSet(f.Name) && (f.Kind != KindBool || !v.IsSet(disablePrefix+f.Name)) {
+		isDisabled := f.Kind == KindBool && v.IsSet(disablePrefix+f.Name)
+		if !v.IsSet(f.Name) && !isDisabled {
 			continue
 		}
+
 		switch f.Support {
 		case NoEffect:
 			warnings = append(warnings, fmt.Sprintf("--%s has no effect: %s", f.Name, f.Help))
@@ -144,6 +149,7 @@ func (v *Values) VariableWarning(key string) string {
 	if prefix != "MARATHON" || isFlag || otherVariable.MatchString(key) {
 		return ""
 	}
+
 	var known []string
 	for _, set := range []*pflag.FlagSet{v.set, newValues(Server).set} {
 		set.VisitAll(func(f *pflag.Flag) { known = append(known, "MARATHON_"+strings.ToUpper(f.Name)) })

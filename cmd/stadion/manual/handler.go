@@ -37,9 +37,11 @@ type Handler struct {
 // New returns a Handler that serves the manual from files, which must contain the directories "docs" and "packaging".
 // Each page displays the given server version. The pages are rendered on the first request.
 func New(files fs.FS, version string) *Handler {
-	return &Handler{files: files, version: version, site: sync.OnceValues(func() (*site, error) {
-		return loadSite(files)
-	})}
+	return &Handler{
+		files:   files,
+		version: version,
+		site:    sync.OnceValues(func() (*site, error) { return loadSite(files) }),
+	}
 }
 
 // Wrap returns a handler that serves /docs and the paths below it, and passes all other requests to next.
@@ -70,6 +72,7 @@ type view struct {
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, subpath string) {
 	ui.SetSecurityHeaders(w.Header())
 	w.Header().Set("Cache-Control", "private, no-cache") // An upgrade changes the pages without changing their URLs.
+
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
 		http.Error(w, "The manual is read-only.", http.StatusMethodNotAllowed)
@@ -79,15 +82,24 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, subpath string) 
 		redirect(w, r, "."+urlPrefix+"/")
 		return
 	}
+
 	s, err := h.site()
 	if err != nil {
 		http.Error(w, "Cannot load the manual: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
+
 	name := subpath[1:]
-	v := view{Root: "./" + strings.Repeat("../", max(0, strings.Count(r.URL.EscapedPath(), "/")-2)),
-		Version: h.version, Navigation: s.navigation, Query: strings.TrimSpace(r.URL.Query().Get("q"))}
-	switch target := s.pages[strings.TrimSuffix(strings.TrimSuffix(name, "/"), ".md")]; {
+	depth := max(0, strings.Count(r.URL.EscapedPath(), "/")-2)
+	v := view{
+		Root:       "./" + strings.Repeat("../", depth),
+		Version:    h.version,
+		Navigation: s.navigation,
+		Query:      strings.TrimSpace(r.URL.Query().Get("q")),
+	}
+
+	target := s.pages[strings.TrimSuffix(strings.TrimSuffix(name, "/"), ".md")]
+	switch {
 	case name == "" && v.Query != "":
 		v.Title = "Search"
 		v.Results, v.Matches = s.search(v.Query)
@@ -103,7 +115,8 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, subpath string) 
 		if h.serveFile(w, r, name) {
 			return
 		}
-		v.Title, v.IsMissing = "Page not found", true
+		v.Title = "Page not found"
+		v.IsMissing = true
 	}
 	render(w, r, v)
 }
@@ -112,11 +125,13 @@ func render(w http.ResponseWriter, r *http.Request, v view) {
 	if v.Page != nil {
 		v.Title = v.Page.Title
 	}
+
 	var body bytes.Buffer
 	if err := layout().Execute(&body, v); err != nil {
 		http.Error(w, "Cannot render the page: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
+
 	w.Header().Set("Content-Type", typeHTML)
 	if v.IsMissing {
 		w.WriteHeader(http.StatusNotFound)
@@ -130,7 +145,8 @@ func render(w http.ResponseWriter, r *http.Request, v view) {
 func (h *Handler) serveFile(w http.ResponseWriter, r *http.Request, name string) bool {
 	var content []byte
 	var err error
-	switch directory, file, _ := strings.Cut(name, "/"); directory {
+	directory, file, _ := strings.Cut(name, "/")
+	switch directory {
 	case "static":
 		if content, err = assets.ReadFile(name); err != nil {
 			// Serve the UI's static files here too, because their URLs under /ui work only while there is a leader.
@@ -143,10 +159,12 @@ func (h *Handler) serveFile(w http.ResponseWriter, r *http.Request, name string)
 	default:
 		content, err = fs.ReadFile(h.files, "docs/"+name)
 	}
-	if err == nil {
-		serveContent(w, r, name, content)
+	if err != nil {
+		return false
 	}
-	return err == nil
+
+	serveContent(w, r, name, content)
+	return true
 }
 
 // serveContent writes content with an ETag. If no content type is set, it is derived from name.

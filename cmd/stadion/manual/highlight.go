@@ -42,12 +42,14 @@ func writeCode(w io.Writer, language, code string) {
 		writeTokens(w, languages()[language], code)
 		return
 	}
+
 	command := ""
 	for line := range strings.Lines(code) {
 		if command == "" && !strings.HasPrefix(line, "$ ") {
 			writeTokens(w, nil, line)
 			continue
 		}
+
 		command += line
 		if !strings.HasSuffix(line, "\\\n") {
 			fmt.Fprint(w, `<span class="prompt">$ </span><b>`)

@@ -57,6 +57,7 @@ func renderPage(markdown goldmark.Markdown, name string, source []byte) (*page, 
 	p := &page{Name: name, Title: name, source: source, anchors: map[string]bool{}}
 	p.document = markdown.Parser().Parse(text.NewReader(source))
 	p.indexBlocks()
+
 	var body bytes.Buffer
 	if err := markdown.Renderer().Render(&body, source, p.document); err != nil {
 		return nil, fmt.Errorf("render %s.md: %w", name, err)
@@ -74,9 +75,11 @@ func (p *page) indexBlocks() {
 			title := p.plainText(block)
 			anchor := p.assignAnchor(block, title)
 			if block.Level == 1 {
-				p.Title, section.heading = title, title
+				p.Title = title
+				section.heading = title
 				continue
 			}
+
 			if block.Level <= 3 {
 				p.Headings = append(p.Headings, heading{block.Level, title, anchor})
 			}
@@ -107,8 +110,10 @@ func (p *page) indexTable(table ast.Node, section *passage) {
 			cells = append(cells, p.plainText(cell))
 			cell, column = cell.NextSibling(), column.NextSibling()
 		}
+
 		if _, isNamed := row.FirstChild().FirstChild().(*ast.CodeSpan); isNamed {
-			p.addPassage(cells[0], p.assignAnchor(row, "row "+cells[0])).text = strings.Join(cells[1:], " · ")
+			anchor := p.assignAnchor(row, "row "+cells[0])
+			p.addPassage(cells[0], anchor).text = strings.Join(cells[1:], " · ")
 		} else {
 			section.text += strings.Join(cells, " · ") + " "
 		}
@@ -131,6 +136,7 @@ func (p *page) assignAnchor(node ast.Node, title string) string {
 	for n := 1; p.anchors[anchor]; n++ {
 		anchor = fmt.Sprintf("%s-%d", base, n)
 	}
+
 	p.anchors[anchor] = true
 	node.SetAttributeString("id", anchor)
 	return anchor
@@ -147,6 +153,7 @@ func (p *page) plainText(root ast.Node) string {
 		if node.Type() == ast.TypeBlock {
 			b.WriteByte(' ')
 		}
+
 		switch node := node.(type) {
 		case *ast.Text:
 			value := node.Value(p.source)
@@ -206,6 +213,7 @@ func renderCodeBlock(w util.BufWriter, source []byte, node ast.Node, entering bo
 	if !entering {
 		return ast.WalkContinue, nil
 	}
+
 	block := node.(*ast.FencedCodeBlock)
 	fmt.Fprint(w, `<figure class="code">`)
 	if block.Info != nil {
@@ -213,6 +221,7 @@ func renderCodeBlock(w util.BufWriter, source []byte, node ast.Node, entering bo
 			fmt.Fprintf(w, "<figcaption>%s</figcaption>", util.EscapeHTML(title[1]))
 		}
 	}
+
 	fmt.Fprint(w, `<pre tabindex="0"><code>`)
 	writeCode(w, string(block.Language(source)), string(block.Lines().Value(source)))
 	fmt.Fprintln(w, "</code></pre></figure>")

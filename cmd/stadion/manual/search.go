@@ -59,10 +59,13 @@ type searchIndex struct {
 
 func (x *searchIndex) add(p *passage) {
 	x.passages = append(x.passages, p)
+
 	body := keywords(p.text)
 	x.addWords(p, body, 2*typicalWords/float64(typicalWords+max(len(body), typicalWords)))
+
 	lead, _, _ := strings.Cut(p.text, ". ")
 	x.addWords(p, body[:min(len(keywords(lead)), len(body), maxLeadWords)], leadWeight)
+
 	x.addWords(p, keywords(p.heading+" "+p.aliases), headingWeight)
 	x.addWords(p, keywords(p.page.Title), titleWeight)
 }
@@ -107,6 +110,7 @@ func (x *searchIndex) expand(term string) map[string]float64 {
 			factors[key] = prefixFactor
 		}
 	}
+
 	own := stem(term)
 	for _, group := range synonyms {
 		words := strings.Fields(group)
@@ -116,6 +120,7 @@ func (x *searchIndex) expand(term string) map[string]float64 {
 			}
 		}
 	}
+
 	factors[own] = 1
 	return factors
 }
@@ -139,9 +144,11 @@ func (x *searchIndex) score(query string) (map[*passage]float64, map[string]bool
 				best[hit.passage] = max(best[hit.passage], factor*rarity*hit.strength())
 			}
 		}
+
 		for p, score := range best {
 			scores[p] += score
 		}
+
 		if i > 0 {
 			pair := stem(terms[i-1]) + " " + stem(term)
 			for _, hit := range x.postings[pair] {
@@ -149,6 +156,7 @@ func (x *searchIndex) score(query string) (map[*passage]float64, map[string]bool
 			}
 		}
 	}
+
 	phrase := normalize(query)
 	for _, p := range x.passages {
 		heading := normalize(p.heading)
@@ -170,6 +178,7 @@ func (x *searchIndex) topicFactor(p *passage, matched map[string]bool) float64 {
 			factor += topicBonus / float64(max(len(words), 2))
 		}
 	}
+
 	if strings.HasPrefix(p.anchor, "row-") || strings.HasPrefix(p.page.Name, "reference-") {
 		factor *= detailFactor
 	}
@@ -187,15 +196,21 @@ func (x *searchIndex) search(query string) (results []searchResult, total int) {
 	matches := slices.DeleteFunc(slices.Clone(x.passages), func(p *passage) bool { return scores[p] == 0 })
 	byScore := func(a, b *passage) int { return cmp.Compare(scores[b], scores[a]) }
 	slices.SortStableFunc(matches, byScore)
+
 	better := map[*page]float64{}
 	for _, p := range matches {
 		scores[p] *= math.Pow(samePageFactor, better[p.page])
 		better[p.page]++
 	}
 	slices.SortStableFunc(matches, byScore)
+
 	for _, p := range matches[:min(len(matches), maxResults)] {
-		results = append(results, searchResult{URL: strings.TrimSuffix(p.page.URL()+"#"+p.anchor, "#"),
-			PageTitle: p.page.Title, Heading: p.heading, Excerpt: x.excerpt(p.text, matched)})
+		results = append(results, searchResult{
+			URL:       strings.TrimSuffix(p.page.URL()+"#"+p.anchor, "#"),
+			PageTitle: p.page.Title,
+			Heading:   p.heading,
+			Excerpt:   x.excerpt(p.text, matched),
+		})
 	}
 	return results, len(matches)
 }
@@ -208,6 +223,7 @@ func (x *searchIndex) excerpt(text string, matched map[string]bool) template.HTM
 	words := strings.Fields(text)
 	start := max(0, slices.IndexFunc(words, isMatch)-leadingWords)
 	end := min(len(words), start+excerptWords)
+
 	var parts []string
 	if start > 0 {
 		parts = append(parts, "…")

@@ -37,7 +37,9 @@ func loadSite(files fs.FS) (*site, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, markdown := &site{pages: map[string]*page{}}, newMarkdown()
+
+	s := &site{pages: map[string]*page{}}
+	markdown := newMarkdown()
 	for _, file := range paths {
 		source, err := fs.ReadFile(files, file)
 		if err != nil {
@@ -48,6 +50,7 @@ func loadSite(files fs.FS) (*site, error) {
 			return nil, err
 		}
 	}
+
 	if s.pages[indexPage] == nil {
 		return nil, fmt.Errorf("the index page docs/%s.md is missing", indexPage)
 	}

@@ -27,6 +27,7 @@ func String() string {
 	if linked != "" {
 		return linked
 	}
+
 	var settings []debug.BuildSetting
 	if info, ok := debug.ReadBuildInfo(); ok {
 		settings = info.Settings
@@ -40,10 +41,12 @@ func buildMetadata(settings []debug.BuildSetting) string {
 	for _, setting := range settings {
 		values[setting.Key] = setting.Value
 	}
+
 	commit := values["vcs.revision"]
 	if commit == "" {
 		return ""
 	}
+
 	metadata := "+" + commit[:min(len(commit), commitLength)]
 	if values["vcs.modified"] == "true" {
 		metadata += ".dirty"
@@ -64,10 +67,17 @@ func AddFlags(root *cobra.Command) {
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.Flags().Bool("version", false, "Print the version")
 	wantsSBOM := root.Flags().Bool("sbom", false, "Print the software bill of materials (CycloneDX)")
-	root.AddCommand(&cobra.Command{Use: "version", Hidden: true, Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error {
-		_, err := fmt.Fprintln(c.OutOrStdout(), root.Version)
-		return err
-	}})
+
+	root.AddCommand(&cobra.Command{
+		Use:    "version",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintln(c.OutOrStdout(), root.Version)
+			return err
+		},
+	})
+
 	run := root.RunE
 	root.RunE = func(c *cobra.Command, args []string) error {
 		if *wantsSBOM && len(args) == 0 {

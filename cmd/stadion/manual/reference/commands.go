@@ -31,10 +31,12 @@ func writeCommands(d *document, root *cobra.Command) {
 	common := map[flagRow]int{}
 	countFlags(root, common)
 	maps.DeleteFunc(common, func(_ flagRow, uses int) bool { return uses < commonFlagUses })
+
 	d.block("## Common flags")
 	writeFlagRows(d, slices.SortedFunc(maps.Keys(common), func(a, b flagRow) int {
 		return strings.Compare(a.name+a.description, b.name+b.description)
 	}))
+
 	for _, group := range root.Groups() {
 		d.block("## %s", group.ID)
 		for _, command := range root.Commands() {
@@ -50,8 +52,10 @@ func writeCommand(d *document, c *cobra.Command, common map[flagRow]int) {
 	if c.Hidden {
 		return
 	}
+
 	d.block("### %s", c.CommandPath())
 	d.block("%s", sentence(c.Short))
+
 	usage := c.Use
 	if c.HasSubCommands() && usage == c.Name() && !c.HasAvailableLocalFlags() {
 		usage += " COMMAND"
@@ -59,12 +63,15 @@ func writeCommand(d *document, c *cobra.Command, common map[flagRow]int) {
 	if usage != c.Name() {
 		d.block("```sh\n%s %s\n```", c.Parent().CommandPath(), usage)
 	}
+
 	writeLongHelp(d, c.Long)
 	writeCommandFlags(d, c, common)
+
 	name := strings.TrimPrefix(c.CommandPath(), "stadion ")
 	if slices.ContainsFunc(flags.Commands, func(spec flags.Command) bool { return spec.Name == name }) {
 		d.block("See the flags of %s.", flagsLink(name))
 	}
+
 	for _, subcommand := range c.Commands() {
 		writeCommand(d, subcommand, common)
 	}
@@ -91,6 +98,7 @@ func writeCommandFlags(d *document, c *cobra.Command, common map[flagRow]int) {
 			own = append(own, row)
 		}
 	}
+
 	writeFlagRows(d, own)
 	if len(names) > 0 {
 		d.block("[Common flags](#common-flags): %s.", code(names...))
@@ -111,11 +119,13 @@ func flagRows(c *cobra.Command) (rows []flagRow) {
 		if f.Hidden || cli.IsConnectionFlag(f.Name) { // The introduction of the page describes the connection flags.
 			return
 		}
+
 		operand, usage := pflag.UnquoteUsage(f)
 		names := []string{strings.TrimSpace("--" + f.Name + " " + operand)}
 		if f.Shorthand != "" {
 			names = append(names, "-"+f.Shorthand)
 		}
+
 		description := sentence(usage)
 		if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
 			description += " The default is " + code(f.DefValue) + "."

@@ -21,6 +21,7 @@ func writeFields(d *document) {
 		d.block("## %s", kindTitles[kind])
 		d.block("%s", prose(definition.Description))
 		d.table(fieldColumns...)
+
 		subsections := &document{}
 		for _, f := range definition.Fields {
 			w := fieldWriter{kindTitle: kindTitles[kind], section: f.Name, described: described}
@@ -55,6 +56,7 @@ func (w *fieldWriter) write(d *document, path string, f *schema.Field) {
 		writeField(d, path, f, "")
 		return
 	}
+
 	rows := &document{}
 	f.Walk(func(path string, child *schema.Field) { writeField(rows, path, child, "") })
 	if link := w.described[rows.String()]; link != "" {
@@ -65,6 +67,7 @@ func (w *fieldWriter) write(d *document, path string, f *schema.Field) {
 		anchor := strings.ToLower(strings.ReplaceAll(w.kindTitle, " ", "-") + "-" + w.section)
 		w.described[rows.String()] = fmt.Sprintf("[%s %s](#%s)", w.kindTitle, code(path), anchor)
 	}
+
 	writeField(d, path, f, "")
 	w.writeChildren(path, f)
 }

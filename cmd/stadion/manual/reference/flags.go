@@ -20,6 +20,7 @@ func writeFlags(d *document) {
 			describedBy[key] = cmp.Or(describedBy[key], command.Name)
 		}
 	}
+
 	for _, command := range flags.Commands {
 		d.block("## stadion %s", command.Name)
 		d.block("%s", sentence(command.Summary))
@@ -53,6 +54,7 @@ func writeOwnFlags(d *document, command flags.Command, describedBy map[flagKey]s
 			}
 		}
 	}
+
 	writeFlagTable(d, "", own)
 	for _, owner := range slices.Sorted(maps.Keys(shared)) {
 		d.block("Flags shared with %s: %s.", flagsLink(owner), code(shared[owner]...))
@@ -69,6 +71,7 @@ func writeFlagsWithoutEffect(d *document) {
 	d.block("`stadion server` accepts these flags so that existing command lines keep working. " +
 		"It logs a warning for each one that is set.")
 	d.table("Flag", "Reason")
+
 	names := map[string][]string{}
 	for _, f := range flags.Server.Flags() {
 		if hasNoEffect(f) {
@@ -101,6 +104,7 @@ func writeFlagTable(d *document, introduction string, list []flags.Flag) {
 	if len(list) == 0 {
 		return
 	}
+
 	if introduction != "" {
 		d.block("%s", introduction)
 	}

@@ -11,6 +11,7 @@ func writeLabels(d *document) {
 			d.row(code(l.Name), l.Values, l.Description)
 		}
 	}
+
 	d.block("## Variables in tasks")
 	d.block("These names are not labels. Stadion sets them in the environment of jobs, workflows and bound apps.")
 	d.table("Variable", "Value")

@@ -81,6 +81,7 @@ func writeAPI(d *document) {
 			return isInSection
 		})
 	}
+
 	writeJobRoutes(d, "Jobs (Metronome)", metronome.Routes())
 	writeJobRoutes(d, "Workflows", workflows.Routes())
 	writeJobRoutes(d, "Jobs (Chronos)", slices.DeleteFunc(chronos.Routes(chronos.Config{}), func(r dialect.Route) bool {
@@ -97,6 +98,7 @@ func writeRoute(d *document, r handlers.Route) {
 	if r.Difference != "" {
 		description += " Difference from Marathon: " + prose(r.Difference) + "."
 	}
+
 	permission := strings.ReplaceAll(code(r.Needs.Permission.Names()...), ", ", " or ")
 	if r.Needs.Permission == auth.All {
 		permission = code("*")
@@ -108,6 +110,7 @@ func writeRoute(d *document, r handlers.Route) {
 func writeJobRoutes(d *document, title string, routes []dialect.Route) {
 	d.block("## %s", title)
 	d.table("Path", "Methods")
+
 	var patterns []string
 	methods := map[string][]string{}
 	for _, r := range routes {
@@ -116,6 +119,7 @@ func writeJobRoutes(d *document, title string, routes []dialect.Route) {
 		}
 		methods[r.Pattern] = append(methods[r.Pattern], r.Method)
 	}
+
 	for _, pattern := range patterns {
 		d.row(code(pattern), strings.Join(methods[pattern], ", "))
 	}
