@@ -59,7 +59,7 @@ var transferred = []mutation{
 	{"import no volumes of stopped instances", "takeover", "cmd/stadion/takeover/importer/tasks.go",
 		"if !i.IsLaunched() && i.Reservation == nil {", "if !i.IsLaunched() {", []string{importer}},
 	{"import the state without its framework ID", "takeover", "cmd/stadion/takeover/importer/importer.go",
-		"b.st.SetFrameworkID(core.Mesos, info.FrameworkID)", "", []string{importer}},
+		"b.state.SetFrameworkID(core.Mesos, info.FrameworkID)", "", []string{importer}},
 }
 
 // concealed lists bugs that expose secrets or keep them in use after they were withdrawn.

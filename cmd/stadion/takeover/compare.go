@@ -24,9 +24,11 @@ func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg hand
 	if err := r.marathon.Get(ctx, "/v2/apps", &apps); err != nil {
 		return fmt.Errorf("list Marathon's apps: %w", err)
 	}
+
 	restoreHealth(r.snapshot.state)
 	stadion := handlers.NewOffline(cfg, r.snapshot.state)
 	src := r.snapshot.source
+
 	fmt.Fprintln(out, "Marathon's responses compared with Stadion's:")
 	for _, route := range []struct {
 		path     string
@@ -41,6 +43,7 @@ func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg hand
 		if len(route.marathon) == 0 {
 			continue
 		}
+
 		_, body, err := stadion.Get(ctx, route.path)
 		if err != nil {
 			return err
@@ -49,6 +52,7 @@ func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg hand
 		if err != nil {
 			return fmt.Errorf("compare the responses to GET %s: %w", route.path, err)
 		}
+
 		if len(lines) == 0 {
 			fmt.Fprintf(out, "  GET %s: identical\n", route.path)
 			continue
@@ -86,6 +90,7 @@ func compareJSON(marathon, stadion []byte) ([]string, error) {
 	if err := errors.Join(json.Unmarshal(marathon, &a), json.Unmarshal(stadion, &b)); err != nil {
 		return nil, err
 	}
+
 	found := differences{}
 	found.compare("", "the response", a, b)
 	var lines []string
@@ -118,6 +123,7 @@ func (d differences) compare(field, owner string, marathon, stadion any) {
 		}
 		return
 	}
+
 	keys := slices.Concat(slices.Collect(maps.Keys(a)), slices.Collect(maps.Keys(b)))
 	slices.Sort(keys)
 	_, isList := marathon.([]any)
@@ -134,7 +140,8 @@ func (d differences) compare(field, owner string, marathon, stadion any) {
 
 func (d differences) add(field, example string) {
 	entry, exists := d[field]
-	if entry.count++; !exists {
+	entry.count++
+	if !exists {
 		entry.example = example
 	}
 	d[field] = entry

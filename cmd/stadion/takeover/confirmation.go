@@ -12,13 +12,17 @@ import (
 // server that was set up manually, --takeover_from confirms the first takeover. The record is nil if none is stored.
 func checkConfirmed(ctx context.Context, s *store.Store, o Options, r *record) error {
 	isNeeded := r.isRepeated()
-	var err error
 	if !isNeeded && o.IsManaged != nil {
-		isNeeded, err = o.IsManaged(ctx)
+		isManaged, err := o.IsManaged(ctx)
+		if err != nil {
+			return err
+		}
+		isNeeded = isManaged
 	}
-	if err != nil || !isNeeded {
-		return err
+	if !isNeeded {
+		return nil
 	}
+
 	isConfirmed, err := s.IsTakeoverConfirmed(ctx)
 	if err != nil || isConfirmed {
 		return err
@@ -34,21 +38,25 @@ func (rv *reverter) cancelTakeover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	resign, err := rv.stopServers(ctx)
 	if err != nil {
 		return err
 	}
 	defer resign()
+
 	// A server that was storing Marathon's state has replaced the record, and this write then fails.
 	err = r.setPhase(ctx, rv.Store, phaseReverting)
 	if err != nil {
 		return err
 	}
+
 	l, _, err := rv.dialLatch(ctx, r.Fence.ZooKeeper)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
+
 	address, err := l.Fence()
 	if address == r.Fence.PlacedBy { // Any other fence belongs to another Stadion cluster.
 		err = errors.Join(err, l.RemoveFence())
@@ -56,10 +64,11 @@ func (rv *reverter) cancelTakeover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	r.Fence = nil
-	err = r.setPhase(ctx, rv.Store, phaseReverted)
-	if err == nil {
-		fmt.Fprintln(rv.Out, "The takeover has been canceled, and Stadion has changed no task. Start Marathon if it is not running.")
+	if err := r.setPhase(ctx, rv.Store, phaseReverted); err != nil {
+		return err
 	}
-	return err
+	fmt.Fprintln(rv.Out, "The takeover has been canceled, and Stadion has changed no task. Start Marathon if it is not running.")
+	return nil
 }

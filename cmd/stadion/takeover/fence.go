@@ -18,16 +18,21 @@ func MaintainFence(ctx context.Context, server Server, o Options, confirmLeaders
 	if o.SkipFenceUpdates {
 		return
 	}
-	interval, isFailing := retryInterval, false
+
+	interval := retryInterval
+	isFailing := false
 	onUpdate := func(node string) {
 		server.Log.Info("Marathon's standbys forward requests to this server", zap.String("node", node))
-		interval, isFailing = retryInterval, false
+		interval = retryInterval
+		isFailing = false
 	}
+
 	for {
 		err := updateFence(ctx, server, o.Source, confirmLeadership, onUpdate)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
+
 		if !isFailing {
 			isFailing = true
 			server.Log.Warn("cannot update the fence in ZooKeeper, so Marathon's standbys may forward requests to "+
@@ -47,11 +52,13 @@ func updateFence(ctx context.Context, server Server, source Source, confirmLeade
 	if err != nil || r == nil || r.Fence == nil {
 		return err
 	}
+
 	l, _, err := source.dialLatch(ctx, r.Fence.ZooKeeper)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
+
 	for {
 		changed, err := l.UpdateFence(server.Address, func() error { return confirmLeadership(ctx) })
 		if err != nil {

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"time"
 
 	"stadion/cmd/stadion/takeover/importer"
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/client"
 	"stadion/offers/mesos"
 )
 
@@ -38,12 +38,16 @@ func inspectElection(l *latch.Latch, u latch.URL, info marathonInfo) (*election,
 		return nil, rejectf(`Marathon runs with --disable_ha, so it has no leader election and cannot be fenced ` +
 			`off; use "stadion import"`)
 	}
-	if address, err := l.Fence(); err != nil {
+
+	address, err := l.Fence()
+	if err != nil {
 		return nil, err
-	} else if address != "" {
+	}
+	if address != "" {
 		return nil, rejectf("Marathon has already been taken over by the Stadion server at %s; check that "+
 			"--etcd_endpoints and --etcd_prefix are those of that server", address)
 	}
+
 	participants, err := l.Participants()
 	switch {
 	case err != nil:
@@ -55,12 +59,13 @@ func inspectElection(l *latch.Latch, u latch.URL, info marathonInfo) (*election,
 		return nil, fmt.Errorf("the leader is %s according to Marathon, but %s leads in %s; check that --zk is "+
 			"Marathon's ZooKeeper URL", info.Leader, participants[0].Address, u)
 	}
+
 	if err := l.CheckWritable(); err != nil {
 		return nil, err
 	}
 	revision, err := l.DefinitionsRevision()
-	return &election{participants: participants, fence: fenceRecord{ZooKeeper: u.String(),
-		Scheme: info.forwardingScheme(), Leader: participants[0], Revision: revision}}, err
+	fence := fenceRecord{ZooKeeper: u.String(), Scheme: info.forwardingScheme(), Leader: participants[0], Revision: revision}
+	return &election{participants: participants, fence: fence}, err
 }
 
 // checkForwarding returns an error if Marathon's standbys could not forward requests to a server at the given address.
@@ -72,6 +77,7 @@ func (e *election) checkForwarding(scheme, address string) error {
 	case e.fence.Scheme != scheme:
 		return rejectf("Marathon will forward requests over plain HTTP; remove --disable_http from this server")
 	}
+
 	for _, p := range e.participants {
 		if p.Address == address {
 			return rejectf("a Marathon server already uses the address %s; change --hostname or the port", address)
@@ -94,11 +100,7 @@ func (e *election) checkLeaderReachable(ctx context.Context, s Source, version c
 	if exitsWhenFenced(version) {
 		return nil
 	}
-	leader, err := e.fence.leaderClient(s)
-	if err == nil {
-		err = leader.Get(ctx, "/v2/leader", nil)
-	}
-	if err != nil {
+	if err := e.fence.sendToLeader(ctx, s, http.MethodGet); err != nil {
 		return fmt.Errorf("the leader of Marathon %s has to be stopped with DELETE /v2/leader, but %s cannot be "+
 			"reached directly: %w", version, e.fence.Leader.Address, err)
 	}
@@ -108,27 +110,35 @@ func (e *election) checkLeaderReachable(ctx context.Context, s Source, version c
 // checkMesos returns an error if the master is unreachable or too old, or if it would not let this configuration act
 // as Marathon's framework. It does not disturb Marathon.
 func checkMesos(ctx context.Context, cfg mesos.Config, frameworkID string) error {
-	_, err := mesos.CheckMaster(ctx, cfg)
-	if err == nil {
-		err = mesos.CheckFramework(ctx, cfg, frameworkID)
+	if _, err := mesos.CheckMaster(ctx, cfg); err != nil {
+		return explainMesosError(err)
 	}
+	if err := mesos.CheckFramework(ctx, cfg, frameworkID); err != nil {
+		return explainMesosError(err)
+	}
+	return nil
+}
+
+// explainMesosError adds advice to a failed check of the master. A denial becomes a RejectedError.
+func explainMesosError(err error) error {
 	if errors.Is(err, mesos.ErrUnauthorized) {
 		return rejectf("Stadion could not subscribe to Mesos: %w", err)
 	}
-	if err != nil {
-		return fmt.Errorf("check --master: %w", err)
-	}
-	return nil
+	return fmt.Errorf("check --master: %w", err)
 }
 
 // exitsWhenFenced reports whether a Marathon leader of this version exits when the fence is placed. Versions before 1.6
 // do not notice the fence and keep scheduling.
 func exitsWhenFenced(version core.CompatVersion) bool { return version.AtLeast(core.Compat1_6) }
 
-// leaderClient returns a client that connects directly to Marathon's leader. Going through a standby would not work,
+// sendToLeader sends a request for /v2/leader directly to Marathon's leader. Going through a standby would not work,
 // because standbys forward requests to Stadion once the fence is in place.
-func (f *fenceRecord) leaderClient(s Source) (*client.Client, error) {
-	return s.newClient(f.Scheme + "://" + f.Leader.Address)
+func (f *fenceRecord) sendToLeader(ctx context.Context, s Source, method string) error {
+	leader, err := s.newClient(f.Scheme + "://" + f.Leader.Address)
+	if err != nil {
+		return err
+	}
+	return leader.Do(ctx, method, "/v2/leader", nil, nil)
 }
 
 // marathonSnapshot is the result of reading Marathon once.
@@ -142,15 +152,22 @@ type marathonSnapshot struct {
 // readSnapshot builds a state from the responses of Marathon and of the given Mesos master. The configured principal is
 // used for reservations.
 func (s Source) readSnapshot(ctx context.Context, master mesos.Config) (*marathonSnapshot, error) {
-	fetcher, err := importer.NewFetcher(importer.Options{From: s.URL, CAFile: s.CAFile, TokenFile: s.TokenFile, Mesos: master,
-		Principal: master.Framework.Principal})
+	fetcher, err := importer.NewFetcher(importer.Options{
+		From:      s.URL,
+		CAFile:    s.CAFile,
+		TokenFile: s.TokenFile,
+		Mesos:     master,
+		Principal: master.Framework.Principal,
+	})
 	if err != nil {
 		return nil, RejectedError{err}
 	}
+
 	src, err := fetcher.Fetch(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read Marathon: %w", err)
 	}
+
 	st, report, err := importer.Build(src)
 	if err != nil {
 		return nil, rejectf("read Marathon: %w", err)
@@ -167,6 +184,7 @@ func (r *marathonSnapshot) risks(info marathonInfo) error {
 		shortTimeout = fmt.Errorf("--failover_timeout is %g seconds in Marathon, so Mesos kills all tasks if the "+
 			"takeover is interrupted for longer; restart Marathon with at least %g", *t, minFailoverTimeout.Seconds())
 	}
+
 	var unreadMaster error
 	if err := r.report.MesosErr; err != nil && !errors.Is(err, mesos.ErrUnauthorized) { // report.Err has the other case.
 		unreadMaster = fmt.Errorf("the tasks and the attributes of the agents cannot be read from Mesos: %w", err)

@@ -55,8 +55,8 @@ type marathonInfo struct {
 // Marathon runs with --disable_http. That flag can be inferred from the leader's address, which contains the HTTPS port
 // in exactly that case.
 func (i marathonInfo) forwardingScheme() string {
-	if _, port, _ := net.SplitHostPort(i.Leader); port == strconv.Itoa(i.HTTP.HTTPSPort) &&
-		i.HTTP.HTTPSPort != i.HTTP.HTTPPort {
+	_, port, _ := net.SplitHostPort(i.Leader)
+	if port == strconv.Itoa(i.HTTP.HTTPSPort) && i.HTTP.HTTPSPort != i.HTTP.HTTPPort {
 		return "https"
 	}
 	return "http"
@@ -69,6 +69,7 @@ func (s Source) newClient(address string) (*client.Client, error) {
 		o.User = u.User.Username()
 		o.Password, _ = u.User.Password()
 	}
+
 	c, err := client.New([]string{address}, o)
 	if err != nil {
 		return nil, rejectf("invalid URL or CA file for Marathon: %w", err)
@@ -95,6 +96,7 @@ func (s Source) requiresPassword(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	res, err := anonymous.Send(ctx, http.MethodGet, "/v2/deployments", nil)
 	if err != nil {
 		return false, fmt.Errorf("check whether Marathon requires a password: %w", err)
@@ -114,7 +116,8 @@ func (s Source) dialLatch(ctx context.Context, reportedURL string) (*latch.Latch
 
 // getInfo requests /v2/info.
 func getInfo(ctx context.Context, marathon *client.Client) (info marathonInfo, err error) {
-	switch err = marathon.Get(ctx, "/v2/info", &info); {
+	err = marathon.Get(ctx, "/v2/info", &info)
+	switch {
 	case isDenied(err):
 		return info, rejectf("Marathon denied GET /v2/info: %w; put the user and password of an administrator into "+
 			"the URL, or a valid DC/OS token into --takeover_token_file", err)

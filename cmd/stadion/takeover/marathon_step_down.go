@@ -14,20 +14,24 @@ import (
 // awaitExit waits for Marathon's leader to leave the election. It returns errChanged if Marathon has stored a change
 // since it was read, unless Force is set.
 func (t *takeover) awaitExit(ctx context.Context, l *latch.Latch, r *record) error {
-	deadline, mustRequestExit := time.Now().Add(exitTimeout), !exitsWhenFenced(r.Version)
+	deadline := time.Now().Add(exitTimeout)
+	mustRequestExit := !exitsWhenFenced(r.Version)
 	var requestErr error
 	for {
 		participants, err := l.Participants()
 		if err != nil {
 			return err
 		}
+
 		// Read the revision after the participants. If the leader has already left the election, it cannot store any
 		// more changes, so this revision is final.
 		revision, err := l.DefinitionsRevision()
+		if err != nil {
+			return err
+		}
+
 		isChanged := revision != r.Fence.Revision
 		switch {
-		case err != nil:
-			return err
 		case isChanged && !t.options.Force:
 			return errChanged
 		case !slices.Contains(participants, r.Fence.Leader):
@@ -40,10 +44,12 @@ func (t *takeover) awaitExit(ctx context.Context, l *latch.Latch, r *record) err
 				r.Fence.Leader.Address, exitTimeout), requestErr)}
 		case mustRequestExit:
 			requestErr = t.requestLeaderExit(ctx, r.Fence)
-			if mustRequestExit = requestErr != nil; isDenied(requestErr) {
+			mustRequestExit = requestErr != nil
+			if isDenied(requestErr) {
 				return rejectf("%w; put the user and password of an administrator into --takeover_from", requestErr)
 			}
 		}
+
 		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}
@@ -51,11 +57,7 @@ func (t *takeover) awaitExit(ctx context.Context, l *latch.Latch, r *record) err
 }
 
 func (t *takeover) requestLeaderExit(ctx context.Context, f *fenceRecord) error {
-	leader, err := f.leaderClient(t.options.Source)
-	if err == nil {
-		err = leader.Do(ctx, http.MethodDelete, "/v2/leader", nil, nil)
-	}
-	if err != nil {
+	if err := f.sendToLeader(ctx, t.options.Source, http.MethodDelete); err != nil {
 		return fmt.Errorf("DELETE /v2/leader at %s: %w", f.Leader.Address, err)
 	}
 	return nil

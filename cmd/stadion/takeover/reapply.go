@@ -36,8 +36,8 @@ type conflictError struct{ error }
 
 // isRefusal reports whether Marathon has rejected a change for a reason that waiting does not resolve.
 func isRefusal(err error) bool {
-	return isDenied(err) || hasKind(err, core.Invalid) || hasKind(err, core.BadRequest) || hasKind(err, core.TooLarge) ||
-		hasKind(err, core.Conflict)
+	kinds := []core.ErrorKind{core.Invalid, core.BadRequest, core.TooLarge, core.Conflict}
+	return isDenied(err) || slices.ContainsFunc(kinds, func(kind core.ErrorKind) bool { return hasKind(err, kind) })
 }
 
 // reapply makes one attempt at each change that has not been settled. It returns the changes that are worth another
@@ -49,6 +49,7 @@ func (c *converger) reapply(ctx context.Context, m *marathonState) (waiting []st
 			running++
 		}
 	}
+
 	for _, it := range c.plan.changes {
 		if c.isSettled(it) || c.failures[it] != nil {
 			continue
@@ -57,11 +58,13 @@ func (c *converger) reapply(ctx context.Context, m *marathonState) (waiting []st
 			waiting = append(waiting, it.String()+" (queued)")
 			continue
 		}
+
 		if it.kind == kindGroup {
 			err = c.reapplyGroup(ctx, it)
 		} else {
 			err = c.reapplySpec(ctx, it, m)
 		}
+
 		_, isConflict := errors.AsType[conflictError](err)
 		switch {
 		case err == nil:
@@ -72,6 +75,7 @@ func (c *converger) reapply(ctx context.Context, m *marathonState) (waiting []st
 		default:
 			waiting = append(waiting, fmt.Sprintf("%s (%v)", it, err))
 		}
+
 		// Only the record distinguishes an item that has not been created from one that a user has deleted again.
 		if err == nil && c.plan.before[it] == nil {
 			err = c.saveProgress(ctx)
@@ -80,6 +84,7 @@ func (c *converger) reapply(ctx context.Context, m *marathonState) (waiting []st
 			}
 		}
 	}
+
 	if len(waiting) == 0 {
 		c.reapplyTogether(ctx)
 	}
@@ -135,6 +140,7 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 			return err
 		}
 	}
+
 	// Marathon resumes the deployments from before the takeover, which Stadion's change has superseded.
 	d := m.deploymentOf(it.id)
 	if d != nil && !c.plan.known.Deployments[d.ID] {
@@ -145,17 +151,21 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 		err = c.marathon.Do(ctx, http.MethodDelete, "/v2/deployments/"+d.ID+"?force=true", nil, nil)
 		return cmp.Or(err, fmt.Errorf("canceling the superseded deployment %s", d.ID))
 	}
+
 	isRetry := c.isWritten[it.id]
 	c.isWritten[it.id] = true
 	if wanted == nil {
 		return c.marathon.Do(ctx, http.MethodDelete, it.path(), nil, nil)
 	}
+
 	surplus, err := c.listSurplus(it, wanted, current)
 	if err != nil {
 		return err
 	}
+
 	var written struct{ Version core.Timestamp }
-	switch body := compat.Definition(wanted, c.record.Version); {
+	body := compat.Definition(wanted, c.record.Version)
+	switch {
 	case it.kind == kindApp && len(surplus) > 0:
 		// Marathon subtracts only the instances that are still active, so the next round checks the count.
 		err = c.marathon.Do(ctx, http.MethodPost, "/v2/tasks/delete?scale=true", map[string]any{"ids": surplus}, nil)
@@ -173,12 +183,17 @@ func (c *converger) reapplySpec(ctx context.Context, it item, m *marathonState) 
 	default:
 		err = c.marathon.Do(ctx, http.MethodPut, it.path()+"?partialUpdate=false", body, &written)
 	}
-	if err != nil || isRetry || versions == nil || current == nil { // A failed attempt can leave a version behind.
+	if err != nil {
 		return err
 	}
+
+	// A failed attempt can leave a version behind, which would look like a user's change.
+	if isRetry || versions == nil || current == nil {
+		return nil
+	}
 	for _, version := range c.listVersions(ctx, it) {
-		if version < written.Version && version > current.version && !slices.Contains(versions, version) &&
-			!c.isWantedVersion(ctx, it, version, wanted) {
+		arrivedMeanwhile := version > current.version && version < written.Version && !slices.Contains(versions, version)
+		if arrivedMeanwhile && !c.isWantedVersion(ctx, it, version, wanted) {
 			return conflictError{fmt.Errorf("version %s arrived just before the revert's change, which has replaced it; "+
 				`to restore it, send {"version":"%[1]s"} to PUT %s`, version, it.path())}
 		}
@@ -221,24 +236,30 @@ func (c *converger) listSurplus(it item, wanted core.RunSpec, current *marathonS
 	if current == nil || wanted.InstanceCount() == 0 || !wanted.SameConfig(c.plan.before[it]) {
 		return nil, nil
 	}
+
 	surplus := current.desired - wanted.InstanceCount()
+	if surplus <= 0 {
+		return nil, nil
+	}
+
 	ids := c.listTerminated(current)
 	for _, i := range current.instances {
 		if it.kind == kindApp && !c.plan.known.Tasks[i.task] && !c.plan.terminatedTasks[i.task] {
 			ids = append(ids, i.id)
 		}
 	}
+
+	// Scaling down could kill an instance that is not in ids while a replacement is still waiting for its launch.
+	endangersInstances := len(current.instances) > len(ids) && len(current.instances) < current.desired
 	switch {
-	case surplus <= 0:
 	case it.kind == kindPod && len(ids) > 0:
 		return ids, nil
-	case it.kind == kindPod && len(current.instances) > 0 && len(current.instances) < current.desired:
+	case it.kind == kindPod && endangersInstances:
 		return nil, fmt.Errorf("scaling down would kill running instances before waiting ones; "+
 			"if there is no room for %d instances, scale the pod to %d in Marathon", current.desired, wanted.InstanceCount())
 	case len(ids) >= surplus:
 		return ids[:surplus], nil
-	case it.kind == kindApp && len(current.instances) > len(ids) && len(current.instances) < current.desired &&
-		c.stalled[it] < stalledRounds:
+	case it.kind == kindApp && endangersInstances && c.stalled[it] < stalledRounds:
 		c.stalled[it]++
 		return nil, errors.New("replacing terminated instances")
 	}
@@ -256,20 +277,25 @@ func (c *converger) resolve(it item, current *marathonSpec) (core.RunSpec, error
 		if err != nil {
 			return nil, conflictError{fmt.Errorf("its newer definition in Marathon cannot be compared: %s", err.Error())}
 		}
+
 		actual := c.fieldsOf(imported.Spec)
 		if reflect.DeepEqual(actual, c.fieldsOf(wanted)) {
 			return nil, nil
 		}
-		if before != nil && before.InstanceCount() != current.desired && !wanted.SameConfig(before) &&
+
+		isScaledInMarathon := before != nil && before.InstanceCount() != current.desired
+		if isScaledInMarathon && !wanted.SameConfig(before) &&
 			reflect.DeepEqual(actual, c.fieldsOf(before.WithInstances(current.desired))) {
 			return wanted.WithInstances(current.desired), nil
 		}
+
 		lost := listLostFields(c.fieldsOf(before), c.fieldsOf(wanted), actual)
 		if len(lost) > 0 {
 			return nil, conflictError{fmt.Errorf("its newer definition in Marathon has been kept, but lacks Stadion's changes of %s",
 				format.List(lost, maxListedItems))}
 		}
 	}
+
 	if wanted != nil || current != nil {
 		c.printf("Keeping the newer change of %s in Marathon.\n", it)
 	}
@@ -300,6 +326,7 @@ func listLostFields(before, wanted, actual map[string]any) (paths []string) {
 	for _, key := range slices.Compact(keys) {
 		switch {
 		case reflect.DeepEqual(before[key], wanted[key]):
+			continue
 		case reflect.DeepEqual(before[key], actual[key]):
 			paths = append(paths, key)
 		default:
@@ -320,20 +347,24 @@ func (c *converger) reapplyTogether(ctx context.Context) {
 	if c.hasTriedTogether || len(c.failures) < 2 {
 		return
 	}
+
 	m, err := readMarathon(ctx, c.marathon)
 	if err != nil {
 		return
 	}
+
 	c.hasTriedTogether = true
 	apps := map[item]json.RawMessage{}
 	for it, failure := range c.failures {
-		if it.kind == kindApp && c.plan.wanted[it] != nil && isRefusal(failure) && c.isUntouched(it, m.specs[it]) {
+		isRejectedApp := it.kind == kindApp && c.plan.wanted[it] != nil && isRefusal(failure)
+		if isRejectedApp && c.isUntouched(it, m.specs[it]) {
 			apps[it] = compat.Definition(c.plan.wanted[it], c.record.Version)
 		}
 	}
 	if len(apps) < 2 {
 		return
 	}
+
 	err = c.marathon.Do(ctx, http.MethodPut, "/v2/apps?partialUpdate=false", slices.Collect(maps.Values(apps)), nil)
 	if err != nil {
 		return
@@ -359,6 +390,7 @@ func (c *converger) reapplyGroup(ctx context.Context, it item) error {
 	wanted, isWanted := c.plan.wantedGroups[it.id]
 	hasEnforceRole := c.record.Version.AtLeast(core.Compat1_9) && it.id.Parent() == core.Root
 	body := map[string]any{"dependencies": append([]core.PathID{}, wanted.Dependencies...)}
+
 	var current marathonGroup
 	err := c.marathon.Get(ctx, it.path()+"?embed=group.groups&embed=group.apps&embed=group.pods", &current)
 	switch {
@@ -375,12 +407,17 @@ func (c *converger) reapplyGroup(ctx context.Context, it item) error {
 	case !isWanted:
 		return c.deleteGroup(ctx, it, current)
 	}
+
 	if hasEnforceRole && current.EnforceRole == enforcesRole(before) && current.EnforceRole != enforcesRole(wanted) {
-		err = c.marathon.Do(ctx, http.MethodPatch, it.path(), map[string]any{"enforceRole": enforcesRole(wanted)}, nil)
+		patch := map[string]any{"enforceRole": enforcesRole(wanted)}
+		if err := c.marathon.Do(ctx, http.MethodPatch, it.path(), patch, nil); err != nil {
+			return err
+		}
 	}
-	if err != nil || !haveSameElements(current.Dependencies, before.Dependencies) ||
-		haveSameElements(current.Dependencies, wanted.Dependencies) {
-		return err
+
+	isChangedInMarathon := !haveSameElements(current.Dependencies, before.Dependencies)
+	if isChangedInMarathon || haveSameElements(current.Dependencies, wanted.Dependencies) {
+		return nil
 	}
 	return c.marathon.Do(ctx, http.MethodPut, it.path(), body, nil)
 }
@@ -388,10 +425,12 @@ func (c *converger) reapplyGroup(ctx context.Context, it item) error {
 // deleteGroup deletes a group once its apps and pods have been deleted, unless a user has added or changed anything in it.
 func (c *converger) deleteGroup(ctx context.Context, it item, current marathonGroup) error {
 	for _, other := range c.plan.changes {
-		if other != it && other.id.IsBelow(it.id) && !c.isSettled(other) && c.failures[other] == nil {
+		isPending := !c.isSettled(other) && c.failures[other] == nil
+		if other != it && other.id.IsBelow(it.id) && isPending {
 			return fmt.Errorf("it still contains %s", other)
 		}
 	}
+
 	if c.isInUse(current) {
 		c.printf("Keeping %s, which is in use in Marathon.\n", it)
 		return nil
@@ -401,8 +440,12 @@ func (c *converger) deleteGroup(ctx context.Context, it item, current marathonGr
 
 func (c *converger) isInUse(g marathonGroup) bool {
 	before, existed := c.plan.known.Groups[g.ID]
-	return !existed || len(g.Apps)+len(g.Pods) > 0 || !haveSameElements(g.Dependencies, before.Dependencies) ||
-		g.EnforceRole != enforcesRole(before) || slices.ContainsFunc(g.Groups, c.isInUse)
+	if !existed || len(g.Apps)+len(g.Pods) > 0 {
+		return true
+	}
+
+	isChanged := !haveSameElements(g.Dependencies, before.Dependencies) || g.EnforceRole != enforcesRole(before)
+	return isChanged || slices.ContainsFunc(g.Groups, c.isInUse)
 }
 
 func haveSameElements(a, b []core.PathID) bool {

@@ -48,7 +48,10 @@ func (r *record) role() string { return *cmp.Or(r.Identity.Role, new("*")) }
 
 // isHandedBack reports whether Marathon has all of Stadion's changes, so that another takeover would lose none.
 func (r *record) isHandedBack() bool {
-	return r.Phase == phaseReverted || r.Phase == phaseReverting && r.IsReapplied
+	if r.Phase == phaseReverting {
+		return r.IsReapplied
+	}
+	return r.Phase == phaseReverted
 }
 
 // isRepeated reports whether a takeover on this record follows a revert or a cancellation. The record may be nil.
@@ -78,14 +81,17 @@ type Identity struct {
 // identityOf returns the identity of the Marathon that src was read from.
 func identityOf(src *importer.Source, info importer.Info) Identity {
 	id := Identity{Role: new(cmp.Or(info.Role, "*")), Master: masterOf(info.Raw, info.MesosURL)}
+
 	var reported struct {
 		Config struct{ Features []string } `json:"marathon_config"`
 	}
 	_ = json.Unmarshal(info.Raw, &reported) // An invalid response leaves the features unknown.
 	id.Features = reported.Config.Features
+
 	if info.FrameworkName != "" {
 		id.FrameworkName = &info.FrameworkName
 	}
+
 	// If the Mesos master lets us see the framework's tasks, it also lets us see the principal. In that case, an empty
 	// principal means that the framework has no principal, and not that it is hidden.
 	if m := src.Mesos; m != nil && (m.Principal != "" || len(m.Running) > 0) {
@@ -107,14 +113,18 @@ func (marathon Identity) check(server Identity) error {
 		{"mesos_role", marathon.Role, server.Role},
 		{"mesos_authentication_principal", marathon.Principal, server.Principal},
 	} {
-		switch want, have := setting.want, setting.have; {
-		case want == nil || have == nil || *want == *have:
-		case *want == "":
+		want, have := setting.want, setting.have
+		if want == nil || have == nil || *want == *have {
+			continue
+		}
+
+		if *want == "" {
 			remedies = append(remedies, fmt.Sprintf("remove --%s %s", setting.flag, ShellQuote(*have)))
-		default:
+		} else {
 			remedies = append(remedies, fmt.Sprintf("set --%s %s (it is %q)", setting.flag, ShellQuote(*want), *have))
 		}
 	}
+
 	if len(remedies) == 0 {
 		return nil
 	}
@@ -146,6 +156,7 @@ func readRecord(ctx context.Context, s *store.Store) (*record, error) {
 	if stored == nil || err != nil {
 		return nil, err
 	}
+
 	r := &record{stored: stored}
 	if err := json.Unmarshal(stored, r); err != nil {
 		return nil, rejectf("decode the takeover record in etcd: %w", err)
@@ -161,10 +172,12 @@ func (r *record) setPhase(ctx context.Context, s *store.Store, p phase) error {
 	if err != nil {
 		return err
 	}
+
 	if err := s.SwapTakeover(ctx, r.stored, encoded); err != nil {
 		return err
 	}
-	r.Phase, r.stored = p, encoded
+	r.Phase = p
+	r.stored = encoded
 	return nil
 }
 
@@ -218,10 +231,13 @@ func readAndCheckRecord(ctx context.Context, s *store.Store, o Options) (r *reco
 			return nil, err
 		}
 	}
+
 	r, err = readRecord(ctx, s)
 	switch {
-	case err != nil || r == nil && isEmpty:
+	case err != nil:
 		return nil, err
+	case r == nil && isEmpty:
+		return nil, nil
 	case r == nil:
 		return nil, rejectf("--takeover_from needs an empty store, but etcd already holds the state of another " +
 			"cluster; use a different --etcd_prefix")
@@ -234,6 +250,7 @@ func readAndCheckRecord(ctx context.Context, s *store.Store, o Options) (r *reco
 		return nil, rejectf(`the state in etcd comes from "stadion import", so --takeover_from would not fence ` +
 			"Marathon off; remove the flag, or use a new --etcd_prefix")
 	}
+
 	if err := r.checkNotReverted(); err != nil || o.SkipIdentityCheck {
 		return r, err
 	}
@@ -263,8 +280,12 @@ func WatchRecord(ctx context.Context, s *store.Store) error {
 // Marathon's identity and the baseline for a revert.
 func NewImport(ctx context.Context, marathonURL string, src *importer.Source, st *state.State, info importer.Info) (
 	*store.Store, error) {
-	return newStore(ctx, st, &record{Phase: phaseActive, Version: st.CompatVersion(),
-		URL: WithoutCredentials(marathonURL), Identity: identityOf(src, info)})
+	return newStore(ctx, st, &record{
+		Phase:    phaseActive,
+		Version:  st.CompatVersion(),
+		URL:      WithoutCredentials(marathonURL),
+		Identity: identityOf(src, info),
+	})
 }
 
 func newStore(ctx context.Context, st *state.State, r *record) (*store.Store, error) {
@@ -272,6 +293,7 @@ func newStore(ctx context.Context, st *state.State, r *record) (*store.Store, er
 	if err != nil {
 		return nil, err
 	}
+
 	encodedBaseline, err := json.Marshal(baselineOf(&st.View))
 	if err != nil {
 		return nil, err

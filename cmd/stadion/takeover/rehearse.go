@@ -52,14 +52,23 @@ func Rehearse(ctx context.Context, s Source, master mesos.Config) (*Rehearsal, e
 	if err != nil {
 		return nil, err
 	}
+
 	master.Master = cmp.Or(master.Master, WithoutMasterCredentials(info.Config.Master), info.Config.MesosURL)
 	master.Framework.Principal = cmp.Or(master.Framework.Principal, info.Config.Principal)
 	snapshot, err := s.readSnapshot(ctx, master)
 	if err != nil {
 		return nil, err
 	}
-	r := &Rehearsal{Info: snapshot.report.Info, Identity: snapshot.identity, ForwardsHTTPS: info.forwardingScheme() == "https",
-		snapshot: snapshot, marathon: marathon, master: master, risks: snapshot.risks(info)}
+
+	r := &Rehearsal{
+		Info:          snapshot.report.Info,
+		Identity:      snapshot.identity,
+		ForwardsHTTPS: info.forwardingScheme() == "https",
+		snapshot:      snapshot,
+		marathon:      marathon,
+		master:        master,
+		risks:         snapshot.risks(info),
+	}
 	r.obstacles = errors.Join(checkMesos(ctx, master, info.FrameworkID), rehearseFence(ctx, s, info))
 	r.ZooKeeper, _ = latch.ParseURL(info.ZooKeeper.URL) // rehearseFence reports an invalid URL
 	r.RequiresPassword, err = s.requiresPassword(ctx)
@@ -100,6 +109,7 @@ func rehearseFence(ctx context.Context, s Source, info marathonInfo) error {
 		return err
 	}
 	defer l.Close()
+
 	e, err := inspectElection(l, u, info)
 	if err != nil {
 		return err
@@ -130,16 +140,19 @@ func (r *Rehearsal) PrintSummary(out io.Writer) {
 		counts = append(counts, format.Count(report.CountKept(kind), string(kind)))
 	}
 	fmt.Fprintf(out, "The takeover keeps %s.\n", strings.Join(counts, ", "))
+
 	if r.IsVerbose {
 		fmt.Fprintln(out)
 		r.printItems(out)
 	} else {
 		fmt.Fprintln(out, "Add --verbose to list them.")
 	}
+
 	fmt.Fprintf(out, "\nCompared the next launch of %d of %s with Marathon's tasks, and ran %s from this machine.\n\n",
 		r.verdict.launches, format.Count(report.CountKept(importer.KindApp), "app"), format.Count(r.verdict.probes, "health check"))
 	r.printSection(out, "Could not verify", r.verdict.unverified.Describe(r.IsVerbose))
 	r.printSection(out, "Unreachable tasks", report.Forgotten)
+
 	var deployments []string
 	for _, item := range report.Items {
 		if item.Kind == importer.KindDeployment && item.Outcome == importer.Kept {
@@ -160,6 +173,7 @@ func (r *Rehearsal) PrintProblems(out io.Writer) int {
 	} else {
 		problems = append(problems, acceptable...)
 	}
+
 	r.printSection(out, "Accepted with --takeover_accept", accepted.Describe(r.IsVerbose))
 	r.printSection(out, "Problems", problems)
 	if len(open) > 0 && !r.options.Force {

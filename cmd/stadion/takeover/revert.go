@@ -76,6 +76,7 @@ func Revert(ctx context.Context, o RevertOptions) error {
 			return Revert(ctx, o)
 		}
 	}
+
 	if err != nil || o.DryRun {
 		return err
 	}
@@ -91,6 +92,7 @@ func revertActive(ctx context.Context, o RevertOptions, r *record) (err error) {
 	o.Mesos.Framework.FailoverTimeout = failoverTimeout.Seconds()
 	o.Mesos.Framework.Checkpoint = true
 	o.Mesos.Framework.Capabilities = []string{"PARTITION_AWARE", "REGION_AWARE", "MULTI_ROLE"}
+
 	rv := &reverter{RevertOptions: o, record: r}
 	if err := rv.updatePlan(ctx); err != nil {
 		return err
@@ -98,12 +100,14 @@ func revertActive(ctx context.Context, o RevertOptions, r *record) (err error) {
 	if rv.marathon, err = o.newClient(o.URL); err != nil {
 		return err
 	}
+
 	if r.Fence != nil {
 		if rv.latch, _, err = o.dialLatch(ctx, r.Fence.ZooKeeper); err != nil {
 			return err
 		}
 		defer rv.latch.Close()
 	}
+
 	if err := errors.Join(rv.checkPlan(), rv.checkMarathon(ctx), rv.checkMesos(ctx), rv.checkOwnFramework(ctx)); err != nil {
 		return rv.cancel(ctx, err)
 	}
@@ -111,6 +115,7 @@ func revertActive(ctx context.Context, o RevertOptions, r *record) (err error) {
 		fmt.Fprintln(o.Out, "This was a dry run, so nothing has been changed.")
 		return nil
 	}
+
 	err = rv.confirm(ctx)
 	if err != nil {
 		return rv.cancel(ctx, err)
@@ -131,7 +136,8 @@ type reverter struct {
 
 // confirm prompts the operator, unless a confirmed plan covers every interruption or Stadion is no longer in charge.
 func (rv *reverter) confirm(ctx context.Context) error {
-	if !rv.isStadionInCharge() || rv.confirmed != nil && rv.confirmed.covers(rv.plan) {
+	isCovered := rv.confirmed != nil && rv.confirmed.covers(rv.plan)
+	if !rv.isStadionInCharge() || isCovered {
 		return nil
 	}
 	if !rv.Confirm(ctx) {
@@ -147,6 +153,7 @@ func (rv *reverter) updatePlan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	st, unreadable, err := archive.Load(ctx)
 	if err != nil {
 		return err
@@ -155,16 +162,19 @@ func (rv *reverter) updatePlan(ctx context.Context) error {
 		return rejectf("the stored row %s cannot be read, so the revert may delete or lose more than it lists: %w. "+
 			"To continue anyway, add --force", unreadable[0].Key, unreadable[0].Err)
 	}
+
 	var known baseline
 	encoded, err := archive.TakeoverBaseline()
-	if err == nil {
-		err = json.Unmarshal(encoded, &known)
-	}
 	if err != nil {
 		return fmt.Errorf("decode the takeover baseline: %w", err)
 	}
+	if err := json.Unmarshal(encoded, &known); err != nil {
+		return fmt.Errorf("decode the takeover baseline: %w", err)
+	}
+
 	rv.plan = planRevert(known, &st.View, rv.record)
 	rv.frameworkID = st.Connection(core.Mesos).FrameworkID
+
 	var text strings.Builder
 	rv.plan.print(&text)
 	rv.plan.printRouting(&text, rv.IsManaged)
@@ -195,6 +205,7 @@ func (rv *reverter) checkMarathon(ctx context.Context) error {
 	if rv.latch == nil || rv.record.Phase == phaseReverting {
 		return nil
 	}
+
 	participants, err := rv.latch.Participants()
 	if err != nil {
 		return err
@@ -202,6 +213,7 @@ func (rv *reverter) checkMarathon(ctx context.Context) error {
 	if len(participants) == 0 {
 		return rejectf("no Marathon is running; start Marathon, which remains a standby, and run this command again")
 	}
+
 	// A Marathon standby forwards this request to Stadion, so the request fails with a 5xx status if Stadion is down.
 	// Ignore that failure, because the response still shows that Marathon is reachable.
 	if _, err := getInfo(ctx, rv.marathon); err != nil && !hasKind(err, core.Unavailable) && !hasKind(err, core.Internal) {
@@ -218,6 +230,7 @@ func (rv *reverter) checkMesos(ctx context.Context) error {
 	if rv.Mesos.Master == "" {
 		return rejectf("the address of the Mesos master is not known; set --master")
 	}
+
 	_, err := mesos.ActiveTasks(ctx, rv.Mesos, rv.frameworkID)
 	if errors.Is(err, mesos.ErrUnauthorized) {
 		return RejectedError{err}
@@ -231,18 +244,22 @@ func (rv *reverter) checkMesos(ctx context.Context) error {
 // checkOwnFramework returns an error if another installation of Stadion controls the tasks. This store is then an outdated
 // copy, and the revert would start Marathon beside the other scheduler.
 func (rv *reverter) checkOwnFramework(ctx context.Context) error {
-	if rv.Mesos.Master == "" || !rv.isStadionInCharge() && rv.latch == nil {
+	hasHandedOver := !rv.isStadionInCharge() && rv.latch == nil
+	if rv.Mesos.Master == "" || hasHandedOver {
 		return nil
 	}
+
 	read := mesos.HolderReader(rv.Mesos, rv.frameworkID)
 	holder, err := read(ctx)
 	if err != nil || holder.Generation == 0 { // The loss of Stadion's access to Mesos is a reason for a revert.
 		return nil
 	}
+
 	own, err := rv.Store.Generation(ctx)
 	if err != nil || own.Generation == holder.Generation {
 		return err
 	}
+
 	_, err = fence.CheckVacant(ctx, read)
 	if err != nil {
 		return rejectf("%w; run the revert in the installation that controls the tasks", err)
@@ -271,6 +288,7 @@ func (rv *reverter) stopTasks(ctx context.Context) error {
 	if len(rv.plan.stoppedFirst) == 0 || !rv.isStadionInCharge() {
 		return nil
 	}
+
 	fmt.Fprintf(rv.Out, "Stopping %s that cannot run twice.\n", format.Count(len(rv.plan.stoppedFirst), "task"))
 	ctx, cancel := context.WithTimeout(ctx, stopTasksTimeout)
 	defer cancel()
@@ -301,24 +319,17 @@ func (rv *reverter) run(ctx context.Context) error {
 	if err := rv.record.setPhase(ctx, rv.Store, next); err != nil {
 		return err
 	}
+
 	resign, err := rv.stopServers(ctx)
 	if err != nil {
 		return rv.cancel(ctx, err)
 	}
 	defer resign()
-	err = rv.updatePlan(ctx)
-	if err == nil {
-		err = errors.Join(rv.checkPlan(), rv.checkMesos(ctx))
-	}
-	if err == nil {
-		err = rv.confirm(ctx)
-	}
-	if err == nil {
-		err = rv.stopTasks(ctx)
-	}
-	if err != nil {
+
+	if err := rv.prepareHandOver(ctx); err != nil {
 		return rv.cancel(ctx, err)
 	}
+
 	if err := rv.record.setPhase(ctx, rv.Store, phaseReverting); err != nil {
 		return err
 	}
@@ -328,9 +339,25 @@ func (rv *reverter) run(ctx context.Context) error {
 	if err := rv.record.setPhase(ctx, rv.Store, phaseReverted); err != nil {
 		return err
 	}
+
 	printList(rv.Out, "Tasks that are still running because of --force and have to be stopped by hand", rv.plan.unmanagedTasks)
 	fmt.Fprintln(rv.Out, `Marathon is in charge again and runs every app and pod. To take over again, run "stadion takeover start".`)
 	return nil
+}
+
+// prepareHandOver repeats the checks after the servers have stopped, because the cluster may have changed until then. It
+// then stops the tasks that cannot run twice.
+func (rv *reverter) prepareHandOver(ctx context.Context) error {
+	if err := rv.updatePlan(ctx); err != nil {
+		return err
+	}
+	if err := errors.Join(rv.checkPlan(), rv.checkMesos(ctx)); err != nil {
+		return err
+	}
+	if err := rv.confirm(ctx); err != nil {
+		return err
+	}
+	return rv.stopTasks(ctx)
 }
 
 // handOver removes the fence, waits for Marathon to become the leader, reapplies the changed definitions, and waits
@@ -340,6 +367,7 @@ func (rv *reverter) handOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if rv.latch != nil {
 		if err := rv.latch.RemoveFence(); err != nil {
 			return err
@@ -352,11 +380,13 @@ func (rv *reverter) handOver(ctx context.Context) error {
 		}
 		fmt.Fprintln(rv.Out, "Removed the fence.")
 	}
+
 	fmt.Fprintln(rv.Out, "Waiting for Marathon to become the leader. Start it if it is not running.")
 	info, err := rv.awaitMarathon(ctx)
 	if err != nil {
 		return err
 	}
+
 	delay := time.Duration(info.Config.ReconciliationDelay) * time.Millisecond
 	if len(rv.plan.stadionTasks) > 0 {
 		fmt.Fprintf(rv.Out, "Marathon is the leader. It kills Stadion's remaining tasks %s after its election.\n", delay)
@@ -373,18 +403,20 @@ func (rv *reverter) awaitMarathon(ctx context.Context) (marathonInfo, error) {
 	deadline := time.Now().Add(electionTimeout)
 	for {
 		info, err := getInfo(ctx, rv.marathon)
+		isLeader := err == nil && info.Elected
 		switch {
 		case IsRejected(err):
 			return info, err
-		case err == nil && info.Elected && rv.frameworkID != "" && info.FrameworkID != rv.frameworkID:
+		case isLeader && rv.frameworkID != "" && info.FrameworkID != rv.frameworkID:
 			return info, rejectf("the Marathon at %s is framework %q, not %s; check --to", WithoutCredentials(rv.URL),
 				info.FrameworkID, rv.frameworkID)
-		case err == nil && info.Elected:
+		case isLeader:
 			return info, nil
 		case time.Now().After(deadline):
 			return info, errors.Join(
 				fmt.Errorf("no Marathon became the leader within %s; restart every Marathon", electionTimeout), err)
 		}
+
 		if err := sleep(ctx, pollInterval); err != nil {
 			return info, err
 		}

@@ -51,8 +51,16 @@ func newConverger(rv *reverter) *converger {
 	if rv.record.Progress == nil {
 		rv.record.Progress = map[string]progress{}
 	}
-	return &converger{reverter: rv, failures: map[item]error{}, isWritten: map[core.PathID]bool{}, isKilled: map[string]bool{},
-		verified: map[item]core.Timestamp{}, stalled: map[item]int{}, restarts: map[item]int{}}
+
+	return &converger{
+		reverter:  rv,
+		failures:  map[item]error{},
+		isWritten: map[core.PathID]bool{},
+		isKilled:  map[string]bool{},
+		verified:  map[item]core.Timestamp{},
+		stalled:   map[item]int{},
+		restarts:  map[item]int{},
+	}
 }
 
 // converge returns nil when Marathon runs every app and pod in its current version and number, and Stadion's tasks are
@@ -68,28 +76,32 @@ func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 		})
 		defer timer.Stop()
 	}
+
 	lastPrinted := ""
 	for {
 		waiting, err := c.runRound(ctx)
+		if err != nil {
+			return errors.Join(err, c.reportFailures(ctx))
+		}
 		if c.plan.hasUnreachable && len(c.failures) == 0 && time.Since(start) < delay+reconciliationTime {
 			waiting = append(waiting, "Marathon's first reconciliation, before which it shows unreachable tasks as running")
 		}
-		status := format.List(waiting, maxListedItems)
-		switch {
-		case err != nil:
-		case len(waiting) == 0:
+		if len(waiting) == 0 {
 			return c.reportFailures(ctx)
-		case time.Since(start) > delay+finishTimeout:
-			err = fmt.Errorf("timed out after %s while waiting for %s; fix these items in Marathon, or scale them to 0",
-				delay+finishTimeout, status)
-		default:
-			if status != lastPrinted {
-				c.printf("Waiting for %s.\n", status)
-				lastPrinted = status
-			}
-			err = sleep(ctx, roundInterval)
 		}
-		if err != nil {
+
+		status := format.List(waiting, maxListedItems)
+		if time.Since(start) > delay+finishTimeout {
+			err := fmt.Errorf("timed out after %s while waiting for %s; fix these items in Marathon, or scale them to 0",
+				delay+finishTimeout, status)
+			return errors.Join(err, c.reportFailures(ctx))
+		}
+		if status != lastPrinted {
+			c.printf("Waiting for %s.\n", status)
+			lastPrinted = status
+		}
+
+		if err := sleep(ctx, roundInterval); err != nil {
 			return errors.Join(err, c.reportFailures(ctx))
 		}
 	}
@@ -119,6 +131,7 @@ func (c *converger) reportFailures(ctx context.Context) error {
 		default:
 			err = errors.New("the change has not been accepted yet")
 		}
+
 		if wanted := c.plan.wanted[it]; wanted != nil {
 			err = fmt.Errorf("%w\n  Stadion's definition: %s", err, compat.Definition(wanted, c.record.Version))
 		}
@@ -127,7 +140,9 @@ func (c *converger) reportFailures(ctx context.Context) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	return errors.Join(append(errs, errors.New("correct these items in Marathon; the next run keeps your changes"), c.saveProgress(ctx))...)
+
+	errs = append(errs, errors.New("correct these items in Marathon; the next run keeps your changes"), c.saveProgress(ctx))
+	return errors.Join(errs...)
 }
 
 // runRound compares the three states once, sends the necessary requests, and describes everything that has not finished.
@@ -140,6 +155,7 @@ func (c *converger) runRound(ctx context.Context) (waiting []string, err error) 
 	if err != nil {
 		return []string{"a response (" + err.Error() + ")"}, nil
 	}
+
 	// The checks come before the writes, because m is outdated afterwards.
 	isServing := true
 	for _, it := range c.plan.specs {
@@ -152,11 +168,13 @@ func (c *converger) runRound(ctx context.Context) (waiting []string, err error) 
 			isServing = isServing && c.isNoWorse(it, m.specs[it])
 		}
 	}
+
 	c.hasProgressed = false
 	unsent, err := c.reapply(ctx, m)
 	if c.hasProgressed {
 		unsent = append(unsent, "Marathon to deploy the changes")
 	}
+
 	switch {
 	case err != nil || len(unsent) > 0:
 		return append(unsent, waiting...), err
@@ -186,6 +204,7 @@ func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
 		if isStale && !wasDegraded {
 			return false
 		}
+
 		if i.isHealthy && !i.isUnreachable && !c.plan.terminatedTasks[i.task] {
 			missing--
 		}
@@ -209,10 +228,14 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 	d := m.deploymentOf(it.id)
 	stalled := c.stalled[it] + 1
 	delete(c.stalled, it)
-	// A release that follows a successful check does not belong to the revert. A busy pipeline would otherwise block it.
-	if spec == nil || c.verified[it] != 0 && c.verified[it] != spec.version {
+	if spec == nil {
 		return ""
 	}
+	// A release that follows a successful check does not belong to the revert. A busy pipeline would otherwise block it.
+	if c.verified[it] != 0 && c.verified[it] != spec.version {
+		return ""
+	}
+
 	// Marathon resolves a task ID to its instance, so naming a task that it has already replaced would kill the replacement.
 	terminated := c.listTerminated(spec)
 	if len(terminated) > 0 && (d == nil || !d.isRestarting(it.id)) {
@@ -226,6 +249,7 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		}
 		return "replacing terminated instances"
 	}
+
 	if d != nil {
 		blocking := c.listBlocking(it, spec)
 		if len(blocking) > 0 && stalled < stalledRounds {
@@ -238,33 +262,26 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		}
 		return "deployment " + d.ID
 	}
+
 	if problem := c.plan.checkVolumes(it, spec); problem != "" {
 		return problem
 	}
-	var launched, healthy, outdated int
-	for _, i := range spec.instances {
-		if i.isUnreachable {
-			continue
-		}
-		launched++
-		if c.isOutdated(it, spec, i) {
-			outdated++
-		} else if i.isHealthy {
-			healthy++
-		}
-	}
+
+	launched, healthy, outdated := c.countInstances(it, spec)
 	if launched == spec.desired && healthy == launched {
 		c.verified[it] = spec.version
 		return ""
 	}
+
 	// A forced change cancels the deployments of other apps too, and Marathon does not resume them. A wrong number of instances
-	// is left to Marathon's periodic scaling if a restart would interrupt the app or kill a target of a paused load balancer.
-	isRouted := slices.ContainsFunc(spec.instances, func(i marathonInstance) bool { return c.plan.known.Tasks[i.task] })
-	canRestart := launched == 0 || c.plan.wanted[it] != nil && !mustRunOnce(c.plan.wanted[it]) && !isRouted
-	isAbandoned := outdated > 0 || launched != spec.desired && !c.isUntouched(it, spec) && canRestart
+	// is left to Marathon's periodic scaling if a restart would be harmful.
+	hasWrongCount := launched != spec.desired && !c.isUntouched(it, spec)
+	needsRescaling := hasWrongCount && (launched == 0 || c.isRestartHarmless(it, spec))
+	isAbandoned := outdated > 0 || needsRescaling
 	if isAbandoned && it.kind == kindApp && c.restarts[it] < maxRestarts {
 		c.stalled[it] = stalled
 	}
+
 	if c.stalled[it] >= stalledRounds {
 		err := c.marathon.Do(ctx, http.MethodPost, it.path()+"/restart", nil, nil)
 		if err != nil {
@@ -278,17 +295,47 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 	return fmt.Sprintf("%d desired, %d healthy, %d in an old version", spec.desired, healthy, outdated)
 }
 
+// countInstances counts the reachable instances of an app or pod. An outdated instance does not count as healthy.
+func (c *converger) countInstances(it item, spec *marathonSpec) (launched, healthy, outdated int) {
+	for _, i := range spec.instances {
+		if i.isUnreachable {
+			continue
+		}
+
+		launched++
+		if c.isOutdated(it, spec, i) {
+			outdated++
+		} else if i.isHealthy {
+			healthy++
+		}
+	}
+	return launched, healthy, outdated
+}
+
+// isRestartHarmless reports whether a restart would neither interrupt an app nor kill a target of a paused load balancer.
+func (c *converger) isRestartHarmless(it item, spec *marathonSpec) bool {
+	wanted := c.plan.wanted[it]
+	if wanted == nil || mustRunOnce(wanted) {
+		return false
+	}
+	isRouted := slices.ContainsFunc(spec.instances, func(i marathonInstance) bool { return c.plan.known.Tasks[i.task] })
+	return !isRouted
+}
+
 // listBlocking returns the instances that keep the deployment of a reapplied definition from starting. Without spare capacity,
 // Marathon waits forever for old instances that are unhealthy. Tasks that have run since the takeover are never returned.
 func (c *converger) listBlocking(it item, spec *marathonSpec) (ids []string) {
 	if !c.plan.isReconfigured(it) || !mustRunOnce(c.plan.wanted[it]) {
 		return nil
 	}
+
 	for _, i := range spec.instances {
 		if !c.isOutdated(it, spec, i) {
 			return nil
 		}
-		if !i.isHealthy && !i.isUnreachable && (c.plan.terminatedTasks[i.task] || !c.plan.known.Tasks[i.task]) {
+
+		hasRunSinceTakeover := c.plan.known.Tasks[i.task] && !c.plan.terminatedTasks[i.task]
+		if !i.isHealthy && !i.isUnreachable && !hasRunSinceTakeover {
 			ids = append(ids, i.id)
 		}
 	}
@@ -315,15 +362,18 @@ func (c *converger) checkStadionTasks(ctx context.Context, m *marathonState) (wa
 	if len(c.plan.stadionTasks) == 0 {
 		return nil
 	}
+
 	active, err := mesos.ActiveTasks(ctx, c.Mesos, c.frameworkID)
 	if err != nil {
 		return []string{"a response (" + err.Error() + ")"}
 	}
+
 	for _, spec := range m.specs {
 		for _, i := range spec.instances {
 			delete(active, i.task)
 		}
 	}
+
 	remaining := 0
 	for id := range c.plan.stadionTasks {
 		if active[id] {

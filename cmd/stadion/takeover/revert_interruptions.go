@@ -49,6 +49,7 @@ func (p *revertPlan) addInterruptions(v *state.View) {
 	knownInstances := p.known.knownInstances()
 	relaunched := map[core.PathID]int{}
 	replaced := map[core.PathID][]*core.Instance{}
+
 	for i := range v.Instances() {
 		if !slices.ContainsFunc(i.Tasks, isKilled) {
 			spec, exists := v.Spec(i.Spec)
@@ -61,12 +62,15 @@ func (p *revertPlan) addInterruptions(v *state.View) {
 			p.killedRuns = append(p.killedRuns, fmt.Sprintf("%s on %s", i.Tasks[0].ID, i.Agent.Host))
 			continue
 		}
+
 		replaced[i.Spec] = append(replaced[i.Spec], i)
-		launched, isKnown := v.SpecOf(i)
 		if knownInstances[i.ID] {
 			relaunched[i.Spec]++
 		}
-		if knownInstances[i.ID] || i.Reservation != nil || isKnown && mustRunOnce(launched) {
+
+		launched, isKnown := v.SpecOf(i)
+		isExclusive := isKnown && mustRunOnce(launched)
+		if knownInstances[i.ID] || i.Reservation != nil || isExclusive {
 			for _, task := range i.Tasks {
 				p.stoppedFirst = append(p.stoppedFirst, task.ID)
 			}
@@ -74,11 +78,13 @@ func (p *revertPlan) addInterruptions(v *state.View) {
 	}
 	slices.Sort(p.stoppedFirst)
 	slices.Sort(p.killedRuns)
+
 	for _, id := range slices.Sorted(maps.Keys(replaced)) {
 		spec, exists := v.Spec(id)
 		if !exists || spec.InstanceCount() == 0 {
 			continue
 		}
+
 		line := fmt.Sprintf("%s: %d of %d instances", itemOf(spec), len(replaced[id]), countLaunched(v, id))
 		if mustRunOnce(spec) {
 			p.interrupted = append(p.interrupted, line)
@@ -91,6 +97,7 @@ func (p *revertPlan) addInterruptions(v *state.View) {
 		if relaunched[id] == len(replaced[id]) {
 			continue
 		}
+
 		if slices.ContainsFunc(core.HostPorts(spec), func(port int) bool { return port > 0 }) {
 			line += " (the replacements need other agents, because the host ports are fixed)"
 		}
@@ -118,6 +125,7 @@ func estimateStartTime(spec core.RunSpec, instances []*core.Instance) time.Durat
 			stagingMs = max(stagingMs, task.StartedAt-task.StagedAt)
 		}
 	}
+
 	graceSeconds := 0
 	switch s := spec.(type) {
 	case *core.App:
@@ -140,6 +148,7 @@ func daemonAsApp(v *state.View, daemon *core.App) *core.App {
 	app := *daemon
 	app.Labels = maps.Clone(daemon.Labels)
 	delete(app.Labels, core.LabelDaemon)
+
 	agents := map[string]bool{}
 	for i := range v.InstancesOf(app.ID) {
 		if i.IsLaunched() && i.Goal == core.GoalRunning {
@@ -147,6 +156,7 @@ func daemonAsApp(v *state.View, daemon *core.App) *core.App {
 		}
 	}
 	app.Instances = len(agents)
+
 	if !slices.ContainsFunc(app.Constraints, func(c core.Constraint) bool { return c.Operator == "UNIQUE" }) {
 		app.Constraints = append(slices.Clone(app.Constraints), core.Constraint{Field: "hostname", Operator: "UNIQUE"})
 	}

@@ -88,7 +88,8 @@ func getWithRetries(ctx context.Context, marathon *client.Client, path string, o
 	const attempts = 3
 	for range attempts {
 		err = marathon.Get(ctx, path, out)
-		if !hasKind(err, core.Internal) && !hasKind(err, core.Unavailable) || sleep(ctx, pollInterval) != nil {
+		isServerError := hasKind(err, core.Internal) || hasKind(err, core.Unavailable)
+		if !isServerError || sleep(ctx, pollInterval) != nil {
 			break
 		}
 	}
@@ -126,6 +127,7 @@ func (m *marathonState) readApps(ctx context.Context, marathon *client.Client, f
 	if list.Apps == nil {
 		return errors.New("the response of /v2/apps has no list of apps")
 	}
+
 	for _, raw := range list.Apps {
 		type result struct{ Alive bool }
 		var app struct {
@@ -146,15 +148,25 @@ func (m *marathonState) readApps(ctx context.Context, marathon *client.Client, f
 		if err != nil {
 			return fmt.Errorf("decode an app: %w", err)
 		}
-		spec := &marathonSpec{definition: raw, version: app.Version, desired: app.Instances,
-			configChangedAt: cmp.Or(app.VersionInfo.LastConfigChangeAt, app.Version)}
+
+		spec := &marathonSpec{
+			definition:      raw,
+			version:         app.Version,
+			desired:         app.Instances,
+			configChangedAt: cmp.Or(app.VersionInfo.LastConfigChangeAt, app.Version),
+		}
 		for _, t := range app.Tasks {
 			hasPassed := len(t.HealthCheckResults) >= len(app.HealthChecks) && !slices.Contains(t.HealthCheckResults, result{})
 			isOnlyReserved := t.State == core.TaskStaging && t.Version == 0 // as Marathon 1.4 shows a stopped resident instance
 			if isAlive(t.State) && !isOnlyReserved {
-				spec.instances = append(spec.instances, marathonInstance{id: string(t.ID), task: t.ID, version: t.Version,
-					isHealthy: t.State == core.TaskRunning && hasPassed, isUnreachable: t.State == core.TaskUnreachable,
-					volumes: t.LocalVolumes})
+				spec.instances = append(spec.instances, marathonInstance{
+					id:            string(t.ID),
+					task:          t.ID,
+					version:       t.Version,
+					isHealthy:     t.State == core.TaskRunning && hasPassed,
+					isUnreachable: t.State == core.TaskUnreachable,
+					volumes:       t.LocalVolumes,
+				})
 			}
 		}
 		m.specs[item{kindApp, app.ID}] = spec
@@ -179,6 +191,7 @@ func (m *marathonState) readPods(ctx context.Context, marathon *client.Client) e
 	if err != nil {
 		return err
 	}
+
 	for _, pod := range pods {
 		var fields struct {
 			Version core.Timestamp
@@ -188,13 +201,20 @@ func (m *marathonState) readPods(ctx context.Context, marathon *client.Client) e
 		if err != nil {
 			return fmt.Errorf("decode pod %s: %w", pod.ID, err)
 		}
+
 		spec := &marathonSpec{definition: pod.Spec, version: fields.Version, desired: fields.Scaling.Instances}
 		for _, i := range pod.Instances {
 			version, _ := core.ParseTimestamp(path.Base(i.SpecReference)) // An unknown version counts as the oldest.
 			for _, c := range i.Containers {
 				if isAlive(c.Status) {
-					spec.instances = append(spec.instances, marathonInstance{id: i.ID, task: c.ContainerID, version: version,
-						isHealthy: i.Status == "STABLE", isUnreachable: c.Status == core.TaskUnreachable, volumes: i.LocalVolumes})
+					spec.instances = append(spec.instances, marathonInstance{
+						id:            i.ID,
+						task:          c.ContainerID,
+						version:       version,
+						isHealthy:     i.Status == "STABLE",
+						isUnreachable: c.Status == core.TaskUnreachable,
+						volumes:       i.LocalVolumes,
+					})
 					break
 				}
 			}

@@ -40,12 +40,19 @@ func (b *baseline) specs() map[item]core.RunSpec {
 }
 
 func baselineOf(v *state.View) baseline {
-	b := baseline{Groups: map[core.PathID]core.Group{}, Deployments: map[string]bool{},
-		Tasks: map[core.TaskID]bool{}, Volumes: map[string]core.PathID{},
-		Unsettled: map[core.PathID]bool{}, Replacing: map[core.InstanceID]bool{}}
+	b := baseline{
+		Groups:      map[core.PathID]core.Group{},
+		Deployments: map[string]bool{},
+		Tasks:       map[core.TaskID]bool{},
+		Volumes:     map[string]core.PathID{},
+		Unsettled:   map[core.PathID]bool{},
+		Replacing:   map[core.InstanceID]bool{},
+	}
+
 	for g := range v.GroupsBelow(core.Root) {
 		b.Groups[g.ID] = g
 	}
+
 	for spec := range v.SpecsBelow(core.Root) {
 		b.addPendingWork(v, spec)
 		switch s := spec.(type) {
@@ -55,9 +62,11 @@ func baselineOf(v *state.View) baseline {
 			b.Pods = append(b.Pods, s)
 		}
 	}
+
 	for d := range v.Deployments() {
 		b.Deployments[d.ID] = true
 	}
+
 	for i := range v.Instances() {
 		for _, task := range i.Tasks {
 			if !task.Condition.IsTerminal() {
@@ -139,8 +148,17 @@ func (it item) path() string { return "/v2/" + it.kind + "s" + string(it.id) }
 // planRevert compares the current state with the baseline.
 func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 	current := baselineOf(v)
-	p := &revertPlan{known: known, before: known.specs(), wanted: current.specs(), wantedGroups: current.Groups,
-		stadionTasks: map[core.TaskID]bool{}, isChanged: map[item]bool{}, proven: map[item]int{}, usedVolumes: map[item][]string{}}
+	p := &revertPlan{
+		known:        known,
+		before:       known.specs(),
+		wanted:       current.specs(),
+		wantedGroups: current.Groups,
+		stadionTasks: map[core.TaskID]bool{},
+		isChanged:    map[item]bool{},
+		proven:       map[item]int{},
+		usedVolumes:  map[item][]string{},
+	}
+
 	for i := range v.Instances() {
 		p.addInstance(known, i, r.Version)
 		if !i.IsRetained() {
@@ -153,6 +171,7 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 			}
 		}
 	}
+
 	p.terminatedTasks = findTerminatedTasks(known, v)
 	for _, id := range slices.Sorted(maps.Keys(known.Volumes)) {
 		_, isDefined := v.Spec(known.Volumes[id])
@@ -160,15 +179,33 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 			p.missingVolumes = append(p.missingVolumes, id)
 		}
 	}
+
 	for job := range v.Jobs("") {
 		p.stoppedJobs = append(p.stoppedJobs, string(job.Key))
 	}
+	p.addUnknownTasks(v, r.Version)
+	for g := range v.Gateways() {
+		p.gateways = append(p.gateways, g.ID)
+	}
+
+	p.addChanges(v, r)
+	p.addInterruptions(v)
+	p.addStaleState(v)
+
+	if p.safeDelay > 0 {
+		p.safeDelay = p.safeDelay*time.Duration(1+len(p.changes)/maxDeployments) + time.Duration(len(p.changes))*writeTime
+	}
+	return p
+}
+
+// addUnknownTasks adds the tasks that Stadion keeps running without an instance.
+func (p *revertPlan) addUnknownTasks(v *state.View, version core.CompatVersion) {
 	for t := range v.UnknownTasks() {
 		line := fmt.Sprintf("%s on %s", t.ID, cmp.Or(t.Host, t.AgentID, "an unknown agent"))
 		switch {
-		case known.Tasks[t.ID]:
+		case p.known.Tasks[t.ID]:
 			delete(p.terminatedTasks, t.ID)
-		case t.Engine != core.Mesos || ignoresTask(r.Version, t.ID):
+		case t.Engine != core.Mesos || ignoresTask(version, t.ID):
 			p.unmanagedTasks = append(p.unmanagedTasks, line)
 		default:
 			p.unknownTasks = append(p.unknownTasks, line)
@@ -178,16 +215,6 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 			}
 		}
 	}
-	for g := range v.Gateways() {
-		p.gateways = append(p.gateways, g.ID)
-	}
-	p.addChanges(v, r)
-	p.addInterruptions(v)
-	p.addStaleState(v)
-	if p.safeDelay > 0 {
-		p.safeDelay = p.safeDelay*time.Duration(1+len(p.changes)/maxDeployments) + time.Duration(len(p.changes))*writeTime
-	}
-	return p
 }
 
 func (p *revertPlan) addChange(it item) {
@@ -200,11 +227,13 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 	all := maps.Clone(p.before)
 	maps.Copy(all, p.wanted)
 	p.specs = slices.SortedFunc(maps.Keys(all), func(a, b item) int { return strings.Compare(a.String(), b.String()) })
+
 	for _, it := range p.specs {
 		if p.wanted[it] == nil {
 			p.addChange(it)
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(p.known.Groups)) {
 		_, exists := p.wantedGroups[id]
 		if _, parentExists := v.Group(id.Parent()); !exists && parentExists {
@@ -217,6 +246,7 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 			p.addChange(item{kindGroup, g.ID})
 		}
 	}
+
 	for spec := range v.SpecsBelow(core.Root) {
 		it := itemOf(spec)
 		isChanged := p.before[it] == nil || p.before[it].SpecVersion() != spec.SpecVersion()
@@ -225,6 +255,7 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 		} else if _, isDeploying := v.HolderOf(it.id); isDeploying {
 			p.unfinished = append(p.unfinished, it.String())
 		}
+
 		// Marathon has no canaries, so it would put an unpromoted version on every instance.
 		if stable, ok := observed.StableVersion(v, spec); ok {
 			spec = stable.WithInstances(spec.InstanceCount())
@@ -234,11 +265,13 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 			isChanged = true
 			p.formerDaemons = append(p.formerDaemons, fmt.Sprintf("%s: instances %d", it, spec.InstanceCount()))
 		}
+
 		p.wanted[it] = spec
 		if isChanged {
 			p.addChange(it)
 			p.addRejections(it, r)
 		}
+
 		if proven := countProven(v, it.id); proven < spec.InstanceCount() {
 			p.proven[it] = proven
 			p.degraded = append(p.degraded, fmt.Sprintf("%s: %d of %d instances", it, proven, spec.InstanceCount()))
@@ -266,6 +299,7 @@ func (p *revertPlan) covers(later *revertPlan) bool {
 		}
 		return names
 	}
+
 	confirmed := subjects(p)
 	return !slices.ContainsFunc(subjects(later), func(name string) bool { return !slices.Contains(confirmed, name) })
 }
@@ -280,6 +314,7 @@ func findTerminatedTasks(known baseline, v *state.View) map[core.TaskID]bool {
 			}
 		}
 	}
+
 	if len(terminated) == 0 {
 		return nil
 	}
@@ -293,11 +328,15 @@ func (p *revertPlan) addInstance(known baseline, i *core.Instance, version core.
 	if i.Agent == nil {
 		return
 	}
+
 	isOnMesos := i.Agent.Engine == core.Mesos
 	for _, task := range i.Tasks {
+		if task.Condition.IsTerminal() || known.Tasks[task.ID] {
+			continue
+		}
+
 		line := fmt.Sprintf("%s on %s", task.ID, i.Agent.Host)
 		switch {
-		case task.Condition.IsTerminal() || known.Tasks[task.ID]:
 		case !isOnMesos:
 			p.unmanagedTasks = append(p.unmanagedTasks, fmt.Sprintf("%s (runs on %s)", line, i.Agent.Engine))
 		case ignoresTask(version, task.ID):
@@ -308,9 +347,11 @@ func (p *revertPlan) addInstance(known baseline, i *core.Instance, version core.
 			p.stadionTasks[task.ID] = true
 		}
 	}
+
 	if !isOnMesos || i.Reservation == nil || i.Goal == core.GoalDecommissioned {
 		return
 	}
+
 	// Deleting an app in Marathon also destroys the volumes that Stadion has kept as orphans.
 	isDeleted := i.IsOrphaned() && p.wanted[item{kindApp, i.Spec}] == nil && p.wanted[item{kindPod, i.Spec}] == nil
 	for _, volume := range i.Reservation.Volumes {
@@ -349,6 +390,7 @@ func (p *revertPlan) check() error {
 	if len(p.rejected) > 0 {
 		losses = append(losses, "reject the definitions that are listed above (change them first)")
 	}
+
 	if len(losses) == 0 {
 		return nil
 	}
@@ -359,13 +401,15 @@ func (p *revertPlan) check() error {
 func (p *revertPlan) print(out io.Writer) {
 	var deleted, changed []string
 	for _, it := range p.changes {
-		_, isGroup := p.wantedGroups[it.id]
-		if p.wanted[it] != nil || it.kind == kindGroup && isGroup {
+		_, hasGroup := p.wantedGroups[it.id]
+		isWantedGroup := it.kind == kindGroup && hasGroup
+		if p.wanted[it] != nil || isWantedGroup {
 			changed = append(changed, it.String())
 		} else {
 			deleted = append(deleted, it.String())
 		}
 	}
+
 	printList(out, "Definitions that Marathon would reject", p.rejected)
 	printList(out, "Volumes that Marathon will destroy", p.destroyedVolumes)
 	printList(out, "Volumes with outdated data that Marathon will use again", p.outdatedVolumes)
@@ -376,6 +420,7 @@ func (p *revertPlan) print(out io.Writer) {
 			"GET /v2/pods/::status show the volumes. Wipe with POST /v2/tasks/delete?wipe=true or\n"+
 			"DELETE /v2/pods/POD::instances/INSTANCE?wipe=true.\n\n")
 	}
+
 	printList(out, "Deployments and launches from before the takeover that Marathon will resume", p.resumed)
 	printList(out, "Apps and pods that Marathon may briefly start in their version from the takeover", p.superseded)
 	printList(out, "Tasks that Marathon will kill", p.killedTasks)
@@ -386,6 +431,7 @@ func (p *revertPlan) print(out io.Writer) {
 	printList(out, "Definitions that will be reapplied", changed)
 	printList(out, "Fields that this version of Marathon does not support", p.droppedFields)
 	printList(out, "Definitions that will be deleted again", deleted)
+
 	printList(out, "Canaries that will be replaced by the stable version (promote them first to keep them)", p.droppedCanaries)
 	printList(out, "Unfinished deployments that can cause an outage (let them finish or roll them back first)", p.unfinished)
 	printList(out, "Apps and pods that lack healthy instances (the revert fails unless they recover or are scaled to 0)", p.degraded)
@@ -398,6 +444,7 @@ func (p *revertPlan) print(out io.Writer) {
 			"Marathon starts their version from the takeover if it reconciles before it has received the changes,\n"+
 			"so give every Marathon standby a --reconciliation_initial_delay of at least a minute.\n\n")
 	}
+
 	printList(out, "Apps and pods that will be interrupted unless Marathon delays its first reconciliation", p.atRisk)
 	if len(p.atRisk) > 0 {
 		fmt.Fprintf(out, "Marathon kills these instances at its first reconciliation, by default 15 seconds after it\n"+
@@ -406,8 +453,10 @@ func (p *revertPlan) print(out io.Writer) {
 			"higher value if these apps need longer to start. The agents need room for both sets of instances.\n\n",
 			p.safeDelay.Milliseconds())
 	}
-	if len(p.changes)+len(p.stadionTasks)+len(p.terminatedTasks)+len(p.unmanagedTasks)+len(p.outdatedVolumes)+
-		len(p.resumed)+len(p.interrupted) == 0 {
+
+	effects := len(p.changes) + len(p.stadionTasks) + len(p.terminatedTasks) + len(p.unmanagedTasks) +
+		len(p.outdatedVolumes) + len(p.resumed) + len(p.interrupted)
+	if effects == 0 {
 		fmt.Fprint(out, "Nothing has changed since the takeover, so no task will restart.\n\n")
 	}
 }
@@ -422,6 +471,7 @@ func (p *revertPlan) printRouting(out io.Writer, isManaged bool) {
 		fmt.Fprint(out, "A gateway that you have started yourself needs Marathon's address in --marathon, and credentials\n"+
 			"that Marathon accepts. Otherwise it keeps routing to Stadion's tasks after they have been killed.\n\n")
 	}
+
 	fmt.Fprint(out, "At first, Marathon lists its old tasks without health results. Before you continue, pause every other\n"+
 		"load balancer that reads Marathon's API, and the deployments of its apps. For marathon-lb, stop\n"+
 		"marathon_lb.py and leave HAProxy running. This command prints when to resume them.\n\n")

@@ -17,6 +17,7 @@ const maxFetchURILength = 1024 // Marathon's limit since 1.5
 func (p *revertPlan) addRejections(it item, r *record) {
 	spec := p.wanted[it]
 	reject := func(reason string) { p.rejected = append(p.rejected, it.String()+": "+reason) }
+
 	for _, field := range compat.Unsupported(spec, r.Version, r.role()) {
 		// compat.Definition leaves out unknown fields, but no definition works without its networks and volumes.
 		if field == "networks" || strings.Contains(field, "volumes") {
@@ -25,9 +26,11 @@ func (p *revertPlan) addRejections(it item, r *record) {
 			p.droppedFields = append(p.droppedFields, string(it.id)+": "+field)
 		}
 	}
+
 	if pod, isPod := spec.(*core.Pod); isPod && len(pod.Networks) == 0 && r.Version == core.Compat1_4 {
 		reject(`Marathon 1.4 requires networks; set them to [{"mode":"host"}]`)
 	}
+
 	constraints := slices.Clone(spec.PlacementConstraints())
 	for _, v := range core.PersistentVolumes(spec) {
 		constraints = append(constraints, v.Constraints...)
@@ -37,15 +40,19 @@ func (p *revertPlan) addRejections(it item, r *record) {
 			reject("the constraint " + c.Field + " " + c.Operator + " requires Marathon 1.6")
 		}
 	}
+
 	for _, feature := range requiredFeatures(spec) {
 		if r.Identity.Features != nil && !slices.Contains(r.Identity.Features, feature) {
 			reject("Marathon ran without --enable_features " + feature)
 		}
 	}
+
 	before := p.before[it]
-	if before != nil && (before.IsResident() || spec.IsResident()) && !reflect.DeepEqual(reservationOf(before), reservationOf(spec)) {
+	involvesVolumes := before != nil && (before.IsResident() || spec.IsResident())
+	if involvesVolumes && !reflect.DeepEqual(reservationOf(before), reservationOf(spec)) {
 		reject("the persistent volumes, resources, host ports or role differ from those at the takeover")
 	}
+
 	if app, isApp := spec.(*core.App); isApp && r.Version.AtLeast(core.Compat1_5) {
 		for _, artifact := range app.Fetch {
 			if artifact.URI == "" || len(artifact.URI) > maxFetchURILength {

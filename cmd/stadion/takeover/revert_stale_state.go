@@ -19,6 +19,7 @@ func (b *baseline) addPendingWork(v *state.View, spec core.RunSpec) {
 	if isDeploying || countLaunched(v, id) < spec.InstanceCount() {
 		b.Unsettled[id] = true
 	}
+
 	for i := range v.InstancesOf(id) {
 		if i.IsLaunched() && i.Version < spec.SpecVersionInfo().LastConfigChangeAt {
 			b.Unsettled[id] = true
@@ -35,6 +36,7 @@ func listRevertWarnings(v *state.View) (warnings []string) {
 		if b.Unsettled[spec.SpecID()] {
 			unsettled = append(unsettled, string(spec.SpecID()))
 		}
+
 		reserved := 0
 		for i := range v.InstancesOf(spec.SpecID()) {
 			if i.Reservation != nil && !i.IsOrphaned() {
@@ -45,6 +47,7 @@ func listRevertWarnings(v *state.View) (warnings []string) {
 			withSpares = append(withSpares, string(spec.SpecID()))
 		}
 	}
+
 	if len(unsettled) > 0 {
 		warnings = append(warnings, "a revert would resume the unfinished deployments and launches of "+
 			format.List(unsettled, maxListedItems)+", even after a rollback in Stadion; finish them or roll them back before the takeover")
@@ -67,7 +70,9 @@ func (p *revertPlan) isReplacedByMarathon(i *core.Instance) bool {
 	if i.Pod {
 		it.kind = kindPod
 	}
-	return p.isInherited(i) && i.Goal == core.GoalRunning && (p.known.Replacing[i.ID] || p.isReconfigured(it))
+
+	isServing := p.isInherited(i) && i.Goal == core.GoalRunning
+	return isServing && (p.known.Replacing[i.ID] || p.isReconfigured(it))
 }
 
 func (p *revertPlan) isReconfigured(it item) bool {
@@ -81,18 +86,23 @@ func (p *revertPlan) addStaleState(v *state.View) {
 		owner := p.known.Volumes[id]
 		volumes[owner] = append(volumes[owner], id)
 	}
+
 	for _, it := range p.specs {
 		before := p.before[it]
 		if before == nil || p.wanted[it] == nil {
 			continue
 		}
+
 		instances := slices.Collect(v.InstancesOf(it.id))
 		p.addVolumeChoice(it, instances, volumes[it.id])
 		p.hasUnreachable = p.hasUnreachable ||
 			slices.ContainsFunc(instances, func(i *core.Instance) bool { return p.isInherited(i) && i.Condition.IsUnreachable() })
+		if !p.known.Unsettled[it.id] {
+			continue
+		}
+
 		isSuperseded := before.InstanceCount() > 0 && (p.isReconfigured(it) || p.wanted[it].InstanceCount() == 0)
 		switch {
-		case !p.known.Unsettled[it.id]:
 		case mustRunOnce(before) && isSuperseded:
 			p.resumed = append(p.resumed, fmt.Sprintf("%s: Marathon may run version %s or an earlier one on the current data; "+
 				"this cannot be prevented, so back up the data, resolve the other items, and add --force", it, before.SpecVersion()))
@@ -121,6 +131,7 @@ func (p *revertPlan) addVolumeChoice(it item, instances []*core.Instance, known 
 			}
 		}
 	}
+
 	spare := subtract(known, p.usedVolumes[it])
 	if !isCertain && len(spare) > 0 && len(p.usedVolumes[it]) > 0 {
 		p.spareVolumes = append(p.spareVolumes, it.String()+": "+strings.Join(spare, ", "))
@@ -136,6 +147,7 @@ func (p *revertPlan) checkVolumes(it item, spec *marathonSpec) string {
 			actual = append(actual, volume.PersistenceID)
 		}
 	}
+
 	missing := subtract(p.usedVolumes[it], actual)
 	wrong := subtract(actual, p.usedVolumes[it])
 	if len(missing) == 0 || len(wrong) == 0 {

@@ -71,13 +71,20 @@ type Server struct {
 // Run then starts or continues it. When Run returns nil, the server may load the state and start scheduling.
 func Run(ctx context.Context, server Server, o Options) error {
 	t := &takeover{server: server, options: o}
-	deadline, lastLogged := time.Now().Add(retryTimeout), ""
+	deadline := time.Now().Add(retryTimeout)
+	lastLogged := ""
 	for {
 		r, err := readAndCheckRecord(ctx, server.Store, o)
-		if err != nil || o.URL == "" || r != nil && r.Phase == phaseActive {
+		if err != nil {
 			return err
 		}
-		switch err = t.attempt(ctx, r); {
+		isFinished := r != nil && r.Phase == phaseActive
+		if o.URL == "" || isFinished {
+			return nil
+		}
+
+		err = t.attempt(ctx, r)
+		switch {
 		case err == nil:
 			return nil
 		case IsRejected(err), errors.Is(err, store.ErrFenced), ctx.Err() != nil, time.Now().After(deadline):
@@ -89,6 +96,7 @@ func Run(ctx context.Context, server Server, o Options) error {
 			lastLogged = err.Error()
 			server.Log.Warn("the takeover did not succeed and will be retried", zap.Error(err))
 		}
+
 		if err := sleep(ctx, retryInterval); err != nil {
 			return err
 		}
@@ -120,10 +128,12 @@ func (t *takeover) attempt(ctx context.Context, pending *record) error {
 			return t.finish(ctx, l, pending)
 		}
 	}
+
 	err := checkConfirmed(ctx, t.server.Store, t.options, pending)
 	if err != nil {
 		return err
 	}
+
 	marathon, err := t.options.newClient(t.options.URL)
 	if err != nil {
 		return err
@@ -132,6 +142,7 @@ func (t *takeover) attempt(ctx context.Context, pending *record) error {
 	if err != nil {
 		return err
 	}
+
 	l, u, err := t.options.dialLatch(ctx, info.ZooKeeper.URL)
 	if err != nil {
 		return err
@@ -141,10 +152,12 @@ func (t *takeover) attempt(ctx context.Context, pending *record) error {
 	if err != nil {
 		return err
 	}
+
 	r, err := t.storeState(ctx, marathon, info, e, pending)
 	if err != nil {
 		return err
 	}
+
 	// The record is stored by now, so a command that withdraws the confirmation after this check finds it and removes the fence.
 	err = checkConfirmed(ctx, t.server.Store, t.options, r)
 	if err != nil {
@@ -167,6 +180,7 @@ func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info
 		e.checkLeaderReachable(ctx, t.options.Source, version), checkMesos(ctx, t.options.Mesos, info.FrameworkID)); err != nil {
 		return nil, err
 	}
+
 	rootVersion, err := getRootVersion(ctx, marathon)
 	if err != nil {
 		return nil, err
@@ -178,12 +192,14 @@ func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info
 		}
 		return err
 	}
+
 	snapshot, err := t.options.readSnapshot(ctx, t.options.Mesos)
 	if err != nil {
 		return nil, err
 	}
 	t.hasReadMarathon = true
 	t.server.AfterStep(stepRead)
+
 	// Only the first attempt verifies, because a busy Marathon would change during every verification.
 	if t.verdict == nil {
 		started := time.Now()
@@ -192,6 +208,7 @@ func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info
 			return t.storeState(ctx, marathon, info, e, pending)
 		}
 	}
+
 	// Look for concurrent changes first, because they could make t.check report spurious problems.
 	if err := checkUnchanged(); err != nil {
 		return nil, err
@@ -199,6 +216,7 @@ func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info
 	if err := t.check(ctx, info, snapshot); err != nil {
 		return nil, err
 	}
+
 	e.fence.PlacedBy = t.server.Address
 	r := &record{Version: version, URL: WithoutCredentials(t.options.URL), Identity: snapshot.identity, Fence: &e.fence}
 	if pending != nil {
@@ -208,6 +226,7 @@ func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info
 	if err := t.write(ctx, r, snapshot); err != nil {
 		return nil, err
 	}
+
 	if err := checkUnchanged(); err != nil {
 		return nil, err
 	}
@@ -220,13 +239,16 @@ func (t *takeover) check(ctx context.Context, info marathonInfo, snapshot *marat
 	if err := snapshot.identity.check(t.options.Identity); err != nil && !t.options.SkipIdentityCheck {
 		return err
 	}
+
 	for _, warning := range slices.Concat(snapshot.report.Warnings, snapshot.report.Forgotten) {
 		t.server.Log.Warn("takeover warning", zap.String("warning", warning))
 	}
+
 	requiresPassword, err := t.options.requiresPassword(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, line := range t.verdict.unverified.Describe(false) {
 		t.server.Log.Warn("not verified before the takeover", zap.String("subject", line))
 	}
@@ -239,6 +261,7 @@ func (t *takeover) check(ctx context.Context, info marathonInfo, snapshot *marat
 	case !requiresPassword && t.server.RequiresPassword:
 		t.server.Log.Warn("this server requires a password and Marathon does not; clients without one will get 401")
 	}
+
 	if risks != nil && !t.options.Force {
 		return rejectf("Marathon has not been taken over and keeps running. Resolve these problems, or accept them "+
 			"with --takeover_force:\n%w", risks)
@@ -256,6 +279,7 @@ func (t *takeover) write(ctx context.Context, r *record, snapshot *marathonSnaps
 		return err
 	}
 	t.server.AfterStep(stepRecorded)
+
 	imported, err := newStore(ctx, snapshot.state, r)
 	if err != nil {
 		return rejectf("encode the state: %w", err)
@@ -268,6 +292,7 @@ func (t *takeover) write(ctx context.Context, r *record, snapshot *marathonSnaps
 	if _, err := t.server.Store.Restore(ctx, archive); err != nil {
 		return err
 	}
+
 	t.server.Log.Info("stored Marathon's state", zap.Int("appsAndPods", snapshot.state.SpecCount()),
 		zap.Int("instances", snapshot.state.InstanceCount()))
 	t.server.AfterStep(stepStored)
@@ -287,6 +312,7 @@ func (t *takeover) finish(ctx context.Context, l *latch.Latch, r *record) error 
 	if ctx.Err() != nil {
 		err = rejectf("the server was stopped before the takeover had finished")
 	}
+
 	if errors.Is(err, errChanged) || IsRejected(err) {
 		if removeErr := t.removeFence(ctx, r); removeErr != nil {
 			// The first error is only quoted, so that the caller tries again instead of leaving the fence behind.
@@ -297,6 +323,7 @@ func (t *takeover) finish(ctx context.Context, l *latch.Latch, r *record) error 
 	if err != nil {
 		return err
 	}
+
 	t.server.AfterStep(stepSubscribed)
 	if err := r.setPhase(ctx, t.server.Store, phaseActive); err != nil {
 		return err
@@ -311,11 +338,13 @@ func (t *takeover) finish(ctx context.Context, l *latch.Latch, r *record) error 
 func (t *takeover) removeFence(ctx context.Context, r *record) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer cancel()
+
 	l, _, err := t.options.dialLatch(ctx, r.Fence.ZooKeeper)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
+
 	if err := t.confirmPending(ctx, r); err != nil {
 		return err
 	}
@@ -338,6 +367,7 @@ func (t *takeover) subscribe(ctx context.Context, r *record) error {
 	if err := t.confirmPending(ctx, r); err != nil {
 		return err
 	}
+
 	// The framework is disconnected again until the state has been loaded, and Mesos must keep its tasks until then.
 	cfg := t.options.Mesos
 	cfg.Framework.FailoverTimeout = max(cfg.Framework.FailoverTimeout, minFailoverTimeout.Seconds())

@@ -50,6 +50,7 @@ func (s *marathonSnapshot) verify(ctx context.Context, marathon *client.Client, 
 	if s.source.Plugins == nil {
 		v.unverified.Add("", "", "the plugins, because GET /v2/plugins returned 404")
 	}
+
 	values := v.checkSecrets(ctx, s, master, l)
 	launches, err := mesos.ReadLaunches(ctx, master, s.report.Info.FrameworkID)
 	if err != nil {
@@ -80,6 +81,7 @@ func (v *verdict) checkSecrets(ctx context.Context, s *marathonSnapshot, master 
 		if len(violations) > 0 {
 			continue
 		}
+
 		for _, source := range policy.ReadSources(offers.SecretsOf(spec)) {
 			if users[source] == nil {
 				sources = append(sources, source)
@@ -87,6 +89,7 @@ func (v *verdict) checkSecrets(ctx context.Context, s *marathonSnapshot, master 
 			users[source] = append(users[source], id)
 		}
 	}
+
 	if len(sources) > 0 && policy.RequiresProtectedMesos() {
 		problem := policy.CheckMesos(mesos.ReadAccess(ctx, master))
 		if problem != "" {
@@ -107,6 +110,7 @@ func (v *verdict) checkSecrets(ctx context.Context, s *marathonSnapshot, master 
 		})
 	}
 	_ = group.Wait() // The errors are in errs.
+
 	values := map[offers.SecretSource][]byte{}
 	for n, source := range sources {
 		if errs[n] == nil {

@@ -41,16 +41,22 @@ func (s *marathonSnapshot) plannedChecks() (checks []*plannedCheck) {
 			if !isApp || i.Condition != core.Running {
 				continue
 			}
+
 			isAlive, isChecked := s.state.LastAlive(i.ID)
 			for n, check := range app.HealthChecks {
 				isStarting := s.source.ReadAt.Sub(i.ActiveSince) < time.Duration(check.GracePeriodSeconds)*time.Second
 				if check.IsRunByServer() {
-					checks = append(checks, &plannedCheck{Probe: machine.HealthProbe(app, i, n), rank: rank, isDeploying: isDeploying,
-						mayFail: !isAlive && (isChecked || isStarting)})
+					checks = append(checks, &plannedCheck{
+						Probe:       machine.HealthProbe(app, i, n),
+						rank:        rank,
+						isDeploying: isDeploying,
+						mayFail:     !isAlive && (isChecked || isStarting),
+					})
 				}
 			}
 		}
 	}
+
 	slices.SortStableFunc(checks, func(a, b *plannedCheck) int { return a.rank - b.rank })
 	return checks
 }
@@ -63,7 +69,8 @@ func (v *verdict) checkHealth(ctx context.Context, marathon *client.Client, chec
 	for _, c := range checks {
 		group.Go(func() error {
 			if time.Now().Before(deadline) {
-				ctx, cancel := context.WithTimeout(ctx, min(max(time.Duration(c.TimeoutMs)*time.Millisecond, time.Second), probeWindow))
+				timeout := min(max(time.Duration(c.TimeoutMs)*time.Millisecond, time.Second), probeWindow)
+				ctx, cancel := context.WithTimeout(ctx, timeout)
 				defer cancel()
 				c.result = new(probe.CheckHealth(ctx, &c.Probe))
 			}
@@ -85,18 +92,25 @@ func (v *verdict) checkHealth(ctx context.Context, marathon *client.Client, chec
 			hasPassed[appCheck{c.Instance.Spec(), c.Check}] = true
 		}
 	}
+
 	checks = slices.DeleteFunc(checks, (*plannedCheck).hasPassed)
 	if len(checks) == 0 {
 		return
 	}
+
 	running, err := runningTasks(ctx, marathon)
 	isReported := map[appCheck]bool{}
 	for _, c := range checks {
 		key := appCheck{c.Instance.Spec(), c.Check}
-		switch {
-		case c.result == nil:
+		if c.result == nil {
 			v.unverified.Add("", key.app, "the health checks of some tasks, because other checks were too slow")
-		case c.mayFail, err == nil && !running[c.Task], c.isDeploying && hasPassed[key] && c.result.Outcome == machine.ProbeFailed:
+			continue
+		}
+
+		hasStopped := err == nil && !running[c.Task]
+		mayBeStopping := c.isDeploying && hasPassed[key] && c.result.Outcome == machine.ProbeFailed
+		switch {
+		case c.mayFail || hasStopped || mayBeStopping:
 			v.unverified.Add("", key.app, "the health checks of tasks that are starting, stopping or also unhealthy in Marathon")
 		case !isReported[key]:
 			isReported[key] = true

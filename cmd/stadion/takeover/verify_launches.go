@@ -38,6 +38,7 @@ func (v *verdict) compareLaunches(s *marathonSnapshot, launches map[core.TaskID]
 			v.unverified.Add("", id, "the launch, because no task of a known version is running")
 			continue
 		}
+
 		actual := launches[i.Tasks[0].ID]
 		preview := offers.PreviewLaunch(&l.Offers, app, i)
 		expected, err := mesos.DescribeTask(preview.Task)
@@ -45,11 +46,13 @@ func (v *verdict) compareLaunches(s *marathonSnapshot, launches map[core.TaskID]
 			v.findings.Add("launch:invalid", id, "no new task could start until you correct the definition: %v", err)
 			continue
 		}
+
 		if actual.AgentErr != nil {
 			v.unverified.Add("", id, "the variables, URIs and command, because the agent could not be read: %v", actual.AgentErr)
 		} else {
 			v.launches++
 		}
+
 		pair := launchPair{marathon: actual.Fields, stadion: expected}
 		pair.ignoreHidden(actual.AgentErr == nil)
 		pair.ignoreVarying(preview.Task, i.Tasks[0].ID, l.Offers.EnvPrefix)
@@ -58,9 +61,11 @@ func (v *verdict) compareLaunches(s *marathonSnapshot, launches map[core.TaskID]
 		}
 		pair.resolveSecrets(app, l.Offers.Secrets, secrets)
 		pair.resolveUsers(s.report.Info.User, l.User)
+
 		v.reportFields(app, pair)
 		v.reportRoles(id, actual, preview)
 	}
+
 	if v.launches > 0 {
 		v.unverified.Add("", "", "readiness checks, resource limits, and commands beyond the 12 characters that Mesos shows")
 	}
@@ -72,14 +77,17 @@ func (s *marathonSnapshot) newestLaunch(spec core.RunSpec, launches map[core.Tas
 	isBestComplete := false
 	for i := range s.state.InstancesOf(spec.SpecID()) {
 		launched, _ := s.state.SpecOf(i)
-		isKnown := launched.SpecVersion() == i.Version ||
-			spec.SpecVersionInfo().LastConfigChangeAt <= i.Version && i.Version <= spec.SpecVersion()
+		hasCurrentConfig := spec.SpecVersionInfo().LastConfigChangeAt <= i.Version && i.Version <= spec.SpecVersion()
+		isKnown := launched.SpecVersion() == i.Version || hasCurrentConfig
 		launch, isActive := launches[i.Tasks[0].ID]
 		if !isKnown || !isActive || !i.IsLaunched() {
 			continue
 		}
+
 		isComplete := launch.AgentErr == nil
-		if best == nil || isComplete && !isBestComplete || isComplete == isBestComplete && i.Tasks[0].StagedAt > best.Tasks[0].StagedAt {
+		isMoreComplete := isComplete && !isBestComplete
+		isNewerEqual := best != nil && isComplete == isBestComplete && i.Tasks[0].StagedAt > best.Tasks[0].StagedAt
+		if best == nil || isMoreComplete || isNewerEqual {
 			best = i
 			app = launched.(*core.App)
 			isBestComplete = isComplete
@@ -126,11 +134,13 @@ func (p launchPair) ignoreVarying(task *offers.TaskInfo, launched core.TaskID, e
 			values[n] = strings.ReplaceAll(values[n], task.TaskID, string(launched))
 		}
 	}
+
 	p.ignore("env.MARATHON_APP_VERSION", "env.MARATHON_APP_ENFORCE_GROUP_ROLE")
 	const labels = "env.MARATHON_APP_LABELS" // The order of its words varies.
 	for _, fields := range []mesos.LaunchFields{p.marathon, p.stadion} {
 		fields[labels] = strings.Fields(strings.Join(fields[labels], " "))
 	}
+
 	if slices.ContainsFunc(task.Ports, func(port offers.TaskPort) bool { return port.Host == 0 && port.Container == 0 }) {
 		p.ignore("env." + envPrefix + "PORT") // Such a port gets a random number.
 	}
@@ -162,6 +172,7 @@ func (p launchPair) resolveSecrets(app *core.App, policy *offers.SecretPolicy, v
 			p.stadion[path] = []string{string(value)}
 		}
 	}
+
 	for _, mount := range uses.Mounts {
 		p.ignore("container.volumes." + mount.Path + ".")
 	}
@@ -182,13 +193,18 @@ func (v *verdict) reportFields(app *core.App, p launchPair) {
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		marathon := slices.Compact(slices.Sorted(slices.Values(p.marathon[path])))
 		stadion := slices.Compact(slices.Sorted(slices.Values(p.stadion[path])))
+
+		if slices.Equal(marathon, stadion) {
+			continue
+		}
+
 		part, name, _ := strings.Cut(path, ".")
 		remedy := cmp.Or(launchRemedies[part], "set it in the app's definition")
 		if part == "env" && app.Env[name].Secret != "" {
 			remedy = "check the value of its secret in the provider"
 		}
+
 		switch {
-		case slices.Equal(marathon, stadion):
 		case len(stadion) == 0:
 			v.findings.Add("launch:"+path, app.ID, "Marathon's task has %s, and the next task would not; %s", path, remedy)
 		case len(marathon) == 0:

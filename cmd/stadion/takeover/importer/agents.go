@@ -18,6 +18,7 @@ func (b *builder) readAgents() error {
 			"running")
 		return nil
 	}
+
 	var list struct {
 		Slaves []struct {
 			ID         string                     `json:"id"`
@@ -27,6 +28,7 @@ func (b *builder) readAgents() error {
 	if err := decode("agents of the Mesos master", b.src.Mesos.Agents, &list); err != nil {
 		return err
 	}
+
 	for _, s := range list.Slaves {
 		a := &core.AgentInfo{ID: s.ID}
 		for _, name := range slices.Sorted(maps.Keys(s.Attributes)) {
@@ -50,6 +52,7 @@ func formatAttribute(raw json.RawMessage) string {
 		}
 		return text
 	}
+
 	var number float64
 	if json.Unmarshal(raw, &number) == nil {
 		return offers.FormatScalar(number)

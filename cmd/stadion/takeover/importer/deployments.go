@@ -29,6 +29,7 @@ func (b *builder) readDeployments() error {
 	if err := decode("/v2/deployments", b.src.Deployments, &list); err != nil {
 		return err
 	}
+
 	for _, data := range list {
 		var running deploymentJSON
 		if err := json.Unmarshal(data, &running); err != nil {
@@ -42,8 +43,13 @@ func (b *builder) readDeployments() error {
 
 // addDeployment stores one deployment with Marathon's ID, steps and current step.
 func (b *builder) addDeployment(running deploymentJSON) {
-	d := &core.Deployment{ID: running.ID, Version: running.Version, CurrentStep: 1, StartedAt: running.Version,
-		StepStartedAt: b.src.ReadAt}
+	d := &core.Deployment{
+		ID:            running.ID,
+		Version:       running.Version,
+		CurrentStep:   1,
+		StartedAt:     running.Version,
+		StepStartedAt: b.src.ReadAt,
+	}
 	for n, step := range running.Steps {
 		var actions []core.Action
 		for _, wire := range step.Actions {
@@ -54,6 +60,7 @@ func (b *builder) addDeployment(running deploymentJSON) {
 		if len(actions) == 0 {
 			continue
 		}
+
 		slices.SortFunc(actions, func(x, y core.Action) int { return cmp.Compare(x.Spec, y.Spec) })
 		d.Steps = append(d.Steps, core.Step{Actions: actions})
 		if n+1 < running.CurrentStep {
@@ -63,15 +70,18 @@ func (b *builder) addDeployment(running deploymentJSON) {
 	if d.CurrentStep > len(d.Steps) {
 		return // No work remains.
 	}
+
 	var affected []string
 	for _, a := range d.AffectedSpecs() {
 		affected = append(affected, string(a.Spec))
 		b.addSpecChange(d, a)
 	}
+
 	slices.SortFunc(d.Specs, func(x, y core.SpecChange) int { return cmp.Compare(x.ID, y.ID) })
 	d.Groups = b.groupChangesOf(d)
-	b.st.PutDeployment(d)
+	b.state.PutDeployment(d)
 	b.resetReadiness(d, running)
+
 	b.addItem(Item{Kind: KindDeployment, ID: d.ID, Outcome: Kept, Reason: fmt.Sprintf(
 		"Stadion continues it at step %d of %d for %s", d.CurrentStep, len(d.Steps), summarize(affected))})
 }
@@ -84,17 +94,18 @@ func (b *builder) resetReadiness(d *core.Deployment, running deploymentJSON) {
 			isReady[result.TaskID] = result.Ready
 		}
 	}
+
 	for _, a := range d.CurrentActions() {
-		spec, exists := b.st.Spec(a.Spec)
+		spec, exists := b.state.Spec(a.Spec)
 		if !exists || !spec.HasReadinessChecks() {
 			continue
 		}
-		for _, i := range slices.Collect(b.st.InstancesOf(a.Spec)) {
+		for _, i := range slices.Collect(b.state.InstancesOf(a.Spec)) {
 			if i.IsReady && i.Version == a.Version && !isReady[i.Tasks[0].ID] {
 				unready := i.Clone()
 				unready.IsReady = false
 				unready.WasAvailable = false
-				b.st.PutInstance(unready)
+				b.state.PutInstance(unready)
 			}
 		}
 	}
@@ -120,7 +131,8 @@ func (b *builder) actionOf(wire core.WireAction) (core.Action, bool) {
 		if a.WireName() != wire.Action {
 			continue
 		}
-		spec, exists := b.st.Spec(a.Spec)
+
+		spec, exists := b.state.Spec(a.Spec)
 		if kind == core.ActionStop || !exists {
 			return a, kind == core.ActionStop && !exists
 		}
@@ -138,6 +150,7 @@ func (b *builder) addSpecChange(d *core.Deployment, a core.Action) {
 		d.Specs = append(d.Specs, change)
 		return
 	}
+
 	previous := b.previousVersion(d, a)
 	if previous == nil {
 		b.warn("a rollback of deployment %s will leave %s as it is, because Marathon does not show its previous "+
@@ -149,21 +162,23 @@ func (b *builder) addSpecChange(d *core.Deployment, a core.Action) {
 	if change.From != 0 {
 		d.Specs = append(d.Specs, change)
 	}
+
 	if a.Kind != core.ActionRestart {
 		return
 	}
 	if previous != nil {
-		b.st.PutStable(a.Spec, core.StableVersions{Stable: previous.SpecVersion()})
+		b.state.PutStable(a.Spec, core.StableVersions{Stable: previous.SpecVersion()})
 	}
+
 	// Marathon shows neither the time of a pod's configuration change nor that a restart was requested. The scheduler
 	// needs the first to find the old instances, and the second to cancel the restart in a rollback.
-	target, _ := b.st.Spec(a.Spec)
+	target, _ := b.state.Spec(a.Spec)
 	info := target.SpecVersionInfo()
 	info.LastConfigChangeAt = a.Version
 	if previous != nil && previous.SameConfig(target) {
 		info.RestartedAt = a.Version
 	}
-	b.st.PutSpec(target.WithVersion(a.Version, info))
+	b.state.PutSpec(target.WithVersion(a.Version, info))
 }
 
 // previousVersion returns the version that the spec of an action had before the deployment, or nil if it is not known.
@@ -172,20 +187,23 @@ func (b *builder) addSpecChange(d *core.Deployment, a core.Action) {
 // a version before it checks for conflicts, so the history also contains the changes that it rejected with status 409.
 // The configuration of the remaining old instances is the better evidence.
 func (b *builder) previousVersion(d *core.Deployment, a core.Action) core.RunSpec {
-	target, exists := b.st.Spec(a.Spec)
+	target, exists := b.state.Spec(a.Spec)
 	var newestOld core.Timestamp
-	for i := range b.st.InstancesOf(a.Spec) {
+	for i := range b.state.InstancesOf(a.Spec) {
 		if i.IsLaunched() && i.Version < a.Version {
 			newestOld = max(newestOld, i.Version)
 		}
 	}
-	old, hasOld := b.st.SpecAt(a.Spec, newestOld)
-	for _, candidate := range slices.Backward(b.st.SpecVersions(a.Spec)) {
-		switch {
-		case candidate.SpecVersion() >= cmp.Or(a.Version, d.Version), candidate.IsPod() != a.Pod:
-		case a.Kind == core.ActionRestart && hasOld && !candidate.SameConfig(old):
-		case a.Kind == core.ActionScale && exists && candidate.SameDefinition(target):
-		default:
+
+	old, hasOld := b.state.SpecAt(a.Spec, newestOld)
+	for _, candidate := range slices.Backward(b.state.SpecVersions(a.Spec)) {
+		if candidate.SpecVersion() >= cmp.Or(a.Version, d.Version) || candidate.IsPod() != a.Pod {
+			continue
+		}
+
+		contradictsOldInstances := a.Kind == core.ActionRestart && hasOld && !candidate.SameConfig(old)
+		equalsTarget := a.Kind == core.ActionScale && exists && candidate.SameDefinition(target)
+		if !contradictsOldInstances && !equalsTarget {
 			return candidate
 		}
 	}
@@ -199,12 +217,14 @@ func (b *builder) groupChangesOf(d *core.Deployment) (changes []core.GroupChange
 	if n < 1 {
 		return nil
 	}
+
 	parents := map[core.PathID]bool{}
 	for _, a := range d.AffectedSpecs() {
 		for id := a.Spec.Parent(); id != core.Root; id = id.Parent() {
 			parents[id] = true
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(parents)) {
 		change := core.GroupChange{ID: id, From: b.src.Trees[n-1].Groups[id], To: b.src.Trees[n].Groups[id]}
 		if !isSameGroup(change.From, change.To) {
@@ -219,17 +239,18 @@ func (b *builder) groupChangesOf(d *core.Deployment) (changes []core.GroupChange
 func (b *builder) acceptDeletions() {
 	for n := range b.report.Items {
 		item := &b.report.Items[n]
-		d, isDeploying := b.st.DeploymentOf(item.Spec)
-		_, exists := b.st.Spec(item.Spec)
+		d, isDeploying := b.state.DeploymentOf(item.Spec)
+		_, exists := b.state.Spec(item.Spec)
 		if !isDeploying || exists {
 			continue
 		}
+
 		item.Outcome = Kept
 		item.Reason = fmt.Sprintf("deployment %s is deleting %s", d.ID, item.Spec)
-		if task, ok := b.st.UnknownTask(core.TaskID(item.ID)); ok {
+		if task, ok := b.state.UnknownTask(core.TaskID(item.ID)); ok {
 			killed := *task
 			killed.KillRequested = true
-			b.st.PutUnknownTask(killed)
+			b.state.PutUnknownTask(killed)
 		}
 	}
 }

@@ -17,12 +17,14 @@ func (b *builder) readEventCallbacks() error {
 	if len(b.src.EventSubscriptions) == 0 {
 		return nil
 	}
+
 	var subscriptions struct{ CallbackURLs []string }
 	err := decode("/v2/eventSubscriptions", b.src.EventSubscriptions, &subscriptions)
 	if err != nil {
 		return err
 	}
-	b.st.SetEventCallbacks(subscriptions.CallbackURLs)
+
+	b.state.SetEventCallbacks(subscriptions.CallbackURLs)
 	b.warn("Marathon has %s; Stadion sends events to callbacks only with --event_subscriber http_callback",
 		format.Count(len(subscriptions.CallbackURLs), "event callback"))
 	return nil
@@ -34,6 +36,7 @@ func (b *builder) warnOfCollidingLabels(spec core.RunSpec) {
 	if len(labels) > offers.MaxOrderedLabels {
 		return
 	}
+
 	keys := map[string]string{} // by variable
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		name := offers.EscapeLabel(key)
@@ -47,10 +50,11 @@ func (b *builder) warnOfCollidingLabels(spec core.RunSpec) {
 
 // warnOfNormalizedNetwork warns if Stadion returns the network of an app in another form than Marathon 1.4 does.
 func (b *builder) warnOfNormalizedNetwork(data []byte) {
-	spec, exists := b.st.Spec(core.PathID(gjson.GetBytes(data, "id").Str))
+	spec, exists := b.state.Spec(core.PathID(gjson.GetBytes(data, "id").Str))
 	if !exists || b.report.CompatVersion != core.Compat1_4 || gjson.GetBytes(data, "container.type").Str != "DOCKER" {
 		return
 	}
+
 	written := gjson.GetBytes(data, "container.docker")
 	mappings := gjson.GetBytes(compat.Definition(spec, core.Compat1_4), "container.docker.portMappings.#")
 	if written.Get("network").Str == "" || written.Get("portMappings.#").Int() != mappings.Int() {

@@ -86,8 +86,11 @@ func NewFetcher(o Options) (*Fetcher, error) {
 // Reading the history is slow, because it takes one request per version. Fetch therefore reads the definitions and
 // tasks again after the history, so that they are as recent as possible.
 func (f *Fetcher) Fetch(ctx context.Context) (*Source, error) {
-	src := &Source{Principal: f.options.Principal, Versions: map[core.PathID]map[core.Timestamp][]byte{},
-		Failures: map[core.PathID]*core.TaskFailure{}}
+	src := &Source{
+		Principal: f.options.Principal,
+		Versions:  map[core.PathID]map[core.Timestamp][]byte{},
+		Failures:  map[core.PathID]*core.TaskFailure{},
+	}
 	if err := f.fetchCurrent(ctx, src); err != nil {
 		return nil, err
 	}
@@ -97,6 +100,7 @@ func (f *Fetcher) Fetch(ctx context.Context) (*Source, error) {
 	if err := f.fetchTrees(ctx, src); err != nil {
 		return nil, err
 	}
+
 	info, err := parseInfo(src.Info)
 	if err != nil {
 		return nil, err
@@ -106,6 +110,7 @@ func (f *Fetcher) Fetch(ctx context.Context) (*Source, error) {
 			return nil, err
 		}
 	}
+
 	master := mesosMaster{config: f.options.Mesos, framework: info.FrameworkID}
 	master.config.Master = cmp.Or(master.config.Master, info.MesosURL)
 	// The error can be ignored, because master.view fails too if the problem persists.
@@ -141,6 +146,7 @@ func (f *Fetcher) fetchCurrent(ctx context.Context, src *Source) (err error) {
 			return fmt.Errorf("GET %s: status 404; check that the URL points to Marathon", part.path)
 		}
 	}
+
 	if src.PodStatuses == nil && slices.ContainsFunc(src.specRefs(), func(r specRef) bool { return r.pod }) {
 		return errors.New("GET /v2/pods/::status: status 404, although Marathon has pods; their tasks cannot be " +
 			"imported, so check that no proxy blocks this path")
@@ -171,12 +177,14 @@ func (src *Source) specRefs() (refs []specRef) {
 			}
 		}
 	}
+
 	var root groupJSON
 	if json.Unmarshal(src.Groups, &root) == nil {
 		for _, g := range root.flatten() {
 			add(g.Apps, false)
 		}
 	}
+
 	var pods []json.RawMessage
 	if json.Unmarshal(src.Pods, &pods) == nil {
 		add(pods, true)
@@ -189,6 +197,7 @@ func (f *Fetcher) fetchHistory(ctx context.Context, src *Source) error {
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelRequests)
+
 	for _, ref := range src.specRefs() {
 		g.Go(func() error {
 			versions, err := f.fetchVersions(ctx, ref)
@@ -218,6 +227,7 @@ func (f *Fetcher) fetchVersions(ctx context.Context, ref specRef) (map[core.Time
 	if err := f.getOptional(ctx, ref.versionsPath(), into); err != nil {
 		return nil, err
 	}
+
 	slices.Sort(list.Versions)
 	versions := map[core.Timestamp][]byte{}
 	for _, version := range list.Versions[max(0, len(list.Versions)-maxVersions):] {
@@ -254,6 +264,7 @@ func (f *Fetcher) fetchVersionsInUse(ctx context.Context, src *Source) error {
 			if src.Versions[ref.id][version] != nil {
 				continue
 			}
+
 			var definition json.RawMessage
 			if err := f.getOptional(ctx, ref.versionsPath()+"/"+version.String(), &definition); err != nil {
 				return err
@@ -279,11 +290,13 @@ func (src *Source) versionsInUse() map[specRef]map[core.Timestamp]bool {
 		}
 		inUse[ref][version] = true
 	}
+
 	var list struct{ Tasks []taskJSON }
 	_ = json.Unmarshal(src.Tasks, &list)
 	for _, t := range list.Tasks {
 		add(specRef{id: t.App}, t.Version)
 	}
+
 	var pods []podStatusJSON
 	_ = json.Unmarshal(src.PodStatuses, &pods)
 	for _, p := range pods {

@@ -30,6 +30,7 @@ func (f Finding) Describe(isVerbose bool) string {
 		}
 		specs = append(specs, string(id))
 	}
+
 	line := f.Message
 	if len(specs) > 0 {
 		line = strings.Join(specs, ", ") + ": " + line
@@ -54,6 +55,7 @@ func (list *Findings) Add(name string, spec core.PathID, format string, args ...
 		n = len(*list)
 		*list = append(*list, added)
 	}
+
 	f := &(*list)[n]
 	if spec != "" && !slices.Contains(f.Specs, spec) {
 		f.Specs = append(f.Specs, spec)
@@ -82,6 +84,7 @@ func (b *builder) readPlugins() error {
 	if b.src.Plugins == nil {
 		return nil
 	}
+
 	var list struct {
 		Plugins []struct{ ID, Plugin, Implementation string }
 	}
@@ -108,6 +111,7 @@ func (b *builder) reportUnknownFields(kind schema.Kind, data []byte) {
 	// The callers report malformed definitions.
 	_ = json.Unmarshal(data, &definition)
 	_ = json.Unmarshal(data, &head)
+
 	if kind == schema.Group {
 		for _, child := range head.Groups {
 			b.reportUnknownFields(kind, child)
@@ -116,6 +120,7 @@ func (b *builder) reportUnknownFields(kind schema.Kind, data []byte) {
 			delete(definition, name)
 		}
 	}
+
 	for _, path := range schema.FindMistakes(kind, definition, nil).UnknownFields {
 		b.report.Extensions.Add("field:"+path, head.ID, "Stadion does not know the field %s and would drop it; "+
 			"this Marathon may be patched, so check that nothing depends on the field", path)

@@ -19,8 +19,15 @@ import (
 // Build creates a state from a source. It returns an error only if the source is unusable. Definitions and tasks that
 // cannot be taken over are listed in the report instead, so callers must also check Report.Err.
 func Build(src *Source) (*state.State, *Report, error) {
-	b := &builder{src: src, st: state.New(), report: &Report{}, agents: map[string]*core.AgentInfo{},
-		reportedTasks: map[core.TaskID]bool{}, groups: map[core.PathID]*core.Group{}}
+	b := &builder{
+		src:           src,
+		state:         state.New(),
+		report:        &Report{},
+		agents:        map[string]*core.AgentInfo{},
+		reportedTasks: map[core.TaskID]bool{},
+		groups:        map[core.PathID]*core.Group{},
+	}
+
 	for _, step := range []func() error{
 		b.readInfo, b.readPlugins, b.readGroups, b.readPods, b.finishTree, b.readAgents, b.readTasks,
 		b.readPodStatuses, b.readDeployments, b.readEventCallbacks,
@@ -29,23 +36,25 @@ func Build(src *Source) (*state.State, *Report, error) {
 			return nil, nil, err
 		}
 	}
-	for _, spec := range slices.Collect(b.st.SpecsBelow(core.Root)) {
+
+	for _, spec := range slices.Collect(b.state.SpecsBelow(core.Root)) {
 		b.setGoals(spec)
 		b.reportInstances(spec)
 		b.warnOfCollidingLabels(spec)
 	}
 	b.reportUnlistedTasks()
 	b.acceptDeletions()
-	for _, warning := range compat.Warnings(&b.st.View) {
+
+	for _, warning := range compat.Warnings(&b.state.View) {
 		b.report.Unsupported.Add("unsupported:api", "", "%s", warning)
 	}
-	return b.st, b.report, nil
+	return b.state, b.report, nil
 }
 
 // builder holds the intermediate results of Build.
 type builder struct {
 	src           *Source
-	st            *state.State
+	state         *state.State
 	report        *Report
 	definitions   definitions.Config
 	groups        map[core.PathID]*core.Group // current groups, including the root
@@ -81,16 +90,27 @@ func (b *builder) readInfo() error {
 	if info.FrameworkID == "" {
 		return errors.New("/v2/info has no frameworkId: this Marathon has never registered with Mesos")
 	}
+
 	if b.src.Mesos != nil {
 		info.Principal = cmp.Or(b.src.Mesos.Principal, info.Principal)
 	}
 	info.Principal = cmp.Or(b.src.Principal, info.Principal)
-	b.report.Info, b.report.CompatVersion = info, b.compatVersion(info.Version)
-	b.st.SetFrameworkID(core.Mesos, info.FrameworkID)
-	b.st.SetCompatVersion(b.report.CompatVersion)
-	b.definitions = definitions.Config{MesosRole: info.Role, DefaultNetworkName: info.defaultNetwork,
-		MesosBridgeName: info.bridgeName, Features: map[string]bool{definitions.FeatureSecrets: true,
-			definitions.FeatureExternalVolumes: true, definitions.FeatureGPUs: true}}
+
+	b.report.Info = info
+	b.report.CompatVersion = b.compatVersion(info.Version)
+	b.state.SetFrameworkID(core.Mesos, info.FrameworkID)
+	b.state.SetCompatVersion(b.report.CompatVersion)
+
+	b.definitions = definitions.Config{
+		MesosRole:          info.Role,
+		DefaultNetworkName: info.defaultNetwork,
+		MesosBridgeName:    info.bridgeName,
+		Features: map[string]bool{
+			definitions.FeatureSecrets:         true,
+			definitions.FeatureExternalVolumes: true,
+			definitions.FeatureGPUs:            true,
+		},
+	}
 	return nil
 }
 
@@ -100,9 +120,11 @@ func (b *builder) compatVersion(version string) core.CompatVersion {
 	if err == nil {
 		return v
 	}
+
 	var major, minor int
-	if _, scanErr := fmt.Sscanf(version, "%d.%d", &major, &minor); scanErr == nil && (major == 0 || major == 1 &&
-		minor < 4) {
+	_, scanErr := fmt.Sscanf(version, "%d.%d", &major, &minor)
+	isEarly1x := major == 1 && minor < 4
+	if scanErr == nil && (major == 0 || isEarly1x) {
 		v = core.CompatOldest
 	}
 	b.warn("%v; the compatibility version is set to %s", err, v)
@@ -130,8 +152,12 @@ func (g groupJSON) flatten() []groupJSON {
 }
 
 func (g groupJSON) group() *core.Group {
-	return &core.Group{ID: g.ID, Dependencies: append([]core.PathID{}, g.Dependencies...), EnforceRole: g.EnforceRole,
-		Version: g.Version}
+	return &core.Group{
+		ID:           g.ID,
+		Dependencies: append([]core.PathID{}, g.Dependencies...),
+		EnforceRole:  g.EnforceRole,
+		Version:      g.Version,
+	}
 }
 
 func (b *builder) readGroups() error {
@@ -139,11 +165,12 @@ func (b *builder) readGroups() error {
 	if err := decode("/v2/groups", b.src.Groups, &root); err != nil {
 		return err
 	}
+
 	b.reportUnknownFields(schema.Group, b.src.Groups)
 	for _, g := range root.flatten() {
 		b.newestVersion = max(b.newestVersion, g.Version)
 		b.groups[g.ID] = g.group()
-		b.st.PutGroup(b.groups[g.ID])
+		b.state.PutGroup(b.groups[g.ID])
 		if g.ID != core.Root {
 			b.addItem(Item{Kind: KindGroup, ID: string(g.ID), Outcome: Kept})
 		}
@@ -160,6 +187,7 @@ func (b *builder) readPods() error {
 	if len(b.src.Pods) == 0 {
 		return nil
 	}
+
 	var list []json.RawMessage
 	if err := decode("/v2/pods", b.src.Pods, &list); err != nil {
 		return err
@@ -184,10 +212,12 @@ func (b *builder) readSpec(pod bool, data []byte) (definitions.Imported, error) 
 	if pod {
 		read = b.definitions.ImportPod
 	}
+
 	def, err := read(data)
 	if err != nil {
 		return def, err
 	}
+
 	var fields versionFields
 	if err := json.Unmarshal(data, &fields); err != nil {
 		return def, err
@@ -195,6 +225,7 @@ func (b *builder) readSpec(pod bool, data []byte) (definitions.Imported, error) 
 	if fields.Version == 0 || def.Spec.InstanceCount() < 0 {
 		return def, errors.New("it has no version or a negative number of instances")
 	}
+
 	info := cmp.Or(fields.Info, &core.VersionInfo{LastScalingAt: fields.Version, LastConfigChangeAt: fields.Version})
 	def.Spec = def.Spec.WithVersion(fields.Version, *info)
 	return def, core.CheckStoredPatterns(def.Spec)
@@ -212,6 +243,7 @@ func (b *builder) addSpec(kind Kind, data []byte) {
 		b.addItem(Item{Kind: kind, ID: raw.ID, Outcome: Dropped, Reason: describeError(err)})
 		return
 	}
+
 	if def.Violations != nil {
 		b.warn("%s %s is imported unchanged, although a new %[1]s like it would be rejected: %[3]s", kind, raw.ID,
 			describeError(def.Violations))
@@ -221,7 +253,8 @@ func (b *builder) addSpec(kind Kind, data []byte) {
 		b.report.Unsupported.Add("unsupported:storeUrls", def.Spec.SpecID(), "Stadion does not support storeUrls; "+
 			"add these URLs to fetch before a task is relaunched")
 	}
-	b.st.PutSpec(def.Spec)
+
+	b.state.PutSpec(def.Spec)
 	b.newestVersion = max(b.newestVersion, def.Spec.SpecVersion())
 	b.addItem(Item{Kind: kind, ID: string(def.Spec.SpecID()), Outcome: Kept})
 }
@@ -232,6 +265,7 @@ func (b *builder) reportPatterns(spec core.RunSpec) {
 	for _, v := range core.PersistentVolumes(spec) {
 		constraints = append(constraints, v.Constraints...)
 	}
+
 	for _, c := range constraints {
 		if c.HasPattern() && errors.Is(new(core.PatternBudget).Add(c.Value), core.ErrInvalidPattern) {
 			b.report.Unsupported.Add("unsupported:pattern", spec.SpecID(), "Stadion does not support the pattern %s; "+
@@ -245,10 +279,11 @@ func (b *builder) finishTree() error {
 	if b.newestVersion == 0 {
 		return errors.New("/v2/groups has no version")
 	}
+
 	current := tree{version: b.newestVersion, groups: b.groups, specs: map[core.PathID]core.RunSpec{}}
-	for _, spec := range slices.Collect(b.st.SpecsBelow(core.Root)) {
+	for _, spec := range slices.Collect(b.state.SpecsBelow(core.Root)) {
 		spec = b.withServicePorts(spec, nil)
-		b.st.PutSpec(spec)
+		b.state.PutSpec(spec)
 		b.addHistory(spec)
 		current.specs[spec.SpecID()] = spec
 	}
@@ -266,16 +301,22 @@ func (b *builder) withServicePorts(spec core.RunSpec, preferred []int) core.RunS
 	if !isApp || app.HostNetworking() || !slices.Contains(app.ServicePorts(), 0) {
 		return spec
 	}
+
+	container := *app.Container
+	container.PortMappings = slices.Clone(container.PortMappings)
+	copied := *app
+	copied.Container = &container
+
 	next := b.report.Info.firstServicePort
-	copied, container := *app, *app.Container
-	copied.Container, container.PortMappings = &container, slices.Clone(container.PortMappings)
 	for n := range container.PortMappings {
-		switch m := &container.PortMappings[n]; {
-		case m.ServicePort != 0:
-		case n < len(preferred):
+		m := &container.PortMappings[n]
+		if m.ServicePort != 0 {
+			continue
+		}
+		if n < len(preferred) {
 			m.ServicePort = preferred[n]
-		default:
-			m.ServicePort = b.st.FreeServicePort(next)
+		} else {
+			m.ServicePort = b.state.FreeServicePort(next)
 			next = m.ServicePort + 1
 		}
 	}
@@ -284,11 +325,13 @@ func (b *builder) withServicePorts(spec core.RunSpec, preferred []int) core.RunS
 
 // addHistory stores the earlier versions and the last task failure of an app or pod.
 func (b *builder) addHistory(current core.RunSpec) {
-	id, versions := current.SpecID(), b.src.Versions[current.SpecID()]
+	id := current.SpecID()
+	versions := b.src.Versions[id]
 	var servicePorts []int
 	if app, ok := current.(*core.App); ok {
 		servicePorts = app.ServicePorts()
 	}
+
 	for _, version := range slices.Sorted(maps.Keys(versions)) {
 		if version == current.SpecVersion() {
 			continue
@@ -301,15 +344,16 @@ func (b *builder) addHistory(current core.RunSpec) {
 			b.warn("version %s of %s is not imported: %s", version, id, describeError(err))
 			continue
 		}
-		b.st.PutVersion(b.withServicePorts(old.Spec, servicePorts).WithVersion(version, old.Spec.SpecVersionInfo()))
+		b.state.PutVersion(b.withServicePorts(old.Spec, servicePorts).WithVersion(version, old.Spec.SpecVersionInfo()))
 	}
+
 	if current.IsPod() {
 		b.deriveConfigChange(current)
 	}
 	if f := b.src.Failures[id]; f != nil {
 		failure := *f
 		failure.AppID = id
-		b.st.PutFailure(&failure)
+		b.state.PutFailure(&failure)
 	}
 }
 
@@ -318,7 +362,7 @@ func (b *builder) addHistory(current core.RunSpec) {
 // configuration provides the time.
 func (b *builder) deriveConfigChange(pod core.RunSpec) {
 	info := pod.SpecVersionInfo()
-	for _, old := range slices.Backward(b.st.SpecVersions(pod.SpecID())) {
+	for _, old := range slices.Backward(b.state.SpecVersions(pod.SpecID())) {
 		if old.SpecVersion() > pod.SpecVersion() {
 			continue
 		}
@@ -327,7 +371,7 @@ func (b *builder) deriveConfigChange(pod core.RunSpec) {
 		}
 		info.LastConfigChangeAt = old.SpecVersion()
 	}
-	b.st.PutSpec(pod.WithVersion(pod.SpecVersion(), info))
+	b.state.PutSpec(pod.WithVersion(pod.SpecVersion(), info))
 }
 
 // describeError returns the message of an error together with the fields that it names.
@@ -339,6 +383,7 @@ func describeError(err error) string {
 	if len(e.Details) == 0 {
 		return strings.TrimSuffix(e.Message+": "+e.DetailText, ": ")
 	}
+
 	var fields []string
 	for _, d := range e.Details {
 		fields = append(fields, d.Path+": "+strings.Join(d.Errors, ", "))

@@ -36,6 +36,7 @@ func (m mesosMaster) view(ctx context.Context, runningBefore map[core.TaskID]boo
 	if runningBefore != nil {
 		maps.DeleteFunc(running, func(id core.TaskID, _ bool) bool { return !runningBefore[id] })
 	}
+
 	agents, err := mesos.ReadMaster(ctx, m.config, "/master/slaves")
 	if err != nil {
 		return nil, err
@@ -60,6 +61,7 @@ func (m mesosMaster) principal(ctx context.Context) string {
 	if m.get(ctx, "/master/frameworks?framework_id="+url.QueryEscape(m.framework), &list) != nil {
 		return ""
 	}
+
 	for _, f := range list.Frameworks {
 		if f.ID == m.framework {
 			return f.Principal
@@ -82,13 +84,16 @@ func (m mesosMaster) listTasks(ctx context.Context) (running map[core.TaskID]boo
 	if err := m.get(ctx, path, &list); err != nil {
 		return nil, nil, err
 	}
+
 	running = map[core.TaskID]bool{}
 	for _, t := range list.Tasks {
-		switch {
-		case t.Framework != m.framework:
-		case t.State == core.TaskRunning || t.State == core.TaskStarting || t.State == core.TaskStaging:
+		if t.Framework != m.framework {
+			continue
+		}
+		switch t.State {
+		case core.TaskRunning, core.TaskStarting, core.TaskStaging:
 			running[t.ID] = true
-		case t.State == core.TaskUnreachable:
+		case core.TaskUnreachable:
 			unreachable = append(unreachable, t.ID)
 		}
 	}

@@ -19,23 +19,26 @@ const reasonOverCapacity = "OverCapacity"
 // report them.
 func (b *builder) setGoals(spec core.RunSpec) {
 	var launched, stopped []*core.Instance
-	for i := range b.st.InstancesOf(spec.SpecID()) {
+	for i := range b.state.InstancesOf(spec.SpecID()) {
 		if i.IsLaunched() {
 			launched = append(launched, i)
 		} else {
 			stopped = append(stopped, i)
 		}
 	}
+
 	missing := spec.InstanceCount() - len(launched)
 	if core.IsDaemon(spec) { // The scheduler keeps one instance on each agent.
 		missing = 0
 	}
+
 	// During a deployment, the number of instances differs from the target, and the deployment decides which ones stop.
-	_, isDeploying := b.st.HolderOf(spec.SpecID())
+	_, isDeploying := b.state.HolderOf(spec.SpecID())
 	if !isDeploying {
 		b.stopSurplus(spec, launched, max(0, -missing))
 	}
 	b.chooseInstancesToRelaunch(spec, stopped, max(0, missing))
+
 	if spec.IsResident() && !isDeploying && missing > len(stopped) {
 		b.warn("%s has persistent volumes, but Marathon shows only %d of its %d instances; any other volumes "+
 			"appear in GET /v2/volumes when their agents offer them",
@@ -50,9 +53,10 @@ func (b *builder) stopSurplus(spec core.RunSpec, launched []*core.Instance, n in
 		if spec.IsPod() {
 			return i.Healthy != core.Unhealthy
 		}
-		alive, _ := b.st.LastAlive(i.ID)
+		alive, _ := b.state.LastAlive(i.ID)
 		return alive || !spec.HasHealthChecks()
 	}
+
 	for _, i := range deployments.KillOrder(launched, spec.KillPolicy(), isHealthy)[:n] {
 		i = i.Clone()
 		switch {
@@ -65,11 +69,13 @@ func (b *builder) stopSurplus(spec core.RunSpec, launched []*core.Instance, n in
 				}
 			}
 		case i.Reservation != nil:
-			i.Goal, i.KillReason = core.GoalStopped, reasonOverCapacity
+			i.Goal = core.GoalStopped
+			i.KillReason = reasonOverCapacity
 		default:
-			i.Goal, i.KillReason = core.GoalDecommissioned, reasonOverCapacity
+			i.Goal = core.GoalDecommissioned
+			i.KillReason = reasonOverCapacity
 		}
-		b.st.PutInstance(i)
+		b.state.PutInstance(i)
 	}
 }
 
@@ -77,7 +83,7 @@ func (b *builder) stopSurplus(spec core.RunSpec, launched []*core.Instance, n in
 // other instances to GoalStopped. It prefers instances whose task failed to instances whose task was killed. A killed
 // instance was probably removed by scaling down, so its volumes probably hold stale data.
 func (b *builder) chooseInstancesToRelaunch(spec core.RunSpec, stopped []*core.Instance, n int) {
-	failure, hasFailure := b.st.Failure(spec.SpecID())
+	failure, hasFailure := b.state.Failure(spec.SpecID())
 	rank := func(i *core.Instance) int {
 		switch {
 		case hasFailure && slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == failure.TaskID }):
@@ -88,7 +94,9 @@ func (b *builder) chooseInstancesToRelaunch(spec core.RunSpec, stopped []*core.I
 		return 2
 	}
 	slices.SortStableFunc(stopped, func(x, y *core.Instance) int { return cmp.Compare(rank(x), rank(y)) })
-	if 0 < n && n < len(stopped) && rank(stopped[n-1]) == rank(stopped[n]) {
+
+	isGuess := 0 < n && n < len(stopped) && rank(stopped[n-1]) == rank(stopped[n])
+	if isGuess {
 		var volumes []string
 		for _, i := range stopped[:n] {
 			volumes = append(volumes, i.Reservation.Volumes[0].ID)
@@ -97,32 +105,37 @@ func (b *builder) chooseInstancesToRelaunch(spec core.RunSpec, stopped []*core.I
 			"the volumes %s. To avoid this guess, import again when all of its instances are running",
 			spec.SpecID(), n, len(stopped), strings.Join(volumes, ", "))
 	}
+
 	for k, i := range stopped {
 		i = i.Clone()
 		if k < n {
-			i.Version, i.QueuedAt = spec.SpecVersion(), i.Since
+			i.Version = spec.SpecVersion()
+			i.QueuedAt = i.Since
 		} else {
 			i.Goal = core.GoalStopped
 		}
-		b.st.PutInstance(i)
+		b.state.PutInstance(i)
 	}
 }
 
 // reportInstances adds the running tasks and the volumes of a spec to the report.
 func (b *builder) reportInstances(spec core.RunSpec) {
 	warnedVersions := map[core.Timestamp]bool{}
-	for i := range b.st.InstancesOf(spec.SpecID()) {
-		if _, ok := b.st.SpecAt(i.Spec, i.Version); !ok && i.IsLaunched() && !warnedVersions[i.Version] {
+	for i := range b.state.InstancesOf(spec.SpecID()) {
+		if _, ok := b.state.SpecAt(i.Spec, i.Version); !ok && i.IsLaunched() && !warnedVersions[i.Version] {
 			warnedVersions[i.Version] = true
 			b.warn("tasks of %s run version %s, which Marathon no longer has", i.Spec, i.Version)
 		}
+
 		for _, t := range i.Tasks {
-			if !t.Condition.IsTerminal() || b.src.Mesos != nil && b.src.Mesos.Running[t.ID] {
+			runsOnMesos := b.src.Mesos != nil && b.src.Mesos.Running[t.ID]
+			if !t.Condition.IsTerminal() || runsOnMesos {
 				outcome, reason := outcomeOf(spec, i, t)
 				b.addItem(Item{Kind: KindTask, ID: string(t.ID), Spec: i.Spec, Host: i.Agent.Host, Outcome: outcome,
 					Reason: reason})
 			}
 		}
+
 		if i.Reservation == nil {
 			continue
 		}
@@ -156,7 +169,7 @@ func outcomeOf(spec core.RunSpec, i *core.Instance, t core.Task) (outcome Outcom
 // reportUnmanaged reports a running task for which the state has no instance, and stores it as an unknown task.
 func (b *builder) reportUnmanaged(id core.TaskID, spec core.PathID, host string, reason error) {
 	if id != "" {
-		b.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: spec, Host: host, Since: b.src.ReadAt})
+		b.state.PutUnknownTask(core.UnknownTask{ID: id, Spec: spec, Host: host, Since: b.src.ReadAt})
 	}
 	b.addItem(Item{Kind: KindTask, ID: string(id), Spec: spec, Host: host, Outcome: Unmanaged, Reason: reason.Error()})
 }
@@ -178,12 +191,14 @@ func (b *builder) reportUnlistedTasks() {
 			"tasks: %v", b.src.MesosErr)
 		return
 	}
+
 	for _, id := range b.src.Mesos.Unreachable {
 		if !b.reportedTasks[id] && !b.src.Mesos.Running[id] {
 			b.report.Forgotten = append(b.report.Forgotten, fmt.Sprintf("task %s is unreachable, and Marathon has forgotten it; "+
 				"if its agent returns, it keeps running as an unknown task until you kill it", id))
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(b.src.Mesos.Running)) {
 		if !b.reportedTasks[id] {
 			name, _ := core.ParseTaskID(id)

@@ -88,6 +88,7 @@ func (b *builder) readPodStatuses() error {
 	if len(b.src.PodStatuses) == 0 {
 		return nil
 	}
+
 	var list []struct {
 		ID        core.PathID
 		Instances []json.RawMessage
@@ -95,44 +96,51 @@ func (b *builder) readPodStatuses() error {
 	if err := decode("/v2/pods/::status", b.src.PodStatuses, &list); err != nil {
 		return err
 	}
+
 	for _, pod := range list {
 		for _, data := range pod.Instances {
 			var status podInstanceJSON
-			err := json.Unmarshal(data, &status)
-			if err == nil {
-				err = b.addPodInstance(pod.ID, &status)
-			}
-			if err == nil {
+			if err := json.Unmarshal(data, &status); err != nil {
+				b.reportLostPodInstance(pod.ID, &status, err)
 				continue
 			}
-			for _, c := range status.Containers {
-				if c.Task != "" && !conditionOf(c.Status).IsTerminal() {
-					b.reportUnmanaged(c.Task, pod.ID, status.Host, err)
-				}
+			if err := b.addPodInstance(pod.ID, &status); err != nil {
+				b.reportLostPodInstance(pod.ID, &status, err)
 			}
-			b.reportOrphaned(status.Volumes, pod.ID, status.Host, err)
 		}
 	}
 	return nil
 }
 
+// reportLostPodInstance reports the running tasks and the volumes of a pod's instance that cannot be imported.
+func (b *builder) reportLostPodInstance(pod core.PathID, status *podInstanceJSON, reason error) {
+	for _, c := range status.Containers {
+		if c.Task != "" && !conditionOf(c.Status).IsTerminal() {
+			b.reportUnmanaged(c.Task, pod, status.Host, reason)
+		}
+	}
+	b.reportOrphaned(status.Volumes, pod, status.Host, reason)
+}
+
 // addPodInstance stores an instance of a pod.
 func (b *builder) addPodInstance(id core.PathID, status *podInstanceJSON) error {
-	spec, known := b.st.Spec(id)
+	spec, known := b.state.Spec(id)
 	if !known || !spec.IsPod() {
 		return fmt.Errorf("its pod %s is not imported", id)
 	}
 	if status.ID.Spec() != id {
 		return fmt.Errorf("the instance ID %s does not belong to pod %s", status.ID, id)
 	}
+
 	incarnation, err := b.podIncarnation(status)
 	if err != nil {
 		return err
 	}
-	launchedSpec, ok := b.st.SpecAt(id, status.version())
+	launchedSpec, ok := b.state.SpecAt(id, status.version())
 	if !ok {
 		launchedSpec = spec
 	}
+
 	var tasks []core.Task
 	for _, c := range status.Containers {
 		if c.Task == "" {
@@ -142,21 +150,28 @@ func (b *builder) addPodInstance(id core.PathID, status *podInstanceJSON) error 
 				c.Status = core.TaskKilled
 			}
 		}
+
 		task := b.newTask(c.Task, c.Name, c.Status, c.Since)
-		task.StagedAt, task.IPs, task.HostPorts = c.Since, status.addresses(), c.hostPorts(launchedSpec.(*core.Pod))
+		task.StagedAt = c.Since
+		task.IPs = status.addresses()
+		task.HostPorts = c.hostPorts(launchedSpec.(*core.Pod))
 		task.Status.Healthy = c.health()
 		if !task.Condition.IsLaunching() {
 			task.StartedAt = c.Since
 		}
 		tasks = append(tasks, task)
 	}
+
 	i := b.newInstance(status.ID, spec, status.version(), status.Role, tasks)
-	i.Since, i.Incarnation, i.Healthy = max(i.Since, status.Since), incarnation, core.AggregateHealth(tasks)
+	i.Since = max(i.Since, status.Since)
+	i.Incarnation = incarnation
+	i.Healthy = core.AggregateHealth(tasks)
 	i.Agent = b.agent(status.Agent, status.Host, status.Region, status.Zone)
 	i.Reservation = b.reservation(string(status.ID), status.Volumes)
 	if len(tasks) == 0 {
 		i.Condition = core.Scheduled
 	}
+
 	_, err = b.addInstance(i)
 	return err
 }
@@ -188,6 +203,7 @@ func (c *containerJSON) hostPorts(pod *core.Pod) (ports []int) {
 	if index < 0 || len(c.Endpoints) == 0 {
 		return nil
 	}
+
 	for _, defined := range pod.Containers[index].Endpoints {
 		port := 0
 		if n := slices.IndexFunc(c.Endpoints, func(e endpointJSON) bool { return e.Name == defined.Name }); n >= 0 {

@@ -52,11 +52,21 @@ func parseInfo(data []byte) (Info, error) {
 	if err := decode("/v2/info", data, &info); err != nil {
 		return Info{}, err
 	}
+
 	c := info.Config
-	return Info{Raw: data, Version: info.Version, FrameworkID: info.FrameworkID, FrameworkName: c.Name, Role: c.Role,
-		User: c.User, Principal: c.Principal, MesosURL: strings.TrimPrefix(c.MesosURL, "http://"),
-		defaultNetwork: c.Network, bridgeName: c.Bridge,
-		firstServicePort: cmp.Or(c.PortMin, defaultFirstServicePort)}, nil
+	return Info{
+		Raw:              data,
+		Version:          info.Version,
+		FrameworkID:      info.FrameworkID,
+		FrameworkName:    c.Name,
+		Role:             c.Role,
+		User:             c.User,
+		Principal:        c.Principal,
+		MesosURL:         strings.TrimPrefix(c.MesosURL, "http://"),
+		defaultNetwork:   c.Network,
+		bridgeName:       c.Bridge,
+		firstServicePort: cmp.Or(c.PortMin, defaultFirstServicePort),
+	}, nil
 }
 
 // Kind is the kind of object that an Item describes.

@@ -76,29 +76,36 @@ func (b *builder) readTasks() error {
 	if err := decode("/v2/tasks", b.src.Tasks, &list); err != nil {
 		return err
 	}
+
 	for _, data := range list.Tasks {
 		var t taskJSON
 		err := json.Unmarshal(data, &t)
-		if spec, known := b.st.Spec(t.App); known && spec.IsPod() {
+		if spec, known := b.state.Spec(t.App); known && spec.IsPod() {
 			continue // readPodStatuses handles it
 		}
-		if err == nil {
-			err = b.addAppInstance(&t)
-		}
-		if err == nil {
+
+		if err != nil {
+			b.reportLostTask(&t, err)
 			continue
 		}
-		if !conditionOf(t.state()).IsTerminal() {
-			b.reportUnmanaged(t.ID, t.App, t.Host, err)
+		if err := b.addAppInstance(&t); err != nil {
+			b.reportLostTask(&t, err)
 		}
-		b.reportOrphaned(t.Volumes, t.App, t.Host, err)
 	}
 	return nil
 }
 
+// reportLostTask reports an app's task that cannot be imported, together with its volumes.
+func (b *builder) reportLostTask(t *taskJSON, reason error) {
+	if !conditionOf(t.state()).IsTerminal() {
+		b.reportUnmanaged(t.ID, t.App, t.Host, reason)
+	}
+	b.reportOrphaned(t.Volumes, t.App, t.Host, reason)
+}
+
 // addAppInstance stores the instance of an app's task.
 func (b *builder) addAppInstance(t *taskJSON) error {
-	spec, known := b.st.Spec(t.App)
+	spec, known := b.state.Spec(t.App)
 	if !known {
 		return fmt.Errorf("its app %s is not imported", t.App)
 	}
@@ -109,32 +116,42 @@ func (b *builder) addAppInstance(t *taskJSON) error {
 	if name.Spec != t.App {
 		return fmt.Errorf("its ID does not belong to app %s", t.App)
 	}
+
 	task := b.newTask(t.ID, core.AppContainer, t.state(), max(t.StartedAt, t.StagedAt))
-	task.StagedAt, task.StartedAt, task.IPs = t.StagedAt, t.StartedAt, t.IPs
+	task.StagedAt = t.StagedAt
+	task.StartedAt = t.StartedAt
+	task.IPs = t.IPs
+
 	i := b.newInstance(name.Instance, spec, t.Version, t.Role, []core.Task{task})
-	i.Incarnation, i.Agent = name.Incarnation, b.agent(t.Agent, t.Host, t.Region, t.Zone)
+	i.Incarnation = name.Incarnation
+	i.Agent = b.agent(t.Agent, t.Host, t.Region, t.Zone)
 	i.Reservation = b.reservation(reservationLabel(t.ID, name), t.Volumes)
-	if launchedSpec, ok := b.st.SpecOf(i); ok {
+	if launchedSpec, ok := b.state.SpecOf(i); ok {
 		i.Tasks[0].HostPorts = hostPortsByMapping(launchedSpec, t.Ports)
 	}
+
 	// Marathon serves a task regardless of its readiness, unless a deployment waits for it. See resetReadiness.
 	i.IsReady = t.StartedAt != 0
 	i.WasAvailable = len(t.HealthChecks) > 0
 	for _, h := range t.HealthChecks {
-		i.WasAvailable = i.WasAvailable && h != nil && (h.Alive || h.FirstSuccess != nil)
+		hasEverPassed := h != nil && (h.Alive || h.FirstSuccess != nil)
+		i.WasAvailable = i.WasAvailable && hasEverPassed
 	}
+
 	if stored, err := b.addInstance(i); !stored {
 		return err
 	}
+
 	// Import the last health result, so that load balancers keep the task until Stadion has checked it.
 	alive, checked := true, false
 	for _, h := range t.HealthChecks {
 		if h != nil {
-			alive, checked = alive && h.Alive, true
+			alive = alive && h.Alive
+			checked = true
 		}
 	}
 	if checked && i.IsLaunched() {
-		b.st.SetLastAlive(i.ID, alive)
+		b.state.SetLastAlive(i.ID, alive)
 	}
 	return nil
 }
@@ -146,6 +163,7 @@ func hostPortsByMapping(spec core.RunSpec, ports []int) []int {
 	if !isApp || app.HostNetworking() || app.Container == nil {
 		return ports
 	}
+
 	var slots []int
 	rest := ports
 	for _, m := range app.Container.PortMappings {
@@ -155,7 +173,8 @@ func hostPortsByMapping(spec core.RunSpec, ports []int) []int {
 		case len(rest) == 0:
 			return ports
 		default:
-			slots, rest = append(slots, rest[0]), rest[1:]
+			slots = append(slots, rest[0])
+			rest = rest[1:]
 		}
 	}
 	return append(slots, rest...)
@@ -173,8 +192,12 @@ func reservationLabel(id core.TaskID, name core.TaskIDParts) string {
 // newTask returns a task that has been in a state since the given time.
 func (b *builder) newTask(id core.TaskID, container string, state core.TaskState,
 	since core.Timestamp) core.Task {
-	t := core.Task{ID: id, Container: container, Condition: conditionOf(state),
-		Status: &core.TaskStatus{State: state, At: cmp.Or(since, b.newestVersion)}}
+	t := core.Task{
+		ID:        id,
+		Container: container,
+		Condition: conditionOf(state),
+		Status:    &core.TaskStatus{State: state, At: cmp.Or(since, b.newestVersion)},
+	}
 	if t.Condition == core.Unreachable {
 		// Marathon does not show when it lost contact with the task. Count from the time of the import, so that the
 		// task is not expunged too early.
@@ -187,8 +210,16 @@ func (b *builder) newTask(id core.TaskID, container string, state core.TaskState
 // is 0, the instance gets the spec's current version and so counts as up to date.
 func (b *builder) newInstance(id core.InstanceID, spec core.RunSpec, version core.Timestamp, role string,
 	tasks []core.Task) *core.Instance {
-	i := &core.Instance{ID: id, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: cmp.Or(version, spec.SpecVersion()),
-		Role: cmp.Or(role, b.report.Info.Role, "*"), Condition: core.AggregateCondition(tasks), Tasks: tasks}
+	i := &core.Instance{
+		ID:        id,
+		Spec:      spec.SpecID(),
+		Pod:       spec.IsPod(),
+		Version:   cmp.Or(version, spec.SpecVersion()),
+		Role:      cmp.Or(role, b.report.Info.Role, "*"),
+		Condition: core.AggregateCondition(tasks),
+		Tasks:     tasks,
+	}
+
 	for _, t := range tasks {
 		i.Since = max(i.Since, t.Status.At)
 		if t.StartedAt != 0 && (i.ActiveSince == 0 || t.StartedAt < i.ActiveSince) {
@@ -202,6 +233,7 @@ func (b *builder) reservation(label string, volumes []volumeJSON) *core.Reservat
 	if len(volumes) == 0 {
 		return nil
 	}
+
 	r := &core.Reservation{ID: label, Principal: b.report.Info.Principal}
 	for _, v := range volumes {
 		r.Volumes = append(r.Volumes, core.Volume{ID: v.PersistenceID, ContainerPath: v.ContainerPath})
@@ -214,9 +246,9 @@ func (b *builder) addInstance(i *core.Instance) (stored bool, err error) {
 	if !i.IsLaunched() && i.Reservation == nil {
 		return false, nil
 	}
-	if _, exists := b.st.Instance(i.ID); exists {
+	if _, exists := b.state.Instance(i.ID); exists {
 		return false, fmt.Errorf("another task has the same instance ID %s", i.ID)
 	}
-	b.st.PutInstance(i)
+	b.state.PutInstance(i)
 	return true, nil
 }

@@ -26,6 +26,7 @@ func (f *Fetcher) fetchTrees(ctx context.Context, src *Source) error {
 	if err := f.getOptional(ctx, "/v2/groups/versions", &versions); err != nil {
 		return err
 	}
+
 	slices.Sort(versions)
 	for _, version := range slices.Compact(versions[max(0, len(versions)-maxVersions):]) {
 		var root groupJSON
@@ -46,6 +47,7 @@ func (src *Source) addTree(version core.Timestamp, root groupJSON) {
 		for _, pod := range g.Pods {
 			tree.Pods = append(tree.Pods, pod.ID)
 		}
+
 		for _, definition := range g.Apps {
 			var app versionFields
 			_ = json.Unmarshal(definition, &app) // Build skips a tree with a definition that it cannot read
@@ -71,7 +73,8 @@ type tree struct {
 // storeTrees stores the earlier versions and the current version of the root group. It skips any version that it cannot
 // reproduce completely, because a rollback to that version would delete the missing apps and pods.
 func (b *builder) storeTrees(current tree) {
-	previous, skipped := tree{}, 0
+	var previous tree
+	skipped := 0
 	for _, v := range b.src.Trees {
 		if v.Version >= current.version {
 			break
@@ -81,10 +84,11 @@ func (b *builder) storeTrees(current tree) {
 			skipped++
 			continue
 		}
-		b.st.SetRoot(next.changesSince(previous))
+		b.state.SetRoot(next.changesSince(previous))
 		previous = next
 	}
-	b.st.SetRoot(current.changesSince(previous))
+
+	b.state.SetRoot(current.changesSince(previous))
 	if skipped > 0 {
 		b.warn("%d earlier versions of the root group are not imported, because Marathon no longer shows all of their "+
 			"apps and pods", skipped)
@@ -96,19 +100,20 @@ func (b *builder) storeTrees(current tree) {
 func (b *builder) resolveTree(v TreeVersion) (t tree, complete bool) {
 	t = tree{version: v.Version, groups: v.Groups, specs: map[core.PathID]core.RunSpec{}}
 	for id, version := range v.Apps {
-		spec, stored := b.st.SpecAt(id, version)
+		spec, stored := b.state.SpecAt(id, version)
 		if !stored {
 			def, err := b.readSpec(false, b.src.Versions[id][version])
 			if err != nil || def.Spec.SpecID() != id {
 				return t, false
 			}
 			spec = def.Spec
-			b.st.PutVersion(spec)
+			b.state.PutVersion(spec)
 		}
 		t.specs[id] = spec
 	}
+
 	for _, id := range v.Pods {
-		for _, spec := range b.st.SpecVersions(id) {
+		for _, spec := range b.state.SpecVersions(id) {
 			if spec.IsPod() && spec.SpecVersion() <= v.Version {
 				t.specs[id] = spec
 			}
@@ -130,6 +135,7 @@ func (t tree) changesSince(previous tree) *core.RootVersion {
 			root.Specs = append(root.Specs, change)
 		}
 	}
+
 	for _, id := range unionOfKeys(previous.groups, t.groups) {
 		if from, to := previous.groups[id], t.groups[id]; !isSameGroup(from, to) {
 			root.Groups = append(root.Groups, core.GroupChange{ID: id, From: from, To: to})
@@ -152,6 +158,9 @@ func versionOf(spec core.RunSpec) core.Timestamp {
 }
 
 func isSameGroup(a, b *core.Group) bool {
+	if a == nil || b == nil {
+		return false
+	}
 	enforcesRole := func(g *core.Group) bool { return g.EnforceRole != nil && *g.EnforceRole }
-	return a != nil && b != nil && slices.Equal(a.Dependencies, b.Dependencies) && enforcesRole(a) == enforcesRole(b)
+	return slices.Equal(a.Dependencies, b.Dependencies) && enforcesRole(a) == enforcesRole(b)
 }

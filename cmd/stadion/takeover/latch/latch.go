@@ -53,19 +53,34 @@ func Dial(ctx context.Context, u URL) (*Latch, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", u, err)
 	}
-	l := &Latch{conn: conn, url: u, dir: u.Path + latchDir, acl: zk.WorldACL(zk.PermAll),
-		release: context.AfterFunc(ctx, conn.Close)}
-	err = awaitSession(ctx, events)
-	if err == nil && u.credentials != "" {
-		// Marathon protects its own nodes with the same ACL.
-		l.acl = append(zk.AuthACL(zk.PermAll), zk.WorldACL(zk.PermRead)...)
-		err = conn.AddAuth("digest", []byte(u.credentials))
+
+	l := &Latch{
+		conn:    conn,
+		url:     u,
+		dir:     u.Path + latchDir,
+		acl:     zk.WorldACL(zk.PermAll),
+		release: context.AfterFunc(ctx, conn.Close),
 	}
-	if err != nil {
+
+	if err := l.startSession(ctx, events); err != nil {
 		l.Close()
 		return nil, fmt.Errorf("connect to %s: %w", u, err)
 	}
 	return l, nil
+}
+
+// startSession waits for the session, and authenticates it if the URL has credentials.
+func (l *Latch) startSession(ctx context.Context, events <-chan zk.Event) error {
+	if err := awaitSession(ctx, events); err != nil {
+		return err
+	}
+	if l.url.credentials == "" {
+		return nil
+	}
+
+	// Marathon protects its own nodes with the same ACL.
+	l.acl = append(zk.AuthACL(zk.PermAll), zk.WorldACL(zk.PermRead)...)
+	return l.conn.AddAuth("digest", []byte(l.url.credentials))
 }
 
 func awaitSession(ctx context.Context, events <-chan zk.Event) error {
@@ -121,11 +136,13 @@ func (l *Latch) Participants() ([]Participant, error) {
 		return nil, l.wrap("list Marathon servers", err)
 	}
 	slices.SortFunc(names, func(a, b string) int { return strings.Compare(sortKey(a), sortKey(b)) })
+
 	var all []Participant
 	for _, name := range names {
 		if name == fenceName {
 			continue
 		}
+
 		address, _, err := l.conn.Get(l.dir + "/" + name)
 		if errors.Is(err, zk.ErrNoNode) {
 			continue
@@ -179,6 +196,7 @@ func (l *Latch) CheckWritable() error {
 	if err != nil {
 		return l.wrap("check permissions", err)
 	}
+
 	user, password, _ := strings.Cut(l.url.credentials, ":")
 	own := zk.DigestACL(zk.PermAll, user, password)[0]
 	const needed = zk.PermCreate | zk.PermDelete | zk.PermWrite
@@ -227,12 +245,14 @@ func (l *Latch) UpdateFence(address string, confirmLeadership func() error) (<-c
 		if err != nil && !isMissing {
 			return nil, l.wrap("read the fence", err)
 		}
+
 		if string(current) == address {
 			return changed, nil
 		}
 		if err := confirmLeadership(); err != nil {
 			return nil, err
 		}
+
 		// A new node always has version 0, so the version of the parent node detects concurrent updates instead.
 		operations := []any{&zk.SetDataRequest{Path: l.dir, Data: dirData, Version: dirStat.Version}}
 		// The fence is replaced instead of changed. The first standby of Marathon 1.4 watches the fence only once, so it
@@ -242,6 +262,7 @@ func (l *Latch) UpdateFence(address string, confirmLeadership func() error) (<-c
 			operations = append(operations, &zk.DeleteRequest{Path: l.FencePath(), Version: -1})
 		}
 		operations = append(operations, &zk.CreateRequest{Path: l.FencePath(), Data: []byte(address), Acl: l.acl})
+
 		_, err = l.conn.Multi(operations...)
 		isConflict := errors.Is(err, zk.ErrBadVersion) || errors.Is(err, zk.ErrNodeExists) || errors.Is(err, zk.ErrNoNode)
 		if err != nil && !isConflict {

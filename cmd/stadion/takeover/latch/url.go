@@ -25,16 +25,22 @@ func ParseURL(s string) (URL, error) {
 	var u URL
 	rest, hasScheme := strings.CutPrefix(s, "zk://")
 	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-		u.credentials, rest = rest[:at], rest[at+1:]
+		u.credentials = rest[:at]
+		rest = rest[at+1:]
 	}
 	hosts, dir, _ := strings.Cut(rest, "/")
-	u.Servers, u.Path = strings.Split(hosts, ","), path.Clean("/"+dir)
-	if !hasScheme || slices.Contains(u.Servers, "") || u.Path == "/" ||
-		u.credentials != "" && !strings.Contains(u.credentials, ":") {
+	u.Servers = strings.Split(hosts, ",")
+	u.Path = path.Clean("/" + dir)
+
+	isIncomplete := !hasScheme || slices.Contains(u.Servers, "") || u.Path == "/"
+	lacksPassword := u.credentials != "" && !strings.Contains(u.credentials, ":")
+	if isIncomplete || lacksPassword {
 		return URL{}, errors.New("invalid ZooKeeper URL: expected zk://[user:password@]host:port[,host:port]/path")
 	}
+
 	if u.credentials == redactedCredentials {
-		u.credentials, u.Redacted = "", true
+		u.credentials = ""
+		u.Redacted = true
 	}
 	return u, nil
 }
