@@ -26,6 +26,7 @@ func (r *release) writeArchives() error {
 		if err != nil {
 			return err
 		}
+
 		extension, write := ".tar.gz", r.writeTarGzip
 		if b.os == "windows" {
 			extension, write = ".zip", r.writeZip
@@ -44,6 +45,7 @@ func (r *release) archiveFiles(b binary) ([]file, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	programName := "stadion"
 	paths := []string{filepath.Join(r.source, "LICENSE")}
 	switch b.os {
@@ -52,6 +54,7 @@ func (r *release) archiveFiles(b binary) ([]file, error) {
 	case "linux":
 		paths = append(paths, r.packagingPath("stadion.service"), r.packagingPath("stadion.default"))
 	}
+
 	files := []file{{directory + programName, 0o755, program}, {directory + noticesFile, 0o644, b.notices}}
 	for _, path := range paths {
 		data, err := os.ReadFile(path)
@@ -70,6 +73,7 @@ func (r *release) writeTar(w io.Writer, files []file) error {
 		if strings.HasSuffix(f.name, "/") {
 			header.Typeflag = tar.TypeDir
 		}
+
 		if err := archive.WriteHeader(header); err != nil {
 			return err
 		}

@@ -56,6 +56,7 @@ func (r *release) buildImage(b binary) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var compressed bytes.Buffer
 	if err := r.writeTarGzip(&compressed, imageFiles(program, b.notices)); err != nil {
 		return nil, err
@@ -65,6 +66,7 @@ func (r *release) buildImage(b binary) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	image, err := mutate.ConfigFile(base, &v1.ConfigFile{
 		OS:           b.os,
@@ -87,6 +89,7 @@ func (r *release) buildImage(b binary) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return mutate.AppendLayers(image, layer)
 }
 
@@ -101,6 +104,7 @@ func (r *release) writeImages() error {
 		if err != nil {
 			return err
 		}
+
 		err = r.writeArtifact(r.baseName(b)+".oci.tar", func(w io.Writer) error { return r.writeTar(w, files) })
 		if err != nil {
 			return err
@@ -119,21 +123,39 @@ func (r *release) imageArchiveFiles(image v1.Image) ([]file, error) {
 	if err := errors.Join(descriptorErr, manifestErr, configErr, layerErr); err != nil {
 		return nil, err
 	}
+
 	// containerd looks for images of Docker Hub under docker.io, not under the registry's host name.
 	fullName := strings.Replace(r.image.Name(), name.DefaultRegistry+"/", "docker.io/", 1)
-	descriptor.Annotations = map[string]string{"io.containerd.image.name": fullName,
-		"org.opencontainers.image.ref.name": fullName}
-	index, indexErr := json.Marshal(v1.IndexManifest{SchemaVersion: 2, MediaType: types.OCIImageIndex,
-		Manifests: []v1.Descriptor{*descriptor}})
-	configBlob, layerBlob := blobFile(config), blobFile(layer)
-	dockerManifest, dockerErr := json.Marshal(tarball.Manifest{{Config: configBlob.name, RepoTags: []string{fullName},
-		Layers: []string{layerBlob.name}}})
+	descriptor.Annotations = map[string]string{
+		"io.containerd.image.name":          fullName,
+		"org.opencontainers.image.ref.name": fullName,
+	}
+	index, err := json.Marshal(v1.IndexManifest{
+		SchemaVersion: 2,
+		MediaType:     types.OCIImageIndex,
+		Manifests:     []v1.Descriptor{*descriptor},
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	configBlob := blobFile(config)
+	layerBlob := blobFile(layer)
+	dockerManifest, err := json.Marshal(tarball.Manifest{{
+		Config:   configBlob.name,
+		RepoTags: []string{fullName},
+		Layers:   []string{layerBlob.name},
+	}})
+	if err != nil {
+		return nil, err
+	}
+
 	return []file{
 		{"oci-layout", 0o644, []byte(`{"imageLayoutVersion":"1.0.0"}`)},
 		{"index.json", 0o644, index},
 		{"manifest.json", 0o644, dockerManifest},
 		blobFile(manifest), configBlob, layerBlob,
-	}, errors.Join(indexErr, dockerErr)
+	}, nil
 }
 
 // readLayer returns the compressed contents of an image's only layer.
@@ -160,6 +182,7 @@ func (r *release) pushImage() error {
 	if len(r.servers()) == 0 {
 		return errors.New("an image needs at least one Linux platform")
 	}
+
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
 	for _, b := range r.servers() {
 		image, err := r.buildImage(b)
@@ -169,6 +192,7 @@ func (r *release) pushImage() error {
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image,
 			Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: b.os, Architecture: b.arch}}})
 	}
+
 	digest, err := index.Digest()
 	if err != nil {
 		return err
@@ -176,6 +200,7 @@ func (r *release) pushImage() error {
 	if err := remote.WriteIndex(r.image, index, remote.WithAuthFromKeychain(authn.DefaultKeychain)); err != nil {
 		return fmt.Errorf("upload %s: %w", r.image, err)
 	}
+
 	reference := r.image.String() + "@" + digest.String()
 	fmt.Println(reference)
 	return r.writeManifests(reference)
@@ -188,6 +213,7 @@ func (r *release) writeManifests(image string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, entry := range entries {
 		manifest, err := os.ReadFile(filepath.Join(directory, entry.Name()))
 		if err != nil {

@@ -74,12 +74,14 @@ func run(args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
+
 	if err := r.configure(cmp.Or(*image, "stadion"), flags.Args()); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(r.output, 0o755); err != nil {
 		return err
 	}
+
 	for artifact := range strings.SplitSeq(*artifacts, ",") {
 		build, ok := builders[artifact]
 		if !ok {
@@ -97,24 +99,28 @@ func (r *release) configure(image string, binaries []string) (err error) {
 	if !semanticVersion.MatchString(r.version) {
 		return fmt.Errorf("invalid version %q; use a semantic version such as 0.1.0 or 0.2.0-rc.1", r.version)
 	}
+
 	if !strings.Contains(image[strings.LastIndex(image, "/")+1:], ":") {
 		image += ":" + strings.ReplaceAll(r.version, "+", "_") // A tag cannot contain "+".
 	}
 	if r.image, err = name.NewTag(image); err != nil {
 		return fmt.Errorf("invalid image name: %w", err)
 	}
+
 	// The default is 1980-01-01, the earliest date that a zip file can represent.
 	seconds, err := strconv.ParseInt(cmp.Or(os.Getenv("SOURCE_DATE_EPOCH"), "315532800"), 10, 64)
 	if err != nil {
 		return fmt.Errorf("invalid SOURCE_DATE_EPOCH: %w", err)
 	}
 	r.modTime = time.Unix(seconds, 0).UTC()
+
 	for _, arg := range binaries {
 		platform, path, hasPath := strings.Cut(arg, "=")
 		goos, goarch, hasArch := strings.Cut(platform, "/")
 		if !hasPath || !hasArch {
 			return fmt.Errorf("invalid argument %q; use OS/ARCH=FILE", arg)
 		}
+
 		notices, err := r.collectNotices(goos)
 		if err != nil {
 			return err
@@ -154,6 +160,7 @@ func (r *release) writeArtifact(name string, write func(io.Writer) error) error 
 	if err != nil {
 		return err
 	}
+
 	if err := errors.Join(write(out), out.Close()); err != nil {
 		return errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(path))
 	}
@@ -167,6 +174,7 @@ func (r *release) writeChecksums() error {
 	if err != nil {
 		return err
 	}
+
 	return r.writeArtifact(checksumFile, func(w io.Writer) error {
 		for _, entry := range entries {
 			if entry.Name() == checksumFile || entry.IsDir() {

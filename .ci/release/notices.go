@@ -21,6 +21,7 @@ func (r *release) collectNotices(goos string) ([]byte, error) {
 	if goos != "linux" {
 		program += "/client"
 	}
+
 	list := exec.Command("go", "list", "-deps", "-f",
 		"{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}", program)
 	list.Dir = r.source
@@ -30,6 +31,7 @@ func (r *release) collectNotices(goos string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the modules of %s: %w", program, err)
 	}
+
 	notices := []byte("Stadion contains the following software. The license of golang.org/x/sys also applies to Go's standard library.\n")
 	for _, line := range slices.Compact(slices.Sorted(strings.Lines(string(output)))) {
 		module, directory, _ := strings.Cut(strings.TrimSpace(line), "\t")
@@ -41,6 +43,7 @@ func (r *release) collectNotices(goos string) ([]byte, error) {
 		if len(entries) == 0 {
 			return nil, fmt.Errorf("the module %s has no license file; replace that module", module)
 		}
+
 		for _, entry := range entries {
 			text, err := os.ReadFile(filepath.Join(directory, entry.Name()))
 			if err != nil {

@@ -26,16 +26,19 @@ func (r *release) writePackages(packager nfpm.Packager, extension, useradd strin
 		return err
 	}
 	defer os.RemoveAll(scratch)
+
 	unitPath := filepath.Join(scratch, "stadion.service")
 	if err := r.writePackagedUnit(unitPath); err != nil {
 		return err
 	}
+
 	for _, b := range r.servers() {
 		noticesPath := filepath.Join(scratch, noticesFile)
 		err := os.WriteFile(noticesPath, b.notices, 0o644)
 		if err != nil {
 			return err
 		}
+
 		info := r.packageInfo(b, unitPath, noticesPath)
 		info.Depends = []string{useradd}
 		err = r.writeArtifact(r.baseName(b)+extension, func(w io.Writer) error { return packager.Package(info, w) })
@@ -58,9 +61,14 @@ func (r *release) writePackagedUnit(path string) error {
 
 func (r *release) packageInfo(b binary, unitPath, noticesPath string) *nfpm.Info {
 	content := func(source, destination, kind string, mode fs.FileMode) *files.Content {
-		return &files.Content{Source: source, Destination: destination, Type: kind,
-			FileInfo: &files.ContentFileInfo{Mode: mode, MTime: r.modTime}}
+		return &files.Content{
+			Source:      source,
+			Destination: destination,
+			Type:        kind,
+			FileInfo:    &files.ContentFileInfo{Mode: mode, MTime: r.modTime},
+		}
 	}
+
 	return nfpm.WithDefaults(&nfpm.Info{
 		Name:            "stadion",
 		Arch:            b.arch,
