@@ -14,6 +14,7 @@ func (c *Config) CreateApp(body []byte, tree core.Tree) (*core.App, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	id := canonicalPath(d.legacy.ID, core.Root)
 	a, err := c.buildApp(id, d, core.Root, c.rolesFor(id, tree, nil))
 	if err != nil {
@@ -22,6 +23,7 @@ func (c *Config) CreateApp(body []byte, tree core.Tree) (*core.App, error) {
 	if err := c.checkNormalizedApp(a); err != nil {
 		return nil, err
 	}
+
 	if _, ok := core.Lookup[*core.App](tree, id); ok {
 		return nil, core.Errorf(core.Conflict, "An app with id [%s] already exists.", id)
 	}
@@ -47,12 +49,14 @@ func decodeApp(body []byte, id idRule) (*draft, error) {
 	if !ok {
 		return nil, dec.err()
 	}
+
 	switch id {
 	case idRequired:
 		o.require("id", errString)
 	case idIgnored:
 		delete(o.values, "id")
 	}
+
 	return readDraft(o), dec.err()
 }
 
@@ -70,17 +74,21 @@ func (c *Config) buildApp(id core.PathID, d *draft, base core.PathID, r roleSet)
 	if err := checkDraft(d, legacyRules, translationRules); err != nil {
 		return appUnderCheck{}, err
 	}
+
 	hasPortDefs := len(d.app.PortDefinitions) > 0
 	c.translateLegacy(d, base)
+
 	a := d.newApp(id, r)
 	err := c.normalize(a, hasPortDefs)
 	if err != nil && !hasPortDefs && len(d.legacy.Ports) > 1 {
 		// If an app lists several ports in the deprecated ports field, Marathon rejects a health check that names no
 		// port. Stadion instead gives the check the default port index, and accepts the app if it is otherwise valid.
-		if indexed := d.newApp(id, r); c.normalize(indexed, true) == nil && c.checkNormalizedApp(indexed) == nil {
+		indexed := d.newApp(id, r)
+		if c.normalize(indexed, true) == nil && c.checkNormalizedApp(indexed) == nil {
 			return indexed, nil
 		}
 	}
+
 	return a, err
 }
 
@@ -89,7 +97,8 @@ func (c *Config) buildApp(id core.PathID, d *draft, base core.PathID, r roleSet)
 func (d *draft) newApp(id core.PathID, r roleSet) appUnderCheck {
 	a := d.mergeInto(defaultApp, r)
 	a.ID = id
-	a.omitsUpgrade, a.omitsUnreachable = !d.present.has("upgradeStrategy"), !d.present.has("unreachableStrategy")
+	a.omitsUpgrade = !d.present.has("upgradeStrategy")
+	a.omitsUnreachable = !d.present.has("unreachableStrategy")
 	setDefaultStrategies(a)
 	return a
 }
@@ -104,16 +113,19 @@ func canonicalPath(raw string, base core.PathID) core.PathID {
 	if !strings.HasPrefix(raw, "/") {
 		raw = string(base) + "/" + raw
 	}
+
 	var segments []string
 	for s := range strings.SplitSeq(raw, "/") {
 		switch s {
 		case "", ".":
+			continue
 		case "..":
 			segments = segments[:max(len(segments)-1, 0)]
 		default:
 			segments = append(segments, s)
 		}
 	}
+
 	return core.PathID("/" + strings.Join(segments, "/"))
 }
 
@@ -127,6 +139,7 @@ func (c *Config) checkSize(spec core.RunSpec, bodyBytes int) error {
 	if bodyBytes < c.maxBytes()/maxGrowthFactor {
 		return nil
 	}
+
 	data, err := core.EncodeJSON(spec)
 	if err != nil {
 		return fmt.Errorf("measure %s: %w", spec.SpecID(), err)
@@ -134,6 +147,7 @@ func (c *Config) checkSize(spec core.RunSpec, bodyBytes int) error {
 	if len(data) <= c.maxBytes() {
 		return nil
 	}
+
 	return core.NewValidationError("/",
 		fmt.Sprintf("the definition has %d bytes, more than the allowed %d", len(data), c.maxBytes()))
 }

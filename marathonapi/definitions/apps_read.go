@@ -47,23 +47,28 @@ var draftReaders = map[string]func(object, *draft){
 }
 
 func initAppFields() {
-	t, defaults := reflect.TypeFor[core.App](), reflect.ValueOf(&defaultApp).Elem()
+	t := reflect.TypeFor[core.App]()
+	defaults := reflect.ValueOf(&defaultApp).Elem()
 	registerStruct(reflect.TypeFor[core.Container]())
+
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name := jsonName(f)
 		if serverAssignedTypes[f.Type] {
 			continue
 		}
+
 		read := draftReaders[name]
 		if read == nil {
 			defaults.Field(i).Set(defaultValue(f))
 			value := newFieldReader(f, name, false) // keep empty lists, because rules check them
 			read = func(o object, d *draft) { value(o, reflect.ValueOf(&d.app).Elem().Field(i)) }
 		}
+
 		appFieldIndex[name] = i
 		appFields = append(appFields, appField{name, i, read})
 	}
+
 	// This default cannot be declared in struct tags, because default tags would make each of the two fields optional.
 	// A body that has an upgradeStrategy must specify both fields.
 	defaultApp.UpgradeStrategy = core.UpgradeStrategy{MaximumOverCapacity: 1, MinimumHealthCapacity: 1}
@@ -77,6 +82,7 @@ func (d *draft) mergeInto(a core.App, r roleSet) appUnderCheck {
 			to.Field(f.index).Set(from.Field(f.index))
 		}
 	}
+
 	return appUnderCheck{App: &a, roles: r, decodeViolations: d.ruleViolations, hasResidency: d.present.has("residency")}
 }
 
@@ -118,37 +124,47 @@ type ipAddress struct {
 // readDraft reads one app of a body. Schema violations are recorded in o's decoder.
 func readDraft(o object) *draft {
 	d := &draft{app: defaultApp, path: o.path}
-	o.dec.ruleViolations, o.dec.patterns = nil, core.PatternBudget{}
+	o.dec.ruleViolations = nil
+	o.dec.patterns = core.PatternBudget{}
+
 	for _, f := range appFields {
 		if o.has(f.name) {
 			d.present |= 1 << f.index
 			f.read(o, d)
 		}
 	}
+
 	if id := readID(o); id != nil {
-		d.hasID, d.legacy.ID = true, *id
+		d.hasID = true
+		d.legacy.ID = *id
 	}
 	readLegacy(o, &d.legacy)
 	d.version = o.timestamp("version")
 	d.hasVersionInfo = readVersionInfo(o)
+
 	checkTagLimits(o, &d.app)
 	checkTagLimits(o, &d.legacy)
+
 	for _, violation := range o.dec.ruleViolations {
 		// Rule violations are reported relative to the app, even if it is nested in a group body.
 		at := strings.TrimPrefix(violation.Path, o.path.String())
 		d.ruleViolations.Add(cmp.Or(at, "/"), violation.Errors...)
 	}
+
 	return d
 }
 
 func readLegacy(o object, legacy *legacyFields) {
-	legacy.URIs, legacy.Ports = o.stringList("uris"), o.integers("ports")
+	legacy.URIs = o.stringList("uris")
+	legacy.Ports = o.integers("ports")
+
 	ip, ok := o.child("ipAddress")
 	if !ok {
 		return
 	}
 	legacy.IPAddress = &ipAddress{NetworkName: ip.optString("networkName"), Labels: ip.stringMap("labels")}
 	ip.stringList("groups") // the field's type is checked, but its value is ignored
+
 	if discovery, ok := ip.child("discovery"); ok {
 		legacy.IPAddress.HasDiscovery = true
 		legacy.IPAddress.Discovery = readObjects(discovery, "ports", readDiscoveryPort)
@@ -180,6 +196,7 @@ func readVersionInfo(o object) bool {
 	if !ok {
 		return false
 	}
+
 	info.shortErrors = true
 	for _, name := range []string{"lastScalingAt", "lastConfigChangeAt"} {
 		if info.require(name, errDate) {
@@ -194,6 +211,7 @@ func uniqueByJSON[T any](in []T) []T {
 	if len(in) < 2 {
 		return in
 	}
+
 	seen := make(map[string]bool, len(in))
 	return slices.DeleteFunc(slices.Clone(in), func(v T) bool {
 		key, _ := core.EncodeJSON(v) // cannot fail, because a definition holds only strings and finite numbers

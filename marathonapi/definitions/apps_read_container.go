@@ -28,6 +28,7 @@ func readContainer(o object, d *draft) {
 		return
 	}
 	d.app.Container = new(readStruct[core.Container](c))
+
 	if docker, ok := c.values["docker"].(map[string]any); ok {
 		old := object{dec: c.dec, path: c.path.field("docker"), values: docker}
 		d.legacy.DockerNetwork = old.enum("network", "", dockerNetworks)
@@ -47,6 +48,7 @@ type discoveryPort struct {
 func readDiscoveryPort(o object) core.PortMapping {
 	d := readStruct[discoveryPort](o)
 	p := core.PortMapping{ContainerPort: d.Number, Labels: d.Labels, Name: &d.Name, Protocol: d.Protocol}
+
 	switch n := p.ContainerPort; {
 	case n < 0:
 		o.addError("number", errMin)
@@ -82,6 +84,7 @@ func readVolume(o object) core.AppVolume {
 		if !o.has(kind) {
 			continue
 		}
+
 		var v core.AppVolume
 		found := o.tryRead(func(o object) {
 			v = readVolumeKind(o, kind)
@@ -90,8 +93,10 @@ func readVolume(o object) core.AppVolume {
 		if len(found) == 0 {
 			return v
 		}
+
 		cause.Merge(found)
 	}
+
 	before := len(o.dec.schema)
 	v := readVolumeKind(o, "hostPath")
 	for _, d := range cause {
@@ -101,6 +106,7 @@ func readVolume(o object) core.AppVolume {
 			return v
 		}
 	}
+
 	o.dec.hints.Merge(cause)
 	return v
 }
@@ -123,6 +129,7 @@ func readVolumeKind(o object, kind string) core.AppVolume {
 	default:
 		v.HostPath = new(o.requiredString(kind))
 	}
+
 	if o.require("mode", errEnum) {
 		v.Mode = o.enum("mode", "RW", volumeModes)
 	}
@@ -136,17 +143,20 @@ func (o object) has(name string) bool {
 
 func readPersistent(o object) *core.PersistentVolume {
 	p := &core.PersistentVolume{ProfileName: o.optString("profileName")}
+
 	def := "root"
 	if p.ProfileName != nil {
 		def = "mount"
 	}
 	p.Type = o.enum("type", def, persistentTypes)
+
 	if o.require("size", errNumber) {
 		p.Size = o.long("size", 0)
 	}
 	if o.has("maxSize") {
 		p.MaxSize = new(o.long("maxSize", 0))
 	}
+
 	p.Constraints = []core.Constraint{}
 	for _, parts := range readConstraints(o, "constraints") {
 		p.Constraints = append(p.Constraints, readVolumeConstraint(o, parts))
@@ -172,16 +182,19 @@ func readExternal(o object) (e *core.ExternalVolume) {
 	if len(asDVDI) == 0 {
 		return e
 	}
+
 	if o.values["provider"] != core.ProviderCSI && !hasCSIShape(o) {
 		o.dec.schema.Merge(asDVDI)
 		return e
 	}
+
 	e = &core.ExternalVolume{Name: o.requiredString("name"), Provider: o.requiredString("provider")}
 	if o.require("options", errObject) {
 		if options, ok := o.child("options"); ok {
 			e.Options.CSI = readCSI(options)
 		}
 	}
+
 	checkProvider(o, e.Provider)
 	return e
 }
@@ -194,19 +207,28 @@ func hasCSIShape(o object) bool {
 // readDVDI reads a DVDI volume. It also checks the name and the provider, because their rules distinguish an absent
 // field from an empty string, which is not possible after decoding.
 func readDVDI(o object) *core.ExternalVolume {
-	e := &core.ExternalVolume{Name: o.str("name", ""), Provider: o.str("provider", ""),
-		Shared: new(o.boolean("shared", false))}
+	e := &core.ExternalVolume{
+		Name:     o.str("name", ""),
+		Provider: o.str("provider", ""),
+		Shared:   new(o.boolean("shared", false)),
+	}
 	if o.has("size") {
 		e.Size = new(int(o.long("size", 0)))
 	}
 	e.Options.DVDI = nilIfEmptyMap(o.stringMap("options"))
-	v, name, provider := &o.dec.ruleViolations, o.path.field("name").String(), o.path.field("provider").String()
-	if !o.has("name") || e.Name == "" && e.Provider == core.ProviderDVDI {
+
+	v := &o.dec.ruleViolations
+	name := o.path.field("name").String()
+	provider := o.path.field("provider").String()
+
+	lacksDVDIName := e.Name == "" && e.Provider == core.ProviderDVDI
+	if !o.has("name") || lacksDVDIName {
 		v.Add(name, msgMustNotBeEmpty)
 	}
 	if !o.has("name") && e.Provider == core.ProviderDVDI {
 		v.Add(name, msgNotDefined)
 	}
+
 	if !o.has("provider") {
 		v.Add(provider, msgNotDefined)
 		return e
@@ -223,10 +245,13 @@ func checkProvider(o object, provider string) {
 }
 
 func readCSI(o object) *core.CSIOptions {
-	c := &core.CSIOptions{PluginName: o.requiredString("pluginName"),
+	c := &core.CSIOptions{
+		PluginName:        o.requiredString("pluginName"),
 		NodeStageSecret:   nilIfEmptyMap(o.stringMap("nodeStageSecret")),
 		NodePublishSecret: nilIfEmptyMap(o.stringMap("nodePublishSecret")),
-		VolumeContext:     nilIfEmptyMap(o.stringMap("volumeContext"))}
+		VolumeContext:     nilIfEmptyMap(o.stringMap("volumeContext")),
+	}
+
 	if !o.require("capability", errObject) {
 		return c
 	}
@@ -234,9 +259,11 @@ func readCSI(o object) *core.CSIOptions {
 	if !ok {
 		return c
 	}
+
 	c.Capability.AccessType = capability.requiredString("accessType")
 	c.Capability.AccessMode = capability.requiredString("accessMode")
-	fsType, flags := capability.optString("fsType"), nilIfEmpty(capability.stringList("mountFlags"))
+	fsType := capability.optString("fsType")
+	flags := nilIfEmpty(capability.stringList("mountFlags"))
 	if c.Capability.AccessType == csiMount {
 		c.Capability.FSType, c.Capability.MountFlags = fsType, flags
 	}

@@ -54,6 +54,7 @@ func readCommand(o object, name string) core.ShellOrArgv {
 		o.reportMissing(name)
 		return core.ShellOrArgv{}
 	}
+
 	at := o.path.field(name)
 	m, ok := v.(map[string]any)
 	if !ok {
@@ -69,10 +70,15 @@ const maxPathLength = 1024
 // checkLength checks the length of an optional path or URI. It is used for fields whose struct in package core declares
 // no length limits.
 func checkLength(o object, name string) {
-	switch value, ok := o.values[name].(string); {
-	case ok && value == "":
+	value, ok := o.values[name].(string)
+	if !ok {
+		return
+	}
+
+	switch {
+	case value == "":
 		o.addError(name, errMinLength)
-	case ok && utf8.RuneCountInString(value) > maxPathLength:
+	case utf8.RuneCountInString(value) > maxPathLength:
 		o.addError(name, errMaxLength)
 	}
 }
@@ -93,6 +99,7 @@ func readShellOrArgv(o object) core.ShellOrArgv {
 	if shell, ok := o.values["shell"].(string); ok && shell != "" {
 		return core.ShellOrArgv{Shell: &shell}
 	}
+
 	if !o.require("argv", errArray) {
 		return core.ShellOrArgv{}
 	}
@@ -109,6 +116,7 @@ func readConstraints(o object, name string) [][]string {
 	if !o.has(name) {
 		return nil
 	}
+
 	l := o.list(name)
 	p := o.path.field(name)
 	out := make([][]string, 0, len(l))
@@ -131,20 +139,27 @@ func readEnv(o object, name string) map[string]core.EnvValue {
 	if !ok {
 		return nil
 	}
+
 	if _, has := c.values[""]; has {
 		at := c.path.field("keys").at(o.dec.source.keyPosition(c.path, ""))
 		o.dec.ruleViolations.Add(at.String(), msgMustNotBeEmpty)
 	}
+
 	out := make(map[string]core.EnvValue, len(c.values))
 	for _, k := range c.keys() {
 		if value, ok := c.values[k].(string); ok {
 			out[k] = core.EnvValue{Value: value}
-		} else if ref, ok := c.dec.object(c.values[k], c.path.field(k)); ok {
-			ref.shortErrors = true
-			out[k] = core.EnvValue{Secret: ref.requiredString("secret")}
-			if ref.values["secret"] == "" {
-				o.dec.ruleViolations.Add(ref.path.field("secret").String(), msgUndefinedSecret)
-			}
+			continue
+		}
+
+		ref, ok := c.dec.object(c.values[k], c.path.field(k))
+		if !ok {
+			continue
+		}
+		ref.shortErrors = true
+		out[k] = core.EnvValue{Secret: ref.requiredString("secret")}
+		if ref.values["secret"] == "" {
+			o.dec.ruleViolations.Add(ref.path.field("secret").String(), msgUndefinedSecret)
 		}
 	}
 	return out
@@ -155,12 +170,14 @@ func readSecrets(o object) map[string]core.Secret {
 	if !ok {
 		return nil
 	}
+
 	out := make(map[string]core.Secret, len(c.values))
 	for _, k := range c.keys() {
 		s, ok := c.dec.object(c.values[k], c.path.field(k))
 		if !ok {
 			continue
 		}
+
 		v := s.requiredString("source")
 		if s.values["source"] == "" {
 			s.addError("source", errMinLength)
@@ -178,6 +195,7 @@ func readLimit(o object, name string) *core.Limit {
 		}
 		return &core.Limit{Unlimited: true}
 	}
+
 	if !o.has(name) {
 		return nil
 	}
@@ -188,12 +206,15 @@ func readUnreachable(o object) core.UnreachableStrategy {
 	if s, ok := o.values["unreachableStrategy"].(string); ok && strings.EqualFold(s, unreachableDisabled) {
 		return core.UnreachableStrategy{Disabled: true}
 	}
+
 	u, ok := o.child("unreachableStrategy")
 	if !ok {
 		return core.UnreachableStrategy{}
 	}
-	return core.UnreachableStrategy{InactiveAfterSeconds: int(u.long("inactiveAfterSeconds", 0)),
-		ExpungeAfterSeconds: int(u.long("expungeAfterSeconds", 0))}
+	return core.UnreachableStrategy{
+		InactiveAfterSeconds: int(u.long("inactiveAfterSeconds", 0)),
+		ExpungeAfterSeconds:  int(u.long("expungeAfterSeconds", 0)),
+	}
 }
 
 // readResidency validates the residency field and discards its value. The residency field in responses always has fixed
@@ -203,6 +224,7 @@ func readResidency(o object, _ *draft) {
 	if !ok {
 		return
 	}
+
 	if r.long("relaunchEscalationTimeoutSeconds", 0) < 0 {
 		r.addError("relaunchEscalationTimeoutSeconds", errMin)
 	}

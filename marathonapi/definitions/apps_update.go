@@ -9,14 +9,17 @@ import (
 // body that holds only a version requests a rollback to that version.
 func (c *Config) PutApp(id core.PathID, body []byte, partial bool, tree core.Tree) (*core.App, error) {
 	old, exists := core.Lookup[*core.App](tree, id)
+	partial = partial && exists
+
 	rule := idIgnored
-	if partial = partial && exists; partial {
+	if partial {
 		rule = idOptional
 	}
 	d, err := decodeApp(body, rule)
 	if err != nil {
 		return nil, err
 	}
+
 	var app *core.App
 	if partial {
 		app, err = c.updateApp(id, old, d, tree)
@@ -26,6 +29,7 @@ func (c *Config) PutApp(id core.PathID, body []byte, partial bool, tree core.Tre
 	if err != nil {
 		return nil, err
 	}
+
 	return app, c.checkSize(app, len(body))
 }
 
@@ -36,6 +40,7 @@ func (c *Config) PatchApp(id core.PathID, body []byte, tree core.Tree) (*core.Ap
 	if _, exists := core.Lookup[*core.App](tree, id); exists {
 		return c.PutApp(id, body, true, tree)
 	}
+
 	d, err := decodeApp(body, idIgnored)
 	if err != nil {
 		return nil, err
@@ -54,18 +59,21 @@ func (c *Config) PutApps(body []byte, partial, mayCreate bool, tree core.Tree) (
 	if err != nil {
 		return nil, err
 	}
+
 	var order []core.PathID
 	apps := map[core.PathID]*core.App{}
 	for _, d := range drafts {
 		if !d.hasID {
 			return nil, &core.Error{Kind: core.Invalid, Message: "requirement failed: App Update must have app id set"}
 		}
+
 		id := canonicalPath(d.legacy.ID, core.Root)
 		old, exists := apps[id]
 		if !exists {
 			order = append(order, id)
 			old, exists = core.Lookup[*core.App](tree, id)
 		}
+
 		switch {
 		case !partial:
 			apps[id], err = c.replaceApp(id, d, tree)
@@ -78,13 +86,16 @@ func (c *Config) PutApps(body []byte, partial, mayCreate bool, tree core.Tree) (
 			return nil, err
 		}
 	}
-	out, all := make([]*core.App, len(order)), make([]core.RunSpec, len(order))
+
+	out := make([]*core.App, len(order))
+	all := make([]core.RunSpec, len(order))
 	for i, id := range order {
 		out[i], all[i] = apps[id], apps[id]
 		if err := c.checkSize(out[i], len(body)); err != nil {
 			return nil, err
 		}
 	}
+
 	return out, checkTotal(all)
 }
 
@@ -93,10 +104,12 @@ func decodeApps(body []byte, partial bool) ([]*draft, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	list, ok := v.([]any)
 	if !ok {
 		dec.schema.Add("", errArray)
 	}
+
 	out := make([]*draft, 0, len(list))
 	for i, v := range list {
 		if o, ok := dec.object(v, (&path{}).at(i)); ok {
@@ -130,9 +143,12 @@ func (c *Config) updateApp(id core.PathID, old *core.App, d *draft, tree core.Tr
 	if d.version != nil {
 		return rollbackApp(id, *d.version, tree)
 	}
+
 	a := d.mergeInto(*old, c.rolesFor(id, tree, nil))
-	a.keepsConstraints, a.keepsLabels = !d.present.has("constraints"), !d.present.has("labels")
+	a.keepsConstraints = !d.present.has("constraints")
+	a.keepsLabels = !d.present.has("labels")
 	a.wasDaemon = core.IsDaemon(old)
+
 	if old.IsResident() {
 		a.hasResidency = true
 	} else if !a.IsResident() && a.hasResidency {
@@ -140,6 +156,7 @@ func (c *Config) updateApp(id core.PathID, old *core.App, d *draft, tree core.Tr
 		// this body also sets both strategies.
 		a.hasResidency = d.present.has("upgradeStrategy") && d.present.has("unreachableStrategy")
 	}
+
 	return c.normalizeAndCheck(a)
 }
 
@@ -152,6 +169,7 @@ func (c *Config) createByUpdate(id core.PathID, d *draft, mayCreate bool, tree c
 	if !mayCreate {
 		return nil, notFound("App", id)
 	}
+
 	a := d.newApp(id, c.rolesFor(id, tree, nil))
 	if a.PortDefinitions == nil {
 		a.PortDefinitions = []core.PortDefinition{} // Marathon adds its default port only to complete definitions.
@@ -167,6 +185,7 @@ func (c *Config) normalizeAndCheck(a appUnderCheck) (*core.App, error) {
 	if err := v.Err(core.ValidationFailedMessage); err != nil {
 		return nil, err
 	}
+
 	if err := c.normalize(a, len(a.PortDefinitions) > 0); err != nil {
 		return nil, err
 	}
@@ -179,10 +198,12 @@ func (c *Config) translateUpdate(d *draft) error {
 	if err := checkDraft(d, updateRules, translationRules); err != nil {
 		return err
 	}
+
 	c.translateLegacy(d, core.Root)
 	if d.version != nil && (d.present != 0 || d.hasVersionInfo) {
 		return core.NewValidationError("/", "The 'version' field may only be combined with the 'id' field.")
 	}
+
 	d.app.HealthChecks = core.WithDefaultPortIndex(d.app.HealthChecks)
 	d.app.Networks = c.withDefaultNetworkName(d.app.Networks)
 	if d.app.Container == nil && hasContainerNetwork(d.app.Networks) {
@@ -195,19 +216,26 @@ func (c *Config) translateUpdate(d *draft) error {
 // keepContainer copies the stored container into an update that changes the network but has no container field. This
 // differs from Marathon, which replaces the container with an empty one and so loses the image and the volumes.
 func keepContainer(d *draft, old *core.App) {
-	ip := d.legacy.IPAddress
-	if d.present.has("container") || old.Container == nil || ip == nil && !hasContainerNetwork(d.app.Networks) {
+	if d.present.has("container") || old.Container == nil {
 		return
 	}
+	ip := d.legacy.IPAddress
+	needsContainer := ip != nil || hasContainerNetwork(d.app.Networks)
+	if !needsContainer {
+		return
+	}
+
 	container := *old.Container
 	if ip != nil && len(ip.Discovery) > 0 {
 		container.PortMappings = nil
 	}
+
 	if !old.HostNetworking() {
 		// Ignore the ports in the body. If the same body had created the app, its ports would not have become port
 		// mappings. Sending the body again must give the same result, so it must not add mappings either.
 		d.app.PortDefinitions, d.legacy.Ports = nil, nil
 	}
+
 	d.app.Container = &container
 	d.present.set("container")
 }
@@ -222,6 +250,7 @@ func rollbackApp(id core.PathID, version core.Timestamp, tree core.Tree) (*core.
 			s, _ = oldTree.Spec(id)
 		}
 	}
+
 	if a, ok := s.(*core.App); ok {
 		return a, nil
 	}

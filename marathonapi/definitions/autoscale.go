@@ -16,6 +16,7 @@ func ruleAutoscale(_ *Config, a appUnderCheck, v *violations) {
 	if !isSet || a.keepsLabels {
 		return
 	}
+
 	policy, err := core.ParseAutoscalePolicy(label)
 	if err != nil {
 		v.Add(pathAutoscaleLabel, err.Error())
@@ -23,8 +24,11 @@ func ruleAutoscale(_ *Config, a appUnderCheck, v *violations) {
 	if policy.Max > 1 && isSingleInstance(a.App) {
 		v.Add(pathAutoscaleLabel, "allows several instances of a single-instance app; remove one of the two labels")
 	}
+
 	for _, t := range policy.Targets {
-		if t.Metric == core.MetricCPU && a.CPUs == 0 || t.Metric == core.MetricMem && a.Mem == 0 {
+		lacksCPUs := t.Metric == core.MetricCPU && a.CPUs == 0
+		lacksMem := t.Metric == core.MetricMem && a.Mem == 0
+		if lacksCPUs || lacksMem {
 			v.Add(pathAutoscaleLabel, "has a target for "+t.Metric+", which the app does not request; set cpus and mem above 0")
 		}
 	}
@@ -44,6 +48,7 @@ func IgnoredAutoscaleLabel(spec core.RunSpec) []string {
 	if !isSet {
 		return nil
 	}
+
 	if spec.IsPod() {
 		return []string{core.LabelAutoscale + " is supported only for apps"}
 	}
@@ -94,6 +99,7 @@ func KeepAutoscaledCounts(tree core.Tree, ch core.Change, hasCounts bool) core.C
 	if !involvesAutoscaling(tree, ch) {
 		return ch
 	}
+
 	ch.Put = slices.Clone(ch.Put)
 	isRelease := changesDefinitions(tree, ch)
 	for n, spec := range ch.Put {
@@ -103,13 +109,22 @@ func KeepAutoscaledCounts(tree core.Tree, ch core.Change, hasCounts bool) core.C
 		if isRestored {
 			count = spec.SpecVersionInfo().ReleasedInstances
 		}
-		switch {
-		case !exists || !core.IsAutoscaled(core.StableOf(tree, old)):
+
+		wasAutoscaled := exists && core.IsAutoscaled(core.StableOf(tree, old))
+		if !wasAutoscaled {
 			ch.SetReleasedCount(spec, count)
-		case isRestored || isRelease && core.IsAutoscaled(spec) && (hasCounts || count != old.InstanceCount()):
+			continue
+		}
+
+		submitsCount := hasCounts || count != old.InstanceCount()
+		releasesWithCount := isRelease && core.IsAutoscaled(spec) && submitsCount
+		repeatsReleasedCount := !isRelease && count > 0 && count == old.SpecVersionInfo().ReleasedInstances
+
+		switch {
+		case isRestored || releasesWithCount:
 			ch.SetReleasedCount(spec, count)
 			ch.Put[n] = spec.WithInstances(old.InstanceCount())
-		case !isRelease && count > 0 && count == old.SpecVersionInfo().ReleasedInstances:
+		case repeatsReleasedCount:
 			ch.Put[n] = spec.WithInstances(old.InstanceCount())
 		}
 	}
@@ -126,6 +141,7 @@ func changesDefinitions(tree core.Tree, ch core.Change) bool {
 		if !exists || old.IsPod() != spec.IsPod() {
 			return true
 		}
+
 		rescaled := spec.WithInstances(old.InstanceCount())
 		if app, isApp := rescaled.(*core.App); isApp {
 			return !equalsIgnoringAssignedPorts(app, old.(*core.App))
@@ -137,7 +153,10 @@ func changesDefinitions(tree core.Tree, ch core.Change) bool {
 // involvesAutoscaling reports whether a change stores an autoscaled definition or replaces an autoscaled definition.
 func involvesAutoscaling(tree core.Tree, ch core.Change) bool {
 	return slices.ContainsFunc(ch.Put, func(spec core.RunSpec) bool {
+		if core.IsAutoscaled(spec) {
+			return true
+		}
 		old, exists := tree.Spec(spec.SpecID())
-		return core.IsAutoscaled(spec) || exists && core.IsAutoscaled(core.StableOf(tree, old))
+		return exists && core.IsAutoscaled(core.StableOf(tree, old))
 	})
 }

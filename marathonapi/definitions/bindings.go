@@ -26,10 +26,15 @@ const msgBindingOnlyForApps = "is supported only for apps; remove the label"
 // findBindingProblem explains why a spec cannot be bound to the ID in its binding label. It returns "" if the binding
 // is possible, or if the label is absent or malformed.
 func findBindingProblem(spec core.RunSpec) string {
-	switch target, isValid := core.ParseTargetID(spec.SpecLabels()[core.LabelBoundTo]); {
-	case isValid && spec.IsPod():
+	target, isValid := core.ParseTargetID(spec.SpecLabels()[core.LabelBoundTo])
+	if !isValid {
+		return ""
+	}
+
+	switch {
+	case spec.IsPod():
 		return msgBindingOnlyForApps
-	case isValid && target == spec.SpecID():
+	case target == spec.SpecID():
 		return "must be the ID of another app, because an app cannot be bound to itself"
 	}
 	return ""

@@ -63,6 +63,7 @@ func newTagValidator() *validator.Validate {
 		}
 		return name
 	})
+
 	for tag, format := range stringFormats {
 		err := v.RegisterValidation(tag, func(f validator.FieldLevel) bool {
 			return len(format.check(f.Field().String())) == 0
@@ -85,6 +86,7 @@ func checkTagLimits(o object, value any) {
 	if !errors.As(err, &list) {
 		panic("definitions: " + err.Error()) // value is not a struct, which is a bug in this package
 	}
+
 	prefix := o.path.String()
 	for _, e := range list {
 		p := prefix + namespaceToPath(e.Namespace())
@@ -106,6 +108,7 @@ func limitErrorKeys(e validator.FieldError) []string {
 	if f, ok := stringFormats[e.Tag()]; ok {
 		return f.check(reflect.Indirect(reflect.ValueOf(e.Value())).String())
 	}
+
 	hasLength := e.Kind() == reflect.String || e.Kind() == reflect.Slice
 	switch {
 	case e.Tag() == "min" && hasLength:

@@ -15,6 +15,7 @@ func (c *Config) SpecChange(tree core.Tree, specs ...core.RunSpec) core.Change {
 	if len(specs) == 1 {
 		ch.GroupID = specs[0].SpecID().Parent()
 	}
+
 	newTopGroups := map[core.PathID]bool{}
 	for _, s := range specs {
 		top := s.SpecID().TopLevel()
@@ -22,9 +23,13 @@ func (c *Config) SpecChange(tree core.Tree, specs ...core.RunSpec) core.Change {
 			newTopGroups[top] = true
 		}
 	}
+
 	for _, top := range slices.Sorted(maps.Keys(newTopGroups)) {
-		ch.PutGroups = append(ch.PutGroups, core.Group{ID: top, Dependencies: []core.PathID{},
-			EnforceRole: new(c.NewGroupEnforceRole)})
+		ch.PutGroups = append(ch.PutGroups, core.Group{
+			ID:           top,
+			Dependencies: []core.PathID{},
+			EnforceRole:  new(c.NewGroupEnforceRole),
+		})
 	}
 	return ch
 }
@@ -38,9 +43,11 @@ func (c *Config) CheckChange(tree core.Tree, ch core.Change) error {
 	var v violations
 	for _, spec := range ch.Put {
 		old, exists := tree.Spec(spec.SpecID())
-		if exists && spec.InstanceCount() <= old.InstanceCount() && old.SameConfig(spec) {
+		keepsOrScalesDown := exists && spec.InstanceCount() <= old.InstanceCount() && old.SameConfig(spec)
+		if keepsOrScalesDown {
 			continue
 		}
+
 		var inherited [][]core.Detail
 		for stage, found := range c.checkStages(spec) {
 			if len(found) > 0 && exists && old.IsPod() == spec.IsPod() {
@@ -51,6 +58,7 @@ func (c *Config) CheckChange(tree core.Tree, ch core.Change) error {
 				}
 				found = subtractViolations(found, inherited[stage])
 			}
+
 			for _, d := range found {
 				v.Add(treePath(spec, d.Path), d.Errors...)
 			}
@@ -59,6 +67,7 @@ func (c *Config) CheckChange(tree core.Tree, ch core.Change) error {
 			}
 		}
 	}
+
 	if len(v) > 0 {
 		return v.Err(core.ValidationFailedMessage)
 	}
@@ -105,6 +114,7 @@ func treePath(spec core.RunSpec, field string) string {
 	if spec.IsPod() {
 		prefix = "/pods/" + string(spec.SpecID())
 	}
+
 	switch {
 	case field == pathSingleInstance, field == pathOverCapacity, field == pathHealthCapacity,
 		strings.HasPrefix(field, "/labels/"):

@@ -65,6 +65,7 @@ type roleSet struct {
 // setting of the spec's top-level group. The override is needed when the same request creates or changes that group.
 func (c *Config) rolesFor(id core.PathID, tree core.Tree, enforce *bool) roleSet {
 	r := roleSet{defaultRole: c.mesosRole(), allowed: []string{c.mesosRole()}}
+
 	top := id.TopLevel()
 	if id != top {
 		name := top.Name()
@@ -74,6 +75,7 @@ func (c *Config) rolesFor(id core.PathID, tree core.Tree, enforce *bool) roleSet
 			r.allow(name)
 		}
 	}
+
 	if s, ok := tree.Spec(id); ok {
 		r.allow(s.SpecRole())
 	}

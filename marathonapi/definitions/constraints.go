@@ -49,8 +49,9 @@ func addPattern(patterns *core.PatternBudget, pattern string) error {
 	if err := patterns.Add(pattern); err != nil {
 		return err
 	}
-	if rest := literalOrRepeat.ReplaceAllString(pattern, "x"); strings.Contains(rest, "{") ||
-		strings.Contains(rest, "(?P") {
+
+	rest := literalOrRepeat.ReplaceAllString(pattern, "x")
+	if strings.Contains(rest, "{") || strings.Contains(rest, "(?P") {
 		return core.ErrInvalidPattern
 	}
 	return nil
@@ -62,8 +63,10 @@ var literalOrRepeat = regexp.MustCompile(
 
 // readVolumeConstraint converts a constraint on the path of a persistent volume and records its rule violations.
 func readVolumeConstraint(volume object, parts []string) core.Constraint {
-	at, msg := volume.path.field("constraints"), ""
+	at := volume.path.field("constraints")
+	var msg string
 	c := core.Constraint{Field: "path", Operator: core.Like, HasValue: true}
+
 	switch {
 	case len(parts) == 0:
 		msg = "Missing field and operator"
@@ -81,6 +84,7 @@ func readVolumeConstraint(volume object, parts []string) core.Constraint {
 			msg = err.Error()
 		}
 	}
+
 	if msg != "" {
 		volume.dec.ruleViolations.Add(at.String(), msg)
 	}

@@ -94,7 +94,9 @@ func (c *Config) checkControlLabels(labels map[string]string, v *violations) {
 			v.Add("/labels/"+control.label, control.message)
 		}
 	}
-	if name, present := labels[offers.LabelEngine]; present && len(c.Engines) > 0 && !slices.Contains(c.Engines, name) {
+
+	name, present := labels[offers.LabelEngine]
+	if present && len(c.Engines) > 0 && !slices.Contains(c.Engines, name) {
 		v.Add("/labels/"+offers.LabelEngine, "must be one of the engines of this server: "+strings.Join(c.Engines, ", "))
 	}
 }

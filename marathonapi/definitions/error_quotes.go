@@ -41,7 +41,9 @@ func descend(root gjson.Result, p *path) (found gjson.Result) {
 		return root
 	}
 	descend(root, p.parent).ForEach(func(key, value gjson.Result) bool {
-		if p.index < 0 && key.Str == p.name || p.index >= 0 && int(key.Num) == p.index {
+		isField := p.index < 0 && key.Str == p.name
+		isElement := p.index >= 0 && int(key.Num) == p.index
+		if isField || isElement {
 			found = value // if a key is repeated, the last value wins
 		}
 		return true
@@ -79,13 +81,19 @@ func appendCompact(b []byte, v gjson.Result) []byte {
 	case gjson.Number:
 		return append(b, plainNumber([]byte(v.Raw))...)
 	case gjson.JSON:
+		return appendCompactComposite(b, v)
 	default:
 		return append(b, v.Raw...)
 	}
+}
+
+// appendCompactComposite appends an object or an array as compact JSON.
+func appendCompactComposite(b []byte, v gjson.Result) []byte {
 	brackets := "[]"
 	if v.IsObject() {
 		brackets = "{}"
 	}
+
 	b = append(b, brackets[0])
 	start := len(b)
 	v.ForEach(func(key, value gjson.Result) bool {

@@ -13,20 +13,25 @@ import (
 // apps.
 func (c *Config) PutGroup(id core.PathID, body []byte, create bool, tree core.Tree) (core.Change, error) {
 	none := core.Change{}
+
 	var v violations
-	if CheckPath(string(id), "/", &v); len(v) > 0 {
+	CheckPath(string(id), "/", &v)
+	if len(v) > 0 {
 		return none, v.Err(core.ValidationFailedMessage)
 	}
+
 	d, err := decodeGroup(body)
 	if err != nil {
 		return none, err
 	}
 	if d.rawID != nil {
-		if CheckPath(*d.rawID, "/", &v); len(v) > 0 {
+		CheckPath(*d.rawID, "/", &v)
+		if len(v) > 0 {
 			return none, v.Err(core.ValidationFailedMessage)
 		}
 		id = canonicalPath(*d.rawID, id)
 	}
+
 	merge := &groupMerge{conf: c, tree: tree, bodyBytes: len(body), change: core.Change{GroupID: id.Parent()}}
 	d.resolve(id, &v)
 	if !d.isScaleOrRollback() {
@@ -37,6 +42,7 @@ func (c *Config) PutGroup(id core.PathID, body []byte, create bool, tree core.Tr
 	if err := v.Err(core.ValidationFailedMessage); err != nil {
 		return none, err
 	}
+
 	switch {
 	case d.scaleBy != nil:
 		err = merge.scale(id, float64(*d.scaleBy))
@@ -45,11 +51,14 @@ func (c *Config) PutGroup(id core.PathID, body []byte, create bool, tree core.Tr
 	default:
 		err = merge.merge(d)
 	}
-	if err == nil && create {
-		err = checkGroupIsNew(id, tree)
-	}
 	if err != nil {
 		return none, err
+	}
+
+	if create {
+		if err := checkGroupIsNew(id, tree); err != nil {
+			return none, err
+		}
 	}
 	return merge.change, checkTotal(merge.change.Put)
 }
@@ -71,6 +80,7 @@ func (c *Config) PatchGroup(id core.PathID, body []byte, tree core.Tree) (core.C
 	if err != nil {
 		return core.Change{}, err
 	}
+
 	o, ok := dec.rootObject(v)
 	if ok {
 		o.boolean("enforceRole", false)
@@ -78,14 +88,20 @@ func (c *Config) PatchGroup(id core.PathID, body []byte, tree core.Tree) (core.C
 	if err := dec.err(); err != nil {
 		return core.Change{}, err
 	}
+
 	if id == core.Root || id.TopLevel() != id {
 		return core.Change{}, core.NewValidationError("/", "Path needs to be top-level")
 	}
+
 	g, ok := tree.Group(id)
 	if !ok {
-		return core.Change{}, &core.Error{Kind: core.NotFound, Message: fmt.Sprintf("Group '%s' does not exist", id),
-			Direct: true}
+		return core.Change{}, &core.Error{
+			Kind:    core.NotFound,
+			Message: fmt.Sprintf("Group '%s' does not exist", id),
+			Direct:  true,
+		}
 	}
+
 	g.EnforceRole = new(o.boolean("enforceRole", c.NewGroupEnforceRole))
 	return core.Change{PutGroups: []core.Group{g}, GroupID: core.Root, NoPlan: true}, nil
 }
@@ -99,6 +115,7 @@ func (c *Config) RemoveGroup(id core.PathID, tree core.Tree) (core.Change, error
 	if _, ok := tree.Group(id); !ok {
 		return core.Change{}, notFound("Group", id)
 	}
+
 	ch := core.Change{GroupID: id.Parent()}
 	removeBelow(&ch, id, tree)
 	ch.RemoveGroups = append(ch.RemoveGroups, id)
@@ -134,11 +151,14 @@ func (m *groupMerge) scale(id core.PathID, factor float64) error {
 		}
 		m.addTopLevelGroup(id)
 	}
+
 	for s := range m.tree.SpecsBelow(id) {
 		if s.IsPod() {
 			continue
 		}
-		switch n := math.Ceil(float64(s.InstanceCount()) * factor); {
+
+		n := math.Ceil(float64(s.InstanceCount()) * factor)
+		switch {
 		case core.IsDaemon(s) && n > 0: // A daemon is affected only by the factor 0, which turns it off.
 			m.change.Unchanged = append(m.change.Unchanged, s.SpecID())
 		case n > math.MaxInt32:
@@ -163,19 +183,24 @@ func rollbackGroup(id core.PathID, version core.Timestamp, tree core.Tree) (core
 	if !ok {
 		return core.Change{}, errUnavailable
 	}
+
 	ch := core.Change{GroupID: core.Root, RestoredVersion: version}
 	for s := range old.SpecsBelow(id) {
-		if current, ok := tree.Spec(s.SpecID()); !ok || current.SpecVersion() != s.SpecVersion() || current.IsPod() != s.IsPod() {
-			ch.Put = append(ch.Put, s)
-		} else {
+		current, exists := tree.Spec(s.SpecID())
+		isUnchanged := exists && current.SpecVersion() == s.SpecVersion() && current.IsPod() == s.IsPod()
+		if isUnchanged {
 			ch.Unchanged = append(ch.Unchanged, s.SpecID())
+		} else {
+			ch.Put = append(ch.Put, s)
 		}
 	}
+
 	for s := range tree.SpecsBelow(id) {
 		if _, ok := old.Spec(s.SpecID()); !ok {
 			ch.Remove = append(ch.Remove, s.SpecID())
 		}
 	}
+
 	putIfChanged(&ch, g, tree)
 	for g := range old.GroupsBelow(id) {
 		putIfChanged(&ch, g, tree)
@@ -185,5 +210,6 @@ func rollbackGroup(id core.PathID, version core.Timestamp, tree core.Tree) (core
 			ch.RemoveGroups = append(ch.RemoveGroups, g.ID)
 		}
 	}
+
 	return ch, nil
 }

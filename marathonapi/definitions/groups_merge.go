@@ -30,6 +30,7 @@ func (m *groupMerge) buildApps(d *groupDraft, enforce *bool) error {
 			return err
 		}
 	}
+
 	for i, id := range d.appIDs {
 		a, err := m.conf.buildApp(id, d.apps[i], d.id, m.rolesFor(id, enforce))
 		if err != nil {
@@ -62,6 +63,7 @@ func (m *groupMerge) merge(d *groupDraft) error {
 		return err
 	}
 	m.addTopLevelGroup(d.id)
+
 	if !d.hasAppsField() {
 		return nil
 	}
@@ -92,10 +94,13 @@ func (m *groupMerge) mergeGroup(d *groupDraft) error {
 	if d.dependencies != nil {
 		g.Dependencies = d.resolvedDeps
 	}
+
 	if want := m.conf.enforceRoleOf(d, d.id); want != nil {
 		// As in Marathon, a request is rejected with msgEnforceRoleWithApps only if the body itself contains the
 		// group's ID.
-		if was := g.EnforceRole != nil && *g.EnforceRole; exists && was != *want && d.rawID != nil {
+		was := g.EnforceRole != nil && *g.EnforceRole
+		changesEnforceRole := exists && was != *want
+		if changesEnforceRole && d.rawID != nil {
 			m.enforceRolePaths = append(m.enforceRolePaths, d.path.field("enforceRole").String())
 		}
 		if g.EnforceRole == nil || *g.EnforceRole != *want {
@@ -103,6 +108,7 @@ func (m *groupMerge) mergeGroup(d *groupDraft) error {
 		}
 	}
 	putIfChanged(&m.change, g, m.tree)
+
 	if d.apps != nil {
 		if err := m.replaceApps(d); err != nil {
 			return err
@@ -116,12 +122,18 @@ func (m *groupMerge) mergeGroup(d *groupDraft) error {
 
 func putIfChanged(ch *core.Change, g core.Group, tree core.Tree) {
 	old, ok := tree.Group(g.ID)
-	same := ok && slices.Equal(old.Dependencies, g.Dependencies) &&
-		(old.EnforceRole == nil) == (g.EnforceRole == nil) &&
-		(g.EnforceRole == nil || *g.EnforceRole == *old.EnforceRole)
-	if !same {
+	isUnchanged := ok && slices.Equal(old.Dependencies, g.Dependencies) && hasSameEnforceRole(old, g)
+	if !isUnchanged {
 		ch.PutGroups = append(ch.PutGroups, g)
 	}
+}
+
+// hasSameEnforceRole reports whether two groups set enforceRole to the same value or both omit it.
+func hasSameEnforceRole(a, b core.Group) bool {
+	if a.EnforceRole == nil || b.EnforceRole == nil {
+		return a.EnforceRole == b.EnforceRole
+	}
+	return *a.EnforceRole == *b.EnforceRole
 }
 
 // replaceApps replaces the apps that are direct children of a group. The group's pods are kept. If several apps have
@@ -131,6 +143,7 @@ func (m *groupMerge) replaceApps(d *groupDraft) error {
 	for i, id := range d.appIDs {
 		last[id] = i
 	}
+
 	for i, app := range d.builtApps {
 		if last[app.ID] != i {
 			continue
@@ -138,12 +151,14 @@ func (m *groupMerge) replaceApps(d *groupDraft) error {
 		if err := m.conf.checkSize(app, m.bodyBytes); err != nil {
 			return err
 		}
+
 		if old, ok := core.Lookup[*core.App](m.tree, app.ID); ok && equalsIgnoringAssignedPorts(app, old) {
 			m.change.Unchanged = append(m.change.Unchanged, app.ID)
 		} else {
 			m.change.Put = append(m.change.Put, app)
 		}
 	}
+
 	for s := range m.tree.SpecsBelow(d.id) {
 		if _, keep := last[s.SpecID()]; !keep && !s.IsPod() && s.SpecID().Parent() == d.id {
 			m.change.Remove = append(m.change.Remove, s.SpecID())
@@ -159,6 +174,7 @@ func (m *groupMerge) replaceSubgroups(d *groupDraft) error {
 	for i, g := range d.groups {
 		last[g.id] = i
 	}
+
 	for i, g := range d.groups {
 		if last[g.id] != i {
 			continue
@@ -166,12 +182,14 @@ func (m *groupMerge) replaceSubgroups(d *groupDraft) error {
 		if err := m.mergeGroup(g); err != nil {
 			return err
 		}
+
 		if slices.Contains(d.appIDs, g.id) {
 			// The body requests both a group and an app with this ID. Add the group to the change explicitly, because
 			// the app would otherwise silently replace the group.
 			m.change.PutGroups = append(m.change.PutGroups, core.Group{ID: g.id})
 		}
 	}
+
 	for g := range m.tree.GroupsBelow(d.id) {
 		if _, keep := last[g.ID]; !keep && g.ID.Parent() == d.id {
 			removeBelow(&m.change, g.ID, m.tree)

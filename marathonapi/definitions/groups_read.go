@@ -37,6 +37,7 @@ func decodeGroup(body []byte) (*groupDraft, error) {
 	if !ok {
 		return nil, dec.err()
 	}
+
 	d := readGroup(o, 0)
 	return d, dec.err()
 }
@@ -47,11 +48,13 @@ func readGroup(o object, depth int) *groupDraft {
 		o.dec.schema.Add(o.path.String(), errMaxLength)
 		return d
 	}
+
 	for _, f := range groupFields {
 		if o.has(f) {
 			d.fieldCount++
 		}
 	}
+
 	d.rawID = readID(o)
 	d.apps = readObjects(o, "apps", func(app object) *draft {
 		app.require("id", errString)
@@ -59,6 +62,7 @@ func readGroup(o object, depth int) *groupDraft {
 	})
 	d.groups = readObjects(o, "groups", func(g object) *groupDraft { return readGroup(g, depth+1) })
 	d.dependencies = o.stringList("dependencies")
+
 	if o.has("scaleBy") {
 		d.scaleBy = new(o.number("scaleBy", 1))
 		if *d.scaleBy < 0 {
@@ -83,10 +87,12 @@ func (d *groupDraft) hasAppsField() bool {
 // any violations in the group's structure to v.
 func (d *groupDraft) resolve(id core.PathID, v *violations) {
 	d.id = id
+
 	if d.enforceRole != nil && *d.enforceRole && id.TopLevel() != id {
 		v.Add(d.path.field("enforceRole").String(),
 			fmt.Sprintf("enforceRole can only be set for top-level groups, and %s is not top-level", id))
 	}
+
 	const msgExclusive = "not allowed in conjunction with other properties."
 	if d.version != nil && d.fieldCount > 1 && d.path.parent == nil {
 		v.Add("/version", msgExclusive)
@@ -94,14 +100,17 @@ func (d *groupDraft) resolve(id core.PathID, v *violations) {
 	if d.scaleBy != nil && d.fieldCount > 1 {
 		v.Add(d.path.field("scaleBy").String(), msgExclusive)
 	}
+
 	checkSizes([]sizeCheck{
 		{d.path.field("id").String(), "characters", len(id), maxIDLength},
 		{d.path.field("id").String(), "segments", len(id.Segments()), core.MaxPathDepth},
 	}, v)
 	d.resolveDependencies(v)
+
 	for _, a := range d.apps {
 		d.appIDs = append(d.appIDs, childID(a.legacy.ID, id, a.path, v))
 	}
+
 	for _, g := range d.groups {
 		at := g.path.field("id").String()
 		if g.rawID == nil {
@@ -109,7 +118,9 @@ func (d *groupDraft) resolve(id core.PathID, v *violations) {
 			g.apps, g.groups = nil, nil
 			continue
 		}
-		if CheckPath(*g.rawID, at, v); v.Has(at) {
+
+		CheckPath(*g.rawID, at, v)
+		if v.Has(at) {
 			g.resolve(canonicalPath(*g.rawID, id), v)
 		} else {
 			g.resolve(childID(*g.rawID, id, g.path, v), v)
@@ -123,6 +134,7 @@ func (d *groupDraft) resolveDependencies(v *violations) {
 	if d.dependencies == nil {
 		return
 	}
+
 	d.resolvedDeps = make([]core.PathID, len(d.dependencies))
 	for i, raw := range d.dependencies {
 		d.resolvedDeps[i] = canonicalPath(raw, d.id)

@@ -27,6 +27,7 @@ func (c *Config) ImportApp(response []byte) (Imported, error) {
 	if err != nil {
 		return Imported{}, err
 	}
+
 	removeRedundantAppFields(o.values)
 	d := readDraft(o)
 	if err := dec.typeErr(); err != nil {
@@ -39,12 +40,14 @@ func (c *Config) ImportApp(response []byte) (Imported, error) {
 	if err != nil {
 		return Imported{}, err
 	}
+
 	hasPortDefs := len(d.app.PortDefinitions) > 0
 	c.translateLegacy(d, core.Root)
 	a := d.newApp(id, roleSet{defaultRole: c.mesosRole()})
 	if err := readStoredConstraints(response, a.App); err != nil {
 		return Imported{}, err
 	}
+
 	normalizeBeforeRules(a, hasPortDefs)
 	c.normalizeAfterRules(a)
 	return c.newImported(a.App, dec), nil
@@ -57,18 +60,26 @@ func (c *Config) ImportPod(response []byte) (Imported, error) {
 	if err != nil {
 		return Imported{}, err
 	}
+
 	removeEmptyPodLists(o.values)
 	scheduling := childMap(o.values, "scheduling")
-	d := &podDraft{hasUpgrade: scheduling["upgrade"] != nil, hasUnreachable: scheduling["unreachableStrategy"] != nil}
+	d := &podDraft{
+		hasUpgrade:     scheduling["upgrade"] != nil,
+		hasUnreachable: scheduling["unreachableStrategy"] != nil,
+	}
 	d.rawID = o.requiredString("id")
 	decodeStruct(o, reflect.ValueOf(&d.pod).Elem())
 	dec.schema.Merge(dec.ignored)
 	if err := dec.typeErr(); err != nil {
 		return Imported{}, err
 	}
-	if d.pod.ID, err = parseImportedID(d.rawID); err != nil {
+
+	id, err := parseImportedID(d.rawID)
+	if err != nil {
 		return Imported{}, err
 	}
+	d.pod.ID = id
+
 	setDefaultPodStrategies(d)
 	c.normalizePod(&d.pod, roleSet{defaultRole: c.mesosRole()})
 	return c.newImported(&d.pod, dec), nil
@@ -134,6 +145,7 @@ func readStoredConstraints(response []byte, a *core.App) error {
 	if err := json.Unmarshal(response, &stored); err != nil {
 		return err
 	}
+
 	a.Constraints = stored.Constraints
 	for n, v := range stored.Container.Volumes {
 		if len(v.Persistent.Constraints) > 0 {
@@ -163,8 +175,13 @@ func childMaps(m map[string]any, name string) (children []map[string]any) {
 // removeEmpty removes the named fields of m if they are empty lists or empty strings.
 func removeEmpty(m map[string]any, names ...string) {
 	maps.DeleteFunc(m, func(name string, v any) bool {
-		list, isList := v.([]any)
-		return slices.Contains(names, name) && (isList && len(list) == 0 || !isList && v == "")
+		if !slices.Contains(names, name) {
+			return false
+		}
+		if list, isList := v.([]any); isList {
+			return len(list) == 0
+		}
+		return v == ""
 	})
 }
 
@@ -172,28 +189,36 @@ func removeEmpty(m map[string]any, names ...string) {
 // also removes empty values that mean the same as an absent field.
 func removeRedundantAppFields(app map[string]any) {
 	removeEmpty(app, "cmd", "user", "acceptedResourceRoles")
+
 	if len(childMaps(app, "fetch")) > 0 {
 		delete(app, "uris")
 	}
 	if app["portDefinitions"] != nil {
 		delete(app, "ports")
 	}
+
 	docker := childMap(childMap(app, "container"), "docker")
 	removeEmpty(docker, "portMappings")
 	if docker["network"] != "BRIDGE" && docker["network"] != "USER" {
 		return
 	}
+
 	// If the app has port mappings, its port definitions only repeat their service ports and can be dropped. If it has
 	// no mappings, the port definitions are the app's only ports. Convert them to mappings, as Marathon does when it is
 	// upgraded to 1.5.
 	if docker["portMappings"] == nil && app["portDefinitions"] != nil {
 		mappings := []any{}
 		for _, p := range childMaps(app, "portDefinitions") {
-			mappings = append(mappings, map[string]any{"servicePort": p["port"], "name": p["name"],
-				"protocol": p["protocol"], "labels": p["labels"]})
+			mappings = append(mappings, map[string]any{
+				"servicePort": p["port"],
+				"name":        p["name"],
+				"protocol":    p["protocol"],
+				"labels":      p["labels"],
+			})
 		}
 		docker["portMappings"] = mappings
 	}
+
 	delete(app, "portDefinitions")
 	delete(app, "ports")
 }

@@ -14,14 +14,17 @@ func (c *Config) CheckTask(t *core.JobTask) core.Violations {
 	var v violations
 	a := appUnderCheck{App: t.App(core.JobsRoot)}
 	ruleSizes(c, a, &v)
+
 	a.Fetch = slices.Clone(a.Fetch)
 	for n, f := range a.Fetch { // Unlike Marathon, Metronome and Chronos accept spaces.
 		a.Fetch[n].URI = strings.ReplaceAll(f.URI, " ", "%20")
 	}
 	ruleFetch(c, a, &v)
+
 	c.checkControlLabels(a.Labels, &v)
 	checkJobDaemon(a.Labels, &v)
 	checkNoBinding(a.Labels, &v)
+
 	if v.Has("/constraints") {
 		return v
 	}
@@ -32,6 +35,7 @@ func (c *Config) CheckTask(t *core.JobTask) core.Violations {
 			v.Add("/constraints", constraint.Field+": "+text)
 		}
 	}
+
 	if text, err := core.EncodeJSON(t); err == nil && len(text) > c.maxBytes() {
 		v.Add("/", limitMessage(len(text), "bytes", c.maxBytes()))
 	}

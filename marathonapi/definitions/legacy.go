@@ -54,14 +54,20 @@ func ruleURIsOrFetch(d *draft, v *violations) {
 
 func rulePorts(d *draft, v *violations) {
 	legacy := &d.legacy
-	if fixed := slices.DeleteFunc(slices.Clone(legacy.Ports), func(p int) bool { return p == 0 }); hasDuplicates(fixed) {
+
+	fixed := slices.DeleteFunc(slices.Clone(legacy.Ports), func(p int) bool { return p == 0 })
+	if hasDuplicates(fixed) {
 		v.Add("/", "ports must be unique")
 	}
-	if legacy.IPAddress != nil && (len(legacy.Ports) > 0 || len(d.app.PortDefinitions) > 0) {
+
+	hasPorts := len(legacy.Ports) > 0 || len(d.app.PortDefinitions) > 0
+	if legacy.IPAddress != nil && hasPorts {
 		v.Add("/", "cannot specify both an IP address and port")
 	}
-	if d.present.has("portDefinitions") && legacy.Ports != nil && !slices.EqualFunc(d.app.PortDefinitions, legacy.Ports,
-		func(d core.PortDefinition, p int) bool { return d.Port == p }) {
+
+	hasBothForms := d.present.has("portDefinitions") && legacy.Ports != nil
+	isSamePort := func(d core.PortDefinition, p int) bool { return d.Port == p }
+	if hasBothForms && !slices.EqualFunc(d.app.PortDefinitions, legacy.Ports, isSamePort) {
 		v.Add("/", "cannot specify both ports and port definitions")
 	}
 }
@@ -83,6 +89,7 @@ func ruleTranslatable(d *draft, v *violations) {
 	if d.legacy.DockerNetwork == "NONE" {
 		v.Add("/container/docker/network", "unsupported docker network type NONE")
 	}
+
 	c := d.app.Container
 	if c == nil {
 		return
@@ -90,6 +97,7 @@ func ruleTranslatable(d *draft, v *violations) {
 	if c.PortMappings != nil && len(d.legacy.DockerMappings) > 0 {
 		v.Add("/container/portMappings", "cannot specify both portMappings and docker.portMappings")
 	}
+
 	if d.legacy.IPAddress == nil || len(d.legacy.IPAddress.Discovery) == 0 {
 		return
 	}
@@ -100,8 +108,8 @@ func ruleTranslatable(d *draft, v *violations) {
 }
 
 func ruleDiscovery(d *draft, v *violations) {
-	if d.legacy.IPAddress != nil && d.legacy.IPAddress.HasDiscovery && d.app.Container != nil &&
-		d.app.Container.Type == "DOCKER" {
+	hasDiscovery := d.legacy.IPAddress != nil && d.legacy.IPAddress.HasDiscovery
+	if hasDiscovery && isDocker(&d.app) {
 		v.Add("/ipAddress", "ipAddress/discovery is not allowed for Docker containers")
 	}
 }
@@ -110,12 +118,15 @@ func ruleDiscovery(d *draft, v *violations) {
 func ruleDockerFields(d *draft, v *violations) {
 	c := d.app.Container
 	checkDockerFields(c, v)
-	if c != nil && c.Type == "MESOS" && d.legacy.DockerNetwork != "" {
+
+	isMesos := c != nil && c.Type == "MESOS"
+	if isMesos && d.legacy.DockerNetwork != "" {
 		v.Add("/container/docker/network", msgMustBeEmpty)
 	}
-	if c != nil && c.Type == "MESOS" && d.legacy.DockerMappings != nil {
+	if isMesos && d.legacy.DockerMappings != nil {
 		v.Add("/container/docker/portMappings", msgMustBeEmpty)
 	}
+
 	if hasDuplicateNames(d.legacy.DockerMappings) {
 		v.Add("/container/flatMap(_.docker.flatMap(_.portMappings))", msgPortNames)
 	}
@@ -140,6 +151,7 @@ func (c *Config) translateLegacy(d *draft, base core.PathID) {
 	for _, raw := range d.legacy.Dependencies {
 		d.app.Dependencies = append(d.app.Dependencies, canonicalPath(raw, base))
 	}
+
 	if l := d.legacy.URIs; len(l) > 0 {
 		d.app.Fetch = make([]core.Artifact, len(l))
 		for i, u := range l {
@@ -147,6 +159,7 @@ func (c *Config) translateLegacy(d *draft, base core.PathID) {
 		}
 		d.present.set("fetch")
 	}
+
 	if p := d.legacy.Ports; p != nil && !d.present.has("portDefinitions") {
 		d.app.PortDefinitions = make([]core.PortDefinition, len(p))
 		for i, n := range p {
@@ -154,6 +167,7 @@ func (c *Config) translateLegacy(d *draft, base core.PathID) {
 		}
 		d.present.set("portDefinitions")
 	}
+
 	c.translateNetworks(d)
 	if m := d.legacy.DockerMappings; m != nil && d.app.Container != nil && d.app.Container.PortMappings == nil {
 		d.app.Container.PortMappings = m
@@ -173,17 +187,21 @@ func (c *Config) translateNetworks(d *draft) {
 	default:
 		return
 	}
+
 	if n.Mode != core.NetworkHost && ip != nil && len(ip.Labels) > 0 {
 		n.Labels = ip.Labels
 	}
 	if n.Mode == core.NetworkContainer && ip != nil {
 		n.Name = ip.NetworkName
-		if d.legacy.DockerNetwork == "" && n.Name != nil && *n.Name == c.mesosBridge() {
+		namesMesosBridge := n.Name != nil && *n.Name == c.mesosBridge()
+		if d.legacy.DockerNetwork == "" && namesMesosBridge {
 			n = core.Network{Mode: core.NetworkBridge, Labels: n.Labels}
 		}
 	}
+
 	d.app.Networks = []core.Network{n}
 	d.present.set("networks")
+
 	if ip == nil {
 		return
 	}

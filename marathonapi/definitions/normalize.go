@@ -24,11 +24,15 @@ func (c *Config) normalize(a appUnderCheck, hasPortDefs bool) error {
 
 func normalizeBeforeRules(a appUnderCheck, hasPortDefs bool) {
 	normalizePorts(a.App)
-	if hasPortDefs || a.Container != nil && a.Container.PortMappings != nil {
+	hasPortMappings := a.Container != nil && a.Container.PortMappings != nil
+	if hasPortDefs || hasPortMappings {
 		a.HealthChecks = core.WithDefaultPortIndex(a.HealthChecks)
 	}
+
 	a.HealthChecks = uniqueByJSON(a.HealthChecks)
-	a.Constraints, a.Dependencies = nilIfEmpty(unique(a.Constraints)), nilIfEmpty(unique(a.Dependencies))
+	a.Constraints = nilIfEmpty(unique(a.Constraints))
+	a.Dependencies = nilIfEmpty(unique(a.Dependencies))
+
 	if a.Role == "" {
 		a.Role = a.roles.defaultRole
 	}
@@ -37,17 +41,24 @@ func normalizeBeforeRules(a appUnderCheck, hasPortDefs bool) {
 func (c *Config) normalizeAfterRules(a appUnderCheck) {
 	c.normalizeNetworks(a.App)
 	trimContainer(a.App)
+
 	a.HealthChecks = slices.Clone(a.HealthChecks)
 	for i := range a.HealthChecks {
 		trimHealthCheck(&a.HealthChecks[i])
 	}
+
 	a.Residency = nil
 	if a.IsResident() {
 		a.Residency = &core.Residency{RelaunchEscalationTimeoutSeconds: 3600, TaskLostBehavior: "WAIT_FOREVER"}
 	}
-	a.Args, a.Fetch, a.ReadinessChecks = nilIfEmpty(a.Args), nilIfEmpty(a.Fetch), nilIfEmpty(a.ReadinessChecks)
+
+	a.Args = nilIfEmpty(a.Args)
+	a.Fetch = nilIfEmpty(a.Fetch)
+	a.ReadinessChecks = nilIfEmpty(a.ReadinessChecks)
 	a.HealthChecks = nilIfEmpty(uniqueByJSON(a.HealthChecks))
-	a.Env, a.Secrets, a.Labels = nilIfEmptyMap(a.Env), nilIfEmptyMap(a.Secrets), emptyIfNil(a.Labels)
+	a.Env = nilIfEmptyMap(a.Env)
+	a.Secrets = nilIfEmptyMap(a.Secrets)
+	a.Labels = emptyIfNil(a.Labels)
 }
 
 func countNetworks(networks []core.Network, mode string) (n int) {
@@ -75,11 +86,13 @@ func normalizePorts(a *core.App) {
 	case a.PortDefinitions == nil:
 		a.PortDefinitions = []core.PortDefinition{{Name: new(defaultPortName), Protocol: "tcp"}}
 	}
+
 	if a.Container == nil {
 		return
 	}
 	container := *a.Container
 	a.Container = &container
+
 	switch {
 	case len(a.Networks) == 0 || countNetworks(a.Networks, core.NetworkHost) > 0:
 		container.PortMappings = nil
@@ -88,6 +101,7 @@ func normalizePorts(a *core.App) {
 	default:
 		container.PortMappings = slices.Clone(container.PortMappings)
 	}
+
 	for hasContainerNetwork(a.Networks) && len(container.PortMappings) < portDefCount {
 		container.PortMappings = append(container.PortMappings, core.PortMapping{Protocol: "tcp", Labels: map[string]string{}})
 	}
@@ -107,11 +121,13 @@ func (c *Config) normalizeNetworks(a *core.App) {
 	if a.HostNetworking() {
 		return
 	}
+
 	a.RequirePorts = false
 	if a.Container == nil {
 		a.Container = emptyContainer()
 		a.Container.PortMappings = defaultPortMappings()
 	}
+
 	for i := range a.Container.PortMappings {
 		if m := &a.Container.PortMappings[i]; m.HostPort == nil && a.Networks[0].Mode == core.NetworkBridge {
 			m.HostPort = new(0)
@@ -125,6 +141,7 @@ func (c *Config) withDefaultNetworkName(in []core.Network) []core.Network {
 	if c.DefaultNetworkName == "" {
 		return in
 	}
+
 	out := slices.Clone(in)
 	for i := range out {
 		if out[i].Mode == core.NetworkContainer && out[i].Name == nil {
@@ -136,8 +153,12 @@ func (c *Config) withDefaultNetworkName(in []core.Network) []core.Network {
 
 // trimContainer drops the settings that the containerizer (Docker or Mesos) does not use, as Marathon does.
 func trimContainer(a *core.App) {
-	switch container := a.Container; {
-	case container == nil:
+	container := a.Container
+	if container == nil {
+		return
+	}
+
+	switch {
 	case container.Type == "DOCKER":
 		container.LinuxInfo = nil
 	case container.Docker != nil:

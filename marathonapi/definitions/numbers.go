@@ -17,7 +17,7 @@ func PlainNumbers(json []byte) []byte {
 			end := stringEnd(json, i)
 			out = append(out, json[i:end]...)
 			i = end
-		case c == '-' || c >= '0' && c <= '9':
+		case c == '-' || isDigit(c):
 			end := i
 			for end < len(json) && isNumberByte(json[end]) {
 				end++
@@ -44,8 +44,14 @@ func stringEnd(json []byte, i int) int {
 	return len(json)
 }
 
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
+
 func isNumberByte(c byte) bool {
-	return c >= '0' && c <= '9' || c == '.' || c == '-' || c == '+' || c == 'e' || c == 'E'
+	switch c {
+	case '.', '-', '+', 'e', 'E':
+		return true
+	}
+	return isDigit(c)
 }
 
 // The range of magnitudes that PlainNumbers prints without an exponent.
@@ -59,13 +65,20 @@ const (
 func plainNumber(n []byte) []byte {
 	if bytes.ContainsAny(n, "eE") {
 		f, err := strconv.ParseFloat(string(n), 64)
-		if abs := math.Abs(f); err == nil && abs >= minPlainNumber && abs < maxPlainNumber {
+		if err != nil {
+			return n
+		}
+
+		switch abs := math.Abs(f); {
+		case abs >= minPlainNumber && abs < maxPlainNumber:
 			return strconv.AppendFloat(nil, f, 'f', -1, 64)
-		} else if err == nil && abs > 0 && abs < minPlainNumber {
-			return bytes.Replace(strconv.AppendFloat(nil, f, 'E', -1, 64), []byte("E-0"), []byte("E-"), 1)
+		case abs > 0 && abs < minPlainNumber:
+			scientific := strconv.AppendFloat(nil, f, 'E', -1, 64)
+			return bytes.Replace(scientific, []byte("E-0"), []byte("E-"), 1)
 		}
 		return n
 	}
+
 	if whole, ok := bytes.CutSuffix(bytes.TrimRight(n, "0"), []byte(".")); ok {
 		return whole
 	}

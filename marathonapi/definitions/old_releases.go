@@ -29,11 +29,13 @@ func (c *Config) withoutInherited(spec core.RunSpec, found violations) violation
 	if !exists || old.IsPod() != spec.IsPod() {
 		return found
 	}
+
 	if spec.InstanceCount() > old.InstanceCount() {
 		// Scaling up would worsen a violation that the instance count causes, so such a violation must not count as
 		// inherited.
 		old = old.WithInstances(0)
 	}
+
 	strict := *c
 	strict.stored = nil
 	for _, inherited := range strict.checkStages(old) {

@@ -20,12 +20,14 @@ func parse(body []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber()
 	var v any
 	if err := d.Decode(&v); err != nil {
 		return nil, syntaxError(err, int64(len(body)))
 	}
+
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return nil, syntaxError(errors.New("unexpected data after the JSON value"), d.InputOffset())
 	}
@@ -39,6 +41,7 @@ func Parse(body []byte, into any) error {
 	if err != nil {
 		return err
 	}
+
 	err = json.Unmarshal(body, into)
 	var s *json.SyntaxError
 	if errors.As(err, &s) {
@@ -53,9 +56,13 @@ func Parse(body []byte, into any) error {
 func validateEncoding(body []byte) ([]byte, error) {
 	body = trimBOM(body)
 	if len(bytes.TrimSpace(body)) == 0 {
-		return nil, &core.Error{Kind: core.BadRequest, Message: msgNoBody,
-			DetailText: "No content to map due to end-of-input\n at [Source: (byte[])\"\"; line: 1, column: 0]"}
+		return nil, &core.Error{
+			Kind:       core.BadRequest,
+			Message:    msgNoBody,
+			DetailText: "No content to map due to end-of-input\n at [Source: (byte[])\"\"; line: 1, column: 0]",
+		}
 	}
+
 	if !utf8.Valid(body) {
 		validBytes := 0
 		for r, n := utf8.DecodeRune(body); r != utf8.RuneError || n != 1; r, n = utf8.DecodeRune(body[validBytes:]) {
@@ -83,10 +90,12 @@ func findLoneSurrogate(body []byte) int {
 		}
 		return rune(n)
 	}
+
 	for i := bytes.IndexByte(body, '\\'); i >= 0 && i < len(body); i++ {
 		if body[i] != '\\' {
 			continue
 		}
+
 		first := codeUnitAt(i)
 		switch {
 		case !utf16.IsSurrogate(first):
@@ -105,11 +114,17 @@ func syntaxError(err error, offset int64) error {
 	if errors.As(err, &s) {
 		offset = s.Offset
 	}
-	if errors.Is(err, io.ErrUnexpectedEOF) || s != nil && s.Error() == "unexpected end of JSON input" {
+
+	endsEarly := s != nil && s.Error() == "unexpected end of JSON input"
+	if endsEarly || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = errors.New("unexpected end-of-input")
 	}
-	return &core.Error{Kind: core.BadRequest, Message: msgInvalidJSON,
-		DetailText: fmt.Sprintf("%v at offset %d", err, offset)}
+
+	return &core.Error{
+		Kind:       core.BadRequest,
+		Message:    msgInvalidJSON,
+		DetailText: fmt.Sprintf("%v at offset %d", err, offset),
+	}
 }
 
 // trimBOM removes the byte order mark that some editors write before UTF-8 text.

@@ -32,23 +32,28 @@ func (c *Config) readPod(urlID core.PathID, body []byte, tree core.Tree) (*core.
 	if err != nil {
 		return nil, err
 	}
+
 	p := &d.pod
 	p.ID = core.PathID(d.rawID)
 	setDefaultPodStrategies(d)
+
 	decoded := func(_ *Config, _ *core.Pod, v *violations) { v.Merge(d.ruleViolations) }
 	if v := c.checkPod(p, podLimitRules, append([]podRule{decoded}, podRequestRules...)); len(v) > 0 {
 		return nil, &core.Error{Kind: core.Invalid, Message: core.ValidationFailedMessage, Details: v, Hints: d.ignored}
 	}
+
 	p.ID = canonicalPath(d.rawID, core.Root)
 	if urlID != "" && p.ID != urlID {
 		return nil, core.Errorf(core.BadRequest, "'%s' does not match definition's id ('%s')", urlID, d.rawID)
 	}
+
 	r := c.rolesFor(p.ID, tree, nil)
 	c.normalizePod(p, r)
 	allowed := func(_ *Config, p *core.Pod, v *violations) { checkRole(p.Role, r, v) }
 	if v := c.checkPod(p, append([]podRule{allowed}, podModelRules...), podStadionRules); len(v) > 0 {
 		return nil, v.Err(core.ValidationFailedMessage)
 	}
+
 	if err := d.ignored.Err(msgInvalidJSON); err != nil {
 		return nil, err
 	}
@@ -69,6 +74,7 @@ func setDefaultPodStrategies(d *podDraft) {
 // normalizePod fills in the default network name, host ports and role.
 func (c *Config) normalizePod(p *core.Pod, r roleSet) {
 	p.Networks = c.withDefaultNetworkName(p.Networks)
+
 	if p.NeedsHostPorts() {
 		for i := range p.Containers {
 			for j := range p.Containers[i].Endpoints {
@@ -78,6 +84,7 @@ func (c *Config) normalizePod(p *core.Pod, r roleSet) {
 			}
 		}
 	}
+
 	if p.Role == "" {
 		p.Role = r.defaultRole
 	}
@@ -131,10 +138,12 @@ func rulePodIdentity(c *Config, p *core.Pod, v *violations) {
 	if strings.Trim(id, "/") == "" {
 		v.Add("/id", msgEmptyPath)
 	}
+
 	if p.User != nil && *p.User == "" {
 		v.Add("/user", msgMustNotBeEmpty)
 	}
 	c.checkNetworks(p.Networks, v)
+
 	if l := p.LinuxInfo; l != nil {
 		if l.Seccomp != nil {
 			v.Add("/linuxInfo/seccomp", "Seccomp configuration on executor level is not supported")
@@ -146,6 +155,7 @@ func rulePodIdentity(c *Config, p *core.Pod, v *violations) {
 func rulePodSecrets(c *Config, p *core.Pod, v *violations) {
 	const volumes = "/podSecretVolumes(pod)"
 	c.checkSecretRefs(p.Environment, p.Secrets, "/environment", v)
+
 	var undefined, secrets violations
 	n := 0
 	for _, vol := range p.Volumes {
@@ -157,6 +167,7 @@ func rulePodSecrets(c *Config, p *core.Pod, v *violations) {
 		}
 		n++
 	}
+
 	checkSecretNames(p.Secrets, &secrets)
 	if !c.Features[FeatureSecrets] && n > 0 {
 		v.Add(volumes, msgMustBeEmpty, featureMessage(FeatureSecrets))
@@ -164,13 +175,15 @@ func rulePodSecrets(c *Config, p *core.Pod, v *violations) {
 	if !c.Features[FeatureSecrets] && len(p.Secrets) > 0 {
 		secrets.Add("/secrets", featureMessage(FeatureSecrets))
 	}
+
 	addListViolations(volumes, undefined, v)
 	addListViolations("/secrets", secrets, v)
 }
 
 // rulePodPorts checks the endpoints of all containers together.
 func rulePodPorts(_ *Config, p *core.Pod, v *violations) {
-	names, containerPorts, hostPorts := map[string]bool{}, map[int]bool{}, map[int]bool{}
+	names := map[string]bool{}
+	containerPorts, hostPorts := map[int]bool{}, map[int]bool{}
 	var dupName, dupContainerPort, dupHostPort bool
 	for _, c := range p.Containers {
 		for _, e := range c.Endpoints {
@@ -186,6 +199,7 @@ func rulePodPorts(_ *Config, p *core.Pod, v *violations) {
 			}
 		}
 	}
+
 	if dupName {
 		v.Add("/", "endpoint names nust be unique across all containers") // the typo is copied from Marathon
 	}
@@ -203,22 +217,27 @@ func rulePodContainers(c *Config, p *core.Pod, v *violations) {
 	for i, ctr := range p.Containers {
 		names = append(names, ctr.Name)
 		at := fmt.Sprintf("/containers(%d)", i)
+
 		c.checkSecretRefs(ctr.Environment, p.Secrets, at+"/environment", v)
 		if ctr.Image != nil {
 			c.checkPullConfig(ctr.Image.PullConfig, p.Secrets, at+"/image/pullConfig", v)
 		}
+
 		checkLinuxInfo(ctr.LinuxInfo, at+"/linuxInfo", v)
 		checkLimits(ctr.ResourceLimits, ctr.Resources.CPUs, ctr.Resources.Mem, at+"/resourceLimits", v)
 		if p.LegacySharedCgroups && ctr.ResourceLimits != nil {
 			v.Add(at+"/resourceLimits", "resourceLimits cannot be defined if legacySharedCgroups is enabled")
 		}
+
 		for j, e := range ctr.Endpoints {
 			endpointPath := fmt.Sprintf("%s/endpoints(%d)", at, j)
 			checkEndpoint(p, e, endpointPath, v)
 			nets.check(e.NetworkNames, e.HostPort, endpointPath, v)
 		}
+
 		checkPodHealth(ctr, at+"/healthCheck", v)
 	}
+
 	if hasDuplicates(names) {
 		v.Add("/containers", "container names must be unique")
 	}
@@ -232,6 +251,7 @@ func checkEndpoint(p *core.Pod, e core.Endpoint, at string, v *violations) {
 	case countNetworks(p.Networks, core.NetworkContainer) > 0 && e.ContainerPort == nil:
 		v.Add(at+"/containerPort", "is required when using container-mode networking")
 	}
+
 	if len(unique(e.Protocol)) != len(e.Protocol) {
 		v.Add(at+"/protocol", "Duplicate protocols within the same endpoint are not allowed")
 	}
@@ -242,6 +262,7 @@ func checkPodHealth(ctr core.PodContainer, at string, v *violations) {
 	if h == nil {
 		return
 	}
+
 	kinds := 0
 	check := func(kind, endpoint string) {
 		kinds++
@@ -258,6 +279,7 @@ func checkPodHealth(ctr core.PodContainer, at string, v *violations) {
 	if h.Exec != nil {
 		check("", "")
 	}
+
 	if kinds != 1 {
 		v.Add(at, "Only one of http, tcp, or command may be specified")
 	}
@@ -274,6 +296,7 @@ func rulePodVolumes(_ *Config, p *core.Pod, v *violations) {
 			mounted[m.Name] = true
 		}
 	}
+
 	for i, vol := range p.Volumes {
 		at := fmt.Sprintf("/volumes(%d)", i)
 		names = append(names, vol.Name)
@@ -281,6 +304,7 @@ func rulePodVolumes(_ *Config, p *core.Pod, v *violations) {
 			v.Add(at, "volume must be referenced by at least one container")
 		}
 	}
+
 	if hasDuplicates(names) {
 		v.Add("/volumes", "volume names must be unique")
 	}
@@ -291,6 +315,7 @@ func rulePodMounts(_ *Config, p *core.Pod, v *violations) {
 	for _, vol := range p.Volumes {
 		volumes[vol.Name] = true
 	}
+
 	for i, ctr := range p.Containers {
 		for j, m := range ctr.VolumeMounts {
 			if !volumes[m.Name] {
@@ -307,6 +332,7 @@ func rulePodScheduling(_ *Config, p *core.Pod, v *violations) {
 	checkAcceptedRoles(p.Scheduling.Placement.AcceptedResourceRoles, false, "pod",
 		placement+"/acceptedResourceRoles/toSet", &roles)
 	addListViolations(placement+"/acceptedResourceRoles/toSet", roles, v)
+
 	check := newConstraintChecker()
 	for i, constraint := range p.PlacementConstraints() {
 		msg := check(constraint)
@@ -318,6 +344,7 @@ func rulePodScheduling(_ *Config, p *core.Pod, v *violations) {
 		}
 	}
 	addListViolations(placement+"/constraints", constraints, v)
+
 	if n := p.Scaling.Instances; n < 0 {
 		v.Add("/scaling/instances", fmt.Sprintf("got %d, expected 0 or more", n))
 	}
@@ -329,6 +356,7 @@ func rulePodResident(_ *Config, p *core.Pod, v *violations) {
 		checkAcceptedRoles(accepted, p.IsResident(), "pod", pathAcceptedRoles, &found)
 		addListViolations(pathAcceptedRoles, found, v)
 	}
+
 	if !p.IsResident() {
 		return
 	}

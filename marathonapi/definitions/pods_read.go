@@ -27,6 +27,7 @@ func decodePod(body []byte) (*podDraft, error) {
 	if !ok {
 		return nil, dec.err()
 	}
+
 	d := &podDraft{}
 	if o.require("id", errString) {
 		if id := readID(o); id != nil {
@@ -38,9 +39,11 @@ func decodePod(body []byte) (*podDraft, error) {
 	if o.values["role"] == "" {
 		o.addError("role", errMinLength)
 	}
+
 	scheduling, _ := o.values["scheduling"].(map[string]any)
 	_, d.hasUpgrade = scheduling["upgrade"].(map[string]any)
 	d.hasUnreachable = scheduling["unreachableStrategy"] != nil
+
 	checkTagLimits(o, &d.pod)
 	d.ruleViolations, d.ignored = dec.ruleViolations, dec.ignored
 	return d, dec.err()
@@ -60,6 +63,7 @@ func readVariables(o object, name string) map[string]core.EnvValue {
 	if name == "env" {
 		return env
 	}
+
 	for _, k := range sortedKeys(env) {
 		if !envNamePattern.MatchString(k) {
 			o.dec.schema.Add(o.path.field(name).field(k).String(), errPattern)
@@ -84,6 +88,7 @@ func checkContainerSchema(o object) {
 	if check, ok := o.child("check"); ok {
 		checkTagLimits(check, new(readStruct[podCheck](check)))
 	}
+
 	artifacts, _ := o.values["artifacts"].([]any)
 	for i, artifact := range artifacts {
 		m, _ := artifact.(map[string]any)
@@ -100,6 +105,7 @@ func readPodVolume(o object) core.PodVolume {
 		if !o.has(kind) {
 			continue
 		}
+
 		v := core.PodVolume{Name: name}
 		found := o.tryRead(func(o object) {
 			readPodVolumeKind(o, kind, &v)
@@ -109,12 +115,14 @@ func readPodVolume(o object) core.PodVolume {
 			o.dec.ignored.Merge(found)
 			continue
 		}
+
 		if kind != "host" && name != "" {
 			return v // the name is validated later, by matching it with the volume mounts
 		}
 		checkVolumeName(o)
 		return v
 	}
+
 	checkVolumeName(o)
 	return core.PodVolume{Name: name}
 }
@@ -152,6 +160,7 @@ func readScaling(o object) core.PodScaling {
 		o.addError("scaling", errString)
 		return out
 	}
+
 	o.dec.ignored.Merge(s.tryRead(func(s object) {
 		out.Instances = s.integer("instances", 1)
 		out.MaxInstances = s.optInteger("maxInstances")
@@ -162,6 +171,9 @@ func readScaling(o object) core.PodScaling {
 func readPodConstraint(o object) core.PodConstraint {
 	o.shortErrors = true
 	o.require("operator", errEnum)
-	return core.PodConstraint{FieldName: o.requiredString("fieldName"),
-		Operator: o.enum("operator", "", offers.Operators()), Value: o.optString("value")}
+	return core.PodConstraint{
+		FieldName: o.requiredString("fieldName"),
+		Operator:  o.enum("operator", "", offers.Operators()),
+		Value:     o.optString("value"),
+	}
 }

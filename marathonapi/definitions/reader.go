@@ -100,6 +100,7 @@ func readTyped[T any](o object, name string, def T, key string) T {
 	if !ok {
 		return def
 	}
+
 	t, ok := v.(T)
 	if !ok {
 		o.addError(name, key)
@@ -141,6 +142,7 @@ func (o object) number(name string, def core.Num) core.Num {
 	if !ok {
 		return def
 	}
+
 	if n, ok := v.(json.Number); ok {
 		if f, err := n.Float64(); err == nil {
 			return core.Num(f)
@@ -159,6 +161,7 @@ func toInt64(v any) (int64, bool) {
 	if i, err := strconv.ParseInt(string(n), 10, 64); err == nil {
 		return i, true
 	}
+
 	f, err := n.Float64()
 	if err != nil || f != math.Trunc(f) || math.Abs(f) > 1<<53 {
 		return 0, false
@@ -171,6 +174,7 @@ func (o object) long(name string, def int64) int64 {
 	if !ok {
 		return def
 	}
+
 	i, ok := toInt64(v)
 	if !ok {
 		o.addError(name, integerErrorKey(v, errLong))
@@ -194,6 +198,7 @@ func (o object) integer(name string, def int) int {
 	if !ok {
 		return def
 	}
+
 	i, ok := toInt32(v)
 	if !ok {
 		o.addError(name, integerErrorKey(v, errInt))
@@ -221,6 +226,7 @@ func (o object) enum(name, def string, allowed []string) string {
 	if !ok {
 		return def
 	}
+
 	s, ok := v.(string)
 	i := slices.IndexFunc(allowed, func(w string) bool { return strings.EqualFold(w, s) })
 	if i < 0 || !ok {
@@ -247,6 +253,7 @@ func readObjects[T any](o object, name string, read func(object) T) []T {
 	if !o.has(name) {
 		return nil
 	}
+
 	l := o.list(name)
 	out := make([]T, 0, len(l))
 	p := o.path.field(name)
@@ -282,6 +289,7 @@ func (o object) integers(name string) []int {
 	if !o.has(name) {
 		return nil
 	}
+
 	l := o.list(name)
 	out := make([]int, 0, len(l))
 	for i, v := range l {
@@ -303,6 +311,7 @@ func (o object) stringMap(name string) map[string]string {
 		}
 		return nil
 	}
+
 	out := make(map[string]string, len(c.values))
 	for _, k := range c.keys() {
 		s, ok := c.values[k].(string)
@@ -329,6 +338,7 @@ func (o object) timestamp(name string) *core.Timestamp {
 		o.addError(name, errDate)
 		return nil
 	}
+
 	value = strings.ToUpper(value)
 	parsed, err := core.ParseTimestamp(value)
 	if err != nil || !zoneSuffix.MatchString(value) {

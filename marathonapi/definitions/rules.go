@@ -95,15 +95,19 @@ func CheckPath(id, at string, v *core.Violations) {
 	case len(segments) == 0:
 		return
 	}
+
 	if slices.ContainsFunc(segments, func(s string) bool { return s != "." && s != ".." && !core.IsPathSegment(s) }) {
 		v.Add(at, MsgPathPattern)
 	}
+
 	last := len(segments) - 1
 	if slices.Contains(reservedNames, segments[last]) {
 		v.Add(at, "must not end with any of the following reserved keywords: "+strings.Join(reservedNames, ", "))
 	}
+
 	parent := core.PathID("/" + strings.Join(segments[:last], "/"))
-	if (id[0] == '/' || last == 0) && canonicalPath(id, core.Root).Parent() != parent {
+	hasKnownParent := id[0] == '/' || last == 0
+	if hasKnownParent && canonicalPath(id, core.Root).Parent() != parent {
 		v.Add(at, fmt.Sprintf(msgNotChild, parent))
 	}
 }
@@ -118,6 +122,7 @@ func ruleID(_ *Config, a appUnderCheck, v *violations) {
 	for i, id := range a.Dependencies {
 		CheckPath(string(id), fmt.Sprintf("/dependencies(%d)", i), v)
 	}
+
 	if a.ID == core.Root {
 		v.Add("/id", msgEmptyPath)
 		v.Add("/", "must not be root")
@@ -127,7 +132,8 @@ func ruleID(_ *Config, a appUnderCheck, v *violations) {
 // ruleCommandOrContainer is a weaker form of ruleCommandOrImage, which Marathon checks in an earlier stage. It also
 // accepts a Mesos container that has no image.
 func ruleCommandOrContainer(_ *Config, a appUnderCheck, v *violations) {
-	checkCommand(a.App, a.Container != nil && (a.Container.Docker != nil || a.Container.Type == "MESOS"), v)
+	containerSuffices := a.Container != nil && (a.Container.Docker != nil || a.Container.Type == "MESOS")
+	checkCommand(a.App, containerSuffices, v)
 }
 
 func ruleCommandOrImage(_ *Config, a appUnderCheck, v *violations) {
@@ -135,7 +141,10 @@ func ruleCommandOrImage(_ *Config, a appUnderCheck, v *violations) {
 }
 
 func checkCommand(a *core.App, containerSuffices bool, v *violations) {
-	if cmd, args := a.Cmd != nil, len(a.Args) > 0; cmd && args || !cmd && !args && !containerSuffices {
+	hasCmd, hasArgs := a.Cmd != nil, len(a.Args) > 0
+	hasBoth := hasCmd && hasArgs
+	hasNothingToRun := !hasCmd && !hasArgs && !containerSuffices
+	if hasBoth || hasNothingToRun {
 		v.Add("/", "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.")
 	}
 }
@@ -159,6 +168,7 @@ func ruleGPUs(c *Config, a appUnderCheck, v *violations) {
 	if a.GPUs == 0 {
 		return
 	}
+
 	if a.Container != nil && a.Container.Type == "DOCKER" {
 		v.Add("/", "GPU resources only work with the Mesos containerizer")
 	}
@@ -175,6 +185,7 @@ func checkLimits(l *core.ResourceLimits, cpus, mem core.Num, at string, v *viola
 	if l == nil {
 		return
 	}
+
 	check := func(name string, l *core.Limit, request core.Num) {
 		if l != nil && !l.Unlimited && l.Value < request {
 			v.Add(at+"/"+name, "resource limit must be greater than or equal to requested resource ("+
@@ -212,6 +223,7 @@ func ruleUpgradeStrategy(_ *Config, a appUnderCheck, v *violations) {
 	if a.omitsUpgrade {
 		return
 	}
+
 	single := isSingleInstance(a.App)
 	if single {
 		expectZero(a.UpgradeStrategy.MinimumHealthCapacity, pathHealthCapacity, v)
@@ -239,8 +251,12 @@ func expectZero(n core.Num, path string, v *violations) {
 
 func ruleMigrationLabels(_ *Config, a appUnderCheck, v *violations) {
 	version := a.Labels["DCOS_MIGRATION_API_VERSION"]
-	if version != "" && (version != "v1" || a.Labels["DCOS_PACKAGE_FRAMEWORK_NAME"] == "" ||
-		a.Labels["DCOS_MIGRATION_API_PATH"] == "") {
+	if version == "" {
+		return
+	}
+
+	isComplete := a.Labels["DCOS_PACKAGE_FRAMEWORK_NAME"] != "" && a.Labels["DCOS_MIGRATION_API_PATH"] != ""
+	if version != "v1" || !isComplete {
 		v.Add("/",
 			"DCOS_PACKAGE_FRAMEWORK_NAME and DCOS_MIGRATION_API_PATH must be defined when using DCOS_MIGRATION_API_VERSION")
 	}
@@ -258,6 +274,7 @@ func ruleConstraints(_ *Config, a appUnderCheck, v *violations) {
 	if a.keepsConstraints {
 		return
 	}
+
 	check := newConstraintChecker()
 	for _, constraint := range a.Constraints {
 		constraint.Operator = strings.ToUpper(constraint.Operator)

@@ -22,9 +22,8 @@ const (
 // isValidURI reports whether s is a valid URI. Like the RFC 2396 parser that Marathon uses, it rejects spaces, control
 // characters and other characters that must be escaped.
 func isValidURI(s string) bool {
-	if strings.ContainsAny(s, " \"<>\\^`{|}") || strings.ContainsFunc(s, func(r rune) bool {
-		return r < ' ' || r == 0x7f
-	}) {
+	isControl := func(r rune) bool { return r < ' ' || r == 0x7f }
+	if strings.ContainsAny(s, " \"<>\\^`{|}") || strings.ContainsFunc(s, isControl) {
 		return false
 	}
 	_, err := url.Parse(s)
@@ -40,10 +39,9 @@ func (c *Config) checkSecretRefs(env map[string]core.EnvValue, secrets map[strin
 		if ref == "" {
 			continue
 		}
-		if !c.Features[FeatureSecrets] {
-			if msg := "use of secret-references in the environment requires the secrets feature to be enabled"; !v.Has(at) {
-				v.Add(at, msg)
-			}
+
+		if !c.Features[FeatureSecrets] && !v.Has(at) {
+			v.Add(at, "use of secret-references in the environment requires the secrets feature to be enabled")
 		}
 		if _, ok := secrets[ref]; !ok {
 			v.Add(at+"/"+k+"/secret", msgUndefinedSecret)
@@ -63,6 +61,7 @@ func ruleAppSecrets(c *Config, a appUnderCheck, v *violations) {
 	} else if len(a.Secrets) > 0 {
 		v.Add("/secrets", featureMessage(FeatureSecrets))
 	}
+
 	c.checkSecretRefs(a.Env, a.Secrets, "/env", v)
 }
 
@@ -70,9 +69,11 @@ func ruleImage(c *Config, a appUnderCheck, v *violations) {
 	if isDocker(a.App) && a.Container.Docker == nil {
 		v.Add("/container/docker", msgNotDefined)
 	}
+
 	if a.Container == nil || a.Container.Docker == nil || a.Container.Docker.PullConfig == nil {
 		return
 	}
+
 	const at = "/container/docker/pullConfig"
 	if a.Container.Type == "DOCKER" {
 		v.Add(at, "pullConfig is not supported with Docker containerizer")
@@ -103,6 +104,7 @@ func checkLinuxInfo(l *core.LinuxInfo, at string, v *violations) {
 	if l == nil {
 		return
 	}
+
 	if s := l.Seccomp; s != nil {
 		switch profile := s.ProfileName != nil; {
 		case profile && s.Unconfined:
@@ -111,6 +113,7 @@ func checkLinuxInfo(l *core.LinuxInfo, at string, v *violations) {
 			v.Add(at+"/seccomp", "Seccomp unconfined must be true when Profile is NOT defined")
 		}
 	}
+
 	if i := l.IPCInfo; i != nil && i.Mode == "SHARE_PARENT" && i.ShmSize != nil {
 		v.Add(at+"/ipcInfo", "ipcInfo shmSize can NOT be set when mode is SHARE_PARENT")
 	}

@@ -27,12 +27,13 @@ func ruleDockerNetworks(_ *Config, a appUnderCheck, v *violations) {
 func (c *Config) checkNetworks(nets []core.Network, v *violations) {
 	var hosts, bridges, containers, unnamed int
 	names := map[string]bool{}
-	duplicate, hostNamed, bridgeNamed := false, false, false
+	var duplicate, hostNamed, bridgeNamed bool
 	for _, n := range nets {
 		if n.Name != nil {
 			duplicate = duplicate || names[*n.Name]
 			names[*n.Name] = true
 		}
+
 		switch n.Mode {
 		case core.NetworkHost:
 			hosts++
@@ -47,21 +48,27 @@ func (c *Config) checkNetworks(nets []core.Network, v *violations) {
 			}
 		}
 	}
-	for _, r := range []struct {
-		broken bool
-		text   string
-	}{
-		{hostNamed, "Host networks may not have names or labels"},
-		{bridgeNamed, "Bridge networks may not have names"},
-		{duplicate || unnamed > 1 || unnamed > 0 && names[c.DefaultNetworkName], "Duplicate networks are not allowed"},
-		{hosts > 1 || bridges > 1 || hosts*bridges+hosts*containers+bridges*containers > 0,
-			"May specify a single host network, single bridge network, or else 1-to-n container networks"},
-		{unnamed > 0 && c.DefaultNetworkName == "",
-			"Network name must be specified when container network is selected."},
-	} {
-		if r.broken {
-			v.Add("/networks", r.text)
-		}
+
+	if hostNamed {
+		v.Add("/networks", "Host networks may not have names or labels")
+	}
+	if bridgeNamed {
+		v.Add("/networks", "Bridge networks may not have names")
+	}
+
+	// Every unnamed container network will get the default name.
+	repeatsDefaultName := unnamed > 1 || (unnamed > 0 && names[c.DefaultNetworkName])
+	if duplicate || repeatsDefaultName {
+		v.Add("/networks", "Duplicate networks are not allowed")
+	}
+
+	mixesModes := hosts*bridges+hosts*containers+bridges*containers > 0
+	if hosts > 1 || bridges > 1 || mixesModes {
+		v.Add("/networks", "May specify a single host network, single bridge network, or else 1-to-n container networks")
+	}
+
+	if unnamed > 0 && c.DefaultNetworkName == "" {
+		v.Add("/networks", "Network name must be specified when container network is selected.")
 	}
 }
 
@@ -84,6 +91,7 @@ func newKnownNetworks(nets []core.Network) knownNetworks {
 			list = append(list, *n.Name)
 		}
 	}
+
 	if len(list) > maxListedNames {
 		list = append(list[:maxListedNames], "…")
 	}
@@ -108,13 +116,16 @@ func rulePortDefinitions(_ *Config, a appUnderCheck, v *violations) {
 	names, ports := map[string]bool{}, map[int]bool{}
 	var dupName, dupPort bool
 	for _, p := range a.PortDefinitions {
-		dupName = dupName || p.Name != nil && names[*p.Name]
-		dupPort = dupPort || p.Port != 0 && ports[p.Port]
 		if p.Name != nil {
+			dupName = dupName || names[*p.Name]
 			names[*p.Name] = true
 		}
-		ports[p.Port] = true
+		if p.Port != 0 {
+			dupPort = dupPort || ports[p.Port]
+			ports[p.Port] = true
+		}
 	}
+
 	if dupName {
 		v.Add("/portDefinitions", msgPortNames)
 	}
@@ -140,10 +151,12 @@ func rulePortMappings(_ *Config, a appUnderCheck, v *violations) {
 	if hasDuplicateNames(a.Container.PortMappings) {
 		v.Add("/container/portMappings", msgPortNames)
 	}
+
 	known := newKnownNetworks(a.Networks)
 	for i, p := range a.Container.PortMappings {
 		known.check(p.NetworkNames, p.HostPort, fmt.Sprintf("/container/portMappings(%d)", i), v)
 	}
+
 	if countNetworks(a.Networks, core.NetworkHost) > 0 {
 		v.Add("/", "portMappings are not allowed with host-networking")
 	}
@@ -197,11 +210,14 @@ func ruleMesosHealthChecks(_ *Config, a appUnderCheck, v *violations) {
 		if !h.IsRunByServer() && h.Command == nil {
 			mesos++
 		}
-		if h.IPProtocol == "IPv6" && (!isDocker(a.App) || !strings.HasPrefix(h.Protocol, "MESOS_")) {
+
+		supportsIPv6 := isDocker(a.App) && strings.HasPrefix(h.Protocol, "MESOS_")
+		if h.IPProtocol == "IPv6" && !supportsIPv6 {
 			v.Add(fmt.Sprintf("/healthChecks(%d)", i),
 				"IPv6 can only be used for container type DOCKER and Mesos http/https/tcp health checks")
 		}
 	}
+
 	if mesos > 1 {
 		v.Add("/", "AppDefinition can contain at most one Mesos health check")
 	}
@@ -226,11 +242,14 @@ func ruleCheck(_ *Config, a appUnderCheck, v *violations) {
 	if c == nil {
 		return
 	}
+
 	if isDocker(a.App) {
 		v.Add("/", "AppDefinition must not use 'checks' if using docker")
 	}
-	if c.HTTP != nil && !hasValidPort(a.App, c.HTTP.PortIndex, c.HTTP.Port) ||
-		c.TCP != nil && !hasValidPort(a.App, c.TCP.PortIndex, c.TCP.Port) {
+
+	lacksHTTPPort := c.HTTP != nil && !hasValidPort(a.App, c.HTTP.PortIndex, c.HTTP.Port)
+	lacksTCPPort := c.TCP != nil && !hasValidPort(a.App, c.TCP.PortIndex, c.TCP.Port)
+	if lacksHTTPPort || lacksTCPPort {
 		v.Add("/check/get", "check port index must address an element of the ports array or container port mappings.")
 	}
 }
@@ -243,6 +262,7 @@ func ruleCheckKind(_ *Config, a appUnderCheck, v *violations) {
 	if c.HTTP != nil && c.HTTP.Scheme != "HTTP" {
 		v.Add("/check/http/scheme", "a check must use the scheme HTTP")
 	}
+
 	kinds := 0
 	for _, given := range []bool{c.HTTP != nil, c.TCP != nil, c.Exec != nil} {
 		if given {
@@ -258,9 +278,11 @@ func ruleReadiness(_ *Config, a appUnderCheck, v *violations) {
 	if len(a.ReadinessChecks) == 0 {
 		return
 	}
+
 	if n := len(a.ReadinessChecks); n > 1 {
 		v.Add("/readinessChecks/size", fmt.Sprintf("got %d, expected 1 or less", n))
 	}
+
 	names := portNames(a.App)
 	for i, r := range a.ReadinessChecks {
 		at := fmt.Sprintf("/readinessChecks(%d)", i)

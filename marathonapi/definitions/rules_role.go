@@ -22,6 +22,7 @@ func checkRole(role string, r roleSet, v *violations) {
 	if slices.Contains(r.allowed, role) {
 		return
 	}
+
 	listed := r.allowed
 	if r.listed != nil && !slices.Contains(r.listed, role) {
 		listed = r.listed
@@ -35,6 +36,7 @@ func ruleAcceptedRoles(_ *Config, a appUnderCheck, v *violations) {
 	if a.AcceptedResourceRoles == nil {
 		return
 	}
+
 	if len(a.AcceptedResourceRoles) == 0 {
 		v.Add(pathAcceptedRoles, msgMustNotBeEmpty)
 	}
@@ -64,10 +66,16 @@ func (c *Config) checkRolesMatch(accepted []string, role string, v *violations) 
 }
 
 // forbiddenInRole maps the characters that a role must not contain to their names in Mesos's error messages.
-var forbiddenInRole = map[rune]string{'\t': `horizontal tab (\x09)`, '\n': `line feed (\x0a)`,
+var forbiddenInRole = map[rune]string{
+	'\t': `horizontal tab (\x09)`,
+	'\n': `line feed (\x0a)`,
 	'\v': `vertical tab (\x0b)`,
-	'\f': `form feed (\x0c)`, '\r': `carriage return (\x0d)`, ' ': `space (\x20)`, '/': `slash (\x2f)`,
-	0x7f: `backspace (\x7f)`}
+	'\f': `form feed (\x0c)`,
+	'\r': `carriage return (\x0d)`,
+	' ':  `space (\x20)`,
+	'/':  `slash (\x2f)`,
+	0x7f: `backspace (\x7f)`,
+}
 
 // checkRoleName validates the name of a role. A forbidden character is reported with its position.
 func checkRoleName(name, at string, v *violations) {
@@ -77,6 +85,7 @@ func checkRoleName(name, at string, v *violations) {
 	if strings.HasPrefix(name, "-") {
 		v.Add(at, "A role name must not start with a '-'.")
 	}
+
 	n := 0
 	for _, char := range name {
 		if charName, forbidden := forbiddenInRole[char]; forbidden {

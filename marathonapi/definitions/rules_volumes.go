@@ -60,6 +60,7 @@ func ruleVolumes(c *Config, a appUnderCheck, v *violations) {
 			}
 		}
 	}
+
 	if hasDuplicates(names) {
 		v.Add("/container/volumes", "Volume names must be unique")
 	}
@@ -86,6 +87,7 @@ func checkPersistent(vol core.AppVolume, at string, v *violations) {
 		v.Add(at+"/containerPath", `value must not contain "/"`)
 	}
 	checkWritable(vol.Mode, at, v)
+
 	p, at := vol.Persistent, at+"/persistent"
 	checkPositive(p.Size, at+"/size", v)
 	checkDisk(p, at, v)
@@ -116,6 +118,7 @@ func (c *Config) checkExternal(a *core.App, vol core.AppVolume, at string, v *vi
 	for _, key := range sortedKeys(options) {
 		checkPattern(key, optionKeyPattern, at+"/external/options/keys", v)
 	}
+
 	if isDVDI(vol) {
 		if driver, given := options[optionDriver]; given {
 			checkPattern(driver, labelPattern, at+`/external/options("dvdi/driver")`, v)
@@ -127,6 +130,7 @@ func (c *Config) checkExternal(a *core.App, vol core.AppVolume, at string, v *vi
 		}
 		checkDVDIMount(a, vol, at, v)
 	}
+
 	if !c.Features[FeatureExternalVolumes] {
 		v.Add(at, featureMessage(FeatureExternalVolumes))
 	}
@@ -139,6 +143,7 @@ func checkDVDIMount(a *core.App, vol core.AppVolume, at string, v *violations) {
 		checkWritable(vol.Mode, at, v)
 		return
 	}
+
 	if slices.ContainsFunc(sortedKeys(vol.External.Options.DVDI), func(k string) bool { return k != optionDriver }) {
 		v.Add(at+"/external/options", "must only contain dvdi/driver")
 	}
@@ -149,7 +154,8 @@ func checkDVDIMount(a *core.App, vol core.AppVolume, at string, v *violations) {
 
 func checkRexray(options map[string]string, at string, v *violations) {
 	for _, key := range sortedKeys(options) {
-		switch value, at := options[key], at+strconv.Quote(key); key {
+		value, at := options[key], at+strconv.Quote(key)
+		switch key {
 		case "dvdi/volumetype", "dvdi/newfstype":
 			checkPattern(value, labelPattern, at, v)
 		case "dvdi/iops":
@@ -174,13 +180,17 @@ func ruleDVDIApp(_ *Config, a appUnderCheck, v *violations) {
 			continue
 		}
 		checkDVDIMount(a.App, vol, volumePath(i), v)
-		if name := vol.External.Name; vol.IsExclusive() && name != "" {
-			if uses[name]++; uses[name] == 2 {
-				v.Add("/", fmt.Sprintf("Requested DVDI volume '%s' is declared more than once within app %s",
-					name, a.ID))
-			}
+
+		name := vol.External.Name
+		if !vol.IsExclusive() || name == "" {
+			continue
+		}
+		uses[name]++
+		if uses[name] == 2 {
+			v.Add("/", fmt.Sprintf("Requested DVDI volume '%s' is declared more than once within app %s", name, a.ID))
 		}
 	}
+
 	checkDVDIInstances(a.App, v)
 }
 
@@ -196,16 +206,21 @@ func ruleExternalInstances(_ *Config, a appUnderCheck, v *violations) {
 	if a.Instances <= 1 {
 		return
 	}
+
 	reason := ""
 	for _, vol := range a.ExternalVolumes() {
-		switch csi := vol.External.Options.CSI; {
-		case csi == nil || !vol.IsExclusive():
+		csi := vol.External.Options.CSI
+		if csi == nil || !vol.IsExclusive() {
+			continue
+		}
+		switch {
 		case csi.Capability.AccessMode != core.CSISingleWriter:
 			reason = "while non-shareable CSI volumes are defined"
 		case reason == "":
 			reason = "while a multi-node single-writer volume is defined mounted as read/write"
 		}
 	}
+
 	if reason != "" {
 		v.Add("/instances", fmt.Sprintf("got %d, expected 1 or less %s", a.Instances, reason))
 	}
@@ -256,6 +271,7 @@ func checkCSI(e *core.ExternalVolume, at string, v *violations) {
 		v.Add(at+"/options", "must have a pluginName and a capability")
 		return
 	}
+
 	c, at := e.Options.CSI.Capability, at+"/options/capability"
 	if !slices.Contains(csiAccessModes, c.AccessMode) {
 		v.Add(at+"/accessMode", "must be one of "+strings.Join(csiAccessModes, ", "))

@@ -31,6 +31,7 @@ func ScaledCount(current int, expr string) (int, error) {
 		return 0, fmt.Errorf("%q is not a valid instance count; use a value such as 30, +5, -2 or 3x",
 			format.Truncate(expr, 20))
 	}
+
 	n, _ := strconv.ParseFloat(m[1]+m[2]+m[3], 64)
 	switch {
 	case m[3] != "":

@@ -56,6 +56,7 @@ func checkTotal(specs []core.RunSpec) error {
 		instances += s.InstanceCount() * instanceWeight(s.SpecID())
 		dependencies += len(s.DependsOn())
 	}
+
 	if dependencies > MaxTotalDependencies {
 		return core.NewValidationError("/", limitMessage(dependencies, "dependencies across all apps", MaxTotalDependencies)+
 			"; depend on groups instead of individual apps")
@@ -91,6 +92,7 @@ func ruleSizes(_ *Config, a appUnderCheck, v *violations) {
 			sizeCheck{"/container/volumes", "constraints", countVolumeConstraints(a.App), MaxConstraints})
 	}
 	checkSizes(list, v)
+
 	if n := probesPerSecond(a.App); n > MaxProbesPerSecond {
 		v.Add("/healthChecks", limitMessage(n, "probes per second", MaxProbesPerSecond)+"; increase intervalSeconds")
 	}
@@ -110,8 +112,10 @@ func rulePodSizes(_ *Config, p *core.Pod, v *violations) {
 	fetch, ports := 0, 0
 	for i := range p.Containers {
 		c := &p.Containers[i]
-		fetch, ports = fetch+len(c.Artifacts), ports+len(c.Endpoints)
+		fetch += len(c.Artifacts)
+		ports += len(c.Endpoints)
 	}
+
 	checkSizes([]sizeCheck{
 		{"/containers", "containers", len(p.Containers), MaxContainers},
 		{"/containers", "variables across all containers (including those for labels and endpoints)", p.EnvVarCount(),

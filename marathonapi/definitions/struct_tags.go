@@ -56,11 +56,13 @@ func init() {
 			return nilIfEmpty(uniqueByJSON(readObjects(o, name, readPodConstraint)))
 		},
 	}
+
 	postReadHooks = map[reflect.Type]func(object, any){
 		reflect.TypeFor[core.HealthCheck]():  func(_ object, v any) { finishHealthCheck(v.(*core.HealthCheck)) },
 		reflect.TypeFor[core.PodContainer](): func(o object, _ any) { checkContainerSchema(o) },
 		reflect.TypeFor[core.CheckHTTP]():    func(o object, _ any) { checkLength(o, "path") },
 	}
+
 	registerStruct(reflect.TypeFor[core.Pod]())
 	registerStruct(reflect.TypeFor[discoveryPort]())
 	registerStruct(reflect.TypeFor[podCheck]())
@@ -69,15 +71,20 @@ func init() {
 
 // shortErrorTypes are the types whose missing fields Marathon reports as "error.path.missing".
 var shortErrorTypes = map[reflect.Type]bool{
-	reflect.TypeFor[core.IPCInfo](): true, reflect.TypeFor[core.CheckExec](): true,
-	reflect.TypeFor[core.PodExec](): true, reflect.TypeFor[core.CommandValue](): true,
-	reflect.TypeFor[core.Credential](): true,
+	reflect.TypeFor[core.IPCInfo]():      true,
+	reflect.TypeFor[core.CheckExec]():    true,
+	reflect.TypeFor[core.PodExec]():      true,
+	reflect.TypeFor[core.CommandValue](): true,
+	reflect.TypeFor[core.Credential]():   true,
 }
 
 // serverAssignedTypes lists the field types that are never copied from a body. IDs are resolved separately, and the
 // server assigns versions.
-var serverAssignedTypes = map[reflect.Type]bool{reflect.TypeFor[core.PathID](): true, reflect.TypeFor[core.Timestamp](): true,
-	reflect.TypeFor[*core.VersionInfo](): true}
+var serverAssignedTypes = map[reflect.Type]bool{
+	reflect.TypeFor[core.PathID]():       true,
+	reflect.TypeFor[core.Timestamp]():    true,
+	reflect.TypeFor[*core.VersionInfo](): true,
+}
 
 // jsonName returns the JSON name of a field, or "" if it has none.
 func jsonName(f reflect.StructField) string {
@@ -94,6 +101,7 @@ func registerStruct(t reflect.Type) {
 		return
 	}
 	structReaders[t] = nil // prevents infinite recursion
+
 	var out []fieldReader
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -116,6 +124,7 @@ func decodeStruct(o object, into reflect.Value) {
 		}
 		f.read(o, field)
 	}
+
 	if finish := postReadHooks[t]; finish != nil && o.values != nil {
 		finish(o, into.Addr().Interface())
 	}
@@ -130,12 +139,19 @@ func readStruct[T any](o object) (v T) {
 // defaultValue returns the value of a field that the body omits.
 func defaultValue(f reflect.StructField) reflect.Value {
 	v := reflect.New(f.Type).Elem()
-	tag, hasDefault := f.Tag.Lookup("default")
-	switch t := f.Type; {
-	case t.Kind() == reflect.Struct && customReaders[t] == nil && !hasCustomJSON(t):
+	t := f.Type
+	if t.Kind() == reflect.Struct && customReaders[t] == nil && !hasCustomJSON(t) {
 		registerStruct(t)
 		decodeStruct(object{}, v)
-	case !hasDefault || t.Kind() == reflect.Pointer:
+		return v
+	}
+
+	tag, hasDefault := f.Tag.Lookup("default")
+	if !hasDefault || t.Kind() == reflect.Pointer {
+		return v
+	}
+
+	switch {
 	case t.Kind() == reflect.String:
 		v.SetString(tag)
 	case t.Kind() == reflect.Bool:
@@ -176,10 +192,11 @@ func hasCustomJSON(t reflect.Type) bool {
 // newFieldReader returns the function that reads a field, based on the field's type and tags. If dropEmpty is set and
 // the field is tagged omitempty, an empty value is stored as if the field were absent.
 func newFieldReader(f reflect.StructField, name string, dropEmpty bool) func(object, reflect.Value) {
-	value, required := newValueReader(f, name, dropEmpty), f.Tag.Get("need")
-	if required == "" {
+	value := newValueReader(f, name, dropEmpty)
+	if f.Tag.Get("need") == "" {
 		return value
 	}
+
 	wrongType := wrongTypeKey(f)
 	return func(o object, into reflect.Value) {
 		if o.require(name, wrongType) {
@@ -207,14 +224,17 @@ func newValueReader(f reflect.StructField, name string, dropEmpty bool) func(obj
 	if read := customReaders[f.Type]; read != nil {
 		return func(o object, into reflect.Value) { into.Set(reflect.ValueOf(read(o, name))) }
 	}
+
 	def := defaultValue(f)
 	var enumValues []string
 	if list := f.Tag.Get("enum"); list != "" {
 		enumValues = strings.Split(list, "|")
 	}
+
 	_, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 	// If the field must not be empty, keep an empty list so that validation reports it.
 	dropEmpty = dropEmpty && options == "omitempty" && !strings.Contains(f.Tag.Get("validate"), "omitnil,min")
+
 	switch t := f.Type; t {
 	case reflect.TypeFor[*string]():
 		return func(o object, into reflect.Value) {
@@ -267,6 +287,7 @@ func newValueReader(f reflect.StructField, name string, dropEmpty bool) func(obj
 			into.Set(reflect.ValueOf(m))
 		}
 	}
+
 	switch t := f.Type; t.Kind() {
 	case reflect.String:
 		if enumValues == nil {
@@ -297,6 +318,7 @@ func newValueReader(f reflect.StructField, name string, dropEmpty bool) func(obj
 				into.SetZero()
 				return
 			}
+
 			list, at := o.list(name), o.path.field(name)
 			out := reflect.MakeSlice(t, 0, len(list))
 			for i, v := range list {
@@ -305,6 +327,7 @@ func newValueReader(f reflect.StructField, name string, dropEmpty bool) func(obj
 					decodeStruct(e, out.Index(out.Len()-1))
 				}
 			}
+
 			if dropEmpty && out.Len() == 0 {
 				out = reflect.Zero(t)
 			}
