@@ -54,11 +54,13 @@ func selectDrainedTasks(members []*entry) map[string]bool {
 	if len(members) < 2 {
 		return nil
 	}
+
 	oldest, newest := members[0], members[len(members)-1]
 	target, err := strconv.Atoi(newest.state.Labels[labelTargetInstances])
 	if err != nil || target < 0 {
 		target = 1
 	}
+
 	healthy := newest.countHealthyTasks()
 	count := max(0, min(len(oldest.app.Tasks), healthy, healthy+oldest.state.Instances-target))
 	drained := make(map[string]bool, count)

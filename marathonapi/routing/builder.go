@@ -41,8 +41,12 @@ type entry struct {
 
 // NewBuilder returns a Builder without apps.
 func NewBuilder(options Options) *Builder {
-	return &Builder{options: options, entries: make(map[core.PathID]*entry), hosts: make(map[string][]netip.Addr),
-		staleGroups: make(map[string]bool)}
+	return &Builder{
+		options:     options,
+		entries:     make(map[core.PathID]*entry),
+		hosts:       make(map[string][]netip.Addr),
+		staleGroups: make(map[string]bool),
+	}
 }
 
 // App returns the state of an app, or nil if the app is unknown.
@@ -69,11 +73,15 @@ func (b *Builder) SetApp(state *AppState) {
 	e := b.entries[state.ID]
 	if e == nil {
 		e = &entry{}
-		b.entries[state.ID], b.sorted = e, nil
+		b.entries[state.ID] = e
+		b.sorted = nil
 	}
+
 	b.staleGroups[e.group] = true
 	e.editor = nil
-	e.state, e.isStale, e.group = state, true, ""
+	e.state = state
+	e.isStale = true
+	e.group = ""
 	if group := deploymentGroup(state); group != "" {
 		e.group = b.options.sharingKey(state.ID, group)
 	}
@@ -83,7 +91,8 @@ func (b *Builder) SetApp(state *AppState) {
 func (b *Builder) RemoveApp(id core.PathID) {
 	if e := b.entries[id]; e != nil {
 		delete(b.entries, id)
-		b.staleGroups[e.group], b.sorted = true, nil
+		b.staleGroups[e.group] = true
+		b.sorted = nil
 	}
 }
 
@@ -95,9 +104,12 @@ func (b *Builder) SetHost(name string, addrs []netip.Addr) {
 	if slices.Equal(b.hosts[name], addrs) {
 		return
 	}
-	if b.hosts[name] = addrs; len(addrs) == 0 {
+
+	b.hosts[name] = addrs
+	if len(addrs) == 0 {
 		delete(b.hosts, name)
 	}
+
 	for _, e := range b.entries {
 		e.isStale = e.isStale || e.hosts[name]
 	}
@@ -120,6 +132,7 @@ func (b *Builder) resolve(e *entry, host string) []netip.Addr {
 	if host == "" {
 		return nil
 	}
+
 	if e.hosts == nil {
 		e.hosts = make(map[string]bool)
 	}
@@ -137,6 +150,7 @@ func (b *Builder) Build() *Table {
 			return cmp.Compare(x.state.ID, y.state.ID)
 		})
 	}
+
 	groups := make(map[string][]*entry)
 	for _, e := range b.sorted {
 		e.currentState()
@@ -147,12 +161,14 @@ func (b *Builder) Build() *Table {
 			b.rebuild([]*entry{e}, changes)
 		}
 	}
+
 	for key, members := range groups {
 		if b.staleGroups[key] {
 			b.rebuild(members, changes)
 		}
 	}
 	clear(b.staleGroups)
+
 	if changes.needsMerge {
 		b.table = b.merge()
 	} else {
@@ -176,6 +192,7 @@ func (b *Builder) rebuild(members []*entry, changes *patch) {
 		b.buildApp(e)
 		b.rebuiltTasks += len(e.state.Tasks)
 	}
+
 	sortOldestFirst(members)
 	drained := selectDrainedTasks(members)
 	for n, e := range members {
@@ -192,6 +209,7 @@ func (b *Builder) rebuild(members []*entry, changes *patch) {
 			}
 		}
 	}
+
 	for _, e := range members {
 		changes.record(before[e], e)
 	}
@@ -201,6 +219,7 @@ func (b *Builder) rebuild(members []*entry, changes *patch) {
 func (b *Builder) addService(e *entry, s *service, members []*entry, drained map[string]bool) {
 	s.isSuspended = !slices.ContainsFunc(members, func(member *entry) bool { return member.state.Instances > 0 })
 	s.backend.hasFixedTargets = len(s.servers) > 0 || s.targetPort != 0
+
 	if len(s.servers) > 0 {
 		s.backend.Targets = b.buildStaticTargets(e, s)
 	} else {
@@ -209,5 +228,6 @@ func (b *Builder) addService(e *entry, s *service, members []*entry, drained map
 	if len(members) == 1 && len(s.servers) == 0 {
 		s.backend.Canary = e.state.Canary
 	}
+
 	e.services = append(e.services, s)
 }

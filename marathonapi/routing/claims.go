@@ -84,12 +84,14 @@ func listClaims(spec core.RunSpec, state *AppState) []Claim {
 	services := parseForAnyGateway(state)
 	c := claimList{spec: spec, state: state, domain: placeholderDomain(state), isAdded: map[Name]bool{}}
 	c.add(Name{kind: dnsName, value: DNSLabel(state.ID)}, "/id")
+
 	// A service port is claimed even if no gateway listens on it, because the app keeps it through later changes.
 	for n, port := range state.Definition.Ports {
 		if port.ServicePort != 0 && port.ServicePort != httpPort && port.ServicePort != httpsPort {
 			c.add(Name{kind: portName, port: port.ServicePort}, c.servicePortField(n))
 		}
 	}
+
 	if group := deploymentGroup(state); group != "" {
 		c.add(Name{kind: deploymentGroupName, value: group}, labelField(labelDeploymentGroup))
 	}
@@ -106,14 +108,17 @@ func ForeignTargetFields(spec core.RunSpec) []string {
 	state := StateWithoutTasks(spec)
 	var fields []string
 	for _, s := range parseForAnyGateway(state) {
-		switch {
-		case len(s.servers) == 0 && (s.targetPort == 0 || state.Definition.HasContainerNetwork):
-		case s.kind == traefikService:
+		usesAgentPort := s.targetPort != 0 && !state.Definition.HasContainerNetwork
+		if len(s.servers) == 0 && !usesAgentPort {
+			continue
+		}
+		if s.kind == traefikService {
 			fields = append(fields, traefikFields(state, ".port")...)
-		default:
+		} else {
 			fields = append(fields, labelField(s.label(serverTemplate)))
 		}
 	}
+
 	slices.Sort(fields)
 	return slices.Compact(fields)
 }
@@ -126,6 +131,7 @@ func ForeignTargetFields(spec core.RunSpec) []string {
 func parseForAnyGateway(state *AppState) []*service {
 	options := Options{Groups: []string{AllGroups}, CertDir: "/"}
 	services, _ := parseLabels(state, &options)
+
 	options.Domain = placeholderDomain(state)
 	options.hasDefaultHostOnEveryPort = true
 	if !hasVHostLabel(state) {
@@ -139,6 +145,7 @@ func parseForAnyGateway(state *AppState) []*service {
 	if len(traefikOnly.Labels) == 0 {
 		return services
 	}
+
 	options.Traefik = true
 	more, _ := parseLabels(&traefikOnly, &options)
 	return append(services, slices.DeleteFunc(more, func(s *service) bool { return s.kind != traefikService })...)
@@ -223,18 +230,21 @@ func (c *claimList) addService(s *service) {
 			c.addRule(s, rule{Match: Match{Host: r.Host}, label: s.label("SSL_CERT")}, "certificate")
 		}
 	}
+
 	for _, password := range s.passwords {
 		c.addRule(s, rule{Match: password.Match, isForAllHosts: password.Host == "", label: s.label("AUTH")}, "password")
 	}
 	for _, match := range s.redirects {
 		c.addRule(s, rule{Match: match, label: s.label("REDIRECT_TO_HTTPS")}, "redirect")
 	}
+
 	for _, listener := range s.listeners {
 		c.add(Name{kind: portName, port: listener.Port}, labelField(s.label("PORT")))
 		if listener.Addr.IsValid() {
 			c.add(newAddress(listener.Addr, listener.Port), labelField(s.label("BIND_ADDR")))
 		}
 	}
+
 	switch {
 	case s.kind == vipService && s.vip.Name != "":
 		// A name is owned with all of its ports, because it resolves to all of its apps inside Kubernetes.
@@ -249,12 +259,22 @@ func (c *claimList) addService(s *service) {
 }
 
 func (c *claimList) addRule(s *service, r rule, guard string) {
-	name := Name{kind: routeName, value: r.Host, path: r.Match, isForAllHosts: r.isForAllHosts, weight: r.weight, scheme: r.scheme,
-		guard: guard, pathLength: len(r.Path), isImplicit: r.isImplicit}
+	name := Name{
+		kind:          routeName,
+		value:         r.Host,
+		path:          r.Match,
+		isForAllHosts: r.isForAllHosts,
+		weight:        r.weight,
+		scheme:        r.scheme,
+		guard:         guard,
+		pathLength:    len(r.Path),
+		isImplicit:    r.isImplicit,
+	}
 	name.path.Host = ""
 	if prefix, isDefault := strings.CutSuffix(r.Host, c.domain); isDefault {
 		name.value = prefix + anyDomain
 	}
+
 	field := labelField(r.label)
 	switch {
 	case name.isDefaultHost() && c.state.ID.Parent() == core.Root && len(Groups(c.state.Labels)) == 0:
@@ -265,6 +285,7 @@ func (c *claimList) addRule(s *service, r rule, guard string) {
 		field = c.servicePortField(s.portIndex)
 	}
 	c.add(name, field)
+
 	if !strings.Contains(r.Path, "%") {
 		return
 	}
@@ -289,6 +310,7 @@ func (c *claimList) addUnreadRoutes(services []*service) {
 			}
 		}
 	}
+
 	if count >= maxRulesPerApp || allHostCount >= maxAllHostRulesPerApp {
 		c.add(Name{kind: unreadRoutesName, value: c.domain, isForAllHosts: true}, "/labels")
 	}
@@ -345,12 +367,14 @@ func (n Name) EnclosingKeys() []string {
 	if n.kind != routeName || n.value == "" || n.isDefaultHost() {
 		return nil
 	}
+
 	hosts := enclosingHosts(n.value)[1:]
 	for i := range len(n.value) {
 		if n.value[i] == '.' && n.value[0] != '*' {
 			hosts = append(hosts, n.value[:i+1]+anyDomain)
 		}
 	}
+
 	keys := make([]string, len(hosts))
 	for i, host := range hosts {
 		keys[i] = Name{kind: routeName, value: host}.Key()
@@ -367,33 +391,50 @@ func (c *Claim) TakesFrom(held *Claim, own []*Claim) bool {
 func (c *Claim) competesWith(held *Claim) bool {
 	switch c.kind {
 	case routeName:
-		// A route without a host is a fallback, so it does not keep other apps from naming a host.
-		if held.guard != "" || held.value == "" && c.value != "" || !hasCommonPath(c.path, held.path) {
-			return false
-		}
-		// A route that held hides completely can only ever receive the requests of held, for example while that app is
-		// suspended. A default host is exempt, because the app has not asked for it, and the domain is probably another.
-		isHidden := hostRank(held.value) <= hostRank(c.value) && held.path.Covers(c.path) && (!c.isImplicit || held.isDefaultHost())
-		return c.guard != "" || c.precedes(held) || isHidden
+		return c.competesWithRoute(held)
 	case addressName:
-		return c.value == held.value || (c.isHashed || held.isHashed) && c.hasCommonHostPart(held.Name)
+		if c.value == held.value {
+			return true
+		}
+		dependsOnNetwork := c.isHashed || held.isHashed
+		return dependsOnNetwork && c.hasCommonHostPart(held.Name)
 	}
 	return true
+}
+
+func (c *Claim) competesWithRoute(held *Claim) bool {
+	// A route without a host is a fallback, so it does not keep other apps from naming a host.
+	isHeldAsFallback := held.value == "" && c.value != ""
+	if held.guard != "" || isHeldAsFallback || !hasCommonPath(c.path, held.path) {
+		return false
+	}
+
+	// A route that held hides completely can only ever receive the requests of held, for example while that app is
+	// suspended. A default host is exempt, because the app has not asked for it, and the domain is probably another.
+	isExempt := c.isImplicit && !held.isDefaultHost()
+	isHidden := hostRank(held.value) <= hostRank(c.value) && held.path.Covers(c.path) && !isExempt
+
+	return c.guard != "" || c.precedes(held) || isHidden
 }
 
 // addsNothingTo reports whether own already takes all the traffic from held that c would take.
 func (c *Claim) addsNothingTo(own, held *Claim) bool {
 	switch c.kind {
 	case routeName:
-		isCovered := (matchesHost(own.value, c.value) || matchesHost(own.value, held.value)) &&
-			(own.path.Covers(c.path) || own.path.Covers(held.path))
-		if !isCovered || own.scheme != "" && own.scheme != c.scheme {
+		coversHost := matchesHost(own.value, c.value) || matchesHost(own.value, held.value)
+		coversPath := own.path.Covers(c.path) || own.path.Covers(held.path)
+		coversScheme := own.scheme == "" || own.scheme == c.scheme
+		if !coversHost || !coversPath || !coversScheme {
 			return false
 		}
+
 		if own.guard != "" {
 			return own.guard == c.guard
 		}
-		return own.precedes(held) || c.guard == "" && !c.precedes(held)
+		if own.precedes(held) {
+			return true
+		}
+		return c.guard == "" && !c.precedes(held)
 	case portName:
 		return own.precedes(held) || !c.precedes(held)
 	}

@@ -43,10 +43,15 @@ func (m Match) Unescaped() Match {
 
 // Covers reports whether m matches every request that other matches.
 func (m Match) Covers(other Match) bool {
-	if !matchesHost(m.Host, other.Host) || m.ExactPath && !other.ExactPath {
+	if !matchesHost(m.Host, other.Host) {
 		return false
 	}
-	return m.matchesPath(cmp.Or(other.Path, "/")) && (m.IgnoreCase || !other.IgnoreCase || len(m.Path) <= len("/"))
+	if m.ExactPath && !other.ExactPath {
+		return false
+	}
+
+	coversEveryCase := m.IgnoreCase || !other.IgnoreCase || len(m.Path) <= len("/")
+	return coversEveryCase && m.matchesPath(cmp.Or(other.Path, "/"))
 }
 
 // overlaps reports whether a request can match both m and other.
@@ -66,11 +71,18 @@ func hasCommonPath(a, b Match) bool {
 func (m Match) String() string { return cmp.Or(m.Host, "*") + m.Path }
 
 func (m Match) matchesPath(path string) bool {
-	if len(path) < len(m.Path) || m.ExactPath && len(path) != len(m.Path) {
+	if len(path) < len(m.Path) {
 		return false
 	}
+	if m.ExactPath && len(path) != len(m.Path) {
+		return false
+	}
+
 	prefix := path[:len(m.Path)]
-	return prefix == m.Path || m.IgnoreCase && strings.EqualFold(prefix, m.Path)
+	if prefix == m.Path {
+		return true
+	}
+	return m.IgnoreCase && strings.EqualFold(prefix, m.Path)
 }
 
 // matchesHost reports whether pattern matches host. If host is itself a wildcard, pattern must match everything that
@@ -115,6 +127,7 @@ func parseHost(value string) (host string, ok bool) {
 		}
 		host = name
 	}
+
 	host = strings.TrimSuffix(host, ".")
 	return host, len(host) <= maxHostLength && hostPattern.MatchString(host)
 }

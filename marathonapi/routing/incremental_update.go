@@ -20,10 +20,17 @@ func newPatch() *patch { return &patch{apps: map[*App]*App{}, backends: map[*Bac
 // record compares the values of an entry before and after it was rebuilt. If only the tasks have changed, it adds the
 // replacements to the patch. Otherwise, it sets needsMerge.
 func (p *patch) record(before entry, after *entry) {
-	if p.needsMerge = p.needsMerge || before.app == nil || !slices.Equal(before.problems, after.problems) ||
-		!slices.EqualFunc(before.services, after.services, hasSameSettings); p.needsMerge {
+	if p.needsMerge {
 		return
 	}
+
+	hasOnlyTaskChanges := before.app != nil && slices.Equal(before.problems, after.problems) &&
+		slices.EqualFunc(before.services, after.services, hasSameSettings)
+	if !hasOnlyTaskChanges {
+		p.needsMerge = true
+		return
+	}
+
 	p.apps[before.app] = after.app
 	for n, s := range before.services {
 		p.backends[s.backend] = after.services[n].backend
@@ -34,7 +41,8 @@ func (p *patch) record(before entry, after *entry) {
 func hasSameSettings(a, b *service) bool {
 	withoutTargets := func(s service) service {
 		backend := *s.backend
-		backend.Targets, backend.Canary, s.backend = nil, nil, &backend
+		backend.Targets, backend.Canary = nil, nil
+		s.backend = &backend
 		return s
 	}
 	return reflect.DeepEqual(withoutTargets(*a), withoutTargets(*b))
@@ -54,18 +62,24 @@ func (p *patch) recombine(shared map[string]sharedBackend) {
 func (p *patch) apply(previous *Table) *Table {
 	t := *previous
 	t.Apps, _ = replaceAll(t.Apps, p.apps)
-	t.Routes, t.Passthroughs = p.applyToRoutes(t.Routes), p.applyToRoutes(t.Passthroughs)
-	t.ByAppID, t.ServicePorts, t.VIPs = maps.Clone(t.ByAppID), slices.Clone(t.ServicePorts), slices.Clone(t.VIPs)
+	t.Routes = p.applyToRoutes(t.Routes)
+	t.Passthroughs = p.applyToRoutes(t.Passthroughs)
+
+	t.ByAppID = maps.Clone(t.ByAppID)
 	for id, old := range previous.ByAppID {
 		if backend := p.backends[old]; backend != nil {
 			t.ByAppID[id] = backend
 		}
 	}
+
+	t.ServicePorts = slices.Clone(t.ServicePorts)
 	for n := range t.ServicePorts {
 		if backend := p.backends[t.ServicePorts[n].Backend]; backend != nil {
 			t.ServicePorts[n].Backend = backend
 		}
 	}
+
+	t.VIPs = slices.Clone(t.VIPs)
 	for n, old := range t.VIPs {
 		if backend := p.backends[old.Backend]; backend != nil {
 			vip := *old
@@ -74,6 +88,7 @@ func (p *patch) apply(previous *Table) *Table {
 			t.VIPs[n] = &vip
 		}
 	}
+
 	return &t
 }
 

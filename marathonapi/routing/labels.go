@@ -99,13 +99,16 @@ func parseLabels(state *AppState, options *Options) ([]*service, []Problem) {
 	if options.Traefik {
 		p.parseTraefik()
 	}
+
 	// Traefik labels may restrict the app, so they alone decide on its default host, even if the gateway does not read them.
 	if options.Domain != "" && !hasVHostLabel(state) && !HasTraefikLabels(state.Labels) {
 		p.assignDefaultHosts(ports)
 	}
+
 	for _, port := range ports {
 		p.services = append(p.services, port.finish())
 	}
+
 	limitAppIDs(ports)
 	p.closeBypassingSegments(ports)
 	p.applyClientLimits()
@@ -120,6 +123,7 @@ func (p *parser) assignDefaultHosts(ports []*portConfig) {
 		if !port.canServeHTTP() {
 			continue
 		}
+
 		port.hosts = []string{p.defaultHost()}
 		if p.options.Traefik && alias != p.defaultHost() {
 			port.hosts = append(port.hosts, alias)
@@ -139,9 +143,11 @@ func CheckLabels(spec core.RunSpec) []Problem {
 	if HasTraefikLabels(state.Labels) {
 		options.Domain = "example" // The gateway may have a domain, so Traefik labels need no rule.
 	}
+
 	_, problems := parseLabels(state, options)
 	return SortProblems(slices.DeleteFunc(problems, func(p Problem) bool {
-		return p.IsNote || !strings.HasPrefix(p.Label, labelPrefix) && !strings.HasPrefix(p.Label, traefikPrefix)
+		isRoutingLabel := strings.HasPrefix(p.Label, labelPrefix) || strings.HasPrefix(p.Label, traefikPrefix)
+		return p.IsNote || !isRoutingLabel
 	}))
 }
 
@@ -167,8 +173,11 @@ const aliasHostWeight = -1
 
 // newService returns a service with the default settings for one of the app's ports.
 func (p *parser) newService(kind serviceKind, portIndex int) *service {
-	return &service{kind: kind, portIndex: portIndex,
-		backend: &Backend{App: p.state.ID, Balance: "roundrobin", Scheme: "http"}}
+	return &service{
+		kind:      kind,
+		portIndex: portIndex,
+		backend:   &Backend{App: p.state.ID, Balance: "roundrobin", Scheme: "http"},
+	}
 }
 
 // addRule adds a rule to a service, unless the rule's host is reserved for other apps. It returns false if the app has
@@ -177,7 +186,9 @@ func (p *parser) addRule(s *service, r rule) bool {
 	if r.isForAllHosts {
 		p.allHostRuleCount++
 	}
-	switch p.ruleCount++; {
+	p.ruleCount++
+
+	switch {
 	case r.isForAllHosts && p.allHostRuleCount > maxAllHostRulesPerApp:
 		p.report(r.label, "An app can have at most %d paths for all hosts, and the others are ignored. Use a shorter "+
 			"prefix or name the hosts.", maxAllHostRulesPerApp)
@@ -215,6 +226,7 @@ func (p *parser) closeService(s *service, label, reason string) {
 		p.addProblem(problem)
 		return
 	}
+
 	s.backend.DenyAll = true
 	s.restrictedBy = label
 	p.problems = append(p.problems, problem) // The first reason is reported even if the app has too many problems.
@@ -242,6 +254,7 @@ func (p *parser) applyClientLimits() {
 			p.reportInvalid(core.LabelMaxBody, value, err)
 		}
 	}
+
 	for _, s := range p.services {
 		s.backend.RateLimit, s.backend.MaxBodyBytes = rate, size
 	}
@@ -300,8 +313,9 @@ func quote(value string) string {
 // assign stores a parsed value unless parsing failed, and returns the error.
 func assign[T any](field *T, parse func(string) (T, error), value string) error {
 	parsed, err := parse(value)
-	if err == nil {
-		*field = parsed
+	if err != nil {
+		return err
 	}
-	return err
+	*field = parsed
+	return nil
 }

@@ -110,8 +110,9 @@ var tuningLabels = []string{"BALANCE", "BACKEND_WEIGHT", "STICKY", "USE_HSTS", "
 func Groups(labels map[string]string) []string {
 	var groups []string
 	for key, value := range labels {
-		if m := portLabelPattern.FindStringSubmatch(key); key == labelGroup || key == labelTraefikTags ||
-			m != nil && m[2] == "GROUP" {
+		m := portLabelPattern.FindStringSubmatch(key)
+		isPortGroup := m != nil && m[2] == "GROUP"
+		if key == labelGroup || key == labelTraefikTags || isPortGroup {
 			groups = append(groups, splitList(value)...)
 		}
 	}
@@ -122,8 +123,13 @@ func Groups(labels map[string]string) []string {
 func (p *parser) parseMarathonLB() []*portConfig {
 	var configs []*portConfig
 	for n, labels := range p.groupLabelsByPort() {
-		c := &portConfig{parser: p, service: p.newService(marathonLBService, n), labels: labels, checkIndex: n,
-			balance: "roundrobin"}
+		c := &portConfig{
+			parser:     p,
+			service:    p.newService(marathonLBService, n),
+			labels:     labels,
+			checkIndex: n,
+			balance:    "roundrobin",
+		}
 		if c.isServed() {
 			c.parse()
 			configs = append(configs, c)
@@ -137,10 +143,12 @@ func (p *parser) groupLabelsByPort() []map[string]string {
 	byPort := make([]map[string]string, len(p.state.Definition.Ports))
 	groups, hasGroup := p.state.Labels[labelGroup]
 	isForOtherGateway := hasGroup && !p.options.servesGroup(groups)
+
 	for _, key := range slices.Sorted(maps.Keys(p.state.Labels)) {
 		if !strings.HasPrefix(key, labelPrefix) || key == labelGroup || strings.HasPrefix(key, deploymentPrefix) {
 			continue
 		}
+
 		m := portLabelPattern.FindStringSubmatch(key)
 		if m == nil {
 			if !isForOtherGateway {
@@ -148,7 +156,9 @@ func (p *parser) groupLabelsByPort() []map[string]string {
 			}
 			continue
 		}
-		switch n, _ := strconv.Atoi(m[1]); {
+
+		n, _ := strconv.Atoi(m[1])
+		switch {
 		case n < len(byPort) && byPort[n] == nil:
 			byPort[n] = map[string]string{m[2]: p.state.Labels[key]}
 		case n < len(byPort):
@@ -174,10 +184,12 @@ func (c *portConfig) isServed() bool {
 		}
 		return false
 	}
+
 	value, isSet := c.labels["ENABLED"]
 	if !isSet {
 		return !c.options.StrictMode
 	}
+
 	isEnabled, err := parseBool(strings.TrimSpace(value))
 	if err != nil {
 		c.report(c.label("ENABLED"), "The value %s disables the port: %v.", quote(value), err)
@@ -194,9 +206,11 @@ func (c *portConfig) parse() {
 		if apply == nil && !isTemplate {
 			c.report(c.label(name), "This label is unknown and has no effect.%s", c.suggestLabel(name))
 		}
+
 		value := strings.TrimSpace(c.labels[name])
 		// An empty AUTH is usually a secret that a pipeline has failed to fill in, and marathon-lb rejects it.
-		if apply == nil || value == "" && name != "AUTH" {
+		isBlank := value == "" && name != "AUTH"
+		if apply == nil || isBlank {
 			continue
 		}
 		if strings.Contains(value, "\n") && name != "BACKEND_NETWORK_ALLOWED_ACL" {
@@ -204,10 +218,14 @@ func (c *portConfig) parse() {
 			c.closef(c.label(name), "the value has several lines, which may restrict access. %s", templateRemedy)
 			value, _, _ = strings.Cut(value, "\n")
 		}
+
 		err := apply(c, value)
-		if err != nil && slices.Contains(tuningLabels, name) {
+		if err == nil {
+			continue
+		}
+		if slices.Contains(tuningLabels, name) {
 			c.reportInvalid(c.label(name), value, err)
-		} else if err != nil {
+		} else {
 			c.closeForValue(c.label(name), value, err)
 		}
 	}
@@ -259,6 +277,7 @@ func parsePaths(words []string) ([]Match, error) {
 	if len(words) == 0 || len(words) > maxPathsPerPort {
 		return nil, fmt.Errorf("expected between 1 and %d paths", maxPathsPerPort)
 	}
+
 	var paths []Match
 	for _, word := range words {
 		if !pathPattern.MatchString(word) {
@@ -282,6 +301,7 @@ func (c *portConfig) setHosts(value string) error {
 				"Host header with the value literally.")
 		}
 	}
+
 	c.hosts = slices.Compact(slices.Sorted(slices.Values(c.hosts)))
 	return nil
 }
@@ -303,8 +323,9 @@ func (c *portConfig) setPaths(value string) error {
 	var valid []string
 	var err error
 	for n, word := range strings.Fields(value) {
+		isLeadingFlag := n == 0 && word == "-i"
 		switch {
-		case pathPattern.MatchString(word) || n == 0 && word == "-i":
+		case isLeadingFlag || pathPattern.MatchString(word):
 			valid = append(valid, word)
 		case word[0] == '-':
 			err = errors.New("the only supported flag is -i before the paths")
@@ -313,12 +334,18 @@ func (c *portConfig) setPaths(value string) error {
 				"characters of a URL.", quote(word))
 		}
 	}
-	if len(valid) == 0 || len(valid) == 1 && valid[0] == "-i" {
+
+	hasOnlyFlag := len(valid) == 1 && valid[0] == "-i"
+	if len(valid) == 0 || hasOnlyFlag {
 		return err
 	}
+
 	paths, pathsErr := parsePaths(valid)
 	c.paths = paths
-	return cmp.Or(err, pathsErr)
+	if err != nil {
+		return err
+	}
+	return pathsErr
 }
 
 // parseBindAddress returns the zero value for an address that means all local addresses.
@@ -374,6 +401,7 @@ func (c *portConfig) setPassword(value string) error {
 
 func (c *portConfig) setAllowedNetworks(value string) error {
 	c.restrictedBy = c.label("BACKEND_NETWORK_ALLOWED_ACL")
+
 	for _, word := range strings.Fields(value) {
 		network, err := ParseNetwork(word)
 		if err != nil {
@@ -432,7 +460,11 @@ func (c *portConfig) hasAllowList() bool { return c.labels["BACKEND_NETWORK_ALLO
 // servesHTTP reports whether the backend receives HTTP requests. Even a port in tcp mode does so through a default host,
 // or as the default route of the shared ports.
 func (c *portConfig) servesHTTP() bool {
-	return c.mode == HTTP || !c.isPassthrough && (c.hasHosts() || c.isOnSharedPort())
+	if c.mode == HTTP {
+		return true
+	}
+	isOnSharedFrontend := c.hasHosts() || c.isOnSharedPort()
+	return isOnSharedFrontend && !c.isPassthrough
 }
 
 func (c *portConfig) canServeHTTP() bool {
@@ -444,7 +476,10 @@ func (c *portConfig) canServeHTTP() bool {
 // BACKEND_HEALTHCHECK_PORT_INDEX names, and accepts every check protocol whose name contains HTTP.
 func (c *portConfig) hasHTTPCheck() bool {
 	own, other := c.state.Definition.Ports[c.portIndex], c.state.Definition.Ports[c.checkIndex]
-	return own.HasHTTPCheck || own.CheckProtocol == "" && (other.HasHTTPCheck || strings.Contains(other.CheckProtocol, "HTTP"))
+	if own.HasHTTPCheck || own.CheckProtocol != "" {
+		return own.HasHTTPCheck
+	}
+	return other.HasHTTPCheck || strings.Contains(other.CheckProtocol, "HTTP")
 }
 
 // finish applies the templates, and turns the result into routes and listeners.
@@ -456,6 +491,7 @@ func (c *portConfig) finish() *service {
 		}
 	}
 	c.isPassthrough = c.mode == TCP && c.hasVHost()
+
 	names := []string{string(c.state.ID)}
 	if group := deploymentGroup(c.state); group != "" {
 		names = append(names, "/"+group)
@@ -464,6 +500,7 @@ func (c *portConfig) finish() *service {
 	if _, isSet := c.labels["PORT"]; isSet {
 		c.portLabel = c.label("PORT")
 	}
+
 	c.applyTemplates()
 	if c.listener.Addr.IsValid() && !c.hasVHost() {
 		c.hosts = nil // A default host would publish the port on all addresses of the shared ports.
@@ -474,12 +511,14 @@ func (c *portConfig) finish() *service {
 	if c.backend.RootRedirect != "" {
 		c.backend.RootRedirectHosts = c.hosts
 	}
+
 	switch {
 	case c.isPassthrough:
 		c.addPassthroughRules()
 	case c.hasHosts():
 		c.addSharedRules()
 	}
+
 	c.addListeners()
 	c.reportIneffectiveLabels()
 	return c.service
@@ -493,6 +532,7 @@ func limitAppIDs(ports []*portConfig) {
 			first = c
 		}
 	}
+
 	for _, c := range ports {
 		if c != first {
 			c.appIDs = nil
@@ -513,10 +553,12 @@ func (c *portConfig) isOnSharedPort() bool { return c.port == httpPort || c.port
 
 func (c *portConfig) addPassthroughRules() {
 	for _, name := range []string{"AUTH", "PATH"} {
-		if c.labels[name] != "" || name == "AUTH" && c.password != nil {
+		hasPassword := name == "AUTH" && c.password != nil
+		if c.labels[name] != "" || hasPassword {
 			c.closef(c.label(name), "this label restricts access and cannot be applied in tcp mode. Remove it or %s.", c.label("MODE"))
 		}
 	}
+
 	for _, host := range c.hosts {
 		if !c.addRule(c.service, rule{Match: Match{Host: host}, weight: c.weight, label: c.label("VHOST")}) {
 			break
@@ -529,6 +571,7 @@ func (c *portConfig) addDefaultRoute() {
 	if c.listener.Addr.IsValid() || c.listener.AcceptProxy {
 		c.closef(c.portLabel, "port %d is shared by all apps, so it cannot have its own address or options. Choose another port.", c.port)
 	}
+
 	r := rule{stripPrefix: c.backend.StripPrefix, weight: c.weight, label: c.portLabel}
 	if c.listener.CertFile != "" {
 		r.scheme = SchemeHTTPS
@@ -541,12 +584,14 @@ func (c *portConfig) addListeners() {
 		c.note(c.label("FRONTEND_HEAD"), "The service port is off. marathon-lb would add the line of FRONTEND_BACKEND_GLUE to "+
 			"another frontend, so make that label empty too.")
 	}
+
 	if c.port == 0 || !c.isBound || !c.isConnected {
 		return
 	}
 	if c.isOnSharedPort() && !c.hasVHost() {
 		c.addDefaultRoute()
 	}
+
 	definition := c.state.Definition.Ports[c.portIndex]
 	c.listener.Port = c.port
 	c.listener.Protocol = c.mode
@@ -568,18 +613,31 @@ func (c *portConfig) reportIneffectiveLabels() {
 			}
 		}
 	}
+
 	switch {
 	case !c.servesHTTP():
-		reportIfSet("in tcp mode", map[string]bool{"PATH": !c.isPassthrough, "AUTH": !c.isPassthrough,
-			"REDIRECT_TO_HTTPS": c.redirectToHTTPS, "STICKY": c.backend.Sticky, "USE_HSTS": c.useHSTS,
-			"HTTP_BACKEND_PROXYPASS_PATH": true, "HTTP_BACKEND_REDIR": true, "HTTP_BACKEND_REVPROXY_PATH": true})
+		reportIfSet("in tcp mode", map[string]bool{
+			"PATH":                        !c.isPassthrough,
+			"AUTH":                        !c.isPassthrough,
+			"REDIRECT_TO_HTTPS":           c.redirectToHTTPS,
+			"STICKY":                      c.backend.Sticky,
+			"USE_HSTS":                    c.useHSTS,
+			"HTTP_BACKEND_PROXYPASS_PATH": true,
+			"HTTP_BACKEND_REDIR":          true,
+			"HTTP_BACKEND_REVPROXY_PATH":  true,
+		})
 	case !c.hasVHost():
-		reportIfSet("without "+c.label("VHOST"), map[string]bool{"PATH": true, "AUTH": len(c.passwords) == 0,
-			"REDIRECT_TO_HTTPS": c.redirectToHTTPS && len(c.redirects) == 0, "HTTP_BACKEND_REDIR": len(c.rules) == 0})
+		reportIfSet("without "+c.label("VHOST"), map[string]bool{
+			"PATH":               true,
+			"AUTH":               len(c.passwords) == 0,
+			"REDIRECT_TO_HTTPS":  c.redirectToHTTPS && len(c.redirects) == 0,
+			"HTTP_BACKEND_REDIR": len(c.rules) == 0,
+		})
 	case c.backend.RootRedirect != "" && (strings.Contains(c.labels["VHOST"], ",") || c.setsHostHeader()):
 		c.note(c.label("HTTP_BACKEND_REDIR"), "The redirect applies to all hosts of this port. marathon-lb does not apply it to a "+
 			"comma-separated list of hosts, and compares the Host header only after the templates have changed it.")
 	}
+
 	if c.isPassthrough {
 		c.note(c.label("MODE"), "TLS for the port's hosts is passed through. marathon-lb does not serve a host in tcp mode.")
 	} else if c.backend.LocationPrefix != "" {

@@ -71,14 +71,18 @@ func (o *Options) mayClaim(app core.PathID, host string) bool {
 	for _, r := range o.Reservations {
 		switch {
 		case !matchesHost(r.Host, host):
-			includesForeignHosts = includesForeignHosts || matchesHost(host, r.Host) && !app.IsWithin(r.Owner)
+			if matchesHost(host, r.Host) && !app.IsWithin(r.Owner) {
+				includesForeignHosts = true
+			}
 		case r.Host == narrowest:
 			isOwner = isOwner || app.IsWithin(r.Owner)
 		case matchesHost(narrowest, r.Host):
 			narrowest, isOwner = r.Host, app.IsWithin(r.Owner)
 		}
 	}
-	return isOwner || narrowest == "" && !includesForeignHosts
+
+	isUnreserved := narrowest == "" && !includesForeignHosts
+	return isOwner || isUnreserved
 }
 
 // mayProtect reports whether a password may apply to the routes of another app. It may not if it covers a host that is

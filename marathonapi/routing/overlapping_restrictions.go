@@ -38,16 +38,19 @@ func denyClosedSegments(segments []*segment) {
 	if open == nil {
 		return
 	}
+
 	for _, s := range segments {
 		if !s.backend.DenyAll || s.traefikPriority() < lowest {
 			continue
 		}
 		isOutranked := func(host string) bool { return cmp.Or(lowestByHost[host], math.MaxInt) <= s.traefikPriority() }
 		for _, match := range widenTraefikRule(s.ruleText) {
-			if match.Host == "" || match.Host[0] == '*' || slices.ContainsFunc(enclosingHosts(match.Host), isOutranked) {
+			matchesManyHosts := match.Host == "" || match.Host[0] == '*'
+			if matchesManyHosts || slices.ContainsFunc(enclosingHosts(match.Host), isOutranked) {
 				open.denials = append(open.denials, rule{Match: match, label: s.restrictedBy})
 			}
 		}
+
 		if len(open.denials) > maxRulesPerApp {
 			open.denials = []rule{{label: s.restrictedBy}}
 			return
@@ -62,17 +65,20 @@ func widenTraefikRule(text string) []Match {
 	paths := []rule{{}}
 	for part := range strings.SplitSeq(text, ";") {
 		partHosts, partPaths, err := parseTraefikRule(part)
-		switch {
-		case err != nil:
-		case partHosts[0] != "":
+		if err != nil {
+			continue
+		}
+		if partHosts[0] != "" {
 			hosts = partHosts
-		default:
+		} else {
 			paths = partPaths
 		}
 	}
+
 	if len(hosts)*len(paths) > maxRulesPerApp {
 		return []Match{{}}
 	}
+
 	var matches []Match
 	for _, host := range hosts {
 		for _, r := range paths {
@@ -95,14 +101,17 @@ func widenTraefikRule(text string) []Match {
 // limit to certain clients. A password needs no such check, because it applies to all routes of its app.
 func (p *parser) closeBypassingSegments(ports []*portConfig) {
 	for _, port := range ports {
-		if port.isPassthrough || !port.backend.DenyAll && len(port.backend.AllowedNetworks) == 0 {
+		allowsAllClients := !port.backend.DenyAll && len(port.backend.AllowedNetworks) == 0
+		if port.isPassthrough || allowsAllClients {
 			continue
 		}
+
 		for _, s := range p.services {
 			mayBeSamePort := s.portIndex == port.portIndex || s.targetPort != 0
 			if s.kind != traefikService || s.backend.DenyAll || !mayBeSamePort {
 				continue
 			}
+
 			n := slices.IndexFunc(s.rules, port.hasOverlappingRule)
 			if n >= 0 {
 				s.sharingKey = ""
@@ -126,6 +135,7 @@ func checkNewerMember(oldest, newer *entry, restricted *service) {
 	if restricted.restrictedBy == "" || n < 0 || oldest.services[n].restrictedBy != "" {
 		return
 	}
+
 	message := fmt.Sprintf("This restriction has no effect until %s is deleted, because the labels of the oldest app in a "+
 		"deployment group apply. Add the label to that app too.", oldest.state.ID)
 	if !hasKnownOrder(oldest.state, newer.state) {

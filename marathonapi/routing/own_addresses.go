@@ -16,6 +16,7 @@ func (b *Builder) withoutGatewayTargets(table *Table) *Table {
 		if !backend.hasFixedTargets || changes.backends[backend] != nil {
 			return
 		}
+
 		filtered := *backend
 		filtered.Targets = nil
 		for _, target := range backend.Targets {
@@ -23,11 +24,15 @@ func (b *Builder) withoutGatewayTargets(table *Table) *Table {
 				filtered.Targets = append(filtered.Targets, target)
 				continue
 			}
-			problems = append(problems, Problem{App: target.App, Message: fmt.Sprintf(
-				"The server %s is not used, because it is an endpoint of the gateway itself.", target.Addr)})
+			problems = append(problems, Problem{
+				App: target.App,
+				Message: fmt.Sprintf(
+					"The server %s is not used, because it is an endpoint of the gateway itself.", target.Addr),
+			})
 			changes.backends[backend] = &filtered
 		}
 	}
+
 	for _, routes := range [...][]*Route{table.Routes, table.Passthroughs} {
 		for _, route := range routes {
 			check(route.Backend)
@@ -39,6 +44,7 @@ func (b *Builder) withoutGatewayTargets(table *Table) *Table {
 	for _, backend := range table.ByAppID {
 		check(backend)
 	}
+
 	if len(problems) == 0 {
 		return table
 	}
@@ -55,10 +61,12 @@ func (o *Options) isGatewayAddress(table *Table, addr netip.AddrPort) bool {
 	if isVIP {
 		return true
 	}
+
 	isLocal := ip.IsLoopback() || ip.IsUnspecified() || slices.Contains(o.OwnAddrs, ip)
 	if isLocal && slices.Contains(o.OwnPorts, addr.Port()) {
 		return true
 	}
+
 	return slices.ContainsFunc(table.ServicePorts, func(port ServicePort) bool {
 		return port.Port == addr.Port() && (isLocal || port.Addr == ip)
 	})

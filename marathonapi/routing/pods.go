@@ -13,15 +13,25 @@ import (
 // nil. The caller must fill in OldDefinitions.
 func NewPodState(pod *types.PodStatus, deployments []types.Deployment) *AppState {
 	spec := pod.Spec
-	s := &AppState{ID: pod.ID, IsPod: true, Version: spec.Version, ConfigChangedAt: spec.Version,
-		ScaledAt: spec.Version, Instances: spec.InstanceCount(), Labels: spec.Labels,
-		Definition: NewPodDefinition(spec), Canary: findCanary(pod.ID, deployments)}
+	s := &AppState{
+		ID:              pod.ID,
+		IsPod:           true,
+		Version:         spec.Version,
+		ConfigChangedAt: spec.Version,
+		ScaledAt:        spec.Version,
+		Instances:       spec.InstanceCount(),
+		Labels:          spec.Labels,
+		Definition:      NewPodDefinition(spec),
+		Canary:          findCanary(pod.ID, deployments),
+	}
 	s.HasDeployment = slices.ContainsFunc(deployments, func(d types.Deployment) bool {
 		return slices.Contains(d.AffectedPods, pod.ID)
 	})
+
 	for n := range pod.Instances {
 		s.Tasks = append(s.Tasks, newPodTask(&pod.Instances[n], spec))
 	}
+
 	s.sortTasks()
 	s.applyVerdicts(pod.Serving)
 	return s
@@ -37,20 +47,31 @@ func NewPodDefinition(pod *core.Pod) *Definition {
 		}
 		for _, endpoint := range container.Endpoints {
 			port := newPortDefinition(endpoint.Name, endpoint.Protocol, endpoint.Labels)
-			port.ContainerPort, port.HasHostPort = toPort(valueOf(endpoint.ContainerPort)), endpoint.HostPort != nil
-			port.HasHTTPCheck = check != nil && check.HTTP != nil && check.HTTP.Endpoint == endpoint.Name &&
-				valueOf(check.HTTP.Scheme) != "HTTPS"
+			port.ContainerPort = toPort(valueOf(endpoint.ContainerPort))
+			port.HasHostPort = endpoint.HostPort != nil
+			if check != nil && check.HTTP != nil {
+				port.HasHTTPCheck = check.HTTP.Endpoint == endpoint.Name && valueOf(check.HTTP.Scheme) != "HTTPS"
+			}
 			d.Ports = append(d.Ports, port)
 		}
 	}
+
 	d.setRoutes(pod.Labels)
 	return d
 }
 
 func newPodTask(instance *types.PodInstance, spec *core.Pod) TaskState {
-	t := TaskState{ID: string(instance.ID), InstanceID: instance.ID, AgentID: instance.AgentID,
-		Host: instance.AgentHostname, State: podInstanceState(instance), Version: spec.Version, IsReady: true,
-		IsStopping: instance.Stopping}
+	t := TaskState{
+		ID:         string(instance.ID),
+		InstanceID: instance.ID,
+		AgentID:    instance.AgentID,
+		Host:       instance.AgentHostname,
+		State:      podInstanceState(instance),
+		Version:    spec.Version,
+		IsReady:    true,
+		IsStopping: instance.Stopping,
+	}
+
 	_, version, _ := strings.Cut(instance.SpecReference, "::versions/")
 	if parsed, err := core.ParseTimestamp(version); err == nil {
 		t.Version = parsed
@@ -58,6 +79,7 @@ func newPodTask(instance *types.PodInstance, spec *core.Pod) TaskState {
 	if t.State != core.TaskStaging {
 		t.StartedAt = instance.StatusSince
 	}
+
 	for _, network := range instance.Networks {
 		for _, address := range network.Addresses {
 			if ip, err := netip.ParseAddr(address); err == nil {
@@ -65,6 +87,7 @@ func newPodTask(instance *types.PodInstance, spec *core.Pod) TaskState {
 			}
 		}
 	}
+
 	t.EndpointPorts = make(map[string]int)
 	for _, container := range instance.Containers {
 		t.Launch = max(t.Launch, container.ContainerID)
@@ -75,6 +98,7 @@ func newPodTask(instance *types.PodInstance, spec *core.Pod) TaskState {
 			}
 		}
 	}
+
 	t.SetHealth(podHealth(instance))
 	return t
 }
@@ -86,6 +110,7 @@ func podInstanceState(instance *types.PodInstance) core.TaskState {
 	for _, container := range instance.Containers {
 		switch container.Status {
 		case core.TaskFinished:
+			continue
 		case core.TaskRunning:
 			state = core.TaskRunning
 		case core.TaskKilling, core.TaskUnreachable, core.TaskLost:
@@ -101,13 +126,13 @@ func podHealth(instance *types.PodInstance) Health {
 	health := NoResults
 	for _, container := range instance.Containers {
 		for _, condition := range container.Conditions {
-			switch {
-			case condition.Name != "healthy" || container.Status != core.TaskRunning:
-			case condition.Value != "true":
-				return Failing
-			default:
-				health = Passing
+			if condition.Name != "healthy" || container.Status != core.TaskRunning {
+				continue
 			}
+			if condition.Value != "true" {
+				return Failing
+			}
+			health = Passing
 		}
 	}
 	return health

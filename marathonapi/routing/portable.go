@@ -64,8 +64,10 @@ func FindPortableRoutes(specs []core.RunSpec) map[core.PathID]Portable {
 	var restrictions []restriction
 	for _, spec := range specs {
 		a := parsePortable(spec)
-		apps, restrictions = append(apps, a), append(restrictions, a.restrictions()...)
+		apps = append(apps, a)
+		restrictions = append(restrictions, a.restrictions()...)
 	}
+
 	out := make(map[core.PathID]Portable, len(apps))
 	for _, a := range apps {
 		out[a.state.ID] = a.portable(restrictions)
@@ -127,10 +129,12 @@ func (a *portableApp) portable(restrictions []restriction) (p Portable) {
 				}
 			}
 		}
+
 		if len(s.listeners) > 0 && len(a.groupsOf(s)) > 0 {
 			p.addDroppedf("service port %d of the load balancer: use the Service, or give it the type LoadBalancer", s.port)
 		}
 	}
+
 	p.reportDroppedLabels(a, used)
 	return p
 }
@@ -138,16 +142,28 @@ func (a *portableApp) portable(restrictions []restriction) (p Portable) {
 // addRoute adds the route for a rule. The features of the rule that a portable route cannot express are listed in
 // p.Dropped.
 func (p *Portable) addRoute(a *portableApp, s *service, r rule) {
-	p.Routes = append(p.Routes, PortableRoute{Host: r.Host, Path: r.Path, ExactPath: r.ExactPath, PortIndex: s.portIndex,
-		TargetPort: s.targetPort, Groups: a.groupsOf(s),
-		NeedsTLS: len(s.redirects) > 0 || s.backend.CertFile != "" || s.backend.HSTS || s.backend.HTTPSRedirect != 0 ||
-			r.scheme == SchemeHTTPS})
+	needsTLS := len(s.redirects) > 0 || s.backend.hasTLSSettings() || r.scheme == SchemeHTTPS
+	p.Routes = append(p.Routes, PortableRoute{
+		Host:       r.Host,
+		Path:       r.Path,
+		ExactPath:  r.ExactPath,
+		PortIndex:  s.portIndex,
+		TargetPort: s.targetPort,
+		Groups:     a.groupsOf(s),
+		NeedsTLS:   needsTLS,
+	})
+
 	if r.stripPrefix != "" {
 		p.addDroppedf("removal of the prefix %s on the route %s: configure it in your ingress controller", r.stripPrefix, r.Match)
 	}
 	if r.IgnoreCase {
 		p.addDroppedf("case-insensitive matching of the route %s", r.Match)
 	}
+}
+
+// hasTLSSettings reports whether the backend has a certificate or sends its clients to HTTPS.
+func (b *Backend) hasTLSSettings() bool {
+	return b.CertFile != "" || b.HSTS || b.HTTPSRedirect != 0
 }
 
 // groupsOf returns the load balancer groups that serve a service.
@@ -171,12 +187,14 @@ func (p *Portable) reportDroppedLabels(a *portableApp, used map[string]bool) {
 		} else if !strings.HasPrefix(key, labelPrefix) {
 			continue
 		}
-		isOn, err := parseBool(strings.TrimSpace(a.state.Labels[key]))
+
 		hasProblem := slices.ContainsFunc(a.problems, func(p Problem) bool { return p.Label == key })
-		switch {
-		case used[prefix] && portableLabelPattern.MatchString(key) && !hasProblem:
-		case switchLabelPattern.MatchString(key) && !isOn && err == nil:
-		default:
+		isRepresented := used[prefix] && portableLabelPattern.MatchString(key) && !hasProblem
+
+		isOn, err := parseBool(strings.TrimSpace(a.state.Labels[key]))
+		isSwitchedOff := switchLabelPattern.MatchString(key) && !isOn && err == nil
+
+		if !isRepresented && !isSwitchedOff {
 			p.addDroppedf("labels.%s: the Ingress does not apply this label", key)
 		}
 	}

@@ -33,16 +33,19 @@ func consulServices(app *core.App, ports []PortDefinition) (services []ConsulSer
 	if app.Container == nil || app.Container.Type != "DOCKER" || app.Container.Docker == nil {
 		return nil
 	}
+
 	settings := registratorSettings(app)
 	image, _, _ := strings.Cut(app.Container.Docker.Image, "@")
 	image, _, _ = strings.Cut(path.Base(image), ":")
 	name := cmp.Or(settings["NAME"], image)
+
 	if len(ports) == 0 || types.HasOnlyDefaultMapping(app) {
 		if settings["NAME"]+settings["TAGS"] == "" || settings["IGNORE"] != "" {
 			return nil
 		}
 		return []ConsulService{{Name: name, Tags: splitTags(settings["TAGS"]), PortIndex: NoPort}}
 	}
+
 	for n, port := range ports {
 		number := port.ContainerPort
 		if app.HostNetworking() {
@@ -52,12 +55,18 @@ func consulServices(app *core.App, ports []PortDefinition) (services []ConsulSer
 		if cmp.Or(settings[prefix+"IGNORE"], settings["IGNORE"]) != "" {
 			continue
 		}
-		service := ConsulService{Name: name, Tags: splitTags(cmp.Or(settings[prefix+"TAGS"], settings["TAGS"])), PortIndex: n,
-			ContainerPort: int(port.ContainerPort)}
+
+		service := ConsulService{
+			Name:          name,
+			Tags:          splitTags(cmp.Or(settings[prefix+"TAGS"], settings["TAGS"])),
+			PortIndex:     n,
+			ContainerPort: int(port.ContainerPort),
+		}
 		if len(ports) > 1 && number != 0 {
 			service.Name += "-" + strconv.Itoa(int(number))
 		}
-		if service.Name = cmp.Or(settings[prefix+"NAME"], service.Name); port.UDP && !port.TCP {
+		service.Name = cmp.Or(settings[prefix+"NAME"], service.Name)
+		if port.UDP && !port.TCP {
 			service.Tags = append(service.Tags, "udp")
 		}
 		services = append(services, service)
@@ -74,12 +83,14 @@ func registratorSettings(app *core.App) map[string]string {
 			settings[key] = value
 		}
 	}
+
 	for name, v := range app.Env {
 		add(name, v.Value)
 	}
 	for _, option := range []string{"env", "label"} {
 		for _, p := range app.Container.Docker.Parameters {
-			if name, value, _ := strings.Cut(p.Value, "="); p.Key == option {
+			name, value, _ := strings.Cut(p.Value, "=")
+			if p.Key == option {
 				add(name, value)
 			}
 		}

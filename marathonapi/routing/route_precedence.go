@@ -81,10 +81,16 @@ type merger struct {
 
 func (b *Builder) merge() *Table {
 	size := len(b.sorted)
-	m := &merger{Builder: b, names: make(map[string]bool, size), nextShared: make(map[string]sharedBackend),
-		routes: make(map[string][]candidate, size), passthroughs: make(map[string][]candidate),
-		ports: make(map[uint16][]ServicePort, size),
-		table: &Table{Cluster: b.cluster, Apps: make([]*App, 0, size), ByAppID: make(map[string]*Backend, size)}}
+	m := &merger{
+		Builder:      b,
+		names:        make(map[string]bool, size),
+		nextShared:   make(map[string]sharedBackend),
+		routes:       make(map[string][]candidate, size),
+		passthroughs: make(map[string][]candidate),
+		ports:        make(map[uint16][]ServicePort, size),
+		table:        &Table{Cluster: b.cluster, Apps: make([]*App, 0, size), ByAppID: make(map[string]*Backend, size)},
+	}
+
 	sharers := make(map[string][]*service)
 	for _, e := range b.sorted {
 		m.table.Apps = append(m.table.Apps, e.app)
@@ -95,6 +101,7 @@ func (b *Builder) merge() *Table {
 			}
 		}
 	}
+
 	for _, e := range b.sorted {
 		for _, s := range e.services {
 			if s.sharingKey == "" {
@@ -104,6 +111,7 @@ func (b *Builder) merge() *Table {
 			}
 		}
 	}
+
 	b.shared = m.nextShared
 	m.finish()
 	return m.table
@@ -116,6 +124,7 @@ func (m *merger) add(services []*service) {
 		m.addVIP(services, backend)
 		return
 	}
+
 	for _, s := range services {
 		m.table.Redirects = append(m.table.Redirects, s.redirects...)
 		m.passwords = append(m.passwords, s.passwords...)
@@ -125,8 +134,10 @@ func (m *merger) add(services []*service) {
 		if s.isSuspended {
 			continue
 		}
+
 		for n := range s.rules {
-			switch c := (candidate{rule: &s.rules[n], service: s, backend: backend}); {
+			c := candidate{rule: &s.rules[n], service: s, backend: backend}
+			switch {
 			case s.isPassthrough:
 				m.passthroughs[c.Host] = append(m.passthroughs[c.Host], c)
 			case c.isForAllHosts:
@@ -136,12 +147,16 @@ func (m *merger) add(services []*service) {
 				m.routes[c.Host] = append(m.routes[c.Host], c)
 			}
 		}
+
 		for _, id := range s.appIDs {
 			// An app's own ID takes precedence over a deployment group of the same name.
-			if m.table.ByAppID[id] == nil || id == string(s.backend.App) && m.table.ByAppID[id].App != s.backend.App {
+			holder := m.table.ByAppID[id]
+			isOwnID := id == string(s.backend.App)
+			if holder == nil || (isOwnID && holder.App != s.backend.App) {
 				m.table.ByAppID[id] = backend
 			}
 		}
+
 		for _, port := range s.listeners {
 			port.Backend = backend
 			m.addServicePort(s, port)
@@ -158,13 +173,16 @@ func (m *merger) combineBackends(services []*service) *Backend {
 		name = fmt.Sprintf("%s-%d", first.Name, n)
 	}
 	m.names[name] = true
+
 	if len(services) == 1 && name == first.Name {
 		return first
 	}
+
 	var parts []*Backend
 	for _, s := range services {
 		parts = append(parts, s.backend)
 	}
+
 	shared := m.shared[name]
 	if !slices.Equal(shared.parts, parts) {
 		shared = newSharedBackend(name, parts)
@@ -208,14 +226,19 @@ func (m *merger) finish() {
 			}
 		}
 	}
+
 	t := m.table
-	t.Routes, t.Passthroughs = m.guardReservedHosts(m.orderRoutes(m.routes)), m.orderRoutes(m.passthroughs)
+	t.Routes = m.guardReservedHosts(m.orderRoutes(m.routes))
+	t.Passthroughs = m.orderRoutes(m.passthroughs)
+
 	t.ServicePorts = make([]ServicePort, 0, len(m.ports))
 	for _, port := range slices.Sorted(maps.Keys(m.ports)) {
 		t.ServicePorts = append(t.ServicePorts, m.ports[port]...)
 	}
+
 	// An app's own passwords come first, so that the password of another app never opens a route that they protect.
 	t.Passwords = append(sortPasswords(append(t.Passwords, m.passwords...)), sortPasswords(m.inheritPasswords())...)
+
 	slices.SortFunc(t.VIPs, func(a, b *VIP) int {
 		// The first VIP gets a contested address. Named VIPs come first, because a label can name any address at will.
 		if (a.Name == "") != (b.Name == "") {
@@ -224,6 +247,7 @@ func (m *merger) finish() {
 		return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr),
 			cmp.Compare(a.Backend.Name, b.Backend.Name))
 	})
+
 	m.reportVIPCollisions()
 	t.Problems = SortProblems(t.Problems)
 }
@@ -249,12 +273,19 @@ func (m *merger) orderRoutes(byHost map[string][]candidate) []*Route {
 		slices.SortStableFunc(candidates, func(a, b candidate) int {
 			return cmp.Or(a.rank().compare(b.rank()), cmp.Compare(a.service.port, b.service.port))
 		})
+
 		reachable := candidates[:0]
 		for _, c := range candidates {
 			if m.isReachable(c, reachable) {
 				reachable = append(reachable, c)
-				routes = append(routes, &Route{Match: c.Match, App: c.service.backend.App, Scheme: c.scheme,
-					StripPrefix: c.stripPrefix, ForwardedPrefix: c.forwardedPrefix, Backend: c.backend})
+				routes = append(routes, &Route{
+					Match:           c.Match,
+					App:             c.service.backend.App,
+					Scheme:          c.scheme,
+					StripPrefix:     c.stripPrefix,
+					ForwardedPrefix: c.forwardedPrefix,
+					Backend:         c.backend,
+				})
 			}
 			if host != "" && c.service.kind == traefikService {
 				for _, withoutHost := range byHost[""] {
@@ -280,11 +311,13 @@ func (m *merger) guardReservedHosts(routes []*Route) []*Route {
 	if first < 0 {
 		return routes
 	}
+
 	var hosts []string
 	for _, r := range m.options.Reservations {
 		hosts = append(hosts, r.Host)
 	}
 	slices.SortFunc(hosts, compareHosts)
+
 	var guards []*Route
 	for _, host := range slices.Compact(hosts) {
 		for _, r := range routes[first:] {
@@ -305,9 +338,12 @@ func (m *merger) isReachable(c candidate, earlier []candidate) bool {
 	for _, other := range earlier {
 		m.noteLongerPath(other, c)
 		m.reportTraefikOrder(other, c)
-		if !other.Covers(c.Match) || other.scheme != "" && other.scheme != c.scheme {
+
+		coversScheme := other.scheme == "" || other.scheme == c.scheme
+		if !other.Covers(c.Match) || !coversScheme {
 			continue
 		}
+
 		if other.backend != c.backend && !c.isCopy {
 			m.report(c.service.backend.App, c.label, "The route %s is unreachable, because the route %s of %s takes "+
 				"precedence. Change the host or path, or give this route a higher weight.", c.Match, other.Match,
@@ -321,13 +357,21 @@ func (m *merger) isReachable(c candidate, earlier []candidate) bool {
 // noteLongerPath records that a route wins only because of its longer path. marathon-lb orders routes of the same weight by
 // app ID, so it sends these requests to the other app, which may restrict them.
 func (m *merger) noteLongerPath(winner, loser candidate) {
-	if winner.weight != loser.weight || winner.service.backend.App <= loser.service.backend.App || !loser.Covers(winner.Match) ||
-		winner.service.kind != marathonLBService || loser.service.kind != marathonLBService {
+	losesInMarathonLB := winner.weight == loser.weight && winner.service.backend.App > loser.service.backend.App
+	if !losesInMarathonLB || !loser.Covers(winner.Match) {
 		return
 	}
-	m.table.Problems = append(m.table.Problems, Problem{App: winner.service.backend.App, Label: winner.service.label("PATH"),
-		IsNote: true, Message: fmt.Sprintf("The route %s wins because its path is longer. marathon-lb sends its requests to %s.",
-			winner.Match, loser.service.backend.App)})
+	if winner.service.kind != marathonLBService || loser.service.kind != marathonLBService {
+		return
+	}
+
+	m.table.Problems = append(m.table.Problems, Problem{
+		App:    winner.service.backend.App,
+		Label:  winner.service.label("PATH"),
+		IsNote: true,
+		Message: fmt.Sprintf("The route %s wins because its path is longer. marathon-lb sends its requests to %s.",
+			winner.Match, loser.service.backend.App),
+	})
 }
 
 // reportTraefikOrder reports two Traefik routes that Traefik would try in the opposite order.
@@ -363,6 +407,7 @@ func (m *merger) inheritPasswords() []Password {
 			byEnclosingHost[host] = append(byEnclosingHost[host], password)
 		}
 	}
+
 	var inherited []Password
 	isInherited := make(map[Password]bool)
 	inherit := func(route *Route, passwords []Password) {
@@ -377,15 +422,18 @@ func (m *merger) inheritPasswords() []Password {
 			}
 		}
 	}
+
 	for _, route := range m.table.Routes {
 		if route.App == "" {
 			continue
 		}
+
 		hosts := enclosingHosts(route.Host)
 		// The server does not know --domain, so it cannot keep the wildcard of another team off a default host.
 		if strings.HasSuffix(route.Host, "."+m.options.Domain) && !hasVHostLabel(m.entries[route.App].state) {
 			hosts = hosts[:1]
 		}
+
 		inherit(route, byEnclosingHost[route.Host])
 		for _, host := range hosts {
 			inherit(route, byHost[host])
@@ -399,6 +447,7 @@ func (m *merger) reportVIPCollisions() {
 		addr     netip.AddrPort
 		protocol Protocol
 	}
+
 	owners := make(map[listener]*VIP)
 	for _, vip := range m.table.VIPs {
 		key := listener{netip.AddrPortFrom(vip.Addr, vip.Port), vip.Protocol}

@@ -102,7 +102,8 @@ type TaskState struct {
 
 // SetHealth records the latest health check results.
 func (t *TaskState) SetHealth(health Health) {
-	t.Health, t.WasHealthy = health, t.WasHealthy || health == Passing
+	t.Health = health
+	t.WasHealthy = t.WasHealthy || health == Passing
 }
 
 // IsUnreachable reports whether the task is unreachable, lost or retained. Such a task may or may not still be running.
@@ -112,12 +113,17 @@ func (t *TaskState) IsUnreachable() bool {
 
 // IsRunning reports whether the task has started and is not known to have terminated.
 func (t *TaskState) IsRunning() bool {
-	return t.State == core.TaskRunning || (t.State == core.TaskKilling || t.IsUnreachable()) && t.StartedAt != 0
+	if t.State == core.TaskRunning {
+		return true
+	}
+	mayStillRun := t.State == core.TaskKilling || t.IsUnreachable()
+	return mayStillRun && t.StartedAt != 0
 }
 
 // IsUnready reports whether the task is running and will receive traffic only after the app has been read again.
 func (t *TaskState) IsUnready() bool {
-	return t.State == core.TaskRunning && !t.IsReady && !t.IsStopping && !t.IsRetained
+	isActive := t.State == core.TaskRunning && !t.IsStopping && !t.IsRetained
+	return isActive && !t.IsReady
 }
 
 // Clone returns a copy whose tasks can be modified.
@@ -144,27 +150,53 @@ func (s *AppState) DefinitionAt(version core.Timestamp) (definition *Definition,
 // NewAppState converts an app, including its embedded tasks and readiness results, to an AppState. The caller must fill
 // in OldDefinitions.
 func NewAppState(app *types.App, deployments []types.Deployment) *AppState {
-	s := &AppState{ID: app.ID, Version: app.Version, ConfigChangedAt: app.Version, ScaledAt: app.Version,
-		Instances: app.Instances, Labels: app.Labels, Definition: NewAppDefinition(&app.App),
-		HasDeployment: len(app.Deployments) > 0, Canary: findCanary(app.ID, deployments)}
-	if info := app.VersionInfo; info != nil {
-		s.ConfigChangedAt, s.ScaledAt = min(info.LastConfigChangeAt, app.Version), info.LastScalingAt
+	s := &AppState{
+		ID:              app.ID,
+		Version:         app.Version,
+		ConfigChangedAt: app.Version,
+		ScaledAt:        app.Version,
+		Instances:       app.Instances,
+		Labels:          app.Labels,
+		Definition:      NewAppDefinition(&app.App),
+		HasDeployment:   len(app.Deployments) > 0,
+		Canary:          findCanary(app.ID, deployments),
 	}
+	if info := app.VersionInfo; info != nil {
+		s.ConfigChangedAt = min(info.LastConfigChangeAt, app.Version)
+		s.ScaledAt = info.LastScalingAt
+	}
+
 	readiness := make(map[core.TaskID]bool)
 	for _, result := range app.Readiness {
 		isReady, hasResult := readiness[result.TaskID]
 		readiness[result.TaskID] = result.Ready && (isReady || !hasResult)
 	}
+
 	isChecking := s.Definition.HasReadinessChecks && isDeploying(app, deployments)
 	for _, task := range app.Tasks {
-		t := TaskState{ID: string(task.ID), InstanceID: InstanceOf(task.ID), AgentID: task.SlaveID, Host: task.Host,
-			State: core.TaskState(task.State), Version: task.Version, StartedAt: task.StartedAt,
-			IPs: ParseIPAddresses(task.IPAddresses), HostPorts: task.Ports, IsStopping: task.Stopping}
+		t := TaskState{
+			ID:         string(task.ID),
+			InstanceID: InstanceOf(task.ID),
+			AgentID:    task.SlaveID,
+			Host:       task.Host,
+			State:      core.TaskState(task.State),
+			Version:    task.Version,
+			StartedAt:  task.StartedAt,
+			IPs:        ParseIPAddresses(task.IPAddresses),
+			HostPorts:  task.Ports,
+			IsStopping: task.Stopping,
+		}
 		t.Health, t.WasHealthy = summarizeHealth(task.Health)
-		isReady, hasResult := readiness[task.ID]
-		t.IsReady = isReady || !hasResult && !(isChecking && task.Version == app.Version)
+
+		if isReady, hasResult := readiness[task.ID]; hasResult {
+			t.IsReady = isReady
+		} else {
+			awaitsResult := isChecking && task.Version == app.Version
+			t.IsReady = !awaitsResult
+		}
 		s.Tasks = append(s.Tasks, t)
 	}
+
 	s.sortTasks()
 	s.applyVerdicts(app.Serving)
 	return s
@@ -179,13 +211,17 @@ func (s *AppState) sortTasks() {
 //
 // An app lists only the deployment that locks it, so the autoscaler's deployment may be missing from that list.
 func isDeploying(app *types.App, deployments []types.Deployment) bool {
+	if len(app.Deployments) == 0 {
+		return false
+	}
+
 	isUnknown := func(ref types.DeploymentRef) bool {
 		return !slices.ContainsFunc(deployments, func(d types.Deployment) bool { return d.ID == ref.ID })
 	}
 	actsOnApp := func(d types.Deployment) bool {
 		return slices.ContainsFunc(d.CurrentActions, func(a types.CurrentAction) bool { return a.App == app.ID })
 	}
-	return len(app.Deployments) > 0 && (slices.ContainsFunc(app.Deployments, isUnknown) || slices.ContainsFunc(deployments, actsOnApp))
+	return slices.ContainsFunc(app.Deployments, isUnknown) || slices.ContainsFunc(deployments, actsOnApp)
 }
 
 func findCanary(id core.PathID, deployments []types.Deployment) *Canary {
@@ -201,10 +237,12 @@ func summarizeHealth(results []types.HealthResult) (health Health, wasHealthy bo
 	if len(results) == 0 {
 		return NoResults, false
 	}
+
 	health, wasHealthy = Passing, true
 	for _, result := range results {
 		if !result.Alive {
-			health, wasHealthy = Failing, wasHealthy && result.FirstSuccess != nil
+			health = Failing
+			wasHealthy = wasHealthy && result.FirstSuccess != nil
 		}
 	}
 	return health, wasHealthy
@@ -232,8 +270,12 @@ func ParseIPAddresses(addresses []core.IPAddress) []netip.Addr {
 
 // NewAppDefinition extracts the ports and checks of a normalized app.
 func NewAppDefinition(app *core.App) *Definition {
-	d := &Definition{HasContainerNetwork: hasContainerNetwork(app.Networks), HealthChecks: len(app.HealthChecks),
-		HasReadinessChecks: len(app.ReadinessChecks) > 0}
+	d := &Definition{
+		HasContainerNetwork: hasContainerNetwork(app.Networks),
+		HealthChecks:        len(app.HealthChecks),
+		HasReadinessChecks:  len(app.ReadinessChecks) > 0,
+	}
+
 	if app.Container != nil && len(app.Container.PortMappings) > 0 && !app.HostNetworking() {
 		for _, m := range app.Container.PortMappings {
 			port := newPortDefinition(valueOf(m.Name), splitList(m.Protocol), m.Labels)
@@ -244,12 +286,15 @@ func NewAppDefinition(app *core.App) *Definition {
 	} else {
 		for _, p := range app.PortDefinitions {
 			port := newPortDefinition(valueOf(p.Name), splitList(p.Protocol), p.Labels)
-			port.ServicePort, port.HasHostPort = toPort(p.Port), true
+			port.ServicePort = toPort(p.Port)
+			port.HasHostPort = true
 			d.Ports = append(d.Ports, port)
 		}
 	}
+
 	d.setRoutes(app.Labels)
 	d.ConsulServices = consulServices(app, d.Ports)
+
 	for _, check := range app.HealthChecks {
 		for n := range d.Ports {
 			isForPort := check.Protocol != "COMMAND" && (valueOf(check.Port) != 0 || valueOf(check.PortIndex) == n)

@@ -23,6 +23,7 @@ func (b *Builder) EditTasks(id core.PathID) *TaskEditor {
 	if e == nil {
 		return nil
 	}
+
 	if e.editor == nil {
 		e.editor = &TaskEditor{entry: e, changes: map[string]*TaskState{}, byInstance: map[core.InstanceID][]string{}}
 		for n := range e.state.Tasks {
@@ -75,6 +76,7 @@ func (d *TaskEditor) Remove(id string) bool {
 	if !found {
 		return false
 	}
+
 	if t.IsUnready() {
 		d.unready--
 	}
@@ -91,6 +93,7 @@ func (e *entry) currentState() *AppState {
 	if e.editor == nil || len(e.editor.changes) == 0 {
 		return e.state
 	}
+
 	changes := e.editor.changes
 	rest := *e.state
 	tasks := make([]TaskState, 0, len(rest.Tasks)+len(changes))
@@ -106,6 +109,7 @@ func (e *entry) currentState() *AppState {
 		}
 	}
 	tasks = append(tasks, rest.Tasks...)
+
 	rest.Tasks = tasks
 	e.state = &rest
 	e.isStale = true

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"stadion/core"
 )
@@ -14,9 +15,10 @@ import (
 // buildApp computes the tasks of an entry, with their addresses and eligibility.
 func (b *Builder) buildApp(e *entry) {
 	s := e.state
-	e.app = &App{ID: s.ID, ClusterIPs: s.ClusterIPs,
-		Tasks: make([]Task, 0, len(s.Tasks))}
-	hasHealthyTask, unroutable := false, 0
+	e.app = &App{ID: s.ID, ClusterIPs: s.ClusterIPs, Tasks: make([]Task, 0, len(s.Tasks))}
+
+	hasHealthyTask := false
+	unroutable := 0
 	versions := map[core.Timestamp]string{}
 	routePorts := map[*Definition][]int{}
 	for n := range s.Tasks {
@@ -24,6 +26,7 @@ func (b *Builder) buildApp(e *entry) {
 		if !t.IsRunning() {
 			continue
 		}
+
 		definition, _ := s.DefinitionAt(t.Version)
 		if versions[t.Version] == "" {
 			versions[t.Version] = t.Version.String()
@@ -31,15 +34,32 @@ func (b *Builder) buildApp(e *entry) {
 				routePorts[definition] = definition.matchPorts(s.Definition)
 			}
 		}
-		task := Task{ID: t.ID, instance: t.InstanceID, AgentID: t.AgentID, Host: t.Host, Version: versions[t.Version],
-			AgentAddrs: b.resolve(e, t.Host), ContainerAddrs: t.IPs, Unreachable: t.IsUnreachable(),
-			Draining: t.IsStopping || t.State == core.TaskKilling, ConsulServices: definition.ConsulServices,
-			Withheld: t.IsWithheld, routePorts: routePorts[definition],
-			isCanary: t.IsCanary || !s.HasVerdicts && t.Version >= s.ConfigChangedAt}
+
+		// Marathon has no verdicts, so every task that runs the current configuration counts as a canary there.
+		isNewWithoutVerdict := !s.HasVerdicts && t.Version >= s.ConfigChangedAt
+		task := Task{
+			ID:             t.ID,
+			instance:       t.InstanceID,
+			AgentID:        t.AgentID,
+			Host:           t.Host,
+			Version:        versions[t.Version],
+			AgentAddrs:     b.resolve(e, t.Host),
+			ContainerAddrs: t.IPs,
+			Unreachable:    t.IsUnreachable(),
+			Draining:       t.IsStopping || t.State == core.TaskKilling,
+			ConsulServices: definition.ConsulServices,
+			Withheld:       t.IsWithheld,
+			routePorts:     routePorts[definition],
+			isCanary:       t.IsCanary || isNewWithoutVerdict,
+		}
+
 		availability := s.AvailabilityOf(t)
 		task.Healthy = availability == core.Available && !t.IsWithheld
 		task.Eligible = availability != core.Unproven && !t.IsWithheld
-		hasHealthyTask = hasHealthyTask || task.Healthy && !task.Draining
+		if task.Healthy && !task.Draining {
+			hasHealthyTask = true
+		}
+
 		if !b.options.setAddresses(&task, t, definition) {
 			unroutable++
 		}
@@ -48,6 +68,7 @@ func (b *Builder) buildApp(e *entry) {
 		}
 		e.app.Tasks = append(e.app.Tasks, task)
 	}
+
 	if hasHealthyTask {
 		for n := range e.app.Tasks {
 			e.app.Tasks[n].Eligible = e.app.Tasks[n].Healthy
@@ -76,6 +97,7 @@ func (o *Options) setAddresses(task *Task, t *TaskState, definition *Definition)
 		}
 		task.Ports = append(task.Ports, port)
 	}
+
 	switch {
 	case isDirect:
 		task.Addrs = t.IPs
@@ -98,6 +120,7 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 	if slices.ContainsFunc(members, func(e *entry) bool { return e.countHealthyTasks() > 0 }) {
 		isUsable = func(t *Task) bool { return t.Healthy }
 	}
+
 	var targets []Target
 	for _, e := range members {
 		targets = slices.Grow(targets, len(e.app.Tasks))
@@ -113,10 +136,19 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 			if s.targetPort != 0 && members[0].state.Definition.HasContainerNetwork && task.isPortOfAgent(port) {
 				continue
 			}
+
 			addr := netip.AddrPortFrom(task.Addrs[0], port)
-			target := Target{Name: serverName(task.Host, addr), Addr: addr, App: e.app.ID, Version: task.Version,
-				State: Down, Weight: max(s.targetWeight, 1), IsCanary: task.isCanary,
-				Unreachable: task.Unreachable, Instance: task.instance}
+			target := Target{
+				Name:        serverName(task.Host, addr),
+				Addr:        addr,
+				App:         e.app.ID,
+				Version:     task.Version,
+				State:       Down,
+				Weight:      max(s.targetWeight, 1),
+				IsCanary:    task.isCanary,
+				Unreachable: task.Unreachable,
+				Instance:    task.instance,
+			}
 			if task.Draining || drained[task.ID] {
 				target.State = Draining
 			} else if isUsable(task) {
@@ -155,9 +187,11 @@ func sortTargets(targets []Target) []Target {
 		}
 		return 0
 	}
+
 	if len(targets) == 0 {
 		return nil
 	}
+
 	// Sort pointers, because a Target is large.
 	order := make([]*Target, len(targets))
 	for n := range targets {
@@ -170,6 +204,7 @@ func sortTargets(targets []Target) []Target {
 		}
 		return rank(a) - rank(b)
 	})
+
 	sorted := make([]Target, 0, len(order))
 	for n, t := range order {
 		if n == 0 || t.Name != order[n-1].Name {
@@ -190,7 +225,9 @@ func serverName(host string, addr netip.AddrPort) string {
 // sanitizeName replaces all characters other than letters, digits and "-" with "_".
 func sanitizeName(name string) string {
 	return strings.Map(func(r rune) rune {
-		if r == '-' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
+		isLetter := r <= unicode.MaxASCII && unicode.IsLetter(r)
+		isDigit := '0' <= r && r <= '9'
+		if isLetter || isDigit || r == '-' {
 			return r
 		}
 		return '_'
@@ -210,9 +247,17 @@ func (b *Builder) buildStaticTargets(e *entry, s *service) []Target {
 				"address %s.", server.host, addrs[0])
 			continue
 		}
+
 		addr := netip.AddrPortFrom(addrs[0], server.port)
-		targets = append(targets, Target{Name: cmp.Or(server.name, serverName(server.host, addr)), Addr: addr,
-			App: e.state.ID, Version: e.state.Version.String(), State: Up, Weight: 1, ServerName: server.host})
+		targets = append(targets, Target{
+			Name:       cmp.Or(server.name, serverName(server.host, addr)),
+			Addr:       addr,
+			App:        e.state.ID,
+			Version:    e.state.Version.String(),
+			State:      Up,
+			Weight:     1,
+			ServerName: server.host,
+		})
 	}
 	return sortTargets(targets)
 }

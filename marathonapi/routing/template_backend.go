@@ -35,6 +35,7 @@ func (c *portConfig) applyServer(l line) error {
 	if l.template != serverTemplate {
 		return ignoreLine("servers must be defined in " + c.label(serverTemplate))
 	}
+
 	name := l.words[1]
 	options := l.words[3:]
 	host, portText := splitHostPort(l.words[2])
@@ -42,6 +43,7 @@ func (c *portConfig) applyServer(l line) error {
 	isTask := host == "{host_ipv4}" || host == "{host}"
 	ip, ipErr := netip.ParseAddr(host)
 	hostName, isName := parseHost(host)
+
 	switch {
 	case isTask && c.hasTaskServer:
 		return ignoreLine("only one server line can use the app's tasks")
@@ -61,6 +63,7 @@ func (c *portConfig) applyServer(l line) error {
 	default:
 		c.servers = append(c.servers, staticServer{name: sanitizeName(name), host: host, port: port})
 	}
+
 	c.hasTaskServer = c.hasTaskServer || isTask
 	if c.hasServerOptions && !slices.Equal(options, c.serverOptions) {
 		return errors.New("all servers must have the same options")
@@ -78,6 +81,7 @@ func (c *portConfig) applyServerOptions(options []string) error {
 		if len(options) > 1 {
 			value = options[1]
 		}
+
 		number, err := strconv.Atoi(value)
 		arguments, isEquivalent := equivalentServerOptions[option]
 		harmlessArguments, isHarmless := harmlessServerOptions[option]
@@ -101,6 +105,7 @@ func (c *portConfig) applyServerOptions(options []string) error {
 		default:
 			return fmt.Errorf("the server option %s is not supported", quote(option))
 		}
+
 		options = options[min(1+arguments, len(options)):]
 	}
 	return ignoreOptions(ignored)
@@ -119,6 +124,7 @@ func (c *portConfig) applyBind(l line) error {
 		return errors.New("a port can have only one bind line")
 	}
 	c.isBound = true
+
 	address := strings.TrimSuffix(l.words[1], ":{servicePort}")
 	if address == "{bindAddr}" {
 		c.listener.Addr = c.bindAddress
@@ -128,6 +134,7 @@ func (c *portConfig) applyBind(l line) error {
 			return err
 		}
 	}
+
 	var options []string
 	for _, word := range l.words[2:] {
 		switch word {
@@ -162,7 +169,7 @@ func (c *portConfig) applyBindOptions(label string, options []string) error {
 		switch {
 		case options[0] == "accept-proxy":
 			c.listener.AcceptProxy = true
-		case len(options) > 2 && options[0] == "ssl" && options[1] == "crt" && c.listener.CertFile == "":
+		case startsWithCertificate(options) && c.listener.CertFile == "":
 			c.listener.CertFile = c.resolveCertificate(label, options[2])
 			arguments = 2
 		case isHarmless:
@@ -170,9 +177,15 @@ func (c *portConfig) applyBindOptions(label string, options []string) error {
 		default:
 			return fmt.Errorf("the bind option %s is not supported", quote(options[0]))
 		}
+
 		options = options[min(1+arguments, len(options)):]
 	}
 	return ignoreOptions(ignored)
+}
+
+// startsWithCertificate reports whether the options of a bind line start with "ssl crt FILE".
+func startsWithCertificate(options []string) bool {
+	return len(options) > 2 && options[0] == "ssl" && options[1] == "crt"
 }
 
 func (c *portConfig) connectServicePort(line) error {
@@ -192,10 +205,12 @@ func (c *portConfig) applyBalance(l line) error {
 	if value == "{balance}" {
 		value = c.balance
 	}
+
 	m := balancePattern.FindStringSubmatch(value)
 	if m == nil {
 		return ignoreLine(errBalance.Error())
 	}
+
 	c.backend.Balance = m[1]
 	c.backend.BalanceHeader = m[2]
 	if m[2] != "" {
@@ -205,8 +220,11 @@ func (c *portConfig) applyBalance(l line) error {
 }
 
 func (c *portConfig) applyTimeout(l line) error {
-	timeouts := map[string]*time.Duration{"server": &c.backend.ServerTimeout, "client": &c.backend.ClientTimeout,
-		"tunnel": &c.backend.TunnelTimeout}
+	timeouts := map[string]*time.Duration{
+		"server": &c.backend.ServerTimeout,
+		"client": &c.backend.ClientTimeout,
+		"tunnel": &c.backend.TunnelTimeout,
+	}
 	err := assign(timeouts[l.words[1]], parseTimeout, l.words[2])
 	if err != nil {
 		return ignoreLine(err.Error())
@@ -217,8 +235,16 @@ func (c *portConfig) applyTimeout(l line) error {
 // parseTimeout parses a time in HAProxy's format, in which a plain number means milliseconds and 0 means no limit.
 func parseTimeout(value string) (time.Duration, error) {
 	const maxTimeout = 365 * 24 * time.Hour
-	units := map[string]time.Duration{"us": time.Microsecond, "": time.Millisecond, "ms": time.Millisecond,
-		"s": time.Second, "m": time.Minute, "h": time.Hour, "d": 24 * time.Hour}
+	units := map[string]time.Duration{
+		"us": time.Microsecond,
+		"":   time.Millisecond,
+		"ms": time.Millisecond,
+		"s":  time.Second,
+		"m":  time.Minute,
+		"h":  time.Hour,
+		"d":  24 * time.Hour,
+	}
+
 	suffix := strings.TrimLeft(value, "0123456789")
 	n, err := strconv.ParseInt(strings.TrimSuffix(value, suffix), 10, 64)
 	unit := units[suffix]
@@ -237,6 +263,7 @@ func (c *portConfig) applyAllowedNetworks(l line) error {
 	if !c.hasAllowList() {
 		return errors.New("the ACL needs the label " + c.label("BACKEND_NETWORK_ALLOWED_ACL"))
 	}
+
 	hasLabelNetworks := false
 	for _, value := range l.words[3:] {
 		if value == "{network_allowed}" {
@@ -249,6 +276,7 @@ func (c *portConfig) applyAllowedNetworks(l line) error {
 		}
 		c.backend.AllowedNetworks = append(c.backend.AllowedNetworks, network)
 	}
+
 	if hasLabelNetworks {
 		c.backend.AllowedNetworks = append(c.backend.AllowedNetworks, c.allowedNetworks...)
 		c.allowedNetworks = nil
@@ -305,6 +333,7 @@ func (c *portConfig) applyHeaderLine(l line) error {
 		r = HeaderRule{Action: "add", Name: name}
 		rest = append([]string{strings.TrimSpace(value)}, l.words[2:]...)
 	}
+
 	if !headerNamePattern.MatchString(r.Name) {
 		return errors.New("expected a header name")
 	}
@@ -314,6 +343,7 @@ func (c *portConfig) applyHeaderLine(l line) error {
 	if strings.EqualFold(r.Name, "Content-Length") || strings.EqualFold(r.Name, "Transfer-Encoding") {
 		return ignoreLine("the headers that delimit the body cannot be changed")
 	}
+
 	r.Value = strings.Join(rest, " ")
 	isHost := strings.EqualFold(r.Name, "Host") && r.Action == "set" && r.Value == "{hostname}"
 	if isHost && c.singleHost() == "" {
@@ -323,24 +353,33 @@ func (c *portConfig) applyHeaderLine(l line) error {
 	if isHost {
 		r.Value = c.singleHost()
 	}
+
+	// A rule takes one value, unless it deletes the header. Any further words are a condition.
+	valueCount := 1
+	if r.Action == "del" {
+		valueCount = 0
+	}
 	var inexact string
 	switch {
 	case templates[l.template].section != inBackend:
 		inexact = "headers can be changed only in a backend template"
-	case r.Action == "del" && len(rest) != 0 || r.Action != "del" && len(rest) != 1:
+	case len(rest) != valueCount:
 		inexact = "a header can be changed only without a condition"
 	case !headerValuePattern.MatchString(r.Value):
 		inexact = "only fixed header values are supported"
 	case l.words[0] == "http-request" && c.isAfterAllowList:
 		inexact = "HAProxy skips the http-request lines after the allow list"
 	}
+
 	if l.words[0] == "http-request" || l.words[0] == "reqadd" {
 		return c.addRequestHeaderRule(r, inexact)
 	}
+
+	isDefaultHSTS := r.Action != "del" && r.Name == "Strict-Transport-Security" && r.Value == "max-age=15768000"
 	switch {
 	case inexact != "":
 		return ignoreLine(inexact)
-	case r.Action != "del" && r.Name == "Strict-Transport-Security" && r.Value == "max-age=15768000" && len(c.backend.ResponseHeaders) == 0:
+	case isDefaultHSTS && len(c.backend.ResponseHeaders) == 0:
 		c.backend.HSTS = true
 	default:
 		c.backend.ResponseHeaders = append(c.backend.ResponseHeaders, r)
@@ -352,10 +391,13 @@ func (c *portConfig) applyHeaderLine(l line) error {
 // represent its line.
 func (c *portConfig) addRequestHeaderRule(r HeaderRule, inexact string) error {
 	name := strings.ToLower(r.Name)
+	setsHTTPS := inexact == "" && r.Action != "del" && r.Value == SchemeHTTPS
+
 	switch {
-	case name == "x-forwarded-proto" && inexact == "" && r.Action != "del" && r.Value == SchemeHTTPS:
+	case name == "x-forwarded-proto" && setsHTTPS:
 		r.Action = "set" // The value replaces the protocol that the gateway has already put into the header.
 	case name == "x-forwarded-port" && inexact == "" && r.Action == "set":
+		// The rule applies as it is.
 	case name == "x-forwarded-proto", name == "x-forwarded-port", name == "x-forwarded-for", name == "x-real-ip" && inexact != "":
 		return ignoreLine("the gateway manages this header, and accepts its value only from --trusted_proxies")
 	case name == "host" && (inexact != "" || r.Action != "set"):

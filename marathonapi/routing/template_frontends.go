@@ -40,6 +40,7 @@ func (s *matchSet) add(selected condition) {
 	if selected.isNever {
 		return
 	}
+
 	if !selected.hasHosts {
 		selected.hosts = []string{""}
 	}
@@ -49,6 +50,7 @@ func (s *matchSet) add(selected condition) {
 	if s.has == nil {
 		s.has = make(map[Match]bool)
 	}
+
 	for _, host := range selected.hosts {
 		for _, match := range selected.paths {
 			match.Host = host
@@ -89,6 +91,7 @@ func (c *portConfig) defineACL(l line) error {
 	previous, isExtended := f.acls[l.words[1]]
 	switch {
 	case !isExtended || defined.err != nil:
+		// The definition replaces the previous one, if any.
 	case previous.hasHosts != defined.hasHosts || previous.hasPaths != defined.hasPaths || previous.err != nil:
 		defined = condition{err: errors.New("an ACL must select either hosts or paths")}
 	case len(previous.hosts) > maxRulesPerApp || len(previous.paths)+len(defined.paths) > maxPathsPerPort:
@@ -97,6 +100,7 @@ func (c *portConfig) defineACL(l line) error {
 		defined.hosts = slices.Concat(previous.hosts, defined.hosts)
 		defined.paths = slices.Concat(previous.paths, defined.paths)
 	}
+
 	if f.acls == nil {
 		f.acls = make(map[string]condition)
 	}
@@ -129,15 +133,19 @@ func (c *portConfig) parseACL(words []string, isHTTPS bool) condition {
 
 func (c *portConfig) parseACLPaths(values []string) ([]Match, error) {
 	text := strings.Join(values, " ")
-	if text != "{path}" && text != "-i {path}" || !c.hasPaths() {
+	isPlaceholder := text == "{path}" || text == "-i {path}"
+	if !isPlaceholder || !c.hasPaths() {
 		return parsePaths(values)
 	}
+
 	paths := slices.Clone(c.paths)
 	for n := range paths {
 		paths[n].IgnoreCase = paths[n].IgnoreCase || values[0] == "-i"
 	}
 	return paths, nil
 }
+
+var errNotHostNames = errors.New("expected host names")
 
 // parseACLHosts returns the hosts of an ACL. If isSuffix is set, each value is a domain and matches all of its
 // subdomains. Such a value also matches the domain itself, unless the value starts with a dot.
@@ -147,6 +155,7 @@ func (c *portConfig) parseACLHosts(values []string, isSuffix bool) ([]string, er
 		if len(hosts) > maxRulesPerApp {
 			return nil, errors.New("an ACL has too many hosts")
 		}
+
 		// The gateway ignores the port of a request's host.
 		value = strings.TrimSuffix(strings.TrimSuffix(value, ":80"), ":443")
 		names := []string{value}
@@ -161,12 +170,19 @@ func (c *portConfig) parseACLHosts(values []string, isSuffix bool) ([]string, er
 			// marathon-lb repeats the template for each item of a comma-separated list, but not for each word of an item.
 			names = splitList(prefix + strings.ReplaceAll(c.labels["VHOST"], ",", ","+prefix))
 		}
+
 		for _, name := range names {
 			domain, hasDot := strings.CutPrefix(strings.ToLower(name), ".")
 			host, isValid := parseHost(domain)
-			if !isValid || host != domain || host[0] == '*' || host[0] == '-' || hasDot && !isSuffix {
-				return nil, errors.New("expected host names")
+			if !isValid || host != domain {
+				return nil, errNotHostNames
 			}
+			isWildcardOrFlag := host[0] == '*' || host[0] == '-'
+			hasMisplacedDot := hasDot && !isSuffix
+			if isWildcardOrFlag || hasMisplacedDot {
+				return nil, errNotHostNames
+			}
+
 			if !hasDot {
 				hosts = append(hosts, host)
 			}
@@ -183,10 +199,12 @@ func (c *portConfig) parseACLHosts(values []string, isSuffix bool) ([]string, er
 func (c *portConfig) parseCondition(l line) (condition, error) {
 	f := c.frontendOf(l)
 	var combined condition
+
 	start := slices.Index(l.words, "if")
 	if start < 0 {
 		return combined, nil
 	}
+
 	for words := l.words[start+1:]; len(words) > 0; words = words[1:] {
 		name, isNegated := strings.CutPrefix(words[0], "!")
 		term, isDefined := f.acls[name]
@@ -202,6 +220,7 @@ func (c *portConfig) parseCondition(l line) (condition, error) {
 		case !isDefined:
 			return combined, fmt.Errorf("the condition %s is not supported", quote(words[0]))
 		}
+
 		switch {
 		case term.err != nil:
 			return combined, term.err
@@ -228,7 +247,9 @@ func (c *portConfig) applyUseBackend(l line) error {
 	if err != nil {
 		return err
 	}
-	if selected.isPassword || !selected.hasHosts && !selected.hasPaths {
+
+	selectsEverything := !selected.hasHosts && !selected.hasPaths
+	if selected.isPassword || selectsEverything {
 		return errHostAndPathOnly
 	}
 	c.frontendOf(l).routes.add(selected)
@@ -244,6 +265,7 @@ func (c *portConfig) applyAuth(l line) error {
 	if !selected.isPassword || slices.Index(l.words, "if") != 4 {
 		return errors.New("only the password in " + c.label("AUTH") + " is supported")
 	}
+
 	c.frontendOf(l).passwords.add(selected)
 	if l.words[3] != "{realm}" {
 		return harmlessError("is applied with the realm in " + c.label("AUTH"))
@@ -262,6 +284,7 @@ func (c *portConfig) applyFrontendRedirect(l line) error {
 	case selected.isPassword || c.frontendOf(l) == &c.https:
 		return errors.New("only HTTP requests can be redirected, by host and path")
 	}
+
 	c.redirected.add(selected)
 	c.redirectLabel = c.label(l.template)
 	if redirectStatus(l) != statusMovedPermanently {
@@ -289,6 +312,7 @@ func (c *portConfig) addSharedRules() {
 		c.http.routes.add(named)
 		c.https.routes.add(named)
 	}
+
 	matches := slices.Clone(c.https.routes.list)
 	for _, match := range c.http.routes.list {
 		if !c.https.routes.has[match] {
@@ -300,6 +324,7 @@ func (c *portConfig) addSharedRules() {
 			break
 		}
 	}
+
 	c.addRedirects()
 	c.addPasswords()
 }
@@ -310,6 +335,7 @@ func (c *portConfig) addSharedRule(match Match) bool {
 	if r.weight == 0 && match.Path != "" {
 		r.weight = 1
 	}
+
 	if !c.https.routes.has[match] {
 		r.scheme = SchemeHTTP
 	} else if !c.http.routes.has[match] && !c.redirected.covers(match) {
@@ -323,6 +349,7 @@ func (c *portConfig) addSharedRule(match Match) bool {
 		c.report(c.label("AUTH"), "The route %s is ignored, because a password cannot protect a path on all hosts.", match)
 		return true
 	}
+
 	r.isImplicit = match.Host == c.defaultHost() && !hasVHostLabel(c.state)
 	if match.Host != "" && match.Host == c.aliasHost {
 		r.weight = aliasHostWeight
@@ -337,6 +364,7 @@ func (c *portConfig) addRedirects() {
 	for _, r := range c.rules {
 		own.has[r.Match] = !r.isForAllHosts
 	}
+
 	isForeign := func(match Match) bool { return !c.http.routes.covers(match) && !c.https.routes.covers(match) }
 	redirects := c.redirected.list
 	if c.redirected.isFull() || slices.ContainsFunc(redirects, isForeign) {
@@ -347,6 +375,7 @@ func (c *portConfig) addRedirects() {
 			redirects = append(redirects, r.Match)
 		}
 	}
+
 	for _, match := range redirects {
 		if own.covers(match) {
 			c.redirects = append(c.redirects, match)
@@ -361,6 +390,7 @@ func (c *portConfig) addPasswords() {
 	if c.password == nil {
 		return
 	}
+
 	isStricter := false
 	for _, r := range c.rules {
 		password := *c.password
@@ -370,6 +400,7 @@ func (c *portConfig) addPasswords() {
 		isOpenOnHTTPS := r.scheme != SchemeHTTP && !c.https.passwords.covers(r.Match)
 		isStricter = isStricter || isOpenOnHTTP || isOpenOnHTTPS
 	}
+
 	for _, f := range []*frontend{&c.http, &c.https} {
 		for _, match := range f.passwords.list {
 			if f.routes.covers(match) {
@@ -384,6 +415,7 @@ func (c *portConfig) addPasswords() {
 			}
 		}
 	}
+
 	if isStricter && !c.backend.DenyAll {
 		c.report(c.label("AUTH"), "The password protects all routes of this port, although the templates require it only for "+
 			"some requests.")

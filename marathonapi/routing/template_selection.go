@@ -60,10 +60,12 @@ func listTemplates() map[string]template {
 		networks = "acl network_allowed src {network_allowed}"
 		check    = "check inter {healthCheckIntervalSeconds}s fall {healthCheckFalls}{healthCheckPortOptions}"
 	)
+
 	all := make(map[string]template)
 	add := func(in section, name string, defaults ...string) {
 		all[name] = template{section: in, defaults: splitLines(name, strings.Join(defaults, "\n"))}
 	}
+
 	add(inHTTPFrontend, "HTTP_FRONTEND_ACL", hostACL, use+host)
 	add(inHTTPFrontend, "HTTP_FRONTEND_ACL_WITH_PATH", hostACL, pathACL, use+host+path)
 	add(inHTTPFrontend, "HTTP_FRONTEND_ACL_WITH_AUTH", hostACL, authACL, auth+host+unknown, use+host)
@@ -121,9 +123,11 @@ func (c *portConfig) selectTemplates() []string {
 			names = append(names, name)
 		}
 	}
+
 	if c.hasHosts() && !c.isPassthrough {
 		names = c.selectSharedTemplates()
 	}
+
 	isHTTP := c.servesHTTP()
 	addIf(c.password != nil, "USERLIST_HEAD")
 	addIf(c.mode == HTTP, "HTTP_FRONTEND_APPID_ACL")
@@ -134,6 +138,7 @@ func (c *portConfig) selectTemplates() []string {
 	addIf(isHTTP && c.reverseProxyPath != "", "HTTP_BACKEND_REVPROXY_GLUE")
 	addIf(c.hasAllowList(), strings.ToUpper(string(c.mode))+"_BACKEND_NETWORK_ALLOWED_ACL")
 	addIf(isHTTP && c.backend.Sticky, "BACKEND_STICKY_OPTIONS")
+
 	check := c.healthCheckKind()
 	addIf(check != "", "BACKEND_"+check+"_HEALTHCHECK_OPTIONS")
 	names = append(names, serverTemplate)
@@ -146,6 +151,7 @@ func (c *portConfig) selectTemplates() []string {
 func (c *portConfig) selectSharedTemplates() []string {
 	hasAuth := c.password != nil
 	hasList := strings.Contains(c.labels["VHOST"], ",")
+
 	var names []string
 	var withPath, singleSuffix, listSuffix string
 	switch {
@@ -159,6 +165,7 @@ func (c *portConfig) selectSharedTemplates() []string {
 		singleSuffix = "_WITH_AUTH"
 		listSuffix = singleSuffix
 	}
+
 	if c.hasPaths() {
 		withPath = "_WITH_PATH"
 		names = append(names, "HTTPS_FRONTEND_ACL_ONLY_WITH_PATH")
@@ -177,6 +184,7 @@ func (c *portConfig) selectSharedTemplates() []string {
 	default:
 		names = append(names, "HTTP_FRONTEND_ACL"+singleSuffix)
 	}
+
 	if c.redirectToHTTPS {
 		names = append(names, "BACKEND_REDIRECT_HTTP_TO_HTTPS"+withPath)
 	} else if hasList {
@@ -191,6 +199,7 @@ func (c *portConfig) healthCheckKind() string {
 	if protocol == "" {
 		protocol = c.state.Definition.Ports[c.checkIndex].CheckProtocol
 	}
+
 	switch {
 	case protocol == "":
 		return ""

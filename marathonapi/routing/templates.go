@@ -123,16 +123,19 @@ func (c *portConfig) applyTemplates() {
 	for _, name := range used {
 		lines = append(lines, c.readTemplate(name)...)
 	}
+
 	// A condition sees all definitions of an ACL, even those that come after it.
 	for _, l := range lines {
 		if l.words[0] == "acl" {
 			c.applyLine(l)
 		}
 	}
+
 	for n, l := range lines {
 		c.isAfterAllowList = c.isAfterAllowList || strings.HasSuffix(l.template, "_ALLOWED_ACL")
 		switch {
 		case l.words[0] == "acl":
+			continue
 		case isServerCheckTemplate(l.template) && lines[max(n-1, 0)].template != l.template:
 			// The first line of a server's health check template continues the server line.
 			c.reportLine(l, c.applyServerOptions(l.words))
@@ -140,6 +143,7 @@ func (c *portConfig) applyTemplates() {
 			c.applyLine(l)
 		}
 	}
+
 	c.checkOmittedLines()
 	for _, name := range slices.Sorted(maps.Keys(c.labels)) {
 		_, isTemplate := templates[name]
@@ -159,11 +163,13 @@ func (c *portConfig) readTemplate(name string) []line {
 	if !isSet {
 		return templates[name].defaults
 	}
+
 	lines := splitLines(name, value)
 	if len(lines) > maxTemplateLines {
 		c.closef(c.label(name), "the gateway reads only the first %d lines of a template.", maxTemplateLines)
 		lines = lines[:maxTemplateLines]
 	}
+
 	for n, l := range lines {
 		if len(l.words) > 1 && l.words[1] == c.backend.Name {
 			l.words[1] = "{backend}"
@@ -182,6 +188,7 @@ func (c *portConfig) applyLine(l line) {
 			return
 		}
 	}
+
 	if harmlessLinePattern.MatchString(l.text) {
 		c.reportLine(l, ignoreLine("the gateway does not support this HAProxy directive"))
 	} else {
@@ -194,6 +201,7 @@ func (c *portConfig) reportLine(l line, err error) {
 	if err == nil {
 		return
 	}
+
 	quoted := quote(secretPattern.ReplaceAllString(l.source, "$1$2..."))
 	if _, isHarmless := errors.AsType[harmlessError](err); isHarmless {
 		c.report(c.label(l.template), "The line %s %v.", quoted, err)
@@ -221,6 +229,7 @@ func (c *portConfig) checkOmittedLines() {
 	if c.hasAllowList() && len(c.backend.AllowedNetworks) == 0 && !c.backend.DenyAll {
 		c.closef(c.label("BACKEND_NETWORK_ALLOWED_ACL"), "the allow list has no networks.")
 	}
+
 	if !c.servesHTTP() {
 		return
 	}
@@ -243,12 +252,17 @@ func (c *portConfig) checkUnusedTemplate(name string) {
 			continue
 		}
 		isChanged = true
-		isHarmless := harmlessLinePattern.MatchString(l.text) && l.words[0] != "acl" || strings.Contains(name, "HEALTHCHECK")
-		if !isHarmless && !routingLinePattern.MatchString(l.text) && !headerLinePattern.MatchString(l.text) {
+
+		isHarmless := harmlessLinePattern.MatchString(l.text) && l.words[0] != "acl"
+		if isHarmless || strings.Contains(name, "HEALTHCHECK") {
+			continue
+		}
+		if !routingLinePattern.MatchString(l.text) && !headerLinePattern.MatchString(l.text) {
 			c.reportLine(l, errors.New("marathon-lb does not use this template with the port's other labels"))
 			return
 		}
 	}
+
 	if isChanged {
 		c.report(c.label(name), "This label has no effect, because marathon-lb does not use this template with the port's other labels.")
 	}
@@ -265,6 +279,7 @@ func splitLines(name, value string) []line {
 				words[n] = word[:len(word)-1]
 			}
 		}
+
 		if len(words) > 0 {
 			lines = append(lines, line{template: name, source: strings.TrimSpace(source), words: words, text: strings.Join(words, " ")})
 		}
@@ -283,7 +298,7 @@ func splitWords(source string) []string {
 	isInWord := false
 	for n := 0; n < len(source) && (quote != 0 || source[n] != '#'); n++ {
 		switch ch := source[n]; {
-		case ch == '\\' && quote != '\'' && n+1 < len(source) && strings.IndexByte(` #\'"`, source[n+1]) >= 0:
+		case quote != '\'' && startsWithEscape(source[n:]):
 			n++
 			word = append(word, source[n])
 			isInWord = true
@@ -301,8 +316,14 @@ func splitWords(source string) []string {
 			isInWord = false
 		}
 	}
+
 	if isInWord {
 		words = append(words, string(word))
 	}
 	return words
+}
+
+// startsWithEscape reports whether text starts with a backslash and a character that HAProxy lets it escape.
+func startsWithEscape(text string) bool {
+	return len(text) > 1 && text[0] == '\\' && strings.IndexByte(` #\'"`, text[1]) >= 0
 }

@@ -95,6 +95,7 @@ func (s *segment) setEntryPoints(value string) error {
 	names := splitList(value)
 	hasHTTP := slices.Contains(names, SchemeHTTP)
 	hasHTTPS := slices.Contains(names, SchemeHTTPS)
+
 	err := errors.New("only the entry points http and https are supported")
 	switch {
 	case !hasHTTP && !hasHTTPS:
@@ -104,6 +105,7 @@ func (s *segment) setEntryPoints(value string) error {
 	case !hasHTTP:
 		s.scheme = SchemeHTTPS
 	}
+
 	if slices.ContainsFunc(names, func(name string) bool { return name != SchemeHTTP && name != SchemeHTTPS }) {
 		return harmlessError("is applied in part: " + err.Error())
 	}
@@ -142,11 +144,9 @@ func (p *parser) parseTraefik() {
 	if !HasTraefikLabels(labels) {
 		return
 	}
-	// A default host would bypass the restrictions of the app's marathon-lb routes, or publish an app of another group.
-	group, hasGroup := labels[labelGroup]
+
 	tags, hasTags := labels[labelTraefikTags]
 	enable, hasEnable := labels[labelTraefikEnable]
-	mayUseDefaultHost := !hasVHostLabel(p.state) && (hasTags || hasEnable || !hasGroup || p.options.servesGroup(group))
 	if hasTags && !p.options.servesGroup(tags) {
 		return
 	}
@@ -159,6 +159,13 @@ func (p *parser) parseTraefik() {
 			return
 		}
 	}
+
+	// A default host would bypass the restrictions of the app's marathon-lb routes, or publish an app of another group.
+	group, hasGroup := labels[labelGroup]
+	isSelectedForTraefik := hasTags || hasEnable
+	isForOtherGateway := !isSelectedForTraefik && hasGroup && !p.options.servesGroup(group)
+	mayUseDefaultHost := !hasVHostLabel(p.state) && !isForOtherGateway
+
 	first := len(p.services)
 	segments := p.groupLabelsBySegment()
 	var parsed []*segment
@@ -172,6 +179,7 @@ func (p *parser) parseTraefik() {
 				traefikPrefix+strings.TrimPrefix(name+"."+ruleProperty, "."))
 		}
 	}
+
 	denyClosedSegments(parsed)
 	// Several segments can inherit the same rule. The first one gets the route, so a closed segment must come first.
 	slices.SortStableFunc(p.services[first:], func(a, b *service) int { return cmp.Compare(b.restrictedBy, a.restrictedBy) })
@@ -184,9 +192,11 @@ func (p *parser) groupLabelsBySegment() map[string]map[string]string {
 	segments := map[string]map[string]string{}
 	for key, value := range p.state.Labels {
 		property, isTraefik := strings.CutPrefix(key, traefikPrefix)
-		if !isTraefik || key == labelTraefikEnable || key == labelTraefikTags || strings.TrimSpace(value) == "" {
+		isAppLabel := key == labelTraefikEnable || key == labelTraefikTags
+		if !isTraefik || isAppLabel || strings.TrimSpace(value) == "" {
 			continue
 		}
+
 		m := segmentLabelPattern.FindStringSubmatch(property)
 		switch {
 		case m == nil || strings.HasPrefix(property, "frontend.") || strings.HasPrefix(property, "backend."):
@@ -197,6 +207,7 @@ func (p *parser) groupLabelsBySegment() map[string]map[string]string {
 			segments[m[1]][m[2]] = key
 		}
 	}
+
 	if len(segments) == 0 {
 		return map[string]map[string]string{"": defaults}
 	}
@@ -205,6 +216,7 @@ func (p *parser) groupLabelsBySegment() map[string]map[string]string {
 			"segments and labels.")
 		return nil
 	}
+
 	isRuleInherited := false
 	for name, own := range segments {
 		isRuleInherited = isRuleInherited || own[ruleProperty] == ""
@@ -223,6 +235,7 @@ func (p *parser) findTraefikRule(name string, keys map[string]string, mayUseDefa
 	if key := keys[ruleProperty]; key != "" {
 		return p.state.Labels[key], ""
 	}
+
 	domain := p.options.Domain
 	if key := keys[domainProperty]; key != "" {
 		domain = strings.TrimSpace(p.state.Labels[key])
@@ -230,6 +243,7 @@ func (p *parser) findTraefikRule(name string, keys map[string]string, mayUseDefa
 	if domain == "" || !mayUseDefaultHost {
 		return "", ""
 	}
+
 	host := traefikHost(p.state.ID, name, domain)
 	// The server and the gateways must agree on whether the segment has a route, whatever the lengths of their domains are.
 	if keys[domainProperty] == "" && len(host)-len(domain)+placeholderDomainLength > maxHostLength {
@@ -280,6 +294,7 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 	for _, property := range slices.Sorted(maps.Keys(keys)) {
 		s.applyProperty(property, keys[property])
 	}
+
 	switch {
 	case s.isRedirected && !s.isRedirectPermanent:
 		s.backend.HTTPSRedirect = statusFound
@@ -291,15 +306,18 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 		s.backend.HTTPSRedirect = statusMovedPermanently
 	}
 	s.backend.HasTraefikHeaders = true
+
 	label := cmp.Or(keys[ruleProperty], keys[domainProperty])
 	hosts, paths, err := parseTraefikRule(ruleText)
-	if err == nil && s.targetPort == 0 && len(p.state.Definition.Ports) == 0 {
-		err = errors.New("the app has no port")
-	}
 	if err != nil {
 		p.reportInvalid(label, ruleText, err)
 		return s
 	}
+	if s.targetPort == 0 && len(p.state.Definition.Ports) == 0 {
+		p.reportInvalid(label, ruleText, errors.New("the app has no port"))
+		return s
+	}
+
 	if s.backend.Sticky {
 		p.note(keys[stickyProperty], "The cookie has another name and value than in Traefik, so sessions move once when you switch.")
 	}
@@ -309,6 +327,7 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 	if slices.ContainsFunc(hosts, func(host string) bool { return strings.HasPrefix(host, "*") }) {
 		p.note(label, "The gateway accepts wildcards. Traefik compares the Host header with the value literally.")
 	}
+
 	for n := range len(hosts) * len(paths) {
 		r := paths[n%len(paths)]
 		r.Host = hosts[n/len(paths)]
@@ -324,6 +343,7 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 			break
 		}
 	}
+
 	s.backend.Name = strings.TrimSuffix("traefik_"+backendName(string(p.state.ID))+"_"+sanitizeName(name), "_")
 	// A shared backend has the settings of its first app, so sharing would either lose the denial or extend it to other apps.
 	if s.sharedName != "" && !s.backend.DenyAll {
@@ -350,15 +370,21 @@ func parseTraefikRule(text string) (hosts []string, paths []rule, err error) {
 		matcher, list, _ := strings.Cut(part, ":")
 		matcher = strings.TrimSpace(matcher)
 		values := splitList(list)
+
+		isHostList := matcher == "Host"
 		isPath := matcher == "Path" || matcher == "PathPrefix" || matcher == "PathPrefixStrip"
+		hasTooManyPaths := isPath && len(values) > maxPathsPerPort
+		repeatsPaths := isPath && paths != nil
+		repeatsHosts := isHostList && hosts != nil
 		switch {
-		case matcher != "Host" && !isPath:
+		case !isHostList && !isPath:
 			return nil, nil, errors.New("only Host, Path, PathPrefix and PathPrefixStrip are supported")
-		case len(values) == 0 || isPath && len(values) > maxPathsPerPort:
+		case len(values) == 0 || hasTooManyPaths:
 			return nil, nil, fmt.Errorf("%s has no values or too many", matcher)
-		case isPath && paths != nil || !isPath && hosts != nil:
+		case repeatsPaths || repeatsHosts:
 			return nil, nil, errors.New("a rule can have only one list of hosts and one list of paths")
 		}
+
 		for _, value := range values {
 			host, isHost := parseHost(value)
 			switch {
@@ -373,6 +399,7 @@ func parseTraefikRule(text string) (hosts []string, paths []rule, err error) {
 			}
 		}
 	}
+
 	if hosts == nil {
 		hosts = []string{""}
 	}

@@ -15,17 +15,20 @@ func (s *AppState) applyVerdicts(serving *types.Serving) {
 	if serving == nil {
 		return
 	}
+
 	s.HasVerdicts = true
 	s.Canary = nil
 	if serving.CanaryWeight != nil {
 		s.Canary = &Canary{Percent: *serving.CanaryWeight}
 	}
+
 	switch {
 	case serving.RouteApp != nil:
 		s.routeBy(serving.RouteApp, NewAppDefinition(serving.RouteApp))
 	case serving.RoutePod != nil:
 		s.routeBy(serving.RoutePod, NewPodDefinition(serving.RoutePod))
 	}
+
 	verdicts := make(map[core.InstanceID]types.ServingInstance, len(serving.Instances))
 	for _, verdict := range serving.Instances {
 		verdicts[verdict.ID] = verdict
@@ -88,7 +91,8 @@ func (d *Definition) matchPorts(routed *Definition) []int {
 	indexes := make([]int, len(routed.Ports))
 	for n, port := range routed.Ports {
 		indexes[n] = discovery.MatchPort(own, other, n)
-		if port.Route == "" || indexes[n] >= 0 && d.Ports[indexes[n]].Route == port.Route {
+		hasSameRoute := indexes[n] >= 0 && d.Ports[indexes[n]].Route == port.Route
+		if port.Route == "" || hasSameRoute {
 			continue
 		}
 		if at := slices.IndexFunc(d.Ports, func(p PortDefinition) bool { return p.Route == port.Route }); at >= 0 {

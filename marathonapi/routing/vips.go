@@ -26,6 +26,7 @@ func (p *parser) parseVIPs() {
 				p.reportInvalid(key, port.Labels[key], err)
 				continue
 			}
+
 			vip := VIP{Name: label.Name, Addr: label.Addr, Port: label.Port}
 			if port.TCP {
 				p.addVIP(n, vip, TCP)
@@ -41,14 +42,17 @@ func (p *parser) addVIP(portIndex int, vip VIP, protocol Protocol) {
 	s := p.newService(vipService, portIndex)
 	s.backend.Name = fmt.Sprintf("vip_%s_%d_%s", cmp.Or(vip.Name, vip.Addr.String()), vip.Port, protocol)
 	s.vipLabelAddr = vip.Addr
+
 	switch network := p.options.VIPNetwork; {
 	case !network.IsValid():
 		vip.Addr = netip.Addr{}
 	case vip.Name != "":
 		vip.Addr = vipAddress(network, vip.Name)
 	}
+
 	vip.Protocol = protocol
-	s.vip, s.sharingKey = vip, s.backend.Name
+	s.vip = vip
+	s.sharingKey = s.backend.Name
 	p.services = append(p.services, s)
 }
 
@@ -73,6 +77,7 @@ func vipAddress(network netip.Prefix, name string) netip.Addr {
 		base.Add(base, big.NewInt(1))
 		size.Sub(size, big.NewInt(2))
 	}
+
 	hash := sha256.Sum256([]byte(name))
 	offset := new(big.Int).Mod(new(big.Int).SetBytes(hash[:]), size)
 	addr, _ := netip.AddrFromSlice(base.Add(base, offset).FillBytes(first))
