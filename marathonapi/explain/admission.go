@@ -34,12 +34,14 @@ func (s *situation) notAdmitted() string {
 	if s.postponement != "" || s.firstWaiting == nil {
 		return s.postponement
 	}
+
 	if s.cfg.PolicyOf != nil {
 		p := s.cfg.PolicyOf(s.Spec)
 		if p != nil && p.Exclusion != "" && s.canRunOn(p.Engine) {
 			return p.Exclusion
 		}
 	}
+
 	if s.reserving {
 		return s.objectRejected()
 	}

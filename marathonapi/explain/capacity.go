@@ -21,6 +21,7 @@ func (e *Explanation) AddAgentsNeeded(estimate AgentsNeeded) {
 	if estimate == nil || !e.IsWaitingForCapacity() {
 		return
 	}
+
 	e.AgentsNeeded = estimate(e.Spec)
 	var phrases []string
 	for _, attribute := range slices.Sorted(maps.Keys(e.AgentsNeeded)) {
@@ -29,6 +30,7 @@ func (e *Explanation) AddAgentsNeeded(estimate AgentsNeeded) {
 	if len(phrases) == 0 {
 		return
 	}
+
 	clause := "it needs " + strings.Join(phrases, " and ")
 	e.Text += "; " + clause
 	if e.Diagnosis != nil {

@@ -39,8 +39,11 @@ func (s *situation) inspectDaemon() {
 	if !core.IsDaemon(s.spec) {
 		return
 	}
-	s.Daemon, s.firstWaiting = &DaemonReport{Agents: s.Instances, Missing: []MissingAgent{}}, nil
+
+	s.Daemon = &DaemonReport{Agents: s.Instances, Missing: []MissingAgent{}}
+	s.firstWaiting = nil
 	s.RoleRejection, _ = s.view.RoleRejection(s.Role)
+
 	var full, others []MissingAgent
 	for i := range s.view.WaitingOf(s.Spec) {
 		if i.Agent == nil {
@@ -52,15 +55,18 @@ func (s *situation) inspectDaemon() {
 			continue
 		}
 		others = append(others, agent)
-		if s.firstWaiting == nil || len(s.firstWaiting.Tasks) == 0 && len(i.Tasks) > 0 {
+		isFirstRelaunch := s.firstWaiting != nil && len(s.firstWaiting.Tasks) == 0 && len(i.Tasks) > 0
+		if s.firstWaiting == nil || isFirstRelaunch {
 			s.firstWaiting = i
 		}
 	}
+
 	byHost := func(a, b MissingAgent) int { return strings.Compare(a.Host, b.Host) }
 	slices.SortStableFunc(full, byHost)
 	slices.SortStableFunc(others, byHost)
 	all := slices.Concat(full, others)
-	s.fullAgents, s.Daemon.MissingCount = len(full), len(all)
+	s.fullAgents = len(full)
+	s.Daemon.MissingCount = len(all)
 	s.Daemon.Missing = append(s.Daemon.Missing, all[:min(len(all), maxMissingAgents)]...)
 }
 
@@ -69,7 +75,8 @@ func (s *situation) inspectDaemon() {
 func DescribeMissingAgent(v *state.View, i *core.Instance) MissingAgent {
 	agent := MissingAgent{AgentID: i.Agent.ID, Host: i.Agent.Host, Reason: "is waiting for the launch"}
 	if misfit, isFull := v.DaemonMisfit(i.ID); isFull {
-		agent.IsFull, agent.Reason = true, "lacks "+describeMisfit(misfit)
+		agent.IsFull = true
+		agent.Reason = "lacks " + describeMisfit(misfit)
 	} else if len(i.Tasks) > 0 {
 		agent.Reason = "is waiting for a relaunch after its task terminated"
 	}
@@ -137,8 +144,12 @@ func (s *situation) daemonLacksRoom() string {
 // daemonAwaitsOffers reports a daemon that has no eligible agents, or whose instances are waiting for offers from their
 // agents.
 func (s *situation) daemonAwaitsOffers() string {
+	if s.Daemon == nil || !s.isDefined() {
+		return ""
+	}
+
+	lacksEligibleAgents := s.inCurrentStep && s.fullAgents == 0 && s.next.Missing > 0
 	switch {
-	case s.Daemon == nil || !s.isDefined():
 	case s.firstWaiting != nil:
 		return fmt.Sprintf("it is waiting for offers from %s, including %s",
 			format.Count(s.Daemon.MissingCount-s.fullAgents, "agent"), s.firstWaiting.Agent.Host)
@@ -146,7 +157,7 @@ func (s *situation) daemonAwaitsOffers() string {
 		return "its definition cannot be launched: " + s.defect
 	case isDaemonWithoutAgents(s.spec, s.Instances):
 		return "no agent that its constraints and role allow has sent an offer; it will start when such an agent joins"
-	case s.inCurrentStep && s.fullAgents == 0 && s.next.Missing > 0 && s.isAnyOutdated():
+	case lacksEligibleAgents && s.isAnyOutdated():
 		return "no agent that the new version allows has sent an offer, so the old instances keep running; " +
 			"check its constraints, or roll back with DELETE /v2/deployments/" + s.deployment.ID
 	}
@@ -166,9 +177,12 @@ func (s *situation) isAnyOutdated() bool {
 // diagnoseFullAgents returns the diagnosis for a daemon that does not fit on some of its agents.
 func (s *situation) diagnoseFullAgents() core.Diagnosis {
 	host := s.Daemon.Missing[0].Host
-	d := core.Diagnosis{Sentence: s.describeFullAgents(),
-		Outlook: "The daemon will start there as soon as there is room. No task is killed to make room.",
-		Advice:  []core.Advice{{Label: "Show " + host, Verb: core.AdviceShowAgent, Target: host}}}
+	d := core.Diagnosis{
+		Sentence: s.describeFullAgents(),
+		Outlook:  "The daemon will start there as soon as there is room. No task is killed to make room.",
+		Advice:   []core.Advice{{Label: "Show " + host, Verb: core.AdviceShowAgent, Target: host}},
+	}
+
 	if s.inCurrentStep && s.isAnyOutdated() {
 		d.Outlook = "The upgrade will continue when there is room for the new version."
 		d.Advice = append(d.Advice, s.rollbackAdvice()...)
@@ -199,11 +213,13 @@ func (s *situation) upgradeLostAgents() string {
 // diagnoseLostAgents returns the diagnosis for an upgrade whose allowance is used up by lost instances.
 func (s *situation) diagnoseLostAgents() core.Diagnosis {
 	i := s.next.Lost[0]
-	return core.Diagnosis{Sentence: format.Sentence(s.describeLostAgents()),
-		Outlook: "The other agents keep the old version until the lost instances are available again or are wiped.",
+	return core.Diagnosis{
+		Sentence: format.Sentence(s.describeLostAgents()),
+		Outlook:  "The other agents keep the old version until the lost instances are available again or are wiped.",
 		Advice: append(s.rollbackAdvice(),
 			core.Advice{Label: "Show " + i.Agent.Host, Verb: core.AdviceShowAgent, Target: i.Agent.Host},
-			core.Advice{Label: "Continue without " + i.Agent.Host, Verb: core.AdviceWipe, Target: string(i.ID)})}
+			core.Advice{Label: "Continue without " + i.Agent.Host, Verb: core.AdviceWipe, Target: string(i.ID)}),
+	}
 }
 
 // hasFullAgent reports whether an instance belongs to a daemon and does not fit on its agent.

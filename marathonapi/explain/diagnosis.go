@@ -20,18 +20,23 @@ func (s *situation) diagnose() {
 	if s.WaitingFor == "" && !s.Status.NeedsAttention() {
 		return
 	}
+
 	classifier := NewClassifier(s.view, &s.cfg, s.Spec, s.now)
-	firstByStatus, oldServing := map[core.Status]*core.Instance{}, 0
+	firstByStatus := map[core.Status]*core.Instance{}
+	oldServing := 0
 	for i := range s.view.InstancesOf(s.Spec) {
 		status := classifier.Status(i)
 		// The problems of the current version matter more than those of the version that it replaces.
-		if first := firstByStatus[status]; first == nil || s.isOutdated(first) && !s.isOutdated(i) {
+		first := firstByStatus[status]
+		replacesOutdated := first != nil && s.isOutdated(first) && !s.isOutdated(i)
+		if first == nil || replacesOutdated {
 			firstByStatus[status] = i
 		}
 		if status.IsServing() && s.isOutdated(i) {
 			oldServing++
 		}
 	}
+
 	var a core.Diagnosis
 	reason := s.WaitingFor
 	failedCheck := FirstWithFailedCheck(s.view, s.Spec, s.now)
@@ -42,29 +47,39 @@ func (s *situation) diagnose() {
 	case s.WaitingFor == "agent" && len(s.next.Lost) > 0:
 		a = s.diagnoseLostAgents()
 	case firstByStatus[core.StatusFailing] != nil:
-		a, reason = s.diagnoseFailure(classifier, firstByStatus[core.StatusFailing]), "delay"
+		a = s.diagnoseFailure(classifier, firstByStatus[core.StatusFailing])
+		reason = "delay"
 	case firstByStatus[core.StatusUnreachable] != nil:
-		a, reason = s.diagnoseUnreachable(firstByStatus[core.StatusUnreachable]), "agent"
+		a = s.diagnoseUnreachable(firstByStatus[core.StatusUnreachable])
+		reason = "agent"
 	case firstByStatus[core.StatusUnhealthy] != nil && classifier.isHealthy(firstByStatus[core.StatusUnhealthy]):
 		a = s.diagnoseReadiness(firstByStatus[core.StatusUnhealthy])
 		reason = "readiness"
 	case firstByStatus[core.StatusUnhealthy] != nil:
-		a, reason = s.diagnoseHealth(firstByStatus[core.StatusUnhealthy]), "health"
+		a = s.diagnoseHealth(firstByStatus[core.StatusUnhealthy])
+		reason = "health"
 	case s.Status == core.StatusDeploying && failedCheck != nil && classifier.isHealthy(failedCheck):
-		a, reason = s.diagnoseReadiness(failedCheck), "readiness"
+		a = s.diagnoseReadiness(failedCheck)
+		reason = "readiness"
 	case s.Status == core.StatusDeploying && failedCheck != nil:
-		a, reason = s.diagnoseHealth(failedCheck), "health"
+		a = s.diagnoseHealth(failedCheck)
+		reason = "health"
 	default:
 		a = s.diagnoseWait()
 	}
+
 	s.Cause = a.Sentence
 	if a.FindAdvice(core.AdviceRetry) != nil {
 		a.Sentence += " Retrying in " + format.Duration(millis(max(s.DelayLeftMs, 1000))) + "."
 	}
 	a.Sentence += s.describeCanaryWeight()
 	a.Reason = string(reason)
+
+	keepsFailingCheck := failedCheck != nil && s.now.Sub(failedCheck.ActiveSince) >= usualStartTime
+	a.HasProblem = s.Status.NeedsAttention() || keepsFailingCheck
+
 	a.Headline = s.headline(tally.Serving, oldServing)
-	a.HasProblem = s.Status.NeedsAttention() || failedCheck != nil && s.now.Sub(failedCheck.ActiveSince) >= usualStartTime
+
 	if i := firstByStatus[core.StatusUnreachable]; i != nil && !s.view.Connection(i.Agent.Engine).Connected {
 		a.Headline = "The state of its instances is unknown."
 	}
@@ -123,6 +138,7 @@ func (s *situation) headline(serving, oldServing int) string {
 	case serving < s.Instances:
 		return fmt.Sprintf("%d of %d instances %s available.", serving, s.Instances, format.IsAre(serving))
 	}
+
 	// Enough instances are available, so the headline names the reason for showing a diagnosis.
 	switch s.Status {
 	case core.StatusFailing:
@@ -155,7 +171,8 @@ func (s *situation) elapsedSince(t core.Timestamp) string { return format.Durati
 // newAdvice returns advice to perform an action on the spec.
 func (s *situation) newAdvice(label string, verb core.AdviceVerb, value string) core.Advice {
 	a := core.Advice{Label: label, Verb: verb, Target: string(s.Spec), Value: value}
-	if s.deployment != nil && (verb == core.AdviceEdit || verb == core.AdviceSet || verb == core.AdviceRestart) {
+	startsDeployment := verb == core.AdviceEdit || verb == core.AdviceSet || verb == core.AdviceRestart
+	if s.deployment != nil && startsDeployment {
 		a.NeedsForce = s.hasSharedDeployment() || !s.Status.NeedsAttention()
 	}
 	return a
@@ -172,6 +189,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 	withReasonText := func(a ...core.Advice) core.Diagnosis {
 		return core.Diagnosis{Sentence: format.Sentence(s.Text), Advice: a}
 	}
+
 	switch reason := s.WaitingFor; {
 	case reason == "connection", reason == "safe-mode":
 		return withReasonText(core.Advice{Label: "Show cluster", Verb: core.AdviceShowCluster})
@@ -214,30 +232,38 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		}
 	case reason == "start" && s.starting.count > 0:
 		i := s.starting.first
-		return core.Diagnosis{Sentence: fmt.Sprintf("Starting %s. Instance %s has been starting on %s for %s.",
-			format.Count(s.starting.count, "instance"), format.ShortID(i.ID), i.Agent.Host, s.elapsedSince(i.Since)),
-			Advice: logAdvice(i)}
+		return core.Diagnosis{
+			Sentence: fmt.Sprintf("Starting %s. Instance %s has been starting on %s for %s.",
+				format.Count(s.starting.count, "instance"), format.ShortID(i.ID), i.Agent.Host, s.elapsedSince(i.Since)),
+			Advice: logAdvice(i),
+		}
 	case reason == "health" && s.unhealthy.count > 0:
 		return s.diagnoseHealth(s.unhealthy.first)
 	case reason == "readiness":
 		return s.diagnoseReadiness(s.unready.first)
 	case reason == "kill":
 		i := s.terminating.first
-		return core.Diagnosis{Sentence: fmt.Sprintf("Instance %s on %s was asked to stop but is still running.",
-			format.ShortID(i.ID), i.Agent.Host),
+		return core.Diagnosis{
+			Sentence: fmt.Sprintf("Instance %s on %s was asked to stop but is still running.",
+				format.ShortID(i.ID), i.Agent.Host),
 			Outlook: "Stadion holds a kill until the gateways have removed the instance, its requests have finished " +
 				"and the kill delay has passed. The agent will kill it when its grace period expires.",
 			Advice: append([]core.Advice{{Label: "Kill now", Verb: core.AdviceKill, Target: string(i.ID)}},
-				logAdvice(i)...)}
+				logAdvice(i)...),
+		}
 	case reason == "update" && s.hasInherited():
-		return core.Diagnosis{Sentence: "Stadion inherited tasks that were launched after its state was saved, so they may be newer.",
-			Outlook: "Deploy your current definition. A restart would return them to the stored version.",
-			Advice:  []core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}}
+		return core.Diagnosis{
+			Sentence: "Stadion inherited tasks that were launched after its state was saved, so they may be newer.",
+			Outlook:  "Deploy your current definition. A restart would return them to the stored version.",
+			Advice:   []core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")},
+		}
 	case reason == "update":
 		n := s.view.OutdatedCount(s.Spec)
-		return core.Diagnosis{Sentence: fmt.Sprintf("%s %s running an outdated version, and no deployment is in progress.",
-			format.Count(n, "instance"), format.IsAre(n)),
-			Advice: append([]core.Advice{s.newAdvice("Restart", core.AdviceRestart, "")}, s.rollbackAdvice()...)}
+		return core.Diagnosis{
+			Sentence: fmt.Sprintf("%s %s running an outdated version, and no deployment is in progress.",
+				format.Count(n, "instance"), format.IsAre(n)),
+			Advice: append([]core.Advice{s.newAdvice("Restart", core.AdviceRestart, "")}, s.rollbackAdvice()...),
+		}
 	case reason == "deployment" && s.blocker == nil:
 		return core.Diagnosis{Sentence: "Waiting for other apps in the same deployment."}
 	case reason == "promotion", s.blocker != nil:
@@ -250,8 +276,10 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 func (s *situation) diagnoseDeployment() core.Diagnosis {
 	if blocker := s.blocker; blocker != nil {
 		blocker.diagnose()
-		a := core.Diagnosis{Sentence: fmt.Sprintf("Waiting for %s.", blocker.Spec),
-			Advice: []core.Advice{blocker.newAdvice("Show "+string(blocker.Spec), core.AdviceShow, "")}}
+		a := core.Diagnosis{
+			Sentence: fmt.Sprintf("Waiting for %s.", blocker.Spec),
+			Advice:   []core.Advice{blocker.newAdvice("Show "+string(blocker.Spec), core.AdviceShow, "")},
+		}
 		if blocker.Diagnosis != nil {
 			a.Sentence = fmt.Sprintf("Waiting for %s: %s", blocker.Spec, blocker.Diagnosis.Sentence)
 		}
@@ -266,6 +294,7 @@ func (s *situation) diagnosePromotion() core.Diagnosis {
 		Sentence: fmt.Sprintf("%s %s ready to promote.", format.Count(s.updated, "canary instance"), format.IsAre(s.updated)),
 		Advice:   append([]core.Advice{{Label: "Promote", Verb: core.AdvicePromote, Target: string(s.Spec)}}, s.rollbackAdvice()...),
 	}
+
 	if deployments.PlannedCanaries(s.spec) == 0 {
 		a.Sentence = "The new version needs a promotion, but the instance count and maximumOverCapacity leave no room for a canary."
 	}
@@ -292,11 +321,15 @@ func (s *situation) rollbackAdvice() []core.Advice {
 	if !ok || isReturningToStable || good.SpecVersion() == s.spec.SpecVersion() {
 		return nil
 	}
+
 	label := "Roll back to " + format.Version(good)
 	advice := []core.Advice{s.newAdvice(label, core.AdviceRollback, s.versionArgument(good))}
 	if s.hasSharedDeployment() && !s.deployment.IsRecovery() {
-		advice = append(advice, core.Advice{Label: "Roll back the whole deployment", Verb: core.AdviceRevert,
-			Target: s.deployment.ID})
+		advice = append(advice, core.Advice{
+			Label:  "Roll back the whole deployment",
+			Verb:   core.AdviceRevert,
+			Target: s.deployment.ID,
+		})
 	}
 	return advice
 }
@@ -323,13 +356,19 @@ func logAdvice(i *core.Instance) []core.Advice {
 
 func (s *situation) diagnoseUnreachable(i *core.Instance) core.Diagnosis {
 	if engine := i.Agent.Engine; !s.view.Connection(engine).Connected {
-		return core.Diagnosis{Sentence: "There is no connection to " + engine.String() + ".",
-			Outlook: "Its instances are probably still running, but cannot be started or stopped until it reconnects.",
-			Advice:  []core.Advice{{Label: "Show cluster", Verb: core.AdviceShowCluster}}}
+		return core.Diagnosis{
+			Sentence: "There is no connection to " + engine.String() + ".",
+			Outlook:  "Its instances are probably still running, but cannot be started or stopped until it reconnects.",
+			Advice:   []core.Advice{{Label: "Show cluster", Verb: core.AdviceShowCluster}},
+		}
 	}
-	a := core.Diagnosis{Sentence: fmt.Sprintf("Agent %s has been unreachable for %s.", i.Agent.Host,
-		s.elapsedSince(i.UnreachableSince())),
-		Advice: []core.Advice{{Label: "Show " + i.Agent.Host, Verb: core.AdviceShowAgent, Target: i.Agent.Host}}}
+
+	a := core.Diagnosis{
+		Sentence: fmt.Sprintf("Agent %s has been unreachable for %s.", i.Agent.Host,
+			s.elapsedSince(i.UnreachableSince())),
+		Advice: []core.Advice{{Label: "Show " + i.Agent.Host, Verb: core.AdviceShowAgent, Target: i.Agent.Host}},
+	}
+
 	strategy := s.spec.UnreachablePolicy()
 	remaining := i.UnreachableSince().Add(time.Duration(strategy.InactiveAfterSeconds) * time.Second).Sub(s.now)
 	switch {
@@ -346,6 +385,7 @@ func (s *situation) diagnoseUnreachable(i *core.Instance) core.Diagnosis {
 	default:
 		a.Sentence += " Replacement is postponed because too many instances are unreachable at once."
 	}
+
 	// Wiping an instance destroys its volumes, so suggest it only if the instance has no reservation.
 	if i.Reservation == nil {
 		a.Advice = append([]core.Advice{{Label: "Replace now", Verb: core.AdviceWipe, Target: string(i.ID)}},

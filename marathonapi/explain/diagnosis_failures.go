@@ -33,7 +33,8 @@ const (
 // message in the middle, because engines put the operation first and the cause of the failure last.
 func cleanEngineMessage(message string) string {
 	message = redact.String(message)
-	text := []rune(strings.TrimRight(strings.Join(strings.Fields(boilerplatePattern.ReplaceAllString(message, "")), " "), "."))
+	words := strings.Fields(boilerplatePattern.ReplaceAllString(message, ""))
+	text := []rune(strings.TrimRight(strings.Join(words, " "), "."))
 	if len(text) <= maxMessageLength {
 		return string(text)
 	}
@@ -42,8 +43,11 @@ func cleanEngineMessage(message string) string {
 
 // DescribeTermination describes how a launch terminated, such as "exited with code 1 after 2 s".
 func DescribeTermination(e *core.EndedInstance) string {
-	after, container := " after "+format.Duration(e.RunTime()), containerSuffix(e)
-	code, signal := exitCodePattern.FindStringSubmatch(e.Message), exitSignalPattern.FindStringSubmatch(e.Message)
+	after := " after " + format.Duration(e.RunTime())
+	container := containerSuffix(e)
+	code := exitCodePattern.FindStringSubmatch(e.Message)
+	signal := exitSignalPattern.FindStringSubmatch(e.Message)
+
 	switch {
 	case wasKilledByCheck(e):
 		return "was killed for failing its health check" + after
@@ -107,6 +111,7 @@ func describeFailure(subject string, spec core.RunSpec, e *core.EndedInstance) s
 		}
 		return format.Sentence(subject + cause + " exceeding its memory limit of " + format.Size(float64(app.Mem)))
 	}
+
 	if isPullFailure(spec, e) {
 		images := core.Images(spec)
 		if match := pulledImagePattern.FindStringSubmatch(e.Message); match != nil {
@@ -126,11 +131,13 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 	}
 	spec, _ := s.view.SpecOf(i)
 	spec = cmp.Or(spec, s.spec)
+
 	a := core.Diagnosis{Advice: append(s.rollbackAdvice(), s.newAdvice("Edit", core.AdviceEdit, ""))}
 	if len(failure.Tasks) > 0 {
 		a.Task = failure.Tasks[0]
 	}
 	a.Sentence = describeFailure(s.describeTask(i), spec, failure)
+
 	if isPullFailure(spec, failure) {
 		a.Task = ""
 		a.Advice = append([]core.Advice{s.newAdvice("Edit image", core.AdviceEdit, "image")}, s.rollbackAdvice()...)
@@ -138,9 +145,11 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 	if app, ok := spec.(*core.App); ok && isOutOfMemory(failure) {
 		a.Advice = append([]core.Advice{s.resizeAdvice("mem", 2*float64(app.Mem))}, s.rollbackAdvice()...)
 	}
+
 	if failure.Failures > 1 {
 		a.Sentence += fmt.Sprintf(" It has failed %d times in %s.", failure.Failures, s.elapsedSince(failure.FailingSince))
 	}
+
 	if failure.Condition == core.Finished {
 		a.Outlook = "An app must keep running. Use a job for a command that is meant to exit."
 		if app, ok := spec.(*core.App); ok && app.Cmd != nil && startsInBackground(*app.Cmd) {
@@ -148,6 +157,7 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 				"Remove the & to keep the process in the foreground."
 		}
 	}
+
 	if s.DelayLeftMs > 0 {
 		a.Advice = append(a.Advice, s.newAdvice("Retry now", core.AdviceRetry, ""))
 	}
@@ -193,6 +203,7 @@ func DescribeFailingCheck(v *state.View, i *core.Instance) (text string, since c
 	if c, ok := findFailingCheck(v, i); ok {
 		return DescribeCheck(c.check) + " " + c.describeResult(), max(since, c.result.LastSuccess)
 	}
+
 	for _, t := range i.Tasks {
 		if i.Pod && t.Status != nil && t.Status.Healthy == core.Unhealthy {
 			return "the health check of " + t.Container + " fails", i.Since
@@ -218,6 +229,7 @@ func (s *situation) diagnoseReadiness(i *core.Instance) core.Diagnosis {
 	if status := i.NotReadyStatus(); status != nil {
 		return s.diagnoseCheck(i, cleanEngineMessage(status.Message), i.Since)
 	}
+
 	text := "its readiness check has not passed"
 	if r, ok := s.view.Readiness(i.Tasks[0].ID); ok && r.LastStatus != 0 {
 		text = fmt.Sprintf("its readiness check returns %d", r.LastStatus)
@@ -231,16 +243,25 @@ func (s *situation) diagnoseCheck(i *core.Instance, text string, since core.Time
 	if len(i.Tasks) > 0 {
 		a.Task = i.Tasks[0].ID
 	}
+
 	if !s.Status.NeedsAttention() { // A check that has not passed yet is no evidence of a failure.
 		return a
 	}
+
 	// Suggest a rollback only if a new configuration may be at fault. If the last change was scaling or a rollback, the
 	// instance is probably still starting.
-	info := s.spec.SpecVersionInfo()
-	isRelease := info.LastConfigChangeAt == s.spec.SpecVersion() && info.RestoredFrom == 0
-	if s.isStoppedRelease(i) || s.deployment != nil &&
-		(isRelease || deployments.CountOutdated(s.spec, s.view.InstancesOf(s.Spec)) > 0) {
+	if s.isStoppedRelease(i) || s.isDeployingNewConfig() {
 		a.Advice = append(s.rollbackAdvice(), a.Advice...)
 	}
 	return a
+}
+
+// isDeployingNewConfig reports whether a deployment is releasing a new configuration or replacing outdated instances.
+func (s *situation) isDeployingNewConfig() bool {
+	if s.deployment == nil {
+		return false
+	}
+	info := s.spec.SpecVersionInfo()
+	isRelease := info.LastConfigChangeAt == s.spec.SpecVersion() && info.RestoredFrom == 0
+	return isRelease || deployments.CountOutdated(s.spec, s.view.InstancesOf(s.Spec)) > 0
 }

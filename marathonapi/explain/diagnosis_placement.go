@@ -27,25 +27,34 @@ const (
 // diagnoseFunnel returns a diagnosis with the number of agents that remain after each requirement. Its sentence names the
 // requirement that eliminates the last remaining agents, and ends with the waited argument.
 func (s *situation) diagnoseFunnel(waited string) core.Diagnosis {
-	a := core.Diagnosis{Sentence: fmt.Sprintf("No agent matches its requirements (%s checked)",
-		format.Count(s.Agents, "agent")),
+	a := core.Diagnosis{
+		Sentence: fmt.Sprintf("No agent matches its requirements (%s checked)",
+			format.Count(s.Agents, "agent")),
 		Outlook: outlookUntilMatch,
 		Funnel:  []core.AgentFit{{Requirement: "all agents", Agents: s.Agents}},
-		Advice:  []core.Advice{s.newAdvice("Edit placement", core.AdviceEdit, "constraints")}}
+		Advice:  []core.Advice{s.newAdvice("Edit placement", core.AdviceEdit, "constraints")},
+	}
+
 	note := ""
 	for n, row := range s.Funnel {
 		if row.Declined == 0 {
 			continue
 		}
-		reason, remaining, outOfService := offers.Reason(n), row.Processed-row.Declined, 0
+
+		reason := offers.Reason(n)
+		remaining := row.Processed - row.Declined
+		outOfService := 0
 		if reason == offers.UnfulfilledConstraint {
 			outOfService = min(len(s.outOfService), row.Declined)
 		}
-		requirement, others := s.describeRequirement(reason), ""
+
+		requirement := s.describeRequirement(reason)
+		others := ""
 		if row.Declined > outOfService {
 			a.Funnel = append(a.Funnel, core.AgentFit{Requirement: "with " + requirement, Agents: remaining + outOfService})
 			others = ", and no other agent has " + requirement
 		}
+
 		resource, isScalar := scalarResources[reason]
 		switch {
 		case outOfService > 0:
@@ -67,12 +76,15 @@ func (s *situation) diagnoseFunnel(waited string) core.Diagnosis {
 		default:
 			a.Sentence = fmt.Sprintf("None of the %d agents has %s", s.Agents, requirement)
 		}
+
 		if isScalar {
-			a.Advice, a.Outlook = []core.Advice{s.newAdvice("Edit", core.AdviceEdit, resource.name)}, outlookUntilFree
+			a.Advice = []core.Advice{s.newAdvice("Edit", core.AdviceEdit, resource.name)}
+			a.Outlook = outlookUntilFree
 		} else if reason == offers.InsufficientPorts {
 			a.Advice = []core.Advice{s.newAdvice("Edit ports", core.AdviceEdit, "ports")}
 		}
 	}
+
 	a.Sentence += waited + note
 	return a
 }
@@ -85,6 +97,7 @@ func (s *situation) diagnosePlacement() core.Diagnosis {
 	if name := s.missingAttribute(); name != "" {
 		a.Sentence += " No agent has an attribute named " + format.Truncate(name, maxMessageLength) + "."
 	}
+
 	for _, m := range s.nearMisses {
 		a.Nearest = append(a.Nearest, core.NearAgent{Host: m.Host, Text: m.describe()})
 	}
@@ -93,25 +106,34 @@ func (s *situation) diagnosePlacement() core.Diagnosis {
 			m.Host, m.Change)
 		a.Outlook = ""
 	}
+
 	if m := s.NearestMiss; m != nil && m.Shortfall > 0 {
 		a.Sentence += fmt.Sprintf(" The closest match is %s, which %s.", m.Host, m.describe())
+
 		// Suggest lowering the resource request only if more than half of it would remain. The app is unlikely to work
 		// after a larger reduction.
 		reduced := requestedAmount(s.launchSpec, m.kind) - m.Shortfall
 		if m.kind == "mem" {
 			reduced = math.Floor(reduced)
 		}
-		if !s.launchSpec.IsPod() && !s.launchSpec.IsResident() && (m.kind == "mem" || m.kind == "cpus") && reduced > m.Shortfall {
+		isResizable := !s.launchSpec.IsPod() && !s.launchSpec.IsResident()
+		isCPUOrMemory := m.kind == "mem" || m.kind == "cpus"
+		if isResizable && isCPUOrMemory && reduced > m.Shortfall {
 			a.Advice = []core.Advice{s.resizeAdvice(m.kind, reduced)}
 		}
-		a.Advice = append(a.Advice, core.Advice{Label: "Show instances on " + m.Host, Verb: core.AdviceShowAgent,
-			Target: m.Host})
+		a.Advice = append(a.Advice, core.Advice{
+			Label:  "Show instances on " + m.Host,
+			Verb:   core.AdviceShowAgent,
+			Target: m.Host,
+		})
 	}
+
 	if tainted := s.describeTaintedAgents(); tainted != "" {
 		a.Sentence += " " + format.Sentence(tainted)
 	}
-	if s.isStoppedRelease(s.firstWaiting) ||
-		s.deployment != nil && s.launchSpec.SpecVersionInfo().LastConfigChangeAt == s.launchSpec.SpecVersion() {
+
+	launchesNewConfig := s.deployment != nil && s.launchSpec.SpecVersionInfo().LastConfigChangeAt == s.launchSpec.SpecVersion()
+	if s.isStoppedRelease(s.firstWaiting) || launchesNewConfig {
 		a.Advice = append(a.Advice, s.rollbackAdvice()...)
 	}
 	return a
@@ -122,10 +144,12 @@ func (s *situation) missingAttribute() string {
 	if s.Funnel[offers.UnfulfilledConstraint].Declined == 0 {
 		return ""
 	}
+
 	for _, c := range s.launchSpec.PlacementConstraints() {
 		if c.Field == "hostname" || strings.HasPrefix(c.Field, "@") || c.Operator == "UNLIKE" {
 			continue // Built-in fields are not attributes, and UNLIKE accepts an agent without the attribute.
 		}
+
 		hasAttribute := func(o *offers.Offer) bool {
 			return slices.ContainsFunc(o.Agent.Attributes, func(a core.Attribute) bool { return a.Name == c.Field })
 		}
@@ -139,6 +163,7 @@ func (s *situation) missingAttribute() string {
 // describeRequirement describes what an agent must have to avoid rejection for reason r.
 func (s *situation) describeRequirement(r offers.Reason) string {
 	need := core.RequestedResources(s.launchSpec)
+
 	switch r {
 	case offers.UnfulfilledRole:
 		return "resources for an accepted role"
@@ -172,10 +197,11 @@ func (s *situation) describeRequirement(r offers.Reason) string {
 func describeConstraints(constraints []core.Constraint) string {
 	var phrases []string
 	for _, c := range constraints {
+		requiresValue := c.Operator == "IS" || c.Operator == "CLUSTER" || c.Operator == core.Like
 		switch {
 		case c.Operator == "UNIQUE":
 			phrases = append(phrases, "a "+c.Field+" that no other instance uses")
-		case c.HasValue && (c.Operator == "IS" || c.Operator == "CLUSTER" || c.Operator == core.Like):
+		case c.HasValue && requiresValue:
 			phrases = append(phrases, c.Field+" "+c.Value)
 		default:
 			phrases = append(phrases, "a match for "+c.Describe())
@@ -205,12 +231,14 @@ func (m *NearMiss) describeObstacle() string {
 	if m.taints != "" {
 		return "has " + m.taints
 	}
+
 	switch m.Change {
 	case changeEndDrain:
 		return "is drained"
 	case changeEndMaintenance:
 		return "is in maintenance"
 	}
+
 	if condition, ok := strings.CutPrefix(m.Change, "it is "); ok {
 		return "is " + condition
 	}

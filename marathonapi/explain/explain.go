@@ -128,6 +128,7 @@ func explain(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Times
 	if canView == nil {
 		canView = func(core.PathID) bool { return true }
 	}
+
 	s := inspectSpec(v, cfg, spec, now, canView, brief)
 	s.findWaitReason()
 	s.diagnose()
@@ -189,7 +190,7 @@ type situation struct {
 	launchSpec      core.RunSpec   // the version that this instance will run
 	inBackoff       bool           // that version has a launch delay after recent failures
 	retryAt         core.Timestamp // end of the launch delay
-	reserving       bool           // why the definition cannot be launched, or ""
+	reserving       bool           // a reservation was requested and has not been used yet
 	agentAbsent     bool           // the agent with the reservation has made no offer
 	reservationGone bool           // that agent's last offer lacked the reservation
 	defect          string         // a defect in the definition, found by matching
@@ -219,7 +220,8 @@ func (g *instanceGroup) add(i *core.Instance) {
 	if i.Agent != nil && !slices.Contains(g.engines, i.Agent.Engine) {
 		g.engines = append(g.engines, i.Agent.Engine)
 	}
-	if g.count++; g.count == 1 {
+	g.count++
+	if g.count == 1 {
 		g.first = i
 	}
 }
@@ -229,16 +231,30 @@ func inspectSpec(v *state.View, cfg offers.Config, spec core.RunSpec, now core.T
 	brief bool) *situation {
 	id := spec.SpecID()
 	counts := v.Counts(id)
-	s := &situation{view: v, cfg: cfg, now: now, canView: canView, brief: brief, spec: spec,
-		Explanation: &Explanation{Spec: id, Instances: v.DesiredInstances(spec),
-			Waiting: counts.Waiting, RunsOn: map[string]int{}, Role: spec.SpecRole(),
-			Funnel: (&offers.Funnel{}).Rows(0)}}
+	s := &situation{
+		view:    v,
+		cfg:     cfg,
+		now:     now,
+		canView: canView,
+		brief:   brief,
+		spec:    spec,
+		Explanation: &Explanation{
+			Spec:      id,
+			Instances: v.DesiredInstances(spec),
+			Waiting:   counts.Waiting,
+			RunsOn:    map[string]int{},
+			Role:      spec.SpecRole(),
+			Funnel:    (&offers.Funnel{}).Rows(0),
+		},
+	}
+
 	s.LastFailure, _ = v.Failure(id)
 	s.OrphanedVolumes = v.OrphanedVolumes(id)
 	for i := range v.WaitingOf(id) {
 		s.firstWaiting = i
 		break
 	}
+
 	s.inspectDaemon()
 	s.findEngines()
 	s.findTarget()
@@ -246,8 +262,10 @@ func inspectSpec(v *state.View, cfg offers.Config, spec core.RunSpec, now core.T
 	s.groupInstances()
 	s.findDisconnectedEngine()
 	s.Connected = s.disconnectedEngine == ""
+
 	if d, ok := v.Delay(core.ConfigRefOf(s.launchSpec)); ok {
-		s.inBackoff, s.retryAt = true, d.Deadline()
+		s.inBackoff = true
+		s.retryAt = d.Deadline()
 	}
 	if s.firstWaiting != nil {
 		s.inspectWaiting()
@@ -264,9 +282,12 @@ func (s *situation) findEngines() {
 	} else if version, ok := s.view.SpecAt(i.Spec, i.Version); ok {
 		spec = version
 	}
+
 	compiled := offers.Compile(&s.cfg, spec)
-	s.launchSpec, s.canRunOn = spec, func(e core.Engine) bool { return compiled.RunsOn(e, i) }
-	s.defect, s.Engines = compiled.Unsupported(i), compiled.EngineNames(i)
+	s.launchSpec = spec
+	s.canRunOn = func(e core.Engine) bool { return compiled.RunsOn(e, i) }
+	s.defect = compiled.Unsupported(i)
+	s.Engines = compiled.EngineNames(i)
 }
 
 // findDisconnectedEngine sets s.disconnectedEngine if an engine that the spec needs is disconnected.
@@ -278,9 +299,9 @@ func (s *situation) findDisconnectedEngine() {
 			return
 		}
 	}
-	if len(s.Engines) > 0 && !slices.ContainsFunc(s.Engines, func(name string) bool {
-		return connected(core.ParseEngine(name))
-	}) {
+
+	isConnectedByName := func(name string) bool { return connected(core.ParseEngine(name)) }
+	if len(s.Engines) > 0 && !slices.ContainsFunc(s.Engines, isConnectedByName) {
 		s.disconnectedEngine = s.Engines[0]
 	}
 }
@@ -293,6 +314,7 @@ func (s *situation) findDeployment() {
 		return
 	}
 	s.deployment = d
+
 	b := &Blocker{Deployment: d.ID, Step: d.CurrentStep, Steps: len(d.Steps)}
 	for _, a := range d.CurrentActions() {
 		if s.canView(a.Spec) {
@@ -305,6 +327,7 @@ func (s *situation) findDeployment() {
 			s.inCurrentStep = !s.next.Done && s.next.Waiting != deployments.ForDependency
 		}
 	}
+
 	if s.next.Waiting == deployments.ForDependency {
 		b.Specs = nil
 		if dependency := observed.UnfinishedDependency(s.view, d, s.Spec); dependency != "" && s.canView(dependency) {
@@ -335,6 +358,7 @@ func (s *situation) groupInstances() {
 			}
 		}
 	}
+
 	observation := observed.SpecView(s.view, s.Spec, s.spec, nil)
 	for _, i := range observation.Instances {
 		if i.Goal == core.GoalRunning && i.Condition != core.UnreachableInactive {
@@ -349,14 +373,19 @@ func (s *situation) groupInstances() {
 		if i.Agent != nil && i.Condition.IsActive() && !i.IsBeingDeleted() {
 			s.RunsOn[i.Agent.Engine.String()]++
 		}
-		switch c := i.Condition; {
+
+		c := i.Condition
+		shouldRun := i.Goal == core.GoalRunning
+		isLost := c == core.UnreachableInactive && shouldRun
+		switch {
 		case i.IsTerminating():
 			s.terminating.add(i)
-		case i.Goal != core.GoalRunning && i.IsLaunched() && i.HoldsData() && !i.IsOrphaned():
+		case !shouldRun && isLaunchedWithOwnData(i):
 			s.stranded.add(i)
-		case c == core.UnreachableInactive && i.Goal == core.GoalRunning && s.Daemon != nil && s.deployment == nil:
+		case isLost && s.Daemon != nil && s.deployment == nil:
 			s.unreachable.add(i) // The instance of a daemon gets no replacement.
-		case i.IsScheduled(), i.Goal != core.GoalRunning, c == core.UnreachableInactive, !relevant(i):
+		case i.IsScheduled(), !shouldRun, isLost, !relevant(i):
+			continue
 		case c == core.Unreachable:
 			s.unreachable.add(i)
 		case c.IsLaunching():
@@ -374,26 +403,36 @@ func (s *situation) groupInstances() {
 	}
 }
 
+// isLaunchedWithOwnData reports whether an instance is launched and holds data that is not orphaned.
+func isLaunchedWithOwnData(i *core.Instance) bool {
+	return i.IsLaunched() && i.HoldsData() && !i.IsOrphaned()
+}
+
 // inspectWaiting determines what the first waiting instance is waiting for.
 func (s *situation) inspectWaiting() {
 	i, spec := s.firstWaiting, s.launchSpec
 	s.Role = i.Role
 	s.RoleRejection, _ = s.view.RoleRejection(i.Role)
+
 	if s.Daemon != nil && len(i.Tasks) == 0 { // The launch delay does not apply to a daemon's first launch on an agent.
 		s.inBackoff = false
 	}
 	if s.inBackoff {
 		s.DelayLeftMs = max(0, int64(s.retryAt-s.now))
 	}
+
 	hasReservation := i.Reservation != nil && i.Agent != nil
 	if hasReservation {
-		s.ReservedOn, s.reserving = i.Agent.Host, i.Reservation.IsUnused
+		s.ReservedOn = i.Agent.Host
+		s.reserving = i.Reservation.IsUnused
 		s.agentAbsent = !s.reserving
 	}
+
 	stats := s.view.Stats(i.Spec)
 	if stats == nil {
 		return
 	}
+
 	cfg := s.cfg
 	cfg.Engines = nil // Offers from other engines are filtered out below.
 	matcher := offerMatcher{cfg: &cfg, now: s.now, inst: i, spec: spec, waiting: s.Waiting, view: s.view, canView: s.canView}
@@ -402,18 +441,23 @@ func (s *situation) inspectWaiting() {
 			matcher.placed = append(matcher.placed, offers.Placed{Instance: other.ID, Version: other.Version, Agent: other.Agent})
 		}
 	}
+
 	candidates := slices.DeleteFunc(rememberedOffers(stats), func(o *offers.Offer) bool { return !s.canRunOn(o.Agent.Engine) })
 	for agent, last := range stats.LastRejected() {
 		if s.agentAbsent && agent == i.Agent.ID {
 			s.reservationGone = slices.Equal(last.Reasons, []uint8{uint8(offers.NoCorrespondingReservationFound)})
 		}
 	}
+
 	if s.agentAbsent { // Only the agent that holds the volumes matters.
 		candidates = slices.DeleteFunc(candidates, func(o *offers.Offer) bool { return o.Agent.ID != i.Agent.ID })
 		s.agentAbsent = len(candidates) == 0
 	}
 	s.outOfService = matcher.findOutOfService(candidates)
-	if s.candidates, s.Agents = candidates, len(candidates); s.brief {
+	s.candidates = candidates
+	s.Agents = len(candidates)
+
+	if s.brief {
 		var funnel offers.Funnel
 		for _, last := range stats.LastRejected() {
 			if o, ok := last.Offer.(*offers.Offer); ok && !hasReservation && s.canRunOn(o.Agent.Engine) {
@@ -423,6 +467,7 @@ func (s *situation) inspectWaiting() {
 		s.Funnel = funnel.Rows(len(candidates))
 		return
 	}
+
 	slices.SortFunc(candidates, func(a, b *offers.Offer) int { return strings.Compare(a.Agent.ID, b.Agent.ID) })
 	matcher.matchOffers(candidates, s.Explanation)
 	s.defect = cmp.Or(s.defect, matcher.defect)
@@ -449,7 +494,8 @@ func (x *offerMatcher) tryMatch(cfg *offers.Config, spec core.RunSpec, o *offers
 
 // configFor returns a copy of cfg with the framework ID and home region of the offer's engine.
 func (x *offerMatcher) configFor(cfg *offers.Config, o *offers.Offer) *offers.Config {
-	engine, copied := x.view.Connection(o.Agent.Engine), *cfg
+	engine := x.view.Connection(o.Agent.Engine)
+	copied := *cfg
 	copied.FrameworkID = engine.FrameworkID
 	if copied.HomeRegion == "" { // A suggestion to allow another region may already have set the home region.
 		copied.HomeRegion = engine.HomeRegion
@@ -467,10 +513,12 @@ func (x *offerMatcher) matchOffers(candidates []*offers.Offer, e *Explanation) {
 			e.FittingHosts = append(e.FittingHosts, o.Agent.Host)
 			continue
 		}
+
 		if m.Problem != "" {
 			x.defect = m.Problem
 		}
 		funnel.Add(m.Reasons)
+
 		miss := x.suggestFix(o, m.Reasons)
 		if miss.Change != "" {
 			agentsByKind[miss.kind]++
@@ -478,6 +526,7 @@ func (x *offerMatcher) matchOffers(candidates []*offers.Offer, e *Explanation) {
 		if len(miss.taints) > 0 {
 			e.tainted = append(e.tainted, miss)
 		}
+
 		position := slices.IndexFunc(e.nearMisses, miss.isCloserThan)
 		if position < 0 {
 			position = len(e.nearMisses)
@@ -485,10 +534,13 @@ func (x *offerMatcher) matchOffers(candidates []*offers.Offer, e *Explanation) {
 		e.nearMisses = slices.Insert(e.nearMisses, position, miss)[:min(len(e.nearMisses)+1, MaxNearestAgents)]
 		e.NearestMiss = e.nearMisses[0]
 	}
+
 	e.Funnel = funnel.Rows(len(candidates))
 	if nearest := e.NearestMiss; nearest != nil && nearest.Change != "" {
-		nearest.Agents, nearest.WouldPlace = agentsByKind[nearest.kind], x.capacityWith(nearest, candidates)
+		nearest.Agents = agentsByKind[nearest.kind]
+		nearest.WouldPlace = x.capacityWith(nearest, candidates)
 	}
+
 	for _, m := range e.nearMisses {
 		if m.Change == "" {
 			m.allFixes, m.obstacles = x.describeAllFixes(m.offer)
@@ -532,8 +584,11 @@ func (x *offerMatcher) capacityWith(m *NearMiss, candidates []*offers.Offer) (n 
 				break
 			}
 			remaining = offers.Subtract(remaining, match.Consumed)
-			placed = append(placed, offers.Placed{Instance: core.InstanceID(fmt.Sprintf("placed-%d", n)),
-				Version: x.inst.Version, Agent: o.Agent})
+			placed = append(placed, offers.Placed{
+				Instance: core.InstanceID(fmt.Sprintf("placed-%d", n)),
+				Version:  x.inst.Version,
+				Agent:    o.Agent,
+			})
 		}
 	}
 	return n

@@ -17,6 +17,7 @@ func (s *situation) noteFailingAgents() {
 	if !s.isDefined() {
 		return
 	}
+
 	failures := map[string]string{} // description of the latest failure, by host
 	for _, e := range slices.Backward(s.view.EndedInstances(s.Spec)) {
 		if e.Failed() && s.spec.SpecVersionInfo().IsUpToDate(e.Version) && s.now.Sub(e.EndedAt) <= killNoteWindow {
@@ -29,10 +30,14 @@ func (s *situation) noteFailingAgents() {
 	if len(failures) == 0 {
 		return
 	}
+
 	worksElsewhere := false
 	classifier := NewClassifier(s.view, &s.cfg, s.Spec, s.now)
 	for i := range s.view.InstancesOf(s.Spec) {
-		if i.Agent != nil && !s.isOutdated(i) && observed.AvailabilityOf(s.view, i) == core.Available && classifier.Failure(i) == nil {
+		if i.Agent == nil || s.isOutdated(i) {
+			continue
+		}
+		if observed.AvailabilityOf(s.view, i) == core.Available && classifier.Failure(i) == nil {
 			worksElsewhere = true
 			delete(failures, i.Agent.Host)
 		}
@@ -40,6 +45,7 @@ func (s *situation) noteFailingAgents() {
 	if !worksElsewhere || len(failures) > maxAgentNotes {
 		return
 	}
+
 	for _, host := range slices.Sorted(maps.Keys(failures)) {
 		s.addNote(fmt.Sprintf("the last task on agent %s %s, but the same version works on other agents", host, failures[host]))
 	}

@@ -43,6 +43,7 @@ func findFailingCheck(v *state.View, i *core.Instance) (failingCheck, bool) {
 	if !isApp {
 		return failingCheck{}, false
 	}
+
 	if health := v.Health(i.ID); health != nil {
 		for n, r := range health.Results {
 			if !r.Alive && n < len(app.HealthChecks) {
@@ -50,6 +51,7 @@ func findFailingCheck(v *state.View, i *core.Instance) (failingCheck, bool) {
 			}
 		}
 	}
+
 	if len(app.HealthChecks) == 1 {
 		return failingCheck{app: app, instance: i, check: app.HealthChecks[0]}, true
 	}
@@ -82,20 +84,27 @@ func (c failingCheck) describeResult() string {
 
 func (c failingCheck) portIndex() int { return *cmp.Or(c.check.PortIndex, new(0)) }
 
+// unknownAddress replaces the probed address in a message if that address cannot be determined.
+const unknownAddress = "the container's port"
+
 // address returns the address that was probed. It is normally taken from the failure message. A failed TCP check
 // reports Marathon's message, which lacks the address, so in that case the address is derived from the instance.
 func (c failingCheck) address() string {
 	if match := dialedAddressPattern.FindStringSubmatch(c.cause()); match != nil {
 		return match[1]
 	}
-	switch i, n := c.instance, c.portIndex(); {
-	case i.Agent == nil || len(i.Tasks) == 0:
+
+	i, n := c.instance, c.portIndex()
+	if i.Agent == nil || len(i.Tasks) == 0 {
+		return unknownAddress
+	}
+	switch {
 	case c.check.Port != nil && c.app.HostNetworking():
 		return joinHostPort(i.Address(), *c.check.Port)
 	case c.check.Port == nil && n < len(i.Tasks[0].HostPorts) && i.Tasks[0].HostPorts[n] != 0:
 		return joinHostPort(i.Address(), i.Tasks[0].HostPorts[n])
 	}
-	return "the container's port"
+	return unknownAddress
 }
 
 // listenHint returns a sentence that says where the app must listen for the check to connect.
@@ -112,8 +121,8 @@ func (c failingCheck) listenHint() string {
 // gracePeriodNote returns a sentence that explains why failures have no consequences yet, or "" if the grace period is
 // over.
 func (c failingCheck) gracePeriodNote(now core.Timestamp) string {
-	grace, i := time.Duration(c.check.GracePeriodSeconds)*time.Second, c.instance
-	remaining := grace - now.Sub(cmp.Or(i.ActiveSince, i.Since))
+	grace := time.Duration(c.check.GracePeriodSeconds) * time.Second
+	remaining := grace - now.Sub(cmp.Or(c.instance.ActiveSince, c.instance.Since))
 	if c.result.LastSuccess != 0 || c.result.LastFailure != 0 || remaining <= 0 {
 		return ""
 	}

@@ -40,6 +40,7 @@ func (s *situation) addNotes() {
 		s.addNote(s.obstacleText)
 	}
 	s.addNote(s.describeHeldDeadline())
+
 	for _, describe := range []func(*core.Instance) string{s.describeHeldKill, s.describeStop, s.describePostponedOld} {
 		for i := range s.view.InstancesOf(s.Spec) {
 			if text := describe(i); text != "" {
@@ -48,6 +49,7 @@ func (s *situation) addNotes() {
 			}
 		}
 	}
+
 	s.addNote(s.describeHeldDrain())
 	s.noteFailingAgents()
 	s.noteRejections()
@@ -75,11 +77,14 @@ func (s *situation) describeHeldKill(i *core.Instance) string {
 	if i.Condition != core.Running || i.IsTerminating() {
 		return ""
 	}
+
 	c, isFailing := findFailingCheck(s.view, i)
 	limit := c.check.MaxConsecutiveFailures
-	if !isFailing || !c.check.IsRunByServer() || limit == 0 || c.result.ConsecutiveFailures <= limit {
+	exceedsLimit := limit != 0 && c.result.ConsecutiveFailures > limit
+	if !isFailing || !c.check.IsRunByServer() || !exceedsLimit {
 		return ""
 	}
+
 	text := fmt.Sprintf("the kill of the unhealthy instance %s is held because ", format.ShortID(i.ID))
 	if _, obstacle := observed.LaunchObstacle(s.view, &s.cfg, c.app); obstacle != "" {
 		return text + "its replacement cannot launch: " + obstacle
@@ -98,8 +103,10 @@ func (s *situation) describeHeldDrain() string {
 		if d == nil || i.IsTerminating() {
 			continue
 		}
+
 		text := "the drain of " + i.Agent.Host + " is held because "
-		switch _, obstacle := observed.LaunchObstacle(s.view, &s.cfg, s.spec); {
+		_, obstacle := observed.LaunchObstacle(s.view, &s.cfg, s.spec)
+		switch {
 		case s.view.IsDrainPaused(d):
 			return text + "safe mode is active"
 		case obstacle != "":
@@ -137,6 +144,7 @@ func (s *situation) noteRecentKills() {
 				format.Ago(e.EndedAt, s.now), cause))
 		}
 	}
+
 	for d := range s.view.EndedDeploymentsOf(s.Spec) {
 		if d.Result != core.ResultRolledBack || d.EndedBy.Client != core.ClientServer || s.now.Sub(d.EndedAt) > killNoteWindow {
 			continue
@@ -156,20 +164,26 @@ func (s *situation) noteOrphans() {
 	if s.view.Gauges().OrphanedVolumes == 0 {
 		return
 	}
+
 	var orphans []*core.Instance
 	for i := range s.view.InstancesOf(s.Spec) {
 		if i.IsOrphaned() && !i.IsRetained() {
 			orphans = append(orphans, i)
 		}
 	}
+
 	if s.WaitingFor == "resources" {
 		for i := range s.view.Instances() {
+			if !i.IsOrphaned() || i.Spec == s.Spec {
+				continue
+			}
 			isNear := func(m *NearMiss) bool { return m.Host == i.Agent.Host }
-			if i.IsOrphaned() && i.Spec != s.Spec && s.canView(i.Spec) && slices.ContainsFunc(s.nearMisses, isNear) {
+			if s.canView(i.Spec) && slices.ContainsFunc(s.nearMisses, isNear) {
 				orphans = append(orphans, i)
 			}
 		}
 	}
+
 	for _, i := range orphans[:min(len(orphans), maxOrphanNotes)] {
 		s.addNote(DescribeOrphan(s.spec, i))
 	}
@@ -184,6 +198,7 @@ func DescribeOrphan(spec core.RunSpec, orphan *core.Instance) string {
 	if orphan.KillReason == core.ReasonUnknownVolume { // An outdated state can list a volume that has been destroyed.
 		text += ", if it still exists"
 	}
+
 	request := "DELETE /v2/volumes/" + url.PathEscape(r.Volumes[0].ID)
 	if orphan.Spec == spec.SpecID() {
 		if offers.FitsOrphan(spec, orphan) {

@@ -33,7 +33,8 @@ func (s *situation) withDrainNote(d core.Diagnosis) core.Diagnosis {
 // ignoringOutages returns a copy of cfg with which drains and maintenance windows reject no offer.
 func ignoringOutages(cfg *offers.Config) *offers.Config {
 	inService := *cfg
-	inService.MaintenanceMode, inService.IgnoreDrains = false, true
+	inService.MaintenanceMode = false
+	inService.IgnoreDrains = true
 	return &inService
 }
 
@@ -44,8 +45,10 @@ func (x *offerMatcher) findOutOfService(candidates []*offers.Offer) (found []*of
 		reasons := x.tryMatch(cfg, x.spec, o, o.Resources, x.placed).Reasons
 		return slices.Contains(reasons, offers.UnfulfilledConstraint) && !slices.Contains(reasons, offers.UnfulfilledRole)
 	}
+
 	for _, o := range candidates {
-		if (o.Drained || o.Unavailability != nil) && isExcluded(x.cfg, o) && !isExcluded(ignoringOutages(x.cfg), o) {
+		mayBeOutOfService := o.Drained || o.Unavailability != nil
+		if mayBeOutOfService && isExcluded(x.cfg, o) && !isExcluded(ignoringOutages(x.cfg), o) {
 			found = append(found, o)
 		}
 	}
@@ -58,11 +61,13 @@ func (s *situation) describeOutOfService() (sentence, firstHost string) {
 	var hosts []string
 	drained := 0
 	for _, o := range s.outOfService {
-		if hosts = append(hosts, o.Agent.Host); o.Drained {
+		hosts = append(hosts, o.Agent.Host)
+		if o.Drained {
 			drained++
 		}
 	}
 	slices.Sort(hosts)
+
 	condition := "drained or in maintenance"
 	switch drained {
 	case len(hosts):
@@ -70,6 +75,7 @@ func (s *situation) describeOutOfService() (sentence, firstHost string) {
 	case 0:
 		condition = "in maintenance"
 	}
+
 	if len(hosts) == 1 {
 		return fmt.Sprintf("Agent %s is %s", hosts[0], condition), hosts[0]
 	}

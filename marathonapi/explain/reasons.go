@@ -88,7 +88,8 @@ func (s *situation) findWaitReason() {
 			text = s.obstacleText
 		}
 		if text != "" {
-			s.WaitingFor, s.Text = r.name, text
+			s.WaitingFor = r.name
+			s.Text = text
 			// Always mention outdated instances, even if another reason takes precedence. They are not reported
 			// anywhere else.
 			if outdated := s.outdatedWithoutDeployment(); outdated != "" && outdated != text {
@@ -97,10 +98,12 @@ func (s *situation) findWaitReason() {
 			return
 		}
 	}
+
 	if !s.isDefined() {
 		s.Text = "its tasks have terminated or are unreachable; its reservations will be released when they are offered"
 		return
 	}
+
 	s.Text = fmt.Sprintf("nothing is pending: %d of %d instances are running", s.Running, s.Instances)
 	if d, ok := s.view.Delay(core.ConfigRefOf(s.spec)); ok && s.LastFailure != nil && s.LastFailure.Timestamp >= d.LastFailureAt {
 		s.Text += "; the last failure was " + s.age(d.LastFailureAt) + " ago: " + redact.String(s.LastFailure.Message)
@@ -133,9 +136,11 @@ func (s *situation) lastFailureClause() string {
 
 func (s *situation) disconnected() string {
 	busy := s.starting.count + s.unconfirmed.count + s.unreachable.count + s.terminating.count
-	if s.Connected || s.deployment == nil && s.firstWaiting == nil && busy == 0 {
+	needsEngine := s.deployment != nil || s.firstWaiting != nil || busy > 0
+	if s.Connected || !needsEngine {
 		return ""
 	}
+
 	if s.disconnectedEngine != core.Mesos.String() {
 		return "there is no connection to " + s.disconnectedEngine + ", so tasks cannot be started or stopped; check the server log"
 	}
@@ -156,23 +161,34 @@ func (s *situation) inSafeMode() string {
 // isBlockedBy reports whether a safe mode suspends an action that the spec needs, such as a replacement or a kill.
 func (s *situation) isBlockedBy(mode state.SafeMode) bool {
 	affects := func(g instanceGroup) bool { return slices.Contains(g.engines, mode.Engine) }
-	if mode.Cause == state.CauseWrongCluster {
+
+	switch mode.Cause {
+	case state.CauseWrongCluster:
+		if slices.ContainsFunc([]instanceGroup{s.unconfirmed, s.unreachable, s.terminating, s.unhealthy}, affects) {
+			return true
+		}
 		needsEngine := s.firstWaiting != nil || len(s.next.Stop)+s.next.Start > 0
-		return affects(s.unconfirmed) || affects(s.unreachable) || affects(s.terminating) || affects(s.unhealthy) ||
-			needsEngine && slices.Equal(s.Engines, []string{mode.Engine.String()})
-	}
-	if mode.Cause == state.CauseHealthChecks {
+		return needsEngine && slices.Equal(s.Engines, []string{mode.Engine.String()})
+	case state.CauseHealthChecks:
 		return affects(s.unhealthy)
 	}
-	return affects(s.unconfirmed) || affects(s.unreachable) && !s.spec.UnreachablePolicy().Disabled
+
+	needsReplacement := affects(s.unreachable) && !s.spec.UnreachablePolicy().Disabled
+	return affects(s.unconfirmed) || needsReplacement
+}
+
+// isWaitingWithoutReservation reports whether an instance is waiting, and the first such instance has no reservation.
+func (s *situation) isWaitingWithoutReservation() bool {
+	return s.firstWaiting != nil && s.firstWaiting.Reservation == nil
 }
 
 // quotaExhausted reports that the rest of the role's quota is too small for one more instance. An instance with a
 // reservation is not affected, because its resources already count as consumed.
 func (s *situation) quotaExhausted() string {
-	if s.firstWaiting == nil || s.firstWaiting.Reservation != nil || s.launchSpec == nil || !s.canRunOn(core.Mesos) {
+	if !s.isWaitingWithoutReservation() || s.launchSpec == nil || !s.canRunOn(core.Mesos) {
 		return ""
 	}
+
 	requested := core.RequestedResources(s.launchSpec)
 	for _, q := range s.view.Connection(core.Mesos).Quotas[s.Role] {
 		if needed := *requested.Field(q.Resource); needed > 0 && q.Consumed+needed > q.Limit+observed.QuotaPrecision {
@@ -185,7 +201,8 @@ func (s *situation) quotaExhausted() string {
 }
 
 func (s *situation) roleRejected() string {
-	if s.firstWaiting == nil && s.Daemon == nil || s.RoleRejection == "" {
+	needsOffers := s.firstWaiting != nil || s.Daemon != nil
+	if !needsOffers || s.RoleRejection == "" {
 		return ""
 	}
 	return fmt.Sprintf("the master rejects role %s: %s; authorize the principal for this role on the master, "+
@@ -193,7 +210,7 @@ func (s *situation) roleRejected() string {
 }
 
 func (s *situation) noPrincipal() string {
-	if s.firstWaiting == nil || s.firstWaiting.Reservation != nil || !s.launchSpec.IsResident() || s.cfg.Principal != "" {
+	if !s.isWaitingWithoutReservation() || !s.launchSpec.IsResident() || s.cfg.Principal != "" {
 		return ""
 	}
 	return "persistent volumes require a principal; start the server with --mesos_authentication_principal"
@@ -212,7 +229,9 @@ func (s *situation) delayed() string {
 }
 
 func (s *situation) betweenAttempts() string {
-	if s.firstWaiting == nil || !s.inBackoff || s.Agents > 0 || s.agentAbsent || s.reserving || s.now >= s.retryAt+offerGraceMs {
+	isRetrying := s.firstWaiting != nil && s.inBackoff && s.now < s.retryAt+offerGraceMs
+	hasOtherReason := s.Agents > 0 || s.agentAbsent || s.reserving
+	if !isRetrying || hasOtherReason {
 		return ""
 	}
 	return "its tasks keep exiting, and the next launch is waiting for an offer" + s.lastFailureClause()
@@ -281,11 +300,13 @@ func (s *situation) yieldsToService() string {
 	if !s.Spec.IsRun() || len(s.FittingHosts) == 0 {
 		return ""
 	}
+
 	for _, last := range s.view.Stats(s.Spec).LastRejected() {
 		o, isOffer := last.Offer.(*offers.Offer)
 		if !isOffer || last.ClaimedBy == "" || o.Agent.Host != s.FittingHosts[0] {
 			continue
 		}
+
 		service := "another app or pod"
 		if s.canView(last.ClaimedBy) {
 			service = string(last.ClaimedBy)
@@ -297,8 +318,11 @@ func (s *situation) yieldsToService() string {
 }
 
 func (s *situation) noOffers() string {
+	if s.firstWaiting == nil || s.Daemon != nil {
+		return ""
+	}
+
 	switch {
-	case s.firstWaiting == nil, s.Daemon != nil:
 	case len(s.FittingHosts) > 0:
 		return fmt.Sprintf("it fits on %s and is waiting for that agent's next offer", s.FittingHosts[0]) +
 			s.lastFailureClause()
@@ -324,6 +348,7 @@ func (s *situation) noMatchingAgent() string {
 		return fmt.Sprintf("its volumes are on %s, where it does not fit: %s; or abandon the volumes with %s",
 			m.Host, cmp.Or(m.Change, m.allFixes), state.WipeRequest(s.firstWaiting))
 	}
+
 	text := fmt.Sprintf("no agent matches (%d checked)", s.Agents)
 	if m := s.NearestMiss; m != nil {
 		text += fmt.Sprintf("; the closest match is %s: %s", m.Host, cmp.Or(m.Change, m.allFixes))
@@ -349,6 +374,7 @@ func (s *situation) notStarted() string {
 	if s.starting.count == 0 {
 		return ""
 	}
+
 	i := s.starting.first
 	text := fmt.Sprintf("%s have been launched but are not running yet, including %s (%s for %s)", s.countOfDesired(&s.starting),
 		describeFirst(&s.starting), i.Condition, s.age(i.Since))
@@ -365,18 +391,20 @@ func (s *situation) agentUnreachable() string {
 	if s.unreachable.count == 0 {
 		return ""
 	}
+
 	i := s.unreachable.first
 	text := fmt.Sprintf("%s are on unreachable agents, including %s (for %s): ", s.countOfDesired(&s.unreachable),
 		describeFirst(&s.unreachable), s.age(i.UnreachableSince()))
 	if s.Daemon != nil {
 		return text + "the instances of a daemon are not replaced on other agents"
 	}
+
 	spec, ok := s.view.SpecOf(i)
 	if !ok || spec.UnreachablePolicy().Disabled {
 		return text + "it will not be replaced, because unreachableStrategy is disabled"
 	}
-	if left := i.UnreachableSince().Add(millis(int64(spec.UnreachablePolicy().InactiveAfterSeconds) * 1000)).Sub(
-		s.now); left > 0 {
+	inactiveAfter := millis(int64(spec.UnreachablePolicy().InactiveAfterSeconds) * 1000)
+	if left := i.UnreachableSince().Add(inactiveAfter).Sub(s.now); left > 0 {
 		return text + fmt.Sprintf("it will be replaced in %v, according to unreachableStrategy", left)
 	}
 	return text + "replacement is postponed because too many instances are unreachable at once"
@@ -388,6 +416,7 @@ func (s *situation) volumeAgentUnreachable() string {
 	if s.stranded.count == 0 || s.countedInstances >= s.Instances {
 		return ""
 	}
+
 	i := s.stranded.first
 	text := fmt.Sprintf("the agent with the volumes of %s has been unreachable for %s; restore the agent",
 		describeFirst(&s.stranded), s.age(i.UnreachableSince()))
@@ -401,6 +430,7 @@ func (s *situation) notHealthy() string {
 	if s.unhealthy.count == 0 {
 		return ""
 	}
+
 	text := fmt.Sprintf("%d of %d running instances have not passed their health checks, including %s", s.unhealthy.count,
 		s.Running, describeFirst(&s.unhealthy))
 	if health := s.view.Health(s.unhealthy.first.ID); health != nil {
@@ -424,6 +454,7 @@ func (s *situation) notReady() string {
 		return fmt.Sprintf("%s receive no traffic, including %s: %s", s.countOfDesired(&s.unready), describeFirst(&s.unready),
 			cleanEngineMessage(status.Message))
 	}
+
 	text := fmt.Sprintf("%s have not passed their readiness check, including %s", s.countOfDesired(&s.unready),
 		describeFirst(&s.unready))
 	if r, ok := s.view.Readiness(s.unready.first.Tasks[0].ID); ok && r.LastStatus != 0 {
@@ -458,6 +489,7 @@ func (s *situation) notTerminated() string {
 	if s.terminating.count == 0 {
 		return ""
 	}
+
 	i := s.terminating.first
 	text := fmt.Sprintf("%d instances were asked to stop but are still running, including %s", s.terminating.count,
 		describeFirst(&s.terminating))
@@ -475,9 +507,10 @@ func (s *situation) blockedByOthers() string {
 	if b == nil || s.inCurrentStep {
 		return ""
 	}
-	text := fmt.Sprintf("deployment %s must finish step %d of %d first: %v", b.Deployment, b.Step, b.Steps,
-		b.Specs[:min(len(b.Specs), maxListedSpecs)])
-	for _, id := range b.Specs[:min(len(b.Specs), maxListedSpecs)] {
+
+	listed := b.Specs[:min(len(b.Specs), maxListedSpecs)]
+	text := fmt.Sprintf("deployment %s must finish step %d of %d first: %v", b.Deployment, b.Step, b.Steps, listed)
+	for _, id := range listed {
 		spec, ok := s.view.Spec(id)
 		if !ok || id == s.Spec {
 			continue

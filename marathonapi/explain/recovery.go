@@ -33,6 +33,7 @@ func UnrecoveredFailure(v *state.View, spec core.RunSpec, now core.Timestamp) (s
 	if last == nil || spec.InstanceCount() == 0 {
 		return "", false
 	}
+
 	isChanged := !info.IsUpToDate(last.Version)
 	needed := min(last.RunTime(), recoveryWindow) + recoveryTime
 	isUnrecovered := false
@@ -40,8 +41,10 @@ func UnrecoveredFailure(v *state.View, spec core.RunSpec, now core.Timestamp) (s
 		needed = last.RunTime() + recoveryWindow
 		isUnrecovered = now.Sub(last.EndedAt) <= recoveryWindow
 	}
+
 	for i := range v.InstancesOf(spec.SpecID()) {
-		if i.Goal != core.GoalRunning || !isChanged && !hasFailed[i.ID] {
+		mustProveRecovery := isChanged || hasFailed[i.ID]
+		if i.Goal != core.GoalRunning || !mustProveRecovery {
 			continue
 		}
 		if i.IsScheduled() || i.Condition.IsLaunching() || now.Sub(i.ActiveSince) < needed {
@@ -51,6 +54,7 @@ func UnrecoveredFailure(v *state.View, spec core.RunSpec, now core.Timestamp) (s
 	if !isUnrecovered {
 		return "", false
 	}
+
 	if failed, isStored := v.SpecAt(spec.SpecID(), last.Version); isStored {
 		spec = failed
 	}

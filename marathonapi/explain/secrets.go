@@ -50,6 +50,7 @@ func (s *situation) unavailableSecret() string {
 	if len(secrets) == 0 {
 		return ""
 	}
+
 	for name, source := range s.cfg.Secrets.ReadSources(secrets) {
 		status, isRequested := s.view.SecretStatus(source.String())
 		if !isRequested || status.IsAvailable {
@@ -60,6 +61,7 @@ func (s *situation) unavailableSecret() string {
 			return fmt.Sprintf("the secret %s (%s) has been unavailable since %s: %s", name, source, status.Since, status.Error)
 		}
 	}
+
 	if s.Secret == nil {
 		return ""
 	}

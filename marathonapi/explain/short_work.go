@@ -19,6 +19,7 @@ func (x *offerMatcher) relaxDedication(o *offers.Offer, cfg *offers.Config, spec
 	if spec.SpecID().IsRun() {
 		obstacle = fmt.Sprintf("it is not dedicated to jobs (--short_work_agents %s)", cfg.ShortWorkAgents)
 	}
+
 	shared := *cfg
 	shared.ShortWorkAgents = offers.ShortWorkAgents{}
 	return fits(&shared, spec, obstacle, weightDedicated) ||
@@ -35,15 +36,18 @@ func (x *offerMatcher) isSeparatedFrom(o *offers.Offer, cfg *offers.Config, spec
 // describeAllowedAgents describes what an agent must have to satisfy both the spec's constraints and
 // --short_work_agents.
 func (s *situation) describeAllowedAgents() string {
-	constraints, dedicated := s.launchSpec.PlacementConstraints(), s.cfg.ShortWorkAgents
+	constraints := s.launchSpec.PlacementConstraints()
+	dedicated := s.cfg.ShortWorkAgents
 	if !dedicated.Restricts(s.launchSpec) {
 		return describeConstraints(constraints)
 	}
+
 	compiled := offers.Compile(&s.cfg, s.launchSpec)
-	if !slices.ContainsFunc(s.candidates,
-		func(o *offers.Offer) bool { return compiled.IsSeparatedFrom(o.Agent, s.firstWaiting) }) {
+	isSeparated := func(o *offers.Offer) bool { return compiled.IsSeparatedFrom(o.Agent, s.firstWaiting) }
+	if !slices.ContainsFunc(s.candidates, isSeparated) {
 		return describeConstraints(constraints)
 	}
+
 	phrase := fmt.Sprintf("room for apps (agents with %s are dedicated to jobs)", dedicated)
 	if s.Spec.IsRun() {
 		phrase = fmt.Sprintf("the attribute %s (jobs run only on dedicated agents)", dedicated)

@@ -66,7 +66,7 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 		return core.StatusUnhealthy
 	case i.IsTerminating():
 		return core.StatusStopping
-	case i.NotReadyStatus() != nil && c.isHealthy(i) && (i.WasAvailable || c.now.Sub(i.Since) >= usualStartTime):
+	case c.isFailingReadiness(i):
 		return core.StatusUnhealthy
 	case i.IsScheduled() && (c.now.Sub(max(i.QueuedAt, c.lastPlacedAt)) >= offerGracePeriod || hasFullAgent(c.view, i)):
 		if c.isBlocked(i) {
@@ -76,10 +76,20 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 	case observed.AvailabilityOf(c.view, i) != core.Available:
 		return core.StatusStarting
 	}
+
 	if spec, ok := c.view.SpecOf(i); ok && spec.HasHealthChecks() {
 		return core.StatusHealthy
 	}
 	return core.StatusRunning
+}
+
+// isFailingReadiness reports whether the engine considers a healthy instance not ready, although the instance has been
+// available before or has had enough time to start.
+func (c *Classifier) isFailingReadiness(i *core.Instance) bool {
+	if i.NotReadyStatus() == nil || !c.isHealthy(i) {
+		return false
+	}
+	return i.WasAvailable || c.now.Sub(i.Since) >= usualStartTime
 }
 
 // isBlocked reports whether a scheduled instance could not be launched even on an empty agent, because a secret or the
@@ -92,10 +102,21 @@ func (c *Classifier) isBlocked(i *core.Instance) bool {
 	if !ok {
 		return false
 	}
-	s := situation{Explanation: &Explanation{}, view: c.view, cfg: *c.cfg, now: c.now, spec: spec, launchSpec: spec,
-		firstWaiting: i, brief: true, canView: func(core.PathID) bool { return true }}
+
+	s := situation{
+		Explanation:  &Explanation{},
+		view:         c.view,
+		cfg:          *c.cfg,
+		now:          c.now,
+		spec:         spec,
+		launchSpec:   spec,
+		firstWaiting: i,
+		brief:        true,
+		canView:      func(core.PathID) bool { return true },
+	}
 	s.findTarget()
 	blocked := s.unavailableTarget() != "" || s.unavailableSecret() != ""
+
 	if c.blockedVersions == nil {
 		c.blockedVersions = map[core.Timestamp]bool{}
 	}
@@ -118,6 +139,7 @@ func (c *Classifier) lastFailedLaunch(i *core.Instance) (*core.EndedInstance, co
 	if !ok {
 		return nil, nil
 	}
+
 	configuration := spec.SpecVersionInfo().LastConfigChangeAt
 	for _, e := range c.ended {
 		if e.ConfigVersion == configuration && e.Failed() {
@@ -133,6 +155,7 @@ func (c *Classifier) Failure(i *core.Instance) *core.EndedInstance {
 	if e == nil || wasKilledByCheck(e) {
 		return nil
 	}
+
 	if i.IsScheduled() {
 		due := e.EndedAt
 		if d, ok := c.view.Delay(core.ConfigRefOf(spec)); ok {
@@ -144,13 +167,18 @@ func (c *Classifier) Failure(i *core.Instance) *core.EndedInstance {
 		}
 		return nil
 	}
+
 	runTime := e.RunTime()
-	if i.Incarnation < 2 || e.Failures < 2 || runTime > crashLoopWindow || len(i.Tasks) == 0 {
+	isCrashLoop := i.Incarnation >= 2 && e.Failures >= 2 && runTime <= crashLoopWindow
+	if !isCrashLoop || len(i.Tasks) == 0 {
 		return nil
 	}
+
 	_, delayed := c.view.Delay(core.ConfigRefOf(spec))
-	recent := delayed || i.Tasks[0].StagedAt.Sub(e.EndedAt) < crashLoopWindow
-	if started := i.Tasks[0].StartedAt; recent && (started == 0 || c.now.Sub(started) < runTime+recoveryTime) {
+	isRecent := delayed || i.Tasks[0].StagedAt.Sub(e.EndedAt) < crashLoopWindow
+	started := i.Tasks[0].StartedAt
+	hasRecovered := started != 0 && c.now.Sub(started) >= runTime+recoveryTime
+	if isRecent && !hasRecovered {
 		return e
 	}
 	return nil
@@ -162,7 +190,10 @@ func (c *Classifier) isFailingCheck(i *core.Instance) bool {
 	if c.isHealthy(i) {
 		return false
 	}
-	if e, _ := c.lastFailedLaunch(i); e != nil && wasKilledByCheck(e) && i.Incarnation > 1 && i.IsLaunched() {
+
+	e, _ := c.lastFailedLaunch(i)
+	isRelaunched := i.Incarnation > 1 && i.IsLaunched()
+	if e != nil && wasKilledByCheck(e) && isRelaunched {
 		return true
 	}
 	return observed.HasFailedCheck(c.view, i, c.now)
@@ -177,10 +208,14 @@ func FirstWithFailedCheck(v *state.View, id core.PathID, now core.Timestamp) *co
 		if i.Goal != core.GoalRunning || i.Condition != core.Running || len(i.Tasks) == 0 {
 			continue
 		}
+
 		if health := v.Health(i.ID); health != nil && slices.ContainsFunc(health.Results, hasFailed) {
 			return i
 		}
-		if r, ok := v.Readiness(i.Tasks[0].ID); ok && !r.Ready || i.NotReadyStatus() != nil && isHealthy(i) {
+		if r, ok := v.Readiness(i.Tasks[0].ID); ok && !r.Ready {
+			return i
+		}
+		if i.NotReadyStatus() != nil && isHealthy(i) {
 			return i
 		}
 		if spec, ok := v.SpecOf(i); ok && !isHealthy(i) && isAgentCheckOverdue(spec, now.Sub(i.ActiveSince)) {
@@ -209,6 +244,7 @@ func isAgentCheckOverdue(spec core.RunSpec, runTime time.Duration) bool {
 			}
 		}
 	}
+
 	return len(delays) > 0 && runTime > time.Duration(slices.Max(delays))*time.Second+firstResultGrace
 }
 
@@ -216,7 +252,8 @@ func isAgentCheckOverdue(spec core.RunSpec, runTime time.Duration) bool {
 // kills are recognized indirectly. A kill that Stadion did not request is recorded as a failure only if a health check
 // caused it, so it is enough to test e.Failed.
 func wasKilledByCheck(e *core.EndedInstance) bool {
-	return e.KillReason == core.KilledUnhealthy || e.Condition == core.Killed && !e.WasKillRequested() && e.Failed()
+	wasKilledByEngine := e.Condition == core.Killed && !e.WasKillRequested() && e.Failed()
+	return e.KillReason == core.KilledUnhealthy || wasKilledByEngine
 }
 
 // launchError returns the error that an engine reports while it keeps trying to start the instance. It returns "" if
@@ -235,6 +272,7 @@ func launchError(i *core.Instance) string {
 func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Timestamp) (core.Status, core.Tally) {
 	id := spec.SpecID()
 	desired := v.DesiredInstances(spec)
+
 	var tally core.Tally
 	var isFailing, isWaiting bool
 	if isSettled(v, spec) {
@@ -248,6 +286,7 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 			isWaiting = isWaiting || s == core.StatusWaiting
 		}
 	}
+
 	d, isDeploying := v.HolderOf(id)
 	switch {
 	case isFailing:
@@ -292,10 +331,13 @@ func DeploymentStatusOf(worst core.Status) core.Status {
 
 // isSettled reports whether the counters alone show that all desired instances are serving.
 func isSettled(v *state.View, spec core.RunSpec) bool {
-	if mightBeWaiting(v, spec) || !v.AllConnected() || spec.HasReadinessChecks() ||
-		spec.HasHealthChecks() && v.Counts(spec.SpecID()).Healthy != v.DesiredInstances(spec) {
+	if mightBeWaiting(v, spec) || !v.AllConnected() || spec.HasReadinessChecks() {
 		return false
 	}
+	if spec.HasHealthChecks() && v.Counts(spec.SpecID()).Healthy != v.DesiredInstances(spec) {
+		return false
+	}
+
 	if !v.HasDelays() {
 		return true
 	}
@@ -319,6 +361,7 @@ func isUpgradeBlocked(v *state.View, cfg *offers.Config, d *core.Deployment, spe
 	if reason, _ := observed.LaunchObstacle(v, cfg, spec); reason == "" {
 		return false
 	}
+
 	s := situation{view: v, cfg: *cfg}
 	view := observed.ActionView(v, now, a, d)
 	view.CanLaunch = s.canLaunch
@@ -341,6 +384,7 @@ func isHeldUpByOthers(v *state.View, cfg *offers.Config, d *core.Deployment, id 
 	if _, isStalled := v.Stall(d.ID); isStalled {
 		return true
 	}
+
 	actions := d.CurrentActions()
 	for _, a := range actions[:min(len(actions), maxListedSpecs)] {
 		other, isDefined := v.Spec(a.Spec)

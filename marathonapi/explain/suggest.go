@@ -61,17 +61,21 @@ func (x *offerMatcher) describeAllFixes(o *offers.Offer) (allFixes, obstacles st
 		if len(reasons) == 0 {
 			break
 		}
+
 		cause, _ := rootCause(reasons)
 		m := &NearMiss{offer: o}
 		solved := func(res offers.Match) bool { return !slices.Contains(res.Reasons, cause) }
 		if !x.relax(m, cfg, spec, cause, solved) {
-			fixes, problems = append(fixes, cause.String()), append(problems, "does not fit ("+cause.String()+")")
+			fixes = append(fixes, cause.String())
+			problems = append(problems, "does not fit ("+cause.String()+")")
 			break
 		}
+
 		if m.kind == dynamicPortsPlaceholder {
 			m.Change, _ = x.suggestPortFix(o)
 		}
-		fixes, problems = append(fixes, m.Change), append(problems, m.describeObstacle())
+		fixes = append(fixes, m.Change)
+		problems = append(problems, m.describeObstacle())
 		cfg, spec = m.cfg, m.ChangedSpec
 	}
 	return strings.Join(fixes, " and "), strings.Join(problems, " and ")
@@ -91,9 +95,14 @@ func (x *offerMatcher) relax(
 		if !isSolved(x.tryMatch(cfg, spec, o, o.Resources, x.placed)) {
 			return false
 		}
-		m.Change, m.kind, m.distance, m.ChangedSpec, m.cfg = change, change, weight, spec, cfg
+		m.Change = change
+		m.kind = change
+		m.distance = weight
+		m.ChangedSpec = spec
+		m.cfg = cfg
 		return true
 	}
+
 	switch reason {
 	case offers.UnfulfilledRole:
 		return fits(cfg, withAnyRole(spec), "accept resources of any role", weightRole)
@@ -108,9 +117,13 @@ func (x *offerMatcher) relax(
 	case offers.UnfulfilledConstraint:
 		return x.relaxConstraints(o, cfg, spec, fits)
 	case offers.InsufficientPorts:
-		return fits(cfg, withDynamicPorts(spec), dynamicPortsPlaceholder, weightPorts) ||
-			x.inst.Reservation != nil && fits(cfg, withoutPorts(spec), dynamicPortsPlaceholder, weightPorts) ||
-			fits(cfg, withoutPorts(spec), "it offers fewer ports than required", weightPorts)
+		if fits(cfg, withDynamicPorts(spec), dynamicPortsPlaceholder, weightPorts) {
+			return true
+		}
+		if x.inst.Reservation != nil && fits(cfg, withoutPorts(spec), dynamicPortsPlaceholder, weightPorts) {
+			return true
+		}
+		return fits(cfg, withoutPorts(spec), "it offers fewer ports than required", weightPorts)
 	case offers.DeclinedScarceResources:
 		unrestricted := *cfg
 		unrestricted.GPUBehavior = "unrestricted"
@@ -125,6 +138,7 @@ func (x *offerMatcher) relaxConstraints(o *offers.Offer, cfg *offers.Config, spe
 	if x.isSeparatedFrom(o, cfg, spec) {
 		return x.relaxDedication(o, cfg, spec, fits)
 	}
+
 	withAgentRegion := *cfg
 	withAgentRegion.HomeRegion = o.Agent.Region
 	var unmet []string
@@ -137,20 +151,24 @@ func (x *offerMatcher) relaxConstraints(o *offers.Offer, cfg *offers.Config, spe
 			met = append(met, c)
 		}
 	}
+
 	region := "add a constraint that allows region " + o.Agent.Region
 	if len(unmet) == 0 {
 		return fits(&withAgentRegion, spec, region, weightConstraint)
 	}
+
 	relaxed := withConstraints(spec, met...)
-	change, weight := "remove the constraint "+strings.Join(unmet, " and the constraint "),
-		weightConstraint*float64(len(unmet))
+	change := "remove the constraint " + strings.Join(unmet, " and the constraint ")
+	weight := weightConstraint * float64(len(unmet))
 	return fits(cfg, relaxed, change, weight) || fits(&withAgentRegion, relaxed, change+" and "+region, weight+weightConstraint)
 }
 
 // scalarResources maps each resource shortage to the resource's name and the unit shown in messages.
 var scalarResources = map[offers.Reason]struct{ name, unit string }{
-	offers.InsufficientCpus: {"cpus", "cpus"}, offers.InsufficientMemory: {"mem", "MiB of memory"},
-	offers.InsufficientDisk: {"disk", "MiB of disk"}, offers.InsufficientGpus: {"gpus", "GPUs"},
+	offers.InsufficientCpus:   {"cpus", "cpus"},
+	offers.InsufficientMemory: {"mem", "MiB of memory"},
+	offers.InsufficientDisk:   {"disk", "MiB of disk"},
+	offers.InsufficientGpus:   {"gpus", "GPUs"},
 }
 
 // relaxResources matches the spec again with its resources reduced to the amounts in the offer.
@@ -159,25 +177,35 @@ func (x *offerMatcher) relaxResources(m *NearMiss, cfg *offers.Config, spec core
 	var kind string
 	shortfall, weight := 0.0, 0.0
 	need := &offers.Need{Spec: spec, Instance: x.inst}
+
 	reduced := core.WithWorkload(spec, func(w *core.Workload) {
 		for _, l := range offers.Shortfalls(x.configFor(cfg, m.offer), m.offer, m.offer.Resources, need) {
-			a := scalarResources[l.Reason]
-			text, want := offers.FormatScalar(l.Amount)+" "+a.unit, max(requestedAmount(spec, a.name), l.Amount)
+			resource := scalarResources[l.Reason]
+			text := offers.FormatScalar(l.Amount) + " " + resource.unit
+			want := max(requestedAmount(spec, resource.name), l.Amount)
 			if l.Volume == offers.NoVolume {
-				scaleResource(w, a.name, (want-l.Amount)/want)
+				scaleResource(w, resource.name, (want-l.Amount)/want)
 			} else {
 				v := &w.Volumes[l.Volume]
-				text, want = text+" of "+describeDisk(v.PersistentVolume)+" for volume "+v.Name, float64(v.Size)
+				text += " of " + describeDisk(v.PersistentVolume) + " for volume " + v.Name
+				want = float64(v.Size)
 				v.PersistentVolume = shrinkVolume(*v.PersistentVolume, l.Amount)
 			}
-			phrases, amounts, kind = append(phrases, text), append(amounts, formatResource(a.name, l.Amount)), a.name
-			shortfall, weight = shortfall+l.Amount, weight+l.Amount/want
+
+			phrases = append(phrases, text)
+			amounts = append(amounts, formatResource(resource.name, l.Amount))
+			kind = resource.name
+			shortfall += l.Amount
+			weight += l.Amount / want
 		}
 	})
+
 	if len(phrases) == 0 || !fits(cfg, reduced, "it lacks "+strings.Join(phrases, " and "), weight) {
 		return false
 	}
-	m.Shortfall, m.kind, m.shortage = shortfall, kind, strings.Join(amounts, " and ")
+	m.Shortfall = shortfall
+	m.kind = kind
+	m.shortage = strings.Join(amounts, " and ")
 	return true
 }
 
@@ -199,7 +227,8 @@ func describeDisk(v *core.PersistentVolume) string {
 // shrinkVolume returns a copy of v with its size reduced by the given number of MiB. If the size drops to zero, it
 // returns nil, so that the volume is omitted and needs no disk.
 func shrinkVolume(v core.PersistentVolume, reduction float64) *core.PersistentVolume {
-	if v.Size -= int64(math.Ceil(reduction)); v.Size <= 0 {
+	v.Size -= int64(math.Ceil(reduction))
+	if v.Size <= 0 {
 		return nil
 	}
 	return &v
@@ -251,31 +280,40 @@ func (x *offerMatcher) suggestPortFix(o *offers.Offer) (change string, permanent
 	if x.inst.Reservation != nil {
 		return "the instance's reservation does not include the new ports; restore the previous ports", true
 	}
+
 	var free []offers.Range
 	reserved := map[string][]offers.Range{} // by reservation ID
 	for n := range o.Resources {
 		r := &o.Resources[n]
-		if _, id := offers.ReservationLabels(r); r.Name == "ports" && id != "" {
+		if r.Name != "ports" {
+			continue
+		}
+		if _, id := offers.ReservationLabels(r); id != "" {
 			reserved[id] = append(reserved[id], r.Ranges...)
-		} else if r.Name == "ports" {
+		} else {
 			free = append(free, r.Ranges...)
 		}
 	}
+
 	missing := slices.DeleteFunc(fixedPorts(x.spec), func(p int) bool { return containsPort(free, p) })
 	if len(missing) == 0 {
 		return "port 0 is not valid with requirePorts; set requirePorts to false", true
 	}
+
 	for i := range x.view.Instances() {
-		if i.Agent == nil || i.Agent.ID != o.Agent.ID || !i.Condition.IsActive() && i.Reservation == nil {
+		mayHoldPorts := i.Condition.IsActive() || i.Reservation != nil
+		if i.Agent == nil || i.Agent.ID != o.Agent.ID || !mayHoldPorts {
 			continue
 		}
 		for _, p := range missing {
-			if slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return slices.Contains(t.HostPorts, p) }) ||
-				i.Reservation != nil && containsPort(reserved[i.Reservation.ID], p) {
+			isUsed := slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return slices.Contains(t.HostPorts, p) })
+			isReserved := i.Reservation != nil && containsPort(reserved[i.Reservation.ID], p)
+			if isUsed || isReserved {
 				return x.describeHeldPort(p, i), false
 			}
 		}
 	}
+
 	var ranges []string
 	for _, r := range free[:min(len(free), maxListedRanges)] {
 		ranges = append(ranges, fmt.Sprintf("%d-%d", r.Begin, r.End))
@@ -298,6 +336,7 @@ func (x *offerMatcher) describeHeldPort(port int, holder *core.Instance) string 
 	case holder.Goal != core.GoalStopped || !holder.HoldsData():
 		return fmt.Sprintf("port %d is in use by %s; free the port", port, holder.Spec)
 	}
+
 	request := state.WipeRequest(holder)
 	if holder.IsOrphaned() {
 		request = "DELETE /v2/volumes/" + url.PathEscape(holder.Reservation.Volumes[0].ID)

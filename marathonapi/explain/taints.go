@@ -19,6 +19,7 @@ func relaxTaints(m *NearMiss, cfg *offers.Config, spec core.RunSpec, taints []of
 	if len(names) > 1 {
 		phrase = format.Truncate("the taints "+strings.Join(names, ", "), maxMessageLength)
 	}
+
 	tolerant := *cfg
 	tolerant.IgnoreTaints = true
 	if !fits(&tolerant, spec, "tolerate or remove "+phrase, weightMaintenance) {

@@ -34,21 +34,26 @@ func (s *situation) findTarget() {
 	if !isBound {
 		return
 	}
+
 	t := &Target{ID: id}
-	if s.Target = t; !s.canView(id) {
+	s.Target = t
+	if !s.canView(id) {
 		return
 	}
+
 	if !s.brief {
 		for range observed.AvailableTargets(s.view, id) {
 			t.Available++
 		}
 	}
+
 	spec, isSpec := s.view.Spec(id)
 	_, isGroup := s.view.Group(id)
+	isPod := isSpec && spec.IsPod()
 	switch {
 	case !observed.IsWaitingForTarget(s.view, s.launchSpec):
 		t.State = TargetAvailable
-	case isGroup || isSpec && spec.IsPod():
+	case isGroup || isPod:
 		t.State = TargetNotAnApp
 	case !isSpec:
 		t.State = TargetMissing
@@ -64,6 +69,7 @@ func (s *situation) unavailableTarget() string {
 	if s.firstWaiting == nil || s.Target == nil || !observed.IsWaitingForTarget(s.view, s.launchSpec) {
 		return ""
 	}
+
 	problem := "has no running, healthy and ready task"
 	switch s.Target.State {
 	case TargetMissing:
@@ -78,9 +84,12 @@ func (s *situation) unavailableTarget() string {
 
 // diagnoseTarget returns the diagnosis for a bound app that waits for its target.
 func (s *situation) diagnoseTarget() core.Diagnosis {
-	d := core.Diagnosis{Sentence: format.Sentence(cmp.Or(s.unavailableTarget(), s.obstacleText)),
-		Outlook: "It will start automatically when a task of that app is available."}
-	switch id := string(s.Target.ID); s.Target.State {
+	d := core.Diagnosis{
+		Sentence: format.Sentence(cmp.Or(s.unavailableTarget(), s.obstacleText)),
+		Outlook:  "It will start automatically when a task of that app is available.",
+	}
+	id := string(s.Target.ID)
+	switch s.Target.State {
 	case TargetUnavailable, TargetSuspended:
 		d.Advice = []core.Advice{{Label: "Show " + id, Verb: core.AdviceShow, Target: id}}
 	case TargetMissing, TargetNotAnApp:

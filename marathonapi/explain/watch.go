@@ -52,13 +52,15 @@ func NewWatch(cfg offers.Config) *Watch {
 // Poll returns the lines that are due to be logged. If details is set, it also returns debug lines about rejected
 // offers and about changes of a spec's wait reason.
 func (w *Watch) Poll(v *state.View, now core.Timestamp, details bool) (lines []WaitLine) {
-	var dueSpecs []core.RunSpec
-	waiting, unconfirmed := make(map[core.PathID]*waitingSpec), make(map[core.PathID]bool)
+	unconfirmed := make(map[core.PathID]bool)
 	for t := range v.UnconfirmedTasks() {
 		if name, err := core.ParseTaskID(t); err == nil {
 			unconfirmed[name.Spec] = true
 		}
 	}
+
+	var dueSpecs []core.RunSpec
+	waiting := make(map[core.PathID]*waitingSpec)
 	for spec := range v.SpecsBelow(core.Root) {
 		if !mightBeWaiting(v, spec) && !unconfirmed[spec.SpecID()] {
 			continue
@@ -73,6 +75,7 @@ func (w *Watch) Poll(v *state.View, now core.Timestamp, details bool) (lines []W
 		}
 	}
 	w.waiting = waiting
+
 	start, _ := slices.BinarySearchFunc(dueSpecs, w.lastSpec+"\x00", func(s core.RunSpec, id core.PathID) int {
 		return cmp.Compare(s.SpecID(), id)
 	})
@@ -95,8 +98,11 @@ func (w *Watch) Poll(v *state.View, now core.Timestamp, details bool) (lines []W
 func (w *Watch) explainSafely(v *state.View, spec core.RunSpec, now core.Timestamp) (e *Explanation) {
 	defer func() {
 		if p := recover(); p != nil {
-			e = &Explanation{Spec: spec.SpecID(), WaitingFor: "definition",
-				Text: fmt.Sprintf("internal error during diagnosis (please report this bug): %v", p)}
+			e = &Explanation{
+				Spec:       spec.SpecID(),
+				WaitingFor: "definition",
+				Text:       fmt.Sprintf("internal error during diagnosis (please report this bug): %v", p),
+			}
 		}
 	}()
 	return Explain(v, w.cfg, spec, now, nil)
@@ -108,10 +114,15 @@ func (w *waitingSpec) logLine(e *Explanation, now core.Timestamp) (WaitLine, boo
 	if due {
 		w.lastLogged = now
 	}
-	if e.WaitingFor == "" || !due && e.WaitingFor == w.reason && now < w.lastDebugLogged+debugLogIntervalMs {
+
+	isRepetition := e.WaitingFor == w.reason && now < w.lastDebugLogged+debugLogIntervalMs
+	isSuppressed := isRepetition && !due
+	if e.WaitingFor == "" || isSuppressed {
 		return WaitLine{}, false
 	}
-	w.reason, w.lastDebugLogged = e.WaitingFor, now
+
+	w.reason = e.WaitingFor
+	w.lastDebugLogged = now
 	return WaitLine{e.Spec, fmt.Sprintf("%s is waiting for %s: %s", e.Spec, e.WaitingFor, e.Text), !due}, true
 }
 
@@ -120,10 +131,17 @@ func (w *waitingSpec) logLine(e *Explanation, now core.Timestamp) (WaitLine, boo
 func mightBeWaiting(v *state.View, spec core.RunSpec) bool {
 	id, desired := spec.SpecID(), v.DesiredInstances(spec)
 	counts := v.Counts(id)
-	if counts.Waiting > 0 || counts.Unhealthy > 0 || counts.NotReady > 0 || counts.Terminating > 0 || counts.Instances != desired ||
-		counts.Running != desired || v.OutdatedCount(id) > 0 || isDaemonWithoutAgents(spec, desired) {
+
+	hasPendingInstances := counts.Waiting > 0 || counts.Terminating > 0
+	hasFailingChecks := counts.Unhealthy > 0 || counts.NotReady > 0
+	hasWrongCount := counts.Instances != desired || counts.Running != desired
+	if hasPendingInstances || hasFailingChecks || hasWrongCount {
 		return true
 	}
+	if v.OutdatedCount(id) > 0 || isDaemonWithoutAgents(spec, desired) {
+		return true
+	}
+
 	_, deploying := v.HolderOf(id)
 	return deploying
 }
@@ -135,6 +153,7 @@ func (w *waitingSpec) appendRejectedOffers(lines []WaitLine, v *state.View, id c
 	if stats == nil {
 		return lines
 	}
+
 	newest := w.lastOfferAt
 	for _, last := range stats.LastRejected() {
 		o, ok := last.Offer.(*offers.Offer)
@@ -142,6 +161,7 @@ func (w *waitingSpec) appendRejectedOffers(lines []WaitLine, v *state.View, id c
 		if !ok || last.At <= w.lastOfferAt || *budget == 0 {
 			continue
 		}
+
 		*budget--
 		reasons := make([]offers.Reason, 0, len(last.Reasons))
 		for _, r := range last.Reasons {
