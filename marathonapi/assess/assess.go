@@ -52,6 +52,7 @@ func FromSpec(spec core.RunSpec, groupDependencies []core.PathID) Definition {
 	if spec.IsPod() {
 		d.Kind = KindPod
 	}
+
 	for _, id := range slices.Concat(groupDependencies, spec.DependsOn()) {
 		d.DependsOn = append(d.DependsOn, string(id))
 	}
@@ -69,12 +70,15 @@ func FromJob(job *core.Job) Definition {
 		app.Role = "*"
 		d.Specs = append(d.Specs, app)
 	}
+
 	if job.Task != nil {
 		addTask(job.Task)
 	}
+
 	for _, parent := range job.Parents {
 		d.DependsOn = append(d.DependsOn, string(parent))
 	}
+
 	if job.Workflow == nil {
 		return d
 	}
@@ -132,13 +136,16 @@ func Assess(definitions []Definition, env Environment) *types.Assessment {
 	env.Framework = cmp.Or(env.Framework, "marathon")
 	env.Nodes = slices.DeleteFunc(slices.Clone(env.Nodes), func(n inspect.Agent) bool { return n.Closed || n.Unreachable })
 	g := newGraph(definitions, env.Framework)
+
 	out := &types.Assessment{Assumptions: env.assumptions(), Items: []types.AssessedItem{}}
 	for _, e := range g.entries {
 		if e.IsContext {
 			continue
 		}
+
 		item := e.assess(&env, g)
-		switch e.verdict = item.Verdict; item.Verdict {
+		e.verdict = item.Verdict
+		switch item.Verdict {
 		case types.Moves:
 			out.Totals.Moves++
 		case types.NeedsAttention:
@@ -146,12 +153,15 @@ func Assess(definitions []Definition, env Environment) *types.Assessment {
 		case types.CannotMove:
 			out.Totals.CannotMove++
 		}
+
 		for _, f := range item.Findings {
 			out.Commands = append(out.Commands, f.Commands...)
 		}
 		out.Items = append(out.Items, item)
 	}
-	out.Order, out.Commands = g.proposeOrder(), sortedSet(out.Commands)
+
+	out.Order = g.proposeOrder()
+	out.Commands = sortedSet(out.Commands)
 	return out
 }
 
@@ -172,6 +182,7 @@ func (env *Environment) assumptions() []string {
 	if !env.HasNodes {
 		list = append(list, "The cluster's nodes are unknown, so constraints, roles and resources were not matched.")
 	}
+
 	list = append(list, "Images were not pulled. An image that exists only on the Mesos agents cannot be checked; "+
 		"push it to a registry that the nodes can reach.")
 	for _, remark := range env.Remarks {
@@ -184,33 +195,52 @@ var severityRank = map[types.Severity]int{types.SeverityBlocker: 0, types.Severi
 
 // assess runs the checks on each spec of an entry and derives the verdict.
 func (e *entry) assess(env *Environment, g *graph) types.AssessedItem {
-	item := types.AssessedItem{ID: sanitize(e.ID), Kind: e.Kind, Path: e.Path, Source: sanitize(e.Source),
-		Findings: []types.Finding{}, Calls: visibleIDs(e.calls), Callers: visibleIDs(e.callers)}
+	item := types.AssessedItem{
+		ID:       sanitize(e.ID),
+		Kind:     e.Kind,
+		Path:     e.Path,
+		Source:   sanitize(e.Source),
+		Findings: []types.Finding{},
+		Calls:    visibleIDs(e.calls),
+		Callers:  visibleIDs(e.callers),
+	}
+
 	subjects := e.subjects
 	if len(subjects) == 0 {
 		subjects = []*subject{{}}
 	}
+
 	isReported := make(map[[2]string]bool)
 	for _, s := range subjects {
 		for _, c := range checks {
 			if s.spec == nil && !c.needsNoSpec {
 				continue
 			}
+
 			run := &inspection{subject: s, entry: e, env: env, graph: g}
 			c.run(run)
 			item.Requires = append(item.Requires, run.steps...)
+
 			for _, f := range run.findings {
-				f.Name, f.Field, f.Reason = c.name, sanitize(e.fieldName(f.Field)), sanitize(f.Reason)
-				if f.Remedy = sanitize(f.Remedy); !isReported[[2]string{f.Name, f.Reason}] {
-					isReported[[2]string{f.Name, f.Reason}], item.Findings = true, append(item.Findings, f)
+				f.Name = c.name
+				f.Field = sanitize(e.fieldName(f.Field))
+				f.Reason = sanitize(f.Reason)
+				f.Remedy = sanitize(f.Remedy)
+
+				key := [2]string{f.Name, f.Reason}
+				if !isReported[key] {
+					isReported[key] = true
+					item.Findings = append(item.Findings, f)
 				}
 			}
 		}
 	}
+
 	item.Requires = sortedSteps(item.Requires)
 	slices.SortStableFunc(item.Findings, func(a, b types.Finding) int {
 		return severityRank[a.Severity] - severityRank[b.Severity]
 	})
+
 	item.Verdict = verdictOf(item.Findings)
 	e.needsVolumeMove = item.Verdict != types.CannotMove && slices.ContainsFunc(item.Findings, func(f types.Finding) bool {
 		return f.Name == "persistent-volume"
@@ -241,8 +271,9 @@ var (
 )
 
 func (d *Definition) fieldName(appField string) string {
+	isSameForJobs := appField == "" || appField == "id" || strings.HasPrefix(appField, "labels.")
 	switch {
-	case d.Kind != KindJob || appField == "" || appField == "id" || strings.HasPrefix(appField, "labels."):
+	case d.Kind != KindJob || isSameForJobs:
 		return appField
 	case core.JobKey(d.ID).Dialect() == core.Chronos:
 		return chronosFields.Replace(appField)
@@ -256,12 +287,14 @@ const maxMessageLength = 600
 
 // sanitize prepares text from a definition for a terminal. It replaces control characters and limits the length.
 func sanitize(text string) string {
-	return format.Truncate(strings.Map(func(r rune) rune {
+	oneLine := strings.Join(strings.Fields(text), " ")
+	printable := strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
 			return ' '
 		}
 		return r
-	}, strings.Join(strings.Fields(text), " ")), maxMessageLength)
+	}, oneLine)
+	return format.Truncate(printable, maxMessageLength)
 }
 
 // minSecretLength is the minimum length of a value that redactMessage treats as a secret. Replacing a short value such

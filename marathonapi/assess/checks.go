@@ -97,6 +97,7 @@ func (in *inspection) translationMessages(list func(core.RunSpec) []string) (mes
 	if list == nil {
 		return nil
 	}
+
 	for _, message := range list(in.spec) {
 		field, text, hasField := strings.Cut(message, ": ")
 		if !hasField || strings.Contains(field, " ") {
@@ -140,6 +141,7 @@ func checkDroppedSettings(in *inspection) {
 		if strings.Contains(m.field, ".log-") || strings.Contains(m.value, "registry credentials") {
 			continue
 		}
+
 		severity := attention
 		if harmlessSetting.MatchString(m.field) || strings.HasSuffix(m.value, "as in Docker") {
 			severity = note
@@ -160,10 +162,12 @@ func checkPersistentVolumes(in *inspection) {
 	if in.entry.HasNoData {
 		return
 	}
+
 	field := "container.volumes"
 	if in.spec.IsPod() {
 		field = "volumes"
 	}
+
 	for _, volume := range core.PersistentVolumes(in.spec) {
 		in.report(attention, field, fmt.Sprintf("The data of the persistent volume %s stays on its Mesos agent.", volume.Name),
 			"Stop the app and run stadion volume move. See \"Move a stateful app to Kubernetes\" in the manual.")
@@ -209,6 +213,7 @@ func checkFixedHostPorts(in *inspection) {
 				"Keep the port free on the nodes, and point the DNS records or the load balancer at them.")
 		}
 	}
+
 	nodes := len(in.usableNodes())
 	if len(ports) > 0 && nodes > 0 && in.spec.InstanceCount() > nodes {
 		in.report(attention, "instances", fmt.Sprintf("A fixed host port allows one instance per node, so only %d of %d "+

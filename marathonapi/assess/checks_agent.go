@@ -32,32 +32,38 @@ func checkMesosAPI(in *inspection) {
 		in.report(attention, field, evidence+" Mesos does not know about pods, and will be switched off after the migration.",
 			"Configure the program without Mesos or replace it. Until then, keep it on Mesos.")
 	}
+
 	for _, r := range in.references {
 		if r.kind == masterName {
 			report(r.field, fmt.Sprintf("The program connects to %s, which is a machine of the Mesos cluster.", r.displayName()))
 		}
 	}
+
 	for _, t := range in.texts {
 		if mesosVariable.MatchString(t.variable) || mesosText.MatchString(t.value) || mesosPort.MatchString(t.value) {
 			report(t.field, "The program appears to use Mesos or its ZooKeeper.")
 		}
 	}
+
 	// mesosPort is not applied to images, because GitLab's registry also uses port 5050.
 	for _, image := range in.images {
 		if mesosImage.MatchString(imageName(image.value)) || mesosText.MatchString(image.value) {
 			report(image.field, "The image is a tool or framework for Mesos.")
 		}
 	}
+
 	for _, p := range in.hostPaths {
 		if mesosPath.MatchString(p.value) {
 			report(p.field, fmt.Sprintf("The container mounts %s, which belongs to the Mesos agent.", p.value))
 		}
 	}
+
 	for _, label := range []string{frameworkLabel, "DCOS_COMMONS_API_VERSION"} {
 		if _, isSet := in.spec.SpecLabels()[label]; isSet {
 			report("labels."+label, "The program is a Mesos framework.")
 		}
 	}
+
 	// Ordinary services often have isFrameworkLabel too, so report only a note, which does not affect the verdict.
 	if len(in.findings) == 0 && strings.EqualFold(in.spec.SpecLabels()[isFrameworkLabel], "true") {
 		in.report(note, "labels."+isFrameworkLabel, "The label describes a Mesos framework, but no setting refers to Mesos.",
@@ -83,6 +89,7 @@ func checkDockerSocket(in *inspection) {
 	if len(in.findings) > 0 {
 		return
 	}
+
 	for _, t := range in.texts {
 		if dockerDaemon.MatchString(t.value) {
 			in.report(attention, t.field, "The program connects to the Docker daemon, but Kubernetes nodes do not run Docker.",
@@ -121,8 +128,10 @@ var standardPath = regexp.MustCompile(
 
 func checkHostPaths(in *inspection) {
 	for _, p := range in.hostPaths {
+		if dockerPath.MatchString(p.value) || mesosPath.MatchString(p.value) {
+			continue // Other checks report these paths.
+		}
 		switch {
-		case dockerPath.MatchString(p.value) || mesosPath.MatchString(p.value): // Other checks report these paths.
 		case standardPath.MatchString(p.value):
 			in.report(note, p.field, fmt.Sprintf("The container mounts the node's %s instead of the agent's.", p.value),
 				"Check whether a program on the agents, such as a log collector, uses this path.")
@@ -165,10 +174,15 @@ func (in *inspection) isPortOfNeighbor(port int) bool {
 	if slices.Contains(core.HostPorts(in.spec), port) {
 		return false
 	}
+	if !in.isHostNetwork {
+		return true
+	}
+
 	isServicePort := port >= 10000 && port < 20000
 	isStorePort := slices.Contains(storePorts, port) && in.findStore() == ""
-	return !in.isHostNetwork || isServicePort || isStorePort || slices.Contains(daemonPorts, port) ||
-		in.graph.byAddress[address{agentAddress, strconv.Itoa(port)}] != nil
+	isKnownPort := isServicePort || isStorePort || slices.Contains(daemonPorts, port)
+	isPortOfApp := in.graph.byAddress[address{agentAddress, strconv.Itoa(port)}] != nil
+	return isKnownPort || isPortOfApp
 }
 
 func checkLocalServices(in *inspection) {
@@ -185,13 +199,16 @@ func checkLocalServices(in *inspection) {
 		if in.isHostNetwork && loopbackValue.MatchString(t.value) && serviceVariable.MatchString(t.variable) {
 			in.report(attention, t.field, "The program connects to a daemon on its agent.", remedy)
 		}
+
 		if dockerDaemon.MatchString(t.value) {
 			continue // checkDockerSocket reports this address.
 		}
+
 		matches := hostService.FindAllStringSubmatch(t.value, -1)
 		if in.isHostNetwork {
 			matches = append(matches, loopbackService.FindAllStringSubmatch(t.value, -1)...)
 		}
+
 		for _, match := range matches {
 			port, _ := strconv.Atoi(match[1])
 			if !in.isPortOfNeighbor(port) {
@@ -222,6 +239,7 @@ func checkAgentAddress(in *inspection) {
 				"are not open there.", "Use the variable HOST.")
 		}
 	}
+
 	callers := slices.DeleteFunc(slices.Clone(in.entry.callersByKind[agentAddress]), func(e *entry) bool { return e == in.entry })
 	if len(callers) > 0 {
 		in.report(attention, "", "Its fixed host port moves to a node, but the port appears with a fixed IP address in "+
@@ -237,16 +255,19 @@ func checkDockerWatchers(in *inspection) {
 	if !in.isDocker {
 		return
 	}
+
 	report := func(field string) {
 		in.report(attention, field, "A program that watches the Docker daemon, such as nginx-proxy, reads this setting. That "+
 			"program does not see pods.", "Let the program read Marathon's API or the Kubernetes API, or remove an unused setting.")
 	}
+
 	for _, t := range in.texts {
 		// The watchers of variables identify a container by its own address.
 		if !in.isHostNetwork && watchedSetting.MatchString(t.variable+"=") {
 			report(t.field)
 		}
 	}
+
 	for _, p := range in.parameters {
 		if (p.Key == "label" || p.Key == "l") && watchedSetting.MatchString(p.Value) {
 			report(parametersField + "." + p.Key)

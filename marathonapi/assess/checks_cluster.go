@@ -65,10 +65,12 @@ func checkRoles(in *inspection) {
 	if len(accepted) == 0 || slices.Contains(accepted, "*") || len(in.usableNodes()) > 0 {
 		return
 	}
+
 	var commands []string
 	if labelPart.MatchString(accepted[0]) {
 		commands = append(commands, "kubectl taint node NODE stadion.io/role="+accepted[0]+":NoSchedule")
 	}
+
 	reason := fmt.Sprintf("It accepts only resources that are reserved for %s.", format.List(accepted, maxListed))
 	remedy := `Reserve a node for the role with a taint, or add "*" to the accepted roles.`
 	if in.env.HasNodes {
@@ -91,12 +93,16 @@ func selectsValue(c core.Constraint) bool {
 var domainLabels = map[string]string{"@zone": "topology.kubernetes.io/zone", "@region": "topology.kubernetes.io/region"}
 
 func checkConstraints(in *inspection) {
-	nodes, constraints := in.usableNodes(), in.spec.PlacementConstraints()
+	nodes := in.usableNodes()
+	constraints := in.spec.PlacementConstraints()
 	if len(nodes) == 0 {
 		nodes = in.env.Nodes // checkRoles reports a role without nodes, so check the constraints against all nodes.
 	}
+
 	for _, c := range constraints {
 		isBuiltIn := isHostField(c.Field) || domainLabels[c.Field] != ""
+		needsAttribute := !isBuiltIn && c.Operator != core.Unlike
+		refersToAgents := selectsValue(c) || needsAttribute
 		switch {
 		case c.Field == "@engine":
 			pod := inspect.Agent{AgentInfo: &core.AgentInfo{Engine: core.ParseEngine("kubernetes")}}
@@ -106,7 +112,7 @@ func checkConstraints(in *inspection) {
 			}
 		case len(nodes) > 0 && len(in.matchingNodes(nodes, c)) == 0:
 			reportConstraint(in, c, nodes, "No node satisfies the constraint %s, so it would wait forever.", "")
-		case len(nodes) == 0 && (selectsValue(c) || !isBuiltIn && c.Operator != core.Unlike):
+		case len(nodes) == 0 && refersToAgents:
 			reportConstraint(in, c, nil, "The constraint %s refers to Mesos agents. It waits forever unless a node matches.",
 				" "+verifyWithCluster)
 		case c.Operator == core.Unlike && !isHostField(c.Field) && len(in.matchingNodes(nodes, c)) == len(nodes):
@@ -114,15 +120,18 @@ func checkConstraints(in *inspection) {
 				c.Describe()), "Label the nodes that it must avoid.")
 		}
 	}
+
 	if len(nodes) == 0 || slices.ContainsFunc(in.findings, isAttention) {
 		return
 	}
+
 	matching := in.matchingNodes(nodes, constraints...)
 	if len(matching) == 0 {
 		in.report(attention, "constraints", "No node satisfies all constraints together, so it would wait forever.",
 			"Give one node all the labels that the constraints require.")
 		return
 	}
+
 	for _, c := range constraints {
 		if limit, isLimited := instanceLimit(c, matching); isLimited && limit < in.spec.InstanceCount() {
 			in.report(attention, "constraints", fmt.Sprintf("The constraint %s allows only %d of %d instances on the cluster's "+
@@ -140,10 +149,12 @@ func reportConstraint(in *inspection, c core.Constraint, nodes []inspect.Agent, 
 			"or replace it with a constraint on an attribute."+hint)
 		return
 	}
+
 	key, value := domainLabels[c.Field], "VALUE"
 	if key == "" && labelPart.MatchString(c.Field) {
 		key = c.Field
 	}
+
 	example := c.Value
 	if c.Operator == core.Like { // Use the first alternative of a pattern such as (a|b).
 		example, _, _ = strings.Cut(strings.NewReplacer("(", "", ")", "", `\`, "").Replace(example), "|")
@@ -151,6 +162,7 @@ func reportConstraint(in *inspection, c core.Constraint, nodes []inspect.Agent, 
 	if selectsValue(c) && labelPart.MatchString(example) {
 		value = example
 	}
+
 	if key == "" {
 		in.report(attention, "constraints", reason, "Use an attribute whose name is valid as a node label.")
 		return
@@ -164,13 +176,18 @@ func reportConstraint(in *inspection, c core.Constraint, nodes []inspect.Agent, 
 func instanceLimit(c core.Constraint, nodes []inspect.Agent) (limit int, isLimited bool) {
 	values := make(map[string]bool)
 	for _, node := range nodes {
-		value := map[string]string{"hostname": node.Host, "@hostname": node.Host,
-			"@zone": node.Zone, "@region": node.Region}[c.Field]
+		value := map[string]string{
+			"hostname":  node.Host,
+			"@hostname": node.Host,
+			"@zone":     node.Zone,
+			"@region":   node.Region,
+		}[c.Field]
 		if n := slices.IndexFunc(node.Attributes, func(a core.Attribute) bool { return a.Name == c.Field }); n >= 0 {
 			value = node.Attributes[n].Value
 		}
 		values[value] = true
 	}
+
 	number, _ := strconv.Atoi(c.Value)
 	switch c.Operator {
 	case "UNIQUE":
@@ -191,40 +208,51 @@ func checkResources(in *inspection) {
 		}
 		return
 	}
+
 	if p := in.policy(); p != nil {
 		needs = needs.Plus(p.Overhead)
 	}
-	usable, accepted := in.usableNodes(), core.WorkloadOf(in.spec).AcceptedRoles
-	if len(usable) == 0 && (len(accepted) == 0 || slices.Contains(accepted, "*")) {
+
+	usable := in.usableNodes()
+	accepted := core.WorkloadOf(in.spec).AcceptedRoles
+	acceptsUnreserved := len(accepted) == 0 || slices.Contains(accepted, "*")
+	if len(usable) == 0 && acceptsUnreserved {
 		in.report(attention, "", "The cluster has no ready node that accepts this role, so it would wait forever.",
 			"Add nodes, or check their taints, --kubernetes_tolerations and --kubernetes_node_selector.")
 	}
+
 	nodes := in.matchingNodes(usable, in.spec.PlacementConstraints()...)
 	if len(nodes) == 0 {
 		nodes = usable // checkConstraints reports unmet constraints, so ignore them here.
 	}
+
 	fitting := countFitting(needs, nodes, max(in.spec.InstanceCount(), 1))
 	if fitting > 0 && fitting < in.spec.InstanceCount() {
 		in.report(attention, "instances", fmt.Sprintf("Only %d of %d instances fit on the usable nodes, even if the nodes are "+
 			"empty.", fitting, in.spec.InstanceCount()), "Add nodes, or reduce the request.")
 	}
-	if fitting > 0 {
+	if fitting > 0 || len(nodes) == 0 {
 		return
 	}
+
 	var largest core.Resources
 	for _, node := range nodes {
-		largest = core.Resources{CPUs: max(largest.CPUs, node.Total.CPUs), Mem: max(largest.Mem, node.Total.Mem),
-			Disk: max(largest.Disk, node.Total.Disk), GPUs: max(largest.GPUs, node.Total.GPUs)}
+		largest = core.Resources{
+			CPUs: max(largest.CPUs, node.Total.CPUs),
+			Mem:  max(largest.Mem, node.Total.Mem),
+			Disk: max(largest.Disk, node.Total.Disk),
+			GPUs: max(largest.GPUs, node.Total.GPUs),
+		}
 	}
+
 	const remedy = "Add a larger node, or reduce the request."
-	switch field, needed, available := findShortage(needs, largest); {
-	case len(nodes) == 0:
-	case field == "":
+	field, needed, available := findShortage(needs, largest)
+	if field == "" {
 		in.report(attention, "", "No node has enough of all requested resources together.", remedy)
-	default:
-		in.report(attention, field, fmt.Sprintf("An instance needs %s %s, but the largest usable node has %s.",
-			format.Number(needed), field, format.Number(available)), remedy)
+		return
 	}
+	in.report(attention, field, fmt.Sprintf("An instance needs %s %s, but the largest usable node has %s.",
+		format.Number(needed), field, format.Number(available)), remedy)
 }
 
 // countFitting returns how many instances fit on the nodes if nothing else runs there, but at most limit.
@@ -246,10 +274,19 @@ func countFitting(needs core.Resources, nodes []inspect.Agent, limit int) (count
 func findShortage(needs, total core.Resources) (field string, needed, available float64) {
 	// Engines count resources in thousandths. The tolerance absorbs rounding errors in the sum of a pod's containers.
 	const tolerance = 0.0005
-	for n, pair := range [][2]float64{{needs.GPUs, total.GPUs}, {needs.CPUs, total.CPUs}, {needs.Mem, total.Mem},
-		{needs.Disk, total.Disk}} {
-		if pair[0] > pair[1]+tolerance {
-			return []string{"gpus", "cpus", "mem", "disk"}[n], pair[0], pair[1]
+
+	resources := []struct {
+		field             string
+		needed, available float64
+	}{
+		{"gpus", needs.GPUs, total.GPUs},
+		{"cpus", needs.CPUs, total.CPUs},
+		{"mem", needs.Mem, total.Mem},
+		{"disk", needs.Disk, total.Disk},
+	}
+	for _, r := range resources {
+		if r.needed > r.available+tolerance {
+			return r.field, r.needed, r.available
 		}
 	}
 	return "", 0, 0
@@ -263,6 +300,7 @@ func (in *inspection) reportObjects(kind inspect.ObjectKind, field, remedy strin
 			continue
 		}
 		isLookedUp = true
+
 		name := fmt.Sprintf("%s %s/%s", o.Kind, o.Namespace, o.Name)
 		if o.Key != "" {
 			name = "key " + o.Key + " of the " + name
@@ -288,12 +326,14 @@ func checkSecrets(in *inspection) {
 	if in.reportObjects(inspect.Secret, "secrets", remedy) {
 		return
 	}
+
 	needed := maps.Clone(in.secrets)
 	if in.env.Secrets != nil {
 		for name := range in.env.Secrets.ReadSources(in.secrets) {
 			delete(needed, name)
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(needed)) {
 		in.report(attention, "secrets."+name, fmt.Sprintf("The secret %s must exist as a Kubernetes Secret.",
 			in.secrets[name].Source), remedy+" "+verifyWithCluster)
@@ -317,14 +357,18 @@ func checkExternalVolumes(in *inspection) {
 }
 
 func checkRegistryLogin(in *inspection) {
+	if in.registryLogin == "" {
+		return
+	}
+
 	const remedy = "Create a Secret of the type docker-registry, and name it in --kubernetes_image_pull_secrets."
-	switch {
-	case in.registryLogin == "":
-	case in.env.LacksPullSecrets:
+	if in.env.LacksPullSecrets {
 		in.report(attention, in.registryLogin, "The registry requires a login, but no image pull Secret is configured.", remedy)
-	default:
-		if in.reportObjects(inspect.PullSecret, in.registryLogin, remedy); len(in.findings) == 0 {
-			in.advise(in.registryLogin, "Pods log in to the registry with image pull Secrets instead.", remedy, stepPullSecret)
-		}
+		return
+	}
+
+	in.reportObjects(inspect.PullSecret, in.registryLogin, remedy)
+	if len(in.findings) == 0 {
+		in.advise(in.registryLogin, "Pods log in to the registry with image pull Secrets instead.", remedy, stepPullSecret)
 	}
 }

@@ -51,11 +51,13 @@ func (s *subject) findStore() (field string) {
 			return image.field
 		}
 	}
+
 	for _, t := range s.texts {
 		if storeVariable.MatchString(t.variable) || storeText.MatchString(t.value) {
 			return t.field
 		}
 	}
+
 	for _, port := range offers.DeclaredPorts(s.spec) {
 		if !s.isHostNetwork && slices.Contains(storePorts, port.Requested) {
 			return "container.portMappings"
@@ -66,6 +68,7 @@ func (s *subject) findStore() (field string) {
 			return "portDefinitions"
 		}
 	}
+
 	if isStoreName(s.spec.SpecID().Name()) {
 		return "id"
 	}
@@ -79,12 +82,14 @@ func (s *subject) findScratchVolume() (field, target string) {
 			return parametersField + "." + p.Key, p.Value
 		}
 	}
+
 	app, isApp := s.spec.(*core.App)
 	if !isApp || app.Container == nil || app.IsResident() {
 		return "", ""
 	}
 	for _, v := range app.Container.Volumes {
-		if v.HostPath != nil && !path.IsAbs(*v.HostPath) && v.Mode == "RW" && !s.isProvided(*v.HostPath) {
+		isInSandbox := v.HostPath != nil && !path.IsAbs(*v.HostPath)
+		if isInSandbox && v.Mode == "RW" && !s.isProvided(*v.HostPath) {
 			return "container.volumes", v.ContainerPath
 		}
 	}
@@ -108,6 +113,7 @@ func checkEphemeralData(in *inspection) {
 	if in.entry.Kind == KindJob {
 		return
 	}
+
 	const remedy = "Export the data before the move and import it afterwards, or confirm that the data may be lost."
 	field, target := in.findScratchVolume()
 	if field != "" {
@@ -115,6 +121,7 @@ func checkEphemeralData(in *inspection) {
 			target), remedy)
 		return
 	}
+
 	field = in.findStore()
 	if field != "" && len(in.volumes) == 0 && !in.spec.IsResident() {
 		in.report(attention, field, "The program appears to store data and has no persistent or external volume. A move "+

@@ -23,6 +23,7 @@ func checkNames(kinds ...nameKind) func(*inspection) {
 			if !slices.Contains(kinds, r.kind) {
 				continue
 			}
+
 			isServed, remedy := in.env.HasGateway, installGateway
 			if r.kind == consulName {
 				isServed, remedy = in.env.HasConsul, "Forward the zone consul from the cluster's DNS to Consul."
@@ -31,8 +32,10 @@ func checkNames(kinds ...nameKind) func(*inspection) {
 			if isServed {
 				in.require(stepsToResolve(r.kind, isResolved)...)
 			}
+
 			forward := fmt.Sprintf("Forward the zone %s in the configuration of the cluster's DNS.", r.zone)
-			switch name := r.displayName(); {
+			name := r.displayName()
+			switch {
 			case r.kind == vipName && in.parameter("dns") != "":
 				in.report(attention, r.field, fmt.Sprintf("Only the cluster's DNS gives pods a usable address for %s, but the "+
 					"Docker parameter dns replaces it.", name), "Remove the parameter.")
@@ -41,6 +44,7 @@ func checkNames(kinds ...nameKind) func(*inspection) {
 			case isChecked && !isResolved:
 				in.report(attention, r.field, fmt.Sprintf("The cluster's DNS does not resolve %s.", name), remedy)
 			case isServed && isChecked:
+				// The name is served and is known to resolve.
 			case isServed:
 				in.advise(r.field, fmt.Sprintf("The program uses %s, which pods resolve through the cluster's DNS.", name),
 					forward, stepsToResolve(r.kind, false)...)
@@ -75,9 +79,12 @@ func checkWeaveNames(in *inspection) {
 				r.displayName()), remedy)
 		}
 	}
+
 	// Weave attaches every container on the bridge, and images call their neighbors by short names.
 	group := in.entry.Path.Parent().TopLevel()
-	if len(in.findings) == 0 && in.isDocker && !in.isHostNetwork && group != core.Root && in.graph.weaveGroups[group] {
+	isOnBridge := in.isDocker && !in.isHostNetwork
+	groupUsesWeave := group != core.Root && in.graph.weaveGroups[group]
+	if len(in.findings) == 0 && isOnBridge && groupUsesWeave {
 		in.report(attention, "", "Other containers of its group have names in Weave's DNS, so its image probably calls them "+
 			"there. Pods neither join nor query Weave.", remedy)
 	}
@@ -88,6 +95,7 @@ func checkShortNames(in *inspection) {
 	if in.parameter("dns-search") != "" {
 		return // Pods get the same search domains.
 	}
+
 	for _, t := range in.texts {
 		for w := range t.words() {
 			if w.isShortHost() && !in.hasHostAlias(w.name) && !strings.EqualFold(in.parameter("hostname", "h"), w.name) {
@@ -119,6 +127,7 @@ func checkForeignNames(in *inspection) {
 				"gateway does not serve.", "Use the name that ends in marathon.mesos.")
 		}
 	}
+
 	for _, r := range in.references {
 		if r.kind == foreignName {
 			in.report(attention, r.field, fmt.Sprintf("%s does not belong to the framework %s, so the gateway does not "+
@@ -138,6 +147,7 @@ func checkRegistryNames(in *inspection) {
 				strings.TrimSuffix(registry, "/")), "Serve the registry at that address on every node, or use its DNS name.")
 		}
 	}
+
 	for _, r := range findReferences(in.images, in.env.Framework) {
 		in.report(attention, r.field, fmt.Sprintf("The registry is %s. Nodes pull images without using the cluster's DNS.",
 			r.displayName()), "Make the nodes' own resolver serve this name, or use another name for the registry.")
@@ -188,12 +198,15 @@ func checkCallers(in *inspection) {
 		callers += " The name is also its virtual host."
 		steps = append(steps, stepNodeGateways)
 	}
-	switch {
-	case callers == "":
-	case in.env.HasGateway:
+
+	if callers == "" {
+		return
+	}
+
+	if in.env.HasGateway {
 		in.advise("id", "Its DNS name will resolve to a node."+callers,
 			"If callers use a service port with this name, make sure that a gateway runs on every node.", steps...)
-	default:
+	} else {
 		in.report(attention, "id", "Its DNS name stops resolving when it leaves Mesos."+callers, installGateway)
 	}
 }
@@ -201,9 +214,12 @@ func checkCallers(in *inspection) {
 func checkVIPs(in *inspection) {
 	const useName = "Give the VIP a name of its own, such as /NAME:PORT, and change the callers."
 	for _, vip := range in.vips {
-		target, callers := vipAddressOf(vip.value), in.describeCallers(vipName, vipAddress)
+		target := vipAddressOf(vip.value)
+		callers := in.describeCallers(vipName, vipAddress)
+		service := in.spec.SpecLabels()["STADION_SERVICE"]
 		_, err := discovery.ParseVIP(vip.value)
-		switch service := in.spec.SpecLabels()["STADION_SERVICE"]; {
+
+		switch {
 		case !in.env.HasGateway:
 			in.report(attention, vip.field, fmt.Sprintf("The VIP %s loses its backends when they leave Mesos.%s", vip.value,
 				callers), installGateway)
@@ -226,9 +242,11 @@ func checkVIPs(in *inspection) {
 				"Make sure that the gateways on the agents run with --vip_network.", stepGateway, stepDNSForward, stepVIPNetwork)
 		}
 	}
+
 	if in.env.HasGateway {
 		checkCalledVIPs(in)
 	}
+
 	for _, r := range in.references {
 		if r.kind == vipAddress {
 			in.report(attention, r.field, fmt.Sprintf("The program calls the VIP %s, but pods cannot use a VIP that is an "+
@@ -297,24 +315,30 @@ func checkContainerAddresses(in *inspection) {
 		in.report(attention, field, reason,
 			"Route the container networks between the engines, or publish host ports and have the callers use them.")
 	}
+
 	registration, _, _ := in.consulRegistration()
 	callers := in.describeCallers(mesosName, vipName, consulName)
+	mayBeCalled := registration != "" || callers != ""
+	isCutOffByBaseline := in.env.IsBaseline && !in.env.IsRouted
 	switch {
 	case in.entry.Kind == KindJob:
-	case in.env.IsBaseline && !in.env.IsRouted && (registration != "" || callers != "" || in.loadBalancerLabel() != ""):
+	// A job has no callers.
+	case isCutOffByBaseline && (mayBeCalled || in.loadBalancerLabel() != ""):
 		in.report(attention, "", "The Pod Security level baseline forbids host ports, so load balancers and callers on Mesos "+
 			"would have to reach its pod address."+callers, "Route the pod network to them, and add routed_containers to --move_assumes.")
 	case in.isOverlay:
 		report("networks", "It leaves its container network and gets a pod address, which callers on Mesos "+
 			"may not be able to reach."+callers)
-	case !in.hasHostPorts() && (registration != "" || callers != ""):
+	case !in.hasHostPorts() && mayBeCalled:
 		report("container.portMappings", "It has no host port, so callers on Mesos would have to reach its "+
 			"pod address."+callers)
 	}
+
 	for _, r := range in.references {
 		needsRoute := func(e *entry) bool {
 			s := e.subjects[0]
-			return e != in.entry && (!s.hasHostPorts() || r.kind != vipName && s.isOverlay)
+			resolvesToOverlay := r.kind != vipName && s.isOverlay
+			return e != in.entry && (resolvesToOverlay || !s.hasHostPorts())
 		}
 		if r.kind != weaveName && (slices.ContainsFunc(r.callees, needsRoute) || strings.Contains(r.host, ".containerip.")) {
 			report(r.field, fmt.Sprintf("%s resolves to the address of a container, which a pod may not be "+
@@ -338,16 +362,19 @@ func checkContainerPorts(in *inspection) {
 			}
 		}
 	}
+
+	isProxied := func(r reference) bool {
+		return slices.Contains(r.callees, in.entry) && r.isProxiedTo(in.entry)
+	}
+	usesContainerPort := func(r reference) bool {
+		return slices.Contains(r.callees, in.entry) && r.containerPortOf(in.entry) != 0
+	}
 	for _, caller := range slices.Concat(in.entry.callersByKind[mesosName], in.entry.callersByKind[consulName]) {
 		for _, s := range caller.subjects {
-			if in.env.HasGateway && slices.ContainsFunc(s.references, func(r reference) bool {
-				return slices.Contains(r.callees, in.entry) && r.isProxiedTo(in.entry)
-			}) {
+			if in.env.HasGateway && slices.ContainsFunc(s.references, isProxied) {
 				in.require(stepNodeGateways)
 			}
-			if slices.ContainsFunc(s.references, func(r reference) bool {
-				return slices.Contains(r.callees, in.entry) && r.containerPortOf(in.entry) != 0
-			}) {
+			if slices.ContainsFunc(s.references, usesContainerPort) {
 				in.report(attention, "container.portMappings", "Its name will resolve to a node, but callers use the name "+
 					"with a container port.", remedy)
 				return
@@ -360,10 +387,17 @@ func checkContainerPorts(in *inspection) {
 // inside its container. Otherwise, it returns 0.
 func (r *reference) containerPortOf(callee *entry) int {
 	app, isApp := callee.Specs[0].(*core.App)
-	if s := callee.subjects[0]; !isApp || s.isOverlay || s.isHostNetwork || app.Container == nil ||
-		r.target.kind != mesosName && r.target.kind != consulName {
+	if !isApp || app.Container == nil {
 		return 0
 	}
+
+	s := callee.subjects[0]
+	isOnBridge := !s.isOverlay && !s.isHostNetwork
+	resolvesToNode := r.target.kind == mesosName || r.target.kind == consulName
+	if !isOnBridge || !resolvesToNode {
+		return 0
+	}
+
 	port := r.port
 	if slices.Contains(core.HostPorts(app), port) || r.isProxiedTo(callee) ||
 		!slices.ContainsFunc(app.Container.PortMappings, func(m core.PortMapping) bool { return m.ContainerPort == port }) {
@@ -376,13 +410,19 @@ func (r *reference) containerPortOf(callee *entry) int {
 // balancer listens on the service ports, and serves virtual hosts on ports 80 and 443.
 func (r *reference) isProxiedTo(callee *entry) bool {
 	app, isApp := callee.Specs[0].(*core.App)
-	port := r.port
-	if !isApp || port != 0 && slices.Contains(core.HostPorts(app), port) {
+	if !isApp {
 		return false
 	}
-	if (port == 0 || port == 80 || port == 443) && strings.Contains(app.Labels["HAPROXY_0_VHOST"], r.host) {
+
+	port := r.port
+	if port != 0 && slices.Contains(core.HostPorts(app), port) {
+		return false
+	}
+	mayBeWebPort := port == 0 || port == 80 || port == 443
+	if mayBeWebPort && strings.Contains(app.Labels["HAPROXY_0_VHOST"], r.host) {
 		return true
 	}
+
 	var servicePorts []int
 	for _, p := range app.PortDefinitions {
 		servicePorts = append(servicePorts, p.Port)
@@ -392,6 +432,7 @@ func (r *reference) isProxiedTo(callee *entry) bool {
 			servicePorts = append(servicePorts, m.ServicePort)
 		}
 	}
+
 	for n, servicePort := range servicePorts {
 		if port != 0 && (servicePort == port || app.Labels[fmt.Sprintf("HAPROXY_%d_PORT", n)] == fmt.Sprint(port)) {
 			return true
@@ -404,6 +445,7 @@ func checkRegistrator(in *inspection) {
 	if in.entry.Kind == KindJob {
 		return
 	}
+
 	field, _, _ := in.consulRegistration()
 	callers := in.describeCallers(consulName)
 	_, hasLabel := in.spec.SpecLabels()["consul"]
@@ -412,6 +454,7 @@ func checkRegistrator(in *inspection) {
 		in.report(attention, "labels.consul", "The app is registered in Consul, but mesos-consul does not see pods."+callers,
 			"Register it with marathon-consul, which reads the API and works on both engines.")
 	case field == "" && callers == "":
+		return
 	case in.env.HasConsul && in.isDocker:
 		in.advise(field, "The gateway registers the pods in Consul in place of Registrator."+callers,
 			"Make sure that a gateway runs with --consul.", stepConsulGateway)

@@ -84,12 +84,14 @@ func newGraph(definitions []Definition, framework string) *graph {
 		g.entries = append(g.entries, &entry{Definition: &definitions[n]})
 	}
 	slices.SortStableFunc(g.entries, func(a, b *entry) int { return strings.Compare(a.ID, b.ID) })
+
 	hasKind := make(map[nameKind]bool)
 	for _, e := range g.entries {
 		g.byID[e.ID] = append(g.byID[e.ID], e)
 		for _, spec := range e.Specs {
 			s := newSubject(spec)
-			if e.subjects = append(e.subjects, s); e.Kind == KindJob {
+			e.subjects = append(e.subjects, s)
+			if e.Kind == KindJob {
 				continue
 			}
 			for _, a := range s.addresses() {
@@ -101,6 +103,7 @@ func newGraph(definitions []Definition, framework string) *graph {
 			}
 		}
 	}
+
 	for _, e := range g.entries {
 		for _, s := range e.subjects {
 			s.references = append(findReferences(s.texts, framework), g.findSearchReferences(e, s, framework)...)
@@ -140,6 +143,7 @@ func (g *graph) linkDependencies(e *entry) {
 		for _, callee := range g.byID[id] {
 			link(e, callee)
 		}
+
 		prefix := strings.TrimSuffix(id, "/") + "/"
 		n, _ := slices.BinarySearchFunc(g.entries, prefix, func(e *entry, id string) int { return strings.Compare(e.ID, id) })
 		for ; n < len(g.entries) && strings.HasPrefix(g.entries[n].ID, prefix); n++ {
@@ -150,7 +154,8 @@ func (g *graph) linkDependencies(e *entry) {
 
 func link(caller, callee *entry) {
 	if caller != callee {
-		caller.calls, callee.callers = append(caller.calls, callee), append(callee.callers, caller)
+		caller.calls = append(caller.calls, callee)
+		callee.callers = append(callee.callers, caller)
 	}
 }
 
@@ -173,6 +178,7 @@ func (s *subject) addresses() []address {
 	parts := strings.Split(strings.Trim(string(s.spec.SpecID()), "/"), "/")
 	slices.Reverse(parts)
 	list := []address{appAddress(strings.Join(parts, "-"))}
+
 	for _, vip := range s.vips {
 		list = append(list, vipAddressOf(vip.value))
 	}
@@ -184,6 +190,7 @@ func (s *subject) addresses() []address {
 			list = append(list, address{agentAddress, strconv.Itoa(port)})
 		}
 	}
+
 	_, names, tags := s.consulRegistration()
 	if len(names) == 0 && len(s.images) > 0 { // Registrator names a service after its image by default.
 		names = []string{imageName(s.images[0].value)}
@@ -220,15 +227,18 @@ var registratorKey = regexp.MustCompile(`^SERVICE_(?:\d+_)?(NAME|TAGS)$`)
 func (s *subject) consulRegistration() (field string, names, tags []string) {
 	settings := slices.Clone(s.texts)
 	for _, p := range s.parameters {
-		if name, value, _ := strings.Cut(p.Value, "="); p.Key == "label" || p.Key == "l" {
+		name, value, _ := strings.Cut(p.Value, "=")
+		if p.Key == "label" || p.Key == "l" {
 			settings = append(settings, setting{parametersField + ".label", value, name})
 		}
 	}
+
 	for _, t := range settings {
 		if !strings.HasPrefix(t.variable, "SERVICE_") || !registratorKey.MatchString(t.variable) {
 			continue
 		}
-		if field = cmp.Or(field, t.field); strings.HasSuffix(t.variable, "NAME") {
+		field = cmp.Or(field, t.field)
+		if strings.HasSuffix(t.variable, "NAME") {
 			names = append(names, strings.ToLower(t.value))
 		} else {
 			tags = append(tags, strings.Split(strings.ToLower(t.value), ",")...)
@@ -255,8 +265,10 @@ func findReferences(texts []setting, framework string) (references []reference) 
 		}
 		for w := range t.words() {
 			r, isName := parseName(w.name, framework)
+
 			if !isName && w.isDCOSHost() {
-				r.kind, r.zone, isName = dcosHost, zoneDCOSHosts, true
+				r.kind, r.zone = dcosHost, zoneDCOSHosts
+				isName = true
 			}
 			if isName {
 				r.setting, r.word = t, w
@@ -315,6 +327,7 @@ func cutZone(name, zone string) (prefix string, isInZone bool) {
 // can start with a dot if a variable precedes it, as in ${APP}.marathon.mesos.
 func parseName(word, framework string) (r reference, isName bool) {
 	r.host = strings.TrimLeft(word, ".-")
+
 	switch {
 	case strings.HasSuffix(word, ".mesos") && !strings.HasSuffix(word, "org.apache.mesos"):
 		r.zone, r.kind = zoneMesos, foreignName
@@ -379,7 +392,8 @@ func NamesByZone(definitions []Definition, framework string) map[string][]string
 	for _, e := range newGraph(definitions, cmp.Or(framework, "marathon")).entries {
 		for _, s := range e.subjects {
 			for _, r := range s.references {
-				if r.zone != "" && r.kind != dcosHost && r.host != r.zone && r.displayName() == r.host {
+				isNameInZone := r.zone != "" && r.host != r.zone
+				if isNameInZone && r.kind != dcosHost && r.displayName() == r.host {
 					names[r.zone] = append(names[r.zone], r.host)
 				}
 			}

@@ -45,17 +45,29 @@ var (
 // mayBeHost reports whether the text around the word allows it to be a host name. That excludes options, shell
 // variables, parts of file paths and the other parts of a URL.
 func (w word) mayBeHost() bool {
-	isInPath := strings.HasSuffix(w.before, "/") || strings.HasPrefix(w.after, "/") && !strings.HasSuffix(w.before, "@")
-	return !strings.ContainsAny(w.name[:1], ".-") && !nonHostSuffix.MatchString(w.after) &&
-		!strings.HasSuffix(w.before, "$") && !strings.HasSuffix(w.before, "${") &&
-		(!isInPath || strings.HasSuffix(w.before, "://"))
+	isOptionOrSuffix := strings.ContainsAny(w.name[:1], ".-")
+	if isOptionOrSuffix || nonHostSuffix.MatchString(w.after) {
+		return false
+	}
+
+	isShellVariable := strings.HasSuffix(w.before, "$") || strings.HasSuffix(w.before, "${")
+	if isShellVariable {
+		return false
+	}
+
+	startsPath := strings.HasPrefix(w.after, "/") && !strings.HasSuffix(w.before, "@")
+	isInPath := startsPath || strings.HasSuffix(w.before, "/")
+	return !isInPath || strings.HasSuffix(w.before, "://")
 }
 
 // isHost reports whether the word is clearly used as a host name, which means in a URL, before a port, or in a variable
 // such as DB_HOST.
 func (w word) isHost() bool {
-	return w.mayBeHost() && (strings.HasSuffix(w.before, "://") || strings.HasSuffix(w.before, "@") ||
-		portSuffix.MatchString(w.after) || hostVariable.MatchString(w.variable))
+	if !w.mayBeHost() {
+		return false
+	}
+	isInURL := strings.HasSuffix(w.before, "://") || strings.HasSuffix(w.before, "@")
+	return isInURL || portSuffix.MatchString(w.after) || hostVariable.MatchString(w.variable)
 }
 
 // portOf returns the port that the subject uses with a host name, or 0 if it is unknown. The port can follow the name, be
@@ -65,6 +77,7 @@ func (s *subject) portOf(host word) int {
 	end := strings.LastIndexAny(host.variable, "_.")
 	switch {
 	case number != "":
+		// The port follows the name.
 	case strings.HasSuffix(host.before, "http://"):
 		number = "80"
 	case end > 0 && host.before+host.after == "":
@@ -90,15 +103,36 @@ var (
 // host:8080/path, or as the value of a variable such as DB_HOST.
 func (w word) isShortHost() bool {
 	isContinued := strings.IndexAny(w.after, "${%`") == 0
-	if isContinued || !singleLabel.MatchString(w.name) || slices.Contains(nonHostWords, w.name) || !w.mayBeHost() {
+	if isContinued || !singleLabel.MatchString(w.name) {
 		return false
 	}
-	isValue := w.before == "" && w.after == portSuffix.FindString(w.after)
-	hasAddress := portAndPath.MatchString(w.after) && !portAndProtocol.MatchString(w.after) &&
-		!strings.Contains(w.variable, "image") && addressStart.MatchString(w.before) ||
-		isValue && w.after != "" && hostVariable.MatchString(w.variable) && !strings.HasSuffix(w.variable, "virtual_host")
-	return urlStart.MatchString(w.before) || hasAddress ||
-		isValue && strings.HasSuffix(w.variable, "_host") && !strings.HasSuffix(w.variable, "virtual_host")
+	if slices.Contains(nonHostWords, w.name) || !w.mayBeHost() {
+		return false
+	}
+
+	return urlStart.MatchString(w.before) || w.startsAddress() || w.isValueOfHostVariable()
+}
+
+// startsAddress reports whether the word starts an address such as host:8080/path. Image names and port mappings such as
+// name:80/tcp look similar, but do not count.
+func (w word) startsAddress() bool {
+	hasPortAndPath := portAndPath.MatchString(w.after) && !portAndProtocol.MatchString(w.after)
+	return hasPortAndPath && !strings.Contains(w.variable, "image") && addressStart.MatchString(w.before)
+}
+
+// isValueOfHostVariable reports whether the word, with an optional port, is the whole value of a variable that names a
+// host to connect to.
+func (w word) isValueOfHostVariable() bool {
+	isWholeValue := w.before == "" && w.after == portSuffix.FindString(w.after)
+	if !isWholeValue || strings.HasSuffix(w.variable, "virtual_host") {
+		return false
+	}
+	if strings.HasSuffix(w.variable, "_host") {
+		return true
+	}
+
+	hasPort := w.after != ""
+	return hasPort && hostVariable.MatchString(w.variable)
 }
 
 // dcosMachine matches the usual names of the masters, the agents and the bootstrap machine of DC/OS, and the name with
@@ -108,7 +142,10 @@ var dcosMachine = regexp.MustCompile(`^(([map]\d+|(master|leader|agent|slave|boo
 // isDCOSHost reports whether the word names a machine of DC/OS. Java packages and file names also end in ".dcos", so an
 // unusual name counts only if it is clearly used as a host name.
 func (w word) isDCOSHost() bool {
-	return dcosMachine.MatchString(w.name) && w.mayBeHost() || strings.HasSuffix(w.name, "."+zoneDCOSHosts) && w.isHost()
+	if dcosMachine.MatchString(w.name) && w.mayBeHost() {
+		return true
+	}
+	return strings.HasSuffix(w.name, "."+zoneDCOSHosts) && w.isHost()
 }
 
 const searchDomainField = parametersField + ".dns-search"
@@ -121,14 +158,21 @@ func (g *graph) findSearchReferences(caller *entry, s *subject, framework string
 		if t.field != searchDomainField {
 			continue
 		}
-		if r, isServed := parseSearchDomain(strings.TrimRight(strings.ToLower(t.value), "."), framework); isServed {
+		domain := strings.TrimRight(strings.ToLower(t.value), ".")
+		if r, isServed := parseSearchDomain(domain, framework); isServed {
 			r.setting = t
-			references, domains = append(references, r), append(domains, r.host)
+			references = append(references, r)
+			domains = append(domains, r.host)
 		}
 	}
+	if len(domains) == 0 {
+		return references
+	}
+
 	domains = domains[:min(len(domains), maxSearchDomains)]
 	for _, t := range s.texts {
-		if len(domains) == 0 || t.variable == "" && !slices.Contains([]string{"cmd", "args", "healthChecks"}, t.field) {
+		mayHoldNames := t.variable != "" || slices.Contains([]string{"cmd", "args", "healthChecks"}, t.field)
+		if !mayHoldNames {
 			continue
 		}
 		for w := range t.words() {
@@ -150,11 +194,14 @@ func parseSearchDomain(domain, framework string) (r reference, isServed bool) {
 	if domain == zoneDCOSHosts || strings.HasSuffix(domain, "."+zoneDCOSHosts) {
 		return reference{kind: dcosHost, zone: zoneDCOSHosts, host: domain, word: word{name: domain}}, true
 	}
+
 	r, isServed = parseName(framework+"."+domain, framework)
 	if own, isName := parseName(domain, framework); isName && r.kind == foreignName {
 		r = own
 	}
-	r.host, r.word, r.target = domain, word{name: domain}, address{}
+	r.host = domain
+	r.word = word{name: domain}
+	r.target = address{}
 	return r, isServed
 }
 
@@ -166,16 +213,20 @@ var otherFramework = regexp.MustCompile(`\.[\w-]*(cassandra|chronos|elastic|hdfs
 // also name a Mesos master or a task of a common framework.
 func (g *graph) completeName(caller *entry, w word, domains []string, framework string) (reference, bool) {
 	isHost := w.isHost()
-	isProgram := w.variable == "" && w.before == ""
-	if !isHost && (isProgram || !w.mayBeHost() || nonHostVariable.MatchString(w.variable)) {
-		return reference{}, false
+	if !isHost {
+		isProgram := w.variable == "" && w.before == ""
+		if isProgram || !w.mayBeHost() || nonHostVariable.MatchString(w.variable) {
+			return reference{}, false
+		}
 	}
+
 	for _, domain := range domains {
 		r, isName := parseName(w.name+"."+domain, framework)
 		hasCallee := slices.ContainsFunc(g.byAddress[r.target], func(e *entry) bool { return e != caller })
 		isMaster := r.kind == masterName && !strings.Contains(w.name, ".")
 		isForeign := r.kind == foreignName && otherFramework.MatchString(w.name)
-		if isName && (hasCallee || isHost && (isMaster || isForeign)) {
+		isOtherKnownHost := isHost && (isMaster || isForeign)
+		if isName && (hasCallee || isOtherKnownHost) {
 			return r, true
 		}
 	}
@@ -185,8 +236,11 @@ func (g *graph) completeName(caller *entry, w word, domains []string, framework 
 // hasHostAlias reports whether the Docker parameter add-host defines a name, so that DNS is not queried for it.
 func (s *subject) hasHostAlias(name string) bool {
 	for _, p := range s.parameters {
-		if end := strings.IndexAny(p.Value, ":="); p.Key == "add-host" && end >= 0 &&
-			slices.Contains(strings.Fields(strings.ToLower(p.Value[:end])), name) {
+		end := strings.IndexAny(p.Value, ":=")
+		if p.Key != "add-host" || end < 0 {
+			continue
+		}
+		if slices.Contains(strings.Fields(strings.ToLower(p.Value[:end])), name) {
 			return true
 		}
 	}

@@ -29,6 +29,7 @@ func WriteHTML(w io.Writer, a *types.Assessment, date time.Time) error {
 			indexByID[item.ID] = n
 		}
 	}
+
 	page, err := template.New("report").Funcs(template.FuncMap{
 		"meaning": func(name string) string { return meanings[name] },
 		"short":   shortener(a).Replace,
@@ -40,6 +41,7 @@ func WriteHTML(w io.Writer, a *types.Assessment, date time.Time) error {
 	if err != nil {
 		return err
 	}
+
 	return page.Execute(w, struct {
 		*types.Assessment
 		Date    string
@@ -51,9 +53,11 @@ func WriteHTML(w io.Writer, a *types.Assessment, date time.Time) error {
 }
 
 // waveAdvice describes a wave by the verdict of its first member.
-var waveAdvice = map[types.Verdict]string{types.Moves: "Move with stadion move.",
+var waveAdvice = map[types.Verdict]string{
+	types.Moves:          "Move with stadion move.",
 	types.NeedsAttention: "Resolve the findings, and then move with stadion move.",
-	types.CannotMove:     "Stop in a maintenance window, and move with stadion volume move."}
+	types.CannotMove:     "Stop in a maintenance window, and move with stadion volume move.",
+}
 
 // shortener returns a replacer that removes the directories from the paths of the assessed files.
 func shortener(a *types.Assessment) *strings.Replacer {
@@ -89,6 +93,7 @@ func countFindings(a *types.Assessment) (list []findingCount) {
 			}
 		}
 	}
+
 	for key, n := range counts {
 		list = append(list, findingCount{key.Name, key.Severity, n})
 	}
@@ -125,32 +130,43 @@ func drawGraph(a *types.Assessment, indexByID map[string]int) (d drawing) {
 		for _, callee := range item.Calls {
 			if _, isAssessed := indexByID[callee]; isAssessed && callee != item.ID {
 				calls[item.ID] = append(calls[item.ID], callee)
-				neighbors[item.ID], neighbors[callee] = append(neighbors[item.ID], callee), append(neighbors[callee], item.ID)
+				neighbors[item.ID] = append(neighbors[item.ID], callee)
+				neighbors[callee] = append(neighbors[callee], item.ID)
 			}
 		}
 	}
-	boxes, firstRow := make(map[string]box), 0
+
+	boxes := make(map[string]box)
+	firstRow := 0
 	for _, start := range slices.Sorted(maps.Keys(neighbors)) {
 		if _, isPlaced := boxes[start]; isPlaced {
 			continue
 		}
+
 		part := connectedPart(start, neighbors)
 		depths, columns := callDepths(part, calls)
 		rows := make([]int, columns)
 		for _, id := range part {
 			column := columns - 1 - depths[id]
-			boxes[id] = box{graphMargin + column*columnWidth, graphMargin + (firstRow+rows[column])*rowHeight, id,
-				format.Truncate(id, maxBoxLabel)}
+			boxes[id] = box{
+				X:     graphMargin + column*columnWidth,
+				Y:     graphMargin + (firstRow+rows[column])*rowHeight,
+				ID:    id,
+				Label: format.Truncate(id, maxBoxLabel),
+			}
 			rows[column]++
-			d.Boxes, d.Width = append(d.Boxes, boxes[id]), max(d.Width, boxes[id].X+boxWidth+graphMargin)
+			d.Boxes = append(d.Boxes, boxes[id])
+			d.Width = max(d.Width, boxes[id].X+boxWidth+graphMargin)
 		}
 		firstRow += slices.Max(rows)
 	}
 	d.Height = firstRow * rowHeight
+
 	for _, from := range d.Boxes {
 		for _, callee := range calls[from.ID] {
 			const bend = (columnWidth - boxWidth) / 2
-			x1, y1, x2, y2 := from.X+boxWidth, from.Y+boxHeight/2, boxes[callee].X, boxes[callee].Y+boxHeight/2
+			x1, y1 := from.X+boxWidth, from.Y+boxHeight/2
+			x2, y2 := boxes[callee].X, boxes[callee].Y+boxHeight/2
 			d.Arrows = append(d.Arrows, fmt.Sprintf("M%d %d C%d %d %d %d %d %d", x1, y1, x1+bend, y1, x2-bend, y2, x2, y2))
 		}
 	}
@@ -159,11 +175,13 @@ func drawGraph(a *types.Assessment, indexByID map[string]int) (d drawing) {
 
 // connectedPart returns the sorted IDs that are connected to start, including start.
 func connectedPart(start string, neighbors map[string][]string) []string {
-	part, isFound := []string{start}, map[string]bool{start: true}
+	part := []string{start}
+	isFound := map[string]bool{start: true}
 	for n := 0; n < len(part); n++ {
 		for _, id := range neighbors[part[n]] {
 			if !isFound[id] {
-				isFound[id], part = true, append(part, id)
+				isFound[id] = true
+				part = append(part, id)
 			}
 		}
 	}
@@ -174,6 +192,7 @@ func connectedPart(start string, neighbors map[string][]string) []string {
 // number of distinct lengths. A call that closes a cycle is not followed.
 func callDepths(ids []string, calls map[string][]string) (depths map[string]int, levels int) {
 	depths = make(map[string]int)
+
 	var visit func(id string) int
 	visit = func(id string) int {
 		if depth, isVisited := depths[id]; isVisited {
@@ -187,6 +206,7 @@ func callDepths(ids []string, calls map[string][]string) (depths map[string]int,
 		depths[id] = depth
 		return depth
 	}
+
 	for _, id := range ids {
 		levels = max(levels, visit(id)+1)
 	}

@@ -36,6 +36,7 @@ func (g *graph) proposeOrder() [][]string {
 		if !e.isMovable() {
 			continue
 		}
+
 		if o.visitedAt[e] == 0 {
 			o.visit(e)
 		}
@@ -46,6 +47,7 @@ func (g *graph) proposeOrder() [][]string {
 		c.ids = append(c.ids, sanitize(e.ID))
 	}
 	slices.SortStableFunc(all, compareComponents)
+
 	order := [][]string{}
 	for n, c := range all {
 		if n == 0 || compareComponents(all[n-1], c) != 0 || len(order[len(order)-1])+len(c.ids) > waveSize {
@@ -73,11 +75,15 @@ type ordering struct {
 // that was visited earlier. It returns the lowest visitedAt value among the entries on the stack that e can reach.
 func (o *ordering) visit(e *entry) (earliest int) {
 	o.visitedAt[e] = len(o.visitedAt) + 1
-	earliest, start := o.visitedAt[e], len(o.stack)
+	earliest = o.visitedAt[e]
+	start := len(o.stack)
 	o.stack = append(o.stack, e)
+
 	for _, callee := range e.calls {
+		if !callee.isMovable() {
+			continue
+		}
 		switch {
-		case !callee.isMovable():
 		case o.visitedAt[callee] == 0:
 			earliest = min(earliest, o.visit(callee))
 		case o.components[callee] == nil:
@@ -87,6 +93,7 @@ func (o *ordering) visit(e *entry) (earliest int) {
 	if earliest < o.visitedAt[e] {
 		return earliest
 	}
+
 	c := &component{}
 	for _, member := range o.stack[start:] {
 		if member.verdict == types.NeedsAttention {
@@ -101,6 +108,7 @@ func (o *ordering) visit(e *entry) (earliest int) {
 			}
 		}
 	}
+
 	for _, member := range o.stack[start:] {
 		o.components[member] = c
 	}

@@ -9,24 +9,42 @@ import (
 
 // The setup steps on which a verdict can depend.
 var (
-	stepGateway = types.SetupStep{Name: "gateway",
-		Action: "Run stadion gateway in the cluster, and as the name server of the Mesos agents."}
-	stepDNSForward = types.SetupStep{Name: "dns-forward",
-		Action: "Forward the zones mesos and thisdcos.directory to the gateway in the Corefile of CoreDNS."}
-	stepVIPNetwork = types.SetupStep{Name: "vip-network",
-		Action: "Run stadion gateway --vip_network on every Mesos agent."}
-	stepNodeGateways = types.SetupStep{Name: "node-gateways",
-		Action: "Run stadion gateway on every Kubernetes node, so that the nodes serve service ports and virtual hosts."}
-	stepConsulGateway = types.SetupStep{Name: "gateway-consul",
-		Action: "Run stadion gateway --consul, which registers pods in Consul."}
-	stepConsulForward = types.SetupStep{Name: "consul-forward",
-		Action: "Forward the zone consul to your Consul servers in the Corefile of CoreDNS."}
-	stepRoutes = types.SetupStep{Name: "container-routes",
-		Action: "Route between the networks of Mesos containers and the pod network."}
-	stepPullSecret = types.SetupStep{Name: "pull-secret",
-		Action: "Create an image pull Secret, and name it in --kubernetes_image_pull_secrets."}
-	stepFetchImage = types.SetupStep{Name: "fetch-image",
-		Action: "Start the servers with --kubernetes_image, so that pods can download artifacts."}
+	stepGateway = types.SetupStep{
+		Name:   "gateway",
+		Action: "Run stadion gateway in the cluster, and as the name server of the Mesos agents.",
+	}
+	stepDNSForward = types.SetupStep{
+		Name:   "dns-forward",
+		Action: "Forward the zones mesos and thisdcos.directory to the gateway in the Corefile of CoreDNS.",
+	}
+	stepVIPNetwork = types.SetupStep{
+		Name:   "vip-network",
+		Action: "Run stadion gateway --vip_network on every Mesos agent.",
+	}
+	stepNodeGateways = types.SetupStep{
+		Name:   "node-gateways",
+		Action: "Run stadion gateway on every Kubernetes node, so that the nodes serve service ports and virtual hosts.",
+	}
+	stepConsulGateway = types.SetupStep{
+		Name:   "gateway-consul",
+		Action: "Run stadion gateway --consul, which registers pods in Consul.",
+	}
+	stepConsulForward = types.SetupStep{
+		Name:   "consul-forward",
+		Action: "Forward the zone consul to your Consul servers in the Corefile of CoreDNS.",
+	}
+	stepRoutes = types.SetupStep{
+		Name:   "container-routes",
+		Action: "Route between the networks of Mesos containers and the pod network.",
+	}
+	stepPullSecret = types.SetupStep{
+		Name:   "pull-secret",
+		Action: "Create an image pull Secret, and name it in --kubernetes_image_pull_secrets.",
+	}
+	stepFetchImage = types.SetupStep{
+		Name:   "fetch-image",
+		Action: "Start the servers with --kubernetes_image, so that pods can download artifacts.",
+	}
 )
 
 // setupSteps lists all steps in the order in which reports show them.

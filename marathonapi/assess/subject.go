@@ -63,6 +63,7 @@ func (s *subject) addReferencedLabels() {
 	if !slices.ContainsFunc(s.texts, func(t setting) bool { return strings.Contains(t.value, labelVariablePrefix) }) {
 		return
 	}
+
 	labels := s.spec.SpecLabels()
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		name := labelVariablePrefix + nonAlphanumeric.ReplaceAllString(strings.ToUpper(key), "_")
@@ -79,6 +80,7 @@ func (s *subject) addApp(app *core.App) {
 	s.addCommand("args", core.ShellOrArgv{Argv: app.Args})
 	s.addVariables("env.", app.Env)
 	s.addArtifacts("fetch", app.Fetch)
+
 	for _, check := range app.HealthChecks {
 		if check.Command != nil {
 			s.addCommand("healthChecks", core.ShellOrArgv{Shell: &check.Command.Value})
@@ -87,12 +89,14 @@ func (s *subject) addApp(app *core.App) {
 	for _, port := range app.PortDefinitions {
 		s.addVIPs("portDefinitions", port.Labels)
 	}
+
 	if app.Container == nil || app.Container.Docker == nil {
 		s.imageless = append(s.imageless, "container.docker.image")
 	} else {
 		s.isDocker = app.Container.Type == "DOCKER"
 		s.addDocker(app.Container.Docker)
 	}
+
 	if app.Container == nil {
 		return
 	}
@@ -121,6 +125,7 @@ func (s *subject) addDocker(docker *core.Docker) {
 			p.Key = strings.ToLower(p.Key)
 		}
 		s.parameters = append(s.parameters, p)
+
 		field := parametersField + "." + p.Key
 		switch p.Key {
 		case "label", "l", "log-opt":
@@ -142,7 +147,8 @@ func (s *subject) addDocker(docker *core.Docker) {
 			}
 		case "net", "network":
 			name := strings.ToLower(p.Value)
-			s.isHostNetwork, s.isOverlay = name == "host", !slices.Contains([]string{"host", "bridge", "default"}, name)
+			s.isHostNetwork = name == "host"
+			s.isOverlay = !slices.Contains([]string{"host", "bridge", "default"}, name)
 		}
 		s.texts = append(s.texts, setting{field: field, value: p.Value})
 	}
@@ -152,11 +158,13 @@ func (s *subject) addPod(pod *core.Pod) {
 	s.secrets = pod.Secrets
 	s.addNetworks(pod.Networks)
 	s.addVariables("environment.", pod.Environment)
+
 	for _, volume := range pod.Volumes {
 		if volume.Host != nil {
 			s.addHostPath("volumes", *volume.Host)
 		}
 	}
+
 	for n := range pod.Containers {
 		c := &pod.Containers[n]
 		prefix := "containers." + c.Name + "."
@@ -171,6 +179,7 @@ func (s *subject) addPod(pod *core.Pod) {
 		} else {
 			s.addImage(prefix+"image", c.Image.ID, c.Image.PullConfig != nil)
 		}
+
 		s.addVariables(prefix+"environment.", c.Environment)
 		s.addArtifacts(prefix+"artifacts", c.Artifacts)
 		for _, endpoint := range c.Endpoints {
@@ -230,7 +239,8 @@ func (s *subject) addHostPath(field, hostPath string) {
 
 // addMountSource records the source of a Docker mount, which is either a host path or the name of a volume.
 func (s *subject) addMountSource(field, source string) {
-	if s.addHostPath(field, source); !path.IsAbs(source) {
+	s.addHostPath(field, source)
+	if !path.IsAbs(source) {
 		s.volumes = append(s.volumes, setting{field: field, value: source})
 	}
 }

@@ -18,11 +18,13 @@ import (
 func WriteText(w io.Writer, a *types.Assessment, withNotes bool) error {
 	var out bytes.Buffer
 	table := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
-	setup, header := describeSetup(a), "ID\tKIND\tVERDICT\tFINDINGS"
+	setup := describeSetup(a)
+	header := "ID\tKIND\tVERDICT\tFINDINGS"
 	if len(setup) > 0 {
 		header += "\tREQUIRED SETUP"
 	}
 	fmt.Fprintln(table, header)
+
 	for _, item := range a.Items {
 		var names, steps []string
 		for _, f := range selectFindings(item, withNotes) {
@@ -33,6 +35,7 @@ func WriteText(w io.Writer, a *types.Assessment, withNotes bool) error {
 		for _, step := range item.Requires {
 			steps = append(steps, step.Name)
 		}
+
 		cells := []string{item.ID, item.Kind, string(item.Verdict), cmp.Or(strings.Join(names, ", "), "-")}
 		if len(setup) > 0 {
 			cells = append(cells, cmp.Or(strings.Join(steps, ", "), "-"))
@@ -42,6 +45,7 @@ func WriteText(w io.Writer, a *types.Assessment, withNotes bool) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
+
 	for _, item := range a.Items {
 		if findings := FormatFindings(item, withNotes); findings != "" {
 			heading := item.ID
@@ -51,10 +55,12 @@ func WriteText(w io.Writer, a *types.Assessment, withNotes bool) error {
 			fmt.Fprintf(&out, "\n%s: %s\n%s", heading, item.Verdict, findings)
 		}
 	}
+
 	writeList(&out, "Required setup (the verdicts hold only after these steps):", setup)
 	writeList(&out, "Commands that prepare the cluster (replace NODE and VALUE):", a.Commands)
 	writeList(&out, "Assumptions:", a.Assumptions)
 	fmt.Fprintf(&out, "\n%s\n", summarize(a))
+
 	_, err := out.WriteTo(w)
 	return err
 }
@@ -100,6 +106,7 @@ func FormatNotes(items []types.AssessedItem) string {
 			notes = append(notes, fmt.Sprintf("%s (%s): %s", c.name, format.List(ids, maxListed), meanings[c.name]))
 		}
 	}
+
 	var out bytes.Buffer
 	writeList(&out, `Notes ("stadion assess --notes" shows the details):`, notes)
 	return out.String()
@@ -118,6 +125,7 @@ func summarize(a *types.Assessment) string {
 	text := fmt.Sprintf("Assessed %s: %d %s (%d%%), %d %s attention, %d cannot move.", format.Count(len(a.Items), "definition"),
 		t.Moves, format.Conjugate(t.Moves, "move"), 100*t.Moves/max(len(a.Items), 1),
 		t.NeedsAttention, format.Conjugate(t.NeedsAttention, "need"), t.CannotMove)
+
 	conditional := 0
 	for _, item := range a.Items {
 		if item.Verdict == types.Moves && len(item.Requires) > 0 {
