@@ -66,7 +66,9 @@ func (r *AuditRecord) Defer(write func()) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.entries, r.omitted, r.deferred = nil, 0, write
+	r.entries = nil
+	r.omitted = 0
+	r.deferred = write
 }
 
 // HasCapacity reports whether the record can hold another entry. When the record is full, Add counts further entries
@@ -85,9 +87,11 @@ func (r *AuditRecord) Add(e Entry) {
 	if r == nil {
 		return
 	}
+
 	for name, c := range e.Diff {
 		e.Diff[name] = FieldChange{r.sanitize(c.From), r.sanitize(c.To)}
 	}
+
 	// The command is not truncated, because that could hide its real effect. The limit on HTTP headers already
 	// restricts its length.
 	e.Command = redact.Args(r.mask, e.Command)
@@ -97,6 +101,7 @@ func (r *AuditRecord) Add(e Entry) {
 	if len(e.Instances) > maxEntries {
 		e.Instances = append(slices.Clone(e.Instances[:maxEntries]), "…")
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.entries) >= maxEntries {
@@ -137,6 +142,7 @@ func (r *AuditRecord) Collect() ([]Entry, int) {
 	if write != nil {
 		write()
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.entries, r.omitted
@@ -149,6 +155,7 @@ func (r *AuditRecord) sanitize(v json.RawMessage) json.RawMessage {
 	if len(v) == 0 {
 		return nil
 	}
+
 	if r.mask != nil && bytes.ContainsRune(v, '"') {
 		var value any
 		d := json.NewDecoder(bytes.NewReader(v))
@@ -162,6 +169,7 @@ func (r *AuditRecord) sanitize(v json.RawMessage) json.RawMessage {
 		}
 		v = encoded
 	}
+
 	if bytes.Contains(v, []byte(TokenPrefix)) {
 		v = json.RawMessage(MaskTokens(string(v)))
 	}
@@ -205,6 +213,7 @@ func (r *AuditRecord) maskList(list []any) {
 			args = append(args, arg)
 		}
 	}
+
 	if len(args) == len(list) {
 		for n, arg := range redact.Args(r.mask, args) {
 			list[n] = arg
@@ -215,8 +224,14 @@ func (r *AuditRecord) maskList(list []any) {
 // maskPair masks the field "value" of an object that represents a key and a value. Docker parameters have the form
 // {"key": "env", "value": "PASSWORD=…"}, and Chronos variables have the form {"name": "PASSWORD", "value": "…"}.
 func (r *AuditRecord) maskPair(pair map[string]any) {
+	value, ok := pair["value"].(string)
+	if !ok {
+		return
+	}
+
 	name, _ := pair["name"].(string)
-	if value, ok := pair["value"].(string); ok && (r.mask.MatchString(value) || name != "" && r.mask.MatchString(name)) {
+	hasSecretName := name != "" && r.mask.MatchString(name)
+	if hasSecretName || r.mask.MatchString(value) {
 		pair["value"] = masked
 	}
 }

@@ -31,6 +31,7 @@ func (c Controller) Rules(file *Rules, needed Permission) *Rules {
 			}
 		}
 	}
+
 	if len(out.rules) == 0 {
 		out.rules = []rule{{subject: string(c), perms: needed, subtree: core.Root}}
 	}

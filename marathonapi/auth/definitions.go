@@ -19,10 +19,15 @@ func (a *Actor) CheckSpec(old, spec core.RunSpec, ownerOf VolumeOwner) error {
 	if !a.IsRestricted() {
 		return nil
 	}
+
 	needs := specRequirements(spec)
-	if needs.isEmpty() || old != nil && isOnlyScaled(old, spec) {
+	if needs.isEmpty() {
 		return nil
 	}
+	if old != nil && isOnlyScaled(old, spec) {
+		return nil
+	}
+
 	return a.checkRequirements(spec.SpecID(), spec.SpecID(), specRequirements(old), needs, ownerOf)
 }
 
@@ -32,23 +37,38 @@ func (a *Actor) CheckJob(old, job *core.Job, ownerOf VolumeOwner) error {
 	if !a.IsRestricted() {
 		return nil
 	}
-	needs, previous := jobRequirements(job), requirements{}
-	if needs.isEmpty() || old != nil && hasSameTasks(old, job) {
+
+	needs := jobRequirements(job)
+	if needs.isEmpty() {
 		return nil
 	}
+
+	var previous requirements
 	if old != nil {
+		if hasSameTasks(old, job) {
+			return nil
+		}
 		previous = jobRequirements(old)
 	}
+
 	path := job.Key.Path()
-	return cmp.Or(a.checkRequirements(path, core.PathInGroup(path), previous, needs, ownerOf),
-		a.checkSecretsOfJob(Create|Update, path, needs))
+	if err := a.checkRequirements(path, core.PathInGroup(path), previous, needs, ownerOf); err != nil {
+		return err
+	}
+	return a.checkSecretsOfJob(Create|Update, path, needs)
 }
 
 // CheckJobCommand checks that the actor has a permission on a job, and may use it to run arbitrary commands in the job's task.
 func (a *Actor) CheckJobCommand(perm Permission, job core.PathID, task *core.App) error {
-	err := cmp.Or(a.CheckOnJob(perm, job), a.CheckJobSecrets(perm, job, task))
-	if err != nil || a.AllowedOnJob(Privileged, job) {
+	if err := a.CheckOnJob(perm, job); err != nil {
 		return err
+	}
+	if err := a.CheckJobSecrets(perm, job, task); err != nil {
+		return err
+	}
+
+	if a.AllowedOnJob(Privileged, job) {
+		return nil
 	}
 	return a.CheckCommand(job, task)
 }
@@ -111,12 +131,16 @@ func (a *Actor) checkRequirements(id, inGroup core.PathID, previous, needs requi
 	if err := a.checkPrivileged(id, needs.privileged); err != nil && !isPrivileged {
 		return err
 	}
+
 	var violations core.Violations
 	for _, ref := range needs.references {
 		same := func(old reference) bool { return old.name == ref.name && old.isVolume == ref.isVolume }
-		if isPrivileged && slices.ContainsFunc(previous.references, same) || !ref.isVolume && a.allRules.isInScope(inGroup, ref) {
+		keepsStoredReference := isPrivileged && slices.ContainsFunc(previous.references, same)
+		isSecretOfGroup := !ref.isVolume && a.allRules.isInScope(inGroup, ref)
+		if keepsStoredReference || isSecretOfGroup {
 			continue
 		}
+
 		allowed, err := a.allRules.mayUse(id, ref, ownerOf)
 		if err != nil {
 			return err
@@ -156,6 +180,7 @@ func isOnlyScaled(old, spec core.RunSpec) bool {
 	if !wasApp || !isApp {
 		return old.SameConfig(spec)
 	}
+
 	assigned := stored.ServicePorts()
 	return len(assigned) == len(sent.ServicePorts()) &&
 		stored.SameConfig(sent.WithServicePorts(func(i, port int) int { return cmp.Or(port, assigned[i]) }))
@@ -170,6 +195,7 @@ func hasSameTasks(a, b *core.Job) bool {
 		}
 		return core.EncodeJSON(j.Task)
 	}
+
 	x, errX := encode(a)
 	y, errY := encode(b)
 	return errX == nil && errY == nil && bytes.Equal(x, y)

@@ -69,21 +69,25 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.writeAudit(r, Identity{}, http.StatusForbidden, "", &AuditRecord{rejection: errCrossOrigin})
 		return
 	}
+
 	identity, ok := g.authenticate(w, r)
 	if !ok {
 		return
 	}
+
 	// Only read requests need this check, because every stream is opened with GET.
 	if identity.IsValid != nil && !isWriteMethod(r.Method) {
 		ctx, stop := cancelWhenInvalid(r.Context(), identity.IsValid)
 		defer stop()
 		r = r.WithContext(ctx)
 	}
+
 	actor := g.Rules().ActorOf(identity)
 	if !IsWebSocket(r) && !isWriteMethod(r.Method) {
 		g.Next.ServeHTTP(w, r.WithContext(NewContext(r.Context(), actor, nil)))
 		return
 	}
+
 	record := &AuditRecord{mask: g.Mask}
 	sw := &statusWriter{ResponseWriter: w}
 	wasLeading := g.IsLeader()
@@ -98,9 +102,11 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	})
 	defer sw.writeAudit()
+
 	audited := r.WithContext(NewContext(r.Context(), actor, record))
 	audited.Body = g.revalidateBody(r, actor)
 	g.Next.ServeHTTP(sw, audited)
+
 	// Flush the response, so that the client does not wait for the audit entry. This needs a Content-Length, because
 	// flushing would otherwise switch to chunked encoding.
 	if w.Header().Get("Content-Length") != "" {
@@ -114,11 +120,14 @@ func (g *Guard) authenticate(w http.ResponseWriter, r *http.Request) (Identity, 
 	if authenticator == nil || g.PublicPaths[r.URL.Path] {
 		return Identity{}, true
 	}
+
 	identity, err := authenticator.Authenticate(r)
 	if err == nil {
 		return identity, true
 	}
-	if !errors.Is(err, ErrLeaderOnly) || g.ForwardUnverified == nil || !g.ForwardUnverified(w, r, g) {
+
+	isForwarded := errors.Is(err, ErrLeaderOnly) && g.ForwardUnverified != nil && g.ForwardUnverified(w, r, g)
+	if !isForwarded {
 		g.rejectUnauthorized(w, r, identity, err, authenticator.Challenges())
 	}
 	return Identity{}, false
@@ -158,12 +167,14 @@ func (g *Guard) isCrossSiteWrite(r *http.Request) bool {
 	} else if slices.Contains(g.Origins, "*") || slices.Contains(g.Origins, r.Header.Get("Origin")) {
 		return false
 	}
+
 	if g.isDNSRebinding(r) {
 		return true
 	}
 	if g.crossOrigin.Check(r) == nil {
 		return false
 	}
+
 	forwarded := *r
 	forwarded.Host = requestedHost(r)
 	return forwarded.Host == "" || g.crossOrigin.Check(&forwarded) != nil
@@ -184,12 +195,19 @@ func requestedHost(r *http.Request) string {
 // isDNSRebinding reports whether a write request comes from a page whose host is not AllowedHost, localhost or an IP
 // address.
 func (g *Guard) isDNSRebinding(r *http.Request) bool {
-	if g.AllowedHost == "" || g.Authenticator() != nil || !isWriteMethod(r.Method) || r.Header.Get("Origin") == "" {
+	isProtectionOn := g.AllowedHost != "" && g.Authenticator() == nil
+	isWriteFromPage := isWriteMethod(r.Method) && r.Header.Get("Origin") != ""
+	if !isProtectionOn || !isWriteFromPage {
 		return false
 	}
+
 	origin, err := url.Parse(r.Header.Get("Origin"))
-	return err != nil ||
-		net.ParseIP(origin.Hostname()) == nil && origin.Hostname() != "localhost" && origin.Hostname() != g.AllowedHost
+	if err != nil {
+		return true
+	}
+	host := origin.Hostname()
+	isTrusted := net.ParseIP(host) != nil || host == "localhost" || host == g.AllowedHost
+	return !isTrusted
 }
 
 // rejectUnauthorized responds with 401. The response is the same for every cause, and only the audit log records the
@@ -206,6 +224,7 @@ func (g *Guard) rejectUnauthorized(w http.ResponseWriter, r *http.Request, claim
 		w.WriteHeader(http.StatusUnauthorized)
 		_, _ = fmt.Fprint(w, `{"message":"Unauthorized"}`)
 	}
+
 	hasCredentials := !errors.Is(cause, ErrNoCredentials) || r.Header.Get("Authorization") != ""
 	if hasCredentials && g.OnRejected != nil {
 		g.OnRejected()
@@ -221,8 +240,14 @@ func (g *Guard) writeAudit(r *http.Request, sender Identity, status int, deploym
 	if record.rejection != nil {
 		user, path = truncateUnverified(user), truncateUnverified(path)
 	}
-	fields := []zap.Field{zap.String("user", user), zap.String("from", r.RemoteAddr),
-		zap.String("method", truncateUnverified(r.Method)), zap.String("path", path), zap.Int("status", status)}
+
+	fields := []zap.Field{
+		zap.String("user", user),
+		zap.String("from", r.RemoteAddr),
+		zap.String("method", truncateUnverified(r.Method)),
+		zap.String("path", path),
+		zap.Int("status", status),
+	}
 	if sender.Token != nil {
 		fields = append(fields, zap.String("token", sender.Token.ID))
 	}
@@ -244,6 +269,7 @@ func (g *Guard) writeAudit(r *http.Request, sender Identity, status int, deploym
 	if record.dryRun {
 		fields = append(fields, zap.Bool("dryRun", true))
 	}
+
 	entries, omitted := record.Collect()
 	if len(entries) > 0 {
 		fields = append(fields, zap.Reflect("changes", entries))
@@ -251,6 +277,7 @@ func (g *Guard) writeAudit(r *http.Request, sender Identity, status int, deploym
 	if omitted > 0 {
 		fields = append(fields, zap.Int("moreChanges", omitted))
 	}
+
 	g.Audit.Info("change", fields...)
 }
 

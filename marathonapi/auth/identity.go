@@ -50,6 +50,7 @@ func (rs *Rules) ActorOf(id Identity) *Actor {
 		// Without a permissions file, password users have all permissions and other accounts have none.
 		a.allRules = &Rules{}
 	}
+
 	if id.Method == MethodAPIToken {
 		a.restrictTo(id.Token.Permissions)
 	}
@@ -58,7 +59,8 @@ func (rs *Rules) ActorOf(id Identity) *Actor {
 
 // appliesTo reports whether the subject of a line in the permissions file matches an identity.
 func (rs *Rules) appliesTo(subject string, id Identity) bool {
-	switch group, isProviderGroup := strings.CutPrefix(subject, providerGroupPrefix); {
+	group, isProviderGroup := strings.CutPrefix(subject, providerGroupPrefix)
+	switch {
 	case subject == allPasswordUsers:
 		return id.Account == state.AccountLocal
 	case isProviderGroup:
@@ -76,8 +78,10 @@ func (a *Actor) restrictTo(permissions []string) {
 	a.ownerScope = a.Scope()
 	owned := a.rules
 	if !a.IsRestricted() {
-		a.allRules, owned = &Rules{}, []rule{{perms: All, subtree: core.Root}}
+		a.allRules = &Rules{}
+		owned = []rule{{perms: All, subtree: core.Root}}
 	}
+
 	a.rules = nil
 	for _, entry := range permissions {
 		granted, err := parseTokenPermission(entry)
@@ -114,6 +118,7 @@ func parseTokenPermission(entry string) (rule, error) {
 	if len(fields) < 1 || len(fields) > 2 || strings.Contains(entry, "#") {
 		return rule{}, fmt.Errorf("expected PERMISSION[,PERMISSION] [/ID], such as %q", "view,update /shop")
 	}
+
 	var parsed Rules
 	if err := parsed.parseLine("token " + entry); err != nil {
 		return rule{}, err
@@ -126,6 +131,7 @@ func (a *Actor) Grants() []string {
 	if !a.IsRestricted() {
 		return []string{"* /"}
 	}
+
 	var subtrees []core.PathID
 	held := map[core.PathID]Permission{}
 	for _, r := range a.rules {
@@ -134,6 +140,7 @@ func (a *Actor) Grants() []string {
 		}
 		held[r.subtree] |= r.perms
 	}
+
 	grants := make([]string, len(subtrees))
 	for n, subtree := range subtrees {
 		names := strings.Join(held[subtree].Names(), ",")

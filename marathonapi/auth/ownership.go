@@ -24,9 +24,11 @@ func (rs *Rules) isInScope(id core.PathID, ref reference) bool {
 	if ref.isVolume {
 		return rs.isNameInScope(id, ref.name)
 	}
+
 	if name, isKubernetes := parseSecretSource(ref.name); !isKubernetes && !id.IsWithin(core.PathID(path.Dir(name))) {
 		return false
 	}
+
 	// A source in path form can also resolve to a Kubernetes Secret. Check that Secret's name too, so that a path
 	// cannot bypass the rule for names.
 	secret, _ := core.KubernetesSecret(ref.name)
@@ -56,8 +58,11 @@ func (rs *Rules) mayBelongTo(group core.PathID, source string) bool {
 		source = rest
 	}
 	name, _ := core.KubernetesSecret("kubernetes:" + source)
-	return strings.HasPrefix(strings.ReplaceAll(strings.TrimLeft(source, "/"), "@", "/"), group.Name()+"/") ||
-		strings.HasPrefix(name, group.Name()+".") || strings.HasPrefix(rs.longestOwnerPrefix("-", name)+"-", group.Name()+"-")
+	sourcePath := strings.ReplaceAll(strings.TrimLeft(source, "/"), "@", "/")
+
+	isPathOfGroup := strings.HasPrefix(sourcePath, group.Name()+"/")
+	isNameOfGroup := strings.HasPrefix(name, group.Name()+".")
+	return isPathOfGroup || isNameOfGroup || strings.HasPrefix(rs.longestOwnerPrefix("-", name)+"-", group.Name()+"-")
 }
 
 // parseSecretSource parses the source of a secret. If the source has the form NAME/KEY, it returns NAME, which is the
@@ -65,13 +70,18 @@ func (rs *Rules) mayBelongTo(group core.PathID, source string) bool {
 // returns PATH as a clean absolute path, and false.
 func parseSecretSource(source string) (name string, isKubernetes bool) {
 	provider, rest, hasProvider := strings.Cut(source, ":")
-	if hasProvider = hasProvider && !strings.Contains(provider, "/"); hasProvider {
+	hasProvider = hasProvider && !strings.Contains(provider, "/")
+	if hasProvider {
 		source = rest
 	}
+
 	name, key, _ := strings.Cut(source, "/")
-	if (!hasProvider || provider == "kubernetes") && name != "" && key != "" && !strings.ContainsAny(key, "/@") {
+	mayBeKubernetes := !hasProvider || provider == "kubernetes"
+	isNameAndKey := name != "" && key != "" && !strings.ContainsAny(key, "/@")
+	if mayBeKubernetes && isNameAndKey {
 		return name, true
 	}
+
 	source, _, _ = strings.Cut(source, "@")
 	return path.Clean("/" + source), false
 }
@@ -109,6 +119,7 @@ func (rs *Rules) mayUse(id core.PathID, ref reference, ownerOf VolumeOwner) (boo
 	if !ref.isVolume {
 		return rs.isInScope(id, ref), nil
 	}
+
 	owner, err := ownerOf(ref.name)
 	switch {
 	case err != nil:
@@ -133,6 +144,7 @@ func (rs *Rules) TeamOf(id core.PathID) func(other core.PathID) bool {
 			members[r.subject] = true
 		}
 	}
+
 	hasTeam := len(members) > 0
 	for _, r := range rs.rules {
 		if isTeamRule(r) && (members[r.subject] || !hasTeam) {

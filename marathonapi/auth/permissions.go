@@ -67,6 +67,7 @@ func Denied(perm Permission, target string) error {
 	if perm == All {
 		names = "*"
 	}
+
 	detail := core.Detail{Errors: []string{fmt.Sprintf(`requires the permission "%s" on %s`, names, target)}}
 	if strings.HasPrefix(target, "/") {
 		detail.Path = target

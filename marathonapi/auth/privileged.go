@@ -67,11 +67,13 @@ func (r *requirements) addApp(a *core.App) {
 	r.addLabels(a.Labels)
 	r.addSecrets(a.Secrets)
 	r.addArtifacts(a.Fetch, "/fetch")
+
 	for i, n := range a.Networks { // Mesos passes the name to Docker, and the deprecated fields and jobs do not validate it.
 		if n.Name != nil && !isUnprivilegedParameter(core.Parameter{Key: "network", Value: *n.Name}) {
 			r.needPrivileged("/networks(%d)/name", i)
 		}
 	}
+
 	c := a.Container
 	if c == nil {
 		return
@@ -88,6 +90,7 @@ func (r *requirements) addApp(a *core.App) {
 			r.addExternalVolume(v.External, fmt.Sprintf("/container/volumes(%d)/external", i))
 		}
 	}
+
 	if c.Docker == nil {
 		return
 	}
@@ -97,9 +100,11 @@ func (r *requirements) addApp(a *core.App) {
 	if strings.HasPrefix(c.Docker.Image, "-") { // "docker run" would parse such an image name as an option.
 		r.needPrivileged("/container/docker/image")
 	}
+
 	for i, p := range c.Docker.Parameters {
 		path := fmt.Sprintf("/container/docker/parameters(%d)", i)
-		if source, _, named := strings.Cut(p.Value, ":"); p.Key == "volume" && named {
+		source, _, named := strings.Cut(p.Value, ":")
+		if p.Key == "volume" && named {
 			r.addVolumeName(source, path)
 		} else if !isUnprivilegedParameter(p) {
 			r.needPrivileged("%s", path)
@@ -116,6 +121,7 @@ func (r *requirements) addPod(p *core.Pod) {
 			r.needPrivileged("/volumes(%d)/host", i)
 		}
 	}
+
 	for i := range p.Containers {
 		path := fmt.Sprintf("/containers(%d)", i)
 		r.addArtifacts(p.Containers[i].Artifacts, path+"/artifacts")
@@ -149,11 +155,13 @@ func (r *requirements) addLinuxInfo(info *core.LinuxInfo, path string, parentIsH
 func (r *requirements) addLabels(labels map[string]string) {
 	var keys []string
 	for key, value := range labels {
-		if key == core.LabelPriorityClass && value != "" || key == core.LabelDaemon && value == "true" ||
-			isPrivilegedAnnotation(key) {
+		setsPriority := key == core.LabelPriorityClass && value != ""
+		isDaemon := key == core.LabelDaemon && value == "true"
+		if setsPriority || isDaemon || isPrivilegedAnnotation(key) {
 			keys = append(keys, key)
 		}
 	}
+
 	slices.Sort(keys)
 	for _, key := range keys {
 		r.needPrivileged("/labels/%s", key)
@@ -190,6 +198,7 @@ func (r *requirements) addExternalVolume(v *core.ExternalVolume, path string) {
 	if v.Options.DVDI["dvdi/driver"] == "local" && len(v.Options.DVDI) > 1 {
 		r.needPrivileged("%s/options", path)
 	}
+
 	if csi := v.Options.CSI; csi != nil {
 		for _, secrets := range []map[string]string{csi.NodeStageSecret, csi.NodePublishSecret} {
 			for _, name := range slices.Sorted(maps.Values(secrets)) {
@@ -260,7 +269,8 @@ func isUnprivilegedParameter(p core.Parameter) bool {
 		// The Docker daemon writes to the log address as root, so Unix sockets other than /dev/log need privileges.
 		_, address, _ := strings.Cut(strings.ToLower(p.Value), "-address=")
 		scheme, socket, _ := strings.Cut(address, ":")
-		return scheme != "unix" && scheme != "unixgram" || socket == "///dev/log"
+		isUnixSocket := scheme == "unix" || scheme == "unixgram"
+		return !isUnixSocket || socket == "///dev/log"
 	case "label":
 		return !isPrivilegedAnnotation(p.Value)
 	}

@@ -28,7 +28,8 @@ type revalidatedBody struct {
 func (b *revalidatedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if !b.isRevoked && time.Since(b.checkedAt) >= revalidationInterval {
-		b.checkedAt, b.isRevoked = time.Now(), !b.hasAccess()
+		b.checkedAt = time.Now()
+		b.isRevoked = !b.hasAccess()
 	}
 	if b.isRevoked {
 		return 0, errAccessChanged
@@ -41,8 +42,11 @@ func (g *Guard) revalidateBody(r *http.Request, actor *Actor) io.ReadCloser {
 	if actor.Identity.Method == "" || r.Body == nil || r.Body == http.NoBody {
 		return r.Body
 	}
-	return &revalidatedBody{ReadCloser: r.Body, checkedAt: time.Now(),
-		hasAccess: func() bool { return g.hasSameAccess(r, actor) }}
+	return &revalidatedBody{
+		ReadCloser: r.Body,
+		checkedAt:  time.Now(),
+		hasAccess:  func() bool { return g.hasSameAccess(r, actor) },
+	}
 }
 
 // hasSameAccess reports whether the credentials of a request are still valid and still grant the same permissions that
@@ -52,6 +56,7 @@ func (g *Guard) hasSameAccess(r *http.Request, actor *Actor) bool {
 	if authenticator == nil {
 		return true
 	}
+
 	identity, err := authenticator.Authenticate(r)
 	if errors.Is(err, ErrLeaderOnly) { // This server has lost the leadership, so it cannot apply the request anyway.
 		return true

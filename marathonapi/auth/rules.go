@@ -57,6 +57,7 @@ func ReadRules(file string) (*Rules, error) {
 	if file == "" {
 		return nil, nil
 	}
+
 	rs := &Rules{groups: map[string][]string{}}
 	if err := eachLine(file, rs.parseLine); err != nil {
 		return nil, err
@@ -67,11 +68,13 @@ func ReadRules(file string) (*Rules, error) {
 func (rs *Rules) parseLine(line string) error {
 	line, _, _ = strings.Cut(line, " #")
 	if name, users, ok := strings.Cut(line, ":"); ok && strings.HasPrefix(name, "@") {
-		if name = strings.TrimSpace(name); name+":" != providerGroupPrefix {
+		name = strings.TrimSpace(name)
+		if name+":" != providerGroupPrefix {
 			return rs.defineGroup(name, users)
 		}
 		line = providerGroupPrefix + users
 	}
+
 	fields, err := splitRule(line)
 	if err != nil {
 		return err
@@ -79,11 +82,13 @@ func (rs *Rules) parseLine(line string) error {
 	if len(fields) < 2 || len(fields) > 3 {
 		return fmt.Errorf("expected USER PERMISSION[,PERMISSION] [/ID]")
 	}
+
 	r := rule{subject: fields[0]}
 	isLocalGroup := strings.HasPrefix(r.subject, "@") && !strings.HasPrefix(r.subject, providerGroupPrefix)
 	if _, known := rs.groups[r.subject]; isLocalGroup && !known {
 		return fmt.Errorf("group %s is not defined; add a line %q before this one", r.subject, r.subject+": user, user")
 	}
+
 	for name := range strings.SplitSeq(fields[1], ",") {
 		perm := ParsePermission(name)
 		if perm == 0 {
@@ -91,6 +96,7 @@ func (rs *Rules) parseLine(line string) error {
 		}
 		r.perms |= perm
 	}
+
 	if len(fields) == 2 {
 		if r.perms&TreePermissions != 0 {
 			return fmt.Errorf("permission %s requires an ID; use / for all apps, pods and groups", fields[1])
@@ -98,11 +104,13 @@ func (rs *Rules) parseLine(line string) error {
 		rs.rules = append(rs.rules, r)
 		return nil
 	}
+
 	id, err := core.ParsePath(fields[2], core.Root)
 	if err != nil || !strings.HasPrefix(fields[2], "/") {
 		return fmt.Errorf("%q is not a valid app, pod or group ID", fields[2])
 	}
 	r.subtree = id
+
 	if id != core.Root && fields[1] == "*" {
 		// On an ID other than the root, "*" grants neither the server permissions nor Privileged.
 		r.perms = TreePermissions &^ Privileged
@@ -110,6 +118,7 @@ func (rs *Rules) parseLine(line string) error {
 		return fmt.Errorf("%s: %s are server permissions; grant them without an ID",
 			fields[1], strings.Join((All&^TreePermissions).Names(), ", "))
 	}
+
 	rs.rules = append(rs.rules, r)
 	return nil
 }
@@ -141,6 +150,7 @@ func (a *Actor) IsAdministrator() bool {
 	if !a.IsRestricted() {
 		return true
 	}
+
 	var held Permission
 	for _, r := range a.rules {
 		if r.subtree == "" || r.subtree == core.Root {
@@ -187,6 +197,7 @@ func (a *Actor) Scope() core.Scope {
 	if a.ownerScope != core.WholeTree {
 		return a.ownerScope
 	}
+
 	var paths []core.PathID
 	for _, r := range a.rules {
 		if r.perms&(Create|Update) != 0 {
@@ -288,6 +299,7 @@ func eachLine(file string, f func(string) error) error {
 		return err
 	}
 	defer func() { _ = r.Close() }()
+
 	lines := bufio.NewScanner(r)
 	for n := 1; lines.Scan(); n++ {
 		line := strings.TrimSpace(lines.Text())

@@ -24,6 +24,7 @@ func splitRule(line string) ([]string, error) {
 	if !strings.HasPrefix(rest, `"`) {
 		return strings.Fields(line), nil
 	}
+
 	name, rest, isClosed := strings.Cut(rest[1:], `"`)
 	if !isClosed || name == "" {
 		return nil, errors.New(`expected a group name in quotes, such as @sso:"Platform Team"`)
@@ -36,6 +37,7 @@ func (rs *Rules) defineGroup(name, members string) error {
 	if _, duplicate := rs.groups[name]; duplicate {
 		return fmt.Errorf("group %s is defined twice", name)
 	}
+
 	users := strings.FieldsFunc(members, func(c rune) bool { return c == ',' || c == ' ' || c == '\t' })
 	for _, user := range users {
 		if strings.HasPrefix(user, providerGroupPrefix) {

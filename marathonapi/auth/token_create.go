@@ -39,23 +39,29 @@ func (s *TokenService) CreateAPIToken(ctx context.Context, a *Actor, spec TokenS
 	if err := a.checkMayCreateTokens(); err != nil {
 		return "", nil, err
 	}
+
 	t := state.Token{Name: spec.Name, Owner: strings.Clone(a.Name), Account: a.Identity.Account}
 	owner := a
-	var violations core.Violations
 	if spec.Owner != "" && spec.Owner != a.Name {
 		if !a.AllowedOnServer(Tokens) {
 			return "", nil, core.Errorf(core.Forbidden, `Creating a token for a service account requires the permission "tokens".`)
 		}
-		t.CreatedBy, t.Owner, t.Account = t.Owner, spec.Owner, state.AccountService
+
+		t.CreatedBy = t.Owner
+		t.Owner = spec.Owner
+		t.Account = state.AccountService
 		owner = a.allRules.ActorOf(Identity{Name: t.Owner, Account: t.Account})
 		if !validServiceAccount.MatchString(spec.Owner) || strings.HasPrefix(spec.Owner, controllerPrefix) {
 			return "", nil, core.NewValidationError("/owner", "must be a service account of the form PREFIX:NAME, such as "+
 				"bot:deploy; the prefix stadion is reserved")
 		}
 	}
+
+	var violations core.Violations
 	if !validTokenName.MatchString(spec.Name) {
 		violations.Add("/name", "must have 1 to 64 letters, digits, dots, underscores or hyphens, and start with a letter or digit")
 	}
+
 	days := min(DefaultTokenDays, s.MaxDays)
 	if spec.Days != nil {
 		days = *spec.Days
@@ -63,10 +69,12 @@ func (s *TokenService) CreateAPIToken(ctx context.Context, a *Actor, spec TokenS
 	if days < 1 || days > s.MaxDays {
 		violations.Add("/days", fmt.Sprintf("must be between 1 and %d (--token_max_days)", s.MaxDays))
 	}
+
 	t.Permissions = normalizePermissions(owner, spec.Permissions, &violations)
 	if err := violations.Err(core.ValidationFailedMessage); err != nil {
 		return "", nil, err
 	}
+
 	return s.add(ctx, state.AddToken{Token: t}, time.Duration(days)*day)
 }
 
@@ -100,6 +108,7 @@ func normalizePermissions(owner *Actor, entries []string, violations *core.Viola
 			maxTokenPermissionBytes))
 		return nil
 	}
+
 	for n, entry := range entries {
 		path := fmt.Sprintf("/permissions(%d)", n)
 		restricted := *owner

@@ -41,6 +41,7 @@ func ParseTokenID(token string) (id string, ok bool) {
 	if len(token) != tokenLength || appendChecksum(token[:tokenLength-2*crc32.Size]) != token {
 		return "", false
 	}
+
 	rest, hasPrefix := strings.CutPrefix(token, TokenPrefix)
 	id, _, _ = strings.Cut(rest, "_")
 	if raw, err := hex.DecodeString(id); !hasPrefix || err != nil || len(raw) != tokenIDBytes {

@@ -85,11 +85,13 @@ func (s *TokenService) Verify(token string) (Identity, error) {
 	if !s.Store.Leading() {
 		return Identity{}, ErrLeaderOnly
 	}
+
 	hash := hashToken(token)
 	identity, err := s.lookUp(id, hash)
 	if err != nil {
 		return identity, err
 	}
+
 	groups := identity.Groups
 	identity.IsValid = func() bool {
 		current, err := s.lookUp(id, hash)
@@ -113,6 +115,7 @@ func (s *TokenService) lookUp(id, hash string) (Identity, error) {
 	if reason := s.SuspensionReason(view, t); reason != "" {
 		return Identity{Name: t.Owner}, fmt.Errorf("token %s is suspended: %s", id, reason)
 	}
+
 	identity := Identity{Name: t.Owner, Method: MethodAPIToken, Account: t.Account, Token: t}
 	if t.IsSession {
 		identity.Method = MethodSession
@@ -132,7 +135,8 @@ func (s *TokenService) SuspensionReason(view *state.View, t *state.Token) string
 			return "the owner no longer has a password"
 		}
 	case state.AccountExternal:
-		switch login, ok := view.Login(t.Owner); {
+		login, ok := view.Login(t.Owner)
+		switch {
 		case !s.AllowsExternal:
 			return "single sign-on is disabled"
 		case hasPassword:
@@ -154,6 +158,7 @@ func (s *TokenService) recordUse(t *state.Token) {
 	if _, isRecording := s.recordingUse.LoadOrStore(t.ID, true); isRecording {
 		return
 	}
+
 	go func() {
 		defer s.recordingUse.Delete(t.ID)
 		ctx, cancel := context.WithTimeout(context.Background(), recordUseTimeout)
@@ -166,10 +171,12 @@ func (s *TokenService) recordUse(t *state.Token) {
 // rejected if it could be mistaken for a password user, a service account, a controller or a group.
 func (s *TokenService) checkExternalName(name string) error {
 	isUnusable := func(c rune) bool { return c == ':' || unicode.IsSpace(c) || !unicode.IsPrint(c) }
+	isGroupName := name == allPasswordUsers || strings.HasPrefix(name, "@")
+
 	switch {
 	case name == "" || len(name) > maxUserNameBytes:
 		return core.Errorf(core.Forbidden, "The user name must have 1 to %d bytes.", maxUserNameBytes)
-	case name == allPasswordUsers || name[0] == '@' || !utf8.ValidString(name) || strings.ContainsFunc(name, isUnusable):
+	case isGroupName || !utf8.ValidString(name) || strings.ContainsFunc(name, isUnusable):
 		return core.Errorf(core.Forbidden, "The user name %q is not allowed. A name must not be *, start with @, or "+
 			"contain a colon or white space.", name)
 	case s.Users().Has(name):
@@ -190,20 +197,31 @@ func (s *TokenService) CreateSession(ctx context.Context, user string, groups []
 		return "", nil, core.Errorf(core.Forbidden, "The user's groups have %d bytes, and the limit is %d. Configure the "+
 			"identity provider to send fewer groups.", size, maxGroupsBytes)
 	}
-	token, stored, err = s.add(ctx, state.AddToken{Groups: slices.Clone(groups),
-		Token: state.Token{IsSession: true, Name: client, Owner: user, Account: state.AccountExternal}}, lifetime)
-	if err == nil && s.OnLogin != nil {
+
+	change := state.AddToken{
+		Groups: slices.Clone(groups),
+		Token:  state.Token{IsSession: true, Name: client, Owner: user, Account: state.AccountExternal},
+	}
+	token, stored, err = s.add(ctx, change, lifetime)
+	if err != nil {
+		return "", nil, err
+	}
+
+	if s.OnLogin != nil {
 		s.OnLogin()
 	}
-	return token, stored, err
+	return token, stored, nil
 }
 
 // add generates a token and stores its row.
 func (s *TokenService) add(ctx context.Context, change state.AddToken, lifetime time.Duration) (string, *state.Token, error) {
 	token, id := newToken()
 	t := &change.Token
-	t.ID, t.Hash, t.CreatedAt = id, hashToken(token), s.now()
+	t.ID = id
+	t.Hash = hashToken(token)
+	t.CreatedAt = s.now()
 	t.ExpiresAt = t.CreatedAt.Add(lifetime)
+
 	if err := s.Store.ChangeTokens(ctx, change); err != nil {
 		return "", nil, err
 	}

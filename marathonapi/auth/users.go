@@ -39,11 +39,17 @@ func ReadUsers(credentials, file string) (*Users, error) {
 	if credentials == "" && file == "" {
 		return nil, nil
 	}
-	users := &Users{hashes: map[string][]byte{}, hmacKey: make([]byte, sha256.Size), verified: map[[sha256.Size]byte]bool{},
-		slots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+
+	users := &Users{
+		hashes:   map[string][]byte{},
+		hmacKey:  make([]byte, sha256.Size),
+		verified: map[[sha256.Size]byte]bool{},
+		slots:    make(chan struct{}, runtime.GOMAXPROCS(0)),
+	}
 	if _, err := rand.Read(users.hmacKey); err != nil {
 		return nil, fmt.Errorf("generate key for the credentials cache: %w", err)
 	}
+
 	if credentials != "" {
 		if !strings.Contains(credentials, ":") || strings.HasPrefix(credentials, ":") || strings.HasSuffix(credentials, ":") {
 			return nil, fmt.Errorf("invalid value of --http_credentials: expected user:password")
@@ -51,9 +57,11 @@ func ReadUsers(credentials, file string) (*Users, error) {
 		users.flagDigest = sha256.Sum256([]byte(credentials))
 		users.flagUser, _, _ = strings.Cut(credentials, ":")
 	}
+
 	if file == "" {
 		return users, nil
 	}
+
 	err := eachLine(file, func(line string) error {
 		user, hash, ok := strings.Cut(line, ":")
 		if !ok || user == "" {
@@ -66,7 +74,9 @@ func ReadUsers(credentials, file string) (*Users, error) {
 		if _, duplicate := users.hashes[user]; duplicate {
 			return fmt.Errorf("user %s is listed twice", user)
 		}
-		users.hashes[user], users.maxCost = []byte(hash), max(users.maxCost, cost)
+
+		users.hashes[user] = []byte(hash)
+		users.maxCost = max(users.maxCost, cost)
 		return nil
 	})
 	if err != nil {
@@ -80,19 +90,23 @@ func ReadUsers(credentials, file string) (*Users, error) {
 
 // Has reports whether a user has a password. A nil Users has no users.
 func (c *Users) Has(user string) bool {
-	return c != nil && user != "" && (user == c.flagUser || c.hashes[user] != nil)
+	if c == nil || user == "" {
+		return false
+	}
+	return user == c.flagUser || c.hashes[user] != nil
 }
 
 // Check reports whether the password is correct for the user. It takes the same time for an unknown user as for a wrong
 // password, even if the hashes have different costs, so that timing does not reveal which users exist.
 func (c *Users) Check(user, password string) bool {
-	if got := sha256.Sum256([]byte(user + ":" + password)); c.flagUser != "" &&
-		subtle.ConstantTimeCompare(got[:], c.flagDigest[:]) == 1 {
+	got := sha256.Sum256([]byte(user + ":" + password))
+	if c.flagUser != "" && subtle.ConstantTimeCompare(got[:], c.flagDigest[:]) == 1 {
 		return true
 	}
 	if len(c.hashes) == 0 {
 		return false
 	}
+
 	mac := hmac.New(sha256.New, c.hmacKey)
 	fmt.Fprintf(mac, "%d:%s%s", len(user), user, password)
 	digest := [sha256.Size]byte(mac.Sum(nil))
@@ -102,11 +116,13 @@ func (c *Users) Check(user, password string) bool {
 	if cached {
 		return true
 	}
+
 	c.slots <- struct{}{}
 	defer func() { <-c.slots }()
 	if !c.compare(user, password, bcrypt.CompareHashAndPassword) {
 		return false
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.verified) >= maxVerified {
@@ -127,6 +143,7 @@ func (c *Users) compare(user, password string, compareHash func(hash, password [
 	if compareHash(hash, []byte(password)) == nil {
 		return exists
 	}
+
 	for cost, _ := bcrypt.Cost(hash); cost < c.maxCost; cost++ {
 		_ = compareHash(dummyHash(cost), []byte(password))
 	}
