@@ -42,6 +42,7 @@ func (r *Reader) Alerts(group core.PathID) *types.AlertList {
 	slices.SortStableFunc(visible, func(a, b *core.Alert) int {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(b.StartedAt, a.StartedAt)) // "critical" < "warning"
 	})
+
 	list := &types.AlertList{Alerts: []core.Alert{}}
 	visible, list.Page = paginate(r, visible)
 	for _, a := range visible {
@@ -57,16 +58,20 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 	add := func(spec core.RunSpec, found ...*types.AlertCondition) {
 		for _, c := range found {
 			if c != nil {
-				c.Path, c.Receivers = spec.SpecID(), core.ReceiversInLabels(spec.SpecLabels())
+				c.Path = spec.SpecID()
+				c.Receivers = core.ReceiversInLabels(spec.SpecLabels())
 				conditions = append(conditions, *c)
 			}
 		}
 	}
+
 	if causes := r.outageCauses(); len(causes) > 0 && r.CanView(core.Root) {
 		c := newCondition(core.AlertClusterOutage, outageSeconds, "%s", strings.Join(causes, " "))
-		c.Path, c.Severity = core.Root, core.SeverityCritical
+		c.Path = core.Root
+		c.Severity = core.SeverityCritical
 		conditions = append(conditions, *c)
 	}
+
 	degraded := map[core.PathID]*core.Alert{}
 	isRestarting := map[core.PathID]bool{}
 	for a := range r.View.Alerts() {
@@ -77,10 +82,15 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 			isRestarting[a.Path] = true
 		}
 	}
+
 	for _, spec := range r.specsBelow(core.Root) {
-		add(spec, r.degradedCondition(spec, degraded[spec.SpecID()]), r.restartingCondition(spec, isRestarting[spec.SpecID()]),
-			r.waitingCondition(spec), r.rollbackCondition(spec))
+		add(spec,
+			r.degradedCondition(spec, degraded[spec.SpecID()]),
+			r.restartingCondition(spec, isRestarting[spec.SpecID()]),
+			r.waitingCondition(spec),
+			r.rollbackCondition(spec))
 	}
+
 	for d := range r.View.Deployments() {
 		for _, action := range d.CurrentActions() {
 			if r.View.HasFinished(d, action.Spec) {
@@ -93,6 +103,7 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 			}
 		}
 	}
+
 	return append(conditions, r.orphanConditions()...)
 }
 
@@ -102,12 +113,14 @@ func (r *Reader) orphanConditions() (conditions []types.AlertCondition) {
 	if r.View.Gauges().OrphanedVolumes == 0 {
 		return nil
 	}
+
 	counts := map[core.PathID]int{}
 	for i := range r.View.Instances() {
 		if i.IsOrphaned() && !i.IsRetained() && r.CanView(i.Spec) {
 			counts[i.Spec] += len(i.Reservation.Volumes)
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
 		c := newCondition(core.AlertVolumeOrphaned, 0, "%s %s orphaned. Deploy or scale up the app to reuse the data, "+
 			"or destroy the data with \"stadion volume delete\".", format.Count(counts[id], "persistent volume"), format.IsAre(counts[id]))
@@ -121,8 +134,10 @@ func (r *Reader) orphanConditions() (conditions []types.AlertCondition) {
 }
 
 func newCondition(name core.AlertName, forSeconds int, summary string, args ...any) *types.AlertCondition {
-	return &types.AlertCondition{ForSeconds: forSeconds,
-		Alert: core.Alert{Name: name, Severity: core.SeverityWarning, Summary: fmt.Sprintf(summary, args...)}}
+	return &types.AlertCondition{
+		ForSeconds: forSeconds,
+		Alert:      core.Alert{Name: name, Severity: core.SeverityWarning, Summary: fmt.Sprintf(summary, args...)},
+	}
 }
 
 // explainForAlert returns the explanation of a spec for a reader who may view only that spec. The explanation is empty
@@ -135,6 +150,7 @@ func (r *Reader) explainForAlert(spec core.RunSpec) *explain.Explanation {
 	if len(r.alertExplanations) >= maxExplainedSpecs {
 		return &explain.Explanation{}
 	}
+
 	if r.alertExplanations == nil {
 		r.alertExplanations = map[core.PathID]*explain.Explanation{}
 	}
@@ -152,20 +168,24 @@ func (r *Reader) withCause(c *types.AlertCondition, spec core.RunSpec) *types.Al
 // degradedCondition returns a condition if too few instances of a spec are available, and nil otherwise. If the alert is
 // already firing, an instance that runs between two crashes does not resolve it.
 func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
-	row, threshold := r.specRow(spec), degradedShare
+	row := r.specRow(spec)
+	if row.Desired == 0 {
+		return nil
+	}
+
+	threshold := degradedShare
 	if _, isDeploying := r.View.HolderOf(row.ID); isDeploying {
 		threshold = float64(spec.UpgradePolicy().MinimumHealthCapacity)
 		if threshold == 1 && core.IsDaemon(spec) {
 			threshold = min(daemonUpgradeShare, float64(row.Desired-1)/float64(max(1, row.Desired)))
 		}
 	}
+
 	share := float64(row.Serving) / float64(max(1, row.Desired))
-	if row.Desired == 0 {
-		return nil
-	}
 	if share >= threshold {
 		return r.relapseCondition(spec, firing)
 	}
+
 	good := "running"
 	if spec.HasHealthChecks() {
 		good = "healthy"
@@ -208,6 +228,7 @@ func (r *Reader) restartingCondition(spec core.RunSpec, isFiring bool) *types.Al
 	if failures < restartFailures && !isFiring {
 		return nil
 	}
+
 	cause, isCrashing := explain.UnrecoveredFailure(r.View, spec, r.Now)
 	if !isCrashing {
 		return nil
@@ -225,6 +246,7 @@ func (r *Reader) waitingCondition(spec core.RunSpec) *types.AlertCondition {
 	if !r.View.HasWaiting(spec.SpecID()) {
 		return nil
 	}
+
 	since := r.Now
 	for i := range r.View.WaitingOf(spec.SpecID()) {
 		since = min(since, i.QueuedAt)
@@ -235,6 +257,7 @@ func (r *Reader) waitingCondition(spec core.RunSpec) *types.AlertCondition {
 	if since > r.Now {
 		return nil
 	}
+
 	c := newCondition(core.AlertAppWaiting, waitingSeconds, "An instance could not be launched for %d minutes.",
 		waitingSeconds/60)
 	c.Since = since
@@ -263,13 +286,16 @@ func (r *Reader) rollbackCondition(spec core.RunSpec) *types.AlertCondition {
 	if d, isDeploying := r.View.DeploymentOf(spec.SpecID()); isDeploying && d.By.Client != core.ClientServer && !d.By.IsAutoscaler() {
 		return nil
 	}
+
 	for d := range r.View.EndedDeploymentsOf(spec.SpecID()) {
-		if d.IsRollback && d.By.Client == core.ClientServer || d.By.IsAutoscaler() {
+		isAutomaticRollback := d.IsRollback && d.By.Client == core.ClientServer
+		if isAutomaticRollback || d.By.IsAutoscaler() {
 			continue
 		}
 		if d.Result != core.ResultRolledBack || d.Reason == "" {
 			break
 		}
+
 		summary := "The latest deployment was rolled back automatically."
 		if len(d.Specs) == 1 { // With several specs, the reason might be about another app, so it is omitted.
 			summary += " " + format.Sentence(d.Reason)
@@ -304,12 +330,16 @@ func (r *Reader) countLostAgents() (lost, total int) {
 			isLost[id] = true
 		}
 	}
+
 	for i := range r.View.Instances() {
+		if i.Agent == nil {
+			continue
+		}
 		switch {
-		case i.Agent == nil:
 		case i.Condition == core.Running:
 			isLost[i.Agent.ID] = false
-		case r.View.Drain(i.Agent.ID) != nil: // a drained agent is expected to be shut down
+		case r.View.Drain(i.Agent.ID) != nil:
+			continue // A drained agent is expected to be shut down.
 		case i.Condition == core.Unreachable, i.Condition == core.UnreachableInactive:
 			// These instances also reveal agents that were lost during an earlier leader's term.
 			if _, isCounted := isLost[i.Agent.ID]; !isCounted && r.Now.Sub(i.Since) < state.LostAgentRetention {
@@ -317,6 +347,7 @@ func (r *Reader) countLostAgents() (lost, total int) {
 			}
 		}
 	}
+
 	for _, is := range isLost {
 		if is {
 			lost++

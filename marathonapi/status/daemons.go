@@ -10,6 +10,7 @@ func (r *Reader) daemonOf(spec core.RunSpec) *types.Daemon {
 	if !core.IsDaemon(spec) {
 		return nil
 	}
+
 	d := &types.Daemon{Instances: spec.InstanceCount()}
 	for i := range r.View.WaitingOf(spec.SpecID()) {
 		if _, isFull := r.View.DaemonMisfit(i.ID); isFull {

@@ -18,6 +18,7 @@ func (r *Reader) dependencyGraph(group core.PathID) *types.DependencyGraph {
 	graph := &types.DependencyGraph{}
 	positions := map[core.PathID]int{}
 	edges := 0
+
 	addNode := func(id core.PathID) int {
 		if _, exists := positions[id]; !exists {
 			positions[id] = len(graph.Nodes)
@@ -37,6 +38,7 @@ func (r *Reader) dependencyGraph(group core.PathID) *types.DependencyGraph {
 			edges++
 		}
 	}
+
 	if g, exists := r.View.Group(group); exists && r.CanView(group) {
 		addEdges(group, g.Dependencies)
 	}
@@ -51,6 +53,7 @@ func (r *Reader) dependencyGraph(group core.PathID) *types.DependencyGraph {
 			addEdges(spec.SpecID(), []core.PathID{target})
 		}
 	}
+
 	if edges == 0 {
 		return nil
 	}
@@ -66,6 +69,7 @@ func (r *Reader) rowOf(id core.PathID) types.Row {
 	if !r.hasGroup(id) {
 		return types.Row{ID: id, Kind: types.KindNone}
 	}
+
 	sum := types.Row{ID: id, Kind: types.KindGroup}
 	for _, spec := range r.specsBelow(id) {
 		addRow(&sum, new(r.specRow(spec)))

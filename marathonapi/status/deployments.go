@@ -29,9 +29,11 @@ type deployment struct {
 // there are any such changes.
 func (r *Reader) setVisibleChanges(d *deployment, changes []core.SpecChange, group core.PathID) bool {
 	hidden := func(c core.SpecChange) bool { return !c.ID.IsWithin(group) || !r.CanView(c.ID) }
-	if d.changes = changes; slices.ContainsFunc(changes, hidden) {
+	d.changes = changes
+	if slices.ContainsFunc(changes, hidden) {
 		d.changes = slices.DeleteFunc(slices.Clone(changes), hidden)
 	}
+
 	for _, c := range d.changes {
 		d.Title = commonAncestor(d.Title, c.ID)
 	}
@@ -41,21 +43,36 @@ func (r *Reader) setVisibleChanges(d *deployment, changes []core.SpecChange, gro
 
 // commonAncestor returns the deepest path that contains both a and b. If a is empty, it returns b.
 func commonAncestor(a, b core.PathID) core.PathID {
-	for a = cmp.Or(a, b); !b.IsWithin(a); {
+	a = cmp.Or(a, b)
+	for !b.IsWithin(a) {
 		a = a.Parent()
 	}
 	return a
 }
 
 func (r *Reader) runningDeployment(d *core.Deployment, group core.PathID) (*deployment, bool) {
-	out := &deployment{running: d, DeploymentStatus: types.DeploymentStatus{ID: d.ID,
-		Started: changedBy(d.StartedAt, d.By)}}
+	out := &deployment{
+		running: d,
+		DeploymentStatus: types.DeploymentStatus{
+			ID:      d.ID,
+			Started: changedBy(d.StartedAt, d.By),
+		},
+	}
 	return out, r.setVisibleChanges(out, d.Specs, group)
 }
 
 func (r *Reader) finishedDeployment(d *core.EndedDeployment, group core.PathID) (*deployment, bool) {
-	out := &deployment{ended: d, DeploymentStatus: types.DeploymentStatus{ID: d.ID, Started: changedBy(d.StartedAt, d.By),
-		Status: core.Status(d.Result), Ended: d.EndedAt, Reason: d.Reason, Successor: d.Successor}}
+	out := &deployment{
+		ended: d,
+		DeploymentStatus: types.DeploymentStatus{
+			ID:        d.ID,
+			Started:   changedBy(d.StartedAt, d.By),
+			Status:    core.Status(d.Result),
+			Ended:     d.EndedAt,
+			Reason:    d.Reason,
+			Successor: d.Successor,
+		},
+	}
 	return out, r.setVisibleChanges(out, d.Specs, group)
 }
 
@@ -71,6 +88,7 @@ func (r *Reader) deploymentsIn(group core.PathID) (all []*deployment) {
 			all = append(all, out)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b *deployment) int {
 		return cmp.Or(cmp.Compare(b.Started.At, a.Started.At), cmp.Compare(a.ID, b.ID))
 	})
@@ -81,7 +99,8 @@ func (r *Reader) deploymentsIn(group core.PathID) (all []*deployment) {
 func (r *Reader) Deployments() *types.DeploymentList {
 	var stuck, progressing, ended []*deployment
 	for _, d := range r.deploymentsIn(core.Root) {
-		switch r.setStatus(d); {
+		r.setStatus(d)
+		switch {
 		case d.ended != nil:
 			ended = append(ended, d)
 		case d.Status.NeedsAttention():
@@ -90,6 +109,7 @@ func (r *Reader) Deployments() *types.DeploymentList {
 			progressing = append(progressing, d)
 		}
 	}
+
 	found, p := paginate(r, slices.Concat(stuck, progressing, ended))
 	list := &types.DeploymentList{Page: p, Rows: []types.DeploymentStatus{}, Running: len(stuck) + len(progressing)}
 	for _, d := range found {
@@ -110,6 +130,7 @@ func (r *Reader) Deployment(id string, app core.PathID) (*types.DeploymentStatus
 		return nil, notFound("Deployment " + id + " was not found, or the ID prefix is ambiguous. " +
 			"Only the most recently finished deployments are kept.")
 	}
+
 	d := found[0]
 	r.setStatus(d)
 	if d.running != nil && slices.ContainsFunc(d.changes, func(c core.SpecChange) bool { return c.ID == app }) {
@@ -137,15 +158,25 @@ func (r *Reader) setStatus(d *deployment) {
 	if d.running == nil {
 		return
 	}
-	worst, unavailable := core.Status(""), 0
+
+	var worst core.Status
+	unavailable := 0
 	for _, a := range d.running.CurrentActions() {
-		if spec, ok := r.lastKnownSpec(a.Spec); ok && r.CanView(a.Spec) && !r.View.HasFinished(d.running, a.Spec) {
-			status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
-			if n := tally.Total() - tally.Serving; cmp.Or(severity(status)-severity(worst), unavailable-n) < 0 {
-				worst, unavailable, d.WaitsOn = status, n, a.Spec
-			}
+		spec, ok := r.lastKnownSpec(a.Spec)
+		if !ok || !r.CanView(a.Spec) || r.View.HasFinished(d.running, a.Spec) {
+			continue
+		}
+
+		status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
+		n := tally.Total() - tally.Serving
+		isWorse := cmp.Or(severity(status)-severity(worst), unavailable-n) < 0
+		if isWorse {
+			worst = status
+			unavailable = n
+			d.WaitsOn = a.Spec
 		}
 	}
+
 	if _, isStalled := r.View.Stall(d.ID); isStalled && worst == "" {
 		worst = core.StatusBlocked // by an app that the client may not view
 	}
@@ -157,16 +188,20 @@ func (r *Reader) setStatus(d *deployment) {
 
 // setProgress fills in a deployment's description and, if it is running, its instance counts and diagnosis.
 func (r *Reader) setProgress(d *deployment) {
-	if d.Text = format.Count(d.Apps, "app"); d.Apps == 1 {
+	d.Text = format.Count(d.Apps, "app")
+	if d.Apps == 1 {
 		d.Text = r.describeChange(r.releasedChange(d, d.changes[0]))
 	}
 	if d.running == nil {
 		return
 	}
+
 	for _, c := range d.changes {
 		s := r.countStep(d, c)
-		d.Ready, d.Desired = d.Ready+min(s.New.Serving, s.Desired), d.Desired+s.Desired
+		d.Ready += min(s.New.Serving, s.Desired)
+		d.Desired += s.Desired
 	}
+
 	var names []string
 	for _, spec := range observed.Candidates(r.View, d.running, "") {
 		if r.CanView(spec.SpecID()) {
@@ -178,6 +213,7 @@ func (r *Reader) setProgress(d *deployment) {
 	if d.Apps > 1 && len(names) > 0 {
 		d.Text += ", with canaries of " + format.List(names, MaxSteps)
 	}
+
 	if spec, ok := r.lastKnownSpec(d.WaitsOn); ok {
 		d.Diagnosis = r.diagnose(spec)
 	}
@@ -204,9 +240,11 @@ func (r *Reader) countStep(d *deployment, c core.SpecChange) types.DeploymentSte
 			s.Canary = &types.CanaryStatus{Desired: deployments.PlannedCanaries(to), Weight: canary.Weight}
 		}
 	}
+
 	if exists {
 		s.Desired = r.View.DesiredInstances(to)
 	}
+
 	classifier := explain.NewClassifier(r.View, &r.Offers, c.ID, r.Now)
 	for i := range r.View.InstancesOf(c.ID) {
 		if exists && to.SpecVersionInfo().IsUpToDate(i.Version) {
@@ -222,7 +260,9 @@ func (r *Reader) countStep(d *deployment, c core.SpecChange) types.DeploymentSte
 func (r *Reader) describeChange(c core.SpecChange) string {
 	from, hasFrom := r.View.SpecAt(c.ID, c.From)
 	to, hasTo := r.View.SpecAt(c.ID, c.To)
-	if c.To != 0 && (!hasTo || c.From != 0 && !hasFrom) {
+
+	isMissingFrom := c.From != 0 && !hasFrom
+	if c.To != 0 && (!hasTo || isMissingFrom) {
 		return "changed" // The versions are no longer stored.
 	}
 	return describeTransition(from, to)
@@ -262,9 +302,10 @@ func describeStoredEngine(spec core.RunSpec) string {
 
 // describeDeployment returns the text of a deployment's history entry.
 func (r *Reader) describeDeployment(d *deployment) string {
-	text := fmt.Sprintf("deployed %s in %s", format.Count(d.Apps, "app"), d.Title)
+	var text string
 	switch c := d.changes[0]; {
 	case d.Apps > 1:
+		text = fmt.Sprintf("deployed %s in %s", format.Count(d.Apps, "app"), d.Title)
 	case c.From == 0:
 		text = "created " + string(c.ID)
 	case c.To == 0:
@@ -272,6 +313,7 @@ func (r *Reader) describeDeployment(d *deployment) string {
 	default:
 		text = fmt.Sprintf("deployed %s: %s", c.ID, r.describeChange(c))
 	}
+
 	if d.ended != nil && d.ended.Result != core.ResultDone {
 		text += " (" + strings.ToLower(string(d.ended.Result)) + ")"
 	}
@@ -281,7 +323,8 @@ func (r *Reader) describeDeployment(d *deployment) string {
 // deploymentSteps returns one DeploymentStep per spec. The specs are ordered by the last step of the deployment that
 // acts on them. The result has at most MaxSteps entries, centered on the spec that the deployment is waiting for.
 func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
-	stepOf, current := map[core.PathID]int{}, 0
+	stepOf := map[core.PathID]int{}
+	current := 0
 	if d.running != nil {
 		current = d.running.CurrentStep
 		for n, step := range d.running.Steps {
@@ -290,21 +333,25 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 			}
 		}
 	}
+
 	changes := slices.SortedStableFunc(slices.Values(d.changes), func(a, b core.SpecChange) int {
 		return stepOf[a.ID] - stepOf[b.ID]
 	})
 	middle := slices.IndexFunc(changes, func(c core.SpecChange) bool { return c.ID == d.WaitsOn })
 	first := max(0, min(middle-MaxSteps/2, len(changes)-MaxSteps))
+
 	for _, c := range changes[first:min(len(changes), first+MaxSteps)] {
 		s := r.countStep(d, c)
 		c = r.releasedChange(d, c)
-		s.Text, s.State = r.describeChange(c), string(d.Status)
+		s.Text = r.describeChange(c)
+		s.State = string(d.Status)
 		if d.running != nil {
 			s.State = []string{"Done", "Now", "Next"}[cmp.Compare(stepOf[c.ID], current)+1]
 			if r.View.HasFinished(d.running, c.ID) {
 				s.State = "Done"
 			}
 		}
+
 		from, hasFrom := r.View.SpecAt(c.ID, c.From)
 		if to, hasTo := r.View.SpecAt(c.ID, c.To); hasFrom && hasTo {
 			s.Fields = r.changedFields(from, to)
@@ -327,6 +374,7 @@ func (r *Reader) deploymentEvents(d *deployment) (events []types.HistoryEvent) {
 	if d.ended != nil {
 		events = append(events, deploymentEndEvent(d.ended))
 	}
+
 	for _, s := range d.Steps {
 		for _, e := range r.canaryEvents(s.Spec) {
 			if during(e.At) {
@@ -344,14 +392,17 @@ func (r *Reader) deploymentEvents(d *deployment) (events []types.HistoryEvent) {
 			}
 		}
 	}
-	return append(sortNewestFirst(events)[:min(len(events), types.DefaultLimit)],
-		types.HistoryEvent{ChangeInfo: d.Started, Text: r.describeDeployment(d)})
+
+	latest := sortNewestFirst(events)[:min(len(events), types.DefaultLimit)]
+	return append(latest, types.HistoryEvent{ChangeInfo: d.Started, Text: r.describeDeployment(d)})
 }
 
 func deploymentEndEvent(d *core.EndedDeployment) types.HistoryEvent {
 	if d.Result == core.ResultDone {
 		return eventAt(d.EndedAt, "finished after "+format.Duration(d.EndedAt.Sub(d.StartedAt)))
 	}
-	return types.HistoryEvent{ChangeInfo: changedBy(d.EndedAt, d.EndedBy),
-		Text: strings.TrimSuffix(strings.ToLower(string(d.Result))+" the deployment: "+d.Reason, ": ")}
+	return types.HistoryEvent{
+		ChangeInfo: changedBy(d.EndedAt, d.EndedBy),
+		Text:       strings.TrimSuffix(strings.ToLower(string(d.Result))+" the deployment: "+d.Reason, ": "),
+	}
 }

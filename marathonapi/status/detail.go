@@ -20,24 +20,29 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	if !ok {
 		return r.groupOrMissingDetail(id), nil
 	}
+
 	e := r.explain(spec, r.CanView)
 	d := &types.StatusDetail{Row: r.specRow(spec), Diagnosis: r.diagnosisOf(e), Notes: e.Notes, Resident: spec.IsResident()}
 	d.Version = format.Version(spec)
 	d.Versions = r.countVersions(spec)
 	if d.Diagnosis != nil {
-		d.Sentence, d.Cause = d.Diagnosis.Sentence, r.lastConfigChange(spec)
+		d.Sentence = d.Diagnosis.Sentence
+		d.Cause = r.lastConfigChange(spec)
 	}
 	if active, ok := r.View.DeploymentOf(id); ok {
 		d.Deployment = active.ID
 	}
 	r.addRelease(d, spec)
+
 	if version != "" {
 		var err error
 		if spec, err = FindVersion(r.View, id, version); err != nil {
 			return nil, err
 		}
 	}
-	d.Facts, d.Stamp, d.Definition = specFacts(spec), spec.SpecVersion(), specdiff.Definition(spec)
+	d.Facts = specFacts(spec)
+	d.Stamp = spec.SpecVersion()
+	d.Definition = specdiff.Definition(spec)
 	return d, nil
 }
 
@@ -45,15 +50,19 @@ func (r *Reader) groupOrMissingDetail(id core.PathID) *types.StatusDetail {
 	if r.hasGroup(id) {
 		return &types.StatusDetail{Row: r.rowOf(id)}
 	}
+
 	d := &types.StatusDetail{Row: types.Row{ID: id, Kind: types.KindNone}, Similar: r.similarIDs(id.Name())}
 	if !r.CanView(id) {
 		return d
 	}
+
 	if active, ok := r.View.DeploymentOf(id); ok {
-		d.Deployment, d.Deleted = active.ID, new(changedBy(active.StartedAt, active.By))
+		d.Deployment = active.ID
+		d.Deleted = new(changedBy(active.StartedAt, active.By))
 	} else if last, deletion, ok := r.View.DeletedSpec(id); ok {
-		d.Deleted, d.Stamp, d.Definition = new(changedBy(deletion.StartedAt, deletion.By)), last.SpecVersion(),
-			specdiff.Definition(last)
+		d.Deleted = new(changedBy(deletion.StartedAt, deletion.By))
+		d.Stamp = last.SpecVersion()
+		d.Definition = specdiff.Definition(last)
 	}
 	return d
 }
@@ -77,6 +86,7 @@ func FindVersion(v *state.View, id core.PathID, version string) (core.RunSpec, e
 		}
 		available = append(available, format.Version(spec))
 	}
+
 	switch {
 	case numbered == nil && named == nil:
 		return nil, notFound(fmt.Sprintf("%s has no version %s. Available versions: %s.", id, version,

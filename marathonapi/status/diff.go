@@ -21,17 +21,23 @@ const maxFieldBytes = 48 << 10
 // displayFields prepares changed fields for display. It keeps at most limit fields and replaces the rest with a count.
 func (r *Reader) displayFields(fields []types.Field, limit int) []types.Field {
 	for n, f := range fields {
-		if n == limit || n > 0 && r.fieldBytes > maxFieldBytes {
+		isOverBudget := n > 0 && r.fieldBytes > maxFieldBytes
+		if n == limit || isOverBudget {
 			return append(fields[:n], types.Field{Name: fmt.Sprintf("and %d more", len(fields)-n)})
 		}
+
 		// Redact passwords before trimming the common prefix. The prefix may contain the text by which a password is
 		// recognized.
 		from, to := trimCommonPrefix(redact.StringWith(r.SecretPattern, f.From), redact.StringWith(r.SecretPattern, f.To))
 		if specdiff.DisplayValue(r.SecretPattern, f.Name, f.From+f.To) == specdiff.Hidden {
 			from, to = f.From, f.To
 		}
-		fields[n] = types.Field{Name: format.Truncate(f.Name, specdiff.MaxValueLength),
-			From: specdiff.DisplayValue(r.SecretPattern, f.Name, from), To: specdiff.DisplayValue(r.SecretPattern, f.Name, to)}
+
+		fields[n] = types.Field{
+			Name: format.Truncate(f.Name, specdiff.MaxValueLength),
+			From: specdiff.DisplayValue(r.SecretPattern, f.Name, from),
+			To:   specdiff.DisplayValue(r.SecretPattern, f.Name, to),
+		}
 		r.fieldBytes += len(fields[n].Name) + len(fields[n].From) + len(fields[n].To)
 	}
 	return fields
@@ -40,7 +46,8 @@ func (r *Reader) displayFields(fields []types.Field, limit int) []types.Field {
 // trimCommonPrefix removes most of the common prefix of two long strings, so that truncation does not hide their
 // difference.
 func trimCommonPrefix(a, b string) (string, string) {
-	x, y, same := []rune(a), []rune(b), 0
+	x, y := []rune(a), []rune(b)
+	same := 0
 	for same < min(len(x), len(y)) && x[same] == y[same] {
 		same++
 	}
@@ -64,6 +71,7 @@ func (r *Reader) Diff(a, b string) (*types.Diff, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	all, same := specdiff.Compare(rootA, specsA, rootB, specsB, false)
 	d := &types.Diff{Same: same}
 	d.Rows, d.Page = paginate(r, all)
@@ -79,6 +87,7 @@ func (r *Reader) resolveOperand(operand string) (core.PathID, []core.RunSpec, er
 	if err != nil || name == "" {
 		return "", nil, badRequest("Parameters a and b are required, each in the form ID or ID@VERSION.")
 	}
+
 	spec, ok := r.visibleSpec(id)
 	switch {
 	case ok && version != "":

@@ -23,6 +23,7 @@ func specFacts(spec core.RunSpec) []types.Fact {
 	if need.GPUs > 0 {
 		resources = append(resources, format.Count(need.GPUs, "GPU"))
 	}
+
 	all := []types.Fact{{Name: "Version", Text: format.Version(spec)}, listFact("Image", core.Images(spec))}
 	switch s := spec.(type) {
 	case *core.App:
@@ -40,6 +41,7 @@ func specFacts(spec core.RunSpec) []types.Fact {
 	if target, isBound := core.TargetOf(spec); isBound {
 		all = append(all, types.Fact{Name: "Bound to", Text: string(target), App: target})
 	}
+
 	return slices.DeleteFunc(all, func(f types.Fact) bool { return f.Text == "" })
 }
 
@@ -48,21 +50,25 @@ func appFacts(a *core.App) []types.Fact {
 	if a.Cmd != nil {
 		command = *a.Cmd
 	}
+
 	all := []types.Fact{{Name: "Command", Text: format.Truncate(command, specdiff.MaxValueLength/3)},
 		listFactFunc("Service port", a.PortDefinitions, func(p core.PortDefinition) string { return strconv.Itoa(p.Port) })}
 	if c := a.Container; c != nil {
-		all = append(all, listFactFunc("Service port", c.PortMappings, func(p core.PortMapping) string {
-			return fmt.Sprintf("%d → %d", p.ServicePort, p.ContainerPort)
-		}), listFactFunc("Volumes", c.Volumes, func(v core.AppVolume) string {
-			if v.Persistent != nil {
-				return v.ContainerPath + " (" + format.Size(float64(v.Persistent.Size)) + ")"
-			}
-			return v.ContainerPath
-		}))
+		describePort := func(p core.PortMapping) string { return fmt.Sprintf("%d → %d", p.ServicePort, p.ContainerPort) }
+		all = append(all,
+			listFactFunc("Service port", c.PortMappings, describePort),
+			listFactFunc("Volumes", c.Volumes, describeVolume))
 	}
 	return append(all, listFactFunc("Health", a.HealthChecks, func(h core.HealthCheck) string {
 		return fmt.Sprintf("%s every %d s", explain.DescribeCheck(h), h.IntervalSeconds)
 	}))
+}
+
+func describeVolume(v core.AppVolume) string {
+	if v.Persistent != nil {
+		return v.ContainerPath + " (" + format.Size(float64(v.Persistent.Size)) + ")"
+	}
+	return v.ContainerPath
 }
 
 func listFact(name string, values []string) types.Fact {

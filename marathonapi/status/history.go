@@ -25,19 +25,26 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 		h.Events, h.Page = paginate(r, sortNewestFirst(append(events, r.lastFailureEvents(id)...)))
 		return h, nil
 	}
+
 	versions := r.View.SpecVersions(id)
 	if len(versions) == 0 || !r.CanView(id) {
 		return nil, notFound("There is no app, pod or group " + string(id) + ".")
 	}
+
 	events := append(r.failureEvents(id), r.canaryEvents(id)...)
 	for n, spec := range slices.Backward(versions) {
-		e := types.HistoryEvent{ChangeInfo: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By), Text: "deployed it",
-			Version: format.Version(spec), Stamp: spec.SpecVersion()}
+		e := types.HistoryEvent{
+			ChangeInfo: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By),
+			Text:       "deployed it",
+			Version:    format.Version(spec),
+			Stamp:      spec.SpecVersion(),
+		}
 		if n > 0 {
 			e = r.changeEvent(versions[n-1], spec)
 		}
 		events = append(events, e)
 	}
+
 	for d := range r.View.EndedDeploymentsOf(id) {
 		if c, _ := d.ChangeOf(id); c.To == 0 {
 			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(d.StartedAt, d.By), Text: "deleted it"})
@@ -46,6 +53,7 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 			events = append(events, deploymentEndEvent(d))
 		}
 	}
+
 	h.Events, h.Page = paginate(r, sortNewestFirst(events))
 	return h, nil
 }
@@ -59,12 +67,16 @@ func (r *Reader) canaryEvents(id core.PathID) (events []types.HistoryEvent) {
 			continue
 		}
 		if c.WeightSetAt != 0 && c.WeightSetAt != previous.WeightSetAt {
-			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(c.WeightSetAt, c.WeightSetBy),
-				Text: fmt.Sprintf("set the canary weight to %d%%", *c.Weight)})
+			events = append(events, types.HistoryEvent{
+				ChangeInfo: changedBy(c.WeightSetAt, c.WeightSetBy),
+				Text:       fmt.Sprintf("set the canary weight to %d%%", *c.Weight),
+			})
 		}
 		if c.PromotedAt != 0 && c.PromotedAt != previous.PromotedAt {
-			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(c.PromotedAt, c.PromotedBy),
-				Text: "promoted " + format.Version(spec)})
+			events = append(events, types.HistoryEvent{
+				ChangeInfo: changedBy(c.PromotedAt, c.PromotedBy),
+				Text:       "promoted " + format.Version(spec),
+			})
 		}
 		previous = *c
 	}
@@ -78,8 +90,13 @@ func sortNewestFirst(events []types.HistoryEvent) []types.HistoryEvent {
 
 // changeEvent returns the history event for the transition between two versions.
 func (r *Reader) changeEvent(from, to core.RunSpec) types.HistoryEvent {
-	e := types.HistoryEvent{ChangeInfo: changedBy(to.SpecVersion(), to.SpecVersionInfo().By), Version: format.Version(to),
-		Stamp: to.SpecVersion(), Before: from.SpecVersion(), Fields: r.changedFields(from, to)}
+	e := types.HistoryEvent{
+		ChangeInfo: changedBy(to.SpecVersion(), to.SpecVersionInfo().By),
+		Version:    format.Version(to),
+		Stamp:      to.SpecVersion(),
+		Before:     from.SpecVersion(),
+		Fields:     r.changedFields(from, to),
+	}
 	switch {
 	case to.SpecVersionInfo().RestoredFrom != 0:
 		e.Text = "rolled back to " + format.VersionNumber(to.SpecVersionInfo().RestoredFrom)
@@ -151,7 +168,9 @@ func (r *Reader) lastFailureEvents(group core.PathID) (events []types.HistoryEve
 			last = append(last, ended[n])
 		}
 	}
+
 	slices.SortStableFunc(last, func(a, b *core.EndedInstance) int { return cmp.Compare(b.EndedAt, a.EndedAt) })
+
 	for _, e := range last[:min(len(last), MaxListedProblems)] {
 		event := terminationEvent(e)
 		event.Text = string(e.Spec) + ": " + event.Text
@@ -161,8 +180,10 @@ func (r *Reader) lastFailureEvents(group core.PathID) (events []types.HistoryEve
 }
 
 func terminationEvent(e *core.EndedInstance) types.HistoryEvent {
-	event := types.HistoryEvent{ChangeInfo: types.ChangeInfo{At: e.EndedAt},
-		Text: fmt.Sprintf("%s on %s %s", format.ShortID(e.ID), e.Host, explain.DescribeTermination(e))}
+	event := types.HistoryEvent{
+		ChangeInfo: types.ChangeInfo{At: e.EndedAt},
+		Text:       fmt.Sprintf("%s on %s %s", format.ShortID(e.ID), e.Host, explain.DescribeTermination(e)),
+	}
 	if len(e.Tasks) > 0 {
 		event.Task = e.Tasks[0]
 	}

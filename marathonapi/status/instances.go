@@ -26,24 +26,32 @@ func (r *Reader) Instances(id core.PathID, host string) *types.InstanceList {
 	if id != "" {
 		all = r.View.InstancesOf(id)
 	}
+
 	byStatus := make([][]*core.Instance, len(instanceStatusOrder))
 	var classifier *explain.Classifier
 	var classifiedSpec core.PathID
 	for i := range all {
-		if host != "" && (i.Agent == nil || i.Agent.Host != host || !i.IsLaunched()) || !r.isListed(i) {
+		isOnHost := i.Agent != nil && i.Agent.Host == host && i.IsLaunched()
+		if host != "" && !isOnHost {
+			continue
+		}
+		if !r.isListed(i) {
 			continue
 		}
 		if classifiedSpec != i.Spec {
-			classifiedSpec, classifier = i.Spec, explain.NewClassifier(r.View, &r.Offers, i.Spec, r.Now)
+			classifiedSpec = i.Spec
+			classifier = explain.NewClassifier(r.View, &r.Offers, i.Spec, r.Now)
 		}
 		n := slices.Index(instanceStatusOrder, classifier.Status(i))
 		byStatus[n] = append(byStatus[n], i)
 	}
+
 	found, p := paginate(r, slices.Concat(byStatus...))
 	list := &types.InstanceList{Page: p, Rows: []types.InstanceStatus{}}
 	for _, i := range found {
 		list.Rows = append(list.Rows, r.currentInstance(i))
 	}
+
 	if id != "" && r.CanView(id) {
 		for _, e := range r.View.EndedInstances(id) {
 			list.Ended = append(list.Ended, r.terminatedInstance(e))
@@ -55,7 +63,8 @@ func (r *Reader) Instances(id core.PathID, host string) *types.InstanceList {
 // isListed reports whether an instance is listed for the client. Job runs are excluded because they have their own
 // pages and routes.
 func (r *Reader) isListed(i *core.Instance) bool {
-	return !i.IsExpunged() && !i.IsRetained() && !i.Spec.IsRun() && r.CanView(i.Spec)
+	isGone := i.IsExpunged() || i.IsRetained()
+	return !isGone && !i.Spec.IsRun() && r.CanView(i.Spec)
 }
 
 // baseInstance returns an InstanceStatus with its IDs and version fields filled in.
@@ -79,16 +88,21 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 		// older version.
 		out.Version = format.Version(current)
 	}
-	out.Status, out.Since = c.Status(i), cmp.Or(i.ActiveSince, i.Since)
+
+	out.Status = c.Status(i)
+	out.Since = cmp.Or(i.ActiveSince, i.Since)
 	if i.IsScheduled() {
 		out.Since = i.QueuedAt
 	}
-	if i.Agent != nil && (i.IsLaunched() || i.Reservation != nil || r.isOfDaemon(i)) {
-		out.Host, out.Engine = i.Agent.Host, i.Agent.Engine.String()
+
+	if r.isTiedToAgent(i) {
+		out.Host = i.Agent.Host
+		out.Engine = i.Agent.Engine.String()
 		if address := i.Address(); address != out.Host {
 			out.Address = address
 		}
 	}
+
 	for _, t := range i.Tasks {
 		out.Tasks = append(out.Tasks, t.ID)
 		for _, port := range t.HostPorts {
@@ -97,12 +111,15 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 			}
 		}
 	}
+
 	if r.EmbedUsage {
 		if usage, ok := r.instanceUsage(i); ok {
 			out.Usage = &usage
 		}
 	}
-	switch failure := c.Failure(i); {
+
+	failure := c.Failure(i)
+	switch {
 	case out.Status == core.StatusEnded:
 		out.Note = "its volumes are kept"
 	case out.Status == core.StatusFailing && failure != nil:
@@ -117,10 +134,24 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 	return out
 }
 
+// isTiedToAgent reports whether an instance runs on an agent, or can be launched only on one particular agent.
+func (r *Reader) isTiedToAgent(i *core.Instance) bool {
+	if i.Agent == nil {
+		return false
+	}
+	return i.IsLaunched() || i.Reservation != nil || r.isOfDaemon(i)
+}
+
 func (r *Reader) terminatedInstance(e *core.EndedInstance) types.InstanceStatus {
 	out := r.baseInstance(e.ID, e.Spec, e.Version)
-	out.Status, out.Note, out.Failed, out.Failures = core.StatusEnded, explain.DescribeTermination(e), e.Failed(), e.Failures
-	out.Host, out.Engine, out.Since, out.Tasks = e.Host, e.Engine.String(), e.EndedAt, e.Tasks
+	out.Status = core.StatusEnded
+	out.Note = explain.DescribeTermination(e)
+	out.Failed = e.Failed()
+	out.Failures = e.Failures
+	out.Host = e.Host
+	out.Engine = e.Engine.String()
+	out.Since = e.EndedAt
+	out.Tasks = e.Tasks
 	return out
 }
 
@@ -132,6 +163,7 @@ func (r *Reader) FindInstance(ref string) (*core.Instance, bool) {
 		i, ok = r.View.Instance(name.Instance)
 		ok = ok && slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return string(t.ID) == ref })
 	}
+
 	if !ok && ref == format.ShortID(ref) {
 		for other := range r.View.Instances() {
 			if format.ShortID(other.ID) == ref && r.CanView(other.Spec) {
@@ -153,6 +185,7 @@ func (r *Reader) Instance(ref string) (*types.InstanceStatus, error) {
 	if !terminated && !exists {
 		e, terminated = r.findEndedInstance(ref)
 	}
+
 	var out types.InstanceStatus
 	switch {
 	case terminated && r.CanView(e.Spec):
@@ -161,7 +194,8 @@ func (r *Reader) Instance(ref string) (*types.InstanceStatus, error) {
 			eventAt(e.StagedAt, "was placed on "+e.Host)}
 	case exists:
 		out = r.currentInstance(i)
-		out.Timeline, out.Volumes = r.timeline(i), volumeFacts(i)
+		out.Timeline = r.timeline(i)
+		out.Volumes = volumeFacts(i)
 		if i.BoundTo != "" && i.IsLaunched() && r.canViewTask(i.BoundTo) {
 			out.BoundTo = i.BoundTo
 		}
@@ -169,6 +203,7 @@ func (r *Reader) Instance(ref string) (*types.InstanceStatus, error) {
 		return nil, notFound("Instance " + ref + " was not found, or the name is ambiguous. " +
 			"Only the most recently terminated instances of each app are kept.")
 	}
+
 	out.Timeline = sortNewestFirst(slices.DeleteFunc(out.Timeline, func(e types.HistoryEvent) bool { return e.At == 0 }))
 	if spec, ok := r.View.SpecAt(out.Spec, out.Stamp); ok {
 		out.Env = r.environment(spec)
@@ -186,13 +221,16 @@ func (r *Reader) findEndedInstance(ref string) (found *core.EndedInstance, ok bo
 		}
 		return nil, false
 	}
+
 	for spec := range r.View.SpecsBelow(core.Root) {
 		if !r.CanView(spec.SpecID()) {
 			continue
 		}
 		for _, e := range r.View.EndedInstances(spec.SpecID()) {
+			if format.ShortID(e.ID) != ref {
+				continue
+			}
 			switch {
-			case format.ShortID(e.ID) != ref:
 			case found == nil:
 				found = e
 			case found.ID != e.ID:
@@ -203,6 +241,7 @@ func (r *Reader) findEndedInstance(ref string) (found *core.EndedInstance, ok bo
 	if found == nil {
 		return nil, false
 	}
+
 	for i := range r.View.Instances() {
 		if i.ID != found.ID && format.ShortID(i.ID) == ref && r.CanView(i.Spec) {
 			return nil, false
@@ -233,6 +272,7 @@ func (r *Reader) timeline(i *core.Instance) (events []types.HistoryEvent) {
 		events = append(events, eventAt(i.ActiveSince, "started"),
 			eventAt(i.Tasks[0].StagedAt, "was placed on "+i.Agent.Host))
 	}
+
 	events = append(events, eventAt(i.QueuedAt, "was queued for launch"))
 	for _, e := range r.View.EndedInstances(i.Spec) {
 		if e.ID == i.ID {
@@ -262,6 +302,7 @@ func (r *Reader) environment(spec core.RunSpec) (vars []types.Fact) {
 			vars = append(vars, types.Fact{Name: prefix + name, Text: value})
 		}
 	}
+
 	switch s := spec.(type) {
 	case *core.App:
 		add("", s.Env)

@@ -63,14 +63,19 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	column, reverse := strings.CutPrefix(cmp.Or(q.Sort, "name"), "-")
 	order := sortOrders[column]
 	if order == nil {
 		return nil, badRequest("sort must be one of " + strings.Join(slices.Sorted(maps.Keys(sortOrders)), ", ") + ".")
 	}
 	r.EmbedUsage = r.EmbedUsage || strings.HasPrefix(column, "used-")
-	list := &types.StatusList{Sum: types.Row{ID: q.Group, Kind: types.KindGroup}, Counts: map[core.Status]int{},
-		Rows: []types.Row{}}
+
+	list := &types.StatusList{
+		Sum:    types.Row{ID: q.Group, Kind: types.KindGroup},
+		Counts: map[core.Status]int{},
+		Rows:   []types.Row{},
+	}
 	var found []*listEntry
 	for _, spec := range r.specsBelow(q.Group) {
 		if rank, ok := r.matchRank(filter, spec); ok {
@@ -83,8 +88,10 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 		}
 	}
 	if !q.Flat && strings.TrimSpace(q.Search) == "" {
-		list.Attention, found = r.attentionRows(found), r.children(q.Group, found)
+		list.Attention = r.attentionRows(found)
+		found = r.children(q.Group, found)
 	}
+
 	compare := func(a, b *listEntry) int {
 		result := cmp.Or(order(a, b), cmp.Compare(a.ID, b.ID))
 		if reverse {
@@ -96,10 +103,12 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 	if q.Members && len(found)+list.Sum.Apps <= r.Limit {
 		found = expandGroups(found, compare)
 	}
+
 	found, list.Page = paginate(r, found)
 	for _, e := range found {
 		list.Rows = append(list.Rows, r.completeRow(e))
 	}
+
 	if q.Dependencies {
 		list.Dependencies = r.dependencyGraph(q.Group)
 	}
@@ -118,23 +127,37 @@ func kindOf(spec core.RunSpec) types.Kind {
 
 func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
-	desired, perInstance := r.View.DesiredInstances(spec), core.RequestedResources(spec)
-	return types.Row{ID: spec.SpecID(), Kind: kindOf(spec), Status: status, Apps: 1, Serving: min(tally.Serving, desired),
-		Desired: desired, Tally: tally, CPUs: perInstance.CPUs * float64(desired), Mem: perInstance.Mem * float64(desired),
-		Changed: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By), Usage: r.embeddedSpecUsage(spec.SpecID()),
-		Daemon: r.daemonOf(spec)}
+	desired := r.View.DesiredInstances(spec)
+	perInstance := core.RequestedResources(spec)
+	return types.Row{
+		ID:      spec.SpecID(),
+		Kind:    kindOf(spec),
+		Status:  status,
+		Apps:    1,
+		Serving: min(tally.Serving, desired),
+		Desired: desired,
+		Tally:   tally,
+		CPUs:    perInstance.CPUs * float64(desired),
+		Mem:     perInstance.Mem * float64(desired),
+		Changed: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By),
+		Usage:   r.embeddedSpecUsage(spec.SpecID()),
+		Daemon:  r.daemonOf(spec),
+	}
 }
 
 func (r *Reader) completeRow(e *listEntry) types.Row {
 	if e.spec == nil || e.Version != "" {
 		return e.Row
 	}
+
 	e.Version = format.Version(e.spec)
 	e.Versions = r.countVersions(e.spec)
-	if e.Status.NeedsAttention() ||
-		e.Status == core.StatusDeploying && explain.FirstWithFailedCheck(r.View, e.ID, r.Now) != nil {
+
+	isFailingCheck := e.Status == core.StatusDeploying && explain.FirstWithFailedCheck(r.View, e.ID, r.Now) != nil
+	if e.Status.NeedsAttention() || isFailingCheck {
 		if a := r.diagnose(e.spec); a != nil {
-			e.Sentence, e.Rollback = a.Sentence, a.FindAdvice(core.AdviceRollback)
+			e.Sentence = a.Sentence
+			e.Rollback = a.FindAdvice(core.AdviceRollback)
 			e.Promote = a.FindAdvice(core.AdvicePromote)
 		}
 	}
@@ -165,8 +188,10 @@ func addRow(sum, row *types.Row) {
 
 // needsAttention reports whether an app or pod is unlikely to recover without a user's intervention.
 func (r *Reader) needsAttention(e *listEntry) bool {
-	return e.Status.NeedsAttention() ||
-		e.Status == core.StatusDeploying && explain.KeepsFailingCheck(r.View, e.ID, r.Now)
+	if e.Status == core.StatusDeploying && explain.KeepsFailingCheck(r.View, e.ID, r.Now) {
+		return true
+	}
+	return e.Status.NeedsAttention()
 }
 
 // attentionRows returns up to MaxListedProblems rows that need attention, with the worst status first.
@@ -190,6 +215,7 @@ func (r *Reader) children(group core.PathID, all []*listEntry) (children []*list
 			children = append(children, groups[g.ID])
 		}
 	}
+
 	for _, e := range all {
 		child := e.ID
 		for child.Parent() != group {
@@ -221,6 +247,7 @@ func (r *Reader) countVersions(spec core.RunSpec) []types.VersionTally {
 	if !isDeploying && r.View.OutdatedCount(spec.SpecID()) == 0 {
 		return nil
 	}
+
 	current := types.VersionTally{Version: format.Version(spec), Stamp: spec.SpecVersion()}
 	outdated := map[string]types.VersionTally{}
 	classifier := explain.NewClassifier(r.View, &r.Offers, spec.SpecID(), r.Now)
@@ -229,6 +256,7 @@ func (r *Reader) countVersions(spec core.RunSpec) []types.VersionTally {
 			current.Tally.Count(classifier.Status(i))
 			continue
 		}
+
 		own, isStored := r.View.SpecOf(i)
 		if !isStored {
 			continue
@@ -243,6 +271,7 @@ func (r *Reader) countVersions(spec core.RunSpec) []types.VersionTally {
 	if len(outdated) == 0 {
 		return nil
 	}
+
 	byAge := func(a, b types.VersionTally) int { return cmp.Compare(a.Stamp, b.Stamp) }
 	return append(slices.SortedFunc(maps.Values(outdated), byAge), current)
 }

@@ -75,13 +75,17 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 	var t planTotals
 	var title core.PathID
 	var earlierCandidates []string
-	touched, digest := map[core.PathID]bool{}, sha256.New()
+	touched := map[core.PathID]bool{}
+	digest := sha256.New()
 	for _, e := range effects {
-		touched[e.ID], title = true, commonAncestor(title, e.ID)
+		touched[e.ID] = true
+		title = commonAncestor(title, e.ID)
 		from, exists := r.View.Spec(e.ID)
 		fmt.Fprintln(digest, e.digestInput(from))
+
 		p.Title = string(e.ID)
-		if exists && e.To != nil && r.CanView(e.ID) && len(p.Differences) < MaxSteps {
+		isUpdate := exists && e.To != nil
+		if isUpdate && r.CanView(e.ID) && len(p.Differences) < MaxSteps {
 			if earlier := r.describeEarlierCandidate(from, e.To); earlier != "" {
 				earlierCandidates = append(earlierCandidates, earlier)
 			}
@@ -96,18 +100,22 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 	if len(effects) > 1 {
 		p.Title = fmt.Sprintf("%s in %s", format.Count(len(effects), "app"), title)
 	}
-	p.Effects, p.Stops, p.Destroys = t.sentences(), t.replaced+t.stopped, t.destroyed
-	p.Effects = append(p.Effects, earlierCandidates...)
+
+	p.Stops = t.replaced + t.stopped
+	p.Destroys = t.destroyed
+	p.Effects = append(t.sentences(), earlierCandidates...)
 	if len(p.Effects) == 0 {
 		p.Effects = r.groupSentences(groups)
 	}
 	if len(p.Effects) == 0 {
 		p.Effects = []string{"No changes."}
 	}
-	p.Summary, p.Digest = strings.Join(p.Effects, " "), fmt.Sprintf("%.8x", digest.Sum(nil))
+	p.Summary = strings.Join(p.Effects, " ")
+	p.Digest = fmt.Sprintf("%.8x", digest.Sum(nil))
 	if t.kept > 0 && (p.Stops > 0 || len(t.fields) > 0) {
 		p.Effects = append(p.Effects, "Leaves "+format.Count(t.kept, "instance")+" untouched.")
 	}
+
 	for _, id := range slices.Concat(conflictIDs, rolledBack) {
 		if d, ok := r.View.Deployment(id); ok {
 			c := r.describeConflict(d, touched)
@@ -122,9 +130,11 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 // another one. Otherwise, it returns "".
 func (r *Reader) describeEarlierCandidate(from, to core.RunSpec) string {
 	stable, isStored := observed.StableVersion(r.View, to)
-	if !isStored || core.UnpromotedCanary(from) == nil || core.UnpromotedCanary(to) == nil || from.SameConfig(to) {
+	replacesCandidate := core.UnpromotedCanary(from) != nil && core.UnpromotedCanary(to) != nil
+	if !isStored || !replacesCandidate || from.SameConfig(to) {
 		return ""
 	}
+
 	var names []string
 	for _, field := range r.changedFields(stable, to) {
 		names = append(names, field.Name)
@@ -141,16 +151,19 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 		t.created = append(t.created, string(e.ID))
 	case from != nil && e.To == nil:
 		t.deleted = append(t.deleted, string(e.ID))
-	case from == nil, core.IsEnabledDaemon(e.To): // The number of agents that a daemon will use is not known in advance.
+	case from == nil, core.IsEnabledDaemon(e.To):
+		// The number of agents that a daemon will use is not known in advance.
 	default:
 		// A daemon without agents counts as one instance, so that turning it off appears as a change.
 		if before := max(r.View.DesiredInstances(from), from.InstanceCount()); before != e.To.InstanceCount() {
 			t.rescaled = append(t.rescaled, fmt.Sprintf("%s from %d to %d", e.ID, before, e.To.InstanceCount()))
 		}
 	}
+
 	if core.IsEnabledDaemon(e.To) && !core.IsEnabledDaemon(from) {
 		t.daemons = append(t.daemons, string(e.ID))
 	}
+
 	isMove := from != nil && e.To != nil && from.SpecVersionInfo().Engine != e.To.SpecVersionInfo().Engine
 	if isMove {
 		t.moved = append(t.moved, fmt.Sprintf("%s to %s", e.ID, describeStoredEngine(e.To)))
@@ -158,20 +171,26 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 			t.interrupted = append(t.interrupted, string(e.ID))
 		}
 	}
+
 	if e.Unsupported != "" {
 		t.unsupported = append(t.unsupported, fmt.Sprintf("%s (%s)", e.ID, e.Unsupported))
 	}
+
 	classifier := explain.NewClassifier(r.View, &r.Offers, e.ID, r.Now)
-	serving, kept, waiting := 0, 0, 0
+	var serving, kept, waiting int
 	for i := range r.View.InstancesOf(e.ID) {
-		if _, stops := slices.BinarySearch(e.Stopped, i.ID); classifier.Status(i).IsServing() && stops {
+		_, stops := slices.BinarySearch(e.Stopped, i.ID)
+		isServing := classifier.Status(i).IsServing()
+		switch {
+		case isServing && stops:
 			serving++
-		} else if classifier.Status(i).IsServing() {
+		case isServing:
 			kept++
-		} else if !stops && i.IsScheduled() {
+		case !stops && i.IsScheduled():
 			waiting++
 		}
 	}
+
 	if core.UnpromotedCanary(e.To) != nil && !e.Rolling {
 		t.keptCanaries = append(t.keptCanaries, string(e.ID))
 		if e.To.SpecVersionInfo().RestartedAt == e.To.SpecVersion() {
@@ -179,27 +198,13 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 			kept = 0
 		}
 	}
+
 	replaced := 0
 	if e.Rolling {
-		minimum, _ := deployments.UpgradeLimits(e.To)
-		if isMove {
-			minimum, _ = deployments.MoveLimits(e.To)
-		}
-		n := deployments.PlannedCanaries(e.To)
-		besideCanaries := deployments.OldInstancesKept(e.To, n)
-		if core.IsDaemon(e.To) {
-			if minimum, besideCanaries = serving+kept, max(0, e.Start-n); !isMove {
-				minimum = max(0, minimum-deployments.MaxUnavailable(e.To, e.Start))
-			}
-		}
-		replaced, t.minServing = min(e.Start, len(e.Stopped)), t.minServing+min(minimum, serving+kept)
-		t.hasUncheckedReplacements = t.hasUncheckedReplacements || !e.To.HasHealthChecks()
-		if core.UnpromotedCanary(e.To) != nil {
-			t.needsPromotion = true
-			t.canaries += n
-			t.oldDuringCanary += min(len(e.Stopped), besideCanaries)
-		}
+		replaced = min(e.Start, len(e.Stopped))
+		t.addRollingUpgrade(e, isMove, serving+kept)
 	}
+
 	if e.Start > replaced {
 		t.waiting += waiting
 	}
@@ -213,12 +218,39 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 	t.boundStops += e.BoundStops
 }
 
+// addRollingUpgrade adds the availability and the canaries of a rolling upgrade to the totals. The serving argument is
+// the number of the spec's instances that are serving before the upgrade.
+func (t *planTotals) addRollingUpgrade(e Effect, isMove bool, serving int) {
+	minimum, _ := deployments.UpgradeLimits(e.To)
+	if isMove {
+		minimum, _ = deployments.MoveLimits(e.To)
+	}
+	canaries := deployments.PlannedCanaries(e.To)
+	besideCanaries := deployments.OldInstancesKept(e.To, canaries)
+	if core.IsDaemon(e.To) {
+		besideCanaries = max(0, e.Start-canaries)
+		minimum = serving
+		if !isMove {
+			minimum = max(0, minimum-deployments.MaxUnavailable(e.To, e.Start))
+		}
+	}
+
+	t.minServing += min(minimum, serving)
+	t.hasUncheckedReplacements = t.hasUncheckedReplacements || !e.To.HasHealthChecks()
+	if core.UnpromotedCanary(e.To) != nil {
+		t.needsPromotion = true
+		t.canaries += canaries
+		t.oldDuringCanary += min(len(e.Stopped), besideCanaries)
+	}
+}
+
 func (t *planTotals) sentences() (all []string) {
 	add := func(n int, format string, args ...any) {
 		if n > 0 {
 			all = append(all, fmt.Sprintf(format, args...))
 		}
 	}
+
 	replaceNote := ""
 	if t.hasUncheckedReplacements {
 		replaceNote = ", without a health check"
@@ -228,12 +260,14 @@ func (t *planTotals) sentences() (all []string) {
 	fields := slices.DeleteFunc(slices.Clone(t.fields), func(f types.Field) bool {
 		return f.Name == "instances" || f.Name == "scaling.instances"
 	})
+
 	add(len(t.rescaled), "Scales %s.", format.List(t.rescaled, maxListed))
 	add(len(t.moved), "Moves %s.", format.List(t.moved, maxListed))
 	add(len(t.interrupted), "Interrupts %s, which must never run twice.", format.List(t.interrupted, maxListed))
 	add(len(t.created), "Creates %s.", format.List(t.created, maxListed))
 	add(len(t.deleted), "Deletes %s.", format.List(t.deleted, maxListed))
 	add(len(t.daemons), "Runs %s on every eligible agent.", format.List(t.daemons, maxListed))
+
 	replaces := "Replaces"
 	if t.needsPromotion {
 		replaces = "After the promotion, replaces"
@@ -270,11 +304,15 @@ func (r *Reader) describeConflict(active *core.Deployment, touched map[core.Path
 	if !visible {
 		return types.Conflict{Deployment: active.ID, Sentence: "Another deployment is in progress."}
 	}
+
 	r.setStatus(d)
 	r.setProgress(d)
-	return types.Conflict{Deployment: d.ID,
+
+	isUntouched := func(a core.Action) bool { return !touched[a.Spec] }
+	return types.Conflict{
+		Deployment: d.ID,
 		Sentence: fmt.Sprintf("%s is deploying %s (%d of %d ready).", cmp.Or(d.Started.By, "Another user"),
 			d.Title, d.Ready, d.Desired),
-		Replaceable: d.Status.NeedsAttention() &&
-			!slices.ContainsFunc(active.AffectedSpecs(), func(a core.Action) bool { return !touched[a.Spec] })}
+		Replaceable: d.Status.NeedsAttention() && !slices.ContainsFunc(active.AffectedSpecs(), isUntouched),
+	}
 }

@@ -27,6 +27,7 @@ func (r *Reader) groupSentences(effects GroupEffects) (all []string) {
 	for _, id := range effects.Removed {
 		deleted = append(deleted, string(id))
 	}
+
 	add := func(verb string, ids []string) {
 		switch {
 		case len(ids) == 1:

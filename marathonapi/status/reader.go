@@ -72,6 +72,7 @@ func (r *Reader) explain(spec core.RunSpec, canView func(core.PathID) bool) *exp
 	if r.offersMatched >= maxOfferMatches {
 		explainFunc = explain.Summarize
 	}
+
 	e := explainFunc(r.View, r.Offers, spec, r.Now, canView)
 	r.offersMatched += e.Agents
 	return e
@@ -86,9 +87,12 @@ func (r *Reader) diagnose(spec core.RunSpec) *core.Diagnosis {
 func (r *Reader) diagnosisOf(e *explain.Explanation) *core.Diagnosis {
 	e.AddAgentsNeeded(r.AgentsNeeded)
 	if d := e.Diagnosis; d != nil && d.Reason == string(deployments.ForOffers) && r.IsStoreUnavailable {
-		return &core.Diagnosis{Headline: d.Headline, HasProblem: true,
-			Sentence: "No instances can be launched until etcd accepts writes again.",
-			Advice:   []core.Advice{{Label: "Show cluster", Verb: core.AdviceShowCluster}}}
+		return &core.Diagnosis{
+			Headline:   d.Headline,
+			HasProblem: true,
+			Sentence:   "No instances can be launched until etcd accepts writes again.",
+			Advice:     []core.Advice{{Label: "Show cluster", Verb: core.AdviceShowCluster}},
+		}
 	}
 	return e.Diagnosis
 }

@@ -15,14 +15,25 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 	id := spec.SpecID()
 	d.Stable = versionRefOf(r.View.StableSpec(id))
 	d.Previous = versionRefOf(r.View.SpecAt(id, r.View.Stable(id).Previous))
+
 	if release := r.View.Release(id); release != nil {
-		d.Release = &types.ReleaseStatus{State: release.State, Candidate: *versionRefOf(spec, true), Deployment: d.Deployment,
-			Failures: release.Failures, MaxFailures: release.Policy.Failures, Policy: release.Policy,
-			WaitsFor: slices.DeleteFunc(slices.Clone(release.WaitsFor), func(id core.PathID) bool { return !r.CanView(id) })}
+		d.Release = &types.ReleaseStatus{
+			State:       release.State,
+			Candidate:   *versionRefOf(spec, true),
+			Deployment:  d.Deployment,
+			Failures:    release.Failures,
+			MaxFailures: release.Policy.Failures,
+			Policy:      release.Policy,
+			WaitsFor:    slices.DeleteFunc(slices.Clone(release.WaitsFor), func(id core.PathID) bool { return !r.CanView(id) }),
+		}
 	} else if failed, hasFailed := r.View.FailedDeploymentOf(id); hasFailed {
 		change, _ := failed.ChangeOf(id)
-		d.Release = &types.ReleaseStatus{State: core.ReleaseFailed, Deployment: failed.ID, Reason: failed.Failure,
-			Candidate: *cmp.Or(versionRefOf(r.View.SpecAt(id, change.To)), &types.VersionRef{})}
+		d.Release = &types.ReleaseStatus{
+			State:      core.ReleaseFailed,
+			Deployment: failed.ID,
+			Reason:     failed.Failure,
+			Candidate:  *cmp.Or(versionRefOf(r.View.SpecAt(id, change.To)), &types.VersionRef{}),
+		}
 		d.Notes = append(d.Notes, fmt.Sprintf(`The last release was rolled back: %s. Marathon's clients see its deployment `+
 			`until you deploy again or run "stadion rollback %s".`, failed.Failure, id))
 	}

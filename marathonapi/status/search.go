@@ -38,11 +38,13 @@ func parseSearch(text string) (q searchQuery, err error) {
 	if len(terms) > maxSearchTerms {
 		return q, badRequest(fmt.Sprintf("A search can have at most %d terms.", maxSearchTerms))
 	}
+
 	for _, word := range terms {
 		key, value, isFilter := strings.Cut(word, ":")
 		if !isFilter { // Also accept NAME=value, which is how the editor shows labels.
 			key, value, isFilter = strings.Cut(word, "=")
 		}
+
 		status, known := statusFilters[value]
 		switch {
 		case !isFilter:
@@ -62,6 +64,7 @@ func (r *Reader) matchRank(q searchQuery, spec core.RunSpec) (rank int, ok bool)
 	for _, word := range q.words {
 		switch {
 		case id.Name() == word, string(id) == word:
+			// An exact match adds nothing to the rank.
 		case strings.HasPrefix(id.Name(), word):
 			rank++
 		case strings.Contains(string(id), word):
@@ -77,7 +80,10 @@ func (r *Reader) matchesFilter(spec core.RunSpec, key, value string) bool {
 	contains := func(text string) bool { return strings.Contains(strings.ToLower(text), value) }
 	switch key {
 	case "is":
-		return value == string(kindOf(spec)) || value == "resident" && spec.IsResident()
+		if value == "resident" {
+			return spec.IsResident()
+		}
+		return value == string(kindOf(spec))
 	case "image":
 		return slices.ContainsFunc(core.Images(spec), contains)
 	case "by":
@@ -90,6 +96,7 @@ func (r *Reader) matchesFilter(spec core.RunSpec, key, value string) bool {
 		}
 		return false
 	}
+
 	for name, text := range spec.SpecLabels() {
 		if strings.EqualFold(name, key) && (value == "" || strings.EqualFold(text, value)) {
 			return true
@@ -103,15 +110,22 @@ func (r *Reader) similarIDs(name string) []core.PathID {
 	if len(name) > maxSimilarNameLength {
 		return nil
 	}
+
 	var ids []core.PathID
-	edits, maxEdits := map[core.PathID]int{}, min(2, len(name)/2)
+	edits := map[core.PathID]int{}
+	maxEdits := min(2, len(name)/2)
 	consider := func(id core.PathID) {
-		if other := id.Name(); max(len(other)-len(name), len(name)-len(other)) <= maxEdits {
-			if n := core.EditDistance(name, other); n <= maxEdits {
-				ids, edits[id] = append(ids, id), n
-			}
+		other := id.Name()
+		lengthDifference := max(len(other)-len(name), len(name)-len(other))
+		if lengthDifference > maxEdits {
+			return
+		}
+		if n := core.EditDistance(name, other); n <= maxEdits {
+			ids = append(ids, id)
+			edits[id] = n
 		}
 	}
+
 	for _, spec := range r.specsBelow(core.Root) {
 		consider(spec.SpecID())
 	}
@@ -120,6 +134,7 @@ func (r *Reader) similarIDs(name string) []core.PathID {
 			consider(g.ID)
 		}
 	}
+
 	slices.SortFunc(ids, func(a, b core.PathID) int { return cmp.Or(edits[a]-edits[b], cmp.Compare(a, b)) })
 	return ids[:min(len(ids), maxSimilar)]
 }

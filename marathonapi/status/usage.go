@@ -30,6 +30,7 @@ func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID, withHis
 	if _, ok := r.visibleSpec(id); !ok {
 		return nil, notFound("There is no app or pod " + string(id) + ".")
 	}
+
 	out := &types.SpecUsage{ID: id}
 	classifier := explain.NewClassifier(r.View, &r.Offers, id, r.Now)
 	var listed []types.InstanceUsage
@@ -38,6 +39,7 @@ func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID, withHis
 		if !ok {
 			continue
 		}
+
 		status := classifier.Status(i)
 		isReady := status == core.StatusHealthy || status == core.StatusRunning
 		addUsage(&out.All, usage)
@@ -45,13 +47,17 @@ func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID, withHis
 		if isReady && !verdict.IsWithheld {
 			addUsage(&out.Ready, usage)
 		}
-		if (isReady || status == core.StatusUnhealthy) && !verdict.IsWithheld && r.Usage != nil && !r.Usage.IsStarting(i) {
+		isPastStarting := isReady || status == core.StatusUnhealthy
+		hasStarted := isPastStarting && r.Usage != nil && !r.Usage.IsStarting(i)
+		if hasStarted && !verdict.IsWithheld {
 			addUsage(&out.Started, usage)
 		}
+
 		if onlyInstance == "" || onlyInstance == i.ID {
 			listed = append(listed, types.InstanceUsage{ID: i.ID, Host: i.Agent.Host, Ready: isReady, Usage: usage})
 		}
 	}
+
 	out.Instances, out.Page = paginate(r, listed)
 	if withHistory && r.Usage != nil {
 		out.History = r.Usage.SpecHistory(id)
@@ -67,15 +73,19 @@ func (r *Reader) instanceUsage(i *core.Instance) (types.Usage, bool) {
 	if i.Condition != core.Running || i.Agent == nil {
 		return types.Usage{}, false
 	}
+
 	usage := types.Usage{Running: 1, Reason: reasonUsageDisabled}
 	if spec, ok := r.View.SpecOf(i); ok {
 		requested := core.RequestedResources(spec)
 		usage.Requested = roundAmount(types.Amount{CPUs: requested.CPUs, Mem: requested.Mem})
 	}
+
 	if r.Usage != nil {
 		var used types.Amount
-		if used, usage.At, usage.Reason = r.Usage.Latest(i); usage.Reason == "" {
-			usage.Measured, usage.Used = 1, &used
+		used, usage.At, usage.Reason = r.Usage.Latest(i)
+		if usage.Reason == "" {
+			usage.Measured = 1
+			usage.Used = &used
 		}
 	}
 	return usage, true
@@ -86,6 +96,7 @@ func (r *Reader) embeddedSpecUsage(id core.PathID) *types.Usage {
 	if !r.EmbedUsage {
 		return nil
 	}
+
 	total := &types.Usage{}
 	for i := range r.View.InstancesOf(id) {
 		if usage, ok := r.instanceUsage(i); ok {
@@ -102,9 +113,12 @@ func addUsage(total *types.Usage, part types.Usage) {
 	total.Reason = cmp.Or(total.Reason, part.Reason)
 	switch {
 	case part.Used != nil && total.Used == nil:
-		total.Used, total.Requested, total.At = new(*part.Used), part.Requested, part.At
+		total.Used = new(*part.Used)
+		total.Requested = part.Requested
+		total.At = part.At
 	case part.Used != nil:
-		*total.Used, total.At = roundAmount(total.Used.Plus(*part.Used)), min(total.At, part.At)
+		*total.Used = roundAmount(total.Used.Plus(*part.Used))
+		total.At = min(total.At, part.At)
 		total.Requested = roundAmount(total.Requested.Plus(part.Requested))
 	case total.Used == nil:
 		total.Requested = roundAmount(total.Requested.Plus(part.Requested))
