@@ -100,6 +100,7 @@ func (d document) restore(path []string, stored document) {
 		}
 		return
 	}
+
 	candidates := stored.children(key)
 	for n, child := range d.children(key) {
 		child.restore(path[1:], findCounterpart(child, n, candidates))
@@ -115,6 +116,7 @@ func findCounterpart(d document, n int, stored []document) document {
 			break
 		}
 	}
+
 	if n < 0 || n >= len(stored) {
 		return nil
 	}

@@ -37,11 +37,13 @@ func (w *EventWriter) Write(p []byte) (int, error) {
 	if version == core.CompatNewest && w.partial == nil {
 		return w.ResponseWriter.Write(p)
 	}
+
 	frames := w.completeFrames(p)
 	if view == nil {
 		view = &state.New().View
 	}
 	t := &Translator{Version: version, View: view}
+
 	out := bufio.NewWriterSize(w.ResponseWriter, min(2*len(frames), outputBufferSize))
 	for frame := range bytes.SplitAfterSeq(frames, []byte(frameEnd)) {
 		w.writeFrame(out, t, string(frame))
@@ -57,13 +59,15 @@ func (w *EventWriter) completeFrames(p []byte) []byte {
 	if w.partial == nil && (bytes.HasSuffix(p, []byte(frameEnd)) || string(p) == keepAlive) {
 		return p
 	}
+
 	searchFrom := max(len(w.partial)-len(frameEnd), 0)
 	all := append(w.partial, p...)
 	end := 0
 	if n := bytes.LastIndex(all[searchFrom:], []byte(frameEnd)); n >= 0 {
 		end = searchFrom + n + len(frameEnd)
 	}
-	if w.partial = all[end:]; end == len(all) {
+	w.partial = all[end:]
+	if end == len(all) {
 		w.partial = nil
 	}
 	return all[:end]
@@ -79,15 +83,21 @@ func (w *EventWriter) writeFrame(out *bufio.Writer, t *Translator, frame string)
 		out.WriteString(frame)
 		return
 	}
+
 	event := parseObject(data)
 	if !t.translateEvent(&event) {
 		return
 	}
+
+	// Marathon 1.4 does not know plan-format=light.
+	acceptsLightPlan := t.Version.AtLeast(core.Compat1_7) || (w.Light && t.Version != core.Compat1_4)
+
 	out.WriteString(head + dataPrefix)
-	if event.isEmpty("plan") || t.Version.AtLeast(core.Compat1_7) || w.Light && t.Version != core.Compat1_4 {
+	if event.isEmpty("plan") || acceptsLightPlan {
 		out.WriteString(event.String())
 	} else {
-		(&planWriter{Translator: t, out: out, actor: w.Actor, cache: w.Cache}).writeEvent(event)
+		plans := &planWriter{Translator: t, out: out, actor: w.Actor, cache: w.Cache}
+		plans.writeEvent(event)
 	}
 	out.WriteString(frameEnd)
 }
@@ -140,6 +150,7 @@ func (t *Translator) translateInstanceChangedPre1_8(event *object) bool {
 	if event.isEmpty("host") {
 		return false
 	}
+
 	condition := event.str("condition")
 	if condition == core.Scheduled.String() {
 		if spec, ok := t.View.Spec(core.PathID(event.str("runSpecId"))); !ok || !spec.IsResident() {

@@ -19,6 +19,7 @@ func Definition(spec core.RunSpec, version core.CompatVersion) json.RawMessage {
 		o.edit("scheduling", func(scheduling *object) { scheduling.removeEmpty("placement") })
 		return json.RawMessage(o.String())
 	}
+
 	(&Translator{Version: version}).app(&o)
 	if version.AtLeast(core.Compat1_6) {
 		o.remove("residency") // Marathon derives this field from the volumes, and 1.11 may reject it in a PUT.
@@ -45,14 +46,17 @@ func Unsupported(spec core.RunSpec, version core.CompatVersion, defaultRole stri
 	if spec.IsPod() {
 		fields = podFields
 	}
+
 	removeDefaults(&o, defaultRole)
 	for _, f := range fields {
 		if version.Before(f.since) && o.removePath(f.path) {
 			paths = append(paths, strings.Join(f.path, "."))
 		}
 	}
+
 	if version == core.Compat1_4 && !spec.IsPod() {
-		if networksAs14(&o); o.get("networks") != "" {
+		networksAs14(&o)
+		if o.get("networks") != "" {
 			paths = append(paths, "networks")
 		}
 	}
@@ -68,6 +72,7 @@ func removeDefaults(o *object, defaultRole string) {
 			}
 		}
 	}
+
 	removeIf("role", encode(defaultRole))(o)
 	o.remove("legacySharedCgroups") // Older releases always share cgroups.
 	o.edit("healthChecks", removeIf("ipProtocol", `"IPv4"`))
@@ -83,6 +88,7 @@ func unsupportedVolumes(spec core.RunSpec, version core.CompatVersion) (paths []
 			paths = append(paths, path)
 		}
 	}
+
 	if pod, ok := spec.(*core.Pod); ok {
 		for _, v := range pod.Volumes {
 			report(v.Secret != nil, core.Compat1_5, "volumes.secret")

@@ -65,6 +65,11 @@ func DefaultMaxLaunchDelay(version core.CompatVersion) int {
 // releases holds the full version numbers that /v2/info reports. The newest compatibility version has no entry, because
 // /v2/info then reports the server's own version.
 var releases = map[core.CompatVersion]string{
-	core.Compat1_4: "1.4.13", core.Compat1_5: "1.5.15", core.Compat1_6: "1.6.590", core.Compat1_7: "1.7.236",
-	core.Compat1_8: "1.8.244", core.Compat1_9: "1.9.109", core.Compat1_10: "1.10.26",
+	core.Compat1_4:  "1.4.13",
+	core.Compat1_5:  "1.5.15",
+	core.Compat1_6:  "1.6.590",
+	core.Compat1_7:  "1.7.236",
+	core.Compat1_8:  "1.8.244",
+	core.Compat1_9:  "1.9.109",
+	core.Compat1_10: "1.10.26",
 }

@@ -48,6 +48,7 @@ func (t *Translator) internalInstance(instance *core.Instance) object {
 	for n := range instance.Tasks {
 		tasks[instance.Tasks[n].ID] = t.internalTask(instance, &instance.Tasks[n])
 	}
+
 	state := map[string]any{"condition": t.internalCondition(instance.Condition), "since": instance.Since}
 	if instance.ActiveSince != 0 {
 		state["activeSince"] = instance.ActiveSince
@@ -55,15 +56,21 @@ func (t *Translator) internalInstance(instance *core.Instance) object {
 	if instance.Healthy != core.HealthUnknown {
 		state["healthy"] = instance.Healthy == core.Healthy
 	}
+
 	attributes := make([][]byte, len(instance.Agent.Attributes))
 	for n, a := range instance.Agent.Attributes {
-		attributes[n] = marshalProto(&mesos.Attribute{Name: a.Name, Type: mesos.TEXT,
-			Text: &mesos.Value_Text{Value: a.Value}})
+		attributes[n] = marshalProto(&mesos.Attribute{
+			Name: a.Name,
+			Type: mesos.TEXT,
+			Text: &mesos.Value_Text{Value: a.Value},
+		})
 	}
+
 	var unreachable core.UnreachableStrategy
 	if spec, ok := t.View.SpecOf(instance); ok {
 		unreachable = spec.UnreachablePolicy()
 	}
+
 	agent := map[string]any{"host": instance.Agent.Host, "agentId": instance.Agent.ID, "attributes": attributes}
 	return object{
 		{"instanceId", object{{"idString", encode(instance.ID)}}.String()},
@@ -96,6 +103,7 @@ func (t *Translator) internalTask(instance *core.Instance, task *core.Task) map[
 			AgentID: &mesos.AgentID{Value: instance.Agent.ID},
 		})
 	}
+
 	return map[string]any{"taskId": task.ID, "runSpecVersion": instance.Version, "status": status}
 }
 

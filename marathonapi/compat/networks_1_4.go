@@ -27,12 +27,16 @@ const (
 // networksAs14 replaces the networking fields of an app with those of 1.4. If 1.4 cannot express the app's networks,
 // the newer fields are kept, so that a client can send the definition back without changing the app.
 func networksAs14(app *object) {
-	networks, container := parseObjects(app.get("networks")), parseObject(app.get("container"))
-	mappings, isDocker := parseObjects(container.get("portMappings")), container.str("type") == containerTypeDocker
+	networks := parseObjects(app.get("networks"))
 	if len(networks) != 1 {
 		return
 	}
-	switch network := networks[0]; {
+
+	network := networks[0]
+	container := parseObject(app.get("container"))
+	mappings := parseObjects(container.get("portMappings"))
+	isDocker := container.str("type") == containerTypeDocker
+	switch {
 	case network.str("mode") == core.NetworkHost:
 		setDockerNetwork(&container, dockerHost)
 		app.set("ports", pluck(parseObjects(app.get("portDefinitions")), "port"))
@@ -52,6 +56,7 @@ func networksAs14(app *object) {
 	default:
 		return
 	}
+
 	app.remove("networks")
 	if len(container) == 0 {
 		app.remove("container")
@@ -66,6 +71,7 @@ func setDockerNetwork(container *object, network string) {
 	if container.str("type") != containerTypeDocker {
 		return
 	}
+
 	mappings := cmp.Or(container.get("portMappings"), emptyList)
 	container.remove("portMappings")
 	container.edit("docker", func(docker *object) {
@@ -98,14 +104,23 @@ func isNotDiscoveryPort(mapping object) bool {
 func setIPAddress(app *object, network object, discovery []object) {
 	ports := make([]object, len(discovery))
 	for n, mapping := range discovery {
-		ports[n] = object{{"number", mapping.get("containerPort")}, {"name", mapping.get("name")},
-			{"protocol", mapping.get("protocol")}, {"labels", cmp.Or(mapping.get("labels"), emptyObject)}}
+		ports[n] = object{
+			{"number", mapping.get("containerPort")},
+			{"name", mapping.get("name")},
+			{"protocol", mapping.get("protocol")},
+			{"labels", cmp.Or(mapping.get("labels"), emptyObject)},
+		}
 	}
-	address := object{{"groups", emptyList}, {"labels", cmp.Or(network.get("labels"), emptyObject)},
-		{"discovery", object{{"ports", encodeObjects(ports)}}.String()}}
+
+	address := object{
+		{"groups", emptyList},
+		{"labels", cmp.Or(network.get("labels"), emptyObject)},
+		{"discovery", object{{"ports", encodeObjects(ports)}}.String()},
+	}
 	if name := network.get("name"); name != "" {
 		address.set("networkName", name)
 	}
+
 	app.set("ipAddress", address.String())
 	app.remove("portDefinitions", "requirePorts")
 }
@@ -126,10 +141,12 @@ func readNetworks14(app, stored document, partial bool) {
 	if app.has("networks") || container.has("portMappings") {
 		return
 	}
+
 	docker := container.child("docker")
 	if partial && container != nil {
 		keepNetwork14(app, stored)
 	}
+
 	docker.removeEmptyList("portMappings")
 	if network := docker["network"]; network != dockerBridge && network != dockerUser {
 		delete(docker, "portMappings")
@@ -139,6 +156,7 @@ func readNetworks14(app, stored document, partial bool) {
 		delete(app, "ports")
 		delete(app, "portDefinitions")
 	}
+
 	if address := app.child("ipAddress"); len(address.child("discovery").list("ports")) == 0 {
 		delete(address, "discovery")
 	}
@@ -152,8 +170,12 @@ func mappingsForPorts(app, stored document, partial bool) any {
 	switch {
 	case app.has("portDefinitions"):
 		for _, port := range app.children("portDefinitions") {
-			mappings = append(mappings, map[string]any{"servicePort": port["port"], "name": port["name"],
-				"protocol": port["protocol"], "labels": port["labels"]})
+			mappings = append(mappings, map[string]any{
+				"servicePort": port["port"],
+				"name":        port["name"],
+				"protocol":    port["protocol"],
+				"labels":      port["labels"],
+			})
 		}
 	case app.has("ports"):
 		for _, port := range app.list("ports") {
@@ -174,13 +196,17 @@ func hasContainerPort(mapping document) bool { return mapping["containerPort"] !
 func keepNetwork14(app, stored document) {
 	if !app.has("ipAddress") {
 		old := parseObject(encode(stored))
-		if networksAs14(&old); !old.isEmpty("ipAddress") {
+		networksAs14(&old)
+		if !old.isEmpty("ipAddress") {
 			app["ipAddress"] = decode(old.get("ipAddress"))
 		}
 	}
+
 	container := app.child("container")
 	docker := container.child("docker")
-	if docker != nil && container["type"] != containerTypeMesos && !docker.has("network") && !app.has("ipAddress") {
+	isDocker := docker != nil && container["type"] != containerTypeMesos
+	hasNetwork := docker.has("network") || app.has("ipAddress")
+	if isDocker && !hasNetwork {
 		docker["network"] = dockerHost
 	}
 }

@@ -50,6 +50,7 @@ func (o object) String() string {
 	for _, m := range o {
 		size += len(m.key) + len(m.value) + len(`"":,`)
 	}
+
 	var b strings.Builder
 	b.Grow(size)
 	b.WriteByte('{')
@@ -103,8 +104,11 @@ func (o object) str(key string) string { return gjson.Parse(o.get(key)).Str }
 
 // isEmpty reports whether a member is absent, null, or an empty list or object.
 func (o object) isEmpty(key string) bool {
-	value := o.get(key)
-	return value == "" || value == null || value == emptyList || value == emptyObject
+	switch o.get(key) {
+	case "", null, emptyList, emptyObject:
+		return true
+	}
+	return false
 }
 
 func (o *object) set(key, value string) {
@@ -150,6 +154,7 @@ func (o object) edit(key string, change func(*object)) {
 	if n < 0 {
 		return
 	}
+
 	switch value := o[n].value; value[0] {
 	case '{':
 		child := parseObject(value)
@@ -170,6 +175,7 @@ func (o object) filter(key string, keep func(*object) bool) {
 	if n < 0 {
 		return
 	}
+
 	var kept []object
 	for _, element := range parseObjects(o[n].value) {
 		if keep(&element) {
@@ -187,6 +193,7 @@ func (o *object) removePath(path []string) (removed bool) {
 		o.remove(path[0])
 		return removed
 	}
+
 	if strings.Contains(o.get(path[0]), path[len(path)-1]) { // Avoids parsing in the common case.
 		o.edit(path[0], func(child *object) { removed = child.removePath(path[1:]) || removed })
 	}

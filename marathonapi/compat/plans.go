@@ -26,6 +26,7 @@ func (w *planWriter) writeEvent(event object) {
 	if err != nil {
 		version = w.View.TreeVersion()
 	}
+
 	w.out.WriteString(`{"plan":` + strings.TrimSuffix(plan.String(), "}") + `,"original":`)
 	w.writeTree(w.View.TreeAsOf(version - 1))
 	w.out.WriteString(`,"target":`)
@@ -47,6 +48,7 @@ func childrenByGroup(tree core.Tree, top core.PathID, actor *auth.Actor) map[cor
 		if !actor.Allowed(auth.View, spec.SpecID()) {
 			continue
 		}
+
 		parent := spec.SpecID().Parent()
 		c := all[parent]
 		if spec.IsPod() {
@@ -56,6 +58,7 @@ func childrenByGroup(tree core.Tree, top core.PathID, actor *auth.Actor) map[cor
 		}
 		all[parent] = c
 	}
+
 	for group := range tree.GroupsBelow(top) {
 		if actor.AllowedBelow(auth.View, group.ID) {
 			c := all[group.ID.Parent()]
@@ -140,9 +143,11 @@ func (c *Cache) get(key cacheKey, render func() string) string {
 	if ok {
 		return encoded
 	}
+
 	encoded = render()
 	if c.entries == nil || c.bytes+len(encoded) > maxCacheBytes {
-		c.entries, c.bytes = map[cacheKey]string{}, 0
+		c.entries = map[cacheKey]string{}
+		c.bytes = 0
 	}
 	c.entries[key] = encoded
 	c.bytes += len(encoded)

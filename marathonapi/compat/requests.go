@@ -22,6 +22,7 @@ func (t *Translator) TranslateBody(body []byte) ([]byte, error) {
 	if read == nil || definitions.Parse(body, &valid) != nil {
 		return body, nil
 	}
+
 	value := decode(string(valid))
 	if err := read(t, value); err != nil {
 		return nil, err
@@ -72,9 +73,11 @@ func (t *Translator) readGroup(group document, parent core.PathID) error {
 	if id == "" {
 		return nil // The handler rejects the ID.
 	}
+
 	if t.Version.Before(core.Compat1_9) {
 		delete(group, "enforceRole")
 	}
+
 	for _, app := range group.children("apps") {
 		if err := t.readApp(app, app.id(id), false); err != nil {
 			return err
@@ -115,10 +118,13 @@ func storedDefinition[T core.RunSpec](t *Translator, id core.PathID) (core.RunSp
 func (t *Translator) readApp(app document, id core.PathID, partial bool) error {
 	spec, current := storedDefinition[*core.App](t, id)
 	partial = partial && spec != nil
+
 	// A partial update that has a version field is a rollback. A rollback allows no other fields, so add no defaults.
-	if app == nil || partial && app.has("version") {
+	isRollback := partial && app.has("version")
+	if app == nil || isRollback {
 		return nil
 	}
+
 	if t.OldestVersion() == core.Compat1_4 {
 		if err := readApp14(app, current, partial); err != nil {
 			return err
@@ -127,6 +133,7 @@ func (t *Translator) readApp(app document, id core.PathID, partial bool) error {
 	if t.OldestVersion().Before(core.Compat1_6) {
 		readURIs15(app, current)
 	}
+
 	t.restoreFields(app, current, appFields, partial)
 	t.dropUnusableRoles19(app, app, id)
 	if !partial {
@@ -149,6 +156,7 @@ func (t *Translator) readPod(pod document) {
 		readPod14(pod)
 	}
 	t.restoreFields(pod, current, podFields, false)
+
 	scheduling := pod.ensureChild("scheduling")
 	t.dropUnusableRoles19(scheduling.child("placement"), pod, pod.id(core.Root))
 	scheduling.ensureChild("backoff").setDefault("maxLaunchDelay", t.maxLaunchDelay(spec))
@@ -158,11 +166,12 @@ func (t *Translator) readPod(pod document) {
 // restoreFields prevents a request from changing the fields that the client's release did not have.
 func (t *Translator) restoreFields(definition, current document, fields []field, partial bool) {
 	for _, f := range fields {
-		switch {
-		case t.Version.AtLeast(f.since):
-		case partial && len(f.path) == 1:
+		if t.Version.AtLeast(f.since) {
+			continue
+		}
+		if partial && len(f.path) == 1 {
 			delete(definition, f.path[0])
-		default:
+		} else {
 			definition.restore(f.path, current)
 		}
 	}
@@ -175,6 +184,7 @@ func (t *Translator) dropUnusableRoles19(placement, definition document, id core
 	if t.OldestVersion() != core.Compat1_9 || id == "" {
 		return
 	}
+
 	role := t.DefaultRole
 	if spec, exists := t.View.Spec(id); exists {
 		role = spec.SpecRole()
@@ -182,6 +192,7 @@ func (t *Translator) dropUnusableRoles19(placement, definition document, id core
 		role = top.ID.Name()
 	}
 	role = cmp.Or(definition.str("role"), role)
+
 	usable := slices.DeleteFunc(slices.Clone(placement.list("acceptedResourceRoles")), func(accepted any) bool {
 		return accepted != "*" && accepted != role
 	})
@@ -223,6 +234,7 @@ func readApp14(app, current document, partial bool) error {
 	if len(app.list("storeUrls")) > 0 {
 		return core.NewValidationError("/storeUrls", "Stadion has no artifact store; list these URLs in fetch instead")
 	}
+
 	readNetworks14(app, current, partial)
 	if uris, isList := app["uris"].([]any); isList {
 		sameURI := func(uri any, artifact document) bool { return uri == any(artifact.str("uri")) }
@@ -232,9 +244,11 @@ func readApp14(app, current document, partial bool) error {
 			delete(app, "uris")
 		}
 	}
+
 	strategy := app.child("upgradeStrategy")
 	strategy.setDefault("minimumHealthCapacity", 1)
 	strategy.setDefault("maximumOverCapacity", 1)
+
 	for _, check := range app.children("healthChecks") {
 		if check["protocol"] == "COMMAND" {
 			delete(check, "path")
@@ -273,10 +287,12 @@ func readURIs15(app, current document) {
 	if len(uris) == 0 || len(app.list("fetch")) > 0 {
 		return
 	}
+
 	wasExtracted := map[string]any{}
 	for _, artifact := range current.children("fetch") {
 		wasExtracted[artifact.str("uri")] = artifact["extract"]
 	}
+
 	fetch := make([]any, len(uris))
 	for n, value := range uris {
 		uri, isString := value.(string)
@@ -289,6 +305,7 @@ func readURIs15(app, current document) {
 		}))
 		fetch[n] = map[string]any(artifact)
 	}
+
 	app["fetch"] = fetch
 	delete(app, "uris")
 }

@@ -127,7 +127,8 @@ func (t *Translator) AddressWithoutHostPort(instance *core.Instance, mapping cor
 // groupShape translates a group. Releases before 1.9 omitted the lists that the request did not ask to embed, whereas
 // later releases return them empty.
 func groupShape(s *stream) {
-	embeds, isOld := s.Query["embed"], s.Version.Before(core.Compat1_9)
+	embeds := s.Query["embed"]
+	isOld := s.Version.Before(core.Compat1_9)
 	s.members(func(key string) shape {
 		var element shape
 		switch key {
@@ -145,6 +146,7 @@ func groupShape(s *stream) {
 		default:
 			return copyValue
 		}
+
 		if isOld && len(embeds) > 0 && !slices.Contains(embeds, "group."+key) {
 			return nil
 		}
@@ -155,10 +157,8 @@ func groupShape(s *stream) {
 // RemovedRouteError returns the error for a route that existed only in Marathon 1.4 and that Stadion does not support.
 // It returns nil for other paths and other versions.
 func RemovedRouteError(version core.CompatVersion, path string) error {
-	switch path = strings.TrimRight(path, "/") + "/"; {
-	case version != core.Compat1_4:
-		return nil
-	case strings.HasPrefix(path, "/v2/artifacts/"):
+	isArtifactStore := strings.HasPrefix(strings.TrimRight(path, "/")+"/", "/v2/artifacts/")
+	if version == core.Compat1_4 && isArtifactStore {
 		return core.Errorf(core.NotFound, "Stadion has no artifact store; serve the file from another web server.")
 	}
 	return nil

@@ -47,6 +47,7 @@ func appAs14(app *object) {
 			volume.edit("external", func(external *object) { external.setDefault(emptyObject, "options") })
 		})
 	})
+
 	app.set("uris", pluck(parseObjects(app.get("fetch")), "uri"))
 	app.setDefault(null, "cmd", "args", "user", "container", "ipAddress", "residency", "taskKillGracePeriodSeconds")
 	app.setDefault(emptyList, "constraints", "fetch", "storeUrls", "healthChecks", "readinessChecks", "dependencies")
@@ -89,6 +90,7 @@ func (t *Translator) task(task *object) {
 	if t.Version.AtLeast(core.Compat1_6) {
 		return
 	}
+
 	task.remove("region", "zone")
 	task.removeEmpty("healthCheckResults", "servicePorts", "localVolumes", "ipAddresses")
 	if task.get("version") != "" { // Only active tasks have a version.
@@ -165,6 +167,7 @@ func (t *Translator) queueItem(item *object) {
 	if t.Version.Before(core.Compat1_9) {
 		item.remove("role")
 	}
+
 	item.edit("pod", t.pod)
 	item.edit("app", func(app *object) {
 		hideFields(app, appFields, t.Version)
@@ -173,6 +176,7 @@ func (t *Translator) queueItem(item *object) {
 			app.remove("ports")
 		}
 	})
+
 	item.edit("processedOffersSummary", func(summary *object) {
 		summary.filter("rejectSummaryLastOffers", t.knowsRejectReason)
 		summary.filter("rejectSummaryLaunchAttempt", t.knowsRejectReason)
@@ -195,6 +199,7 @@ func (t *Translator) info(info *object) {
 	if t.Version == core.Compat1_4 {
 		info.setDefault(null, "event_subscriber")
 	}
+
 	info.edit("marathon_config", func(config *object) {
 		if t.Version.Before(core.Compat1_9) {
 			config.remove("new_group_enforce_role")

@@ -79,7 +79,8 @@ func copyValue(s *stream) { s.write(s.value()) }
 // objectShape returns a shape that reads a whole object into memory and translates it.
 func objectShape(translate func(*Translator, *object)) shape {
 	return func(s *stream) {
-		if o := parseObject(s.value()); s.err == nil {
+		o := parseObject(s.value())
+		if s.err == nil {
 			translate(s.Translator, &o)
 			s.write(o.String())
 		}
@@ -145,7 +146,8 @@ type ResponseWriter struct {
 // WriteHeader decides whether the response is translated.
 func (w *ResponseWriter) WriteHeader(status int) {
 	isJSON := strings.HasPrefix(w.Header().Get("Content-Type"), "application/json")
-	if !w.started && isJSON && (status == http.StatusOK || status == http.StatusCreated) {
+	isSuccess := status == http.StatusOK || status == http.StatusCreated
+	if !w.started && isJSON && isSuccess {
 		w.Header().Del("Content-Length")
 		w.resume, w.stop = iter.Pull(w.translate)
 	}
@@ -158,9 +160,11 @@ func (w *ResponseWriter) Write(p []byte) (int, error) {
 	if !w.started {
 		w.WriteHeader(http.StatusOK)
 	}
+
 	if w.resume == nil {
 		return w.ResponseWriter.Write(p)
 	}
+
 	w.pending = p
 	w.resume()
 	w.pending = nil
@@ -193,9 +197,14 @@ func (w *ResponseWriter) translate(yield func(struct{}) bool) {
 		w.pending = w.pending[n:]
 		return n, nil
 	})
-	s := &stream{Translator: w.translator, in: json.NewDecoder(input),
-		out: bufio.NewWriterSize(w.ResponseWriter, outputBufferSize)}
-	if w.shape(s); s.err == nil {
+
+	s := &stream{
+		Translator: w.translator,
+		in:         json.NewDecoder(input),
+		out:        bufio.NewWriterSize(w.ResponseWriter, outputBufferSize),
+	}
+	w.shape(s)
+	if s.err == nil {
 		s.err = s.out.Flush()
 	}
 	if s.err != nil {

@@ -65,6 +65,7 @@ func ChangeWarnings(tree *state.View, from, to core.CompatVersion) (warnings []s
 		warnings = append(warnings, fmt.Sprintf("New tasks get IDs that Marathon %s cannot parse, so it can no "+
 			"longer take the cluster back without losing them.", from))
 	}
+
 	before, after := DefaultMaxLaunchDelay(from), DefaultMaxLaunchDelay(to)
 	affected := 0
 	for spec := range tree.SpecsBelow(core.Root) {
