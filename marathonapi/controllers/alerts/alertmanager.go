@@ -45,12 +45,19 @@ type replica struct {
 
 // toWire converts an alert to Alertmanager's format, labeled with one of its receivers. The receiver may be empty.
 func (c *Controller) toWire(a *core.Alert, receiver core.Receiver) wireAlert {
-	labels := map[string]string{"alertname": string(a.Name), "severity": string(a.Severity), "receiver": string(receiver),
-		"cluster": c.Cluster, "job_id": string(a.Job)}
+	labels := map[string]string{
+		"alertname": string(a.Name),
+		"severity":  string(a.Severity),
+		"receiver":  string(receiver),
+		"cluster":   c.Cluster,
+		"job_id":    string(a.Job),
+	}
 	if a.Path != "" && a.Path != core.Root {
-		labels["app"], labels["group"] = string(a.Path), string(treePath(a).Parent())
+		labels["app"] = string(a.Path)
+		labels["group"] = string(treePath(a).Parent())
 	}
 	maps.DeleteFunc(labels, func(_, value string) bool { return value == "" })
+
 	annotations := map[string]string{}
 	if a.Summary != "" {
 		annotations["summary"] = a.Summary
@@ -76,8 +83,14 @@ func (c *Controller) postableAlerts() map[string]wireAlert {
 		w := c.toWire(a, receiver)
 		all[w.identity()] = w
 	}
-	add(&core.Alert{Name: watchdogName, Path: core.Root, Severity: "none", StartedAt: c.startedAt,
-		Summary: "This alert always fires, to show that Stadion's alerts are delivered."}, "")
+
+	add(&core.Alert{
+		Name:      watchdogName,
+		Path:      core.Root,
+		Severity:  "none",
+		StartedAt: c.startedAt,
+		Summary:   "This alert always fires, to show that Stadion's alerts are delivered.",
+	}, "")
 	for _, a := range c.firing {
 		if len(a.Receivers) == 0 {
 			add(a, "")
@@ -124,6 +137,7 @@ func (c *Controller) updateReplica(r *replica, current map[string]wireAlert, now
 			delete(r.known, id) // It has expired.
 			continue
 		}
+
 		w.EndsAt = now.Time()
 		// The previous leader's clock was ahead. Alertmanager would reject a batch with an alert that ends before it
 		// starts.
@@ -132,6 +146,7 @@ func (c *Controller) updateReplica(r *replica, current map[string]wireAlert, now
 		}
 		due = append(due, w)
 	}
+
 	isResend := c.hasElapsed(r.postedAt, now, resendInterval)
 	for id, w := range current {
 		if _, isKnown := r.known[id]; isResend || !isKnown {
@@ -139,6 +154,7 @@ func (c *Controller) updateReplica(r *replica, current map[string]wireAlert, now
 			due = append(due, w)
 		}
 	}
+
 	for batch := range slices.Chunk(due, alertsPerPost) {
 		if err := post(batch); err != nil {
 			return err
@@ -152,6 +168,7 @@ func (c *Controller) updateReplica(r *replica, current map[string]wireAlert, now
 			}
 		}
 	}
+
 	if isResend {
 		r.postedAt = now
 	}

@@ -64,15 +64,18 @@ func ParseConfig(data []byte, flags Flags) (*Config, error) {
 		return nil, fmt.Errorf("%sexpected valid YAML with the fields slackUrl, webhooks (each with url and format), "+
 			"mailDomains, routes, ops and alertmanagerCredentials", linePattern.FindString(err.Error()))
 	}
+
 	c.file.SlackURL = cmp.Or(c.file.SlackURL, flags.SlackURL)
 	if err := c.checkDestinations(); err != nil {
 		return nil, err
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(c.file.Routes)) {
 		if err := c.addRoute(key, c.file.Routes[key]); err != nil {
 			return nil, err
 		}
 	}
+
 	c.ops = core.Receiver(c.file.Ops)
 	if c.ops == "" {
 		return c, nil
@@ -91,7 +94,10 @@ var linePattern = regexp.MustCompile(`line \d+: `)
 // isHTTPURL reports whether a string is an absolute HTTP or HTTPS URL.
 func isHTTPURL(s string) bool {
 	u, err := url.Parse(s)
-	return err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
+	if err != nil {
+		return false
+	}
+	return u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 }
 
 func (c *Config) checkDestinations() error {
@@ -99,6 +105,7 @@ func (c *Config) checkDestinations() error {
 	if f.SlackURL != "" && !isHTTPURL(f.SlackURL) {
 		return errors.New("slackUrl: expected a URL that starts with http:// or https://")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(f.Webhooks)) {
 		switch w := f.Webhooks[name]; {
 		case !isReceiver("webhook:" + name):
@@ -109,11 +116,13 @@ func (c *Config) checkDestinations() error {
 			return fmt.Errorf("webhooks.%s.format: expected %s or %s", name, formatAlertmanager, formatSlack)
 		}
 	}
+
 	for n, domain := range f.MailDomains {
 		if !isReceiver("mail:user@" + domain) {
 			return fmt.Errorf("mailDomains[%d]: expected a domain such as example.com", n)
 		}
 	}
+
 	if len(f.MailDomains) > 0 && !c.flags.HasMailServer && c.isDirect() {
 		return errors.New("mailDomains: mail requires --mail_server and --mail_from")
 	}
@@ -134,10 +143,14 @@ func (c *Config) addRoute(key, list string) error {
 	if err != nil || string(id) != key || strings.Contains(key, ":") {
 		return errors.New("routes: each key must be the absolute ID of an app or group, such as /shop")
 	}
-	if c.routes[id], err = core.ParseReceivers(list); err != nil {
+
+	receivers, err := core.ParseReceivers(list)
+	if err != nil {
 		return fmt.Errorf("routes.%s: %w, in quotes", id, err)
 	}
-	for _, receiver := range c.routes[id] {
+	c.routes[id] = receivers
+
+	for _, receiver := range receivers {
 		if err := c.Check(receiver); err != nil {
 			return fmt.Errorf("routes.%s: %w", id, err)
 		}
@@ -153,6 +166,7 @@ func (c *Config) Check(r core.Receiver) error {
 	if !c.isDirect() || r == core.ReceiverNone {
 		return nil
 	}
+
 	if address, isMail := r.MailAddress(); isMail {
 		_, domain, _ := strings.Cut(address, "@")
 		if !slices.ContainsFunc(c.file.MailDomains, func(d string) bool { return strings.EqualFold(d, domain) }) {
@@ -181,10 +195,12 @@ func (c *Config) receiversOf(a *core.Alert) []core.Receiver {
 	if types.ProblemGauges[a.Name] != "" && c.ops != "" {
 		return []core.Receiver{c.ops}
 	}
+
 	usable := slices.DeleteFunc(slices.Clone(a.Receivers), func(r core.Receiver) bool { return c.Check(r) != nil })
 	if len(usable) > 0 {
 		return usable
 	}
+
 	for path := treePath(a); ; path = path.Parent() {
 		if receivers, hasRoute := c.routes[path]; hasRoute || path == core.Root {
 			return receivers

@@ -74,12 +74,20 @@ type Controller struct {
 
 // New returns a Controller that continues from the stored alerts and delivery state.
 func New(o Options, now core.Timestamp) *Controller {
-	c := &Controller{Options: o, startedAt: now, firing: map[string]*core.Alert{}, updatedAt: map[string]core.Timestamp{},
-		deliveries: map[core.Receiver]*core.AlertDelivery{}, replicas: map[string]*replica{}}
+	c := &Controller{
+		Options:    o,
+		startedAt:  now,
+		firing:     map[string]*core.Alert{},
+		updatedAt:  map[string]core.Timestamp{},
+		deliveries: map[core.Receiver]*core.AlertDelivery{},
+		replicas:   map[string]*replica{},
+	}
+
 	snap := o.Store.Snapshot()
 	for a := range snap.Alerts() {
 		c.firing[a.Key()] = a
 	}
+
 	cfg := o.Config()
 	for _, url := range cfg.flags.AlertmanagerURLs {
 		c.replicas[url] = &replica{known: c.postableAlerts()}
@@ -122,8 +130,10 @@ func (c *Controller) runRound(ctx context.Context, now core.Timestamp) {
 		c.warn(ctx, "cannot read the alert conditions; retrying", zap.Error(err))
 		return
 	}
+
 	cfg := c.Config()
 	c.evaluate(cfg, append(current.Conditions, c.autoscalerConditions(ctx)...), current.Stale, now)
+
 	store := func() {
 		if current.Stale {
 			return
@@ -132,15 +142,19 @@ func (c *Controller) runRound(ctx context.Context, now core.Timestamp) {
 			c.warn(ctx, "cannot store the alerts; retrying", zap.Error(err))
 		}
 	}
+
 	// Store the alerts before delivering them, so that the API already lists the alerts that a message links to.
 	store()
 	if !cfg.isDirect() {
 		c.postToAlertmanagers(ctx, cfg, now)
 		return
 	}
+
 	// Setting outageAt suppresses all alerts except ClusterOutage. If ClusterOutage has no receiver, the other alerts
 	// are the only sign of the outage, so they are suppressed only while the conditions are stale.
-	if _, isOutage := c.pending[outageKey]; current.Stale || isOutage && cfg.ops != "" {
+	_, isOutage := c.pending[outageKey]
+	isReportedOutage := isOutage && cfg.ops != ""
+	if current.Stale || isReportedOutage {
 		c.outageAt = now
 	}
 	if c.hasElapsed(c.startedAt, now, quietPeriod) {
@@ -167,6 +181,7 @@ func save(ctx context.Context, store Store, firing map[string]*core.Alert,
 	alerts, endedAlerts := diffRows(slices.Collect(snap.Alerts()), firing, (*core.Alert).Key)
 	changed, finished := diffRows(slices.Collect(snap.AlertDeliveries()), deliveries,
 		func(d *core.AlertDelivery) core.Receiver { return d.Receiver })
+
 	var updates []machine.UpdateAlerts
 	for rows := range slices.Chunk(changed, rowsPerWrite) {
 		updates = append(updates, machine.UpdateAlerts{PutDeliveries: rows})
@@ -180,6 +195,7 @@ func save(ctx context.Context, store Store, firing map[string]*core.Alert,
 	for rows := range slices.Chunk(alerts, rowsPerWrite) {
 		updates = append(updates, machine.UpdateAlerts{Put: rows})
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	for _, update := range updates {
@@ -201,6 +217,7 @@ func diffRows[K ~string, V any](stored []*V, desired map[K]*V, keyOf func(*V) K)
 			delete(missing, key)
 		}
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(missing)) {
 		put = append(put, missing[key])
 	}

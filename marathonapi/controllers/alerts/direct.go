@@ -48,6 +48,7 @@ func (c *Controller) deliver(ctx context.Context, cfg *Config, now core.Timestam
 		destination := destinationOf(box.state.Receiver)
 		byDestination[destination] = append(byDestination[destination], box)
 	}
+
 	deadline := time.Now().Add(deliveryTimeLimit)
 	var wg sync.WaitGroup
 	for _, list := range byDestination {
@@ -60,14 +61,24 @@ func (c *Controller) deliver(ctx context.Context, cfg *Config, now core.Timestam
 		})
 	}
 	wg.Wait()
+
+	c.updateDeliveries(boxes, now)
+}
+
+// updateDeliveries replaces the delivery states with those of the mailboxes. It omits the receivers that have neither
+// alert groups nor recent messages.
+func (c *Controller) updateDeliveries(boxes []*mailbox, now core.Timestamp) {
 	previous := c.deliveries
-	c.deliveries, c.failedAt = map[core.Receiver]*core.AlertDelivery{}, map[core.Receiver]core.Timestamp{}
+	c.deliveries = map[core.Receiver]*core.AlertDelivery{}
+	c.failedAt = map[core.Receiver]core.Timestamp{}
 	for _, box := range boxes {
 		d := box.state
 		if len(d.Groups) == 0 && c.countRecentMessages(&d, now) == 0 {
 			continue
 		}
-		c.deliveries[d.Receiver], c.failedAt[d.Receiver] = &d, box.failedAt
+
+		c.deliveries[d.Receiver] = &d
+		c.failedAt[d.Receiver] = box.failedAt
 		if len(d.Groups) == 0 {
 			d.Groups = nil // A loaded row has a nil map, and the two must compare as equal.
 		}
@@ -100,9 +111,11 @@ func (c *Controller) collectMailboxes(cfg *Config) []*mailbox {
 			boxes[d.Receiver] = box
 		}
 	}
+
 	for _, d := range c.deliveries {
 		add(*d)
 	}
+
 	firing := make([]*core.Alert, 0, len(c.firing))
 	for _, key := range slices.Sorted(maps.Keys(c.firing)) {
 		firing = append(firing, c.firing[key])
@@ -118,6 +131,7 @@ func (c *Controller) collectMailboxes(cfg *Config) []*mailbox {
 			}
 		}
 	}
+
 	return slices.SortedFunc(maps.Values(boxes), func(a, b *mailbox) int {
 		return cmp.Or(cmp.Compare(a.failedAt, b.failedAt), cmp.Compare(a.state.Receiver, b.state.Receiver))
 	})
@@ -126,10 +140,12 @@ func (c *Controller) collectMailboxes(cfg *Config) []*mailbox {
 // notifyReceiver sends the messages that are due for one receiver, until one fails. A message that exceeds the rate
 // limit of the receiver or of its team stays due.
 func (c *Controller) notifyReceiver(ctx context.Context, cfg *Config, box *mailbox, now core.Timestamp) {
-	due, d := c.dueMessages(box, now), &box.state
+	due := c.dueMessages(box, now)
+	d := &box.state
 	if len(due) == 0 || !c.hasElapsed(box.failedAt, now, retryInterval) {
 		return
 	}
+
 	box.failedAt = 0
 	for n, m := range due {
 		var p permit
@@ -142,6 +158,7 @@ func (c *Controller) notifyReceiver(ctx context.Context, cfg *Config, box *mailb
 			}
 			isLimited = c.countRecentMessages(d, now) >= rateLimit && !c.isNewTeam(d, m, now)
 		}
+
 		if isLimited && !c.hasElapsed(d.SummarizedAt, now, rateWindow) {
 			c.teams.release(p)
 			continue
@@ -149,16 +166,19 @@ func (c *Controller) notifyReceiver(ctx context.Context, cfg *Config, box *mailb
 		if isLimited {
 			m = summarize(due[n:], now)
 		}
+
 		if err := c.send(ctx, cfg, d.Receiver, m, now); err != nil {
 			c.teams.release(p)
 			c.recordFailure(ctx, box, due[n:], err, now)
 			return
 		}
 		c.Count(metricSent, 1)
+
 		if isLimited {
 			d.SummarizedAt = now
 			continue
 		}
+
 		d.SentAt = append(slices.Clone(d.SentAt[max(0, len(d.SentAt)+1-rateLimit):]), now)
 		box.markNotified(m, now)
 	}
@@ -169,6 +189,7 @@ func (c *Controller) notifyReceiver(ctx context.Context, cfg *Config, box *mailb
 func (c *Controller) isNewTeam(d *core.AlertDelivery, m *message, now core.Timestamp) bool {
 	snap := c.Store.Snapshot()
 	isRecent := map[core.Team]bool{}
+
 	for _, group := range d.Groups {
 		if now.Sub(group.SentAt) < c.scale(rateWindow) {
 			for n := range group.Firing {
@@ -246,12 +267,14 @@ func (c *Controller) dueMessages(box *mailbox, now core.Timestamp) (due []*messa
 	slices.SortFunc(names, func(a, b core.AlertName) int {
 		return cmp.Or(cmp.Compare(position(a), position(b)), cmp.Compare(a, b))
 	})
+
 	for _, name := range slices.Compact(names) {
 		if name != core.AlertClusterOutage && !c.hasElapsed(c.outageAt, now, quietPeriod) {
 			continue
 		}
 		group := groups[name]
-		switch m := c.newMessage(name, box.firing[name], group.Firing); {
+		m := c.newMessage(name, box.firing[name], group.Firing)
+		switch {
 		case len(m.firing)+len(m.resolved) == 0:
 			delete(groups, name)
 		case c.isDue(m, group, now):
@@ -272,10 +295,12 @@ func (c *Controller) newMessage(name core.AlertName, firing []*core.Alert, notif
 	severities := map[string]core.Severity{}
 	for n := range notified {
 		a := &notified[n]
-		if severities[a.Key()] = a.Severity; c.firing[a.Key()] == nil {
+		severities[a.Key()] = a.Severity
+		if c.firing[a.Key()] == nil {
 			m.resolved = append(m.resolved, a)
 		}
 	}
+
 	var unchanged []*core.Alert
 	for _, a := range firing {
 		if severities[a.Key()] == a.Severity {
@@ -284,7 +309,8 @@ func (c *Controller) newMessage(name core.AlertName, firing []*core.Alert, notif
 			m.firing = append(m.firing, a)
 		}
 	}
-	m.changed, m.firing = len(m.firing), append(m.firing, unchanged...)
+	m.changed = len(m.firing)
+	m.firing = append(m.firing, unchanged...)
 	return m
 }
 

@@ -26,25 +26,33 @@ var outageKey = (&core.Alert{Name: core.AlertClusterOutage, Path: core.Root}).Ke
 
 // evaluate starts, updates and resolves alerts. If the conditions are stale, it changes only ClusterOutage.
 func (c *Controller) evaluate(cfg *Config, conditions []types.AlertCondition, isStale bool, now core.Timestamp) {
-	pending, isKept, isHandled := map[string]core.Timestamp{}, map[string]bool{}, map[string]bool{}
+	pending := map[string]core.Timestamp{}
+	isKept, isHandled := map[string]bool{}, map[string]bool{}
 	var starting []*core.Alert
 	for n := range conditions {
 		condition := &conditions[n]
-		a, key, delay := condition.Alert, condition.Key(), time.Duration(condition.ForSeconds)*time.Second
-		if a.Receivers = cfg.receiversOf(&a); slices.Contains(a.Receivers, core.ReceiverNone) {
+		a := condition.Alert
+		a.Receivers = cfg.receiversOf(&a)
+		if slices.Contains(a.Receivers, core.ReceiverNone) {
 			continue
 		}
 		a.Summary = format.Truncate(strings.Join(strings.Fields(a.Summary), " "), maxSummaryLength)
+
+		key := condition.Key()
+		delay := time.Duration(condition.ForSeconds) * time.Second
 		pending[key] = cmp.Or(c.pending[key], now)
 		isDue := c.hasElapsed(cmp.Or(condition.Since, pending[key]), now, delay)
 		switch {
 		case isStale && key != outageKey:
-		case isHandled[key]: // DeploymentStuck has two conditions, and the first one that is due provides the summary.
+			continue
+		case isHandled[key]:
+			continue // DeploymentStuck has two conditions, and the first one that is due provides the summary.
 		case isDue && c.firing[key] == nil:
 			isHandled[key] = true
 			starting = append(starting, &a)
 		case isDue:
-			isKept[key], isHandled[key] = true, true
+			isKept[key] = true
+			isHandled[key] = true
 			c.updateAlert(&a, now)
 		case !c.hasElapsed(c.startedAt, now, delay+quietPeriod):
 			// A new leader restarts the delay. An alert that already fires must not resolve meanwhile.
@@ -52,14 +60,18 @@ func (c *Controller) evaluate(cfg *Config, conditions []types.AlertCondition, is
 		}
 	}
 	c.pending = pending
+
 	isSettled := c.hasElapsed(c.startedAt, now, quietPeriod)
 	for key, a := range c.firing {
 		isInherited := a.StartedAt < c.startedAt
-		if !isKept[key] && (isSettled || !isInherited) && (!isStale || key == outageKey) {
+		isConditionKnown := !isStale || key == outageKey
+		mayResolve := isConditionKnown && (isSettled || !isInherited)
+		if mayResolve && !isKept[key] {
 			delete(c.firing, key)
 			delete(c.updatedAt, key)
 		}
 	}
+
 	c.startAlerts(starting, now)
 }
 
@@ -67,10 +79,12 @@ func (c *Controller) evaluate(cfg *Config, conditions []types.AlertCondition, is
 func (c *Controller) updateAlert(a *core.Alert, now core.Timestamp) {
 	key := a.Key()
 	old := c.firing[key]
-	if a.Severity != old.Severity || !slices.Equal(a.Receivers, old.Receivers) ||
-		a.Summary != old.Summary && c.hasElapsed(c.updatedAt[key], now, summaryInterval) {
+	changesRouting := a.Severity != old.Severity || !slices.Equal(a.Receivers, old.Receivers)
+	isSummaryDue := a.Summary != old.Summary && c.hasElapsed(c.updatedAt[key], now, summaryInterval)
+	if changesRouting || isSummaryDue {
 		a.StartedAt = old.StartedAt
-		c.firing[key], c.updatedAt[key] = a, now
+		c.firing[key] = a
+		c.updatedAt[key] = now
 	}
 }
 
@@ -83,6 +97,7 @@ func (c *Controller) startAlerts(starting []*core.Alert, now core.Timestamp) {
 	for _, a := range c.firing {
 		counts[teamOf(snap, a)]++
 	}
+
 	for _, a := range starting {
 		team := teamOf(snap, a)
 		if a.Name != core.AlertClusterOutage && !fair.CanAcquire(maxAlerts, len(c.firing), func() int { return counts[team] }) {
@@ -91,8 +106,10 @@ func (c *Controller) startAlerts(starting []*core.Alert, now core.Timestamp) {
 		}
 		counts[team]++
 		a.StartedAt = now
-		c.firing[a.Key()], c.updatedAt[a.Key()] = a, now
+		c.firing[a.Key()] = a
+		c.updatedAt[a.Key()] = now
 	}
+
 	if overflow > c.overflow {
 		c.Count(metricDropped, overflow-c.overflow)
 		c.Log.Warn("too many alerts are firing; omitting new ones", zap.Int("limit", maxAlerts), zap.Int("omitted", overflow))
@@ -113,16 +130,23 @@ func (c *Controller) autoscalerConditions(ctx context.Context) (conditions []typ
 			}
 		}
 	}
+
 	for _, autoscaler := range list {
 		if autoscaler.Blocked == nil {
 			continue
 		}
-		condition := types.AlertCondition{Alert: core.Alert{Name: core.AlertAutoscalerBlocked, Path: autoscaler.ID,
-			Severity: core.SeverityWarning, Summary: autoscaler.Blocked.Message}}
+
+		condition := types.AlertCondition{Alert: core.Alert{
+			Name:     core.AlertAutoscalerBlocked,
+			Path:     autoscaler.ID,
+			Severity: core.SeverityWarning,
+			Summary:  autoscaler.Blocked.Message,
+		}}
 		old := c.firing[condition.Key()]
 		if old == nil && !autoscaler.Blocked.AlertDue {
 			continue
 		}
+
 		if app, err := c.API.App(ctx, autoscaler.ID); err == nil {
 			condition.Receivers = core.ReceiversInLabels(app.Labels)
 		} else if old != nil {

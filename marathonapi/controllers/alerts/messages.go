@@ -37,9 +37,17 @@ func summarize(withheld []*message, now core.Timestamp) *message {
 	for _, m := range withheld {
 		count += len(m.firing) + len(m.resolved)
 	}
-	return &message{name: summaryName, changed: 1, firing: []*core.Alert{{Name: summaryName, Severity: core.SeverityWarning,
-		StartedAt: now, Summary: fmt.Sprintf("Sent %d messages in %s, and %d more alerts are waiting to be reported.",
-			rateLimit, format.Duration(rateWindow), count)}}}
+	return &message{
+		name:    summaryName,
+		changed: 1,
+		firing: []*core.Alert{{
+			Name:      summaryName,
+			Severity:  core.SeverityWarning,
+			StartedAt: now,
+			Summary: fmt.Sprintf("Sent %d messages in %s, and %d more alerts are waiting to be reported.",
+				rateLimit, format.Duration(rateWindow), count),
+		}},
+	}
 }
 
 // send makes one attempt to deliver a message to a receiver that the configuration permits.
@@ -47,14 +55,17 @@ func (c *Controller) send(ctx context.Context, cfg *Config, to core.Receiver, m 
 	if address, isMail := to.MailAddress(); isMail {
 		return c.SendMail(ctx, address, c.title(m), c.text(m, maxMailBytes))
 	}
+
 	name, isWebhook := to.WebhookName()
 	hook := cfg.file.Webhooks[name]
 	if isWebhook && hook.Format != formatSlack {
 		return notify.PostJSON(ctx, hook.URL, "", c.webhookPayload(to, m, now))
 	}
+
 	chat := map[string]string{"text": chatEscaper.Replace(c.title(m) + "\n" + c.text(m, maxChatBytes))}
 	if !isWebhook {
-		hook.URL, chat["channel"] = cfg.file.SlackURL, string(to)
+		hook.URL = cfg.file.SlackURL
+		chat["channel"] = string(to)
 	}
 	return notify.PostJSON(ctx, hook.URL, "", chat)
 }
@@ -72,6 +83,7 @@ func (c *Controller) title(m *message) string {
 	if len(m.resolved) > 0 {
 		counts = append(counts, fmt.Sprintf("%d resolved", len(m.resolved)))
 	}
+
 	title := string(m.name) + ": " + strings.Join(counts, ", ")
 	if c.Cluster != "" {
 		title = "[" + c.Cluster + "] " + title
@@ -93,6 +105,7 @@ func (c *Controller) text(m *message, maxBytes int) string {
 		if m.changed <= n && n < m.changed+len(m.resolved) {
 			line = subject + ": resolved\n"
 		}
+
 		if n > 0 && text.Len()+len(line) > maxBytes {
 			fmt.Fprintf(&text, "and %d more: %s\n", len(all)-n, c.linkTo(core.AlertsPage))
 			break
@@ -117,21 +130,31 @@ type webhookPayload struct {
 }
 
 func (c *Controller) webhookPayload(to core.Receiver, m *message, now core.Timestamp) *webhookPayload {
-	p := &webhookPayload{Version: "4", GroupKey: fmt.Sprintf("{receiver=%q}:{alertname=%q}", to, m.name), Status: "resolved",
-		Receiver: string(to), GroupLabels: map[string]string{"alertname": string(m.name)}, ExternalURL: c.LinkURL}
+	p := &webhookPayload{
+		Version:     "4",
+		GroupKey:    fmt.Sprintf("{receiver=%q}:{alertname=%q}", to, m.name),
+		Status:      "resolved",
+		Receiver:    string(to),
+		GroupLabels: map[string]string{"alertname": string(m.name)},
+		ExternalURL: c.LinkURL,
+	}
 	if len(m.firing) > 0 {
 		p.Status = "firing"
 	}
+
 	all := slices.Concat(m.firing[:m.changed], m.resolved, m.firing[m.changed:])
 	p.TruncatedAlerts = max(0, len(all)-maxWebhookAlerts)
 	for n, a := range all[:len(all)-p.TruncatedAlerts] {
 		w := c.toWire(a, to)
 		// The fingerprint ignores the severity, so that a receiver can match a resolved alert to its first message even
 		// if the severity has changed.
-		w.Status, w.Fingerprint = "firing", fmt.Sprintf("%.8x", sha256.Sum256([]byte(c.Cluster+"\x00"+a.Key())))
+		w.Fingerprint = fmt.Sprintf("%.8x", sha256.Sum256([]byte(c.Cluster+"\x00"+a.Key())))
+		w.Status = "firing"
 		if m.changed <= n && n < m.changed+len(m.resolved) {
-			w.Status, w.EndsAt = "resolved", now.Time()
+			w.Status = "resolved"
+			w.EndsAt = now.Time()
 		}
+
 		if n == 0 {
 			p.CommonLabels, p.CommonAnnotations = maps.Clone(w.Labels), maps.Clone(w.Annotations)
 		}

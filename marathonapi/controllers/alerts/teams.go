@@ -33,6 +33,7 @@ func teamsOf(snap *state.Snapshot, m *message) (teams []core.Team) {
 	if len(alerts) == 0 {
 		alerts = m.firing
 	}
+
 	isListed := map[core.Team]bool{}
 	for _, a := range alerts {
 		if team := teamOf(snap, a); !isListed[team] {
@@ -71,6 +72,7 @@ func (l *teamLimiter) expire(now core.Timestamp, window time.Duration) {
 		l.sentAt = map[core.Team][]core.Timestamp{}
 		l.isLimited = map[core.Team]bool{}
 	}
+
 	for team, times := range l.sentAt {
 		l.sentAt[team] = slices.DeleteFunc(times, func(at core.Timestamp) bool { return now.Sub(at) >= window })
 	}
@@ -90,6 +92,7 @@ type permit struct {
 func (l *teamLimiter) acquire(teams []core.Team, now core.Timestamp) permit {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	team := slices.MinFunc(teams, func(a, b core.Team) int { return cmp.Compare(len(l.sentAt[a]), len(l.sentAt[b])) })
 	if len(l.sentAt[team]) >= teamRateLimit {
 		isFirst := !l.isLimited[team]

@@ -95,6 +95,7 @@ func (c *Controller) evaluateAll(ctx context.Context) (err error) {
 		}
 	}
 	c.updateHistories(apps)
+
 	for _, withQueries := range []bool{false, true} {
 		queryDeadline := time.Now().Add(queryTimeout)
 		var workers sync.WaitGroup
@@ -117,7 +118,8 @@ func (c *Controller) evaluateAll(ctx context.Context) (err error) {
 // updateHistories deletes the histories of the apps that are no longer autoscaled. It starts a new history for each app
 // that is new, has been suspended or resumed, or has a different policy.
 func (c *Controller) updateHistories(apps []types.Autoscaler) {
-	now, histories := core.NewTimestamp(c.cfg.Now()), make(map[core.PathID]*history, len(apps))
+	now := core.NewTimestamp(c.cfg.Now())
+	histories := make(map[core.PathID]*history, len(apps))
 	for _, app := range apps {
 		h := c.histories[app.ID]
 		if h == nil || !h.appliesTo(app) {
@@ -126,6 +128,7 @@ func (c *Controller) updateHistories(apps []types.Autoscaler) {
 		histories[app.ID] = h
 	}
 	c.histories = histories
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id := range c.statuses {
@@ -137,15 +140,24 @@ func (c *Controller) updateHistories(apps []types.Autoscaler) {
 
 // evaluate measures one app, changes its instance count if necessary, and publishes its status.
 func (c *Controller) evaluate(ctx context.Context, app types.Autoscaler, queryDeadline time.Time) {
-	h, now := c.histories[app.ID], core.NewTimestamp(c.cfg.Now())
+	h := c.histories[app.ID]
+	now := core.NewTimestamp(c.cfg.Now())
 	status := types.AutoscalerStatus{EvaluatedAt: now, LastDecision: c.Status(app.ID).LastDecision}
+
 	var decision *types.AutoscaleDecision
 	if app.Instances > 0 {
 		measurements := c.measure(ctx, app, h.isWarmingUp(app, now), queryDeadline)
 		result := h.evaluate(app, measurements, now)
-		decision = c.apply(ctx, app, h, types.AutoscaleDecision{At: now, From: app.Instances, To: result.count,
-			Reason: result.cause, DryRun: app.DryRun})
-		status.Recommended, status.Blocked = result.recommended, h.activeBlock(now)
+		decision = c.apply(ctx, app, h, types.AutoscaleDecision{
+			At:     now,
+			From:   app.Instances,
+			To:     result.count,
+			Reason: result.cause,
+			DryRun: app.DryRun,
+		})
+
+		status.Recommended = result.recommended
+		status.Blocked = h.activeBlock(now)
 		status.Reason = describeStatus(app, result, status.Blocked)
 		for _, m := range measurements {
 			status.Measurements = append(status.Measurements, m.AutoscaleMeasurement)
@@ -154,9 +166,11 @@ func (c *Controller) evaluate(ctx context.Context, app types.Autoscaler, queryDe
 	if decision != nil {
 		status.LastDecision = decision
 	}
+
 	c.mu.Lock()
 	c.statuses[app.ID] = status
 	c.mu.Unlock()
+
 	if decision != nil {
 		c.cfg.Log.Info("the autoscaler chose a new instance count", zap.String("spec", string(app.ID)),
 			zap.Int("from", decision.From), zap.Int("to", decision.To), zap.String("reason", decision.Reason),
@@ -170,15 +184,16 @@ func (c *Controller) evaluate(ctx context.Context, app types.Autoscaler, queryDe
 // decision.
 func (c *Controller) apply(ctx context.Context, app types.Autoscaler, h *history,
 	d types.AutoscaleDecision) *types.AutoscaleDecision {
-	isRepeated := h.lastChosenCount == d.To
+	isRepeatedDryRun := d.DryRun && h.lastChosenCount == d.To
 	h.lastChosenCount = d.To
-	if d.To == d.From || d.DryRun && isRepeated {
+	if d.To == d.From || isRepeatedDryRun {
 		h.rejection.update("", d.At)
 		return nil
 	}
 	if d.DryRun {
 		return &d
 	}
+
 	// The request fails if the app's version has changed. A change that a user has made since the app was listed
 	// therefore always takes precedence.
 	err := c.cfg.API.Do(client.WithReason(ctx, d.Reason), http.MethodPost, "/v2/changes",
@@ -197,6 +212,7 @@ func describeRejection(err error, count int) string {
 	if err == nil {
 		return ""
 	}
+
 	reasons := []string{err.Error()}
 	if e, ok := errors.AsType[*core.Error](err); ok {
 		if e.Kind == core.Conflict || e.Kind == core.Locked || e.Kind == core.NotFound {
@@ -207,6 +223,7 @@ func describeRejection(err error, count int) string {
 			reasons = append(reasons, detail.Errors...)
 		}
 	}
+
 	return fmt.Sprintf("The request to scale to %s failed. %s", format.Count(count, "instance"),
 		format.Sentence(strings.TrimSuffix(strings.Join(reasons, ": "), "!")))
 }

@@ -66,14 +66,18 @@ func (c *condition) hasLasted(d time.Duration, now core.Timestamp) bool {
 // newHistory returns a history whose first demand is the current instance count. Nothing is known about the earlier
 // load, so the app is not scaled down until it has been observed for a whole scaleDownWindow.
 func newHistory(app types.Autoscaler, now core.Timestamp) *history {
-	return &history{policy: core.AutoscalePolicy{Min: app.Min, Max: app.Max, Targets: app.Targets}, isDryRun: app.DryRun,
-		wasSuspended: app.Instances == 0, peaks: []peak{{now, float64(app.Instances)}}}
+	return &history{
+		policy:       core.AutoscalePolicy{Min: app.Min, Max: app.Max, Targets: app.Targets},
+		isDryRun:     app.DryRun,
+		wasSuspended: app.Instances == 0,
+		peaks:        []peak{{now, float64(app.Instances)}},
+	}
 }
 
 // appliesTo reports whether the history is still valid for the app.
 func (h *history) appliesTo(app types.Autoscaler) bool {
-	return h.policy.Min == app.Min && h.policy.Max == app.Max && slices.Equal(h.policy.Targets, app.Targets) &&
-		h.isDryRun == app.DryRun && h.wasSuspended == (app.Instances == 0)
+	hasSamePolicy := h.policy.Min == app.Min && h.policy.Max == app.Max && slices.Equal(h.policy.Targets, app.Targets)
+	return hasSamePolicy && h.isDryRun == app.DryRun && h.wasSuspended == (app.Instances == 0)
 }
 
 // isWarmingUp reports whether the app has changed so recently that its newest instances may not have been measured.
@@ -98,12 +102,15 @@ func (h *history) updateDeployment(app types.Autoscaler, cause string, isAboveTa
 			"Deploy the app again or roll it back."
 	}
 	h.deploying.update(message, now)
+
 	if message == "" || !isAboveTarget {
 		cause = ""
 	}
 	h.overloaded.update(cause, now)
+
 	if message != "" || app.Version != h.version {
-		h.version, h.changedAt = app.Version, now
+		h.version = app.Version
+		h.changedAt = now
 	}
 }
 
@@ -121,7 +128,8 @@ func (h *history) suspendIfFlapping(now core.Timestamp) bool {
 func (h *history) recordChange(d types.AutoscaleDecision) {
 	direction := cmp.Compare(d.To, d.From)
 	if direction == -h.direction {
-		if h.reversals = append(h.reversals, d.At); h.countReversals(d.At) == maxReversals {
+		h.reversals = append(h.reversals, d.At)
+		if h.countReversals(d.At) == maxReversals {
 			h.startFlappingPause(d.At)
 		}
 	}

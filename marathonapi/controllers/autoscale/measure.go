@@ -34,6 +34,7 @@ func (c *Controller) measure(ctx context.Context, app types.Autoscaler, isWarmin
 			usage.All.Reason = "Cannot read the usage: " + err.Error()
 		}
 	}
+
 	ctx, cancel := context.WithDeadline(ctx, queryDeadline)
 	defer cancel()
 	for _, target := range app.Targets {
@@ -54,7 +55,8 @@ func measureQuery(target core.AutoscaleTarget, instances int, total float64, err
 		m.Problem = format.Sentence(fmt.Sprintf("The value of %s is unknown: %v", target.Metric, err))
 		return m
 	}
-	m.Measured, m.demand = new(total/float64(instances)), total/target.Value
+	m.Measured = new(total / float64(instances))
+	m.demand = total / target.Value
 	return m
 }
 
@@ -81,6 +83,7 @@ func measureResource(target core.AutoscaleTarget, instances int, usage types.Spe
 		m.Problem = fmt.Sprintf("The %s usage is known for only %d healthy of %s.", describeResource(target),
 			usage.Ready.Measured, format.Count(instances, "instance"))
 	}
+
 	if started.Used == nil {
 		return m
 	}
@@ -90,12 +93,14 @@ func measureResource(target core.AutoscaleTarget, instances int, usage types.Spe
 		return m
 	}
 	m.Measured = &percent
+
 	ratio := percent / target.Value
 	loaded := started.Running
 	if isWarmingUp && ratio > 1 {
 		loaded = started.Measured
 	}
 	m.demand = ratio * float64(loaded)
+
 	// If the working instances are busy, do not scale down merely because other instances are starting or unhealthy.
 	readyPercent, _ := percentUsed(target, usage.Ready)
 	if max(percent, readyPercent)/target.Value >= 1-tolerance {
@@ -107,8 +112,10 @@ func measureResource(target core.AutoscaleTarget, instances int, usage types.Spe
 // percentUsed returns the usage of a target's resource as a percentage of the requested amount. It returns false if the
 // usage is unknown or nothing is requested.
 func percentUsed(target core.AutoscaleTarget, u types.Usage) (float64, bool) {
+	if u.Used == nil {
+		return 0, false
+	}
 	switch {
-	case u.Used == nil:
 	case target.Metric == core.MetricMem && u.Requested.Mem > 0:
 		return 100 * u.Used.Mem / u.Requested.Mem, true
 	case target.Metric != core.MetricMem && u.Requested.CPUs > 0:

@@ -53,6 +53,7 @@ func ReadQueries(file string) (*Queries, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var contents struct {
 		URL         string            `yaml:"url"`
 		BearerToken string            `yaml:"bearerToken"`
@@ -63,7 +64,8 @@ func ReadQueries(file string) (*Queries, error) {
 	if err := decoder.Decode(&contents); err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%s: %w; the valid fields are url, bearerToken and queries", file, err)
 	}
-	if u, err := url.Parse(contents.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+
+	if !isHTTPURL(contents.URL) {
 		// Do not quote the URL, because it may contain a password.
 		return nil, fmt.Errorf("%s: url must be the address of Prometheus, such as http://prometheus:9090", file)
 	}
@@ -72,13 +74,26 @@ func ReadQueries(file string) (*Queries, error) {
 			return nil, fmt.Errorf("%s: the query %q %w", file, name, err)
 		}
 	}
-	c, err := api.NewClient(api.Config{Address: contents.URL, Client: &http.Client{Transport: transport{contents.BearerToken},
+
+	httpClient := &http.Client{
+		Transport: transport{contents.BearerToken},
 		// A redirect could leak the token.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}})
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	c, err := api.NewClient(api.Config{Address: contents.URL, Client: httpClient})
 	if err != nil {
 		return nil, fmt.Errorf("%s: create the Prometheus client: %w", file, err)
 	}
 	return &Queries{api: prometheus.NewAPI(c), expressions: contents.Queries}, nil
+}
+
+// isHTTPURL reports whether a string is an absolute HTTP or HTTPS URL.
+func isHTTPURL(s string) bool {
+	u, err := url.Parse(s)
+	if err != nil {
+		return false
+	}
+	return u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 }
 
 func checkQuery(name, expression string) error {
@@ -119,6 +134,7 @@ func (q *Queries) evaluate(ctx context.Context, name string, id core.PathID) (fl
 	if !ok {
 		return 0, errors.New("the query is not defined in --autoscale_queries_file")
 	}
+
 	result, _, _, err := q.api.Query(ctx, substituteAppID(expression, id), time.Time{}) // Prometheus uses its own clock
 	if err != nil {
 		if e, ok := errors.AsType[*url.Error](err); ok {
@@ -126,11 +142,15 @@ func (q *Queries) evaluate(ctx context.Context, name string, id core.PathID) (fl
 		}
 		return 0, errors.New("the request to Prometheus failed: " + format.Truncate(err.Error(), maxErrorLength))
 	}
+
 	value, err := singleValue(result)
-	if err == nil && (math.IsNaN(value) || math.IsInf(value, 0) || value < 0) {
+	if err != nil {
+		return 0, err
+	}
+	if math.IsNaN(value) || math.IsInf(value, 0) || value < 0 {
 		return 0, fmt.Errorf("the query returned %v instead of a non-negative number", value)
 	}
-	return value, err
+	return value, nil
 }
 
 // singleValue returns the number in a scalar or in a vector with one sample.
@@ -158,13 +178,18 @@ func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		req = req.Clone(req.Context())
 		req.Header.Set("Authorization", "Bearer "+t.bearerToken)
 	}
+
 	res, err := sharedTransport.RoundTrip(req)
-	if err == nil {
-		res.Body = http.MaxBytesReader(nil, res.Body, maxResponseBytes)
+	if err != nil {
+		return nil, err
 	}
-	return res, err
+	res.Body = http.MaxBytesReader(nil, res.Body, maxResponseBytes)
+	return res, nil
 }
 
 // sharedTransport keeps a connection for each concurrent query. It outlives reloads of the queries file.
-var sharedTransport = &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: maxConcurrentApps,
-	IdleConnTimeout: time.Minute}
+var sharedTransport = &http.Transport{
+	Proxy:               http.ProxyFromEnvironment,
+	MaxIdleConnsPerHost: maxConcurrentApps,
+	IdleConnTimeout:     time.Minute,
+}

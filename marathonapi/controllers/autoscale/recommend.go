@@ -33,6 +33,7 @@ func (h *history) evaluate(app types.Autoscaler, measurements []measurement, now
 		demand = max(demand, float64(n))
 		problems += " The app is not scaled down."
 	}
+
 	h.recordDemand(demand, now)
 	wanted := recommend(demand, n)
 	h.unmeasured.update(problems, now)
@@ -40,12 +41,16 @@ func (h *history) evaluate(app types.Autoscaler, measurements []measurement, now
 	if h.flapping.hasLasted(flappingPause, now) {
 		h.flapping.update("", now)
 	}
+
 	r := result{count: n, cause: cause}
 	if cause != "" {
 		r.recommended = h.clamp(wanted)
 	}
+	if app.PausedUntil != 0 || h.deploying.message != "" {
+		return r
+	}
+
 	switch {
-	case app.PausedUntil != 0 || h.deploying.message != "":
 	case n != h.clamp(n):
 		r.count = h.clamp(n)
 		r.cause = fmt.Sprintf("The app must have between %d and %d instances.", h.policy.Min, h.policy.Max)
@@ -68,7 +73,8 @@ func (h *history) evaluate(app types.Autoscaler, measurements []measurement, now
 func summarize(measurements []measurement) (demand float64, cause, problems string) {
 	for _, m := range measurements {
 		if m.Measured != nil && (cause == "" || m.demand > demand) {
-			demand, cause = m.demand, m.describe()
+			demand = m.demand
+			cause = m.describe()
 		}
 		problems = strings.TrimSpace(problems + " " + m.Problem)
 	}

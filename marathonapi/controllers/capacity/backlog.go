@@ -39,12 +39,14 @@ func (d *demand) isSatisfied() bool { return d.placed == len(d.instances) }
 // findBacklog returns the groups of instances that have waited longer than minBacklogWait and need only a Mesos offer.
 // The groups are in launch queue order.
 func (c *Controller) findBacklog(cl *cluster, cfg *offers.Config) (backlog []*demand) {
-	blockedAt, now := make(map[demandKey]time.Time), core.NewTimestamp(cl.now)
+	blockedAt := make(map[demandKey]time.Time)
+	now := core.NewTimestamp(cl.now)
 	for _, d := range groupWaitingInstances(cl.view) {
 		if !explain.Summarize(cl.view, *cfg, d.need.Spec, now, nil).IsWaitingForCapacity() {
 			blockedAt[d.key] = cl.now
 			continue
 		}
+
 		// The time during which the instances waited for something else, such as a launch delay, does not count.
 		blockedAt[d.key] = c.blockedAt[d.key]
 		if cl.now.Sub(blockedAt[d.key]) <= minBacklogWait || cl.now.Sub(c.connectedAt) <= minBacklogWait {
@@ -56,7 +58,9 @@ func (c *Controller) findBacklog(cl *cluster, cfg *offers.Config) (backlog []*de
 		if len(d.instances) == 0 {
 			continue
 		}
-		if d.need.Compiled = offers.Compile(cfg, d.need.Spec); d.need.Compiled.RunsOn(core.Mesos, d.instances[0]) {
+
+		d.need.Compiled = offers.Compile(cfg, d.need.Spec)
+		if d.need.Compiled.RunsOn(core.Mesos, d.instances[0]) {
 			d.countPlaced(cl.view)
 			backlog = append(backlog, d)
 		}
@@ -79,10 +83,12 @@ func groupWaitingInstances(view *state.View) []*demand {
 			if spec == nil || i.Reservation != nil || core.IsDaemon(spec) {
 				continue
 			}
+
 			d := byKey[key]
 			if d == nil {
 				d = &demand{key: key, need: offers.Need{Spec: spec}}
-				if byKey[key] = d; id.IsRun() {
+				byKey[key] = d
+				if id.IsRun() {
 					runs = append(runs, d)
 				} else {
 					specs = append(specs, d)
@@ -91,6 +97,7 @@ func groupWaitingInstances(view *state.View) []*demand {
 			d.instances = append(d.instances, i)
 		}
 	}
+
 	slices.SortStableFunc(specs, func(a, b *demand) int { return cmp.Compare(a.key.owner, b.key.owner) })
 	return append(specs, runs...)
 }
@@ -105,6 +112,7 @@ func requirementsOf(view *state.View, i *core.Instance) (core.RunSpec, demandKey
 	if !isDefined {
 		return nil, demandKey{}
 	}
+
 	if !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		spec, _ = view.SpecOf(i)
 	}
@@ -118,6 +126,7 @@ func (d *demand) countPlaced(view *state.View) {
 	if !isAppOrPod || !d.need.Compiled.DependsOnPlacement() {
 		return
 	}
+
 	d.need.TargetInstances = current.InstanceCount()
 	for i := range view.InstancesOf(current.SpecID()) {
 		if view.IsPlaced(i) {

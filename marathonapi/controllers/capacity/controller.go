@@ -112,8 +112,11 @@ func (c *Controller) RecordCalls(calls []offers.Call) {
 	defer c.mu.Unlock()
 	for _, call := range calls {
 		accept, isAccept := call.(offers.Accept)
-		if !isAccept || len(c.launchedOn) >= maxRecordedLaunches ||
-			!slices.ContainsFunc(accept.Operations, func(op offers.Operation) bool { return !core.IsDaemon(op.Spec) }) {
+		if !isAccept || len(c.launchedOn) >= maxRecordedLaunches {
+			continue
+		}
+		hasOwnWork := slices.ContainsFunc(accept.Operations, func(op offers.Operation) bool { return !core.IsDaemon(op.Spec) })
+		if !hasOwnWork {
 			continue
 		}
 		if c.launchedOn == nil {
@@ -161,13 +164,21 @@ func (c *Controller) runRound(ctx context.Context) time.Duration {
 		c.logProblems(ctx, describeProblems(err))
 		return minInterval
 	}
+
 	agents, err := c.listAgents(ctx)
 	if err != nil {
 		// The controller cannot see whether the agents are used during the outage, so it resets their idle times.
-		c.connectedAt, c.unusedSince = time.Time{}, nil
+		c.connectedAt = time.Time{}
+		c.unusedSince = nil
+
 		problems := describeProblems(fmt.Errorf("no recommendations are made, because %w", err))
-		c.latest.Store(&result{report: types.CapacityReport{Enabled: true, UpdatedAt: core.NewTimestamp(c.cfg.Now()),
-			Signals: []types.CapacitySignal{}, Problems: problems}})
+		c.latest.Store(&result{report: types.CapacityReport{
+			Enabled:   true,
+			UpdatedAt: core.NewTimestamp(c.cfg.Now()),
+			Signals:   []types.CapacitySignal{},
+			Problems:  problems,
+		}})
+
 		// This is not logged here, because the driver logs it and it is normal at the start of a term.
 		if errors.Is(err, errDisconnected) {
 			return connectPoll
@@ -175,13 +186,16 @@ func (c *Controller) runRound(ctx context.Context) time.Duration {
 		c.logProblems(ctx, problems)
 		return minInterval
 	}
+
 	cl, r := c.evaluate(ctx, rules, agents)
 	duration := c.cfg.Now().Sub(start)
+
 	// Store the result first, because the receivers of the event and the webhook may read the report immediately.
 	c.storeResult(r)
 	c.publishChanges(cl, r.report.Signals)
 	c.webhookErr = c.callWebhook(ctx, cl, r.report.Signals)
 	c.storeResult(r)
+
 	c.logProblems(ctx, c.Report().Problems)
 	return min(max(minInterval, intervalFactor*duration), maxInterval)
 }
@@ -197,12 +211,14 @@ func (c *Controller) listAgents(ctx context.Context) ([]inspect.Agent, error) {
 	if !c.cfg.Snapshot().Connection(core.Mesos).Connected {
 		return nil, errDisconnected
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, agentsTimeout)
 	defer cancel()
 	agents, err := c.cfg.Agents(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("the agents cannot be listed: %w", err)
 	}
+
 	if c.connectedAt.IsZero() {
 		c.connectedAt = c.cfg.Now()
 	}
@@ -216,17 +232,27 @@ func (c *Controller) evaluate(ctx context.Context, rules *Rules, agents []inspec
 	if hasEnded {
 		cl = c.observe(rules, agents)
 	}
-	cfg, connection := c.cfg.Offers, cl.view.Connection(core.Mesos)
-	cfg.FrameworkID, cfg.HomeRegion, cfg.Compat = connection.FrameworkID, connection.HomeRegion, cl.view.CompatVersion()
+
+	connection := cl.view.Connection(core.Mesos)
+	cfg := c.cfg.Offers
+	cfg.FrameworkID = connection.FrameworkID
+	cfg.HomeRegion = connection.HomeRegion
+	cfg.Compat = cl.view.CompatVersion()
 	est := estimateAgents(cl, &cfg, c.shapesOfPools(cl), c.findBacklog(cl, &cfg), maxEffort)
+
 	hasStarted, startErr := c.startDrains(ctx, cl, &est)
 	if hasStarted { // Observe the agents again, because an agent may have received an instance before its drain began.
 		for n, p := range c.observe(rules, agents).pools {
 			cl.pools[n].agents = p.agents
 		}
 	}
-	report := types.CapacityReport{Enabled: true, UpdatedAt: core.NewTimestamp(cl.now), Unplaceable: est.unplaceable,
-		Problems: describeProblems(endErr, startErr)}
+
+	report := types.CapacityReport{
+		Enabled:     true,
+		UpdatedAt:   core.NewTimestamp(cl.now),
+		Unplaceable: est.unplaceable,
+		Problems:    describeProblems(endErr, startErr),
+	}
 	for _, p := range cl.pools {
 		report.Signals = append(report.Signals, signalFor(cl, p, &est))
 	}
@@ -259,6 +285,7 @@ func (c *Controller) publishChanges(cl *cluster, signals []types.CapacitySignal)
 		if isSameRecommendation(&state.published, &s) {
 			continue
 		}
+
 		state.published = s
 		c.cfg.Log.Info("capacity recommendation changed", zap.String("value", s.Value), zap.String("action", s.Action),
 			zap.Int("count", s.Count), zap.Strings("agents", s.Agents), zap.String("reason", s.Reason))

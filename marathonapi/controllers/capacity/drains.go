@@ -16,7 +16,8 @@ const maxRemovals = 100
 // endDrains ends the controller's drains whose cooldown is over, and reports whether it ended any. It also ends the drain
 // of an agent that received an instance just before the drain began. It never ends an operator's drain.
 func (c *Controller) endDrains(ctx context.Context, cl *cluster) (hasChanged bool, err error) {
-	coolDownOf, longest := make(map[string]time.Duration), time.Duration(0)
+	coolDownOf := make(map[string]time.Duration)
+	var longest time.Duration
 	for _, p := range cl.pools {
 		longest = max(longest, p.CoolDown)
 		for _, a := range p.agents {
@@ -30,6 +31,7 @@ func (c *Controller) endDrains(ctx context.Context, cl *cluster) (hasChanged boo
 	if len(cl.pools) == 0 {
 		longest = defaultCoolDown
 	}
+
 	ctx = client.WithReason(ctx, "the agent is no longer recommended for removal")
 	for d := range cl.view.Drains() {
 		coolDown, isInPool := coolDownOf[d.AgentID]
@@ -39,6 +41,7 @@ func (c *Controller) endDrains(ctx context.Context, cl *cluster) (hasChanged boo
 		if !d.IsAutomatic() || cl.now.Sub(d.Since.Time()) < coolDown {
 			continue
 		}
+
 		if _, err := c.cfg.API.EndDrain(ctx, d.AgentID, false); err != nil {
 			return hasChanged, fmt.Errorf("cannot end the drain of %s: %w", d.Host, err)
 		}
@@ -52,10 +55,12 @@ func (c *Controller) startDrains(ctx context.Context, cl *cluster, est *estimate
 	if est.isPartial || cl.view.InSafeMode(core.Mesos) {
 		return false, nil
 	}
+
 	for _, p := range cl.pools {
 		if cl.now.Sub(c.poolState(cl, p).lastUpAt) < p.CoolDown {
 			continue
 		}
+
 		reason := fmt.Sprintf("the agent is idle and is not needed under the rule for %s:%s", cl.attribute, p.Value)
 		for _, a := range chooseRemovals(p, est, cl.now) {
 			if _, err := c.cfg.API.Drain(client.WithReason(ctx, reason), a.ID, false); err != nil {
@@ -74,9 +79,11 @@ func chooseRemovals(p *pool, est *estimate, now time.Time) []*agent {
 	if est.missing[p] > 0 || countToAdd(p, est) > 0 || slices.ContainsFunc(p.agents, (*agent).isLeaving) {
 		return nil
 	}
+
 	isSpare := func(a *agent) bool { return a.isAvailable() && a.isUnused() && !est.claimed[a.ID] }
 	idle := slices.DeleteFunc(slices.Clone(p.agents), func(a *agent) bool { return !isSpare(a) || !a.isIdle(now) })
 	slices.SortStableFunc(idle, func(a, b *agent) int { return a.unusedSince.Compare(b.unusedSince) })
+
 	available := p.count((*agent).isAvailable)
 	excess := max(p.count(isSpare)-p.MaxIdle, available-p.MaxSize)
 	return idle[:max(0, min(excess, available-p.MinSize, len(idle), maxRemovals))]

@@ -44,17 +44,31 @@ type estimator struct {
 // estimateAgents computes the agents that the backlog needs. It fills the unused agents before it adds new agents. Each
 // instance is placed only once, so an instance that fits in several pools counts toward only one pool.
 func estimateAgents(cl *cluster, cfg *offers.Config, shapes map[*pool][]*shape, backlog []*demand, effort int) estimate {
-	e := &estimator{cluster: cl, cfg: cfg, shapes: shapes, backlog: slices.Clone(backlog), rnd: rand.New(rand.NewPCG(1, 1)),
-		effortLeft: effort, nextShape: map[*pool]int{}, freeOn: map[*shape][]offers.Resource{},
-		estimate: estimate{missing: map[*pool]int{}, isSizeUnknown: map[*pool]bool{}, claimed: map[string]bool{},
-			agentsNeeded: map[core.PathID]map[string]int{}}}
+	e := &estimator{
+		cluster:    cl,
+		cfg:        cfg,
+		shapes:     shapes,
+		backlog:    slices.Clone(backlog),
+		rnd:        rand.New(rand.NewPCG(1, 1)),
+		effortLeft: effort,
+		nextShape:  map[*pool]int{},
+		freeOn:     map[*shape][]offers.Resource{},
+		estimate: estimate{
+			missing:       map[*pool]int{},
+			isSizeUnknown: map[*pool]bool{},
+			claimed:       map[string]bool{},
+			agentsNeeded:  map[core.PathID]map[string]int{},
+		},
+	}
 	if len(backlog) == 0 {
 		return e.estimate
 	}
+
 	e.findDaemons()
 	e.findSuitablePools()
 	e.fillUnusedAgents()
 	e.fillNewAgents()
+
 	e.isPartial = e.effortLeft <= 0
 	for _, d := range backlog {
 		if !e.isPartial && !e.fitsOnlyGuesses(d) {
@@ -73,8 +87,11 @@ func (e *estimator) findDaemons() {
 	for spec := range e.cluster.view.SpecsBelow(core.Root) {
 		if core.IsEnabledDaemon(spec) {
 			id := core.NewInstanceID(spec.SpecID(), "00000000-0000-0000-0000-000000000000")
-			e.daemons = append(e.daemons, offers.Need{Spec: spec, Compiled: offers.Compile(e.cfg, spec),
-				Instance: &core.Instance{ID: id, Spec: spec.SpecID(), Role: spec.SpecRole()}})
+			e.daemons = append(e.daemons, offers.Need{
+				Spec:     spec,
+				Compiled: offers.Compile(e.cfg, spec),
+				Instance: &core.Instance{ID: id, Spec: spec.SpecID(), Role: spec.SpecRole()},
+			})
 		}
 	}
 }
@@ -89,9 +106,10 @@ func (e *estimator) findSuitablePools() {
 			}
 			d.need.Instance = d.instances[0]
 			for _, p := range e.cluster.pools {
-				if slices.ContainsFunc(e.shapes[p], func(s *shape) bool {
+				hasRoom := func(s *shape) bool {
 					return s.isGuess == isGuess && e.tryPlace(e.newOffer(s), &d.need, s.isGuess)
-				}) {
+				}
+				if slices.ContainsFunc(e.shapes[p], hasRoom) {
 					d.pools = append(d.pools, p)
 				}
 			}
@@ -118,6 +136,7 @@ func (e *estimator) fillUnusedAgents() {
 			if !slices.ContainsFunc(e.backlog, func(d *demand) bool { return slices.Contains(d.pools, p) }) {
 				break
 			}
+
 			offer := &offers.Offer{Agent: a.AgentInfo, Resources: a.Resources, Unavailability: windows[a.ID]}
 			e.placeDaemons(offer)
 			e.claimed[a.ID] = len(e.fill(offer, false)) > 0
@@ -152,13 +171,16 @@ func (e *estimator) addAgent(p *pool, isWanted func(*demand) bool) bool {
 		s := shapes[e.nextShape[p]%len(shapes)]
 		e.nextShape[p]++
 		offer := e.newOffer(s)
-		if e.isSizeUnknown[p] || !slices.ContainsFunc(e.backlog, func(d *demand) bool {
+
+		fits := func(d *demand) bool {
 			trial := *offer
 			d.need.Instance = d.instances[d.placed]
 			return isWanted(d) && e.tryPlace(&trial, &d.need, s.isGuess)
-		}) {
+		}
+		if e.isSizeUnknown[p] || !slices.ContainsFunc(e.backlog, fits) {
 			continue
 		}
+
 		e.missing[p]++
 		e.isSizeUnknown[p] = s.isGuess
 		served := e.fill(offer, s.isGuess)
@@ -201,16 +223,20 @@ func (e *estimator) fill(offer *offers.Offer, isGuess bool) map[*demand]bool {
 	if isGuess {
 		candidates = slices.DeleteFunc(candidates, func(d *demand) bool { return !e.fitsOnlyGuesses(d) })
 	}
+
 	var last *demand
 	for len(candidates) > 0 {
 		remaining := candidates[:0]
 		for _, d := range candidates {
 			inst := d.instances[d.placed]
-			if d.need.Instance = inst; !e.tryPlace(offer, &d.need, isGuess) {
+			d.need.Instance = inst
+			if !e.tryPlace(offer, &d.need, isGuess) {
 				continue
 			}
+
 			d.placed++
-			served[d], last = true, d
+			served[d] = true
+			last = d
 			if !inst.Spec.IsRun() { // The constraints of a job run do not count the instances of other runs.
 				d.need.Counts.Add(offers.Placed{Instance: inst.ID, Version: inst.Version, Agent: offer.Agent})
 			}
@@ -220,6 +246,7 @@ func (e *estimator) fill(offer *offers.Offer, isGuess bool) map[*demand]bool {
 		}
 		candidates = remaining
 	}
+
 	if last != nil {
 		e.passTurn(last)
 	}
@@ -243,10 +270,12 @@ func (e *estimator) tryPlace(offer *offers.Offer, need *offers.Need, isGuess boo
 	if e.effortLeft <= 0 {
 		return false
 	}
+
 	resources := offer.Resources
 	if isGuess && core.RequestedResources(need.Spec).GPUs == 0 {
 		resources = slices.DeleteFunc(slices.Clone(resources), func(r offers.Resource) bool { return r.Name == "gpus" })
 	}
+
 	match := offers.TryMatch(e.cfg, core.NewTimestamp(e.cluster.now), e.rnd, offer, resources, need)
 	e.effortLeft -= 1 + need.Compiled.TakeCost()
 	if len(match.Operations) == 0 {

@@ -29,8 +29,12 @@ type agent struct {
 // isUnused reports whether the agent runs only daemons and has no persistent volumes. If the master has allocated more
 // resources than the daemons use, another framework is using the agent.
 func (a *agent) isUnused() bool {
-	tolerance := core.Resources{CPUs: roundingTolerance, Mem: roundingTolerance, Disk: roundingTolerance,
-		GPUs: roundingTolerance}
+	tolerance := core.Resources{
+		CPUs: roundingTolerance,
+		Mem:  roundingTolerance,
+		Disk: roundingTolerance,
+		GPUs: roundingTolerance,
+	}
 	return !a.hasOwnWork && a.daemons.Plus(tolerance).Covers(a.Used) && !slices.ContainsFunc(a.Resources, isPersistentVolume)
 }
 
@@ -84,11 +88,14 @@ type cluster struct {
 func (c *Controller) observe(rules *Rules, listed []inspect.Agent) *cluster {
 	launchedOn := c.takeLaunches()
 	cl := &cluster{now: c.cfg.Now(), view: &c.cfg.Snapshot().View, attribute: rules.Attribute}
-	byValue, byID := make(map[string]*pool), make(map[string]*agent, len(listed))
+
+	byValue := make(map[string]*pool)
 	for _, rule := range rules.Pools {
 		byValue[rule.Value] = &pool{Rule: rule}
 		cl.pools = append(cl.pools, byValue[rule.Value])
 	}
+
+	byID := make(map[string]*agent, len(listed))
 	for _, a := range listed {
 		n := slices.IndexFunc(a.Attributes, func(x core.Attribute) bool { return x.Name == rules.Attribute })
 		if n < 0 {
@@ -103,12 +110,14 @@ func (c *Controller) observe(rules *Rules, listed []inspect.Agent) *cluster {
 		slices.SortFunc(p.agents, func(a, b *agent) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID)) })
 	}
 	addInstances(cl.view, byID)
+
 	unusedSince := make(map[string]time.Time)
 	for id, a := range byID {
 		if !a.isAvailable() || !a.isUnused() {
 			continue
 		}
-		if a.unusedSince = c.unusedSince[id]; a.unusedSince.IsZero() || launchedOn[id] {
+		a.unusedSince = c.unusedSince[id]
+		if a.unusedSince.IsZero() || launchedOn[id] {
 			a.unusedSince = cl.now
 		}
 		unusedSince[id] = a.unusedSince
@@ -121,13 +130,16 @@ func (c *Controller) observe(rules *Rules, listed []inspect.Agent) *cluster {
 // view.
 func addInstances(view *state.View, byID map[string]*agent) {
 	for i := range view.Instances() {
-		if i.Agent == nil || i.Agent.Engine != core.Mesos || !i.IsLaunched() && i.Reservation == nil {
+		isOnMesos := i.Agent != nil && i.Agent.Engine == core.Mesos
+		holdsResources := i.IsLaunched() || i.Reservation != nil
+		if !isOnMesos || !holdsResources {
 			continue
 		}
 		a := byID[i.Agent.ID]
 		if a == nil || a.hasOwnWork {
 			continue
 		}
+
 		spec, _ := view.SpecOf(i)
 		daemon, isApp := spec.(*core.App)
 		if !isApp || i.Reservation != nil || !core.IsDaemon(spec) {

@@ -93,6 +93,7 @@ func parseRules(data []byte) (*Rules, error) {
 		return nil, fmt.Errorf("%s; the file has attribute, rules and webhookUrl, and a rule has minIdle, maxIdle, "+
 			"minSize, maxSize, coolDownSeconds and agent", urlPattern.ReplaceAllString(err.Error(), "URL"))
 	}
+
 	switch a := fields.Attribute; {
 	case a == "" || a == "hostname" || strings.HasPrefix(a, "@"):
 		return nil, errors.New("attribute: set it to the name of an agent attribute, such as instance_type")
@@ -101,10 +102,12 @@ func parseRules(data []byte) (*Rules, error) {
 	case fields.WebhookURL != "" && !isHTTPURL(fields.WebhookURL):
 		return nil, errors.New("webhookUrl: expected a URL that starts with http:// or https://")
 	}
+
 	var ordered struct{ Rules yaml.Node }
 	if err := yaml.Unmarshal(data, &ordered); err != nil {
 		return nil, err
 	}
+
 	rules := &Rules{Attribute: fields.Attribute, WebhookURL: fields.WebhookURL}
 	for n := 0; n < len(ordered.Rules.Content); n += 2 {
 		value := ordered.Rules.Content[n].Value
@@ -124,8 +127,16 @@ func parseRules(data []byte) (*Rules, error) {
 // toRule applies the defaults and validates the result. An error starts with the name of the invalid field.
 func (f ruleFields) toRule(value string) (Rule, error) {
 	seconds := valueOr(f.CoolDownSeconds, int(defaultCoolDown.Seconds()))
-	r := Rule{Value: value, MinIdle: f.MinIdle, MaxIdle: valueOr(f.MaxIdle, f.MinIdle), MinSize: f.MinSize,
-		MaxSize: valueOr(f.MaxSize, math.MaxInt32), CoolDown: time.Duration(seconds) * time.Second, Agent: f.Agent}
+	r := Rule{
+		Value:    value,
+		MinIdle:  f.MinIdle,
+		MaxIdle:  valueOr(f.MaxIdle, f.MinIdle),
+		MinSize:  f.MinSize,
+		MaxSize:  valueOr(f.MaxSize, math.MaxInt32),
+		CoolDown: time.Duration(seconds) * time.Second,
+		Agent:    f.Agent,
+	}
+
 	switch {
 	case r.MinIdle < 0 || r.MinIdle > math.MaxInt32:
 		return r, fmt.Errorf("minIdle: %d is not a number of agents; use 0 or more", r.MinIdle)
@@ -153,16 +164,20 @@ func valueOr(value *int, fallback int) int {
 // validate checks the template and parses its ports.
 func (a *AgentTemplate) validate() error {
 	isAmount := func(n float64) bool { return n >= 0 && n <= unlimitedAmount }
-	if a.CPUs == 0 || a.Mem == 0 || !isAmount(a.CPUs) || !isAmount(a.Mem) || !isAmount(a.Disk) || !isAmount(a.GPUs) {
+	isPositive := func(n float64) bool { return n != 0 && isAmount(n) }
+	hasRequired := isPositive(a.CPUs) && isPositive(a.Mem)
+	if !hasRequired || !isAmount(a.Disk) || !isAmount(a.GPUs) {
 		return errors.New("agent: set cpus and mem (MiB) to positive numbers, and disk and gpus to 0 or more")
 	}
+
 	if a.Ports == "" {
 		a.Ports = defaultPorts
 	}
 	r := &a.portRange
 	_, err := fmt.Sscanf(a.Ports, "%d-%d", &r.Begin, &r.End)
-	if err != nil || a.Ports != fmt.Sprintf("%d-%d", r.Begin, r.End) ||
-		r.Begin < 1 || r.End < r.Begin || r.End > math.MaxUint16 {
+	isWellFormed := err == nil && a.Ports == fmt.Sprintf("%d-%d", r.Begin, r.End)
+	isInRange := 1 <= r.Begin && r.Begin <= r.End && r.End <= math.MaxUint16
+	if !isWellFormed || !isInRange {
 		return fmt.Errorf("agent.ports: %q is not a port range; use the form %s", a.Ports, defaultPorts)
 	}
 	return nil

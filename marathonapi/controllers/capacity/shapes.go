@@ -33,8 +33,14 @@ type shape struct {
 // in uniqueAttributes are derived from the number.
 func (s *shape) newAgentInfo(number int) *core.AgentInfo {
 	name := fmt.Sprintf("new agent %d", number)
-	info := &core.AgentInfo{Engine: core.Mesos, ID: name, Host: name, Region: s.region, Zone: s.zone,
-		Attributes: slices.Clone(s.attributes)}
+	info := &core.AgentInfo{
+		Engine:     core.Mesos,
+		ID:         name,
+		Host:       name,
+		Region:     s.region,
+		Zone:       s.zone,
+		Attributes: slices.Clone(s.attributes),
+	}
 	for _, attribute := range s.uniqueAttributes {
 		info.Attributes = append(info.Attributes, core.Attribute{Name: attribute, Value: name})
 	}
@@ -45,21 +51,29 @@ func (s *shape) newAgentInfo(number int) *core.AgentInfo {
 // pool has no agents, the rule's template is used, or else the shapes of the agents that the pool had last. If neither
 // exists, the shape is a guess with unlimited resources.
 func (c *Controller) shapesOfPools(cl *cluster) map[*pool][]*shape {
-	shapes, remembered := make(map[*pool][]*shape), make(map[core.Attribute][]*shape)
+	shapes := make(map[*pool][]*shape)
+	remembered := make(map[core.Attribute][]*shape)
 	for _, p := range cl.pools {
 		attribute := core.Attribute{Name: cl.attribute, Value: p.Value}
 		copied := copyShapes(p.agents)
-		if remembered[attribute] = copied; len(copied) == 0 {
+		remembered[attribute] = copied
+		if len(copied) == 0 {
 			remembered[attribute] = c.lastShapes[attribute]
 		}
+
 		switch {
 		case len(copied) == 0 && p.Agent != nil:
 			shapes[p] = []*shape{p.Agent.toShape(attribute)}
 		case len(remembered[attribute]) > 0:
 			shapes[p] = remembered[attribute]
 		default:
-			unlimited := AgentTemplate{CPUs: unlimitedAmount, Mem: unlimitedAmount, Disk: unlimitedAmount, GPUs: unlimitedAmount,
-				portRange: offers.Range{Begin: 1, End: math.MaxUint16}}
+			unlimited := AgentTemplate{
+				CPUs:      unlimitedAmount,
+				Mem:       unlimitedAmount,
+				Disk:      unlimitedAmount,
+				GPUs:      unlimitedAmount,
+				portRange: offers.Range{Begin: 1, End: math.MaxUint16},
+			}
 			shapes[p] = []*shape{unlimited.toShape(attribute)}
 			shapes[p][0].isGuess = true
 		}
@@ -69,9 +83,18 @@ func (c *Controller) shapesOfPools(cl *cluster) map[*pool][]*shape {
 }
 
 func (a *AgentTemplate) toShape(attribute core.Attribute) *shape {
-	s := &shape{region: a.Region, zone: a.Zone, attributes: []core.Attribute{attribute}, resources: []offers.Resource{
-		{Name: "cpus", Value: a.CPUs}, {Name: "mem", Value: a.Mem}, {Name: "disk", Value: a.Disk}, {Name: "gpus", Value: a.GPUs},
-		{Name: "ports", Type: offers.Ranges, Ranges: []offers.Range{a.portRange}}}}
+	s := &shape{
+		region:     a.Region,
+		zone:       a.Zone,
+		attributes: []core.Attribute{attribute},
+		resources: []offers.Resource{
+			{Name: "cpus", Value: a.CPUs},
+			{Name: "mem", Value: a.Mem},
+			{Name: "disk", Value: a.Disk},
+			{Name: "gpus", Value: a.GPUs},
+			{Name: "ports", Type: offers.Ranges, Ranges: []offers.Range{a.portRange}},
+		},
+	}
 	for _, name := range slices.Sorted(maps.Keys(a.Attributes)) {
 		s.attributes = append(s.attributes, core.Attribute{Name: name, Value: a.Attributes[name]})
 	}
@@ -82,8 +105,10 @@ func (a *AgentTemplate) toShape(attribute core.Attribute) *shape {
 func copyShapes(agents []*agent) []*shape {
 	agents = slices.DeleteFunc(slices.Clone(agents), func(a *agent) bool { return len(a.Resources) == 0 })
 	isShared := findSharedAttributes(agents)
+
 	var shapes []*shape
-	byKey, agentCount := make(map[string]*shape), make(map[*shape]int)
+	byKey := make(map[string]*shape)
+	agentCount := make(map[*shape]int)
 	for _, a := range agents {
 		s := &shape{region: a.Region, zone: a.Zone}
 		for _, attribute := range a.Attributes {
@@ -93,13 +118,16 @@ func copyShapes(agents []*agent) []*shape {
 				s.uniqueAttributes = append(s.uniqueAttributes, attribute.Name)
 			}
 		}
+
 		key := fmt.Sprintf("%q %q %q %q %v", s.region, s.zone, s.attributes, s.uniqueAttributes, a.Total)
 		if byKey[key] == nil {
 			s.resources = withoutReservations(a.Resources)
-			byKey[key], shapes = s, append(shapes, s)
+			byKey[key] = s
+			shapes = append(shapes, s)
 		}
 		agentCount[byKey[key]]++
 	}
+
 	slices.SortStableFunc(shapes, func(a, b *shape) int { return cmp.Compare(agentCount[b], agentCount[a]) })
 	return shapes[:min(len(shapes), maxShapesPerPool)]
 }
@@ -108,7 +136,8 @@ func copyShapes(agents []*agent) []*shape {
 // existing agent. An attribute is shared if two agents have the same value. In a pool with fewer than
 // minAgentsForUniqueAttributes agents, all attributes count as shared.
 func findSharedAttributes(agents []*agent) map[string]bool {
-	isShared, seen := make(map[string]bool), make(map[core.Attribute]bool)
+	isShared := make(map[string]bool)
+	seen := make(map[core.Attribute]bool)
 	for _, a := range agents {
 		for _, attribute := range a.Attributes {
 			isShared[attribute.Name] = isShared[attribute.Name] || seen[attribute] || len(agents) < minAgentsForUniqueAttributes

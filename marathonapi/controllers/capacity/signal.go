@@ -29,8 +29,17 @@ func countToAdd(p *pool, est *estimate) int {
 // signalFor returns the recommendation for a pool. It recommends removing an agent only if the agent is already
 // drained.
 func signalFor(cl *cluster, p *pool, est *estimate) types.CapacitySignal {
-	s := types.CapacitySignal{Attribute: cl.attribute, Value: p.Value, Action: types.CapacityNone, Agents: []string{},
-		AgentIDs: []string{}, Size: p.size(), DesiredSize: p.size(), Missing: est.missing[p]}
+	s := types.CapacitySignal{
+		Attribute:   cl.attribute,
+		Value:       p.Value,
+		Action:      types.CapacityNone,
+		Agents:      []string{},
+		AgentIDs:    []string{},
+		Size:        p.size(),
+		DesiredSize: p.size(),
+		Missing:     est.missing[p],
+	}
+
 	var leaving []*agent
 	for _, a := range p.agents {
 		if a.isLeaving() && !a.Unreachable && a.isUnused() {
@@ -38,14 +47,20 @@ func signalFor(cl *cluster, p *pool, est *estimate) types.CapacitySignal {
 		}
 	}
 	s.Idle = len(leaving) + p.count(func(a *agent) bool { return a.isIdle(cl.now) })
+
 	reasons := describeNeeds(p, est)
 	switch toAdd := countToAdd(p, est); {
 	case toAdd > 0:
-		s.Action, s.Count, s.DesiredSize = types.CapacityUp, toAdd, s.Size+toAdd
+		s.Action = types.CapacityUp
+		s.Count = toAdd
+		s.DesiredSize = s.Size + toAdd
 	case len(leaving) > 0:
-		s.Action, s.Count, s.DesiredSize = types.CapacityDown, len(leaving), s.Size-len(leaving)
+		s.Action = types.CapacityDown
+		s.Count = len(leaving)
+		s.DesiredSize = s.Size - len(leaving)
 		for _, a := range leaving {
-			s.Agents, s.AgentIDs = append(s.Agents, a.Host), append(s.AgentIDs, a.ID)
+			s.Agents = append(s.Agents, a.Host)
+			s.AgentIDs = append(s.AgentIDs, a.ID)
 		}
 		reasons = []string{fmt.Sprintf("%s %s idle and drained for removal.", format.Count(s.Count, "agent"),
 			format.IsAre(s.Count))}
@@ -65,6 +80,7 @@ func describeNeeds(p *pool, est *estimate) (reasons []string) {
 	case n > 0:
 		reasons = append(reasons, fmt.Sprintf("Waiting instances need %s.", format.Count(n, "more agent")))
 	}
+
 	if spare := countSpare(p, est); spare < p.MinIdle {
 		reasons = append(reasons, fmt.Sprintf("%s %s unused, and minIdle is %d.", format.Count(spare, "agent"),
 			format.IsAre(spare), p.MinIdle))
@@ -80,6 +96,8 @@ func describeNeeds(p *pool, est *estimate) (reasons []string) {
 
 // isSameRecommendation reports whether two signals request the same action.
 func isSameRecommendation(a, b *types.CapacitySignal) bool {
-	return a.Action == b.Action && a.Count == b.Count && slices.Equal(a.AgentIDs, b.AgentIDs) &&
-		(a.Action != types.CapacityUp || a.DesiredSize == b.DesiredSize)
+	if a.Action != b.Action || a.Count != b.Count || !slices.Equal(a.AgentIDs, b.AgentIDs) {
+		return false
+	}
+	return a.Action != types.CapacityUp || a.DesiredSize == b.DesiredSize
 }

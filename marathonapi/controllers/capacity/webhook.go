@@ -12,7 +12,10 @@ import (
 
 func isHTTPURL(address string) bool {
 	u, err := url.Parse(address)
-	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != ""
+	if err != nil {
+		return false
+	}
+	return (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != ""
 }
 
 // callWebhook sends a pool's signal if it has changed since the last delivery, or if the pool's cooldown has passed
@@ -22,23 +25,28 @@ func (c *Controller) callWebhook(ctx context.Context, cl *cluster, signals []typ
 	if address == "" {
 		return nil
 	}
+
 	var requests sync.WaitGroup
 	errs := make([]error, len(signals))
 	for n, p := range cl.pools {
 		state, signal := c.poolState(cl, p), &signals[n]
-		if state.delivered != nil && isSameRecommendation(state.delivered, signal) &&
-			cl.now.Sub(state.deliveredAt) < p.CoolDown {
+		isDelivered := state.delivered != nil && isSameRecommendation(state.delivered, signal)
+		if isDelivered && cl.now.Sub(state.deliveredAt) < p.CoolDown {
 			continue
 		}
+
 		requests.Go(func() {
 			// If the request times out, it is unknown whether the receiver has the old or the new signal.
 			state.delivered = nil
-			if errs[n] = notify.PostJSON(ctx, address, "", signal); errs[n] == nil {
-				state.delivered, state.deliveredAt = signal, cl.now
+			errs[n] = notify.PostJSON(ctx, address, "", signal)
+			if errs[n] == nil {
+				state.delivered = signal
+				state.deliveredAt = cl.now
 			}
 		})
 	}
 	requests.Wait()
+
 	for n, err := range errs {
 		if err != nil {
 			return fmt.Errorf("cannot deliver the signal for %s to the webhook: %w", signals[n].Value, err)

@@ -116,7 +116,8 @@ func (c *Collector) collect(ctx context.Context, engine core.Engine) {
 
 // isMeasurable reports whether an instance belongs to an app or pod and is running.
 func isMeasurable(i *core.Instance) bool {
-	return i.Condition == core.Running && i.Agent != nil && len(i.Tasks) > 0 && !i.Spec.IsRun()
+	isRunning := i.Condition == core.Running && i.Agent != nil && len(i.Tasks) > 0
+	return isRunning && !i.Spec.IsRun()
 }
 
 // instancesByUrgency returns the running instances on an engine, starting with those that have waited longest for a
@@ -126,20 +127,24 @@ func (c *Collector) instancesByUrgency(engine core.Engine) []*core.Instance {
 		instance     *core.Instance
 		waitingSince core.Timestamp
 	}
+
+	view, now := c.cfg.View(), c.cfg.Now()
 	var entries []entry
 	var specID core.PathID
 	var headStart time.Duration
-	view, now := c.cfg.View(), c.cfg.Now()
+
 	for i := range view.Instances() {
 		if !isMeasurable(i) || i.Agent.Engine != engine {
 			continue
 		}
 		if i.Spec != specID {
-			specID, headStart = i.Spec, 0
+			specID = i.Spec
+			headStart = 0
 			if spec, ok := view.Spec(i.Spec); ok && core.StableOf(view, spec).SpecLabels()[labelAutoscale] != "" {
 				headStart = autoscaleHeadStart
 			}
 		}
+
 		c.mu.Lock()
 		r := c.recordOf(i.ID, now)
 		if r.start.readyAt == 0 || r.start.incarnation != i.Incarnation {
@@ -148,6 +153,7 @@ func (c *Collector) instancesByUrgency(engine core.Engine) []*core.Instance {
 		entries = append(entries, entry{i, r.queriedAt.Add(-headStart)})
 		c.mu.Unlock()
 	}
+
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.waitingSince, b.waitingSince) })
 	instances := make([]*core.Instance, len(entries))
 	for n, e := range entries {
@@ -170,7 +176,9 @@ func (c *Collector) recordOf(id core.InstanceID, now core.Timestamp) *record {
 func (c *Collector) storeReport(report inspect.UsageReport) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, failure := c.cfg.Now(), ""
+
+	now := c.cfg.Now()
+	failure := ""
 	if report.Err != nil {
 		failure = "Cannot measure usage: " + strings.TrimSuffix(format.Truncate(report.Err.Error(), maxReasonLength), ".") + "."
 		c.cfg.OnFailure()
@@ -180,14 +188,19 @@ func (c *Collector) storeReport(report inspect.UsageReport) {
 			c.cfg.Log.Info("cannot measure resource usage; further failures are not logged for an hour", zap.Error(report.Err))
 		}
 	}
+
 	for _, i := range report.Instances {
 		r := c.recordOf(i.ID, now)
-		r.queriedAt, r.failure = now, failure
+		r.queriedAt = now
+		r.failure = failure
+
 		u, ok := report.Usage[i.ID]
 		if !ok {
 			continue
 		}
-		r.latest, r.measuredAt, r.incarnation = roundedAmount(u.CPUs, u.MemoryBytes/(1<<20)), core.NewTimestamp(u.At), i.Incarnation
+		r.latest = roundedAmount(u.CPUs, u.MemoryBytes/(1<<20))
+		r.measuredAt = core.NewTimestamp(u.At)
+		r.incarnation = i.Incarnation
 		r.windowStart = r.measuredAt.Add(-u.Window)
 		if r.isCurrent(i, now) {
 			if r.history == nil {
@@ -213,6 +226,7 @@ func (r *record) isCurrent(i *core.Instance, now core.Timestamp) bool {
 func (c *Collector) updateTotals() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	view, now := c.cfg.View(), c.cfg.Now()
 	totals := map[core.PathID]types.Amount{}
 	for id, r := range c.instances {
@@ -222,12 +236,14 @@ func (c *Collector) updateTotals() {
 			totals[i.Spec] = totals[i.Spec].Plus(r.latest)
 		}
 	}
+
 	for id, total := range totals {
 		if c.specs[id] == nil {
 			c.specs[id] = &history{}
 		}
 		c.specs[id].add(now, total)
 	}
+
 	maps.DeleteFunc(c.specs, func(id core.PathID, _ *history) bool {
 		_, exists := view.Spec(id)
 		return !exists

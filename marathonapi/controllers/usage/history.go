@@ -28,6 +28,7 @@ func (h *history) add(at core.Timestamp, used types.Amount) {
 		h.counts[m%historyMinutes] = 0
 	}
 	h.newest = minute
+
 	average, count := &h.averages[minute%historyMinutes], &h.counts[minute%historyMinutes]
 	if *count == 0 {
 		average.cpus, average.mem = 0, 0
@@ -44,8 +45,10 @@ func (h *history) lastHour(now core.Timestamp) (samples []types.UsageSample) {
 	}
 	for m := max(minuteOf(now), h.newest) - historyMinutes + 1; m <= h.newest; m++ {
 		if average := h.averages[m%historyMinutes]; h.counts[m%historyMinutes] > 0 {
-			samples = append(samples, types.UsageSample{At: core.NewTimestamp(time.Unix(m*60, 0)),
-				Amount: roundedAmount(float64(average.cpus), float64(average.mem))})
+			samples = append(samples, types.UsageSample{
+				At:     core.NewTimestamp(time.Unix(m*60, 0)),
+				Amount: roundedAmount(float64(average.cpus), float64(average.mem)),
+			})
 		}
 	}
 	return samples

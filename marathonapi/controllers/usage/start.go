@@ -33,12 +33,18 @@ func firstReadyAt(view *state.View, i *core.Instance, now core.Timestamp) core.T
 	if observed.AvailabilityOf(view, i) == core.Unproven {
 		return 0
 	}
+
 	spec, isKnown := view.SpecOf(i)
 	health := view.Health(i.ID)
-	// Readiness results and the health results of pods have no timestamps.
-	if !isKnown || spec.HasReadinessChecks() || spec.HasHealthChecks() && health == nil {
+	if !isKnown {
 		return now
 	}
+	// Readiness results and the health results of pods have no timestamps.
+	lacksHealthResults := spec.HasHealthChecks() && health == nil
+	if spec.HasReadinessChecks() || lacksHealthResults {
+		return now
+	}
+
 	readyAt := max(i.ActiveSince, 1)
 	if health != nil {
 		for _, r := range health.Results {
