@@ -12,14 +12,15 @@ import (
 
 // AvailabilityOf decides whether an instance may serve. All its evidence is stored, so the decision depends neither on
 // a deployment nor on the leader's term. An unreachable instance keeps its last availability.
-func AvailabilityOf(st *state.View, i *core.Instance) core.Availability {
-	return availabilityOf(st, st.SpecOf, i)
+func AvailabilityOf(cluster *state.View, i *core.Instance) core.Availability {
+	return availabilityOf(cluster, cluster.SpecOf, i)
 }
 
-func availabilityOf(st *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) core.Availability {
-	isUp := i.Condition == core.Running || i.Condition.IsUnreachable() && i.ActiveSince != 0
+func availabilityOf(cluster *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) core.Availability {
+	wasRunning := i.Condition.IsUnreachable() && i.ActiveSince != 0
+	isUp := i.Condition == core.Running || wasRunning
 	switch {
-	case isUp && isReady(specOf, i) && passesHealthChecks(st, specOf, i):
+	case isUp && isReady(specOf, i) && passesHealthChecks(cluster, specOf, i):
 		return core.Available
 	case i.WasAvailable:
 		return core.Lapsed
@@ -36,20 +37,23 @@ type Verdict struct {
 }
 
 // Verdicts yields the launched instances of an app or pod, sorted by ID, each with its verdict.
-func Verdicts(st *state.View, id core.PathID) iter.Seq2[*core.Instance, Verdict] {
+func Verdicts(cluster *state.View, id core.PathID) iter.Seq2[*core.Instance, Verdict] {
 	return func(yield func(*core.Instance, Verdict) bool) {
-		specOf := cachedSpecOf(st)
+		specOf := cachedSpecOf(cluster)
 		byVersion := make(map[core.Timestamp]Verdict)
-		for i := range st.InstancesOf(id) {
+
+		for i := range cluster.InstancesOf(id) {
 			if !i.IsLaunched() || i.Agent == nil || len(i.Tasks) == 0 {
 				continue
 			}
+
 			verdict, isKnown := byVersion[i.Version]
 			if !isKnown {
-				verdict = releaseVerdict(st, i)
+				verdict = releaseVerdict(cluster, i)
 				byVersion[i.Version] = verdict
 			}
-			verdict.Availability = availabilityOf(st, specOf, i)
+
+			verdict.Availability = availabilityOf(cluster, specOf, i)
 			if !yield(i, verdict) {
 				return
 			}
@@ -58,21 +62,23 @@ func Verdicts(st *state.View, id core.PathID) iter.Seq2[*core.Instance, Verdict]
 }
 
 // releaseVerdict returns the part of a verdict that depends only on the instance's version.
-func releaseVerdict(st *state.View, i *core.Instance) (v Verdict) {
-	current, exists := st.Spec(i.Spec)
+func releaseVerdict(cluster *state.View, i *core.Instance) (v Verdict) {
+	current, exists := cluster.Spec(i.Spec)
 	if !exists {
 		return v
 	}
+
 	canary := core.UnpromotedCanary(current)
 	if current.SpecVersionInfo().IsUpToDate(i.Version) {
 		v.IsCanary = canary != nil
 		v.IsUnpromoted = v.IsCanary
-	} else if own, _ := st.SpecAt(i.Spec, i.Version); core.UnpromotedCanary(own) != nil {
+	} else if own, _ := cluster.SpecAt(i.Spec, i.Version); core.UnpromotedCanary(own) != nil {
 		v.IsUnpromoted = true
 		if canary == nil {
-			canary = lastWithdrawnCanary(st, current)
+			canary = lastWithdrawnCanary(cluster, current)
 		}
 	}
+
 	v.IsWithheld = v.IsUnpromoted && canary.Weight != nil && *canary.Weight == 0
 	return v
 }
@@ -80,21 +86,28 @@ func releaseVerdict(st *state.View, i *core.Instance) (v Verdict) {
 // RouteDefinition returns the definition that governs the hosts, ports and access restrictions of all instances of a
 // spec, given its current definition. The stable version governs until a release has ended. A plain upgrade takes over as soon
 // as a new instance works at its first launch, or when no old instance is left, because it may never finish.
-func RouteDefinition(st *state.View, current core.RunSpec) core.RunSpec {
+func RouteDefinition(cluster *state.View, current core.RunSpec) core.RunSpec {
 	id := current.SpecID()
-	stable := cmp.Or(Fallback(st, id), current)
-	if stable.SpecVersion() == current.SpecVersion() || st.Release(id) != nil {
+	stable := cmp.Or(Fallback(cluster, id), current)
+	if stable.SpecVersion() == current.SpecVersion() || cluster.Release(id) != nil {
 		return stable
 	}
+
 	routed := current
 	info := current.SpecVersionInfo()
-	specOf := cachedSpecOf(st)
-	for i := range st.InstancesOf(id) {
-		switch {
-		case i.Goal != core.GoalRunning:
-		case !info.IsUpToDate(i.Version):
+	specOf := cachedSpecOf(cluster)
+	for i := range cluster.InstancesOf(id) {
+		if i.Goal != core.GoalRunning {
+			continue
+		}
+		if !info.IsUpToDate(i.Version) {
 			routed = stable
-		case i.IsLaunched() && availabilityOf(st, specOf, i) != core.Unproven && (i.Reservation != nil || !deployments.IsRelaunched(i)):
+			continue
+		}
+
+		// Every upgrade relaunches a resident instance, so its relaunch does not indicate a failure.
+		hasWorked := i.IsLaunched() && availabilityOf(cluster, specOf, i) != core.Unproven
+		if hasWorked && (i.Reservation != nil || !deployments.IsRelaunched(i)) {
 			return current
 		}
 	}
@@ -103,32 +116,40 @@ func RouteDefinition(st *state.View, current core.RunSpec) core.RunSpec {
 
 // ReadinessResults returns the readiness results that Marathon's API shows for an app. These cover only the instances
 // that the current step of a deployment waits for, although every launch is checked.
-func ReadinessResults(st *state.View, id core.PathID) (results []state.Readiness) {
-	d, isDeploying := st.HolderOf(id)
+func ReadinessResults(cluster *state.View, id core.PathID) (results []state.Readiness) {
+	d, isDeploying := cluster.HolderOf(id)
 	if !isDeploying {
-		d, isDeploying = st.DeploymentOf(id) // The app has finished its part, but the step may continue.
+		d, isDeploying = cluster.DeploymentOf(id) // The app has finished its part, but the step may continue.
 	}
-	current, exists := st.Spec(id)
-	if !isDeploying || !exists || !current.HasReadinessChecks() && !core.StableOf(st, current).HasReadinessChecks() {
+	current, exists := cluster.Spec(id)
+	if !isDeploying || !exists {
 		return nil
 	}
+	if !current.HasReadinessChecks() && !core.StableOf(cluster, current).HasReadinessChecks() {
+		return nil
+	}
+
 	a, isCurrent := d.CurrentActionOn(id)
 	if !isCurrent {
 		return nil
 	}
-	target := actionTarget(st, a)
-	specOf := cachedSpecOf(st)
-	for i := range st.InstancesOf(id) {
+
+	target := actionTarget(cluster, a)
+	specOf := cachedSpecOf(cluster)
+	for i := range cluster.InstancesOf(id) {
 		if len(i.Tasks) == 0 {
 			continue
 		}
+
+		isOfAction := a.CountsTowardTarget(target, i) || i.Version == current.SpecVersion() || i.Version == a.Version
 		isStableReplacement := core.UnpromotedCanary(current) != nil && i.Tasks[0].StagedAt >= d.StartedAt
-		if !a.CountsTowardTarget(target, i) && i.Version != current.SpecVersion() && i.Version != a.Version && !isStableReplacement {
+		if !isOfAction && !isStableReplacement {
 			continue
 		}
+
 		spec, _ := specOf(i)
 		app, isApp := spec.(*core.App)
-		if r, hasResult := st.Readiness(i.Tasks[0].ID); hasResult {
+		if r, hasResult := cluster.Readiness(i.Tasks[0].ID); hasResult {
 			results = append(results, r)
 		} else if i.IsReady && isApp && app.HasReadinessChecks() { // The check passed in an earlier term.
 			results = append(results, state.Readiness{Name: app.ReadinessChecks[0].Name, Task: i.Tasks[0].ID, Instance: i.ID, Ready: true})
@@ -142,13 +163,16 @@ func HasFailedCheck(v *state.View, i *core.Instance, now core.Timestamp) bool {
 	if !i.IsLaunched() {
 		return false
 	}
+
 	if i.Healthy == core.Unhealthy {
 		// Mesos applies the grace period itself. On Kubernetes, a container is not ready until its first probe has passed.
 		spec, _ := v.SpecOf(i)
-		if i.Agent.Engine == core.Mesos || i.WasAvailable || now >= i.ActiveSince+1000*core.Timestamp(core.LongestGraceSeconds(spec)) {
+		graceEnd := i.ActiveSince + 1000*core.Timestamp(core.LongestGraceSeconds(spec))
+		if i.Agent.Engine == core.Mesos || i.WasAvailable || now >= graceEnd {
 			return true
 		}
 	}
+
 	health := v.Health(i.ID)
 	return health != nil && slices.ContainsFunc(health.Results, isUnhealthy)
 }

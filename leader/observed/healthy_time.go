@@ -11,7 +11,7 @@ import (
 // Only the time that this leader has observed counts. The period therefore starts again after a failover, a restore, a
 // reconnection to the engine and a jump of the clock. A check that the server runs must have passed at both ends of such
 // a period, because a single result says nothing about the time after it.
-func addHealthyTime(st *state.View, v *deployments.SpecView) {
+func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
 	if v.Release == nil {
 		return
 	}
@@ -19,13 +19,16 @@ func addHealthyTime(st *state.View, v *deployments.SpecView) {
 	if v.HealthyTimeMs == 0 {
 		return
 	}
+
 	v.HealthySince = func(i *core.Instance) (since core.Timestamp, isKnown bool) {
-		connection := st.Connection(i.Agent.Engine)
+		connection := cluster.Connection(i.Agent.Engine)
 		spec, _ := v.SpecOf(i)
-		if !connection.Connected || st.IsUnconfirmed(i.Tasks[0].ID) || !hasPassedChecksFor(spec, st.Health(i.ID), v.HealthyTimeMs) {
+		isObserved := connection.Connected && !cluster.IsUnconfirmed(i.Tasks[0].ID)
+		if !isObserved || !hasPassedChecksFor(spec, cluster.Health(i.ID), v.HealthyTimeMs) {
 			return 0, false
 		}
-		readiness, _ := st.Readiness(i.Tasks[0].ID)
+
+		readiness, _ := cluster.Readiness(i.Tasks[0].ID)
 		for _, at := range []core.Timestamp{connection.ObservedSince, i.Since, readiness.At} {
 			if at <= v.Now { // A future time was recorded by a clock that was ahead.
 				since = max(since, at)
@@ -41,8 +44,14 @@ func hasPassedChecksFor(spec core.RunSpec, health *state.HealthResults, duration
 	if !isApp {
 		return true
 	}
+
 	for n, check := range app.HealthChecks {
-		if check.IsRunByServer() && (health == nil || n >= len(health.Results) || health.Results[n].PassedForMs() < durationMs) {
+		if !check.IsRunByServer() {
+			continue
+		}
+
+		hasResult := health != nil && n < len(health.Results)
+		if !hasResult || health.Results[n].PassedForMs() < durationMs {
 			return false
 		}
 	}

@@ -12,26 +12,28 @@ import (
 )
 
 // ActionView returns the view that deployments.Next needs for an action's spec. The deployment d may be nil.
-func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deployment) *deployments.SpecView {
+func ActionView(cluster *state.View, now core.Timestamp, a core.Action, d *core.Deployment) *deployments.SpecView {
 	var spec core.RunSpec
 	if a.Kind != core.ActionStop {
-		spec = actionTarget(st, a)
+		spec = actionTarget(cluster, a)
 	}
 	var killRequested []core.InstanceID
 	if d != nil {
 		killRequested = d.KillRequested
 	}
-	v := SpecView(st, a.Spec, spec, killRequested)
+
+	v := SpecView(cluster, a.Spec, spec, killRequested)
 	v.Now = now
 	if spec != nil {
-		addRelease(st, v)
+		addRelease(cluster, v)
 	}
 	if a.Kind == core.ActionRestart && spec != nil {
-		addWithdrawnWeight(st, v)
+		addWithdrawnWeight(cluster, v)
 	}
+
 	if d != nil {
-		addHealthyTime(st, v)
-		v.Move = deployments.MoveOf(d, st, a)
+		addHealthyTime(cluster, v)
+		v.Move = deployments.MoveOf(d, cluster, a)
 		if d.StepStartedAt <= now { // Ignore a future time, which comes from a leader whose clock was ahead.
 			v.Daemon.DiscoverySince = d.StepStartedAt
 		}
@@ -41,11 +43,18 @@ func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deplo
 
 // actionTarget returns the current definition of an action's spec, or nil if there is none. A scale action recognizes its
 // instances by their version, so it keeps its own version for as long as that is equivalent.
-func actionTarget(st *state.View, a core.Action) core.RunSpec {
-	current, exists := st.Spec(a.Spec)
-	planned, isStored := st.SpecAt(a.Spec, a.Version)
-	if isStored && (!exists || a.Kind == core.ActionScale && planned.InstanceCount() == current.InstanceCount() &&
-		core.ConfigRefOf(planned) == core.ConfigRefOf(current)) {
+func actionTarget(cluster *state.View, a core.Action) core.RunSpec {
+	current, exists := cluster.Spec(a.Spec)
+	planned, isStored := cluster.SpecAt(a.Spec, a.Version)
+	if !isStored {
+		return current
+	}
+	if !exists {
+		return planned
+	}
+
+	isEquivalent := planned.InstanceCount() == current.InstanceCount() && core.ConfigRefOf(planned) == core.ConfigRefOf(current)
+	if a.Kind == core.ActionScale && isEquivalent {
 		return planned
 	}
 	return current
@@ -53,26 +62,30 @@ func actionTarget(st *state.View, a core.Action) core.RunSpec {
 
 // SpecView returns the view that deployments.Next needs to bring a spec to the target definition. The target is nil if
 // the spec is being removed. Dry runs use the same view as real deployments, so that their predictions match.
-func SpecView(st *state.View, id core.PathID, target core.RunSpec, killRequested []core.InstanceID) *deployments.SpecView {
-	specOf := cachedSpecOf(st)
-	v := &deployments.SpecView{Target: target,
-		Instances: slices.AppendSeq(make([]*core.Instance, 0, st.Counts(id).Instances), st.InstancesOf(id)),
+func SpecView(cluster *state.View, id core.PathID, target core.RunSpec, killRequested []core.InstanceID) *deployments.SpecView {
+	specOf := cachedSpecOf(cluster)
+	v := &deployments.SpecView{
+		Target:    target,
+		Instances: slices.AppendSeq(make([]*core.Instance, 0, cluster.Counts(id).Instances), cluster.InstancesOf(id)),
 		SpecOf:    specOf,
-		Healthy:   func(i *core.Instance) bool { return isHealthy(st, specOf, i) },
-		Ready:     func(i *core.Instance) bool { return isReady(specOf, i) }}
+		Healthy:   func(i *core.Instance) bool { return isHealthy(cluster, specOf, i) },
+		Ready:     func(i *core.Instance) bool { return isReady(specOf, i) },
+	}
 	if target == nil {
 		return v
 	}
+
 	v.MayOverlap = func(i *core.Instance) bool {
 		current, ok := specOf(i)
 		return ok && deployments.MayOverlap(current, target)
 	}
 	if core.IsDaemon(target) {
 		v.Daemon.FullSince = func(i *core.Instance) core.Timestamp {
-			misfit, _ := st.DaemonMisfit(i.ID)
+			misfit, _ := cluster.DaemonMisfit(i.ID)
 			return misfit.Since
 		}
 	}
+
 	if len(killRequested) > 0 {
 		requested := make(map[core.InstanceID]bool, len(killRequested))
 		for _, id := range killRequested {
@@ -80,6 +93,7 @@ func SpecView(st *state.View, id core.PathID, target core.RunSpec, killRequested
 		}
 		v.KillRequested = func(id core.InstanceID) bool { return requested[id] }
 	}
+
 	v.ConstraintKills = func(live []*core.Instance, n int) []core.InstanceID {
 		return offers.SelectInstancesToKill(target, live, n)
 	}
@@ -87,34 +101,34 @@ func SpecView(st *state.View, id core.PathID, target core.RunSpec, killRequested
 }
 
 // HealthPredicate returns a predicate that reports whether an instance is running and passes all of its health checks.
-func HealthPredicate(st *state.View) func(*core.Instance) bool {
-	specOf := cachedSpecOf(st)
-	return func(i *core.Instance) bool { return isHealthy(st, specOf, i) }
+func HealthPredicate(cluster *state.View) func(*core.Instance) bool {
+	specOf := cachedSpecOf(cluster)
+	return func(i *core.Instance) bool { return isHealthy(cluster, specOf, i) }
 }
 
 // cachedSpecOf returns a version of SpecOf that caches its last result. Consecutive instances of a spec nearly always
 // have the same version.
-func cachedSpecOf(st *state.View) func(*core.Instance) (core.RunSpec, bool) {
+func cachedSpecOf(cluster *state.View) func(*core.Instance) (core.RunSpec, bool) {
 	var last *core.Instance
 	var spec core.RunSpec
 	var known bool
 	return func(i *core.Instance) (core.RunSpec, bool) {
 		if last == nil || last.Version != i.Version || last.Spec != i.Spec {
 			last = i
-			spec, known = st.SpecOf(i)
+			spec, known = cluster.SpecOf(i)
 		}
 		return spec, known
 	}
 }
 
 // isHealthy reports whether an instance is running and passes all health checks of its own version.
-func isHealthy(st *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
-	return i.Condition == core.Running && passesHealthChecks(st, specOf, i)
+func isHealthy(cluster *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
+	return i.Condition == core.Running && passesHealthChecks(cluster, specOf, i)
 }
 
 // passesHealthChecks reports whether the last results of all health checks of an instance were successful. Until the
 // checks have results in this term, it uses the stored health status.
-func passesHealthChecks(st *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
+func passesHealthChecks(cluster *state.View, specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
 	s, ok := specOf(i)
 	if !ok || !s.HasHealthChecks() {
 		return true
@@ -122,19 +136,25 @@ func passesHealthChecks(st *state.View, specOf func(*core.Instance) (core.RunSpe
 	if pod, ok := s.(*core.Pod); ok {
 		return isPodHealthy(pod, i)
 	}
+
 	// An engine may run its own copy of the server's check, and routes no traffic to the instance until that copy has
 	// passed. The instance therefore does not count as healthy while the engine reports it as unhealthy.
 	if i.Healthy == core.Unhealthy {
 		return false
 	}
-	if results := st.Health(i.ID); results != nil {
+
+	if results := cluster.Health(i.ID); results != nil {
 		return results.Aggregate() == core.Healthy
 	}
-	if alive, isKnown := st.LastAlive(i.ID); isKnown {
+	if alive, isKnown := cluster.LastAlive(i.ID); isKnown {
 		return alive
 	}
-	return !slices.ContainsFunc(s.(*core.App).HealthChecks, core.HealthCheck.IsRunByServer) &&
-		len(i.Tasks) > 0 && i.Tasks[0].Status != nil && i.Tasks[0].Status.Healthy == core.Healthy
+
+	// The status of the task says nothing about the checks that the server runs.
+	if slices.ContainsFunc(s.(*core.App).HealthChecks, core.HealthCheck.IsRunByServer) {
+		return false
+	}
+	return len(i.Tasks) > 0 && i.Tasks[0].Status != nil && i.Tasks[0].Status.Healthy == core.Healthy
 }
 
 // isPodHealthy reports whether every container that has a health check is healthy. It skips containers that have
@@ -145,6 +165,7 @@ func isPodHealthy(pod *core.Pod, i *core.Instance) bool {
 		if c.HealthCheck == nil {
 			continue
 		}
+
 		k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.Container == c.Name })
 		if k >= 0 && i.Tasks[k].Condition == core.Finished {
 			continue
@@ -159,5 +180,6 @@ func isPodHealthy(pod *core.Pod, i *core.Instance) bool {
 // isReady reports whether an instance has passed its readiness check or has none, and its engine sends it traffic.
 func isReady(specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
 	s, ok := specOf(i)
-	return (i.IsReady || !ok || !s.HasReadinessChecks()) && i.NotReadyStatus() == nil
+	awaitsCheck := ok && !i.IsReady && s.HasReadinessChecks()
+	return !awaitsCheck && i.NotReadyStatus() == nil
 }

@@ -78,12 +78,14 @@ func secretObstacle(st *state.View, policy *offers.SecretPolicy, spec core.RunSp
 	if len(secrets) == 0 {
 		return ""
 	}
+
 	if v := policy.CheckLaunch(spec.SpecID(), spec, engine == core.Mesos); len(v) > 0 {
 		return v[0].Path + ": " + v[0].Errors[0]
 	}
 	if problem := policy.CheckMesos(st.Connection(engine).Access); engine == core.Mesos && problem != "" {
 		return problem
 	}
+
 	for name, source := range policy.ReadSources(secrets) {
 		if status, _ := st.SecretStatus(source.String()); !status.IsAvailable {
 			return fmt.Sprintf("the secret %s (%s) is unavailable: %s", name, source, cmp.Or(status.Error, "it has not been read yet"))

@@ -8,7 +8,9 @@ func ProbeAddress(app *core.App, i *core.Instance, portIndex, fixedPort *int) (s
 	if i.Agent == nil || len(i.Tasks) == 0 {
 		return "", 0
 	}
-	host, t := i.Address(), i.Tasks[0]
+
+	host := i.Address()
+	t := i.Tasks[0]
 	ip := ""
 	if len(t.IPs) > 0 {
 		ip = t.IPs[0].Address
@@ -16,6 +18,7 @@ func ProbeAddress(app *core.App, i *core.Instance, portIndex, fixedPort *int) (s
 	if len(app.Networks) > 0 && app.Networks[0].Mode == core.NetworkContainer {
 		host = ip
 	}
+
 	if fixedPort != nil {
 		if i.Agent.HasPrivatePorts && len(app.Networks) > 0 && app.Networks[0].Mode == core.NetworkBridge {
 			// The check names a host port, but this agent publishes no ports. Probe the corresponding container port.
@@ -23,6 +26,7 @@ func ProbeAddress(app *core.App, i *core.Instance, portIndex, fixedPort *int) (s
 		}
 		return host, *fixedPort
 	}
+
 	n := 0
 	if portIndex != nil {
 		n = *portIndex

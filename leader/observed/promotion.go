@@ -9,12 +9,12 @@ import (
 
 // Candidates returns the versions that a promotion of a deployment releases, sorted by ID. These are the unpromoted
 // versions in its current step. If app is set, the result is limited to that app or pod.
-func Candidates(st *state.View, d *core.Deployment, app core.PathID) (candidates []core.RunSpec) {
+func Candidates(cluster *state.View, d *core.Deployment, app core.PathID) (candidates []core.RunSpec) {
 	for _, a := range d.CurrentActions() {
 		if app != "" && a.Spec != app {
 			continue
 		}
-		if spec, _ := st.Spec(a.Spec); st.Release(a.Spec).Is(core.ReleaseCanary) {
+		if spec, _ := cluster.Spec(a.Spec); cluster.Release(a.Spec).Is(core.ReleaseCanary) {
 			candidates = append(candidates, spec)
 		}
 	}
@@ -23,14 +23,15 @@ func Candidates(st *state.View, d *core.Deployment, app core.PathID) (candidates
 
 // HeldByCanaries returns the specs in the later steps of a deployment that need no promotion of their own, and that are
 // deployed once all candidates of the current step have been promoted. They are in the order of the steps.
-func HeldByCanaries(st *state.View, d *core.Deployment) (held []core.PathID) {
+func HeldByCanaries(cluster *state.View, d *core.Deployment) (held []core.PathID) {
 	isCandidate := func(a core.Action) bool {
-		spec, _ := st.Spec(a.Spec)
+		spec, _ := cluster.Spec(a.Spec)
 		return core.UnpromotedCanary(spec) != nil
 	}
 	if !slices.ContainsFunc(d.CurrentActions(), isCandidate) {
 		return nil
 	}
+
 	for _, step := range d.Steps[d.CurrentStep:] {
 		for _, a := range step.Actions {
 			if !isCandidate(a) {

@@ -11,13 +11,15 @@ import (
 // AvailableTargets yields the instances of an app that a bound instance may use as its target, each with its task's
 // address. Such an instance is running and available, runs a released version, is not being killed, and has
 // a known address. The sequence is empty if the ID belongs to a pod or a group.
-func AvailableTargets(st *state.View, id core.PathID) iter.Seq2[*core.Instance, *offers.TargetTask] {
+func AvailableTargets(cluster *state.View, id core.PathID) iter.Seq2[*core.Instance, *offers.TargetTask] {
 	return func(yield func(*core.Instance, *offers.TargetTask) bool) {
-		specOf := cachedSpecOf(st)
-		for i, verdict := range Verdicts(st, id) {
-			if i.Condition != core.Running || i.IsTerminating() || verdict.Availability != core.Available || verdict.IsUnpromoted {
+		specOf := cachedSpecOf(cluster)
+		for i, verdict := range Verdicts(cluster, id) {
+			isServing := i.Condition == core.Running && !i.IsTerminating() && verdict.Availability == core.Available
+			if !isServing || verdict.IsUnpromoted {
 				continue
 			}
+
 			spec, _ := specOf(i)
 			app, isApp := spec.(*core.App)
 			if !isApp {
@@ -34,9 +36,13 @@ func AvailableTargets(st *state.View, id core.PathID) iter.Seq2[*core.Instance, 
 // host is determined from the first port. The result is nil if the engine has not reported the required IP address yet.
 func targetTaskOf(app *core.App, i *core.Instance) *offers.TargetTask {
 	host, _ := ProbeAddress(app, i, nil, nil)
-	if host == "" || i.Agent.HasPrivatePorts && len(i.Tasks[0].IPs) == 0 {
+	if host == "" {
 		return nil
 	}
+	if i.Agent.HasPrivatePorts && len(i.Tasks[0].IPs) == 0 {
+		return nil
+	}
+
 	task := &offers.TargetTask{ID: i.Tasks[0].ID, Host: host, Ports: make([]int, len(core.HostPorts(app)))}
 	for n := range task.Ports {
 		_, task.Ports[n] = ProbeAddress(app, i, &n, nil)
@@ -45,12 +51,13 @@ func targetTaskOf(app *core.App, i *core.Instance) *offers.TargetTask {
 }
 
 // IsWaitingForTarget reports whether a definition is bound to an app that has no available task.
-func IsWaitingForTarget(st *state.View, spec core.RunSpec) bool {
+func IsWaitingForTarget(cluster *state.View, spec core.RunSpec) bool {
 	target, isBound := core.TargetOf(spec)
 	if !isBound {
 		return false
 	}
-	for range AvailableTargets(st, target) {
+
+	for range AvailableTargets(cluster, target) {
 		return false
 	}
 	return true
@@ -59,26 +66,30 @@ func IsWaitingForTarget(st *state.View, spec core.RunSpec) bool {
 // HasActiveBinding reports whether an instance is launched and bound to a target task, and Stadion has not decided to
 // kill the instance.
 func HasActiveBinding(i *core.Instance) bool {
-	return i.BoundTo != "" && i.Goal == core.GoalRunning && i.KillReason == "" && i.IsLaunched()
+	isStaying := i.Goal == core.GoalRunning && i.KillReason == ""
+	return i.BoundTo != "" && isStaying && i.IsLaunched()
 }
 
 // CountBoundStops counts the bound instances that would stop because the instances in stopped are their targets. The
 // result is keyed by the spec of the stopped target. The count includes instances that are bound indirectly through
 // other bound instances, and omits instances that are in stopped themselves.
-func CountBoundStops(st *state.View, stopped []core.InstanceID) map[core.PathID]int {
+func CountBoundStops(cluster *state.View, stopped []core.InstanceID) map[core.PathID]int {
 	if len(stopped) == 0 {
 		return nil
 	}
+
 	followers := make(map[core.TaskID][]*core.Instance)
-	for i := range st.Instances() {
+	for i := range cluster.Instances() {
 		if HasActiveBinding(i) {
 			followers[i.BoundTo] = append(followers[i.BoundTo], i)
 		}
 	}
+
 	isStopped := make(map[core.InstanceID]bool, len(stopped))
 	for _, id := range stopped {
 		isStopped[id] = true
 	}
+
 	var countFollowers func(*core.Instance) int
 	countFollowers = func(target *core.Instance) (n int) {
 		for _, i := range followers[target.Tasks[0].ID] {
@@ -89,9 +100,10 @@ func CountBoundStops(st *state.View, stopped []core.InstanceID) map[core.PathID]
 		}
 		return n
 	}
+
 	counts := make(map[core.PathID]int)
 	for _, id := range stopped {
-		if i, ok := st.Instance(id); ok && len(i.Tasks) > 0 {
+		if i, ok := cluster.Instance(id); ok && len(i.Tasks) > 0 {
 			counts[i.Spec] += countFollowers(i)
 		}
 	}

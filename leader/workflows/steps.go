@@ -18,11 +18,15 @@ func TriggerState(view *state.View, r *core.Run, step *core.WorkflowStep) core.R
 	for _, id := range step.After {
 		byState[view.Step(r, id).State]++
 	}
-	succeeded, failed := byState[core.StateSucceeded], byState[core.StateFailed]+byState[core.StateUpstreamFailed]
-	switch trigger := step.Trigger; {
+	succeeded := byState[core.StateSucceeded]
+	failed := byState[core.StateFailed] + byState[core.StateUpstreamFailed]
+	finished := succeeded + failed + byState[core.StateSkipped] + byState[core.StateStopped]
+
+	trigger := step.Trigger
+	switch {
 	case len(step.After) == 0, trigger == core.AnyFailed && failed > 0, trigger == core.AnySucceeded && succeeded > 0:
 		return core.StateRunning
-	case succeeded+failed+byState[core.StateSkipped]+byState[core.StateStopped] < len(step.After):
+	case finished < len(step.After):
 		return core.StateWaiting
 	case trigger == core.AllDone:
 		return core.StateRunning
@@ -42,14 +46,18 @@ func ResolveOperand(view *state.View, w *core.Workflow, r *core.Run, reference s
 	if ok {
 		return v, true
 	}
+
 	id, _, isOutput := strings.Cut(reference, ".")
-	switch source := view.Step(r, id); {
+	source := view.Step(r, id)
+	switch {
 	case isOutput && !source.IsDone():
 		s.State = core.StateWaiting
 	case source.State == core.StateSkipped, source.State == core.StateSucceeded && source.Total == 0:
-		s.State, s.Message = core.StateSkipped, "step "+id+" has not run"
+		s.State = core.StateSkipped
+		s.Message = "step " + id + " has not run"
 	default:
-		s.State, s.Message = core.StateFailed, "output "+reference+" does not exist"
+		s.State = core.StateFailed
+		s.Message = "output " + reference + " does not exist"
 	}
 	return v, false
 }
@@ -61,6 +69,7 @@ func FinishStep(view *state.View, step *core.WorkflowStep, s *core.StepRun) {
 		// Dividing is exact at the limit, but multiplying is not: 0.58 * 50 is less than 29.
 		failures /= float64(s.Total)
 	}
+
 	s.State = core.StateSucceeded
 	if failures > step.MaxFailures {
 		s.State = core.StateFailed
@@ -73,11 +82,14 @@ func FinishStep(view *state.View, step *core.WorkflowStep, s *core.StepRun) {
 // or clean up need those outputs.
 func CollectOutputs(view *state.View, step *core.WorkflowStep, s *core.StepRun) {
 	succeeded := s.State == core.StateSucceeded
-	lists, size := map[string][]core.Value{}, 0
+
+	lists := map[string][]core.Value{}
+	size := 0
 	for element := range view.Elements(s) {
 		for name, v := range element.Element.Outputs {
 			if name != core.ProgressOutput && (element.Result == core.StateSucceeded || !succeeded) {
-				lists[name], size = append(lists[name], v), size+len(name)+len(v.Raw)
+				lists[name] = append(lists[name], v)
+				size += len(name) + len(v.Raw)
 			}
 		}
 		if size > maxStepOutputBytes {
@@ -85,12 +97,14 @@ func CollectOutputs(view *state.View, step *core.WorkflowStep, s *core.StepRun) 
 			return
 		}
 	}
+
 	for name, list := range lists {
 		// Drop an output if some successful elements did not report it. Otherwise, a condition on that output would
 		// silently ignore those elements.
 		if succeeded && len(list) < s.Succeeded {
 			continue
 		}
+
 		if s.Outputs == nil {
 			s.Outputs = map[string]core.Value{}
 		}
@@ -104,7 +118,9 @@ func CollectOutputs(view *state.View, step *core.WorkflowStep, s *core.StepRun) 
 func toListValue(values []core.Value) core.Value {
 	list := core.Value{Raw: []byte("[")}
 	for _, v := range values {
-		list.Items, list.Raw = append(list.Items, v.Raw), append(append(list.Raw, v.Raw...), ',')
+		list.Items = append(list.Items, v.Raw)
+		list.Raw = append(list.Raw, v.Raw...)
+		list.Raw = append(list.Raw, ',')
 	}
 	list.Raw[len(list.Raw)-1] = ']'
 	return list
