@@ -10,16 +10,21 @@ const MaxEffort = 20000
 type BatchLimit struct {
 	MaxRows int // maximum number of rows per transaction
 
-	st         *State
+	state      *State
 	effort     int
 	unfinished bool
 }
 
 // NewBatchLimit returns a BatchLimit for the batches of this state.
-func (s *State) NewBatchLimit(maxRows int) *BatchLimit { return &BatchLimit{MaxRows: maxRows, st: s} }
+func (s *State) NewBatchLimit(maxRows int) *BatchLimit {
+	return &BatchLimit{MaxRows: maxRows, state: s}
+}
 
 // Reset starts a new batch.
-func (b *BatchLimit) Reset() { b.effort, b.unfinished = 0, false }
+func (b *BatchLimit) Reset() {
+	b.effort = 0
+	b.unfinished = false
+}
 
 // Spend adds effort to the current batch.
 func (b *BatchLimit) Spend(effort int) { b.effort += effort }
@@ -39,7 +44,7 @@ func (b *BatchLimit) HasEffortLeft() bool {
 
 // HasCapacity is like HasEffortLeft, but also requires room for more rows.
 func (b *BatchLimit) HasCapacity() bool {
-	if b.st.PendingRows() >= b.MaxRows {
+	if b.state.PendingRows() >= b.MaxRows {
 		b.RequestNextBatch()
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 // The changes are recorded for Flush.
 func (s *State) ContinueAfterRestore(current *View, now core.Timestamp) {
 	s.keepScheduleProgress(current, now)
+
 	// The current state cannot say which numbers were used, because it may be lost or outdated too. It only protects
 	// against a clock that is behind the clock of an earlier restore.
 	last := max(core.IncarnationAt(now), s.highestIncarnation(), current.highestIncarnation())
@@ -19,6 +20,7 @@ func (s *State) ContinueAfterRestore(current *View, now core.Timestamp) {
 		skipped.Incarnation = last
 		s.PutInstance(skipped)
 	}
+
 	for _, r := range slices.Collect(s.LiveRunsBelow(core.Root)) {
 		if r.Instance != "" {
 			skipped := *r
@@ -32,15 +34,19 @@ func (s *State) ContinueAfterRestore(current *View, now core.Timestamp) {
 func (s *State) keepScheduleProgress(current *View, now core.Timestamp) {
 	for _, restored := range slices.Collect(s.Jobs("")) {
 		e, exists := current.Job(restored.Key)
-		if !exists || restored.Schedule == nil || e.Schedule == nil || e.State.HandledUntil <= restored.State.HandledUntil {
+		if !exists || restored.Schedule == nil || e.Schedule == nil {
 			continue
 		}
-		st := restored.State
-		st.HandledUntil = max(st.HandledUntil, min(e.State.HandledUntil, now))
-		if e.Schedule.Timing == restored.Schedule.Timing {
-			st.ScheduledRuns = max(st.ScheduledRuns, e.State.ScheduledRuns)
+		if e.State.HandledUntil <= restored.State.HandledUntil {
+			continue
 		}
-		s.PutJobState(restored.Key, st)
+
+		progress := restored.State
+		progress.HandledUntil = max(progress.HandledUntil, min(e.State.HandledUntil, now))
+		if e.Schedule.Timing == restored.Schedule.Timing {
+			progress.ScheduledRuns = max(progress.ScheduledRuns, e.State.ScheduledRuns)
+		}
+		s.PutJobState(restored.Key, progress)
 	}
 }
 

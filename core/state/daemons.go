@@ -9,9 +9,13 @@ func (v *View) DesiredInstances(spec core.RunSpec) int {
 	if count := spec.InstanceCount(); count != 1 || !core.IsDaemon(spec) {
 		return count
 	}
+
+	// A settled daemon has exactly one instance per agent, so the counters make it unnecessary to visit the instances.
 	id := spec.SpecID()
 	_, isLocked := v.DeploymentOf(id)
-	if c := v.Counts(id); !isLocked && v.OutdatedCount(id) == 0 && c.Terminating == 0 && c.Instances == c.Running+c.Staged+c.Waiting {
+	c := v.Counts(id)
+	areAllRegular := c.Terminating == 0 && c.Instances == c.Running+c.Staged+c.Waiting
+	if !isLocked && areAllRegular && v.OutdatedCount(id) == 0 {
 		return c.Instances
 	}
 	return v.AgentCount(id)

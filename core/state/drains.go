@@ -33,8 +33,12 @@ func (v *View) HasDrains() bool { return v.drains.Len() > 0 || v.cordons.Len() >
 // daemons and job runs are never replaced.
 func (v *View) IsMovable(i *core.Instance) bool {
 	spec, isAppOrPod := v.Spec(i.Spec)
-	return isAppOrPod && i.Reservation == nil && !core.IsDaemon(spec) &&
-		(i.Goal == core.GoalRunning && i.IsLaunched() || i.IsTerminating())
+	if !isAppOrPod || i.Reservation != nil || core.IsDaemon(spec) {
+		return false
+	}
+
+	isWanted := i.Goal == core.GoalRunning && i.IsLaunched()
+	return isWanted || i.IsTerminating()
 }
 
 // DrainOf returns the drain or cordon that is moving an instance off its agent, or nil if there is none.
@@ -42,11 +46,14 @@ func (v *View) DrainOf(i *core.Instance) *core.Drain {
 	if i.Agent == nil {
 		return nil
 	}
+
 	drain := v.Drain(i.Agent.ID)
 	cordon := v.Cordon(i.Agent.ID)
-	if drain == nil && cordon == nil || !v.IsMovable(i) {
+	isAffected := drain != nil || cordon != nil
+	if !isAffected || !v.IsMovable(i) {
 		return nil
 	}
+
 	spec, _ := v.Spec(i.Spec)
 	if drain == nil && core.LeavesCordonedAgent(spec) {
 		return cordon
@@ -82,6 +89,7 @@ func (s *State) SetCordons(engine core.Engine, agentIDs []string, now core.Times
 			changed[id] = true
 		}
 	}
+
 	for _, d := range ordered.Values(&s.cordons) {
 		if d.Engine == engine && !isCordoned[d.AgentID] {
 			s.cordons.Delete(d.AgentID)

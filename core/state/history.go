@@ -82,6 +82,7 @@ func (v *View) DeletedSpec(spec core.PathID) (core.RunSpec, *core.EndedDeploymen
 	if _, present := v.Spec(spec); present {
 		return nil, nil, false
 	}
+
 	for d := range v.EndedDeploymentsOf(spec) {
 		if c, _ := d.ChangeOf(spec); c.To == 0 {
 			last, ok := v.SpecAt(spec, c.From)
@@ -104,6 +105,7 @@ func (v *View) EndedTask(task core.TaskID) (*core.EndedInstance, bool) {
 	if err != nil {
 		return nil, false
 	}
+
 	for _, e := range v.EndedInstances(name.Spec) {
 		if slices.Contains(e.Tasks, task) {
 			return e, true
@@ -116,14 +118,18 @@ func (v *View) EndedTask(task core.TaskID) (*core.EndedInstance, bool) {
 func (s *State) AddEndedDeployment(d *core.EndedDeployment) {
 	newest, _, _ := s.history.deployments.Max()
 	d.Number = newest + 1
+
 	for {
 		n, oldest, ok := s.history.deployments.Min()
-		if !ok || n > d.Number-MaxEndedDeployments && s.history.changes.Len()+len(d.Specs) <= MaxEndedChanges {
+		isRecent := n > d.Number-MaxEndedDeployments
+		hasRoom := s.history.changes.Len()+len(d.Specs) <= MaxEndedChanges
+		if !ok || (isRecent && hasRoom) {
 			break
 		}
 		s.unsetEndedDeployment(oldest)
 		s.record(TableEndedDeployment, EndedDeploymentKey(oldest), nil)
 	}
+
 	s.setEndedDeployment(d)
 	s.record(TableEndedDeployment, EndedDeploymentKey(d), d)
 }
@@ -167,6 +173,7 @@ func (s *State) setEndedInstance(e *core.EndedInstance) {
 			list = append(list, o)
 		}
 	}
+
 	slices.SortFunc(list, func(a, b *core.EndedInstance) int { return cmp.Compare(b.Number, a.Number) })
 	s.history.instances.Set(e.Spec, list)
 	s.markChanged(e.Spec)

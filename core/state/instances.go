@@ -5,7 +5,8 @@ import "stadion/core"
 // PutInstance stores an instance and updates the counters. It returns the previous row, or nil if there was none.
 func (s *State) PutInstance(i *core.Instance) (old *core.Instance) {
 	old = s.setInstance(i)
-	if i.IsDurable() || old != nil && old.IsDurable() {
+	wasStored := old != nil && old.IsDurable()
+	if i.IsDurable() || wasStored {
 		s.record(TableInstance, string(i.ID), i)
 	}
 	return old
@@ -17,6 +18,7 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 	if !ok {
 		return
 	}
+
 	s.addRef(old.Spec, old.Version, -1)
 	s.waiting.Delete(id)
 	s.countRunning(old, -1)
@@ -25,6 +27,7 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 	}
 	s.updateCounts(old.Spec, s.countsOf(old), Counts{})
 	s.markChanged(old.Spec)
+
 	s.health.Delete(id)
 	s.DropLastAlive(id)
 	if old.IsDurable() {
@@ -34,6 +37,7 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 
 func (s *State) setInstance(i *core.Instance) *core.Instance {
 	old, had := s.instances.Set(i.ID, i)
+
 	var before Counts
 	if had {
 		before = s.countsOf(old)
@@ -42,20 +46,24 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 		s.legacyIDs++
 	}
 	s.countRunning(i, 1)
+
 	if !had || old.Version != i.Version {
 		s.addRef(i.Spec, i.Version, 1)
 		if had {
 			s.addRef(old.Spec, old.Version, -1)
 		}
 	}
+
 	s.markChanged(i.Spec)
-	if i.IsScheduled() {
-		if !had || !old.IsScheduled() {
-			s.waiting.Set(i.ID, struct{}{})
-		}
-	} else if had && old.IsScheduled() {
+	wasWaiting := had && old.IsScheduled()
+	isWaiting := i.IsScheduled()
+	switch {
+	case isWaiting && !wasWaiting:
+		s.waiting.Set(i.ID, struct{}{})
+	case wasWaiting && !isWaiting:
 		s.waiting.Delete(i.ID)
 	}
+
 	s.updateCounts(i.Spec, before, s.countsOf(i))
 	if !had {
 		return nil
@@ -107,19 +115,24 @@ func (s *State) countsOf(i *core.Instance) Counts {
 	if i.Goal == core.GoalRunning && i.Condition == core.Provisioned {
 		c.Provisioned = 1
 	}
-	if len(i.Tasks) == 0 || i.Agent == nil || i.Condition.IsTerminal() || i.Condition == core.Scheduled {
+
+	// The remaining counters describe a task that may be alive.
+	hasTask := len(i.Tasks) > 0 && i.Agent != nil
+	if !hasTask || i.Condition.IsTerminal() || i.Condition == core.Scheduled {
 		return c
 	}
+
 	if i.NotReadyStatus() != nil {
 		c.NotReady = 1
 	}
-	st := i.Tasks[0].Status
+	status := i.Tasks[0].Status
 	switch {
-	case st == nil || st.State == core.TaskStaging:
+	case status == nil || status.State == core.TaskStaging:
 		c.Staged = 1
-	case st.State == core.TaskRunning:
+	case status.State == core.TaskRunning:
 		c.Running = 1
 	}
+
 	if results, ok := s.health.Get(i.ID); ok {
 		if reported, alive := results.Summary(); reported && alive {
 			c.Healthy = 1
@@ -134,6 +147,7 @@ func (s *State) updateCounts(spec core.PathID, before, after Counts) {
 	if before == after {
 		return
 	}
+
 	c, _ := s.counts.Get(spec)
 	c.Instances += after.Instances - before.Instances
 	c.Waiting += after.Waiting - before.Waiting
@@ -144,6 +158,7 @@ func (s *State) updateCounts(spec core.PathID, before, after Counts) {
 	c.Unhealthy += after.Unhealthy - before.Unhealthy
 	c.NotReady += after.NotReady - before.NotReady
 	c.Terminating += after.Terminating - before.Terminating
+
 	if spec.IsRun() {
 		s.jobs.totals.Waiting += after.Waiting - before.Waiting
 		s.countWaitingElements(spec, (before.Instances-before.Waiting)-(after.Instances-after.Waiting))
@@ -151,6 +166,7 @@ func (s *State) updateCounts(spec core.PathID, before, after Counts) {
 		s.staged += after.Staged - before.Staged
 		s.running += after.Running - before.Running
 	}
+
 	if c.Instances == 0 {
 		s.counts.Delete(spec)
 		return

@@ -87,15 +87,24 @@ func (v *View) Jobs(d core.Dialect) iter.Seq[*JobEntry] {
 func (v *View) BlockingRun(e *JobEntry) *core.Run {
 	rules := e.Rules()
 	for _, r := range e.Live {
-		if e.isExclusive() && !r.AwaitingReport || rules.QueuesOneRun && r.Reason != core.ByUser && r.Attempts == 0 && v.IsWaiting(r) {
+		if e.isExclusive() && !r.AwaitingReport {
+			return r
+		}
+
+		isUnstartedAutomatic := r.Reason != core.ByUser && r.Attempts == 0
+		if rules.QueuesOneRun && isUnstartedAutomatic && v.IsWaiting(r) {
 			return r
 		}
 	}
 	return nil
 }
 
+// isExclusive reports whether the runs of a job must not overlap.
 func (e *JobEntry) isExclusive() bool {
-	return e.ForbidConcurrent || e.Rules().SerializesChildren && len(e.Parents) > 0
+	if e.ForbidConcurrent {
+		return true
+	}
+	return e.Rules().SerializesChildren && len(e.Parents) > 0
 }
 
 // BlockingTask returns an unknown task of a job whose runs must not overlap, or "" if there is none. The job launches no task
@@ -105,6 +114,7 @@ func (v *View) BlockingTask(key core.JobKey) core.TaskID {
 	if !exists || !e.isExclusive() || v.UnknownTaskCount() == 0 {
 		return ""
 	}
+
 	prefix := key.RunPath("")
 	for t := range valuesWithPrefix(&v.unknownTasks, prefix.SafePath()) {
 		run, _, _ := strings.Cut(strings.TrimPrefix(string(t.Spec), string(prefix)), "/")
@@ -118,8 +128,12 @@ func (v *View) BlockingTask(key core.JobKey) core.TaskID {
 // IsWaiting reports whether a run or element waits for an agent or for its next attempt. It does not apply to the run of
 // a workflow, which has no task.
 func (v *View) IsWaiting(r *core.Run) bool {
+	if r.EndedAt != 0 || r.AwaitingReport {
+		return false
+	}
+
 	i := v.InstanceOfRun(r)
-	return r.EndedAt == 0 && !r.AwaitingReport && (i == nil || !i.IsLaunched())
+	return i == nil || !i.IsLaunched()
 }
 
 // childKey returns a key for the jobTables.children index. The separator cannot occur in a job name.
@@ -145,14 +159,24 @@ func (v *View) Children(parent core.JobKey) []core.JobKey {
 // latest run has not succeeded since the dependent job last started, or if one of its tasks is still being stopped.
 func (v *View) MissingParents(e *JobEntry) (missing []core.JobKey) {
 	for _, key := range e.Parents {
-		p, ok := v.Job(key)
-		isImported := ok && slices.Contains(e.State.SucceededParents, key) && (p.State.LatestRunID == "" || p.State.SucceededTick > 0)
-		if !ok || !isImported && p.State.SucceededTick <= e.State.StartedTick ||
-			slices.ContainsFunc(p.Live, func(r *core.Run) bool { return r.Terminating }) {
+		if parent, exists := v.Job(key); !exists || !e.isReleasedBy(key, parent) {
 			missing = append(missing, key)
 		}
 	}
 	return missing
+}
+
+// isReleasedBy reports whether one parent of a dependent job allows the job to start. See MissingParents.
+func (e *JobEntry) isReleasedBy(key core.JobKey, parent *JobEntry) bool {
+	// A success in the old scheduler counts until the parent starts a run here that has not succeeded.
+	isImportValid := parent.State.LatestRunID == "" || parent.State.SucceededTick > 0
+	hasSucceededBefore := isImportValid && slices.Contains(e.State.SucceededParents, key)
+	hasSucceededHere := parent.State.SucceededTick > e.State.StartedTick
+	if !hasSucceededBefore && !hasSucceededHere {
+		return false
+	}
+
+	return !slices.ContainsFunc(parent.Live, func(r *core.Run) bool { return r.Terminating })
 }
 
 // LiveRun returns the live run or element with the given path.
@@ -210,15 +234,18 @@ func (v *View) Elements(s *core.StepRun) iter.Seq[*core.Run] {
 // are still in the history.
 func (v *View) RunOfTask(id core.TaskID) (*core.Run, core.Attempt, bool) {
 	instance, _ := id.Instance()
-	if path := instance.Spec(); path.IsRun() {
-		for _, r := range v.runsAt(path) {
-			if r.Reason == core.ByImport {
-				continue // A client has chosen these task IDs, so they must not give access to a sandbox.
-			}
-			for _, a := range v.Attempts(r) {
-				if a.TaskID == id {
-					return r, a, true
-				}
+	path := instance.Spec()
+	if !path.IsRun() {
+		return nil, core.Attempt{}, false
+	}
+
+	for _, r := range v.runsAt(path) {
+		if r.Reason == core.ByImport {
+			continue // A client has chosen these task IDs, so they must not give access to a sandbox.
+		}
+		for _, a := range v.Attempts(r) {
+			if a.TaskID == id {
+				return r, a, true
 			}
 		}
 	}
@@ -231,10 +258,12 @@ func (v *View) runsAt(path core.PathID) (found []*core.Run) {
 	if r, ok := v.LiveRun(path); ok {
 		return []*core.Run{r}
 	}
+
 	top := path
 	if workflow := path.Parent().Parent(); workflow.IsRun() {
 		top = workflow
 	}
+
 	for key := range valuesWithPrefix(&v.jobs.byPath, string(core.JobsRoot+top.Parent())+" ") {
 		e, _ := v.Job(key)
 		if r, ok := e.Run(path.Name()); ok {

@@ -26,6 +26,7 @@ func (s *State) PutJob(j *core.Job) {
 		s.dropRun(r)
 	}
 	delete(s.strayRuns, j.Key)
+
 	e := s.mutableEntry(j.Key)
 	if old := e.Job; old != nil {
 		s.unindexJob(old)
@@ -34,6 +35,7 @@ func (s *State) PutJob(j *core.Job) {
 			s.record(TableJobVersion, JobVersionKey(old), old)
 		}
 	}
+
 	e.Job = j
 	s.indexJob(j)
 	s.record(TableJob, string(j.Key), j)
@@ -46,7 +48,10 @@ func JobVersionKey(j *core.Job) string { return string(j.Key) + "@" + j.Version.
 // because their version is needed to display and retry them.
 func (e *JobEntry) usesVersion(j *core.Job) bool {
 	hasVersion := func(r *core.Run) bool { return r.Version == j.Version }
-	return slices.ContainsFunc(e.Live, hasVersion) || j.Workflow != nil && slices.ContainsFunc(e.History, hasVersion)
+	if slices.ContainsFunc(e.Live, hasVersion) {
+		return true
+	}
+	return j.Workflow != nil && slices.ContainsFunc(e.History, hasVersion)
 }
 
 func (s *State) indexJob(j *core.Job) {
@@ -75,12 +80,14 @@ func (s *State) RemoveJob(key core.JobKey) {
 	if !ok {
 		return
 	}
+
 	for _, r := range append(e.Active(), e.History...) {
 		s.dropRun(r)
 	}
 	for _, j := range e.Versions {
 		s.record(TableJobVersion, JobVersionKey(j), nil)
 	}
+
 	s.unindexJob(e.Job)
 	s.record(TableJobState, string(key), nil)
 	s.record(TableJob, string(key), nil)
@@ -96,6 +103,7 @@ func (s *State) PutRun(r *core.Run) {
 		old, _ = e.Run(r.ID)
 		s.replaceRun(e, old, r)
 	}
+
 	if old != nil {
 		s.countRun(old, -1)
 	}
@@ -112,6 +120,7 @@ func (s *State) RemoveRun(r *core.Run) {
 func (s *State) dropRun(r *core.Run) {
 	s.countRun(r, -1)
 	s.record(TableRun, r.Key(), nil)
+
 	switch {
 	case r.Element != nil:
 		s.jobs.elements.Delete(r.Key())
@@ -131,13 +140,15 @@ func byEnd(a, b *core.Run) int { return cmp.Or(cmp.Compare(a.EndedAt, b.EndedAt)
 
 // replaceRun replaces old with r in the run lists of an entry. Either run may be nil.
 func (s *State) replaceRun(e *JobEntry, old, r *core.Run) {
-	e.Live, e.History = without(e.Live, old), without(e.History, old)
+	e.Live = without(e.Live, old)
+	e.History = without(e.History, old)
 	if r != nil && r.IsLive() {
 		e.Live = withRun(e.Live, r, byCreation)
 	}
 	if r != nil && r.EndedAt != 0 {
 		e.History = withRun(e.History, r, byEnd)
 	}
+
 	if old == nil {
 		return
 	}
@@ -169,6 +180,7 @@ func (s *State) countRun(r *core.Run, delta int) {
 	if r.IsLive() && r.Element != nil {
 		s.countWaitingElements(r.Path(), delta)
 	}
+
 	if r.EndedAt != 0 {
 		s.jobs.totals.History += delta * historyWeight(r)
 	} else if r.Element == nil {
@@ -184,7 +196,8 @@ func (s *State) WaitingElements(workflow core.JobKey) int { return s.waitingElem
 func (s *State) countWaitingElements(element core.PathID, delta int) {
 	if run := element.Parent().Parent(); delta != 0 && run.IsRun() {
 		workflow := core.JobsRoot + run.Parent()
-		if s.waitingElements[workflow] += delta; s.waitingElements[workflow] == 0 {
+		s.waitingElements[workflow] += delta
+		if s.waitingElements[workflow] == 0 {
 			delete(s.waitingElements, workflow)
 		}
 	}
@@ -260,6 +273,7 @@ func (s *State) loadRun(key string, r *core.Run) {
 		s.jobs.elements.Set(key, r)
 		return
 	}
+
 	e := s.entryForLoad(r.Job)
 	if r.IsLive() {
 		e.Live = append(e.Live, r)
@@ -270,7 +284,9 @@ func (s *State) loadRun(key string, r *core.Run) {
 }
 
 func checkJob(j *core.Job) error {
-	if workflow := j.Key.Dialect() == core.Workflows; workflow != (j.Workflow != nil) || workflow == (j.Task != nil) {
+	isWorkflow := j.Key.Dialect() == core.Workflows
+	hasWorkflow, hasTask := j.Workflow != nil, j.Task != nil
+	if isWorkflow != hasWorkflow || isWorkflow == hasTask {
 		return errors.New("job has no valid task or workflow")
 	}
 	return nil
@@ -282,6 +298,7 @@ func checkJob(j *core.Job) error {
 func (s *State) finishLoadingJobs() {
 	runs := map[string]bool{}
 	s.strayRuns = map[core.JobKey][]*core.Run{}
+
 	keys := ordered.Keys(&s.jobs.entries)
 	entries := ordered.Values(&s.jobs.entries)
 	for n, e := range entries {
@@ -297,6 +314,7 @@ func (s *State) finishLoadingJobs() {
 			}
 		}
 	}
+
 	for step := range valuesWithPrefix(&s.jobs.steps, "") {
 		if !runs[step.Run] {
 			s.removedRuns.Insert(step.Run)

@@ -34,9 +34,11 @@ func (v *View) HasFinished(d *core.Deployment, spec core.PathID) bool {
 // the spec. The record is volatile. A move and a removal hold their specs to the end, because their results become final
 // only then.
 func (s *State) FinishSpec(d *core.Deployment, last core.Action) {
-	if d.Move != nil || last.Kind == core.ActionStop || len(d.Specs) == 1 || s.HasFinished(d, last.Spec) {
+	holdsToEnd := d.Move != nil || last.Kind == core.ActionStop
+	if holdsToEnd || len(d.Specs) == 1 || s.HasFinished(d, last.Spec) {
 		return
 	}
+
 	if holder, _ := s.locks.Get(last.Spec); holder == d.ID {
 		s.locks.Delete(last.Spec)
 	}
@@ -49,12 +51,14 @@ func (s *State) lockSpecs(d *core.Deployment) {
 	for _, id := range d.Autoscaled {
 		s.FinishSpec(d, core.Action{Kind: core.ActionScale, Spec: id})
 	}
+
 	// Later steps come first, so that a spec with remaining work is already held when its earlier actions are visited.
 	for n := len(d.Steps); n >= 1; n-- {
 		for _, a := range d.Steps[n-1].Actions {
 			if n == d.CurrentStep || n == d.CurrentStep-1 {
 				s.markChanged(a.Spec) // The API shows readiness results only during the spec's step.
 			}
+
 			if holder, _ := s.locks.Get(a.Spec); holder == d.ID {
 				continue
 			}

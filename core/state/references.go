@@ -19,6 +19,7 @@ func (s *State) addRef(spec core.PathID, v core.Timestamp, delta int) {
 	if spec.IsRun() {
 		return
 	}
+
 	k := versionRef{spec, v}
 	if n := s.refs[k] + delta; n > 0 {
 		s.refs[k] = n
@@ -39,7 +40,8 @@ func (s *State) addRefs(refs iter.Seq[versionRef], delta int) {
 // be dropped with ForgetVersion.
 func (s *State) addHistoryRef(r versionRef, delta int) {
 	s.addRef(r.spec, r.version, delta)
-	if s.historyRefs[r] += delta; s.historyRefs[r] <= 0 {
+	s.historyRefs[r] += delta
+	if s.historyRefs[r] <= 0 {
 		delete(s.historyRefs, r)
 	}
 }
@@ -111,18 +113,25 @@ func (s *State) ForgetVersion(spec core.PathID, v core.Timestamp) {
 			last = root.Version
 		}
 	}
+
 	for {
-		if oldest, ok := s.OldestRoot(); !ok || oldest.Version > last || !s.ForgetOldestRoot() {
+		oldest, ok := s.OldestRoot()
+		if !ok || oldest.Version > last {
+			break
+		}
+		if !s.ForgetOldestRoot() {
 			break
 		}
 	}
+
 	s.DropVersion(spec, v)
 }
 
 // ForgetOldestRoot drops the oldest version of the tree. If only the current version is left, ForgetOldestRoot drops
 // that version's list of changes instead. The result is false if there was nothing to drop.
 func (s *State) ForgetOldestRoot() bool {
-	switch oldest, ok := s.OldestRoot(); {
+	oldest, ok := s.OldestRoot()
+	switch {
 	case s.RootCount() > 1:
 		s.DropRoot(oldest.Version)
 	case ok && len(oldest.Specs)+len(oldest.Groups) > 0:

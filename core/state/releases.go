@@ -77,6 +77,7 @@ func (s *State) PutStable(id core.PathID, versions core.StableVersions) {
 		s.releases.stable.Set(id, &versions)
 		s.record(TableStable, id.SafePath(), &versions)
 	}
+
 	s.garbage.Insert(id)
 	s.markChanged(id)
 }
@@ -104,6 +105,7 @@ func (s *State) PutRelease(id core.PathID, r *core.Release) {
 		s.releases.active.Set(id, r)
 		s.record(TableRelease, id.SafePath(), r)
 	}
+
 	s.markChanged(id)
 }
 
@@ -155,6 +157,7 @@ func (s *State) RemoveFailedDeploymentOf(id core.PathID) {
 	if !exists {
 		return
 	}
+
 	s.releases.failed.Delete(d.ID)
 	s.addRefs(refsOfDeployment(d), -1)
 	for _, c := range d.Specs {

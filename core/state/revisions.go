@@ -29,6 +29,7 @@ func (s *State) bumpRevisions() {
 	if len(s.changed) == 0 {
 		return
 	}
+
 	s.revision++
 	for _, spec := range slices.Sorted(maps.Keys(s.changed)) { // sorting improves cache locality
 		_, exists := s.counts.Get(spec)

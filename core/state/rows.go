@@ -53,6 +53,7 @@ func (b *HealthResults) Aggregate() core.Health {
 	if b == nil || len(b.Results) == 0 {
 		return core.HealthUnknown
 	}
+
 	allAlive, unknown := true, false
 	for _, r := range b.Results {
 		if !r.Reported {
@@ -62,6 +63,7 @@ func (b *HealthResults) Aggregate() core.Health {
 			allAlive = false
 		}
 	}
+
 	switch {
 	case allAlive:
 		return core.Healthy
@@ -77,6 +79,7 @@ func (b *HealthResults) Summary() (reported, alive bool) {
 	if b == nil {
 		return false, false
 	}
+
 	alive = true
 	for _, r := range b.Results {
 		if r.Reported {
@@ -143,7 +146,8 @@ func (t OfferTally) Plus(current, base OfferTally) OfferTally {
 // withClass returns a copy of q that includes the statistics of its class.
 func (q *QueueStats) withClass(class *ClassStats) *QueueStats {
 	c := *q
-	c.OfferTally, c.shared = q.Plus(class.OfferTally, q.Base), class
+	c.OfferTally = q.Plus(class.OfferTally, q.Base)
+	c.shared = class
 	return &c
 }
 
@@ -152,20 +156,24 @@ func (q *QueueStats) withClass(class *ClassStats) *QueueStats {
 func (q *QueueStats) LastRejected() iter.Seq2[string, LastOffer] {
 	return func(yield func(string, LastOffer) bool) {
 		n := 0
+		yieldWithinLimit := func(agent string, o LastOffer) bool {
+			n++
+			return n <= MaxLastOffers && yield(agent, o)
+		}
+
 		if q.shared != nil {
 			for agent, o := range q.shared.LastOffers {
-				if o.Number > q.Since {
-					if n++; n > MaxLastOffers || !yield(agent, o) {
-						return
-					}
+				if o.Number > q.Since && !yieldWithinLimit(agent, o) {
+					return
 				}
 			}
 		}
+
 		for agent, o := range q.LastOffers {
 			if q.shared != nil && q.shared.LastOffers[agent].Number > q.Since {
 				continue
 			}
-			if n++; n > MaxLastOffers || !yield(agent, o) {
+			if !yieldWithinLimit(agent, o) {
 				return
 			}
 		}

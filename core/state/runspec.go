@@ -25,6 +25,7 @@ func (v *View) TaskOf(r *core.Run) (*core.Job, *core.JobTask) {
 	if r.Element == nil {
 		return j, j.Task
 	}
+
 	step := j.Workflow.Step(r.Element.Step)
 	parent, ok := e.Run(r.Element.Run)
 	if !ok || step == nil {
@@ -34,8 +35,10 @@ func (v *View) TaskOf(r *core.Run) (*core.Job, *core.JobTask) {
 	if base == nil {
 		return nil, nil
 	}
+
 	t := *base
-	t.Retry, t.TimeoutMs = *cmp.Or(step.Retry, &t.Retry), cmp.Or(step.TimeoutMs, t.TimeoutMs)
+	t.Retry = *cmp.Or(step.Retry, &t.Retry)
+	t.TimeoutMs = cmp.Or(step.TimeoutMs, t.TimeoutMs)
 	return j, &t
 }
 
@@ -55,6 +58,7 @@ func (v *View) SharedTaskOf(r *core.Run) *core.JobTask {
 	if t == nil || r.Element == nil {
 		return t
 	}
+
 	e, _ := v.Job(r.Job)
 	parent, _ := e.Run(r.Element.Run)
 	return v.TaskOfStep(j.Workflow, parent, j.Workflow.Step(r.Element.Step))
@@ -66,7 +70,8 @@ func (v *View) RequirementsOfRun(i *core.Instance) *core.App {
 	if r, ok := v.LiveRun(i.Spec); ok {
 		if _, t := v.TaskOf(r); t != nil {
 			a := t.App(i.Spec)
-			a.Version, a.Role = i.Version, i.Role
+			a.Version = i.Version
+			a.Role = i.Role
 			if e, _ := v.Job(r.Job); e.State.Engine != "" {
 				a.VersionInfo = &core.VersionInfo{LastScalingAt: i.Version, LastConfigChangeAt: i.Version, Engine: e.State.Engine}
 			}
@@ -88,9 +93,11 @@ func (v *View) AppOfRun(i *core.Instance) *core.App {
 	if t == nil {
 		return a
 	}
+
 	a.Env = map[string]core.EnvValue{}
 	maps.Copy(a.Env, t.Env)
 	set := func(name, value string) { a.Env[name] = core.EnvValue{Value: value} }
+
 	scheduledAt := cmp.Or(r.ScheduledAt, r.CreatedAt)
 	set("STADION_JOB_ID", r.Job.Name())
 	set("STADION_RUN_ID", r.ID)
@@ -104,6 +111,7 @@ func (v *View) AppOfRun(i *core.Instance) *core.App {
 	if r.Element != nil {
 		v.setElementEnv(j.Workflow, r, set)
 	}
+
 	if r.Arguments != "" && a.Cmd != nil {
 		command := strings.TrimSuffix(*a.Cmd, strings.Join(t.DefaultArguments, " "))
 		a.Cmd = new(strings.TrimSuffix(command, " ") + " " + r.Arguments)
@@ -121,6 +129,7 @@ func (v *View) setElementEnv(w *core.Workflow, r *core.Run, set func(name, value
 		set("ITEM", core.Value{Raw: element.Item}.EnvString())
 		set("ITEM_INDEX", strconv.Itoa(element.Index))
 	}
+
 	e, _ := v.Job(r.Job)
 	parent, _ := e.Run(element.Run)
 	for name := range w.Parameters {
@@ -128,6 +137,7 @@ func (v *View) setElementEnv(w *core.Workflow, r *core.Run, set func(name, value
 			set("PARAM_"+name, value.EnvString())
 		}
 	}
+
 	ancestors := w.Ancestors(element.Step)
 	for n := range w.Steps {
 		if id := w.Steps[n].ID; ancestors[id] {
@@ -142,8 +152,12 @@ func (v *View) setElementEnv(w *core.Workflow, r *core.Run, set func(name, value
 func (v *View) Resolve(w *core.Workflow, r *core.Run, reference string) (value core.Value, ok bool) {
 	if step, name, isOutput := strings.Cut(reference, "."); isOutput {
 		value, ok = v.Step(r, step).Outputs[name]
-	} else if value, ok = r.Parameters[reference]; !ok {
-		value, ok = w.Parameters[reference]
+		return value, ok
 	}
+
+	if value, ok := r.Parameters[reference]; ok {
+		return value, true
+	}
+	value, ok = w.Parameters[reference]
 	return value, ok
 }

@@ -35,6 +35,7 @@ type SafeMode struct {
 func (s SafeMode) Describe(now core.Timestamp) string {
 	remaining := max(0, s.Until.Sub(now)).Round(time.Second)
 	message := fmt.Sprintf("safe mode is active on %s: %s. ", s.Engine, s.Reason)
+
 	switch s.Cause {
 	case CauseWrongCluster:
 		return message + "Nothing is launched or killed there. Check --master, or confirm that this is the right " +
@@ -131,6 +132,7 @@ func (s *State) AgentsInUse(e core.Engine, including ...string) int {
 	if running == nil {
 		return len(including)
 	}
+
 	n := len(running.byAgent)
 	for _, agent := range including {
 		if running.byAgent[agent] == 0 {
@@ -145,11 +147,13 @@ func (s *State) countRunning(i *core.Instance, delta int) {
 	if i.Condition != core.Running || i.Agent == nil || i.Spec.IsRun() {
 		return
 	}
+
 	running := s.runningOn[i.Agent.Engine]
 	if running == nil {
 		running = &runningInstances{byAgent: make(map[string]int)}
 		s.runningOn[i.Agent.Engine] = running
 	}
+
 	running.total += delta
 	running.byAgent[i.Agent.ID] += delta
 	if running.byAgent[i.Agent.ID] == 0 {

@@ -70,6 +70,7 @@ func (v *View) SecretOwner(i *core.Instance) core.PathID {
 	if !isRun {
 		return i.Spec
 	}
+
 	if j, t := v.TaskOf(r); t != nil && r.Element != nil {
 		if step := j.Workflow.Step(r.Element.Step); step.Task == nil {
 			return step.Job.Path()

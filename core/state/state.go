@@ -101,10 +101,17 @@ type State struct {
 
 // New returns a state that contains only the root group.
 func New() *State {
-	s := &State{journalIndex: make(map[rowKey]int), created: make(map[rowKey]bool), changed: make(map[core.PathID]struct{}),
-		refs: make(map[versionRef]int), historyRefs: make(map[versionRef]int),
-		waitingElements: make(map[core.PathID]int), runningOn: make(map[core.Engine]*runningInstances)}
+	s := &State{
+		journalIndex:    make(map[rowKey]int),
+		created:         make(map[rowKey]bool),
+		changed:         make(map[core.PathID]struct{}),
+		refs:            make(map[versionRef]int),
+		historyRefs:     make(map[versionRef]int),
+		waitingElements: make(map[core.PathID]int),
+		runningOn:       make(map[core.Engine]*runningInstances),
+	}
 	s.charges = make(map[rowKey]charge)
+
 	s.StartWritePeriod()
 	s.groups.Set(core.Root, &core.Group{ID: core.Root})
 	return s
@@ -114,33 +121,66 @@ func New() *State {
 // to the specs that have changed since the last snapshot.
 func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	s.bumpRevisions()
-	n := &Snapshot{Seq: seq, Term: term, At: at}
-	v := &n.View
-	v.specs, v.versions, v.groups = s.specs.Copy(), s.versions.Copy(), s.groups.Copy()
-	v.roots, v.instances, v.waiting = s.roots.Copy(), s.instances.Copy(), s.waiting.Copy()
-	v.deployments, v.locks, v.failures = s.deployments.Copy(), s.locks.Copy(), s.failures.Copy()
-	v.counts, v.health, v.lastAlive = s.counts.Copy(), s.health.Copy(), s.lastAlive.Copy()
-	v.delays, v.stats, v.readiness = s.delays.Copy(), s.stats.Copy(), s.readiness.Copy()
-	v.classStats, v.unconfirmedTasks = s.classStats.Copy(), s.unconfirmedTasks.Copy()
-	v.outdated, v.history = s.outdated.Copy(), s.history.copy()
-	v.stalls, v.ports, v.connections = s.stalls.Copy(), s.ports.Copy(), s.connections
-	v.revisions, v.portsFrom, v.portsTo = s.revisions.Copy(), s.portsFrom, s.portsTo
-	v.treeVersion, v.gauges = s.treeVersion, s.gauges
-	v.safeModes, v.massLosses, v.drains = s.safeModes, s.massLosses.Copy(), s.drains.Copy()
-	v.jobs, v.daemonMisfits = s.jobs.copy(), s.daemonMisfits.Copy()
-	v.usage, v.capacity = s.usage.Copy(), s.capacity
-	v.alerts, v.alertDeliveries, v.lostAgents = s.alerts.Copy(), s.alertDeliveries.Copy(), s.lostAgents.Copy()
-	v.unknownTasks = s.unknownTasks.Copy()
-	v.killRecords = s.killRecords.Copy()
-	v.secretStatuses, v.secretVersions = s.secretStatuses.Copy(), s.secretVersions.Copy()
-	v.compat = s.compat
-	v.releases = s.releases.copy()
-	v.cordons = s.cordons.Copy()
-	v.gateways = s.gateways.Copy()
-	v.finished = s.finished.Copy()
-	v.tokens, v.logins = s.tokens.Copy(), s.logins.Copy()
-	v.staged, v.running, v.legacyIDs = s.staged, s.running, s.legacyIDs
-	return n
+	return &Snapshot{View: s.copyView(), Seq: seq, Term: term, At: at}
+}
+
+// copyView returns an independent copy of the view. It lists every field, in the order of the declaration.
+func (s *State) copyView() View {
+	return View{
+		specs:            s.specs.Copy(),
+		versions:         s.versions.Copy(),
+		groups:           s.groups.Copy(),
+		roots:            s.roots.Copy(),
+		instances:        s.instances.Copy(),
+		waiting:          s.waiting.Copy(),
+		deployments:      s.deployments.Copy(),
+		locks:            s.locks.Copy(),
+		finished:         s.finished.Copy(),
+		failures:         s.failures.Copy(),
+		drains:           s.drains.Copy(),
+		cordons:          s.cordons.Copy(),
+		counts:           s.counts.Copy(),
+		health:           s.health.Copy(),
+		lastAlive:        s.lastAlive.Copy(),
+		delays:           s.delays.Copy(),
+		stats:            s.stats.Copy(),
+		classStats:       s.classStats.Copy(),
+		readiness:        s.readiness.Copy(),
+		stalls:           s.stalls.Copy(),
+		daemonMisfits:    s.daemonMisfits.Copy(),
+		outdated:         s.outdated.Copy(),
+		unconfirmedTasks: s.unconfirmedTasks.Copy(),
+		unknownTasks:     s.unknownTasks.Copy(),
+		secretStatuses:   s.secretStatuses.Copy(),
+		secretVersions:   s.secretVersions.Copy(),
+		killRecords:      s.killRecords.Copy(),
+		releases:         s.releases.copy(),
+		tokens:           s.tokens.Copy(),
+		logins:           s.logins.Copy(),
+		ports:            s.ports.Copy(),
+		portsFrom:        s.portsFrom,
+		portsTo:          s.portsTo,
+		revisions:        s.revisions.Copy(),
+		usage:            s.usage.Copy(),
+		capacity:         s.capacity,
+		history:          s.history.copy(),
+		jobs:             s.jobs.copy(),
+		treeVersion:      s.treeVersion,
+		connections:      s.connections,
+		gauges:           s.gauges,
+		compat:           s.compat,
+		safeModes:        s.safeModes,
+		massLosses:       s.massLosses.Copy(),
+		legacyIDs:        s.legacyIDs,
+		staged:           s.staged,
+		running:          s.running,
+
+		alerts:          s.alerts.Copy(),
+		alertDeliveries: s.alertDeliveries.Copy(),
+		lostAgents:      s.lostAgents.Copy(),
+
+		gateways: s.gateways.Copy(),
+	}
 }
 
 // entriesWithPrefix iterates over the entries of a map whose keys begin with prefix, in order.
@@ -184,6 +224,7 @@ func ascendInstances[V any](v *View, m *ordered.Map[core.InstanceID, V], spec co
 			return more
 		})
 	}
+
 	ascend(core.NewInstanceID(spec, ""))
 	if more && v.legacyIDs > 0 {
 		ascend(core.NewLegacyInstanceID(spec, ""))
@@ -371,7 +412,8 @@ func (v *View) HasStalls() bool { return v.stalls.Len() > 0 }
 // engine.
 func (v *View) RoleRejection(role string) (reason string, rejected bool) {
 	for _, c := range v.connections {
-		if reason, rejected = c.rejectedRoles[role]; !rejected {
+		reason, rejected = c.rejectedRoles[role]
+		if !rejected {
 			return "", false
 		}
 	}
@@ -457,6 +499,7 @@ func (v *View) SpecOf(i *core.Instance) (core.RunSpec, bool) {
 	if i.Spec.IsRun() {
 		return v.RequirementsOfRun(i), true
 	}
+
 	current, known := v.Spec(i.Spec)
 	if known && current.SpecVersion() == i.Version {
 		return current, true
@@ -472,6 +515,7 @@ func (v *View) OrphanedVolumes(id core.PathID) (ids []string) {
 	if v.gauges.OrphanedVolumes == 0 {
 		return nil
 	}
+
 	for i := range v.InstancesOf(id) {
 		if i.IsOrphaned() && !i.IsRetained() {
 			for _, volume := range i.Reservation.Volumes {

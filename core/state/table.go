@@ -67,7 +67,8 @@ func (v *View) DurableRows() (rows []Write) {
 func (schema[V]) valueType() reflect.Type { return reflect.TypeFor[V]() }
 
 func (t schema[V]) checkRow(w Write) error {
-	switch v := w.Value.(V); {
+	v := w.Value.(V)
+	switch {
 	case t.key != nil && t.key(v) != w.Key:
 		return fmt.Errorf("value belongs to key %q", t.key(v))
 	case t.check != nil:
@@ -81,6 +82,7 @@ func (t schema[V]) loadRow(s *State, w Write) error {
 	if !ok {
 		return fmt.Errorf("table %s: unexpected value type %T", w.Table, w.Value)
 	}
+
 	t.load(s, w.Key, v)
 	s.account(rowKey{w.Table, w.Key}, v)
 	return nil

@@ -102,22 +102,26 @@ type RecordTokenUse struct {
 func (c AddToken) Apply(s *State) error {
 	t := c.Token
 	s.RemoveExpiredTokens(t.CreatedAt)
+
 	var total int
 	var owned []*Token
 	for other := range s.Tokens() {
 		if other.IsSession != t.IsSession {
 			continue
 		}
-		if total++; other.IsOwnedBy(t.Owner, t.Account) {
+		total++
+		if other.IsOwnedBy(t.Owner, t.Account) {
 			owned = append(owned, other)
 		}
 	}
+
 	_, isTaken := s.Token(t.ID)
 	switch {
 	case isTaken:
 		return core.Errorf(core.Conflict, "The token ID %s is already in use. Try again.", t.ID)
 	case t.IsSession && len(owned) >= MaxSessionsPerOwner:
-		s.removeToken(slices.MinFunc(owned, func(a, b *Token) int { return cmp.Compare(a.CreatedAt, b.CreatedAt) }).ID)
+		oldest := slices.MinFunc(owned, func(a, b *Token) int { return cmp.Compare(a.CreatedAt, b.CreatedAt) })
+		s.removeToken(oldest.ID)
 	case t.IsSession && total >= MaxTokens:
 		return core.Errorf(core.Conflict, "The limit of %d sessions has been reached. Try again later, or ask an "+
 			"administrator to revoke sessions.", MaxTokens)
@@ -128,6 +132,7 @@ func (c AddToken) Apply(s *State) error {
 		return core.Errorf(core.Conflict, "The limit of %d API tokens has been reached. Revoke the tokens that are no "+
 			"longer needed.", MaxTokens)
 	}
+
 	s.putToken(&t)
 	if t.IsSession {
 		login := &Login{At: t.CreatedAt, Groups: c.Groups}
@@ -162,6 +167,7 @@ func (s *State) RemoveExpiredTokens(now core.Timestamp) {
 			expired = append(expired, t.ID)
 		}
 	}
+
 	for _, id := range expired {
 		s.removeToken(id)
 	}
@@ -189,6 +195,7 @@ func (s *State) removeUnusedLogins() {
 			hasToken[t.Owner] = true
 		}
 	}
+
 	for _, user := range ordered.Keys(&s.logins) {
 		if !hasToken[user] {
 			s.logins.Delete(user)

@@ -46,6 +46,7 @@ func (v *View) TreeAsOf(time core.Timestamp) core.Tree {
 			t.version = at
 			return false
 		}
+
 		for _, c := range r.Specs {
 			t.specs[c.ID] = c.From
 		}
@@ -89,6 +90,7 @@ func (t *oldTree) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
 			ids[id] = true
 		}
 	}
+
 	return func(yield func(core.RunSpec) bool) {
 		for _, id := range sortedIDs(ids) {
 			if s, ok := t.Spec(id); ok && !yield(s) {
@@ -108,6 +110,7 @@ func (t *oldTree) GroupsBelow(group core.PathID) iter.Seq[core.Group] {
 			ids[id] = true
 		}
 	}
+
 	return func(yield func(core.Group) bool) {
 		for _, id := range sortedIDs(ids) {
 			if g, ok := t.Group(id); ok && !yield(g) {

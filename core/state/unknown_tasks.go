@@ -63,10 +63,13 @@ func (v *View) UnknownVolumeUsers(i *core.Instance) (tasks []*core.UnknownTask) 
 	if i.Reservation == nil || i.Agent == nil {
 		return nil
 	}
+
 	for t := range v.UnknownTasks() {
-		if t.Spec != i.Spec || t.AgentID != "" && t.AgentID != i.Agent.ID {
+		isOnOtherAgent := t.AgentID != "" && t.AgentID != i.Agent.ID
+		if t.Spec != i.Spec || isOnOtherAgent {
 			continue
 		}
+
 		// A launched instance holds its volumes itself, unless the unknown task has replaced that launch.
 		name, _ := core.ParseTaskID(t.ID)
 		if !i.IsLaunched() || name.Instance == i.ID {

@@ -33,6 +33,7 @@ func (s *State) Unload(w Write) {
 	default:
 		panic(fmt.Sprintf("table %s is not a history table", w.Table))
 	}
+
 	s.account(rowKey{w.Table, w.Key}, nil)
 	s.garbage = ordered.Set[core.PathID]{} // FinishLoad queues all specs, so the queue need not grow until then.
 }
@@ -53,6 +54,7 @@ func (s *State) unloadRun(r *core.Run) {
 		s.jobs.elements.Delete(r.Key())
 		return
 	}
+
 	e := s.entryForLoad(r.Job)
 	e.Live = without(e.Live, r)
 	e.History = without(e.History, r)

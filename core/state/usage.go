@@ -65,10 +65,12 @@ func ownerOf(value any) (owner core.PathID, reserved int) {
 // commonOwner returns the deepest path that contains all specs and groups of a change.
 func commonOwner(specs []core.SpecChange, groups []core.GroupChange) (owner core.PathID) {
 	include := func(id core.PathID) {
-		for owner = cmp.Or(owner, id); !id.IsWithin(owner); {
+		owner = cmp.Or(owner, id)
+		for !id.IsWithin(owner) {
 			owner = owner.Parent()
 		}
 	}
+
 	for _, c := range specs {
 		include(c.ID)
 	}
@@ -104,6 +106,7 @@ func InstancesSize(spec core.RunSpec) int {
 	if spec == nil || spec.InstanceCount() == 0 {
 		return 0
 	}
+
 	tasks := 1
 	if pod, ok := spec.(*core.Pod); ok {
 		tasks = len(pod.Containers)
@@ -118,11 +121,13 @@ func (s *State) account(k rowKey, value any) (owner core.PathID, size int) {
 	if k.table == TableInstance || k.table == TableHealth || k.table == TableSpec {
 		return "", 0
 	}
+
 	owner, reserved := ownerOf(value)
 	if owner == "" {
 		s.setCharge(k, charge{})
 		return "", 0
 	}
+
 	size = rowOverhead + core.Footprint(value)
 	s.setCharge(k, charge{owner, size + reserved})
 	return owner, size
@@ -147,9 +152,11 @@ func (s *State) setCharge(k rowKey, c charge) {
 	} else {
 		s.charges[k] = c
 	}
+
 	if k.table == TableRoot {
 		s.rootBytes += c.bytes - old.bytes
 	}
+
 	if old.owner == c.owner {
 		s.addUsage(c.owner, c.bytes-old.bytes)
 		return
@@ -175,7 +182,8 @@ func (s *State) addUsage(path core.PathID, bytes int) {
 // addWritten adds bytes that are about to be written to the write counters of a path and of all its ancestors.
 func (s *State) addWritten(path core.PathID, bytes int) {
 	for ; bytes != 0; path = path.Parent() {
-		if s.written[path] += bytes; path == core.Root {
+		s.written[path] += bytes
+		if path == core.Root {
 			return
 		}
 	}
@@ -200,6 +208,7 @@ func (v *View) UsageByPath(scope core.Scope) (list []core.PathUsage) {
 			}
 		}
 	}
+
 	slices.SortStableFunc(list, func(a, b core.PathUsage) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	return list
 }
@@ -213,7 +222,10 @@ func (s *State) RecentWrites(scope core.Scope) (bytes int) {
 }
 
 // StartWritePeriod starts a new period for RecentWrites.
-func (s *State) StartWritePeriod() { s.written, s.writtenBefore = map[core.PathID]int{}, s.written }
+func (s *State) StartWritePeriod() {
+	s.writtenBefore = s.written
+	s.written = map[core.PathID]int{}
+}
 
 // RootsSize returns the bytes that the stored versions of the tree count against the state budget.
 func (s *State) RootsSize() int { return s.rootBytes }

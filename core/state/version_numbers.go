@@ -11,6 +11,7 @@ import (
 // version is deleted.
 func (s *State) numberVersions() {
 	s.unsavedNumbers = map[string]bool{}
+
 	var previous core.RunSpec
 	for _, spec := range ordered.Values(&s.versions) {
 		if info := spec.SpecVersionInfo(); info.Number == 0 {
@@ -21,6 +22,7 @@ func (s *State) numberVersions() {
 					info.Number++
 				}
 			}
+
 			spec = spec.WithVersion(spec.SpecVersion(), info)
 			key := versionKey(spec.SpecID(), spec.SpecVersion())
 			s.versions.Set(key, spec)

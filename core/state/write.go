@@ -28,6 +28,7 @@ const maxReusedMapSize = 4096
 func (s *State) record(t Table, key string, value any) {
 	k := rowKey{t, key}
 	owner, size := s.account(k, value)
+
 	n, ok := s.journalIndex[k]
 	switch {
 	case !ok:
@@ -59,12 +60,16 @@ func (s *State) Flush() []Write {
 	if len(s.journal) == 0 {
 		return nil
 	}
+
 	out := s.journal
 	if s.clearedWrites > 0 {
 		out = slices.DeleteFunc(out, func(w Write) bool { return w.Table == "" })
 	}
-	s.journal, s.clearedWrites = make([]Write, 0, len(out)), 0
-	s.journalIndex, s.created = clearOrReallocate(s.journalIndex), clearOrReallocate(s.created)
+
+	s.journal = make([]Write, 0, len(out))
+	s.clearedWrites = 0
+	s.journalIndex = clearOrReallocate(s.journalIndex)
+	s.created = clearOrReallocate(s.created)
 	return out
 }
 
@@ -89,29 +94,8 @@ type pendingSpec struct {
 // left out of the tree.
 func (s *State) FinishLoad() (broken []core.PathID) {
 	s.numberVersions()
-	var pending []pendingSpec
-	s.specs.Scan(func(_ core.PathID, r core.RunSpec) bool {
-		if p, ok := r.(pendingSpec); ok {
-			pending = append(pending, p)
-		}
-		return true
-	})
-	for _, p := range pending {
-		id := p.id
-		s.markChanged(id)
-		if full, ok := s.SpecAt(id, p.version); ok {
-			s.specs.Set(id, full)
-			s.countPorts(full, 1)
-			continue
-		}
-		broken = append(broken, id)
-		if all := s.SpecVersions(id); len(all) > 0 {
-			s.specs.Set(id, all[len(all)-1])
-			s.countPorts(all[len(all)-1], 1)
-		} else {
-			s.specs.Delete(id)
-		}
-	}
+	broken = s.resolvePendingSpecs()
+
 	for spec := range valuesWithPrefix(&s.specs, "") {
 		s.accountInstances(spec.SpecID(), spec)
 	}
@@ -121,8 +105,41 @@ func (s *State) FinishLoad() (broken []core.PathID) {
 	for d := range s.Deployments() {
 		s.countRemovedPorts(d, 1)
 	}
-	s.roots.Reverse(func(v core.Timestamp, _ *core.RootVersion) bool { s.treeVersion = v; return false })
+	if newest, _, exists := s.roots.Max(); exists {
+		s.treeVersion = newest
+	}
+
 	s.finishLoadingJobs()
+	return broken
+}
+
+// resolvePendingSpecs replaces each pendingSpec with its definition. Its result is that of FinishLoad.
+func (s *State) resolvePendingSpecs() (broken []core.PathID) {
+	var pending []pendingSpec
+	s.specs.Scan(func(_ core.PathID, r core.RunSpec) bool {
+		if p, ok := r.(pendingSpec); ok {
+			pending = append(pending, p)
+		}
+		return true
+	})
+
+	for _, p := range pending {
+		id := p.id
+		s.markChanged(id)
+		if full, ok := s.SpecAt(id, p.version); ok {
+			s.specs.Set(id, full)
+			s.countPorts(full, 1)
+			continue
+		}
+
+		broken = append(broken, id)
+		if all := s.SpecVersions(id); len(all) > 0 {
+			s.specs.Set(id, all[len(all)-1])
+			s.countPorts(all[len(all)-1], 1)
+		} else {
+			s.specs.Delete(id)
+		}
+	}
 	return broken
 }
 
@@ -153,6 +170,7 @@ func (s *State) PutSpec(spec core.RunSpec) {
 	s.PutVersion(spec)
 	old, _ := s.specs.Set(spec.SpecID(), spec)
 	s.markChanged(spec.SpecID())
+
 	// Count the new ports first. If a port that stays in use were briefly free, the range of used ports would have to
 	// be scanned again.
 	s.countPorts(spec, 1)
@@ -167,6 +185,7 @@ func (s *State) countPorts(spec core.RunSpec, delta int) {
 	if !ok {
 		return
 	}
+
 	for _, p := range app.ServicePorts() {
 		if n, _ := s.ports.Get(p); n+delta > 0 {
 			s.ports.Set(p, n+delta)
@@ -177,6 +196,7 @@ func (s *State) countPorts(spec core.RunSpec, delta int) {
 			}
 		}
 	}
+
 	if s.portsFrom > 0 {
 		s.portsTo = s.FreeServicePort(s.portsTo)
 	}
@@ -271,6 +291,7 @@ func (s *State) RemoveDeployment(id string) {
 	if !ok {
 		return
 	}
+
 	s.countRemovedPorts(d, -1)
 	s.addRefs(refsOfDeployment(d), -1)
 	s.unlockSpecs(d)
@@ -287,7 +308,9 @@ func (s *State) DropStall(deployment string) { s.stalls.Delete(deployment) }
 // SetConnection records whether an engine is connected, and the details that it reported. The values are volatile.
 func (s *State) SetConnection(e core.Engine, connected bool, masterURL, homeRegion string) {
 	c := s.mutableConnection(e)
-	c.Connected, c.MasterURL, c.HomeRegion = connected, masterURL, homeRegion
+	c.Connected = connected
+	c.MasterURL = masterURL
+	c.HomeRegion = homeRegion
 }
 
 // SetObservedSince records the time since which an engine has been observed without a gap. The value is volatile.
@@ -315,12 +338,14 @@ func (s *State) SetRoleRejection(e core.Engine, role, reason string) {
 	if _, rejected := s.Connection(e).rejectedRoles[role]; reason == "" && !rejected {
 		return
 	}
+
 	c := s.mutableConnection(e)
 	c.rejectedRoles = maps.Clone(c.rejectedRoles)
 	if reason == "" {
 		delete(c.rejectedRoles, role)
 		return
 	}
+
 	if c.rejectedRoles == nil {
 		c.rejectedRoles = make(map[string]string)
 	}
@@ -336,6 +361,7 @@ func (s *State) mutableConnection(e core.Engine) *Connection {
 			return c
 		}
 	}
+
 	s.connections = append(s.connections, Connection{Engine: e})
 	return &s.connections[len(s.connections)-1]
 }
