@@ -128,6 +128,7 @@ func ParseReceivers(list string) (receivers []Receiver, err error) {
 	if strings.TrimSpace(list) == string(ReceiverNone) {
 		return []Receiver{ReceiverNone}, nil
 	}
+
 	for item := range strings.SplitSeq(list, ",") {
 		item = strings.TrimSpace(item)
 		if len(receivers) == MaxReceivers || len(item) > maxReceiverBytes || !receiverPattern.MatchString(item) {
@@ -135,6 +136,7 @@ func ParseReceivers(list string) (receivers []Receiver, err error) {
 		}
 		receivers = append(receivers, Receiver(item))
 	}
+
 	slices.Sort(receivers)
 	return slices.Compact(receivers), nil
 }
@@ -147,9 +149,11 @@ func ReceiversInLabels(labels map[string]string) []Receiver {
 			return receivers
 		}
 	}
+
 	if strings.EqualFold(labels[LabelAlertsEnabled], "false") {
 		return []Receiver{ReceiverNone}
 	}
+
 	channel := labels[LabelAlertSlackChannel]
 	if channel == "" || strings.Contains(channel, ",") {
 		return nil

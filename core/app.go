@@ -92,9 +92,11 @@ func (c *Constraint) UnmarshalJSON(b []byte) error {
 	if len(fields) < 2 || len(fields) > 3 {
 		return fmt.Errorf("constraint has %d fields, expected 2 or 3", len(fields))
 	}
+
 	*c = Constraint{Field: fields[0], Operator: fields[1]}
 	if len(fields) == 3 {
-		c.Value, c.HasValue = fields[2], true
+		c.Value = fields[2]
+		c.HasValue = true
 	}
 	return nil
 }
@@ -125,6 +127,7 @@ func (v *EnvValue) UnmarshalJSON(b []byte) error {
 		*v = EnvValue{Secret: o.Secret}
 		return nil
 	}
+
 	*v = EnvValue{}
 	return json.Unmarshal(b, &v.Value)
 }
@@ -226,6 +229,7 @@ func (u *UnreachableStrategy) UnmarshalJSON(b []byte) error {
 		*u = UnreachableStrategy{Disabled: true}
 		return nil
 	}
+
 	var o unreachableJSON
 	if err := json.Unmarshal(b, &o); err != nil {
 		return fmt.Errorf("unreachable strategy: %w", err)
@@ -254,7 +258,8 @@ func (a *App) SpecVersionInfo() VersionInfo {
 // WithVersion returns a copy of the app with the given version and VersionInfo.
 func (a *App) WithVersion(v Timestamp, info VersionInfo) RunSpec {
 	c := *a
-	c.Version, c.VersionInfo = v, &info
+	c.Version = v
+	c.VersionInfo = &info
 	return &c
 }
 
@@ -320,6 +325,7 @@ func (a *App) SameConfig(other RunSpec) bool {
 	if !ok {
 		return false
 	}
+
 	x, y := *a, *b
 	x.Instances, y.Instances = 0, 0
 	x.ExecutorResources, y.ExecutorResources = nil, nil
@@ -337,16 +343,27 @@ func sameApp(x, y App) bool { return reflect.DeepEqual(canonicalApp(x), canonica
 // canonicalApp returns the form in which apps are compared. It clears the timestamps, sorts the lists whose order is
 // irrelevant, and replaces empty collections with nil.
 func canonicalApp(a App) App {
-	a.Version, a.VersionInfo = 0, nil
+	a.Version = 0
+	a.VersionInfo = nil
+
+	a.Args = nilIfEmpty(a.Args)
+	a.Fetch = nilIfEmpty(a.Fetch)
+	a.PortDefinitions = nilIfEmpty(a.PortDefinitions)
+	a.ReadinessChecks = nilIfEmpty(a.ReadinessChecks)
+	a.Env = nilIfEmptyMap(a.Env)
+	a.Labels = nilIfEmptyMap(a.Labels)
+	a.Secrets = nilIfEmptyMap(a.Secrets)
+
 	a.Constraints = sortedConstraints(a.Constraints)
 	a.Dependencies = sortedSet(a.Dependencies)
 	a.HealthChecks = sortedChecks(a.HealthChecks)
-	a.Args, a.Fetch, a.ReadinessChecks = nilIfEmpty(a.Args), nilIfEmpty(a.Fetch), nilIfEmpty(a.ReadinessChecks)
-	a.AcceptedResourceRoles, a.PortDefinitions = sortedSet(a.AcceptedResourceRoles), nilIfEmpty(a.PortDefinitions)
+	a.AcceptedResourceRoles = sortedSet(a.AcceptedResourceRoles)
+
 	a.ReadinessChecks = slices.Clone(a.ReadinessChecks)
 	for i, r := range a.ReadinessChecks {
 		a.ReadinessChecks[i].HTTPStatusCodesForReady = sortedSet(r.HTTPStatusCodesForReady)
 	}
+
 	if a.IsResident() {
 		c := *a.Container
 		c.Volumes = slices.Clone(c.Volumes)
@@ -355,6 +372,5 @@ func canonicalApp(a App) App {
 		}
 		a.Container = &c
 	}
-	a.Env, a.Labels, a.Secrets = nilIfEmptyMap(a.Env), nilIfEmptyMap(a.Labels), nilIfEmptyMap(a.Secrets)
 	return a
 }

@@ -131,15 +131,17 @@ func (e *ExternalVolume) IsShared() bool { return e.Shared != nil && *e.Shared }
 // IsExclusive reports whether v is an external volume that only one app may use. This depends on the shared flag of a
 // DVDI volume and on the access mode of a CSI volume.
 func (v AppVolume) IsExclusive() bool {
-	switch e := v.External; {
-	case e == nil:
+	e := v.External
+	if e == nil {
 		return false
-	case e.Options.CSI == nil:
-		return !e.IsShared()
-	default:
-		mode := e.Options.CSI.Capability.AccessMode
-		return strings.HasPrefix(mode, "SINGLE_NODE_") || mode == CSISingleWriter && v.Mode != "RO"
 	}
+	if e.Options.CSI == nil {
+		return !e.IsShared()
+	}
+
+	mode := e.Options.CSI.Capability.AccessMode
+	isSingleWriter := mode == CSISingleWriter && v.Mode != "RO"
+	return strings.HasPrefix(mode, "SINGLE_NODE_") || isSingleWriter
 }
 
 // CSISingleWriter is the CSI access mode that allows one writer and any number of readers.
@@ -188,6 +190,7 @@ func (o *ExternalOption) UnmarshalJSON(b []byte) error {
 	if json.Unmarshal(b, &o.DVDI) == nil {
 		return nil
 	}
+
 	o.DVDI = nil
 	if err := json.Unmarshal(b, &o.CSI); err != nil {
 		return fmt.Errorf("options of an external volume: %w", err)
@@ -302,6 +305,7 @@ func sortedChecks(in []HealthCheck) []HealthCheck {
 	if len(in) < 2 {
 		return nilIfEmpty(in)
 	}
+
 	keys := make([][]byte, len(in))
 	order := make([]int, len(in))
 	for i, h := range in {
@@ -310,6 +314,7 @@ func sortedChecks(in []HealthCheck) []HealthCheck {
 		order[i] = i
 	}
 	slices.SortFunc(order, func(a, b int) int { return bytes.Compare(keys[a], keys[b]) })
+
 	out := make([]HealthCheck, len(in))
 	for i, o := range order {
 		out[i] = in[o]

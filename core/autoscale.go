@@ -66,12 +66,14 @@ func ParseAutoscalePolicy(label string) (AutoscalePolicy, error) {
 	if len(fields) < 2 || !autoscaleRangePattern.MatchString(fields[0]) {
 		return AutoscalePolicy{}, errors.New(`must be a range of instances followed by targets, such as "2-20 cpu=70%"`)
 	}
+
 	lower, upper, _ := strings.Cut(fields[0], "-")
 	p.Min, _ = strconv.Atoi(lower)
 	p.Max, _ = strconv.Atoi(upper)
 	if p.Min < 1 || p.Max < p.Min {
 		return AutoscalePolicy{}, errors.New("must have a minimum of at least 1 and a maximum of at least the minimum")
 	}
+
 	if len(fields)-1 > maxAutoscaleTargets {
 		return AutoscalePolicy{}, fmt.Errorf("must have at most %d targets", maxAutoscaleTargets)
 	}
@@ -85,6 +87,7 @@ func ParseAutoscalePolicy(label string) (AutoscalePolicy, error) {
 			return AutoscalePolicy{}, fmt.Errorf("has the invalid target %.80q; use cpu=N%%, mem=N%% or query:NAME=N, "+
 				"where N is positive", field)
 		}
+
 		if slices.ContainsFunc(p.Targets, func(other AutoscaleTarget) bool { return other.Metric == t.Metric }) {
 			return AutoscalePolicy{}, fmt.Errorf("has several targets for %s; remove all but one", t.Metric)
 		}
@@ -99,6 +102,7 @@ func AutoscalePolicyOf(spec RunSpec) (AutoscalePolicy, bool) {
 	if !isSet || spec.IsPod() {
 		return AutoscalePolicy{}, false
 	}
+
 	p, err := ParseAutoscalePolicy(label)
 	return p, err == nil
 }

@@ -24,6 +24,7 @@ func CompileBacktracking(pattern string) (func(value string) (bool, error), erro
 	if _, err := regexp2.Compile(pattern); err != nil {
 		return nil, ErrInvalidPattern
 	}
+
 	re, err := regexp2.Compile(`\A(?:` + pattern + `)\z`)
 	if err != nil {
 		return nil, ErrInvalidPattern
@@ -48,13 +49,21 @@ func expandPOSIXClasses(pattern string) string {
 			token = pattern[:2]
 		}
 		pattern = pattern[len(token):]
-		inClass = token == "[" || inClass && token != "]"
+		switch token {
+		case "[":
+			inClass = true
+		case "]":
+			inClass = false
+		}
+
 		if token == `\p` {
 			name, rest, _ := strings.Cut(strings.TrimPrefix(pattern, "{"), "}")
-			if characters, ok := posixClasses[name]; ok && inClass {
-				token, pattern = characters, rest
-			} else if ok {
-				token, pattern = "["+characters+"]", rest
+			if characters, ok := posixClasses[name]; ok {
+				token = characters
+				if !inClass {
+					token = "[" + characters + "]"
+				}
+				pattern = rest
 			}
 		}
 		out.WriteString(token)

@@ -23,7 +23,12 @@ func ParseTargetID(value string) (PathID, bool) {
 // whose LabelBoundTo is missing, is invalid or names the app itself.
 func TargetOf(spec RunSpec) (PathID, bool) {
 	value, hasLabel := spec.SpecLabels()[LabelBoundTo]
-	if !hasLabel || spec.IsPod() || spec.SpecID().IsRun() || PathID(value) == spec.SpecID() {
+	if !hasLabel {
+		return "", false
+	}
+
+	isApp := !spec.IsPod() && !spec.SpecID().IsRun()
+	if !isApp || PathID(value) == spec.SpecID() {
 		return "", false
 	}
 	return ParseTargetID(value)

@@ -70,6 +70,7 @@ func (c *Change) SetReleasedCount(spec RunSpec, count int) {
 	if !IsAutoscaled(spec) {
 		return
 	}
+
 	if c.ReleasedCounts == nil {
 		c.ReleasedCounts = make(map[PathID]int)
 	}
@@ -101,4 +102,7 @@ type Tree interface {
 
 // RejectsCurrent reports whether the change rolls back the current versions of its specs, so that no later rollback should return
 // to them. The restore of a backup does not reject them, because the versions in the backup may no longer work.
-func (c *Change) RejectsCurrent() bool { return c.Rollback || c.Restores && !c.IsFromBackup }
+func (c *Change) RejectsCurrent() bool {
+	restoresOwnVersions := c.Restores && !c.IsFromBackup
+	return c.Rollback || restoresOwnVersions
+}

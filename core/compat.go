@@ -37,8 +37,10 @@ func ParseCompatVersion(s string) (CompatVersion, error) {
 	if end := strings.IndexAny(rest, ".-+"); end >= 0 {
 		rest = rest[:end]
 	}
+
 	minor, err := strconv.Atoi(rest)
-	if !isMajorOne || err != nil || minor < CompatOldest.minor() || minor > CompatNewest.minor() {
+	isSupported := minor >= CompatOldest.minor() && minor <= CompatNewest.minor()
+	if !isMajorOne || err != nil || !isSupported {
 		return CompatNewest, fmt.Errorf("%q is not a supported Marathon version; supported versions are %s to %s",
 			s, CompatOldest, CompatNewest)
 	}

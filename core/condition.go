@@ -69,7 +69,8 @@ func (c Condition) MarshalText() ([]byte, error) { return []byte(c.String()), ni
 // UnmarshalText decodes the name of a condition.
 func (c *Condition) UnmarshalText(text []byte) error {
 	var ok bool
-	if *c, ok = ParseCondition(string(text)); !ok {
+	*c, ok = ParseCondition(string(text))
+	if !ok {
 		return fmt.Errorf("invalid condition %q", text)
 	}
 	return nil
@@ -138,6 +139,7 @@ var allowedTransitions = func() (t [conditionCount]conditionSet) {
 	t[Killing] = newConditionSet(Running, Unreachable, UnreachableInactive) | ends
 	t[Unreachable] = newConditionSet(Staging, Starting, Running, Killing, UnreachableInactive) | ends
 	t[UnreachableInactive] = newConditionSet(Staging, Starting, Running, Killing, Unreachable) | ends
+
 	for c := Scheduled; c < conditionCount; c++ {
 		if terminalSet.has(c) {
 			t[c] = newConditionSet(Provisioned, Scheduled) | ends
@@ -163,6 +165,7 @@ func AggregateCondition(tasks []Task) Condition {
 	if len(tasks) == 1 {
 		return tasks[0].Condition
 	}
+
 	for _, c := range conditionPrecedence {
 		for n := range tasks {
 			if tasks[n].Condition == c {
@@ -178,15 +181,16 @@ func AggregateCondition(tasks []Task) Condition {
 func AggregateHealth(tasks []Task) Health {
 	health := HealthUnknown
 	for _, t := range tasks {
-		if t.Condition != Running {
-			if t.Condition != Finished {
-				return HealthUnknown
-			}
+		if t.Condition == Finished {
 			continue
+		}
+		if t.Condition != Running {
+			return HealthUnknown
 		}
 		if t.Status == nil {
 			continue
 		}
+
 		switch t.Status.Healthy {
 		case Unhealthy:
 			return Unhealthy

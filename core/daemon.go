@@ -21,6 +21,7 @@ func DaemonConflicts(spec RunSpec) (v Violations) {
 		v.Add("/labels/"+LabelDaemon, "is supported only for apps; remove the label")
 		return v
 	}
+
 	const remedy = ", or remove the label " + LabelDaemon
 	if app.Instances > 1 {
 		v.Add("/instances", "a daemon runs one instance on every agent; use 1 (on) or 0 (off)"+remedy)
@@ -34,6 +35,7 @@ func DaemonConflicts(spec RunSpec) (v Violations) {
 	if app.IsResident() || hasExternalVolume(app) {
 		v.Add("/container/volumes", "a daemon cannot have persistent or external volumes; use a host path"+remedy)
 	}
+
 	for _, c := range app.Constraints {
 		if !isDaemonConstraint(c) {
 			v.Add("/constraints", "a daemon does not support "+c.Field+":"+c.Operator+

@@ -92,12 +92,18 @@ func (d *Deployment) AffectedSpecs() []Action {
 	for _, s := range d.Steps {
 		total += len(s.Actions)
 	}
+
 	out := make([]Action, 0, total)
 	isListed := func(id PathID) bool { return slices.ContainsFunc(out, func(a Action) bool { return a.Spec == id }) }
 	if total > maxLinearSearchActions {
 		seen := make(map[PathID]bool, total)
-		isListed = func(id PathID) bool { was := seen[id]; seen[id] = true; return was }
+		isListed = func(id PathID) bool {
+			wasSeen := seen[id]
+			seen[id] = true
+			return wasSeen
+		}
 	}
+
 	for _, s := range d.Steps {
 		for _, a := range s.Actions {
 			if !isListed(a.Spec) {

@@ -21,6 +21,7 @@ func (r DestroyRequest) Destroys(i *Instance) bool {
 	if !i.HoldsData() {
 		return true
 	}
+
 	switch r {
 	case InstanceWiped:
 		return !i.IsRetained()
@@ -62,6 +63,7 @@ func (i *Instance) WithDeleteRequested(isSelected func(Volume) bool) *Instance {
 	for n, v := range r.Volumes {
 		r.Volumes[n].DeleteRequested = isSelected(v)
 	}
+
 	marked := i.Clone()
 	marked.Reservation = &r
 	return marked

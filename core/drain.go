@@ -19,13 +19,19 @@ func (d *Drain) IsAutomatic() bool { return d.By.User == CapacityUser }
 // Replaces reports whether d should be stored in place of the agent's existing drain, which may be nil. An operator's
 // drain replaces an automatic drain, so that the capacity controller can no longer cancel the drain.
 func (d *Drain) Replaces(existing *Drain) bool {
-	return existing == nil || existing.IsAutomatic() && !d.IsAutomatic()
+	if existing == nil {
+		return true
+	}
+	return existing.IsAutomatic() && !d.IsAutomatic()
 }
 
 // LeavesCordonedAgent reports whether the instance of a spec is replaced as soon as its agent is cordoned in the engine.
 // This applies to an only instance that must stay available and can run next to its replacement. Other instances stay
 // until the engine evicts them.
 func LeavesCordonedAgent(spec RunSpec) bool {
-	return spec.InstanceCount() == 1 && spec.UpgradePolicy().MinimumHealthCapacity > 0 && !IsDaemon(spec) &&
-		!spec.IsResident() && !hasExternalVolume(spec)
+	mustStayAvailable := spec.InstanceCount() == 1 && spec.UpgradePolicy().MinimumHealthCapacity > 0
+	if !mustStayAvailable {
+		return false
+	}
+	return !IsDaemon(spec) && !spec.IsResident() && !hasExternalVolume(spec)
 }

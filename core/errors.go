@@ -47,6 +47,7 @@ func (v *Violations) Add(path string, messages ...string) {
 			return
 		}
 	}
+
 	if len(*v) < MaxViolations {
 		*v = append(*v, Detail{Path: path, Errors: messages})
 	}
@@ -101,10 +102,15 @@ func (e *Error) Error() string {
 	if len(e.Details) == 0 {
 		return e.Message
 	}
+
 	var b strings.Builder
 	b.WriteString(e.Message)
 	for i, d := range slices.Concat(e.Hints, e.Details) {
-		b.WriteString(map[bool]string{true: ": ", false: "; "}[i == 0])
+		if i == 0 {
+			b.WriteString(": ")
+		} else {
+			b.WriteString("; ")
+		}
 		b.WriteString(d.Path + " " + strings.Join(d.Errors, ", "))
 	}
 	return b.String()

@@ -198,14 +198,23 @@ func (e *Event) Payload() ([]byte, error) {
 			out = append(b[:len(b)-1], ',')
 		}
 	}
+
 	timestamp, err := e.At.MarshalJSON()
 	if err != nil {
 		return nil, err
 	}
+
 	if timestampFirstEvents[e.Type] {
-		return append(append(append(append(append(out, `"timestamp":`...), timestamp...), `,"eventType":"`...), e.Type...),
-			`"}`...), nil
+		out = append(out, `"timestamp":`...)
+		out = append(out, timestamp...)
+		out = append(out, `,"eventType":"`...)
+		out = append(out, e.Type...)
+		return append(out, `"}`...), nil
 	}
-	out = append(append(append(out, `"eventType":"`...), e.Type...), `","timestamp":`...)
-	return append(append(out, timestamp...), '}'), nil
+
+	out = append(out, `"eventType":"`...)
+	out = append(out, e.Type...)
+	out = append(out, `","timestamp":`...)
+	out = append(out, timestamp...)
+	return append(out, '}'), nil
 }

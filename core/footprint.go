@@ -31,6 +31,7 @@ func referencedBytes(v reflect.Value) (n int) {
 		if v.Len() == 0 {
 			return 0
 		}
+
 		const minSlots = 8 // A map allocates at least this many slots and keeps about half of them free.
 		n = max(2*v.Len(), minSlots) * int(v.Type().Key().Size()+v.Type().Elem().Size())
 		for entry := v.MapRange(); entry.Next(); {

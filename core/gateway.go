@@ -13,7 +13,10 @@ type EventPosition struct {
 
 // IsBefore reports whether p precedes other.
 func (p EventPosition) IsBefore(other EventPosition) bool {
-	return p.Batch < other.Batch || p.Batch == other.Batch && p.Index < other.Index
+	if p.Batch != other.Batch {
+		return p.Batch < other.Batch
+	}
+	return p.Index < other.Index
 }
 
 // Gateway is a gateway that has registered with the leader. It is stored, so that a new leader waits for the gateway

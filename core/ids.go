@@ -65,7 +65,8 @@ func ParseInstanceID(s string) (InstanceID, bool) {
 func (i InstanceID) split() (safePath, uuid string) {
 	dot := strings.LastIndexByte(string(i), '.')
 	marker, uuid, _ := strings.Cut(string(i[dot+1:]), "-")
-	if dot <= 0 || uuid == "" || marker != "instance" && marker != "marathon" {
+	isKnownMarker := marker == "instance" || marker == "marathon"
+	if dot <= 0 || uuid == "" || !isKnownMarker {
 		return "", ""
 	}
 	return string(i[:dot]), uuid
@@ -87,7 +88,8 @@ func (i InstanceID) UUID() string {
 
 // IsLegacy reports whether the ID has the form that Marathon used for app instances before 1.8.
 func (i InstanceID) IsLegacy() bool {
-	return strings.HasPrefix(string(i[max(0, strings.LastIndexByte(string(i), '.')):]), legacyMarker)
+	lastDot := max(0, strings.LastIndexByte(string(i), '.'))
+	return strings.HasPrefix(string(i[lastDot:]), legacyMarker)
 }
 
 // ReservationLabel returns the value of the marathon_task_id label for a new reservation of the instance.
@@ -121,11 +123,18 @@ func IncarnationAt(now Timestamp) int { return int(now) }
 // NextTaskNumber returns the incarnation number for the task IDs of the instance's next launch. It returns 0 if those
 // IDs contain no incarnation.
 func (i *Instance) NextTaskNumber(v CompatVersion) int {
-	if !v.RelaunchesInstances() && i.Reservation == nil && len(i.Tasks) == 0 && (i.Pod || i.ID.IsLegacy()) {
-		return 0
+	if v.RelaunchesInstances() {
+		// Marathon counts the reservation of a pod as its first incarnation.
+		if i.Pod && i.Reservation != nil && i.Incarnation == 0 {
+			return 2
+		}
+		return i.Incarnation + 1
 	}
-	if v.RelaunchesInstances() && i.Pod && i.Reservation != nil && i.Incarnation == 0 {
-		return 2 // Marathon counts the reservation of a pod as its first incarnation.
+
+	// Older releases number the tasks of such an instance only if it is resident or has been launched before.
+	isSingleLaunch := i.Reservation == nil && len(i.Tasks) == 0
+	if isSingleLaunch && (i.Pod || i.ID.IsLegacy()) {
+		return 0
 	}
 	return i.Incarnation + 1
 }
@@ -133,7 +142,8 @@ func (i *Instance) NextTaskNumber(v CompatVersion) int {
 // NextTaskID returns the task ID for a container in the instance's next launch. An instance with a legacy ID keeps the
 // legacy form of task IDs under every compatibility version, as it does in Marathon.
 func (i *Instance) NextTaskID(container string, v CompatVersion) TaskID {
-	number, legacy := i.NextTaskNumber(v), container == AppContainer && i.ID.IsLegacy()
+	number := i.NextTaskNumber(v)
+	legacy := container == AppContainer && i.ID.IsLegacy()
 	switch {
 	case legacy && number == 0:
 		return TaskID(i.ID.ReservationLabel())
@@ -161,6 +171,7 @@ func (t TaskID) Instance() (id InstanceID, ok bool) {
 	if unnumbered, ok := strings.CutSuffix(strings.TrimRight(s, "0123456789"), "."); ok {
 		s = unnumbered
 	}
+
 	s = s[:max(0, strings.LastIndexByte(s, '.'))]
 	if dot := strings.LastIndexByte(s, '.'); dot <= 0 || !strings.HasPrefix(s[dot:], ".instance-") {
 		return "", false
@@ -175,6 +186,7 @@ func parseCurrentTaskID(s string) (TaskIDParts, bool) {
 	if path == "" || strings.Contains(uuid, "_") { // in older forms, an underscore precedes the container name
 		return TaskIDParts{}, false
 	}
+
 	container, number, _ := strings.Cut(s[len(id)+1:], ".")
 	n, err := strconv.Atoi(number)
 	if err != nil || container == "" {
@@ -191,13 +203,21 @@ func parseLegacyTaskID(s string) (TaskIDParts, bool) {
 		if err != nil {
 			return TaskIDParts{}, false
 		}
-		s, incarnation = rest, n
+		s = rest
+		incarnation = n
 	}
+
 	separator := len(s) - uuidLength - 1
-	if separator <= 0 || s[separator] != '.' && s[separator] != '_' || s[separator+9] != '-' ||
-		uuid.Validate(s[separator+1:]) != nil {
+	if separator <= 0 {
 		return TaskIDParts{}, false
 	}
+
+	// The first hyphen of the UUID is checked separately, because that is cheaper than a failed validation.
+	hasSeparator := s[separator] == '.' || s[separator] == '_'
+	if !hasSeparator || s[separator+9] != '-' || uuid.Validate(s[separator+1:]) != nil {
+		return TaskIDParts{}, false
+	}
+
 	path := s[:separator]
 	if len(InstanceID(path).UUID()) == uuidLength { // The ID belongs to a pod whose container name looks like a UUID.
 		return TaskIDParts{}, false
@@ -226,6 +246,7 @@ func ParseTaskID(id TaskID) (TaskIDParts, error) {
 	if !ok {
 		return TaskIDParts{}, fmt.Errorf("invalid task ID %q", id)
 	}
+
 	if parts.Container == anonymousContainer {
 		parts.Container = AppContainer
 	}

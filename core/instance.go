@@ -226,6 +226,7 @@ func (i *Instance) CloneWithStatus() (*Instance, *TaskStatus) {
 	if len(i.Tasks) != 1 {
 		return i.Clone(), new(TaskStatus)
 	}
+
 	block := &struct {
 		Instance
 		task   [1]Task
@@ -237,7 +238,13 @@ func (i *Instance) CloneWithStatus() (*Instance, *TaskStatus) {
 
 // IsScheduled reports whether the instance is waiting for an offer: its goal is Running and it has no task on an agent.
 func (i *Instance) IsScheduled() bool {
-	return i.Goal == GoalRunning && (i.Condition == Scheduled || i.Condition.IsTerminal() && !i.hasLiveTask())
+	if i.Goal != GoalRunning {
+		return false
+	}
+	if i.Condition.IsTerminal() {
+		return !i.hasLiveTask()
+	}
+	return i.Condition == Scheduled
 }
 
 // hasLiveTask reports whether the instance is a pod with a task that has not terminated. When one container of a pod
@@ -257,19 +264,27 @@ func (i *Instance) hasLiveTask() bool {
 
 // IsQueued reports whether the instance is in the launch queue, that is, scheduled or provisioned.
 func (i *Instance) IsQueued() bool {
-	return i.IsScheduled() || i.Goal == GoalRunning && i.Condition == Provisioned
+	isProvisioned := i.Goal == GoalRunning && i.Condition == Provisioned
+	return isProvisioned || i.IsScheduled()
 }
 
 // IsLaunched reports whether a task of the instance may exist on an agent.
 func (i *Instance) IsLaunched() bool {
-	return i.Condition.IsActive() || i.Condition == UnreachableInactive || i.Condition.IsTerminal() && i.hasLiveTask()
+	if i.Condition.IsTerminal() {
+		return i.hasLiveTask()
+	}
+	return i.Condition.IsActive() || i.Condition == UnreachableInactive
 }
 
 // IsTerminating reports whether the instance is being killed or is terminating, and may still have a task on a
 // reachable agent.
 func (i *Instance) IsTerminating() bool {
-	return i.IsLaunched() && i.Condition != Unreachable && i.Condition != UnreachableInactive &&
-		(i.Goal != GoalRunning || i.KillReason != "" || i.Condition == Killing || i.Condition.IsTerminal())
+	if !i.IsLaunched() || i.Condition.IsUnreachable() {
+		return false
+	}
+
+	isKillDecided := i.Goal != GoalRunning || i.KillReason != ""
+	return isKillDecided || i.Condition == Killing || i.Condition.IsTerminal()
 }
 
 // IsBeingDeleted reports whether the engine has accepted the deletion of the instance's tasks. They may still be
@@ -278,6 +293,7 @@ func (i *Instance) IsBeingDeleted() bool {
 	if i.Condition != Killing {
 		return false
 	}
+
 	for n := range i.Tasks {
 		if s := i.Tasks[n].Status; s != nil && s.Reason == ReasonDeleting {
 			return true
@@ -302,8 +318,10 @@ func (i *Instance) Address() string {
 // IsExpunged reports whether the instance is decommissioned and its record is kept only until the agent releases the
 // reservation. The API hides such instances, because Marathon deletes them immediately.
 func (i *Instance) IsExpunged() bool {
-	return i.Goal == GoalDecommissioned && i.Reservation != nil &&
-		(!i.IsLaunched() || i.Condition == Unreachable || i.Condition == UnreachableInactive)
+	if i.Goal != GoalDecommissioned || i.Reservation == nil {
+		return false
+	}
+	return !i.IsLaunched() || i.Condition.IsUnreachable()
 }
 
 // IsOrphaned reports whether the record represents an orphaned reservation whose deletion has not been requested. A
@@ -318,13 +336,15 @@ func (i *Instance) IsRetained() bool { return i.IsOrphaned() && i.Reservation.Is
 
 // HoldsData reports whether a task may have written to the instance's volumes.
 func (i *Instance) HoldsData() bool {
-	return i.Reservation != nil && len(i.Reservation.Volumes) > 0 && (!i.Reservation.IsUnused || i.IsLaunched())
+	hasVolumes := i.Reservation != nil && len(i.Reservation.Volumes) > 0
+	return hasVolumes && (!i.Reservation.IsUnused || i.IsLaunched())
 }
 
 // IsDurable reports whether the instance must be stored. An instance that has never had an agent is not stored, because
 // a new leader can recreate it from the spec's instance count. Storing it would double the number of writes per launch.
 func (i *Instance) IsDurable() bool {
-	return i.Incarnation > 0 || i.Agent != nil || i.Reservation != nil || len(i.Tasks) > 0
+	wasLaunched := i.Incarnation > 0 || len(i.Tasks) > 0
+	return wasLaunched || i.Agent != nil || i.Reservation != nil
 }
 
 // TaskFailure is the record that the API returns as an app's lastTaskFailure.
@@ -342,17 +362,24 @@ type TaskFailure struct {
 // IsPlaced reports whether the instance's location counts toward constraints. Unlike in Marathon, an instance that only
 // holds a reservation counts too (D-34).
 func (i *Instance) IsPlaced() bool {
-	return i.Agent != nil && !i.Condition.IsLost() && (!i.IsScheduled() || i.Reservation != nil) && !i.IsOrphaned()
+	if i.Agent == nil || i.Condition.IsLost() || i.IsOrphaned() {
+		return false
+	}
+	return !i.IsScheduled() || i.Reservation != nil
 }
 
 // UnreachableSince returns the earliest time at which a task of the instance became unreachable, or Since if no task
 // records that time.
 func (i *Instance) UnreachableSince() (earliest Timestamp) {
 	for _, t := range i.Tasks {
-		if t.Status != nil && t.Status.UnreachableSince != 0 && (earliest == 0 || t.Status.UnreachableSince < earliest) {
+		if t.Status == nil || t.Status.UnreachableSince == 0 {
+			continue
+		}
+		if earliest == 0 || t.Status.UnreachableSince < earliest {
 			earliest = t.Status.UnreachableSince
 		}
 	}
+
 	if earliest == 0 {
 		earliest = i.Since
 	}

@@ -60,7 +60,8 @@ var jobPathReplacer = strings.NewReplacer("_", "-", " ", "-", "#", "-")
 func (k JobKey) relativePath() PathID {
 	parts := strings.Split(jobPathReplacer.Replace(strings.ToLower(k.Name())), ".")
 	for n, part := range parts {
-		if parts[n] = strings.Trim(part, "-"); parts[n] == "" {
+		parts[n] = strings.Trim(part, "-")
+		if parts[n] == "" {
 			parts[n] = "0"
 		}
 	}
@@ -158,10 +159,26 @@ type Retry struct {
 // App converts the task to the definition of an app with one instance. The app shares its maps and slices with the
 // task.
 func (t *JobTask) App(id PathID) *App {
-	a := &App{ID: id, Instances: 1, Cmd: t.Cmd, Args: t.Args, User: t.User, CPUs: t.CPUs, Mem: t.Mem, Disk: t.Disk,
-		GPUs: t.GPUs, Env: t.Env, Secrets: t.Secrets, Labels: t.Labels, Constraints: t.Constraints,
-		Fetch: t.Fetch, Container: t.Container, Networks: t.Networks, Executor: t.Executor,
-		TaskKillGracePeriodSeconds: t.GraceSeconds}
+	a := &App{
+		ID:                         id,
+		Instances:                  1,
+		Cmd:                        t.Cmd,
+		Args:                       t.Args,
+		User:                       t.User,
+		CPUs:                       t.CPUs,
+		Mem:                        t.Mem,
+		Disk:                       t.Disk,
+		GPUs:                       t.GPUs,
+		Env:                        t.Env,
+		Secrets:                    t.Secrets,
+		Labels:                     t.Labels,
+		Constraints:                t.Constraints,
+		Fetch:                      t.Fetch,
+		Container:                  t.Container,
+		Networks:                   t.Networks,
+		Executor:                   t.Executor,
+		TaskKillGracePeriodSeconds: t.GraceSeconds,
+	}
 	if len(a.Networks) == 0 {
 		a.Networks = []Network{{Mode: NetworkHost}}
 	}
@@ -189,28 +206,41 @@ type Schedule struct {
 }
 
 // Compile builds the Calendar and normalizes Cron. It returns an error if the timing is invalid.
-func (s *Schedule) Compile() (err error) {
-	var zone *time.Location
+func (s *Schedule) Compile() error {
 	if s.Interval != "" {
-		if s.Zone != "" {
-			zone, _ = calendar.LoadChronosZone(s.Zone)
-		}
-		interval, err := calendar.ParseInterval(s.Interval, zone, s.Since.Time())
-		if err != nil {
-			return err
-		}
-		interval.IsBounded = s.IsBounded
-		s.Calendar = interval
-		return nil
+		return s.compileInterval()
 	}
-	if zone, err = calendar.LoadZone(s.Zone); err != nil {
+	return s.compileCron()
+}
+
+func (s *Schedule) compileInterval() error {
+	var zone *time.Location
+	if s.Zone != "" {
+		zone, _ = calendar.LoadChronosZone(s.Zone) // An unknown zone means UTC; see HasUnknownZone.
+	}
+	interval, err := calendar.ParseInterval(s.Interval, zone, s.Since.Time())
+	if err != nil {
+		return err
+	}
+
+	interval.IsBounded = s.IsBounded
+	s.Calendar = interval
+	return nil
+}
+
+func (s *Schedule) compileCron() error {
+	zone, err := calendar.LoadZone(s.Zone)
+	if err != nil {
 		return err
 	}
 	c, err := calendar.ParseCron(s.Cron, zone)
-	if err == nil {
-		s.Calendar, s.Cron = c, c.String()
+	if err != nil {
+		return err
 	}
-	return err
+
+	s.Calendar = c
+	s.Cron = c.String()
+	return nil
 }
 
 // HasUnknownZone reports whether the schedule names a time zone that Chronos does not recognize. Such a schedule runs
@@ -254,19 +284,24 @@ func (s *Schedule) Remaining(st *JobState) string {
 	if !ok {
 		return ""
 	}
+
 	passed := i.CountUntil(st.HandledUntil.Time())
 	next := i.Occurrence(passed)
-	count := ""
+
+	var count string
 	switch {
 	case s.NextDue(st) == 0:
 		count = "0"
 	case i.Count == calendar.Forever:
+		count = ""
 	case i.IsBounded:
 		count = strconv.Itoa(i.Count - passed)
 	default:
 		count = strconv.Itoa(i.Count - st.ScheduledRuns)
 	}
-	return "R" + count + "/" + next.Format(calendar.StartLayout) + s.Interval[strings.LastIndexByte(s.Interval, '/'):]
+
+	period := s.Interval[strings.LastIndexByte(s.Interval, '/'):]
+	return "R" + count + "/" + next.Format(calendar.StartLayout) + period
 }
 
 // AssumeRuns advances st to the given time, as if every scheduled time until then had started a run. It returns the
@@ -276,6 +311,7 @@ func (s *Schedule) AssumeRuns(st *JobState, until Timestamp) Timestamp {
 	if due == 0 || due > until {
 		return 0
 	}
+
 	last := s.Last(st.HandledUntil, until)
 	if i, ok := s.Calendar.(*calendar.Interval); ok {
 		handled := i.CountUntil(st.HandledUntil.Time())
@@ -286,6 +322,7 @@ func (s *Schedule) AssumeRuns(st *JobState, until Timestamp) Timestamp {
 		st.ScheduledRuns += runs
 		last = NewTimestamp(i.Occurrence(handled + runs - 1))
 	}
+
 	st.HandledUntil = last
 	return last
 }

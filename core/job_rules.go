@@ -30,10 +30,23 @@ type JobRules struct {
 
 var (
 	metronomeRules = JobRules{ExpiresWaitingRuns: true, SerializesChildren: true, CountsStops: true}
-	chronos2Rules  = JobRules{HasEpsilon: true, FollowsJob: true, WaitsForRetry: true,
-		CatchesUpWhenEnabled: true, HasFixedRetryDelay: true, DisablesItself: true}
-	chronos3Rules = JobRules{StaysDue: true, FollowsJob: true, QueuesOneRun: true, WaitsForRetry: true,
-		CatchesUpWhenEnabled: true, HasFixedRetryDelay: true, DisablesItself: true}
+	chronos2Rules  = JobRules{
+		HasEpsilon:           true,
+		FollowsJob:           true,
+		WaitsForRetry:        true,
+		CatchesUpWhenEnabled: true,
+		HasFixedRetryDelay:   true,
+		DisablesItself:       true,
+	}
+	chronos3Rules = JobRules{
+		StaysDue:             true,
+		FollowsJob:           true,
+		QueuesOneRun:         true,
+		WaitsForRetry:        true,
+		CatchesUpWhenEnabled: true,
+		HasFixedRetryDelay:   true,
+		DisablesItself:       true,
+	}
 )
 
 // Rules returns the rules of the program whose API defined the job. Workflows follow Metronome's rules.

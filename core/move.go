@@ -45,6 +45,7 @@ func InheritedEngine(tree Tree, spec RunSpec) string {
 	if _, labeled := spec.SpecLabels()[LabelEngine]; labeled || HasEngineConstraint(spec) {
 		return ""
 	}
+
 	for id := spec.SpecID(); id != Root; {
 		id = id.Parent()
 		if g, ok := tree.Group(id); ok && g.Engine != "" {
@@ -59,9 +60,13 @@ func InheritedEngine(tree Tree, spec RunSpec) string {
 // second one. Apps with the label MARATHON_SINGLE_INSTANCE_APP need no separate check, because validation ensures that
 // they have such an upgrade strategy.
 func StopsBeforeMoving(spec RunSpec) bool {
+	if spec.IsResident() {
+		return true
+	}
+
 	policy := spec.UpgradePolicy()
-	return spec.IsResident() || spec.InstanceCount() == 1 && !IsDaemon(spec) && policy.MaximumOverCapacity == 0 &&
-		(policy.MinimumHealthCapacity == 0 || hasExternalVolume(spec))
+	isSingleton := spec.InstanceCount() == 1 && !IsDaemon(spec) && policy.MaximumOverCapacity == 0
+	return isSingleton && (policy.MinimumHealthCapacity == 0 || hasExternalVolume(spec))
 }
 
 func hasExternalVolume(spec RunSpec) bool {
@@ -81,6 +86,7 @@ func (j *Job) Apps() (apps []*App) {
 	if j.Task != nil {
 		return []*App{j.Task.App(id)}
 	}
+
 	for n := range j.Workflow.Steps {
 		if task := j.Workflow.Steps[n].Task; task != nil {
 			apps = append(apps, task.App(id))

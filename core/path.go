@@ -28,6 +28,7 @@ func ParsePath(path string, base PathID) (PathID, error) {
 	if !strings.HasPrefix(path, "/") {
 		full = string(base) + "/" + path
 	}
+
 	var segments []string
 	for _, s := range strings.Split(full, "/") {
 		switch s {
@@ -44,6 +45,7 @@ func ParsePath(path string, base PathID) (PathID, error) {
 			segments = append(segments, s)
 		}
 	}
+
 	if len(segments) > MaxPathDepth {
 		return "", fmt.Errorf("path has %d segments; the maximum is %d", len(segments), MaxPathDepth)
 	}

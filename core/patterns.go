@@ -38,20 +38,24 @@ type PatternBudget struct {
 // parsed only if its length is within the limit.
 func (p *PatternBudget) Add(pattern string) error {
 	factor := max(p.limitFactor, 1)
-	if p.bytes += parseCost(pattern); p.bytes > factor*MaxPatternBytes {
+	p.bytes += parseCost(pattern)
+	if p.bytes > factor*MaxPatternBytes {
 		return fmt.Errorf("LIKE and UNLIKE patterns are too long: their total length must not exceed %d bytes, "+
 			"and a class such as \\p{L} counts as %d bytes", MaxPatternBytes, classBytes)
 	}
 	if p.steps > factor*MaxPatternSteps {
 		return errTooManySteps
 	}
+
 	steps := backtrackingSteps + len(pattern)
 	if re, err := syntax.Parse(pattern, syntax.Perl); err == nil {
 		steps = PatternSteps(re)
 	} else if _, err := CompileBacktracking(pattern); err != nil {
 		return err
 	}
-	if p.steps += steps; p.steps > factor*MaxPatternSteps {
+
+	p.steps += steps
+	if p.steps > factor*MaxPatternSteps {
 		return errTooManySteps
 	}
 	return nil
@@ -73,15 +77,22 @@ var caseInsensitiveFlag = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 
 // parseCost returns the length of a pattern plus a surcharge for constructs that are expensive to parse.
 func parseCost(pattern string) int {
-	cost, foldsCase := len(pattern), caseInsensitiveFlag.MatchString(pattern)
+	cost := len(pattern)
+	foldsCase := caseInsensitiveFlag.MatchString(pattern)
 	for i := 0; i+1 < len(pattern); i++ {
-		switch next := pattern[i+1]; {
-		case pattern[i] == '\\' && (next == 'p' || next == 'P'):
+		current, next := pattern[i], pattern[i+1]
+		if current == '\\' && (next == 'p' || next == 'P') {
 			cost += classBytes
-		case !foldsCase:
-		case pattern[i] == '\\' && strings.IndexByte("dDsSwW", next) >= 0, pattern[i] == '[' && next == ':':
+			continue
+		}
+		if !foldsCase {
+			continue
+		}
+
+		switch {
+		case current == '\\' && strings.IndexByte("dDsSwW", next) >= 0, current == '[' && next == ':':
 			cost += foldedClassBytes
-		case pattern[i] == '-' && (next >= utf8.RuneSelf || strings.HasPrefix(pattern[i+1:], `\x`)):
+		case current == '-' && (next >= utf8.RuneSelf || strings.HasPrefix(pattern[i+1:], `\x`)):
 			cost += foldedRangeBytes
 		}
 	}
@@ -98,6 +109,7 @@ func PatternSteps(re *syntax.Regexp) int {
 	for _, sub := range re.Sub {
 		n = min(n+PatternSteps(sub), maxCountedSteps)
 	}
+
 	switch re.Op {
 	case syntax.OpLiteral:
 		return len(re.Rune)
@@ -130,6 +142,7 @@ func CheckStoredPatterns(s RunSpec) error {
 		}
 		return nil
 	}
+
 	if err := check(s.PlacementConstraints()); err != nil {
 		return err
 	}

@@ -189,7 +189,8 @@ func (p *Pod) SpecVersionInfo() VersionInfo {
 // WithVersion returns a copy of the pod with the given version and VersionInfo.
 func (p *Pod) WithVersion(v Timestamp, info VersionInfo) RunSpec {
 	c := *p
-	c.Version, c.VersionInfo = v, &info
+	c.Version = v
+	c.VersionInfo = &info
 	return &c
 }
 
@@ -199,8 +200,10 @@ func (p *Pod) EnvVarCount() int {
 	perContainer, endpoints := 0, 0
 	for i := range p.Containers {
 		c := &p.Containers[i]
-		perContainer, endpoints = perContainer+len(c.Environment)+len(c.Labels), endpoints+len(c.Endpoints)
+		perContainer += len(c.Environment) + len(c.Labels)
+		endpoints += len(c.Endpoints)
 	}
+
 	const perEndpoint = 3
 	return perContainer + len(p.Containers)*(len(p.Environment)+len(p.Labels)+perEndpoint*endpoints)
 }
@@ -247,11 +250,13 @@ func (p *Pod) PlacementConstraints() []Constraint {
 	if len(p.Scheduling.Placement.Constraints) == 0 {
 		return nil
 	}
+
 	out := make([]Constraint, len(p.Scheduling.Placement.Constraints))
 	for i, c := range p.Scheduling.Placement.Constraints {
 		out[i] = Constraint{Field: c.FieldName, Operator: c.Operator}
 		if c.Value != nil {
-			out[i].Value, out[i].HasValue = *c.Value, true
+			out[i].Value = *c.Value
+			out[i].HasValue = true
 		}
 	}
 	return out
@@ -286,11 +291,13 @@ func (p *Pod) SameConfig(other RunSpec) bool {
 	if !ok {
 		return false
 	}
+
 	x, y := *p, *otherPod
 	for _, pod := range []*Pod{&x, &y} {
 		pod.Scaling.Instances = 0
 		pod.ExecutorResources = ExecutorResources{}
-		pod.Scheduling.UnreachableStrategy, pod.Scheduling.KillSelection = UnreachableStrategy{}, ""
+		pod.Scheduling.UnreachableStrategy = UnreachableStrategy{}
+		pod.Scheduling.KillSelection = ""
 		pod.LegacySharedCgroups = false
 	}
 	return samePod(x, y)
@@ -308,14 +315,21 @@ func samePod(x, y Pod) bool { return reflect.DeepEqual(canonicalPod(x), canonica
 // irrelevant, and replaces empty collections with nil. The API has already normalized the collections inside
 // containers.
 func canonicalPod(p Pod) Pod {
-	p.Version, p.VersionInfo = 0, nil
-	p.Labels, p.Environment, p.Secrets = nilIfEmptyMap(p.Labels), nilIfEmptyMap(p.Environment), nilIfEmptyMap(p.Secrets)
-	p.Volumes, p.Networks = nilIfEmpty(p.Volumes), nilIfEmpty(p.Networks)
+	p.Version = 0
+	p.VersionInfo = nil
+
+	p.Labels = nilIfEmptyMap(p.Labels)
+	p.Environment = nilIfEmptyMap(p.Environment)
+	p.Secrets = nilIfEmptyMap(p.Secrets)
+	p.Volumes = nilIfEmpty(p.Volumes)
+	p.Networks = nilIfEmpty(p.Networks)
 	p.Scheduling.Placement.AcceptedResourceRoles = sortedSet(p.Scheduling.Placement.AcceptedResourceRoles)
+
 	p.Volumes = slices.Clone(p.Volumes)
 	for i := range p.Volumes {
 		p.Volumes[i].Persistent = canonicalPersistent(p.Volumes[i].Persistent)
 	}
+
 	constraints := slices.Clone(nilIfEmpty(p.Scheduling.Placement.Constraints))
 	slices.SortFunc(constraints, func(a, b PodConstraint) int {
 		return cmp.Or(cmp.Compare(a.FieldName, b.FieldName), cmp.Compare(a.Operator, b.Operator),

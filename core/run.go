@@ -87,10 +87,17 @@ type Attempt struct {
 // AttemptOf returns the Attempt that describes an instance's task. The instance must have been launched.
 func AttemptOf(i *Instance) Attempt {
 	t := &i.Tasks[0]
-	a := Attempt{TaskID: t.ID, State: TaskCreated, Engine: i.Agent.Engine, AgentID: i.Agent.ID, Host: i.Agent.Host,
-		StartedAt: t.StagedAt}
+	a := Attempt{
+		TaskID:    t.ID,
+		State:     TaskCreated,
+		Engine:    i.Agent.Engine,
+		AgentID:   i.Agent.ID,
+		Host:      i.Agent.Host,
+		StartedAt: t.StagedAt,
+	}
 	if t.Status != nil {
-		a.State, a.Message = t.Status.State, t.Status.Message
+		a.State = t.Status.State
+		a.Message = t.Status.Message
 	}
 	return a
 }
@@ -130,6 +137,7 @@ const (
 func NewRunID(j *Job, at Timestamp, nonce uint64) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %d %d", j.Key, j.Created, at, nonce))
 	sum[0] %= uppercaseLetters
+
 	id := at.Time().AppendFormat(nil, runIDTimeLayout)
 	for _, b := range sum[:runIDSuffixLength] {
 		id = append(id, runIDAlphabet[int(b)%len(runIDAlphabet)])
@@ -140,5 +148,10 @@ func NewRunID(j *Job, at Timestamp, nonce uint64) string {
 // IsRun reports whether p is the Path of a run rather than the ID of an app or pod.
 func (p PathID) IsRun() bool {
 	suffix := len(p) - runIDSuffixLength
-	return suffix > len(runIDTimeLayout) && 'A' <= p[suffix] && p[suffix] <= 'Z' && p[suffix-len(runIDTimeLayout)-1] == '/'
+	if suffix <= len(runIDTimeLayout) {
+		return false
+	}
+
+	// The last segment must have the length of a run ID, and its suffix must start with a capital letter.
+	return 'A' <= p[suffix] && p[suffix] <= 'Z' && p[suffix-len(runIDTimeLayout)-1] == '/'
 }

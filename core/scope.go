@@ -25,6 +25,7 @@ func NewScope(paths []PathID) Scope {
 			outermost = append(outermost, string(p))
 		}
 	}
+
 	slices.Sort(outermost)
 	return Scope(strings.Join(slices.Compact(outermost), " "))
 }

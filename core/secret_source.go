@@ -25,14 +25,17 @@ func KubernetesSecret(source string) (name, key string) {
 		}
 		source = rest
 	}
+
 	if m := secretNameAndKey.FindStringSubmatch(source); m != nil {
 		return m[1], m[2]
 	}
+
 	source, key, hasKey := strings.Cut(source, "@")
 	dir, last := path.Split(path.Clean("/" + source)[1:])
 	if !hasKey {
 		key = last
 	}
+
 	parts := strings.FieldsFunc(dir, func(r rune) bool { return r == '/' || r == '.' })
 	parts = append(parts, last)
 	for i := range parts {

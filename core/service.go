@@ -25,7 +25,8 @@ func IsServiceName(name string) bool { return serviceNamePattern.MatchString(nam
 // none. An invalid name is ignored. An imported definition can contain one.
 func RequestedServiceName(spec RunSpec) string {
 	name := spec.SpecLabels()[LabelService]
-	if name == "" || name == ServiceHeadless || name == ServiceNone || !IsServiceName(name) {
+	selectsKind := name == ServiceHeadless || name == ServiceNone
+	if name == "" || selectsKind || !IsServiceName(name) {
 		return ""
 	}
 	return name

@@ -114,6 +114,7 @@ func SameTasks(a, b RunSpec) bool {
 		c.HealthChecks = WithDefaultPortIndex(c.HealthChecks)
 		return &c
 	}
+
 	return withPortIndex(a).SameConfig(withPortIndex(b))
 }
 

@@ -30,7 +30,8 @@ func (t Timestamp) String() string { return string(t.Append(make([]byte, 0, time
 // Append appends the result of String to b.
 func (t Timestamp) Append(b []byte) []byte {
 	at := t.Time()
-	b, ms := at.AppendFormat(b, time.RFC3339), at.Nanosecond()/1e6 // RFC3339 has a fast path in package time
+	b = at.AppendFormat(b, time.RFC3339) // RFC3339 has a fast path in package time
+	ms := at.Nanosecond() / 1e6
 	return append(b[:len(b)-1], '.', byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10), 'Z')
 }
 
@@ -50,6 +51,7 @@ func (t *Timestamp) UnmarshalJSON(b []byte) error {
 	if err != nil {
 		return err
 	}
+
 	*t = v
 	return nil
 }
@@ -65,6 +67,5 @@ func ParseTimestamp(s string) (Timestamp, error) {
 			return NewTimestamp(v), nil
 		}
 	}
-	return 0, &Error{Kind: Invalid,
-		Message: fmt.Sprintf("Invalid timestamp provided '%s'. Expecting ISO-8601 datetime string.", s)}
+	return 0, Errorf(Invalid, "Invalid timestamp provided '%s'. Expecting ISO-8601 datetime string.", s)
 }

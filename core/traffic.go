@@ -73,13 +73,16 @@ func ParseRateLimit(value string) (float64, error) {
 
 // ParseMaxBody parses the value of LabelMaxBody and returns bytes. The suffixes k, m and g are powers of 1024.
 func ParseMaxBody(value string) (int64, error) {
-	digits, shift := strings.ToLower(value), 0
+	digits := strings.ToLower(value)
+	shift := 0
 	for n, suffix := range []string{"k", "m", "g"} {
 		if number, ok := strings.CutSuffix(digits, suffix); ok {
-			digits, shift = number, 10*(n+1)
+			digits = number
+			shift = 10 * (n + 1)
 			break
 		}
 	}
+
 	size, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil || size < 0 || size > math.MaxInt64>>shift {
 		return 0, errors.New("expected a size such as 512k or 10m")

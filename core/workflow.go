@@ -102,7 +102,8 @@ const MaxOperandBytes = 64 << 10
 // IsSatisfied reports whether the condition is true for all of the values. A comparison with <, <=, > or >= is false
 // unless both operands are numbers or both are strings.
 func (w *StepCondition) IsSatisfied(values []json.RawMessage) bool {
-	constant, seen := w.Value.decode(), map[string]bool{}
+	constant := w.Value.decode()
+	seen := map[string]bool{}
 	for _, v := range values {
 		if !seen[string(v)] && !w.compare(Value{Raw: v}.decode(), constant) {
 			return false
@@ -126,7 +127,21 @@ func (w *StepCondition) compare(a, b any) bool {
 func compareOrdered[T cmp.Ordered](a any, op string, b any) bool {
 	x, aOK := a.(T)
 	y, bOK := b.(T)
-	return aOK && bOK && (op == "<" && x < y || op == "<=" && x <= y || op == ">" && x > y || op == ">=" && x >= y)
+	if !aOK || !bOK {
+		return false
+	}
+
+	switch op {
+	case "<":
+		return x < y
+	case "<=":
+		return x <= y
+	case ">":
+		return x > y
+	case ">=":
+		return x >= y
+	}
+	return false
 }
 
 // Value is an arbitrary JSON value. It is kept in encoded form so that large numbers do not lose precision.
@@ -144,7 +159,9 @@ func (v *Value) UnmarshalJSON(b []byte) error {
 	if err := json.Compact(&compact, b); err != nil {
 		return err
 	}
-	if *v = (Value{Raw: compact.Bytes()}); v.Raw[0] == '[' {
+
+	*v = Value{Raw: compact.Bytes()}
+	if v.Raw[0] == '[' {
 		return json.Unmarshal(v.Raw, &v.Items)
 	}
 	return nil
@@ -160,7 +177,8 @@ func (v Value) decode() (x any) {
 // EnvString returns the value for use in an environment variable. A string is unquoted, and any other value is returned
 // as JSON.
 func (v Value) EnvString() string {
-	if s := ""; bytes.HasPrefix(v.Raw, []byte(`"`)) && json.Unmarshal(v.Raw, &s) == nil {
+	var s string
+	if bytes.HasPrefix(v.Raw, []byte(`"`)) && json.Unmarshal(v.Raw, &s) == nil {
 		return s
 	}
 	return string(v.Raw)

@@ -31,9 +31,11 @@ func WorkloadOf(spec RunSpec) Workload {
 	w := Workload{Volumes: PersistentVolumes(spec), Constraints: spec.PlacementConstraints(), Labels: spec.SpecLabels()}
 	switch s := spec.(type) {
 	case *App:
-		w.Tasks, w.AcceptedRoles = []Resources{s.resources()}, s.AcceptedResourceRoles
+		w.Tasks = []Resources{s.resources()}
+		w.AcceptedRoles = s.AcceptedResourceRoles
 	case *Pod:
-		w.Executor, w.AcceptedRoles = s.ExecutorResources.Resources(), s.Scheduling.Placement.AcceptedResourceRoles
+		w.Executor = s.ExecutorResources.Resources()
+		w.AcceptedRoles = s.Scheduling.Placement.AcceptedResourceRoles
 		for n := range s.Containers {
 			w.Tasks = append(w.Tasks, s.Containers[n].Resources.resources())
 		}
@@ -47,6 +49,7 @@ func WorkloadOf(spec RunSpec) Workload {
 func WithWorkload(spec RunSpec, change func(*Workload)) RunSpec {
 	w := WorkloadOf(spec)
 	change(&w)
+
 	switch s := spec.(type) {
 	case *App:
 		return s.withWorkload(w)
@@ -65,9 +68,13 @@ func WithLabel(spec RunSpec, name, value string) RunSpec {
 }
 
 func (a *App) withWorkload(w Workload) *App {
-	c, r := *a, toPodResources(w.Tasks[0])
+	c := *a
+	r := toPodResources(w.Tasks[0])
 	c.CPUs, c.Mem, c.Disk, c.GPUs = r.CPUs, r.Mem, r.Disk, r.GPUs
-	c.Constraints, c.AcceptedResourceRoles, c.Labels = w.Constraints, w.AcceptedRoles, w.Labels
+	c.Constraints = w.Constraints
+	c.AcceptedResourceRoles = w.AcceptedRoles
+	c.Labels = w.Labels
+
 	if a.IsResident() {
 		c.Container = new(*a.Container)
 		c.Container.Volumes = withVolumes(a.Container.Volumes, w.Volumes,
@@ -77,12 +84,16 @@ func (a *App) withWorkload(w Workload) *App {
 }
 
 func (p *Pod) withWorkload(w Workload) *Pod {
-	c, r := *p, toPodResources(w.Executor)
-	c.ExecutorResources, c.Labels = ExecutorResources{r.CPUs, r.Mem, r.Disk}, w.Labels
+	c := *p
+	c.Labels = w.Labels
+
+	r := toPodResources(w.Executor)
+	c.ExecutorResources = ExecutorResources{r.CPUs, r.Mem, r.Disk}
 	c.Containers = slices.Clone(p.Containers)
 	for n := range c.Containers {
 		c.Containers[n].Resources = toPodResources(w.Tasks[n])
 	}
+
 	placement := PodPlacement{AcceptedResourceRoles: w.AcceptedRoles}
 	for _, constraint := range w.Constraints {
 		converted := PodConstraint{FieldName: constraint.Field, Operator: constraint.Operator}
@@ -92,6 +103,7 @@ func (p *Pod) withWorkload(w Workload) *Pod {
 		placement.Constraints = append(placement.Constraints, converted)
 	}
 	c.Scheduling.Placement = placement
+
 	c.Volumes = withVolumes(p.Volumes, w.Volumes, func(v *PodVolume) **PersistentVolume { return &v.Persistent })
 	return &c
 }
@@ -101,7 +113,8 @@ func (p *Pod) withWorkload(w Workload) *Pod {
 func withVolumes[V any](list []V, requests []VolumeRequest, persistent func(*V) **PersistentVolume) (out []V) {
 	for _, v := range list {
 		if p := persistent(&v); *p != nil {
-			*p, requests = requests[0].PersistentVolume, requests[1:]
+			*p = requests[0].PersistentVolume
+			requests = requests[1:]
 			if *p == nil {
 				continue
 			}
@@ -195,6 +208,7 @@ func HostPorts(spec RunSpec) (out []int) {
 		}
 		out = append(out, *port)
 	}
+
 	switch s := spec.(type) {
 	case *App:
 		switch {
@@ -212,6 +226,7 @@ func HostPorts(spec RunSpec) (out []int) {
 		if s.NeedsHostPorts() {
 			fallback = AnyHostPort
 		}
+
 		for n := range s.Containers {
 			for _, e := range s.Containers[n].Endpoints {
 				add(e.HostPort, fallback)
@@ -227,29 +242,39 @@ func HostPorts(spec RunSpec) (out []int) {
 func WithHostPorts(spec RunSpec, f func(host, container *int) *int) RunSpec {
 	switch s := spec.(type) {
 	case *App:
-		app := *s
-		if s.Container != nil {
-			app.Container = new(*s.Container)
-			mappings := slices.Clone(s.Container.PortMappings)
-			for n, m := range mappings {
-				mappings[n].HostPort = f(m.HostPort, &m.ContainerPort)
-			}
-			app.Container.PortMappings = mappings
-		}
-		return &app
+		return s.withHostPorts(f)
 	case *Pod:
-		pod := *s
-		pod.Containers = slices.Clone(s.Containers)
-		for k := range pod.Containers {
-			endpoints := slices.Clone(s.Containers[k].Endpoints)
-			for n, e := range endpoints {
-				endpoints[n].HostPort = f(e.HostPort, e.ContainerPort)
-			}
-			pod.Containers[k].Endpoints = endpoints
-		}
-		return &pod
+		return s.withHostPorts(f)
 	}
 	return spec
+}
+
+func (a *App) withHostPorts(f func(host, container *int) *int) *App {
+	app := *a
+	if a.Container == nil {
+		return &app
+	}
+
+	mappings := slices.Clone(a.Container.PortMappings)
+	for n, m := range mappings {
+		mappings[n].HostPort = f(m.HostPort, &m.ContainerPort)
+	}
+	app.Container = new(*a.Container)
+	app.Container.PortMappings = mappings
+	return &app
+}
+
+func (p *Pod) withHostPorts(f func(host, container *int) *int) *Pod {
+	pod := *p
+	pod.Containers = slices.Clone(p.Containers)
+	for k := range pod.Containers {
+		endpoints := slices.Clone(p.Containers[k].Endpoints)
+		for n, e := range endpoints {
+			endpoints[n].HostPort = f(e.HostPort, e.ContainerPort)
+		}
+		pod.Containers[k].Endpoints = endpoints
+	}
+	return &pod
 }
 
 // ContainerPortOf returns the container port to which a fixed host port of the app is mapped. It returns hostPort

@@ -2,7 +2,6 @@
 package atomicfile
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -30,15 +29,28 @@ func Replace(name string, fill func(*os.File) error) error {
 		return err
 	}
 	defer os.Remove(temporary.Name()) // This fails harmlessly after the rename.
-	err = cmp.Or(fill(temporary), temporary.Sync(), temporary.Close())
-	if err != nil {
+
+	if err := fill(temporary); err != nil {
+		_ = temporary.Close()
 		return err
 	}
-	err = os.Rename(temporary.Name(), name)
-	if err != nil {
+	if err := syncAndClose(temporary); err != nil {
+		return err
+	}
+
+	if err := os.Rename(temporary.Name(), name); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(name))
+}
+
+// syncAndClose makes a file durable. It closes the file even if that fails.
+func syncAndClose(file *os.File) error {
+	if err := file.Sync(); err != nil {
+		_ = file.Close()
+		return err
+	}
+	return file.Close()
 }
 
 // SyncDir makes the entries of a directory durable. It does nothing where that is impossible: on Windows, on some network
@@ -47,10 +59,16 @@ func SyncDir(name string) error {
 	if runtime.GOOS == "windows" {
 		return nil
 	}
+
 	dir, err := os.Open(name)
-	if err == nil {
-		err = cmp.Or(dir.Sync(), dir.Close())
+	if err != nil {
+		return ignoreImpossibleSync(err)
 	}
+	return ignoreImpossibleSync(syncAndClose(dir))
+}
+
+// ignoreImpossibleSync returns nil for the errors which mean that a directory cannot be synced at all, and err otherwise.
+func ignoreImpossibleSync(err error) error {
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
 		return nil
 	}

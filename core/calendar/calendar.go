@@ -24,6 +24,7 @@ func Last(c Calendar, after, until time.Time) time.Time {
 	if !isInRange(last) {
 		return time.Time{}
 	}
+
 	for high := until; isInRange(c.Next(last)); {
 		middle := last.Add(high.Sub(last) / 2)
 		if next := c.Next(middle); isInRange(next) {
@@ -51,10 +52,12 @@ func (c *cache[V]) get(key string, load func(string) (V, error)) (V, error) {
 	if ok {
 		return v, nil
 	}
+
 	v, err := load(key)
 	if err != nil {
 		return v, err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.entries == nil || len(c.entries) >= maxCached {
@@ -86,7 +89,10 @@ func LoadZone(name string) (*time.Location, error) { return zones.get(name, load
 // false.
 func LoadChronosZone(name string) (zone *time.Location, isKnown bool) {
 	zone, err := LoadZone(name)
-	if m := offsetPattern.FindStringSubmatch(name); err != nil || m != nil && m[1] != "GMT" || name == "Z" {
+
+	offset := offsetPattern.FindStringSubmatch(name)
+	isOffsetWithoutGMT := offset != nil && offset[1] != "GMT"
+	if err != nil || isOffsetWithoutGMT || name == "Z" {
 		return time.UTC, false
 	}
 	return zone, true

@@ -64,20 +64,24 @@ func ParseCron(expr string, zone *time.Location) (*Cron, error) {
 
 func parseExpression(expr string) (*expression, error) {
 	fields := strings.Fields(strings.ToUpper(expr))
-	if len(expr) > maxExpressionBytes || len(fields) != yearField && len(fields) != yearField+1 {
+	hasAllFields := len(fields) == yearField || len(fields) == yearField+1
+	if len(expr) > maxExpressionBytes || !hasAllFields {
 		return nil, errors.New("expected the fields minute, hour, day of month, month, day of week and an optional year")
 	}
+
 	normalizeFields(fields)
 	e := &expression{normalized: strings.Join(fields, " "), everyHour: fields[hourField][0] == '*'}
 	if !fieldsPattern.MatchString(e.normalized) || malformedNamePattern.MatchString(expr) {
 		return nil, errors.New("fields may contain only numbers, names of months and days, and * , - / # L W")
 	}
+
 	if len(fields) == yearField {
 		fields = append(fields, "*")
 	}
 	if !yearsPattern.MatchString(fields[yearField]) {
 		return nil, errors.New("the sixth field must be a year from 1970 to 2099")
 	}
+
 	fields[yearField] = boundYearSteps(fields[yearField])
 	fields[weekdayField] = lastWeekdayPattern.ReplaceAllString(fields[weekdayField], "$1#L")
 	var err error
@@ -88,14 +92,16 @@ func parseExpression(expr string) (*expression, error) {
 func normalizeFields(fields []string) {
 	fields[monthField] = monthReplacer.Replace(fields[monthField])
 	fields[weekdayField] = weekdayReplacer.Replace(fields[weekdayField])
+
 	for n, field := range fields {
 		items := strings.Split(field, ",")
 		for k, item := range items {
-			if item == "*/1" || item == "/1" {
+			switch {
+			case item == "*/1" || item == "/1":
 				items[k] = "*"
-			} else if strings.HasPrefix(item, "/") {
+			case strings.HasPrefix(item, "/"):
 				items[k] = "*" + item
-			} else if item == "7" && n == weekdayField {
+			case item == "7" && n == weekdayField:
 				items[k] = "0"
 			}
 		}
@@ -128,11 +134,13 @@ func (c *Cron) Next(after time.Time) time.Time {
 		if !end.IsZero() && !end.After(at) {
 			end = end.Add(24 * time.Hour)
 		}
+
 		next := c.nextInPeriod(after, start, offsetAt(at))
 		if next.IsZero() || end.IsZero() || next.Before(end) {
 			return next
 		}
-		at, after = end, end.Add(-time.Nanosecond)
+		at = end
+		after = end.Add(-time.Nanosecond)
 	}
 }
 
@@ -141,16 +149,23 @@ func (c *Cron) nextInPeriod(after, start time.Time, offset time.Duration) time.T
 	if c.everyHour || start.IsZero() {
 		return c.nextAtOffset(after, offset)
 	}
+
 	previousOffset := offsetAt(start.Add(-time.Second))
 	transitionEnd := start.Add((offset - previousOffset).Abs())
 	if !after.Before(transitionEnd) {
 		return c.nextAtOffset(after, offset)
 	}
+
+	// If the clock has gone back, the repeated times have already had their turn.
 	if offset < previousOffset {
 		return c.nextAtOffset(transitionEnd.Add(-time.Nanosecond), offset)
 	}
-	next, skipped := c.nextAtOffset(after, offset), c.nextAtOffset(after, previousOffset)
-	if !skipped.IsZero() && skipped.Before(transitionEnd) && (next.IsZero() || skipped.Before(next)) {
+
+	// If it has gone forward, a skipped time is scheduled at the previous offset.
+	next := c.nextAtOffset(after, offset)
+	skipped := c.nextAtOffset(after, previousOffset)
+	isInGap := !skipped.IsZero() && skipped.Before(transitionEnd)
+	if isInGap && (next.IsZero() || skipped.Before(next)) {
 		return skipped
 	}
 	return next

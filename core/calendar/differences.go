@@ -36,10 +36,14 @@ func describeItem(field int, item string) string {
 	values, step, hasStep := strings.Cut(item, "/")
 	from, to, isRange := strings.Cut(values, "-")
 	first := atoiOr(from, 0)
-	switch {
-	case isRange && first > atoiOr(to, first):
+	if isRange && first > atoiOr(to, first) {
 		return fmt.Sprintf("Stadion uses the whole range %s, whereas Metronome does not wrap around.", values)
-	case !hasStep:
+	}
+	if !hasStep {
+		return ""
+	}
+
+	switch {
 	case field >= weekdayField:
 		return fmt.Sprintf("Metronome may count the step %s from another value.", item)
 	case !isRange && first >= atoiOr(step, 0):
@@ -55,6 +59,7 @@ func (c *Cron) meetsClockChange(now time.Time) bool {
 		if !end.After(at) || end.After(now.AddDate(1, 0, 0)) {
 			break
 		}
+
 		next := c.nextAtOffset(end.Add(-time.Second), min(offsetAt(at), offsetAt(end)))
 		if !next.IsZero() && next.Sub(end) < (offsetAt(at)-offsetAt(end)).Abs() {
 			return true

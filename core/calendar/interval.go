@@ -33,11 +33,15 @@ func ParsePeriod(s string) (Period, error) {
 	if m == nil {
 		return Period{}, fmt.Errorf("%q is not a valid duration; use a form like PT30M or P1D", s)
 	}
+
 	var fields [7]float64
 	for k := range fields {
 		fields[k], _ = strconv.ParseFloat(m[k+1], 64) // an absent field yields 0 and an overflow yields +Inf
 	}
-	months, days, seconds := 12*fields[0]+fields[1], 7*fields[2]+fields[3], 3600*fields[4]+60*fields[5]+fields[6]
+
+	months := 12*fields[0] + fields[1]
+	days := 7*fields[2] + fields[3]
+	seconds := 3600*fields[4] + 60*fields[5] + fields[6]
 	if months*month.Seconds()+days*day.Seconds() > 12*(lastYear+1)*month.Seconds() || seconds > maxPeriod.Seconds() {
 		return Period{}, fmt.Errorf("%q is too long; use a period of at most 200 years", s)
 	}
@@ -78,10 +82,12 @@ func ParseInterval(s string, zone *time.Location, now time.Time) (*Interval, err
 	if m == nil {
 		return nil, errors.New("expected R<count>/<start>/<period>, for example R/2030-01-05T07:00:00Z/PT1H")
 	}
+
 	i := &Interval{Count: Forever, Start: now.UTC()}
 	if n, err := strconv.Atoi(m[1]); err == nil {
 		i.Count = n
 	}
+
 	var err error
 	if i.period, err = ParsePeriod(m[3]); err != nil {
 		return nil, err
@@ -89,6 +95,7 @@ func ParseInterval(s string, zone *time.Location, now time.Time) (*Interval, err
 	if d := i.period.Duration(); d < time.Second && strings.ContainsAny(m[3], "123456789") {
 		return nil, errors.New("the period must be at least a second")
 	}
+
 	if m[2] != "" {
 		if i.Start, err = parseStart(m[2]); err != nil {
 			return nil, err
@@ -100,6 +107,7 @@ func ParseInterval(s string, zone *time.Location, now time.Time) (*Interval, err
 	if m[2] != "" && zone != nil {
 		i.Start = fromWallClock(i.wall, zone)
 	}
+
 	if year := i.Start.UTC().Year(); year < 0 || year > lastYear {
 		return nil, fmt.Errorf("the start must be in the years 0 to %d (UTC)", lastYear)
 	}
@@ -141,6 +149,7 @@ func (i *Interval) CountUntil(t time.Time) int {
 	if length == 0 {
 		return 1
 	}
+
 	k := max(0, int(t.Sub(i.Start)/length)-1)
 	for !i.Occurrence(k).After(t) {
 		k++
@@ -152,7 +161,8 @@ func (i *Interval) CountUntil(t time.Time) int {
 func (i *Interval) Next(after time.Time) time.Time {
 	k := i.CountUntil(after)
 	next := i.Occurrence(k)
-	if !next.After(after) || next.Year() > lastYear || i.IsBounded && i.Count != Forever && k >= i.Count {
+	isExhausted := i.IsBounded && i.Count != Forever && k >= i.Count
+	if !next.After(after) || next.Year() > lastYear || isExhausted {
 		return time.Time{}
 	}
 	return next

@@ -29,13 +29,18 @@ func parseStart(s string) (time.Time, error) {
 	if day := fullDate.FindString(date); !hasClock && day != "" {
 		date, clock = day, date[len(day):]
 	}
+
 	zone := time.UTC
 	if m := timeOffset.FindStringSubmatch(clock); m != nil {
-		zone, clock = time.FixedZone("", offsetSeconds(m[1], m[2], m[3])), strings.TrimSuffix(clock, m[0])
+		zone = time.FixedZone("", offsetSeconds(m[1], m[2], m[3]))
+		clock = strings.TrimSuffix(clock, m[0])
 	}
+
 	day, isDate := parseDate(date, zone)
 	elapsed, isClock := parseTimeOfDay(clock)
-	if !isDate || !isClock || date+clock == "" || !hasClock && clock != "" {
+	lacksSeparator := !hasClock && clock != ""
+	isWellFormed := date+clock != "" && !lacksSeparator
+	if !isDate || !isClock || !isWellFormed {
 		return time.Time{}, fmt.Errorf("%q is not a valid start; use a form like 2030-01-05T07:00:00Z", s)
 	}
 	return day.Add(elapsed).Truncate(time.Millisecond), nil
@@ -71,12 +76,15 @@ func parseTimeOfDay(s string) (elapsed time.Duration, ok bool) {
 	if m == nil {
 		return 0, s == ""
 	}
+
 	var lastUnit time.Duration
 	for n, unit := range []time.Duration{time.Hour, time.Minute, time.Second} {
 		if m[n+1] != "" {
-			elapsed, lastUnit = elapsed+time.Duration(atoiOr(m[n+1], 0))*unit, unit
+			elapsed += time.Duration(atoiOr(m[n+1], 0)) * unit
+			lastUnit = unit
 		}
 	}
+
 	fraction, _ := strconv.ParseFloat("0."+m[4], 64) // the pattern admits only digits
 	return elapsed + time.Duration(fraction*float64(lastUnit)).Round(time.Microsecond), true
 }

@@ -14,6 +14,7 @@ func ToDNSLabel(name string) string {
 	if len(label) <= maxLabelLength {
 		return label
 	}
+
 	// A DNS label cannot end with a hyphen, so drop the hyphens around the truncation point before truncating.
 	label = strings.TrimRight(label[:maxLabelLength], "-") + strings.TrimLeft(label[maxLabelLength:], "-")
 	return label[:min(len(label), maxLabelLength)]

@@ -9,7 +9,12 @@ func MatchPort(own, other []string, n int) int {
 	if at := slices.Index(own, other[n]); at >= 0 && other[n] != "" {
 		return at
 	}
-	if n >= len(own) || own[n] != "" && slices.Contains(other, own[n]) {
+	if n >= len(own) {
+		return -1
+	}
+
+	// The port at the same position may already correspond to another port by its name.
+	if own[n] != "" && slices.Contains(other, own[n]) {
 		return -1
 	}
 	return n

@@ -24,22 +24,30 @@ type VIP struct {
 	Port uint16
 }
 
+var errInvalidVIP = errors.New("expected /name:port or ip:port")
+
 // ParseVIP parses "/name:port", "name:port" or "ip:port". Like DC/OS, it removes all slashes from a name.
 func ParseVIP(value string) (VIP, error) {
 	value = strings.TrimSpace(value)
 	colon := strings.LastIndexByte(value, ':')
 	host := strings.Trim(value[:max(colon, 0)], "[]")
 	port, err := strconv.ParseUint(value[colon+1:], 10, 16)
-	hasPort := err == nil && port > 0
-	ip, ipErr := netip.ParseAddr(host)
-	name := strings.ToLower(strings.ReplaceAll(host, "/", ""))
-	switch {
-	case hasPort && ipErr == nil && !ip.IsUnspecified() && !ip.IsMulticast() && ip.Zone() == "":
-		return VIP{Addr: ip.Unmap(), Port: uint16(port)}, nil
-	case hasPort && ipErr != nil && len(name) <= maxNameLength && namePattern.MatchString(name):
-		return VIP{Name: name, Port: uint16(port)}, nil
+	if err != nil || port == 0 {
+		return VIP{}, errInvalidVIP
 	}
-	return VIP{}, errors.New("expected /name:port or ip:port")
+
+	if ip, err := netip.ParseAddr(host); err == nil {
+		if ip.IsUnspecified() || ip.IsMulticast() || ip.Zone() != "" {
+			return VIP{}, errInvalidVIP
+		}
+		return VIP{Addr: ip.Unmap(), Port: uint16(port)}, nil
+	}
+
+	name := strings.ToLower(strings.ReplaceAll(host, "/", ""))
+	if len(name) > maxNameLength || !namePattern.MatchString(name) {
+		return VIP{}, errInvalidVIP
+	}
+	return VIP{Name: name, Port: uint16(port)}, nil
 }
 
 // ParseVIPs returns the valid VIPs in the labels of a port, ordered by the names of the labels.

@@ -49,12 +49,16 @@ func (q *Queue[T]) Start() (item T, ok bool) {
 	if q.root.waiting == 0 {
 		return item, false
 	}
+
 	leaf := &q.root
 	for len(leaf.ready) > 0 {
 		leaf = leaf.ready[0]
 	}
+
+	// The swap clears the slot, so that the slice does not keep the item alive.
 	item, leaf.waitingItems[0] = leaf.waitingItems[0], item
-	leaf.waitingItems, leaf.activeItems = leaf.waitingItems[1:], append(leaf.activeItems, item)
+	leaf.waitingItems = leaf.waitingItems[1:]
+	leaf.activeItems = append(leaf.activeItems, item)
 	q.adjustCounts(leaf, -1, 1)
 	return item, true
 }
@@ -132,10 +136,12 @@ func (q *Queue[T]) adjustCounts(leaf *node[T], waiting, active int) {
 	q.turns++
 	for n := leaf; n != nil; n = n.parent {
 		wasReady := n.waiting > 0
-		n.waiting, n.active = n.waiting+waiting, n.active+active
+		n.waiting += waiting
+		n.active += active
 		if n.parent == nil {
 			return
 		}
+
 		if !wasReady || active > 0 {
 			n.turn = q.turns
 		}
@@ -147,6 +153,7 @@ func (q *Queue[T]) adjustCounts(leaf *node[T], waiting, active int) {
 		case n.waiting > 0:
 			heap.Push(&n.parent.ready, n)
 		}
+
 		if n.waiting+n.active == 0 {
 			delete(n.parent.children, n.name)
 		}
@@ -172,7 +179,8 @@ func (h readyHeap[T]) Swap(i, j int) {
 
 func (h *readyHeap[T]) Push(x any) {
 	n := x.(*node[T])
-	n.index, *h = len(*h), append(*h, n)
+	n.index = len(*h)
+	*h = append(*h, n)
 }
 
 func (h *readyHeap[T]) Pop() any { return removeLast((*[]*node[T])(h)) }

@@ -52,7 +52,8 @@ func Size(mib float64) string {
 	unit := "MiB"
 	for _, larger := range []string{"GiB", "TiB"} {
 		if mib >= 1024 {
-			mib, unit = mib/1024, larger
+			mib /= 1024
+			unit = larger
 		}
 	}
 	return Number(math.Round(mib*100)/100) + " " + unit
@@ -75,7 +76,8 @@ func Duration(d time.Duration) string {
 
 // Ago formats t relative to now, such as "8 min ago". For a time more than a week ago, it returns the date in UTC.
 func Ago(t, now core.Timestamp) string {
-	switch d := now.Sub(t); {
+	d := now.Sub(t)
+	switch {
 	case d < time.Second:
 		return "just now"
 	case d <= 7*day:
@@ -97,6 +99,7 @@ func ShortID[ID ~string](id ID) string {
 		name, _ := core.ParseTaskID(core.TaskID(id))
 		instance = name.Instance
 	}
+
 	text := cmp.Or(instance.UUID(), string(id))
 	return text[:min(len(text), ShortIDLength)]
 }
@@ -137,7 +140,8 @@ const maxVersionLength = 40 // maximum length of a version name, in characters
 // shown as its VersionName. If it has no VersionName either, it is shown as the time of its last configuration change.
 // Scaling does not change the result.
 func Version(spec core.RunSpec) string {
-	number, name := spec.SpecVersionInfo().Number, VersionName(spec)
+	number := spec.SpecVersionInfo().Number
+	name := VersionName(spec)
 	switch {
 	case number == 0:
 		return cmp.Or(name, Time(spec.SpecVersionInfo().LastConfigChangeAt))
@@ -156,9 +160,11 @@ func VersionName(spec core.RunSpec) string {
 	if name := spec.SpecLabels()[LabelVersion]; name != "" {
 		return Truncate(name, maxVersionLength)
 	}
+
 	for _, image := range core.Images(spec) {
 		name, digest, _ := strings.Cut(image, "@")
-		if _, tag, _ := strings.Cut(name[strings.LastIndex(name, "/")+1:], ":"); tag != "" && tag != "latest" {
+		lastElement := name[strings.LastIndex(name, "/")+1:]
+		if _, tag, _ := strings.Cut(lastElement, ":"); tag != "" && tag != "latest" {
 			return Truncate(tag, maxVersionLength)
 		}
 		if _, digits, _ := strings.Cut(digest, ":"); len(digits) >= 7 {
@@ -173,12 +179,22 @@ func Time(t core.Timestamp) string { return t.Time().Format("2 Jan 15:04:05") }
 
 // violationReplacer translates Marathon's validation error keys to plain English. It is used only for display, because
 // the API must return the keys unchanged.
-var violationReplacer = strings.NewReplacer("error.expected.jsarray", "must be a list", "error.expected.jsobject",
-	"must be an object", "error.expected.jsboolean", "must be true or false", "error.expected.jsnumber",
-	"must be a number", "error.expected.jsstring", "must be a string", "error.expected.int", "must be a whole number",
-	"error.expected.long", "must be a whole number", "error.maxLength", "is too long", "error.minLength", "is too short",
-	"error.max", "is too large", "error.min", "is too small", "error.pattern", "contains invalid characters",
-	"error.path.missing", "is missing", "error.unknown.enum.literal", "is not one of the allowed values")
+var violationReplacer = strings.NewReplacer(
+	"error.expected.jsarray", "must be a list",
+	"error.expected.jsobject", "must be an object",
+	"error.expected.jsboolean", "must be true or false",
+	"error.expected.jsnumber", "must be a number",
+	"error.expected.jsstring", "must be a string",
+	"error.expected.int", "must be a whole number",
+	"error.expected.long", "must be a whole number",
+	"error.maxLength", "is too long",
+	"error.minLength", "is too short",
+	"error.max", "is too large",
+	"error.min", "is too small",
+	"error.pattern", "contains invalid characters",
+	"error.path.missing", "is missing",
+	"error.unknown.enum.literal", "is not one of the allowed values",
+)
 
 // Violation returns a validation message from the API with Marathon's error keys replaced by plain English.
 func Violation(text string) string { return violationReplacer.Replace(text) }

@@ -104,6 +104,7 @@ func (c *Cursor[K, V]) Get(key K) V {
 	for c.hasEntry && c.position.Key() < string(key) {
 		c.hasEntry = c.position.Next()
 	}
+
 	var value V
 	if c.hasEntry && c.position.Key() == string(key) {
 		value, _ = c.position.Value().(V)

@@ -31,9 +31,14 @@ type Authority struct {
 func New(t *testing.T) *Authority {
 	t.Helper()
 	a := &Authority{t: t, dir: t.TempDir()}
-	a.Cert, a.key = a.sign(&x509.Certificate{Subject: pkix.Name{CommonName: "authority"}, IsCA: true,
+	a.Cert, a.key = a.sign(&x509.Certificate{
+		Subject:               pkix.Name{CommonName: "authority"},
+		IsCA:                  true,
 		BasicConstraintsValid: true,
-		KeyUsage:              x509.KeyUsageCertSign, NotAfter: time.Now().Add(time.Hour)})
+		KeyUsage:              x509.KeyUsageCertSign,
+		NotAfter:              time.Now().Add(time.Hour),
+	})
+
 	a.File = filepath.Join(a.dir, "ca.pem")
 	a.write(a.File, pem.Block{Type: "CERTIFICATE", Bytes: a.Cert.Raw})
 	return a
@@ -45,8 +50,11 @@ func (a *Authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.Private
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	a.lastSerial++
-	c.SerialNumber, c.NotBefore = big.NewInt(a.lastSerial), time.Now().Add(-2*time.Hour)
+	c.SerialNumber = big.NewInt(a.lastSerial)
+	c.NotBefore = time.Now().Add(-2 * time.Hour)
+
 	parent, signer := a.Cert, a.key
 	if parent == nil {
 		parent, signer = c, key
@@ -66,18 +74,23 @@ func (a *Authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.Private
 // and clients. Issue writes it with its key to one PEM file and returns the path.
 func (a *Authority) Issue(name string, validFor time.Duration, ips ...string) string {
 	a.t.Helper()
-	c := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(validFor),
+	c := &x509.Certificate{
+		Subject:     pkix.Name{CommonName: name},
+		NotAfter:    time.Now().Add(validFor),
 		DNSNames:    []string{name},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		KeyUsage:    x509.KeyUsageDigitalSignature}
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+	}
 	for _, ip := range ips {
 		c.IPAddresses = append(c.IPAddresses, net.ParseIP(ip))
 	}
+
 	cert, key := a.sign(c)
 	der, err := x509.MarshalECPrivateKey(key)
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	file := filepath.Join(a.dir, name+".pem")
 	a.write(file, pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw}, pem.Block{Type: "EC PRIVATE KEY", Bytes: der})
 	return file

@@ -56,6 +56,7 @@ func StringWith(names *regexp.Regexp, s string) string {
 	if names == nil || !strings.ContainsAny(s, "=:-") {
 		return s
 	}
+
 	s = urlPassword.ReplaceAllStringFunc(s, func(match string) string {
 		if urlPort.MatchString(match) { // host:port followed by a path that contains @
 			return match
@@ -64,6 +65,7 @@ func StringWith(names *regexp.Regexp, s string) string {
 	})
 	s = urlToken.ReplaceAllString(s, "${1}"+Placeholder+"@")
 	s = dsnPassword.ReplaceAllString(s, "${1}"+Placeholder+"${2}")
+
 	for _, pattern := range credentialPatterns {
 		s = pattern.ReplaceAllString(s, "${1}"+Placeholder)
 	}
@@ -77,9 +79,11 @@ func replaceNamedValues(names *regexp.Regexp, s string) string {
 		if match == nil {
 			return out.String() + s
 		}
+
 		prefix := s[match[0]:match[1]]
 		out.WriteString(s[:match[1]])
 		s = s[match[1]:]
+
 		// An option that is followed by another option is a switch and has no value.
 		isSwitch := match[4] >= 0 && strings.HasPrefix(s, "-")
 		if isSwitch || !names.MatchString(strings.Trim(prefix, " \t\n-=:\"")) {
@@ -101,7 +105,8 @@ func Args(names *regexp.Regexp, args []string) []string {
 		if n > 0 && redacted == arg && strings.HasPrefix(args[n-1], "-") {
 			// The program's name is included because the meaning of an option such as -p depends on the program.
 			context := args[0] + " " + args[n-1] + " "
-			if before := StringWith(names, context); StringWith(names, context+arg) != before+arg {
+			before := StringWith(names, context)
+			if StringWith(names, context+arg) != before+arg {
 				redacted = Placeholder
 			}
 		}
