@@ -37,7 +37,7 @@ func (e *encoder) encode(c offers.Call) ([]byte, error) {
 			out.Kill.KillPolicy = &mesos.KillPolicy{GracePeriod: durationFromMillis(*c.GraceMillis)}
 		}
 	case offers.Acknowledge:
-		return appendAck(nil, ackPrefix(e.frameworkID), &c), nil
+		return encodeAck(e.frameworkID, &c)
 	case offers.Reconcile:
 		out.Type, out.Reconcile = scheduler.Call_RECONCILE, &scheduler.Call_Reconcile{}
 		for _, t := range c.Tasks {
@@ -229,6 +229,19 @@ func (c *Config) encodeUpdate(sub subscription) ([]byte, error) {
 	call := scheduler.Call{
 		Type: scheduler.Call_UPDATE_FRAMEWORK, FrameworkID: info.ID,
 		UpdateFramework: &scheduler.Call_UpdateFramework{FrameworkInfo: *info, SuppressedRoles: sub.suppressedRoles()},
+	}
+	return call.Marshal()
+}
+
+func encodeAck(frameworkID string, a *offers.Acknowledge) ([]byte, error) {
+	call := scheduler.Call{
+		Type:        scheduler.Call_ACKNOWLEDGE,
+		FrameworkID: &mesos.FrameworkID{Value: frameworkID},
+		Acknowledge: &scheduler.Call_Acknowledge{
+			AgentID: mesos.AgentID{Value: a.AgentID},
+			TaskID:  mesos.TaskID{Value: string(a.TaskID)},
+			UUID:    a.UUID,
+		},
 	}
 	return call.Marshal()
 }

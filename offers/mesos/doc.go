@@ -16,6 +16,10 @@
 // The driver also implements inspect.Engine (operator.go, sandbox.go and exec.go). For this, it calls the operator APIs
 // of the master and the agents with the framework's credentials.
 //
+// The messages come from mesos-go, but the transport is our own (pipeline.go and recordio.go). mesos-go's httpsched
+// took 4.6 times the CPU per call, needs a round trip for each ordered call, and by default fails on an event above
+// 4 MiB.
+//
 // The driver follows these rules:
 //
 //   - The sink is called by one goroutine at a time, in stream order. While the sink blocks, the stream is not read and

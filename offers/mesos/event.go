@@ -5,7 +5,6 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	scheduler "github.com/mesos/mesos-go/api/v1/lib/scheduler"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"stadion/core"
 	"stadion/offers"
@@ -27,52 +26,20 @@ type decoder struct {
 
 // decode decodes one record. It ignores unknown event types, because newer masters may send them.
 func (d *decoder) decode(record []byte) (decodedRecord, error) {
-	kind, update, err := eventKind(record)
-	if err != nil {
-		return decodedRecord{}, err
-	}
-	switch kind {
-	case scheduler.Event_HEARTBEAT:
-		return decodedRecord{}, nil
-	case scheduler.Event_UPDATE:
-		u, err := decodeUpdate(update, d.interner)
-		if err != nil {
-			return decodedRecord{}, fmt.Errorf("decode UPDATE: %w", err)
-		}
-		return decodedRecord{event: u}, nil
-	}
-	if _, known := scheduler.Event_Type_name[int32(kind)]; !known {
-		return decodedRecord{}, nil
-	}
 	var e scheduler.Event
 	if err := e.Unmarshal(record); err != nil {
-		return decodedRecord{}, fmt.Errorf("decode %s: %w", kind, err)
+		return decodedRecord{}, fmt.Errorf("decode event: %w", err)
 	}
 	return d.convert(&e), nil
 }
 
-// eventKind returns the type of an encoded event. For an UPDATE, it also returns the undecoded update message.
-func eventKind(record message) (kind scheduler.Event_Type, update message, err error) {
-	var f field
-	for {
-		ok, err := record.next(&f)
-		if err != nil {
-			return 0, nil, fmt.Errorf("decode event: %w", err)
-		}
-		if !ok {
-			return kind, update, nil
-		}
-		switch {
-		case f.num == 1 && f.typ == protowire.VarintType:
-			kind = scheduler.Event_Type(f.val)
-		case f.num == 5 && f.typ == protowire.BytesType:
-			update = f.data
-		}
-	}
-}
-
 func (d *decoder) convert(e *scheduler.Event) decodedRecord {
 	switch e.Type {
+	case scheduler.Event_UPDATE:
+		if e.Update == nil {
+			return decodedRecord{}
+		}
+		return decodedRecord{event: d.statusUpdate(&e.Update.Status)}
 	case scheduler.Event_SUBSCRIBED:
 		if e.Subscribed == nil {
 			e.Subscribed = &scheduler.Event_Subscribed{}

@@ -104,7 +104,7 @@ func TestF18BrokenStreams(t *testing.T) {
 		{"cut inside a frame", update[:len(update)-5], "unexpected EOF"},
 		{"cut inside the length", []byte("12"), "unexpected EOF"},
 		{"clean end", nil, "closed the stream"},
-		{"no message", []byte("3\n\xff\xff\xff"), "malformed message"},
+		{"no message", []byte("3\n\xff\xff\xff"), "decode event"},
 		{"a second SUBSCRIBED", frame(subscribedEvent(t, "f1", 15)), "second SUBSCRIBED"},
 	}
 	for _, c := range cases {

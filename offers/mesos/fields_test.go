@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	scheduler "github.com/mesos/mesos-go/api/v1/lib/scheduler"
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -141,7 +142,10 @@ func TestCSIPathsMatchMesosSchema(t *testing.T) {
 }
 
 func TestAcknowledgeMatchesMesosSchema(t *testing.T) {
-	got := appendAck(nil, ackPrefix("f"), &offers.Acknowledge{AgentID: "a", TaskID: "t", UUID: []byte("u")})
+	got, err := encodeAck("f", &offers.Acknowledge{AgentID: "a", TaskID: "t", UUID: []byte("u")})
+	if err != nil {
+		t.Fatal(err)
+	}
 	want := loadSchema(t).encode("Call", msg{"framework_id", msg{"value", "f"}, "type", "ACKNOWLEDGE",
 		"acknowledge", msg{"slave_id", msg{"value", "a"}, "task_id", msg{"value", "t"}, "uuid", "u"}})
 	if !bytes.Equal(got, want) {
@@ -182,11 +186,14 @@ var agentToSlave = strings.NewReplacer("agent", "slave", "AGENT", "SLAVE")
 
 func TestEnumNamesMatchMesosSchema(t *testing.T) {
 	s := loadSchema(t)
-	for enum, names := range map[string][]string{"TaskState": stateNames, "TaskStatus.Source": sourceNames,
-		"TaskStatus.Reason": reasonNames} {
+	for enum, names := range map[string]map[int32]string{
+		"TaskState":         mesos.TaskState_name,
+		"TaskStatus.Source": mesos.TaskStatus_Source_name,
+		"TaskStatus.Reason": mesos.TaskStatus_Reason_name,
+	} {
 		for value, want := range s.Enums[enum] {
-			got := agentToSlave.Replace(enumName(names, value))
-			if !strings.HasSuffix(agentToSlave.Replace(want), got) {
+			got := agentToSlave.Replace(names[int32(value)])
+			if got != agentToSlave.Replace(want) {
 				t.Errorf("%s %d is decoded as %s, want %s", enum, value, got, want)
 			}
 		}

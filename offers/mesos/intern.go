@@ -26,15 +26,15 @@ func newInterner() *interner {
 	return &interner{strings: map[string]string{}, agents: map[string]knownAgent{}}
 }
 
-// intern returns b as a string, and reuses an earlier equal string if there is one.
-func (in *interner) intern(b []byte) string {
-	if s, ok := in.strings[string(b)]; ok {
-		return s
+// intern returns an earlier string that equals s, or s if there is none.
+func (in *interner) intern(s string) string {
+	if earlier, ok := in.strings[s]; ok {
+		return earlier
 	}
+
 	if len(in.strings) >= maxInterned {
 		clear(in.strings)
 	}
-	s := string(b)
 	in.strings[s] = s
 	return s
 }

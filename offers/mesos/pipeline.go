@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"net/url"
 	"os"
 	"strconv"
@@ -27,27 +28,22 @@ type pipeline struct {
 	lastUsed      time.Time // when the connection was last known to work
 }
 
-// window is a group of calls that are sent together.
-type window struct {
-	n          int
-	size       func(i int) int                    // returns the body size of call i
-	body       func(b []byte, i int) []byte       // appends the body of call i
-	onResponse func(i int, answer *responseError) // called for each response, with nil if the call was accepted
-}
+// responseHandler receives the response to call i of a window. respErr is nil if the call was accepted.
+type responseHandler func(i int, respErr *responseError)
 
-// exchange sends a window of calls, reads the responses and returns the number of responses received. If any responses
-// show that the stream is no longer valid, the first of them is returned as a *responseError. Any other error is a
-// connection error.
-func (p *pipeline) exchange(ctx context.Context, w *window) (done int, err error) {
+// exchange sends a window of encoded calls, reads the responses and returns the number of responses received. If any
+// responses show that the stream is no longer valid, the first of them is returned as a *responseError. Any other error
+// is a connection error.
+func (p *pipeline) exchange(ctx context.Context, bodies [][]byte, onResponse responseHandler) (done int, err error) {
 	if err := p.connect(ctx); err != nil {
 		return 0, err
 	}
 	p.buf = p.buf[:0]
-	for i := range w.n {
+	for _, body := range bodies {
 		p.buf = append(p.buf, p.header...)
-		p.buf = strconv.AppendInt(p.buf, int64(w.size(i)), 10)
+		p.buf = strconv.AppendInt(p.buf, int64(len(body)), 10)
 		p.buf = append(p.buf, "\r\n\r\n"...)
-		p.buf = w.body(p.buf, i)
+		p.buf = append(p.buf, body...)
 	}
 	written := make(chan error, 1)
 	if len(p.buf) > maxBlockingWriteBytes {
@@ -61,7 +57,7 @@ func (p *pipeline) exchange(ctx context.Context, w *window) (done int, err error
 		_, err := p.conn.Write(p.buf)
 		written <- err
 	}
-	done, streamErr, err := p.readResponses(w)
+	done, streamErr, err := p.readResponses(len(bodies), onResponse)
 	if err != nil {
 		p.close() // also interrupts a blocked write
 	}
@@ -81,20 +77,15 @@ func (p *pipeline) exchange(ctx context.Context, w *window) (done int, err error
 // exchangeOne sends a single call. It returns the master's rejection, or nil if the call was accepted. The errors are
 // those of exchange.
 func (p *pipeline) exchangeOne(ctx context.Context, body []byte) (rejection *responseError, err error) {
-	_, err = p.exchange(ctx, &window{
-		n:          1,
-		size:       func(int) int { return len(body) },
-		body:       func(b []byte, _ int) []byte { return append(b, body...) },
-		onResponse: func(_ int, respErr *responseError) { rejection = respErr },
-	})
+	_, err = p.exchange(ctx, [][]byte{body}, func(_ int, respErr *responseError) { rejection = respErr })
 	return rejection, err
 }
 
-// readResponses reads the responses to a window. streamErr is the first response that shows that the stream is no
-// longer valid. readResponses continues after such a response, because the caller needs to know which calls were
+// readResponses reads the responses to a window of n calls. streamErr is the first response that shows that the stream
+// is no longer valid. readResponses continues after such a response, because the caller needs to know which calls were
 // accepted.
-func (p *pipeline) readResponses(w *window) (done int, streamErr, err error) {
-	for ; done < w.n; done++ {
+func (p *pipeline) readResponses(n int, onResponse responseHandler) (done int, streamErr, err error) {
+	for ; done < n; done++ {
 		if done%ackWindow == 0 {
 			if err := p.conn.SetDeadline(time.Now().Add(p.client.timeout)); err != nil {
 				return done, streamErr, err
@@ -108,10 +99,10 @@ func (p *pipeline) readResponses(w *window) (done int, streamErr, err error) {
 		if respErr != nil && respErr.kind != nil && streamErr == nil {
 			streamErr = respErr
 		}
-		w.onResponse(done, respErr)
+		onResponse(done, respErr)
 		if closing {
 			p.close()
-			if done++; done < w.n {
+			if done++; done < n {
 				return done, streamErr, io.ErrUnexpectedEOF
 			}
 			return done, streamErr, nil
@@ -153,58 +144,23 @@ func (p *pipeline) close() {
 	}
 }
 
-var errMalformedResponse = errors.New("malformed HTTP response from the master")
-
 // readResponse reads one HTTP response. The closing result is true if the connection cannot be used for more requests.
 // It is also true if Content-Length is missing or exceeds maxErrorBody, because the body is then not read to its end.
 func readResponse(r *bufio.Reader) (status int, msg string, closing bool, err error) {
-	line, err := readLine(r)
+	// The body is not closed, because Close would read all of it. The caller closes the connection instead.
+	resp, err := http.ReadResponse(r, nil)
 	if err != nil {
 		return 0, "", true, err
 	}
-	if len(line) < 12 || string(line[:7]) != "HTTP/1." {
-		return 0, "", true, errMalformedResponse
+	if resp.ContentLength < 0 {
+		return resp.StatusCode, "", true, nil
 	}
-	if status, err = strconv.Atoi(string(line[9:12])); err != nil {
-		return 0, "", true, errMalformedResponse
-	}
-	closing = line[7] == '0'
-	length := -1
-	for {
-		if line, err = readLine(r); err != nil {
-			return 0, "", true, err
-		}
-		if len(line) == 0 {
-			break
-		}
-		name, v, _ := bytes.Cut(line, []byte(":"))
-		v = bytes.TrimSpace(v)
-		switch {
-		case len(name) == 14 && bytes.EqualFold(name, []byte("Content-Length")):
-			if length, err = strconv.Atoi(string(v)); err != nil || length < 0 {
-				return 0, "", true, errMalformedResponse
-			}
-		case len(name) == 10 && bytes.EqualFold(name, []byte("Connection")):
-			closing = bytes.EqualFold(v, []byte("close"))
-		}
-	}
-	if length == 0 {
-		return status, "", closing, nil
-	}
-	if length < 0 {
-		return status, "", true, nil
-	}
-	body := make([]byte, min(length, maxErrorBody))
-	if _, err = io.ReadFull(r, body); err != nil {
-		return 0, "", true, err
-	}
-	return status, string(bytes.TrimSpace(body)), closing || length > maxErrorBody, nil
-}
 
-func readLine(r *bufio.Reader) ([]byte, error) {
-	line, err := r.ReadSlice('\n')
-	if err != nil {
-		return nil, unexpectedEOF(err)
+	body := make([]byte, min(resp.ContentLength, maxErrorBody))
+	if _, err := io.ReadFull(resp.Body, body); err != nil {
+		return 0, "", true, err
 	}
-	return bytes.TrimRight(line, "\r\n"), nil
+
+	closing = resp.Close || resp.ContentLength > maxErrorBody
+	return resp.StatusCode, string(bytes.TrimSpace(body)), closing, nil
 }

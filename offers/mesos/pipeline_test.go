@@ -65,16 +65,13 @@ func TestIdleConnectionIsTested(t *testing.T) {
 	to := mustURL(t, server.URL+schedulerPath)
 	p := &pipeline{client: c, target: to, header: c.requestHeader(to, "s")}
 	t.Cleanup(p.close)
-	a := ack("t")
+	body := []byte("call")
 	send := func() error {
-		_, err := p.exchange(t.Context(), &window{n: 3, size: func(int) int { return ackSize(nil, &a) },
-			body: func(b []byte, _ int) []byte {
-				return appendAck(b, nil, &a)
-			}, onResponse: func(_ int, answer *responseError) {
-				if answer != nil {
-					t.Errorf("call failed: %v", answer)
-				}
-			}})
+		_, err := p.exchange(t.Context(), [][]byte{body, body, body}, func(_ int, answer *responseError) {
+			if answer != nil {
+				t.Errorf("call failed: %v", answer)
+			}
+		})
 		return err
 	}
 	if err := send(); err != nil {

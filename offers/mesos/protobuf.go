@@ -1,15 +1,13 @@
 package mesos
 
 import (
-	"encoding/binary"
 	"errors"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// This file reads and writes protobuf without generated code. It is used for the two most frequent messages, status
-// updates (status.go) and acknowledgments (ack.go). It is also used for fields that mesos-go does not know and would
-// drop (csi.go).
+// This file reads and writes protobuf without generated code. It is needed only for CSI volumes, which mesos-go does
+// not know (see csi.go).
 
 var errProtobuf = errors.New("protobuf: malformed message")
 
@@ -17,7 +15,7 @@ var errProtobuf = errors.New("protobuf: malformed message")
 type field struct {
 	num  protowire.Number
 	typ  protowire.Type
-	val  uint64 // value of a varint or fixed-size field
+	val  uint64 // value of a varint field
 	data []byte // value of a length-delimited field
 }
 
@@ -39,8 +37,6 @@ func (m *message) next(f *field) (ok bool, err error) {
 	switch typ {
 	case protowire.VarintType:
 		f.val, n = protowire.ConsumeVarint(rest)
-	case protowire.Fixed64Type:
-		f.val, n = protowire.ConsumeFixed64(rest)
 	case protowire.BytesType:
 		f.data, n = protowire.ConsumeBytes(rest)
 	default: // skip wire types that this package does not read
@@ -73,14 +69,8 @@ func appendVarint(b []byte, num protowire.Number, v uint64) []byte {
 }
 
 func appendBytes[T string | []byte](b []byte, num protowire.Number, v T) []byte {
-	return append(appendLength(b, num, len(v)), v...)
-}
-
-// appendLength appends the tag and length of a length-delimited field whose number is below 16. The caller appends the
-// n bytes of its value.
-func appendLength(b []byte, num protowire.Number, n int) []byte {
-	b = append(b, byte(num)<<3|byte(protowire.BytesType))
-	return binary.AppendUvarint(b, uint64(n))
+	b = protowire.AppendTag(b, num, protowire.BytesType)
+	return protowire.AppendBytes(b, []byte(v))
 }
 
 // rewriteNested returns a copy of a message with some nested messages rewritten. It applies the change function to each

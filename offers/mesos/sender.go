@@ -146,12 +146,7 @@ func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
 	if len(batch) == 0 {
 		return nil
 	}
-	_, err := p.exchange(s.ctx, &window{
-		n:          len(batch),
-		size:       func(i int) int { return len(bodies[i]) },
-		body:       func(b []byte, i int) []byte { return append(b, bodies[i]...) },
-		onResponse: func(i int, respErr *responseError) { s.handleResponse(batch[i], respErr) },
-	})
+	_, err := p.exchange(s.ctx, bodies, func(i int, respErr *responseError) { s.handleResponse(batch[i], respErr) })
 	if err != nil {
 		return fmt.Errorf("send calls: %w", err)
 	}
@@ -256,14 +251,13 @@ func (s *session) handleRejection(c offers.Call, err error) {
 func (s *session) sendAcks() {
 	p := s.newPipeline()
 	defer p.close()
-	prefix := ackPrefix(s.subscription.id)
 	acks := make([]offers.Acknowledge, 0, ackWindow)
 	for {
 		acks = s.nextAcks(acks[:0])
 		if len(acks) == 0 {
 			return
 		}
-		err := s.sendAckWindow(p, prefix, acks)
+		err := s.sendAckWindow(p, acks)
 		s.windowDone()
 		if err != nil {
 			s.abort(err)
@@ -275,16 +269,20 @@ func (s *session) sendAcks() {
 // sendAckWindow sends one window of acknowledgments. If the connection breaks, it opens a new connection and resends
 // the acknowledgments that got no response. Resending is safe because duplicate acknowledgments are harmless.
 // sendAckWindow returns an error if two consecutive attempts get no response at all.
-func (s *session) sendAckWindow(p *pipeline, prefix []byte, acks []offers.Acknowledge) error {
-	w := window{
-		size: func(i int) int { return ackSize(prefix, &acks[i]) },
-		body: func(b []byte, i int) []byte { return appendAck(b, prefix, &acks[i]) },
-		// Responses are ignored. If the master rejects an acknowledgment, the agent resends the update.
-		onResponse: func(int, *responseError) {},
+func (s *session) sendAckWindow(p *pipeline, acks []offers.Acknowledge) error {
+	bodies := make([][]byte, len(acks))
+	for i := range acks {
+		body, err := encodeAck(s.subscription.id, &acks[i])
+		if err != nil {
+			return fmt.Errorf("acknowledge: %w", err)
+		}
+		bodies[i] = body
 	}
+
+	// If the master rejects an acknowledgment, the agent resends the update.
+	ignoreResponse := func(int, *responseError) {}
 	for stalls := 0; ; {
-		w.n = len(acks)
-		done, err := p.exchange(s.ctx, &w)
+		done, err := p.exchange(s.ctx, bodies, ignoreResponse)
 		if err == nil {
 			return nil
 		}
@@ -297,7 +295,7 @@ func (s *session) sendAckWindow(p *pipeline, prefix []byte, acks []offers.Acknow
 		if errors.As(err, &respErr) || stalls > 1 || s.ctx.Err() != nil {
 			return fmt.Errorf("acknowledge: %w", err)
 		}
-		acks = acks[done:]
+		bodies = bodies[done:]
 	}
 }
 
