@@ -84,8 +84,8 @@ func (b *bench) measureStoredState() error {
 	last := len(x) - 1
 	b.add(measurement{ID: "PG7", Description: "slope: instances → RSS", Must: 1, Moonshot: 0.7, Value: slope(x, rss), Enforced: true,
 		Size: formatPoints(x, rss, "MiB")},
-		measurement{ID: "P10", Description: "bytes in etcd per RUNNING instance, compacted, defragmented", Unit: "B", Must: 400,
-			Moonshot: 200, Enforced: true,
+		measurement{ID: "P10", Description: "bytes in etcd per RUNNING instance, compacted, defragmented", Unit: "B", Must: 600,
+			Moonshot: 400, Enforced: true,
 			Value: (bytes[last] - bytes[0]) / (x[last] - x[0]),
 			Size:  formatPoints(x, scaled(bytes, 1.0/(1<<20)), "MiB in all")})
 	return b.measureFailover(w, db)

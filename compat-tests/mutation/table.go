@@ -55,8 +55,6 @@ var durable = []mutation{
 		"i-start >= s.opts.MaxTxnOps", "i-start > s.opts.MaxTxnOps", []string{store, simulation}},
 	{"drop unknown fields on rewrite", "UP4", "leader/store/codec.go",
 		"return mergeUnknownFields(raw, unknown)", "return raw, nil", []string{store}},
-	{"drop unknown fields of a packed instance", "UP4", "leader/store/codec.go",
-		"ok && len(unknown) == 0 && isPackable(i)", "ok && isPackable(i)", []string{store}},
 	{"confirm the lead without asking for the key", "R13 R8", "leader/election/election.go",
 		"case len(own.Kvs) == 0 || own.Kvs[0].CreateRevision != t.Rev:\n\t\treturn", "case len(own.Kvs) > 100:\n\t\treturn", []string{leader}},
 	{"do not mark old reads", "R13", "cmd/stadion/server/stale.go",

@@ -70,9 +70,6 @@ func (c configRow) mergeInto(v core.VersionInfo) core.VersionInfo {
 
 // encodeRow returns the stored form of a row's value, including the given unknown fields.
 func encodeRow(w state.Write, unknown unknownFields) ([]byte, error) {
-	if i, ok := w.Value.(*core.Instance); ok && len(unknown) == 0 && isPackable(i) {
-		return packRow(i), nil
-	}
 	raw, err := encodeJSON(w)
 	if err != nil {
 		return nil, err
@@ -97,13 +94,8 @@ func encodeJSON(w state.Write) ([]byte, error) {
 	return nil, fmt.Errorf("table %s, key %s: unexpected value type %T", w.Table, w.Key, w.Value)
 }
 
-// decodeRow decodes a stored row. The key is relative to the root. The cache supplies shared values that were already
-// decoded for earlier rows. It may be nil.
-func decodeRow(key string, raw []byte, cache *decodeCache) (state.Write, unknownFields, error) {
-	if name, ok := strings.CutPrefix(key, dirInstances); ok && len(raw) > 0 && raw[0] == packInstance {
-		w, err := decodePacked(name, raw, cache)
-		return w, nil, err
-	}
+// decodeRow decodes a stored row. The key is relative to the root.
+func decodeRow(key string, raw []byte) (state.Write, unknownFields, error) {
 	for _, t := range tables {
 		if name, ok := strings.CutPrefix(key, t.dir); ok && (name != "" || t.dir == keyFramework) {
 			return t.decode(name, raw)
@@ -116,22 +108,6 @@ func decodeAs[T any](raw []byte) (*T, unknownFields, error) {
 	v := new(T)
 	unknown, err := decodeJSON(raw, v)
 	return v, unknown, err
-}
-
-func decodePacked(name string, raw []byte, cache *decodeCache) (state.Write, error) {
-	w := state.Write{Table: state.TableInstance, Key: instanceID(name)}
-	spec := cache.specOfKey(name)
-	if spec == "" {
-		if spec = core.InstanceID(w.Key).Spec(); spec == "" {
-			return w, fmt.Errorf("invalid instance ID %q", w.Key)
-		}
-	}
-	i, err := unpackRow(raw, core.InstanceID(w.Key), spec, cache)
-	if err != nil {
-		return w, err
-	}
-	w.Value = i
-	return w, nil
 }
 
 func decodeInstance(name string, raw []byte) (state.Write, unknownFields, error) {

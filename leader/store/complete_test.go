@@ -90,7 +90,7 @@ func TestNoFieldIsLost(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, ex, err := decodeRow(keys[0], raw, nil)
+		got, ex, err := decodeRow(keys[0], raw)
 		if err != nil {
 			t.Errorf("decoding row %s: %v\n%s", keys[0], err, raw)
 			continue

@@ -13,7 +13,7 @@ All keys are below "<prefix>/v1/". keys.go builds and parses them.
 	pods/<safe path>/<time>      {"pod": definition, "stamps": both version timestamps}; immutable
 	groups/<safe path>           one group without its children; the root group is "_"
 	root/versions/<time>         the changes of one update; the newest version is the current tree
-	instances/<safe path>/<uuid> about 60 packed bytes (instance_binary.go), or JSON in rare cases (instance.go)
+	instances/<safe path>/<uuid> an instance with its tasks, about 290 bytes of JSON (instance.go)
 	deployments/<uuid>  failures/<safe path>  health/<safe path>/<uuid>  drains/<agent id>  framework-id
 	stable/<safe path>  releases/<safe path>  failed-deployments/<uuid>      see core/release.go
 	compatibility/version        the Marathon release that the cluster imitates; 1.11 if absent

@@ -2,21 +2,21 @@ package store
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"stadion/core"
 )
 
-// statePrefix is the prefix of every core.TaskState. JSON rows store the state without this prefix.
+// statePrefix is the prefix of every core.TaskState. Rows store the state without this prefix.
 const statePrefix = "TASK_"
 
 // instanceVersion is the version of the stored form of instances.
 const instanceVersion = 1
 
-// instanceRow is the JSON form of an instance that cannot be packed (see instance_binary.go). It omits the ID and the
-// spec, which are part of the key. It also omits values that can be derived: task IDs of the standard form, and task
-// conditions that equal the instance's. Since and Version are Unix milliseconds. All other timestamps are milliseconds
-// relative to Since.
+// instanceRow is the stored form of an instance. It omits the ID and the spec, which are part of the key. It also omits
+// values that can be derived: task IDs of the standard form, and task conditions that equal the instance's. Since and
+// Version are Unix milliseconds. All other timestamps are milliseconds relative to Since.
 type instanceRow struct {
 	Format      int             `json:"v"`
 	Version     int64           `json:"ver"`
@@ -163,6 +163,25 @@ func taskToRow(i *core.Instance, t *core.Task) taskRow {
 			Unreachable: toOffset(s.UnreachableSince, i.Since)}
 	}
 	return r
+}
+
+// taskNumber returns the number in a task ID of the form <instance>.<container>.<number>, or 0 for any other ID.
+func taskNumber(id core.InstanceID, t *core.Task) int {
+	digits := string(t.ID)
+	for _, prefix := range []string{string(id), ".", t.Container, "."} {
+		rest, ok := strings.CutPrefix(digits, prefix)
+		if !ok {
+			return 0
+		}
+		digits = rest
+	}
+
+	// The ID is rebuilt from the number, so a spelling such as "07" does not count.
+	n, err := strconv.Atoi(digits)
+	if err != nil || n <= 0 || strconv.Itoa(n) != digits {
+		return 0
+	}
+	return n
 }
 
 // toInstance is the reverse of instanceToRow.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"runtime"
 	"strings"
 	"sync"
@@ -36,7 +37,7 @@ func (s *Store) LoadWith(ctx context.Context, p *Preloader) (*state.State, error
 	if err := s.recoverLog(ctx); err != nil {
 		return nil, fmt.Errorf("load: %w", err)
 	}
-	l := &loader{s: s, st: state.New(), parts: map[string][]byte{}, caches: make([]decodeCache, runtime.GOMAXPROCS(0))}
+	l := &loader{s: s, st: state.New(), parts: map[string][]byte{}, agents: map[string]*core.AgentInfo{}}
 	l.ranges = []keyRange{{s.root, prefixEnd(s.root)}}
 	if p != nil {
 		history := p.take(ctx, s)
@@ -102,9 +103,9 @@ type loader struct {
 	ranges    []keyRange // the keys to read
 	rev       int64      // revision to read at; 0 means the current one, and requires a single range
 	seq       string
-	parts     map[string][]byte // parts of split values, by relative key
-	splitRows []keyValue        // rows whose value is split
-	caches    []decodeCache     // one cache of shared values per decoding goroutine
+	parts     map[string][]byte          // parts of split values, by relative key
+	splitRows []keyValue                 // rows whose value is split
+	agents    map[string]*core.AgentInfo // the most recently loaded description of each agent, by ID
 }
 
 // keyRange holds the full keys in [from, end).
@@ -137,7 +138,7 @@ func (l *loader) read(ctx context.Context, add func(*loadedRow)) error {
 		failed <- nil
 	}()
 	for rows := range pages {
-		l.decodeAll(rows)
+		decodeAll(rows)
 		for i := range rows {
 			add(&rows[i])
 		}
@@ -194,15 +195,15 @@ func (s *Store) scanPages(ctx context.Context, from, end string, rev int64, f fu
 	}
 }
 
-// decodeAll decodes rows in parallel. Each goroutine takes a contiguous range of rows. Adjacent rows often share
-// values, so this makes the goroutine's decodeCache effective.
-func (l *loader) decodeAll(rows []loadedRow) {
+// decodeAll decodes rows in parallel, because decoding takes most of the time of a load.
+func decodeAll(rows []loadedRow) {
 	var wg sync.WaitGroup
-	n := len(l.caches)
-	for w := range n {
+	workers := runtime.GOMAXPROCS(0)
+	for worker := range workers {
 		wg.Go(func() {
-			for i := len(rows) * w / n; i < len(rows)*(w+1)/n; i++ {
-				rows[i].decode(&l.caches[w])
+			from, end := len(rows)*worker/workers, len(rows)*(worker+1)/workers
+			for i := from; i < end; i++ {
+				rows[i].decode()
 			}
 		})
 	}
@@ -212,7 +213,7 @@ func (l *loader) decodeAll(rows []loadedRow) {
 // errSplit marks a row whose parts must be joined before it can be decoded.
 var errSplit = errors.New("value is split into parts")
 
-func (r *loadedRow) decode(cache *decodeCache) {
+func (r *loadedRow) decode() {
 	if isReserved(r.key) {
 		return
 	}
@@ -225,7 +226,7 @@ func (r *loadedRow) decode(cache *decodeCache) {
 		r.err = err
 		return
 	}
-	r.write, r.unknown, r.err = decodeRow(r.key, raw, cache)
+	r.write, r.unknown, r.err = decodeRow(r.key, raw)
 }
 
 // addRow adds a decoded row to the state, or quarantines it if it is unreadable.
@@ -241,6 +242,9 @@ func (l *loader) addRow(r *loadedRow) {
 	case r.err != nil:
 		l.s.quarantine(r.key, r.err)
 	default:
+		if i, ok := r.write.Value.(*core.Instance); ok {
+			l.shareAgent(i)
+		}
 		if err := l.st.Load(r.write); err != nil {
 			l.s.quarantine(r.key, err)
 			return
@@ -249,6 +253,19 @@ func (l *loader) addRow(r *loadedRow) {
 			l.s.unknown[r.key] = r.unknown
 		}
 	}
+}
+
+// shareAgent replaces the agent of an instance with an equal one that was loaded earlier, which saves memory.
+func (l *loader) shareAgent(i *core.Instance) {
+	if i.Agent == nil {
+		return
+	}
+
+	if earlier := l.agents[i.Agent.ID]; reflect.DeepEqual(earlier, i.Agent) {
+		i.Agent = earlier
+		return
+	}
+	l.agents[i.Agent.ID] = i.Agent
 }
 
 // joinParts decodes the rows whose values are split into parts.
@@ -270,7 +287,7 @@ func (l *loader) joinParts() {
 			r.raw = append(r.raw, p...)
 		}
 		if r.err == nil {
-			r.decode(&l.caches[0])
+			r.decode()
 		}
 		l.addRow(&r)
 	}

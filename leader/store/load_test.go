@@ -15,7 +15,6 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"stadion/core"
-	"stadion/core/state"
 	"stadion/leader/store/etcdtest"
 )
 
@@ -101,12 +100,6 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 	fill(st)
 	commit(t, s, 1, st)
 	raw := func(key string) string { return storedValue(m, key) }
-	// An instance with an unknown field is stored as JSON.
-	fields, err := encodeJSON(state.Write{Value: instance("/g/old.dotted", 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.Set("/marathon/v1/instances/g_old.dotted/11111111-2222-3333-4444-000000000001", fields)
 	for _, key := range []string{"groups/g", "instances/g_old.dotted/11111111-2222-3333-4444-000000000001",
 		"deployments/d-1"} {
 		m.Set("/marathon/v1/"+key, []byte(`{"future":{"deep":[1,2]},`+raw(key)[1:]))

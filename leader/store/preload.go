@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -104,7 +103,7 @@ func (p *Preloader) read(ctx context.Context) (*historyCopy, error) {
 		return nil, fmt.Errorf("read the current revision: %w", err)
 	}
 	h := &historyCopy{st: state.New(), loaded: map[string]state.Write{}, irregular: map[string][]byte{}, rev: current.rev}
-	l := &loader{s: s, rev: h.rev, caches: make([]decodeCache, runtime.GOMAXPROCS(0))}
+	l := &loader{s: s, rev: h.rev}
 	for _, dir := range historyDirs {
 		l.ranges = append(l.ranges, keyRange{s.root + dir, prefixEnd(s.root + dir)})
 	}
@@ -172,7 +171,7 @@ func (h *historyCopy) apply(key string, event *clientv3.Event) {
 	delete(h.irregular, key)
 	if event.Type == clientv3.EventTypePut {
 		row := loadedRow{key: key, raw: event.Kv.Value}
-		row.decode(nil)
+		row.decode()
 		h.add(&row)
 	}
 }
@@ -228,7 +227,7 @@ func (l *loader) startFrom(h *historyCopy) {
 	for _, key := range slices.Sorted(maps.Keys(h.irregular)) {
 		rows = append(rows, loadedRow{key: key, raw: h.irregular[key]})
 	}
-	l.decodeAll(rows)
+	decodeAll(rows)
 	for n := range rows {
 		l.addRow(&rows[n])
 	}

@@ -67,7 +67,7 @@ func TestReleasedStores(t *testing.T) {
 // checkReleasedRow checks that a row has no unknown fields and that re-encoding it preserves every field.
 func checkReleasedRow(t *testing.T, file, key string, raw []byte) {
 	t.Helper()
-	w, unknown, err := decodeRow(key, raw, nil)
+	w, unknown, err := decodeRow(key, raw)
 	if err != nil || unknown != nil {
 		t.Errorf("%s, %s: %v, unknown fields %v", file, key, err, unknown)
 		return
@@ -77,16 +77,9 @@ func checkReleasedRow(t *testing.T, file, key string, raw []byte) {
 		t.Errorf("%s, %s: %v", file, key, err)
 		return
 	}
-	if i, ok := w.Value.(*core.Instance); ok { // the encoding of instances may have changed
-		if back, _, err := decodeRow(key, again, nil); err != nil || !reflect.DeepEqual(back.Value, w.Value) {
-			t.Errorf("%s, %s: %+v becomes %+v (%v)", file, key, i, back.Value, err)
-		}
-		if raw[0] == packInstance {
-			return
-		}
-		if again, err = encodeJSON(w); err != nil {
-			t.Errorf("%s, %s: %v", file, key, err)
-			return
+	if _, ok := w.Value.(*core.Instance); ok {
+		if back, _, err := decodeRow(key, again); err != nil || !reflect.DeepEqual(back.Value, w.Value) {
+			t.Errorf("%s, %s: %+v becomes %+v (%v)", file, key, w.Value, back.Value, err)
 		}
 	}
 	var was, is map[string]any

@@ -11,7 +11,7 @@ import (
 // recognize, which makes a downgrade possible. Both values are variables so that tests can build a binary with the next
 // layout version.
 var (
-	layoutVersion    = "2" // 2: instances are packed (instance_binary.go)
+	layoutVersion    = "2"
 	minReaderVersion = "2"
 )
 

@@ -53,7 +53,7 @@ func isInstanceOfRun(key string, value []byte) bool {
 	if !strings.HasPrefix(key, dirInstances) {
 		return false
 	}
-	w, _, _ := decodeRow(key, value, nil) // An unreadable row has no value.
+	w, _, _ := decodeRow(key, value) // An unreadable row has no value.
 	i, ok := w.Value.(*core.Instance)
 	return ok && i.Spec.IsRun()
 }

@@ -25,7 +25,7 @@ func keepVolumes(archived, current map[string][]byte, now core.Timestamp) (pairs
 		if _, known := archived[key]; known || !strings.HasPrefix(key, dirInstances) {
 			continue
 		}
-		w, unknown, err := decodeRow(key, raw, nil)
+		w, unknown, err := decodeRow(key, raw)
 		if err != nil {
 			continue // The volumes of an unreadable row are found when their agent offers them.
 		}
@@ -76,7 +76,7 @@ func (a *Archive) removeDestructions() error {
 		if !strings.HasPrefix(key, dirInstances) && !strings.HasPrefix(key, string(state.TableDeployment)+"/") {
 			continue
 		}
-		w, unknown, err := decodeRow(key, raw, nil)
+		w, unknown, err := decodeRow(key, raw)
 		if err != nil {
 			continue // A leader skips the row too, so it cannot cause a destruction.
 		}
