@@ -17,17 +17,26 @@ type Embeds struct {
 
 // WriteApps writes a comma-separated list of AppInfo objects.
 func (c *Cache) WriteApps(e *Encoder, snap *state.Snapshot, list []ListedApp, embed Embeds, first *bool) {
-	c.list.write(e, snap, list, embed.form(), first, func(a *core.App, first *bool) {
+	form := embed.form()
+	for _, a := range list {
+		if e.err != nil {
+			return
+		}
 		e.Comma(first)
-		c.WriteApp(e, snap, a, embed)
-	})
+		c.writeApp(e, snap, a, embed, form)
+	}
 }
 
 // WriteApp writes an AppInfo object, which consists of the app's definition and the embedded parts. It uses the cache
 // when possible.
 func (c *Cache) WriteApp(e *Encoder, snap *state.Snapshot, a *core.App, embed Embeds) {
-	if !c.writeCachedApp(e, snap, appKey{a, embed.form()}, func() { c.encodeApp(e, snap, a, embed) }) {
-		c.encodeApp(e, snap, a, embed)
+	c.writeApp(e, snap, ListedApp{App: a}, embed, embed.form())
+}
+
+func (c *Cache) writeApp(e *Encoder, snap *state.Snapshot, a ListedApp, embed Embeds, form appForm) {
+	encode := func() { c.encodeApp(e, snap, a.App, embed) }
+	if !c.writeCachedApp(e, snap, a, form, encode) {
+		encode()
 	}
 	e.FlushIfFull()
 }
@@ -62,8 +71,7 @@ func (c *Cache) encodeApp(e *Encoder, snap *state.Snapshot, a *core.App, embed E
 		e.Raw(`,"tasks":[`)
 		first := true
 		for i := range snap.InstancesOf(a.ID) {
-			e.InstanceTasks(snap, i, &first, TaskOptions{Spec: a, stopping: embed.Stopping,
-				suffixCache: c.taskSuffix})
+			e.InstanceTasks(snap, i, &first, TaskOptions{Spec: a, stopping: embed.Stopping})
 			e.FlushIfFull()
 		}
 		e.Raw("]")

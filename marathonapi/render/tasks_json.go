@@ -15,7 +15,6 @@ type TaskOptions struct {
 	servicePorts bool // set only for GET /v2/tasks
 	AllChecks    bool // include health checks that have no result yet; set for responses with a single task
 	stopping     bool // mark the tasks of terminating instances; set by embed=apps.stopping
-	suffixCache  *jsonCache[*core.Instance]
 }
 
 // IsListed reports whether the tasks of an instance appear in task lists. As in Marathon, a terminated task stays in
@@ -50,17 +49,7 @@ func (e *Encoder) Task(snap *state.Snapshot, i *core.Instance, t *core.Task, opt
 	if opts.stopping && i.IsTerminating() {
 		e.Raw(`,"stopping":true`)
 	}
-	switch {
-	case opts.suffixCache == nil || len(i.Tasks) > 1 || opts.servicePorts:
-		e.taskSuffix(i, t, opts)
-	case !opts.suffixCache.copyTo(e, i, cacheVersion{}):
-		opts.suffixCache.encodeAndStore(e, i, cacheVersion{}, func() { e.taskSuffix(i, t, opts) })
-	}
-}
 
-// taskSuffix encodes the fields of a task that follow healthCheckResults. These fields change only when the instance
-// changes, so they can be cached.
-func (e *Encoder) taskSuffix(i *core.Instance, t *core.Task, opts TaskOptions) {
 	if t.Status != nil && t.Status.Check != nil && *t.Status.Check != (core.CheckResult{}) {
 		e.checkResult(t.Status.Check)
 	}
@@ -233,42 +222,41 @@ func (e *Encoder) checkResult(c *core.CheckResult) {
 // WriteTaskList writes an object whose field "tasks" lists the tasks of the given apps. If keep is non-nil, it includes
 // only the instances for which keep returns true.
 func (c *Cache) WriteTaskList(e *Encoder, snap *state.Snapshot, list []ListedApp, keep func(*core.Instance) bool, servicePorts bool) {
-	e.Raw(`{"tasks":[`)
-	first := true
 	form := formTaskList
-	opts := TaskOptions{servicePorts: servicePorts}
 	if servicePorts {
 		form |= formServicePorts
-	} else {
-		opts.suffixCache = c.taskSuffix
 	}
 	writeTasks := func(a *core.App, first *bool) {
-		opts := opts
-		opts.Spec = a
-		e.appTasks(snap, a, first, keep, opts)
+		e.appTasks(snap, a, first, keep, TaskOptions{Spec: a, servicePorts: servicePorts})
 	}
-	if keep != nil {
-		for _, a := range list {
+
+	e.Raw(`{"tasks":[`)
+	first := true
+	for _, a := range list {
+		if e.err != nil {
+			break
+		}
+		if keep == nil {
+			c.writeCachedTasks(e, snap, a, form, &first, writeTasks)
+		} else {
 			writeTasks(a.App, &first)
 		}
-	} else {
-		c.list.write(e, snap, list, form, &first, func(a *core.App, first *bool) {
-			c.writeCachedTasks(e, snap, appKey{a, form}, first, writeTasks)
-		})
 	}
 	e.Raw("]}")
 }
 
 // writeCachedTasks writes the tasks of an app, using the cache when possible. In the cached JSON, every task is
 // preceded by a comma, so the first comma is removed if the tasks start the list.
-func (c *Cache) writeCachedTasks(e *Encoder, snap *state.Snapshot, k appKey, first *bool, writeTasks func(*core.App, *bool)) {
+func (c *Cache) writeCachedTasks(e *Encoder, snap *state.Snapshot, a ListedApp, form appForm, first *bool,
+	writeTasks func(*core.App, *bool)) {
 	start := len(e.buf)
-	cached := c.writeCachedApp(e, snap, k, func() {
+	cached := c.writeCachedApp(e, snap, a, form, func() {
 		innerFirst := false
-		writeTasks(k.app, &innerFirst)
+		writeTasks(a.App, &innerFirst)
 	})
+
 	if !cached {
-		writeTasks(k.app, first)
+		writeTasks(a.App, first)
 	} else if *first && len(e.buf) > start {
 		e.buf, *first = slices.Delete(e.buf, start, start+1), false
 	}
