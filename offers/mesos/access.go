@@ -36,18 +36,17 @@ func (d *Driver) CheckAccess(ctx context.Context) (offers.AccessChecked, error) 
 }
 
 func (d *Driver) checkAccess(ctx context.Context, master endpoint) core.MesosAccess {
-	err := master.checkProtected(ctx, "/tasks?limit=1")
-	if err != nil {
+	if err := master.checkProtected(ctx, "/tasks?limit=1"); err != nil {
 		return core.MesosAccess{Problem: fmt.Sprintf("the master %s %v", master.url.Host, err)}
 	}
+
 	var list struct {
 		Slaves []struct {
 			ID, Hostname, PID string
 			Active            bool
 		}
 	}
-	err = master.get(ctx, "/slaves", nil, &list)
-	if err != nil {
+	if err := master.get(ctx, "/slaves", nil, &list); err != nil {
 		return core.MesosAccess{Problem: fmt.Sprintf("the agents cannot be listed (%v)", err)}
 	}
 
@@ -60,11 +59,13 @@ func (d *Driver) checkAccess(ctx context.Context, master endpoint) core.MesosAcc
 		if !a.Active || time.Since(protectedAt[n]) < agentAccessLifetime {
 			continue
 		}
+
 		host := master
 		_, host.url.Host, _ = strings.Cut(a.PID, "@")
 		if host.url.Scheme == "https" { // Certificates do not contain the IP address.
 			host.url.Host = net.JoinHostPort(a.Hostname, host.url.Port())
 		}
+
 		group.Go(func() error {
 			err := host.checkProtected(groupCtx, "/state")
 			switch {
@@ -80,7 +81,9 @@ func (d *Driver) checkAccess(ctx context.Context, master endpoint) core.MesosAcc
 			return fmt.Errorf("the agent %s %w", host.url.Host, err)
 		})
 	}
-	err = group.Wait()
+
+	err := group.Wait()
+
 	d.protectedAgents = map[string]time.Time{}
 	protected := map[string]bool{}
 	for n, a := range list.Slaves {
@@ -89,6 +92,7 @@ func (d *Driver) checkAccess(ctx context.Context, master endpoint) core.MesosAcc
 			protected[a.ID] = true
 		}
 	}
+
 	if err != nil {
 		return core.MesosAccess{Problem: err.Error()}
 	}
@@ -100,6 +104,7 @@ func (d *Driver) checkAccess(ctx context.Context, master endpoint) core.MesosAcc
 func (e endpoint) checkProtected(ctx context.Context, readOnlyPath string) error {
 	ctx, cancel := context.WithTimeout(ctx, accessProbeTimeout)
 	defer cancel()
+
 	for _, probe := range []struct{ method, path, body string }{
 		{http.MethodGet, readOnlyPath, ""},
 		{http.MethodPost, operatorPath, `{"type":"GET_VERSION"}`},
@@ -109,13 +114,16 @@ func (e endpoint) checkProtected(ctx context.Context, readOnlyPath string) error
 			return fmt.Errorf("cannot be checked (%w)", err)
 		}
 		request.Header.Set("Content-Type", "application/json")
+
 		response, err := e.client.operatorClient.Do(request)
 		if err != nil {
 			return fmt.Errorf("cannot be checked (%w)", err)
 		}
 		_ = response.Body.Close()
+
 		switch response.StatusCode {
 		case http.StatusUnauthorized:
+			continue
 		case http.StatusOK, http.StatusForbidden: // A rule that forbids one endpoint says nothing about the others.
 			return errOpen
 		default:

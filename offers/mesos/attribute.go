@@ -18,6 +18,7 @@ func stringAttributes(list []mesos.Attribute) []core.Attribute {
 	if len(list) == 0 {
 		return nil
 	}
+
 	out := make([]core.Attribute, len(list))
 	for i := range list {
 		out[i] = core.Attribute{Name: list[i].Name, Value: formatAttribute(&list[i])}
@@ -47,17 +48,16 @@ func typedAttributes(list []mesos.Attribute) []offers.Attribute {
 	if len(list) == 0 {
 		return nil
 	}
+
 	out := make([]offers.Attribute, len(list))
 	for i := range list {
 		a, dst := &list[i], &out[i]
 		dst.Name = a.Name
 		switch a.Type {
 		case mesos.TEXT:
-			text := a.GetText().GetValue()
-			dst.Text = &text
+			dst.Text = new(a.GetText().GetValue())
 		case mesos.SCALAR:
-			number := a.GetScalar().GetValue()
-			dst.Scalar = &number
+			dst.Scalar = new(a.GetScalar().GetValue())
 		case mesos.RANGES:
 			for _, r := range a.GetRanges().GetRange() {
 				dst.Ranges = append(dst.Ranges, offers.Range{Begin: r.Begin, End: r.End})
@@ -72,6 +72,7 @@ func typedAttributes(list []mesos.Attribute) []offers.Attribute {
 func formatRanges(ranges []mesos.Value_Range) string {
 	sorted := slices.Clone(ranges)
 	sort.SliceStable(sorted, func(i, j int) bool { return sorted[i].Begin < sorted[j].Begin })
+
 	b := []byte{'['}
 	for i, r := range sorted {
 		if i > 0 {

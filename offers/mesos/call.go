@@ -23,32 +23,37 @@ func (e *encoder) encode(c offers.Call) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		out.Type, out.Accept = scheduler.Call_ACCEPT, accept
+		out.Type = scheduler.Call_ACCEPT
+		out.Accept = accept
 	case offers.Decline:
-		out.Type, out.Decline = scheduler.Call_DECLINE, &scheduler.Call_Decline{OfferIDs: offerIDs(c.OfferIDs)}
+		out.Type = scheduler.Call_DECLINE
+		out.Decline = &scheduler.Call_Decline{OfferIDs: offerIDs(c.OfferIDs)}
 		if c.RefuseSeconds != nil {
 			out.Decline.Filters = &mesos.Filters{RefuseSeconds: c.RefuseSeconds}
 		}
 	case offers.Kill:
 		out.Type = scheduler.Call_KILL
-		out.Kill = &scheduler.Call_Kill{TaskID: mesos.TaskID{Value: string(c.TaskID)},
-			AgentID: optionalAgent(c.AgentID)}
+		out.Kill = &scheduler.Call_Kill{TaskID: mesos.TaskID{Value: string(c.TaskID)}, AgentID: optionalAgent(c.AgentID)}
 		if c.GraceMillis != nil {
 			out.Kill.KillPolicy = &mesos.KillPolicy{GracePeriod: durationFromMillis(*c.GraceMillis)}
 		}
 	case offers.Acknowledge:
 		return encodeAck(e.frameworkID, &c)
 	case offers.Reconcile:
-		out.Type, out.Reconcile = scheduler.Call_RECONCILE, &scheduler.Call_Reconcile{}
+		out.Type = scheduler.Call_RECONCILE
+		out.Reconcile = &scheduler.Call_Reconcile{}
 		for _, t := range c.Tasks {
 			out.Reconcile.Tasks = append(out.Reconcile.Tasks, scheduler.Call_Reconcile_Task{
-				TaskID: mesos.TaskID{Value: string(t.TaskID)}, AgentID: optionalAgent(t.AgentID),
+				TaskID:  mesos.TaskID{Value: string(t.TaskID)},
+				AgentID: optionalAgent(t.AgentID),
 			})
 		}
 	case offers.Revive:
-		out.Type, out.Revive = scheduler.Call_REVIVE, &scheduler.Call_Revive{Roles: c.Roles}
+		out.Type = scheduler.Call_REVIVE
+		out.Revive = &scheduler.Call_Revive{Roles: c.Roles}
 	case offers.Suppress:
-		out.Type, out.Suppress = scheduler.Call_SUPPRESS, &scheduler.Call_Suppress{Roles: c.Roles}
+		out.Type = scheduler.Call_SUPPRESS
+		out.Suppress = &scheduler.Call_Suppress{Roles: c.Roles}
 	case offers.AcceptInverse:
 		out.Type = scheduler.Call_ACCEPT_INVERSE_OFFERS
 		out.AcceptInverseOffers = &scheduler.Call_AcceptInverseOffers{InverseOfferIDs: offerIDs(c.IDs)}
@@ -58,6 +63,7 @@ func (e *encoder) encode(c offers.Call) ([]byte, error) {
 	default:
 		return nil, fmt.Errorf("unsupported Mesos call %T", c)
 	}
+
 	body, err := out.Marshal()
 	if err != nil || !e.hasCSI {
 		return body, err
@@ -105,32 +111,42 @@ func (e *encoder) operation(o *offers.Operation) (op mesos.Offer_Operation, err 
 		if err != nil {
 			return op, fmt.Errorf("task %s: %w", o.Launch.TaskID, err)
 		}
-		op.Type, op.Launch = mesos.Offer_Operation_LAUNCH,
-			&mesos.Offer_Operation_Launch{TaskInfos: []mesos.TaskInfo{task}}
+		op.Type = mesos.Offer_Operation_LAUNCH
+		op.Launch = &mesos.Offer_Operation_Launch{TaskInfos: []mesos.TaskInfo{task}}
 	case o.LaunchGroup != nil:
 		group, err := e.group(o.LaunchGroup)
 		if err != nil {
 			return op, err
 		}
-		op.Type, op.LaunchGroup = mesos.Offer_Operation_LAUNCH_GROUP, group
+		op.Type = mesos.Offer_Operation_LAUNCH_GROUP
+		op.LaunchGroup = group
 	case o.Reserve != nil:
 		list, err = toResources(o.Reserve, e.refinement)
-		op.Type, op.Reserve = mesos.Offer_Operation_RESERVE, &mesos.Offer_Operation_Reserve{Resources: list}
+		op.Type = mesos.Offer_Operation_RESERVE
+		op.Reserve = &mesos.Offer_Operation_Reserve{Resources: list}
 	case o.Unreserve != nil:
 		list, err = toResources(o.Unreserve, e.refinement)
-		op.Type, op.Unreserve = mesos.Offer_Operation_UNRESERVE, &mesos.Offer_Operation_Unreserve{Resources: list}
+		op.Type = mesos.Offer_Operation_UNRESERVE
+		op.Unreserve = &mesos.Offer_Operation_Unreserve{Resources: list}
 	case o.Create != nil:
 		list, err = toResources(o.Create, e.refinement)
-		op.Type, op.Create = mesos.Offer_Operation_CREATE, &mesos.Offer_Operation_Create{Volumes: list}
+		op.Type = mesos.Offer_Operation_CREATE
+		op.Create = &mesos.Offer_Operation_Create{Volumes: list}
 	case o.Destroy != nil:
 		list, err = toResources(o.Destroy, e.refinement)
-		op.Type, op.Destroy = mesos.Offer_Operation_DESTROY, &mesos.Offer_Operation_Destroy{Volumes: list}
+		op.Type = mesos.Offer_Operation_DESTROY
+		op.Destroy = &mesos.Offer_Operation_Destroy{Volumes: list}
 	default:
 		return op, fmt.Errorf("the operation is empty")
 	}
+
+	if err != nil {
+		return op, err
+	}
+
 	e.addDigest(&op, o.Spec)
 	addSecrets(&op, o)
-	return op, err
+	return op, nil
 }
 
 func (e *encoder) group(g *offers.TaskGroup) (*mesos.Offer_Operation_LaunchGroup, error) {
@@ -138,6 +154,7 @@ func (e *encoder) group(g *offers.TaskGroup) (*mesos.Offer_Operation_LaunchGroup
 	if err != nil {
 		return nil, fmt.Errorf("executor %s: %w", g.Executor.ID, err)
 	}
+
 	out := &mesos.Offer_Operation_LaunchGroup{Executor: *executor}
 	for i := range g.Tasks {
 		task, err := e.task(&g.Tasks[i])
@@ -155,14 +172,22 @@ func failedLaunchStatuses(a *offers.Accept, state core.TaskState, reason, messag
 	now core.Timestamp) []offers.Event {
 	var out []offers.Event
 	for i := range a.Operations {
-		op, executor := &a.Operations[i], ""
+		op := &a.Operations[i]
+		executor := ""
 		if op.LaunchGroup != nil {
 			executor = op.LaunchGroup.Executor.ID
 		}
+
 		for _, t := range op.Tasks() {
 			out = append(out, offers.StatusUpdate{
-				TaskID: core.TaskID(t.TaskID), AgentID: t.AgentID, State: state, Source: "MASTER", Reason: reason,
-				Message: message, Timestamp: now, ExecutorID: executor,
+				TaskID:     core.TaskID(t.TaskID),
+				AgentID:    t.AgentID,
+				ExecutorID: executor,
+				State:      state,
+				Source:     "MASTER",
+				Reason:     reason,
+				Message:    message,
+				Timestamp:  now,
 			})
 		}
 	}
@@ -186,21 +211,29 @@ func (sub *subscription) suppressedRoles() []string {
 func (c *Config) frameworkInfo(sub subscription) *mesos.FrameworkInfo {
 	f := &c.Framework
 	out := &mesos.FrameworkInfo{
-		User: f.User, Name: f.Name, FailoverTimeout: &f.FailoverTimeout, Checkpoint: new(f.Checkpoint),
-		Hostname: nilIfEmpty(f.Hostname), Principal: nilIfEmpty(f.Principal), WebUiURL: nilIfEmpty(f.WebUIURL),
+		User:            f.User,
+		Name:            f.Name,
+		FailoverTimeout: &f.FailoverTimeout,
+		Checkpoint:      new(f.Checkpoint),
+		Hostname:        nilIfEmpty(f.Hostname),
+		Principal:       nilIfEmpty(f.Principal),
+		WebUiURL:        nilIfEmpty(f.WebUIURL),
 	}
 	if sub.id != "" {
 		out.ID = &mesos.FrameworkID{Value: sub.id}
 	}
+
 	if slices.Contains(f.Capabilities, "MULTI_ROLE") {
 		out.Roles = sub.roles
 	} else if len(sub.roles) > 0 {
 		out.Role = new(sub.roles[0])
 	}
+
 	for _, name := range f.Capabilities {
 		kind := mesos.FrameworkInfo_Capability_Type(mesos.FrameworkInfo_Capability_Type_value[name])
 		out.Capabilities = append(out.Capabilities, mesos.FrameworkInfo_Capability{Type: kind})
 	}
+
 	var list []offers.Label
 	for k, v := range f.Labels {
 		list = append(list, offers.Label{Key: k, Value: v})
@@ -218,8 +251,9 @@ func (c *Config) frameworkInfo(sub subscription) *mesos.FrameworkInfo {
 func (c *Config) encodeSubscribe(sub subscription) ([]byte, error) {
 	info := c.frameworkInfo(sub)
 	call := scheduler.Call{
-		Type: scheduler.Call_SUBSCRIBE, FrameworkID: info.ID,
-		Subscribe: &scheduler.Call_Subscribe{FrameworkInfo: info, SuppressedRoles: sub.suppressedRoles()},
+		Type:        scheduler.Call_SUBSCRIBE,
+		FrameworkID: info.ID,
+		Subscribe:   &scheduler.Call_Subscribe{FrameworkInfo: info, SuppressedRoles: sub.suppressedRoles()},
 	}
 	return call.Marshal()
 }
@@ -227,7 +261,8 @@ func (c *Config) encodeSubscribe(sub subscription) ([]byte, error) {
 func (c *Config) encodeUpdate(sub subscription) ([]byte, error) {
 	info := c.frameworkInfo(sub)
 	call := scheduler.Call{
-		Type: scheduler.Call_UPDATE_FRAMEWORK, FrameworkID: info.ID,
+		Type:            scheduler.Call_UPDATE_FRAMEWORK,
+		FrameworkID:     info.ID,
 		UpdateFramework: &scheduler.Call_UpdateFramework{FrameworkInfo: *info, SuppressedRoles: sub.suppressedRoles()},
 	}
 	return call.Marshal()

@@ -33,23 +33,33 @@ type client struct {
 }
 
 func newClient(c *Config) *client {
-	out := &client{tls: c.TLS, dialer: &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second},
-		allowsDowngrade: c.AllowsDowngrade, timeout: c.CallTimeout}
+	out := &client{
+		tls:             c.TLS,
+		allowsDowngrade: c.AllowsDowngrade,
+		dialer:          &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second},
+		timeout:         c.CallTimeout,
+	}
 	if c.Secret != "" {
 		out.authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.Framework.Principal+":"+c.Secret))
 	}
+
 	noFollow := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	out.streamClient = &http.Client{CheckRedirect: noFollow, Transport: &http.Transport{
-		DialContext: out.dialer.DialContext, DialTLSContext: out.dialTLS, DisableCompression: true,
+		DialContext:           out.dialer.DialContext,
+		DialTLSContext:        out.dialTLS,
+		DisableCompression:    true,
 		ResponseHeaderTimeout: c.CallTimeout,
 		DisableKeepAlives:     true, // closing a stream also closes its connection
 		// Disable HTTP/2. Mesos uses HTTP/1.1, and the driver relies on each stream having its own connection.
 		TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
 	}}
 	out.operatorClient = &http.Client{CheckRedirect: noFollow, Transport: &http.Transport{
-		DialContext: out.dialer.DialContext, DialTLSContext: out.dialTLS,
-		ResponseHeaderTimeout: c.CallTimeout, IdleConnTimeout: idleCheckThreshold,
-		MaxIdleConnsPerHost: idleOperatorConnections}}
+		DialContext:           out.dialer.DialContext,
+		DialTLSContext:        out.dialTLS,
+		ResponseHeaderTimeout: c.CallTimeout,
+		IdleConnTimeout:       idleCheckThreshold,
+		MaxIdleConnsPerHost:   idleOperatorConnections,
+	}}
 	return out
 }
 
@@ -63,6 +73,7 @@ func (c *client) newRequest(ctx context.Context, target *url.URL, body []byte) (
 	if err != nil {
 		return nil, err
 	}
+
 	req.Header.Set("Content-Type", contentTypeProtobuf)
 	req.Header.Set("Accept", contentTypeProtobuf)
 	if c.authorization != "" {
@@ -78,6 +89,7 @@ func (c *client) subscribe(ctx context.Context, base string, body []byte) (*http
 	if err != nil {
 		return nil, nil, fmt.Errorf("subscribe: the master address is not a valid URL")
 	}
+
 	for hops := 0; ; hops++ {
 		req, err := c.newRequest(ctx, target, body)
 		if err != nil {
@@ -87,14 +99,18 @@ func (c *client) subscribe(ctx context.Context, base string, body []byte) (*http
 		if err != nil {
 			return nil, nil, fmt.Errorf("subscribe at %s: %w", target.Host, withTLSHint(target, err))
 		}
+
 		if resp.StatusCode == http.StatusOK {
-			if resp.Header.Get(streamIDHeader) == "" || !strings.HasPrefix(resp.Header.Get("Content-Type"), contentTypeProtobuf) {
+			hasStreamID := resp.Header.Get(streamIDHeader) != ""
+			isProtobuf := strings.HasPrefix(resp.Header.Get("Content-Type"), contentTypeProtobuf)
+			if !hasStreamID || !isProtobuf {
 				closeBody(resp)
 				return nil, nil, fmt.Errorf("subscribe at %s: %w: the response is not a protobuf stream", target.Host,
 					ErrNotFound)
 			}
 			return resp, target, nil
 		}
+
 		respErr := classifyResponse(resp.StatusCode, readErrorBody(resp))
 		if respErr == nil { // 202 is not a valid response to SUBSCRIBE
 			return nil, nil, fmt.Errorf("subscribe at %s: the master responded with %d but no event stream", target.Host,
@@ -106,10 +122,12 @@ func (c *client) subscribe(ctx context.Context, base string, body []byte) (*http
 		if hops == maxRedirects {
 			return nil, nil, fmt.Errorf("subscribe at %s: %w", target.Host, ErrRedirectLoop)
 		}
-		previous := target
-		if target, err = resolveRedirect(previous, resp.Header.Get("Location")); err != nil {
-			return nil, nil, fmt.Errorf("subscribe at %s: %w", previous.Host, err)
+
+		leader, err := resolveRedirect(target, resp.Header.Get("Location"))
+		if err != nil {
+			return nil, nil, fmt.Errorf("subscribe at %s: %w", target.Host, err)
 		}
+		target = leader
 	}
 }
 
@@ -128,6 +146,7 @@ func readErrorBody(resp *http.Response) string {
 	if resp.StatusCode == http.StatusOK && resp.ContentLength == 0 {
 		return ""
 	}
+
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody))
 	if err != nil && len(b) == 0 {
 		return ""
@@ -142,8 +161,11 @@ func closeBody(resp *http.Response) { _ = resp.Body.Close() }
 // appends the length.
 func (c *client) requestHeader(target *url.URL, streamID string) []byte {
 	var b strings.Builder
-	b.WriteString("POST " + target.RequestURI() + " HTTP/1.1\r\nHost: " + target.Host + "\r\nContent-Type: " +
-		contentTypeProtobuf + "\r\nAccept: " + contentTypeProtobuf + "\r\n" + streamIDHeader + ": " + streamID + "\r\n")
+	b.WriteString("POST " + target.RequestURI() + " HTTP/1.1\r\n")
+	b.WriteString("Host: " + target.Host + "\r\n")
+	b.WriteString("Content-Type: " + contentTypeProtobuf + "\r\n")
+	b.WriteString("Accept: " + contentTypeProtobuf + "\r\n")
+	b.WriteString(streamIDHeader + ": " + streamID + "\r\n")
 	if c.authorization != "" {
 		b.WriteString("Authorization: " + c.authorization + "\r\n")
 	}
@@ -161,6 +183,7 @@ func (c *client) dial(ctx context.Context, target *url.URL) (net.Conn, error) {
 		}
 		address = net.JoinHostPort(target.Hostname(), strconv.Itoa(port))
 	}
+
 	if target.Scheme != "https" {
 		return c.dialer.DialContext(ctx, "tcp", address)
 	}

@@ -148,6 +148,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("mesos: unknown framework capability %q", name)
 		}
 	}
+
 	if strings.HasPrefix(c.Master, "file://") {
 		return nil // the file may not exist yet; it is read on each connection attempt
 	}
@@ -162,10 +163,12 @@ func (c *Config) setDefaults() {
 	if c.HeartbeatFailures <= 0 {
 		c.HeartbeatFailures = defaultHeartbeatFailures
 	}
+
 	setDefaultDuration(&c.BackoffMin, defaultMinBackoff)
 	setDefaultDuration(&c.BackoffMax, defaultMaxBackoff)
 	setDefaultDuration(&c.CallTimeout, defaultCallTimeout)
 	setDefaultDuration(&c.StopTimeout, defaultStopTimeout)
+
 	if c.OpenZooKeeper == nil {
 		c.OpenZooKeeper = openZooKeeper
 	}

@@ -13,16 +13,19 @@ func (e *encoder) container(c *offers.ContainerInfo) (*mesos.ContainerInfo, erro
 	if c == nil {
 		return nil, nil
 	}
+
 	out := &mesos.ContainerInfo{Type: mesos.ContainerInfo_MESOS.Enum()}
 	if c.Docker {
 		out.Type = mesos.ContainerInfo_DOCKER.Enum()
 	} else {
 		out.Mesos = &mesos.ContainerInfo_MesosInfo{Image: toImage(c.Image)}
 	}
+
 	var err error
 	if out.Docker, err = toDocker(c.DockerInfo); err != nil {
 		return nil, err
 	}
+
 	for i := range c.Networks {
 		out.NetworkInfos = append(out.NetworkInfos, toNetwork(&c.Networks[i]))
 	}
@@ -33,6 +36,7 @@ func (e *encoder) container(c *offers.ContainerInfo) (*mesos.ContainerInfo, erro
 		}
 		out.Volumes = append(out.Volumes, v)
 	}
+
 	if c.TTY {
 		out.TTYInfo = &mesos.TTYInfo{}
 	}
@@ -44,8 +48,12 @@ func toImage(i *offers.Image) *mesos.Image {
 	if i == nil {
 		return nil
 	}
-	out := &mesos.Image{Type: mesos.Image_DOCKER.Enum(), Docker: &mesos.Image_Docker{Name: i.Name},
-		Cached: new(i.Cached)}
+
+	out := &mesos.Image{
+		Type:   mesos.Image_DOCKER.Enum(),
+		Docker: &mesos.Image_Docker{Name: i.Name},
+		Cached: new(i.Cached),
+	}
 	if i.PullConfigSecret != "" {
 		out.Docker.Config = secretReference(i.PullConfigSecret)
 	}
@@ -59,8 +67,12 @@ func toDocker(d *offers.DockerInfo) (*mesos.ContainerInfo_DockerInfo, error) {
 	if d == nil {
 		return nil, nil
 	}
-	out := &mesos.ContainerInfo_DockerInfo{Image: d.Image, Privileged: new(d.Privileged),
-		ForcePullImage: new(d.ForcePullImage)}
+
+	out := &mesos.ContainerInfo_DockerInfo{
+		Image:          d.Image,
+		Privileged:     new(d.Privileged),
+		ForcePullImage: new(d.ForcePullImage),
+	}
 	if d.Network != "" {
 		network, ok := mesos.ContainerInfo_DockerInfo_Network_value[d.Network]
 		if !ok {
@@ -68,6 +80,7 @@ func toDocker(d *offers.DockerInfo) (*mesos.ContainerInfo_DockerInfo, error) {
 		}
 		out.Network = mesos.ContainerInfo_DockerInfo_Network(network).Enum()
 	}
+
 	for _, p := range d.PortMappings {
 		out.PortMappings = append(out.PortMappings, mesos.ContainerInfo_DockerInfo_PortMapping{
 			HostPort: uint32(p.HostPort), ContainerPort: uint32(p.ContainerPort), Protocol: nilIfEmpty(p.Protocol),
@@ -97,6 +110,7 @@ func toNetwork(n *offers.NetworkInfo) mesos.NetworkInfo {
 		}
 		out.IPAddresses = append(out.IPAddresses, mesos.NetworkInfo_IPAddress{Protocol: p.Enum()})
 	}
+
 	for _, p := range n.PortMappings {
 		out.PortMappings = append(out.PortMappings, mesos.NetworkInfo_PortMapping{
 			HostPort: uint32(p.HostPort), ContainerPort: uint32(p.ContainerPort), Protocol: nilIfEmpty(p.Protocol),
@@ -110,13 +124,13 @@ func (e *encoder) volume(v *offers.VolumeInfo) (mesos.Volume, error) {
 	if err != nil {
 		return mesos.Volume{}, err
 	}
+
 	out := mesos.Volume{ContainerPath: v.ContainerPath, Mode: mode, HostPath: v.HostPath}
 	switch {
 	case v.SandboxParent != "":
 		out.Source = &mesos.Volume_Source{
-			Type: mesos.Volume_Source_SANDBOX_PATH,
-			SandboxPath: &mesos.Volume_Source_SandboxPath{Type: mesos.Volume_Source_SandboxPath_PARENT,
-				Path: v.SandboxParent},
+			Type:        mesos.Volume_Source_SANDBOX_PATH,
+			SandboxPath: &mesos.Volume_Source_SandboxPath{Type: mesos.Volume_Source_SandboxPath_PARENT, Path: v.SandboxParent},
 		}
 	case v.DockerName != "":
 		docker := &mesos.Volume_Source_DockerVolume{Driver: nilIfEmpty(v.DockerDriver), Name: v.DockerName}
@@ -133,8 +147,10 @@ func (e *encoder) volume(v *offers.VolumeInfo) (mesos.Volume, error) {
 		}
 		// The mesos-go types have no field for CSI, so Driver holds the encoded volume temporarily (see csi.go).
 		e.hasCSI = true
-		out.Source = &mesos.Volume_Source{Type: csiVolume,
-			DockerVolume: &mesos.Volume_Source_DockerVolume{Driver: new(string(csi))}}
+		out.Source = &mesos.Volume_Source{
+			Type:         csiVolume,
+			DockerVolume: &mesos.Volume_Source_DockerVolume{Driver: new(string(csi))},
+		}
 	}
 	return out, nil
 }
@@ -144,6 +160,7 @@ func toLinux(l *offers.LinuxInfo) (*mesos.LinuxInfo, error) {
 	if l == nil {
 		return nil, nil
 	}
+
 	out := &mesos.LinuxInfo{ShareCgroups: l.ShareCgroups}
 	if l.SeccompProfile != "" || l.SeccompUnconfined {
 		out.Seccomp = &mesos.SeccompInfo{ProfileName: nilIfEmpty(l.SeccompProfile)}
@@ -151,8 +168,9 @@ func toLinux(l *offers.LinuxInfo) (*mesos.LinuxInfo, error) {
 			out.Seccomp.Unconfined = new(true)
 		}
 	}
+
 	switch l.IPCMode {
-	case "":
+	case "": // Mesos chooses the mode.
 	case "PRIVATE":
 		out.IPCMode = mesos.LinuxInfo_PRIVATE.Enum()
 	case "SHARE_PARENT":
@@ -160,9 +178,9 @@ func toLinux(l *offers.LinuxInfo) (*mesos.LinuxInfo, error) {
 	default:
 		return nil, fmt.Errorf("unknown ipc mode %q", l.IPCMode)
 	}
+
 	if l.ShmSize > 0 {
-		size := uint32(l.ShmSize)
-		out.SHMSize = &size
+		out.SHMSize = new(uint32(l.ShmSize))
 	}
 	return out, nil
 }

@@ -36,8 +36,7 @@ func relocateCSI(call []byte) (_ []byte, err error) {
 }
 
 func rewriteCSISource(m message) ([]byte, error) {
-	var kind, docker field
-	var f field
+	var kind, docker, f field
 	for rest := m; ; {
 		ok, err := rest.next(&f)
 		if err != nil {
@@ -46,6 +45,7 @@ func rewriteCSISource(m message) ([]byte, error) {
 		if !ok {
 			break
 		}
+
 		switch f.num {
 		case 1:
 			kind = f
@@ -53,6 +53,7 @@ func rewriteCSISource(m message) ([]byte, error) {
 			docker = f
 		}
 	}
+
 	if kind.val != csiVolume {
 		return m, nil
 	}
@@ -76,6 +77,7 @@ func encodeCSI(v *offers.CSIVolume) ([]byte, error) {
 	if !ok {
 		return nil, fmt.Errorf("CSI volume %s: unknown access mode %q", v.VolumeID, v.AccessMode)
 	}
+
 	var capability []byte
 	switch v.AccessType {
 	case "block":

@@ -31,6 +31,7 @@ func parseMaster(s string, secure bool) (masterAddress, error) {
 			scheme = "https"
 		}
 	}
+
 	switch scheme {
 	case "http", "https":
 		return parseList(scheme, rest)
@@ -47,10 +48,12 @@ func parseList(scheme, rest string) (masterAddress, error) {
 		part = strings.TrimSpace(part)
 		for _, prefix := range []string{"http://", "https://"} { // each entry may repeat the scheme
 			if after, ok := strings.CutPrefix(part, prefix); ok {
-				part, scheme = after, strings.TrimSuffix(prefix, "://")
+				part = after
+				scheme = strings.TrimSuffix(prefix, "://")
 			}
 		}
 		part = strings.TrimSuffix(part, "/")
+
 		if strings.ContainsAny(part, "/@?# ") {
 			return m, fmt.Errorf("master address: %q is not host:port", redactUserInfo("x://" + part)[len("x://"):])
 		}
@@ -68,6 +71,7 @@ func normalizeHostPort(s, port string) (string, error) {
 	if s == "" {
 		return "", errors.New("missing host")
 	}
+
 	host, p, err := net.SplitHostPort(s)
 	if err != nil { // no port
 		host, p = strings.Trim(s, "[]"), port
@@ -85,8 +89,10 @@ func parseZooKeeper(rest string) (masterAddress, error) {
 		if !ok || user == "" {
 			return m, errors.New("master address: zk:// credentials must have the form user:password")
 		}
-		m.user, m.password, rest = user, password, rest[i+1:]
+		m.user, m.password = user, password
+		rest = rest[i+1:]
 	}
+
 	hosts, path, _ := strings.Cut(rest, "/")
 	for _, h := range strings.Split(hosts, ",") {
 		server, err := normalizeHostPort(strings.TrimSpace(h), "2181")
@@ -95,6 +101,7 @@ func parseZooKeeper(rest string) (masterAddress, error) {
 		}
 		m.servers = append(m.servers, server)
 	}
+
 	m.path = "/" + strings.Trim(path, "/")
 	if m.path == "/" {
 		return m, errors.New("master address: a zk:// URL needs a path, for example zk://host:2181/mesos")
@@ -123,10 +130,12 @@ func newDetector(c *Config) (detector, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the master address: %w", err)
 		}
-		if address = strings.TrimSpace(b); strings.HasPrefix(address, "file://") {
+		address = strings.TrimSpace(b)
+		if strings.HasPrefix(address, "file://") {
 			return nil, fmt.Errorf("master address: %s must not contain another file:// address", path)
 		}
 	}
+
 	m, err := parseMaster(address, c.TLS != nil)
 	if err != nil {
 		return nil, err
@@ -145,6 +154,7 @@ func readMasterFile(path string) (string, error) {
 	if info.Size() > maxMasterFile {
 		return "", fmt.Errorf("%s is larger than %d bytes", path, maxMasterFile)
 	}
+
 	b, err := os.ReadFile(path)
 	return string(b), err
 }
@@ -174,16 +184,20 @@ func resolveRedirect(from *url.URL, location string) (*url.URL, error) {
 	if location == "" {
 		return nil, errors.New("redirect without a Location header")
 	}
+
 	target, err := from.Parse(location)
 	if err != nil {
 		return nil, errors.New("redirect to an invalid URL")
 	}
-	if target.Host == "" || target.Scheme != "http" && target.Scheme != "https" {
+
+	isHTTP := target.Scheme == "http" || target.Scheme == "https"
+	if target.Host == "" || !isHTTP {
 		return nil, fmt.Errorf("redirect to unsupported scheme %q", target.Scheme)
 	}
 	if from.Scheme == "https" && target.Scheme != "https" {
 		return nil, fmt.Errorf("insecure redirect from https to %s://%s", target.Scheme, target.Host)
 	}
+
 	if target.Path == "" || target.Path == "/" {
 		target.Path = schedulerPath
 	}

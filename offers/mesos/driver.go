@@ -53,8 +53,14 @@ type Driver struct {
 // stream.
 func New(cfg Config, sink func(offers.Event)) *Driver {
 	cfg.setDefaults()
-	d := &Driver{cfg: cfg, sink: sink, client: newClient(&cfg), done: make(chan struct{}), wake: make(chan struct{}, 1)}
-	d.clock = remoteclock.New(cfg.Log)
+	d := &Driver{
+		cfg:    cfg,
+		sink:   sink,
+		client: newClient(&cfg),
+		clock:  remoteclock.New(cfg.Log),
+		done:   make(chan struct{}),
+		wake:   make(chan struct{}, 1),
+	}
 	d.ctx, d.cancel = context.WithCancelCause(context.Background())
 	return d
 }
@@ -68,9 +74,11 @@ func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 	if d.started || d.ctx.Err() != nil {
 		return
 	}
+
 	d.started = true
 	d.subscription = subscription{id: frameworkID, roles: slices.Clone(roles), suppressed: slices.Clone(suppressed)}
 	d.roles = roleNegotiation{own: d.subscription.roles, accepted: d.subscription.roles}
+
 	var running sync.WaitGroup
 	running.Go(d.run)
 	running.Go(d.deliverQueuedEvents)
@@ -114,6 +122,7 @@ func (d *Driver) Send(calls []offers.Call) {
 	}
 	s := d.session
 	d.mu.Unlock()
+
 	if s == nil {
 		d.dropCalls(calls, "the framework is not subscribed")
 		return
@@ -164,9 +173,11 @@ func (d *Driver) queueEvents(events []offers.Event) {
 	if d.ctx.Err() != nil {
 		return // the driver is closed
 	}
+
 	d.mu.Lock()
 	d.queuedEvents = append(d.queuedEvents, events...)
 	d.mu.Unlock()
+
 	select {
 	case d.wake <- struct{}{}:
 	default:
@@ -181,10 +192,12 @@ func (d *Driver) deliverQueuedEvents() {
 			return
 		case <-d.wake:
 		}
+
 		d.mu.Lock()
 		events := d.queuedEvents
 		d.queuedEvents = nil
 		d.mu.Unlock()
+
 		for _, e := range events {
 			d.emit(e)
 		}
@@ -209,6 +222,7 @@ func (d *Driver) Stop(failover bool) {
 	d.mu.Lock()
 	s := d.session
 	d.mu.Unlock()
+
 	if s == nil && !failover {
 		d.cfg.Log.Warn("cannot send TEARDOWN while disconnected from Mesos; the framework stays registered")
 	}
@@ -219,6 +233,7 @@ func (d *Driver) Stop(failover bool) {
 		}
 		cancel()
 	}
+
 	d.Close()
 }
 
@@ -226,12 +241,14 @@ func (d *Driver) Stop(failover bool) {
 // The wait is limited to Config.StopTimeout, because a goroutine may be blocked in the sink.
 func (d *Driver) Close() {
 	d.cancel(errClosed)
+
 	d.mu.Lock()
 	started := d.started
 	d.mu.Unlock()
 	if !started {
 		return
 	}
+
 	select {
 	case <-d.done:
 	case <-time.After(d.cfg.StopTimeout):
@@ -244,26 +261,33 @@ type fatalError struct{ event offers.FatalError }
 
 func (e *fatalError) Error() string { return e.event.Message }
 
+// schedulerError returns a fatalError with Marathon's exit code for errors of the scheduler.
+func schedulerError(message string) *fatalError {
+	return &fatalError{offers.FatalError{Message: message, ExitCode: exitSchedulerError}}
+}
+
 // run subscribes to the master and resubscribes with backoff until the driver stops.
 func (d *Driver) run() {
 	if err := d.cfg.Validate(); err != nil {
 		d.emit(offers.FatalError{Message: err.Error(), ExitCode: exitSchedulerError})
 		return
 	}
+
 	var det detector
 	defer func() {
 		if det != nil {
 			det.close()
 		}
 	}()
+
 	backoff := d.cfg.BackoffMin
 	for d.ctx.Err() == nil {
 		start := time.Now()
 		err := d.connect(&det)
-		var fatal *fatalError
-		if !errors.As(err, &fatal) && d.isReconnectDisabled() && d.ctx.Err() == nil {
-			fatal = &fatalError{offers.FatalError{Message: fmt.Sprintf("lost the connection to Mesos: %v", err),
-				ExitCode: exitSchedulerError}}
+
+		fatal, isFatal := errors.AsType[*fatalError](err)
+		if !isFatal && d.isReconnectDisabled() && d.ctx.Err() == nil {
+			fatal = schedulerError(fmt.Sprintf("lost the connection to Mesos: %v", err))
 		}
 		if fatal != nil {
 			d.cfg.Log.Error("Mesos driver stopped after a fatal error", zap.String("reason", fatal.event.Message))
@@ -273,10 +297,12 @@ func (d *Driver) run() {
 		if d.ctx.Err() != nil {
 			return
 		}
-		if time.Since(start) >= d.cfg.BackoffMax || errors.Is(err, ErrUpdateRejected) || errors.Is(err, errRolesRejected) ||
-			errors.Is(err, errDisplaced) || errors.Is(err, ErrStaleStream) {
-			backoff = d.cfg.BackoffMin // the master is available
+
+		hasLastedLong := time.Since(start) >= d.cfg.BackoffMax
+		if hasLastedLong || showsAvailableMaster(err) {
+			backoff = d.cfg.BackoffMin
 		}
+
 		delay := jitter(backoff)
 		d.cfg.Log.Warn("not subscribed to Mesos; retrying", zap.Error(err), zap.Duration("delay", delay))
 		select {
@@ -285,6 +311,12 @@ func (d *Driver) run() {
 		}
 		backoff = min(2*backoff, d.cfg.BackoffMax)
 	}
+}
+
+// showsAvailableMaster reports whether a stream has ended for a reason that only a working master can give.
+func showsAvailableMaster(err error) bool {
+	reasons := []error{ErrUpdateRejected, errRolesRejected, errDisplaced, ErrStaleStream}
+	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
 }
 
 // jitter returns a random duration between wait/2 and wait, so that frameworks do not all reconnect at once after a
@@ -303,15 +335,18 @@ func (d *Driver) connect(det *detector) error {
 		}
 		*det = f
 	}
+
 	for {
 		base, changed, err := (*det).leader(d.ctx)
 		if err != nil {
 			return err
 		}
 		err = d.runFencedStream(base, changed)
-		if hasNext := (*det).markFailed(base); hasNext && d.ctx.Err() == nil && shouldTryNextMaster(err) {
+		hasNext := (*det).markFailed(base)
+		if hasNext && d.ctx.Err() == nil && shouldTryNextMaster(err) {
 			continue
 		}
+
 		if strings.HasPrefix(d.cfg.Master, "file://") {
 			(*det).close()
 			*det = nil // read the file again on the next attempt
@@ -335,21 +370,24 @@ func shouldTryNextMaster(err error) bool {
 func (d *Driver) runStream(base string, changed <-chan struct{}) error {
 	ctx, cancel := context.WithCancelCause(d.ctx)
 	defer cancel(nil)
+
 	sub := d.nextSubscription()
 	body, err := d.cfg.encodeSubscribe(sub)
 	if err != nil {
-		return &fatalError{offers.FatalError{Message: fmt.Sprintf("encode SUBSCRIBE: %v", err),
-			ExitCode: exitSchedulerError}}
+		return schedulerError(fmt.Sprintf("encode SUBSCRIBE: %v", err))
 	}
+
 	resp, target, err := d.client.subscribe(ctx, base, body)
 	if err != nil {
-		var respErr *responseError
-		if errors.As(err, &respErr) && (respErr.kind == nil || respErr.status == http.StatusForbidden) {
+		respErr, isResponse := errors.AsType[*responseError](err)
+		mayConcernRoles := isResponse && (respErr.kind == nil || respErr.status == http.StatusForbidden)
+		if mayConcernRoles {
 			return cmp.Or(d.handleRejectedSubscribe(sub.roles, respErr.body), err)
 		}
 		return err
 	}
 	defer closeBody(resp)
+
 	d.clock.ObserveResponse(resp)
 	s := newSession(ctx, cancel, d, target, resp.Header.Get(streamIDHeader), sub)
 	err = s.read(resp.Body, changed)

@@ -3,6 +3,7 @@ package mesos
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 )
@@ -61,24 +62,40 @@ func (e *responseError) Unwrap() error { return e.kind }
 // classifyResponse classifies the response to a call. It returns nil if the call was accepted.
 func classifyResponse(status int, body string) *responseError {
 	e := &responseError{status: status, body: body}
-	switch {
-	case status == 200 || status == 202:
+	switch status {
+	case http.StatusOK, http.StatusAccepted:
 		return nil
-	case status == 400 && (strings.Contains(body, "stream ID") || strings.Contains(body, "Mesos-Stream-Id") ||
-		strings.Contains(body, "Framework cannot be found")):
-		e.kind = ErrStaleStream
-	case status == 401:
+	case http.StatusBadRequest:
+		if isAboutStaleStream(body) {
+			e.kind = ErrStaleStream
+		}
+	case http.StatusUnauthorized:
 		e.kind = ErrUnauthorized
-	case status == 403 && !strings.Contains(body, "Not authorized"):
-		e.kind = ErrNotSubscribed
-	case status == 404:
+	case http.StatusForbidden:
+		if !strings.Contains(body, "Not authorized") {
+			e.kind = ErrNotSubscribed
+		}
+	case http.StatusNotFound:
 		e.kind = ErrNotFound
-	case status == 307 || status == 302 || status == 301 || status == 308:
+	case http.StatusMovedPermanently, http.StatusFound, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
 		e.kind = ErrMoved
-	case status >= 500 || status == 429:
-		e.kind = ErrNoLeader
+	default:
+		if isNotReady(status) {
+			e.kind = ErrNoLeader
+		}
 	}
 	return e
+}
+
+// isAboutStaleStream reports whether the body of a response with status 400 rejects the stream rather than the call.
+func isAboutStaleStream(body string) bool {
+	return strings.Contains(body, "stream ID") || strings.Contains(body, streamIDHeader) ||
+		strings.Contains(body, "Framework cannot be found")
+}
+
+// isNotReady reports whether an HTTP status means that the master cannot serve requests at present.
+func isNotReady(status int) bool {
+	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests
 }
 
 func filter(list []string, keep func(string) bool) []string {

@@ -69,7 +69,9 @@ func (d *decoder) convert(e *scheduler.Event) decodedRecord {
 	case scheduler.Event_FAILURE:
 		f := e.GetFailure()
 		return decodedRecord{event: offers.Failure{
-			AgentID: f.GetAgentID().GetValue(), ExecutorID: f.GetExecutorID().GetValue(), Status: failureStatus(f),
+			AgentID:    f.GetAgentID().GetValue(),
+			ExecutorID: f.GetExecutorID().GetValue(),
+			Status:     failureStatus(f),
 		}}
 	case scheduler.Event_MESSAGE:
 		m := e.GetMessage()
@@ -98,15 +100,23 @@ func (d *decoder) offer(o *mesos.Offer) offers.Offer {
 		Resources:   make([]offers.Resource, 0, len(o.Resources)),
 		ReceivedAt:  d.now(),
 	}
+
 	region, zone := faultDomain(o.Domain)
-	out.Agent, out.Attributes = d.interner.agent(&core.AgentInfo{
-		Host: o.Hostname, ID: o.AgentID.Value, Region: region, Zone: zone, Attributes: stringAttributes(o.Attributes),
-	}, o.Attributes)
+	agent := &core.AgentInfo{
+		Host:       o.Hostname,
+		ID:         o.AgentID.Value,
+		Region:     region,
+		Zone:       zone,
+		Attributes: stringAttributes(o.Attributes),
+	}
+	out.Agent, out.Attributes = d.interner.agent(agent, o.Attributes)
+
 	for i := range o.Resources {
 		if r, ok := fromResource(&o.Resources[i]); ok {
 			out.Resources = append(out.Resources, r)
 		}
 	}
+
 	if u := o.Unavailability; u != nil {
 		out.Unavailability = &offers.Unavailability{Start: core.Timestamp(u.Start.Nanoseconds / 1e6)}
 		if u.Duration != nil {

@@ -37,17 +37,21 @@ type nestedSession struct {
 func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	s, err := d.newNestedSession(ctx, t)
 	if err != nil {
 		return 0, err
 	}
+
 	output, err := s.launch(ctx, p)
 	if hasStatus(err, http.StatusBadRequest) {
 		return 0, core.Errorf(core.Conflict, "%v. (Apache Mesos cannot run commands in DOCKER containers.)", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return 0, err
 	}
 	defer output.Close()
+
 	go s.attachInput(ctx, p)
 	if err := copyOutput(output, p); err != nil {
 		return 0, err
@@ -63,6 +67,7 @@ func (d *Driver) newNestedSession(ctx context.Context, t inspect.Task) (s nested
 	if err != nil {
 		return s, err
 	}
+
 	var list struct {
 		Tasks []struct {
 			User     string
@@ -77,6 +82,7 @@ func (d *Driver) newNestedSession(ctx context.Context, t inspect.Task) (s nested
 	if err := m.get(ctx, "/tasks", query, &list); err != nil {
 		return s, err
 	}
+
 	s.id.Value = uuid.NewString()
 	for _, task := range list.Tasks {
 		s.user = cmp.Or(task.User, d.cfg.Framework.User)
@@ -87,28 +93,37 @@ func (d *Driver) newNestedSession(ctx context.Context, t inspect.Task) (s nested
 	if s.id.Parent == nil {
 		return s, core.Errorf(core.NotFound, "Mesos has no container for this task.")
 	}
+
 	s.agent, err = m.agentEndpoint(ctx, t.AgentID)
 	return s, err
 }
 
 func (s nestedSession) launch(ctx context.Context, p core.Process) (io.ReadCloser, error) {
-	launch := &agent.Call_LaunchNestedContainerSession{ContainerID: s.id,
-		Command: &mesos.CommandInfo{Shell: new(false), Value: &p.Command[0], Arguments: p.Command}}
+	launch := &agent.Call_LaunchNestedContainerSession{
+		ContainerID: s.id,
+		Command:     &mesos.CommandInfo{Shell: new(false), Value: &p.Command[0], Arguments: p.Command},
+	}
 	if s.user != "" {
 		launch.Command.User = &s.user
 	}
 	if p.TTY {
 		launch.Container = &mesos.ContainerInfo{Type: mesos.ContainerInfo_MESOS.Enum(), TTYInfo: ttyInfo(p.Size)}
 		launch.Command.Environment = &mesos.Environment{
-			Variables: []mesos.Environment_Variable{{Name: "TERM", Value: new("xterm")}}}
+			Variables: []mesos.Environment_Variable{{Name: "TERM", Value: new("xterm")}},
+		}
 	}
+
 	call := agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION, LaunchNestedContainerSession: launch}
 	data, err := call.Marshal()
 	if err != nil {
 		return nil, err
 	}
-	header := http.Header{"Content-Type": {contentTypeProtobuf}, "Accept": {contentTypeRecordIO},
-		"Message-Accept": {contentTypeProtobuf}}
+
+	header := http.Header{
+		"Content-Type":   {contentTypeProtobuf},
+		"Accept":         {contentTypeRecordIO},
+		"Message-Accept": {contentTypeProtobuf},
+	}
 	return s.agent.open(ctx, http.MethodPost, operatorPath, header, bytes.NewReader(data))
 }
 
@@ -117,14 +132,21 @@ func ttyInfo(size core.TerminalSize) *mesos.TTYInfo {
 }
 
 func copyOutput(output io.Reader, p core.Process) error {
-	for records := newRecordReader(output, maxOutputFrame); ; {
-		var m agent.ProcessIO
+	records := newRecordReader(output, maxOutputFrame)
+	for {
 		record, err := records.next()
 		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err == nil {
-			err = m.Unmarshal(record)
 		}
+		if err != nil {
+			return err
+		}
+
+		var m agent.ProcessIO
+		if err := m.Unmarshal(record); err != nil {
+			return err
+		}
+
 		switch m.Data.GetType() {
 		case agent.ProcessIO_Data_STDOUT:
 			_, err = p.Stdout.Write(m.Data.Data)
@@ -144,8 +166,12 @@ func (s nestedSession) attachInput(ctx context.Context, p core.Process) {
 	body, pipe := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = pipe.Close() })
 	go inputStream{pipe}.run(ctx, &s.id, p)
-	header := http.Header{"Content-Type": {contentTypeRecordIO}, "Message-Content-Type": {contentTypeProtobuf},
-		"Accept": {contentTypeProtobuf}}
+
+	header := http.Header{
+		"Content-Type":         {contentTypeRecordIO},
+		"Message-Content-Type": {contentTypeProtobuf},
+		"Accept":               {contentTypeProtobuf},
+	}
 	resp, err := s.agent.open(ctx, http.MethodPost, operatorPath, header, body)
 	if err == nil {
 		_ = resp.Close()
@@ -163,11 +189,13 @@ func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Pro
 	if err == nil && p.TTY { // Apache Mesos ignores the terminal size in the launch call
 		err = in.resize(p.Size)
 	}
+
 	go func() {
 		if _, err := io.Copy(in, p.Stdin); err == nil {
 			_, _ = in.Write([]byte{}) // an empty record signals EOF
 		}
 	}()
+
 	for err == nil {
 		select {
 		case size := <-p.Resize:
@@ -179,13 +207,13 @@ func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Pro
 }
 
 func (in inputStream) resize(size core.TerminalSize) error {
-	return in.sendIO(agent.ProcessIO{Type: agent.ProcessIO_CONTROL,
-		Control: &agent.ProcessIO_Control{Type: agent.ProcessIO_Control_TTY_INFO, TTYInfo: ttyInfo(size)}})
+	control := &agent.ProcessIO_Control{Type: agent.ProcessIO_Control_TTY_INFO, TTYInfo: ttyInfo(size)}
+	return in.sendIO(agent.ProcessIO{Type: agent.ProcessIO_CONTROL, Control: control})
 }
 
 func (in inputStream) Write(data []byte) (int, error) {
-	return len(data), in.sendIO(agent.ProcessIO{Type: agent.ProcessIO_DATA,
-		Data: &agent.ProcessIO_Data{Type: agent.ProcessIO_Data_STDIN, Data: data}})
+	stdin := &agent.ProcessIO_Data{Type: agent.ProcessIO_Data_STDIN, Data: data}
+	return len(data), in.sendIO(agent.ProcessIO{Type: agent.ProcessIO_DATA, Data: stdin})
 }
 
 func (in inputStream) sendIO(m agent.ProcessIO) error {
@@ -194,24 +222,32 @@ func (in inputStream) sendIO(m agent.ProcessIO) error {
 
 func (in inputStream) send(m agent.Call_AttachContainerInput) error {
 	data, err := (&agent.Call{Type: agent.Call_ATTACH_CONTAINER_INPUT, AttachContainerInput: &m}).Marshal()
-	if err == nil {
-		_, err = fmt.Fprintf(in.pipe, "%d\n%s", len(data), data)
+	if err != nil {
+		return err
 	}
+	_, err = fmt.Fprintf(in.pipe, "%d\n%s", len(data), data)
 	return err
 }
 
 // wait returns the exit code of the process. Call it after the output has ended.
 func (s nestedSession) wait(ctx context.Context) (int, error) {
 	var resp agent.Response
-	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_WAIT_NESTED_CONTAINER,
-		WaitNestedContainer: &agent.Call_WaitNestedContainer{ContainerID: s.id}}, &resp)
-	if err != nil {
+	wait := &agent.Call{
+		Type:                agent.Call_WAIT_NESTED_CONTAINER,
+		WaitNestedContainer: &agent.Call_WaitNestedContainer{ContainerID: s.id},
+	}
+	if err := s.agent.call(ctx, wait, &resp); err != nil {
 		return 0, err
 	}
+
 	// An error is ignored, because the agent later deletes the container's directories together with the task's
 	// directories.
-	_ = s.agent.call(ctx, &agent.Call{Type: agent.Call_REMOVE_NESTED_CONTAINER,
-		RemoveNestedContainer: &agent.Call_RemoveNestedContainer{ContainerID: s.id}}, &agent.Response{})
+	remove := &agent.Call{
+		Type:                  agent.Call_REMOVE_NESTED_CONTAINER,
+		RemoveNestedContainer: &agent.Call_RemoveNestedContainer{ContainerID: s.id},
+	}
+	_ = s.agent.call(ctx, remove, &agent.Response{})
+
 	if resp.WaitNestedContainer == nil || resp.WaitNestedContainer.ExitStatus == nil {
 		return 0, errors.New("the agent did not report the command's exit status")
 	}

@@ -47,22 +47,25 @@ func newHolderReader(frameworkID string, send operatorSender) fence.Reader {
 		if frameworkID == "" {
 			return fence.Holder{Presence: fence.Vacant}, nil
 		}
+
 		call, err := (&operator.Call{Type: operator.Call_GET_FRAMEWORKS}).Marshal()
 		if err != nil {
 			return fence.Holder{}, err
 		}
 		res, err := send(ctx, call)
-		if err == nil && (res.status >= http.StatusInternalServerError || res.status == http.StatusTooManyRequests) {
-			err = classifyResponse(res.status, "")
-		}
 		if err != nil {
 			return fence.Holder{}, fmt.Errorf("list the frameworks on Mesos: %w", err)
 		}
+		if isNotReady(res.status) {
+			return fence.Holder{}, fmt.Errorf("list the frameworks on Mesos: %w", classifyResponse(res.status, ""))
+		}
+
 		var response operator.Response
 		if res.status != http.StatusOK || response.Unmarshal(res.body) != nil {
 			// A failover must also work if the principal may use only the scheduler API.
 			return fence.Holder{Presence: fence.Unknown}, nil
 		}
+
 		h := holderIn(response.GetFrameworks, frameworkID)
 		if h.Presence == fence.Connected && h.Term != 0 {
 			h.CountHeartbeats = func(ctx context.Context) (uint64, error) { return countHeartbeats(ctx, send, frameworkID) }
@@ -84,6 +87,7 @@ func countHeartbeats(ctx context.Context, send operatorSender, frameworkID strin
 	if err != nil {
 		return 0, fmt.Errorf("read the metrics of Mesos: %w", err)
 	}
+
 	var response operator.Response
 	if res.status == http.StatusOK && response.Unmarshal(res.body) == nil {
 		for _, suffix := range []string{"/" + frameworkID + "/calls/request", "master/messages_resource_request"} {
@@ -110,6 +114,7 @@ func holderIn(list *operator.Response_GetFrameworks, frameworkID string) fence.H
 	if n < 0 {
 		return fence.Holder{Presence: fence.Unknown}
 	}
+
 	framework := &list.Frameworks[n]
 	h := fence.Holder{Presence: fence.Disconnected}
 	switch {
@@ -118,6 +123,7 @@ func holderIn(list *operator.Response_GetFrameworks, frameworkID string) fence.H
 	case framework.Recovered:
 		h.Presence = fence.Recovering
 	}
+
 	for _, label := range framework.FrameworkInfo.Labels.GetLabels() {
 		if label.Key == fence.Key {
 			h.Claim = fence.ParseClaim(label.GetValue())
@@ -132,10 +138,8 @@ func (d *Driver) runFencedStream(base string, changed <-chan struct{}) error {
 	if gate == nil {
 		return d.runStream(base, changed)
 	}
-	err := gate.Admit(d.ctx, d.holderReaderAt(base))
-	if err == nil {
-		err = d.runStream(base, changed)
-	}
+
+	err := d.runStreamIfAdmitted(base, changed)
 	if isDisplacement(err) && !d.isReconnectDisabled() {
 		verdict := gate.HandleDisplacement(d.ctx, d.holderReaderAt(base))
 		if verdict == nil {
@@ -145,10 +149,18 @@ func (d *Driver) runFencedStream(base string, changed <-chan struct{}) error {
 			err = verdict
 		}
 	}
+
 	if fence.IsFinal(err) {
 		return &fatalError{offers.FatalError{Message: err.Error(), ExitCode: offers.ExitOccupied}}
 	}
 	return err
+}
+
+func (d *Driver) runStreamIfAdmitted(base string, changed <-chan struct{}) error {
+	if err := d.cfg.Gate.Admit(d.ctx, d.holderReaderAt(base)); err != nil {
+		return err
+	}
+	return d.runStream(base, changed)
 }
 
 // isDisplacement reports whether a stream has ended because another scheduler has subscribed.
@@ -160,10 +172,12 @@ func isDisplacement(err error) bool {
 func (s *session) verifyStream() error {
 	p := s.newPipeline()
 	defer p.close()
+
 	body, err := s.encoder.encode(offers.Decline{})
 	if err != nil {
 		return err
 	}
+
 	_, err = p.exchangeOne(s.ctx, body)
 	if errors.Is(err, ErrStaleStream) && strings.Contains(err.Error(), "didn't match") {
 		return s.handleError("Framework failed over")
@@ -190,12 +204,17 @@ func (s *session) sendHeartbeat(p *pipeline) error {
 	if !s.d.cfg.Gate.HasQuorum() {
 		return nil
 	}
-	call := scheduler.Call{Type: scheduler.Call_REQUEST, FrameworkID: &mesos.FrameworkID{Value: s.subscription.id},
-		Request: &scheduler.Call_Request{}}
+
+	call := scheduler.Call{
+		Type:        scheduler.Call_REQUEST,
+		FrameworkID: &mesos.FrameworkID{Value: s.subscription.id},
+		Request:     &scheduler.Call_Request{},
+	}
 	body, err := call.Marshal()
 	if err != nil {
 		return err
 	}
+
 	rejection, err := p.exchangeOne(s.ctx, body)
 	if rejection != nil {
 		s.d.cfg.Log.Warn("Mesos rejected a heartbeat", zap.Error(rejection))

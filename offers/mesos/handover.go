@@ -31,24 +31,36 @@ func ActiveTasks(ctx context.Context, cfg Config, frameworkID string) (map[core.
 	if err != nil {
 		return nil, err
 	}
-	res, err := requestMaster(ctx, cfg, http.MethodPost, operatorPath, call)
-	if err == nil && res.status != http.StatusOK {
-		err = res.err()
-	}
-	var response operator.Response
-	if err == nil {
-		err = response.Unmarshal(res.body)
-	}
+	_, response, err := callMaster(ctx, cfg, call)
 	if err != nil {
 		return nil, fmt.Errorf("list the tasks on Mesos: %w", err)
 	}
+
 	active := map[core.TaskID]bool{}
-	for _, t := range tasksOf(&response, frameworkID) {
+	for _, t := range tasksOf(response, frameworkID) {
 		if isActive(t) {
 			active[core.TaskID(t.TaskID.Value)] = true
 		}
 	}
 	return active, nil
+}
+
+// callMaster sends an encoded operator call to the leading master without subscribing. It returns the HTTP response and
+// its decoded body.
+func callMaster(ctx context.Context, cfg Config, call []byte) (*masterResponse, *operator.Response, error) {
+	res, err := requestMaster(ctx, cfg, http.MethodPost, operatorPath, call)
+	if err != nil {
+		return nil, nil, err
+	}
+	if res.status != http.StatusOK {
+		return nil, nil, res.err()
+	}
+
+	var response operator.Response
+	if err := response.Unmarshal(res.body); err != nil {
+		return nil, nil, err
+	}
+	return res, &response, nil
 }
 
 // tasksOf returns the current and the recently completed tasks of a framework in a response to GET_TASKS.
@@ -71,6 +83,7 @@ func isActive(t mesos.Task) bool {
 func StopTasks(ctx context.Context, cfg Config, frameworkID, role string, ids []core.TaskID) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	var d *Driver
 	d = New(cfg, func(event offers.Event) {
 		switch e := event.(type) {
@@ -95,12 +108,13 @@ func StopTasks(ctx context.Context, cfg Config, frameworkID, role string, ids []
 			return err
 		}
 		var response operator.Response
-		err = master.call(ctx, &operator.Call{Type: operator.Call_GET_TASKS}, &response)
-		if err != nil {
+		if err := master.call(ctx, &operator.Call{Type: operator.Call_GET_TASKS}, &response); err != nil {
 			return err
 		}
+
 		tasks = tasksOf(&response, frameworkID)
 		tasks = slices.DeleteFunc(tasks, func(t mesos.Task) bool { return !slices.Contains(ids, core.TaskID(t.TaskID.Value)) })
+
 		var kills []offers.Call
 		var running []string
 		for _, t := range tasks {
@@ -112,6 +126,7 @@ func StopTasks(ctx context.Context, cfg Config, frameworkID, role string, ids []
 		if len(running) == 0 {
 			return nil
 		}
+
 		if time.Now().After(nextKill) {
 			d.Send(kills)
 			nextKill = time.Now().Add(killRetryInterval)
@@ -139,11 +154,12 @@ func checkExecutorExited(ctx context.Context, master endpoint, t mesos.Task) err
 	if err != nil {
 		return err
 	}
+
 	var response agent.Response
-	err = host.call(ctx, &agent.Call{Type: agent.Call_GET_EXECUTORS}, &response)
-	if err != nil {
+	if err := host.call(ctx, &agent.Call{Type: agent.Call_GET_EXECUTORS}, &response); err != nil {
 		return err
 	}
+
 	for _, e := range response.GetExecutors.GetExecutors() {
 		id := e.ExecutorInfo.ExecutorID.Value
 		if id == t.TaskID.Value || id == t.ExecutorID.GetValue() {
@@ -160,6 +176,7 @@ func poll(ctx context.Context, check func() error) error {
 		if err == nil {
 			return nil
 		}
+
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)

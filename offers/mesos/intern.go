@@ -1,6 +1,8 @@
 package mesos
 
 import (
+	"slices"
+
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"stadion/core"
@@ -45,6 +47,7 @@ func (in *interner) agent(a *core.AgentInfo, list []mesos.Attribute) (*core.Agen
 	if old, ok := in.agents[a.ID]; ok && sameAgent(old.info, a) && sameTypes(old.types, list) {
 		return old.info, old.typed
 	}
+
 	if len(in.agents) >= maxInterned {
 		clear(in.agents)
 	}
@@ -71,14 +74,7 @@ func sameTypes(kinds []mesos.Value_Type, list []mesos.Attribute) bool {
 }
 
 func sameAgent(a, b *core.AgentInfo) bool {
-	if a.Host != b.Host || a.ID != b.ID || a.Region != b.Region || a.Zone != b.Zone ||
-		len(a.Attributes) != len(b.Attributes) {
-		return false
-	}
-	for i := range a.Attributes {
-		if a.Attributes[i] != b.Attributes[i] {
-			return false
-		}
-	}
-	return true
+	isSameMachine := a.Host == b.Host && a.ID == b.ID
+	isSameDomain := a.Region == b.Region && a.Zone == b.Zone
+	return isSameMachine && isSameDomain && slices.Equal(a.Attributes, b.Attributes)
 }

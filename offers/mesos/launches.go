@@ -51,19 +51,13 @@ func dialMaster(ctx context.Context, cfg Config, call *operator.Call) (endpoint,
 	if err != nil {
 		return endpoint{}, nil, err
 	}
-	res, err := requestMaster(ctx, cfg, http.MethodPost, operatorPath, body)
-	if err == nil && res.status != http.StatusOK {
-		err = res.err()
-	}
-	var response operator.Response
-	if err == nil {
-		err = response.Unmarshal(res.body)
-	}
+	res, response, err := callMaster(ctx, cfg, body)
 	if err != nil {
 		return endpoint{}, nil, fmt.Errorf("send %s to the Mesos master: %w", call.Type, err)
 	}
+
 	cfg.setDefaults()
-	return endpoint{client: newClient(&cfg), url: url.URL{Scheme: res.scheme, Host: res.host}}, &response, nil
+	return endpoint{client: newClient(&cfg), url: url.URL{Scheme: res.scheme, Host: res.host}}, response, nil
 }
 
 // ReadAccess is like Driver.CheckAccess, but does not need a subscription.
@@ -73,7 +67,9 @@ func ReadAccess(ctx context.Context, cfg Config) *core.MesosAccess {
 		return &core.MesosAccess{Problem: err.Error()}
 	}
 	defer master.client.close()
-	return new(new(Driver).checkAccess(ctx, master))
+
+	access := new(Driver).checkAccess(ctx, master)
+	return &access
 }
 
 // ReadLaunches returns the launches of a framework's active tasks, as the master and the agents show them. It does not
@@ -84,12 +80,14 @@ func ReadLaunches(ctx context.Context, cfg Config, frameworkID string) (map[core
 		return nil, err
 	}
 	defer master.client.close()
+
 	byAgent := map[string][]mesos.Task{}
 	for _, t := range tasksOf(response, frameworkID) {
 		if isActive(t) {
 			byAgent[t.AgentID.Value] = append(byAgent[t.AgentID.Value], t)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, agentReadsTimeout)
 	defer cancel()
 	launches := map[core.TaskID]Launch{}
@@ -99,6 +97,7 @@ func ReadLaunches(ctx context.Context, cfg Config, frameworkID string) (map[core
 	for id, tasks := range byAgent {
 		group.Go(func() error {
 			executors, err := master.readExecutors(ctx, id, frameworkID)
+
 			mu.Lock()
 			defer mu.Unlock()
 			for _, t := range tasks {
@@ -123,6 +122,7 @@ func (e endpoint) readExecutors(ctx context.Context, agentID, frameworkID string
 	if err != nil {
 		return nil, err
 	}
+
 	var response agent.Response
 	call := &agent.Call{Type: agent.Call_GET_EXECUTORS}
 	err = host.call(ctx, call, &response)
@@ -133,6 +133,7 @@ func (e endpoint) readExecutors(ctx context.Context, agentID, frameworkID string
 	if err != nil {
 		return nil, err
 	}
+
 	executors := map[string]*mesos.ExecutorInfo{}
 	for _, x := range response.GetExecutors.GetExecutors() {
 		if x.ExecutorInfo.FrameworkID.GetValue() == frameworkID {
@@ -149,8 +150,16 @@ func DescribeTask(task *offers.TaskInfo) (LaunchFields, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &mesos.Task{Name: info.Name, Resources: info.Resources, Labels: info.Labels, Discovery: info.Discovery,
-		Container: info.Container, HealthCheck: info.HealthCheck, KillPolicy: info.KillPolicy}
+
+	t := &mesos.Task{
+		Name:        info.Name,
+		Resources:   info.Resources,
+		Labels:      info.Labels,
+		Discovery:   info.Discovery,
+		Container:   info.Container,
+		HealthCheck: info.HealthCheck,
+		KillPolicy:  info.KillPolicy,
+	}
 	executor := info.Executor
 	if executor == nil {
 		executor = &mesos.ExecutorInfo{Command: info.Command, Name: new(commandMarker + abbreviateCommand(info.Command) + ")")}
@@ -171,6 +180,7 @@ func abbreviateCommand(c *mesos.CommandInfo) string {
 		}
 		return s
 	}
+
 	switch {
 	case c.Value == nil:
 		return "NO EXECUTABLE"
@@ -182,36 +192,59 @@ func abbreviateCommand(c *mesos.CommandInfo) string {
 
 // describeLaunch combines a task with its executor, which may be nil.
 func describeLaunch(t *mesos.Task, executor *mesos.ExecutorInfo) Launch {
-	l := Launch{Fields: LaunchFields{}}
 	command := executor.GetCommand()
 	_, start, _ := strings.Cut(executor.GetName(), commandMarker)
-	parts := map[string]any{"name": t.Name, "labels": t.Labels.GetLabels(), "discovery": t.Discovery, "container": t.Container,
-		"health_check": t.HealthCheck, "kill_policy": t.KillPolicy, "user": cmp.Or(t.GetUser(), command.GetUser()),
-		"env": command.GetEnvironment().GetVariables(), "uris": command.GetURIs(), "command": start}
-	if t.ExecutorID.GetValue() != "" && t.ExecutorID.Value != t.TaskID.Value {
+	parts := map[string]any{
+		"name":         t.Name,
+		"labels":       t.Labels.GetLabels(),
+		"discovery":    t.Discovery,
+		"container":    t.Container,
+		"health_check": t.HealthCheck,
+		"kill_policy":  t.KillPolicy,
+		"user":         cmp.Or(t.GetUser(), command.GetUser()),
+		"env":          command.GetEnvironment().GetVariables(),
+		"uris":         command.GetURIs(),
+		"command":      start,
+	}
+
+	hasCustomExecutor := t.ExecutorID.GetValue() != "" && t.ExecutorID.Value != t.TaskID.Value
+	if hasCustomExecutor {
 		parts["container"] = executor.GetContainer()
 		parts["command"] = strings.TrimSpace(command.GetValue())
 		parts["executor"] = "custom"
 	}
+
+	l := Launch{Fields: LaunchFields{}}
 	for path, part := range parts {
 		l.Fields.add(path, reflect.ValueOf(part))
 	}
 	delete(l.Fields, "discovery.version") // After a revert, Marathon has tasks with the digest of addDigest.
+	l.addResources(t.Resources)
+	return l
+}
+
+// addResources records the amounts and the roles of a task's resources. It omits ports and persistent volumes.
+func (l *Launch) addResources(resources []mesos.Resource) {
 	amounts := map[string]float64{}
-	for _, r := range t.Resources {
+	for _, r := range resources {
 		l.Role = cmp.Or(l.Role, r.AllocationInfo.GetRole())
+
+		isVolume := r.Disk.GetPersistence() != nil
+		isZero := r.Scalar != nil && r.Scalar.Value == 0
+		if r.Name == "ports" || isVolume || isZero {
+			continue
+		}
+
 		name := "resources." + r.Name
 		if r.Revocable != nil {
 			name += ".revocable"
 		}
-		switch {
-		case r.Name == "ports" || r.Disk.GetPersistence() != nil || r.Scalar != nil && r.Scalar.Value == 0:
-			continue
-		case r.Scalar == nil:
+		if r.Scalar == nil {
 			amounts[name]++
-		default:
+		} else {
 			amounts[name] += r.Scalar.Value
 		}
+
 		role := r.GetRole()
 		if len(r.Reservations) > 0 {
 			role = r.Reservations[len(r.Reservations)-1].GetRole()
@@ -220,10 +253,10 @@ func describeLaunch(t *mesos.Task, executor *mesos.ExecutorInfo) Launch {
 			l.ResourceRoles = append(l.ResourceRoles, role)
 		}
 	}
+
 	for name, amount := range amounts {
 		l.Fields[name] = []string{fmt.Sprint(math.Round(amount*1000) / 1000)} // Mesos keeps three decimal places.
 	}
-	return l
 }
 
 // add records a value of a Mesos message. It uses reflection so that it also covers the fields that Stadion never sets.
@@ -232,6 +265,7 @@ func (f LaunchFields) add(path string, v reflect.Value) {
 	if !v.IsValid() {
 		return
 	}
+
 	switch value := v.Interface().(type) {
 	case mesos.Environment_Variable:
 		// If a variable is repeated, the last value applies.
@@ -270,6 +304,7 @@ func (f LaunchFields) addMessage(path string, message reflect.Value) {
 			f.add(path+"."+name, v)
 			continue
 		}
+
 		// The getter of an empty message returns the field's default.
 		standard := reflect.New(message.Type()).MethodByName("Get" + field.Name).Call(nil)[0]
 		v = reflect.Indirect(v)

@@ -54,9 +54,11 @@ func (e endpoint) open(ctx context.Context, method, path string, h http.Header, 
 	if err != nil {
 		return nil, err
 	}
-	if req.Header = h; e.client.authorization != "" {
+	req.Header = h
+	if e.client.authorization != "" {
 		h.Set("Authorization", e.client.authorization)
 	}
+
 	resp, err := e.client.operatorClient.Do(req)
 	if err != nil {
 		return nil, err
@@ -71,6 +73,7 @@ func (e endpoint) open(ctx context.Context, method, path string, h http.Header, 
 func (e endpoint) read(ctx context.Context, method, path string, h http.Header, body string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.client.timeout)
 	defer cancel()
+
 	resp, err := e.open(ctx, method, path, h, strings.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -106,8 +109,10 @@ func (e endpoint) call(ctx context.Context, call, resp protoMessage) error {
 	if err != nil {
 		return err
 	}
+
 	header := http.Header{"Content-Type": {contentTypeProtobuf}, "Accept": {contentTypeProtobuf}}
-	if data, err = e.read(ctx, http.MethodPost, operatorPath, header, string(data)); err != nil {
+	data, err = e.read(ctx, http.MethodPost, operatorPath, header, string(data))
+	if err != nil {
 		return err
 	}
 	return resp.Unmarshal(data)
@@ -120,6 +125,7 @@ func (d *Driver) leadingMaster() (e endpoint, frameworkID string, err error) {
 	if d.session == nil {
 		return e, "", errors.New("not connected to a Mesos master")
 	}
+
 	master := url.URL{Scheme: d.session.target.Scheme, Host: d.session.target.Host}
 	return endpoint{client: d.client, url: master}, d.subscription.id, nil
 }
@@ -132,6 +138,7 @@ func (e endpoint) agentEndpoint(ctx context.Context, id string) (endpoint, error
 	if err := e.get(ctx, "/slaves", url.Values{"slave_id": {id}}, &list); err != nil {
 		return e, err
 	}
+
 	for _, a := range list.Slaves {
 		if a.ID != id {
 			continue
@@ -156,17 +163,27 @@ func (d *Driver) Agents(ctx context.Context) ([]inspect.Agent, error) {
 	if err := m.call(ctx, &operator.Call{Type: operator.Call_GET_AGENTS}, &resp); err != nil {
 		return nil, err
 	}
+
 	var out []inspect.Agent
 	for _, a := range resp.GetAgents.GetAgents() {
 		closed := a.GetDeactivated() || a.DrainInfo != nil
-		out = append(out, inspect.Agent{AgentInfo: fromAgentInfo(&a.AgentInfo), Total: amountOf(a.TotalResources),
-			Resources: supportedResources(a.TotalResources),
-			Used:      amountOf(a.AllocatedResources), Unreachable: !a.Active && !closed, Closed: closed,
-			ClosedSince: core.Timestamp(a.EstimatedDrainStartTime.GetNanoseconds() / 1e6)})
+		out = append(out, inspect.Agent{
+			AgentInfo:   fromAgentInfo(&a.AgentInfo),
+			Total:       amountOf(a.TotalResources),
+			Used:        amountOf(a.AllocatedResources),
+			Resources:   supportedResources(a.TotalResources),
+			Unreachable: !a.Active && !closed,
+			Closed:      closed,
+			ClosedSince: core.Timestamp(a.EstimatedDrainStartTime.GetNanoseconds() / 1e6),
+		})
 	}
 	for _, a := range resp.GetAgents.GetRecoveredAgents() {
-		out = append(out, inspect.Agent{AgentInfo: fromAgentInfo(&a), Total: amountOf(a.Resources),
-			Resources: supportedResources(a.Resources), Unreachable: true})
+		out = append(out, inspect.Agent{
+			AgentInfo:   fromAgentInfo(&a),
+			Total:       amountOf(a.Resources),
+			Resources:   supportedResources(a.Resources),
+			Unreachable: true,
+		})
 	}
 	return out, nil
 }

@@ -38,6 +38,7 @@ func (p *pipeline) exchange(ctx context.Context, bodies [][]byte, onResponse res
 	if err := p.connect(ctx); err != nil {
 		return 0, err
 	}
+
 	p.buf = p.buf[:0]
 	for _, body := range bodies {
 		p.buf = append(p.buf, p.header...)
@@ -45,6 +46,7 @@ func (p *pipeline) exchange(ctx context.Context, bodies [][]byte, onResponse res
 		p.buf = append(p.buf, "\r\n\r\n"...)
 		p.buf = append(p.buf, body...)
 	}
+
 	written := make(chan error, 1)
 	if len(p.buf) > maxBlockingWriteBytes {
 		// The requests may not fit into the socket buffers, so read the responses concurrently to avoid a deadlock.
@@ -57,14 +59,16 @@ func (p *pipeline) exchange(ctx context.Context, bodies [][]byte, onResponse res
 		_, err := p.conn.Write(p.buf)
 		written <- err
 	}
+
 	done, streamErr, err := p.readResponses(len(bodies), onResponse)
 	if err != nil {
 		p.close() // also interrupts a blocked write
 	}
-	if e := <-written; err == nil && e != nil {
+	if writeErr := <-written; err == nil && writeErr != nil {
 		p.close()
-		err = e
+		err = writeErr
 	}
+
 	if cap(p.buf) > maxReusedBuffer {
 		p.buf = nil
 	}
@@ -91,23 +95,29 @@ func (p *pipeline) readResponses(n int, onResponse responseHandler) (done int, s
 				return done, streamErr, err
 			}
 		}
+
 		status, body, closing, err := readResponse(p.r)
 		if err != nil {
 			return done, streamErr, err
 		}
+
 		respErr := classifyResponse(status, body)
-		if respErr != nil && respErr.kind != nil && streamErr == nil {
+		invalidatesStream := respErr != nil && respErr.kind != nil
+		if invalidatesStream && streamErr == nil {
 			streamErr = respErr
 		}
 		onResponse(done, respErr)
+
 		if closing {
 			p.close()
-			if done++; done < n {
+			done++
+			if done < n {
 				return done, streamErr, io.ErrUnexpectedEOF
 			}
 			return done, streamErr, nil
 		}
 	}
+
 	p.lastUsed = time.Now()
 	return done, streamErr, nil
 }
@@ -115,25 +125,31 @@ func (p *pipeline) readResponses(n int, onResponse responseHandler) (done int, s
 // connect opens a connection if there is none. An existing connection that has been idle is tested first, because the
 // master may have closed it.
 func (p *pipeline) connect(ctx context.Context) error {
-	if p.conn != nil && time.Since(p.lastUsed) > idleCheckThreshold {
-		err := p.conn.SetReadDeadline(time.Now().Add(time.Millisecond))
-		if err == nil {
-			_, err = p.r.Peek(1)
-		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			p.close()
-		}
+	isIdle := p.conn != nil && time.Since(p.lastUsed) > idleCheckThreshold
+	if isIdle && !p.isUsable() {
+		p.close()
 	}
+
 	if p.conn == nil {
 		conn, err := p.client.dial(ctx, p.target)
 		if err != nil {
 			return err
 		}
-		p.conn, p.r = conn, bufio.NewReaderSize(conn, 16<<10)
+		p.conn = conn
+		p.r = bufio.NewReaderSize(conn, 16<<10)
 		p.stopAfterFunc = context.AfterFunc(ctx, func() { _ = conn.Close() })
 		p.lastUsed = time.Now()
 	}
 	return p.conn.SetDeadline(time.Now().Add(p.client.timeout))
+}
+
+// isUsable tests an idle connection with a short read. Only a timeout shows that it is still open and has no stray data.
+func (p *pipeline) isUsable() bool {
+	if err := p.conn.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
+		return false
+	}
+	_, err := p.r.Peek(1)
+	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 func (p *pipeline) close() {

@@ -37,6 +37,7 @@ func requestMaster(ctx context.Context, cfg Config, method, path string, body []
 	cfg.setDefaults()
 	ctx, cancel := context.WithTimeout(ctx, cfg.CallTimeout)
 	defer cancel()
+
 	det, err := newDetector(&cfg)
 	if err != nil {
 		return nil, err
@@ -44,11 +45,13 @@ func requestMaster(ctx context.Context, cfg Config, method, path string, body []
 	defer det.close()
 	client := newClient(&cfg)
 	defer client.close()
+
 	for {
 		base, _, err := det.leader(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("find the Mesos master: %w", err)
 		}
+
 		res, err := client.followRedirects(ctx, method, base+path, body)
 		if err == nil && res.status == http.StatusUnauthorized {
 			return nil, fmt.Errorf("the Mesos master at %s responded with 401: %w; %s",
@@ -65,6 +68,7 @@ func (c *client) followRedirects(ctx context.Context, method, address string, bo
 	if err != nil {
 		return nil, err
 	}
+
 	for range maxRedirects + 1 {
 		req, err := c.newRequest(ctx, target, body)
 		if err != nil {
@@ -75,6 +79,7 @@ func (c *client) followRedirects(ctx context.Context, method, address string, bo
 			req.Header.Del("Accept")
 			req.Header.Del("Content-Type")
 		}
+
 		resp, err := c.operatorClient.Do(req)
 		if err != nil {
 			return nil, withTLSHint(target, err)
@@ -84,9 +89,11 @@ func (c *client) followRedirects(ctx context.Context, method, address string, bo
 		if err != nil {
 			return nil, fmt.Errorf("read the response of %s: %w", target.Host, err)
 		}
+
 		if resp.StatusCode != http.StatusTemporaryRedirect {
 			return &masterResponse{scheme: target.Scheme, host: target.Host, status: resp.StatusCode, body: data}, nil
 		}
+
 		leader, err := resolveRedirect(target, resp.Header.Get("Location"))
 		if err != nil {
 			return nil, err
@@ -132,6 +139,7 @@ func CheckFramework(ctx context.Context, cfg Config, frameworkID string) error {
 	if err != nil {
 		return err
 	}
+
 	message := string(res.body)
 	switch {
 	case strings.Contains(message, streamIDHeader), // The scheduler uses the HTTP API.
@@ -155,6 +163,7 @@ func CheckFramework(ctx context.Context, cfg Config, frameworkID string) error {
 func TrySubscription(ctx context.Context, cfg Config, frameworkID, role string) error {
 	cfg.Recover = false
 	cfg.Log = zap.NewNop()
+
 	subscribed := errors.New("subscribed")
 	var d *Driver
 	d = New(cfg, func(e offers.Event) {
@@ -165,15 +174,18 @@ func TrySubscription(ctx context.Context, cfg Config, frameworkID, role string) 
 	defer d.client.close()
 	defer d.cancel(errClosed)
 	defer context.AfterFunc(ctx, func() { d.cancel(ctx.Err()) })()
+
 	roles := []string{role}
 	d.subscription = subscription{id: frameworkID, roles: roles, suppressed: roles}
 	d.roles = roleNegotiation{own: roles, accepted: roles}
+
 	var det detector
 	defer func() {
 		if det != nil {
 			det.close()
 		}
 	}()
+
 	var lastErr error
 	for {
 		err := d.connect(&det)
@@ -187,6 +199,7 @@ func TrySubscription(ctx context.Context, cfg Config, frameworkID, role string) 
 		case isRejection(err):
 			return err
 		}
+
 		lastErr = err
 		select {
 		case <-time.After(d.cfg.BackoffMin):
@@ -201,5 +214,6 @@ func TrySubscription(ctx context.Context, cfg Config, frameworkID, role string) 
 func isRejection(err error) bool {
 	_, isFatal := errors.AsType[*fatalError](err)
 	_, isResponse := errors.AsType[*responseError](err)
-	return isFatal || errors.Is(err, errOwnRoleRejected) || isResponse && !errors.Is(err, ErrNoLeader)
+	isRefusedByLeader := isResponse && !errors.Is(err, ErrNoLeader)
+	return isFatal || errors.Is(err, errOwnRoleRejected) || isRefusedByLeader
 }

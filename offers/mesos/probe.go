@@ -13,29 +13,27 @@ import (
 func (c Config) Probe(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	det, err := newDetector(&c)
 	if err != nil {
 		return err
 	}
 	defer det.close()
+
 	// The masters of a list are probed together, because a dead one would use up the whole timeout.
 	addresses := []string{c.Master}
 	list, isList := det.(*masterList)
 	if isList {
 		addresses = list.urls
 	}
+
 	results := make(chan error, len(addresses))
 	for _, address := range addresses {
 		single := c
 		single.Master = address
-		go func() {
-			response, err := requestMaster(ctx, single, http.MethodGet, schedulerPath, nil)
-			if err == nil && (response.status >= http.StatusInternalServerError || response.status == http.StatusForbidden) {
-				err = response.err()
-			}
-			results <- err
-		}()
+		go func() { results <- single.probeOne(ctx) }()
 	}
+
 	for range addresses {
 		err = <-results
 		if err == nil {
@@ -43,4 +41,16 @@ func (c Config) Probe(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// probeOne is Probe for a configuration with a single address.
+func (c Config) probeOne(ctx context.Context) error {
+	response, err := requestMaster(ctx, c, http.MethodGet, schedulerPath, nil)
+	if err != nil {
+		return err
+	}
+	if response.status >= http.StatusInternalServerError || response.status == http.StatusForbidden {
+		return response.err()
+	}
+	return nil
 }

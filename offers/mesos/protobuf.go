@@ -27,13 +27,15 @@ func (m *message) next(f *field) (ok bool, err error) {
 	if len(*m) == 0 {
 		return false, nil
 	}
+
 	tag, n := protowire.ConsumeVarint(*m)
 	num, typ := protowire.DecodeTag(tag)
 	if n < 0 || !num.IsValid() {
 		return false, errProtobuf
 	}
+
 	rest := (*m)[n:]
-	f.num, f.typ, f.val, f.data = num, typ, 0, nil
+	*f = field{num: num, typ: typ}
 	switch typ {
 	case protowire.VarintType:
 		f.val, n = protowire.ConsumeVarint(rest)
@@ -45,6 +47,7 @@ func (m *message) next(f *field) (ok bool, err error) {
 	if n < 0 {
 		return false, errProtobuf
 	}
+
 	*m = rest[n:]
 	return true, nil
 }
@@ -79,6 +82,7 @@ func rewriteNested(m message, path []protowire.Number, change func(message) ([]b
 	if len(path) == 0 {
 		return change(m)
 	}
+
 	out := make([]byte, 0, len(m)+64)
 	var f field
 	for {
@@ -90,6 +94,7 @@ func rewriteNested(m message, path []protowire.Number, change func(message) ([]b
 		if !ok {
 			return out, nil
 		}
+
 		if f.num != path[0] || f.typ != protowire.BytesType {
 			out = append(out, before[:len(before)-len(m)]...)
 			continue

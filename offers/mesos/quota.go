@@ -14,6 +14,7 @@ func (d *Driver) Quotas(ctx context.Context) (offers.Quotas, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// The values are not all numbers, because the consumed resources can include ranges of ports.
 	var list struct {
 		Roles []struct {
@@ -24,6 +25,7 @@ func (d *Driver) Quotas(ctx context.Context) (offers.Quotas, error) {
 	if err := m.get(ctx, "/roles", nil, &list); err != nil {
 		return nil, err
 	}
+
 	quotas := offers.Quotas{}
 	for _, role := range list.Roles {
 		for _, resource := range []string{"cpus", "mem", "disk", "gpus"} {

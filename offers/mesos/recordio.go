@@ -28,10 +28,12 @@ func (r *recordReader) next() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if cap(r.buf) > maxReusedBuffer && n <= maxReusedBuffer {
 		r.buf = nil
 	}
 	r.buf = r.buf[:0]
+
 	// Grow the buffer as bytes arrive instead of trusting the announced length.
 	for len(r.buf) < n {
 		step := min(n-len(r.buf), max(len(r.buf), 64<<10))
@@ -59,12 +61,14 @@ func (r *recordReader) readLength() (int, error) {
 			}
 			return 0, err
 		}
+
 		if c == '\n' && digits > 0 {
 			return n, nil
 		}
 		if c < '0' || c > '9' {
 			return 0, fmt.Errorf("%w: unexpected byte %q in the length prefix", errBadFrame, c)
 		}
+
 		n = n*10 + int(c-'0')
 		if n > r.max {
 			return 0, fmt.Errorf("%w: longer than %d bytes", errBadFrame, r.max)

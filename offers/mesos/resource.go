@@ -20,6 +20,7 @@ func fromResource(r *mesos.Resource) (out offers.Resource, ok bool) {
 		Shared:         r.Shared != nil,
 		Reservations:   fromReservations(r),
 	}
+
 	for i := range r.Reservations {
 		if !labelsHaveValues(r.Reservations[i].Labels) {
 			return out, false
@@ -28,19 +29,23 @@ func fromResource(r *mesos.Resource) (out offers.Resource, ok bool) {
 	if !labelsHaveValues(r.GetReservation().GetLabels()) {
 		return out, false
 	}
+
 	switch r.GetType() {
 	case mesos.SCALAR:
-		out.Type, out.Value = offers.Scalar, r.GetScalar().GetValue()
+		out.Type = offers.Scalar
+		out.Value = r.GetScalar().GetValue()
 	case mesos.RANGES:
 		out.Type = offers.Ranges
 		for _, x := range r.GetRanges().GetRange() {
 			out.Ranges = append(out.Ranges, offers.Range{Begin: x.Begin, End: x.End})
 		}
 	case mesos.SET:
-		out.Type, out.Items = offers.Set, r.GetSet().GetItem()
+		out.Type = offers.Set
+		out.Items = r.GetSet().GetItem()
 	default:
 		return out, false
 	}
+
 	if r.Disk != nil {
 		out.Disk, ok = fromDisk(r.Disk)
 		return out, ok
@@ -64,10 +69,10 @@ func fromReservations(r *mesos.Resource) []offers.ReservationInfo {
 		}
 		return out
 	}
+
 	role := r.GetRole()
 	if x := r.Reservation; x != nil {
-		return []offers.ReservationInfo{{Dynamic: true, Role: role, Principal: x.GetPrincipal(),
-			Labels: fromLabels(x.Labels)}}
+		return []offers.ReservationInfo{{Dynamic: true, Role: role, Principal: x.GetPrincipal(), Labels: fromLabels(x.Labels)}}
 	}
 	if role == "" || role == "*" {
 		return nil
@@ -107,18 +112,27 @@ func fromDisk(d *mesos.Resource_DiskInfo) (*offers.DiskInfo, bool) {
 		PersistenceID: d.GetPersistence().GetID(),
 		Principal:     d.GetPersistence().GetPrincipal(),
 	}
+
 	if v := d.Volume; v != nil {
-		if v.HostPath != nil || v.Image != nil || v.Source != nil {
+		hasUnsupportedFields := v.HostPath != nil || v.Image != nil || v.Source != nil
+		if hasUnsupportedFields {
 			return nil, false
 		}
-		out.ContainerPath, out.Mode = v.ContainerPath, v.GetMode().String()
+		out.ContainerPath = v.ContainerPath
+		out.Mode = v.GetMode().String()
 	}
+
 	if s := d.Source; s != nil {
 		if !labelsHaveValues(s.Metadata) {
 			return nil, false
 		}
-		out.Source = &offers.DiskSource{Type: s.Type.String(), ID: s.GetID(), Profile: s.GetProfile(),
-			Vendor: s.GetVendor(), Metadata: fromLabels(s.Metadata)}
+		out.Source = &offers.DiskSource{
+			Type:     s.Type.String(),
+			ID:       s.GetID(),
+			Profile:  s.GetProfile(),
+			Vendor:   s.GetVendor(),
+			Metadata: fromLabels(s.Metadata),
+		}
 		switch {
 		case s.Path != nil:
 			out.Source.Root = s.Path.GetRoot()
@@ -147,17 +161,21 @@ func toResource(r *offers.Resource, refinement bool) (mesos.Resource, error) {
 	out := mesos.Resource{Name: r.Name}
 	switch r.Type {
 	case offers.Scalar:
-		out.Type, out.Scalar = mesos.SCALAR.Enum(), &mesos.Value_Scalar{Value: r.Value}
+		out.Type = mesos.SCALAR.Enum()
+		out.Scalar = &mesos.Value_Scalar{Value: r.Value}
 	case offers.Ranges:
-		out.Type, out.Ranges = mesos.RANGES.Enum(), &mesos.Value_Ranges{}
+		out.Type = mesos.RANGES.Enum()
+		out.Ranges = &mesos.Value_Ranges{}
 		for _, x := range r.Ranges {
 			out.Ranges.Range = append(out.Ranges.Range, mesos.Value_Range{Begin: x.Begin, End: x.End})
 		}
 	case offers.Set:
-		out.Type, out.Set = mesos.SET.Enum(), &mesos.Value_Set{Item: r.Items}
+		out.Type = mesos.SET.Enum()
+		out.Set = &mesos.Value_Set{Item: r.Items}
 	default:
 		return out, fmt.Errorf("resource %s: unknown type %d", r.Name, r.Type)
 	}
+
 	if r.AllocationRole != "" {
 		out.AllocationInfo = &mesos.Resource_AllocationInfo{Role: &r.AllocationRole}
 	}
@@ -171,6 +189,7 @@ func toResource(r *offers.Resource, refinement bool) (mesos.Resource, error) {
 		out.Shared = &mesos.Resource_SharedInfo{}
 	}
 	setReservations(r, &out, refinement)
+
 	if r.Disk == nil {
 		return out, nil
 	}
@@ -193,11 +212,11 @@ func setReservations(r *offers.Resource, out *mesos.Resource, refinement bool) {
 		x := &r.Reservations[0]
 		out.Role = new(x.Role)
 		if x.Dynamic {
-			out.Reservation = &mesos.Resource_ReservationInfo{Principal: nilIfEmpty(x.Principal),
-				Labels: toExactLabels(x.Labels)}
+			out.Reservation = &mesos.Resource_ReservationInfo{Principal: nilIfEmpty(x.Principal), Labels: toExactLabels(x.Labels)}
 		}
 		return
 	}
+
 	for i := range r.Reservations {
 		x := &r.Reservations[i]
 		kind := mesos.Resource_ReservationInfo_STATIC
@@ -205,7 +224,10 @@ func setReservations(r *offers.Resource, out *mesos.Resource, refinement bool) {
 			kind = mesos.Resource_ReservationInfo_DYNAMIC
 		}
 		out.Reservations = append(out.Reservations, mesos.Resource_ReservationInfo{
-			Type: kind.Enum(), Role: new(x.Role), Principal: nilIfEmpty(x.Principal), Labels: toExactLabels(x.Labels),
+			Type:      kind.Enum(),
+			Role:      new(x.Role),
+			Principal: nilIfEmpty(x.Principal),
+			Labels:    toExactLabels(x.Labels),
 		})
 	}
 }
@@ -224,6 +246,7 @@ func toDisk(d *offers.DiskInfo) (*mesos.Resource_DiskInfo, error) {
 	if d.PersistenceID != "" {
 		out.Persistence = &mesos.Resource_DiskInfo_Persistence{ID: d.PersistenceID, Principal: nilIfEmpty(d.Principal)}
 	}
+
 	if d.ContainerPath != "" {
 		mode, err := volumeMode(d.Mode)
 		if err != nil {
@@ -231,14 +254,18 @@ func toDisk(d *offers.DiskInfo) (*mesos.Resource_DiskInfo, error) {
 		}
 		out.Volume = &mesos.Volume{ContainerPath: d.ContainerPath, Mode: mode}
 	}
+
 	if s := d.Source; s != nil {
 		kind, ok := mesos.Resource_DiskInfo_Source_Type_value[s.Type]
 		if !ok {
 			return nil, fmt.Errorf("unknown disk source type %q", s.Type)
 		}
 		src := &mesos.Resource_DiskInfo_Source{
-			Type: mesos.Resource_DiskInfo_Source_Type(kind), ID: nilIfEmpty(s.ID), Profile: nilIfEmpty(s.Profile),
-			Vendor: nilIfEmpty(s.Vendor), Metadata: toExactLabels(s.Metadata),
+			Type:     mesos.Resource_DiskInfo_Source_Type(kind),
+			ID:       nilIfEmpty(s.ID),
+			Profile:  nilIfEmpty(s.Profile),
+			Vendor:   nilIfEmpty(s.Vendor),
+			Metadata: toExactLabels(s.Metadata),
 		}
 		switch src.Type {
 		case mesos.Resource_DiskInfo_Source_PATH:

@@ -81,6 +81,7 @@ var errRolesRejected = errors.New("the master rejected the roles")
 func (d *Driver) nextSubscription() subscription {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	sub := d.subscription
 	sub.claim = d.cfg.Gate.NextClaim()
 	if d.subscribesToChangeRoles {
@@ -103,6 +104,7 @@ func (d *Driver) handleRejectedSubscribe(roles []string, message string) error {
 		}
 		return nil
 	}
+
 	d.mu.Lock()
 	forbidden := d.roles.reject(roles)
 	d.mu.Unlock()
@@ -118,12 +120,18 @@ func (s *session) updateRoles(p *pipeline, c offers.UpdateFramework) error {
 	d := s.d
 	var rejections []offers.Event
 	defer func() { d.queueEvents(rejections) }()
+
 	wanted := c.Roles
 	for {
 		d.mu.Lock()
-		proposal := subscription{id: s.subscription.id, roles: d.roles.propose(wanted), suppressed: c.Suppressed,
-			claim: s.subscription.claim}
+		proposal := subscription{
+			id:         s.subscription.id,
+			roles:      d.roles.propose(wanted),
+			suppressed: c.Suppressed,
+			claim:      s.subscription.claim,
+		}
 		d.mu.Unlock()
+
 		rejection, err := s.sendUpdate(p, proposal)
 		switch {
 		case err != nil:
@@ -157,9 +165,11 @@ func (s *session) updateRoles(p *pipeline, c offers.UpdateFramework) error {
 // error means that the stream is no longer usable.
 func (s *session) sendUpdate(p *pipeline, sub subscription) (rejection *responseError, err error) {
 	body, err := s.d.cfg.encodeUpdate(sub)
-	if err == nil {
-		rejection, err = p.exchangeOne(s.ctx, body)
+	if err != nil {
+		return nil, fmt.Errorf("update roles: %w", err)
 	}
+
+	rejection, err = p.exchangeOne(s.ctx, body)
 	if err != nil {
 		return nil, fmt.Errorf("update roles: %w", err)
 	}
@@ -175,9 +185,12 @@ func (s *session) sendUpdate(p *pipeline, sub subscription) (rejection *response
 func (s *session) handleUnsupportedUpdate(update subscription, rejection *responseError) error {
 	d := s.d
 	d.cfg.Log.Warn("Mesos rejected UPDATE_FRAMEWORK", zap.Error(rejection))
-	if slices.Equal(s.roles, update.roles) && isSameSet(s.subscription.suppressedRoles(), update.suppressedRoles()) {
+
+	hasSameRoles := slices.Equal(s.roles, update.roles)
+	if hasSameRoles && isSameSet(s.subscription.suppressedRoles(), update.suppressedRoles()) {
 		return nil
 	}
+
 	d.mu.Lock()
 	d.subscribesToChangeRoles = true
 	d.mu.Unlock()

@@ -21,6 +21,7 @@ func (d *Driver) RunningTasks(ctx context.Context) ([]offers.RunningTask, error)
 	if err != nil {
 		return nil, err
 	}
+
 	var tasks, executors operator.Response
 	if err := m.call(ctx, &operator.Call{Type: operator.Call_GET_TASKS}, &tasks); err != nil {
 		return nil, err
@@ -32,17 +33,20 @@ func (d *Driver) RunningTasks(ctx context.Context) ([]offers.RunningTask, error)
 	if err != nil {
 		return nil, err
 	}
+
 	agents := map[string]*core.AgentInfo{}
 	for _, a := range registered {
 		agents[a.ID] = a.AgentInfo
 	}
+
 	executorPorts := map[[2]string][]int{} // by agent and executor ID
 	for _, e := range executors.GetExecutors.GetExecutors() {
 		if e.ExecutorInfo.FrameworkID.GetValue() == framework {
-			executorPorts[[2]string{e.AgentID.Value, e.ExecutorInfo.ExecutorID.Value}] =
-				portsIn(e.ExecutorInfo.Resources)
+			key := [2]string{e.AgentID.Value, e.ExecutorInfo.ExecutorID.Value}
+			executorPorts[key] = portsIn(e.ExecutorInfo.Resources)
 		}
 	}
+
 	var running []offers.RunningTask
 	active := []mesos.TaskState{mesos.TASK_STAGING, mesos.TASK_STARTING, mesos.TASK_RUNNING}
 	for _, t := range tasks.GetTasks.GetTasks() {
@@ -50,18 +54,27 @@ func (d *Driver) RunningTasks(ctx context.Context) ([]offers.RunningTask, error)
 		if t.FrameworkID.Value != framework || agent == nil || !slices.Contains(active, t.GetState()) {
 			continue
 		}
-		task := offers.RunningTask{ID: core.TaskID(t.TaskID.Value), Agent: agent,
-			Allocated: append(portsIn(t.Resources), executorPorts[[2]string{agent.ID, t.ExecutorID.GetValue()}]...)}
-		task.DiffersFrom = func(spec core.RunSpec) bool { return differsFrom(&t, spec) }
+
+		portsOfExecutor := executorPorts[[2]string{agent.ID, t.ExecutorID.GetValue()}]
+		task := offers.RunningTask{
+			ID:          core.TaskID(t.TaskID.Value),
+			Agent:       agent,
+			Allocated:   append(portsIn(t.Resources), portsOfExecutor...),
+			DiffersFrom: func(spec core.RunSpec) bool { return differsFrom(&t, spec) },
+		}
 		for _, p := range t.GetDiscovery().GetPorts().GetPorts() {
 			task.Announced = append(task.Announced, offers.AnnouncedPort{Name: p.GetName(), Number: int(p.Number)})
 		}
 		running = append(running, task)
 	}
+
 	for _, t := range tasks.GetTasks.GetUnreachableTasks() {
 		if t.FrameworkID.Value == framework {
-			running = append(running, offers.RunningTask{ID: core.TaskID(t.TaskID.Value), Agent: &core.AgentInfo{ID: t.AgentID.Value},
-				IsUnreachable: true})
+			running = append(running, offers.RunningTask{
+				ID:            core.TaskID(t.TaskID.Value),
+				Agent:         &core.AgentInfo{ID: t.AgentID.Value},
+				IsUnreachable: true,
+			})
 		}
 	}
 	return running, nil
@@ -76,10 +89,12 @@ func (e *encoder) addDigest(op *mesos.Offer_Operation, spec core.RunSpec) {
 	if spec == nil || spec.SpecVersionInfo().Number == 1 {
 		return
 	}
+
 	if spec != e.lastSpec {
 		e.lastSpec = spec
 		e.lastDigest = new(offers.ConfigDigest(spec))
 	}
+
 	tasks := op.Launch.GetTaskInfos()
 	if op.LaunchGroup != nil {
 		tasks = op.LaunchGroup.TaskGroup.Tasks
@@ -98,23 +113,31 @@ func differsFrom(t *mesos.Task, spec core.RunSpec) bool {
 	if digest != "" {
 		return digest != offers.ConfigDigest(spec)
 	}
+
 	app, isApp := spec.(*core.App)
 	if !isApp {
 		return false
 	}
+
 	image := ""
 	if app.Container != nil && app.Container.Docker != nil {
 		image = app.Container.Docker.Image
 	}
+	usedImage := cmp.Or(t.Container.GetDocker().GetImage(), t.Container.GetMesos().GetImage().GetDocker().GetName())
+	// With a custom executor, the container belongs to the executor, so the task shows no image.
+	hasOtherImage := t.ExecutorID == nil && usedImage != image
+
 	labels := map[string]string{}
 	for _, label := range t.Labels.GetLabels() {
 		labels[label.Key] = label.GetValue()
 	}
+	hasOtherLabels := !maps.Equal(labels, app.SpecLabels())
+
 	const precision = 0.001 // Mesos rounds scalar resources.
 	used := amountOf(t.Resources)
-	usedImage := cmp.Or(t.Container.GetDocker().GetImage(), t.Container.GetMesos().GetImage().GetDocker().GetName())
-	return math.Abs(used.CPUs-float64(app.CPUs)) > precision || math.Abs(used.Mem-float64(app.Mem)) > precision ||
-		!maps.Equal(labels, app.SpecLabels()) || usedImage != image && t.ExecutorID == nil
+	hasOtherResources := math.Abs(used.CPUs-float64(app.CPUs)) > precision || math.Abs(used.Mem-float64(app.Mem)) > precision
+
+	return hasOtherResources || hasOtherLabels || hasOtherImage
 }
 
 // portsIn returns the host ports in a list of resources.

@@ -52,16 +52,21 @@ func (d *Driver) findSandbox(ctx context.Context, t inspect.Task) (s sandbox, er
 		return s, err
 	}
 	s.sharedVolumes = t.SharedVolumes
+
 	executors, isGroup := offers.ExecutorIDs(t.ID)
 	for _, id := range executors {
-		if s.dir = path.Join("/frameworks", framework, "executors", id, "runs/latest"); isGroup {
+		s.dir = path.Join("/frameworks", framework, "executors", id, "runs/latest")
+		if isGroup {
 			s.dir = path.Join(s.dir, "tasks", string(t.ID))
 		}
+
 		// Test whether the directory exists by reading it as a file, which is cheaper than listing its entries. The
 		// agent responds with 400 for an existing directory and with 404 otherwise.
-		if _, _, err := s.read(ctx, "/", 0, 0); hasStatus(err, http.StatusBadRequest) {
+		_, _, err := s.read(ctx, "/", 0, 0)
+		if hasStatus(err, http.StatusBadRequest) {
 			return s, nil
-		} else if !hasStatus(err, http.StatusNotFound) {
+		}
+		if !hasStatus(err, http.StatusNotFound) {
 			return s, err
 		}
 	}
@@ -71,9 +76,9 @@ func (d *Driver) findSandbox(ctx context.Context, t inspect.Task) (s sandbox, er
 
 // read returns a part of a file and the total size of the file.
 func (s sandbox) read(ctx context.Context, file string, offset, length int64) ([]byte, int64, error) {
+	request := &agent.Call_ReadFile{Path: s.agentPath(file), Offset: uint64(offset), Length: new(uint64(length))}
 	var resp agent.Response
-	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_READ_FILE, ReadFile: &agent.Call_ReadFile{
-		Path: s.agentPath(file), Offset: uint64(offset), Length: new(uint64(length))}}, &resp)
+	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_READ_FILE, ReadFile: request}, &resp)
 	return resp.ReadFile.GetData(), int64(resp.ReadFile.GetSize_()), err
 }
 
@@ -83,16 +88,21 @@ func (s sandbox) read(ctx context.Context, file string, offset, length int64) ([
 func (s sandbox) copyFile(ctx context.Context, w io.Writer, file string, offset int64) (int64, error) {
 	for end := int64(math.MaxInt64); offset < end; {
 		data, size, err := s.read(ctx, file, offset, min(maxReadBytes, end-offset))
-		if err == nil && size < offset {
-			return 0, nil
-		}
-		if err != nil || len(data) == 0 {
+		if err != nil {
 			return offset, err
 		}
+		if size < offset {
+			return 0, nil
+		}
+		if len(data) == 0 {
+			return offset, nil
+		}
+
 		if _, err := w.Write(data); err != nil {
 			return offset, err
 		}
-		offset, end = offset+int64(len(data)), min(end, size)
+		offset += int64(len(data))
+		end = min(end, size)
 	}
 	return offset, nil
 }
@@ -106,6 +116,7 @@ func (s sandbox) tailOffset(ctx context.Context, file string, lines int) (int64,
 	if lines == 0 {
 		return size, nil
 	}
+
 	first := max(0, size-maxTailBytes)
 	// Skip the file's last byte, because a newline at the very end does not start another line.
 	for end := size - 1; end > first; end -= maxReadBytes {
@@ -114,11 +125,14 @@ func (s sandbox) tailOffset(ctx context.Context, file string, lines int) (int64,
 		if err != nil {
 			return 0, err
 		}
+
 		for i := len(data) - 1; i >= 0; i-- {
-			if data[i] == '\n' {
-				if lines--; lines == 0 {
-					return begin + int64(i) + 1, nil
-				}
+			if data[i] != '\n' {
+				continue
+			}
+			lines--
+			if lines == 0 {
+				return begin + int64(i) + 1, nil
 			}
 		}
 	}
@@ -133,16 +147,20 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 	if err != nil {
 		return err
 	}
+
 	offsets := make([]int64, len(o.Streams))
 	for i, file := range o.Streams {
 		if offsets[i], err = s.tailOffset(ctx, file, o.Tail); err != nil {
 			return toNotFound(err, "file", "/"+file)
 		}
 	}
+
 	if _, err := w.Write(nil); err != nil {
 		return err
 	}
-	for out := (&mergedLog{w: w}); ; {
+
+	out := &mergedLog{w: w}
+	for {
 		more := o.Follow != nil && o.Follow() // checked before reading, so that the final output is not missed
 		for i, file := range o.Streams {
 			out.file = file
@@ -154,6 +172,7 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 		if !more {
 			return nil
 		}
+
 		select {
 		case <-time.After(pollInterval):
 		case <-ctx.Done():
@@ -176,7 +195,9 @@ func (m *mergedLog) Write(data []byte) (int, error) {
 			return 0, err
 		}
 	}
-	if m.partialLineOf = m.file; data[len(data)-1] == '\n' {
+
+	m.partialLineOf = m.file
+	if data[len(data)-1] == '\n' {
 		m.partialLineOf = ""
 	}
 	return m.w.Write(data)
@@ -197,13 +218,19 @@ func (d *Driver) Files(ctx context.Context, t inspect.Task, dir string) ([]core.
 	if err != nil {
 		return nil, err
 	}
+
 	var resp agent.Response
-	err = s.agent.call(ctx, &agent.Call{Type: agent.Call_LIST_FILES,
-		ListFiles: &agent.Call_ListFiles{Path: s.agentPath(dir)}}, &resp)
+	request := &agent.Call_ListFiles{Path: s.agentPath(dir)}
+	err = s.agent.call(ctx, &agent.Call{Type: agent.Call_LIST_FILES, ListFiles: request}, &resp)
+
 	var out []core.File
 	for _, f := range resp.ListFiles.GetFileInfos() {
-		out = append(out, core.File{Name: path.Base(f.Path), Dir: f.GetMode()&syscall.S_IFMT == syscall.S_IFDIR,
-			Size: int64(f.GetSize_()), Modified: core.Timestamp(f.Mtime.GetNanoseconds() / 1e6)})
+		out = append(out, core.File{
+			Name:     path.Base(f.Path),
+			Dir:      f.GetMode()&syscall.S_IFMT == syscall.S_IFDIR,
+			Size:     int64(f.GetSize_()),
+			Modified: core.Timestamp(f.Mtime.GetNanoseconds() / 1e6),
+		})
 	}
 	return out, toNotFound(err, "directory", dir)
 }

@@ -14,22 +14,28 @@ func addSecrets(op *mesos.Offer_Operation, launch *offers.Operation) {
 	if len(launch.Secrets) == 0 {
 		return
 	}
+
 	tasks := op.GetLaunch().GetTaskInfos()
 	if op.LaunchGroup != nil {
 		tasks = op.LaunchGroup.TaskGroup.Tasks
 	}
+
 	for i, uses := range offers.SecretsByContainer(launch.Spec) {
 		command, container := tasks[i].Command, tasks[i].Container
 		if executor := tasks[i].Executor; executor != nil {
 			command, container = executor.Command, executor.Container
 		}
+
 		isDocker := container.GetDocker() != nil
 		for _, name := range slices.Sorted(maps.Keys(uses.Variables)) {
 			setSecretVariable(command, name, launch.Secrets[uses.Variables[name]], isDocker)
 		}
 		for _, m := range uses.Mounts {
-			container.Volumes = append(container.Volumes, mesos.Volume{ContainerPath: m.Path, Mode: mesos.RO.Enum(),
-				Source: &mesos.Volume_Source{Type: mesos.Volume_Source_SECRET, Secret: secretValue(launch.Secrets[m.Secret])}})
+			container.Volumes = append(container.Volumes, mesos.Volume{
+				ContainerPath: m.Path,
+				Mode:          mesos.RO.Enum(),
+				Source:        &mesos.Volume_Source{Type: mesos.Volume_Source_SECRET, Secret: secretValue(launch.Secrets[m.Secret])},
+			})
 		}
 		if image := container.GetMesos().GetImage().GetDocker(); image.GetConfig() != nil {
 			image.Config = secretValue(launch.Secrets[image.Config.Reference.Name])
@@ -40,14 +46,14 @@ func addSecrets(op *mesos.Offer_Operation, launch *offers.Operation) {
 // setSecretVariable sets an environment variable of a command to a secret value. A DOCKER container gets a plain
 // variable, because the Docker containerizer does not support variables of type SECRET.
 func setSecretVariable(command *mesos.CommandInfo, name string, value []byte, isDocker bool) {
-	variable := mesos.Environment_Variable{Name: name, Type: mesos.Environment_Variable_SECRET.Enum(),
-		Secret: secretValue(value)}
+	variable := mesos.Environment_Variable{Name: name, Type: mesos.Environment_Variable_SECRET.Enum(), Secret: secretValue(value)}
 	if isDocker {
 		variable = mesos.Environment_Variable{Name: name, Type: valueVariableType, Value: new(string(value))}
 	}
+
 	env := command.Environment // never nil, because every task has generated variables
-	env.Variables = append(slices.DeleteFunc(env.Variables, func(v mesos.Environment_Variable) bool { return v.Name == name }),
-		variable)
+	env.Variables = slices.DeleteFunc(env.Variables, func(v mesos.Environment_Variable) bool { return v.Name == name })
+	env.Variables = append(env.Variables, variable)
 }
 
 func secretValue(data []byte) *mesos.Secret {

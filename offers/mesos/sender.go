@@ -17,6 +17,7 @@ func (s *session) startSenders() {
 	for range ackConnections {
 		s.senders.Go(s.sendAcks)
 	}
+
 	// Wake the waiting senders when the stream ends.
 	context.AfterFunc(s.ctx, func() {
 		s.mu.Lock()
@@ -36,6 +37,7 @@ func (s *session) enqueue(calls []offers.Call) (unsent []offers.Call) {
 	if s.closed {
 		return calls
 	}
+
 	for _, c := range calls {
 		switch c := c.(type) {
 		case offers.Acknowledge:
@@ -46,6 +48,7 @@ func (s *session) enqueue(calls []offers.Call) (unsent []offers.Call) {
 			s.ordered = append(s.ordered, c)
 		}
 	}
+
 	if len(s.ordered) > maxQueuedCalls || len(s.acks) > maxQueuedAcks {
 		s.abort(ErrQueueFull)
 	}
@@ -57,6 +60,7 @@ func (s *session) enqueue(calls []offers.Call) (unsent []offers.Call) {
 func (s *session) sendOrdered() {
 	p := s.newPipeline()
 	defer p.close()
+
 	for {
 		calls := s.nextCalls()
 		if len(calls) == 0 {
@@ -76,16 +80,21 @@ func (s *session) sendOrdered() {
 func (s *session) nextCalls() []offers.Call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for len(s.ordered) == 0 && !s.hasEnded() {
 		s.changed.Wait()
 	}
 	if s.hasEnded() {
 		return nil
 	}
+
 	n := 1
-	for n < len(s.ordered) && n < callWindow && !isSentAlone(s.ordered[0]) && !isSentAlone(s.ordered[n]) {
-		n++
+	if !isSentAlone(s.ordered[0]) {
+		for n < min(len(s.ordered), callWindow) && !isSentAlone(s.ordered[n]) {
+			n++
+		}
 	}
+
 	calls := slices.Clone(s.ordered[:n])
 	clear(s.ordered[:n])
 	s.ordered = s.ordered[n:]
@@ -125,13 +134,18 @@ func (s *session) hasEnded() bool { return s.closed || s.ctx.Err() != nil }
 func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
 	switch c := calls[0].(type) {
 	case teardown:
-		return s.sendTeardown(c)
+		err := s.sendTeardown()
+		c.done <- err
+		return err
 	case heartbeat:
 		return s.sendHeartbeat(p)
 	case offers.UpdateFramework:
 		return s.updateRoles(p, c)
 	}
-	batch, bodies, size := calls[:0], make([][]byte, 0, len(calls)), 0
+
+	batch := calls[:0]
+	bodies := make([][]byte, 0, len(calls))
+	size := 0
 	for ; len(calls) > 0 && size < windowBytes; calls = calls[1:] {
 		c := calls[0]
 		body, err := s.encodeCall(c)
@@ -139,13 +153,16 @@ func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
 		case err != nil:
 			s.handleRejection(c, fmt.Errorf("encode: %w", err))
 		case body != nil:
-			batch, bodies, size = append(batch, c), append(bodies, body), size+len(body)
+			batch = append(batch, c)
+			bodies = append(bodies, body)
+			size += len(body)
 		}
 	}
 	s.requeue(calls)
 	if len(batch) == 0 {
 		return nil
 	}
+
 	_, err := p.exchange(s.ctx, bodies, func(i int, respErr *responseError) { s.handleResponse(batch[i], respErr) })
 	if err != nil {
 		return fmt.Errorf("send calls: %w", err)
@@ -185,8 +202,11 @@ func (s *session) encodeCall(c offers.Call) ([]byte, error) {
 
 // handleResponse processes the response to a call.
 func (s *session) handleResponse(c offers.Call, respErr *responseError) {
+	if respErr == nil {
+		return
+	}
+
 	switch {
-	case respErr == nil:
 	case respErr.kind == nil:
 		s.handleRejection(c, respErr)
 	case respErr.status < 500: // the call was definitely not executed
@@ -199,15 +219,19 @@ func (s *session) handleResponse(c offers.Call, respErr *responseError) {
 func (s *session) consumeOffers(ids []string, requireAll bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	known := 0
 	for _, id := range ids {
 		if _, ok := s.openOffers[id]; ok {
 			known++
 		}
 	}
-	if known == 0 || requireAll && known < len(ids) {
+
+	lacksRequiredOffer := requireAll && known < len(ids)
+	if known == 0 || lacksRequiredOffer {
 		return false
 	}
+
 	for _, id := range ids {
 		delete(s.openOffers, id)
 	}
@@ -223,9 +247,9 @@ func (s *session) declineUnused(ids []string) {
 		return ok
 	})
 	s.mu.Unlock()
+
 	if len(open) > 0 {
-		wait := unusedOfferRefuseSeconds
-		s.enqueue([]offers.Call{offers.Decline{OfferIDs: open, RefuseSeconds: &wait}})
+		s.enqueue([]offers.Call{offers.Decline{OfferIDs: open, RefuseSeconds: new(unusedOfferRefuseSeconds)}})
 	}
 }
 
@@ -234,11 +258,14 @@ func (s *session) declineUnused(ids []string) {
 func (s *session) handleRejection(c offers.Call, err error) {
 	d := s.d
 	d.cfg.Log.Warn("Mesos rejected a call", zap.String("call", fmt.Sprintf("%T", c)), zap.Error(err))
+
 	accept, ok := c.(offers.Accept)
 	if !ok {
 		return
 	}
+
 	d.queueEvents(failedLaunchStatuses(&accept, core.TaskError, "TASK_INVALID", "Launch was rejected: "+err.Error(), d.now()))
+
 	s.mu.Lock()
 	for _, id := range accept.OfferIDs { // the offers were not consumed
 		s.openOffers[id] = struct{}{}
@@ -251,6 +278,7 @@ func (s *session) handleRejection(c offers.Call, err error) {
 func (s *session) sendAcks() {
 	p := s.newPipeline()
 	defer p.close()
+
 	acks := make([]offers.Acknowledge, 0, ackWindow)
 	for {
 		acks = s.nextAcks(acks[:0])
@@ -286,13 +314,14 @@ func (s *session) sendAckWindow(p *pipeline, acks []offers.Acknowledge) error {
 		if err == nil {
 			return nil
 		}
-		var respErr *responseError
+
 		if done > 0 {
 			stalls = 0
 		} else {
 			stalls++
 		}
-		if errors.As(err, &respErr) || stalls > 1 || s.ctx.Err() != nil {
+		_, isStreamInvalid := errors.AsType[*responseError](err)
+		if isStreamInvalid || stalls > 1 || s.ctx.Err() != nil {
 			return fmt.Errorf("acknowledge: %w", err)
 		}
 		bodies = bodies[done:]
@@ -303,12 +332,14 @@ func (s *session) sendAckWindow(p *pipeline, acks []offers.Acknowledge) error {
 func (s *session) nextAcks(acks []offers.Acknowledge) []offers.Acknowledge {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for len(s.acks) == 0 && !s.hasEnded() {
 		s.changed.Wait()
 	}
 	if s.hasEnded() {
 		return acks
 	}
+
 	n := min(len(s.acks), ackWindow)
 	acks = append(acks, s.acks[:n]...)
 	clear(s.acks[:n])
@@ -326,19 +357,22 @@ type teardown struct {
 // sendTeardown sends TEARDOWN on a separate connection. The master closes the event stream before it responds to
 // TEARDOWN. The request therefore uses the driver's context, because the session's context is canceled when the stream
 // ends.
-func (s *session) sendTeardown(t teardown) error {
+func (s *session) sendTeardown() error {
 	p := s.newPipeline()
 	defer p.close()
+
 	body, err := encodeTeardown(s.subscription.id)
-	if err == nil {
-		var rejection *responseError
-		rejection, err = p.exchangeOne(s.d.ctx, body)
-		if err == nil && rejection != nil {
-			err = rejection
-		}
+	if err != nil {
+		return err
 	}
-	t.done <- err
-	return err
+	rejection, err := p.exchangeOne(s.d.ctx, body)
+	if err != nil {
+		return err
+	}
+	if rejection != nil {
+		return rejection
+	}
+	return nil
 }
 
 // flush waits until all queued calls have been sent. If sendTeardown is true, it then sends TEARDOWN.
@@ -349,9 +383,11 @@ func (s *session) flush(ctx context.Context, sendTeardown bool) error {
 		s.mu.Unlock()
 	})
 	defer stop()
+
 	if err := s.awaitEmptyQueues(ctx); err != nil || !sendTeardown {
 		return err
 	}
+
 	t := teardown{done: make(chan error, 1)}
 	if unsent := s.enqueue([]offers.Call{t}); len(unsent) > 0 {
 		return context.Cause(s.ctx)

@@ -51,7 +51,13 @@ type session struct {
 func newSession(ctx context.Context, cancel context.CancelCauseFunc, d *Driver, target *url.URL, streamID string,
 	sub subscription) *session {
 	s := &session{
-		d: d, ctx: ctx, cancel: cancel, target: target, streamID: streamID, subscription: sub, roles: sub.roles,
+		d:                d,
+		ctx:              ctx,
+		cancel:           cancel,
+		target:           target,
+		streamID:         streamID,
+		subscription:     sub,
+		roles:            sub.roles,
 		heartbeatTimeout: time.Duration(d.cfg.HeartbeatFailures) * defaultHeartbeat,
 		openOffers:       map[string]struct{}{},
 	}
@@ -87,22 +93,26 @@ func (s *session) read(body io.ReadCloser, leaderChanged <-chan struct{}) error 
 			}
 		}()
 	}
+
 	s.watchdog = time.AfterFunc(s.heartbeatTimeout, func() { s.abort(ErrHeartbeatTimeout) })
 	defer s.watchdog.Stop()
-	dec := &decoder{interner: newInterner(), now: s.d.now}
+
+	events := &decoder{interner: newInterner(), now: s.d.now}
 	records := newRecordReader(body, maxFrameBytes)
 	for {
 		if err := s.waitForAcks(); err != nil {
 			return err
 		}
+
 		s.watchdog.Reset(s.heartbeatTimeout)
 		record, err := records.next()
 		if err != nil {
 			return s.endCause(err)
 		}
+
 		// Time spent blocked in the sink must not count toward the heartbeat timeout.
 		s.watchdog.Stop()
-		msg, err := dec.decode(record)
+		msg, err := events.decode(record)
 		if err != nil {
 			return err
 		}
@@ -122,8 +132,9 @@ func (s *session) waitForAcks() error {
 	if len(s.acks) <= ackHighWater {
 		return nil
 	}
+
 	s.watchdog.Stop()
-	for len(s.acks) > ackHighWater && !s.closed && s.ctx.Err() == nil {
+	for len(s.acks) > ackHighWater && !s.hasEnded() {
 		s.changed.Wait()
 	}
 	if s.ctx.Err() != nil {
@@ -143,6 +154,7 @@ func (s *session) handle(msg *decodedRecord) error {
 	case !s.subscribed:
 		return fmt.Errorf("the stream began with %T instead of SUBSCRIBED", msg.event)
 	}
+
 	switch e := msg.event.(type) {
 	case offers.ResourceOffers:
 		s.mu.Lock()
@@ -153,7 +165,8 @@ func (s *session) handle(msg *decodedRecord) error {
 	case offers.StatusUpdate:
 		// The master creates such an update just before sending it and never retries it, so its timestamp shows the
 		// master's current time.
-		if e.Source == "MASTER" && e.Timestamp != 0 && len(e.UUID) == 0 {
+		isCreatedByMaster := e.Source == "MASTER" && len(e.UUID) == 0
+		if isCreatedByMaster && e.Timestamp != 0 {
 			s.d.clock.Observe(e.Timestamp.Time(), time.Now())
 		}
 	case offers.OfferRescinded:
@@ -171,27 +184,27 @@ func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 		return errors.New("received a second SUBSCRIBED event on one stream")
 	}
 	if err := checkVersion(e.GetMasterInfo().GetVersion()); err != nil {
-		return &fatalError{offers.FatalError{Message: err.Error(), ExitCode: exitSchedulerError}}
+		return schedulerError(err.Error())
 	}
+
 	if seconds := e.GetHeartbeatIntervalSeconds(); seconds > 0 && seconds < 3600 {
 		s.heartbeatTimeout = time.Duration(seconds * float64(s.d.cfg.HeartbeatFailures) * float64(time.Second))
 	}
+
 	id := e.GetFrameworkID().GetValue()
 	if id == "" {
 		return errors.New("the SUBSCRIBED event has no framework ID")
 	}
 	if s.subscription.id != "" && id != s.subscription.id {
-		return &fatalError{offers.FatalError{ExitCode: exitSchedulerError, Message: fmt.Sprintf(
+		return schedulerError(fmt.Sprintf(
 			"the master at %s subscribed framework %s under the ID %s, so it belongs to a different cluster or is "+
-				"not a Mesos master. Check --master. The stored state is unchanged", s.target.Host, s.subscription.id, id)}}
+				"not a Mesos master. Check --master. The stored state is unchanged", s.target.Host, s.subscription.id, id))
 	}
-	region, _ := faultDomain(e.GetMasterInfo().GetDomain())
-	base := s.target.Scheme + "://" + s.target.Host
+
 	s.subscription.id = id
-	s.encoder = encoder{frameworkID: id, refinement: slices.Contains(s.d.cfg.Framework.Capabilities,
-		"RESERVATION_REFINEMENT")}
-	err := s.d.cfg.Gate.Enter(s.ctx, s.verifyStream)
-	if err != nil {
+	hasRefinement := slices.Contains(s.d.cfg.Framework.Capabilities, "RESERVATION_REFINEMENT")
+	s.encoder = encoder{frameworkID: id, refinement: hasRefinement}
+	if err := s.d.cfg.Gate.Enter(s.ctx, s.verifyStream); err != nil {
 		return err
 	}
 	s.subscribed = true
@@ -202,6 +215,9 @@ func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 	d.roles.accept(s.subscription.roles, d.subscription.roles)
 	d.session = s
 	d.mu.Unlock()
+
+	region, _ := faultDomain(e.GetMasterInfo().GetDomain())
+	base := s.target.Scheme + "://" + s.target.Host
 	d.cfg.Log.Info("subscribed to Mesos", zap.String("master", base), zap.String("framework", id))
 	s.startSenders()
 	s.scheduleHeartbeat()
@@ -223,14 +239,14 @@ func (s *session) handleError(message string) error {
 				"The stored state is unchanged. To register as a new framework, restart with --recover_framework",
 			message, s.subscription.id)}}
 	case strings.Contains(lower, "framework failed over"):
-		return &fatalError{offers.FatalError{ExitCode: exitSchedulerError, Message: fmt.Sprintf(
+		return schedulerError(fmt.Sprintf(
 			"%s. Another scheduler has subscribed as framework %s. If this cluster was taken over from Marathon, an old "+
 				"Marathon may have been restarted. Stop and disable it, because it kills the tasks and destroys the "+
-				"volumes that it does not know", message, s.subscription.id)}}
+				"volumes that it does not know", message, s.subscription.id))
 	case strings.Contains(lower, "changing framework's principal"):
-		return &fatalError{offers.FatalError{ExitCode: exitSchedulerError, Message: fmt.Sprintf(
+		return schedulerError(fmt.Sprintf(
 			"%s Framework %s was registered with a different --mesos_authentication_principal, or without one. "+
-				"Restart with the original setting", message, s.subscription.id)}}
+				"Restart with the original setting", message, s.subscription.id))
 	case !s.subscribed:
 		if err := s.d.handleRejectedSubscribe(s.subscription.roles, message); err != nil {
 			return err
@@ -238,7 +254,7 @@ func (s *session) handleError(message string) error {
 	case isRoleRejection(message):
 		return fmt.Errorf("%w: %s", errRolesRejected, message)
 	}
-	return &fatalError{offers.FatalError{ExitCode: exitSchedulerError, Message: message}}
+	return schedulerError(message)
 }
 
 func isFrameworkRemoved(message string) bool {
@@ -253,13 +269,16 @@ func (s *session) end(err error) {
 	s.changed.Broadcast()
 	s.mu.Unlock()
 	s.senders.Wait()
+
 	if !s.subscribed {
 		return
 	}
+
 	d := s.d
 	d.mu.Lock()
 	d.session = nil
 	d.mu.Unlock()
+
 	s.mu.Lock()
 	unsent := s.ordered
 	s.ordered, s.acks = nil, nil
@@ -269,6 +288,7 @@ func (s *session) end(err error) {
 			t.done <- err
 		}
 	}
+
 	d.dropCalls(unsent, "the connection to the master was lost")
 	d.emit(offers.Disconnected{Reason: err.Error()})
 }

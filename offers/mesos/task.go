@@ -28,6 +28,7 @@ func (e *encoder) task(t *offers.TaskInfo) (mesos.TaskInfo, error) {
 		Labels:  toLabels(t.Labels),
 		Data:    t.Data,
 	}
+
 	var err error
 	if out.Resources, err = toResources(t.Resources, e.refinement); err != nil {
 		return out, err
@@ -44,6 +45,7 @@ func (e *encoder) task(t *offers.TaskInfo) (mesos.TaskInfo, error) {
 	if out.Check, err = toCheck(t.Check); err != nil {
 		return out, err
 	}
+
 	out.Discovery = toDiscovery(t.Discovery)
 	if t.KillGraceMillis != nil {
 		out.KillPolicy = &mesos.KillPolicy{GracePeriod: durationFromMillis(*t.KillGraceMillis)}
@@ -68,6 +70,7 @@ func (e *encoder) executor(x *offers.ExecutorInfo) (*mesos.ExecutorInfo, error) 
 	if x == nil {
 		return nil, nil
 	}
+
 	out := &mesos.ExecutorInfo{
 		Type:        mesos.ExecutorInfo_CUSTOM,
 		ExecutorID:  mesos.ExecutorID{Value: x.ID},
@@ -78,6 +81,7 @@ func (e *encoder) executor(x *offers.ExecutorInfo) (*mesos.ExecutorInfo, error) 
 	if x.Default {
 		out.Type = mesos.ExecutorInfo_DEFAULT
 	}
+
 	var err error
 	if out.Resources, err = toResources(x.Resources, e.refinement); err != nil {
 		return nil, err
@@ -85,6 +89,7 @@ func (e *encoder) executor(x *offers.ExecutorInfo) (*mesos.ExecutorInfo, error) 
 	if out.Container, err = e.container(x.Container); err != nil {
 		return nil, err
 	}
+
 	// Mesos rejects an explicit share_cgroups=true on the container of an executor. Leave the field unset, because it
 	// defaults to true.
 	if l := out.Container.GetLinuxInfo(); l != nil && l.ShareCgroups != nil && *l.ShareCgroups {
@@ -97,14 +102,19 @@ func toCommand(c *offers.CommandInfo) *mesos.CommandInfo {
 	if c == nil {
 		return nil
 	}
+
 	out := &mesos.CommandInfo{Shell: new(c.Shell), Value: c.Value, Arguments: c.Arguments, User: c.User}
 	for i := range c.URIs {
 		u := &c.URIs[i]
 		out.URIs = append(out.URIs, mesos.CommandInfo_URI{
-			Value: u.Value, Executable: new(u.Executable), Extract: new(u.Extract), Cache: new(u.Cache),
+			Value:      u.Value,
+			Executable: new(u.Executable),
+			Extract:    new(u.Extract),
+			Cache:      new(u.Cache),
 			OutputFile: nilIfEmpty(u.OutputFile),
 		})
 	}
+
 	if len(c.Env) > 0 {
 		out.Environment = &mesos.Environment{Variables: make([]mesos.Environment_Variable, len(c.Env))}
 		for i := range c.Env {
@@ -120,8 +130,7 @@ var valueVariableType = mesos.Environment_Variable_VALUE.Enum()
 
 func toVariable(v *offers.EnvVar) mesos.Environment_Variable {
 	if v.Secret != "" {
-		return mesos.Environment_Variable{Name: v.Name, Type: mesos.Environment_Variable_SECRET.Enum(),
-			Secret: secretReference(v.Secret)}
+		return mesos.Environment_Variable{Name: v.Name, Type: mesos.Environment_Variable_SECRET.Enum(), Secret: secretReference(v.Secret)}
 	}
 	return mesos.Environment_Variable{Name: v.Name, Type: valueVariableType, Value: &v.Value}
 }
@@ -134,12 +143,15 @@ func toDiscovery(d *offers.DiscoveryInfo) *mesos.DiscoveryInfo {
 	if d == nil {
 		return nil
 	}
+
 	out := &mesos.DiscoveryInfo{Visibility: mesos.FRAMEWORK, Name: new(d.Name), Ports: &mesos.Ports{}}
 	for i := range d.Ports {
 		p := &d.Ports[i]
 		out.Ports.Ports = append(out.Ports.Ports, mesos.Port{
-			Number: uint32(p.Number), Name: nilIfEmpty(p.Name), Protocol: nilIfEmpty(p.Protocol),
-			Labels: toLabels(p.Labels),
+			Number:   uint32(p.Number),
+			Name:     nilIfEmpty(p.Name),
+			Protocol: nilIfEmpty(p.Protocol),
+			Labels:   toLabels(p.Labels),
 		})
 	}
 	return out
@@ -149,22 +161,27 @@ func toHealthCheck(h *offers.HealthCheck) (*mesos.HealthCheck, error) {
 	if h == nil {
 		return nil, nil
 	}
-	failures := uint32(h.ConsecutiveFailures)
+
 	out := &mesos.HealthCheck{
-		DelaySeconds: &h.Delay, IntervalSeconds: &h.Interval, TimeoutSeconds: &h.Timeout, GracePeriodSeconds: &h.Grace,
-		ConsecutiveFailures: &failures,
+		DelaySeconds:        &h.Delay,
+		IntervalSeconds:     &h.Interval,
+		TimeoutSeconds:      &h.Timeout,
+		GracePeriodSeconds:  &h.Grace,
+		ConsecutiveFailures: new(uint32(h.ConsecutiveFailures)),
 	}
+
 	protocol := mesos.IPv4
 	if h.IPv6 {
 		protocol = mesos.IPv6
 	}
+
 	switch h.Type {
 	case "COMMAND":
-		out.Type, out.Command = mesos.HealthCheck_COMMAND, toCommand(h.Command)
+		out.Type = mesos.HealthCheck_COMMAND
+		out.Command = toCommand(h.Command)
 	case "HTTP":
 		out.Type = mesos.HealthCheck_HTTP
-		out.HTTP = &mesos.HealthCheck_HTTPCheckInfo{Port: uint32(h.Port), Scheme: nilIfEmpty(h.Scheme),
-			Protocol: protocol.Enum()}
+		out.HTTP = &mesos.HealthCheck_HTTPCheckInfo{Port: uint32(h.Port), Scheme: nilIfEmpty(h.Scheme), Protocol: protocol.Enum()}
 		if h.HasPath {
 			out.HTTP.Path = new(h.Path)
 		}
@@ -181,6 +198,7 @@ func toCheck(c *offers.CheckInfo) (*mesos.CheckInfo, error) {
 	if c == nil {
 		return nil, nil
 	}
+
 	out := &mesos.CheckInfo{DelaySeconds: &c.Delay, IntervalSeconds: &c.Interval, TimeoutSeconds: &c.Timeout}
 	switch c.Type {
 	case "COMMAND":
@@ -188,11 +206,14 @@ func toCheck(c *offers.CheckInfo) (*mesos.CheckInfo, error) {
 		if command == nil {
 			command = &mesos.CommandInfo{}
 		}
-		out.Type, out.Command = mesos.CheckInfo_COMMAND, &mesos.CheckInfo_Command{Command: *command}
+		out.Type = mesos.CheckInfo_COMMAND
+		out.Command = &mesos.CheckInfo_Command{Command: *command}
 	case "HTTP":
-		out.Type, out.HTTP = mesos.CheckInfo_HTTP, &mesos.CheckInfo_Http{Port: uint32(c.Port), Path: nilIfEmpty(c.Path)}
+		out.Type = mesos.CheckInfo_HTTP
+		out.HTTP = &mesos.CheckInfo_Http{Port: uint32(c.Port), Path: nilIfEmpty(c.Path)}
 	case "TCP":
-		out.Type, out.TCP = mesos.CheckInfo_TCP, &mesos.CheckInfo_Tcp{Port: uint32(c.Port)}
+		out.Type = mesos.CheckInfo_TCP
+		out.TCP = &mesos.CheckInfo_Tcp{Port: uint32(c.Port)}
 	default:
 		return nil, fmt.Errorf("unknown check type %q", c.Type)
 	}

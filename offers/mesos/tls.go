@@ -42,6 +42,7 @@ func (c *Config) ConfigureTLS(getenv func(string) string) error {
 	if !env.isTrue("ENABLED") {
 		return env.err
 	}
+
 	config := &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: cipherSuites(env.get("CIPHERS"))}
 	if env.isTrue("ENABLE_TLS_V1_1") {
 		config.MinVersion = tls.VersionTLS11
@@ -49,14 +50,17 @@ func (c *Config) ConfigureTLS(getenv func(string) string) error {
 	if env.isTrue("ENABLE_TLS_V1_0") {
 		config.MinVersion = tls.VersionTLS10
 	}
+
 	requiresVerification := env.isTrue("VERIFY_SERVER_CERT") || env.isTrue("VERIFY_CERT") || env.isTrue("REQUIRE_CERT")
-	config.InsecureSkipVerify = !requiresVerification && env.get("VERIFY_SERVER_CERT")+env.get("VERIFY_CERT") != ""
+	isVerificationConfigured := env.get("VERIFY_SERVER_CERT") != "" || env.get("VERIFY_CERT") != ""
+	config.InsecureSkipVerify = isVerificationConfigured && !requiresVerification
 	var err error
 	config.RootCAs, err = loadAuthorities(env.get("CA_FILE"), env.get("CA_DIR"))
 	if err != nil {
 		return err
 	}
-	if env.get("CERT_FILE")+env.get("KEY_FILE") != "" {
+
+	if env.get("CERT_FILE") != "" || env.get("KEY_FILE") != "" {
 		// The files are read for each handshake, so that a renewed certificate needs no restart.
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return loadCertificate(env.get("CERT_FILE"), env.get("KEY_FILE"))
@@ -65,6 +69,7 @@ func (c *Config) ConfigureTLS(getenv func(string) string) error {
 			return err
 		}
 	}
+
 	c.TLS = config
 	c.AllowsDowngrade = env.isTrue("SUPPORT_DOWNGRADE")
 	return env.err
@@ -92,6 +97,7 @@ func cipherSuites(list string) (ids []uint16) {
 	for _, suite := range tls.CipherSuites() {
 		ids = append(ids, suite.ID)
 	}
+
 	if list == "" {
 		list = defaultCiphers
 	}
@@ -115,14 +121,17 @@ func loadCertificate(certFile, keyFile string) (*tls.Certificate, error) {
 // loadAuthorities returns the CAs in a file and in a directory. If both names are empty, it returns nil, which selects
 // the CAs of the system.
 func loadAuthorities(file, dir string) (pool *x509.CertPool, err error) {
-	if file+dir != "" {
-		pool = x509.NewCertPool()
+	if file == "" && dir == "" {
+		return nil, nil
 	}
+
+	pool = x509.NewCertPool()
 	if file != "" {
 		if err := cafile.Append(pool, file); err != nil {
 			return nil, fmt.Errorf("invalid value of LIBPROCESS_SSL_CA_FILE: %w", err)
 		}
 	}
+
 	if dir != "" {
 		entries, err := os.ReadDir(dir)
 		if err != nil {
@@ -146,6 +155,7 @@ func (c *client) dialTLS(ctx context.Context, network, address string) (net.Conn
 	if err != nil {
 		return nil, err
 	}
+
 	config := c.tls.Clone()
 	if config == nil {
 		config = &tls.Config{MinVersion: tls.VersionTLS12}
@@ -154,6 +164,7 @@ func (c *client) dialTLS(ctx context.Context, network, address string) (net.Conn
 		config.InsecureSkipVerify = true // verifyPeer replaces the standard verification
 		config.VerifyConnection = func(s tls.ConnectionState) error { return verifyPeer(s.PeerCertificates, config.RootCAs, host) }
 	}
+
 	dialer := tls.Dialer{NetDialer: c.dialer, Config: config}
 	conn, err := dialer.DialContext(ctx, network, address)
 	switch {
@@ -186,9 +197,12 @@ func verifyPeer(chain []*x509.Certificate, roots *x509.CertPool, host string) er
 	for _, certificate := range chain[1:] {
 		options.Intermediates.AddCert(certificate)
 	}
-	if len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 && strings.EqualFold(leaf.Subject.CommonName, host) {
+
+	hasAlternativeNames := len(leaf.DNSNames) > 0 || len(leaf.IPAddresses) > 0
+	if !hasAlternativeNames && strings.EqualFold(leaf.Subject.CommonName, host) {
 		options.DNSName = ""
 	}
+
 	if _, err := leaf.Verify(options); err != nil {
 		return fmt.Errorf("verify the certificate of Mesos: %w. With LIBPROCESS_SSL_ENABLED=true, set LIBPROCESS_SSL_CA_FILE to "+
 			"its CA, or turn off the verification with LIBPROCESS_SSL_VERIFY_SERVER_CERT=false", err)

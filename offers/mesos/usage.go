@@ -50,13 +50,16 @@ func (d *Driver) Usage(ctx context.Context, instances []*core.Instance, report f
 		report(inspect.UsageReport{Instances: instances, Err: err})
 		return
 	}
+
 	var order []string
-	byAgent, monitors := map[string][]*core.Instance{}, map[string]*agentMonitor{}
+	byAgent := map[string][]*core.Instance{}
+	monitors := map[string]*agentMonitor{}
 	for _, i := range instances {
 		id := i.Agent.ID
 		if byAgent[id] == nil {
 			order = append(order, id)
-			if monitors[id] = d.monitors[id]; monitors[id] == nil {
+			monitors[id] = d.monitors[id]
+			if monitors[id] == nil {
 				monitors[id] = &agentMonitor{}
 			}
 		}
@@ -73,6 +76,7 @@ func (d *Driver) Usage(ctx context.Context, instances []*core.Instance, report f
 		case <-ctx.Done():
 			return
 		}
+
 		queries.Go(func() {
 			usage, err := monitors[id].measure(ctx, master, framework, byAgent[id])
 			if err != nil && ctx.Err() != nil {
@@ -92,6 +96,7 @@ func (m *agentMonitor) measure(ctx context.Context, master endpoint, framework s
 	instances []*core.Instance) (map[core.InstanceID]inspect.Usage, error) {
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
+
 	if m.agent.client == nil {
 		agent, err := master.agentEndpoint(ctx, instances[0].Agent.ID)
 		if err != nil {
@@ -99,11 +104,14 @@ func (m *agentMonitor) measure(ctx context.Context, master endpoint, framework s
 		}
 		m.agent = agent
 	}
+
 	current, err := m.agent.readCounters(ctx, framework)
 	if err != nil {
 		return nil, err
 	}
-	usage, now := make(map[core.InstanceID]inspect.Usage, len(instances)), time.Now()
+
+	usage := make(map[core.InstanceID]inspect.Usage, len(instances))
+	now := time.Now()
 	previous := m.previous
 	m.previous = make(map[string]executorCounters, len(instances))
 	for _, i := range instances {
@@ -113,12 +121,21 @@ func (m *agentMonitor) measure(ctx context.Context, master endpoint, framework s
 		}
 		after := current[executor]
 		m.previous[executor] = after
+
 		// An agent without cgroups sums the CPU time of the live processes, so the sum decreases when a process exits.
 		// Skip the measurement in that case.
-		if before, ok := previous[executor]; ok && after.timestamp > before.timestamp && after.cpuSeconds >= before.cpuSeconds {
-			seconds := after.timestamp - before.timestamp
-			usage[i.ID] = inspect.Usage{At: now, Window: time.Duration(seconds * float64(time.Second)),
-				MemoryBytes: after.rssBytes, CPUs: (after.cpuSeconds - before.cpuSeconds) / seconds}
+		before, wasMeasured := previous[executor]
+		isComparable := wasMeasured && after.timestamp > before.timestamp && after.cpuSeconds >= before.cpuSeconds
+		if !isComparable {
+			continue
+		}
+
+		seconds := after.timestamp - before.timestamp
+		usage[i.ID] = inspect.Usage{
+			CPUs:        (after.cpuSeconds - before.cpuSeconds) / seconds,
+			MemoryBytes: after.rssBytes,
+			At:          now,
+			Window:      time.Duration(seconds * float64(time.Second)),
 		}
 	}
 	return usage, nil
@@ -146,13 +163,17 @@ func (e endpoint) readCounters(ctx context.Context, framework string) (map[strin
 		return nil, err
 	}
 	defer body.Close()
+
 	var entries []executorStatistics
 	if err := json.NewDecoder(http.MaxBytesReader(nil, body, maxStatisticsBytes)).Decode(&entries); err != nil {
 		return nil, fmt.Errorf("read /monitor/statistics: %w", err)
 	}
+
 	counters := make(map[string]executorCounters, len(entries))
 	for _, entry := range entries {
-		if s := entry.Statistics; entry.FrameworkID == framework && s.UserSeconds != nil && s.RSSBytes != nil {
+		s := entry.Statistics
+		isMeasured := s.UserSeconds != nil && s.RSSBytes != nil
+		if entry.FrameworkID == framework && isMeasured {
 			counters[entry.ExecutorID] = executorCounters{s.Timestamp, *s.UserSeconds + s.SystemSeconds, *s.RSSBytes}
 		}
 	}

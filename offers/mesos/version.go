@@ -1,6 +1,7 @@
 package mesos
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,8 +15,13 @@ const OldestVersion = "1.5.0"
 // checkVersion returns an error if a master is older than OldestVersion. A version that cannot be parsed is accepted.
 func checkVersion(version string) error {
 	major, minor, ok := parseVersion(version)
+	if !ok {
+		return nil
+	}
+
 	oldestMajor, oldestMinor, _ := parseVersion(OldestVersion)
-	if ok && (major < oldestMajor || major == oldestMajor && minor < oldestMinor) {
+	order := cmp.Or(cmp.Compare(major, oldestMajor), cmp.Compare(minor, oldestMinor))
+	if order < 0 {
 		return fmt.Errorf("the Mesos master %s is too old; version %s or later is required", version, OldestVersion)
 	}
 	return nil
@@ -38,6 +44,7 @@ func CheckMaster(ctx context.Context, cfg Config) (version string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("request the version of the Mesos master: %w", err)
 	}
+
 	var response struct{ Version string }
 	if err := json.Unmarshal(body, &response); err != nil {
 		return "", fmt.Errorf("decode the version of the Mesos master: %w", err)

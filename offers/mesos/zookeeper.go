@@ -36,6 +36,7 @@ func openZooKeeper(servers []string, user, password string) (ZooKeeper, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to ZooKeeper %s: %w", strings.Join(servers, ","), err)
 	}
+
 	if user == "" {
 		return conn, nil
 	}
@@ -52,8 +53,7 @@ type digestSession struct {
 
 func (s *digestSession) ChildrenW(path string) ([]string, *zk.Stat, <-chan zk.Event, error) {
 	if !s.isAccepted.Load() {
-		err := s.AddAuth("digest", s.credentials)
-		if err != nil {
+		if err := s.AddAuth("digest", s.credentials); err != nil {
 			return nil, nil, nil, fmt.Errorf("authenticate: %w", err)
 		}
 		s.isAccepted.Store(true)
@@ -89,6 +89,7 @@ func (c deadlineConn) capped(t time.Time) time.Time {
 func (c deadlineConn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(c.capped(t))
 }
+
 func (c deadlineConn) SetWriteDeadline(t time.Time) error {
 	return c.Conn.SetWriteDeadline(c.capped(t))
 }
@@ -117,9 +118,11 @@ func (z *zkDetector) leader(ctx context.Context) (string, <-chan struct{}, error
 		}
 		z.conn = conn
 	}
+
 	// The client's calls take no context, so interrupt them by closing the session when ctx is done.
 	stop := context.AfterFunc(ctx, z.conn.Close)
 	defer stop()
+
 	for {
 		children, _, events, err := z.conn.ChildrenW(z.master.path)
 		if ctx.Err() != nil {
@@ -128,6 +131,7 @@ func (z *zkDetector) leader(ctx context.Context) (string, <-chan struct{}, error
 		if err != nil {
 			return "", nil, fmt.Errorf("list masters in ZooKeeper at %s: %w", z.master.path, err)
 		}
+
 		node, ok := leaderNode(children)
 		if !ok {
 			select {
@@ -137,6 +141,7 @@ func (z *zkDetector) leader(ctx context.Context) (string, <-chan struct{}, error
 				return "", nil, ctx.Err()
 			}
 		}
+
 		data, _, err := z.conn.Get(z.master.path + "/" + node)
 		if errors.Is(err, zk.ErrNoNode) {
 			continue // the master left between the two calls
@@ -156,8 +161,10 @@ func (z *zkDetector) leader(ctx context.Context) (string, <-chan struct{}, error
 // watch after every event, including the loss of the ZooKeeper session. If the renewal fails, the channel is never
 // closed, so the driver keeps its stream to the current master.
 func (z *zkDetector) watch(conn ZooKeeper, node string, events <-chan zk.Event) <-chan struct{} {
-	changed, stop := make(chan struct{}), make(chan struct{})
+	changed := make(chan struct{})
+	stop := make(chan struct{})
 	z.stop = stop
+
 	go func() {
 		for {
 			select {
@@ -165,6 +172,7 @@ func (z *zkDetector) watch(conn ZooKeeper, node string, events <-chan zk.Event) 
 				return
 			case <-events:
 			}
+
 			children, _, next, err := conn.ChildrenW(z.master.path)
 			if err != nil {
 				z.log.Warn("lost the watch on the Mesos masters in ZooKeeper", zap.Error(err))
@@ -211,6 +219,7 @@ func leaderNode(children []string) (node string, ok bool) {
 		if err != nil {
 			continue
 		}
+
 		if !ok || n < lowest {
 			node, lowest, ok = c, n, true
 		}
@@ -234,6 +243,7 @@ func masterURL(data []byte, secure bool) (string, error) {
 	if err := json.Unmarshal(data, &info); err != nil {
 		return "", fmt.Errorf("invalid MasterInfo JSON: %w", err)
 	}
+
 	name, ip, port := info.Address.Hostname, info.Address.IP, info.Address.Port
 	if name == "" {
 		name = info.Hostname
@@ -244,6 +254,7 @@ func masterURL(data []byte, secure bool) (string, error) {
 	if port == 0 {
 		port = info.Port
 	}
+
 	scheme, host := "http", ip
 	if secure {
 		scheme = "https"
@@ -254,7 +265,9 @@ func masterURL(data []byte, secure bool) (string, error) {
 	if host == "" {
 		host = name
 	}
-	if host == "" || port <= 0 || port > 65535 {
+
+	isValidPort := port > 0 && port <= 65535
+	if host == "" || !isValidPort {
 		return "", errors.New("MasterInfo has no address")
 	}
 	return scheme + "://" + net.JoinHostPort(host, strconv.Itoa(port)), nil
