@@ -10,7 +10,7 @@ var recovered = []mutation{
 	{"replace a missing task before the list arrives", "recovery", "leader/machine/inheritance.go",
 		"if !isMissing || !isFromEarlierTerm", "if true || !isMissing || !isFromEarlierTerm", []string{machine, disasters}},
 	{"connect despite a higher generation", "recovery", "offers/fence/fence.go",
-		"case h.Generation > r.Generation, isOther", "case isOther", []string{disasters}},
+		"isOutranked := h.Generation > r.Generation", "isOutranked := false", []string{disasters}},
 	{"kill a task without a stored cause", "recovery", "leader/machine/unknown_tasks.go",
 		"return isAbandoned || hasTerminated ||", "return !isKnown || isAbandoned || hasTerminated ||", []string{disasters}},
 	{"inherit no task", "recovery", "leader/machine/inheritance.go",
@@ -20,7 +20,7 @@ var recovered = []mutation{
 	{"keep newer apps in a restore", "recovery", "leader/machine/restore.go",
 		"ch.Remove = append(ch.Remove, spec.SpecID())", "", []string{disasters}},
 	{"let an empty store take an engine", "recovery", "offers/fence/fence.go",
-		"isOther && g.isNewEngine &&", "isOther && false &&", []string{fence, disasters}},
+		"isNewcomer := g.isNewEngine &&", "isNewcomer := false &&", []string{fence, disasters}},
 	{"share the engine with a clone", "recovery", "offers/fence/fence.go",
 		"r.Generation++", "", []string{fence, disasters}},
 }

@@ -46,6 +46,7 @@ type Fence struct {
 func Begin(ctx context.Context, cfg Config, r Record) (*Fence, error) {
 	f := &Fence{cfg: cfg, term: time.Now().UnixNano()}
 	f.record.Store(&r)
+
 	if r.Generation == 0 {
 		return f, f.update(ctx, func(r *Record) { r.Generation = firstGeneration(time.Now()) })
 	}
@@ -67,14 +68,16 @@ func (f *Fence) FinishRecovery(ctx context.Context) error {
 func (f *Fence) update(ctx context.Context, change func(*Record)) error {
 	f.saveMu.Lock()
 	defer f.saveMu.Unlock()
+
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
+
 	r := f.Record()
 	change(&r)
-	err := f.cfg.Save(ctx, r)
-	if err != nil {
+	if err := f.cfg.Save(ctx, r); err != nil {
 		return fmt.Errorf("%w: %w", ErrSuperseded, err)
 	}
+
 	f.record.Store(&r)
 	return r.WaitError()
 }
@@ -101,6 +104,7 @@ func (g *Gate) NextClaim() Claim {
 	if g == nil {
 		return Claim{}
 	}
+
 	f := g.fence
 	if g.HasQuorum() {
 		f.heartbeats.Add(1)
@@ -120,28 +124,52 @@ func (g *Gate) Admit(ctx context.Context, read Reader) error {
 	if g == nil || err != nil {
 		return err
 	}
+
 	r := g.fence.Record()
-	if r.NeedsCheck && !g.hasEntered && h.Generation < r.Generation && (g.silent == nil || *g.silent != h.Claim) {
+	if g.needsCheck(r, h) {
 		h, err = CheckVacant(ctx, read)
-		if errors.Is(err, ErrOccupied) && h.Generation != 0 { // The recovery must not win later, when the holder is stopped.
-			return g.fence.update(ctx, func(r *Record) { r.Winner = &h.Claim })
+		if errors.Is(err, ErrOccupied) && h.Generation != 0 {
+			// The recovery must not win later, when the holder is stopped.
+			return g.yieldTo(ctx, h.Claim)
 		}
 		if err != nil {
 			return err
 		}
 		g.silent = &h.Claim
 	}
-	isOther := h.Generation != 0 && h.Generation != r.Generation
-	// A restarted or restored engine can show the claim of an earlier term, which is no sign of a clone.
-	isClone := g.hasEntered && h.Generation == r.Generation && h.Term > g.fence.term
-	g.needsProbation = r.IsRecovering && (isOther || h.Presence == Unknown)
-	switch {
-	case h.Generation > r.Generation, isOther && g.isNewEngine && !g.hasEntered && !r.IsRecovering:
-		return g.fence.update(ctx, func(r *Record) { r.Winner = &h.Claim })
-	case isOther, g.hasEntered && h.Term != 0 && h.Term != g.fence.term:
+
+	isOtherInstallation := h.Generation != 0 && h.Generation != r.Generation
+	g.needsProbation = r.IsRecovering && (isOtherInstallation || h.Presence == Unknown)
+
+	// A state that has never used the engine may take it from another installation only through a recovery.
+	isOutranked := h.Generation > r.Generation
+	isNewcomer := g.isNewEngine && !g.hasEntered && !r.IsRecovering
+	wouldIntrude := isOtherInstallation && isNewcomer
+	if isOutranked || wouldIntrude {
+		return g.yieldTo(ctx, h.Claim)
+	}
+
+	wasDisplaced := g.hasEntered && h.Term != 0 && h.Term != g.fence.term
+	if isOtherInstallation || wasDisplaced {
+		// A restarted or restored engine can show the claim of an earlier term, which is no sign of a clone.
+		isClone := g.hasEntered && h.Generation == r.Generation && h.Term > g.fence.term
 		return g.retake(ctx, isClone)
 	}
 	return r.WaitError()
+}
+
+// needsCheck reports whether a recovery must still find out if the holder of the engine is alive.
+func (g *Gate) needsCheck(r Record, h Holder) bool {
+	if !r.NeedsCheck || g.hasEntered {
+		return false
+	}
+	isKnownDead := g.silent != nil && *g.silent == h.Claim
+	return h.Generation < r.Generation && !isKnownDead
+}
+
+// yieldTo stores that this installation waits for the given winner.
+func (g *Gate) yieldTo(ctx context.Context, winner Claim) error {
+	return g.fence.update(ctx, func(r *Record) { r.Winner = &winner })
 }
 
 // retake confirms that this server may take the engine from another leader, and outranks that leader if it is a clone.
@@ -161,16 +189,20 @@ func (g *Gate) Enter(ctx context.Context, verify func() error) error {
 	if g == nil {
 		return nil
 	}
+
 	g.hasEntered = true
 	if !g.needsProbation || verify == nil {
 		return nil
 	}
-	err := sleep(ctx, probationPeriod)
-	if err == nil {
-		err = verify()
+
+	if err := sleep(ctx, probationPeriod); err != nil {
+		return err
 	}
-	g.needsProbation = err != nil
-	return err
+	if err := verify(); err != nil {
+		return err
+	}
+	g.needsProbation = false
+	return nil
 }
 
 // HandleDisplacement is called when the engine reports that another scheduler has taken it. It returns nil if the driver
@@ -179,9 +211,11 @@ func (g *Gate) HandleDisplacement(ctx context.Context, read Reader) error {
 	h, err := read(ctx)
 	switch {
 	case err != nil || h.Generation != 0:
-		return g.retake(ctx, err == nil && h.Generation == g.fence.Record().Generation)
+		isClone := err == nil && h.Generation == g.fence.Record().Generation
+		return g.retake(ctx, isClone)
 	case g.needsProbation: // The claim is hidden, and the cluster that was thought to be lost is running.
-		return g.fence.update(ctx, func(r *Record) { r.Winner = &Claim{} })
+		return g.yieldTo(ctx, Claim{})
 	}
+
 	return errors.New("the other scheduler has no claim")
 }

@@ -38,8 +38,7 @@ type Claim struct {
 // ParseClaim is the inverse of Claim.String. It returns the zero value if the string is not a claim.
 func ParseClaim(value string) Claim {
 	var c Claim
-	err := json.Unmarshal([]byte(value), &c)
-	if err != nil {
+	if err := json.Unmarshal([]byte(value), &c); err != nil {
 		return Claim{}
 	}
 	return c
@@ -72,18 +71,23 @@ type Holder struct {
 	CountHeartbeats func(context.Context) (uint64, error)
 }
 
-// withHeartbeats returns the holder with the engine's counter added to Heartbeat.
-func (h Holder) withHeartbeats(ctx context.Context) (Holder, error) {
+// readWithHeartbeats reads the holder and adds the engine's counter to its Heartbeat.
+func readWithHeartbeats(ctx context.Context, read Reader) (Holder, error) {
+	h, err := read(ctx)
+	if err != nil {
+		return h, err
+	}
 	if h.CountHeartbeats == nil {
 		return h, nil
 	}
+
 	count, err := h.CountHeartbeats(ctx)
 	h.Heartbeat += count
 	h.CountHeartbeats = nil
 	return h, err
 }
 
-// isSilentSince reports whether there was no sign of life between two results of withHeartbeats.
+// isSilentSince reports whether there was no sign of life between two results of readWithHeartbeats.
 func (h Holder) isSilentSince(earlier Holder) bool {
 	return h.Term == earlier.Term && h.Heartbeat == earlier.Heartbeat
 }
@@ -115,25 +119,20 @@ func (h Holder) occupiedError() error {
 // error wraps ErrOccupied if the holder is alive. Any other error means that the engine could not be read. A leader without
 // a quorum does not count as alive.
 func CheckVacant(ctx context.Context, read Reader) (Holder, error) {
-	first, err := read(ctx)
-	if err == nil {
-		first, err = first.withHeartbeats(ctx)
-	}
+	first, err := readWithHeartbeats(ctx, read)
 	if err != nil {
 		return first, err
 	}
+
 	start := time.Now()
 	h := first
 	for readAt := start; readAt.Sub(start) < h.timeout(); {
-		err := sleep(ctx, pollInterval)
-		if err != nil {
+		if err := sleep(ctx, pollInterval); err != nil {
 			return h, err
 		}
+
 		readAt = time.Now()
-		h, err = read(ctx)
-		if err == nil {
-			h, err = h.withHeartbeats(ctx)
-		}
+		h, err = readWithHeartbeats(ctx, read)
 		if err != nil {
 			return h, err
 		}
@@ -141,6 +140,7 @@ func CheckVacant(ctx context.Context, read Reader) (Holder, error) {
 			return h, h.occupiedError()
 		}
 	}
+
 	if h.Presence == Connected && h.Term == 0 { // Marathon has no heartbeat.
 		return h, h.occupiedError()
 	}

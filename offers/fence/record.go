@@ -30,7 +30,12 @@ type Check struct {
 func (r Record) Recovered(now time.Time, check *Check) Record {
 	known := max(r.Generation, cmp.Or(r.Winner, &Claim{}).Generation, cmp.Or(check, &Check{}).Generation)
 	next := max(uint64(now.UnixMilli()), known/suffixRange+1)
-	return Record{Generation: next*suffixRange + rand.Uint64N(suffixRange), IsRecovering: true, NeedsCheck: check == nil}
+
+	return Record{
+		Generation:   next*suffixRange + rand.Uint64N(suffixRange),
+		IsRecovering: true,
+		NeedsCheck:   check == nil,
+	}
 }
 
 // firstGeneration returns the generation of a new installation. It is lower than that of any recovery, and decreases with

@@ -33,11 +33,13 @@ func extract(ctx context.Context, file, dir string) error {
 	if suffix == "" {
 		return nil
 	}
+
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = root.Close() }()
+
 	u := unpacker{ctx, root}
 	if suffix == ".zip" {
 		err = u.zip(file)
@@ -57,6 +59,7 @@ func (u unpacker) unpackCompressed(file, suffix string) error {
 		return err
 	}
 	defer func() { _ = f.Close() }()
+
 	var in io.Reader = bufio.NewReader(f)
 	switch suffix {
 	case ".gz", ".tar.gz", ".tgz":
@@ -70,6 +73,7 @@ func (u unpacker) unpackCompressed(file, suffix string) error {
 			return err
 		}
 	}
+
 	if suffix == ".gz" {
 		return u.writeEntry(strings.TrimSuffix(filepath.Base(file), suffix), 0o644, "", in)
 	}
@@ -80,13 +84,14 @@ func (u unpacker) tar(in io.Reader) error {
 	for r := tar.NewReader(in); ; {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
-			// read to the end, so that a decompression error after the last entry is detected
+			// Read to the end, so that a decompression error after the last entry is detected.
 			_, err = io.Copy(io.Discard, in)
 			return err
 		}
 		if err != nil {
 			return err
 		}
+
 		if h.Typeflag == tar.TypeXGlobalHeader {
 			continue
 		}
@@ -102,6 +107,7 @@ func (u unpacker) zip(file string) error {
 		return err
 	}
 	defer func() { _ = r.Close() }()
+
 	for _, f := range r.File {
 		if err := u.zipEntry(f); err != nil {
 			return fmt.Errorf("%q: %w", f.Name, err)
@@ -116,6 +122,7 @@ func (u unpacker) zipEntry(f *zip.File) error {
 		return err
 	}
 	defer func() { _ = in.Close() }()
+
 	link := ""
 	if f.Mode()&os.ModeSymlink != 0 { // the entry's content is the link target
 		target, err := io.ReadAll(in)
@@ -139,18 +146,21 @@ func (u unpacker) writeEntry(name string, mode os.FileMode, link string, content
 	if !mode.IsRegular() && mode.Type() != os.ModeSymlink {
 		return fmt.Errorf("files of mode %s are not allowed", mode)
 	}
+
 	if err := u.root.MkdirAll(filepath.Dir(name), dirMode); err != nil {
 		return err
 	}
 	if err := u.root.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	switch {
 	case mode.Type() == os.ModeSymlink:
 		return u.root.Symlink(link, name)
 	case link != "":
 		return u.root.Link(filepath.Clean(link), name)
 	}
+
 	out, err := u.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

@@ -26,11 +26,13 @@ func runCommand(args []string) error {
 	if err := json.Unmarshal([]byte(args[1]), &uris); err != nil {
 		return fmt.Errorf("reading the list of URIs: %w", err)
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	if err := All(ctx, args[0], uris); err != nil {
 		return err
 	}
+
 	if os.Getenv("STADION_FETCH_KEEP_MODES") == "true" {
 		return nil
 	}
@@ -43,12 +45,14 @@ func makeReadable(dir string) error {
 		if err != nil || path == dir || e.Type() == os.ModeSymlink {
 			return err
 		}
-		st, err := e.Info()
+		info, err := e.Info()
 		if err != nil {
 			return err
 		}
-		mode := st.Mode().Perm() | 0o444
-		if e.IsDir() || mode&0o100 != 0 {
+
+		mode := info.Mode().Perm() | 0o444
+		isExecutable := mode&0o100 != 0
+		if e.IsDir() || isExecutable {
 			mode |= 0o111
 		}
 		return os.Chmod(path, mode)

@@ -50,6 +50,7 @@ func fetchURI(ctx context.Context, sandbox string, u URI) error {
 	if err != nil {
 		return err
 	}
+
 	target := filepath.Join(sandbox, name)
 	if err := os.MkdirAll(filepath.Dir(target), dirMode); err != nil {
 		return err
@@ -57,12 +58,13 @@ func fetchURI(ctx context.Context, sandbox string, u URI) error {
 	if err := download(ctx, u.Value, target); err != nil {
 		return err
 	}
+
 	if u.Executable {
-		st, err := os.Stat(target)
+		info, err := os.Stat(target)
 		if err != nil {
 			return err
 		}
-		return os.Chmod(target, st.Mode()|0o111)
+		return os.Chmod(target, info.Mode()|0o111)
 	}
 	if u.Extract != nil && !*u.Extract {
 		return nil
@@ -78,6 +80,7 @@ func outputName(u URI) (string, error) {
 		}
 		return out, nil
 	}
+
 	p := u.Value
 	if strings.Contains(p, "://") {
 		parsed, err := url.Parse(p)
@@ -86,6 +89,7 @@ func outputName(u URI) (string, error) {
 		}
 		p = parsed.Path
 	}
+
 	name := path.Base(p)
 	if name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
 		return "", errors.New("the URI does not end in a file name; add a file name or set destPath")
@@ -119,14 +123,15 @@ func copyLocal(ctx context.Context, source, target string) error {
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	st, err := in.Stat()
+
+	info, err := in.Stat()
 	if err != nil {
 		return err
 	}
-	if !st.Mode().IsRegular() {
+	if !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file", source)
 	}
-	return writeFile(ctx, target, in, st.Mode().Perm())
+	return writeFile(ctx, target, in, info.Mode().Perm())
 }
 
 func copyHTTP(ctx context.Context, source, target string) error {
@@ -137,6 +142,7 @@ func copyHTTP(ctx context.Context, source, target string) error {
 		ResponseHeaderTimeout: headerTimeout,
 	}}
 	defer client.CloseIdleConnections()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, source, nil)
 	if err != nil {
 		return err
@@ -146,6 +152,7 @@ func copyHTTP(ctx context.Context, source, target string) error {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("unexpected HTTP response %q", resp.Status)
 	}
@@ -158,6 +165,7 @@ func writeFile(ctx context.Context, target string, in io.Reader, mode os.FileMod
 	if err := os.Remove(target); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	out, err := os.OpenFile(target, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode|0o200)
 	if err != nil {
 		return err

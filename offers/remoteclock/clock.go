@@ -33,8 +33,12 @@ func New(log *zap.Logger) *Clock { return &Clock{log: log} }
 func (c *Clock) Observe(remote, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.remote, c.local = remote, now
-	if skew := now.Sub(remote); skew.Abs() > maxSkew && now.Sub(c.warnedAt) >= warningInterval {
+
+	c.remote = remote
+	c.local = now
+
+	skew := now.Sub(remote)
+	if skew.Abs() > maxSkew && now.Sub(c.warnedAt) >= warningInterval {
 		c.warnedAt = now
 		c.log.Warn("clock skew between this server and the cluster; synchronize the clocks with NTP",
 			zap.Stringer("server_ahead_by", skew.Round(time.Second)), zap.Time("cluster_time", remote))
