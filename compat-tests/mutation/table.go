@@ -56,7 +56,7 @@ var durable = []mutation{
 	{"drop unknown fields on rewrite", "UP4", "leader/store/codec.go",
 		"return mergeUnknownFields(raw, unknown)", "return raw, nil", []string{store}},
 	{"confirm the lead without asking for the key", "R13 R8", "leader/election/election.go",
-		"case len(own.Kvs) == 0 || own.Kvs[0].CreateRevision != t.Rev:\n\t\treturn", "case len(own.Kvs) > 100:\n\t\treturn", []string{leader}},
+		"if !t.holdsKey(own) {\n\t\treturn errors.New(\"confirm", "if len(own.Kvs) > 100 {\n\t\treturn errors.New(\"confirm", []string{leader}},
 	{"do not mark old reads", "R13", "cmd/stadion/server/stale.go",
 		"age > staleAfter || f", "age < 0 || f", []string{"./cmd/stadion"}},
 	{"subscribe again after the lease", "R8 F5", "offers/mesos/driver.go",

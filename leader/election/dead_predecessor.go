@@ -29,19 +29,27 @@ const (
 // without its key. The key is deleted only if it has not been recreated.
 func (e *Election) removePredecessorWhenDead(ctx context.Context, predecessor *mvccpb.KeyValue) {
 	candidacy := strings.TrimPrefix(string(predecessor.Key), e.dir)
-	reached, failures := false, 0
+	wasReached := false
+	failures := 0
 	for {
-		switch err := e.probe(ctx, string(predecessor.Value), candidacy); {
+		err := e.probe(ctx, string(predecessor.Value), candidacy)
+		isGone := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, ErrDifferentProcess)
+		switch {
 		case err == nil:
-			reached, failures = true, 0
-		case reached && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, ErrDifferentProcess)):
+			wasReached = true
+			failures = 0
+		case wasReached && isGone:
 			failures++
 		default:
 			failures = 0
 		}
-		if failures >= maxFailedProbes && e.removeCandidate(ctx, predecessor) == nil {
-			return
+
+		if failures >= maxFailedProbes {
+			if err := e.removeCandidate(ctx, predecessor); err == nil {
+				return
+			}
 		}
+
 		interval := probeInterval
 		if failures > 0 {
 			interval = reprobeInterval

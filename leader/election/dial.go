@@ -35,8 +35,10 @@ const (
 
 // reconnectParams makes the client reconnect within a second or two after an outage of any length. By default, gRPC
 // waits up to two minutes between attempts.
-var reconnectParams = grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6,
-	Jitter: 0.2, MaxDelay: time.Second}, MinConnectTimeout: 3 * time.Second}
+var reconnectParams = grpc.ConnectParams{
+	Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
+	MinConnectTimeout: 3 * time.Second,
+}
 
 // EtcdConfig configures the connection to etcd.
 type EtcdConfig struct {
@@ -61,33 +63,26 @@ func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 			return nil, err
 		}
 	}
+
 	if e.Timeout == 0 {
 		e.Timeout = DefaultDialTimeout
 	}
 	if e.Log == nil {
 		e.Log = zap.NewNop()
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
-	cfg := clientv3.Config{Endpoints: e.Endpoints, TLS: e.TLS, Username: e.Username, Password: e.Password,
-		Logger:      e.Log,
-		DialTimeout: e.Timeout, DialKeepAliveTime: keepAliveTime, DialKeepAliveTimeout: keepAliveTimeout,
-		PermitWithoutStream: true, DialOptions: []grpc.DialOption{grpc.WithConnectParams(reconnectParams), grpc.WithNoProxy(),
-			grpc.WithChainUnaryInterceptor(requireLeaderUnary), grpc.WithChainStreamInterceptor(requireLeaderStream),
-			grpc.WithInitialWindowSize(streamWindow), grpc.WithInitialConnWindowSize(connWindow)}}
-	if file != "" {
-		cfg.DialOptions = append(cfg.DialOptions, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return dialOwnCluster(ctx, file, address, e.TLS)
-		}))
-	}
+
 	endpoints := strings.Join(e.Endpoints, ", ")
-	c, err := clientv3.New(cfg)
+	c, err := clientv3.New(e.clientConfig(file))
 	if err != nil {
 		return nil, fmt.Errorf("connect to etcd at %s: %w", endpoints, e.addCause(err))
 	}
 	if file != "" {
 		go followEndpoints(c, file)
 	}
+
 	for {
 		lastErr := checkQuorum(ctx, c, e.Timeout)
 		if lastErr == nil {
@@ -102,11 +97,45 @@ func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 	}
 }
 
+// clientConfig returns the configuration of the etcd client. file is the path of the endpoints file, or "".
+func (e EtcdConfig) clientConfig(file string) clientv3.Config {
+	options := []grpc.DialOption{
+		grpc.WithConnectParams(reconnectParams),
+		grpc.WithNoProxy(),
+		grpc.WithChainUnaryInterceptor(requireLeaderUnary),
+		grpc.WithChainStreamInterceptor(requireLeaderStream),
+		grpc.WithInitialWindowSize(streamWindow),
+		grpc.WithInitialConnWindowSize(connWindow),
+	}
+	if file != "" {
+		options = append(options, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			return dialOwnCluster(ctx, file, address, e.TLS)
+		}))
+	}
+
+	return clientv3.Config{
+		Endpoints:            e.Endpoints,
+		TLS:                  e.TLS,
+		Username:             e.Username,
+		Password:             e.Password,
+		Logger:               e.Log,
+		DialTimeout:          e.Timeout,
+		DialKeepAliveTime:    keepAliveTime,
+		DialKeepAliveTimeout: keepAliveTimeout,
+		PermitWithoutStream:  true,
+		DialOptions:          options,
+	}
+}
+
 // NewClient returns a client without waiting for a member or a quorum, for callers that examine a broken cluster. Like Dial,
 // it ignores the proxy of the environment.
 func NewClient(endpoints []string, config *tls.Config) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: config, Logger: zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithNoProxy()}})
+	return clientv3.New(clientv3.Config{
+		Endpoints:   endpoints,
+		TLS:         config,
+		Logger:      zap.NewNop(),
+		DialOptions: []grpc.DialOption{grpc.WithNoProxy()},
+	})
 }
 
 // addCause adds the underlying cause to the client's "deadline exceeded" error, such as a closed port or a rejected
@@ -135,6 +164,7 @@ func (e EtcdConfig) testConnection(endpoint string) error {
 		}
 		return c.Close()
 	}
+
 	cfg := e.TLS.Clone()
 	if cfg == nil {
 		cfg = &tls.Config{MinVersion: tls.VersionTLS12}
@@ -145,11 +175,14 @@ func (e EtcdConfig) testConnection(endpoint string) error {
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
 	defer func() { _ = c.Close() }()
+
 	// A server rejects a client certificate only after the handshake, so read from the connection once. If the read
 	// times out, the server has accepted the certificate.
 	_ = c.SetReadDeadline(time.Now().Add(diagnoseTimeout))
+	_, err = c.Read(make([]byte, 1))
 	var netErr net.Error
-	if _, err = c.Read(make([]byte, 1)); err != nil && !(errors.As(err, &netErr) && netErr.Timeout()) {
+	hasTimedOut := errors.As(err, &netErr) && netErr.Timeout()
+	if err != nil && !hasTimedOut {
 		return fmt.Errorf("TLS client certificate rejected: %w", err)
 	}
 	return nil
@@ -195,6 +228,7 @@ func (f TLSFiles) Config() (*tls.Config, error) {
 			return nil, err
 		}
 	}
+
 	if (f.Cert == "") != (f.Key == "") {
 		return nil, errors.New("a client certificate needs both a certificate and a key file")
 	}
@@ -203,6 +237,7 @@ func (f TLSFiles) Config() (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("load client certificate %s with key %s: %w", f.Cert, f.Key, err)
 		}
+
 		var lastValid atomic.Pointer[tls.Certificate]
 		lastValid.Store(&pair)
 		// Read the files for each connection, so that a renewed certificate is used without a restart.

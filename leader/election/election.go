@@ -79,9 +79,17 @@ func New(c *clientv3.Client, o Options) *Election {
 	if o.TTL == 0 {
 		o.TTL = DefaultTTL
 	}
-	return &Election{client: c, dir: strings.TrimSuffix(o.Prefix, "/") + "/v1/leader/",
-		ttl: max(o.TTL.Round(time.Second), time.Second), probe: o.Probe, listenID: o.ListenID, exclusive: o.Exclusive,
-		watermark: watermark{rolledBack: make(chan struct{})}, changed: make(chan struct{})}
+
+	return &Election{
+		client:    c,
+		dir:       strings.TrimSuffix(o.Prefix, "/") + "/v1/leader/",
+		ttl:       max(o.TTL.Round(time.Second), time.Second),
+		probe:     o.Probe,
+		listenID:  o.ListenID,
+		exclusive: o.Exclusive,
+		watermark: watermark{rolledBack: make(chan struct{})},
+		changed:   make(chan struct{}),
+	}
 }
 
 // Term is one period of leadership of this process.
@@ -121,6 +129,7 @@ func (e *Election) Campaign(ctx context.Context, identity string) (*Term, error)
 		if errors.Is(err, ErrDuplicate) || errors.Is(err, ErrRolledBack) {
 			return nil, fmt.Errorf("campaign as %s: %w", identity, err)
 		}
+
 		select {
 		case <-time.After(retryDelay):
 		case <-ctx.Done():
@@ -137,17 +146,25 @@ func (e *Election) campaign(ctx context.Context, identity string, duplicateDeadl
 	if err := prepare(); err != nil {
 		return nil, err
 	}
+
 	session, err := e.newSession(ctx)
 	if err != nil {
 		return nil, err
 	}
 	candidacy := fmt.Sprintf("%x%s", session.Lease(), e.listenSuffix())
-	t := &Term{Identity: identity, election: e, expired: make(chan struct{}), lost: make(chan struct{}),
-		Key: e.dir + candidacy}
+	t := &Term{
+		Key:      e.dir + candidacy,
+		Identity: identity,
+		election: e,
+		expired:  make(chan struct{}),
+		lost:     make(chan struct{}),
+	}
 	t.session.Store(session)
+
 	// Record the candidacy before writing the key. Otherwise, a peer could see the key and probe this process, which
 	// would deny holding the candidacy.
 	e.candidacy.Store(candidacy)
+
 	waitCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() { // stop waiting if the lease, and with it the key, is lost
@@ -159,20 +176,15 @@ func (e *Election) campaign(ctx context.Context, identity string, duplicateDeadl
 		case <-waitCtx.Done():
 		}
 	}()
-	if err = t.putCandidateKey(waitCtx); err == nil {
-		err = t.awaitTurn(waitCtx)
-	}
-	// After an etcd outage, this candidate's lease may also be about to expire, so renew it before the term begins.
-	if err == nil {
-		_, err = t.Extend(waitCtx)
-	}
-	if err != nil {
+
+	if err := t.win(waitCtx); err != nil {
 		t.revoke(context.WithoutCancel(ctx))
 		if rollbackErr := e.RolledBack(); rollbackErr != nil {
 			return nil, rollbackErr
 		}
 		return nil, err
 	}
+
 	termCtx, stop := context.WithCancel(e.client.Ctx())
 	t.stop = stop
 	go t.monitor(termCtx)
@@ -180,11 +192,31 @@ func (e *Election) campaign(ctx context.Context, identity string, duplicateDeadl
 	return t, nil
 }
 
+// win joins the line of candidates and waits until this candidate is the first.
+func (t *Term) win(ctx context.Context) error {
+	if err := t.putCandidateKey(ctx); err != nil {
+		return err
+	}
+	if err := t.awaitTurn(ctx); err != nil {
+		return err
+	}
+
+	// After an etcd outage, this candidate's lease may also be about to expire, so renew it before the term begins.
+	_, err := t.Extend(ctx)
+	return err
+}
+
+// holdsKey reports whether a read of t.Key has found the key that this candidate created.
+func (t *Term) holdsKey(own *clientv3.GetResponse) bool {
+	return len(own.Kvs) > 0 && own.Kvs[0].CreateRevision == t.Rev
+}
+
 // newSession grants a lease and keeps it alive. The lease is tied to the lifetime of the etcd client and not to ctx,
 // because a term continues after Campaign has returned.
 func (e *Election) newSession(ctx context.Context) (*concurrency.Session, error) {
 	req, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+
 	lease, err := e.client.Grant(req, int64(e.ttl/time.Second))
 	if err != nil {
 		return nil, fmt.Errorf("grant a lease of %v: %w", e.ttl, err)
@@ -205,15 +237,19 @@ func (e *Election) keepAlive(lease clientv3.LeaseID) (*concurrency.Session, erro
 func (t *Term) putCandidateKey(ctx context.Context) error {
 	req, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	resp, err := t.election.client.Txn(req).If(clientv3.Compare(clientv3.CreateRevision(t.Key), "=", 0)).
-		Then(clientv3.OpPut(t.Key, t.Identity, clientv3.WithLease(t.session.Load().Lease()))).Commit()
+
+	isAbsent := clientv3.Compare(clientv3.CreateRevision(t.Key), "=", 0)
+	put := clientv3.OpPut(t.Key, t.Identity, clientv3.WithLease(t.session.Load().Lease()))
+	resp, err := t.election.client.Txn(req).If(isAbsent).Then(put).Commit()
 	if err != nil {
 		return fmt.Errorf("write candidate key: %w", err)
 	}
 	if !resp.Succeeded {
 		return fmt.Errorf("candidate key %s already exists", t.Key)
 	}
-	t.Rev, t.Cluster = resp.Header.Revision, resp.Header.ClusterId
+
+	t.Rev = resp.Header.Revision
+	t.Cluster = resp.Header.ClusterId
 	return nil
 }
 
@@ -230,11 +266,12 @@ func (t *Term) awaitTurn(ctx context.Context) error {
 			if err != nil {
 				return fmt.Errorf("read own candidate key: %w", err)
 			}
-			if len(own.Kvs) == 0 || own.Kvs[0].CreateRevision != t.Rev {
+			if !t.holdsKey(own) {
 				return errors.New("the lease expired while waiting for leadership")
 			}
 			return nil
 		}
+
 		waitCtx, stop := context.WithCancel(ctx)
 		if t.election.probe != nil {
 			go t.election.removePredecessorWhenDead(waitCtx, previous.Kvs[0])
@@ -253,6 +290,7 @@ func (t *Term) monitor(ctx context.Context) {
 	defer close(t.lost)
 	expire := sync.OnceFunc(func() { close(t.expired) })
 	defer expire()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	gone := make(chan struct{})
@@ -260,6 +298,7 @@ func (t *Term) monitor(ctx context.Context) {
 		defer close(gone)
 		t.awaitRemoval(ctx)
 	}()
+
 	for {
 		select {
 		case <-gone:
@@ -303,6 +342,7 @@ func (t *Term) renewPeriodically(ctx context.Context) {
 		case <-t.expired:
 			return
 		}
+
 		req, cancel := context.WithTimeout(ctx, interval)
 		_, _ = t.renew(req) // Ignore the error, because the monitor goroutine detects an expired lease.
 		cancel()
@@ -321,6 +361,7 @@ func (t *Term) resume(ctx context.Context) bool {
 	if resp, err := t.renew(req); err != nil || resp.TTL <= 0 {
 		return false
 	}
+
 	s, err := t.election.keepAlive(lease)
 	if err != nil {
 		return false
@@ -352,18 +393,25 @@ func (t *Term) awaitResponse(ctx context.Context, gone <-chan struct{}) {
 func (t *Term) awaitRemoval(ctx context.Context) {
 	for ctx.Err() == nil {
 		own, err := t.election.get(ctx, t.Key)
-		if err == nil && (len(own.Kvs) == 0 || own.Kvs[0].CreateRevision != t.Rev) {
+		if err != nil {
+			sleep(ctx, retryDelay)
+			continue
+		}
+		if !t.holdsKey(own) {
 			return
 		}
-		if err == nil {
-			err = t.election.awaitChange(ctx, t.Key, own.Header.Revision+1)
+
+		if err := t.election.awaitChange(ctx, t.Key, own.Header.Revision+1); err != nil {
+			sleep(ctx, retryDelay)
 		}
-		if err != nil {
-			select {
-			case <-time.After(retryDelay):
-			case <-ctx.Done():
-			}
-		}
+	}
+}
+
+// sleep waits for the given time or until ctx is done.
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
 	}
 }
 
@@ -371,10 +419,10 @@ func (t *Term) awaitRemoval(ctx context.Context) {
 // was the leader when Confirm was called.
 func (t *Term) Confirm(ctx context.Context) error {
 	own, err := t.election.get(ctx, t.Key)
-	switch {
-	case err != nil:
+	if err != nil {
 		return fmt.Errorf("confirm leadership: %w", err)
-	case len(own.Kvs) == 0 || own.Kvs[0].CreateRevision != t.Rev:
+	}
+	if !t.holdsKey(own) {
 		return errors.New("confirm leadership: the leader key no longer exists")
 	}
 	return nil
@@ -384,6 +432,7 @@ func (t *Term) Confirm(ctx context.Context) error {
 func (t *Term) Extend(ctx context.Context) (until time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+
 	began := time.Now()
 	resp, err := t.renew(ctx)
 	if err != nil {
@@ -398,6 +447,7 @@ func (t *Term) Resign(ctx context.Context) error {
 	defer cancel()
 	held := clientv3.Compare(clientv3.CreateRevision(t.Key), "=", t.Rev)
 	_, err := t.election.client.Txn(req).If(held).Then(clientv3.OpDelete(t.Key)).Commit()
+
 	t.stop()
 	<-t.lost
 	t.revoke(ctx)
@@ -420,12 +470,12 @@ func (t *Term) revoke(ctx context.Context) {
 func (e *Election) Standbys(ctx context.Context) (identities []string) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	all, err := e.get(ctx, e.dir, clientv3.WithPrefix(),
-		clientv3.WithSort(clientv3.SortByCreateRevision, clientv3.SortAscend))
-	for n := 1; err == nil && n < len(all.Kvs); n++ {
-		identities = append(identities, string(all.Kvs[n].Value))
+
+	all, err := e.Candidates(ctx)
+	if err != nil || len(all) <= 1 {
+		return nil
 	}
-	return identities
+	return all[1:]
 }
 
 // listenSuffix returns the suffix that adds the listen ID to a candidate's key, or "" if there is no listen ID. The
@@ -449,24 +499,31 @@ func (e *Election) awaitNoDuplicate(ctx context.Context, identity string, deadli
 		if err != nil {
 			return fmt.Errorf("list candidates: %w", err)
 		}
+
 		duplicate := ""
+		suffix := e.listenSuffix()
 		for _, kv := range all.Kvs {
-			switch suffix := e.listenSuffix(); {
-			case string(kv.Value) != identity:
-			case suffix != "" && strings.HasSuffix(string(kv.Key), suffix):
-				if err := e.removeCandidate(ctx, kv); err != nil {
-					return fmt.Errorf("delete this server's previous candidate key: %w", err)
-				}
-			default:
+			if string(kv.Value) != identity {
+				continue
+			}
+
+			hasSameSocket := suffix != "" && strings.HasSuffix(string(kv.Key), suffix)
+			if !hasSameSocket {
 				duplicate = string(kv.Key)
+				continue
+			}
+			if err := e.removeCandidate(ctx, kv); err != nil {
+				return fmt.Errorf("delete this server's previous candidate key: %w", err)
 			}
 		}
+
 		if duplicate == "" {
 			return nil
 		}
 		if !time.Now().Before(deadline) {
 			return ErrDuplicate
 		}
+
 		watchCtx, cancel := context.WithDeadline(ctx, deadline)
 		err = e.awaitChange(watchCtx, duplicate, all.Header.Revision+1)
 		cancel()
@@ -480,8 +537,9 @@ func (e *Election) awaitNoDuplicate(ctx context.Context, identity string, deadli
 func (e *Election) removeCandidate(ctx context.Context, kv *mvccpb.KeyValue) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := e.client.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(string(kv.Key)), "=", kv.CreateRevision)).
-		Then(clientv3.OpDelete(string(kv.Key))).Commit()
+
+	isUnchanged := clientv3.Compare(clientv3.CreateRevision(string(kv.Key)), "=", kv.CreateRevision)
+	_, err := e.client.Txn(ctx).If(isUnchanged).Then(clientv3.OpDelete(string(kv.Key))).Commit()
 	return err
 }
 
@@ -499,12 +557,13 @@ func (e *Election) removeAllCandidates(ctx context.Context) error {
 func (e *Election) get(ctx context.Context, key string, opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+
 	minRevision := e.watermark.current()
 	resp, err := e.client.Get(ctx, key, opts...)
-	if err == nil {
-		err = e.watermark.observe(resp.Header, minRevision)
+	if err != nil {
+		return resp, err
 	}
-	return resp, err
+	return resp, e.watermark.observe(resp.Header, minRevision)
 }
 
 // awaitChange watches a key from the given revision. It returns nil when the key may have changed, and an error if the
@@ -516,20 +575,21 @@ func (e *Election) get(ctx context.Context, key string, opts ...clientv3.OpOptio
 func (e *Election) awaitChange(ctx context.Context, key string, rev int64, opts ...clientv3.OpOption) error {
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
+
 	for resp := range e.client.Watch(ctx, key, append(opts, clientv3.WithRev(rev))...) {
-		if err := resp.Err(); isNoLeader(err) {
-			select {
-			case <-time.After(noLeaderRetryDelay):
-			case <-ctx.Done():
-			}
+		err := resp.Err()
+		if isNoLeader(err) {
+			sleep(ctx, noLeaderRetryDelay)
 			return ctx.Err()
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("watch %s: %w", key, err)
 		}
 		if len(resp.Events) > 0 {
 			return nil
 		}
 	}
+
 	if err := ctx.Err(); err != nil {
 		return err
 	}

@@ -51,6 +51,7 @@ func dialOwnCluster(ctx context.Context, file, address string, config *tls.Confi
 			return nil, err
 		}
 		defer probe.Close()
+
 		status, err := pb.NewMaintenanceClient(probe.ActiveConnection()).Status(ctx, &pb.StatusRequest{})
 		if err != nil {
 			return nil, fmt.Errorf("read the cluster ID of %s: %w", address, err)
@@ -59,6 +60,7 @@ func dialOwnCluster(ctx context.Context, file, address string, config *tls.Confi
 			return nil, fmt.Errorf("the member at %s belongs to the etcd cluster %s instead of %s", address, found, wanted)
 		}
 	}
+
 	return (&net.Dialer{}).DialContext(ctx, "tcp", address)
 }
 
@@ -67,6 +69,7 @@ func readEndpoints(file string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the etcd endpoints: %w", err)
 	}
+
 	endpoints, _ := ParseEndpoints(contents)
 	if len(endpoints) == 0 {
 		return nil, fmt.Errorf("%s contains no etcd endpoint; write one URL per line", file)
@@ -79,12 +82,14 @@ func readEndpoints(file string) ([]string, error) {
 func followEndpoints(c *clientv3.Client, file string) {
 	tick := time.NewTicker(endpointsFileInterval)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-c.Ctx().Done():
 			return
 		case <-tick.C:
 		}
+
 		endpoints, err := readEndpoints(file)
 		if err == nil && !slices.Equal(endpoints, c.Endpoints()) {
 			c.SetEndpoints(endpoints...)

@@ -35,6 +35,7 @@ func (w *watermark) current() int64 {
 func (w *watermark) observe(h *pb.ResponseHeader, minRevision int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	switch {
 	case w.err != nil:
 		return w.err
@@ -43,9 +44,11 @@ func (w *watermark) observe(h *pb.ResponseHeader, minRevision int64) error {
 	case h.Revision < minRevision:
 		w.err = fmt.Errorf("%w: revision decreased from %d to %d", ErrRolledBack, minRevision, h.Revision)
 	default:
-		w.cluster, w.revision = h.ClusterId, max(w.revision, h.Revision)
+		w.cluster = h.ClusterId
+		w.revision = max(w.revision, h.Revision)
 		return nil
 	}
+
 	close(w.rolledBack)
 	return w.err
 }

@@ -31,11 +31,12 @@ func (m Member) IsLeader() bool { return m.Status != nil && m.Status.Leader == m
 func HasQuorum(members []Member) bool {
 	margin := 0
 	for _, m := range members {
-		switch {
-		case m.IsLearner:
-		case m.IsHealthy():
+		if m.IsLearner {
+			continue
+		}
+		if m.IsHealthy() {
 			margin++
-		default:
+		} else {
 			margin--
 		}
 	}
@@ -52,6 +53,7 @@ func ReadMembers(ctx context.Context, c *clientv3.Client, timeout time.Duration)
 	if err != nil {
 		return nil, fmt.Errorf("list the etcd members: %w", err)
 	}
+
 	// The URL that a member advertises may be unreachable from here, so the configured endpoints are also tried.
 	endpoints := slices.Clone(c.Endpoints())
 	var members []Member
@@ -76,6 +78,7 @@ func ReadMembers(ctx context.Context, c *clientv3.Client, timeout time.Duration)
 			if err != nil || status.Header.ClusterId != list.Header.ClusterId {
 				return
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			n := slices.IndexFunc(members, func(m Member) bool { return m.ID == status.Header.MemberId })
@@ -83,7 +86,9 @@ func ReadMembers(ctx context.Context, c *clientv3.Client, timeout time.Duration)
 				members[n].Endpoint = endpoint
 				members[n].Status = status
 			}
-			if !slices.ContainsFunc(members, func(m Member) bool { return m.Status == nil }) {
+
+			haveAllResponded := !slices.ContainsFunc(members, func(m Member) bool { return m.Status == nil })
+			if haveAllResponded {
 				stop()
 			}
 		})
@@ -98,6 +103,7 @@ func ReadFromAnyMember[T any](ctx context.Context, c *clientv3.Client, timeout t
 	read func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(WithoutQuorum(ctx), timeout)
 	defer cancel()
+
 	type result struct {
 		value T
 		err   error
@@ -110,6 +116,7 @@ func ReadFromAnyMember[T any](ctx context.Context, c *clientv3.Client, timeout t
 			results <- result{value, err}
 		}()
 	}
+
 	var last result
 	for range attempts {
 		last = <-results

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -17,24 +16,24 @@ func (e *Election) Observe(ctx context.Context) {
 		readCtx, stop := context.WithTimeout(ctx, e.ttl)
 		resp, err := e.get(readCtx, e.dir, clientv3.WithFirstCreate()...)
 		stop()
-		if err == nil {
-			if len(resp.Kvs) > 0 {
-				e.setLeader(string(resp.Kvs[0].Value), true)
-			} else {
-				e.setLeader("", false)
-			}
-			// A watch reports no error while the client is cut off from etcd. Restart the watch periodically to check
-			// that etcd is still reachable.
-			watchCtx, cancel := context.WithTimeout(ctx, e.ttl/2)
-			err = e.awaitChange(watchCtx, e.dir, resp.Header.Revision+1, clientv3.WithPrefix())
-			cancel()
-			if err == nil || watchCtx.Err() != nil {
-				continue
-			}
+		if err != nil {
+			sleep(ctx, retryDelay)
+			continue
 		}
-		select {
-		case <-time.After(retryDelay):
-		case <-ctx.Done():
+
+		if len(resp.Kvs) > 0 {
+			e.setLeader(string(resp.Kvs[0].Value), true)
+		} else {
+			e.setLeader("", false)
+		}
+
+		// A watch reports no error while the client is cut off from etcd. Restart the watch periodically to check
+		// that etcd is still reachable.
+		watchCtx, cancel := context.WithTimeout(ctx, e.ttl/2)
+		err = e.awaitChange(watchCtx, e.dir, resp.Header.Revision+1, clientv3.WithPrefix())
+		cancel()
+		if err != nil && watchCtx.Err() == nil {
+			sleep(ctx, retryDelay)
 		}
 	}
 }
@@ -53,6 +52,7 @@ func (e *Election) Candidates(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list candidates: %w", err)
 	}
+
 	out := make([]string, len(resp.Kvs))
 	for i, kv := range resp.Kvs {
 		out[i] = string(kv.Value)
@@ -66,6 +66,7 @@ func (e *Election) Candidacies(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list candidates: %w", err)
 	}
+
 	candidacies := make(map[string]string)
 	for _, kv := range resp.Kvs {
 		candidacies[string(kv.Value)] = strings.TrimPrefix(string(kv.Key), e.dir)
@@ -81,6 +82,7 @@ func (e *Election) LastKnownCandidates(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list candidates: %w", err)
 	}
+
 	var identities []string
 	for _, kv := range resp.Kvs {
 		identities = append(identities, string(kv.Value))
@@ -98,6 +100,7 @@ func (e *Election) AwaitEmpty(ctx context.Context) error {
 		if err != nil || resp.Count == 0 {
 			return err
 		}
+
 		err = e.awaitChange(ctx, e.dir, resp.Header.Revision+1, clientv3.WithPrefix())
 		if err != nil && ctx.Err() != nil {
 			return err
@@ -118,6 +121,7 @@ func (e *Election) setLeader(identity string, known bool) {
 	if e.identity == identity && e.known == known {
 		return
 	}
+
 	e.identity, e.known = identity, known
 	close(e.changed)
 	e.changed = make(chan struct{})

@@ -36,11 +36,13 @@ type PeerCheck struct {
 func (d PeerCheck) Probe(ctx context.Context, hostPort, candidacy string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
+
 	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", hostPort)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }()
+
 	deadline, _ := ctx.Deadline()
 	_ = c.SetDeadline(deadline)
 	if d.TLS != nil {
@@ -50,6 +52,7 @@ func (d PeerCheck) Probe(ctx context.Context, hostPort, candidacy string) error 
 		}
 		c = tls.Client(c, cfg)
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, "http://"+hostPort+candidacyPath, nil)
 	if err != nil {
 		return err
@@ -59,6 +62,7 @@ func (d PeerCheck) Probe(ctx context.Context, hostPort, candidacy string) error 
 	if req.Write(c) != nil {
 		return nil
 	}
+
 	res, err := http.ReadResponse(bufio.NewReader(c), req)
 	if err != nil {
 		return nil
@@ -79,6 +83,7 @@ func (e *Election) Handler(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+
 		response := candidacyNotHeld
 		if own, _ := e.candidacy.Load().(string); own == requested {
 			response = candidacyHeld

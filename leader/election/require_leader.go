@@ -42,6 +42,7 @@ func retryOnNoLeader(ctx context.Context, request func() error) error {
 		if !isNoLeader(err) {
 			return err
 		}
+
 		if attempt%noLeaderBurst == 0 {
 			select {
 			case <-time.After(noLeaderRetryDelay):
