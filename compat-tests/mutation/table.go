@@ -96,5 +96,5 @@ var durable = []mutation{
 	{"take commands while the store is away", "R13 F8", "leader/loop/run.go",
 		"if err := l.StoreError(); err != nil {", "if err := l.StoreError(); err != nil && len(l.commands) < 0 {", []string{loop}},
 	{"go on after the fence is lost", "R8", "leader/loop/run.go",
-		"case !errors.As(err, &retry) || ctx.Err() != nil:", "case !errors.As(err, &retry) && ctx.Err() != nil, ctx.Err() != nil:", []string{loop}},
+		"isPermanent := !errors.As(err, &retry)", "isPermanent := !errors.As(err, &retry) && ctx.Err() != nil", []string{loop}},
 }

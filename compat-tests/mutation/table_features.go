@@ -67,7 +67,7 @@ var concealed = []mutation{
 	{"follow links out of the secrets directory", "secrets", "leader/secrets/files.go",
 		"root.OpenFile(path,", `os.OpenFile(string(f)+"/"+path,`, []string{secrets}},
 	{"keep using a withdrawn secret", "secrets", "leader/secrets/cache.go",
-		"if !hasValue || isWithdrawn(err) {", "if !hasValue {", []string{secrets}},
+		"if !usesCachedValue {", "if !hasValue {", []string{secrets}},
 	{"use a stale secret forever", "secrets", "leader/secrets/cache.go",
 		"if now.Sub(e.readAt) < c.cfg.Stale {", "if true {", []string{secrets}},
 	{"give an app the secrets of other groups", "secrets", "offers/secret_source.go",

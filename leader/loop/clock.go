@@ -37,22 +37,30 @@ type slewedClock struct {
 // more than maxSkew.
 func SystemClock(log *zap.Logger) Clock {
 	start := time.Now()
-	return &slewedClock{wall: func() time.Time { return time.Now().Round(0) },
-		mono: func() time.Duration { return time.Since(start) }, current: start.Round(0), log: log}
+	return &slewedClock{
+		wall:    func() time.Time { return time.Now().Round(0) },
+		mono:    func() time.Duration { return time.Since(start) },
+		current: start.Round(0),
+		log:     log,
+	}
 }
 
 // Now returns the current time. The result never decreases.
 func (c *slewedClock) Now() core.Timestamp {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	mono := c.mono()
 	elapsed := mono - c.lastMono
 	c.lastMono = mono
 	c.current = c.current.Add(elapsed)
+
 	maxCorrection := elapsed / slewDivisor
 	skew := c.wall().Sub(c.current)
 	c.current = c.current.Add(min(max(skew, -maxCorrection), maxCorrection))
-	if skew.Abs() > maxSkew && (c.warnedAt == 0 || mono-c.warnedAt >= skewWarningInterval) {
+
+	isWarningDue := c.warnedAt == 0 || mono-c.warnedAt >= skewWarningInterval
+	if skew.Abs() > maxSkew && isWarningDue {
 		c.warnedAt = mono
 		c.log.Warn("clock skew: the system clock was stepped and the scheduler follows it only gradually; "+
 			"if the system clock is correct, restart this server", zap.Duration("skew", skew))

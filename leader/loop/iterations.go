@@ -33,12 +33,17 @@ func (t *iterationTracker) longest(now time.Time) time.Duration {
 
 // rotate starts a new period if the current one has expired.
 func (t *iterationTracker) rotate(now time.Time) {
-	switch age := now.Sub(t.windowStart); {
-	case age >= 2*iterationWindow:
-		t.windowStart, t.currentMax, t.previousMax = now, 0, 0
-	case age >= iterationWindow:
-		t.windowStart, t.currentMax, t.previousMax = now, 0, t.currentMax
+	age := now.Sub(t.windowStart)
+	if age < iterationWindow {
+		return
 	}
+
+	t.previousMax = t.currentMax
+	if age >= 2*iterationWindow {
+		t.previousMax = 0
+	}
+	t.currentMax = 0
+	t.windowStart = now
 }
 
 // MaxIteration returns the duration of the longest loop iteration in the last 10 to 20 seconds. Run accepts no input

@@ -148,10 +148,18 @@ func New(cfg Config) *Loop {
 	if cfg.Meter == nil {
 		cfg.Meter = nopMeter{}
 	}
-	l := &Loop{cfg: cfg, seq: cfg.Seq, batch: &machine.Batch{Seq: cfg.Seq + 1},
-		commands: make(chan command, MaxCommands), events: make(chan machine.Input, MaxEvents),
-		ready: make(chan struct{}), stopped: make(chan struct{}),
-		commits: make(chan *closedBatch, 1), commitResults: make(chan error, 1)}
+
+	l := &Loop{
+		cfg:           cfg,
+		commands:      make(chan command, MaxCommands),
+		events:        make(chan machine.Input, MaxEvents),
+		ready:         make(chan struct{}),
+		stopped:       make(chan struct{}),
+		seq:           cfg.Seq,
+		batch:         &machine.Batch{Seq: cfg.Seq + 1},
+		commits:       make(chan *closedBatch, 1),
+		commitResults: make(chan error, 1),
+	}
 	l.waiters.init()
 	l.snapshot.Store(cfg.Machine.State().Snapshot(cfg.Seq, cfg.Term, cfg.Clock.Now()))
 	return l
@@ -200,11 +208,13 @@ func (l *Loop) Submit(ctx context.Context, c machine.Command) (any, error) {
 	if err := l.StoreError(); err != nil {
 		return nil, unavailableError("etcd is not accepting writes: " + err.Error())
 	}
+
 	id, replies, ok := l.waiters.add()
 	if !ok {
 		return nil, unavailableError("Too many requests are waiting for a response. Retry later.")
 	}
 	defer l.waiters.remove(id)
+
 	select {
 	case <-l.stopped:
 		return nil, unavailableError("This server is no longer the leader.")
@@ -215,12 +225,14 @@ func (l *Loop) Submit(ctx context.Context, c machine.Command) (any, error) {
 	default:
 		return nil, unavailableError("Too many concurrent requests. Retry later.")
 	}
+
 	select {
 	case reply := <-replies:
 		return reply.Result, reply.Err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case <-l.stopped:
+		// The reply may have arrived just before the term ended.
 		select {
 		case reply := <-replies:
 			return reply.Result, reply.Err
@@ -237,6 +249,7 @@ func (l *Loop) Post(ev machine.Input) bool {
 		return false
 	default:
 	}
+
 	select {
 	case l.events <- ev:
 		return true

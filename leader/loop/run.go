@@ -18,6 +18,7 @@ import (
 // Unavailable.
 func (l *Loop) Run(ctx context.Context) error {
 	defer close(l.stopped)
+
 	// Commits use a context that outlives ctx, so that a graceful shutdown can still commit the last batches.
 	commitCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	stopped := make(chan struct{})
@@ -30,17 +31,21 @@ func (l *Loop) Run(ctx context.Context) error {
 		stop()
 		<-stopped
 	}()
+
 	ticker := time.NewTicker(heartbeatInterval)
 	defer ticker.Stop()
+
 	l.iterationStart = time.Now()
 	l.step(machine.Begin{Seed: l.cfg.Seed})
 	l.closeBatch()
 	close(l.ready)
+
 	for {
 		now := time.Now()
 		l.lastIteration.Store(&now)
 		l.iterations.record(now.Sub(l.iterationStart), now)
 		l.iterationStart = now
+
 		if ctx.Err() != nil {
 			return l.flush(ctx, stop)
 		}
@@ -67,24 +72,33 @@ func (l *Loop) wait(ctx context.Context, heartbeat <-chan time.Time) error {
 			commands = nil
 		}
 	}
+
 	var timer <-chan time.Time
 	if at, ok := l.cfg.Machine.NextTimer(); ok && l.inFlight == nil {
 		timer = l.cfg.Clock.After(max(at.Sub(l.cfg.Clock.Now()), time.Millisecond))
 	}
+
 	now := time.Now()
 	l.iterations.record(now.Sub(l.iterationStart), now)
 	var handle func() error
 	select {
 	case c := <-commands:
-		handle = func() error { l.handleCommand(c); return nil }
+		handle = func() error {
+			l.handleCommand(c)
+			return nil
+		}
 	case ev := <-events:
-		handle = func() error { l.step(ev); return nil }
+		handle = func() error {
+			l.step(ev)
+			return nil
+		}
 	case <-timer:
 	case <-heartbeat:
 	case err := <-l.commitResults:
 		handle = func() error { return l.handleCommitResult(err) }
 	case <-ctx.Done():
 	}
+
 	l.iterationStart = time.Now()
 	if handle != nil {
 		return handle()
@@ -125,8 +139,7 @@ func (l *Loop) isBatchFull() bool {
 
 func (l *Loop) handleCommand(c command) {
 	if err := l.StoreError(); err != nil {
-		l.waiters.deliver(machine.Reply{ID: c.id,
-			Err: unavailableError("etcd is not accepting writes: " + err.Error())})
+		l.waiters.deliver(machine.Reply{ID: c.id, Err: unavailableError("etcd is not accepting writes: " + err.Error())})
 		return
 	}
 	l.step(machine.Request{ID: c.id, Command: c.command})
@@ -140,24 +153,32 @@ func (l *Loop) step(ev machine.Input) {
 // closeBatch settles the current batch and starts its commit. It does nothing if the batch is empty. If the batch needs
 // no commit, closeBatch releases it immediately and returns true. It must not be called while a commit is in flight.
 func (l *Loop) closeBatch() bool {
-	now, began := l.cfg.Clock.Now(), time.Now()
+	now := l.cfg.Clock.Now()
+	began := time.Now()
 	if at, ok := l.cfg.Machine.NextTimer(); ok && at <= now {
 		l.step(machine.Tick{})
 	}
 	if l.batchInputs == 0 && !l.cfg.Machine.HasPendingWork() {
 		return false
 	}
+
 	l.cfg.Machine.Settle(now, l.batch)
 	l.cfg.Meter.Settled(l.batch, l.batchInputs, time.Since(began))
+
 	l.seq++
-	c := &closedBatch{l.batch, l.cfg.Machine.State().Snapshot(l.seq, l.cfg.Term, now), time.Now()}
+	snapshot := l.cfg.Machine.State().Snapshot(l.seq, l.cfg.Term, now)
+	c := &closedBatch{Batch: l.batch, snapshot: snapshot, closedAt: time.Now()}
+
 	// Preallocate the next batch's events from the size of this batch, because consecutive batches under load have
 	// similar sizes. Growing the slice from zero each time would allocate three times as much memory.
-	l.batch, l.batchInputs = &machine.Batch{Seq: l.seq + 1, Events: make([]core.Event, 0, len(c.Events))}, 0
+	l.batch = &machine.Batch{Seq: l.seq + 1, Events: make([]core.Event, 0, len(c.Events))}
+	l.batchInputs = 0
+
 	if !c.NeedsCommit() {
 		l.release(c)
 		return true
 	}
+
 	l.inFlightSince.Store(c.closedAt.UnixNano())
 	l.inFlight = c
 	l.commits <- c
@@ -180,11 +201,13 @@ func (l *Loop) handleCommitResult(err error) error {
 func (l *Loop) flush(ctx context.Context, stop func()) error {
 	timeout := time.AfterFunc(stopTimeout, stop)
 	defer timeout.Stop()
+
 	if l.inFlight != nil {
 		if err := l.handleCommitResult(<-l.commitResults); err != nil {
 			return err
 		}
 	}
+
 	if l.batchInputs > 0 {
 		l.closeBatch()
 		if l.inFlight != nil {
@@ -200,9 +223,11 @@ func (l *Loop) flush(ctx context.Context, stop func()) error {
 func (l *Loop) release(c *closedBatch) {
 	l.snapshot.Store(c.snapshot)
 	l.inFlightSince.Store(0)
+
 	for _, r := range c.Replies {
 		l.waiters.deliver(r)
 	}
+
 	for _, engineCalls := range c.Calls {
 		if caller := l.cfg.Callers[engineCalls.Engine]; caller != nil {
 			caller.Send(engineCalls.Calls)
@@ -217,7 +242,13 @@ func (l *Loop) release(c *closedBatch) {
 	if len(c.Events) > 0 && l.cfg.Publisher != nil {
 		l.cfg.Publisher.Publish(c.Seq, c.Events)
 	}
+
 	l.cfg.Meter.Released(c.Batch, time.Since(c.closedAt))
+	l.writeLogs(c)
+}
+
+// writeLogs logs the messages that the machine has added to a batch.
+func (l *Loop) writeLogs(c *closedBatch) {
 	for _, entry := range c.Logs {
 		fields := []zap.Field{zap.Uint64("batch", c.Seq)}
 		if entry.Spec != "" {
@@ -245,16 +276,19 @@ func (l *Loop) commit(ctx context.Context, c *closedBatch) error {
 		began := time.Now()
 		err := l.cfg.Store.Commit(ctx, c.Seq, c.Writes)
 		l.cfg.Meter.Stored(c.Batch, time.Since(began), err)
-		var retry interface{ Retry() bool }
-		switch {
-		case err == nil:
+		if err == nil {
 			if l.storeError.Swap(nil) != nil {
 				l.cfg.Log.Info("etcd is accepting writes again", zap.Uint64("batch", c.Seq))
 			}
 			return nil
-		case !errors.As(err, &retry) || ctx.Err() != nil:
+		}
+
+		var retry interface{ Retry() bool }
+		isPermanent := !errors.As(err, &retry)
+		if isPermanent || ctx.Err() != nil {
 			return err
 		}
+
 		if l.storeError.Swap(&err) == nil {
 			l.cfg.Log.Warn("etcd is not accepting writes", zap.Uint64("batch", c.Seq), zap.Error(err))
 		}

@@ -20,9 +20,11 @@ func (w *waiters) init() { w.pending = make(map[uint64]chan machine.Reply) }
 func (w *waiters) add() (uint64, <-chan machine.Reply, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if len(w.pending) >= MaxWaiters {
 		return 0, nil, false
 	}
+
 	w.lastID++
 	c := make(chan machine.Reply, 1)
 	w.pending[w.lastID] = c
@@ -42,6 +44,7 @@ func (w *waiters) deliver(r machine.Reply) {
 	c, ok := w.pending[r.ID]
 	delete(w.pending, r.ID)
 	w.mu.Unlock()
+
 	if ok {
 		c <- r
 	}

@@ -47,9 +47,11 @@ func probeTCP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, 
 	c, err := d.DialContext(ctx, "tcp", addressOf(probe))
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return machine.ProbeFailed, "ConnectException: Connection refused (Connection refused)" // Marathon's message
-	} else if err != nil {
+	}
+	if err != nil {
 		return outcomeOfError(err), "ConnectException: " + err.Error()
 	}
+
 	_ = c.Close()
 	return machine.ProbeHealthy, ""
 }
@@ -60,9 +62,12 @@ func outcomeOfError(err error) machine.ProbeOutcome {
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
 		return machine.ProbeFailed
 	}
+
 	operation, isOperation := errors.AsType[*net.OpError](err)
 	netErr, isNetErr := errors.AsType[net.Error](err)
-	if isOperation && operation.Op == "dial" || isNetErr && netErr.Timeout() {
+	cannotDial := isOperation && operation.Op == "dial"
+	hasTimedOut := isNetErr && netErr.Timeout()
+	if cannotDial || hasTimedOut {
 		return machine.ProbeUnanswered
 	}
 	return machine.ProbeFailed
@@ -90,11 +95,13 @@ func probeReadiness(ctx context.Context, probe *machine.Probe) machine.Input {
 	report := machine.ReadinessReport{Instance: probe.Instance, Task: probe.Task, Name: probe.Name}
 	fail := func(url, reason string) machine.Input {
 		if probe.PreserveResponse {
-			report.Status, report.ContentType, report.Body = http.StatusGatewayTimeout, "text/plain",
-				fmt.Sprintf("Marathon could not query %s: %s", url, reason)
+			report.Status = http.StatusGatewayTimeout
+			report.ContentType = "text/plain"
+			report.Body = fmt.Sprintf("Marathon could not query %s: %s", url, reason)
 		}
 		return report
 	}
+
 	if probe.Host == "" || probe.Port == 0 {
 		return fail(strings.ToLower(probe.Protocol)+"://?"+probe.Path, "the task has no such port or no address")
 	}
@@ -102,6 +109,7 @@ func probeReadiness(ctx context.Context, probe *machine.Probe) machine.Input {
 	if err != nil {
 		return fail(urlOf(probe), err.Error())
 	}
+
 	report.Ready = slices.Contains(probe.ReadyStatusCodes, res.status)
 	if probe.PreserveResponse { // Marathon leaves the content type empty.
 		report.Status = res.status

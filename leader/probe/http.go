@@ -58,6 +58,7 @@ func get(ctx context.Context, probe *machine.Probe) (response, error) {
 	}
 	request.Close = true
 	request.Header.Set("User-Agent", userAgent)
+
 	conn, isConnected, err := connect(ctx, probe)
 	if err != nil {
 		return response{isConnected: isConnected}, err
@@ -81,6 +82,7 @@ func get(ctx context.Context, probe *machine.Probe) (response, error) {
 			return res, nil
 		}
 	}
+
 	if !probe.PreserveResponse {
 		_ = conn.SetReadDeadline(time.Now().Add(drainTimeout)) // If this fails, so does the read.
 	}
@@ -96,6 +98,7 @@ func readHead(reader *bufio.Reader) (status int, body io.Reader, err error) {
 		return 0, nil, cmp.Or(err, errors.New("it does not start with an HTTP status line"))
 	}
 	status, _ = strconv.Atoi(match[1]) // The pattern matches only digits.
+
 	length := int64(maxBodyBytes)
 	body = reader
 	for err == nil && strings.TrimSpace(line) != "" {
@@ -108,6 +111,7 @@ func readHead(reader *bufio.Reader) (status int, body io.Reader, err error) {
 			body = httputil.NewChunkedReader(reader)
 		}
 	}
+
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, nil, err
 	}
@@ -137,14 +141,22 @@ func connect(ctx context.Context, probe *machine.Probe) (net.Conn, bool, error) 
 		if !strings.EqualFold(probe.Protocol, "HTTPS") {
 			return conn, true, nil
 		}
-		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, ServerName: serverName, MinVersion: tls.VersionTLS10,
-			MaxVersion: version, CipherSuites: cipherSuites, Renegotiation: tls.RenegotiateFreelyAsClient,
+
+		secure := tls.Client(conn, &tls.Config{
+			InsecureSkipVerify: true,
+			ServerName:         serverName,
+			MinVersion:         tls.VersionTLS10,
+			MaxVersion:         version,
+			CipherSuites:       cipherSuites,
+			Renegotiation:      tls.RenegotiateFreelyAsClient,
 			// Some old servers hang on the large hello that post-quantum keys require.
-			CurvePreferences: []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}})
+			CurvePreferences: []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521},
+		})
 		err = secure.HandshakeContext(ctx)
 		if err == nil {
 			return secure, true, nil
 		}
+
 		_ = conn.Close()
 		handshakeErr = cmp.Or(handshakeErr, fmt.Errorf("HTTPS handshake with %s: %w", addressOf(probe), err))
 		serverName = ""

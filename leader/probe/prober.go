@@ -52,6 +52,7 @@ func (r *entry) nextInterval() time.Duration {
 	if r.Readiness || r.jittered {
 		return interval
 	}
+
 	r.jittered = true
 	return interval/10 + rand.N(interval-interval/10+1)
 }
@@ -78,9 +79,18 @@ func New(post func(machine.Input), slots int) *Prober {
 	if slots <= 0 {
 		slots = MaxInFlight
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &Prober{post: post, slots: slots, wake: make(chan struct{}, 1), ctx: ctx, cancel: cancel,
-		entries: make(map[probeKey]*entry), inFlight: make(map[*attempt]struct{})}
+	p := &Prober{
+		post:     post,
+		slots:    slots,
+		wake:     make(chan struct{}, 1),
+		ctx:      ctx,
+		cancel:   cancel,
+		entries:  make(map[probeKey]*entry),
+		inFlight: make(map[*attempt]struct{}),
+	}
+
 	p.wg.Add(1)
 	go p.run()
 	return p
@@ -97,6 +107,7 @@ func (p *Prober) Apply(probes []machine.Probe) {
 	if len(probes) == 0 {
 		return
 	}
+
 	p.mu.Lock()
 	for _, probe := range probes {
 		k := probeKey{probe.Instance, probe.Check, probe.Readiness}
@@ -104,13 +115,14 @@ func (p *Prober) Apply(probes []machine.Probe) {
 			p.remove(k, old)
 		}
 		if !probe.Stop {
-			r := &entry{Probe: probe, owner: probe.Instance.Spec(),
-				due: time.Now().Add(time.Duration(probe.InitialDelayMs) * time.Millisecond)}
+			delay := time.Duration(probe.InitialDelayMs) * time.Millisecond
+			r := &entry{Probe: probe, owner: probe.Instance.Spec(), due: time.Now().Add(delay)}
 			p.entries[k] = r
 			heap.Push(&p.heap, r)
 		}
 	}
 	p.mu.Unlock()
+
 	p.wakeUp()
 }
 
@@ -124,6 +136,7 @@ func (p *Prober) Count() int {
 func (p *Prober) remove(k probeKey, r *entry) {
 	r.stopped = true
 	delete(p.entries, k)
+
 	if r.index >= 0 {
 		heap.Remove(&p.heap, r.index)
 	}
@@ -144,6 +157,7 @@ func (p *Prober) run() {
 	defer p.wg.Done()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
+
 	for {
 		timer.Reset(p.dispatch())
 		select {
@@ -159,14 +173,18 @@ func (p *Prober) run() {
 func (p *Prober) dispatch() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now, wait := time.Now(), time.Hour
+
+	now := time.Now()
 	for len(p.heap) > 0 && !p.heap[0].due.After(now) {
 		r := heap.Pop(&p.heap).(*entry)
 		p.due.Push(r.owner, r)
 	}
+
+	wait := time.Hour
 	if len(p.heap) > 0 {
 		wait = p.heap[0].due.Sub(now)
 	}
+
 	for len(p.inFlight) < p.slots {
 		r, ok := p.due.Start()
 		if !ok {
@@ -178,6 +196,7 @@ func (p *Prober) dispatch() time.Duration {
 		}
 		p.startAttempt(r, now)
 	}
+
 	if p.due.Waiting() == 0 {
 		return wait
 	}
@@ -198,7 +217,9 @@ func (p *Prober) preemptSlowProbes(now time.Time) {
 			slow++
 		}
 	}
-	for ; slow > min(fair.UnreservedSlots(p.slots), max(p.slots-1, 1)); slow-- {
+
+	maxSlow := min(fair.UnreservedSlots(p.slots), max(p.slots-1, 1))
+	for ; slow > maxSlow; slow-- {
 		a := p.due.Preempt().attempt
 		a.preempted = true
 		a.cancel()
@@ -210,12 +231,16 @@ func (p *Prober) startAttempt(r *entry, now time.Time) {
 	if timeout <= 0 {
 		timeout = time.Second
 	}
+
 	ctx, cancel := context.WithTimeout(p.ctx, timeout)
 	a := &attempt{entry: r, started: now, cancel: cancel}
-	r.attempt, p.inFlight[a] = a, struct{}{}
+	r.attempt = a
+	p.inFlight[a] = struct{}{}
+
 	p.wg.Go(func() {
 		result := runProbe(ctx, &r.Probe)
 		cancel()
+
 		isValid := p.finishAttempt(a)
 		p.wakeUp()
 		if isValid && p.ctx.Err() == nil {
@@ -229,10 +254,12 @@ func (p *Prober) startAttempt(r *entry, now time.Time) {
 func (p *Prober) finishAttempt(a *attempt) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	r := a.entry
 	r.attempt = nil
 	delete(p.inFlight, a)
 	p.due.Finish(r.owner, r)
+
 	switch {
 	case r.stopped:
 		return false
@@ -244,6 +271,7 @@ func (p *Prober) finishAttempt(a *attempt) bool {
 	default:
 		r.due = a.started.Add(r.nextInterval())
 	}
+
 	heap.Push(&p.heap, r)
 	return true
 }
@@ -253,12 +281,19 @@ type dueHeap []*entry
 
 func (s dueHeap) Len() int           { return len(s) }
 func (s dueHeap) Less(i, j int) bool { return s[i].due.Before(s[j].due) }
-func (s dueHeap) Swap(i, j int)      { s[i], s[j] = s[j], s[i]; s[i].index, s[j].index = i, j }
+
+func (s dueHeap) Swap(i, j int) {
+	s[i], s[j] = s[j], s[i]
+	s[i].index = i
+	s[j].index = j
+}
+
 func (s *dueHeap) Push(x any) {
 	r := x.(*entry)
 	r.index = len(*s)
 	*s = append(*s, r)
 }
+
 func (s *dueHeap) Pop() any {
 	old := *s
 	r := old[len(old)-1]

@@ -89,9 +89,14 @@ type readResult struct {
 
 // NewCache returns an empty cache. It reads nothing until Run is called.
 func NewCache(cfg Config) *Cache {
-	c := &Cache{cfg: cfg, wake: make(chan struct{}, 1), results: make(chan readResult),
-		values: make(map[offers.SecretSource][]byte), entries: make(map[offers.SecretSource]*entry),
-		queues: make(map[string]*readQueue)}
+	c := &Cache{
+		cfg:     cfg,
+		wake:    make(chan struct{}, 1),
+		results: make(chan readResult),
+		values:  make(map[offers.SecretSource][]byte),
+		entries: make(map[offers.SecretSource]*entry),
+		queues:  make(map[string]*readQueue),
+	}
 	for name := range cfg.Providers {
 		c.queues[name] = &readQueue{}
 	}
@@ -104,6 +109,7 @@ func (c *Cache) Request(sources []offers.SecretSource) {
 	c.mu.Lock()
 	c.requested = append(c.requested, sources...)
 	c.mu.Unlock()
+
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -124,15 +130,19 @@ func (c *Cache) StaleCount() int { return int(c.staleCount.Load()) }
 // Run reads and refreshes secrets until ctx is canceled.
 func (c *Cache) Run(ctx context.Context) {
 	defer c.staleCount.Store(0)
-	tick, scan := time.NewTicker(tickInterval), time.NewTicker(scanInterval)
+
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
+	scan := time.NewTicker(scanInterval)
 	defer scan.Stop()
+
 	c.addSourcesInUse()
 	for {
 		c.startReads(ctx)
 		select {
 		case <-c.wake:
-			if c.addRequested(); len(c.entries) > c.inUseCount+maxUnused {
+			c.addRequested()
+			if c.hasTooManyUnused() {
 				c.addSourcesInUse()
 			}
 		case r := <-c.results:
@@ -154,6 +164,7 @@ func (c *Cache) markUsed(source offers.SecretSource) *entry {
 		e.usedAt = time.Now()
 		return nil
 	}
+
 	e := &entry{source: source, usedAt: time.Now(), isPending: true}
 	c.entries[source] = e
 	return e
@@ -164,8 +175,10 @@ func (c *Cache) addRequested() {
 	requested := c.requested
 	c.requested = nil
 	c.mu.Unlock()
+
 	for _, source := range requested {
-		if e, q := c.markUsed(source), c.queues[source.Provider]; e != nil {
+		q := c.queues[source.Provider]
+		if e := c.markUsed(source); e != nil {
 			q.urgent = append(q.urgent, e)
 		} else if c.values[source] != nil {
 			c.reread(c.entries[source], q)
@@ -186,17 +199,24 @@ func (c *Cache) reread(e *entry, q *readQueue) {
 // secrets, it evicts the least recently used of those.
 func (c *Cache) addSourcesInUse() {
 	c.addRequested() // Add requested secrets first, so that they go into the urgent queue.
+
 	inUse := make(map[offers.SecretSource]bool, c.inUseCount)
 	for source := range c.cfg.InUse() {
 		inUse[source] = true
-		if e, q := c.markUsed(source), c.queues[source.Provider]; e != nil {
+		if e := c.markUsed(source); e != nil {
+			q := c.queues[source.Provider]
 			q.background = append(q.background, e)
 		}
 	}
-	if c.inUseCount = len(inUse); len(c.entries) > c.inUseCount+maxUnused {
+	c.inUseCount = len(inUse)
+
+	if c.hasTooManyUnused() {
 		c.evictOldest(inUse)
 	}
 }
+
+// hasTooManyUnused reports whether the cache holds more than maxUnused secrets beyond those in use at the last scan.
+func (c *Cache) hasTooManyUnused() bool { return len(c.entries) > c.inUseCount+maxUnused }
 
 // evictOldest evicts the least recently used secrets that are not in keep, until only maxUnused/2 such secrets remain.
 func (c *Cache) evictOldest(keep map[offers.SecretSource]bool) {
@@ -205,8 +225,10 @@ func (c *Cache) evictOldest(keep map[offers.SecretSource]bool) {
 	for _, e := range unused[maxUnused/2:] {
 		c.evict(e.source)
 	}
+
 	for _, q := range c.queues {
-		q.urgent, q.background = slices.DeleteFunc(q.urgent, c.isEvicted), slices.DeleteFunc(q.background, c.isEvicted)
+		q.urgent = slices.DeleteFunc(q.urgent, c.isEvicted)
+		q.background = slices.DeleteFunc(q.background, c.isEvicted)
 	}
 }
 
@@ -226,6 +248,7 @@ func (c *Cache) checkEntries(now time.Time) {
 			c.evict(source)
 			continue
 		}
+
 		if _, hasValue := c.values[source]; hasValue && e.failures > 0 {
 			if now.Sub(e.readAt) < c.cfg.Stale {
 				stale++
@@ -233,12 +256,17 @@ func (c *Cache) checkEntries(now time.Time) {
 				c.withdraw(e, errors.New("the provider has been unavailable for too long to use the cached value"))
 			}
 		}
-		if !e.reportBy.IsZero() && !now.Before(e.reportBy) {
+
+		isReportOverdue := !e.reportBy.IsZero() && !now.Before(e.reportBy)
+		if isReportOverdue {
 			e.reportBy = time.Time{}
 			c.cfg.Report(machine.SecretReport{Source: source, Version: e.version, Change: machine.SecretUnchanged})
 		}
-		if q := c.queues[source.Provider]; !e.isPending && !now.Before(e.dueAt) {
-			e.isPending, q.background = true, append(q.background, e)
+
+		if !e.isPending && !now.Before(e.dueAt) {
+			e.isPending = true
+			q := c.queues[source.Provider]
+			q.background = append(q.background, e)
 		}
 	}
 	c.staleCount.Store(stale)
@@ -265,6 +293,7 @@ func (c *Cache) read(ctx context.Context, provider Provider, e *entry) {
 	if ctx.Err() != nil {
 		return
 	}
+
 	select {
 	case c.results <- readResult{e, value, err}:
 	case <-ctx.Done():
@@ -279,6 +308,7 @@ func (c *Cache) finishRead(r readResult) {
 	if c.isEvicted(e) {
 		return
 	}
+
 	old, hasValue := c.values[e.source]
 	switch size := len(r.value.Data); {
 	case size > maxValueBytes:
@@ -286,18 +316,25 @@ func (c *Cache) finishRead(r readResult) {
 	case c.size-len(old)+size > maxCacheBytes:
 		err = fmt.Errorf("the secrets in use exceed the server's limit of %d MiB", maxCacheBytes>>20)
 	}
+
 	c.cfg.CountRead(err != nil)
 	if err == nil {
 		c.store(e, r.value)
 		return
 	}
-	if e.failures == 0 || hasValue && isWithdrawn(err) {
+
+	// Only the first failure of a series is logged, and the failure that costs the cached value.
+	losesValue := hasValue && isWithdrawn(err)
+	usesCachedValue := hasValue && !isWithdrawn(err)
+	if e.failures == 0 || losesValue {
 		c.cfg.Log.Warn("cannot read a secret", zap.Stringer("source", e.source),
-			zap.Bool("usingCachedValue", hasValue && !isWithdrawn(err)), zap.Error(err))
+			zap.Bool("usingCachedValue", usesCachedValue), zap.Error(err))
 	}
-	e.dueAt = time.Now().Add(min(tickInterval<<min(e.failures, 10), maxRetryDelay, c.cfg.Refresh))
+
+	backoff := min(tickInterval<<min(e.failures, 10), maxRetryDelay, c.cfg.Refresh)
+	e.dueAt = time.Now().Add(backoff)
 	e.failures++
-	if !hasValue || isWithdrawn(err) {
+	if !usesCachedValue {
 		c.withdraw(e, err)
 	}
 }
@@ -310,16 +347,24 @@ func (c *Cache) store(e *entry, value Value) {
 	} else if hadValue {
 		report.Change = machine.SecretChanged
 	}
+
 	if e.failures > 0 {
 		c.cfg.Log.Info("a secret is readable again", zap.Stringer("source", e.source))
 	}
 	c.setValue(e.source, append([]byte{}, value.Data...))
-	if report.Change != machine.SecretUnchanged || e.version != value.Version || !e.reportBy.IsZero() {
+
+	isNew := report.Change != machine.SecretUnchanged || e.version != value.Version
+	wasRequested := !e.reportBy.IsZero()
+	if isNew || wasRequested {
 		e.reportBy = time.Time{}
 		c.cfg.Report(report)
 	}
-	e.version, e.failures, e.lastError = value.Version, 0, ""
-	e.readAt, e.dueAt = time.Now(), time.Now().Add(c.cfg.Refresh)
+
+	e.version = value.Version
+	e.failures = 0
+	e.lastError = ""
+	e.readAt = time.Now()
+	e.dueAt = e.readAt.Add(c.cfg.Refresh)
 }
 
 // withdraw drops the value of a secret. It passes the error to Config.Report, unless the same error was reported last
@@ -337,6 +382,7 @@ func (c *Cache) withdraw(e *entry, err error) {
 func (c *Cache) setValue(source offers.SecretSource, data []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.size += len(data) - len(c.values[source])
 	if data == nil {
 		delete(c.values, source)

@@ -22,11 +22,13 @@ func (f Files) Read(_ context.Context, path, _ string) (Value, error) {
 		return Value{}, fmt.Errorf("open --secrets_dir: %w", withoutPath(err))
 	}
 	defer func() { _ = root.Close() }()
+
 	file, err := root.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a named pipe would otherwise block
 	if err != nil {
 		return Value{}, classifyOpenError(err)
 	}
 	defer func() { _ = file.Close() }()
+
 	info, err := file.Stat()
 	if err != nil {
 		return Value{}, fmt.Errorf("read the file: %w", withoutPath(err))
@@ -34,6 +36,7 @@ func (f Files) Read(_ context.Context, path, _ string) (Value, error) {
 	if !info.Mode().IsRegular() {
 		return Value{}, withdrawnf("the path is not a regular file")
 	}
+
 	// Read one byte more than the limit, so that the cache can detect and reject an oversized value.
 	data, err := io.ReadAll(io.LimitReader(file, maxValueBytes+1))
 	if err != nil {

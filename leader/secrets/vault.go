@@ -56,6 +56,7 @@ func NewVault(cfg VaultConfig) (*Vault, error) {
 	if os.Getenv(api.EnvVaultAddress) == "" && os.Getenv(api.EnvVaultAgentAddr) == "" {
 		return nil, errors.New("set the environment variable VAULT_ADDR to the URL of Vault")
 	}
+
 	clientConfig := api.DefaultConfig()
 	if clientConfig.Error != nil {
 		return nil, fmt.Errorf("read the VAULT_* variables: %w", clientConfig.Error)
@@ -66,12 +67,14 @@ func NewVault(cfg VaultConfig) (*Vault, error) {
 	// With a timeout of its own, the client cancels a write as soon as the headers of the response have arrived, and the
 	// body is lost. The contexts of all requests have deadlines.
 	clientConfig.Timeout = 0
+
 	client, err := api.NewClient(clientConfig)
 	if err != nil {
 		return nil, fmt.Errorf("create the Vault client: %w", err)
 	}
 	client.ClearToken() // credentials come only from files
 	client.SetWrappingLookupFunc(func(string, string) string { return "" })
+
 	cfg.Path = strings.Trim(path.Clean("/"+cfg.Path), "/")
 	v := &Vault{cfg: cfg, client: client, now: time.Now}
 	_, err = v.readCredentials()
@@ -84,6 +87,7 @@ func (v *Vault) Read(ctx context.Context, name, key string) (Value, error) {
 	if err != nil {
 		return Value{}, err
 	}
+
 	value, err := v.readWithToken(ctx, token, name, key)
 	if statusOf(err) == http.StatusForbidden {
 		// Vault responds with 403 both if access to the path is denied and if the token is invalid. Only denied access
@@ -94,6 +98,7 @@ func (v *Vault) Read(ctx context.Context, name, key string) (Value, error) {
 		}
 		value, err = v.readWithToken(ctx, validToken, name, key)
 	}
+
 	if statusOf(err) == http.StatusForbidden {
 		err = withdrawnf("Vault denies access to it; add the path to the policy of the server's token")
 	}
@@ -108,12 +113,15 @@ func (v *Vault) readWithToken(ctx context.Context, token, name, key string) (Val
 	if err != nil {
 		return Value{}, err
 	}
+
 	secret, err := v.request(ctx, token, http.MethodGet, path.Join(mount.prefix, name), nil)
 	if statusOf(err) == http.StatusNotFound {
 		return Value{}, withdrawnf("it does not exist in Vault")
-	} else if err != nil {
+	}
+	if err != nil {
 		return Value{}, err
 	}
+
 	var out Value
 	fields := secret.Data
 	if mount.isVersion2 {
@@ -122,6 +130,7 @@ func (v *Vault) readWithToken(ctx context.Context, token, name, key string) (Val
 		version, _ := metadata["version"].(json.Number)
 		out.Version, _ = version.Int64()
 	}
+
 	if key == "" {
 		key = defaultVaultKey
 	}
@@ -142,6 +151,7 @@ func (v *Vault) detectMount(ctx context.Context, token string) (*kvMount, error)
 	if mount := v.mount.Load(); mount != nil {
 		return mount, nil
 	}
+
 	info, err := v.request(ctx, token, http.MethodGet, "sys/internal/ui/mounts/"+v.cfg.Path, nil)
 	if err != nil {
 		return nil, fmt.Errorf("find the secrets engine of --vault_path: %w", err)
@@ -149,6 +159,7 @@ func (v *Vault) detectMount(ctx context.Context, token string) (*kvMount, error)
 	if kind := info.Data["type"]; kind != "kv" && kind != "generic" {
 		return nil, withdrawnf("--vault_path is not in a KV secrets engine")
 	}
+
 	mount := &kvMount{prefix: v.cfg.Path}
 	if options, _ := info.Data["options"].(map[string]any); options["version"] == "2" {
 		root, _ := info.Data["path"].(string)
@@ -181,6 +192,7 @@ func statusOf(err error) int {
 func (v *Vault) request(ctx context.Context, token, method, apiPath string, body map[string]string) (*api.Secret, error) {
 	client := v.client.WithNamespace(v.client.Namespace()) // a copy that shares the connections
 	client.SetToken(token)
+
 	var response *api.Response
 	var err error
 	if method == http.MethodGet {
@@ -198,8 +210,10 @@ func (v *Vault) request(ctx context.Context, token, method, apiPath string, body
 	if response.StatusCode != http.StatusOK { // the library does not treat 429 as an error on every path
 		return nil, &statusError{status: response.StatusCode}
 	}
+
 	secret, err := api.ParseSecret(response.Body)
-	if err != nil || secret == nil || secret.Data == nil && secret.Auth == nil {
+	hasContent := secret != nil && (secret.Data != nil || secret.Auth != nil)
+	if err != nil || !hasContent {
 		return nil, errors.New("the response from VAULT_ADDR is incomplete or does not come from Vault")
 	}
 	return secret, nil
@@ -210,8 +224,10 @@ func describeRequestError(err error) error {
 		if e.RawError { // a proxy has responded, so a 403 or 404 says nothing about the secret
 			return fmt.Errorf("the response from VAULT_ADDR has status %d and does not come from Vault", e.StatusCode)
 		}
-		return &statusError{status: e.StatusCode, message: strings.Join(strings.Fields(strings.Join(e.Errors, "; ")), " ")}
+		oneLine := strings.Join(strings.Fields(strings.Join(e.Errors, "; ")), " ")
+		return &statusError{status: e.StatusCode, message: oneLine}
 	}
+
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}

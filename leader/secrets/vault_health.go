@@ -21,6 +21,7 @@ func (v *Vault) Check(ctx context.Context) error {
 	if err != nil && statusOf(describeRequestError(err)) == 0 {
 		return describeRequestError(err)
 	}
+
 	// The lock is held during a login, whose result is not known yet.
 	if !v.mu.TryLock() {
 		return nil

@@ -36,10 +36,12 @@ type vaultLogin struct {
 func (v *Vault) Run(ctx context.Context) {
 	tick := time.NewTicker(tokenCheckInterval)
 	defer tick.Stop()
+
 	for {
 		attemptCtx, cancel := context.WithTimeout(ctx, readTimeout)
 		v.maintainToken(attemptCtx)
 		cancel()
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -53,15 +55,19 @@ func (v *Vault) Run(ctx context.Context) {
 func (v *Vault) maintainToken(ctx context.Context) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	if v.now().Before(v.login.retryAt) {
 		return
 	}
+
 	credentials, _ := v.readCredentials() // logIn reports the error
 	isDue := v.login.lifetime > 0 && !v.now().Before(v.login.renewAt)
 	if isDue && v.login.token != "" {
 		isDue = !v.renewToken(ctx)
 	}
-	if isDue || v.login.token == "" || !maps.Equal(credentials, v.login.credentials) {
+
+	hasNewCredentials := !maps.Equal(credentials, v.login.credentials)
+	if isDue || v.login.token == "" || hasNewCredentials {
 		_ = v.logIn(ctx) // logIn logs the error
 	}
 }
@@ -72,6 +78,7 @@ func (v *Vault) renewToken(ctx context.Context) bool {
 	if err != nil || response.Auth == nil {
 		return false
 	}
+
 	remaining := time.Duration(response.Auth.LeaseDuration) * time.Second
 	if remaining <= v.login.lifetime/2 {
 		return false
@@ -84,6 +91,7 @@ func (v *Vault) renewToken(ctx context.Context) bool {
 func (v *Vault) ensureToken(ctx context.Context) (string, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	if v.login.token != "" {
 		return v.login.token, nil
 	}
@@ -96,6 +104,7 @@ func (v *Vault) replaceInvalidToken(ctx context.Context, token string) (string, 
 	if _, err := v.request(ctx, token, http.MethodGet, lookupSelfPath, nil); statusOf(err) != http.StatusForbidden {
 		return token, err
 	}
+
 	v.mu.Lock()
 	if v.login.token == token {
 		v.login.token = ""
@@ -109,6 +118,7 @@ func (v *Vault) logIn(ctx context.Context) error {
 	if v.now().Before(v.login.retryAt) {
 		return v.login.err
 	}
+
 	login, err := v.requestToken(ctx)
 	if err != nil {
 		if v.login.err == nil && !errors.Is(err, context.Canceled) {
@@ -119,6 +129,7 @@ func (v *Vault) logIn(ctx context.Context) error {
 		v.login.retryAt = v.now().Add(loginRetryDelay)
 		return v.login.err
 	}
+
 	if v.login.token == "" || v.login.err != nil {
 		v.cfg.Log.Info("logged in to Vault", zap.Duration("tokenLifetime", login.lifetime))
 	}
@@ -133,6 +144,7 @@ func (v *Vault) requestToken(ctx context.Context) (vaultLogin, error) {
 	if err != nil {
 		return vaultLogin{}, err
 	}
+
 	if token := credentials["token"]; token != "" {
 		response, err := v.request(ctx, token, http.MethodGet, lookupSelfPath, nil)
 		if err != nil {
@@ -141,35 +153,42 @@ func (v *Vault) requestToken(ctx context.Context) (vaultLogin, error) {
 		lifetime, err := response.TokenTTL()
 		return vaultLogin{token: token, credentials: credentials, lifetime: lifetime}, err
 	}
-	response, err := v.request(ctx, "", http.MethodPut, path.Join("auth", cmp.Or(v.cfg.AuthPath, "approle"), "login"), credentials)
+
+	loginPath := path.Join("auth", cmp.Or(v.cfg.AuthPath, "approle"), "login")
+	response, err := v.request(ctx, "", http.MethodPut, loginPath, credentials)
 	if err != nil {
 		return vaultLogin{}, err
 	}
 	if response.Auth == nil || response.Auth.ClientToken == "" {
 		return vaultLogin{}, errors.New("the response contains no token")
 	}
-	return vaultLogin{token: response.Auth.ClientToken, credentials: credentials,
-		lifetime: time.Duration(response.Auth.LeaseDuration) * time.Second}, nil
+	lifetime := time.Duration(response.Auth.LeaseDuration) * time.Second
+	return vaultLogin{token: response.Auth.ClientToken, credentials: credentials, lifetime: lifetime}, nil
 }
 
 // readCredentials reads the credential files. It returns their contents, keyed by the field names of Vault's login
 // requests.
 func (v *Vault) readCredentials() (map[string]string, error) {
 	type credentialFile struct{ field, description, name string }
-	credentials := make(map[string]string)
 	files := []credentialFile{{"token", "--vault_token_file", v.cfg.TokenFile}}
 	if v.cfg.RoleIDFile != "" {
-		files = []credentialFile{{"role_id", "--vault_role_id_file", v.cfg.RoleIDFile},
-			{"secret_id", "--vault_secret_id_file", v.cfg.SecretIDFile}}
+		files = []credentialFile{
+			{"role_id", "--vault_role_id_file", v.cfg.RoleIDFile},
+			{"secret_id", "--vault_secret_id_file", v.cfg.SecretIDFile},
+		}
 	}
+
+	credentials := make(map[string]string)
 	for _, f := range files {
 		content, err := os.ReadFile(f.name)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", f.description, withoutPath(err))
 		}
-		if credentials[f.field] = strings.TrimSpace(string(content)); credentials[f.field] == "" {
+		value := strings.TrimSpace(string(content))
+		if value == "" {
 			return nil, fmt.Errorf("the file of %s is empty", f.description)
 		}
+		credentials[f.field] = value
 	}
 	return credentials, nil
 }
