@@ -87,70 +87,100 @@ const trueNameRecord = "STADION.name"
 
 // isRuntimeKey reports whether a key belongs to the running servers rather than to the stored state.
 func isRuntimeKey(key string) bool {
-	return strings.HasPrefix(key, "leader/") || strings.HasPrefix(key, dirInstallation) || key == keyRuntime || key == keyDefaults
+	isElectionKey := strings.HasPrefix(key, "leader/")
+	isSetting := key == keyRuntime || key == keyDefaults
+	return isElectionKey || isSetting || strings.HasPrefix(key, dirInstallation)
 }
 
 // Backup writes a consistent copy of all keys below the prefix to w. It needs no fence. It returns the manifest and the
 // numbers of keys written and skipped. A key that contains invalid UTF-8 or a zero byte is skipped, because it is not a
 // valid tar entry name. Only other programs write such keys.
 func (s *Store) Backup(ctx context.Context, w io.Writer) (m Manifest, keys, skipped int, err error) {
-	gz := gzip.NewWriter(w)
-	out := tar.NewWriter(gz)
-	sum := sha256.New()
-	m = Manifest{Format: backupFormat, Prefix: s.opts.Prefix, Created: time.Now().UTC().Truncate(time.Second)}
-	writeEntry := func(name string, data []byte) error {
-		h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: int64(len(data)), ModTime: m.Created}
-		if strings.HasSuffix(name, "/") {
-			h.Name = name + "_"
-			h.PAXRecords = map[string]string{trueNameRecord: name}
-		}
-		if err := out.WriteHeader(h); err != nil {
-			return err
-		}
-		_, err := out.Write(data)
-		return err
-	}
-	first, err := s.db.scan(ctx, s.root, prefixEnd(s.root), 0, 1)
+	m, err = s.newManifest(ctx)
 	if err != nil {
 		return m, 0, 0, fmt.Errorf("backup: %w", err)
 	}
-	m.Revision = first.rev
-	m.Defaults, err = s.Defaults(ctx)
-	if err == nil && s.opts.ReadInstallation != nil {
-		m.Installation, err = s.opts.ReadInstallation(ctx, m.Revision)
-	}
-	if err != nil {
-		return m, 0, 0, fmt.Errorf("backup: %w", err)
-	}
-	manifest, err := json.Marshal(m)
-	if err == nil {
-		err = writeEntry(backupManifest, manifest)
-	}
-	if err == nil {
-		err = s.scanAt(ctx, s.root, prefixEnd(s.root), first.rev, func(p keyValue) error {
-			key := strings.TrimPrefix(p.key, s.root)
-			switch {
-			case isRuntimeKey(key):
-				return nil
-			case !utf8.ValidString(key), strings.ContainsRune(key, 0):
-				skipped++
-				return nil
-			}
-			keys++
-			addToChecksum(sum, key, p.value)
-			return writeEntry(backupRoot+key, p.value)
-		})
-	}
-	if err == nil {
-		err = writeEntry(backupChecksum, fmt.Appendf(nil, "%s %d\n", hex.EncodeToString(sum.Sum(nil)), keys))
-	}
-	if err == nil {
-		err = errors.Join(out.Close(), gz.Close())
-	}
+
+	keys, skipped, err = s.writeArchive(ctx, w, m)
 	if err != nil {
 		return m, 0, 0, fmt.Errorf("backup: %w", err)
 	}
 	return m, keys, skipped, nil
+}
+
+// newManifest returns the manifest of a backup at the current revision.
+func (s *Store) newManifest(ctx context.Context) (Manifest, error) {
+	m := Manifest{Format: backupFormat, Prefix: s.opts.Prefix, Created: time.Now().UTC().Truncate(time.Second)}
+
+	first, err := s.db.scan(ctx, s.root, prefixEnd(s.root), 0, 1)
+	if err != nil {
+		return m, err
+	}
+	m.Revision = first.rev
+
+	m.Defaults, err = s.Defaults(ctx)
+	if err != nil {
+		return m, err
+	}
+
+	if s.opts.ReadInstallation != nil {
+		m.Installation, err = s.opts.ReadInstallation(ctx, m.Revision)
+	}
+	return m, err
+}
+
+// writeArchive writes the manifest, the keys at the manifest's revision and the checksum.
+func (s *Store) writeArchive(ctx context.Context, w io.Writer, m Manifest) (keys, skipped int, err error) {
+	gz := gzip.NewWriter(w)
+	out := tar.NewWriter(gz)
+
+	manifest, err := json.Marshal(m)
+	if err != nil {
+		return 0, 0, err
+	}
+	if err := writeEntry(out, backupManifest, manifest, m.Created); err != nil {
+		return 0, 0, err
+	}
+
+	sum := sha256.New()
+	err = s.scanAt(ctx, s.root, prefixEnd(s.root), m.Revision, func(p keyValue) error {
+		key := strings.TrimPrefix(p.key, s.root)
+		if isRuntimeKey(key) {
+			return nil
+		}
+		isValidName := utf8.ValidString(key) && !strings.ContainsRune(key, 0)
+		if !isValidName {
+			skipped++
+			return nil
+		}
+
+		keys++
+		addToChecksum(sum, key, p.value)
+		return writeEntry(out, backupRoot+key, p.value, m.Created)
+	})
+	if err != nil {
+		return 0, 0, err
+	}
+
+	checksum := fmt.Appendf(nil, "%s %d\n", hex.EncodeToString(sum.Sum(nil)), keys)
+	if err := writeEntry(out, backupChecksum, checksum, m.Created); err != nil {
+		return 0, 0, err
+	}
+	return keys, skipped, errors.Join(out.Close(), gz.Close())
+}
+
+func writeEntry(out *tar.Writer, name string, data []byte, modified time.Time) error {
+	h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: int64(len(data)), ModTime: modified}
+	if strings.HasSuffix(name, "/") {
+		h.Name = name + "_"
+		h.PAXRecords = map[string]string{trueNameRecord: name}
+	}
+
+	if err := out.WriteHeader(h); err != nil {
+		return err
+	}
+	_, err := out.Write(data)
+	return err
 }
 
 // addToChecksum adds a key and its value to a checksum. It includes their lengths, so that moving bytes between a key
@@ -179,8 +209,11 @@ func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
 	if err != nil {
 		return nil, fmt.Errorf("not a Stadion backup: %w", err)
 	}
+
 	a := &Archive{pairs: map[string][]byte{}}
-	sum, size, complete := sha256.New(), 0, false
+	sum := sha256.New()
+	size := 0
+	complete := false
 	in := tar.NewReader(gz)
 	for {
 		h, err := in.Next()
@@ -190,16 +223,20 @@ func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
 		if err != nil {
 			return nil, fmt.Errorf("the backup is damaged: %w", err)
 		}
+
 		if complete {
 			return nil, fmt.Errorf("the backup is damaged: unexpected entry %s after the checksum", h.Name)
 		}
+
 		data, err := io.ReadAll(io.LimitReader(in, int64(limit-size)+1))
 		if err != nil {
 			return nil, fmt.Errorf("the backup is damaged: %s: %w", h.Name, err)
 		}
-		if size += len(h.Name) + len(data) + entryOverhead; size > limit {
+		size += len(h.Name) + len(data) + entryOverhead
+		if size > limit {
 			return nil, fmt.Errorf("%w: its contents exceed %d bytes", ErrBackupTooLarge, limit)
 		}
+
 		key, isRow := strings.CutPrefix(cmp.Or(h.PAXRecords[trueNameRecord], h.Name), backupRoot)
 		switch {
 		case a.Format == 0 && h.Name != backupManifest:
@@ -224,6 +261,7 @@ func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
 			return nil, fmt.Errorf("the backup is damaged: unexpected entry %q", h.Name)
 		}
 	}
+
 	// Read the rest of the gzip stream, because its trailer has its own checksum.
 	if _, err := io.Copy(io.Discard, gz); err != nil {
 		return nil, fmt.Errorf("the backup is damaged: %w", err)
@@ -231,6 +269,7 @@ func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
 	if !complete {
 		return nil, errors.New("the backup is incomplete: the checksum entry is missing")
 	}
+
 	if err := a.finishRedo(); err != nil {
 		return a, err
 	}
@@ -249,6 +288,7 @@ func (a *Archive) finishRedo() error {
 			return fmt.Errorf("check backup schema version: %w", err)
 		}
 	}
+
 	if marker, ok := a.pairs[keyRedo]; ok {
 		redo, err := (&Store{}).readLog(string(marker), a.pairs)
 		if err != nil {
@@ -265,6 +305,7 @@ func (a *Archive) finishRedo() error {
 			}
 		}
 	}
+
 	delete(a.pairs, keyRedo)
 	a.deletePrefix(dirRedo)
 	return nil
@@ -275,8 +316,10 @@ func (a *Archive) finishRedo() error {
 func (a *Archive) pairsToRestore(current map[string][]byte) map[string][]byte {
 	pairs := maps.Clone(a.pairs)
 	maps.DeleteFunc(pairs, func(key string, _ []byte) bool {
-		return isInTable(key, state.TableGateway) || !a.WithTokens && isInTable(key, state.TableToken, state.TableLogin)
+		isUnwantedCredential := !a.WithTokens && isInTable(key, state.TableToken, state.TableLogin)
+		return isUnwantedCredential || isInTable(key, state.TableGateway)
 	})
+
 	for key, value := range current {
 		if isInTable(key, state.TableToken, state.TableLogin, state.TableGateway) {
 			pairs[key] = value
@@ -326,10 +369,13 @@ var errFound = errors.New("found")
 func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.loaded = false
+
 	if err := s.recoverLog(ctx); err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
 	}
+
 	current := map[string][]byte{}
 	err = s.scanAll(ctx, s.root, prefixEnd(s.root), func(p keyValue) error {
 		if key := strings.TrimPrefix(p.key, s.root); !isRuntimeKey(key) {
@@ -340,10 +386,12 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
 	}
+
 	now := core.NewTimestamp(time.Now())
 	if s.opts.Now != nil {
 		now = core.NewTimestamp(s.opts.Now())
 	}
+
 	var pairs map[string][]byte
 	if a.IsTakeover {
 		pairs, err = continueAfterRestore(ctx, a.withJobs(current), nil, now)
@@ -354,6 +402,7 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
 	}
+
 	record, err := s.Generation(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
@@ -362,48 +411,77 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	if a.Defaults != (Defaults{}) {
 		pairs[keyDefaults], _ = json.Marshal(a.Defaults) // Strings can always be encoded.
 	}
+
+	batch := s.diffBatch(current, pairs)
+	if batch.size > maxDecompressedBytes {
+		return 0, fmt.Errorf("restore: %d bytes of changes exceed the batch limit of %d bytes", batch.size, maxDecompressedBytes)
+	}
+
+	s.seqValue = string(current[keySeq])
+	s.pendingLog = nil
+	seq := s.nextSeqAfter(s.seqValue, string(a.pairs[keySeq]))
+	if err := s.writeWithRetries(ctx, seq, batch); err != nil {
+		return 0, fmt.Errorf("restore: %w", err)
+	}
+	s.recordCommit(seq, batch)
+	return volumes, nil
+}
+
+// diffBatch returns the batch that turns the current keys into the wanted ones. It leaves the batch number and the redo
+// log to the commit.
+func (s *Store) diffBatch(current, wanted map[string][]byte) *encodedBatch {
 	batch := &encodedBatch{}
 	for key := range current {
-		if _, stays := pairs[key]; !stays && key != keySeq && key != keyRedo && !strings.HasPrefix(key, dirRedo) {
+		_, stays := wanted[key]
+		belongsToCommit := key == keySeq || key == keyRedo || strings.HasPrefix(key, dirRedo)
+		if !stays && !belongsToCommit {
 			batch.ops = append(batch.ops, op{kind: opDelete, key: s.root + key})
 		}
 	}
-	for key, v := range pairs {
-		if old, ok := current[key]; key != keySeq && (!ok || string(old) != string(v)) {
-			batch.ops = append(batch.ops, op{opPut, s.root + key, v})
+
+	for key, value := range wanted {
+		old, exists := current[key]
+		isUnchanged := exists && string(old) == string(value)
+		if key != keySeq && !isUnchanged {
+			batch.ops = append(batch.ops, op{opPut, s.root + key, value})
 		}
 	}
+
 	slices.SortFunc(batch.ops, func(x, y op) int { return strings.Compare(x.key, y.key) })
 	for _, o := range batch.ops {
 		batch.size += o.size()
 	}
-	if batch.size > maxDecompressedBytes {
-		return 0, fmt.Errorf("restore: %d bytes of changes exceed the batch limit of %d bytes", batch.size, maxDecompressedBytes)
-	}
-	// Batch numbers must never decrease, so continue from the store's number or the archive's, whichever is higher.
-	s.seqValue, s.pendingLog = string(current[keySeq]), nil
+	return batch
+}
+
+// nextSeqAfter returns a batch number above those in the given values of the seq key. Batch numbers must never
+// decrease, so a restore continues from the store's number or the archive's, whichever is higher.
+func (s *Store) nextSeqAfter(values ...string) uint64 {
 	seq := uint64(0)
-	for _, value := range []string{s.seqValue, string(a.pairs[keySeq])} {
+	for _, value := range values {
 		n, err := parseSeq(value)
 		if err != nil {
 			n = uint64(s.fence.Rev) // the same fallback as in Load
 		}
 		seq = max(seq, n+1)
 	}
+	return seq
+}
+
+// writeWithRetries is like write, but retries while the outcome is unknown or smaller transactions may help.
+func (s *Store) writeWithRetries(ctx context.Context, seq uint64, batch *encodedBatch) error {
 	for {
 		err := s.write(ctx, seq, batch)
-		switch {
-		case err == nil:
-			s.recordCommit(seq, batch)
-			return volumes, nil
-		case errors.Is(err, errRequestTooLarge) && s.shrinkTxnLimits():
-		case errors.Is(err, ErrUnavailable) && ctx.Err() == nil:
-			select {
-			case <-time.After(restoreRetryDelay):
-			case <-ctx.Done():
-			}
-		default:
-			return 0, fmt.Errorf("restore: %w", err)
+		if errors.Is(err, errRequestTooLarge) && s.shrinkTxnLimits() {
+			continue
+		}
+		if !errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
+			return err
+		}
+
+		select {
+		case <-time.After(restoreRetryDelay):
+		case <-ctx.Done():
 		}
 	}
 }
@@ -447,6 +525,7 @@ func (s *Store) TakeRuntimeConfig(ctx context.Context) (r RuntimeConfig, err err
 	if len(p.pairs) == 0 {
 		return r, nil
 	}
+
 	if err := s.writeRuntimeConfig(ctx, op{opDelete, s.root + keyRuntime, nil}); err != nil {
 		return r, err
 	}
@@ -457,11 +536,7 @@ func (s *Store) TakeRuntimeConfig(ctx context.Context) (r RuntimeConfig, err err
 }
 
 func (s *Store) writeRuntimeConfig(ctx context.Context, o op) error {
-	res, err := s.db.apply(ctx, guard{fence: s.fence}, []op{o})
-	if err == nil && res.fenced {
-		err = ErrFenced
-	}
-	if err != nil {
+	if err := s.applyOne(ctx, o); err != nil {
 		return fmt.Errorf("write runtime configuration: %w", err)
 	}
 	return nil

@@ -49,11 +49,12 @@ func CheckBackupFile(file string) error {
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("backup to %s: not a regular file", file)
 	}
+
 	probe, err := os.CreateTemp(filepath.Dir(file), atomicfile.TempPattern)
-	if err == nil {
-		err = errors.Join(probe.Close(), os.Remove(probe.Name()))
-	}
 	if err != nil {
+		return fmt.Errorf("backup to %s: %w", file, err)
+	}
+	if err := errors.Join(probe.Close(), os.Remove(probe.Name())); err != nil {
 		return fmt.Errorf("backup to %s: %w", file, err)
 	}
 	return nil
@@ -81,11 +82,13 @@ func ReadManifest(file string) *Manifest {
 	if err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
+
 	in, err := os.Open(file)
 	if err != nil {
 		return nil
 	}
 	defer in.Close()
+
 	unzipped, err := gzip.NewReader(in)
 	if err != nil {
 		return nil
@@ -95,9 +98,9 @@ func ReadManifest(file string) *Manifest {
 	if err != nil || first.Name != backupManifest {
 		return nil
 	}
+
 	var m Manifest
-	err = json.NewDecoder(entries).Decode(&m)
-	if err != nil {
+	if err := json.NewDecoder(entries).Decode(&m); err != nil {
 		return nil
 	}
 	return &m
@@ -111,6 +114,7 @@ func ReadBackupFile(file string) (*Archive, error) {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 	defer in.Close()
+
 	a, err := ReadBackup(in)
 	if err != nil {
 		return nil, fmt.Errorf("restore from %s: %w", file, err)

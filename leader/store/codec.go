@@ -54,17 +54,32 @@ type configRow struct {
 
 func configOf(s core.RunSpec) configRow {
 	v := s.SpecVersionInfo()
-	return configRow{v.RestartedAt, v.SameConfigAs, v.By, v.Owner, v.Number, v.RestoredFrom, v.Canary, v.Engine,
-		v.ReleasedInstances, v.ManuallyScaledAt}
+	return configRow{
+		RestartedAt:       v.RestartedAt,
+		SameConfigAs:      v.SameConfigAs,
+		By:                v.By,
+		Owner:             v.Owner,
+		Number:            v.Number,
+		RestoredFrom:      v.RestoredFrom,
+		Canary:            v.Canary,
+		Engine:            v.Engine,
+		ReleasedInstances: v.ReleasedInstances,
+		ManuallyScaledAt:  v.ManuallyScaledAt,
+	}
 }
 
 // mergeInto returns v with the fields of c filled in.
 func (c configRow) mergeInto(v core.VersionInfo) core.VersionInfo {
-	v.RestartedAt, v.SameConfigAs, v.By = c.RestartedAt, c.SameConfigAs, c.By
+	v.RestartedAt = c.RestartedAt
+	v.SameConfigAs = c.SameConfigAs
+	v.By = c.By
 	v.Owner = c.Owner
-	v.Number, v.RestoredFrom, v.Engine = c.Number, c.RestoredFrom, c.Engine
+	v.Number = c.Number
+	v.RestoredFrom = c.RestoredFrom
 	v.Canary = c.Canary
-	v.ReleasedInstances, v.ManuallyScaledAt = c.ReleasedInstances, c.ManuallyScaledAt
+	v.Engine = c.Engine
+	v.ReleasedInstances = c.ReleasedInstances
+	v.ManuallyScaledAt = c.ManuallyScaledAt
 	return v
 }
 
@@ -88,6 +103,7 @@ func encodeJSON(w state.Write) ([]byte, error) {
 	case *core.Instance:
 		return core.EncodeJSON(instanceToRow(v))
 	}
+
 	if reflect.TypeOf(w.Value) == w.Table.ValueType() {
 		return core.EncodeJSON(w.Value)
 	}
@@ -97,7 +113,10 @@ func encodeJSON(w state.Write) ([]byte, error) {
 // decodeRow decodes a stored row. The key is relative to the root.
 func decodeRow(key string, raw []byte) (state.Write, unknownFields, error) {
 	for _, t := range tables {
-		if name, ok := strings.CutPrefix(key, t.dir); ok && (name != "" || t.dir == keyFramework) {
+		name, isInDir := strings.CutPrefix(key, t.dir)
+		// Only the framework ID of Mesos is stored under the directory's own name.
+		hasValidName := name != "" || t.dir == keyFramework
+		if isInDir && hasValidName {
 			return t.decode(name, raw)
 		}
 	}
@@ -116,6 +135,7 @@ func decodeInstance(name string, raw []byte) (state.Write, unknownFields, error)
 	if err != nil {
 		return w, nil, err
 	}
+
 	i, err := v.toInstance(core.InstanceID(w.Key))
 	w.Value = i
 	return w, unknown, err
@@ -123,48 +143,52 @@ func decodeInstance(name string, raw []byte) (state.Write, unknownFields, error)
 
 func decodeApp(name string, raw []byte) (state.Write, unknownFields, error) {
 	v, unknown, err := decodeAs[appRow](raw)
+	if err != nil {
+		return state.Write{Table: state.TableVersion}, nil, err
+	}
+
 	if v.App == nil {
 		v.App = &core.App{}
 	}
 	if v.VersionInfo != nil {
 		*v.VersionInfo = v.mergeInto(*v.VersionInfo)
 	}
-	return versionWrite(v.App), unknown, checkPatternCost(v.App, checkKeyMatches(err, toKeyName(v.ID)+"/"+v.Version.String(), name))
+	return versionWrite(v.App), unknown, checkDefinition(v.App, name)
 }
 
 func decodePod(name string, raw []byte) (state.Write, unknownFields, error) {
 	v, unknown, err := decodeAs[podRow](raw)
-	if err == nil && v.Pod == nil {
-		err = errors.New("pod definition is missing")
-	}
 	if err != nil {
 		return state.Write{Table: state.TableVersion}, nil, err
 	}
+	if v.Pod == nil {
+		return state.Write{Table: state.TableVersion}, nil, errors.New("pod definition is missing")
+	}
+
 	p := v.Pod.WithVersion(v.Pod.Version, v.mergeInto(v.VersionInfo))
-	return versionWrite(p), unknown, checkPatternCost(p, checkKeyMatches(nil, toKeyName(v.Pod.ID)+"/"+v.Pod.Version.String(), name))
+	return versionWrite(p), unknown, checkDefinition(p, name)
 }
 
 func versionWrite(v core.RunSpec) state.Write {
 	return state.Write{Table: state.TableVersion, Key: fmt.Sprintf("%s@%016d", v.SpecID(), v.SpecVersion()), Value: v}
 }
 
-// checkPatternCost returns err if it is not nil. Otherwise, it rejects a definition whose patterns would take so long to
-// process that every leader would lose its lease. Such a definition can be in the store because an earlier release
-// accepted it.
-func checkPatternCost(v core.RunSpec, err error) error {
-	if err == nil {
-		err = core.CheckStoredPatterns(v)
+// checkDefinition returns an error if a definition does not belong to the key with the given name. It also rejects a
+// definition whose patterns would take so long to process that every leader would lose its lease. Such a definition can
+// be in the store because an earlier release accepted it.
+func checkDefinition(v core.RunSpec, name string) error {
+	if err := checkKeyMatches(toKeyName(v.SpecID())+"/"+v.SpecVersion().String(), name); err != nil {
+		return err
 	}
-	return err
+	return core.CheckStoredPatterns(v)
 }
 
-// checkKeyMatches returns err if it is not nil. Otherwise, it returns an error if the ID inside a value differs from
-// the name in its key.
-func checkKeyMatches(err error, id, name string) error {
-	if err == nil && id != name {
+// checkKeyMatches returns an error if the ID inside a value differs from the name in its key.
+func checkKeyMatches(id, name string) error {
+	if id != name {
 		return fmt.Errorf("value belongs to key %q", id)
 	}
-	return err
+	return nil
 }
 
 // decodeJSON decodes one JSON value into v. It tolerates unknown fields at any depth, and returns the unknown fields of
@@ -178,6 +202,8 @@ func decodeJSON(raw []byte, v any) (unknownFields, error) {
 		}
 		return nil, nil
 	}
+
+	// The strict decoder has failed, so the value is either invalid or has unknown fields.
 	t := reflect.ValueOf(v).Elem()
 	t.SetZero()
 	if err := json.Unmarshal(raw, v); err != nil {
@@ -186,6 +212,7 @@ func decodeJSON(raw []byte, v any) (unknownFields, error) {
 	if t.Kind() != reflect.Struct {
 		return nil, nil
 	}
+
 	unknown := unknownFields{}
 	if err := json.Unmarshal(raw, &unknown); err != nil {
 		return nil, err
@@ -205,6 +232,7 @@ func mergeUnknownFields(raw []byte, unknown unknownFields) ([]byte, error) {
 	if len(unknown) == 0 {
 		return raw, nil
 	}
+
 	all := maps.Clone(unknown)
 	if err := json.Unmarshal(raw, &all); err != nil {
 		return nil, fmt.Errorf("merge unknown fields: %w", err)

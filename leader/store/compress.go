@@ -33,6 +33,7 @@ func compress(raw []byte) ([]byte, error) {
 	if len(raw) <= compressAbove {
 		return raw, nil
 	}
+
 	var b bytes.Buffer
 	b.WriteByte(packDeflate)
 	w, err := flate.NewWriter(&b, flate.BestSpeed)
@@ -53,6 +54,7 @@ func decompress(v []byte) ([]byte, error) {
 	if len(v) == 0 || v[0] != packDeflate {
 		return v, nil
 	}
+
 	raw, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(v[1:])), maxDecompressedBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("decompress value: %w", err)
@@ -81,6 +83,7 @@ func partCount(v []byte) (int, error) {
 	if len(v) == 0 || v[0] != packParts {
 		return 0, nil
 	}
+
 	n, used := binary.Uvarint(v[1:])
 	if used <= 0 || n == 0 || n > maxParts {
 		return 0, errors.New("invalid number of parts")
@@ -102,6 +105,7 @@ func appendPut(ops []op, key string, v []byte, oldParts int) (_ []op, parts int)
 		}
 		v = partsHeader(parts)
 	}
+
 	ops = append(ops, op{opPut, key, v})
 	for n := parts; n < oldParts; n++ {
 		ops = append(ops, op{opDelete, partKey(key, n), nil})

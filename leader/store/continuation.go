@@ -15,15 +15,18 @@ func continueAfterRestore(ctx context.Context, restored, current map[string][]by
 	if err != nil { // A restore is the remedy for a state that cannot be loaded, so it must not depend on that state.
 		currentState = state.New()
 	}
+
 	inMemory := (&Archive{pairs: restored}).Open()
-	st, err := inMemory.Load(ctx)
+	restoredState, err := inMemory.Load(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("load the backup: %w", err)
 	}
-	st.ContinueAfterRestore(&currentState.View, now)
-	if err := inMemory.Commit(ctx, inMemory.Seq()+1, st.Flush()); err != nil {
+
+	restoredState.ContinueAfterRestore(&currentState.View, now)
+	if err := inMemory.Commit(ctx, inMemory.Seq()+1, restoredState.Flush()); err != nil {
 		return nil, fmt.Errorf("encode the restored instances: %w", err)
 	}
+
 	pairs := make(map[string][]byte, len(restored))
 	err = inMemory.scanAll(ctx, inMemory.root, prefixEnd(inMemory.root), func(p keyValue) error {
 		pairs[strings.TrimPrefix(p.key, inMemory.root)] = p.value

@@ -25,6 +25,7 @@ func (s *Store) Defaults(ctx context.Context) (Defaults, error) {
 	if len(p.pairs) == 0 {
 		return d, nil
 	}
+
 	if err := json.Unmarshal(p.pairs[0].value, &d); err != nil {
 		return d, fmt.Errorf("decode the key %s: %w", s.root+keyDefaults, err)
 	}
@@ -37,15 +38,12 @@ func (s *Store) PutDefaults(ctx context.Context, d Defaults) error {
 	if err != nil || recorded == d {
 		return err
 	}
+
 	raw, err := json.Marshal(d)
 	if err != nil {
 		return fmt.Errorf("encode the defaults: %w", err)
 	}
-	res, err := s.db.apply(ctx, guard{fence: s.fence}, []op{{opPut, s.root + keyDefaults, raw}})
-	if err == nil && res.fenced {
-		err = ErrFenced
-	}
-	if err != nil {
+	if err := s.applyOne(ctx, op{opPut, s.root + keyDefaults, raw}); err != nil {
 		return fmt.Errorf("record the defaults: %w", err)
 	}
 	return nil

@@ -35,6 +35,7 @@ type etcdBackend struct {
 func (e *etcdBackend) apply(ctx context.Context, g guard, ops []op) (txnResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
+
 	cmps := []clientv3.Cmp{clientv3.Compare(clientv3.CreateRevision(g.fence.Key), "=", g.fence.Rev)}
 	elseOps := []clientv3.Op{clientv3.OpGet(g.fence.Key, clientv3.WithKeysOnly())}
 	if g.key != "" {
@@ -45,6 +46,7 @@ func (e *etcdBackend) apply(ctx context.Context, g guard, ops []op) (txnResult, 
 			cmps = append(cmps, clientv3.Compare(clientv3.Value(g.key), "=", g.want))
 		}
 	}
+
 	thenOps := make([]clientv3.Op, len(ops))
 	// This Op is reused for all puts, because each call of OpPut allocates and copies the value.
 	put := clientv3.OpPut("", "")
@@ -60,6 +62,7 @@ func (e *etcdBackend) apply(ctx context.Context, g guard, ops []op) (txnResult, 
 			thenOps[i] = clientv3.OpDelete(o.key, clientv3.WithPrefix())
 		}
 	}
+
 	resp, err := e.c.Txn(ctx).If(cmps...).Then(nestOps(thenOps, e.opsPerLevel)...).Else(elseOps...).Commit()
 	if err != nil {
 		return txnResult{}, translateError(err)
@@ -68,6 +71,7 @@ func (e *etcdBackend) apply(ctx context.Context, g guard, ops []op) (txnResult, 
 	if res.ok {
 		return res, nil
 	}
+
 	leader := resp.Responses[0].GetResponseRange().Kvs
 	res.fenced = len(leader) == 0 || leader[0].CreateRevision != g.fence.Rev
 	if len(resp.Responses) > 1 {
@@ -83,6 +87,7 @@ func nestOps(ops []clientv3.Op, opsPerLevel int) []clientv3.Op {
 	if len(ops) <= opsPerLevel {
 		return ops
 	}
+
 	inner := opsPerLevel - opsPerLevel/2
 	out := make([]clientv3.Op, 0, len(ops)/inner+1)
 	for part := range slices.Chunk(ops, inner) {
@@ -94,10 +99,12 @@ func nestOps(ops []clientv3.Op, opsPerLevel int) []clientv3.Op {
 func (e *etcdBackend) scan(ctx context.Context, from, end string, rev int64, limit int) (page, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
+
 	resp, err := e.c.Get(ctx, from, clientv3.WithRange(end), clientv3.WithRev(rev), clientv3.WithLimit(int64(limit)))
 	if err != nil {
 		return page{}, translateError(err)
 	}
+
 	p := page{pairs: make([]keyValue, len(resp.Kvs)), more: resp.More, rev: resp.Header.Revision}
 	if rev != 0 {
 		p.rev = rev

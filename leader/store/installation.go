@@ -20,6 +20,7 @@ func (s *Store) Generation(ctx context.Context) (fence.Record, error) {
 	if err != nil {
 		return fence.Record{}, fmt.Errorf("read the generation: %w", err)
 	}
+
 	var record fence.Record
 	if len(p.pairs) > 0 {
 		_ = json.Unmarshal(p.pairs[0].value, &record) // A recovery must be able to replace a damaged record.
@@ -30,11 +31,7 @@ func (s *Store) Generation(ctx context.Context) (fence.Record, error) {
 // PutGeneration replaces the installation's record. It returns ErrFenced if the term has ended.
 func (s *Store) PutGeneration(ctx context.Context, record fence.Record) error {
 	encoded, _ := json.Marshal(record) // Plain values cannot fail.
-	res, err := s.db.apply(ctx, guard{fence: s.fence}, []op{{opPut, s.root + keyGeneration, encoded}})
-	if err == nil && res.fenced {
-		err = ErrFenced
-	}
-	if err != nil {
+	if err := s.applyOne(ctx, op{opPut, s.root + keyGeneration, encoded}); err != nil {
 		return fmt.Errorf("write the generation: %w", err)
 	}
 	return nil

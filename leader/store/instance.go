@@ -104,63 +104,112 @@ func fromOffset(d *int64, base core.Timestamp) core.Timestamp {
 }
 
 func instanceToRow(i *core.Instance) instanceRow {
-	r := instanceRow{Format: instanceVersion, Version: int64(i.Version), Since: int64(i.Since), Pod: i.Pod, Role: i.Role,
-		Cond: i.Condition.String(), Active: toOffset(i.ActiveSince, i.Since), Queued: toOffset(i.QueuedAt, i.Since),
-		Healthy: i.Healthy, Incarnation: i.Incarnation, KillReason: i.KillReason}
-	r.BoundTo = i.BoundTo
-	r.IsReady = i.IsReady
-	r.IsInherited = i.IsInherited
-	r.WasAvailable = i.WasAvailable
+	r := instanceRow{
+		Format:       instanceVersion,
+		Version:      int64(i.Version),
+		Since:        int64(i.Since),
+		Pod:          i.Pod,
+		Role:         i.Role,
+		Cond:         i.Condition.String(),
+		Active:       toOffset(i.ActiveSince, i.Since),
+		Queued:       toOffset(i.QueuedAt, i.Since),
+		Healthy:      i.Healthy,
+		Incarnation:  i.Incarnation,
+		Agent:        agentToRow(i.Agent),
+		Reservation:  reservationToRow(i.Reservation, i.Since),
+		KillReason:   i.KillReason,
+		BoundTo:      i.BoundTo,
+		IsReady:      i.IsReady,
+		WasAvailable: i.WasAvailable,
+		IsInherited:  i.IsInherited,
+	}
+
 	if i.Goal != core.GoalRunning {
 		r.Goal = i.Goal.String()
-	}
-	if a := i.Agent; a != nil {
-		r.Agent = &agentRow{Engine: a.Engine, Host: a.Host, ID: a.ID, Region: a.Region, Zone: a.Zone,
-			HasPrivatePorts: a.HasPrivatePorts}
-		for _, x := range a.Attributes {
-			r.Agent.Attrs = append(r.Agent.Attrs, [2]string{x.Name, x.Value})
-		}
 	}
 	for n := range i.Tasks {
 		r.Tasks = append(r.Tasks, taskToRow(i, &i.Tasks[n]))
 	}
-	if v := i.Reservation; v != nil {
-		r.Reservation = &reservationRow{ID: v.ID, New: v.IsUnused, Deadline: toOffset(v.Deadline, i.Since),
-			Principal: v.Principal, Framework: v.Framework, Retained: v.IsRetained}
-		r.Reservation.Orphaned = toOffset(v.OrphanedAt, i.Since)
-		if h := v.Resources; h != (core.Resources{}) {
-			r.Reservation.Resources = &[4]float64{h.CPUs, h.Mem, h.Disk, h.GPUs}
+	return r
+}
+
+func agentToRow(a *core.AgentInfo) *agentRow {
+	if a == nil {
+		return nil
+	}
+
+	r := &agentRow{Engine: a.Engine, Host: a.Host, ID: a.ID, Region: a.Region, Zone: a.Zone, HasPrivatePorts: a.HasPrivatePorts}
+	for _, attribute := range a.Attributes {
+		r.Attrs = append(r.Attrs, [2]string{attribute.Name, attribute.Value})
+	}
+	return r
+}
+
+func reservationToRow(v *core.Reservation, since core.Timestamp) *reservationRow {
+	if v == nil {
+		return nil
+	}
+
+	r := &reservationRow{
+		ID:        v.ID,
+		Orphaned:  toOffset(v.OrphanedAt, since),
+		Retained:  v.IsRetained,
+		New:       v.IsUnused,
+		Deadline:  toOffset(v.Deadline, since),
+		Principal: v.Principal,
+		Framework: v.Framework,
+	}
+	if held := v.Resources; held != (core.Resources{}) {
+		r.Resources = &[4]float64{held.CPUs, held.Mem, held.Disk, held.GPUs}
+	}
+
+	for n, volume := range v.Volumes {
+		r.Volumes = append(r.Volumes, [2]string{volume.ID, volume.ContainerPath})
+		if volume.Size != 0 {
+			r.Sizes = appendAt(r.Sizes, n, volume.Size)
 		}
-		for n, x := range v.Volumes {
-			r.Reservation.Volumes = append(r.Reservation.Volumes, [2]string{x.ID, x.ContainerPath})
-			if x.Size != 0 {
-				r.Reservation.Sizes = append(append(r.Reservation.Sizes, make([]float64, n-len(r.Reservation.Sizes))...), x.Size)
-			}
-			if x.DeleteRequested {
-				r.Reservation.DeleteRequested = append(append(r.Reservation.DeleteRequested,
-					make([]bool, n-len(r.Reservation.DeleteRequested))...), true)
-			}
+		if volume.DeleteRequested {
+			r.DeleteRequested = appendAt(r.DeleteRequested, n, true)
 		}
 	}
 	return r
 }
 
+// appendAt pads a list with zero values and appends a value, so that the value has the given index.
+func appendAt[T any](list []T, index int, value T) []T {
+	list = append(list, make([]T, index-len(list))...)
+	return append(list, value)
+}
+
 func taskToRow(i *core.Instance, t *core.Task) taskRow {
-	r := taskRow{Staged: toOffset(t.StagedAt, i.Since), Started: toOffset(t.StartedAt, i.Since), Ports: t.HostPorts, IPs: t.IPs}
+	r := taskRow{
+		Number:  taskNumber(i.ID, t),
+		Staged:  toOffset(t.StagedAt, i.Since),
+		Started: toOffset(t.StartedAt, i.Since),
+		Ports:   t.HostPorts,
+		IPs:     t.IPs,
+	}
+
 	if t.Container != core.AppContainer {
 		r.Container = t.Container
 	}
-	r.Number = taskNumber(i.ID, t)
 	if r.Number == 0 {
 		r.ID = string(t.ID)
 	}
 	if t.Condition != i.Condition {
 		r.Cond = t.Condition.String()
 	}
+
 	if s := t.Status; s != nil {
-		r.Status = &statusRow{State: strings.TrimPrefix(string(s.State), statePrefix), Reason: s.Reason,
-			Message: s.Message, At: toOffset(s.At, i.Since), Healthy: s.Healthy, Check: s.Check,
-			Unreachable: toOffset(s.UnreachableSince, i.Since)}
+		r.Status = &statusRow{
+			State:       strings.TrimPrefix(string(s.State), statePrefix),
+			Reason:      s.Reason,
+			Message:     s.Message,
+			At:          toOffset(s.At, i.Since),
+			Healthy:     s.Healthy,
+			Check:       s.Check,
+			Unreachable: toOffset(s.UnreachableSince, i.Since),
+		}
 	}
 	return r
 }
@@ -189,15 +238,31 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 	if r.Format < 1 || r.Format > instanceVersion {
 		return nil, fmt.Errorf("unknown instance format %d", r.Format)
 	}
+
 	since := core.Timestamp(r.Since)
-	i := &core.Instance{ID: id, Spec: id.Spec(), Pod: r.Pod, Version: core.Timestamp(r.Version), Role: r.Role,
-		Since:       since,
-		ActiveSince: fromOffset(r.Active, since), QueuedAt: fromOffset(r.Queued, since), Healthy: r.Healthy,
-		Incarnation: r.Incarnation, KillReason: r.KillReason, BoundTo: r.BoundTo, IsReady: r.IsReady, WasAvailable: r.WasAvailable,
-		IsInherited: r.IsInherited}
+	i := &core.Instance{
+		ID:           id,
+		Spec:         id.Spec(),
+		Pod:          r.Pod,
+		Version:      core.Timestamp(r.Version),
+		Role:         r.Role,
+		Since:        since,
+		ActiveSince:  fromOffset(r.Active, since),
+		QueuedAt:     fromOffset(r.Queued, since),
+		Healthy:      r.Healthy,
+		Incarnation:  r.Incarnation,
+		Agent:        r.Agent.toAgent(),
+		Reservation:  r.Reservation.toReservation(since),
+		KillReason:   r.KillReason,
+		BoundTo:      r.BoundTo,
+		IsReady:      r.IsReady,
+		WasAvailable: r.WasAvailable,
+		IsInherited:  r.IsInherited,
+	}
 	if i.Spec == "" {
 		return nil, fmt.Errorf("invalid instance ID %q", id)
 	}
+
 	var ok bool
 	if i.Condition, ok = core.ParseCondition(r.Cond); !ok {
 		return nil, fmt.Errorf("unknown condition %q", r.Cond)
@@ -207,13 +272,7 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 			return nil, fmt.Errorf("unknown goal %q", r.Goal)
 		}
 	}
-	if a := r.Agent; a != nil {
-		i.Agent = &core.AgentInfo{Engine: a.Engine, Host: a.Host, ID: a.ID, Region: a.Region, Zone: a.Zone,
-			HasPrivatePorts: a.HasPrivatePorts}
-		for _, x := range a.Attrs {
-			i.Agent.Attributes = append(i.Agent.Attributes, core.Attribute{Name: x[0], Value: x[1]})
-		}
-	}
+
 	for n := range r.Tasks {
 		t, err := r.Tasks[n].toTask(i)
 		if err != nil {
@@ -221,44 +280,87 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 		}
 		i.Tasks = append(i.Tasks, t)
 	}
-	if v := r.Reservation; v != nil {
-		i.Reservation = &core.Reservation{ID: v.ID, IsUnused: v.New, Deadline: fromOffset(v.Deadline, since),
-			Principal: v.Principal, Framework: v.Framework,
-			OrphanedAt: fromOffset(v.Orphaned, since), IsRetained: v.Retained}
-		if h := v.Resources; h != nil {
-			i.Reservation.Resources = core.Resources{CPUs: h[0], Mem: h[1], Disk: h[2], GPUs: h[3]}
-		}
-		for n, x := range v.Volumes {
-			volume := core.Volume{ID: x[0], ContainerPath: x[1],
-				DeleteRequested: n < len(v.DeleteRequested) && v.DeleteRequested[n]}
-			if n < len(v.Sizes) {
-				volume.Size = v.Sizes[n]
-			}
-			i.Reservation.Volumes = append(i.Reservation.Volumes, volume)
-		}
-	}
 	return i, nil
 }
 
+func (r *agentRow) toAgent() *core.AgentInfo {
+	if r == nil {
+		return nil
+	}
+
+	a := &core.AgentInfo{Engine: r.Engine, Host: r.Host, ID: r.ID, Region: r.Region, Zone: r.Zone, HasPrivatePorts: r.HasPrivatePorts}
+	for _, attribute := range r.Attrs {
+		a.Attributes = append(a.Attributes, core.Attribute{Name: attribute[0], Value: attribute[1]})
+	}
+	return a
+}
+
+func (r *reservationRow) toReservation(since core.Timestamp) *core.Reservation {
+	if r == nil {
+		return nil
+	}
+
+	v := &core.Reservation{
+		ID:         r.ID,
+		OrphanedAt: fromOffset(r.Orphaned, since),
+		IsRetained: r.Retained,
+		IsUnused:   r.New,
+		Deadline:   fromOffset(r.Deadline, since),
+		Principal:  r.Principal,
+		Framework:  r.Framework,
+	}
+	if held := r.Resources; held != nil {
+		v.Resources = core.Resources{CPUs: held[0], Mem: held[1], Disk: held[2], GPUs: held[3]}
+	}
+
+	for n, names := range r.Volumes {
+		volume := core.Volume{ID: names[0], ContainerPath: names[1]}
+		if n < len(r.Sizes) {
+			volume.Size = r.Sizes[n]
+		}
+		if n < len(r.DeleteRequested) {
+			volume.DeleteRequested = r.DeleteRequested[n]
+		}
+		v.Volumes = append(v.Volumes, volume)
+	}
+	return v
+}
+
 func (r *taskRow) toTask(i *core.Instance) (core.Task, error) {
-	t := core.Task{ID: core.TaskID(r.ID), Container: r.Container, Condition: i.Condition,
-		StagedAt: fromOffset(r.Staged, i.Since), StartedAt: fromOffset(r.Started, i.Since), HostPorts: r.Ports, IPs: r.IPs}
+	t := core.Task{
+		ID:        core.TaskID(r.ID),
+		Container: r.Container,
+		Condition: i.Condition,
+		StagedAt:  fromOffset(r.Staged, i.Since),
+		StartedAt: fromOffset(r.Started, i.Since),
+		HostPorts: r.Ports,
+		IPs:       r.IPs,
+	}
+
 	if t.Container == "" {
 		t.Container = core.AppContainer
 	}
 	if t.ID == "" {
 		t.ID = i.ID.TaskID(t.Container, r.Number)
 	}
+
 	if r.Cond != "" {
 		var ok bool
 		if t.Condition, ok = core.ParseCondition(r.Cond); !ok {
 			return t, fmt.Errorf("unknown condition %q for task %s", r.Cond, t.ID)
 		}
 	}
+
 	if s := r.Status; s != nil {
-		t.Status = &core.TaskStatus{State: core.TaskState(statePrefix + s.State), Reason: s.Reason, Message: s.Message,
-			At:      fromOffset(s.At, i.Since),
-			Healthy: s.Healthy, Check: s.Check, UnreachableSince: fromOffset(s.Unreachable, i.Since)}
+		t.Status = &core.TaskStatus{
+			State:            core.TaskState(statePrefix + s.State),
+			Reason:           s.Reason,
+			Message:          s.Message,
+			At:               fromOffset(s.At, i.Since),
+			Healthy:          s.Healthy,
+			Check:            s.Check,
+			UnreachableSince: fromOffset(s.Unreachable, i.Since),
+		}
 	}
 	return t, nil
 }

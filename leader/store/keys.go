@@ -61,6 +61,7 @@ func instanceName(id string) string {
 	if i < 0 {
 		return id
 	}
+
 	spec, rest := id[:i], id[i+1:]
 	if uuid, ok := strings.CutPrefix(rest, "instance-"); ok {
 		return spec + "/" + uuid
@@ -76,6 +77,7 @@ func instanceID(name string) string {
 	if i < 0 {
 		return name
 	}
+
 	spec, rest := name[:i], name[i+1:]
 	if strings.HasPrefix(rest, "marathon-") {
 		return spec + "." + rest
@@ -89,6 +91,7 @@ func versionName(key string) (string, error) {
 	if i < 0 {
 		return "", fmt.Errorf("version key %q has no timestamp", key)
 	}
+
 	ms, err := strconv.ParseInt(key[i+1:], 10, 64)
 	if err != nil {
 		return "", fmt.Errorf("parse version key %q: %w", key, err)
@@ -99,7 +102,8 @@ func versionName(key string) (string, error) {
 // isReserved reports whether a key is used for something other than a state row.
 func isReserved(key string) bool {
 	for _, r := range reservedKeys {
-		if key == r || strings.HasSuffix(r, "/") && strings.HasPrefix(key, r) {
+		isBelow := strings.HasSuffix(r, "/") && strings.HasPrefix(key, r)
+		if key == r || isBelow {
 			return true
 		}
 	}
@@ -114,6 +118,7 @@ func parseSeq(s string) (uint64, error) {
 	if s == "" {
 		return 0, nil
 	}
+
 	n, _, _ := strings.Cut(s, " ")
 	seq, err := strconv.ParseUint(n, 10, 64)
 	if err != nil {

@@ -30,14 +30,18 @@ func (s *Store) Load(ctx context.Context) (*state.State, error) { return s.LoadW
 func (s *Store) LoadWith(ctx context.Context, p *Preloader) (*state.State, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.parts, s.unknown, s.quarantined = map[string]int{}, map[string]unknownFields{}, nil
+
+	s.parts = map[string]int{}
+	s.unknown = map[string]unknownFields{}
+	s.quarantined = nil
 	if err := s.checkSchema(ctx); err != nil {
 		return nil, fmt.Errorf("load: %w", err)
 	}
 	if err := s.recoverLog(ctx); err != nil {
 		return nil, fmt.Errorf("load: %w", err)
 	}
-	l := &loader{s: s, st: state.New(), parts: map[string][]byte{}, agents: map[string]*core.AgentInfo{}}
+
+	l := &loader{s: s, state: state.New(), parts: map[string][]byte{}, agents: map[string]*core.AgentInfo{}}
 	l.ranges = []keyRange{{s.root, prefixEnd(s.root)}}
 	if p != nil {
 		history := p.take(ctx, s)
@@ -48,6 +52,7 @@ func (s *Store) LoadWith(ctx context.Context, p *Preloader) (*state.State, error
 	if err := l.read(ctx, l.addRow); err != nil {
 		return nil, fmt.Errorf("load: %w", err)
 	}
+
 	seq, err := parseSeq(l.seq)
 	if err != nil {
 		s.quarantine(keySeq, err)
@@ -55,13 +60,18 @@ func (s *Store) LoadWith(ctx context.Context, p *Preloader) (*state.State, error
 		// substitute, because it grows with every batch.
 		seq = uint64(s.fence.Rev)
 	}
+
 	l.joinParts()
-	for _, id := range l.st.FinishLoad() {
+	for _, id := range l.state.FinishLoad() {
 		s.quarantine(dirSpecs+toKeyName(id), errors.New("the current version is missing"))
 	}
-	s.seq, s.seqValue, s.pendingLog, s.loaded = seq, l.seq, nil, true
+
+	s.seq = seq
+	s.seqValue = l.seq
+	s.pendingLog = nil
+	s.loaded = true
 	s.storedSeq.Store(seq)
-	return l.st, nil
+	return l.state, nil
 }
 
 // checkSchema writes this release's layout version to the schema key if the stored version is missing or older. It
@@ -81,6 +91,7 @@ func (s *Store) checkSchema(ctx context.Context) error {
 			s.rev = res.rev
 			return nil
 		}
+
 		stored, err := parseSchema([]byte(res.found))
 		if err != nil {
 			s.quarantine(keySchema, err)
@@ -99,7 +110,7 @@ func (s *Store) checkSchema(ctx context.Context) error {
 // loader holds the state of a load in progress.
 type loader struct {
 	s         *Store
-	st        *state.State
+	state     *state.State
 	ranges    []keyRange // the keys to read
 	rev       int64      // revision to read at; 0 means the current one, and requires a single range
 	seq       string
@@ -124,19 +135,20 @@ type loadedRow struct {
 func (l *loader) read(ctx context.Context, add func(*loadedRow)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	pages := make(chan []loadedRow, 1)
 	failed := make(chan error, 1)
 	go func() {
 		defer close(pages)
 		for _, keys := range l.ranges {
-			err := l.fetch(ctx, keys, pages)
-			if err != nil {
+			if err := l.fetch(ctx, keys, pages); err != nil {
 				failed <- err
 				return
 			}
 		}
 		failed <- nil
 	}()
+
 	for rows := range pages {
 		decodeAll(rows)
 		for i := range rows {
@@ -152,6 +164,7 @@ func (l *loader) fetch(ctx context.Context, keys keyRange, pages chan<- []loaded
 		for i, kv := range pairs {
 			rows[i] = loadedRow{key: strings.TrimPrefix(kv.key, l.s.root), raw: kv.value}
 		}
+
 		select {
 		case pages <- rows:
 			return nil
@@ -189,7 +202,9 @@ func (s *Store) scanPages(ctx context.Context, from, end string, rev int64, f fu
 		if err := f(p.pairs); err != nil {
 			return err
 		}
-		if rev = p.rev; !w.next(p, s.opts.PageSize) {
+
+		rev = p.rev // Later pages must show the same revision as the first.
+		if !w.next(p, s.opts.PageSize) {
 			return nil
 		}
 	}
@@ -221,6 +236,7 @@ func (r *loadedRow) decode() {
 		r.err = errSplit
 		return
 	}
+
 	raw, err := decompress(r.raw)
 	if err != nil {
 		r.err = err
@@ -237,6 +253,7 @@ func (l *loader) addRow(r *loadedRow) {
 	case strings.HasPrefix(r.key, dirParts):
 		l.parts[r.key] = r.raw
 	case isReserved(r.key):
+		return
 	case errors.Is(r.err, errSplit):
 		l.splitRows = append(l.splitRows, keyValue{r.key, r.raw})
 	case r.err != nil:
@@ -245,7 +262,7 @@ func (l *loader) addRow(r *loadedRow) {
 		if i, ok := r.write.Value.(*core.Instance); ok {
 			l.shareAgent(i)
 		}
-		if err := l.st.Load(r.write); err != nil {
+		if err := l.state.Load(r.write); err != nil {
 			l.s.quarantine(r.key, err)
 			return
 		}
@@ -277,6 +294,7 @@ func (l *loader) joinParts() {
 			continue
 		}
 		l.s.parts[h.key] = n
+
 		r := loadedRow{key: h.key}
 		for i := range n {
 			p, ok := l.parts[partKey(h.key, i)]
@@ -286,6 +304,7 @@ func (l *loader) joinParts() {
 			}
 			r.raw = append(r.raw, p...)
 		}
+
 		if r.err == nil {
 			r.decode()
 		}
@@ -307,9 +326,11 @@ func (s *Store) quarantine(key string, err error) {
 			}
 		}
 	}
+
 	// Report instances and definitions even beyond the limit. The scheduler needs these entries to protect their tasks
 	// and volumes from cleanup.
-	if len(s.quarantined) < maxQuarantined || q.Instance != "" || q.Spec != "" {
+	isProtective := q.Instance != "" || q.Spec != ""
+	if len(s.quarantined) < maxQuarantined || isProtective {
 		s.quarantined = append(s.quarantined, q)
 	}
 }

@@ -65,7 +65,10 @@ func (m *Memory) Keys() map[string]int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := make(map[string]int, m.data.Len())
-	m.data.Scan(func(k string, v []byte) bool { out[k] = len(v); return true })
+	m.data.Scan(func(k string, v []byte) bool {
+		out[k] = len(v)
+		return true
+	})
 	return out
 }
 
@@ -88,6 +91,7 @@ func (m *Memory) apply(_ context.Context, g guard, ops []op) (txnResult, error) 
 		}
 		m.Watch(len(ops), size)
 	}
+
 	fault := NoFault
 	if m.Faults != nil {
 		fault = m.Faults()
@@ -98,6 +102,7 @@ func (m *Memory) apply(_ context.Context, g guard, ops []op) (txnResult, error) 
 	case OutOfSpace:
 		return txnResult{}, ErrNoSpace
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	res := m.applyLocked(g, ops)
@@ -113,9 +118,11 @@ func (m *Memory) applyLocked(g guard, ops []op) txnResult {
 		found, _ := m.data.Get(g.key)
 		res.found = string(found)
 	}
-	if res.fenced || g.key != "" && res.found != g.want {
+	hasOtherValue := g.key != "" && res.found != g.want
+	if res.fenced || hasOtherValue {
 		return res
 	}
+
 	m.rev++
 	for _, o := range ops {
 		switch o.kind {
@@ -124,26 +131,33 @@ func (m *Memory) applyLocked(g guard, ops []op) txnResult {
 		case opDelete:
 			m.data.Delete(o.key)
 		case opDeletePrefix:
-			var gone []string
-			m.data.Ascend(o.key, func(k string, _ []byte) bool {
-				if strings.HasPrefix(k, o.key) {
-					gone = append(gone, k)
-					return true
-				}
-				return false
-			})
-			for _, k := range gone {
-				m.data.Delete(k)
-			}
+			m.deletePrefix(o.key)
 		}
 	}
 	return txnResult{ok: true, rev: m.rev}
+}
+
+// deletePrefix deletes all keys with a prefix. The caller must hold m.mu.
+func (m *Memory) deletePrefix(prefix string) {
+	var keys []string
+	m.data.Ascend(prefix, func(k string, _ []byte) bool {
+		if !strings.HasPrefix(k, prefix) {
+			return false
+		}
+		keys = append(keys, k)
+		return true
+	})
+
+	for _, k := range keys {
+		m.data.Delete(k)
+	}
 }
 
 // scan always reads the current data. There is only one writer at a time, so a load does not need old revisions.
 func (m *Memory) scan(_ context.Context, from, end string, _ int64, limit int) (page, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	p := page{rev: m.rev}
 	m.data.Ascend(from, func(k string, v []byte) bool {
 		if k >= end {

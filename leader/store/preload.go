@@ -48,8 +48,8 @@ type Preloader struct {
 
 // historyCopy holds all rows in historyDirs at one revision. Its maps use relative keys, and each row is in one of them.
 type historyCopy struct {
-	st     *state.State
-	loaded map[string]state.Write // the rows in st
+	state  *state.State
+	loaded map[string]state.Write // the rows in state
 	// irregular holds the rows that need the bookkeeping of a term, because they are split, are unreadable or have
 	// unknown fields.
 	irregular map[string][]byte
@@ -58,8 +58,13 @@ type historyCopy struct {
 
 // NewPreloader returns a Preloader. The caller must call Run.
 func NewPreloader(c *clientv3.Client, o Options) *Preloader {
-	return &Preloader{client: c, store: New(c, Fence{}, o), ready: make(chan struct{}), requests: make(chan int64),
-		done: make(chan struct{})}
+	return &Preloader{
+		client:   c,
+		store:    New(c, Fence{}, o),
+		ready:    make(chan struct{}),
+		requests: make(chan int64),
+		done:     make(chan struct{}),
+	}
 }
 
 // Ready returns a channel that is closed when the first attempt to read the history has succeeded or failed.
@@ -71,20 +76,14 @@ func (p *Preloader) Run(ctx context.Context, report func(error)) {
 	defer close(p.done)
 	markReady := sync.OnceFunc(func() { close(p.ready) })
 	for {
-		history, err := p.read(ctx)
-		markReady()
-		isRequested := false
-		if err == nil {
-			isRequested, err = p.follow(ctx, history)
-		}
-		if err == nil {
-			p.result = history
-		} else if ctx.Err() == nil {
+		isRequested, err := p.maintainCopy(ctx, markReady)
+		if err != nil && ctx.Err() == nil {
 			report(err)
 		}
 		if isRequested {
 			return
 		}
+
 		select {
 		case <-time.After(preloadRetryInterval):
 		case <-p.requests:
@@ -95,6 +94,23 @@ func (p *Preloader) Run(ctx context.Context, report func(error)) {
 	}
 }
 
+// maintainCopy reads the history and follows its changes. It sets p.result if the copy has reached the revision that a
+// new leader has requested.
+func (p *Preloader) maintainCopy(ctx context.Context, markReady func()) (isRequested bool, err error) {
+	history, err := p.read(ctx)
+	markReady()
+	if err != nil {
+		return false, err
+	}
+
+	isRequested, err = p.follow(ctx, history)
+	if err != nil {
+		return isRequested, err
+	}
+	p.result = history
+	return isRequested, nil
+}
+
 // read returns the history at the current revision.
 func (p *Preloader) read(ctx context.Context) (*historyCopy, error) {
 	s := p.store
@@ -102,7 +118,8 @@ func (p *Preloader) read(ctx context.Context) (*historyCopy, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the current revision: %w", err)
 	}
-	h := &historyCopy{st: state.New(), loaded: map[string]state.Write{}, irregular: map[string][]byte{}, rev: current.rev}
+
+	h := &historyCopy{state: state.New(), loaded: map[string]state.Write{}, irregular: map[string][]byte{}, rev: current.rev}
 	l := &loader{s: s, rev: h.rev}
 	for _, dir := range historyDirs {
 		l.ranges = append(l.ranges, keyRange{s.root + dir, prefixEnd(s.root + dir)})
@@ -116,10 +133,12 @@ func (p *Preloader) follow(ctx context.Context, h *historyCopy) (isRequested boo
 	defer watcher.Close()
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
+
 	// Watch blocks until etcd responds, and a new leader must not wait for that without a limit.
 	watchTimer := time.AfterFunc(p.store.opts.Timeout, cancel)
 	changes := watcher.Watch(ctx, p.store.root, clientv3.WithPrefix(), clientv3.WithRev(h.rev+1))
 	watchTimer.Stop()
+
 	var timeout <-chan time.Time
 	var wanted int64
 	for !isRequested || h.rev < wanted {
@@ -145,6 +164,7 @@ func (p *Preloader) follow(ctx context.Context, h *historyCopy) (isRequested boo
 func (p *Preloader) checkRowCount(ctx context.Context, h *historyCopy) error {
 	ctx, cancel := context.WithTimeout(ctx, p.store.opts.Timeout)
 	defer cancel()
+
 	stored := 0
 	for _, dir := range historyDirs {
 		response, err := p.client.Get(ctx, p.store.root+dir, clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithRev(h.rev))
@@ -153,6 +173,7 @@ func (p *Preloader) checkRowCount(ctx context.Context, h *historyCopy) error {
 		}
 		stored += int(response.Count)
 	}
+
 	if copied := len(h.loaded) + len(h.irregular); copied != stored {
 		return fmt.Errorf("the copy has %d rows, but etcd has %d", copied, stored)
 	}
@@ -164,11 +185,13 @@ func (h *historyCopy) apply(key string, event *clientv3.Event) {
 	if !slices.ContainsFunc(historyDirs, func(dir string) bool { return strings.HasPrefix(key, dir) }) {
 		return
 	}
+
 	if old, isLoaded := h.loaded[key]; isLoaded {
-		h.st.Unload(old)
+		h.state.Unload(old)
 	}
 	delete(h.loaded, key)
 	delete(h.irregular, key)
+
 	if event.Type == clientv3.EventTypePut {
 		row := loadedRow{key: key, raw: event.Kv.Value}
 		row.decode()
@@ -178,7 +201,7 @@ func (h *historyCopy) apply(key string, event *clientv3.Event) {
 
 func (h *historyCopy) add(r *loadedRow) {
 	if r.err == nil && r.unknown == nil {
-		r.err = h.st.Load(r.write)
+		r.err = h.state.Load(r.write)
 	}
 	if r.err != nil || r.unknown != nil {
 		h.irregular[r.key] = r.raw
@@ -197,12 +220,14 @@ func (p *Preloader) take(ctx context.Context, s *Store) *historyCopy {
 	if !isWritten {
 		res.rev = 0 // The request only stops the Preloader.
 	}
+
 	select {
 	case p.requests <- res.rev:
 	case <-p.done:
 	case <-ctx.Done():
 		return nil
 	}
+
 	<-p.done
 	history := p.result
 	p.result = nil
@@ -214,15 +239,17 @@ func (p *Preloader) take(ctx context.Context, s *Store) *historyCopy {
 
 // startFrom makes the loader continue with a copy of the history, and read only the keys outside historyDirs.
 func (l *loader) startFrom(h *historyCopy) {
-	l.st = h.st
+	l.state = h.state
 	l.rev = h.rev
 	l.ranges = nil
+
 	from := l.s.root
 	for _, dir := range historyDirs {
 		l.ranges = append(l.ranges, keyRange{from, l.s.root + dir})
 		from = prefixEnd(l.s.root + dir)
 	}
 	l.ranges = append(l.ranges, keyRange{from, prefixEnd(l.s.root)})
+
 	var rows []loadedRow
 	for _, key := range slices.Sorted(maps.Keys(h.irregular)) {
 		rows = append(rows, loadedRow{key: key, raw: h.irregular[key]})

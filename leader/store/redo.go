@@ -37,12 +37,14 @@ func (s *Store) writeLarge(ctx context.Context, seq uint64, b *encodedBatch) err
 	if err != nil {
 		return fmt.Errorf("encode redo marker: %w", err)
 	}
+
 	var ops []op
 	for n, p := range chunks {
 		ops = append(ops, op{opPut, s.root + redoChunkKey(seq, n), p})
 	}
-	ops = append(ops, op{opPut, s.root + keyRedo, marker},
-		op{opPut, s.root + keySeq, []byte(formatSeq(seq, s.fence.Rev))})
+	ops = append(ops, op{opPut, s.root + keyRedo, marker})
+	ops = append(ops, op{opPut, s.root + keySeq, []byte(formatSeq(seq, s.fence.Rev))})
+
 	for _, part := range s.splitLogWrites(ops) {
 		done, err := s.applyFenced(ctx, seq, part)
 		if err != nil {
@@ -52,6 +54,7 @@ func (s *Store) writeLarge(ctx context.Context, seq uint64, b *encodedBatch) err
 			break
 		}
 	}
+
 	s.pendingLog = &redoLog{seq, string(marker), b.ops}
 	return s.applyLog(ctx, s.pendingLog)
 }
@@ -61,7 +64,9 @@ func (s *Store) writeLarge(ctx context.Context, seq uint64, b *encodedBatch) err
 func (s *Store) splitLogWrites(ops []op) [][]op {
 	parts := s.splitIntoTxns(ops)
 	if n := len(parts); n > 1 && len(parts[n-1]) == 1 {
-		parts[n-2], parts[n-1] = parts[n-2][:len(parts[n-2])-1], ops[len(ops)-2:]
+		// Move the marker from the previous transaction to the last one.
+		parts[n-2] = parts[n-2][:len(parts[n-2])-1]
+		parts[n-1] = ops[len(ops)-2:]
 	}
 	return parts
 }
@@ -93,7 +98,8 @@ func (s *Store) splitIntoTxns(ops []op) [][]op {
 	var out [][]op
 	start, size := 0, 0
 	for i, o := range ops {
-		if i > start && (i-start >= s.opts.MaxTxnOps || size+o.size() > s.opts.MaxTxnBytes) {
+		isFull := i-start >= s.opts.MaxTxnOps || size+o.size() > s.opts.MaxTxnBytes
+		if i > start && isFull {
 			out = append(out, ops[start:i])
 			start, size = i, 0
 		}
@@ -118,16 +124,18 @@ func (s *Store) recoverLog(ctx context.Context) error {
 		}
 		return nil
 	})
-	if err != nil || marker == "" && len(chunks) == 0 {
+	if err != nil {
 		return err
 	}
-	if marker == "" {
-		res, err := s.db.apply(ctx, guard{s.fence, s.root + keyRedo, ""}, []op{{opDeletePrefix, s.root + dirRedo, nil}})
-		if err == nil && res.fenced {
-			err = ErrFenced
+
+	isCommitted := marker != ""
+	if !isCommitted {
+		if len(chunks) == 0 {
+			return nil
 		}
-		return err
+		return s.dropUncommittedLog(ctx)
 	}
+
 	redo, err := s.readLog(marker, chunks)
 	if err != nil {
 		s.quarantine(keyRedo, err)
@@ -140,12 +148,24 @@ func (s *Store) recoverLog(ctx context.Context) error {
 	return err
 }
 
+func (s *Store) dropUncommittedLog(ctx context.Context) error {
+	res, err := s.db.apply(ctx, guard{s.fence, s.root + keyRedo, ""}, []op{{opDeletePrefix, s.root + dirRedo, nil}})
+	if err != nil {
+		return err
+	}
+	if res.fenced {
+		return ErrFenced
+	}
+	return nil
+}
+
 // readLog joins and decodes the parts of a committed log.
 func (s *Store) readLog(marker string, chunks map[string][]byte) (*redoLog, error) {
 	var m redoMarker
 	if err := json.Unmarshal([]byte(marker), &m); err != nil {
 		return nil, fmt.Errorf("decode redo marker: %w", err)
 	}
+
 	var log []byte
 	for n := range m.Chunks {
 		c, ok := chunks[redoChunkKey(m.Seq, n)]
@@ -154,6 +174,7 @@ func (s *Store) readLog(marker string, chunks map[string][]byte) (*redoLog, erro
 		}
 		log = append(log, c...)
 	}
+
 	raw, err := decompress(log)
 	if err != nil {
 		return nil, fmt.Errorf("redo log of batch %d: %w", m.Seq, err)
@@ -193,6 +214,7 @@ func decodeOps(b []byte, root string) ([]op, error) {
 		b = b[used+int(n):]
 		return f, nil
 	}
+
 	for len(b) > 0 {
 		o := op{kind: opKind(b[0] &^ opMark)}
 		b = b[1:]

@@ -23,9 +23,9 @@ type schema struct {
 }
 
 func currentSchema() schema {
-	v, err1 := strconv.Atoi(layoutVersion)
-	r, err2 := strconv.Atoi(minReaderVersion)
-	if err1 != nil || err2 != nil || r > v {
+	v, versionErr := strconv.Atoi(layoutVersion)
+	r, readerErr := strconv.Atoi(minReaderVersion)
+	if versionErr != nil || readerErr != nil || r > v {
 		// The variables were set incorrectly at build time.
 		panic(fmt.Sprintf("store: invalid layoutVersion %s or layoutReaders %s", layoutVersion, minReaderVersion))
 	}
@@ -37,11 +37,16 @@ func (s schema) String() string {
 	return fmt.Sprintf(`{"version":%d,"readers":%d}`, s.Version, s.MinReaderVersion)
 }
 
-func parseSchema(raw []byte) (s schema, err error) {
-	if err = json.Unmarshal(raw, &s); err == nil && s.MinReaderVersion == 0 {
+func parseSchema(raw []byte) (schema, error) {
+	var s schema
+	if err := json.Unmarshal(raw, &s); err != nil {
+		return s, err
+	}
+
+	if s.MinReaderVersion == 0 {
 		s.MinReaderVersion = s.Version
 	}
-	return s, err
+	return s, nil
 }
 
 // checkReadable returns ErrNewerSchema if this server is too old to read a store with the schema s.

@@ -32,6 +32,5 @@ func ReadSpace(ctx context.Context, c *clientv3.Client) (Space, error) {
 	full := slices.ContainsFunc(res.Errors, func(alarm string) bool {
 		return strings.Contains(alarm, etcdserverpb.AlarmType_NOSPACE.String())
 	})
-	return Space{Used: int(res.DbSizeInUse), File: int(res.DbSize), Quota: max(int(res.DbSizeQuota), 0),
-		Full: full}, nil
+	return Space{Used: int(res.DbSizeInUse), File: int(res.DbSize), Quota: max(int(res.DbSizeQuota), 0), Full: full}, nil
 }

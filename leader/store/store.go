@@ -108,8 +108,7 @@ type Store struct {
 
 func newStore(db backend, fence Fence, o Options) *Store {
 	o = o.withDefaults()
-	return &Store{db: db, opts: o, root: o.root(), fence: fence, parts: map[string]int{},
-		unknown: map[string]unknownFields{}}
+	return &Store{db: db, opts: o, root: o.root(), fence: fence, parts: map[string]int{}, unknown: map[string]unknownFields{}}
 }
 
 // Seq returns the number of the last committed batch, or 0 if there is none.
@@ -135,26 +134,29 @@ func (s *Store) Quarantined() []Quarantined {
 func (s *Store) Commit(ctx context.Context, seq uint64, writes []state.Write) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if !s.loaded {
 		return errors.New("Commit called before Load")
 	}
 	if seq <= s.seq {
 		return fmt.Errorf("batch %d is not newer than the last committed batch %d", seq, s.seq)
 	}
+
 	b, err := s.encode(writes)
 	if err != nil {
 		return fmt.Errorf("encode batch %d: %w", seq, err)
 	}
-	for {
-		err := s.write(ctx, seq, b)
-		if !errors.Is(err, errRequestTooLarge) || !s.shrinkTxnLimits() {
-			if err == nil {
-				s.recordCommit(seq, b)
-				return nil
-			}
-			return fmt.Errorf("commit batch %d with %d rows: %w", seq, len(writes), err)
-		}
+
+	err = s.write(ctx, seq, b)
+	for errors.Is(err, errRequestTooLarge) && s.shrinkTxnLimits() {
+		err = s.write(ctx, seq, b)
 	}
+	if err != nil {
+		return fmt.Errorf("commit batch %d with %d rows: %w", seq, len(writes), err)
+	}
+
+	s.recordCommit(seq, b)
+	return nil
 }
 
 // encodedBatch is a batch converted to operations, with the bookkeeping that recordCommit applies after the commit.
@@ -173,6 +175,7 @@ func (s *Store) encode(writes []state.Write) (*encodedBatch, error) {
 		if keys, err = appendKeys(keys[:0], w); err != nil {
 			return nil, err
 		}
+
 		if w.Value == nil {
 			for _, k := range keys {
 				b.ops = appendDelete(b.ops, k, s.parts[k])
@@ -180,19 +183,24 @@ func (s *Store) encode(writes []state.Write) (*encodedBatch, error) {
 			}
 			continue
 		}
-		raw, err := encodeRow(w, s.unknown[keys[0]])
-		if err == nil {
-			raw, err = compress(raw)
-		}
+
+		key := keys[0]
+		raw, err := encodeRow(w, s.unknown[key])
 		if err != nil {
-			return nil, fmt.Errorf("row %s: %w", keys[0], err)
+			return nil, fmt.Errorf("row %s: %w", key, err)
 		}
+		raw, err = compress(raw)
+		if err != nil {
+			return nil, fmt.Errorf("row %s: %w", key, err)
+		}
+
 		var parts int
-		b.ops, parts = appendPut(b.ops, keys[0], raw, s.parts[keys[0]])
-		if parts > 0 || s.parts[keys[0]] > 0 {
-			b.parts[keys[0]] = parts
+		b.ops, parts = appendPut(b.ops, key, raw, s.parts[key])
+		if parts > 0 || s.parts[key] > 0 {
+			b.parts[key] = parts
 		}
 	}
+
 	for i := range b.ops {
 		b.ops[i].key = s.root + b.ops[i].key
 		b.size += b.ops[i].size()
@@ -205,8 +213,10 @@ func (s *Store) write(ctx context.Context, seq uint64, b *encodedBatch) error {
 	if s.pendingLog != nil && s.pendingLog.seq == seq {
 		return s.applyLog(ctx, s.pendingLog)
 	}
+
 	last := op{opPut, s.root + keySeq, []byte(formatSeq(seq, s.fence.Rev))}
-	if len(b.ops)+1 > s.opts.MaxTxnOps || b.size+last.size() > s.opts.MaxTxnBytes {
+	fitsOneTxn := len(b.ops)+1 <= s.opts.MaxTxnOps && b.size+last.size() <= s.opts.MaxTxnBytes
+	if !fitsOneTxn {
 		return s.writeLarge(ctx, seq, b)
 	}
 	_, err := s.applyFenced(ctx, seq, append(b.ops, last))
@@ -234,11 +244,26 @@ func (s *Store) applyFenced(ctx context.Context, seq uint64, ops []op) (done boo
 	return false, fmt.Errorf("%w: key %s contains %q instead of %q", ErrFenced, keySeq, res.found, s.seqValue)
 }
 
+// applyOne writes one key outside any batch. It returns ErrFenced if the term has ended.
+func (s *Store) applyOne(ctx context.Context, o op) error {
+	res, err := s.db.apply(ctx, guard{fence: s.fence}, []op{o})
+	if err != nil {
+		return err
+	}
+	if res.fenced {
+		return ErrFenced
+	}
+	return nil
+}
+
 // recordCommit updates the store's bookkeeping after a batch has been committed.
 func (s *Store) recordCommit(seq uint64, b *encodedBatch) {
-	s.seq, s.seqValue, s.pendingLog = seq, formatSeq(seq, s.fence.Rev), nil
+	s.seq = seq
+	s.seqValue = formatSeq(seq, s.fence.Rev)
+	s.pendingLog = nil
 	s.storedSeq.Store(seq)
 	s.bytesSinceCompaction.Add(int64(b.size))
+
 	for k, n := range b.parts {
 		s.parts[k] = n
 		if n == 0 {
@@ -273,11 +298,13 @@ func (s *Store) Compact(ctx context.Context) error {
 	s.mu.Lock()
 	upTo, rev := s.nextCompactRev, s.rev
 	s.mu.Unlock()
+
 	if upTo > 0 {
 		if err := s.db.compact(ctx, upTo); err != nil {
 			return fmt.Errorf("compact up to revision %d: %w", upTo, err)
 		}
 	}
+
 	s.bytesSinceCompaction.Store(0)
 	s.mu.Lock()
 	s.nextCompactRev = rev

@@ -29,33 +29,45 @@ var tables = withDefaultTables([]table{
 	{state.TableInstance, dirInstances, infallibleKey(instanceName), nil, decodeInstance},
 	{state.TableVersion, dirApps, versionName, isType[*core.App], decodeApp},
 	{state.TableVersion, dirPods, versionName, isType[*core.Pod], decodePod},
-	{state.TableSpec, dirSpecs, safeKey, nil, func(name string, raw []byte) (state.Write, unknownFields, error) {
-		v, ex, err := decodeAs[currentVersionRow](raw)
-		return state.Write{Table: state.TableSpec, Key: string(fromKeyName(name)), Value: v.Version}, ex, err
-	}},
-	{state.TableGroup, dirGroups, safeKey, nil, func(name string, raw []byte) (state.Write, unknownFields, error) {
-		v, ex, err := decodeAs[core.Group](raw)
-		return state.Write{Table: state.TableGroup, Key: string(v.ID), Value: v}, ex, checkKeyMatches(err, toKeyName(v.ID), name)
-	}},
+	{state.TableSpec, dirSpecs, safeKey, nil, decodeCurrentVersion},
+	{state.TableGroup, dirGroups, safeKey, nil, decodeGroup},
 	jsonTable(state.TableRoot, dirRoots),
-	{state.TableFailure, dirFailures, safeKey, nil, func(name string, raw []byte) (state.Write, unknownFields, error) {
-		v, ex, err := decodeAs[core.TaskFailure](raw)
-		return state.Write{Table: state.TableFailure, Key: string(fromKeyName(name)), Value: v}, ex, err
-	}},
-	{state.TableHealth, dirHealth, infallibleKey(instanceName), nil,
-		func(name string, raw []byte) (state.Write, unknownFields, error) {
-			v, _, err := decodeAs[bool](raw)
-			return state.Write{Table: state.TableHealth, Key: instanceID(name), Value: *v}, nil, err
-		}},
+	{state.TableFailure, dirFailures, safeKey, nil, decodeFailure},
+	{state.TableHealth, dirHealth, infallibleKey(instanceName), nil, decodeHealth},
 	ringTable(state.TableEndedDeployment, dirEndedDeployments),
 	ringTable(state.TableEndedInstance, dirEndedInstances),
-	{state.TableFramework, keyFramework, engineKey, nil,
-		func(name string, raw []byte) (state.Write, unknownFields, error) {
-			v, _, err := decodeAs[string](raw)
-			engine := core.ParseEngine(strings.TrimPrefix(name, "/"))
-			return state.Write{Table: state.TableFramework, Key: engine.String(), Value: *v}, nil, err
-		}},
+	{state.TableFramework, keyFramework, engineKey, nil, decodeFrameworkID},
 })
+
+func decodeCurrentVersion(name string, raw []byte) (state.Write, unknownFields, error) {
+	v, unknown, err := decodeAs[currentVersionRow](raw)
+	return state.Write{Table: state.TableSpec, Key: string(fromKeyName(name)), Value: v.Version}, unknown, err
+}
+
+func decodeGroup(name string, raw []byte) (state.Write, unknownFields, error) {
+	v, unknown, err := decodeAs[core.Group](raw)
+	w := state.Write{Table: state.TableGroup, Key: string(v.ID), Value: v}
+	if err != nil {
+		return w, unknown, err
+	}
+	return w, unknown, checkKeyMatches(toKeyName(v.ID), name)
+}
+
+func decodeFailure(name string, raw []byte) (state.Write, unknownFields, error) {
+	v, unknown, err := decodeAs[core.TaskFailure](raw)
+	return state.Write{Table: state.TableFailure, Key: string(fromKeyName(name)), Value: v}, unknown, err
+}
+
+func decodeHealth(name string, raw []byte) (state.Write, unknownFields, error) {
+	v, _, err := decodeAs[bool](raw)
+	return state.Write{Table: state.TableHealth, Key: instanceID(name), Value: *v}, nil, err
+}
+
+func decodeFrameworkID(name string, raw []byte) (state.Write, unknownFields, error) {
+	v, _, err := decodeAs[string](raw)
+	engine := core.ParseEngine(strings.TrimPrefix(name, "/"))
+	return state.Write{Table: state.TableFramework, Key: engine.String(), Value: *v}, nil, err
+}
 
 // withDefaultTables adds the remaining state tables, each stored as JSON in a directory named after the table.
 func withDefaultTables(all []table) []table {
@@ -74,10 +86,10 @@ func jsonTable(name state.Table, dir string) table {
 	return table{name, dir, identityKey, nil, func(key string, raw []byte) (state.Write, unknownFields, error) {
 		w := state.Write{Table: name, Key: key, Value: reflect.New(row).Interface()}
 		unknown, err := decodeJSON(raw, w.Value)
-		if err == nil {
-			err = w.Check()
+		if err != nil {
+			return w, unknown, err
 		}
-		return w, unknown, err
+		return w, unknown, w.Check()
 	}}
 }
 
@@ -113,13 +125,22 @@ func isType[T any](value any) bool {
 	return ok
 }
 
+// mayHold reports whether the row of a write may be stored in the table's directory.
+func (t *table) mayHold(w state.Write) bool {
+	if t.name != w.Table {
+		return false
+	}
+	isDeletion := w.Value == nil
+	return isDeletion || t.accepts == nil || t.accepts(w.Value)
+}
+
 // appendKeys appends the keys under which a row may be stored. There is normally one key. A deleted version has two,
 // because the write does not say whether the version belonged to an app or a pod.
 func appendKeys(keys []string, w state.Write) ([]string, error) {
 	before := len(keys)
 	for n := range tables {
 		t := &tables[n]
-		if t.name != w.Table || t.accepts != nil && w.Value != nil && !t.accepts(w.Value) {
+		if !t.mayHold(w) {
 			continue
 		}
 		name, err := t.key(w.Key)
@@ -128,6 +149,7 @@ func appendKeys(keys []string, w state.Write) ([]string, error) {
 		}
 		keys = append(keys, t.dir+name)
 	}
+
 	if len(keys) == before {
 		return nil, fmt.Errorf("unknown table %q", w.Table)
 	}

@@ -40,8 +40,8 @@ func (a *Archive) withJobs(current map[string][]byte) map[string][]byte {
 	for key, value := range current {
 		_, isReplaced := pairs[key]
 		row := strings.TrimPrefix(key, dirParts)
-		isKept := isInTable(row, state.TableJob, state.TableJobVersion, state.TableJobState, state.TableRun, state.TableStep) ||
-			strings.HasPrefix(key, keyFramework) || isInstanceOfRun(key, value)
+		belongsToJob := isInTable(row, state.TableJob, state.TableJobVersion, state.TableJobState, state.TableRun, state.TableStep)
+		isKept := belongsToJob || strings.HasPrefix(key, keyFramework) || isInstanceOfRun(key, value)
 		if isKept && !isReplaced {
 			pairs[key] = value
 		}
@@ -81,6 +81,7 @@ func (s *Store) SwapTakeover(ctx context.Context, old, record []byte) error {
 	if fence.Key == "" {
 		fence.Key = s.root + dirTakeover // This key never exists, so it matches create revision 0.
 	}
+
 	res, err := s.db.apply(ctx, guard{fence, s.root + keyTakeover, string(old)},
 		[]op{{opPut, s.root + keyTakeover, record}})
 	switch {
@@ -88,6 +89,7 @@ func (s *Store) SwapTakeover(ctx context.Context, old, record []byte) error {
 		return fmt.Errorf("write the takeover record: %w", err)
 	case res.fenced:
 		return fmt.Errorf("write the takeover record: %w", ErrFenced)
+	// If the record already has the new value, the swap has no more to do.
 	case !res.ok && res.found != string(record):
 		return ErrTakeoverChanged
 	}
@@ -105,10 +107,12 @@ func NewImported(ctx context.Context, st *state.State, record, baseline []byte) 
 	if err := s.Commit(ctx, 1, st.Flush()); err != nil {
 		return nil, err
 	}
+
 	packed, err := compress(baseline)
 	if err != nil {
 		return nil, fmt.Errorf("compress the takeover baseline: %w", err)
 	}
+
 	m.Set(s.root+keyTakeover, record)
 	for n, part := range splitValue(packed) {
 		m.Set(s.root+baselineKey(n), part)

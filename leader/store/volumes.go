@@ -17,14 +17,17 @@ import (
 // If the archive has no framework ID, the current ID is kept.
 func keepVolumes(archived, current map[string][]byte, now core.Timestamp) (pairs map[string][]byte, kept int) {
 	pairs = maps.Clone(archived)
+
 	// A backup from before the first registration has no framework ID.
 	if id, known := current[keyFramework]; known && archived[keyFramework] == nil {
 		pairs[keyFramework] = id
 	}
+
 	for key, raw := range current {
 		if _, known := archived[key]; known || !strings.HasPrefix(key, dirInstances) {
 			continue
 		}
+
 		w, unknown, err := decodeRow(key, raw)
 		if err != nil {
 			continue // The volumes of an unreadable row are found when their agent offers them.
@@ -33,8 +36,9 @@ func keepVolumes(archived, current map[string][]byte, now core.Timestamp) (pairs
 		if !ok || !i.HoldsData() {
 			continue
 		}
-		row, err := encodeRow(state.Write{Table: w.Table, Key: w.Key,
-			Value: markOrphaned(i, string(current[keyFramework]), now)}, unknown)
+
+		w.Value = markOrphaned(i, string(current[keyFramework]), now)
+		row, err := encodeRow(w, unknown)
 		if err != nil {
 			continue
 		}
@@ -58,6 +62,7 @@ func markOrphaned(i *core.Instance, framework string, now core.Timestamp) *core.
 		}
 	}
 	c.Reservation = &r
+
 	if c.Goal != core.GoalDecommissioned && r.OrphanedAt == 0 {
 		r.OrphanedAt = now
 		r.IsUnused = false
@@ -76,10 +81,12 @@ func (a *Archive) removeDestructions() error {
 		if !strings.HasPrefix(key, dirInstances) && !strings.HasPrefix(key, string(state.TableDeployment)+"/") {
 			continue
 		}
+
 		w, unknown, err := decodeRow(key, raw)
 		if err != nil {
 			continue // A leader skips the row too, so it cannot cause a destruction.
 		}
+
 		harmless, isKept := state.WithoutDestructions(w)
 		switch {
 		case !isKept:

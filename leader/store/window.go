@@ -27,9 +27,11 @@ func (w *scanWindow) next(p page, limit int) bool {
 		w.limitToPrefix(last[:min(commonPrefixLen(first, last)+1, len(last))])
 		return true
 	}
+
 	if w.to == w.end {
 		return false
 	}
+
 	w.from = w.to
 	size := len(w.from)
 	if n < limit/4 {

@@ -38,6 +38,7 @@ func Start(t testing.TB, edit ...func(*embed.Config)) *Server {
 	for _, f := range edit {
 		f(cfg)
 	}
+
 	s := launch(t, cfg)
 	s.awaitReady(t)
 	return s
@@ -52,11 +53,13 @@ func StartCluster(t testing.TB, n int, edit func(*embed.Config)) (members []*Ser
 		configs[i].Name = "member" + strconv.Itoa(i)
 		peers[i] = configs[i].InitialClusterFromName(configs[i].Name)
 	}
+
 	for _, cfg := range configs {
 		cfg.InitialCluster = strings.Join(peers, ",")
 		edit(cfg)
 		members = append(members, launch(t, cfg))
 	}
+
 	for _, s := range members {
 		s.awaitReady(t)
 	}
@@ -70,11 +73,15 @@ func newConfig(t testing.TB) *embed.Config {
 	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
 	cfg.UnsafeNoFsync = true
 	cfg.BcryptCost = 4 // the minimum, to keep tests fast
+
 	// Short timeouts allow short leases, because a lease lasts at least 1.5 election timeouts.
 	cfg.TickMs, cfg.ElectionMs = 10, 100
+
 	client, peer := freeURL(t), freeURL(t)
-	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{client}, []url.URL{client}
-	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{peer}, []url.URL{peer}
+	cfg.ListenClientUrls = []url.URL{client}
+	cfg.AdvertiseClientUrls = []url.URL{client}
+	cfg.ListenPeerUrls = []url.URL{peer}
+	cfg.AdvertisePeerUrls = []url.URL{peer}
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
 	return cfg
 }
@@ -106,6 +113,7 @@ func (s *Server) Client(t testing.TB, endpoint ...string) *clientv3.Client {
 	if len(endpoint) == 0 {
 		endpoint = []string{s.Endpoint}
 	}
+
 	c, err := clientv3.New(clientv3.Config{Endpoints: endpoint, DialTimeout: startTimeout, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatalf("create etcd client: %v", err)

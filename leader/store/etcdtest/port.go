@@ -22,12 +22,14 @@ func FreePort(t testing.TB) int {
 	for range portCount {
 		// Pick a random port, because clients of an earlier test may still be connecting to a recently released one.
 		port := firstPort + rand.IntN(portCount)
-		f, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("stadion-port-%d.lock", port)),
-			os.O_CREATE|os.O_RDWR, 0o600)
+		lockFile := filepath.Join(os.TempDir(), fmt.Sprintf("stadion-port-%d.lock", port))
+		f, err := os.OpenFile(lockFile, os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
 			t.Fatalf("open port lock file: %v", err)
 		}
-		if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil && isPortUnused(port) {
+
+		isLocked := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
+		if isLocked && isPortUnused(port) {
 			t.Cleanup(func() { _ = f.Close() })
 			return port
 		}

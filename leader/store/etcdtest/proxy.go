@@ -26,8 +26,13 @@ func NewProxy(t testing.TB, target string) *Proxy {
 	if err != nil {
 		t.Fatalf("start proxy: %v", err)
 	}
+
 	p := &Proxy{Addr: l.Addr().String(), target: target, conns: map[net.Conn]struct{}{}}
-	t.Cleanup(func() { _ = l.Close(); p.closeAll() })
+	t.Cleanup(func() {
+		_ = l.Close()
+		p.closeAll()
+	})
+
 	go func() {
 		for {
 			c, err := l.Accept()
@@ -92,10 +97,12 @@ func (p *Proxy) serve(client net.Conn) {
 	if !p.track(client, server) {
 		return
 	}
+
 	go func() {
 		_, _ = io.Copy(server, client)
 		_ = server.Close()
 	}()
+
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := server.Read(buf)
