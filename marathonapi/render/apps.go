@@ -48,25 +48,19 @@ func (c *Cache) encodeApp(e *Encoder, snap *state.Snapshot, a *core.App, embed E
 			e.buf = bytes.TrimSuffix(e.buf, []byte("}"))
 		})
 	}
+
 	if embed.Counts {
 		e.counts(snap.Counts(a.ID))
 	}
 	if embed.Deployments {
-		e.Raw(`,"deployments":[`)
-		d, ok := snap.FailedDeploymentOf(a.ID)
-		if !ok {
-			d, ok = snap.DeploymentOf(a.ID)
-		}
-		if ok {
-			e.StrField(`{"id":`, d.ID)
-			e.Raw("}")
-		}
-		e.Raw("]")
+		e.Raw(`,"deployments":`)
+		e.deploymentIDs(snap, a.ID)
 	}
 	if embed.Readiness {
 		e.Raw(`,"readinessCheckResults":`)
 		e.readiness(snap, a.ID)
 	}
+
 	if embed.Tasks {
 		e.Raw(`,"tasks":[`)
 		first := true
@@ -76,6 +70,7 @@ func (c *Cache) encodeApp(e *Encoder, snap *state.Snapshot, a *core.App, embed E
 		}
 		e.Raw("]")
 	}
+
 	if embed.Serving {
 		e.Raw(`,"serving":`)
 		e.JSON(Serving(snap, a))
@@ -91,6 +86,21 @@ func (c *Cache) encodeApp(e *Encoder, snap *state.Snapshot, a *core.App, embed E
 		e.JSON(computeTaskStats(snap, a, core.NewTimestamp(c.now())))
 	}
 	e.Raw("}")
+}
+
+// deploymentIDs encodes a list with the ID of a spec's failed deployment, or else with that of its running one.
+func (e *Encoder) deploymentIDs(snap *state.Snapshot, id core.PathID) {
+	d, ok := snap.FailedDeploymentOf(id)
+	if !ok {
+		d, ok = snap.DeploymentOf(id)
+	}
+
+	e.Raw("[")
+	if ok {
+		e.StrField(`{"id":`, d.ID)
+		e.Raw("}")
+	}
+	e.Raw("]")
 }
 
 func (e *Encoder) counts(c state.Counts) {
@@ -159,10 +169,12 @@ func computeTaskStats(snap *state.Snapshot, a *core.App, now core.Timestamp) *Ta
 		}
 		(*category).add(snap, i, now)
 	}
+
 	for i := range snap.InstancesOf(a.ID) {
 		if !IsListed(i) || i.IsScheduled() {
 			continue
 		}
+
 		if i.Version >= versionInfo.LastScalingAt {
 			add(&out.StartedAfterLastScaling, i)
 		}
@@ -173,26 +185,29 @@ func computeTaskStats(snap *state.Snapshot, a *core.App, now core.Timestamp) *Ta
 		}
 		add(&out.TotalSummary, i)
 	}
-	for _, b := range []*statsCategory{out.StartedAfterLastScaling, out.WithLatestConfig, out.WithOutdatedConfig,
-		out.TotalSummary} {
-		b.computeLifeTime()
-	}
+
+	out.StartedAfterLastScaling.computeLifeTime()
+	out.WithLatestConfig.computeLifeTime()
+	out.WithOutdatedConfig.computeLifeTime()
+	out.TotalSummary.computeLifeTime()
 	return out
 }
 
 func (b *statsCategory) add(snap *state.Snapshot, i *core.Instance, now core.Timestamp) {
 	counts := &b.Stats.Counts
-	switch st := i.Tasks[0].Status; {
-	case st == nil || st.State == core.TaskStaging:
+	switch status := i.Tasks[0].Status; {
+	case status == nil || status.State == core.TaskStaging:
 		counts.Staged++
-	case st.State == core.TaskRunning:
+	case status.State == core.TaskRunning:
 		counts.Running++
 	}
+
 	if hasResult, alive := snap.Health(i.ID).Summary(); hasResult && alive {
 		counts.Healthy++
 	} else if hasResult && i.IsLaunched() {
 		counts.Unhealthy++
 	}
+
 	if at := i.Tasks[0].StartedAt; at != 0 {
 		b.lifetimes = append(b.lifetimes, now.Sub(at).Seconds())
 	}
@@ -204,6 +219,7 @@ func (b *statsCategory) computeLifeTime() {
 	if b == nil || len(b.lifetimes) == 0 {
 		return
 	}
+
 	slices.Sort(b.lifetimes)
 	sum, n := 0.0, len(b.lifetimes)
 	for _, s := range b.lifetimes {

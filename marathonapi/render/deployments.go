@@ -18,11 +18,13 @@ func (e *Encoder) Deployment(snap *state.Snapshot, d *core.Deployment, explainSt
 	e.StrField(`{"id":`, d.ID)
 	e.Raw(`,"version":`)
 	e.Timestamp(d.Version)
+
 	affected := d.AffectedSpecs()
 	e.Raw(`,"affectedApps":`)
 	e.affectedIDs(affected, false)
 	e.Raw(`,"affectedPods":`)
 	e.affectedIDs(affected, true)
+
 	e.Raw(`,"steps":`)
 	e.steps(d.Steps)
 	e.Raw(`,"currentActions":[`)
@@ -36,12 +38,13 @@ func (e *Encoder) Deployment(snap *state.Snapshot, d *core.Deployment, explainSt
 	}
 	e.IntField(`],"currentStep":`, d.CurrentStep)
 	e.IntField(`,"totalSteps":`, len(d.Steps))
+
 	if explainStall != nil && d.Failure != "" {
 		e.StrField(`,"failure":`, d.Failure)
 	}
-	if st, ok := snap.Stall(d.ID); explainStall != nil && ok {
+	if stall, ok := snap.Stall(d.ID); explainStall != nil && ok {
 		e.Raw(`,"stall":`)
-		e.stall(snap, &st, explainStall(st))
+		e.stall(snap, &stall, explainStall(stall))
 	}
 	if withWeights {
 		if weights := observed.CanaryWeights(&snap.View, d); len(weights) > 0 {
@@ -96,21 +99,22 @@ func (e *Encoder) affectedIDs(list []core.Action, pods bool) {
 
 // stall encodes the reason that a deployment is stalled. It includes the spec's last task failure and the most frequent
 // reason for which offers were rejected.
-func (e *Encoder) stall(snap *state.Snapshot, st *state.Stall, explanation *explain.Explanation) {
+func (e *Encoder) stall(snap *state.Snapshot, stall *state.Stall, explanation *explain.Explanation) {
 	e.Raw(`{"since":`)
-	e.Timestamp(st.Since)
-	e.StrField(`,"spec":`, string(st.Spec))
+	e.Timestamp(stall.Since)
+	e.StrField(`,"spec":`, string(stall.Spec))
 	e.StrField(`,"waitingFor":`, string(explanation.WaitingFor))
 	e.StrField(`,"text":`, explanation.Text)
 	if explanation.Diagnosis != nil {
 		e.StrField(`,"sentence":`, explanation.Diagnosis.Sentence)
 	}
-	e.IntField(`,"missing":`, st.Missing)
-	if f, ok := snap.Failure(st.Spec); ok {
+	e.IntField(`,"missing":`, stall.Missing)
+
+	if f, ok := snap.Failure(stall.Spec); ok {
 		e.Raw(`,"lastTaskFailure":`)
 		e.JSON(f)
 	}
-	if stats := snap.Stats(st.Spec); stats != nil {
+	if stats := snap.Stats(stall.Spec); stats != nil {
 		funnel := offers.Funnel(stats.Funnel)
 		if reason, found := funnel.Top(); found {
 			e.StrField(`,"topRejectReason":`, reason.String())

@@ -49,6 +49,7 @@ func Stream(out io.Writer, write func(*Encoder)) error {
 			encoderPool.Put(e)
 		}
 	}()
+
 	e.out = out
 	write(e)
 	e.flush()
@@ -147,12 +148,14 @@ func (e *Encoder) Timestamp(t core.Timestamp) {
 		e.Str(t.String())
 		return
 	}
+
 	unix := ms / 1000
 	cached := &e.seconds[unix%int64(len(e.seconds))]
 	if cached.unix != unix {
 		cached.unix = unix
 		copy(cached.text[:], t.String())
 	}
+
 	e.buf = append(e.buf, '"')
 	e.buf = append(e.buf, cached.text[:]...)
 	millis := ms % 1000
@@ -162,7 +165,7 @@ func (e *Encoder) Timestamp(t core.Timestamp) {
 // appendString appends s as a JSON string. It has a fast path for plain ASCII, which covers almost all strings.
 func appendString(b []byte, s string) []byte {
 	for i := 0; i < len(s); i++ {
-		if c := s[i]; c < ' ' || c == '"' || c == '\\' || c >= utf8.RuneSelf {
+		if !isPlain(s[i]) {
 			escaped, err := core.EncodeJSON(strings.ToValidUTF8(s, "\uFFFD"))
 			if err != nil {
 				return append(b, `""`...)
@@ -170,7 +173,14 @@ func appendString(b []byte, s string) []byte {
 			return append(b, escaped...)
 		}
 	}
+
 	b = append(b, '"')
 	b = append(b, s...)
 	return append(b, '"')
+}
+
+// isPlain reports whether a byte can be copied into a JSON string without escaping or validation.
+func isPlain(c byte) bool {
+	isPrintableASCII := c >= ' ' && c < utf8.RuneSelf
+	return isPrintableASCII && c != '"' && c != '\\'
 }

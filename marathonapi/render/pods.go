@@ -23,15 +23,19 @@ func PodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
 	out := types.PodStatus{ID: p.ID, Spec: p, Instances: []types.PodInstance{}, History: []types.PodTermination{}}
 	stable := 0
 	for i := range snap.InstancesOf(p.ID) {
-		if i.Agent == nil || i.IsExpunged() || i.IsOrphaned() && len(i.Tasks) == 0 {
-			continue // Skip instances that were never placed or are expunged, and placeholders for orphaned volumes.
+		wasPlaced := i.Agent != nil
+		isVolumePlaceholder := i.IsOrphaned() && len(i.Tasks) == 0
+		if !wasPlaced || i.IsExpunged() || isVolumePlaceholder {
+			continue
 		}
+
 		spec := p
 		if old, ok := snap.SpecAt(p.ID, i.Version); ok {
 			if oldPod, isPod := old.(*core.Pod); isPod {
 				spec = oldPod
 			}
 		}
+
 		info := PodInstance(i, spec)
 		if info.Status == PodStable {
 			stable++
@@ -39,14 +43,18 @@ func PodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
 		out.StatusSince = max(out.StatusSince, info.StatusSince)
 		out.Instances = append(out.Instances, info)
 	}
+
 	if len(out.Instances) == 0 {
 		out.StatusSince = max(p.Version, snap.At)
 	}
-	out.LastUpdated, out.LastChanged = max(out.StatusSince, snap.At), out.StatusSince
+	out.LastUpdated = max(out.StatusSince, snap.At)
+	out.LastChanged = out.StatusSince
+
 	out.Status = PodDegraded
 	if stable >= p.InstanceCount() {
 		out.Status = PodStable
 	}
+
 	if f, ok := snap.Failure(p.ID); ok {
 		addPodFailure(&out, snap, f)
 	}
@@ -60,51 +68,77 @@ func addPodFailure(p *types.PodStatus, snap *state.Snapshot, f *core.TaskFailure
 	if i == nil {
 		return
 	}
+
 	for _, t := range i.Tasks {
-		if t.ID == f.TaskID {
-			p.History = append(p.History, types.PodTermination{InstanceID: i.ID,
-				StartedAt:    cmp.Or(t.StartedAt, t.StagedAt),
-				TerminatedAt: f.Timestamp, Message: f.Message,
-				Containers: []types.TerminatedContainer{{ContainerID: f.TaskID,
-					LastState: cmp.Or(lastKnownStates[f.State], "TaskError")}}})
+		if t.ID != f.TaskID {
+			continue
 		}
+		container := types.TerminatedContainer{ContainerID: f.TaskID, LastState: cmp.Or(lastKnownStates[f.State], "TaskError")}
+		p.History = append(p.History, types.PodTermination{
+			InstanceID:   i.ID,
+			StartedAt:    cmp.Or(t.StartedAt, t.StagedAt),
+			TerminatedAt: f.Timestamp,
+			Message:      f.Message,
+			Containers:   []types.TerminatedContainer{container},
+		})
 	}
 }
 
 // lastKnownStates holds Marathon's names for the states of a failed task. Any other state is reported as TaskError.
-var lastKnownStates = map[core.TaskState]string{core.TaskFailed: "TaskFailed", core.TaskKilled: "TaskKilled",
-	core.TaskLost: "TaskLost"}
+var lastKnownStates = map[core.TaskState]string{
+	core.TaskFailed: "TaskFailed",
+	core.TaskKilled: "TaskKilled",
+	core.TaskLost:   "TaskLost",
+}
 
 // PodInstance returns the status of an instance that runs the given version of a pod.
 func PodInstance(i *core.Instance, spec *core.Pod) types.PodInstance {
-	out := types.PodInstance{ID: i.ID, StatusSince: i.Since, Conditions: []types.PodCondition{},
+	out := types.PodInstance{
+		ID:            i.ID,
+		StatusSince:   i.Since,
+		Conditions:    []types.PodCondition{},
 		Networks:      podNetworks(i, spec),
 		Containers:    []types.PodContainer{},
 		SpecReference: "/v2/pods" + string(spec.ID) + "::versions/" + i.Version.String(),
-		LocalVolumes:  []types.LocalVolume{}, LastUpdated: i.Since, LastChanged: i.Since, Role: i.Role}
-	if a := i.Agent; a != nil {
-		out.AgentHostname, out.AgentID, out.AgentRegion, out.AgentZone = i.Address(), a.ID, a.Region, a.Zone
+		LocalVolumes:  []types.LocalVolume{},
+		LastUpdated:   i.Since,
+		LastChanged:   i.Since,
+		Role:          i.Role,
 	}
+	if a := i.Agent; a != nil {
+		out.AgentHostname = i.Address()
+		out.AgentID = a.ID
+		out.AgentRegion = a.Region
+		out.AgentZone = a.Zone
+	}
+
 	unhealthy := false
-	total := core.PodResources{CPUs: spec.ExecutorResources.CPUs, Mem: spec.ExecutorResources.Mem,
-		Disk: spec.ExecutorResources.Disk}
+	executor := spec.ExecutorResources
+	total := core.PodResources{CPUs: executor.CPUs, Mem: executor.Mem, Disk: executor.Disk}
 	for n := range i.Tasks {
 		c, healthy := newPodContainer(&i.Tasks[n], i, spec)
 		unhealthy = unhealthy || !healthy
 		if r := c.Resources; r != nil {
-			total.CPUs, total.Mem, total.Disk, total.GPUs = total.CPUs+r.CPUs, total.Mem+r.Mem, total.Disk+r.Disk,
-				total.GPUs+r.GPUs
+			total.CPUs += r.CPUs
+			total.Mem += r.Mem
+			total.Disk += r.Disk
+			total.GPUs += r.GPUs
 		}
 		out.Containers = append(out.Containers, c)
 	}
 	out.Resources = &total
+
 	if i.Reservation != nil {
 		for _, v := range i.Reservation.Volumes {
-			out.LocalVolumes = append(out.LocalVolumes,
-				types.LocalVolume{RunSpec: i.Spec, ContainerPath: v.ContainerPath, UUID: VolumeID(&v),
-					PersistenceID: v.ID})
+			out.LocalVolumes = append(out.LocalVolumes, types.LocalVolume{
+				RunSpec:       i.Spec,
+				ContainerPath: v.ContainerPath,
+				UUID:          VolumeID(&v),
+				PersistenceID: v.ID,
+			})
 		}
 	}
+
 	out.Status, out.Message = instanceStatus(i, unhealthy)
 	return out
 }
@@ -112,9 +146,11 @@ func PodInstance(i *core.Instance, spec *core.Pod) types.PodInstance {
 // instanceStatus returns the status of a pod instance. An instance that has terminated and will be launched again is
 // PENDING. The unhealthy flag means that a container's health check is failing or has no result yet.
 func instanceStatus(i *core.Instance, unhealthy bool) (status, message string) {
-	if i.Goal == core.GoalRunning && (i.IsQueued() || i.Condition.IsTerminal()) {
+	awaitsLaunch := i.IsQueued() || i.Condition.IsTerminal()
+	if i.Goal == core.GoalRunning && awaitsLaunch {
 		return PodPending, ""
 	}
+
 	switch i.Condition {
 	case core.Staging, core.Starting:
 		return PodStaging, ""
@@ -134,18 +170,27 @@ func instanceStatus(i *core.Instance, unhealthy bool) (status, message string) {
 // the task has not started.
 func newPodContainer(t *core.Task, i *core.Instance, spec *core.Pod) (c types.PodContainer, healthy bool) {
 	since := cmp.Or(t.StartedAt, t.StagedAt)
-	c = types.PodContainer{Name: t.Container, Status: TaskState(t), StatusSince: since,
-		Conditions: []types.PodCondition{},
-		Endpoints:  []types.PodEndpoint{}, LastUpdated: since, LastChanged: since}
+	c = types.PodContainer{
+		Name:        t.Container,
+		Status:      TaskState(t),
+		StatusSince: since,
+		Conditions:  []types.PodCondition{},
+		Endpoints:   []types.PodEndpoint{},
+		LastUpdated: since,
+		LastChanged: since,
+	}
 	active := mayBeRunning(t)
 	if active {
 		c.ContainerID = t.ID
 	}
+
 	index := slices.IndexFunc(spec.Containers, func(container core.PodContainer) bool { return container.Name == t.Container })
 	if index < 0 {
 		return c, true
 	}
-	def, health := &spec.Containers[index], core.HealthUnknown
+	def := &spec.Containers[index]
+
+	health := core.HealthUnknown
 	if t.Status != nil && !t.Condition.IsUnreachable() {
 		health = t.Status.Healthy
 	}
@@ -156,24 +201,37 @@ func newPodContainer(t *core.Task, i *core.Instance, spec *core.Pod) (c types.Po
 		// endpoints, so its health is unknown.
 		health = core.HealthUnknown
 	}
+
 	healthy = true
 	if def.HealthCheck != nil && hasHealthCondition(t, i) {
-		cond := types.PodCondition{Name: "healthy", Value: "false", Reason: "health-unreported-by-mesos",
-			LastChanged: since,
-			LastUpdated: since}
-		if health != core.HealthUnknown {
-			cond.Reason = "health-reported-by-mesos"
-		}
-		if healthy = health == core.Healthy; healthy {
-			cond.Value = "true"
-		}
-		c.Conditions = append(c.Conditions, cond)
+		healthy = health == core.Healthy
+		c.Conditions = append(c.Conditions, healthCondition(health, since))
 	}
-	if i.Reservation != nil || active && t.Condition != core.Provisioned {
+
+	hasReachedAgent := active && t.Condition != core.Provisioned
+	if i.Reservation != nil || hasReachedAgent {
 		r := def.Resources
 		c.Resources = &r
 	}
 	return c, healthy
+}
+
+// healthCondition returns the condition that shows the result of a container's health check.
+func healthCondition(health core.Health, since core.Timestamp) types.PodCondition {
+	condition := types.PodCondition{
+		Name:        "healthy",
+		Value:       "false",
+		Reason:      "health-unreported-by-mesos",
+		LastChanged: since,
+		LastUpdated: since,
+	}
+	if health != core.HealthUnknown {
+		condition.Reason = "health-reported-by-mesos"
+	}
+	if health == core.Healthy {
+		condition.Value = "true"
+	}
+	return condition
 }
 
 // hasHealthCondition reports whether a container's status includes a health condition. The condition is omitted if the
@@ -196,6 +254,7 @@ func podEndpoints(def *core.PodContainer, ports []int, health core.Health) []typ
 	} else if h != nil && h.TCP != nil {
 		checkedEndpoint = h.TCP.Endpoint
 	}
+
 	rank := func(n int) int {
 		switch e := &def.Endpoints[n]; {
 		case e.Name == checkedEndpoint:
@@ -205,11 +264,13 @@ func podEndpoints(def *core.PodContainer, ports []int, health core.Health) []typ
 		}
 		return 0
 	}
+
 	order := make([]int, len(def.Endpoints))
 	for n := range order {
 		order[n] = n
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(rank(a), rank(b)) })
+
 	out := make([]types.PodEndpoint, 0, len(order))
 	for _, n := range order {
 		info := types.PodEndpoint{Name: def.Endpoints[n].Name}
@@ -233,12 +294,14 @@ func podNetworks(i *core.Instance, spec *core.Pod) []types.PodNetwork {
 			addresses = append(addresses, a.Address)
 		}
 	}
+
 	if len(addresses) == 0 {
 		return []types.PodNetwork{}
 	}
 	if len(spec.Networks) == 0 {
 		return []types.PodNetwork{{Addresses: addresses}}
 	}
+
 	out := make([]types.PodNetwork, len(spec.Networks))
 	for n, network := range spec.Networks {
 		out[n] = types.PodNetwork{Name: network.Name, Addresses: []string{}}

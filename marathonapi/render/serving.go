@@ -14,13 +14,19 @@ func Serving(snap *state.Snapshot, spec core.RunSpec) *types.Serving {
 		out.RouteApp, _ = routed.(*core.App)
 		out.RoutePod, _ = routed.(*core.Pod)
 	}
+
 	if c := core.UnpromotedCanary(spec); c != nil {
 		out.StableVersion = c.Stable
 		out.CanaryWeight = c.Weight
 	}
+
 	for i, verdict := range observed.Verdicts(&snap.View, spec.SpecID()) {
-		out.Instances = append(out.Instances, types.ServingInstance{ID: i.ID, Availability: verdict.Availability,
-			Canary: verdict.IsCanary, Withheld: verdict.IsWithheld})
+		out.Instances = append(out.Instances, types.ServingInstance{
+			ID:           i.ID,
+			Availability: verdict.Availability,
+			Canary:       verdict.IsCanary,
+			Withheld:     verdict.IsWithheld,
+		})
 	}
 	return out
 }

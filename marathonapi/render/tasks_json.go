@@ -50,20 +50,25 @@ func (e *Encoder) Task(snap *state.Snapshot, i *core.Instance, t *core.Task, opt
 		e.Raw(`,"stopping":true`)
 	}
 
-	if t.Status != nil && t.Status.Check != nil && *t.Status.Check != (core.CheckResult{}) {
+	hasCheckResult := t.Status != nil && t.Status.Check != nil && *t.Status.Check != (core.CheckResult{})
+	if hasCheckResult {
 		e.checkResult(t.Status.Check)
 	}
+
 	if i.Agent != nil && i.Agent.Host != "" {
 		e.StrField(`,"host":`, i.Address())
 	}
 	e.StrField(`,"id":`, string(t.ID))
 	e.Raw(`,"ipAddresses":[`)
 	for n, a := range t.Addresses() {
-		e.Raw([]string{"", ","}[min(n, 1)])
+		if n > 0 {
+			e.Raw(",")
+		}
 		e.StrField(`{"ipAddress":`, a.Address)
 		e.StrField(`,"protocol":`, a.Protocol)
 		e.Raw("}")
 	}
+
 	active := mayBeRunning(t)
 	e.Raw(`],"ports":[`)
 	if active {
@@ -74,6 +79,7 @@ func (e *Encoder) Task(snap *state.Snapshot, i *core.Instance, t *core.Task, opt
 		e.numbers(a.ServicePorts())
 	}
 	e.Raw("]")
+
 	if i.Agent != nil && i.Agent.ID != "" {
 		e.StrField(`,"slaveId":`, i.Agent.ID)
 	}
@@ -90,6 +96,7 @@ func (e *Encoder) Task(snap *state.Snapshot, i *core.Instance, t *core.Task, opt
 		e.Raw(`,"version":`)
 		e.Timestamp(i.Version)
 	}
+
 	e.localVolumes(i)
 	e.faultDomain(i.Agent)
 	e.StrField(`,"role":`, i.Role)
@@ -167,6 +174,7 @@ func (e *Encoder) healthResults(results *state.HealthResults, i *core.Instance, 
 		}
 		return
 	}
+
 	for n := range results.Results {
 		if r := &results.Results[n]; r.Reported || opts.AllChecks {
 			e.Comma(&first)
@@ -183,6 +191,7 @@ func (e *Encoder) healthResult(r *state.HealthResult, i *core.Instance) {
 		e.Raw(`,"firstSuccess":`)
 		e.Timestamp(r.FirstSuccess)
 	}
+
 	if r.LastFailure != 0 {
 		e.Raw(`,"lastFailure":`)
 		e.Timestamp(r.LastFailure)
@@ -193,6 +202,7 @@ func (e *Encoder) healthResult(r *state.HealthResult, i *core.Instance) {
 	} else if r.LastFailureCause != "" {
 		e.StrField(`,"lastFailureCause":`, r.LastFailureCause)
 	}
+
 	e.Raw(`,"instanceId":"instance [`)
 	e.Raw(string(i.ID)) // instance IDs contain no characters that need escaping
 	e.Raw(`]"`)
@@ -282,9 +292,14 @@ func InstanceOfTask(snap *state.Snapshot, id core.TaskID) *core.Instance {
 	if err != nil {
 		return nil
 	}
+
 	i, ok := snap.Instance(name.Instance)
-	if !ok || i.IsExpunged() || i.Spec.IsRun() ||
-		!slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == id }) {
+	if !ok || i.IsExpunged() || i.Spec.IsRun() {
+		return nil
+	}
+
+	isCurrentTask := slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == id })
+	if !isCurrentTask {
 		return nil
 	}
 	return i
