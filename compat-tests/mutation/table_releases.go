@@ -28,7 +28,7 @@ var released = []mutation{
 	{"keep the count of a failed candidate", "releases", "deployments/release.go",
 		"if s.InstanceCount() == 0 { r.Count = 0 }", "r.Count = s.InstanceCount()", scenario("protected-canary")},
 	{"remove a failed deployment from the list", "releases", "leader/machine/cancel.go",
-		"m.st.PutFailedDeployment(failed)", "", scenario("pod")},
+		"m.state.PutFailedDeployment(failed)", "", scenario("pod")},
 	{"blame a release for its agent", "releases", "leader/machine/release.go",
 		"&& !m.queue.IsOnlyAgent(i.Agent)", "&& m.queue.IsOnlyAgent(i.Agent)", []string{explorer + " Agent"}},
 	{"count a withdrawn canary as capacity", "releases", "deployments/restart.go",

@@ -22,7 +22,7 @@ func TestPostponedLaunchIsNoFailure(t *testing.T) {
 		t.Errorf("kills = %v, want none", killed)
 	}
 	r.status(id, "TASK_DROPPED", reason(offers.LaunchPostponed))
-	failure, hasFailed := r.m.st.Failure("/web")
+	failure, hasFailed := r.m.state.Failure("/web")
 	relaunched := launches(r.offer("a"))
 	if hasFailed || len(relaunched) != 1 {
 		t.Errorf("failure = %v and launches = %v, want an immediate launch without a failure", failure, relaunched)

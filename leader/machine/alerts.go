@@ -15,30 +15,30 @@ func (UpdateAlerts) command() {}
 
 func (m *Machine) updateAlerts(c UpdateAlerts) {
 	for _, key := range c.Remove {
-		if a, wasFiring := m.st.RemoveAlert(key); wasFiring {
+		if a, wasFiring := m.state.RemoveAlert(key); wasFiring {
 			m.publish(core.EventAlertEnded, a.Path, a)
 		}
 	}
 
 	for _, a := range c.Put {
-		if isNew := m.st.PutAlert(a); isNew {
+		if isNew := m.state.PutAlert(a); isNew {
 			m.publish(core.EventAlertStarted, a.Path, a)
 		}
 	}
 
 	for _, receiver := range c.RemoveDeliveries {
-		m.st.RemoveAlertDelivery(receiver)
+		m.state.RemoveAlertDelivery(receiver)
 	}
 
 	for _, d := range c.PutDeliveries {
-		m.st.PutAlertDelivery(d)
+		m.state.PutAlertDelivery(d)
 	}
 }
 
 // recordLostAgent records that an agent was lost, unless the agent is drained. A drained agent is expected to be shut
 // down, so it is normal for its daemon instances to become unreachable.
 func (m *Machine) recordLostAgent(agentID string) {
-	if m.st.Drain(agentID) == nil {
-		m.st.SetAgentLost(agentID, m.now)
+	if m.state.Drain(agentID) == nil {
+		m.state.SetAgentLost(agentID, m.now)
 	}
 }

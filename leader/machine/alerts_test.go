@@ -18,7 +18,7 @@ func (r *rig) wantCondition(name core.AlertName, want string) (found types.Alert
 	r.t.Helper()
 	cfg := r.cfg.Offers
 	cfg.Engines = []offers.Engine{{Name: core.Mesos}}
-	reader := status.Reader{View: &r.m.st.View, Offers: cfg, Now: r.now, CanView: func(core.PathID) bool { return true }}
+	reader := status.Reader{View: &r.m.state.View, Offers: cfg, Now: r.now, CanView: func(core.PathID) bool { return true }}
 	got := ""
 	for _, c := range reader.AlertConditions() {
 		if c.Name == name && got == "" {
@@ -215,7 +215,7 @@ func TestAlertLabelDoesNotRestartPod(t *testing.T) {
 	put(``)
 	before := r.launchAndRun("/pod", "a")
 	put(`"STADION_ALERT":"#web"`)
-	if got := r.ids("/pod"); len(got) != 1 || !slices.Equal(got, before) || r.m.st.DeploymentCount() != 0 {
+	if got := r.ids("/pod"); len(got) != 1 || !slices.Equal(got, before) || r.m.state.DeploymentCount() != 0 {
 		t.Errorf("instances after changing the label = %v, want %v and no deployment", got, before)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // failOnce launches the waiting instance of /web and makes it fail after 2 s.
 func (r *rig) failOnce(more ...func(*offers.StatusUpdate)) {
-	id := slices.Collect(r.m.st.WaitingOf("/web"))[0].ID
+	id := slices.Collect(r.m.state.WaitingOf("/web"))[0].ID
 	r.offer("a")
 	r.status(id, "TASK_RUNNING")
 	r.wait(2 * time.Second)

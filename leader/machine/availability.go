@@ -5,15 +5,15 @@ import (
 	"stadion/leader/observed"
 )
 
-func (m *Machine) availabilityOf(i *core.Instance) core.Availability {
-	return observed.AvailabilityOf(&m.st.View, i)
+func (s *shared) availabilityOf(i *core.Instance) core.Availability {
+	return observed.AvailabilityOf(&s.state.View, i)
 }
 
 // recordAvailability must follow every input that can change the availability of a running instance with checks. It
 // publishes the change, and stores that the instance was available if it no longer is. The argument before is the
 // availability before the input.
 func (m *Machine) recordAvailability(id core.InstanceID, before core.Availability) {
-	i, exists := m.st.Instance(id)
+	i, exists := m.state.Instance(id)
 	if !exists || i.Condition != core.Running {
 		return
 	}

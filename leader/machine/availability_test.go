@@ -31,7 +31,7 @@ func (r *rig) wantAvailability(when string, id core.InstanceID, want core.Availa
 
 func (r *rig) wantRoutesOf(when, want string) {
 	r.t.Helper()
-	if got := *observed.RouteDefinition(&r.m.st.View, r.currentApp("/web")).(*core.App).Cmd; got != want {
+	if got := *observed.RouteDefinition(&r.m.state.View, r.currentApp("/web")).(*core.App).Cmd; got != want {
 		r.t.Errorf("%s: RouteDefinition has the command %q, want %q", when, got, want)
 	}
 }
@@ -43,7 +43,7 @@ func TestUnreadyReleaseNeitherServesNorDisplaces(t *testing.T) {
 		"canceled":    cancel,
 		"failover":    func(r *rig) { cancel(r); r.crash() },
 		"scaled":      func(r *rig) { cancel(r); r.scale("/web", 3, core.Author{}) },
-		"restored":    func(r *rig) { r.continueFrom(r.m.st.DurableRows(), r.m.st) },
+		"restored":    func(r *rig) { r.continueFrom(r.m.state.DurableRows(), r.m.state) },
 		"rolled back": func(r *rig) { r.mustRequest(CancelDeployment{ID: r.deploymentOf("/web").ID}) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestUnreadyReleaseNeitherServesNorDisplaces(t *testing.T) {
 			r.wait(10 * time.Minute)
 			r.converge("c", "/web")
 			var serving []core.InstanceID
-			for i, verdict := range observed.Verdicts(&r.m.st.View, "/web") {
+			for i, verdict := range observed.Verdicts(&r.m.state.View, "/web") {
 				if verdict.Availability != core.Unproven && !i.IsTerminating() {
 					serving = append(serving, i.ID)
 				}
@@ -73,7 +73,7 @@ func TestUnreadyReleaseNeitherServesNorDisplaces(t *testing.T) {
 func TestEachLaunchMustBecomeReady(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(gated)[0]
-	backup := r.loadRows(r.m.st.DurableRows())
+	backup := r.loadRows(r.m.state.DurableRows())
 	r.reportReady(id)
 	r.mustRequest(Restore{Backup: &backup.View})
 	r.wantAvailability("after the restore of an earlier backup", id, core.Available)
@@ -114,7 +114,7 @@ func TestReleaseGovernsRoutesOnceItIsAvailable(t *testing.T) {
 	r.wantRoutesOf("before the readiness check", "old")
 	r.reportReady(r.otherInstances("/web", old)[0])
 	r.wantRoutesOf("after the readiness check", "new")
-	r.continueFrom(r.m.st.DurableRows(), r.m.st)
+	r.continueFrom(r.m.state.DurableRows(), r.m.state)
 	r.wantRoutesOf("after a restore", "new")
 }
 
@@ -125,7 +125,7 @@ func TestCandidateIsNeitherRouteNorTarget(t *testing.T) {
 	r.converge("b", "/web")
 	r.wantRoutesOf("before the promotion", "old")
 	r.wantEndpoints("before the promotion", "eligible", "ineligible")
-	for i := range observed.AvailableTargets(&r.m.st.View, "/web") {
+	for i := range observed.AvailableTargets(&r.m.state.View, "/web") {
 		if i.ID != old[0] {
 			t.Errorf("AvailableTargets yields the canary %s", i.ID)
 		}

@@ -22,7 +22,7 @@ func (m *Machine) updateBackoff(old, updated *core.Instance, u offers.StatusUpda
 	ref := core.ConfigRefOf(spec)
 	isStoppedByDrain := u.Reason == "AGENT_DRAINING" && (u.State == core.TaskKilled || u.State == core.TaskGoneByOperator)
 	if isStoppedByDrain {
-		m.st.DropDelay(ref)
+		m.state.DropDelay(ref)
 		return
 	}
 
@@ -38,7 +38,7 @@ func (m *Machine) updateBackoff(old, updated *core.Instance, u offers.StatusUpda
 
 	// The delay grows once per round of launches, whereas Marathon multiplies it for every failed task (D-67). A task of
 	// an earlier round does not extend a running delay either, because a slow wave of failures would block all launches.
-	delay, hasFailed := m.st.Delay(ref)
+	delay, hasFailed := m.state.Delay(ref)
 	isNewRound := !hasFailed || updated.Tasks[0].StagedAt > delay.IncreasedAt
 	switch {
 	case isNewRound:
@@ -52,7 +52,7 @@ func (m *Machine) updateBackoff(old, updated *core.Instance, u offers.StatusUpda
 func (m *Machine) increaseBackoff(ref core.ConfigRef, policy core.Backoff) {
 	limit := policy.MaxLaunchDelaySec * 1000
 
-	delay, ok := m.st.Delay(ref)
+	delay, ok := m.state.Delay(ref)
 	if ok {
 		delay.Current = min(delay.Current*policy.Factor, limit)
 	} else {
@@ -67,17 +67,17 @@ func (m *Machine) increaseBackoff(ref core.ConfigRef, policy core.Backoff) {
 // startDelay postpones the launches of a configuration by delay.Current from now.
 func (m *Machine) startDelay(ref core.ConfigRef, delay state.Delay) {
 	delay.LastFailureAt = m.now
-	m.st.SetDelay(ref, delay)
+	m.state.SetDelay(ref, delay)
 	m.timers.set(timerBackoff, string(ref.Spec)+"@"+ref.ConfigChange.String(), delay.Deadline())
 }
 
 // resetBackoff clears the launch delays of all configurations of a spec.
 func (m *Machine) resetBackoff(id core.PathID) {
-	if s, ok := m.st.Spec(id); ok {
-		m.st.DropDelay(core.ConfigRefOf(s))
+	if s, ok := m.state.Spec(id); ok {
+		m.state.DropDelay(core.ConfigRefOf(s))
 	}
-	for _, s := range m.st.SpecVersions(id) {
-		m.st.DropDelay(core.ConfigRefOf(s))
+	for _, s := range m.state.SpecVersions(id) {
+		m.state.DropDelay(core.ConfigRefOf(s))
 	}
 
 	m.queue.RebuildNeeds(id)
@@ -86,7 +86,7 @@ func (m *Machine) resetBackoff(id core.PathID) {
 
 // resetDelay handles DELETE /v2/queue/{id}/delay.
 func (m *Machine) resetDelay(id uint64, c ResetDelay) {
-	if m.st.Counts(c.Spec).Waiting == 0 {
+	if m.state.Counts(c.Spec).Waiting == 0 {
 		message := "Application " + string(c.Spec) + " not found in tasks queue."
 		m.reply(id, nil, &core.Error{Kind: core.NotFound, Message: message, Direct: true})
 		return
@@ -99,14 +99,14 @@ func (m *Machine) resetDelay(id uint64, c ResetDelay) {
 // sweepDelays resets the launch delay of each configuration that has not failed for longer than its maximum delay.
 func (m *Machine) sweepDelays() {
 	var expired []string
-	for k, d := range m.st.Delays() {
+	for k, d := range m.state.Delays() {
 		if m.now > d.LastFailureAt+core.Timestamp(d.Max) {
 			expired = append(expired, k)
 		}
 	}
 
 	for _, k := range expired {
-		m.st.DropDelayKey(k)
+		m.state.DropDelayKey(k)
 	}
 }
 

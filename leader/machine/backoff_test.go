@@ -12,8 +12,8 @@ import (
 
 func (r *rig) delay(spec core.PathID) (ms float64, has bool) {
 	r.t.Helper()
-	s, _ := r.m.st.Spec(spec)
-	d, ok := r.m.st.Delay(core.ConfigRefOf(s))
+	s, _ := r.m.state.Spec(spec)
+	d, ok := r.m.state.Delay(core.ConfigRefOf(s))
 	return d.Current, ok
 }
 
@@ -21,7 +21,7 @@ func (r *rig) delay(spec core.PathID) (ms float64, has bool) {
 func TestBackoffDelays(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web"}`)
-	s, _ := r.m.st.Spec("/web")
+	s, _ := r.m.state.Spec("/web")
 	want := map[int]float64{1: 1, 2: 1.15, 3: 1.3225, 4: 1.520875, 42: 300, 43: 300}
 	for k := 1; k <= 43; k++ {
 		r.m.increaseBackoff(core.ConfigRefOf(s), s.BackoffPolicy())
@@ -39,7 +39,7 @@ func TestBackoffDelays(t *testing.T) {
 	}{
 		{core.Backoff{Seconds: 0, Factor: 1.15, MaxLaunchDelaySec: 300}, 0},
 		{core.Backoff{Seconds: 500, Factor: 1.15, MaxLaunchDelaySec: 300}, 300_000}} {
-		r.m.st.DropDelay(core.ConfigRefOf(s))
+		r.m.state.DropDelay(core.ConfigRefOf(s))
 		for range 3 {
 			r.m.increaseBackoff(core.ConfigRefOf(s), c.policy)
 		}
@@ -90,11 +90,11 @@ func TestUndeliveredLaunchIsNotAFailure(t *testing.T) {
 	if _, delayed := r.delay("/web"); delayed {
 		t.Error("the next launch is delayed")
 	}
-	if f, ok := r.m.st.Failure("/web"); ok {
+	if f, ok := r.m.state.Failure("/web"); ok {
 		t.Errorf("last failure %+v", f)
 	}
-	if r.m.st.Counts("/web").Waiting != 1 {
-		t.Errorf("counts = %+v, want 1 waiting instance", r.m.st.Counts("/web"))
+	if r.m.state.Counts("/web").Waiting != 1 {
+		t.Errorf("counts = %+v, want 1 waiting instance", r.m.state.Counts("/web"))
 	}
 }
 
@@ -156,17 +156,17 @@ func TestBackoffResets(t *testing.T) {
 	t.Run("start of a Restart", func(t *testing.T) {
 		r, _ := failed(t)
 		r.force(`{"id":"/web","cmd":"other"}`)
-		for range r.m.st.Delays() {
+		for range r.m.state.Delays() {
 			t.Error("a delay is left")
 		}
 	})
 	t.Run("end of a Stop", func(t *testing.T) {
 		r, _ := failed(t)
 		r.change(core.Change{Remove: []core.PathID{"/web"}})
-		for range r.m.st.Delays() {
+		for range r.m.state.Delays() {
 			t.Error("a delay is left")
 		}
-		if _, ok := r.m.st.Failure("/web"); ok { // 1.7
+		if _, ok := r.m.state.Failure("/web"); ok { // 1.7
 			t.Error("the failure record is left")
 		}
 	})
@@ -192,14 +192,14 @@ func TestBackoffResets(t *testing.T) {
 	})
 	t.Run("progress does not move the window (D-10)", func(t *testing.T) {
 		r, id := failed(t)
-		s, _ := r.m.st.Spec("/web")
-		before, _ := r.m.st.Delay(core.ConfigRefOf(s))
+		s, _ := r.m.state.Spec("/web")
+		before, _ := r.m.state.Delay(core.ConfigRefOf(s))
 		r.wait(time.Second)
 		r.offer("a")
 		for _, state := range []string{"TASK_STAGING", "TASK_STARTING", "TASK_RUNNING"} {
 			r.now += 100
 			r.status(id, state)
-			if d, _ := r.m.st.Delay(core.ConfigRefOf(s)); d != before {
+			if d, _ := r.m.state.Delay(core.ConfigRefOf(s)); d != before {
 				t.Errorf("%s: %+v, was %+v", state, d, before)
 			}
 		}
@@ -221,7 +221,7 @@ func TestBackoffResets(t *testing.T) {
 			t.Errorf("no revive: %+v", b.Calls)
 		}
 		n := 0
-		for range r.m.st.Delays() {
+		for range r.m.state.Delays() {
 			n++
 		}
 		if n != 1 {

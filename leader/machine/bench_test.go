@@ -74,7 +74,7 @@ func BenchmarkStatusUpdate(b *testing.B) {
 		m.Step(now, events[n%len(events)], batch)
 		if n%100 == 99 {
 			batch = &Batch{}
-			m.st.Flush()
+			m.state.Flush()
 		}
 	}
 }
@@ -103,7 +103,7 @@ func BenchmarkMassKill(b *testing.B) {
 				m.Step(m.now, EngineEvent{Event: offers.StatusUpdate{TaskID: r.TaskID, AgentID: r.AgentID,
 					State: "TASK_KILLED", Timestamp: m.now}}, batch)
 			}
-			rows += len(m.st.Flush())
+			rows += len(m.state.Flush())
 		}
 	}
 	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N)/instances, "µs/instance")
@@ -131,7 +131,7 @@ func BenchmarkTakeOver(b *testing.B) {
 	for _, r := range refs {
 		m.Step(now, answer(r), &Batch{})
 	}
-	rows := m.st.View.DurableRows()
+	rows := m.state.View.DurableRows()
 	longest := map[string]time.Duration{}
 	for b.Loop() {
 		st := state.New()

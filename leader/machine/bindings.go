@@ -94,14 +94,14 @@ func (m *Machine) trackTarget(app, target core.PathID) *targetApp {
 
 // rankTargetTasks rebuilds the set of available tasks of a target. It reports whether any task has become available.
 func (m *Machine) rankTargetTasks(id core.PathID, t *targetApp) (hasNewTask bool) {
-	m.batchLimit.Spend(m.st.Counts(id).Instances)
+	m.batchLimit.Spend(m.state.Counts(id).Instances)
 
 	before := t.available
 	t.available = make(map[core.TaskID]targetChoice, len(before))
 	t.ranking = btree.NewBTreeGOptions(isBetterChoice, btree.Options{NoLocks: true})
 
-	spec, isDefined := m.st.Spec(id)
-	for i, task := range observed.AvailableTargets(&m.st.View, id) {
+	spec, isDefined := m.state.Spec(id)
+	for i, task := range observed.AvailableTargets(&m.state.View, id) {
 		isOutdated := !isDefined || !spec.SpecVersionInfo().IsUpToDate(i.Version)
 		t.addChoice(targetChoice{task: task, isOutdated: isOutdated, followers: m.countFollowers(task.ID)})
 
@@ -159,7 +159,7 @@ func (m *Machine) updateTargetRank(bound *core.Instance) {
 // hasLostTarget reports whether the task to which an instance is bound is lost.
 func (m *Machine) hasLostTarget(bound *core.Instance) bool {
 	name, _ := core.ParseTaskID(bound.BoundTo)
-	target, _ := m.st.Instance(name.Instance)
+	target, _ := m.state.Instance(name.Instance)
 	return isTaskLost(target, bound.BoundTo)
 }
 
@@ -257,7 +257,7 @@ func (m *Machine) killBoundInstances(app core.PathID) {
 		}
 
 		id, _ := toKill.Min()
-		i, _ := m.st.Instance(id)
+		i, _ := m.state.Instance(id)
 		if !m.hasLostTarget(i) { // the task has returned, or safe mode has restored it
 			removeFromSet(m.bindings.toKill, app, id)
 			continue
@@ -292,7 +292,7 @@ func (m *Machine) appsBoundTo(targets []core.PathID) iter.Seq[core.RunSpec] {
 			continue
 		}
 		for _, id := range t.boundApps.Keys() {
-			if app, exists := m.st.Spec(id); exists {
+			if app, exists := m.state.Spec(id); exists {
 				apps = append(apps, app)
 			}
 		}
@@ -306,11 +306,11 @@ func (m *Machine) isBoundTo(app, target core.PathID) bool {
 	namesTarget := func(spec core.RunSpec, ok bool) bool {
 		return ok && spec.SpecLabels()[core.LabelBoundTo] == string(target)
 	}
-	if namesTarget(m.st.Spec(app)) {
+	if namesTarget(m.state.Spec(app)) {
 		return true
 	}
 
-	for i := range m.st.InstancesOf(app) {
+	for i := range m.state.InstancesOf(app) {
 		if name, _ := core.ParseTaskID(i.BoundTo); name.Spec == target || namesTarget(m.specFor(i)) {
 			return true
 		}

@@ -42,7 +42,7 @@ func (r *rig) runPool(server string, instances int) (core.InstanceID, []core.Ins
 func (r *rig) wantBoundKills(app core.PathID, want int) {
 	r.t.Helper()
 	got := 0
-	for i := range r.m.st.InstancesOf(app) {
+	for i := range r.m.state.InstancesOf(app) {
 		if i.IsLaunched() && i.KillReason == core.KilledWithTarget && r.m.connectionOf(i).kills.isPending(i.ID) {
 			got++
 		}
@@ -56,7 +56,7 @@ func (r *rig) wantBoundKills(app core.PathID, want int) {
 func (r *rig) wantBindings(want map[core.TaskID]int) {
 	r.t.Helper()
 	got := map[core.TaskID]int{}
-	for i := range r.m.st.InstancesOf("/worker") {
+	for i := range r.m.state.InstancesOf("/worker") {
 		if i.IsLaunched() {
 			got[i.BoundTo]++
 		}
@@ -256,7 +256,7 @@ func TestReturnedTargetKeepsBoundInstances(t *testing.T) {
 func TestBindingsSurviveFailover(t *testing.T) {
 	r := newRig(t)
 	server, _ := r.runPool(checkedServer, 2)
-	r.m.st.DropLastAlive(server)
+	r.m.state.DropLastAlive(server)
 	r.crash()
 	r.put(workers(3))
 	r.wantLaunches(0)
@@ -277,10 +277,10 @@ func TestBoundKillsAreNotFailures(t *testing.T) {
 	r.status(server, "TASK_FAILED")
 	r.status(ids[0], "TASK_FAILED")
 	r.status(ids[1], "TASK_FINISHED")
-	failure, _ := r.m.st.Failure("/worker")
-	if _, isDelayed := r.delay("/worker"); isDelayed || failure != nil || r.m.st.EndedInstances("/worker")[0].Failed() {
+	failure, _ := r.m.state.Failure("/worker")
+	if _, isDelayed := r.delay("/worker"); isDelayed || failure != nil || r.m.state.EndedInstances("/worker")[0].Failed() {
 		t.Errorf("delay = %t, Failure() = %+v, history = %+v; want no trace of a failure", isDelayed, failure,
-			r.m.st.EndedInstances("/worker")[0])
+			r.m.state.EndedInstances("/worker")[0])
 	}
 	r.wait(time.Minute)
 	r.launchAndRun("/server", "c")
@@ -298,7 +298,7 @@ func TestBoundKillsDoNotRollBack(t *testing.T) {
 	r.wantLaunches(1)
 	r.status(server, "TASK_FAILED")
 	r.status(r.ids("/worker")[0], "TASK_FAILED")
-	if _, isRunning := r.m.st.Deployment(res.Deployment); !isRunning {
+	if _, isRunning := r.m.state.Deployment(res.Deployment); !isRunning {
 		t.Error("Deployment() = false after a bound kill, want the deployment to continue")
 	}
 }
@@ -343,7 +343,7 @@ func TestTargetUpgradeMovesWorkers(t *testing.T) {
 	r.wait(10 * time.Second)
 	r.wantBoundKills("/worker", 2)
 	r.status(old, "TASK_KILLED")
-	if n := r.m.st.DeploymentCount(); n != 0 {
+	if n := r.m.state.DeploymentCount(); n != 0 {
 		t.Errorf("DeploymentCount() = %d while the workers are stopping, want 0", n)
 	}
 	r.report(r.tasksOf(ids), "TASK_KILLED")
@@ -356,11 +356,11 @@ func TestChainOfBindings(t *testing.T) {
 	r := newRig(t)
 	server, ids := r.runPool(plainServer, 2)
 	r.deployRunning(`{"id":"/helper","instances":4,"labels":{"STADION_BOUND_TO":"/worker"}}`)
-	if got := observed.CountBoundStops(&r.m.st.View, []core.InstanceID{server})["/server"]; got != 6 {
+	if got := observed.CountBoundStops(&r.m.state.View, []core.InstanceID{server})["/server"]; got != 6 {
 		t.Errorf("CountBoundStops(server) = %d, want 6", got)
 	}
 	want := map[core.PathID]int{"/server": 3, "/worker": 2}
-	if got := observed.CountBoundStops(&r.m.st.View, []core.InstanceID{server, ids[0]}); !maps.Equal(got, want) {
+	if got := observed.CountBoundStops(&r.m.state.View, []core.InstanceID{server, ids[0]}); !maps.Equal(got, want) {
 		t.Errorf("CountBoundStops(server and one worker) = %v, want %v", got, want)
 	}
 	r.status(server, "TASK_FAILED")
@@ -391,7 +391,7 @@ func TestBindingOrdersSteps(t *testing.T) {
 	wantOrder := func(ch core.Change, want ...core.PathID) {
 		t.Helper()
 		res, _ := r.change(ch)
-		d, _ := r.m.st.Deployment(res.Deployment)
+		d, _ := r.m.state.Deployment(res.Deployment)
 		var got []core.PathID
 		for _, step := range d.Steps {
 			if len(step.Actions) == 1 {
@@ -434,7 +434,7 @@ func TestPodOrGroupTakesTargetID(t *testing.T) {
 func TestExplainHidesTarget(t *testing.T) {
 	r := newRig(t)
 	r.put(workers(1))
-	e := explain.Explain(&r.m.st.View, r.cfg.Offers, r.currentApp("/worker"), r.now,
+	e := explain.Explain(&r.m.state.View, r.cfg.Offers, r.currentApp("/worker"), r.now,
 		func(id core.PathID) bool { return id == "/worker" })
 	if *e.Target != (explain.Target{ID: "/server"}) || e.WaitingFor != "target" || strings.Contains(e.Text, "exist") {
 		t.Errorf("Explain() = %+v, %s: %s; want only the target's ID", e.Target, e.WaitingFor, e.Text)
@@ -447,7 +447,7 @@ func TestBindingIndexIsReleased(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.LaunchTokens, c.Offers.MaxInstancesPerOffer = 0, instances })
 	server := r.deployRunning(plainServer)[0]
 	r.put(workers(instances))
-	for r.wait(time.Second); r.m.st.HasWaiting("/worker"); r.wait(time.Second) {
+	for r.wait(time.Second); r.m.state.HasWaiting("/worker"); r.wait(time.Second) {
 		if len(launches(r.offer("b"))) == 0 {
 			t.Fatal("offer() launched nothing, want launches")
 		}
@@ -471,7 +471,7 @@ func TestPreviousTargetStaysUntilItsWorkersHaveLeft(t *testing.T) {
 	remove := []core.PathID{"/server"}
 	wantRejected := func(ch core.Change) {
 		t.Helper()
-		_, _, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(), Change: ch})
+		_, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: ch})
 		if err == nil || !strings.Contains(err.Error(), "still bound") {
 			t.Fatalf("UpdateTree(%+v) = %v, want an error about the bound instances", ch, err)
 		}

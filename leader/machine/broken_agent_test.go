@@ -21,7 +21,7 @@ func (r *rig) offerAgents(agents ...string) *Batch {
 
 // launchedOnAgent returns the instances of all specs and runs that have a task on an agent.
 func (r *rig) launchedOnAgent(agent string) (ids []core.InstanceID) {
-	for i := range r.m.st.Instances() {
+	for i := range r.m.state.Instances() {
 		if i.IsLaunched() && i.Agent.Host == agent {
 			ids = append(ids, i.ID)
 		}

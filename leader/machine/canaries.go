@@ -31,7 +31,7 @@ func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
 		canary.Weight = &cmd.Percent
 		canary.WeightSetBy = cmd.By
 		canary.WeightSetAt = m.now
-		m.st.PutSpec(core.WithCanary(spec, &canary))
+		m.state.PutSpec(core.WithCanary(spec, &canary))
 		m.publishWeightChange(spec.SpecID(), spec)
 	}
 
@@ -40,12 +40,12 @@ func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
 
 // candidatesOf returns the candidates that a command for a deployment modifies. On an error, it returns none.
 func (m *Machine) candidatesOf(deployment string, app core.PathID) ([]core.RunSpec, error) {
-	d, isListed := m.st.ListedDeployment(deployment)
+	d, isListed := m.state.ListedDeployment(deployment)
 	if !isListed {
 		return nil, DeploymentNotFound(deployment)
 	}
 
-	candidates := observed.Candidates(&m.st.View, d, app)
+	candidates := observed.Candidates(&m.state.View, d, app)
 	if len(candidates) == 0 || d.Failure != "" {
 		return nil, noCandidatesError(d, app)
 	}
@@ -80,9 +80,9 @@ func (m *Machine) promote(cmd Promote) error {
 	}
 
 	for _, spec := range candidates {
-		release := *m.st.Release(spec.SpecID())
+		release := *m.state.Release(spec.SpecID())
 		release.State = core.ReleaseRolling
-		m.st.PutRelease(spec.SpecID(), &release)
+		m.state.PutRelease(spec.SpecID(), &release)
 		m.markDirty(spec.SpecID())
 
 		m.updateCanary(spec, func(version core.RunSpec) *core.Canary {
@@ -101,13 +101,13 @@ func (m *Machine) promote(cmd Promote) error {
 // same configuration. Canaries that were launched before the spec was scaled run such an earlier version.
 func (m *Machine) updateCanary(current core.RunSpec, update func(version core.RunSpec) *core.Canary) {
 	info := current.SpecVersionInfo()
-	for _, version := range m.st.SpecVersions(current.SpecID()) {
+	for _, version := range m.state.SpecVersions(current.SpecID()) {
 		if version.SpecVersion() != current.SpecVersion() && info.IsUpToDate(version.SpecVersion()) {
-			m.st.PutVersion(core.WithCanary(version, update(version)))
+			m.state.PutVersion(core.WithCanary(version, update(version)))
 		}
 	}
 
-	m.st.PutSpec(core.WithCanary(current, update(current)))
+	m.state.PutSpec(core.WithCanary(current, update(current)))
 }
 
 // publishWeightChange publishes deployment_weight_event if the canary weight of a spec differs from the weight of the
@@ -121,9 +121,9 @@ func (m *Machine) publishWeightChange(id core.PathID, before core.RunSpec) {
 		return nil
 	}
 
-	current, _ := m.st.Spec(id)
+	current, _ := m.state.Spec(id)
 	weight := weightOf(current)
-	d, isHeld := m.st.DeploymentOf(id)
+	d, isHeld := m.state.DeploymentOf(id)
 	if !isHeld || equalPtr(weightOf(before), weight) {
 		return
 	}
@@ -138,7 +138,7 @@ func (m *Machine) publishWeightChange(id core.PathID, before core.RunSpec) {
 // joinedDeployment returns the ID of the deployment whose releases carry out a restart without steps, or "" if there is none.
 func (m *Machine) joinedDeployment(ch core.Change, u *deployments.Update) string {
 	if len(u.Steps) == 0 && len(ch.Restart) > 0 {
-		if d, isHeld := m.st.HolderOf(ch.Restart[0]); isHeld {
+		if d, isHeld := m.state.HolderOf(ch.Restart[0]); isHeld {
 			return d.ID
 		}
 	}
@@ -149,7 +149,7 @@ func (m *Machine) joinedDeployment(ch core.Change, u *deployments.Update) string
 // Such a request starts no action that could stop them.
 func (m *Machine) stopRequestedInstances(ids []core.InstanceID) {
 	for _, id := range ids {
-		if i, ok := m.st.Instance(id); ok && m.st.Release(i.Spec) != nil {
+		if i, ok := m.state.Instance(id); ok && m.state.Release(i.Spec) != nil {
 			m.stopInstance(i, "DeploymentScaling", false)
 		}
 	}

@@ -32,7 +32,7 @@ func (r *rig) converge(agent string, specs ...core.PathID) {
 // runningCommands returns the number of running instances of an app by command, as in "map[new:1 old:3]".
 func (r *rig) runningCommands(spec core.PathID) string {
 	counts := map[string]int{}
-	for i := range r.m.st.InstancesOf(spec) {
+	for i := range r.m.state.InstancesOf(spec) {
 		if app, ok := r.m.appFor(i); ok && i.Goal == core.GoalRunning && i.Condition == core.Running {
 			counts[*app.Cmd]++
 		}
@@ -49,7 +49,7 @@ func (r *rig) wantCommands(when string, spec core.PathID, want string) {
 
 func (r *rig) deploymentOf(spec core.PathID) *core.Deployment {
 	r.t.Helper()
-	d, ok := r.m.st.DeploymentOf(spec)
+	d, ok := r.m.state.DeploymentOf(spec)
 	if !ok {
 		r.t.Fatalf("%s has no deployment", spec)
 	}
@@ -183,13 +183,13 @@ func TestOnlyPromotionReleasesCanary(t *testing.T) {
 					t.Errorf("instances = %v, want none of %v", r.ids("/web"), old)
 				}
 				d := r.deploymentOf("/web")
-				if got := observed.CanaryWeights(&r.m.st.View, d)["/web"]; got != c.weight {
+				if got := observed.CanaryWeights(&r.m.state.View, d)["/web"]; got != c.weight {
 					t.Errorf("weight = %d, want %d", got, c.weight)
 				}
 				if e := r.explain("/web"); e.Status != core.StatusCanary {
 					t.Errorf("status = %s (%s), want Canary", e.Status, e.Text)
 				}
-				if good, _ := explain.LastGoodVersion(&r.m.st.View, r.currentApp("/web")); *good.(*core.App).Cmd != "old" {
+				if good, _ := explain.LastGoodVersion(&r.m.state.View, r.currentApp("/web")); *good.(*core.App).Cmd != "old" {
 					t.Errorf("the last good version has the command %q, want old", *good.(*core.App).Cmd)
 				}
 
@@ -203,7 +203,7 @@ func TestOnlyPromotionReleasesCanary(t *testing.T) {
 				r.crash()
 				r.converge("c", "/web")
 				r.wantCommands("at the end", "/web", fmt.Sprintf("map[%s:%d]", want, c.instances))
-				if n := r.m.st.DeploymentCount(); n != 0 {
+				if n := r.m.state.DeploymentCount(); n != 0 {
 					t.Errorf("%d deployments are running, want 0", n)
 				}
 			})
@@ -219,8 +219,8 @@ func TestDeployingStableDefinitionEndsCanaries(t *testing.T) {
 	old := slices.DeleteFunc(r.ids("/web"), func(id core.InstanceID) bool { return info.IsUpToDate(r.get(id).Version) })
 	r.change(core.Change{Put: []core.RunSpec{r.withCmd("/web", "old")}, Force: true})
 	r.converge("c", "/web")
-	if got := r.ids("/web"); !slices.Equal(got, old) || r.m.st.DeploymentCount() != 0 {
-		t.Errorf("instances = %v with %d deployments, want %v and no deployment", got, r.m.st.DeploymentCount(), old)
+	if got := r.ids("/web"); !slices.Equal(got, old) || r.m.state.DeploymentCount() != 0 {
+		t.Errorf("instances = %v with %d deployments, want %v and no deployment", got, r.m.state.DeploymentCount(), old)
 	}
 }
 
@@ -244,7 +244,7 @@ func TestUnfinishedReleaseIsNotTheStableVersion(t *testing.T) {
 	r.scale("/web", 3, core.Author{})
 	r.converge("b", "/web")
 	r.wantCommands("before the rollback", "/web", "map[fix:1 old:3]")
-	if good, _ := explain.LastGoodVersion(&r.m.st.View, r.currentApp("/web")); *good.(*core.App).Cmd != "old" {
+	if good, _ := explain.LastGoodVersion(&r.m.state.View, r.currentApp("/web")); *good.(*core.App).Cmd != "old" {
 		t.Errorf("the last good version has the command %q, want old", *good.(*core.App).Cmd)
 	}
 	r.mustRequest(CancelDeployment{ID: res.Deployment})
@@ -297,7 +297,7 @@ func TestChangesThatCannotKeepCanariesAreRejected(t *testing.T) {
 		core.Conflict: {Engines: map[core.PathID]string{"/web": "kubernetes"}, Move: &core.Move{}, Force: true},
 		core.Invalid:  {Put: []core.RunSpec{testApp(t, `{"id":"/agent"}`)}, Canaries: 1, Force: true},
 	} {
-		_, _, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(), Change: ch})
+		_, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: ch})
 		if e, ok := errors.AsType[*core.Error](err); !ok || e.Kind != want {
 			t.Errorf("UpdateTree(%+v) = %v, want an error of kind %v", ch, err, want)
 		}
@@ -359,7 +359,7 @@ func TestCanaryOfADaemonNeedsAStableDaemon(t *testing.T) {
 	r, _ := newReleaseRig(t, 1)
 	r.force(`{"id":"/web","cmd":"new","labels":{"STADION_DAEMON":"true","STADION_ROLLBACK":"true"}}`)
 	ch := core.Change{Put: []core.RunSpec{r.withCmd("/web", "fix")}, Force: true, Canaries: 1}
-	_, _, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(), Change: ch})
+	_, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: ch})
 	if err == nil {
 		t.Error("the canary was accepted, although the stable version cannot run on the other agents")
 	}

@@ -24,7 +24,7 @@ func DeploymentNotFound(id string) error {
 // cancelDeployment handles a CancelDeployment command. A move is rolled back even with Force. Otherwise, the specs would keep
 // their new stored engine, and no deployment would check that they work on that engine.
 func (m *Machine) cancelDeployment(c CancelDeployment) (UpdateResult, error) {
-	d, isListed := m.st.ListedDeployment(c.ID)
+	d, isListed := m.state.ListedDeployment(c.ID)
 	if !isListed {
 		return UpdateResult{}, DeploymentNotFound(c.ID)
 	}
@@ -42,13 +42,13 @@ func (m *Machine) cancelDeployment(c CancelDeployment) (UpdateResult, error) {
 // dismissFailedDeployment removes a deployment from the list that the server has already rolled back. The client expects
 // a deployment that performs the rollback, so it gets the running one or an empty one.
 func (m *Machine) dismissFailedDeployment(d *core.Deployment, by core.Author) (UpdateResult, error) {
-	for _, failed := range slices.Collect(m.st.FailedDeployments()) {
+	for _, failed := range slices.Collect(m.state.FailedDeployments()) {
 		if failed.ID == d.ID || failed.Origin == d.ID {
-			m.st.RemoveFailedDeploymentOf(failed.Specs[0].ID)
+			m.state.RemoveFailedDeploymentOf(failed.Specs[0].ID)
 		}
 	}
 
-	if withdrawal, isRunning := m.st.HolderOf(d.Specs[0].ID); isRunning {
+	if withdrawal, isRunning := m.state.HolderOf(d.Specs[0].ID); isRunning {
 		return UpdateResult{Version: withdrawal.Version, Deployment: withdrawal.ID}, nil
 	}
 
@@ -58,7 +58,7 @@ func (m *Machine) dismissFailedDeployment(d *core.Deployment, by core.Author) (U
 // stopDeployment deletes a deployment. Its rollouts stay as they are, and the scale check kills none of their surplus instances
 // for ScaleIntervalMs. The releases that have not begun to roll are withdrawn.
 func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
-	withdrawals := observed.WithdrawalsOfStop(&m.st.View, d)
+	withdrawals := observed.WithdrawalsOfStop(&m.state.View, d)
 	withdrawals.By = by
 	if len(withdrawals.Put)+len(withdrawals.Remove) > 0 {
 		if _, err := m.applyChange(withdrawals, nil, rollback{deploymentID: d.ID, isStop: true}); err != nil {
@@ -69,7 +69,7 @@ func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
 	m.abandonDeployment(d.ID, deploymentOutcome{result: core.ResultStopped, by: by})
 	for _, a := range d.AffectedSpecs() {
 		m.setRelease(a.Spec, nil)
-		if _, exists := m.st.Spec(a.Spec); exists {
+		if _, exists := m.state.Spec(a.Spec); exists {
 			m.specs.surplusKeptUntil[a.Spec] = m.now.Add(ms(m.cfg.ScaleIntervalMs))
 		}
 	}
@@ -79,7 +79,7 @@ func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
 
 // revertDeployment rolls a deployment back by starting a forced deployment that undoes its changes.
 func (m *Machine) revertDeployment(d *core.Deployment, by core.Author, reason string) (UpdateResult, error) {
-	ch, err := deployments.Revert(d, &m.st.View)
+	ch, err := deployments.Revert(d, &m.state.View)
 	if err != nil {
 		return UpdateResult{}, err
 	}
@@ -95,13 +95,13 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 	isTaken := func(id core.PathID) bool { return actions[id] != "" }
 
 	for _, id := range append([]string{reverts.deploymentID}, p.conflicts...) {
-		d, isRunning := m.st.Deployment(id)
+		d, isRunning := m.state.Deployment(id)
 		if !isRunning {
 			continue
 		}
 
 		// The end of the deployment and its rest depend on whether it has a protected release.
-		hasRelease := slices.ContainsFunc(d.AffectedSpecs(), func(a core.Action) bool { return m.st.Release(a.Spec) != nil })
+		hasRelease := slices.ContainsFunc(d.AffectedSpecs(), func(a core.Action) bool { return m.state.Release(a.Spec) != nil })
 		hasFailed := hasRelease && reverts.reason != ""
 		isReverted := id == reverts.deploymentID
 		isReplacedInPart := slices.Contains(ch.Replaces, id)
@@ -125,7 +125,7 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 		// Only a plain deployment loses the actions that the change does not take over.
 		keepsRest := hasRelease || d.Origin != "" || isReplacedInPart
 		if keepsRest && !d.IsMove() && outcome.result != core.ResultStopped {
-			rest = deployments.Remaining(d, &m.st.View, isTaken, func(id core.PathID) bool { return !m.st.HasFinished(d, id) })
+			rest = deployments.Remaining(d, &m.state.View, isTaken, func(id core.PathID) bool { return !m.state.HasFinished(d, id) })
 			rest.ID = m.newUUID()
 			rest.Origin = cmp.Or(d.Origin, d.ID)
 			rest.Slot = slotOf(d)
@@ -135,7 +135,7 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 		// The failed part stays listed, because clients take a deployment that disappears for a success.
 		if failed := deployments.Restrict(d, isTaken); hasFailed && len(failed.Steps) > 0 {
 			failed.Failure = reverts.reason
-			m.st.PutFailedDeployment(failed)
+			m.state.PutFailedDeployment(failed)
 		}
 
 		m.abandonDeployment(id, outcome)
@@ -151,12 +151,12 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 // abandonDeployment terminates a deployment without reverting it. Instances keep the goals that the deployment has
 // already set.
 func (m *Machine) abandonDeployment(id string, outcome deploymentOutcome) {
-	d, ok := m.st.Deployment(id)
+	d, ok := m.state.Deployment(id)
 	if !ok {
 		return
 	}
 
-	m.st.RemoveDeployment(id)
+	m.state.RemoveDeployment(id)
 	m.forgetDeployment(d)
 	m.recordEndedDeployment(d, outcome)
 	m.publishDeployment("deployment_failed", d,

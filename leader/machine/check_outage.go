@@ -128,7 +128,7 @@ func (m *Machine) markResponding(i *core.Instance, k probeKey) {
 		return
 	}
 
-	if spec, exists := m.st.Spec(i.Spec); exists {
+	if spec, exists := m.state.Spec(i.Spec); exists {
 		t.put(k, trackedCheck{agent: i.Agent.ID, app: i.Spec, team: core.TeamOf(spec)})
 	} else {
 		t.remove(k)
@@ -189,7 +189,7 @@ func (m *Machine) canKillUnhealthy(i *core.Instance, k probeKey, hc core.HealthC
 	switch {
 	case !c.canKill(): // the kill would be sent later, when the task may be healthy again
 		return false
-	case m.inMassLoss(c) && m.st.HasWaiting(i.Spec): // the remaining agents may have no room for a replacement
+	case m.inMassLoss(c) && m.state.HasWaiting(i.Spec): // the remaining agents may have no room for a replacement
 		return false
 	case !m.canLaunch(m.withCurrentEngine(spec, i)): // the task may still recover
 		return false

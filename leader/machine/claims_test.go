@@ -32,7 +32,7 @@ func newBusyRig(t *testing.T) *rig {
 
 func (r *rig) findRun(matches func(*core.Instance) bool) *core.Instance {
 	r.t.Helper()
-	for i := range r.m.st.Instances() {
+	for i := range r.m.state.Instances() {
 		if i.Spec.IsRun() && matches(i) {
 			return i
 		}
@@ -79,8 +79,8 @@ func TestClaimWaitsOnlyForRunsThatFinish(t *testing.T) {
 		t.Errorf("the offer was declined for %v s, want a short filter", seconds)
 	}
 	r.wait(time.Minute)
-	run := r.m.st.RequirementsOfRun(r.findRun((*core.Instance).IsScheduled))
-	if e := explain.Explain(&r.m.st.View, r.cfg.Offers, run, r.now, nil); !strings.Contains(e.Text, "instance of /web") {
+	run := r.m.state.RequirementsOfRun(r.findRun((*core.Instance).IsScheduled))
+	if e := explain.Explain(&r.m.state.View, r.cfg.Offers, run, r.now, nil); !strings.Contains(e.Text, "instance of /web") {
 		t.Errorf("explanation of the run = %q, want it to name /web", e.Text)
 	}
 	first := r.findRun((*core.Instance).IsLaunched)

@@ -13,7 +13,7 @@ import (
 // offerStats returns the published statistics of a spec: the processed and unused offers, the sum of the funnel's rows,
 // and the number of agents with a last offer.
 func (r *rig) offerStats(id core.PathID) (processed, unused, funnel, agents int) {
-	s := r.m.st.Stats(id)
+	s := r.m.state.Stats(id)
 	if s == nil {
 		return 0, 0, 0, 0
 	}
@@ -64,7 +64,7 @@ func TestIdenticalSpecsShareRejections(t *testing.T) {
 func TestSeveralVersionsWait(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","cpus":3}`)
-	first, _ := r.m.st.Spec("/web")
+	first, _ := r.m.state.Spec("/web")
 	r.force(`{"id":"/web","cpus":1,"instances":2}`)
 	for n, id := range r.ids("/web") {
 		if n == 0 { // the lowest ID, so it is tried first
@@ -114,7 +114,7 @@ func TestIdenticalSpecsArePlaced(t *testing.T) {
 		for _, o := range list {
 			left[o.Agent.ID] = o.Resources[0].Value
 		}
-		for i := range r.m.st.Instances() {
+		for i := range r.m.state.Instances() {
 			if i.IsLaunched() {
 				s, _ := r.m.specFor(i)
 				left[i.Agent.ID] -= float64(s.(*core.App).CPUs)
@@ -136,9 +136,9 @@ func TestIdenticalSpecsArePlaced(t *testing.T) {
 		}
 		for n := range specs {
 			id := core.PathID(fmt.Sprintf("/s%d", n))
-			s, _ := r.m.st.Spec(id)
+			s, _ := r.m.state.Spec(id)
 			app := s.(*core.App)
-			if len(app.Constraints) > 0 || !r.m.st.HasWaiting(id) {
+			if len(app.Constraints) > 0 || !r.m.state.HasWaiting(id) {
 				continue
 			}
 			for _, o := range list {

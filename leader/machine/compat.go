@@ -26,13 +26,13 @@ func (c SetCompatVersion) Check(current core.CompatVersion) error {
 }
 
 func (m *Machine) setCompatVersion(id uint64, c SetCompatVersion) {
-	previous := m.st.CompatVersion()
+	previous := m.state.CompatVersion()
 	if err := c.Check(previous); err != nil {
 		m.reply(id, nil, err)
 		return
 	}
 
-	m.st.SetCompatVersion(c.Version)
+	m.state.SetCompatVersion(c.Version)
 	if c.Version != previous {
 		m.log(false, "", "compatibility version changed from %s to %s", previous, c.Version)
 	}
@@ -45,15 +45,15 @@ func (m *Machine) setCompatVersion(id uint64, c SetCompatVersion) {
 // defaults of that version.
 func (m *Machine) initCompatVersion() {
 	initial := m.cfg.InitialCompatVersion
-	isNewCluster := !m.st.HasCompatVersion() && m.st.TreeVersion() == 0
+	isNewCluster := !m.state.HasCompatVersion() && m.state.TreeVersion() == 0
 	if isNewCluster && initial != core.CompatNewest {
-		m.st.SetCompatVersion(initial)
+		m.state.SetCompatVersion(initial)
 	}
 }
 
 func (m *Machine) warnOfUnusedInitialVersion() {
 	initial := m.cfg.InitialCompatVersion
-	current := m.st.CompatVersion()
+	current := m.state.CompatVersion()
 	if initial != core.CompatNewest && initial != current {
 		m.log(true, "", "--initial_compat_version %s has no effect on this existing cluster, which has version %s",
 			initial, current)
@@ -73,7 +73,7 @@ type SetEventCallback struct {
 func (SetEventCallback) command() {}
 
 func (m *Machine) setEventCallback(c SetEventCallback) error {
-	urls := slices.Clone(m.st.EventCallbacks())
+	urls := slices.Clone(m.state.EventCallbacks())
 	n := slices.Index(urls, c.URL)
 	wasSubscribed := n >= 0
 	if c.IsSubscribed == wasSubscribed {
@@ -81,7 +81,7 @@ func (m *Machine) setEventCallback(c SetEventCallback) error {
 	}
 
 	if !c.IsSubscribed {
-		m.st.SetEventCallbacks(slices.Delete(urls, n, n+1))
+		m.state.SetEventCallbacks(slices.Delete(urls, n, n+1))
 		return nil
 	}
 
@@ -89,7 +89,7 @@ func (m *Machine) setEventCallback(c SetEventCallback) error {
 		return core.Errorf(core.LimitReached, "The limit of %d event callbacks is reached. Remove unused callbacks "+
 			"with DELETE /v2/eventSubscriptions.", MaxEventCallbacks)
 	}
-	m.st.SetEventCallbacks(append(urls, c.URL))
+	m.state.SetEventCallbacks(append(urls, c.URL))
 
 	return nil
 }

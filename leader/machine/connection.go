@@ -54,7 +54,7 @@ func (m *Machine) connectionOf(i *core.Instance) *connection {
 }
 
 // call adds a call to the connection's engine to the current batch.
-func (m *Machine) call(c *connection, call offers.Call) { m.b.AddCall(c.engine, call) }
+func (m *Machine) call(c *connection, call offers.Call) { m.batch.AddCall(c.engine, call) }
 
 // handleEngineEvent dispatches an event from an engine.
 func (m *Machine) handleEngineEvent(ev EngineEvent) {
@@ -87,11 +87,11 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 	case offers.Cordons:
 		m.setCordons(c, e.AgentIDs)
 	case offers.Rejections:
-		m.st.SetRejections(c.engine, e)
+		m.state.SetRejections(c.engine, e)
 	case offers.Quotas:
-		m.st.SetQuotas(c.engine, e)
+		m.state.SetQuotas(c.engine, e)
 	case offers.AccessChecked:
-		if e.MasterURL == m.st.Connection(c.engine).MasterURL {
+		if e.MasterURL == m.state.Connection(c.engine).MasterURL {
 			m.setAccess(c, &e.Access)
 		}
 	case offers.KnownAgents:
@@ -112,9 +112,9 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	c.registeredAt = m.now
 	m.queue.RescindAll(c.engine)
 
-	storedID := m.st.Connection(c.engine).FrameworkID
-	m.st.SetConnection(c.engine, true, e.MasterURL, e.HomeRegion)
-	m.st.SetObservedSince(c.engine, m.now)
+	storedID := m.state.Connection(c.engine).FrameworkID
+	m.state.SetConnection(c.engine, true, e.MasterURL, e.HomeRegion)
+	m.state.SetObservedSince(c.engine, m.now)
 	m.setAccess(c, nil) // The master may have been restarted with other flags.
 
 	c.matchConfig.HomeRegion = e.HomeRegion
@@ -124,7 +124,7 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	hasNewID := storedID != e.FrameworkID
 	m.unconfirmMaster(c, hasNewID && storedID != "")
 	if hasNewID {
-		m.st.SetFrameworkID(c.engine, e.FrameworkID)
+		m.state.SetFrameworkID(c.engine, e.FrameworkID)
 		m.keepOrphans(c)
 		m.publish("scheduler_registered_event", "",
 			core.SchedulerRegistered{FrameworkID: e.FrameworkID, Master: e.MasterURL})
@@ -158,8 +158,8 @@ func (m *Machine) handleDisconnected(c *connection, e offers.Disconnected) {
 	c.connected = false
 	m.queue.RescindAll(c.engine)
 
-	last := m.st.Connection(c.engine)
-	m.st.SetConnection(c.engine, false, last.MasterURL, last.HomeRegion)
+	last := m.state.Connection(c.engine)
+	m.state.SetConnection(c.engine, false, last.MasterURL, last.HomeRegion)
 	m.log(true, "", "lost the connection to %s: %s", c.engine, e.Reason)
 }
 
@@ -174,6 +174,6 @@ func (m *Machine) isOwnReservation(framework, reservation string) bool {
 	}
 
 	id, _ := core.InstanceOfReservation(reservation)
-	i, ok := m.st.Instance(id)
+	i, ok := m.state.Instance(id)
 	return ok && i.Reservation != nil && i.Reservation.Framework == framework
 }

@@ -34,7 +34,7 @@ func TestEnginesAreIsolated(t *testing.T) {
 		if len(callsTo(b, e)) == 0 {
 			t.Fatalf("no calls were sent to %s", e)
 		}
-		if got := r.m.st.Connection(e).FrameworkID; got != "fw-"+e.String() {
+		if got := r.m.state.Connection(e).FrameworkID; got != "fw-"+e.String() {
 			t.Errorf("framework %q of %s", got, e)
 		}
 	}
@@ -44,7 +44,7 @@ func TestEnginesAreIsolated(t *testing.T) {
 		if len(launches(b)) == 0 || len(callsTo(b, e)) == 0 {
 			t.Fatalf("no task was launched on %s: %+v", e, b.Calls)
 		}
-		for i := range r.m.st.InstancesOf("/web") {
+		for i := range r.m.state.InstancesOf("/web") {
 			if i.Agent != nil && i.Agent.Engine == e {
 				from(e, offers.StatusUpdate{TaskID: i.Tasks[0].ID, AgentID: i.Agent.ID, State: "TASK_RUNNING",
 					Timestamp: r.now})
@@ -115,13 +115,13 @@ func TestMove(t *testing.T) {
 	}
 	run := func() (mesos, others int) {
 		offer()
-		for i := range r.m.st.InstancesOf("/web") {
+		for i := range r.m.state.InstancesOf("/web") {
 			if i.Condition == core.Provisioned {
 				r.do(EngineEvent{Engine: i.Agent.Engine, Event: offers.StatusUpdate{TaskID: i.Tasks[0].ID,
 					AgentID: i.Agent.ID, State: "TASK_RUNNING", Timestamp: r.now}})
 			}
 		}
-		for i := range r.m.st.InstancesOf("/web") {
+		for i := range r.m.state.InstancesOf("/web") {
 			switch {
 			case i.Condition != core.Running || i.Goal != core.GoalRunning:
 			case i.Agent.Engine == core.Mesos:
@@ -155,7 +155,7 @@ func TestMove(t *testing.T) {
 		if mesos+others < 3 {
 			t.Fatalf("only %d serve while the app moves", mesos+others)
 		}
-		for i := range r.m.st.InstancesOf("/web") {
+		for i := range r.m.state.InstancesOf("/web") {
 			if i.Goal != core.GoalRunning {
 				r.do(EngineEvent{Engine: i.Agent.Engine, Event: offers.StatusUpdate{TaskID: i.Tasks[0].ID,
 					AgentID: i.Agent.ID, State: "TASK_KILLED", Timestamp: r.now}})

@@ -32,32 +32,32 @@ type countdownSet struct {
 
 // startCountdown makes a timer fire after this leader has watched the given engines for durationMs. It does nothing if
 // the countdown exists already.
-func (m *Machine) startCountdown(kind timerKind, key string, durationMs int64, engines ...core.Engine) {
+func (s *shared) startCountdown(kind timerKind, key string, durationMs int64, engines ...core.Engine) {
 	t := timer{kind: kind, key: key}
-	if m.countdowns.byTimer[t] != nil {
+	if s.countdowns.byTimer[t] != nil {
 		return
 	}
 
 	c := &countdown{durationMs: core.Timestamp(durationMs), remainingMs: core.Timestamp(durationMs), engines: engines}
-	m.countdowns.byTimer[t] = c
-	m.resumeCountdown(t, c)
+	s.countdowns.byTimer[t] = c
+	s.resumeCountdown(t, c)
 }
 
 // cancelCountdown removes a countdown and its timer, if they exist.
-func (m *Machine) cancelCountdown(kind timerKind, key string) {
-	delete(m.countdowns.byTimer, timer{kind: kind, key: key})
-	m.timers.cancel(kind, key)
+func (s *shared) cancelCountdown(kind timerKind, key string) {
+	delete(s.countdowns.byTimer, timer{kind: kind, key: key})
+	s.timers.cancel(kind, key)
 }
 
 // resumeCountdown sets the timer of a countdown if all of its engines are being watched.
-func (m *Machine) resumeCountdown(t timer, c *countdown) {
+func (s *shared) resumeCountdown(t timer, c *countdown) {
 	for _, e := range c.engines {
-		if !slices.Contains(m.countdowns.watched, e) {
+		if !slices.Contains(s.countdowns.watched, e) {
 			return
 		}
 	}
 
-	m.timers.set(t.kind, t.key, m.now+c.remainingMs)
+	s.timers.set(t.kind, t.key, s.now+c.remainingMs)
 }
 
 // settleCountdowns stops and resumes countdowns if the set of watched engines has changed.
@@ -65,7 +65,7 @@ func (m *Machine) settleCountdowns() {
 	var buffer [2]core.Engine // avoids an allocation in every batch
 	watched := buffer[:0]
 	for _, c := range m.connections {
-		isWatching := c.connected && !c.master.unconfirmed && !m.st.InSafeMode(c.engine)
+		isWatching := c.connected && !c.master.unconfirmed && !m.state.InSafeMode(c.engine)
 		if isWatching {
 			watched = append(watched, c.engine)
 		}
@@ -104,7 +104,7 @@ func (m *Machine) advanceClock(now core.Timestamp) {
 	m.countdowns.restartedAt = now
 	for _, c := range m.connections {
 		if c.connected {
-			m.st.SetObservedSince(c.engine, now)
+			m.state.SetObservedSince(c.engine, now)
 		}
 	}
 
@@ -113,7 +113,7 @@ func (m *Machine) advanceClock(now core.Timestamp) {
 		m.resumeCountdown(t, c)
 	}
 
-	for d := range m.st.Deployments() {
+	for d := range m.state.Deployments() {
 		m.restartMoveTimeout(d)
 	}
 }

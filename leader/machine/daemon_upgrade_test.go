@@ -39,7 +39,7 @@ func (c *daemonCluster) command(cmd Command) {
 func (c *daemonCluster) deploymentID() string {
 	c.t.Helper()
 	c.checkDeployments(1)
-	d, _ := c.m.st.DeploymentOf(shipper)
+	d, _ := c.m.state.DeploymentOf(shipper)
 	return d.ID
 }
 
@@ -281,7 +281,7 @@ func TestSurplusDaemonCanaryIsReplaced(t *testing.T) {
 
 	fewer := *core.UnpromotedCanary(c.currentApp(shipper))
 	fewer.Count = 1
-	c.m.st.PutSpec(core.WithCanary(c.currentApp(shipper), &fewer))
+	c.m.state.PutSpec(core.WithCanary(c.currentApp(shipper), &fewer))
 	c.m.markDirty(shipper)
 	c.run(30)
 	c.checkCount("v2", 1)

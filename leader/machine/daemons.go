@@ -42,7 +42,7 @@ func (m *Machine) registerDaemon(spec core.RunSpec) {
 // until now and may still be running. The launch queue must therefore check for such tasks before it launches the
 // daemon on a new agent.
 func (m *Machine) checkEarlierTasks(id core.PathID) {
-	if len(m.st.SpecVersions(id)) > 1 {
+	if len(m.state.SpecVersions(id)) > 1 {
 		m.queue.CheckNewAgents(id, m.now+agentReregisterMs)
 	}
 }
@@ -50,15 +50,15 @@ func (m *Machine) checkEarlierTasks(id core.PathID) {
 // restoreDaemons registers the daemons that a new leader has loaded, including deleted daemons that still have
 // instances.
 func (m *Machine) restoreDaemons() {
-	for spec := range m.st.SpecsBelow(core.Root) {
+	for spec := range m.state.SpecsBelow(core.Root) {
 		m.registerDaemon(spec)
 	}
 
-	for id := range m.st.AllCounts() {
-		if _, exists := m.st.Spec(id); exists || id.IsRun() {
+	for id := range m.state.AllCounts() {
+		if _, exists := m.state.Spec(id); exists || id.IsRun() {
 			continue
 		}
-		if versions := m.st.SpecVersions(id); len(versions) > 0 {
+		if versions := m.state.SpecVersions(id); len(versions) > 0 {
 			m.registerDaemon(versions[len(versions)-1])
 		}
 	}
@@ -69,7 +69,7 @@ func (m *Machine) restoreDaemons() {
 func (m *Machine) checkDaemonLimit(u *deployments.Update, owner core.Owner) error {
 	added := 0
 	for _, spec := range u.Specs {
-		if old, _ := m.st.Spec(spec.SpecID()); core.IsDaemon(spec) && !core.IsDaemon(old) {
+		if old, _ := m.state.Spec(spec.SpecID()); core.IsDaemon(spec) && !core.IsDaemon(old) {
 			added++
 		}
 	}
@@ -81,7 +81,7 @@ func (m *Machine) checkDaemonLimit(u *deployments.Update, owner core.Owner) erro
 	all := added
 	own := added
 	for _, id := range m.queue.Daemons() {
-		old, _ := m.st.Spec(id)
+		old, _ := m.state.Spec(id)
 		next, _ := u.Target.Spec(id)
 		if core.IsDaemon(old) && core.IsDaemon(next) {
 			all++
@@ -110,13 +110,13 @@ func (m *Machine) updateDaemonTarget(id core.PathID) {
 		return
 	}
 
-	spec, exists := m.st.Spec(id)
+	spec, exists := m.state.Spec(id)
 	if exists {
-		m.st.AccountDaemon(spec)
+		m.state.AccountDaemon(spec)
 	}
 
-	if d, isHeld := m.st.HolderOf(id); isHeld && core.IsEnabledDaemon(spec) && m.isDaemonVersionWithheld(d, spec) {
-		spec = observed.Fallback(&m.st.View, id)
+	if d, isHeld := m.state.HolderOf(id); isHeld && core.IsEnabledDaemon(spec) && m.isDaemonVersionWithheld(d, spec) {
+		spec = observed.Fallback(&m.state.View, id)
 	}
 	if !core.IsEnabledDaemon(spec) {
 		spec = nil
@@ -128,7 +128,7 @@ func (m *Machine) updateDaemonTarget(id core.PathID) {
 // isDaemonVersionWithheld reports whether a deployment must not bring its version of a daemon to new agents now.
 func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec) bool {
 	id := spec.SpecID()
-	release := m.st.Release(id)
+	release := m.state.Release(id)
 	isHeldByRelease := release != nil && release.State != core.ReleaseRolling
 	if isHeldByRelease || hasLaterAction(d, id) {
 		return true
@@ -142,7 +142,7 @@ func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec)
 	}
 
 	// If the new version has taken down an agent, it must not reach further agents while the upgrade is running.
-	for i := range m.st.InstancesOf(id) {
+	for i := range m.state.InstancesOf(id) {
 		if i.Goal == core.GoalRunning && deployments.IsLostByUpgrade(spec, i) {
 			return m.hasOldInstances(spec)
 		}
@@ -153,7 +153,7 @@ func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec)
 
 // hasOldInstances reports whether an upgrade to spec still has to replace an instance that is not lost.
 func (m *Machine) hasOldInstances(spec core.RunSpec) bool {
-	for i := range m.st.InstancesOf(spec.SpecID()) {
+	for i := range m.state.InstancesOf(spec.SpecID()) {
 		if i.Goal == core.GoalRunning && !spec.SpecVersionInfo().IsUpToDate(i.Version) && !deployments.IsLost(i) {
 			return true
 		}
@@ -168,12 +168,12 @@ func (m *Machine) isKeptForUpgrade(i *core.Instance) bool {
 	if !m.queue.IsDaemon(i.Spec) || i.Goal != core.GoalRunning {
 		return false
 	}
-	if !deployments.HasUsedAgent(i) || m.st.Drain(i.Agent.ID) != nil {
+	if !deployments.HasUsedAgent(i) || m.state.Drain(i.Agent.ID) != nil {
 		return false
 	}
 
-	spec, exists := m.st.Spec(i.Spec)
-	_, isHeld := m.st.HolderOf(i.Spec)
+	spec, exists := m.state.Spec(i.Spec)
+	_, isHeld := m.state.HolderOf(i.Spec)
 	if !exists || !isHeld {
 		return false
 	}
@@ -243,7 +243,7 @@ func (m *Machine) trackStrayTask(c *connection, u offers.StatusUpdate) {
 
 	var spec core.PathID
 	isCurrentTask := false
-	if i, isKnown := m.st.Instance(id); isKnown {
+	if i, isKnown := m.state.Instance(id); isKnown {
 		spec = i.Spec
 		isCurrentTask = slices.ContainsFunc(i.Tasks, func(t core.Task) bool {
 			return t.ID == u.TaskID && !t.Condition.IsTerminal()
@@ -281,7 +281,7 @@ func (m *Machine) sweepDaemons() {
 
 	m.queue.ExpireDaemonAgents(func(i *core.Instance) bool { return m.expectsOffers(m.connectionOf(i), i.Role) })
 	for _, id := range m.queue.Daemons() {
-		if _, exists := m.st.Spec(id); !exists && m.st.Counts(id).Instances == 0 {
+		if _, exists := m.state.Spec(id); !exists && m.state.Counts(id).Instances == 0 {
 			m.queue.RemoveDaemon(id)
 		}
 	}
@@ -289,7 +289,7 @@ func (m *Machine) sweepDaemons() {
 
 func (m planner) NewDaemonInstance(spec core.RunSpec, agent *core.AgentInfo) *core.Instance {
 	return &core.Instance{
-		ID:        core.NewInstanceIDFor(spec.SpecID(), false, m.newUUID(), m.st.CompatVersion()),
+		ID:        core.NewInstanceIDFor(spec.SpecID(), false, m.newUUID(), m.state.CompatVersion()),
 		Spec:      spec.SpecID(),
 		Version:   spec.SpecVersion(),
 		Role:      spec.SpecRole(),
@@ -327,7 +327,7 @@ func (m planner) DropWaiting(i *core.Instance) {
 func (m planner) RequestUnknownTasks(i *core.Instance) core.Timestamp {
 	c := m.connectionOf(i)
 	if c.strayCheckAt < m.now {
-		interval := max(strayReportMs, core.Timestamp(m.st.InstanceCount()/instancesPerStrayCheckMs))
+		interval := max(strayReportMs, core.Timestamp(m.state.InstanceCount()/instancesPerStrayCheckMs))
 		c.strayCheckAt = max(m.now, c.strayCheckAt+interval)
 		m.timers.set(timerStrayCheck, string(c.engine), c.strayCheckAt)
 	}

@@ -85,7 +85,7 @@ func (c *daemonCluster) run(seconds int) {
 		if !c.isSuppressed {
 			allocated = c.allocate() // Mesos allocates before it learns of this second's updates, which is the slower order.
 		}
-		for _, i := range slices.Collect(c.m.st.Instances()) {
+		for _, i := range slices.Collect(c.m.state.Instances()) {
 			if i.IsTerminating() {
 				c.report(i.ID, "TASK_KILLED")
 			} else if i.Condition == core.Provisioned && !c.holdsLaunches {
@@ -94,7 +94,7 @@ func (c *daemonCluster) run(seconds int) {
 		}
 		c.handleCalls(c.do(EngineEvent{Event: offers.ResourceOffers{Offers: allocated}}))
 		if hosts := c.hostsWith(shipper, (*core.Instance).IsLaunched); c.m.queue.IsDaemon(shipper) &&
-			len(slices.Compact(slices.Clone(hosts))) != len(hosts) && c.m.st.DeploymentCount() == 0 {
+			len(slices.Compact(slices.Clone(hosts))) != len(hosts) && c.m.state.DeploymentCount() == 0 {
 			c.t.Fatalf("the daemon has tasks on %v, want at most one per agent", hosts)
 		}
 	}
@@ -102,8 +102,8 @@ func (c *daemonCluster) run(seconds int) {
 
 func (c *daemonCluster) allocate() (list []offers.Offer) {
 	used := map[string]float64{}
-	for i := range c.m.st.Instances() {
-		if spec, _ := c.m.st.SpecOf(i); i.IsLaunched() {
+	for i := range c.m.state.Instances() {
+		if spec, _ := c.m.state.SpecOf(i); i.IsLaunched() {
 			used[i.Agent.Host] += core.RequestedResources(spec).Mem
 		}
 	}
@@ -121,7 +121,7 @@ func (c *daemonCluster) allocate() (list []offers.Offer) {
 
 // hostsWith returns the sorted host of each instance of a spec that satisfies the predicate.
 func (r *rig) hostsWith(id core.PathID, matches func(*core.Instance) bool) (hosts []string) {
-	for i := range r.m.st.InstancesOf(id) {
+	for i := range r.m.state.InstancesOf(id) {
 		if i.Agent != nil && matches(i) {
 			hosts = append(hosts, i.Agent.Host)
 		}
@@ -133,7 +133,7 @@ func (r *rig) hostsWith(id core.PathID, matches func(*core.Instance) bool) (host
 // runningHosts returns the hosts that run the version of the daemon with the given command.
 func (c *daemonCluster) runningHosts(cmd string) []string {
 	return c.hostsWith(shipper, func(i *core.Instance) bool {
-		spec, _ := c.m.st.SpecOf(i)
+		spec, _ := c.m.state.SpecOf(i)
 		return i.Condition == core.Running && i.Goal == core.GoalRunning && *spec.(*core.App).Cmd == cmd
 	})
 }
@@ -147,19 +147,19 @@ func (c *daemonCluster) checkRunning(cmd string, want ...string) {
 
 func (c *daemonCluster) checkDeployments(want int) {
 	c.t.Helper()
-	if got := c.m.st.DeploymentCount(); got != want {
+	if got := c.m.state.DeploymentCount(); got != want {
 		c.t.Fatalf("DeploymentCount() = %d, want %d: %s", got, want, c.explainDaemon().Text)
 	}
 }
 
 func (c *daemonCluster) explainDaemon() *explain.Explanation {
-	spec, _ := c.m.st.Spec(shipper)
-	return explain.Explain(&c.m.st.View, c.cfg.Offers, spec, c.now, nil)
+	spec, _ := c.m.state.Spec(shipper)
+	return explain.Explain(&c.m.state.View, c.cfg.Offers, spec, c.now, nil)
 }
 
 func (c *daemonCluster) instanceOn(host string) *core.Instance {
 	c.t.Helper()
-	for i := range c.m.st.InstancesOf(shipper) {
+	for i := range c.m.state.InstancesOf(shipper) {
 		if i.Agent.Host == host {
 			return i
 		}
@@ -214,7 +214,7 @@ func TestDaemonOnFullAgent(t *testing.T) {
 	c.run(10)
 	c.checkDeployments(0)
 	const want = "Running on 2 of 3 agents. Agent a3 lacks 64 MiB."
-	if e := c.explainDaemon(); e.Text != want || e.Daemon.Missing[0].Host != small || c.m.st.MissingDaemons() != 1 {
+	if e := c.explainDaemon(); e.Text != want || e.Daemon.Missing[0].Host != small || c.m.state.MissingDaemons() != 1 {
 		t.Errorf("Explain() = %q, %+v; want %q", e.Text, e.Daemon, want)
 	}
 	c.handleCalls(c.crash())
@@ -228,7 +228,7 @@ func TestDaemonOnFullAgent(t *testing.T) {
 	c.memory[small] = 128
 	c.run(125)
 	c.checkRunning("v1", "a1", "a2", "a3")
-	if n := c.m.st.MissingDaemons(); n != 0 {
+	if n := c.m.state.MissingDaemons(); n != 0 {
 		t.Errorf("MissingDaemons() = %d, want 0", n)
 	}
 }
@@ -258,7 +258,7 @@ func TestDaemonGetsNewAgentFirst(t *testing.T) {
 	c.join(256)
 	c.run(6)
 	c.checkRunning("v1", "a1", "a2", "a3")
-	if got := c.m.st.Counts("/a").Running; got != 9 {
+	if got := c.m.state.Counts("/a").Running; got != 9 {
 		t.Errorf("running instances of the other app = %d, want 9", got)
 	}
 
@@ -281,7 +281,7 @@ func TestIdleDaemonDeclinesForAnHour(t *testing.T) {
 	}
 	c.deploy(`{"id":"/a"}`)
 	c.run(2)
-	if got := c.m.st.Counts("/a").Running; got != 1 {
+	if got := c.m.state.Counts("/a").Running; got != 1 {
 		t.Errorf("running instances of a new app = %d, want 1", got)
 	}
 }
@@ -294,7 +294,7 @@ func TestDaemonLaunchLimit(t *testing.T) {
 	c.run(5)
 	c.handleCalls(c.crash())
 	c.run(5)
-	if counts := c.m.st.Counts(shipper); counts.Provisioned != 2 || counts.Waiting != 3 {
+	if counts := c.m.state.Counts(shipper); counts.Provisioned != 2 || counts.Waiting != 3 {
 		t.Fatalf("Counts() = %+v, want 2 launches and 3 waiting instances", counts)
 	}
 	c.checkDeployments(1)
@@ -325,7 +325,7 @@ func TestDaemonOnFiveThousandAgents(t *testing.T) {
 		c := withRunningDaemon(t, 3, "")
 		secondsToStart := func(id core.PathID, eachSecond func()) (seconds int) {
 			c.deploy(fmt.Sprintf(`{"id":%q,"instances":3}`, id))
-			for ; c.m.st.Counts(id).Running < 3 && seconds < 100; seconds++ {
+			for ; c.m.state.Counts(id).Running < 3 && seconds < 100; seconds++ {
 				eachSecond()
 			}
 			return seconds
@@ -336,7 +336,7 @@ func TestDaemonOnFiveThousandAgents(t *testing.T) {
 				c.join(1024)
 			}
 			c.run(1)
-			if n := c.m.st.Counts(shipper).Provisioned; n > c.cfg.DaemonLaunches {
+			if n := c.m.state.Counts(shipper).Provisioned; n > c.cfg.DaemonLaunches {
 				t.Fatalf("launches in progress = %d, want at most %d", n, c.cfg.DaemonLaunches)
 			}
 		}
@@ -344,7 +344,7 @@ func TestDaemonOnFiveThousandAgents(t *testing.T) {
 			step()
 		}
 		busy := secondsToStart("/during", step)
-		for c.m.st.Counts(shipper).Running < agents && elapsed < 300 {
+		for c.m.state.Counts(shipper).Running < agents && elapsed < 300 {
 			step()
 		}
 		t.Logf("joined in %d s: covered after %d s; the other app took %d s, usually %d s", joinSeconds, elapsed, busy, usual)
@@ -364,7 +364,7 @@ func TestDaemonUpgradePace(t *testing.T) {
 		c := withRunningDaemon(t, tc.agents, strategy)
 		c.deploy(daemonApp(strategy + `,"cmd":"v2"`))
 		unavailable := 0
-		for n := 0; n < 200 && c.m.st.DeploymentCount() > 0; n++ {
+		for n := 0; n < 200 && c.m.state.DeploymentCount() > 0; n++ {
 			unavailable = max(unavailable, tc.agents-len(c.runningHosts("v1"))-len(c.runningHosts("v2")))
 			if n == 2 {
 				c.handleCalls(c.crash())
@@ -391,7 +391,7 @@ func TestDaemonUpgradeThatDoesNotFit(t *testing.T) {
 	if hosts, e := c.runningHosts("v1"), c.explainDaemon(); len(hosts) != 2 || !strings.Contains(e.Text, "lacks 1 GiB") {
 		t.Fatalf("the old version runs on %v, and Explain() = %q; want two agents and the missing memory", hosts, e.Text)
 	}
-	d, _ := c.m.st.DeploymentOf(shipper)
+	d, _ := c.m.state.DeploymentOf(shipper)
 	_, b, _ := c.request(CancelDeployment{ID: d.ID})
 	c.handleCalls(b)
 	c.run(10)
@@ -423,7 +423,7 @@ func TestDaemonCanary(t *testing.T) {
 	if old, e := c.runningHosts("v1"), c.explainDaemon(); len(old) != 3 || e.WaitingFor != "promotion" {
 		t.Fatalf("the old version runs on %v, and Explain() = %q; want three agents and a promotion", old, e.Text)
 	}
-	d, _ := c.m.st.DeploymentOf(shipper)
+	d, _ := c.m.state.DeploymentOf(shipper)
 	_, b, _ := c.request(Promote{ID: d.ID})
 	c.handleCalls(b)
 	c.run(30)
@@ -496,7 +496,7 @@ func TestDrainIgnoresDaemons(t *testing.T) {
 	before := c.instanceOn("a1")
 	c.mustRequest(BeginDrain{Drain: core.Drain{AgentID: before.Agent.ID}})
 	c.run(10)
-	if got := c.instanceOn("a1"); got != before || c.m.st.IsMovable(got) {
+	if got := c.instanceOn("a1"); got != before || c.m.state.IsMovable(got) {
 		t.Fatalf("instance on the drained agent = %+v, want it to be unchanged and not movable", got)
 	}
 	c.report(before.ID, "TASK_FAILED")
@@ -560,7 +560,7 @@ func TestNumberOfDaemonsIsLimited(t *testing.T) {
 	r := newRig(t)
 	put := func(n int) error {
 		app := testApp(t, daemonApp(fmt.Sprintf(`,"id":"/d%d","instances":0`, n)))
-		_, _, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(), Change: core.Change{Put: []core.RunSpec{app}}})
+		_, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: core.Change{Put: []core.RunSpec{app}}})
 		return err
 	}
 	for n := range maxDaemons {

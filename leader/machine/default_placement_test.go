@@ -32,7 +32,7 @@ func (r *rig) checkEvenlySpread(id core.PathID, agents, each int) {
 }
 
 func (r *rig) runLaunched(id core.PathID) {
-	for _, i := range slices.Collect(r.m.st.InstancesOf(id)) {
+	for _, i := range slices.Collect(r.m.state.InstancesOf(id)) {
 		if i.IsTerminating() {
 			r.status(i.ID, "TASK_KILLED")
 		} else if i.Condition == core.Provisioned {
@@ -63,7 +63,7 @@ func TestDefaultPlacementOfSingleLaunches(t *testing.T) {
 		r.checkEvenlySpread("/web", 3, 2)
 	}
 	r.force(fmt.Sprintf(app, "v2", 6))
-	for n := 0; n < 30 && r.m.st.DeploymentCount() > 0; n++ {
+	for n := 0; n < 30 && r.m.state.DeploymentCount() > 0; n++ {
 		launch()
 	}
 	r.checkEvenlySpread("/web", 3, 2)
@@ -84,7 +84,7 @@ func TestDefaultPlacementOfLargeLaunch(t *testing.T) {
 	r.put(`{"id":"/web","cpus":0.01,"mem":1,"instances":2000,"backoffSeconds":0}`)
 	r.sendOffers(r.offersOfAgents(200)...)
 	counts := slices.Collect(maps.Values(r.byHost("/web")))
-	if r.m.st.HasWaiting("/web") || slices.Max(counts) > 11 { // The end of a batch can cut an offer short.
+	if r.m.state.HasWaiting("/web") || slices.Max(counts) > 11 { // The end of a batch can cut an offer short.
 		t.Fatalf("instances per agent = %v, want all 2000 and at most 11 on each", counts)
 	}
 	for _, id := range r.ids("/web") {
@@ -105,7 +105,7 @@ func TestDefaultPlacementOfBulkLaunch(t *testing.T) {
 	r.put(`{"id":"/web","cpus":0.01,"mem":1,"instances":5000}`)
 	r.sendOffers(r.offersOfAgents(2500)...)
 	counts := slices.Collect(maps.Values(r.byHost("/web")))
-	if r.m.st.HasWaiting("/web") || len(counts) > 1100 || slices.Max(counts) > 10 {
+	if r.m.state.HasWaiting("/web") || len(counts) > 1100 || slices.Max(counts) > 10 {
 		t.Errorf("the launch used %d agents with up to %d instances, want all instances on at most 1100 agents with up to 10",
 			len(counts), slices.Max(counts))
 	}
@@ -135,7 +135,7 @@ func TestDefaultPlacementNeverWaits(t *testing.T) {
 					continue
 				}
 				isWorse := func(other string) bool { return after[other] > before[other] && after[other] > after[host]+1 }
-				if r.m.st.HasWaiting("/web") || slices.ContainsFunc(slices.Collect(maps.Keys(free)), isWorse) {
+				if r.m.state.HasWaiting("/web") || slices.ContainsFunc(slices.Collect(maps.Keys(free)), isWorse) {
 					t.Fatalf("seed %d: offers %v changed the counts from %v to %v, want more on %s", seed, free, before, after, host)
 				}
 			}

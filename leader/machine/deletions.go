@@ -8,7 +8,7 @@ import (
 // replaceDeletedInstance replaces an instance as soon as the engine begins to delete its tasks, instead of relaunching
 // the instance after it has terminated. It does nothing if the old and the new launch must not overlap.
 func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
-	target, isDefined := m.st.Spec(i.Spec)
+	target, isDefined := m.state.Spec(i.Spec)
 	if i.Goal != core.GoalRunning || !isDefined || !deployments.MayOverlap(spec, target) {
 		return
 	}
@@ -22,7 +22,7 @@ func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
 // deployment locks the spec.
 func (m *Machine) scheduleReplacement(i *core.Instance) {
 	replacement := &core.Instance{
-		ID:           core.NewInstanceIDFor(i.Spec, i.Pod, m.newUUID(), m.st.CompatVersion()),
+		ID:           core.NewInstanceIDFor(i.Spec, i.Pod, m.newUUID(), m.state.CompatVersion()),
 		Spec:         i.Spec,
 		Pod:          i.Pod,
 		Version:      i.Version,

@@ -60,7 +60,7 @@ func TestUpgradeAwaitsDeletedInstance(t *testing.T) {
 			r.launchAndRun("/web", "b")
 			r.status(old, "TASK_KILLING", deleting)
 			r.launchAndRun("/web", "b")
-			if r.m.st.DeploymentCount() != 1 || len(r.ids("/web")) > 2 {
+			if r.m.state.DeploymentCount() != 1 || len(r.ids("/web")) > 2 {
 				t.Errorf("the deployment has finished, or has started an extra instance: %v", r.ids("/web"))
 			}
 		})

@@ -114,7 +114,7 @@ func (m *Machine) settleSpecs() {
 // isRateLimited reports whether the reconciliation of a large spec must be postponed because the spec was reconciled
 // very recently. If so, it sets a timer. The rate limit keeps the cost of a burst of status updates low.
 func (m *Machine) isRateLimited(id core.PathID) bool {
-	n := m.st.Counts(id).Instances
+	n := m.state.Counts(id).Instances
 	if n < largeSpecInstances {
 		delete(m.specs.lastReconciled, id)
 		return false
@@ -133,15 +133,15 @@ func (m *Machine) isRateLimited(id core.PathID) bool {
 // settleSpec reconciles one spec with its definition.
 func (m *Machine) settleSpec(id core.PathID) {
 	// The spec may have finished its part under the previous leader, or its step may be waiting to be closed.
-	if d, isLocked := m.st.DeploymentOf(id); isLocked && m.st.HasFinished(d, id) {
+	if d, isLocked := m.state.DeploymentOf(id); isLocked && m.state.HasFinished(d, id) {
 		if a, isCurrent := d.CurrentActionOn(id); isCurrent {
 			m.completeAction(d, a)
 			m.advanceDeployment(d.ID)
 		}
 	}
 
-	d, isHeld := m.st.HolderOf(id)
-	if isHeld && m.st.Release(id) != nil {
+	d, isHeld := m.state.HolderOf(id)
+	if isHeld && m.state.Release(id) != nil {
 		m.settleRelease(id, d)
 	}
 	m.advanceStable(id, false)
@@ -170,7 +170,7 @@ func (m *Machine) settleHeldSpec(id core.PathID, d *core.Deployment) {
 	case isCurrent:
 		m.runAction(d, action)
 		m.advanceDeployment(d.ID)
-	case m.st.Release(id) != nil:
+	case m.state.Release(id) != nil:
 		m.maintainStableVersion(id, d)
 	}
 }
@@ -230,9 +230,9 @@ func (m *Machine) finishAction(d *core.Deployment, a core.Action) {
 	m.completeAction(d, a)
 
 	if !hasLaterAction(d, a.Spec) {
-		m.st.FinishSpec(d, a)
+		m.state.FinishSpec(d, a)
 	}
-	if m.st.HasFinished(d, a.Spec) {
+	if m.state.HasFinished(d, a.Spec) {
 		m.markDirty(a.Spec) // for the scale check, which also resumes drains
 	}
 }
@@ -288,7 +288,7 @@ func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, rea
 			return false
 		}
 
-		if i, ok := m.st.Instance(id); ok {
+		if i, ok := m.state.Instance(id); ok {
 			m.stopInstance(i, reason, permanent)
 		}
 	}
@@ -297,9 +297,9 @@ func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, rea
 
 // specView builds the input for deployments.Next and charges its cost to the batch's budget.
 func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecView {
-	m.batchLimit.Spend(m.st.Counts(a.Spec).Instances / instancesPerEffort)
+	m.batchLimit.Spend(m.state.Counts(a.Spec).Instances / instancesPerEffort)
 
-	v := observed.ActionView(&m.st.View, m.now, a, d)
+	v := observed.ActionView(&m.state.View, m.now, a, d)
 	if v.Target != nil && d != nil && d.IsMove() {
 		v.ObservedSince = m.observedSince(v.Target)
 	}
@@ -313,7 +313,7 @@ func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecV
 // scaleCheck starts or stops instances until a spec has its desired instance count. It is used for specs that are not
 // held by a deployment.
 func (m *Machine) scaleCheck(id core.PathID) {
-	spec, ok := m.st.Spec(id)
+	spec, ok := m.state.Spec(id)
 	if !ok {
 		m.stopOrphans(id)
 		return
@@ -340,8 +340,8 @@ func (m *Machine) scaleCheck(id core.PathID) {
 	}
 
 	// Most specs are complete, and their counts show that without a list of the instances.
-	counts := m.st.Counts(id)
-	desired := m.st.DesiredInstances(spec)
+	counts := m.state.Counts(id)
+	desired := m.state.DesiredInstances(spec)
 	areAllActive := counts.Waiting == 0 && counts.Instances == counts.Running+counts.Staged
 	if areAllActive && counts.Instances == desired {
 		return
@@ -369,7 +369,7 @@ func (m *Machine) beginStep(d *core.Deployment, n int) {
 	updated := *d
 	updated.CurrentStep = n
 	updated.StepStartedAt = m.now
-	m.st.PutDeployment(&updated)
+	m.state.PutDeployment(&updated)
 	delete(m.deploys.completedActions, d.ID)
 
 	m.publishDeployment("deployment_info", &updated, stepEventBody(&updated))
@@ -397,7 +397,7 @@ func stepEventBody(d *core.Deployment) core.DeploymentStep {
 // advanceDeployment starts the next step once all actions of the current step are complete. After the last step it
 // finishes the deployment.
 func (m *Machine) advanceDeployment(id string) {
-	d, ok := m.st.Deployment(id)
+	d, ok := m.state.Deployment(id)
 	if !ok {
 		return
 	}
@@ -419,7 +419,7 @@ func (m *Machine) advanceDeployment(id string) {
 		return
 	}
 
-	m.st.RemoveDeployment(id)
+	m.state.RemoveDeployment(id)
 	m.forgetDeployment(d)
 	m.finishMove(d)
 	m.recordEndedDeployment(d, deploymentOutcome{result: core.ResultDone})
@@ -444,7 +444,7 @@ func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 			continue
 		}
 
-		for _, i := range slices.Collect(m.st.InstancesOf(a.Spec)) {
+		for _, i := range slices.Collect(m.state.InstancesOf(a.Spec)) {
 			isRemoved := i.Pod == a.Pod && i.Goal == core.GoalStopped
 			if !isRemoved || i.IsOrphaned() {
 				continue
@@ -463,10 +463,10 @@ func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 // finishSpecRemoval cleans up after the last instance of a removed spec has terminated, and publishes
 // app_terminated_event.
 func (m *Machine) finishSpecRemoval(id core.PathID) {
-	m.st.RemoveFailure(id)
+	m.state.RemoveFailure(id)
 	delete(m.heirs, id)
 	m.resetBackoff(id)
-	m.st.SetStats(id, nil)
+	m.state.SetStats(id, nil)
 
 	m.publish("app_terminated_event", id, core.AppTerminated{AppID: id})
 }

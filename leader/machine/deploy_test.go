@@ -55,7 +55,7 @@ func TestEventOrder(t *testing.T) {
 	t.Run("a change without difference succeeds at once and has an id (2.6.5)", func(t *testing.T) {
 		res, b := r.put(`{"id":"/g/web"}`)
 		if got := deploymentEvents(b); !slices.Equal(got, []string{"deployment_success", "group_change_success"}) ||
-			res.Deployment == "" || r.m.st.DeploymentCount() != 0 {
+			res.Deployment == "" || r.m.state.DeploymentCount() != 0 {
 			t.Errorf("events = %v, result = %+v; want a deployment that succeeds immediately", got, res)
 		}
 	})
@@ -71,13 +71,13 @@ func TestConflicts(t *testing.T) {
 	t.Run("disjoint: both run", func(t *testing.T) {
 		r, _ := busy(t)
 		r.put(`{"id":"/c"}`)
-		if r.m.st.DeploymentCount() != 2 {
-			t.Errorf("deployment count = %v, want 2", r.m.st.DeploymentCount())
+		if r.m.state.DeploymentCount() != 2 {
+			t.Errorf("deployment count = %v, want 2", r.m.state.DeploymentCount())
 		}
 	})
 	t.Run("overlap: refused with the id; nothing is stored, no lock is touched (D-21, D-24)", func(t *testing.T) {
 		r, first := busy(t)
-		stamp := r.m.st.TreeVersion()
+		stamp := r.m.state.TreeVersion()
 		_, b, err := r.request(UpdateTree{Base: stamp,
 			Change: core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/b","cmd":"x"}`)}}})
 		e, ok := errors.AsType[*core.Error](err)
@@ -89,10 +89,10 @@ func TestConflicts(t *testing.T) {
 			"group_change_failed"}) {
 			t.Errorf("events = %v, want deployment_failed because of the lock, then group_change_failed", got)
 		}
-		if len(b.Writes) > 0 || r.m.st.TreeVersion() != stamp {
+		if len(b.Writes) > 0 || r.m.state.TreeVersion() != stamp {
 			t.Errorf("stored %+v", b.Writes)
 		}
-		if d, ok := r.m.st.DeploymentOf("/b"); !ok || d.ID != first.Deployment {
+		if d, ok := r.m.state.DeploymentOf("/b"); !ok || d.ID != first.Deployment {
 			t.Error("the lock is gone")
 		}
 	})
@@ -102,13 +102,13 @@ func TestConflicts(t *testing.T) {
 		if got := deploymentEvents(b); got[0] != "deployment_failed "+cancelledReason || got[2] != "group_change_success" {
 			t.Errorf("events = %v, want the cancellation first and group_change_success third", got)
 		}
-		if _, ok := r.m.st.Deployment(first.Deployment); ok {
+		if _, ok := r.m.state.Deployment(first.Deployment); ok {
 			t.Error("the first deployment still exists")
 		}
-		if d, ok := r.m.st.DeploymentOf("/b"); !ok || d.ID != second.Deployment {
+		if d, ok := r.m.state.DeploymentOf("/b"); !ok || d.ID != second.Deployment {
 			t.Error("the new one does not hold /b")
 		}
-		if _, held := r.m.st.DeploymentOf("/a"); held || len(r.ids("/a")) != 1 {
+		if _, held := r.m.state.DeploymentOf("/a"); held || len(r.ids("/a")) != 1 {
 			t.Error("/a")
 		}
 	})
@@ -118,7 +118,7 @@ func TestConflicts(t *testing.T) {
 		if err != nil || res.(UpdateResult).Deployment == "" || res.(UpdateResult).Deployment == first.Deployment {
 			t.Fatalf("CancelDeployment = %+v, %v; want a new deployment", res, err)
 		}
-		if _, ok := r.m.st.Spec("/a"); ok || r.m.st.DeploymentCount() != 0 || len(r.ids("/a")) > 0 {
+		if _, ok := r.m.state.Spec("/a"); ok || r.m.state.DeploymentCount() != 0 || len(r.ids("/a")) > 0 {
 			t.Error("/a is left")
 		}
 	})
@@ -131,7 +131,7 @@ func TestConflicts(t *testing.T) {
 		if got := deploymentEvents(b); !slices.Equal(got, []string{"deployment_failed " + cancelledReason}) {
 			t.Errorf("events = %v, want only deployment_failed for the cancellation", got)
 		}
-		if s, ok := r.m.st.Spec("/a"); !ok || s.InstanceCount() != 1 || len(r.ids("/a")) != 1 {
+		if s, ok := r.m.state.Spec("/a"); !ok || s.InstanceCount() != 1 || len(r.ids("/a")) != 1 {
 			t.Error("/a")
 		}
 	})
@@ -145,7 +145,7 @@ func TestConflicts(t *testing.T) {
 	t.Run("stored means listed, also right after a failover (D-26, D-56)", func(t *testing.T) {
 		r, first := busy(t)
 		r.reload()
-		if _, ok := r.m.st.Deployment(first.Deployment); !ok {
+		if _, ok := r.m.state.Deployment(first.Deployment); !ok {
 			t.Error("not listed")
 		}
 	})
@@ -157,7 +157,7 @@ func TestLimitOfDeployments(t *testing.T) {
 	first, _ := r.put(`{"id":"/a"}`)
 	r.put(`{"id":"/b"}`)
 	refused := func(ch core.Change) bool {
-		_, _, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(), Change: ch})
+		_, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: ch})
 		e, ok := errors.AsType[*core.Error](err)
 		return ok && e.Kind == core.LimitReached
 	}
@@ -171,7 +171,7 @@ func TestLimitOfDeployments(t *testing.T) {
 	if refused(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/c"}`)}, Force: true}) {
 		t.Error("an operator's forced change is rejected")
 	}
-	d, _ := r.m.st.DeploymentOf("/a")
+	d, _ := r.m.state.DeploymentOf("/a")
 	if _, _, err := r.request(CancelDeployment{ID: d.ID}); err != nil || d.ID == first.Deployment {
 		t.Errorf("CancelDeployment error = %v, want a rollback", err)
 	}
@@ -183,7 +183,7 @@ func TestOneUserCannotTakeAllDeployments(t *testing.T) {
 		for ; ; admitted++ {
 			app := testApp(t, fmt.Sprintf(`{"id":"/%s/app%d"}`, user, admitted))
 			ch := core.Change{Put: []core.RunSpec{app}, Force: true, IsRestricted: true, By: core.Author{User: user}}
-			if _, _, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(), Change: ch}); err != nil {
+			if _, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: ch}); err != nil {
 				return admitted
 			}
 		}
@@ -211,14 +211,14 @@ func TestVersionTimestamps(t *testing.T) {
 func TestScaleCheck(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/web","instances":3}`)
-	app, _ := r.m.st.Spec("/web")
-	r.m.st.PutSpec(app.WithInstances(2))
+	app, _ := r.m.state.Spec("/web")
+	r.m.state.PutSpec(app.WithInstances(2))
 	if b := r.wait(16 * time.Second); len(kills(b)) != 1 {
 		t.Errorf("kills %v", kills(b))
 	}
-	r.m.st.PutSpec(app.WithInstances(4)) // the next check does not wait for that kill
+	r.m.state.PutSpec(app.WithInstances(4)) // the next check does not wait for that kill
 	r.wait(301 * time.Second)
-	if c := r.m.st.Counts("/web"); c.Waiting != 2 {
+	if c := r.m.state.Counts("/web"); c.Waiting != 2 {
 		t.Errorf("counts = %+v, want 2 waiting instances", c)
 	}
 }
@@ -230,31 +230,31 @@ func TestOutdated(t *testing.T) {
 	r.deployRunning(`{"id":"/web","instances":2}`)
 	r.deployRunning(`{"id":"/db"}`)
 	res, _ := r.put(`{"id":"/web","instances":2,"cmd":"new"}`)
-	if n := r.m.st.OutdatedTotal(); n != 0 {
+	if n := r.m.state.OutdatedTotal(); n != 0 {
 		t.Errorf("%d are outdated while a deployment replaces them", n)
 	}
 	r.mustRequest(CancelDeployment{ID: res.Deployment, Force: true})
-	if n := r.m.st.OutdatedCount("/web"); n != 2 || r.m.st.OutdatedTotal() != 2 {
+	if n := r.m.state.OutdatedCount("/web"); n != 2 || r.m.state.OutdatedTotal() != 2 {
 		t.Errorf("%d outdated after the rollout was stopped", n)
 	}
-	r.m = New(r.cfg, r.m.st) // a new leader must count them too
-	r.m.st.SetOutdated("/web", 0)
+	r.m = New(r.cfg, r.m.state) // a new leader must count them too
+	r.m.state.SetOutdated("/web", 0)
 	r.do(Begin{Seed: 1})
 	r.subscribe()
 	r.wait(20 * time.Second)
-	if n := r.m.st.OutdatedCount("/web"); n != 2 {
+	if n := r.m.state.OutdatedCount("/web"); n != 2 {
 		t.Errorf("%d outdated for the next leader", n)
 	}
 	_, b := r.put(`{"id":"/web","instances":2,"cmd":"new"}`)
-	if got := deploymentEvents(b); got[0] != "deployment_info RestartApplication" || r.m.st.OutdatedTotal() != 0 {
-		t.Errorf("%v, %d outdated", got, r.m.st.OutdatedTotal())
+	if got := deploymentEvents(b); got[0] != "deployment_info RestartApplication" || r.m.state.OutdatedTotal() != 0 {
+		t.Errorf("%v, %d outdated", got, r.m.state.OutdatedTotal())
 	}
 }
 
 // TestStall checks that a deployment is reported as stalled after 5 minutes without new progress (D-02, D-54, D-57).
 func TestStall(t *testing.T) {
 	stall := func(r *rig, id string) string {
-		s, ok := r.m.st.Stall(id)
+		s, ok := r.m.state.Stall(id)
 		if !ok {
 			return ""
 		}
@@ -272,7 +272,7 @@ func TestStall(t *testing.T) {
 		if got := stall(r, res.Deployment); got != "/web offers 2" {
 			t.Errorf("stall = %q, want \"/web offers 2\"", got)
 		}
-		if s, _ := r.m.st.Stall(res.Deployment); s.Since != rigStart {
+		if s, _ := r.m.state.Stall(res.Deployment); s.Since != rigStart {
 			t.Errorf("since %v", s.Since)
 		}
 		r.offer("a")
@@ -315,7 +315,7 @@ func TestStall(t *testing.T) {
 		if got := stall(r, res.Deployment); got != "/b resources 1" {
 			t.Errorf("stall = %q, want \"/b resources 1\"", got)
 		}
-		if _, _, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(),
+		if _, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(),
 			Change: core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/a","cmd":"x"}`)}}}); err == nil {
 			t.Error("the finished specs of the plan are free")
 		}
@@ -356,7 +356,7 @@ func TestUpgradeKeepsMinimumHealthy(t *testing.T) {
 	for _, id := range old {
 		r.probe(id, ProbeHealthy)
 	}
-	if r.m.st.DeploymentCount() != 0 {
+	if r.m.state.DeploymentCount() != 0 {
 		t.Fatal("not done")
 	}
 	_, b := r.put(strings.Replace(app, `"id"`, `"cmd":"new","id"`, 1))
@@ -375,7 +375,7 @@ func TestUpgradeKeepsMinimumHealthy(t *testing.T) {
 	if b = r.probe(first, ProbeHealthy); len(kills(b)) > 0 {
 		t.Errorf("a flap kills another one (D-07): %v", kills(b))
 	}
-	if r.m.st.DeploymentCount() != 1 {
+	if r.m.state.DeploymentCount() != 1 {
 		t.Error("done too early")
 	}
 }
@@ -412,12 +412,12 @@ func TestCanary(t *testing.T) {
 	if err != nil || fresh() < 2 {
 		t.Errorf("%d new instances after the promotion: %v", fresh(), err)
 	}
-	for n := 0; n < 10 && r.m.st.DeploymentCount() > 0; n++ {
+	for n := 0; n < 10 && r.m.state.DeploymentCount() > 0; n++ {
 		bury()
 		r.launchAndRun("/web", "c")
 	}
-	if r.m.st.DeploymentCount() != 0 || fresh() != 4 || len(r.ids("/web")) != 4 {
-		t.Errorf("%d deployments, %d new", r.m.st.DeploymentCount(), fresh())
+	if r.m.state.DeploymentCount() != 0 || fresh() != 4 || len(r.ids("/web")) != 4 {
+		t.Errorf("%d deployments, %d new", r.m.state.DeploymentCount(), fresh())
 	}
 	if _, _, err := r.request(Promote{ID: "x"}); err == nil {
 		t.Error("an unknown one is steered")
@@ -456,8 +456,8 @@ func TestExistingInstancesAreNotCanaries(t *testing.T) {
 				}
 			}
 		}
-		spec, _ := r.m.st.Spec("/web")
-		running := len(r.ids("/web")) - deployments.CountOutdated(spec, r.m.st.InstancesOf("/web"))
+		spec, _ := r.m.state.Spec("/web")
+		running := len(r.ids("/web")) - deployments.CountOutdated(spec, r.m.state.InstancesOf("/web"))
 		waiting := r.explain("/web").WaitingFor
 		if running != row.running || waiting != row.waiting {
 			t.Errorf("%v: %d run it and it waits for %q, want %d and %q", row.cmds, running, waiting, row.running,
@@ -470,7 +470,7 @@ func TestExistingInstancesAreNotCanaries(t *testing.T) {
 // it.
 func TestAutomaticRollback(t *testing.T) {
 	command := func(r *rig) string {
-		s, _ := r.m.st.Spec("/web")
+		s, _ := r.m.state.Spec("/web")
 		return *s.(*core.App).Cmd
 	}
 	labels := func(l string) string { return `{"id":"/web","cmd":"new","labels":{` + l + `}}` }
@@ -487,11 +487,11 @@ func TestAutomaticRollback(t *testing.T) {
 		if got := deploymentEvents(b); command(r) != "sleep 1" || got[0] != "deployment_failed "+cancelledReason {
 			t.Errorf("command = %s, events = %v; want sleep 1 and a canceled deployment", command(r), got)
 		}
-		stamp, running := r.m.st.TreeVersion(), r.m.st.DeploymentCount()
+		stamp, running := r.m.state.TreeVersion(), r.m.state.DeploymentCount()
 		if running != 0 {
 			t.Error("a deployment is running after the rollback, want none")
 		}
-		if r.wait(time.Hour); command(r) != "sleep 1" || r.m.st.TreeVersion() != stamp {
+		if r.wait(time.Hour); command(r) != "sleep 1" || r.m.state.TreeVersion() != stamp {
 			t.Error("the rollback was itself rolled back")
 		}
 	})
@@ -577,13 +577,13 @@ func TestConsecutiveForcedChanges(t *testing.T) {
 			ends[x.ID] = n.Type + " " + x.Reason
 		}
 	}
-	if d, ok := r.m.st.DeploymentOf("/web"); !ok || d.ID != given[2] || r.m.st.DeploymentCount() != 1 ||
+	if d, ok := r.m.state.DeploymentOf("/web"); !ok || d.ID != given[2] || r.m.state.DeploymentCount() != 1 ||
 		len(ends) != 2 ||
 		ends[given[0]] != "deployment_failed "+cancelledReason ||
 		ends[given[1]] != "deployment_failed "+cancelledReason {
 		t.Fatalf("%v of %v", ends, given)
 	}
-	for n := 0; n < 20 && r.m.st.DeploymentCount() > 0; n++ {
+	for n := 0; n < 20 && r.m.state.DeploymentCount() > 0; n++ {
 		for _, id := range r.ids("/web") {
 			switch i := r.get(id); {
 			case i.Goal != core.GoalRunning && i.Condition.IsActive():
@@ -601,8 +601,8 @@ func TestConsecutiveForcedChanges(t *testing.T) {
 			t.Errorf("%s runs %s", id, *s.(*core.App).Cmd)
 		}
 	}
-	if r.m.st.DeploymentCount() != 0 || len(r.ids("/web")) != 2 {
-		t.Errorf("%d deployments, instances %v", r.m.st.DeploymentCount(), r.ids("/web"))
+	if r.m.state.DeploymentCount() != 0 || len(r.ids("/web")) != 2 {
+		t.Errorf("%d deployments, instances %v", r.m.state.DeploymentCount(), r.ids("/web"))
 	}
 }
 
@@ -621,7 +621,7 @@ func TestAppWaitsForHealthyDependency(t *testing.T) {
 		if n := len(r.ids("/g/api")); n != 0 {
 			t.Fatalf("the dependent app has %d instances, want 0", n)
 		}
-		if s, ok := r.m.st.Stall(res.Deployment); !ok || s.Spec != "/g/db" || r.stallReason(res.Deployment) != "health" {
+		if s, ok := r.m.state.Stall(res.Deployment); !ok || s.Spec != "/g/db" || r.stallReason(res.Deployment) != "health" {
 			t.Errorf("stall = %+v, want /g/db waiting for health", s)
 		}
 		r.crash()
@@ -631,7 +631,7 @@ func TestAppWaitsForHealthyDependency(t *testing.T) {
 	if n := len(r.ids("/g/api")); n != 1 {
 		t.Fatalf("%d instances once it is healthy", n)
 	}
-	if r.launchAndRun("/g/api", "a"); r.m.st.DeploymentCount() != 0 {
+	if r.launchAndRun("/g/api", "a"); r.m.state.DeploymentCount() != 0 {
 		t.Error("not done")
 	}
 }
@@ -641,8 +641,8 @@ func TestAppWaitsForHealthyDependency(t *testing.T) {
 func TestIDsWithSharedPrefix(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/db.instance-1","instances":2}`)
-	if _, b := r.put(`{"id":"/db"}`); len(kills(b)) > 0 || r.m.st.Counts("/db").Waiting != 1 {
-		t.Errorf("kills %v; /db has %+v", kills(b), r.m.st.Counts("/db"))
+	if _, b := r.put(`{"id":"/db"}`); len(kills(b)) > 0 || r.m.state.Counts("/db").Waiting != 1 {
+		t.Errorf("kills %v; /db has %+v", kills(b), r.m.state.Counts("/db"))
 	}
 	if _, b := r.change(core.Change{Remove: []core.PathID{"/db"}, Force: true}); len(kills(b)) > 0 {
 		t.Errorf("its removal kills %v", kills(b))

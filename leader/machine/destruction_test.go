@@ -38,7 +38,7 @@ func (r *rig) restore(backup []state.Write) {
 func (r *rig) wantDestroyed(offer offers.Offer, want bool) {
 	r.t.Helper()
 	destroyed, _ := countReleased(r.sendOffers(offer))
-	orphaned := r.m.st.Gauges().OrphanedVolumes
+	orphaned := r.m.state.Gauges().OrphanedVolumes
 	if (destroyed == 1) != want || (orphaned == 1) == want {
 		r.t.Errorf("%d volumes are destroyed and %d are orphaned, want destroyed = %v", destroyed, orphaned, want)
 	}
@@ -84,10 +84,10 @@ func TestOnlyRequestDestroysVolume(t *testing.T) {
 				case "failover":
 					r.crash()
 				case "restore":
-					r.restore(r.m.st.DurableRows())
+					r.restore(r.m.state.DurableRows())
 				}
 				r.report(task, "TASK_KILLED")
-				if _, exists := r.m.st.Spec("/db"); exists {
+				if _, exists := r.m.state.Spec("/db"); exists {
 					r.force(`{"id":"/db","instances":0,` + volume + `}`) // a replacement would adopt the orphan
 				}
 				r.wantDestroyed(offer, c.destroys && then != "restore")
@@ -103,7 +103,7 @@ func TestRestoreForgetsThatVolumeWasEmpty(t *testing.T) {
 	id := r.ids("/db")[0]
 	r.sendOffers(r.dbOffer("a"))
 	offer := r.dbOffer("a", id)
-	r.restore(r.m.st.DurableRows())
+	r.restore(r.m.state.DurableRows())
 	r.wait(time.Minute)
 	b := r.sendOffers(offer)
 	if destroyed, _ := countReleased(b); destroyed > 0 || len(launches(b)) != 1 {
@@ -179,7 +179,7 @@ func TestCountdownsCountWatchedTime(t *testing.T) {
 		"failover":                 {crash, period},
 		"new leader is ahead":      {afterJump(week, crash), period},
 		"new leader is behind":     {afterJump(-week, crash), period},
-		"restore of an old backup": {afterJump(week, func(r *rig) { r.restore(r.m.st.DurableRows()) }), period},
+		"restore of an old backup": {afterJump(week, func(r *rig) { r.restore(r.m.state.DurableRows()) }), period},
 		"clock jumps forward":      {afterJump(time.Minute, tick), period},
 		"clock jumps back":         {afterJump(-time.Minute, tick), period},
 		"engine is disconnected": {func(r *rig) {

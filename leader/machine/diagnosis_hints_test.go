@@ -44,7 +44,7 @@ func TestDiagnosisPrefersFailureOfCurrentVersion(t *testing.T) {
 		r.force(named("2"))
 		r.wantDiagnosis("The task of the old version v1 (1) exited with code 1 after 2 s.")
 
-		id := slices.Collect(r.m.st.WaitingOf("/web"))[0].ID
+		id := slices.Collect(r.m.state.WaitingOf("/web"))[0].ID
 		r.offer("a")
 		r.status(id, "TASK_FAILED", message("Command exited with status 7"))
 		r.wantDiagnosis("The task exited with code 7 after 0 s.")
@@ -139,7 +139,7 @@ func TestRollbackIsAdvisedOnlyAfterEvidenceOfAFailure(t *testing.T) {
 		r.deployRunning(`{"id":"/web"}`)
 		r.wait(time.Minute)
 		r.put(`{"id":"/web","healthChecks":[{"protocol":"HTTP","port":80,"gracePeriodSeconds":300,"maxConsecutiveFailures":3}]}`)
-		id := slices.Collect(r.m.st.WaitingOf("/web"))[0].ID
+		id := slices.Collect(r.m.state.WaitingOf("/web"))[0].ID
 		r.launchAndRun("/web", "b")
 		r.wait(20 * time.Second)
 		r.probe(id, ProbeFailed, cause)
@@ -159,7 +159,7 @@ func TestNoRollbackIsAdvisedWhileReturningToTheStableVersion(t *testing.T) {
 	r.converge("a", "/web")
 	r.mustRequest(CancelDeployment{ID: res.Deployment})
 	r.wantDefinition("/web", "stable x1")
-	id := slices.Collect(r.m.st.WaitingOf("/web"))[0].ID
+	id := slices.Collect(r.m.state.WaitingOf("/web"))[0].ID
 	r.launchAndRun("/web", "b")
 	r.status(id, "TASK_FAILED")
 	r.wantDiagnosis("!Roll back to")

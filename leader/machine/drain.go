@@ -25,28 +25,28 @@ func (BeginDrain) command() {}
 func (EndDrain) command()   {}
 
 func (m *Machine) beginDrain(d core.Drain) error {
-	existing := m.st.Drain(d.AgentID)
+	existing := m.state.Drain(d.AgentID)
 	if !d.Replaces(existing) {
 		return nil
 	}
-	if existing == nil && m.st.DrainCount() >= maxDrains {
+	if existing == nil && m.state.DrainCount() >= maxDrains {
 		return &core.Error{Kind: core.Conflict, Message: fmt.Sprintf("The limit of %d drained agents has been "+
 			"reached. End the drains of agents that no longer exist; GET /v2/agents?q=is:unreachable lists them.",
 			maxDrains)}
 	}
 
 	d.Since = m.now
-	m.st.PutDrain(&d)
+	m.state.PutDrain(&d)
 	m.handleDrainChange(d.AgentID)
 	return nil
 }
 
 func (m *Machine) endDrain(c EndDrain) error {
-	if d := m.st.Drain(c.AgentID); d != nil && c.OnlyAutomatic && !d.IsAutomatic() {
+	if d := m.state.Drain(c.AgentID); d != nil && c.OnlyAutomatic && !d.IsAutomatic() {
 		return core.Errorf(core.Conflict, "An operator is draining %s, so only an operator can end the drain.", d.Host)
 	}
 
-	m.st.RemoveDrain(c.AgentID)
+	m.state.RemoveDrain(c.AgentID)
 	m.handleDrainChange(c.AgentID)
 
 	// Waiting specs may have declined the agent's offers, and the master would withhold them until that filter expires.
@@ -57,20 +57,20 @@ func (m *Machine) endDrain(c EndDrain) error {
 // handleDrainChange is called when the drain of an agent has begun or ended. It updates the agent's held offers, and
 // marks the specs that have instances on the agent as dirty.
 func (m *Machine) handleDrainChange(agentID string) {
-	m.queue.SetDrained(agentID, m.st.Drain(agentID) != nil)
+	m.queue.SetDrained(agentID, m.state.Drain(agentID) != nil)
 	m.recheckInstancesOn(map[string]bool{agentID: true})
 }
 
 // setCordons handles an engine's report of its cordoned agents. The engine itself stops offering them.
 func (m *Machine) setCordons(c *connection, agentIDs []string) {
-	changed := m.st.SetCordons(c.engine, agentIDs, m.now)
+	changed := m.state.SetCordons(c.engine, agentIDs, m.now)
 	if len(changed) > 0 {
 		m.recheckInstancesOn(changed)
 	}
 }
 
 func (m *Machine) recheckInstancesOn(agentIDs map[string]bool) {
-	for i := range m.st.Instances() {
+	for i := range m.state.Instances() {
 		if i.Agent != nil && agentIDs[i.Agent.ID] {
 			m.markDirty(i.Spec)
 			m.queue.Recount(i)
@@ -89,7 +89,7 @@ func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 
 	action := core.Action{Kind: core.ActionRestart, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
 	view := m.specView(action, nil)
-	view.IsDraining = m.st.MustLeaveAgent
+	view.IsDraining = m.state.MustLeaveAgent
 	decision := m.nextDecision(action, view)
 
 	hasStoppedAll := m.stopInstances(id, decision.Stop, "Draining", false)
@@ -106,14 +106,14 @@ func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 // moveUnprovenInstances stops the new instances on drained agents that have never been available, so that their deployment
 // starts them elsewhere. A drain otherwise waits for the deployment, which may be stuck because of that agent.
 func (m *Machine) moveUnprovenInstances(id core.PathID) {
-	spec, exists := m.st.Spec(id)
+	spec, exists := m.state.Spec(id)
 	if !exists || !m.mustLeaveDrainedAgents(id) {
 		return
 	}
 
-	for _, i := range slices.Collect(m.st.InstancesOf(id)) {
+	for _, i := range slices.Collect(m.state.InstancesOf(id)) {
 		isNew := spec.SpecVersionInfo().IsUpToDate(i.Version)
-		if !isNew || !m.st.MustLeaveAgent(i) {
+		if !isNew || !m.state.MustLeaveAgent(i) {
 			continue
 		}
 
@@ -126,13 +126,13 @@ func (m *Machine) moveUnprovenInstances(id core.PathID) {
 // mustLeaveDrainedAgents reports whether a drain affects an instance of a spec. It ignores the drains that safe mode has
 // paused.
 func (m *Machine) mustLeaveDrainedAgents(id core.PathID) bool {
-	if !m.st.HasDrains() {
+	if !m.state.HasDrains() {
 		return false
 	}
 
-	m.batchLimit.Spend(m.st.Counts(id).Instances / instancesPerEffort)
-	for i := range m.st.InstancesOf(id) {
-		if m.st.MustLeaveAgent(i) {
+	m.batchLimit.Spend(m.state.Counts(id).Instances / instancesPerEffort)
+	for i := range m.state.InstancesOf(id) {
+		if m.state.MustLeaveAgent(i) {
 			return true
 		}
 	}

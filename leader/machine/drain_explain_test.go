@@ -56,8 +56,8 @@ func TestDiagnosisNamesAgentsOutOfService(t *testing.T) {
 			if !strings.HasPrefix(d.Sentence, c.sentence) || !strings.Contains(details, c.details) {
 				t.Errorf("Explain() = %q with %s, want %q with %s", d.Sentence, details, c.sentence, c.details)
 			}
-			spec, _ := r.m.st.Spec("/web")
-			if got := explain.Summarize(&r.m.st.View, r.cfg.Offers, spec, r.now, nil).Diagnosis.Sentence; got != c.sentence {
+			spec, _ := r.m.state.Spec("/web")
+			if got := explain.Summarize(&r.m.state.View, r.cfg.Offers, spec, r.now, nil).Diagnosis.Sentence; got != c.sentence {
 				t.Errorf("Summarize() = %q, want %q", got, c.sentence)
 			}
 		})

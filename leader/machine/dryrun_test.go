@@ -48,7 +48,7 @@ func TestDryRunPredictsTheChange(t *testing.T) {
 			r.m.markDirty("/web")
 			r.do(Tick{})
 		}
-		if d, ok := r.m.st.DeploymentOf("/web"); ok {
+		if d, ok := r.m.state.DeploymentOf("/web"); ok {
 			abandon(d.ID)
 		}
 		if rapid.Bool().Draw(rt, "half done") {
@@ -60,7 +60,7 @@ func TestDryRunPredictsTheChange(t *testing.T) {
 		switch kind := rapid.SampledFrom([]string{"scale", "change", "restart", "remove", "kill and scale"}).Draw(rt,
 			"change"); kind {
 		case "scale", "kill and scale":
-			s, _ := r.m.st.Spec("/web")
+			s, _ := r.m.state.Spec("/web")
 			ch.Put = []core.RunSpec{s.WithInstances(rapid.IntRange(0, 7).Draw(rt, "to"))}
 			for _, id := range r.ids("/web") {
 				if kind != "scale" && rapid.Bool().Draw(rt, "named") {
@@ -74,18 +74,18 @@ func TestDryRunPredictsTheChange(t *testing.T) {
 		case "remove":
 			ch.Remove = []core.PathID{"/web"}
 		}
-		u, err := deployments.Prepare(&r.m.st.View, ch, r.m.st.TreeVersion()+1, r.cfg.Plan)
+		u, err := deployments.Prepare(&r.m.state.View, ch, r.m.state.TreeVersion()+1, r.cfg.Plan)
 		if err != nil {
 			rt.Fatal(err)
 		}
-		p, err := deployments.DryRun(&r.m.st.View, u, func(id core.PathID, target core.RunSpec) *deployments.SpecView {
-			return observed.SpecView(&r.m.st.View, id, target, ch.KillRequested)
+		p, err := deployments.DryRun(&r.m.state.View, u, func(id core.PathID, target core.RunSpec) *deployments.SpecView {
+			return observed.SpecView(&r.m.state.View, id, target, ch.KillRequested)
 		})
 		if err != nil {
 			rt.Fatal(err)
 		}
 		before := map[core.InstanceID]bool{}
-		for i := range r.m.st.InstancesOf("/web") {
+		for i := range r.m.state.InstancesOf("/web") {
 			before[i.ID] = i.Goal == core.GoalRunning
 		}
 		_, b := r.change(ch)
@@ -96,13 +96,13 @@ func TestDryRunPredictsTheChange(t *testing.T) {
 			}
 		}
 		started := 0
-		for i := range r.m.st.InstancesOf("/web") {
+		for i := range r.m.state.InstancesOf("/web") {
 			if _, was := before[i.ID]; !was {
 				started++
 			}
 		}
 		for id, ran := range before {
-			if i, there := r.m.st.Instance(id); ran && (!there || i.Goal != core.GoalRunning) {
+			if i, there := r.m.state.Instance(id); ran && (!there || i.Goal != core.GoalRunning) {
 				done = append(done, string(id))
 			}
 		}

@@ -13,7 +13,7 @@ import (
 func (r *rig) wantEndpoints(when string, want ...string) {
 	r.t.Helper()
 	var got []string
-	for _, e := range observed.Endpoints(&r.m.st.View, "/web", core.Mesos) {
+	for _, e := range observed.Endpoints(&r.m.state.View, "/web", core.Mesos) {
 		state := map[bool]string{true: "eligible", false: "ineligible"}[e.IsEligible]
 		if e.IsStopping {
 			state += " stopping"
@@ -48,7 +48,7 @@ func TestEndpointsFollowHealth(t *testing.T) {
 	r.wantEndpoints("one is being killed", "eligible", "eligible", "eligible stopping")
 	r.status(ids[1], "TASK_UNREACHABLE")
 	r.wantEndpoints("one is unreachable", "eligible", "eligible stopping", "ineligible")
-	if got := observed.Endpoints(&r.m.st.View, "/web", "kubernetes"); len(got) > 0 {
+	if got := observed.Endpoints(&r.m.state.View, "/web", "kubernetes"); len(got) > 0 {
 		t.Errorf("Endpoints on Kubernetes = %v, want none", got)
 	}
 }

@@ -17,17 +17,17 @@ import (
 )
 
 func (r *rig) explain(id core.PathID) *explain.Explanation {
-	s, _ := r.m.st.Spec(id)
-	return explain.Explain(&r.m.st.View, r.cfg.Offers, s, r.now, nil)
+	s, _ := r.m.state.Spec(id)
+	return explain.Explain(&r.m.state.View, r.cfg.Offers, s, r.now, nil)
 }
 
 // stallReason returns the reason that embed=stall reports for a waiting deployment.
 func (r *rig) stallReason(deployment string) explain.WaitingFor {
-	s, ok := r.m.st.Stall(deployment)
+	s, ok := r.m.state.Stall(deployment)
 	if !ok {
 		return ""
 	}
-	return explain.Stall(&r.m.st.View, r.cfg.Offers, s, r.now, nil, false).WaitingFor
+	return explain.Stall(&r.m.state.View, r.cfg.Offers, s, r.now, nil, false).WaitingFor
 }
 
 // TestExplain checks the explanation of the closest match, and of instances that are tied to one agent (D-53, D-48).

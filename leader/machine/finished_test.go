@@ -25,9 +25,9 @@ func withStuckRelease(t *testing.T, huge string) (r *rig, deployment string) {
 
 func (r *rig) wantAPI(cmd string, running int) {
 	r.t.Helper()
-	app, _ := core.Lookup[*core.App](&r.m.st.View, "/api")
-	status, _ := explain.StatusOf(&r.m.st.View, &r.cfg.Offers, app, r.now)
-	if counts := r.m.st.Counts("/api"); *app.Cmd != cmd || status != core.StatusRunning || counts.Running != running {
+	app, _ := core.Lookup[*core.App](&r.m.state.View, "/api")
+	status, _ := explain.StatusOf(&r.m.state.View, &r.cfg.Offers, app, r.now)
+	if counts := r.m.state.Counts("/api"); *app.Cmd != cmd || status != core.StatusRunning || counts.Running != running {
 		r.t.Fatalf("/api is %v with %q and %+v, want Running with %q and %d instances", status, *app.Cmd, counts, cmd, running)
 	}
 }
@@ -53,7 +53,7 @@ func TestFinishedAppIsAutoscaled(t *testing.T) {
 
 			r.offer("big", offers.Resource{Name: "cpus", Value: 100}, ampleResources()[1], ampleResources()[2], ampleResources()[3])
 			r.status(r.ids("/huge")[0], "TASK_RUNNING")
-			if _, isRunning := r.m.st.Deployment(id); isRunning {
+			if _, isRunning := r.m.state.Deployment(id); isRunning {
 				t.Error("the deployment did not finish")
 			}
 			r.wantAPI("new", 3)
@@ -67,10 +67,10 @@ func TestRollbackOfAutoscaledFinishedApp(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.mustRequest(CancelDeployment{ID: id})
-	app, _ := core.Lookup[*core.App](&r.m.st.View, "/api")
-	if *app.Cmd != "old" || app.Instances != 3 || r.m.st.DeploymentCount() != 1 {
+	app, _ := core.Lookup[*core.App](&r.m.state.View, "/api")
+	if *app.Cmd != "old" || app.Instances != 3 || r.m.state.DeploymentCount() != 1 {
 		t.Errorf("%d instances of %q and %d deployments, want 3 of the old version and only the rollback", app.Instances,
-			*app.Cmd, r.m.st.DeploymentCount())
+			*app.Cmd, r.m.state.DeploymentCount())
 	}
 }
 
@@ -90,7 +90,7 @@ func TestFinishedAppKeepsReadinessResults(t *testing.T) {
 		for _, id := range r.launchAndRun("/api", "a") {
 			r.do(ReadinessReport{Instance: id, Task: r.get(id).Tasks[0].ID, Name: "gate", Ready: true})
 		}
-		if got := len(observed.ReadinessResults(&r.m.st.View, "/api")); got != want {
+		if got := len(observed.ReadinessResults(&r.m.state.View, "/api")); got != want {
 			t.Fatalf("%d readiness results, want %d", got, want)
 		}
 	}

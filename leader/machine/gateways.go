@@ -54,8 +54,8 @@ type heldKill struct {
 }
 
 func (m *Machine) reportGateway(c ReportGateway) error {
-	old, isKnown := m.st.Gateway(c.ID)
-	if !isKnown && m.st.GatewayCount() >= state.MaxGateways {
+	old, isKnown := m.state.Gateway(c.ID)
+	if !isKnown && m.state.GatewayCount() >= state.MaxGateways {
 		return core.Errorf(core.Conflict, "The limit of %d gateways has been reached. Remove the gateways that no longer "+
 			"exist with DELETE /v2/gateways/ID.", state.MaxGateways)
 	}
@@ -68,7 +68,7 @@ func (m *Machine) reportGateway(c ReportGateway) error {
 	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, SeenAt: m.now}
 	if !isKnown {
 		m.log(false, "", "gateway %s has registered", c.ID)
-		m.st.PutGateway(&g)
+		m.state.PutGateway(&g)
 		return nil
 	}
 
@@ -83,13 +83,13 @@ func (m *Machine) reportGateway(c ReportGateway) error {
 		g.SeenAt = old.SeenAt
 	}
 	if g != *old {
-		m.st.PutGateway(&g)
+		m.state.PutGateway(&g)
 	}
 	return nil
 }
 
 func (m *Machine) removeGateway(id string) {
-	m.st.RemoveGateway(id)
+	m.state.RemoveGateway(id)
 	delete(m.gateways.applied, id)
 	delete(m.gateways.draining, id)
 }
@@ -101,7 +101,7 @@ func (m *Machine) removeSilentGateways() {
 		return
 	}
 
-	for _, g := range slices.Collect(m.st.Gateways()) {
+	for _, g := range slices.Collect(m.state.Gateways()) {
 		if m.now.Sub(g.SeenAt) > gatewayRetention {
 			m.log(true, "", "removing gateway %s, which has not reported for a day", g.ID)
 			m.removeGateway(g.ID)
@@ -111,7 +111,7 @@ func (m *Machine) removeSilentGateways() {
 
 // slowestGateway returns the progress of the slowest gateway that kills wait for, or false if there is no such gateway.
 func (m *Machine) slowestGateway() (slowest core.EventPosition, exists bool) {
-	for g := range m.st.Gateways() {
+	for g := range m.state.Gateways() {
 		if g.IsLate {
 			continue
 		}
@@ -125,7 +125,7 @@ func (m *Machine) slowestGateway() (slowest core.EventPosition, exists bool) {
 
 // hasAwaitedGateway reports whether kills wait for at least one gateway.
 func (m *Machine) hasAwaitedGateway() bool {
-	for g := range m.st.Gateways() {
+	for g := range m.state.Gateways() {
 		if !g.IsLate {
 			return true
 		}
@@ -188,7 +188,7 @@ func (m *Machine) scheduleHeldKills() {
 func (m *Machine) startHoldTimeouts() {
 	for n := len(m.gateways.held) - 1; n >= 0 && m.gateways.held[n].deadline == 0; n-- {
 		kill := &m.gateways.held[n]
-		if kill.position.Batch < m.b.Seq {
+		if kill.position.Batch < m.batch.Seq {
 			kill.deadline = m.now.Add(core.GatewayTimeout)
 		}
 	}
@@ -197,21 +197,21 @@ func (m *Machine) startHoldTimeouts() {
 // markLateGateways stops waiting for the gateways that have not reached a position. A dead gateway therefore delays
 // only one kill, and not every step of every deployment.
 func (m *Machine) markLateGateways(position core.EventPosition) {
-	for _, g := range slices.Collect(m.st.Gateways()) {
+	for _, g := range slices.Collect(m.state.Gateways()) {
 		if g.IsLate || !m.gateways.applied[g.ID].IsBefore(position) {
 			continue
 		}
 
 		late := *g
 		late.IsLate = true
-		m.st.PutGateway(&late)
+		m.state.PutGateway(&late)
 		m.log(true, "", "gateway %s has not caught up within %s; killing tasks without waiting for it", g.ID, core.GatewayTimeout)
 	}
 }
 
 // releaseKill starts the kill delay of a held kill, so that the requests that were routed last can finish.
 func (m *Machine) releaseKill(kill heldKill) {
-	i, exists := m.st.Instance(kill.instance)
+	i, exists := m.state.Instance(kill.instance)
 	if !exists || !isCurrentTask(i, kill.task) {
 		return
 	}
@@ -230,7 +230,7 @@ func (m *Machine) isAwaitingRequests(id core.InstanceID) bool {
 		return false
 	}
 
-	for g := range m.st.Gateways() {
+	for g := range m.state.Gateways() {
 		_, isDraining := slices.BinarySearch(m.gateways.draining[g.ID], id)
 		if isDraining && !g.IsLate {
 			return true

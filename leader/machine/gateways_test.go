@@ -11,7 +11,7 @@ import (
 
 // catchUp reports that a gateway has applied all events.
 func (r *rig) catchUp(id string) *Batch {
-	_, b, err := r.request(ReportGateway{ID: id, Applied: new(r.m.st.Gauges().LastStop)})
+	_, b, err := r.request(ReportGateway{ID: id, Applied: new(r.m.state.Gauges().LastStop)})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestKillWaitsForRunningRequests(t *testing.T) {
 	slow := r.deployRunning(`{"id":"/slow"}`)[0]
 	endless := r.deployRunning(`{"id":"/endless"}`)[0]
 	reportDraining := func(ids ...core.InstanceID) {
-		r.mustRequest(ReportGateway{ID: "a", Applied: new(r.m.st.Gauges().LastStop), Draining: ids})
+		r.mustRequest(ReportGateway{ID: "a", Applied: new(r.m.state.Gauges().LastStop), Draining: ids})
 	}
 	reportDraining()
 	r.mustRequest(KillInstances{IDs: []core.InstanceID{endless, slow, idle}})

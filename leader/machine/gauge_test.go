@@ -15,19 +15,19 @@ func TestGauges(t *testing.T) {
 		r := newRig(t)
 		ids := r.deployRunning(`{"id":"/web","cpus":1,"instances":2}`)
 		r.mustRequest(KillInstances{IDs: ids})
-		if got := r.m.st.Gauges(); got.Kills != 2 || got.KillAttempts != 2 {
+		if got := r.m.state.Gauges(); got.Kills != 2 || got.KillAttempts != 2 {
 			t.Errorf("gauges = %+v, want 2 kills and 2 kill attempts", got)
 		}
 		r.wait(31 * time.Second) // no status update arrives
-		if got := r.m.st.Gauges(); got.Kills != 2 || got.KillAttempts != 4 {
+		if got := r.m.state.Gauges(); got.Kills != 2 || got.KillAttempts != 4 {
 			t.Errorf("after a retry: %+v", got)
 		}
 		r.status(ids[0], "TASK_KILLED")
-		if got := r.m.st.Gauges(); got.Kills != 1 || got.KillAttempts != 2 {
+		if got := r.m.state.Gauges(); got.Kills != 1 || got.KillAttempts != 2 {
 			t.Errorf("gauges after one task terminated = %+v, want 1 kill and 2 attempts", got)
 		}
 		r.status(ids[1], "TASK_KILLED")
-		got := r.m.st.Snapshot(1, 1, r.now).Gauges()
+		got := r.m.state.Snapshot(1, 1, r.now).Gauges()
 		if got != (state.Gauges{Ready: 1, WatchedSince: rigStart, TermStartedAt: rigStart, LastStop: got.LastStop}) {
 			t.Errorf("gauges after all tasks terminated = %+v, want only Ready: 1", got)
 		}
@@ -37,23 +37,23 @@ func TestGauges(t *testing.T) {
 		r.put(`{"id":"/web"}`)
 		r.offer("a")
 		r.wait(306 * time.Second)
-		if got := r.m.st.Gauges(); got.Overdue != 1 || got.Kills != 1 {
+		if got := r.m.state.Gauges(); got.Overdue != 1 || got.Kills != 1 {
 			t.Errorf("gauges = %+v, want 1 overdue instance and 1 kill", got)
 		}
 		r.status(r.ids("/web")[0], "TASK_KILLED")
 		r.wait(10 * time.Second)
-		if got := r.m.st.Gauges(); got.Overdue != 0 || got.Kills != 0 {
+		if got := r.m.state.Gauges(); got.Overdue != 0 || got.Kills != 0 {
 			t.Errorf("afterwards: %+v", got)
 		}
 	})
 	t.Run("tokens", func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.LaunchTokens = 10 })
 		r.put(`{"id":"/web","instances":3}`)
-		if got := r.m.st.Gauges(); got.Ready != 1 || r.m.st.WaitingCount() != 3 {
-			t.Errorf("while all wait: %+v, %d instances", got, r.m.st.WaitingCount())
+		if got := r.m.state.Gauges(); got.Ready != 1 || r.m.state.WaitingCount() != 3 {
+			t.Errorf("while all wait: %+v, %d instances", got, r.m.state.WaitingCount())
 		}
 		r.offer("a")
-		if got := r.m.st.Gauges(); got.Tokens != 7 || got.Ready != 0 || r.m.st.WaitingCount() != 0 {
+		if got := r.m.state.Gauges(); got.Tokens != 7 || got.Ready != 0 || r.m.state.WaitingCount() != 0 {
 			t.Errorf("gauges = %+v, want 7 tokens and nothing ready or waiting", got)
 		}
 	})

@@ -57,8 +57,8 @@ func (m *Machine) startProbes(i *core.Instance) {
 		return
 	}
 
-	if len(app.HealthChecks) > 0 && m.st.Health(i.ID) == nil {
-		m.st.PutHealth(i.ID, &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))})
+	if len(app.HealthChecks) > 0 && m.state.Health(i.ID) == nil {
+		m.state.PutHealth(i.ID, &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))})
 	}
 
 	for n, hc := range app.HealthChecks {
@@ -70,12 +70,12 @@ func (m *Machine) startProbes(i *core.Instance) {
 		p := HealthProbe(app, i, n)
 		p.InitialDelayMs = m.firstProbeDelayMs(i, p.IntervalMs)
 		m.activeProbes[key] = true
-		if _, checked := m.st.LastAlive(i.ID); checked {
+		if _, checked := m.state.LastAlive(i.ID); checked {
 			// Assume that the check got responses under the previous leader. Only such checks are tracked, so a leader
 			// that cannot reach any task would otherwise never detect the outage.
 			m.markResponding(i, key)
 		}
-		m.b.Probes = append(m.b.Probes, p)
+		m.batch.Probes = append(m.batch.Probes, p)
 	}
 
 	m.startReadinessProbes(i, app)
@@ -89,7 +89,7 @@ func (m *Machine) firstProbeDelayMs(i *core.Instance, intervalMs int64) int64 {
 	}
 
 	// For an instance that was already running, as after a failover, spread the first probes over the interval.
-	delay := m.rnd.Int64N(intervalMs)
+	delay := m.random.Int64N(intervalMs)
 	if m.availabilityOf(i) == core.Unproven { // The instance cannot serve before this probe.
 		return delay % firstProbeMs
 	}
@@ -120,14 +120,14 @@ func (m *Machine) probeNow(i *core.Instance) {
 	if i.Condition != core.Running {
 		return
 	}
-	if hasPassed := m.st.Health(i.ID).Aggregate() == core.Healthy && !m.isAwaitingReadiness(i); hasPassed {
+	if hasPassed := m.state.Health(i.ID).Aggregate() == core.Healthy && !m.isAwaitingReadiness(i); hasPassed {
 		return
 	}
 
-	first := len(m.b.Probes)
+	first := len(m.batch.Probes)
 	m.retargetProbes(i)
-	for n := range m.b.Probes[first:] {
-		m.b.Probes[first+n].InitialDelayMs = 0
+	for n := range m.batch.Probes[first:] {
+		m.batch.Probes[first+n].InitialDelayMs = 0
 	}
 }
 
@@ -139,7 +139,7 @@ func (m *Machine) isAwaitingReadiness(i *core.Instance) bool {
 // restoreHealth restores the health that an instance had in the previous term or before it became unreachable.
 // Otherwise, an upgrade would treat the instance as unhealthy and kill it first.
 func (m *Machine) restoreHealth(i *core.Instance) {
-	if alive, known := m.st.LastAlive(i.ID); known {
+	if alive, known := m.state.LastAlive(i.ID); known {
 		m.seedHealth(i, alive)
 	}
 	m.seedExecutorHealth(i)
@@ -164,8 +164,8 @@ func (m *Machine) stopProbes(i *core.Instance) {
 // dropPassedChecks removes the successful health check results of a terminated task, so that load balancers do not
 // consider the task alive. Failed results are kept until the next launch.
 func (m *Machine) dropPassedChecks(i *core.Instance) {
-	m.st.DropLastAlive(i.ID)
-	old := m.st.Health(i.ID)
+	m.state.DropLastAlive(i.ID)
+	old := m.state.Health(i.ID)
 	if old == nil {
 		return
 	}
@@ -176,14 +176,14 @@ func (m *Machine) dropPassedChecks(i *core.Instance) {
 			failed.Results[n] = r
 		}
 	}
-	m.st.PutHealth(i.ID, failed)
+	m.state.PutHealth(i.ID, failed)
 }
 
 func (m *Machine) stopProbe(k probeKey) {
 	if m.activeProbes[k] {
 		delete(m.activeProbes, k)
 		m.untrackCheck(k)
-		m.b.Probes = append(m.b.Probes, Probe{Stop: true, Readiness: k.readiness, Instance: k.instance, Check: k.check})
+		m.batch.Probes = append(m.batch.Probes, Probe{Stop: true, Readiness: k.readiness, Instance: k.instance, Check: k.check})
 	}
 }
 
@@ -199,7 +199,7 @@ func (m *Machine) seedHealth(i *core.Instance, alive bool) {
 	for n := range results.Results {
 		results.Results[n] = state.HealthResult{Reported: true, Alive: alive}
 	}
-	m.st.PutHealth(i.ID, results)
+	m.state.PutHealth(i.ID, results)
 }
 
 // seedExecutorHealth restores the results of the executor's health checks from the task's last status. The executor
@@ -215,7 +215,7 @@ func (m *Machine) seedExecutorHealth(i *core.Instance) {
 	}
 
 	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks)), Seeded: true}
-	if old := m.st.Health(i.ID); old != nil {
+	if old := m.state.Health(i.ID); old != nil {
 		copy(results.Results, old.Results)
 	}
 	for n, hc := range app.HealthChecks {
@@ -223,13 +223,13 @@ func (m *Machine) seedExecutorHealth(i *core.Instance) {
 			results.Results[n] = state.HealthResult{Reported: true, Alive: status.Healthy == core.Healthy}
 		}
 	}
-	m.st.PutHealth(i.ID, results)
+	m.state.PutHealth(i.ID, results)
 }
 
 // handleHealthReport records the result of a probe. It ignores a result that arrives after the task has stopped
 // running.
 func (m *Machine) handleHealthReport(r HealthReport) {
-	i, ok := m.st.Instance(r.Instance)
+	i, ok := m.state.Instance(r.Instance)
 	if !ok || i.Condition != core.Running || i.Tasks[0].ID != r.Task {
 		return
 	}
@@ -262,7 +262,7 @@ func (m *Machine) passesEngineCheck(i *core.Instance) bool {
 		return false
 	}
 
-	d, isDeploying := m.st.DeploymentOf(i.Spec)
+	d, isDeploying := m.state.DeploymentOf(i.Spec)
 	if isDeploying && d.IsMove() && i.Version >= d.Version {
 		return false
 	}
@@ -284,7 +284,7 @@ func (m *Machine) recordEngineCheck(i *core.Instance) {
 // the check has failed too often.
 func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int, outcome ProbeOutcome, cause string) {
 	hc := app.HealthChecks[check]
-	old := m.st.Health(i.ID)
+	old := m.state.Health(i.ID)
 	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))}
 	if old != nil {
 		copy(results.Results, old.Results)
@@ -319,7 +319,7 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 	result.ByEngine = !hc.IsRunByServer()
 
 	results.Results[check] = result
-	m.st.PutHealth(i.ID, results)
+	m.state.PutHealth(i.ID, results)
 	if healthy && hc.IsRunByServer() {
 		m.trackHealthyTime(i, app, check, previous, result)
 	}
@@ -338,7 +338,7 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 	}
 
 	if slices.ContainsFunc(app.HealthChecks, core.HealthCheck.IsRunByServer) {
-		m.st.SetLastAlive(i.ID, results.Aggregate() == core.Healthy)
+		m.state.SetLastAlive(i.ID, results.Aggregate() == core.Healthy)
 	}
 
 	// The executor kills a task that fails one of its own checks.
@@ -403,7 +403,7 @@ func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
 	}
 
 	m.publish("unhealthy_instance_kill_event", i.Spec, event)
-	m.st.PutFailure(failure)
+	m.state.PutFailure(failure)
 	m.killToRestart(i, core.KilledUnhealthy)
 }
 
@@ -445,7 +445,7 @@ func (m *Machine) publishCheckEvents(d *core.Deployment) {
 			continue
 		}
 
-		s, ok := m.st.SpecAt(a.Spec, a.Version)
+		s, ok := m.state.SpecAt(a.Spec, a.Version)
 		if !ok {
 			continue
 		}
@@ -462,13 +462,13 @@ func (m *Machine) publishCheckEvents(d *core.Deployment) {
 // the versions whose checks Marathon would still be running. These are the newest version, the versions that have
 // instances, and the versions that were replaced since the last periodic task reconciliation.
 func (m *Machine) publishRemovedChecks(id core.PathID) {
-	versions := m.st.SpecVersions(id)
+	versions := m.state.SpecVersions(id)
 	if !slices.ContainsFunc(versions, core.RunSpec.HasHealthChecks) {
 		return
 	}
 
 	inUse := make(map[core.Timestamp]bool)
-	for i := range m.st.InstancesOf(id) {
+	for i := range m.state.InstancesOf(id) {
 		inUse[i.Version] = true
 	}
 

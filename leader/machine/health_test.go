@@ -69,7 +69,7 @@ func TestHealthResults(t *testing.T) {
 	}
 	look := func(t *testing.T, r *rig, id core.InstanceID, b *Batch, w want) {
 		t.Helper()
-		x := r.m.st.Health(id).Results[0]
+		x := r.m.state.Health(id).Results[0]
 		if x.Alive != w.alive || x.ConsecutiveFailures != w.failures || x.FirstSuccess != 0 != w.first ||
 			x.LastSuccess != 0 != w.last || x.LastFailure != 0 != w.failure {
 			t.Errorf("health result = %+v, which has the wrong liveness, failure count or timestamps", x)
@@ -83,24 +83,24 @@ func TestHealthResults(t *testing.T) {
 	r.now += 15_000
 	// Row 3: a failure during the grace period creates an empty record.
 	look(t, r, id, r.probe(id, ProbeFailed, "refused"), want{events: "instance_health_changed_event"})
-	if c := r.m.st.Counts("/web"); c.Unhealthy != 1 || c.Healthy != 0 {
+	if c := r.m.state.Counts("/web"); c.Unhealthy != 1 || c.Healthy != 0 {
 		t.Errorf("row 3: counts = %+v, want 1 unhealthy and 0 healthy", c)
 	}
 	look(t, r, id, r.probe(id, ProbeFailed, "again"), want{})
 	look(t, r, id, r.probe(id, ProbeHealthy),
 		want{alive: true, first: true, last: true,
 			events: "health_status_changed_event instance_health_changed_event instance_availability_event deployment_step_success deployment_success"})
-	first := r.m.st.Health(id).Results[0].FirstSuccess
+	first := r.m.state.Health(id).Results[0].FirstSuccess
 	r.now += 1000
 	look(t, r, id, r.probe(id, ProbeHealthy), want{alive: true, first: true, last: true}) // row 1
-	if x := r.m.st.Health(id).Results[0]; x.FirstSuccess != first || x.LastSuccess != r.now {
+	if x := r.m.state.Health(id).Results[0]; x.FirstSuccess != first || x.LastSuccess != r.now {
 		t.Errorf("row 1: health result = %+v, want FirstSuccess unchanged and LastSuccess now", x)
 	}
 	look(t, r, id, r.probe(id, ProbeFailed, "503 Service Unavailable"),
 		want{first: true, last: true, failures: 1, failure: true,
 			// rows 4 and 6
 			events: "failed_health_check_event health_status_changed_event instance_health_changed_event instance_availability_event"})
-	if got := r.m.st.Health(id).Results[0].LastFailureCause; got != "503 Service Unavailable" {
+	if got := r.m.state.Health(id).Results[0].LastFailureCause; got != "503 Service Unavailable" {
 		t.Errorf("cause %q", got)
 	}
 	look(t, r, id, r.probe(id, ProbeFailed, "again"),
@@ -109,7 +109,7 @@ func TestHealthResults(t *testing.T) {
 		want{alive: true, first: true, last: true, failure: true,
 			events: "health_status_changed_event instance_health_changed_event instance_availability_event"})
 	r.status(id, "TASK_KILLING") // row 2: a task that is not running keeps its last result
-	if b := r.probe(id, ProbeFailed, "x"); len(b.Events) > 0 || !r.m.st.Health(id).Results[0].Alive {
+	if b := r.probe(id, ProbeFailed, "x"); len(b.Events) > 0 || !r.m.state.Health(id).Results[0].Alive {
 		t.Errorf("row 2: events = %+v, want none and the instance still alive", b.Events)
 	}
 	if b := r.do(HealthReport{Instance: id, Task: "web.instance-x._app.9", Outcome: ProbeFailed}); len(b.Events) > 0 {
@@ -125,23 +125,23 @@ func TestFirstResultIsShown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			id := r.deployRunning(checked)[0]
-			if c := r.m.st.Counts("/web"); c.Unhealthy != 0 {
+			if c := r.m.state.Counts("/web"); c.Unhealthy != 0 {
 				t.Fatalf("before the first probe: %+v", c)
 			}
 			for range 2 {
 				r.probe(id, first, "refused")
-				if c, x := r.m.st.Counts("/web"), r.m.st.Health(id); c.Unhealthy != 1 || !x.Results[0].Reported ||
+				if c, x := r.m.state.Counts("/web"), r.m.state.Health(id); c.Unhealthy != 1 || !x.Results[0].Reported ||
 					x.Results[0].Alive || x.Results[0].LastFailure != 0 {
 					t.Errorf("counts = %+v, health = %+v; want 1 reported unhealthy instance without LastFailure",
 						c, x)
 				}
 				r.crash()
-				if c := r.m.st.Counts("/web"); c.Unhealthy != 1 {
+				if c := r.m.state.Counts("/web"); c.Unhealthy != 1 {
 					t.Errorf("after a failover: %+v", c)
 				}
 			}
 			if b := r.probe(id, ProbeHealthy); !hasEvent(b, "health_status_changed_event") ||
-				r.m.st.Counts("/web").Healthy != 1 {
+				r.m.state.Counts("/web").Healthy != 1 {
 				t.Errorf("after a success: %v", eventTypes(b))
 			}
 		})
@@ -169,7 +169,7 @@ func TestUnhealthyKill(t *testing.T) {
 	if ev.Reason != "second" || ev.TaskID != task || ev.Host != "a" || ev.SlaveID != "S-a" {
 		t.Errorf("event = %+v, want reason \"second\" for the task on agent a", ev)
 	}
-	f, ok := r.m.st.Failure("/web")
+	f, ok := r.m.state.Failure("/web")
 	if !ok || f.State != "TASK_KILLED" || f.Message != "Task was killed since health check failed. Reason: second" {
 		t.Errorf("last failure = %+v, want TASK_KILLED by the health check with reason \"second\"", f)
 	}
@@ -202,7 +202,7 @@ func TestExecutorRunChecks(t *testing.T) {
 		}
 	}
 	r.status(id, "TASK_RUNNING", health(core.Healthy))
-	if r.m.st.Health(id).Aggregate() != core.Healthy {
+	if r.m.state.Health(id).Aggregate() != core.Healthy {
 		t.Fatal("not healthy")
 	}
 	for range 5 {
@@ -211,12 +211,12 @@ func TestExecutorRunChecks(t *testing.T) {
 			t.Errorf("killed %v", k)
 		}
 	}
-	if x := r.m.st.Health(id).Results[0]; x.Alive || x.ConsecutiveFailures != 1 {
+	if x := r.m.state.Health(id).Results[0]; x.Alive || x.ConsecutiveFailures != 1 {
 		t.Errorf("repeated statuses count as new failures: %+v", x)
 	}
-	before := r.m.st.Health(id).Results[0]
+	before := r.m.state.Health(id).Results[0]
 	r.crash() // 9.5: restored from the store
-	if x := r.m.st.Health(id); x == nil || x.Results[0].Alive != before.Alive {
+	if x := r.m.state.Health(id); x == nil || x.Results[0].Alive != before.Alive {
 		t.Errorf("after a failover: %+v", x)
 	}
 }
@@ -232,7 +232,7 @@ func TestHealthAcrossFailover(t *testing.T) {
 	r.probe(ids[1], ProbeFailed, "x")
 	r.now += 100_000
 	r.crash()
-	if c := r.m.st.Counts("/web"); c.Healthy != 1 || c.Unhealthy != 1 {
+	if c := r.m.state.Counts("/web"); c.Healthy != 1 || c.Unhealthy != 1 {
 		t.Fatalf("counts immediately afterward = %+v, want 1 healthy and 1 unhealthy", c)
 	}
 	for range 5 {
@@ -245,7 +245,7 @@ func TestHealthAcrossFailover(t *testing.T) {
 		t.Error("not killed after the first interval")
 	}
 	r.status(ids[0], "TASK_KILLED")
-	if _, known := r.m.st.LastAlive(ids[0]); known {
+	if _, known := r.m.state.LastAlive(ids[0]); known {
 		t.Error("the flag outlives the task: the next one would begin alive after a failover")
 	}
 }
@@ -255,7 +255,7 @@ func TestHealthAcrossFailover(t *testing.T) {
 func TestOldVersionsAreChecked(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(checked)[0]
-	r.m.st.DropVersion("/web", r.get(id).Version)
+	r.m.state.DropVersion("/web", r.get(id).Version)
 	r.force(`{"id":"/web","instances":1,"cmd":"other","healthChecks":[{"gracePeriodSeconds":30,"maxConsecutiveFailures":3}]}`)
 	b := r.reload()
 	found := false
@@ -322,7 +322,7 @@ func TestReadinessOfAnAction(t *testing.T) {
 		return out
 	}
 	listed := func() (out []core.InstanceID) {
-		for _, x := range observed.ReadinessResults(&r.m.st.View, "/web") {
+		for _, x := range observed.ReadinessResults(&r.m.state.View, "/web") {
 			out = append(out, x.Instance)
 		}
 		return out
@@ -346,8 +346,8 @@ func TestReadinessOfAnAction(t *testing.T) {
 	}
 	answer(old[0], true)
 	late := answer(old[1], true)
-	if r.m.st.DeploymentCount() != 0 || len(listed()) != 0 || !hasEvent(late, "deployment_success") {
-		t.Fatalf("%d deployments, listed %v", r.m.st.DeploymentCount(), listed())
+	if r.m.state.DeploymentCount() != 0 || len(listed()) != 0 || !hasEvent(late, "deployment_success") {
+		t.Fatalf("%d deployments, listed %v", r.m.state.DeploymentCount(), listed())
 	}
 	if answer(old[0], true); len(listed()) != 0 {
 		t.Error("a readiness result that arrived after the action finished is listed")
@@ -366,7 +366,7 @@ func TestReadinessOfAnAction(t *testing.T) {
 	if got := listed(); !slices.Equal(got, fresh[:1]) {
 		t.Errorf("listed in the upgrade: %v", got)
 	}
-	d, _ := r.m.st.DeploymentOf("/web")
+	d, _ := r.m.state.DeploymentOf("/web")
 	_, b, _ = r.request(CancelDeployment{ID: d.ID, Force: true})
 	stopped := slices.ContainsFunc(b.Probes, func(p Probe) bool {
 		return p.Stop && p.Readiness && p.Instance == fresh[1]
@@ -397,7 +397,7 @@ func TestHealthSurvivesUnreachability(t *testing.T) {
 		for _, id := range old {
 			r.status(id, "TASK_UNREACHABLE")
 		}
-		if n := r.m.st.Counts("/web").Healthy; n != 2 {
+		if n := r.m.state.Counts("/web").Healthy; n != 2 {
 			t.Errorf("%s: %d unreachable instances keep their last health, want 2", c.kind, n)
 		}
 		r.crash()
@@ -405,7 +405,7 @@ func TestHealthSurvivesUnreachability(t *testing.T) {
 		for _, id := range old {
 			r.status(id, "TASK_RUNNING")
 		}
-		if n := r.m.st.Counts("/web").Healthy; n != 2 {
+		if n := r.m.state.Counts("/web").Healthy; n != 2 {
 			t.Errorf("%s: %d are healthy after the return", c.kind, n)
 		}
 		_, b := r.put(strings.Replace(app, `"id"`, `"cmd":"new","id"`, 1))

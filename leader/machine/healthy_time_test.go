@@ -45,7 +45,7 @@ func TestEarlyCrashIsRolledBackWithoutOutage(t *testing.T) {
 		r.change(core.Change{Put: []core.RunSpec{define(`"user":"new",` + rollbackLabel)}})
 		r.crashEarly(old)
 		r.wantKept(name, old[0], true)
-		if spec, _ := r.m.st.Spec("/web"); len(spec.SpecLabels()) > 0 || r.m.st.DeploymentCount() > 0 {
+		if spec, _ := r.m.state.Spec("/web"); len(spec.SpecLabels()) > 0 || r.m.state.DeploymentCount() > 0 {
 			t.Errorf("%s: the rollback has not finished", name)
 		}
 	}
@@ -132,7 +132,7 @@ func TestEarlyCrashOfDaemonReachesOneAgent(t *testing.T) {
 		if hosts := c.runningHosts("v1"); len(hosts) < 2 {
 			t.Fatalf("v1 runs on %v, want at least two agents", hosts)
 		}
-		for _, i := range slices.Collect(c.m.st.InstancesOf(shipper)) {
+		for _, i := range slices.Collect(c.m.state.InstancesOf(shipper)) {
 			app, _ := c.m.appFor(i)
 			if *app.Cmd == "v2" && i.Condition == core.Running && c.now.Sub(i.ActiveSince) >= 8*time.Second {
 				c.report(i.ID, "TASK_FAILED")
@@ -241,7 +241,7 @@ func TestStoppedReleaseDoesNotReplaceALostInstance(t *testing.T) {
 	old := r.deployRunning(`{"id":"/web","cmd":"old","unreachableStrategy":{"inactiveAfterSeconds":0,"expungeAfterSeconds":0}}`)
 	version := r.get(old[0]).Version
 	r.put(`{"id":"/web","cmd":"new"}`)
-	d, _ := r.m.st.DeploymentOf("/web")
+	d, _ := r.m.state.DeploymentOf("/web")
 	r.mustRequest(CancelDeployment{ID: d.ID, Force: true})
 	r.wait(10 * time.Minute)
 	r.makeUnreachable(old)
@@ -257,7 +257,7 @@ func TestAutomaticRollbackKeepsAForcedScaleUp(t *testing.T) {
 	r.put(release + `}`)
 	r.force(release + `,"instances":3}`)
 	r.wait(2 * time.Minute)
-	spec, _ := r.m.st.Spec("/web")
+	spec, _ := r.m.state.Spec("/web")
 	if spec.InstanceCount() != 3 || len(spec.SpecLabels()) > 0 {
 		t.Errorf("definition = %+v, want the old version with 3 instances", spec)
 	}

@@ -31,7 +31,7 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, outcome deploymentOu
 		return
 	}
 
-	m.st.AddEndedDeployment(&core.EndedDeployment{
+	m.state.AddEndedDeployment(&core.EndedDeployment{
 		ID:         d.ID,
 		Version:    d.Version,
 		By:         d.By,
@@ -50,7 +50,7 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, outcome deploymentOu
 
 // recordEndedInstance adds a terminated launch to the history, unless its spec has been deleted.
 func (m *Machine) recordEndedInstance(i *core.Instance) {
-	_, isDefined := m.st.Spec(i.Spec)
+	_, isDefined := m.state.Spec(i.Spec)
 	wasLaunched := len(i.Tasks) > 0 && i.Agent != nil
 	if !isDefined || !wasLaunched {
 		return
@@ -87,7 +87,7 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 	if countsAsFailure(i) {
 		m.countConsecutiveFailures(ended, spec.BackoffPolicy())
 	}
-	m.st.AddEndedInstance(ended)
+	m.state.AddEndedInstance(ended)
 }
 
 // truncateMiddle removes the middle of a long message. It keeps both ends because engines put the attempted operation
@@ -123,7 +123,7 @@ func (m *Machine) countConsecutiveFailures(e *core.EndedInstance, backoff core.B
 	e.Failures = 1
 	e.FailingSince = m.now
 
-	for _, last := range m.st.EndedInstances(e.Spec) {
+	for _, last := range m.state.EndedInstances(e.Spec) {
 		if !last.Failed() || last.ConfigVersion != e.ConfigVersion {
 			continue
 		}

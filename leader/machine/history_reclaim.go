@@ -40,7 +40,7 @@ func (m *Machine) watchUsage(scope core.Scope) {
 func (m *Machine) reclaimHistory() {
 	r := &m.reclaim
 	m.watchUsage(core.WholeTree)
-	if m.st.PendingRows() > 0 {
+	if m.state.PendingRows() > 0 {
 		r.pendingPasses = len(r.watched.items)
 	}
 	if len(r.paths) == 0 && !m.startReclaimPass() {
@@ -49,7 +49,7 @@ func (m *Machine) reclaimHistory() {
 
 	for len(r.paths) > 0 && m.exceedsBudget(r.scope, 0, reclaimPercent) {
 		// Also wait while the steps of removed runs are being deleted, because the usage still includes those steps.
-		if !m.batchLimit.HasCapacity() || m.st.HasRemovedRuns() {
+		if !m.batchLimit.HasCapacity() || m.state.HasRemovedRuns() {
 			m.batchLimit.RequestNextBatch()
 			return
 		}
@@ -79,7 +79,7 @@ func (m *Machine) startReclaimPass() bool {
 		if m.exceedsBudget(r.scope, 0, reclaimPercent) {
 			r.watched.add(r.scope)
 			r.pendingPasses--
-			r.paths = m.st.UsageByPath(r.scope)
+			r.paths = m.state.UsageByPath(r.scope)
 			r.nextPass = m.now + core.Timestamp(reclaimIntervalMs+len(r.paths)/pathsPerIntervalMs)
 			return true
 		}
@@ -91,22 +91,22 @@ func (m *Machine) startReclaimPass() bool {
 // version of the tree, or else a finished run or an old version of the job, app or pod at the given path.
 func (m *Machine) dropOldestHistory(path core.PathID) bool {
 	scope := m.reclaim.scope
-	if m.st.RootsSize() > m.budgetThreshold(scope, rootsPercent) && m.st.ForgetOldestRoot() {
+	if m.state.RootsSize() > m.budgetThreshold(scope, rootsPercent) && m.state.ForgetOldestRoot() {
 		return true
 	}
 
 	keep := 0
-	switch size := m.st.Usage(core.Scope(path)); {
+	switch size := m.state.Usage(core.Scope(path)); {
 	case size < m.budgetThreshold(scope, smallPercent):
 		keep = minHistoryRuns
 	case size < m.budgetThreshold(scope, largePercent):
 		keep = 1
 	}
 
-	for e := range m.st.JobsAt(path) {
+	for e := range m.state.JobsAt(path) {
 		old := e.History[:max(len(e.History)-keep, 0)]
 		if n := slices.IndexFunc(old, func(r *core.Run) bool { return !r.IsLive() }); n >= 0 {
-			m.st.RemoveRun(old[n])
+			m.state.RemoveRun(old[n])
 			m.batchLimit.Spend(len(e.History) / instancesPerEffort)
 			m.jobs.jobs.add(e.Key)
 			return true
@@ -119,8 +119,8 @@ func (m *Machine) dropOldestHistory(path core.PathID) bool {
 // found such a version. It never drops the current version or the keepCount versions before it. A deleted spec has no
 // current version, so any of its unneeded versions may be dropped.
 func (m *Machine) dropOldestVersion(id core.PathID, keepCount int) bool {
-	versions := m.st.SpecVersions(id)
-	current, exists := m.st.Spec(id)
+	versions := m.state.SpecVersions(id)
+	current, exists := m.state.Spec(id)
 	if exists {
 		versions = versions[:max(len(versions)-1-keepCount, 0)]
 	}
@@ -128,8 +128,8 @@ func (m *Machine) dropOldestVersion(id core.PathID, keepCount int) bool {
 	for _, spec := range versions {
 		v := spec.SpecVersion()
 		isCurrent := exists && v == current.SpecVersion()
-		if !isCurrent && !m.st.IsNeeded(id, v) {
-			m.st.ForgetVersion(id, v)
+		if !isCurrent && !m.state.IsNeeded(id, v) {
+			m.state.ForgetVersion(id, v)
 			return true
 		}
 	}

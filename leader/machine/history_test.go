@@ -41,10 +41,10 @@ func TestDeploymentOutcomesAreRecorded(t *testing.T) {
 	r.command(CancelDeployment{ID: stopped, Force: true, By: ben})
 	r.crash()
 	var got []string
-	for d := range r.m.st.EndedDeploymentsOf("/web") {
+	for d := range r.m.state.EndedDeploymentsOf("/web") {
 		got = append(got, fmt.Sprintf("%s,%s,%s,%v", d.By.Name(), d.Result, d.EndedBy.Name(), d.IsRollback))
 		c, _ := d.ChangeOf("/web")
-		if version, _ := r.m.st.SpecAt("/web", c.To); version.SpecVersionInfo().By != d.By {
+		if version, _ := r.m.state.SpecAt("/web", c.To); version.SpecVersionInfo().By != d.By {
 			t.Errorf("the version of %+v is by %+v", d, version.SpecVersionInfo().By)
 		}
 	}
@@ -52,7 +52,7 @@ func TestDeploymentOutcomesAreRecorded(t *testing.T) {
 		"ben,Rolled back,olga,false", "ben,Done,,false"}; !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	if d, _ := r.m.st.EndedDeployment(replaced); d.Successor != stopped {
+	if d, _ := r.m.state.EndedDeployment(replaced); d.Successor != stopped {
 		t.Errorf("replaced deployment = %+v, want the stopped deployment as its successor", d)
 	}
 }
@@ -63,7 +63,7 @@ func TestWhoRolledBack(t *testing.T) {
 	r.deployRunning(`{"id":"/web"}`)
 	id := r.putBy(ben, `{"id":"/web","labels":{"STADION_ROLLBACK":"timeout=30s"}}`)
 	r.wait(time.Minute)
-	if d, _ := r.m.st.EndedDeployment(id); d.EndedBy.Name() != "Stadion" || d.Reason != "its deadline has passed" {
+	if d, _ := r.m.state.EndedDeployment(id); d.EndedBy.Name() != "Stadion" || d.Reason != "its deadline has passed" {
 		t.Errorf("deployment = %+v, want it stopped by Stadion because its deadline has passed", d)
 	}
 }
@@ -78,17 +78,17 @@ func TestDeletedSpecIsKeptWhileInHistory(t *testing.T) {
 	}
 	r.crash()
 	r.wait(6 * time.Minute)
-	if last, d, ok := r.m.st.DeletedSpec("/old"); !ok || d.By != ben || last.SpecID() != "/old" {
+	if last, d, ok := r.m.state.DeletedSpec("/old"); !ok || d.By != ben || last.SpecID() != "/old" {
 		t.Fatalf("last spec = %+v, deletion = %+v; want /old deleted by ben", last, d)
 	}
 	r.put(`{"id":"/busy","instances":0}`)
 	r.wait(6 * time.Minute)
-	for _, w := range r.m.st.DurableRows() {
+	for _, w := range r.m.state.DurableRows() {
 		if strings.Contains(w.Key, "old") {
 			t.Errorf("left: %+v", w)
 		}
 	}
-	if n := len(slices.Collect(r.m.st.EndedDeployments())); n != state.MaxEndedDeployments {
+	if n := len(slices.Collect(r.m.state.EndedDeployments())); n != state.MaxEndedDeployments {
 		t.Errorf("the history has %d finished deployments, want MaxEndedDeployments", n)
 	}
 }
@@ -103,7 +103,7 @@ func TestFailuresInARow(t *testing.T) {
 		r.status(id, taskState, message("begin"+strings.Repeat("ä", maxHistoryMessageBytes)+"end"))
 		r.wait(time.Minute)
 		r.launchAndRun("/web", "a")
-		return r.m.st.EndedInstances("/web")[0]
+		return r.m.state.EndedInstances("/web")[0]
 	}
 	for range 24 {
 		end("TASK_FAILED")
@@ -120,7 +120,7 @@ func TestFailuresInARow(t *testing.T) {
 			"message", e)
 	}
 	for launch, kept := range map[int]bool{26: true, 27 - state.MaxEndedInstances: true, 6: false, 27: false} {
-		if _, ok := r.m.st.EndedTask(id.TaskID(core.AppContainer, launch)); ok != kept {
+		if _, ok := r.m.state.EndedTask(id.TaskID(core.AppContainer, launch)); ok != kept {
 			t.Errorf("launch %d is in the history = %v, want the opposite", launch, ok)
 		}
 	}
@@ -140,14 +140,14 @@ func TestPodAndLostInstanceTerminations(t *testing.T) {
 	id := r.pod(twoContainers)
 	r.podStatus(id, "two", "TASK_FAILED", message("code 3"))
 	r.podStatus(id, "one", "TASK_KILLED")
-	if list := r.m.st.EndedInstances("/pod"); len(list) != 1 || list[0].Message != "code 3" ||
+	if list := r.m.state.EndedInstances("/pod"); len(list) != 1 || list[0].Message != "code 3" ||
 		!slices.Equal(list[0].Tasks, []core.TaskID{id.TaskID("two", 1), id.TaskID("one", 1)}) {
 		t.Errorf("terminated instances = %+v, want one with message \"code 3\" and tasks two and one", list)
 	}
 	id = r.deployRunning(`{"id":"/web","unreachableStrategy":{"inactiveAfterSeconds":1,"expungeAfterSeconds":2}}`)[0]
 	r.status(id, "TASK_UNREACHABLE")
 	r.wait(time.Minute)
-	if list := r.m.st.EndedInstances("/web"); len(list) != 1 || list[0].Condition != core.UnreachableInactive {
+	if list := r.m.state.EndedInstances("/web"); len(list) != 1 || list[0].Condition != core.UnreachableInactive {
 		t.Errorf("terminated instances = %+v, want one that is UnreachableInactive", list)
 	}
 }

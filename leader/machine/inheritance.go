@@ -114,7 +114,7 @@ func (m *Machine) applyTaskList(c *connection, running []offers.RunningTask, unt
 	launches := newestLaunches(strays)
 	bySpec := map[core.PathID][]*runningLaunch{}
 	for _, id := range slices.Sorted(maps.Keys(launches)) {
-		i, isKnown := m.st.Instance(id)
+		i, isKnown := m.state.Instance(id)
 		if !isKnown || !i.IsLaunched() || isMissing(i) {
 			bySpec[id.Spec()] = append(bySpec[id.Spec()], launches[id])
 			isListed[id] = true
@@ -133,7 +133,7 @@ func (m *Machine) applyTaskList(c *connection, running []offers.RunningTask, unt
 
 	// The state is outdated. An app may have used its orphaned volumes, and an instance may have had further launches.
 	m.keepOrphans(c)
-	for _, i := range slices.Collect(m.st.Instances()) {
+	for _, i := range slices.Collect(m.state.Instances()) {
 		if len(i.Tasks) == 0 || i.Spec.IsRun() {
 			continue
 		}
@@ -168,17 +168,17 @@ func newestLaunches(tasks []offers.RunningTask) map[core.InstanceID]*runningLaun
 // inheritLaunches makes launches that the state lacks into instances of their spec. A launch that the scheduler could have
 // started itself becomes an ordinary instance, and any other launch is marked as inherited.
 func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*runningLaunch, isMissing func(*core.Instance) bool) {
-	spec, isDefined := m.st.Spec(id)
+	spec, isDefined := m.state.Spec(id)
 	if !isDefined {
 		return
 	}
 
-	d, isDeploying := m.st.HolderOf(id)
+	d, isDeploying := m.state.HolderOf(id)
 	isUserDeploying := isDeploying && d.StartedAt > m.termStartedAt && !d.By.IsAutoscaler()
 	room, missing := m.roomForLaunches(spec, isDeploying, isMissing)
 
 	for _, launch := range launches {
-		i, isKnown := m.st.Instance(launch.name.Instance)
+		i, isKnown := m.state.Instance(launch.name.Instance)
 		if !isKnown {
 			i = &core.Instance{ID: launch.name.Instance, Spec: id, Pod: spec.IsPod(), Role: spec.SpecRole()}
 		}
@@ -190,10 +190,10 @@ func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*run
 			version, _ = m.specFor(i)
 		}
 		hasRoom := room > 0 || core.IsDaemon(spec)
-		fillsFreePlace := hasRoom && m.st.Release(id) == nil && !isUserDeploying
+		fillsFreePlace := hasRoom && m.state.Release(id) == nil && !isUserDeploying
 		isOrdinary := (isRelaunch || fillsFreePlace) && launch.matches(version)
 		if !isOrdinary {
-			version = core.StableOf(&m.st.View, spec)
+			version = core.StableOf(&m.state.View, spec)
 		}
 		if !canInherit(i, version, launch) {
 			continue
@@ -220,7 +220,7 @@ func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*run
 func (m *Machine) roomForLaunches(spec core.RunSpec, isDeploying bool, isMissing func(*core.Instance) bool) (int, []*core.Instance) {
 	room := spec.InstanceCount()
 	var missing []*core.Instance
-	for i := range m.st.InstancesOf(spec.SpecID()) {
+	for i := range m.state.InstancesOf(spec.SpecID()) {
 		if i.Goal != core.GoalRunning || !i.IsLaunched() {
 			continue
 		}
@@ -254,7 +254,7 @@ func (m *Machine) discardMissingInstance(i *core.Instance) {
 func (m *Machine) stopOutdatedDeployment(d *core.Deployment) {
 	outcome := deploymentOutcome{result: core.ResultStopped, reason: "newer tasks are running"}
 
-	ch := observed.WithdrawalsOfStop(&m.st.View, d)
+	ch := observed.WithdrawalsOfStop(&m.state.View, d)
 	ch.Remove = nil
 	ch.By = core.Author{Client: core.ClientServer}
 	if len(ch.Put) > 0 {
@@ -291,10 +291,10 @@ func canInherit(i *core.Instance, spec core.RunSpec, l *runningLaunch) bool {
 func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSpec, l *runningLaunch, isInherited bool) {
 	m.stopProbes(old)
 	m.clearKill(old.ID)
-	m.st.PutHealth(old.ID, nil)
-	m.st.DropLastAlive(old.ID)
+	m.state.PutHealth(old.ID, nil)
+	m.state.DropLastAlive(old.ID)
 	for _, t := range old.Tasks {
-		m.st.SetUnconfirmed(t.ID, false)
+		m.state.SetUnconfirmed(t.ID, false)
 	}
 
 	i := old.Clone()
@@ -312,7 +312,7 @@ func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSp
 	for _, name := range containerNames(spec) {
 		id := l.tasks[name].ID
 		i.Tasks = append(i.Tasks, core.Task{ID: id, Container: name, Condition: core.Staging, StagedAt: m.now, HostPorts: ports[name]})
-		m.st.RemoveUnknownTask(id)
+		m.state.RemoveUnknownTask(id)
 		c.reconciling.pending.Set(id, l.agent.ID)
 	}
 
@@ -330,7 +330,7 @@ func (m *Machine) hasInherited(id core.PathID) bool {
 		return false
 	}
 
-	for i := range m.st.InstancesOf(id) {
+	for i := range m.state.InstancesOf(id) {
 		if i.IsInherited && i.Goal == core.GoalRunning && i.IsLaunched() {
 			return true
 		}
@@ -348,9 +348,9 @@ func (m *Machine) isAwaitingTaskList(id core.PathID) bool {
 // scaleWithoutKills is the scale check of a spec with inherited instances. Its instance count may be outdated.
 func (m *Machine) scaleWithoutKills(spec core.RunSpec) {
 	action := core.Action{Kind: core.ActionScale, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion()}
-	decision := deployments.ScaleCheck(m.st.DesiredInstances(spec), m.specView(action, nil))
+	decision := deployments.ScaleCheck(m.state.DesiredInstances(spec), m.specView(action, nil))
 	waiting := slices.DeleteFunc(decision.Stop, func(id core.InstanceID) bool {
-		i, _ := m.st.Instance(id)
+		i, _ := m.state.Instance(id)
 		return i.IsLaunched()
 	})
 
@@ -374,7 +374,7 @@ func (m *Machine) actionWithInherited(d *core.Deployment, a core.Action) core.Ac
 
 // hasTask reports whether a task belongs to the current launch of an instance.
 func (m *Machine) hasTask(id core.InstanceID, task core.TaskID) bool {
-	i, ok := m.st.Instance(id)
+	i, ok := m.state.Instance(id)
 	return ok && slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == task })
 }
 

@@ -41,7 +41,7 @@ func (r *rig) reportTask(id core.TaskID, state string) *Batch {
 }
 
 func (r *rig) unknownTasks() (ids []core.TaskID) {
-	for t := range r.m.st.UnknownTasks() {
+	for t := range r.m.state.UnknownTasks() {
 		ids = append(ids, t.ID)
 	}
 	return ids
@@ -50,7 +50,7 @@ func (r *rig) unknownTasks() (ids []core.TaskID) {
 func TestTaskRelaunchedAfterImportIsAdopted(t *testing.T) {
 	for _, version := range []core.CompatVersion{core.Compat1_6, core.Compat1_11} {
 		r := newRig(t)
-		r.m.st.SetCompatVersion(version)
+		r.m.state.SetCompatVersion(version)
 		ids := r.deployRunning(twoPorts)
 		crashed, kept := r.get(ids[0]).Tasks[0].ID, r.get(ids[1]).Tasks[0].ID
 		relaunched := ids[0].TaskID(core.AppContainer, 2)
@@ -99,8 +99,8 @@ func TestOnlyAUserReplacesInheritedInstances(t *testing.T) {
 	_, scaled := r.change(core.Change{Put: []core.RunSpec{testApp(t, web+`,"instances":2}`)}, By: core.Author{User: core.AutoscaleUser}})
 	b.add(scaled)
 	b.add(r.offer("a"))
-	if len(kills(b))+len(launches(b))+r.m.st.DeploymentCount() > 0 || len(inherited) != 3 {
-		t.Fatalf("kills %v, launches %v, instances %v, %d deployments", kills(b), launches(b), inherited, r.m.st.DeploymentCount())
+	if len(kills(b))+len(launches(b))+r.m.state.DeploymentCount() > 0 || len(inherited) != 3 {
+		t.Fatalf("kills %v, launches %v, instances %v, %d deployments", kills(b), launches(b), inherited, r.m.state.DeploymentCount())
 	}
 	r.put(web + `,"instances":2}`)
 	for range 3 {
@@ -168,13 +168,13 @@ func TestKillRecordLastsUntilTheTaskHasTerminated(t *testing.T) {
 		t.Error("the task of the deleted app was not killed")
 	}
 	r.reportTask(task, "TASK_KILLED")
-	if r.m.st.KillRecordCount() != 0 {
+	if r.m.state.KillRecordCount() != 0 {
 		t.Error("the record was not removed")
 	}
 	for n := range maxKillRecords + 1 {
 		r.m.recordKill(instance, core.TaskID(strconv.Itoa(n)))
 	}
-	if n := r.m.st.KillRecordCount(); n != maxKillRecords {
+	if n := r.m.state.KillRecordCount(); n != maxKillRecords {
 		t.Errorf("there are %d records, want the limit", n)
 	}
 }
@@ -197,10 +197,10 @@ func TestStoppedResidentThatMarathonRelaunchedKeepsRunning(t *testing.T) {
 	for n, goal := range []core.Goal{core.GoalRunning, core.GoalStopped} { // the import guessed wrong
 		i := r.get(ids[n]).Clone()
 		i.Goal, i.Condition, i.Tasks[0].Condition = goal, core.Killed, core.Killed
-		r.m.st.PutInstance(i)
+		r.m.state.PutInstance(i)
 	}
-	spec, _ := r.m.st.Spec("/db")
-	r.m.st.PutSpec(spec.WithInstances(1))
+	spec, _ := r.m.state.Spec("/db")
+	r.m.state.PutSpec(spec.WithInstances(1))
 	relaunched := ids[1].TaskID(core.AppContainer, 2)
 	b := r.takeOver(r.runningTask(relaunched, "a"))
 	b.add(r.reportTask(relaunched, "TASK_RUNNING"))
@@ -262,14 +262,14 @@ func TestUnknownTasksBeyondTheLimitKeepRunning(t *testing.T) {
 			t.Fatal("the task that did not fit into the list is killed")
 		}
 	}
-	if n := r.m.st.UnknownTaskCount(); n != maxUnknownTasks {
+	if n := r.m.state.UnknownTaskCount(); n != maxUnknownTasks {
 		t.Errorf("%d tasks are listed", n)
 	}
 }
 
 func TestOldCompatVersionLaunchesOldTaskIDs(t *testing.T) {
 	r := newRig(t)
-	r.m.st.SetCompatVersion(core.Compat1_6)
+	r.m.state.SetCompatVersion(core.Compat1_6)
 	first := r.deployRunning(`{"id":"/web"}`)[0]
 	if task := r.get(first).Tasks[0].ID; string(task) != "web."+first.UUID() {
 		t.Errorf("first task: %s", task)
@@ -278,7 +278,7 @@ func TestOldCompatVersionLaunchesOldTaskIDs(t *testing.T) {
 	r.wait(time.Minute)
 	ids := r.launchAndRun("/web", "a")
 	if len(ids) != 1 || ids[0] == first || string(r.get(ids[0]).Tasks[0].ID) != "web."+ids[0].UUID() ||
-		r.m.st.HasWaiting("/web") || len(launches(r.offer("a"))) > 0 {
+		r.m.state.HasWaiting("/web") || len(launches(r.offer("a"))) > 0 {
 		t.Errorf("after a failure: %v", ids)
 	}
 
@@ -287,7 +287,7 @@ func TestOldCompatVersionLaunchesOldTaskIDs(t *testing.T) {
 		t.Errorf("resident task %s on reservation %s", db.Tasks[0].ID, db.Reservation.ID)
 	}
 
-	r.m.st.SetCompatVersion(core.CompatNewest)
+	r.m.state.SetCompatVersion(core.CompatNewest)
 	r.crash()
 	r.status(ids[0], "TASK_FAILED")
 	r.wait(time.Minute)
@@ -364,7 +364,7 @@ func TestWipeSparesVolumesOfUnknownTasks(t *testing.T) {
 	changed := r.runningTask(ids[0].TaskID(core.AppContainer, 2), "a")
 	r.reportTask(changed.ID, "TASK_RUNNING")
 	mayWipe := func(id core.InstanceID) bool {
-		return KillInstances{IDs: []core.InstanceID{id}, Wipe: true}.Check(&r.m.st.View) == nil
+		return KillInstances{IDs: []core.InstanceID{id}, Wipe: true}.Check(&r.m.state.View) == nil
 	}
 	for _, status := range []string{"TASK_RUNNING", "TASK_GONE"} {
 		r.status(ids[0], status)
@@ -372,8 +372,8 @@ func TestWipeSparesVolumesOfUnknownTasks(t *testing.T) {
 			t.Errorf("after %s: may wipe the instance %t, and its running sibling %t", status, mayWipe(ids[0]), mayWipe(ids[1]))
 		}
 	}
-	spec, _ := r.m.st.Spec("/db")
-	r.m.st.PutSpec(spec.WithInstances(1)) // The app would otherwise reuse the orphan.
+	spec, _ := r.m.state.Spec("/db")
+	r.m.state.PutSpec(spec.WithInstances(1)) // The app would otherwise reuse the orphan.
 	orphan := r.m.asOrphan(r.get(ids[0]))
 	r.m.putInstance(orphan)
 	deletion := DeleteVolume{ids[0], orphan.Reservation.Volumes[0].ID}
@@ -395,7 +395,7 @@ func TestBackupDuringACanaryRelease(t *testing.T) {
 	r.wait(time.Minute)
 	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","cmd":"candidate","instances":3}`)}, Canaries: 1})
 	r.converge("a", "/web")
-	backup := r.loadRows(r.m.st.DurableRows())
+	backup := r.loadRows(r.m.state.DurableRows())
 
 	running := []offers.RunningTask{r.newerTask("/web", 3), r.newerTask("/web", 4), r.newerTask("/web", 5)}
 	b := r.takeOver(running...)
@@ -404,8 +404,8 @@ func TestBackupDuringACanaryRelease(t *testing.T) {
 	}
 	b.add(r.wait(time.Hour))
 	b.add(r.offer("a"))
-	if len(kills(b))+len(launches(b))+r.m.st.DeploymentCount() > 0 || r.m.st.Release("/web") != nil {
-		t.Fatalf("after the recovery: kills %v, launches %v, release %v", kills(b), launches(b), r.m.st.Release("/web"))
+	if len(kills(b))+len(launches(b))+r.m.state.DeploymentCount() > 0 || r.m.state.Release("/web") != nil {
+		t.Fatalf("after the recovery: kills %v, launches %v, release %v", kills(b), launches(b), r.m.state.Release("/web"))
 	}
 
 	r.mustRequest(Restore{Backup: &backup.View})

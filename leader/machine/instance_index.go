@@ -21,18 +21,18 @@ func (m *Machine) specFor(i *core.Instance) (core.RunSpec, bool) {
 	if i.Spec.IsRun() {
 		return m.runSpec(i), true
 	}
-	return m.st.SpecOf(i)
+	return m.state.SpecOf(i)
 }
 
 // putInstance stores an instance and updates the machine's indexes. It marks the spec as dirty if the change can affect
 // a scheduling decision.
 func (m *Machine) putInstance(i *core.Instance) {
-	old := m.st.PutInstance(i)
+	old := m.state.PutInstance(i)
 	if old != nil {
 		m.announceStop(old, i)
 	} else {
 		for _, t := range i.Tasks { // An expunged instance has been restored.
-			m.st.RemoveKillRecord(t.ID)
+			m.state.RemoveKillRecord(t.ID)
 		}
 	}
 	m.indexInstance(old, i)
@@ -56,14 +56,14 @@ func changesOnlyCondition(old, i *core.Instance) bool {
 // The result is false while any deployment is stalled, because a stall report distinguishes waiting for offers from
 // waiting for a task to start.
 func (m *Machine) isLaunchProgress(old, i *core.Instance) bool {
-	if !changesOnlyCondition(old, i) || m.st.HasStalls() {
+	if !changesOnlyCondition(old, i) || m.state.HasStalls() {
 		return false
 	}
 
 	// A change from Scheduled counts as launch progress only if it is the instance's first launch and uses the current
 	// version. After any other launch, an upgrade may have to stop other instances.
 	if old.Condition == core.Scheduled {
-		spec, known := m.st.Spec(i.Spec)
+		spec, known := m.state.Spec(i.Spec)
 		isFirstLaunch := i.Condition == core.Provisioned && i.Incarnation == 1
 		return isFirstLaunch && known && spec.SpecVersion() == i.Version
 	}
@@ -77,22 +77,22 @@ func (m *Machine) isLaunchProgress(old, i *core.Instance) bool {
 // actionRecheckMs later.
 func (m *Machine) areOthersLaunching(old, i *core.Instance) bool {
 	hasStarted := old.Condition.IsLaunching() && i.Condition == core.Running
-	if !hasStarted || !changesOnlyCondition(old, i) || m.st.HasStalls() {
+	if !hasStarted || !changesOnlyCondition(old, i) || m.state.HasStalls() {
 		return false
 	}
 
-	spec, known := m.st.Spec(i.Spec)
+	spec, known := m.state.Spec(i.Spec)
 	if !known || spec.IsPod() || spec.HasReadinessChecks() {
 		return false
 	}
 
-	counts := m.st.Counts(i.Spec)
+	counts := m.state.Counts(i.Spec)
 	if counts.Instances != spec.InstanceCount() || counts.Running >= counts.Instances {
 		return false
 	}
 
 	// In any other deployment, there may be instances that it does not wait for.
-	d, locked := m.st.DeploymentOf(i.Spec)
+	d, locked := m.state.DeploymentOf(i.Spec)
 	return locked && onlyCreatesSpecOf(d, i)
 }
 
@@ -173,7 +173,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	}
 
 	m.stopProbes(i)
-	m.st.RemoveInstance(i.ID)
+	m.state.RemoveInstance(i.ID)
 	delete(m.stranded.ids, i.ID)
 
 	m.queue.RemoveInstance(i)
@@ -193,7 +193,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.cancelCountdown(timerReservation, string(i.ID))
 
 	for _, t := range i.Tasks {
-		m.st.DropReadiness(t.ID)
+		m.state.DropReadiness(t.ID)
 		if i.IsLaunched() && !t.Condition.IsTerminal() {
 			m.recordKill(i, t.ID)
 		}

@@ -11,7 +11,7 @@ import (
 // If n is very large, each batch schedules only a chunk of the instances. Each batch also examines all existing
 // instances, so the chunk size grows with their number to avoid a quadratic total cost.
 func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
-	chunk := max(maxCreatesPerBatch, m.st.Counts(spec.SpecID()).Instances/createDivisor)
+	chunk := max(maxCreatesPerBatch, m.state.Counts(spec.SpecID()).Instances/createDivisor)
 	if n > chunk {
 		n = chunk
 		m.markDirty(spec.SpecID())
@@ -28,7 +28,7 @@ func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
 	nextUUID := m.uuidGenerator(spec.InstanceCount())
 	for range n {
 		i := &core.Instance{
-			ID:        core.NewInstanceIDFor(spec.SpecID(), spec.IsPod(), nextUUID(), m.st.CompatVersion()),
+			ID:        core.NewInstanceIDFor(spec.SpecID(), spec.IsPod(), nextUUID(), m.state.CompatVersion()),
 			Spec:      spec.SpecID(),
 			Pod:       spec.IsPod(),
 			Version:   spec.SpecVersion(),
@@ -55,17 +55,17 @@ func (m *Machine) uuidGenerator(instances int) func() string {
 		return m.newUUID
 	}
 
-	high := m.rnd.Uint64()
+	high := m.random.Uint64()
 	return func() string {
-		high += m.rnd.Uint64() / uint64(instances/2)
-		return formatUUID(high, m.rnd.Uint64())
+		high += m.random.Uint64() / uint64(instances/2)
+		return formatUUID(high, m.random.Uint64())
 	}
 }
 
 // countStoppingResidents returns the number of stopped instances of a spec that will be restarted on their volumes once
 // their tasks have terminated.
 func (m *Machine) countStoppingResidents(id core.PathID) (n int) {
-	for i := range m.st.InstancesOf(id) {
+	for i := range m.state.InstancesOf(id) {
 		isStopping := i.Goal == core.GoalStopped && i.IsLaunched()
 		if isStopping && i.HoldsData() && !i.IsOrphaned() {
 			n++
@@ -78,7 +78,7 @@ func (m *Machine) countStoppingResidents(id core.PathID) (n int) {
 // They keep their ID, reservation, agent and role.
 func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
 	var stopped []*core.Instance
-	for i := range m.st.InstancesOf(spec.SpecID()) {
+	for i := range m.state.InstancesOf(spec.SpecID()) {
 		if canRestartOnReservation(spec, i) {
 			stopped = append(stopped, i)
 		}
@@ -203,12 +203,12 @@ func (m *Machine) storeGoal(i *core.Instance, goal core.Goal, reason string) {
 // instances whose engine has not yet responded to a reconciliation in this term. This guards against killing tasks
 // because of an error in loading the state.
 func (m *Machine) stopOrphans(id core.PathID) {
-	if m.st.Counts(id).Instances == 0 || m.isSpecUnreadable(id) {
+	if m.state.Counts(id).Instances == 0 || m.isSpecUnreadable(id) {
 		return
 	}
 
 	var orphans []*core.Instance
-	for i := range m.st.InstancesOf(id) {
+	for i := range m.state.InstancesOf(id) {
 		// Skip instances that are only waiting for their volumes to be destroyed, and those that are already orphaned.
 		if i.Goal != core.GoalDecommissioned && !i.IsOrphaned() && m.connectionOf(i).reconciling.responded {
 			orphans = append(orphans, i)

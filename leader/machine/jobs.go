@@ -83,7 +83,7 @@ func (m *Machine) beginJobs() {
 
 	var withoutState []core.JobKey
 	var furthestAhead *state.JobEntry
-	for e := range m.st.Jobs("") {
+	for e := range m.state.Jobs("") {
 		m.jobs.clock = max(m.jobs.clock, e.State.StartedTick, e.State.SucceededTick)
 		m.jobs.jobs.add(e.Key)
 		if e.State.StartedTick == 0 {
@@ -104,21 +104,21 @@ func (m *Machine) beginJobs() {
 	// The state rows of these jobs are unreadable. Skip their past scheduled times, because runs may already have been
 	// started for those times.
 	for _, key := range withoutState {
-		m.st.PutJobState(key, core.JobState{HandledUntil: m.now, StartedTick: m.jobs.tick()})
+		m.state.PutJobState(key, core.JobState{HandledUntil: m.now, StartedTick: m.jobs.tick()})
 	}
 
-	for r := range m.st.LiveRunsBelow(core.Root) {
+	for r := range m.state.LiveRunsBelow(core.Root) {
 		m.jobs.runs.add(r.Path())
 	}
 
 	// The task of an unreadable instance may still be running. Fail its run, so that the run does not launch a second
 	// task.
 	for _, id := range slices.Sorted(maps.Keys(m.cfg.UnreadableInstances)) {
-		r, ok := m.st.LiveRun(id.Spec())
+		r, ok := m.state.LiveRun(id.Spec())
 		if !ok || r.EndedAt != 0 {
 			continue
 		}
-		if j, _ := m.st.TaskOf(r); j != nil {
+		if j, _ := m.state.TaskOf(r); j != nil {
 			m.finishRun(*r, core.StateFailed, "the result is unknown because the task's stored record is unreadable")
 		}
 	}
@@ -144,7 +144,7 @@ func (m *Machine) settleJobs() {
 // hasBatchSpaceForJobs reports whether the batch has room for another job. It reserves a quarter of the batch for held
 // offers, so that a burst of runs does not delay deployments.
 func (m *Machine) hasBatchSpaceForJobs() bool {
-	isMostlyFull := m.st.PendingRows() > m.batchLimit.MaxRows*3/4 || m.batchLimit.Spent() > state.MaxEffort*3/4
+	isMostlyFull := m.state.PendingRows() > m.batchLimit.MaxRows*3/4 || m.batchLimit.Spent() > state.MaxEffort*3/4
 	if isMostlyFull && m.queue.Size().Held > 0 {
 		m.batchLimit.RequestNextBatch()
 		return false
@@ -153,7 +153,7 @@ func (m *Machine) hasBatchSpaceForJobs() bool {
 }
 
 func (m *Machine) settleJob(key core.JobKey) {
-	if _, ok := m.st.Job(key); ok {
+	if _, ok := m.state.Job(key); ok {
 		m.runSchedule(key)
 		m.startIfParentsSucceeded(key)
 		m.trimHistory(key)
@@ -162,21 +162,21 @@ func (m *Machine) settleJob(key core.JobKey) {
 
 // job returns the current entry of a job that is known to exist.
 func (m *Machine) job(key core.JobKey) *state.JobEntry {
-	e, _ := m.st.Job(key)
+	e, _ := m.state.Job(key)
 	return e
 }
 
 func (m *Machine) updateJobState(key core.JobKey, change func(*core.JobState)) {
 	progress := m.job(key).State
 	change(&progress)
-	m.st.PutJobState(key, progress)
+	m.state.PutJobState(key, progress)
 }
 
 // startIfParentsSucceeded starts a dependent job if all of its parents have succeeded since the job last started. If
 // the state budget is exhausted, it sets a timer to try again later.
 func (m *Machine) startIfParentsSucceeded(key core.JobKey) {
 	e := m.job(key)
-	if len(e.Parents) == 0 || e.Paused || len(m.st.MissingParents(e)) > 0 {
+	if len(e.Parents) == 0 || e.Paused || len(m.state.MissingParents(e)) > 0 {
 		return
 	}
 
@@ -185,7 +185,7 @@ func (m *Machine) startIfParentsSucceeded(key core.JobKey) {
 		m.timers.setIfEarlier(timerJob, string(key), m.now+budgetRetryMs)
 	case m.skipReason(e) == "":
 		m.startRun(key, core.Run{Reason: core.ByParents})
-	case m.st.BlockingRun(e) != nil && !m.isStartPostponed(e):
+	case m.state.BlockingRun(e) != nil && !m.isStartPostponed(e):
 		m.updateJobState(key, m.forgetParentSuccesses)
 		m.recordSkip(key, core.Skip{Reason: core.SkipConcurrency, First: m.now, Last: m.now, Count: 1}, 0)
 	}
@@ -200,7 +200,7 @@ func (m *Machine) forgetParentSuccesses(progress *core.JobState) {
 // startDependents starts the jobs that depend on a job whose run has finished. They must start in the same batch,
 // because the parent's next run would clear the record of this success.
 func (m *Machine) startDependents(key core.JobKey) {
-	for _, child := range m.st.Children(key) {
+	for _, child := range m.state.Children(key) {
 		m.startIfParentsSucceeded(child)
 	}
 	m.jobs.jobs.add(key)
@@ -236,7 +236,7 @@ func (m *Machine) trimHistory(key core.JobKey) {
 			m.jobs.jobs.add(key)
 			break
 		}
-		m.st.RemoveRun(r)
+		m.state.RemoveRun(r)
 	}
 
 	if old := runsOverLimit(m.job(key), minHistoryRuns); len(old) > 0 {
@@ -246,23 +246,23 @@ func (m *Machine) trimHistory(key core.JobKey) {
 
 // settleHistory uses the remaining space in the batch to delete finished runs in excess of HistoryTotal.
 func (m *Machine) settleHistory() {
-	for m.st.HasRemovedRuns() && m.batchLimit.HasCapacity() {
-		m.st.SweepRun()
+	for m.state.HasRemovedRuns() && m.batchLimit.HasCapacity() {
+		m.state.SweepRun()
 	}
 
-	for !m.st.HasRemovedRuns() && m.st.JobTotals().History > m.cfg.Jobs.HistoryTotal && m.batchLimit.HasCapacity() {
+	for !m.state.HasRemovedRuns() && m.state.JobTotals().History > m.cfg.Jobs.HistoryTotal && m.batchLimit.HasCapacity() {
 		t, ok := m.jobs.oldestEvictable.pop(math.MaxInt64)
 		if !ok {
 			return
 		}
 		key := core.JobKey(t.key)
 		if old := runsOverLimit(m.job(key), minHistoryRuns); len(old) > 0 {
-			m.st.RemoveRun(old[0])
+			m.state.RemoveRun(old[0])
 			m.trimHistory(key)
 		}
 	}
 
-	if m.st.HasRemovedRuns() {
+	if m.state.HasRemovedRuns() {
 		m.batchLimit.RequestNextBatch()
 	}
 }
@@ -291,7 +291,7 @@ func (m *Machine) countRunResult(key core.JobKey, id string, result core.RunStat
 	if id == progress.LatestRunID && satisfiesDependents {
 		progress.SucceededTick = m.jobs.tick()
 	}
-	m.st.PutJobState(key, progress)
+	m.state.PutJobState(key, progress)
 
 	if !e.Rules().DisablesItself || e.Paused {
 		return
@@ -324,7 +324,7 @@ func (m *Machine) disableJob(j *core.Job, reason string) {
 
 // storeJob stores a job's definition, and queues the runs that the change can affect.
 func (m *Machine) storeJob(j *core.Job) {
-	m.st.PutJob(j)
+	m.state.PutJob(j)
 	if j.Rules().FollowsJob {
 		for _, r := range m.job(j.Key).Live {
 			m.jobs.runs.add(r.Path())
@@ -335,7 +335,7 @@ func (m *Machine) storeJob(j *core.Job) {
 func (m *Machine) publishJob(kind string, key core.JobKey, body core.JobEvent) {
 	body.Dialect = key.Dialect()
 	body.JobID = key.Name()
-	if e, ok := m.st.Job(key); ok {
+	if e, ok := m.state.Job(key); ok {
 		body.Job = e.Job
 		body.Counters = e.State.JobCounters
 	}

@@ -130,7 +130,7 @@ func (m *Machine) resumeJobCommands() {
 // Stopping one run can write a thousand rows, so no further run is stopped once the batch is half full.
 func (m *Machine) stopWorkflowRuns(e *state.JobEntry) bool {
 	for _, r := range e.Active() {
-		if m.st.PendingRows() > m.batchLimit.MaxRows/2 {
+		if m.state.PendingRows() > m.batchLimit.MaxRows/2 {
 			return false
 		}
 		m.finishRun(*r, core.StateStopped, "the job was deleted")
@@ -139,13 +139,13 @@ func (m *Machine) stopWorkflowRuns(e *state.JobEntry) bool {
 }
 
 func (edit EditJobs) apply(m *Machine) (any, error) {
-	change, err := edit(&m.st.View, m.now)
+	change, err := edit(&m.state.View, m.now)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, j := range change.Put {
-		if _, ok := m.st.Job(j.Key); !ok && m.st.JobTotals().Jobs >= m.cfg.Jobs.MaxJobs {
+		if _, ok := m.state.Job(j.Key); !ok && m.state.JobTotals().Jobs >= m.cfg.Jobs.MaxJobs {
 			return nil, conflictError("The limit of %d jobs has been reached. Delete the jobs that are no longer needed.",
 				m.cfg.Jobs.MaxJobs)
 		}
@@ -174,7 +174,7 @@ func (m *Machine) putJob(j core.Job, change *JobChange) {
 	kind := core.JobCreated
 	old := &core.Job{Created: m.now}
 	progress := core.JobState{JobCounters: change.Counters}
-	if e, ok := m.st.Job(j.Key); ok {
+	if e, ok := m.state.Job(j.Key); ok {
 		m.runSchedule(j.Key) // times that are already due belong to the old definition
 		if e.Paused && !j.Paused {
 			m.skipMigratedTimes(e)
@@ -183,7 +183,7 @@ func (m *Machine) putJob(j core.Job, change *JobChange) {
 		old = e.Job
 		progress = m.job(j.Key).State
 	} else {
-		progress.Engine = core.InheritedEngine(&m.st.View, j.Apps()[0])
+		progress.Engine = core.InheritedEngine(&m.state.View, j.Apps()[0])
 	}
 
 	j.Created, j.Version = old.Created, old.Version
@@ -200,7 +200,7 @@ func (m *Machine) putJob(j core.Job, change *JobChange) {
 	}
 
 	m.storeJob(&j)
-	m.st.PutJobState(j.Key, progress)
+	m.state.PutJobState(j.Key, progress)
 	m.publishJob(kind, j.Key, core.JobEvent{Definition: j.Definition})
 	m.jobs.jobs.add(j.Key)
 }
@@ -213,13 +213,13 @@ func (m *Machine) removeJob(key core.JobKey) {
 	}
 
 	m.publishJob(core.JobDeleted, key, core.JobEvent{Definition: e.Definition})
-	m.st.RemoveJob(key)
+	m.state.RemoveJob(key)
 	m.timers.cancel(timerJob, string(key))
 	m.jobs.oldestEvictable.cancel(timerJob, string(key))
 }
 
 func (c StartRun) apply(m *Machine) (any, error) {
-	e, ok := m.st.Job(c.Job)
+	e, ok := m.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
@@ -262,7 +262,7 @@ func (c StartRun) apply(m *Machine) (any, error) {
 }
 
 func (c StopRun) apply(m *Machine) (any, error) {
-	e, ok := m.st.Job(c.Job)
+	e, ok := m.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
@@ -272,7 +272,7 @@ func (c StopRun) apply(m *Machine) (any, error) {
 		if c.ID != "" && r.ID != c.ID {
 			continue
 		}
-		if !c.OnlyWaiting || m.st.IsWaiting(r) {
+		if !c.OnlyWaiting || m.state.IsWaiting(r) {
 			stopped = m.stopRun(*r)
 		}
 	}
@@ -284,7 +284,7 @@ func (c StopRun) apply(m *Machine) (any, error) {
 }
 
 func (c MarkSucceeded) apply(m *Machine) (any, error) {
-	e, ok := m.st.Job(c.Job)
+	e, ok := m.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
@@ -295,7 +295,7 @@ func (c MarkSucceeded) apply(m *Machine) (any, error) {
 }
 
 func (c ImportHistory) apply(m *Machine) (any, error) {
-	e, ok := m.st.Job(c.Job)
+	e, ok := m.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
@@ -314,12 +314,12 @@ func (c ImportHistory) apply(m *Machine) (any, error) {
 
 	for _, r := range e.History {
 		if r.Reason == core.ByImport {
-			m.st.RemoveRun(r)
+			m.state.RemoveRun(r)
 		}
 	}
 	for _, r := range c.Runs {
 		if _, exists := m.job(c.Job).Run(r.ID); !exists {
-			m.st.PutRun(r)
+			m.state.PutRun(r)
 		}
 	}
 
@@ -333,7 +333,7 @@ func (c ImportHistory) apply(m *Machine) (any, error) {
 }
 
 func (c SetJobStage) apply(m *Machine) (any, error) {
-	e, ok := m.st.Job(c.Job)
+	e, ok := m.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
@@ -356,12 +356,12 @@ func (c SetJobStage) apply(m *Machine) (any, error) {
 			}
 		}
 	}
-	m.st.PutJobState(c.Job, progress)
+	m.state.PutJobState(c.Job, progress)
 	return nil, nil
 }
 
 func (c ReportTask) apply(m *Machine) (any, error) {
-	found, task, ok := m.st.RunOfTask(c.Task)
+	found, task, ok := m.state.RunOfTask(c.Task)
 	if !ok || found.EndedAt != 0 {
 		return nil, ErrRunNotFound
 	}
@@ -369,7 +369,7 @@ func (c ReportTask) apply(m *Machine) (any, error) {
 	if task.EndedAt != 0 && !isAwaitingReportOf(found, task) {
 		return nil, ErrRunNotFound
 	}
-	if j, _ := m.st.TaskOf(found); j == nil {
+	if j, _ := m.state.TaskOf(found); j == nil {
 		return nil, ErrJobNotFound
 	}
 

@@ -57,7 +57,7 @@ func (m *Machine) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
 		return from, core.SkipLimit
 	}
 
-	if m.st.BlockingRun(e) != nil && s.Next(handledUntil) >= m.termStartedAt {
+	if m.state.BlockingRun(e) != nil && s.Next(handledUntil) >= m.termStartedAt {
 		return s.Last(handledUntil, m.now), core.SkipConcurrency
 	}
 	return s.Last(handledUntil, m.now), core.SkipNoLeader
@@ -134,7 +134,7 @@ func (m *Machine) skipMigratedTimes(e *state.JobEntry) {
 	}
 
 	if last >= schedule.NextDue(&e.State) {
-		m.st.PutJobState(e.Key, progress)
+		m.state.PutJobState(e.Key, progress)
 		m.skipUntil(e, last, core.SkipMigration)
 	}
 }

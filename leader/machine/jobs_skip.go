@@ -10,7 +10,7 @@ import (
 // skipReason returns the reason why a job may not start automatically now, or "" if it may.
 func (m *Machine) skipReason(e *state.JobEntry) string {
 	switch {
-	case m.st.BlockingRun(e) != nil:
+	case m.state.BlockingRun(e) != nil:
 		return core.SkipConcurrency
 	case len(e.Live) >= m.cfg.Jobs.MaxRuns, !m.hasBudgetFor(e, acceptedPercent):
 		return core.SkipLimit
@@ -21,8 +21,8 @@ func (m *Machine) skipReason(e *state.JobEntry) string {
 // isStartPostponed reports whether an automatic start waits for the job's blocking run instead of being skipped. The job
 // must have a blocking run.
 func (m *Machine) isStartPostponed(e *state.JobEntry) bool {
-	r := m.st.BlockingRun(e)
-	isWaiting := m.st.IsWaiting(r)
+	r := m.state.BlockingRun(e)
+	isWaiting := m.state.IsWaiting(r)
 	switch {
 	case isWaiting && r.Attempts > 0 && e.Rules().WaitsForRetry:
 		return true
@@ -39,7 +39,7 @@ func (m *Machine) manualSkipReason(e *state.JobEntry) (reason string) {
 	if e.Paused {
 		return core.SkipDisabled
 	}
-	if slices.ContainsFunc(e.Live, func(r *core.Run) bool { return len(m.st.Attempts(r)) == 0 }) {
+	if slices.ContainsFunc(e.Live, func(r *core.Run) bool { return len(m.state.Attempts(r)) == 0 }) {
 		return core.SkipConcurrency
 	}
 	return m.skipReason(e)

@@ -61,7 +61,7 @@ func (m *Machine) publishStop(i *core.Instance) {
 	}
 
 	m.publish(core.EventInstanceStopping, i.Spec, body)
-	m.gateways.lastStop = core.EventPosition{Batch: m.b.Seq, Index: uint32(len(m.b.Events))}
+	m.gateways.lastStop = core.EventPosition{Batch: m.batch.Seq, Index: uint32(len(m.batch.Events))}
 }
 
 // mayReceiveTraffic reports whether a running instance has ports and is available.
@@ -99,7 +99,7 @@ func (m *Machine) killDelayOf(i *core.Instance) (delay time.Duration) {
 // mayHaveService reports whether a Kubernetes Service may list the instances of a version. The Service is built from
 // that version or from a later one.
 func (m *Machine) mayHaveService(spec core.RunSpec) bool {
-	current, ok := m.st.Spec(spec.SpecID())
+	current, ok := m.state.Spec(spec.SpecID())
 	if !ok {
 		return false
 	}
@@ -114,7 +114,7 @@ func (m *Machine) onKillDelayTimer(id core.InstanceID) {
 	}
 	delete(m.gateways.drainUntil, id)
 
-	i, ok := m.st.Instance(id)
+	i, ok := m.state.Instance(id)
 	if !ok {
 		return
 	}

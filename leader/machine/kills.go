@@ -100,7 +100,7 @@ func (m *Machine) resendKills(c *connection) {
 		for _, id := range ordered.Keys(q) {
 			q.Delete(id)
 			m.timers.cancel(timerKillRetry, string(id))
-			if i, ok := m.st.Instance(id); ok {
+			if i, ok := m.state.Instance(id); ok {
 				c.kills.add(i)
 			}
 		}
@@ -148,7 +148,7 @@ func (m *Machine) settleKills(c *connection) {
 			return
 		}
 
-		i, ok := m.st.Instance(id)
+		i, ok := m.state.Instance(id)
 		if !ok || !i.IsLaunched() {
 			continue
 		}
@@ -179,7 +179,7 @@ func (m *Machine) sendKill(c *connection, i *core.Instance) {
 // retryKill repeats a kill that has had no effect. From then on, the kill no longer counts against
 // Config.MaxKillsInFlight.
 func (m *Machine) retryKill(id core.InstanceID) {
-	i, known := m.st.Instance(id)
+	i, known := m.state.Instance(id)
 	if !known {
 		return
 	}
@@ -235,7 +235,7 @@ func (m *Machine) restartLostInstance(i *core.Instance, reason string) {
 	}
 
 	m.setGoal(i, core.GoalDecommissioned, reason)
-	if updated, ok := m.st.Instance(i.ID); ok && updated.Condition.IsTerminalOrUnreachable() {
+	if updated, ok := m.state.Instance(i.ID); ok && updated.Condition.IsTerminalOrUnreachable() {
 		m.expunge(updated)
 	}
 }
@@ -262,14 +262,14 @@ func (cmd KillInstances) Check(v *state.View) error {
 
 // killInstances handles a KillInstances command.
 func (m *Machine) killInstances(requestID uint64, cmd KillInstances) {
-	if err := cmd.Check(&m.st.View); err != nil {
+	if err := cmd.Check(&m.state.View); err != nil {
 		m.reply(requestID, nil, err)
 		return
 	}
 
 	wipe := pendingWipe{requestID: requestID, remaining: make(map[core.InstanceID]bool)}
 	for _, id := range cmd.IDs {
-		i, ok := m.st.Instance(id)
+		i, ok := m.state.Instance(id)
 		if !ok {
 			continue
 		}
@@ -293,7 +293,7 @@ func (m *Machine) killInstances(requestID uint64, cmd KillInstances) {
 // wipeInstance stops an instance permanently and destroys its volumes. It reports whether the instance is gone already.
 func (m *Machine) wipeInstance(i *core.Instance) (isGone bool) {
 	m.retire(i, core.InstanceWiped, "Wiped")
-	current, exists := m.st.Instance(i.ID)
+	current, exists := m.state.Instance(i.ID)
 	if !exists {
 		return true
 	}
@@ -321,7 +321,7 @@ func (m *Machine) settleWipes() {
 	stillPending := m.pendingWipes[:0]
 	for _, w := range m.pendingWipes {
 		for _, i := range w.result.Instances {
-			current, exists := m.st.Instance(i.ID)
+			current, exists := m.state.Instance(i.ID)
 			if !exists || !current.IsLaunched() || current.Condition.IsUnreachable() {
 				delete(w.remaining, i.ID)
 			}

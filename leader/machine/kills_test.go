@@ -85,8 +85,8 @@ func TestKillCalls(t *testing.T) {
 				got[0].Goal != core.GoalRunning {
 				t.Errorf("reply = %+v, want an instance with goal Running", got)
 			}
-			if r.m.st.Counts("/web").Waiting != 1 {
-				t.Errorf("counts = %+v, want 1 waiting instance", r.m.st.Counts("/web"))
+			if r.m.state.Counts("/web").Waiting != 1 {
+				t.Errorf("counts = %+v, want 1 waiting instance", r.m.state.Counts("/web"))
 			}
 		})
 	}
@@ -331,7 +331,7 @@ func TestReconciliation(t *testing.T) {
 	t.Run("an instance of no spec is killed only after the master was heard (D-42)", func(t *testing.T) {
 		r := newRig(t)
 		id := r.deployRunning(`{"id":"/web"}`)[0]
-		r.m.st.RemoveSpec("/web")
+		r.m.state.RemoveSpec("/web")
 		b := r.crash()
 		b.add(r.wait(time.Minute))
 		if len(kills(b)) > 0 || r.get(id).Goal != core.GoalRunning {
@@ -352,7 +352,7 @@ func TestReconciliation(t *testing.T) {
 		if _, delayed := r.delay("/web"); delayed || !r.get(id).IsScheduled() {
 			t.Errorf("instance = %+v, want it scheduled without a launch delay", r.get(id))
 		}
-		if _, failed := r.m.st.Failure("/web"); failed {
+		if _, failed := r.m.state.Failure("/web"); failed {
 			t.Error("a task failure was recorded, want none")
 		}
 	})
@@ -389,11 +389,11 @@ func TestSettleSchedulesInChunks(t *testing.T) {
 				all/specs)))
 		}
 		b := &Batch{}
-		r.m.Step(r.now, Request{ID: 1, Command: UpdateTree{Base: r.m.st.TreeVersion(), Change: core.Change{Put: put}}}, b)
+		r.m.Step(r.now, Request{ID: 1, Command: UpdateTree{Base: r.m.state.TreeVersion(), Change: core.Change{Put: put}}}, b)
 		before, largest := 0, 0
 		for again := true; again; again = r.m.HasPendingWork() {
 			r.m.Settle(r.now, b)
-			n := r.m.st.InstanceCount()
+			n := r.m.state.InstanceCount()
 			largest, before = max(largest, n-before), n
 		}
 		if before != all || largest >= 2*maxCreatesPerBatch {

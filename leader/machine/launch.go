@@ -9,7 +9,7 @@ import (
 func (m *Machine) receiveOffers(c *connection, list []offers.Offer) {
 	for _, o := range list {
 		o.ReceivedAt = m.now
-		o.Drained = m.st.Drain(o.Agent.ID) != nil
+		o.Drained = m.state.Drain(o.Agent.ID) != nil
 
 		m.discoverOrphans(&o)
 		m.requireAccessCheck(c, o.Agent.ID)
@@ -22,7 +22,7 @@ func (m *Machine) receiveOffers(c *connection, list []offers.Offer) {
 func (m *Machine) settleOffers() {
 	undecided := false
 	for _, c := range m.connections {
-		c.matchConfig.Compat = m.st.CompatVersion()
+		c.matchConfig.Compat = m.state.CompatVersion()
 		if c.master.unconfirmed && m.declineUnconfirmed(c) {
 			undecided = true
 		}
@@ -69,11 +69,11 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 
 	// The results of the previous launch's checks say nothing about this launch.
 	for _, t := range i.Tasks {
-		m.st.DropReadiness(t.ID)
+		m.state.DropReadiness(t.ID)
 	}
 	if len(i.Tasks) > 0 {
-		m.st.PutHealth(i.ID, nil)
-		m.st.DropLastAlive(i.ID)
+		m.state.PutHealth(i.ID, nil)
+		m.state.DropLastAlive(i.ID)
 	}
 
 	placed.Tasks = make([]core.Task, len(res.TaskIDs))
@@ -127,7 +127,7 @@ func (m planner) ReservationOwner(o *offers.Offer, reservation string) (*core.In
 	return m.ownerOfOffered(o, reservation)
 }
 
-func (m planner) AddCall(engine core.Engine, call offers.Call) { m.b.AddCall(engine, call) }
+func (m planner) AddCall(engine core.Engine, call offers.Call) { m.batch.AddCall(engine, call) }
 
 func (m planner) Revive(role string) {
 	for _, c := range m.connections {

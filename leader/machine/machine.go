@@ -1,12 +1,8 @@
 package machine
 
 import (
-	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"slices"
-
-	"github.com/google/uuid"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -15,26 +11,15 @@ import (
 
 // Machine is the scheduler's state machine and the only writer of the state. It is not safe for concurrent use.
 type Machine struct {
-	cfg  Config
-	st   *state.State
-	rnd  *rand.Rand
-	seed rand.PCG // source of rnd
+	shared
 
-	now        core.Timestamp    // time of the current Step or Settle
-	b          *Batch            // batch that is being filled
-	batchLimit *state.BatchLimit // limits the work of the current Settle
-	scope      core.Scope        // scope of the user whose request is being handled
-
-	termStartedAt core.Timestamp
-	timers        timerSet
-	queue         *queue.Queue
-	connections   []*connection // one for each engine
+	queue       *queue.Queue
+	connections []*connection // one for each engine
 
 	// Each of the following fields belongs to one part of the scheduler. Its comment names the file that implements
 	// that part.
 	specs         specWork             // deploy.go
 	deploys       deploymentProgress   // deploy.go
-	countdowns    countdownSet         // countdowns.go
 	launches      launchTracker        // unreachable.go
 	reservations  reservationIndex     // reservations.go
 	orphaned      orphanTracker        // volumes.go
@@ -57,14 +42,11 @@ type Machine struct {
 }
 
 // New returns a Machine for a loaded state. The first input must be Begin.
-func New(cfg Config, st *state.State) *Machine {
+func New(cfg Config, loaded *state.State) *Machine {
 	m := &Machine{
-		cfg:           cfg,
-		st:            st,
-		timers:        newTimerSet(),
+		shared:        newShared(cfg, loaded),
 		specs:         newSpecWork(),
 		deploys:       newDeploymentProgress(),
-		countdowns:    countdownSet{byTimer: make(map[timer]*countdown)},
 		reservations:  newReservationIndex(),
 		orphaned:      orphanTracker{volumeCounts: make(map[core.InstanceID]int)},
 		bindings:      newBindingIndex(),
@@ -72,8 +54,6 @@ func New(cfg Config, st *state.State) *Machine {
 		heirs:         make(map[core.PathID]bool),
 		loggedTaskIDs: make(map[core.TaskID]bool),
 	}
-	m.rnd = rand.New(&m.seed)
-	m.batchLimit = st.NewBatchLimit(cfg.MaxRows)
 	m.gateways.draining = make(map[string][]core.InstanceID)
 	m.gateways.drainUntil = make(map[core.InstanceID]core.Timestamp)
 	m.gateways.applied = make(map[string]core.EventPosition)
@@ -90,16 +70,16 @@ func New(cfg Config, st *state.State) *Machine {
 		OfferTimeoutMs: cfg.OfferTimeoutMs,
 		DaemonLaunches: cfg.DaemonLaunches,
 	}
-	m.queue = queue.New(queueConfig, st, m.batchLimit, m.rnd, planner{m})
+	m.queue = queue.New(queueConfig, loaded, m.batchLimit, m.random, planner{m})
 
 	m.initCompatVersion()
-	st.WatchServicePorts(max(1, cfg.Plan.PortMin))
+	loaded.WatchServicePorts(max(1, cfg.Plan.PortMin))
 
 	return m
 }
 
 // State returns the state that the machine writes. Only the loop may take snapshots of it, and only between inputs.
-func (m *Machine) State() *state.State { return m.st }
+func (m *Machine) State() *state.State { return m.state }
 
 // NextTimer returns the time at which the earliest timer is due, or false if no timer is set.
 func (m *Machine) NextTimer() (core.Timestamp, bool) { return m.timers.next() }
@@ -111,7 +91,7 @@ func (m *Machine) HasPendingWork() bool { return m.batchLimit.Unfinished() }
 // state.
 func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 	m.advanceClock(now)
-	m.b = b
+	m.batch = b
 	m.rotateWritePeriod()
 
 	switch e := ev.(type) {
@@ -119,7 +99,7 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 		m.beginTerm(e)
 	case Tick:
 	case CapacityReport:
-		m.st.SetCapacity(state.Capacity(e))
+		m.state.SetCapacity(state.Capacity(e))
 	case StoppingSubscribers:
 		m.hasStoppingSubscribers = e.ArePresent
 	case Request:
@@ -141,7 +121,7 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 // appends the changed rows to b.Writes.
 func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.advanceClock(now)
-	m.b = b
+	m.batch = b
 	m.specs.scheduledInSettle = 0
 	m.batchLimit.Reset()
 	m.rotateWritePeriod()
@@ -176,7 +156,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	}
 
 	m.updateGauges()
-	b.Writes = append(b.Writes, m.st.Flush()...)
+	b.Writes = append(b.Writes, m.state.Flush()...)
 }
 
 // updateGauges updates the values of the gauge metrics.
@@ -203,17 +183,7 @@ func (m *Machine) updateGauges() {
 		g.TokensAt = m.timers.due[timer{kind: timerTokens}]
 	}
 
-	m.st.SetGauges(g)
-}
-
-// measure records the time that has passed since the given timestamp. If the timestamp is 0, it records an occurrence
-// without a duration.
-func (m *Machine) measure(kind MeasurementKind, since core.Timestamp) {
-	took := int64(0)
-	if since != 0 {
-		took = max(m.now.Sub(since).Milliseconds(), 0)
-	}
-	m.b.Measurements = append(m.b.Measurements, Measurement{Kind: kind, Ms: took})
+	m.state.SetGauges(g)
 }
 
 // beginTerm starts a term by rebuilding all in-memory state from the loaded rows.
@@ -225,7 +195,7 @@ func (m *Machine) beginTerm(e Begin) {
 	m.warnOfUnusedInitialVersion()
 	m.restoreDaemons()
 
-	loaded := slices.Collect(m.st.Instances())
+	loaded := slices.Collect(m.state.Instances())
 	for _, i := range loaded {
 		i = m.clampFutureTimes(i)
 		m.announceInheritedStop(i)
@@ -235,11 +205,11 @@ func (m *Machine) beginTerm(e Begin) {
 	m.restoreLossTrackers(loaded)
 	m.findStranded(loaded)
 
-	for s := range m.st.SpecsBelow(core.Root) {
+	for s := range m.state.SpecsBelow(core.Root) {
 		m.addRole(s.SpecRole())
 		m.recheckOutdated(s.SpecID())
 	}
-	for _, d := range slices.Collect(m.st.Deployments()) {
+	for _, d := range slices.Collect(m.state.Deployments()) {
 		m.markActionsDirty(d)
 	}
 
@@ -280,7 +250,7 @@ func (m *Machine) clampFutureTimes(i *core.Instance) *core.Instance {
 		}
 	}
 
-	m.st.PutInstance(clamped)
+	m.state.PutInstance(clamped)
 	return clamped
 }
 
@@ -313,7 +283,7 @@ func (m *Machine) resumeInstance(i *core.Instance) {
 	if i.Reservation != nil && i.Reservation.IsUnused && !i.IsLaunched() {
 		m.armReservation(i)
 	}
-	if _, ok := m.st.Spec(i.Spec); !ok {
+	if _, ok := m.state.Spec(i.Spec); !ok {
 		m.markDirty(i.Spec)
 	}
 
@@ -396,38 +366,10 @@ func (m *Machine) markDirty(spec core.PathID) {
 	m.specs.dirty.Insert(spec)
 }
 
-func (m *Machine) reply(id uint64, result any, err error) {
-	m.b.Replies = append(m.b.Replies, Reply{ID: id, Result: result, Err: err})
-}
-
-func (m *Machine) publish(kind string, spec core.PathID, body any) {
-	if spec.IsRun() { // Marathon clients cannot look up job runs, so publish no Marathon events for runs.
-		return
-	}
-	m.b.Events = append(m.b.Events, core.Event{Type: kind, At: m.now, Body: body, Spec: spec})
-}
-
-func (m *Machine) log(warn bool, spec core.PathID, format string, args ...any) {
-	m.b.Logs = append(m.b.Logs, LogEntry{Warn: warn, Spec: spec, Message: fmt.Sprintf(format, args...)})
-}
-
 func toSignedBytes(data []byte) []int8 {
 	out := make([]int8, len(data))
 	for i, c := range data {
 		out[i] = int8(c)
 	}
 	return out
-}
-
-// newUUID returns a version 4 UUID from the machine's seeded generator.
-func (m *Machine) newUUID() string { return formatUUID(m.rnd.Uint64(), m.rnd.Uint64()) }
-
-func formatUUID(high, low uint64) string {
-	high = high&^uint64(0xf000) | 0x4000
-	low = low&^(uint64(3)<<62) | 1<<63
-	var id uuid.UUID
-
-	binary.BigEndian.PutUint64(id[:8], high)
-	binary.BigEndian.PutUint64(id[8:], low)
-	return id.String()
 }

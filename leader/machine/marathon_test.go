@@ -46,14 +46,14 @@ func TestTerminatedTaskKeepsOnlyFailedHealthChecks(t *testing.T) {
 			`"healthChecks":[{"protocol":"MESOS_TCP","portIndex":0,"gracePeriodSeconds":0}]}`)[0]
 		r.status(id, "TASK_RUNNING", health(last))
 		b := r.status(id, "TASK_FAILED")
-		if some, alive := r.m.st.Health(id).Summary(); some != wantResult || some && alive {
+		if some, alive := r.m.state.Health(id).Summary(); some != wantResult || some && alive {
 			t.Errorf("last health %d: has a result: %v, alive: %v", last, some, alive)
 		}
 		if !hasEvent(b, "instance_health_changed_event") {
 			t.Errorf("last health %d: events are %v", last, eventTypes(b))
 		}
 		r.offer("a")
-		if results := r.m.st.Health(id); r.get(id).Incarnation != 2 || results != nil {
+		if results := r.m.state.Health(id); r.get(id).Incarnation != 2 || results != nil {
 			t.Errorf("last health %d: incarnation %d has the results %+v", last, r.get(id).Incarnation, results)
 		}
 	}

@@ -73,7 +73,7 @@ func lossKey(i *core.Instance) core.TaskID {
 	return ""
 }
 
-func (m *Machine) inMassLoss(c *connection) bool { return m.st.MassLoss(c.engine) != nil }
+func (m *Machine) inMassLoss(c *connection) bool { return m.state.MassLoss(c.engine) != nil }
 
 // countsAsLoss reports whether losing the instance counts toward a mass loss.
 func (m *Machine) countsAsLoss(i *core.Instance) bool {
@@ -92,13 +92,13 @@ func (m *Machine) recordLoss(c *connection, i *core.Instance) {
 		return
 	}
 
-	running := m.st.RunningOn(c.engine)
+	running := m.state.RunningOn(c.engine)
 	if i.Condition != core.Running {
 		running++
 	}
 	tracker.lost[lossKey(i)] = loss{instance: i.ID, at: m.now, running: running}
 	if l, known := tracker.agents[i.Agent.ID]; !known || m.now >= l.at+massLossWindowMs {
-		tracker.agents[i.Agent.ID] = agentLoss{at: m.now, inUse: m.st.AgentsInUse(c.engine, i.Agent.ID)}
+		tracker.agents[i.Agent.ID] = agentLoss{at: m.now, inUse: m.state.AgentsInUse(c.engine, i.Agent.ID)}
 	}
 
 	// This first comparison includes expired losses, and saves a pass over all losses in most cases.
@@ -108,7 +108,7 @@ func (m *Machine) recordLoss(c *connection, i *core.Instance) {
 
 	tracker.expireLosses(m.now)
 	if m.hasLostMostInstances(tracker, tracker.baseline) {
-		m.st.PutMassLoss(&state.MassLoss{Engine: c.engine, At: m.now, Instances: len(tracker.lost)})
+		m.state.PutMassLoss(&state.MassLoss{Engine: c.engine, At: m.now, Instances: len(tracker.lost)})
 		m.publishSafeModes()
 		m.reinstateLost(c)
 	}
@@ -133,7 +133,7 @@ func (t *lossTracker) expireLosses(now core.Timestamp) {
 
 // resolveLoss stops counting a task as lost once a status update shows that it is running or gone.
 func (m *Machine) resolveLoss(c *connection, u offers.StatusUpdate) {
-	if len(c.losses.lost) > 0 && conditionOf(u) != core.Unreachable && !m.st.IsUnconfirmed(u.TaskID) {
+	if len(c.losses.lost) > 0 && conditionOf(u) != core.Unreachable && !m.state.IsUnconfirmed(u.TaskID) {
 		m.forgetLoss(c, u.TaskID)
 	}
 }
@@ -152,7 +152,7 @@ func (m *Machine) forgetLoss(c *connection, task core.TaskID) {
 	}
 
 	if m.inMassLoss(c) && 2*len(tracker.lost) <= tracker.baseline {
-		m.st.RemoveMassLoss(c.engine)
+		m.state.RemoveMassLoss(c.engine)
 		tracker.reset()
 		m.publishSafeModes()
 	}
@@ -160,7 +160,7 @@ func (m *Machine) forgetLoss(c *connection, task core.TaskID) {
 
 // acceptLosses ends a mass loss although the instances have not returned. They are then replaced as usual.
 func (m *Machine) acceptLosses(c *connection) {
-	m.st.RemoveMassLoss(c.engine)
+	m.state.RemoveMassLoss(c.engine)
 	c.losses.reset()
 	c.losses.accepted = true
 }
@@ -175,7 +175,7 @@ func (m *Machine) restoreLossTrackers(loaded []*core.Instance) {
 		// During a mass loss, the window is the one in which it was detected.
 		c := m.connectionOf(i)
 		windowEnd := m.now
-		if massLoss := m.st.MassLoss(c.engine); massLoss != nil {
+		if massLoss := m.state.MassLoss(c.engine); massLoss != nil {
 			windowEnd = min(windowEnd, massLoss.At)
 		}
 
@@ -197,11 +197,11 @@ func (m *Machine) restoreLossCounts(c *connection) {
 	tracker := &c.losses
 	tracker.baseline = len(tracker.lost) // the mass loss ends when half of the lost instances have returned
 	for task, l := range tracker.lost {
-		l.running = m.st.RunningOn(c.engine) + len(tracker.lost)
+		l.running = m.state.RunningOn(c.engine) + len(tracker.lost)
 		tracker.lost[task] = l
 	}
 
-	inUse := m.st.AgentsInUse(c.engine, slices.Collect(maps.Keys(tracker.agents))...)
+	inUse := m.state.AgentsInUse(c.engine, slices.Collect(maps.Keys(tracker.agents))...)
 	for id, l := range tracker.agents {
 		tracker.agents[id] = agentLoss{at: l.at, inUse: inUse}
 	}
@@ -209,17 +209,17 @@ func (m *Machine) restoreLossCounts(c *connection) {
 
 // resumeMassLoss continues the stored mass loss of an engine in a new term, or ends it if no instance is lost anymore.
 func (m *Machine) resumeMassLoss(c *connection) {
-	massLoss := m.st.MassLoss(c.engine)
+	massLoss := m.state.MassLoss(c.engine)
 	if massLoss == nil {
 		return
 	}
 
 	switch {
 	case len(c.losses.lost) == 0:
-		m.st.RemoveMassLoss(c.engine)
+		m.state.RemoveMassLoss(c.engine)
 	case massLoss.At > m.now:
 		// The previous leader's clock was ahead. Reset the start time, so that the timeout is not postponed.
-		m.st.PutMassLoss(&state.MassLoss{Engine: c.engine, At: m.now, Instances: massLoss.Instances})
+		m.state.PutMassLoss(&state.MassLoss{Engine: c.engine, At: m.now, Instances: massLoss.Instances})
 	}
 }
 
@@ -228,7 +228,7 @@ func (m *Machine) resumeMassLoss(c *connection) {
 func (m *Machine) reinstateLost(c *connection) {
 	bySpec := map[core.PathID][]*core.Instance{}
 	for _, l := range c.losses.lost {
-		i, stored := m.st.Instance(l.instance)
+		i, stored := m.state.Instance(l.instance)
 		if !stored {
 			i = m.limiter.expunged[l.instance].instance
 		}
@@ -238,7 +238,7 @@ func (m *Machine) reinstateLost(c *connection) {
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(bySpec)) {
-		if spec, ok := m.st.Spec(id); ok {
+		if spec, ok := m.state.Spec(id); ok {
 			slices.SortFunc(bySpec[id], func(a, b *core.Instance) int { return cmp.Compare(a.ID, b.ID) })
 			m.reinstateInstances(spec, bySpec[id])
 		}
@@ -249,11 +249,11 @@ func (m *Machine) reinstateLost(c *connection) {
 func (m *Machine) reinstateInstances(spec core.RunSpec, lost []*core.Instance) {
 	missing := spec.InstanceCount()
 	if core.IsEnabledDaemon(spec) { // The instances of a daemon have no replacements, so all of them are reinstated.
-		missing = m.st.DesiredInstances(spec) + len(lost)
+		missing = m.state.DesiredInstances(spec) + len(lost)
 	}
 
 	var replacements []*core.Instance
-	for i := range m.st.InstancesOf(spec.SpecID()) {
+	for i := range m.state.InstancesOf(spec.SpecID()) {
 		if i.Goal != core.GoalRunning || i.Condition == core.UnreachableInactive {
 			continue
 		}
@@ -294,7 +294,7 @@ func (m *Machine) reinstateInstance(i *core.Instance) {
 	m.armUnreachable(updated)
 
 	if expunged := m.limiter.expunged[updated.ID]; expunged.healthKnown {
-		m.st.SetLastAlive(updated.ID, expunged.alive)
+		m.state.SetLastAlive(updated.ID, expunged.alive)
 	}
 	delete(m.limiter.expunged, updated.ID)
 }

@@ -134,8 +134,8 @@ func TestMassLossOfPods(t *testing.T) {
 	r.wantLaunches(0)
 	r.report(tasks, "TASK_RUNNING")
 	r.wantSafeModes("")
-	if !slices.Equal(r.ids("/pod"), ids) || r.m.st.Counts("/pod").Running != 20 {
-		t.Errorf("the instances did not return: %+v", r.m.st.Counts("/pod"))
+	if !slices.Equal(r.ids("/pod"), ids) || r.m.state.Counts("/pod").Running != 20 {
+		t.Errorf("the instances did not return: %+v", r.m.state.Counts("/pod"))
 	}
 }
 

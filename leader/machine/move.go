@@ -32,7 +32,7 @@ func (c SetJobEngines) apply(m *Machine) (any, error) {
 // setJobEngines stores the engine of each job that still exists, and matches its waiting runs again.
 func (m *Machine) setJobEngines(keys []core.JobKey, name string) {
 	for _, key := range keys {
-		e, ok := m.st.Job(key)
+		e, ok := m.state.Job(key)
 		if !ok || e.State.Engine == name {
 			continue
 		}
@@ -40,7 +40,7 @@ func (m *Machine) setJobEngines(keys []core.JobKey, name string) {
 		m.updateJobState(key, func(jobState *core.JobState) { jobState.Engine = name })
 		for _, r := range e.Live {
 			m.rematch(r.Path())
-			for element := range m.st.LiveRunsBelow(r.Path()) {
+			for element := range m.state.LiveRunsBelow(r.Path()) {
 				m.rematch(element.Path())
 			}
 		}
@@ -58,7 +58,7 @@ func (m *Machine) rematch(id core.PathID) {
 // the spec's current stored engine. That engine can differ from the engine of the instance's version, because storing
 // an engine does not always replace the instances.
 func (m *Machine) withCurrentEngine(spec core.RunSpec, i *core.Instance) core.RunSpec {
-	current, ok := m.st.Spec(i.Spec)
+	current, ok := m.state.Spec(i.Spec)
 	if !ok || i.Spec.IsRun() {
 		return spec
 	}
@@ -83,7 +83,7 @@ type preparedChange struct {
 // change does not affect continue to move. The update restores all other engines that the move has set, unless the
 // change sets them itself.
 func (m *Machine) prepareChange(ch core.Change) (preparedChange, error) {
-	update, err := deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan)
+	update, err := deployments.Prepare(&m.state.View, ch, m.nextVersion(), m.cfg.Plan)
 	if err != nil {
 		return preparedChange{}, err
 	}
@@ -101,7 +101,7 @@ func (m *Machine) prepareChange(ch core.Change) (preparedChange, error) {
 	// Restoring the engines is part of the change, so it is planned again and can conflict with further deployments.
 	maps.Copy(engines, ch.Engines)
 	ch.Engines = engines
-	p.Update, err = deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan)
+	p.Update, err = deployments.Prepare(&m.state.View, ch, m.nextVersion(), m.cfg.Plan)
 	if err != nil {
 		return preparedChange{}, err
 	}
@@ -117,13 +117,13 @@ func (m *Machine) prepareChange(ch core.Change) (preparedChange, error) {
 func (m *Machine) supersedeMoves(ch core.Change, p preparedChange) map[core.PathID]string {
 	engines := make(map[core.PathID]string)
 	for _, id := range p.conflicts {
-		d, _ := m.st.Deployment(id)
+		d, _ := m.state.Deployment(id)
 		isSuperseded := ch.Force || slices.Contains(ch.Replaces, id)
 		if !d.IsMove() || ch.Rollback || !isSuperseded {
 			continue
 		}
 
-		previous := deployments.PreviousEngines(d, &m.st.View)
+		previous := deployments.PreviousEngines(d, &m.state.View)
 		rest := deployments.RemainingMove(d, p.Changes)
 		p.remainingMoves[id] = rest
 		if rest != nil {
@@ -151,7 +151,7 @@ func (m *Machine) observedSince(target core.RunSpec) core.Timestamp {
 // the task that failed. The instance's goal is not checked, because replaceDeletedInstance may already have
 // decommissioned the instance.
 func (m *Machine) rollBackFailedMove(i *core.Instance, status *core.TaskStatus) {
-	d, ok := m.st.DeploymentOf(i.Spec)
+	d, ok := m.state.DeploymentOf(i.Spec)
 	if !ok || !d.IsMove() || i.Version < d.Version {
 		return
 	}
@@ -179,7 +179,7 @@ func (m *Machine) rollBackStalledMove(d *core.Deployment, a core.Action, decisio
 	}
 
 	progress := m.deploys.stalls[stallKey{d.ID, a.Spec}]
-	if decision.Waiting == deployments.ForKill || slices.ContainsFunc(m.appendEnginesOf(nil, a.Spec), m.st.InSafeMode) {
+	if decision.Waiting == deployments.ForKill || slices.ContainsFunc(m.appendEnginesOf(nil, a.Spec), m.state.InSafeMode) {
 		progress.timeoutRestartedAt = m.now
 	}
 

@@ -63,8 +63,8 @@ func TestForcedChangeLetsOtherMovesContinue(t *testing.T) {
 			r, deployment := startShopMove(t)
 			started := r.liveOn("/shop/api", kubernetes)
 			c.change(r, deployment)
-			rest, ok := r.m.st.DeploymentOf("/shop/api")
-			ended, _ := r.m.st.EndedDeployment(deployment)
+			rest, ok := r.m.state.DeploymentOf("/shop/api")
+			ended, _ := r.m.state.EndedDeployment(deployment)
 			if !ok || !rest.IsMove() || ended.Result != core.ResultReplaced || !strings.Contains(ended.Reason, rest.ID) {
 				t.Fatalf("/shop/api is in the deployment %+v after %+v, want a move that the replaced move names", rest, ended)
 			}
@@ -80,8 +80,8 @@ func TestForcedChangeLetsOtherMovesContinue(t *testing.T) {
 			if got := r.ids("/shop/api"); !slices.Equal(got, started) {
 				t.Errorf("/shop/api has the instances %v, want %v, which the move had already started", got, started)
 			}
-			group, _ := r.m.st.Group("/shop")
-			if job, _ := r.m.st.Job(shopJob); group.Engine != "" || job.State.Engine != "" {
+			group, _ := r.m.state.Group("/shop")
+			if job, _ := r.m.state.Job(shopJob); group.Engine != "" || job.State.Engine != "" {
 				t.Errorf("the group has the engine %q and its job %q, want none", group.Engine, job.State.Engine)
 			}
 		})
@@ -92,14 +92,14 @@ func TestForcedChangeLetsOtherMovesContinue(t *testing.T) {
 func TestRemainingMovesAreRolledBack(t *testing.T) {
 	r, _ := startShopMove(t)
 	r.change(core.Change{Remove: []core.PathID{"/shop/web"}, Force: true})
-	rest, _ := r.m.st.DeploymentOf("/shop/api")
+	rest, _ := r.m.state.DeploymentOf("/shop/api")
 	r.status(r.liveOn("/shop/api", kubernetes)[0], "TASK_FAILED")
 	r.expectRollbackReason(rest.ID, "a new instance of /shop/api failed")
 	r.finishDeployments(nil)
 	for _, id := range []core.PathID{"/shop/db", "/shop/api", "/shop/cache"} {
 		r.expect(id, "", 1, 0)
 	}
-	if _, exists := r.m.st.Spec("/shop/web"); exists {
+	if _, exists := r.m.state.Spec("/shop/web"); exists {
 		t.Error("the rollback has restored /shop/web, want it to stay deleted")
 	}
 }

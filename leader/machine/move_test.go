@@ -38,7 +38,7 @@ func (r moveRig) offerBoth() {
 // advance launches all waiting instances, reports them as running, and confirms all kills.
 func (r moveRig) advance() {
 	r.offerBoth()
-	for _, i := range slices.Collect(r.m.st.Instances()) {
+	for _, i := range slices.Collect(r.m.state.Instances()) {
 		if i.Goal != core.GoalRunning && i.IsLaunched() {
 			r.status(i.ID, "TASK_KILLED")
 		} else if i.Condition == core.Provisioned {
@@ -50,7 +50,7 @@ func (r moveRig) advance() {
 // finishDeployments advances until no deployment is left. It calls check, if it is not nil, after every round.
 func (r moveRig) finishDeployments(check func()) {
 	r.t.Helper()
-	for n := 0; r.m.st.DeploymentCount() > 0; n++ {
+	for n := 0; r.m.state.DeploymentCount() > 0; n++ {
 		if n == 100 {
 			r.t.Fatalf("the deployments have not finished after %d rounds", n)
 		}
@@ -64,7 +64,7 @@ func (r moveRig) finishDeployments(check func()) {
 
 // liveOn returns the launched instances of a spec on an engine that are not being stopped.
 func (r moveRig) liveOn(id core.PathID, engine core.Engine) (ids []core.InstanceID) {
-	for i := range r.m.st.InstancesOf(id) {
+	for i := range r.m.state.InstancesOf(id) {
 		if i.Goal == core.GoalRunning && i.IsLaunched() && i.Agent.Engine == engine {
 			ids = append(ids, i.ID)
 		}
@@ -75,7 +75,7 @@ func (r moveRig) liveOn(id core.PathID, engine core.Engine) (ids []core.Instance
 // expect checks the stored engine of a spec and its number of live instances on each engine.
 func (r moveRig) expect(id core.PathID, stored string, onMesos, onKubernetes int) {
 	r.t.Helper()
-	spec, _ := r.m.st.Spec(id)
+	spec, _ := r.m.state.Spec(id)
 	got, mesos, other := spec.SpecVersionInfo().Engine, len(r.liveOn(id, core.Mesos)), len(r.liveOn(id, kubernetes))
 	if got != stored || mesos != onMesos || other != onKubernetes {
 		r.t.Fatalf("%s has the stored engine %q, %d instances on Mesos and %d on Kubernetes; want %q, %d and %d", id, got,
@@ -85,7 +85,7 @@ func (r moveRig) expect(id core.PathID, stored string, onMesos, onKubernetes int
 
 func (r moveRig) expectRollbackReason(deployment, want string) {
 	r.t.Helper()
-	d, ok := r.m.st.EndedDeployment(deployment)
+	d, ok := r.m.state.EndedDeployment(deployment)
 	if !ok || d.Result != core.ResultRolledBack || !strings.Contains(d.Reason, want) {
 		r.t.Fatalf("EndedDeployment(%s) = %+v, want a rollback whose reason contains %q", deployment, d, want)
 	}
@@ -167,9 +167,9 @@ func TestMoveTimesOut(t *testing.T) {
 	r.expect("/web", "kubernetes", 1, 0)
 	r.wait(2 * time.Minute)
 	r.expectRollbackReason(res.Deployment, "could not be placed within 10m0s")
-	if got := r.ids("/web"); !slices.Equal(got, old) || r.m.st.DeploymentCount() != 0 {
+	if got := r.ids("/web"); !slices.Equal(got, old) || r.m.state.DeploymentCount() != 0 {
 		t.Errorf("after the rollback, the instances are %v with %d deployments, want %v and none", got,
-			r.m.st.DeploymentCount(), old)
+			r.m.state.DeploymentCount(), old)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestCanceledMoveRestoresEngines(t *testing.T) {
 		"forced delete": func(r moveRig, id string) { r.mustRequest(CancelDeployment{ID: id, Force: true}) },
 		"forced update of all members": func(r moveRig, _ string) {
 			var specs []core.RunSpec
-			for spec := range r.m.st.SpecsBelow("/shop") {
+			for spec := range r.m.state.SpecsBelow("/shop") {
 				specs = append(specs, spec.WithInstances(2))
 			}
 			r.change(core.Change{Put: specs, Force: true})
@@ -201,7 +201,7 @@ func TestCanceledMoveRestoresEngines(t *testing.T) {
 			r.finishDeployments(nil)
 			r.expect("/shop/web", "", 1, 0)
 			r.expect("/shop/api", "", 1, 0)
-			if g, _ := r.m.st.Group("/shop"); g.Engine != "" || !slices.Equal(r.ids("/shop/api"), api) {
+			if g, _ := r.m.state.Group("/shop"); g.Engine != "" || !slices.Equal(r.ids("/shop/api"), api) {
 				t.Errorf("the group has the engine %q and /shop/api has the instances %v, want none and %v", g.Engine,
 					r.ids("/shop/api"), api)
 			}
@@ -213,8 +213,8 @@ func TestCanceledMoveRestoresEngines(t *testing.T) {
 func TestStoringTheCurrentEngineRestartsNothing(t *testing.T) {
 	r := newMoveRig(t)
 	ids := r.deployRunning(`{"id":"/web","backoffSeconds":0}`)
-	if _, b := r.change(moveChange("/web", "mesos")); len(kills(b)) > 0 || r.m.st.DeploymentCount() > 0 {
-		t.Fatalf("the change killed %v and left %d deployments, want neither", kills(b), r.m.st.DeploymentCount())
+	if _, b := r.change(moveChange("/web", "mesos")); len(kills(b)) > 0 || r.m.state.DeploymentCount() > 0 {
+		t.Fatalf("the change killed %v and left %d deployments, want neither", kills(b), r.m.state.DeploymentCount())
 	}
 	r.cfg.Offers.DefaultEngine = kubernetes
 	r.crash()
@@ -237,7 +237,7 @@ func TestMovedJobLaunchesLaterRunsOnTheNewEngine(t *testing.T) {
 	r.mustRequest(SetJobEngines{Jobs: []core.JobKey{key}, Engine: "kubernetes"})
 	r.advance()
 	running := map[core.Engine]int{}
-	for i := range r.m.st.Instances() {
+	for i := range r.m.state.Instances() {
 		if i.Condition == core.Running && i.Goal == core.GoalRunning {
 			running[i.Agent.Engine]++
 		}
@@ -264,7 +264,7 @@ func TestInstancesOnADisabledEngineAreKept(t *testing.T) {
 		r.expect("/web", "", 2, 0)
 	}
 	r.mustRequest(KillInstances{IDs: ids[:1], Wipe: true})
-	if got := r.m.st.Gauges().Stranded; got != 1 || len(r.ids("/web")) != 2 {
+	if got := r.m.state.Gauges().Stranded; got != 1 || len(r.ids("/web")) != 2 {
 		t.Errorf("after wiping one instance, %d are stranded and /web has %v, want 1 and a replacement", got, r.ids("/web"))
 	}
 }
@@ -335,10 +335,10 @@ func TestRolledBackMoveKeepsLaterChanges(t *testing.T) {
 
 	r.expect("/shop/web", "", 1, 0)
 	r.expect("/shop/changed", "", 0, 0)
-	if changed, _ := r.m.st.Spec("/shop/changed"); *changed.(*core.App).Cmd != "new" {
+	if changed, _ := r.m.state.Spec("/shop/changed"); *changed.(*core.App).Cmd != "new" {
 		t.Errorf("after the rollback, /shop/changed has the command %q, want %q", *changed.(*core.App).Cmd, "new")
 	}
-	if _, exists := r.m.st.Spec("/shop/deleted"); exists {
+	if _, exists := r.m.state.Spec("/shop/deleted"); exists {
 		t.Error("the rollback has restored /shop/deleted, want it to stay deleted")
 	}
 	r.expect("/shop/moved", "mesos", 0, 0)

@@ -11,7 +11,7 @@ const preflightRecheckMs = 100
 
 // canRelease is like canLaunch, but also waits for the engine's admission control, because working instances are at stake.
 func (m *Machine) canRelease(spec core.RunSpec) bool {
-	isPending := observed.IsPreflightPending(&m.st.View, &m.cfg.Offers, spec) // first, because the response can arrive at any time
+	isPending := observed.IsPreflightPending(&m.state.View, &m.cfg.Offers, spec) // first, because the response can arrive at any time
 	if !m.canLaunch(spec) {
 		return false
 	}
@@ -25,7 +25,7 @@ func (m *Machine) canRelease(spec core.RunSpec) bool {
 // stopped in favor of that version. If it is false, the spec is reconciled again later.
 func (m *Machine) canLaunch(spec core.RunSpec) bool {
 	id := spec.SpecID()
-	reason, _ := observed.LaunchObstacle(&m.st.View, &m.cfg.Offers, spec)
+	reason, _ := observed.LaunchObstacle(&m.state.View, &m.cfg.Offers, spec)
 	if reason == "" && !m.isRetryingRole(spec) {
 		return true
 	}

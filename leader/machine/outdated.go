@@ -18,15 +18,15 @@ func (m *Machine) recheckOutdated(id core.PathID) {
 // The count is updated when a deployment is abandoned and at every periodic scale check. It is 0 while a deployment
 // locks the spec.
 func (m *Machine) settleOutdated(id core.PathID, locked bool) {
-	hasStaleCount := locked && m.st.OutdatedCount(id) > 0
+	hasStaleCount := locked && m.state.OutdatedCount(id) > 0
 	if !m.specs.needsOutdatedCount[id] && !hasStaleCount {
 		return
 	}
 	delete(m.specs.needsOutdatedCount, id)
 
 	n := 0
-	if spec, ok := m.st.Spec(id); ok && !locked {
-		n = deployments.CountOutdated(spec, m.st.InstancesOf(id))
+	if spec, ok := m.state.Spec(id); ok && !locked {
+		n = deployments.CountOutdated(spec, m.state.InstancesOf(id))
 	}
-	m.st.SetOutdated(id, n)
+	m.state.SetOutdated(id, n)
 }

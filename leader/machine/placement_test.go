@@ -15,7 +15,7 @@ import (
 // byHost counts the launched instances of a spec per agent.
 func (r *rig) byHost(id core.PathID) map[string]int {
 	n := map[string]int{}
-	for i := range r.m.st.InstancesOf(id) {
+	for i := range r.m.state.InstancesOf(id) {
 		if i.IsLaunched() {
 			n[i.Agent.Host]++
 		}
@@ -167,7 +167,7 @@ func TestStrategyStatistics(t *testing.T) {
 			t.Errorf("responded to %d offers and held %d, want none held", countAnsweredOffers(b), r.m.queue.Size().Held)
 		}
 		r.wait(2 * time.Second)
-		if s := r.m.st.Stats("/web"); s == nil || s.Processed != 3 || s.Unused != 3 ||
+		if s := r.m.state.Stats("/web"); s == nil || s.Processed != 3 || s.Unused != 3 ||
 			s.Funnel[offers.InsufficientCpus] != 3 || len(lastOf(s)) != 3 {
 			t.Errorf("offer statistics = %+v, want 3 offers, all unused for insufficient CPUs", s)
 		}
@@ -196,7 +196,7 @@ func TestBestOfferWins(t *testing.T) {
 				offers.Resource{Name: "mem", Value: float64(100 * rnd.IntN(8))}, ampleResources()[3]))
 		}
 		waits := r.get(r.ids("/web")[0])
-		spec, _ := r.m.st.Spec("/web")
+		spec, _ := r.m.state.Spec("/web")
 		best, where := 0.0, ""
 		for _, o := range list {
 			need := &offers.Need{Spec: spec, Instance: waits}

@@ -79,7 +79,7 @@ func TestBrokenPod(t *testing.T) {
 	if got := kills(b); !slices.Equal(got, []core.TaskID{id.TaskID("two", 1)}) {
 		t.Errorf("kills %v", got)
 	}
-	if f, ok := r.m.st.Failure("/pod"); !ok || f.TaskID != id.TaskID("one", 1) {
+	if f, ok := r.m.state.Failure("/pod"); !ok || f.TaskID != id.TaskID("one", 1) {
 		t.Errorf("failure %+v", f)
 	}
 	r.wait(5 * time.Second)
@@ -115,11 +115,11 @@ func TestFinishedContainer(t *testing.T) {
 func TestPodHealth(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(checkedPod)
-	if r.m.st.DeploymentCount() != 1 {
+	if r.m.state.DeploymentCount() != 1 {
 		t.Fatal("done without health")
 	}
 	b := r.podStatus(id, "one", "TASK_RUNNING", health(core.Healthy))
-	if r.m.st.DeploymentCount() != 1 || !hasEvent(b, "instance_health_changed_event") {
+	if r.m.state.DeploymentCount() != 1 || !hasEvent(b, "instance_health_changed_event") {
 		t.Errorf("after the first container: %v", eventTypes(b))
 	}
 	if b = r.podStatus(id, "two", "TASK_RUNNING", health(core.Healthy)); !hasEvent(b, "deployment_success") {
@@ -146,7 +146,7 @@ func TestPodWipe(t *testing.T) {
 		t.Fatal("the instance was expunged while a container is running")
 	}
 	b = r.podStatus(id, "two", "TASK_KILLED")
-	if !r.isExpunged(id) || len(b.Replies) != 1 || r.m.st.Counts("/pod").Waiting != 1 {
+	if !r.isExpunged(id) || len(b.Replies) != 1 || r.m.state.Counts("/pod").Waiting != 1 {
 		t.Errorf("expunged = %v, %d replies; want true, 1 reply and 1 waiting instance", r.isExpunged(id), len(b.Replies))
 	}
 }
@@ -161,7 +161,7 @@ func TestFinishedContainerHealth(t *testing.T) {
 			r.podStatus(id, "one", "TASK_RUNNING", health(core.Healthy))
 		}
 		r.podStatus(id, "one", "TASK_FINISHED")
-		if r.m.st.DeploymentCount() != 1 {
+		if r.m.state.DeploymentCount() != 1 {
 			t.Fatal("done although a container that runs has not reported its health")
 		}
 		if b := r.podStatus(id, "two", "TASK_RUNNING", health(core.Healthy)); !hasEvent(b, "deployment_success") {
@@ -192,7 +192,7 @@ func TestPodHealthChangeIsPublishedOnce(t *testing.T) {
 func TestPodIsCreatedOnce(t *testing.T) {
 	r := newRig(t)
 	for n, event := range []string{"pod_created_event", "pod_updated_event"} {
-		res, b, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(),
+		res, b, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(),
 			Change: core.Change{Put: []core.RunSpec{testPod(t, twoContainers)}, Force: true},
 			Origin: &RequestOrigin{Event: "pod_updated_event"}})
 		if err != nil || res.(UpdateResult).Created != (n == 0) || !hasEvent(b, event) {

@@ -52,8 +52,8 @@ func TestExplainNamesTaint(t *testing.T) {
 	r.offerTainted("large")
 	r.offer("small", offers.Resource{Name: "cpus", Value: 1.5}, offers.Resource{Name: "mem", Value: 1024})
 	r.wait(time.Minute)
-	spec, _ := r.m.st.Spec("/web")
-	e := explain.Explain(&r.m.st.View, r.cfg.Offers, spec, r.now, nil)
+	spec, _ := r.m.state.Spec("/web")
+	e := explain.Explain(&r.m.state.View, r.cfg.Offers, spec, r.now, nil)
 	const want = "would fit on large but for the taint gpu=true:NoSchedule"
 	if !strings.Contains(e.Text, want) || !strings.Contains(e.Diagnosis.Sentence, want) {
 		t.Errorf("Explain = %q and %q, want both to contain %q", e.Text, e.Diagnosis.Sentence, want)

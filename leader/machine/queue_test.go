@@ -24,7 +24,7 @@ func lastOf(s *state.QueueStats) map[string]state.LastOffer { return maps.Collec
 func TestStatistics(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","cpus":4}`)
-	if r.m.st.Stats("/web") != nil {
+	if r.m.state.Stats("/web") != nil {
 		t.Error("statistics without offers")
 	}
 	r.offer("a", cpus(1)...)
@@ -32,7 +32,7 @@ func TestStatistics(t *testing.T) {
 	r.offer("b", offers.Resource{Name: "mem", Value: 1})
 	r.now += 2000
 	r.offer("a", cpus(2)...)
-	s := r.m.st.Stats("/web")
+	s := r.m.state.Stats("/web")
 	if s == nil || s.Processed != 3 || s.Unused != 3 || s.LastUnused != r.now || len(lastOf(s)) != 2 ||
 		s.Funnel[offers.InsufficientCpus] != 3 {
 		t.Fatalf("offer statistics = %+v, want 3 offers unused for insufficient CPUs and 2 last offers", s)
@@ -56,21 +56,21 @@ func TestStatistics(t *testing.T) {
 	t.Run("a new attempt begins anew; what is over is kept for 10 min (D-12)", func(t *testing.T) {
 		r.now += 2000
 		id := r.launchAndRun("/web", "c")[0]
-		s := r.m.st.Stats("/web")
+		s := r.m.state.Stats("/web")
 		if s == nil || s.Processed != 4 || s.Unused != 3 || s.LastUsed != r.now {
 			t.Fatalf("offer statistics after the launch = %+v, want 4 processed and 3 unused", s)
 		}
 		r.status(id, "TASK_KILLED")
-		if s = r.m.st.Stats("/web"); s != nil && s.Processed > 0 {
+		if s = r.m.state.Stats("/web"); s != nil && s.Processed > 0 {
 			t.Errorf("a new attempt begins with %+v", s)
 		}
 		r.launchAndRun("/web", "c")
 		r.wait(599 * time.Second)
-		if r.m.st.Stats("/web") == nil {
+		if r.m.state.Stats("/web") == nil {
 			t.Error("dropped too early")
 		}
 		r.wait(2 * time.Second)
-		if r.m.st.Stats("/web") != nil {
+		if r.m.state.Stats("/web") != nil {
 			t.Error("kept for ever")
 		}
 	})
@@ -82,7 +82,7 @@ func TestStatistics(t *testing.T) {
 			list = append(list, r.offerOf(fmt.Sprintf("h%d", n), cpus(1)...))
 		}
 		r.do(EngineEvent{Event: offers.ResourceOffers{Offers: list}})
-		if s := r.m.st.Stats("/web"); s.Processed != 1200 || len(lastOf(s)) != 1000 {
+		if s := r.m.state.Stats("/web"); s.Processed != 1200 || len(lastOf(s)) != 1000 {
 			t.Errorf("%d processed, %d remembered", s.Processed, len(lastOf(s)))
 		}
 	})
@@ -98,7 +98,7 @@ func TestWaitingReasonIsLogged(t *testing.T) {
 	look := func(w *explain.Watch, details bool, length time.Duration) (out []string) {
 		for end := r.now.Add(length); r.now < end; {
 			r.wait(10 * time.Second)
-			for _, l := range w.Poll(&r.m.st.View, r.now, details) {
+			for _, l := range w.Poll(&r.m.state.View, r.now, details) {
 				out = append(out, fmt.Sprint(l.Detail, " ", l.Text))
 			}
 		}
@@ -199,7 +199,7 @@ func TestLateOfferIsMatched(t *testing.T) {
 			r.put(`{"id":"/web","instances":1}`)
 			b := &Batch{}
 			r.m.Step(r.now, EngineEvent{Event: offers.ResourceOffers{Offers: []offers.Offer{r.offerOf("a")}}}, b)
-			r.m.st.PutGroup(&core.Group{ID: "/filler"})
+			r.m.state.PutGroup(&core.Group{ID: "/filler"})
 			for more := true; more; more = r.m.HasPendingWork() {
 				r.now += 4000
 				r.m.Settle(r.now, b)

@@ -17,7 +17,7 @@ func (m *Machine) startReadinessProbes(i *core.Instance, app *core.App) {
 
 		m.activeProbes[key] = true
 		host, port := readinessTarget(app, i, check.PortName)
-		m.b.Probes = append(m.b.Probes, Probe{
+		m.batch.Probes = append(m.batch.Probes, Probe{
 			Readiness:        true,
 			Instance:         i.ID,
 			Task:             i.Tasks[0].ID,
@@ -46,12 +46,12 @@ func readinessTarget(app *core.App, i *core.Instance, name string) (string, int)
 // handleReadinessReport records the result of a readiness probe. Probing stops at the first ready result.
 func (m *Machine) handleReadinessReport(r ReadinessReport) {
 	key := probeKey{instance: r.Instance, check: 0, readiness: true}
-	i, ok := m.st.Instance(r.Instance)
+	i, ok := m.state.Instance(r.Instance)
 	if !ok || !m.activeProbes[key] || !isCurrentTask(i, r.Task) {
 		return
 	}
 
-	m.st.SetReadiness(state.Readiness{
+	m.state.SetReadiness(state.Readiness{
 		Name:        r.Name,
 		Task:        r.Task,
 		Instance:    r.Instance,

@@ -144,7 +144,7 @@ func (r *rig) otherEngine(unsupported string) {
 		e.Unsupported = func(core.RunSpec) []string { return []string{unsupported} }
 	}
 	r.cfg.Offers.Engines = append(r.cfg.Offers.Engines, e)
-	r.m = New(r.cfg, r.m.st)
+	r.m = New(r.cfg, r.m.state)
 	r.do(Begin{Seed: 1})
 	r.subscribe()
 }
@@ -160,7 +160,7 @@ var inLaunching = []situationCase{
 		"target", "it is bound to /server, which does not exist"},
 	{"no principal", func(r *rig) {
 		r.cfg.Offers.Principal = ""
-		r.m = New(r.cfg, r.m.st)
+		r.m = New(r.cfg, r.m.state)
 		r.do(Begin{Seed: 1})
 		r.subscribe()
 		r.put(db)
@@ -174,7 +174,7 @@ var inLaunching = []situationCase{
 	}, "delay", "is waiting for an offer; the last attempt failed on a: exit 1"},
 	{"launch tokens", func(r *rig) {
 		r.cfg.LaunchTokens = 1
-		r.m = New(r.cfg, r.m.st)
+		r.m = New(r.cfg, r.m.state)
 		r.do(Begin{Seed: 1})
 		r.subscribe()
 		r.put(`{"id":"/web","instances":2}`)
@@ -191,7 +191,7 @@ var inLaunching = []situationCase{
 		"and you can start it with orphaned or new volumes using DELETE /v2/apps/db/tasks/db.instance-"},
 	{"volumes that an unknown task uses", func(r *rig) {
 		r.status(r.resident(db), "TASK_KILLED")
-		r.m.st.PutUnknownTask(core.UnknownTask{ID: "db.newer", Spec: "/db"})
+		r.m.state.PutUnknownTask(core.UnknownTask{ID: "db.newer", Spec: "/db"})
 		r.sendOffers(r.dbOffer("a"))
 	}, "reservation", "an unknown task of /db may be using its volumes"},
 	{"a refused reservation", func(r *rig) {
@@ -346,7 +346,7 @@ var inRunning = []situationCase{
 	{"a resident whose reservation lacks a port", func(r *rig) {
 		id := r.resident(db)
 		// Validation rejects this change, but an imported state can contain it.
-		spec, _ := r.m.st.Spec("/db")
+		spec, _ := r.m.state.Spec("/db")
 		spec.(*core.App).PortDefinitions = []core.PortDefinition{{Port: 10000, Protocol: "tcp"}}
 		r.crash()
 		r.status(id, "TASK_RUNNING")
@@ -371,7 +371,7 @@ var inRunning = []situationCase{
 	}, "update", "run an outdated configuration"},
 	{"too many unreachable at once", func(r *rig) {
 		r.cfg.MaxReplacements = 1
-		r.m = New(r.cfg, r.m.st)
+		r.m = New(r.cfg, r.m.state)
 		r.do(Begin{Seed: 1})
 		r.subscribe()
 		for _, id := range r.deployRunning(`{"id":"/web","instances":2}`) {
@@ -446,7 +446,7 @@ func TestReasons(t *testing.T) {
 			c.prepare(r)
 			r.wait(1500 * time.Millisecond)
 			id := core.PathID("/web")
-			if _, ok := r.m.st.Spec(id); !ok {
+			if _, ok := r.m.state.Spec(id); !ok {
 				id = "/db"
 			}
 			e := r.explain(id)
@@ -464,24 +464,24 @@ func TestReasons(t *testing.T) {
 			if e.WaitingFor != "" {
 				want = []string{fmt.Sprintf("%s is waiting for %s: %s", id, e.WaitingFor, e.Text)}
 			}
-			if got := logLinesAbout(explain.NewWatch(r.cfg.Offers).Poll(&r.m.st.View, r.now, true), id); !slices.Equal(got,
+			if got := logLinesAbout(explain.NewWatch(r.cfg.Offers).Poll(&r.m.state.View, r.now, true), id); !slices.Equal(got,
 				want) {
 				t.Errorf("log: %q, explain: %q", got, want)
 			}
 			r.m.cfg.StallTimeoutMs = 0
-			for d := range r.m.st.Deployments() {
+			for d := range r.m.state.Deployments() {
 				for _, a := range d.CurrentActions() {
 					r.m.markDirty(a.Spec)
 				}
 			}
 			r.do(Tick{})
-			for d := range r.m.st.Deployments() {
-				s, ok := r.m.st.Stall(d.ID)
-				x := explain.Stall(&r.m.st.View, r.cfg.Offers, s, r.now, nil, false)
+			for d := range r.m.state.Deployments() {
+				s, ok := r.m.state.Stall(d.ID)
+				x := explain.Stall(&r.m.state.View, r.cfg.Offers, s, r.now, nil, false)
 				if !ok || x.WaitingFor == "" || s.Spec == id && x.Text != e.Text {
 					t.Errorf("stall: %+v %q: %s", s, x.WaitingFor, x.Text)
 				}
-				if b := explain.Stall(&r.m.st.View, r.cfg.Offers, s, r.now, nil,
+				if b := explain.Stall(&r.m.state.View, r.cfg.Offers, s, r.now, nil,
 					true); b.WaitingFor != x.WaitingFor && x.WaitingFor != "definition" {
 					t.Errorf("stall: %q, briefly %q", x.WaitingFor, b.WaitingFor)
 				}
@@ -503,7 +503,7 @@ func TestExplainRemovedUnreachableApp(t *testing.T) {
 		r := newRig(t)
 		r.status(r.resident(db), last)
 		r.change(deletion("/db"))
-		e := explain.Stall(&r.m.st.View, r.cfg.Offers, state.Stall{Spec: "/db"}, r.now, nil, true)
+		e := explain.Stall(&r.m.state.View, r.cfg.Offers, state.Stall{Spec: "/db"}, r.now, nil, true)
 		if !strings.HasSuffix(e.Text, want) {
 			t.Errorf("%s: explanation = %s, which has the wrong ending", last, e.Text)
 		}
@@ -516,7 +516,7 @@ func TestWatchContainsPanics(t *testing.T) {
 	r.put(`{"id":"/web"}`)
 	cfg := r.cfg.Offers
 	cfg.Engines = []offers.Engine{{Unsupported: func(core.RunSpec) []string { panic("a defect") }}}
-	if got := logLinesAbout(explain.NewWatch(cfg).Poll(&r.m.st.View, r.now, true), "/web"); len(got) != 1 ||
+	if got := logLinesAbout(explain.NewWatch(cfg).Poll(&r.m.state.View, r.now, true), "/web"); len(got) != 1 ||
 		!strings.HasSuffix(got[0], "a defect") {
 		t.Errorf("log: %q", got)
 	}

@@ -33,7 +33,7 @@ type reconciliation struct {
 // markReconciled records that the engine has reported a task's state.
 func (m *Machine) markReconciled(c *connection, t core.TaskID) {
 	c.reconciling.pending.Delete(t)
-	m.st.SetUnconfirmed(t, false)
+	m.state.SetUnconfirmed(t, false)
 	m.markEngineResponded(c)
 }
 
@@ -45,8 +45,8 @@ func (m *Machine) markEngineResponded(c *connection) {
 	}
 
 	c.reconciling.responded = true
-	for id := range m.st.AllCounts() {
-		if _, ok := m.st.Spec(id); !ok {
+	for id := range m.state.AllCounts() {
+		if _, ok := m.state.Spec(id); !ok {
 			m.markDirty(id)
 		}
 	}
@@ -73,7 +73,7 @@ func (m *Machine) deferUnknownStatus(c *connection, i *core.Instance, t *core.Ta
 		m.recordLoss(c, i)
 	}
 	c.reconciling.pending.Set(u.TaskID, u.AgentID)
-	m.st.SetUnconfirmed(u.TaskID, true)
+	m.state.SetUnconfirmed(u.TaskID, true)
 	m.timers.setIfEarlier(timerReconcileRetry, string(c.engine), m.now+reconcileRetryMs)
 
 	return true
@@ -150,7 +150,7 @@ func (m *Machine) settleReconciliation(c *connection) {
 func (m *Machine) collectPendingTasks(c *connection) bool {
 	r := &c.reconciling
 	seen := 0
-	for i := range m.st.InstancesFrom(r.nextInstance) {
+	for i := range m.state.InstancesFrom(r.nextInstance) {
 		if seen == reconcileBatchSize {
 			r.nextInstance = i.ID
 			return false

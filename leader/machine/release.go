@@ -16,7 +16,7 @@ const progressDeadlineMs = 300000
 
 // setRelease stores a new release of a spec, or ends the release if r is nil. The deadlines start again.
 func (m *Machine) setRelease(id core.PathID, r *core.Release) {
-	m.st.PutRelease(id, r)
+	m.state.PutRelease(id, r)
 	m.cancelCountdown(timerDeadline, string(id))
 	m.cancelCountdown(timerProgress, string(id))
 }
@@ -26,17 +26,17 @@ func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) {
 	actions := deployments.ActionsIn(u.Steps)
 	for _, c := range u.Changes {
 		if actions[c.ID] == "" {
-			m.st.PutRelease(c.ID, u.Releases[c.ID])
+			m.state.PutRelease(c.ID, u.Releases[c.ID])
 		} else {
 			m.setRelease(c.ID, u.Releases[c.ID])
 		}
 		m.markDirty(c.ID)
 
-		old, existed := m.st.Spec(c.ID)
+		old, existed := m.state.Spec(c.ID)
 		if s, exists := u.Target.Spec(c.ID); existed && exists {
 			m.carryStable(old, s, ch.RejectsCurrent())
 		} else {
-			m.st.PutStable(c.ID, core.StableVersions{})
+			m.state.PutStable(c.ID, core.StableVersions{})
 		}
 	}
 
@@ -46,30 +46,30 @@ func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) {
 		return
 	}
 	for _, id := range slices.Concat(ch.Unchanged, ch.Remove, ch.Restart) {
-		m.st.RemoveFailedDeploymentOf(id)
+		m.state.RemoveFailedDeploymentOf(id)
 	}
 	for _, s := range ch.Put {
-		m.st.RemoveFailedDeploymentOf(s.SpecID())
+		m.state.RemoveFailedDeploymentOf(s.SpecID())
 	}
 }
 
 // settleRelease starts the timeout of a spec's release, and lets a Waiting release begin when its turn has come in d.
 func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
-	r := *m.st.Release(id)
+	r := *m.state.Release(id)
 	if r.Policy.TimeoutSeconds > 0 {
 		m.startCountdown(timerDeadline, string(id), 1000*int64(r.Policy.TimeoutSeconds), m.appendEnginesOf(nil, id)...)
 	}
 
-	if r.State != core.ReleaseWaiting || hasLaterAction(d, id) || observed.UnfinishedDependency(&m.st.View, d, id) != "" {
+	if r.State != core.ReleaseWaiting || hasLaterAction(d, id) || observed.UnfinishedDependency(&m.state.View, d, id) != "" {
 		return
 	}
 
 	r.WaitsFor = nil
 	r.State = core.ReleaseRolling
-	if spec, _ := m.st.Spec(id); core.UnpromotedCanary(spec) != nil {
+	if spec, _ := m.state.Spec(id); core.UnpromotedCanary(spec) != nil {
 		r.State = core.ReleaseCanary
 	}
-	m.st.PutRelease(id, &r)
+	m.state.PutRelease(id, &r)
 	delete(m.deploys.stalls, stallKey{d.ID, id})
 
 	if r.Fallback == 0 { // A new spec has nothing to return to.
@@ -99,7 +99,7 @@ func (m *Machine) watchProgress(v *deployments.SpecView, decision deployments.De
 		graceEnd := i.ActiveSince + 1000*core.Timestamp(core.LongestGraceSeconds(v.Target))
 		if m.now < graceEnd {
 			m.timers.setIfEarlier(timerSpec, string(id), graceEnd)
-		} else if observed.HasFailedCheck(&m.st.View, i, m.now) {
+		} else if observed.HasFailedCheck(&m.state.View, i, m.now) {
 			m.retryElsewhere(i)
 		}
 	}
@@ -119,15 +119,15 @@ func (m *Machine) handleProgressDeadline(id core.PathID) {
 // stuckOnOneAgent returns the launched instances of a candidate that have not become available and may be retried. It returns
 // none if the candidate is stuck or has failed on more than one agent.
 func (m *Machine) stuckOnOneAgent(id core.PathID) (suspects []*core.Instance) {
-	spec, _ := m.st.Spec(id)
-	r := m.st.Release(id)
+	spec, _ := m.state.Spec(id)
+	r := m.state.Release(id)
 	agent := r.FailedOn
 	hasFailedOnSeveralAgents := agent == "" && r.Failures > 0
 	if hasFailedOnSeveralAgents {
 		return nil
 	}
 
-	for i := range m.st.InstancesOf(id) {
+	for i := range m.state.InstancesOf(id) {
 		isCandidate := i.Goal == core.GoalRunning && i.IsLaunched() && spec.SpecVersionInfo().IsUpToDate(i.Version)
 		if !isCandidate || m.availabilityOf(i) != core.Unproven {
 			continue
@@ -154,7 +154,7 @@ func (m *Machine) mayRetryElsewhere(i *core.Instance, spec core.RunSpec) bool {
 
 // retryElsewhere kills an instance of a candidate without counting a failure, and restarts the progress deadline.
 func (m *Machine) retryElsewhere(i *core.Instance) {
-	r := *m.st.Release(i.Spec)
+	r := *m.state.Release(i.Spec)
 	r.FailedOn = i.Agent.ID
 	m.setRelease(i.Spec, &r)
 	m.killToRestart(i, deployments.KilledForRetry)
@@ -169,10 +169,10 @@ func (m *Machine) appendEnginesOf(engines []core.Engine, id core.PathID) []core.
 		}
 	}
 
-	if spec, ok := m.st.Spec(id); ok {
+	if spec, ok := m.state.Spec(id); ok {
 		add(m.cfg.Offers.EngineOf(spec))
 	}
-	for i := range m.st.InstancesOf(id) {
+	for i := range m.state.InstancesOf(id) {
 		if i.Agent != nil && i.IsLaunched() {
 			add(i.Agent.Engine)
 		}
@@ -184,17 +184,17 @@ func (m *Machine) appendEnginesOf(engines []core.Engine, id core.PathID) []core.
 // countFailure counts a failed instance of the current definition against its trial or its release. Failures on a single agent
 // may be the fault of that agent. They fail a release only after a retry, and only if no candidate is launched elsewhere.
 func (m *Machine) countFailure(i *core.Instance) {
-	spec, exists := m.st.Spec(i.Spec)
+	spec, exists := m.state.Spec(i.Spec)
 	if !exists || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		return
 	}
 
 	// A version that fails during its trial is not stable.
-	if versions := m.st.Stable(i.Spec); m.now < versions.TrialEndsAt {
-		m.st.PutStable(i.Spec, *versions.BeforeTrial)
+	if versions := m.state.Stable(i.Spec); m.now < versions.TrialEndsAt {
+		m.state.PutStable(i.Spec, *versions.BeforeTrial)
 	}
 
-	current := m.st.Release(i.Spec)
+	current := m.state.Release(i.Spec)
 	if current == nil || current.Policy.Failures == 0 {
 		return
 	}
@@ -207,7 +207,7 @@ func (m *Machine) countFailure(i *core.Instance) {
 	} else if r.FailedOn != i.Agent.ID {
 		r.FailedOn = ""
 	}
-	m.st.PutRelease(i.Spec, &r)
+	m.state.PutRelease(i.Spec, &r)
 
 	isAgentSuspected := r.FailedOn != ""
 	if isAgentSuspected && m.mayRetryElsewhere(i, spec) {
@@ -226,7 +226,7 @@ func (m *Machine) countFailure(i *core.Instance) {
 // hasLaunchElsewhere reports whether the spec of a failed instance has a launch on another agent. Once the failed instance
 // has been retried, only a launch of the candidate counts.
 func (m *Machine) hasLaunchElsewhere(failed *core.Instance, candidate core.RunSpec) bool {
-	for other := range m.st.InstancesOf(failed.Spec) {
+	for other := range m.state.InstancesOf(failed.Spec) {
 		if !other.IsLaunched() || other.Agent.ID == failed.Agent.ID {
 			continue
 		}
@@ -241,20 +241,20 @@ func (m *Machine) hasLaunchElsewhere(failed *core.Instance, candidate core.RunSp
 
 // recordRequestedKill records in a Rolling release that a user has killed one of the instances that it replaces.
 func (m *Machine) recordRequestedKill(i *core.Instance) {
-	spec, _ := m.st.Spec(i.Spec)
-	current := m.st.Release(i.Spec)
+	spec, _ := m.state.Spec(i.Spec)
+	current := m.state.Release(i.Spec)
 	if current.Is(core.ReleaseRolling) && !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		r := *current
 		r.HasKilledOld = true
-		m.st.PutRelease(i.Spec, &r)
+		m.state.PutRelease(i.Spec, &r)
 	}
 }
 
 // trackHealthyTime handles a successful probe of an instance that may be in its minimum healthy time. If the next regular
 // probe would come after the end of that time, it is moved forward, so that a long interval does not delay the release.
 func (m *Machine) trackHealthyTime(i *core.Instance, app *core.App, check int, before, after state.HealthResult) {
-	r := m.st.Release(i.Spec)
-	target, _ := m.st.Spec(i.Spec)
+	r := m.state.Release(i.Spec)
+	target, _ := m.state.Spec(i.Spec)
 	if r == nil || !target.SpecVersionInfo().IsUpToDate(i.Version) {
 		return
 	}
@@ -269,24 +269,24 @@ func (m *Machine) trackHealthyTime(i *core.Instance, app *core.App, check int, b
 	case remainingMs <= 0:
 		m.markDirty(i.Spec)
 	case remainingMs < 1000*int64(app.HealthChecks[check].IntervalSeconds):
-		first := len(m.b.Probes)
+		first := len(m.batch.Probes)
 		delete(m.activeProbes, probeKey{instance: i.ID, check: check})
 		m.startProbes(i)
-		for n := range m.b.Probes[first:] {
-			m.b.Probes[first+n].InitialDelayMs = remainingMs
+		for n := range m.batch.Probes[first:] {
+			m.batch.Probes[first+n].InitialDelayMs = remainingMs
 		}
 	}
 }
 
 // failRelease withdraws the release of a spec and the releases that wait for it. A spec without a stable version keeps retrying.
 func (m *Machine) failRelease(id core.PathID, reason string) {
-	d, isHeld := m.st.HolderOf(id)
-	if !isHeld || m.st.Stable(id).Stable == 0 {
+	d, isHeld := m.state.HolderOf(id)
+	if !isHeld || m.state.Stable(id).Stable == 0 {
 		return
 	}
 
 	ch := core.Change{Rollback: true, Force: true, By: core.Author{Client: core.ClientServer}}
-	deployments.Withdraw(&m.st.View, id, &ch)
+	deployments.Withdraw(&m.state.View, id, &ch)
 	_, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, reason: reason})
 	m.logRollback(d, reason, err)
 }

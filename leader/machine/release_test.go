@@ -41,12 +41,12 @@ func TestFailedReleaseRestoresTheCountAndStaysListed(t *testing.T) {
 	r.wantCommands("after the deadline", "/web", "map[old:10]")
 	r.change(core.Change{Put: []core.RunSpec{r.currentApp("/web").WithInstances(9)}, IsScaling: true})
 	r.converge("a", "/web")
-	if listed := r.m.st.ListedDeployments(); len(listed) != 1 || listed[0].ID != id {
+	if listed := r.m.state.ListedDeployments(); len(listed) != 1 || listed[0].ID != id {
 		t.Fatalf("listed deployments = %v, want only %s", listed, id)
 	}
 	r.mustRequest(CancelDeployment{ID: id})
 	r.wantDefinition("/web", "old x9")
-	if listed := r.m.st.ListedDeployments(); len(listed) > 0 {
+	if listed := r.m.state.ListedDeployments(); len(listed) > 0 {
 		t.Errorf("listed deployments after the cancellation = %v, want none", listed)
 	}
 }
@@ -98,7 +98,7 @@ func TestVersionThatFailsItsTrialIsNotStable(t *testing.T) {
 	r.scale("/web", 0, core.Author{})
 	r.crash()
 	r.wait(time.Hour)
-	if stable, _ := r.m.st.StableSpec("/web"); stable == nil || *stable.(*core.App).Cmd != "old" {
+	if stable, _ := r.m.state.StableSpec("/web"); stable == nil || *stable.(*core.App).Cmd != "old" {
 		t.Errorf("stable version = %+v, want the command old", stable)
 	}
 }
@@ -107,10 +107,10 @@ func TestSecondRollbackDoesNotReturn(t *testing.T) {
 	r, _ := newReleaseRig(t, 1)
 	r.put(`{"id":"/web","cmd":"bug"}`)
 	r.converge("a", "/web")
-	good, _ := explain.LastGoodVersion(&r.m.st.View, r.currentApp("/web"))
+	good, _ := explain.LastGoodVersion(&r.m.state.View, r.currentApp("/web"))
 	r.change(core.Change{Put: []core.RunSpec{good}, Restores: true})
 	r.wantDefinition("/web", "old x1")
-	if next, exists := explain.LastGoodVersion(&r.m.st.View, r.currentApp("/web")); exists {
+	if next, exists := explain.LastGoodVersion(&r.m.state.View, r.currentApp("/web")); exists {
 		t.Errorf("a second rollback restores %+v, want nothing", next)
 	}
 }
@@ -134,7 +134,7 @@ func TestDependentFollowsAReplacedCandidate(t *testing.T) {
 		}
 		r.converge("a", "/web", "/ui")
 		r.wantCommands(ending, "/ui", want)
-		if listed := r.m.st.ListedDeployments(); len(listed) > 0 {
+		if listed := r.m.state.ListedDeployments(); len(listed) > 0 {
 			t.Errorf("%s: listed deployments = %v, want none", ending, listed)
 		}
 	}
@@ -157,7 +157,7 @@ func TestDefaultPolicyYieldsToTheLabel(t *testing.T) {
 		r, _ := newReleaseRig(t, 1)
 		r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","labels":{`+labels+`}}`)},
 			RollbackPolicy: core.RollbackPolicy{Failures: 1, IsDefault: true}})
-		if got := r.m.st.Release("/web") != nil; got != want {
+		if got := r.m.state.Release("/web") != nil; got != want {
 			t.Errorf("labels {%s}: has a release = %t, want %t", labels, got, want)
 		}
 	}

@@ -12,14 +12,14 @@ import (
 )
 
 func (r *rig) versionNumbers(id core.PathID) (numbers []int) {
-	for _, s := range r.m.st.SpecVersions(id) {
+	for _, s := range r.m.state.SpecVersions(id) {
 		numbers = append(numbers, s.SpecVersionInfo().Number)
 	}
 	return numbers
 }
 
 func (r *rig) currentApp(id core.PathID) *core.App {
-	app, _ := core.Lookup[*core.App](&r.m.st.View, id)
+	app, _ := core.Lookup[*core.App](&r.m.state.View, id)
 	return app
 }
 
@@ -59,7 +59,7 @@ func TestRequestedCanariesAreAdditional(t *testing.T) {
 			t.Helper()
 			r.launchAndRun("/web", "b")
 			r.wait(time.Minute)
-			kept := deployments.CountOutdated(r.currentApp("/web"), r.m.st.InstancesOf("/web"))
+			kept := deployments.CountOutdated(r.currentApp("/web"), r.m.state.InstancesOf("/web"))
 			canaries, waiting := len(r.ids("/web"))-kept, r.explain("/web").WaitingFor
 			if kept != wantOld || canaries != want || waiting != "promotion" {
 				t.Errorf("%+v %s: %d old instances, %d canaries, waiting for %q; want %d, %d, promotion", c, when, kept,
@@ -82,7 +82,7 @@ func TestCanariesLeaveAnOldInstance(t *testing.T) {
 		}
 		res, _ := r.change(ch)
 		r.wait(time.Minute)
-		_, isWaiting := r.m.st.Deployment(res.Deployment)
+		_, isWaiting := r.m.state.Deployment(res.Deployment)
 		if !isWaiting || r.get(old[0]).Goal != core.GoalRunning || len(r.otherInstances("/web", old)) > 0 {
 			t.Errorf("label %t: want only the old instance, and a deployment that waits for the promotion", isLabel)
 		}

@@ -69,7 +69,7 @@ func (m *Machine) pruneExpunged() {
 // becomes reachable again.
 func (m *Machine) rememberExpunged(i *core.Instance) {
 	if i.Goal == core.GoalRunning && m.now < m.limiter.resetAt && len(m.limiter.expunged) < m.cfg.MaxReplacements {
-		alive, known := m.st.LastAlive(i.ID)
+		alive, known := m.state.LastAlive(i.ID)
 		m.limiter.expunged[i.ID] = expungedInstance{instance: i, at: m.now, alive: alive, healthKnown: known}
 	}
 }
@@ -86,7 +86,7 @@ func (m *Machine) restoreExpunged(id core.InstanceID, task core.TaskID, cond cor
 	i := expunged.instance
 	delete(m.limiter.expunged, id)
 
-	spec, ok := m.st.Spec(i.Spec)
+	spec, ok := m.state.Spec(i.Spec)
 	if !ok || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (m *Machine) restoreExpunged(id core.InstanceID, task core.TaskID, cond cor
 
 	m.putInstance(i)
 	if expunged.healthKnown {
-		m.st.SetLastAlive(i.ID, expunged.alive)
+		m.state.SetLastAlive(i.ID, expunged.alive)
 	}
 	return i
 }
@@ -108,7 +108,7 @@ func (m *Machine) restoreExpunged(id core.InstanceID, task core.TaskID, cond cor
 // withdrawReplacement removes a waiting instance that would replace i and has never been launched. It reports whether
 // there was such an instance.
 func (m *Machine) withdrawReplacement(i *core.Instance) bool {
-	for waiting := range m.st.WaitingOf(i.Spec) {
+	for waiting := range m.state.WaitingOf(i.Spec) {
 		if !waiting.IsDurable() && waiting.Role == i.Role {
 			m.setGoal(waiting, core.GoalDecommissioned, "Returned")
 			return true

@@ -116,7 +116,7 @@ func (m *Machine) isSpecUnreadable(id core.PathID) bool {
 	if !m.cfg.UnreadableSpecs[id] {
 		return false
 	}
-	_, exists := m.st.Spec(id)
+	_, exists := m.state.Spec(id)
 	return !exists
 }
 
@@ -146,7 +146,7 @@ func (m *Machine) checkMissingReservations(o *offers.Offer, offered []string) {
 			return false
 		}
 
-		i, ok := m.st.Instance(release.id)
+		i, ok := m.state.Instance(release.id)
 		isOtherRole := o.Role != "" && release.role != o.Role
 		if !ok || isOtherRole || slices.Contains(offered, i.Reservation.ID) {
 			return true
@@ -178,7 +178,7 @@ func (m *Machine) onUnreserveTimer(key string) {
 	if !ok {
 		return
 	}
-	i, ok := m.st.Instance(release.id)
+	i, ok := m.state.Instance(release.id)
 	if !ok {
 		return
 	}
@@ -212,7 +212,7 @@ func (m *Machine) armReservation(i *core.Instance) {
 // onReservationTimer decommissions an instance whose new reservation was not used in time. The resources are released
 // when they are offered again, and the next reconciliation of the spec creates a replacement.
 func (m *Machine) onReservationTimer(id core.InstanceID) {
-	i, ok := m.st.Instance(id)
+	i, ok := m.state.Instance(id)
 	if !ok || i.IsLaunched() {
 		return
 	}
@@ -227,13 +227,13 @@ func (m *Machine) onReservationTimer(id core.InstanceID) {
 func (m *Machine) instanceOfReservation(id string, volumes []core.Volume) (*core.Instance, bool) {
 	hasVolumes := func(i *core.Instance) bool { return len(volumes) == 0 || i.Reservation.HasVolumeOf(volumes) }
 
-	own, known := m.st.Instance(core.InstanceID(id))
+	own, known := m.state.Instance(core.InstanceID(id))
 	if known && hasVolumes(own) {
 		return own, true
 	}
 
 	for _, other := range m.reservations.instancesByID[id] {
-		if i, ok := m.st.Instance(other); ok && hasVolumes(i) {
+		if i, ok := m.state.Instance(other); ok && hasVolumes(i) {
 			return i, true
 		}
 	}

@@ -115,7 +115,7 @@ func TestRollbackAfterTerminationKeepsVolumes(t *testing.T) {
 				r.status(id, "TASK_KILLED")
 			}
 			b := r.sendOffers(r.dbOffer("a", id))
-			if _, open := r.m.st.Deployment(res.Deployment); !open {
+			if _, open := r.m.state.Deployment(res.Deployment); !open {
 				t.Fatal("the deployment finished without waiting for /web")
 			}
 			r.mustRequest(CancelDeployment{ID: res.Deployment})
@@ -202,9 +202,9 @@ func TestResidentLifecycle(t *testing.T) {
 	if b = r.sendOffers(r.dbOffer("b")); len(calls[offers.Accept](b)) > 0 {
 		t.Error("the instance accepted an offer without its reservation")
 	}
-	if s := r.m.st.Stats("/db"); s == nil || s.Funnel[offers.NoCorrespondingReservationFound] != 1 {
+	if s := r.m.state.Stats("/db"); s == nil || s.Funnel[offers.NoCorrespondingReservationFound] != 1 {
 		r.wait(2 * time.Second)
-		if s = r.m.st.Stats("/db"); s == nil || s.Funnel[offers.NoCorrespondingReservationFound] != 1 {
+		if s = r.m.state.Stats("/db"); s == nil || s.Funnel[offers.NoCorrespondingReservationFound] != 1 {
 			t.Errorf("offer statistics = %+v, want 1 offer declined with NoCorrespondingReservationFound", s)
 		}
 	}
@@ -458,7 +458,7 @@ func TestOldReservation(t *testing.T) {
 	old := *c.Reservation
 	old.ID = "db.00000000-0000-1000-8000-000000000000"
 	c.Reservation = &old
-	r.m.st.PutInstance(c)
+	r.m.state.PutInstance(c)
 	r.status(id, "TASK_KILLED")
 	b := r.sendOffers(r.dbOffer("a", id))
 	if d, u := countReleased(b); d+u > 0 || !slices.Equal(launches(b), []core.TaskID{id.TaskID("_app", 2)}) {
@@ -632,7 +632,7 @@ func TestUnreadableDefinitionIsNotDeleted(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.UnreadableSpecs = map[core.PathID]bool{"/db": true} })
 	id := r.resident(db)
 	st := state.New()
-	for _, w := range r.m.st.DurableRows() {
+	for _, w := range r.m.state.DurableRows() {
 		if w.Table == state.TableSpec || w.Table == state.TableVersion {
 			continue
 		}

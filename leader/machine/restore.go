@@ -79,19 +79,19 @@ func (m *Machine) restore(r Restore) (UpdateResult, error) {
 		return UpdateResult{}, err
 	}
 
-	result, err := m.applyChange(r.Change(&m.st.View), nil, rollback{})
+	result, err := m.applyChange(r.Change(&m.state.View), nil, rollback{})
 	if err != nil {
 		return result, err
 	}
 
-	for _, e := range slices.Collect(m.st.Jobs("")) {
+	for _, e := range slices.Collect(m.state.Jobs("")) {
 		if _, isKept := r.Backup.Job(e.Key); !isKept {
 			m.removeJob(e.Key)
 		}
 	}
 
 	for e := range r.Backup.Jobs("") {
-		current, exists := m.st.Job(e.Key)
+		current, exists := m.state.Job(e.Key)
 		if exists && current.Version == e.Version {
 			continue
 		}
@@ -100,12 +100,12 @@ func (m *Machine) restore(r Restore) (UpdateResult, error) {
 		if !exists { // The job continues with its counters, and does not catch up on the time for which it was deleted.
 			saved := e.State
 			saved.HandledUntil = m.now
-			m.st.PutJobState(e.Key, saved)
+			m.state.PutJobState(e.Key, saved)
 		}
 	}
 
 	if r.WithTokens {
-		m.st.AddMissingTokens(r.Backup)
+		m.state.AddMissingTokens(r.Backup)
 	}
 	return result, nil
 }

@@ -51,7 +51,7 @@ func (r *rig) relaunchTasks(id core.InstanceID) (ids []core.TaskID) {
 func TestRestoreSkipsTaskNumbers(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(`{"id":"/web"}`)[0]
-	backup := r.m.st.DurableRows()
+	backup := r.m.state.DurableRows()
 	used := r.relaunchTasks(id)
 	if want := id.TaskID(core.AppContainer, 2); !slices.Equal(used, []core.TaskID{want}) {
 		t.Fatalf("an ordinary relaunch has the IDs %v, want %s", used, want)
@@ -61,7 +61,7 @@ func TestRestoreSkipsTaskNumbers(t *testing.T) {
 		if clockChange != 0 {
 			r.now += clockChange
 			r.force(`{"id":"/web","cmd":"changed"}`)
-			current = r.m.st
+			current = r.m.state
 		}
 		r.continueFrom(backup, current)
 		for range 2 {
@@ -161,10 +161,10 @@ func TestUnknownTaskBlocksItsExclusiveJob(t *testing.T) {
 
 func TestRestoreRepeatsNoScheduledRun(t *testing.T) {
 	r := newRigWithMinutelyJob(t, false)
-	backup := r.m.st.DurableRows()
+	backup := r.m.state.DurableRows()
 	r.wait(time.Minute)
 	r.wantLaunches(1)
-	r.continueFrom(backup, r.m.st)
+	r.continueFrom(backup, r.m.state)
 	r.wait(time.Second)
 	r.wantLaunches(0)
 	r.wait(time.Minute)

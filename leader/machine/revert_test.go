@@ -33,7 +33,7 @@ func TestRevertOfHalfARollout(t *testing.T) {
 			return res.Deployment
 		}, "old 4"},
 		"stopped and put again": {"", func(r *rig) string {
-			d, _ := r.m.st.DeploymentOf("/web")
+			d, _ := r.m.state.DeploymentOf("/web")
 			r.mustRequest(CancelDeployment{ID: d.ID, Force: true})
 			res, _ := r.put(app("new", 4, ""))
 			return res.Deployment
@@ -51,7 +51,7 @@ func TestRevertOfHalfARollout(t *testing.T) {
 			if _, _, err := r.request(CancelDeployment{ID: deployment}); err != nil {
 				t.Fatal(err)
 			}
-			s, _ := r.m.st.Spec("/web")
+			s, _ := r.m.state.Spec("/web")
 			if got := fmt.Sprint(*s.(*core.App).Cmd, " ", s.InstanceCount()); got != c.want {
 				t.Errorf("back to %s, want %s", got, c.want)
 			}

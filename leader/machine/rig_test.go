@@ -74,7 +74,7 @@ func (r *rig) do(ev Input) *Batch {
 // reconciliation (I11). It runs after every event of every test.
 func (r *rig) checkNoPendingWork() {
 	r.t.Helper()
-	st := &r.m.st.View
+	st := &r.m.state.View
 	for spec := range st.SpecsBelow(core.Root) {
 		id := spec.SpecID()
 		d, locked := st.HolderOf(id)
@@ -126,7 +126,7 @@ func (r *rig) crash() *Batch {
 // reload simulates a failover to a new leader that has not yet connected to the master.
 func (r *rig) reload() *Batch {
 	st := state.New()
-	for _, w := range r.m.st.DurableRows() {
+	for _, w := range r.m.state.DurableRows() {
 		if err := st.Load(w); err != nil {
 			r.t.Fatal(err)
 		}
@@ -159,7 +159,7 @@ func (r *rig) mustRequest(c Command) {
 // change submits a change of the tree that must be accepted.
 func (r *rig) change(ch core.Change) (UpdateResult, *Batch) {
 	r.t.Helper()
-	res, b, err := r.request(UpdateTree{Base: r.m.st.TreeVersion(), Change: ch})
+	res, b, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: ch})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -231,7 +231,7 @@ func ofTask(id core.TaskID) func(*offers.StatusUpdate) {
 
 func (r *rig) get(id core.InstanceID) *core.Instance {
 	r.t.Helper()
-	i, ok := r.m.st.Instance(id)
+	i, ok := r.m.state.Instance(id)
 	if !ok {
 		r.t.Fatalf("instance %s is gone", id)
 	}
@@ -239,12 +239,12 @@ func (r *rig) get(id core.InstanceID) *core.Instance {
 }
 
 func (r *rig) isExpunged(id core.InstanceID) bool {
-	_, ok := r.m.st.Instance(id)
+	_, ok := r.m.state.Instance(id)
 	return !ok
 }
 
 func (r *rig) ids(spec core.PathID) (out []core.InstanceID) {
-	for i := range r.m.st.InstancesOf(spec) {
+	for i := range r.m.state.InstancesOf(spec) {
 		out = append(out, i.ID)
 	}
 	return out

@@ -82,7 +82,7 @@ func (m *Machine) suspendRejectedRoles(c *connection, roles []string, reason str
 		s.retryAfter = m.now + roleRetryMs
 		s.revived = false
 		s.repeatReviveAt = 0
-		m.st.SetRoleRejection(c.engine, r, cmp.Or(reason, "the master rejected the role"))
+		m.state.SetRoleRejection(c.engine, r, cmp.Or(reason, "the master rejected the role"))
 		m.timers.setIfEarlier(timerRevive, "", s.retryAfter)
 	}
 
@@ -95,7 +95,7 @@ func (m *Machine) retryRejectedRoles(c *connection) {
 		if s.rejected && m.now >= s.retryAfter {
 			s.rejected = false
 			s.needsRevive = true
-			m.st.SetRoleRejection(c.engine, role, "")
+			m.state.SetRoleRejection(c.engine, role, "")
 		}
 		return true
 	})
@@ -109,10 +109,10 @@ func (m *Machine) sweepRoles() {
 	m.rolesSweptAt = m.now
 
 	used := map[string]bool{m.cfg.MesosRole: true}
-	for s := range m.st.SpecsBelow(core.Root) {
+	for s := range m.state.SpecsBelow(core.Root) {
 		used[s.SpecRole()] = true
 	}
-	for i := range m.st.Instances() {
+	for i := range m.state.Instances() {
 		used[i.Role] = true
 	}
 
@@ -126,7 +126,7 @@ func (m *Machine) sweepRoles() {
 				s.idleSince = m.now
 			case m.now >= s.idleSince+roleIdleMs:
 				c.roles.Delete(role)
-				m.st.SetRoleRejection(c.engine, role, "")
+				m.state.SetRoleRejection(c.engine, role, "")
 			}
 		}
 	}

@@ -18,7 +18,7 @@ func TestRegistration(t *testing.T) {
 	r.do(Begin{Seed: 1})
 	b := r.subscribe()
 	if want := []string{"scheduler_registered_event"}; !slices.Equal(eventTypes(b), want) ||
-		r.m.st.Connection(core.Mesos).FrameworkID != "fw" || len(b.Writes) != 1 {
+		r.m.state.Connection(core.Mesos).FrameworkID != "fw" || len(b.Writes) != 1 {
 		t.Errorf("first: %v, %+v", eventTypes(b), b.Writes)
 	}
 	if body, ok := b.Events[0].Body.(core.SchedulerRegistered); !ok || body.FrameworkID != "fw" ||
@@ -27,7 +27,7 @@ func TestRegistration(t *testing.T) {
 	}
 	b = r.do(EngineEvent{Event: offers.Disconnected{Reason: "x"}})
 	if want := []string{"scheduler_disconnected_event"}; !slices.Equal(eventTypes(b), want) ||
-		r.m.st.Connection(core.Mesos).Connected {
+		r.m.state.Connection(core.Mesos).Connected {
 		t.Errorf("lost: %v", eventTypes(b))
 	}
 	if b = r.do(EngineEvent{Event: offers.Disconnected{Reason: "x"}}); len(b.Events) > 0 {
@@ -35,7 +35,7 @@ func TestRegistration(t *testing.T) {
 	}
 	b = r.subscribe()
 	if want := []string{"scheduler_reregistered_event"}; !slices.Equal(eventTypes(b), want) ||
-		!r.m.st.Connection(core.Mesos).Connected {
+		!r.m.state.Connection(core.Mesos).Connected {
 		t.Errorf("unexpected events after reconnecting: %v", eventTypes(b))
 	}
 	if u := calls[offers.UpdateFramework](b); len(u) != 1 || !slices.Equal(u[0].Roles, []string{"*"}) ||
@@ -186,7 +186,7 @@ func TestRoles(t *testing.T) {
 	if b = r.offer("a"); len(launches(b)) != 0 {
 		t.Error("launched on an offer of another role")
 	}
-	if s := r.m.st.Stats("/dev/web"); s != nil && s.Processed > 0 { // 4.5: offers for other roles are not counted
+	if s := r.m.state.Stats("/dev/web"); s != nil && s.Processed > 0 { // 4.5: offers for other roles are not counted
 		t.Errorf("offer statistics = %+v, want no processed offers", s)
 	}
 	o := r.offerOf("a")
@@ -220,7 +220,7 @@ func TestRejectedRole(t *testing.T) {
 	if u := calls[offers.UpdateFramework](b); len(u) != 1 || !slices.Equal(u[0].Roles, []string{"*"}) {
 		t.Fatalf("calls = %+v, want one UpdateFramework with only role *", b.Calls)
 	}
-	if why, refused := r.m.st.RoleRejection("dev"); !refused || why != "not authorized" {
+	if why, refused := r.m.state.RoleRejection("dev"); !refused || why != "not authorized" {
 		t.Errorf("rejection of role dev = %q, want \"not authorized\"", why)
 	}
 	r.put(`{"id":"/web"}`)
@@ -235,7 +235,7 @@ func TestRejectedRole(t *testing.T) {
 		len(u[0].Suppressed) != 1 {
 		t.Errorf("UpdateFramework calls = %+v, want one with roles [* dev] and one of them suppressed", u)
 	}
-	if _, refused := r.m.st.RoleRejection("dev"); refused {
+	if _, refused := r.m.state.RoleRejection("dev"); refused {
 		t.Error("still marked")
 	}
 	b = r.do(EngineEvent{Event: offers.RoleRejected{Roles: []string{"dev"}}})

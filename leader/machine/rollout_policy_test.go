@@ -23,7 +23,7 @@ func TestRollbackPolicyOfRequestAndLabel(t *testing.T) {
 		}
 		expectNewVersion := func(r *rig, situation string, want bool) {
 			t.Helper()
-			spec, exists := r.m.st.Spec("/web")
+			spec, exists := r.m.state.Spec("/web")
 			if got := exists && *spec.(*core.App).Cmd == "new"; got != want {
 				t.Errorf("label %t, %s: the new version is current = %t, want %t", isLabel, situation, got, want)
 			}

@@ -40,7 +40,7 @@ func (m *Machine) startRun(key core.JobKey, r core.Run) *core.Run {
 	for ; ; nonce++ {
 		r.ID = core.NewRunID(e.Job, cmp.Or(r.ScheduledAt, r.CreatedAt), nonce)
 		_, isUsedByJob := e.Run(r.ID)
-		_, isPathUsed := m.st.LiveRun(r.Path())
+		_, isPathUsed := m.state.LiveRun(r.Path())
 		if !isUsedByJob && !isPathUsed {
 			break
 		}
@@ -61,7 +61,7 @@ func (m *Machine) startRun(key core.JobKey, r core.Run) *core.Run {
 
 // putRun stores a run and queues it for reconciliation.
 func (m *Machine) putRun(r core.Run) *core.Run {
-	m.st.PutRun(&r)
+	m.state.PutRun(&r)
 	m.jobs.runs.add(r.Path())
 	return &r
 }
@@ -70,14 +70,14 @@ func (m *Machine) putRun(r core.Run) *core.Run {
 // the timeout, or advances the workflow.
 func (m *Machine) settleRun(path core.PathID) {
 	m.timers.cancel(timerRun, string(path))
-	r, ok := m.st.LiveRun(path)
+	r, ok := m.state.LiveRun(path)
 	if !ok {
 		m.stopOrphans(path)
 		return
 	}
 
-	j, task := m.st.TaskOf(r)
-	i := m.st.InstanceOfRun(r)
+	j, task := m.state.TaskOf(r)
+	i := m.state.InstanceOfRun(r)
 	switch {
 	case j == nil:
 		if i != nil && !i.IsLaunched() {
@@ -110,7 +110,7 @@ func (m *Machine) settleWaitingRun(r *core.Run, j *core.Job, task *core.JobTask,
 	case hasStartingDeadline(r, j) && m.hasTimePassed(r, r.ScheduledAt.Add(ms(j.Schedule.DeadlineMs))):
 		m.finishRun(*r, core.StateFailed,
 			fmt.Sprintf("it was not launched within its starting deadline of %v", ms(j.Schedule.DeadlineMs)))
-	case m.st.BlockingTask(r.Job) != "":
+	case m.state.BlockingTask(r.Job) != "":
 		if i != nil {
 			m.setGoal(i, core.GoalDecommissioned, killReasonStopped)
 		}
@@ -156,7 +156,7 @@ func (m *Machine) updateWaitingRun(r core.Run, old *core.JobTask) {
 		return
 	}
 
-	if i := m.st.InstanceOfRun(&r); i != nil {
+	if i := m.state.InstanceOfRun(&r); i != nil {
 		m.setGoal(i, core.GoalDecommissioned, killReasonStopped)
 	}
 	r.Version = e.Version
@@ -210,7 +210,7 @@ func (m *Machine) settleReport(r *core.Run, t *core.JobTask) {
 
 // runSpec returns the definition of a run's instance without the run's environment.
 func (m *Machine) runSpec(i *core.Instance) *core.App {
-	a := m.st.RequirementsOfRun(i)
+	a := m.state.RequirementsOfRun(i)
 	seconds := int(ms(m.cfg.Jobs.UnreachableMs).Seconds())
 	a.UnreachableStrategy = core.UnreachableStrategy{InactiveAfterSeconds: seconds, ExpungeAfterSeconds: seconds}
 	return a
@@ -219,10 +219,10 @@ func (m *Machine) runSpec(i *core.Instance) *core.App {
 // launchSpecOfRun returns the definition that a run's instance is launched with. The environment can be large, so the
 // definition is built only when an offer fits and is not cached.
 func (m *Machine) launchSpecOfRun(i *core.Instance) *core.App {
-	a := m.st.AppOfRun(i)
+	a := m.state.AppOfRun(i)
 	a.UnreachableStrategy = m.runSpec(i).UnreachableStrategy
 
-	r, ok := m.st.LiveRun(i.Spec)
+	r, ok := m.state.LiveRun(i.Spec)
 	if !ok || r.Element == nil || a.Env == nil {
 		return a
 	}
@@ -238,13 +238,13 @@ func (m *Machine) launchSpecOfRun(i *core.Instance) *core.App {
 
 // applyChronosSettings sets the task name and the custom executor of a Chronos job's task as Chronos does.
 func (m *Machine) applyChronosSettings(path core.PathID, task *offers.TaskInfo) {
-	r, ok := m.st.LiveRun(path)
+	r, ok := m.state.LiveRun(path)
 	if !ok || r.Job.Dialect() != core.Chronos {
 		return
 	}
 
 	task.Name = "ChronosTask:" + r.Job.Name()
-	if _, t := m.st.TaskOf(r); t != nil && t.Executor != "" && task.Executor != nil {
+	if _, t := m.state.TaskOf(r); t != nil && t.Executor != "" && task.Executor != nil {
 		task.Executor.Command.Value = &t.Executor
 		task.Data = []byte(t.Data)
 	}
@@ -255,7 +255,7 @@ func (m *Machine) applyChronosSettings(path core.PathID, task *offers.TaskInfo) 
 // instance again.
 func (m *Machine) updateAttempt(old, updated *core.Instance) {
 	status := updated.Tasks[0].Status
-	r, known := m.st.LiveRun(updated.Spec)
+	r, known := m.state.LiveRun(updated.Spec)
 	if known && updated.Condition != old.Condition {
 		m.publishRun(core.RunUpdated, r, core.JobEvent{
 			Attempt: r.Attempts + 1,
@@ -312,11 +312,11 @@ func isForgottenByAgent(s *core.TaskStatus) bool {
 // finishLaunch updates a run with the outcome of its instance's launch. It is called in the batch that expunges the
 // instance. updateAttempt marks a task that was never launched by setting its condition to Scheduled.
 func (m *Machine) finishLaunch(i *core.Instance) {
-	stored, ok := m.st.LiveRun(i.Spec)
+	stored, ok := m.state.LiveRun(i.Spec)
 	if !ok || len(i.Tasks) == 0 {
 		return
 	}
-	_, t := m.st.TaskOf(stored)
+	_, t := m.state.TaskOf(stored)
 	if t == nil {
 		return
 	}
@@ -441,7 +441,7 @@ func (m *Machine) failAttempt(r core.Run, t *core.JobTask, reason string, lost b
 
 // finishRun stores the result of a run and kills its remaining tasks.
 func (m *Machine) finishRun(r core.Run, result core.RunState, reason string) *core.Run {
-	if i := m.st.InstanceOfRun(&r); i != nil {
+	if i := m.state.InstanceOfRun(&r); i != nil {
 		m.setGoal(i, core.GoalDecommissioned, killReasonStopped)
 	}
 	isWorkflow := r.Element == nil && r.Job.Dialect() == core.Workflows
@@ -482,10 +482,10 @@ func (m *Machine) finishRun(r core.Run, result core.RunState, reason string) *co
 }
 
 func (m *Machine) hasTasks(r *core.Run) bool {
-	for range m.st.LiveRunsBelow(r.Path()) {
+	for range m.state.LiveRunsBelow(r.Path()) {
 		return true
 	}
-	return m.st.InstanceOfRun(r) != nil
+	return m.state.InstanceOfRun(r) != nil
 }
 
 // settleTerminatingRun clears the Terminating flag of a stopped run once its last task has terminated.
@@ -497,7 +497,7 @@ func (m *Machine) settleTerminatingRun(r *core.Run) {
 	terminated := *r
 	terminated.Terminating = false
 	terminated.Instance = ""
-	m.st.PutRun(&terminated)
+	m.state.PutRun(&terminated)
 
 	if r.Element != nil {
 		m.jobs.runs.add(r.Job.RunPath(r.Element.Run))

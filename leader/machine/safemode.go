@@ -92,11 +92,11 @@ func (m *Machine) confirmIfNothingAtRisk(c *connection) {
 // confirmByAgents confirms a master that knows the agent of an instance. A restarted master sends neither offers nor status
 // updates for an agent until that agent has registered again.
 func (m *Machine) confirmByAgents(c *connection, e offers.KnownAgents) {
-	if !c.master.unconfirmed || e.MasterURL != m.st.Connection(c.engine).MasterURL {
+	if !c.master.unconfirmed || e.MasterURL != m.state.Connection(c.engine).MasterURL {
 		return
 	}
 
-	for i := range m.st.Instances() {
+	for i := range m.state.Instances() {
 		if i.Agent != nil && i.Agent.Engine == c.engine && e.IDs[i.Agent.ID] {
 			m.confirmMaster(c)
 			return
@@ -151,12 +151,12 @@ func (m *Machine) safeModesOf(c *connection) (modes []state.SafeMode) {
 		}
 
 		reason := fmt.Sprintf("the master %s knows none of the %d agents with our tasks or volumes",
-			m.st.Connection(c.engine).MasterURL, len(c.master.agents))
+			m.state.Connection(c.engine).MasterURL, len(c.master.agents))
 		return []state.SafeMode{{Engine: c.engine, Cause: state.CauseWrongCluster, Since: c.master.reportedAt, Reason: reason}}
 	}
 	c.master.reportedAt = 0
 
-	if loss := m.st.MassLoss(c.engine); loss != nil {
+	if loss := m.state.MassLoss(c.engine); loss != nil {
 		modes = append(modes, state.SafeMode{
 			Engine: c.engine,
 			Cause:  state.CauseMassLoss,
@@ -186,12 +186,12 @@ func (m *Machine) safeModeDeadline(since core.Timestamp) core.Timestamp {
 // publishSafeModes updates the safe modes that readers see. It logs the causes that have begun, and resumes the
 // suspended work of each engine on which a cause has ended.
 func (m *Machine) publishSafeModes() {
-	before := m.st.SafeModes()
+	before := m.state.SafeModes()
 	var modes []state.SafeMode
 	for _, c := range m.connections {
 		modes = append(modes, m.safeModesOf(c)...)
 	}
-	m.st.SetSafeModes(modes)
+	m.state.SetSafeModes(modes)
 
 	for _, s := range before {
 		if !hasCause(modes, s) {
@@ -218,7 +218,7 @@ func hasCause(modes []state.SafeMode, s state.SafeMode) bool {
 // logSafeModes repeats the log messages for the safe modes of an engine. It also reports safe mode if the master is
 // still unconfirmed after confirmTimeoutMs.
 func (m *Machine) logSafeModes(e core.Engine) {
-	for _, s := range m.st.SafeModes() {
+	for _, s := range m.state.SafeModes() {
 		if s.Engine == e {
 			m.log(true, "", "%s", s.Describe(m.now))
 		}
@@ -229,13 +229,13 @@ func (m *Machine) logSafeModes(e core.Engine) {
 // resumeAfterSafeMode continues the upgrades, drains and reconciliation that safe mode paused. It also revives all
 // roles, because offers may have been declined during safe mode.
 func (m *Machine) resumeAfterSafeMode(c *connection) {
-	for d := range m.st.Deployments() {
+	for d := range m.state.Deployments() {
 		m.markActionsDirty(d)
 	}
 
-	if m.st.HasDrains() {
-		for i := range m.st.Instances() {
-			if m.st.DrainOf(i) != nil {
+	if m.state.HasDrains() {
+		for i := range m.state.Instances() {
+			if m.state.DrainOf(i) != nil {
 				m.markDirty(i.Spec)
 			}
 		}
@@ -250,7 +250,7 @@ func (m *Machine) resumeAfterSafeMode(c *connection) {
 
 // expireSafeMode ends those causes of safe mode on an engine that have timed out.
 func (m *Machine) expireSafeMode(c *connection) {
-	if l := m.st.MassLoss(c.engine); l != nil && m.now >= m.safeModeDeadline(l.At) {
+	if l := m.state.MassLoss(c.engine); l != nil && m.now >= m.safeModeDeadline(l.At) {
 		m.acceptLosses(c)
 	}
 	if since := c.checks.outageSince; since != 0 && m.now >= m.safeModeDeadline(since) {
@@ -264,7 +264,7 @@ func (m *Machine) expireSafeMode(c *connection) {
 func (m *Machine) leaveSafeMode(id uint64, cmd LeaveSafeMode) {
 	for _, c := range m.connections {
 		isRequested := len(cmd.Engines) == 0 || slices.Contains(cmd.Engines, c.engine)
-		if isRequested && m.st.InSafeMode(c.engine) {
+		if isRequested && m.state.InSafeMode(c.engine) {
 			m.acceptLosses(c)
 			c.checks.acceptFailures()
 			c.master.confirm()

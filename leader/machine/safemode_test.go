@@ -13,7 +13,7 @@ import (
 // safeModes lists the engine and the cause of each active safe mode.
 func (r *rig) safeModes() string {
 	var out []string
-	for _, s := range r.m.st.SafeModes() {
+	for _, s := range r.m.state.SafeModes() {
 		out = append(out, s.Engine.String()+" "+string(s.Cause))
 	}
 	return strings.Join(out, ", ")
@@ -75,7 +75,7 @@ func TestWrongMaster(t *testing.T) {
 	if got := r.safeModes(); got != "mesos wrong-cluster" {
 		t.Errorf("safe modes: %q", got)
 	}
-	if c := r.m.st.Counts("/web"); fmt.Sprint(r.ids("/web")) != before || c.Running != 14 {
+	if c := r.m.state.Counts("/web"); fmt.Sprint(r.ids("/web")) != before || c.Running != 14 {
 		t.Errorf("counts = %+v, want the same 14 instances still running", c)
 	}
 	r.register()
@@ -170,7 +170,7 @@ func TestMassLoss(t *testing.T) {
 			}
 			if safe := r.safeModes() != ""; safe || len(launches(r.offer("b"))) > 0 ||
 				fmt.Sprint(r.ids("/web")) != fmt.Sprint(ids) {
-				t.Errorf("safe mode %v, %d of %d are the same", safe, r.m.st.Counts("/web").Running, c.all)
+				t.Errorf("safe mode %v, %d of %d are the same", safe, r.m.state.Counts("/web").Running, c.all)
 			}
 		})
 	}
@@ -193,7 +193,7 @@ func TestMassLossAmongReplacements(t *testing.T) {
 		r.makeUnreachable(ids[20:30])
 		r.launchAndRun("/web", "b")
 		r.wantSafeModes("mesos mass-loss")
-		if c := r.m.st.Counts("/web"); c.Running != 30 {
+		if c := r.m.state.Counts("/web"); c.Running != 30 {
 			t.Fatalf("running first %v: %+v", runFirst, c)
 		}
 		r.report(tasks[:10], "TASK_RUNNING")
@@ -254,7 +254,7 @@ func TestUpgradeInMassLoss(t *testing.T) {
 func TestReplacedMachineIsNotAWrongCluster(t *testing.T) {
 	for name, prepare := range map[string]func(*rig, core.InstanceID){
 		"volume of a suspended app": func(r *rig, id core.InstanceID) {
-			spec, _ := r.m.st.Spec("/db")
+			spec, _ := r.m.state.Spec("/db")
 			r.change(core.Change{Put: []core.RunSpec{spec.WithInstances(0)}})
 			r.status(id, "TASK_KILLED")
 		},

@@ -107,14 +107,14 @@ func (w *world) command(line string) {
 	case "put": // put [force] {app}: create or replace
 		force := strings.HasPrefix(rest, "force ")
 		app := testApp(w.t, strings.TrimPrefix(rest, "force "))
-		w.submit(UpdateTree{Base: w.m.st.TreeVersion(),
+		w.submit(UpdateTree{Base: w.m.state.TreeVersion(),
 			Change: core.Change{Put: []core.RunSpec{app}, Force: force, GroupID: app.ID.Parent()},
 			Origin: &RequestOrigin{ClientIP: "c", URI: "/v2/apps", Event: "api_post_event", App: app.ID}})
 	case "delete":
-		w.submit(UpdateTree{Base: w.m.st.TreeVersion(),
+		w.submit(UpdateTree{Base: w.m.state.TreeVersion(),
 			Change: core.Change{Remove: []core.PathID{core.PathID(rest)}, Force: true, DestroyRequest: core.SpecDeleted}})
 	case "restart":
-		w.submit(UpdateTree{Base: w.m.st.TreeVersion(), Change: core.Change{Restart: []core.PathID{core.PathID(rest)}}})
+		w.submit(UpdateTree{Base: w.m.state.TreeVersion(), Change: core.Change{Restart: []core.PathID{core.PathID(rest)}}})
 	case "cancel":
 		id, force, _ := strings.Cut(rest, " ")
 		w.submit(CancelDeployment{ID: w.real(id), Force: force == "force"})
@@ -128,9 +128,9 @@ func (w *world) command(line string) {
 		w.reload()
 	case "move": // move ID ENGINE
 		id, engine, _ := strings.Cut(rest, " ")
-		w.submit(UpdateTree{Base: w.m.st.TreeVersion(), Change: moveChange(core.PathID(id), engine)})
+		w.submit(UpdateTree{Base: w.m.state.TreeVersion(), Change: moveChange(core.PathID(id), engine)})
 	case "engine": // engine ID: print the stored engine
-		spec, _ := w.m.st.Spec(core.PathID(rest))
+		spec, _ := w.m.state.Spec(core.PathID(rest))
 		fmt.Fprintf(&w.out, "  stored engine %q\n", spec.SpecVersionInfo().Engine)
 	case "subscribed": // subscribed [ENGINE]
 		w.step(EngineEvent{Engine: core.Engine(rest), Event: offers.Subscribed{FrameworkID: "fw", MasterURL: "http://master:5050"}})
@@ -142,11 +142,11 @@ func (w *world) command(line string) {
 		w.status(strings.Fields(rest))
 	case "health":
 		f := strings.Fields(rest)
-		i, _ := w.m.st.Instance(core.InstanceID(w.real(f[0])))
+		i, _ := w.m.state.Instance(core.InstanceID(w.real(f[0])))
 		w.step(HealthReport{Instance: i.ID, Task: i.Tasks[0].ID,
 			Outcome: map[string]ProbeOutcome{"ok": ProbeHealthy, "fail": ProbeFailed}[f[1]], Cause: "refused"})
 	case "ready":
-		i, _ := w.m.st.Instance(core.InstanceID(w.real(rest)))
+		i, _ := w.m.state.Instance(core.InstanceID(w.real(rest)))
 		w.step(ReadinessReport{Instance: i.ID, Task: i.Tasks[0].ID, Ready: true})
 	case "wait":
 		d, err := time.ParseDuration(rest)
@@ -231,7 +231,7 @@ func (w *world) status(f []string) {
 	u := offers.StatusUpdate{State: core.TaskState(f[1]), UUID: []byte{1}, Timestamp: w.now, AgentID: "S",
 		TaskID: core.TaskID(f[0])}
 	engine := core.Mesos
-	if i, ok := w.m.st.Instance(id); ok {
+	if i, ok := w.m.state.Instance(id); ok {
 		u.TaskID, u.AgentID, engine = i.Tasks[0].ID, i.Agent.ID, i.Agent.Engine
 	}
 	for _, x := range f[2:] {
@@ -258,7 +258,7 @@ func (w *world) status(f []string) {
 
 // reload discards all volatile state, as a leader change does.
 func (w *world) reload() {
-	w.m = New(w.cfg, durableCopy(w.t, w.m.st))
+	w.m = New(w.cfg, durableCopy(w.t, w.m.state))
 	w.step(Begin{Seed: 2})
 }
 
@@ -275,10 +275,10 @@ func durableCopy(t *testing.T, old *state.State) *state.State {
 }
 
 func (w *world) show(id core.PathID) {
-	for i := range w.m.st.InstancesOf(id) {
+	for i := range w.m.state.InstancesOf(id) {
 		fmt.Fprintf(&w.out, "  %s %s %s\n", w.alias(string(i.ID)), i.Condition, i.Goal)
 	}
-	c := w.m.st.Counts(id)
+	c := w.m.state.Counts(id)
 	fmt.Fprintf(&w.out, "  counts staged=%d running=%d healthy=%d unhealthy=%d waiting=%d\n", c.Staged, c.Running,
 		c.Healthy, c.Unhealthy, c.Waiting)
 }

@@ -37,19 +37,19 @@ const (
 // handleSecretReport records the status of a secret, and lets the launch queue check the waiting specs again.
 func (m *Machine) handleSecretReport(r SecretReport) {
 	source := r.Source.String()
-	old, _ := m.st.SecretStatus(source)
+	old, _ := m.state.SecretStatus(source)
 
 	switch {
 	case r.IsEvicted:
-		m.st.DropSecretStatus(source)
+		m.state.DropSecretStatus(source)
 	case r.Error != "":
-		m.st.SetSecretStatus(source, state.SecretStatus{Error: r.Error, Since: cmp.Or(old.Since, m.now)})
+		m.state.SetSecretStatus(source, state.SecretStatus{Error: r.Error, Since: cmp.Or(old.Since, m.now)})
 	default:
-		m.st.SetSecretStatus(source, state.SecretStatus{IsAvailable: true})
+		m.state.SetSecretStatus(source, state.SecretStatus{IsAvailable: true})
 		m.storeSecretVersion(source, r)
 	}
 
-	status, _ := m.st.SecretStatus(source)
+	status, _ := m.state.SecretStatus(source)
 	if r.IsEvicted || status.IsAvailable != old.IsAvailable {
 		m.queue.RecheckSecrets()
 		m.recheckUnlaunchable()
@@ -60,14 +60,14 @@ func (m *Machine) handleSecretReport(r SecretReport) {
 // to compare with, as after a failover, only a higher version counts as a change. A lower version is ignored, because
 // it typically means that the secret is a file whose copies have different modification times on different servers.
 func (m *Machine) storeSecretVersion(source string, r SecretReport) {
-	stored, isKnown := m.st.SecretVersion(source)
+	stored, isKnown := m.state.SecretVersion(source)
 	switch {
 	case !isKnown:
-		m.st.PutSecretVersion(source, &state.SecretVersion{Number: r.Version})
+		m.state.PutSecretVersion(source, &state.SecretVersion{Number: r.Version})
 	case r.Change == SecretChanged, r.Change == SecretNotCompared && r.Version > stored.Number:
-		m.st.PutSecretVersion(source, &state.SecretVersion{Number: r.Version, ChangedAt: m.now})
+		m.state.PutSecretVersion(source, &state.SecretVersion{Number: r.Version, ChangedAt: m.now})
 	case r.Version > stored.Number:
-		m.st.PutSecretVersion(source, &state.SecretVersion{Number: r.Version, ChangedAt: stored.ChangedAt})
+		m.state.PutSecretVersion(source, &state.SecretVersion{Number: r.Version, ChangedAt: stored.ChangedAt})
 	}
 }
 
@@ -75,9 +75,9 @@ func (m *Machine) storeSecretVersion(source string, r SecretReport) {
 // in order to apply a value that they have just changed.
 func (m *Machine) rereadSecrets(spec core.RunSpec) {
 	for _, source := range m.cfg.Offers.Secrets.ReadSources(offers.SecretsOf(spec)) {
-		if status, _ := m.st.SecretStatus(source.String()); status.IsAvailable {
-			m.st.SetSecretStatus(source.String(), state.SecretStatus{Since: m.now})
-			m.b.Secrets = append(m.b.Secrets, source)
+		if status, _ := m.state.SecretStatus(source.String()); status.IsAvailable {
+			m.state.SetSecretStatus(source.String(), state.SecretStatus{Since: m.now})
+			m.batch.Secrets = append(m.batch.Secrets, source)
 			m.queue.RecheckSecrets()
 		}
 	}
@@ -90,15 +90,15 @@ func (m *Machine) sweepSecretVersions() {
 	}
 
 	var unused []string
-	for source := range m.st.SecretVersions() {
-		if _, isInUse := m.st.SecretStatus(source); !isInUse {
+	for source := range m.state.SecretVersions() {
+		if _, isInUse := m.state.SecretStatus(source); !isInUse {
 			unused = append(unused, source)
 		}
 	}
 
 	for _, source := range unused {
 		if m.batchLimit.HasCapacity() {
-			m.st.RemoveSecretVersion(source)
+			m.state.RemoveSecretVersion(source)
 		}
 	}
 }
@@ -107,8 +107,8 @@ func (m *Machine) sweepSecretVersions() {
 // queue checks the waiting specs again.
 func (m *Machine) setAccess(c *connection, access *core.MesosAccess) {
 	policy := m.cfg.Offers.Secrets
-	before := policy.CheckMesos(m.st.Connection(c.engine).Access)
-	m.st.SetAccess(c.engine, access)
+	before := policy.CheckMesos(m.state.Connection(c.engine).Access)
+	m.state.SetAccess(c.engine, access)
 	after := policy.CheckMesos(access)
 	if after == before {
 		return
@@ -123,7 +123,7 @@ func (m *Machine) setAccess(c *connection, access *core.MesosAccess) {
 
 // requireAccessCheck holds secrets back if an agent has joined since the last check of the engine.
 func (m *Machine) requireAccessCheck(c *connection, agentID string) {
-	access := m.st.Connection(c.engine).Access
+	access := m.state.Connection(c.engine).Access
 	if access != nil && access.Problem == "" && !access.ProtectedAgents[agentID] {
 		m.setAccess(c, nil)
 	}
@@ -135,19 +135,19 @@ func (m *Machine) requireAccessCheck(c *connection, agentID string) {
 func (m planner) RequestSecrets(i *core.Instance, need *offers.Need) bool {
 	policy := m.cfg.Offers.Secrets
 	isOnMesos := need.Compiled.RunsOn(core.Mesos, i)
-	if len(policy.CheckLaunch(m.st.SecretOwner(i), need.Spec, isOnMesos)) > 0 {
+	if len(policy.CheckLaunch(m.state.SecretOwner(i), need.Spec, isOnMesos)) > 0 {
 		return false
 	}
-	if isOnMesos && policy.CheckMesos(m.st.Connection(core.Mesos).Access) != "" {
+	if isOnMesos && policy.CheckMesos(m.state.Connection(core.Mesos).Access) != "" {
 		return false
 	}
 
 	areAvailable := true
 	for _, source := range policy.ReadSources(offers.SecretsOf(need.Spec)) {
-		status, isRequested := m.st.SecretStatus(source.String())
+		status, isRequested := m.state.SecretStatus(source.String())
 		if !isRequested {
-			m.st.SetSecretStatus(source.String(), state.SecretStatus{Since: m.now})
-			m.b.Secrets = append(m.b.Secrets, source)
+			m.state.SetSecretStatus(source.String(), state.SecretStatus{Since: m.now})
+			m.batch.Secrets = append(m.batch.Secrets, source)
 		}
 		areAvailable = areAvailable && status.IsAvailable
 	}

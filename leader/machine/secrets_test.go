@@ -72,7 +72,7 @@ func TestSecretsWaitForProtectedMesos(t *testing.T) {
 	r.do(SecretReport{Source: dbSecret})
 	wantWaiting("until the server has checked")
 
-	master := r.m.st.Connection(core.Mesos).MasterURL
+	master := r.m.state.Connection(core.Mesos).MasterURL
 	protected := core.MesosAccess{ProtectedAgents: map[string]bool{"S-b": true}}
 	report("http://former-master", protected)
 	wantWaiting("until the server has checked")
@@ -92,8 +92,8 @@ func TestDroppedLaunchWaitsAgain(t *testing.T) {
 	r.do(SecretReport{Source: dbSecret})
 	r.wantLaunches(1)
 	r.status(r.ids("/web")[0], "TASK_DROPPED", reason(offers.ReasonSecretUnavailable))
-	if failure, hasFailed := r.m.st.Failure("/web"); hasFailed || r.m.st.HasDelays() {
-		t.Errorf("Failure(/web) = %v, HasDelays() = %t, want no failure and no delay", failure, r.m.st.HasDelays())
+	if failure, hasFailed := r.m.state.Failure("/web"); hasFailed || r.m.state.HasDelays() {
+		t.Errorf("Failure(/web) = %v, HasDelays() = %t, want no failure and no delay", failure, r.m.state.HasDelays())
 	}
 	r.wantLaunches(1)
 }
@@ -152,17 +152,17 @@ func TestSecretVersions(t *testing.T) {
 		if c.isChange {
 			want = r.now
 		}
-		if got, _ := r.m.st.SecretVersion(dbSecret.String()); got.ChangedAt != want {
+		if got, _ := r.m.state.SecretVersion(dbSecret.String()); got.ChangedAt != want {
 			t.Errorf("ChangedAt after %+v = %v, want %v", c, got.ChangedAt, want)
 		}
 	}
 	r.wait(2 * secretVersionRetention)
-	if _, isStored := r.m.st.SecretVersion(dbSecret.String()); !isStored {
+	if _, isStored := r.m.state.SecretVersion(dbSecret.String()); !isStored {
 		t.Error("SecretVersion() of a secret in use = false, want true")
 	}
 	r.do(SecretReport{Source: dbSecret, IsEvicted: true})
 	r.wait(secretVersionRetention)
-	if _, isStored := r.m.st.SecretVersion(dbSecret.String()); isStored {
+	if _, isStored := r.m.state.SecretVersion(dbSecret.String()); isStored {
 		t.Error("SecretVersion() of an evicted secret = true, want false")
 	}
 }

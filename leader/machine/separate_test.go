@@ -56,12 +56,12 @@ func TestSeparateDeploymentsAreRolledBackSeparately(t *testing.T) {
 	parts := r.deploySeparately(`{"id":"/shop/a"}`, `{"id":"/shop/b"}`).Parts
 	r.crash()
 	r.mustRequest(CancelDeployment{ID: parts[0].ID})
-	_, hasA := r.m.st.Spec("/shop/a")
-	if _, isRunning := r.m.st.Deployment(parts[1].ID); hasA || !isRunning {
+	_, hasA := r.m.state.Spec("/shop/a")
+	if _, isRunning := r.m.state.Deployment(parts[1].ID); hasA || !isRunning {
 		t.Fatalf("/shop/a exists: %v, /shop/b is being deployed: %v", hasA, isRunning)
 	}
 	r.mustRequest(CancelDeployment{ID: parts[1].ID})
-	if _, exists := r.m.st.Group("/shop"); exists {
+	if _, exists := r.m.state.Group("/shop"); exists {
 		t.Error("the last rollback left the new group behind")
 	}
 }

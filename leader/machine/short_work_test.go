@@ -46,7 +46,7 @@ func (r *rig) startBatchRuns(n int, labels map[string]string) {
 func (r *rig) checkLaunchedByHost(areRuns bool, want map[string]int) {
 	r.t.Helper()
 	got := map[string]int{}
-	for i := range r.m.st.Instances() {
+	for i := range r.m.state.Instances() {
 		if i.IsLaunched() && i.Spec.IsRun() == areRuns {
 			got[i.Agent.Host]++
 		}
@@ -103,7 +103,7 @@ func TestRunsPreferAgentsWithRuns(t *testing.T) {
 	r.offerTogether("batch1", "batch2")
 	r.checkLaunchedByHost(true, map[string]int{"batch2": 3})
 
-	for i := range r.m.st.Snapshot(0, 0, r.now).Instances() {
+	for i := range r.m.state.Snapshot(0, 0, r.now).Instances() {
 		r.status(i.ID, "TASK_FINISHED")
 	}
 	r.startBatchRuns(1, nil)
@@ -135,10 +135,10 @@ func TestExplainNamesDedicatedAgents(t *testing.T) {
 			r.offerTogether(c.agent)
 			r.wait(time.Minute)
 			var spec core.RunSpec
-			for i := range r.m.st.Instances() {
-				spec, _ = r.m.st.SpecOf(i)
+			for i := range r.m.state.Instances() {
+				spec, _ = r.m.state.SpecOf(i)
 			}
-			e := explain.Explain(&r.m.st.View, r.cfg.Offers, spec, r.now, nil)
+			e := explain.Explain(&r.m.state.View, r.cfg.Offers, spec, r.now, nil)
 			if !strings.Contains(e.Text, c.text) || !strings.Contains(e.Diagnosis.Sentence, c.sentence) {
 				t.Errorf("Explain = %q and %q, want %q and %q", e.Text, e.Diagnosis.Sentence, c.text, c.sentence)
 			}

@@ -14,15 +14,15 @@ const stableAfterMs = 10000
 // argument is set if a deployment has just brought up all instances. That ends a release, and proves its candidate if it
 // had a healthy time. Any other version is on trial at first.
 func (m *Machine) advanceStable(id core.PathID, isDelivered bool) {
-	release := m.st.Release(id)
+	release := m.state.Release(id)
 	if release != nil && !isDelivered {
 		return
 	}
 	m.setRelease(id, nil)
 
-	spec, exists := m.st.Spec(id)
-	before := m.st.Stable(id)
-	if !exists || before.Covers(spec) || m.st.Counts(id).Running == 0 {
+	spec, exists := m.state.Spec(id)
+	before := m.state.Stable(id)
+	if !exists || before.Covers(spec) || m.state.Counts(id).Running == 0 {
 		return
 	}
 
@@ -35,11 +35,11 @@ func (m *Machine) advanceStable(id core.PathID, isDelivered bool) {
 	hasPassedHealthyTime := release != nil && release.Policy.HealthySeconds > 0
 	switch {
 	case provenAt <= m.now || hasPassedHealthyTime:
-		m.st.PutStable(id, after)
+		m.state.PutStable(id, after)
 	case isDelivered && !m.hasConfigurationFailed(spec):
 		after.TrialEndsAt = provenAt
 		after.BeforeTrial = &before
-		m.st.PutStable(id, after)
+		m.state.PutStable(id, after)
 	default:
 		m.timers.setIfEarlier(timerSpec, string(id), provenAt)
 	}
@@ -51,7 +51,7 @@ func (m *Machine) timeOfProof(spec core.RunSpec) core.Timestamp {
 	info := spec.SpecVersionInfo()
 
 	var earliest core.Timestamp
-	for i := range m.st.InstancesOf(spec.SpecID()) {
+	for i := range m.state.InstancesOf(spec.SpecID()) {
 		if i.Goal != core.GoalRunning {
 			continue
 		}
@@ -71,7 +71,7 @@ func (m *Machine) timeOfProof(spec core.RunSpec) core.Timestamp {
 
 // stableVersionsWith returns the stable versions that result if a definition becomes stable.
 func (m *Machine) stableVersionsWith(spec core.RunSpec, before core.StableVersions) core.StableVersions {
-	stable, isStored := m.st.StableSpec(spec.SpecID())
+	stable, isStored := m.state.StableSpec(spec.SpecID())
 	isRestart := isStored && deployments.HasSameConfig(stable, spec)
 	isRollback := spec.SpecVersionInfo().RestoredFrom != 0
 
@@ -85,7 +85,7 @@ func (m *Machine) stableVersionsWith(spec core.RunSpec, before core.StableVersio
 // hasConfigurationFailed reports whether the history has a failed instance of a spec's current configuration.
 func (m *Machine) hasConfigurationFailed(spec core.RunSpec) bool {
 	configuration := spec.SpecVersionInfo().LastConfigChangeAt
-	return slices.ContainsFunc(m.st.EndedInstances(spec.SpecID()), func(e *core.EndedInstance) bool {
+	return slices.ContainsFunc(m.state.EndedInstances(spec.SpecID()), func(e *core.EndedInstance) bool {
 		return e.Failed() && e.ConfigVersion == configuration
 	})
 }
@@ -98,14 +98,14 @@ func (m *Machine) carryStable(old, s core.RunSpec, isRollback bool) {
 	}
 
 	id := s.SpecID()
-	versions := m.st.Stable(id)
+	versions := m.state.Stable(id)
 	if versions.Covers(old) {
 		versions = core.StableVersions{Stable: old.SpecVersion(), Previous: versions.Previous}
 	}
 
 	isCopyOf := func(version core.Timestamp) bool {
-		original, isStored := m.st.SpecAt(id, version)
-		return isStored && m.st.Release(id) == nil && deployments.HasSameConfig(original, s)
+		original, isStored := m.state.SpecAt(id, version)
+		return isStored && m.state.Release(id) == nil && deployments.HasSameConfig(original, s)
 	}
 	if isCopyOf(versions.Stable) {
 		versions.Stable = s.SpecVersion()
@@ -113,5 +113,5 @@ func (m *Machine) carryStable(old, s core.RunSpec, isRollback bool) {
 		versions = core.StableVersions{Stable: s.SpecVersion()}
 	}
 
-	m.st.PutStable(id, versions)
+	m.state.PutStable(id, versions)
 }

@@ -71,18 +71,18 @@ func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployment
 
 // reportStall reports or withdraws the stall of one action. A deployment reports only the action that has waited longest.
 func (m *Machine) reportStall(stall state.Stall, isStalled bool) {
-	reported, hasReport := m.st.Stall(stall.Deployment)
+	reported, hasReport := m.state.Stall(stall.Deployment)
 	isOwnReport := hasReport && reported.Spec == stall.Spec
 	if !isStalled {
 		if isOwnReport {
-			m.st.DropStall(stall.Deployment)
+			m.state.DropStall(stall.Deployment)
 		}
 		return
 	}
 
 	hasWaitedLongest := !hasReport || isOwnReport || stall.Since < reported.Since
 	if hasWaitedLongest && stall != reported {
-		m.st.SetStall(stall)
+		m.state.SetStall(stall)
 	}
 }
 

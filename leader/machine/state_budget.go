@@ -63,15 +63,15 @@ type storageDemand struct {
 // budgetThreshold returns the given percentage of a scope's budget in bytes, or 0 if the scope is unlimited.
 func (m *Machine) budgetThreshold(scope core.Scope, percent int) int {
 	if scope == core.WholeTree {
-		return m.st.Capacity().Budget * percent / 100
+		return m.state.Capacity().Budget * percent / 100
 	}
-	return m.st.Capacity().UserBudget * percent / 100
+	return m.state.Capacity().UserBudget * percent / 100
 }
 
 // exceedsBudget reports whether adding the given number of bytes would put a scope's usage above a threshold.
 func (m *Machine) exceedsBudget(scope core.Scope, growth, percent int) bool {
 	limit := m.budgetThreshold(scope, percent)
-	return limit > 0 && m.st.Usage(scope)+growth > limit
+	return limit > 0 && m.state.Usage(scope)+growth > limit
 }
 
 // checkBudget returns an error if a demand does not fit into the scope's share or into the whole budget.
@@ -85,12 +85,12 @@ func (m *Machine) checkBudget(scope core.Scope, d storageDemand) error {
 	case scope != core.WholeTree && m.exceedsBudget(scope, d.growth, d.percent):
 		return core.Errorf(core.NoStorage, "Your share of the state budget is exhausted: %s of %s are in use below %s, "+
 			"and the request needs %s. Delete apps, jobs or runs, or ask an operator to raise --state_budget_bytes or "+
-			"--state_budget_user_percent.", formatMiB(m.st.Usage(scope)), formatMiB(m.st.Capacity().UserBudget),
+			"--state_budget_user_percent.", formatMiB(m.state.Usage(scope)), formatMiB(m.state.Capacity().UserBudget),
 			strings.ReplaceAll(string(scope), " ", ", "), formatMiB(d.growth))
 	case m.exceedsBudget(core.WholeTree, d.growth, d.percent):
 		return core.Errorf(core.NoStorage, "The state budget is exhausted: %s of %s are in use, and the request needs "+
 			"%s. Delete apps, jobs or runs, or give etcd a larger quota and the servers more memory (see "+
-			"--state_budget_bytes).", formatMiB(m.st.Usage(core.WholeTree)), formatMiB(m.st.Capacity().Budget),
+			"--state_budget_bytes).", formatMiB(m.state.Usage(core.WholeTree)), formatMiB(m.state.Capacity().Budget),
 			formatMiB(d.growth))
 	}
 	return nil
@@ -100,12 +100,12 @@ func (m *Machine) checkBudget(scope core.Scope, d storageDemand) error {
 // the budget. The store keeps overwritten values until they are compacted, so a user can fill the store while staying
 // within the budget.
 func (m *Machine) checkStoreSpace(scope core.Scope, written int) error {
-	c := m.st.Capacity()
+	c := m.state.Capacity()
 	if c.StoreQuota == 0 {
 		return nil
 	}
 
-	expected := c.StoreUsed + writeAmplification*(m.st.RecentWrites(core.WholeTree)+written)
+	expected := c.StoreUsed + writeAmplification*(m.state.RecentWrites(core.WholeTree)+written)
 	if expected > c.StoreQuota*state.StoreRejectPercent/100 {
 		return core.Errorf(core.Unavailable, "etcd is running out of space: %s of its quota of %s are in use. New work "+
 			"is rejected until compaction or deletions have freed space. Retry later; if this persists, an operator "+
@@ -113,7 +113,7 @@ func (m *Machine) checkStoreSpace(scope core.Scope, written int) error {
 	}
 
 	throttlesHeavyWriters := expected > c.StoreQuota*state.StoreThrottlePercent/100
-	if throttlesHeavyWriters && scope != core.WholeTree && m.st.RecentWrites(scope)+written > c.StoreQuota/heavyWriterShare {
+	if throttlesHeavyWriters && scope != core.WholeTree && m.state.RecentWrites(scope)+written > c.StoreQuota/heavyWriterShare {
 		return core.Errorf(core.Unavailable, "You are writing more data than etcd has room for until its next "+
 			"compaction. Retry in a few seconds, or send smaller requests.")
 	}
@@ -146,12 +146,12 @@ func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *c
 	d := storageDemand{written: 2 * state.RowSize(plan), percent: requestPercent}
 	scalesDown := len(u.Specs) > 0
 	for _, spec := range u.Specs {
-		old, exists := m.st.Spec(spec.SpecID())
+		old, exists := m.state.Spec(spec.SpecID())
 		scalesDown = scalesDown && exists && spec.InstanceCount() < old.InstanceCount()
 		d.written += state.RowSize(spec)
 		d.growth += state.InstancesSize(spec) - state.InstancesSize(old)
 		if core.IsEnabledDaemon(spec) && !core.IsEnabledDaemon(old) { // It may start an instance on every agent.
-			d.growth += state.InstancesSize(spec) * m.st.AgentsInUse(m.cfg.Offers.EngineOf(spec))
+			d.growth += state.InstancesSize(spec) * m.state.AgentsInUse(m.cfg.Offers.EngineOf(spec))
 		}
 	}
 	for n := range u.Groups {
@@ -177,7 +177,7 @@ func (m *Machine) admitJobChange(change JobChange) error {
 	replaced := 0
 	for _, j := range change.Put {
 		d.written += state.RowSize(j)
-		if e, ok := m.st.Job(j.Key); ok {
+		if e, ok := m.state.Job(j.Key); ok {
 			// The list of edits has its own limit. Its growth must not keep a user from pausing a job.
 			replaced += state.RowSize(e.Job) + core.Footprint(j.Edits) - core.Footprint(e.Edits)
 		}
@@ -215,7 +215,7 @@ func (m *Machine) canStartElement(r *core.Run, s *core.StepRun) bool {
 		percent = parallelPercent
 	}
 
-	isQueueFull := s.ActiveElements() != 0 && m.st.WaitingElements(r.Job) >= maxWaitingElements
+	isQueueFull := s.ActiveElements() != 0 && m.state.WaitingElements(r.Job) >= maxWaitingElements
 	if !isQueueFull && m.hasBudgetFor(e, percent) && m.checkStoreSpace(e.State.Scope, 0) == nil {
 		return true
 	}
@@ -234,9 +234,9 @@ func (m *Machine) rotateWritePeriod() {
 		return
 	}
 
-	m.st.StartWritePeriod()
+	m.state.StartWritePeriod()
 	if period != m.writePeriod+1 {
-		m.st.StartWritePeriod()
+		m.state.StartWritePeriod()
 	}
 	m.writePeriod = period
 }

@@ -15,14 +15,14 @@ const maxLoggedTaskIDs = 1000 // maximum number of distinct unparsable task IDs 
 func (m *Machine) handleStatusUpdate(c *connection, u offers.StatusUpdate) {
 	m.markReconciled(c, u.TaskID)
 	if u.State == core.TaskRunning {
-		m.st.DropLostAgent(u.AgentID)
+		m.state.DropLostAgent(u.AgentID)
 	}
 	if len(u.UUID) > 0 {
 		defer m.call(c, offers.Acknowledge{TaskID: u.TaskID, AgentID: u.AgentID, UUID: u.UUID})
 	}
 
 	if id, ok := u.TaskID.Instance(); ok { // fast path that does not allocate
-		if i, known := m.st.Instance(id); known {
+		if i, known := m.state.Instance(id); known {
 			if k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.ID == u.TaskID }); k >= 0 {
 				m.updateTask(c, i, k, u, conditionOf(u))
 				return
@@ -44,7 +44,7 @@ func (m *Machine) handleStatusUpdate(c *connection, u offers.StatusUpdate) {
 	}
 
 	cond := conditionOf(u)
-	i, ok := m.st.Instance(name.Instance)
+	i, ok := m.state.Instance(name.Instance)
 	if !ok {
 		i = m.restoreExpunged(name.Instance, u.TaskID, cond)
 	}
@@ -347,7 +347,7 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 		m.probeNow(i)
 	}
 
-	published := len(m.b.Events)
+	published := len(m.batch.Events)
 	m.recordExecutorHealth(old, i, k, u)
 	m.recordEngineCheck(i)
 	if spec != nil && mayChangeAvailability(old, i, spec) {
@@ -356,7 +356,7 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 
 	m.handleNewCondition(old, i, spec)
 	if i.Healthy != old.Healthy {
-		m.publishReportedHealth(i, m.b.Events[published:])
+		m.publishReportedHealth(i, m.batch.Events[published:])
 	}
 }
 
@@ -432,7 +432,7 @@ func (m *Machine) handleNewCondition(old, i *core.Instance, spec core.RunSpec) {
 
 		// Skip the event if the instance became inactive immediately. In that case, an event with the condition
 		// UnreachableInactive has already been published.
-		current, exists := m.st.Instance(i.ID)
+		current, exists := m.state.Instance(i.ID)
 		if exists && current.Condition == core.Unreachable && old.Condition != core.Unreachable {
 			m.publishInstanceChanged(i)
 		}
@@ -443,7 +443,7 @@ func (m *Machine) handleNewCondition(old, i *core.Instance, spec core.RunSpec) {
 func (m *Machine) updateProbes(old, i *core.Instance, k int) {
 	switch {
 	case i.Condition == core.Running && old.Condition != core.Running:
-		if old.Condition.IsUnreachable() && m.st.Health(i.ID) == nil { // it became unreachable in an earlier term
+		if old.Condition.IsUnreachable() && m.state.Health(i.ID) == nil { // it became unreachable in an earlier term
 			m.restoreHealth(i)
 		}
 		m.startProbes(i)
@@ -460,7 +460,7 @@ func (m *Machine) updateProbes(old, i *core.Instance, k int) {
 // publishReportedHealth publishes a change in the health that the engine reports for an instance. It publishes nothing
 // for an expunged instance, or if the status update has already caused an event with the same health.
 func (m *Machine) publishReportedHealth(i *core.Instance, alreadyPublished []core.Event) {
-	if _, ok := m.st.Instance(i.ID); !ok {
+	if _, ok := m.state.Instance(i.ID); !ok {
 		return
 	}
 
@@ -555,7 +555,7 @@ func (m *Machine) recordFailure(old, i *core.Instance, k int, u offers.StatusUpd
 		failure.Host = i.Agent.Host
 	}
 
-	m.st.PutFailure(failure)
+	m.state.PutFailure(failure)
 }
 
 // abandonReservation expunges an instance whose reservation is on an agent that an operator has marked as gone. The
@@ -563,7 +563,7 @@ func (m *Machine) recordFailure(old, i *core.Instance, k int, u offers.StatusUpd
 // orphaned volumes, which a restore may have left, the scale check chooses the replacement as it does after a wipe.
 func (m *Machine) abandonReservation(i *core.Instance) {
 	m.expunge(i)
-	if i.Goal == core.GoalRunning && len(m.st.OrphanedVolumes(i.Spec)) == 0 {
+	if i.Goal == core.GoalRunning && len(m.state.OrphanedVolumes(i.Spec)) == 0 {
 		m.scheduleReplacement(i)
 	}
 }

@@ -205,11 +205,11 @@ func TestDecisionTable(t *testing.T) {
 			if n := len(r.ids("/web")); n != 1 {
 				t.Errorf("%d instances", n)
 			}
-			s, _ := r.m.st.Spec("/web")
-			if _, ok := r.m.st.Delay(core.ConfigRefOf(s)); ok != c.backoff {
+			s, _ := r.m.state.Spec("/web")
+			if _, ok := r.m.state.Delay(core.ConfigRefOf(s)); ok != c.backoff {
 				t.Errorf("backoff: %v, want %v", ok, c.backoff)
 			}
-			f, ok := r.m.st.Failure("/web")
+			f, ok := r.m.state.Failure("/web")
 			if ok != (c.failure != "") || ok && (string(f.State) != c.failure || f.TaskID != i.Tasks[0].ID ||
 				f.Timestamp != r.now || f.Host != "a") {
 				t.Errorf("failure %+v", f)
@@ -260,12 +260,12 @@ func TestUnreachableRows(t *testing.T) {
 			}
 		}
 		if !slices.Equal(seen, []string{"UnreachableInactive"}) || !r.isExpunged(id) ||
-			r.m.st.Counts("/web").Waiting != 1 {
+			r.m.state.Counts("/web").Waiting != 1 {
 			t.Errorf("conditions = %v, counts = %+v; want UnreachableInactive, the instance removed and 1 waiting",
-				seen, r.m.st.Counts("/web"))
+				seen, r.m.state.Counts("/web"))
 		}
-		s, _ := r.m.st.Spec("/web")
-		if _, delayed := r.m.st.Delay(core.ConfigRefOf(s)); delayed {
+		s, _ := r.m.state.Spec("/web")
+		if _, delayed := r.m.state.Delay(core.ConfigRefOf(s)); delayed {
 			t.Error("a lost agent delays the launch")
 		}
 	})
@@ -373,13 +373,13 @@ func TestUnreachableRows(t *testing.T) {
 		for _, id := range ids {
 			r.status(id, "TASK_UNREACHABLE")
 		}
-		c := r.m.st.Counts("/web")
+		c := r.m.state.Counts("/web")
 		if c.Waiting != 2 || c.Instances != 5 {
 			t.Fatalf("counts = %+v, want 5 instances, 2 of them waiting", c)
 		}
 		r.status(ids[4], "TASK_RUNNING")
 		r.wait(31 * time.Second)
-		if c = r.m.st.Counts("/web"); c.Waiting != 4 || r.get(ids[4]).Condition != core.Running {
+		if c = r.m.state.Counts("/web"); c.Waiting != 4 || r.get(ids[4]).Condition != core.Running {
 			t.Errorf("counts = %+v, want 4 waiting and the fifth instance running", c)
 		}
 	})
@@ -424,7 +424,7 @@ func TestGoals(t *testing.T) {
 		r := newRig(t)
 		id := r.deployRunning(`{"id":"/web"}`)[0]
 		i := r.get(id)
-		r.m.b = &Batch{}
+		r.m.batch = &Batch{}
 		r.m.setGoal(i, core.GoalDecommissioned, "x")
 		r.m.setGoal(r.get(id), core.GoalRunning, "y")
 		r.m.setGoal(r.get(id), core.GoalStopped, "y")
@@ -436,7 +436,7 @@ func TestGoals(t *testing.T) {
 		r := newRig(t)
 		id := r.deployRunning(`{"id":"/web","unreachableStrategy":{"inactiveAfterSeconds":300,"expungeAfterSeconds":600}}`)[0]
 		r.status(id, "TASK_UNREACHABLE")
-		b := r.do(Request{ID: 99, Command: UpdateTree{Base: r.m.st.TreeVersion(),
+		b := r.do(Request{ID: 99, Command: UpdateTree{Base: r.m.state.TreeVersion(),
 			Change: core.Change{Remove: []core.PathID{"/web"}}}})
 		if len(kills(b)) > 0 || !hasEvent(b, "app_terminated_event") { // deployments do not wait for it
 			t.Errorf("kills = %v, events = %v; want no kills and app_terminated_event", kills(b), eventTypes(b))
@@ -510,8 +510,8 @@ func TestUnknownTasks(t *testing.T) {
 		r := newRig(t)
 		id := r.deployRunning(`{"id":"/web"}`)[0]
 		r.status(id, "TASK_FAILED")
-		s, _ := r.m.st.Spec("/web")
-		d, _ := r.m.st.Delay(core.ConfigRefOf(s))
+		s, _ := r.m.state.Spec("/web")
+		d, _ := r.m.state.Delay(core.ConfigRefOf(s))
 		for range 10 {
 			for _, state := range []string{"TASK_FAILED", "TASK_STARTING", "TASK_RUNNING", "TASK_KILLED"} {
 				if b := r.status(id, state); acks(b) != 1 || len(b.Writes)+len(kills(b))+len(b.Events) > 0 {
@@ -519,7 +519,7 @@ func TestUnknownTasks(t *testing.T) {
 				}
 			}
 		}
-		if now, _ := r.m.st.Delay(core.ConfigRefOf(s)); now != d {
+		if now, _ := r.m.state.Delay(core.ConfigRefOf(s)); now != d {
 			t.Error("the delay grew")
 		}
 	})

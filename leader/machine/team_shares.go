@@ -24,7 +24,7 @@ func (m *Machine) payerOf(ch core.Change, reverts rollback) payer {
 	if !ch.By.IsAutomatic() {
 		return payer{account: ch.By.User, scope: m.scope, isLimited: ch.IsRestricted}
 	}
-	if d, isRollback := m.st.Deployment(reverts.deploymentID); isRollback {
+	if d, isRollback := m.state.Deployment(reverts.deploymentID); isRollback {
 		return payer{account: accountOf(d), isLimited: true}
 	}
 
@@ -35,7 +35,7 @@ func (m *Machine) payerOf(ch core.Change, reverts rollback) payer {
 		id = ch.Restart[0]
 	}
 
-	spec, exists := m.st.Spec(id)
+	spec, exists := m.state.Spec(id)
 	if !exists {
 		return payer{account: ch.By.User, isLimited: true, isOwnerless: true}
 	}
@@ -67,7 +67,7 @@ func (m *Machine) inheritedSlot(ch core.Change, reverts rollback) string {
 	if len(ch.Replaces) > 0 {
 		id = ch.Replaces[0]
 	}
-	if d, exists := m.st.Deployment(id); exists {
+	if d, exists := m.state.Deployment(id); exists {
 		return slotOf(d)
 	}
 	return ""
@@ -78,7 +78,7 @@ func (m *Machine) inheritedSlot(ch core.Change, reverts rollback) string {
 func (m *Machine) countSlots(account string, ignored []string) (all, own int) {
 	allSlots := make(map[string]bool)
 	ownSlots := make(map[string]bool)
-	for d := range m.st.Deployments() {
+	for d := range m.state.Deployments() {
 		if slices.Contains(ignored, d.ID) {
 			continue
 		}

@@ -25,7 +25,7 @@ func (r *rig) mustPutAs(user, text string) {
 
 // autoscaleTo changes the instance count of an app as the autoscaler does.
 func (r *rig) autoscaleTo(id core.PathID, count int) error {
-	spec, _ := r.m.st.Spec(id)
+	spec, _ := r.m.state.Spec(id)
 	_, _, err := r.request(UpdateTree{Change: core.Change{Put: []core.RunSpec{spec.WithInstances(count)},
 		By: core.Author{User: core.AutoscaleUser}, IsRestricted: true}})
 	return err
@@ -43,7 +43,7 @@ func TestOwnerSurvivesOtherChanges(t *testing.T) {
 	r.mustPutAs("alice", `{"id":"/alice/web","instances":0}`)
 	wantAlice := func(after string) {
 		t.Helper()
-		spec, _ := r.m.st.Spec("/alice/web")
+		spec, _ := r.m.state.Spec("/alice/web")
 		if got := spec.SpecVersionInfo().Owner; got != (core.Owner{User: "alice", Scope: "/alice"}) {
 			t.Fatalf("owner after %s = %+v", after, got)
 		}
@@ -125,7 +125,7 @@ func TestAutomaticRollbackUsesOwnersShare(t *testing.T) {
 	for _, task := range launches(r.offer("a"))[:1] {
 		r.report([]core.TaskID{task}, "TASK_FAILED")
 	}
-	d, _ := r.m.st.DeploymentOf("/alice/web")
+	d, _ := r.m.state.DeploymentOf("/alice/web")
 	if d == nil || !d.By.IsAutomatic() || accountOf(d) != "alice" {
 		t.Fatalf("deployment = %+v, want a rollback that is charged to alice", d)
 	}
@@ -142,11 +142,11 @@ func TestDaemonsUseOwnersShares(t *testing.T) {
 	r.wantErrorKind(r.putAs("alice", daemon("alice", maxDaemons)), core.Invalid)
 	r.mustPutAs("bob", strings.Replace(daemon("bob", 0), `"instances":0`, `"instances":1`, 1))
 	r.launchAndRun("/bob/d0", "a")
-	before := r.m.st.Usage("/bob")
+	before := r.m.state.Usage("/bob")
 	for n := range 20 {
 		r.launchAndRun("/bob/d0", fmt.Sprint("a", n))
 	}
-	if grown := r.m.st.Usage("/bob") - before; grown < 20*512 {
+	if grown := r.m.state.Usage("/bob") - before; grown < 20*512 {
 		t.Errorf("20 more instances use %d bytes", grown)
 	}
 }

@@ -23,7 +23,7 @@ func TestExecutorHealthSurvivesFailover(t *testing.T) {
 	ids := r.launchAndRun("/a", "a")
 	r.status(ids[0], "TASK_RUNNING", health(core.Healthy))
 	r.crash()
-	if c := r.m.st.Counts("/a"); c.Healthy != 1 {
+	if c := r.m.state.Counts("/a"); c.Healthy != 1 {
 		t.Fatalf("counts of the new term: %+v", c)
 	}
 	_, b := r.change(core.Change{Put: []core.RunSpec{app("new")}})

@@ -216,11 +216,11 @@ func (m *Machine) sweep() {
 	m.queue.ExpireKnownAgents()
 	m.sweepDaemons()
 	m.sweepRoles()
-	m.st.RemoveExpiredTokens(m.now)
+	m.state.RemoveExpiredTokens(m.now)
 	m.sweepSecretVersions()
 	m.sweepTargets()
 	m.removeSilentGateways()
-	m.st.ExpireLostAgents(m.now)
+	m.state.ExpireLostAgents(m.now)
 
 	m.timers.set(timerSweep, "", m.now+sweepIntervalMs)
 	m.startGC()
@@ -229,7 +229,7 @@ func (m *Machine) sweep() {
 // scheduleScaleChecks schedules a scale check for every spec. The checks are spread over time to avoid a load spike.
 func (m *Machine) scheduleScaleChecks() {
 	n := 0
-	for s := range m.st.SpecsBelow(core.Root) {
+	for s := range m.state.SpecsBelow(core.Root) {
 		m.timers.setIfEarlier(timerSpec, string(s.SpecID()), m.now+core.Timestamp(n/specsPerScaleSlot*scaleSlotMs))
 		n++
 	}

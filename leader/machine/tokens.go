@@ -16,5 +16,5 @@ func (m *Machine) changeTokens(c ChangeTokens) error {
 		}
 	}
 
-	return c.Change.Apply(m.st)
+	return c.Change.Apply(m.state)
 }

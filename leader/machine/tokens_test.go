@@ -16,8 +16,8 @@ func TestExpiredTokensAreDeleted(t *testing.T) {
 		}
 	}
 	r.wait(2 * time.Minute)
-	_, hasShort := r.m.st.Token("short")
-	if _, hasLong := r.m.st.Token("long"); hasShort || !hasLong {
+	_, hasShort := r.m.state.Token("short")
+	if _, hasLong := r.m.state.Token("long"); hasShort || !hasLong {
 		t.Errorf("expired token stored: %t, valid token stored: %t; want false, true", hasShort, hasLong)
 	}
 }

@@ -20,8 +20,8 @@ const usersOnlyFraction = 8
 // updateTree handles an UpdateTree command.
 func (m *Machine) updateTree(id uint64, c UpdateTree) {
 	ch := c.Change
-	if c.Base != m.st.TreeVersion() && c.Rebase != nil {
-		rebased, err := c.Rebase(&m.st.View)
+	if c.Base != m.state.TreeVersion() && c.Rebase != nil {
+		rebased, err := c.Rebase(&m.state.View)
 		if err != nil {
 			m.reply(id, nil, err)
 			return
@@ -67,7 +67,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	}
 
 	for _, c := range update.Changes {
-		before, _ := m.st.SpecAt(c.ID, c.From)
+		before, _ := m.state.SpecAt(c.ID, c.From)
 		m.publishWeightChange(c.ID, before)
 		m.applyChangeToUnknownTasks(c, ch.By)
 	}
@@ -93,7 +93,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 		return admittedChange{}, err
 	}
 	update := prepared.Update
-	if err := deployments.CheckRemovedTargets(&m.st.View, ch, update, m.appsBoundTo(update.Removed)); err != nil {
+	if err := deployments.CheckRemovedTargets(&m.state.View, ch, update, m.appsBoundTo(update.Removed)); err != nil {
 		return admittedChange{}, err
 	}
 
@@ -142,7 +142,7 @@ func (m *Machine) newDeployment(ch core.Change, u *deployments.Update, reverts r
 
 	// A withdrawal names the deployment that the user has started.
 	isWithdrawal := ch.Move == nil && (reverts.reason != "" || reverts.isStop)
-	if reverted, exists := m.st.Deployment(reverts.deploymentID); exists && isWithdrawal {
+	if reverted, exists := m.state.Deployment(reverts.deploymentID); exists && isWithdrawal {
 		d.Origin = cmp.Or(reverted.Origin, reverted.ID)
 	}
 
@@ -159,7 +159,7 @@ func createsOnly(ch core.Change, u *deployments.Update) bool {
 }
 
 // nextVersion returns the version of the next change. Versions increase even if the clock goes back.
-func (m *Machine) nextVersion() core.Timestamp { return max(m.now, m.st.TreeVersion()+1) }
+func (m *Machine) nextVersion() core.Timestamp { return max(m.now, m.state.TreeVersion()+1) }
 
 func (m *Machine) publishFailedChange(group core.PathID, reason string) {
 	m.publish("group_change_failed", "", core.GroupChanged{GroupID: group, Version: m.nextVersion(), Reason: reason})
@@ -171,7 +171,7 @@ func (m *Machine) publishFailedChange(group core.PathID, reason string) {
 func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, conflicts []string) error {
 	var replaced, blocking []string
 	for _, id := range conflicts {
-		other, _ := m.st.Deployment(id)
+		other, _ := m.state.Deployment(id)
 		isOverridden := ch.Force || ch.Rollback || slices.Contains(ch.Replaces, id)
 		if isOverridden || other.YieldsTo(ch.By) {
 			replaced = append(replaced, id)
@@ -201,7 +201,7 @@ func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, c
 // replaces are not counted, and deployments that share a slot count once.
 func (m *Machine) checkDeploymentLimit(p payer, replaced []string) error {
 	limit := m.cfg.MaxRunningDeployments
-	if m.st.DeploymentCount() < fair.UnreservedSlots(limit) {
+	if m.state.DeploymentCount() < fair.UnreservedSlots(limit) {
 		return nil
 	}
 
@@ -234,11 +234,11 @@ func (m *Machine) recordAutoscaledSpecs(d *core.Deployment) {
 	}
 
 	for _, c := range d.Specs {
-		other, isLocked := m.st.DeploymentOf(c.ID)
-		if isLocked && m.st.HasFinished(other, c.ID) && !slices.Contains(other.Autoscaled, c.ID) {
+		other, isLocked := m.state.DeploymentOf(c.ID)
+		if isLocked && m.state.HasFinished(other, c.ID) && !slices.Contains(other.Autoscaled, c.ID) {
 			updated := *other
 			updated.Autoscaled = append(slices.Clone(other.Autoscaled), c.ID)
-			m.st.PutDeployment(&updated)
+			m.state.PutDeployment(&updated)
 		}
 	}
 }
@@ -252,9 +252,9 @@ func (m *Machine) conflictsOf(ch core.Change, steps []core.Step, ignored map[cor
 		steps[n].Actions = slices.DeleteFunc(slices.Clone(steps[n].Actions), func(a core.Action) bool { return ignored[a.Spec] })
 	}
 
-	conflicts := deployments.Conflicts(steps, m.st.HolderOf)
+	conflicts := deployments.Conflicts(steps, m.state.HolderOf)
 	if !ch.By.IsAutoscaler() {
-		conflicts = append(conflicts, deployments.Conflicts(steps, m.st.DeploymentOf)...)
+		conflicts = append(conflicts, deployments.Conflicts(steps, m.state.DeploymentOf)...)
 		slices.Sort(conflicts)
 	}
 	return slices.Compact(conflicts)
@@ -263,7 +263,7 @@ func (m *Machine) conflictsOf(ch core.Change, steps []core.Step, ignored map[cor
 // storeTree writes the new versions of specs, groups and the root. If amend is set, clients keep seeing the current
 // version of the tree.
 func (m *Machine) storeTree(u *deployments.Update, amend bool) {
-	if u.Version == m.st.TreeVersion() {
+	if u.Version == m.state.TreeVersion() {
 		return // nothing changed
 	}
 
@@ -272,23 +272,23 @@ func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 	}
 
 	for _, id := range u.Removed {
-		m.st.RemoveSpec(id)
+		m.state.RemoveSpec(id)
 		m.queue.SetDaemonTarget(id, nil)
 		m.markDirty(id)
 	}
 
 	for i := range u.Groups {
-		m.st.PutGroup(&u.Groups[i])
+		m.state.PutGroup(&u.Groups[i])
 	}
 	for _, id := range u.RemovedGroups {
-		m.st.RemoveGroup(id)
+		m.state.RemoveGroup(id)
 	}
 
 	root := &core.RootVersion{Version: u.Version, Specs: u.Changes, Groups: u.GroupChanges}
 	if amend {
-		root.Amends = m.st.VisibleVersion(m.st.TreeVersion())
+		root.Amends = m.state.VisibleVersion(m.state.TreeVersion())
 	}
-	m.st.SetRoot(root)
+	m.state.SetRoot(root)
 
 	m.gc.treeChanges++
 	if m.gc.treeChanges >= gcAfterWrites {
@@ -299,15 +299,15 @@ func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 // storeSpec writes a new version of a spec, which belongs to the given version of the tree, and updates the launch queue.
 func (m *Machine) storeSpec(s core.RunSpec, treeVersion core.Timestamp) {
 	id := s.SpecID()
-	old, existed := m.st.Spec(id)
+	old, existed := m.state.Spec(id)
 	if !existed {
 		m.inheritReservations(s)
 	}
-	m.st.PutSpec(s)
+	m.state.PutSpec(s)
 
 	if isRestart := s.SpecVersionInfo().RestartedAt == treeVersion; isRestart {
 		m.rereadSecrets(s)
-		m.rereadSecrets(cmp.Or(observed.Fallback(&m.st.View, id), s))
+		m.rereadSecrets(cmp.Or(observed.Fallback(&m.state.View, id), s))
 	}
 
 	m.registerDaemon(s)
@@ -363,7 +363,7 @@ func (m *Machine) startDeployments(ch core.Change, d *core.Deployment) []*core.D
 		return nil
 	}
 
-	parts := deployments.Separate(d, &m.st.View)
+	parts := deployments.Separate(d, &m.state.View)
 	for n, part := range parts {
 		if n > 0 {
 			part.ID = m.newUUID()
@@ -386,5 +386,5 @@ func (m *Machine) startDeployment(d *core.Deployment) {
 }
 
 func (m *Machine) publishDeployment(kind string, d *core.Deployment, body any) {
-	m.b.Events = append(m.b.Events, core.Event{Type: kind, At: m.now, Body: body, Deployment: d.ID})
+	m.batch.Events = append(m.batch.Events, core.Event{Type: kind, At: m.now, Body: body, Deployment: d.ID})
 }

@@ -30,11 +30,11 @@ func (KillUnknownTask) command() {}
 
 // recordKill stores that a task must be killed if it turns out to be alive.
 func (m *Machine) recordKill(i *core.Instance, task core.TaskID) {
-	if i.Agent == nil || m.st.KillRecordCount() >= maxKillRecords {
+	if i.Agent == nil || m.state.KillRecordCount() >= maxKillRecords {
 		return
 	}
 
-	m.st.PutKillRecord(core.UnknownTask{
+	m.state.PutKillRecord(core.UnknownTask{
 		ID:            task,
 		Spec:          i.Spec,
 		Engine:        i.Agent.Engine,
@@ -47,13 +47,13 @@ func (m *Machine) recordKill(i *core.Instance, task core.TaskID) {
 // hasKillCause reports whether the state shows that a task without an instance has been abandoned, has terminated, or has
 // been replaced by a later launch.
 func (m *Machine) hasKillCause(task core.TaskID, name core.TaskIDParts) bool {
-	if listed, isListed := m.st.UnknownTask(task); isListed {
+	if listed, isListed := m.state.UnknownTask(task); isListed {
 		return listed.KillRequested
 	}
 
-	_, isAbandoned := m.st.KillRecord(task)
-	_, hasTerminated := m.st.EndedTask(task)
-	i, isKnown := m.st.Instance(name.Instance)
+	_, isAbandoned := m.state.KillRecord(task)
+	_, hasTerminated := m.state.EndedTask(task)
+	i, isKnown := m.state.Instance(name.Instance)
 	isReplaced := isKnown && name.Incarnation < lastIncarnation(i)
 
 	return isAbandoned || hasTerminated || isReplaced
@@ -62,9 +62,9 @@ func (m *Machine) hasKillCause(task core.TaskID, name core.TaskIDParts) bool {
 // handleTaskWithoutInstance handles a status update for a task that is not part of the current launch of any instance.
 func (m *Machine) handleTaskWithoutInstance(c *connection, name core.TaskIDParts, u offers.StatusUpdate, cond core.Condition) {
 	m.continueAfterTask(name)
-	record, isAbandoned := m.st.KillRecord(u.TaskID)
+	record, isAbandoned := m.state.KillRecord(u.TaskID)
 
-	_, hasInstance := m.st.Instance(name.Instance)
+	_, hasInstance := m.state.Instance(name.Instance)
 	isGone := cond.IsTerminal() || cond == core.Unreachable
 	isRepeated := isAbandoned && u.Reason == "RECONCILIATION"
 	if isGone && !hasInstance && !isRepeated {
@@ -76,7 +76,7 @@ func (m *Machine) handleTaskWithoutInstance(c *connection, name core.TaskIDParts
 	if isAbandoned && cond.IsTerminal() {
 		mayReturn := cond == core.Unknown && m.now <= record.Since+killRecordMs
 		if !mayReturn {
-			m.st.RemoveKillRecord(u.TaskID)
+			m.state.RemoveKillRecord(u.TaskID)
 		}
 	}
 	if !isAlive(cond) {
@@ -98,7 +98,7 @@ func (m *Machine) handleTaskWithoutInstance(c *connection, name core.TaskIDParts
 
 // requestInheritance lets a spec inherit its unknown tasks on an engine, provided that it is defined.
 func (m *Machine) requestInheritance(c *connection, id core.PathID) {
-	if _, isDefined := m.st.Spec(id); isDefined {
+	if _, isDefined := m.state.Spec(id); isDefined {
 		m.requestTaskList(c, id)
 	}
 }
@@ -106,11 +106,11 @@ func (m *Machine) requestInheritance(c *connection, id core.PathID) {
 // applyChangeToUnknownTasks lets a new spec inherit its unknown tasks. A release or a deletion also applies to the tasks
 // that the spec could not inherit, for example because they were unreachable.
 func (m *Machine) applyChangeToUnknownTasks(change core.SpecChange, by core.Author) {
-	spec, isDefined := m.st.Spec(change.ID)
+	spec, isDefined := m.state.Spec(change.ID)
 	hasNewConfiguration := isDefined && change.From != change.To && spec.SpecVersionInfo().LastConfigChangeAt == change.To
 	isRelease := hasNewConfiguration && !spec.IsResident()
 
-	for _, t := range m.st.UnknownTasksOf(change.ID) {
+	for _, t := range m.state.UnknownTasksOf(change.ID) {
 		if change.From == 0 {
 			m.requestTaskList(m.connection(t.Engine), change.ID)
 		} else if (isRelease || !isDefined) && !by.IsAutomatic() {
@@ -122,7 +122,7 @@ func (m *Machine) applyChangeToUnknownTasks(change core.SpecChange, by core.Auth
 // continueAfterTask ensures that the next launch of an instance has a higher number than a task that the engine has
 // reported. The stored number is too low after an etcd snapshot has been restored, for example.
 func (m *Machine) continueAfterTask(name core.TaskIDParts) {
-	if i, ok := m.st.Instance(name.Instance); ok && i.Incarnation < name.Incarnation {
+	if i, ok := m.state.Instance(name.Instance); ok && i.Incarnation < name.Incarnation {
 		i = i.Clone()
 		i.Incarnation = name.Incarnation
 		m.putInstance(i)
@@ -134,14 +134,14 @@ func (m *Machine) recordUnknownTask(c *connection, id core.TaskID, agentID, host
 	name, _ := core.ParseTaskID(id)
 	m.continueAfterTask(name)
 
-	old, isRecorded := m.st.UnknownTask(id)
+	old, isRecorded := m.state.UnknownTask(id)
 	isUnchanged := isRecorded && old.Host == host && old.AgentID == agentID
-	exceedsLimit := !isRecorded && m.st.UnknownTaskCount() >= maxUnknownTasks
+	exceedsLimit := !isRecorded && m.state.UnknownTaskCount() >= maxUnknownTasks
 	if isUnchanged || exceedsLimit {
 		return
 	}
 
-	m.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, Engine: c.engine, AgentID: agentID, Host: host, Since: m.now})
+	m.state.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, Engine: c.engine, AgentID: agentID, Host: host, Since: m.now})
 	m.queueRunsOfSameJob(name.Spec)
 	m.log(true, name.Spec, "task %s belongs to no instance and is left running; "+
 		`run "stadion task unknown" to review it`, id)
@@ -151,7 +151,7 @@ func (m *Machine) recordUnknownTask(c *connection, id core.TaskID, agentID, host
 func (m *Machine) queueRunsOfSameJob(spec core.PathID) {
 	// The path of a workflow's element is two levels below the path of its run.
 	for path := spec; path.IsRun(); path = path.Parent().Parent() {
-		for r := range m.st.LiveRunsBelow(path.Parent()) {
+		for r := range m.state.LiveRunsBelow(path.Parent()) {
 			m.jobs.runs.add(r.Path())
 		}
 	}
@@ -159,7 +159,7 @@ func (m *Machine) queueRunsOfSameJob(spec core.PathID) {
 
 // updateUnknownTask applies a status update to a recorded unknown task. It returns false for any other task.
 func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
-	t, recorded := m.st.UnknownTask(u.TaskID)
+	t, recorded := m.state.UnknownTask(u.TaskID)
 	if !recorded {
 		return false
 	}
@@ -175,7 +175,7 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 		c.reconciling.pending.Set(t.ID, t.AgentID)
 		m.timers.setIfEarlier(timerReconcileRetry, string(c.engine), m.now+reconcileRetryMs)
 	case cond.IsTerminal():
-		m.st.RemoveUnknownTask(t.ID)
+		m.state.RemoveUnknownTask(t.ID)
 		m.log(false, t.Spec, "unknown task %s has terminated with %s", t.ID, u.State)
 	case isAlive(cond) && t.KillRequested:
 		m.call(c, offers.Kill{TaskID: t.ID, AgentID: u.AgentID})
@@ -184,7 +184,7 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 	case t.AgentID == "" && u.AgentID != "":
 		located := *t
 		located.AgentID = u.AgentID
-		m.st.PutUnknownTask(located)
+		m.state.PutUnknownTask(located)
 	}
 
 	return true
@@ -194,14 +194,14 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 // terminated tasks are removed. If an operator has requested the kill of a task that is still alive, the kill is sent
 // again.
 func (m *Machine) reconcileUnknownTasks(c *connection) {
-	for t := range m.st.KillRecords() {
+	for t := range m.state.KillRecords() {
 		if t.Engine == c.engine {
 			c.reconciling.pending.Set(t.ID, t.AgentID)
 		}
 	}
 
 	count := 0
-	for t := range m.st.UnknownTasks() {
+	for t := range m.state.UnknownTasks() {
 		if t.Engine == c.engine {
 			c.reconciling.pending.Set(t.ID, t.AgentID)
 			count++
@@ -214,14 +214,14 @@ func (m *Machine) reconcileUnknownTasks(c *connection) {
 
 // killUnknownTask stores an operator's decision to kill an unknown task, and sends the kill.
 func (m *Machine) killUnknownTask(id core.TaskID) error {
-	t, recorded := m.st.UnknownTask(id)
+	t, recorded := m.state.UnknownTask(id)
 	if !recorded {
 		return UnknownTaskNotFound(id)
 	}
 
 	requested := *t
 	requested.KillRequested = true
-	m.st.PutUnknownTask(requested)
+	m.state.PutUnknownTask(requested)
 
 	if c := m.connection(t.Engine); c.connected {
 		m.call(c, offers.Kill{TaskID: t.ID, AgentID: t.AgentID})

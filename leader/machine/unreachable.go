@@ -55,7 +55,7 @@ func (m *Machine) nextUnreachableReconcileTime() core.Timestamp {
 // replaced by another agent, or returns without the task. In those cases, only a reconciliation reveals that the tasks
 // are gone. This matters for a resident instance, which cannot be relaunched until its tasks are known to be gone.
 func (m *Machine) reconcileUnreachable(id core.InstanceID) {
-	i, ok := m.st.Instance(id)
+	i, ok := m.state.Instance(id)
 	if !ok || !i.Condition.IsUnreachable() {
 		return
 	}
@@ -145,16 +145,16 @@ func (m *Machine) expungeUnreachable(i *core.Instance) {
 // upgrade does not take its place. A running upgrade then decides whether it still needs the old version. A new instance that
 // has never served is included, so that its loss does not erase the record of its launch.
 func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
-	target, exists := m.st.Spec(i.Spec)
+	target, exists := m.state.Spec(i.Spec)
 	if !exists || i.Goal != core.GoalRunning {
 		return false
 	}
-	if core.IsDaemon(target) || m.st.Release(i.Spec) != nil {
+	if core.IsDaemon(target) || m.state.Release(i.Spec) != nil {
 		return false
 	}
 
 	isUpgrading := false
-	if d, isHeld := m.st.HolderOf(i.Spec); isHeld {
+	if d, isHeld := m.state.HolderOf(i.Spec); isHeld {
 		action, _ := d.CurrentActionOn(i.Spec)
 		isUpgrading = action.Kind == core.ActionRestart
 	}
@@ -171,7 +171,7 @@ func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 	if isUpgrading {
 		_, capacity = deployments.UpgradeLimits(target)
 	}
-	for other := range m.st.InstancesOf(i.Spec) {
+	for other := range m.state.InstancesOf(i.Spec) {
 		if other.Goal == core.GoalRunning && other.Condition != core.UnreachableInactive {
 			capacity--
 		}
@@ -181,7 +181,7 @@ func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 }
 
 func (m *Machine) onUnreachableTimer(id core.InstanceID) {
-	i, ok := m.st.Instance(id)
+	i, ok := m.state.Instance(id)
 	if !ok || !i.Condition.IsUnreachable() {
 		return
 	}
@@ -203,7 +203,7 @@ func (m *Machine) killOverdue() {
 
 	m.launches.overdue = 0
 	for _, id := range overdue {
-		i, ok := m.st.Instance(id)
+		i, ok := m.state.Instance(id)
 		if !ok {
 			m.launches.stagedAt.Delete(id)
 			continue

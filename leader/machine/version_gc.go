@@ -27,21 +27,21 @@ func (m *Machine) startGC() {
 // Only the specs that state.State.NextGarbage returns are visited. Each call handles at most gcSpecsPerBatch specs and
 // stops when the batch is full, so that a large backlog does not delay other work.
 func (m *Machine) collectVersions() {
-	for m.st.RootCount() > m.cfg.MaxVersions && m.batchLimit.HasCapacity() {
-		oldest, _ := m.st.OldestRoot()
-		m.st.DropRoot(oldest.Version)
+	for m.state.RootCount() > m.cfg.MaxVersions && m.batchLimit.HasCapacity() {
+		oldest, _ := m.state.OldestRoot()
+		m.state.DropRoot(oldest.Version)
 	}
 
 	for range gcSpecsPerBatch {
 		if !m.batchLimit.HasCapacity() {
 			break
 		}
-		id, ok := m.st.NextGarbage()
+		id, ok := m.state.NextGarbage()
 		if !ok {
 			return
 		}
 		if !m.collectSpec(id) {
-			m.st.RequeueGarbage(id)
+			m.state.RequeueGarbage(id)
 		}
 	}
 
@@ -51,16 +51,16 @@ func (m *Machine) collectVersions() {
 // collectSpec deletes the unneeded versions of one spec. If the spec was deleted, its instance history is deleted too.
 // The result is false if the batch became full before the work was done.
 func (m *Machine) collectSpec(id core.PathID) bool {
-	current, present := m.st.Spec(id)
-	versions := m.st.SpecVersions(id)
+	current, present := m.state.Spec(id)
+	versions := m.state.SpecVersions(id)
 	keep := m.cfg.MaxVersions
 	if !present {
 		keep = 0
-		for range m.st.EndedInstances(id) {
+		for range m.state.EndedInstances(id) {
 			if !m.batchLimit.HasCapacity() {
 				return false
 			}
-			m.st.DropEndedInstance(id)
+			m.state.DropEndedInstance(id)
 		}
 	}
 
@@ -69,14 +69,14 @@ func (m *Machine) collectSpec(id core.PathID) bool {
 		v := s.SpecVersion()
 		isRecent := n >= oldestKept && !s.SpecVersionInfo().By.IsAutoscaler()
 		isCurrent := present && current.SpecVersion() == v
-		if isRecent || isCurrent || m.st.IsReferenced(id, v) {
+		if isRecent || isCurrent || m.state.IsReferenced(id, v) {
 			continue
 		}
 
 		if !m.batchLimit.HasCapacity() {
 			return false
 		}
-		m.st.DropVersion(id, v)
+		m.state.DropVersion(id, v)
 	}
 	return true
 }

@@ -30,13 +30,13 @@ func TestRetention(t *testing.T) {
 	}
 	r.wait(6 * time.Minute)
 	roots := 0
-	for range r.m.st.Roots() {
+	for range r.m.state.Roots() {
 		roots++
 	}
 	if roots != 3 {
 		t.Errorf("%d roots", roots)
 	}
-	has := func(id core.PathID, v core.Timestamp) bool { _, ok := r.m.st.SpecAt(id, v); return ok }
+	has := func(id core.PathID, v core.Timestamp) bool { _, ok := r.m.state.SpecAt(id, v); return ok }
 	if !has("/pinned", first) {
 		t.Error("the version of an instance is dropped (c)")
 	}
@@ -49,14 +49,14 @@ func TestRetention(t *testing.T) {
 			t.Errorf("version %d: %v, want %v", n, has("/pinned", v), want)
 		}
 	}
-	if n := len(r.m.st.SpecVersions("/gone")); n != 1 { // kept so that the app can be restored (U-24)
+	if n := len(r.m.state.SpecVersions("/gone")); n != 1 { // kept so that the app can be restored (U-24)
 		t.Errorf("%d versions of a removed spec", n)
 	}
 	if has("/still", kept.Version) {
 		t.Error("an unreferenced old version was not deleted")
 	}
-	for root := range r.m.st.Roots() { // every retained root must be complete
-		tree, ok := r.m.st.RootAt(root.Version)
+	for root := range r.m.state.Roots() { // every retained root must be complete
+		tree, ok := r.m.state.RootAt(root.Version)
 		if !ok {
 			t.Fatal("a kept root cannot be shown")
 		}
@@ -84,18 +84,18 @@ func TestRetentionAfterWrites(t *testing.T) {
 		r.change(core.Change{Put: []core.RunSpec{testApp(t, fmt.Sprintf(`{"id":"/web","instances":%d}`, n%2))},
 			Force: true})
 	}
-	if n := len(r.m.st.SpecVersions("/web")); n > 30 {
+	if n := len(r.m.state.SpecVersions("/web")); n > 30 {
 		t.Errorf("%d versions", n)
 	}
 }
 
 // agedSpecs returns the specs that the next retention run would examine.
 func (r *rig) agedSpecs() (all []core.PathID) {
-	for id, ok := r.m.st.NextGarbage(); ok; id, ok = r.m.st.NextGarbage() {
+	for id, ok := r.m.state.NextGarbage(); ok; id, ok = r.m.state.NextGarbage() {
 		all = append(all, id)
 	}
 	for _, id := range all {
-		r.m.st.RequeueGarbage(id)
+		r.m.state.RequeueGarbage(id)
 	}
 	return all
 }

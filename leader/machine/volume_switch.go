@@ -33,7 +33,7 @@ func (SwitchVolumes) command() {}
 
 // switchVolumes handles SwitchVolumes.
 func (m *Machine) switchVolumes(cmd SwitchVolumes) error {
-	spec, exists := m.st.Spec(cmd.Spec)
+	spec, exists := m.state.Spec(cmd.Spec)
 	if !exists || !spec.IsResident() {
 		return core.Errorf(core.NotFound, "There is no app or pod %s with persistent volumes.", cmd.Spec)
 	}
@@ -42,7 +42,7 @@ func (m *Machine) switchVolumes(cmd SwitchVolumes) error {
 	}
 
 	var leaving, retained []*core.Instance
-	for i := range m.st.InstancesOf(cmd.Spec) {
+	for i := range m.state.InstancesOf(cmd.Spec) {
 		if i.Goal != core.GoalStopped || i.Reservation == nil || i.Agent == nil {
 			continue
 		}
@@ -88,10 +88,10 @@ func (m *Machine) findArriving(spec core.RunSpec, cmd SwitchVolumes, leaving, re
 
 // checkSuspended returns an error unless a spec has no tasks and will not launch any.
 func (m *Machine) checkSuspended(id core.PathID) error {
-	spec, exists := m.st.Spec(id)
-	_, isDeploying := m.st.DeploymentOf(id)
+	spec, exists := m.state.Spec(id)
+	_, isDeploying := m.state.DeploymentOf(id)
 	isActive := !exists || isDeploying || spec.InstanceCount() > 0
-	for i := range m.st.InstancesOf(id) {
+	for i := range m.state.InstancesOf(id) {
 		isActive = isActive || i.Goal == core.GoalRunning || i.IsLaunched()
 	}
 
@@ -131,7 +131,7 @@ func (m *Machine) findCopies(spec core.RunSpec, cmd SwitchVolumes, leaving []*co
 				source.ID)
 		}
 
-		target, exists := m.st.Instance(cmd.Copies[n].Target)
+		target, exists := m.state.Instance(cmd.Copies[n].Target)
 		if !exists || !canHoldCopy(target, cmd) || slices.Contains(targets, target) {
 			return nil, core.Errorf(core.Conflict, "Instance %s has no volumes on %s that %s can take over.",
 				cmd.Copies[n].Target, cmd.Engine, cmd.Spec)
@@ -173,7 +173,7 @@ func (m *Machine) adoptVolumes(spec core.RunSpec, i *core.Instance) {
 	if i.Spec != spec.SpecID() {
 		m.expunge(i)
 		adopted.Spec = spec.SpecID()
-		adopted.ID = core.NewInstanceIDFor(adopted.Spec, adopted.Pod, m.newUUID(), m.st.CompatVersion())
+		adopted.ID = core.NewInstanceIDFor(adopted.Spec, adopted.Pod, m.newUUID(), m.state.CompatVersion())
 	}
 	m.putInstance(adopted)
 }

@@ -54,7 +54,7 @@ func TestSwitchVolumes(t *testing.T) {
 	r.crash()
 	r.wait(2 * week)
 	if destroyed, unreserved := countReleased(r.sendOffers(r.dbOffer("a", source))); destroyed+unreserved > 0 ||
-		!r.get(source).IsRetained() || r.m.st.Gauges().OrphanedVolumes != 0 {
+		!r.get(source).IsRetained() || r.m.state.Gauges().OrphanedVolumes != 0 {
 		t.Fatalf("previous instance = %+v with %d volumes destroyed, want it retained and not counted", r.get(source), destroyed)
 	}
 	r.scaleResident("/db", "2")

@@ -81,7 +81,7 @@ func withReservation(i *core.Instance, r core.Reservation) *core.Instance {
 // created before 1.4.
 func (m *Machine) fixReservationID(r *core.Reservation) bool {
 	spec, _ := r.Volumes[0].Owner()
-	for i := range m.st.InstancesOf(spec) {
+	for i := range m.state.InstancesOf(spec) {
 		if i.Reservation.HasVolumeOf(r.Volumes) {
 			fixed := *i.Reservation
 			fixed.ID = r.ID
@@ -117,7 +117,7 @@ func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string
 		KillReason:  core.ReasonUnknownVolume,
 		Incarnation: core.IncarnationAt(m.now),
 	}
-	spec, exists := m.st.Spec(i.Spec)
+	spec, exists := m.state.Spec(i.Spec)
 	if exists {
 		i.Pod, i.Version = spec.IsPod(), spec.SpecVersion()
 	}
@@ -128,7 +128,7 @@ func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string
 	if !exists || !offers.FitsOrphan(spec, i) {
 		return
 	}
-	for waiting := range m.st.WaitingOf(i.Spec) {
+	for waiting := range m.state.WaitingOf(i.Spec) {
 		if waiting.Reservation == nil && !waiting.IsDurable() {
 			m.setGoal(waiting, core.GoalDecommissioned, "VolumeFound")
 			return
@@ -140,14 +140,14 @@ func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string
 // is in use, it derives an ID from the first volume's ID, or else generates a random ID.
 func (m *Machine) orphanID(r *core.Reservation) core.InstanceID {
 	if id, ok := core.InstanceOfReservation(r.ID); ok {
-		if _, taken := m.st.Instance(id); !taken {
+		if _, taken := m.state.Instance(id); !taken {
 			return id
 		}
 	}
 
 	spec, uuid := r.Volumes[0].Owner()
 	id := core.NewInstanceID(spec, uuid)
-	if _, taken := m.st.Instance(id); taken || id.Spec() != spec {
+	if _, taken := m.state.Instance(id); taken || id.Spec() != spec {
 		id = core.NewInstanceID(spec, m.newUUID())
 	}
 	return id
@@ -171,7 +171,7 @@ func (m *Machine) logOrphan(i *core.Instance) {
 func (m *Machine) asOrphan(i *core.Instance) *core.Instance {
 	r := *i.Reservation
 	r.OrphanedAt = m.now
-	if spec, ok := m.st.SpecAt(i.Spec, i.Version); ok {
+	if spec, ok := m.state.SpecAt(i.Spec, i.Version); ok {
 		r.Resources = core.RequestedResources(spec)
 	}
 
@@ -185,7 +185,7 @@ func (m *Machine) asOrphan(i *core.Instance) *core.Instance {
 // keeps the reservations that match its definition, and the other reservations are orphaned. A mismatch is possible
 // because validation treats the spec as new and never compares it with the removed spec.
 func (m *Machine) inheritReservations(spec core.RunSpec) {
-	for _, i := range slices.Collect(m.st.InstancesOf(spec.SpecID())) {
+	for _, i := range slices.Collect(m.state.InstancesOf(spec.SpecID())) {
 		keepsReservation := i.Reservation != nil && i.Goal != core.GoalDecommissioned && !i.IsOrphaned()
 		if keepsReservation && !offers.FitsOrphan(spec, m.asOrphan(i)) {
 			m.retire(i, core.NoDestroyRequest, "Orphaned")
@@ -197,7 +197,7 @@ func (m *Machine) inheritReservations(spec core.RunSpec) {
 // called when the state may be out of date, because an app may have used the volumes again.
 func (m *Machine) keepOrphans(c *connection) {
 	for _, id := range slices.Sorted(maps.Keys(m.orphaned.volumeCounts)) {
-		i, exists := m.st.Instance(id)
+		i, exists := m.state.Instance(id)
 		if exists && m.connectionOf(i) == c && i.KillReason != core.ReasonUnknownVolume {
 			kept := i.Clone()
 			kept.KillReason = core.ReasonUnknownVolume
@@ -209,7 +209,7 @@ func (m *Machine) keepOrphans(c *connection) {
 
 // onOrphanTimer releases the volumes of an orphaned instance whose retention period has expired.
 func (m *Machine) onOrphanTimer(id core.InstanceID) {
-	i, ok := m.st.Instance(id)
+	i, ok := m.state.Instance(id)
 	if !ok || !i.IsOrphaned() {
 		return
 	}
@@ -244,7 +244,7 @@ func (m *Machine) indexOrphan(id core.InstanceID, i *core.Instance) {
 // deleteVolume marks an orphaned volume for deletion. The volumes of a reservation are destroyed together once all of
 // them are marked, because no instance could be launched on a partial reservation.
 func (m *Machine) deleteVolume(id uint64, cmd DeleteVolume) {
-	i, ok := m.st.Instance(cmd.Instance)
+	i, ok := m.state.Instance(cmd.Instance)
 	switch {
 	case !ok || !i.Reservation.HasVolumeOf([]core.Volume{{ID: cmd.Volume}}):
 		m.reply(id, nil, &core.Error{Kind: core.NotFound, Message: "Volume '" + cmd.Volume + "' does not exist"})
@@ -257,7 +257,7 @@ func (m *Machine) deleteVolume(id uint64, cmd DeleteVolume) {
 		return
 	}
 
-	if err := CheckNoUnknownUser(&m.st.View, i); err != nil {
+	if err := CheckNoUnknownUser(&m.state.View, i); err != nil {
 		m.reply(id, nil, err)
 		return
 	}
@@ -265,7 +265,7 @@ func (m *Machine) deleteVolume(id uint64, cmd DeleteVolume) {
 	updated := i.WithDeleteRequested(func(v core.Volume) bool { return v.DeleteRequested || v.ID == cmd.Volume })
 	m.putInstance(updated)
 	m.retire(updated, core.VolumeDeleted, "VolumeDeleted")
-	updated, _ = m.st.Instance(updated.ID)
+	updated, _ = m.state.Instance(updated.ID)
 	m.reply(id, updated, nil)
 }
 

@@ -55,9 +55,9 @@ func TestOrphanedVolume(t *testing.T) {
 			}
 			if later {
 				if i := r.get(id); !i.IsOrphaned() || i.Agent.Host != "a" || i.Reservation.Volumes[0].Size != 100 ||
-					r.m.st.Gauges().OrphanedVolumes != 1 {
+					r.m.state.Gauges().OrphanedVolumes != 1 {
 					t.Fatalf("instance = %+v, gauges = %+v; want one orphaned volume of size 100 on host a",
-						i, r.m.st.Gauges())
+						i, r.m.state.Gauges())
 				}
 				r.wait(time.Hour)
 				if d, u := countReleased(r.sendOffers(offer)); d+u > 0 {
@@ -72,8 +72,8 @@ func TestOrphanedVolume(t *testing.T) {
 				got[0] == id.TaskID("_app", 1) {
 				t.Fatalf("launched %v", got)
 			}
-			if n := len(r.ids("/db")); n != 1 || r.m.st.Gauges().OrphanedVolumes != 0 {
-				t.Errorf("%d instances, %+v", n, r.m.st.Gauges())
+			if n := len(r.ids("/db")); n != 1 || r.m.state.Gauges().OrphanedVolumes != 0 {
+				t.Errorf("%d instances, %+v", n, r.m.state.Gauges())
 			}
 			// A reused volume is no longer orphaned, so it is kept indefinitely after a scale-down.
 			r.status(id, "TASK_RUNNING")
@@ -130,11 +130,11 @@ func TestAgentComesBack(t *testing.T) {
 	r.sendOffers(r.dbOffer("b"))
 	r.sendOffers(r.dbOffer("b", id))
 	r.status(id, "TASK_RUNNING")
-	if d, _ := countReleased(r.sendOffers(old)); d > 0 || r.m.st.Gauges().OrphanedVolumes != 1 || r.get(id).Agent.Host != "b" {
-		t.Fatalf("%d destroyed, %+v", d, r.m.st.Gauges())
+	if d, _ := countReleased(r.sendOffers(old)); d > 0 || r.m.state.Gauges().OrphanedVolumes != 1 || r.get(id).Agent.Host != "b" {
+		t.Fatalf("%d destroyed, %+v", d, r.m.state.Gauges())
 	}
 	r.force(`{"id":"/db","instances":2,` + volume + `}`)
-	if got := launches(r.sendOffers(old)); len(got) != 1 || r.m.st.Gauges().OrphanedVolumes != 0 {
+	if got := launches(r.sendOffers(old)); len(got) != 1 || r.m.state.Gauges().OrphanedVolumes != 0 {
 		t.Errorf("scaled up it does not find the files: launched %v", got)
 	}
 }
@@ -152,14 +152,14 @@ func TestLegacyReservationIDs(t *testing.T) {
 		offer := r.dbOffer("a")
 		offer.Resources = append(offer.Resources, reservedFor(old)...)
 		r.status(id, "TASK_FAILED")
-		if r.sendOffers(offer); r.m.st.Gauges().OrphanedVolumes != 0 || r.get(id).Reservation.ID != held.ID {
+		if r.sendOffers(offer); r.m.state.Gauges().OrphanedVolumes != 0 || r.get(id).Reservation.ID != held.ID {
 			t.Errorf("%s: instance = %+v, gauges = %+v; want the same reservation and no orphaned volumes",
-				form, r.get(id), r.m.st.Gauges())
+				form, r.get(id), r.m.state.Gauges())
 		}
 		r.loseState()
 		r.sendOffers(offer)
 		r.put(db)
-		if got := launches(r.sendOffers(offer)); len(got) != 1 || r.m.st.Gauges().OrphanedVolumes != 0 {
+		if got := launches(r.sendOffers(offer)); len(got) != 1 || r.m.state.Gauges().OrphanedVolumes != 0 {
 			t.Errorf("%s: launched %v", form, got)
 		}
 	}
@@ -222,7 +222,7 @@ func TestNewLeaderInspectsReservations(t *testing.T) {
 func (r *rig) withoutSpecs() {
 	r.t.Helper()
 	st := state.New()
-	for _, w := range r.m.st.DurableRows() {
+	for _, w := range r.m.state.DurableRows() {
 		if w.Table == state.TableSpec || w.Table == state.TableVersion {
 			continue
 		}
@@ -265,8 +265,8 @@ func TestRecreatedAppWaitsForVolumes(t *testing.T) {
 		[]core.TaskID{id.TaskID("_app", 2)}) {
 		t.Errorf("launched %v", got)
 	}
-	if n := len(r.ids("/db")); n != 1 || r.m.st.Gauges().OrphanedVolumes != 0 {
-		t.Errorf("%d instances, %+v", n, r.m.st.Gauges())
+	if n := len(r.ids("/db")); n != 1 || r.m.state.Gauges().OrphanedVolumes != 0 {
+		t.Errorf("%d instances, %+v", n, r.m.state.Gauges())
 	}
 }
 
@@ -300,7 +300,7 @@ func TestRollbackKeepsVolumes(t *testing.T) {
 			}
 			r.mustRequest(CancelDeployment{ID: res.Deployment})
 			r.status(id, "TASK_KILLED")
-			if _, there := r.m.st.Spec("/db"); there || r.m.st.DeploymentCount() > 0 {
+			if _, there := r.m.state.Spec("/db"); there || r.m.state.DeploymentCount() > 0 {
 				t.Fatal("the deployment of /db was not rolled back")
 			}
 			kept := r.get(id).IsOrphaned()
@@ -336,7 +336,7 @@ func TestRecreatedAppReusesOnlyFittingVolumes(t *testing.T) {
 			r.change(deletion("/db"))
 			r.force(c.app)
 			r.status(id, "TASK_KILLED")
-			waiting := slices.Collect(r.m.st.WaitingOf("/db"))
+			waiting := slices.Collect(r.m.state.WaitingOf("/db"))
 			if len(waiting) != 1 || (waiting[0].ID == id) != c.suits || r.get(id).IsOrphaned() == c.suits {
 				t.Errorf("%+v wait; the old one is %+v", waiting, r.get(id))
 			}
@@ -378,7 +378,7 @@ func TestRemovedResidentKeepsItsPorts(t *testing.T) {
 			c.then(r, removal.Deployment)
 			r.put(`{"id":"/b","instances":0,"portDefinitions":[{"port":0}]}`)
 			got := map[core.PathID]int{}
-			for s := range r.m.st.SpecsBelow(core.Root) {
+			for s := range r.m.state.SpecsBelow(core.Root) {
 				got[s.SpecID()] = s.(*core.App).ServicePorts()[0]
 			}
 			if !maps.Equal(got, c.ports) {

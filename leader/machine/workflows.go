@@ -37,7 +37,7 @@ func (PauseRun) command() {}
 func (RetryRun) command() {}
 
 func (m *Machine) workflowRun(key core.JobKey, id string) (*core.Workflow, core.Run, error) {
-	e, ok := m.st.Job(key)
+	e, ok := m.state.Job(key)
 	if !ok || e.Workflow == nil {
 		return nil, core.Run{}, ErrJobNotFound
 	}
@@ -117,13 +117,13 @@ func (m *Machine) resetSteps(w *core.Workflow, r *core.Run, from []string) {
 			rerun[step.ID] = true
 		}
 
-		old := m.st.Step(r, step.ID)
+		old := m.state.Step(r, step.ID)
 		reset := &core.StepRun{Run: old.Run, ID: old.ID, State: core.StateWaiting, Task: old.Task, Generation: old.Generation}
 		if rerun[step.ID] {
 			reset.Generation++
 		}
 		if rerun[step.ID] || old.State != core.StateSucceeded {
-			m.st.PutStep(reset)
+			m.state.PutStep(reset)
 		}
 	}
 }
@@ -133,16 +133,16 @@ func (m *Machine) resetSteps(w *core.Workflow, r *core.Run, from []string) {
 func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
 	size := 0
 	for _, step := range w.Steps {
-		e, ok := m.st.Job(step.Job)
+		e, ok := m.state.Job(step.Job)
 		if !ok || w.FirstStepWithJob(step.Job) != step.ID {
 			continue
 		}
 
-		s := *m.st.Step(r, step.ID)
+		s := *m.state.Step(r, step.ID)
 		s.Task = cmp.Or(s.Task, e.Task)
 		if n := s.Bytes(); size+n <= maxPinnedBytes {
 			size += n
-			m.st.PutStep(&s)
+			m.state.PutStep(&s)
 		}
 	}
 	m.batchLimit.Spend(size / jsonBytesPerEffort)
@@ -153,7 +153,7 @@ func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
 func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 	freeSlots := w.Parallelism
 	for _, step := range w.Steps {
-		freeSlots -= m.st.Step(r, step.ID).ActiveElements()
+		freeSlots -= m.state.Step(r, step.ID).ActiveElements()
 	}
 	m.batchLimit.Spend(len(w.Steps))
 
@@ -164,7 +164,7 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 	var failed []core.StepRun
 	for n := range w.Steps {
 		step := &w.Steps[n]
-		old := m.st.Step(r, step.ID)
+		old := m.state.Step(r, step.ID)
 		s := *old
 
 		if s.State == core.StateWaiting && canStart {
@@ -175,13 +175,13 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 		}
 		if s.State == core.StateRunning && s.Succeeded+s.Failed == s.Total {
 			m.batchLimit.Spend(s.Total / instancesPerEffort)
-			workflows.FinishStep(&m.st.View, step, &s)
+			workflows.FinishStep(&m.state.View, step, &s)
 		}
 
 		if s.State != old.State {
 			m.transitionStep(r, s)
 		} else if s.Next != old.Next {
-			m.st.PutStep(&s)
+			m.state.PutStep(&s)
 		}
 
 		isDone = isDone && s.IsDone()
@@ -228,14 +228,14 @@ func (m *Machine) transitionStep(r *core.Run, s core.StepRun) {
 	if s.IsDone() {
 		s.EndedAt = m.now
 	}
-	m.st.PutStep(&s)
+	m.state.PutStep(&s)
 	m.publishRun(core.WorkflowUpdated, r, core.JobEvent{Step: s.ID, State: string(s.State), Message: s.Message})
 }
 
 // startStep starts a waiting step if its trigger and condition are satisfied. Otherwise the step keeps waiting, is
 // skipped or fails.
 func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun) {
-	s.State = workflows.TriggerState(&m.st.View, r, step)
+	s.State = workflows.TriggerState(&m.state.View, r, step)
 	if s.State != core.StateRunning {
 		return
 	}
@@ -246,7 +246,7 @@ func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 
 	// Wait for the step that produces the forEach list before evaluating the condition. The evaluation is expensive,
 	// and it would otherwise be repeated at every reconciliation while this step waits.
-	if source, _, isOutput := strings.Cut(step.ForEach, "."); isOutput && !m.st.Step(r, source).IsDone() {
+	if source, _, isOutput := strings.Cut(step.ForEach, "."); isOutput && !m.state.Step(r, source).IsDone() {
 		s.State = core.StateWaiting
 		return
 	}
@@ -256,7 +256,7 @@ func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 
 	total := 1
 	if step.ForEach != "" {
-		v, ok := workflows.ResolveOperand(&m.st.View, w, r, step.ForEach, s)
+		v, ok := workflows.ResolveOperand(&m.state.View, w, r, step.ForEach, s)
 		if !ok {
 			return
 		}
@@ -268,7 +268,7 @@ func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 		}
 	}
 
-	if m.st.TaskOfStep(w, r, step) == nil {
+	if m.state.TaskOfStep(w, r, step) == nil {
 		s.State = core.StateFailed
 		s.Message = fmt.Sprintf("job %s does not exist, or the jobs that the steps refer to exceed %d bytes in total",
 			step.Job.Name(), maxPinnedBytes)
@@ -282,7 +282,7 @@ func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 // evaluateCondition reports whether the condition of a step is satisfied. If not, it sets the step's state to waiting,
 // skipped or failed.
 func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepCondition, s *core.StepRun) bool {
-	v, ok := workflows.ResolveOperand(&m.st.View, w, r, c.Reference, s)
+	v, ok := workflows.ResolveOperand(&m.state.View, w, r, c.Reference, s)
 	if !ok {
 		return false
 	}
@@ -314,7 +314,7 @@ func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepC
 // run is retried, elements that have already succeeded are not started again.
 func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun,
 	freeSlots int) (started int) {
-	list, _ := m.st.Resolve(w, r, step.ForEach)
+	list, _ := m.state.Resolve(w, r, step.ForEach)
 	for ; s.Next < s.Total && started < freeSlots && m.canStartElement(r, s); s.Next++ {
 		m.batchLimit.Spend(1)
 		if !m.batchLimit.HasCapacity() {
@@ -327,7 +327,7 @@ func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.Workfl
 			position.Item = list.Items[s.Next]
 		}
 
-		old, hasRun := m.st.Element(s, s.Next)
+		old, hasRun := m.state.Element(s, s.Next)
 		if hasRun && old.Result == core.StateSucceeded && slices.Equal(old.Element.Item, position.Item) {
 			s.Succeeded++
 			continue
@@ -350,8 +350,8 @@ func (m *Machine) startElement(r *core.Run, position *core.Element) {
 		Element:     position,
 	}
 	for {
-		element.ID = core.NewRunID(m.job(r.Job).Job, m.now, m.rnd.Uint64())
-		if _, isTaken := m.st.LiveRun(element.Path()); !isTaken {
+		element.ID = core.NewRunID(m.job(r.Job).Job, m.now, m.random.Uint64())
+		if _, isTaken := m.state.LiveRun(element.Path()); !isTaken {
 			break
 		}
 	}
@@ -361,7 +361,7 @@ func (m *Machine) startElement(r *core.Run, position *core.Element) {
 // countElementResult adds the result of a finished element to the counters of its step.
 func (m *Machine) countElementResult(element *core.Run) {
 	r, _ := m.job(element.Job).Run(element.Element.Run)
-	s := *m.st.Step(r, element.Element.Step)
+	s := *m.state.Step(r, element.Element.Step)
 	if element.Result == core.StateSucceeded {
 		s.Succeeded++
 	} else {
@@ -369,6 +369,6 @@ func (m *Machine) countElementResult(element *core.Run) {
 		s.Message = element.Message
 	}
 
-	m.st.PutStep(&s)
+	m.state.PutStep(&s)
 	m.jobs.runs.add(r.Path())
 }

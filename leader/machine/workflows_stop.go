@@ -31,7 +31,7 @@ func (m *Machine) stopRun(r core.Run) *core.Run {
 func (m *Machine) pendingCleanups(w *core.Workflow, r *core.Run) map[string]bool {
 	cleanups, reached := map[string]bool{}, map[string]bool{}
 	for _, step := range w.Steps {
-		s := m.st.Step(r, step.ID)
+		s := m.state.Step(r, step.ID)
 		hasStartedAncestor := slices.ContainsFunc(step.After, func(id string) bool { return reached[id] })
 		reached[step.ID] = hasStartedAncestor || s.StartedAt != 0
 		if step.Trigger == core.AllDone && hasStartedAncestor && !s.IsDone() {
@@ -43,7 +43,7 @@ func (m *Machine) pendingCleanups(w *core.Workflow, r *core.Run) map[string]bool
 
 // stopSteps stops the unfinished steps of a workflow run and kills their tasks. Steps in the keep set are left alone.
 func (m *Machine) stopSteps(r *core.Run, reason string, keep map[string]bool) {
-	for _, element := range slices.Collect(m.st.LiveRunsBelow(r.Path())) {
+	for _, element := range slices.Collect(m.state.LiveRunsBelow(r.Path())) {
 		if element.EndedAt == 0 && !keep[element.Element.Step] {
 			m.finishRun(*element, core.StateStopped, reason)
 		}
@@ -51,7 +51,7 @@ func (m *Machine) stopSteps(r *core.Run, reason string, keep map[string]bool) {
 
 	steps := m.job(r.Job).At(r.Version).Workflow.Steps
 	for n := range steps {
-		s := *m.st.Step(r, steps[n].ID)
+		s := *m.state.Step(r, steps[n].ID)
 		if s.IsDone() || keep[s.ID] {
 			continue
 		}
@@ -59,7 +59,7 @@ func (m *Machine) stopSteps(r *core.Run, reason string, keep map[string]bool) {
 		s.State = core.StateStopped
 		if len(keep) > 0 {
 			m.batchLimit.Spend(s.Total / instancesPerEffort)
-			workflows.CollectOutputs(&m.st.View, &steps[n], &s)
+			workflows.CollectOutputs(&m.state.View, &steps[n], &s)
 		}
 		m.transitionStep(r, s)
 	}
@@ -68,7 +68,7 @@ func (m *Machine) stopSteps(r *core.Run, reason string, keep map[string]bool) {
 // isKillingElements reports whether a task of a workflow run is being stopped but is still alive. Cleanup steps wait
 // for such tasks, because they must not remove resources that a task may still be using or creating.
 func (m *Machine) isKillingElements(r *core.Run) bool {
-	for element := range m.st.LiveRunsBelow(r.Path()) {
+	for element := range m.state.LiveRunsBelow(r.Path()) {
 		if element.Terminating {
 			return true
 		}
