@@ -23,15 +23,37 @@ import (
 // availability depends on health results. A bound instance is killed only when its target task is lost, and this
 // depends only on the target's stored row. Missing or failed health results therefore never stop a bound instance.
 
-// bindingIndex holds the bindings between instances and target tasks. It is empty unless an app is bound.
-type bindingIndex struct {
+// machineForBindings lists the methods of Machine that the bindingTracker uses.
+type machineForBindings interface {
+	// specFor returns the definition that an instance runs or will run.
+	specFor(i *core.Instance) (core.RunSpec, bool)
+	// putInstance stores an instance and passes the change to bindingTracker.indexInstance.
+	putInstance(i *core.Instance)
+	// killQueueOf returns the queue from which the kill of an instance is sent.
+	killQueueOf(i *core.Instance) *killQueue
+	// markDirty queues a spec for reconciliation, which calls bindingTracker.settle.
+	markDirty(spec core.PathID)
+	// resetBackoff clears the launch delay of a spec.
+	resetBackoff(spec core.PathID)
+	// rebuildNeeds makes the launch queue check again whether the waiting instances of a spec can be launched.
+	rebuildNeeds(spec core.PathID)
+}
+
+// bindingTracker chooses the target tasks of bound instances, and kills the instances whose target task is lost. Its
+// index is empty unless an app is bound.
+type bindingTracker struct {
+	*shared
+	machine machineForBindings
+
 	targets   map[core.PathID]*targetApp
 	followers map[core.TaskID]*ordered.Set[core.InstanceID] // instances with an active binding, by target task
 	toKill    map[core.PathID]*ordered.Set[core.InstanceID] // instances whose target task is lost, by bound app
 }
 
-func newBindingIndex() bindingIndex {
-	return bindingIndex{
+func newBindingTracker(s *shared, machine machineForBindings) *bindingTracker {
+	return &bindingTracker{
+		shared:    s,
+		machine:   machine,
 		targets:   make(map[core.PathID]*targetApp),
 		followers: make(map[core.TaskID]*ordered.Set[core.InstanceID]),
 		toKill:    make(map[core.PathID]*ordered.Set[core.InstanceID]),
@@ -73,19 +95,19 @@ func (t *targetApp) removeChoice(id core.TaskID) (c targetChoice, wasAvailable b
 	return c, wasAvailable
 }
 
-// ChooseTargetTask returns the best available task of a target, or nil if there is none.
-func (m planner) ChooseTargetTask(app, target core.PathID) *offers.TargetTask {
-	best, _ := m.trackTarget(app, target).ranking.Min()
+// chooseTargetTask returns the best available task of a target, or nil if there is none.
+func (b *bindingTracker) chooseTargetTask(app, target core.PathID) *offers.TargetTask {
+	best, _ := b.trackTarget(app, target).ranking.Min()
 	return best.task
 }
 
 // trackTarget records that an app is bound to a target, and returns the target's entry.
-func (m *Machine) trackTarget(app, target core.PathID) *targetApp {
-	t := m.bindings.targets[target]
+func (b *bindingTracker) trackTarget(app, target core.PathID) *targetApp {
+	t := b.targets[target]
 	if t == nil {
 		t = &targetApp{}
-		m.bindings.targets[target] = t
-		m.rankTargetTasks(target, t)
+		b.targets[target] = t
+		b.rankTargetTasks(target, t)
 	}
 
 	t.boundApps.Insert(app)
@@ -93,17 +115,17 @@ func (m *Machine) trackTarget(app, target core.PathID) *targetApp {
 }
 
 // rankTargetTasks rebuilds the set of available tasks of a target. It reports whether any task has become available.
-func (m *Machine) rankTargetTasks(id core.PathID, t *targetApp) (hasNewTask bool) {
-	m.batchLimit.Spend(m.state.Counts(id).Instances)
+func (b *bindingTracker) rankTargetTasks(id core.PathID, t *targetApp) (hasNewTask bool) {
+	b.batchLimit.Spend(b.state.Counts(id).Instances)
 
 	before := t.available
 	t.available = make(map[core.TaskID]targetChoice, len(before))
 	t.ranking = btree.NewBTreeGOptions(isBetterChoice, btree.Options{NoLocks: true})
 
-	spec, isDefined := m.state.Spec(id)
-	for i, task := range observed.AvailableTargets(&m.state.View, id) {
+	spec, isDefined := b.state.Spec(id)
+	for i, task := range observed.AvailableTargets(&b.state.View, id) {
 		isOutdated := !isDefined || !spec.SpecVersionInfo().IsUpToDate(i.Version)
-		t.addChoice(targetChoice{task: task, isOutdated: isOutdated, followers: m.countFollowers(task.ID)})
+		t.addChoice(targetChoice{task: task, isOutdated: isOutdated, followers: b.countFollowers(task.ID)})
 
 		if _, wasAvailable := before[task.ID]; !wasAvailable {
 			hasNewTask = true
@@ -112,54 +134,54 @@ func (m *Machine) rankTargetTasks(id core.PathID, t *targetApp) (hasNewTask bool
 	return hasNewTask
 }
 
-func (m *Machine) countFollowers(task core.TaskID) int {
-	if followers := m.bindings.followers[task]; followers != nil {
+func (b *bindingTracker) countFollowers(task core.TaskID) int {
+	if followers := b.followers[task]; followers != nil {
 		return followers.Len()
 	}
 	return 0
 }
 
-// indexBindings updates the index after an instance has changed. The instance may be a bound instance, a target, or
+// indexInstance updates the index after an instance has changed. The instance may be a bound instance, a target, or
 // both. The argument old is nil for a new or loaded instance, and i is nil for an expunged instance.
-func (m *Machine) indexBindings(old, i *core.Instance) {
+func (b *bindingTracker) indexInstance(old, i *core.Instance) {
 	if old != nil && observed.HasActiveBinding(old) {
-		removeFromSet(m.bindings.followers, old.BoundTo, old.ID)
-		removeFromSet(m.bindings.toKill, old.Spec, old.ID)
-		m.updateTargetRank(old)
+		removeFromSet(b.followers, old.BoundTo, old.ID)
+		removeFromSet(b.toKill, old.Spec, old.ID)
+		b.updateTargetRank(old)
 	}
 
 	if i != nil && observed.HasActiveBinding(i) {
-		addToSet(m.bindings.followers, i.BoundTo, i.ID)
-		m.updateTargetRank(i)
-		if m.hasLostTarget(i) {
-			m.requestBoundKill(i.ID)
+		addToSet(b.followers, i.BoundTo, i.ID)
+		b.updateTargetRank(i)
+		if b.hasLostTarget(i) {
+			b.requestBoundKill(i.ID)
 		}
 	}
 
-	if old != nil && len(m.bindings.targets) > 0 && len(old.Tasks) > 0 {
-		m.indexTargetChange(old, i)
+	if old != nil && len(b.targets) > 0 && len(old.Tasks) > 0 {
+		b.indexTargetChange(old, i)
 	}
 }
 
 // updateTargetRank updates the rank of the task to which an instance is bound. It is called when the number of that
 // task's followers has changed.
-func (m *Machine) updateTargetRank(bound *core.Instance) {
+func (b *bindingTracker) updateTargetRank(bound *core.Instance) {
 	name, err := core.ParseTaskID(bound.BoundTo)
 	if err != nil {
 		return
 	}
 
-	t := m.trackTarget(bound.Spec, name.Spec)
+	t := b.trackTarget(bound.Spec, name.Spec)
 	if c, isAvailable := t.removeChoice(bound.BoundTo); isAvailable {
-		c.followers = m.countFollowers(bound.BoundTo)
+		c.followers = b.countFollowers(bound.BoundTo)
 		t.addChoice(c)
 	}
 }
 
 // hasLostTarget reports whether the task to which an instance is bound is lost.
-func (m *Machine) hasLostTarget(bound *core.Instance) bool {
+func (b *bindingTracker) hasLostTarget(bound *core.Instance) bool {
 	name, _ := core.ParseTaskID(bound.BoundTo)
-	target, _ := m.state.Instance(name.Instance)
+	target, _ := b.state.Instance(name.Instance)
 	return isTaskLost(target, bound.BoundTo)
 }
 
@@ -182,100 +204,100 @@ func isCurrentTask(i *core.Instance, task core.TaskID) bool {
 // indexTargetChange updates the index after a change of an instance that may belong to a target. A task that has
 // stopped running is removed from the available tasks immediately. This cannot be left to the reconciliation of the
 // target app, which may be postponed until after the next launch of a bound instance.
-func (m *Machine) indexTargetChange(old, i *core.Instance) {
-	t := m.bindings.targets[old.Spec]
+func (b *bindingTracker) indexTargetChange(old, i *core.Instance) {
+	t := b.targets[old.Spec]
 	if t == nil {
 		return
 	}
 
 	task := old.Tasks[0].ID
 	isLost := isTaskLost(i, task)
-	if followers := m.bindings.followers[task]; isLost && followers != nil {
+	if followers := b.followers[task]; isLost && followers != nil {
 		for _, id := range followers.Keys() {
-			m.requestBoundKill(id)
+			b.requestBoundKill(id)
 		}
 	}
 
 	if !isLost && i.Condition == core.Running {
-		m.markDirty(i.Spec)
+		b.machine.markDirty(i.Spec)
 		return
 	}
 	if _, wasAvailable := t.removeChoice(task); wasAvailable && len(t.available) == 0 {
-		m.holdBoundApps(t)
+		b.holdBoundApps(t)
 	}
 }
 
 // holdBoundApps is called when a target has no available task. It makes the launch queue reevaluate the bound apps, so
 // that the queue stops requesting offers for them.
-func (m *Machine) holdBoundApps(t *targetApp) {
+func (b *bindingTracker) holdBoundApps(t *targetApp) {
 	for _, app := range t.boundApps.Keys() {
-		m.queue.RebuildNeeds(app)
+		b.machine.rebuildNeeds(app)
 	}
 }
 
 // requestBoundKill queues a bound instance for killBoundInstances.
-func (m *Machine) requestBoundKill(id core.InstanceID) {
-	addToSet(m.bindings.toKill, id.Spec(), id)
-	m.markDirty(id.Spec())
+func (b *bindingTracker) requestBoundKill(id core.InstanceID) {
+	addToSet(b.toKill, id.Spec(), id)
+	b.machine.markDirty(id.Spec())
 }
 
-// settleBindings kills the instances of a spec that have lost their target task. If the spec is itself a target,
-// settleBindings also updates its available tasks. When a task becomes available, the launch delay of the bound apps is
+// settle kills the instances of a spec that have lost their target task. If the spec is itself a target,
+// settle also updates its available tasks. When a task becomes available, the launch delay of the bound apps is
 // reset, because their instances may have crashed only because the target was missing.
-func (m *Machine) settleBindings(id core.PathID) {
-	m.killBoundInstances(id)
+func (b *bindingTracker) settle(id core.PathID) {
+	b.killBoundInstances(id)
 
-	t := m.bindings.targets[id]
+	t := b.targets[id]
 	if t == nil {
 		return
 	}
 
 	hadTask := len(t.available) > 0
-	if m.rankTargetTasks(id, t) {
+	if b.rankTargetTasks(id, t) {
 		for _, app := range t.boundApps.Keys() {
-			m.resetBackoff(app)
+			b.machine.resetBackoff(app)
 		}
 	} else if hadTask && len(t.available) == 0 {
-		m.holdBoundApps(t)
+		b.holdBoundApps(t)
 	}
 }
 
 // killBoundInstances kills up to maxStopsPerBatch instances of an app that have lost their target task. For an
 // unreachable instance, it only sets the kill reason, and the instance is killed if it becomes reachable again. The
 // unreachable strategy and safe mode decide when such an instance is replaced.
-func (m *Machine) killBoundInstances(app core.PathID) {
-	toKill := m.bindings.toKill[app]
+func (b *bindingTracker) killBoundInstances(app core.PathID) {
+	toKill := b.toKill[app]
 	if toKill == nil {
 		return
 	}
 
 	for n := 0; toKill.Len() > 0; n++ {
 		if n == maxStopsPerBatch {
-			m.markDirty(app)
-			m.batchLimit.Spend(state.MaxEffort)
+			b.machine.markDirty(app)
+			b.batchLimit.Spend(state.MaxEffort)
 			return
 		}
 
 		id, _ := toKill.Min()
-		i, _ := m.state.Instance(id)
-		if !m.hasLostTarget(i) { // the task has returned, or safe mode has restored it
-			removeFromSet(m.bindings.toKill, app, id)
+		i, _ := b.state.Instance(id)
+		if !b.hasLostTarget(i) { // the task has returned, or safe mode has restored it
+			removeFromSet(b.toKill, app, id)
 			continue
 		}
 
 		killed := i.Clone()
 		killed.KillReason = core.KilledWithTarget
-		m.putInstance(killed) // removes the instance from toKill
-		m.connectionOf(killed).kills.add(killed)
+		b.machine.putInstance(killed) // removes the instance from toKill
+		b.machine.killQueueOf(killed).add(killed)
 	}
 }
 
 // sweepTargets removes from each target the apps that are no longer bound to it. It then deletes the targets that have
 // no bound apps.
-func (m *Machine) sweepTargets() {
-	maps.DeleteFunc(m.bindings.targets, func(target core.PathID, t *targetApp) bool {
+func (b *bindingTracker) sweepTargets() {
+	maps.DeleteFunc(b.targets, func(target core.PathID, t *targetApp) bool {
 		for _, app := range t.boundApps.Keys() {
-			if !m.isBoundTo(app, target) {
+			if !b.isBoundTo(app, target) {
 				t.boundApps.Delete(app)
 			}
 		}
@@ -284,15 +306,15 @@ func (m *Machine) sweepTargets() {
 }
 
 // appsBoundTo returns the apps that may have instances that are bound to one of the targets.
-func (m *Machine) appsBoundTo(targets []core.PathID) iter.Seq[core.RunSpec] {
+func (b *bindingTracker) appsBoundTo(targets []core.PathID) iter.Seq[core.RunSpec] {
 	var apps []core.RunSpec
 	for _, target := range targets {
-		t := m.bindings.targets[target]
+		t := b.targets[target]
 		if t == nil {
 			continue
 		}
 		for _, id := range t.boundApps.Keys() {
-			if app, exists := m.state.Spec(id); exists {
+			if app, exists := b.state.Spec(id); exists {
 				apps = append(apps, app)
 			}
 		}
@@ -302,16 +324,16 @@ func (m *Machine) appsBoundTo(targets []core.PathID) iter.Seq[core.RunSpec] {
 
 // isBoundTo reports whether an app is bound to the given target. It checks the app's current definition, and the
 // definition and target task of each of its instances.
-func (m *Machine) isBoundTo(app, target core.PathID) bool {
+func (b *bindingTracker) isBoundTo(app, target core.PathID) bool {
 	namesTarget := func(spec core.RunSpec, ok bool) bool {
 		return ok && spec.SpecLabels()[core.LabelBoundTo] == string(target)
 	}
-	if namesTarget(m.state.Spec(app)) {
+	if namesTarget(b.state.Spec(app)) {
 		return true
 	}
 
-	for i := range m.state.InstancesOf(app) {
-		if name, _ := core.ParseTaskID(i.BoundTo); name.Spec == target || namesTarget(m.specFor(i)) {
+	for i := range b.state.InstancesOf(app) {
+		if name, _ := core.ParseTaskID(i.BoundTo); name.Spec == target || namesTarget(b.machine.specFor(i)) {
 			return true
 		}
 	}

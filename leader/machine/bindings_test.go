@@ -43,7 +43,7 @@ func (r *rig) wantBoundKills(app core.PathID, want int) {
 	r.t.Helper()
 	got := 0
 	for i := range r.m.state.InstancesOf(app) {
-		if i.IsLaunched() && i.KillReason == core.KilledWithTarget && r.m.connectionOf(i).kills.isPending(i.ID) {
+		if i.IsLaunched() && i.KillReason == core.KilledWithTarget && r.m.killQueueOf(i).isPending(i.ID) {
 			got++
 		}
 	}

@@ -106,7 +106,7 @@ func (m *Machine) settleSpecs() {
 
 			m.batchLimit.Spend(reconcileEffort)
 			m.settleSpec(id)
-			m.settleBindings(id)
+			m.bindings.settle(id)
 		}
 	}
 }

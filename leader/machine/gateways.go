@@ -135,7 +135,7 @@ func (m *Machine) hasAwaitedGateway() bool {
 
 // holdKill postpones the kill of an instance until the gateways have applied the last instance_stopping_event.
 func (m *Machine) holdKill(i *core.Instance) {
-	m.connectionOf(i).kills.delayed[i.ID] = true
+	m.killQueueOf(i).delayed[i.ID] = true
 	m.timers.cancel(timerKillDelay, string(i.ID))
 	m.gateways.drainUntil[i.ID] = m.now.Add(requestDrainTimeout)
 	m.gateways.held = append(m.gateways.held, heldKill{instance: i.ID, task: i.Tasks[0].ID, position: m.gateways.lastStop})

@@ -382,7 +382,7 @@ func (m *Machine) isFirstCheckInterval(hc core.HealthCheck) bool {
 
 // killUnhealthy kills an instance whose health check has failed too often. The instance is then relaunched.
 func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
-	if i.IsInherited || m.connectionOf(i).kills.isPending(i.ID) { // The check of an inherited instance may be outdated.
+	if i.IsInherited || m.killQueueOf(i).isPending(i.ID) { // The check of an inherited instance may be outdated.
 		return
 	}
 

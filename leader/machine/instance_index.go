@@ -119,7 +119,7 @@ func (m *Machine) indexInstance(old, i *core.Instance) {
 	}
 	m.addRole(i.Role)
 	m.queue.UpdateInstance(old, i)
-	m.indexBindings(old, i)
+	m.bindings.indexInstance(old, i)
 
 	hadReservation := old != nil && old.Reservation != nil
 	if i.Reservation != nil || hadReservation {
@@ -162,7 +162,7 @@ func (m *Machine) indexKill(old, i *core.Instance) {
 	// If the instance became unreachable while it was being killed for a restart, the kill is repeated.
 	hasMissedKill := i.KillReason != "" && old != nil && old.Condition.IsUnreachable()
 	if i.Goal != core.GoalRunning || hasMissedKill {
-		m.connectionOf(i).kills.add(i)
+		m.killQueueOf(i).add(i)
 	}
 }
 
@@ -177,7 +177,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	delete(m.stranded.ids, i.ID)
 
 	m.queue.RemoveInstance(i)
-	m.indexBindings(i, nil)
+	m.bindings.indexInstance(i, nil)
 	m.launches.stagedAt.Delete(i.ID)
 	m.clearKill(i.ID)
 

@@ -39,7 +39,7 @@ func (m *Machine) announceStop(old, i *core.Instance) {
 		return
 	}
 	if delay := m.killDelayOf(i); delay > 0 {
-		m.connectionOf(i).kills.delayed[i.ID] = true
+		m.killQueueOf(i).delayed[i.ID] = true
 		m.timers.set(timerKillDelay, string(i.ID), m.now.Add(delay))
 	}
 }

@@ -128,6 +128,9 @@ func (q *killQueue) isPending(id core.InstanceID) bool {
 	return q.delayed[id] || isQueued || isSent
 }
 
+// killQueueOf returns the kill queue of the engine that an instance runs on.
+func (m *Machine) killQueueOf(i *core.Instance) *killQueue { return &m.connectionOf(i).kills }
+
 // clearKill removes an instance from the kill queues and reports whether a kill had been sent. It checks all engines,
 // because the instance may no longer have an agent that identifies its engine.
 func (m *Machine) clearKill(id core.InstanceID) (wasSent bool) {
@@ -220,14 +223,14 @@ func (m *Machine) killToRestart(i *core.Instance, reason string) {
 		updated.KillReason = reason
 		m.putInstance(updated)
 	}
-	m.connectionOf(i).kills.add(i)
+	m.killQueueOf(i).add(i)
 }
 
 // restartLostInstance is killToRestart for an instance that is unreachable or that the engine has lost.
 func (m *Machine) restartLostInstance(i *core.Instance, reason string) {
 	hasRunningContainers := i.IsLaunched() && i.Condition.IsTerminal()
 	if hasRunningContainers {
-		m.connectionOf(i).kills.add(i)
+		m.killQueueOf(i).add(i)
 		return
 	}
 	if i.Reservation != nil || i.Goal != core.GoalRunning {

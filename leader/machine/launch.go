@@ -38,6 +38,9 @@ func (m *Machine) settleOffers() {
 	}
 }
 
+// rebuildNeeds makes the launch queue discard the cached requirements of the waiting instances of a spec.
+func (m *Machine) rebuildNeeds(spec core.PathID) { m.queue.RebuildNeeds(spec) }
+
 // planner adapts the Machine to the queue.Planner interface.
 type planner struct{ *Machine }
 
@@ -112,6 +115,10 @@ func (m planner) Spec(i *core.Instance) (core.RunSpec, bool) {
 }
 
 func (m planner) LaunchSpec(i *core.Instance) core.RunSpec { return m.launchSpecOfRun(i) }
+
+func (m planner) ChooseTargetTask(app, target core.PathID) *offers.TargetTask {
+	return m.bindings.chooseTargetTask(app, target)
+}
 
 func (m planner) Reservations(o *offers.Offer) (ids []string, cleanup []offers.Operation) {
 	ids = offers.ReservationIDs(m.isOwnReservation, o)

@@ -13,11 +13,14 @@ import (
 type Machine struct {
 	shared
 
-	queue       *queue.Queue
+	// The parts of the machine. Each part has its own data, and calls the Machine only through an interface that it defines.
+	queue    *queue.Queue    // matches waiting instances with offers
+	bindings *bindingTracker // ties the instances of bound apps to the tasks of their targets
+
 	connections []*connection // one for each engine
 
-	// Each of the following fields belongs to one part of the scheduler. Its comment names the file that implements
-	// that part.
+	// The following fields belong to the lifecycle of instances and deployments. The comment of each field names the file
+	// that maintains it.
 	specs         specWork             // deploy.go
 	deploys       deploymentProgress   // deploy.go
 	launches      launchTracker        // unreachable.go
@@ -27,7 +30,6 @@ type Machine struct {
 	reclaim       reclaimer            // history_reclaim.go
 	limiter       replacementLimiter   // replacement_limit.go
 	stranded      strandedInstances    // disabled_engine.go
-	bindings      bindingIndex         // bindings.go
 	jobs          jobWork              // jobs.go
 	gateways      gatewayProgress      // gateways.go
 	eventPool     eventPool            // instance_index.go
@@ -49,7 +51,6 @@ func New(cfg Config, loaded *state.State) *Machine {
 		deploys:       newDeploymentProgress(),
 		reservations:  newReservationIndex(),
 		orphaned:      orphanTracker{volumeCounts: make(map[core.InstanceID]int)},
-		bindings:      newBindingIndex(),
 		activeProbes:  make(map[probeKey]bool),
 		heirs:         make(map[core.PathID]bool),
 		loggedTaskIDs: make(map[core.TaskID]bool),
@@ -71,6 +72,7 @@ func New(cfg Config, loaded *state.State) *Machine {
 		DaemonLaunches: cfg.DaemonLaunches,
 	}
 	m.queue = queue.New(queueConfig, loaded, m.batchLimit, m.random, planner{m})
+	m.bindings = newBindingTracker(&m.shared, m)
 
 	m.initCompatVersion()
 	loaded.WatchServicePorts(max(1, cfg.Plan.PortMin))
@@ -274,10 +276,10 @@ func hasTimeAfter(i *core.Instance, now core.Timestamp) bool {
 // resumeInstance restarts the pending kill, the timers and the probes of a loaded instance.
 func (m *Machine) resumeInstance(i *core.Instance) {
 	if i.Condition.IsTerminal() && i.IsLaunched() { // some containers of a failed pod are still running
-		m.connectionOf(i).kills.add(i)
+		m.killQueueOf(i).add(i)
 	}
 	if i.KillReason != "" && i.Condition.IsActive() && i.Condition != core.Unreachable {
-		m.connectionOf(i).kills.add(i) // the previous leader did not see this kill complete
+		m.killQueueOf(i).add(i) // the previous leader did not see this kill complete
 	}
 
 	if i.Reservation != nil && i.Reservation.IsUnused && !i.IsLaunched() {

@@ -422,7 +422,7 @@ func (m *Machine) handleNewCondition(old, i *core.Instance, spec core.RunSpec) {
 	case hasBecomeTerminal(old, i) && !hasEnded:
 		// One container of a pod has terminated. The executor should stop the other containers, but kill them in case
 		// it does not.
-		m.connectionOf(i).kills.add(i)
+		m.killQueueOf(i).add(i)
 	case spec != nil && i.IsBeingDeleted():
 		m.replaceDeletedInstance(i, spec)
 	case i.Condition == core.Unreachable:

@@ -218,7 +218,7 @@ func (m *Machine) sweep() {
 	m.sweepRoles()
 	m.state.RemoveExpiredTokens(m.now)
 	m.sweepSecretVersions()
-	m.sweepTargets()
+	m.bindings.sweepTargets()
 	m.removeSilentGateways()
 	m.state.ExpireLostAgents(m.now)
 

@@ -93,7 +93,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 		return admittedChange{}, err
 	}
 	update := prepared.Update
-	if err := deployments.CheckRemovedTargets(&m.state.View, ch, update, m.appsBoundTo(update.Removed)); err != nil {
+	if err := deployments.CheckRemovedTargets(&m.state.View, ch, update, m.bindings.appsBoundTo(update.Removed)); err != nil {
 		return admittedChange{}, err
 	}
 
