@@ -53,6 +53,9 @@ func (m *Machine) connectionOf(i *core.Instance) *connection {
 	return m.connection(i.Agent.Engine)
 }
 
+// engineOf returns the engine that an instance runs on.
+func (m *Machine) engineOf(i *core.Instance) core.Engine { return m.connectionOf(i).engine }
+
 // call adds a call to the connection's engine to the current batch.
 func (m *Machine) call(c *connection, call offers.Call) { m.batch.AddCall(c.engine, call) }
 

@@ -35,16 +35,6 @@ type RemoveGateway struct{ ID string }
 func (ReportGateway) command() {}
 func (RemoveGateway) command() {}
 
-// gatewayProgress holds the kills that wait for gateways, and how far each gateway has followed this term.
-type gatewayProgress struct {
-	applied  map[string]core.EventPosition // by gateway ID
-	lastStop core.EventPosition            // the last instance_stopping_event of this term
-	held     []heldKill                    // ordered by position
-
-	draining   map[string][]core.InstanceID       // by gateway ID; each list is sorted
-	drainUntil map[core.InstanceID]core.Timestamp // when each postponed kill stops waiting for running requests
-}
-
 // heldKill is a kill that waits until the gateways have applied its instance_stopping_event.
 type heldKill struct {
 	instance core.InstanceID
@@ -53,69 +43,69 @@ type heldKill struct {
 	deadline core.Timestamp // 0 until the event has been published
 }
 
-func (m *Machine) reportGateway(c ReportGateway) error {
-	old, isKnown := m.state.Gateway(c.ID)
-	if !isKnown && m.state.GatewayCount() >= state.MaxGateways {
+func (h *killHolder) reportGateway(c ReportGateway) error {
+	old, isKnown := h.state.Gateway(c.ID)
+	if !isKnown && h.state.GatewayCount() >= state.MaxGateways {
 		return core.Errorf(core.Conflict, "The limit of %d gateways has been reached. Remove the gateways that no longer "+
 			"exist with DELETE /v2/gateways/ID.", state.MaxGateways)
 	}
 
 	if c.Applied != nil {
-		m.gateways.applied[c.ID] = *c.Applied
+		h.applied[c.ID] = *c.Applied
 	}
-	m.gateways.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
+	h.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
 
-	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, SeenAt: m.now}
+	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, SeenAt: h.now}
 	if !isKnown {
-		m.log(false, "", "gateway %s has registered", c.ID)
-		m.state.PutGateway(&g)
+		h.log(false, "", "gateway %s has registered", c.ID)
+		h.state.PutGateway(&g)
 		return nil
 	}
 
-	hasCaughtUp := c.Applied != nil && !c.Applied.IsBefore(m.gateways.lastStop)
+	hasCaughtUp := c.Applied != nil && !c.Applied.IsBefore(h.lastStop)
 	g.IsLate = old.IsLate && !hasCaughtUp
 	if old.IsLate && hasCaughtUp {
-		m.log(false, "", "gateway %s has caught up", c.ID)
+		h.log(false, "", "gateway %s has caught up", c.ID)
 	}
 
 	// Most reports change nothing but the time, so the row is rewritten only once per refresh interval.
-	if m.now.Sub(old.SeenAt) < core.GatewayRefreshInterval {
+	if h.now.Sub(old.SeenAt) < core.GatewayRefreshInterval {
 		g.SeenAt = old.SeenAt
 	}
 	if g != *old {
-		m.state.PutGateway(&g)
+		h.state.PutGateway(&g)
 	}
 	return nil
 }
 
-func (m *Machine) removeGateway(id string) {
-	m.state.RemoveGateway(id)
-	delete(m.gateways.applied, id)
-	delete(m.gateways.draining, id)
+func (h *killHolder) removeGateway(id string) {
+	h.state.RemoveGateway(id)
+	delete(h.applied, id)
+	delete(h.draining, id)
 }
 
 // removeSilentGateways deregisters the gateways that have not reported for gatewayRetention. After a long downtime of
 // the servers, it first gives the gateways time to reconnect.
-func (m *Machine) removeSilentGateways() {
-	if m.now.Sub(m.termStartedAt) < core.GatewayRefreshInterval {
+func (h *killHolder) removeSilentGateways() {
+	if h.now.Sub(h.termStartedAt) < core.GatewayRefreshInterval {
 		return
 	}
 
-	for _, g := range slices.Collect(m.state.Gateways()) {
-		if m.now.Sub(g.SeenAt) > gatewayRetention {
-			m.log(true, "", "removing gateway %s, which has not reported for a day", g.ID)
-			m.removeGateway(g.ID)
+	for _, g := range slices.Collect(h.state.Gateways()) {
+		if h.now.Sub(g.SeenAt) > gatewayRetention {
+			h.log(true, "", "removing gateway %s, which has not reported for a day", g.ID)
+			h.removeGateway(g.ID)
 		}
 	}
 }
 
 // slowestGateway returns the progress of the slowest gateway that kills wait for, or false if there is no such gateway.
-func (m *Machine) slowestGateway() (slowest core.EventPosition, exists bool) {
-	for g := range m.state.Gateways() {
+func (h *killHolder) slowestGateway() (slowest core.EventPosition, exists bool) {
+	for g := range h.state.Gateways() {
 		if g.IsLate {
 			continue
 		}
-		if applied := m.gateways.applied[g.ID]; !exists || applied.IsBefore(slowest) {
+		if applied := h.applied[g.ID]; !exists || applied.IsBefore(slowest) {
 			slowest = applied
 			exists = true
 		}
@@ -124,8 +114,8 @@ func (m *Machine) slowestGateway() (slowest core.EventPosition, exists bool) {
 }
 
 // hasAwaitedGateway reports whether kills wait for at least one gateway.
-func (m *Machine) hasAwaitedGateway() bool {
-	for g := range m.state.Gateways() {
+func (h *killHolder) hasAwaitedGateway() bool {
+	for g := range h.state.Gateways() {
 		if !g.IsLate {
 			return true
 		}
@@ -134,104 +124,102 @@ func (m *Machine) hasAwaitedGateway() bool {
 }
 
 // holdKill postpones the kill of an instance until the gateways have applied the last instance_stopping_event.
-func (m *Machine) holdKill(i *core.Instance) {
-	m.killQueueOf(i).delayed[i.ID] = true
-	m.timers.cancel(timerKillDelay, string(i.ID))
-	m.gateways.drainUntil[i.ID] = m.now.Add(requestDrainTimeout)
-	m.gateways.held = append(m.gateways.held, heldKill{instance: i.ID, task: i.Tasks[0].ID, position: m.gateways.lastStop})
+func (h *killHolder) holdKill(i *core.Instance) {
+	h.machine.killQueueOf(i).delayed[i.ID] = true
+	h.timers.cancel(timerKillDelay, string(i.ID))
+	h.drainUntil[i.ID] = h.now.Add(requestDrainTimeout)
+	h.held = append(h.held, heldKill{instance: i.ID, task: i.Tasks[0].ID, position: h.lastStop})
 }
 
-// settleHeldKills releases the kills that all gateways have seen, and those that have waited for core.GatewayTimeout.
-func (m *Machine) settleHeldKills() {
-	g := &m.gateways
-	if len(g.held) == 0 {
+// settle releases the kills that all gateways have seen, and those that have waited for core.GatewayTimeout.
+func (h *killHolder) settle() {
+	if len(h.held) == 0 {
 		return
 	}
 
-	m.startHoldTimeouts()
-	slowest, isAwaited := m.slowestGateway()
-	for len(g.held) > 0 {
-		next := g.held[0]
+	h.startHoldTimeouts()
+	slowest, isAwaited := h.slowestGateway()
+	for len(h.held) > 0 {
+		next := h.held[0]
 		if isAwaited && slowest.IsBefore(next.position) {
-			if next.deadline == 0 || m.now < next.deadline {
+			if next.deadline == 0 || h.now < next.deadline {
 				break
 			}
-			m.markLateGateways(next.position)
-			slowest, isAwaited = m.slowestGateway()
+			h.markLateGateways(next.position)
+			slowest, isAwaited = h.slowestGateway()
 		}
-		g.held = g.held[1:]
-		m.releaseKill(next)
+		h.held = h.held[1:]
+		h.releaseKill(next)
 	}
 
-	if len(g.held) == 0 {
-		g.held = nil
-		m.timers.cancel(timerHeldKills, "")
+	if len(h.held) == 0 {
+		h.held = nil
+		h.timers.cancel(timerHeldKills, "")
 	}
 }
 
-// scheduleHeldKills wakes the loop when the next timeout of a held kill must start or expires.
-func (m *Machine) scheduleHeldKills() {
-	held := m.gateways.held
-	if len(held) == 0 {
+// scheduleWakeup wakes the loop when the next timeout of a held kill must start or expires.
+func (h *killHolder) scheduleWakeup() {
+	if len(h.held) == 0 {
 		return
 	}
 
-	if newest := held[len(held)-1]; newest.deadline == 0 {
-		m.timers.setIfEarlier(timerHeldKills, "", m.now+holdStartMs)
+	if newest := h.held[len(h.held)-1]; newest.deadline == 0 {
+		h.timers.setIfEarlier(timerHeldKills, "", h.now+holdStartMs)
 		return
 	}
-	m.timers.set(timerHeldKills, "", held[0].deadline)
+	h.timers.set(timerHeldKills, "", h.held[0].deadline)
 }
 
 // startHoldTimeouts starts the timeouts of the kills that earlier batches have announced. The timeout does not start
 // with the announcement itself, because the gateways cannot see an event while its batch waits for a slow etcd.
-func (m *Machine) startHoldTimeouts() {
-	for n := len(m.gateways.held) - 1; n >= 0 && m.gateways.held[n].deadline == 0; n-- {
-		kill := &m.gateways.held[n]
-		if kill.position.Batch < m.batch.Seq {
-			kill.deadline = m.now.Add(core.GatewayTimeout)
+func (h *killHolder) startHoldTimeouts() {
+	for n := len(h.held) - 1; n >= 0 && h.held[n].deadline == 0; n-- {
+		kill := &h.held[n]
+		if kill.position.Batch < h.batch.Seq {
+			kill.deadline = h.now.Add(core.GatewayTimeout)
 		}
 	}
 }
 
 // markLateGateways stops waiting for the gateways that have not reached a position. A dead gateway therefore delays
 // only one kill, and not every step of every deployment.
-func (m *Machine) markLateGateways(position core.EventPosition) {
-	for _, g := range slices.Collect(m.state.Gateways()) {
-		if g.IsLate || !m.gateways.applied[g.ID].IsBefore(position) {
+func (h *killHolder) markLateGateways(position core.EventPosition) {
+	for _, g := range slices.Collect(h.state.Gateways()) {
+		if g.IsLate || !h.applied[g.ID].IsBefore(position) {
 			continue
 		}
 
 		late := *g
 		late.IsLate = true
-		m.state.PutGateway(&late)
-		m.log(true, "", "gateway %s has not caught up within %s; killing tasks without waiting for it", g.ID, core.GatewayTimeout)
+		h.state.PutGateway(&late)
+		h.log(true, "", "gateway %s has not caught up within %s; killing tasks without waiting for it", g.ID, core.GatewayTimeout)
 	}
 }
 
 // releaseKill starts the kill delay of a held kill, so that the requests that were routed last can finish.
-func (m *Machine) releaseKill(kill heldKill) {
-	i, exists := m.state.Instance(kill.instance)
+func (h *killHolder) releaseKill(kill heldKill) {
+	i, exists := h.state.Instance(kill.instance)
 	if !exists || !isCurrentTask(i, kill.task) {
 		return
 	}
 
-	delay := m.killDelayOf(i)
+	delay := h.killDelayOf(i)
 	if delay == 0 {
-		m.onKillDelayTimer(i.ID)
+		h.onKillDelayTimer(i.ID)
 		return
 	}
-	m.timers.set(timerKillDelay, string(i.ID), m.now.Add(delay))
+	h.timers.set(timerKillDelay, string(i.ID), h.now.Add(delay))
 }
 
 // isAwaitingRequests reports whether the kill of an instance must wait, because a gateway has requests in flight to it.
-func (m *Machine) isAwaitingRequests(id core.InstanceID) bool {
-	if m.now >= m.gateways.drainUntil[id] {
+func (h *killHolder) isAwaitingRequests(id core.InstanceID) bool {
+	if h.now >= h.drainUntil[id] {
 		return false
 	}
 
-	for g := range m.state.Gateways() {
-		_, isDraining := slices.BinarySearch(m.gateways.draining[g.ID], id)
+	for g := range h.state.Gateways() {
+		_, isDraining := slices.BinarySearch(h.draining[g.ID], id)
 		if isDraining && !g.IsLate {
 			return true
 		}

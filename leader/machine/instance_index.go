@@ -29,7 +29,7 @@ func (m *Machine) specFor(i *core.Instance) (core.RunSpec, bool) {
 func (m *Machine) putInstance(i *core.Instance) {
 	old := m.state.PutInstance(i)
 	if old != nil {
-		m.announceStop(old, i)
+		m.heldKills.announceStop(old, i)
 	} else {
 		for _, t := range i.Tasks { // An expunged instance has been restored.
 			m.state.RemoveKillRecord(t.ID)
@@ -186,7 +186,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.reservations.pendingUnreserve.Delete(unreserveKey(i))
 	m.timers.cancel(timerUnreserve, unreserveKey(i))
 
-	delete(m.gateways.drainUntil, i.ID)
+	m.heldKills.forgetInstance(i.ID)
 	for _, k := range []timerKind{timerKillRetry, timerKillDelay, timerUnreachable, timerReconcileUnreachable} {
 		m.timers.cancel(k, string(i.ID))
 	}

@@ -16,17 +16,53 @@ type StoppingSubscribers struct{ ArePresent bool }
 
 func (StoppingSubscribers) event() {}
 
+// machineForHeldKills lists the methods of Machine that the killHolder uses.
+type machineForHeldKills interface {
+	// specFor returns the definition that an instance runs.
+	specFor(i *core.Instance) (core.RunSpec, bool)
+	// engineOf returns the engine that an instance runs on.
+	engineOf(i *core.Instance) core.Engine
+	// killQueueOf returns the queue from which the kill of an instance is sent.
+	killQueueOf(i *core.Instance) *killQueue
+}
+
+// killHolder postpones the kill of an instance until the instance no longer receives traffic. A kill waits until the
+// gateways have applied its announcement (gateways.go), then for the kill delay, and finally for running requests.
+type killHolder struct {
+	*shared
+	machine machineForHeldKills
+
+	hasStoppingSubscribers bool // the last value of StoppingSubscribers
+
+	applied  map[string]core.EventPosition // how far each gateway has followed this term, by gateway ID
+	lastStop core.EventPosition            // the last instance_stopping_event of this term
+	held     []heldKill                    // the kills that wait for gateways, ordered by position
+
+	draining   map[string][]core.InstanceID       // instances with running requests, by gateway ID; each list is sorted
+	drainUntil map[core.InstanceID]core.Timestamp // when each postponed kill stops waiting for running requests
+}
+
+func newKillHolder(s *shared, machine machineForHeldKills) *killHolder {
+	return &killHolder{
+		shared:     s,
+		machine:    machine,
+		applied:    make(map[string]core.EventPosition),
+		draining:   make(map[string][]core.InstanceID),
+		drainUntil: make(map[core.InstanceID]core.Timestamp),
+	}
+}
+
 // announceStop publishes instance_stopping_event if a running instance has begun to terminate. It also postpones the
 // kill, first until the registered gateways have removed the instance, and then for the kill delay. The old argument is
 // the instance's previous row.
-func (m *Machine) announceStop(old, i *core.Instance) {
+func (h *killHolder) announceStop(old, i *core.Instance) {
 	wasOrIsRunning := old.Condition == core.Running || i.Condition == core.Running
 	beginsToTerminate := !old.IsTerminating() && i.IsTerminating()
 	if !wasOrIsRunning || !beginsToTerminate || i.Spec.IsRun() {
 		return
 	}
 
-	m.publishStop(i)
+	h.publishStop(i)
 
 	// No delay is needed if the task is already terminating, or has only just started running and has received no
 	// traffic.
@@ -34,91 +70,94 @@ func (m *Machine) announceStop(old, i *core.Instance) {
 		return
 	}
 
-	if m.hasAwaitedGateway() && m.mayReceiveTraffic(i) {
-		m.holdKill(i)
+	if h.hasAwaitedGateway() && h.mayReceiveTraffic(i) {
+		h.holdKill(i)
 		return
 	}
-	if delay := m.killDelayOf(i); delay > 0 {
-		m.killQueueOf(i).delayed[i.ID] = true
-		m.timers.set(timerKillDelay, string(i.ID), m.now.Add(delay))
+	if delay := h.killDelayOf(i); delay > 0 {
+		h.machine.killQueueOf(i).delayed[i.ID] = true
+		h.timers.set(timerKillDelay, string(i.ID), h.now.Add(delay))
 	}
 }
 
 // announceInheritedStop repeats the announcement of a kill that the previous leader did not complete, because the
 // gateways may have missed it. Without a registered gateway, a new leader kills the instance immediately.
-func (m *Machine) announceInheritedStop(i *core.Instance) {
+func (h *killHolder) announceInheritedStop(i *core.Instance) {
 	hasPendingKill := i.Condition == core.Running && i.IsTerminating() && !i.Spec.IsRun()
-	if hasPendingKill && m.hasAwaitedGateway() && m.mayReceiveTraffic(i) {
-		m.publishStop(i)
-		m.holdKill(i)
+	if hasPendingKill && h.hasAwaitedGateway() && h.mayReceiveTraffic(i) {
+		h.publishStop(i)
+		h.holdKill(i)
 	}
 }
 
-func (m *Machine) publishStop(i *core.Instance) {
+func (h *killHolder) publishStop(i *core.Instance) {
 	body := core.InstanceStopping{AppID: i.Spec, InstanceID: i.ID, TaskIDs: make([]core.TaskID, len(i.Tasks))}
 	for n := range i.Tasks {
 		body.TaskIDs[n] = i.Tasks[n].ID
 	}
 
-	m.publish(core.EventInstanceStopping, i.Spec, body)
-	m.gateways.lastStop = core.EventPosition{Batch: m.batch.Seq, Index: uint32(len(m.batch.Events))}
+	h.publish(core.EventInstanceStopping, i.Spec, body)
+	h.lastStop = core.EventPosition{Batch: h.batch.Seq, Index: uint32(len(h.batch.Events))}
 }
 
 // mayReceiveTraffic reports whether a running instance has ports and is available.
-func (m *Machine) mayReceiveTraffic(i *core.Instance) bool {
-	if m.availabilityOf(i) != core.Available || i.KillReason == core.KilledUnhealthy {
+func (h *killHolder) mayReceiveTraffic(i *core.Instance) bool {
+	if h.availabilityOf(i) != core.Available || i.KillReason == core.KilledUnhealthy {
 		return false
 	}
-	spec, ok := m.specFor(i)
+	spec, ok := h.machine.specFor(i)
 	return ok && len(core.HostPorts(spec)) > 0
 }
 
 // killDelayOf returns the time between the removal of a running instance from the load balancers and its kill. The delay
 // is 0 if neither a gateway nor a Kubernetes Service sends traffic to the instance. It is also 0 for an instance that
 // runs on Kubernetes, because the pod's preStop hook provides the delay there.
-func (m *Machine) killDelayOf(i *core.Instance) (delay time.Duration) {
-	if m.connectionOf(i).engine != core.Mesos || !m.mayReceiveTraffic(i) {
+func (h *killHolder) killDelayOf(i *core.Instance) (delay time.Duration) {
+	if h.machine.engineOf(i) != core.Mesos || !h.mayReceiveTraffic(i) {
 		return 0
 	}
 
-	spec, _ := m.specFor(i)
-	if m.hasStoppingSubscribers || m.now < m.termStartedAt+assumeSubscribersMs {
+	spec, _ := h.machine.specFor(i)
+	if h.hasStoppingSubscribers || h.now < h.termStartedAt+assumeSubscribersMs {
 		var isSet bool
 		delay, isSet = core.ParseKillDelay(spec.SpecLabels()[core.LabelKillDelay])
 		if !isSet {
-			delay = ms(m.cfg.KillDelayMs)
+			delay = ms(h.cfg.KillDelayMs)
 		}
 	}
 
-	if m.cfg.EndpointDelayMs > 0 && m.mayHaveService(spec) {
-		delay = max(delay, ms(m.cfg.EndpointDelayMs))
+	if h.cfg.EndpointDelayMs > 0 && h.mayHaveService(spec) {
+		delay = max(delay, ms(h.cfg.EndpointDelayMs))
 	}
 	return delay
 }
 
 // mayHaveService reports whether a Kubernetes Service may list the instances of a version. The Service is built from
 // that version or from a later one.
-func (m *Machine) mayHaveService(spec core.RunSpec) bool {
-	current, ok := m.state.Spec(spec.SpecID())
+func (h *killHolder) mayHaveService(spec core.RunSpec) bool {
+	current, ok := h.state.Spec(spec.SpecID())
 	if !ok {
 		return false
 	}
 	return current.SpecLabels()[core.LabelService] != core.ServiceNone || spec.SpecLabels()[core.LabelService] != core.ServiceNone
 }
 
+// forgetInstance discards the data about an instance that has been expunged.
+func (h *killHolder) forgetInstance(id core.InstanceID) { delete(h.drainUntil, id) }
+
 // onKillDelayTimer queues the kill of an instance whose delay has expired, once its running requests have finished.
-func (m *Machine) onKillDelayTimer(id core.InstanceID) {
-	if m.isAwaitingRequests(id) {
-		m.timers.set(timerKillDelay, string(id), m.now+requestDrainPollMs)
+func (h *killHolder) onKillDelayTimer(id core.InstanceID) {
+	if h.isAwaitingRequests(id) {
+		h.timers.set(timerKillDelay, string(id), h.now+requestDrainPollMs)
 		return
 	}
-	delete(m.gateways.drainUntil, id)
+	delete(h.drainUntil, id)
 
-	i, ok := m.state.Instance(id)
+	i, ok := h.state.Instance(id)
 	if !ok {
 		return
 	}
-	if kills := &m.connectionOf(i).kills; kills.delayed[id] {
+	if kills := h.machine.killQueueOf(i); kills.delayed[id] {
 		delete(kills.delayed, id)
 		kills.add(i)
 	}

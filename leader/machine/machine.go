@@ -14,8 +14,9 @@ type Machine struct {
 	shared
 
 	// The parts of the machine. Each part has its own data, and calls the Machine only through an interface that it defines.
-	queue    *queue.Queue    // matches waiting instances with offers
-	bindings *bindingTracker // ties the instances of bound apps to the tasks of their targets
+	queue     *queue.Queue    // matches waiting instances with offers
+	bindings  *bindingTracker // ties the instances of bound apps to the tasks of their targets
+	heldKills *killHolder     // postpones kills until the instances receive no traffic
 
 	connections []*connection // one for each engine
 
@@ -31,7 +32,6 @@ type Machine struct {
 	limiter       replacementLimiter   // replacement_limit.go
 	stranded      strandedInstances    // disabled_engine.go
 	jobs          jobWork              // jobs.go
-	gateways      gatewayProgress      // gateways.go
 	eventPool     eventPool            // instance_index.go
 	activeProbes  map[probeKey]bool    // health.go: health and readiness checks that are running
 	heirs         map[core.PathID]bool // inheritance.go: specs that may have inherited instances
@@ -39,8 +39,6 @@ type Machine struct {
 	loggedTaskIDs map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
 	rolesSweptAt  core.Timestamp       // roles.go: time of the last check for unused roles
 	writePeriod   core.Timestamp       // state_budget.go: number of the current period of state.RecentWrites
-
-	hasStoppingSubscribers bool // kill_delay.go: the last value of StoppingSubscribers
 }
 
 // New returns a Machine for a loaded state. The first input must be Begin.
@@ -55,9 +53,6 @@ func New(cfg Config, loaded *state.State) *Machine {
 		heirs:         make(map[core.PathID]bool),
 		loggedTaskIDs: make(map[core.TaskID]bool),
 	}
-	m.gateways.draining = make(map[string][]core.InstanceID)
-	m.gateways.drainUntil = make(map[core.InstanceID]core.Timestamp)
-	m.gateways.applied = make(map[string]core.EventPosition)
 	m.limiter.init()
 
 	for _, e := range cfg.Offers.Engines {
@@ -73,6 +68,7 @@ func New(cfg Config, loaded *state.State) *Machine {
 	}
 	m.queue = queue.New(queueConfig, loaded, m.batchLimit, m.random, planner{m})
 	m.bindings = newBindingTracker(&m.shared, m)
+	m.heldKills = newKillHolder(&m.shared, m)
 
 	m.initCompatVersion()
 	loaded.WatchServicePorts(max(1, cfg.Plan.PortMin))
@@ -103,7 +99,7 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 	case CapacityReport:
 		m.state.SetCapacity(state.Capacity(e))
 	case StoppingSubscribers:
-		m.hasStoppingSubscribers = e.ArePresent
+		m.heldKills.hasStoppingSubscribers = e.ArePresent
 	case Request:
 		m.handleRequest(e)
 	case EngineEvent:
@@ -136,7 +132,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.settleJobs()
 
 	// Kill tasks, and then launch tasks.
-	m.settleHeldKills()
+	m.heldKills.settle()
 	for _, c := range m.connections {
 		m.settleKills(c)
 	}
@@ -149,7 +145,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 
 	// Finish the batch.
 	m.settleCountdowns() // this batch may have confirmed a master or ended safe mode
-	m.scheduleHeldKills()
+	m.heldKills.scheduleWakeup()
 	m.settleWipes()
 	m.settleHistory()
 	m.reclaimHistory()
@@ -174,7 +170,7 @@ func (m *Machine) updateGauges() {
 		StrandedOn:      m.stranded.engine,
 		WatchedSince:    m.countdowns.restartedAt,
 		TermStartedAt:   m.termStartedAt,
-		LastStop:        m.gateways.lastStop,
+		LastStop:        m.heldKills.lastStop,
 	}
 
 	for _, c := range m.connections {
@@ -200,7 +196,7 @@ func (m *Machine) beginTerm(e Begin) {
 	loaded := slices.Collect(m.state.Instances())
 	for _, i := range loaded {
 		i = m.clampFutureTimes(i)
-		m.announceInheritedStop(i)
+		m.heldKills.announceInheritedStop(i)
 		m.indexInstance(nil, i)
 		m.resumeInstance(i)
 	}
@@ -346,9 +342,9 @@ func (m *Machine) handleRequest(r Request) {
 	case SetCompatVersion:
 		m.setCompatVersion(r.ID, c)
 	case ReportGateway:
-		m.reply(r.ID, nil, m.reportGateway(c))
+		m.reply(r.ID, nil, m.heldKills.reportGateway(c))
 	case RemoveGateway:
-		m.removeGateway(c.ID)
+		m.heldKills.removeGateway(c.ID)
 		m.reply(r.ID, nil, nil)
 	case ChangeTokens:
 		m.reply(r.ID, nil, m.changeTokens(c))

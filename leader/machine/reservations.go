@@ -206,7 +206,7 @@ func (m *Machine) onUnreserveTimer(key string) {
 // armReservation starts the countdown within which a task must use an instance's new reservation.
 func (m *Machine) armReservation(i *core.Instance) {
 	m.cancelCountdown(timerReservation, string(i.ID)) // the instance may have abandoned an earlier reservation
-	m.startCountdown(timerReservation, string(i.ID), m.cfg.Offers.ReservationTimeoutMs, m.connectionOf(i).engine)
+	m.startCountdown(timerReservation, string(i.ID), m.cfg.Offers.ReservationTimeoutMs, m.engineOf(i))
 }
 
 // onReservationTimer decommissions an instance whose new reservation was not used in time. The resources are released

@@ -157,7 +157,7 @@ func (m *Machine) onTimer(t timer) {
 	case timerKillRetry:
 		m.retryKill(core.InstanceID(t.key))
 	case timerKillDelay:
-		m.onKillDelayTimer(core.InstanceID(t.key))
+		m.heldKills.onKillDelayTimer(core.InstanceID(t.key))
 	case timerReservation:
 		m.onReservationTimer(core.InstanceID(t.key))
 	case timerTokens:
@@ -219,7 +219,7 @@ func (m *Machine) sweep() {
 	m.state.RemoveExpiredTokens(m.now)
 	m.sweepSecretVersions()
 	m.bindings.sweepTargets()
-	m.removeSilentGateways()
+	m.heldKills.removeSilentGateways()
 	m.state.ExpireLostAgents(m.now)
 
 	m.timers.set(timerSweep, "", m.now+sweepIntervalMs)

@@ -237,7 +237,7 @@ func (m *Machine) indexOrphan(id core.InstanceID, i *core.Instance) {
 	m.orphaned.totalVolumes += newCount - oldCount
 
 	if m.cfg.OrphanRetentionMs > 0 && i.KillReason != core.ReasonUnknownVolume {
-		m.startCountdown(timerOrphan, string(id), m.cfg.OrphanRetentionMs, m.connectionOf(i).engine)
+		m.startCountdown(timerOrphan, string(id), m.cfg.OrphanRetentionMs, m.engineOf(i))
 	}
 }
 
