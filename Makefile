@@ -65,7 +65,7 @@ docs: ## Regenerate the reference pages of the manual
 
 test-unit: ## Run the unit tests of the scheduling logic
 	$(GO) test -timeout 30m ./core ./core/calendar ./marathonapi/explain ./core/fair ./leader/machine ./core/state \
-		./deployments ./offers ./offers/queue ./marathonapi/definitions
+		./deployments ./offers ./offers/queue ./marathonapi/definitions ./leader/jobrunner
 
 # The unit tests use the same timeout in both targets, so that "go test" reuses their cached results. Its cache
 # does not know that the black-box tests depend on the binary, hence -count=1.

@@ -1,6 +1,6 @@
-// Package ordered provides sorted maps and sets that can be copied in constant time.
+// Package ordered provides sorted maps and sets that can be copied in constant time, and a queue without duplicates.
 //
-// The types are thin wrappers around tidwall/btree. Go compiles all methods of a generic type again for each type
+// The maps and sets are thin wrappers around tidwall/btree. Go compiles all methods of a generic type again for each type
 // argument, in every package that can reach the type. The wrappers therefore store their values as any, so that all
 // maps share the same B-tree code.
 package ordered

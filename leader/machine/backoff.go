@@ -3,6 +3,7 @@ package machine
 import (
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/offers"
 )
 
@@ -124,7 +125,7 @@ func (m *Machine) rateAgent(old, i *core.Instance, k int, u offers.StatusUpdate)
 		return
 	}
 
-	isFinishedRun := i.Spec.IsRun() && i.Condition == core.Finished && i.KillReason != killReasonTimeLimit
+	isFinishedRun := i.Spec.IsRun() && i.Condition == core.Finished && i.KillReason != jobrunner.KillReasonTimeLimit
 	if isFinishedRun {
 		m.queue.RecordSuccessfulRun(i)
 		return
@@ -138,7 +139,7 @@ func (m *Machine) rateAgent(old, i *core.Instance, k int, u offers.StatusUpdate)
 // countsAgainstAgent reports whether the termination of a launch may be the fault of its agent.
 func (m *Machine) countsAgainstAgent(old, i *core.Instance) bool {
 	switch {
-	case i.KillReason == killReasonTimeLimit:
+	case i.KillReason == jobrunner.KillReasonTimeLimit:
 		return true
 	case i.Spec.IsRun():
 		return countsAsFailure(i)

@@ -3,6 +3,7 @@ package machine
 import (
 	"stadion/core"
 	"stadion/deployments"
+	"stadion/leader/jobrunner"
 	"stadion/offers"
 )
 
@@ -12,7 +13,7 @@ type Config struct {
 	Plan      deployments.Flags
 	MesosRole string
 	Features  map[string]bool
-	Jobs      JobConfig
+	Jobs      jobrunner.Config
 	// InitialCompatVersion is the compatibility version of a new cluster.
 	InitialCompatVersion core.CompatVersion
 
@@ -75,7 +76,7 @@ func DefaultConfig() Config {
 		LaunchConfirmMs: 300000, LaunchTimeoutMs: 300000, ReconcileIntervalMs: 600000, UnknownGraceMs: 15000,
 		ScaleInitialMs: 15000, ScaleIntervalMs: 300000, StallTimeoutMs: 300000,
 		MassLossMin: 20, SafeModeTimeoutMs: 300000,
-		Jobs: JobConfig{MaxJobs: 200_000, MaxRuns: 100, HistoryCount: 1000, HistoryTotal: 200_000,
+		Jobs: jobrunner.Config{MaxJobs: 200_000, MaxRuns: 100, HistoryCount: 1000, HistoryTotal: 200_000,
 			UnreachableMs: 900_000, ChronosRetryMs: 60_000},
 	}
 }

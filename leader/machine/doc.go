@@ -18,9 +18,8 @@ Instance rows are the authoritative record of reservations (reservations.go). If
 no instance, the machine creates a row for them. Such orphaned volumes are destroyed only at an operator's request or
 after an optional retention period (volumes.go).
 
-A job (jobs.go) starts runs according to its schedule (jobs_schedule.go). A run has an instance while it is waiting for an
-offer or has a task, and it is reconciled like a spec (runs.go). The run of a workflow creates further runs for its
-steps (workflows.go).
+Package leader/jobrunner starts the runs of jobs and workflows. A run has an instance while it is waiting for an offer or has
+a task, and the machine launches and kills that instance like any other (jobs.go).
 
 The instances of a bound app follow the tasks of another app (bindings.go). After a failover, the stored health of a target
 task applies until its first check. A target task whose row cannot be read counts as replaced.

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
+	"stadion/leader/jobrunner"
 )
 
 const (
@@ -11,7 +13,7 @@ const (
 	pathsPerIntervalMs = 10  // the interval grows by 1 ms for every pathsPerIntervalMs paths in a pass
 	// Stored versions of the tree are dropped until they use at most rootsPercent of the budget.
 	rootsPercent = 10
-	// An app or job that uses less than smallPercent of the budget keeps minHistoryRuns history entries.
+	// An app or job that uses less than smallPercent of the budget keeps jobrunner.MinHistoryRuns history entries.
 	smallPercent = 2
 	// An app or job that uses less than largePercent of the budget keeps one history entry. A larger app or job keeps
 	// none.
@@ -21,8 +23,8 @@ const (
 // reclaimer tracks the progress of deleting history, which keeps the state within its budget. The work is done in
 // passes. Each pass visits the paths of one scope, largest first, until the scope's usage is below reclaimPercent.
 type reclaimer struct {
-	watched       workQueue[core.Scope] // scopes whose usage was above reclaimPercent when last checked
-	pendingPasses int                   // number of watched scopes that need another pass
+	watched       ordered.Queue[core.Scope] // scopes whose usage was above reclaimPercent when last checked
+	pendingPasses int                       // number of watched scopes that need another pass
 	nextPass      core.Timestamp
 	scope         core.Scope       // scope of the running pass
 	paths         []core.PathUsage // paths that the running pass has yet to visit
@@ -30,9 +32,9 @@ type reclaimer struct {
 
 // watchUsage schedules the deletion of history in a scope if the scope's usage exceeds reclaimPercent.
 func (m *Machine) watchUsage(scope core.Scope) {
-	if r := &m.reclaim; !r.watched.queued[scope] && m.exceedsBudget(scope, 0, reclaimPercent) {
-		r.watched.add(scope)
-		r.pendingPasses = len(r.watched.items)
+	if r := &m.reclaim; !r.watched.Contains(scope) && m.exceedsBudget(scope, 0, reclaimPercent) {
+		r.watched.Add(scope)
+		r.pendingPasses = r.watched.Len()
 	}
 }
 
@@ -41,7 +43,7 @@ func (m *Machine) reclaimHistory() {
 	r := &m.reclaim
 	m.watchUsage(core.WholeTree)
 	if m.state.PendingRows() > 0 {
-		r.pendingPasses = len(r.watched.items)
+		r.pendingPasses = r.watched.Len()
 	}
 	if len(r.paths) == 0 && !m.startReclaimPass() {
 		return
@@ -75,9 +77,9 @@ func (m *Machine) startReclaimPass() bool {
 			return false
 		}
 
-		r.scope = r.watched.pop()
+		r.scope = r.watched.Pop()
 		if m.exceedsBudget(r.scope, 0, reclaimPercent) {
-			r.watched.add(r.scope)
+			r.watched.Add(r.scope)
 			r.pendingPasses--
 			r.paths = m.state.UsageByPath(r.scope)
 			r.nextPass = m.now + core.Timestamp(reclaimIntervalMs+len(r.paths)/pathsPerIntervalMs)
@@ -98,7 +100,7 @@ func (m *Machine) dropOldestHistory(path core.PathID) bool {
 	keep := 0
 	switch size := m.state.Usage(core.Scope(path)); {
 	case size < m.budgetThreshold(scope, smallPercent):
-		keep = minHistoryRuns
+		keep = jobrunner.MinHistoryRuns
 	case size < m.budgetThreshold(scope, largePercent):
 		keep = 1
 	}
@@ -108,7 +110,7 @@ func (m *Machine) dropOldestHistory(path core.PathID) bool {
 		if n := slices.IndexFunc(old, func(r *core.Run) bool { return !r.IsLive() }); n >= 0 {
 			m.state.RemoveRun(old[n])
 			m.batchLimit.Spend(len(e.History) / instancesPerEffort)
-			m.jobs.jobs.add(e.Key)
+			m.jobs.MarkJobDirty(e.Key)
 			return true
 		}
 	}

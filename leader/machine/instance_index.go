@@ -19,7 +19,7 @@ func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 // returns the newest known version.
 func (m *Machine) specFor(i *core.Instance) (core.RunSpec, bool) {
 	if i.Spec.IsRun() {
-		return m.runSpec(i), true
+		return m.jobs.Spec(i), true
 	}
 	return m.state.SpecOf(i)
 }
@@ -200,8 +200,8 @@ func (m *Machine) expunge(i *core.Instance) {
 	}
 
 	m.markDirty(i.Spec)
-	if i.Spec.IsRun() {
-		m.finishLaunch(i)
+	if i.Spec.IsRun() && len(i.Tasks) > 0 {
+		m.jobs.FinishLaunch(i, isLostWithAgent(i.Tasks[0].Status))
 	}
 }
 

@@ -60,7 +60,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 	}
 
 	if i.Spec.IsRun() {
-		m.applyChronosSettings(i.Spec, res.Operations[0].Launch)
+		m.jobs.ApplyChronosSettings(i.Spec, res.Operations[0].Launch)
 	}
 	m.measure(OfferMatched, i.QueuedAt)
 
@@ -114,7 +114,7 @@ func (m planner) Spec(i *core.Instance) (core.RunSpec, bool) {
 	return m.withCurrentEngine(spec, i), true
 }
 
-func (m planner) LaunchSpec(i *core.Instance) core.RunSpec { return m.launchSpecOfRun(i) }
+func (m planner) LaunchSpec(i *core.Instance) core.RunSpec { return m.jobs.LaunchSpec(i) }
 
 func (m planner) ChooseTargetTask(app, target core.PathID) *offers.TargetTask {
 	return m.bindings.chooseTargetTask(app, target)

@@ -6,6 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/offers/queue"
 )
 
@@ -14,31 +15,32 @@ type Machine struct {
 	shared
 
 	// The parts of the machine. Each part has its own data, and calls the Machine only through an interface that it defines.
-	queue     *queue.Queue    // matches waiting instances with offers
-	bindings  *bindingTracker // ties the instances of bound apps to the tasks of their targets
-	heldKills *killHolder     // postpones kills until the instances receive no traffic
+	queue     *queue.Queue      // matches waiting instances with offers
+	jobs      *jobrunner.Runner // starts the runs of jobs and workflows
+	bindings  *bindingTracker   // ties the instances of bound apps to the tasks of their targets
+	heldKills *killHolder       // postpones kills until the instances receive no traffic
 
 	connections []*connection // one for each engine
 
 	// The following fields belong to the lifecycle of instances and deployments. The comment of each field names the file
 	// that maintains it.
-	specs         specWork             // deploy.go
-	deploys       deploymentProgress   // deploy.go
-	launches      launchTracker        // unreachable.go
-	reservations  reservationIndex     // reservations.go
-	orphaned      orphanTracker        // volumes.go
-	gc            versionCollector     // version_gc.go
-	reclaim       reclaimer            // history_reclaim.go
-	limiter       replacementLimiter   // replacement_limit.go
-	stranded      strandedInstances    // disabled_engine.go
-	jobs          jobWork              // jobs.go
-	eventPool     eventPool            // instance_index.go
-	activeProbes  map[probeKey]bool    // health.go: health and readiness checks that are running
-	heirs         map[core.PathID]bool // inheritance.go: specs that may have inherited instances
-	pendingWipes  []pendingWipe        // kills.go: replies that wait for instances to terminate
-	loggedTaskIDs map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
-	rolesSweptAt  core.Timestamp       // roles.go: time of the last check for unused roles
-	writePeriod   core.Timestamp       // state_budget.go: number of the current period of state.RecentWrites
+	specs              specWork             // deploy.go
+	deploys            deploymentProgress   // deploy.go
+	launches           launchTracker        // unreachable.go
+	reservations       reservationIndex     // reservations.go
+	orphaned           orphanTracker        // volumes.go
+	gc                 versionCollector     // version_gc.go
+	reclaim            reclaimer            // history_reclaim.go
+	limiter            replacementLimiter   // replacement_limit.go
+	stranded           strandedInstances    // disabled_engine.go
+	eventPool          eventPool            // instance_index.go
+	activeProbes       map[probeKey]bool    // health.go: health and readiness checks that are running
+	heirs              map[core.PathID]bool // inheritance.go: specs that may have inherited instances
+	pendingWipes       []pendingWipe        // kills.go: replies that wait for instances to terminate
+	unfinishedRequests []Request            // jobs.go: deletions of jobs that continue in the next batch
+	loggedTaskIDs      map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
+	rolesSweptAt       core.Timestamp       // roles.go: time of the last check for unused roles
+	writePeriod        core.Timestamp       // state_budget.go: number of the current period of state.RecentWrites
 }
 
 // New returns a Machine for a loaded state. The first input must be Begin.
@@ -67,6 +69,7 @@ func New(cfg Config, loaded *state.State) *Machine {
 		DaemonLaunches: cfg.DaemonLaunches,
 	}
 	m.queue = queue.New(queueConfig, loaded, m.batchLimit, m.random, planner{m})
+	m.jobs = jobrunner.New(cfg.Jobs, cfg.MesosRole, loaded, m.batchLimit, m.random, jobScheduler{m}, jobBudget{m})
 	m.bindings = newBindingTracker(&m.shared, m)
 	m.heldKills = newKillHolder(&m.shared, m)
 
@@ -129,7 +132,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.runTimers()
 	m.settleSpecs()
 	m.resumeJobCommands()
-	m.settleJobs()
+	m.jobs.Settle()
 
 	// Kill tasks, and then launch tasks.
 	m.heldKills.settle()
@@ -147,7 +150,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.settleCountdowns() // this batch may have confirmed a master or ended safe mode
 	m.heldKills.scheduleWakeup()
 	m.settleWipes()
-	m.settleHistory()
+	m.jobs.SettleHistory()
 	m.reclaimHistory()
 	if m.specs.dirty.Len() > 0 { // a launch has changed a spec after it was reconciled
 		m.batchLimit.RequestNextBatch()
@@ -211,7 +214,7 @@ func (m *Machine) beginTerm(e Begin) {
 		m.markActionsDirty(d)
 	}
 
-	m.beginJobs()
+	m.jobs.BeginTerm(m.cfg.UnreadableInstances)
 	m.addRole(m.cfg.MesosRole)
 
 	m.timers.set(timerScale, "", m.now.Add(ms(m.cfg.ScaleInitialMs)))
@@ -348,7 +351,9 @@ func (m *Machine) handleRequest(r Request) {
 		m.reply(r.ID, nil, nil)
 	case ChangeTokens:
 		m.reply(r.ID, nil, m.changeTokens(c))
-	case jobCommand:
+	case SetJobEngines:
+		m.reply(r.ID, nil, m.handleSetJobEngines(c))
+	case JobCommand:
 		m.applyJobCommand(r, c)
 	default:
 		panic(fmt.Sprintf("unexpected command type %T", r.Command))
@@ -358,7 +363,7 @@ func (m *Machine) handleRequest(r Request) {
 // markDirty queues a spec or run for reconciliation in the next Settle.
 func (m *Machine) markDirty(spec core.PathID) {
 	if spec.IsRun() {
-		m.jobs.runs.add(spec)
+		m.jobs.MarkRunDirty(spec)
 		return
 	}
 	m.specs.dirty.Insert(spec)

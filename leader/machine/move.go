@@ -11,6 +11,9 @@ import (
 	"stadion/deployments"
 )
 
+// maxCauseBytes limits the part of a task's status message that explains why a move was rolled back.
+const maxCauseBytes = 512
+
 // SetJobEngines sets the stored engine of jobs. An empty Engine removes it. Tasks that have been launched keep running
 // where they are, and all later launches use the new engine. The command has no result.
 type SetJobEngines struct {
@@ -20,13 +23,13 @@ type SetJobEngines struct {
 
 func (SetJobEngines) command() {}
 
-func (c SetJobEngines) apply(m *Machine) (any, error) {
+func (m *Machine) handleSetJobEngines(c SetJobEngines) error {
 	if err := m.checkStoreSpace(m.scope, len(c.Jobs)*state.RowSize(&core.JobState{})); err != nil {
-		return nil, err
+		return err
 	}
 
 	m.setJobEngines(c.Jobs, c.Engine)
-	return nil, nil
+	return nil
 }
 
 // setJobEngines stores the engine of each job that still exists, and matches its waiting runs again.
@@ -37,7 +40,10 @@ func (m *Machine) setJobEngines(keys []core.JobKey, name string) {
 			continue
 		}
 
-		m.updateJobState(key, func(jobState *core.JobState) { jobState.Engine = name })
+		jobState := e.State
+		jobState.Engine = name
+		m.state.PutJobState(key, jobState)
+
 		for _, r := range e.Live {
 			m.rematch(r.Path())
 			for element := range m.state.LiveRunsBelow(r.Path()) {
@@ -156,7 +162,7 @@ func (m *Machine) rollBackFailedMove(i *core.Instance, status *core.TaskStatus) 
 		return
 	}
 
-	message := status.Message[:min(len(status.Message), maxRunMessageBytes)]
+	message := status.Message[:min(len(status.Message), maxCauseBytes)]
 	cause := strings.TrimSpace(strings.ToValidUTF8(message, ""))
 	switch {
 	case i.KillReason == core.KilledUnhealthy:

@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/offers"
 )
 
@@ -21,9 +22,10 @@ func startShopMove(t *testing.T) (r moveRig, deployment string) {
 	r.deployRunning(`{"id":"/shop/api","dependencies":["/shop/db"]}`)
 	r.deployRunning(`{"id":"/shop/web","dependencies":["/shop/db"]}`)
 	r.deployRunning(`{"id":"/shop/cache","dependencies":["/shop/api"]}`)
-	r.mustRequest(EditJobs(func(*state.View, core.Timestamp) (JobChange, error) {
-		return JobChange{Put: []*core.Job{{Key: shopJob, Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32}}}}, nil
-	}))
+	edit := jobrunner.EditJobs(func(*state.View, core.Timestamp) (jobrunner.JobChange, error) {
+		return jobrunner.JobChange{Put: []*core.Job{{Key: shopJob, Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32}}}}, nil
+	})
+	r.mustRequest(JobCommand{Command: edit})
 	ch := moveChange("/shop", "kubernetes")
 	ch.Move.Jobs, ch.Move.JobEngine = []core.JobKey{shopJob}, "kubernetes"
 	for _, id := range []core.PathID{"/shop/db", "/shop/api", "/shop/web", "/shop/cache"} {

@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/offers"
 )
 
@@ -227,12 +228,13 @@ func TestStoringTheCurrentEngineRestartsNothing(t *testing.T) {
 // K-41: a running task stays on Mesos, and a run that was already waiting starts on the new engine.
 func TestMovedJobLaunchesLaterRunsOnTheNewEngine(t *testing.T) {
 	r, key := newMoveRig(t), core.Metronome.Key("report")
-	r.mustRequest(EditJobs(func(*state.View, core.Timestamp) (JobChange, error) {
-		return JobChange{Put: []*core.Job{{Key: key, Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32}}}}, nil
-	}))
-	r.mustRequest(StartRun{Job: key})
+	edit := jobrunner.EditJobs(func(*state.View, core.Timestamp) (jobrunner.JobChange, error) {
+		return jobrunner.JobChange{Put: []*core.Job{{Key: key, Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32}}}}, nil
+	})
+	r.mustRequest(JobCommand{Command: edit})
+	r.mustRequest(JobCommand{Command: jobrunner.StartRun{Job: key}})
 	r.advance()
-	r.mustRequest(StartRun{Job: key})
+	r.mustRequest(JobCommand{Command: jobrunner.StartRun{Job: key}})
 	r.offer("a", offers.Resource{Name: "cpus", Value: 0.1})
 	r.mustRequest(SetJobEngines{Jobs: []core.JobKey{key}, Engine: "kubernetes"})
 	r.advance()

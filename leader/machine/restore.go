@@ -5,6 +5,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 )
 
 // Restore deploys the definitions of a backup as one forced change, and replaces the jobs in the same batch. It keeps the
@@ -71,7 +72,7 @@ func DefinitionToRestore(backup *state.View, spec core.RunSpec) core.RunSpec {
 
 // restore handles a Restore command. On an error, it changes nothing.
 func (m *Machine) restore(r Restore) (UpdateResult, error) {
-	var jobs JobChange
+	var jobs jobrunner.JobChange
 	for e := range r.Backup.Jobs("") {
 		jobs.Put = append(jobs.Put, e.Job)
 	}
@@ -84,26 +85,7 @@ func (m *Machine) restore(r Restore) (UpdateResult, error) {
 		return result, err
 	}
 
-	for _, e := range slices.Collect(m.state.Jobs("")) {
-		if _, isKept := r.Backup.Job(e.Key); !isKept {
-			m.removeJob(e.Key)
-		}
-	}
-
-	for e := range r.Backup.Jobs("") {
-		current, exists := m.state.Job(e.Key)
-		if exists && current.Version == e.Version {
-			continue
-		}
-
-		m.putJob(*e.Job, &jobs)
-		if !exists { // The job continues with its counters, and does not catch up on the time for which it was deleted.
-			saved := e.State
-			saved.HandledUntil = m.now
-			m.state.PutJobState(e.Key, saved)
-		}
-	}
-
+	m.jobs.Restore(r.Backup)
 	if r.WithTokens {
 		m.state.AddMissingTokens(r.Backup)
 	}

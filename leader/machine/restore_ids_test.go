@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/explain"
 	"stadion/offers"
 )
@@ -117,9 +118,10 @@ func newRigWithMinutelyJob(t *testing.T, forbidConcurrent bool) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.mustRequest(EditJobs(func(*state.View, core.Timestamp) (JobChange, error) {
-		return JobChange{Put: []*core.Job{job}}, nil
-	}))
+	edit := jobrunner.EditJobs(func(*state.View, core.Timestamp) (jobrunner.JobChange, error) {
+		return jobrunner.JobChange{Put: []*core.Job{job}}, nil
+	})
+	r.mustRequest(JobCommand{Command: edit})
 	return r
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/offers"
 )
 
@@ -123,10 +124,11 @@ func TestRunsUseTheSecretsOfTheirJob(t *testing.T) {
 		r, key := newRig(t), core.Metronome.Key("shop.report")
 		r.enableSecrets()
 		task := &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32, Secrets: map[string]core.Secret{"pw": {Source: path}}}
-		r.mustRequest(EditJobs(func(*state.View, core.Timestamp) (JobChange, error) {
-			return JobChange{Put: []*core.Job{{Key: key, Task: task}}}, nil
-		}))
-		r.mustRequest(StartRun{Job: key})
+		edit := jobrunner.EditJobs(func(*state.View, core.Timestamp) (jobrunner.JobChange, error) {
+			return jobrunner.JobChange{Put: []*core.Job{{Key: key, Task: task}}}, nil
+		})
+		r.mustRequest(JobCommand{Command: edit})
+		r.mustRequest(JobCommand{Command: jobrunner.StartRun{Job: key}})
 		r.wantLaunches(0)
 		r.do(SecretReport{Source: offers.SecretSource{Provider: offers.ProviderVault, Path: path}})
 		r.wantLaunches(want)

@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/explain"
 	"stadion/offers"
 )
@@ -34,11 +35,12 @@ func (r *rig) offerTogether(agents ...string) *Batch {
 func (r *rig) startBatchRuns(n int, labels map[string]string) {
 	job := &core.Job{Key: batchJob, Definition: []byte("{}"),
 		Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 128, Labels: labels, Retry: core.Retry{MaxAttempts: 1}}}
-	r.mustRequest(EditJobs(func(*state.View, core.Timestamp) (JobChange, error) {
-		return JobChange{Put: []*core.Job{job}}, nil
-	}))
+	edit := jobrunner.EditJobs(func(*state.View, core.Timestamp) (jobrunner.JobChange, error) {
+		return jobrunner.JobChange{Put: []*core.Job{job}}, nil
+	})
+	r.mustRequest(JobCommand{Command: edit})
 	for range n {
-		r.mustRequest(StartRun{Job: batchJob})
+		r.mustRequest(JobCommand{Command: jobrunner.StartRun{Job: batchJob}})
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/jobrunner"
 )
 
 // The thresholds at which the scheduler reacts to the usage of the state budget, in percent. They apply both to the
@@ -31,13 +32,6 @@ const (
 	// A user who has recently written more than 1/heavyWriterShare of the store's quota is a heavy writer. Heavy
 	// writers are throttled first when the store fills up.
 	heavyWriterShare = 128
-	// maxWaitingElements limits the number of elements that are waiting to launch, across all runs of one workflow. It
-	// equals the maximum parallelism of one run. A step without active elements may start one element even if the limit
-	// is reached.
-	maxWaitingElements = 1000
-	// budgetRetryMs is how long a workflow run waits before it tries again to create an element that exceeded the
-	// budget.
-	budgetRetryMs = 1000
 )
 
 // CapacityReport sets the state budget and reports how full the store is. Until the first report, the size of the state
@@ -130,9 +124,9 @@ func (m *Machine) admitDemand(scope core.Scope, d storageDemand) error {
 	return m.checkStoreSpace(scope, d.written)
 }
 
-// admitRows calls admitDemand for a request that adds rows of the given total size.
-func (m *Machine) admitRows(bytes int) error {
-	return m.admitDemand(m.scope, storageDemand{growth: bytes, written: bytes, percent: requestPercent})
+// AdmitRequest calls admitDemand for a request that adds growth bytes to the state and writes the given number of bytes.
+func (m jobBudget) AdmitRequest(growth, written int) error {
+	return m.admitDemand(m.scope, storageDemand{growth: growth, written: written, percent: requestPercent})
 }
 
 // admitTreeChange calls admitDemand for a change of the tree. Deletions and automatic rollbacks are always admitted.
@@ -168,7 +162,7 @@ func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *c
 }
 
 // admitJobChange calls admitDemand for a change of job definitions. Deletions are always admitted.
-func (m *Machine) admitJobChange(change JobChange) error {
+func (m *Machine) admitJobChange(change jobrunner.JobChange) error {
 	if change.Remove != nil || len(change.Put) == 0 {
 		return nil
 	}
@@ -191,39 +185,30 @@ func (m *Machine) admitJobChange(change JobChange) error {
 	return m.admitDemand(m.scope, d)
 }
 
-// chargeJobToUser charges the job's automatically started runs to the requesting user's share of the budget.
-func (m *Machine) chargeJobToUser(key core.JobKey) {
-	if m.scope != core.WholeTree && m.job(key).State.Scope != m.scope {
-		m.updateJobState(key, func(progress *core.JobState) { progress.Scope = m.scope })
-	}
+// jobBudget adapts the Machine to the jobrunner.Budget interface.
+type jobBudget struct{ *Machine }
+
+func (m jobBudget) AdmitJobChange(change jobrunner.JobChange) error { return m.admitJobChange(change) }
+
+func (m jobBudget) CheckStoreSpace(scope core.Scope, written int) error {
+	return m.checkStoreSpace(scope, written)
 }
 
-// hasBudgetFor reports whether a job may start work automatically. Both the usage of the job's scope and the total
-// usage must be within the given threshold.
-func (m *Machine) hasBudgetFor(e *state.JobEntry, percent int) bool {
-	m.watchUsage(e.State.Scope)
-	return !m.exceedsBudget(e.State.Scope, 0, percent) && !m.exceedsBudget(core.WholeTree, 0, percent)
+// RequestScope returns the scope of the user whose request is being handled.
+func (m jobBudget) RequestScope() core.Scope { return m.scope }
+
+// HasRoomForWork reports whether work that has already been accepted, such as a scheduled job, may go on in a scope.
+func (m jobBudget) HasRoomForWork(scope core.Scope) bool { return m.hasRoom(scope, acceptedPercent) }
+
+// HasRoomForParallelWork reports whether the workflow steps in a scope may run several elements at a time.
+func (m jobBudget) HasRoomForParallelWork(scope core.Scope) bool {
+	return m.hasRoom(scope, parallelPercent)
 }
 
-// canStartElement reports whether a workflow run may start a step or create another element of a step. If the run must
-// wait, canStartElement sets a timer to reconcile the run again. A higher budget threshold applies to a step without
-// active elements, so that every run makes progress.
-func (m *Machine) canStartElement(r *core.Run, s *core.StepRun) bool {
-	e := m.job(r.Job)
-	percent := acceptedPercent
-	if s.ActiveElements() > 0 {
-		percent = parallelPercent
-	}
-
-	isQueueFull := s.ActiveElements() != 0 && m.state.WaitingElements(r.Job) >= maxWaitingElements
-	if !isQueueFull && m.hasBudgetFor(e, percent) && m.checkStoreSpace(e.State.Scope, 0) == nil {
-		return true
-	}
-
-	// Round the retry time so that waiting runs are due together. Their timers then fire in key order, which serves the
-	// oldest run first.
-	m.timers.setIfEarlier(timerRun, string(r.Path()), m.now-m.now%budgetRetryMs+budgetRetryMs)
-	return false
+// hasRoom reports whether both the usage of a scope and the total usage are within the given threshold.
+func (m *Machine) hasRoom(scope core.Scope, percent int) bool {
+	m.watchUsage(scope)
+	return !m.exceedsBudget(scope, 0, percent) && !m.exceedsBudget(core.WholeTree, 0, percent)
 }
 
 // rotateWritePeriod starts a new write period when one is due. This drops older writes from State.RecentWrites, because

@@ -199,9 +199,9 @@ func (m *Machine) onTimer(t timer) {
 	case timerOrphan:
 		m.onOrphanTimer(core.InstanceID(t.key))
 	case timerJob:
-		m.jobs.jobs.add(core.JobKey(t.key))
+		m.jobs.MarkJobDirty(core.JobKey(t.key))
 	case timerRun:
-		m.jobs.runs.add(core.PathID(t.key))
+		m.jobs.MarkRunDirty(core.PathID(t.key))
 	case timerGC:
 		m.collectVersions()
 	case timerRevive, timerHeldKills, timerPublishStats, timerReclaim:

@@ -152,7 +152,7 @@ func (m *Machine) queueRunsOfSameJob(spec core.PathID) {
 	// The path of a workflow's element is two levels below the path of its run.
 	for path := spec; path.IsRun(); path = path.Parent().Parent() {
 		for r := range m.state.LiveRunsBelow(path.Parent()) {
-			m.jobs.runs.add(r.Path())
+			m.jobs.MarkRunDirty(r.Path())
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/leader/machine"
 	"stadion/leader/store"
 	"stadion/offers"
@@ -111,9 +112,10 @@ func runDisasters(t *testing.T, engine string, pause int, events []func(*disaste
 	job := &core.Job{Key: core.Metronome.Key("invoice"), Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32},
 		Schedule: &core.Schedule{Timing: core.Timing{Cron: "* * * * *", Zone: "UTC"}}, ForbidConcurrent: true}
 	d.must(job.Schedule.Compile())
-	d.request(machine.EditJobs(func(*state.View, core.Timestamp) (machine.JobChange, error) {
-		return machine.JobChange{Put: []*core.Job{job}}, nil
-	}))
+	edit := jobrunner.EditJobs(func(*state.View, core.Timestamp) (jobrunner.JobChange, error) {
+		return jobrunner.JobChange{Put: []*core.Job{job}}, nil
+	})
+	d.request(machine.JobCommand{Command: edit})
 	d.run(2 * settleSeconds)
 	d.minRoutes = 2
 	d.firstClaim = d.holder.Claim

@@ -8,6 +8,7 @@ import (
 	"stadion/core"
 	"stadion/core/calendar"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/leader/machine"
 )
 
@@ -113,20 +114,20 @@ func (c *jobClient) act() {
 			put = append(put, c.define(other))
 		}
 	}
-	var cmd machine.Command
+	var cmd jobrunner.Command
 	switch n := w.rnd.IntN(10); {
 	case n < 2:
-		cmd = machine.StartRun{Job: key, SkipIfBusy: true}
+		cmd = jobrunner.StartRun{Job: key, SkipIfBusy: true}
 	case n < 4:
-		cmd = machine.StopRun{Job: key}
+		cmd = jobrunner.StopRun{Job: key}
 	default:
-		cmd = machine.EditJobs(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
+		cmd = jobrunner.EditJobs(func(v *state.View, _ core.Timestamp) (jobrunner.JobChange, error) {
 			if e, ok := v.Job(key); ok && n == 4 && !slices.Contains(v.Children(key), childJob) {
-				return machine.JobChange{Remove: e.Job}, nil
+				return jobrunner.JobChange{Remove: e.Job}, nil
 			}
-			return machine.JobChange{Put: put}, nil
+			return jobrunner.JobChange{Put: put}, nil
 		})
 	}
 	w.tracef("%T of %s to server %d", cmd, key, l.number)
-	l.run(func() { l.step(machine.Request{Command: cmd}) })
+	l.run(func() { l.step(machine.Request{Command: machine.JobCommand{Command: cmd}}) })
 }

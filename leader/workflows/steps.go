@@ -1,5 +1,5 @@
 // Package workflows decides when a step of a workflow may start, and computes its result and its outputs. Its functions
-// only read the state. The machine stores their results and starts the tasks.
+// only read the state. Package jobrunner stores their results and starts the tasks.
 package workflows
 
 import (

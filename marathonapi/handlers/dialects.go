@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/leader/machine"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/chronos"
@@ -91,8 +92,8 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 			Author:        r.author(),
 			Admit:         func(v *state.View, job *core.Job) error { return s.admitJob(r, v, job) },
 		}
-		c.Submit = func(cmd machine.Command) (any, error) {
-			result, err := s.loop.Submit(c.Request.Context(), r.withBudgetScope(cmd))
+		c.Submit = func(cmd jobrunner.Command) (any, error) {
+			result, err := s.loop.Submit(c.Request.Context(), r.withBudgetScope(machine.JobCommand{Command: cmd}))
 			if snap := s.loop.Snapshot(); snap != nil && snap.Term == r.snap.Term {
 				c.View = &snap.View
 			}

@@ -9,7 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
@@ -110,14 +110,14 @@ func getJob(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
 
 func pauseJob(paused bool) jobHandler {
 	return func(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
-		ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
+		ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (jobrunner.JobChange, error) {
 			current, ok := v.Job(e.Key)
 			if !ok {
-				return machine.JobChange{}, machine.ErrJobNotFound
+				return jobrunner.JobChange{}, jobrunner.ErrJobNotFound
 			}
 			j := *current.Job
 			j.Paused = paused
-			return machine.JobChange{Put: []*core.Job{&j}, Resume: !paused}, nil
+			return jobrunner.JobChange{Put: []*core.Job{&j}, Resume: !paused}, nil
 		})
 		if err != nil {
 			return err
@@ -148,7 +148,7 @@ func importRuns(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.SubmitRunCommand("import-history", e.Key, machine.ImportHistory{Job: e.Key, Counters: h.JobCounters, Runs: rows})
+	_, err = c.SubmitRunCommand("import-history", e.Key, jobrunner.ImportHistory{Job: e.Key, Counters: h.JobCounters, Runs: rows})
 	return c.NoBody(http.StatusNoContent, err)
 }
 
@@ -172,12 +172,12 @@ func setJobProgress(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
 	}
 
 	_, err = c.SubmitRunCommand("import-progress", e.Key,
-		machine.SetJobStage{Job: e.Key, Stage: p.Stage, HandledUntil: p.HandledUntil, SucceededParents: p.SucceededParents})
+		jobrunner.SetJobStage{Job: e.Key, Stage: p.Stage, HandledUntil: p.HandledUntil, SucceededParents: p.SucceededParents})
 	return c.NoBody(http.StatusNoContent, err)
 }
 
 func startRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
-	r, err := c.SubmitRunCommand("start-run", e.Key, machine.StartRun{Job: e.Key, SkipIfBusy: e.Key.Dialect() == core.Chronos})
+	r, err := c.SubmitRunCommand("start-run", e.Key, jobrunner.StartRun{Job: e.Key, SkipIfBusy: e.Key.Dialect() == core.Chronos})
 	if err != nil {
 		return err
 	}
@@ -191,13 +191,13 @@ func startRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
 func getRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
 	r, ok := e.Run(c.Vars["run"])
 	if !ok {
-		return machine.ErrRunNotFound
+		return jobrunner.ErrRunNotFound
 	}
 	return c.JSON(http.StatusOK, c.Run(r, page))
 }
 
 func stopRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
-	r, err := c.SubmitRunCommand("stop-run", e.Key, machine.StopRun{Job: e.Key, ID: c.Vars["run"]})
+	r, err := c.SubmitRunCommand("stop-run", e.Key, jobrunner.StopRun{Job: e.Key, ID: c.Vars["run"]})
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 )
 
 const never = `,"schedule":"R0//P1D"`
@@ -93,7 +93,7 @@ func TestNotConcurrent(t *testing.T) {
 
 // Each run has its own retry count (J-58), regardless of why the task terminated (J-62).
 func TestRetries(t *testing.T) {
-	r := newRig(t, func(c *machine.JobConfig) { c.ChronosDisableAfter = 2 })
+	r := newRig(t, func(c *jobrunner.Config) { c.ChronosDisableAfter = 2 })
 	r.chronos("a", never+`,"softError":true`)
 	r.chronos("child", `,"parents":["a"]`)
 	for run := range 2 {
@@ -168,7 +168,7 @@ func TestTasksThatReport(t *testing.T) {
 }
 
 func TestAsyncJobThatNeverReportsKeepsItsSchedule(t *testing.T) {
-	r := newRig(t, func(c *machine.JobConfig) { c.MaxRuns = 4 })
+	r := newRig(t, func(c *jobrunner.Config) { c.MaxRuns = 4 })
 	r.chronos("a", `,"async":true,"schedule":"R//PT1M"`)
 	var tasks []string
 	for range 10 {

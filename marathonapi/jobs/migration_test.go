@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 )
 
 // chronos3 creates or replaces a scheduled job with the rules of Chronos 3.
@@ -136,7 +136,7 @@ func TestBlockedJobIsReported(t *testing.T) {
 		}},
 	} {
 		t.Run(string(key), func(t *testing.T) {
-			r := newRig(t, func(c *machine.JobConfig) { c.MaxRuns = 2 })
+			r := newRig(t, func(c *jobrunner.Config) { c.MaxRuns = 2 })
 			c.create(r)
 			r.wait(3 * time.Minute)
 			command := fmt.Sprint("stadion job kill ", key, " ", r.eventsOfType(core.RunStarted)[0].RunID)

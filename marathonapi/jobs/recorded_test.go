@@ -18,7 +18,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/offers"
 )
 
@@ -71,7 +71,7 @@ type replayedTask struct {
 }
 
 func newReplay(t *testing.T, runsTasks bool) *replay {
-	r := newRig(t, func(c *machine.JobConfig) { c.ChronosRetryMs = 3000 })
+	r := newRig(t, func(c *jobrunner.Config) { c.ChronosRetryMs = 3000 })
 	r.now = core.NewTimestamp(time.Date(2026, 12, 28, 12, 0, 30, 0, time.UTC))
 	r.failOver(0)
 	return &replay{rig: r, began: r.now, runsTasks: runsTasks, output: filepath.Join(t.TempDir(), "output")}

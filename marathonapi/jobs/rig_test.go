@@ -13,6 +13,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/leader/machine"
 	"stadion/leader/store"
 	"stadion/marathonapi/auth"
@@ -41,7 +42,7 @@ type rig struct {
 	largestBatch int // in rows
 }
 
-func newRig(t testing.TB, settings ...func(*machine.JobConfig)) *rig {
+func newRig(t testing.TB, settings ...func(*jobrunner.Config)) *rig {
 	r := &rig{TB: t, cfg: machine.DefaultConfig(), disk: store.NewMemory(),
 		now: core.NewTimestamp(time.Date(2024, 1, 5, 7, 0, 30, 0, time.UTC))}
 	r.cfg.Jobs.OutputURL = "/v1/workflow-outputs"

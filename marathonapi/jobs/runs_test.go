@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/leader/store"
 )
 
@@ -158,7 +158,7 @@ func TestDeletionTerminatesAllRuns(t *testing.T) {
 
 // TestHistoryIsBounded checks the per-job and total history limits (J-19 and J-71).
 func TestHistoryIsBounded(t *testing.T) {
-	r := newRig(t, func(c *machine.JobConfig) { c.HistoryCount, c.HistoryTotal = 20, 35 })
+	r := newRig(t, func(c *jobrunner.Config) { c.HistoryCount, c.HistoryTotal = 20, 35 })
 	for _, id := range []string{"old", "new"} {
 		r.create(id, "", "")
 		for n := range 31 {
@@ -176,10 +176,10 @@ func TestHistoryIsBounded(t *testing.T) {
 }
 
 func TestJobsAndRunsAreBounded(t *testing.T) {
-	r := newRig(t, func(c *machine.JobConfig) { c.MaxJobs = 1 })
+	r := newRig(t, func(c *jobrunner.Config) { c.MaxJobs = 1 })
 	r.create("a", "", "")
 	r.expectContains(r.must(409, "POST /v1/jobs", job("b", "", "")), "jobs has been reached")
-	for range machine.MaxManualRuns {
+	for range jobrunner.MaxManualRuns {
 		r.start("a")
 	}
 	r.must(409, "POST /v1/jobs/a/runs", "")

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 )
 
 // A run starts at its scheduled time (J-01). A leader whose clock is behind repeats no run, and waiting causes no
@@ -54,7 +54,7 @@ func TestCatchUp(t *testing.T) {
 
 // Runs that cannot be placed fail at their starting deadline and do not accumulate (J-24).
 func TestUnplaceableRunsFailAtDeadline(t *testing.T) {
-	r := newRig(t, func(c *machine.JobConfig) { c.MaxRuns = 3 })
+	r := newRig(t, func(c *jobrunner.Config) { c.MaxRuns = 3 })
 	r.create("a", eachMinute(`,"startingDeadlineSeconds":260`), "")
 	r.wait(5 * time.Minute)
 	r.equal(r.skipped(), "map[limit:2]")

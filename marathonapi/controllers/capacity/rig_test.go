@@ -13,6 +13,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/leader/machine"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -167,11 +168,12 @@ func (r *rig) deploy(definitions ...string) {
 func (r *rig) startRuns(n int) {
 	job := &core.Job{Key: "metronome/report", Definition: []byte("{}"),
 		Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 128, Retry: core.Retry{MaxAttempts: 1}}}
-	r.mustSubmit(machine.EditJobs(func(*state.View, core.Timestamp) (machine.JobChange, error) {
-		return machine.JobChange{Put: []*core.Job{job}}, nil
-	}))
+	edit := jobrunner.EditJobs(func(*state.View, core.Timestamp) (jobrunner.JobChange, error) {
+		return jobrunner.JobChange{Put: []*core.Job{job}}, nil
+	})
+	r.mustSubmit(machine.JobCommand{Command: edit})
 	for range n {
-		r.mustSubmit(machine.StartRun{Job: job.Key})
+		r.mustSubmit(machine.JobCommand{Command: jobrunner.StartRun{Job: job.Key}})
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"stadion/core"
 	"stadion/core/calendar"
 	"stadion/core/state"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
 )
@@ -209,9 +209,9 @@ func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, co
 		return violations.Err(core.ValidationFailedMessage)
 	}
 
-	_, err = c.Edit(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
+	_, err = c.Edit(func(v *state.View, now core.Timestamp) (jobrunner.JobChange, error) {
 		j := submitted
-		return machine.JobChange{Put: []*core.Job{&j}, Counters: counters}, setTrigger(v, now, &j)
+		return jobrunner.JobChange{Put: []*core.Job{&j}, Counters: counters}, setTrigger(v, now, &j)
 	})
 	return c.NoBody(http.StatusNoContent, err)
 }
@@ -279,10 +279,10 @@ func continuesSchedule(s *core.Schedule, old *state.JobEntry) bool {
 // deleteJob deletes a job. Each child of the job inherits the job's parents. If a child then has no parents, it
 // inherits the job's schedule.
 func deleteJob(c *dialect.Call, found *state.JobEntry) error {
-	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch machine.JobChange, err error) {
+	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch jobrunner.JobChange, err error) {
 		e, ok := v.Job(found.Key)
 		if !ok {
-			return ch, machine.ErrJobNotFound
+			return ch, jobrunner.ErrJobNotFound
 		}
 
 		for _, key := range v.Children(e.Key) {
@@ -319,12 +319,12 @@ func runJob(c *dialect.Call, e *state.JobEntry) error {
 	}
 
 	arguments := strings.TrimSpace(strings.ReplaceAll(c.Query("arguments"), ";", ""))
-	_, err := c.SubmitRunCommand("start-run", e.Key, machine.StartRun{Job: e.Key, SkipIfBusy: true, Arguments: arguments})
+	_, err := c.SubmitRunCommand("start-run", e.Key, jobrunner.StartRun{Job: e.Key, SkipIfBusy: true, Arguments: arguments})
 	return c.NoBody(http.StatusNoContent, err)
 }
 
 func killTasks(c *dialect.Call, e *state.JobEntry) error {
-	_, err := c.SubmitRunCommand("stop-run", e.Key, machine.StopRun{Job: e.Key})
+	_, err := c.SubmitRunCommand("stop-run", e.Key, jobrunner.StopRun{Job: e.Key})
 	return c.NoBody(http.StatusNoContent, err)
 }
 
@@ -339,8 +339,8 @@ func purgeQueue(c *dialect.Call) error {
 		if !slices.ContainsFunc(e.Live, c.View.IsWaiting) {
 			continue
 		}
-		_, err := c.SubmitRunCommand("stop-run", e.Key, machine.StopRun{Job: e.Key, OnlyWaiting: true})
-		if err != nil && !errors.Is(err, machine.ErrJobNotFound) {
+		_, err := c.SubmitRunCommand("stop-run", e.Key, jobrunner.StopRun{Job: e.Key, OnlyWaiting: true})
+		if err != nil && !errors.Is(err, jobrunner.ErrJobNotFound) {
 			return err
 		}
 	}
@@ -349,8 +349,8 @@ func purgeQueue(c *dialect.Call) error {
 
 func markSuccess(c *dialect.Call) error {
 	key := core.Chronos.Key(c.Vars["name"])
-	_, err := c.SubmitRunCommand("mark-success", key, machine.MarkSucceeded{Job: key})
-	if err != nil && !errors.Is(err, machine.ErrJobNotFound) {
+	_, err := c.SubmitRunCommand("mark-success", key, jobrunner.MarkSucceeded{Job: key})
+	if err != nil && !errors.Is(err, jobrunner.ErrJobNotFound) {
 		return err
 	}
 	return c.Blob(http.StatusOK, "application/json",
@@ -360,7 +360,7 @@ func markSuccess(c *dialect.Call) error {
 // submitReport submits a report from the task that the URL path names. The task must be active, and it must belong to a
 // Chronos job for which accepts returns true. Otherwise, the error message uses description to say which kind of job
 // was expected.
-func submitReport(c *dialect.Call, cmd machine.ReportTask, accepts func(*core.Job) bool, description string) error {
+func submitReport(c *dialect.Call, cmd jobrunner.ReportTask, accepts func(*core.Job) bool, description string) error {
 	cmd.Task = core.TaskID(c.Vars["task"])
 	errNotActive := badRequest("Task '%s' is not an active task of %s", cmd.Task, description)
 
@@ -374,7 +374,7 @@ func submitReport(c *dialect.Call, cmd machine.ReportTask, accepts func(*core.Jo
 	}
 
 	_, err := c.SubmitRunCommand("report", r.Job, cmd)
-	if errors.Is(err, machine.ErrRunNotFound) {
+	if errors.Is(err, jobrunner.ErrRunNotFound) {
 		return errNotActive
 	}
 	return c.NoBody(http.StatusNoContent, err)
@@ -387,7 +387,7 @@ func reportTask(c *dialect.Call) error {
 	if err := c.DecodeLenient(&in); err != nil {
 		return err
 	}
-	return submitReport(c, machine.ReportTask{StatusCode: &in.StatusCode}, func(j *core.Job) bool { return j.Task.Async },
+	return submitReport(c, jobrunner.ReportTask{StatusCode: &in.StatusCode}, func(j *core.Job) bool { return j.Task.Async },
 		"an async job")
 }
 
@@ -401,6 +401,6 @@ func reportProgress(c *dialect.Call, e *state.JobEntry) error {
 	if !definitionOf(e.Job).DataProcessing {
 		return badRequest("Job '%s' is not enabled to track data: set dataProcessingJobType", e.Key.Name())
 	}
-	return submitReport(c, machine.ReportTask{Processed: int64(in.More)}, func(j *core.Job) bool { return j.Key == e.Key },
+	return submitReport(c, jobrunner.ReportTask{Processed: int64(in.More)}, func(j *core.Job) bool { return j.Key == e.Key },
 		"this job")
 }

@@ -7,7 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
 )
@@ -90,7 +90,7 @@ func withJob(perm auth.Permission, h func(*dialect.Call, *state.JobEntry) error)
 
 // translateNotFound replaces the error for a missing job by Chronos's error, which has the status 400.
 func translateNotFound(c *dialect.Call, err error) error {
-	if errors.Is(err, machine.ErrJobNotFound) {
+	if errors.Is(err, jobrunner.ErrJobNotFound) {
 		return badRequest("Job '%s' not found", c.Vars["name"])
 	}
 	return err

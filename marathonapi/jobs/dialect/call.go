@@ -11,7 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/jobs"
@@ -59,9 +59,9 @@ type Call struct {
 	// ReserveMemory waits until there is memory to encode a response.
 	ReserveMemory func(response any) error
 	// Submit submits a command and waits until its result is durable. Afterwards, View includes the change.
-	Submit func(machine.Command) (any, error)
+	Submit func(jobrunner.Command) (any, error)
 
-	previewed machine.JobChange // the result of the last dry run of Edit
+	previewed jobrunner.JobChange // the result of the last dry run of Edit
 }
 
 // Query returns the value of a query parameter.
@@ -150,7 +150,7 @@ func (c *Call) Authorize(perm auth.Permission, key core.JobKey) error {
 }
 
 // Job returns the job with the given key. It returns a Forbidden error if the client lacks the permission, and
-// machine.ErrJobNotFound if the job does not exist.
+// jobrunner.ErrJobNotFound if the job does not exist.
 func (c *Call) Job(perm auth.Permission, key core.JobKey) (*state.JobEntry, error) {
 	if err := c.Authorize(perm, key); err != nil {
 		return nil, err
@@ -158,7 +158,7 @@ func (c *Call) Job(perm auth.Permission, key core.JobKey) (*state.JobEntry, erro
 	if e, ok := c.View.Job(key); ok {
 		return e, nil
 	}
-	return nil, machine.ErrJobNotFound
+	return nil, jobrunner.ErrJobNotFound
 }
 
 // Jobs returns the jobs of a dialect that the client may view.
@@ -173,12 +173,12 @@ func (c *Call) Jobs(d core.Dialect) (list []*state.JobEntry) {
 
 // SubmitRunCommand submits a command that acts on a job's runs, and records it in the audit log under the given action.
 // It requires the update permission on the job. It returns the command's result if that is a run, and otherwise nil.
-func (c *Call) SubmitRunCommand(action string, key core.JobKey, cmd machine.Command) (*core.Run, error) {
+func (c *Call) SubmitRunCommand(action string, key core.JobKey, cmd jobrunner.Command) (*core.Run, error) {
 	if err := c.Authorize(auth.Update, key); err != nil {
 		return nil, err
 	}
 
-	if start, isStart := cmd.(machine.StartRun); isStart {
+	if start, isStart := cmd.(jobrunner.StartRun); isStart {
 		start.By = c.Author.Name()
 		cmd = start
 	}

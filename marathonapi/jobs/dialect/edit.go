@@ -7,15 +7,15 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs"
 )
 
 // Edit applies a change to job definitions if the client has the permissions for every affected job. In a dry run, it
 // returns the change without storing it.
-func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
-	checked := machine.EditJobs(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
+func (c *Call) Edit(edit jobrunner.EditJobs) (jobrunner.JobChange, error) {
+	checked := jobrunner.EditJobs(func(v *state.View, now core.Timestamp) (jobrunner.JobChange, error) {
 		ch, err := edit(v, now)
 		if err != nil {
 			return ch, err
@@ -43,7 +43,7 @@ func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
 
 	before := c.View
 	result, err := c.Submit(checked)
-	ch, _ := result.(machine.JobChange)
+	ch, _ := result.(jobrunner.JobChange)
 
 	record := auth.AuditRecordFrom(c.Request.Context())
 	record.Defer(func() { addAuditEntries(record, before, ch) })
@@ -56,13 +56,13 @@ func (c *Call) Update(key core.JobKey, change func(v *state.View, j *core.Job) e
 		return nil, err
 	}
 
-	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
+	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (jobrunner.JobChange, error) {
 		e, ok := v.Job(key)
 		if !ok {
-			return machine.JobChange{}, machine.ErrJobNotFound
+			return jobrunner.JobChange{}, jobrunner.ErrJobNotFound
 		}
 		j := *e.Job
-		return machine.JobChange{Put: []*core.Job{&j}}, change(v, &j)
+		return jobrunner.JobChange{Put: []*core.Job{&j}}, change(v, &j)
 	})
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (c *Call) Update(key core.JobKey, change func(v *state.View, j *core.Job) e
 // authorizeChange checks that the client has the permissions for a change. Deleting a job also modifies the jobs that
 // depend on it, but the client needs no permission on those dependent jobs. Otherwise, anyone who may view a job could
 // block its deletion by adding a dependent job.
-func (c *Call) authorizeChange(v *state.View, ch machine.JobChange) error {
+func (c *Call) authorizeChange(v *state.View, ch jobrunner.JobChange) error {
 	if ch.Remove != nil {
 		return c.Authorize(auth.Delete, ch.Remove.Key)
 	}
@@ -91,7 +91,7 @@ func (c *Call) authorizeChange(v *state.View, ch machine.JobChange) error {
 }
 
 // checkDefinitions applies the server's admission rules to the jobs that a change stores.
-func (c *Call) checkDefinitions(v *state.View, ch machine.JobChange) error {
+func (c *Call) checkDefinitions(v *state.View, ch jobrunner.JobChange) error {
 	if c.Admit == nil {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (c *Call) checkDefinitions(v *state.View, ch machine.JobChange) error {
 	return nil
 }
 
-func addAuditEntries(record *auth.AuditRecord, before *state.View, ch machine.JobChange) {
+func addAuditEntries(record *auth.AuditRecord, before *state.View, ch jobrunner.JobChange) {
 	if ch.Remove != nil {
 		record.Add(auth.Entry{ID: ch.Remove.Key.Path(), Change: "remove"})
 	}

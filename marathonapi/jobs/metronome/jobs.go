@@ -8,7 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
@@ -97,11 +97,11 @@ func Create(c *dialect.Call, j *core.Job) error {
 		return err
 	}
 
-	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
+	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (jobrunner.JobChange, error) {
 		if _, exists := v.Job(j.Key); exists {
-			return machine.JobChange{}, core.Errorf(core.Conflict, "Job with this id already exists")
+			return jobrunner.JobChange{}, core.Errorf(core.Conflict, "Job with this id already exists")
 		}
-		return machine.JobChange{Put: []*core.Job{j}}, checkTriggers(c, v, j)
+		return jobrunner.JobChange{Put: []*core.Job{j}}, checkTriggers(c, v, j)
 	})
 	return err
 }
@@ -158,10 +158,10 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 		return nil, err
 	}
 
-	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch machine.JobChange, err error) {
+	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch jobrunner.JobChange, err error) {
 		e, ok := v.Job(key)
 		if !ok {
-			return ch, machine.ErrJobNotFound
+			return ch, jobrunner.ErrJobNotFound
 		}
 
 		children := slices.DeleteFunc(dependents(v, key), func(k core.JobKey) bool { return !c.Allowed(auth.Update, k) })
@@ -281,7 +281,7 @@ func getJob(c *dialect.Call, key core.JobKey) error {
 	}
 	e, err := c.Job(auth.View, key)
 	if err != nil {
-		return machine.ErrJobNotFound // Report a job that the client may not view as missing.
+		return jobrunner.ErrJobNotFound // Report a job that the client may not view as missing.
 	}
 	return c.JSON(http.StatusOK, jobResponse(c, e, embed))
 }

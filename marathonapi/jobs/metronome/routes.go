@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/jobs/dialect"
 )
 
@@ -72,11 +72,11 @@ func withJob(h handler) func(*dialect.Call) error {
 		var body object
 		err := h(c, core.Metronome.Key(id))
 		switch {
-		case errors.Is(err, machine.ErrJobNotFound):
+		case errors.Is(err, jobrunner.ErrJobNotFound):
 			body = object{"id": id, "message": err.Error()}
 		case errors.Is(err, errNoSchedule):
 			body = object{"id": c.Vars["schedule"], "message": err.Error()}
-		case errors.Is(err, machine.ErrRunNotFound):
+		case errors.Is(err, jobrunner.ErrRunNotFound):
 			body = object{"jobSpec": id, "id": c.Vars["run"], "message": err.Error()}
 		default:
 			return err

@@ -6,7 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
 )
@@ -128,7 +128,7 @@ func historyOf(c *dialect.Call, e *state.JobEntry) *history {
 }
 
 func startRun(c *dialect.Call, key core.JobKey) error {
-	r, err := c.SubmitRunCommand("start-run", key, machine.StartRun{Job: key})
+	r, err := c.SubmitRunCommand("start-run", key, jobrunner.StartRun{Job: key})
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func startRun(c *dialect.Call, key core.JobKey) error {
 }
 
 func stopRun(c *dialect.Call, key core.JobKey) error {
-	r, err := c.SubmitRunCommand("stop-run", key, machine.StopRun{Job: key, ID: c.Vars["run"]})
+	r, err := c.SubmitRunCommand("stop-run", key, jobrunner.StopRun{Job: key, ID: c.Vars["run"]})
 	if err != nil {
 		return err
 	}
@@ -169,10 +169,10 @@ func getRun(c *dialect.Call, key core.JobKey) error {
 
 	r, ok := e.Run(c.Vars["run"])
 	if !ok {
-		return machine.ErrRunNotFound
+		return jobrunner.ErrRunNotFound
 	}
 	if r.EndedAt != 0 && !ended {
-		return machine.ErrRunNotFound
+		return jobrunner.ErrRunNotFound
 	}
 	return c.JSON(http.StatusOK, runResponse(r, c.View.Attempts(r), ended))
 }

@@ -10,7 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/leader/machine"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
@@ -69,7 +69,7 @@ func withWorkflow(perm auth.Permission, h func(*dialect.Call, *state.JobEntry) e
 
 // translateNotFound replaces the error for a missing job by the error for a missing workflow.
 func translateNotFound(err error) error {
-	if errors.Is(err, machine.ErrJobNotFound) {
+	if errors.Is(err, jobrunner.ErrJobNotFound) {
 		return core.Errorf(core.NotFound, "Workflow not found")
 	}
 	return err
@@ -169,7 +169,7 @@ func startRun(c *dialect.Call, e *state.JobEntry) error {
 		return core.Errorf(core.BadRequest, "The Idempotency-Key header must have at most %d bytes.", maxIdempotencyKey)
 	}
 
-	r, err := c.SubmitRunCommand("start-run", e.Key, machine.StartRun{
+	r, err := c.SubmitRunCommand("start-run", e.Key, jobrunner.StartRun{
 		Job:            e.Key,
 		Parameters:     in.Parameters,
 		Scheduled:      in.ScheduledFor,
@@ -185,12 +185,12 @@ func controlRun(c *dialect.Call, e *state.JobEntry) error {
 	id := c.Vars["run"]
 	action := c.Vars["action"]
 
-	var cmd machine.Command
+	var cmd jobrunner.Command
 	switch action {
 	case "stop":
-		cmd = machine.StopRun{Job: e.Key, ID: id}
+		cmd = jobrunner.StopRun{Job: e.Key, ID: id}
 	case "pause", "resume":
-		cmd = machine.PauseRun{Job: e.Key, ID: id, Paused: action == "pause"}
+		cmd = jobrunner.PauseRun{Job: e.Key, ID: id, Paused: action == "pause"}
 	case "retry":
 		var in struct {
 			From []string `json:"from" max:"200"`
@@ -198,7 +198,7 @@ func controlRun(c *dialect.Call, e *state.JobEntry) error {
 		if err := decodeOptionalBody(c, &in); err != nil {
 			return err
 		}
-		cmd = machine.RetryRun{Job: e.Key, ID: id, From: in.From}
+		cmd = jobrunner.RetryRun{Job: e.Key, ID: id, From: in.From}
 	default:
 		return core.Errorf(core.NotFound, "Unknown action. Valid actions are stop, pause, resume and retry.")
 	}
@@ -244,7 +244,7 @@ func getRun(c *dialect.Call, e *state.JobEntry) error {
 	}
 	r, ok := e.Run(c.Vars["run"])
 	if !ok {
-		return machine.ErrRunNotFound
+		return jobrunner.ErrRunNotFound
 	}
 	return c.JSON(http.StatusOK, c.Run(r, page))
 }
@@ -260,7 +260,7 @@ func getGraph(c *dialect.Call, e *state.JobEntry) error {
 	if ok {
 		w = e.At(r.Version).Workflow
 	} else if c.Vars["run"] != "" {
-		return machine.ErrRunNotFound
+		return jobrunner.ErrRunNotFound
 	}
 
 	nodes, edges := []fields{}, []fields{}
@@ -286,7 +286,7 @@ func getGraph(c *dialect.Call, e *state.JobEntry) error {
 }
 
 func putOutputs(c *dialect.Call) error {
-	cmd := machine.ReportTask{Task: core.TaskID(c.Query("task"))}
+	cmd := jobrunner.ReportTask{Task: core.TaskID(c.Query("task"))}
 	instance, _ := cmd.Task.Instance()
 	var j *core.Job
 	if r, ok := c.View.LiveRun(instance.Spec()); ok && r.Element != nil {
@@ -296,7 +296,7 @@ func putOutputs(c *dialect.Call) error {
 		return core.Errorf(core.Forbidden, "The token does not belong to a running task.")
 	}
 
-	c.Request.Body = http.MaxBytesReader(c.Response, c.Request.Body, machine.MaxOutputBytes)
+	c.Request.Body = http.MaxBytesReader(c.Response, c.Request.Body, jobrunner.MaxOutputBytes)
 	if err := c.DecodeLenient(&cmd.Outputs); err != nil {
 		return err
 	}

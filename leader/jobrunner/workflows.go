@@ -1,4 +1,4 @@
-package machine
+package jobrunner
 
 import (
 	"cmp"
@@ -14,6 +14,7 @@ import (
 
 const (
 	maxPinnedBytes     = 1 << 20 // maximum total bytes of the job tasks that one run copies
+	elementsPerEffort  = 20      // number of elements that can be listed in one microsecond
 	jsonBytesPerEffort = 10      // bytes of JSON decoded per microsecond; see state.MaxEffort
 )
 
@@ -33,11 +34,8 @@ type RetryRun struct {
 	From []string
 }
 
-func (PauseRun) command() {}
-func (RetryRun) command() {}
-
-func (m *Machine) workflowRun(key core.JobKey, id string) (*core.Workflow, core.Run, error) {
-	e, ok := m.state.Job(key)
+func (jr *Runner) workflowRun(key core.JobKey, id string) (*core.Workflow, core.Run, error) {
+	e, ok := jr.state.Job(key)
 	if !ok || e.Workflow == nil {
 		return nil, core.Run{}, ErrJobNotFound
 	}
@@ -48,15 +46,15 @@ func (m *Machine) workflowRun(key core.JobKey, id string) (*core.Workflow, core.
 	return e.At(r.Version).Workflow, *r, nil
 }
 
-func (c PauseRun) apply(m *Machine) (any, error) {
-	_, r, err := m.workflowRun(c.Job, c.ID)
+func (c PauseRun) apply(jr *Runner) (any, error) {
+	_, r, err := jr.workflowRun(c.Job, c.ID)
 	if err != nil {
 		return nil, err
 	}
 	if r.EndedAt != 0 {
 		return nil, conflictError("The run has already finished.")
 	}
-	if err := m.checkStoreSpace(m.scope, state.RowSize(&r)); err != nil {
+	if err := jr.budget.CheckStoreSpace(jr.budget.RequestScope(), state.RowSize(&r)); err != nil {
 		return nil, err
 	}
 
@@ -65,12 +63,12 @@ func (c PauseRun) apply(m *Machine) (any, error) {
 	if r.Paused {
 		newState = core.StatePaused
 	}
-	m.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(newState)})
-	return m.putRun(r), nil
+	jr.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(newState)})
+	return jr.putRun(r), nil
 }
 
-func (c RetryRun) apply(m *Machine) (any, error) {
-	w, r, err := m.workflowRun(c.Job, c.ID)
+func (c RetryRun) apply(jr *Runner) (any, error) {
+	w, r, err := jr.workflowRun(c.Job, c.ID)
 	switch {
 	case err != nil:
 		return nil, err
@@ -78,35 +76,34 @@ func (c RetryRun) apply(m *Machine) (any, error) {
 		return nil, conflictError("The run or one of its tasks is still active. Wait for it to finish or stop it.")
 	case r.Result == core.StateSucceeded && len(c.From) == 0:
 		return nil, conflictError(`The run has succeeded. List the steps to rerun in "from".`)
-	case len(m.job(c.Job).Live) >= MaxManualRuns:
+	case len(jr.job(c.Job).Live) >= MaxManualRuns:
 		return nil, conflictError("The workflow already has %d active runs. Stop some of them or wait for them to finish.",
 			MaxManualRuns)
 	}
 
-	demand := storageDemand{growth: state.LiveRunSize, written: state.RowSize(&r), percent: requestPercent}
-	if err := m.admitDemand(m.scope, demand); err != nil {
+	if err := jr.budget.AdmitRequest(state.LiveRunSize, state.RowSize(&r)); err != nil {
 		return nil, err
 	}
-	m.chargeJobToUser(c.Job)
+	jr.chargeJobToUser(c.Job)
 
 	for _, id := range c.From {
 		if w.Step(id) == nil {
 			return nil, core.Violations{{Path: "/from", Errors: []string{"the run has no step " + id}}}.Err("Object is not valid")
 		}
 	}
-	m.resetSteps(w, &r, c.From)
+	jr.resetSteps(w, &r, c.From)
 
 	r.EndedAt = 0
 	r.Result = ""
 	r.Message = ""
-	m.pinTasks(w, &r)
-	m.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(core.StateRunning)})
-	return m.putRun(r), nil
+	jr.pinTasks(w, &r)
+	jr.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(core.StateRunning)})
+	return jr.putRun(r), nil
 }
 
 // resetSteps makes the steps of a run wait again unless they have succeeded. The steps in from and their descendants are
 // always reset, and they start a new generation, so that none of their elements is reused.
-func (m *Machine) resetSteps(w *core.Workflow, r *core.Run, from []string) {
+func (jr *Runner) resetSteps(w *core.Workflow, r *core.Run, from []string) {
 	rerun := map[string]bool{}
 	for _, id := range from {
 		rerun[id] = true
@@ -117,71 +114,71 @@ func (m *Machine) resetSteps(w *core.Workflow, r *core.Run, from []string) {
 			rerun[step.ID] = true
 		}
 
-		old := m.state.Step(r, step.ID)
+		old := jr.state.Step(r, step.ID)
 		reset := &core.StepRun{Run: old.Run, ID: old.ID, State: core.StateWaiting, Task: old.Task, Generation: old.Generation}
 		if rerun[step.ID] {
 			reset.Generation++
 		}
 		if rerun[step.ID] || old.State != core.StateSucceeded {
-			m.state.PutStep(reset)
+			jr.state.PutStep(reset)
 		}
 	}
 }
 
 // pinTasks gives the run its own copy of the task of each job that the workflow refers to. Later edits of those jobs
 // then do not affect the run.
-func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
+func (jr *Runner) pinTasks(w *core.Workflow, r *core.Run) {
 	size := 0
 	for _, step := range w.Steps {
-		e, ok := m.state.Job(step.Job)
+		e, ok := jr.state.Job(step.Job)
 		if !ok || w.FirstStepWithJob(step.Job) != step.ID {
 			continue
 		}
 
-		s := *m.state.Step(r, step.ID)
+		s := *jr.state.Step(r, step.ID)
 		s.Task = cmp.Or(s.Task, e.Task)
 		if n := s.Bytes(); size+n <= maxPinnedBytes {
 			size += n
-			m.state.PutStep(&s)
+			jr.state.PutStep(&s)
 		}
 	}
-	m.batchLimit.Spend(size / jsonBytesPerEffort)
+	jr.batchLimit.Spend(size / jsonBytesPerEffort)
 }
 
 // settleWorkflow reconciles the run of a workflow. Based on the stored steps, it starts the next steps and elements,
 // and finishes the run when all steps are done.
-func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
+func (jr *Runner) settleWorkflow(w *core.Workflow, r *core.Run) {
 	freeSlots := w.Parallelism
 	for _, step := range w.Steps {
-		freeSlots -= m.state.Step(r, step.ID).ActiveElements()
+		freeSlots -= jr.state.Step(r, step.ID).ActiveElements()
 	}
-	m.batchLimit.Spend(len(w.Steps))
+	jr.batchLimit.Spend(len(w.Steps))
 
-	awaitsKills := !r.Paused && r.Stopping && m.isKillingElements(r)
+	awaitsKills := !r.Paused && r.Stopping && jr.isKillingElements(r)
 	canStart := !r.Paused && !awaitsKills
 
 	isDone := true
 	var failed []core.StepRun
 	for n := range w.Steps {
 		step := &w.Steps[n]
-		old := m.state.Step(r, step.ID)
+		old := jr.state.Step(r, step.ID)
 		s := *old
 
 		if s.State == core.StateWaiting && canStart {
-			m.startStep(w, r, step, &s)
+			jr.startStep(w, r, step, &s)
 		}
 		if s.State == core.StateRunning && !r.Paused {
-			freeSlots -= m.startElements(w, r, step, &s, freeSlots)
+			freeSlots -= jr.startElements(w, r, step, &s, freeSlots)
 		}
 		if s.State == core.StateRunning && s.Succeeded+s.Failed == s.Total {
-			m.batchLimit.Spend(s.Total / instancesPerEffort)
-			workflows.FinishStep(&m.state.View, step, &s)
+			jr.batchLimit.Spend(s.Total / elementsPerEffort)
+			workflows.FinishStep(&jr.state.View, step, &s)
 		}
 
 		if s.State != old.State {
-			m.transitionStep(r, s)
+			jr.transitionStep(r, s)
 		} else if s.Next != old.Next {
-			m.state.PutStep(&s)
+			jr.state.PutStep(&s)
 		}
 
 		isDone = isDone && s.IsDone()
@@ -191,21 +188,21 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 	}
 
 	if isDone {
-		m.finishWorkflow(r, failed)
+		jr.finishWorkflow(r, failed)
 	}
 }
 
 // finishWorkflow finishes the run of a workflow whose steps are all done.
-func (m *Machine) finishWorkflow(r *core.Run, failed []core.StepRun) {
+func (jr *Runner) finishWorkflow(r *core.Run, failed []core.StepRun) {
 	switch {
 	case r.Stopping && len(failed) > 0:
-		m.finishRun(*r, core.StateStopped, stoppedByUser+"; "+describeFailures(failed))
+		jr.finishRun(*r, core.StateStopped, stoppedByUser+"; "+describeFailures(failed))
 	case r.Stopping:
-		m.finishRun(*r, core.StateStopped, stoppedByUser)
+		jr.finishRun(*r, core.StateStopped, stoppedByUser)
 	case len(failed) > 0:
-		m.finishRun(*r, core.StateFailed, describeFailures(failed))
+		jr.finishRun(*r, core.StateFailed, describeFailures(failed))
 	default:
-		m.finishRun(*r, core.StateSucceeded, "")
+		jr.finishRun(*r, core.StateSucceeded, "")
 	}
 }
 
@@ -224,39 +221,39 @@ func describeFailures(failed []core.StepRun) string {
 }
 
 // transitionStep stores a step whose state has changed and publishes an event for it.
-func (m *Machine) transitionStep(r *core.Run, s core.StepRun) {
+func (jr *Runner) transitionStep(r *core.Run, s core.StepRun) {
 	if s.IsDone() {
-		s.EndedAt = m.now
+		s.EndedAt = jr.now()
 	}
-	m.state.PutStep(&s)
-	m.publishRun(core.WorkflowUpdated, r, core.JobEvent{Step: s.ID, State: string(s.State), Message: s.Message})
+	jr.state.PutStep(&s)
+	jr.publishRun(core.WorkflowUpdated, r, core.JobEvent{Step: s.ID, State: string(s.State), Message: s.Message})
 }
 
 // startStep starts a waiting step if its trigger and condition are satisfied. Otherwise the step keeps waiting, is
 // skipped or fails.
-func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun) {
-	s.State = workflows.TriggerState(&m.state.View, r, step)
+func (jr *Runner) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun) {
+	s.State = workflows.TriggerState(&jr.state.View, r, step)
 	if s.State != core.StateRunning {
 		return
 	}
-	if !m.canStartElement(r, s) {
+	if !jr.canStartElement(r, s) {
 		s.State = core.StateWaiting
 		return
 	}
 
 	// Wait for the step that produces the forEach list before evaluating the condition. The evaluation is expensive,
 	// and it would otherwise be repeated at every reconciliation while this step waits.
-	if source, _, isOutput := strings.Cut(step.ForEach, "."); isOutput && !m.state.Step(r, source).IsDone() {
+	if source, _, isOutput := strings.Cut(step.ForEach, "."); isOutput && !jr.state.Step(r, source).IsDone() {
 		s.State = core.StateWaiting
 		return
 	}
-	if step.When != nil && !m.evaluateCondition(w, r, step.When, s) {
+	if step.When != nil && !jr.evaluateCondition(w, r, step.When, s) {
 		return
 	}
 
 	total := 1
 	if step.ForEach != "" {
-		v, ok := workflows.ResolveOperand(&m.state.View, w, r, step.ForEach, s)
+		v, ok := workflows.ResolveOperand(&jr.state.View, w, r, step.ForEach, s)
 		if !ok {
 			return
 		}
@@ -268,21 +265,21 @@ func (m *Machine) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 		}
 	}
 
-	if m.state.TaskOfStep(w, r, step) == nil {
+	if jr.state.TaskOfStep(w, r, step) == nil {
 		s.State = core.StateFailed
 		s.Message = fmt.Sprintf("job %s does not exist, or the jobs that the steps refer to exceed %d bytes in total",
 			step.Job.Name(), maxPinnedBytes)
 		return
 	}
 
-	s.StartedAt = m.now
+	s.StartedAt = jr.now()
 	s.Total = total
 }
 
 // evaluateCondition reports whether the condition of a step is satisfied. If not, it sets the step's state to waiting,
 // skipped or failed.
-func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepCondition, s *core.StepRun) bool {
-	v, ok := workflows.ResolveOperand(&m.state.View, w, r, c.Reference, s)
+func (jr *Runner) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepCondition, s *core.StepRun) bool {
+	v, ok := workflows.ResolveOperand(&jr.state.View, w, r, c.Reference, s)
 	if !ok {
 		return false
 	}
@@ -297,11 +294,11 @@ func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepC
 		// The API rejects such parameters. This check protects the loop even if one is stored.
 		s.State = core.StateFailed
 		s.Message = fmt.Sprintf("%s is larger than %d bytes", c.Reference, core.MaxOperandBytes)
-	case !m.batchLimit.HasCapacity():
+	case !jr.batchLimit.HasCapacity():
 		s.State = core.StateWaiting
-		m.jobs.runs.add(r.Path())
+		jr.dirtyRuns.Add(r.Path())
 	default:
-		m.batchLimit.Spend((len(v.Raw) + len(c.Value.Raw)) / jsonBytesPerEffort)
+		jr.batchLimit.Spend((len(v.Raw) + len(c.Value.Raw)) / jsonBytesPerEffort)
 		if !c.IsSatisfied(operands) {
 			s.State = core.StateSkipped
 			s.Message = "the condition on " + c.Reference + " is false"
@@ -312,13 +309,13 @@ func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepC
 
 // startElements starts more elements of a step, up to the number of free slots, and returns how many it started. When a
 // run is retried, elements that have already succeeded are not started again.
-func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun,
+func (jr *Runner) startElements(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun,
 	freeSlots int) (started int) {
-	list, _ := m.state.Resolve(w, r, step.ForEach)
-	for ; s.Next < s.Total && started < freeSlots && m.canStartElement(r, s); s.Next++ {
-		m.batchLimit.Spend(1)
-		if !m.batchLimit.HasCapacity() {
-			m.jobs.runs.add(r.Path())
+	list, _ := jr.state.Resolve(w, r, step.ForEach)
+	for ; s.Next < s.Total && started < freeSlots && jr.canStartElement(r, s); s.Next++ {
+		jr.batchLimit.Spend(1)
+		if !jr.batchLimit.HasCapacity() {
+			jr.dirtyRuns.Add(r.Path())
 			break
 		}
 
@@ -327,41 +324,41 @@ func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.Workfl
 			position.Item = list.Items[s.Next]
 		}
 
-		old, hasRun := m.state.Element(s, s.Next)
+		old, hasRun := jr.state.Element(s, s.Next)
 		if hasRun && old.Result == core.StateSucceeded && slices.Equal(old.Element.Item, position.Item) {
 			s.Succeeded++
 			continue
 		}
 
-		m.startElement(r, position)
+		jr.startElement(r, position)
 		started++
 	}
 	return started
 }
 
 // startElement stores the run of one element of the workflow run r.
-func (m *Machine) startElement(r *core.Run, position *core.Element) {
+func (jr *Runner) startElement(r *core.Run, position *core.Element) {
 	element := core.Run{
 		Job:         r.Job,
 		Version:     r.Version,
 		Reason:      core.ByWorkflow,
-		CreatedAt:   m.now,
+		CreatedAt:   jr.now(),
 		ScheduledAt: cmp.Or(r.ScheduledAt, r.CreatedAt),
 		Element:     position,
 	}
 	for {
-		element.ID = core.NewRunID(m.job(r.Job).Job, m.now, m.random.Uint64())
-		if _, isTaken := m.state.LiveRun(element.Path()); !isTaken {
+		element.ID = core.NewRunID(jr.job(r.Job).Job, jr.now(), jr.random.Uint64())
+		if _, isTaken := jr.state.LiveRun(element.Path()); !isTaken {
 			break
 		}
 	}
-	m.putRun(element)
+	jr.putRun(element)
 }
 
 // countElementResult adds the result of a finished element to the counters of its step.
-func (m *Machine) countElementResult(element *core.Run) {
-	r, _ := m.job(element.Job).Run(element.Element.Run)
-	s := *m.state.Step(r, element.Element.Step)
+func (jr *Runner) countElementResult(element *core.Run) {
+	r, _ := jr.job(element.Job).Run(element.Element.Run)
+	s := *jr.state.Step(r, element.Element.Step)
 	if element.Result == core.StateSucceeded {
 		s.Succeeded++
 	} else {
@@ -369,6 +366,6 @@ func (m *Machine) countElementResult(element *core.Run) {
 		s.Message = element.Message
 	}
 
-	m.state.PutStep(&s)
-	m.jobs.runs.add(r.Path())
+	jr.state.PutStep(&s)
+	jr.dirtyRuns.Add(r.Path())
 }

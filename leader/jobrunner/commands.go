@@ -1,4 +1,4 @@
-package machine
+package jobrunner
 
 import (
 	"cmp"
@@ -12,10 +12,13 @@ import (
 	"stadion/core/state"
 )
 
-// jobCommand is a command that operates on jobs or runs.
-type jobCommand interface {
-	apply(m *Machine) (result any, err error)
+// Command is an operation on jobs or runs that a client requests.
+type Command interface {
+	apply(jr *Runner) (result any, err error)
 }
+
+// Apply applies a command and returns the result that the command's type describes.
+func (jr *Runner) Apply(c Command) (any, error) { return c.apply(jr) }
 
 // EditJobs changes job definitions atomically. The function is called with the current state and time, so concurrent
 // changes cannot overwrite each other. It must be a pure function. The result is the JobChange.
@@ -82,14 +85,6 @@ type ReportTask struct {
 // MaxOutputBytes is the maximum total size of one task's outputs.
 const MaxOutputBytes = 4 << 10
 
-func (EditJobs) command()      {}
-func (StartRun) command()      {}
-func (StopRun) command()       {}
-func (MarkSucceeded) command() {}
-func (ImportHistory) command() {}
-func (SetJobStage) command()   {}
-func (ReportTask) command()    {}
-
 // Errors for jobs and runs that do not exist.
 var (
 	ErrJobNotFound = &core.Error{Kind: core.NotFound, Message: "Job not found"}
@@ -100,126 +95,126 @@ func conflictError(format string, args ...any) error {
 	return &core.Error{Kind: core.Conflict, Message: fmt.Sprintf(format, args...)}
 }
 
-// errUnfinished is returned by a command that did a part of its work and has to be applied again in the next batch.
-var errUnfinished = errors.New("the command continues in the next batch")
-
-// applyJobCommand applies a command and replies to it, unless it has to continue in the next batch.
-func (m *Machine) applyJobCommand(r Request, c jobCommand) {
-	result, err := c.apply(m)
-	if errors.Is(err, errUnfinished) {
-		m.jobs.unfinished = append(m.jobs.unfinished, r)
-		return
-	}
-	m.reply(r.ID, result, err)
-}
-
-// resumeJobCommands continues the commands that did not fit into earlier batches.
-func (m *Machine) resumeJobCommands() {
-	requests := m.jobs.unfinished
-	m.jobs.unfinished = nil
-	for _, r := range requests {
-		m.handleRequest(r)
-	}
-
-	if len(m.jobs.unfinished) > 0 {
-		m.batchLimit.RequestNextBatch()
-	}
-}
+// ErrUnfinished is returned by a command that did a part of its work and has to be applied again in the next batch.
+var ErrUnfinished = errors.New("the command continues in the next batch")
 
 // stopWorkflowRuns stops the runs of a workflow that is being deleted, and reports whether all have been stopped.
 // Stopping one run can write a thousand rows, so no further run is stopped once the batch is half full.
-func (m *Machine) stopWorkflowRuns(e *state.JobEntry) bool {
+func (jr *Runner) stopWorkflowRuns(e *state.JobEntry) bool {
 	for _, r := range e.Active() {
-		if m.state.PendingRows() > m.batchLimit.MaxRows/2 {
+		if jr.state.PendingRows() > jr.batchLimit.MaxRows/2 {
 			return false
 		}
-		m.finishRun(*r, core.StateStopped, "the job was deleted")
+		jr.finishRun(*r, core.StateStopped, "the job was deleted")
 	}
 	return true
 }
 
-func (edit EditJobs) apply(m *Machine) (any, error) {
-	change, err := edit(&m.state.View, m.now)
+func (edit EditJobs) apply(jr *Runner) (any, error) {
+	change, err := edit(&jr.state.View, jr.now())
 	if err != nil {
 		return nil, err
 	}
 
 	for _, j := range change.Put {
-		if _, ok := m.state.Job(j.Key); !ok && m.state.JobTotals().Jobs >= m.cfg.Jobs.MaxJobs {
+		if _, ok := jr.state.Job(j.Key); !ok && jr.state.JobTotals().Jobs >= jr.cfg.MaxJobs {
 			return nil, conflictError("The limit of %d jobs has been reached. Delete the jobs that are no longer needed.",
-				m.cfg.Jobs.MaxJobs)
+				jr.cfg.MaxJobs)
 		}
 	}
-	if err := m.admitJobChange(change); err != nil {
+	if err := jr.budget.AdmitJobChange(change); err != nil {
 		return nil, err
 	}
 
 	removesWorkflow := change.Remove != nil && change.Remove.Workflow != nil
-	if removesWorkflow && !m.stopWorkflowRuns(m.job(change.Remove.Key)) {
-		return nil, errUnfinished
+	if removesWorkflow && !jr.stopWorkflowRuns(jr.job(change.Remove.Key)) {
+		return nil, ErrUnfinished
 	}
 
 	for _, j := range change.Put {
-		m.putJob(*j, &change)
-		m.chargeJobToUser(j.Key)
+		jr.putJob(*j, &change)
+		jr.chargeJobToUser(j.Key)
 	}
 	if change.Remove != nil {
-		m.removeJob(change.Remove.Key)
+		jr.removeJob(change.Remove.Key)
 	}
 	return change, nil
 }
 
 // putJob creates or updates one job of a change. It stores no new version if the job is unchanged.
-func (m *Machine) putJob(j core.Job, change *JobChange) {
+func (jr *Runner) putJob(j core.Job, change *JobChange) {
 	kind := core.JobCreated
-	old := &core.Job{Created: m.now}
+	old := &core.Job{Created: jr.now()}
 	progress := core.JobState{JobCounters: change.Counters}
-	if e, ok := m.state.Job(j.Key); ok {
-		m.runSchedule(j.Key) // times that are already due belong to the old definition
+	if e, ok := jr.state.Job(j.Key); ok {
+		jr.runSchedule(j.Key) // times that are already due belong to the old definition
 		if e.Paused && !j.Paused {
-			m.skipMigratedTimes(e)
+			jr.skipMigratedTimes(e)
 		}
 		kind = core.JobUpdated
 		old = e.Job
-		progress = m.job(j.Key).State
+		progress = jr.job(j.Key).State
 	} else {
-		progress.Engine = core.InheritedEngine(&m.state.View, j.Apps()[0])
+		progress.Engine = core.InheritedEngine(&jr.state.View, j.Apps()[0])
 	}
 
 	j.Created, j.Version = old.Created, old.Version
-	rewound := m.rewindSchedule(old, &j, &progress, change.Resume)
+	rewound := jr.rewindSchedule(old, &j, &progress, change.Resume)
 	endsMigration := !j.Paused && progress.Stage != ""
 	if !rewound && !endsMigration && reflect.DeepEqual(&j, old) {
 		return
 	}
 
-	j.Version = max(m.now, old.Version+1)
-	m.resetTriggers(old, &j, &progress, change)
+	j.Version = max(jr.now(), old.Version+1)
+	jr.resetTriggers(old, &j, &progress, change)
 	if !j.Paused {
 		progress.Stage = ""
 	}
 
-	m.storeJob(&j)
-	m.state.PutJobState(j.Key, progress)
-	m.publishJob(kind, j.Key, core.JobEvent{Definition: j.Definition})
-	m.jobs.jobs.add(j.Key)
+	jr.storeJob(&j)
+	jr.state.PutJobState(j.Key, progress)
+	jr.publishJob(kind, j.Key, core.JobEvent{Definition: j.Definition})
+	jr.dirtyJobs.Add(j.Key)
 }
 
 // removeJob stops all runs of a job and deletes the job, in a single batch.
-func (m *Machine) removeJob(key core.JobKey) {
-	e := m.job(key)
+func (jr *Runner) removeJob(key core.JobKey) {
+	e := jr.job(key)
 	for _, r := range e.Active() {
-		m.finishRun(*r, core.StateStopped, "the job was deleted")
+		jr.finishRun(*r, core.StateStopped, "the job was deleted")
 	}
 
-	m.publishJob(core.JobDeleted, key, core.JobEvent{Definition: e.Definition})
-	m.state.RemoveJob(key)
-	m.timers.cancel(timerJob, string(key))
-	m.jobs.oldestEvictable.cancel(timerJob, string(key))
+	jr.publishJob(core.JobDeleted, key, core.JobEvent{Definition: e.Definition})
+	jr.state.RemoveJob(key)
+	jr.scheduler.SettleJobAt(key, 0)
+	jr.evictable.remove(key)
 }
 
-func (c StartRun) apply(m *Machine) (any, error) {
-	e, ok := m.state.Job(c.Job)
+// Restore replaces all jobs with those of a backup. The caller must have checked that the budget has room for them.
+func (jr *Runner) Restore(backup *state.View) {
+	for _, e := range slices.Collect(jr.state.Jobs("")) {
+		if _, isKept := backup.Job(e.Key); !isKept {
+			jr.removeJob(e.Key)
+		}
+	}
+
+	for e := range backup.Jobs("") {
+		current, exists := jr.state.Job(e.Key)
+		if exists && current.Version == e.Version {
+			continue
+		}
+
+		jr.putJob(*e.Job, &JobChange{})
+		if !exists { // The job continues with its counters, and does not catch up on the time for which it was deleted.
+			saved := e.State
+			saved.HandledUntil = jr.now()
+			jr.state.PutJobState(e.Key, saved)
+		}
+	}
+}
+
+func (c StartRun) apply(jr *Runner) (any, error) {
+	e, ok := jr.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
@@ -233,8 +228,8 @@ func (c StartRun) apply(m *Machine) (any, error) {
 	}
 
 	if c.SkipIfBusy {
-		if reason := m.manualSkipReason(e); reason != "" {
-			m.recordSkip(c.Job, core.Skip{Reason: reason, First: m.now, Last: m.now, Count: 1}, 0)
+		if reason := jr.manualSkipReason(e); reason != "" {
+			jr.recordSkip(c.Job, core.Skip{Reason: reason, First: jr.now(), Last: jr.now(), Count: 1}, 0)
 			return nil, nil
 		}
 	}
@@ -253,16 +248,17 @@ func (c StartRun) apply(m *Machine) (any, error) {
 		Parameters:     c.Parameters,
 		IdempotencyKey: c.IdempotencyKey,
 	}
-	if err := m.admitRows(state.RowSize(&r)); err != nil {
+	size := state.RowSize(&r)
+	if err := jr.budget.AdmitRequest(size, size); err != nil {
 		return nil, err
 	}
 
-	m.chargeJobToUser(c.Job)
-	return m.startRun(c.Job, r), nil
+	jr.chargeJobToUser(c.Job)
+	return jr.startRun(c.Job, r), nil
 }
 
-func (c StopRun) apply(m *Machine) (any, error) {
-	e, ok := m.state.Job(c.Job)
+func (c StopRun) apply(jr *Runner) (any, error) {
+	e, ok := jr.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
@@ -272,8 +268,8 @@ func (c StopRun) apply(m *Machine) (any, error) {
 		if c.ID != "" && r.ID != c.ID {
 			continue
 		}
-		if !c.OnlyWaiting || m.state.IsWaiting(r) {
-			stopped = m.stopRun(*r)
+		if !c.OnlyWaiting || jr.state.IsWaiting(r) {
+			stopped = jr.stopRun(*r)
 		}
 	}
 
@@ -283,19 +279,19 @@ func (c StopRun) apply(m *Machine) (any, error) {
 	return stopped, nil
 }
 
-func (c MarkSucceeded) apply(m *Machine) (any, error) {
-	e, ok := m.state.Job(c.Job)
+func (c MarkSucceeded) apply(jr *Runner) (any, error) {
+	e, ok := jr.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
 
-	m.countRunResult(c.Job, e.State.LatestRunID, core.StateSucceeded)
-	m.startDependents(c.Job)
+	jr.countRunResult(c.Job, e.State.LatestRunID, core.StateSucceeded)
+	jr.startDependents(c.Job)
 	return nil, nil
 }
 
-func (c ImportHistory) apply(m *Machine) (any, error) {
-	e, ok := m.state.Job(c.Job)
+func (c ImportHistory) apply(jr *Runner) (any, error) {
+	e, ok := jr.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
@@ -308,32 +304,32 @@ func (c ImportHistory) apply(m *Machine) (any, error) {
 	for _, r := range c.Runs {
 		size += state.RowSize(r)
 	}
-	if err := m.admitRows(size); err != nil {
+	if err := jr.budget.AdmitRequest(size, size); err != nil {
 		return nil, err
 	}
 
 	for _, r := range e.History {
 		if r.Reason == core.ByImport {
-			m.state.RemoveRun(r)
+			jr.state.RemoveRun(r)
 		}
 	}
 	for _, r := range c.Runs {
-		if _, exists := m.job(c.Job).Run(r.ID); !exists {
-			m.state.PutRun(r)
+		if _, exists := jr.job(c.Job).Run(r.ID); !exists {
+			jr.state.PutRun(r)
 		}
 	}
 
-	m.updateJobState(c.Job, func(progress *core.JobState) {
+	jr.updateJobState(c.Job, func(progress *core.JobState) {
 		progress.JobCounters = c.Counters
 		progress.LatestRunID = ""
 		progress.SucceededTick = 0
 	})
-	m.jobs.jobs.add(c.Job)
+	jr.dirtyJobs.Add(c.Job)
 	return nil, nil
 }
 
-func (c SetJobStage) apply(m *Machine) (any, error) {
-	e, ok := m.state.Job(c.Job)
+func (c SetJobStage) apply(jr *Runner) (any, error) {
+	e, ok := jr.state.Job(c.Job)
 	if !ok {
 		return nil, ErrJobNotFound
 	}
@@ -356,12 +352,12 @@ func (c SetJobStage) apply(m *Machine) (any, error) {
 			}
 		}
 	}
-	m.state.PutJobState(c.Job, progress)
+	jr.state.PutJobState(c.Job, progress)
 	return nil, nil
 }
 
-func (c ReportTask) apply(m *Machine) (any, error) {
-	found, task, ok := m.state.RunOfTask(c.Task)
+func (c ReportTask) apply(jr *Runner) (any, error) {
+	found, task, ok := jr.state.RunOfTask(c.Task)
 	if !ok || found.EndedAt != 0 {
 		return nil, ErrRunNotFound
 	}
@@ -369,14 +365,14 @@ func (c ReportTask) apply(m *Machine) (any, error) {
 	if task.EndedAt != 0 && !isAwaitingReportOf(found, task) {
 		return nil, ErrRunNotFound
 	}
-	if j, _ := m.state.TaskOf(found); j == nil {
+	if j, _ := jr.state.TaskOf(found); j == nil {
 		return nil, ErrJobNotFound
 	}
 
 	// When the store is full, reject progress reports but accept results. A progress report can be sent again, whereas
 	// a result must not be lost.
 	if c.StatusCode == nil && c.Outputs == nil {
-		if err := m.checkStoreSpace(m.scope, state.RowSize(found)); err != nil {
+		if err := jr.budget.CheckStoreSpace(jr.budget.RequestScope(), state.RowSize(found)); err != nil {
 			return nil, err
 		}
 	}
@@ -391,7 +387,7 @@ func (c ReportTask) apply(m *Machine) (any, error) {
 		}
 		r.Element = element
 	}
-	m.putRun(r)
+	jr.putRun(r)
 	return nil, nil
 }
 

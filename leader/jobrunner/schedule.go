@@ -1,4 +1,4 @@
-package machine
+package jobrunner
 
 import (
 	"stadion/core"
@@ -13,9 +13,9 @@ const (
 
 // runSchedule runs or skips the scheduled times of a job that are due, and sets the timer for the next scheduled time.
 // The job's progress and the new run are stored in the same batch, so each scheduled time is handled exactly once.
-func (m *Machine) runSchedule(key core.JobKey) {
+func (jr *Runner) runSchedule(key core.JobKey) {
 	for {
-		e := m.job(key)
+		e := jr.job(key)
 		due := core.Timestamp(0)
 		if e.Schedule != nil && !e.Paused {
 			due = e.Schedule.NextDue(&e.State)
@@ -23,14 +23,14 @@ func (m *Machine) runSchedule(key core.JobKey) {
 
 		switch {
 		case due == 0:
-			m.timers.cancel(timerJob, string(key))
+			jr.scheduler.SettleJobAt(key, 0)
 			return
-		case due > m.now:
-			m.timers.set(timerJob, string(key), due)
+		case due > jr.now():
+			jr.scheduler.SettleJobAt(key, due)
 			return
-		case !m.runOrSkipDue(e, due):
-			if next := e.Schedule.Next(m.now); next != 0 {
-				m.timers.set(timerJob, string(key), next)
+		case !jr.runOrSkipDue(e, due):
+			if next := e.Schedule.Next(jr.now()); next != 0 {
+				jr.scheduler.SettleJobAt(key, next)
 			}
 			return
 		}
@@ -39,36 +39,36 @@ func (m *Machine) runSchedule(key core.JobKey) {
 
 // catchUpFrom returns the earliest scheduled time for which the job's catch-up policy still allows a run. It also
 // returns the reason for skipping earlier times.
-func (m *Machine) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
+func (jr *Runner) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
 	s, handledUntil := e.Schedule, e.State.HandledUntil
 	switch e.CatchUp {
 	case core.CatchUpNone:
-		return max(m.termStartedAt, m.now-missedAfterMs), core.SkipNoLeader
+		return max(jr.termStartedAt, jr.now()-missedAfterMs), core.SkipNoLeader
 	case core.CatchUpAll:
-		if m.countScheduledTimes(s, s.Next(handledUntil), m.now) < maxCatchUp {
+		if jr.countScheduledTimes(s, s.Next(handledUntil), jr.now()) < maxCatchUp {
 			return 0, ""
 		}
 
-		from := m.now + 1
+		from := jr.now() + 1
 		for range maxCatchUp {
 			from = s.Last(handledUntil, from-1)
 		}
-		m.batchLimit.Spend(state.MaxEffort / 4)
+		jr.batchLimit.Spend(state.MaxEffort / 4)
 		return from, core.SkipLimit
 	}
 
-	if m.state.BlockingRun(e) != nil && s.Next(handledUntil) >= m.termStartedAt {
-		return s.Last(handledUntil, m.now), core.SkipConcurrency
+	if jr.state.BlockingRun(e) != nil && s.Next(handledUntil) >= jr.termStartedAt {
+		return s.Last(handledUntil, jr.now()), core.SkipConcurrency
 	}
-	return s.Last(handledUntil, m.now), core.SkipNoLeader
+	return s.Last(handledUntil, jr.now()), core.SkipNoLeader
 }
 
 // countScheduledTimes returns the number of scheduled times in (after, until], capped at maxCatchUp.
-func (m *Machine) countScheduledTimes(s *core.Schedule, after, until core.Timestamp) (n int) {
+func (jr *Runner) countScheduledTimes(s *core.Schedule, after, until core.Timestamp) (n int) {
 	for at := s.Next(after); at != 0 && at <= until && n < maxCatchUp; at = s.Next(at) {
 		n++
 	}
-	m.batchLimit.Spend(n * scheduleEffort)
+	jr.batchLimit.Spend(n * scheduleEffort)
 	return n
 }
 
@@ -76,16 +76,16 @@ func (m *Machine) countScheduledTimes(s *core.Schedule, after, until core.Timest
 //
 // As in Chronos, the latest scheduled time still runs if a new interval starts after progress.HandledUntil, or if a new
 // definition enables the job.
-func (m *Machine) resetTriggers(old, j *core.Job, progress *core.JobState, change *JobChange) {
+func (jr *Runner) resetTriggers(old, j *core.Job, progress *core.JobState, change *JobChange) {
 	isNew := progress.StartedTick == 0
 	resumed := old.Paused && !j.Paused && progress.Stage != core.StageHeldNew
 	wasMigrating := progress.Stage == core.StageCopied || progress.Stage == core.StageHeldOld
 	gainsParents := len(old.Parents) == 0 && len(j.Parents) > 0
 	switch {
 	case resumed && wasMigrating:
-		progress.StartedTick = m.jobs.tick()
+		progress.StartedTick = jr.tick()
 	case isNew || resumed || gainsParents:
-		m.forgetParentSuccesses(progress)
+		jr.forgetParentSuccesses(progress)
 	}
 
 	schedule := j.Schedule
@@ -105,10 +105,10 @@ func (m *Machine) resetTriggers(old, j *core.Job, progress *core.JobState, chang
 		return
 	}
 
-	from := m.now
+	from := jr.now()
 	if runsLatest && !progress.Stage.IsCopy() {
-		latest := schedule.Last(progress.HandledUntil, m.now)
-		isWithinDeadline := schedule.DeadlineMs == 0 || m.now < latest.Add(ms(schedule.DeadlineMs))
+		latest := schedule.Last(progress.HandledUntil, jr.now())
+		isWithinDeadline := schedule.DeadlineMs == 0 || jr.now() < latest.Add(ms(schedule.DeadlineMs))
 		if latest != 0 && isWithinDeadline {
 			from = latest - 1
 		}
@@ -118,7 +118,7 @@ func (m *Machine) resetTriggers(old, j *core.Job, progress *core.JobState, chang
 
 // skipMigratedTimes handles the scheduled times that passed while a job was paused for a migration. If the old scheduler
 // may have run them, they count as repetitions. After a handover, the latest one stays due.
-func (m *Machine) skipMigratedTimes(e *state.JobEntry) {
+func (jr *Runner) skipMigratedTimes(e *state.JobEntry) {
 	schedule := e.Schedule
 	if schedule == nil || schedule.NextDue(&e.State) == 0 {
 		return
@@ -128,14 +128,14 @@ func (m *Machine) skipMigratedTimes(e *state.JobEntry) {
 	var last core.Timestamp
 	switch progress.Stage {
 	case core.StageCopied, core.StageHeldOld:
-		last = schedule.AssumeRuns(&progress, m.now)
+		last = schedule.AssumeRuns(&progress, jr.now())
 	case core.StageHeldNew:
-		last = schedule.Last(progress.HandledUntil, m.now) - 1
+		last = schedule.Last(progress.HandledUntil, jr.now()) - 1
 	}
 
 	if last >= schedule.NextDue(&e.State) {
-		m.state.PutJobState(e.Key, progress)
-		m.skipUntil(e, last, core.SkipMigration)
+		jr.state.PutJobState(e.Key, progress)
+		jr.skipUntil(e, last, core.SkipMigration)
 	}
 }
 
@@ -143,8 +143,8 @@ func (m *Machine) skipMigratedTimes(e *state.JobEntry) {
 // whether it changed anything. The repair happens only when a user resumes the job or changes its timing. The scheduler
 // cannot know whether that leader's clock or its own clock is wrong, so rewinding automatically could start two runs
 // for one scheduled time.
-func (m *Machine) rewindSchedule(old, j *core.Job, progress *core.JobState, resume bool) bool {
-	if j.Schedule == nil || !progress.IsAheadOf(m.now) {
+func (jr *Runner) rewindSchedule(old, j *core.Job, progress *core.JobState, resume bool) bool {
+	if j.Schedule == nil || !progress.IsAheadOf(jr.now()) {
 		return false
 	}
 
@@ -153,12 +153,12 @@ func (m *Machine) rewindSchedule(old, j *core.Job, progress *core.JobState, resu
 	if !resume && !isUnpaused && !isRetimed {
 		return false
 	}
-	progress.HandledUntil = m.now
+	progress.HandledUntil = jr.now()
 
 	// If the interval has no explicit start, it starts at Since, which the leader with the wrong clock may have set.
-	if j.Schedule.Since > m.now {
+	if j.Schedule.Since > jr.now() {
 		rewound := *j.Schedule
-		rewound.Since = m.now
+		rewound.Since = jr.now()
 		if rewound.Compile() == nil {
 			j.Schedule = &rewound
 		}
