@@ -80,7 +80,7 @@ var decided = []mutation{
 	{"drop versions that deployments name", "E.1.4 D-22", "core/state/references.go",
 		"\t\tfor r := range refsOfChanges(d.Specs) {\n\t\t\tif !yield(r) {\n\t\t\t\treturn\n\t\t\t}\n\t\t}\n", "", []string{"./core/state", machine, simulation}},
 	{"keep one version too few", "behaviour 1.9", "leader/machine/version_gc.go",
-		"m.state.RootCount() > m.cfg.MaxVersions && m.batchLimit.HasCapacity()", "m.state.RootCount() >= m.cfg.MaxVersions && m.batchLimit.HasCapacity()", []string{machine}},
+		"b.state.RootCount() > b.cfg.MaxVersions && b.batchLimit.HasCapacity()", "b.state.RootCount() >= b.cfg.MaxVersions && b.batchLimit.HasCapacity()", []string{machine}},
 	{"forget what was healthy at a failover", "D-45 R7", "leader/machine/health.go",
 		"\t\tm.seedHealth(i, alive)\n", "\t\t_ = alive\n", []string{machine, simulation}},
 	{"let an upgrade's surplus go without regard to what was named", "D-08", "deployments/restart.go",

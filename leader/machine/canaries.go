@@ -54,7 +54,7 @@ func (m *Machine) candidatesOf(deployment string, app core.PathID) ([]core.RunSp
 	for _, spec := range candidates {
 		size += state.RowSize(spec)
 	}
-	if err := m.checkStoreSpace(m.scope, size); err != nil {
+	if err := m.budget.CheckStoreSpace(m.scope, size); err != nil {
 		return nil, err
 	}
 

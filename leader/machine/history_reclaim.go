@@ -31,58 +31,58 @@ type reclaimer struct {
 }
 
 // watchUsage schedules the deletion of history in a scope if the scope's usage exceeds reclaimPercent.
-func (m *Machine) watchUsage(scope core.Scope) {
-	if r := &m.reclaim; !r.watched.Contains(scope) && m.exceedsBudget(scope, 0, reclaimPercent) {
+func (b *budgetKeeper) watchUsage(scope core.Scope) {
+	if r := &b.reclaim; !r.watched.Contains(scope) && b.exceedsBudget(scope, 0, reclaimPercent) {
 		r.watched.Add(scope)
 		r.pendingPasses = r.watched.Len()
 	}
 }
 
 // reclaimHistory deletes old versions and finished runs in scopes whose usage is high. It stops when the batch is full.
-func (m *Machine) reclaimHistory() {
-	r := &m.reclaim
-	m.watchUsage(core.WholeTree)
-	if m.state.PendingRows() > 0 {
+func (b *budgetKeeper) reclaimHistory() {
+	r := &b.reclaim
+	b.watchUsage(core.WholeTree)
+	if b.state.PendingRows() > 0 {
 		r.pendingPasses = r.watched.Len()
 	}
-	if len(r.paths) == 0 && !m.startReclaimPass() {
+	if len(r.paths) == 0 && !b.startReclaimPass() {
 		return
 	}
 
-	for len(r.paths) > 0 && m.exceedsBudget(r.scope, 0, reclaimPercent) {
+	for len(r.paths) > 0 && b.exceedsBudget(r.scope, 0, reclaimPercent) {
 		// Also wait while the steps of removed runs are being deleted, because the usage still includes those steps.
-		if !m.batchLimit.HasCapacity() || m.state.HasRemovedRuns() {
-			m.batchLimit.RequestNextBatch()
+		if !b.batchLimit.HasCapacity() || b.state.HasRemovedRuns() {
+			b.batchLimit.RequestNextBatch()
 			return
 		}
 
-		m.batchLimit.Spend(reconcileEffort)
-		if !m.dropOldestHistory(r.paths[0].Path) {
+		b.batchLimit.Spend(reconcileEffort)
+		if !b.dropOldestHistory(r.paths[0].Path) {
 			r.paths = r.paths[1:]
 		}
 	}
 
 	r.paths = nil
 	if r.pendingPasses > 0 {
-		m.timers.setIfEarlier(timerReclaim, "", r.nextPass)
+		b.timers.setIfEarlier(timerReclaim, "", r.nextPass)
 	}
 }
 
 // startReclaimPass starts a pass for the next watched scope, and reports whether it did.
-func (m *Machine) startReclaimPass() bool {
-	r := &m.reclaim
+func (b *budgetKeeper) startReclaimPass() bool {
+	r := &b.reclaim
 	for ; r.pendingPasses > 0; r.pendingPasses-- {
-		if m.now < r.nextPass {
-			m.timers.setIfEarlier(timerReclaim, "", r.nextPass)
+		if b.now < r.nextPass {
+			b.timers.setIfEarlier(timerReclaim, "", r.nextPass)
 			return false
 		}
 
 		r.scope = r.watched.Pop()
-		if m.exceedsBudget(r.scope, 0, reclaimPercent) {
+		if b.exceedsBudget(r.scope, 0, reclaimPercent) {
 			r.watched.Add(r.scope)
 			r.pendingPasses--
-			r.paths = m.state.UsageByPath(r.scope)
-			r.nextPass = m.now + core.Timestamp(reclaimIntervalMs+len(r.paths)/pathsPerIntervalMs)
+			r.paths = b.state.UsageByPath(r.scope)
+			r.nextPass = b.now + core.Timestamp(reclaimIntervalMs+len(r.paths)/pathsPerIntervalMs)
 			return true
 		}
 	}
@@ -91,38 +91,38 @@ func (m *Machine) startReclaimPass() bool {
 
 // dropOldestHistory drops one history entry, and returns false if nothing more may be dropped. The entry is an old
 // version of the tree, or else a finished run or an old version of the job, app or pod at the given path.
-func (m *Machine) dropOldestHistory(path core.PathID) bool {
-	scope := m.reclaim.scope
-	if m.state.RootsSize() > m.budgetThreshold(scope, rootsPercent) && m.state.ForgetOldestRoot() {
+func (b *budgetKeeper) dropOldestHistory(path core.PathID) bool {
+	scope := b.reclaim.scope
+	if b.state.RootsSize() > b.threshold(scope, rootsPercent) && b.state.ForgetOldestRoot() {
 		return true
 	}
 
 	keep := 0
-	switch size := m.state.Usage(core.Scope(path)); {
-	case size < m.budgetThreshold(scope, smallPercent):
+	switch size := b.state.Usage(core.Scope(path)); {
+	case size < b.threshold(scope, smallPercent):
 		keep = jobrunner.MinHistoryRuns
-	case size < m.budgetThreshold(scope, largePercent):
+	case size < b.threshold(scope, largePercent):
 		keep = 1
 	}
 
-	for e := range m.state.JobsAt(path) {
+	for e := range b.state.JobsAt(path) {
 		old := e.History[:max(len(e.History)-keep, 0)]
 		if n := slices.IndexFunc(old, func(r *core.Run) bool { return !r.IsLive() }); n >= 0 {
-			m.state.RemoveRun(old[n])
-			m.batchLimit.Spend(len(e.History) / instancesPerEffort)
-			m.jobs.MarkJobDirty(e.Key)
+			b.state.RemoveRun(old[n])
+			b.batchLimit.Spend(len(e.History) / instancesPerEffort)
+			b.machine.markJobDirty(e.Key)
 			return true
 		}
 	}
-	return m.dropOldestVersion(path, keep)
+	return b.dropOldestVersion(path, keep)
 }
 
 // dropOldestVersion drops the oldest version of a spec that no instance or deployment needs, and reports whether it
 // found such a version. It never drops the current version or the keepCount versions before it. A deleted spec has no
 // current version, so any of its unneeded versions may be dropped.
-func (m *Machine) dropOldestVersion(id core.PathID, keepCount int) bool {
-	versions := m.state.SpecVersions(id)
-	current, exists := m.state.Spec(id)
+func (b *budgetKeeper) dropOldestVersion(id core.PathID, keepCount int) bool {
+	versions := b.state.SpecVersions(id)
+	current, exists := b.state.Spec(id)
 	if exists {
 		versions = versions[:max(len(versions)-1-keepCount, 0)]
 	}
@@ -130,8 +130,8 @@ func (m *Machine) dropOldestVersion(id core.PathID, keepCount int) bool {
 	for _, spec := range versions {
 		v := spec.SpecVersion()
 		isCurrent := exists && v == current.SpecVersion()
-		if !isCurrent && !m.state.IsNeeded(id, v) {
-			m.state.ForgetVersion(id, v)
+		if !isCurrent && !b.state.IsNeeded(id, v) {
+			b.state.ForgetVersion(id, v)
 			return true
 		}
 	}

@@ -16,6 +16,9 @@ type JobCommand struct{ Command jobrunner.Command }
 
 func (JobCommand) command() {}
 
+// markJobDirty queues a job for reconciliation in the next Settle.
+func (m *Machine) markJobDirty(key core.JobKey) { m.jobs.MarkJobDirty(key) }
+
 // applyJobCommand applies a command and replies to it, unless it has to continue in the next batch.
 func (m *Machine) applyJobCommand(r Request, c JobCommand) {
 	result, err := m.jobs.Apply(c.Command)

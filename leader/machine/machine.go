@@ -19,6 +19,7 @@ type Machine struct {
 	jobs      *jobrunner.Runner // starts the runs of jobs and workflows
 	bindings  *bindingTracker   // ties the instances of bound apps to the tasks of their targets
 	heldKills *killHolder       // postpones kills until the instances receive no traffic
+	budget    *budgetKeeper     // limits the size of the state
 
 	connections []*connection // one for each engine
 
@@ -29,8 +30,6 @@ type Machine struct {
 	launches           launchTracker        // unreachable.go
 	reservations       reservationIndex     // reservations.go
 	orphaned           orphanTracker        // volumes.go
-	gc                 versionCollector     // version_gc.go
-	reclaim            reclaimer            // history_reclaim.go
 	limiter            replacementLimiter   // replacement_limit.go
 	stranded           strandedInstances    // disabled_engine.go
 	eventPool          eventPool            // instance_index.go
@@ -40,7 +39,6 @@ type Machine struct {
 	unfinishedRequests []Request            // jobs.go: deletions of jobs that continue in the next batch
 	loggedTaskIDs      map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
 	rolesSweptAt       core.Timestamp       // roles.go: time of the last check for unused roles
-	writePeriod        core.Timestamp       // state_budget.go: number of the current period of state.RecentWrites
 }
 
 // New returns a Machine for a loaded state. The first input must be Begin.
@@ -69,7 +67,8 @@ func New(cfg Config, loaded *state.State) *Machine {
 		DaemonLaunches: cfg.DaemonLaunches,
 	}
 	m.queue = queue.New(queueConfig, loaded, m.batchLimit, m.random, planner{m})
-	m.jobs = jobrunner.New(cfg.Jobs, cfg.MesosRole, loaded, m.batchLimit, m.random, jobScheduler{m}, jobBudget{m})
+	m.budget = newBudgetKeeper(&m.shared, m)
+	m.jobs = jobrunner.New(cfg.Jobs, cfg.MesosRole, loaded, m.batchLimit, m.random, jobScheduler{m}, m.budget)
 	m.bindings = newBindingTracker(&m.shared, m)
 	m.heldKills = newKillHolder(&m.shared, m)
 
@@ -93,7 +92,7 @@ func (m *Machine) HasPendingWork() bool { return m.batchLimit.Unfinished() }
 func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 	m.advanceClock(now)
 	m.batch = b
-	m.rotateWritePeriod()
+	m.budget.rotateWritePeriod()
 
 	switch e := ev.(type) {
 	case Begin:
@@ -125,7 +124,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.batch = b
 	m.specs.scheduledInSettle = 0
 	m.batchLimit.Reset()
-	m.rotateWritePeriod()
+	m.budget.rotateWritePeriod()
 
 	// Decide which instances must start and stop.
 	m.settleCountdowns()
@@ -151,7 +150,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.heldKills.scheduleWakeup()
 	m.settleWipes()
 	m.jobs.SettleHistory()
-	m.reclaimHistory()
+	m.budget.reclaimHistory()
 	if m.specs.dirty.Len() > 0 { // a launch has changed a spec after it was reconciled
 		m.batchLimit.RequestNextBatch()
 	}
@@ -302,7 +301,7 @@ func (m *Machine) handleRequest(r Request) {
 		m.scope = c.Scope
 		m.handleRequest(Request{ID: r.ID, Command: c.Command})
 		m.scope = core.WholeTree
-		m.watchUsage(c.Scope)
+		m.budget.watchUsage(c.Scope)
 	case UpdateTree:
 		m.updateTree(r.ID, c)
 	case ReportFailedChange:

@@ -24,7 +24,7 @@ type SetJobEngines struct {
 func (SetJobEngines) command() {}
 
 func (m *Machine) handleSetJobEngines(c SetJobEngines) error {
-	if err := m.checkStoreSpace(m.scope, len(c.Jobs)*state.RowSize(&core.JobState{})); err != nil {
+	if err := m.budget.CheckStoreSpace(m.scope, len(c.Jobs)*state.RowSize(&core.JobState{})); err != nil {
 		return err
 	}
 

@@ -76,7 +76,7 @@ func (m *Machine) restore(r Restore) (UpdateResult, error) {
 	for e := range r.Backup.Jobs("") {
 		jobs.Put = append(jobs.Put, e.Job)
 	}
-	if err := m.admitJobChange(jobs); err != nil {
+	if err := m.budget.AdmitJobChange(jobs); err != nil {
 		return UpdateResult{}, err
 	}
 

@@ -47,6 +47,28 @@ type Scoped struct {
 	Scope core.Scope
 }
 
+// machineForBudget lists the methods of Machine that the budgetKeeper uses.
+type machineForBudget interface {
+	// markJobDirty queues a job for reconciliation. It is called when the job's history has changed.
+	markJobDirty(key core.JobKey)
+}
+
+// budgetKeeper keeps the state within its budget and the store within its quota. It rejects work that does not fit,
+// decides whose share a change uses (team_shares.go), and deletes history when the usage is high (history_reclaim.go) or
+// when too many versions exist (version_gc.go). Its exported methods implement jobrunner.Budget.
+type budgetKeeper struct {
+	*shared
+	machine machineForBudget
+
+	reclaim     reclaimer
+	gc          versionCollector
+	writePeriod core.Timestamp // number of the current period of State.RecentWrites
+}
+
+func newBudgetKeeper(s *shared, machine machineForBudget) *budgetKeeper {
+	return &budgetKeeper{shared: s, machine: machine}
+}
+
 // storageDemand is the storage that a piece of work needs.
 type storageDemand struct {
 	growth  int // bytes by which the usage changes; may be negative
@@ -54,52 +76,52 @@ type storageDemand struct {
 	percent int // the budget threshold that applies, such as requestPercent
 }
 
-// budgetThreshold returns the given percentage of a scope's budget in bytes, or 0 if the scope is unlimited.
-func (m *Machine) budgetThreshold(scope core.Scope, percent int) int {
+// threshold returns the given percentage of a scope's budget in bytes, or 0 if the scope is unlimited.
+func (b *budgetKeeper) threshold(scope core.Scope, percent int) int {
 	if scope == core.WholeTree {
-		return m.state.Capacity().Budget * percent / 100
+		return b.state.Capacity().Budget * percent / 100
 	}
-	return m.state.Capacity().UserBudget * percent / 100
+	return b.state.Capacity().UserBudget * percent / 100
 }
 
 // exceedsBudget reports whether adding the given number of bytes would put a scope's usage above a threshold.
-func (m *Machine) exceedsBudget(scope core.Scope, growth, percent int) bool {
-	limit := m.budgetThreshold(scope, percent)
-	return limit > 0 && m.state.Usage(scope)+growth > limit
+func (b *budgetKeeper) exceedsBudget(scope core.Scope, growth, percent int) bool {
+	limit := b.threshold(scope, percent)
+	return limit > 0 && b.state.Usage(scope)+growth > limit
 }
 
 // checkBudget returns an error if a demand does not fit into the scope's share or into the whole budget.
-func (m *Machine) checkBudget(scope core.Scope, d storageDemand) error {
-	m.watchUsage(scope)
+func (b *budgetKeeper) checkBudget(scope core.Scope, d storageDemand) error {
+	b.watchUsage(scope)
 	if d.growth < 0 {
 		return nil
 	}
 
 	switch {
-	case scope != core.WholeTree && m.exceedsBudget(scope, d.growth, d.percent):
+	case scope != core.WholeTree && b.exceedsBudget(scope, d.growth, d.percent):
 		return core.Errorf(core.NoStorage, "Your share of the state budget is exhausted: %s of %s are in use below %s, "+
 			"and the request needs %s. Delete apps, jobs or runs, or ask an operator to raise --state_budget_bytes or "+
-			"--state_budget_user_percent.", formatMiB(m.state.Usage(scope)), formatMiB(m.state.Capacity().UserBudget),
+			"--state_budget_user_percent.", formatMiB(b.state.Usage(scope)), formatMiB(b.state.Capacity().UserBudget),
 			strings.ReplaceAll(string(scope), " ", ", "), formatMiB(d.growth))
-	case m.exceedsBudget(core.WholeTree, d.growth, d.percent):
+	case b.exceedsBudget(core.WholeTree, d.growth, d.percent):
 		return core.Errorf(core.NoStorage, "The state budget is exhausted: %s of %s are in use, and the request needs "+
 			"%s. Delete apps, jobs or runs, or give etcd a larger quota and the servers more memory (see "+
-			"--state_budget_bytes).", formatMiB(m.state.Usage(core.WholeTree)), formatMiB(m.state.Capacity().Budget),
+			"--state_budget_bytes).", formatMiB(b.state.Usage(core.WholeTree)), formatMiB(b.state.Capacity().Budget),
 			formatMiB(d.growth))
 	}
 	return nil
 }
 
-// checkStoreSpace returns an error if the store has too little space for new work. This check is needed in addition to
+// CheckStoreSpace returns an error if the store has too little space for new work. This check is needed in addition to
 // the budget. The store keeps overwritten values until they are compacted, so a user can fill the store while staying
 // within the budget.
-func (m *Machine) checkStoreSpace(scope core.Scope, written int) error {
-	c := m.state.Capacity()
+func (b *budgetKeeper) CheckStoreSpace(scope core.Scope, written int) error {
+	c := b.state.Capacity()
 	if c.StoreQuota == 0 {
 		return nil
 	}
 
-	expected := c.StoreUsed + writeAmplification*(m.state.RecentWrites(core.WholeTree)+written)
+	expected := c.StoreUsed + writeAmplification*(b.state.RecentWrites(core.WholeTree)+written)
 	if expected > c.StoreQuota*state.StoreRejectPercent/100 {
 		return core.Errorf(core.Unavailable, "etcd is running out of space: %s of its quota of %s are in use. New work "+
 			"is rejected until compaction or deletions have freed space. Retry later; if this persists, an operator "+
@@ -107,7 +129,7 @@ func (m *Machine) checkStoreSpace(scope core.Scope, written int) error {
 	}
 
 	throttlesHeavyWriters := expected > c.StoreQuota*state.StoreThrottlePercent/100
-	if throttlesHeavyWriters && scope != core.WholeTree && m.state.RecentWrites(scope)+written > c.StoreQuota/heavyWriterShare {
+	if throttlesHeavyWriters && scope != core.WholeTree && b.state.RecentWrites(scope)+written > c.StoreQuota/heavyWriterShare {
 		return core.Errorf(core.Unavailable, "You are writing more data than etcd has room for until its next "+
 			"compaction. Retry in a few seconds, or send smaller requests.")
 	}
@@ -117,20 +139,20 @@ func (m *Machine) checkStoreSpace(scope core.Scope, written int) error {
 func formatMiB(n int) string { return fmt.Sprintf("%.2f MiB", float64(n)/(1<<20)) }
 
 // admitDemand returns an error if a request needs more storage than is available to a scope.
-func (m *Machine) admitDemand(scope core.Scope, d storageDemand) error {
-	if err := m.checkBudget(scope, d); err != nil {
+func (b *budgetKeeper) admitDemand(scope core.Scope, d storageDemand) error {
+	if err := b.checkBudget(scope, d); err != nil {
 		return err
 	}
-	return m.checkStoreSpace(scope, d.written)
+	return b.CheckStoreSpace(scope, d.written)
 }
 
 // AdmitRequest calls admitDemand for a request that adds growth bytes to the state and writes the given number of bytes.
-func (m jobBudget) AdmitRequest(growth, written int) error {
-	return m.admitDemand(m.scope, storageDemand{growth: growth, written: written, percent: requestPercent})
+func (b *budgetKeeper) AdmitRequest(growth, written int) error {
+	return b.admitDemand(b.scope, storageDemand{growth: growth, written: written, percent: requestPercent})
 }
 
 // admitTreeChange calls admitDemand for a change of the tree. Deletions and automatic rollbacks are always admitted.
-func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *core.Deployment, scope core.Scope) error {
+func (b *budgetKeeper) admitTreeChange(ch core.Change, u *deployments.Update, plan *core.Deployment, scope core.Scope) error {
 	onlyRemoves := len(ch.Put)+len(ch.PutGroups)+len(ch.Restart) == 0 && ch.Move == nil
 	if onlyRemoves || len(u.Specs)+len(u.Groups) == 0 || ch.By.Client == core.ClientServer {
 		return nil
@@ -140,12 +162,12 @@ func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *c
 	d := storageDemand{written: 2 * state.RowSize(plan), percent: requestPercent}
 	scalesDown := len(u.Specs) > 0
 	for _, spec := range u.Specs {
-		old, exists := m.state.Spec(spec.SpecID())
+		old, exists := b.state.Spec(spec.SpecID())
 		scalesDown = scalesDown && exists && spec.InstanceCount() < old.InstanceCount()
 		d.written += state.RowSize(spec)
 		d.growth += state.InstancesSize(spec) - state.InstancesSize(old)
 		if core.IsEnabledDaemon(spec) && !core.IsEnabledDaemon(old) { // It may start an instance on every agent.
-			d.growth += state.InstancesSize(spec) * m.state.AgentsInUse(m.cfg.Offers.EngineOf(spec))
+			d.growth += state.InstancesSize(spec) * b.state.AgentsInUse(b.cfg.Offers.EngineOf(spec))
 		}
 	}
 	for n := range u.Groups {
@@ -158,11 +180,11 @@ func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *c
 	if scalesDown || undoesChange || isOperatorOverride {
 		d.percent = recoveryPercent
 	}
-	return m.admitDemand(scope, d)
+	return b.admitDemand(scope, d)
 }
 
-// admitJobChange calls admitDemand for a change of job definitions. Deletions are always admitted.
-func (m *Machine) admitJobChange(change jobrunner.JobChange) error {
+// AdmitJobChange calls admitDemand for a change of job definitions. Deletions are always admitted.
+func (b *budgetKeeper) AdmitJobChange(change jobrunner.JobChange) error {
 	if change.Remove != nil || len(change.Put) == 0 {
 		return nil
 	}
@@ -171,7 +193,7 @@ func (m *Machine) admitJobChange(change jobrunner.JobChange) error {
 	replaced := 0
 	for _, j := range change.Put {
 		d.written += state.RowSize(j)
-		if e, ok := m.state.Job(j.Key); ok {
+		if e, ok := b.state.Job(j.Key); ok {
 			// The list of edits has its own limit. Its growth must not keep a user from pausing a job.
 			replaced += state.RowSize(e.Job) + core.Footprint(j.Edits) - core.Footprint(e.Edits)
 		}
@@ -182,46 +204,39 @@ func (m *Machine) admitJobChange(change jobrunner.JobChange) error {
 	if d.growth == 0 {
 		d.percent = recoveryPercent
 	}
-	return m.admitDemand(m.scope, d)
-}
-
-// jobBudget adapts the Machine to the jobrunner.Budget interface.
-type jobBudget struct{ *Machine }
-
-func (m jobBudget) AdmitJobChange(change jobrunner.JobChange) error { return m.admitJobChange(change) }
-
-func (m jobBudget) CheckStoreSpace(scope core.Scope, written int) error {
-	return m.checkStoreSpace(scope, written)
+	return b.admitDemand(b.scope, d)
 }
 
 // RequestScope returns the scope of the user whose request is being handled.
-func (m jobBudget) RequestScope() core.Scope { return m.scope }
+func (b *budgetKeeper) RequestScope() core.Scope { return b.scope }
 
 // HasRoomForWork reports whether work that has already been accepted, such as a scheduled job, may go on in a scope.
-func (m jobBudget) HasRoomForWork(scope core.Scope) bool { return m.hasRoom(scope, acceptedPercent) }
+func (b *budgetKeeper) HasRoomForWork(scope core.Scope) bool {
+	return b.hasRoom(scope, acceptedPercent)
+}
 
 // HasRoomForParallelWork reports whether the workflow steps in a scope may run several elements at a time.
-func (m jobBudget) HasRoomForParallelWork(scope core.Scope) bool {
-	return m.hasRoom(scope, parallelPercent)
+func (b *budgetKeeper) HasRoomForParallelWork(scope core.Scope) bool {
+	return b.hasRoom(scope, parallelPercent)
 }
 
 // hasRoom reports whether both the usage of a scope and the total usage are within the given threshold.
-func (m *Machine) hasRoom(scope core.Scope, percent int) bool {
-	m.watchUsage(scope)
-	return !m.exceedsBudget(scope, 0, percent) && !m.exceedsBudget(core.WholeTree, 0, percent)
+func (b *budgetKeeper) hasRoom(scope core.Scope, percent int) bool {
+	b.watchUsage(scope)
+	return !b.exceedsBudget(scope, 0, percent) && !b.exceedsBudget(core.WholeTree, 0, percent)
 }
 
 // rotateWritePeriod starts a new write period when one is due. This drops older writes from State.RecentWrites, because
 // the last CapacityReport already includes them.
-func (m *Machine) rotateWritePeriod() {
-	period := m.now / writePeriodMs
-	if period == m.writePeriod {
+func (b *budgetKeeper) rotateWritePeriod() {
+	period := b.now / writePeriodMs
+	if period == b.writePeriod {
 		return
 	}
 
-	m.state.StartWritePeriod()
-	if period != m.writePeriod+1 {
-		m.state.StartWritePeriod()
+	b.state.StartWritePeriod()
+	if period != b.writePeriod+1 {
+		b.state.StartWritePeriod()
 	}
-	m.writePeriod = period
+	b.writePeriod = period
 }

@@ -20,11 +20,11 @@ type payer struct {
 // payerOf decides who is charged for a change. A user pays for their own requests. Automatic work is charged to the
 // owner of the spec, whichever controller requests it, and an automatic rollback takes the place of the deployment that
 // it reverts. If a spec has no owner, its team gets a share of the running deployments.
-func (m *Machine) payerOf(ch core.Change, reverts rollback) payer {
+func (b *budgetKeeper) payerOf(ch core.Change, reverts rollback) payer {
 	if !ch.By.IsAutomatic() {
-		return payer{account: ch.By.User, scope: m.scope, isLimited: ch.IsRestricted}
+		return payer{account: ch.By.User, scope: b.scope, isLimited: ch.IsRestricted}
 	}
-	if d, isRollback := m.state.Deployment(reverts.deploymentID); isRollback {
+	if d, isRollback := b.state.Deployment(reverts.deploymentID); isRollback {
 		return payer{account: accountOf(d), isLimited: true}
 	}
 
@@ -35,7 +35,7 @@ func (m *Machine) payerOf(ch core.Change, reverts rollback) payer {
 		id = ch.Restart[0]
 	}
 
-	spec, exists := m.state.Spec(id)
+	spec, exists := b.state.Spec(id)
 	if !exists {
 		return payer{account: ch.By.User, isLimited: true, isOwnerless: true}
 	}
@@ -46,12 +46,12 @@ func (m *Machine) payerOf(ch core.Change, reverts rollback) payer {
 }
 
 // newOwner returns the owner of the specs that a change modifies, or the zero value if they keep their owners.
-func (m *Machine) newOwner(ch core.Change) core.Owner {
-	isUnrestricted := !ch.IsRestricted && m.scope == core.WholeTree
+func (b *budgetKeeper) newOwner(ch core.Change) core.Owner {
+	isUnrestricted := !ch.IsRestricted && b.scope == core.WholeTree
 	if ch.By.IsAutomatic() || isUnrestricted {
 		return core.Owner{}
 	}
-	return core.Owner{User: ch.By.User, Scope: m.scope}
+	return core.Owner{User: ch.By.User, Scope: b.scope}
 }
 
 // accountOf returns the name of the share that a running deployment uses.
@@ -62,12 +62,12 @@ func slotOf(d *core.Deployment) string { return cmp.Or(d.Slot, d.ID) }
 
 // inheritedSlot returns the slot of the deployment that a change rolls back, or "" if there is none. Rollbacks are exempt
 // from the limit, so the rollbacks of the parts of one request could otherwise take all slots.
-func (m *Machine) inheritedSlot(ch core.Change, reverts rollback) string {
+func (b *budgetKeeper) inheritedSlot(ch core.Change, reverts rollback) string {
 	id := reverts.deploymentID
 	if len(ch.Replaces) > 0 {
 		id = ch.Replaces[0]
 	}
-	if d, exists := m.state.Deployment(id); exists {
+	if d, exists := b.state.Deployment(id); exists {
 		return slotOf(d)
 	}
 	return ""
@@ -75,10 +75,10 @@ func (m *Machine) inheritedSlot(ch core.Change, reverts rollback) string {
 
 // countSlots returns the number of slots of all running deployments, and the number of slots that are charged to an
 // account. It ignores the deployments with the given IDs.
-func (m *Machine) countSlots(account string, ignored []string) (all, own int) {
+func (b *budgetKeeper) countSlots(account string, ignored []string) (all, own int) {
 	allSlots := make(map[string]bool)
 	ownSlots := make(map[string]bool)
-	for d := range m.state.Deployments() {
+	for d := range b.state.Deployments() {
 		if slices.Contains(ignored, d.ID) {
 			continue
 		}

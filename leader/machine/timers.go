@@ -121,10 +121,6 @@ func (t *timerSet) pop(now core.Timestamp) (timer, bool) {
 
 const (
 	sweepIntervalMs   = 10000
-	gcIntervalMs      = 300000
-	gcAfterWrites     = 100
-	gcSpecsPerBatch   = 500 // specs that the version collection visits per batch
-	gcPauseMs         = 5
 	specsPerScaleSlot = 100 // specs per second that the periodic scale check visits
 	scaleSlotMs       = 1000
 )
@@ -199,11 +195,11 @@ func (m *Machine) onTimer(t timer) {
 	case timerOrphan:
 		m.onOrphanTimer(core.InstanceID(t.key))
 	case timerJob:
-		m.jobs.MarkJobDirty(core.JobKey(t.key))
+		m.markJobDirty(core.JobKey(t.key))
 	case timerRun:
 		m.jobs.MarkRunDirty(core.PathID(t.key))
 	case timerGC:
-		m.collectVersions()
+		m.budget.collectVersions()
 	case timerRevive, timerHeldKills, timerPublishStats, timerReclaim:
 		// These timers only wake the loop. Every Settle does the corresponding work.
 	}
@@ -223,7 +219,7 @@ func (m *Machine) sweep() {
 	m.state.ExpireLostAgents(m.now)
 
 	m.timers.set(timerSweep, "", m.now+sweepIntervalMs)
-	m.startGC()
+	m.budget.startGC()
 }
 
 // scheduleScaleChecks schedules a scale check for every spec. The checks are spread over time to avoid a load spike.

@@ -11,7 +11,7 @@ func (ChangeTokens) command() {}
 // It still accepts all other changes, because an operator must be able to log in and to revoke tokens.
 func (m *Machine) changeTokens(c ChangeTokens) error {
 	if add, ok := c.Change.(state.AddToken); ok && !add.Token.IsSession {
-		if err := m.checkStoreSpace(m.scope, 0); err != nil {
+		if err := m.budget.CheckStoreSpace(m.scope, 0); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ func (m *Machine) updateTree(id uint64, c UpdateTree) {
 // nothing.
 func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rollback) (UpdateResult, error) {
 	groupID := cmp.Or(ch.GroupID, core.Root)
-	ch.Owner = m.newOwner(ch)
+	ch.Owner = m.budget.newOwner(ch)
 
 	admitted, err := m.admitChange(ch, reverts)
 	if err != nil {
@@ -51,7 +51,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	isCreation := createsOnly(ch, update)
 	m.storeReleases(ch, update)
 	m.storeTree(update, ch.NoPlan)
-	m.watchUsage(admitted.payer.scope)
+	m.budget.watchUsage(admitted.payer.scope)
 	m.recordAutoscaledSpecs(d)
 
 	// Start the deployment, and continue the parts of other deployments that it does not replace.
@@ -97,7 +97,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 		return admittedChange{}, err
 	}
 
-	payer := m.payerOf(ch, reverts)
+	payer := m.budget.payerOf(ch, reverts)
 	d := m.newDeployment(ch, update, reverts, payer)
 	joinedID := m.joinedDeployment(ch, update)
 
@@ -106,7 +106,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 			return admittedChange{}, err
 		}
 	}
-	if err := m.admitTreeChange(ch, update, d, payer.scope); err != nil {
+	if err := m.budget.admitTreeChange(ch, update, d, payer.scope); err != nil {
 		return admittedChange{}, err
 	}
 	if !ch.Rollback {
@@ -131,7 +131,7 @@ func (m *Machine) newDeployment(ch core.Change, u *deployments.Update, reverts r
 		By:             ch.By,
 		Move:           ch.Move,
 		DestroyRequest: ch.DestroyRequest,
-		Slot:           m.inheritedSlot(ch, reverts),
+		Slot:           m.budget.inheritedSlot(ch, reverts),
 	}
 	if ch.Rollback || ch.Restores {
 		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores}
@@ -205,7 +205,7 @@ func (m *Machine) checkDeploymentLimit(p payer, replaced []string) error {
 		return nil
 	}
 
-	running, own := m.countSlots(p.account, replaced)
+	running, own := m.budget.countSlots(p.account, replaced)
 	if running >= limit {
 		return &core.Error{Kind: core.LimitReached,
 			Message: fmt.Sprintf("Max number (%d) of running deployments is achieved. "+
@@ -290,10 +290,7 @@ func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 	}
 	m.state.SetRoot(root)
 
-	m.gc.treeChanges++
-	if m.gc.treeChanges >= gcAfterWrites {
-		m.timers.setIfEarlier(timerSweep, "", m.now)
-	}
+	m.budget.countTreeChange()
 }
 
 // storeSpec writes a new version of a spec, which belongs to the given version of the tree, and updates the launch queue.

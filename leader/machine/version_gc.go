@@ -2,22 +2,37 @@ package machine
 
 import "stadion/core"
 
+const (
+	gcIntervalMs    = 300000 // time after which a collection is due
+	gcAfterWrites   = 100    // number of changes to the tree after which a collection is due
+	gcSpecsPerBatch = 500    // specs that a collection visits per batch
+	gcPauseMs       = 5      // pause between the batches of a collection
+)
+
 // versionCollector holds the counters that determine when old versions are collected next.
 type versionCollector struct {
 	treeChanges int            // number of changes to the tree since the last collection
 	startedAt   core.Timestamp // start of the last collection
 }
 
+// countTreeChange counts a change of the tree. If a collection is then due, it moves the next sweep forward.
+func (b *budgetKeeper) countTreeChange() {
+	b.gc.treeChanges++
+	if b.gc.treeChanges >= gcAfterWrites {
+		b.timers.setIfEarlier(timerSweep, "", b.now)
+	}
+}
+
 // startGC starts a collection of old versions when one is due.
-func (m *Machine) startGC() {
-	if m.gc.treeChanges < gcAfterWrites && m.now < m.gc.startedAt+gcIntervalMs {
+func (b *budgetKeeper) startGC() {
+	if b.gc.treeChanges < gcAfterWrites && b.now < b.gc.startedAt+gcIntervalMs {
 		return
 	}
 
-	m.gc.treeChanges = 0
-	m.gc.startedAt = m.now
-	m.measure(GarbageCollected, 0)
-	m.collectVersions()
+	b.gc.treeChanges = 0
+	b.gc.startedAt = b.now
+	b.measure(GarbageCollected, 0)
+	b.collectVersions()
 }
 
 // collectVersions deletes versions that are no longer needed. It keeps the newest MaxVersions versions of the root and
@@ -26,41 +41,41 @@ func (m *Machine) startGC() {
 //
 // Only the specs that state.State.NextGarbage returns are visited. Each call handles at most gcSpecsPerBatch specs and
 // stops when the batch is full, so that a large backlog does not delay other work.
-func (m *Machine) collectVersions() {
-	for m.state.RootCount() > m.cfg.MaxVersions && m.batchLimit.HasCapacity() {
-		oldest, _ := m.state.OldestRoot()
-		m.state.DropRoot(oldest.Version)
+func (b *budgetKeeper) collectVersions() {
+	for b.state.RootCount() > b.cfg.MaxVersions && b.batchLimit.HasCapacity() {
+		oldest, _ := b.state.OldestRoot()
+		b.state.DropRoot(oldest.Version)
 	}
 
 	for range gcSpecsPerBatch {
-		if !m.batchLimit.HasCapacity() {
+		if !b.batchLimit.HasCapacity() {
 			break
 		}
-		id, ok := m.state.NextGarbage()
+		id, ok := b.state.NextGarbage()
 		if !ok {
 			return
 		}
-		if !m.collectSpec(id) {
-			m.state.RequeueGarbage(id)
+		if !b.collectSpec(id) {
+			b.state.RequeueGarbage(id)
 		}
 	}
 
-	m.timers.setIfEarlier(timerGC, "", m.now+gcPauseMs)
+	b.timers.setIfEarlier(timerGC, "", b.now+gcPauseMs)
 }
 
 // collectSpec deletes the unneeded versions of one spec. If the spec was deleted, its instance history is deleted too.
 // The result is false if the batch became full before the work was done.
-func (m *Machine) collectSpec(id core.PathID) bool {
-	current, present := m.state.Spec(id)
-	versions := m.state.SpecVersions(id)
-	keep := m.cfg.MaxVersions
+func (b *budgetKeeper) collectSpec(id core.PathID) bool {
+	current, present := b.state.Spec(id)
+	versions := b.state.SpecVersions(id)
+	keep := b.cfg.MaxVersions
 	if !present {
 		keep = 0
-		for range m.state.EndedInstances(id) {
-			if !m.batchLimit.HasCapacity() {
+		for range b.state.EndedInstances(id) {
+			if !b.batchLimit.HasCapacity() {
 				return false
 			}
-			m.state.DropEndedInstance(id)
+			b.state.DropEndedInstance(id)
 		}
 	}
 
@@ -69,14 +84,14 @@ func (m *Machine) collectSpec(id core.PathID) bool {
 		v := s.SpecVersion()
 		isRecent := n >= oldestKept && !s.SpecVersionInfo().By.IsAutoscaler()
 		isCurrent := present && current.SpecVersion() == v
-		if isRecent || isCurrent || m.state.IsReferenced(id, v) {
+		if isRecent || isCurrent || b.state.IsReferenced(id, v) {
 			continue
 		}
 
-		if !m.batchLimit.HasCapacity() {
+		if !b.batchLimit.HasCapacity() {
 			return false
 		}
-		m.state.DropVersion(id, v)
+		b.state.DropVersion(id, v)
 	}
 	return true
 }

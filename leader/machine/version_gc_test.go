@@ -109,8 +109,8 @@ func TestRetentionExaminesOnlyChangedSpecs(t *testing.T) {
 		many = append(many, testApp(t, fmt.Sprintf(`{"id":"/many/app-%d","instances":0}`, n)))
 	}
 	r.change(core.Change{Put: many})
-	due := r.m.gc.startedAt + gcIntervalMs
-	for left := len(many); r.m.gc.startedAt < due || left > 0; {
+	due := r.m.budget.gc.startedAt + gcIntervalMs
+	for left := len(many); r.m.budget.gc.startedAt < due || left > 0; {
 		at, _ := r.m.NextTimer()
 		r.now = at
 		r.do(Tick{})
