@@ -56,6 +56,9 @@ func (m *Machine) connectionOf(i *core.Instance) *connection {
 // engineOf returns the engine that an instance runs on.
 func (m *Machine) engineOf(i *core.Instance) core.Engine { return m.connectionOf(i).engine }
 
+// isConnected reports whether the scheduler is subscribed to an engine.
+func (m *Machine) isConnected(e core.Engine) bool { return m.connection(e).connected }
+
 // call adds a call to the connection's engine to the current batch.
 func (m *Machine) call(c *connection, call offers.Call) { m.batch.AddCall(c.engine, call) }
 
@@ -128,7 +131,7 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	m.unconfirmMaster(c, hasNewID && storedID != "")
 	if hasNewID {
 		m.state.SetFrameworkID(c.engine, e.FrameworkID)
-		m.keepOrphans(c)
+		m.volumes.keepOrphans(c.engine)
 		m.publish("scheduler_registered_event", "",
 			core.SchedulerRegistered{FrameworkID: e.FrameworkID, Master: e.MasterURL})
 	} else {
@@ -141,7 +144,7 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	c.listing.isSupported = e.CanListTasks
 
 	if e.IsUnfamiliar {
-		m.keepOrphans(c)
+		m.volumes.keepOrphans(c.engine)
 	}
 	if e.Running != nil {
 		m.applyTaskList(c, e.Running, m.now)
@@ -164,6 +167,11 @@ func (m *Machine) handleDisconnected(c *connection, e offers.Disconnected) {
 	last := m.state.Connection(c.engine)
 	m.state.SetConnection(c.engine, false, last.MasterURL, last.HomeRegion)
 	m.log(true, "", "lost the connection to %s: %s", c.engine, e.Reason)
+}
+
+// canReserve reports whether the scheduler has a principal on any engine, without which it cannot reserve resources.
+func (m *Machine) canReserve() bool {
+	return slices.ContainsFunc(m.connections, func(c *connection) bool { return c.matchConfig.Principal != "" })
 }
 
 // isOwnReservation reports whether a reservation belongs to this scheduler. A reservation that was created under an

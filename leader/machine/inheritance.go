@@ -132,7 +132,7 @@ func (m *Machine) applyTaskList(c *connection, running []offers.RunningTask, unt
 	}
 
 	// The state is outdated. An app may have used its orphaned volumes, and an instance may have had further launches.
-	m.keepOrphans(c)
+	m.volumes.keepOrphans(c.engine)
 	for _, i := range slices.Collect(m.state.Instances()) {
 		if len(i.Tasks) == 0 || i.Spec.IsRun() {
 			continue

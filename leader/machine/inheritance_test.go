@@ -374,7 +374,7 @@ func TestWipeSparesVolumesOfUnknownTasks(t *testing.T) {
 	}
 	spec, _ := r.m.state.Spec("/db")
 	r.m.state.PutSpec(spec.WithInstances(1)) // The app would otherwise reuse the orphan.
-	orphan := r.m.asOrphan(r.get(ids[0]))
+	orphan := r.m.volumes.asOrphan(r.get(ids[0]))
 	r.m.putInstance(orphan)
 	deletion := DeleteVolume{ids[0], orphan.Reservation.Volumes[0].ID}
 	_, _, err := r.request(deletion)

@@ -120,17 +120,8 @@ func (m *Machine) indexInstance(old, i *core.Instance) {
 	m.addRole(i.Role)
 	m.queue.UpdateInstance(old, i)
 	m.bindings.indexInstance(old, i)
-
-	hadReservation := old != nil && old.Reservation != nil
-	if i.Reservation != nil || hadReservation {
-		m.indexReservation(old, i)
-		m.indexOrphan(i.ID, i)
-	}
-
+	m.volumes.indexInstance(old, i)
 	m.indexLaunch(i)
-	if i.Goal == core.GoalDecommissioned && i.Reservation != nil && !i.IsLaunched() {
-		m.startUnreserve(i)
-	}
 	m.indexKill(old, i)
 }
 
@@ -180,17 +171,12 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.bindings.indexInstance(i, nil)
 	m.launches.stagedAt.Delete(i.ID)
 	m.clearKill(i.ID)
-
-	m.indexReservation(i, nil)
-	m.indexOrphan(i.ID, nil)
-	m.reservations.pendingUnreserve.Delete(unreserveKey(i))
-	m.timers.cancel(timerUnreserve, unreserveKey(i))
-
+	m.volumes.forgetInstance(i)
 	m.heldKills.forgetInstance(i.ID)
+
 	for _, k := range []timerKind{timerKillRetry, timerKillDelay, timerUnreachable, timerReconcileUnreachable} {
 		m.timers.cancel(k, string(i.ID))
 	}
-	m.cancelCountdown(timerReservation, string(i.ID))
 
 	for _, t := range i.Tasks {
 		m.state.DropReadiness(t.ID)

@@ -164,10 +164,10 @@ func (m *Machine) retire(i *core.Instance, request core.DestroyRequest, reason s
 		}
 		m.storeGoal(i, core.GoalDecommissioned, reason)
 	case !i.IsOrphaned():
-		orphan := m.asOrphan(i)
+		orphan := m.volumes.asOrphan(i)
 		m.putInstance(orphan)
 		m.publishInstanceChanged(orphan)
-		m.logOrphan(orphan)
+		m.volumes.logOrphan(orphan)
 	}
 }
 

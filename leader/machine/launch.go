@@ -11,7 +11,7 @@ func (m *Machine) receiveOffers(c *connection, list []offers.Offer) {
 		o.ReceivedAt = m.now
 		o.Drained = m.state.Drain(o.Agent.ID) != nil
 
-		m.discoverOrphans(&o)
+		m.volumes.discoverOrphans(&o)
 		m.requireAccessCheck(c, o.Agent.ID)
 		c.master.recordOffer(o.Agent.ID)
 		m.queue.Hold(c.engine, &c.matchConfig, &o)
@@ -55,7 +55,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 		placed.Condition = core.Scheduled
 		m.putInstance(placed)
 		m.publishInstanceChanged(placed)
-		m.armReservation(placed)
+		m.volumes.armReservation(placed)
 		return
 	}
 
@@ -121,17 +121,11 @@ func (m planner) ChooseTargetTask(app, target core.PathID) *offers.TargetTask {
 }
 
 func (m planner) Reservations(o *offers.Offer) (ids []string, cleanup []offers.Operation) {
-	ids = offers.ReservationIDs(m.isOwnReservation, o)
-	m.checkMissingReservations(o, ids)
-	if len(ids) == 0 {
-		return nil, nil
-	}
-
-	return ids, m.releaseReservations(o)
+	return m.volumes.inspectOffer(o)
 }
 
 func (m planner) ReservationOwner(o *offers.Offer, reservation string) (*core.Instance, bool) {
-	return m.ownerOfOffered(o, reservation)
+	return m.volumes.ownerOfOffered(o, reservation)
 }
 
 func (m planner) AddCall(engine core.Engine, call offers.Call) { m.batch.AddCall(engine, call) }

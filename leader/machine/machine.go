@@ -20,6 +20,7 @@ type Machine struct {
 	bindings  *bindingTracker   // ties the instances of bound apps to the tasks of their targets
 	heldKills *killHolder       // postpones kills until the instances receive no traffic
 	budget    *budgetKeeper     // limits the size of the state
+	volumes   *volumeManager    // tracks reservations and persistent volumes
 
 	connections []*connection // one for each engine
 
@@ -28,8 +29,6 @@ type Machine struct {
 	specs              specWork             // deploy.go
 	deploys            deploymentProgress   // deploy.go
 	launches           launchTracker        // unreachable.go
-	reservations       reservationIndex     // reservations.go
-	orphaned           orphanTracker        // volumes.go
 	limiter            replacementLimiter   // replacement_limit.go
 	stranded           strandedInstances    // disabled_engine.go
 	eventPool          eventPool            // instance_index.go
@@ -47,8 +46,6 @@ func New(cfg Config, loaded *state.State) *Machine {
 		shared:        newShared(cfg, loaded),
 		specs:         newSpecWork(),
 		deploys:       newDeploymentProgress(),
-		reservations:  newReservationIndex(),
-		orphaned:      orphanTracker{volumeCounts: make(map[core.InstanceID]int)},
 		activeProbes:  make(map[probeKey]bool),
 		heirs:         make(map[core.PathID]bool),
 		loggedTaskIDs: make(map[core.TaskID]bool),
@@ -71,6 +68,7 @@ func New(cfg Config, loaded *state.State) *Machine {
 	m.jobs = jobrunner.New(cfg.Jobs, cfg.MesosRole, loaded, m.batchLimit, m.random, jobScheduler{m}, m.budget)
 	m.bindings = newBindingTracker(&m.shared, m)
 	m.heldKills = newKillHolder(&m.shared, m)
+	m.volumes = newVolumeManager(&m.shared, m)
 
 	m.initCompatVersion()
 	loaded.WatchServicePorts(max(1, cfg.Plan.PortMin))
@@ -167,7 +165,7 @@ func (m *Machine) updateGauges() {
 		Ready:           size.Ready,
 		HeldOffers:      size.Held,
 		Tokens:          size.Tokens,
-		OrphanedVolumes: m.orphaned.totalVolumes,
+		OrphanedVolumes: m.volumes.orphaned.totalVolumes,
 		Stranded:        len(m.stranded.ids),
 		StrandedOn:      m.stranded.engine,
 		WatchedSince:    m.countdowns.restartedAt,
@@ -281,7 +279,7 @@ func (m *Machine) resumeInstance(i *core.Instance) {
 	}
 
 	if i.Reservation != nil && i.Reservation.IsUnused && !i.IsLaunched() {
-		m.armReservation(i)
+		m.volumes.armReservation(i)
 	}
 	if _, ok := m.state.Spec(i.Spec); !ok {
 		m.markDirty(i.Spec)
@@ -322,9 +320,9 @@ func (m *Machine) handleRequest(r Request) {
 	case SetCanaryWeight:
 		m.reply(r.ID, nil, m.setCanaryWeight(c))
 	case DeleteVolume:
-		m.deleteVolume(r.ID, c)
+		m.volumes.deleteVolume(r.ID, c)
 	case SwitchVolumes:
-		m.reply(r.ID, nil, m.switchVolumes(c))
+		m.reply(r.ID, nil, m.volumes.switchVolumes(c))
 	case Restore:
 		result, err := m.restore(c)
 		m.reply(r.ID, result, err)

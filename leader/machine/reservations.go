@@ -27,6 +27,49 @@ const (
 	unofferedOrphanTimeoutMs = 7 * 24 * 3600 * 1000
 )
 
+// machineForVolumes lists the methods of Machine that the volumeManager uses.
+type machineForVolumes interface {
+	// putInstance stores an instance and passes the change to volumeManager.indexInstance.
+	putInstance(i *core.Instance)
+	// expunge deletes an instance and passes it to volumeManager.forgetInstance.
+	expunge(i *core.Instance)
+	// setGoal changes the goal of an instance. It never destroys data.
+	setGoal(i *core.Instance, goal core.Goal, reason string)
+	// retire stops an instance permanently. Its volumes are destroyed if the request permits that, and orphaned otherwise.
+	retire(i *core.Instance, request core.DestroyRequest, reason string)
+
+	// engineOf returns the engine that an instance runs on.
+	engineOf(i *core.Instance) core.Engine
+	// isConnected reports whether the scheduler is subscribed to an engine.
+	isConnected(e core.Engine) bool
+	// reviveOffers asks an engine to send offers for a role, including resources that were declined earlier.
+	reviveOffers(e core.Engine, role string)
+	// canReserve reports whether the scheduler may reserve resources on any engine.
+	canReserve() bool
+	// isOwnReservation reports whether a reservation that the given framework created belongs to this scheduler.
+	isOwnReservation(framework, reservation string) bool
+}
+
+// volumeManager tracks the reservations and persistent volumes of instances. It releases the reservations that are no longer
+// needed, keeps the volumes that belong to no instance (volumes.go), and switches a spec to its volumes on another engine
+// (volume_switch.go).
+type volumeManager struct {
+	*shared
+	machine machineForVolumes
+
+	reservations reservationIndex
+	orphaned     orphanTracker
+}
+
+func newVolumeManager(s *shared, machine machineForVolumes) *volumeManager {
+	return &volumeManager{
+		shared:       s,
+		machine:      machine,
+		reservations: newReservationIndex(),
+		orphaned:     orphanTracker{volumeCounts: make(map[core.InstanceID]int)},
+	}
+}
+
 // pendingRelease tracks the release of a reservation whose instance is decommissioned and has terminated.
 type pendingRelease struct {
 	id           core.InstanceID
@@ -55,18 +98,53 @@ func newReservationIndex() reservationIndex {
 	}
 }
 
-// startUnreserve starts tracking the release of an instance's reservation.
-func (m *Machine) startUnreserve(i *core.Instance) {
-	key := unreserveKey(i)
-	if _, known := m.reservations.pendingUnreserve.Get(key); known {
+// indexInstance updates the indexes after an instance has changed, and starts to release a reservation that is no longer
+// needed. The old argument is the previous row, or nil if there was none.
+func (vm *volumeManager) indexInstance(old, i *core.Instance) {
+	hadReservation := old != nil && old.Reservation != nil
+	if i.Reservation == nil && !hadReservation {
 		return
 	}
 
-	m.reservations.pendingUnreserve.Set(key, &pendingRelease{id: i.ID, role: i.Role, since: m.now})
+	vm.indexReservation(old, i)
+	vm.indexOrphan(i.ID, i)
+
+	if i.Goal == core.GoalDecommissioned && i.Reservation != nil && !i.IsLaunched() {
+		vm.startUnreserve(i)
+	}
+}
+
+// forgetInstance removes an expunged instance from the indexes and cancels its timers.
+func (vm *volumeManager) forgetInstance(i *core.Instance) {
+	vm.indexReservation(i, nil)
+	vm.indexOrphan(i.ID, nil)
+
+	key := unreserveKey(i)
+	vm.reservations.pendingUnreserve.Delete(key)
+	vm.timers.cancel(timerUnreserve, key)
+	vm.cancelCountdown(timerReservation, string(i.ID))
+}
+
+// needsOffers reports whether offers for a role are needed to discover orphaned volumes or to release a reservation.
+func (vm *volumeManager) needsOffers(role string) bool {
+	if vm.isSearchingVolumes(role) {
+		return true
+	}
+	return vm.reservations.pendingUnreserve.Len() > 0 && vm.hasPendingRelease(role)
+}
+
+// startUnreserve starts tracking the release of an instance's reservation.
+func (vm *volumeManager) startUnreserve(i *core.Instance) {
+	key := unreserveKey(i)
+	if _, known := vm.reservations.pendingUnreserve.Get(key); known {
+		return
+	}
+
+	vm.reservations.pendingUnreserve.Set(key, &pendingRelease{id: i.ID, role: i.Role, since: vm.now})
 	// Revive offers, because a filter from an earlier decline may otherwise suppress the agent's offers for minutes.
-	m.connectionOf(i).role(i.Role).needsRevive = true
+	vm.machine.reviveOffers(vm.machine.engineOf(i), i.Role)
 	if i.Reservation.IsUnused || i.Reservation.OrphanedAt != 0 {
-		m.timers.set(timerUnreserve, key, m.now+unofferedTimeoutMs)
+		vm.timers.set(timerUnreserve, key, vm.now+unofferedTimeoutMs)
 	}
 }
 
@@ -79,74 +157,75 @@ func unreserveKey(i *core.Instance) string {
 }
 
 // hasPendingRelease reports whether a reservation of the role is waiting for an offer in order to be released.
-func (m *Machine) hasPendingRelease(role string) (found bool) {
-	m.reservations.pendingUnreserve.Scan(func(_ string, release *pendingRelease) bool {
+func (vm *volumeManager) hasPendingRelease(role string) (found bool) {
+	vm.reservations.pendingUnreserve.Scan(func(_ string, release *pendingRelease) bool {
 		found = release.role == role
 		return !found
 	})
 	return found
 }
 
+// inspectOffer returns the IDs of this scheduler's reservations in an offer, and the operations that release the unneeded
+// ones. It also notes which reservations are missing from the offer.
+func (vm *volumeManager) inspectOffer(o *offers.Offer) (ids []string, cleanup []offers.Operation) {
+	ids = offers.ReservationIDs(vm.machine.isOwnReservation, o)
+	vm.checkMissingReservations(o, ids)
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	return ids, vm.releaseReservations(o)
+}
+
 // releaseReservations returns the operations that release the unneeded reservations in an offer. If there are any, the
 // offer is not used for launches. Orphaned volumes are not released, because discoverOrphans has already created rows
 // for them.
-func (m *Machine) releaseReservations(o *offers.Offer) []offers.Operation {
-	cleanup := offers.ReconcileReservations(m.isOwnReservation, o, func(id string) *core.Instance {
-		i, ok := m.ownerOfOffered(o, id)
+func (vm *volumeManager) releaseReservations(o *offers.Offer) []offers.Operation {
+	cleanup := offers.ReconcileReservations(vm.machine.isOwnReservation, o, func(id string) *core.Instance {
+		i, ok := vm.ownerOfOffered(o, id)
 		// Keep a reservation whose owner is unreadable, or that may still have volumes.
 		keep := &core.Instance{Condition: core.Running}
-		if m.isOwnerUnreadable(id) {
+		if vm.isOwnerUnreadable(id) {
 			return keep
 		}
-		if !ok && !m.isEmptyReservation(o, id) {
+		if !ok && !vm.isEmptyReservation(o, id) {
 			return keep
 		}
 		return i
 	})
 
 	for _, r := range cleanup.Released {
-		m.recordRelease(r)
+		vm.recordRelease(r)
 	}
 	return cleanup.Operations
 }
 
-// isSpecUnreadable reports whether a spec is missing from the tree because its row could not be decoded, rather than
-// because it was deleted.
-func (m *Machine) isSpecUnreadable(id core.PathID) bool {
-	if !m.cfg.UnreadableSpecs[id] {
-		return false
-	}
-	_, exists := m.state.Spec(id)
-	return !exists
-}
-
 // recordRelease records that all or part of an instance's reservation is being released.
-func (m *Machine) recordRelease(r offers.Released) {
+func (vm *volumeManager) recordRelease(r offers.Released) {
 	i := r.Instance
-	release, ok := m.reservations.pendingUnreserve.Get(unreserveKey(i))
+	release, ok := vm.reservations.pendingUnreserve.Get(unreserveKey(i))
 	if !ok || i.Agent == nil {
-		m.expunge(i)
+		vm.machine.expunge(i)
 		return
 	}
 
 	release.missingSince = 0
 	if r.AllVolumes {
-		release.releasedAt = m.now
-		m.timers.set(timerUnreserve, unreserveKey(i), m.now+releaseDelayMs)
+		release.releasedAt = vm.now
+		vm.timers.set(timerUnreserve, unreserveKey(i), vm.now+releaseDelayMs)
 	}
 }
 
 // checkMissingReservations looks for reservations that are pending release on the offer's agent but are absent from the
 // offer. Once such a reservation counts as gone, its instance is expunged. The offered argument lists the IDs of the
 // reservations in the offer.
-func (m *Machine) checkMissingReservations(o *offers.Offer, offered []string) {
+func (vm *volumeManager) checkMissingReservations(o *offers.Offer, offered []string) {
 	var gone []*core.Instance
-	m.reservations.pendingUnreserve.Ascend(o.Agent.ID+"/", func(key string, release *pendingRelease) bool {
+	vm.reservations.pendingUnreserve.Ascend(o.Agent.ID+"/", func(key string, release *pendingRelease) bool {
 		if !strings.HasPrefix(key, o.Agent.ID+"/") {
 			return false
 		}
 
-		i, ok := m.state.Instance(release.id)
+		i, ok := vm.state.Instance(release.id)
 		isOtherRole := o.Role != "" && release.role != o.Role
 		if !ok || isOtherRole || slices.Contains(offered, i.Reservation.ID) {
 			return true
@@ -159,7 +238,7 @@ func (m *Machine) checkMissingReservations(o *offers.Offer, offered []string) {
 			}
 		case release.missingSince == 0:
 			release.missingSince = o.ReceivedAt
-			m.timers.set(timerUnreserve, key, m.now+missingTimeoutMs)
+			vm.timers.set(timerUnreserve, key, vm.now+missingTimeoutMs)
 		case o.ReceivedAt >= release.missingSince+missingTimeoutMs:
 			gone = append(gone, i)
 		}
@@ -167,18 +246,18 @@ func (m *Machine) checkMissingReservations(o *offers.Offer, offered []string) {
 	})
 
 	for _, i := range gone {
-		m.expunge(i)
+		vm.machine.expunge(i)
 	}
 }
 
 // onUnreserveTimer revives offers in order to learn whether a reservation is gone. If a released or unused reservation
 // has not been offered for unofferedTimeoutMs, its instance is expunged.
-func (m *Machine) onUnreserveTimer(key string) {
-	release, ok := m.reservations.pendingUnreserve.Get(key)
+func (vm *volumeManager) onUnreserveTimer(key string) {
+	release, ok := vm.reservations.pendingUnreserve.Get(key)
 	if !ok {
 		return
 	}
-	i, ok := m.state.Instance(release.id)
+	i, ok := vm.state.Instance(release.id)
 	if !ok {
 		return
 	}
@@ -192,48 +271,48 @@ func (m *Machine) onUnreserveTimer(key string) {
 		deadline = release.since + unofferedOrphanTimeoutMs
 	}
 
-	if canForget && m.now >= deadline && m.connectionOf(i).connected {
-		m.expunge(i)
+	if canForget && vm.now >= deadline && vm.machine.isConnected(vm.machine.engineOf(i)) {
+		vm.machine.expunge(i)
 		return
 	}
 
-	m.connectionOf(i).role(release.role).needsRevive = true
+	vm.machine.reviveOffers(vm.machine.engineOf(i), release.role)
 	if canForget {
-		m.timers.set(timerUnreserve, key, max(deadline, m.now+missingTimeoutMs))
+		vm.timers.set(timerUnreserve, key, max(deadline, vm.now+missingTimeoutMs))
 	}
 }
 
 // armReservation starts the countdown within which a task must use an instance's new reservation.
-func (m *Machine) armReservation(i *core.Instance) {
-	m.cancelCountdown(timerReservation, string(i.ID)) // the instance may have abandoned an earlier reservation
-	m.startCountdown(timerReservation, string(i.ID), m.cfg.Offers.ReservationTimeoutMs, m.engineOf(i))
+func (vm *volumeManager) armReservation(i *core.Instance) {
+	vm.cancelCountdown(timerReservation, string(i.ID)) // the instance may have abandoned an earlier reservation
+	vm.startCountdown(timerReservation, string(i.ID), vm.cfg.Offers.ReservationTimeoutMs, vm.machine.engineOf(i))
 }
 
 // onReservationTimer decommissions an instance whose new reservation was not used in time. The resources are released
 // when they are offered again, and the next reconciliation of the spec creates a replacement.
-func (m *Machine) onReservationTimer(id core.InstanceID) {
-	i, ok := m.state.Instance(id)
+func (vm *volumeManager) onReservationTimer(id core.InstanceID) {
+	i, ok := vm.state.Instance(id)
 	if !ok || i.IsLaunched() {
 		return
 	}
 	if i.Reservation != nil && i.Reservation.IsUnused {
-		m.setGoal(i, core.GoalDecommissioned, "ReservationTimeout")
+		vm.machine.setGoal(i, core.GoalDecommissioned, "ReservationTimeout")
 	}
 }
 
 // instanceOfReservation returns the instance that owns the reservation with the given ID and volumes. A reservation
 // usually has the ID of its instance. The IDs differ if an old Marathon release created the reservation, or if the
 // reservation is orphaned and its original instance now runs elsewhere.
-func (m *Machine) instanceOfReservation(id string, volumes []core.Volume) (*core.Instance, bool) {
+func (vm *volumeManager) instanceOfReservation(id string, volumes []core.Volume) (*core.Instance, bool) {
 	hasVolumes := func(i *core.Instance) bool { return len(volumes) == 0 || i.Reservation.HasVolumeOf(volumes) }
 
-	own, known := m.state.Instance(core.InstanceID(id))
+	own, known := vm.state.Instance(core.InstanceID(id))
 	if known && hasVolumes(own) {
 		return own, true
 	}
 
-	for _, other := range m.reservations.instancesByID[id] {
-		if i, ok := m.state.Instance(other); ok && hasVolumes(i) {
+	for _, other := range vm.reservations.instancesByID[id] {
+		if i, ok := vm.state.Instance(other); ok && hasVolumes(i) {
 			return i, true
 		}
 	}
@@ -241,14 +320,14 @@ func (m *Machine) instanceOfReservation(id string, volumes []core.Volume) (*core
 }
 
 // ownerOfOffered returns the instance that owns a reservation in an offer.
-func (m *Machine) ownerOfOffered(o *offers.Offer, id string) (*core.Instance, bool) {
-	r, _ := offers.ReconstructReservation(m.isOwnReservation, o, id)
-	return m.instanceOfReservation(id, r.Volumes)
+func (vm *volumeManager) ownerOfOffered(o *offers.Offer, id string) (*core.Instance, bool) {
+	r, _ := offers.ReconstructReservation(vm.machine.isOwnReservation, o, id)
+	return vm.instanceOfReservation(id, r.Volumes)
 }
 
 // indexReservation updates instancesByID after an instance has changed. The old argument is nil for a new instance, and
 // i is nil for a deleted one.
-func (m *Machine) indexReservation(old, i *core.Instance) {
+func (vm *volumeManager) indexReservation(old, i *core.Instance) {
 	customID := func(i *core.Instance) string {
 		if i == nil || i.Reservation == nil || i.Reservation.ID == string(i.ID) {
 			return ""
@@ -258,14 +337,14 @@ func (m *Machine) indexReservation(old, i *core.Instance) {
 	oldID, newID := customID(old), customID(i)
 
 	if oldID != "" && oldID != newID {
-		m.reservations.instancesByID[oldID] = slices.DeleteFunc(m.reservations.instancesByID[oldID],
+		vm.reservations.instancesByID[oldID] = slices.DeleteFunc(vm.reservations.instancesByID[oldID],
 			func(id core.InstanceID) bool { return id == old.ID })
-		if len(m.reservations.instancesByID[oldID]) == 0 {
-			delete(m.reservations.instancesByID, oldID)
+		if len(vm.reservations.instancesByID[oldID]) == 0 {
+			delete(vm.reservations.instancesByID, oldID)
 		}
 	}
 
-	if newID != "" && !slices.Contains(m.reservations.instancesByID[newID], i.ID) {
-		m.reservations.instancesByID[newID] = append(m.reservations.instancesByID[newID], i.ID)
+	if newID != "" && !slices.Contains(vm.reservations.instancesByID[newID], i.ID) {
+		vm.reservations.instancesByID[newID] = append(vm.reservations.instancesByID[newID], i.ID)
 	}
 }

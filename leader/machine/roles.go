@@ -132,13 +132,15 @@ func (m *Machine) sweepRoles() {
 	}
 }
 
+// reviveOffers asks an engine to send offers for a role, including resources that were declined earlier.
+func (m *Machine) reviveOffers(e core.Engine, role string) {
+	m.connection(e).role(role).needsRevive = true
+}
+
 // needsOffers reports whether offers for a role are needed now. Offers are needed to launch instances, to discover
 // agents for a daemon, and to find or release reservations.
 func (m *Machine) needsOffers(role string) bool {
-	if m.queue.WantsOffers(role) || m.queue.HasDaemonFor(role) || m.isSearchingVolumes(role) {
-		return true
-	}
-	return m.reservations.pendingUnreserve.Len() > 0 && m.hasPendingRelease(role)
+	return m.queue.WantsOffers(role) || m.queue.HasDaemonFor(role) || m.volumes.needsOffers(role)
 }
 
 // updateRoles sends the list of roles to an engine if the list has changed. It suppresses the roles that need no offers

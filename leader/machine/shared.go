@@ -71,6 +71,16 @@ func (s *shared) measure(kind MeasurementKind, since core.Timestamp) {
 	s.batch.Measurements = append(s.batch.Measurements, Measurement{Kind: kind, Ms: took})
 }
 
+// isSpecUnreadable reports whether a spec is missing from the tree because its row could not be decoded, rather than
+// because it was deleted.
+func (s *shared) isSpecUnreadable(id core.PathID) bool {
+	if !s.cfg.UnreadableSpecs[id] {
+		return false
+	}
+	_, exists := s.state.Spec(id)
+	return !exists
+}
+
 // newUUID returns a version 4 UUID from the machine's seeded generator.
 func (s *shared) newUUID() string { return formatUUID(s.random.Uint64(), s.random.Uint64()) }
 

@@ -155,7 +155,7 @@ func (m *Machine) onTimer(t timer) {
 	case timerKillDelay:
 		m.heldKills.onKillDelayTimer(core.InstanceID(t.key))
 	case timerReservation:
-		m.onReservationTimer(core.InstanceID(t.key))
+		m.volumes.onReservationTimer(core.InstanceID(t.key))
 	case timerTokens:
 		m.queue.RefillTokens()
 		m.timers.set(timerTokens, "", m.now.Add(ms(m.cfg.LaunchTokenRefreshMs)))
@@ -185,15 +185,15 @@ func (m *Machine) onTimer(t timer) {
 	case timerProgress:
 		m.handleProgressDeadline(core.PathID(t.key))
 	case timerUnreserve:
-		m.onUnreserveTimer(t.key)
+		m.volumes.onUnreserveTimer(t.key)
 	case timerVolumeSearch:
-		m.startVolumeSearch()
+		m.volumes.startVolumeSearch()
 	case timerSafeMode:
 		m.logSafeModes(core.Engine(t.key))
 	case timerSafeModeTimeout:
 		m.expireSafeMode(m.connection(core.Engine(t.key)))
 	case timerOrphan:
-		m.onOrphanTimer(core.InstanceID(t.key))
+		m.volumes.onOrphanTimer(core.InstanceID(t.key))
 	case timerJob:
 		m.markJobDirty(core.JobKey(t.key))
 	case timerRun:

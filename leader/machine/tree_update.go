@@ -298,7 +298,7 @@ func (m *Machine) storeSpec(s core.RunSpec, treeVersion core.Timestamp) {
 	id := s.SpecID()
 	old, existed := m.state.Spec(id)
 	if !existed {
-		m.inheritReservations(s)
+		m.volumes.inheritReservations(s)
 	}
 	m.state.PutSpec(s)
 

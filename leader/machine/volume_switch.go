@@ -32,17 +32,17 @@ type VolumeCopy struct {
 func (SwitchVolumes) command() {}
 
 // switchVolumes handles SwitchVolumes.
-func (m *Machine) switchVolumes(cmd SwitchVolumes) error {
-	spec, exists := m.state.Spec(cmd.Spec)
+func (vm *volumeManager) switchVolumes(cmd SwitchVolumes) error {
+	spec, exists := vm.state.Spec(cmd.Spec)
 	if !exists || !spec.IsResident() {
 		return core.Errorf(core.NotFound, "There is no app or pod %s with persistent volumes.", cmd.Spec)
 	}
-	if err := m.checkSuspended(cmd.Spec); err != nil {
+	if err := vm.checkSuspended(cmd.Spec); err != nil {
 		return err
 	}
 
 	var leaving, retained []*core.Instance
-	for i := range m.state.InstancesOf(cmd.Spec) {
+	for i := range vm.state.InstancesOf(cmd.Spec) {
 		if i.Goal != core.GoalStopped || i.Reservation == nil || i.Agent == nil {
 			continue
 		}
@@ -54,31 +54,31 @@ func (m *Machine) switchVolumes(cmd SwitchVolumes) error {
 		}
 	}
 
-	arriving, err := m.findArriving(spec, cmd, leaving, retained)
+	arriving, err := vm.findArriving(spec, cmd, leaving, retained)
 	if err != nil {
 		return err
 	}
 
 	for _, i := range leaving {
-		orphan := m.asOrphan(i)
+		orphan := vm.asOrphan(i)
 		orphan.Reservation.IsRetained = true
 		orphan.Tasks = nil
-		m.putInstance(orphan)
+		vm.machine.putInstance(orphan)
 	}
 	for _, i := range arriving {
-		m.adoptVolumes(spec, i)
+		vm.adoptVolumes(spec, i)
 	}
 
-	m.log(false, cmd.Spec, "switched to the volumes of %d instances on %s and retained the volumes of %d instances",
+	vm.log(false, cmd.Spec, "switched to the volumes of %d instances on %s and retained the volumes of %d instances",
 		len(arriving), cmd.Engine, len(leaving))
 	return nil
 }
 
 // findArriving returns the instances whose volumes a spec takes over. These are the copies that the command lists, or
 // else the instances that were retained on the command's engine.
-func (m *Machine) findArriving(spec core.RunSpec, cmd SwitchVolumes, leaving, retained []*core.Instance) ([]*core.Instance, error) {
+func (vm *volumeManager) findArriving(spec core.RunSpec, cmd SwitchVolumes, leaving, retained []*core.Instance) ([]*core.Instance, error) {
 	if len(cmd.Copies) > 0 {
-		return m.findCopies(spec, cmd, leaving)
+		return vm.findCopies(spec, cmd, leaving)
 	}
 	if err := checkRetained(spec, cmd.Engine, retained); err != nil {
 		return nil, err
@@ -87,11 +87,11 @@ func (m *Machine) findArriving(spec core.RunSpec, cmd SwitchVolumes, leaving, re
 }
 
 // checkSuspended returns an error unless a spec has no tasks and will not launch any.
-func (m *Machine) checkSuspended(id core.PathID) error {
-	spec, exists := m.state.Spec(id)
-	_, isDeploying := m.state.DeploymentOf(id)
+func (vm *volumeManager) checkSuspended(id core.PathID) error {
+	spec, exists := vm.state.Spec(id)
+	_, isDeploying := vm.state.DeploymentOf(id)
 	isActive := !exists || isDeploying || spec.InstanceCount() > 0
-	for i := range m.state.InstancesOf(id) {
+	for i := range vm.state.InstancesOf(id) {
 		isActive = isActive || i.Goal == core.GoalRunning || i.IsLaunched()
 	}
 
@@ -117,7 +117,7 @@ func checkRetained(spec core.RunSpec, engine core.Engine, retained []*core.Insta
 
 // findCopies returns the instances whose volumes hold copies of the volumes of the leaving instances. It returns an
 // error if a copy is missing, is outdated or does not meet the spec's requirements.
-func (m *Machine) findCopies(spec core.RunSpec, cmd SwitchVolumes, leaving []*core.Instance) ([]*core.Instance, error) {
+func (vm *volumeManager) findCopies(spec core.RunSpec, cmd SwitchVolumes, leaving []*core.Instance) ([]*core.Instance, error) {
 	if len(cmd.Copies) != len(leaving) {
 		return nil, core.Errorf(core.Conflict, "%s has %d instances to move, but the request lists %d copies.", cmd.Spec,
 			len(leaving), len(cmd.Copies))
@@ -131,16 +131,16 @@ func (m *Machine) findCopies(spec core.RunSpec, cmd SwitchVolumes, leaving []*co
 				source.ID)
 		}
 
-		target, exists := m.state.Instance(cmd.Copies[n].Target)
+		target, exists := vm.state.Instance(cmd.Copies[n].Target)
 		if !exists || !canHoldCopy(target, cmd) || slices.Contains(targets, target) {
 			return nil, core.Errorf(core.Conflict, "Instance %s has no volumes on %s that %s can take over.",
 				cmd.Copies[n].Target, cmd.Engine, cmd.Spec)
 		}
-		if err := m.checkSuspended(target.Spec); err != nil {
+		if err := vm.checkSuspended(target.Spec); err != nil {
 			return nil, err
 		}
 
-		reserved := m.asOrphan(target)
+		reserved := vm.asOrphan(target)
 		reserved.Tasks = nil
 		if !offers.FitsOrphan(spec, reserved) {
 			return nil, core.Errorf(core.Conflict, "The volumes, resources or agent of instance %s do not suit %s.", target.ID,
@@ -159,7 +159,7 @@ func canHoldCopy(i *core.Instance, cmd SwitchVolumes) bool {
 
 // adoptVolumes gives a spec a stopped instance with the reservation of i. If i belongs to another spec, the record of i
 // is deleted without releasing the reservation.
-func (m *Machine) adoptVolumes(spec core.RunSpec, i *core.Instance) {
+func (vm *volumeManager) adoptVolumes(spec core.RunSpec, i *core.Instance) {
 	r := *i.Reservation
 	r.OrphanedAt = 0
 	r.IsRetained = false
@@ -171,9 +171,9 @@ func (m *Machine) adoptVolumes(spec core.RunSpec, i *core.Instance) {
 	adopted.Pod, adopted.Version = spec.IsPod(), spec.SpecVersion()
 
 	if i.Spec != spec.SpecID() {
-		m.expunge(i)
+		vm.machine.expunge(i)
 		adopted.Spec = spec.SpecID()
-		adopted.ID = core.NewInstanceIDFor(adopted.Spec, adopted.Pod, m.newUUID(), m.state.CompatVersion())
+		adopted.ID = core.NewInstanceIDFor(adopted.Spec, adopted.Pod, vm.newUUID(), vm.state.CompatVersion())
 	}
-	m.putInstance(adopted)
+	vm.machine.putInstance(adopted)
 }

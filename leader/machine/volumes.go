@@ -37,24 +37,24 @@ type orphanTracker struct {
 }
 
 // discoverOrphans creates orphaned instances for the volumes in an offer that belong to no instance.
-func (m *Machine) discoverOrphans(o *offers.Offer) {
-	for _, id := range offers.ReservationIDs(m.isOwnReservation, o) {
-		r, role := offers.ReconstructReservation(m.isOwnReservation, o, id)
-		if len(r.Volumes) == 0 || m.isOwnerUnreadable(id) {
+func (vm *volumeManager) discoverOrphans(o *offers.Offer) {
+	for _, id := range offers.ReservationIDs(vm.machine.isOwnReservation, o) {
+		r, role := offers.ReconstructReservation(vm.machine.isOwnReservation, o, id)
+		if len(r.Volumes) == 0 || vm.isOwnerUnreadable(id) {
 			continue
 		}
 
-		i, known := m.instanceOfReservation(id, r.Volumes)
+		i, known := vm.instanceOfReservation(id, r.Volumes)
 		if known && i.IsExpunged() && !i.IsDestructionDue() {
 			// No request to destroy the volumes is recorded, so they become orphans.
-			m.expunge(i)
+			vm.machine.expunge(i)
 			known = false
 		}
 
 		isOwned := known && i.Reservation.HasVolumeOf(r.Volumes)
 		if !isOwned {
-			if !m.fixReservationID(r) {
-				m.createOrphan(o, r, role)
+			if !vm.fixReservationID(r) {
+				vm.createOrphan(o, r, role)
 			}
 			continue
 		}
@@ -64,7 +64,7 @@ func (m *Machine) discoverOrphans(o *offers.Offer) {
 			// amount.
 			grown := *i.Reservation
 			grown.Resources = r.Resources
-			m.putInstance(withReservation(i, grown))
+			vm.machine.putInstance(withReservation(i, grown))
 		}
 	}
 }
@@ -79,13 +79,13 @@ func withReservation(i *core.Instance, r core.Reservation) *core.Instance {
 // fixReservationID corrects the reservation ID of the instance that owns the volumes of r, and reports whether there is
 // such an instance. The stored ID can be wrong, because an import has to guess the ID of a reservation that Marathon
 // created before 1.4.
-func (m *Machine) fixReservationID(r *core.Reservation) bool {
+func (vm *volumeManager) fixReservationID(r *core.Reservation) bool {
 	spec, _ := r.Volumes[0].Owner()
-	for i := range m.state.InstancesOf(spec) {
+	for i := range vm.state.InstancesOf(spec) {
 		if i.Reservation.HasVolumeOf(r.Volumes) {
 			fixed := *i.Reservation
 			fixed.ID = r.ID
-			m.putInstance(withReservation(i, fixed))
+			vm.machine.putInstance(withReservation(i, fixed))
 			return true
 		}
 	}
@@ -94,43 +94,43 @@ func (m *Machine) fixReservationID(r *core.Reservation) bool {
 
 // isOwnerUnreadable reports whether a reservation belongs to an instance or spec whose row could not be decoded. Such a
 // reservation must be left alone.
-func (m *Machine) isOwnerUnreadable(reservation string) bool {
+func (vm *volumeManager) isOwnerUnreadable(reservation string) bool {
 	id, _ := core.InstanceOfReservation(reservation)
-	return m.cfg.UnreadableInstances[id] || m.isSpecUnreadable(id.Spec())
+	return vm.cfg.UnreadableInstances[id] || vm.isSpecUnreadable(id.Spec())
 }
 
 // createOrphan creates an orphaned instance for a reservation that belongs to no instance. An instance of the same spec
 // may be waiting for a new reservation. If the orphaned reservation meets the spec's requirements, that waiting
 // instance is removed, so that the spec uses the existing data instead.
-func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string) {
-	r.OrphanedAt = m.now
-	id := m.orphanID(r)
+func (vm *volumeManager) createOrphan(o *offers.Offer, r *core.Reservation, role string) {
+	r.OrphanedAt = vm.now
+	id := vm.orphanID(r)
 	i := &core.Instance{
 		ID:          id,
 		Spec:        id.Spec(),
 		Role:        role,
 		Goal:        core.GoalStopped,
 		Condition:   core.Killed,
-		Since:       m.now,
+		Since:       vm.now,
 		Agent:       o.Agent,
 		Reservation: r,
 		KillReason:  core.ReasonUnknownVolume,
-		Incarnation: core.IncarnationAt(m.now),
+		Incarnation: core.IncarnationAt(vm.now),
 	}
-	spec, exists := m.state.Spec(i.Spec)
+	spec, exists := vm.state.Spec(i.Spec)
 	if exists {
 		i.Pod, i.Version = spec.IsPod(), spec.SpecVersion()
 	}
 
-	m.putInstance(i)
-	m.logOrphan(i)
+	vm.machine.putInstance(i)
+	vm.logOrphan(i)
 
 	if !exists || !offers.FitsOrphan(spec, i) {
 		return
 	}
-	for waiting := range m.state.WaitingOf(i.Spec) {
+	for waiting := range vm.state.WaitingOf(i.Spec) {
 		if waiting.Reservation == nil && !waiting.IsDurable() {
-			m.setGoal(waiting, core.GoalDecommissioned, "VolumeFound")
+			vm.machine.setGoal(waiting, core.GoalDecommissioned, "VolumeFound")
 			return
 		}
 	}
@@ -138,17 +138,17 @@ func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string
 
 // orphanID returns the ID for an orphaned instance. It prefers the instance ID in the reservation's label. If that ID
 // is in use, it derives an ID from the first volume's ID, or else generates a random ID.
-func (m *Machine) orphanID(r *core.Reservation) core.InstanceID {
+func (vm *volumeManager) orphanID(r *core.Reservation) core.InstanceID {
 	if id, ok := core.InstanceOfReservation(r.ID); ok {
-		if _, taken := m.state.Instance(id); !taken {
+		if _, taken := vm.state.Instance(id); !taken {
 			return id
 		}
 	}
 
 	spec, uuid := r.Volumes[0].Owner()
 	id := core.NewInstanceID(spec, uuid)
-	if _, taken := m.state.Instance(id); taken || id.Spec() != spec {
-		id = core.NewInstanceID(spec, m.newUUID())
+	if _, taken := vm.state.Instance(id); taken || id.Spec() != spec {
+		id = core.NewInstanceID(spec, vm.newUUID())
 	}
 	return id
 }
@@ -161,17 +161,17 @@ func canRestartOrphan(spec core.RunSpec, i *core.Instance) bool {
 }
 
 // logOrphan logs that the volumes of an instance have been orphaned.
-func (m *Machine) logOrphan(i *core.Instance) {
+func (vm *volumeManager) logOrphan(i *core.Instance) {
 	for _, v := range i.Reservation.Volumes {
-		m.log(true, i.Spec, "keeping orphaned volume %s; see GET /v2/volumes", v.ID)
+		vm.log(true, i.Spec, "keeping orphaned volume %s; see GET /v2/volumes", v.ID)
 	}
 }
 
 // asOrphan returns a copy of i with the goal Stopped and the reservation marked as orphaned.
-func (m *Machine) asOrphan(i *core.Instance) *core.Instance {
+func (vm *volumeManager) asOrphan(i *core.Instance) *core.Instance {
 	r := *i.Reservation
-	r.OrphanedAt = m.now
-	if spec, ok := m.state.SpecAt(i.Spec, i.Version); ok {
+	r.OrphanedAt = vm.now
+	if spec, ok := vm.state.SpecAt(i.Spec, i.Version); ok {
 		r.Resources = core.RequestedResources(spec)
 	}
 
@@ -184,89 +184,89 @@ func (m *Machine) asOrphan(i *core.Instance) *core.Instance {
 // inheritReservations handles leftover reservations when a spec is created with the ID of a removed spec. The new spec
 // keeps the reservations that match its definition, and the other reservations are orphaned. A mismatch is possible
 // because validation treats the spec as new and never compares it with the removed spec.
-func (m *Machine) inheritReservations(spec core.RunSpec) {
-	for _, i := range slices.Collect(m.state.InstancesOf(spec.SpecID())) {
+func (vm *volumeManager) inheritReservations(spec core.RunSpec) {
+	for _, i := range slices.Collect(vm.state.InstancesOf(spec.SpecID())) {
 		keepsReservation := i.Reservation != nil && i.Goal != core.GoalDecommissioned && !i.IsOrphaned()
-		if keepsReservation && !offers.FitsOrphan(spec, m.asOrphan(i)) {
-			m.retire(i, core.NoDestroyRequest, "Orphaned")
+		if keepsReservation && !offers.FitsOrphan(spec, vm.asOrphan(i)) {
+			vm.machine.retire(i, core.NoDestroyRequest, "Orphaned")
 		}
 	}
 }
 
 // keepOrphans cancels the expiry of an engine's orphaned volumes, so that only a user can destroy them. It is
 // called when the state may be out of date, because an app may have used the volumes again.
-func (m *Machine) keepOrphans(c *connection) {
-	for _, id := range slices.Sorted(maps.Keys(m.orphaned.volumeCounts)) {
-		i, exists := m.state.Instance(id)
-		if exists && m.connectionOf(i) == c && i.KillReason != core.ReasonUnknownVolume {
+func (vm *volumeManager) keepOrphans(engine core.Engine) {
+	for _, id := range slices.Sorted(maps.Keys(vm.orphaned.volumeCounts)) {
+		i, exists := vm.state.Instance(id)
+		if exists && vm.machine.engineOf(i) == engine && i.KillReason != core.ReasonUnknownVolume {
 			kept := i.Clone()
 			kept.KillReason = core.ReasonUnknownVolume
-			m.putInstance(kept)
-			m.cancelCountdown(timerOrphan, string(id))
+			vm.machine.putInstance(kept)
+			vm.cancelCountdown(timerOrphan, string(id))
 		}
 	}
 }
 
 // onOrphanTimer releases the volumes of an orphaned instance whose retention period has expired.
-func (m *Machine) onOrphanTimer(id core.InstanceID) {
-	i, ok := m.state.Instance(id)
+func (vm *volumeManager) onOrphanTimer(id core.InstanceID) {
+	i, ok := vm.state.Instance(id)
 	if !ok || !i.IsOrphaned() {
 		return
 	}
 
-	m.log(true, i.Spec, "deleting the orphaned volumes of %s because their retention period of %v has expired", id,
-		ms(m.cfg.OrphanRetentionMs))
-	m.retire(i, core.RetentionExpired, "OrphanExpired")
+	vm.log(true, i.Spec, "deleting the orphaned volumes of %s because their retention period of %v has expired", id,
+		ms(vm.cfg.OrphanRetentionMs))
+	vm.machine.retire(i, core.RetentionExpired, "OrphanExpired")
 }
 
 // indexOrphan updates the retention timer and the count of orphaned volumes after an instance has changed. i is nil if
 // the instance was deleted. Retained volumes have no timer and are not counted.
-func (m *Machine) indexOrphan(id core.InstanceID, i *core.Instance) {
-	oldCount := m.orphaned.volumeCounts[id]
+func (vm *volumeManager) indexOrphan(id core.InstanceID, i *core.Instance) {
+	oldCount := vm.orphaned.volumeCounts[id]
 	if i == nil || !i.IsOrphaned() || i.IsRetained() {
 		if oldCount > 0 {
-			m.orphaned.totalVolumes -= oldCount
-			delete(m.orphaned.volumeCounts, id)
-			m.cancelCountdown(timerOrphan, string(id))
+			vm.orphaned.totalVolumes -= oldCount
+			delete(vm.orphaned.volumeCounts, id)
+			vm.cancelCountdown(timerOrphan, string(id))
 		}
 		return
 	}
 
 	newCount := len(i.Reservation.Volumes)
-	m.orphaned.volumeCounts[id] = newCount
-	m.orphaned.totalVolumes += newCount - oldCount
+	vm.orphaned.volumeCounts[id] = newCount
+	vm.orphaned.totalVolumes += newCount - oldCount
 
-	if m.cfg.OrphanRetentionMs > 0 && i.KillReason != core.ReasonUnknownVolume {
-		m.startCountdown(timerOrphan, string(id), m.cfg.OrphanRetentionMs, m.engineOf(i))
+	if vm.cfg.OrphanRetentionMs > 0 && i.KillReason != core.ReasonUnknownVolume {
+		vm.startCountdown(timerOrphan, string(id), vm.cfg.OrphanRetentionMs, vm.machine.engineOf(i))
 	}
 }
 
 // deleteVolume marks an orphaned volume for deletion. The volumes of a reservation are destroyed together once all of
 // them are marked, because no instance could be launched on a partial reservation.
-func (m *Machine) deleteVolume(id uint64, cmd DeleteVolume) {
-	i, ok := m.state.Instance(cmd.Instance)
+func (vm *volumeManager) deleteVolume(id uint64, cmd DeleteVolume) {
+	i, ok := vm.state.Instance(cmd.Instance)
 	switch {
 	case !ok || !i.Reservation.HasVolumeOf([]core.Volume{{ID: cmd.Volume}}):
-		m.reply(id, nil, &core.Error{Kind: core.NotFound, Message: "Volume '" + cmd.Volume + "' does not exist"})
+		vm.reply(id, nil, &core.Error{Kind: core.NotFound, Message: "Volume '" + cmd.Volume + "' does not exist"})
 		return
 	case i.Goal == core.GoalDecommissioned: // already being released
-		m.reply(id, i, nil)
+		vm.reply(id, i, nil)
 		return
 	case !i.IsOrphaned():
-		m.reply(id, nil, VolumeInUse(i, cmd.Volume))
+		vm.reply(id, nil, VolumeInUse(i, cmd.Volume))
 		return
 	}
 
-	if err := CheckNoUnknownUser(&m.state.View, i); err != nil {
-		m.reply(id, nil, err)
+	if err := CheckNoUnknownUser(&vm.state.View, i); err != nil {
+		vm.reply(id, nil, err)
 		return
 	}
 
 	updated := i.WithDeleteRequested(func(v core.Volume) bool { return v.DeleteRequested || v.ID == cmd.Volume })
-	m.putInstance(updated)
-	m.retire(updated, core.VolumeDeleted, "VolumeDeleted")
-	updated, _ = m.state.Instance(updated.ID)
-	m.reply(id, updated, nil)
+	vm.machine.putInstance(updated)
+	vm.machine.retire(updated, core.VolumeDeleted, "VolumeDeleted")
+	updated, _ = vm.state.Instance(updated.ID)
+	vm.reply(id, updated, nil)
 }
 
 // CheckNoUnknownUser returns a Conflict error if an unknown task may be using the volumes of an instance. A task whose kill
@@ -291,39 +291,38 @@ func VolumeInUse(i *core.Instance, volume string) error {
 
 // startVolumeSearch starts a search for orphaned volumes. During the next volumeSearchMs, offers are requested for
 // every role that can hold reservations.
-func (m *Machine) startVolumeSearch() {
-	maps.DeleteFunc(m.reservations.emptySince, func(_ string, since core.Timestamp) bool {
-		return m.now >= since+emptyReservationTTLMs
+func (vm *volumeManager) startVolumeSearch() {
+	maps.DeleteFunc(vm.reservations.emptySince, func(_ string, since core.Timestamp) bool {
+		return vm.now >= since+emptyReservationTTLMs
 	})
 
-	canReserve := func(c *connection) bool { return c.matchConfig.Principal != "" }
-	if !slices.ContainsFunc(m.connections, canReserve) {
+	if !vm.machine.canReserve() {
 		return
 	}
 
-	m.orphaned.searchUntil = m.now + volumeSearchMs
-	m.timers.setIfEarlier(timerRevive, "", m.orphaned.searchUntil)
+	vm.orphaned.searchUntil = vm.now + volumeSearchMs
+	vm.timers.setIfEarlier(timerRevive, "", vm.orphaned.searchUntil)
 }
 
 // isSearchingVolumes reports whether offers for a role are needed to discover orphaned volumes. The role "*" cannot
 // hold reservations.
-func (m *Machine) isSearchingVolumes(role string) bool {
-	return m.now < m.orphaned.searchUntil && role != "*"
+func (vm *volumeManager) isSearchingVolumes(role string) bool {
+	return vm.now < vm.orphaned.searchUntil && role != "*"
 }
 
 // isEmptyReservation reports whether an unowned reservation has been offered without volumes for long enough to be
 // released.
-func (m *Machine) isEmptyReservation(o *offers.Offer, reservation string) bool {
+func (vm *volumeManager) isEmptyReservation(o *offers.Offer, reservation string) bool {
 	key := o.Agent.ID + "/" + reservation
-	since, seen := m.reservations.emptySince[key]
+	since, seen := vm.reservations.emptySince[key]
 	if !seen {
-		m.reservations.emptySince[key] = o.ReceivedAt
+		vm.reservations.emptySince[key] = o.ReceivedAt
 		return false
 	}
 
 	if o.ReceivedAt < since+emptyReservationGraceMs {
 		return false
 	}
-	delete(m.reservations.emptySince, key)
+	delete(vm.reservations.emptySince, key)
 	return true
 }
