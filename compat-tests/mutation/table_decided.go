@@ -82,7 +82,7 @@ var decided = []mutation{
 	{"keep one version too few", "behaviour 1.9", "leader/machine/version_gc.go",
 		"b.state.RootCount() > b.cfg.MaxVersions && b.batchLimit.HasCapacity()", "b.state.RootCount() >= b.cfg.MaxVersions && b.batchLimit.HasCapacity()", []string{machine}},
 	{"forget what was healthy at a failover", "D-45 R7", "leader/machine/health.go",
-		"\t\tm.seedHealth(i, alive)\n", "\t\t_ = alive\n", []string{machine, simulation}},
+		"\t\th.seedHealth(i, alive)\n", "\t\t_ = alive\n", []string{machine, simulation}},
 	{"let an upgrade's surplus go without regard to what was named", "D-08", "deployments/restart.go",
 		"newVictims.add(rankCandidate(v, i, killRequested, nil))", "newVictims.add(rankCandidate(v, i, nil, nil))", []string{plans}},
 	{"take the unready for the unhealthy", "D-08 R7", "deployments/scale.go",

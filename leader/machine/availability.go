@@ -1,24 +1,17 @@
 package machine
 
-import (
-	"stadion/core"
-	"stadion/leader/observed"
-)
-
-func (s *shared) availabilityOf(i *core.Instance) core.Availability {
-	return observed.AvailabilityOf(&s.state.View, i)
-}
+import "stadion/core"
 
 // recordAvailability must follow every input that can change the availability of a running instance with checks. It
 // publishes the change, and stores that the instance was available if it no longer is. The argument before is the
 // availability before the input.
-func (m *Machine) recordAvailability(id core.InstanceID, before core.Availability) {
-	i, exists := m.state.Instance(id)
+func (h *healthChecker) recordAvailability(id core.InstanceID, before core.Availability) {
+	i, exists := h.state.Instance(id)
 	if !exists || i.Condition != core.Running {
 		return
 	}
 
-	after := m.availabilityOf(i)
+	after := h.availabilityOf(i)
 	if after == before {
 		return
 	}
@@ -28,10 +21,10 @@ func (m *Machine) recordAvailability(id core.InstanceID, before core.Availabilit
 		after = core.Lapsed
 		i = i.Clone()
 		i.WasAvailable = true
-		m.putInstance(i)
+		h.machine.putInstance(i)
 	}
 
-	m.publish(core.EventInstanceAvailability, i.Spec, core.AvailabilityChanged{
+	h.publish(core.EventInstanceAvailability, i.Spec, core.AvailabilityChanged{
 		AppID:        i.Spec,
 		InstanceID:   i.ID,
 		TaskID:       i.Tasks[0].ID,

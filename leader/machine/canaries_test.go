@@ -33,7 +33,7 @@ func (r *rig) converge(agent string, specs ...core.PathID) {
 func (r *rig) runningCommands(spec core.PathID) string {
 	counts := map[string]int{}
 	for i := range r.m.state.InstancesOf(spec) {
-		if app, ok := r.m.appFor(i); ok && i.Goal == core.GoalRunning && i.Condition == core.Running {
+		if app, ok := r.m.health.appFor(i); ok && i.Goal == core.GoalRunning && i.Condition == core.Running {
 			counts[*app.Cmd]++
 		}
 	}

@@ -137,10 +137,6 @@ func (m *Machine) markResponding(i *core.Instance, k probeKey) {
 
 // trackCheck records the result of a health check that the server ran.
 func (m *Machine) trackCheck(i *core.Instance, k probeKey, outcome ProbeOutcome) {
-	if !m.activeProbes[k] {
-		return
-	}
-
 	c := m.connectionOf(i)
 	if outcome != ProbeUnanswered {
 		c.checks.lastResponse = m.now

@@ -373,7 +373,7 @@ func (m *Machine) beginStep(d *core.Deployment, n int) {
 	delete(m.deploys.completedActions, d.ID)
 
 	m.publishDeployment("deployment_info", &updated, stepEventBody(&updated))
-	m.publishCheckEvents(&updated)
+	m.health.publishCheckEvents(&updated)
 
 	for _, a := range updated.CurrentActions() {
 		if a.Kind == core.ActionRestart {

@@ -12,6 +12,46 @@ import (
 
 const firstProbeMs = 5000 // maximum delay before the first health probe, as in Marathon
 
+// machineForHealth lists the methods of Machine that the healthChecker uses.
+type machineForHealth interface {
+	// specFor returns the definition that an instance runs.
+	specFor(i *core.Instance) (core.RunSpec, bool)
+	// putInstance stores an instance.
+	putInstance(i *core.Instance)
+	// markDirty queues a spec for reconciliation.
+	markDirty(spec core.PathID)
+	// killToRestart kills the tasks of an instance, which is then relaunched.
+	killToRestart(i *core.Instance, reason string)
+	// killQueueOf returns the queue from which the kill of an instance is sent.
+	killQueueOf(i *core.Instance) *killQueue
+	// isConnected reports whether the scheduler is subscribed to an engine.
+	isConnected(e core.Engine) bool
+
+	// The remaining methods distinguish failing tasks from an outage of the leader's network (check_outage.go).
+
+	// markResponding starts tracking a check on the assumption that it gets responses.
+	markResponding(i *core.Instance, k probeKey)
+	// trackCheck records the result of an active probe.
+	trackCheck(i *core.Instance, k probeKey, outcome ProbeOutcome)
+	// untrackCheck stops tracking a check.
+	untrackCheck(k probeKey)
+	// canKillUnhealthy reports whether an instance may be killed now that one of its checks has failed too often.
+	canKillUnhealthy(i *core.Instance, k probeKey, hc core.HealthCheck, outcome ProbeOutcome) bool
+}
+
+// healthChecker starts and stops the probes of health checks and readiness checks (readiness.go), records their results,
+// and kills the instances that fail too often.
+type healthChecker struct {
+	*shared
+	machine machineForHealth
+
+	activeProbes map[probeKey]bool // the probes that the server is running
+}
+
+func newHealthChecker(s *shared, machine machineForHealth) *healthChecker {
+	return &healthChecker{shared: s, machine: machine, activeProbes: make(map[probeKey]bool)}
+}
+
 // probeKey identifies a running probe.
 type probeKey struct {
 	instance  core.InstanceID
@@ -20,8 +60,8 @@ type probeKey struct {
 }
 
 // appFor returns the definition that an instance runs. It returns false for a pod or an unknown spec.
-func (m *Machine) appFor(i *core.Instance) (*core.App, bool) {
-	s, ok := m.specFor(i)
+func (h *healthChecker) appFor(i *core.Instance) (*core.App, bool) {
+	s, ok := h.machine.specFor(i)
 	if !ok {
 		return nil, false
 	}
@@ -51,46 +91,46 @@ func HealthProbe(app *core.App, i *core.Instance, n int) Probe {
 }
 
 // startProbes starts the health and readiness checks that the server runs against a running instance.
-func (m *Machine) startProbes(i *core.Instance) {
-	app, ok := m.appFor(i)
+func (h *healthChecker) startProbes(i *core.Instance) {
+	app, ok := h.appFor(i)
 	if !ok {
 		return
 	}
 
-	if len(app.HealthChecks) > 0 && m.state.Health(i.ID) == nil {
-		m.state.PutHealth(i.ID, &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))})
+	if len(app.HealthChecks) > 0 && h.state.Health(i.ID) == nil {
+		h.state.PutHealth(i.ID, &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))})
 	}
 
 	for n, hc := range app.HealthChecks {
 		key := probeKey{instance: i.ID, check: n}
-		if !hc.IsRunByServer() || m.activeProbes[key] {
+		if !hc.IsRunByServer() || h.activeProbes[key] {
 			continue
 		}
 
 		p := HealthProbe(app, i, n)
-		p.InitialDelayMs = m.firstProbeDelayMs(i, p.IntervalMs)
-		m.activeProbes[key] = true
-		if _, checked := m.state.LastAlive(i.ID); checked {
+		p.InitialDelayMs = h.firstProbeDelayMs(i, p.IntervalMs)
+		h.activeProbes[key] = true
+		if _, checked := h.state.LastAlive(i.ID); checked {
 			// Assume that the check got responses under the previous leader. Only such checks are tracked, so a leader
 			// that cannot reach any task would otherwise never detect the outage.
-			m.markResponding(i, key)
+			h.machine.markResponding(i, key)
 		}
-		m.batch.Probes = append(m.batch.Probes, p)
+		h.batch.Probes = append(h.batch.Probes, p)
 	}
 
-	m.startReadinessProbes(i, app)
+	h.startReadinessProbes(i, app)
 }
 
 // firstProbeDelayMs returns the delay before the first probe of a health check with the given interval.
-func (m *Machine) firstProbeDelayMs(i *core.Instance, intervalMs int64) int64 {
-	wasAlreadyRunning := m.now.Sub(i.ActiveSince) > ms(intervalMs)
+func (h *healthChecker) firstProbeDelayMs(i *core.Instance, intervalMs int64) int64 {
+	wasAlreadyRunning := h.now.Sub(i.ActiveSince) > ms(intervalMs)
 	if !wasAlreadyRunning || intervalMs <= 0 {
 		return min(intervalMs, firstProbeMs)
 	}
 
 	// For an instance that was already running, as after a failover, spread the first probes over the interval.
-	delay := m.random.Int64N(intervalMs)
-	if m.availabilityOf(i) == core.Unproven { // The instance cannot serve before this probe.
+	delay := h.random.Int64N(intervalMs)
+	if h.availabilityOf(i) == core.Unproven { // The instance cannot serve before this probe.
 		return delay % firstProbeMs
 	}
 	return delay
@@ -98,74 +138,74 @@ func (m *Machine) firstProbeDelayMs(i *core.Instance, intervalMs int64) int64 {
 
 // retargetProbes restarts the probes of an instance whose IP address has changed. This is needed because an agent may
 // report the address only after the task has started running.
-func (m *Machine) retargetProbes(i *core.Instance) {
-	app, ok := m.appFor(i)
+func (h *healthChecker) retargetProbes(i *core.Instance) {
+	app, ok := h.appFor(i)
 	if !ok {
 		return
 	}
 
 	for n := range app.HealthChecks {
-		delete(m.activeProbes, probeKey{instance: i.ID, check: n})
+		delete(h.activeProbes, probeKey{instance: i.ID, check: n})
 	}
 	for n := range app.ReadinessChecks {
-		delete(m.activeProbes, probeKey{instance: i.ID, check: n, readiness: true})
+		delete(h.activeProbes, probeKey{instance: i.ID, check: n, readiness: true})
 	}
 
-	m.startProbes(i)
+	h.startProbes(i)
 }
 
 // probeNow runs the health and readiness checks of an instance at once, unless they have already passed. It is called
 // when the engine reports that the instance is serving, so that a deployment does not wait for the next interval.
-func (m *Machine) probeNow(i *core.Instance) {
+func (h *healthChecker) probeNow(i *core.Instance) {
 	if i.Condition != core.Running {
 		return
 	}
-	if hasPassed := m.state.Health(i.ID).Aggregate() == core.Healthy && !m.isAwaitingReadiness(i); hasPassed {
+	if hasPassed := h.state.Health(i.ID).Aggregate() == core.Healthy && !h.isAwaitingReadiness(i); hasPassed {
 		return
 	}
 
-	first := len(m.batch.Probes)
-	m.retargetProbes(i)
-	for n := range m.batch.Probes[first:] {
-		m.batch.Probes[first+n].InitialDelayMs = 0
+	first := len(h.batch.Probes)
+	h.retargetProbes(i)
+	for n := range h.batch.Probes[first:] {
+		h.batch.Probes[first+n].InitialDelayMs = 0
 	}
 }
 
 // isAwaitingReadiness reports whether a readiness probe of the instance is active.
-func (m *Machine) isAwaitingReadiness(i *core.Instance) bool {
-	return m.activeProbes[probeKey{instance: i.ID, readiness: true}]
+func (h *healthChecker) isAwaitingReadiness(i *core.Instance) bool {
+	return h.activeProbes[probeKey{instance: i.ID, readiness: true}]
 }
 
 // restoreHealth restores the health that an instance had in the previous term or before it became unreachable.
 // Otherwise, an upgrade would treat the instance as unhealthy and kill it first.
-func (m *Machine) restoreHealth(i *core.Instance) {
-	if alive, known := m.state.LastAlive(i.ID); known {
-		m.seedHealth(i, alive)
+func (h *healthChecker) restoreHealth(i *core.Instance) {
+	if alive, known := h.state.LastAlive(i.ID); known {
+		h.seedHealth(i, alive)
 	}
-	m.seedExecutorHealth(i)
+	h.seedExecutorHealth(i)
 }
 
 // stopProbes stops all probes of an instance. The last results stay visible while its task is being killed or is
 // unreachable.
-func (m *Machine) stopProbes(i *core.Instance) {
-	app, ok := m.appFor(i)
+func (h *healthChecker) stopProbes(i *core.Instance) {
+	app, ok := h.appFor(i)
 	if !ok {
 		return
 	}
 
 	for n := range app.HealthChecks {
-		m.stopProbe(probeKey{instance: i.ID, check: n})
+		h.stopProbe(probeKey{instance: i.ID, check: n})
 	}
 	for n := range app.ReadinessChecks {
-		m.stopProbe(probeKey{instance: i.ID, check: n, readiness: true})
+		h.stopProbe(probeKey{instance: i.ID, check: n, readiness: true})
 	}
 }
 
 // dropPassedChecks removes the successful health check results of a terminated task, so that load balancers do not
 // consider the task alive. Failed results are kept until the next launch.
-func (m *Machine) dropPassedChecks(i *core.Instance) {
-	m.state.DropLastAlive(i.ID)
-	old := m.state.Health(i.ID)
+func (h *healthChecker) dropPassedChecks(i *core.Instance) {
+	h.state.DropLastAlive(i.ID)
+	old := h.state.Health(i.ID)
 	if old == nil {
 		return
 	}
@@ -176,21 +216,21 @@ func (m *Machine) dropPassedChecks(i *core.Instance) {
 			failed.Results[n] = r
 		}
 	}
-	m.state.PutHealth(i.ID, failed)
+	h.state.PutHealth(i.ID, failed)
 }
 
-func (m *Machine) stopProbe(k probeKey) {
-	if m.activeProbes[k] {
-		delete(m.activeProbes, k)
-		m.untrackCheck(k)
-		m.batch.Probes = append(m.batch.Probes, Probe{Stop: true, Readiness: k.readiness, Instance: k.instance, Check: k.check})
+func (h *healthChecker) stopProbe(k probeKey) {
+	if h.activeProbes[k] {
+		delete(h.activeProbes, k)
+		h.machine.untrackCheck(k)
+		h.batch.Probes = append(h.batch.Probes, Probe{Stop: true, Readiness: k.readiness, Instance: k.instance, Check: k.check})
 	}
 }
 
 // seedHealth initializes an instance's health results with its last known health, for example from the previous term.
 // The next probe replaces these results.
-func (m *Machine) seedHealth(i *core.Instance, alive bool) {
-	app, ok := m.appFor(i)
+func (h *healthChecker) seedHealth(i *core.Instance, alive bool) {
+	app, ok := h.appFor(i)
 	if !ok || len(app.HealthChecks) == 0 || i.Condition != core.Running {
 		return
 	}
@@ -199,13 +239,13 @@ func (m *Machine) seedHealth(i *core.Instance, alive bool) {
 	for n := range results.Results {
 		results.Results[n] = state.HealthResult{Reported: true, Alive: alive}
 	}
-	m.state.PutHealth(i.ID, results)
+	h.state.PutHealth(i.ID, results)
 }
 
 // seedExecutorHealth restores the results of the executor's health checks from the task's last status. The executor
 // reports only changes, so a new leader would otherwise have no results until the health changes.
-func (m *Machine) seedExecutorHealth(i *core.Instance) {
-	app, ok := m.appFor(i)
+func (h *healthChecker) seedExecutorHealth(i *core.Instance) {
+	app, ok := h.appFor(i)
 	if !ok || len(app.HealthChecks) == 0 {
 		return
 	}
@@ -215,7 +255,7 @@ func (m *Machine) seedExecutorHealth(i *core.Instance) {
 	}
 
 	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks)), Seeded: true}
-	if old := m.state.Health(i.ID); old != nil {
+	if old := h.state.Health(i.ID); old != nil {
 		copy(results.Results, old.Results)
 	}
 	for n, hc := range app.HealthChecks {
@@ -223,68 +263,68 @@ func (m *Machine) seedExecutorHealth(i *core.Instance) {
 			results.Results[n] = state.HealthResult{Reported: true, Alive: status.Healthy == core.Healthy}
 		}
 	}
-	m.state.PutHealth(i.ID, results)
+	h.state.PutHealth(i.ID, results)
 }
 
 // handleHealthReport records the result of a probe. It ignores a result that arrives after the task has stopped
 // running.
-func (m *Machine) handleHealthReport(r HealthReport) {
-	i, ok := m.state.Instance(r.Instance)
+func (h *healthChecker) handleHealthReport(r HealthReport) {
+	i, ok := h.state.Instance(r.Instance)
 	if !ok || i.Condition != core.Running || i.Tasks[0].ID != r.Task {
 		return
 	}
-	app, ok := m.appFor(i)
+	app, ok := h.appFor(i)
 	if !ok || r.Check >= len(app.HealthChecks) {
 		return
 	}
 
-	if r.Check == 0 && m.passesEngineCheck(i) {
+	if r.Check == 0 && h.passesEngineCheck(i) {
 		r.Outcome = ProbeHealthy
-		m.untrackCheck(probeKey{instance: i.ID}) // The result says nothing about the leader's network.
-	} else {
-		m.trackCheck(i, probeKey{instance: i.ID, check: r.Check}, r.Outcome)
+		h.machine.untrackCheck(probeKey{instance: i.ID}) // The result says nothing about the leader's network.
+	} else if key := (probeKey{instance: i.ID, check: r.Check}); h.activeProbes[key] {
+		h.machine.trackCheck(i, key, r.Outcome)
 	}
 
-	before := m.availabilityOf(i)
-	m.recordHealthResult(i, app, r.Check, r.Outcome, r.Cause)
-	m.recordAvailability(i.ID, before)
+	before := h.availabilityOf(i)
+	h.recordHealthResult(i, app, r.Check, r.Outcome, r.Cause)
+	h.recordAvailability(i.ID, before)
 }
 
 // passesEngineCheck reports whether the engine runs a copy of the instance's first health check, and that copy passes. It
 // then overrides the server's probe, which a network policy or a service mesh may block. During a move it does not, because
 // the server's probe is the only evidence that callers outside the new engine can reach the instance.
-func (m *Machine) passesEngineCheck(i *core.Instance) bool {
+func (h *healthChecker) passesEngineCheck(i *core.Instance) bool {
 	if i.Agent.Engine == core.Mesos {
 		return false
 	}
 	isPassing := i.Healthy == core.Healthy && i.NotReadyStatus() == nil
-	if !isPassing || !m.connectionOf(i).connected {
+	if !isPassing || !h.machine.isConnected(i.Agent.Engine) {
 		return false
 	}
 
-	d, isDeploying := m.state.DeploymentOf(i.Spec)
+	d, isDeploying := h.state.DeploymentOf(i.Spec)
 	if isDeploying && d.IsMove() && i.Version >= d.Version {
 		return false
 	}
 
-	app, isApp := m.appFor(i)
+	app, isApp := h.appFor(i)
 	return isApp && app.HasHealthChecks() &&
-		!slices.ContainsFunc(app.HealthChecks, func(h core.HealthCheck) bool { return !h.IsRunByServer() })
+		!slices.ContainsFunc(app.HealthChecks, func(hc core.HealthCheck) bool { return !hc.IsRunByServer() })
 }
 
 // recordEngineCheck records a success of the engine's copy of a health check, without waiting for the server's probe.
-func (m *Machine) recordEngineCheck(i *core.Instance) {
-	if m.passesEngineCheck(i) {
-		app, _ := m.appFor(i)
-		m.recordHealthResult(i, app, 0, ProbeHealthy, "")
+func (h *healthChecker) recordEngineCheck(i *core.Instance) {
+	if h.passesEngineCheck(i) {
+		app, _ := h.appFor(i)
+		h.recordHealthResult(i, app, 0, ProbeHealthy, "")
 	}
 }
 
 // recordHealthResult records the result of one health check, publishes the resulting events, and kills the instance if
 // the check has failed too often.
-func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int, outcome ProbeOutcome, cause string) {
+func (h *healthChecker) recordHealthResult(i *core.Instance, app *core.App, check int, outcome ProbeOutcome, cause string) {
 	hc := app.HealthChecks[check]
-	old := m.state.Health(i.ID)
+	old := h.state.Health(i.ID)
 	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))}
 	if old != nil {
 		copy(results.Results, old.Results)
@@ -299,11 +339,11 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 
 	// The grace period ends with the first success, which may have happened in the previous term.
 	hasPassedBefore := result.FirstSuccess != 0 || (results.Seeded && previous.Alive)
-	isInGracePeriod := !hasPassedBefore && m.now < i.ActiveSince.Add(ms(int64(hc.GracePeriodSeconds)*1000))
+	isInGracePeriod := !hasPassedBefore && h.now < i.ActiveSince.Add(ms(int64(hc.GracePeriodSeconds)*1000))
 	healthy := outcome == ProbeHealthy
 	switch {
 	case healthy:
-		result = withSuccess(result, m.now)
+		result = withSuccess(result, h.now)
 	case outcome == ProbeIgnored || isInGracePeriod:
 		addsNothing := outcome == ProbeIgnored || previous.GraceCause == cause
 		if previous.Reported && addsNothing {
@@ -312,33 +352,33 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 		result = previous // As in Marathon, a first result that is ignored still creates a record, which is empty and not alive.
 		result.GraceCause = cause
 	default:
-		m.publish("failed_health_check_event", i.Spec, core.HealthCheckFailed{AppID: i.Spec, TaskID: i.ID, HealthCheck: hc})
-		result = withFailure(result, m.now, cause)
+		h.publish("failed_health_check_event", i.Spec, core.HealthCheckFailed{AppID: i.Spec, TaskID: i.ID, HealthCheck: hc})
+		result = withFailure(result, h.now, cause)
 	}
 	result.Reported = true
 	result.ByEngine = !hc.IsRunByServer()
 
 	results.Results[check] = result
-	m.state.PutHealth(i.ID, results)
+	h.state.PutHealth(i.ID, results)
 	if healthy && hc.IsRunByServer() {
-		m.trackHealthyTime(i, app, check, previous, result)
+		h.trackHealthyTime(i, app, check, previous, result)
 	}
 
 	if previous.Alive != result.Alive {
-		m.publish("health_status_changed_event", i.Spec,
+		h.publish("health_status_changed_event", i.Spec,
 			core.HealthStatusChanged{AppID: i.Spec, InstanceID: i.ID, Version: i.Version, Alive: result.Alive})
 	}
 	if health := results.Aggregate(); health != old.Aggregate() {
 		if health == core.Healthy && previous.FirstSuccess == 0 && !results.Seeded {
-			m.measure(TaskHealthy, i.ActiveSince)
+			h.measure(TaskHealthy, i.ActiveSince)
 		}
-		m.publish("instance_health_changed_event", i.Spec,
+		h.publish("instance_health_changed_event", i.Spec,
 			core.InstanceHealthChanged{InstanceID: i.ID, RunSpecID: i.Spec, Healthy: health.Ptr(), RunSpecVersion: i.Version})
-		m.markDirty(i.Spec)
+		h.machine.markDirty(i.Spec)
 	}
 
 	if slices.ContainsFunc(app.HealthChecks, core.HealthCheck.IsRunByServer) {
-		m.state.SetLastAlive(i.ID, results.Aggregate() == core.Healthy)
+		h.state.SetLastAlive(i.ID, results.Aggregate() == core.Healthy)
 	}
 
 	// The executor kills a task that fails one of its own checks.
@@ -346,8 +386,9 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 		return
 	}
 	hasFailedTooOften := hc.MaxConsecutiveFailures > 0 && result.ConsecutiveFailures > hc.MaxConsecutiveFailures
-	if hasFailedTooOften && !m.isFirstCheckInterval(hc) && m.canKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc, outcome) {
-		m.killUnhealthy(i, cmp.Or(previous.LastFailureCause, cause))
+	key := probeKey{instance: i.ID, check: check}
+	if hasFailedTooOften && !h.isFirstCheckInterval(hc) && h.machine.canKillUnhealthy(i, key, hc, outcome) {
+		h.killUnhealthy(i, cmp.Or(previous.LastFailureCause, cause))
 	}
 }
 
@@ -373,16 +414,44 @@ func withFailure(r state.HealthResult, now core.Timestamp, cause string) state.H
 	return r
 }
 
+// trackHealthyTime handles a successful probe of an instance that may be in its minimum healthy time. If the next regular
+// probe would come after the end of that time, it is moved forward, so that a long interval does not delay the release.
+func (h *healthChecker) trackHealthyTime(i *core.Instance, app *core.App, check int, before, after state.HealthResult) {
+	r := h.state.Release(i.Spec)
+	target, _ := h.state.Spec(i.Spec)
+	if r == nil || !target.SpecVersionInfo().IsUpToDate(i.Version) {
+		return
+	}
+
+	requiredMs := 1000 * core.Timestamp(r.Policy.HealthySeconds)
+	if before.PassedForMs() >= requiredMs {
+		return
+	}
+
+	remainingMs := int64(requiredMs - after.PassedForMs())
+	switch {
+	case remainingMs <= 0:
+		h.machine.markDirty(i.Spec)
+	case remainingMs < 1000*int64(app.HealthChecks[check].IntervalSeconds):
+		first := len(h.batch.Probes)
+		delete(h.activeProbes, probeKey{instance: i.ID, check: check})
+		h.startProbes(i)
+		for n := range h.batch.Probes[first:] {
+			h.batch.Probes[first+n].InitialDelayMs = remainingMs
+		}
+	}
+}
+
 // isFirstCheckInterval reports whether less than one interval of the check has passed since this server became the
 // leader. No instance is killed for failed checks in that period, because the failures may be caused by a problem of
 // the new leader.
-func (m *Machine) isFirstCheckInterval(hc core.HealthCheck) bool {
-	return m.now < m.termStartedAt.Add(ms(int64(hc.IntervalSeconds)*1000))
+func (h *healthChecker) isFirstCheckInterval(hc core.HealthCheck) bool {
+	return h.now < h.termStartedAt.Add(ms(int64(hc.IntervalSeconds)*1000))
 }
 
 // killUnhealthy kills an instance whose health check has failed too often. The instance is then relaunched.
-func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
-	if i.IsInherited || m.killQueueOf(i).isPending(i.ID) { // The check of an inherited instance may be outdated.
+func (h *healthChecker) killUnhealthy(i *core.Instance, cause string) {
+	if i.IsInherited || h.machine.killQueueOf(i).isPending(i.ID) { // The check of an inherited instance may be outdated.
 		return
 	}
 
@@ -394,7 +463,7 @@ func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
 		Message:   "Task was killed since health check failed. Reason: " + cause,
 		State:     core.TaskKilled,
 		TaskID:    task,
-		Timestamp: m.now,
+		Timestamp: h.now,
 		Version:   i.Version,
 	}
 	if i.Agent != nil {
@@ -402,14 +471,14 @@ func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
 		failure.Host, failure.SlaveID = i.Agent.Host, i.Agent.ID
 	}
 
-	m.publish("unhealthy_instance_kill_event", i.Spec, event)
-	m.state.PutFailure(failure)
-	m.killToRestart(i, core.KilledUnhealthy)
+	h.publish("unhealthy_instance_kill_event", i.Spec, event)
+	h.state.PutFailure(failure)
+	h.machine.killToRestart(i, core.KilledUnhealthy)
 }
 
 // recordExecutorHealth records the result of the executor's health checks from a status update, if the result has
 // changed.
-func (m *Machine) recordExecutorHealth(old, updated *core.Instance, taskIndex int, u offers.StatusUpdate) {
+func (h *healthChecker) recordExecutorHealth(old, updated *core.Instance, taskIndex int, u offers.StatusUpdate) {
 	if u.Healthy == core.HealthUnknown || updated.Condition != core.Running {
 		return
 	}
@@ -417,7 +486,7 @@ func (m *Machine) recordExecutorHealth(old, updated *core.Instance, taskIndex in
 		return
 	}
 
-	app, ok := m.appFor(updated)
+	app, ok := h.appFor(updated)
 	if !ok { // pods have no health results
 		return
 	}
@@ -428,30 +497,30 @@ func (m *Machine) recordExecutorHealth(old, updated *core.Instance, taskIndex in
 	}
 	for n, hc := range app.HealthChecks {
 		if !hc.IsRunByServer() {
-			m.recordHealthResult(updated, app, n, outcome, u.Message)
+			h.recordHealthResult(updated, app, n, outcome, u.Message)
 		}
 	}
 }
 
 // publishCheckEvents publishes add_health_check_event for the versions that the current step introduces, and
 // remove_health_check_event for the apps that it stops.
-func (m *Machine) publishCheckEvents(d *core.Deployment) {
+func (h *healthChecker) publishCheckEvents(d *core.Deployment) {
 	for _, a := range d.CurrentActions() {
 		if a.Kind == core.ActionStop {
-			m.publishRemovedChecks(a.Spec)
+			h.publishRemovedChecks(a.Spec)
 			continue
 		}
 		if hasEarlierAction(d, a.Spec) {
 			continue
 		}
 
-		s, ok := m.state.SpecAt(a.Spec, a.Version)
+		s, ok := h.state.SpecAt(a.Spec, a.Version)
 		if !ok {
 			continue
 		}
 		if app, ok := s.(*core.App); ok {
 			for _, hc := range app.HealthChecks {
-				m.publish("add_health_check_event", a.Spec,
+				h.publish("add_health_check_event", a.Spec,
 					core.HealthCheckAdded{AppID: a.Spec, HealthCheck: hc, Version: a.Version})
 			}
 		}
@@ -461,18 +530,18 @@ func (m *Machine) publishCheckEvents(d *core.Deployment) {
 // publishRemovedChecks publishes remove_health_check_event for a removed app, once per check and version. It includes
 // the versions whose checks Marathon would still be running. These are the newest version, the versions that have
 // instances, and the versions that were replaced since the last periodic task reconciliation.
-func (m *Machine) publishRemovedChecks(id core.PathID) {
-	versions := m.state.SpecVersions(id)
+func (h *healthChecker) publishRemovedChecks(id core.PathID) {
+	versions := h.state.SpecVersions(id)
 	if !slices.ContainsFunc(versions, core.RunSpec.HasHealthChecks) {
 		return
 	}
 
 	inUse := make(map[core.Timestamp]bool)
-	for i := range m.state.InstancesOf(id) {
+	for i := range h.state.InstancesOf(id) {
 		inUse[i.Version] = true
 	}
 
-	reconciledAt := max(m.termStartedAt, m.now.Add(-ms(m.cfg.ReconcileIntervalMs)))
+	reconciledAt := max(h.termStartedAt, h.now.Add(-ms(h.cfg.ReconcileIntervalMs)))
 	for n, spec := range versions {
 		app, isApp := spec.(*core.App)
 		if !isApp {
@@ -482,7 +551,7 @@ func (m *Machine) publishRemovedChecks(id core.PathID) {
 		wasReplacedRecently := !isNewest && versions[n+1].SpecVersion() > reconciledAt
 		if isNewest || wasReplacedRecently || inUse[app.Version] {
 			for range app.HealthChecks {
-				m.publish("remove_health_check_event", id, core.HealthCheckRemoved{AppID: id})
+				h.publish("remove_health_check_event", id, core.HealthCheckRemoved{AppID: id})
 			}
 		}
 	}

@@ -133,7 +133,7 @@ func TestEarlyCrashOfDaemonReachesOneAgent(t *testing.T) {
 			t.Fatalf("v1 runs on %v, want at least two agents", hosts)
 		}
 		for _, i := range slices.Collect(c.m.state.InstancesOf(shipper)) {
-			app, _ := c.m.appFor(i)
+			app, _ := c.m.health.appFor(i)
 			if *app.Cmd == "v2" && i.Condition == core.Running && c.now.Sub(i.ActiveSince) >= 8*time.Second {
 				c.report(i.ID, "TASK_FAILED")
 			}

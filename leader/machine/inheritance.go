@@ -289,7 +289,7 @@ func canInherit(i *core.Instance, spec core.RunSpec, l *runningLaunch) bool {
 
 // storeLaunch replaces the tasks of an instance with a running launch. They count as staging until they are reconciled.
 func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSpec, l *runningLaunch, isInherited bool) {
-	m.stopProbes(old)
+	m.health.stopProbes(old)
 	m.clearKill(old.ID)
 	m.state.PutHealth(old.ID, nil)
 	m.state.DropLastAlive(old.ID)

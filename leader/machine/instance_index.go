@@ -163,7 +163,7 @@ func (m *Machine) expunge(i *core.Instance) {
 		m.recordEndedInstance(i)
 	}
 
-	m.stopProbes(i)
+	m.health.stopProbes(i)
 	m.state.RemoveInstance(i.ID)
 	delete(m.stranded.ids, i.ID)
 

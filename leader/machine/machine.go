@@ -21,6 +21,7 @@ type Machine struct {
 	heldKills *killHolder       // postpones kills until the instances receive no traffic
 	budget    *budgetKeeper     // limits the size of the state
 	volumes   *volumeManager    // tracks reservations and persistent volumes
+	health    *healthChecker    // runs health checks and readiness checks
 
 	connections []*connection // one for each engine
 
@@ -32,7 +33,6 @@ type Machine struct {
 	limiter            replacementLimiter   // replacement_limit.go
 	stranded           strandedInstances    // disabled_engine.go
 	eventPool          eventPool            // instance_index.go
-	activeProbes       map[probeKey]bool    // health.go: health and readiness checks that are running
 	heirs              map[core.PathID]bool // inheritance.go: specs that may have inherited instances
 	pendingWipes       []pendingWipe        // kills.go: replies that wait for instances to terminate
 	unfinishedRequests []Request            // jobs.go: deletions of jobs that continue in the next batch
@@ -46,7 +46,6 @@ func New(cfg Config, loaded *state.State) *Machine {
 		shared:        newShared(cfg, loaded),
 		specs:         newSpecWork(),
 		deploys:       newDeploymentProgress(),
-		activeProbes:  make(map[probeKey]bool),
 		heirs:         make(map[core.PathID]bool),
 		loggedTaskIDs: make(map[core.TaskID]bool),
 	}
@@ -69,6 +68,7 @@ func New(cfg Config, loaded *state.State) *Machine {
 	m.bindings = newBindingTracker(&m.shared, m)
 	m.heldKills = newKillHolder(&m.shared, m)
 	m.volumes = newVolumeManager(&m.shared, m)
+	m.health = newHealthChecker(&m.shared, m)
 
 	m.initCompatVersion()
 	loaded.WatchServicePorts(max(1, cfg.Plan.PortMin))
@@ -107,9 +107,9 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 	case SecretReport:
 		m.handleSecretReport(e)
 	case HealthReport:
-		m.handleHealthReport(e)
+		m.health.handleHealthReport(e)
 	case ReadinessReport:
-		m.handleReadinessReport(e)
+		m.health.handleReadinessReport(e)
 	default:
 		panic(fmt.Sprintf("unexpected input type %T", ev))
 	}
@@ -287,8 +287,8 @@ func (m *Machine) resumeInstance(i *core.Instance) {
 
 	m.armUnreachable(i)
 	if i.Condition == core.Running {
-		m.restoreHealth(i)
-		m.startProbes(i)
+		m.health.restoreHealth(i)
+		m.health.startProbes(i)
 	}
 }
 

@@ -8,16 +8,16 @@ import (
 
 // startReadinessProbes starts the readiness checks of a running instance that has not passed them. Unlike in Marathon,
 // the checks do not depend on a deployment, because an instance must not serve just because its deployment is gone.
-func (m *Machine) startReadinessProbes(i *core.Instance, app *core.App) {
+func (h *healthChecker) startReadinessProbes(i *core.Instance, app *core.App) {
 	for n, check := range app.ReadinessChecks {
 		key := probeKey{instance: i.ID, check: n, readiness: true}
-		if i.IsReady || m.activeProbes[key] {
+		if i.IsReady || h.activeProbes[key] {
 			continue
 		}
 
-		m.activeProbes[key] = true
+		h.activeProbes[key] = true
 		host, port := readinessTarget(app, i, check.PortName)
-		m.batch.Probes = append(m.batch.Probes, Probe{
+		h.batch.Probes = append(h.batch.Probes, Probe{
 			Readiness:        true,
 			Instance:         i.ID,
 			Task:             i.Tasks[0].ID,
@@ -44,19 +44,19 @@ func readinessTarget(app *core.App, i *core.Instance, name string) (string, int)
 }
 
 // handleReadinessReport records the result of a readiness probe. Probing stops at the first ready result.
-func (m *Machine) handleReadinessReport(r ReadinessReport) {
+func (h *healthChecker) handleReadinessReport(r ReadinessReport) {
 	key := probeKey{instance: r.Instance, check: 0, readiness: true}
-	i, ok := m.state.Instance(r.Instance)
-	if !ok || !m.activeProbes[key] || !isCurrentTask(i, r.Task) {
+	i, ok := h.state.Instance(r.Instance)
+	if !ok || !h.activeProbes[key] || !isCurrentTask(i, r.Task) {
 		return
 	}
 
-	m.state.SetReadiness(state.Readiness{
+	h.state.SetReadiness(state.Readiness{
 		Name:        r.Name,
 		Task:        r.Task,
 		Instance:    r.Instance,
 		Ready:       r.Ready,
-		At:          m.now,
+		At:          h.now,
 		LastStatus:  r.Status,
 		ContentType: r.ContentType,
 		Body:        r.Body,
@@ -65,9 +65,9 @@ func (m *Machine) handleReadinessReport(r ReadinessReport) {
 		return
 	}
 
-	m.stopProbe(key)
+	h.stopProbe(key)
 	ready := i.Clone()
 	ready.IsReady = true
-	m.putInstance(ready)
-	m.recordAvailability(i.ID, m.availabilityOf(i))
+	h.machine.putInstance(ready)
+	h.recordAvailability(i.ID, h.availabilityOf(i))
 }

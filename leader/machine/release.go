@@ -6,7 +6,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
 )
@@ -247,34 +246,6 @@ func (m *Machine) recordRequestedKill(i *core.Instance) {
 		r := *current
 		r.HasKilledOld = true
 		m.state.PutRelease(i.Spec, &r)
-	}
-}
-
-// trackHealthyTime handles a successful probe of an instance that may be in its minimum healthy time. If the next regular
-// probe would come after the end of that time, it is moved forward, so that a long interval does not delay the release.
-func (m *Machine) trackHealthyTime(i *core.Instance, app *core.App, check int, before, after state.HealthResult) {
-	r := m.state.Release(i.Spec)
-	target, _ := m.state.Spec(i.Spec)
-	if r == nil || !target.SpecVersionInfo().IsUpToDate(i.Version) {
-		return
-	}
-
-	requiredMs := 1000 * core.Timestamp(r.Policy.HealthySeconds)
-	if before.PassedForMs() >= requiredMs {
-		return
-	}
-
-	remainingMs := int64(requiredMs - after.PassedForMs())
-	switch {
-	case remainingMs <= 0:
-		m.markDirty(i.Spec)
-	case remainingMs < 1000*int64(app.HealthChecks[check].IntervalSeconds):
-		first := len(m.batch.Probes)
-		delete(m.activeProbes, probeKey{instance: i.ID, check: check})
-		m.startProbes(i)
-		for n := range m.batch.Probes[first:] {
-			m.batch.Probes[first+n].InitialDelayMs = remainingMs
-		}
 	}
 }
 

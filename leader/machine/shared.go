@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/observed"
 )
 
 // shared holds the data that all parts of the machine use: the state, the time, the timers and the batch that collects
@@ -69,6 +70,11 @@ func (s *shared) measure(kind MeasurementKind, since core.Timestamp) {
 		took = max(s.now.Sub(since).Milliseconds(), 0)
 	}
 	s.batch.Measurements = append(s.batch.Measurements, Measurement{Kind: kind, Ms: took})
+}
+
+// availabilityOf reports whether an instance may serve, given its condition and the results of its checks.
+func (s *shared) availabilityOf(i *core.Instance) core.Availability {
+	return observed.AvailabilityOf(&s.state.View, i)
 }
 
 // isSpecUnreadable reports whether a spec is missing from the tree because its row could not be decoded, rather than

@@ -344,14 +344,14 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 	m.updateProbes(old, i, k)
 	hasBegunServing := u.IsServing && (old.Healthy != core.Healthy || hasReadinessChanged(old, i))
 	if hasBegunServing || isJustInherited(&old.Tasks[k]) {
-		m.probeNow(i)
+		m.health.probeNow(i)
 	}
 
 	published := len(m.batch.Events)
-	m.recordExecutorHealth(old, i, k, u)
-	m.recordEngineCheck(i)
+	m.health.recordExecutorHealth(old, i, k, u)
+	m.health.recordEngineCheck(i)
 	if spec != nil && mayChangeAvailability(old, i, spec) {
-		m.recordAvailability(i.ID, availability)
+		m.health.recordAvailability(i.ID, availability)
 	}
 
 	m.handleNewCondition(old, i, spec)
@@ -444,16 +444,16 @@ func (m *Machine) updateProbes(old, i *core.Instance, k int) {
 	switch {
 	case i.Condition == core.Running && old.Condition != core.Running:
 		if old.Condition.IsUnreachable() && m.state.Health(i.ID) == nil { // it became unreachable in an earlier term
-			m.restoreHealth(i)
+			m.health.restoreHealth(i)
 		}
-		m.startProbes(i)
+		m.health.startProbes(i)
 	case i.Condition == core.Running && !slices.Equal(old.Tasks[k].IPs, i.Tasks[k].IPs):
-		m.retargetProbes(i)
+		m.health.retargetProbes(i)
 	case hasBecomeTerminal(old, i):
-		m.stopProbes(i)
-		m.dropPassedChecks(i)
+		m.health.stopProbes(i)
+		m.health.dropPassedChecks(i)
 	case i.Condition != core.Running && old.Condition == core.Running:
-		m.stopProbes(i)
+		m.health.stopProbes(i)
 	}
 }
 
