@@ -12,14 +12,31 @@ keeps no record of procedures in progress. After a failover, the same function t
 work from the loaded tables. The loop calls Settle once per batch, so a thousand status updates for one app cause a
 single reconciliation of that app.
 
-Package offers/queue matches waiting instances with offers, and the machine stores the result (launch.go).
+# Parts
+
+Machine itself handles the lifecycle of instances, deployments and the connections to the engines. It delegates these
+subjects to parts, each of which owns its data:
+
+	queue.Queue       offers/queue      matches waiting instances with offers
+	jobrunner.Runner  leader/jobrunner  starts the runs of jobs and workflows
+	bindingTracker    bindings.go       ties the instances of bound apps to the tasks of their targets
+	killHolder        kill_delay.go     postpones kills until the instances receive no traffic
+	budgetKeeper      state_budget.go   rejects work and deletes history to limit the size of the state
+	volumeManager     reservations.go   tracks reservations and persistent volumes
+	healthChecker     health.go         runs health checks and readiness checks
+
+A part calls back only through an interface that it defines, so that interface lists everything that the part needs from the
+Machine. The parts in this package also embed the struct shared (shared.go), which holds the state, the time, the timers and
+the batch. The two parts in other packages are connected by adapters (launch.go, jobs.go).
+
+# Concepts
 
 Instance rows are the authoritative record of reservations (reservations.go). If an agent offers volumes that belong to
 no instance, the machine creates a row for them. Such orphaned volumes are destroyed only at an operator's request or
 after an optional retention period (volumes.go).
 
-Package leader/jobrunner starts the runs of jobs and workflows. A run has an instance while it is waiting for an offer or has
-a task, and the machine launches and kills that instance like any other (jobs.go).
+The run of a job has an instance while it is waiting for an offer or has a task. The machine launches and kills that
+instance like any other (jobs.go).
 
 The instances of a bound app follow the tasks of another app (bindings.go). After a failover, the stored health of a target
 task applies until its first check. A target task whose row cannot be read counts as replaced.
