@@ -38,7 +38,7 @@ var decided = []mutation{
 	{"end orphans before the master was heard", "D-42 R6", "leader/machine/instances.go",
 		" && m.connectionOf(i).reconciling.responded {", " {", []string{machine}},
 	{"kill what is no orphan", "R6", "leader/machine/deploy.go",
-		"\tspec, ok := m.state.Spec(id)\n\tif !ok {\n\t\tm.stopOrphans(id)", "\tspec, ok := m.state.Spec(id)\n\tif !ok || m.connections[0].reconciling.answered {\n\t\tm.stopOrphans(id)", []string{machine, simulation}},
+		"\tspec, ok := m.state.Spec(id)\n\tif !ok {\n\t\tm.stopOrphans(id)", "\tspec, ok := m.state.Spec(id)\n\tif !ok || m.connections[0].reconciling.responded {\n\t\tm.stopOrphans(id)", []string{machine, simulation}},
 	{"launch without a stored intent", "R3 I2", "leader/machine/launch.go",
 		"\tm.putInstance(placed)\n\tif placed.ID != i.ID {", "\tif placed.ID != i.ID {", []string{machine, simulation}},
 	{"forget that a relaunch waits", "I11 R9", "leader/machine/task_status.go",
