@@ -27,8 +27,9 @@ package deployments
 //  4. The kill budget allows it, because the remaining instances provide the minimum or because all new instances are
 //     available (killBudget). Unavailable instances go first (pickVictims). The budget is reduced for apps whose
 //     replacements start first (startsFirst) and during a kill request (applyKillRequest).
-//  5. Neither budget allows any progress, and there is nothing to wait for. One unhealthy instance is then stopped. A
-//     resident spec cannot start an extra instance, so it may lose an unreachable or healthy one (breakDeadlock).
+//  5. Neither budget allows any progress, and there is nothing to wait for. One unhealthy instance is then stopped, or an
+//     absent one that the minimum does not need. A resident spec cannot start an extra instance, so it may lose an
+//     unreachable or healthy one (breakDeadlock).
 //  6. It has never been available, nothing else is being stopped in this decision, and a new instance has found no room
 //     for roomTimeoutMs (blockingInstances).
 //
@@ -84,6 +85,8 @@ type rolloutCounts struct {
 	hasTried bool
 	// isBlocked is set by dropAbsent if there are absent instances and the target cannot launch to replace them.
 	isBlocked bool
+	// keptAbsent lists the absent instances that dropAbsent has kept.
+	keptAbsent []core.InstanceID
 
 	minReady minReady    // delays the trust in new instances that have no checks
 	watch    watchCounts // does the same during a move to another engine
@@ -292,6 +295,7 @@ func (r *rolloutCounts) dropAbsent(v *SpecView) []core.InstanceID {
 	for _, i := range r.absent {
 		if r.keepsAbsent(v, i, needsStable) {
 			r.old++
+			r.keptAbsent = append(r.keptAbsent, i.ID)
 		} else {
 			stop = append(stop, i.ID)
 		}
@@ -496,6 +500,9 @@ func (r *rolloutCounts) breakDeadlock(v *SpecView, quota *stopQuota, d *Decision
 		// The kill order selects an unhealthy instance, provided that no kill request overrides it.
 		quota.old = 1
 		quota.killRequested = nil
+	case len(r.keptAbsent) > 0 && r.old > r.minHealthy:
+		// The instance is not running, and the others can provide the minimum.
+		d.Stop = append(d.Stop, r.keptAbsent[0])
 	case !v.Target.IsResident():
 		// An extra instance exceeds maxCap, but keeps the minimum.
 		d.Start = 1

@@ -653,3 +653,21 @@ func TestUpgradeWithoutMesosHealthStartsFirst(t *testing.T) {
 		}
 	}
 }
+
+// An old instance that only waits for its relaunch gives its place to a new one, instead of the upgrade exceeding its capacity.
+func TestReleaseWithoutRunningInstancesKeepsCapacity(t *testing.T) {
+	for minimum, wantStops := range map[float64]int{0.5: 1, 1: 0} {
+		k := newCluster(upgrade(2, minimum, 0))
+		k.add(1, core.Failed).WasAvailable = true
+		k.add(1, core.Failed).WasAvailable = true
+		v := k.view()
+		v.Release = &core.Release{State: core.ReleaseRolling}
+
+		d := Next(core.Action{Kind: core.ActionRestart}, v)
+
+		// With a minimum of 1, the strategy allows no progress without an extra instance.
+		if len(d.Stop) != wantStops || d.Start != 1-wantStops {
+			t.Errorf("minimum %v: decision = %+v, want %d stops and %d starts", minimum, d, wantStops, 1-wantStops)
+		}
+	}
+}
