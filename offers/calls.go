@@ -102,6 +102,12 @@ type AcceptInverse struct{ IDs []string }
 // DeclineInverse declines inverse offers.
 type DeclineInverse struct{ IDs []string }
 
+// Preflight requests a PreflightResult for a version of an app or pod. It changes nothing, and may get no response.
+type Preflight struct {
+	Spec core.RunSpec `json:"-"`
+}
+
+func (Preflight) call()       {}
 func (Accept) call()          {}
 func (Decline) call()         {}
 func (Kill) call()            {}
@@ -233,6 +239,13 @@ type Rejections map[core.PathID][]core.Rejection
 // PoliciesChanged reports that Config.PolicyOf may return different results from now on.
 type PoliciesChanged struct{}
 
+// PreflightResult reports whether the engine's admission control would accept an instance of a configuration.
+type PreflightResult struct {
+	Config    core.ConfigRef
+	Rejection string // the engine's reason; empty if it would accept the instance
+}
+
+func (PreflightResult) event() {}
 func (Cordons) event()         {}
 func (Rejections) event()      {}
 func (KnownAgents) event()     {}

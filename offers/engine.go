@@ -16,19 +16,13 @@ type Engine struct {
 	// Unsupported lists the features of a definition that the engine cannot provide. It is nil if the engine supports
 	// all features.
 	Unsupported func(core.RunSpec) []string
-	// Preflight returns the reason why the engine's admission control would reject an instance, or "". It does not block, so
-	// isKnown is false until the engine has responded. It is nil if the engine has no such check.
-	Preflight func(core.RunSpec) (rejection string, isKnown bool)
+	// HasPreflight is set if the engine has admission control, and responds to the call Preflight.
+	HasPreflight bool
 }
 
-// Preflight calls Engine.Preflight of the named engine. An engine without that check rejects nothing.
-func (c *Config) Preflight(name core.Engine, spec core.RunSpec) (rejection string, isKnown bool) {
-	for _, e := range c.Engines {
-		if e.Name == name && e.Preflight != nil {
-			return e.Preflight(spec)
-		}
-	}
-	return "", true
+// HasPreflight reports whether the named engine responds to the call Preflight. Any other engine rejects no instance in advance.
+func (c *Config) HasPreflight(name core.Engine) bool {
+	return slices.ContainsFunc(c.Engines, func(e Engine) bool { return e.Name == name && e.HasPreflight })
 }
 
 // HasEngine reports whether the named engine is configured.

@@ -25,7 +25,7 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 		cfg.Engines = nil
 	}
 	for _, e := range engines {
-		cfg.Engines = append(cfg.Engines, offers.Engine{Name: e.Name, Unsupported: e.Unsupported, Preflight: e.Preflight})
+		cfg.Engines = append(cfg.Engines, offers.Engine{Name: e.Name, Unsupported: e.Unsupported, HasPreflight: e.HasPreflight})
 		if e.PolicyOf != nil {
 			cfg.PolicyOf = e.PolicyOf
 		}
@@ -135,7 +135,7 @@ func kubernetesEngine(cfg kubernetes.Config, patchFile string) server.Engine {
 		Name:         translate.EngineName,
 		Unsupported:  cfg.Checker(),
 		DryRun:       cfg.DryRunner(),
-		Preflight:    cfg.Preflight(),
+		HasPreflight: true,
 		Probe:        cfg.Prober(),
 		PolicyOf:     cfg.PolicyOf,
 		PolicyFile:   patchFile,

@@ -36,6 +36,7 @@ type View struct {
 	outdated         ordered.Map[core.PathID, int]
 	unconfirmedTasks ordered.Map[core.TaskID, struct{}] // see IsUnconfirmed
 	unknownTasks     ordered.Map[core.TaskID, *core.UnknownTask]
+	preflights       ordered.Map[string, Preflight]      // by preflightKey
 	secretStatuses   ordered.Map[string, SecretStatus]   // by source
 	secretVersions   ordered.Map[string, *SecretVersion] // by source
 	killRecords      ordered.Map[core.TaskID, *core.UnknownTask]
@@ -151,6 +152,7 @@ func (s *State) copyView() View {
 		outdated:         s.outdated.Copy(),
 		unconfirmedTasks: s.unconfirmedTasks.Copy(),
 		unknownTasks:     s.unknownTasks.Copy(),
+		preflights:       s.preflights.Copy(),
 		secretStatuses:   s.secretStatuses.Copy(),
 		secretVersions:   s.secretVersions.Copy(),
 		killRecords:      s.killRecords.Copy(),

@@ -92,6 +92,8 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 		m.log(true, "", "the master rejected roles %v: %s", e.Roles, e.Message)
 	case offers.Cordons:
 		m.setCordons(c, e.AgentIDs)
+	case offers.PreflightResult:
+		m.handlePreflightResult(e)
 	case offers.Rejections:
 		m.state.SetRejections(c.engine, e)
 	case offers.Quotas:

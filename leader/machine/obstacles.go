@@ -6,19 +6,17 @@ import (
 	"stadion/offers"
 )
 
-// preflightRecheckMs is the interval at which a deployment checks for the response of an engine's admission control.
-const preflightRecheckMs = 100
-
 // canRelease is like canLaunch, but also waits for the engine's admission control, because working instances are at stake.
 func (m *Machine) canRelease(spec core.RunSpec) bool {
-	isPending := observed.IsPreflightPending(&m.state.View, &m.cfg.Offers, spec) // first, because the response can arrive at any time
 	if !m.canLaunch(spec) {
 		return false
 	}
-	if isPending {
-		m.timers.setIfEarlier(timerSpec, string(spec.SpecID()), m.now+preflightRecheckMs)
+
+	if observed.IsPreflightMissing(&m.state.View, &m.cfg.Offers, spec) {
+		m.recheckLater(spec.SpecID()) // The request may get no response.
+		return false
 	}
-	return !isPending
+	return true
 }
 
 // canLaunch reports whether nothing is known to prevent the launch of a version. It must be true before an instance is
@@ -26,15 +24,21 @@ func (m *Machine) canRelease(spec core.RunSpec) bool {
 func (m *Machine) canLaunch(spec core.RunSpec) bool {
 	id := spec.SpecID()
 	reason, _ := observed.LaunchObstacle(&m.state.View, &m.cfg.Offers, spec)
-	if reason == "" && !m.isRetryingRole(spec) {
-		return true
+
+	// Request the facts that the next decision needs.
+	switch reason {
+	case "", "admission":
+		m.requestPreflight(spec)
+	case "secret": // There may be no waiting instance that would request the secrets.
+		need := &offers.Need{Spec: spec, Compiled: offers.Compile(&m.cfg.Offers, spec)}
+		planner{m}.RequestSecrets(&core.Instance{Spec: id}, need)
 	}
-	if reason == "secret" { // There may be no waiting instance that would request the secrets.
-		planner{m}.RequestSecrets(&core.Instance{Spec: id}, &offers.Need{Spec: spec, Compiled: offers.Compile(&m.cfg.Offers, spec)})
+
+	if reason != "" || m.isRetryingRole(spec) {
+		m.recheckLater(id)
+		return false
 	}
-	m.specs.unlaunchable.Insert(id)
-	m.timers.setIfEarlier(timerSpec, string(id), m.now+actionRecheckMs)
-	return false
+	return true
 }
 
 // isRetryingRole reports whether the rejected role of a spec has just been sent again, so that the master may not have
@@ -42,6 +46,12 @@ func (m *Machine) canLaunch(spec core.RunSpec) bool {
 func (m *Machine) isRetryingRole(spec core.RunSpec) bool {
 	s, isKnown := m.connection(m.cfg.Offers.EngineOf(spec)).roles.Get(spec.SpecRole())
 	return isKnown && s.retryAfter <= m.now && m.now < s.retryAfter+confirmTimeoutMs
+}
+
+// recheckLater reconciles a spec that cannot launch as soon as an obstacle may have disappeared, or after actionRecheckMs.
+func (m *Machine) recheckLater(id core.PathID) {
+	m.specs.unlaunchable.Insert(id)
+	m.timers.setIfEarlier(timerSpec, string(id), m.now+actionRecheckMs)
 }
 
 // recheckUnlaunchable reconciles the specs for which canLaunch was false, because an obstacle may have disappeared.

@@ -92,27 +92,3 @@ func TestBlockedUpgradeRelaunchesOldInstance(t *testing.T) {
 	r.wait(time.Minute)
 	r.wantLaunches(1)
 }
-
-// K-18: a release stops no instance until admission control has accepted its replacement.
-func TestUpgradeWaitsForPreflight(t *testing.T) {
-	var rejection string
-	var isKnown bool
-	r := newRig(t, func(c *Config) {
-		c.Offers.Engines = []offers.Engine{{Preflight: func(core.RunSpec) (string, bool) { return rejection, isKnown }}}
-	})
-	r.put(`{"id":"/web",` + stopsFirst + "}")
-	r.launchAndRun("/web", "a")
-	_, b := r.put(`{"id":"/web","mem":33,` + stopsFirst + "}")
-	rejection = "unsigned image"
-	isKnown = true
-	b.add(r.wait(time.Minute))
-	r.wantKills(len(kills(b)), 0)
-	if e := r.explain("/web"); e.Status != core.StatusBlocked || !strings.Contains(e.Diagnosis.Sentence, rejection) {
-		t.Errorf("status = %s, diagnosis = %+v, want Blocked by the rejection", e.Status, e.Diagnosis)
-	}
-	rejection = ""
-	isKnown = false
-	r.wantKills(len(kills(r.wait(7*time.Second))), 0)
-	isKnown = true
-	r.wantKills(len(kills(r.wait(ms(preflightRecheckMs)))), 1)
-}

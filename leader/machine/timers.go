@@ -214,6 +214,7 @@ func (m *Machine) sweep() {
 	m.sweepRoles()
 	m.state.RemoveExpiredTokens(m.now)
 	m.sweepSecretVersions()
+	m.sweepPreflights()
 	m.bindings.sweepTargets()
 	m.heldKills.removeSilentGateways()
 	m.state.ExpireLostAgents(m.now)

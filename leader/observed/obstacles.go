@@ -12,20 +12,22 @@ import (
 // LaunchObstacle explains why a version of an app or pod could not be launched now, even on an empty agent. It returns
 // the name of a wait reason of package explain and a clause that starts in lower case. Both are empty if no obstacle is
 // known. A secret that has not been read yet is an obstacle.
-func LaunchObstacle(st *state.View, cfg *offers.Config, spec core.RunSpec) (reason, text string) {
-	engine, role, inst := launchPlace(st, cfg, spec)
+func LaunchObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) (reason, text string) {
+	engine, role, inst := launchPlace(cluster, cfg, spec)
 	if defect := offers.Compile(cfg, spec).Unsupported(inst); defect != "" {
 		return "definition", defect
 	}
-	connection := st.Connection(engine)
+
+	connection := cluster.Connection(engine)
 	if !connection.Connected {
 		return "connection", "there is no connection to " + engine.String()
 	}
-	for _, mode := range st.SafeModes() {
+	for _, mode := range cluster.SafeModes() {
 		if mode.Engine == engine && mode.Cause == state.CauseWrongCluster {
 			return "safe-mode", "safe mode is active: " + mode.Reason
 		}
 	}
+
 	if rejection := connection.RoleRejection(role); rejection != "" {
 		return "role", fmt.Sprintf("the master rejects role %s: %s", role, rejection)
 	}
@@ -35,25 +37,31 @@ func LaunchObstacle(st *state.View, cfg *offers.Config, spec core.RunSpec) (reas
 			return "quota", fmt.Sprintf("one instance needs more %s than the whole quota of role %s", q.Resource, role)
 		}
 	}
-	if problem := secretObstacle(st, cfg.Secrets, spec, engine); problem != "" {
+
+	if problem := secretObstacle(cluster, cfg.Secrets, spec, engine); problem != "" {
 		return "secret", problem
 	}
-	if IsWaitingForTarget(st, spec) {
+	if IsWaitingForTarget(cluster, spec) {
 		target, _ := core.TargetOf(spec)
 		return "target", fmt.Sprintf("it is bound to %s, which has no running, healthy and ready task", target)
 	}
-	rejection, _ := cfg.Preflight(engine, spec)
-	if rejection != "" {
-		return "admission", rejection
+	if preflight, _ := cluster.Preflight(core.ConfigRefOf(spec)); preflight.Rejection != "" && cfg.HasPreflight(engine) {
+		return "admission", preflight.Rejection
 	}
+
 	return "", ""
 }
 
-// IsPreflightPending reports whether LaunchObstacle lacks the response of the engine's admission control.
-func IsPreflightPending(st *state.View, cfg *offers.Config, spec core.RunSpec) bool {
-	engine, _, _ := launchPlace(st, cfg, spec)
-	_, isKnown := cfg.Preflight(engine, spec)
-	return !isKnown
+// IsPreflightMissing reports whether LaunchObstacle lacks the response of the engine's admission control.
+func IsPreflightMissing(cluster *state.View, cfg *offers.Config, spec core.RunSpec) bool {
+	preflight, _ := cluster.Preflight(core.ConfigRefOf(spec))
+	return !preflight.IsKnown && cfg.HasPreflight(LaunchEngine(cluster, cfg, spec))
+}
+
+// LaunchEngine returns the engine of the next launch of a spec.
+func LaunchEngine(cluster *state.View, cfg *offers.Config, spec core.RunSpec) core.Engine {
+	engine, _, _ := launchPlace(cluster, cfg, spec)
+	return engine
 }
 
 // QuotaPrecision is the tolerance for comparisons with a quota. Mesos rounds amounts to three decimal places.
@@ -61,9 +69,9 @@ const QuotaPrecision = 0.0005
 
 // launchPlace returns the engine and role of the next launch of a spec, and an instance that represents the launch. An
 // instance with volumes keeps its engine and role.
-func launchPlace(st *state.View, cfg *offers.Config, spec core.RunSpec) (core.Engine, string, *core.Instance) {
+func launchPlace(cluster *state.View, cfg *offers.Config, spec core.RunSpec) (core.Engine, string, *core.Instance) {
 	if spec.IsResident() {
-		for i := range st.InstancesOf(spec.SpecID()) {
+		for i := range cluster.InstancesOf(spec.SpecID()) {
 			if i.Goal == core.GoalRunning && i.HoldsData() {
 				return i.Agent.Engine, i.Role, i
 			}
@@ -73,7 +81,7 @@ func launchPlace(st *state.View, cfg *offers.Config, spec core.RunSpec) (core.En
 }
 
 // secretObstacle explains why the secrets of a spec cannot be delivered, or returns "". The policy may be nil.
-func secretObstacle(st *state.View, policy *offers.SecretPolicy, spec core.RunSpec, engine core.Engine) string {
+func secretObstacle(cluster *state.View, policy *offers.SecretPolicy, spec core.RunSpec, engine core.Engine) string {
 	secrets := offers.SecretsOf(spec)
 	if len(secrets) == 0 {
 		return ""
@@ -82,12 +90,12 @@ func secretObstacle(st *state.View, policy *offers.SecretPolicy, spec core.RunSp
 	if v := policy.CheckLaunch(spec.SpecID(), spec, engine == core.Mesos); len(v) > 0 {
 		return v[0].Path + ": " + v[0].Errors[0]
 	}
-	if problem := policy.CheckMesos(st.Connection(engine).Access); engine == core.Mesos && problem != "" {
+	if problem := policy.CheckMesos(cluster.Connection(engine).Access); engine == core.Mesos && problem != "" {
 		return problem
 	}
 
 	for name, source := range policy.ReadSources(secrets) {
-		if status, _ := st.SecretStatus(source.String()); !status.IsAvailable {
+		if status, _ := cluster.SecretStatus(source.String()); !status.IsAvailable {
 			return fmt.Sprintf("the secret %s (%s) is unavailable: %s", name, source, cmp.Or(status.Error, "it has not been read yet"))
 		}
 	}

@@ -61,8 +61,8 @@ TestDisasters uses a second, smaller world with several stores and package fence
 	F20       Status updates are duplicated, arrive late, or refer to unknown tasks.
 	D-25      Streams break. Kills and acknowledgments are lost.
 	K-06      Kubernetes faults, as the driver reports them: gaps in watches, an unavailable or restored API server,
-	          conflicts over capacity and names, rejected requests, and pods deleted by other clients. The driver
-	          has its own tests.
+	          conflicts over capacity and names, rejected requests, pods deleted by other clients, and dry runs
+	          whose responses are slow or missing. The driver has its own tests.
 	U-25      Agents are drained.
 	I15–I18   A new version crashes, never becomes healthy, or takes down its agent. All tasks of one app fail their
 	          health checks. The provider of a secret is unavailable. An old backup is restored.
@@ -111,6 +111,8 @@ people with the tasks and volumes on the agents, and they measure true time inst
 	I12              Transactions and values stay within their size limits. (newChecker, checkStoredState)
 	JI-1 to JI-10    Each scheduled time is decided once, and the result of each run matches that of its tasks, as
 	                 specified in jobs.md. (jobChecker)
+	K-18             An upgrade on Kubernetes stops an instance before its replacement only after admission control
+	                 has accepted that replacement. (checker.checkAdmission)
 	Bound apps       A bound launch has an available target, and every instance whose target task is gone is being
 	                 killed. (checker.checkBindings, checkFinalBindings)
 	Short work       Runs are launched only on dedicated agents, which accept nothing else but daemons.

@@ -127,6 +127,7 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 			j.checkMaxCapacity(l, id)
 		}
 		if victims[id] != nil {
+			j.checkAdmission(l, id, victims[id])
 			j.checkMinCapacity(l, id, victims[id])
 		}
 	}

@@ -17,6 +17,8 @@ type apiServer struct {
 	gaps    int  // number of faults that currently interrupt the watch
 	stalled bool // writes are blocked
 	writes  []func()
+
+	rejectsUntil core.Timestamp // until then, admission control rejects all pods
 }
 
 func (k *apiServer) planFaults() {
@@ -25,6 +27,7 @@ func (k *apiServer) planFaults() {
 	w.scheduleRandomly(true, 1, k.startOutage)
 	w.scheduleRandomly(true, 6, k.deleteAny)
 	w.scheduleRandomly(true, 2, k.backUp)
+	w.scheduleRandomly(true, 1, k.startRejecting)
 }
 
 // observe reports the latest state of a task unless the watch is interrupted. A disconnected server must reconcile
@@ -99,7 +102,7 @@ func (k *apiServer) create(t *Task) {
 		never("conflicts over room", 10000, "TASK_DROPPED", "INVALID_OFFERS")
 	case w.chance(true, 30):
 		never("names in use", 0, "TASK_DROPPED", "TASK_INVALID")
-	case w.chance(true, 30):
+	case k.isRejecting() || w.chance(true, 30):
 		never("refusals", 50, "TASK_FAILED", offers.LaunchFailed)
 	default:
 		k.scheduleLifecycle(t)

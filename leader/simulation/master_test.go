@@ -289,6 +289,8 @@ func (m *master) handleCall(s *stream, c offers.Call, why string) {
 		} else {
 			m.kill(c)
 		}
+	case offers.Preflight:
+		m.api.preflight(s, c)
 	case offers.Acknowledge:
 		m.acknowledge(c)
 	case offers.Reconcile:

@@ -48,6 +48,9 @@ type server struct {
 	waiting map[uint64]func(machine.Reply)
 	probes  map[probeKey]*probe
 	history *history // what the checker knows of this term
+
+	offersConfig offers.Config
+	isAdmitted   map[core.ConfigRef]bool // the last result of each preflight that this server has received
 }
 
 // takeOver starts a new server, which acquires the fence, loads the state and connects to the masters.
@@ -133,7 +136,7 @@ func (l *server) load() {
 	cfg.Offers.ShortWorkAgents = w.shortWorkAgents()
 	cfg.Offers.Engines = nil
 	for _, m := range w.masters {
-		cfg.Offers.Engines = append(cfg.Offers.Engines, offers.Engine{Name: m.engine})
+		cfg.Offers.Engines = append(cfg.Offers.Engines, offers.Engine{Name: m.engine, HasPreflight: m.api != nil})
 	}
 	cfg.MaxVersions, cfg.LaunchTimeoutMs, cfg.LaunchConfirmMs, cfg.KillRetryMs = 3, 60_000, 60_000, 10_000
 	cfg.ReconcileIntervalMs, cfg.ScaleIntervalMs, cfg.MaxKillsInFlight, cfg.MaxRows = 90_000, 60_000, 5, 40
@@ -157,6 +160,8 @@ func (l *server) load() {
 			cfg.UnreadableInstances[q.Instance] = true
 		}
 	}
+	l.offersConfig = cfg.Offers
+	l.isAdmitted = map[core.ConfigRef]bool{}
 	l.m, l.seq = machine.New(cfg, st), l.store.Seq()
 	l.batch.Seq = l.seq + 1
 	w.checker.checkLoaded(l, st)
@@ -450,6 +455,8 @@ func (l *server) handleEvent(s *stream, ev offers.Event) {
 		l.connect(s.m, 500)
 	case offers.StatusUpdate:
 		l.history.recordUpdate(e)
+	case offers.PreflightResult:
+		l.isAdmitted[e.Config] = e.Rejection == ""
 	}
 	l.step(machine.EngineEvent{Engine: s.m.engine, Event: ev})
 }

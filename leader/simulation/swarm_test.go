@@ -75,6 +75,7 @@ func TestSwarm(t *testing.T) {
 	sum.wantSeen(t, seenDestroyed, seenRestore, seenLostStore, seenDeadline, seenFailureRollback, seenCanary,
 		seenWaitingGate,
 		seenDaemonTask, seenLostAgent, seenDaemonLabel, seenAutomaticWork, seenRejectedWork,
+		seenRejectedPreflight, seenAdmittedStop,
 		seenBoundLaunch, seenBoundKill, "instances moved", "states skipped", "deletions reported", "connections lost",
 		"conflicts over room", "names in use", "refusals", "deletions by others", "pods brought back", "instances moved by a cordon")
 	for where := range boundaries { // F1

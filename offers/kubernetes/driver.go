@@ -41,7 +41,8 @@ type Driver struct {
 	lease      *leaseKeeper
 	rejections rejectionLog
 
-	inputs chan func() // cluster changes and API responses, executed by run
+	inputs     chan func() // cluster changes and API responses, executed by run
+	preflights preflightQueue
 
 	online atomic.Bool // the driver is registered and the API server responds
 
@@ -66,11 +67,12 @@ type Driver struct {
 // New returns a driver that delivers events to sink. The sink may block, which applies backpressure to the informers.
 func New(cfg Config, sink func(offers.Event)) *Driver {
 	d := &Driver{
-		cfg:    cfg,
-		sink:   sink,
-		done:   make(chan struct{}),
-		inputs: make(chan func(), maxInputs),
-		wake:   make(chan struct{}, 1),
+		cfg:        cfg,
+		sink:       sink,
+		done:       make(chan struct{}),
+		inputs:     make(chan func(), maxInputs),
+		preflights: newPreflightQueue(),
+		wake:       make(chan struct{}, 1),
 	}
 	d.lease = &leaseKeeper{d: d, lost: make(chan struct{})}
 	d.ctx, d.cancel = context.WithCancel(cfg.WithLogger(context.Background()))
@@ -230,6 +232,9 @@ func (d *Driver) run(wg *sync.WaitGroup) error {
 	wg.Go(d.writer.run)
 	wg.Go(func() { d.lease.renewLoop(d.ctx) })
 	wg.Go(func() { d.startInformers(wg) })
+	for range createWorkers {
+		wg.Go(d.runPreflights)
+	}
 
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
@@ -329,6 +334,8 @@ func (d *Driver) handleCall(c offers.Call) {
 		d.suppress(c.Roles)
 	case offers.UpdateFramework:
 		d.setRoles(c.Roles, c.Suppressed)
+	case offers.Preflight:
+		d.preflights.add(c.Spec)
 	case offers.Acknowledge:
 		d.writer.removeFinalizer(translate.PodName(c.TaskID))
 	case offers.AcceptInverse, offers.DeclineInverse:

@@ -3,79 +3,65 @@ package kubernetes
 import (
 	"context"
 	"strings"
-	"sync"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/cache"
 
 	"stadion/core"
+	"stadion/offers"
 )
 
-const (
-	preflightInterval = 10 * time.Second // age at which a result is refreshed when it is used
-	preflightLifetime = time.Minute      // age at which a result is discarded
-	maxPreflights     = 20000            // number of cached results
-)
+// maxQueuedPreflights is the number of dry runs that can wait for a worker. Further requests are dropped, and the scheduler
+// repeats them later.
+const maxQueuedPreflights = 20000
 
-// preflights caches the results of dry runs, so that the scheduler can use them without waiting for the API server.
-type preflights struct {
-	dryRun  func(core.RunSpec) error
-	results *cache.LRUExpireCache // preflightResult by core.ConfigRef
+// preflightQueue holds the definitions of the offers.Preflight calls that wait for a worker.
+type preflightQueue chan core.RunSpec
 
-	mu      sync.Mutex
-	running map[core.ConfigRef]bool // at most createWorkers
+func newPreflightQueue() preflightQueue { return make(preflightQueue, maxQueuedPreflights) }
+
+// add queues a dry run, unless the queue is full. It never blocks.
+func (q preflightQueue) add(spec core.RunSpec) {
+	select {
+	case q <- spec:
+	default:
+	}
 }
 
-type preflightResult struct {
-	rejection string
-	at        time.Time
-}
-
-// Preflight returns the function for offers.Engine.Preflight. It submits a definition's pod as a dry run.
-func (c Config) Preflight() func(core.RunSpec) (rejection string, isKnown bool) {
-	connect := sync.OnceValues(func() (*clientset, error) { return c.newClient(writeTimeout) })
-	dryRun := func(spec core.RunSpec) error {
-		api, err := connect()
-		if err != nil {
-			return err
+// work performs the queued dry runs one at a time and reports each result, until ctx is done.
+func (q preflightQueue) work(ctx context.Context, dryRun func(core.RunSpec) error, report func(offers.PreflightResult)) {
+	for {
+		select {
+		case spec := <-q:
+			report(offers.PreflightResult{Config: core.ConfigRefOf(spec), Rejection: lastingRejection(dryRun(spec))})
+		case <-ctx.Done():
+			return
 		}
-		_, err = c.dryRunPod(c.WithLogger(context.Background()), api, spec)
+	}
+}
+
+// runPreflights is one worker of the driver's preflightQueue.
+func (d *Driver) runPreflights() {
+	dryRun := func(spec core.RunSpec) error {
+		ctx, cancel := context.WithTimeout(d.ctx, writeTimeout)
+		defer cancel()
+
+		_, err := d.cfg.dryRunPod(ctx, d.api, spec)
 		return err
 	}
-	return newPreflights(dryRun).lookUp
-}
-
-func newPreflights(dryRun func(core.RunSpec) error) *preflights {
-	return &preflights{dryRun: dryRun, results: cache.NewLRUExpireCache(maxPreflights), running: make(map[core.ConfigRef]bool)}
-}
-
-// lookUp returns the latest result for a configuration, and starts a dry run if that result is old or missing.
-func (p *preflights) lookUp(spec core.RunSpec) (rejection string, isKnown bool) {
-	key := core.ConfigRefOf(spec)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	cached, _ := p.results.Get(key)
-	result, isKnown := cached.(preflightResult)
-	if time.Since(result.at) >= preflightInterval && !p.running[key] && len(p.running) < createWorkers {
-		p.running[key] = true
-		go p.refresh(key, spec)
+	report := func(result offers.PreflightResult) {
+		d.enqueue(func() { d.emit(result) })
 	}
-	return result.rejection, isKnown
+
+	d.preflights.work(d.ctx, dryRun, report)
 }
 
-// refresh performs a dry run and caches its result. A full quota is not a rejection, because stopping the old instances
-// makes room. Failures to reach the API server are left to the driver's connection.
-func (p *preflights) refresh(key core.ConfigRef, spec core.RunSpec) {
-	err := p.dryRun(spec)
-	result := preflightResult{at: time.Now()}
-	if isRejection(err) && !exceedsQuota(err) && !apierrors.IsUnauthorized(err) {
-		result.rejection = quoteError(err)
+// lastingRejection returns the reason why admission control has rejected a dry run, or "". A full quota does not count, because
+// stopping the old instances makes room. Failures to reach the API server are left to the driver's connection.
+func lastingRejection(err error) string {
+	if !isRejection(err) || exceedsQuota(err) || apierrors.IsUnauthorized(err) {
+		return ""
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.results.Add(key, result, preflightLifetime)
-	delete(p.running, key)
+	return quoteError(err)
 }
 
 func exceedsQuota(err error) bool { return strings.Contains(err.Error(), "exceeded quota") }

@@ -25,8 +25,8 @@ type Engine struct {
 	Unsupported func(core.RunSpec) []string
 	// DryRun checks whether the engine would accept a definition. It is nil if the engine has no such check.
 	DryRun func(context.Context, core.RunSpec) error
-	// Preflight is described at offers.Engine. It may be nil.
-	Preflight func(core.RunSpec) (rejection string, isKnown bool)
+	// HasPreflight is set if the engine's driver responds to the call offers.Preflight.
+	HasPreflight bool
 	// Probe returns an error if this server cannot reach the engine. It works the same on the leader and on a standby.
 	Probe func(context.Context) error
 	// PolicyOf returns the operator's policy for a spec on this engine (see offers.Config). It may be nil.
