@@ -43,8 +43,8 @@ func shell(t *testing.T, script string) {
 	}
 }
 
-// StartHub creates the network of the machines. Only one test of a package can use it at a time, and the package must use
-// MainWithMachines.
+// StartHub creates the network of the machines. Only one test of a package can use it at a time, and the process must have its own
+// network namespace, as MainWithMachines provides.
 func StartHub(t *testing.T) {
 	t.Helper()
 	if os.Getuid() != 0 && os.Getenv("CI") != "true" {
@@ -60,9 +60,10 @@ func StartHub(t *testing.T) {
 // Machine has its own network, processes, /etc, /run and /var/lib. A script takes the place of systemd. It runs the real units
 // with their users, capabilities and environment files, but without their sandbox.
 type Machine struct {
-	Host string // the machine's IP address
-	t    *testing.T
-	init *exec.Cmd
+	Host    string // the machine's IP address
+	HubPort string // the network device that connects the hub to the machine
+	t       *testing.T
+	init    *exec.Cmd
 }
 
 // boot is the first process of a machine. Its arguments are an empty directory, the binary and the text of systemctl.
@@ -87,7 +88,7 @@ var machineCount int
 func StartMachine(t *testing.T) *Machine {
 	t.Helper()
 	machineCount++
-	m := &Machine{t: t, Host: fmt.Sprint("10.77.0.", machineCount)}
+	m := &Machine{t: t, Host: fmt.Sprint("10.77.0.", machineCount), HubPort: fmt.Sprint("m", machineCount)}
 	m.init = exec.Command("unshare", "--net", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child",
 		"bash", "-ec", boot, t.TempDir(), Binary(t), systemctlScript)
 	m.init.Stderr = os.Stderr
@@ -105,8 +106,8 @@ func StartMachine(t *testing.T) *Machine {
 	if !bufio.NewScanner(output).Scan() {
 		t.Fatal("the machine did not boot")
 	}
-	shell(t, fmt.Sprintf("ip link add m%[1]d type veth peer name eth0 netns %[2]d; ip link set m%[1]d master hub up",
-		machineCount, m.init.Process.Pid))
+	shell(t, fmt.Sprintf("ip link add %[1]s type veth peer name eth0 netns %[2]d; ip link set %[1]s master hub up",
+		m.HubPort, m.init.Process.Pid))
 	m.Run("ip link set lo up; ip address add " + m.Host + "/24 dev eth0; ip link set eth0 up")
 	return m
 }

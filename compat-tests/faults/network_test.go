@@ -1,0 +1,193 @@
+package faults
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"stadion/compat-tests/harness"
+)
+
+const (
+	domain      = "example.test"
+	masterHost  = "mesos." + domain
+	agentsHost  = "agents." + domain
+	maxMachines = 9
+
+	// The load, the master and the tasks run outside the machines. Each has its own address, so that a firewall can separate them.
+	masterAddress = "10.77.0.252"
+	agentsAddress = "10.77.0.253"
+	notFromClient = "! -s " + harness.HubHost
+
+	// The emulated agents share one address, so a firewall has to select an agent by the ports of its tasks.
+	firstAgentPorts = "31000:31665"
+	allPorts        = "1:65535"
+)
+
+// networkScript adds the addresses of Mesos to the hub. The kernel forwards to the master's loopback port, because a relay would
+// hide a dead connection. It must not do so while a frame only crosses a bridge. Outgoing connections avoid the agents' ports.
+const networkScript = `
+ip address add ` + masterAddress + `/24 dev hub
+ip address add ` + agentsAddress + `/24 dev hub
+echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet
+iptables -t nat -A PREROUTING -d ` + masterAddress + ` -j DNAT --to 127.0.0.1
+[ ! -d /proc/sys/net/bridge ] || echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables
+echo 34000 60000 >/proc/sys/net/ipv4/ip_local_port_range
+`
+
+// shell runs a script outside the machines.
+func shell(t *testing.T, script string) {
+	t.Helper()
+	output, err := exec.Command("sh", "-ec", script).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, output)
+	}
+}
+
+// machineName returns the host name of the machine with an address.
+func machineName(address string) string {
+	return "stadion" + address[strings.LastIndex(address, ".")+1:] + "." + domain
+}
+
+// startNetwork creates the network, and replaces /etc/hosts in this mount namespace. It returns the path of the new file.
+func startNetwork(t *testing.T) (hostsFile string) {
+	harness.StartHub(t)
+	shell(t, networkScript)
+
+	hosts := []string{"127.0.0.1 localhost", masterAddress + " " + masterHost, agentsAddress + " " + agentsHost}
+	for n := 1; n <= maxMachines; n++ {
+		address := fmt.Sprint("10.77.0.", n)
+		hosts = append(hosts, address+" "+machineName(address))
+	}
+	hostsFile = t.TempDir() + "/hosts"
+	must(t, os.WriteFile(hostsFile, []byte(strings.Join(hosts, "\n")+"\n"), 0o644))
+	shell(t, "mount --bind "+hostsFile+" /etc/hosts")
+	return hostsFile
+}
+
+// dropIncoming silently discards the packets to the machine that match arguments of iptables, until repairNetwork is called.
+func (m *machine) dropIncoming(match string) {
+	m.Run("iptables -A INPUT -i eth0 " + match + " -j DROP")
+	m.dropsPackets = true
+}
+
+// losePackets discards a share of the machine's incoming packets. It spares the load, whose failures would not be Stadion's.
+func (m *machine) losePackets(share float64) {
+	m.dropIncoming(fmt.Sprint(notFromClient, " -m statistic --mode random --probability ", share))
+}
+
+// cutFrom discards all packets between two machines.
+func (m *machine) cutFrom(peer *machine) {
+	m.dropIncoming("-s " + peer.Host)
+	peer.dropIncoming("-s " + m.Host)
+}
+
+// cutFromHost discards all packets between the machine and a range of TCP ports of the master or the agents.
+func (m *machine) cutFromHost(address, ports string) {
+	m.Run(fmt.Sprintf("iptables -A OUTPUT -d %s -p tcp --dport %s", address, ports)) // only counts the packets
+	m.dropIncoming(fmt.Sprintf("-s %s -p tcp --sport %s", address, ports))
+	shell(m.t, fmt.Sprintf("iptables -t raw -A PREROUTING -s %s -d %s -p tcp --dport %s -j DROP", m.Host, address, ports))
+}
+
+// matchedRule finds a rule with a packet count above zero in the output of "iptables -S -v".
+var matchedRule = regexp.MustCompile(`(?m)^-A .* -c [1-9]`)
+
+// repairNetwork removes all rules that discard packets. It fails the test if a machine's rules have had no effect.
+func (c *cluster) repairNetwork() {
+	shell(c.t, "iptables -t raw -F")
+	for _, m := range c.machines() {
+		if !m.dropsPackets {
+			continue
+		}
+		if rules := m.Run("iptables -S -v; iptables -F"); !matchedRule.MatchString(rules) {
+			c.t.Errorf("the fault has affected no packet of %s:\n%s", m.name, rules)
+		}
+	}
+}
+
+// detourScript takes the hub's port of a machine, and moves it to a new bridge. That bridge must not respond to ARP requests for
+// the hub's addresses, or frames would bypass the TAP devices.
+const detourScript = `
+ip link add %[1]s-bridge arp off up type bridge
+ip link set %[1]s-inner master %[1]s-bridge up
+ip link set %[1]s-outer master hub up
+for tap in %[1]s-inner %[1]s-outer; do
+	until ip -details link show $tap | grep -q 'state forwarding'; do sleep 0.1; done
+done
+ip link set %[1]s master %[1]s-bridge
+`
+
+// delayFrames delays the machine's frames in both directions, until restore is called. Not every kernel has netem, so the frames pass
+// through this process:
+//
+//	machine -- bridge -- TAP device -- forwardFrames -- TAP device -- hub
+func (m *machine) delayFrames(delay time.Duration) (restore func()) {
+	port := m.HubPort
+	inner, outer := openTAP(m.t, port+"-inner"), openTAP(m.t, port+"-outer")
+	var current atomic.Int64
+	current.Store(int64(delay))
+	go forwardFrames(inner, outer, &current)
+	go forwardFrames(outer, inner, &current)
+	shell(m.t, fmt.Sprintf(detourScript, port))
+
+	began := time.Now()
+	_ = m.checkGateway() // Only the duration matters.
+	if took := time.Since(began); took < 2*delay {
+		m.t.Fatalf("a request to %s took %s, although each frame is delayed by %s", m.name, took, delay)
+	}
+
+	return func() {
+		// Removing the detour loses the frames in it, so let them leave first.
+		current.Store(0)
+		time.Sleep(2 * delay)
+		shell(m.t, "ip link set "+port+" master hub")
+	}
+}
+
+// openTAP creates a network device that exists until the test ends. Each read or write of the file is one Ethernet frame.
+func openTAP(t *testing.T, name string) *os.File {
+	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	must(t, err)
+	request, err := unix.NewIfreq(name)
+	must(t, err)
+	request.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI)
+	must(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, request))
+
+	device := os.NewFile(uintptr(fd), name)
+	t.Cleanup(func() { device.Close() })
+	return device
+}
+
+// forwardFrames copies each frame after a delay in nanoseconds, until the source is closed.
+func forwardFrames(from, to *os.File, delay *atomic.Int64) {
+	const maxFrameBytes, maxQueuedFrames = 2048, 4096
+	type frame struct {
+		data []byte
+		due  time.Time
+	}
+
+	queue := make(chan frame, maxQueuedFrames)
+	defer close(queue)
+	go func() {
+		for f := range queue {
+			time.Sleep(time.Until(f.due))
+			_, _ = to.Write(f.data) // A device that is down or closed loses the frame.
+		}
+	}()
+
+	for {
+		data := make([]byte, maxFrameBytes)
+		n, err := from.Read(data)
+		if err != nil {
+			return
+		}
+		queue <- frame{data: data[:n], due: time.Now().Add(time.Duration(delay.Load()))}
+	}
+}

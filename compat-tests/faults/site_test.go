@@ -1,0 +1,81 @@
+package faults
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+)
+
+const (
+	// siteVariable holds the name of a site in the copy of the test process that runs as its task.
+	siteVariable     = "STADION_TEST_SITE"
+	instancesPerSite = 3 // one on each agent
+	// steadyTaskPrefix starts the IDs of the tasks that no fault may kill.
+	steadyTaskPrefix = "steady_"
+)
+
+type object = map[string]any
+
+// site is an app that responds with its name, over HTTP on its first port and over plain TCP on its second port.
+type site struct {
+	name, id    string
+	dnsName     string // the name that the gateways' DNS servers resolve
+	servicePort int    // the port on which the gateways forward TCP connections
+}
+
+var (
+	shop = site{name: "shop", id: "/steady/shop", dnsName: "shop-steady.marathon.mesos.", servicePort: 9001}
+	blog = site{name: "blog", id: "/steady/blog", dnsName: "blog-steady.marathon.mesos.", servicePort: 9002}
+	// cart gets a release during each fault.
+	cart = site{name: "cart", id: "/cart", dnsName: "cart.marathon.mesos.", servicePort: 9003}
+)
+
+// ledger is an app without ports and health checks that must never run twice.
+var ledger = object{
+	"id": "/steady/ledger", "cmd": "exec sleep 7200", "cpus": 0.01, "mem": 64,
+	"upgradeStrategy": object{"minimumHealthCapacity": 0, "maximumOverCapacity": 0},
+}
+
+func (s site) host() string { return s.name + "." + domain }
+
+// definition returns a release of the site. Its health check has the timing that the manual recommends.
+func (s site) definition(testBinary string, release int) object {
+	return object{
+		"id":              s.id,
+		"cmd":             "exec '" + testBinary + "'",
+		"env":             object{siteVariable: s.name, "RELEASE": fmt.Sprint(release)},
+		"cpus":            0.01,
+		"mem":             256,
+		"instances":       instancesPerSite,
+		"constraints":     [][]string{{"rack", "GROUP_BY", "3"}},
+		"portDefinitions": []object{{"port": 0}, {"port": s.servicePort}},
+		"healthChecks":    []object{{"protocol": "HTTP", "path": "/", "intervalSeconds": 5, "timeoutSeconds": 3}},
+		"labels":          object{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": s.host(), "HAPROXY_1_MODE": "tcp"},
+	}
+}
+
+// serveSite is the program of a site's task. It has no graceful shutdown, so a kill fails the requests that still reach the task.
+func serveSite(name string) error {
+	address := func(portVariable string) string { return net.JoinHostPort(os.Getenv("HOST"), os.Getenv(portVariable)) }
+	listener, err := net.Listen("tcp", address("PORT1"))
+	if err != nil {
+		return err
+	}
+
+	respond := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, name) })
+	errs := make(chan error, 2)
+	go func() { errs <- http.ListenAndServe(address("PORT0"), respond) }()
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				errs <- err
+				return
+			}
+			fmt.Fprint(conn, name)
+			conn.Close()
+		}
+	}()
+	return <-errs
+}
