@@ -251,14 +251,21 @@ func (r *request) isAllowed(perm auth.Permission, id core.PathID) bool {
 	return r.actor.Allowed(perm, id)
 }
 
-// visibleApps returns the apps below a group that the client may view.
+// visibleApps returns the apps below a group that the client may view. If the list had to be filtered, its revisions
+// are set to 0 so that it bypasses the list cache. That cache is reserved for the common case of clients that may view
+// everything.
 func (r *request) visibleApps(group core.PathID) []render.ListedApp {
 	list := render.AppsBelow(r.snap, group)
 	mayViewEverything := group == core.Root && r.actor.Allowed(auth.View, group)
 	if !r.actor.IsRestricted() || mayViewEverything {
 		return list
 	}
-	return slices.DeleteFunc(list, func(a render.ListedApp) bool { return !r.actor.Allowed(auth.View, a.App.ID) })
+
+	list = slices.DeleteFunc(list, func(a render.ListedApp) bool { return !r.actor.Allowed(auth.View, a.App.ID) })
+	for n := range list {
+		list[n].Revision = 0
+	}
+	return list
 }
 
 // visiblePods yields the pods that the client may view.

@@ -11,8 +11,8 @@ import (
 	"stadion/marathonapi/render"
 )
 
-// TestCachedListsAreFresh checks that after any change, a server with cached apps returns the same response as a server
-// with empty caches (P15, D-39). Small cache limits force constant eviction.
+// TestCachedListsAreFresh checks that after any change, a server with cached apps and list segments returns the same
+// response as a server with empty caches (P15, D-39). Small cache limits force constant eviction.
 func TestCachedListsAreFresh(t *testing.T) {
 	paths := []string{"/v2/apps", "/v2/apps?embed=apps.tasks&embed=apps.readiness",
 		"/v2/apps?label=env==prod&id=app-1", "/v2/tasks", "/v2/tasks?status=running",
@@ -24,7 +24,11 @@ func TestCachedListsAreFresh(t *testing.T) {
 			st.PutGroup(&core.Group{ID: core.PathID(fmt.Sprintf("/group-%d", g)), Version: start})
 		}
 		kept, loop := staticServer(st)
-		kept.caches = render.NewCache(rapid.SampledFrom([]int{1000, 10000, 100000}).Draw(t, "bytes of apps"), kept.now)
+		kept.caches = render.NewCache(render.CacheLimits{
+			ListBytes: rapid.SampledFrom([]int{3000, 100000}).Draw(t, "bytes"),
+			ChunkApps: rapid.IntRange(1, 5).Draw(t, "apps per run"),
+			AppBytes:  rapid.SampledFrom([]int{1000, 10000, 100000}).Draw(t, "bytes of apps"),
+		}, kept.now)
 		for n := range rapid.IntRange(1, 25).Draw(t, "steps") {
 			mutate(t, st, n)
 			loop.snap = st.Snapshot(uint64(100+n), 3, start)
@@ -80,7 +84,7 @@ func TestLargeAppIsNotCached(t *testing.T) {
 	}
 	_, assembled := s.caches.Size()
 	if assembled != 0 {
-		t.Errorf("kept %d bytes of apps, want 0", assembled)
+		t.Errorf("kept %d bytes of apps and lists, want 0", assembled)
 	}
 }
 
@@ -115,7 +119,7 @@ func TestCacheSizeFollowsCurrentState(t *testing.T) {
 		}
 	}
 	fragments, assembled := s.caches.Size()
-	// Each string can be in both caches and in several forms, in two generations, and from up to two rounds.
+	// Each string can be in several of the three caches, in two generations, and from up to two rounds.
 	if got := fragments + assembled; got > 12*shown {
 		t.Errorf("%d bytes are kept to show %d", got, shown)
 	} else {

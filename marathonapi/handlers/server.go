@@ -224,7 +224,7 @@ func New(cfg Config, deps Deps) *Server {
 
 	s.router = newRouter(Routes())
 	s.dialectRouter = newRouter(dialectRoutes(cfg.Chronos))
-	s.caches = render.NewCache(render.DefaultAppCacheBytes, func() time.Time { return s.now() })
+	s.caches = render.NewCache(render.DefaultCacheLimits, func() time.Time { return s.now() })
 	s.eventHub = events.NewHub(events.Config{MaxStreams: cfg.MaxStreams, Backlog: cfg.EventBacklog, Now: s.now})
 
 	e := echo.New()

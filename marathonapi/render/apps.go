@@ -17,26 +17,17 @@ type Embeds struct {
 
 // WriteApps writes a comma-separated list of AppInfo objects.
 func (c *Cache) WriteApps(e *Encoder, snap *state.Snapshot, list []ListedApp, embed Embeds, first *bool) {
-	form := embed.form()
-	for _, a := range list {
-		if e.err != nil {
-			return
-		}
+	c.list.write(e, snap, list, embed.form(), first, func(a *core.App, first *bool) {
 		e.Comma(first)
-		c.writeApp(e, snap, a, embed, form)
-	}
+		c.WriteApp(e, snap, a, embed)
+	})
 }
 
 // WriteApp writes an AppInfo object, which consists of the app's definition and the embedded parts. It uses the cache
 // when possible.
 func (c *Cache) WriteApp(e *Encoder, snap *state.Snapshot, a *core.App, embed Embeds) {
-	c.writeApp(e, snap, ListedApp{App: a}, embed, embed.form())
-}
-
-func (c *Cache) writeApp(e *Encoder, snap *state.Snapshot, a ListedApp, embed Embeds, form appForm) {
-	encode := func() { c.encodeApp(e, snap, a.App, embed) }
-	if !c.writeCachedApp(e, snap, a, form, encode) {
-		encode()
+	if !c.writeCachedApp(e, snap, appKey{a, embed.form()}, func() { c.encodeApp(e, snap, a, embed) }) {
+		c.encodeApp(e, snap, a, embed)
 	}
 	e.FlushIfFull()
 }

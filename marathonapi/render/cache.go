@@ -14,17 +14,19 @@ import (
 // These constants limit the response caches. The caches hold encoded JSON, so that a list of thousands of apps can be
 // copied instead of being encoded for every request.
 //
-// The caches form two levels. The first level holds definitions. The second holds whole apps, which consist of a
-// definition and the embedded parts. A change of a task therefore does not cause the definition to be encoded again.
+// The caches form three levels. The first level holds definitions. The second holds whole apps, which are
+// assembled from the first level. The third holds chunks of lists, which are assembled from the second level. A change
+// therefore invalidates only a small part of each level.
 const (
-	cachedForms             = 4        // number of variants (see appForm) cached per app; more variants cause evictions
-	spareCacheItems         = 64       // extra capacity in items, so that the caches also work for very small clusters
-	maxDefinitionCacheBytes = 32 << 20 // size limit of one generation of the definition cache
-	cacheMemoryDivisor      = 128      // one generation of a cache may use the memory limit divided by this number
+	cachedForms           = 4        // number of variants (see appForm) cached per app; more variants cause evictions
+	spareCacheItems       = 64       // extra capacity in items, so that the caches also work for very small clusters
+	maxFragmentCacheBytes = 32 << 20 // size limit of one generation of the definition cache
+	maxAppCacheBytes      = 48 << 20 // size limit of one generation of the app cache and of the list cache
+	cacheMemoryDivisor    = 128      // one generation of a cache may use the memory limit divided by this number
+	maxChunkApps          = 1024
+	maxChunkBytes         = 1 << 20
+	directWriteBytes      = 32 << 10 // chunks of at least this size bypass the encoder's buffer
 )
-
-// DefaultAppCacheBytes is the size limit of one generation of a server's app cache.
-const DefaultAppCacheBytes = 48 << 20
 
 // MaxCachedAppInstances is the number of instances above which an app is streamed instead of cached.
 const MaxCachedAppInstances = 500
@@ -33,22 +35,33 @@ const MaxCachedAppInstances = 500
 type Cache struct {
 	appPrefix *jsonCache[*core.App] // an encoded definition without its closing brace
 	app       *jsonCache[appKey]
+	list      *listCache
 	now       func() time.Time // the clock for task statistics
 }
 
-// NewCache returns an empty cache that holds at most appBytes in one generation of whole apps. Call Resize before each
-// use.
-func NewCache(appBytes int, now func() time.Time) *Cache {
+// CacheLimits holds the limits that a Cache has regardless of the state and of the server's memory.
+type CacheLimits struct {
+	AppBytes  int // one generation of whole apps
+	ListBytes int // one generation of chunks of lists
+	ChunkApps int // apps in one chunk
+}
+
+// DefaultCacheLimits holds the limits of a server's cache.
+var DefaultCacheLimits = CacheLimits{AppBytes: maxAppCacheBytes, ListBytes: maxAppCacheBytes, ChunkApps: maxChunkApps}
+
+// NewCache returns an empty cache. Call Resize before each use.
+func NewCache(limits CacheLimits, now func() time.Time) *Cache {
 	return &Cache{
-		appPrefix: newJSONCache[*core.App](maxDefinitionCacheBytes),
-		app:       newJSONCache[appKey](appBytes),
+		appPrefix: newJSONCache[*core.App](maxFragmentCacheBytes),
+		app:       newJSONCache[appKey](limits.AppBytes),
+		list:      newListCache(limits),
 		now:       now,
 	}
 }
 
-// Size returns the bytes of cached definitions, and the bytes of the apps assembled from them.
+// Size returns the bytes of cached definitions, and the bytes of the apps and lists assembled from them.
 func (c *Cache) Size() (definitions, assembled int) {
-	return c.appPrefix.totalBytes(), c.app.totalBytes()
+	return c.appPrefix.totalBytes(), c.app.totalBytes() + c.list.totalBytes()
 }
 
 // Resize adjusts the limits of the caches to the current state and to the server's memory limit, which is in bytes. The
@@ -58,59 +71,47 @@ func (c *Cache) Resize(snap *state.Snapshot, memoryLimit int) {
 	memoryCap := int64(memoryLimit / cacheMemoryDivisor)
 	c.appPrefix.memoryCap.Store(memoryCap)
 	c.app.memoryCap.Store(memoryCap)
+	c.list.memoryCap.Store(memoryCap)
 
-	specs := int64(snap.SpecCount() + spareCacheItems)
-	c.appPrefix.maxItems.Store(specs)
-	c.app.maxItems.Store(cachedForms * specs)
+	specs := snap.SpecCount() + spareCacheItems
+	c.appPrefix.maxItems.Store(int64(specs))
+	c.app.maxItems.Store(int64(cachedForms * specs))
+	c.list.maxItems.Store(int64(cachedForms * specs))
 }
 
-// cacheVersion identifies the state for which cached JSON is valid. It is zero for JSON that never changes.
-type cacheVersion struct {
-	term     int64
-	revision uint64 // revision of the spec
-}
-
-// replaces reports whether JSON of version v may replace cached JSON of version old. Within a term, a request with an
-// old snapshot must not replace an entry that was encoded from a newer snapshot.
-func (v cacheVersion) replaces(old cacheVersion) bool {
-	return v.term != old.term || v.revision > old.revision
-}
-
-type cachedJSON struct {
-	cacheVersion
-	data []byte
-}
-
-// jsonCache caches the output of an encoder, with approximate LRU eviction. When the young generation is full, it
-// becomes the old generation, and the previous old generation is dropped.
-type jsonCache[K comparable] struct {
+// twoGenerationCache is a map with approximate LRU eviction. When the young generation is full, it becomes the old
+// generation, and the previous old generation is dropped.
+type twoGenerationCache[K comparable, V any] struct {
 	maxBytes  int
 	memoryCap atomic.Int64 // byte limit derived from the server's memory; applies if it is nonzero and below maxBytes
 	maxItems  atomic.Int64
+	size      func(V) (bytes, items int)
 
 	mu         sync.RWMutex
-	young, old map[K]cachedJSON
-	youngBytes int
+	young, old map[K]V
+	bytes      int // bytes and items measure the young generation
+	items      int
 }
 
-func newJSONCache[K comparable](maxBytes int) *jsonCache[K] {
-	return &jsonCache[K]{maxBytes: maxBytes, young: map[K]cachedJSON{}}
+func newTwoGenerationCache[K comparable, V any](maxBytes int, size func(V) (bytes, items int)) *twoGenerationCache[K, V] {
+	return &twoGenerationCache[K, V]{maxBytes: maxBytes, size: size, young: map[K]V{}}
 }
 
 // totalBytes returns the size of both generations.
-func (c *jsonCache[K]) totalBytes() int {
+func (c *twoGenerationCache[K, V]) totalBytes() int {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 
-	total := c.youngBytes
+	total := c.bytes
 	for _, v := range c.old {
-		total += len(v.data)
+		bytes, _ := c.size(v)
+		total += bytes
 	}
 	return total
 }
 
 // get returns the value for a key and promotes it to the young generation.
-func (c *jsonCache[K]) get(k K) (cachedJSON, bool) {
+func (c *twoGenerationCache[K, V]) get(k K) (V, bool) {
 	c.mu.RLock()
 	v, ok := c.young[k]
 	if ok {
@@ -121,34 +122,71 @@ func (c *jsonCache[K]) get(k K) (cachedJSON, bool) {
 	c.mu.RUnlock()
 
 	if ok {
-		c.put(k, v)
+		c.put(k, v, nil)
 	}
 	return v, ok
 }
 
-// put stores a value, unless the young generation already has the same or a newer version.
-func (c *jsonCache[K]) put(k K, v cachedJSON) {
+// has reports whether a key is present, without promoting it.
+func (c *twoGenerationCache[K, V]) has(k K) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+
+	if _, ok := c.young[k]; ok {
+		return true
+	}
+	_, ok := c.old[k]
+	return ok
+}
+
+// put stores a value. If the young generation already has a value for the key, that value is replaced only if
+// isOutdated is non-nil and reports it as outdated.
+func (c *twoGenerationCache[K, V]) put(k K, v V, isOutdated func(V) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if existing, ok := c.young[k]; ok {
-		if !v.replaces(existing.cacheVersion) {
+	if old, ok := c.young[k]; ok {
+		if isOutdated == nil || !isOutdated(old) {
 			return
 		}
-		delete(c.young, k)
-		c.youngBytes -= len(existing.data)
+		bytes, items := c.size(old)
+		c.bytes -= bytes
+		c.items -= items
 	}
 
+	bytes, items := c.size(v)
 	maxBytes := min(c.maxBytes, cmp.Or(int(c.memoryCap.Load()), c.maxBytes))
-	isFull := c.youngBytes+len(v.data) > maxBytes || len(c.young) >= int(c.maxItems.Load())
-	if isFull {
+	if c.bytes+bytes > maxBytes || c.items+items > int(c.maxItems.Load()) {
 		c.old = c.young
-		c.young = map[K]cachedJSON{}
-		c.youngBytes = 0
+		c.young = map[K]V{}
+		c.bytes = 0
+		c.items = 0
 	}
 
 	c.young[k] = v
-	c.youngBytes += len(v.data)
+	c.bytes += bytes
+	c.items += items
+}
+
+// cacheVersion identifies the state for which cached JSON is valid. It is zero for JSON that never changes.
+type cacheVersion struct {
+	term     int64
+	revision uint64 // revision of the spec
+}
+
+type cachedJSON struct {
+	cacheVersion
+	data []byte
+}
+
+// jsonCache caches the output of an encoder.
+type jsonCache[K comparable] struct {
+	*twoGenerationCache[K, cachedJSON]
+}
+
+func newJSONCache[K comparable](maxBytes int) *jsonCache[K] {
+	size := func(v cachedJSON) (bytes, items int) { return len(v.data), 1 }
+	return &jsonCache[K]{newTwoGenerationCache[K](maxBytes, size)}
 }
 
 // copyTo writes the JSON that is cached under key k to e and returns true. If the cache has no entry for k with version
@@ -158,6 +196,7 @@ func (c *jsonCache[K]) copyTo(e *Encoder, k K, v cacheVersion) bool {
 	if !ok || cached.cacheVersion != v {
 		return false
 	}
+
 	e.buf = append(e.buf, cached.data...)
 	return true
 }
@@ -170,7 +209,10 @@ func (c *jsonCache[K]) encodeAndStore(e *Encoder, k K, v cacheVersion, encode fu
 	e.captureDepth--
 
 	if e.err == nil {
-		c.put(k, cachedJSON{v, bytes.Clone(e.buf[start:])})
+		c.put(k, cachedJSON{v, bytes.Clone(e.buf[start:])}, func(old cachedJSON) bool {
+			// Within a term, do not replace an entry that was encoded from a newer snapshot than the caller's.
+			return old.term != v.term || old.revision < v.revision
+		})
 	}
 }
 
@@ -206,8 +248,7 @@ type appKey struct {
 	form appForm
 }
 
-// ListedApp is an app in a list. Revision is the revision of its spec, which saves a lookup for each app of a long list.
-// It is 0 if the caller does not know it.
+// ListedApp is an app in a list, with the revision of its spec. A revision of 0 means that the app must not be cached.
 type ListedApp struct {
 	App      *core.App
 	Revision uint64
@@ -224,25 +265,25 @@ func AppsBelow(snap *state.Snapshot, group core.PathID) []ListedApp {
 	return list
 }
 
+// isCacheable reports whether an app may be cached in the given form. Forms with task statistics are not cached,
+// because the statistics change with time. Apps with more than MaxCachedAppInstances instances are streamed instead of
+// cached.
+func (a ListedApp) isCacheable(snap *state.Snapshot, form appForm) bool {
+	return a.Revision != 0 && form&formStats == 0 && snap.Counts(a.App.ID).Instances <= MaxCachedAppInstances
+}
+
 // writeCachedApp writes an app from the cache, or calls encode and caches the result. If the app is not cacheable, it writes
 // nothing and returns false.
-func (c *Cache) writeCachedApp(e *Encoder, snap *state.Snapshot, a ListedApp, form appForm, encode func()) bool {
-	key := appKey{a.App, form}
-	version := cacheVersion{snap.Term, a.Revision}
-	if version.revision == 0 {
-		version.revision = snap.Revision(a.App.ID)
-	}
-	if c.app.copyTo(e, key, version) {
+func (c *Cache) writeCachedApp(e *Encoder, snap *state.Snapshot, k appKey, encode func()) bool {
+	v := cacheVersion{snap.Term, snap.Revision(k.app.ID)}
+	if c.app.copyTo(e, k, v) {
 		return true
 	}
 
-	hasRevision := version.revision != 0
-	changesWithTime := form&formStats != 0
-	isTooLarge := snap.Counts(a.App.ID).Instances > MaxCachedAppInstances
-	if !hasRevision || changesWithTime || isTooLarge {
+	if !(ListedApp{k.app, v.revision}).isCacheable(snap, k.form) {
 		return false
 	}
 
-	c.app.encodeAndStore(e, key, version, encode)
+	c.app.encodeAndStore(e, k, v, encode)
 	return true
 }

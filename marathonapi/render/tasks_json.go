@@ -242,13 +242,12 @@ func (c *Cache) WriteTaskList(e *Encoder, snap *state.Snapshot, list []ListedApp
 
 	e.Raw(`{"tasks":[`)
 	first := true
-	for _, a := range list {
-		if e.err != nil {
-			break
-		}
-		if keep == nil {
-			c.writeCachedTasks(e, snap, a, form, &first, writeTasks)
-		} else {
+	if keep == nil {
+		c.list.write(e, snap, list, form, &first, func(a *core.App, first *bool) {
+			c.writeCachedTasks(e, snap, appKey{a, form}, first, writeTasks)
+		})
+	} else {
+		for _, a := range list {
 			writeTasks(a.App, &first)
 		}
 	}
@@ -257,18 +256,18 @@ func (c *Cache) WriteTaskList(e *Encoder, snap *state.Snapshot, list []ListedApp
 
 // writeCachedTasks writes the tasks of an app, using the cache when possible. In the cached JSON, every task is
 // preceded by a comma, so the first comma is removed if the tasks start the list.
-func (c *Cache) writeCachedTasks(e *Encoder, snap *state.Snapshot, a ListedApp, form appForm, first *bool,
-	writeTasks func(*core.App, *bool)) {
+func (c *Cache) writeCachedTasks(e *Encoder, snap *state.Snapshot, k appKey, first *bool, writeTasks func(*core.App, *bool)) {
 	start := len(e.buf)
-	cached := c.writeCachedApp(e, snap, a, form, func() {
+	cached := c.writeCachedApp(e, snap, k, func() {
 		innerFirst := false
-		writeTasks(a.App, &innerFirst)
+		writeTasks(k.app, &innerFirst)
 	})
 
 	if !cached {
-		writeTasks(a.App, first)
+		writeTasks(k.app, first)
 	} else if *first && len(e.buf) > start {
-		e.buf, *first = slices.Delete(e.buf, start, start+1), false
+		e.buf = slices.Delete(e.buf, start, start+1)
+		*first = false
 	}
 	e.FlushIfFull()
 }
