@@ -110,15 +110,17 @@ func (c *Users) Check(user, password string) bool {
 	mac := hmac.New(sha256.New, c.hmacKey)
 	fmt.Fprintf(mac, "%d:%s%s", len(user), user, password)
 	digest := [sha256.Size]byte(mac.Sum(nil))
-	c.mu.Lock()
-	cached := c.verified[digest]
-	c.mu.Unlock()
-	if cached {
+	if c.isVerified(digest) {
 		return true
 	}
 
 	c.slots <- struct{}{}
 	defer func() { <-c.slots }()
+
+	// Another request with the same credentials may have finished while this one was waiting.
+	if c.isVerified(digest) {
+		return true
+	}
 	if !c.compare(user, password, bcrypt.CompareHashAndPassword) {
 		return false
 	}
@@ -130,6 +132,13 @@ func (c *Users) Check(user, password string) bool {
 	}
 	c.verified[digest] = true
 	return true
+}
+
+// isVerified reports whether the cache has the credentials with the given digest.
+func (c *Users) isVerified(digest [sha256.Size]byte) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.verified[digest]
 }
 
 // compare checks a password against the user's hash. After a mismatch, it computes dummy hashes until the total work

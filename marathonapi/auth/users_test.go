@@ -1,12 +1,14 @@
 package auth
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/crypto/bcrypt"
 )
@@ -112,4 +114,34 @@ func TestRejectionsTakeEqualTime(t *testing.T) { // S1
 			t.Errorf("%s does not enter", name)
 		}
 	}
+}
+
+// A reload of the users empties the cache, so all requests of a busy client wait for a slot at once. Only the first may
+// compute the hash, or the queue would take minutes.
+func TestWaitingCheckUsesCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		users, err := ReadUsers("", writeTempFile(t, "ann:"+hashed(t, "secret")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		users.Check("ann", "secret")
+		verified := users.verified
+		users.verified = map[[sha256.Size]byte]bool{}
+		for range cap(users.slots) {
+			users.slots <- struct{}{}
+		}
+
+		isAccepted := make(chan bool)
+		go func() { isAccepted <- users.Check("ann", "secret") }()
+		synctest.Wait()
+
+		// Another request verifies the password meanwhile. A further computation would fail.
+		users.verified = verified
+		users.hashes["ann"] = dummyHash(bcrypt.MinCost)
+		<-users.slots
+
+		if !<-isAccepted {
+			t.Error("the waiting check computed the hash again")
+		}
+	})
 }
