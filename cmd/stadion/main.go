@@ -36,6 +36,7 @@ var hiddenCommands = map[string]func(args []string) (code int){
 	installation.EtcdCommand:    serviceMain(runEtcdMember),
 	installation.MachineCommand: serviceMain(runMachineService),
 	setup.CheckEnginesCommand:   serviceMain(runCheckEngines),
+	setup.UpgradeCommand:        serviceMain(runUpgrade),
 }
 
 func main() {

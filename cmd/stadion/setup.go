@@ -262,11 +262,13 @@ func runEtcdMember(ctx context.Context) error {
 	return err
 }
 
+func runUpgrade(ctx context.Context) error { return setup.Upgrade(ctx, installation.Layout{}) }
+
 func runMachineService(ctx context.Context) error {
 	log, err := newLogger("info")
 	if err != nil {
 		return err
 	}
-	service := &installation.Service{Version: version.String(), Validate: setup.ValidateSharedFile, Log: log}
+	service := &installation.Service{Version: version.String(), Validate: setup.ValidateSharedFile, Upgrade: setup.Upgrade, Log: log}
 	return service.Run(ctx)
 }

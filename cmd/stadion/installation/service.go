@@ -33,7 +33,9 @@ type Service struct {
 	Version string
 	// Validate checks a changed shared file. See SyncOptions.
 	Validate func(path string) error
-	Log      *zap.Logger
+	// Upgrade creates the files that this build needs and an older one has not created. It runs before all other tasks.
+	Upgrade func(context.Context, Layout) error
+	Log     *zap.Logger
 
 	stop context.CancelCauseFunc // stops all tasks
 
@@ -113,6 +115,8 @@ func (s *Service) runTasks(ctx context.Context) error {
 	}
 
 	s.problems = map[string]string{}
+	s.upgrade(ctx)
+
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -137,6 +141,15 @@ func (s *Service) runTasks(ctx context.Context) error {
 		return err
 	}
 	return cluster.ServeJoins(ctx, listener, s.Log)
+}
+
+// upgrade calls Upgrade and reports its failure. The unit's sandbox lets it write to the machine's directories, but not to units.
+func (s *Service) upgrade(ctx context.Context) {
+	err := s.Upgrade(ctx, s.Layout)
+	if err != nil {
+		err = fmt.Errorf(`%w; run "sudo stadion setup" on the machine, and restart %s`, err, MachineUnit)
+	}
+	s.recordResult("create the files that this version needs", err)
 }
 
 // connect waits for etcd. It returns nil if ctx is canceled first.

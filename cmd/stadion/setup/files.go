@@ -219,7 +219,8 @@ func (r *run) makeDirectories() error {
 	return nil
 }
 
-func (r *run) writeFiles(ctx context.Context) error {
+// writeMissingFiles writes the planned files that do not exist.
+func (r *run) writeMissingFiles() error {
 	for _, f := range r.files {
 		if r.Layout.Has(f.name) {
 			continue
@@ -235,6 +236,13 @@ func (r *run) writeFiles(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+func (r *run) writeFiles(ctx context.Context) error {
+	if err := r.writeMissingFiles(); err != nil {
+		return err
 	}
 
 	if r.join != nil && r.machine.IsServer {

@@ -9,6 +9,8 @@ getent passwd stadion >/dev/null ||
 [ -d /etc/stadion ] || install -d -m 750 -g stadion /etc/stadion
 
 if [ -d /run/systemd/system ]; then
+	# A machine that an older version has set up may lack directories and units. The machine service reports a failure.
+	/usr/bin/stadion upgrade-machine || true
 	systemctl daemon-reload || true
 	# Restart a running server, so that it uses the new binary. Its tasks keep running.
 	# The other units exist only after "stadion setup". They are restarted one at a time, beginning with etcd.
