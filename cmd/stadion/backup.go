@@ -74,6 +74,10 @@ func runBackup(ctx context.Context, f *flags.Values) error {
 			o.Prefix)
 	}
 
+	if err := checkNotLost(ctx, s); err != nil {
+		return err
+	}
+
 	manifest, keys, err := s.BackupFile(ctx, f.Operand())
 	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)
@@ -83,13 +87,31 @@ func runBackup(ctx context.Context, f *flags.Values) error {
 	return nil
 }
 
+// checkNotLost returns an error if a store has no definitions and waits for a recovery. A script that overwrites one file would
+// otherwise destroy the backup that the recovery needs.
+func checkNotLost(ctx context.Context, s *store.Store) error {
+	summary, err := s.Summary(ctx)
+	if err != nil {
+		return exitWith(exitStoreLost, "%w", err)
+	}
+	record, err := s.Generation(ctx)
+	if err != nil {
+		return exitWith(exitStoreLost, "%w", err)
+	}
+
+	if summary.IsBlank && record.Winner != nil {
+		return exitWith(exitFlag, `etcd has no definitions, and its servers are waiting; run "stadion recover" with an earlier backup`)
+	}
+	return nil
+}
+
 // leaseGracePeriod is the extra time allowed for a killed server's lease to expire. A lease can outlive its TTL, for
 // example when etcd elects a new leader.
 const leaseGracePeriod = 10 * time.Second
 
-// awaitServersStopped returns an error if a server is running. A killed server remains a candidate in the election
+// awaitServersStopped returns an error with the remedy if a server is running. A killed server remains a candidate in the election
 // until its lease expires. If no candidate responds, awaitServersStopped therefore waits for their leases to expire.
-func awaitServersStopped(ctx context.Context, e *election.Election, ttl time.Duration) error {
+func awaitServersStopped(ctx context.Context, e *election.Election, ttl time.Duration, remedy string) error {
 	candidates, err := e.Candidates(ctx)
 	if err != nil {
 		return exitWith(exitStoreLost, "list the running servers: %w", err)
@@ -100,8 +122,7 @@ func awaitServersStopped(ctx context.Context, e *election.Election, ttl time.Dur
 
 	for _, server := range candidates {
 		if (election.PeerCheck{}).Probe(ctx, server, "") == nil {
-			return exitWith(exitFlag, "the cluster has a quorum, and the server %s is running; "+
-				`use "stadion restore" to return to a backup, or stop all servers first`, server)
+			return exitWith(exitFlag, "the cluster has a quorum, and the server %s is running; %s", server, remedy)
 		}
 	}
 

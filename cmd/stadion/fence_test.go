@@ -32,7 +32,8 @@ func TestLatestRecoveryWins(t *testing.T) {
 		return len(relaunched) == 1 && relaunched[0] != first[0]
 	})
 
-	c.want(0, "would stop here", "recover", "--dry-run", "--etcd_prefix", "/drill", "--master", c.master, file)
+	c.want(exitSetupFailed, "would stop here", "recover", "--dry-run", "--etcd_prefix", "/drill", "--master", c.master, file)
+	c.want(exitSetupFailed, "would stop here", "recover", "--dry-run", "--etcd_prefix", "/drill", "--master", "127.0.0.1:1", file)
 	c.want(exitFlag, "no data", "recover", "--etcd_prefix", "/drill")
 	restored := c.start(etcdtest.FreePort(t), "--etcd_prefix", "/copy")
 	restored.awaitWaitingFor(live)
@@ -65,6 +66,39 @@ func TestLatestRecoveryWins(t *testing.T) {
 	defer alertmanager.Close()
 	c.start(etcdtest.FreePort(t), "--alertmanager_url", alertmanager.URL, "--test_settings", "alerts_speedup=100").awaitWaitingFor(restored)
 	eventually(t, atMost, "the waiting server raises an alert", hasAlerted.Load)
+}
+
+// The servers of a new cluster may keep running during a recovery, unless they have definitions.
+func TestRecoveryReplacesAClusterWithoutDefinitions(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 60, 1)
+	lost, _ := c.leader()
+	running := lost.deploy("/web", 1)
+	file := filepath.Join(t.TempDir(), "b.tar.gz")
+	c.want(0, "backed up", "backup", file)
+	lost.signal(syscall.SIGTERM)
+	lost.exitCode(atMost)
+
+	c.flags = []string{"--etcd_prefix", "/used"}
+	used := c.start(etcdtest.FreePort(t))
+	c.leader()
+	used.deploy("/other", 0)
+	c.want(exitFlag, "replace their definitions", "recover", "--yes", "--etcd_prefix", "/used", file)
+	used.signal(syscall.SIGTERM)
+	used.exitCode(atMost)
+
+	c.flags = []string{"--etcd_prefix", "/new"}
+	servers := []*process{c.start(etcdtest.FreePort(t)), c.start(etcdtest.FreePort(t))}
+	c.leader()
+	c.want(0, "Running servers continue", "recover", "--yes", "--etcd_prefix", "/new", "--master", c.master, file)
+	for _, s := range servers {
+		eventually(t, atMost, "the server shows the recovered task", func() bool {
+			if s.hasExited() {
+				t.Fatal("the server has exited")
+			}
+			return slices.Equal(s.tasks("/web"), running)
+		})
+	}
 }
 
 func (s *process) awaitWaitingFor(winner *process) {

@@ -84,7 +84,8 @@ func confirmRecovery(ctx context.Context, f *flags.Values, replacesData bool) fu
 	}
 }
 
-// recoverStore continues from a backup or the stored data in an etcd that has a quorum. All servers must be stopped or waiting.
+// recoverStore continues from a backup or the stored data in an etcd that has a quorum. All servers must be stopped or waiting,
+// unless the store is unused.
 func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 	var archive *store.Archive
 	if f.Operand() != "" {
@@ -111,14 +112,24 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 		return exitWith(exitFlag, "%w", err)
 	}
 
-	// A server that starts after the check loses its leadership. It would otherwise block the command.
+	target, err := inspectTarget(ctx, s, archive)
+	if err != nil {
+		return exitWith(exitStoreLost, "%w", err)
+	}
+	if target.isUnused {
+		fmt.Println("This cluster has no definitions, so its servers may keep running. They will restart with the selected data.")
+	}
+
+	// A server that runs after the check loses its leadership. It would otherwise block the command.
 	elector := election.New(client, election.Options{Prefix: o.Prefix, TTL: o.LeaseTTL, Exclusive: true})
 	r := setup.Recovery{IsDryRun: f.IsDryRun, Confirm: confirmRecovery(ctx, f, hasData)}
 	err = r.Approve(os.Stdout, func() error {
-		if err := awaitServersStopped(ctx, elector, o.LeaseTTL); err != nil {
-			return err
+		if !target.isUnused {
+			if err := awaitServersStopped(ctx, elector, o.LeaseTTL, target.remedy()); err != nil {
+				return err
+			}
 		}
-		check, err := checkEngines(ctx, f, archive, f.Force)
+		check, err := checkEngines(ctx, f, archive, f.Force, target.replacedGeneration())
 		archive.EngineCheck = check
 		return err
 	})
@@ -126,14 +137,13 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 		return withSetupExitCode(err)
 	}
 
-	before, _ := s.Generation(ctx) // It only selects the last message.
-	lease, err := elector.Campaign(ctx, "recovery")
+	lease, err := elector.Campaign(ctx, election.RecoveryIdentity)
 	if err != nil {
 		return exitWith(exitStoreLost, "acquire leadership: %w", err)
 	}
 
 	s = store.New(client, store.Fence{Key: lease.Key, Rev: lease.Rev}, store.Options{Prefix: o.Prefix, MaxTxnOps: o.MaxTxnOps})
-	kept, err := s.Restore(ctx, archive)
+	kept, err := target.replace(ctx, s, archive)
 	_ = lease.Resign(context.WithoutCancel(ctx)) // If this fails, the lease expires by itself.
 	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)
@@ -143,11 +153,65 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 		fmt.Printf("The recovery kept %d volumes that the backup lacks. See \"stadion volume list\".\n", kept)
 	}
 	next := "Start the servers."
-	if before.Winner != nil {
+	if target.record.Winner != nil {
 		next = "Waiting servers continue by themselves."
+	} else if target.isUnused {
+		next = "Running servers continue by themselves."
 	}
 	fmt.Printf("Stored the recovered state below %s. %s Then check them with \"stadion cluster\".\n", o.Prefix, next)
 	return nil
+}
+
+// recoveryTarget describes the store that a recovery replaces.
+type recoveryTarget struct {
+	record      fence.Record
+	isUnrelated bool // the selected data comes from another store, so "stadion restore" would reject it
+	isUnused    bool // the store is unrelated, and has had a leader but has no definitions
+}
+
+func inspectTarget(ctx context.Context, s *store.Store, selected *store.Archive) (recoveryTarget, error) {
+	record, err := s.Generation(ctx)
+	if err != nil {
+		return recoveryTarget{}, err
+	}
+	summary, err := s.Summary(ctx)
+	if err != nil {
+		return recoveryTarget{}, err
+	}
+
+	target := recoveryTarget{record: record, isUnrelated: summary.Lineage != selected.Lineage}
+	target.isUnused = target.isUnrelated && summary.IsBlank && record.Generation != 0
+	return target, nil
+}
+
+// remedy returns the advice for an operator whose servers are still running.
+func (t recoveryTarget) remedy() string {
+	if t.isUnrelated {
+		return "stop all servers first, so that the recovery can replace their definitions"
+	}
+	return `use "stadion restore" to return to a backup, or stop all servers first`
+}
+
+// replacedGeneration returns the generation whose leader may keep running until the recovery, or 0.
+func (t recoveryTarget) replacedGeneration() uint64 {
+	if t.isUnused {
+		return t.record.Generation
+	}
+	return 0
+}
+
+// replace restores the selected data into a fenced store, and returns the number of volumes that it has kept.
+func (t recoveryTarget) replace(ctx context.Context, s *store.Store, selected *store.Archive) (int, error) {
+	if t.isUnused { // Its servers have accepted changes during the checks.
+		summary, err := s.Summary(ctx)
+		if err != nil {
+			return 0, err
+		}
+		if !summary.IsBlank {
+			return 0, fmt.Errorf("the cluster has received definitions in the meantime, so its data was not replaced; %s", t.remedy())
+		}
+	}
+	return s.Restore(ctx, selected)
 }
 
 // previewStoreRecovery prints the losses of replacing a store's data with a backup, which may be nil. It returns the data to
@@ -184,7 +248,7 @@ func runCheckEngines(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	check, err := checkEngines(ctx, f, archive, slices.Contains(os.Args, "--force=true"))
+	check, err := checkEngines(ctx, f, archive, slices.Contains(os.Args, "--force=true"), 0)
 	if err != nil {
 		return err
 	}
@@ -192,8 +256,9 @@ func runCheckEngines(ctx context.Context) error {
 }
 
 // checkEngines returns an error if a scheduler controls the tasks in an archive or, unless isForced is set, if an engine cannot
-// rule that out. The result is nil if the flags name no engine. It changes nothing and takes up to 35 seconds.
-func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, isForced bool) (*fence.Check, error) {
+// rule that out. The result is nil if the flags name no engine. It changes nothing and takes up to 35 seconds. A scheduler
+// of the replaced generation is ignored, unless that number is 0.
+func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, isForced bool, replaced uint64) (*fence.Check, error) {
 	restored, unreadable, err := archive.Load(ctx)
 	if err != nil {
 		return nil, err
@@ -217,12 +282,18 @@ func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, 
 		fmt.Printf("Warning: cannot compare the data with the tasks on Mesos: %v\n", err)
 	}
 
+	newFramework, err := checkKubernetesCluster(ctx, f, &restored.View, isForced)
+	if err != nil {
+		return nil, err
+	}
+
 	fmt.Println("Checking that no other server controls the tasks. This can take half a minute.")
 	generations := make([]uint64, len(engines))
 	checks, ctx := errgroup.WithContext(ctx)
 	for n, e := range engines {
 		checks.Go(func() error {
-			h, err := fence.CheckVacant(ctx, e.HolderReader(restored.Connection(e.Name).FrameworkID))
+			read := e.HolderReader(restored.Connection(e.Name).FrameworkID)
+			h, err := fence.CheckVacant(ctx, read.Ignoring(replaced))
 			generations[n] = h.Generation
 			if err == nil && h.Presence == fence.Unknown {
 				err = errors.New("the master does not show the framework, because it is new, has just restarted or has an ACL " +
@@ -241,7 +312,34 @@ func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, 
 	}
 
 	err = checks.Wait()
-	return &fence.Check{Generation: slices.Max(generations)}, err
+	return &fence.Check{Generation: slices.Max(generations), NewFramework: newFramework}, err
+}
+
+// checkKubernetesCluster returns the framework ID with which a state continues in another Kubernetes cluster, or "" if the cluster
+// is the same. The old cluster cannot be checked for running pods, so the move is an error unless isForced is set.
+func checkKubernetesCluster(ctx context.Context, f *flags.Values, restored *state.View, isForced bool) (string, error) {
+	stored := restored.Connection(translate.EngineName).FrameworkID
+	if f.Kubeconfig == "" || stored == "" {
+		return "", nil
+	}
+
+	cfg, err := serverKubernetesConfig(f)
+	if err != nil {
+		return "", err
+	}
+	framework, err := cfg.FrameworkID(ctx, stored)
+
+	switch {
+	case err != nil && isForced, framework == stored:
+		return "", nil
+	case err != nil:
+		return "", fmt.Errorf("%w; repair the connection, or stop all old servers and add --force", err)
+	case !isForced:
+		return "", errors.New("the selected data belongs to another Kubernetes cluster, where its pods may still run; check " +
+			"--kubeconfig, or add --force if that cluster is lost")
+	}
+	fmt.Println("The selected data belongs to another Kubernetes cluster. Its apps will be launched in this one.")
+	return framework, nil
 }
 
 // printNewerTasks lists the tasks on Mesos that a state lacks. They are the only evidence of changes on the lost machines.

@@ -2,6 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
+
+	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
@@ -23,6 +26,20 @@ func runServer(ctx context.Context, f *flags.Values) error {
 		}
 		return exitWith(exitFlag, "flag --etcd_endpoints is required, because Stadion stores its state in etcd")
 	}
+
+	for {
+		err := runServerOnce(ctx, f, log)
+		if !errors.Is(err, server.ErrRestart) {
+			return err
+		}
+		log.Info("restarting the server", zap.Error(err))
+	}
+}
+
+// runServerOnce runs a server with new options and listeners, and leaves none of its goroutines running.
+func runServerOnce(ctx context.Context, f *flags.Values, log *zap.Logger) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 
 	o, err := serverOptions(f, log)
 	if err != nil {

@@ -117,3 +117,45 @@ func TestRemovedAndPurgedMachinesStartOver(t *testing.T) {
 	// The machines form another cluster, in other roles.
 	second.Run(joinCommand(t, first.Run(joinCommand(t, edge.Run(create)))) + " --gateway_only")
 }
+
+func TestRecoveryRemovesOnlyTheGatewaysOfLostServers(t *testing.T) {
+	needLong(t)
+	startNetwork(t)
+	survivor := harness.StartMachine(t)
+	lost := harness.StartMachine(t)
+	edge := harness.StartMachine(t)
+	output := survivor.Run(create)
+	password := find(t, output, `Password +(\w+)`)
+	edge.Run(joinCommand(t, lost.Run(joinCommand(t, output)+" --gateway")) + " --gateway_only")
+	gateways := curl(survivor, password, "/v2/gateways") + " >/run/gateways; "
+	survivor.Await(gateways + "grep " + lost.Host + ": /run/gateways; grep " + edge.Host + ": /run/gateways")
+
+	lost.Destroy()
+	survivor.Await("stadion recover --dry-run")
+	survivor.Run("stadion recover --yes")
+	expectGatewayUsers(t, survivor, edge)
+	survivor.Await(gateways + "! grep " + lost.Host + ": /run/gateways")
+	edge.Run("stadion setup")
+	edge.Await("curl -fsS http://127.0.0.1:9090/ready")
+}
+
+// TestUpgradeCreatesMissingFiles removes files that an older build might not have created, and restarts the machine service.
+func TestUpgradeCreatesMissingFiles(t *testing.T) {
+	startNetwork(t)
+	server := harness.StartMachine(t)
+	edge := harness.StartMachine(t)
+	edge.Run("stadion upgrade-machine; " + untouched)
+	edge.Run(joinCommand(t, server.Run(create)) + " --gateway_only")
+
+	for m, files := range map[*harness.Machine]string{
+		server: "/var/lib/stadion/{backups,exits,exits/stadion.service} /etc/systemd/system/stadion.service.d/setup.conf",
+		edge:   "/var/lib/stadion/{gateway,exits/stadion-gateway.service} /etc/systemd/system/stadion-gateway.service",
+	} {
+		const unit = " /etc/systemd/system/stadion-machine.service"
+		list := "stat -c '%n %a %U %G' " + files
+		m.Run(list + " >/run/before; rm -rf " + files + "; echo '# edited' >>" + unit)
+		m.Run("systemctl stop stadion-machine.service; systemctl start stadion-machine.service")
+		m.Await(list + " | diff - /run/before")
+		m.Run("grep -q edited" + unit)
+	}
+}

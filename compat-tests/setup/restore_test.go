@@ -73,6 +73,15 @@ func expectTasks(t *testing.T, want ...string) {
 	}
 }
 
+// expectGatewayUsers checks that a server has the user and the permissions of exactly one gateway.
+func expectGatewayUsers(t *testing.T, server, gateway *harness.Machine) {
+	t.Helper()
+	got := server.Run(`cd /etc/stadion/shared; grep -ho '^gateway-[0-9.]*' users permissions`)
+	if user := "gateway-" + gateway.Host; got != user+"\n"+user {
+		t.Errorf("the users and permissions name these gateways, want only %s:\n%s", user, got)
+	}
+}
+
 func localCLI(password string) string {
 	return "STADION_USER=admin STADION_PASSWORD=" + password + " stadion --server https://127.0.0.1:8443 --ca-file /var/lib/stadion/ca.crt "
 }
@@ -86,7 +95,7 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	fresh := harness.StartMachine(t)
 	saved := t.TempDir()
 	inSaved := "cd " + saved + "; "
-	output := lost.Run(create + " --cluster_name shop")
+	output := lost.Run(create + " --cluster_name shop --gateway")
 	edge.Run(joinCommand(t, output) + " --gateway_only")
 	password := find(t, output, `Password +(\w+)`)
 	cli := localCLI(password)
@@ -97,7 +106,12 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	lost.Run(inSaved + cli + "backup newer.tar.gz")
 
 	restore := commandsInManual(t, "recovery.md", "All machines are lost")[0]
-	output = fresh.Run(inSaved + commandsInManual(t, "recovery.md", "Rehearse a recovery")[0])
+	drill := commandsInManual(t, "recovery.md", "Rehearse a recovery")[0]
+	output, err := fresh.Try(inSaved + drill)
+	if err == nil {
+		t.Error("the dry run has succeeded, although the cluster is running")
+	}
+	lost.ExpectFailure(inSaved+drill, "already has a cluster")
 	t.Log(output)
 	find(t, output, `(?s)(newer.tar.gz: .*newest.*remove +app +/later.*`+later+`.*would stop here)`)
 	fresh.ExpectFailure(inSaved+restore, "nothing was changed")
@@ -105,9 +119,11 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	fresh.Run(untouched)
 
 	lost.Destroy()
+	fresh.Run(inSaved + drill + "; " + untouched)
 	runWithKills(t, fresh, "env -C "+saved+" "+restore, func() {})
 	fresh.Await(inSaved + `curl -fsS --cacert ca.crt -H "Authorization: Bearer $(cat token)" https://127.0.0.1:8443/v2/apps/web`)
 	fresh.Run("grep -q CLUSTER_NAME=shop /etc/stadion/shared/server.env")
+	expectGatewayUsers(t, fresh, edge)
 	edge.Run("echo https://" + fresh.Host + ":8443 >/etc/stadion-gateway/servers; stadion setup")
 	expectTasks(t, web, later, deployApp(t, fresh, password, "new"))
 

@@ -29,6 +29,9 @@ const (
 	duplicateMargin = 2 * time.Second        // time that etcd may take to delete an expired lease's keys
 )
 
+// RecoveryIdentity is the identity with which "stadion recover" leads while it replaces the state.
+const RecoveryIdentity = "recovery"
+
 // ErrDuplicate is returned by Campaign when another candidate uses the same identity.
 var ErrDuplicate = errors.New("another candidate has the same identity")
 
@@ -47,8 +50,8 @@ type Options struct {
 	// other candidate with the same identity and ListenID must therefore have crashed, and its key is deleted
 	// immediately. Leave ListenID empty if the socket cannot be identified.
 	ListenID string
-	// Exclusive means that only this process can reach etcd, as with an embedded etcd. Any existing candidates must
-	// then have crashed, so their keys are deleted immediately.
+	// Exclusive makes this process win at once, by deleting the keys of all other candidates. It is for a recovery, and for an
+	// embedded etcd, whose existing candidates must have crashed.
 	Exclusive bool
 }
 
@@ -139,12 +142,10 @@ func (e *Election) Campaign(ctx context.Context, identity string) (*Term, error)
 }
 
 func (e *Election) campaign(ctx context.Context, identity string, duplicateDeadline time.Time) (*Term, error) {
-	prepare := func() error { return e.awaitNoDuplicate(ctx, identity, duplicateDeadline) }
-	if e.exclusive {
-		prepare = func() error { return e.removeAllCandidates(ctx) }
-	}
-	if err := prepare(); err != nil {
-		return nil, err
+	if !e.exclusive {
+		if err := e.awaitNoDuplicate(ctx, identity, duplicateDeadline); err != nil {
+			return nil, err
+		}
 	}
 
 	session, err := e.newSession(ctx)
@@ -196,6 +197,11 @@ func (e *Election) campaign(ctx context.Context, identity string, duplicateDeadl
 func (t *Term) win(ctx context.Context) error {
 	if err := t.putCandidateKey(ctx); err != nil {
 		return err
+	}
+	if t.election.exclusive {
+		if err := t.removeOtherCandidates(ctx); err != nil {
+			return err
+		}
 	}
 	if err := t.awaitTurn(ctx); err != nil {
 		return err
@@ -543,13 +549,17 @@ func (e *Election) removeCandidate(ctx context.Context, kv *mvccpb.KeyValue) err
 	return err
 }
 
-// removeAllCandidates deletes the keys of all candidates. It is used only with Options.Exclusive, where all existing
-// keys must belong to processes that have exited.
-func (e *Election) removeAllCandidates(ctx context.Context) error {
+// removeOtherCandidates deletes all keys except that of this candidate, which must exist already. A deposed candidate that
+// campaigns again therefore comes after this one.
+func (t *Term) removeOtherCandidates(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if _, err := e.client.Delete(ctx, e.dir, clientv3.WithPrefix()); err != nil {
-		return fmt.Errorf("remove dead candidates: %w", err)
+
+	dir := t.election.dir
+	before := clientv3.OpDelete(dir, clientv3.WithRange(t.Key))
+	after := clientv3.OpDelete(t.Key+"\x00", clientv3.WithRange(clientv3.GetPrefixRangeEnd(dir)))
+	if _, err := t.election.client.Txn(ctx).Then(before, after).Commit(); err != nil {
+		return fmt.Errorf("remove the other candidates: %w", err)
 	}
 	return nil
 }

@@ -47,6 +47,7 @@ type Manifest struct {
 	Revision int64     `json:"revision"` // etcd revision at which all keys were read
 	Created  time.Time `json:"created"`
 	Defaults Defaults  `json:"defaults,omitzero"`
+	Summary
 	// Installation is nil unless "stadion setup" has created the cluster. Restore ignores it.
 	Installation *Installation `json:"installation,omitempty"`
 }
@@ -119,6 +120,11 @@ func (s *Store) newManifest(ctx context.Context) (Manifest, error) {
 	m.Revision = first.rev
 
 	m.Defaults, err = s.Defaults(ctx)
+	if err != nil {
+		return m, err
+	}
+
+	m.Summary, err = s.summaryAt(ctx, m.Revision)
 	if err != nil {
 		return m, err
 	}
@@ -410,6 +416,9 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	pairs[keyGeneration], _ = json.Marshal(record.Recovered(now.Time(), a.EngineCheck)) // Plain values can always be encoded.
 	if a.Defaults != (Defaults{}) {
 		pairs[keyDefaults], _ = json.Marshal(a.Defaults) // Strings can always be encoded.
+	}
+	if a.Lineage != "" {
+		pairs[keyLineage] = []byte(a.Lineage)
 	}
 
 	batch := s.diffBatch(current, pairs)

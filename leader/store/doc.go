@@ -27,6 +27,7 @@ All keys are below "<prefix>/v1/". keys.go builds and parses them.
 	takeover/record  takeover/baseline/<n>      the takeover from Marathon; not part of the state (takeover.go)
 	kill-records/<task>  unknown-tasks/<task>   tasks without an instance
 	installation/generation      see package fence; not part of a backup (installation.go)
+	installation/lineage         identifies the state across recoveries; in a backup's manifest (summary.go)
 	parts/<key>/<n>              the parts of a value that is too large for one key (compress.go)
 	redo, redo/<batch>/<n>       a batch that is too large for one transaction (redo.go)
 

@@ -118,6 +118,11 @@ func (g *Gate) HasQuorum() bool { return g.fence.cfg.HasQuorum() }
 // IsUnfamiliar reports whether another scheduler may have launched tasks that the state lacks.
 func (g *Gate) IsUnfamiliar() bool { return g.hasMetRival.Load() || g.fence.Record().IsRecovering }
 
+// AcceptsFramework reports whether the last recovery has agreed to replace the stored framework ID with the given one.
+func (g *Gate) AcceptsFramework(id string) bool {
+	return g != nil && g.fence.Record().NewFramework == id
+}
+
 // Admit returns nil if the driver may take the engine. That costs one read, unless a recovery still needs its check.
 func (g *Gate) Admit(ctx context.Context, read Reader) error {
 	h, err := read(ctx)

@@ -81,10 +81,31 @@ func TestOnlyALeaderOutranksItsOwnGeneration(t *testing.T) {
 func TestRecoveryOutranksKnownGenerationsDespiteASlowClock(t *testing.T) {
 	known := Record{}.Recovered(time.Now(), nil).Generation
 	past := time.Now().Add(-time.Hour)
-	for n, r := range []Record{Record{Generation: known}.Recovered(past, nil), Record{}.Recovered(past, &Check{known}),
+	for n, r := range []Record{Record{Generation: known}.Recovered(past, nil), Record{}.Recovered(past, &Check{Generation: known}),
 		Record{Winner: &Claim{Generation: known}}.Recovered(past, nil)} {
 		if r.Generation <= known || r.Winner != nil {
 			t.Errorf("record %d = %+v, want a generation above %d", n, r, known)
 		}
+	}
+}
+
+func TestCheckIgnoresOnlyTheReplacedGeneration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			holder, replaced uint64
+			want             error
+		}{{4, 4, nil}, {5, 4, ErrOccupied}, {0, 0, ErrOccupied}} {
+			_, err := CheckVacant(t.Context(), holder(c.holder, Connected, 1).Ignoring(c.replaced))
+			if !errors.Is(err, c.want) {
+				t.Errorf("CheckVacant() of generation %d, ignoring %d = %v, want %v", c.holder, c.replaced, err, c.want)
+			}
+		}
+	})
+}
+
+func TestGateAcceptsOnlyTheFrameworkOfTheRecovery(t *testing.T) {
+	g := newGate(t, Record{}.Recovered(time.Now(), &Check{NewFramework: "new"}), "old", nil)
+	if !g.AcceptsFramework("new") || g.AcceptsFramework("other") {
+		t.Error("the gate must accept the framework of the checked cluster, and no other one")
 	}
 }

@@ -95,6 +95,17 @@ func (h Holder) isSilentSince(earlier Holder) bool {
 // Reader reads the holder of an engine without disturbing it.
 type Reader func(context.Context) (Holder, error)
 
+// Ignoring returns a Reader to which an engine appears vacant while the given generation holds it. Generation 0 is not ignored.
+func (read Reader) Ignoring(generation uint64) Reader {
+	return func(ctx context.Context) (Holder, error) {
+		h, err := read(ctx)
+		if generation != 0 && h.Generation == generation {
+			return Holder{Presence: Vacant}, err
+		}
+		return h, err
+	}
+}
+
 // timeout returns how long the holder must be silent before it counts as dead.
 func (h Holder) timeout() time.Duration {
 	switch {

@@ -19,22 +19,28 @@ type Record struct {
 	NeedsCheck bool `json:"needsCheck,omitempty"`
 	// Winner is the claim for which the installation waits, or nil.
 	Winner *Claim `json:"winner,omitempty"`
+	// NewFramework is Check.NewFramework of the last recovery.
+	NewFramework string `json:"newFramework,omitempty"`
 }
 
 // Check is the result of checking the engines before a recovery.
 type Check struct {
 	Generation uint64 // the highest generation in their claims
+	// NewFramework is the framework ID in another Kubernetes cluster to which the operator has agreed to move, or "".
+	NewFramework string
 }
 
 // Recovered returns the record after a recovery, whose generation exceeds all known ones. The check may be nil.
 func (r Record) Recovered(now time.Time, check *Check) Record {
-	known := max(r.Generation, cmp.Or(r.Winner, &Claim{}).Generation, cmp.Or(check, &Check{}).Generation)
+	found := cmp.Or(check, &Check{})
+	known := max(r.Generation, cmp.Or(r.Winner, &Claim{}).Generation, found.Generation)
 	next := max(uint64(now.UnixMilli()), known/suffixRange+1)
 
 	return Record{
 		Generation:   next*suffixRange + rand.Uint64N(suffixRange),
 		IsRecovering: true,
 		NeedsCheck:   check == nil,
+		NewFramework: found.NewFramework,
 	}
 }
 

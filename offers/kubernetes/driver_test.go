@@ -212,6 +212,9 @@ func TestRealRegistration(t *testing.T) {
 		}
 	}
 	fatal("another-cluster.x", "belongs to a different cluster")
+	if got, err := first.cfg.FrameworkID(ctx, "another-cluster.x"); err != nil || got != id {
+		t.Errorf("FrameworkID() for another cluster's framework = %q, %v; want %q", got, err, id)
+	}
 	second := &realDriver{t: t, events: make(chan offers.Event, 1000)}
 	c := first.cfg
 	c.Address = "there:8080"

@@ -15,25 +15,43 @@ import (
 	"stadion/offers/kubernetes/translate"
 )
 
-// identifyCluster verifies that the stored framework ID belongs to this cluster. A framework ID starts with the UID of
-// its cluster's kube-system namespace. identifyCluster also generates an ID if none is stored, and creates the
-// namespace for the apps.
-func (d *Driver) identifyCluster(ctx context.Context) error {
-	system, err := d.api.core.Namespaces().Get(ctx, metav1.NamespaceSystem, metav1.GetOptions{})
+// FrameworkID returns the stored framework ID if it belongs to this cluster, and otherwise the ID that a new framework would get.
+func (c *Config) FrameworkID(ctx context.Context, stored string) (string, error) {
+	api, err := c.newClient(renewInterval)
 	if err != nil {
-		return fmt.Errorf("identify the Kubernetes cluster: %w", err)
+		return "", err
+	}
+	return frameworkID(ctx, api, c.Namespace, stored)
+}
+
+// frameworkID implements Config.FrameworkID. A framework ID starts with the UID of its cluster's kube-system namespace.
+func frameworkID(ctx context.Context, api *clientset, namespace, stored string) (string, error) {
+	system, err := api.core.Namespaces().Get(ctx, metav1.NamespaceSystem, metav1.GetOptions{})
+	if err != nil {
+		return "", fmt.Errorf("identify the Kubernetes cluster: %w", err)
 	}
 
-	cluster := string(system.UID)
-	sameCluster := strings.HasPrefix(d.framework, cluster+".")
-	switch {
-	case d.framework == "", !sameCluster && d.cfg.Recover:
-		d.framework = cluster + "." + translate.ShortHash(d.cfg.Namespace)
-	case !sameCluster:
-		return fmt.Errorf("the stored framework %s belongs to a different cluster (this cluster's kube-system "+
-			"namespace has the UID %s); connect to the original cluster, or pass --recover_framework to "+
-			"register a new framework here", d.framework, cluster)
+	prefix := string(system.UID) + "."
+	if strings.HasPrefix(stored, prefix) {
+		return stored, nil
 	}
+	return prefix + translate.ShortHash(namespace), nil
+}
+
+// identifyCluster verifies that the stored framework ID belongs to this cluster, unless the operator has confirmed a move. It also
+// generates an ID if none is stored, and creates the namespace for the apps.
+func (d *Driver) identifyCluster(ctx context.Context) error {
+	id, err := frameworkID(ctx, d.api, d.cfg.Namespace, d.framework)
+	if err != nil {
+		return err
+	}
+
+	mayChange := d.framework == "" || d.cfg.Recover || d.cfg.Gate.AcceptsFramework(id)
+	if id != d.framework && !mayChange {
+		return fmt.Errorf("the stored framework %s belongs to a different cluster (in this cluster, it would have the ID %s); "+
+			"connect to the original cluster, or pass --recover_framework to register a new framework here", d.framework, id)
+	}
+	d.framework = id
 
 	// The namespace has the Pod Security level "privileged" by default, because the other levels
 	// reject host ports and host networking.

@@ -251,11 +251,6 @@ func (c *Cluster) Forget(ctx context.Context, host string) error {
 	if err := c.setGatewayUser(ctx, host, nil); err != nil {
 		return err
 	}
-	return c.DeleteRecord(ctx, host)
-}
-
-// DeleteRecord deletes only the record of a machine.
-func (c *Cluster) DeleteRecord(ctx context.Context, host string) error {
 	if _, err := c.Etcd.Delete(ctx, machinesPrefix+host); err != nil {
 		return fmt.Errorf("delete the record of %s: %w", host, err)
 	}

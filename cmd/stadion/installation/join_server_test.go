@@ -58,7 +58,7 @@ func TestRemovedGatewayCannotReturn(t *testing.T) {
 
 	// A machine that has joined again and is missing from a restored backup must not erase itself.
 	joinGateway(t, c)
-	failOnError(t, c.DeleteRecord(t.Context(), request.Host))
+	failOnError(t, c.Forget(t.Context(), request.Host))
 	_, err = c.acceptReport(t.Context(), report)
 	if !errors.Is(err, errUnknownMachine) {
 		t.Errorf("the report returned %v, want %v", err, errUnknownMachine)

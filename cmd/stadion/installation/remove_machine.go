@@ -60,6 +60,33 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 	}
 }
 
+// ForgetLostServers deletes the records and the gateway users of the servers that a recovery has left behind, which are all except
+// the survivor. The hosts name further servers, whose records may be lost. Machines that run only a gateway keep their access.
+func (c *Cluster) ForgetLostServers(ctx context.Context, survivor string, hosts []string) error {
+	records, err := c.Records(ctx)
+	if err != nil {
+		return err
+	}
+
+	wasServer := map[string]bool{}
+	for _, host := range hosts {
+		wasServer[host] = true
+	}
+	for _, r := range records {
+		wasServer[r.Host] = r.IsServer
+	}
+
+	for host, isLost := range wasServer {
+		if !isLost || host == survivor {
+			continue
+		}
+		if err := c.Forget(ctx, host); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func checkRemainingQuorum(remaining []election.Member) error {
 	if election.HasQuorum(remaining) {
 		return nil

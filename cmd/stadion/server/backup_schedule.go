@@ -25,6 +25,9 @@ const (
 	backupTimeout       = 15 * time.Minute
 )
 
+// errStateLost is the reason why a server whose store seems to have been lost saves no backup.
+var errStateLost = errors.New("the cluster has no definitions, but the newest backup has those of an earlier state")
+
 // BackupSchedule holds the settings of scheduled backups.
 type BackupSchedule struct {
 	Dir       string // empty disables scheduled backups
@@ -89,8 +92,8 @@ func findForeignBackups(dir, pin string) map[string]bool {
 	return isForeign
 }
 
-// saveIfDue saves a backup if the newest one is older than the interval. It deletes the backups that exceed the
-// retention only after that has succeeded.
+// saveIfDue saves a backup if the newest one is older than the interval and the store is worth saving. It deletes the backups
+// that exceed the retention only after that has succeeded.
 func (b *backupScheduler) saveIfDue(ctx context.Context, now time.Time) error {
 	existing, err := b.listBefore(now)
 	if err != nil {
@@ -106,27 +109,65 @@ func (b *backupScheduler) saveIfDue(ctx context.Context, now time.Time) error {
 
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
-	// A backup of an empty etcd cannot be restored, and would displace the backups that are needed to fill it again.
-	isEmpty, err := b.store.IsEmpty(ctx)
-	if err != nil || isEmpty {
+	shouldSave, err := b.isWorthSaving(ctx, existing)
+	if err != nil || !shouldSave {
 		return err
 	}
 
 	store.RemoveIncompleteBackups(b.schedule.Dir, now.Add(-backupTimeout))
-	_, keys, err := b.store.BackupFile(ctx, b.fileOf(now))
+	saved, keys, err := b.store.BackupFile(ctx, b.fileOf(now))
 	if err != nil {
 		return err
 	}
 	b.setNewest(now.Truncate(time.Second))
 	b.log.Info("saved a scheduled backup", zap.String("file", b.fileOf(now)), zap.Int("keys", keys))
 
-	for _, expired := range existing[:max(len(existing)+1-b.schedule.Retention, 0)] {
+	superseded := slices.DeleteFunc(existing, func(created time.Time) bool { return !saved.Supersedes(b.summaryOf(created)) })
+	for _, expired := range superseded[:max(len(superseded)+1-b.schedule.Retention, 0)] {
 		err := os.Remove(b.fileOf(expired))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("delete an expired backup: %w", err)
 		}
 	}
 	return nil
+}
+
+// isWorthSaving reports whether a backup of the store may become the newest one, which is the one that a recovery uses.
+func (b *backupScheduler) isWorthSaving(ctx context.Context, existing []time.Time) (bool, error) {
+	isEmpty, err := b.store.IsEmpty(ctx)
+	if err != nil || isEmpty {
+		return false, err
+	}
+
+	record, err := b.store.Generation(ctx)
+	isWaiting := record.Winner != nil
+	if err != nil || isWaiting {
+		return false, err
+	}
+
+	if len(existing) == 0 {
+		return true, nil
+	}
+	current, err := b.store.Summary(ctx)
+	if err != nil {
+		return false, err
+	}
+
+	// On Mesos, a server that has lost its store does not wait. It registers a new framework.
+	newest := b.summaryOf(existing[len(existing)-1])
+	if current.IsBlank && !newest.IsBlank && !current.Continues(newest) {
+		return false, errStateLost
+	}
+	return true, nil
+}
+
+// summaryOf returns the summary in a scheduled backup, which is zero if the file is unreadable.
+func (b *backupScheduler) summaryOf(created time.Time) store.Summary {
+	m := store.ReadManifest(b.fileOf(created))
+	if m == nil {
+		return store.Summary{}
+	}
+	return m.Summary
 }
 
 // listBefore returns the times of the scheduled backups, oldest first. It omits the backups that are dated after now,
@@ -173,6 +214,9 @@ func (b *backupScheduler) status(now time.Time) (newest time.Time, problem strin
 	}
 
 	switch {
+	case errors.Is(b.failure, errStateLost):
+		problem = fmt.Sprintf(`No backup is saved, because %v. If etcd has lost its data, run "stadion recover %s". `+
+			"Otherwise, the backups resume when you define an app.", errStateLost, b.fileOf(b.newest))
 	case b.failure != nil:
 		// Omit the name of the temporary file, which differs in each attempt.
 		cause := b.failure

@@ -77,6 +77,52 @@ func TestScheduledBackupsFollowIntervalAndRetention(t *testing.T) {
 	}
 }
 
+func TestBackupsOfALostStateAreNotDisplaced(t *testing.T) {
+	const app, job, lineage, generation = "specs/web", "jobs/report", "installation/lineage", "installation/generation"
+	const retention = 2
+	for name, c := range map[string]struct {
+		keys               map[string]string // the store after the first two backups
+		wantOld, wantNewer int
+		wantProblem        string
+	}{
+		"same state":          {keys: map[string]string{lineage: "a", job: "{}"}, wantNewer: 2},
+		"all apps deleted":    {keys: map[string]string{lineage: "a"}, wantOld: 2, wantNewer: 2},
+		"new state with apps": {keys: map[string]string{lineage: "b", app: "{}"}, wantOld: 2, wantNewer: 2},
+		"new blank state":     {keys: map[string]string{lineage: "b"}, wantOld: 2, wantProblem: "stadion recover"},
+		"waiting":             {keys: map[string]string{lineage: "a", app: "{}", generation: `{"winner": {}}`}, wantOld: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := &backupScheduler{schedule: BackupSchedule{Dir: t.TempDir(), Interval: time.Hour, Retention: retention}, log: zap.NewNop()}
+			now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+			runOn := func(keys map[string]string, hours int) {
+				memory := store.NewMemory()
+				b.store = memory.Open(store.Options{Prefix: "/marathon"})
+				memory.Set("/marathon/v1/seq", []byte("1 1"))
+				for key, value := range keys {
+					memory.Set("/marathon/v1/"+key, []byte(value))
+				}
+				for range hours {
+					now = now.Add(time.Hour)
+					b.failure = b.saveIfDue(t.Context(), now)
+				}
+			}
+
+			runOn(map[string]string{lineage: "a", app: "{}"}, retention)
+			changedAt := now
+			runOn(c.keys, 2*retention)
+
+			all, _ := b.listBefore(now)
+			old, _ := b.listBefore(changedAt)
+			if len(old) != c.wantOld || len(all)-len(old) != c.wantNewer {
+				t.Errorf("kept %d old and %d newer backups, want %d and %d", len(old), len(all)-len(old), c.wantOld, c.wantNewer)
+			}
+			if _, problem := b.status(now); !strings.Contains(problem, c.wantProblem) {
+				t.Errorf("status() = %q, want %q", problem, c.wantProblem)
+			}
+		})
+	}
+}
+
 func TestBackupsOfAPreviousClusterAreNeitherCountedNorDeleted(t *testing.T) {
 	client := etcdtest.Start(t).Client(t)
 	_, err := client.Put(t.Context(), "/marathon/v1/framework-id", "framework")

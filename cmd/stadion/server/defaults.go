@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"go.uber.org/zap"
+
 	"stadion/core"
 	"stadion/leader/store"
 	"stadion/offers"
@@ -22,7 +24,27 @@ func (o *Options) inheritDefaults(ctx context.Context, s *store.Store) error {
 	if err != nil {
 		return Errorf(ExitStoreUnreachable, "%w", err)
 	}
+	o.recordedDefaults = recorded
 	return o.chooseDefaults(recorded, isNew)
+}
+
+// recordDefaults stores this server's defaults. It returns ErrRestart instead if a recovery or another leader has stored
+// different ones since this server has chosen its own.
+func (t *term) recordDefaults(ctx context.Context) error {
+	recorded, err := t.store.Defaults(ctx)
+	if err == nil && recorded == t.opts.defaults {
+		return nil
+	}
+	if err == nil && recorded != t.opts.recordedDefaults {
+		return Errorf(ExitLeadershipLost, "%w, because the cluster's default engine or provider of secrets has changed", ErrRestart)
+	}
+
+	if err := t.store.PutDefaults(ctx, t.opts.defaults); err != nil {
+		// The record only guards later changes of flags, and the next term writes it again. A full etcd must not keep
+		// the server from leading.
+		t.log.Warn("cannot record the default engine and provider of secrets", zap.Error(err))
+	}
+	return nil
 }
 
 // chooseDefaults sets the defaults in the options. isNew means that the cluster has no state yet.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -79,5 +80,24 @@ func TestAddedEnginesAndProvidersKeepTheDefaults(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("defaults after %q = %q, want %q", starts, got, want)
 		}
+	}
+}
+
+func TestLeaderDoesNotOverwriteDefaultsThatChangedAfterItsStart(t *testing.T) {
+	s := store.NewMemory().Open(store.Options{})
+	leader := &term{store: s, opts: Options{defaults: store.Defaults{SecretsProvider: "file"}}}
+	if err := leader.recordDefaults(t.Context()); err != nil {
+		t.Fatalf("recordDefaults() in a new cluster = %v", err)
+	}
+
+	recovered := store.Defaults{Engine: "kubernetes"}
+	if err := s.PutDefaults(t.Context(), recovered); err != nil {
+		t.Fatal(err)
+	}
+	if err := leader.recordDefaults(t.Context()); !errors.Is(err, ErrRestart) {
+		t.Errorf("recordDefaults() after a recovery = %v, want ErrRestart", err)
+	}
+	if got, _ := s.Defaults(t.Context()); got != recovered {
+		t.Errorf("the stored defaults are %+v, want %+v", got, recovered)
 	}
 }

@@ -1,6 +1,9 @@
 package server
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // The exit codes of the process, which match Marathon's.
 const (
@@ -16,6 +19,10 @@ const (
 	ExitBind             = 111
 	ExitFlag             = 112
 )
+
+// ErrRestart means that the stored settings may differ from those that Run has read at its start, such as after a recovery. The
+// caller should call Run again with new listeners and options.
+var ErrRestart = errors.New("the server must start again")
 
 // Error is an error that stops a server, with the exit code of the process.
 type Error struct {

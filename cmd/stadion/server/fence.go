@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/leader/election"
 	"stadion/marathonapi/controllers/alerts"
 	"stadion/marathonapi/types"
 	"stadion/offers/fence"
@@ -21,6 +23,8 @@ const (
 	// holderReadTimeout limits how long an unreachable engine delays the API of a server that has just started.
 	holderReadTimeout = 3 * time.Second
 	winnerLogInterval = time.Minute
+	// recoveryCheckTimeout limits how long an unreachable etcd delays the exit of a former leader.
+	recoveryCheckTimeout = time.Second
 )
 
 // beginFence reads the installation's generation and creates the gates of the engines.
@@ -66,6 +70,46 @@ func (t *term) checkClaims(ctx context.Context, loaded *state.State) error {
 		}
 	}
 	return nil
+}
+
+// followRecovery returns the result of Run for a term that has ended with termErr. If the installation needs a recovery, it first
+// waits for that. The result wraps ErrRestart after a recovery.
+func (t *term) followRecovery(ctx context.Context, e *election.Election, termErr error) error {
+	isWaiting := t.fence != nil && t.fence.Record().Winner != nil
+	if isWaiting {
+		t.awaitRecovery(ctx)
+	} else if !t.isDeposedByRecovery(ctx, e) {
+		return termErr
+	}
+
+	if ctx.Err() != nil {
+		return nil
+	}
+	return Errorf(ExitLeadershipLost, "%w, because a recovery has replaced the state", ErrRestart)
+}
+
+// isDeposedByRecovery reports whether "stadion recover" has ended the term, which it does only to a state without definitions.
+func (t *term) isDeposedByRecovery(ctx context.Context, e *election.Election) bool {
+	if t.loop == nil {
+		return false
+	}
+	if last := t.loop.Snapshot(); last.SpecCount()+last.JobTotals().Jobs > 0 {
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, recoveryCheckTimeout)
+	defer cancel()
+
+	// The command raises the generation before it leaves the election, so this order cannot miss it.
+	candidates, err := e.Candidates(ctx)
+	if err != nil {
+		return false
+	}
+	if slices.Contains(candidates, election.RecoveryIdentity) {
+		return true
+	}
+	record, err := t.store.Generation(ctx)
+	return err == nil && record.Generation != t.fence.Record().Generation
 }
 
 // awaitRecovery blocks while the stored record makes the installation wait, or until ctx is canceled. The server stays out

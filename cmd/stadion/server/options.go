@@ -50,6 +50,7 @@ type Options struct {
 	RecoversFramework  bool           // start even if the installation has yielded to another one
 	IsDefaultEngineSet bool           // the operator has set Machine.Offers.DefaultEngine, so it overrides the cluster's
 	defaults           store.Defaults // set by inheritDefaults
+	recordedDefaults   store.Defaults // the stored defaults from which inheritDefaults has chosen
 }
 
 // Store holds the settings for storing the state in etcd.

@@ -21,7 +21,7 @@ import (
 
 // Run connects to etcd, campaigns for leadership, and then serves as the leader until ctx is canceled or the leadership
 // ends. It closes the listeners before it returns. The result is nil if ctx was canceled, and otherwise an *Error with
-// the exit code of the process.
+// the exit code of the process. That error may wrap ErrRestart.
 func Run(ctx context.Context, l *Listeners, o Options) error {
 	defer l.Close()
 	access, err := newAccessControl(o.Access, o.Log)
@@ -117,39 +117,32 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	// this grace period.
 	defer l.stop(min(o.StopTimeout, requestGracePeriod))
 
-	for {
-		start := time.Now()
-		lease, err := campaign(ctx, elector, identity, o.Log)
-		if lease == nil {
-			return err
-		}
-
-		t := &term{
-			opts:       o,
-			failpoint:  failpoint,
-			client:     client,
-			lease:      lease,
-			front:      front,
-			log:        o.Log,
-			listeners:  l,
-			address:    identity,
-			access:     access,
-			id:         lease.Rev,
-			preloader:  preloader,
-			isFailover: time.Since(start) > 2*o.Store.LeaseTTL,
-		}
-		err = t.run(ctx)
-
-		if rollbackErr := elector.RolledBack(); rollbackErr != nil {
-			return rolledBackError(rollbackErr)
-		}
-		if t.fence == nil || t.fence.Record().Winner == nil {
-			return err
-		}
-
-		preloader = nil
-		t.awaitRecovery(ctx)
+	start := time.Now()
+	lease, err := campaign(ctx, elector, identity, o.Log)
+	if lease == nil {
+		return err
 	}
+
+	t := &term{
+		opts:       o,
+		failpoint:  failpoint,
+		client:     client,
+		lease:      lease,
+		front:      front,
+		log:        o.Log,
+		listeners:  l,
+		address:    identity,
+		access:     access,
+		id:         lease.Rev,
+		preloader:  preloader,
+		isFailover: time.Since(start) > 2*o.Store.LeaseTTL,
+	}
+	err = t.run(ctx)
+
+	if rollbackErr := elector.RolledBack(); rollbackErr != nil {
+		return rolledBackError(rollbackErr)
+	}
+	return t.followRecovery(ctx, elector, err)
 }
 
 // connectEtcd connects to etcd. It logs a warning if a user name is configured but etcd does not require authentication.

@@ -49,7 +49,7 @@ type term struct {
 	listeners     *Listeners
 	log           *zap.Logger
 	store         *store.Store
-	preloader     *store.Preloader // nil except in the first term of the process
+	preloader     *store.Preloader
 	loop          *loop.Loop
 	drivers       drivers
 	fence         *fence.Fence
@@ -269,10 +269,11 @@ func (t *term) prepare(serving context.Context) error {
 			ReadInstallation: installation.BackupReader(t.client),
 		})
 
-	if err := t.store.PutDefaults(ctx, t.opts.defaults); err != nil {
-		// The record only guards later changes of flags, and the next term writes it again. A full etcd must not keep
-		// the server from leading.
-		t.log.Warn("cannot record the default engine and provider of secrets", zap.Error(err))
+	if err := t.recordDefaults(ctx); err != nil {
+		return err
+	}
+	if err := t.store.BeginLineage(ctx); err != nil { // The next term tries again.
+		t.log.Warn("cannot record the lineage of the state", zap.Error(err))
 	}
 
 	if err := t.runRequestedBackup(ctx); err != nil {

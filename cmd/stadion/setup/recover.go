@@ -28,14 +28,12 @@ type Recovery struct {
 	Confirm func() error
 }
 
-// Approve returns an error unless the check passes and the operator confirms. A dry run only prints the result of the check, so
-// that a backup can be tested while its cluster is running.
+// Approve returns an error unless the check passes and the operator confirms. A dry run needs no confirmation.
 func (r Recovery) Approve(out io.Writer, check func() error) error {
 	err := check()
 	switch {
 	case r.IsDryRun && err != nil:
-		fmt.Fprintf(out, "A real recovery would stop here: %v\n\n", err)
-		return nil
+		return fmt.Errorf("a real recovery would stop here: %w", err)
 	case r.IsDryRun:
 		fmt.Fprintln(out, "A real recovery would continue from here.")
 		return nil
@@ -54,6 +52,7 @@ type recoveryPlan struct {
 	source
 	files    map[string][]byte     // the shared files by their base names
 	gateways []installation.Record // from a backup
+	servers  []string              // the hosts of the old cluster's servers, as far as this machine knows them
 }
 
 // Recover makes this machine the only server of a cluster that has lost its quorum. It prints a preview first, and changes
@@ -65,7 +64,7 @@ func (m Maintenance) Recover(ctx context.Context, r Recovery) error {
 			return err
 		}
 
-		fmt.Fprintln(m.Out, "This machine will become the only server.")
+		fmt.Fprintln(m.Out, "This machine will become the only server. The gateways of the other servers will lose their access.")
 		err = r.Approve(m.Out, func() error { return r.checkEngines(ctx, m.Layout, m.Out, plan.archive, plan.files) })
 		if err != nil || r.IsDryRun {
 			return err
@@ -114,6 +113,7 @@ func (m Maintenance) planRecovery(ctx context.Context, machine installation.Mach
 		plan.source = sources[0]
 	}
 	plan.archive.WithTokens = true
+	plan.servers = slices.AppendSeq(serversIn(newest.archive), maps.Keys(others))
 
 	if err := printSources(ctx, m.Out, sources, plan.source); err != nil {
 		return nil, err
@@ -234,25 +234,45 @@ func (m Maintenance) rebuild(ctx context.Context, machine installation.Machine, 
 func (p *recoveryPlan) fill(ctx context.Context, c *installation.Cluster, machine installation.Machine) error {
 	var err error
 	if p.name == installation.EtcdDir {
-		err = errors.Join(c.CopyOldKeys(ctx, machine), forgetOtherServers(ctx, c, machine.Host))
+		err = c.CopyOldKeys(ctx, machine)
 	} else {
 		// A backup exists only if a server has run, so a takeover must have been confirmed.
 		err = c.StartServers(ctx)
 	}
+	if err != nil {
+		return err
+	}
+
+	if err := p.writeFiles(ctx, c); err != nil {
+		return err
+	}
+	if err := p.writeState(ctx, c); err != nil {
+		return err
+	}
+
+	if err := c.ForgetLostServers(ctx, machine.Host, p.servers); err != nil {
+		return err
+	}
+	_, err = c.SyncFiles(ctx, installation.SyncOptions{}) // The server must start without the users of the lost gateways.
+	return err
+}
+
+// writeFiles gives the recovered cluster and this machine the plan's shared files.
+func (p *recoveryPlan) writeFiles(ctx context.Context, c *installation.Cluster) error {
 	for name, contents := range p.files {
-		err = cmp.Or(err, c.UpdateFile(ctx, name, func([]byte) ([]byte, error) { return contents, nil }))
+		if err := c.UpdateFile(ctx, name, func([]byte) ([]byte, error) { return contents, nil }); err != nil {
+			return err
+		}
 	}
 
-	if err != nil {
+	if _, err := c.SyncFiles(ctx, installation.SyncOptions{}); err != nil {
 		return err
 	}
+	return c.EnableBackups(ctx)
+}
 
-	_, err = c.SyncFiles(ctx, installation.SyncOptions{})
-	err = cmp.Or(err, c.EnableBackups(ctx))
-	if err != nil {
-		return err
-	}
-
+// writeState restores the plan's state in the recovered cluster.
+func (p *recoveryPlan) writeState(ctx context.Context, c *installation.Cluster) error {
 	if p.name != installation.EtcdDir {
 		return restoreState(ctx, c, p.archive, p.gateways)
 	}
@@ -267,13 +287,10 @@ func (p *recoveryPlan) fill(ctx context.Context, c *installation.Cluster, machin
 	return restoreState(ctx, c, copied, nil)
 }
 
-// forgetOtherServers deletes the records of the lost servers. Their gateways keep their users, because they may still run.
-func forgetOtherServers(ctx context.Context, cluster *installation.Cluster, host string) error {
-	records, err := cluster.Records(ctx)
-	for _, r := range records {
-		if r.IsServer && r.Host != host {
-			err = errors.Join(err, cluster.DeleteRecord(ctx, r.Host))
-		}
+// serversIn returns the hosts of the servers in a backup.
+func serversIn(backup *store.Archive) []string {
+	if backup.Installation == nil {
+		return nil
 	}
-	return err
+	return slices.Clone(backup.Installation.Servers)
 }

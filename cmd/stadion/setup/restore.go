@@ -25,8 +25,11 @@ import (
 func (r *run) readBackup() error {
 	var err error
 	r.backup, err = store.ReadBackupFile(r.Restore.Backup)
-	if err != nil || !r.machine.IsFounder || r.machine.IsComplete {
+	if err != nil {
 		return err
+	}
+	if !r.isRestoring() {
+		return r.checkRepeatedRestore()
 	}
 
 	r.backup.WithTokens = !r.Restore.HasNewKeys
@@ -37,13 +40,9 @@ func (r *run) readBackup() error {
 	if r.Restore.KeyFile == "" {
 		return nil
 	}
-	key, err := os.ReadFile(r.Restore.KeyFile)
+	key, restored, err := r.decryptBackup()
 	if err != nil {
-		return fmt.Errorf("--backup_key: %w", err)
-	}
-	restored, err := installation.DecryptBackup(r.backup.Manifest, key)
-	if err != nil {
-		return fmt.Errorf("--backup_key: %w", err)
+		return err
 	}
 	r.restored = *restored
 
@@ -59,6 +58,44 @@ func (r *run) readBackup() error {
 	r.add(file{name: installation.CAKeyFile, access: installation.RootOnly, contents: restored.CAKey, preview: fromBackup},
 		file{name: installation.BackupKeyFile, access: installation.RootOnly, contents: key, preview: "(a copy of --backup_key)"},
 		file{name: installation.CAFile, access: installation.Public, contents: restored.CA, preview: fromBackup})
+	return nil
+}
+
+// decryptBackup returns the contents of --backup_key and the installation that they decrypt.
+func (r *run) decryptBackup() ([]byte, *installation.Backup, error) {
+	key, err := os.ReadFile(r.Restore.KeyFile)
+	if err != nil {
+		return nil, nil, fmt.Errorf("--backup_key: %w", err)
+	}
+	restored, err := installation.DecryptBackup(r.backup.Manifest, key)
+	if err != nil {
+		return nil, nil, fmt.Errorf("--backup_key: %w", err)
+	}
+	return key, restored, nil
+}
+
+// checkRepeatedRestore returns an error unless a run on a machine that has a cluster may be the repetition of a finished recovery.
+// Such a run ignores the backup, so its success would prove nothing in any other case.
+func (r *run) checkRepeatedRestore() error {
+	const remedy = "use an empty machine, or name only the backup to replace the state of this cluster"
+	if r.IsDryRun {
+		return errors.New("this machine already has a cluster, so a recovery with these flags would ignore the backup; " + remedy)
+	}
+	if r.Restore.KeyFile == "" {
+		return nil
+	}
+
+	_, restored, err := r.decryptBackup()
+	if err != nil || r.Restore.HasNewKeys {
+		return err
+	}
+	ca, err := r.Layout.Read(installation.CAFile)
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(ca, restored.CA) {
+		return errors.New("this machine belongs to another cluster than the backup, and keeps its CA and users; " + remedy)
+	}
 	return nil
 }
 
@@ -183,7 +220,8 @@ func restoreState(ctx context.Context, c *installation.Cluster, archive *store.A
 		return err
 	}
 
-	leadership, err := election.New(c.Etcd, election.Options{Prefix: settings.EtcdPrefix(), Exclusive: true}).Campaign(ctx, "recovery")
+	elector := election.New(c.Etcd, election.Options{Prefix: settings.EtcdPrefix(), Exclusive: true})
+	leadership, err := elector.Campaign(ctx, election.RecoveryIdentity)
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,16 @@ func (r *run) shareFiles(ctx context.Context) error {
 		return err
 	}
 
+	if r.isRestoring() {
+		// No server has survived, even if this machine has the host of one. Its gateway gets a new user below.
+		if err := r.cluster.ForgetLostServers(ctx, "", serversIn(r.backup)); err != nil {
+			return err
+		}
+		if err := r.syncFiles(ctx); err != nil {
+			return err
+		}
+	}
+
 	if r.machine.HasGateway && (r.HasGateway || !r.machine.IsComplete) {
 		if err := r.cluster.AddGatewayUser(ctx, r.machine.Host, r.secret); err != nil {
 			return err

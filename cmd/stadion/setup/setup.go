@@ -80,7 +80,6 @@ func (r *run) steps() []step {
 	m := r.machine
 	isJoiningServer := m.IsServer && !m.IsFounder && !m.IsComplete
 
-	isRestoring := r.Restore != nil && m.IsFounder && !m.IsComplete
 	return []step{
 		{"Creating system users and directories", true, r.prepareMachine},
 		{"Claiming the join token", r.join != nil, r.claimToken},
@@ -91,7 +90,7 @@ func (r *run) steps() []step {
 		{"Sharing users and settings", m.IsServer, r.shareFiles},
 		{"Starting the machine service", true, r.startMachineService},
 		{"Starting the server", m.IsServer, r.startServer},
-		{"Waiting for the server to take control of the tasks", isRestoring && !r.Restore.IsForced,
+		{"Waiting for the server to take control of the tasks", r.isRestoring() && !r.Restore.IsForced,
 			func(ctx context.Context) error { return awaitControl(ctx, r.Layout, m.Host) }},
 		{"Starting the gateway", m.HasGateway, r.startGateway},
 		{"Promoting the etcd member", isJoiningServer, r.promoteLearner},
@@ -99,9 +98,18 @@ func (r *run) steps() []step {
 	}
 }
 
+// isRestoring reports whether this run creates a cluster from a backup.
+func (r *run) isRestoring() bool {
+	return r.Restore != nil && r.machine.IsFounder && !r.machine.IsComplete
+}
+
+// isPreviewOnly reports whether the run may skip the checks of this machine. The dry run of a recovery may not, because it must
+// fail if the real one would.
+func (o Options) isPreviewOnly() bool { return o.IsDryRun && o.Restore == nil }
+
 // Run sets up this machine and prints how to use the cluster. It can be repeated after any error.
 func Run(ctx context.Context, o Options) error {
-	if !o.IsDryRun {
+	if !o.isPreviewOnly() {
 		lock, err := Lock(o.Layout)
 		if err != nil {
 			return err

@@ -129,7 +129,7 @@ func (r *run) planUnits() error {
 	}
 
 	isMissing := func(f file) bool { return filepath.Dir(f.name) == unitDir && !r.Layout.Has(f.name) }
-	if !r.IsDryRun && hiddenFromUnits.MatchString(binary) && slices.ContainsFunc(r.files, isMissing) {
+	if !r.isPreviewOnly() && hiddenFromUnits.MatchString(binary) && slices.ContainsFunc(r.files, isMissing) {
 		return fmt.Errorf("the systemd units cannot start %s from that directory; install the package, or copy the binary "+
 			"to /usr/local/bin and run it from there", binary)
 	}
