@@ -28,7 +28,7 @@ var NamedPermissions = []NamedPermission{
 		"in their tasks (see [security](security.md))."},
 	{"drain", Drain, "Starting and ending the drain of an agent."},
 	{"system", System, "Reading `/config`, `/metrics` and `GET /logging`, and ending safe mode."},
-	{"leader", Leader, "Calling `DELETE /v2/leader` and changing the compatibility version."},
+	{"leader", Leader, "Calling `DELETE /v2/leader` without `backup` and `restore`, and changing the compatibility version."},
 	{"logging", Logging, "Changing the log level with `POST /logging`."},
 	{"tokens", Tokens, "Creating API tokens for service accounts, and listing and revoking the tokens of all users."},
 	{"gateway", Gateway, "Registering as a [gateway](load-balancing.md#gateways-in-the-cluster) for which deployments wait, " +

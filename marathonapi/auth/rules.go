@@ -25,7 +25,7 @@ const (
 	Privileged            // define containers that can access the host, and run commands in them
 	Drain                 // drain agents
 	System                // /config, /metrics and GET /logging
-	Leader                // make the leader resign, with backup and restore; change the compatibility version
+	Leader                // make the leader resign; change the compatibility version
 	Logging               // change log levels
 	Tokens                // create tokens for service accounts; list and revoke the tokens of all users
 	Gateway               // register as a gateway, for which kills wait

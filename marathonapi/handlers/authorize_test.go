@@ -622,3 +622,20 @@ func TestBrowserSecurityHeaders(t *testing.T) {
 		t.Errorf("policy of the page: %q", p)
 	}
 }
+
+func TestOnlyAdministratorsAbdicateWithBackups(t *testing.T) {
+	for _, c := range []struct {
+		user, query string
+		want        int
+	}{
+		{"operator", "", 200},
+		{"operator", "?backup=file:///x", 403},
+		{"operator", "?restore=file:///x", 403},
+		{"admin", "?backup=file:///x", 200},
+	} {
+		s, _ := staticServer(twoTeams())
+		if got := requestAs(guardedServer(t, s), c.user, "DELETE", "/v2/leader"+c.query, ""); got.Code != c.want {
+			t.Errorf("DELETE /v2/leader%s as %s = %d %s, want %d", c.query, c.user, got.Code, got.Body, c.want)
+		}
+	}
+}

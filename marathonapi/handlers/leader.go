@@ -26,6 +26,12 @@ func (s *Server) abdicate(r *request) error {
 	}
 
 	backup, restore := r.QueryParam("backup"), r.QueryParam("restore")
+	if backup != "" || restore != "" {
+		if err := r.authorize(needAdministrator); err != nil {
+			return err
+		}
+	}
+
 	for _, uri := range []string{backup, restore} {
 		if err := validateBackupURI(uri); err != nil {
 			return err
