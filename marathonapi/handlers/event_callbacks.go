@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 
 	"go.uber.org/zap"
@@ -140,6 +141,21 @@ func callbackHost(address string) string {
 	return u.Host
 }
 
+// publicCallbackURL returns the URL of a callback without its user, password and query. It returns "" for an invalid or
+// ambiguous URL, in which the password cannot be located.
+func publicCallbackURL(address string) string {
+	u, err := url.Parse(address)
+	if err != nil || callbackHost(address) == "" {
+		return ""
+	}
+
+	// If a password contains an unescaped slash or question mark, the user is parsed as the host.
+	if u.User == nil && u.Port() != "" && strings.Contains(address, "@") {
+		return ""
+	}
+	return compat.WithoutCredentials(address)
+}
+
 // checkCallbacksEnabled returns the error of a Marathon that has no callbacks, or nil if this server sends them.
 func (s *Server) checkCallbacksEnabled(r *request) error {
 	switch {
@@ -179,7 +195,7 @@ func (s *Server) changeCallback(r *request) error {
 	event := core.Event{Type: "unsubscribe_event", At: core.NewTimestamp(s.now()), Body: struct {
 		ClientIP string `json:"clientIp"`
 		URL      string `json:"callbackUrl"`
-	}{clientIP(r.Request()), cmd.URL}}
+	}{clientIP(r.Request()), publicCallbackURL(cmd.URL)}}
 	if cmd.IsSubscribed {
 		event.Type = "subscribe_event"
 	}
@@ -198,7 +214,7 @@ func (s *Server) changeCallback(r *request) error {
 func (s *Server) eventSubscriberInfo() map[string]any {
 	var endpoints []string
 	for _, address := range s.cfg.EventEndpoints {
-		endpoints = append(endpoints, compat.WithoutCredentials(address))
+		endpoints = append(endpoints, publicCallbackURL(address))
 	}
 	return map[string]any{"type": httpCallback, "http_endpoints": endpoints}
 }

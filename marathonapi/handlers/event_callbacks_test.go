@@ -89,3 +89,22 @@ func TestCallbacksAreValidatedAndLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestEventsOmitCredentialsOfCallbacks(t *testing.T) {
+	receiver, await := startReceiver(t)
+	r := newCallbackRig(t, receiver)
+	r.StartEventCallbacks(t.Context())
+
+	for _, c := range []struct{ method, eventType, address, want string }{
+		{"POST", "subscribe_event", "http://hook:hunter2@127.0.0.1:1/a?key=hunter2", "http://127.0.0.1:1/a"},
+		{"DELETE", "unsubscribe_event", "http://hook:hunter2@127.0.0.1:1/a?key=hunter2", "http://127.0.0.1:1/a"},
+		{"DELETE", "unsubscribe_event", "hook:hunter2@127.0.0.1:1", ""},
+		{"DELETE", "unsubscribe_event", "http://hook:hunter/2@127.0.0.1:1", ""},
+		{"DELETE", "unsubscribe_event", "http://hook:2/hunter@127.0.0.1:1", ""},
+	} {
+		r.send("", c.method, subscriptionPath+c.address, "")
+		if got := await(c.eventType).Get("callbackUrl").Str; got != c.want {
+			t.Errorf("callbackUrl after %s %s = %q, want %q", c.method, c.address, got, c.want)
+		}
+	}
+}

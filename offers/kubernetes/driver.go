@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/transport"
 
 	"stadion/core"
+	"stadion/core/redact"
 	"stadion/offers"
 	"stadion/offers/fence"
 	"stadion/offers/inspect"
@@ -210,7 +211,7 @@ func (d *Driver) run(wg *sync.WaitGroup) error {
 	if err != nil {
 		return err
 	}
-	d.server = rest.Host
+	d.server = redact.String(rest.Host) // The URL appears in events and in the log.
 
 	timed := d.cfg
 	timed.wrapTransport = transport.Wrappers(d.cfg.wrapTransport,
