@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -107,9 +108,21 @@ func certificateHint(err error) string {
 		return "Use a URL with one of the names in the certificate."
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
-		return "Renew the server's certificate, or correct the clock of this machine."
+		return expiryHint(invalid.Cert)
 	}
 	return "To trust the CA that signed the certificate, repeat the command with --ca-file FILE."
+}
+
+// expiryHint returns the remedy for a certificate that is not valid at the time of this machine's clock.
+func expiryHint(cert *x509.Certificate) string {
+	switch {
+	case time.Now().Before(cert.NotBefore):
+		return "The certificate is not valid yet. Correct the clock of this machine or of the server."
+	case cert.IsCA:
+		return "The certificate of the CA has expired. Replace it on the servers and in --ca-file, or correct the clock of this machine."
+	}
+	return `The server's certificate has expired. Renew it, or correct the clock of this machine. After "stadion setup", ` +
+		`"sudo stadion cluster" on the server names the file.`
 }
 
 // fromAPIError converts an error response from the API to an Error.

@@ -92,6 +92,8 @@ type observations struct {
 	redundancyKey string
 	// upHosts lists the hosts of silent members that accept or refuse connections, which proves that they still exist.
 	upHosts []string
+	// etcdCertificates lists the problems of the members' certificates. They are checked only while a member is silent.
+	etcdCertificates []string
 }
 
 type observedServer struct {
@@ -141,7 +143,12 @@ func (h *healthCheck) observe(ctx context.Context) observations {
 
 	var checks sync.WaitGroup
 	checks.Go(func() { seen.servers, seen.redundancyKey = h.observeServers(ctx) })
-	checks.Go(func() { seen.members, seen.membersErr = election.ReadMembers(ctx, h.client, healthTimeout) })
+	checks.Go(func() {
+		seen.members, seen.membersErr = election.ReadMembers(ctx, h.client, healthTimeout)
+		if seen.membersErr != nil || slices.ContainsFunc(seen.members, func(m election.Member) bool { return m.Status == nil }) {
+			seen.etcdCertificates = checkEtcdCertificates(ctx, h.client.Endpoints())
+		}
+	})
 	checks.Go(func() {
 		recordsCtx, cancel := context.WithTimeout(ctx, healthTimeout)
 		defer cancel()

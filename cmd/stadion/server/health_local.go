@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -97,7 +98,16 @@ func checkAsServerUser(ctx context.Context, l installation.Layout, host string) 
 	if err := installation.BecomeServerUser(); err != nil {
 		return types.Installation{}, types.Cluster{}, err
 	}
-	return checkFromMachine(ctx, l, settings, host)
+
+	result, cluster, err := checkFromMachine(ctx, l, settings, host)
+
+	// With an invalid certificate, the server may be unable to publish its report, and this check may be unable to read it.
+	files := []string{l.Path(installation.CertificateFile), l.Path(installation.CAFile), settings.Flag("ssl_cert_file"),
+		settings.Flag("ssl_ca_file")}
+	reported := strings.Join(result.Problems, "\n")
+	causes := slices.DeleteFunc(checkCertificateFiles(files, time.Now()), func(p string) bool { return strings.Contains(reported, p) })
+	result.Problems = append(causes, result.Problems...)
+	return result, cluster, err
 }
 
 func checkFromMachine(ctx context.Context, l installation.Layout, settings installation.Environment,

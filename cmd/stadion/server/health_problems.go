@@ -28,6 +28,7 @@ func (o observations) diagnose() types.Installation {
 		out.AddProblems(types.AlertRedundancyLost, format.Sentence(o.waitErr.Error()))
 	}
 
+	o.diagnoseCertificates(&out)
 	o.diagnoseMembers(&out)
 	o.diagnoseServers(&out)
 	o.diagnoseMachines(&out)
@@ -44,6 +45,16 @@ func (o observations) diagnose() types.Installation {
 			"server's credentials for Vault.", o.vaultErr))
 	}
 	return out
+}
+
+// diagnoseCertificates names the certificates that keep members and servers from being reached.
+func (o observations) diagnoseCertificates(out *types.Installation) {
+	out.AddProblems(types.AlertCertificateExpiring, o.etcdCertificates...)
+	for _, s := range o.servers {
+		if problem := handshakeProblem(s.err, "the server "+s.address); problem != "" {
+			out.AddProblems(types.AlertCertificateExpiring, problem)
+		}
+	}
 }
 
 // hasMemberPerServer reports whether each machine runs a server and an etcd member of the same name, as it does after

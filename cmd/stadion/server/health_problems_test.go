@@ -128,6 +128,7 @@ func TestCertificateIsReportedBeforeItExpires(t *testing.T) {
 		{365 * day, 330 * day, ""},
 		{365 * day, 340 * day, " expires at "},
 		{365 * day, 366 * day, " expired at "},
+		{365 * day, -day, " is not valid before "},
 		{7 * day, 4 * day, ""},
 		{7 * day, 6 * day, " expires at "},
 	} {

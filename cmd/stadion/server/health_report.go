@@ -4,10 +4,8 @@ import (
 	"context"
 	"crypto/pbkdf2"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"encoding/json"
-	"encoding/pem"
 	"fmt"
 	"os"
 	"slices"
@@ -33,8 +31,6 @@ const (
 	reportRefreshInterval = 10 * time.Minute
 	reportWriteTimeout    = 5 * time.Second
 	reportDeleteTimeout   = 500 * time.Millisecond // short, because it delays the shutdown
-	// A certificate is reported when less than expiryWarning and less than a quarter of its lifetime remain.
-	expiryWarning = 30 * 24 * time.Hour
 	// credentialsRounds is the number of PBKDF2 rounds that protect the password of --http_credentials in a report.
 	credentialsRounds = 20_000
 )
@@ -159,9 +155,7 @@ func (h *healthCheck) ownReport(now time.Time) serverReport {
 	}
 	add(types.AlertBackupFailing, problem)
 	add(types.AlertDiskSpaceLow, installation.DiskProblem(installation.EtcdDir, h.opts.Backups.Dir))
-	for _, file := range slices.Compact(slices.Sorted(slices.Values(h.opts.Certificates))) {
-		add(types.AlertCertificateExpiring, checkExpiry(file, now))
-	}
+	add(types.AlertCertificateExpiring, strings.Join(checkCertificateFiles(h.opts.Certificates, now), " "))
 
 	if h.listeners.isOpen {
 		add(types.AlertMachineProblem, "The API accepts requests from other machines without a password, so any task or pod can "+
@@ -234,40 +228,4 @@ func significantLines(file string) string {
 
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
-}
-
-// checkExpiry returns a problem if the certificate in a PEM file has expired or expires soon, and otherwise "". In a file
-// that holds only CAs, the CA that is valid longest counts, because an old CA is often kept beside its successor.
-func checkExpiry(file string, now time.Time) string {
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return ""
-	}
-
-	var relevant *x509.Certificate
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			continue
-		}
-		outlastsCA := relevant != nil && relevant.IsCA && cert.NotAfter.After(relevant.NotAfter)
-		if relevant == nil || outlastsCA {
-			relevant = cert
-		}
-	}
-
-	if relevant == nil {
-		return ""
-	}
-	lifetime := relevant.NotAfter.Sub(relevant.NotBefore)
-	if relevant.NotAfter.Sub(now) > min(expiryWarning, lifetime/4) {
-		return ""
-	}
-
-	verb := "expires"
-	if now.After(relevant.NotAfter) {
-		verb = "expired"
-	}
-	return fmt.Sprintf("The certificate %s %s at %s. Replace the file. If \"stadion setup\" created it, the log of "+
-		"stadion-machine.service shows why it was not renewed.", file, verb, relevant.NotAfter.UTC().Format(time.RFC3339))
 }

@@ -1,0 +1,116 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A certificate is reported when less than expiryWarning and less than a quarter of its lifetime remain.
+const expiryWarning = 30 * 24 * time.Hour
+
+// checkCertificateFiles returns the problems that checkExpiry finds in the files. It ignores empty and repeated names.
+func checkCertificateFiles(files []string, now time.Time) (problems []string) {
+	for _, file := range slices.Compact(slices.Sorted(slices.Values(files))) {
+		if problem := checkExpiry(file, now); problem != "" {
+			problems = append(problems, problem)
+		}
+	}
+	return problems
+}
+
+// checkExpiry returns a problem if the certificate in a PEM file is not valid now or expires soon, and otherwise "". In a file
+// that holds only CAs, the CA that is valid longest counts, because an old CA is often kept beside its successor.
+func checkExpiry(file string, now time.Time) string {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return ""
+	}
+
+	var relevant *x509.Certificate
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		cert, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			continue
+		}
+		outlastsCA := relevant != nil && relevant.IsCA && cert.NotAfter.After(relevant.NotAfter)
+		if relevant == nil || outlastsCA {
+			relevant = cert
+		}
+	}
+
+	if relevant == nil {
+		return ""
+	}
+	return certificateProblem(relevant, file, now)
+}
+
+// certificateProblem returns the problem and its remedy if a certificate is not valid now or expires soon, and otherwise "".
+// The name follows the words "The certificate".
+func certificateProblem(cert *x509.Certificate, name string, now time.Time) string {
+	subject := "The certificate " + name
+	remedy := `Replace it. If "stadion setup" created it, run "sudo systemctl restart stadion-machine" on its machine. That ` +
+		"service renews the certificate or logs why it cannot."
+	if cert.IsCA {
+		subject = "The CA certificate " + name
+		remedy = "Replace it on all machines and clients."
+	}
+
+	expiry := cert.NotAfter.UTC().Format(time.RFC3339)
+	switch {
+	case now.Before(cert.NotBefore):
+		return fmt.Sprintf(`%s is not valid before %s. Synchronize the clocks, for example with "timedatectl set-ntp true".`,
+			subject, cert.NotBefore.UTC().Format(time.RFC3339))
+	case now.After(cert.NotAfter):
+		return fmt.Sprintf("%s expired at %s, unless the clock is wrong. %s", subject, expiry, remedy)
+	case cert.NotAfter.Sub(now) <= min(expiryWarning, cert.NotAfter.Sub(cert.NotBefore)/4):
+		return fmt.Sprintf("%s expires at %s. %s", subject, expiry, remedy)
+	}
+	return ""
+}
+
+// handshakeProblem returns a problem if a connection to the peer has failed because a certificate is not valid at this time,
+// and otherwise "".
+func handshakeProblem(err error, peer string) string {
+	invalid, isInvalid := errors.AsType[x509.CertificateInvalidError](err)
+	if !isInvalid || invalid.Reason != x509.Expired {
+		return ""
+	}
+	return certificateProblem(invalid.Cert, "of "+peer, time.Now())
+}
+
+// checkEtcdCertificates returns a problem for each endpoint that presents a certificate that is not valid at this time. The
+// client of etcd reports only a timeout in that case.
+func checkEtcdCertificates(ctx context.Context, endpoints []string) []string {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout/2)
+	defer cancel()
+
+	problems := make([]string, len(endpoints))
+	var handshakes sync.WaitGroup
+	for n, endpoint := range endpoints {
+		address, err := url.Parse(endpoint)
+		if err != nil || address.Scheme != "https" {
+			continue
+		}
+
+		// No CA is needed, because the period of validity is verified first.
+		dialer := tls.Dialer{Config: &tls.Config{RootCAs: x509.NewCertPool()}}
+		handshakes.Go(func() {
+			conn, err := dialer.DialContext(ctx, "tcp", address.Host)
+			if err == nil {
+				_ = conn.Close()
+			}
+			problems[n] = handshakeProblem(err, "the etcd member at "+address.Host)
+		})
+	}
+	handshakes.Wait()
+	return slices.DeleteFunc(problems, func(problem string) bool { return problem == "" })
+}
