@@ -45,12 +45,15 @@ type Gateway struct {
 	consul  *consul.Registrar  // nil without --consul
 	table   atomic.Pointer[routing.Table]
 	closers []io.Closer
+
+	reach    reachability
+	hasTable chan struct{} // closed once table is set
 }
 
 // New creates a gateway and opens the listeners that do not depend on the routing table. The caller must call Run,
 // which closes the listeners before it returns.
 func New(config Config, log *zap.Logger) (*Gateway, error) {
-	g := &Gateway{config: config, log: log}
+	g := &Gateway{config: config, log: log, reach: reachability{log: log}, hasTable: make(chan struct{})}
 	g.watcher = watch.New(watch.Config{
 		Client:    config.Client,
 		Routing:   config.Routing,
@@ -107,6 +110,9 @@ func (g *Gateway) open() (err error) {
 // adminSources returns the components that the admin port reports on.
 func (g *Gateway) adminSources() admin.Sources {
 	sources := admin.Sources{Proxy: g.proxy, Watcher: g.watcher, StatusAs: g.config.Client.StatusAs}
+	if !g.config.IsEmbedded { // An embedded gateway shares its machine with the tasks.
+		sources.Proxy = probedProxy{g.proxy, g}
+	}
 	if g.dns != nil {
 		sources.DNS = g.dns
 	}
@@ -183,6 +189,7 @@ func (g *Gateway) Run(ctx context.Context) {
 	watchCtx, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWatching()
 	go tuneGarbageCollector(watchCtx)
+	go g.probeTasks(watchCtx)
 	if g.traefik != nil {
 		go g.traefik.Run(watchCtx)
 	}
@@ -244,6 +251,7 @@ func (g *Gateway) update(table *routing.Table) {
 
 	previous := g.table.Swap(table)
 	if previous == nil {
+		close(g.hasTable)
 		previous = &routing.Table{}
 		g.log.Info("gateway is serving", zap.Int("apps", len(table.Apps)), zap.Int("routes", len(table.Routes)),
 			zap.String("http", g.config.Proxy.HTTP), zap.String("dns", g.config.DNS.Addr))

@@ -65,6 +65,9 @@ func (g *Gateway) newMember() *watch.Member {
 		Version:  c.DNS.Version,
 		Describe: d.describe,
 		Draining: func() []core.InstanceID { return g.proxy.DrainingInstances() },
+
+		Reach:              g.reach.report,
+		OnReachedElsewhere: g.reach.onReachedElsewhere,
 	}
 }
 

@@ -43,6 +43,10 @@ type gatewayReport struct {
 	startedAt  core.Timestamp     // the start of the process that sent the last report
 	sharedAt   core.Timestamp     // when an older process last reported after a newer one; 0 if never
 
+	reached      string         // see types.GatewayReach
+	failingSince core.Timestamp // since when the gateway has reached no task; 0 if it reaches one or has none
+	isCutOff     bool
+
 	urls         map[core.PathID][]string
 	hasURLs      bool // the gateway has sent its URLs, even if they were dropped
 	urlBytes     int
@@ -136,6 +140,14 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 	}
 	entry.startedAt = report.StartedAt
 
+	entry.reached = report.Reach.Reached
+	entry.isCutOff = report.Reach.IsCutOff
+	if len(report.Reach.Failed) == 0 {
+		entry.failingSince = 0
+	} else if entry.failingSince == 0 {
+		entry.failingSince = now
+	}
+
 	entry.isCurrent = report.Error == "" && applied != nil && !applied.IsBefore(snap.Gauges().LastStop)
 	if entry.isCurrent {
 		entry.currentAt = now
@@ -208,6 +220,11 @@ func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt,
 		if report.problem != "" {
 			g.Problem += " " + format.Sentence(report.problem)
 		}
+	case report.isCutOff:
+		g.State = types.GatewayCutOff
+		g.LagSeconds = 0
+		g.Problem = fmt.Sprintf("The gateway %s reaches no task, although other machines do, so it fails its health check. "+
+			"Check the network and the firewalls between the gateway and the agents.", g.ID)
 	case !report.isCurrent || silence >= gatewaySilence:
 		g.State = types.GatewayCatchingUp
 	default:

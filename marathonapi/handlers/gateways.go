@@ -21,7 +21,7 @@ import (
 const (
 	// gatewaySubmitTimeout limits how long a report waits for the scheduler. A gateway takes a slow response for a frozen leader.
 	gatewaySubmitTimeout = time.Second
-	maxGatewayErrorRunes = 200
+	maxGatewayFieldRunes = 200
 )
 
 var gatewayRoutes = []Route{
@@ -98,6 +98,7 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	}
 
 	receipt.NeedsURLs = s.gateways.record(r.snap, report, command.Applied, now)
+	receipt.IsReachedElsewhere = s.isReachedElsewhere(r.Request().Context(), r.snap, report, now)
 	receipt.Gateways = max(1, r.snap.GatewayCount())
 	stored, isKnown = s.loop.Snapshot().Gateway(report.ID) // This report may have shown that the gateway has caught up.
 	receipt.IsLate = isKnown && stored.IsLate
@@ -126,7 +127,9 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 		_, exists := r.snap.Instance(id)
 		return !exists
 	})
-	report.Error = format.Truncate(report.Error, maxGatewayErrorRunes)
+	report.Error = format.Truncate(report.Error, maxGatewayFieldRunes)
+	report.Reach.Reached = format.Truncate(report.Reach.Reached, maxGatewayFieldRunes)
+	report.Reach.Failed = report.Reach.Failed[:min(len(report.Reach.Failed), types.MaxProbedTargets)]
 	return &report, nil
 }
 

@@ -1,6 +1,8 @@
 package handlers
 
 import (
+	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -85,5 +87,79 @@ func TestSharedGatewayIDIsReported(t *testing.T) {
 	problem = problemAfter(1, start.Add(gatewaySilence))
 	if problem != "" {
 		t.Errorf("problem after one process has exited = %q, want none", problem)
+	}
+}
+
+func TestPeerConfirmsOnlyWithLaterSuccessOnSameTarget(t *testing.T) {
+	st := twoTeams()
+	st.PutGateway(&core.Gateway{ID: "edge"})
+	st.PutGateway(&core.Gateway{ID: "peer"})
+	snap := st.Snapshot(1, 1, start)
+	failed := []types.GatewayTarget{{Address: "10.0.0.1:80"}}
+
+	for _, c := range []struct {
+		name, reached   string
+		reportedAt, now time.Duration
+		want            bool
+	}{
+		{"a later success", "10.0.0.1:80", maxProbeAge, maxProbeAge, true},
+		{"a success that may be earlier", "10.0.0.1:80", time.Second, maxProbeAge, false},
+		{"a success on another target", "10.0.0.2:80", maxProbeAge, maxProbeAge, false},
+		{"the success of a silent peer", "10.0.0.1:80", maxProbeAge, time.Minute, false},
+	} {
+		var reports gatewayReports
+		reports.record(snap, &types.GatewayReport{ID: "edge", Reach: types.GatewayReach{Failed: failed}}, nil, start)
+		reports.record(snap, &types.GatewayReport{ID: "peer", Reach: types.GatewayReach{Reached: c.reached}}, nil, start.Add(c.reportedAt))
+		if got := reports.isReachedByPeer(snap, "edge", failed, start.Add(c.now)); got != c.want {
+			t.Errorf("isReachedByPeer() after %s = %t, want %t", c.name, got, c.want)
+		}
+	}
+}
+
+func TestLeaderProbesOnlyTasks(t *testing.T) {
+	st := twoTeams()
+	st.PutInstance(&core.Instance{ID: "web.1", Spec: "/team/web", Condition: core.Running, Agent: &core.AgentInfo{Host: "agent"},
+		Tasks: []core.Task{{HostPorts: []int{31000}, IPs: []core.IPAddress{{Address: "10.1.0.7"}}}}})
+	snap := st.Snapshot(1, 1, start)
+
+	for address, want := range map[string]string{"10.1.0.7:80": "10.1.0.7:80", "10.9.9.9:31000": "agent:31000", "10.9.9.9:22": ""} {
+		if got := taskAddress(snap, types.GatewayTarget{Instance: "web.1", Address: address}); got != want {
+			t.Errorf("taskAddress(%s) = %q, want %q", address, got, want)
+		}
+	}
+}
+
+func TestGatewayIsReportedOnlyIfLeaderReachesItsTask(t *testing.T) {
+	task, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer task.Close()
+	st := twoTeams()
+	st.PutGateway(&core.Gateway{ID: "edge:80"})
+	st.PutInstance(&core.Instance{ID: "web.1", Spec: "/team/web", Condition: core.Running, Agent: &core.AgentInfo{},
+		Tasks: []core.Task{{IPs: []core.IPAddress{{Address: "127.0.0.1"}}}}})
+	s, _ := staticServer(st)
+
+	report := func(failed string, isCutOff bool) (isConfirmed bool, problem string) {
+		body := fmt.Sprintf(`{"id": "edge:80", "reach": {"failed": [{"instance": "web.1", "address": %q}], "cutOff": %t}}`, failed, isCutOff)
+		receipt := requestAs(guardedServer(t, s), "admin", "POST", types.GatewaysPath, body).Body.String()
+		problem, _ = s.gatewayProblems(s.loop.Snapshot())
+		return strings.Contains(receipt, `"reachedElsewhere":true`), problem
+	}
+
+	if isConfirmed, problem := report("127.0.0.1:1", false); isConfirmed || problem != "" {
+		t.Errorf("for a task that is down: confirmed = %t, problem = %q; want neither", isConfirmed, problem)
+	}
+
+	isConfirmed := false
+	for attempt := 0; attempt < 20 && !isConfirmed; attempt++ { // A probe can time out on a busy machine.
+		isConfirmed, _ = report(task.Addr().String(), false)
+	}
+	if !isConfirmed {
+		t.Error("the receipt does not confirm that the leader reaches the task")
+	}
+	if _, problem := report(task.Addr().String(), true); !strings.Contains(problem, "edge:80 reaches no task") {
+		t.Errorf("problem = %q, want a gateway that reaches no task", problem)
 	}
 }

@@ -113,7 +113,7 @@ var table = []Metric{
 	{"stadion.instances.outdated.gauge", GaugeKind,
 		"Number of instances with an outdated configuration that no deployment is replacing."},
 	{"stadion.gateways.registered.gauge", GaugeKind, "Number of gateways that have registered with the leader."},
-	{"stadion.gateways.stale.gauge", GaugeKind, "Number of registered gateways that are stale or have stopped reporting."},
+	{"stadion.gateways.stale.gauge", GaugeKind, "Number of registered gateways that are stale, reach no task or have stopped reporting."},
 	{"stadion.tokens.expiring.gauge", GaugeKind, "Number of API tokens that are in use and expire within 14 days."},
 	{"stadion.instances.stranded.gauge", GaugeKind,
 		"Number of instances on an engine that the server is not configured for, such as Mesos without --master."},

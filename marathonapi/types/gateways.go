@@ -5,7 +5,7 @@ import "stadion/core"
 // GatewaysPath is the path at which gateways report to the leader and at which clients list them.
 const GatewaysPath = "/v2/gateways"
 
-// GatewayState summarizes how current the routes of a gateway are.
+// GatewayState summarizes whether a gateway follows the leader and reaches its tasks.
 type GatewayState string
 
 // The states of a gateway.
@@ -15,6 +15,7 @@ const (
 	GatewayCatchingUp  GatewayState = "catching up"
 	GatewayStale       GatewayState = "stale"       // the gateway reports to the leader, but its routes are outdated
 	GatewayUnreachable GatewayState = "unreachable" // the gateway has stopped reporting to the leader
+	GatewayCutOff      GatewayState = "cut off"     // the gateway reaches no task, although other machines do
 )
 
 // Gateway is a gateway that the leader knows.
@@ -54,6 +55,24 @@ type GatewayReport struct {
 	URLs map[core.PathID][]string `json:"urls,omitzero"`
 	// Traffic holds the rates of each app that has traffic. If it is null, the rates of the previous report still apply.
 	Traffic map[core.PathID][]VersionTraffic `json:"traffic,omitzero"`
+	Reach   GatewayReach                     `json:"reach,omitzero"`
+}
+
+// MaxProbedTargets limits the number of targets that a gateway probes.
+const MaxProbedTargets = 64
+
+// GatewayReach is the result of a gateway's latest attempt to connect to its tasks. It is empty if there are no tasks.
+type GatewayReach struct {
+	Reached string          `json:"reached,omitempty"` // the IP address and port of a target that has accepted a connection
+	Failed  []GatewayTarget `json:"failed,omitempty"`  // the targets that were tried, if none has accepted a connection
+	// IsCutOff is set from a receipt with IsReachedElsewhere until the gateway reaches a task again.
+	IsCutOff bool `json:"cutOff,omitempty"`
+}
+
+// GatewayTarget is an address at which a gateway expects an instance.
+type GatewayTarget struct {
+	Instance core.InstanceID `json:"instance"`
+	Address  string          `json:"address"` // IP address and port
 }
 
 // GatewayReceipt is the response of POST /v2/gateways.
@@ -65,6 +84,8 @@ type GatewayReceipt struct {
 	IsLate    bool   `json:"late,omitempty"`      // kills have stopped waiting for the gateway, and it has not caught up since
 	NeedsURLs bool   `json:"needsUrls,omitempty"` // the leader does not have the gateway's URLs
 	Gateways  int    `json:"gateways,omitempty"`  // number of registered gateways; 0 after a rejection
+	// IsReachedElsewhere is set if the leader or another gateway reaches one of the targets in GatewayReach.Failed.
+	IsReachedElsewhere bool `json:"reachedElsewhere,omitempty"`
 }
 
 // VersionTraffic is the recent traffic of one version of an app or pod. A TCP connection or UDP session counts as a request.

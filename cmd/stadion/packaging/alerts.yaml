@@ -116,7 +116,7 @@ groups:
         expr: marathon_stadion_gateways_stale_gauge > 0 or stadion_gateway_api_stale > 0
         for: 30s
         annotations:
-          summary: 'A gateway has outdated routes or rejected credentials. Run "stadion cluster" and see the log of the gateway.'
+          summary: 'A gateway has outdated routes, has rejected credentials or reaches no task. Run "stadion cluster" and see its log.'
           runbook: /docs/troubleshooting#stadiongatewaystale
       - alert: StadionTokenExpiring
         expr: marathon_stadion_tokens_expiring_gauge > 0

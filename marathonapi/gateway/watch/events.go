@@ -142,7 +142,7 @@ func (w *Watcher) onConnect(isFirst, isResuming bool) {
 	w.status.IsConnected = true
 	w.streamErr = nil
 	w.reads.retryAt = time.Time{}
-	w.requestReport()
+	w.RequestReport()
 
 	switch {
 	case !isResuming:

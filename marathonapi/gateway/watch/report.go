@@ -31,6 +31,10 @@ type Member struct {
 	Describe func(needsURLs bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic)
 	// Draining returns the sorted instances that have left the published routes and are still serving requests.
 	Draining func() []core.InstanceID
+	// Reach returns whether the gateway reaches its tasks.
+	Reach func() types.GatewayReach
+	// OnReachedElsewhere is called for each receipt in which IsReachedElsewhere is set.
+	OnReachedElsewhere func(context.Context)
 }
 
 // reportState holds the conclusions that the Run goroutine has drawn from the leader's receipts.
@@ -81,8 +85,8 @@ func (w *Watcher) sendReports(ctx context.Context) {
 	}
 }
 
-// requestReport makes the gateway report without waiting for the next interval.
-func (w *Watcher) requestReport() {
+// RequestReport makes the gateway report without waiting for the next interval. It is safe for concurrent use.
+func (w *Watcher) RequestReport() {
 	select {
 	case w.reportNow <- struct{}{}:
 	default:
@@ -106,6 +110,9 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 		r.needsURLs = receipt.NeedsURLs
 		r.setRejection(receipt.Rejection)
 		w.post(ctx, func() { w.onReceipt(receipt, sentAt) })
+		if receipt.IsReachedElsewhere {
+			w.config.Member.OnReachedElsewhere(ctx)
+		}
 		if len(report.Draining) > 0 {
 			return min(drainReportInterval, w.intervals.report)
 		}
@@ -141,6 +148,7 @@ func (r *reporter) build() types.GatewayReport {
 		StartedAt: r.startedAt,
 		Applied:   status.Applied,
 		Error:     status.Error,
+		Reach:     member.Reach(),
 	}
 
 	// The list is read after the status, so that it covers every instance that the report acknowledges.

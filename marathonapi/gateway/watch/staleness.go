@@ -110,6 +110,6 @@ func (w *Watcher) publishStatus(now time.Time) {
 	hasRecovered := err == nil && previous.Error != ""
 	if w.hasNewStops || hasRecovered {
 		w.hasNewStops = false
-		w.requestReport()
+		w.RequestReport()
 	}
 }

@@ -1,0 +1,238 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"hash/crc32"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/core/tcpprobe"
+	"stadion/marathonapi/gateway/proxy"
+	"stadion/marathonapi/gateway/watch"
+	"stadion/marathonapi/routing"
+	"stadion/marathonapi/types"
+)
+
+const (
+	probeInterval = 500 * time.Millisecond
+	// quickProbeTimeout is the timeout of the probes that only save work or confirm a result.
+	quickProbeTimeout = 200 * time.Millisecond
+	// probeTimeout and quickProbeTimeout add up to the time that the proxy waits for a connection.
+	probeTimeout = 800 * time.Millisecond
+	// minProbes is the number of connections that must fail, so that a single lost packet has no effect.
+	minProbes = 3
+)
+
+var (
+	errNotProbed  = errors.New("the gateway has not tried to reach a task yet")
+	errCutOff     = errors.New("the gateway reaches no task, although other machines reach the same tasks")
+	errRoutesDead = errors.New("the gateway reaches no task and cannot follow the leader")
+)
+
+// reachability finds out whether the gateway reaches any task. It does not depend on client traffic, because a load
+// balancer sends none to a gateway that it has removed. Its methods are safe for concurrent use.
+//
+// A gateway cannot distinguish its own isolation from an outage of the apps, which must not fail the health checks of all
+// gateways. It therefore counts as cut off only after the leader has confirmed that another machine reaches its tasks.
+type reachability struct {
+	log *zap.Logger
+
+	mu       sync.Mutex
+	isProbed bool
+	last     types.GatewayReach
+}
+
+// probe tries the targets and records the result. It reports whether the gateway has begun or ceased to reach no task.
+func (r *reachability) probe(ctx context.Context, targets []types.GatewayTarget) (hasChanged bool) {
+	// In random order, because the leader verifies only the first few.
+	targets = slices.Clone(targets)
+	rand.Shuffle(len(targets), func(a, b int) { targets[a], targets[b] = targets[b], targets[a] })
+	addresses := addressesOf(targets)
+
+	// Normally, the target that responded last time makes all other probes unnecessary.
+	reached := ""
+	if previous := r.report().Reached; slices.Contains(addresses, previous) {
+		reached = tcpprobe.Any(ctx, []string{previous}, quickProbeTimeout)
+	}
+	if reached == "" {
+		reached = tcpprobe.Any(ctx, addresses, probeTimeout)
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	next := types.GatewayReach{Reached: reached}
+	if reached == "" && len(targets) > 0 {
+		next = types.GatewayReach{Failed: targets, IsCutOff: r.last.IsCutOff}
+	}
+	if r.last.IsCutOff && !next.IsCutOff {
+		r.log.Info("the gateway is no longer cut off from the tasks")
+	}
+
+	hasChanged = (len(next.Failed) > 0) != (len(r.last.Failed) > 0)
+	r.last = next
+	r.isProbed = true
+	return hasChanged
+}
+
+// addressesOf returns the addresses of the targets. It repeats them if there are fewer than minProbes.
+func addressesOf(targets []types.GatewayTarget) (addresses []string) {
+	for len(targets) > 0 && len(addresses) < minProbes {
+		for _, target := range targets {
+			addresses = append(addresses, target.Address)
+		}
+	}
+	return addresses
+}
+
+// report returns the latest result.
+func (r *reachability) report() types.GatewayReach {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.last
+}
+
+// onReachedElsewhere handles the leader's confirmation that another machine reaches one of the failed targets.
+func (r *reachability) onReachedElsewhere(ctx context.Context) {
+	last := r.report()
+	if last.IsCutOff {
+		return
+	}
+
+	// The task may have opened its port between the gateway's probe and the leader's.
+	if tcpprobe.Any(ctx, addressesOf(last.Failed), quickProbeTimeout) != "" {
+		return
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.last.Failed) > 0 {
+		r.last.IsCutOff = true
+		r.log.Error("the gateway reaches no task, although other machines do; check its network and the firewalls",
+			zap.String("example", r.last.Failed[0].Address))
+	}
+}
+
+// err returns the reason why a load balancer should avoid the gateway, or nil.
+func (r *reachability) err(api watch.Status) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	// Without a leader, nothing can confirm the failure, and the tasks have probably been replaced.
+	mayBeOutdated := api.Error != "" || api.ListedAt.IsZero()
+	switch {
+	case !r.isProbed:
+		return errNotProbed
+	case r.last.IsCutOff:
+		return errCutOff
+	case len(r.last.Failed) > 0 && mayBeOutdated:
+		return errRoutesDead
+	}
+	return nil
+}
+
+// probeTasks keeps g.reach current until ctx is canceled.
+func (g *Gateway) probeTasks(ctx context.Context) {
+	select {
+	case <-g.hasTable:
+	case <-ctx.Done():
+		return
+	}
+
+	ticker := time.NewTicker(probeInterval)
+	defer ticker.Stop()
+	var table *routing.Table
+	var targets []types.GatewayTarget
+	for ctx.Err() == nil {
+		if current := g.table.Load(); current != table {
+			table = current
+			targets = sampleTargets(g.config.servedBackends(table))
+		}
+		if g.reach.probe(ctx, targets) {
+			g.watcher.RequestReport()
+		}
+
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// servedBackends returns the backends to which the proxy or Traefik opens TCP connections. A gateway that serves only DNS
+// has none.
+func (c *Config) servedBackends(table *routing.Table) (backends []*routing.Backend) {
+	if cmp.Or(c.Proxy.HTTP, c.Proxy.HTTPS, c.TraefikAddr) != "" {
+		for _, route := range slices.Concat(table.Routes, table.Passthroughs) {
+			backends = append(backends, route.Backend)
+		}
+	}
+	if c.Proxy.AppID != "" {
+		backends = slices.AppendSeq(backends, maps.Values(table.ByAppID))
+	}
+
+	for _, port := range table.ServicePorts {
+		isProxied := c.Proxy.ServesPort != nil && c.Proxy.ServesPort(port)
+		isExported := c.TraefikAddr != "" && c.Traefik.EntryPoints.Exports(port)
+		if port.Protocol != routing.UDP && (isProxied || isExported) {
+			backends = append(backends, port.Backend)
+		}
+	}
+	for _, vip := range table.VIPs {
+		if c.Proxy.VIPs && vip.Protocol != routing.UDP {
+			backends = append(backends, vip.Backend)
+		}
+	}
+	return backends
+}
+
+// sampleTargets returns up to types.MaxProbedTargets tasks that receive traffic. The backends take turns, so that a large
+// app cannot fill the sample. Gateways with the same routes choose the same tasks, so the leader can compare their results.
+func sampleTargets(backends []*routing.Backend) (sample []types.GatewayTarget) {
+	type candidate struct {
+		target *routing.Target
+		turn   int
+		hash   uint32 // spreads the sample over the groups of apps
+	}
+
+	var candidates []candidate
+	isListed := map[*routing.Backend]bool{}
+	for _, backend := range backends {
+		if isListed[backend] {
+			continue
+		}
+		isListed[backend] = true
+
+		turn := 0
+		hash := crc32.ChecksumIEEE([]byte(backend.Name))
+		for n := 0; n < len(backend.Targets) && turn < types.MaxProbedTargets; n++ {
+			if target := &backend.Targets[n]; target.State == routing.Up && target.Instance != "" {
+				candidates = append(candidates, candidate{target, turn, hash})
+				turn++
+			}
+		}
+	}
+
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.turn, b.turn), cmp.Compare(a.hash, b.hash)) })
+	for _, c := range candidates[:min(len(candidates), types.MaxProbedTargets)] {
+		sample = append(sample, types.GatewayTarget{Instance: c.target.Instance, Address: c.target.Addr.String()})
+	}
+	return sample
+}
+
+// probedProxy is a proxy whose health check also considers whether the gateway reaches its tasks.
+type probedProxy struct {
+	*proxy.Proxy
+	gateway *Gateway
+}
+
+// Ready returns nil if a load balancer should send traffic to the gateway, and otherwise the reason.
+func (p probedProxy) Ready() error {
+	return cmp.Or(p.Proxy.Ready(), p.gateway.reach.err(p.gateway.watcher.Status()))
+}
