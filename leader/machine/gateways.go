@@ -15,6 +15,8 @@ const (
 	holdStartMs = 100
 	// requestDrainTimeout limits the time from the announcement of a kill until it stops waiting for running requests.
 	requestDrainTimeout = 30 * time.Second
+	// downtimeDrainTimeout replaces requestDrainTimeout while the spec is down until the kill has happened.
+	downtimeDrainTimeout = 2 * time.Second
 	// requestDrainPollMs is the interval at which such a kill checks the reports of the gateways.
 	requestDrainPollMs = 100
 )
@@ -127,7 +129,7 @@ func (h *killHolder) hasAwaitedGateway() bool {
 func (h *killHolder) holdKill(i *core.Instance) {
 	h.machine.killQueueOf(i).delayed[i.ID] = true
 	h.timers.cancel(timerKillDelay, string(i.ID))
-	h.drainUntil[i.ID] = h.now.Add(requestDrainTimeout)
+	h.announcedAt[i.ID] = h.now
 	h.held = append(h.held, heldKill{instance: i.ID, task: i.Tasks[0].ID, position: h.lastStop})
 }
 
@@ -214,15 +216,36 @@ func (h *killHolder) releaseKill(kill heldKill) {
 
 // isAwaitingRequests reports whether the kill of an instance must wait, because a gateway has requests in flight to it.
 func (h *killHolder) isAwaitingRequests(id core.InstanceID) bool {
-	if h.now >= h.drainUntil[id] {
+	waited := h.now.Sub(h.announcedAt[id])
+	if waited >= requestDrainTimeout {
 		return false
 	}
 
 	for g := range h.state.Gateways() {
 		_, isDraining := slices.BinarySearch(h.draining[g.ID], id)
 		if isDraining && !g.IsLate {
-			return true
+			return waited < downtimeDrainTimeout || !h.isDownUntilKill(id)
 		}
 	}
 	return false
+}
+
+// isDownUntilKill reports whether postponing the kill of an instance prolongs an outage. That is the case if its spec should
+// run, but no other instance serves or is starting.
+func (h *killHolder) isDownUntilKill(id core.InstanceID) bool {
+	i, exists := h.state.Instance(id)
+	if !exists {
+		return false
+	}
+	if spec, exists := h.state.Spec(i.Spec); !exists || spec.InstanceCount() == 0 {
+		return false
+	}
+
+	for other := range h.state.InstancesOf(i.Spec) {
+		isStaying := other.IsLaunched() && !other.IsTerminating() && !other.Condition.IsUnreachable()
+		if isStaying && h.availabilityOf(other) != core.Lapsed {
+			return false
+		}
+	}
+	return true
 }

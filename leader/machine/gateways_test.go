@@ -85,8 +85,8 @@ func TestGatewayLimit(t *testing.T) {
 func TestKillWaitsForRunningRequests(t *testing.T) {
 	r := newRig(t, withKillDelay)
 	idle := r.deployRunning(`{"id":"/idle"}`)[0]
-	slow := r.deployRunning(`{"id":"/slow"}`)[0]
-	endless := r.deployRunning(`{"id":"/endless"}`)[0]
+	slow := r.deployRunning(`{"id":"/slow","instances":2}`)[0]
+	endless := r.deployRunning(`{"id":"/endless","instances":2}`)[0]
 	reportDraining := func(ids ...core.InstanceID) {
 		r.mustRequest(ReportGateway{ID: "a", Applied: new(r.m.state.Gauges().LastStop), Draining: ids})
 	}
@@ -101,4 +101,27 @@ func TestKillWaitsForRunningRequests(t *testing.T) {
 	r.status(slow, "TASK_KILLED")
 	r.checkKills("before the limit", r.wait(requestDrainTimeout-6*time.Second), 0)
 	r.checkKills("at the limit, without another report", r.wait(time.Second), 1)
+}
+
+func TestOpenStreamDoesNotProlongDowntime(t *testing.T) {
+	const stopsFirst = `"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}`
+	for name, c := range map[string]struct {
+		change    func(r *rig, ids []core.InstanceID)
+		wantKills int
+	}{
+		"release": {func(r *rig, _ []core.InstanceID) { r.put(`{"id":"/wiki","cmd":"v2",` + stopsFirst + `}`) }, 1},
+		"kill":    {func(r *rig, ids []core.InstanceID) { r.mustRequest(KillInstances{IDs: ids}) }, 1},
+		"suspend": {func(r *rig, _ []core.InstanceID) { r.put(`{"id":"/wiki","cmd":"v1","instances":0,` + stopsFirst + `}`) }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, withKillDelay)
+			ids := r.deployRunning(`{"id":"/wiki","cmd":"v1",` + stopsFirst + `}`)
+			r.catchUp("a")
+			c.change(r, ids)
+			r.mustRequest(ReportGateway{ID: "a", Applied: new(r.m.state.Gauges().LastStop), Draining: ids})
+
+			r.checkKills("while a short request may finish", r.wait(downtimeDrainTimeout/2), 0)
+			r.checkKills("after the short timeout", r.wait(downtimeDrainTimeout), c.wantKills)
+		})
+	}
 }

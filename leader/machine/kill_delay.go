@@ -38,17 +38,17 @@ type killHolder struct {
 	lastStop core.EventPosition            // the last instance_stopping_event of this term
 	held     []heldKill                    // the kills that wait for gateways, ordered by position
 
-	draining   map[string][]core.InstanceID       // instances with running requests, by gateway ID; each list is sorted
-	drainUntil map[core.InstanceID]core.Timestamp // when each postponed kill stops waiting for running requests
+	draining    map[string][]core.InstanceID       // instances with running requests, by gateway ID; each list is sorted
+	announcedAt map[core.InstanceID]core.Timestamp // when each kill that may wait for running requests was announced
 }
 
 func newKillHolder(s *shared, machine machineForHeldKills) *killHolder {
 	return &killHolder{
-		shared:     s,
-		machine:    machine,
-		applied:    make(map[string]core.EventPosition),
-		draining:   make(map[string][]core.InstanceID),
-		drainUntil: make(map[core.InstanceID]core.Timestamp),
+		shared:      s,
+		machine:     machine,
+		applied:     make(map[string]core.EventPosition),
+		draining:    make(map[string][]core.InstanceID),
+		announcedAt: make(map[core.InstanceID]core.Timestamp),
 	}
 }
 
@@ -143,7 +143,7 @@ func (h *killHolder) mayHaveService(spec core.RunSpec) bool {
 }
 
 // forgetInstance discards the data about an instance that has been expunged.
-func (h *killHolder) forgetInstance(id core.InstanceID) { delete(h.drainUntil, id) }
+func (h *killHolder) forgetInstance(id core.InstanceID) { delete(h.announcedAt, id) }
 
 // onKillDelayTimer queues the kill of an instance whose delay has expired, once its running requests have finished.
 func (h *killHolder) onKillDelayTimer(id core.InstanceID) {
@@ -151,7 +151,7 @@ func (h *killHolder) onKillDelayTimer(id core.InstanceID) {
 		h.timers.set(timerKillDelay, string(id), h.now+requestDrainPollMs)
 		return
 	}
-	delete(h.drainUntil, id)
+	delete(h.announcedAt, id)
 
 	i, ok := h.state.Instance(id)
 	if !ok {
