@@ -28,6 +28,8 @@ const (
 	probeTimeout = 800 * time.Millisecond
 	// minProbes is the number of connections that must fail, so that a single lost packet has no effect.
 	minProbes = 3
+	// sweepSize is the number of targets outside the reported sample that one round tries.
+	sweepSize = 256
 )
 
 var (
@@ -37,12 +39,13 @@ var (
 )
 
 // reachability finds out whether the gateway reaches any task. It does not depend on client traffic, because a load
-// balancer sends none to a gateway that it has removed. Its methods are safe for concurrent use.
+// balancer sends none to a gateway that it has removed. Only one goroutine may call probe.
 //
 // A gateway cannot distinguish its own isolation from an outage of the apps, which must not fail the health checks of all
 // gateways. It therefore counts as cut off only after the leader has confirmed that another machine reaches its tasks.
 type reachability struct {
-	log *zap.Logger
+	log   *zap.Logger
+	swept int // the position of the next sweep; only probe uses it
 
 	mu       sync.Mutex
 	isProbed bool
@@ -51,25 +54,27 @@ type reachability struct {
 
 // probe tries the targets and records the result. It reports whether the gateway has begun or ceased to reach no task.
 func (r *reachability) probe(ctx context.Context, targets []types.GatewayTarget) (hasChanged bool) {
-	// In random order, because the leader verifies only the first few.
-	targets = slices.Clone(targets)
-	rand.Shuffle(len(targets), func(a, b int) { targets[a], targets[b] = targets[b], targets[a] })
-	addresses := addressesOf(targets)
-
 	// Normally, the target that responded last time makes all other probes unnecessary.
 	reached := ""
-	if previous := r.report().Reached; slices.Contains(addresses, previous) {
+	previous := r.report().Reached
+	if slices.ContainsFunc(targets, func(t types.GatewayTarget) bool { return t.Address == previous }) {
 		reached = tcpprobe.Any(ctx, []string{previous}, quickProbeTimeout)
 	}
+
+	sample := slices.Clone(targets[:min(len(targets), types.MaxReportedTargets)])
 	if reached == "" {
-		reached = tcpprobe.Any(ctx, addresses, probeTimeout)
+		others := r.nextSweep(targets[len(sample):])
+		reached = tcpprobe.Any(ctx, addressesOf(slices.Concat(sample, others)), probeTimeout)
 	}
+
+	// The leader verifies only the first few targets of a report.
+	rand.Shuffle(len(sample), func(a, b int) { sample[a], sample[b] = sample[b], sample[a] })
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := types.GatewayReach{Reached: reached}
 	if reached == "" && len(targets) > 0 {
-		next = types.GatewayReach{Failed: targets, IsCutOff: r.last.IsCutOff}
+		next = types.GatewayReach{Failed: sample, IsCutOff: r.last.IsCutOff}
 	}
 	if r.last.IsCutOff && !next.IsCutOff {
 		r.log.Info("the gateway is no longer cut off from the tasks")
@@ -79,6 +84,17 @@ func (r *reachability) probe(ctx context.Context, targets []types.GatewayTarget)
 	r.last = next
 	r.isProbed = true
 	return hasChanged
+}
+
+// nextSweep returns the next sweepSize targets, so that successive rounds try all of them.
+func (r *reachability) nextSweep(targets []types.GatewayTarget) []types.GatewayTarget {
+	if r.swept >= len(targets) {
+		r.swept = 0
+	}
+
+	start := r.swept
+	r.swept = min(start+sweepSize, len(targets))
+	return targets[start:r.swept]
 }
 
 // addressesOf returns the addresses of the targets. It repeats them if there are fewer than minProbes.
@@ -152,7 +168,7 @@ func (g *Gateway) probeTasks(ctx context.Context) {
 	for ctx.Err() == nil {
 		if current := g.table.Load(); current != table {
 			table = current
-			targets = sampleTargets(g.config.servedBackends(table))
+			targets = listTargets(g.config.servedBackends(table))
 		}
 		if g.reach.probe(ctx, targets) {
 			g.watcher.RequestReport()
@@ -192,9 +208,9 @@ func (c *Config) servedBackends(table *routing.Table) (backends []*routing.Backe
 	return backends
 }
 
-// sampleTargets returns up to types.MaxProbedTargets tasks that receive traffic. The backends take turns, so that a large
-// app cannot fill the sample. Gateways with the same routes choose the same tasks, so the leader can compare their results.
-func sampleTargets(backends []*routing.Backend) (sample []types.GatewayTarget) {
+// listTargets returns the tasks that receive traffic. The first ones are the sample for reports. The backends take turns, so
+// that a large app cannot fill it. Gateways with the same routes have the same sample, so the leader can compare their results.
+func listTargets(backends []*routing.Backend) (targets []types.GatewayTarget) {
 	type candidate struct {
 		target *routing.Target
 		turn   int
@@ -211,7 +227,7 @@ func sampleTargets(backends []*routing.Backend) (sample []types.GatewayTarget) {
 
 		turn := 0
 		hash := crc32.ChecksumIEEE([]byte(backend.Name))
-		for n := 0; n < len(backend.Targets) && turn < types.MaxProbedTargets; n++ {
+		for n := range backend.Targets {
 			if target := &backend.Targets[n]; target.State == routing.Up && target.Instance != "" {
 				candidates = append(candidates, candidate{target, turn, hash})
 				turn++
@@ -220,10 +236,10 @@ func sampleTargets(backends []*routing.Backend) (sample []types.GatewayTarget) {
 	}
 
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.turn, b.turn), cmp.Compare(a.hash, b.hash)) })
-	for _, c := range candidates[:min(len(candidates), types.MaxProbedTargets)] {
-		sample = append(sample, types.GatewayTarget{Instance: c.target.Instance, Address: c.target.Addr.String()})
+	for _, c := range candidates {
+		targets = append(targets, types.GatewayTarget{Instance: c.target.Instance, Address: c.target.Addr.String()})
 	}
-	return sample
+	return targets
 }
 
 // probedProxy is a proxy whose health check also considers whether the gateway reaches its tasks.

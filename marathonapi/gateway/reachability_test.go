@@ -48,6 +48,12 @@ func TestHealthDependsOnWhoElseReachesTasks(t *testing.T) {
 	probe(closed, open)
 	check("while one task responds", nil, nil)
 
+	probe(closed)
+	many := append(slices.Repeat([]types.GatewayTarget{closed}, types.MaxReportedTargets+sweepSize), open)
+	probe(many...)
+	probe(many...)
+	check("while only a task outside the sample responds", nil, nil)
+
 	r.last = types.GatewayReach{Failed: []types.GatewayTarget{open}}
 	r.onReachedElsewhere(t.Context())
 	check("after a task has opened its port", nil, errRoutesDead)
@@ -62,10 +68,10 @@ func backendWithTasks(name string, count int) *routing.Backend {
 }
 
 func TestLargeAppDoesNotFillSample(t *testing.T) {
-	sample := sampleTargets([]*routing.Backend{backendWithTasks("large", 1000), backendWithTasks("small", 1)})
+	sample := listTargets([]*routing.Backend{backendWithTasks("large", 1000), backendWithTasks("small", 1)})[:types.MaxReportedTargets]
 	isSmall := func(target types.GatewayTarget) bool { return target.Instance == "small0" }
-	if len(sample) != types.MaxProbedTargets || !slices.ContainsFunc(sample, isSmall) {
-		t.Errorf("sampleTargets() = %v, want %d targets including small0", sample, types.MaxProbedTargets)
+	if !slices.ContainsFunc(sample, isSmall) {
+		t.Errorf("listTargets() begins with %v, want small0 among them", sample)
 	}
 }
 

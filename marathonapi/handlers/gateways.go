@@ -129,7 +129,7 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 	})
 	report.Error = format.Truncate(report.Error, maxGatewayFieldRunes)
 	report.Reach.Reached = format.Truncate(report.Reach.Reached, maxGatewayFieldRunes)
-	report.Reach.Failed = report.Reach.Failed[:min(len(report.Reach.Failed), types.MaxProbedTargets)]
+	report.Reach.Failed = report.Reach.Failed[:min(len(report.Reach.Failed), types.MaxReportedTargets)]
 	return &report, nil
 }
 

@@ -58,13 +58,13 @@ type GatewayReport struct {
 	Reach   GatewayReach                     `json:"reach,omitzero"`
 }
 
-// MaxProbedTargets limits the number of targets that a gateway probes.
-const MaxProbedTargets = 64
+// MaxReportedTargets limits GatewayReach.Failed.
+const MaxReportedTargets = 64
 
 // GatewayReach is the result of a gateway's latest attempt to connect to its tasks. It is empty if there are no tasks.
 type GatewayReach struct {
 	Reached string          `json:"reached,omitempty"` // the IP address and port of a target that has accepted a connection
-	Failed  []GatewayTarget `json:"failed,omitempty"`  // the targets that were tried, if none has accepted a connection
+	Failed  []GatewayTarget `json:"failed,omitempty"`  // a sample of the targets, if none has accepted a connection
 	// IsCutOff is set from a receipt with IsReachedElsewhere until the gateway reaches a task again.
 	IsCutOff bool `json:"cutOff,omitempty"`
 }
