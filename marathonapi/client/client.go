@@ -60,6 +60,9 @@ type Client struct {
 	http           *http.Client
 	streamHTTP     *http.Client // like http, but without a timeout
 	idleTimeout    time.Duration
+
+	patience    time.Duration // see defaultPatience
+	lastSuccess atomic.Pointer[success]
 }
 
 // New returns a client for the servers of one cluster. Each URL has the form http(s)://[user:password@]host:port.
@@ -79,6 +82,7 @@ func New(urls []string, opts Options) (*Client, error) {
 		compatVersion: opts.CompatVersion,
 		http:          opts.HTTP,
 		idleTimeout:   cmp.Or(opts.StreamTimeout, defaultIdleTimeout),
+		patience:      defaultPatience,
 	}
 
 	if len(urls) == 1 && strings.HasPrefix(urls[0], "file://") {
@@ -232,41 +236,28 @@ func encodeBody(body any) ([]byte, error) {
 	return json.Marshal(body)
 }
 
-// send sends a request to the current server. It fails over to the next server only if it cannot connect, because after
-// any other error the request may already have taken effect.
-func (c *Client) send(ctx context.Context, httpClient *http.Client, method, path string, header http.Header, body []byte) (
-	*http.Response, error) {
-	servers := c.currentServers()
-	for attempt := 1; ; attempt++ {
-		current := c.current.Load()
-		server := servers[int(current)%len(servers)]
-		req, err := http.NewRequestWithContext(ctx, method, server+path, bytes.NewReader(body))
-		if err != nil {
-			return nil, err
-		}
-
-		req.Header = header.Clone()
-		if reason, _ := ctx.Value(reasonKey{}).(string); reason != "" {
-			req.Header.Set(types.ReasonHeader, strings.Join(strings.Fields(reason), " "))
-		}
-		if c.userAgent != "" {
-			req.Header.Set("User-Agent", c.userAgent)
-		}
-		if c.compatVersion != "" {
-			req.Header.Set(types.CompatVersionHeader, c.compatVersion)
-		}
-		if err := c.authenticate(req); err != nil {
-			return nil, err
-		}
-
-		res, err := httpClient.Do(req)
-		var opErr *net.OpError
-		isDialError := errors.As(err, &opErr) && opErr.Op == "dial"
-		if !isDialError || attempt == len(servers) || ctx.Err() != nil {
-			return res, err
-		}
-		c.current.CompareAndSwap(current, current+1)
+// sendTo sends a request to one server.
+func (c *Client) sendTo(ctx context.Context, server string, r request) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, r.method, server+r.path, bytes.NewReader(r.body))
+	if err != nil {
+		return nil, err
 	}
+
+	req.Header = r.header.Clone()
+	if reason, _ := ctx.Value(reasonKey{}).(string); reason != "" {
+		req.Header.Set(types.ReasonHeader, strings.Join(strings.Fields(reason), " "))
+	}
+	if c.userAgent != "" {
+		req.Header.Set("User-Agent", c.userAgent)
+	}
+	if c.compatVersion != "" {
+		req.Header.Set(types.CompatVersionHeader, c.compatVersion)
+	}
+	if err := c.authenticate(req); err != nil {
+		return nil, err
+	}
+
+	return r.client.Do(req)
 }
 
 // StatusAs returns the HTTP status of a GET request with the given Authorization header, which may be empty. It never sends

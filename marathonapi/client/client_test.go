@@ -42,22 +42,6 @@ func closedURL(t *testing.T) string {
 	return "http://" + l.Addr().String()
 }
 
-// TestNextServer checks that a request is retried on the next server only if the connection cannot be established.
-func TestNextServer(t *testing.T) {
-	asked := 0
-	web := serve(t, func(w http.ResponseWriter, _ *http.Request) {
-		asked++
-		w.WriteHeader(http.StatusServiceUnavailable)
-	})
-	c := newClient(t, Options{}, closedURL(t), web.URL, web.URL)
-	for n := range 2 {
-		res, err := c.Send(t.Context(), http.MethodPost, "/v2/apps", map[string]any{"id": "/a"})
-		if err != nil || res.Status != http.StatusServiceUnavailable || asked != n+1 {
-			t.Errorf("%+v %v after %d requests", res, err, asked)
-		}
-	}
-}
-
 // TestPasswords checks that passwords are sent to the server and never appear in errors.
 func TestPasswords(t *testing.T) {
 	const secret = "s3cret"

@@ -7,7 +7,9 @@
 // The typed calls return the types of marathonapi/types and accept the responses of Marathon 1.4 to 1.11. Use Get, Do
 // or Send for other requests.
 //
-// The client can use any server of a cluster, because standbys forward requests to the leader. An error response from
-// the server is returned as a *core.Error. Any other error means that no valid response was received. Errors never
-// contain the password.
+// The client can use any server of a cluster, because standbys forward requests to the leader. It passes over a server
+// that is silent or has no leader, and never sends a write twice.
+//
+// An error response from the server is returned as a *core.Error. Any other error means that no valid response was
+// received. Errors never contain the password.
 package client
