@@ -75,12 +75,19 @@ func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 	defer cancel()
 
 	endpoints := strings.Join(e.Endpoints, ", ")
-	c, err := clientv3.New(e.clientConfig(file))
+	monitor := newMemberMonitor(e, file)
+	isMonitored := file != "" || len(e.Endpoints) > 1
+	config := e.clientConfig()
+	if isMonitored {
+		config.DialOptions = append(config.DialOptions, grpc.WithContextDialer(monitor.dial))
+	}
+
+	c, err := clientv3.New(config)
 	if err != nil {
 		return nil, fmt.Errorf("connect to etcd at %s: %w", endpoints, e.addCause(err))
 	}
-	if file != "" {
-		go followEndpoints(c, file)
+	if isMonitored {
+		go monitor.run(c)
 	}
 
 	for {
@@ -97,8 +104,8 @@ func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 	}
 }
 
-// clientConfig returns the configuration of the etcd client. file is the path of the endpoints file, or "".
-func (e EtcdConfig) clientConfig(file string) clientv3.Config {
+// clientConfig returns the configuration of the etcd client.
+func (e EtcdConfig) clientConfig() clientv3.Config {
 	options := []grpc.DialOption{
 		grpc.WithConnectParams(reconnectParams),
 		grpc.WithNoProxy(),
@@ -106,11 +113,6 @@ func (e EtcdConfig) clientConfig(file string) clientv3.Config {
 		grpc.WithChainStreamInterceptor(requireLeaderStream),
 		grpc.WithInitialWindowSize(streamWindow),
 		grpc.WithInitialConnWindowSize(connWindow),
-	}
-	if file != "" {
-		options = append(options, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return dialOwnCluster(ctx, file, address, e.TLS)
-		}))
 	}
 
 	return clientv3.Config{

@@ -17,7 +17,7 @@ which only makes a former leader stop sooner. Each new leader's key has a higher
 serves as the number of the term.
 
 A request that reaches an etcd member without a Raft leader is rejected and retried on the next member
-(require_leader.go).
+(require_leader.go). A member that lags behind the others receives no requests until it has recovered (member_monitor.go).
 
 Two candidates with the same host:port are an error. However, a process that restarts before its lease expires finds its
 own old key. A duplicate is therefore reported only if the other key still exists after its lease would have expired.

@@ -6,15 +6,10 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"slices"
 	"strings"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 )
-
-const endpointsFileInterval = 500 * time.Millisecond
 
 // endpointsFile returns the path in a list of endpoints that consists of one file:// URL, and otherwise "".
 func endpointsFile(endpoints []string) string {
@@ -75,24 +70,4 @@ func readEndpoints(file string) ([]string, error) {
 		return nil, fmt.Errorf("%s contains no etcd endpoint; write one URL per line", file)
 	}
 	return endpoints, nil
-}
-
-// followEndpoints gives the client the endpoints in a file whenever they change, until the client is closed. The client
-// keeps its endpoints while the file is missing or empty.
-func followEndpoints(c *clientv3.Client, file string) {
-	tick := time.NewTicker(endpointsFileInterval)
-	defer tick.Stop()
-
-	for {
-		select {
-		case <-c.Ctx().Done():
-			return
-		case <-tick.C:
-		}
-
-		endpoints, err := readEndpoints(file)
-		if err == nil && !slices.Equal(endpoints, c.Endpoints()) {
-			c.SetEndpoints(endpoints...)
-		}
-	}
 }

@@ -98,7 +98,19 @@ func isFragmented(s *clientv3.StatusResponse) bool {
 }
 
 func (c *Cluster) defragmentMember(ctx context.Context, m election.Member) error {
-	if _, err := c.Etcd.Defragment(ctx, m.Endpoint); err != nil {
+	config, err := c.Layout.ClientTLS()
+	if err != nil {
+		return err
+	}
+
+	// A member serves no reads while it is defragmented, so c.Etcd would disconnect from it.
+	client, err := election.NewClient([]string{m.Endpoint}, config)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	if _, err := client.Defragment(ctx, m.Endpoint); err != nil {
 		return fmt.Errorf("%s: %w; check that its disk has room for a copy of the database", m.Name, err)
 	}
 	return nil

@@ -78,7 +78,7 @@ func TestRebuildKeepsDataInANewCluster(t *testing.T) {
 func TestFullEtcdIsDefragmentedOneMemberAtATime(t *testing.T) {
 	const quota = 4 << 20
 	servers := etcdtest.StartCluster(t, 3, func(cfg *embed.Config) { cfg.QuotaBackendBytes = quota })
-	c := &Cluster{Etcd: servers[0].Client(t)}
+	c := &Cluster{Etcd: servers[0].Client(t, "http://"+servers[0].Endpoint), Layout: layoutWithCertificate(t, time.Now())}
 	ctx := etcdtest.Context(t)
 	for {
 		_, err := c.Etcd.Put(ctx, "key", strings.Repeat("v", 64<<10))
