@@ -188,3 +188,16 @@ func TestSafeModePausesOnlyAutomaticDrains(t *testing.T) {
 	r.mustRequest(BeginDrain{core.Drain{AgentID: "S-a"}})
 	r.wantLaunches(8)
 }
+
+// Neither the size of the cluster nor the timeout of safe mode limits the protection of a task that another server reaches.
+func TestFailureInDoubtKillsNothing(t *testing.T) {
+	for _, outcome := range []ProbeOutcome{ProbeUnanswered, ProbeFailed} {
+		r := newRig(t)
+		ids := r.healthyApp("/web", 1, 2)
+		for range 40 {
+			r.wait(10 * time.Second)
+			r.wantKills(len(kills(r.do(HealthReport{Instance: ids[0], Task: r.taskOf(ids[0]), Outcome: outcome, IsInDoubt: true}))), 0)
+		}
+		r.wantKills(r.probeRounds(1, ids, outcome), 1)
+	}
+}

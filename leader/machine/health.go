@@ -286,7 +286,7 @@ func (h *healthChecker) handleHealthReport(r HealthReport) {
 	}
 
 	before := h.availabilityOf(i)
-	h.recordHealthResult(i, app, r.Check, r.Outcome, r.Cause)
+	h.recordHealthResult(i, app, r)
 	h.recordAvailability(i.ID, before)
 }
 
@@ -316,13 +316,14 @@ func (h *healthChecker) passesEngineCheck(i *core.Instance) bool {
 func (h *healthChecker) recordEngineCheck(i *core.Instance) {
 	if h.passesEngineCheck(i) {
 		app, _ := h.appFor(i)
-		h.recordHealthResult(i, app, 0, ProbeHealthy, "")
+		h.recordHealthResult(i, app, HealthReport{Outcome: ProbeHealthy})
 	}
 }
 
 // recordHealthResult records the result of one health check, publishes the resulting events, and kills the instance if
 // the check has failed too often.
-func (h *healthChecker) recordHealthResult(i *core.Instance, app *core.App, check int, outcome ProbeOutcome, cause string) {
+func (h *healthChecker) recordHealthResult(i *core.Instance, app *core.App, r HealthReport) {
+	check, outcome, cause := r.Check, r.Outcome, r.Cause
 	hc := app.HealthChecks[check]
 	old := h.state.Health(i.ID)
 	results := &state.HealthResults{Results: make([]state.HealthResult, len(app.HealthChecks))}
@@ -383,6 +384,9 @@ func (h *healthChecker) recordHealthResult(i *core.Instance, app *core.App, chec
 
 	// The executor kills a task that fails one of its own checks.
 	if healthy || !hc.IsRunByServer() {
+		return
+	}
+	if r.IsInDoubt { // The decision is made again at the next failure.
 		return
 	}
 	hasFailedTooOften := hc.MaxConsecutiveFailures > 0 && result.ConsecutiveFailures > hc.MaxConsecutiveFailures
@@ -497,7 +501,7 @@ func (h *healthChecker) recordExecutorHealth(old, updated *core.Instance, taskIn
 	}
 	for n, hc := range app.HealthChecks {
 		if !hc.IsRunByServer() {
-			h.recordHealthResult(updated, app, n, outcome, u.Message)
+			h.recordHealthResult(updated, app, HealthReport{Check: n, Outcome: outcome, Cause: u.Message})
 		}
 	}
 }

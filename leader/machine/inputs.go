@@ -33,6 +33,12 @@ type HealthReport struct {
 	Check    int // index into the health checks of the instance's version
 	Outcome  ProbeOutcome
 	Cause    string // reason for a failure
+
+	// FailedAddress is the host:port to which the probe could not connect, or "" if it has connected or has not tried.
+	FailedAddress string
+	// IsInDoubt is set if the failure may be the leader's own, because another server can connect to FailedAddress or has yet
+	// to try. The failure counts, but does not kill the task.
+	IsInDoubt bool
 }
 
 // ProbeOutcome is the result of a health probe.

@@ -29,6 +29,7 @@ func runProbe(ctx context.Context, probe *machine.Probe) machine.Input {
 // CheckHealth runs a health check once. The deadline of ctx is the timeout of the check.
 func CheckHealth(ctx context.Context, probe *machine.Probe) machine.HealthReport {
 	report := machine.HealthReport{Instance: probe.Instance, Task: probe.Task, Check: probe.Check, Outcome: machine.ProbeUnanswered}
+	cannotConnect := false
 	switch {
 	case probe.Host == "":
 		report.Cause = noAddressMessage
@@ -36,8 +37,16 @@ func CheckHealth(ctx context.Context, probe *machine.Probe) machine.HealthReport
 		report.Cause = noPortMessage
 	case probe.Protocol == "TCP":
 		report.Outcome, report.Cause = probeTCP(ctx, probe)
+		cannotConnect = report.Outcome != machine.ProbeHealthy
 	default:
-		report.Outcome, report.Cause = probeHTTP(ctx, probe)
+		res, err := get(ctx, probe)
+		report.Outcome, report.Cause = outcomeOfHTTP(probe, res, err)
+		_, hasTried := errors.AsType[*net.OpError](err)
+		cannotConnect = hasTried && !res.isConnected
+	}
+
+	if cannotConnect {
+		report.FailedAddress = addressOf(probe)
 	}
 	return report
 }
@@ -73,9 +82,8 @@ func outcomeOfError(err error) machine.ProbeOutcome {
 	return machine.ProbeFailed
 }
 
-// probeHTTP runs an HTTP or HTTPS health check. Status codes from 200 to 399 are healthy.
-func probeHTTP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
-	res, err := get(ctx, probe)
+// outcomeOfHTTP classifies the result of an HTTP or HTTPS health check. Status codes from 200 to 399 are healthy.
+func outcomeOfHTTP(probe *machine.Probe, res response, err error) (machine.ProbeOutcome, string) {
 	switch {
 	case err != nil && res.isConnected: // An accepted connection proves that the network works.
 		return machine.ProbeFailed, err.Error()

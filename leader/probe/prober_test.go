@@ -98,6 +98,9 @@ func TestHealthVerdicts(t *testing.T) {
 			if got.Outcome != c.want || !strings.Contains(got.Cause, c.cause) {
 				t.Errorf("got %+v", got)
 			}
+			if isRefused := c.probe.Host != "" && c.probe.Port == refused.Port; isRefused != (got.FailedAddress == "127.0.0.1:1") {
+				t.Errorf("FailedAddress = %q, want the address only if the connection is refused", got.FailedAddress)
+			}
 		})
 	}
 }

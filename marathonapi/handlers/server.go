@@ -130,6 +130,8 @@ type Deps struct {
 	Autoscaler  Autoscaler
 	// Installation checks the servers and the etcd members. If it is nil, types.InstallationPath lists none.
 	Installation func(context.Context) types.Installation
+	// ProbeProblem returns a sentence about the agents that the health checks do not reach, or "". It may be nil.
+	ProbeProblem func() string
 	// LastInstallation returns a recent result of Installation without waiting. It may be nil.
 	LastInstallation func() types.Installation
 	Log              *zap.Logger
@@ -169,6 +171,7 @@ type Server struct {
 	installation func(context.Context) types.Installation // may be nil
 
 	lastInstallation func() types.Installation // may be nil
+	probeProblem     func() string             // may be nil
 
 	backups    Backups
 	backupSlot chan struct{} // held by the backup or restore in progress
@@ -205,6 +208,7 @@ func New(cfg Config, deps Deps) *Server {
 		autoscaler:       deps.Autoscaler,
 		installation:     deps.Installation,
 		lastInstallation: deps.LastInstallation,
+		probeProblem:     deps.ProbeProblem,
 		capacity:         deps.Capacity,
 		etcd:             deps.Etcd,
 		memoryLimit:      deps.MemoryLimit,

@@ -206,6 +206,11 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		c.SafeMode = true
 		c.Problems = append(c.Problems, format.Sentence(mode.Describe(reader.Now)))
 	}
+	if s.probeProblem != nil && r.mayView(core.Root) {
+		if problem := s.probeProblem(); problem != "" {
+			c.Problems = append(c.Problems, problem)
+		}
+	}
 	if n := len(visibleUnknownTasks(r)); n > 0 {
 		c.Problems = append(c.Problems, "Unknown tasks left running: "+strconv.Itoa(n)+
 			`. Run "stadion task unknown" to list them.`)

@@ -71,6 +71,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 		Autoscaler:       &f.autoscaling,
 		Installation:     health.check,
 		LastInstallation: health.lastResult,
+		ProbeProblem:     health.unreachedAgentsProblem,
 	})
 
 	// A request for a stream is authorized only once, when the stream is opened. Close all streams when users or

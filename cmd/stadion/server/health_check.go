@@ -56,6 +56,8 @@ type healthCheck struct {
 	clonedAt atomic.Int64                 // Unix time at which another process was last seen to use this server's identity
 	result   atomic.Pointer[types.Installation]
 
+	opinion atomic.Pointer[secondOpinion] // nil unless this server leads
+
 	hasRecordedRedundancy bool // used only by watchReachability
 
 	mu        sync.Mutex // held during a check

@@ -15,6 +15,8 @@ import (
 // A leader that cannot work makes way for a standby that can. Every candidate probes the engines and the other candidates, and
 // publishes the results in its report. A leader resigns only for a standby that has all of its abilities and one more. All
 // servers are measured in the same way, whether they lead or not, so leadership cannot circle while the network stays the same.
+//
+// Among servers that are equal in these abilities, the same rule applies to the agents whose tasks they reach (second_opinion.go).
 
 const (
 	reachInterval = 5 * time.Second // between two rounds of probes, and the timeout of a probe of an engine
@@ -26,6 +28,7 @@ const (
 type reachability struct {
 	Engines map[string]bool `json:"engines,omitempty"` // by name
 	Servers map[string]bool `json:"servers,omitempty"` // by address
+	Agents  map[string]bool `json:"-"`                 // by ID; known only to the leader
 }
 
 // handicap is the finding that another candidate has been the better leader for reachPatience.
@@ -78,6 +81,15 @@ func (h *healthCheck) compareCandidates(ctx context.Context) string {
 		}
 	}
 	all[h.identity] = own
+
+	if opinion := h.opinion.Load(); opinion != nil {
+		for address, agents := range opinion.agentReach() {
+			if reach, isKnown := all[address]; isKnown {
+				reach.Agents = agents
+				all[address] = reach
+			}
+		}
+	}
 	return findHandicap(all, h.identity)
 }
 
@@ -162,25 +174,36 @@ func abilitiesOf(all map[string]reachability, address string) map[string]bool {
 	return abilities
 }
 
-// findHandicap returns why another candidate would be a better leader than self, or "" if none is known to be better.
+// findHandicap returns why another candidate would be a better leader than self, or "" if none is known to be better. The agents
+// only break a tie, because a leader without its engine can do nothing for any task.
 func findHandicap(all map[string]reachability, self string) string {
 	own := abilitiesOf(all, self)
 	for _, address := range slices.Sorted(maps.Keys(all)) {
-		other := abilitiesOf(all, address)
-		gain := ""
-		hasLoss := false
-		for _, ability := range slices.Sorted(maps.Keys(own)) {
-			if own[ability] && !other[ability] {
-				hasLoss = true
-			}
-			if !own[ability] && other[ability] {
-				gain = ability
-			}
+		gain, hasLoss := compareAbilities(own, abilitiesOf(all, address))
+		if hasLoss {
+			continue
+		}
+		if gain != "" {
+			return "this server cannot " + gain + ", but " + address + " can"
 		}
 
-		if gain != "" && !hasLoss {
-			return "this server cannot " + gain + ", but " + address + " can"
+		agent, losesAgent := compareAbilities(all[self].Agents, all[address].Agents)
+		if agent != "" && !losesAgent {
+			return "this server cannot reach the tasks on the agent " + agent + ", but " + address + " can"
 		}
 	}
 	return ""
+}
+
+// compareAbilities returns an ability that only other has, or "", and reports whether there is one that only own has.
+func compareAbilities(own, other map[string]bool) (gain string, hasLoss bool) {
+	for _, ability := range slices.Sorted(maps.Keys(own)) {
+		if own[ability] && !other[ability] {
+			hasLoss = true
+		}
+		if !own[ability] && other[ability] {
+			gain = ability
+		}
+	}
+	return gain, hasLoss
 }

@@ -22,12 +22,24 @@ func TestLeaderMakesWayOnlyForABetterServer(t *testing.T) {
 		"the standbys have no result": {a: reachability{Engines: down}},
 		"each lacks another engine": {a: reachability{Engines: results{"mesos": false, "kubernetes": true}},
 			b: reachability{Engines: results{"mesos": true, "kubernetes": false}}},
-		"the leader is unreachable": {a: reachability{up, results{"b": true}}, b: reachability{up, results{"a": false}},
+		"the leader is unreachable": {a: reachability{Engines: up, Servers: results{"b": true}},
+			b:           reachability{Engines: up, Servers: results{"a": false}},
 			wantResigns: true},
-		"one standby reaches the leader": {a: reachability{up, results{"b": true}}, b: reachability{up, results{"a": false}},
-			c: reachability{up, results{"a": true}}},
-		"all are unreachable":                   {a: reachability{up, results{"b": false}}, b: reachability{up, results{"a": false}}},
-		"the standby with Mesos is unreachable": {a: reachability{down, results{"b": false}}, b: reachability{up, results{"a": true}}},
+		"one standby reaches the leader": {a: reachability{Engines: up, Servers: results{"b": true}},
+			b: reachability{Engines: up, Servers: results{"a": false}},
+			c: reachability{Engines: up, Servers: results{"a": true}}},
+		"all are unreachable": {a: reachability{Engines: up, Servers: results{"b": false}},
+			b: reachability{Engines: up, Servers: results{"a": false}}},
+		"the standby with Mesos is unreachable": {a: reachability{Engines: down, Servers: results{"b": false}},
+			b: reachability{Engines: up, Servers: results{"a": true}}},
+		"only the leader lacks an agent": {a: reachability{Agents: results{"1": false, "2": true}},
+			b: reachability{Agents: results{"1": true, "2": true}}, wantResigns: true},
+		"each lacks another agent": {a: reachability{Agents: results{"1": false, "2": true}},
+			b: reachability{Agents: results{"1": true, "2": false}}},
+		"the standby with the agent lacks Mesos": {a: reachability{Engines: up, Agents: results{"1": false}},
+			b: reachability{Engines: down, Agents: results{"1": true}}},
+		"the standby with Mesos lacks an agent": {a: reachability{Engines: down, Agents: results{"1": true}},
+			b: reachability{Engines: up, Agents: results{"1": false}}, wantResigns: true},
 	} {
 		got := findHandicap(map[string]reachability{"a": c.a, "b": c.b, "c": c.c}, "a")
 		if (got != "") != c.wantResigns {
@@ -44,6 +56,7 @@ func TestLeadershipCannotCircle(t *testing.T) {
 		for _, address := range addresses {
 			all[address] = reachability{
 				Engines: rapid.MapOf(rapid.SampledFrom([]string{"mesos", "kubernetes"}), rapid.Bool()).Draw(t, "engines"),
+				Agents:  rapid.MapOf(rapid.SampledFrom([]string{"1", "2"}), rapid.Bool()).Draw(t, "agents"),
 				Servers: rapid.MapOf(rapid.SampledFrom(addresses), rapid.Bool()).Draw(t, "servers")}
 		}
 		if !slices.ContainsFunc(addresses, func(address string) bool { return findHandicap(all, address) == "" }) {

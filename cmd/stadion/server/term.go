@@ -56,6 +56,7 @@ type term struct {
 	gates         map[core.Engine]*fence.Gate
 	address       string // host:port at which other hosts reach this server
 	prober        *probe.Prober
+	opinion       *secondOpinion
 	secrets       *secrets.Cache   // nil if no provider is configured
 	usage         *usage.Collector // nil if collection is disabled
 	capacity      *capacity.Controller
@@ -106,6 +107,7 @@ func (t *term) startServing(ctx, leading context.Context) {
 	go t.watchSubscribers(leading)
 	go t.fresh.confirmPeriodically(leading, t.lease)
 	go t.reportWaiting(leading)
+	go t.seekSecondOpinions(leading)
 	go logPrivilegedDefinitions(&snap.View, t.access.permissions.get(), t.log)
 	go logSharedNames(&snap.View, t.access.permissions.get(), t.log)
 	t.usage = t.newUsageCollector()
@@ -324,7 +326,8 @@ func (t *term) prepare(serving context.Context) error {
 		return err
 	}
 
-	t.prober = probe.New(func(e machine.Input) { t.loop.Post(e) }, t.opts.MaxProbes)
+	t.opinion = newSecondOpinion(t.front.health.connectTester())
+	t.prober = probe.New(func(e machine.Input) { t.loop.Post(t.opinion.review(e)) }, t.opts.MaxProbes)
 	t.secrets = t.newSecretCache()
 	t.capacity = t.newCapacityController()
 	meter := meter{registry: t.front.metrics}
