@@ -15,6 +15,10 @@ const ReasonSecretUnavailable = "SECRET_UNAVAILABLE"
 // MaxSecrets limits the secrets of one definition, so that a single request cannot flood a provider with reads.
 const MaxSecrets = 256
 
+// MaxSecretBytes limits the size of one value. On Kubernetes, all values of an app must fit into one Secret, which is
+// limited to 1 MiB.
+const MaxSecretBytes = 256 << 10
+
 // SecretPolicy decides which secrets a definition may use. It handles only names, never values.
 type SecretPolicy struct {
 	Providers []string // the configured providers
@@ -33,7 +37,12 @@ func (p *SecretPolicy) RequiresProtectedMesos() bool {
 	if p == nil || p.AllowsOpenMesos {
 		return false
 	}
-	return slices.Contains(p.Providers, ProviderFile) || slices.Contains(p.Providers, ProviderVault)
+	return p.HasExternalProvider() || slices.Contains(p.Providers, ProviderStadion)
+}
+
+// HasExternalProvider reports whether the server reads secrets from files or from Vault. The policy may be nil.
+func (p *SecretPolicy) HasExternalProvider() bool {
+	return p != nil && (slices.Contains(p.Providers, ProviderFile) || slices.Contains(p.Providers, ProviderVault))
 }
 
 // CheckMesos returns the reason why no secret may be sent to Mesos, including the remedy, or "" if secrets may be sent.
@@ -77,7 +86,7 @@ func (p *SecretPolicy) CheckLaunch(owner core.PathID, spec core.RunSpec, isOnMes
 	}
 
 	if isOnMesos && len(SecretsOf(spec)) > 0 {
-		v.Add("/secrets", "no provider of secrets is configured; start the servers with --secrets_dir or --vault_path")
+		v.Add("/secrets", "no provider of secrets is configured; start the servers with --secrets_key_file, --secrets_dir or --vault_path")
 	}
 	return v
 }
@@ -102,7 +111,7 @@ func (p *SecretPolicy) check(owner core.PathID, spec core.RunSpec, isOnMesos, is
 		isInScope := source.IsInScopeOf(owner) || isOfJobsGroup
 		switch {
 		case isKubernetes && isOnMesos:
-			v.Add(field, "a task on Mesos cannot use a Kubernetes Secret; start the source with file: or vault:")
+			v.Add(field, "a task on Mesos cannot use a Kubernetes Secret; start the source with stadion:, file: or vault:")
 		case !isInScope && (isNew || !isKubernetes): // CheckLaunch explains the exception.
 			v.Add(field, fmt.Sprintf("the secret is in the directory %s; %s can use only secrets in its own directory, "+
 				"in the directory of a parent group, or outside any directory", source.directory(), owner))

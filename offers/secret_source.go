@@ -15,7 +15,8 @@ import (
 
 // The providers of secrets.
 const (
-	ProviderFile       = "file"
+	ProviderStadion    = "stadion" // the secrets that were set through the API
+	ProviderFile       = "file"    // files, unless a secret with the same path was set through the API
 	ProviderVault      = "vault"
 	ProviderKubernetes = "kubernetes" // the server passes references to Secrets to pods, and never reads the values
 )
@@ -30,7 +31,7 @@ const maxSourceBytes = 512
 type SecretSource struct {
 	Provider string
 	Path     string // relative, without empty elements, "." or ".."; for Kubernetes, the name of the Secret
-	Key      string // always empty for files, whose key is the last element of Path
+	Key      string // always empty for files and stored secrets, whose key is the last element of Path
 }
 
 // String returns the canonical form of the source, which is the same for all equivalent spellings.
@@ -39,6 +40,11 @@ func (s SecretSource) String() string {
 		return s.Provider + ":" + s.Path
 	}
 	return s.Provider + ":" + s.Path + "@" + s.Key
+}
+
+// MayBeStored reports whether a secret that is set through the API under the source's path provides the value.
+func (s SecretSource) MayBeStored() bool {
+	return s.Provider == ProviderStadion || s.Provider == ProviderFile
 }
 
 // SecretValues holds the secret values for one launch. The keys are the names of the secrets in the definition.
@@ -87,17 +93,20 @@ func (p *SecretPolicy) Parse(source string) (SecretSource, error) {
 	if hasKey && !isValidSecretKey(key) {
 		return SecretSource{}, errors.New("the key after @ must not be empty or contain slashes or control characters")
 	}
-	if hasKey && provider == ProviderFile {
+	if hasKey && (SecretSource{Provider: provider}).MayBeStored() {
 		name, key = name+"/"+key, ""
 	}
 
-	for element := range strings.SplitSeq(name, "/") {
-		if !isValidPathElement(element) {
-			return SecretSource{}, errors.New("the source must have the form [PROVIDER:]PATH[@KEY]; the elements of PATH " +
-				`consist of letters, digits and the characters -_.=, and must not be "." or ".."`)
-		}
+	if !IsValidSecretPath(name) {
+		return SecretSource{}, errors.New("the source must have the form [PROVIDER:]PATH[@KEY]; the elements of PATH " +
+			`consist of letters, digits and the characters -_.=, and must not be "." or ".."`)
 	}
 	return SecretSource{Provider: provider, Path: name, Key: key}, nil
+}
+
+// IsValidSecretPath reports whether a relative path, such as shop/db, may be the path of a secret.
+func IsValidSecretPath(name string) bool {
+	return !slices.ContainsFunc(strings.Split(name, "/"), func(element string) bool { return !isValidPathElement(element) })
 }
 
 // isValidSecretKey reports whether a string may follow the @ in the source of a secret.

@@ -116,7 +116,7 @@ func assumedNetwork(assumptions []string) assess.Network {
 // that name no provider, is the --secrets_provider of the assessed server. If that flag is not set, it is Kubernetes.
 func assumedSecretPolicy(estate *cli.Estate) *offers.SecretPolicy {
 	p := &offers.SecretPolicy{
-		Providers: []string{offers.ProviderFile, offers.ProviderVault, offers.ProviderKubernetes},
+		Providers: []string{offers.ProviderStadion, offers.ProviderFile, offers.ProviderVault, offers.ProviderKubernetes},
 		Default:   offers.ProviderKubernetes,
 	}
 	if provider, _ := estate.Settings["secrets_provider"].(string); slices.Contains(p.Providers, provider) {

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/url"
 	"os"
@@ -18,6 +20,7 @@ import (
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
+	"stadion/core/atomicfile"
 	"stadion/offers/minimesos"
 )
 
@@ -67,6 +70,10 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	}
 	log.Info("writing the audit log", zap.String("file", f.Access.AuditFile))
 
+	if err := useDevSecretsKey(f, dir); err != nil {
+		return err
+	}
+
 	listeners, err := server.Listen(httpOptions(f))
 	if err != nil {
 		return err
@@ -115,6 +122,21 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	defer stopGateway()
 
 	return serve(ctx, f, listeners, o)
+}
+
+// useDevSecretsKey makes a key in the data directory the default of --secrets_key_file, and creates that key if it is missing.
+func useDevSecretsKey(f *flags.Values, dir string) error {
+	file := filepath.Join(dir, "secrets.key")
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		err := atomicfile.Replace(file, func(out *os.File) error {
+			_, err := out.WriteString(rand.Text() + rand.Text() + "\n")
+			return err
+		})
+		if err != nil {
+			return exitWith(exitFlag, "create the key for secrets: %w%s", err, diskFullAdvice(dir, err))
+		}
+	}
+	return f.SetDefaults(map[string]string{"secrets_key_file": file})
 }
 
 // stopTasks terminates all tasks and waits until they exit or their grace periods expire. A second signal kills them

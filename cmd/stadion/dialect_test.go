@@ -70,7 +70,7 @@ func TestEveryFlagAcceptsHyphensAndUnderscores(t *testing.T) {
 func TestEveryClientCommandHasTheConnectionFlags(t *testing.T) {
 	// These commands do not talk to a Stadion server through its API.
 	offline := []string{"init", "context list", "context use", "context delete", "server", "dev", "minimesos", "import",
-		"setup", "setup remove", "setup replace", "recover", "setup user", "setup secret",
+		"setup", "setup remove", "setup replace", "recover", "setup user",
 		"takeover rehearse", "takeover start", "takeover revert"}
 	operands := regexp.MustCompile(`--.*|\[.*`)
 	for _, c := range allCommands() {

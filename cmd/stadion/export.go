@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,7 @@ import (
 	"stadion/marathonapi/assess"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/routing"
+	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"
 	"stadion/offers/kubernetes"
@@ -120,7 +122,12 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 		return nil, err
 	}
 
-	e.readSecret, err = newSecretReader(ctx, f)
+	e.api, err = connection.Connect()
+	if err != nil {
+		return nil, err
+	}
+
+	e.readSecret, err = newSecretReader(ctx, f, e.api)
 	if err != nil {
 		return nil, err
 	}
@@ -128,10 +135,6 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 		e.options.ReadSecret = e.readSecret
 	}
 
-	e.api, err = connection.Connect()
-	if err != nil {
-		return nil, err
-	}
 	e.estate, err = cli.ReadEstate(ctx, nil, connection)
 	if err != nil {
 		return nil, err
@@ -180,7 +183,7 @@ func parseIngressClasses(pairs []string) (map[string]string, error) {
 
 // newSecretReader returns a function that reads from the providers that the flags name. The server's API never returns
 // the value of a secret, so the command needs its own access.
-func newSecretReader(ctx context.Context, f *flags.Values) (func(offers.SecretSource) ([]byte, error), error) {
+func newSecretReader(ctx context.Context, f *flags.Values, api *client.Client) (func(offers.SecretSource) ([]byte, error), error) {
 	o, err := secretOptions(f, zap.NewNop())
 	if err != nil {
 		return nil, err
@@ -194,7 +197,19 @@ func newSecretReader(ctx context.Context, f *flags.Values) (func(offers.SecretSo
 		providers[offers.ProviderVault] = o.Vault
 	}
 
+	listStored := sync.OnceValues(func() (types.SecretList, error) { return api.Secrets(ctx) })
 	return func(source offers.SecretSource) ([]byte, error) {
+		stored, err := listStored()
+		if err != nil {
+			return nil, fmt.Errorf("list the stored secrets: %w", err)
+		}
+
+		// The file that a stored secret replaces may have an older value.
+		isListed := slices.ContainsFunc(stored.Secrets, func(s types.Secret) bool { return s.Path == source.Path })
+		if source.Provider == offers.ProviderStadion || (source.MayBeStored() && isListed) {
+			return nil, errors.New(`the server never reveals a value from "stadion secret set"; export the manifests without values`)
+		}
+
 		provider := providers[source.Provider]
 		if provider == nil {
 			return nil, fmt.Errorf("the command has no access to the provider %s; set --secrets_dir or the --vault_* flags",

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/server"
 	"stadion/leader/secrets"
 	"stadion/offers"
@@ -18,6 +19,9 @@ import (
 func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
 	p := &f.SecretPolicy
 	p.Providers = nil
+	if secretsKeyFile(f) != "" {
+		p.Providers = append(p.Providers, offers.ProviderStadion)
+	}
 	if f.Secrets.Dir != "" {
 		p.Providers = append(p.Providers, offers.ProviderFile)
 	}
@@ -33,15 +37,32 @@ func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
 	}
 
 	if p.Default != "" && !slices.Contains(p.Providers, p.Default) {
-		return nil, exitWith(exitFlag, "invalid value %q of --secrets_provider: expected file (with --secrets_dir), "+
-			"vault (with --vault_path) or kubernetes (with --kubeconfig)", p.Default)
+		return nil, exitWith(exitFlag, "invalid value %q of --secrets_provider: expected stadion (with --secrets_key_file), "+
+			"file (with --secrets_dir), vault (with --vault_path) or kubernetes (with --kubeconfig)", p.Default)
 	}
 	return p, nil
+}
+
+// secretsKeyFile returns the file with the key of the stored secrets, or "" if the server has none. A server from "stadion setup"
+// needs no setting, so that it also has a key after an upgrade. Its file may appear only after the server has started.
+func secretsKeyFile(f *flags.Values) string {
+	isFromSetup := f.Given()["etcd_endpoints"] == "file://"+installation.EndpointsFile
+	if isFromSetup && !f.IsSet("secrets_key_file") {
+		return installation.SecretsKeyFile
+	}
+	return f.Secrets.KeyFile
 }
 
 // secretOptions returns the providers of secrets and the settings of their cache.
 func secretOptions(f *flags.Values, log *zap.Logger) (server.Secrets, error) {
 	o := f.Secrets
+	if o.KeyFile != "" {
+		if _, err := o.KeyID(); err != nil {
+			return o, exitWith(exitFlag, "invalid value %q of --secrets_key_file: %w", o.KeyFile, err)
+		}
+	}
+	o.KeyFile = secretsKeyFile(f)
+
 	if o.Dir != "" {
 		if info, err := os.Stat(o.Dir); err != nil || !info.IsDir() {
 			return o, exitWith(exitFlag, "invalid value %q of --secrets_dir: expected an existing directory", o.Dir)

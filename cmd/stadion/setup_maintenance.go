@@ -14,7 +14,6 @@ import (
 	"golang.org/x/term"
 
 	"stadion/cmd/stadion/flags"
-	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
 )
 
@@ -37,21 +36,7 @@ func setupCommand() *cobra.Command {
 	add(flags.SetupUser, func(ctx context.Context, f *flags.Values) error {
 		return m.SetUser(ctx, f.Operand(), f.Setup.Permissions, func() (string, error) { return readNewPassword(ctx) })
 	})
-	add(flags.SetupSecret, func(ctx context.Context, f *flags.Values) error {
-		return m.SetSecret(ctx, f.Operand(), func() ([]byte, error) { return readSecretValue(ctx) })
-	})
 	return parent
-}
-
-// readSecretValue returns the exact contents of stdin. In a terminal, it prompts for one line.
-func readSecretValue(ctx context.Context) ([]byte, error) {
-	if !term.IsTerminal(int(os.Stdin.Fd())) {
-		return io.ReadAll(io.LimitReader(os.Stdin, installation.MaxSecretBytes+1))
-	}
-
-	fmt.Fprint(os.Stderr, "Value: ")
-	line, err := readInputLine(ctx, true)
-	return []byte(line), err
 }
 
 // readNewPassword prompts twice for a password. Without a terminal, it reads one line from stdin.

@@ -16,6 +16,7 @@ import (
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core/format"
+	"stadion/core/state"
 	"stadion/leader/election"
 	"stadion/leader/store"
 	"stadion/offers"
@@ -49,7 +50,11 @@ func takeoverOptions(f *flags.Values, host string) (takeover.Options, error) {
 }
 
 func launchSettings(f *flags.Values, cfg offers.Config, secrets server.Secrets) takeover.LaunchSettings {
-	return takeover.LaunchSettings{Offers: cfg, User: mesosUser(f), Providers: secrets.Providers()}
+	// No secret can be stored before the takeover. A key must not change the findings, because a rehearsal has none.
+	if !cfg.Secrets.HasExternalProvider() {
+		cfg.Secrets = nil
+	}
+	return takeover.LaunchSettings{Offers: cfg, User: mesosUser(f), Providers: secrets.Providers(state.New().Secret)}
 }
 
 // masterAccess returns the settings with which a server, a rehearsal, a revert or an import connects to the Mesos master.
@@ -154,11 +159,15 @@ func verifyRehearsal(ctx context.Context, r *takeover.Rehearsal, f *flags.Values
 		return err
 	}
 
-	if policy := m.Offers.Secrets; policy != nil && policy.Default == "" {
-		if len(secrets.Providers()) > 1 {
+	if policy := m.Offers.Secrets; policy.HasExternalProvider() && policy.Default == "" {
+		switch {
+		case secrets.Vault == nil:
+			policy.Default = offers.ProviderFile
+		case secrets.Dir == "":
+			policy.Default = offers.ProviderVault
+		default:
 			return exitWith(exitFlag, "--secrets_provider is required with several providers; set it to file or vault")
 		}
-		policy.Default = policy.Providers[0]
 	}
 
 	f.Takeover.Launch = launchSettings(f, m.Offers, secrets)

@@ -18,7 +18,7 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// CheckSecretsDoNotLeak passes secrets from both providers to an app, a pod and a job, as variables and as files. It then
+// CheckSecretsDoNotLeak passes secrets from all providers to an app, a pod and a job, as variables and as files. It then
 // searches for them everywhere except in the tasks. The server must have the flags of the store and should log
 // at the level debug. CheckSecretsDoNotLeak returns the search function, so that the caller can search further places.
 func CheckSecretsDoNotLeak(t *testing.T, s *Server, store *SecretStore) (search func(place string, data []byte)) {
@@ -91,9 +91,10 @@ func searchServer(t *testing.T, s *Server, tasks []client.TaskRef, search func(s
 func launchWithSecrets(t *testing.T, s *Server, store *SecretStore) []client.TaskRef {
 	type object = map[string]any
 	db, key, report := store.Put("shop/db"), store.Put("shop/key"), store.Put("jobs/shop/report")
+	stored := store.Set(s.API, "shop/stored")
 	secrets := func(variable, file string) any { return SecretApp("", variable, file)["secrets"] }
 	env := object{"SECRET": object{"secret": "variable"}}
-	s.Must("POST", "/v2/apps", SecretApp("/shop/web", "shop/db", "file:shop/key"))
+	s.Must("POST", "/v2/apps", SecretApp("/shop/web", "shop/db", "stadion:shop/stored"))
 	s.Must("POST", "/v2/pods", object{"id": "/shop/pod", "secrets": secrets("file:shop/key", "vault:/shop/db@value"),
 		"environment": env, "volumes": []object{{"name": "v", "secret": "file"}},
 		"containers": []object{{"name": "c", "resources": object{"cpus": 0.01, "mem": 32},
@@ -116,7 +117,7 @@ func launchWithSecrets(t *testing.T, s *Server, store *SecretStore) []client.Tas
 	tasks := []client.TaskRef{s.RunningTasks(t, "/shop/web", 1)[0],
 		findTask("/v2/pods/shop/pod::status", `"containerId":"([^"]+)"`),
 		findTask("/v1/jobs/shop.report/runs", `"tasks":\[\{"id":"([^"]+)"`)}
-	s.AwaitHashes(t, tasks[0], db, key)
+	s.AwaitHashes(t, tasks[0], db, stored)
 	s.AwaitHashes(t, tasks[1], key, db)
 	s.AwaitHashes(t, tasks[2], report, report)
 	return tasks
@@ -142,7 +143,7 @@ var (
 func searchRoutes(t *testing.T, s *Server, tasks []client.TaskRef, search func(string, []byte)) {
 	var api struct{ Paths map[string]map[string]any }
 	s.Get("/v2/openapi.json", &api)
-	ids := []string{"shop", "shop/web", "shop/pod", "shop.report", "jobs/shop/report"}
+	ids := []string{"shop", "shop/web", "shop/pod", "shop/stored", "shop.report", "jobs/shop/report"}
 	for _, task := range tasks {
 		ids = append(ids, task.ID)
 	}

@@ -24,6 +24,7 @@ type SecretStore struct {
 	t         *testing.T
 	dir       string
 	tokenFile string
+	keyFile   string
 
 	mu       sync.Mutex
 	token    string
@@ -36,7 +37,11 @@ type SecretStore struct {
 func NewSecretStore(t *testing.T) *SecretStore {
 	s := &SecretStore{t: t, dir: t.TempDir(), tokenFile: filepath.Join(t.TempDir(), "token"), token: rand.Text(),
 		current: make(map[string]string)}
-	s.all = []string{s.token}
+	key := rand.Text() + rand.Text()
+	s.keyFile = filepath.Join(t.TempDir(), "key")
+	must(t, os.WriteFile(s.keyFile, []byte(key), 0o600))
+
+	s.all = []string{s.token, key}
 	must(t, os.WriteFile(s.tokenFile, []byte(s.token), 0o600))
 	vault := httptest.NewServer(http.HandlerFunc(s.serveVault))
 	t.Cleanup(vault.Close)
@@ -44,10 +49,10 @@ func NewSecretStore(t *testing.T) *SecretStore {
 	return s
 }
 
-// Flags returns the server's flags for both providers.
+// Flags returns the server's flags for all providers.
 func (s *SecretStore) Flags() []string {
 	return []string{"--enable_features", "secrets", "--secrets_provider", "vault", "--secrets_dir", s.dir,
-		"--vault_path", "secret", "--vault_token_file", s.tokenFile}
+		"--vault_path", "secret", "--vault_token_file", s.tokenFile, "--secrets_key_file", s.keyFile}
 }
 
 // Put stores a new random value in both providers and returns its SHA-256 hash, which a task can safely print.
@@ -59,6 +64,17 @@ func (s *SecretStore) Put(path string) (hash string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current[path], s.all = value, append(s.all, value)
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(value)))
+}
+
+// Set stores a new random value through the API and returns its SHA-256 hash.
+func (s *SecretStore) Set(api *API, path string) (hash string) {
+	value := rand.Text()
+	api.Must("PUT", "/v2/secrets/"+path, value)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all = append(s.all, value)
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(value)))
 }
 

@@ -86,6 +86,11 @@ func localCLI(password string) string {
 	return "STADION_USER=admin STADION_PASSWORD=" + password + " stadion --server https://127.0.0.1:8443 --ca-file /var/lib/stadion/ca.crt "
 }
 
+// expectReadableSecret checks that the leader has the key of the secret shop/db.
+func expectReadableSecret(m *harness.Machine, password string) {
+	m.Run(localCLI(password) + "secret list >/run/secrets; grep 'shop/db.*none$' /run/secrets")
+}
+
 // TestRecoverAfterLosingAllMachines follows the manual through a drill and the real restore.
 func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	needLong(t)
@@ -100,6 +105,7 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	password := find(t, output, `Password +(\w+)`)
 	cli := localCLI(password)
 	web := deployApp(t, lost, password, "web")
+	lost.Run("printf hunter2 | " + cli + "secret set shop/db")
 	lost.Run(inSaved + cli + "token create ci --permission 'view /' >token; " + cli + "backup backup.tar.gz")
 	lost.Run(inSaved + "cp /etc/stadion/backup.key /var/lib/stadion/ca.crt .")
 	later := deployApp(t, lost, password, "later")
@@ -122,6 +128,7 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	fresh.Run(inSaved + drill + "; " + untouched)
 	runWithKills(t, fresh, "env -C "+saved+" "+restore, func() {})
 	fresh.Await(inSaved + `curl -fsS --cacert ca.crt -H "Authorization: Bearer $(cat token)" https://127.0.0.1:8443/v2/apps/web`)
+	expectReadableSecret(fresh, password)
 	fresh.Run("grep -q CLUSTER_NAME=shop /etc/stadion/shared/server.env")
 	expectGatewayUsers(t, fresh, edge)
 	edge.Run("echo https://" + fresh.Host + ":8443 >/etc/stadion-gateway/servers; stadion setup")
@@ -142,6 +149,7 @@ func TestLockOutAStolenMachine(t *testing.T) {
 	password := find(t, output, `Password +(\w+)`)
 	web := deployApp(t, first, password, "web")
 	stolen.Run(localCLI(password) + "token create thief --permission 'view /' >/run/token")
+	stolen.Run("printf hunter2 | " + localCLI(password) + "secret set shop/db")
 	stolen.Run("systemctl stop stadion.service stadion-machine.service stadion-etcd.service")
 	api := "curl -fsSk https://" + first.Host + ":8443/v2/apps "
 	attacks := []string{
@@ -168,6 +176,8 @@ func TestLockOutAStolenMachine(t *testing.T) {
 		stolen.ExpectFailure(attack, "curl")
 	}
 	second.ExpectFailure(`grep -F "`+stolen.Run("cat /etc/stadion/backup.key")+`" /etc/stadion/backup.key`, "")
+	second.ExpectFailure(`grep -F "`+stolen.Run("cat /etc/stadion/secrets.key")+`" /etc/stadion/secrets.key`, "")
+	expectReadableSecret(second, "changed")
 	second.Run(`echo "` + stolen.Run("cat /var/lib/stadion/ca.crt") + `" >/etc/stadion/shared/trusted-cas.crt`)
 	second.ExpectFailure("echo secret | stadion setup user alice", "must contain the cluster's CA")
 }

@@ -69,16 +69,15 @@ func TestThreeCommandsSurviveTheLossOfAMachine(t *testing.T) {
 	third.Await(`test "$(` + cluster + ` | grep -c ':80 *current *[0-9]')" = 2`)
 	first.Run("grep -q 'RESERVED_PORTS=.*22,2379,2380,8444,8443' /etc/stadion-gateway/gateway.env")
 
-	second.Run("printf hunter2 | stadion setup secret shop/db")
-	const hasSecret = `f=/etc/stadion/secrets/shop/db; test "$(cat $f) $(stat -c '%a %G' $f)" = "hunter2 640 stadion"`
-	first.Run(hasSecret + " && ! grep -rq hunter2 /var/lib/stadion")
+	second.Run("printf hunter2 | " + localCLI(password) + "secret set shop/db")
+	first.Run("! grep -rq hunter2 /var/lib/stadion /etc/stadion")
 
 	first.Destroy()
 	app := `{"id":"/web","cmd":"sleep 1000","cpus":0.1,"mem":16,"portDefinitions":[{"port":10001}],"labels":{"HAPROXY_GROUP":"external"}}`
 	third.Await(curl(third, password, "/v2/apps/web?force=true") + " -X PUT -H 'Content-Type: application/json' -d '" + app + "'")
 	edge.Await("ss -tln | grep -q :10001")
-	third.ExpectFailure("printf other | stadion setup secret shop/db", "nothing was changed")
-	third.Run(hasSecret)
+	expectReadableSecret(third, password)
+	third.Run("printf other | " + localCLI(password) + "secret set shop/db")
 
 	find(t, third.Run("stadion setup replace "+edge.Host+":8443"), `--join (\S+) --gateway_only$`)
 	third.ExpectFailure("echo x | stadion setup user bob --allow 'read /shop'", "--allow: unknown")

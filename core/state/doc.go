@@ -7,7 +7,7 @@ values, which are replaced rather than modified. Durable tables are saved in the
 in memory:
 
 	durable    specs, versions, groups, roots, instances that have had an agent, deployments, failures, drains,
-	           mass losses, framework IDs, last health, deployment and instance history, jobs, runs, tokens and gateways
+	           mass losses, framework IDs, last health, deployment and instance history, jobs, runs, tokens, secrets and gateways
 	volatile   counts, launch delays, offer statistics, health and readiness results, engine connections, cordons
 
 Every change to a durable table is recorded in a journal. Flush empties the journal and returns one Write per changed

@@ -32,6 +32,16 @@ var TableSecretVersion = declareTable("secret-versions", schema[*SecretVersion]{
 // canonical form.
 func (v *View) SecretStatus(source string) (SecretStatus, bool) { return v.secretStatuses.Get(source) }
 
+// HasFailedSecret reports whether any secret's status has an error.
+func (v *View) HasFailedSecret() bool {
+	for status := range valuesWithPrefix(&v.secretStatuses, "") {
+		if status.Error != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // SetSecretStatus records the status of a secret.
 func (s *State) SetSecretStatus(source string, status SecretStatus) {
 	s.secretStatuses.Set(source, status)

@@ -37,6 +37,7 @@ type View struct {
 	unconfirmedTasks ordered.Map[core.TaskID, struct{}] // see IsUnconfirmed
 	unknownTasks     ordered.Map[core.TaskID, *core.UnknownTask]
 	preflights       ordered.Map[string, Preflight]      // by preflightKey
+	secrets          ordered.Map[string, *Secret]        // by path
 	secretStatuses   ordered.Map[string, SecretStatus]   // by source
 	secretVersions   ordered.Map[string, *SecretVersion] // by source
 	killRecords      ordered.Map[core.TaskID, *core.UnknownTask]
@@ -153,6 +154,7 @@ func (s *State) copyView() View {
 		unconfirmedTasks: s.unconfirmedTasks.Copy(),
 		unknownTasks:     s.unknownTasks.Copy(),
 		preflights:       s.preflights.Copy(),
+		secrets:          s.secrets.Copy(),
 		secretStatuses:   s.secretStatuses.Copy(),
 		secretVersions:   s.secretVersions.Copy(),
 		killRecords:      s.killRecords.Copy(),

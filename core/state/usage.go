@@ -49,6 +49,8 @@ func ownerOf(value any) (owner core.PathID, reserved int) {
 		return v.AppID, 0
 	case *core.EndedInstance:
 		return v.Spec, 0
+	case *Secret:
+		return SecretDirectory(v.Path), 0
 	case *core.Job:
 		return v.Key.Path(), jobPatternBytes(v)
 	case *core.StepRun:

@@ -348,6 +348,12 @@ func (m *Machine) handleRequest(r Request) {
 		m.reply(r.ID, nil, nil)
 	case ChangeTokens:
 		m.reply(r.ID, nil, m.changeTokens(c))
+	case PutSecret:
+		stored, err := m.putSecret(c.Secret)
+		m.reply(r.ID, stored, err)
+	case DeleteSecret:
+		m.deleteSecret(c.Path)
+		m.reply(r.ID, nil, nil)
 	case SetJobEngines:
 		m.reply(r.ID, nil, m.handleSetJobEngines(c))
 	case JobCommand:

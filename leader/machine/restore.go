@@ -6,6 +6,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/jobrunner"
+	"stadion/leader/observed"
 )
 
 // Restore deploys the definitions of a backup as one forced change, and replaces the jobs in the same batch. It keeps the
@@ -14,6 +15,8 @@ type Restore struct {
 	Backup     *state.View
 	By         core.Author
 	WithTokens bool // add the API tokens and sessions that only the backup has
+	// Secrets lists the secrets of the backup to add. A secret that exists keeps its value.
+	Secrets []*state.Secret
 }
 
 func (Restore) command() {}
@@ -58,12 +61,7 @@ func (r Restore) Change(current *state.View) core.Change {
 // DefinitionToRestore returns the definition and count that a restore gives to a spec of a backup. If the spec was being
 // deployed, that is its stable version.
 func DefinitionToRestore(backup *state.View, spec core.RunSpec) core.RunSpec {
-	stable, hasStable := backup.StableSpec(spec.SpecID())
-	_, isDeploying := backup.HolderOf(spec.SpecID())
-	if !hasStable || !isDeploying {
-		stable = core.StableOf(backup, spec)
-	}
-
+	stable := observed.FallbackVersion(backup, spec)
 	if release := backup.Release(spec.SpecID()); release != nil && release.Fallback != 0 {
 		return stable.WithInstances(release.Count)
 	}
@@ -86,6 +84,13 @@ func (m *Machine) restore(r Restore) (UpdateResult, error) {
 	}
 
 	m.jobs.Restore(r.Backup)
+
+	for _, secret := range r.Secrets {
+		if _, exists := m.state.Secret(secret.Path); !exists {
+			m.storeSecret(secret)
+		}
+	}
+
 	if r.WithTokens {
 		m.state.AddMissingTokens(r.Backup)
 	}

@@ -72,6 +72,9 @@ type entry struct {
 	isPending bool      // a read is queued or in progress
 	failures  int       // consecutive failed reads
 	lastError string    // the error that was last reported; empty while the cache holds a value
+
+	// isReadOutdated is set if the secret was requested during a read, whose result may predate the change that caused the request.
+	isReadOutdated bool
 }
 
 // readQueue holds the pending reads of one provider.
@@ -180,15 +183,19 @@ func (c *Cache) addRequested() {
 		q := c.queues[source.Provider]
 		if e := c.markUsed(source); e != nil {
 			q.urgent = append(q.urgent, e)
-		} else if c.values[source] != nil {
+		} else {
 			c.reread(c.entries[source], q)
 		}
 	}
 }
 
-// reread queues an urgent read of a cached value, and sets the deadline for its report.
+// reread queues an urgent read of a known secret. If its value is cached, reread also sets the deadline for the report.
 func (c *Cache) reread(e *entry, q *readQueue) {
-	e.reportBy = time.Now().Add(rereadTimeout)
+	if c.values[e.source] != nil {
+		e.reportBy = time.Now().Add(rereadTimeout)
+	}
+
+	e.isReadOutdated = e.isPending
 	if !e.isPending {
 		e.isPending = true
 		q.urgent = append(q.urgent, e)
@@ -280,6 +287,7 @@ func (c *Cache) startReads(ctx context.Context) {
 			if len(q.urgent) == 0 {
 				list = &q.background
 			}
+			(*list)[0].isReadOutdated = false
 			go c.read(ctx, c.cfg.Providers[name], (*list)[0])
 			*list = (*list)[1:]
 		}
@@ -308,11 +316,16 @@ func (c *Cache) finishRead(r readResult) {
 	if c.isEvicted(e) {
 		return
 	}
+	if e.isReadOutdated {
+		q := c.queues[e.source.Provider]
+		e.isPending = true
+		q.urgent = append(q.urgent, e)
+	}
 
 	old, hasValue := c.values[e.source]
 	switch size := len(r.value.Data); {
-	case size > maxValueBytes:
-		err = withdrawnf("the value is larger than %d KiB", maxValueBytes>>10)
+	case size > offers.MaxSecretBytes:
+		err = withdrawnf("the value is larger than %d KiB", offers.MaxSecretBytes>>10)
 	case c.size-len(old)+size > maxCacheBytes:
 		err = fmt.Errorf("the secrets in use exceed the server's limit of %d MiB", maxCacheBytes>>20)
 	}

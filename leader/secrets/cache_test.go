@@ -192,11 +192,11 @@ func TestUnusedSecretsAreEvicted(t *testing.T) {
 
 func TestCacheSizeIsLimited(t *testing.T) {
 	withCache(t, []offers.SecretSource{dbSecret}, func(r *cacheRig) {
-		r.respond(strings.Repeat("x", maxValueBytes+1), 2, nil, 5*time.Minute)
+		r.respond(strings.Repeat("x", offers.MaxSecretBytes+1), 2, nil, 5*time.Minute)
 		r.want("", machine.SecretReport{Version: 1}, machine.SecretReport{Error: "the value is larger than 256 KiB"})
-		r.respond(strings.Repeat("x", maxValueBytes), 2, nil, 0)
+		r.respond(strings.Repeat("x", offers.MaxSecretBytes), 2, nil, 0)
 		r.failures = 0
-		r.Request(manySources(maxCacheBytes/maxValueBytes + 3))
+		r.Request(manySources(maxCacheBytes/offers.MaxSecretBytes + 3))
 		synctest.Wait()
 		if r.failures != 3 {
 			r.t.Errorf("failures with 3 secrets too many = %d, want 3", r.failures)
@@ -233,4 +233,28 @@ func TestRequestReadsCachedValueAgain(t *testing.T) {
 			change = machine.SecretUnchanged
 		}
 	})
+}
+
+// A secret that has just been set must not wait for the next retry or refresh.
+func TestRequestReadsAgainAtOnce(t *testing.T) {
+	for name, before := range map[string]error{"after a failed read": withdrawnf("missing"), "during a read": errHang} {
+		t.Run(name, func(t *testing.T) {
+			withCache(t, []offers.SecretSource{dbSecret}, func(r *cacheRig) {
+				r.respond("", 0, before, 0)
+				r.Request([]offers.SecretSource{dbSecret})
+				synctest.Wait()
+
+				r.respond("two", 2, nil, 0)
+				r.Request([]offers.SecretSource{dbSecret})
+				if errors.Is(before, errHang) {
+					time.Sleep(readTimeout)
+				}
+				synctest.Wait()
+
+				if got, _ := r.Value(dbSecret); string(got) != "two" {
+					t.Errorf("Value() = %q, want the new value", got)
+				}
+			})
+		})
+	}
 }

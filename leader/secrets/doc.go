@@ -1,16 +1,22 @@
 /*
-Package secrets reads the values of secrets from files and Vault, and caches them in the leader's memory. The manual
-describes the behavior (docs/secrets.md).
+Package secrets reads the values of secrets from the state, files and Vault, and caches them in the leader's memory.
+The manual describes the behavior (docs/secrets.md).
 
-	machine ── Request(sources) ──► Cache ── Read ──► Provider (Files, Vault)
+	machine ── Request(sources) ──► Cache ── Read ──► Provider (Stored, Files, Vault)
 	machine ◄── SecretReport ────── Cache
 	launch ──── Value(source) ────► Cache
 
 The scheduler handles only the sources of secrets. It matches an instance to offers only after the cache has reported
 that all of the instance's secrets are available. After the launch is committed, the server adds the values to the call
-that it passes to the engine's driver. Values therefore never reach the state, the store or the events.
+that it passes to the engine's driver. Plain values therefore never reach the state, the store or the events.
 
 Package offers parses sources and decides which of them a definition may use (offers.SecretPolicy).
+
+# Stored secrets
+
+The API encrypts a value with the servers' [Key] before it submits the value to the machine, so the machine, the store and
+the backups have only ciphertext. The machine then requests the secret, and [Stored] decrypts it from the snapshot. A stored
+secret also takes precedence over the file with the same path, so a file can be replaced without changing any definition.
 
 # Reading
 
@@ -22,8 +28,8 @@ instance returns to the launch queue without a launch delay. Every server renews
 # Detecting changes
 
 A leader compares each value that it reads with the cached value. A new leader has no earlier values, so it compares the
-secret's version with the stored one. The version is Vault's version number or the file's modification time. A hash of the
-value is never stored.
+secret's version with the stored one. The version is Vault's version number or the time of the secret's last change. A hash of
+the value is never stored.
 
 # Leaks
 

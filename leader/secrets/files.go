@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"syscall"
+
+	"stadion/offers"
 )
 
 // Files is a Provider that reads one value per file. The string is the path of the directory that contains the files.
@@ -38,12 +40,14 @@ func (f Files) Read(_ context.Context, path, _ string) (Value, error) {
 	}
 
 	// Read one byte more than the limit, so that the cache can detect and reject an oversized value.
-	data, err := io.ReadAll(io.LimitReader(file, maxValueBytes+1))
+	data, err := io.ReadAll(io.LimitReader(file, offers.MaxSecretBytes+1))
 	if err != nil {
 		return Value{}, fmt.Errorf("read the file: %w", withoutPath(err))
 	}
 	return Value{Data: data, Version: info.ModTime().UnixMilli()}, nil
 }
+
+var errNoFile = withdrawnf("the file does not exist in --secrets_dir")
 
 // outageErrors are the errors that indicate a problem with the server or the file system, rather than with a particular
 // secret.
@@ -53,7 +57,7 @@ var outageErrors = []error{syscall.EIO, syscall.EMFILE, syscall.ENFILE, syscall.
 func classifyOpenError(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return withdrawnf("the file does not exist in --secrets_dir")
+		return errNoFile
 	case slices.ContainsFunc(outageErrors, func(target error) bool { return errors.Is(err, target) }):
 		return fmt.Errorf("open the file: %w", withoutPath(err))
 	}

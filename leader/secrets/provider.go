@@ -6,10 +6,6 @@ import (
 	"fmt"
 )
 
-// maxValueBytes limits the size of one value. On Kubernetes, all values of an app must fit into one Secret, which is
-// limited to 1 MiB.
-const maxValueBytes = 256 << 10
-
 // Value is the content of a secret.
 type Value struct {
 	Data []byte

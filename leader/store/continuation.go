@@ -15,19 +15,23 @@ func continueAfterRestore(ctx context.Context, restored, current map[string][]by
 	if err != nil { // A restore is the remedy for a state that cannot be loaded, so it must not depend on that state.
 		currentState = state.New()
 	}
+	return rewriteState(ctx, restored, func(st *state.State) { st.ContinueAfterRestore(&currentState.View, now) })
+}
 
-	inMemory := (&Archive{pairs: restored}).Open()
-	restoredState, err := inMemory.Load(ctx)
+// rewriteState loads the state in the keys of a backup, changes it and returns the resulting keys.
+func rewriteState(ctx context.Context, original map[string][]byte, change func(*state.State)) (map[string][]byte, error) {
+	inMemory := (&Archive{pairs: original}).Open()
+	st, err := inMemory.Load(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("load the backup: %w", err)
 	}
 
-	restoredState.ContinueAfterRestore(&currentState.View, now)
-	if err := inMemory.Commit(ctx, inMemory.Seq()+1, restoredState.Flush()); err != nil {
-		return nil, fmt.Errorf("encode the restored instances: %w", err)
+	change(st)
+	if err := inMemory.Commit(ctx, inMemory.Seq()+1, st.Flush()); err != nil {
+		return nil, fmt.Errorf("encode the changed rows: %w", err)
 	}
 
-	pairs := make(map[string][]byte, len(restored))
+	pairs := make(map[string][]byte, len(original))
 	err = inMemory.scanAll(ctx, inMemory.root, prefixEnd(inMemory.root), func(p keyValue) error {
 		pairs[strings.TrimPrefix(p.key, inMemory.root)] = p.value
 		return nil

@@ -41,7 +41,7 @@ func (a *Archive) withJobs(current map[string][]byte) map[string][]byte {
 		_, isReplaced := pairs[key]
 		row := strings.TrimPrefix(key, dirParts)
 		belongsToJob := isInTable(row, state.TableJob, state.TableJobVersion, state.TableJobState, state.TableRun, state.TableStep)
-		isKept := belongsToJob || strings.HasPrefix(key, keyFramework) || isInstanceOfRun(key, value)
+		isKept := belongsToJob || isInTable(row, state.TableSecret) || strings.HasPrefix(key, keyFramework) || isInstanceOfRun(key, value)
 		if isKept && !isReplaced {
 			pairs[key] = value
 		}

@@ -29,8 +29,9 @@ type Entry struct {
 	Diff      map[string]FieldChange `json:"diff,omitempty"`
 	Instances []string               `json:"instances,omitempty"`
 	Command   []string               `json:"command,omitempty"`
-	Run       string                 `json:"run,omitempty"`   // ID of a job run, for changes such as start-run and stop-run
-	Token     *types.Token           `json:"token,omitempty"` // for create-token and revoke-token; never includes the secret
+	Run       string                 `json:"run,omitempty"`    // ID of a job run, for changes such as start-run and stop-run
+	Token     *types.Token           `json:"token,omitempty"`  // for create-token and revoke-token; never includes the secret
+	Secret    string                 `json:"secret,omitempty"` // the path, for create-secret, update-secret and remove-secret
 }
 
 // FieldChange holds the old and the new value of one field.

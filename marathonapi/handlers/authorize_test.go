@@ -241,6 +241,9 @@ var routeRights = map[string][2]string{
 	"GET /v2/tokens":                    {"nvwoa", "nvwoa"}, // filtered; see TestTokenRoutes
 	"POST /v2/tokens":                   {"vwoa", "vwoa"},
 	"DELETE /v2/tokens/{token}":         {"nvwoa", "nvwoa"},
+	"GET /v2/secrets":                   {"nvwoa", "nvwoa"}, // filtered; see TestSecretPermissions
+	"PUT /v2/secrets/{path+}":           {"wa", "a"},
+	"DELETE /v2/secrets/{path+}":        {"wa", "a"},
 	"GET /v2/openapi.json":              {"vwoa", "vwoa"},
 	"GET /v2/schemas/{kind}":            {"vwoa", "vwoa"},
 	"GET /v2/plugins":                   {"vwoa", "vwoa"},
@@ -310,6 +313,8 @@ func routePath(r *Route, team string) string {
 		spec = team
 	case strings.HasPrefix(r.Pattern, "/v2/pods"):
 		spec = team + "/pod"
+	case r.Pattern == "/v2/secrets/{path+}":
+		return "/v2/secrets/" + team + "/db"
 	case r.Pattern == "/ui/{file+}":
 		return "/ui/apps"
 	case r.Pattern == "/v2/status/diff":
@@ -377,6 +382,8 @@ func isExpectedError(route string, status int) bool {
 		return status == http.StatusNotFound
 	case strings.Contains(route, "/logging"), strings.Contains(route, "/tokens"), route == "POST /v2/backup", route == "POST /v2/restore":
 		return status == http.StatusNotImplemented
+	case strings.Contains(route, "/secrets/"): // with a value and a key: TestSecretPermissions
+		return status == http.StatusNotFound || status == http.StatusUnprocessableEntity
 	case route == "GET /v2/assessment": // with the Kubernetes engine: TestAssessmentRespectsPermissions
 		return status == http.StatusConflict
 	}

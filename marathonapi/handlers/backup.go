@@ -133,6 +133,10 @@ func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (t
 	}
 	result.Warnings = append(result.Warnings, s.handoverWarnings(backup.State)...)
 
+	secrets, warnings := s.secretsToRestore(current, backup.State)
+	command.Secrets = secrets
+	result.Warnings = append(result.Warnings, warnings...)
+
 	if r.dryRun {
 		version := max(now, current.TreeVersion()+1)
 		_, err = deployments.Prepare(current, command.Change(current), version, s.cfg.Plan)
@@ -140,6 +144,10 @@ func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (t
 	}
 
 	recordRestore(auth.AuditRecordFrom(r.Request().Context()), result, withTokens)
+	for _, secret := range secrets {
+		r.auditSecret("create-secret", secret.Path)
+	}
+
 	update, err := submit[machine.UpdateResult](s, r, command)
 	result.Restored = true
 	result.Deployment = update.Deployment

@@ -11,6 +11,7 @@ import (
 	"stadion/core/state"
 	"stadion/leader/jobrunner"
 	"stadion/leader/machine"
+	"stadion/leader/observed"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"
@@ -135,6 +136,7 @@ func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Ca
 		}
 	}
 
+	plan.Warnings = append(plan.Warnings, s.secretWarnings(r, observed.SecretUsesOfJob(job, s.cfg.Offers.Secrets), maxWarnings)...)
 	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
 }
 

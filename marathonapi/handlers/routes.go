@@ -44,7 +44,7 @@ var jsonOnly = []string{typeJSON}
 func Routes() []Route {
 	return slices.Concat(systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes, sandboxRoutes, agentRoutes,
 		tokenRoutes, backupRoutes, engineRoutes, statusRoutes, usageRoutes, alertRoutes, jobRoutes, assessmentRoutes,
-		capacityRoutes, autoscaleRoutes, gatewayRoutes, callbackRoutes)
+		capacityRoutes, autoscaleRoutes, gatewayRoutes, callbackRoutes, secretRoutes)
 }
 
 var (

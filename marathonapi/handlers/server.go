@@ -119,6 +119,7 @@ type Deps struct {
 	Logging    Logging            // if nil, /logging responds with 501
 	Backups    Backups            // if nil, /v2/backup and /v2/restore respond with 501
 	Tokens     *auth.TokenService // if nil, /v2/tokens responds with 501
+	Secrets    Secrets            // if nil, no secret can be set
 	Metrics    *metrics.Registry  // registry of the process; if nil, the server creates one
 	Capacity   CapacitySignals    // if nil, capacity recommendations are disabled
 	// Engines returns the engines of the current leadership term.
@@ -147,6 +148,7 @@ type Server struct {
 	leader        Leadership
 	logging       Logging
 	tokens        *auth.TokenService
+	secrets       Secrets
 	log           *zap.Logger
 	now           func() time.Time
 	started       time.Time
@@ -202,6 +204,7 @@ func New(cfg Config, deps Deps) *Server {
 		log:              deps.Log,
 		now:              deps.Now,
 		tokens:           deps.Tokens,
+		secrets:          deps.Secrets,
 		standbys:         deps.Standbys,
 		backups:          deps.Backups,
 		backupSlot:       make(chan struct{}, 1),
@@ -262,6 +265,9 @@ func (d *Deps) setDefaults() {
 	}
 	if d.Usage == nil {
 		d.Usage = func() UsageSource { return nil }
+	}
+	if d.Secrets == nil {
+		d.Secrets = noSecrets{}
 	}
 	if d.Log == nil {
 		d.Log = zap.NewNop()

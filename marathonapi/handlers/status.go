@@ -194,6 +194,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 	}
 
 	s.addEngines(r, c)
+	c.Problems = append(c.Problems, s.secretProblems(r)...)
 
 	if g := r.snap.Gauges(); g.Stranded > 0 {
 		c.Problems = append(c.Problems, format.StrandedInstances(g.Stranded, g.StrandedOn))

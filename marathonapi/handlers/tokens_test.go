@@ -49,7 +49,7 @@ func permissionTests() map[string]func(*testing.T) {
 		"routes": TestRoutePermissions, "lists": TestListsAreFiltered, "events": TestEventsAreFiltered,
 		"affected objects": TestPermissionsFollowAffectedObjects, "force": TestDefaultForceNeedsThePermission,
 		"newer tree": TestPermissionsAreRecheckedOnNewerTree, "privileged": TestEveryRouteChecksPrivilegedDefinitions,
-		"exec": TestExecInPrivilegedTaskNeedsThePermission, "sandboxes": TestSandboxPermissions,
+		"exec": TestExecInPrivilegedTaskNeedsThePermission, "sandboxes": TestSandboxPermissions, "secrets": TestSecretPermissions,
 	}
 }
 

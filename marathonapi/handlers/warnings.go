@@ -7,6 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/leader/observed"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -46,6 +47,14 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (war
 
 	shared := s.sharedNameWarnings(r, specs)
 	warnings = append(warnings, shared[:min(len(shared), maxWarnings-len(warnings))]...)
+
+	var secretUses []observed.SecretUse
+	for _, spec := range specs {
+		if r.mayView(spec.SpecID()) {
+			secretUses = append(secretUses, observed.SecretUsesOf(spec, s.cfg.Offers.Secrets)...)
+		}
+	}
+	warnings = append(warnings, s.secretWarnings(r, secretUses, maxWarnings-len(warnings))...)
 
 	for _, spec := range specs {
 		checkDependencies(spec.SpecID(), spec.DependsOn())

@@ -319,12 +319,13 @@ func (c *invocation) promptCredentials(o *loginOptions) (err error) {
 		}
 	}
 
-	password, err := c.readPassword()
+	password, err := c.readHidden("Password: ")
 	c.endpoint.Password = strings.TrimRight(string(password), "\r\n")
 	return err
 }
 
-func (c *invocation) readPassword() ([]byte, error) {
+// readHidden prompts for one line without showing it. Without a terminal, it returns all of stdin.
+func (c *invocation) readHidden(prompt string) ([]byte, error) {
 	fd, ok := terminalFD(c.in)
 	if !ok {
 		return c.readStdin()
@@ -336,7 +337,7 @@ func (c *invocation) readPassword() ([]byte, error) {
 	}
 	defer term.Restore(fd, termState) // restores echo even after Ctrl-C
 
-	fmt.Fprint(c.log, "Password: ")
+	fmt.Fprint(c.log, prompt)
 	defer fmt.Fprintln(c.log)
 	return readInterruptibly(c.ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
 }

@@ -138,7 +138,8 @@ func fromAPIError(apiErr *core.Error) *Error {
 	}
 	if strings.Contains(message, "Feature secrets is not enabled") { // Marathon's message names a flag that is not sufficient.
 		return exitErrorf(exitUsage, "The definition uses secrets, but the servers have no provider of secrets.").
-			withHint("Start the servers with --secrets_dir or --vault_path, or with --enable_features secrets for Kubernetes Secrets. " +
+			withHint("Start the servers with --secrets_key_file, --secrets_dir or --vault_path, " +
+				"or with --enable_features secrets for Kubernetes Secrets. " +
 				"On Mesos, secret variables also need --secrets_in_process_arguments, and endpoints without authentication " +
 				"need --secrets_on_open_mesos.")
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // Commands lists the subcommands in the order in which the help shows them.
-var Commands = []Command{Setup, SetupRemove, SetupReplace, SetupUser, SetupSecret, Recover,
+var Commands = []Command{Setup, SetupRemove, SetupReplace, SetupUser, Recover,
 	Server, Dev, Minimesos, Backup, Import, Rehearse, TakeoverStart, Revert, Assess,
 	ExportKubernetes, Gateway, GatewayCheck}
 

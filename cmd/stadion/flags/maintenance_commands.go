@@ -31,6 +31,3 @@ var SetupUser = define(func(s *Settings) Command {
 		Groups: []Group{{Name: "User", Flags: []Flag{StringVar(&s.Setup.Permissions, "allow", "",
 			`Permissions to add, such as "view,update /shop" or "* /"`)}}}}
 })
-
-// SetupSecret describes stadion setup secret.
-var SetupSecret = Command{Name: "setup secret", Operand: "NAME", Summary: "Read a secret from stdin and save it on all servers"}

@@ -2,9 +2,12 @@ package flags
 
 func secretFlags(s *Settings) Group {
 	return Group{Name: "Secrets", Flags: []Flag{
+		StringVar(&s.Secrets.KeyFile, "secrets_key_file", "",
+			`File with at least 32 random characters that encrypt the values of "stadion secret set". All servers need the `+
+				"same key. Setup and stadion dev create one"),
 		StringVar(&s.Secrets.Dir, "secrets_dir", "", "Directory with one file per secret. It enables the provider file"),
 		StringVar(&s.SecretPolicy.Default, "secrets_provider", "",
-			"Provider for sources without a prefix: file, vault or kubernetes (default: the one that the cluster has "+
+			"Provider for sources without a prefix: stadion, file, vault or kubernetes (default: the one that the cluster has "+
 				"used so far)"),
 		MillisecondsVar(&s.Secrets.Refresh, "secrets_refresh", 300000,
 			"Milliseconds after which a secret is read again").AtLeast(1000),
@@ -12,6 +15,7 @@ func secretFlags(s *Settings) Group {
 			"Allow secret variables for apps on Mesos, although every user on the agent can see them"),
 		BoolVar(&s.SecretPolicy.AllowsOpenMesos, "secrets_on_open_mesos", false,
 			"Send secrets to Mesos even if a master or an agent responds without credentials and so shows them to anyone"),
+
 		StringVar(&s.Vault.Path, "vault_path", "",
 			"Path in a KV secrets engine that holds the secrets, such as secret/stadion. It enables the provider "+
 				"vault, which connects to VAULT_ADDR"),

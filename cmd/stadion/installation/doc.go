@@ -25,8 +25,8 @@
 //
 // # Secrets
 //
-// Each server fetches the files in SecretsDir from the other servers over JoinPort, where it presents its certificate. The
-// file with the latest modification time wins.
+// The key that encrypts the stored secrets is derived from the backup key. Every server machine and every recovery therefore
+// has it without a further protocol, and it is in neither etcd nor a backup. The server can read only the derived key.
 //
 // # Joining
 //

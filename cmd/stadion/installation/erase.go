@@ -39,9 +39,9 @@ func (c *Cluster) checkNotRemoved(ctx context.Context, host string) error {
 
 // erasedFiles holds the patterns of the files that tie a machine to its cluster. Backups and the gateway's settings are kept.
 // The files with which the machine learns of its removal come last, so that an interrupted erasure continues.
-var erasedFiles = []string{CAKeyFile, BackupKeyFile, PasswordFile, OwnKeyFile, OwnCertificateFile, SharedDir, EtcdDir + "*",
-	SecretsDir, recoveryDir, GatewayCredentialsFile, MachineEnvFile, TakeoverHoldFile, ExitsDir + "/*", PrivateDir, CertificateFile,
-	EndpointsFile, CAFile, MachineFile}
+var erasedFiles = []string{CAKeyFile, BackupKeyFile, SecretsKeyFile, PasswordFile, OwnKeyFile, OwnCertificateFile, SharedDir,
+	EtcdDir + "*", SecretsDir, recoveryDir, GatewayCredentialsFile, MachineEnvFile, TakeoverHoldFile, ExitsDir + "/*", PrivateDir,
+	CertificateFile, EndpointsFile, CAFile, MachineFile}
 
 // erase deletes the keys and the data of a removed machine and disables MachineUnit, so that the machine can be set up again.
 // The server, the member and the tasks of the Service must have stopped.

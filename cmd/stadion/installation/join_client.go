@@ -25,8 +25,6 @@ var errWrongCA = errors.New("its CA does not match the join token, so it belongs
 type JoinClient struct {
 	Address string // host:port
 	Pin     string // see Layout.Pin
-
-	certificates []tls.Certificate // set only if this machine is a server
 }
 
 // NewJoinClient returns a client for the server on a host.
@@ -63,12 +61,7 @@ func (c JoinClient) post(ctx context.Context, path string, in, out any) error {
 	}
 
 	// verifyServer replaces the default verification. Unlike a Client, a Transport follows no redirects.
-	config := &tls.Config{
-		MinVersion:         tls.VersionTLS13,
-		InsecureSkipVerify: true,
-		VerifyConnection:   c.verifyServer,
-		Certificates:       c.certificates,
-	}
+	config := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: c.verifyServer}
 	transport := &http.Transport{
 		TLSClientConfig:   config,
 		DialContext:       (&net.Dialer{Timeout: dialTimeout}).DialContext,

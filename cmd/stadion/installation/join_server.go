@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/subtle"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,10 +29,9 @@ import (
 
 // The routes and limits of JoinPort.
 const (
-	checkPath   = "/v1/check"
-	claimPath   = "/v1/claim"
-	reportPath  = "/v1/report"
-	secretsPath = "/v1/secrets"
+	checkPath  = "/v1/check"
+	claimPath  = "/v1/claim"
+	reportPath = "/v1/report"
 
 	maxRequestBytes    = 16 << 10
 	maxJoinConnections = 64
@@ -110,7 +108,6 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 	mux := http.NewServeMux()
 	mux.Handle("POST "+checkPath, handleJSON(logger, c.check))
 	mux.Handle("POST "+reportPath, handleJSON(logger, c.acceptReport))
-	mux.Handle("POST "+secretsPath, c.Layout.requireServer(handleJSON(logger, c.Layout.serveSecrets)))
 	mux.Handle("POST "+claimPath, handleJSON(logger, func(ctx context.Context, r JoinRequest) (JoinResponse, error) {
 		response, err := c.claim(ctx, r)
 		if err == nil {
@@ -132,14 +129,7 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
 
-	config := &tls.Config{
-		MinVersion:     tls.VersionTLS13,
-		GetCertificate: chain,
-		ClientAuth:     tls.VerifyClientCertIfGiven,
-		ClientCAs:      x509.NewCertPool(),
-	}
-	config.ClientCAs.AddCert(ca)
-
+	config := &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: chain}
 	err = server.Serve(tls.NewListener(netutil.LimitListener(listener, maxJoinConnections), config))
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil

@@ -20,6 +20,7 @@ const (
 	MachineEnvFile  = ConfigDir + "/machine.env"    // the server's settings that differ between machines
 	CAKeyFile       = ConfigDir + "/ca.key"         // only on server machines
 	BackupKeyFile   = ConfigDir + "/backup.key"     // decrypts the installation in a backup; only on server machines
+	SecretsKeyFile  = ConfigDir + "/secrets.key"    // encrypts the stored secrets; derived from BackupKeyFile
 	CertificateFile = ConfigDir + "/machine.pem"    // one file for certificate and key, so that a renewal is atomic
 	EndpointsFile   = ConfigDir + "/etcd-endpoints" // the client URLs of the voting members, and their cluster ID
 	PasswordFile    = ConfigDir + "/admin-password" // only on the first machine
@@ -36,7 +37,8 @@ const (
 	PermissionsFile = SharedDir + "/permissions"
 	TrustedCAsFile  = SharedDir + "/trusted-cas.crt" // the cluster's CA and the CAs of the operator's certificates
 
-	// SecretsDir holds the secrets of apps. The servers copy them directly, so they reach neither etcd nor a backup.
+	// SecretsDir is the --secrets_dir in the settings of older clusters, whose servers do not start without it. Its files are
+	// neither shared nor backed up.
 	SecretsDir = ConfigDir + "/secrets"
 
 	GatewayDir             = "/etc/stadion-gateway"
@@ -54,7 +56,6 @@ const (
 	SecretFile       = PrivateDir + "/secret" // identifies this machine to the servers
 	syncStateFile    = PrivateDir + "/synced.json"
 	syncPositionFile = PrivateDir + "/position.json" // the Position of SharedDir
-	secretsLockFile  = PrivateDir + "/secrets.lock"
 	syncLockFile     = PrivateDir + "/sync.lock"
 
 	// SetupLockFile is locked by the process that sets up, recovers or erases the machine.

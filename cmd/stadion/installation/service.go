@@ -86,7 +86,7 @@ func (s *Service) tasks(m Machine) []task {
 		{"stop the services after a recovery", membershipInterval, taskTimeout, s.retireSupersededMachine},
 		{"update the list of servers", syncInterval, taskTimeout, s.withCluster(s.updateDirectory)},
 		{"synchronize the shared files", syncInterval, taskTimeout, s.withCluster(s.syncFiles)},
-		{"copy the secrets", secretsInterval, taskTimeout, s.copySecrets},
+		{"create the key for secrets", syncInterval, taskTimeout, s.ensureSecretsKey},
 		{"start a confirmed takeover", syncInterval, taskTimeout, s.withCluster(s.startConfirmedTakeover)},
 		{"remove abandoned learners", time.Minute, taskTimeout, s.withCluster(s.removeAbandonedLearners)},
 		{"report to the cluster", reportInterval, taskTimeout, s.withCluster(s.reportServer)},
@@ -289,14 +289,6 @@ func (s *Service) syncFiles(ctx context.Context, c *Cluster, _ Machine) error {
 		return errors.New(strings.Join(problems, ". "))
 	}
 	return nil
-}
-
-func (s *Service) copySecrets(ctx context.Context, m Machine) error {
-	peers, err := s.Layout.Peers(m.Host, s.Layout.ServerHosts())
-	if err != nil {
-		return err
-	}
-	return s.Layout.copySecrets(ctx, peers)
 }
 
 // startConfirmedTakeover starts the server once for each call of Cluster.StartServers. After a restart of the service,

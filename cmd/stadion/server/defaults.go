@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -71,18 +72,28 @@ func (o *Options) chooseDefaults(recorded store.Defaults, isNew bool) error {
 		return nil
 	}
 
+	if !policy.HasExternalProvider() {
+		policy.Default = defaultWithoutExternalProvider(cfg, recorded.SecretsProvider, isNew)
+		o.defaults.SecretsProvider = cmp.Or(recorded.SecretsProvider, policy.Default)
+		return nil
+	}
+
+	// A key for stored secrets is present on most servers, so it does not make the choice ambiguous.
+	others := slices.DeleteFunc(slices.Clone(policy.Providers), func(name string) bool { return name == offers.ProviderStadion })
 	switch {
+	case recorded.SecretsProvider == offers.ProviderStadion && slices.Contains(others, offers.ProviderFile):
+		policy.Default = offers.ProviderFile // It also provides the stored secrets, so no source changes its value.
 	case slices.Contains(policy.Providers, recorded.SecretsProvider):
 		policy.Default = recorded.SecretsProvider
 	case recorded.SecretsProvider != "":
 		return Errorf(ExitFlag, "secrets without a prefix have come from the provider %s so far, but this server does not have it; "+
 			"configure it again, or set --secrets_provider to %s", recorded.SecretsProvider, strings.Join(policy.Providers, " or "))
-	case len(policy.Providers) == 1:
-		policy.Default = policy.Providers[0]
+	case len(others) == 1:
+		policy.Default = others[0]
 	case isNew && cfg.DefaultEngine != core.Mesos:
 		policy.Default = offers.ProviderKubernetes
-	case isNew && len(policy.Providers) == 2 && policy.Providers[1] == offers.ProviderKubernetes:
-		policy.Default = policy.Providers[0] // tasks on Mesos cannot use Kubernetes Secrets
+	case isNew && len(others) == 2 && others[1] == offers.ProviderKubernetes:
+		policy.Default = others[0] // tasks on Mesos cannot use Kubernetes Secrets
 	default:
 		return Errorf(ExitFlag, "--secrets_provider is required with several providers; set it to %s, whichever holds the "+
 			"secrets without a prefix", strings.Join(policy.Providers, " or "))
@@ -90,4 +101,18 @@ func (o *Options) chooseDefaults(recorded store.Defaults, isNew bool) error {
 
 	o.defaults.SecretsProvider = policy.Default
 	return nil
+}
+
+// defaultWithoutExternalProvider chooses between stored secrets and Kubernetes Secrets. It never fails, because a server can
+// get its key without any change of its flags.
+func defaultWithoutExternalProvider(cfg *offers.Config, recorded string, isNew bool) string {
+	if !slices.Contains(cfg.Secrets.Providers, offers.ProviderKubernetes) {
+		return offers.ProviderStadion
+	}
+
+	isNewOnMesos := recorded == "" && isNew && cfg.DefaultEngine == core.Mesos
+	if recorded == offers.ProviderStadion || isNewOnMesos {
+		return offers.ProviderStadion
+	}
+	return offers.ProviderKubernetes
 }

@@ -18,7 +18,7 @@ func optionsWith(words string) *Options {
 	policy := &offers.SecretPolicy{}
 	for word := range strings.FieldsSeq(words) {
 		name, isSet := strings.CutSuffix(word, "!")
-		if name == offers.ProviderFile || name == offers.ProviderVault {
+		if name == offers.ProviderFile || name == offers.ProviderVault || name == offers.ProviderStadion {
 			cfg.Secrets = policy
 			policy.Providers = append(policy.Providers, name)
 			if isSet {
@@ -41,20 +41,30 @@ func optionsWith(words string) *Options {
 // Each case starts the servers of one cluster several times, with the settings between the commas.
 func TestAddedEnginesAndProvidersKeepTheDefaults(t *testing.T) {
 	for starts, want := range map[string]string{
-		"file mesos, file mesos kubernetes":                         "mesos file",
-		"file mesos, file vault mesos kubernetes":                   "mesos file",
-		"kubernetes, mesos kubernetes":                              "kubernetes kubernetes",
-		"mesos kubernetes, vault mesos kubernetes":                  "mesos kubernetes",
-		"vault mesos kubernetes":                                    "mesos vault",
-		"vault kubernetes":                                          "kubernetes kubernetes",
-		"file mesos, file vault! mesos, file vault mesos":           "mesos vault",
-		"mesos, mesos kubernetes!, mesos kubernetes":                "kubernetes kubernetes",
-		"kubernetes, mesos! kubernetes, mesos kubernetes":           "mesos kubernetes",
-		"file mesos, file kubernetes":                               "kubernetes file",
-		"file mesos, mesos kubernetes, file vault mesos kubernetes": "mesos file",
-		"file mesos, vault mesos":                                   "have come from the provider file",
-		"mesos, file mesos kubernetes":                              "--secrets_provider is required",
-		"file vault mesos":                                          "--secrets_provider is required",
+		"file mesos, file mesos kubernetes":                           "mesos file",
+		"file mesos, file vault mesos kubernetes":                     "mesos file",
+		"kubernetes, mesos kubernetes":                                "kubernetes kubernetes",
+		"mesos kubernetes, vault mesos kubernetes":                    "mesos kubernetes",
+		"vault mesos kubernetes":                                      "mesos vault",
+		"vault kubernetes":                                            "kubernetes kubernetes",
+		"file mesos, file vault! mesos, file vault mesos":             "mesos vault",
+		"mesos, mesos kubernetes!, mesos kubernetes":                  "kubernetes kubernetes",
+		"kubernetes, mesos! kubernetes, mesos kubernetes":             "mesos kubernetes",
+		"file mesos, file kubernetes":                                 "kubernetes file",
+		"file mesos, mesos kubernetes, file vault mesos kubernetes":   "mesos file",
+		"file mesos, vault mesos":                                     "have come from the provider file",
+		"mesos, file mesos kubernetes":                                "--secrets_provider is required",
+		"stadion mesos":                                               "mesos stadion",
+		"stadion mesos kubernetes, stadion mesos kubernetes":          "mesos stadion",
+		"stadion kubernetes":                                          "kubernetes kubernetes",
+		"stadion vault mesos":                                         "mesos vault",
+		"file mesos, stadion file mesos, file mesos":                  "mesos file",
+		"mesos kubernetes, stadion mesos kubernetes":                  "mesos kubernetes",
+		"mesos kubernetes, stadion mesos":                             "mesos stadion",
+		"stadion mesos, stadion file mesos":                           "mesos file",
+		"stadion mesos, stadion vault mesos":                          "mesos stadion",
+		"stadion file mesos, stadion mesos, stadion file vault mesos": "mesos file",
+		"file vault mesos":                                            "--secrets_provider is required",
 	} {
 		s := store.NewMemory().Open(store.Options{})
 		got := ""

@@ -37,6 +37,7 @@ func (o observations) diagnose() types.Installation {
 	out.AddProblems(types.AlertServersDiffer, clockProblems(running)...)
 	reporting := slices.DeleteFunc(running, func(s observedServer) bool { return s.report == nil })
 	out.AddProblems(types.AlertServersDiffer, differences(reporting)...)
+	out.AddProblems(types.AlertServersDiffer, secretDifferences(reporting)...)
 
 	if errors.Is(o.vaultErr, secrets.ErrSealed) {
 		out.AddProblems(types.AlertVaultUnavailable, `Vault is sealed, so secrets cannot be read. Run "vault operator unseal".`)

@@ -41,6 +41,7 @@ type serverReport struct {
 	Settings    map[string]string `json:"settings"`    // digest of each flag that must be equal on all servers
 	Users       string            `json:"users"`       // digest of the users and their passwords
 	Permissions string            `json:"permissions"` // digest of the permissions file
+	Secrets     secretsReport     `json:"secrets,omitzero"`
 	LastBackup  core.Timestamp    `json:"lastBackup,omitzero"`
 	Reach       *reachability     `json:"reach,omitempty"`
 	// Key is a random secret of the process. It lets a reader of etcd request the cluster's status; see serveLocalChecks.
@@ -156,6 +157,9 @@ func (h *healthCheck) ownReport(now time.Time) serverReport {
 	add(types.AlertBackupFailing, problem)
 	add(types.AlertDiskSpaceLow, installation.DiskProblem(installation.EtcdDir, h.opts.Backups.Dir))
 	add(types.AlertCertificateExpiring, strings.Join(checkCertificateFiles(h.opts.Certificates, now), " "))
+
+	report.Secrets, problem = h.opts.Secrets.report()
+	add(types.AlertMachineProblem, problem)
 
 	if h.listeners.isOpen {
 		add(types.AlertMachineProblem, "The API accepts requests from other machines without a password, so any task or pod can "+

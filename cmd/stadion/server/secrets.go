@@ -12,6 +12,7 @@ import (
 	"stadion/core/state"
 	"stadion/leader/loop"
 	"stadion/leader/machine"
+	"stadion/leader/observed"
 	"stadion/leader/secrets"
 	"stadion/offers"
 )
@@ -26,22 +27,56 @@ const maxVariableBytes = 128 << 10
 
 // Secrets holds the settings for reading secrets. Machine.Offers.Secrets decides which secrets a definition may use.
 type Secrets struct {
+	KeyFile string         // holds the key of the stored secrets; empty if there is none
 	Dir     string         // directory of the file provider; empty disables it
 	Vault   *secrets.Vault // nil disables it
 	Refresh time.Duration  // see secrets.Config
 	Stale   time.Duration
 }
 
-// Providers returns the configured providers whose values the server reads, by name.
-func (o Secrets) Providers() map[string]secrets.Provider {
-	providers := make(map[string]secrets.Provider)
-	if o.Dir != "" {
-		providers[offers.ProviderFile] = secrets.Files(o.Dir)
+// Providers returns the providers whose values the server reads, by name. The function lookup returns a stored secret.
+func (o Secrets) Providers(lookup func(path string) (*state.Secret, bool)) map[string]secrets.Provider {
+	providers := map[string]secrets.Provider{
+		offers.ProviderStadion: secrets.Stored{KeyFile: o.KeyFile, Lookup: lookup},
+		offers.ProviderFile:    secrets.Stored{KeyFile: o.KeyFile, Lookup: lookup, Files: secrets.Files(o.Dir)},
 	}
 	if o.Vault != nil {
 		providers[offers.ProviderVault] = o.Vault
 	}
 	return providers
+}
+
+// KeyID implements handlers.Secrets.
+func (o Secrets) KeyID() (string, error) {
+	key, err := secrets.ReadKey(o.KeyFile)
+	if err != nil {
+		return "", err
+	}
+	return key.ID, nil
+}
+
+// Encrypt implements handlers.Secrets.
+func (o Secrets) Encrypt(secret state.Secret, value []byte) (*state.Secret, error) {
+	key, err := secrets.ReadKey(o.KeyFile)
+	if err != nil {
+		return nil, err
+	}
+	return key.Encrypt(secret, value), nil
+}
+
+// CheckStored implements handlers.Secrets.
+func (o Secrets) CheckStored(ctx context.Context, v *state.View, source offers.SecretSource) error {
+	_, err := o.Providers(v.Secret)[source.Provider].Read(ctx, source.Path, source.Key)
+	return err
+}
+
+// HasFile implements handlers.Secrets.
+func (o Secrets) HasFile(ctx context.Context, path string) bool {
+	if o.Dir == "" {
+		return false
+	}
+	_, err := secrets.Files(o.Dir).Read(ctx, path, "")
+	return err == nil
 }
 
 // newSecretCache returns the term's cache of secret values, or nil if no provider is configured.
@@ -53,7 +88,7 @@ func (t *term) newSecretCache() *secrets.Cache {
 	}
 
 	return secrets.NewCache(secrets.Config{
-		Providers: o.Providers(),
+		Providers: o.Providers(func(path string) (*state.Secret, bool) { return t.loop.Snapshot().Secret(path) }),
 		Refresh:   o.Refresh,
 		Stale:     o.Stale,
 		Log:       t.log,
@@ -81,40 +116,10 @@ func (t *term) startSecrets(ctx context.Context) {
 	go t.newRotation().run(ctx)
 }
 
-// sourcesInUse returns the sources of the secrets that all apps, pods and jobs declare. It omits a source if the
-// definition that declares it is not allowed to use it.
+// sourcesInUse returns the sources of the secrets that the stored definitions may use.
 func sourcesInUse(snap *state.Snapshot, policy *offers.SecretPolicy) (all []offers.SecretSource) {
-	add := func(declared map[string]core.Secret, owners ...core.PathID) {
-		if len(declared) == 0 || len(declared) > offers.MaxSecrets {
-			return
-		}
-		for _, source := range policy.ReadSources(declared) {
-			if slices.ContainsFunc(owners, source.IsInScopeOf) {
-				all = append(all, source)
-			}
-		}
-	}
-
-	addTask := func(job core.JobKey, task *core.JobTask) {
-		if task != nil && task.Secrets != nil {
-			add(task.Secrets, job.Path(), core.PathInGroup(job.Path()))
-		}
-	}
-
-	for spec := range snap.SpecsBelow(core.Root) {
-		add(offers.SecretsOf(spec), spec.SpecID())
-		if core.UnpromotedCanary(spec) != nil {
-			add(offers.SecretsOf(core.StableOf(snap, spec)), spec.SpecID())
-		}
-	}
-
-	for job := range snap.Jobs("") {
-		addTask(job.Key, job.Task)
-		if job.Workflow != nil {
-			for _, step := range job.Workflow.Steps {
-				addTask(job.Key, step.Task)
-			}
-		}
+	for _, use := range observed.SecretUses(&snap.View, policy) {
+		all = append(all, use.Source)
 	}
 	return all
 }

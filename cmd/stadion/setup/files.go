@@ -245,6 +245,13 @@ func (r *run) writeFiles(ctx context.Context) error {
 		return err
 	}
 
+	// A machine that has belonged to another cluster may still have that cluster's key.
+	if r.machine.IsServer && !r.machine.IsComplete {
+		if err := r.Layout.WriteSecretsKey(); err != nil {
+			return err
+		}
+	}
+
 	if r.join != nil && r.machine.IsServer {
 		// The certificate of a machine that joins again may have expired.
 		if err := r.Layout.IssueCertificate(r.machine.Host, time.Now()); err != nil {

@@ -191,48 +191,6 @@ func (m Maintenance) SetUser(ctx context.Context, name, permissions string, read
 	})
 }
 
-// SetSecret creates or replaces a secret, such as shop/db, and returns when all servers have it.
-func (m Maintenance) SetSecret(ctx context.Context, name string, readValue func() ([]byte, error)) error {
-	name = strings.TrimPrefix(name, "/")
-	if err := installation.CheckSecretName(name); err != nil {
-		return err
-	}
-
-	value, err := readValue()
-	if err != nil {
-		return err
-	}
-
-	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, host string) error {
-		settings, err := m.Layout.ServerSettings()
-		if err != nil {
-			return err
-		}
-		if path.Clean(settings.Flag("secrets_dir")) != installation.SecretsDir {
-			return fmt.Errorf("the servers would not read the secret; set %s=%s in %s, and restart them one at a time",
-				installation.Variable("secrets_dir"), installation.SecretsDir, installation.SettingsFile)
-		}
-
-		d, err := cluster.Directory(ctx)
-		if err != nil {
-			return err
-		}
-		peers, err := m.Layout.Peers(host, d.Hosts)
-		if err != nil {
-			return err
-		}
-		if err := m.Layout.SetSecret(ctx, peers, name, value); err != nil {
-			return err
-		}
-
-		fmt.Fprintf(m.Out, "Saved the secret on %s. Its source in a definition is file:%s.\n", strings.Join(d.Hosts, ", "), name)
-		if strings.IndexByte(string(value), '\n') == len(value)-1 {
-			fmt.Fprintln(m.Out, "The value ends with a newline. If you did not intend that, use printf instead of echo.")
-		}
-		return nil
-	})
-}
-
 // syncCleanly synchronizes the shared files, and returns an error if one of them has a conflict or is invalid.
 func syncCleanly(ctx context.Context, cluster *installation.Cluster) error {
 	problems, err := cluster.SyncFiles(ctx, installation.SyncOptions{Validate: ValidateSharedFile})

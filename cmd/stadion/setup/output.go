@@ -74,7 +74,7 @@ func (r *run) printSummary(ctx context.Context) error {
 	r.printLogin(d)
 	if r.machine.IsFounder {
 		fmt.Fprintf(r.Out, "\nCopy %s to a safe place outside the cluster. After the loss of all machines,\n"+
-			"a backup restores the CA, the users and the settings only with this key.\n", installation.BackupKeyFile)
+			"a backup restores the CA, users, settings and secrets only with this key.\n", installation.BackupKeyFile)
 	}
 	r.printWeaknesses()
 

@@ -53,6 +53,7 @@ func (r *run) readBackup() error {
 
 	if r.Restore.HasNewKeys {
 		r.restored.RevokeMachines()
+		r.oldBackupKey = key
 		return nil
 	}
 	r.add(file{name: installation.CAKeyFile, access: installation.RootOnly, contents: restored.CAKey, preview: fromBackup},
@@ -162,15 +163,19 @@ func (r *run) previewRestore(ctx context.Context) error {
 	r.printSurvivors(ctx, saved.Servers)
 	switch {
 	case r.Restore.KeyFile == "":
-		fmt.Fprintf(r.Out, "Warning: without --backup_key, the CA, the users and the settings are not restored. That flag takes a "+
-			"copy of the lost cluster's %s.\n", installation.BackupKeyFile)
+		fmt.Fprintf(r.Out, "Warning: without --backup_key, the CA, the users, the settings and the secrets are not restored. That "+
+			"flag takes a copy of the lost cluster's %s.\n", installation.BackupKeyFile)
 	case r.Restore.HasNewKeys:
 		fmt.Fprintln(r.Out, "The users and settings will be restored. The old CA, gateways, API tokens and sessions will stop working.")
+		fmt.Fprintln(r.Out, "The secrets will be encrypted with the new key. Replace their values, which a thief may know.")
 	default:
-		fmt.Fprintln(r.Out, "The CA, users, API tokens and settings will be restored, including credentials revoked since the backup.")
+		fmt.Fprintln(r.Out, "The CA, users, API tokens, secrets and settings will be restored, including credentials revoked since the backup.")
 	}
 
-	fmt.Fprintln(r.Out, `Backups do not include the files from "stadion setup secret". Set them again before you reset an old machine.`)
+	if dir := r.settings.Flag("secrets_dir"); dir != "" {
+		fmt.Fprintf(r.Out, "Backups do not include the files in %s. Save them before you reset an old machine.\n", dir)
+	}
+
 	files := map[string][]byte{}
 	for _, f := range r.files {
 		if path.Dir(f.name) == installation.SharedDir {
@@ -206,6 +211,13 @@ func (r *run) restoreBackup(ctx context.Context) error {
 		fmt.Fprintln(r.Out, "  Ignoring the backup, because this machine has a cluster. To replace its state, name only the backup.")
 		return nil
 	}
+
+	if r.oldBackupKey != nil {
+		if err := r.reencryptSecrets(ctx); err != nil {
+			return err
+		}
+	}
+
 	// The restored settings may name a Marathon, whose takeover was confirmed before the backup.
 	return errors.Join(r.cluster.StartServers(ctx), restoreState(ctx, r.cluster, r.backup, r.restored.Gateways))
 }

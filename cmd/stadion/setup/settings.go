@@ -28,8 +28,8 @@ var (
 	machineFlags = []string{"hostname", "http_address", "https_address", "ssl_cert_file", "ssl_key_file"}
 	// mergedFlags lists the server's flags whose contents become part of the files that setup generates.
 	mergedFlags = []string{"ssl_ca_file", "http_credentials", "http_credentials_file", "http_permissions_file"}
-	// unsharedFileFlags lists the flags that name a file which is written on each machine and so must not be copied.
-	unsharedFileFlags = []string{"audit_log_file", "vault_token_file"}
+	// unsharedFileFlags lists the flags that name a file which is written on each machine or that must stay out of etcd.
+	unsharedFileFlags = []string{"audit_log_file", "vault_token_file", "secrets_key_file"}
 )
 
 const settingsHeader = `# Settings of all servers. Each flag of "stadion server --help-all" can be set as MARATHON_<NAME>=value.
@@ -48,7 +48,8 @@ func (r *run) planServerFiles(ctx context.Context) error {
 		endpoints.contents = installation.Directory{Hosts: []string{r.machine.Host}}.Endpoints()
 	}
 	r.add(endpoints, file{name: installation.CAKeyFile, access: installation.RootOnly, preview: "(the key of the cluster's CA)"},
-		file{name: installation.BackupKeyFile, access: installation.RootOnly, preview: "(the key that decrypts backups)"})
+		file{name: installation.BackupKeyFile, access: installation.RootOnly, preview: "(the key that decrypts backups)"},
+		file{name: installation.SecretsKeyFile, access: installation.ForServer, preview: "(the key that encrypts secrets)"})
 
 	r.settings, err = r.Layout.ReadEnvironment(installation.PackageEnvFile, installation.SettingsFile)
 	if err != nil {
@@ -230,11 +231,6 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 
 	access := environmentOf(map[string]string{"http_credentials_file": installation.UsersFile,
 		"http_permissions_file": installation.PermissionsFile})
-	// A second provider would make the sources without a prefix ambiguous, and a takeover keeps Marathon's features.
-	provider := cmp.Or(values["secrets_dir"], values["vault_path"], r.settings.Flag("secrets_dir"), r.settings.Flag("vault_path"))
-	if provider == "" && marathon == nil {
-		access[installation.Variable("secrets_dir")] = installation.SecretsDir
-	}
 
 	footer := ""
 	if marathon != nil && !marathon.RequiresPassword && !r.hasGivenUsers() {

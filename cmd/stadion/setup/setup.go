@@ -60,8 +60,9 @@ type run struct {
 	settings installation.Environment
 	password string // of the administrator; empty unless this machine has created it
 
-	backup   *store.Archive      // nil unless the run restores a backup
-	restored installation.Backup // zero unless the run has decrypted the backup
+	backup       *store.Archive      // nil unless the run restores a backup
+	restored     installation.Backup // zero unless the run has decrypted the backup
+	oldBackupKey []byte              // nil unless the run replaces the keys of the backup's cluster
 
 	join *join // nil unless the run uses a token
 	// hasStaleData is true if the machine has the etcd data of a membership that has ended.

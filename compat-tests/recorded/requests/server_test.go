@@ -34,7 +34,8 @@ type server struct {
 func startServer(t *testing.T, p profile) *server {
 	args := []string{"dev", "--data_dir", t.TempDir(), "--http_port", strconv.Itoa(harness.NewPorts(t).Next(t)),
 		"--hostname", "127.0.0.1", "--simulated", "--agents", strconv.Itoa(p.agents), "--logging_level", "warn",
-		"--resources", "cpus:64;mem:131072;disk:1000000;ports:[31000-32000]", "--mesos_authentication_principal", "p"}
+		"--resources", "cpus:64;mem:131072;disk:1000000;ports:[31000-32000]", "--mesos_authentication_principal", "p",
+		"--secrets_key_file="} // The recorded Marathon had no secrets plugin.
 	process := harness.Start(t, append(args, p.flags...)...)
 	s := &server{t: t, profile: p, address: strings.TrimPrefix(process.Ready(), "http://"),
 		transport: &http.Transport{DisableCompression: true}}

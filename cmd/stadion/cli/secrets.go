@@ -1,0 +1,134 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/offers"
+)
+
+// maxListedSecretUsers is the number of definitions that are named for each secret.
+const maxListedSecretUsers = 3
+
+var secretCommand = command{
+	use:   "secret",
+	short: "Set, list and delete secrets",
+	long: `PATH is a path such as shop/db. The apps and jobs in /shop can use that secret,
+and the permissions on /shop apply to it. No command shows a value.`,
+	subcommands: []command{
+		{
+			use:       "set PATH",
+			short:     "Create or replace a secret with the value from stdin",
+			run:       (*invocation).setSecret,
+			hasOutput: true,
+			long: `The value is the exact contents of stdin. In a terminal, the command prompts for
+one line and does not show it. Running tasks keep the previous value.
+
+  stadion secret set shop/db
+  stadion secret set shop/tls-key < key.pem`,
+		},
+		{use: "list", short: "List secrets and the apps that use them", run: (*invocation).listSecrets, hasOutput: true},
+		{use: "delete PATH", short: "Delete a secret", bind: withOptions((*invocation).deleteSecret)},
+	},
+}
+
+type deleteSecretOptions struct {
+	confirmation
+	force bool
+}
+
+func (o *deleteSecretOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.force, "force", false, "Delete the secret even if an app or job uses it")
+}
+
+// parseSecretPath returns the path of a secret without a leading slash. Its error does not quote the argument, which may be a
+// misplaced value.
+func parseSecretPath(arg string) (string, error) {
+	path := strings.TrimPrefix(arg, "/")
+	if !offers.IsValidSecretPath(path) {
+		return "", exitErrorf(exitUsage, "PATH is not valid. Use a path such as shop/db, with letters, digits and the characters -_.=")
+	}
+	return path, nil
+}
+
+// setSecret implements stadion secret set.
+func (c *invocation) setSecret(args []string) error {
+	path, err := parseSecretPath(args[0])
+	if err != nil {
+		return err
+	}
+	value, err := c.readHidden("Value: ")
+	if err != nil {
+		return err
+	}
+
+	secret, err := c.api.SetSecret(c.ctx, path, value)
+	if err != nil {
+		return err
+	}
+
+	isLineWithNewline := bytes.IndexByte(value, '\n') == len(value)-1
+	if isLineWithNewline {
+		c.log.printLine("The value ends with a newline. If you did not intend that, use printf instead of echo.")
+	}
+	if c.output != "" {
+		return c.printResponse(secret, secret.Path)
+	}
+
+	c.out.printLine("Saved the secret. Its source in a definition is %s.", secret.Source)
+	if secret.HasFile {
+		c.out.printLine("It takes precedence over the file with the same path in --secrets_dir.")
+	}
+	if len(secret.UsedBy) > 0 {
+		c.out.printLine("New tasks of %s get this value.", format.List(toStrings(secret.UsedBy), maxListedSecretUsers))
+	}
+	return nil
+}
+
+// listSecrets implements stadion secret list.
+func (c *invocation) listSecrets([]string) error {
+	list, err := c.api.Secrets(c.ctx)
+	if err != nil {
+		return err
+	}
+
+	t := &table{header: "PATH CHANGED BY USED-BY"}
+	for _, secret := range list.Secrets {
+		users := cmp.Or(format.List(toStrings(secret.UsedBy), maxListedSecretUsers), "none")
+		if secret.IsUnreadable {
+			users += " (unreadable: the leader lacks its key)"
+		}
+		t.addRow(secret.Path, c.formatAge(secret.UpdatedAt), secret.UpdatedBy, users)
+	}
+	return c.printList(list, t, "There are no secrets.")
+}
+
+// deleteSecret implements stadion secret delete.
+func (c *invocation) deleteSecret(o *deleteSecretOptions, args []string) error {
+	path, err := parseSecretPath(args[0])
+	if err != nil {
+		return err
+	}
+	if err := o.confirm(c, "Delete the secret", path); err != nil {
+		return err
+	}
+
+	secret, err := c.api.DeleteSecret(c.ctx, path, o.force)
+	if isKind(err, core.Conflict) {
+		return toError(err).withHint("Remove it from the definitions first, or delete it anyway: %s --force", c.commandLine())
+	}
+	if err != nil {
+		return err
+	}
+
+	c.out.printLine("Deleted the secret %s.", path)
+	if secret.HasFile {
+		c.out.printLine("The file with the same path in --secrets_dir applies again.")
+	}
+	return nil
+}

@@ -1,0 +1,33 @@
+package server
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestMissingKeyIsReported(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "key")
+	if _, problem := (Secrets{KeyFile: file}).report(); !strings.Contains(problem, "Copy "+file) {
+		t.Errorf("the problem is %q, want the remedy for a missing key", problem)
+	}
+}
+
+func TestServersWithOtherSecretsAreNamed(t *testing.T) {
+	usual := secretsReport{KeyID: "k", Files: "f"}
+	for third, want := range map[secretsReport]string{
+		usual:                        "",
+		{}:                           "", // an older server
+		{KeyID: "other", Files: "f"}: "The key for secrets of c differs",
+		{KeyID: "k", Files: "other"}: "/etc/stadion/secrets on c differ",
+	} {
+		got := strings.Join(secretDifferences([]observedServer{
+			{address: "a", report: &serverReport{Secrets: usual}},
+			{address: "b", report: &serverReport{Secrets: usual}},
+			{address: "c", report: &serverReport{Secrets: third}},
+		}), " ")
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("the problems with %+v are %q, want %q", third, got, want)
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package machine
+
+import (
+	"strings"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+// The limits of the stored secrets in each top-level directory, and of those outside any directory. They keep one team from
+// filling the leader's cache of values.
+const (
+	maxSecretsPerGroup     = 5000
+	maxSecretBytesPerGroup = 8 << 20 // total size of the encrypted values
+)
+
+// PutSecret creates or replaces an encrypted secret. The machine sets its UpdatedAt, and the result is the stored *state.Secret.
+type PutSecret struct{ Secret state.Secret }
+
+// DeleteSecret deletes a stored secret, if it exists. It has no result.
+type DeleteSecret struct{ Path string }
+
+func (PutSecret) command()    {}
+func (DeleteSecret) command() {}
+
+// putSecret handles a PutSecret command.
+func (m *Machine) putSecret(secret state.Secret) (*state.Secret, error) {
+	secret.UpdatedAt = m.now
+	size := state.RowSize(&secret)
+	demand := storageDemand{growth: size, written: size, percent: requestPercent}
+
+	if old, exists := m.state.Secret(secret.Path); exists {
+		secret.UpdatedAt = max(m.now, old.UpdatedAt+1)
+		demand.growth -= state.RowSize(old)
+		demand.percent = recoveryPercent // A full budget must not prevent the replacement of a leaked value.
+	}
+
+	if err := m.checkSecretLimits(&secret); err != nil {
+		return nil, err
+	}
+	if err := m.budget.admitDemand(m.scope, demand); err != nil {
+		return nil, err
+	}
+
+	m.storeSecret(&secret)
+	return &secret, nil
+}
+
+// checkSecretLimits returns an error if a new or larger secret would exceed the limits of its top-level directory.
+func (m *Machine) checkSecretLimits(secret *state.Secret) error {
+	if old, exists := m.state.Secret(secret.Path); exists && len(secret.Ciphertext) <= len(old.Ciphertext) {
+		return nil
+	}
+
+	group := topDirectory(secret.Path)
+	count, size := 1, len(secret.Ciphertext)
+	for other := range m.state.Secrets(group) {
+		if other.Path != secret.Path && topDirectory(other.Path) == group {
+			count++
+			size += len(other.Ciphertext)
+		}
+	}
+
+	if count > maxSecretsPerGroup || size > maxSecretBytesPerGroup {
+		return core.Errorf(core.NoStorage, "The secrets in /%s would exceed the limit of %d secrets or %d MiB. Delete unused secrets.",
+			group, maxSecretsPerGroup, maxSecretBytesPerGroup>>20)
+	}
+	return nil
+}
+
+// topDirectory returns the first element of a secret's path, or "" if the secret is outside any directory.
+func topDirectory(path string) string { return path[:max(0, strings.IndexByte(path, '/'))] }
+
+// storeSecret stores a secret and makes the next launches use its value.
+func (m *Machine) storeSecret(secret *state.Secret) {
+	m.state.PutSecret(secret)
+	m.rereadStoredSecret(secret.Path)
+}
+
+// deleteSecret handles a DeleteSecret command.
+func (m *Machine) deleteSecret(path string) {
+	m.state.RemoveSecret(path)
+	m.rereadStoredSecret(path)
+}
+
+// rereadStoredSecret requests the sources that a stored secret provides, as far as the cache knows them. Launches wait for
+// the result, so that no task receives the previous value.
+func (m *Machine) rereadStoredSecret(path string) {
+	for _, provider := range []string{offers.ProviderStadion, offers.ProviderFile} {
+		source := offers.SecretSource{Provider: provider, Path: path}
+		status, isKnown := m.state.SecretStatus(source.String())
+		if !isKnown {
+			continue
+		}
+
+		m.batch.Secrets = append(m.batch.Secrets, source)
+		if status.IsAvailable {
+			m.state.SetSecretStatus(source.String(), state.SecretStatus{Since: m.now})
+			m.queue.RecheckSecrets()
+		}
+	}
+}

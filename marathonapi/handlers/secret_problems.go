@@ -1,0 +1,128 @@
+package handlers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/leader/observed"
+	"stadion/marathonapi/types"
+	"stadion/offers"
+)
+
+// secretProblems returns sentences about the secrets that the client's definitions could not get for their next tasks, and
+// about the stored secrets for which the leader lacks the key.
+func (s *Server) secretProblems(r *request) (problems []string) {
+	if unreadable := s.unreadableSecrets(r); len(unreadable) > 0 {
+		problems = append(problems, fmt.Sprintf("The leader lacks the key that has encrypted these secrets: %s. Give all servers "+
+			"that key, or set the secrets again.", format.List(unreadable, maxListedSecrets)))
+	}
+
+	failing := s.failingSecretUses(r)
+	for n, source := range slices.Sorted(maps.Keys(failing)) {
+		if n == maxListedSecrets {
+			return append(problems, fmt.Sprintf("Further secrets that are unavailable: %d.", len(failing)-n))
+		}
+
+		status, _ := r.snap.SecretStatus(source)
+		problems = append(problems, fmt.Sprintf("No new task of %s can start, because the secret %s is unavailable: %s.",
+			listIDs(r.visibleOwners(failing[source])), source, status.Error))
+	}
+	return problems
+}
+
+// unreadableSecrets returns the paths of the visible stored secrets that were not encrypted with the leader's key.
+func (s *Server) unreadableSecrets(r *request) (paths []string) {
+	keyID, _ := s.secrets.KeyID() // Without a key, every secret is unreadable.
+	for secret := range r.snap.Secrets("") {
+		if secret.KeyID != keyID && r.mayViewSecret(secret) {
+			paths = append(paths, secret.Path)
+		}
+	}
+	return paths
+}
+
+// failingSecretUses returns the visible uses of the secrets that the leader has failed to read, by source.
+func (s *Server) failingSecretUses(r *request) map[string][]observed.SecretUse {
+	if !r.snap.HasFailedSecret() { // Every page of the UI calls this function, so the usual case must not scan the definitions.
+		return nil
+	}
+
+	failing := map[string][]observed.SecretUse{}
+	for _, use := range observed.SecretUses(&r.snap.View, s.cfg.Offers.Secrets) {
+		source := use.Source.String()
+		if status, _ := r.snap.SecretStatus(source); status.Error != "" && r.mayView(use.Owner) {
+			failing[source] = append(failing[source], use)
+		}
+	}
+	return failing
+}
+
+// secretWarnings returns up to limit warnings about the secrets that cannot be read now. It does not contact Vault, so it knows
+// only the Vault secrets that the leader has already tried to read.
+func (s *Server) secretWarnings(r *request, uses []observed.SecretUse, limit int) (warnings []types.Warning) {
+	problems := map[offers.SecretSource]string{}
+	for _, use := range uses {
+		if len(warnings) == limit {
+			break
+		}
+
+		if _, isChecked := problems[use.Source]; !isChecked {
+			problems[use.Source] = s.sourceProblem(r, use.Source)
+		}
+		if problem := problems[use.Source]; problem != "" {
+			message := fmt.Sprintf("%s cannot start a task while the secret %s is unavailable: %s", use.Owner, use.Source, problem)
+			warnings = append(warnings, types.Warning{ID: use.Owner, Field: "secrets", Message: message})
+		}
+	}
+	return warnings
+}
+
+// sourceProblem returns the reason why a secret cannot be read, or "" if none is known.
+func (s *Server) sourceProblem(r *request, source offers.SecretSource) string {
+	if !source.MayBeStored() {
+		status, _ := r.snap.SecretStatus(source.String())
+		return status.Error
+	}
+
+	if err := s.secrets.CheckStored(r.Request().Context(), &r.snap.View, source); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// secretsToRestore returns the deleted secrets that the definitions in a backup need, and a warning that names them. A restore
+// leaves all other secrets as they are, so that it undoes no rotation.
+func (s *Server) secretsToRestore(current, backup *state.View) (secrets []*state.Secret, warnings []string) {
+	keyID, _ := s.secrets.KeyID() // Without a key, no secret is worth restoring.
+	uses := s.storedSecretUses(backup)
+
+	var paths []string
+	for secret := range backup.Secrets("") {
+		_, exists := current.Secret(secret.Path)
+		if !exists && len(uses[secret.Path]) > 0 && secret.KeyID == keyID {
+			secrets = append(secrets, secret)
+			paths = append(paths, secret.Path)
+		}
+	}
+
+	if len(secrets) == 0 {
+		return nil, nil
+	}
+	return secrets, []string{fmt.Sprintf("The restored definitions use these deleted secrets, which return with their values from the "+
+		"backup: %s. All other secrets keep their values.", format.List(paths, maxListedSecrets))}
+}
+
+// noSecrets is the default of Deps.Secrets.
+type noSecrets struct{}
+
+var errNoSecrets = errors.New("the server does not store secrets")
+
+func (noSecrets) KeyID() (string, error)                                              { return "", errNoSecrets }
+func (noSecrets) Encrypt(state.Secret, []byte) (*state.Secret, error)                 { return nil, errNoSecrets }
+func (noSecrets) CheckStored(context.Context, *state.View, offers.SecretSource) error { return nil }
+func (noSecrets) HasFile(context.Context, string) bool                                { return false }

@@ -1,0 +1,26 @@
+package types
+
+import "stadion/core"
+
+// SecretsPath is the path of the routes for stored secrets.
+const SecretsPath = "/v2/secrets"
+
+// Secret describes a stored secret. No response contains its value.
+type Secret struct {
+	Path      string         `json:"path"`   // such as shop/db
+	Source    string         `json:"source"` // how a definition refers to the secret
+	UpdatedAt core.Timestamp `json:"updatedAt"`
+	UpdatedBy string         `json:"updatedBy,omitempty"`
+	// UsedBy lists the apps, pods and paths of jobs that use the secret, as far as the client may view them.
+	UsedBy []core.PathID `json:"usedBy"`
+	// IsUnreadable is true if the leader lacks the key with which the value was encrypted.
+	IsUnreadable bool `json:"unreadable,omitempty"`
+	// HasFile is true if --secrets_dir has a file with the same path, which applies only while the secret is not stored. It is
+	// set only in the response to a change.
+	HasFile bool `json:"hasFile,omitempty"`
+}
+
+// SecretList is the response of GET /v2/secrets.
+type SecretList struct {
+	Secrets []Secret `json:"secrets"`
+}
