@@ -15,7 +15,7 @@ import (
 // only then are requests rejected. Work that has already been accepted may exceed the budget a little, so that a full
 // budget does not stop scheduled jobs.
 const (
-	reclaimPercent  = 75  // old versions and ended runs are dropped
+	reclaimPercent  = 75  // old versions and finished runs are dropped
 	parallelPercent = 90  // each workflow step runs one element at a time
 	requestPercent  = 100 // requests that add data are rejected
 	recoveryPercent = 110 // even scale-downs, rollbacks, same-size edits and forced changes are rejected
@@ -129,13 +129,23 @@ func (b *budgetKeeper) CheckStoreSpace(scope core.Scope, written int) error {
 	}
 
 	throttlesHeavyWriters := expected > c.StoreQuota*state.StoreThrottlePercent/100
-	if throttlesHeavyWriters && scope != core.WholeTree && b.state.RecentWrites(scope)+written > c.StoreQuota/heavyWriterShare {
+	if throttlesHeavyWriters && b.isHeavyWriter(scope, written) {
 		return core.Errorf(core.Unavailable, "You are writing more data than etcd has room for until its next "+
 			"compaction. Retry in a few seconds, or send smaller requests.")
 	}
 	return nil
 }
 
+// isHeavyWriter reports whether writing the given number of bytes would make a scope's user a heavy writer (see
+// heavyWriterShare). A user who may change the whole tree is exempt.
+func (b *budgetKeeper) isHeavyWriter(scope core.Scope, written int) bool {
+	if scope == core.WholeTree {
+		return false
+	}
+	return b.state.RecentWrites(scope)+written > b.state.Capacity().StoreQuota/heavyWriterShare
+}
+
+// formatMiB formats a number of bytes for an error message.
 func formatMiB(n int) string { return fmt.Sprintf("%.2f MiB", float64(n)/(1<<20)) }
 
 // admitDemand returns an error if a request needs more storage than is available to a scope.
@@ -146,15 +156,19 @@ func (b *budgetKeeper) admitDemand(scope core.Scope, d storageDemand) error {
 	return b.CheckStoreSpace(scope, d.written)
 }
 
-// AdmitRequest calls admitDemand for a request that adds growth bytes to the state and writes the given number of bytes.
+// AdmitRequest returns an error if the current request does not fit into the budget or the store. The request adds growth
+// bytes to the state and writes the given number of bytes.
 func (b *budgetKeeper) AdmitRequest(growth, written int) error {
 	return b.admitDemand(b.scope, storageDemand{growth: growth, written: written, percent: requestPercent})
 }
 
-// admitTreeChange calls admitDemand for a change of the tree. Deletions and automatic rollbacks are always admitted.
+// admitTreeChange returns an error if a change of the tree does not fit into the budget or the store. Deletions and
+// automatic rollbacks are always admitted.
 func (b *budgetKeeper) admitTreeChange(ch core.Change, u *deployments.Update, plan *core.Deployment, scope core.Scope) error {
 	onlyRemoves := len(ch.Put)+len(ch.PutGroups)+len(ch.Restart) == 0 && ch.Move == nil
-	if onlyRemoves || len(u.Specs)+len(u.Groups) == 0 || ch.By.Client == core.ClientServer {
+	storesNothing := len(u.Specs)+len(u.Groups) == 0
+	isAutomatic := ch.By.Client == core.ClientServer
+	if onlyRemoves || storesNothing || isAutomatic {
 		return nil
 	}
 
@@ -175,6 +189,7 @@ func (b *budgetKeeper) admitTreeChange(ch core.Change, u *deployments.Update, pl
 	}
 	d.growth += d.written
 
+	// The changes with which a user recovers from a problem must still be possible when the budget is full.
 	undoesChange := ch.Rollback || len(ch.Replaces) > 0
 	isOperatorOverride := (ch.Force || ch.Restores) && scope == core.WholeTree
 	if scalesDown || undoesChange || isOperatorOverride {
@@ -183,7 +198,8 @@ func (b *budgetKeeper) admitTreeChange(ch core.Change, u *deployments.Update, pl
 	return b.admitDemand(scope, d)
 }
 
-// AdmitJobChange calls admitDemand for a change of job definitions. Deletions are always admitted.
+// AdmitJobChange returns an error if a change of job definitions does not fit into the budget or the store. Deletions are
+// always admitted.
 func (b *budgetKeeper) AdmitJobChange(change jobrunner.JobChange) error {
 	if change.Remove != nil || len(change.Put) == 0 {
 		return nil
@@ -236,6 +252,7 @@ func (b *budgetKeeper) rotateWritePeriod() {
 
 	b.state.StartWritePeriod()
 	if period != b.writePeriod+1 {
+		// RecentWrites covers two periods. If a period was skipped, the writes of both are out of date.
 		b.state.StartWritePeriod()
 	}
 	b.writePeriod = period

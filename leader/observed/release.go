@@ -20,7 +20,7 @@ func Fallback(cluster *state.View, id core.PathID) (spec core.RunSpec) {
 }
 
 // UnfinishedDependency returns an app that the release of a spec still waits for, or "" if there is none. It ignores the apps
-// in the spec's own deployment d, because the steps put those in order.
+// in the spec's own deployment d, because the order of its steps already respects those dependencies.
 func UnfinishedDependency(cluster *state.View, d *core.Deployment, id core.PathID) core.PathID {
 	for _, dependency := range cluster.Release(id).WaitsFor {
 		specs := slices.Collect(cluster.SpecsBelow(dependency))
@@ -43,6 +43,7 @@ func UnfinishedDependency(cluster *state.View, d *core.Deployment, id core.PathI
 // WithdrawalsOfStop returns the change that accompanies the forced cancellation of a deployment. It withdraws the deployment's
 // Waiting and Canary releases, and the releases that wait for its unfinished specs.
 func WithdrawalsOfStop(cluster *state.View, d *core.Deployment) core.Change {
+	// A spec is unfinished if its current definition has not become stable.
 	var ids []core.PathID
 	for _, a := range d.AffectedSpecs() {
 		if spec, exists := cluster.Spec(a.Spec); exists && !cluster.Stable(a.Spec).Covers(spec) {
@@ -67,13 +68,11 @@ func addRelease(cluster *state.View, v *deployments.SpecView) {
 	v.Release = cluster.Release(id)
 	v.Stable = Fallback(cluster, id)
 
+	// Many instances share a version, so the configurations are compared only once per version.
 	byVersion := make(map[core.Timestamp]bool)
 	v.IsStable = func(i *core.Instance) bool {
 		if _, isKnown := byVersion[i.Version]; !isKnown {
-			spec, isStored := v.SpecOf(i)
-			isUndecidable := v.Stable == nil || !isStored
-			byVersion[i.Version] = isUndecidable || deployments.HasSameConfig(spec, v.Stable) ||
-				slices.Contains(v.Stable.SpecVersionInfo().SameConfigAs, i.Version)
+			byVersion[i.Version] = hasStableConfig(v, i)
 		}
 		return byVersion[i.Version]
 	}
@@ -83,10 +82,15 @@ func addRelease(cluster *state.View, v *deployments.SpecView) {
 	}
 
 	v.Canary = &deployments.CanaryView{IsDrained: cluster.MustLeaveAgent}
-	// An instance that an interrupted upgrade has left may serve in place of a stable one, but is not relaunched.
+
+	// An instance that remains from an interrupted upgrade counts toward the stable version while it is available. It is not
+	// relaunched.
 	v.Canary.IsReleased = func(i *core.Instance) bool {
 		spec, _ := v.SpecOf(i)
-		return core.UnpromotedCanary(spec) == nil && (v.IsStable(i) || AvailabilityOf(cluster, i) == core.Available)
+		if core.UnpromotedCanary(spec) != nil {
+			return false
+		}
+		return v.IsStable(i) || AvailabilityOf(cluster, i) == core.Available
 	}
 
 	if c := core.UnpromotedCanary(v.Target); c != nil {
@@ -95,4 +99,14 @@ func addRelease(cluster *state.View, v *deployments.SpecView) {
 	if v.Release.Is(core.ReleaseWaiting) {
 		v.Canary.Count = 0
 	}
+}
+
+// hasStableConfig reports whether an instance has the configuration of v.Stable. The instance also counts as stable if
+// either definition is missing, so that the two cannot be compared.
+func hasStableConfig(v *deployments.SpecView, i *core.Instance) bool {
+	spec, isStored := v.SpecOf(i)
+	if v.Stable == nil || !isStored {
+		return true
+	}
+	return deployments.HasSameConfig(spec, v.Stable) || slices.Contains(v.Stable.SpecVersionInfo().SameConfigAs, i.Version)
 }

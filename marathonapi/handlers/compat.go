@@ -46,7 +46,7 @@ func (s *Server) handleTranslated(route *Route, r *request) error {
 		return route.handle(s, r)
 	}
 
-	id, _ := r.id()
+	id, _ := r.id() // A route may have no ID, and the handler reports an invalid ID.
 	r.translator = &compat.Translator{
 		Version:     version,
 		View:        &r.snap.View,
@@ -60,6 +60,7 @@ func (s *Server) handleTranslated(route *Route, r *request) error {
 	response := r.Response()
 	w := r.translator.WrapWriter(response.Writer)
 	if w == nil || r.dryRun {
+		// The response needs no translation. Marathon has no equivalent of a dry run's response.
 		return r.translator.TranslateError(route.handle(s, r))
 	}
 
@@ -80,6 +81,8 @@ func (s *Server) eventWriter(r *request) http.ResponseWriter {
 	req := r.Request()
 	version, _ := versionFor(req, r.snap) // handleTranslated has already rejected an invalid header.
 	followsCluster := req.Header.Get(types.CompatVersionHeader) == ""
+
+	// The cluster's version may change while the stream is open, so the writer looks it up again through this function.
 	current := func() (core.CompatVersion, *state.View) {
 		snap := s.loop.Snapshot()
 		if snap == nil {
@@ -121,6 +124,7 @@ func (s *Server) unknownRoute(req *http.Request) error {
 	return err
 }
 
+// compatibilityOf returns the response body of /v2/compatibility. Warnings is not nil, so that it is encoded as [].
 func compatibilityOf(version core.CompatVersion) types.Compatibility {
 	return types.Compatibility{Version: version, Newest: core.CompatNewest, Warnings: []string{}}
 }
@@ -169,4 +173,5 @@ func (s *Server) putCompatibility(r *request) error {
 	return r.respond(http.StatusOK, result)
 }
 
+// versionJSON encodes a version as a JSON string for the audit log.
 func versionJSON(version core.CompatVersion) json.RawMessage { return fmt.Appendf(nil, "%q", version) }

@@ -154,7 +154,7 @@ func (h *HandoverState) Describe(existing map[string]*corev1.Service) inspect.Ha
 	return out
 }
 
-// PortIndex is the reverse of portName.
+// PortIndex returns the index in a name from translate.PortName. It reports false if the name does not have that form.
 func PortIndex(name string) (int, bool) {
 	var index uint16
 	_, err := fmt.Sscanf(name, "port%d", &index)

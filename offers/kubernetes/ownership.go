@@ -72,7 +72,7 @@ func (d *Driver) IsServiceNameTaken(ctx context.Context, name string, app core.P
 	return name == defaultServiceName(owner) || name == fallbackServiceName(owner), nil
 }
 
-// generatedName matches every name that objectName returns.
+// generatedName matches every name that translate.ObjectName returns.
 var generatedName = regexp.MustCompile(fmt.Sprintf(`-[a-z2-7]{%d}$`, translate.HashLength))
 
 // VolumeOwner implements inspect.Namespace.

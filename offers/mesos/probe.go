@@ -14,15 +14,15 @@ func (c Config) Probe(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	det, err := newDetector(&c)
+	detector, err := newDetector(&c)
 	if err != nil {
 		return err
 	}
-	defer det.close()
+	defer detector.close()
 
-	// The masters of a list are probed together, because a dead one would use up the whole timeout.
+	// The masters of a list are probed concurrently, because an unresponsive master would use up the whole timeout.
 	addresses := []string{c.Master}
-	list, isList := det.(*masterList)
+	list, isList := detector.(*masterList)
 	if isList {
 		addresses = list.urls
 	}
@@ -34,6 +34,7 @@ func (c Config) Probe(ctx context.Context) error {
 		go func() { results <- single.probeOne(ctx) }()
 	}
 
+	// One success is enough. If all probes fail, the last error is returned.
 	for range addresses {
 		err = <-results
 		if err == nil {
@@ -43,7 +44,8 @@ func (c Config) Probe(ctx context.Context) error {
 	return err
 }
 
-// probeOne is Probe for a configuration with a single address.
+// probeOne probes a configuration with a single address. A client error such as 405 counts as success, because the master
+// is expected to reject the method. The exceptions are 403, and 401, which requestMaster returns as an error.
 func (c Config) probeOne(ctx context.Context) error {
 	response, err := requestMaster(ctx, c, http.MethodGet, schedulerPath, nil)
 	if err != nil {

@@ -86,22 +86,22 @@ func (n *node) handleState(w http.ResponseWriter, r *http.Request) {
 	finished := map[string][]any{}
 	infos := map[string]*mesos.FrameworkInfo{}
 	for _, e := range n.completedTasks {
-		fid := e.key.framework
-		finished[fid] = append(finished[fid], executorOf(e.key, e.task))
-		infos[fid] = e.framework
+		frameworkID := e.key.framework
+		finished[frameworkID] = append(finished[frameworkID], executorOf(e.key, e.task))
+		infos[frameworkID] = e.framework
 	}
 
 	frameworks, completed := []any{}, []any{}
-	for _, fid := range slices.Sorted(maps.Keys(n.frameworks)) {
+	for _, frameworkID := range slices.Sorted(maps.Keys(n.frameworks)) {
 		executors := []any{}
-		for _, key := range n.tasksOf(fid) {
+		for _, key := range n.tasksOf(frameworkID) {
 			executors = append(executors, executorOf(key, n.tasks[key]))
 		}
-		frameworks = append(frameworks, agentFramework(fid, n.frameworks[fid].info, executors, finished[fid]))
-		delete(finished, fid)
+		frameworks = append(frameworks, agentFramework(frameworkID, n.frameworks[frameworkID].info, executors, finished[frameworkID]))
+		delete(finished, frameworkID)
 	}
-	for _, fid := range slices.Sorted(maps.Keys(finished)) {
-		completed = append(completed, agentFramework(fid, infos[fid], nil, finished[fid]))
+	for _, frameworkID := range slices.Sorted(maps.Keys(finished)) {
+		completed = append(completed, agentFramework(frameworkID, infos[frameworkID], nil, finished[frameworkID]))
 	}
 	out["frameworks"] = frameworks
 	out["completed_frameworks"] = completed
@@ -117,9 +117,9 @@ func (n *node) handleState(w http.ResponseWriter, r *http.Request) {
 }
 
 // agentFramework builds a framework entry for an agent's /state.
-func agentFramework(fid string, info *mesos.FrameworkInfo, executors, finished []any) object {
+func agentFramework(frameworkID string, info *mesos.FrameworkInfo, executors, finished []any) object {
 	return object{
-		"id":                  fid,
+		"id":                  frameworkID,
 		"name":                info.Name,
 		"user":                info.User,
 		"checkpoint":          info.GetCheckpoint(),

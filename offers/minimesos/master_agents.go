@@ -341,12 +341,12 @@ func (m *master) markRecoveredUnreachable() {
 }
 
 // onExecutorExit sends a FAILURE event for the exit of a default or custom executor.
-func (n *node) onExecutorExit(fid, executorID string, status int32) {
+func (n *node) onExecutorExit(frameworkID, executorID string, status int32) {
 	m := n.master()
 	if m == nil {
 		return
 	}
-	if fw := m.frameworks[fid]; fw != nil {
+	if fw := m.frameworks[frameworkID]; fw != nil {
 		fw.send(&scheduler.Event{Type: scheduler.Event_FAILURE, Failure: &scheduler.Event_Failure{
 			AgentID:    &mesos.AgentID{Value: n.id},
 			ExecutorID: &mesos.ExecutorID{Value: executorID},

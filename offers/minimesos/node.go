@@ -22,11 +22,11 @@ import (
 type runner interface {
 	launch(fw *mesos.FrameworkInfo, task *mesos.TaskInfo)
 	launchGroup(fw *mesos.FrameworkInfo, ex *mesos.ExecutorInfo, tasks []mesos.TaskInfo)
-	kill(fid, task string, override *mesos.KillPolicy)
+	kill(frameworkID, task string, override *mesos.KillPolicy)
 	createVolume(role, persistence string)
 	destroyVolume(role, persistence string)
-	shutdownFramework(fid string)
-	sandbox(fid, task string) string
+	shutdownFramework(frameworkID string)
+	sandbox(frameworkID, task string) string
 	// usage returns the counters of the tasks that can be measured, and the time of the measurement in Unix seconds.
 	usage(ctx context.Context) (all []processes.Usage, timestamp float64)
 	close(killTasks bool) error
@@ -214,8 +214,8 @@ func (n *node) launchGroup(fw *mesos.FrameworkInfo, ex *mesos.ExecutorInfo, task
 }
 
 // emit queues a status update for its task. The update is dropped if the task is unknown or already terminal.
-func (n *node) emit(fid string, status *mesos.TaskStatus) {
-	key := taskKey{fid, status.TaskID.Value}
+func (n *node) emit(frameworkID string, status *mesos.TaskStatus) {
+	key := taskKey{frameworkID, status.TaskID.Value}
 	t := n.tasks[key]
 	if t == nil || isTerminal(t.state) {
 		return
@@ -266,9 +266,9 @@ func (n *node) markExecutorExiting(key taskKey, ex *mesos.ExecutorInfo) {
 }
 
 // hasLiveTasks reports whether an executor has any non-terminal tasks.
-func (n *node) hasLiveTasks(fid, executor string) bool {
+func (n *node) hasLiveTasks(frameworkID, executor string) bool {
 	for key, t := range n.tasks {
-		isOfExecutor := key.framework == fid && t.executor != nil && t.executor.ExecutorID.Value == executor
+		isOfExecutor := key.framework == frameworkID && t.executor != nil && t.executor.ExecutorID.Value == executor
 		if isOfExecutor && !isTerminal(t.state) {
 			return true
 		}
@@ -307,12 +307,12 @@ func (n *node) master() *master {
 	return n.c.master
 }
 
-// resendAll immediately resends the first unacknowledged update of each of a framework's tasks. If fid is "", it does
+// resendAll immediately resends the first unacknowledged update of each of a framework's tasks. If frameworkID is "", it does
 // so for all frameworks. Mesos agents do this after a master failover and when a framework resubscribes.
-func (n *node) resendAll(fid string) {
+func (n *node) resendAll(frameworkID string) {
 	var keys []taskKey
 	for key, t := range n.tasks {
-		isSelected := fid == "" || key.framework == fid
+		isSelected := frameworkID == "" || key.framework == frameworkID
 		if isSelected && len(t.updates) > 0 {
 			keys = append(keys, key)
 		}
@@ -326,8 +326,8 @@ func (n *node) resendAll(fid string) {
 }
 
 // acknowledge removes the task's first unacknowledged update if its UUID matches, and sends the next update.
-func (n *node) acknowledge(fid, task string, uuid []byte) {
-	key := taskKey{fid, task}
+func (n *node) acknowledge(frameworkID, task string, uuid []byte) {
+	key := taskKey{frameworkID, task}
 	t := n.tasks[key]
 	if t == nil || len(t.updates) == 0 || !bytes.Equal(t.updates[0].UUID, uuid) {
 		return
@@ -397,18 +397,18 @@ func (n *node) dropTask(key taskKey) {
 }
 
 // shutdownFramework kills all tasks of a framework without status updates.
-func (n *node) shutdownFramework(fid string) {
-	for _, key := range n.tasksOf(fid) {
+func (n *node) shutdownFramework(frameworkID string) {
+	for _, key := range n.tasksOf(frameworkID) {
 		n.removeTask(key)
 	}
-	n.runner.shutdownFramework(fid)
+	n.runner.shutdownFramework(frameworkID)
 }
 
-// tasksOf returns the sorted keys of a framework's tasks, or of all tasks if fid is "".
-func (n *node) tasksOf(fid string) []taskKey {
+// tasksOf returns the sorted keys of a framework's tasks, or of all tasks if frameworkID is "".
+func (n *node) tasksOf(frameworkID string) []taskKey {
 	var keys []taskKey
 	for key := range n.tasks {
-		if fid == "" || key.framework == fid {
+		if frameworkID == "" || key.framework == frameworkID {
 			keys = append(keys, key)
 		}
 	}

@@ -344,15 +344,15 @@ func (m *master) viewMachines() maintenance.ClusterStatus {
 			if a.node.machine() != mc {
 				continue
 			}
-			for _, fid := range slices.Sorted(maps.Keys(a.inverseResponses)) {
+			for _, frameworkID := range slices.Sorted(maps.Keys(a.inverseResponses)) {
 				status := allocator.InverseOfferStatus_DECLINE
-				if a.inverseResponses[fid].accepted {
+				if a.inverseResponses[frameworkID].accepted {
 					status = allocator.InverseOfferStatus_ACCEPT
 				}
 				d.Statuses = append(d.Statuses, allocator.InverseOfferStatus{
 					Status:      status.Enum(),
-					FrameworkID: mesos.FrameworkID{Value: fid},
-					Timestamp:   mesos.TimeInfo{Nanoseconds: a.inverseResponses[fid].at.UnixNano()},
+					FrameworkID: mesos.FrameworkID{Value: frameworkID},
+					Timestamp:   mesos.TimeInfo{Nanoseconds: a.inverseResponses[frameworkID].at.UnixNano()},
 				})
 			}
 		}

@@ -19,13 +19,14 @@ type processRunner struct {
 	// adopted is closed once the previous agent's tasks have been recovered. Status updates wait until then.
 	adopted chan struct{}
 
-	mu       sync.Mutex
-	requests []func()
-	wake     chan struct{}
-	quit     chan struct{}
-	done     sync.WaitGroup
+	mu       sync.Mutex     // guards requests
+	requests []func()       // queued calls to the agent, oldest first
+	wake     chan struct{}  // signals that a request was queued
+	quit     chan struct{}  // closed to stop runRequests
+	done     sync.WaitGroup // waits for runRequests to return
 }
 
+// newProcessRunner creates the agent of a node and starts the goroutine that runs its requests.
 func newProcessRunner(n *node) (*processRunner, error) {
 	r := &processRunner{
 		n:          n,
@@ -101,6 +102,8 @@ func (r *processRunner) adoptUpdates(unacked map[taskKey][]*mesos.TaskStatus) {
 	}
 }
 
+// adoptTask adds a task of the previous agent to the node, replacing any placeholder from adoptUpdates. The caller must
+// hold the cluster's lock.
 func (r *processRunner) adoptTask(t *processes.RunningTask) {
 	n := r.n
 	key := taskKey{t.FrameworkID, t.Task.TaskID.Value}
@@ -136,23 +139,24 @@ func (r *processRunner) adoptTask(t *processes.RunningTask) {
 }
 
 // handleStatus is the agent's Emit callback.
-func (r *processRunner) handleStatus(fid string, st mesos.TaskStatus) {
+func (r *processRunner) handleStatus(frameworkID string, st mesos.TaskStatus) {
 	<-r.adopted
 	r.n.c.mu.Lock()
 	defer r.n.c.mu.Unlock()
 
-	key := taskKey{fid, st.TaskID.Value}
+	key := taskKey{frameworkID, st.TaskID.Value}
 	if r.n.tasks[key] == nil && r.recovering && isTerminal(st.GetState()) {
 		// The task exited while no agent was running, and Recover did not return it.
 		r.n.tasks[key] = &nodeTask{info: &mesos.TaskInfo{TaskID: st.TaskID}, role: "*"}
 	}
-	r.n.emit(fid, &st)
+	r.n.emit(frameworkID, &st)
 }
 
-func (r *processRunner) onExecutorExit(fid, executorID string, status int32) {
+// onExecutorExit is the agent's ExecutorDone callback.
+func (r *processRunner) onExecutorExit(frameworkID, executorID string, status int32) {
 	r.n.c.mu.Lock()
 	defer r.n.c.mu.Unlock()
-	r.n.onExecutorExit(fid, executorID, status)
+	r.n.onExecutorExit(frameworkID, executorID, status)
 }
 
 // enqueue queues a request for runRequests.
@@ -167,6 +171,7 @@ func (r *processRunner) enqueue(f func()) {
 	}
 }
 
+// runRequests runs the queued requests in order until quit is closed.
 func (r *processRunner) runRequests() {
 	for {
 		r.mu.Lock()
@@ -198,17 +203,18 @@ func (r *processRunner) runRequests() {
 func (r *processRunner) setAgentID(id string) { r.enqueue(func() { r.agent.SetAgentID(id) }) }
 
 func (r *processRunner) launch(fw *mesos.FrameworkInfo, task *mesos.TaskInfo) {
-	f, t := *fw, *task
-	r.enqueue(func() { r.agent.Launch(f, t) })
+	// The arguments are copied now, because the request runs without the cluster's lock.
+	framework, taskInfo := *fw, *task
+	r.enqueue(func() { r.agent.Launch(framework, taskInfo) })
 }
 
 func (r *processRunner) launchGroup(fw *mesos.FrameworkInfo, ex *mesos.ExecutorInfo, tasks []mesos.TaskInfo) {
-	f, e := *fw, *ex
-	r.enqueue(func() { r.agent.LaunchGroup(f, e, tasks) })
+	framework, executor := *fw, *ex
+	r.enqueue(func() { r.agent.LaunchGroup(framework, executor, tasks) })
 }
 
-func (r *processRunner) kill(fid, task string, override *mesos.KillPolicy) {
-	r.enqueue(func() { r.agent.Kill(fid, task, override) })
+func (r *processRunner) kill(frameworkID, task string, override *mesos.KillPolicy) {
+	r.enqueue(func() { r.agent.Kill(frameworkID, task, override) })
 }
 
 func (r *processRunner) createVolume(role, persistence string) {
@@ -227,12 +233,15 @@ func (r *processRunner) destroyVolume(role, persistence string) {
 	})
 }
 
-func (r *processRunner) shutdownFramework(fid string) {
-	r.enqueue(func() { r.agent.ShutdownFramework(fid) })
+func (r *processRunner) shutdownFramework(frameworkID string) {
+	r.enqueue(func() { r.agent.ShutdownFramework(frameworkID) })
 }
 
-func (r *processRunner) sandbox(fid, task string) string { return r.agent.Sandbox(fid, task) }
+func (r *processRunner) sandbox(frameworkID, task string) string {
+	return r.agent.Sandbox(frameworkID, task)
+}
 
+// close waits for runRequests to return, and then closes the agent.
 func (r *processRunner) close(killTasks bool) error {
 	close(r.quit)
 	r.done.Wait()

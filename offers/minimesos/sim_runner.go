@@ -204,8 +204,8 @@ func (r *simRunner) remove(t *simTask, killGroup bool) {
 	}
 }
 
-func (r *simRunner) kill(fid, task string, _ *mesos.KillPolicy) {
-	t := r.tasks[taskKey{fid, task}]
+func (r *simRunner) kill(frameworkID, task string, _ *mesos.KillPolicy) {
+	t := r.tasks[taskKey{frameworkID, task}]
 	if t == nil {
 		return
 	}
@@ -255,15 +255,15 @@ func (r *simRunner) status(t *simTask, state mesos.TaskState, msg string) *mesos
 	return st
 }
 
-func (r *simRunner) shutdownFramework(fid string) {
+func (r *simRunner) shutdownFramework(frameworkID string) {
 	for key, t := range r.tasks {
-		if key.framework == fid {
+		if key.framework == frameworkID {
 			r.n.c.timers.stop(t.next)
 			delete(r.tasks, key)
 		}
 	}
 	for key := range r.groups {
-		if key.framework == fid {
+		if key.framework == frameworkID {
 			delete(r.groups, key)
 		}
 	}

@@ -38,18 +38,18 @@ func (d *demand) isSatisfied() bool { return d.placed == len(d.instances) }
 
 // findBacklog returns the groups of instances that have waited longer than minBacklogWait and need only a Mesos offer.
 // The groups are in launch queue order.
-func (c *Controller) findBacklog(cl *cluster, cfg *offers.Config) (backlog []*demand) {
+func (c *Controller) findBacklog(cluster *cluster, cfg *offers.Config) (backlog []*demand) {
 	blockedAt := make(map[demandKey]time.Time)
-	now := core.NewTimestamp(cl.now)
-	for _, d := range groupWaitingInstances(cl.view) {
-		if !explain.Summarize(cl.view, *cfg, d.need.Spec, now, nil).IsWaitingForCapacity() {
-			blockedAt[d.key] = cl.now
+	now := core.NewTimestamp(cluster.now)
+	for _, d := range groupWaitingInstances(cluster.view) {
+		if !explain.Summarize(cluster.view, *cfg, d.need.Spec, now, nil).IsWaitingForCapacity() {
+			blockedAt[d.key] = cluster.now
 			continue
 		}
 
 		// The time during which the instances waited for something else, such as a launch delay, does not count.
 		blockedAt[d.key] = c.blockedAt[d.key]
-		if cl.now.Sub(blockedAt[d.key]) <= minBacklogWait || cl.now.Sub(c.connectedAt) <= minBacklogWait {
+		if cluster.now.Sub(blockedAt[d.key]) <= minBacklogWait || cluster.now.Sub(c.connectedAt) <= minBacklogWait {
 			continue
 		}
 		d.instances = slices.DeleteFunc(d.instances, func(i *core.Instance) bool {
@@ -61,7 +61,7 @@ func (c *Controller) findBacklog(cl *cluster, cfg *offers.Config) (backlog []*de
 
 		d.need.Compiled = offers.Compile(cfg, d.need.Spec)
 		if d.need.Compiled.RunsOn(core.Mesos, d.instances[0]) {
-			d.countPlaced(cl.view)
+			d.countPlaced(cluster.view)
 			backlog = append(backlog, d)
 		}
 	}

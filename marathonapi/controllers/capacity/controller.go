@@ -187,13 +187,13 @@ func (c *Controller) runRound(ctx context.Context) time.Duration {
 		return minInterval
 	}
 
-	cl, r := c.evaluate(ctx, rules, agents)
+	cluster, r := c.evaluate(ctx, rules, agents)
 	duration := c.cfg.Now().Sub(start)
 
 	// Store the result first, because the receivers of the event and the webhook may read the report immediately.
 	c.storeResult(r)
-	c.publishChanges(cl, r.report.Signals)
-	c.webhookErr = c.callWebhook(ctx, cl, r.report.Signals)
+	c.publishChanges(cluster, r.report.Signals)
+	c.webhookErr = c.callWebhook(ctx, cluster, r.report.Signals)
 	c.storeResult(r)
 
 	c.logProblems(ctx, c.Report().Problems)
@@ -227,45 +227,45 @@ func (c *Controller) listAgents(ctx context.Context) ([]inspect.Agent, error) {
 
 // evaluate estimates the missing agents, updates the drains, and returns the resulting view and signals.
 func (c *Controller) evaluate(ctx context.Context, rules *Rules, agents []inspect.Agent) (*cluster, result) {
-	cl := c.observe(rules, agents)
-	hasEnded, endErr := c.endDrains(ctx, cl)
+	cluster := c.observe(rules, agents)
+	hasEnded, endErr := c.endDrains(ctx, cluster)
 	if hasEnded {
-		cl = c.observe(rules, agents)
+		cluster = c.observe(rules, agents)
 	}
 
-	connection := cl.view.Connection(core.Mesos)
+	connection := cluster.view.Connection(core.Mesos)
 	cfg := c.cfg.Offers
 	cfg.FrameworkID = connection.FrameworkID
 	cfg.HomeRegion = connection.HomeRegion
-	cfg.Compat = cl.view.CompatVersion()
-	est := estimateAgents(cl, &cfg, c.shapesOfPools(cl), c.findBacklog(cl, &cfg), maxEffort)
+	cfg.Compat = cluster.view.CompatVersion()
+	estimate := estimateAgents(cluster, &cfg, c.shapesOfPools(cluster), c.findBacklog(cluster, &cfg), maxEffort)
 
-	hasStarted, startErr := c.startDrains(ctx, cl, &est)
+	hasStarted, startErr := c.startDrains(ctx, cluster, &estimate)
 	if hasStarted { // Observe the agents again, because an agent may have received an instance before its drain began.
 		for n, p := range c.observe(rules, agents).pools {
-			cl.pools[n].agents = p.agents
+			cluster.pools[n].agents = p.agents
 		}
 	}
 
 	report := types.CapacityReport{
 		Enabled:     true,
-		UpdatedAt:   core.NewTimestamp(cl.now),
-		Unplaceable: est.unplaceable,
+		UpdatedAt:   core.NewTimestamp(cluster.now),
+		Unplaceable: estimate.unplaceable,
 		Problems:    describeProblems(endErr, startErr),
 	}
-	for _, p := range cl.pools {
-		report.Signals = append(report.Signals, signalFor(cl, p, &est))
+	for _, p := range cluster.pools {
+		report.Signals = append(report.Signals, signalFor(cluster, p, &estimate))
 	}
-	if est.isPartial {
+	if estimate.isPartial {
 		report.Problems = append(report.Problems, "The backlog is too large to estimate at once, so more agents may be missing.")
 	}
-	return cl, result{report: report, agentsNeeded: est.agentsNeeded}
+	return cluster, result{report: report, agentsNeeded: estimate.agentsNeeded}
 }
 
 // poolState returns the signal history of a pool, and creates it if necessary. A new history starts with the action
 // "none".
-func (c *Controller) poolState(cl *cluster, p *pool) *poolState {
-	key := core.Attribute{Name: cl.attribute, Value: p.Value}
+func (c *Controller) poolState(cluster *cluster, p *pool) *poolState {
+	key := core.Attribute{Name: cluster.attribute, Value: p.Value}
 	if c.pools[key] == nil {
 		c.pools[key] = &poolState{published: types.CapacitySignal{Action: types.CapacityNone}}
 	}
@@ -274,13 +274,13 @@ func (c *Controller) poolState(cl *cluster, p *pool) *poolState {
 
 // publishChanges logs and publishes the signals whose recommendation has changed. It also deletes the history of the
 // pools that no longer have a rule.
-func (c *Controller) publishChanges(cl *cluster, signals []types.CapacitySignal) {
+func (c *Controller) publishChanges(cluster *cluster, signals []types.CapacitySignal) {
 	current := make(map[core.Attribute]*poolState)
-	for n, p := range cl.pools {
-		state, s := c.poolState(cl, p), signals[n]
-		current[core.Attribute{Name: cl.attribute, Value: p.Value}] = state
+	for n, p := range cluster.pools {
+		state, s := c.poolState(cluster, p), signals[n]
+		current[core.Attribute{Name: cluster.attribute, Value: p.Value}] = state
 		if s.Action == types.CapacityUp {
-			state.lastUpAt = cl.now
+			state.lastUpAt = cluster.now
 		}
 		if isSameRecommendation(&state.published, &s) {
 			continue
@@ -289,7 +289,7 @@ func (c *Controller) publishChanges(cl *cluster, signals []types.CapacitySignal)
 		state.published = s
 		c.cfg.Log.Info("capacity recommendation changed", zap.String("value", s.Value), zap.String("action", s.Action),
 			zap.Int("count", s.Count), zap.Strings("agents", s.Agents), zap.String("reason", s.Reason))
-		c.cfg.Publish(core.Event{Type: types.EventCapacityChanged, At: core.NewTimestamp(cl.now), Body: s})
+		c.cfg.Publish(core.Event{Type: types.EventCapacityChanged, At: core.NewTimestamp(cluster.now), Body: s})
 	}
 	c.pools = current
 }

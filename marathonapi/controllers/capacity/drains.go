@@ -15,10 +15,10 @@ const maxRemovals = 100
 
 // endDrains ends the controller's drains whose cooldown is over, and reports whether it ended any. It also ends the drain
 // of an agent that received an instance just before the drain began. It never ends an operator's drain.
-func (c *Controller) endDrains(ctx context.Context, cl *cluster) (hasChanged bool, err error) {
+func (c *Controller) endDrains(ctx context.Context, cluster *cluster) (hasChanged bool, err error) {
 	coolDownOf := make(map[string]time.Duration)
 	var longest time.Duration
-	for _, p := range cl.pools {
+	for _, p := range cluster.pools {
 		longest = max(longest, p.CoolDown)
 		for _, a := range p.agents {
 			if a.isLeaving() && a.hasOwnWork {
@@ -28,17 +28,17 @@ func (c *Controller) endDrains(ctx context.Context, cl *cluster) (hasChanged boo
 			}
 		}
 	}
-	if len(cl.pools) == 0 {
+	if len(cluster.pools) == 0 {
 		longest = defaultCoolDown
 	}
 
 	ctx = client.WithReason(ctx, "the agent is no longer recommended for removal")
-	for d := range cl.view.Drains() {
+	for d := range cluster.view.Drains() {
 		coolDown, isInPool := coolDownOf[d.AgentID]
 		if !isInPool { // The agent no longer exists, or its rule was removed.
 			coolDown = longest
 		}
-		if !d.IsAutomatic() || cl.now.Sub(d.Since.Time()) < coolDown {
+		if !d.IsAutomatic() || cluster.now.Sub(d.Since.Time()) < coolDown {
 			continue
 		}
 
@@ -51,18 +51,18 @@ func (c *Controller) endDrains(ctx context.Context, cl *cluster) (hasChanged boo
 }
 
 // startDrains drains the agents that should be removed, and reports whether it drained any.
-func (c *Controller) startDrains(ctx context.Context, cl *cluster, est *estimate) (hasChanged bool, err error) {
-	if est.isPartial || cl.view.InSafeMode(core.Mesos) {
+func (c *Controller) startDrains(ctx context.Context, cluster *cluster, estimate *estimate) (hasChanged bool, err error) {
+	if estimate.isPartial || cluster.view.InSafeMode(core.Mesos) {
 		return false, nil
 	}
 
-	for _, p := range cl.pools {
-		if cl.now.Sub(c.poolState(cl, p).lastUpAt) < p.CoolDown {
+	for _, p := range cluster.pools {
+		if cluster.now.Sub(c.poolState(cluster, p).lastUpAt) < p.CoolDown {
 			continue
 		}
 
-		reason := fmt.Sprintf("the agent is idle and is not needed under the rule for %s:%s", cl.attribute, p.Value)
-		for _, a := range chooseRemovals(p, est, cl.now) {
+		reason := fmt.Sprintf("the agent is idle and is not needed under the rule for %s:%s", cluster.attribute, p.Value)
+		for _, a := range chooseRemovals(p, estimate, cluster.now) {
 			if _, err := c.cfg.API.Drain(client.WithReason(ctx, reason), a.ID, false); err != nil {
 				return hasChanged, fmt.Errorf("cannot drain %s: %w", a.Host, err)
 			}
@@ -75,12 +75,12 @@ func (c *Controller) startDrains(ctx context.Context, cl *cluster, est *estimate
 // chooseRemovals returns the idle agents to remove so that the pool meets maxIdle and maxSize. The agent that has been
 // idle longest comes first. The result is empty while the pool needs agents, and during the cooldown of an earlier
 // removal.
-func chooseRemovals(p *pool, est *estimate, now time.Time) []*agent {
-	if est.missing[p] > 0 || countToAdd(p, est) > 0 || slices.ContainsFunc(p.agents, (*agent).isLeaving) {
+func chooseRemovals(p *pool, estimate *estimate, now time.Time) []*agent {
+	if estimate.missing[p] > 0 || countToAdd(p, estimate) > 0 || slices.ContainsFunc(p.agents, (*agent).isLeaving) {
 		return nil
 	}
 
-	isSpare := func(a *agent) bool { return a.isAvailable() && a.isUnused() && !est.claimed[a.ID] }
+	isSpare := func(a *agent) bool { return a.isAvailable() && a.isUnused() && !estimate.claimed[a.ID] }
 	idle := slices.DeleteFunc(slices.Clone(p.agents), func(a *agent) bool { return !isSpare(a) || !a.isIdle(now) })
 	slices.SortStableFunc(idle, func(a, b *agent) int { return a.unusedSince.Compare(b.unusedSince) })
 

@@ -43,9 +43,9 @@ type estimator struct {
 
 // estimateAgents computes the agents that the backlog needs. It fills the unused agents before it adds new agents. Each
 // instance is placed only once, so an instance that fits in several pools counts toward only one pool.
-func estimateAgents(cl *cluster, cfg *offers.Config, shapes map[*pool][]*shape, backlog []*demand, effort int) estimate {
+func estimateAgents(cluster *cluster, cfg *offers.Config, shapes map[*pool][]*shape, backlog []*demand, effort int) estimate {
 	e := &estimator{
-		cluster:    cl,
+		cluster:    cluster,
 		cfg:        cfg,
 		shapes:     shapes,
 		backlog:    slices.Clone(backlog),

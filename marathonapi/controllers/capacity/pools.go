@@ -87,12 +87,12 @@ type cluster struct {
 // to determine which agents are in use.
 func (c *Controller) observe(rules *Rules, listed []inspect.Agent) *cluster {
 	launchedOn := c.takeLaunches()
-	cl := &cluster{now: c.cfg.Now(), view: &c.cfg.Snapshot().View, attribute: rules.Attribute}
+	cluster := &cluster{now: c.cfg.Now(), view: &c.cfg.Snapshot().View, attribute: rules.Attribute}
 
 	byValue := make(map[string]*pool)
 	for _, rule := range rules.Pools {
 		byValue[rule.Value] = &pool{Rule: rule}
-		cl.pools = append(cl.pools, byValue[rule.Value])
+		cluster.pools = append(cluster.pools, byValue[rule.Value])
 	}
 
 	byID := make(map[string]*agent, len(listed))
@@ -102,14 +102,14 @@ func (c *Controller) observe(rules *Rules, listed []inspect.Agent) *cluster {
 			continue
 		}
 		if p := byValue[a.Attributes[n].Value]; p != nil {
-			byID[a.ID] = &agent{Agent: a, drain: cl.view.Drain(a.ID)}
+			byID[a.ID] = &agent{Agent: a, drain: cluster.view.Drain(a.ID)}
 			p.agents = append(p.agents, byID[a.ID])
 		}
 	}
-	for _, p := range cl.pools {
+	for _, p := range cluster.pools {
 		slices.SortFunc(p.agents, func(a, b *agent) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID)) })
 	}
-	addInstances(cl.view, byID)
+	addInstances(cluster.view, byID)
 
 	unusedSince := make(map[string]time.Time)
 	for id, a := range byID {
@@ -118,12 +118,12 @@ func (c *Controller) observe(rules *Rules, listed []inspect.Agent) *cluster {
 		}
 		a.unusedSince = c.unusedSince[id]
 		if a.unusedSince.IsZero() || launchedOn[id] {
-			a.unusedSince = cl.now
+			a.unusedSince = cluster.now
 		}
 		unusedSince[id] = a.unusedSince
 	}
 	c.unusedSince = unusedSince
-	return cl
+	return cluster
 }
 
 // addInstances updates hasOwnWork and daemons of each agent from the launched instances and the reservations in the

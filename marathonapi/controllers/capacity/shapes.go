@@ -50,11 +50,11 @@ func (s *shape) newAgentInfo(number int) *core.AgentInfo {
 // shapesOfPools returns the shapes of the new agents of each pool. The shapes are copied from the pool's agents. If a
 // pool has no agents, the rule's template is used, or else the shapes of the agents that the pool had last. If neither
 // exists, the shape is a guess with unlimited resources.
-func (c *Controller) shapesOfPools(cl *cluster) map[*pool][]*shape {
+func (c *Controller) shapesOfPools(cluster *cluster) map[*pool][]*shape {
 	shapes := make(map[*pool][]*shape)
 	remembered := make(map[core.Attribute][]*shape)
-	for _, p := range cl.pools {
-		attribute := core.Attribute{Name: cl.attribute, Value: p.Value}
+	for _, p := range cluster.pools {
+		attribute := core.Attribute{Name: cluster.attribute, Value: p.Value}
 		copied := copyShapes(p.agents)
 		remembered[attribute] = copied
 		if len(copied) == 0 {

@@ -20,7 +20,7 @@ func isHTTPURL(address string) bool {
 
 // callWebhook sends a pool's signal if it has changed since the last delivery, or if the pool's cooldown has passed
 // since that delivery. After a failed delivery, the next round tries again with its own, newer signal.
-func (c *Controller) callWebhook(ctx context.Context, cl *cluster, signals []types.CapacitySignal) error {
+func (c *Controller) callWebhook(ctx context.Context, cluster *cluster, signals []types.CapacitySignal) error {
 	address := c.cfg.WebhookURL()
 	if address == "" {
 		return nil
@@ -28,10 +28,10 @@ func (c *Controller) callWebhook(ctx context.Context, cl *cluster, signals []typ
 
 	var requests sync.WaitGroup
 	errs := make([]error, len(signals))
-	for n, p := range cl.pools {
-		state, signal := c.poolState(cl, p), &signals[n]
+	for n, p := range cluster.pools {
+		state, signal := c.poolState(cluster, p), &signals[n]
 		isDelivered := state.delivered != nil && isSameRecommendation(state.delivered, signal)
-		if isDelivered && cl.now.Sub(state.deliveredAt) < p.CoolDown {
+		if isDelivered && cluster.now.Sub(state.deliveredAt) < p.CoolDown {
 			continue
 		}
 
@@ -41,7 +41,7 @@ func (c *Controller) callWebhook(ctx context.Context, cl *cluster, signals []typ
 			errs[n] = notify.PostJSON(ctx, address, "", signal)
 			if errs[n] == nil {
 				state.delivered = signal
-				state.deliveredAt = cl.now
+				state.deliveredAt = cluster.now
 			}
 		})
 	}

@@ -66,7 +66,10 @@ func listInterfaceAddrs() ([]netip.Addr, error) {
 	var addrs []netip.Addr
 	for _, network := range networks {
 		prefix, err := netip.ParsePrefix(network.String())
-		if addr := prefix.Addr(); err == nil && (addr.Is4() || !addr.IsLinkLocalUnicast()) {
+		if err != nil {
+			continue
+		}
+		if addr := prefix.Addr(); addr.Is4() || !addr.IsLinkLocalUnicast() {
 			addrs = append(addrs, addr)
 		}
 	}
@@ -102,7 +105,7 @@ func (s *Server) bindAddrs() error {
 			continue
 		}
 		s.listeners[addr] = l
-		s.port = l.port
+		s.port = l.port // If the configured port is 0, the other addresses use the port that the kernel chose.
 	}
 
 	if len(s.listeners) == 0 {
@@ -112,6 +115,7 @@ func (s *Server) bindAddrs() error {
 		return errors.Join(slices.Collect(maps.Values(failures))...)
 	}
 
+	// Only new failures are logged, because every rescan tries the same addresses again.
 	for addr, err := range failures {
 		if s.bindFailures[addr] == nil {
 			s.log.Warn("Failed to serve DNS on an address; retrying periodically", zap.Error(err))
@@ -187,7 +191,8 @@ func listen(addr netip.AddrPort) (*listener, error) {
 		}
 
 		_ = tcp.Close()
-		if addr.Port() != 0 || !errors.Is(err, syscall.EADDRINUSE) || attempt == maxAttempts {
+		canTryAnotherPort := addr.Port() == 0 && errors.Is(err, syscall.EADDRINUSE)
+		if !canTryAnotherPort || attempt == maxAttempts {
 			return nil, err
 		}
 	}
@@ -196,6 +201,7 @@ func listen(addr netip.AddrPort) (*listener, error) {
 // start starts a DNS server on each of the two sockets and waits until both accept queries.
 func (l *listener) start(handler dns.Handler, log *zap.Logger) error {
 	for _, server := range []*dns.Server{{PacketConn: l.udp, UDPSize: maxUDPSize}, {Listener: l.tcp}} {
+		// The buffer holds both the start notification and a later error, which is never received.
 		started := make(chan error, 2)
 		server.Handler = handler
 		server.NotifyStartedFunc = func() { started <- nil }
@@ -239,6 +245,7 @@ func (l deadlineListener) Accept() (net.Conn, error) {
 	return deadlineConn{conn}, nil
 }
 
+// deadlineConn is a connection on which each write times out after tcpWriteTimeout.
 type deadlineConn struct{ net.Conn }
 
 func (c deadlineConn) Write(p []byte) (int, error) {

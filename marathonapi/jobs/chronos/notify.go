@@ -11,6 +11,7 @@ import (
 
 const maxFieldBytes = 4 << 10 // maximum size of each job field in a notification
 
+// subjects holds the subject line for each type of event that causes a notification. The argument is the job's ID.
 var subjects = map[string]string{
 	core.RunFailed:   "job '%s' failed!",
 	core.JobDisabled: "job '%s' disabled",
@@ -18,7 +19,7 @@ var subjects = map[string]string{
 }
 
 // NotifyOwners queues a notification whenever a Chronos job is deleted, a job is disabled, or the last attempt of a run
-// fails. It never waits for a delivery.
+// fails. A run that was stopped causes no notification. NotifyOwners never waits for a delivery.
 func NotifyOwners(n *notify.Notifier, events []core.Event) {
 	if !n.IsEnabled() {
 		return
@@ -29,7 +30,10 @@ func NotifyOwners(n *notify.Notifier, events []core.Event) {
 		if !ok || body.Dialect != core.Chronos {
 			continue
 		}
-		if subjects[e.Type] != "" && body.State != string(core.StateStopped) {
+
+		hasSubject := subjects[e.Type] != ""
+		isStoppedRun := body.State == string(core.StateStopped)
+		if hasSubject && !isStoppedRun {
 			n.Send(newMessage(e, body))
 		}
 	}

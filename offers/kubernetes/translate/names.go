@@ -45,8 +45,10 @@ func ShortHash(s string) string {
 // ObjectName returns a DNS label that is both recognizable and unique. The label consists of the app's ID and a hash of
 // the key argument. If the ID is too long, only its end is used.
 func ObjectName(app core.PathID, key string) string {
-	const maxPrefix = 63 - len("a-") - HashLength
-	prefix := strings.NewReplacer("/", "-", ".", "-").Replace(strings.ToLower(strings.Trim(string(app), "/")))
+	// The limit leaves room for the hash, its separator, and the letter that may be prepended below.
+	const maxPrefix = validation.DNS1035LabelMaxLength - len("a-") - HashLength
+
+	prefix := strings.ToLower(hyphenate(app))
 	if len(prefix) > maxPrefix {
 		prefix = strings.TrimLeft(prefix[len(prefix)-maxPrefix:], "-")
 	}
@@ -54,6 +56,11 @@ func ObjectName(app core.PathID, key string) string {
 		prefix = "a" + prefix
 	}
 	return prefix + "-" + ShortHash(key)
+}
+
+// hyphenate joins the segments of an ID with hyphens and replaces its dots. For example, "/shop/web.v2" becomes "shop-web-v2".
+func hyphenate(id core.PathID) string {
+	return strings.NewReplacer("/", "-", ".", "-").Replace(strings.Trim(string(id), "/"))
 }
 
 // PodName returns the name of a task's pod. It is the same for all tasks of one launch.
@@ -81,9 +88,9 @@ func AppSecretName(app core.PathID) string {
 }
 
 // ReadableName converts an ID to a readable object name. If the result would be invalid or too long, it falls back to
-// the hashed name from objectName.
+// the hashed name from ObjectName.
 func ReadableName(id core.PathID) string {
-	name := strings.NewReplacer("/", "-", ".", "-").Replace(strings.Trim(string(id), "/"))
+	name := hyphenate(id)
 	if len(validation.IsDNS1035Label(name)) > 0 {
 		return ObjectName(id, string(id))
 	}

@@ -58,7 +58,7 @@ type translation struct {
 	warnings    []string // settings that are dropped or changed, each with its field and the consequence
 }
 
-// BuildPod builds the pod for a launch on a node. Any error is of type unsupportedError.
+// BuildPod builds the pod for a launch on a node. Any error is of type UnsupportedError.
 func (c *Options) BuildPod(framework, node string, op *offers.Operation) (*corev1.Pod, error) {
 	t := c.translate(framework, node, op)
 	if len(t.problems) > 0 {

@@ -10,10 +10,11 @@ import (
 )
 
 const (
-	restrictedUser = 65534 // the ID of the user nobody, for containers that name no user
+	restrictedUser = 65534 // the ID of the user "nobody", for containers that name no user
 	// unprivilegedPortsSysctl lets a user other than root listen on ports below 1024. Every Pod Security level allows it.
 	unprivilegedPortsSysctl = "net.ipv4.ip_unprivileged_port_start"
-	restrictedRemedy        = "is not allowed with --kubernetes_restricted; remove it or run the app on Mesos"
+	// restrictedRemedy completes the message that rejects a forbidden setting.
+	restrictedRemedy = "is not allowed with --kubernetes_restricted; remove it or run the app on Mesos"
 )
 
 // usePodNetwork moves the pod from the node's network to the pod network and removes its host ports. The port
@@ -37,11 +38,12 @@ func (t *translation) usePodNetwork() {
 
 		for n, v := range c.Env {
 			if v.Value == offers.OwnAddress {
-				c.Env[n] = corev1.EnvVar{Name: v.Name,
-					ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "status.podIP"}}}
+				podIP := &corev1.ObjectFieldSelector{FieldPath: "status.podIP"}
+				c.Env[n] = corev1.EnvVar{Name: v.Name, ValueFrom: &corev1.EnvVarSource{FieldRef: podIP}}
 			}
 		}
 
+		// A probe without a host connects to the IP address of the pod.
 		for _, probe := range []*corev1.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
 			if probe != nil && probe.HTTPGet != nil {
 				probe.HTTPGet.Host = ""

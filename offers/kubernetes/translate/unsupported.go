@@ -22,7 +22,7 @@ func (c *Options) Unsupported(spec core.RunSpec) []string {
 
 	_, err := c.BuildPod(SampleName, SampleName, op)
 	var problems UnsupportedError
-	errors.As(err, &problems)
+	errors.As(err, &problems) // BuildPod returns no other type of error, and problems stays nil if it succeeds.
 	return problems
 }
 
@@ -120,7 +120,8 @@ func (c *Options) SampleLaunch(spec core.RunSpec) *offers.Operation {
 	}
 
 	m := offers.TryMatch(cfg, 0, nil, offer, offer.Resources, &offers.Need{Spec: spec, Instance: inst})
-	if m.Reservation != nil { // match again to launch on the reserved resources
+	if m.Reservation != nil {
+		// The first match of a resident spec only reserves resources. A second match launches on those resources.
 		inst.Reservation = m.Reservation
 		offer.Resources = nil
 		for _, op := range m.Operations {
@@ -140,11 +141,16 @@ func (c *Options) unlimitedResources(role string) (all []offers.Resource) {
 	for _, name := range []string{"cpus", "mem", "disk", "gpus"} {
 		all = append(all, offers.Resource{Name: name, Value: math.MaxInt32, AllocationRole: role})
 	}
-	ports := []offers.Range{c.HostPorts, {Begin: 1, End: c.HostPorts.Begin - 1}, {Begin: c.HostPorts.End + 1, End: math.MaxUint16}}
+
+	// The ports outside HostPorts are offered too, because a definition may require any fixed port.
+	below := offers.Range{Begin: 1, End: c.HostPorts.Begin - 1}
+	above := offers.Range{Begin: c.HostPorts.End + 1, End: math.MaxUint16}
+	ports := []offers.Range{c.HostPorts, below, above}
 	return append(all, offers.Resource{Name: "ports", Type: offers.Ranges, AllocationRole: role, Ranges: ports})
 }
 
-// withoutPlacement returns the definition without its placement restrictions.
+// withoutPlacement returns the definition without its placement restrictions: constraints, accepted roles, and the disk
+// requirements of its persistent volumes other than their size.
 func withoutPlacement(spec core.RunSpec) core.RunSpec {
 	return core.WithWorkload(spec, func(w *core.Workload) {
 		w.Constraints, w.AcceptedRoles = nil, nil

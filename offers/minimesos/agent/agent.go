@@ -63,13 +63,13 @@ type Config struct {
 // Emit receives every status update, with all fields set except uuid and agent_id. It is called from several
 // goroutines, but the updates of one task arrive in order. It must not block for long. If an update has to survive a
 // restart of this process, Emit must persist the update before returning.
-type Emit func(fid string, st mesos.TaskStatus)
+type Emit func(frameworkID string, st mesos.TaskStatus)
 
 // ExecutorDone is called with the raw wait status when an executor exits. The master uses this callback to send the
 // FAILURE event, which Mesos sends even after a successful exit.
-type ExecutorDone func(fid, executorID string, rawStatus int32)
+type ExecutorDone func(frameworkID, executorID string, rawStatus int32)
 
-type taskKey struct{ fid, id string }
+type taskKey struct{ frameworkID, id string }
 
 // Agent runs the tasks of one agent. All methods may be called concurrently.
 type Agent struct {
@@ -166,7 +166,7 @@ func (a *Agent) Launch(fw mesos.FrameworkInfo, info mesos.TaskInfo) {
 	}
 
 	t := a.newTask(fw, info, nil, uuid.NewString())
-	t.sandbox = a.runDirectory(t.agentID, t.fid, t.executorID(), t.containerID)
+	t.sandbox = a.runDirectory(t.agentID, t.frameworkID, t.executorID(), t.containerID)
 	a.start(t)
 }
 
@@ -175,7 +175,7 @@ func (a *Agent) newTask(fw mesos.FrameworkInfo, info mesos.TaskInfo, g *group, c
 	t := &task{
 		agent:         a,
 		fw:            fw,
-		fid:           fw.GetID().GetValue(),
+		frameworkID:   fw.GetID().GetValue(),
 		agentID:       a.agentID,
 		info:          info,
 		group:         g,
@@ -197,7 +197,7 @@ func (a *Agent) start(t *task) {
 	if _, taken := a.tasks[t.key()]; taken {
 		a.wg.Go(func() {
 			defer t.cancelLaunch()
-			a.emit(t.fid, t.status(agentStatus(mesos.TASK_DROPPED, mesos.REASON_TASK_INVALID,
+			a.emit(t.frameworkID, t.status(agentStatus(mesos.TASK_DROPPED, mesos.REASON_TASK_INVALID,
 				"Cannot reuse an already existing executor for a command task")))
 			if t.group != nil {
 				t.group.delivered.Done()
@@ -225,7 +225,7 @@ func (a *Agent) cleanUpTask(t *task) {
 	t.removeCheckpoint()
 	a.mu.Lock()
 	delete(a.tasks, t.key())
-	if key := (taskKey{t.fid, t.executorID()}); a.customExecutors[key] == t {
+	if key := (taskKey{t.frameworkID, t.executorID()}); a.customExecutors[key] == t {
 		delete(a.customExecutors, key)
 	}
 	close(t.done)
@@ -264,9 +264,9 @@ func removeSandboxes(runs []completedRun) {
 //
 // The grace period comes from override if it is set there, and otherwise from the task's kill policy. The default is 3
 // seconds. A second call can shorten the grace period but cannot extend it.
-func (a *Agent) Kill(fid, taskID string, override *mesos.KillPolicy) {
+func (a *Agent) Kill(frameworkID, taskID string, override *mesos.KillPolicy) {
 	a.mu.Lock()
-	t := a.tasks[taskKey{fid, taskID}]
+	t := a.tasks[taskKey{frameworkID, taskID}]
 	a.mu.Unlock()
 	if t != nil {
 		t.kill(causeCall, t.grace(override))
@@ -274,9 +274,9 @@ func (a *Agent) Kill(fid, taskID string, override *mesos.KillPolicy) {
 }
 
 // ShutdownFramework kills all tasks of a framework immediately, without status updates.
-func (a *Agent) ShutdownFramework(fid string) {
+func (a *Agent) ShutdownFramework(frameworkID string) {
 	for _, t := range a.liveTasks() {
-		if t.fid == fid {
+		if t.frameworkID == frameworkID {
 			t.killSilently()
 		}
 	}
@@ -293,11 +293,11 @@ func (a *Agent) liveTasks() []*task {
 }
 
 // Sandbox returns the sandbox directory of a running or recently terminated task, or "" if the task is unknown.
-func (a *Agent) Sandbox(fid, taskID string) string {
+func (a *Agent) Sandbox(frameworkID, taskID string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	key := taskKey{fid, taskID}
+	key := taskKey{frameworkID, taskID}
 	if t := a.tasks[key]; t != nil {
 		return t.sandbox
 	}

@@ -124,7 +124,7 @@ func (t *task) saveRecord() error {
 		return err
 	}
 
-	rec := taskRecord{AgentID: t.agentID, FrameworkID: t.fid, ContainerID: t.containerID, Sandbox: t.sandbox}
+	rec := taskRecord{AgentID: t.agentID, FrameworkID: t.frameworkID, ContainerID: t.containerID, Sandbox: t.sandbox}
 	var errs [3]error
 	rec.Framework, errs[0] = t.fw.Marshal()
 	rec.Task, errs[1] = t.info.Marshal()

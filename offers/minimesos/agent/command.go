@@ -160,7 +160,7 @@ func (t *task) baseEnvironment() []string {
 	env = append(env,
 		"MESOS_DIRECTORY="+t.sandbox,
 		"MESOS_EXECUTOR_ID="+t.executorID(),
-		"MESOS_FRAMEWORK_ID="+t.fid,
+		"MESOS_FRAMEWORK_ID="+t.frameworkID,
 		"MESOS_SLAVE_ID="+t.agentID,
 		"MESOS_CHECKPOINT="+zeroOrOne(t.usesCheckpointing()),
 		"MESOS_HTTP_COMMAND_EXECUTOR=0",

@@ -18,7 +18,7 @@ const lostExecutorStatus = -1
 // joinExecutor links t to the task that owns its custom executor. If the executor has no owner yet, t becomes the
 // owner. The caller must hold a.mu.
 func (a *Agent) joinExecutor(t *task) {
-	key := taskKey{t.fid, t.executorID()}
+	key := taskKey{t.frameworkID, t.executorID()}
 	if owner := a.customExecutors[key]; owner != nil {
 		t.owner = owner
 		t.sandbox = owner.sandbox
@@ -58,7 +58,7 @@ func (t *task) reportCustomExit(rec exitRecord) {
 		if rec.lost {
 			status = lostExecutorStatus
 		}
-		t.agent.executorDone(t.fid, t.executorID(), status)
+		t.agent.executorDone(t.frameworkID, t.executorID(), status)
 	}
 
 	switch {

@@ -52,12 +52,12 @@ func (a *Agent) LaunchGroup(fw mesos.FrameworkInfo, ex mesos.ExecutorInfo, tasks
 		return
 	}
 
-	fid := fw.GetID().GetValue()
-	key := taskKey{fid, ex.ExecutorID.Value}
+	frameworkID := fw.GetID().GetValue()
+	key := taskKey{frameworkID, ex.ExecutorID.Value}
 	e := a.executors[key]
 	if e == nil {
 		e = &executor{info: ex, containerID: uuid.NewString()}
-		e.sandbox = a.runDirectory(a.agentID, fid, ex.ExecutorID.Value, e.containerID)
+		e.sandbox = a.runDirectory(a.agentID, frameworkID, ex.ExecutorID.Value, e.containerID)
 		a.executors[key] = e
 	}
 
@@ -83,7 +83,7 @@ func (a *Agent) leaveExecutor(t *task) {
 	last := e.tasks == 0
 	var old []completedRun
 	if last {
-		delete(a.executors, taskKey{t.fid, e.info.ExecutorID.Value})
+		delete(a.executors, taskKey{t.frameworkID, e.info.ExecutorID.Value})
 		old = a.addCompleted(completedRun{sandbox: e.sandbox})
 	}
 	a.mu.Unlock()
@@ -103,7 +103,7 @@ func (a *Agent) leaveExecutor(t *task) {
 	case e.quotaViolation() != nil:
 		status = int32(syscall.SIGKILL)
 	}
-	a.executorDone(t.fid, e.info.ExecutorID.Value, status)
+	a.executorDone(t.frameworkID, e.info.ExecutorID.Value, status)
 }
 
 // prepare creates the executor's sandbox on the first call.

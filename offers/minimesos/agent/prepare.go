@@ -64,7 +64,7 @@ func (t *task) setUpSandbox() *statusParts {
 // checkSupported returns a terminal status if this agent cannot run the task, and nil otherwise.
 func (t *task) checkSupported() *statusParts {
 	if err := errors.Join(checkPathPart("task id", t.info.TaskID.Value), checkPathPart("executor id", t.executorID()),
-		checkPathPart("framework id", t.fid), checkPathPart("agent id", t.agentID)); err != nil {
+		checkPathPart("framework id", t.frameworkID), checkPathPart("agent id", t.agentID)); err != nil {
 		status := agentStatus(mesos.TASK_ERROR, mesos.REASON_TASK_INVALID, err.Error())
 		return &status
 	}

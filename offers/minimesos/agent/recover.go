@@ -164,15 +164,15 @@ func (a *Agent) findCompleted() {
 			continue
 		}
 		executor := filepath.Dir(filepath.Dir(dir))
-		fid := filepath.Base(filepath.Dir(filepath.Dir(executor)))
+		frameworkID := filepath.Base(filepath.Dir(filepath.Dir(executor)))
 		tasks, err := os.ReadDir(filepath.Join(dir, "tasks"))
 		if err != nil { // the sandbox of a command task has no tasks directory
-			add(dir, taskKey{fid, filepath.Base(executor)})
+			add(dir, taskKey{frameworkID, filepath.Base(executor)})
 			continue
 		}
 		for _, link := range tasks {
 			if target, err := filepath.EvalSymlinks(filepath.Join(dir, "tasks", link.Name())); err == nil {
-				add(target, taskKey{fid, link.Name()})
+				add(target, taskKey{frameworkID, link.Name()})
 			}
 		}
 		add(dir, taskKey{})
@@ -208,7 +208,7 @@ func (a *Agent) loadCheckpoint(dir string, groups map[string]*group) (*recovered
 	}
 
 	t := a.newTask(fw, info, g, rec.ContainerID)
-	t.fid = rec.FrameworkID
+	t.frameworkID = rec.FrameworkID
 	t.agentID = rec.AgentID
 	t.sandbox = rec.Sandbox
 	t.checkpointDir = dir
@@ -325,7 +325,7 @@ func (r *recoveredTask) findProcess() error {
 // toRunningTask converts the task to the RunningTask that Recover returns.
 func (r *recoveredTask) toRunningTask() RunningTask {
 	t := r.task
-	out := RunningTask{FrameworkID: t.fid, Framework: t.fw, Task: t.info, State: r.state.State, Ended: r.exited}
+	out := RunningTask{FrameworkID: t.frameworkID, Framework: t.fw, Task: t.info, State: r.state.State, Ended: r.exited}
 	if t.group != nil {
 		ex := t.group.exec.info
 		out.Executor = &ex

@@ -26,8 +26,8 @@ func checkPathPart(kind, id string) error {
 }
 
 // runDirectory returns the path of an executor's sandbox, using the Mesos directory layout.
-func (a *Agent) runDirectory(agentID, fid, eid, containerID string) string {
-	return filepath.Join(a.cfg.WorkDir, "slaves", agentID, "frameworks", fid, "executors", eid, "runs", containerID)
+func (a *Agent) runDirectory(agentID, frameworkID, executorID, containerID string) string {
+	return filepath.Join(a.cfg.WorkDir, "slaves", agentID, "frameworks", frameworkID, "executors", executorID, "runs", containerID)
 }
 
 // createRunDir creates the directory for one run of an executor and points the "latest" link to it.

@@ -37,7 +37,7 @@ type killRequest struct {
 type task struct {
 	agent         *Agent
 	fw            mesos.FrameworkInfo
-	fid           string
+	frameworkID   string
 	agentID       string
 	info          mesos.TaskInfo
 	group         *group              // nil unless the task has a default executor
@@ -73,7 +73,7 @@ type task struct {
 	silent      bool // kill immediately, without a status update
 }
 
-func (t *task) key() taskKey { return taskKey{t.fid, t.info.TaskID.Value} }
+func (t *task) key() taskKey { return taskKey{t.frameworkID, t.info.TaskID.Value} }
 
 // executorID returns the ID of the task's default or custom executor. A command executor has the same ID as its task.
 func (t *task) executorID() string {
@@ -425,7 +425,7 @@ func (t *task) emit(p statusParts) {
 		return // an agent that is stopping reports the state after its restart
 	}
 
-	t.agent.emit(t.fid, t.status(p))
+	t.agent.emit(t.frameworkID, t.status(p))
 	t.lastState = p.state
 	t.saveCheckpoint(stateFile, stateRecord{State: t.lastState, RunningAt: t.runningAt, Healthy: t.healthy})
 }
@@ -447,7 +447,7 @@ func (t *task) reportTerminal(p statusParts) {
 		defer t.group.killOthers(t)
 	}
 	if !silent {
-		t.agent.emit(t.fid, t.status(p))
+		t.agent.emit(t.frameworkID, t.status(p))
 	}
 	t.lastState = p.state
 }

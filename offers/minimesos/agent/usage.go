@@ -32,7 +32,7 @@ func (a *Agent) Usage(ctx context.Context) (all []Usage) {
 			continue
 		}
 
-		u := Usage{FrameworkID: t.fid, TaskID: t.info.TaskID.Value}
+		u := Usage{FrameworkID: t.frameworkID, TaskID: t.info.TaskID.Value}
 		var err error
 		if t.inDocker() {
 			err = u.addContainer(ctx, a.docker, containerName(t.containerID))
