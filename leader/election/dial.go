@@ -129,6 +129,13 @@ func (e EtcdConfig) clientConfig() clientv3.Config {
 	}
 }
 
+// newMemberClient returns a client of one member. It has no user and no timeout, so it is created without waiting for the member.
+func (e EtcdConfig) newMemberClient(endpoint string, option grpc.DialOption) (*clientv3.Client, error) {
+	config := EtcdConfig{Endpoints: []string{endpoint}, TLS: e.TLS, Log: zap.NewNop()}.clientConfig()
+	config.DialOptions = append(config.DialOptions, option)
+	return clientv3.New(config)
+}
+
 // NewClient returns a client without waiting for a member or a quorum, for callers that examine a broken cluster. Like Dial,
 // it ignores the proxy of the environment.
 func NewClient(endpoints []string, config *tls.Config) (*clientv3.Client, error) {

@@ -10,7 +10,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
@@ -133,10 +132,7 @@ func (m *memberMonitor) setMembers(endpoints []string) {
 			continue
 		}
 
-		// Without a user and a timeout, the reader is created without waiting for the member.
-		config := EtcdConfig{Endpoints: []string{endpoint}, TLS: m.config.TLS, Log: zap.NewNop()}.clientConfig()
-		config.DialOptions = append(config.DialOptions, grpc.WithContextDialer(m.dialMember))
-		if reader, err := clientv3.New(config); err == nil {
+		if reader, err := m.config.newMemberClient(endpoint, grpc.WithContextDialer(m.dialMember)); err == nil {
 			m.members[endpoint] = &monitoredMember{reader: reader}
 		}
 	}
