@@ -70,7 +70,8 @@ func TestNewLeaderRepeatsPreflight(t *testing.T) {
 func TestPreflightsAreLimited(t *testing.T) {
 	r := newPreflightRig(t)
 	for n := range maxPreflights {
-		r.m.State().SetPreflight(state.Preflight{Config: core.ConfigRef{Spec: "/other", ConfigChange: core.Timestamp(n)}, RequestedAt: r.now})
+		config := core.ConfigRef{Spec: "/other", ConfigChange: core.Timestamp(n)}
+		r.m.State().SetPreflight(state.Preflight{Config: config, RequestedAt: r.now})
 	}
 
 	b := r.upgradeWeb()

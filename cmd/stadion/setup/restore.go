@@ -169,7 +169,8 @@ func (r *run) previewRestore(ctx context.Context) error {
 		fmt.Fprintln(r.Out, "The users and settings will be restored. The old CA, gateways, API tokens and sessions will stop working.")
 		fmt.Fprintln(r.Out, "The secrets will be encrypted with the new key. Replace their values, which a thief may know.")
 	default:
-		fmt.Fprintln(r.Out, "The CA, users, API tokens, secrets and settings will be restored, including credentials revoked since the backup.")
+		fmt.Fprintln(r.Out, "The CA, users, API tokens, secrets and settings will be restored, "+
+			"including credentials revoked since the backup.")
 	}
 
 	if dir := r.settings.Flag("secrets_dir"); dir != "" {
