@@ -74,7 +74,7 @@ var onlyIn = map[string][]string{
 		"marathonapi/controllers/capacity",
 		"marathonapi/controllers/autoscale",
 		"leader/election", "marathonapi/handlers", "marathonapi/auth", "offers/kubernetes/...", "offers/mesos", "offers/minimesos",
-		"leader/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation"},
+		"leader/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation", "cmd/stadion/member"},
 }
 
 // pure lists the packages that must not use a clock, their own randomness, the network or a context (design.md 2.1).

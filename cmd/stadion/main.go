@@ -16,6 +16,7 @@ import (
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/member"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/setup"
 	"stadion/cmd/stadion/version"
@@ -28,13 +29,14 @@ import (
 // shimCommand is the hidden subcommand that the emulated agents use to start tasks.
 const shimCommand = "task-shim"
 
-// hiddenCommands lists the subcommands that are helper programs for tasks or systemd units. They do not appear in the help.
+// hiddenCommands lists the subcommands that are helper programs for tasks, pods or systemd units. They do not appear in the help.
 var hiddenCommands = map[string]func(args []string) (code int){
 	shimCommand: agent.ShimMain,
 	"fetch":     fetch.Main, // fetches artifacts in Kubernetes pods
 
 	installation.EtcdCommand:    serviceMain(runEtcdMember),
 	installation.MachineCommand: serviceMain(runMachineService),
+	member.Command:              memberMain,
 	setup.CheckEnginesCommand:   serviceMain(runCheckEngines),
 	setup.UpgradeCommand:        serviceMain(runUpgrade),
 }

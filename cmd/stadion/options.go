@@ -42,6 +42,7 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 	o := f.Options
 	o.Log = log
 	o.LogLevel = logLevel
+	o.IsInPod = isInChartPod(f)
 	o.Metrics = metricsOptions(f)
 	o.Manual = manual.New(manualFiles, version.String())
 

@@ -29,7 +29,7 @@ import (
 // runRecover implements stadion recover. It writes to a working etcd, and otherwise builds a new one on this machine.
 func runRecover(ctx context.Context, f *flags.Values) error {
 	r := setup.Recovery{
-		Backup:     f.Operand(),
+		Backup:     backupPath(f),
 		KeyFile:    f.Setup.BackupKeyFile,
 		HasNewKeys: f.Setup.HasNewKeys,
 		IsDryRun:   f.IsDryRun,
@@ -44,6 +44,8 @@ func runRecover(ctx context.Context, f *flags.Values) error {
 	switch {
 	case f.IsSet("etcd_endpoints") && hasSetupFlags:
 		return exitWith(exitFlag, "--backup_key, --new_keys and --gateway apply only to an empty machine; omit them here")
+	case isInChartPod(f):
+		return recoverPod(ctx, f, r)
 	case f.IsSet("etcd_endpoints"):
 		return recoverStore(ctx, f)
 	case err == nil && host.IsComplete && !hasSetupFlags:
@@ -62,6 +64,14 @@ func runRecover(ctx context.Context, f *flags.Values) error {
 	o := setupOptions(f)
 	o.Restore = &r
 	return withSetupExitCode(setup.Run(ctx, o))
+}
+
+// backupPath returns the file that the operand of stadion recover names, or "".
+func backupPath(f *flags.Values) string {
+	if f.Operand() == "-" {
+		return "/dev/stdin"
+	}
+	return f.Operand()
 }
 
 // confirmRecovery returns a function that prompts the operator, or nil if no confirmation is needed. A script has to confirm
@@ -89,7 +99,7 @@ func confirmRecovery(ctx context.Context, f *flags.Values, replacesData bool) fu
 func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 	var archive *store.Archive
 	if f.Operand() != "" {
-		archive, err = store.ReadBackupFile(f.Operand())
+		archive, err = store.ReadBackupFile(backupPath(f))
 		if err != nil {
 			return exitWith(exitFlag, "%w", err)
 		}
@@ -116,6 +126,7 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)
 	}
+	target.isInPod = isInChartPod(f)
 	if target.isUnused {
 		fmt.Println("This cluster has no definitions, so its servers may keep running. They will restart with the selected data.")
 	}
@@ -155,7 +166,7 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 	next := "Start the servers."
 	if target.record.Winner != nil {
 		next = "Waiting servers continue by themselves."
-	} else if target.isUnused {
+	} else if target.isUnused || target.isInPod {
 		next = "Running servers continue by themselves."
 	}
 	fmt.Printf("Stored the recovered state below %s. %s Then check them with \"stadion cluster\".\n", o.Prefix, next)
@@ -167,6 +178,7 @@ type recoveryTarget struct {
 	record      fence.Record
 	isUnrelated bool // the selected data comes from another store, so "stadion restore" would reject it
 	isUnused    bool // the store is unrelated, and has had a leader but has no definitions
+	isInPod     bool // the servers cannot be stopped without their etcd members
 }
 
 func inspectTarget(ctx context.Context, s *store.Store, selected *store.Archive) (recoveryTarget, error) {
@@ -186,6 +198,12 @@ func inspectTarget(ctx context.Context, s *store.Store, selected *store.Archive)
 
 // remedy returns the advice for an operator whose servers are still running.
 func (t recoveryTarget) remedy() string {
+	if t.isInPod && t.isUnrelated {
+		return "delete its apps, pods and jobs first, or recover in a new installation"
+	}
+	if t.isInPod {
+		return `use "stadion restore" to return to a backup`
+	}
 	if t.isUnrelated {
 		return "stop all servers first, so that the recovery can replace their definitions"
 	}

@@ -28,6 +28,10 @@ func runServer(ctx context.Context, f *flags.Values) error {
 	}
 
 	for {
+		if isInChartPod(f) && !awaitQuorum(ctx, f, log) {
+			return nil
+		}
+
 		err := runServerOnce(ctx, f, log)
 		if !errors.Is(err, server.ErrRestart) {
 			return err

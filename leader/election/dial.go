@@ -143,7 +143,7 @@ func NewClient(endpoints []string, config *tls.Config) (*clientv3.Client, error)
 		Endpoints:   endpoints,
 		TLS:         config,
 		Logger:      zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithNoProxy()},
+		DialOptions: []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(reconnectParams)},
 	})
 }
 

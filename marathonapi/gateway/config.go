@@ -142,8 +142,10 @@ func ParseConfig(f Flags, api API) (Config, error) {
 	c.Routing.OwnAddrs = machineAddrs()
 
 	if c.DNS.InCluster {
-		c.Routing.Groups = nil
-		return c, checkServerNames(f.MarathonURLs, c.DNS.Domain)
+		err := checkServerNames(f.MarathonURLs, c.DNS.Domain)
+		if err != nil || len(c.Routing.Groups) == 0 {
+			return c, err
+		}
 	}
 
 	if len(c.Routing.Groups) == 0 {

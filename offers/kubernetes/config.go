@@ -86,8 +86,7 @@ func DefaultConfig() Config {
 // RESTConfig returns the client configuration for the API server. Client-side rate limiting is disabled, because the
 // driver relies on the API server's flow control.
 func (c *Config) RESTConfig() (*rest.Config, error) {
-	loader := &clientcmd.ClientConfigLoadingRules{ExplicitPath: c.Kubeconfig}
-	out, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(loader, &clientcmd.ConfigOverrides{}).ClientConfig()
+	out, err := loadKubeconfig(c.Kubeconfig)
 	if err != nil {
 		return nil, fmt.Errorf("load Kubernetes client configuration: %w", err)
 	}
@@ -100,6 +99,17 @@ func (c *Config) RESTConfig() (*rest.Config, error) {
 	out.UserAgent = translate.FieldManager
 	out.WrapTransport = c.wrapTransport
 	return out, nil
+}
+
+// InCluster is the value of Config.Kubeconfig that selects the service account of this process's pod.
+const InCluster = "in-cluster"
+
+func loadKubeconfig(file string) (*rest.Config, error) {
+	if file == InCluster {
+		return rest.InClusterConfig()
+	}
+	loader := &clientcmd.ClientConfigLoadingRules{ExplicitPath: file}
+	return clientcmd.NewNonInteractiveDeferredLoadingClientConfig(loader, &clientcmd.ConfigOverrides{}).ClientConfig()
 }
 
 // WithLogger returns a context that sends the output of client-go to the server's log. Without this context, client-go

@@ -121,8 +121,8 @@ func expiryHint(cert *x509.Certificate) string {
 	case cert.IsCA:
 		return "The certificate of the CA has expired. Replace it on the servers and in --ca-file, or correct the clock of this machine."
 	}
-	return `The server's certificate has expired. Renew it, or correct the clock of this machine. After "stadion setup", ` +
-		`"sudo stadion cluster" on the server names the file.`
+	return `The server's certificate has expired. Renew it, or correct the clock of this machine. On a server of "stadion setup", ` +
+		`"stadion cluster" names the file if root runs it.`
 }
 
 // fromAPIError converts an error response from the API to an Error.

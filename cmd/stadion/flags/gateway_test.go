@@ -145,3 +145,11 @@ func TestEmbeddedGateway(t *testing.T) {
 		t.Errorf("GET = %s %q, want hello", response.Status, body)
 	}
 }
+
+// T-62: With --group, a gateway in a cluster also routes traffic.
+func TestInClusterGatewayRoutesAGroup(t *testing.T) {
+	c, err := gateway.ParseConfig(parseFlags(t, flags.Gateway, "--in_cluster", "--group", "external").Gateway, gateway.API{})
+	if err != nil || c.Proxy.HTTP == "" || !c.DNS.InCluster {
+		t.Errorf("ParseConfig(--in_cluster --group) = %+v, %v, want an HTTP listener and the DNS of a cluster", c, err)
+	}
+}

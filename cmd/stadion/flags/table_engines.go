@@ -61,7 +61,7 @@ func engineFlags(s *Settings) Group {
 func kubernetesFlags(s *Settings) Group {
 	return Group{Name: "Kubernetes", Flags: []Flag{
 		StringVar(&s.Kubeconfig, "kubeconfig", "",
-			"Kubeconfig file of the cluster to run apps on").Common(),
+			"Kubeconfig file of the cluster to run apps on, or in-cluster for the service account of a pod").Common(),
 		StringVar(&s.Kubernetes.Namespace, "kubernetes_namespace", "marathon",
 			"Namespace to run apps in; each Stadion installation needs its own"),
 		StringVar(&s.Kubernetes.WaitingNamespace, "kubernetes_waiting_namespace", "",

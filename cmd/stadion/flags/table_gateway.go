@@ -129,7 +129,8 @@ func gatewayDNSFlags(s *Settings) Group {
 		StringVar(&s.Gateway.ConsulURL, "consul", "",
 			"URL of a Consul agent in which to register the tasks that run on Kubernetes, in place of "+
 				"Registrator. The variable CONSUL_HTTP_TOKEN can hold an ACL token").Secret(),
-		BoolVar(&s.Gateway.InCluster, "in_cluster", false, "Serve only DNS and the admin port, for the pods of a Kubernetes cluster"),
+		BoolVar(&s.Gateway.InCluster, "in_cluster", false,
+			"Serve DNS for the pods of a Kubernetes cluster. The gateway then routes traffic only if --group is set"),
 	}}
 }
 

@@ -17,6 +17,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -67,7 +68,7 @@ func (l Layout) CreateCA(now time.Time) error {
 
 // IssueCertificate writes CertificateFile with a certificate that is valid for CertificateLifetime from now. It keeps the
 // key of an existing file, so a reader that opens the file twice never sees a mismatch. The certificate names the host,
-// the loopback addresses and the host of --external_url.
+// the loopback addresses, the host of --external_url and the hosts in ServiceNamesFile.
 func (l Layout) IssueCertificate(host string, now time.Time) error {
 	ca, err := tls.LoadX509KeyPair(l.Path(CAFile), l.Path(CAKeyFile))
 	if err != nil {
@@ -122,7 +123,12 @@ func (l Layout) certificateNames(host string) ([]string, error) {
 		return nil, err
 	}
 
-	names := []string{host, "localhost", "127.0.0.1", "::1"}
+	services, err := l.Read(ServiceNamesFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+
+	names := append([]string{host, "localhost", "127.0.0.1", "::1"}, strings.Fields(string(services))...)
 	external, err := url.Parse(settings.Flag("external_url"))
 	if err == nil && external.Hostname() != "" {
 		names = append(names, external.Hostname())

@@ -25,6 +25,8 @@ const maxLearners = 8
 // ErrNotMember means that this machine's etcd member cannot run until the machine joins the cluster again.
 var ErrNotMember = errors.New("this machine is not a working member of the cluster")
 
+var errMemberRemoved = fmt.Errorf(`%w, because it has been removed; add it again with "stadion setup --join"`, ErrNotMember)
+
 // PeerURL returns the URL at which other members reach the member on a host.
 func PeerURL(host string) string { return httpsURL(host, EtcdPeerPort).String() }
 
@@ -36,9 +38,12 @@ func httpsURL(host string, port int) *url.URL {
 }
 
 // HasEtcdData reports whether the etcd member has been started before.
-func (l Layout) HasEtcdData() bool {
+func (l Layout) HasEtcdData() bool { return len(l.etcdLogs()) > 0 }
+
+// etcdLogs returns the paths of the member's write-ahead logs.
+func (l Layout) etcdLogs() []string {
 	logs, _ := filepath.Glob(l.Path(EtcdDir + "/member/wal/*.wal")) // The pattern is valid.
-	return len(logs) > 0
+	return logs
 }
 
 // EtcdConfig returns the configuration of this machine's etcd member. With an empty data directory, it would create a new
@@ -48,8 +53,12 @@ func EtcdConfig(l Layout, m Machine) *embed.Config {
 	cfg.Name = m.Host
 	cfg.Dir = l.Path(EtcdDir)
 
-	cfg.ListenClientUrls = []url.URL{*httpsURL("0.0.0.0", EtcdClientPort)}
-	cfg.ListenPeerUrls = []url.URL{*httpsURL("0.0.0.0", EtcdPeerPort)}
+	address := "0.0.0.0"
+	if net.ParseIP(m.Host).IsLoopback() { // No other machine can use this member.
+		address = m.Host
+	}
+	cfg.ListenClientUrls = []url.URL{*httpsURL(address, EtcdClientPort)}
+	cfg.ListenPeerUrls = []url.URL{*httpsURL(address, EtcdPeerPort)}
 	cfg.AdvertiseClientUrls = []url.URL{*httpsURL(m.Host, EtcdClientPort)}
 	cfg.AdvertisePeerUrls = []url.URL{*httpsURL(m.Host, EtcdPeerPort)}
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
@@ -86,19 +95,34 @@ func RunEtcdMember(ctx context.Context, l Layout) error {
 		return err
 	}
 
-	cfg := EtcdConfig(l, m)
 	hasData := l.HasEtcdData()
 	if !hasData && m.IsComplete {
 		// Starting would create a second, empty cluster, or bring back a member that has forgotten its votes.
 		return fmt.Errorf(`%w, because the data in %s is missing; remove the machine from the cluster, and add it again `+
 			`with "stadion setup --join"`, ErrNotMember, EtcdDir)
 	}
+
+	var existing []Member
 	if !hasData && !m.IsFounder {
-		cfg.ClusterState = embed.ClusterStateFlagExisting
-		cfg.InitialCluster, err = initialCluster(ctx, l, m.Host)
+		existing, err = membersToJoin(ctx, l, m.Host)
 		if err != nil {
 			return err
 		}
+	}
+	return ServeEtcd(ctx, l, m, existing)
+}
+
+// ServeEtcd runs an etcd member until ctx is canceled, and returns the errors of RunEtcdMember. A member without data joins the
+// existing members, which must include it, or creates a new cluster if there are none.
+func ServeEtcd(ctx context.Context, l Layout, m Machine, existing []Member) error {
+	cfg := EtcdConfig(l, m)
+	if len(existing) > 0 {
+		var pairs []string
+		for _, member := range existing {
+			pairs = append(pairs, member.Host+"="+PeerURL(member.Host))
+		}
+		cfg.ClusterState = embed.ClusterStateFlagExisting
+		cfg.InitialCluster = strings.Join(pairs, ",")
 	}
 
 	log, err := newEtcdLogger()
@@ -110,8 +134,22 @@ func RunEtcdMember(ctx context.Context, l Layout) error {
 	if err != nil {
 		return fmt.Errorf("start etcd: %w", err)
 	}
+	defer stopMember(member)
 
 	return superviseMember(ctx, l, m.Host, member)
+}
+
+// stopMember stops a member and closes its files. Its ports are released within a few seconds.
+func stopMember(member *embed.Etcd) {
+	select {
+	case <-member.Server.ReadyNotify():
+		member.Server.Stop() // This hands over etcd's leadership.
+	default:
+		member.Server.HardStop()
+	}
+
+	// Close waits for the watches of a machine that has vanished, which must not delay the exit of the process.
+	go member.Close()
 }
 
 // superviseMember waits until ctx is canceled, the member fails, or the machine on host is no longer part of the cluster.
@@ -119,18 +157,17 @@ func superviseMember(ctx context.Context, l Layout, host string, member *embed.E
 	for {
 		select {
 		case <-ctx.Done():
-			select {
-			case <-member.Server.ReadyNotify():
-				// This hands over etcd's leadership. Close would first wait for the watches of a machine that has vanished.
-				member.Server.Stop()
-			default: // The member is not serving yet, and exiting is as safe as a crash.
-			}
 			return nil
 		case err := <-member.Err():
-			return fmt.Errorf("serve etcd: %w", err)
+			select {
+			case <-member.Server.StoppingNotify(): // A member that was removed while it was down stops before it serves.
+				return errMemberRemoved
+			default:
+				return fmt.Errorf("serve etcd: %w", err)
+			}
 		case <-member.Server.StopNotify():
 			// etcd stops by itself only after its removal. It exits the process on any other fatal error.
-			return fmt.Errorf(`%w, because it has been removed; add it again with "stadion setup --join"`, ErrNotMember)
+			return errMemberRemoved
 		case <-time.After(membershipInterval):
 			// The recovery may have happened while the network was partitioned. An unreadable file must not stop the member.
 			err := l.CheckMembership(ctx, host)
@@ -141,26 +178,21 @@ func superviseMember(ctx context.Context, l Layout, host string, member *embed.E
 	}
 }
 
-// initialCluster returns the members in the form that etcd requires when a member joins. The list is read at each start,
+// membersToJoin returns the members of the cluster that has admitted the machine on host. The list is read at each start,
 // because etcd rejects a list that another join has outdated.
-func initialCluster(ctx context.Context, l Layout, host string) (string, error) {
+func membersToJoin(ctx context.Context, l Layout, host string) ([]Member, error) {
 	cluster, err := l.Connect(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer cluster.Close()
 
 	members, err := cluster.Members(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if !slices.ContainsFunc(members, func(m Member) bool { return m.Host == host }) {
-		return "", fmt.Errorf(`%w; run "stadion setup --join" again`, ErrNotMember)
+		return nil, fmt.Errorf(`%w; run "stadion setup --join" again`, ErrNotMember)
 	}
-
-	var pairs []string
-	for _, m := range members {
-		pairs = append(pairs, m.Host+"="+PeerURL(m.Host))
-	}
-	return strings.Join(pairs, ","), nil
+	return members, nil
 }

@@ -24,6 +24,8 @@ const (
 	CertificateFile = ConfigDir + "/machine.pem"    // one file for certificate and key, so that a renewal is atomic
 	EndpointsFile   = ConfigDir + "/etcd-endpoints" // the client URLs of the voting members, and their cluster ID
 	PasswordFile    = ConfigDir + "/admin-password" // only on the first machine
+	// ServiceNamesFile lists further host names for CertificateFile. Only a pod of the Helm chart has it.
+	ServiceNamesFile = ConfigDir + "/service-names"
 	// OwnCertificateFile and OwnKeyFile are the copies of the operator's own certificate for the API.
 	OwnCertificateFile = ConfigDir + "/api.crt"
 	OwnKeyFile         = ConfigDir + "/api.key"
@@ -94,7 +96,7 @@ var (
 
 // Layout reads and writes the files of a machine. The zero value uses the real file system.
 type Layout struct {
-	// Root is a directory that takes the place of "/" in tests. Files below it keep the owner of the process.
+	// Root is a directory that takes the place of "/" in pods and tests. Files below it keep the owner of the process.
 	Root string
 }
 

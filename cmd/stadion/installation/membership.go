@@ -42,11 +42,11 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 		return err
 	}
 
-	endpoints, _ := election.ParseEndpoints(contents)
+	endpoints, clusterID := election.ParseEndpoints(contents)
 	verdicts := make([]verdict, len(endpoints))
 	var queries sync.WaitGroup
 	for n, endpoint := range endpoints {
-		queries.Go(func() { verdicts[n] = queryMembership(ctx, endpoint, config, host, settings.EtcdPrefix()) })
+		queries.Go(func() { verdicts[n] = queryMembership(ctx, endpoint, config, host, clusterID, settings.EtcdPrefix()) })
 	}
 	queries.Wait()
 
@@ -66,7 +66,7 @@ func (l Layout) CheckInControl(ctx context.Context, host string) error {
 		return err
 	}
 
-	if queryMembership(ctx, ClientURL(host), config, host, settings.EtcdPrefix()) != included {
+	if queryMembership(ctx, ClientURL(host), config, host, "", settings.EtcdPrefix()) != included {
 		return errors.New("the server has not taken control of the tasks")
 	}
 	return nil
@@ -87,8 +87,9 @@ func (e Environment) EtcdPrefix() string {
 	return cmp.Or(e.Flag("etcd_prefix"), path.Clean("/"+cmp.Or(zooKeeperPath, "marathon")))
 }
 
-// queryMembership returns whether the cluster of the member at an endpoint has a member on the host.
-func queryMembership(ctx context.Context, endpoint string, config *tls.Config, host, prefix string) verdict {
+// queryMembership returns whether the cluster of the member at an endpoint has a member on the host. clusterID is the
+// hexadecimal ID of the cluster to which the host's data belongs, or "" if that is unknown.
+func queryMembership(ctx context.Context, endpoint string, config *tls.Config, host, clusterID, prefix string) verdict {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), statusTimeout)
 	defer cancel()
 
@@ -101,6 +102,15 @@ func queryMembership(ctx context.Context, endpoint string, config *tls.Config, h
 	record, err := store.New(client, store.Fence{}, store.Options{Prefix: prefix}).Generation(ctx)
 	if err != nil || !record.IsInControl() {
 		return undecided
+	}
+
+	// The member on this host in another cluster is a replacement, which has its own data.
+	list, err := client.MemberList(ctx)
+	if err != nil {
+		return undecided
+	}
+	if clusterID != "" && clusterID != fmt.Sprintf("%x", list.Header.ClusterId) {
+		return excluded
 	}
 
 	member, err := (&Cluster{Etcd: client}).Member(ctx, host)

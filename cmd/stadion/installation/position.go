@@ -36,6 +36,17 @@ func BackupPosition(m store.Manifest) Position {
 	return p
 }
 
+// EtcdDataTime returns the time of the last write to the etcd member's log. It is zero if that is unknown.
+func (l Layout) EtcdDataTime() (last time.Time) {
+	for _, log := range l.etcdLogs() {
+		info, err := os.Stat(log)
+		if err == nil && info.ModTime().After(last) {
+			last = info.ModTime()
+		}
+	}
+	return last
+}
+
 // SharedFilesPosition returns the position of the last change that SharedDir has received. It is zero if that is unknown.
 func (l Layout) SharedFilesPosition() Position {
 	contents, err := l.Read(syncPositionFile)

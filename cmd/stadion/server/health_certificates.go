@@ -57,8 +57,8 @@ func checkExpiry(file string, now time.Time) string {
 // The name follows the words "The certificate".
 func certificateProblem(cert *x509.Certificate, name string, now time.Time) string {
 	subject := "The certificate " + name
-	remedy := `Replace it. If "stadion setup" created it, run "sudo systemctl restart stadion-machine" on its machine. That ` +
-		"service renews the certificate or logs why it cannot."
+	remedy := "Replace it. If Stadion created it, restart the service stadion-machine on its machine, or delete its pod. Stadion " +
+		"then renews the certificate or logs why it cannot."
 	if cert.IsCA {
 		subject = "The CA certificate " + name
 		remedy = "Replace it on all machines and clients."

@@ -82,6 +82,7 @@ func newHealthCheck(o Options, identity string, client *clientv3.Client, l *List
 // observations holds the inputs of the diagnosis.
 type observations struct {
 	hostname   string // of the server that observes
+	isInPod    bool   // see Options.IsInPod
 	leader     string // empty if there is none
 	servers    []observedServer
 	members    []election.Member
@@ -141,7 +142,7 @@ func (h *healthCheck) checkPeriodically(ctx context.Context) {
 
 // observe collects all observations except the leader.
 func (h *healthCheck) observe(ctx context.Context) observations {
-	seen := observations{hostname: h.opts.Hostname, now: time.Now()}
+	seen := observations{hostname: h.opts.Hostname, isInPod: h.opts.IsInPod, now: time.Now()}
 
 	var checks sync.WaitGroup
 	checks.Go(func() { seen.servers, seen.redundancyKey = h.observeServers(ctx) })

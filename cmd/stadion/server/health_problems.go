@@ -64,6 +64,22 @@ func (o observations) hasMemberPerServer() bool {
 	return slices.ContainsFunc(o.members, func(m election.Member) bool { return m.Name == o.hostname })
 }
 
+// remedy returns the advice that fits the kind of this installation.
+func (o observations) remedy(onMachine, inPod string) string {
+	if o.isInPod {
+		return inPod
+	}
+	return onMachine
+}
+
+// podLogAdvice returns the sentence that leads to the log of a container in the pod with the given host name.
+func podLogAdvice(host, container string) string {
+	pod, _, _ := strings.Cut(host, ".")
+	return fmt.Sprintf(`See "kubectl describe pod %s" and "kubectl logs %[1]s -c %s".`, pod, container)
+}
+
+const addPodsAdvice = `The chart's value replicas must be 3, and "kubectl get pods" must show three ready servers.`
+
 func (o observations) diagnoseMembers(out *types.Installation) {
 	if o.membersErr != nil {
 		out.AddProblems(types.AlertRedundancyLost, fmt.Sprintf("The server on %s reaches no etcd member. Start etcd, and check "+
@@ -76,7 +92,7 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 	}
 	if o.hasMemberPerServer() && len(o.members) == 2 {
 		out.AddProblems(types.AlertTooFewServers, `The cluster has two servers, so it stops working if either fails. `+
-			`Run "sudo stadion setup" on one of them, and the join command that it prints on a third machine.`)
+			o.remedy(`Run "sudo stadion setup" on one of them, and the join command that it prints on a third machine.`, addPodsAdvice))
 	}
 
 	for _, m := range o.members {
@@ -141,6 +157,10 @@ func memberRole(m election.Member) string {
 // memberProblem returns the rest of a sentence about a member, or "" if the member has no problem of its own.
 func (o observations) memberProblem(m election.Member) string {
 	switch {
+	case m.IsLearner && o.isInPod:
+		return "has not finished joining. " + podLogAdvice(m.Name, "member")
+	case m.Status == nil && o.isInPod:
+		return "is not responding. " + podLogAdvice(m.Name, "member") + " If its volume is lost, delete the claim and the pod."
 	case m.IsLearner && o.hasMemberPerServer():
 		return fmt.Sprintf(`has not finished joining. Repeat "stadion setup --join" on that machine, or run `+
 			`"sudo stadion setup remove %s" on another.`, m.Name)
@@ -196,8 +216,8 @@ func (o observations) diagnoseServers(out *types.Installation) {
 		needsServer := o.hasMemberPerServer() && !m.IsLearner
 		if areServersKnown && needsServer && !slices.Contains(hosts, m.Name) {
 			out.Servers = append(out.Servers, types.ServerStatus{Address: m.Name, Role: types.RoleDown})
-			out.AddProblems(types.AlertRedundancyLost, fmt.Sprintf(`No server is running on %s. Run "sudo systemctl start stadion" `+
-				`on that machine.`, m.Name))
+			out.AddProblems(types.AlertRedundancyLost, "No server is running on "+m.Name+". "+
+				o.remedy(`Run "sudo systemctl start stadion" on that machine.`, podLogAdvice(m.Name, "server")))
 		}
 	}
 
@@ -210,7 +230,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 	if o.redundancyKey != "" && len(out.Servers) == 1 {
 		remedy := fmt.Sprintf(`Start another server. If one server is enough, run "etcdctl del %s".`, o.redundancyKey)
 		if o.hasMemberPerServer() {
-			remedy = `Run "sudo stadion setup" on it, and add two machines with the join command that it prints.`
+			remedy = o.remedy(`Run "sudo stadion setup" on it, and add two machines with the join command that it prints.`, addPodsAdvice)
 		}
 		out.AddProblems(types.AlertTooFewServers, "Only one server is left, so the cluster stops working if it fails. "+remedy)
 	}

@@ -47,6 +47,7 @@ type Options struct {
 	UsageInterval  time.Duration // time between measurements of resource usage; 0 disables them
 	StopTimeout    time.Duration // maximum duration of a graceful shutdown
 
+	IsInPod            bool           // the server runs in a pod of the Helm chart
 	RecoversFramework  bool           // start even if the installation has yielded to another one
 	IsDefaultEngineSet bool           // the operator has set Machine.Offers.DefaultEngine, so it overrides the cluster's
 	defaults           store.Defaults // set by inheritDefaults

@@ -60,12 +60,12 @@ func (r *run) planUsers(marathon *Marathon) error {
 
 	if permissions == "" {
 		permissions = permissionsHeader
-		for _, name := range userNames(users) {
+		for _, name := range UserNames(users) {
 			permissions += name + " * /\n"
 		}
 	}
 
-	if !slices.Contains(userNames(users), administrator) {
+	if !slices.Contains(UserNames(users), administrator) {
 		if err := r.planPassword(); err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (r *run) planUsers(marathon *Marathon) error {
 		name:     installation.UsersFile,
 		access:   installation.ForServer,
 		contents: []byte(users),
-		preview:  "(the password hashes of " + strings.Join(userNames(users), ", ") + ")",
+		preview:  "(the password hashes of " + strings.Join(UserNames(users), ", ") + ")",
 	},
 		file{name: installation.PermissionsFile, access: installation.ForServer, contents: []byte(permissions)})
 	return nil
@@ -102,7 +102,7 @@ func (r *run) planPassword() error {
 
 // withUser returns the contents of a users file with an additional user. It keeps a user who is already listed.
 func withUser(users, name, password string) (string, error) {
-	if slices.Contains(userNames(users), name) {
+	if slices.Contains(UserNames(users), name) {
 		return users, nil
 	}
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.DefaultCost)
@@ -112,7 +112,8 @@ func withUser(users, name, password string) (string, error) {
 	return users + name + ":" + string(hash) + "\n", nil
 }
 
-func userNames(users string) []string {
+// UserNames returns the names in the contents of a users file.
+func UserNames(users string) []string {
 	var names []string
 	for line := range strings.Lines(users) {
 		name, _, hasHash := strings.Cut(strings.TrimSpace(line), ":")

@@ -98,13 +98,32 @@ func (m Maintenance) Recover(ctx context.Context, r Recovery) error {
 
 // planRecovery selects the data and prints the preview.
 func (m Maintenance) planRecovery(ctx context.Context, machine installation.Machine, backup string) (*recoveryPlan, error) {
-	others, err := m.Layout.CheckQuorumLost(ctx, machine.Host)
+	plan, newest, err := m.selectState(ctx, machine, backup)
 	if err != nil {
 		return nil, err
 	}
-	sources, err := m.findSources(ctx, machine, backup)
+	return plan, m.selectFiles(plan, newest)
+}
+
+// SelectState prints the preview of a recovery that replaces only the state, and returns the data to continue from. The error
+// matches installation.ErrHasQuorum if etcd works.
+func (m Maintenance) SelectState(ctx context.Context, machine installation.Machine, backup string) (*store.Archive, error) {
+	plan, _, err := m.selectState(ctx, machine, backup)
 	if err != nil {
 		return nil, err
+	}
+	return plan.archive, nil
+}
+
+// selectState is like planRecovery, but selects no shared files. It also returns the newest source.
+func (m Maintenance) selectState(ctx context.Context, machine installation.Machine, backup string) (*recoveryPlan, source, error) {
+	others, err := m.Layout.CheckQuorumLost(ctx, machine.Host)
+	if err != nil {
+		return nil, source{}, err
+	}
+	sources, err := m.findSources(ctx, machine, backup)
+	if err != nil {
+		return nil, source{}, err
 	}
 
 	newest := newestSource(sources)
@@ -116,13 +135,13 @@ func (m Maintenance) planRecovery(ctx context.Context, machine installation.Mach
 	plan.servers = slices.AppendSeq(serversIn(newest.archive), maps.Keys(others))
 
 	if err := printSources(ctx, m.Out, sources, plan.source); err != nil {
-		return nil, err
+		return nil, source{}, err
 	}
 
 	for _, s := range sources {
 		if s.name == installation.EtcdDir && s.position().Compare(plan.position()) > 0 {
-			return nil, fmt.Errorf("the data in %s is newer than the backup; run the command without a backup, or move that "+
-				"directory away if it is damaged", s.name)
+			return nil, source{}, fmt.Errorf("the data in %s is newer than the backup; run the command without a backup, "+
+				"or move that directory away if it is damaged", s.name)
 		}
 	}
 
@@ -132,10 +151,10 @@ func (m Maintenance) planRecovery(ctx context.Context, machine installation.Mach
 		case p.Revision == 0:
 			fmt.Fprintf(m.Out, "The etcd member on %s does not respond. It may have newer data.\n", host)
 		case p.EtcdCluster != newest.position().EtcdCluster || p.Compare(newest.position()) > 0:
-			return nil, fmt.Errorf("the member on %s has data that this machine lacks; run the command there", host)
+			return nil, source{}, fmt.Errorf("the member on %s has data that this machine lacks; run the command there", host)
 		}
 	}
-	return plan, m.selectFiles(plan, newest)
+	return plan, newest, nil
 }
 
 // findSources returns the named backup, the member's data and the newest scheduled backup, in this order, as far as they exist.
@@ -159,8 +178,14 @@ func (m Maintenance) findSources(ctx context.Context, machine installation.Machi
 	if m.Layout.HasEtcdData() {
 		err = m.Layout.ReadEtcdData(ctx, machine, func(c *installation.Cluster) error {
 			archive, err := archiveOldData(ctx, c, settings.EtcdPrefix())
+			if err != nil {
+				return err
+			}
+			if archive.Created.IsZero() { // Pods send no reports.
+				archive.Created = m.Layout.EtcdDataTime()
+			}
 			sources = append(sources, source{installation.EtcdDir, archive})
-			return err
+			return nil
 		})
 		if err != nil {
 			return nil, fmt.Errorf("%w; if %s is damaged, move it away to recover from a backup", err, installation.EtcdDir)
@@ -274,7 +299,7 @@ func (p *recoveryPlan) writeFiles(ctx context.Context, c *installation.Cluster) 
 // writeState restores the plan's state in the recovered cluster.
 func (p *recoveryPlan) writeState(ctx context.Context, c *installation.Cluster) error {
 	if p.name != installation.EtcdDir {
-		return restoreState(ctx, c, p.archive, p.gateways)
+		return RestoreState(ctx, c, p.archive, p.gateways)
 	}
 
 	// The member's data can be outdated too. Restoring it onto itself applies the precautions for task IDs and volumes. It is
@@ -284,7 +309,7 @@ func (p *recoveryPlan) writeState(ctx context.Context, c *installation.Cluster) 
 		return err
 	}
 	copied.EngineCheck = p.archive.EngineCheck
-	return restoreState(ctx, c, copied, nil)
+	return RestoreState(ctx, c, copied, nil)
 }
 
 // serversIn returns the hosts of the servers in a backup.

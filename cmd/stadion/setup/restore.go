@@ -220,11 +220,11 @@ func (r *run) restoreBackup(ctx context.Context) error {
 	}
 
 	// The restored settings may name a Marathon, whose takeover was confirmed before the backup.
-	return errors.Join(r.cluster.StartServers(ctx), restoreState(ctx, r.cluster, r.backup, r.restored.Gateways))
+	return errors.Join(r.cluster.StartServers(ctx), RestoreState(ctx, r.cluster, r.backup, r.restored.Gateways))
 }
 
-// restoreState writes a backup below the prefix that this machine's server uses, and registers the machines of the gateways.
-func restoreState(ctx context.Context, c *installation.Cluster, archive *store.Archive, gateways []installation.Record) error {
+// RestoreState writes a backup below the prefix that this machine's server uses, and registers the machines of the gateways.
+func RestoreState(ctx context.Context, c *installation.Cluster, archive *store.Archive, gateways []installation.Record) error {
 	settings, err := c.Layout.ServerSettings()
 	for _, gateway := range gateways {
 		err = cmp.Or(err, c.Register(ctx, gateway))
