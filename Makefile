@@ -48,20 +48,20 @@ bin/platforms/%/stadion: FORCE
 bin/release: FORCE
 	$(GO) build -C .ci/release -o $(CURDIR)/$@ .
 
-release: build bin/release $(PLATFORMS:%=bin/platforms/%/stadion) ## Write archives, packages, images and manifests for PLATFORMS to dist/
+release: build bin/release $(PLATFORMS:%=bin/platforms/%/stadion) ## Write archives, packages, images and the Helm chart for PLATFORMS to dist/
 	rm -rf dist && mkdir dist
 	bin/stadion --sbom >'dist/stadion_$(VERSION).cdx.json'
 	$(PACKAGE) $(foreach p,$(PLATFORMS),$p=bin/platforms/$p/stadion)
 
-image: $(if $(IMAGE),bin/release $(SERVERS:%=bin/platforms/%/stadion)) ## Push the image to IMAGE and write manifests that name it to dist/
+image: $(if $(IMAGE),bin/release $(SERVERS:%=bin/platforms/%/stadion)) ## Push the image to IMAGE and write a Helm chart that names it to dist/
 	$(if $(IMAGE),,$(error Set IMAGE, for example: make image IMAGE=registry.example.com/stadion))
 	$(PACKAGE) -artifacts push $(foreach p,$(SERVERS),$p=bin/platforms/$p/stadion)
 
 # Checks that the client compiles for macOS and Windows. One architecture of each is enough.
 check-clients: bin/platforms/darwin/arm64/stadion bin/platforms/windows/amd64/stadion
 
-docs: ## Regenerate the reference pages of the manual
-	$(GO) test ./cmd/stadion -run TestReferencePagesAreCurrent -rewrite
+docs: ## Regenerate the reference pages of the manual and the chart's list of flags
+	$(GO) test ./cmd/stadion -run 'TestReferencePagesAreCurrent|TestChartKnowsAllFlags' -rewrite
 
 test-unit: ## Run the unit tests of the scheduling logic
 	$(GO) test -timeout 30m ./core ./core/calendar ./marathonapi/explain ./core/fair ./leader/machine ./core/state \

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -23,9 +22,6 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
-
-// placeholderImage is the image name in the repository's Kubernetes manifests.
-const placeholderImage = "stadion:latest"
 
 // imageFiles returns the file system of the image. Time zones are compiled into the binary.
 func imageFiles(program, notices []byte) []file {
@@ -177,7 +173,7 @@ func blobFile(data []byte) file {
 }
 
 // pushImage uploads one image for all Linux platforms, with the credentials that "docker login" has stored. It then
-// writes manifests that name the image by its digest, so that no node runs a cached image with the same tag.
+// writes a chart that names the image by its digest, so that no node runs a cached image with the same tag.
 func (r *release) pushImage() error {
 	if len(r.servers()) == 0 {
 		return errors.New("an image needs at least one Linux platform")
@@ -203,29 +199,5 @@ func (r *release) pushImage() error {
 
 	reference := r.image.String() + "@" + digest.String()
 	fmt.Println(reference)
-	return r.writeManifests(reference)
-}
-
-// writeManifests copies the Kubernetes manifests and replaces the placeholder with the given image.
-func (r *release) writeManifests(image string) error {
-	directory := r.packagingPath("kubernetes")
-	entries, err := os.ReadDir(directory)
-	if err != nil {
-		return err
-	}
-
-	for _, entry := range entries {
-		manifest, err := os.ReadFile(filepath.Join(directory, entry.Name()))
-		if err != nil {
-			return err
-		}
-		err = r.writeArtifact(entry.Name(), func(w io.Writer) error {
-			_, err := io.WriteString(w, strings.ReplaceAll(string(manifest), placeholderImage, image))
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return r.writeChart(reference)
 }

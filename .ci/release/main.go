@@ -45,12 +45,12 @@ type release struct {
 
 // builders maps each value of -artifacts to the function that creates those artifacts.
 var builders = map[string]func(*release) error{
-	"archive":   (*release).writeArchives,
-	"deb":       (*release).writeDebs,
-	"rpm":       (*release).writeRPMs,
-	"image":     (*release).writeImages,
-	"manifests": func(r *release) error { return r.writeManifests(r.image.String()) },
-	"push":      (*release).pushImage,
+	"archive": (*release).writeArchives,
+	"deb":     (*release).writeDebs,
+	"rpm":     (*release).writeRPMs,
+	"image":   (*release).writeImages,
+	"chart":   func(r *release) error { return r.writeChart(r.image.String()) },
+	"push":    (*release).pushImage,
 }
 
 var semanticVersion = regexp.MustCompile(`^\d+\.\d+\.\d+(-[0-9A-Za-z.]+)?(\+[0-9A-Za-z.]+)?$`)
@@ -69,8 +69,8 @@ func run(args []string) error {
 	flags.StringVar(&r.source, "source", ".", "Root directory of the repository")
 	flags.StringVar(&r.output, "output", "dist", "Directory for the artifacts")
 	image := flags.String("image", "", "Name of the image (default stadion); the tag defaults to the version")
-	artifacts := flags.String("artifacts", "archive,deb,rpm,image,manifests",
-		"Artifacts to create; push uploads the image and writes manifests that name it")
+	artifacts := flags.String("artifacts", "archive,deb,rpm,image,chart",
+		"Artifacts to create; push uploads the image and writes a chart that names it")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ func runIn(t *testing.T, directory, program string, args ...string) string {
 
 func TestChecksumsCoverAllArtifacts(t *testing.T) {
 	verified := runIn(t, buildRelease(t), "sha256sum", "--check", checksumFile)
-	want := []string{"stadion-roles.yaml", "stadion-gateway.yaml", "_darwin_arm64.tar.gz", "_windows_amd64.zip"}
+	want := []string{chartFile, "_darwin_arm64.tar.gz", "_windows_amd64.zip"}
 	for _, extension := range []string{".tar.gz", ".deb", ".rpm", ".oci.tar"} {
 		want = append(want, "_linux_amd64"+extension, "_linux_arm64"+extension)
 	}
@@ -138,23 +138,31 @@ func checkImage(t *testing.T, image v1.Image, arch string) {
 	}
 }
 
-// manifestImage returns the image that the gateway's manifest names.
-func manifestImage(t *testing.T, output string) string {
+const chartFile = "stadion-1.2.3+abc.tgz"
+
+// chartImage returns the image that the chart names.
+func chartImage(t *testing.T, output string) string {
 	t.Helper()
-	manifest := string(must(os.ReadFile(filepath.Join(output, "stadion-gateway.yaml"))))
-	image := regexp.MustCompile(`image: (\S+)`).FindStringSubmatch(manifest)[1]
-	if strings.Contains(manifest, placeholderImage) {
-		t.Errorf("manifest does not use %s everywhere:\n%s", image, manifest)
+	values := runIn(t, output, "tar", "xzOf", chartFile, "stadion/values.yaml")
+	return regexp.MustCompile(`(?m)^image: "(\S+)"`).FindStringSubmatch(values)[1]
+}
+
+func TestChartHasTheVersionOfTheRelease(t *testing.T) {
+	output := buildRelease(t, "-artifacts", "chart")
+	chart := runIn(t, output, "tar", "xzOf", chartFile, "stadion/Chart.yaml", "stadion/templates/_helpers.tpl")
+	for _, want := range []string{`version: "1.2.3+abc"`, `appVersion: "1.2.3+abc"`} {
+		if !strings.Contains(chart, "\n"+want+"\n") {
+			t.Errorf("Chart.yaml lacks the line %s:\n%.500s", want, chart)
+		}
 	}
-	return image
 }
 
 func TestImageArchiveHasBothFormats(t *testing.T) {
-	output := buildRelease(t, "-artifacts", "image,manifests")
+	output := buildRelease(t, "-artifacts", "image,chart")
 	archive := filepath.Join(output, "stadion_1.2.3+abc_linux_arm64.oci.tar")
-	tag := must(name.NewTag(manifestImage(t, output)))
+	tag := must(name.NewTag(chartImage(t, output)))
 	if want := "stadion:1.2.3_abc"; tag.String() != want {
-		t.Errorf("manifest names the image %s, want %s", tag, want)
+		t.Errorf("chart names the image %s, want %s", tag, want)
 	}
 	checkImage(t, must(tarball.ImageFromPath(archive, &tag)), "arm64")
 
@@ -164,14 +172,14 @@ func TestImageArchiveHasBothFormats(t *testing.T) {
 	checkImage(t, must(index.Image(must(index.IndexManifest()).Manifests[0].Digest)), "arm64")
 }
 
-func TestPushWritesManifestsThatNameTheImage(t *testing.T) {
+func TestPushWritesChartThatNamesTheImage(t *testing.T) {
 	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	defer server.Close()
 	repository := server.Listener.Addr().String() + "/team/stadion"
 	for image, wantTag := range map[string]string{repository: repository + ":1.2.3_abc", repository + ":edge": repository + ":edge"} {
-		reference := manifestImage(t, buildRelease(t, "-artifacts", "push", "-image", image))
+		reference := chartImage(t, buildRelease(t, "-artifacts", "push", "-image", image))
 		if want := wantTag + "@" + must(remote.Head(must(name.NewTag(wantTag)))).Digest.String(); reference != want {
-			t.Errorf("manifest names the image %s, want %s", reference, want)
+			t.Errorf("chart names the image %s, want %s", reference, want)
 		}
 		for _, arch := range []string{"amd64", "arm64"} {
 			platform := remote.WithPlatform(v1.Platform{OS: "linux", Architecture: arch})
@@ -180,7 +188,7 @@ func TestPushWritesManifestsThatNameTheImage(t *testing.T) {
 	}
 }
 
-func TestRejectedPushWritesNoManifests(t *testing.T) {
+func TestRejectedPushWritesNoChart(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
 	}))

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	gatewayManifest = "../../cmd/stadion/packaging/kubernetes/stadion-gateway.yaml"
+	// discoveryPage is the page of the manual that has the block for the Corefile.
+	discoveryPage = "../../cmd/stadion/docs/service-discovery.md"
 
 	nodeAddress = "10.89.0.1" // set by .ci/kubernetes; pods also send their DNS queries to it
 	podNetwork  = "10.88.0.0/16"
@@ -24,11 +25,11 @@ const (
 	enterMesosNetwork = "--net=/run/netns/mesos"
 )
 
-// corefileBlock matches the block for the Corefile in the comment at the top of the gateway's manifest.
+// corefileBlock matches the block for the Corefile in discoveryPage.
 var corefileBlock = regexp.MustCompile(`(?s)mesos:53.*?}`)
 
 // startClusterNetwork runs kube-proxy and CoreDNS until the test finishes. CoreDNS resolves the names of Services, and
-// forwards queries to the gateway as the gateway's manifest describes. It returns the path of the Corefile, which CoreDNS
+// forwards queries to the gateway as the manual describes. It returns the path of the Corefile, which CoreDNS
 // reloads.
 func startClusterNetwork(t *testing.T) string {
 	t.Helper()
@@ -38,7 +39,7 @@ func startClusterNetwork(t *testing.T) string {
 	harness.RequireProgram(t, "coredns")
 	harness.StartBinary(t, "kube-proxy", nil, "--kubeconfig", os.Getenv("KUBECONFIG"), "--hostname-override=node1",
 		"--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0")
-	instructions, err := os.ReadFile(gatewayManifest)
+	instructions, err := os.ReadFile(discoveryPage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +51,7 @@ cluster.local:53 {
         kubeconfig %s test
     }
 }
-%s`, os.Getenv("KUBECONFIG"), strings.ReplaceAll(corefileBlock.FindString(string(instructions)), "#", "")))
+%s`, os.Getenv("KUBECONFIG"), corefileBlock.FindString(string(instructions))))
 	harness.StartBinary(t, "coredns", nil, "-conf", corefile)
 	return corefile
 }
@@ -117,16 +118,17 @@ func startOnMesosSide(t *testing.T, args ...string) *harness.Process {
 func installGateway(t *testing.T, serverURL string) {
 	t.Helper()
 	importImage(t, "docker.io/library/stadion:latest", harness.Binary(t), "stadion", "65532:65532")
-	kubectl(t, "apply", "-f", gatewayManifest)
-	kubectl(t, "-n", "stadion-gateway", "patch", "deployment/gateway", "-p", // Only the first node has the image.
-		`{"spec": {"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": "node1"}}}}}`)
+	run(t, "", "helm", "install", "stadion", chart, "-n", "stadion-gateway", "--create-namespace", "--set", "replicas=0",
+		"--set", "apps.namespace=default,apps.createNamespace=false", "--set", "gateway.dnsClusterIP=10.96.0.53",
+		"--set-literal", "gateway.flags.marathon="+serverURL,
+		"--set", `nodeSelector.kubernetes\.io/hostname=node1`) // Only the first node has the image.
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(kubectl(t, "get", "pods,services,endpointslices,events", "-A"))
-			t.Log(kubectl(t, "logs", "-n", "stadion-gateway", "-l", "app", "--ignore-errors"))
+			t.Log(kubectl(t, "logs", "-n", "stadion-gateway", "-l", "app.kubernetes.io/name", "--ignore-errors"))
 		}
-		kubectl(t, "delete", "-f", gatewayManifest) // waits, because the next test may install the gateway again
+		run(t, "", "helm", "uninstall", "stadion", "-n", "stadion-gateway")
+		kubectl(t, "delete", "namespace", "stadion-gateway") // waits, because the next test may install the gateway again
 	})
-	kubectl(t, "-n", "stadion-gateway", "create", "secret", "generic", "flags", "--from-literal=MARATHON_MARATHON="+serverURL)
-	kubectl(t, "-n", "stadion-gateway", "rollout", "status", "deployment/gateway", "--timeout=3m")
+	kubectl(t, "-n", "stadion-gateway", "rollout", "status", "deployment/stadion-gateway", "--timeout=3m")
 }

@@ -13,7 +13,11 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-const manifest = "../../cmd/stadion/packaging/kubernetes/stadion-roles.yaml"
+const (
+	chart = "../../cmd/stadion/packaging/chart"
+	// onlyRoles holds the values with which the chart grants servers outside the cluster access to an existing namespace.
+	onlyRoles = "replicas=0,gateway.enabled=false,apps.createNamespace=false"
+)
 
 func kubectl(t *testing.T, args ...string) string {
 	t.Helper()
@@ -32,22 +36,22 @@ func run(t *testing.T, dir, program string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// K-14: the cluster accepts the manifest unchanged. A server with only the permissions that the manifest grants can run
-// an app with all its related objects, and can delete them again.
+// K-14: a server with only the permissions that the chart grants can run an app with all its related objects, and can delete
+// them again.
 func TestLeastPrivilege(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
 	}
 	// The tests of the driver share this cluster and may have created the namespace.
 	runKubectl(t, `{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "marathon"}}`, "apply -f -")
-	kubectl(t, "apply", "-f", manifest)
+	run(t, "", "helm", "install", "stadion", chart, "-n", "stadion", "--create-namespace", "--set", onlyRoles)
 	t.Cleanup(func() {
-		kubectl(t, "delete", "--wait=false", "-f", manifest)
+		run(t, "", "helm", "uninstall", "stadion", "-n", "stadion")
 		phase := kubectl(t, "get", "namespace", "marathon", "-o", "jsonpath={.status.phase}")
 		if phase != "Active" {
-			t.Errorf("after the manifest was deleted, the namespace of the apps is %s, want Active", phase)
+			t.Errorf("after the uninstallation, the namespace of the apps is %s, want Active", phase)
 		}
-		kubectl(t, "delete", "namespace", "marathon", "--wait=false")
+		kubectl(t, "delete", "namespace", "marathon", "stadion", "--wait=false")
 	})
 	config := filepath.Join(t.TempDir(), "kubeconfig")
 	cluster := kubectl(t, "config", "view", "--raw", "--minify", "-o", "jsonpath={.clusters[0].cluster.server}")

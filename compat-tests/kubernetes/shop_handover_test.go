@@ -96,7 +96,7 @@ func (s *shop) leaveStadion(traffic *customers) {
 	s.Cleanup(func() { frontEnd.Store(nil) })
 	rules := kubectl(s.T, "-n", shopNamespace, "get", "configmap", "mesos-dns-rules", "-o", "jsonpath={.data.Corefile}")
 	s.replaceGatewayBlock(rules)
-	kubectl(s.T, "-n", "stadion-gateway", "scale", "deployment/gateway", "--replicas=0")
+	kubectl(s.T, "-n", "stadion-gateway", "scale", "deployment/stadion-gateway", "--replicas=0")
 	s.gateway.Stop()
 	for _, server := range s.servers {
 		server.Stop()

@@ -207,23 +207,12 @@ func (s *shop) prepareCluster() string {
 		policies.limit("pods=30,requests.cpu=8,requests.memory=4Gi,services=30,persistentvolumeclaims=3")
 		policies.injectNativeSidecar()
 	}
-	shipped, err := os.ReadFile(manifest)
-	if err != nil {
-		s.Fatal(err)
-	}
-	for document := range strings.SplitSeq(string(shipped), "\n---\n") {
-		if strings.Contains(document, "\nkind: ClusterRole\n") ||
-			strings.Contains(document, "\nkind: Role\n") && strings.Contains(document, "namespace: marathon") {
-			runKubectl(s.T, strings.Replace(document, "namespace: marathon", "namespace: "+shopNamespace, 1), "apply -f -")
-		}
-	}
-	const account = "--serviceaccount=" + shopNamespace + ":server"
-	kubectl(s.T, "-n", shopNamespace, "create", "serviceaccount", "server")
-	kubectl(s.T, "-n", shopNamespace, "create", "rolebinding", "server", "--role=stadion", account)
-	kubectl(s.T, "create", "clusterrolebinding", "shop", "--clusterrole=stadion", account)
-	s.Cleanup(func() { kubectl(s.T, "delete", "clusterrolebinding", "shop") })
+	const rolesNamespace = "shop-servers"
+	run(s.T, "", "helm", "install", "stadion", chart, "-n", rolesNamespace, "--create-namespace", "--set", onlyRoles,
+		"--set", "apps.namespace="+shopNamespace)
+	s.Cleanup(func() { run(s.T, "", "helm", "uninstall", "stadion", "-n", rolesNamespace) })
 	return writeFile(s.T, s.dir, "kubeconfig", strings.NewReplacer("127.0.0.1", nodeAddress,
-		"token: admin", "token: "+kubectl(s.T, "-n", shopNamespace, "create", "token", "server"),
+		"token: admin", "token: "+kubectl(s.T, "-n", rolesNamespace, "create", "token", "stadion"),
 	).Replace(kubectl(s.T, "config", "view", "--raw")))
 }
 

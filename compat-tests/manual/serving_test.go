@@ -82,7 +82,7 @@ func TestManualIsServedWithoutALeader(t *testing.T) {
 	leader.Kill()
 	for path, want := range map[string]string{"/docs/troubleshooting": "Reasons for waiting",
 		"/docs/?q=safe+mode": `href="safe-mode"`, "/docs/static/stadion.css": "--link",
-		"/docs/packaging/alerts.yaml": "alert:"} {
+		"/docs/packaging/chart/alerts.yaml": "alert:"} {
 		response, err := standby.Try(http.MethodGet, path, nil)
 		if err != nil || !strings.Contains(string(response.Body), want) {
 			t.Errorf("GET %s = %.200s, %v, want a body with %q", path, response.Body, err, want)

@@ -19,7 +19,7 @@ func TestPackagingNames(t *testing.T) {
 			there[name] = true
 		}
 	}
-	for _, file := range []string{"grafana-dashboard.json", "alerts.yaml"} {
+	for _, file := range []string{"grafana-dashboard.json", "chart/alerts.yaml"} {
 		b, err := os.ReadFile(filepath.Join("..", "..", "cmd", "stadion", "packaging", file))
 		if err != nil {
 			t.Fatal(err)
@@ -54,7 +54,7 @@ func TestReset(t *testing.T) {
 
 // The Mesos counter stays at 0 on a cluster that uses only Kubernetes, so the alert must not rely on it alone.
 func TestNoOffersAlertCountsEveryEngine(t *testing.T) {
-	rules, err := os.ReadFile(filepath.Join("..", "..", "cmd", "stadion", "packaging", "alerts.yaml"))
+	rules, err := os.ReadFile(filepath.Join("..", "..", "cmd", "stadion", "packaging", "chart", "alerts.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}

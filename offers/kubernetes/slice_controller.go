@@ -97,7 +97,7 @@ func (c *sliceController) run(ctx context.Context, wg *sync.WaitGroup) {
 
 	warning := time.AfterFunc(slicesListTimeout, func() {
 		c.d.cfg.Log.Warn("cannot list EndpointSlices, so Services omit the instances on Mesos; " +
-			"grant access to endpointslices as in the Role of stadion-roles.yaml")
+			"grant access to endpointslices as in the Role of the Helm chart")
 	})
 	isSynced := cache.WaitForCacheSync(ctx.Done(), w.synced...)
 	warning.Stop()

@@ -42,7 +42,7 @@ func TestTroubleshootingMatchesTheReasons(t *testing.T) {
 }
 
 func TestEveryAlertHasARunbook(t *testing.T) {
-	text, err := os.ReadFile("../packaging/alerts.yaml")
+	text, err := os.ReadFile("../packaging/chart/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

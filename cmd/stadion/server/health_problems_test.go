@@ -2,7 +2,9 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -159,13 +161,33 @@ func TestTimeoutsDoNotSuggestRecovery(t *testing.T) {
 }
 
 func TestEveryKindOfProblemHasAShippedRule(t *testing.T) {
-	rules, err := os.ReadFile("../packaging/alerts.yaml")
+	rules, err := os.ReadFile("../packaging/chart/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for alert, gauge := range types.ProblemGauges {
 		if !strings.Contains(string(rules), strings.NewReplacer(".", "_", "-", "_").Replace(gauge)) {
 			t.Errorf("alerts.yaml has no rule for %s", alert)
+		}
+	}
+}
+
+func TestAdviceInAPodNamesNoCommandForMachines(t *testing.T) {
+	for name, edit := range map[string]func(*observations){
+		"two members":    func(o *observations) { o.members = o.members[:2] },
+		"learner":        func(o *observations) { o.members[1].IsLearner = true },
+		"silent member":  func(o *observations) { o.members[1].Status = nil },
+		"no quorum":      func(o *observations) { o.members[1].Status, o.members[2].Status = nil, nil },
+		"missing server": func(o *observations) { o.servers = o.servers[:2] },
+		"one server":     func(o *observations) { o.servers, o.members, o.redundancyKey = o.servers[:1], o.members[:1], "key" },
+	} {
+		o := healthyObservations()
+		o.isInPod = true
+		edit(&o)
+
+		got := fmt.Sprint(o.diagnose())
+		if !strings.Contains(got, "kubectl") || regexp.MustCompile(`sudo|systemctl|stadion setup`).MatchString(got) {
+			t.Errorf("%s: diagnose() = %s, want advice with kubectl only", name, got)
 		}
 	}
 }

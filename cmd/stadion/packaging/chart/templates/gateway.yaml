@@ -1,0 +1,96 @@
+{{- if .Values.gateway.enabled }}
+{{- $name := include "stadion.name" . }}
+{{- $selector := include "stadion.selector" (list . "gateway") | fromYaml | toJson }}
+{{- $flags := dict "in_cluster" true "dns" ":5353" "admin" ":9090" "state_dir" "/state"
+  "http" ":8080" "https" "" "appid" "" "dns_http" "" "service_ports" false }}
+{{- if .Values.replicas }}
+{{- $flags = merge $flags (dict "group" "external" "domain" "localhost"
+  "marathon" (printf "https://%s:8443" (include "stadion.apiHost" .)) "marathon_ca_cert" "/ca/ca.crt") }}
+{{- end }}
+{{- range $flag, $value := .Values.gateway.flags }}{{ $_ := set $flags $flag $value }}{{ end }}
+{{- if $flags.group }}
+apiVersion: v1
+kind: Service
+metadata: {{- include "stadion.metadata" (list . "-gateway" "gateway") | nindent 2 }}
+  annotations: {{ toJson .Values.gateway.service.annotations }}
+spec:
+  type: {{ .Values.gateway.service.type }}
+  selector: {{ $selector }}
+  ports:
+    - {name: http, port: 80, targetPort: http}
+{{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "stadion.metadata" (list . "-dns" "gateway") | nindent 2 }}
+spec:
+  {{- with .Values.gateway.dnsClusterIP }}
+  clusterIP: {{ quote . }}
+  {{- end }}
+  selector: {{ $selector }}
+  ports:
+    - {name: dns, port: 53, targetPort: dns, protocol: UDP}
+    - {name: dns-tcp, port: 53, targetPort: dns-tcp}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "stadion.metadata" (list . "-gateway" "gateway") | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector: {matchLabels: {{ $selector }}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "stadion.metadata" (list . "-gateway" "gateway") | nindent 2 }}
+spec:
+  replicas: {{ .Values.gateway.replicas }}
+  selector: {matchLabels: {{ $selector }}}
+  template:
+    metadata:
+      labels: {{- include "stadion.labels" (list . "gateway") | nindent 8 }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      {{- include "stadion.pod" . | nindent 6 }}
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 45 # covers --drain_timeout
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {{ $selector }}}}
+      containers:
+        - name: gateway
+          {{- include "stadion.container" . | nindent 10 }}
+          args:
+            - gateway
+            {{- range $flag, $value := $flags }}
+            - {{ printf "--%s=%s" $flag (include "stadion.flagValue" $value) | quote }}
+            {{- end }}
+          {{- if .Values.replicas }}
+          env:
+            - {name: API_USER, valueFrom: {secretKeyRef: {name: {{ $name }}, key: gateway-user}}}
+            - {name: API_PASSWORD, valueFrom: {secretKeyRef: {name: {{ $name }}, key: gateway-password}}}
+            - {name: MARATHON_AUTH_CREDENTIALS, value: "$(API_USER):$(API_PASSWORD)"}
+          {{- end }}
+          ports:
+            - {name: http, containerPort: 8080}
+            - {name: dns, containerPort: 5353, protocol: UDP}
+            - {name: dns-tcp, containerPort: 5353}
+            - {name: admin, containerPort: 9090}
+          readinessProbe: {httpGet: {path: /_haproxy_health_check, port: admin}, periodSeconds: 2, timeoutSeconds: 5}
+          lifecycle: {preStop: {sleep: {seconds: 5}}} # keeps serving until kube-proxy has removed the pod
+          resources: {{ toJson .Values.gateway.resources }}
+          volumeMounts:
+            - {name: state, mountPath: /state}
+            {{- if .Values.replicas }}
+            - {name: ca, mountPath: /ca, readOnly: true}
+            {{- end }}
+            {{- with .Values.gateway.mountedSecrets }}{{ include "stadion.secretMounts" . | trim | nindent 12 }}{{ end }}
+      volumes:
+        - {name: state, emptyDir: {}}
+        {{- if .Values.replicas }}
+        - {name: ca, secret: {secretName: {{ include "stadion.caSecret" . | quote }}, items: [{key: ca.crt, path: ca.crt}]}}
+        {{- end }}
+        {{- with .Values.gateway.mountedSecrets }}{{ include "stadion.secretVolumes" . | trim | nindent 8 }}{{ end }}
+{{- end }}

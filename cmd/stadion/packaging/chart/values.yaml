@@ -1,0 +1,79 @@
+# The manual's page "Install Stadion in Kubernetes" explains these values.
+
+# Number of servers. 3 needs three nodes. 1 is a trial on a single node, which can grow to 3 but not shrink again.
+# 0 installs only the roles and the gateway, for servers that run outside the cluster.
+replicas: 3
+
+image: stadion:latest
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Flags of "stadion server --help-all" without their dashes, such as {cluster_name: production, task_exec: true}.
+flags: {}
+
+apps:
+  namespace: marathon
+  createNamespace: true # An uninstallation keeps the namespace and its pods.
+  podSecurity: baseline # privileged (allows host ports), baseline or restricted
+  podPatches: {} # The contents of --kubernetes_pod_patch_file
+
+# The servers can also read all nodes, pods, volumes and Services of the cluster.
+rbac:
+  exec: true # Needed for the files of tasks and for --task_exec
+  secrets: true # Needed to pass on the values from "stadion secret", --secrets_dir and Vault
+
+storage:
+  size: 10Gi
+  className: "" # The cluster's default class
+
+# A Secret with further users: the key "users" has the format of htpasswd -B, and the key "permissions" is optional.
+usersSecret: ""
+# A Secret with your own certificate for the API, in the keys tls.crt, tls.key and ca.crt.
+tlsSecret: ""
+# Secrets with files for flags. Each appears at /secrets/NAME/KEY.
+mountedSecrets: []
+extraEnv: []
+
+resources: {requests: {cpu: 250m, memory: 256Mi}}
+memberResources: {requests: {cpu: 100m, memory: 128Mi}}
+
+api:
+  service: {type: ClusterIP, annotations: {}}
+  # Both lead to HTTPS, or to plain HTTP if flags.http is true.
+  ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
+  httpRoute: {enabled: false, parentRefs: [], hosts: []}
+
+gateway:
+  enabled: true
+  # Flags of "stadion gateway --help". The defaults are {group: external, domain: localhost}.
+  flags: {}
+  mountedSecrets: []
+  replicas: 2
+  resources: {requests: {cpu: 100m, memory: 128Mi}}
+  service: {type: ClusterIP, annotations: {}}
+  dnsClusterIP: "" # A fixed address to which the cluster's DNS can forward .mesos names
+  # Without hosts, both pass all requests that no other route matches to the gateway.
+  ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
+  httpRoute: {enabled: false, parentRefs: [], hosts: []}
+
+# Each server keeps hourly backups on its volume. This CronJob also copies them out of the cluster.
+backup:
+  enabled: false
+  schedule: "17 * * * *"
+  serviceAccountName: ""
+  upload: {} # A container that uploads /backup/stadion.tar.gz
+
+# A ServiceMonitor and the alerting rules, for the Prometheus Operator.
+serviceMonitor: {enabled: false, labels: {}}
+
+# Only the servers may reach etcd, and only the listed peers may reach the API and the gateway's status page.
+# The namespaces of Stadion and of the apps can always reach the API.
+networkPolicy: {enabled: false, from: []}
+
+nodeSelector: {}
+tolerations: []
+affinity: {} # Replaces the rule that each server needs its own node
+priorityClassName: ""
+podAnnotations: {}
+podSecurityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
+clusterDomain: cluster.local

@@ -1,0 +1,123 @@
+package packages
+
+import (
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"stadion/compat-tests/harness"
+)
+
+const (
+	chart = "../../cmd/stadion/packaging/chart"
+	// allOptions turns on every optional object of the chart.
+	allOptions = "usersSecret=users,tlsSecret=tls,mountedSecrets={a,b},gateway.mountedSecrets={c},serviceMonitor.enabled=true," +
+		"networkPolicy.enabled=true,backup.enabled=true,backup.upload.image=busybox,gateway.ingress.enabled=true," +
+		"api.ingress.enabled=true,api.ingress.hosts={api.example},gateway.httpRoute.enabled=true,gateway.httpRoute.parentRefs[0].name=g," +
+		"api.httpRoute.enabled=true,api.httpRoute.hosts={api.example},api.httpRoute.parentRefs[0].name=g"
+)
+
+// render returns the output of "helm template" with the given values, which have the syntax of --set.
+func render(t *testing.T, values string, args ...string) (string, error) {
+	t.Helper()
+	harness.RequireProgram(t, "helm")
+	args = append([]string{"template", "stadion", chart, "-n", "stadion", "--set", values}, args...)
+	out, err := exec.Command("helm", args...).CombinedOutput()
+	return string(out), err
+}
+
+func mustRender(t *testing.T, values string, args ...string) string {
+	t.Helper()
+	out, err := render(t, values, args...)
+	if err != nil {
+		t.Fatalf("helm template --set %s: %v\n%s", values, err, out)
+	}
+	return out
+}
+
+func TestChartPassesLint(t *testing.T) {
+	harness.RequireProgram(t, "helm")
+	if out, err := exec.Command("helm", "lint", "--strict", chart, "--set", allOptions).CombinedOutput(); err != nil {
+		t.Errorf("helm lint: %v\n%s", err, out)
+	}
+}
+
+// Argo CD renders a chart for every comparison, and would never be in sync with random values.
+func TestChartIsRepeatableAndRendersNoSecret(t *testing.T) {
+	first := mustRender(t, allOptions)
+	if second := mustRender(t, allOptions); first != second {
+		t.Errorf("two renderings differ:\n%s\n%s", first, second)
+	}
+	if strings.Contains(first, "\nkind: Secret\n") {
+		t.Errorf("the chart renders a Secret:\n%s", first)
+	}
+}
+
+func TestChartValuesSelectObjects(t *testing.T) {
+	kindLine := regexp.MustCompile(`(?m)^kind: (\w+)$`)
+	for values, want := range map[string]map[string]int{
+		"replicas=3": {"StatefulSet": 1, "Deployment": 1, "Service": 4, "Namespace": 1, "Ingress": 0, "CronJob": 0, "NetworkPolicy": 0},
+		allOptions:   {"Ingress": 2, "HTTPRoute": 2, "CronJob": 1, "ServiceMonitor": 1, "PrometheusRule": 1, "NetworkPolicy": 3},
+
+		"replicas=0,gateway.flags.marathon=http://a:8080":             {"StatefulSet": 0, "Deployment": 1, "Service": 1, "Role": 2},
+		"replicas=0,gateway.enabled=false,apps.createNamespace=false": {"Deployment": 0, "Service": 0, "Namespace": 0, "ClusterRole": 1},
+	} {
+		got := map[string]int{}
+		for _, match := range kindLine.FindAllStringSubmatch(mustRender(t, values), -1) {
+			got[match[1]]++
+		}
+		for kind, count := range want {
+			if got[kind] != count {
+				t.Errorf("with %s, the chart has %d objects of the kind %s, want %d", values, got[kind], kind, count)
+			}
+		}
+	}
+}
+
+func TestChartPassesFlagsUnchanged(t *testing.T) {
+	out := mustRender(t, "apps.podSecurity=restricted,gateway.flags.domain=example.com", "--set-json",
+		`flags={"kubernetes_volume_retention": 604800000, "checkpoint": false, "enable_features": ["vips", "secrets"], "mesos_user": "a: \"b\""}`)
+	for _, want := range []string{
+		`MARATHON_KUBERNETES_VOLUME_RETENTION, value: "604800000"`,
+		`MARATHON_CHECKPOINT, value: "false"`,
+		`MARATHON_ENABLE_FEATURES, value: "vips,secrets"`,
+		`MARATHON_MESOS_USER, value: "a: \"b\""`,
+		`MARATHON_KUBERNETES_RESTRICTED, value: "true"`,
+		`"--domain=example.com"`,
+	} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the chart lacks %s", want)
+		}
+	}
+}
+
+func TestChartRejectsWrongValues(t *testing.T) {
+	for values, want := range map[string]string{
+		"replica=1":                      "replica",
+		"replicas=2":                     "replicas",
+		"gateway.ingres.enabled=true":    "ingres",
+		"storage.size=big":               "size",
+		"apps.podSecurity=strict":        "podSecurity",
+		"apps.namespace=stadion":         "apps.namespace must differ",
+		"flags.task_exe=true":            "flags.task_exe is not a flag",
+		"flags.task_exec=yes":            "expected a boolean",
+		"flags.backup_interval=often":    "expected a duration",
+		"flags.backup_retention=-1":      "expected a whole number",
+		"flags.kubernetes_namespace=a":   "use the value apps.namespace",
+		"flags.https_port=443":           "flags.https_port cannot be set",
+		"gateway.flags.master=a":         "gateway.flags.master is not a flag",
+		"gateway.flags.admin=:1":         "gateway.flags.admin cannot be set",
+		"replicas=0":                     "set gateway.flags.marathon",
+		"backup.enabled=true":            "backup.upload must be a container",
+		"api.ingress.enabled=true":       "api.ingress.hosts must name",
+		"gateway.httpRoute.enabled=true": "gateway.httpRoute.parentRefs must name",
+
+		"gateway.enabled=false,gateway.ingress.enabled=true":           "requires gateway.enabled",
+		"replicas=0,gateway.enabled=false,serviceMonitor.enabled=true": "requires servers",
+	} {
+		if out, err := render(t, values); err == nil || !strings.Contains(out, want) {
+			t.Errorf("helm template --set %s returned %v and %.300q, want an error with %q", values, err, out, want)
+		}
+	}
+}
