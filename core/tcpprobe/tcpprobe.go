@@ -7,20 +7,24 @@ package tcpprobe
 
 import (
 	"context"
+	"errors"
 	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 )
 
 var dialer = net.Dialer{KeepAlive: -1, Control: withholdAck}
 
-// accepts reports whether the address, in the form host:port, accepts a connection before ctx is canceled.
-func accepts(ctx context.Context, address string) bool {
+// probe returns nil if the address, in the form host:port, accepts a connection before ctx is canceled.
+func probe(ctx context.Context, address string) error {
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return false
+		return err
 	}
 	_ = conn.Close() // The port has already responded.
-	return true
+	return nil
 }
 
 // Any probes all addresses at once, and returns the first one that accepts a connection. It returns "" if none does
@@ -32,7 +36,7 @@ func Any(ctx context.Context, addresses []string, timeout time.Duration) string 
 	results := make(chan string, len(addresses))
 	for _, address := range addresses {
 		go func() {
-			if accepts(ctx, address) {
+			if probe(ctx, address) == nil {
 				results <- address
 			} else {
 				results <- ""
@@ -46,4 +50,23 @@ func Any(ctx context.Context, addresses []string, timeout time.Duration) string 
 		}
 	}
 	return ""
+}
+
+// CountSilent probes all addresses at once, and returns how many of them neither accept nor refuse a connection within the
+// timeout. A refusal proves that the machine is reachable, although no program listens on the port.
+func CountSilent(ctx context.Context, addresses []string, timeout time.Duration) int {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	var silent atomic.Int64
+	var probes sync.WaitGroup
+	for _, address := range addresses {
+		probes.Go(func() {
+			if err := probe(ctx, address); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+				silent.Add(1)
+			}
+		})
+	}
+	probes.Wait()
+	return int(silent.Load())
 }

@@ -31,8 +31,9 @@ func (e *Election) Observe(ctx context.Context) {
 		// that etcd is still reachable.
 		watchCtx, cancel := context.WithTimeout(ctx, e.ttl/2)
 		err = e.awaitChange(watchCtx, e.dir, resp.Header.Revision+1, clientv3.WithPrefix())
+		hasFailed := err != nil && watchCtx.Err() == nil
 		cancel()
-		if err != nil && watchCtx.Err() == nil {
+		if hasFailed {
 			sleep(ctx, retryDelay)
 		}
 	}

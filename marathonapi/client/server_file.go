@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 )
@@ -34,4 +36,14 @@ func (c *Client) currentServers() []string {
 		return c.servers
 	}
 	return urls
+}
+
+// Addresses returns the servers in the form host:port. A URL without a port has the name of its scheme as the port.
+func (c *Client) Addresses() (addresses []string) {
+	for _, server := range c.currentServers() {
+		if u, err := parseServerURL(server); err == nil {
+			addresses = append(addresses, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), u.Scheme)))
+		}
+	}
+	return addresses
 }

@@ -46,14 +46,15 @@ type Gateway struct {
 	table   atomic.Pointer[routing.Table]
 	closers []io.Closer
 
-	reach    reachability
-	hasTable chan struct{} // closed once table is set
+	reach     reachability
+	partition partition
+	hasTable  chan struct{} // closed once table is set
 }
 
 // New creates a gateway and opens the listeners that do not depend on the routing table. The caller must call Run,
 // which closes the listeners before it returns.
 func New(config Config, log *zap.Logger) (*Gateway, error) {
-	g := &Gateway{config: config, log: log, reach: reachability{log: log}, hasTable: make(chan struct{})}
+	g := &Gateway{config: config, log: log, reach: reachability{log: log}, partition: partition{log: log}, hasTable: make(chan struct{})}
 	g.watcher = watch.New(watch.Config{
 		Client:    config.Client,
 		Routing:   config.Routing,

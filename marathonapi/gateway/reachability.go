@@ -153,7 +153,7 @@ func (r *reachability) err(api watch.Status) error {
 	return nil
 }
 
-// probeTasks keeps g.reach current until ctx is canceled.
+// probeTasks keeps g.reach and g.partition current until ctx is canceled.
 func (g *Gateway) probeTasks(ctx context.Context) {
 	select {
 	case <-g.hasTable:
@@ -164,15 +164,23 @@ func (g *Gateway) probeTasks(ctx context.Context) {
 	ticker := time.NewTicker(probeInterval)
 	defer ticker.Stop()
 	var table *routing.Table
+	var backends []*routing.Backend
 	var targets []types.GatewayTarget
 	for ctx.Err() == nil {
 		if current := g.table.Load(); current != table {
 			table = current
-			targets = listTargets(g.config.servedBackends(table))
+			backends = g.config.servedBackends(table)
+			targets = listTargets(backends)
 		}
 		if g.reach.probe(ctx, targets) {
 			g.watcher.RequestReport()
 		}
+
+		var servers []string
+		if g.watcher.Status().Error != "" {
+			servers = g.config.Client.Addresses()
+		}
+		g.partition.probe(ctx, servers, backends)
 
 		select {
 		case <-ticker.C:
@@ -250,5 +258,5 @@ type probedProxy struct {
 
 // Ready returns nil if a load balancer should send traffic to the gateway, and otherwise the reason.
 func (p probedProxy) Ready() error {
-	return cmp.Or(p.Proxy.Ready(), p.gateway.reach.err(p.gateway.watcher.Status()))
+	return cmp.Or(p.Proxy.Ready(), p.gateway.reach.err(p.gateway.watcher.Status()), p.gateway.partition.err())
 }
