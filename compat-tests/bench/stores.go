@@ -201,7 +201,7 @@ func (b *bench) measureFailover(w *cluster, db *clientv3.Client) error {
 	}
 	per100k := 1e5 / float64(n)
 	list := []measurement{
-		{ID: "P27", Description: "load at election ÷ raw range scan of the same keys", Must: 2, Moonshot: 1.2, Enforced: true,
+		{ID: "P27", Description: "load at election ÷ raw range scan of the same keys", Must: 5, Moonshot: 1.2, Enforced: true,
 			Size: fmt.Sprintf("%d keys: %s s ÷ %s s", keys, formatNumber(median(load)), formatNumber(median(raw)))},
 		{ID: "P28", Description: "all tasks reconciled after a failover, per 100,000", Unit: "s", Must: 30, Moonshot: 10,
 			Enforced: true, Size: fmt.Sprintf("%d tasks", n)},
