@@ -12,7 +12,7 @@ var released = []mutation{
 	{"drop an exited instance before a sick one", "releases", "deployments/killorder.go",
 		"c.rank = rankExited", "c.rank = rankWaiting", scenario("plain")},
 	{"free a deleted app's room too late", "releases", "leader/machine/deploy.go",
-		"if endsRemovals && !m.releaseRemovedVolumes(d)", "if _ = endsRemovals; isLastStep && !m.releaseRemovedVolumes(d)",
+		"if endsRemovals && !m.releaseRemovedVolumes(d)", "if _ = endsRemovals; d.CurrentStep == len(d.Steps) && !m.releaseRemovedVolumes(d)",
 		scenario("resident")},
 	{"destroy volumes in a cancellation", "releases", "deployments/revert.go",
 		"Force: true, Rollback: true,", "Force: true, Rollback: true, DestroyRequest: core.SpecDeleted,", scenario("new-resident")},
