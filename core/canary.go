@@ -1,50 +1,36 @@
 package core
 
-// Canary is the state of a release that needs a promotion. It belongs to the versions of the spec and not to a
-// deployment, so that no change of the spec and no cancellation of a deployment can lose it.
-//
-// Until the promotion, the spec has two desired versions. The current version is the candidate, which runs on the
-// canaries. The stable version runs on all other instances. A Canary is immutable once shared.
+// Canary is the part of a Release that makes its candidate wait for a promotion. Until then, the spec has two desired
+// versions. The candidate runs on the canaries, and the release's fallback runs on all other instances. A Canary is
+// immutable once shared.
 type Canary struct {
-	Count  int       `json:"count"`  // requested number of canaries; at least 1
-	Stable Timestamp `json:"stable"` // released version that runs beside the canaries
+	Count int `json:"count"` // requested number of canaries; at least 1
 
 	// Weight is the percentage of the traffic that the canaries receive. If it is nil, a canary receives as much as any
 	// other instance. LabelCanaryWeight sets it only when the candidate or the label changes.
 	Weight      *int      `json:"weight,omitempty"`
 	WeightSetBy Author    `json:"weightSetBy,omitzero"`
 	WeightSetAt Timestamp `json:"weightSetAt,omitzero"` // 0 unless a request has set the weight directly
-
-	PromotedBy Author    `json:"promotedBy,omitzero"`
-	PromotedAt Timestamp `json:"promotedAt,omitzero"` // 0 until the promotion
 }
 
-// UnpromotedCanary returns the canary state of a version that has not been promoted. It returns nil if the version is
-// released, which means that it was promoted or needed no promotion, or if spec is nil.
-func UnpromotedCanary(spec RunSpec) *Canary {
-	if spec == nil {
-		return nil
-	}
-	if c := spec.SpecVersionInfo().Canary; c != nil && c.PromotedAt == 0 {
-		return c
-	}
-	return nil
+// EndedCanary is the history record of a candidate that no longer waits for a promotion, because it was promoted, replaced or
+// withdrawn. It is kept for as long as a version of that candidate is stored.
+type EndedCanary struct {
+	Canary
+	Spec          PathID    `json:"spec"`
+	ConfigVersion Timestamp `json:"configuration"` // LastConfigChangeAt of the candidate
+	Fallback      Timestamp `json:"fallback"`      // the version that ran beside the canaries
+	PromotedBy    Author    `json:"promotedBy,omitzero"`
+	PromotedAt    Timestamp `json:"promotedAt,omitzero"` // 0 if the candidate was never promoted
 }
 
-// WithCanary returns a copy of a version that has the given canary state.
-func WithCanary(spec RunSpec, c *Canary) RunSpec {
-	info := spec.SpecVersionInfo()
-	info.Canary = c
-	return spec.WithVersion(spec.SpecVersion(), info)
-}
-
-// StableOf returns the stable version of an unpromoted spec. It returns spec itself if that is released or nil, or if
-// the stable version is not stored.
-func StableOf(tree Tree, spec RunSpec) RunSpec {
-	if c := UnpromotedCanary(spec); c != nil {
-		if stable, isStored := tree.SpecAt(spec.SpecID(), c.Stable); isStored {
+// PromotedVersion returns the definition that governs a spec until its canaries are promoted, given its current definition.
+// That is the fallback of its release. If no canaries are waiting, the result is the current definition.
+func PromotedVersion(tree Tree, current RunSpec) RunSpec {
+	if r := tree.Release(current.SpecID()); r.NeedsPromotion() {
+		if stable, isStored := tree.SpecAt(current.SpecID(), r.Fallback); isStored {
 			return stable
 		}
 	}
-	return spec
+	return current
 }

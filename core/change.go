@@ -2,9 +2,39 @@ package core
 
 import "iter"
 
+// ChangeKind is the purpose of a Change and of its deployment.
+type ChangeKind string
+
+// The values of ChangeKind.
+const (
+	// ChangeEdit is a request with new definitions, a restart, a deletion or a move.
+	ChangeEdit ChangeKind = ""
+	// ChangeScaling only sets instance counts. It replaces no instance, even if a count is unchanged.
+	ChangeScaling ChangeKind = "Scaling"
+	// ChangeRevert undoes a running deployment or withdraws releases. It must not fail, so it implies Force and is exempt from
+	// the limits on deployments.
+	ChangeRevert ChangeKind = "Revert"
+	// ChangeRollback returns to the stored versions that a user has selected.
+	ChangeRollback ChangeKind = "Rollback"
+	// ChangeRestore returns to the versions in a backup.
+	ChangeRestore ChangeKind = "Restore"
+)
+
+// GoesBack reports whether the change returns to earlier versions. Those need no promotion unless they never had theirs. The
+// change is never rolled back automatically, because that would bring back the version that failed.
+func (k ChangeKind) GoesBack() bool { return k == ChangeRevert || k.IsReturnByUser() }
+
+// IsReturnByUser reports whether a user has selected the earlier versions that the change returns to.
+func (k ChangeKind) IsReturnByUser() bool { return k == ChangeRollback || k == ChangeRestore }
+
+// RejectsCurrent reports whether the change rolls back the current versions of its specs, so that no later rollback should return
+// to them. The restore of a backup does not reject them, because the versions in the backup may no longer work.
+func (k ChangeKind) RejectsCurrent() bool { return k == ChangeRevert || k == ChangeRollback }
+
 // Change is a validated change to the group tree, as requested by one POST, PUT, PATCH or DELETE. The machine applies
 // it atomically, creating new spec versions, a new root version and a deployment.
 type Change struct {
+	Kind          ChangeKind
 	Put           []RunSpec    // new or changed definitions; their version timestamps are ignored
 	Remove        []PathID     // specs to remove
 	PutGroups     []Group      // new or changed groups; versions are ignored and missing parents are created
@@ -15,24 +45,14 @@ type Change struct {
 	Force         bool         // cancel conflicting deployments instead of failing
 	// DestroyRequest is SpecDeleted if a user asked to delete the specs in Remove. Otherwise, their persistent volumes
 	// are kept as orphaned volumes.
-	DestroyRequest DestroyRequest
-	// Rollback is set if the change reverts a deployment. Such a change implies Force and is not subject to the limit
-	// on running deployments.
-	Rollback        bool
+	DestroyRequest  DestroyRequest
 	RestoredVersion Timestamp // root version whose definitions are restored, or 0
 	// GroupID is the groupId field of the group_change_* events. It is the parent of the edited spec, or the root.
 	GroupID PathID
 	By      Author // author of the resulting versions and deployment
 	NoPlan  bool   // store the groups without a deployment, as for a PATCH of enforceRole
-	// Restores is set if a user is rolling back to the stored versions in Put. Those versions need no promotion if
-	// they were released before, and the deployment is never rolled back automatically.
-	Restores bool
-	// IsFromBackup is set together with Restores if the versions come from a backup.
-	IsFromBackup bool
 	// Replaces lists the running deployments that the change cancels without needing Force. Their other specs continue.
 	Replaces []string
-	// IsScaling is set if the request only sets instance counts. It then replaces no instance, even if a count is unchanged.
-	IsScaling bool
 	// Separately is set if specs that do not depend on each other get deployments of their own.
 	Separately bool
 	// Canaries is the number of canaries for each configuration that the change creates, or 0 to use the specs' labels.
@@ -98,11 +118,6 @@ type Tree interface {
 	SpecAt(id PathID, version Timestamp) (RunSpec, bool)
 	// RootAt returns the tree as it was at a stored root version.
 	RootAt(version Timestamp) (Tree, bool)
-}
-
-// RejectsCurrent reports whether the change rolls back the current versions of its specs, so that no later rollback should return
-// to them. The restore of a backup does not reject them, because the versions in the backup may no longer work.
-func (c *Change) RejectsCurrent() bool {
-	restoresOwnVersions := c.Restores && !c.IsFromBackup
-	return c.Rollback || restoresOwnVersions
+	// Release returns the unfinished release of a spec. It returns nil if there is none, and in an earlier or a planned tree.
+	Release(id PathID) *Release
 }

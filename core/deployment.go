@@ -59,8 +59,8 @@ type Deployment struct {
 	KillRequested []InstanceID  `json:"killRequested,omitempty"` // instances named in a kill-and-scale request
 	By            Author        `json:"by,omitzero"`
 	StartedAt     Timestamp     `json:"startedAt"`
-	StepStartedAt Timestamp     `json:"stepAt,omitzero"`   // when the current step began
-	Rollout       *Rollout      `json:"rollout,omitempty"` // nil unless the deployment is a recovery
+	StepStartedAt Timestamp     `json:"stepAt,omitzero"` // when the current step began
+	Kind          ChangeKind    `json:"kind,omitempty"`
 	// Move is set for a move to another engine and for the rollback of a move.
 	Move *Move `json:"move,omitempty"`
 	// ChargedTo names the share of the running deployments that the deployment uses. If it is empty, By.User does.
@@ -78,12 +78,6 @@ type Deployment struct {
 	Failure string `json:"failure,omitempty"`
 	// DestroyRequest decides what happens to the volumes of the removed specs. See Change.DestroyRequest.
 	DestroyRequest DestroyRequest `json:"destroy,omitempty"`
-}
-
-// Rollout marks a deployment that returns to earlier versions.
-type Rollout struct {
-	IsRollback bool `json:"revert,omitempty"`   // see Change.Rollback
-	Restores   bool `json:"restores,omitempty"` // see Change.Restores
 }
 
 // AffectedSpecs returns the first action on each spec that the deployment affects, in step order.
@@ -117,12 +111,6 @@ func (d *Deployment) AffectedSpecs() []Action {
 // maxLinearSearchActions is the number of actions up to which a linear search is faster than a map. Nearly all
 // deployments affect a single app.
 const maxLinearSearchActions = 8
-
-// IsRecovery reports whether the deployment reverts another one or restores earlier versions. Such a deployment is
-// never rolled back automatically, because that would bring back the version that failed.
-func (d *Deployment) IsRecovery() bool {
-	return d.Rollout != nil && (d.Rollout.IsRollback || d.Rollout.Restores)
-}
 
 // CurrentActions returns the actions of the running step, or nil if no step is running.
 func (d *Deployment) CurrentActions() []Action {

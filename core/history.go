@@ -106,6 +106,8 @@ type EndedInstance struct {
 	// termination was not a failure. FailingSince is the time of the first of those failures.
 	Failures     int       `json:"failures,omitempty"`
 	FailingSince Timestamp `json:"failingSince,omitzero"`
+	// IsAgentSuspected is set if this failure may be the fault of the agent, so that it says nothing about the configuration.
+	IsAgentSuspected bool `json:"agentSuspected,omitempty"`
 }
 
 // The kill reasons that count as failures.

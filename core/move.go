@@ -24,7 +24,7 @@ type Move struct {
 }
 
 // IsMove reports whether the deployment moves specs to another engine. It returns false for the rollback of a move.
-func (d *Deployment) IsMove() bool { return d.Move != nil && !d.IsRecovery() }
+func (d *Deployment) IsMove() bool { return d.Move != nil && !d.Kind.GoesBack() }
 
 // WithEngine returns a copy of a spec whose stored engine has the given name. An empty name removes the stored engine.
 func WithEngine(spec RunSpec, name string) RunSpec {

@@ -39,6 +39,8 @@ type Release struct {
 	Baseline
 	State  ReleaseState   `json:"state"`
 	Policy RollbackPolicy `json:"policy,omitzero"`
+	// Canary is set until the promotion if the candidate needs one. It is nil in the state Rolling.
+	Canary *Canary `json:"canary,omitempty"`
 	// WaitsFor lists the nearest dependencies that were part of the request. A group represents all of its apps.
 	WaitsFor []PathID `json:"waitsFor,omitempty"`
 	// RestartedAt is the time of the last restart in the states Waiting and Canary. It applies to the stable instances.
@@ -53,10 +55,21 @@ type Release struct {
 // Is reports whether the release is in the given state. It returns false for a nil release.
 func (r *Release) Is(state ReleaseState) bool { return r != nil && r.State == state }
 
+// NeedsPromotion reports whether the candidate has yet to be promoted. It returns false for a nil release.
+func (r *Release) NeedsPromotion() bool { return r != nil && r.Canary != nil }
+
+// CanaryWeight returns the percentage of the traffic for the waiting canaries, or nil if there is no such weight.
+func (r *Release) CanaryWeight() *int {
+	if !r.NeedsPromotion() {
+		return nil
+	}
+	return r.Canary.Weight
+}
+
 // RollbackPolicy says when the server withdraws a release. Zero disables a condition.
 type RollbackPolicy struct {
 	Failures int `json:"failures,omitempty"` // number of failures of new instances
-	// TimeoutSeconds is the time that the release may take, including all waiting. It replaces the deadline for progress.
+	// TimeoutSeconds is the time that the release may take, including all waiting. It replaces all other time limits.
 	TimeoutSeconds int `json:"timeout,omitempty"`
 	HealthySeconds int `json:"healthy,omitempty"` // time that a new instance must stay healthy before it counts
 	// IsDefault marks a policy that a client requests on its own initiative. It does not apply to specs that have a label for

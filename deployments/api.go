@@ -16,8 +16,9 @@ type Cluster interface {
 	DeploymentOf(core.PathID) (*core.Deployment, bool)
 	FreeServicePort(from int) int // returns the lowest unused service port at or above from
 	Stable(core.PathID) core.StableVersions
-	Release(core.PathID) *core.Release
 	Releases() iter.Seq2[core.PathID, *core.Release]
+	// AbandonedCanary returns the record of a version that never had its promotion and is no longer a candidate, or nil.
+	AbandonedCanary(core.RunSpec) *core.EndedCanary
 }
 
 // Flags are the settings that planning depends on.
@@ -43,6 +44,14 @@ type Update struct {
 	Releases map[core.PathID]*core.Release
 	// Unlocked holds the specs whose deployments the update may replace without being forced.
 	Unlocked map[core.PathID]bool
+}
+
+// ReleaseAfter returns the release that a spec has after an update of the current tree, or nil if it has none.
+func (u *Update) ReleaseAfter(current core.Tree, id core.PathID) *core.Release {
+	if _, isAffected := (&core.RootVersion{Specs: u.Changes}).ChangeOf(id); isAffected {
+		return u.Releases[id]
+	}
+	return current.Release(id)
 }
 
 // WaitReason describes what an unfinished action is waiting for.

@@ -9,14 +9,12 @@ func (p *preparer) withScalingInfo(s core.RunSpec) core.RunSpec {
 	info.ReleasedInstances = 0
 	info.ManuallyScaledAt = 0
 
-	isAutoscaled := func(spec core.RunSpec) bool {
-		return core.IsAutoscaled(spec) || core.IsAutoscaled(core.StableOf(p.current, spec))
-	}
-	if !isAutoscaled(s) {
+	if !core.IsAutoscaled(s) && !core.IsAutoscaled(p.promotedAfter(s)) {
 		return s.WithVersion(p.version, info)
 	}
 
-	if old, ok := p.current.Spec(s.SpecID()); ok && isAutoscaled(old) {
+	old, existed := p.current.Spec(s.SpecID())
+	if existed && (core.IsAutoscaled(old) || core.IsAutoscaled(core.PromotedVersion(p.current, old))) {
 		info.ReleasedInstances = old.SpecVersionInfo().ReleasedInstances
 		info.ManuallyScaledAt = old.SpecVersionInfo().ManuallyScaledAt
 

@@ -15,7 +15,7 @@ import (
 // If the tree has a dependency cycle, checkTargets also adds a violation for each new binding. Marathon's message about
 // cycles does not mention bindings, so the user might otherwise overlook them.
 func (p *preparer) checkTargets(v *core.Violations, hasCycle bool) {
-	if p.change.Rollback {
+	if p.change.Kind == core.ChangeRevert {
 		return
 	}
 
@@ -50,7 +50,7 @@ func (p *preparer) checkTargets(v *core.Violations, hasCycle bool) {
 // instances have left that target. They would all stop before their replacements serve. Rollbacks are exempt because they must
 // not fail, and an app that the author cannot view does not block the deletion.
 func CheckRemovedTargets(current Cluster, ch core.Change, u *Update, apps iter.Seq[core.RunSpec]) error {
-	if ch.Rollback || len(u.Removed) == 0 {
+	if ch.Kind == core.ChangeRevert || len(u.Removed) == 0 {
 		return nil
 	}
 
@@ -67,7 +67,7 @@ func CheckRemovedTargets(current Cluster, ch core.Change, u *Update, apps iter.S
 		nextTarget, _ := core.TargetOf(next)
 		for i := range current.InstancesOf(id) {
 			// Until a promotion, a waiting instance may still be launched with its earlier version.
-			keepsVersion := i.IsLaunched() || core.UnpromotedCanary(next) != nil
+			keepsVersion := i.IsLaunched() || u.ReleaseAfter(current, id).NeedsPromotion()
 			version, isStored := current.SpecAt(id, i.Version)
 			if !isStored || i.Goal != core.GoalRunning || !keepsVersion {
 				continue

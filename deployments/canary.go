@@ -16,14 +16,13 @@ type CanaryView struct {
 	IsDrained func(*core.Instance) bool
 }
 
-// PlannedCanaries returns the desired number of instances of a version until it is promoted, or 0 if the version is
-// released. The result is lower than the requested number if the canaries would leave no instance of the stable version.
-func PlannedCanaries(spec core.RunSpec) int {
-	c := core.UnpromotedCanary(spec)
-	if c == nil {
+// PlannedCanaries returns the desired number of instances of a candidate until it is promoted, or 0 if its release, which may be
+// nil, needs no promotion. The result is lower than the requested number if the canaries would leave no stable instance.
+func PlannedCanaries(candidate core.RunSpec, r *core.Release) int {
+	if !r.NeedsPromotion() {
 		return 0
 	}
-	return fittingCanaries(spec, c.Count)
+	return fittingCanaries(candidate, r.Canary.Count)
 }
 
 // fittingCanaries limits a requested number of canaries to the instance count, and leaves room for one stable instance.

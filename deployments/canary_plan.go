@@ -7,32 +7,31 @@ import (
 	"stadion/core"
 )
 
-// canaryFor returns the canary state of a new version s, or nil if the version needs no
-// promotion. Every new version passes through this function. A version that follows an unpromoted version is therefore
-// unpromoted too, unless it returns to the stable version or restores a released one.
+// canaryFor returns the canary that the release of a new version s needs, or nil if the version needs no promotion. Every new
+// version passes through this function. A version that follows an unpromoted version is therefore unpromoted too, unless it
+// returns to the stable version or restores a released one.
 func (p *preparer) canaryFor(s core.RunSpec) *core.Canary {
-	old, exists := p.current.Spec(s.SpecID())
+	id := s.SpecID()
+	old, exists := p.current.Spec(id)
 	if !exists {
 		return nil
 	}
 
-	waiting := core.UnpromotedCanary(old)
 	isNewDefinition := !HasSameConfig(old, s)
-	isRestart := p.restart[s.SpecID()]
-	isRecovery := p.change.Rollback || p.change.Restores
-	restoresReleased := isNewDefinition && isRecovery && core.UnpromotedCanary(s) == nil
-	if p.returning[s.SpecID()] || restoresReleased {
+	restoresReleased := isNewDefinition && p.change.Kind.GoesBack() && p.current.AbandonedCanary(s) == nil
+	if p.returning[id] || restoresReleased {
 		return nil
 	}
 
-	if waiting == nil {
-		if isNewDefinition || isRestart {
+	release := p.current.Release(id)
+	if !release.NeedsPromotion() {
+		if isNewDefinition || p.restart[id] {
 			return p.newCanary(old, s)
 		}
 		return nil
 	}
 
-	c := *waiting
+	c := *release.Canary
 	if isNewDefinition {
 		c.Count = cmp.Or(p.change.Canaries, labeledCanaries(s), c.Count)
 	}
@@ -46,27 +45,46 @@ func (p *preparer) canaryFor(s core.RunSpec) *core.Canary {
 	isUnearned := isNewDefinition && c.Weight != nil && *weight < *c.Weight
 	isLabelChanged := old.SpecLabels()[core.LabelCanaryWeight] != s.SpecLabels()[core.LabelCanaryWeight]
 	if isLabelChanged || c.Weight == nil || isUnearned {
-		c.Weight = weight
-		c.WeightSetBy = core.Author{}
-		c.WeightSetAt = 0
+		c = core.Canary{Count: c.Count, Weight: weight}
 	}
 	return &c
 }
 
-// newCanary returns the canary state with which a release from the version old to s begins. It returns nil if no
+// canaryAfter returns the canary that the release of a spec has after the change, or nil if the spec needs no promotion.
+func (p *preparer) canaryAfter(id core.PathID) *core.Canary {
+	if _, isChanged := p.target.specs[id]; isChanged {
+		return p.canaries[id]
+	}
+	if release := p.current.Release(id); release != nil {
+		return release.Canary
+	}
+	return nil
+}
+
+// newCanary returns the canary with which a release from the version old to s begins. It returns nil if no
 // canaries are requested, or if the spec is suspended before or after the change.
 func (p *preparer) newCanary(old, s core.RunSpec) *core.Canary {
 	c := &core.Canary{Count: cmp.Or(p.change.Canaries, labeledCanaries(s)), Weight: labeledWeight(s)}
-	if core.UnpromotedCanary(s) != nil { // the change brings back a candidate that was never promoted
-		c.Count = cmp.Or(c.Count, core.UnpromotedCanary(s).Count)
+	if abandoned := p.current.AbandonedCanary(s); abandoned != nil { // The change brings that candidate back.
+		c.Count = cmp.Or(c.Count, abandoned.Count)
 	}
 
-	c.Stable = p.baselineOf(old).Fallback
 	isSuspended := old.InstanceCount() == 0 || s.InstanceCount() == 0
-	if c.Count == 0 || c.Stable == 0 || isSuspended {
+	if c.Count == 0 || p.baselineOf(old).Fallback == 0 || isSuspended {
 		return nil
 	}
 	return c
+}
+
+// promotedAfter is like core.PromotedVersion for a new version s, whose canary must be in p.canaries.
+func (p *preparer) promotedAfter(s core.RunSpec) core.RunSpec {
+	if p.canaries[s.SpecID()] == nil {
+		return s
+	}
+
+	old, _ := p.current.Spec(s.SpecID())
+	stable, _ := p.current.SpecAt(s.SpecID(), p.baselineOf(old).Fallback)
+	return cmp.Or(stable, s)
 }
 
 func labeledCanaries(spec core.RunSpec) int {
@@ -89,18 +107,18 @@ const ResidentCanaryMessage = "canaries cannot be combined with persistent volum
 // checkCanaries rejects the changes that cannot be combined with canaries.
 func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 	for _, s := range changed {
-		if core.UnpromotedCanary(s) == nil || p.change.Rollback {
+		id := s.SpecID()
+		if p.canaries[id] == nil || p.change.Kind == core.ChangeRevert {
 			continue
 		}
 
-		id := s.SpecID()
 		old, _ := p.current.Spec(id)
 		switch {
 		case p.change.Move != nil:
 			return core.Errorf(core.Conflict, "%s cannot move while its canaries are waiting; promote them or roll back first", id)
 		case s.IsResident() || old.IsResident():
 			return core.NewValidationError("/", fmt.Sprintf("%s: %s", id, ResidentCanaryMessage))
-		case core.IsDaemon(old) != core.IsDaemon(s), core.IsDaemon(core.StableOf(p.current, s)) != core.IsDaemon(s):
+		case core.IsDaemon(old) != core.IsDaemon(s), core.IsDaemon(p.promotedAfter(s)) != core.IsDaemon(s):
 			return core.NewValidationError("/labels/"+core.LabelDaemon, fmt.Sprintf("cannot be added to or removed from %s "+
 				"in a release with canaries; change it in a release without canaries", id))
 		}

@@ -263,7 +263,7 @@ func (p *preparer) checkResidents(v *core.Violations) {
 		}
 
 		oldRole, newRole := old.SpecRole(), s.SpecRole()
-		mayChangeRole := !old.IsResident() || p.change.Force || p.change.Rollback
+		mayChangeRole := !old.IsResident() || p.change.Force || p.change.Kind == core.ChangeRevert
 		if oldRole != newRole && !mayChangeRole {
 			rolePath := "/role"
 			if len(p.puts) > 1 {

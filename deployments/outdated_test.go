@@ -23,7 +23,9 @@ func (t *memTree) runs(id core.PathID, versions ...core.Timestamp) *memTree {
 func TestChangeExaminesRunningInstances(t *testing.T) {
 	restart := core.Change{Restart: []core.PathID{"/a"}}
 	repeat := core.Change{Unchanged: []core.PathID{"/a"}}
-	back := func(to core.RunSpec) core.Change { return core.Change{Put: []core.RunSpec{to}, Rollback: true} }
+	back := func(to core.RunSpec) core.Change {
+		return core.Change{Put: []core.RunSpec{to}, Kind: core.ChangeRevert}
+	}
 	x, y := app("/a", "x", 3), app("/a", "y", 3)
 	first := *x
 	first.Version = 1

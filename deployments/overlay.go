@@ -85,6 +85,9 @@ func (o *overlay) RootAt(version core.Timestamp) (core.Tree, bool) {
 	return o.base.RootAt(version)
 }
 
+// Release returns nil, because Update.Releases holds the planned releases.
+func (o *overlay) Release(core.PathID) *core.Release { return nil }
+
 // idsBelow returns the subslice of the sorted ids that lie strictly below a group.
 func idsBelow(ids []core.PathID, group core.PathID) []core.PathID {
 	if group == core.Root {

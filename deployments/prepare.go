@@ -28,6 +28,7 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 		unchanged: make(map[core.PathID]core.RunSpec),
 		returning: make(map[core.PathID]bool),
 		unlocked:  make(map[core.PathID]bool),
+		canaries:  make(map[core.PathID]*core.Canary),
 	}
 	for _, id := range ch.Restart {
 		p.restart[id] = true
@@ -59,7 +60,7 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 	p.planReleases(u)
 
 	size := len(u.Steps) * len(u.Changes)
-	isLimited := len(ch.Put) > 0 && !ch.Rollback
+	isLimited := len(ch.Put) > 0 && ch.Kind != core.ChangeRevert
 	if isLimited && size > MaxPlanSize {
 		return nil, core.NewValidationError("/", fmt.Sprintf(planTooLargeMessage, len(u.Steps), len(u.Changes), size, MaxPlanSize))
 	}
@@ -98,8 +99,9 @@ type preparer struct {
 	puts    []core.RunSpec // the change's definitions, with service ports assigned
 	// unchanged holds the specs that the change repeats without modification. See planSteps.
 	unchanged map[core.PathID]core.RunSpec
-	returning map[core.PathID]bool // specs that return to their baseline, which ends their release
-	unlocked  map[core.PathID]bool // see Update.Unlocked
+	returning map[core.PathID]bool         // specs that return to their baseline, which ends their release
+	unlocked  map[core.PathID]bool         // see Update.Unlocked
+	canaries  map[core.PathID]*core.Canary // of the new versions; see canaryFor
 }
 
 // applyGroups removes the deleted groups and their subgroups from the overlay, and adds the new and changed groups.
@@ -271,12 +273,12 @@ func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.Ru
 	info.Owner = p.ownerAfter(s)
 	if info.LastConfigChangeAt == p.version {
 		info.Number = p.nextNumber(s.SpecID())
-		if p.change.RejectsCurrent() {
+		if p.change.Kind.RejectsCurrent() {
 			info.RestoredFrom = s.SpecVersionInfo().Number
 		}
 	}
 
-	info.Canary = p.canaryFor(s)
+	p.canaries[s.SpecID()] = p.canaryFor(s)
 	return p.withScalingInfo(s.WithVersion(p.version, info))
 }
 
@@ -309,7 +311,7 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 	switch {
 	case p.restart[old.SpecID()]:
 		restartedAt = p.version
-	case p.change.Rollback:
+	case p.change.Kind == core.ChangeRevert:
 		restartedAt = s.SpecVersionInfo().RestartedAt
 	case p.returning[old.SpecID()] && p.current.Release(old.SpecID()) != nil:
 		// The stable instances keep their version through a restart, so they must stay if the change returns to it.

@@ -337,7 +337,7 @@ func TestResidentChanges(t *testing.T) {
 	forced := appWith(func(a *core.App) { a.Role = "s" })
 	forced.Force = true
 	reverted := appWith(func(a *core.App) { a.Role = "s" })
-	reverted.Rollback = true
+	reverted.Kind = core.ChangeRevert
 	for name, c := range map[string]struct {
 		ch   core.Change
 		text string // expected error, or empty if accepted
@@ -453,7 +453,7 @@ func TestPlansAreBounded(t *testing.T) {
 		t.Errorf("Prepare error = %v, want \"exceeds the limit of 1000000\"", err)
 	}
 	back := chain(1000)
-	back.Rollback = true
+	back.Kind = core.ChangeRevert
 	if _, err := Prepare(empty, back, 2, ports); err != nil {
 		t.Error(err)
 	}

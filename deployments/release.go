@@ -115,11 +115,11 @@ func (p *preparer) classifyAbandonment(s core.RunSpec) (isAbandoned bool) {
 		return false
 	}
 
-	isRecovery := p.change.Rollback || p.change.Restores
+	goesBack := p.change.Kind.GoesBack()
 	isNewConfig := !HasSameConfig(old, s)
 
-	// A recovery can end a release without changing the configuration, for example if the release is a restart.
-	leavesCandidate := isNewConfig || (isRecovery && release != nil)
+	// A rollback can end a release without changing the configuration, for example if the release is a restart.
+	leavesCandidate := isNewConfig || (goesBack && release != nil)
 	stable, isStored := p.current.SpecAt(id, p.baselineOf(old).Fallback)
 	isReturning := isStored && leavesCandidate && core.SameTasks(withoutServerLabels(stable), withoutServerLabels(s))
 	p.returning[id] = isReturning
@@ -127,7 +127,7 @@ func (p *preparer) classifyAbandonment(s core.RunSpec) (isAbandoned bool) {
 	suspendsRollout := release.Is(core.ReleaseRolling) && s.InstanceCount() == 0 && !isNewConfig
 	p.unlocked[id] = suspendsRollout
 
-	if isRecovery || isReturning || suspendsRollout {
+	if goesBack || isReturning || suspendsRollout {
 		return true
 	}
 
@@ -174,6 +174,10 @@ func (p *preparer) policyFor(s core.RunSpec) core.RollbackPolicy {
 		policy, _ = ParseRollbackPolicy(label)
 	}
 
+	// A timeout includes the wait for a promotion, which a client that only limits its own wait does not intend.
+	if policy.IsDefault && p.canaryAfter(s.SpecID()) != nil {
+		policy.TimeoutSeconds = 0
+	}
 	policy.IsDefault = false
 
 	return policy
@@ -202,13 +206,13 @@ func (p *preparer) planOwnReleases(u *Update) (candidates map[core.PathID]*core.
 		switch {
 		case current != nil && action == "":
 			u.Releases[c.ID] = p.adjustRelease(*current, old, s)
-		case !existed && !p.isRecoveryOrMove():
+		case !existed && !p.redeploysKnownVersions():
 			candidates[c.ID] = &core.Release{State: core.ReleaseWaiting}
 		case exists && p.isCandidate(s, action):
 			release := p.newRelease(current, old, s)
 			candidates[c.ID] = release
 
-			isProtected := release.Policy.IsEnabled() || core.UnpromotedCanary(s) != nil
+			isProtected := release.Policy.IsEnabled() || release.NeedsPromotion()
 			continuesRelease := current != nil && HasSameConfig(old, s)
 			if isProtected || continuesRelease {
 				u.Releases[c.ID] = release
@@ -224,19 +228,19 @@ func (p *preparer) planOwnReleases(u *Update) (candidates map[core.PathID]*core.
 	return candidates
 }
 
-// isRecoveryOrMove reports whether the change deploys definitions that have been deployed before.
-func (p *preparer) isRecoveryOrMove() bool {
-	return p.change.Rollback || p.change.Restores || p.change.Move != nil
+// redeploysKnownVersions reports whether the change deploys definitions that have been deployed before.
+func (p *preparer) redeploysKnownVersions() bool {
+	return p.change.Kind.GoesBack() || p.change.Move != nil
 }
 
 // isCandidate reports whether the version s, for which the plan has the given action, has yet to prove that it works.
 func (p *preparer) isCandidate(s core.RunSpec, action core.ActionKind) bool {
-	if core.UnpromotedCanary(s) != nil {
+	if p.canaryAfter(s.SpecID()) != nil {
 		return true
 	}
 
-	goesBack := p.isRecoveryOrMove() || p.returning[s.SpecID()]
-	return action == core.ActionRestart && !goesBack && !p.current.Stable(s.SpecID()).Covers(s)
+	isKnown := p.redeploysKnownVersions() || p.returning[s.SpecID()]
+	return action == core.ActionRestart && !isKnown && !p.current.Stable(s.SpecID()).Covers(s)
 }
 
 // planDependentReleases gives a release to each candidate that depends on a spec with a release. It also makes the release
@@ -269,6 +273,7 @@ func (p *preparer) planDependentReleases(u *Update, candidates map[core.PathID]*
 // newRelease returns the release of the candidate s, which replaces the definition old and its release, if it has one.
 func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.Release {
 	r := &core.Release{State: core.ReleaseWaiting, Baseline: p.baselineOf(old), Policy: p.policyFor(s)}
+	r.Canary = p.canaryAfter(s.SpecID())
 	if s.InstanceCount() == 0 {
 		r.Count = 0
 	}
@@ -281,7 +286,7 @@ func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.
 	r.RestartedAt = current.RestartedAt
 
 	// The policy of the earlier release is the default if the candidate stays the same, or was never promoted.
-	if HasSameConfig(old, s) || core.UnpromotedCanary(old) != nil {
+	if HasSameConfig(old, s) || current.NeedsPromotion() {
 		r.Policy = cmp.Or(r.Policy, current.Policy)
 	}
 	return r
@@ -289,6 +294,7 @@ func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.
 
 // adjustRelease returns a release after a change for which keepsRelease is true.
 func (p *preparer) adjustRelease(r core.Release, old, s core.RunSpec) *core.Release {
+	r.Canary = p.canaryAfter(s.SpecID())
 	if s.InstanceCount() != old.InstanceCount() {
 		r.Count = s.InstanceCount()
 

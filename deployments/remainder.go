@@ -34,7 +34,7 @@ func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(c
 			return false
 		}
 
-		isPlainUpgrade := current.Release(id) == nil && !d.IsRecovery()
+		isPlainUpgrade := current.Release(id) == nil && !d.Kind.GoesBack()
 		return !isPlainUpgrade || len(waitsFor(id)) == 0
 	})
 }

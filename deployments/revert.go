@@ -20,8 +20,8 @@ import (
 // the definitions would undo those changes.
 func Revert(d *core.Deployment, current Cluster) (core.Change, error) {
 	ch := core.Change{
+		Kind:            core.ChangeRevert,
 		Force:           true,
-		Rollback:        true,
 		RestoredVersion: d.Version,
 		GroupID:         core.Root,
 		Engines:         PreviousEngines(d, current),

@@ -72,7 +72,7 @@ func TestRevert(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if !ch.Rollback || !ch.Force || ch.GroupID != core.Root {
+		if ch.Kind != core.ChangeRevert || !ch.Force || ch.GroupID != core.Root {
 			t.Errorf("%s: change = %+v, want a forced rollback of the root group", name, ch)
 		}
 		back, u := apply(tree, ch)

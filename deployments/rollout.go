@@ -19,7 +19,7 @@ const (
 )
 
 // defaultRollbackFailures is the number of failures of a policy that does not state one.
-const defaultRollbackFailures = 3
+const defaultRollbackFailures = 1
 
 // defaultHealthySeconds is the minimum healthy time of a policy that does not state one. It equals Nomad's default.
 const defaultHealthySeconds = 10
@@ -30,7 +30,7 @@ var ErrInvalidRollbackPolicy = errors.New(`must be true, false, or conditions su
 
 // ParseRollbackPolicy parses the value of LabelRollback, of the query parameter rollback, or of the flag --rollback. The
 // value is "true", "false", or a list of failures=N, timeout=DURATION and healthy=DURATION, separated by spaces or
-// commas. The last occurrence of a name applies. Unless the value is "false", the defaults are 3 failures, no timeout
+// commas. The last occurrence of a name applies. Unless the value is "false", the defaults are 1 failure, no timeout
 // and the healthy time of withDefaultHealthyTime. Durations are rounded up to seconds. The word "default" sets IsDefault.
 func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 	policy := core.RollbackPolicy{Failures: defaultRollbackFailures}

@@ -8,15 +8,15 @@ import (
 
 func TestParseRollbackPolicy(t *testing.T) {
 	for value, want := range map[string]core.RollbackPolicy{
-		"true":                   {Failures: 3, HealthySeconds: 10},
-		"default,failures=1":     {Failures: 1, HealthySeconds: 10, IsDefault: true},
+		"true":                   {Failures: 1, HealthySeconds: 10},
+		"default":                {Failures: 1, HealthySeconds: 10, IsDefault: true},
 		"false":                  {},
 		"failures=5":             {Failures: 5, HealthySeconds: 10},
 		"failures=0":             {},
-		"healthy=0s":             {Failures: 3},
-		"healthy=1m":             {Failures: 3, HealthySeconds: 60},
-		"timeout=8s":             {Failures: 3, TimeoutSeconds: 8, HealthySeconds: 4},
-		"timeout=10m":            {Failures: 3, TimeoutSeconds: 600, HealthySeconds: 10},
+		"healthy=0s":             {Failures: 1},
+		"healthy=1m":             {Failures: 1, HealthySeconds: 60},
+		"timeout=8s":             {Failures: 1, TimeoutSeconds: 8, HealthySeconds: 4},
+		"timeout=10m":            {Failures: 1, TimeoutSeconds: 600, HealthySeconds: 10},
 		"failures=0 timeout=1ms": {TimeoutSeconds: 1},
 		"timeout=1h,failures=1":  {Failures: 1, TimeoutSeconds: 3600, HealthySeconds: 10},
 	} {

@@ -62,11 +62,11 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 
 		kind := core.ActionKind("")
 		d, held := p.current.DeploymentOf(id)
-		isReplaced := held && slices.Contains(replaced, d.ID) && !p.change.IsScaling
+		isReplaced := held && slices.Contains(replaced, d.ID) && p.change.Kind != core.ChangeScaling
 		switch {
 		case isReplaced && p.current.Release(id) != nil:
 			kind = core.ActionRestart
-		case p.change.Rollback, p.returning[id], isReplaced && (p.change.Separately || p.change.Restores):
+		case p.change.Kind == core.ChangeRevert, p.returning[id], isReplaced && (p.change.Separately || p.change.Kind.IsReturnByUser()):
 			kind = core.ActionScale
 		case held:
 			continue // repeating a definition that is being deployed is not a conflict
@@ -83,7 +83,7 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 
 // hasUnfinishedUpgrade reports whether s needs a restart action even if the change does not alter its configuration.
 func (p *preparer) hasUnfinishedUpgrade(s core.RunSpec) bool {
-	if core.UnpromotedCanary(s) != nil {
+	if p.canaryAfter(s.SpecID()) != nil {
 		return true
 	}
 	return s.InstanceCount() > 0 && p.resumesUpgrade(s) && CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0
@@ -105,8 +105,8 @@ func (p *preparer) resumesUpgrade(s core.RunSpec) bool {
 		return true
 	}
 
-	isCancellation := p.change.Rollback && p.change.Move == nil
-	if p.change.IsScaling || isCancellation {
+	isCancellation := p.change.Kind == core.ChangeRevert && p.change.Move == nil
+	if p.change.Kind == core.ChangeScaling || isCancellation {
 		return false
 	}
 	return p.unchanged[id] != nil || p.change.Separately || p.change.RollbackPolicy.IsEnabled()

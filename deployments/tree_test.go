@@ -215,3 +215,5 @@ func (t *memTree) FreeServicePort(from int) int {
 	}
 	return from
 }
+
+func (t *memTree) AbandonedCanary(core.RunSpec) *core.EndedCanary { return nil }

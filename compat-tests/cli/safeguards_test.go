@@ -28,11 +28,23 @@ func TestDefaultWaitFailsHopelessChanges(t *testing.T) {
 	s.until("stadion list /sick", `Unhealthy`)
 	misfit, slow := s.start("stadion deploy nowhere.json"), s.start("stadion deploy slow.json --timeout 9s")
 	sick, large := s.start("stadion deploy sick.json"), s.start("stadion set /web mem=99999999")
-	misfit.expectExit(1, `^error: /nowhere fits no agent`)
+	misfit.expectExit(1, `^error: /nowhere: no agent can take 1 new instance`)
 	slow.expectExit(3, `The operation continues`, `!Done`)
-	sick.expectExit(1, `/sick is unhealthy after its grace period`)
-	large.expectExit(1, `^error: /web fits no agent`, `was rolled back`)
+	sick.expectExit(1, `/sick: a new instance is unhealthy after its grace period`)
+	large.expectExit(1, `/web fits no agent`, `^error: .*no agent can take 1 new instance`, `was rolled back`)
 	s.run("stadion deploy web.json --diff", 0)
+
+	// The verdict is the server's, so it does not depend on a waiting command.
+	s.run("stadion set /web mem=99999998"+noWait, 0)
+	s.until("stadion why /web", `rolled back: no agent can take 1 new instance`)
+}
+
+// U-31: the server retries on another agent, so the first deployment of an app succeeds.
+func TestBrokenAgentDoesNotFailNewApp(t *testing.T) {
+	s, _ := startServerAndShell(t, "--agents", "3")
+	s.write("web.json", `{"id":"/web","instances":3,"cpus":0.01,"mem":16,"cmd":"[ $HOST = 127.0.0.1 ] && exit 1; exec sleep 1000"}`)
+	s.run("stadion deploy web.json --steady 3s", 0, `exited with code 1`, `3 instances of /web running`)
+	s.run(`stadion set /web cmd='exit 2' --rollback=false`, 1, `exited with code 2`)
 }
 
 func TestFailedAppIsRolledBackWhileOthersContinue(t *testing.T) {

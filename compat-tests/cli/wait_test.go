@@ -19,7 +19,7 @@ func TestWaitSeesLateCrash(t *testing.T) {
 	s.run(`stadion set /web cmd='sleep 1; exit 9' --steady 1m`, 1, `exited with code 9`,
 		`The change was rolled back`)
 	s.run("stadion deploy web.json --diff && stadion cluster api /v2/deployments", 0, `^\[\]$`)
-	s.run(`stadion set /web mem=9999999 --timeout 1s`, 1, `Timed out`,
+	s.run(`stadion set /web mem=9999999 --timeout 1s`, 1, `deadline has passed`,
 		`The change was rolled back`)
 	s.run("stadion deploy web.json --diff", 0)
 }
@@ -70,7 +70,7 @@ func TestIndependentAppsAreDeployedSeparately(t *testing.T) {
 	s.run("stadion deploy a.json --diff", 1)
 
 	s.write("c.json", app("/c", ""))
-	s.run("stadion deploy . --steady 0s --timeout 5s", 1, `Deployed /a\.`, `/b: Timed out`, `was rolled back`)
+	s.run("stadion deploy . --steady 0s --timeout 5s", 1, `Deployed /a\.`, `of /b did not .*deadline`, `was rolled back`)
 	s.run("stadion deploy a.json c.json --diff && ! stadion deploy b.json --diff", 0)
 
 	s.write("a.json", app("/a", `,"env":{"V":"3"}`))

@@ -16,7 +16,7 @@ var recovered = []mutation{
 	{"inherit no task", "recovery", "leader/machine/inheritance.go",
 		"if !canInherit(i, version, launch) {", "if launch != nil {", []string{disasters}},
 	{"destroy volumes in a restore", "recovery", "leader/machine/restore.go",
-		"Force: true, Restores: true,", "Force: true, Restores: true, DestroyRequest: core.SpecDeleted,", []string{machine + " Destroys"}},
+		"Kind: core.ChangeRestore,", "Kind: core.ChangeRestore, DestroyRequest: core.SpecDeleted,", []string{machine + " Destroys"}},
 	{"keep newer apps in a restore", "recovery", "leader/machine/restore.go",
 		"ch.Remove = append(ch.Remove, spec.SpecID())", "", []string{disasters}},
 	{"let an empty store take an engine", "recovery", "offers/fence/fence.go",

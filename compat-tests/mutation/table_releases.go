@@ -15,7 +15,7 @@ var released = []mutation{
 		"if endsRemovals && !m.releaseRemovedVolumes(d)", "if _ = endsRemovals; d.CurrentStep == len(d.Steps) && !m.releaseRemovedVolumes(d)",
 		scenario("resident")},
 	{"destroy volumes in a cancellation", "releases", "deployments/revert.go",
-		"Force: true, Rollback: true,", "Force: true, Rollback: true, DestroyRequest: core.SpecDeleted,", scenario("new-resident")},
+		"Kind: core.ChangeRevert,", "Kind: core.ChangeRevert, DestroyRequest: core.SpecDeleted,", scenario("new-resident")},
 	{"relaunch an old task that a user killed", "releases", "deployments/restart.go",
 		"i.KillReason == core.KilledByUser", "false", []string{explorer + " TestLongerSequences"}},
 	{"roll back to the preceding candidate", "releases", "deployments/release.go",

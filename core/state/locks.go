@@ -24,6 +24,15 @@ func (v *View) HolderOf(spec core.PathID) (*core.Deployment, bool) {
 	return v.deployments.Get(id)
 }
 
+// DeploymentAgainstAutoscaler returns the deployment that an automatic scaling of a spec conflicts with. That is the holder of
+// the spec, or a move that locks it, because the engine of the spec is not final until the move has ended.
+func (v *View) DeploymentAgainstAutoscaler(spec core.PathID) (*core.Deployment, bool) {
+	if d, isLocked := v.DeploymentOf(spec); isLocked && d.Move != nil {
+		return d, true
+	}
+	return v.HolderOf(spec)
+}
+
 // HasFinished reports whether a spec has finished its part of a running deployment.
 func (v *View) HasFinished(d *core.Deployment, spec core.PathID) bool {
 	id, _ := v.finished.Get(spec)
@@ -31,11 +40,9 @@ func (v *View) HasFinished(d *core.Deployment, spec core.PathID) bool {
 }
 
 // FinishSpec records that the last action of a deployment on a spec is complete, so that the deployment no longer holds
-// the spec. The record is volatile. A move and a removal hold their specs to the end, because their results become final
-// only then.
+// the spec. The record is volatile. A removal holds its specs to the end, because its result becomes final only then.
 func (s *State) FinishSpec(d *core.Deployment, last core.Action) {
-	holdsToEnd := d.Move != nil || last.Kind == core.ActionStop
-	if holdsToEnd || len(d.Specs) == 1 || s.HasFinished(d, last.Spec) {
+	if last.Kind == core.ActionStop || len(d.Specs) == 1 || s.HasFinished(d, last.Spec) {
 		return
 	}
 

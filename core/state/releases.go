@@ -14,10 +14,12 @@ type releaseTables struct {
 	active   ordered.Map[core.PathID, *core.Release]
 	failed   ordered.Map[string, *core.Deployment]
 	failedOf ordered.Map[core.PathID, *core.Deployment] // index of failed by spec
+
+	endedCanaries ordered.Map[core.PathID, []*core.EndedCanary] // sorted by configuration
 }
 
 func (t *releaseTables) copy() releaseTables {
-	return releaseTables{t.stable.Copy(), t.active.Copy(), t.failed.Copy(), t.failedOf.Copy()}
+	return releaseTables{t.stable.Copy(), t.active.Copy(), t.failed.Copy(), t.failedOf.Copy(), t.endedCanaries.Copy()}
 }
 
 // TableStable holds the stable and previous version of each spec, by safe path.

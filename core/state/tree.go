@@ -126,6 +126,8 @@ func (t *oldTree) SpecAt(id core.PathID, version core.Timestamp) (core.RunSpec, 
 
 func (t *oldTree) RootAt(version core.Timestamp) (core.Tree, bool) { return t.current.RootAt(version) }
 
+func (t *oldTree) Release(core.PathID) *core.Release { return nil }
+
 func sortedIDs(ids map[core.PathID]bool) []core.PathID {
 	return slices.Sorted(maps.Keys(ids))
 }

@@ -245,7 +245,9 @@ func (s *State) RemoveSpec(id core.PathID) {
 // DropVersion deletes a version of a spec.
 func (s *State) DropVersion(id core.PathID, v core.Timestamp) {
 	k := versionKey(id, v)
-	s.versions.Delete(k)
+	if dropped, wasStored := s.versions.Delete(k); wasStored {
+		s.dropEndedCanaryOf(dropped)
+	}
 	s.saveNumberAfter(id, k)
 	s.record(TableVersion, k, nil)
 }

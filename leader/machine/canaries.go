@@ -1,8 +1,6 @@
 package machine
 
 import (
-	"cmp"
-
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/deployments"
@@ -27,12 +25,11 @@ func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
 	}
 
 	for _, spec := range candidates {
-		canary := *core.UnpromotedCanary(spec)
-		canary.Weight = &cmd.Percent
-		canary.WeightSetBy = cmd.By
-		canary.WeightSetAt = m.now
-		m.state.PutSpec(core.WithCanary(spec, &canary))
-		m.publishWeightChange(spec.SpecID(), spec)
+		before := m.state.Release(spec.SpecID())
+		release := *before
+		release.Canary = &core.Canary{Count: before.Canary.Count, Weight: &cmd.Percent, WeightSetBy: cmd.By, WeightSetAt: m.now}
+		m.state.PutRelease(spec.SpecID(), &release)
+		m.publishWeightChange(spec.SpecID(), before)
 	}
 
 	return nil
@@ -52,7 +49,7 @@ func (m *Machine) candidatesOf(deployment string, app core.PathID) ([]core.RunSp
 
 	size := 0
 	for _, spec := range candidates {
-		size += state.RowSize(spec)
+		size += state.RowSize(m.state.Release(spec.SpecID()))
 	}
 	if err := m.budget.CheckStoreSpace(m.scope, size); err != nil {
 		return nil, err
@@ -80,51 +77,68 @@ func (m *Machine) promote(cmd Promote) error {
 	}
 
 	for _, spec := range candidates {
-		release := *m.state.Release(spec.SpecID())
-		release.State = core.ReleaseRolling
-		m.state.PutRelease(spec.SpecID(), &release)
-		m.markDirty(spec.SpecID())
+		id := spec.SpecID()
+		before := m.state.Release(id)
+		m.recordPromotion(spec, cmd.By)
 
-		m.updateCanary(spec, func(version core.RunSpec) *core.Canary {
-			c := *cmp.Or(core.UnpromotedCanary(version), core.UnpromotedCanary(spec))
-			c.PromotedBy = cmd.By
-			c.PromotedAt = m.now
-			return &c
-		})
-		m.publishWeightChange(spec.SpecID(), spec)
+		release := *before
+		release.State = core.ReleaseRolling
+		release.Canary = nil
+		m.state.PutRelease(id, &release)
+		m.markDirty(id)
+		m.publishWeightChange(id, before)
 	}
 
 	return nil
 }
 
-// updateCanary replaces the canary state of the current version of a spec, and of the earlier versions that have the
-// same configuration. Canaries that were launched before the spec was scaled run such an earlier version.
-func (m *Machine) updateCanary(current core.RunSpec, update func(version core.RunSpec) *core.Canary) {
-	info := current.SpecVersionInfo()
-	for _, version := range m.state.SpecVersions(current.SpecID()) {
-		if version.SpecVersion() != current.SpecVersion() && info.IsUpToDate(version.SpecVersion()) {
-			m.state.PutVersion(core.WithCanary(version, update(version)))
+// recordPromotion adds the promotion of a candidate to the history. It also applies to the earlier candidates with the same
+// configuration whose instances the candidate has kept.
+func (m *Machine) recordPromotion(candidate core.RunSpec, by core.Author) {
+	promoted := []core.EndedCanary{*m.endedCanaryOf(candidate)}
+	for _, version := range candidate.SpecVersionInfo().SameConfigAs {
+		if earlier, isStored := m.state.SpecAt(candidate.SpecID(), version); isStored && m.state.AbandonedCanary(earlier) != nil {
+			promoted = append(promoted, *m.state.AbandonedCanary(earlier))
 		}
 	}
 
-	m.state.PutSpec(core.WithCanary(current, update(current)))
+	for _, c := range promoted {
+		c.PromotedBy = by
+		c.PromotedAt = m.now
+		m.state.PutEndedCanary(&c)
+	}
 }
 
-// publishWeightChange publishes deployment_weight_event if the canary weight of a spec differs from the weight of the
-// definition before, which may be nil. Each spec gets a separate event, so that the event streams can filter the events
-// by permission.
-func (m *Machine) publishWeightChange(id core.PathID, before core.RunSpec) {
-	weightOf := func(spec core.RunSpec) *int {
-		if c := core.UnpromotedCanary(spec); c != nil {
-			return c.Weight
-		}
-		return nil
+// recordAbandonedCanary adds the waiting canaries of a spec to the history if its next definition, which may be nil, has another
+// configuration. It must be called before that definition and its release are stored.
+func (m *Machine) recordAbandonedCanary(id core.PathID, next core.RunSpec) {
+	candidate, exists := m.state.Spec(id)
+	if !exists || !m.state.Release(id).NeedsPromotion() {
+		return
 	}
+	if next == nil || core.ConfigRefOf(next) != core.ConfigRefOf(candidate) {
+		m.state.PutEndedCanary(m.endedCanaryOf(candidate))
+	}
+}
 
-	current, _ := m.state.Spec(id)
-	weight := weightOf(current)
+// endedCanaryOf returns the history record for the current definition of a spec whose release needs a promotion.
+func (m *Machine) endedCanaryOf(candidate core.RunSpec) *core.EndedCanary {
+	r := m.state.Release(candidate.SpecID())
+	return &core.EndedCanary{
+		Canary:        *r.Canary,
+		Spec:          candidate.SpecID(),
+		ConfigVersion: candidate.SpecVersionInfo().LastConfigChangeAt,
+		Fallback:      r.Fallback,
+	}
+}
+
+// publishWeightChange publishes deployment_weight_event if the canary weight of a spec differs from the weight of its
+// release before, which may be nil. Each spec gets a separate event, so that the event streams can filter the events
+// by permission.
+func (m *Machine) publishWeightChange(id core.PathID, before *core.Release) {
+	weight := m.state.Release(id).CanaryWeight()
 	d, isHeld := m.state.DeploymentOf(id)
-	if !isHeld || equalPtr(weightOf(before), weight) {
+	if !isHeld || equalPtr(before.CanaryWeight(), weight) {
 		return
 	}
 

@@ -160,13 +160,13 @@ func TestOnlyPromotionReleasesCanary(t *testing.T) {
 			first := r.currentApp("/web")
 			res, _ := r.change(core.Change{Put: []core.RunSpec{r.withCmd("/web", "newer")}, Force: true})
 			r.converge("c", "/web")
-			r.change(core.Change{Put: []core.RunSpec{first}, Restores: true, Replaces: []string{res.Deployment}})
+			r.change(core.Change{Put: []core.RunSpec{first}, Kind: core.ChangeRollback, Replaces: []string{res.Deployment}})
 		}},
 		"rollback of the rollback": {instances: 3, weight: 50, apply: func(r *rig, _ []core.InstanceID) {
 			candidate := r.currentApp("/web")
 			r.mustRequest(CancelDeployment{ID: r.deploymentOf("/web").ID})
 			r.converge("c", "/web")
-			r.change(core.Change{Put: []core.RunSpec{candidate}, Restores: true})
+			r.change(core.Change{Put: []core.RunSpec{candidate}, Kind: core.ChangeRollback})
 		}},
 	} {
 		for _, ending := range []string{"promote", "roll back"} {

@@ -52,7 +52,7 @@ func (m *Machine) dismissFailedDeployment(d *core.Deployment, by core.Author) (U
 		return UpdateResult{Version: withdrawal.Version, Deployment: withdrawal.ID}, nil
 	}
 
-	return m.applyChange(core.Change{Rollback: true, By: by}, nil, rollback{})
+	return m.applyChange(core.Change{Kind: core.ChangeRevert, By: by}, nil, rollback{})
 }
 
 // stopDeployment deletes a deployment. Its rollouts stay as they are, and the scale check kills none of their surplus instances

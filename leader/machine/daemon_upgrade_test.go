@@ -279,9 +279,9 @@ func TestSurplusDaemonCanaryIsReplaced(t *testing.T) {
 	c.run(30)
 	c.checkCount("v2", 2)
 
-	fewer := *core.UnpromotedCanary(c.currentApp(shipper))
-	fewer.Count = 1
-	c.m.state.PutSpec(core.WithCanary(c.currentApp(shipper), &fewer))
+	fewer := *c.m.state.Release(shipper)
+	fewer.Canary = &core.Canary{Count: 1}
+	c.m.state.PutRelease(shipper, &fewer)
 	c.m.markDirty(shipper)
 	c.run(30)
 	c.checkCount("v2", 1)

@@ -137,7 +137,7 @@ func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec)
 	if m.deploys.completedActions[d.ID][id] { // Nothing would replace a further instance of the previous version.
 		return false
 	}
-	if action, _ := d.CurrentActionOn(id); action.Kind != core.ActionRestart || d.IsRecovery() {
+	if action, _ := d.CurrentActionOn(id); action.Kind != core.ActionRestart || d.Kind.GoesBack() {
 		return false
 	}
 
@@ -178,7 +178,7 @@ func (m *Machine) isKeptForUpgrade(i *core.Instance) bool {
 		return false
 	}
 
-	if core.UnpromotedCanary(spec) != nil { // Canaries may wait for days while other agents come and go.
+	if m.state.Release(i.Spec).NeedsPromotion() { // Canaries may wait for days while other agents come and go.
 		return i.Version >= spec.SpecVersionInfo().LastConfigChangeAt
 	}
 	return m.hasOldInstances(spec)

@@ -160,12 +160,6 @@ func (m *Machine) settleHeldSpec(id core.PathID, d *core.Deployment) {
 	delete(m.specs.surplusKeptUntil, id)
 	action, isCurrent := d.CurrentActionOn(id)
 
-	// A move holds its finished specs, which must still replace their lost instances.
-	isIdleInStep := !isCurrent || m.deploys.completedActions[d.ID][id]
-	if d.Move != nil && isIdleInStep && !hasLaterAction(d, id) {
-		m.scaleCheck(id)
-	}
-
 	switch {
 	case isCurrent:
 		m.runAction(d, action)
@@ -177,12 +171,6 @@ func (m *Machine) settleHeldSpec(id core.PathID, d *core.Deployment) {
 
 // maintainStableVersion keeps the stable version of a spec running while its release waits for a later step.
 func (m *Machine) maintainStableVersion(id core.PathID, d *core.Deployment) {
-	// The step may finish in this batch, and the candidate's strategy then applies.
-	if d.StepStartedAt == m.now {
-		m.timers.setIfEarlier(timerSpec, string(id), m.now+1)
-		return
-	}
-
 	action := core.Action{Kind: core.ActionRestart, Spec: id}
 	view := m.specView(action, d)
 	m.applyDecision(action, view, m.nextDecision(action, view))
@@ -220,6 +208,31 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	if decision.RecheckAt != 0 {
 		m.timers.setIfEarlier(timerSpec, string(a.Spec), decision.RecheckAt)
 	}
+	m.judgeCandidate(a.Spec)
+}
+
+// completeIdleActions completes the actions of a step that has just begun, up to the first one that has work. Otherwise, the
+// releases of the next step would begin to restore their stable versions during a step that takes no time.
+func (m *Machine) completeIdleActions(deploymentID string) {
+	d, isRunning := m.state.Deployment(deploymentID)
+	if !isRunning || d.CurrentStep == len(d.Steps) {
+		return
+	}
+
+	for _, a := range d.CurrentActions() {
+		if !m.batchLimit.HasCapacity() || m.hasWork(d, a) {
+			return
+		}
+		m.runAction(d, a)
+	}
+}
+
+// hasWork reports whether an action of the current step may have to start, stop or await an instance.
+func (m *Machine) hasWork(d *core.Deployment, a core.Action) bool {
+	if a.Kind == core.ActionStart {
+		return false
+	}
+	return m.isAwaitingTaskList(a.Spec) || !m.nextDecision(m.actionWithInherited(d, a), m.specView(a, d)).Done
 }
 
 // finishAction completes an action. If it is the last action on its spec, the deployment no longer holds the spec.
@@ -326,7 +339,7 @@ func (m *Machine) scaleCheck(id core.PathID) {
 		return
 	}
 
-	if core.UnpromotedCanary(spec) != nil { // Its deployment is unreadable, and the candidate must not spread.
+	if m.state.Release(id).NeedsPromotion() { // Its deployment is unreadable, and the candidate must not spread.
 		return
 	}
 
@@ -394,29 +407,36 @@ func stepEventBody(d *core.Deployment) core.DeploymentStep {
 	return core.DeploymentStep{Plan: core.PlanOf(d), CurrentStep: core.WireSteps([]core.Step{d.Steps[d.CurrentStep-1]})[0]}
 }
 
-// advanceDeployment starts the next step once all actions of the current step are complete. After the last step it
-// finishes the deployment.
+// advanceDeployment starts the next step that has work once all actions of the current step are complete.
 func (m *Machine) advanceDeployment(id string) {
+	for m.finishStep(id) {
+		m.completeIdleActions(id)
+	}
+}
+
+// finishStep ends the current step of a deployment if all of its actions are complete. After the last step, it finishes the
+// deployment. It reports whether it has begun another step.
+func (m *Machine) finishStep(id string) bool {
 	d, ok := m.state.Deployment(id)
 	if !ok {
-		return
+		return false
 	}
 
 	// Comparing the counts is enough, because a step has at most one action per spec.
 	if len(m.deploys.completedActions[id]) < len(d.CurrentActions()) {
-		return
+		return false
 	}
 
 	endsRemovals := isRemoval(d.Steps[d.CurrentStep-1]) && !slices.ContainsFunc(d.Steps[d.CurrentStep:], isRemoval)
 	if endsRemovals && !m.releaseRemovedVolumes(d) {
 		m.markActionsDirty(d)
-		return
+		return false
 	}
 
 	m.publishDeployment("deployment_step_success", d, stepEventBody(d))
 	if d.CurrentStep < len(d.Steps) {
 		m.beginStep(d, d.CurrentStep+1)
-		return
+		return true
 	}
 
 	m.state.RemoveDeployment(id)
@@ -428,6 +448,7 @@ func (m *Machine) advanceDeployment(id string) {
 	for _, a := range d.AffectedSpecs() {
 		m.markDirty(a.Spec)
 	}
+	return false
 }
 
 // isRemoval reports whether a step stops removed specs. Such steps come first in a plan.

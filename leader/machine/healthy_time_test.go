@@ -9,7 +9,7 @@ import (
 	"stadion/offers"
 )
 
-const rollbackLabel = `"labels":{"STADION_ROLLBACK":"true"}`
+const rollbackLabel = `"labels":{"STADION_ROLLBACK":"failures=3"}`
 
 func (r *rig) wantKept(when string, id core.InstanceID, want bool) {
 	r.t.Helper()
@@ -122,7 +122,7 @@ func TestHealthyTimeNeedsConsecutiveSuccesses(t *testing.T) {
 }
 
 func TestEarlyCrashOfDaemonReachesOneAgent(t *testing.T) {
-	const labels = `,"labels":{"STADION_DAEMON":"true","STADION_ROLLBACK":"true"}`
+	const labels = `,"labels":{"STADION_DAEMON":"true","STADION_ROLLBACK":"failures=3"}`
 	c := newDaemonCluster(t, 3)
 	c.deploy(daemonApp(""))
 	c.run(10)
@@ -177,7 +177,7 @@ func TestReleaseStaysProtectedWhenItsSiblingChanges(t *testing.T) {
 			Put: []core.RunSpec{testApp(t, `{"id":"/api","cmd":"new"}`), testApp(t, `{"id":"/web","cmd":"bad"}`)}})
 		change := core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/api","cmd":"good"}`)}, Force: name == "forced change"}
 		if name == "rollback" {
-			change.Restores = true
+			change.Kind = core.ChangeRollback
 			change.Replaces = []string{r.deploymentOf("/api").ID}
 		}
 		r.change(change)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/leader/observed"
 )
 
 const (
@@ -41,7 +42,7 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, outcome deploymentOu
 		EndedBy:    outcome.by,
 		Successor:  outcome.successor,
 		Reason:     outcome.reason,
-		IsRollback: d.Rollout != nil && d.Rollout.IsRollback,
+		IsRollback: d.Kind == core.ChangeRevert,
 		Step:       d.CurrentStep,
 		Steps:      len(d.Steps),
 		Specs:      d.Specs,
@@ -85,7 +86,10 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 	}
 
 	if countsAsFailure(i) {
-		m.countConsecutiveFailures(ended, spec.BackoffPolicy())
+		previous := m.countConsecutiveFailures(ended, spec.BackoffPolicy())
+		isOnlyAgent := previous == nil || (previous.IsAgentSuspected && previous.AgentID == ended.AgentID)
+		isRecent := m.now < ended.FailingSince+observed.ProgressDeadlineMs
+		ended.IsAgentSuspected = isOnlyAgent && isRecent && m.mayBlameAgent(i, spec)
 	}
 	m.state.AddEndedInstance(ended)
 }
@@ -118,8 +122,8 @@ func countsAsFailure(i *core.Instance) bool {
 }
 
 // countConsecutiveFailures sets the number of consecutive failures of e's configuration. The count restarts at 1 after
-// a period without failures.
-func (m *Machine) countConsecutiveFailures(e *core.EndedInstance, backoff core.Backoff) {
+// a period without failures. It returns the preceding failure, or nil if e is the first.
+func (m *Machine) countConsecutiveFailures(e *core.EndedInstance, backoff core.Backoff) (previous *core.EndedInstance) {
 	e.Failures = 1
 	e.FailingSince = m.now
 
@@ -129,10 +133,13 @@ func (m *Machine) countConsecutiveFailures(e *core.EndedInstance, backoff core.B
 		}
 
 		isConsecutive := (m.now.Sub(last.EndedAt) - failureWindow).Seconds() <= backoff.MaxLaunchDelaySec
-		if isConsecutive {
-			e.Failures = last.Failures + 1
-			e.FailingSince = last.FailingSince
+		if !isConsecutive {
+			return nil
 		}
-		return
+
+		e.Failures = last.Failures + 1
+		e.FailingSince = last.FailingSince
+		return last
 	}
+	return nil
 }

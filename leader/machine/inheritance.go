@@ -193,7 +193,7 @@ func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*run
 		fillsFreePlace := hasRoom && m.state.Release(id) == nil && !isUserDeploying
 		isOrdinary := (isRelaunch || fillsFreePlace) && launch.matches(version)
 		if !isOrdinary {
-			version = core.StableOf(&m.state.View, spec)
+			version = core.PromotedVersion(&m.state.View, spec)
 		}
 		if !canInherit(i, version, launch) {
 			continue

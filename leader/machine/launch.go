@@ -128,7 +128,14 @@ func (m planner) ReservationOwner(o *offers.Offer, reservation string) (*core.In
 	return m.volumes.ownerOfOffered(o, reservation)
 }
 
-func (m planner) AddCall(engine core.Engine, call offers.Call) { m.batch.AddCall(engine, call) }
+func (m planner) AddCall(engine core.Engine, call offers.Call) {
+	if accept, isAccept := call.(offers.Accept); isAccept {
+		for n, op := range accept.Operations {
+			accept.Operations[n].IsUnpromoted = m.state.IsUnpromoted(op.Spec)
+		}
+	}
+	m.batch.AddCall(engine, call)
+}
 
 func (m planner) Revive(role string) {
 	for _, c := range m.connections {

@@ -125,7 +125,7 @@ func (m *Machine) supersedeMoves(ch core.Change, p preparedChange) map[core.Path
 	for _, id := range p.conflicts {
 		d, _ := m.state.Deployment(id)
 		isSuperseded := ch.Force || slices.Contains(ch.Replaces, id)
-		if !d.IsMove() || ch.Rollback || !isSuperseded {
+		if !d.IsMove() || ch.Kind == core.ChangeRevert || !isSuperseded {
 			continue
 		}
 

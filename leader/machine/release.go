@@ -10,9 +10,6 @@ import (
 	"stadion/leader/observed"
 )
 
-// progressDeadlineMs is the shortest time without progress after which a release with a rollback policy fails.
-const progressDeadlineMs = 300000
-
 // setRelease stores a new release of a spec, or ends the release if r is nil. The deadlines start again.
 func (m *Machine) setRelease(id core.PathID, r *core.Release) {
 	m.state.PutRelease(id, r)
@@ -20,10 +17,18 @@ func (m *Machine) setRelease(id core.PathID, r *core.Release) {
 	m.cancelCountdown(timerProgress, string(id))
 }
 
-// storeReleases stores the releases and stable versions that result from an update, before its definitions are stored.
-func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) {
+// storeReleases stores the releases and stable versions that result from an update, before its definitions are stored. It
+// returns the releases that the update replaces.
+func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) (before map[core.PathID]*core.Release) {
+	before = make(map[core.PathID]*core.Release)
 	actions := deployments.ActionsIn(u.Steps)
 	for _, c := range u.Changes {
+		s, exists := u.Target.Spec(c.ID)
+		if r := m.state.Release(c.ID); r != nil {
+			before[c.ID] = r
+			m.recordAbandonedCanary(c.ID, s)
+		}
+
 		if actions[c.ID] == "" {
 			m.state.PutRelease(c.ID, u.Releases[c.ID])
 		} else {
@@ -31,19 +36,24 @@ func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) {
 		}
 		m.markDirty(c.ID)
 
-		old, existed := m.state.Spec(c.ID)
-		if s, exists := u.Target.Spec(c.ID); existed && exists {
-			m.carryStable(old, s, ch.RejectsCurrent())
+		if old, existed := m.state.Spec(c.ID); existed && exists {
+			m.carryStable(old, s, ch.Kind.RejectsCurrent())
 		} else {
 			m.state.PutStable(c.ID, core.StableVersions{})
 		}
 	}
 
-	// A user's change of a spec dismisses its failed deployment. Scaling does so only with force.
-	isPlainScaling := ch.IsScaling && !ch.Force
+	m.dismissFailuresOf(ch)
+	return before
+}
+
+// dismissFailuresOf removes the failed deployments of the specs that a user changes. Scaling does so only with force.
+func (m *Machine) dismissFailuresOf(ch core.Change) {
+	isPlainScaling := ch.Kind == core.ChangeScaling && !ch.Force
 	if ch.By.IsAutomatic() || isPlainScaling {
 		return
 	}
+
 	for _, id := range slices.Concat(ch.Unchanged, ch.Remove, ch.Restart) {
 		m.state.RemoveFailedDeploymentOf(id)
 	}
@@ -65,7 +75,7 @@ func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 
 	r.WaitsFor = nil
 	r.State = core.ReleaseRolling
-	if spec, _ := m.state.Spec(id); core.UnpromotedCanary(spec) != nil {
+	if r.NeedsPromotion() {
 		r.State = core.ReleaseCanary
 	}
 	m.state.PutRelease(id, &r)
@@ -90,59 +100,81 @@ func (m *Machine) watchProgress(v *deployments.SpecView, decision deployments.De
 		m.cancelCountdown(timerProgress, string(id))
 	}
 
-	deadlineMs := max(progressDeadlineMs, m.cfg.LaunchTimeoutMs, 1000*int64(core.LongestGraceSeconds(v.Target)))
+	deadlineMs := max(observed.ProgressDeadlineMs, m.cfg.LaunchTimeoutMs, 1000*int64(core.LongestGraceSeconds(v.Target)))
 	m.startCountdown(timerProgress, string(id), deadlineMs+int64(v.HealthyTimeMs), m.appendEnginesOf(nil, id)...)
+}
 
-	// The command line fails a release whose instance is unhealthy after its grace period, so the retry must come first.
-	for _, i := range m.stuckOnOneAgent(id) {
-		graceEnd := i.ActiveSince + 1000*core.Timestamp(core.LongestGraceSeconds(v.Target))
-		if m.now < graceEnd {
-			m.timers.setIfEarlier(timerSpec, string(id), graceEnd)
-		} else if observed.HasFailedCheck(&m.state.View, i, m.now) {
-			m.retryElsewhere(i)
+// judgeCandidate fails a protected release whose new instances do not fit, or stay unhealthy after their grace period. A timeout
+// in the policy replaces both conditions.
+func (m *Machine) judgeCandidate(id core.PathID) {
+	view := &m.state.View
+	r := view.Release(id)
+	if !observed.IsProtected(view, id) || r.Policy.TimeoutSeconds > 0 || r.Is(core.ReleaseWaiting) {
+		return
+	}
+
+	candidate, _ := view.Spec(id)
+	misfit, misfitAt := observed.FindMisfit(view, &m.cfg.Offers, candidate, m.requestedCount(candidate, r), m.now)
+	unhealthy, unhealthyAt := observed.UnhealthyAfterGrace(view, candidate, m.now)
+	for _, at := range []core.Timestamp{misfitAt, unhealthyAt} {
+		if at != 0 {
+			m.timers.setIfEarlier(timerSpec, string(id), at)
 		}
 	}
+
+	switch {
+	case misfit != "":
+		m.failRelease(id, misfit)
+	case len(unhealthy) > 0:
+		m.retryOrFail(id, unhealthy, observed.ReasonUnhealthy)
+	}
+}
+
+// requestedCount returns the number of instances of a candidate that must fit. Later scaling is not the fault of the candidate.
+func (m *Machine) requestedCount(candidate core.RunSpec, r *core.Release) int {
+	if r.NeedsPromotion() {
+		return deployments.PlannedCanaries(candidate, r)
+	}
+
+	requested, _ := m.state.SpecAt(candidate.SpecID(), candidate.SpecVersionInfo().LastConfigChangeAt)
+	return min(candidate.InstanceCount(), cmp.Or(requested, candidate).InstanceCount())
 }
 
 // handleProgressDeadline fails a release that has stopped making progress, unless a single agent may be the cause.
 func (m *Machine) handleProgressDeadline(id core.PathID) {
-	suspects := m.stuckOnOneAgent(id)
-	if len(suspects) == 0 {
-		m.failRelease(id, "it stopped making progress")
-	}
-	for _, i := range suspects {
-		m.retryElsewhere(i)
-	}
-}
-
-// stuckOnOneAgent returns the launched instances of a candidate that have not become available and may be retried. It returns
-// none if the candidate is stuck or has failed on more than one agent.
-func (m *Machine) stuckOnOneAgent(id core.PathID) (suspects []*core.Instance) {
 	spec, _ := m.state.Spec(id)
-	r := m.state.Release(id)
-	agent := r.FailedOn
-	hasFailedOnSeveralAgents := agent == "" && r.Failures > 0
-	if hasFailedOnSeveralAgents {
-		return nil
-	}
 
+	var stuck []*core.Instance
 	for i := range m.state.InstancesOf(id) {
 		isCandidate := i.Goal == core.GoalRunning && i.IsLaunched() && spec.SpecVersionInfo().IsUpToDate(i.Version)
-		if !isCandidate || m.availabilityOf(i) != core.Unproven {
-			continue
-		}
-
-		agent = cmp.Or(agent, i.Agent.ID)
-		if agent != i.Agent.ID {
-			return nil
-		}
-
-		if i.KillReason != deployments.KilledForRetry && m.mayRetryElsewhere(i, spec) {
-			suspects = append(suspects, i)
+		if isCandidate && m.availabilityOf(i) == core.Unproven {
+			stuck = append(stuck, i)
 		}
 	}
+	m.retryOrFail(id, stuck, observed.ReasonNoProgress)
+}
 
-	return suspects
+// retryOrFail launches the stuck instances of a candidate again if one agent may be the cause. It fails the release if the
+// candidate is stuck or has failed on several agents, or if no instance can be retried.
+func (m *Machine) retryOrFail(id core.PathID, stuck []*core.Instance, reason string) {
+	spec, _ := m.state.Spec(id)
+	r := m.state.Release(id)
+
+	hasFailedOnSeveralAgents := r.FailedOn == "" && r.Failures > 0
+	isOnOtherAgent := func(i *core.Instance) bool { return i.Agent.ID != cmp.Or(r.FailedOn, stuck[0].Agent.ID) }
+	mayRetry := func(i *core.Instance) bool {
+		return i.KillReason != deployments.KilledForRetry && m.mayRetryElsewhere(i, spec)
+	}
+	if hasFailedOnSeveralAgents || slices.ContainsFunc(stuck, isOnOtherAgent) || !slices.ContainsFunc(stuck, mayRetry) {
+		m.failRelease(id, reason)
+		return
+	}
+
+	for _, i := range stuck {
+		if mayRetry(i) {
+			m.retryElsewhere(i)
+		}
+	}
 }
 
 // mayRetryElsewhere reports whether an instance is in its first launch, and its next launch could use another agent.
@@ -208,18 +240,22 @@ func (m *Machine) countFailure(i *core.Instance) {
 	}
 	m.state.PutRelease(i.Spec, &r)
 
-	isAgentSuspected := r.FailedOn != ""
-	if isAgentSuspected && m.mayRetryElsewhere(i, spec) {
-		m.cancelCountdown(timerProgress, string(i.Spec))
-		return
-	}
-	if isAgentSuspected && m.hasLaunchElsewhere(i, spec) {
+	if r.FailedOn != "" && m.mayBlameAgent(i, spec) {
+		if m.mayRetryElsewhere(i, spec) {
+			m.cancelCountdown(timerProgress, string(i.Spec))
+		}
 		return
 	}
 
 	if r.Failures >= r.Policy.Failures {
 		m.failRelease(i.Spec, format.Count(r.Failures, "new instance")+" failed")
 	}
+}
+
+// mayBlameAgent reports whether the failure of an instance may be the fault of its agent, given that its configuration has failed
+// on no other agent. That is the case until another agent has had its chance.
+func (m *Machine) mayBlameAgent(failed *core.Instance, spec core.RunSpec) bool {
+	return m.mayRetryElsewhere(failed, spec) || m.hasLaunchElsewhere(failed, spec)
 }
 
 // hasLaunchElsewhere reports whether the spec of a failed instance has a launch on another agent. Once the failed instance
@@ -249,14 +285,15 @@ func (m *Machine) recordRequestedKill(i *core.Instance) {
 	}
 }
 
-// failRelease withdraws the release of a spec and the releases that wait for it. A spec without a stable version keeps retrying.
+// failRelease withdraws the release of a spec and the releases that wait for it. No other function fails a release.
+// The reason completes the sentence "The release was rolled back, because". A spec without a stable version keeps retrying.
 func (m *Machine) failRelease(id core.PathID, reason string) {
 	d, isHeld := m.state.HolderOf(id)
 	if !isHeld || m.state.Stable(id).Stable == 0 {
 		return
 	}
 
-	ch := core.Change{Rollback: true, Force: true, By: core.Author{Client: core.ClientServer}}
+	ch := core.Change{Kind: core.ChangeRevert, Force: true, By: core.Author{Client: core.ClientServer}}
 	deployments.Withdraw(&m.state.View, id, &ch)
 	_, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, reason: reason})
 	m.logRollback(d, reason, err)

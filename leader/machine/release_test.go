@@ -39,7 +39,7 @@ func TestFailedReleaseRestoresTheCountAndStaysListed(t *testing.T) {
 	r.crash()
 	r.converge("a", "/web")
 	r.wantCommands("after the deadline", "/web", "map[old:10]")
-	r.change(core.Change{Put: []core.RunSpec{r.currentApp("/web").WithInstances(9)}, IsScaling: true})
+	r.change(core.Change{Put: []core.RunSpec{r.currentApp("/web").WithInstances(9)}, Kind: core.ChangeScaling})
 	r.converge("a", "/web")
 	if listed := r.m.state.ListedDeployments(); len(listed) != 1 || listed[0].ID != id {
 		t.Fatalf("listed deployments = %v, want only %s", listed, id)
@@ -108,7 +108,7 @@ func TestSecondRollbackDoesNotReturn(t *testing.T) {
 	r.put(`{"id":"/web","cmd":"bug"}`)
 	r.converge("a", "/web")
 	good, _ := explain.LastGoodVersion(&r.m.state.View, r.currentApp("/web"))
-	r.change(core.Change{Put: []core.RunSpec{good}, Restores: true})
+	r.change(core.Change{Put: []core.RunSpec{good}, Kind: core.ChangeRollback})
 	r.wantDefinition("/web", "old x1")
 	if next, exists := explain.LastGoodVersion(&r.m.state.View, r.currentApp("/web")); exists {
 		t.Errorf("a second rollback restores %+v, want nothing", next)

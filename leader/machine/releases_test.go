@@ -38,7 +38,7 @@ func TestVersionNumbersCountConfigurations(t *testing.T) {
 	r.force(`{"id":"/web","cmd":"two","instances":3}`)
 	r.change(core.Change{Restart: []core.PathID{"/web"}, Force: true})
 	r.crash()
-	r.change(core.Change{Put: []core.RunSpec{first}, Restores: true, Force: true})
+	r.change(core.Change{Put: []core.RunSpec{first}, Kind: core.ChangeRollback, Force: true})
 	if got := r.currentApp("/web").SpecVersionInfo().RestoredFrom; got != 1 {
 		t.Errorf("RestoredFrom after a rollback = %d, want 1", got)
 	}
@@ -97,9 +97,9 @@ func TestRestoredVersionIgnoresRolloutLabels(t *testing.T) {
 	good := r.currentApp("/web")
 	r.change(core.Change{Remove: []core.PathID{"/web"}})
 	bad, _ := r.force(`{"id":"/web","cmd":"bad","instances":3}`)
-	r.change(core.Change{Put: []core.RunSpec{good}, Restores: true, Replaces: []string{bad.Deployment}})
-	if c := core.UnpromotedCanary(r.currentApp("/web")); c != nil {
-		t.Errorf("canary of the rollback = %+v, want none", c)
+	r.change(core.Change{Put: []core.RunSpec{good}, Kind: core.ChangeRollback, Replaces: []string{bad.Deployment}})
+	if c := r.m.state.Release("/web"); c != nil {
+		t.Errorf("release of the rollback = %+v, want none", c)
 	}
 	if r.wait(time.Minute); *r.currentApp("/web").Cmd != "good" {
 		t.Errorf("cmd after the deadline = %q, want good", *r.currentApp("/web").Cmd)

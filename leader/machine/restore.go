@@ -24,7 +24,7 @@ func (Restore) command() {}
 // Change returns the change that gives the current tree the backup's groups, stable definitions and instance counts.
 // Existing specs and groups stay on their engines, because a move is a separate operation.
 func (r Restore) Change(current *state.View) core.Change {
-	ch := core.Change{Force: true, Restores: true, IsFromBackup: true, By: r.By, Engines: map[core.PathID]string{}}
+	ch := core.Change{Kind: core.ChangeRestore, Force: true, By: r.By, Engines: map[core.PathID]string{}}
 
 	for spec := range r.Backup.SpecsBelow(core.Root) {
 		id := spec.SpecID()

@@ -190,8 +190,8 @@ func (b *budgetKeeper) admitTreeChange(ch core.Change, u *deployments.Update, pl
 	d.growth += d.written
 
 	// The changes with which a user recovers from a problem must still be possible when the budget is full.
-	undoesChange := ch.Rollback || len(ch.Replaces) > 0
-	isOperatorOverride := (ch.Force || ch.Restores) && scope == core.WholeTree
+	undoesChange := ch.Kind == core.ChangeRevert || len(ch.Replaces) > 0
+	isOperatorOverride := (ch.Force || ch.Kind.IsReturnByUser()) && scope == core.WholeTree
 	if scalesDown || undoesChange || isOperatorOverride {
 		d.percent = recoveryPercent
 	}

@@ -49,7 +49,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	// Nothing can fail from here on. Store the new definitions.
 	remaining := m.supersedeDeployments(ch, admitted.preparedChange, reverts, d.ID)
 	isCreation := createsOnly(ch, update)
-	m.storeReleases(ch, update)
+	releasesBefore := m.storeReleases(ch, update)
 	m.storeTree(update, ch.NoPlan)
 	m.budget.watchUsage(admitted.payer.scope)
 	m.recordAutoscaledSpecs(d)
@@ -67,14 +67,17 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	}
 
 	for _, c := range update.Changes {
-		before, _ := m.state.SpecAt(c.ID, c.From)
-		m.publishWeightChange(c.ID, before)
+		m.publishWeightChange(c.ID, releasesBefore[c.ID])
 		m.applyChangeToUnknownTasks(c, ch.By)
 	}
 
 	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: update.Version})
 	m.publishOrigin(origin, ch, update, isCreation)
 
+	for _, started := range slices.Concat([]*core.Deployment{d}, result.Parts, remaining) {
+		m.completeIdleActions(started.ID)
+		m.advanceDeployment(started.ID)
+	}
 	return result, nil
 }
 
@@ -109,7 +112,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 	if err := m.budget.admitTreeChange(ch, update, d, payer.scope); err != nil {
 		return admittedChange{}, err
 	}
-	if !ch.Rollback {
+	if ch.Kind != core.ChangeRevert {
 		if err := m.checkDaemonLimit(update, ch.Owner); err != nil {
 			return admittedChange{}, err
 		}
@@ -122,6 +125,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 func (m *Machine) newDeployment(ch core.Change, u *deployments.Update, reverts rollback, p payer) *core.Deployment {
 	d := &core.Deployment{
 		ID:             m.newUUID(),
+		Kind:           ch.Kind,
 		Version:        u.Version,
 		Steps:          u.Steps,
 		Specs:          u.Changes,
@@ -132,9 +136,6 @@ func (m *Machine) newDeployment(ch core.Change, u *deployments.Update, reverts r
 		Move:           ch.Move,
 		DestroyRequest: ch.DestroyRequest,
 		Slot:           m.budget.inheritedSlot(ch, reverts),
-	}
-	if ch.Rollback || ch.Restores {
-		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores}
 	}
 	if p.account != ch.By.User {
 		d.ChargedTo = p.account
@@ -172,7 +173,7 @@ func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, c
 	var replaced, blocking []string
 	for _, id := range conflicts {
 		other, _ := m.state.Deployment(id)
-		isOverridden := ch.Force || ch.Rollback || slices.Contains(ch.Replaces, id)
+		isOverridden := ch.Force || ch.Kind == core.ChangeRevert || slices.Contains(ch.Replaces, id)
 		if isOverridden || other.YieldsTo(ch.By) {
 			replaced = append(replaced, id)
 		} else {
@@ -180,8 +181,8 @@ func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, c
 		}
 	}
 
-	isForcedByOperator := (ch.Force || ch.Restores) && !ch.IsRestricted
-	isRepair := ch.Rollback || len(ch.Replaces) > 0 || isForcedByOperator
+	isForcedByOperator := (ch.Force || ch.Kind.IsReturnByUser()) && !ch.IsRestricted
+	isRepair := ch.Kind == core.ChangeRevert || len(ch.Replaces) > 0 || isForcedByOperator
 	if !isRepair && !ch.NoPlan {
 		if err := m.checkDeploymentLimit(p, replaced); err != nil {
 			return err
@@ -252,7 +253,7 @@ func (m *Machine) conflictsOf(ch core.Change, steps []core.Step, ignored map[cor
 		steps[n].Actions = slices.DeleteFunc(slices.Clone(steps[n].Actions), func(a core.Action) bool { return ignored[a.Spec] })
 	}
 
-	conflicts := deployments.Conflicts(steps, m.state.HolderOf)
+	conflicts := deployments.Conflicts(steps, m.state.DeploymentAgainstAutoscaler)
 	if !ch.By.IsAutoscaler() {
 		conflicts = append(conflicts, deployments.Conflicts(steps, m.state.DeploymentOf)...)
 		slices.Sort(conflicts)

@@ -68,18 +68,19 @@ func releaseVerdict(cluster *state.View, i *core.Instance) (v Verdict) {
 		return v
 	}
 
-	canary := core.UnpromotedCanary(current)
+	release := cluster.Release(i.Spec)
+	weight := release.CanaryWeight()
 	if current.SpecVersionInfo().IsUpToDate(i.Version) {
-		v.IsCanary = canary != nil
+		v.IsCanary = release.NeedsPromotion()
 		v.IsUnpromoted = v.IsCanary
-	} else if own, _ := cluster.SpecAt(i.Spec, i.Version); core.UnpromotedCanary(own) != nil {
+	} else if own, _ := cluster.SpecAt(i.Spec, i.Version); cluster.IsUnpromoted(own) {
 		v.IsUnpromoted = true
-		if canary == nil {
-			canary = lastWithdrawnCanary(cluster, current)
+		if !release.NeedsPromotion() {
+			weight = lastAbandonedWeight(cluster, current)
 		}
 	}
 
-	v.IsWithheld = v.IsUnpromoted && canary.Weight != nil && *canary.Weight == 0
+	v.IsWithheld = v.IsUnpromoted && weight != nil && *weight == 0
 	return v
 }
 
@@ -125,7 +126,7 @@ func ReadinessResults(cluster *state.View, id core.PathID) (results []state.Read
 	if !isDeploying || !exists {
 		return nil
 	}
-	if !current.HasReadinessChecks() && !core.StableOf(cluster, current).HasReadinessChecks() {
+	if !current.HasReadinessChecks() && !core.PromotedVersion(cluster, current).HasReadinessChecks() {
 		return nil
 	}
 
@@ -142,7 +143,7 @@ func ReadinessResults(cluster *state.View, id core.PathID) (results []state.Read
 		}
 
 		isOfAction := a.CountsTowardTarget(target, i) || i.Version == current.SpecVersion() || i.Version == a.Version
-		isStableReplacement := core.UnpromotedCanary(current) != nil && i.Tasks[0].StagedAt >= d.StartedAt
+		isStableReplacement := cluster.Release(id).NeedsPromotion() && i.Tasks[0].StagedAt >= d.StartedAt
 		if !isOfAction && !isStableReplacement {
 			continue
 		}

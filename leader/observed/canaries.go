@@ -1,6 +1,8 @@
 package observed
 
 import (
+	"slices"
+
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/deployments"
@@ -15,56 +17,45 @@ func CanaryWeights(cluster *state.View, d *core.Deployment) (weights map[core.Pa
 				continue
 			}
 
-			spec, _ := cluster.Spec(a.Spec)
-			c := core.UnpromotedCanary(spec)
-			if c == nil || c.Weight == nil {
+			weight := cluster.Release(a.Spec).CanaryWeight()
+			if weight == nil {
 				continue
 			}
 
 			if weights == nil {
 				weights = make(map[core.PathID]int)
 			}
-			weights[a.Spec] = *c.Weight
+			weights[a.Spec] = *weight
 		}
 	}
 	return weights
 }
 
-// StableVersion returns the released version that runs beside the canaries of spec. It returns spec itself if that is
-// released, and false if the stable version is no longer stored.
-func StableVersion(cluster *state.View, spec core.RunSpec) (core.RunSpec, bool) {
-	if c := core.UnpromotedCanary(spec); c != nil {
-		return cluster.SpecAt(spec.SpecID(), c.Stable)
-	}
-	return spec, true
-}
-
-// lastWithdrawnCanary returns the canary state of the newest unpromoted version whose configuration differs from that of
-// spec, or nil if there is none.
-func lastWithdrawnCanary(cluster *state.View, spec core.RunSpec) (last *core.Canary) {
-	info := spec.SpecVersionInfo()
-	for _, version := range cluster.SpecVersions(spec.SpecID()) {
-		if c := core.UnpromotedCanary(version); c != nil && !info.IsUpToDate(version.SpecVersion()) {
-			last = c
+// lastAbandonedWeight returns the canary weight of the newest abandoned candidate whose configuration differs from that of
+// spec. It returns nil if there is no such candidate, or if it had no weight.
+func lastAbandonedWeight(cluster *state.View, spec core.RunSpec) *int {
+	for _, c := range slices.Backward(cluster.EndedCanaries(spec.SpecID())) {
+		if c.PromotedAt == 0 && !spec.SpecVersionInfo().IsUpToDate(c.ConfigVersion) {
+			return c.Weight
 		}
 	}
-	return last
+	return nil
 }
 
 // addWithdrawnWeight sets v.WithdrawnWeight if the last release before the target of v had a weight and was not promoted.
 func addWithdrawnWeight(cluster *state.View, v *deployments.SpecView) {
 	info := v.Target.SpecVersionInfo()
-	last := lastWithdrawnCanary(cluster, v.Target)
-	if last == nil || last.Weight == nil {
+	weight := lastAbandonedWeight(cluster, v.Target)
+	if weight == nil {
 		return
 	}
 
 	specOf := cachedSpecOf(cluster)
 	v.WithdrawnWeight = func(i *core.Instance) *int {
 		spec, _ := specOf(i)
-		if core.UnpromotedCanary(spec) == nil || info.IsUpToDate(i.Version) {
+		if !cluster.IsUnpromoted(spec) || info.IsUpToDate(i.Version) {
 			return nil
 		}
-		return last.Weight
+		return weight
 	}
 }

@@ -14,7 +14,8 @@ func Candidates(cluster *state.View, d *core.Deployment, app core.PathID) (candi
 		if app != "" && a.Spec != app {
 			continue
 		}
-		if spec, _ := cluster.Spec(a.Spec); cluster.Release(a.Spec).Is(core.ReleaseCanary) {
+		if r := cluster.Release(a.Spec); r.Is(core.ReleaseCanary) && r.NeedsPromotion() {
+			spec, _ := cluster.Spec(a.Spec)
 			candidates = append(candidates, spec)
 		}
 	}
@@ -24,10 +25,7 @@ func Candidates(cluster *state.View, d *core.Deployment, app core.PathID) (candi
 // HeldByCanaries returns the specs in the later steps of a deployment that need no promotion of their own, and that are
 // deployed once all candidates of the current step have been promoted. They are in the order of the steps.
 func HeldByCanaries(cluster *state.View, d *core.Deployment) (held []core.PathID) {
-	isCandidate := func(a core.Action) bool {
-		spec, _ := cluster.Spec(a.Spec)
-		return core.UnpromotedCanary(spec) != nil
-	}
+	isCandidate := func(a core.Action) bool { return cluster.Release(a.Spec).NeedsPromotion() }
 	if !slices.ContainsFunc(d.CurrentActions(), isCandidate) {
 		return nil
 	}

@@ -53,7 +53,7 @@ func WithdrawalsOfStop(cluster *state.View, d *core.Deployment) core.Change {
 	ids = append(ids, deployments.WaitingFor(cluster, ids)...)
 	slices.Sort(ids)
 
-	ch := core.Change{Rollback: true, Force: true}
+	ch := core.Change{Kind: core.ChangeRevert, Force: true}
 	for _, id := range slices.Compact(ids) {
 		if r := cluster.Release(id); r != nil && r.State != core.ReleaseRolling {
 			deployments.Withdraw(cluster, id, &ch)
@@ -87,14 +87,14 @@ func addRelease(cluster *state.View, v *deployments.SpecView) {
 	// relaunched.
 	v.Canary.IsReleased = func(i *core.Instance) bool {
 		spec, _ := v.SpecOf(i)
-		if core.UnpromotedCanary(spec) != nil {
+		if cluster.IsUnpromoted(spec) {
 			return false
 		}
 		return v.IsStable(i) || AvailabilityOf(cluster, i) == core.Available
 	}
 
-	if c := core.UnpromotedCanary(v.Target); c != nil {
-		v.Canary.Canary = *c
+	if v.Release.NeedsPromotion() {
+		v.Canary.Canary = *v.Release.Canary
 	}
 	if v.Release.Is(core.ReleaseWaiting) {
 		v.Canary.Count = 0

@@ -82,5 +82,5 @@ func FallbackVersion(st *state.View, spec core.RunSpec) core.RunSpec {
 			return stable
 		}
 	}
-	return core.StableOf(st, spec)
+	return core.PromotedVersion(st, spec)
 }

@@ -50,14 +50,14 @@ func (j *checker) checkAdmission(l *server, id core.PathID, victims []*core.Inst
 	now := l.m.State()
 	isRegular := func(i *core.Instance) bool {
 		own, _ := now.SpecOf(i)
-		return core.UnpromotedCanary(own) == nil
+		return !now.IsUnpromoted(own)
 	}
 	if !slices.ContainsFunc(victims, isRegular) {
 		return
 	}
 
 	target, exists := now.Spec(id)
-	if !exists || target.IsResident() || core.UnpromotedCanary(target) != nil {
+	if !exists || target.IsResident() || now.Release(id).NeedsPromotion() {
 		return
 	}
 	if !j.w.opt.Kubernetes || l.offersConfig.EngineOf(target) != j.w.masters[1].engine {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/machine"
 	"stadion/offers"
@@ -24,8 +25,8 @@ type client struct {
 	last    map[core.PathID]uint64 // latest request that touches a spec
 	// known holds what the client read after that request was answered. It has no entry while the outcome is unknown.
 	known map[core.PathID]expectedSpec
-	// withdrawn holds the baselines to which waiting releases may have returned, because a later request changed a dependency.
-	withdrawn     map[core.PathID]expectedSpec
+	// withdrawn holds the baselines to which waiting releases may have returned, by the request that changed a dependency.
+	withdrawn     map[core.PathID]map[uint64]expectedSpec
 	killRequested map[core.InstanceID]bool
 	commands      int           // number of commands that newCommand has returned
 	repeats       []core.PathID // specs whose definition is sent again at the end, as a deploy script would
@@ -40,7 +41,7 @@ type expectedSpec struct {
 
 func newClient(w *World) *client {
 	return &client{w: w, last: map[core.PathID]uint64{}, known: map[core.PathID]expectedSpec{},
-		withdrawn: map[core.PathID]expectedSpec{}, killRequested: map[core.InstanceID]bool{}}
+		withdrawn: map[core.PathID]map[uint64]expectedSpec{}, killRequested: map[core.InstanceID]bool{}}
 }
 
 func groupID(n int) core.PathID  { return core.PathID(fmt.Sprintf("/g%d", n)) }
@@ -471,13 +472,14 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 		delete(c.known, p)
 		delete(c.withdrawn, p)
 	}
-	var withdraw func()
+	var withdraw, forgetDependents func()
 	l.waiting[id] = func(r machine.Reply) {
 		w.tracef("answer %d %v", id, r.Err)
 		if r.Err != nil {
 			w.checker.checkRejection(r.Err)
 			want = nil
 			withdraw()
+			forgetDependents()
 		}
 		w.checker.checkShares(l, cmd, touched, r)
 		if isKind(r.Err, core.LimitReached) { // the request must be repeated
@@ -493,7 +495,7 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 			}
 			asked, ok := want[p]
 			// While the stable version is autoscaled, the count of a candidate without a policy is only recorded.
-			if s, exists := l.snap.Spec(p); exists && !core.IsAutoscaled(s) && core.IsAutoscaled(core.StableOf(l.snap, s)) &&
+			if s, exists := l.snap.Spec(p); exists && !core.IsAutoscaled(s) && core.IsAutoscaled(core.PromotedVersion(l.snap, s)) &&
 				s.SpecVersionInfo().ReleasedInstances == asked.instances {
 				asked.instances = read.instances
 			}
@@ -507,22 +509,66 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 	authorized := c.authorize(cmd, touched)
 	l.run(func() {
 		withdraw = w.checker.recordRequest(l, cmd)
-		c.recordDependents(l, touched)
+		forgetDependents = c.recordDependents(l, id, touched)
 		l.step(machine.Request{ID: id, Command: authorized})
 	})
 }
 
-// recordDependents records the baselines of the releases that wait for the specs of a request.
-func (c *client) recordDependents(l *server, touched []core.PathID) {
+// recordDependents records the baselines of the waiting releases that depend on the specs of a request. It returns a function that
+// forgets them, which must be called if the server rejects the request.
+func (c *client) recordDependents(l *server, request uint64, touched []core.PathID) (forget func()) {
 	st := l.m.State()
-	for _, id := range deployments.WaitingFor(&st.View, touched) {
-		r := st.Release(id)
+	var dependents []core.PathID
+	for id, r := range st.Releases() {
+		if !r.Is(core.ReleaseWaiting) || !dependsOnAny(&st.View, id, touched, map[core.PathID]bool{}) {
+			continue
+		}
+
 		baseline := readSpec(st.SpecAt(id, r.Fallback))
 		if baseline.exists {
 			baseline.instances = r.Count
 		}
-		c.withdrawn[id] = baseline
+		if c.withdrawn[id] == nil {
+			c.withdrawn[id] = map[uint64]expectedSpec{}
+		}
+		c.withdrawn[id][request] = baseline
+		dependents = append(dependents, id)
 	}
+
+	return func() {
+		for _, id := range dependents {
+			delete(c.withdrawn[id], request)
+		}
+	}
+}
+
+// dependsOnAny reports whether an app depends on one of the targets, directly or through other apps. It reads only the
+// definitions. It includes the earlier ones, because a release keeps waiting for the dependencies of the candidates before it.
+func dependsOnAny(v *state.View, id core.PathID, targets []core.PathID, isVisited map[core.PathID]bool) bool {
+	if isVisited[id] {
+		return false
+	}
+	isVisited[id] = true
+
+	var dependencies []core.PathID
+	for _, version := range v.SpecVersions(id) {
+		dependencies = append(dependencies, version.DependsOn()...)
+		if target, isBound := core.TargetOf(version); isBound {
+			dependencies = append(dependencies, target)
+		}
+	}
+	for parent := id.Parent(); parent != core.Root; parent = parent.Parent() {
+		group, _ := v.Group(parent)
+		dependencies = append(dependencies, group.Dependencies...)
+	}
+
+	for other := range v.SpecsBelow(core.Root) {
+		isDependency := slices.ContainsFunc(dependencies, other.SpecID().IsWithin)
+		if isDependency && (slices.Contains(targets, other.SpecID()) || dependsOnAny(v, other.SpecID(), targets, isVisited)) {
+			return true
+		}
+	}
+	return false
 }
 
 func readSpec(s core.RunSpec, ok bool) expectedSpec {
@@ -538,8 +584,8 @@ func readSpec(s core.RunSpec, ok bool) expectedSpec {
 func describe(cmd machine.Command) string {
 	switch c := cmd.(type) {
 	case machine.UpdateTree:
-		out := fmt.Sprintf("%s force %v canaries %d restores %v unchanged %v engines %v", c.Change.By.User, c.Change.Force,
-			c.Change.Canaries, c.Change.Restores, c.Change.Unchanged, c.Change.Engines)
+		out := fmt.Sprintf("%s force %v canaries %d kind %q unchanged %v engines %v", c.Change.By.User, c.Change.Force,
+			c.Change.Canaries, c.Change.Kind, c.Change.Unchanged, c.Change.Engines)
 		for _, s := range c.Change.Put {
 			out += fmt.Sprintf(" put %s %d×%s %v %v", s.SpecID(), s.InstanceCount(), commandOf(s), s.UpgradePolicy(), s.SpecLabels())
 		}

@@ -347,7 +347,7 @@ func restartTarget(v *state.View, id core.PathID) core.RunSpec {
 		info.RestartedAt = spec.SpecVersion()
 		return stable.WithInstances(r.Count).WithVersion(r.Fallback, info)
 	}
-	if isRestarting(v, id) || core.UnpromotedCanary(spec) != nil {
+	if isRestarting(v, id) || v.Release(id).NeedsPromotion() {
 		return spec
 	}
 	return nil
@@ -408,15 +408,12 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		return
 	}
 	fresh := func(i *core.Instance) bool { return runsConfig(&now.View, i, s) }
-	hasWeight := func(version core.RunSpec) bool {
-		c := core.UnpromotedCanary(version)
-		return c != nil && c.Weight != nil
-	}
-	if slices.ContainsFunc(now.SpecVersions(id), hasWeight) {
+	hadWeight := func(c *core.EndedCanary) bool { return c.PromotedAt == 0 && c.Weight != nil }
+	if now.Release(id).CanaryWeight() != nil || slices.ContainsFunc(now.EndedCanaries(id), hadWeight) {
 		// The canaries of an earlier candidate must stop at once, because they would get more traffic than the weight.
 		victims = slices.DeleteFunc(victims, func(i *core.Instance) bool {
 			own, _ := now.SpecOf(i)
-			return !fresh(i) && core.UnpromotedCanary(own) != nil
+			return !fresh(i) && now.IsUnpromoted(own)
 		})
 		if len(victims) == 0 {
 			return
@@ -438,8 +435,8 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 	}
 	d, _ := now.DeploymentOf(id)
 	wanted := s.InstanceCount()
-	if core.UnpromotedCanary(s) != nil {
-		wanted = deployments.PlannedCanaries(s)
+	if now.IsUnpromoted(s) {
+		wanted = deployments.PlannedCanaries(s, now.Release(id))
 	}
 	for _, i := range victims {
 		if fresh(i) && left < wanted && !isLeaving(&now.View, i) && (d == nil || !slices.Contains(d.KillRequested, i.ID)) {
@@ -447,7 +444,7 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		}
 	}
 	if left >= wanted && !slices.ContainsFunc(victims, func(i *core.Instance) bool { return !fresh(i) }) {
-		if core.UnpromotedCanary(s) != nil { // surplus canaries must stop even if the stable version is unhealthy
+		if now.IsUnpromoted(s) { // surplus canaries must stop even if the stable version is unhealthy
 			return
 		}
 		if d != nil && !slices.ContainsFunc(victims, func(i *core.Instance) bool {
@@ -459,7 +456,7 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 	least := int(math.Ceil(float64(s.InstanceCount()) * float64(s.UpgradePolicy().MinimumHealthCapacity)))
 	if s.IsResident() {
 		least--
-	} else if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) && core.UnpromotedCanary(s) == nil { // K-39
+	} else if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) && !now.IsUnpromoted(s) { // K-39
 		least = s.InstanceCount()
 	}
 	if good < least {
@@ -541,17 +538,17 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 // whole capacity to itself. The canaries of an earlier candidate and those on drained agents do not count while they
 // are being replaced.
 func extraBesideCanaries(l *server, spec core.RunSpec) (extra int) {
-	c := core.UnpromotedCanary(spec)
-	if c == nil {
+	release := l.m.State().Release(spec.SpecID())
+	if !l.m.State().IsUnpromoted(spec) {
 		return 0
 	}
-	if l.m.State().Release(spec.SpecID()).RestartedAt != 0 || l.isDraining(spec.SpecID()) {
-		extra = max(1, deployments.PlannedCanaries(spec))
+	if release.RestartedAt != 0 || l.isDraining(spec.SpecID()) {
+		extra = max(1, deployments.PlannedCanaries(spec, release))
 	}
 	now := l.m.State()
 	for i := range now.InstancesOf(spec.SpecID()) {
 		own, _ := now.SpecOf(i)
-		if core.UnpromotedCanary(own) != nil && (!spec.SpecVersionInfo().IsUpToDate(i.Version) || isLeaving(&now.View, i)) {
+		if now.IsUnpromoted(own) && (!spec.SpecVersionInfo().IsUpToDate(i.Version) || isLeaving(&now.View, i)) {
 			extra++
 		}
 	}

@@ -265,7 +265,7 @@ func (c *client) rollBack(l *server) {
 	if commandOf(old) == commandOf(current) {
 		return
 	}
-	ch := core.Change{Put: []core.RunSpec{old}, Restores: true, GroupID: core.Root}
+	ch := core.Change{Put: []core.RunSpec{old}, Kind: core.ChangeRollback, GroupID: core.Root}
 	if d, isLocked := l.snap.DeploymentOf(id); isLocked {
 		ch.Replaces = []string{d.ID}
 	}

@@ -76,8 +76,8 @@ func (j *checker) checkFinalState() {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(w.client.known)) {
-		baseline, mayBeWithdrawn := w.client.withdrawn[id]
-		if read, want := readSpec(st.Spec(id)), w.client.known[id]; read != want && (!mayBeWithdrawn || read != baseline) {
+		baselines := slices.Collect(maps.Values(w.client.withdrawn[id]))
+		if read, want := readSpec(st.Spec(id)), w.client.known[id]; read != want && !slices.Contains(baselines, read) {
 			w.fail("R1: %s is %+v, want the acknowledged %+v", id, read, want)
 		}
 	}

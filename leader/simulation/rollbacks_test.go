@@ -2,11 +2,11 @@ package simulation
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/deployments"
 )
 
 const (
@@ -65,7 +65,10 @@ func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment)
 	var watchedMs int64
 	isDue := false
 	for id, r := range l.history.prev.Releases() { // The release that timed out may be a dependency in another deployment.
-		if _, isAffected := d.ChangeOf(id); isAffected || deployments.WaitingFor(l.history.prev, []core.PathID{id}) != nil {
+		waitsForIt := func(c core.SpecChange) bool {
+			return dependsOnAny(&l.history.prev.View, c.ID, []core.PathID{id}, map[core.PathID]bool{})
+		}
+		if _, isAffected := d.ChangeOf(id); isAffected || slices.ContainsFunc(d.Specs, waitsForIt) {
 			watchedMs = l.history.watchedMs[releaseKey(&l.history.prev.View, id)]
 			isDue = isDue || r.Policy.TimeoutSeconds > 0 && hasElapsed(watchedMs, int64(r.Policy.TimeoutSeconds)*1000)
 		}

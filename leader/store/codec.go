@@ -44,8 +44,6 @@ type configRow struct {
 	Number       int `json:"versionNumber,omitempty"`
 	RestoredFrom int `json:"restoredFrom,omitempty"`
 
-	Canary *core.Canary `json:"canary,omitempty"`
-
 	Engine string `json:"storedEngine,omitempty"`
 
 	ReleasedInstances int            `json:"releasedInstances,omitempty"`
@@ -61,7 +59,6 @@ func configOf(s core.RunSpec) configRow {
 		Owner:             v.Owner,
 		Number:            v.Number,
 		RestoredFrom:      v.RestoredFrom,
-		Canary:            v.Canary,
 		Engine:            v.Engine,
 		ReleasedInstances: v.ReleasedInstances,
 		ManuallyScaledAt:  v.ManuallyScaledAt,
@@ -76,7 +73,6 @@ func (c configRow) mergeInto(v core.VersionInfo) core.VersionInfo {
 	v.Owner = c.Owner
 	v.Number = c.Number
 	v.RestoredFrom = c.RestoredFrom
-	v.Canary = c.Canary
 	v.Engine = c.Engine
 	v.ReleasedInstances = c.ReleasedInstances
 	v.ManuallyScaledAt = c.ManuallyScaledAt

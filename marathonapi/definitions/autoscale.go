@@ -110,7 +110,7 @@ func KeepAutoscaledCounts(tree core.Tree, ch core.Change, hasCounts bool) core.C
 			count = spec.SpecVersionInfo().ReleasedInstances
 		}
 
-		wasAutoscaled := exists && core.IsAutoscaled(core.StableOf(tree, old))
+		wasAutoscaled := exists && core.IsAutoscaled(core.PromotedVersion(tree, old))
 		if !wasAutoscaled {
 			ch.SetReleasedCount(spec, count)
 			continue
@@ -157,6 +157,6 @@ func involvesAutoscaling(tree core.Tree, ch core.Change) bool {
 			return true
 		}
 		old, exists := tree.Spec(spec.SpecID())
-		return exists && core.IsAutoscaled(core.StableOf(tree, old))
+		return exists && core.IsAutoscaled(core.PromotedVersion(tree, old))
 	})
 }

@@ -142,3 +142,5 @@ func (t *memTree) FreeServicePort(from int) int {
 	}
 	return from
 }
+
+func (t *memTree) Release(core.PathID) *core.Release { return nil }

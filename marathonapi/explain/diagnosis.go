@@ -295,7 +295,7 @@ func (s *situation) diagnosePromotion() core.Diagnosis {
 		Advice:   append([]core.Advice{{Label: "Promote", Verb: core.AdvicePromote, Target: string(s.Spec)}}, s.rollbackAdvice()...),
 	}
 
-	if deployments.PlannedCanaries(s.spec) == 0 {
+	if deployments.PlannedCanaries(s.spec, s.view.Release(s.Spec)) == 0 {
 		a.Sentence = "The new version needs a promotion, but the instance count and maximumOverCapacity leave no room for a canary."
 	}
 	if held := observed.HeldByCanaries(s.view, s.deployment); len(held) > 0 {
@@ -306,25 +306,25 @@ func (s *situation) diagnosePromotion() core.Diagnosis {
 
 // describeCanaryWeight returns a sentence about the traffic of the spec's canaries, or "" if they have no weight.
 func (s *situation) describeCanaryWeight() string {
-	c := core.UnpromotedCanary(s.spec)
-	if c == nil || c.Weight == nil {
+	weight := s.view.Release(s.Spec).CanaryWeight()
+	if weight == nil {
 		return ""
 	}
-	return fmt.Sprintf(" The canary weight is %d%%.", *c.Weight)
+	return fmt.Sprintf(" The canary weight is %d%%.", *weight)
 }
 
 // rollbackAdvice returns advice to roll back to the last good version, or nil if there is none. If the deployment
 // includes other specs, the advice also offers to roll back the whole deployment.
 func (s *situation) rollbackAdvice() []core.Advice {
 	good, ok := LastGoodVersion(s.view, s.spec)
-	isReturningToStable := s.deployment != nil && s.deployment.IsRecovery() && s.view.Stable(s.Spec).Covers(s.spec)
+	isReturningToStable := s.deployment != nil && s.deployment.Kind.GoesBack() && s.view.Stable(s.Spec).Covers(s.spec)
 	if !ok || isReturningToStable || good.SpecVersion() == s.spec.SpecVersion() {
 		return nil
 	}
 
 	label := "Roll back to " + format.Version(good)
 	advice := []core.Advice{s.newAdvice(label, core.AdviceRollback, s.versionArgument(good))}
-	if s.hasSharedDeployment() && !s.deployment.IsRecovery() {
+	if s.hasSharedDeployment() && !s.deployment.Kind.GoesBack() {
 		advice = append(advice, core.Advice{
 			Label:  "Roll back the whole deployment",
 			Verb:   core.AdviceRevert,

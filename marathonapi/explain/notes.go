@@ -111,7 +111,7 @@ func (s *situation) describeHeldDrain() string {
 			return text + "safe mode is active"
 		case obstacle != "":
 			return text + "replacements cannot launch: " + obstacle
-		case s.deployment != nil && core.UnpromotedCanary(s.spec) == nil && !s.view.Release(s.Spec).Is(core.ReleaseWaiting):
+		case s.deployment != nil && !s.view.Release(s.Spec).NeedsPromotion() && !s.view.Release(s.Spec).Is(core.ReleaseWaiting):
 			return text + "a deployment must finish first"
 		}
 		break

@@ -297,7 +297,7 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusWaiting, tally
 	case tally.Waiting > 0, isDeploying && isUpgradeBlocked(v, cfg, d, spec, now):
 		return core.StatusBlocked, tally
-	case isDeploying && core.UnpromotedCanary(spec) != nil && isReadyToPromote(v, d, id, now):
+	case isDeploying && v.Release(id).NeedsPromotion() && isReadyToPromote(v, d, id, now):
 		if tally.Starting > 0 { // instances of the stable version
 			return core.StatusDeploying, tally
 		}

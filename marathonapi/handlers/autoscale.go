@@ -31,7 +31,7 @@ var autoscaleRoutes = []Route{{
 func (s *Server) listAutoscalers(r *request) error {
 	list := types.AutoscalerList{Autoscalers: []types.Autoscaler{}}
 	for spec := range r.snap.SpecsBelow(core.Root) {
-		_, isSet := core.StableOf(r.snap, spec).SpecLabels()[core.LabelAutoscale]
+		_, isSet := core.PromotedVersion(r.snap, spec).SpecLabels()[core.LabelAutoscale]
 		if !isSet || !r.mayView(spec.SpecID()) {
 			continue
 		}
@@ -49,7 +49,7 @@ func (s *Server) autoscalerOf(r *request, id core.PathID) *types.Autoscaler {
 	if !exists {
 		return nil
 	}
-	stable := core.StableOf(r.snap, app)
+	stable := core.PromotedVersion(r.snap, app)
 	policy, hasPolicy := core.AutoscalePolicyOf(stable)
 	if !hasPolicy {
 		return nil
@@ -66,7 +66,7 @@ func (s *Server) autoscalerOf(r *request, id core.PathID) *types.Autoscaler {
 	}
 	if r.snap.Release(id) == nil {
 		a.Outdated = deployments.CountOutdated(app, r.snap.InstancesOf(id))
-		if d, isHeld := r.snap.HolderOf(id); isHeld {
+		if d, isLocked := r.snap.DeploymentAgainstAutoscaler(id); isLocked {
 			a.Deployment = d.ID
 		}
 	}

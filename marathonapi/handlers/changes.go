@@ -338,7 +338,7 @@ func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 	}
 
 	ch := c.r.definitions.SpecChange(tree, specs...)
-	ch.Restores = true
+	ch.Kind = core.ChangeRollback
 	for _, spec := range specs {
 		id := spec.SpecID()
 		current, exists := tree.Spec(id)
@@ -375,7 +375,11 @@ func (c *changeBuilder) rollbackTarget(id core.PathID, current core.RunSpec) (co
 		return status.FindVersion(view, id, c.Value)
 	case current == nil:
 		last := versions[len(versions)-1]
-		if stable, ok := observed.StableVersion(view, last); ok {
+		abandoned := view.AbandonedCanary(last)
+		if abandoned == nil {
+			return last, nil
+		}
+		if stable, isStored := view.SpecAt(id, abandoned.Fallback); isStored {
 			return stable, nil
 		}
 		return nil, notFound(string(id) + " was deleted before its last version was promoted. Specify a version from its history.")

@@ -36,6 +36,7 @@ type preview struct {
 	warnings   []types.Warning // copied into Plan
 	unchecked  []core.PathID   // copied into Plan
 	groups     status.GroupEffects
+	releases   map[core.PathID]*core.Release // of the changed specs, after the change
 }
 
 // specPreview describes the effect of a change on one app or pod.
@@ -97,6 +98,7 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 		Changes:    []specPreview{},
 		Locks:      []types.DeploymentRef{},
 		rolledBack: ch.Replaces,
+		releases:   update.Releases,
 		groups:     status.GroupEffects{Stored: update.Groups, Removed: update.RemovedGroups},
 	}
 	locks := map[string]bool{}
@@ -245,6 +247,7 @@ func (s *Server) describePreview(r *request, p *preview, target core.Tree) *type
 		effects = append(effects, status.Effect{
 			ID:          c.ID,
 			To:          to,
+			Release:     p.releases[c.ID],
 			Rolling:     c.Restart,
 			Start:       c.Start,
 			Stopped:     c.Stopped,

@@ -100,3 +100,5 @@ func (s *readSet) SpecAt(id core.PathID, version core.Timestamp) (core.RunSpec, 
 func (s *readSet) RootAt(version core.Timestamp) (core.Tree, bool) {
 	return s.record(readHistory, "").RootAt(version)
 }
+
+func (s *readSet) Release(id core.PathID) *core.Release { return s.record(readSpec, id).Release(id) }

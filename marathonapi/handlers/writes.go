@@ -45,7 +45,9 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 			return ch, err
 		}
 
-		if !r.isScaling {
+		if r.isScaling {
+			ch.Kind = core.ChangeScaling
+		} else {
 			ch = definitions.KeepAutoscaledCounts(tree, ch, r.hasCounts)
 		}
 
@@ -54,7 +56,6 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 		ch.IsRestricted = !actor.IsOperator()
 		ch.Canaries = canaries
 		ch.RollbackPolicy = rollbackPolicy
-		ch.IsScaling = r.isScaling
 		if actor.IsRestricted() {
 			ch.Unchanged = permittedIDs(actor, ch.Unchanged, force)
 			ch.MayView = func(id core.PathID) bool { return actor.Allowed(auth.View, id) }

@@ -268,7 +268,9 @@ func TestVersionsThatCanComeBackHoldTheirNames(t *testing.T) {
 			st.RemoveSpec(old.ID)
 			st.PutDeployment(&core.Deployment{ID: "d", Specs: []core.SpecChange{{ID: old.ID, From: 1}}})
 		},
-		"canary": func(st *state.State) { st.PutSpec(core.WithCanary(current, &core.Canary{Stable: 1})) },
+		"canary": func(st *state.State) {
+			st.PutRelease(old.ID, &core.Release{Baseline: core.Baseline{Fallback: 1}, Canary: &core.Canary{Count: 1}})
+		},
 		"outdated instance": func(st *state.State) {
 			st.PutInstance(&core.Instance{ID: core.NewInstanceID(old.ID, "0ab6b7c1-9a3b-11ea-8d8e-000000000009"), Spec: old.ID,
 				Version: 1, Goal: core.GoalRunning, Condition: core.Scheduled})

@@ -187,8 +187,8 @@ func heldVersions(view *state.View) iter.Seq2[core.RunSpec, bool] {
 			if versions := view.Stable(spec.SpecID()); versions.Stable != 0 && !versions.Covers(spec) {
 				addVersion(spec.SpecID(), versions.Stable)
 			}
-			if canary := core.UnpromotedCanary(spec); canary != nil { // Its predecessor may never have become stable.
-				addVersion(spec.SpecID(), canary.Stable)
+			if release := view.Release(spec.SpecID()); release.NeedsPromotion() { // Its fallback may never have become stable.
+				addVersion(spec.SpecID(), release.Fallback)
 			}
 			if hasOutdated && view.OutdatedCount(spec.SpecID()) > 0 {
 				addVersionsOfInstances(spec.SpecID())

@@ -15,9 +15,9 @@ func Serving(snap *state.Snapshot, spec core.RunSpec) *types.Serving {
 		out.RoutePod, _ = routed.(*core.Pod)
 	}
 
-	if c := core.UnpromotedCanary(spec); c != nil {
-		out.StableVersion = c.Stable
-		out.CanaryWeight = c.Weight
+	if release := snap.Release(spec.SpecID()); release.NeedsPromotion() {
+		out.StableVersion = release.Fallback
+		out.CanaryWeight = release.Canary.Weight
 	}
 
 	for i, verdict := range observed.Verdicts(&snap.View, spec.SpecID()) {

@@ -25,7 +25,7 @@ var LabelGroups = []LabelGroup{
 					"`--kill_delay`."},
 			{"STADION_ROLLBACK", "`true`, `false`, or conditions such as `failures=5 timeout=10m`",
 				"The server [rolls a deployment back](deployments.md#roll-back-automatically) when a condition is met. " +
-					"The default is 3 failures of new instances, or 5 minutes without progress. A new instance counts after it has " +
+					"The default is 1 failure of a new instance, or 5 minutes without progress. A new instance counts after it has " +
 					"stayed healthy for 10 seconds, or for the time in `healthy=DURATION`."},
 			{"STADION_SECRETS_CHANGED", "`restart`",
 				"Apps only. A rolling restart starts when one of the app's [secrets](secrets.md) changes. Adding or " +

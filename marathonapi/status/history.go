@@ -7,7 +7,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/leader/observed"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
@@ -58,27 +57,34 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 	return h, nil
 }
 
-// canaryEvents returns the promotions of an app or pod, and the last request that set the canary weight of each version.
+// canaryEvents returns the promotions of an app or pod, and the last request that set the canary weight of each candidate.
 func (r *Reader) canaryEvents(id core.PathID) (events []types.HistoryEvent) {
-	var previous core.Canary // Consecutive versions inherit the same events.
-	for _, spec := range r.View.SpecVersions(id) {
-		c := spec.SpecVersionInfo().Canary
-		if c == nil {
-			continue
+	versions := r.View.SpecVersions(id)
+	canaries := slices.Clone(r.View.EndedCanaries(id))
+	if release := r.View.Release(id); release.NeedsPromotion() {
+		canaries = append(canaries, &core.EndedCanary{Canary: *release.Canary})
+	}
+
+	// A candidate inherits the weight of the one that it replaces, and a promotion can apply to several candidates.
+	isWeightListed := map[core.Timestamp]bool{0: true}
+	isPromotionListed := map[core.Timestamp]bool{0: true}
+	for _, c := range slices.Backward(canaries) {
+		n := slices.IndexFunc(versions, func(s core.RunSpec) bool { return s.SpecVersionInfo().LastConfigChangeAt == c.ConfigVersion })
+		if n >= 0 && !isPromotionListed[c.PromotedAt] {
+			isPromotionListed[c.PromotedAt] = true
+			events = append(events, types.HistoryEvent{
+				ChangeInfo: changedBy(c.PromotedAt, c.PromotedBy),
+				Text:       "promoted " + format.Version(versions[n]),
+			})
 		}
-		if c.WeightSetAt != 0 && c.WeightSetAt != previous.WeightSetAt {
+
+		if !isWeightListed[c.WeightSetAt] {
+			isWeightListed[c.WeightSetAt] = true
 			events = append(events, types.HistoryEvent{
 				ChangeInfo: changedBy(c.WeightSetAt, c.WeightSetBy),
 				Text:       fmt.Sprintf("set the canary weight to %d%%", *c.Weight),
 			})
 		}
-		if c.PromotedAt != 0 && c.PromotedAt != previous.PromotedAt {
-			events = append(events, types.HistoryEvent{
-				ChangeInfo: changedBy(c.PromotedAt, c.PromotedBy),
-				Text:       "promoted " + format.Version(spec),
-			})
-		}
-		previous = *c
 	}
 	return events
 }
@@ -132,8 +138,8 @@ func (r *Reader) lastConfigChange(spec core.RunSpec) *types.HistoryEvent {
 		if !versions[n-1].SameConfig(versions[n]) {
 			before := versions[n-1]
 			// A promotion releases all changes since the stable version.
-			if stable, ok := observed.StableVersion(r.View, spec); ok && core.UnpromotedCanary(spec) != nil {
-				before = stable
+			if r.View.Release(spec.SpecID()).NeedsPromotion() {
+				before = core.PromotedVersion(r.View, spec)
 			}
 			return new(r.changeEvent(before, versions[n]))
 		}

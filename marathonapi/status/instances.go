@@ -148,6 +148,7 @@ func (r *Reader) terminatedInstance(e *core.EndedInstance) types.InstanceStatus 
 	out.Note = explain.DescribeTermination(e)
 	out.Failed = e.Failed()
 	out.Failures = e.Failures
+	out.IsAgentSuspected = e.IsAgentSuspected
 	out.Host = e.Host
 	out.Engine = e.Engine.String()
 	out.Since = e.EndedAt

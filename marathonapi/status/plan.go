@@ -10,7 +10,6 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/deployments"
-	"stadion/leader/observed"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -22,8 +21,9 @@ const maxListed = 3
 // Effect is the result of a dry run for one app or pod.
 type Effect struct {
 	ID          core.PathID
-	To          core.RunSpec // nil if it is deleted
-	Rolling     bool         // instances are replaced according to the upgrade strategy
+	To          core.RunSpec  // nil if it is deleted
+	Release     *core.Release // after the change; nil if there is none
+	Rolling     bool          // instances are replaced according to the upgrade strategy
 	Start       int
 	Stopped     []core.InstanceID
 	BoundStops  int // number of instances of other apps that are bound to the stopped instances
@@ -86,7 +86,7 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 		p.Title = string(e.ID)
 		isUpdate := exists && e.To != nil
 		if isUpdate && r.CanView(e.ID) && len(p.Differences) < MaxSteps {
-			if earlier := r.describeEarlierCandidate(from, e.To); earlier != "" {
+			if earlier := r.describeEarlierCandidate(from, e); earlier != "" {
 				earlierCandidates = append(earlierCandidates, earlier)
 			}
 			if fields := r.changedFields(from, e.To); len(fields) > 0 {
@@ -128,13 +128,14 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 
 // describeEarlierCandidate returns a sentence with all fields that a promotion would release, if a new candidate replaces
 // another one. Otherwise, it returns "".
-func (r *Reader) describeEarlierCandidate(from, to core.RunSpec) string {
-	stable, isStored := observed.StableVersion(r.View, to)
-	replacesCandidate := core.UnpromotedCanary(from) != nil && core.UnpromotedCanary(to) != nil
-	if !isStored || !replacesCandidate || from.SameConfig(to) {
+func (r *Reader) describeEarlierCandidate(from core.RunSpec, e Effect) string {
+	to := e.To
+	replacesCandidate := r.View.Release(e.ID).NeedsPromotion() && e.Release.NeedsPromotion()
+	if !replacesCandidate || from.SameConfig(to) {
 		return ""
 	}
 
+	stable := core.PromotedVersion(r.View, from)
 	var names []string
 	for _, field := range r.changedFields(stable, to) {
 		names = append(names, field.Name)
@@ -191,7 +192,7 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 		}
 	}
 
-	if core.UnpromotedCanary(e.To) != nil && !e.Rolling {
+	if e.Release.NeedsPromotion() && !e.Rolling {
 		t.keptCanaries = append(t.keptCanaries, string(e.ID))
 		if e.To.SpecVersionInfo().RestartedAt == e.To.SpecVersion() {
 			t.replaced += kept
@@ -225,7 +226,7 @@ func (t *planTotals) addRollingUpgrade(e Effect, isMove bool, serving int) {
 	if isMove {
 		minimum, _ = deployments.MoveLimits(e.To)
 	}
-	canaries := deployments.PlannedCanaries(e.To)
+	canaries := deployments.PlannedCanaries(e.To, e.Release)
 	besideCanaries := deployments.OldInstancesKept(e.To, canaries)
 	if core.IsDaemon(e.To) {
 		besideCanaries = max(0, e.Start-canaries)
@@ -237,7 +238,7 @@ func (t *planTotals) addRollingUpgrade(e Effect, isMove bool, serving int) {
 
 	t.minServing += min(minimum, serving)
 	t.hasUncheckedReplacements = t.hasUncheckedReplacements || !e.To.HasHealthChecks()
-	if core.UnpromotedCanary(e.To) != nil {
+	if e.Release.NeedsPromotion() {
 		t.needsPromotion = true
 		t.canaries += canaries
 		t.oldDuringCanary += min(len(e.Stopped), besideCanaries)

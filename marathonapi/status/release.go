@@ -7,14 +7,19 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/leader/observed"
 	"stadion/marathonapi/types"
 )
 
-// addRelease adds the stable versions and the release of a spec to its details.
+// addRelease adds the stable versions, the release and the obstacle of a spec to its details.
 func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 	id := spec.SpecID()
 	d.Stable = versionRefOf(r.View.StableSpec(id))
 	d.Previous = versionRefOf(r.View.SpecAt(id, r.View.Stable(id).Previous))
+
+	if !observed.IsProtected(r.View, id) || d.Diagnosis.FindAdvice(core.AdvicePromote) != nil {
+		d.Obstacle = observed.FindObstacle(r.View, &r.Offers, spec, r.Now)
+	}
 
 	if release := r.View.Release(id); release != nil {
 		d.Release = &types.ReleaseStatus{

@@ -129,6 +129,9 @@ type StatusDetail struct {
 	Stable   *VersionRef    `json:"stable,omitempty"`
 	Previous *VersionRef    `json:"previous,omitempty"`
 	Release  *ReleaseStatus `json:"release,omitempty"`
+	// Obstacle says why more time is unlikely to make all instances available, as in "it stopped making progress". It is empty
+	// during a release with a rollback policy, which the server withdraws instead.
+	Obstacle string `json:"obstacle,omitempty"`
 	// Deleted is set if the app or pod was deleted. A rollback restores a deleted app or pod.
 	Deleted *ChangeInfo   `json:"deleted,omitempty"`
 	Similar []core.PathID `json:"similar,omitempty"` // if the ID does not exist, similar IDs, closest first
@@ -139,7 +142,7 @@ type StatusDetail struct {
 }
 
 // DefaultRollback is the value of the query parameter rollback with which the command line and the web UI request a release.
-const DefaultRollback = "default,failures=1"
+const DefaultRollback = "default"
 
 // VersionRef identifies a stored version of an app or pod.
 type VersionRef struct {
@@ -191,6 +194,8 @@ type InstanceStatus struct {
 	Env      []Fact          `json:"env,omitempty"`
 	Volumes  []Fact          `json:"volumes,omitempty"`
 	Usage    *Usage          `json:"usage,omitempty"` // with embed=usage, for a running instance
+	// IsAgentSuspected is set if the failure may be the fault of the agent, so that it says nothing about the version.
+	IsAgentSuspected bool `json:"agentSuspected,omitempty"`
 }
 
 // InstanceList is the response of GET /v2/status/instances.

@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"stadion/core"
+	"stadion/offers"
 	"stadion/offers/kubernetes/translate"
 )
 
@@ -26,9 +27,9 @@ const labelAdmitted = "stadion.io/admitted"
 
 // setInitialAdmission labels a new pod. It is admitted from the start if its readiness probes are a sufficient guard, so
 // that an ordinary launch needs no second write.
-func setInitialAdmission(pod *corev1.Pod, spec core.RunSpec) {
-	isAdmitted := core.UnpromotedCanary(spec) == nil && !spec.HasReadinessChecks()
-	if app, isApp := spec.(*core.App); isApp && app.HasHealthChecks() {
+func setInitialAdmission(pod *corev1.Pod, op *offers.Operation) {
+	isAdmitted := !op.IsUnpromoted && !op.Spec.HasReadinessChecks()
+	if app, isApp := op.Spec.(*core.App); isApp && app.HasHealthChecks() {
 		isAdmitted = isAdmitted && len(app.HealthChecks) == 1 && pod.Spec.Containers[0].ReadinessProbe != nil
 	}
 

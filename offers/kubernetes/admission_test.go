@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"stadion/core"
+	"stadion/offers"
 	"stadion/offers/kubernetes/translate"
 )
 
@@ -22,11 +23,11 @@ func TestInitialAdmission(t *testing.T) {
 		"one health check":  {&core.App{HealthChecks: make([]core.HealthCheck, 1)}, "true"},
 		"two health checks": {&core.App{HealthChecks: make([]core.HealthCheck, 2)}, "false"},
 		"readiness check":   {&core.App{ReadinessChecks: make([]core.ReadinessCheck, 1)}, "false"},
-		"canary":            {core.WithCanary(&core.Pod{}, &core.Canary{Count: 1}), "false"},
+		"canary":            {&core.Pod{}, "false"},
 	} {
 		pod := &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{{ReadinessProbe: &corev1.Probe{}}}}}
 		pod.Labels = map[string]string{}
-		setInitialAdmission(pod, test.spec)
+		setInitialAdmission(pod, &offers.Operation{Spec: test.spec, IsUnpromoted: name == "canary"})
 		if got := pod.Labels[labelAdmitted]; got != test.want {
 			t.Errorf("%s: label = %q, want %q", name, got, test.want)
 		}

@@ -164,7 +164,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 
 		c.applyClaimLayout(wanted)
 		wanted.Annotations[annotationLaunch] = encodeLaunch(op, c.cfg.HasPrivatePorts())
-		setInitialAdmission(wanted, op.Spec)
+		setInitialAdmission(wanted, op)
 
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}
 		p.claims = translate.ClaimsOf(wanted)

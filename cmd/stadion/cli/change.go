@@ -57,11 +57,8 @@ func (o *releaseOptions) validate(f *pflag.FlagSet) error {
 
 	o.rollback = cmp.Or(o.rollback, types.DefaultRollback)
 	policy, err := deployments.ParseRollbackPolicy(o.rollback)
-	if err == nil && policy.IsEnabled() && f.Changed("steady") {
-		if o.rollback == "true" {
-			o.rollback = fmt.Sprint("failures=", policy.Failures)
-		}
-		o.rollback += ",healthy=" + o.steady.String()
+	if err == nil && policy.IsEnabled() {
+		o.rollback = o.extendPolicy(f, policy)
 		policy, err = deployments.ParseRollbackPolicy(o.rollback)
 	}
 	if err != nil {
@@ -74,6 +71,29 @@ func (o *releaseOptions) validate(f *pflag.FlagSet) error {
 		o.rollback = ""
 	}
 	return o.waitOptions.validate(f)
+}
+
+// extendPolicy returns the value of --rollback with the conditions that follow from --steady and --timeout, so that the server
+// enforces them. The argument policy is the parsed value.
+func (o *releaseOptions) extendPolicy(f *pflag.FlagSet, policy core.RollbackPolicy) string {
+	value := o.rollback
+	if value == "true" {
+		value = fmt.Sprint("failures=", policy.Failures)
+	}
+
+	healthy := time.Duration(0) // The default adapts to the timeout.
+	if f.Changed("steady") {
+		healthy = o.steady
+		value += ",healthy=" + healthy.String()
+	} else if strings.Contains(value, "healthy=") {
+		healthy = time.Duration(policy.HealthySeconds) * time.Second
+	}
+
+	// The timeout of a policy would also limit the wait for a promotion.
+	if o.timeout >= healthy+time.Second && policy.TimeoutSeconds == 0 && o.canaries == 0 {
+		value += ",timeout=" + o.timeout.String()
+	}
+	return value
 }
 
 // change describes a modification that a command is about to request.

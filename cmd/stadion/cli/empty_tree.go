@@ -29,3 +29,5 @@ func (emptyTree) GroupsBelow(core.PathID) iter.Seq[core.Group] { return func(fun
 func (emptyTree) SpecAt(core.PathID, core.Timestamp) (core.RunSpec, bool) { return nil, false }
 
 func (emptyTree) RootAt(core.Timestamp) (core.Tree, bool) { return nil, false }
+
+func (emptyTree) Release(core.PathID) *core.Release { return nil }

@@ -5,7 +5,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestSetPaths(t *testing.T) {
@@ -38,18 +37,6 @@ func TestSetPaths(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("set %s = %s, want it to contain %s", c.argument, got, c.want)
-		}
-	}
-}
-
-func TestLongestGracePeriod(t *testing.T) {
-	for definition, want := range map[string]time.Duration{
-		`{"healthChecks":[{"gracePeriodSeconds":0}]}`:                  0,
-		`{"healthChecks":[{"gracePeriodSeconds":5},{}]}`:               5 * time.Minute,
-		`{"containers":[{},{"healthCheck":{"gracePeriodSeconds":7}}]}`: 7 * time.Second,
-	} {
-		if got := longestGracePeriod([]byte(definition)); got != want {
-			t.Errorf("longestGracePeriod(%s) = %v, want %v", definition, got, want)
 		}
 	}
 }

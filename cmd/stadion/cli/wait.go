@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -19,11 +20,9 @@ import (
 )
 
 const (
-	// stuckAfter is the time after which checkUnfinished may fail a change.
-	stuckAfter   = 8 * time.Second
 	maxAddresses = 10
-	// progressDeadline is the shortest time without progress after which a change fails. It equals the server's deadline.
-	progressDeadline = 5 * time.Minute
+	// verdictWait is how long a command that has timed out waits for the server to report the same timeout.
+	verdictWait = 5 * time.Second
 )
 
 // changeWatcher follows a change until it has taken effect. It polls the current state instead of reading events, so it
@@ -31,13 +30,12 @@ const (
 type changeWatcher struct {
 	*invocation
 	*changeOptions
-	title           string
-	deployment      string // empty if the change needed no deployment
-	rollbackID      string // the deployment that rolls the change back, if any
-	rollbackOutcome string // a sentence about the scope of that rollback
-	since           core.Timestamp
-	unchanged       bool
-	// isObserver is set for "deployment wait", which rolls nothing back and has no limit except for its timeout.
+	title      string
+	deployment string // empty if the change needed no deployment
+	rollbackID string // the deployment that rolls the change back, if any
+	since      core.Timestamp
+	unchanged  bool
+	// isObserver is set for "deployment wait", which waits for no rollback and has no limit except for its timeout.
 	isObserver bool
 	kills      []core.TaskID // the tasks that must have terminated
 
@@ -51,9 +49,6 @@ type changeWatcher struct {
 	onlyApp core.PathID // set if the other apps of the deployment keep waiting for a promotion
 
 	parts []*watchedPart // set if the change consists of several independent parts
-
-	lastProgress string    // the text of the last progress
-	progressAt   time.Time // when that text last changed
 
 	running  bool // the deployment was running at the last poll
 	specs    map[core.PathID]*watchedSpec
@@ -161,11 +156,31 @@ func (w *changeWatcher) await() error {
 		return w.awaitParts()
 	}
 
-	err := w.poll(w.timeout, w.resumeCommand(), w.checkProgress)
+	err := w.pollUntilTimeout()
 	if err == nil {
 		return w.printSuccess()
 	}
 	return w.awaitRollback(toError(err))
+}
+
+// pollUntilTimeout polls the progress of the change. If the server enforces the same timeout, its verdict takes precedence.
+func (w *changeWatcher) pollUntilTimeout() error {
+	err := w.poll(w.timeout, w.resumeCommand(), w.checkProgress)
+	if err == nil || toError(err).Code != exitTimeout || !slices.ContainsFunc(w.ids(), w.hasSameDeadline) {
+		return err
+	}
+
+	verdict := w.poll(verdictWait, w.resumeCommand(), w.checkProgress)
+	if verdict != nil && toError(verdict).Code == exitTimeout {
+		return err
+	}
+	return verdict
+}
+
+// hasSameDeadline reports whether the server fails the release of an app or pod when the command times out.
+func (w *changeWatcher) hasSameDeadline(id core.PathID) bool {
+	d := w.specs[id].StatusDetail
+	return isProtected(d) && d.Release.Policy.TimeoutSeconds == int(math.Ceil(w.timeout.Seconds()))
 }
 
 // checkProgress returns the progress of the change, or nil if the change is complete.
@@ -218,8 +233,8 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 
 	isUnfinished := current != nil && !current.isSettling
 	hasDefaultLimits := !w.isObserver && w.timeout == 0
-	if isUnfinished && hasDefaultLimits && w.now().Sub(w.since) >= stuckAfter {
-		if err := w.checkUnfinished(current); err != nil {
+	if isUnfinished && hasDefaultLimits {
+		if err := w.checkObstacles(); err != nil {
 			return nil, err
 		}
 	}
@@ -391,7 +406,8 @@ func (w *changeWatcher) watchMembers(group core.PathID) error {
 	return err
 }
 
-// checkFailures prints each new failure. It returns an error at the first one, unless the server decides about a rollback.
+// checkFailures prints each new failure. It returns an error at the first one that the server attributes to the version,
+// unless the server decides about a rollback.
 //
 // Failures from before the change are ignored. The exception is the latest such failure, which counts if the app is
 // still failing.
@@ -412,7 +428,7 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 		s.servingSince = time.Time{}
 		w.canariesReadyAt = time.Time{}
 		w.log.printLine("%s on %s %s", shortName(i), i.Host, i.Note)
-		if !isProtected(s.StatusDetail) {
+		if !isProtected(s.StatusDetail) && !i.IsAgentSuspected {
 			return w.startFailureError(s.StatusDetail, i)
 		}
 	}

@@ -3,17 +3,11 @@ package cli
 import (
 	"maps"
 	"slices"
-	"time"
-
-	"github.com/tidwall/gjson"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
-
-// defaultGracePeriod applies to a health check without gracePeriodSeconds.
-const defaultGracePeriod = 300 * time.Second
 
 // ignoreUnchanged stops watching the definitions that a deploy leaves unchanged, and warns about those that have a problem.
 //
@@ -107,90 +101,22 @@ func (w *changeWatcher) hasTasksToKill(id core.PathID) (bool, error) {
 	}), nil
 }
 
-// checkUnfinished returns an error if an unfinished change is unlikely to succeed with more time. This is the case if
-// an instance does not fit or is still unhealthy after its grace period, or if the change has stopped making progress. A timeout
-// in the rollback policy replaces these limits.
-func (w *changeWatcher) checkUnfinished(current *progress) error {
-	if current.text != w.lastProgress {
-		w.lastProgress = current.text
-		w.progressAt = time.Now()
-	}
-
+// checkObstacles returns an error if the server reports that more time is unlikely to help a change that it does not roll back.
+func (w *changeWatcher) checkObstacles() error {
 	for _, id := range w.ids() {
-		s := w.specs[id]
-		if s.StatusDetail == nil {
-			continue
-		}
-		if isProtected(s.StatusDetail) && s.Release.Policy.TimeoutSeconds > 0 {
-			continue
-		}
-
-		problem := w.describeObstacle(id, s.StatusDetail)
-		if problem == "" {
+		d := w.specs[id].StatusDetail
+		if d == nil || d.Obstacle == "" {
 			continue
 		}
 
 		rollbackHint := ""
-		if a := s.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
+		if a := d.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
 			rollbackHint = suggestionOf(a) + "   "
 		}
-		return exitErrorf(exitFailed, "%s", problem).
+		return exitErrorf(exitFailed, "%s", joinWords(string(id)+":", d.Obstacle+".", d.Sentence)).
 			withHint("The change stays in effect. %sDetails: stadion why %s", rollbackHint, id)
 	}
 	return nil
-}
-
-// describeObstacle returns the reason why an app or pod is unlikely to become ready, or "" if there is none.
-func (w *changeWatcher) describeObstacle(id core.PathID, d *types.StatusDetail) string {
-	misfit := slices.IndexFunc(w.planWarnings, func(warning types.Warning) bool { return warning.ID == id && warning.Unplaced > 0 })
-	switch {
-	case misfit >= 0 && d.Tally.Waiting > 0 && d.Status.NeedsAttention():
-		return w.planWarnings[misfit].Message + "."
-	case w.isUnhealthyAfterGracePeriod(d):
-		return joinWords(string(id)+" is unhealthy after its grace period.", d.Sentence)
-	case w.hasStalled(d):
-		return joinWords(string(id)+" has made no progress for "+format.Duration(time.Since(w.progressAt))+".", d.Sentence)
-	}
-	return ""
-}
-
-// hasStalled reports whether an app or pod has waited too long for its instances. The server watches protected releases itself,
-// and neither a slow shutdown nor the wait for a dependency counts.
-func (w *changeWatcher) hasStalled(d *types.StatusDetail) bool {
-	isWaiting := d.Tally.Total() > d.Tally.Serving || d.Status == core.StatusBlocked || d.Status == core.StatusWaiting
-	isExcused := d.Diagnosis != nil && (d.Diagnosis.Reason == "deployment" || d.Diagnosis.Reason == "kill")
-	if !isWaiting || isProtected(d) || isExcused {
-		return false
-	}
-	return time.Since(w.progressAt) > max(progressDeadline, longestGracePeriod(d.Definition))+w.steady
-}
-
-// isUnhealthyAfterGracePeriod reports whether an up-to-date instance fails its health check although it has had its
-// whole grace period to start. It returns false if the instances cannot be read.
-func (w *changeWatcher) isUnhealthyAfterGracePeriod(d *types.StatusDetail) bool {
-	if d.Status != core.StatusUnhealthy {
-		return false
-	}
-
-	list, err := w.backend.listInstances(d.ID, "", types.DefaultLimit)
-	grace := longestGracePeriod(d.Definition) + time.Second // The server may first retry the instance on another agent.
-	return err == nil && slices.ContainsFunc(list.Rows, func(i types.InstanceStatus) bool {
-		return i.Status == core.StatusUnhealthy && !i.Outdated && w.now().Sub(i.Since) > grace
-	})
-}
-
-// longestGracePeriod returns the longest grace period among the health checks of an app or pod.
-func longestGracePeriod(definition []byte) (longest time.Duration) {
-	for _, path := range []string{"healthChecks", "containers.#.healthCheck"} {
-		for _, check := range gjson.GetBytes(definition, path).Array() {
-			grace := defaultGracePeriod
-			if seconds := check.Get("gracePeriodSeconds"); seconds.Exists() {
-				grace = time.Duration(seconds.Int()) * time.Second
-			}
-			longest = max(longest, grace)
-		}
-	}
-	return longest
 }
 
 // checkNotSuperseded returns an error if an app or pod has been reconfigured or deleted since the given deployment

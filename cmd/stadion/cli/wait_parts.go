@@ -88,7 +88,6 @@ func (w *changeWatcher) checkParts() (*progress, error) {
 		part.isDone = current == nil
 		if err != nil {
 			part.failure = toError(err)
-			_ = part.startRollback() // After an error, awaitParts tries again and reports the result.
 		}
 		if part.isDone {
 			continue
@@ -129,7 +128,7 @@ func urgencyOf(p *progress) int {
 // awaitParts waits until every part has succeeded, failed or timed out, and then waits for the rollbacks. The error
 // describes all parts that did not succeed. Its exit code is exitTimeout only if none of them has failed.
 func (w *changeWatcher) awaitParts() error {
-	err := w.poll(w.timeout, w.resumeCommand(), w.checkParts)
+	err := w.pollUntilTimeout()
 	if err != nil && toError(err).Code != exitTimeout {
 		return err
 	}

@@ -72,7 +72,7 @@ func (t *term) startAutoscaler(ctx context.Context) {
 func (t *term) hasAutoscaleLabels() bool {
 	snap := t.loop.Snapshot()
 	for spec := range snap.SpecsBelow(core.Root) {
-		if _, isSet := core.StableOf(snap, spec).SpecLabels()[core.LabelAutoscale]; isSet {
+		if _, isSet := core.PromotedVersion(snap, spec).SpecLabels()[core.LabelAutoscale]; isSet {
 			return true
 		}
 	}

@@ -125,12 +125,12 @@ func TestRotation(t *testing.T) {
 	st.PutDeployment(&core.Deployment{ID: "d", Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionRestart, Spec: "/web"}}}}})
 	want("running deployment", minute(62), 0)
 	candidate, _ := st.Spec("/web")
-	st.PutSpec(core.WithCanary(candidate, &core.Canary{Count: 1}))
-	st.PutRelease("/web", &core.Release{State: core.ReleaseCanary})
+	canary := &core.Canary{Count: 1}
+	st.PutRelease("/web", &core.Release{State: core.ReleaseCanary, Canary: canary})
 	want("waiting canaries", minute(63), 1)
-	st.PutRelease("/web", &core.Release{State: core.ReleaseCanary, Baseline: core.Baseline{Fallback: minute(63)}})
+	st.PutRelease("/web", &core.Release{State: core.ReleaseCanary, Canary: canary, Baseline: core.Baseline{Fallback: minute(63)}})
 	st.PutSpec((&core.App{ID: "/web", Labels: candidate.SpecLabels()}).WithVersion(minute(64),
-		core.VersionInfo{LastConfigChangeAt: minute(64), Canary: &core.Canary{Count: 1, Stable: minute(63)}}))
+		core.VersionInfo{LastConfigChangeAt: minute(64)}))
 	want("candidate without the secret", minute(80), 0)
 	change(minute(81))
 	want("change of the stable version's secret", minute(82), 1)

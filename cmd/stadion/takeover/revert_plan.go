@@ -250,16 +250,14 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 	for spec := range v.SpecsBelow(core.Root) {
 		it := itemOf(spec)
 		isChanged := p.before[it] == nil || p.before[it].SpecVersion() != spec.SpecVersion()
-		if core.UnpromotedCanary(spec) != nil {
+		if v.Release(it.id).NeedsPromotion() {
 			p.droppedCanaries = append(p.droppedCanaries, it.String())
 		} else if _, isDeploying := v.HolderOf(it.id); isDeploying {
 			p.unfinished = append(p.unfinished, it.String())
 		}
 
 		// Marathon has no canaries, so it would put an unpromoted version on every instance.
-		if stable, ok := observed.StableVersion(v, spec); ok {
-			spec = stable.WithInstances(spec.InstanceCount())
-		}
+		spec = core.PromotedVersion(v, spec).WithInstances(spec.InstanceCount())
 		if core.IsEnabledDaemon(spec) {
 			spec = daemonAsApp(v, spec.(*core.App))
 			isChanged = true

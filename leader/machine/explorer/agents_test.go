@@ -7,6 +7,9 @@ import (
 	"stadion/core"
 )
 
+// unhealthyAfterMs is the grace period and three intervals of the health check.
+const unhealthyAfterMs = graceMs + 30000
+
 // brokenAgentCase is a good release with the default protection of the command line, on three agents.
 type brokenAgentCase struct {
 	fault       fault
@@ -44,11 +47,13 @@ func (c brokenAgentCase) play(broken ...int) *run {
 	if c.hasFailover {
 		r.failOver()
 	}
-	isOverdue := func(t *task) bool { return t.fault == failsCheck && r.now > t.startedAt+graceMs+tickMs }
+	isOverdue := func(t *task) bool {
+		return t.version == v && t.fault == failsCheck && r.now > t.startedAt+unhealthyAfterMs+tickMs
+	}
 	for end := r.now + 700_000; r.now < end && !r.isConverged(); {
 		r.runTicks(1)
-		if len(broken) == 1 && r.countTasks(dbID, isOverdue) > 0 {
-			r.fail("late-retry", "the command line would cancel the release, because a task is unhealthy after its grace period")
+		if r.countTasks(dbID, isOverdue) > 0 {
+			r.fail("late-verdict", "a task that is unhealthy after its grace period was neither retried nor withdrawn")
 		}
 	}
 	return r

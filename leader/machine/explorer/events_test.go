@@ -174,7 +174,7 @@ func (r *run) rollBack() bool {
 	if running := r.view().Release(r.db.id); running != nil {
 		count = running.Count
 	}
-	ch := core.Change{Put: []core.RunSpec{target.WithInstances(count)}, Restores: true}
+	ch := core.Change{Put: []core.RunSpec{target.WithInstances(count)}, Kind: core.ChangeRollback}
 	if d, isLocked := r.view().DeploymentOf(r.db.id); isLocked {
 		ch.Replaces = []string{d.ID}
 	}
@@ -189,7 +189,7 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 	isAtRest := r.isConverged() || len(r.deployments()) == 0
 	isReturning := r.isReturning(a)
 	ch.Put = []core.RunSpec{r.definition(a.id, a.version, count)}
-	ch.IsScaling = true
+	ch.Kind = core.ChangeScaling
 	_, isAccepted := r.sendChange(ch)
 	if !isAccepted {
 		return r.violation != nil
@@ -208,7 +208,7 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 // isReturning reports whether a rollback to the first version has yet to replace any task of an app.
 func (r *run) isReturning(a *app) bool {
 	d, isLocked := r.view().DeploymentOf(a.id)
-	return isLocked && d.IsRecovery() && a.version == firstVersion &&
+	return isLocked && d.Kind.GoesBack() && a.version == firstVersion &&
 		r.countTasks(a.id, func(t *task) bool { return t.version != a.version }) >= a.count
 }
 
@@ -251,7 +251,7 @@ func (r *run) mustSend(c machine.Command) {
 // deploymentOf returns the oldest listed deployment that affects an app, or nil. The user leaves rollbacks alone.
 func (r *run) deploymentOf(a *app) *core.Deployment {
 	for _, d := range r.deployments() {
-		if !d.IsRecovery() && slices.ContainsFunc(d.AffectedSpecs(), func(action core.Action) bool { return action.Spec == a.id }) {
+		if !d.Kind.GoesBack() && slices.ContainsFunc(d.AffectedSpecs(), func(action core.Action) bool { return action.Spec == a.id }) {
 			return d
 		}
 	}

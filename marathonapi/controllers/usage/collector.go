@@ -140,7 +140,7 @@ func (c *Collector) instancesByUrgency(engine core.Engine) []*core.Instance {
 		if i.Spec != specID {
 			specID = i.Spec
 			headStart = 0
-			if spec, ok := view.Spec(i.Spec); ok && core.StableOf(view, spec).SpecLabels()[labelAutoscale] != "" {
+			if spec, ok := view.Spec(i.Spec); ok && core.PromotedVersion(view, spec).SpecLabels()[labelAutoscale] != "" {
 				headStart = autoscaleHeadStart
 			}
 		}
