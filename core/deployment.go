@@ -22,6 +22,8 @@ type Action struct {
 	Spec    PathID     `json:"spec"`
 	Pod     bool       `json:"pod,omitempty"`
 	Version Timestamp  `json:"version,omitzero"` // target version of the spec; zero for Stop
+	// PriorCount is set for a Restart if the spec had fewer useful instances before the change than its target asks for.
+	PriorCount int `json:"priorCount,omitempty"`
 }
 
 // WireName returns the action's name in the API, such as ScaleApplication or StopPod.

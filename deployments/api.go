@@ -96,6 +96,8 @@ type SpecView struct {
 	CanLaunch func(core.RunSpec) bool
 	// Release is the release of the target, or nil for a plain change.
 	Release *core.Release
+	// PriorCount is the number of instances that the spec had before its upgrade, or 0 if that is unknown. See killFloor.
+	PriorCount int
 	// Stable is the definition that runs where the target must not or does not work. It is nil if there is none.
 	Stable core.RunSpec
 	// IsStable reports whether an instance has the configuration of Stable. If it is nil, all instances count as stable.

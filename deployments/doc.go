@@ -50,7 +50,8 @@ rules:
 The tests verify these properties:
 
   - An upgrade's own kills never leave fewer healthy instances than the minimum. The exception is a resident spec whose
-    upgrade strategy allows neither a start nor a kill. Such a spec may drop one instance below the minimum.
+    upgrade strategy allows neither a start nor a kill. Such a spec may drop one instance below the minimum. An upgrade that
+    raises the count and lacks room keeps only as many instances as the spec had before.
   - An upgrade never starts instances beyond the maximum capacity. The exception is a spec whose minimum and maximum are
     equal, which may get one extra instance.
   - An action never waits for something that does not exist, and every action finishes once failures stop.

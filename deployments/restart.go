@@ -26,7 +26,8 @@ package deployments
 //
 //  4. The kill budget allows it, because the remaining instances provide the minimum or because all new instances are
 //     available (killBudget). Unavailable instances go first (pickVictims). The budget is reduced for apps whose
-//     replacements start first (startsFirst) and during a kill request (applyKillRequest).
+//     replacements start first (startsFirst) and during a kill request (applyKillRequest). It is raised if a growing app lacks room
+//     (killFloor).
 //  5. Neither budget allows any progress, and there is nothing to wait for. One unhealthy instance is then stopped, or an
 //     absent one that the minimum does not need. A resident spec cannot start an extra instance, so it may lose an
 //     unreachable or healthy one (breakDeadlock).
@@ -123,6 +124,7 @@ func nextRestart(v *SpecView) Decision {
 
 	r.makeRoom(v, &d)
 
+	d.RecheckAt = earliest(d.RecheckAt, nextRoomTimeout(v))
 	if d.Start+d.StartStable+len(d.Stop) == 0 {
 		r.progress.setWaitReason(&d)
 	}
@@ -416,7 +418,7 @@ func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
 
 // allowedKills returns the kill budget, reduced if replacements must start first.
 func (r *rolloutCounts) allowedKills(v *SpecView) int {
-	kill := r.killBudget()
+	kill := r.killBudget(v)
 	if kill == 0 || !r.startsFirst(v) {
 		return kill
 	}
@@ -427,14 +429,14 @@ func (r *rolloutCounts) allowedKills(v *SpecView) int {
 }
 
 // killBudget returns the number of old instances that the upgrade strategy allows to stop now.
-func (r *rolloutCounts) killBudget() int {
+func (r *rolloutCounts) killBudget(v *SpecView) int {
 	if r.available >= r.desired {
 		return r.old
 	}
 
 	// Unavailable instances are included, but they come first in the kill order. An available instance is therefore
 	// stopped only above the minimum.
-	kill := r.oldHealthy + r.oldUnhealthy + r.available - r.minHealthy
+	kill := r.oldHealthy + r.oldUnhealthy + r.available - r.killFloor(v)
 	return max(0, min(kill, r.old))
 }
 
@@ -443,11 +445,6 @@ func (r *rolloutCounts) killBudget() int {
 func (r *rolloutCounts) startsFirst(v *SpecView) bool {
 	app, isApp := v.Target.(*core.App)
 	if !isApp || v.Move != nil {
-		return false
-	}
-
-	// A minimum of 0 asks for all old instances to stop first.
-	if r.minHealthy == 0 {
 		return false
 	}
 
@@ -569,46 +566,6 @@ func rankOldCandidate(v *SpecView, i *core.Instance, killRequested func(core.Ins
 		victim.rank = min(victim.rank, rankWithdrawn)
 	}
 	return victim
-}
-
-// roomTimeoutMs is the time after which a new instance that has not been launched is assumed to lack room.
-const roomTimeoutMs = 15000
-
-// blockingInstances returns the old instances that have never been available and may occupy the room that a new instance
-// lacks. An upgrade does not stop them earlier, because a task with a misconfigured health check may still serve.
-func blockingInstances(v *SpecView) (blocking []core.InstanceID) {
-	isUpgrade := v.IsDraining == nil && v.Move == nil
-	waiting := firstWithoutRoom(v)
-	if waiting == nil || !isUpgrade || !v.canLaunchTarget() {
-		return nil
-	}
-
-	info := v.Target.SpecVersionInfo()
-	for _, i := range v.Instances {
-		isOld := isLive(i) && i.IsLaunched() && !info.IsUpToDate(i.Version)
-		if !isOld {
-			continue
-		}
-
-		hasServed := i.WasAvailable || v.isAvailable(i)
-		predatesWait := stagedAt(i) <= waiting.QueuedAt
-		if !hasServed && predatesWait {
-			blocking = append(blocking, i.ID)
-		}
-	}
-	return blocking
-}
-
-// firstWithoutRoom returns a new instance that has waited too long for its first launch, or nil.
-func firstWithoutRoom(v *SpecView) *core.Instance {
-	info := v.Target.SpecVersionInfo()
-	for _, i := range v.Instances {
-		awaitsFirstLaunch := i.IsScheduled() && i.Incarnation == 0
-		if awaitsFirstLaunch && info.IsUpToDate(i.Version) && v.Now >= i.QueuedAt+roomTimeoutMs {
-			return i
-		}
-	}
-	return nil
 }
 
 // UpgradeLimits returns the minimum number of healthy instances and the maximum number of instances during a rolling

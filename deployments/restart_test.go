@@ -637,7 +637,8 @@ func TestUpgradeWithoutMesosHealthStartsFirst(t *testing.T) {
 		{"check of the server", core.HealthCheck{Protocol: "HTTP"}, 0.5, 0.5, 0, 0},
 		{"check of Mesos", core.HealthCheck{Protocol: "MESOS_HTTP"}, 0.5, 0.5, 0, 2},
 		{"no spare capacity", core.HealthCheck{Protocol: "HTTP"}, 0.5, 0, 0, 2},
-		{"no minimum", core.HealthCheck{Protocol: "HTTP"}, 0, 0.5, 0, 4},
+		{"no minimum", core.HealthCheck{Protocol: "HTTP"}, 0, 0.5, 0, 0},
+		{"no minimum and no spare capacity", core.HealthCheck{Protocol: "HTTP"}, 0, 0, 0, 4},
 		{"no room", core.HealthCheck{Protocol: "HTTP"}, 0.5, 0.5, roomTimeoutMs, 2},
 	} {
 		target := upgrade(4, tc.minimum, tc.over)

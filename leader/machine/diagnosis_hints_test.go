@@ -155,7 +155,8 @@ func TestNoRollbackIsAdvisedWhileReturningToTheStableVersion(t *testing.T) {
 	r.put(`{"id":"/web","cmd":"stable"}`)
 	r.converge("a", "/web")
 	r.wait(time.Minute)
-	res, _ := r.force(`{"id":"/web","cmd":"sick","healthChecks":[{}],"upgradeStrategy":{"minimumHealthCapacity":0}}`)
+	res, _ := r.force(`{"id":"/web","cmd":"sick","healthChecks":[{}],
+		"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}}`)
 	r.converge("a", "/web")
 	r.mustRequest(CancelDeployment{ID: res.Deployment})
 	r.wantDefinition("/web", "stable x1")

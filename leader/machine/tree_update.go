@@ -101,6 +101,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 	}
 
 	payer := m.budget.payerOf(ch, reverts)
+	m.recordPriorCounts(update)
 	d := m.newDeployment(ch, update, reverts, payer)
 	joinedID := m.joinedDeployment(ch, update)
 
@@ -119,6 +120,22 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 	}
 
 	return admittedChange{preparedChange: prepared, deployment: d, payer: payer, joinedID: joinedID}, nil
+}
+
+// recordPriorCounts sets PriorCount in the restart actions of an update.
+func (m *Machine) recordPriorCounts(u *deployments.Update) {
+	for _, step := range u.Steps {
+		for n, a := range step.Actions {
+			if a.Kind != core.ActionRestart {
+				continue
+			}
+
+			target, _ := u.Target.Spec(a.Spec)
+			if count := observed.PriorCount(&m.state.View, a.Spec); count < target.InstanceCount() {
+				step.Actions[n].PriorCount = count
+			}
+		}
+	}
 }
 
 // newDeployment returns the deployment that carries out an update. It is neither stored nor started.

@@ -24,6 +24,7 @@ func ActionView(cluster *state.View, now core.Timestamp, a core.Action, d *core.
 
 	v := SpecView(cluster, a.Spec, spec, killRequested)
 	v.Now = now
+	v.PriorCount = a.PriorCount
 	if spec != nil {
 		addRelease(cluster, v)
 	}

@@ -62,11 +62,34 @@ func WithdrawalsOfStop(cluster *state.View, d *core.Deployment) core.Change {
 	return ch
 }
 
+// PriorCount returns the number of useful instances that a spec has before a change, up to its current count. An instance is
+// useful once it has been launched, unless it belongs to an unproven version and has never been available.
+func PriorCount(cluster *state.View, id core.PathID) (n int) {
+	spec, exists := cluster.Spec(id)
+	if !exists {
+		return 0
+	}
+
+	versions := cluster.Stable(id)
+	mayBeUnproven := versions.Stable != 0 && !versions.Covers(spec)
+	specOf := cachedSpecOf(cluster)
+	for i := range cluster.InstancesOf(id) {
+		isUseless := mayBeUnproven && i.Version > versions.Stable && availabilityOf(cluster, specOf, i) == core.Unproven
+		if i.Goal == core.GoalRunning && i.Incarnation > 0 && !isUseless {
+			n++
+		}
+	}
+	return min(n, spec.InstanceCount())
+}
+
 // addRelease sets the fields of v that describe the stable version and the release of its target.
 func addRelease(cluster *state.View, v *deployments.SpecView) {
 	id := v.Target.SpecID()
 	v.Release = cluster.Release(id)
 	v.Stable = Fallback(cluster, id)
+	if v.Release != nil { // Unlike an action, a release follows later scaling.
+		v.PriorCount = v.Release.Count
+	}
 
 	// Many instances share a version, so the configurations are compared only once per version.
 	byVersion := make(map[core.Timestamp]bool)

@@ -16,6 +16,7 @@
 //	promises_test.go    the checks
 //	cluster_test.go     a master and its agents, which act only on the scheduler's calls
 //	agents_test.go      releases beside a broken agent
+//	growth_test.go      releases whose higher count fills the cluster
 //	run_test.go         the run of one sequence
 //	search_test.go      the search and its report
 //

@@ -37,6 +37,8 @@ type app struct {
 	workingSince   core.Timestamp  // since when the app has run exactly its definition, or 0
 	restoredCounts map[version]int // the count that a failed release must leave if it installs a version
 
+	countBeforeGrowth int // set only if a release raises the count so far that it fills the cluster
+
 	// The next request resets these fields.
 	isOnlyScaling     bool // the last request was a scaling, and no protected release was running
 	mustReturn        bool // the last request was a scaling, which must not stop the rollback that was running
@@ -289,6 +291,9 @@ func (r *run) checkKill(t *task) {
 		return
 	}
 	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(r.desiredTasks(a))))
+	if a.countBeforeGrowth > 0 {
+		minHealthy = min(minHealthy, a.countBeforeGrowth)
+	}
 	if r.isResident {
 		minHealthy = min(minHealthy, a.count-1) // The replacement needs the volume.
 	}

@@ -1,0 +1,67 @@
+package deployments
+
+// This file holds the rules of a rolling upgrade for new instances that find no room on the agents.
+
+import "stadion/core"
+
+// roomTimeoutMs is the time after which a new instance that has not been launched is assumed to lack room.
+const roomTimeoutMs = 15000
+
+// blockingInstances returns the old instances that have never been available and may occupy the room that a new instance
+// lacks. An upgrade does not stop them earlier, because a task with a misconfigured health check may still serve.
+func blockingInstances(v *SpecView) (blocking []core.InstanceID) {
+	isUpgrade := v.IsDraining == nil && v.Move == nil
+	waiting := firstWithoutRoom(v)
+	if waiting == nil || !isUpgrade || !v.canLaunchTarget() {
+		return nil
+	}
+
+	info := v.Target.SpecVersionInfo()
+	for _, i := range v.Instances {
+		isOld := isLive(i) && i.IsLaunched() && !info.IsUpToDate(i.Version)
+		if !isOld {
+			continue
+		}
+
+		hasServed := i.WasAvailable || v.isAvailable(i)
+		predatesWait := stagedAt(i) <= waiting.QueuedAt
+		if !hasServed && predatesWait {
+			blocking = append(blocking, i.ID)
+		}
+	}
+	return blocking
+}
+
+// firstWithoutRoom returns a new instance that has waited too long for its first launch, or nil.
+func firstWithoutRoom(v *SpecView) *core.Instance {
+	info := v.Target.SpecVersionInfo()
+	for _, i := range v.Instances {
+		awaitsFirstLaunch := i.IsScheduled() && i.Incarnation == 0
+		if awaitsFirstLaunch && info.IsUpToDate(i.Version) && v.Now >= i.QueuedAt+roomTimeoutMs {
+			return i
+		}
+	}
+	return nil
+}
+
+// nextRoomTimeout returns the next time at which a waiting instance will be assumed to lack room, or 0.
+func nextRoomTimeout(v *SpecView) (next core.Timestamp) {
+	for _, i := range v.Instances {
+		if at := i.QueuedAt + roomTimeoutMs; i.IsScheduled() && v.Now != 0 && at > v.Now {
+			next = earliest(next, at)
+		}
+	}
+	return next
+}
+
+// killFloor returns the number of available instances that kills must leave. If an upgrade also raises the count, the new
+// minimum may be more than fits beside the old instances. Once the new version works and lacks room, the upgrade therefore
+// protects no more instances than the spec had before.
+func (r *rolloutCounts) killFloor(v *SpecView) int {
+	hasGrown := 0 < v.PriorCount && v.PriorCount < r.minHealthy
+	isUpgrade := v.IsDraining == nil && v.Move == nil
+	if hasGrown && isUpgrade && r.available > 0 && firstWithoutRoom(v) != nil {
+		return v.PriorCount
+	}
+	return r.minHealthy
+}
