@@ -132,7 +132,7 @@ func (m *Machine) rateAgent(old, i *core.Instance, k int, u offers.StatusUpdate)
 	}
 
 	if m.countsAgainstAgent(old, i) {
-		m.queue.RecordFailedLaunch(i)
+		m.queue.RecordFailedLaunch(i, m.availabilityOf(old) != core.Unproven)
 	}
 }
 

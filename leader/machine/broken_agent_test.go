@@ -116,12 +116,78 @@ func TestInstancesStaySpreadAfterFailingEverywhere(t *testing.T) {
 		r.wantLaunchedOn("b", 1)
 		r.failAllOn("a", "b", "c")
 	}
-	for _, broken := range []string{"a", "b"} {
-		r.offerAgents("a", "b", "c")
-		r.failAllOn(broken)
-	}
+
+	// The instances on b and c outlive two further failures on a.
 	r.offerAgents("a", "b", "c")
-	r.wantLaunchedOn("c", 3)
+	r.status(r.launchedOnAgent("c")[0], "TASK_RUNNING")
+	for range 2 {
+		r.wantLaunchedOn("a", 1)
+		r.failAllOn("a")
+		r.offerAgents("a", "b", "c")
+	}
+	r.wantLaunchedOn("a", 0)
+}
+
+// launchOnAll offers the agents until no instance of /web waits.
+func (r *rig) launchOnAll(agents []string) {
+	r.t.Helper()
+	for range 10 {
+		if r.offerAgents(agents...); !r.m.state.HasWaiting("/web") {
+			return
+		}
+		r.wait(4 * time.Second)
+	}
+	r.t.Fatal("instances of /web are still waiting")
+}
+
+// A database restarts, so every instance exits. One agent had no instance at that time, and therefore has no failure.
+func TestSharedFailureDoesNotGatherInstances(t *testing.T) {
+	agents := []string{"a", "b", "c"}
+	for _, checks := range []string{``, `{}`} {
+		for _, instances := range []int{2, 8} {
+			for rounds := 1; rounds <= 4; rounds++ {
+				r := newRig(t)
+				r.put(fmt.Sprintf(`{"id":"/web","instances":%d,"backoffSeconds":0,"healthChecks":[%s]}`, instances, checks))
+				r.launchOnAll(agents[:2])
+				for range rounds {
+					r.failAllOn(agents...)
+					r.launchOnAll(agents)
+				}
+
+				for agent, n := range r.byHost("/web") {
+					if n > (instances+2)/3 {
+						t.Errorf("checks [%s], after %d failures: %s has %d of %d instances", checks, rounds, agent, n, instances)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestSuccessiveExitsDoNotGatherInstances(t *testing.T) {
+	agents := []string{"a", "b", "c"}
+	r := newRig(t)
+	r.put(`{"id":"/web","instances":2,"backoffSeconds":0}`)
+	r.launchOnAll(agents[:2])
+	for _, agent := range agents[:2] {
+		r.failAllOn(agent)
+		r.launchOnAll(agents)
+		r.status(r.launchedOnAgent("c")[0], "TASK_RUNNING")
+	}
+	r.wantLaunchedOn("c", 1)
+}
+
+func TestInstancesLeaveTwoBrokenAgents(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/web","instances":2,"backoffSeconds":0}`)
+	for range 6 {
+		r.launchOnAll([]string{"a", "b", "c"})
+		for _, id := range r.launchedOnAgent("c") {
+			r.status(id, "TASK_RUNNING")
+		}
+		r.failAllOn("a", "b")
+	}
+	r.wantLaunchedOn("c", 2)
 }
 
 func TestAgentIsNotBlamed(t *testing.T) {
@@ -165,7 +231,7 @@ func TestPenaltiesAreLimited(t *testing.T) {
 	i := r.get(r.deployRunning(`{"id":"/web"}`)[0]).Clone()
 	for n := range 20001 {
 		i.Agent = &core.AgentInfo{ID: fmt.Sprint(n)}
-		r.m.queue.RecordFailedLaunch(i)
+		r.m.queue.RecordFailedLaunch(i, true)
 	}
 	if got := r.m.queue.Size().Penalties; got != 1 {
 		t.Errorf("the queue has %d penalties, want 1", got)

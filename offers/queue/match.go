@@ -227,7 +227,7 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 		return known, false
 	}
 
-	awaitsBetterAgent := q.shouldAvoidAgent(inst, need, held.offer.Agent) ||
+	awaitsBetterAgent := q.shouldAvoidAgent(p, inst, need, held.offer.Agent) ||
 		q.awaitsUnusedValue(p, inst, need, held.offer.Agent) ||
 		q.prefersOtherAgent(p, inst, need, held)
 	if awaitsBetterAgent {

@@ -8,8 +8,9 @@ import (
 )
 
 // An agent on which every task fails is always the emptiest, so it would get all retries. Launches therefore prefer the
-// agents on which their configuration has failed less often. If a configuration fails everywhere, the counts stay level and
-// its instances stay spread.
+// agents on which their configuration has failed less often. That preference outranks spreading only if the agent is evidently
+// the cause (see isAgentToBlame). Otherwise, a fault of the app or its database would gather all instances on the one agent
+// that happened to be spared. Such an agent then gets only a single instance ahead of the others, which supplies the evidence.
 
 const (
 	// penaltyMs is how long a failure of an app or pod counts, in addition to its maximum launch delay. It exceeds the
@@ -23,9 +24,11 @@ const (
 type agentPenalties map[string]agentPenalty
 
 type agentPenalty struct {
-	failures    int // launches that were on the agent at the same time count as one failure
-	lastFailure core.Timestamp
-	expiresAt   core.Timestamp
+	failures        int // launches that were on the agent at the same time count as one failure
+	lastFailure     core.Timestamp
+	previousFailure core.Timestamp // the one before lastFailure, or 0
+	hasServed       bool           // the launch of the last failure had been available
+	expiresAt       core.Timestamp
 }
 
 // betterAgentSearch caches the last search for an agent with fewer failures.
@@ -39,6 +42,15 @@ type betterAgentKey struct {
 	compiled  *offers.Compiled
 	failures  int
 	lastOffer uint64
+	isBlamed  bool
+	placed    int // number of placed instances of the spec, unless isBlamed is set
+}
+
+// oldestLaunch caches the launch time of the longest-running instance of a configuration.
+type oldestLaunch struct {
+	config    core.ConfigRef
+	checkedAt core.Timestamp
+	stagedAt  core.Timestamp // checkedAt if no instance is running
 }
 
 // penaltyOwner returns the key of an instance's penalties. All runs of a job share their penalties.
@@ -49,8 +61,9 @@ func (q *Queue) penaltyOwner(i *core.Instance, spec core.RunSpec) core.ConfigRef
 	return core.ConfigRefOf(spec)
 }
 
-// RecordFailedLaunch counts the current launch of an instance against its agent. Repeated calls for a launch have no effect.
-func (q *Queue) RecordFailedLaunch(i *core.Instance) {
+// RecordFailedLaunch counts the current launch of an instance against its agent. The argument hasServed is set if the launch
+// had been available. Repeated calls for a launch have no effect.
+func (q *Queue) RecordFailedLaunch(i *core.Instance, hasServed bool) {
 	spec, isKnown := q.planner.Spec(i)
 	wasLaunched := i.Agent != nil && len(i.Tasks) > 0
 	if !isKnown || !wasLaunched || core.IsDaemon(spec) {
@@ -80,7 +93,13 @@ func (q *Queue) RecordFailedLaunch(i *core.Instance) {
 		lifetime = jobPenaltyMs
 	}
 	now := q.planner.Now()
-	q.penalties[owner][i.Agent.ID] = agentPenalty{failures: penalty.failures + 1, lastFailure: now, expiresAt: now + lifetime}
+	q.penalties[owner][i.Agent.ID] = agentPenalty{
+		failures:        penalty.failures + 1,
+		lastFailure:     now,
+		previousFailure: penalty.lastFailure,
+		hasServed:       hasServed,
+		expiresAt:       now + lifetime,
+	}
 }
 
 // RecordSuccessfulRun clears the penalty of the agent on which the task of a job run has succeeded.
@@ -102,32 +121,76 @@ func (q *Queue) RecordSuccessfulRun(i *core.Instance) {
 
 // shouldAvoidAgent reports whether an instance should skip an agent in favor of an agent with fewer failures. It does so if
 // a held offer of such an agent fits. It also waits up to offerWaitMs for such an agent to send an offer.
-func (q *Queue) shouldAvoidAgent(i *core.Instance, need *offers.Need, agent *core.AgentInfo) bool {
+func (q *Queue) shouldAvoidAgent(p *pendingSpec, i *core.Instance, need *offers.Need, agent *core.AgentInfo) bool {
 	if q.penaltyCount == 0 || i.Reservation != nil {
 		return false
 	}
 
+	// The other instances wait for the return of the offers that were skipped in favor of an unused agent.
+	now := q.planner.Now()
+	if now < p.spreadsAgainAt && q.countsOf(i.Spec).on(agent.ID, i.Version) > 0 {
+		q.pass.avoided++
+		q.planner.RequestOffersAt(i.Spec, p.spreadsAgainAt)
+		return true
+	}
+
 	penalties := q.penalties[q.penaltyOwner(i, need.Spec)]
-	key := betterAgentKey{need.Compiled, penalties[agent.ID].failures, q.lastOfferNumber}
+	key := betterAgentKey{compiled: need.Compiled, failures: penalties[agent.ID].failures, lastOffer: q.lastOfferNumber}
 	if key.failures == 0 {
 		return false
 	}
 
+	key.isBlamed = i.Spec.IsRun() || q.isAgentToBlame(need.Spec, penalties, agent.ID)
+	if !key.isBlamed {
+		key.placed = q.countsOf(i.Spec).total
+	}
 	if q.betterAgent.key != key {
-		q.betterAgent = q.findBetterAgent(i, need, func(id string) bool { return penalties[id].failures < key.failures })
+		q.betterAgent = q.findBetterAgent(i, need, func(id string) bool {
+			return penalties[id].failures < key.failures && (key.isBlamed || q.countsOf(i.Spec).on(id, i.Version) == 0)
+		})
 		q.betterAgent.key = key
 	}
 
-	now := q.planner.Now()
 	since := q.readySince(i, need)
 	expectsBetterOffer := q.betterAgent.oldestOffer < since && now < since+offerWaitMs
 	if !q.betterAgent.hasOffer && !expectsBetterOffer {
 		return false
 	}
 
+	if !key.isBlamed {
+		p.spreadsAgainAt = now + offerWaitMs
+	}
 	q.pass.avoided++
 	q.planner.RequestOffersAt(i.Spec, now+offerWaitMs) // The better agent may not have room for all instances.
 	return true
+}
+
+// isAgentToBlame reports whether the failures of a configuration on an agent are evidently the fault of that agent. They are if
+// a launch has failed there before it could serve and none has failed elsewhere, or if an instance has outlived two of them.
+func (q *Queue) isAgentToBlame(spec core.RunSpec, penalties agentPenalties, agentID string) bool {
+	penalty := penalties[agentID]
+	if len(penalties) == 1 && !penalty.hasServed {
+		return true
+	}
+	return penalty.previousFailure != 0 && q.oldestLaunchOf(spec) < penalty.previousFailure
+}
+
+// oldestLaunchOf returns the launch time of the longest-running instance of a configuration, or the current time if none runs.
+func (q *Queue) oldestLaunchOf(spec core.RunSpec) core.Timestamp {
+	now := q.planner.Now()
+	cache := &q.oldestLaunch
+	if cache.config == core.ConfigRefOf(spec) && cache.checkedAt == now {
+		return cache.stagedAt
+	}
+
+	*cache = oldestLaunch{config: core.ConfigRefOf(spec), checkedAt: now, stagedAt: now}
+	for i := range q.state.InstancesOf(spec.SpecID()) {
+		if i.Condition == core.Running && spec.SpecVersionInfo().IsUpToDate(i.Version) {
+			cache.stagedAt = min(cache.stagedAt, i.Tasks[0].StagedAt)
+		}
+	}
+	q.batchLimit.Spend(q.state.Counts(spec.SpecID()).Instances / agentsPerMicrosecond)
+	return cache.stagedAt
 }
 
 // IsOnlyAgent reports whether an agent has sent an offer recently, and no other agent of its engine has.

@@ -91,6 +91,7 @@ type Queue struct {
 	penalties    map[core.ConfigRef]agentPenalties
 	penaltyCount int // number of entries in all values of penalties
 	betterAgent  betterAgentSearch
+	oldestLaunch oldestLaunch
 	agents       map[string]knownAgent // by agent ID; see rememberAgent
 	// agentCounts has an entry for some of the waiting specs and of the large specs; see countsOf.
 	agentCounts map[core.PathID]*agentCounts
@@ -137,29 +138,30 @@ func (q *Queue) Size() Size {
 
 // pendingSpec is a spec with instances that wait for an offer.
 type pendingSpec struct {
-	spec          core.PathID
-	rank          core.PathID      // see Queue.rank
-	roles         []string         // roles of the waiting instances, in order of appearance
-	ready         bool             // at least one instance may be free of delays
-	removed       bool             // the spec has left the queue
-	mixedVersions bool             // its waiting instances have different versions
-	version       core.Timestamp   // version of the first waiting instance
-	classified    bool             // the class field is up to date
-	class         *schedulingClass // nil if unclassed or not classified yet
-	nextInstance  *core.Instance   // next instance to launch; valid if classified and in a class
-	nextNeed      *offers.Need
-	template      *runTemplate                      // set for a job run; nil for apps and pods
-	strategy      string                            // offers.Strategy of its current definition
-	scoredUpTo    uint64                            // offers up to this number were scored and did not fit
-	needs         map[core.Timestamp]*offers.Need   // by spec version; Instance is set per attempt
-	counts        map[core.Timestamp]*offers.Counts // placed instances per version, for specs with constraints
-	agentSearch   agentSearch                       // see awaitsUnusedValue
-	limit         agentLimit                        // see prefersOtherAgent
-	stats         state.QueueStats                  // rejected offers since the spec entered the queue
-	claimUse      claimUse
-	dirty         bool
-	publishedAt   core.Timestamp
-	warnedAt      core.Timestamp // when a matching problem was last logged
+	spec           core.PathID
+	rank           core.PathID      // see Queue.rank
+	roles          []string         // roles of the waiting instances, in order of appearance
+	ready          bool             // at least one instance may be free of delays
+	removed        bool             // the spec has left the queue
+	mixedVersions  bool             // its waiting instances have different versions
+	version        core.Timestamp   // version of the first waiting instance
+	classified     bool             // the class field is up to date
+	class          *schedulingClass // nil if unclassed or not classified yet
+	nextInstance   *core.Instance   // next instance to launch; valid if classified and in a class
+	nextNeed       *offers.Need
+	template       *runTemplate                      // set for a job run; nil for apps and pods
+	strategy       string                            // offers.Strategy of its current definition
+	scoredUpTo     uint64                            // offers up to this number were scored and did not fit
+	needs          map[core.Timestamp]*offers.Need   // by spec version; Instance is set per attempt
+	counts         map[core.Timestamp]*offers.Counts // placed instances per version, for specs with constraints
+	agentSearch    agentSearch                       // see awaitsUnusedValue
+	limit          agentLimit                        // see prefersOtherAgent
+	spreadsAgainAt core.Timestamp                    // see shouldAvoidAgent
+	stats          state.QueueStats                  // rejected offers since the spec entered the queue
+	claimUse       claimUse
+	dirty          bool
+	publishedAt    core.Timestamp
+	warnedAt       core.Timestamp // when a matching problem was last logged
 
 	usesSecrets        bool         // a waiting instance needs the values of secrets
 	needWithoutSecrets *offers.Need // the last Need that lacked a secret; reset after RecheckSecrets
