@@ -9,7 +9,12 @@ import (
 
 // Serving returns the leader's decision about the traffic of an app or pod, given its current definition.
 func Serving(snap *state.Snapshot, spec core.RunSpec) *types.Serving {
-	out := &types.Serving{}
+	versions := snap.Stable(spec.SpecID())
+	out := &types.Serving{IsNew: versions.Stable == 0}
+	if versions.BeforeTrial != nil && versions.BeforeTrial.Stable == 0 {
+		out.MayBeNewUntil = versions.TrialEndsAt
+	}
+
 	if routed := observed.RouteDefinition(&snap.View, spec); routed.SpecVersion() != spec.SpecVersion() {
 		out.RouteApp, _ = routed.(*core.App)
 		out.RoutePod, _ = routed.(*core.Pod)

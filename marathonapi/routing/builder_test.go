@@ -355,3 +355,33 @@ func BenchmarkTaskChange(b *testing.B) {
 		builder.Build()
 	}
 }
+
+// T-17: a new app takes no request from another app before it can serve, and wins no tie before a version has worked.
+func TestNewAppTakesNoRouteEarly(t *testing.T) {
+	for name, c := range map[string]struct {
+		established string
+		labels      []string
+		withTarget  core.PathID
+	}{
+		"same host":     {"shop.example", nil, "/web"},
+		"longer path":   {"shop.example", []string{"0_PATH=/api"}, "/front"},
+		"higher weight": {"shop.example", []string{"0_BACKEND_WEIGHT=5"}, "/front"},
+		"exact host":    {"*.example", nil, "/front"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			front := func(isNew bool, tasks int) *AppState {
+				app := newApp("/front", 10002, append([]string{"0_VHOST=shop.example,own.test"}, c.labels...)...)
+				app.IsNew = isNew
+				app.Tasks = app.Tasks[:tasks]
+				return app
+			}
+
+			b := newBuilder(Options{}, newApp("/web", 10001, "0_VHOST="+c.established), front(true, 0))
+			checkRoutes(t, b.Build(), map[string]core.PathID{"shop.example/api": "/web", "own.test/api": "/front"})
+			b.SetApp(front(true, 1))
+			checkRoutes(t, b.Build(), map[string]core.PathID{"shop.example/api": c.withTarget})
+			b.SetApp(front(false, 0))
+			checkRoutes(t, b.Build(), map[string]core.PathID{"shop.example/api": "/front"})
+		})
+	}
+}

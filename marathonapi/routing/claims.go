@@ -442,7 +442,7 @@ func (c *Claim) addsNothingTo(own, held *Claim) bool {
 }
 
 func (c *Claim) rank() rank {
-	return rank{hostRank(c.value), c.weight, c.pathLength, c.isImplicit, c.ID}
+	return rank{hostRank(c.value), c.weight, c.pathLength, c.isImplicit, false, c.ID}
 }
 
 func (c *Claim) precedes(other *Claim) bool { return c.rank().compare(other.rank()) < 0 }

@@ -47,6 +47,7 @@ type candidate struct {
 type rank struct {
 	host, weight, pathLength int
 	isImplicit               bool // see rule.isImplicit
+	isNew                    bool // no version of the app has worked yet
 	app                      core.PathID
 }
 
@@ -58,12 +59,16 @@ func (r rank) compare(other rank) int {
 		tieBreak = 1
 	case other.isImplicit && !r.isImplicit:
 		tieBreak = -1
+	case r.isNew && !other.isNew:
+		tieBreak = 1
+	case other.isNew && !r.isNew:
+		tieBreak = -1
 	}
 	return cmp.Or(other.host-r.host, cmp.Compare(other.weight, r.weight), other.pathLength-r.pathLength, tieBreak)
 }
 
 func (c candidate) rank() rank {
-	return rank{hostRank(c.Host), c.weight, len(c.Path), c.isImplicit, c.service.backend.App}
+	return rank{hostRank(c.Host), c.weight, len(c.Path), c.isImplicit, c.service.isNew, c.service.backend.App}
 }
 
 // merger combines the services of all apps into a table and resolves their conflicts.
@@ -269,7 +274,7 @@ func compareHosts(a, b string) int { return cmp.Or(hostRank(b)-hostRank(a), stri
 func (m *merger) orderRoutes(byHost map[string][]candidate) []*Route {
 	var routes []*Route
 	for _, host := range slices.SortedFunc(maps.Keys(byHost), compareHosts) {
-		candidates := byHost[host]
+		candidates := withoutPrematureRoutes(byHost, host)
 		slices.SortStableFunc(candidates, func(a, b candidate) int {
 			return cmp.Or(a.rank().compare(b.rank()), cmp.Compare(a.service.port, b.service.port))
 		})
@@ -295,6 +300,25 @@ func (m *merger) orderRoutes(byHost map[string][]candidate) []*Route {
 		}
 	}
 	return routes
+}
+
+// withoutPrematureRoutes returns the routes of a host, except those of new apps that cannot serve yet and would take requests
+// from the route of another app.
+func withoutPrematureRoutes(byHost map[string][]candidate, host string) []candidate {
+	if !slices.ContainsFunc(byHost[host], func(c candidate) bool { return c.service.isStarting }) {
+		return byHost[host]
+	}
+
+	var others []candidate
+	for _, enclosing := range enclosingHosts(host) {
+		others = append(others, byHost[enclosing]...)
+	}
+
+	return slices.DeleteFunc(slices.Clone(byHost[host]), func(c candidate) bool {
+		return c.service.isStarting && slices.ContainsFunc(others, func(other candidate) bool {
+			return !other.service.isNew && other.overlaps(c.Match) && c.rank().compare(other.rank()) < 0
+		})
+	})
 }
 
 // unservedBackend receives the requests for reserved hosts that no app serves. It has no targets and belongs to no app.

@@ -32,6 +32,9 @@ type AppState struct {
 	ClusterIPs     []netip.Addr
 	// HasVerdicts is set if the server decides which tasks may serve. Marathon does not.
 	HasVerdicts bool `json:",omitempty"`
+	// IsNew and MayBeNewUntil are the fields of types.Serving.
+	IsNew         bool           `json:",omitempty"`
+	MayBeNewUntil core.Timestamp `json:",omitzero"`
 	// HasPendingRoutes is set if the app has a newer definition that does not govern its routes yet.
 	HasPendingRoutes bool `json:",omitempty"`
 	// IsHandedOver marks an app that runs on plain Kubernetes. Its tasks represent its Service.

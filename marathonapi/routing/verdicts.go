@@ -17,6 +17,8 @@ func (s *AppState) applyVerdicts(serving *types.Serving) {
 	}
 
 	s.HasVerdicts = true
+	s.IsNew = serving.IsNew
+	s.MayBeNewUntil = serving.MayBeNewUntil
 	s.Canary = nil
 	if serving.CanaryWeight != nil {
 		s.Canary = &Canary{Percent: *serving.CanaryWeight}

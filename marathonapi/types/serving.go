@@ -12,6 +12,10 @@ type Serving struct {
 	StableVersion core.Timestamp `json:"stableVersion,omitzero"`
 	// CanaryWeight is the percentage of the traffic for the canaries. Without it, they are treated like other instances.
 	CanaryWeight *int `json:"canaryWeight,omitempty"`
+	// IsNew is set until a version of the app or pod has worked. Its routes then take no requests from other apps.
+	IsNew bool `json:"new,omitempty"`
+	// MayBeNewUntil is the time before which a failure of the first version sets IsNew again.
+	MayBeNewUntil core.Timestamp `json:"mayBeNewUntil,omitzero"`
 	// Instances lists the launched instances, sorted by ID.
 	Instances []ServingInstance `json:"instances,omitempty"`
 }

@@ -300,8 +300,13 @@ func needsReadAfterStatus(tasks *routing.TaskEditor, e *core.StatusUpdated, isTe
 		return true
 	}
 
-	// Without this task, another version may govern the routes.
+	// A new app that fails soon after its start returns its routes to other apps. The margin allows for a skewed clock.
 	app := tasks.App()
+	if isTerminal && core.NewTimestamp(time.Now()) < app.MayBeNewUntil.Add(time.Minute) {
+		return true
+	}
+
+	// Without this task, another version may govern the routes.
 	hasOtherVersions := app.HasVerdicts && len(app.OldDefinitions) > 0
 	return isTerminal && hasOtherVersions && app.IsRouteVersion(e.Version)
 }
