@@ -23,9 +23,11 @@ import uuid
 
 from sequence import Cluster, Sequence  # also adds the folder of the module play to the path
 from play import request, wait
+from varied import VariedSequence
 from verdict import classify, print_steps
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+FIRST_VARIED = 600  # the sequences from s600 on were recorded with varied.py
 # The periodic scale check is off, because it would hit each sequence at a random point.
 FLAGS = (
     "--hostname 127.0.0.1 --http_address 127.0.0.1 --mesos_authentication_principal p --min_revive_offers_interval 100 "
@@ -102,7 +104,8 @@ def play_all(cases, args, quiet):
             barrier = threading.Barrier(len(batch), server.restart, timeout=300)
 
             def play(case):
-                return case["name"], Sequence(case, server.url, server.master, quiet, args.rest, barrier.wait).run()
+                player = VariedSequence if int(case["name"][1:]) >= FIRST_VARIED else Sequence
+                return case["name"], player(case, server.url, server.master, quiet, args.rest, barrier.wait).run()
 
             with concurrent.futures.ThreadPoolExecutor(args.jobs) as pool:
                 results.update(pool.map(play, batch))

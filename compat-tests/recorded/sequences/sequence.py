@@ -100,14 +100,20 @@ class Sequence:
         self.lost_tasks = []
         self.listeners = []
         self.tasks = {}
-        amounts = {"cpus": self.setup["room"] + 0.5, "mem": 8192.0, "disk": 8192.0}
-        resources = [{"name": k, "type": "SCALAR", "scalar": {"value": v}} for k, v in amounts.items()]
         self.agents = {
-            f"{self.name}-a{n}": Pool(resources + [self.create_ports()]) for n in range(self.setup["agents"])
+            f"{self.name}-a{n}": Pool(self.create_scalars() + [self.create_ports()])
+            for n in range(self.setup["agents"])
         }
         self.lowest, self.stored, self.first_versions = {}, {}, {}
         self.crashed, self.volumes, self.is_warm, self.lock = set(), 0, False, threading.Lock()
         self.round = self.lease_end = 0
+
+    def create_scalars(self):
+        amounts = {"cpus": self.setup["room"] + 0.5, "mem": 8192.0, "disk": 8192.0}
+        return [{"name": k, "type": "SCALAR", "scalar": {"value": v}} for k, v in amounts.items()]
+
+    def host_of(self, agent):
+        return "127.0.0.1" if self.setup["readiness"] else agent + ".example"
 
     def create_ports(self):
         """Returns the port resource of one agent. With readiness checks, the sequence listens on each port."""
@@ -233,7 +239,7 @@ class Sequence:
                         "id": {"value": offer},
                         "framework_id": {"value": FRAMEWORK},
                         "slave_id": {"value": agent},
-                        "hostname": "127.0.0.1" if self.setup["readiness"] else agent + ".example",
+                        "hostname": self.host_of(agent),
                         "allocation_info": {"role": self.name},
                         "resources": list(pool.resources(self.name)),
                     }
@@ -310,6 +316,13 @@ class Sequence:
             body["readinessChecks"] = [{"portName": "http", "intervalSeconds": READINESS_SECONDS, "timeoutSeconds": 1}]
         return body
 
+    def build_chain(self, versions):
+        """Returns an app for each name and version, where each app depends on the one before it."""
+        return [
+            self.build_app(name, versions[name]) | {"dependencies": [f"/{self.name}/{before}"] if before else []}
+            for before, name in zip([None, *versions], versions)
+        ]
+
     def build_pod_request(self, verb, words, task):
         """Returns the method, path and body of a put, scale, kill or delete event for a pod."""
         path = f"/v2/pods/{self.name}/app"
@@ -371,15 +384,7 @@ class Sequence:
             "group": lambda: (
                 "PUT",
                 f"/v2/groups/{self.name}",
-                {
-                    "id": f"/{self.name}",
-                    "enforceRole": True,
-                    "apps": [
-                        self.build_app(name, pairs[name])
-                        | {"dependencies": [f"/{self.name}/{before}"] if before else []}
-                        for before, name in zip([None, *pairs], pairs)
-                    ],
-                },
+                {"id": f"/{self.name}", "enforceRole": True, "apps": self.build_chain(pairs)},
             ),
             "scale": lambda: ("PUT", path, {"instances": int(words[0])}),
             "restart": lambda: ("POST", path + "/restart", None),
@@ -390,18 +395,27 @@ class Sequence:
         }
         is_for_pod = self.setup["pod"] and verb != "cancel"
         method, path, body = self.build_pod_request(verb, words, task) if is_for_pod else requests[verb]()
-        query = "&".join(w + "=true" for w in words if w in ("force", "scale"))
+        return self.send_request(method, path, body, words)
+
+    def send_request(self, method, path, body, words):
+        """Sends the request of an event with the flags among its words, and returns the status after the cluster has settled."""
+        query = "&".join(w + "=true" for w in words if w in ("force", "scale", "wipe"))
         with concurrent.futures.ThreadPoolExecutor(1) as pool:  # The response may wait for Mesos.
             response = pool.submit(request, self.url, method, f"{path}?{query}", body)
             self.settle(self.quiet + 6 * ("lock" in str(self.stored)), lambda: not response.done())
         return response.result()[0]
 
-    def observe(self, status):
+    def list_apps(self):
+        """Returns the definitions by name. A pod gets the fields "instances" and "cmd" of an app."""
         apps = {a["id"].split("/")[2]: a for a in request(self.url, "GET", f"/v2/apps?id=/{self.name}/")[1]["apps"]}
         if self.setup["pod"]:
             code, pod, _ = request(self.url, "GET", f"/v2/pods/{self.name}/app")
             if code != 404:
                 apps["app"] = pod | pod["scaling"] | {"cmd": pod["containers"][0]["exec"]["command"]["shell"]}
+        return apps
+
+    def observe(self, status):
+        apps = self.list_apps()
         self.stored = {name: [a["cmd"].split()[1], a["instances"]] for name, a in apps.items()}
         self.first_versions = {name: a["version"] for name, a in apps.items()} | self.first_versions
         seen = {
