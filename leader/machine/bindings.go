@@ -256,6 +256,7 @@ func (b *bindingTracker) settle(id core.PathID) {
 	if b.rankTargetTasks(id, t) {
 		for _, app := range t.boundApps.Keys() {
 			b.machine.resetBackoff(app)
+			b.machine.markDirty(app) // Its upgrade may have waited for the target.
 		}
 	} else if hadTask && len(t.available) == 0 {
 		b.holdBoundApps(t)

@@ -26,11 +26,8 @@ In TestSwarm, each seed enables a random subset of the features and faults that 
 both engines and teams with shares. A feature that keeps undoing the state that a bug needs is therefore absent from
 many seeds. To add a feature, give it an option, list the option in swarmOptions, and let client.operate use it.
 
-The following seeds show known faults at commit ca34f2de. A change of the scheduler or the client can change the numbers.
-
-	2790        A user kills a daemon's instance during an upgrade, and its replacement takes down one more agent.
-	3351, 3367  A recovery does not find a reservation whose role no app in the backup uses.
-	4863        An instance returns after its version has been collected, so the checker cannot verify its configuration.
+A change of the scheduler or the client shifts the seeds, so a failing seed becomes a named scenario in
+leader/machine/simulated_faults_test.go. Seeds beyond the default range may fail for the known faults in that file.
 
 TestWorlds runs the scenarios that need a special cluster: jobs, dedicated agents, the loss of most agents and
 unreadable rows. It also runs one world with all faults at once.

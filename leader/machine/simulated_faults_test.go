@@ -1,0 +1,84 @@
+package machine
+
+// This file holds the scenarios that random seeds of the simulation have found. Seeds shift with every change, but these do not.
+
+import (
+	"testing"
+	"time"
+
+	"stadion/core"
+)
+
+// Seed 2790 shows a known fault: an old instance of a daemon that a user kills is replaced in the new version, although that
+// version has yet to work on its first agent. The version must reach no further agent.
+func TestKilledDaemonInstanceIsUpgradedEarly(t *testing.T) {
+	c := withRunningDaemon(t, 5, expungeAtOnce)
+	c.deploy(daemonApp(expungeAtOnce + `,"cmd":"v2","healthChecks":[{}]`))
+	c.run(20)
+	c.checkCount("v2", 1)
+
+	c.command(KillInstances{IDs: []core.InstanceID{c.instanceOn(c.runningHosts("v1")[0]).ID}})
+	c.run(20)
+	c.checkCount("v2", 2)
+	c.checkCount("v1", 3)
+}
+
+// Seeds 3351 and 3367 show a known fault: Mesos offers a reservation only to its role, so a recovery finds the reservation only
+// when an app uses that role again. The volume must survive until then.
+func TestReservationOfForgottenRoleIsFoundLate(t *testing.T) {
+	r := newRig(t)
+	id := r.resident(db)
+	offer := r.dbOffer("a", id)
+	r.loseState()
+	if r.wait(3 * time.Second); r.offersWanted("db") {
+		t.Fatal("offers for the forgotten role are requested; remove the fault from the manual's list")
+	}
+
+	r.put(db)
+	destroyed, _ := countReleased(r.sendOffers(offer))
+	if destroyed > 0 || r.get(id).Reservation == nil {
+		t.Errorf("%d volumes are destroyed, and the instance is %+v; want it to keep its volume", destroyed, r.get(id))
+	}
+}
+
+// Seed 3559: a bound app loses all its instances during a release, and must still stay within maximumOverCapacity.
+func TestBoundAppWithoutInstancesKeepsItsCapacity(t *testing.T) {
+	const fields = `"id":"/worker","instances":2,"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0},
+		"labels":{"STADION_BOUND_TO":"/server","STADION_ROLLBACK":"true"}`
+	r := newRig(t)
+	server := r.deployRunning(plainServer)[0]
+	old := r.deployRunning(`{"cmd":"old",` + fields + `}`)
+	r.wait(time.Minute)
+	r.status(server, "TASK_FAILED")
+	for _, id := range old {
+		r.status(id, "TASK_KILLED")
+	}
+
+	r.put(`{"cmd":"new",` + fields + `}`)
+	r.wait(5 * time.Second)
+	r.launchAndRun("/server", "a")
+	r.wait(5 * time.Second)
+	if ids := r.ids("/worker"); len(ids) != 2 {
+		t.Errorf("instances = %v, want 2", ids)
+	}
+}
+
+// Seed 4863 shows a limit of the checker: it cannot verify the configuration of an instance whose version is no longer stored. The
+// scheduler must keep such an instance, and must replace it in the next release.
+func TestInstanceWithoutStoredVersionIsUpgraded(t *testing.T) {
+	r, old := newReleaseRig(t, 1)
+	version := r.get(old[0]).Version
+	r.scale("/web", 2, core.Author{})
+	r.converge("a", "/web")
+	r.m.state.DropVersion("/web", version)
+	r.crash()
+	r.converge("a", "/web")
+	r.wantKept("without its version", old[0], true)
+
+	r.put(`{"id":"/web","cmd":"new","instances":2}`)
+	r.converge("a", "/web")
+	if !r.isExpunged(old[0]) {
+		t.Error("the release has kept the instance")
+	}
+	r.wantCommands("after the release", "/web", "map[new:2]")
+}
