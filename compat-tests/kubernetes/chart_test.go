@@ -76,7 +76,8 @@ func installTrial(t *testing.T) string {
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(kubectl(t, "-n", chartNamespace, "get", "pods,pvc,events"))
-			t.Log(kubectl(t, "-n", chartNamespace, "logs", "-l", "app.kubernetes.io/name", "--all-containers", "--ignore-errors", "--tail=50"))
+			t.Log(kubectl(t, "-n", chartNamespace, "logs", "-l", "app.kubernetes.io/name", "--all-containers", "--ignore-errors",
+				"--tail=50"))
 		}
 		run(t, "", "helm", "uninstall", "stadion", "-n", chartNamespace, "--ignore-not-found")
 		kubectl(t, "delete", "--wait=false", "namespace/"+chartNamespace, "namespace/"+chartAppsNamespace, "pv/chart")

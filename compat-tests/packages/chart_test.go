@@ -77,7 +77,8 @@ func TestChartValuesSelectObjects(t *testing.T) {
 
 func TestChartPassesFlagsUnchanged(t *testing.T) {
 	out := mustRender(t, "apps.podSecurity=restricted,gateway.flags.domain=example.com", "--set-json",
-		`flags={"kubernetes_volume_retention": 604800000, "checkpoint": false, "enable_features": ["vips", "secrets"], "mesos_user": "a: \"b\""}`)
+		`flags={"kubernetes_volume_retention": 604800000, "checkpoint": false,
+			"enable_features": ["vips", "secrets"], "mesos_user": "a: \"b\""}`)
 	for _, want := range []string{
 		`MARATHON_KUBERNETES_VOLUME_RETENTION, value: "604800000"`,
 		`MARATHON_CHECKPOINT, value: "false"`,
