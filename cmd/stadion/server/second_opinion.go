@@ -175,11 +175,13 @@ func (s *secondOpinion) selectDue(view *state.View, isSurveyDue bool) (due []*do
 			continue
 		}
 
-		// Failures do not count during the grace period, in which most tasks refuse connections.
+		// A starting task refuses connections, and its failures do not count. A new leader also grants the grace period to
+		// tasks that have already served.
 		health := view.Health(id.instance)
 		hasCountedFailure := health != nil && id.index < len(health.Results) && health.Results[id.index].ConsecutiveFailures > 0
+		shouldListen := hasCountedFailure || i.WasAvailable
 		needsTest := d.isDue || (isSurveyDue && d.reachedBy != "")
-		if hasCountedFailure && needsTest {
+		if shouldListen && needsTest {
 			due = append(due, d)
 		}
 	}

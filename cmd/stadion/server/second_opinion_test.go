@@ -155,6 +155,20 @@ func TestStartingTaskIsNotTested(t *testing.T) {
 	}
 }
 
+// A new leader has no results, so it treats every young task as being in its grace period.
+func TestTaskThatHasServedIsTestedDuringGracePeriod(t *testing.T) {
+	r := newOpinionRig(t, map[string][]string{"leader": {"a"}, "standby": nil})
+	task := r.start("/web", core.WholeTree, "a")
+	task.WasAvailable = true
+	r.fail(task)
+	r.state.PutHealth(task.ID, &state.HealthResults{Results: []state.HealthResult{{}}})
+
+	r.round()
+	if len(r.tests) == 0 {
+		t.Error("the standbys were not asked to connect to the task")
+	}
+}
+
 func TestConnectTestsAreLimitedAndReachEveryTask(t *testing.T) {
 	r := newOpinionRig(t, map[string][]string{"leader": nil, "standby": nil})
 	var tasks []*core.Instance
