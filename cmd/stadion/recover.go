@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"stadion/core/state"
 	"stadion/leader/election"
 	"stadion/leader/machine"
+	"stadion/leader/secrets"
 	"stadion/leader/store"
 	"stadion/offers/fence"
 	"stadion/offers/kubernetes/translate"
@@ -127,6 +129,9 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 		return exitWith(exitStoreLost, "%w", err)
 	}
 	target.isInPod = isInChartPod(f)
+	if target.isUnrelated {
+		printUnreadableSecrets(ctx, os.Stdout, archive, secretsKeyFile(f))
+	}
 	if target.isUnused {
 		fmt.Println("This cluster has no definitions, so its servers may keep running. They will restart with the selected data.")
 	}
@@ -254,6 +259,31 @@ func previewStoreRecovery(ctx context.Context, s *store.Store, backup *store.Arc
 		fmt.Printf("Warning: cannot compare the backup with the data in etcd: %v\n", err)
 	}
 	return backup, hasData, nil
+}
+
+// printUnreadableSecrets warns about the secrets in an archive that the key in a file cannot decrypt. It prints nothing if the key
+// is unknown, because the command may run on another machine than the servers.
+func printUnreadableSecrets(ctx context.Context, out io.Writer, archive *store.Archive, keyFile string) {
+	key, err := secrets.ReadKey(keyFile)
+	if err != nil {
+		return
+	}
+	restored, _, err := archive.Load(ctx)
+	if err != nil {
+		return // checkEngines reports this error.
+	}
+
+	unreadable := 0
+	for secret := range restored.Secrets("") {
+		if _, err := key.Decrypt(secret); err != nil {
+			unreadable++
+		}
+	}
+	if unreadable > 0 {
+		fmt.Fprintf(out, "Warning: this cluster's key cannot decrypt %d of the secrets, so no task that needs them will start until "+
+			"you set them again. To keep them, recover with the lost cluster's key; see \"A new cluster is already running\" in "+
+			"the manual.\n", unreadable)
+	}
 }
 
 // runCheckEngines implements setup.CheckEnginesCommand.
