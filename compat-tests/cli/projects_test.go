@@ -32,6 +32,24 @@ func TestVariablesAndPruning(t *testing.T) {
 	s.run(deploy+" --var 'cmd=sleep 998' --canary 1 --yes", 0, "Nothing was pruned")
 }
 
+func TestPruningReplacesDeploymentsOfObsoleteApps(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("web.json", `{"id":"/shop/web","cmd":"sleep 999","instances":0}`)
+	// These apps never become healthy. Marathon's API puts the apps of one request into one deployment.
+	const starting = `"cmd":"sleep 999","cpus":0.01,"mem":16,"portDefinitions":[{"port":0}],
+		"healthChecks":[{"protocol":"TCP","portIndex":0,"gracePeriodSeconds":900}]`
+	s.write("alone.json", `[{"id":"/shop/alone",`+starting+`}]`)
+	s.write("shared.json", `[{"id":"/shop/shared",`+starting+`},{"id":"/blog/web",`+starting+`}]`)
+	s.run("stadion cluster api PUT /v2/apps alone.json; stadion cluster api PUT /v2/apps shared.json", 0)
+
+	s.run("stadion deploy web.json --prune /shop --yes", 0, "/shop/shared is not pruned.* /blog/web")
+	s.run("stadion list", 0, "/shop/web", "/shop/shared", "!/shop/alone")
+	s.run("stadion cluster api /v2/deployments", 0, "/blog/web")
+
+	s.run("stadion deploy web.json --prune /shop --yes --force", 0)
+	s.run("stadion list", 0, "/blog/web", "!/shop/shared")
+}
+
 func TestOneOffCommand(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("web.json", projectApp)

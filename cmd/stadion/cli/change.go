@@ -24,6 +24,8 @@ type changeOptions struct {
 	confirmation
 	waitOptions
 	dryRun, force bool
+	// replacesDeployments overrides conflicting deployments as force does, but needs the permission only if there are any.
+	replacesDeployments bool
 
 	// Only releaseOptions has flags for these fields.
 	canaries int
@@ -289,8 +291,12 @@ func (c *invocation) previewUnlessBlocked(o *changeOptions, ch change) (*preview
 		return nil, err
 	}
 
+	if o.force || o.replacesDeployments {
+		return p, nil
+	}
+
 	for _, conflict := range p.Plan.Conflicts {
-		if !conflict.Replaceable && !conflict.RolledBack && !o.force {
+		if !conflict.Replaceable && !conflict.RolledBack {
 			return nil, c.blockedError(conflict).withManual(core.Locked)
 		}
 	}

@@ -163,12 +163,52 @@ func (c *invocation) prune(o *deployOptions, p pruning) error {
 		}
 	}
 
+	if !o.force {
+		p.specs, err = c.omitSharedDeployments(p.specs)
+		if err != nil {
+			return err
+		}
+	}
+
 	c.output = "" // The output has already described the release.
-	deletion := changeOptions{confirmation: confirmation{yes: true}, waitOptions: o.waitOptions, force: o.force}
+
+	// The deployment of an obsolete app may never finish, and its result no longer matters.
+	deletion := changeOptions{confirmation: confirmation{yes: true}, waitOptions: o.waitOptions, force: o.force, replacesDeployments: true}
 	err = c.delete(&deleteOptions{deletion}, p.names())
 	if err != nil {
 		return exitErrorf(exitFailed, "The release succeeded, but pruning failed: %w", toError(err).Err).
 			withHint("Try again: %s", c.commandLine())
 	}
 	return nil
+}
+
+// omitSharedDeployments returns the obsolete specs without those whose deployment also changes a spec that stays. Deleting them would
+// cancel that change.
+func (c *invocation) omitSharedDeployments(obsolete []string) ([]string, error) {
+	var running []struct {
+		ID                         string
+		AffectedApps, AffectedPods []string
+	}
+	if err := c.api.Get(c.ctx, "/v2/deployments", &running); err != nil {
+		return nil, err
+	}
+
+	stays := func(id string) bool { return !slices.Contains(obsolete, id) }
+	deletable := slices.Clone(obsolete)
+	for _, d := range running {
+		affected := slices.Concat(d.AffectedApps, d.AffectedPods)
+		other := slices.IndexFunc(affected, stays)
+		if other < 0 {
+			continue
+		}
+
+		for _, id := range affected {
+			if n := slices.Index(deletable, id); n >= 0 {
+				deletable = slices.Delete(deletable, n, n+1)
+				c.log.printLine("%s is not pruned, because its deployment %s also changes %s. To cancel that deployment, add --force.",
+					id, shortID(d.ID), affected[other])
+			}
+		}
+	}
+	return deletable, nil
 }
