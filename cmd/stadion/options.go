@@ -44,6 +44,7 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 	o.LogLevel = logLevel
 	o.IsInPod = isInChartPod(f)
 	o.Metrics = metricsOptions(f)
+	o.Proxy.ForwardsStreams = f.ExternalURL != ""
 	o.Manual = manual.New(manualFiles, version.String())
 
 	serverCert, _ := certFiles(f)

@@ -66,6 +66,8 @@ type Config struct {
 	ConnectTimeout time.Duration
 	ReadTimeout    time.Duration // maximum time to wait for the next data from the leader
 	MaxConnections int           // maximum number of concurrently forwarded requests; others wait
+	// ForwardsStreams forwards event streams instead of redirecting them, for clients that cannot reach the leader's address.
+	ForwardsStreams bool
 	// TLS returns the configuration for a new connection to a leader that serves HTTPS. If it is nil, the defaults apply.
 	TLS func() *tls.Config
 	Log *zap.Logger
@@ -192,7 +194,7 @@ func (p *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.local.ServeHTTP(w, r)
 		return
 	}
-	p.serveByLeader(w, r, p.local, true)
+	p.serveByLeader(w, r, p.local, !p.cfg.ForwardsStreams)
 }
 
 // ForwardUnverified forwards a request whose credentials this server could not verify. If this server becomes the

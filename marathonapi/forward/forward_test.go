@@ -396,6 +396,16 @@ func TestProxyEventsAreRedirected(t *testing.T) { // behaviour 9.3
 	}
 }
 
+func TestProxyForwardsEventsBehindLoadBalancer(t *testing.T) {
+	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.URL.RequestURI()) })
+	base, _ := standby(t, leader, func(c *Config) { c.ForwardsStreams = true })
+	for _, path := range []string{"/v2/events?event_type=a", types.JobEventsPath} {
+		if res, text := sendRequest(t, "GET", base+path, nil); res.StatusCode != http.StatusOK || text != path {
+			t.Errorf("%s: %d %q, want the leader's response", path, res.StatusCode, text)
+		}
+	}
+}
+
 func TestProxyServesLocalRoutes(t *testing.T) { // D-44
 	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, "leader "+r.URL.Path)

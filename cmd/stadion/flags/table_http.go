@@ -28,7 +28,8 @@ func httpFlags(s *Settings) Group {
 		StringVar(&s.ExternalURL, "external_url", "",
 			"URL at which users and tasks reach any of the servers, such as that of a load balancer. It is the base "+
 				"of the links in alerts, the redirect URL of single sign-on and the output URL of workflow steps "+
-				"(default: the address of one server)").Check(checkBaseURL),
+				"(default: the address of one server). If it is set, standbys forward event streams "+
+				"instead of redirecting them").Check(checkBaseURL),
 
 		StringVar(&s.Access.Credentials, "http_credentials", "",
 			"Credentials for HTTP basic authentication, as user:password").Secret(),
