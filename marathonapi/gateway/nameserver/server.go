@@ -36,7 +36,7 @@ type Config struct {
 	// MesosDNS lists the servers that resolve the names of other frameworks in the zone "mesos". The entries have the
 	// same format as in Resolvers.
 	MesosDNS []string
-	// InCluster makes VIP names resolve to Kubernetes Services, and turns off forwarding to Resolvers.
+	// InCluster makes VIP names resolve to Kubernetes Services, and ignores ResolvConf, whose servers forward to this one.
 	InCluster bool
 	Version   string      // reported by /v1/version
 	Log       *zap.Logger // may be nil
@@ -140,8 +140,8 @@ func (s *Server) createForwarders() error {
 	if err != nil {
 		return fmt.Errorf("--resolvers: %w", err)
 	}
-	lacksResolvers := len(resolvers) == 0 && s.config.ResolvConf == ""
-	if s.config.InCluster || lacksResolvers {
+	hasDefaultResolvers := s.config.ResolvConf != "" && !s.config.InCluster
+	if len(resolvers) == 0 && !hasDefaultResolvers {
 		return nil
 	}
 

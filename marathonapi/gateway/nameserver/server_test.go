@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -355,8 +357,15 @@ func TestInCluster(t *testing.T) {
 	checkAnswers(t, startServer(t, Config{InCluster: true, Resolvers: []string{resolver}}, table), map[string]string{
 		"A pg.marathon.l4lb.thisdcos.directory":      "10.96.3.4",
 		"A standby.marathon.l4lb.thisdcos.directory": "10.96.3.5",
-		"A www.example.org":                          "REFUSED",
+		"A www.example.org":                          "192.0.2.1",
 	})
+
+	resolvConf := filepath.Join(t.TempDir(), "resolv.conf")
+	if err := os.WriteFile(resolvConf, []byte("nameserver 192.0.2.53\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := startServer(t, Config{InCluster: true, ResolvConf: resolvConf}, table)
+	checkAnswers(t, s, map[string]string{"A www.example.org": "REFUSED"})
 }
 
 // T-07.

@@ -16,8 +16,8 @@ import (
 // resources or termination. The driver relies on those fields, so a patch must not change them.
 var (
 	patchableMetadata = []string{"annotations", "labels"}
-	patchableSpec     = []string{"automountServiceAccountToken", "containers", "dnsConfig", "hostAliases", "hostUsers",
-		"imagePullSecrets", "initContainers", "priorityClassName", "runtimeClassName", "securityContext",
+	patchableSpec     = []string{"automountServiceAccountToken", "containers", "dnsConfig", "dnsPolicy", "hostAliases",
+		"hostUsers", "imagePullSecrets", "initContainers", "priorityClassName", "runtimeClassName", "securityContext",
 		"serviceAccountName", "tolerations", "volumes"}
 	patchableContainer = []string{"env", "envFrom", "imagePullPolicy", "name", "securityContext", "volumeMounts"}
 )
