@@ -16,7 +16,7 @@ const (
 	// discoveryPage is the page of the manual that has the block for the Corefile.
 	discoveryPage = "../../cmd/stadion/docs/service-discovery.md"
 
-	nodeAddress = "10.89.0.1" // set by .ci/kubernetes; pods also send their DNS queries to it
+	nodeAddress = harness.FirstNodeAddress
 	podNetwork  = "10.88.0.0/16"
 	// mesosAddress is the address of the machine that runs the server and the Mesos agent in startBothSides.
 	mesosAddress = "10.90.0.2"
@@ -36,24 +36,11 @@ func startClusterNetwork(t *testing.T) string {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
 	}
-	harness.RequireProgram(t, "coredns")
-	harness.StartBinary(t, "kube-proxy", nil, "--kubeconfig", os.Getenv("KUBECONFIG"), "--hostname-override=node1",
-		"--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0")
 	instructions, err := os.ReadFile(discoveryPage)
 	if err != nil {
 		t.Fatal(err)
 	}
-	corefile := writeFile(t, t.TempDir(), "Corefile", fmt.Sprintf(`
-cluster.local:53 {
-    errors
-    reload 2s 1s
-    kubernetes cluster.local {
-        kubeconfig %s test
-    }
-}
-%s`, os.Getenv("KUBECONFIG"), corefileBlock.FindString(string(instructions))))
-	harness.StartBinary(t, "coredns", nil, "-conf", corefile)
-	return corefile
+	return harness.StartClusterNetwork(t, corefileBlock.FindString(string(instructions)))
 }
 
 // writeFile writes a file that all users can read, and returns its path.

@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -24,17 +23,7 @@ func kubectl(t *testing.T, args ...string) string {
 	return run(t, "", "kubectl", args...)
 }
 
-// run runs a program and returns its output. It fails the test if the program fails.
-func run(t *testing.T, dir, program string, args ...string) string {
-	t.Helper()
-	cmd := exec.Command(program, args...)
-	cmd.Dir = dir
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("running %s %s: %v: %s", program, strings.Join(args, " "), err, out)
-	}
-	return strings.TrimSpace(string(out))
-}
+var run = harness.Run
 
 // K-14: a server with only the permissions that the chart grants can run an app with all its related objects, and can delete
 // them again.

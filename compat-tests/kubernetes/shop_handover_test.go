@@ -23,15 +23,7 @@ const (
 // startSecondNode adds a node to the cluster until the test finishes, and gives the Mesos side a route to it.
 func startSecondNode(t *testing.T) {
 	t.Helper()
-	t.Cleanup(func() {
-		kubectl(t, "delete", "node", "node2", "--ignore-not-found")
-		run(t, "", "sh", "-ec", "ip link delete tonode2; ip netns delete node2")
-	})
-	node := harness.StartBinary(t, "bash", nil, "../../.ci/kubernetes-node")
-	harness.Await(t, 2*time.Minute, "the second node is ready", func() (bool, string) {
-		out, _ := exec.Command("kubectl", "get", "node", "node2").CombinedOutput()
-		return strings.Contains(string(out), " Ready"), string(out) + node.Stderr()
-	})
+	harness.StartKubernetesNode(t, 2)
 	run(t, "", "ip", "-n", "mesos", "route", "add", secondNodeAddress, "via", "10.90.0.1")
 }
 

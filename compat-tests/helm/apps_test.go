@@ -1,0 +1,128 @@
+package helm
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"stadion/compat-tests/harness"
+)
+
+// releaseApp takes /shop/web through a good release, a bad one, a canary and a restore.
+func releaseApp(r *row) {
+	r.needShop()
+	traffic := r.startTraffic(viaGateway, viaService)
+
+	r.deploy(webDefinition("good"))
+	traffic.awaitWord("good")
+	backup := filepath.Join(r.TempDir(), "backup.tar.gz")
+	r.stadion("backup", backup)
+
+	bad := strings.Replace(webDefinition("bad"), "trap exit TERM", "exit 1", 1)
+	if output, err := try(r.stadionCommand("deploy", "-"), bad); err == nil || !strings.Contains(output, "rolled back") {
+		r.Errorf("the bad release returned %v, want a failure and a rollback:\n%s", err, output)
+	}
+
+	r.deploy(webDefinition("canary"), "--canary=1")
+	traffic.awaitWord("canary")
+	traffic.awaitWord("good")
+	r.stadion("deployment", "promote", "/shop/web", "--yes", "--steady=2s")
+
+	r.stadion("restore", backup, "--yes")
+	r.awaitNoDeployment()
+	traffic.awaitWord("good")
+	traffic.expectClean()
+}
+
+func (r *row) awaitNoDeployment() {
+	r.Helper()
+	api := r.api()
+	r.await("the deployments have finished", func() error {
+		var deployments []struct{ AffectedApps []string }
+		if err := api.Get(r.Context(), "/v2/deployments", &deployments); err != nil || len(deployments) == 0 {
+			return err
+		}
+		return fmt.Errorf("deployments of %v are running", deployments)
+	})
+}
+
+// runEverydayCommands uses secrets, a configuration file, a job, a one-off command and pruning, all through the API.
+func runEverydayCommands(r *row) {
+	r.needShop()
+	traffic := r.startTraffic(viaGateway, viaService)
+	r.deleteLater("/blog")
+
+	r.run(r.stadionCommand("secret", "set", "blog/db"), "hunter2")
+	r.apply("{apiVersion: v1, kind: Secret, metadata: {name: blog.mail, namespace: marathon}, stringData: {password: swordfish}}")
+	app := busyboxDefinition("/blog/app", `cd $MESOS_SANDBOX; printf %s "$CONF" >app.conf; echo $DB $MAIL $(cat app.conf); `+idle,
+		`"env": {"CONF": "${var.conf}", "DB": {"secret": "db"}, "MAIL": {"secret": "mail"}},
+		"secrets": {"db": {"source": "stadion:blog/db"}, "mail": {"source": "kubernetes:blog.mail/password"}},`)
+	variable := "--var=conf=@" + r.writeFile("app.conf", "color=blue\n")
+	const job = `{"id": "blog.report", "run": {"cmd": "echo reported", "cpus": 0.1, "mem": 32, "docker": {"image": "busybox"}}}`
+	r.deploy(app+job, variable)
+	r.awaitOutput("hunter2 swordfish color=blue", "logs", "/blog/app")
+
+	r.stadion("job", "run", "blog.report", "--timeout=5m")
+	r.awaitOutput("reported", "logs", "blog.report")
+	if output := r.stadion("job", "run", "--from=/blog/app", "--timeout=5m", "--", "echo migrated with $DB"); !strings.Contains(output,
+		"migrated with hunter2") {
+		r.Errorf("the one-off command printed:\n%s", output)
+	}
+
+	// The deployment of this app never finishes.
+	r.submit(busyboxDefinition("/blog/stuck", idle, `"healthChecks": [{"protocol": "TCP", "portIndex": 0, "gracePeriodSeconds": 3600}],`))
+	r.deploy(app, variable, "--prune=/blog", "--yes")
+	left := r.stadion("list", "--output=name") + r.stadion("job", "list", "--output=name")
+	if !strings.Contains(left, "/blog/app") || strings.Contains(left, "/blog/stuck") || strings.Contains(left, "blog.report") {
+		r.Errorf("after pruning, there are:\n%s\nwant only /blog/app in /blog", left)
+	}
+	traffic.expectClean()
+}
+
+// redirectingServer serves /cgi-bin/check, which redirects to $TARGET. The page /login is public, and /private needs a password.
+const redirectingServer = `cd $MESOS_SANDBOX; mkdir cgi-bin; echo form >login; echo data >private; echo /private:user:password >httpd.conf
+printf %s "$SCRIPT" >cgi-bin/check; chmod +x cgi-bin/check; trap exit TERM; busybox httpd -f -p $PORT0 -c httpd.conf & wait`
+
+// compareRedirectingChecks runs the same apps on Mesos and on Kubernetes.
+func compareRedirectingChecks(r *row) {
+	r.needShop()
+	traffic := r.startTraffic(viaGateway, viaService)
+	r.deleteLater("/redirect")
+	mesos := harness.Dev(r)
+
+	deployOnBoth := func(name, protocol, target string) {
+		script := "#!/bin/sh\n" + `printf 'HTTP/1.0 302 Found\r\nLocation: %s\r\n\r\n' "` + target + `"`
+		fields := fmt.Sprintf(`"env": {"SCRIPT": %q}, "healthChecks": [{"protocol": %q, "path": "/cgi-bin/check", "portIndex": 0,
+			"intervalSeconds": 2, "timeoutSeconds": 10, "delaySeconds": 0}],`, script, protocol)
+		definition := busyboxDefinition("/redirect/"+name, redirectingServer, fields)
+		r.submit(definition)
+
+		// The emulator runs no images here.
+		mesos.Must("POST", "/v2/apps", strings.Replace(definition, `"DOCKER", "docker": {"image": "busybox"}`, `"MESOS"`, 1))
+	}
+	deployOnBoth("https", "HTTP", "https://$HTTP_HOST/")
+	deployOnBoth("login", "HTTP", "/login")
+	deployOnBoth("login-by-engine", "MESOS_HTTP", "/login")
+	deployOnBoth("single-sign-on", "HTTP", "https://login.example.com/")
+	r.awaitNoDeployment()
+
+	// The kubelet always follows a redirect to a path, whereas Marathon follows none. The manual lists this difference.
+	deployOnBoth("private", "HTTP", "/private")
+	harness.Await(r, time.Minute, "all apps are healthy on Mesos", func() (bool, string) {
+		deployments := string(mesos.Must("GET", "/v2/deployments", nil).Body)
+		return strings.TrimSpace(deployments) == "[]", deployments
+	})
+	r.await("the kubelet reports the status 401", func() error {
+		var events struct{ Items []struct{ Message string } }
+		if err := r.get("/api/v1/namespaces/"+appsNamespace+"/events?fieldSelector=reason=Unhealthy", &events); err != nil {
+			return err
+		}
+		if !strings.Contains(fmt.Sprint(events), "statuscode: 401") {
+			return fmt.Errorf("the events are %v", events)
+		}
+		return nil
+	})
+	r.Log(r.stadion("why", "/redirect/private"))
+	traffic.expectClean()
+}
