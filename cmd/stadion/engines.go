@@ -150,6 +150,7 @@ func kubernetesEngine(cfg kubernetes.Config, patchFile string) server.Engine {
 
 			cfg.Specs = l.Specs
 			cfg.Waiting = l.Waiting
+			cfg.Scope = l.Scope
 			cfg.MesosEndpoints = l.MesosEndpoints
 			cfg.Revisions = l.Revisions
 			cfg.RouteDefinition = l.RouteDefinition

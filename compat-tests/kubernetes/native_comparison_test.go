@@ -393,7 +393,7 @@ func (p *pairing) dedicateSecondNode() {
 	}})
 }
 
-// replaceAffinity sends all pods to a node that is too new for Stadion to choose it.
+// replaceAffinity sends all pods to the second node, whichever node Stadion chooses.
 func (p *pairing) replaceAffinity() {
 	createMesosNetwork(p.T)
 	startSecondNode(p.T)

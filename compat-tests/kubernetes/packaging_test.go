@@ -85,7 +85,8 @@ func TestLeastPrivilege(t *testing.T) {
 	waiting := func() string {
 		return kubectl(t, "get", "pods", "-n", "stadion", "-l", "stadion.io/waiting", "-o",
 			"jsonpath={range .items[*]}"+
-				"{.spec.containers[0].resources.requests.cpu} {.spec.nodeSelector.*} {.status.conditions[0].reason},{end}")
+				"{.spec.containers[0].resources.requests.cpu} {.spec.affinity..matchExpressions[0].values[0]} "+
+				"{.status.conditions[0].reason},{end}")
 	}
 	for _, want := range []string{strings.Repeat("5k b Unschedulable,", 3), ""} {
 		harness.Await(t, 2*time.Minute, fmt.Sprintf("pods stand for what waits: %q", want), func() (bool, string) {

@@ -100,3 +100,23 @@ func TestPrivatePorts(t *testing.T) {
 		t.Errorf("probes = %+v, want 10.0.0.7:80 and 10.0.0.7:81", p)
 	}
 }
+
+// K-16: an instance follows its task to another agent before the task runs, and keeps the network of its launch.
+func TestTaskOnAnotherAgent(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/web"}`)
+	r.offer("a")
+	id := r.ids("/web")[0]
+	r.status(id, "TASK_STAGING")
+
+	other := &core.AgentInfo{ID: "S-other", Host: "other", HasPrivatePorts: true}
+	b := r.status(id, "TASK_STAGING", func(u *offers.StatusUpdate) { u.Agent = other })
+	if len(b.Events) == 0 || b.Events[0].Body.(*core.StatusUpdated).Host != "other" {
+		t.Errorf("events = %+v, want a status update with the host other", b.Events)
+	}
+
+	b = r.status(id, "TASK_RUNNING", func(u *offers.StatusUpdate) { u.IPs = []core.IPAddress{{Address: "10.0.0.7"}} })
+	if got := b.Events[0].Body.(*core.StatusUpdated).Host; got != "other" {
+		t.Errorf("host of the running task = %s, want other", got)
+	}
+}

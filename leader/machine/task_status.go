@@ -135,7 +135,8 @@ func (m *Machine) updateTask(conn *connection, i *core.Instance, k int, u offers
 		m.armUnreachable(i)
 		return
 	}
-	if !changesTask(old, u, cond) || isStaleUpdate(old, u, cond) {
+	isChange := changesTask(old, u, cond) || isOnOtherAgent(i, u)
+	if !isChange || isStaleUpdate(old, u, cond) {
 		return
 	}
 
@@ -161,8 +162,9 @@ func (m *Machine) updateTerminatedTask(conn *connection, i *core.Instance, t cor
 // withStatus returns a copy of an instance whose task k has the status of an update.
 func (m *Machine) withStatus(i *core.Instance, k int, u offers.StatusUpdate, cond core.Condition) *core.Instance {
 	updated, status := i.CloneWithStatus()
-	if u.Agent != nil && u.Agent.ID != i.Agent.ID {
-		updated.Agent = u.Agent
+	if isOnOtherAgent(i, u) {
+		updated.Agent = new(*u.Agent)
+		updated.Agent.HasPrivatePorts = i.Agent.HasPrivatePorts // The task keeps the network with which it was launched.
 	}
 
 	old := i.Tasks[k]
@@ -184,6 +186,11 @@ func (m *Machine) withStatus(i *core.Instance, k int, u offers.StatusUpdate, con
 	}
 
 	return updated
+}
+
+// isOnOtherAgent reports whether the engine has put a task on another agent than the one that its instance records.
+func isOnOtherAgent(i *core.Instance, u offers.StatusUpdate) bool {
+	return u.Agent != nil && u.Agent.ID != i.Agent.ID
 }
 
 // isStaleUpdate reports whether an update arrived out of order. An update is stale if the task has already reported a

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -49,6 +50,10 @@ type reservation struct {
 	ClaimRecord
 	claims  map[string]*corev1.PersistentVolumeClaim // by name
 	offered bool                                     // included in an outstanding offer
+
+	// These fields are updated by reviewReservations.
+	scope    *offers.Scope // of its instance; nil if it is not known
+	assigned *node         // the last result of nodeFor
 }
 
 // app returns the ID of the app or pod that the reservation belongs to.
@@ -211,27 +216,57 @@ func (c *cluster) reofferReservation(r *reservation) {
 	}
 }
 
-// nodeFor returns the node whose offers include a reservation. It prefers the node on which the reservation was last
-// used, and otherwise takes the first suitable node that can mount the claims. It returns nil if no node is suitable.
-func (c *cluster) nodeFor(r *reservation) *node {
-	now := time.Now()
-	suitable := func(n *node) bool {
-		if n == nil || !c.isOfferable(n, now) {
+// reviewReservations moves each free reservation to another node if that has become the better one.
+func (c *cluster) reviewReservations() {
+	for _, r := range c.reservations {
+		if !c.isUnused(r) {
+			r.scope, r.assigned = nil, nil
+			continue
+		}
+
+		id, _ := core.InstanceOfReservation(r.Reservation)
+		r.scope = c.cfg.scopeOf(id, nil)
+		if n := c.nodeFor(r); n != r.assigned && !r.offered {
+			r.assigned = n
+			c.reofferReservation(r)
+		}
+	}
+}
+
+// nodeFor returns the node whose offers include a reservation, or nil if no node can mount its claims. It prefers a node
+// that has room and satisfies the constraints. Among equal nodes, it prefers the one on which the reservation was last used.
+func (c *cluster) nodeFor(r *reservation) (fallback *node) {
+	policy := c.cfg.PolicyOf(r.app())
+	needs := c.needsOf(r)
+	canStart := func(n *node) bool {
+		if n == nil || !n.isOfferable() || policy.Excludes(n.agent) {
 			return false
 		}
-		return c.cfg.isTolerated(n, r.app(), r.Role) && c.canMount(n, r) && !c.cfg.PolicyOf(r.app()).Excludes(n.agent)
+		if len(policy.Untolerated(n.taintsFor(r.Role))) > 0 || !c.canMount(n, r) {
+			return false
+		}
+
+		fallback = cmp.Or(fallback, n)
+		isAllowed := r.scope == nil || r.scope.AcceptsAgent(n.agent)
+		return isAllowed && n.available().covers(needs)
 	}
 
-	if last := c.nodes[r.Node]; suitable(last) {
+	if last := c.nodes[r.Node]; canStart(last) {
 		return last
 	}
-
 	for _, name := range slices.Sorted(maps.Keys(c.nodes)) {
-		if suitable(c.nodes[name]) {
+		if canStart(c.nodes[name]) {
 			return c.nodes[name]
 		}
 	}
-	return nil
+	return fallback
+}
+
+// needsOf returns the resources that the pod of a reservation occupies.
+func (c *cluster) needsOf(r *reservation) amounts {
+	needs := amountsOfResources(r.Beside).withPolicy(c.cfg.Patches.PolicyOf(r.app()))
+	needs.pods = 1
+	return needs
 }
 
 // canMount reports whether a node can mount the volumes that are bound to the reservation's claims. An unbound claim
@@ -252,7 +287,7 @@ func (c *cluster) offerReservations(n *node, role string, free *amounts, taken [
 	offered []*reservation, ports []int32) {
 	for _, id := range slices.Sorted(maps.Keys(c.reservations)) {
 		r := c.reservations[id]
-		needs := amountsOfResources(r.Beside).withPolicy(c.cfg.Patches.PolicyOf(r.app()))
+		needs := c.needsOf(r)
 		isAvailable := r.Role == role && !r.offered && c.isUnused(r)
 		fitsNode := isAvailable && c.nodeFor(r) == n && free.covers(needs)
 		if !fitsNode {

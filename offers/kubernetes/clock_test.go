@@ -52,15 +52,10 @@ func TestStartTimeoutIgnoresClockSkew(t *testing.T) {
 	})
 }
 
-// K-32: a new node is offered after 30 s, and a silent node's tasks become unreachable after 25 s.
+// K-32: a silent node's tasks become unreachable after 25 s.
 func TestNodeTimeoutsIgnoreClockSkew(t *testing.T) {
 	withSkew(t, func(t *testing.T, s *fakeCluster, clusterNow time.Time) {
-		s.firstReadyAt = s.now.Add(-time.Hour)
 		s.onNodeUpdate(nodeWithStatus(corev1.ConditionTrue, clusterNow))
-		if n := s.nodes["n1"]; s.isOfferable(n, s.now.Add(minNodeReadyTime-time.Second)) ||
-			!s.isOfferable(n, time.Now().Add(minNodeReadyTime)) {
-			t.Fatalf("the node counts as ready since %v", n.readySince)
-		}
 		s.onNodeUpdate(nodeWithStatus(corev1.ConditionUnknown, clusterNow.Add(-time.Hour))) // a third clock
 		if s.tick(s.now.Add(nodeLostTimeout - time.Second)); s.nodes["n1"].lost {
 			t.Fatal("the node is lost too early")

@@ -19,9 +19,6 @@ import (
 )
 
 const (
-	// minNodeReadyTime is how long a new node must have been ready before it is offered. The delay lets the pods of
-	// DaemonSets start first. It does not apply to the first nodes of a cluster (see isOfferable).
-	minNodeReadyTime = 30 * time.Second
 	// nodeLostTimeout is how long Kubernetes must have reported a node as unresponsive before its pods count as
 	// unreachable. Kubernetes marks a node as unresponsive after 50 s without a heartbeat. Another 25 s gives a total
 	// of 75 s, which is the agent timeout of a Mesos master. The delay also prevents false alarms after an API server
@@ -59,7 +56,7 @@ type cluster struct {
 	cordons       map[string]bool // names of the cordoned nodes
 	offerCount    int             // number of offers made so far
 	lastSweep     time.Time       // time of the last sweep for finished pods
-	firstReadyAt  time.Time       // when the first usable node became ready; zero until then
+	home          string          // the home region that the scheduler has been told
 	offerIDPrefix string          // prefix that makes offer IDs unique to a connection
 
 	reservations map[string]*reservation // by reservation ID
@@ -135,12 +132,6 @@ func (c *cluster) onNodeUpdate(o *corev1.Node) {
 	n.updateReadiness(o, c.clock, time.Now())
 	c.recordCordon(o.Name, o.Spec.Unschedulable)
 
-	isUsable := n.ready && n.schedulable && len(n.taints) == 0
-	isEarliest := c.firstReadyAt.IsZero() || n.readySince.Before(c.firstReadyAt)
-	if isUsable && isEarliest {
-		c.firstReadyAt = n.readySince
-	}
-
 	c.dirtyNodes[o.Name] = true
 	c.checkNodeLost(n, time.Now())
 }
@@ -158,7 +149,6 @@ func (c *cluster) checkNodeLost(n *node, now time.Time) {
 // onNodeDelete handles the deletion of a Node object. Its pods may still be running.
 func (c *cluster) onNodeDelete(name string) {
 	n := c.ensureNode(name)
-	n.readySince = time.Time{}
 	c.recordCordon(name, false)
 	n.exists = false
 	if !n.unresponsive {
@@ -201,10 +191,11 @@ func (c *cluster) onForeignPodDelete(p *corev1.Pod) {
 func (c *cluster) markConnected(url string) {
 	c.offerIDPrefix = uuid.NewString()
 	c.connected = true
+	c.home = c.homeRegion()
 	c.emit(offers.Subscribed{
 		FrameworkID: c.framework,
 		MasterURL:   url,
-		HomeRegion:  c.homeRegion(),
+		HomeRegion:  c.home,
 		Principal:   principal,
 		Cordoned:    c.cordonedNodes(),
 	})
@@ -292,7 +283,7 @@ func (c *cluster) sendOffers(now time.Time) {
 		n := c.nodes[name]
 		free, preemptible := c.offerable(n)
 		if n.offer != nil {
-			if c.isOfferable(n, now) && free.covers(n.offer.resources) {
+			if n.isOfferable() && free.covers(n.offer.resources) {
 				continue
 			}
 			c.rescind(n)
@@ -311,24 +302,11 @@ func (c *cluster) sendOffers(now time.Time) {
 	}
 }
 
-// isOfferable reports whether new pods may be placed on the node. A node must normally have been ready for
-// minNodeReadyTime. The nodes that became ready at about the same time as the cluster's first node are exempt, because
-// apps would otherwise have nowhere to run.
-func (c *cluster) isOfferable(n *node, now time.Time) bool {
-	if !n.exists || !n.schedulable || !n.ready {
-		return false
-	}
-
-	hasSettled := now.Sub(n.readySince) >= minNodeReadyTime
-	isAmongFirst := n.readySince.Sub(c.firstReadyAt) < minNodeReadyTime
-	return hasSettled || isAmongFirst
-}
-
 // nextRole returns the role that receives the next offer for a node. Roles take turns, and a node is offered to one role at
 // a time. A tainted node is offered too, because the scheduler decides which specs tolerate it.
 func (c *cluster) nextRole(n *node, free amounts, now time.Time) (string, bool) {
 	isTooSmall := free.cpus < minOfferCPUs && free.memory < minOfferMemory
-	if !c.isOfferable(n, now) || free.pods < 1 || isTooSmall {
+	if !n.isOfferable() || free.pods < 1 || isTooSmall {
 		return "", false
 	}
 
@@ -420,6 +398,9 @@ func (c *cluster) tick(now time.Time) {
 			c.dirtyNodes[name] = true
 		}
 		c.checkNodeLost(n, now)
+	}
+	if wantsOffers {
+		c.reviewReservations()
 	}
 
 	for _, p := range c.pods {

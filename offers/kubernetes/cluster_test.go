@@ -190,7 +190,7 @@ func TestOfferableNodes(t *testing.T) {
 		want string
 	}{
 		"ready":              {func(*corev1.Node) {}, "web"},
-		"K-30, just ready":   {func(n *corev1.Node) { n.Status.Conditions[0].LastTransitionTime = metav1.Now() }, ""},
+		"K-30, just ready":   {func(n *corev1.Node) { n.Status.Conditions[0].LastTransitionTime = metav1.Now() }, "web"},
 		"not ready":          {func(n *corev1.Node) { n.Status.Conditions[0].Status = corev1.ConditionFalse }, ""},
 		"no slot for a pod":  {func(n *corev1.Node) { n.Status.Allocatable["pods"] = resource.MustParse("0") }, ""},
 		"K-30, not selected": {func(n *corev1.Node) { n.Labels["kubernetes.io/os"] = "windows" }, ""},
@@ -202,7 +202,6 @@ func TestOfferableNodes(t *testing.T) {
 	} {
 		s := newFakeCluster(t, "web")
 		s.markConnected("")
-		s.firstReadyAt = s.now.Add(-time.Hour)
 		s.onNodeUpdate(aNode("n1", "4", c.edit))
 		got := ""
 		for _, o := range s.newOffers() {
@@ -219,8 +218,7 @@ func TestOfferableNodes(t *testing.T) {
 	}
 }
 
-// K-30: a node whose kubelet was briefly unresponsive already has its DaemonSet pods. A new node with the same name
-// does not.
+// K-30: a node is offered as soon as it is ready, whether it has returned or is new.
 func TestNodeComesBack(t *testing.T) {
 	s := newFakeCluster(t, "web")
 	s.markConnected("")
@@ -237,8 +235,9 @@ func TestNodeComesBack(t *testing.T) {
 	s.onNodeUpdate(aNode("n1", "4", ready(corev1.ConditionTrue)))
 	back := s.newOffers()
 	s.onNodeDelete("n1")
+	s.newOffers()
 	s.onNodeUpdate(aNode("n1", "4", ready(corev1.ConditionTrue)))
-	if made := s.newOffers(); len(first) != 1 || len(away) != 0 || len(back) != 1 || len(made) != 0 {
+	if made := s.newOffers(); len(first) != 1 || len(away) != 0 || len(back) != 1 || len(made) != 1 {
 		t.Errorf("%d offers, %d while it was silent, %d after that, %d of the new node", len(first), len(away),
 			len(back),
 			len(made))

@@ -34,11 +34,15 @@ type Config struct {
 	Recover    bool        // register again, instead of exiting, if the stored framework is from another cluster
 	// Extend renews the leader's etcd lease and returns the earliest time at which another server could become the
 	// leader. Pods are created only before that time.
-	Extend  func(context.Context) (until time.Time, err error)
-	Specs   func() iter.Seq[core.RunSpec]       // all apps and pods, for their Services and disruption budgets
-	Waiting func() iter.Seq2[core.RunSpec, int] // specs that fit on no node, with the number of waiting instances
-	Jobs    func() []core.JobKey                // all jobs, so that the pods of deleted jobs are removed; may be nil
+	Extend func(context.Context) (until time.Time, err error)
+	Specs  func() iter.Seq[core.RunSpec] // all apps and pods, for their Services and disruption budgets
+	Jobs   func() []core.JobKey          // all jobs, so that the pods of deleted jobs are removed; may be nil
 
+	// Waiting yields the specs that fit on no node, each with at least one waiting instance.
+	Waiting func() iter.Seq2[core.RunSpec, []*core.Instance]
+	// Scope returns the scope of an instance that runs spec. If spec is nil, it uses the instance's stored version, and
+	// returns nil for an unknown instance.
+	Scope func(id core.InstanceID, spec core.RunSpec) *offers.Scope
 	// Revisions yields each app and pod together with a revision number. The number changes whenever the spec's
 	// definition or instances change.
 	Revisions func() iter.Seq2[core.RunSpec, uint64]
@@ -57,7 +61,7 @@ type Config struct {
 	// WaitingNamespace is the namespace for placeholder pods, which trigger the cluster autoscaler when instances fit
 	// on no node. If it is empty, no placeholders are created.
 	WaitingNamespace string
-	ShortWorkAgents  offers.ShortWorkAgents // restricts the nodes of placeholder pods
+	ShortWorkAgents  offers.ShortWorkAgents // restricts the nodes of pods and placeholders
 
 	NodeAddress     string        // node address type that load balancers and health checks use
 	NodeSelector    string        // label selector for the nodes that may run apps

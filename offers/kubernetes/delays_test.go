@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"slices"
 	"testing"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -11,30 +10,6 @@ import (
 	"stadion/core"
 	"stadion/offers"
 )
-
-// K-30: the first nodes of a cluster are offered at once, and nodes that join later are not.
-func TestFirstNodesAreOfferedAtOnce(t *testing.T) {
-	for _, c := range []struct {
-		name     string
-		readyFor []time.Duration // of each node, in the order of the list
-		want     int
-	}{
-		{"new cluster", []time.Duration{time.Second, 10 * time.Second}, 2},
-		{"new node listed first", []time.Duration{time.Second, time.Hour}, 1},
-		{"new node listed last", []time.Duration{time.Hour, time.Second}, 1},
-	} {
-		s := newFakeCluster(t, "web")
-		for n, age := range c.readyFor {
-			s.onNodeUpdate(aNode(string(rune('a'+n)), "4", func(o *corev1.Node) {
-				o.Status.Conditions[0].LastTransitionTime = metav1.NewTime(s.now.Add(-age))
-			}))
-		}
-		s.markConnected("")
-		if got := len(s.newOffers()); got != c.want {
-			t.Errorf("%s: sendOffers created %d offers, want %d", c.name, got, c.want)
-		}
-	}
-}
 
 // Resources that become free while an offer is outstanding are offered when that offer is declined.
 func TestDeclineCoversOnlyOfferedResources(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -54,6 +55,9 @@ type appObjects struct {
 	lastErrors               map[string]string    // last error per object, so that it is logged only once
 	exhaustedSince           map[string]time.Time // since when each budget has allowed no eviction, by name
 
+	hasPlaceholders atomic.Bool
+	launched        chan struct{} // signals that an instance may have stopped waiting
+
 	secrets        appSecrets
 	ownerCreations singleflight.Group // lets concurrent launches of an app share one request to create its owner
 
@@ -71,6 +75,7 @@ type ownerUse struct {
 func newAppObjects(d *Driver) *appObjects {
 	return &appObjects{
 		d:              d,
+		launched:       make(chan struct{}, 1),
 		lastErrors:     make(map[string]string),
 		owners:         make(map[string]ownerUse),
 		exhaustedSince: make(map[string]time.Time),
@@ -81,12 +86,28 @@ func newAppObjects(d *Driver) *appObjects {
 func (o *appObjects) reconcileLoop(ctx context.Context) {
 	tick := time.NewTicker(objectsInterval)
 	defer tick.Stop()
+
+	o.reconcile(ctx)
 	for {
-		o.reconcile(ctx)
 		select {
 		case <-tick.C:
+			o.reconcile(ctx)
+		case <-o.launched:
+			// A placeholder that outlives its wait no longer fits on the new node, so an autoscaler would add another one.
+			o.syncPlaceholders(ctx)
+			time.Sleep(placeholderPause)
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// notifyLaunch makes the loop update the placeholders, if there are any.
+func (o *appObjects) notifyLaunch() {
+	if o.hasPlaceholders.Load() {
+		select {
+		case o.launched <- struct{}{}:
+		default:
 		}
 	}
 }

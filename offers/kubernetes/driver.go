@@ -319,6 +319,7 @@ func (d *Driver) handleCall(c offers.Call) {
 	case offers.Accept:
 		d.objects.secrets.add(d.cfg.Secrets, c, now)
 		d.accept(now, c)
+		d.objects.notifyLaunch()
 	case offers.Decline:
 		seconds := 5.0
 		if c.RefuseSeconds != nil {

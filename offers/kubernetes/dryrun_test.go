@@ -64,7 +64,7 @@ func TestDryRunMeetsQuota(t *testing.T) {
 	}
 }
 
-// K-51: a restricted namespace admits the pod and the placeholder of every sample definition that the driver accepts.
+// K-51: a restricted namespace admits the pod of every sample definition that the driver accepts, and all placeholders.
 func TestRestrictedPodsAreAdmitted(t *testing.T) {
 	api := realAPI(t).core
 	c := withPatches(t, restrictedConfig(), strings.Replace(spectest.Patches, "serviceAccountName: prod", "", 1))
@@ -77,7 +77,8 @@ func TestRestrictedPodsAreAdmitted(t *testing.T) {
 	// The controller creates the same account a moment later, so an "already exists" error is fine.
 	_, _ = api.ServiceAccounts(namespace.Name).Create(t.Context(),
 		&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}}, metav1.CreateOptions{})
-	c.Namespace, c.WaitingNamespace = namespace.Name, namespace.Name
+	unrestricted := testConfig()
+	c.Namespace, unrestricted.WaitingNamespace = namespace.Name, namespace.Name
 	files, _ := filepath.Glob("translate/testdata/pods/*.json")
 	admitted := 0
 	for _, file := range files {
@@ -86,18 +87,18 @@ func TestRestrictedPodsAreAdmitted(t *testing.T) {
 			t.Fatal(err)
 		}
 		spec := spectest.Parse(t, text)
-		if len(c.Unsupported(spec)) > 0 {
-			continue
+		pods := []*corev1.Pod{placeholderOf(t, unrestricted, spec)}
+		if len(c.Unsupported(spec)) == 0 {
+			pods = append(pods, podOfSpec(t, c, spec))
+			admitted++
 		}
-		objects := &appObjects{d: &Driver{cfg: *c}}
-		for _, pod := range []*corev1.Pod{podOfSpec(t, c, spec), objects.placeholder(spec, 0)} {
+		for _, pod := range pods {
 			pod.Spec.PriorityClassName = "" // the samples name classes that this cluster lacks
 			_, err := api.Pods(c.Namespace).Create(t.Context(), pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 			if err != nil {
 				t.Errorf("creating a pod for %s = %v, want no error", file, err)
 			}
 		}
-		admitted++
 	}
 	if admitted < len(files)/2 {
 		t.Errorf("%d of %d samples are supported, want at least half", admitted, len(files))

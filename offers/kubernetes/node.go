@@ -7,6 +7,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"stadion/core"
@@ -27,11 +28,13 @@ type node struct {
 	selected          bool      // matches the operator's node selector
 	schedulable       bool      // is selected and is not cordoned
 	ready             bool      // the Ready condition is True
-	readySince        time.Time // when the node was first known to be ready
 	unresponsive      bool      // the Ready condition is Unknown, because the kubelet does not report
 	unresponsiveSince time.Time // when the node became unresponsive or its object was deleted
 	lost              bool      // the state of its pods is unknown
 	exists            bool      // the Node object exists; its pods may be seen earlier and may outlive it
+
+	// hostField is the field of a pod that holds agent.Host when the pod runs on this node. It is empty if there is none.
+	hostField string
 
 	// readyStatus is the last seen status of the Ready condition. It is empty until the node has reported one.
 	readyStatus corev1.ConditionStatus
@@ -50,6 +53,7 @@ type podUsage struct {
 	amounts
 	ports    []int32
 	priority int32 // math.MaxInt32 until admission control has set it
+	isDaemon bool  // every node of its kind gets such a pod
 }
 
 // outstandingOffer is an offer that has been neither accepted nor declined.
@@ -104,7 +108,23 @@ func (n *node) update(c *Config, o *corev1.Node) {
 	for _, a := range n.attributes {
 		n.agent.Attributes = append(n.agent.Attributes, core.Attribute{Name: a.Name, Value: *a.Text})
 	}
+	n.hostField = hostFieldOf(o, n.agent.Host)
 }
+
+// hostFieldOf returns the field of the downward API that yields host on a node, or "" if there is none.
+func hostFieldOf(o *corev1.Node, host string) string {
+	first := slices.IndexFunc(o.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Type == corev1.NodeInternalIP })
+	switch {
+	case first >= 0 && o.Status.Addresses[first].Address == host:
+		return "status.hostIP"
+	case o.Name == host:
+		return "spec.nodeName"
+	}
+	return ""
+}
+
+// isOfferable reports whether new pods may be placed on the node. A node that needs time to prepare has a startup taint.
+func (n *node) isOfferable() bool { return n.exists && n.schedulable && n.ready }
 
 // taintsFor returns the taints that a spec with the given role must tolerate. If the node is reserved for a different
 // role, the result includes the taint that reserves the node (taintRole).
@@ -139,9 +159,6 @@ func (n *node) updateReadiness(o *corev1.Node, clock *remoteclock.Clock, now tim
 
 	n.ready = current.Status == corev1.ConditionTrue
 	n.unresponsive = current.Status == corev1.ConditionUnknown
-	if n.ready && n.readySince.IsZero() {
-		n.readySince = since
-	}
 	if n.unresponsive && current.Status != n.readyStatus {
 		n.unresponsiveSince = since
 	}
@@ -314,7 +331,7 @@ func subtractPorts(ranges []offers.Range, taken []int32) []offers.Range {
 
 // usageOf returns a pod's resource requests and the host ports of its containers.
 func (c *Config) usageOf(p *corev1.Pod) podUsage {
-	usage := podUsage{amounts: c.podRequests(p), priority: math.MaxInt32}
+	usage := podUsage{amounts: c.podRequests(p), priority: math.MaxInt32, isDaemon: isDaemonPod(p)}
 	if p.Spec.Priority != nil {
 		usage.priority = *p.Spec.Priority
 	}
@@ -329,4 +346,11 @@ func (c *Config) usageOf(p *corev1.Pod) podUsage {
 		}
 	}
 	return usage
+}
+
+// isDaemonPod reports whether a pod belongs to a DaemonSet or to a daemon app.
+func isDaemonPod(p *corev1.Pod) bool {
+	owner := metav1.GetControllerOfNoCopy(p)
+	isOfDaemonSet := owner != nil && owner.Kind == "DaemonSet"
+	return isOfDaemonSet || p.Annotations[translate.AnnotationDaemonPod] == "true"
 }

@@ -34,7 +34,7 @@ func TestPodPatchScope(t *testing.T) {
 		}
 	}
 	spec := spectest.Parse(t, []byte(spectest.FetchingApp))
-	placeholder, pod := (&appObjects{d: &Driver{cfg: *c}}).placeholder(spec, 0), podOfSpec(t, c, spec)
+	placeholder, pod := placeholderOf(t, c, spec), podOfSpec(t, c, spec)
 	if c.podRequests(placeholder) != c.podRequests(pod) || len(placeholder.Spec.Tolerations) != len(pod.Spec.Tolerations) {
 		t.Errorf("placeholder = %v, want the requests and tolerations of %v", placeholder, pod)
 	}

@@ -11,7 +11,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	"stadion/core"
 	"stadion/offers"
@@ -85,19 +84,13 @@ func (c *Config) PolicyOf(id core.PathID) *offers.Policy {
 // excludeNodes keeps the next launches of an app off the node that the Kubernetes scheduler has rejected for the pod o, and
 // off all nodes that a node selector or affinity from admission control rules out.
 func (c *cluster) excludeNodes(p *pod, o *corev1.Pod, message string, now time.Time) {
-	unpinned := o.DeepCopy()
-	for n := range requiredNodeTerms(unpinned) {
-		// An empty term would match no node.
-		requiredNodeTerms(unpinned)[n].MatchFields = []corev1.NodeSelectorRequirement{
-			{Key: metav1.ObjectNameField, Operator: corev1.NodeSelectorOpNotIn, Values: []string{p.node}}}
-	}
-
-	required := nodeaffinity.GetRequiredNodeAffinity(unpinned)
 	nodes := map[string]bool{p.node: true}
-	for name, n := range c.nodes {
-		matches, _ := required.Match(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: n.labels}})
-		if !matches {
-			nodes[name] = true
+	if chosen := c.nodes[p.node]; chosen != nil && chosen.exists {
+		admitted := withoutOwnRules(o, chosen)
+		for name, n := range c.nodes {
+			if n.exists && !admitsNode(admitted, n) {
+				nodes[name] = true
+			}
 		}
 	}
 
@@ -108,6 +101,25 @@ func (c *cluster) excludeNodes(p *pod, o *corev1.Pod, message string, now time.T
 	h.mu.Unlock()
 
 	c.emit(offers.PoliciesChanged{})
+}
+
+// withoutOwnRules returns a copy of a pod that lacks the driver's own node requirements, which apply to this launch only.
+// They can be recognized because the chosen node satisfies them.
+func withoutOwnRules(o *corev1.Pod, chosen *node) *corev1.Pod {
+	out := o.DeepCopy()
+	terms := translate.RequiredNodeTerms(&out.Spec)
+	for n := range terms {
+		terms[n].MatchExpressions = slices.DeleteFunc(terms[n].MatchExpressions, func(r corev1.NodeSelectorRequirement) bool {
+			single := &corev1.Pod{}
+			translate.RequireAny(&single.Spec, corev1.NodeSelectorTerm{MatchExpressions: []corev1.NodeSelectorRequirement{r}})
+			return admitsNode(single, chosen)
+		})
+
+		// An empty term would match no node.
+		terms[n].MatchFields = []corev1.NodeSelectorRequirement{
+			{Key: metav1.ObjectNameField, Operator: corev1.NodeSelectorOpNotIn, Values: []string{chosen.agent.ID}}}
+	}
+	return out
 }
 
 // retryNode removes a node that has changed from all exclusions.

@@ -26,7 +26,7 @@ const (
 // pod is the driver's record of one of this framework's pods. The Pod object may not have been created yet.
 type pod struct {
 	name  string
-	node  string // the node that the driver chose
+	node  string // the node to which it is bound, or until then the node that the scheduler chose
 	uid   types.UID
 	tasks []core.TaskID
 
@@ -51,6 +51,7 @@ type pod struct {
 // reportedStatus is the last status that was reported for a task.
 type reportedStatus struct {
 	task    core.TaskID
+	node    string
 	state   core.TaskState // empty if nothing has been reported
 	reason  string
 	message string // set only for a lasting reason
@@ -61,6 +62,7 @@ type reportedStatus struct {
 }
 
 func (t *reportedStatus) record(u *offers.StatusUpdate) {
+	t.node = u.AgentID
 	t.state = u.State
 	t.reason = u.Reason
 	t.healthy = u.Healthy
@@ -72,7 +74,7 @@ func (t *reportedStatus) record(u *offers.StatusUpdate) {
 // matches reports whether an update only repeats the status. A changed reason matters only if it is a failed launch.
 func (t *reportedStatus) matches(u *offers.StatusUpdate) bool {
 	hasSameState := t.state == u.State && t.healthy == u.Healthy && t.isDeleting == u.IsDeleting
-	hasSameDetails := slices.Equal(t.ips, u.IPs) && t.message == lastingMessage(u)
+	hasSameDetails := t.node == u.AgentID && slices.Equal(t.ips, u.IPs) && t.message == lastingMessage(u)
 	isNewLaunchFailure := u.Reason == offers.LaunchFailed && t.reason != u.Reason
 	return hasSameState && hasSameDetails && !isNewLaunchFailure
 }
@@ -162,6 +164,8 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			continue
 		}
 
+		instance, _ := ids[0].Instance()
+		c.placeLaunch(wanted, op.Spec, instance, n)
 		c.applyClaimLayout(wanted)
 		wanted.Annotations[annotationLaunch] = encodeLaunch(op, c.cfg.HasPrivatePorts())
 		setInitialAdmission(wanted, op)
@@ -234,12 +238,12 @@ func (c *cluster) onPodUpdate(observed *packedPod) {
 	}
 
 	if chosen := c.nodes[p.node]; chosen != nil && o.Spec.NodeName != "" && o.Spec.NodeName != p.node {
-		delete(chosen.ownPods, p.name) // A webhook has replaced the pod's affinity.
+		delete(chosen.ownPods, p.name) // Kubernetes has preferred another node.
 		c.dirtyNodes[p.node] = true
 	}
 	p.uid = observed.uid
 	p.observed = observed
-	p.node = cmp.Or(o.Spec.NodeName, p.node, chosenNode(o))
+	p.node = cmp.Or(o.Spec.NodeName, p.node, translate.ChosenNode(&o.Spec))
 	if p.node != "" {
 		n := c.ensureNode(p.node)
 		n.ownPods[p.name] = p
@@ -271,23 +275,6 @@ func newAdoptedPod(o *corev1.Pod) *pod {
 	}
 	slices.Sort(p.tasks)
 	return p
-}
-
-// chosenNode returns the node to which a pod's affinity restricts it, or "" if there is none.
-func chosenNode(o *corev1.Pod) string {
-	terms := requiredNodeTerms(o)
-	if len(terms) != 1 || len(terms[0].MatchFields) != 1 {
-		return ""
-	}
-	return terms[0].MatchFields[0].Values[0]
-}
-
-func requiredNodeTerms(o *corev1.Pod) []corev1.NodeSelectorTerm {
-	a := o.Spec.Affinity
-	if a == nil || a.NodeAffinity == nil || a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution == nil {
-		return nil
-	}
-	return a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms
 }
 
 // IsTerminated reports whether a pod has succeeded or failed.

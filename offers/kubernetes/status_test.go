@@ -180,8 +180,11 @@ func fetch(text string) func(*corev1.Pod) {
 	}
 }
 
-// pinByAffinity pins a pod to the only node by affinity, as Stadion does for all its pods (K-16).
-func pinByAffinity(p *corev1.Pod) { p.Spec.Affinity = translate.AffinityForNode("node1") }
+// pinByAffinity pins a pod to the only node by affinity, as Stadion does for daemons and runs (K-16).
+func pinByAffinity(p *corev1.Pod) {
+	p.Spec.Affinity = nil
+	translate.RequireNode(&p.Spec, "node1")
+}
 
 // bindToNode assigns a pod to the node directly, bypassing the Kubernetes scheduler.
 func bindToNode(p *corev1.Pod) { p.Spec.NodeName, p.Spec.Affinity = "node1", nil }

@@ -144,9 +144,13 @@ func trimNode(o *corev1.Node) *corev1.Node {
 }
 
 // trimForeignPod reduces a pod that this framework does not manage to its identity, node name, priority, ports and
-// resource requests.
+// resource requests, and to whether it is a daemon.
 func trimForeignPod(o *corev1.Pod) {
 	meta := metav1.ObjectMeta{Name: o.Name, Namespace: o.Namespace, UID: o.UID, ResourceVersion: o.ResourceVersion}
+	if isDaemonPod(o) {
+		meta.Annotations = map[string]string{translate.AnnotationDaemonPod: "true"}
+	}
+
 	spec := corev1.PodSpec{
 		NodeName:       o.Spec.NodeName,
 		Priority:       o.Spec.Priority,
@@ -181,7 +185,7 @@ func trimPod(o *corev1.Pod) {
 	o.ManagedFields = nil
 	o.Labels = map[string]string{translate.LabelApp: o.Labels[translate.LabelApp], labelAdmitted: o.Labels[labelAdmitted]}
 	maps.DeleteFunc(o.Annotations, func(name, _ string) bool {
-		return name != translate.AnnotationApp && !strings.HasPrefix(name, translate.AnnotationTask)
+		return name != translate.AnnotationApp && name != translate.AnnotationDaemonPod && !strings.HasPrefix(name, translate.AnnotationTask)
 	})
 
 	spec := corev1.PodSpec{

@@ -76,8 +76,11 @@ type Leadership struct {
 	Extend func(context.Context) (until time.Time, err error)
 	Specs  func() iter.Seq[core.RunSpec] // returns all current apps and pods
 	Jobs   func() []core.JobKey          // returns all current jobs
-	// Waiting yields each spec whose instances do not fit on the engine, together with the number of such instances.
-	Waiting func() iter.Seq2[core.RunSpec, int]
+	// Waiting yields each spec whose instances do not fit on the engine, together with those instances.
+	Waiting func() iter.Seq2[core.RunSpec, []*core.Instance]
+	// Scope returns the scope of an instance that runs spec. If spec is nil, it uses the instance's stored version, and
+	// returns nil for an unknown instance.
+	Scope func(id core.InstanceID, spec core.RunSpec) *offers.Scope
 	// Revisions yields each app and pod with a number that changes whenever its definition or its instances change.
 	Revisions func() iter.Seq2[core.RunSpec, uint64]
 	// IsUnknownApp reports whether the state has neither a definition of an app or pod nor a record of its removal.
@@ -174,8 +177,9 @@ func (t *term) leadershipFor(engine core.Engine) Leadership {
 		Gate:          t.gates[engine],
 		Extend:        t.lease.Extend,
 		Specs:         func() iter.Seq[core.RunSpec] { return t.loop.Snapshot().SpecsBelow(core.Root) },
-		Waiting:       func() iter.Seq2[core.RunSpec, int] { return t.specsWithoutCapacity(engine) },
+		Waiting:       func() iter.Seq2[core.RunSpec, []*core.Instance] { return t.specsWithoutCapacity(engine) },
 		Revisions:     func() iter.Seq2[core.RunSpec, uint64] { return t.loop.Snapshot().SpecRevisions(core.Root) },
+		Scope:         t.scopeOf,
 		HasDefinition: t.hasDefinition,
 		IsUnknownApp:  t.isUnknownApp,
 		Jobs:          t.jobKeys,
@@ -189,6 +193,43 @@ func (t *term) leadershipFor(engine core.Engine) Leadership {
 			return observed.Admissions(&t.loop.Snapshot().View, id, engine)
 		},
 	}
+}
+
+// scopeOf implements Leadership.Scope. It counts the same instances as the launch queue.
+func (t *term) scopeOf(id core.InstanceID, spec core.RunSpec) *offers.Scope {
+	snap := t.loop.Snapshot()
+	if spec == nil {
+		i, exists := snap.Instance(id)
+		if !exists {
+			return nil
+		}
+		if spec, exists = snap.SpecOf(i); !exists {
+			return nil
+		}
+	}
+
+	scope := offers.NewScope(&t.opts.Machine.Offers, spec)
+	scope.IsDrained = func(agentID string) bool { return snap.Drain(agentID) != nil }
+	if current, exists := snap.Spec(spec.SpecID()); exists {
+		scope.TargetInstances = current.InstanceCount()
+	}
+	if !scope.NeedsPeers() {
+		return scope
+	}
+
+	configs := make(map[core.Timestamp]core.Timestamp) // by version
+	for i := range snap.InstancesOf(spec.SpecID()) {
+		if i.ID == id || !snap.IsPlaced(i) {
+			continue
+		}
+		if configs[i.Version] == 0 {
+			if own, exists := snap.SpecOf(i); exists {
+				configs[i.Version] = own.SpecVersionInfo().LastConfigChangeAt
+			}
+		}
+		scope.AddPeer(offers.Peer{Placed: offers.Placed{Instance: i.ID, Version: i.Version, Agent: i.Agent}, Config: configs[i.Version]})
+	}
+	return scope
 }
 
 // hasDefinition implements Leadership.HasDefinition.
@@ -222,15 +263,15 @@ func (t *term) jobKeys() (keys []core.JobKey) {
 const noCapacityAfter = 10 * time.Second
 
 // specsWithoutCapacity yields each job run, app and pod for which the engine has no capacity. With each, it yields the
-// number of instances that have been waiting for at least noCapacityAfter.
-func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, int] {
-	return func(yield func(core.RunSpec, int) bool) {
+// instances that have been waiting for at least noCapacityAfter.
+func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, []*core.Instance] {
+	return func(yield func(core.RunSpec, []*core.Instance) bool) {
 		snap := t.loop.Snapshot()
 		now := core.NewTimestamp(time.Now())
 		for r := range snap.LiveRunsBelow(core.Root) {
 			if i := snap.InstanceOfRun(r); i != nil && i.IsScheduled() && now.Sub(i.QueuedAt) >= noCapacityAfter {
 				requirements := snap.RequirementsOfRun(i)
-				if offers.Compile(&t.opts.Machine.Offers, requirements).RunsOn(engine, i) && !yield(requirements, 1) {
+				if offers.Compile(&t.opts.Machine.Offers, requirements).RunsOn(engine, i) && !yield(requirements, []*core.Instance{i}) {
 					return
 				}
 			}
@@ -250,14 +291,14 @@ func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, 
 				continue
 			}
 
-			n := 0
+			var waiting []*core.Instance
 			compiled := offers.Compile(&t.opts.Machine.Offers, spec)
 			for i := range snap.WaitingOf(spec.SpecID()) {
 				if now.Sub(i.QueuedAt) >= noCapacityAfter && compiled.RunsOn(engine, i) {
-					n++
+					waiting = append(waiting, i)
 				}
 			}
-			if n > 0 && !yield(spec, n) {
+			if len(waiting) > 0 && !yield(spec, waiting) {
 				return
 			}
 		}

@@ -1,7 +1,6 @@
 package export
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -92,7 +91,7 @@ func (m *manifest) exportEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
 
 		isSample := v.Value == translate.SampleName || strings.Contains(v.Value, translate.SampleUUID)
 		switch {
-		case !differs, !isSample && setsVariable(m.spec, v.Name):
+		case !differs, !isSample && translate.SetsVariable(m.spec, v.Name):
 			out = append(out, v)
 		case field != "":
 			out = append(out, corev1.EnvVar{Name: v.Name,
@@ -100,25 +99,6 @@ func (m *manifest) exportEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
 		}
 	}
 	return out
-}
-
-// setsVariable reports whether a definition sets a variable for any of its containers.
-func setsVariable(spec core.RunSpec, name string) bool {
-	var names []string
-	switch s := spec.(type) {
-	case *core.App:
-		names = slices.Collect(maps.Keys(s.Env))
-		for _, assignment := range translate.ParameterValues(s, "env") {
-			key, _, _ := strings.Cut(assignment, "=")
-			names = append(names, key)
-		}
-	case *core.Pod:
-		names = slices.Collect(maps.Keys(s.Environment))
-		for n := range s.Containers {
-			names = slices.AppendSeq(names, maps.Keys(s.Containers[n].Environment))
-		}
-	}
-	return slices.Contains(names, name)
 }
 
 // setLiveness adds a liveness probe for a health check that the Stadion server would run. The kubelet then kills an
@@ -235,15 +215,4 @@ func (m *manifest) disruptionBudget(isAutoscaled bool) any {
 			MaxUnavailable:             new(intstr.FromInt(max(count-minAvailable, 1))),
 		},
 	}
-}
-
-// nodeLabel returns the node label that corresponds to a constraint field.
-func nodeLabel(field string) string {
-	builtIn := map[string]string{
-		"hostname":  corev1.LabelHostname,
-		"@hostname": corev1.LabelHostname,
-		"@region":   corev1.LabelTopologyRegion,
-		"@zone":     corev1.LabelTopologyZone,
-	}
-	return cmp.Or(builtIn[field], field)
 }

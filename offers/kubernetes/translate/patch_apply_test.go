@@ -1,7 +1,6 @@
 package translate
 
 import (
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -57,7 +56,7 @@ func TestPodPatch(t *testing.T) {
 		"the mounts are merged":                len(app.VolumeMounts) == len(plain.Spec.Containers[0].VolumeMounts)+1,
 		"the wildcard reaches the fetcher":     *s.InitContainers[2].SecurityContext.ReadOnlyRootFilesystem,
 		"the wildcard skips added containers":  s.Containers[1].SecurityContext == nil,
-		"the node and restart policy are kept": reflect.DeepEqual(s.Affinity, AffinityForNode("node1")) && s.RestartPolicy == corev1.RestartPolicyNever,
+		"the node and restart policy are kept": ChosenNode(&s) == "node1" && s.RestartPolicy == corev1.RestartPolicyNever,
 	} {
 		if !isTrue {
 			t.Errorf("buildPod = %v, want that %s", pod, name)

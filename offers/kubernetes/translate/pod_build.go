@@ -8,7 +8,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"stadion/core"
@@ -105,7 +104,7 @@ func (c *Options) translate(framework, node string, op *offers.Operation) *trans
 	t.setMetadata(op.Spec, tasks)
 	t.setTermination(op.Spec, tasks)
 	t.applyOperatorSettings()
-	t.setPlacement(node)
+	t.setPlacement(op.Spec, node)
 	return t
 }
 
@@ -236,7 +235,7 @@ func gracePeriod(millis *int64) time.Duration {
 }
 
 // setPlacement assigns the pod to its node and adds its tolerations.
-func (t *translation) setPlacement(node string) {
+func (t *translation) setPlacement(spec core.RunSpec, node string) {
 	tolerate := func(key, value string, effect corev1.TaintEffect) {
 		out := corev1.Toleration{Key: key, Operator: corev1.TolerationOpExists, Effect: effect}
 		if value != "" {
@@ -259,23 +258,14 @@ func (t *translation) setPlacement(node string) {
 	hasClaims := slices.ContainsFunc(t.pod.Spec.Volumes, func(v corev1.Volume) bool {
 		return v.PersistentVolumeClaim != nil
 	})
-	if t.DirectBinding && !hasClaims {
+	switch {
+	case t.DirectBinding && !hasClaims:
 		t.pod.Spec.NodeName = node
-		return
+	case IsTiedToNode(spec):
+		RequireNode(&t.pod.Spec, node)
+	default:
+		preferNode(&t.pod.Spec, node)
 	}
-	t.pod.Spec.Affinity = AffinityForNode(node)
-}
-
-// AffinityForNode returns an affinity that restricts the Kubernetes scheduler to one node.
-func AffinityForNode(node string) *corev1.Affinity {
-	term := corev1.NodeSelectorTerm{MatchFields: []corev1.NodeSelectorRequirement{{
-		Key:      metav1.ObjectNameField,
-		Operator: corev1.NodeSelectorOpIn,
-		Values:   []string{node},
-	}}}
-	return &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
-		RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{
-			NodeSelectorTerms: []corev1.NodeSelectorTerm{term}}}}
 }
 
 // roleOf returns the role to which the resources of a launch were offered.

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"stadion/core"
 	"stadion/offers"
 )
 
@@ -130,25 +131,41 @@ func forbiddenSettings(s *corev1.SecurityContext, pod *corev1.PodSecurityContext
 	return settings
 }
 
-// CompletePlaceholder copies the init containers of a sample pod to a placeholder pod (see placeholder_pods.go), because their
-// requests count toward the pod's total. It also copies the security settings, so that a restricted namespace admits
-// the placeholder.
-func (c *Options) CompletePlaceholder(placeholder, sample *corev1.Pod) {
-	for _, from := range sample.Spec.InitContainers {
-		placeholder.Spec.InitContainers = append(placeholder.Spec.InitContainers, corev1.Container{
-			Name:          from.Name,
-			Image:         "none",
-			RestartPolicy: from.RestartPolicy,
-			Resources:     from.Resources,
-		})
+// PlaceholderSpec returns a pod that needs the same resources as the sample pod of a spec, and tolerates the same taints.
+// It never runs, so it complies with the Pod Security level "restricted" whatever the sample needs.
+func PlaceholderSpec(spec core.RunSpec, sample *corev1.Pod) corev1.PodSpec {
+	reduce := func(containers []corev1.Container) (reduced []corev1.Container) {
+		for _, c := range containers {
+			// The limits are kept, because a GPU request is invalid without a limit.
+			reduced = append(reduced, corev1.Container{Name: c.Name, Image: "none", RestartPolicy: c.RestartPolicy, Resources: c.Resources})
+			dropPrivileges(&reduced[len(reduced)-1])
+		}
+		return reduced
 	}
 
-	placeholder.Spec.RuntimeClassName = sample.Spec.RuntimeClassName
-	if c.Restricted {
-		placeholder.Spec.SecurityContext = sample.Spec.SecurityContext
-		for _, container := range allContainers(placeholder) {
-			dropPrivileges(container)
+	// The scheduler also needs room for the executor of a Marathon pod, although Kubernetes runs none.
+	containers := sample.Spec.Containers
+	if p, isPod := spec.(*core.Pod); isPod {
+		requests := corev1.ResourceList{
+			corev1.ResourceCPU:    cpuQuantity(float64(p.ExecutorResources.CPUs)),
+			corev1.ResourceMemory: MebibyteQuantity(float64(p.ExecutorResources.Mem)),
 		}
+		executor := corev1.Container{Name: "stadion-executor", Resources: corev1.ResourceRequirements{Requests: requests}}
+		containers = append(slices.Clip(containers), executor)
+	}
+
+	return corev1.PodSpec{
+		InitContainers:                reduce(sample.Spec.InitContainers),
+		Containers:                    reduce(containers),
+		Tolerations:                   slices.Clone(sample.Spec.Tolerations),
+		PriorityClassName:             sample.Spec.PriorityClassName,
+		RuntimeClassName:              sample.Spec.RuntimeClassName,
+		AutomountServiceAccountToken:  new(false),
+		TerminationGracePeriodSeconds: new(int64(0)),
+		SecurityContext: &corev1.PodSecurityContext{
+			RunAsNonRoot:   new(true),
+			SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
+		},
 	}
 }
 

@@ -14,13 +14,14 @@ metadata:
 spec:
   affinity:
     nodeAffinity:
-      requiredDuringSchedulingIgnoredDuringExecution:
-        nodeSelectorTerms:
-        - matchFields:
+      preferredDuringSchedulingIgnoredDuringExecution:
+      - preference:
+          matchFields:
           - key: metadata.name
             operator: In
             values:
             - node1
+        weight: 100
   automountServiceAccountToken: false
   containers:
   - command:
