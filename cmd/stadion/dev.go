@@ -121,6 +121,12 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	}
 	defer stopGateway()
 
+	if f.Kubeconfig != "" {
+		o.API.Kubectl = kubectlCommand(f)
+		fmt.Fprint(os.Stderr, describeTrial(f))
+		defer fmt.Fprint(os.Stderr, describeLeftovers(f))
+	}
+
 	return serve(ctx, f, listeners, o)
 }
 

@@ -26,6 +26,7 @@ type Config struct {
 	Features            map[string]bool // --enable_features
 	NewGroupEnforceRole bool            // --new_group_enforce_role=top
 	Engines             []string        // engines that a definition may select; empty disables the check
+	DefaultEngine       core.Engine     // engine of the definitions that select none
 	MaxDefinitionBytes  int             // limit for the JSON of one definition; 0 selects DefaultMaxDefinitionBytes
 
 	// These fields are set by ForVersion.
@@ -80,6 +81,28 @@ func (c *Config) rolesFor(id core.PathID, tree core.Tree, enforce *bool) roleSet
 		r.allow(s.SpecRole())
 	}
 	return r
+}
+
+// residentRole replaces the default role "*" for a spec with persistent volumes on Kubernetes. Reservations need a named
+// role, but a user of Kubernetes has no reason to choose one.
+const residentRole = "marathon"
+
+// rolesOf adapts the roles of a spec's ID to its definition.
+func (c *Config) rolesOf(spec core.RunSpec, r roleSet) roleSet {
+	if r.defaultRole == "*" && spec.IsResident() && !c.selectsMesos(spec.SpecLabels()) {
+		r.defaultRole = residentRole
+		r.allowed = slices.Clone(r.allowed)
+		r.allow(residentRole)
+	}
+	return r
+}
+
+// selectsMesos reports whether a definition's label, or else the default engine, selects Mesos.
+func (c *Config) selectsMesos(labels map[string]string) bool {
+	if name, hasLabel := labels[core.LabelEngine]; hasLabel && len(c.Engines) > 0 {
+		return core.ParseEngine(name) == core.Mesos
+	}
+	return c.DefaultEngine == core.Mesos
 }
 
 func (r *roleSet) allow(role string) {

@@ -14,6 +14,7 @@ import (
 //
 // normalize does not modify values that the app shares with a stored version.
 func (c *Config) normalize(a appUnderCheck, hasPortDefs bool) error {
+	a.roles = c.rolesOf(a.App, a.roles)
 	normalizeBeforeRules(a, hasPortDefs)
 	if err := c.checkApp(a, limitRules, requestRules).Err(core.ValidationFailedMessage); err != nil {
 		return err

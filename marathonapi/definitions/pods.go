@@ -47,7 +47,7 @@ func (c *Config) readPod(urlID core.PathID, body []byte, tree core.Tree) (*core.
 		return nil, core.Errorf(core.BadRequest, "'%s' does not match definition's id ('%s')", urlID, d.rawID)
 	}
 
-	r := c.rolesFor(p.ID, tree, nil)
+	r := c.rolesOf(p, c.rolesFor(p.ID, tree, nil))
 	c.normalizePod(p, r)
 	allowed := func(_ *Config, p *core.Pod, v *violations) { checkRole(p.Role, r, v) }
 	if v := c.checkPod(p, append([]podRule{allowed}, podModelRules...), podStadionRules); len(v) > 0 {

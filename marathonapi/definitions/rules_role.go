@@ -7,7 +7,7 @@ import (
 )
 
 func ruleRole(c *Config, a appUnderCheck, v *violations) {
-	checkRole(a.Role, a.roles, v)
+	checkRole(a.Role, c.rolesOf(a.App, a.roles), v)
 	c.checkRolesMatch(a.AcceptedResourceRoles, a.Role, v)
 }
 

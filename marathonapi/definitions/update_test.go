@@ -95,6 +95,31 @@ func TestRoleStaysAllowed(t *testing.T) {
 	}
 }
 
+// K-12: a persistent volume on Kubernetes needs no role.
+func TestDefaultRoleOfResidentApp(t *testing.T) {
+	const volume = `"container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":10}}]}`
+	for _, c := range []struct {
+		config       Config
+		fields, want string // want is empty for a rejection
+	}{
+		{Config{}, volume, ""},
+		{Config{DefaultEngine: "kubernetes"}, volume, "marathon"},
+		{Config{DefaultEngine: "kubernetes"}, volume + `,"role":"marathon"`, "marathon"},
+		{Config{DefaultEngine: "kubernetes"}, `"mem":32`, "*"},
+		{Config{DefaultEngine: "kubernetes", MesosRole: "shop"}, volume, "shop"},
+		{Config{Engines: []string{"mesos", "kubernetes"}}, volume + `,"labels":{"STADION_ENGINE":"kubernetes"}`, "marathon"},
+	} {
+		got := ""
+		a, err := c.config.PutApp("/db", []byte(`{"cmd":"run",`+c.fields+`}`), false, newTree())
+		if err == nil {
+			got = a.Role
+		}
+		if got != c.want {
+			t.Errorf("role with %+v and %s = %q, %v; want %q", c.config, c.fields, got, err, c.want)
+		}
+	}
+}
+
 func TestReplacement(t *testing.T) {
 	c := &Config{}
 	tree := treeWith(t, c, `{"id":"/a","cmd":"run","env":{"A":"1"}}`)

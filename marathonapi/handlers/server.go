@@ -83,6 +83,8 @@ type Config struct {
 	// AppURL returns the URL at which the embedded gateway serves an app, or "" if the gateway does not serve the app.
 	// The field is nil if there is no embedded gateway.
 	AppURL func(core.PathID) string
+	// Kubectl starts the kubectl commands that the API suggests. The default is "kubectl".
+	Kubectl string
 	// GatewayPage serves the embedded gateway's status page in the web UI. It is nil if there is no embedded gateway.
 	GatewayPage http.Handler
 	// AlertReceivers checks the alert receivers that labels name. It is nil if alerts are disabled.
@@ -194,6 +196,7 @@ type Server struct {
 func New(cfg Config, deps Deps) *Server {
 	cfg.setDefaults()
 	deps.setDefaults()
+	cfg.Definitions.DefaultEngine = cfg.Offers.DefaultEngine
 
 	s := &Server{
 		cfg:              cfg,

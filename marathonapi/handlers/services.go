@@ -1,6 +1,8 @@
 package handlers
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -83,4 +85,18 @@ func serviceFacts(service inspect.Service) []types.Fact {
 		return nil
 	}
 	return []types.Fact{{Name: "Service", Text: strings.Join(parts, ". ")}}
+}
+
+// tunnelTo returns the commands that reach a Service through the Kubernetes API server, or nil if it has no TCP port.
+func (s *Server) tunnelTo(service inspect.Service) *types.Tunnel {
+	if service.Port == 0 {
+		return nil
+	}
+
+	kubectl := cmp.Or(s.cfg.Kubectl, "kubectl")
+	return &types.Tunnel{
+		Forward: fmt.Sprintf("%s -n %s port-forward svc/%s :%d", kubectl, service.Namespace, service.Name, service.Port),
+		Request: fmt.Sprintf("%s get --raw /api/v1/namespaces/%s/services/%s:%d/proxy/",
+			kubectl, service.Namespace, service.Name, service.Port),
+	}
 }

@@ -49,7 +49,9 @@ var statusRoutes = []Route{
 				detail.URL = s.cfg.AppURL(id)
 			}
 			if r.mayView(id) {
-				detail.Facts = append(detail.Facts, serviceFacts(s.serviceOf(id))...)
+				service := s.serviceOf(id)
+				detail.Facts = append(detail.Facts, serviceFacts(service)...)
+				detail.Tunnel = s.tunnelTo(service)
 				detail.Autoscaler = s.autoscalerOf(r, id)
 				detail.URLs, detail.Traffic = s.gateways.trafficOf(r.snap, id, in.Now)
 			}

@@ -139,6 +139,13 @@ type StatusDetail struct {
 	// URLs and Traffic come from the reports of the registered gateways. Traffic covers about 10 seconds, newest version first.
 	URLs    []string         `json:"urls,omitempty"`
 	Traffic []VersionTraffic `json:"traffic,omitempty"`
+	Tunnel  *Tunnel          `json:"tunnel,omitempty"` // set if the app or pod has a Kubernetes Service with a TCP port
+}
+
+// Tunnel holds shell commands that reach an app from a machine that can connect only to the Kubernetes API server.
+type Tunnel struct {
+	Forward string `json:"forward"` // opens a local port; the app must also listen on the loopback address
+	Request string `json:"request"` // sends one HTTP request to the pod's own address
 }
 
 // DefaultRollback is the value of the query parameter rollback with which the command line and the web UI request a release.

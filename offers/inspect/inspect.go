@@ -52,7 +52,9 @@ type Namespace interface {
 
 // Service describes the Kubernetes Service of an app or pod.
 type Service struct {
-	Name       string   // empty while the Service does not exist
+	Name       string // empty while the Service does not exist
+	Namespace  string
+	Port       int32    // the first TCP port, or 0 if there is none
 	ClusterIPs []string // empty for a headless Service
 	Note       string   // why the name has a hash suffix, or why a write failed; usually empty
 }

@@ -53,21 +53,32 @@ func (d *Driver) identifyCluster(ctx context.Context) error {
 	}
 	d.framework = id
 
-	// The namespace has the Pod Security level "privileged" by default, because the other levels
-	// reject host ports and host networking.
-	level := "privileged"
-	if d.cfg.Restricted {
-		level = "restricted"
-	}
 	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
 		Name:   d.cfg.Namespace,
-		Labels: map[string]string{"pod-security.kubernetes.io/enforce": level},
+		Labels: map[string]string{"pod-security.kubernetes.io/enforce": d.cfg.SecurityLevel()},
 	}}
 	_, err = d.api.core.Namespaces().Create(ctx, namespace, metav1.CreateOptions{})
 	if err != nil && !apierrors.IsAlreadyExists(err) && !apierrors.IsForbidden(err) {
 		return fmt.Errorf("create namespace %s: %w", d.cfg.Namespace, err)
 	}
 	return nil
+}
+
+// SecurityLevel returns the Pod Security level of a namespace that the driver creates. It is "privileged" by default, because
+// the other levels reject host ports and host networking.
+func (c *Config) SecurityLevel() string {
+	if c.Restricted {
+		return "restricted"
+	}
+	return "privileged"
+}
+
+// CleanupCommand returns a shell command that deletes the driver's objects in a namespace. kubectl starts each call of that
+// program.
+func CleanupCommand(kubectl, namespace string) string {
+	const kinds = "pods,podtemplates,services,endpointslices,poddisruptionbudgets,secrets,persistentvolumeclaims"
+	remove := fmt.Sprintf("%s -n %s delete", kubectl, namespace)
+	return fmt.Sprintf("%[1]s %s -l %s && %[1]s lease %[4]s", remove, kinds, translate.LabelFramework, leaseName)
 }
 
 // notNowPattern matches the rejections by quotas, webhooks and admission policies, which have no status code of their own.

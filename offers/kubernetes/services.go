@@ -262,6 +262,8 @@ func (c *serviceController) publish(plans []servicePlan, existing map[string]*co
 		for _, name := range []string{p.formerName, p.name} { // the current name overrides the former name
 			if s := existing[name]; s != nil && c.d.ownsForApp(s, p.spec.SpecID()) {
 				service.Name = name
+				service.Namespace = s.Namespace
+				service.Port = firstTCPPort(s)
 				service.ClusterIPs = slices.DeleteFunc(slices.Clone(s.Spec.ClusterIPs),
 					func(ip string) bool { return ip == corev1.ClusterIPNone })
 			}
@@ -295,4 +297,14 @@ func DeleteObject(ctx context.Context, o metav1.Object, remove func(context.Cont
 		return nil
 	}
 	return err
+}
+
+// firstTCPPort returns the number of a Service's first TCP port, or 0 if it has none.
+func firstTCPPort(s *corev1.Service) int32 {
+	for _, p := range s.Spec.Ports {
+		if p.Protocol == corev1.ProtocolTCP {
+			return p.Port
+		}
+	}
+	return 0
 }

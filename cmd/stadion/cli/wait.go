@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -20,7 +18,6 @@ import (
 )
 
 const (
-	maxAddresses = 10
 	// verdictWait is how long a command that has timed out waits for the server to report the same timeout.
 	verdictWait = 5 * time.Second
 )
@@ -517,24 +514,6 @@ func (w *changeWatcher) printSuccess() error {
 		w.printAddresses(w.specs[w.ids()[0]])
 	}
 	return nil
-}
-
-// printAddresses prints the URL of an app or pod, if it has one, and the addresses of its up-to-date instances.
-func (w *changeWatcher) printAddresses(s *watchedSpec) {
-	if s.URL != "" {
-		w.out.printLine("%s", s.URL)
-	}
-
-	list, err := w.backend.listInstances(s.ID, "", maxAddresses)
-	if err != nil {
-		return // Ignore the error, because the deployment has already succeeded.
-	}
-	for _, i := range list.Rows {
-		if len(i.Ports) > 0 && !i.Outdated && i.Status != core.StatusStopping {
-			address := net.JoinHostPort(cmp.Or(i.Address, i.Host), strconv.Itoa(i.Ports[0]))
-			w.out.printLine("%s%s", schemeFromHealthChecks(s.Definition), address)
-		}
-	}
 }
 
 // describeCheck returns a phrase such as "healthy for 10 s". The instances argument is the number of serving instances,

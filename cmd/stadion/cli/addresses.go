@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"strconv"
+	"syscall"
+	"time"
+
+	"stadion/core"
+)
+
+const (
+	maxAddresses = 10
+	// reachTimeout limits the attempt to connect to an instance on Kubernetes.
+	reachTimeout = 2 * time.Second
+)
+
+// printAddresses prints the URL of an app or pod, if it has one, and the addresses of its up-to-date instances. If they are
+// inside a Kubernetes cluster and out of reach, it prints a way through the API server instead.
+func (w *changeWatcher) printAddresses(s *watchedSpec) {
+	addresses := w.listAddresses(s.ID)
+	if s.Tunnel != nil && len(addresses) > 0 && !isReachable(addresses[0]) {
+		w.log.printLine("This machine cannot connect to the instances. To open a local port for %s, run:", s.ID)
+		w.out.printLine("%s", s.Tunnel.Forward)
+		w.log.printLine("That fails if the app listens only on $HOST. To send an HTTP request to such an app, run:")
+		w.out.printLine("%s", s.Tunnel.Request)
+		return
+	}
+
+	if s.URL != "" {
+		w.out.printLine("%s", s.URL)
+	}
+	for _, address := range addresses {
+		w.out.printLine("%s%s", schemeFromHealthChecks(s.Definition), address)
+	}
+}
+
+// listAddresses returns the first address of each up-to-date instance, as host:port.
+func (w *changeWatcher) listAddresses(id core.PathID) (addresses []string) {
+	list, err := w.backend.listInstances(id, "", maxAddresses)
+	if err != nil {
+		return nil // Ignore the error, because the deployment has already succeeded.
+	}
+
+	for _, i := range list.Rows {
+		if len(i.Ports) > 0 && !i.Outdated && i.Status != core.StatusStopping {
+			addresses = append(addresses, net.JoinHostPort(cmp.Or(i.Address, i.Host), strconv.Itoa(i.Ports[0])))
+		}
+	}
+	return addresses
+}
+
+// isReachable reports whether packets reach an address. A refused connection counts, because the port may be for UDP, or the
+// app may not listen yet.
+func isReachable(address string) bool {
+	conn, err := net.DialTimeout("tcp", address, reachTimeout)
+	if err != nil {
+		return errors.Is(err, syscall.ECONNREFUSED)
+	}
+
+	_ = conn.Close()
+	return true
+}
