@@ -193,5 +193,6 @@ func (s *simulation) runPod(p resource) {
 		conditions = append(conditions, object{"type": kind, "status": "True", "lastTransitionTime": now})
 	}
 	container := object{"name": "app", "image": "busybox", "ready": true, "state": object{"running": object{"startedAt": now}}}
-	s.patch(path+"/status", object{"status": object{"phase": "Running", "conditions": conditions, "containerStatuses": []object{container}}})
+	status := object{"phase": "Running", "conditions": conditions, "containerStatuses": []object{container}}
+	s.patch(path+"/status", object{"status": status})
 }

@@ -185,7 +185,8 @@ func trimPod(o *corev1.Pod) {
 	o.ManagedFields = nil
 	o.Labels = map[string]string{translate.LabelApp: o.Labels[translate.LabelApp], labelAdmitted: o.Labels[labelAdmitted]}
 	maps.DeleteFunc(o.Annotations, func(name, _ string) bool {
-		return name != translate.AnnotationApp && name != translate.AnnotationDaemonPod && !strings.HasPrefix(name, translate.AnnotationTask)
+		isKept := name == translate.AnnotationApp || name == translate.AnnotationDaemonPod
+		return !isKept && !strings.HasPrefix(name, translate.AnnotationTask)
 	})
 
 	spec := corev1.PodSpec{
