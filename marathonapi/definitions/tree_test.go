@@ -123,8 +123,8 @@ func treeWith(t testing.TB, c *Config, bodies ...string) *memTree {
 	return tree
 }
 
-func (t *memTree) Stable(core.PathID) core.StableVersions { return core.StableVersions{} }
-func (t *memTree) Release(core.PathID) *core.Release      { return nil }
+func (t *memTree) Stable(core.PathID) core.StableVersions         { return core.StableVersions{} }
+func (t *memTree) AbandonedCanary(core.RunSpec) *core.EndedCanary { return nil }
 
 func (t *memTree) Releases() iter.Seq2[core.PathID, *core.Release] {
 	return maps.All(map[core.PathID]*core.Release{})
