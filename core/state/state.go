@@ -66,7 +66,8 @@ type View struct {
 	alertDeliveries ordered.Map[core.Receiver, *core.AlertDelivery]
 	lostAgents      ordered.Map[string, core.Timestamp] // see LostAgents
 
-	gateways ordered.Map[string, *core.Gateway] // by ID
+	gateways  ordered.Map[string, *core.Gateway] // by ID
+	responses ordered.Map[core.PathID, core.ReleaseResponses]
 }
 
 // Snapshot is an immutable copy of the state after one batch.
@@ -183,7 +184,8 @@ func (s *State) copyView() View {
 		alertDeliveries: s.alertDeliveries.Copy(),
 		lostAgents:      s.lostAgents.Copy(),
 
-		gateways: s.gateways.Copy(),
+		gateways:  s.gateways.Copy(),
+		responses: s.responses.Copy(),
 	}
 }
 

@@ -38,6 +38,8 @@ type Machine struct {
 	unfinishedRequests []Request            // jobs.go: deletions of jobs that continue in the next batch
 	loggedTaskIDs      map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
 	rolesSweptAt       core.Timestamp       // roles.go: time of the last check for unused roles
+
+	evidence map[core.PathID]*releaseEvidence // responses.go
 }
 
 // New returns a Machine for a loaded state. The first input must be Begin.
@@ -48,6 +50,7 @@ func New(cfg Config, loaded *state.State) *Machine {
 		deploys:       newDeploymentProgress(),
 		heirs:         make(map[core.PathID]bool),
 		loggedTaskIDs: make(map[core.TaskID]bool),
+		evidence:      make(map[core.PathID]*releaseEvidence),
 	}
 	m.limiter.init()
 
@@ -343,6 +346,9 @@ func (m *Machine) handleRequest(r Request) {
 		m.setCompatVersion(r.ID, c)
 	case ReportGateway:
 		m.reply(r.ID, nil, m.heldKills.reportGateway(c))
+	case ReportResponses:
+		m.reportResponses(c)
+		m.reply(r.ID, nil, nil)
 	case RemoveGateway:
 		m.heldKills.removeGateway(c.ID)
 		m.reply(r.ID, nil, nil)

@@ -17,9 +17,10 @@
 //	cluster_test.go     a master and its agents, which act only on the scheduler's calls
 //	agents_test.go      releases beside a broken agent
 //	growth_test.go      releases whose higher count fills the cluster
+//	traffic_test.go     a gateway that reports the responses of the tasks
 //	run_test.go         the run of one sequence
 //	search_test.go      the search and its report
 //
-// The explorer bypasses HTTP and the store's encoding, and loses no messages. It has no gateway, moves or restores.
+// The explorer bypasses HTTP and the store's encoding, and loses no messages of an engine. It has no moves or restores.
 // The package leader/simulation combines more kinds of faults in long random sequences.
 package explorer

@@ -54,6 +54,13 @@ var events = map[string]func(*run) bool{
 	},
 	"promote": (*run).promote,
 
+	// Traffic
+	"errors":       func(r *run) bool { return r.deployErroring(false) },
+	"plain-errors": func(r *run) bool { return r.deployErroring(true) },
+	"outage":       func(r *run) bool { return r.disturbTraffic(&r.isInOutage) },
+	"silence":      func(r *run) bool { return r.disturbTraffic(&r.isSilent) },
+	"repeat":       (*run).repeatReports,
+
 	// Tasks, agents and servers
 	"kill":     (*run).killWorkingTasks,
 	"exit":     func(r *run) bool { return r.exitWorkingTasks(r.db) },

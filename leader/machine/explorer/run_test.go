@@ -27,6 +27,7 @@ const (
 type run struct {
 	*scenario
 	cluster
+	gateway
 	expectations
 	machine *machine.Machine
 	batch   machine.Batch
@@ -110,6 +111,7 @@ func (r *run) startTerm(st *state.State) {
 	cfg.Offers.Principal = "stadion"
 	r.machine = machine.New(cfg, st)
 	r.terms++
+	r.comparedReports = 0
 	r.machine.Step(r.now, machine.Begin{Seed: r.terms}, &r.batch)
 	r.finishBatch()
 	r.subscribe()
@@ -160,11 +162,13 @@ func (r *run) runTicks(ticks int) {
 		r.terminateDueTasks()
 		r.deliverEvents()
 		r.advanceClock(tickMs / 2)
+		r.reportResponses()
 		r.sendOffers()
 		r.deliverEvents()
 		r.startStagingTasks()
 		r.deliverEvents()
 		r.advanceClock(tickMs / 2)
+		r.reportResponses()
 		r.recordWorkingVersions()
 	}
 }

@@ -17,6 +17,7 @@ type scenario struct {
 	hasCanary   bool // releases of /db wait for the promotion of one canary
 	isRequested bool // the protection is a parameter of each request instead of a label
 	hasWeb      bool // the app /web depends on /db
+	hasTraffic  bool // a gateway reports the responses of /db
 
 	isPod        bool
 	isResident   bool
@@ -32,9 +33,10 @@ const (
 	initialCount = 2
 	ampleRoom    = 32
 
-	basicEvents = "good crash sick cancel stop exit wait "
-	appEvents   = basicEvents + "again original restart up down suspend rollback kill "
-	pairEvents  = "both-good both-crash good crash original again up cancel stop wait web-up web-exit "
+	basicEvents   = "good crash sick cancel stop exit wait "
+	appEvents     = basicEvents + "again original restart up down suspend rollback kill "
+	pairEvents    = "both-good both-crash good crash original again up cancel stop wait web-up web-exit "
+	trafficEvents = "good errors outage silence repeat cancel wait "
 
 	rollbackLabel = "failures=3 timeout=60s"
 	// latestPromotionMs is how long a user may wait with a promotion, because the timeout includes that wait.
@@ -61,6 +63,12 @@ var scenarios = []scenario{
 	{name: "plain-pair", events: pairEvents, hasWeb: true},
 	{name: "protected-pair", events: pairEvents + "web-stop web-restart rollback", hasWeb: true, rollsBack: true},
 	{name: "canary-pair", events: pairEvents + "web-stop rollback promote", hasWeb: true, hasCanary: true},
+
+	{name: "traffic", events: trafficEvents + "crash plain-errors stop exit up rollback", hasTraffic: true, rollsBack: true,
+		isRequested: true},
+	{name: "canary-traffic", events: trafficEvents + "promote", hasTraffic: true, rollsBack: true, hasCanary: true, strategy: inPlace},
+	{name: "daemon-traffic", events: trafficEvents, hasTraffic: true, rollsBack: true, isDaemon: true, strategy: inPlace, agentCount: 2},
+	{name: "resident-traffic", events: trafficEvents, hasTraffic: true, rollsBack: true, isResident: true, strategy: inPlace},
 
 	{name: "pod", events: basicEvents + "up rollback", isPod: true, rollsBack: true},
 	{name: "resident", events: basicEvents + "down suspend replace", isResident: true, strategy: inPlace, room: 2},

@@ -1,0 +1,243 @@
+package deployments
+
+// This file judges the candidate of a release by its responses. It compares the candidate with the stable version instead of
+// with a threshold, so it needs no configuration. TestJudgmentOfSimulatedReleases measures how often the result is wrong.
+
+import (
+	"math"
+	"slices"
+
+	"stadion/core"
+)
+
+const (
+	// A period lasts periodMs. With little traffic, it lasts until it has minPeriodResponses, but at most maxPeriodMs.
+	periodMs           = 1000
+	maxPeriodMs        = 3000
+	minPeriodResponses = 4
+	// maxPeriods limits the periods that are compared, so that a canary's early successes cannot hide later errors forever.
+	maxPeriods = 300
+	// maxLoggedAgents limits the agents whose responses are counted separately.
+	maxLoggedAgents = 1000
+	// burstMs is the time over which the reports of several gateways spread one second of errors.
+	burstMs = 1500
+	// recentPeriods is the number of periods that describe the present.
+	recentPeriods = 3
+)
+
+// standardOfProof says when one error rate counts as higher than another.
+type standardOfProof struct {
+	minErrors uint64
+	z         float64 // width of both confidence intervals, in standard deviations
+	margin    float64 // distance between the intervals, as a fraction of the requests
+}
+
+var (
+	// clearly applies to all responses together.
+	clearly = standardOfProof{minErrors: 5, z: 2, margin: 0.02}
+	// The next two apply to the responses that remain after some have been excused. They are lower, because few responses may remain.
+	afterWarmUp  = standardOfProof{minErrors: 3, z: 1.9}
+	besidesBurst = standardOfProof{minErrors: 3, z: 1.6, margin: 0.005}
+)
+
+// ResponseLog holds the recent responses of a release. The zero value is an empty log.
+type ResponseLog struct {
+	periods []period                  // oldest first; all but the last have responses of both versions
+	byAgent map[string]core.Responses // of the candidate, by agent ID
+	stable  core.Responses            // during the whole release, like byAgent
+}
+
+// period holds the responses that were reported within a short time. A shared outage affects both versions alike during that time.
+type period struct {
+	startedAt         core.Timestamp
+	candidate, stable core.Responses
+	warm              core.Responses // the part of candidate that came from instances that had warmed up
+}
+
+// AddStable records responses of the stable version that were reported at the given time.
+func (l *ResponseLog) AddStable(now core.Timestamp, r core.InstanceResponses) {
+	all := r.Cold.Plus(r.Warm)
+	p := l.periodAt(now)
+	p.stable = p.stable.Plus(all)
+	l.stable = l.stable.Plus(all)
+}
+
+// AddCandidate records responses of a candidate's instance on an agent that were reported at the given time.
+func (l *ResponseLog) AddCandidate(now core.Timestamp, r core.InstanceResponses, agentID string) {
+	all := r.Cold.Plus(r.Warm)
+	p := l.periodAt(now)
+	p.candidate = p.candidate.Plus(all)
+	p.warm = p.warm.Plus(r.Warm)
+
+	if l.byAgent == nil {
+		l.byAgent = make(map[string]core.Responses)
+	}
+	if earlier, isKnown := l.byAgent[agentID]; isKnown || len(l.byAgent) < maxLoggedAgents {
+		l.byAgent[agentID] = earlier.Plus(all)
+	}
+}
+
+// periodAt returns the current period, and begins a new one if the last is over.
+func (l *ResponseLog) periodAt(now core.Timestamp) *period {
+	if n := len(l.periods); n > 0 {
+		last := &l.periods[n-1]
+		if !last.isOver(now) {
+			return last
+		}
+
+		// A period without a comparison must not displace those that have one.
+		if last.candidate.Total() == 0 || last.stable.Total() == 0 {
+			l.periods = l.periods[:n-1]
+		}
+	}
+
+	if len(l.periods) == maxPeriods {
+		l.periods = slices.Delete(l.periods, 0, 1)
+	}
+	l.periods = append(l.periods, period{startedAt: now})
+	return &l.periods[len(l.periods)-1]
+}
+
+func (p *period) isOver(now core.Timestamp) bool {
+	if p.candidate.Total()+p.stable.Total() < minPeriodResponses {
+		return now >= p.startedAt+maxPeriodMs
+	}
+	return now >= p.startedAt+periodMs
+}
+
+// HasComparison reports whether both versions have served together for long enough to be compared.
+func (l *ResponseLog) HasComparison() bool { return len(l.periods) > recentPeriods }
+
+// IsFailingMostRequests reports whether the candidate has failed most of its requests in the latest periods.
+func (l *ResponseLog) IsFailingMostRequests() bool {
+	var recent core.Responses
+	for _, p := range l.periods[max(0, len(l.periods)-recentPeriods):] {
+		recent = recent.Plus(p.candidate)
+	}
+	return recent.HaveMostlyFailed()
+}
+
+// IsCandidateWorse reports whether the candidate clearly and persistently fails more requests than the stable version. It returns
+// false if the two versions have not served at the same time. It also returns false if the difference can be explained by the
+// cold starts of the instances, by one burst of errors, or by one agent.
+func IsCandidateWorse(l *ResponseLog) bool {
+	all := func(p period) core.Responses { return p.candidate }
+	if !clearly.isHigher(compareRates(l.periods, all)) {
+		return false
+	}
+
+	warm := func(p period) core.Responses { return p.warm }
+	outlastsColdStarts := afterWarmUp.isHigher(compareRates(l.periods, warm))
+	outlastsBurst := besidesBurst.isHigher(compareRates(withoutWorstBurst(l.periods), all))
+
+	return outlastsColdStarts && outlastsBurst && !isOneAgentToBlame(l)
+}
+
+// errorRate is an estimate of the fraction of requests that fail.
+type errorRate struct {
+	fraction float64
+	samples  float64 // number of independent responses that would give an equally precise estimate
+	errors   uint64
+}
+
+func rateOf(r core.Responses) errorRate {
+	total := float64(r.Total())
+	return errorRate{fraction: float64(r.Failed) / max(total, 1), samples: total, errors: r.Failed}
+}
+
+// compareRates returns the error rates of both versions. A period has the same weight in both rates, which is that of the
+// Mantel-Haenszel method. Plain totals would blame the candidate for a shared outage that begins while its share is growing.
+func compareRates(periods []period, candidateOf func(period) core.Responses) (candidate, stable errorRate) {
+	var candidateMean, stableMean weightedMean
+	for _, p := range periods {
+		c, s := rateOf(candidateOf(p)), rateOf(p.stable)
+		if weight := weightOf(c, s); weight > 0 {
+			candidateMean.add(c, weight)
+			stableMean.add(s, weight)
+		}
+	}
+	return candidateMean.rate(), stableMean.rate()
+}
+
+// weightOf returns the weight of a comparison of two rates. It is 0 if either has no samples.
+func weightOf(a, b errorRate) float64 { return a.samples * b.samples / max(a.samples+b.samples, 1) }
+
+// weightedMean averages error rates.
+type weightedMean struct {
+	weight   float64
+	sum      float64 // of the weighted fractions
+	variance float64 // of sum, relative to the variance of one response
+	errors   uint64
+}
+
+func (m *weightedMean) add(r errorRate, weight float64) {
+	m.weight += weight
+	m.sum += weight * r.fraction
+	m.variance += weight * weight / r.samples
+	m.errors += r.errors
+}
+
+func (m *weightedMean) rate() errorRate {
+	if m.weight == 0 {
+		return errorRate{}
+	}
+	return errorRate{fraction: m.sum / m.weight, samples: m.weight * m.weight / m.variance, errors: m.errors}
+}
+
+// isHigher reports whether the rate a is higher than the rate b. It is false if either rate has no samples.
+func (s standardOfProof) isHigher(a, b errorRate) bool {
+	return a.errors >= s.minErrors && a.wilsonBound(-s.z) > b.wilsonBound(s.z)+s.margin
+}
+
+// wilsonBound returns the upper end of the Wilson score interval if z is positive, and the lower end if z is negative.
+func (r errorRate) wilsonBound(z float64) float64 {
+	errors := r.fraction * r.samples
+	spread := z * math.Sqrt(max(0, errors*(1-r.fraction))+z*z/4)
+	return (errors + z*z/2 + spread) / (r.samples + z*z)
+}
+
+// withoutWorstBurst returns the periods without those of the burst in which the candidate is furthest behind.
+func withoutWorstBurst(periods []period) []period {
+	var worstFirst, worstEnd int
+	highest := math.Inf(-1)
+	for first := range periods {
+		end := endOfBurst(periods, first)
+
+		excess := 0.0
+		for _, p := range periods[first:end] {
+			c, s := rateOf(p.candidate), rateOf(p.stable)
+			excess += weightOf(c, s) * (c.fraction - s.fraction)
+		}
+		if excess > highest {
+			worstFirst, worstEnd, highest = first, end, excess
+		}
+	}
+	return slices.Concat(periods[:worstFirst], periods[worstEnd:])
+}
+
+// endOfBurst returns the index of the first period that a burst cannot reach, even if it begins at the end of periods[first].
+func endOfBurst(periods []period, first int) int {
+	end := first + 1
+	for end < len(periods) && periods[end].startedAt < periods[first+1].startedAt+burstMs {
+		end++
+	}
+	return end
+}
+
+// isOneAgentToBlame reports whether the candidate is clearly worse on one agent than on the others, where it is as good as the
+// stable version.
+func isOneAgentToBlame(l *ResponseLog) bool {
+	var all, worst core.Responses
+	for _, r := range l.byAgent {
+		all = all.Plus(r)
+
+		// The tie is broken so that the result does not depend on the order of the map.
+		hasHigherRate := r.Failed == worst.Failed && r.Succeeded < worst.Succeeded
+		if r.Failed > worst.Failed || hasHigherRate {
+			worst = r
+		}
+	}
+
+	others := rateOf(core.Responses{Succeeded: all.Succeeded - worst.Succeeded, Failed: all.Failed - worst.Failed})
+	return clearly.isHigher(rateOf(worst), others) && !clearly.isHigher(others, rateOf(l.stable))
+}

@@ -1,0 +1,158 @@
+package machine
+
+import (
+	"fmt"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/deployments"
+	"stadion/leader/observed"
+)
+
+// ReportResponses carries the responses that a gateway has received from the instances of a releasing app or pod since its
+// previous report. It has no result. Reports may be late, repeated or missing.
+type ReportResponses struct {
+	Gateway string
+	// SampledAt is the time of the report on the gateway's clock. It serves only to recognize repeated reports.
+	SampledAt core.Timestamp
+	Specs     []SpecResponses
+}
+
+// SpecResponses holds the responses of one app or pod.
+type SpecResponses struct {
+	ID        core.PathID
+	Instances []core.InstanceResponses
+}
+
+func (ReportResponses) command() {}
+
+// releaseEvidence holds the responses of one release. It is not stored, so a new leader starts without evidence, as it starts
+// the minimum healthy time again.
+type releaseEvidence struct {
+	candidate core.ConfigRef
+	log       deployments.ResponseLog
+	summary   core.ReleaseResponses
+	sampledAt map[string]core.Timestamp // of the latest report, by the ID of a registered gateway
+}
+
+// reportResponses adds a report to the evidence of the running releases, and fails those whose candidates are worse than
+// their stable versions.
+func (m *Machine) reportResponses(c ReportResponses) {
+	if _, isRegistered := m.state.Gateway(c.Gateway); !isRegistered {
+		return
+	}
+
+	for _, reported := range c.Specs {
+		id := reported.ID
+		release := m.state.Release(id)
+		candidate, exists := m.state.Spec(id)
+		stable := observed.Fallback(&m.state.View, id)
+		if release == nil || release.Is(core.ReleaseWaiting) || !exists || stable == nil {
+			continue
+		}
+
+		e := m.evidenceOf(candidate)
+		if c.SampledAt <= e.sampledAt[c.Gateway] {
+			continue
+		}
+		e.sampledAt[c.Gateway] = c.SampledAt
+
+		m.addEvidence(e, candidate, stable, reported.Instances)
+		e.summary.HasComparison = e.log.HasComparison()
+		e.summary.IsCandidateWorse = deployments.IsCandidateWorse(&e.log)
+		m.state.SetReleaseResponses(id, e.summary)
+
+		// A policy that tolerates any number of crashes tolerates errors as well.
+		if e.summary.IsCandidateWorse && release.Policy.Failures > 0 {
+			m.failForResponses(e, candidate, stable)
+		}
+	}
+}
+
+// evidenceOf returns the evidence about a candidate. It discards the evidence about an earlier one.
+func (m *Machine) evidenceOf(candidate core.RunSpec) *releaseEvidence {
+	id, ref := candidate.SpecID(), core.ConfigRefOf(candidate)
+	if e := m.evidence[id]; e == nil || e.candidate != ref {
+		m.evidence[id] = &releaseEvidence{candidate: ref, sampledAt: make(map[string]core.Timestamp)}
+	}
+	return m.evidence[id]
+}
+
+// forgetEvidence discards the responses of a spec's release.
+func (m *Machine) forgetEvidence(id core.PathID) {
+	if m.evidence[id] != nil {
+		delete(m.evidence, id)
+		m.state.SetReleaseResponses(id, core.ReleaseResponses{})
+	}
+}
+
+// addEvidence records the responses of the candidate and of the stable version. It ignores those of other versions, which
+// come from an earlier release.
+func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec, reported []core.InstanceResponses) {
+	isStable := make(map[core.Timestamp]bool) // Many instances share a version, and comparing configurations is expensive.
+
+	for _, r := range reported {
+		i, exists := m.state.Instance(r.Instance)
+		if !exists || i.Spec != candidate.SpecID() || i.Agent == nil {
+			continue
+		}
+
+		if candidate.SpecVersionInfo().IsUpToDate(r.Version) {
+			e.log.AddCandidate(m.now, r, i.Agent.ID)
+			e.summary.Candidate = e.summary.Candidate.Plus(r.Cold).Plus(r.Warm)
+			continue
+		}
+
+		if _, isKnown := isStable[r.Version]; !isKnown {
+			spec, isStored := m.state.SpecAt(i.Spec, r.Version)
+			isStable[r.Version] = isStored && deployments.HasSameConfig(spec, stable)
+		}
+		if isStable[r.Version] {
+			e.log.AddStable(m.now, r)
+			e.summary.Stable = e.summary.Stable.Plus(r.Cold).Plus(r.Warm)
+		}
+	}
+}
+
+// failForResponses fails a release whose candidate is worse than the stable version. The candidate's instances pass their checks,
+// so the rollback would keep them in the routes until they are replaced. They therefore stop at once, unless the other instances
+// would be overloaded for the sake of a minority of the requests.
+func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.RunSpec) {
+	id := candidate.SpecID()
+
+	var candidates []core.InstanceID
+	othersServing := 0
+	for i := range m.state.InstancesOf(id) {
+		if i.Goal != core.GoalRunning {
+			continue
+		}
+
+		if candidate.SpecVersionInfo().IsUpToDate(i.Version) {
+			candidates = append(candidates, i.ID)
+		} else if !i.IsTerminating() && m.availabilityOf(i) == core.Available {
+			othersServing++
+		}
+	}
+
+	minHealthy, _ := deployments.UpgradeLimits(stable.WithInstances(m.state.Release(id).Count))
+	canSpareCandidates := othersServing >= minHealthy || e.log.IsFailingMostRequests()
+
+	m.failRelease(id, describeFailedRequests(e.summary, candidate, stable))
+
+	isWithdrawn := m.state.Release(id) == nil
+	if isWithdrawn && othersServing > 0 && canSpareCandidates {
+		m.stopInstances(id, candidates, deployments.KilledForUpgrade, false)
+	}
+}
+
+// describeFailedRequests returns the reason for a rollback. It names the way to release a version that fails requests on purpose,
+// such as a maintenance page.
+func describeFailedRequests(r core.ReleaseResponses, candidate, stable core.RunSpec) string {
+	remedy := "--rollback=false"
+	if _, hasLabel := candidate.SpecLabels()[deployments.LabelRollback]; hasLabel {
+		remedy = "the label " + deployments.LabelRollback + "=false"
+	}
+
+	return fmt.Sprintf("%s, and %s (if the errors are intended, deploy with %s)",
+		format.Responses(format.Version(candidate), r.Candidate), format.Responses(format.Version(stable), r.Stable), remedy)
+}
