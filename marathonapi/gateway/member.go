@@ -46,7 +46,10 @@ type trafficKey struct {
 	version string // empty for the requests that reached no target
 }
 
-type trafficTotals struct{ requests, errors uint64 }
+type trafficTotals struct {
+	requests, errors uint64
+	latency          time.Duration
+}
 
 // newMember returns the identity under which the gateway registers.
 func (g *Gateway) newMember() *watch.Member {
@@ -65,6 +68,9 @@ func (g *Gateway) newMember() *watch.Member {
 		Version:  c.DNS.Version,
 		Describe: d.describe,
 		Draining: func() []core.InstanceID { return g.proxy.DrainingInstances() },
+		TakeResponses: func(apps map[core.PathID]bool) map[core.PathID][]core.InstanceResponses {
+			return g.proxy.TakeResponses(apps, types.MaxReportedInstances)
+		},
 
 		Reach:              g.reach.report,
 		OnReachedElsewhere: g.reach.onReachedElsewhere,
@@ -196,9 +202,9 @@ func (d *describer) sampleTraffic(backends []proxy.BackendStats, now time.Time) 
 	totals := map[trafficKey]trafficTotals{}
 	for n := range backends {
 		b := &backends[n]
-		totals[trafficKey{b.Backend.Name, b.Backend.App, ""}] = trafficTotals{b.Local.Total(), b.Local.Errors}
+		totals[trafficKey{b.Backend.Name, b.Backend.App, ""}] = trafficTotals{b.Local.Total(), b.Local.Errors, b.Local.LatencySum}
 		for _, v := range b.Versions {
-			totals[trafficKey{b.Backend.Name, v.App, v.Version}] = trafficTotals{v.Total(), v.Errors}
+			totals[trafficKey{b.Backend.Name, v.App, v.Version}] = trafficTotals{v.Total(), v.Errors, v.LatencySum}
 		}
 	}
 
@@ -212,11 +218,16 @@ func (d *describer) sampleTraffic(backends []proxy.BackendStats, now time.Time) 
 			continue
 		}
 
+		// The counters are read one by one, so the errors can be ahead of the requests.
+		requests := total.requests - previous.requests
+		errors := min(total.errors-previous.errors, requests)
 		version, _ := core.ParseTimestamp(key.version) // The empty version becomes 0.
 		traffic[key.app] = append(traffic[key.app], types.VersionTraffic{
 			Version:           version,
-			RequestsPerSecond: float64(total.requests-previous.requests) / seconds,
-			ErrorsPerSecond:   float64(total.errors-previous.errors) / seconds,
+			Requests:          core.Responses{Succeeded: requests - errors, Failed: errors},
+			RequestsPerSecond: float64(requests) / seconds,
+			ErrorsPerSecond:   float64(errors) / seconds,
+			MeanLatencyMs:     1000 * (total.latency - previous.latency).Seconds() / float64(requests),
 		})
 	}
 

@@ -3,7 +3,6 @@ package handlers
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -31,6 +30,10 @@ type gatewayReports struct {
 	term        int64
 	byID        map[string]*gatewayReport
 	detailBytes int // sum of urlBytes and trafficBytes of all reports
+
+	sum      trafficBySpec // the cached result of recentTraffic, or nil
+	summedAt core.Timestamp
+	history  trafficHistory
 }
 
 type gatewayReport struct {
@@ -61,6 +64,7 @@ func (g *gatewayReports) lock(snap *state.Snapshot) {
 		g.term = snap.Term
 		g.byID = map[string]*gatewayReport{}
 		g.detailBytes = 0
+		g.sum = nil
 	}
 }
 
@@ -168,6 +172,11 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 		if g.reserve(&entry.trafficBytes, trafficBytes) {
 			entry.traffic = report.Traffic
 		}
+
+		g.sum = nil
+		if g.history.isSampleDue(now) {
+			g.history.addSample(g.sumTraffic(now), now)
+		}
 	}
 
 	return !entry.hasURLs
@@ -240,45 +249,19 @@ func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt,
 	return g
 }
 
-// trafficOf returns the sorted URLs of an app or pod, and its rates by version, newest first. The rates are summed over
-// all gateways that are reporting.
-func (g *gatewayReports) trafficOf(snap *state.Snapshot, id core.PathID, now core.Timestamp) ([]string, []types.VersionTraffic) {
+// urlsOf returns the sorted URLs at which the gateways that are reporting serve an app or pod.
+func (g *gatewayReports) urlsOf(snap *state.Snapshot, id core.PathID, now core.Timestamp) []string {
 	g.lock(snap)
 	defer g.mu.Unlock()
 
 	var urls []string
-	byName := map[string]types.VersionTraffic{}
 	for _, report := range g.byID {
-		if now.Sub(report.receivedAt) >= core.GatewayTimeout {
-			continue
-		}
-		urls = append(urls, report.urls[id]...)
-		for _, rates := range report.traffic[id] {
-			name := versionName(snap, id, rates.Version)
-			sum := byName[name]
-			sum.Name = name
-			sum.Version = max(sum.Version, rates.Version)
-			sum.RequestsPerSecond += rates.RequestsPerSecond
-			sum.ErrorsPerSecond += rates.ErrorsPerSecond
-			byName[name] = sum
+		if now.Sub(report.receivedAt) < core.GatewayTimeout {
+			urls = append(urls, report.urls[id]...)
 		}
 	}
 
 	slices.Sort(urls)
 	urls = slices.Compact(urls)
-	newestFirst := func(a, b types.VersionTraffic) int { return cmp.Compare(b.Version, a.Version) }
-	return urls[:min(len(urls), maxURLsPerApp)], slices.SortedFunc(maps.Values(byName), newestFirst)
-}
-
-// versionName returns the name under which users know a version, or "" for version 0. Versions that differ only in their
-// number of instances have the same name.
-func versionName(snap *state.Snapshot, id core.PathID, version core.Timestamp) string {
-	if version == 0 {
-		return ""
-	}
-	spec, isStored := snap.SpecAt(id, version)
-	if !isStored {
-		return version.String()
-	}
-	return format.Version(spec)
+	return urls[:min(len(urls), maxURLsPerApp)]
 }

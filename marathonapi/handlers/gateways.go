@@ -97,6 +97,8 @@ func (s *Server) receiveGatewayReport(r *request) error {
 		return r.respond(http.StatusOK, receipt)
 	}
 
+	s.submitResponses(r.Request().Context(), report)
+	receipt.Releasing = releasingSpecs(r.snap)
 	receipt.NeedsURLs = s.gateways.record(r.snap, report, command.Applied, now)
 	receipt.IsReachedElsewhere = s.isReachedElsewhere(r.Request().Context(), r.snap, report, now)
 	receipt.Gateways = max(1, r.snap.GatewayCount())

@@ -53,7 +53,11 @@ var statusRoutes = []Route{
 				detail.Facts = append(detail.Facts, serviceFacts(service)...)
 				detail.Tunnel = s.tunnelTo(service)
 				detail.Autoscaler = s.autoscalerOf(r, id)
-				detail.URLs, detail.Traffic = s.gateways.trafficOf(r.snap, id, in.Now)
+				detail.URLs = s.gateways.urlsOf(r.snap, id, in.Now)
+				detail.Traffic = s.gateways.recentTraffic(r.snap, in.Now).byName(r.snap, id)
+				if r.hasEmbed("traffic") {
+					detail.TrafficHistory = s.gateways.historyOf(r.snap, id, in.Now)
+				}
 			}
 			return detail, nil
 		}, "version", "embed"),
@@ -133,13 +137,15 @@ func statusRoute[T any](path, summary string, read func(*Server, *request, *stat
 
 func (s *Server) statusReader(r *request) *status.Reader {
 	etcd := s.etcd()
+	now := core.NewTimestamp(s.now())
 	return &status.Reader{
 		View:               &r.snap.View,
 		Offers:             s.cfg.Offers,
-		Now:                core.NewTimestamp(s.now()),
+		Now:                now,
 		SecretPattern:      s.cfg.SecretPattern,
 		IsStoreUnavailable: etcd.UnresponsiveSeconds > 0 || etcd.WriteError != "",
 		Usage:              s.usage(),
+		Traffic:            s.gateways.recentTraffic(r.snap, now),
 		EmbedUsage:         r.hasEmbed("usage"),
 		AgentsNeeded:       s.agentsNeeded,
 		CanView:            r.mayView,

@@ -236,6 +236,7 @@ func (r *Reader) countStep(d *deployment, c core.SpecChange) types.DeploymentSte
 	to, exists := r.View.SpecAt(c.ID, c.To)
 	if current, isDefined := r.View.Spec(c.ID); exists && isDefined && d.running != nil {
 		to = current
+		s.Responses = r.releaseResponses(current)
 		if release := r.View.Release(c.ID); release.NeedsPromotion() {
 			s.Canary = &types.CanaryStatus{Desired: deployments.PlannedCanaries(to, release), Weight: release.Canary.Weight}
 		}

@@ -132,7 +132,7 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	return types.Row{
 		ID:      spec.SpecID(),
 		Kind:    kindOf(spec),
-		Status:  status,
+		Status:  explain.StatusWithRequests(status, r.RecentRequests(spec)),
 		Apps:    1,
 		Serving: min(tally.Serving, desired),
 		Desired: desired,

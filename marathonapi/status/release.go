@@ -29,6 +29,7 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 			Failures:    release.Failures,
 			MaxFailures: release.Policy.Failures,
 			Policy:      release.Policy,
+			Responses:   r.releaseResponses(spec),
 			WaitsFor:    slices.DeleteFunc(slices.Clone(release.WaitsFor), func(id core.PathID) bool { return !r.CanView(id) }),
 		}
 	} else if failed, hasFailed := r.View.FailedDeploymentOf(id); hasFailed {

@@ -56,7 +56,14 @@ type GatewayReport struct {
 	// Traffic holds the rates of each app that has traffic. If it is null, the rates of the previous report still apply.
 	Traffic map[core.PathID][]VersionTraffic `json:"traffic,omitzero"`
 	Reach   GatewayReach                     `json:"reach,omitzero"`
+	// Responses holds the responses since the previous report, for the apps in GatewayReceipt.Releasing.
+	Responses map[core.PathID][]core.InstanceResponses `json:"responses,omitempty"`
+	// SampledAt increases with each report of a gateway. The leader ignores the responses in a report that it has already seen.
+	SampledAt core.Timestamp `json:"sampledAt,omitzero"`
 }
+
+// MaxReportedInstances limits the entries in GatewayReport.Responses and in GatewayReceipt.Releasing.
+const MaxReportedInstances = 2000
 
 // MaxReportedTargets limits GatewayReach.Failed.
 const MaxReportedTargets = 64
@@ -86,13 +93,6 @@ type GatewayReceipt struct {
 	Gateways  int    `json:"gateways,omitempty"`  // number of registered gateways; 0 after a rejection
 	// IsReachedElsewhere is set if the leader or another gateway reaches one of the targets in GatewayReach.Failed.
 	IsReachedElsewhere bool `json:"reachedElsewhere,omitempty"`
-}
-
-// VersionTraffic is the recent traffic of one version of an app or pod. A TCP connection or UDP session counts as a request.
-type VersionTraffic struct {
-	// Version is 0 for the requests that reached no instance, such as redirects and requests for an app that is down.
-	Version           core.Timestamp `json:"version,omitzero"`
-	Name              string         `json:"name,omitempty"` // the version's number, such as v3; set only by the server
-	RequestsPerSecond float64        `json:"requestsPerSecond"`
-	ErrorsPerSecond   float64        `json:"errorsPerSecond"` // responses with a 5xx status and failed connections
+	// Releasing lists the apps and pods that have a release. While there are any, the gateway reports more often.
+	Releasing []core.PathID `json:"releasing,omitempty"`
 }

@@ -140,6 +140,8 @@ type StatusDetail struct {
 	URLs    []string         `json:"urls,omitempty"`
 	Traffic []VersionTraffic `json:"traffic,omitempty"`
 	Tunnel  *Tunnel          `json:"tunnel,omitempty"` // set if the app or pod has a Kubernetes Service with a TCP port
+	// TrafficHistory is set with embed=traffic if there were requests in the last hour.
+	TrafficHistory *TrafficHistory `json:"trafficHistory,omitempty"`
 }
 
 // Tunnel holds shell commands that reach an app from a machine that can connect only to the Kubernetes API server.
@@ -168,6 +170,8 @@ type ReleaseStatus struct {
 	Reason      string            `json:"reason,omitempty"`      // why the release failed
 
 	Policy core.RollbackPolicy `json:"policy,omitzero"` // zero without an automatic rollback, and after a failure
+	// Responses is set while the release runs, once a gateway has reported a response.
+	Responses *ReleaseResponses `json:"responses,omitempty"`
 }
 
 // Fact is a named value from a definition, formatted for display.
@@ -302,6 +306,8 @@ type DeploymentStep struct {
 	Fields  []Field     `json:"fields,omitempty"`
 	// Canary is set until the new version is promoted.
 	Canary *CanaryStatus `json:"canary,omitempty"`
+	// Responses is set during a release, once a gateway has reported a response.
+	Responses *ReleaseResponses `json:"responses,omitempty"`
 }
 
 // CanaryStatus describes the canaries of a version that has not been promoted.

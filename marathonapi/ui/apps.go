@@ -28,7 +28,7 @@ func (p *page) serveApps(rest string) error {
 		return p.serveList(core.Root)
 	}
 	var d types.StatusDetail
-	if err := p.get("/v2/status/apps/"+rest, &d, "version", p.Query.Get("version")); err != nil {
+	if err := p.get("/v2/status/apps/"+rest, &d, "version", p.Query.Get("version"), "embed", "traffic"); err != nil {
 		return err
 	}
 
@@ -157,7 +157,23 @@ type appPage struct {
 	JSON      string
 	Logs      *appLogs
 
-	UsagePanel *usagePanel
+	UsagePanel    *usagePanel
+	TrafficCharts []chart
+}
+
+// MainURL returns the URL to show at the top of the page, or "" if no gateway serves the app. It prefers HTTPS to HTTP, and HTTP
+// to other protocols.
+func (a *appPage) MainURL() string {
+	if a.URL != "" {
+		return a.URL
+	}
+
+	for _, scheme := range []string{"https://", "http://", ""} {
+		if n := slices.IndexFunc(a.URLs, func(url string) bool { return strings.HasPrefix(url, scheme) }); n >= 0 {
+			return a.URLs[n]
+		}
+	}
+	return ""
 }
 
 // keyFacts names the facts that start the summary of every app, so that they are always in the same place.
@@ -213,6 +229,7 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 		a.Tab = ""
 		err = p.getPage("/v2/status/instances", &a.Instances, "app", string(d.ID), "embed", "usage")
 		a.UsagePanel = p.loadUsage(d.ID, "")
+		a.TrafficCharts = newTrafficCharts(&d, p.Cluster.Now)
 	}
 	if err != nil {
 		return err

@@ -44,15 +44,19 @@ func promoteCanaries(p *page, q *dialog, dryRun bool) error {
 	q.Digest = fmt.Sprint(d.ID, ids) // A newer candidate needs a new confirmation.
 
 	details := make(map[core.PathID]string)
+	evidence := make(map[core.PathID]string)
 	for _, s := range steps {
 		details[s.Spec] = fmt.Sprintf(" (%s). Keeps %d new and replaces %d old instances", s.Text, s.New.Total(), s.Old.Total())
+		if s.Responses != nil {
+			evidence[s.Spec] = " " + s.Responses.String()
+		}
 		if len(s.Fields) > 0 {
 			q.Differences = append(q.Differences, types.Difference{A: s.Spec, B: s.Spec, Fields: s.Fields})
 		}
 	}
 
 	for _, id := range ids {
-		q.Effects = append(q.Effects, fmt.Sprintf("Releases %s%s.", id, details[id]))
+		q.Effects = append(q.Effects, fmt.Sprintf("Releases %s%s.%s", id, details[id], evidence[id]))
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package ui
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +27,9 @@ type chart struct {
 	// These fields are SVG paths. Reference is empty if the chart has no reference line.
 	Line, Area, Reference string
 	Tooltips              []tooltip
+
+	Tone  core.Tone // selects the color; empty for the default
+	Marks []releaseMark
 }
 
 // tooltip is the text that appears while the pointer is over one minute of a chart.
@@ -66,15 +70,33 @@ func roundUpDecimal(v float64) float64 {
 // newChart draws points, which must be ordered oldest first, with at most one point per minute. Minutes without a point
 // are left blank, so that they do not look like zero. If reference is positive, the chart has a line at that value.
 func newChart(name string, points []point, reference float64, s scale) chart {
-	c := chart{Name: name, Minutes: 15}
+	return newChartOver(axisMinutes(points), name, points, reference, s)
+}
+
+// axisMinutes returns the length of a time axis that has room for the points. A short history would be a sliver on an axis of
+// one hour.
+func axisMinutes(points []point) int {
+	minutes := 15
+	for len(points) > 0 && points[0].minutesAgo >= minutes && minutes < 60 {
+		minutes *= 2
+	}
+	return minutes
+}
+
+// includeInPeak raises the peak to the latest value, which can exceed the average of its minute.
+func (c *chart) includeInPeak(latest float64, points []point, s scale) {
+	if !slices.ContainsFunc(points, func(p point) bool { return p.value > latest }) {
+		c.Peak = s.format(latest)
+	}
+}
+
+// newChartOver is like newChart for a time axis of the given length.
+func newChartOver(minutes int, name string, points []point, reference float64, s scale) chart {
+	c := chart{Name: name, Minutes: minutes}
 	peak := 0.0
 	for _, p := range points {
 		peak = max(peak, p.value)
 		c.Peak = s.format(peak)
-		// A short history would be a sliver on an axis of one hour.
-		for p.minutesAgo >= c.Minutes && c.Minutes < 60 {
-			c.Minutes *= 2
-		}
 	}
 
 	top := s.top(max(peak, reference))

@@ -3,7 +3,6 @@ package ui
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -79,10 +78,7 @@ func newUsagePanel(u types.Usage, history []types.UsageSample, now core.Timestam
 		case u.Used != nil:
 			used := resource.value(*u.Used)
 			c.Current = resource.scale.format(used) + " of " + resource.formatRequested(requested)
-			// The latest sample can exceed the average of its minute.
-			if !slices.ContainsFunc(points, func(p point) bool { return p.value > used }) {
-				c.Peak = resource.scale.format(used)
-			}
+			c.includeInPeak(used, points, resource.scale)
 		case u.Running == 0:
 			c.Current = "not running"
 		default:

@@ -144,6 +144,9 @@ func stepTable(d *types.DeploymentStatus) *table {
 		if s.Canary != nil {
 			t.addRow("", "", "", "", "  "+s.Canary.String())
 		}
+		if s.Responses != nil {
+			t.addRow("", "", "", "", "  "+s.Responses.String())
+		}
 		for _, f := range s.Fields {
 			t.addRow("", "", "", "", "  "+f.Name+" "+formatFieldChange(f))
 		}

@@ -276,6 +276,7 @@ func (c *invocation) why(args []string) error {
 	}
 
 	c.printDiagnosis(d.Diagnosis, d.Cause)
+	c.printRequests(d)
 	for _, note := range d.Notes {
 		c.out.printLine("%s", note)
 	}

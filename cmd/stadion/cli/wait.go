@@ -57,6 +57,8 @@ type watchedSpec struct {
 	*types.StatusDetail               // from the last poll
 	servingSince        time.Time     // when all instances began to serve; zero if any is not serving
 	provenFor           time.Duration // the healthy time that the server has required of the new instances
+
+	responses *types.ReleaseResponses // from the last poll during the release
 }
 
 // isProtected reports whether a release is in progress that returns to the stable version if it fails. The details may be nil.
@@ -356,6 +358,9 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	}
 
 	s.StatusDetail = d
+	if d.Release != nil && d.Release.Responses != nil {
+		s.responses = d.Release.Responses
+	}
 	if isProtected(d) {
 		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
 	}
@@ -481,6 +486,7 @@ func (w *changeWatcher) printSuccess() error {
 		return w.printSuccessOfParts()
 	}
 
+	w.printResponses()
 	if a := w.canaryDiagnosis; a != nil {
 		w.log.printLine("%s: %s", w.title, a.Sentence)
 		if len(w.candidates) > 1 {

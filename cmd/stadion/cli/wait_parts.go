@@ -173,6 +173,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 			continue
 		}
 		if part.canaryDiagnosis == nil {
+			part.printResponses()
 			deployed = append(deployed, part.ids()...)
 		} else if err := part.printSuccess(); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"stadion/core"
 	"stadion/marathonapi/routing"
@@ -59,6 +60,7 @@ type member struct {
 	spec *routing.Target
 	*target
 	version *counters
+	warmAt  time.Time // the end of the warm-up; zero until the instance has been up
 }
 
 func newBackend(p *Proxy) *backend {
@@ -101,6 +103,7 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 			m.target = newTarget(b.proxy, key)
 			m.serverTimeout = spec.ServerTimeout
 		}
+		m.inheritWarmUp(leftover[key])
 		delete(leftover, key)
 		m.setUnreachable(m.spec.Unreachable && !udp)
 		next.add(m, old)

@@ -109,6 +109,7 @@ func (x *exchange) hashKey() string {
 func (x *exchange) acceptResponse(response *http.Response) error {
 	x.rewriteResponse(response.Header)
 	x.watchdog.setResponding()
+	x.member.countResponse(x.start, response.StatusCode)
 
 	if stream, ok := response.Body.(io.ReadWriteCloser); ok && response.StatusCode == http.StatusSwitchingProtocols {
 		x.status = response.StatusCode

@@ -73,6 +73,8 @@ type target struct {
 	counters counters
 	rates    rateSampler
 
+	cold, warm responseCounters // the app's responses since the last call of TakeResponses
+
 	failed      atomic.Bool // the last connection failed, so the target is in backoff
 	unreachable atomic.Bool
 	retired     atomic.Bool

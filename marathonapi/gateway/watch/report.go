@@ -18,6 +18,9 @@ const leaveTimeout = 2 * time.Second
 // drainReportInterval is the time between reports while a kill may be waiting for running requests.
 const drainReportInterval = 250 * time.Millisecond
 
+// releaseReportInterval is the time between reports while the leader judges a release by its responses.
+const releaseReportInterval = 500 * time.Millisecond
+
 var (
 	errStreamBehind = errors.New("the event stream does not deliver the leader's events")
 	errLate         = errors.New("the leader has killed tasks without waiting for this gateway, which has not caught up yet")
@@ -31,6 +34,8 @@ type Member struct {
 	Describe func(needsURLs bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic)
 	// Draining returns the sorted instances that have left the published routes and are still serving requests.
 	Draining func() []core.InstanceID
+	// TakeResponses returns the responses that the instances of some apps have sent since the last call.
+	TakeResponses func(apps map[core.PathID]bool) map[core.PathID][]core.InstanceResponses
 	// Reach returns whether the gateway reaches its tasks.
 	Reach func() types.GatewayReach
 	// OnReachedElsewhere is called for each receipt in which IsReachedElsewhere is set.
@@ -53,11 +58,13 @@ func (w *Watcher) isAwaited() bool { return w.reports.gateways > 0 && !w.reports
 // reporter sends reports. Only the goroutine of sendReports uses it.
 type reporter struct {
 	watcher    *Watcher
-	startedAt  core.Timestamp
+	startedAt  time.Time
 	describeAt time.Time
 	needsURLs  bool
-	omitUntil  time.Time // before this time, the reports include no URLs and rates
+	omitUntil  time.Time // before this time, the reports include no URLs, rates and responses
 	rejection  string    // the reason why the last report did not register the gateway
+
+	releasing map[core.PathID]bool // the apps whose responses the leader has requested
 }
 
 // sendReports reports to the leader periodically, and whenever a stopping instance has been removed from the routes. When
@@ -66,7 +73,7 @@ type reporter struct {
 // The reports are also how the gateway notices a frozen or isolated leader. Such a leader keeps its connections open,
 // and its event stream is indistinguishable from the stream of an idle cluster.
 func (w *Watcher) sendReports(ctx context.Context) {
-	r := &reporter{watcher: w, startedAt: core.NewTimestamp(time.Now())}
+	r := &reporter{watcher: w, startedAt: time.Now()}
 	for ctx.Err() == nil {
 		select {
 		case <-time.After(r.send(ctx)):
@@ -109,15 +116,13 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 	case err == nil:
 		r.needsURLs = receipt.NeedsURLs
 		r.setRejection(receipt.Rejection)
+		r.setReleasing(receipt.Releasing)
 		w.post(ctx, func() { w.onReceipt(receipt, sentAt) })
 		if receipt.IsReachedElsewhere {
 			w.config.Member.OnReachedElsewhere(ctx)
 		}
-		if len(report.Draining) > 0 {
-			return min(drainReportInterval, w.intervals.report)
-		}
-		return w.intervals.report
-	case hasKind(err, core.TooLarge) && (report.URLs != nil || report.Traffic != nil):
+		return r.intervalAfter(report)
+	case hasKind(err, core.TooLarge) && (report.URLs != nil || report.Traffic != nil || len(report.Responses) > 0):
 		// Kills wait for the reports, so the details must not keep them from arriving.
 		w.config.Log.Warn("the URLs and rates of the apps exceed the server's request size limit; reporting without them")
 		r.omitUntil = time.Now().Add(w.intervals.stadion)
@@ -138,6 +143,25 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 	return jitter(w.intervals.report / 2)
 }
 
+// intervalAfter returns the time from a report that has succeeded to the next one.
+func (r *reporter) intervalAfter(report types.GatewayReport) time.Duration {
+	interval := r.watcher.intervals.report
+	if len(r.releasing) > 0 {
+		interval = min(interval, releaseReportInterval)
+	}
+	if len(report.Draining) > 0 {
+		interval = min(interval, drainReportInterval)
+	}
+	return interval
+}
+
+func (r *reporter) setReleasing(apps []core.PathID) {
+	r.releasing = make(map[core.PathID]bool, len(apps))
+	for _, id := range apps {
+		r.releasing[id] = true
+	}
+}
+
 func (r *reporter) build() types.GatewayReport {
 	w := r.watcher
 	member := w.config.Member
@@ -145,7 +169,7 @@ func (r *reporter) build() types.GatewayReport {
 	report := types.GatewayReport{
 		ID:        member.ID,
 		Version:   member.Version,
-		StartedAt: r.startedAt,
+		StartedAt: core.NewTimestamp(r.startedAt),
 		Applied:   status.Applied,
 		Error:     status.Error,
 		Reach:     member.Reach(),
@@ -158,10 +182,16 @@ func (r *reporter) build() types.GatewayReport {
 		report.ErrorSeconds = int(time.Since(status.ErrorSince).Seconds())
 	}
 
+	// Responses are taken even if they are not sent, because a comparison needs counts that cover a short time.
+	responses := member.TakeResponses(r.releasing)
 	now := time.Now()
 	if r.rejection != "" || now.Before(r.omitUntil) {
 		return report
 	}
+
+	report.Responses = responses
+	report.SampledAt = report.StartedAt.Add(now.Sub(r.startedAt)) // Unlike the wall clock, this time never goes back.
+
 	isDescriptionDue := isDue(&r.describeAt, now, w.intervals.describe)
 	if isDescriptionDue || r.needsURLs {
 		report.URLs, report.Traffic = member.Describe(r.needsURLs)

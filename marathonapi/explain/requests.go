@@ -1,0 +1,47 @@
+package explain
+
+import (
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+)
+
+// minFailedRequests keeps a few errors of an app with little traffic from needing attention.
+const minFailedRequests = 3
+
+// StatusWithRequests returns the status of an app or pod, given its status in the state and its recent requests. The instances of
+// a running spec that fails most requests are unhealthy for its users, whatever their checks say.
+func StatusWithRequests(status core.Status, recent core.Responses) core.Status {
+	if status == core.StatusRunning && recent.Failed >= minFailedRequests && recent.HaveMostlyFailed() {
+		return core.StatusUnhealthy
+	}
+	return status
+}
+
+// AddRequests completes the explanation of a spec with its recent requests, which are not part of the state.
+func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, recent core.Responses) {
+	status := StatusWithRequests(e.Status, recent)
+	if status == e.Status {
+		return
+	}
+
+	e.Status = status
+	e.Cause = "In the last 10 seconds, " + format.Responses(format.Version(spec), recent) + ", although its instances are running."
+	e.Text = format.Responses("it", recent) + " in the last 10 seconds; check its logs and the services that it depends on"
+	e.Diagnosis = &core.Diagnosis{
+		Headline:   "Most requests are failing.",
+		Sentence:   e.Cause,
+		Outlook:    "Stadion does not restart instances for failed requests. Check the logs and the services that the app depends on.",
+		Reason:     core.ReasonRequests,
+		HasProblem: true,
+	}
+
+	for i := range v.InstancesOf(spec.SpecID()) {
+		if i.Condition == core.Running {
+			e.Diagnosis.Advice = logAdvice(i)
+			break
+		}
+	}
+	s := situation{Explanation: e, view: v, spec: spec}
+	e.Diagnosis.Advice = append(e.Diagnosis.Advice, s.rollbackAdvice()...)
+}

@@ -1,0 +1,35 @@
+package status
+
+import (
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/leader/observed"
+	"stadion/marathonapi/types"
+)
+
+// releaseResponses returns the responses of both versions during the release of a spec, or nil if there were none.
+func (r *Reader) releaseResponses(spec core.RunSpec) *types.ReleaseResponses {
+	counts := r.View.ReleaseResponses(spec.SpecID())
+	stable := observed.Fallback(r.View, spec.SpecID())
+	if stable == nil || counts == (core.ReleaseResponses{}) {
+		return nil
+	}
+
+	return &types.ReleaseResponses{
+		Candidate:        types.VersionResponses{Version: format.Version(spec), Responses: counts.Candidate},
+		Stable:           types.VersionResponses{Version: format.Version(stable), Responses: counts.Stable},
+		HasComparison:    counts.HasComparison,
+		IsCandidateWorse: counts.IsCandidateWorse,
+	}
+}
+
+// RecentRequests returns the recent requests that the current configuration of a spec has served. Those of earlier
+// configurations do not count, so that a fix or a rollback takes effect at once.
+func (r *Reader) RecentRequests(spec core.RunSpec) (sum core.Responses) {
+	for _, v := range r.Traffic[spec.SpecID()] {
+		if v.Version != 0 && spec.SpecVersionInfo().IsUpToDate(v.Version) {
+			sum = sum.Plus(v.Requests)
+		}
+	}
+	return sum
+}

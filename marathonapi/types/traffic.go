@@ -1,0 +1,73 @@
+package types
+
+import (
+	"stadion/core"
+	"stadion/core/format"
+)
+
+// VersionTraffic is the traffic of one version of an app or pod in about the last 10 seconds. A TCP connection or UDP session
+// counts as a request. Errors are responses with a 5xx status and failed connections.
+type VersionTraffic struct {
+	// Version is 0 for the requests that reached no instance, such as redirects and requests for an app that is down.
+	Version           core.Timestamp `json:"version,omitzero"`
+	Name              string         `json:"name,omitempty"` // the version's number, such as v3; set only by the server
+	Requests          core.Responses `json:"requests"`
+	RequestsPerSecond float64        `json:"requestsPerSecond"`
+	ErrorsPerSecond   float64        `json:"errorsPerSecond"`
+	MeanLatencyMs     float64        `json:"meanLatencyMillis"` // time until the response headers arrive
+}
+
+// Add adds the traffic of other to t.
+func (t *VersionTraffic) Add(other VersionTraffic) {
+	rate := t.RequestsPerSecond + other.RequestsPerSecond
+	if rate > 0 {
+		t.MeanLatencyMs = (t.MeanLatencyMs*t.RequestsPerSecond + other.MeanLatencyMs*other.RequestsPerSecond) / rate
+	}
+
+	t.Requests = t.Requests.Plus(other.Requests)
+	t.RequestsPerSecond = rate
+	t.ErrorsPerSecond += other.ErrorsPerSecond
+}
+
+// TrafficHistory is the traffic of an app or pod in the last hour, as far as the current leader has seen it.
+type TrafficHistory struct {
+	Samples  []TrafficSample `json:"samples"`            // oldest first; omits the minutes in which no gateway has reported
+	Releases []VersionRef    `json:"releases,omitempty"` // the changes of the configuration, including rollbacks, oldest first
+}
+
+// TrafficSample holds the averages of one minute.
+type TrafficSample struct {
+	At                core.Timestamp `json:"at"` // start of the minute
+	RequestsPerSecond float64        `json:"requestsPerSecond"`
+	ErrorsPerSecond   float64        `json:"errorsPerSecond"`
+	MeanLatencyMs     float64        `json:"meanLatencyMillis"` // 0 without requests
+}
+
+// ReleaseResponses counts the HTTP responses that both versions have sent during a release, under the current leader.
+type ReleaseResponses struct {
+	Candidate VersionResponses `json:"candidate"`
+	Stable    VersionResponses `json:"stable"`
+	// HasComparison is set once both versions have served together for long enough to be compared.
+	HasComparison bool `json:"compared,omitempty"`
+	// IsCandidateWorse is set if the candidate clearly and persistently fails more requests than the stable version.
+	IsCandidateWorse bool `json:"candidateIsWorse,omitempty"`
+}
+
+// VersionResponses counts the responses of one version.
+type VersionResponses struct {
+	Version string `json:"version"` // display name
+	core.Responses
+}
+
+// String returns a sentence such as "In this release, v2 failed 3 of 120 requests, and v1 failed 0 of 118 requests.".
+func (r *ReleaseResponses) String() string {
+	text := "In this release, " + format.Responses(r.Candidate.Version, r.Candidate.Responses) + ", and " +
+		format.Responses(r.Stable.Version, r.Stable.Responses) + "."
+	if r.IsCandidateWorse {
+		text += " The new version is clearly worse."
+	}
+	if !r.HasComparison && r.Candidate.Failed > 0 {
+		text += " The versions have not served together long enough for a comparison."
+	}
+	return text
+}
