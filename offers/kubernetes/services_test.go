@@ -155,7 +155,7 @@ func TestRealFallbackServiceStays(t *testing.T) {
 	r.awaitService(former, func(s *corev1.Service) bool { return s.UID == old.UID && isServiceOf("/shop/web", 81)(s) })
 	current, err := services.Get(t.Context(), "web-shop", metav1.GetOptions{})
 	r.check(err)
-	r.awaitValue("Services()", fmt.Sprintf("map[/shop/web:{web-shop [%s] }] <nil>", current.Spec.ClusterIP),
+	r.awaitValue("Services()", fmt.Sprintf("map[/shop/web:{web-shop %s 81 [%s] }] <nil>", r.cfg.Namespace, current.Spec.ClusterIP),
 		func() string { return fmt.Sprint(r.Services()) })
 
 	r.check(services.Delete(t.Context(), former, metav1.DeleteOptions{}))
