@@ -241,9 +241,12 @@ func (r *row) awaitOutput(phrase string, args ...string) {
 	r.await(fmt.Sprintf("stadion %s succeeds", strings.Join(args, " ")), func() error {
 		output, err := try(r.stadionCommand(args...), "")
 		r.checkAdvice("stadion "+args[0], output)
-		if err != nil || !strings.Contains(output, phrase) {
+		if err == nil && !strings.Contains(output, phrase) {
+			err = fmt.Errorf("the output lacks %q", phrase)
+		}
+		if err != nil {
 			time.Sleep(4 * pollInterval) // Each command starts a process and makes a server check a password.
-			return fmt.Errorf("got %v, want success and %q:\n%s", err, phrase, output)
+			return fmt.Errorf("%w:\n%s", err, output)
 		}
 		return nil
 	})
