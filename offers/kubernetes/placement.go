@@ -176,7 +176,8 @@ func (c *cluster) excludeUnsuitableNodes(s *corev1.PodSpec, scope *offers.Scope,
 
 	avoidsGPUs := scope.AvoidsGPUs()
 	isUnsuitable := func(n *node) bool {
-		hasOtherHostField := needsHostField && n.hostField != chosen.hostField
+		// A new node has no addresses until its kubelet reports, and the pod would exclude it for good.
+		hasOtherHostField := needsHostField && n.ready && n.hostField != chosen.hostField
 		isKeptForGPUs := avoidsGPUs && n.allocatable.gpus > 0 && len(n.taints) == 0
 		return n != chosen && (hasOtherHostField || isKeptForGPUs || scope.IsDrained(n.agent.ID))
 	}
