@@ -93,7 +93,7 @@ func rootCommand() *cobra.Command {
 		newCommand(flags.Recover, runRecover),
 		newCommand(flags.Server, requireLinux(runtime.GOOS, runServer)),
 		newCommand(flags.Dev, requireLinux(runtime.GOOS, runDev)),
-		newCommand(flags.Minimesos, requireLinux(runtime.GOOS, runMinimesos)),
+		cli.OmitFromShortHelp(newCommand(flags.Minimesos, requireLinux(runtime.GOOS, runMinimesos))),
 		newCommand(flags.Import, runImport),
 		takeoverCommand(),
 		newClientCommand(flags.Assess, runAssess),

@@ -147,7 +147,7 @@ func (m *team) promoteOneOfGroup(t *testing.T) {
 		m.runCommand(t, m.name, "deployment", "weight", s.id, "50")
 		s.awaitResponse(t, releases[n])
 		s.observe(t, 2)
-		m.runCommand(t, m.name, "deployment", "promote", s.id, "--wait=false")
+		m.runCommand(t, m.name, "promote", s.id, "--wait=false")
 		s.awaitOnly(t, releases[n], instances)
 		checkNeighbor()
 	}

@@ -16,7 +16,7 @@ func TestDrainWaitsForRuns(t *testing.T) {
 	}
 	s.write("jobs.yaml", "id: backup\nrun: "+untilExists("job-done")+
 		"\n---\nid: flow\nsteps:\n- {id: first, run: "+untilExists("step-done")+"}\n")
-	s.run("stadion deploy jobs.yaml && stadion job run backup --wait=false && stadion job run flow"+noWait, 0)
+	s.run("stadion deploy jobs.yaml && stadion run backup --wait=false && stadion run flow"+noWait, 0)
 	s.until("stadion agent show 127.0.0.1 -o yaml", `^instances: 2$`)
 
 	s.run("stadion agent drain 127.0.0.1 -y --wait --timeout 1s", 3, `waits for 2 instances`, `!is drained`)

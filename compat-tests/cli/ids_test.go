@@ -12,7 +12,7 @@ func TestPrintedIDsAreAccepted(t *testing.T) {
 	for _, line := range []string{"logs " + first, "task show " + first, "cluster api /v2/tasks/" + first + "/logs"} {
 		s.until("stadion "+line, `hello`)
 	}
-	s.run("stadion task files "+first+" && stadion task exec "+first+" true", 0, `stdout`)
+	s.run("stadion task files "+first+" && stadion exec "+first+" true", 0, `stdout`)
 	s.run("stadion task kill "+first+" --scale"+wait, 0)
 	s.run("stadion logs "+first+" && stadion task show "+first, 0, `^hello`, `Ended`)
 	s.run("stadion cluster api DELETE /v2/apps/web/tasks/"+second, 0, `"appId": "/web"`)
@@ -24,6 +24,6 @@ func TestPrintedIDsAreAccepted(t *testing.T) {
 	s.run("stadion cluster api /v2/apps/web/versions/v1", 0, `"mem": 16`)
 
 	s.run("stadion init --job report | stadion deploy -", 0)
-	run := s.run("stadion job run report --wait", 0)
+	run := s.run("stadion run report --wait", 0)
 	s.run("stadion logs $(stadion show report "+run+" | tail -1 | cut -d' ' -f1)", 0, `Hello from report`)
 }

@@ -94,9 +94,9 @@ func TestHandOverChronosJobs(t *testing.T) {
 	s.run("stadion why evening", 0, `stadion job handover`)
 	s.run("stadion job handover --from "+old.url+" && stadion job list | grep -c paused", 0, `took over 2 jobs`, `^1$`)
 	old.expect(t, "disabled", "map[child:true evening:true lost:true morning:true off:true] []")
-	s.run("stadion job run evening --wait", 0)
+	s.run("stadion run evening --wait", 0)
 	s.until("stadion show child -o yaml", `successCount: 8`)
-	s.run("stadion job run morning --wait && stadion job schedule lost R2/2020-01-01T00:00:00Z/P100Y", 0)
+	s.run("stadion run morning --wait && stadion job schedule lost R2/2020-01-01T00:00:00Z/P100Y", 0)
 	for range 2 {
 		s.run("stadion job handover --to "+old.url+" && stadion job list | grep -c paused", 0, `^5$`)
 		old.expect(t, "disabled", "map[off:true] [morning]")

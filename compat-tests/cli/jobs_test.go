@@ -30,10 +30,10 @@ func TestJobs(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("jobs.yaml", threeDialects)
 	s.run("stadion deploy jobs.yaml && stadion deploy jobs.yaml", 0, `workflow/flow is created`, `after is unchanged`)
-	s.run("stadion job run report", 2, `metronome/report or chronos/report`)
-	s.run("stadion job run metronome/report --wait && stadion logs metronome/report", 0, `Succeeded`, `^reported`)
-	s.run("stadion job run chronos/report --wait", 1, `Failed`, `\| no disk`)
-	run := s.run(`stadion job run flow 'regions=["us","mars"]' --wait`, 1, `\| in mars`)
+	s.run("stadion run report", 2, `metronome/report or chronos/report`)
+	s.run("stadion run metronome/report --wait && stadion logs metronome/report", 0, `Succeeded`, `^reported`)
+	s.run("stadion run chronos/report --wait", 1, `Failed`, `\| no disk`)
+	run := s.run(`stadion run flow 'regions=["us","mars"]' --wait`, 1, `\| in mars`)
 	s.run("stadion job retry flow "+run+" --wait", 1, `\| in mars`)
 	s.run("stadion show flow "+run, 0, `^each +Failed`)
 
@@ -44,7 +44,7 @@ func TestJobs(t *testing.T) {
 	s.run("stadion job pause flow && stadion show flow --definition | stadion deploy - && stadion job list", 0,
 		`flow +Failed +✗ +paused +0 3 29 2 \* Europe/Berlin`, `report +Succeeded +■+ +in .* 0 4 29`, `P2D`, `huge +- +-$`)
 
-	run = s.run("stadion job run huge --wait --timeout 1s", 3)
+	run = s.run("stadion run huge --wait --timeout 1s", 3)
 	s.run("stadion job queue && stadion why huge", 0, `^metronome/huge +`+run, `^Run `+run)
 	s.run("stadion delete huge -y", 5, `--force`)
 	s.run("stadion job kill huge && stadion history huge", 0, "^"+run+` +Stopped`)

@@ -19,7 +19,7 @@ func TestDirectoryWithAppsAndJobs(t *testing.T) {
 	const edit = `run.cmd +echo reported → echo broken`
 	s.run("stadion deploy apps --diff", 1, edit, `PASSWORD .*hidden`, `!hunter2`, `!workflow/flow`)
 	s.run("stadion deploy apps && stadion deploy apps --diff", 0)
-	s.run("stadion job run metronome/report", 1)
+	s.run("stadion run metronome/report", 1)
 	s.run("stadion why metronome/report", 0, `\ARun \w+ failed.* 7(?s:.*)\| broken(?s:.*)ben changed`)
 	s.run("stadion history metronome/report", 0, `Failed`, edit, `ben, command +created it`)
 	s.run("stadion show metronome/report --diff huge", 1, `run.mem +32 →`)

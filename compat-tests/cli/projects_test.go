@@ -54,12 +54,12 @@ func TestOneOffCommand(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("web.json", projectApp)
 	const file = "web.json --var stage=shop --var 'cmd=sleep 999'"
-	s.run("stadion job run --from "+file+" -- printenv A", 0, `^\$\{var.literal\}$`)
+	s.run("stadion run --from "+file+" -- printenv A", 0, `^\$\{var.literal\}$`)
 	s.run("stadion deploy --wait=false "+file, 0)
-	s.run("stadion job run --from /shop/web -- 'echo first; sleep 2; echo last; exit 7'", 1, "^first$", "^last$", "(code|status) 7")
-	s.run("stadion job run --from /shop/web --timeout 1s -- sleep 999", 1, "Timed out")
-	s.terminal("exec stadion job run --from /shop/web -- 'echo begun; sleep 999'").await("begun").press(ctrlC).expectExit(130)
-	s.run("stadion job run --from /shop -- true", 2, "not a single app")
+	s.run("stadion run --from /shop/web -- 'echo first; sleep 2; echo last; exit 7'", 1, "^first$", "^last$", "(code|status) 7")
+	s.run("stadion run --from /shop/web --timeout 1s -- sleep 999", 1, "Timed out")
+	s.terminal("exec stadion run --from /shop/web -- 'echo begun; sleep 999'").await("begun").press(ctrlC).expectExit(130)
+	s.run("stadion run --from /shop -- true", 2, "not a single app")
 	s.run("stadion job list", 0, "No jobs")
 }
 

@@ -32,8 +32,8 @@ func TestPromotionOfOneApp(t *testing.T) {
 	s.write("pay.json", app("/shop/pay", ""))
 	s.run("stadion deploy ."+wait, 0)
 	s.run("stadion restart /shop --canary 1"+wait, 0, `Promote all of /shop/pay, /shop/web`)
-	s.until("stadion why /shop/web", `stadion deployment promote /shop/web`)
+	s.until("stadion why /shop/web", `stadion promote /shop/web`)
 	s.run("stadion deployment weight /shop/web 100", 0, `weight of /shop/web is 100%`)
-	s.run("stadion deployment promote /shop/web"+wait, 0, `The canaries of /shop/pay keep waiting`, `1 instance of /shop/web running`)
+	s.run("stadion promote /shop/web"+wait, 0, `The canaries of /shop/pay keep waiting`, `1 instance of /shop/web running`)
 	s.run("stadion deployment show /shop/pay", 0, `1 canary instance, no weight`)
 }

@@ -11,10 +11,10 @@ func TestPromoteRequiresReadyCanaries(t *testing.T) {
 	s.write("good.json", app("/shop/web", ""))
 	s.write("bad.json", `{"id":"/shop/web","cmd":"sleep 1000","cpus":0.01,"mem":16`+failingCheck+`300}]}`)
 	s.run("stadion deploy good.json"+wait+" && stadion deploy bad.json --canary 1"+noWait, 0)
-	s.run("stadion deployment promote web", 2, `Did you mean /shop/web\?`, `stadion deployment promote /shop/web$`)
-	s.run("stadion deployment promote /shop/web", 1, `not ready`, `promote /shop/web --force$`, `!is promoted`)
-	s.until("stadion logs /shop/web --stream stdout", `(?s)The stdout log of \w+ is empty.*stadion task exec`)
-	s.run("stadion deployment promote /shop/web --force"+noWait, 0, `is promoted`)
+	s.run("stadion promote web", 2, `Did you mean /shop/web\?`, `stadion promote /shop/web$`)
+	s.run("stadion promote /shop/web", 1, `not ready`, `promote /shop/web --force$`, `!is promoted`)
+	s.until("stadion logs /shop/web --stream stdout", `(?s)The stdout log of \w+ is empty.*stadion exec`)
+	s.run("stadion promote /shop/web --force"+noWait, 0, `is promoted`)
 }
 
 // U-31: a command fails if more time will not help. An unfinished change is never a success.
@@ -82,7 +82,7 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 	s.write("bad.json", `{"id": "nightly_report", "cmd": "date", "run": {"mem": 32}}`)
 	s.run("stadion deploy bad.json", 2, `^error: bad.json: job nightly_report: `, `lowercase letters`,
 		`^  .*the field "cpus" is required`, `unknown fields are not allowed: 'cmd'`, `!metronome/`, `!a-z`)
-	s.run("stadion init --job report | stadion deploy - && stadion job run report"+noWait, 0,
+	s.run("stadion init --job report | stadion deploy - && stadion run report"+noWait, 0,
 		`stadion show metronome/report \w+ `)
 	s.run("stadion job schedule report never", 2, `/docs/jobs#change-the-schedule$`)
 	s.run("stadion backup b.tgz && head -c 100 b.tgz > cut.tgz && stadion restore cut.tgz --yes", 2, `/docs/backup$`)

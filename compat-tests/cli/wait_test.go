@@ -121,8 +121,8 @@ func TestExitCodes(t *testing.T) {
 
 	s.write("c.json", app("/c", `,"instances":3,"labels":{"STADION_CANARY":"1"}`))
 	s.run("stadion deploy c.json"+wait+" && stadion restart /c"+noWait, 0)
-	s.until("stadion why c", `stadion deployment promote`)
-	s.run("stadion deployment promote /c"+wait, 0, `3 instances of /c running`)
+	s.until("stadion why c", `stadion promote`)
+	s.run("stadion promote /c"+wait, 0, `3 instances of /c running`)
 }
 
 // U-32, U-36: on a terminal, the output has colors, tables fit the width, and commands prompt for confirmation.
@@ -178,7 +178,7 @@ func TestLeaderDies(t *testing.T) {
 	s.run("stadion deploy ."+wait+" && stadion delete /old -y --wait", 0)
 	waiting := s.start("stadion restart /web --wait=false && stadion deployment wait /web --steady 0s").await("1 of 2 new instances ready")
 	leader.Kill()
-	s.until("stadion deployment promote /web"+noWait, `is promoted`)
+	s.until("stadion promote /web"+noWait, `is promoted`)
 	waiting.expectExit(0, `2 instances of /web running`)
 	s.until("stadion task list web --ended", `Ended`)
 

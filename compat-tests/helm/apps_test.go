@@ -27,7 +27,7 @@ func releaseApp(r *row) {
 	r.deploy(webDefinition("canary"), "--canary=1")
 	traffic.awaitWord("canary")
 	traffic.awaitWord("good")
-	r.stadion("deployment", "promote", "/shop/web", "--yes", "--steady=2s")
+	r.stadion("promote", "/shop/web", "--yes", "--steady=2s")
 
 	r.stadion("restore", backup, "--yes")
 	r.awaitNoDeployment()
@@ -63,9 +63,9 @@ func runEverydayCommands(r *row) {
 	r.deploy(app+job, variable)
 	r.awaitOutput("hunter2 swordfish color=blue", "logs", "/blog/app")
 
-	r.stadion("job", "run", "blog.report", "--timeout=5m")
+	r.stadion("run", "blog.report", "--timeout=5m")
 	r.awaitOutput("reported", "logs", "blog.report")
-	if output := r.stadion("job", "run", "--from=/blog/app", "--timeout=5m", "--", "echo migrated with $DB"); !strings.Contains(output,
+	if output := r.stadion("run", "--from=/blog/app", "--timeout=5m", "--", "echo migrated with $DB"); !strings.Contains(output,
 		"migrated with hunter2") {
 		r.Errorf("the one-off command printed:\n%s", output)
 	}

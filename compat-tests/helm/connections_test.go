@@ -100,7 +100,7 @@ func (l *laptop) useStadion(host string) {
 			$STADION_URL/v2/events)`, "event_stream_attached")
 	}
 	for range serverNames {
-		l.expect(login+`echo hello | stadion task exec /shop/web sed s/hello/executed/`, "executed")
+		l.expect(login+`echo hello | stadion exec /shop/web sed s/hello/executed/`, "executed")
 	}
 	l.expect(login+"stadion set /shop/web env.WORD="+host+" --yes --steady=2s; curl -fsS http://"+virtualHost+":"+traefikPort, "\n"+host)
 	traffic.expectClean()
@@ -117,10 +117,10 @@ func resolveNames(r *row) {
 
 	for _, caller := range []string{"/caller", "/own-dns/caller"} {
 		for _, host := range []string{"web-shop.marathon.mesos:8080", "shop.marathon.l4lb.thisdcos.directory", "web-shop"} {
-			r.awaitOutput(word, "task", "exec", caller, "wget", "-qO-", "http://"+host)
+			r.awaitOutput(word, "exec", caller, "wget", "-qO-", "http://"+host)
 		}
 	}
-	config := r.stadion("task", "exec", "/own-dns/caller", "cat", "/etc/resolv.conf")
+	config := r.stadion("exec", "/own-dns/caller", "cat", "/etc/resolv.conf")
 	if strings.Contains(config, harness.FirstNodeAddress) {
 		r.Errorf("the patched pod uses the cluster's DNS:\n%s", config)
 	}

@@ -237,7 +237,7 @@ func TestLongHandoverOfAllKinds(t *testing.T) {
 	if left := r.list("deployments,statefulsets,daemonsets,cronjobs", "-o", "name"); left != "" {
 		t.Errorf("the failed handovers have left %s", left)
 	}
-	r.expectOutput(true, "", "deployment", "promote", "/all/scaled", "--wait", "--steady", "0s")
+	r.expectOutput(true, "", "promote", "/all/scaled", "--wait", "--steady", "0s")
 	r.expectOutput(true, "", "backup", r.dir+"/backup.tar.gz")
 
 	r.expectOutput(true, "4 handed over", r.handoverArgs("/all")...)

@@ -212,7 +212,7 @@ func TestSwitchingMesosOffEarly(t *testing.T) {
 	m.expectOutput("move /shop --to kubernetes --anyway --dry-run", 0, "/jobs/shop/report would be moved (later runs)")
 	m.expectOutput("move shop.report --to kubernetes --anyway", 0, "/jobs/shop/report is on kubernetes")
 	m.expectOutput("move /shop --to kubernetes --anyway --watch 1s", 0, "2 moved, 1 already on the engine")
-	m.expectOutput("job run shop.report --wait", 0)
+	m.expectOutput("run shop.report --wait", 0)
 	m.Must("POST", "/v2/apps", object{"id": "/shop/new", "cmd": idleCommand, "cpus": 0.01, "mem": 32}, 201)
 	m.awaitDeployments()
 	m.expectOutput("cluster", 0, "4 of 4 apps, pods and jobs are on Kubernetes.", "mesos 0 0 0 0")

@@ -339,7 +339,7 @@ func (p *pairing) deleteStablePodUnderQuota() {
 	}
 	p.kubectl("delete", "quota", "--all")
 	p.awaitWhy("/web", "ready to promote")
-	run(p.T, "", harness.Binary(p), "deployment", "promote", "/web", "--yes", "--wait=false", "--server", p.server.URL)
+	run(p.T, "", harness.Binary(p), "promote", "/web", "--yes", "--wait=false", "--server", p.server.URL)
 }
 
 // rejectLabel upgrades to a version whose pods join the Service only through a later write.

@@ -97,7 +97,7 @@ func (c *cluster) testUnprotectedCanary(t *testing.T, name string) {
 	why, _ := s.run(t, nil, "why", "/"+name)
 	wantMatch(t, "the output of why", why, `(?s)fail more requests than the stable version.*`+evidence)
 
-	promotion, _ := s.run(t, nil, "deployment", "promote", "/"+name, "--yes", "--wait=false")
+	promotion, _ := s.run(t, nil, "promote", "/"+name, "--yes", "--wait=false")
 	wantMatch(t, "the output of promote", promotion, evidence)
 }
 

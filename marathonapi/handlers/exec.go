@@ -50,7 +50,7 @@ func (s *Server) taskExec(ctx context.Context, r *request, box sandbox) error {
 		return core.Errorf(core.Forbidden, "Running commands in tasks is disabled. Start the servers with --task_exec.")
 	}
 	if !auth.IsWebSocket(r.Request()) {
-		return badRequest("This endpoint requires a WebSocket. Use stadion task exec, and make sure that proxies forward " +
+		return badRequest("This endpoint requires a WebSocket. Use stadion exec, and make sure that proxies forward " +
 			"the Upgrade header.")
 	}
 	if condition := s.taskCondition(box); condition != core.Running && condition != core.Killing {

@@ -49,7 +49,7 @@ func retryRun(p *page, q *dialog, dryRun bool) error {
 
 	q.Heading = "Retry " + key.Name() + "?"
 	q.Effects = []string{"Starts a new run with the current definition. The schedule is not affected."}
-	q.Command = "stadion job run " + format.ShellQuote(string(key))
+	q.Command = "stadion run " + format.ShellQuote(string(key))
 	path := escapePath("/v2/jobs/" + string(key) + "/runs")
 	if key.Dialect() == core.Workflows {
 		q.Effects = []string{"Continues this run with the steps that have not succeeded, as originally defined."}

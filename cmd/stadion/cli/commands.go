@@ -13,6 +13,7 @@ var helpSections = []struct {
 }{
 	{"Inspect apps and jobs", inspectCommands},
 	{"Change apps and jobs", changeCommands},
+	{"Run jobs and commands", runCommands},
 	{"Get started", setupCommands},
 	{clusterSection, clusterCommands},
 }
@@ -39,7 +40,7 @@ With --diff, the exit code is 0 if there are no differences, and 1 otherwise:
 	{use: "why ID", short: "Explain a problem and how to fix it", run: (*invocation).why, hasOutput: true,
 		complete: completeAppsAndJobs},
 	{use: "logs ID [RUN]", short: "Print the logs of an app, pod, task or job", bind: withOptions((*invocation).logs),
-		complete: completeAppsAndJobs,
+		complete: completeAppsAndJobs, suggestFor: []string{"task logs", "job logs"},
 		long: `For an app, this prints the logs of up to 10 instances, least healthy first.
 With -f, it waits for the first instance and also follows those that start
 later. Use --ended to read the logs of a task that has terminated.
@@ -95,6 +96,9 @@ An index selects an element of a list. The next unused index adds an element:
 		long: "N is a count (30), a difference (+5 or -2) or a factor (3x)."},
 	{use: "restart ID…", short: "Replace all instances with a rolling restart", bind: withOptions((*invocation).restart),
 		hasOutput: true, complete: completeApps},
+	{use: "promote ID", short: "Continue a release whose canaries are ready", bind: withOptions((*invocation).promoteDeployment),
+		complete: completeDeployments, suggestFor: []string{"deployment promote"},
+		long: `ID is the full ID of an app, such as /shop/web, or a prefix of a deployment ID.`},
 	{use: "rollback ID [VERSION]", short: "Return to an earlier version, or undo a deployment",
 		bind: withOptions((*invocation).rollback), hasOutput: true, complete: completeApps,
 		long: `For an app or pod, VERSION is a number (v3), a name or a timestamp. The default
@@ -118,16 +122,33 @@ are not moved. Running the command again resumes a move.
 
 The server stores the engine beside the definition, so deploying your unchanged
 files moves nothing back. New apps in a moved group start on its engine.`},
+	secretCommand,
+}
+
+var runCommands = []command{
+	{use: "run JOB [NAME=VALUE…]", short: "Run a job now, or a one-off command (--from)", bind: withOptions((*invocation).runJob),
+		hasOutput: true, complete: completeJobs, suggestFor: []string{"job run"},
+		long: `Each NAME=VALUE argument sets a parameter of a workflow.
+
+With --from, the arguments are a command. It runs once with the image,
+environment, secrets, networks and resources of an app, and its log is printed.
+Ctrl-C and --timeout stop it. A file allows a migration before its release:
+
+  stadion run --from web.yaml --var tag=2.1 -- ./manage.py migrate`},
+	{use: "exec ID [COMMAND…]", short: "Run a command or a shell in a running task", bind: withOptions((*invocation).exec),
+		complete: completeApps, suggestFor: []string{"task exec"},
+		long: `ID is an app, a pod or a task. Put flags before ID, because everything after it
+is part of COMMAND. The exit code is that of COMMAND.`},
 }
 
 var clusterCommands = []command{
-	{use: "task", short: "Inspect and kill tasks, and run commands in them", subcommands: taskCommands,
+	{use: "task", short: "Inspect and kill tasks", subcommands: taskCommands,
 		long: `TASK is a task ID, an instance ID, or the five-character short ID that
 "stadion show" prints.`},
 	{use: "deployment", short: "Inspect and control deployments", subcommands: deploymentCommands,
 		long: `DEPLOYMENT is a prefix of a deployment ID, or the full ID of an app that the
-deployment affects, such as /shop/web. To undo a deployment, give its ID to
-"stadion rollback".`},
+deployment affects, such as /shop/web. To continue or undo a deployment, give
+its ID to "stadion promote" or "stadion rollback".`},
 	jobCommand,
 	{use: "agent", short: "Inspect and drain agents", subcommands: []command{
 		{use: "list [WORD…]", short: "List agents and their resource usage", run: (*invocation).listAgents, hasOutput: true},
@@ -151,7 +172,6 @@ On a server, "sudo stadion cluster" needs neither a login nor a quorum.`,
 			compatCommand,
 			{use: "api [METHOD] PATH [FILE]", short: "Send a request to the HTTP API", run: (*invocation).callAPI},
 		}},
-	secretCommand,
 	tokenCommand,
 	backupCommand,
 	restoreCommand,
@@ -162,10 +182,6 @@ var taskCommands = []command{
 		hasOutput: true, complete: completeApps},
 	{use: "show TASK", short: "Show a task's recent logs, history and environment", run: (*invocation).showTask,
 		hasOutput: true, complete: completeTasks},
-	{use: "exec ID [COMMAND…]", short: "Run a command or a shell in a task", bind: withOptions((*invocation).exec),
-		complete: completeApps,
-		long: `ID is an app, a pod or a task. Put flags before ID, because everything after it
-is part of COMMAND. The exit code is that of COMMAND.`},
 	{use: "kill TASK…", short: "Kill tasks", bind: withOptions((*invocation).killTasks), hasOutput: true,
 		complete: completeTasks,
 		long: `Killed tasks are replaced unless you use --scale. To kill all tasks of an app,
@@ -189,8 +205,6 @@ var deploymentCommands = []command{
 		hasOutput: true, complete: completeDeployments},
 	{use: "wait DEPLOYMENT", short: "Wait for a deployment to finish", bind: withOptions((*invocation).waitForDeployment),
 		complete: completeDeployments},
-	{use: "promote DEPLOYMENT", short: "Promote the canaries of one app or a deployment",
-		bind: withOptions((*invocation).promoteDeployment), complete: completeDeployments},
 	{use: "weight DEPLOYMENT N", short: "Send N percent of the traffic to the canaries",
 		run: (*invocation).setCanaryWeight, complete: completeDeployments},
 	{use: "stop DEPLOYMENT", short: "Cancel a deployment without rolling it back", run: (*invocation).stopDeployment,

@@ -156,7 +156,7 @@ func fromAPIError(apiErr *core.Error) *Error {
 			return exitErrorf(exitConflict, "%s", message).withHint("List active deployments: stadion deployment list")
 		}
 		if strings.HasPrefix(message, "Running commands in tasks is disabled") {
-			return exitErrorf(exitNotAllowed, "%s", message).withHint("Run the command in a new task instead: stadion job run --help")
+			return exitErrorf(exitNotAllowed, "%s", message).withHint("Run the command in a new task instead: stadion run --help")
 		}
 		return exitErrorf(exitNotAllowed, "Permission denied: %s", strings.TrimPrefix(message, auth.DeniedMessage+"\n  ")).
 			withHint("Log in as another user: stadion login --user NAME")

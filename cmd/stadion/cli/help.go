@@ -12,7 +12,16 @@ import (
 const (
 	helpColumns = 80
 	helpAllFlag = "help-all"
+
+	// specialistAnnotation marks a command that the short help omits.
+	specialistAnnotation = "specialist"
 )
+
+// OmitFromShortHelp returns c, marked so that only --help-all and the manual list it.
+func OmitFromShortHelp(c *cobra.Command) *cobra.Command {
+	c.Annotations = map[string]string{specialistAnnotation: "true"}
+	return c
+}
 
 // printHelp prints a command's help. It prints one line per subcommand and wraps the flags at 80 columns.
 func printHelp(c *cobra.Command, _ []string) {
@@ -45,7 +54,8 @@ func printSubcommands(out io.Writer, c *cobra.Command, isBrief bool) {
 	var sections []string
 	members := make(map[string][]*cobra.Command)
 	for _, sub := range c.Commands() {
-		if !sub.IsAvailableCommand() {
+		isOmitted := isBrief && sub.Annotations[specialistAnnotation] != ""
+		if isOmitted || !sub.IsAvailableCommand() {
 			continue
 		}
 		section := cmp.Or(sub.GroupID, "Commands")

@@ -40,9 +40,20 @@ func TestBlockedChangeRecommendsForceIfHealthCheckFails(t *testing.T) {
 func TestDeploymentCommandsAcceptIDWithoutSlash(t *testing.T) {
 	serveByPath(t, map[string]string{"/v2/status/apps/web": webStatus, "/v2/deployments/d1/promote": `{}`,
 		"/v2/status/deployments/d1": `{"id": "d1", "title": "/web"}`})
-	expectOutput(t, "", "deployment promote web --wait=false", 0, "deployment d1 of /web is promoted")
-	expectOutput(t, "", "deployment promote d1 --wait=false", 0, "deployment d1 of /web is promoted")
-	expectOutput(t, "", "promote web", exitUsage, "Did you mean stadion deployment promote?")
+	expectOutput(t, "", "promote web --wait=false", 0, "deployment d1 of /web is promoted")
+	expectOutput(t, "", "promote d1 --wait=false", 0, "deployment d1 of /web is promoted")
+}
+
+func TestMisplacedCommandIsSuggested(t *testing.T) {
+	for line, want := range map[string]string{
+		"deployment promote web":       "promote",
+		"task exec /web ls -l":         "exec",
+		"job run --from web.json true": "run",
+		"task logs /web":               "logs",
+		"drain node-07":                "agent drain",
+	} {
+		expectOutput(t, "", line, exitUsage, "Did you mean stadion "+want+"?")
+	}
 }
 
 func TestLoginReportsReplacedUser(t *testing.T) {

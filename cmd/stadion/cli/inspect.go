@@ -335,7 +335,7 @@ var adviceCommands = map[core.AdviceVerb]string{
 	core.AdviceShowLog:     "logs TARGET",
 	core.AdviceShowAgent:   "agent show TARGET",
 	core.AdviceShowCluster: "cluster",
-	core.AdvicePromote:     "deployment promote TARGET",
+	core.AdvicePromote:     "promote TARGET",
 	core.AdviceKill:        "task kill TARGET",
 	core.AdviceWipe:        "task kill TARGET --wipe",
 	core.AdviceRevert:      "rollback TARGET",

@@ -190,7 +190,7 @@ func (c *invocation) reportResumedCopy(key core.JobKey, before types.JobProgress
 
 	if skip := job.LastSkip; skip != nil && skip.Last > before.HandledUntil {
 		c.log.printLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. "+
-			"If it did not, use \"stadion job run %s\".",
+			"If it did not, use \"stadion run %s\".",
 			key, describeRuns(skip.First, skip.Last), format.ShellQuote(string(key)))
 	}
 	if len(job.Parents) > 1 && before.Stage == core.StageCopied {
@@ -330,7 +330,7 @@ func (c *invocation) retryRun(o *runOptions, args []string) error {
 	}
 
 	if key.Dialect() != core.Workflows {
-		return exitErrorf(exitUsage, "%s is not a workflow.", key).withHint("Start a new run: stadion job run %s", key)
+		return exitErrorf(exitUsage, "%s is not a workflow.", key).withHint("Start a new run: stadion run %s", key)
 	}
 	return c.startRun(o, key, jobfile.Path(key)+"/runs/"+url.PathEscape(args[1])+"/actions/retry",
 		map[string]any{"from": args[2:]})

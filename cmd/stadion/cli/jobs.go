@@ -15,24 +15,15 @@ import (
 	"stadion/marathonapi/types"
 )
 
-var jobCommand = command{use: "job", short: "List, run and schedule jobs and workflows",
-	long: `The commands deploy, show, why, logs, history and delete work for jobs too. To
-try an example, run: stadion init --job | stadion deploy -
+var jobCommand = command{use: "job", short: "List and schedule jobs and workflows",
+	long: `The commands deploy, run, show, why, logs, history and delete work for jobs too.
+To try an example, run: stadion init --job | stadion deploy -
 
 JOB is the name of a job. If an app or a job of another type has the same name,
 write metronome/NAME, chronos/NAME or workflow/NAME.`,
 	subcommands: []command{
 		{use: "list [WORD…]", short: "List jobs, failed ones first", run: (*invocation).listJobs, hasOutput: true},
 		{use: "queue [WORD…]", short: "List the runs that are waiting to start", run: (*invocation).jobQueue, hasOutput: true},
-		{use: "run JOB [NAME=VALUE…]", short: "Start a run now, or run a one-off command", bind: withOptions((*invocation).runJob),
-			hasOutput: true, complete: completeJobs,
-			long: `Each NAME=VALUE argument sets a parameter of a workflow.
-
-With --from, the arguments are a command. It runs once with the image,
-environment, secrets, networks and resources of an app, and its log is printed.
-Ctrl-C and --timeout stop it. A file allows a migration before its release:
-
-  stadion job run --from web.yaml --var tag=2.1 -- ./manage.py migrate`},
 		{use: "retry JOB RUN [STEP…]", short: "Retry the failed steps of a workflow run",
 			bind:      withOptions((*invocation).retryRun),
 			hasOutput: true, complete: completeJobs,
@@ -435,7 +426,7 @@ func (c *invocation) jobHistory(key core.JobKey, maxRuns int) error {
 		return err
 	}
 
-	err = c.printList(d.Runs, c.runTable(d.Runs...), "The job has not run yet. Run it now: stadion job run "+string(key))
+	err = c.printList(d.Runs, c.runTable(d.Runs...), "The job has not run yet. Run it now: stadion run "+string(key))
 	if c.output == "" {
 		c.out.printSection(c.historyTable(firstN(editEvents(d), maxRuns)))
 	}
@@ -481,7 +472,7 @@ func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error
 		return err
 	}
 	if len(d.Runs) == 0 {
-		return exitErrorf(exitFailed, "%s has not run yet.", key).withHint("Run it now: stadion job run %s", key)
+		return exitErrorf(exitFailed, "%s has not run yet.", key).withHint("Run it now: stadion run %s", key)
 	}
 
 	run, err := c.fetchRun(key, cmp.Or(runID, d.Runs[0].ID))

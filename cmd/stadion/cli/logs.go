@@ -162,7 +162,7 @@ func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 	}
 	r.log.printLine("%s", joinWords("The", r.stream, "log", owner, "is empty."))
 	if i.Status == core.StatusStarting || i.Status == core.StatusUnhealthy {
-		r.suggest("If a health check fails, try its command in the task: stadion task exec %s COMMAND", taskName(i))
+		r.suggest("If a health check fails, try its command in the task: stadion exec %s COMMAND", taskName(i))
 	}
 }
 
@@ -256,7 +256,7 @@ func (r *logReader) launchedSince(id core.PathID, start core.Timestamp) []types.
 // exec runs a command in a task and exits with that command's exit code.
 func (c *invocation) exec(o *containerOptions, args []string) error {
 	if d, err := c.resolveExisting(args[0]); err == nil && string(d.ID) != "/"+strings.Trim(args[0], "/") {
-		return exitErrorf(exitUsage, "This command requires the full ID.").withHint("Use the full ID: stadion task exec %s", d.ID)
+		return exitErrorf(exitUsage, "This command requires the full ID.").withHint("Use the full ID: stadion exec %s", d.ID)
 	}
 
 	instances, err := c.resolveInstances(args[0], 1, false)

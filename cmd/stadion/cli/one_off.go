@@ -26,7 +26,7 @@ const (
 	jobCleanupTimeout = 10 * time.Second
 )
 
-// runOneOff implements "job run --from". It runs a command in a temporary job, and deletes the job afterward.
+// runOneOff implements "run --from". It runs a command in a temporary job, and deletes the job afterward.
 func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	if !o.wait || c.output != "" {
 		return exitErrorf(exitUsage, "--wait=false and --output cannot be used with --from.")

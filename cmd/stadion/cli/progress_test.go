@@ -37,7 +37,7 @@ func TestPollInPipeline(t *testing.T) {
 func TestHintAddsServerFlags(t *testing.T) {
 	c := &invocation{commonFlags: commonFlags{servers: Connection{context: "staging"}}}
 	for text, want := range map[string]string{
-		"See: stadion job run --help":            "See: stadion job run --help",
+		"See: stadion run --help":                "See: stadion run --help",
 		"Again: stadion set /web cmd=--help":     "Again: stadion --context staging set /web cmd=--help",
 		"Do: stadion list   See: stadion --help": "Do: stadion --context staging list   See: stadion --help",
 	} {

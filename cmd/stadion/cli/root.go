@@ -37,8 +37,8 @@ type command struct {
 	bind        binder    // implements a command that has flags of its own
 	complete    completer // completes the first argument; if nil, file names are completed
 	subcommands []command
-	// suggestFor lists the names that other tools use for this command. If the user types one, the error suggests this
-	// command.
+	// suggestFor lists the names that other tools use for this command, such as "ps" or "task exec". If the user types
+	// one, the error suggests this command.
 	suggestFor []string
 }
 
@@ -247,12 +247,19 @@ func UnknownCommand(parent *cobra.Command, name string) error {
 // suggestCommands returns suggestions for an unknown subcommand. It returns the first of these that exists:
 //
 //   - a subcommand that lists the name in SuggestFor
-//   - nested commands with that name, such as "deployment promote" for "promote"
+//   - a top-level command that lists the parent and the name in SuggestFor, such as "exec" for "task exec"
+//   - nested commands with that name, such as "agent drain" for "drain"
 //   - subcommands with a similar spelling
 func suggestCommands(parent *cobra.Command, name string) []string {
 	for _, c := range parent.Commands() {
 		if slices.Contains(c.SuggestFor, name) {
 			return []string{c.Name()}
+		}
+	}
+
+	for _, c := range parent.Root().Commands() {
+		if slices.Contains(c.SuggestFor, parent.Name()+" "+name) {
+			return []string{c.CommandPath()}
 		}
 	}
 

@@ -490,7 +490,7 @@ func (w *changeWatcher) printSuccess() error {
 	if a := w.canaryDiagnosis; a != nil {
 		w.log.printLine("%s: %s", w.title, a.Sentence)
 		if len(w.candidates) > 1 {
-			w.suggest("Promote all of %s: stadion deployment promote %s", strings.Join(toStrings(w.candidates), ", "), w.deployment)
+			w.suggest("Promote all of %s: stadion promote %s", strings.Join(toStrings(w.candidates), ", "), w.deployment)
 		}
 		for _, advice := range a.Advice {
 			w.suggest("%s", suggestionOf(&advice))

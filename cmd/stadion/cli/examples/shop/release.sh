@@ -7,5 +7,5 @@ set -- --var-file "environments/$stage.yaml" --var "tag=$2" --var conf=@web.conf
 
 stadion validate apps --strict --offline "$@"
 stadion deploy apps/db.yaml "$@"
-stadion job run --from apps/web.yaml "$@" -- 'python3 -uc "$PROGRAM" migrate'
+stadion run --from apps/web.yaml "$@" -- 'python3 -uc "$PROGRAM" migrate'
 stadion deploy apps --prune "/$stage/shop" --yes "$@"
