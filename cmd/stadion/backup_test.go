@@ -16,7 +16,7 @@ import (
 // run executes a subcommand against the cluster's store and returns its exit code and output.
 func (c *cluster) run(args ...string) (int, string) {
 	c.t.Helper()
-	s := launch(c.t, args[0], append([]string{args[0], "--etcd_endpoints", c.endpoint, "--etcd_lease_ttl", "2"},
+	s := launch(c.t, args[0], append([]string{args[0], "--etcd_endpoints", c.endpoint, "--etcd_lease_ttl", "2s"},
 		args[1:]...)...)
 	return s.exitCode(atMost), s.log()
 }

@@ -15,6 +15,7 @@ patterns:
   whole number: '^[0-9]+$'
   number: '^[0-9]*\.?[0-9]+$'
   duration: '^([0-9]+|([0-9.]+(ms|s|m|h))+)$'
+  duration with a unit: '^(0|([0-9.]+(ms|s|m|h))+)$'
 `
 
 func TestChartKnowsAllFlags(t *testing.T) {
@@ -24,8 +25,12 @@ func TestChartKnowsAllFlags(t *testing.T) {
 	for _, command := range []flags.Command{flags.Server, flags.Gateway} {
 		want += command.Name + ":\n"
 		for _, f := range command.Flags() {
+			kind := kinds[f.Kind]
+			if f.RequiresUnit() {
+				kind = "duration with a unit"
+			}
 			if !f.IsHidden {
-				want += fmt.Sprintf("  %s: %s\n", f.Name, kinds[f.Kind])
+				want += fmt.Sprintf("  %s: %s\n", f.Name, kind)
 			}
 		}
 	}

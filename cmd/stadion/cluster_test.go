@@ -113,7 +113,7 @@ func (c *cluster) start(port int, flags ...string) *process {
 	c.t.Helper()
 	args := append([]string{"server", "--master", c.master, "--etcd_endpoints", c.endpoint, "--hostname", "127.0.0.1",
 		"--http_address", "127.0.0.1",
-		"--http_port", strconv.Itoa(port), "--etcd_lease_ttl", strconv.Itoa(c.ttl)}, c.flags...)
+		"--http_port", strconv.Itoa(port), "--etcd_lease_ttl", strconv.Itoa(c.ttl) + "s"}, c.flags...)
 	s := launch(c.t, net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), append(args, flags...)...)
 	c.servers = append(c.servers, s)
 	eventually(c.t, atMost, "the server listens", func() bool {

@@ -67,7 +67,7 @@ func TestSecureEtcd(t *testing.T) {
 	args := func(ca, cert, user, password, timeout string) []string {
 		return []string{"server", "--master", master, "--etcd_endpoints", endpoint, "--hostname", "127.0.0.1",
 			"--http_address", "127.0.0.1", "--http_port", fmt.Sprint(etcdtest.FreePort(t)),
-			"--etcd_lease_ttl", "60", "--etcd_ca_file", ca, "--etcd_cert_file", cert, "--etcd_key_file", cert,
+			"--etcd_lease_ttl", "60s", "--etcd_ca_file", ca, "--etcd_cert_file", cert, "--etcd_key_file", cert,
 			"--etcd_username", user, "--etcd_password_file", password,
 			"--zk_connection_timeout", timeout}
 	}

@@ -208,7 +208,7 @@ func TestTwoClustersOneRoot(t *testing.T) { // F7
 	c.master = first
 	twin := launch(t, lead.addr, "server", "--master", c.master, "--etcd_endpoints", c.endpoint, "--hostname",
 		"127.0.0.1", "--http_address", "127.0.0.2",
-		"--http_port", lead.addr[strings.LastIndexByte(lead.addr, ':')+1:], "--etcd_lease_ttl", "2")
+		"--http_port", lead.addr[strings.LastIndexByte(lead.addr, ':')+1:], "--etcd_lease_ttl", "2s")
 	if code := twin.exitCode(atMost); code != exitStoreUnreachable ||
 		!strings.Contains(twin.log(), "another server has the same --hostname and port") {
 		t.Errorf("a twin: exit code %d, %s", code, twin.log())

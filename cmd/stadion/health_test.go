@@ -63,7 +63,7 @@ func TestLeaderResignsIfItsAddressLeadsElsewhere(t *testing.T) {
 	port := newCluster(t, 60, 1).servers[0].port()
 	c := newCluster(t, 60, 0)
 	misplaced := launch(t, "the misplaced server", "server", "--master", c.master, "--etcd_endpoints", c.endpoint,
-		"--etcd_lease_ttl", "60", "--hostname", "127.0.0.1", "--http_address", "127.0.0.2", "--http_port", strconv.Itoa(port))
+		"--etcd_lease_ttl", "60s", "--hostname", "127.0.0.1", "--http_address", "127.0.0.2", "--http_port", strconv.Itoa(port))
 	eventually(t, atMost, "the misplaced server leads", func() bool { return strings.Contains(misplaced.log(), "ready:") })
 	standby := c.start(etcdtest.FreePort(t))
 	eventually(t, atMost, "the leader resigns", func() bool { return strings.Contains(misplaced.log(), "cannot be reached") })

@@ -33,8 +33,8 @@ func startCluster(t *testing.T) *cluster {
 	must(t, os.WriteFile(filepath.Join(dir, "users"), []byte(users), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "permissions"), []byte(permissions), 0o600))
 	c := &cluster{Cluster: harness.StartCluster(t, harness.ClusterOptions{Servers: 2,
-		MesosFlags: []string{"--allocation_interval=100"},
-		ServerFlags: []string{"--etcd_lease_ttl=5", "--autoscale_interval=1000", "--mesos_authentication_principal=stadion",
+		MesosFlags: []string{"--allocation_interval=100ms"},
+		ServerFlags: []string{"--etcd_lease_ttl=5s", "--autoscale_interval=1s", "--mesos_authentication_principal=stadion",
 			"--http_credentials_file", filepath.Join(dir, "users"), "--http_permissions_file", filepath.Join(dir, "permissions")}})}
 	c.awaitLeader(t)
 	address := fmt.Sprint("127.0.0.1:", c.Ports.Next(t))

@@ -15,7 +15,7 @@ import (
 func newKubernetesCluster(kubeconfig, namespace string) (*cluster, error) {
 	w, err := newCluster(0, "--kubeconfig", kubeconfig, "--default_engine", "kubernetes",
 		"--kubernetes_namespace", namespace, "--kubernetes_default_image", "busybox", "--kubernetes_binding", "direct",
-		"--etcd_lease_ttl", "60", "--task_launch_timeout", "3600000", "--task_launch_confirm_timeout", "3600000")
+		"--etcd_lease_ttl", "60s", "--task_launch_timeout", "3600000", "--task_launch_confirm_timeout", "3600000")
 	if err == nil {
 		if err = w.awaitEngines(); err != nil {
 			w.close()

@@ -198,7 +198,7 @@ func (b *bench) compareWithDeployment() error {
 		return err
 	}
 	w, err := newCluster(0, "--kubeconfig", os.Getenv("KUBECONFIG"), "--default_engine", "kubernetes",
-		"--kubernetes_namespace", comparedNamespace, "--kubernetes_default_image", "busybox", "--etcd_lease_ttl", "60")
+		"--kubernetes_namespace", comparedNamespace, "--kubernetes_default_image", "busybox", "--etcd_lease_ttl", "60s")
 	if err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func (b *bench) stormOfNoop() (seconds float64, err error) {
 
 // stormOfServer returns the seconds that the server needs to drain the backlog and its peak memory growth in KiB.
 func (b *bench) stormOfServer() (seconds, rss float64, err error) {
-	w, err := newClusterWith(b.slowStartFlags(), b.agents, "--etcd_lease_ttl", "300")
+	w, err := newClusterWith(b.slowStartFlags(), b.agents, "--etcd_lease_ttl", "300s")
 	if err != nil {
 		return 0, 0, err
 	}

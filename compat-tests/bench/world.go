@@ -80,7 +80,7 @@ func newClusterWith(masterFlags []string, agents int, flags ...string) (w *clust
 	w.serverArguments = append([]string{"server", "--master", strings.TrimPrefix(w.master.readyText, "http://"),
 		"--etcd_endpoints", w.etcd.readyText, "--http_address", "127.0.0.1",
 		"--http_port", "0", "--hostname", "127.0.0.1", "--test_settings", "etcd_max_txn_ops=" + strconv.Itoa(txnOps()),
-		"--etcd_lease_ttl", "5", "--usage_interval", "0"}, flags...)
+		"--etcd_lease_ttl", "5s", "--usage_interval", "0"}, flags...)
 	w.client = &http.Client{Timeout: requestTimeout,
 		Transport: &http.Transport{MaxIdleConnsPerHost: 256, DisableCompression: true}}
 	return w, w.startServer()

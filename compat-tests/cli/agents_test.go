@@ -37,12 +37,12 @@ func TestSafeModeAfterLosingMachines(t *testing.T) {
 	faultsPort := strconv.Itoa(ports.Next(t))
 	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--agents", "3", "--faults_port", faultsPort)
 	faults, port := harness.NewAPI(t, "http://127.0.0.1:"+faultsPort), strconv.Itoa(ports.Next(t))
-	startServer := func(timeoutMs string) *harness.Process {
+	startServer := func(timeout string) *harness.Process {
 		return harness.Start(t, "server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--hostname",
-			"127.0.0.1", "--http_address", "127.0.0.1", "--http_port", port, "--etcd_lease_ttl", "60",
-			"--safe_mode_timeout", timeoutMs)
+			"127.0.0.1", "--http_address", "127.0.0.1", "--http_port", port, "--etcd_lease_ttl", "60s",
+			"--safe_mode_timeout", timeout)
 	}
-	server := startServer("3600000")
+	server := startServer("1h")
 	api := harness.NewAPI(t, server.Ready())
 	s := newShell(t, "http://127.0.0.1:"+port)
 	s.write("shop.json", app("/shop", `,"constraints":[["hostname","IS","127.0.0.1"]]`))
@@ -61,7 +61,7 @@ func TestSafeModeAfterLosingMachines(t *testing.T) {
 	s.run("stadion why /shop", 0, `!afe mode`)
 
 	server.Stop()
-	startServer("1000").Ready()
+	startServer("1s").Ready()
 	s.until("stadion list workers", `/workers +Running +24 of 24`)
 	s.run("stadion cluster", 0, `!afe mode`)
 }

@@ -235,7 +235,7 @@ var situations = map[string]func(*follower){
 			"--agent_ping_timeout", "1s")
 		f.useServer(harness.Start(f.T, "server", "--master", master, "--hostname", "127.0.0.1", "--http_port", port,
 			"--http_address", "127.0.0.1", "--etcd_endpoints", harness.StartEtcd(f.T, ports).Endpoint,
-			"--etcd_lease_ttl", "60").Ready())
+			"--etcd_lease_ttl", "60s").Ready())
 		f.deploy(wait, app("/lost", `,"unreachableStrategy":{"inactiveAfterSeconds":600,"expungeAfterSeconds":600}`))
 		f.write("job.yaml", "id: busy\nrun: {cpus: 0.01, mem: 32, disk: 0, cmd: sleep 1000}")
 		f.run("stadion deploy job.yaml && stadion run busy"+noWait, 0)

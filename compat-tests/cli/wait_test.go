@@ -166,7 +166,7 @@ func TestLeaderDies(t *testing.T) {
 	server := func(etcd *harness.Etcd) (*harness.Process, string) {
 		port := strconv.Itoa(ports.Next(t))
 		return harness.Start(t, "server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--hostname", "127.0.0.1",
-			"--http_address", "127.0.0.1", "--http_port", port, "--etcd_lease_ttl", "5"), "http://127.0.0.1:" + port
+			"--http_address", "127.0.0.1", "--http_port", port, "--etcd_lease_ttl", "5s"), "http://127.0.0.1:" + port
 	}
 	leader, url := server(etcd)
 	newShell(t, url).until("stadion list", `no apps yet`)

@@ -40,7 +40,7 @@ func clusterTarget(t *testing.T) *target {
 	for n := range servers {
 		args[n] = []string{"server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--http_address",
 			"127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)),
-			"--hostname", "127.0.0.1", "--etcd_lease_ttl", "60", "--enable_features", "task_killing"}
+			"--hostname", "127.0.0.1", "--etcd_lease_ttl", "60s", "--enable_features", "task_killing"}
 		servers[n] = harness.Start(t, args[n]...)
 		if n == 0 {
 			servers[n].Ready()

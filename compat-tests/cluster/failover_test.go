@@ -30,7 +30,7 @@ var (
 const (
 	loadClients = 4
 	loadApps    = 5 // apps per client
-	loadTTL     = "5"
+	loadTTL     = "5s"
 	handOvers   = 3
 	steadyTasks = 20
 )

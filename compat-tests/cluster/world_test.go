@@ -20,7 +20,7 @@ const (
 	servers  = 3
 	members  = 3
 	agents   = 3
-	leaseTTL = "2" // seconds
+	leaseTTL = "2s"
 	patience = 90 * time.Second
 )
 

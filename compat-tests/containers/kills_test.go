@@ -37,7 +37,7 @@ type cluster struct {
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
-	c := harness.StartCluster(t, harness.ClusterOptions{ServerFlags: []string{"--etcd_lease_ttl", "60"}})
+	c := harness.StartCluster(t, harness.ClusterOptions{ServerFlags: []string{"--etcd_lease_ttl", "60s"}})
 	c.Nodes[0].Process().Ready()
 	return &cluster{T: t, API: c.Nodes[0].API, Cluster: c}
 }

@@ -14,6 +14,6 @@ func TestUsageOfContainer(t *testing.T) {
 	if os.Getenv("DOCKER_TESTS_DIR") == "" {
 		t.Skip("the processes of an external Docker daemon may be inaccessible: make test-e2e E2E=docker")
 	}
-	s := harness.Dev(t, "--usage_interval", "2000")
+	s := harness.Dev(t, "--usage_interval", "2s")
 	harness.CheckUsage(t, s, object{"type": "DOCKER", "docker": object{"image": image}}, 2*time.Second)
 }

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	leaseTTL    = "60"                   // seconds; long enough not to expire on a busy machine
-	awaitedTTL  = "20"                   // seconds; for tests that wait for the lease to expire
+	leaseTTL    = "60s"                  // long enough not to expire on a busy machine
+	awaitedTTL  = "20s"                  // for tests that wait for the lease to expire
 	runMoment   = 2 * time.Second        // maximum delay before killing a running server
 	workMoment  = 120 * time.Millisecond // maximum delay from the start of an operation to a kill
 	startMoment = 300 * time.Millisecond // maximum delay before killing a starting server
@@ -140,7 +140,7 @@ func (w *world) report(s *script) {
 	w.t.Logf("%d kills (%d of a starting server) during %v; %d returns found a deployment to finish", kills, w.early,
 		w.killsByOperation, w.resumed)
 	if len(w.recoveryTimes) > 0 {
-		w.t.Logf("from kill to ready: median %s, longest %s (the lease lasts %s s)",
+		w.t.Logf("from kill to ready: median %s, longest %s (the lease lasts %s)",
 			w.recoveryTimes[len(w.recoveryTimes)/2].Round(time.Millisecond),
 			w.recoveryTimes[len(w.recoveryTimes)-1].Round(time.Millisecond), leaseTTL)
 	}

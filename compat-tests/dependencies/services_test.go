@@ -59,7 +59,7 @@ func startServer(t *testing.T, env []string, flags ...string) *server {
 	port := fmt.Sprint(ports.Next(t))
 	args := append([]string{"server", "--hostname", "127.0.0.1", "--http_address", "127.0.0.1", "--http_port", port}, flags...)
 	if flags[0] != "--etcd_endpoints" {
-		args = append(args, "--etcd_endpoints", harness.StartEtcd(t, ports).Endpoint, "--etcd_lease_ttl", "60")
+		args = append(args, "--etcd_endpoints", harness.StartEtcd(t, ports).Endpoint, "--etcd_lease_ttl", "60s")
 	}
 	if flags[0] != "--master" && flags[0] != "--kubeconfig" {
 		_, master := harness.Minimesos(t, t.TempDir(), "--simulated")

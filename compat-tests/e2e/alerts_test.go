@@ -204,7 +204,7 @@ func newSimulatedCluster(t *testing.T, agents int, flags ...string) *simulatedCl
 	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--agents", strconv.Itoa(agents), "--faults_port", faultsPort)
 	c.faults = harness.NewAPI(t, "http://127.0.0.1:"+faultsPort)
 	c.serverArgs = append([]string{"server", "--master", master, "--etcd_endpoints", harness.StartEtcd(t, c.ports).Endpoint,
-		"--hostname", "127.0.0.1", "--http_address", "127.0.0.1", "--etcd_lease_ttl", "60"}, flags...)
+		"--hostname", "127.0.0.1", "--http_address", "127.0.0.1", "--etcd_lease_ttl", "60s"}, flags...)
 	return c
 }
 

@@ -63,7 +63,7 @@ func TestAutoscalingByPrometheusQuery(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "queries.yaml")
 	queries := "url: " + url + "\nqueries:\n  backlog: sum(backlog{app=~\"$APP_ID\"})\n"
 	replaceFile(t, file, queries)
-	s := harness.Dev(t, "--simulated", "--autoscale_queries_file", file, "--autoscale_interval", "200")
+	s := harness.Dev(t, "--simulated", "--autoscale_queries_file", file, "--autoscale_interval", "200ms")
 	events := s.OpenEvents("?event_type=autoscale_decided", nil)
 	s.Must("POST", "/v2/apps", autoscaledApp("/shop/a.b", "sleep 1000", "1-10 query:backlog=100"))
 	event, _ := events.Next(2*time.Minute, "a decision", func(e harness.Event) bool { return e.Type == "autoscale_decided" })
@@ -109,7 +109,7 @@ func TestInvalidAutoscaleQueriesFile(t *testing.T) {
 
 // Measured CPU usage scales a real app. A release keeps the count, and a user's pause survives a failover.
 func TestAutoscalingByMeasuredUsage(t *testing.T) {
-	leader, s := leaderAndStandby(t, "--usage_interval", "300", "--autoscale_interval", "200")
+	leader, s := leaderAndStandby(t, "--usage_interval", "300ms", "--autoscale_interval", "200ms")
 	// The first instance creates the directory and uses a core. The others are idle.
 	cmd := fmt.Sprintf("mkdir %s/busy && while :; do :; done; exec sleep 1000", t.TempDir())
 	s.Must("POST", "/v2/apps", autoscaledApp("/web", cmd, "1-3 cpu=10%"))

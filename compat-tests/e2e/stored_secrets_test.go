@@ -11,7 +11,7 @@ import (
 // A stored secret replaces a file, restarts an app like a changed file, and keeps its value in a restore.
 func TestStoredSecretRotation(t *testing.T) {
 	store := harness.NewSecretStore(t)
-	s := harness.Dev(t, append(store.Flags(), "--secrets_refresh", "3600000")...)
+	s := harness.Dev(t, append(store.Flags(), "--secrets_refresh", "1h")...)
 	fromFile := store.Put("shop/db")
 	app := harness.SecretApp("/shop/web", "file:shop/db", "stadion:shop/key")
 	app["labels"] = map[string]string{"STADION_SECRETS_CHANGED": "restart"}

@@ -15,7 +15,7 @@ import (
 
 // In stadion dev, a task that uses one core and 200 MiB is reported within 20%.
 func TestUsageOfProcess(t *testing.T) {
-	harness.CheckUsage(t, harness.Dev(t, "--usage_interval", "2000"), nil, 2*time.Second)
+	harness.CheckUsage(t, harness.Dev(t, "--usage_interval", "2s"), nil, 2*time.Second)
 }
 
 func checkOutput(t *testing.T, name, output, pattern string) {
@@ -40,7 +40,7 @@ func TestUsageOfSimulatedAgents(t *testing.T) {
 	faults := harness.NewAPI(t, "http://127.0.0.1:"+faultsPort)
 	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--agents", "2", "--faults_port", faultsPort)
 	p := harness.Start(t, "server", "--master", master, "--etcd_endpoints", harness.StartEtcd(t, ports).Endpoint,
-		"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1", "--usage_interval", "100")
+		"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1", "--usage_interval", "100ms")
 	s := &harness.Server{Process: p, API: harness.NewAPI(t, p.Ready()), Dir: t.TempDir()}
 	s.Must("POST", "/v2/apps", `{"id": "/shop/web", "cmd": "web", "cpus": 0.5, "mem": 128, "instances": 2,
 		"constraints": [["hostname", "UNIQUE"]]}`)
@@ -82,15 +82,15 @@ func TestUsageOfSimulatedAgents(t *testing.T) {
 	}
 }
 
-// Collection can be disabled, and an interval that was meant as seconds is rejected.
+// Collection can be disabled, and an interval that is too short is rejected.
 func TestUsageInterval(t *testing.T) {
 	t.Parallel()
 	s := harness.Dev(t, "--usage_interval", "0")
 	s.Must("POST", "/v2/apps", `{"id": "/web", "cmd": "sleep 1000", "cpus": 0.1, "mem": 16}`)
 	s.AwaitUnknownUsage(t, "/web", "--usage_interval 0")
 
-	p := harness.Start(t, "server", "--master", "127.0.0.1:1", "--etcd_endpoints", "127.0.0.1:1", "--usage_interval", "15")
-	if code := p.AwaitExit(time.Minute); code == 0 || !strings.Contains(p.Stderr(), "100 to 60000 milliseconds") {
-		t.Errorf("--usage_interval 15: exit code %d with %s, want an error that names the range", code, p.Stderr())
+	p := harness.Start(t, "server", "--master", "127.0.0.1:1", "--etcd_endpoints", "127.0.0.1:1", "--usage_interval", "15ms")
+	if code := p.AwaitExit(time.Minute); code == 0 || !strings.Contains(p.Stderr(), "100ms to 1m") {
+		t.Errorf("--usage_interval 15ms: exit code %d with %s, want an error that names the range", code, p.Stderr())
 	}
 }

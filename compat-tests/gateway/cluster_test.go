@@ -26,8 +26,8 @@ func startCluster(t *testing.T, servers int, mesosFlags []string, serverFlags ..
 	c := &cluster{t: t}
 	c.Cluster = harness.StartCluster(t, harness.ClusterOptions{
 		Servers:     servers,
-		MesosFlags:  append([]string{"--allocation_interval=100"}, mesosFlags...),
-		ServerFlags: append([]string{"--etcd_lease_ttl=5"}, serverFlags...),
+		MesosFlags:  append([]string{"--allocation_interval=100ms"}, mesosFlags...),
+		ServerFlags: append([]string{"--etcd_lease_ttl=5s"}, serverFlags...),
 	})
 	c.awaitLeader()
 	return c

@@ -49,7 +49,7 @@ func startPartitionableCluster(t *testing.T) *partitionableCluster {
 		return []string{"--etcd_endpoints", "http://" + etcd.Addr(), "--master", mesos.Addr()}
 	}
 	c.Cluster = harness.StartCluster(t, harness.ClusterOptions{Servers: 3, NodeFlags: addLinks,
-		MesosFlags: []string{"--allocation_interval=100"}})
+		MesosFlags: []string{"--allocation_interval=100ms"}})
 	c.awaitLeader()
 	return c
 }

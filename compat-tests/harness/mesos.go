@@ -98,7 +98,7 @@ func (o mesosOptions) agentDir(n int) string { return filepath.Join(o.dir, "agen
 
 // parseMesosOptions returns an error for any flag that only the emulator supports.
 func parseMesosOptions(args []string) (mesosOptions, error) {
-	o := mesosOptions{allocationInterval: time.Second}
+	var o mesosOptions
 	set := flag.NewFlagSet("", flag.ContinueOnError)
 	set.SetOutput(io.Discard)
 	set.IntVar(&o.port, "port", 0, "")
@@ -109,25 +109,13 @@ func parseMesosOptions(args []string) (mesosOptions, error) {
 	set.StringVar(&o.attributes, "attributes", "", "")
 	set.StringVar(&o.credentials, "credentials", "", "")
 	set.BoolVar(&o.authenticatesReads, "authenticate_http_readonly", false, "")
-	set.Func("allocation_interval", "", durationSetter(&o.allocationInterval))
-	set.Func("agent_ping_timeout", "", durationSetter(&o.pingTimeout))
+	set.DurationVar(&o.allocationInterval, "allocation_interval", time.Second, "")
+	set.DurationVar(&o.pingTimeout, "agent_ping_timeout", 0, "")
 	err := set.Parse(args)
 	if o.pingTimeout == 0 && o.faultsPort != 0 {
 		o.pingTimeout = faultPingTimeout
 	}
 	return o, err
-}
-
-// durationSetter returns a function that parses a number of milliseconds or a Go duration into target.
-func durationSetter(target *time.Duration) func(string) error {
-	return func(value string) error {
-		if strings.Trim(value, "0123456789") == "" {
-			value += "ms"
-		}
-		var err error
-		*target, err = time.ParseDuration(value)
-		return err
-	}
 }
 
 // installedMesos is a real master with its agents. As in the emulator, agent n (from 0) has the address 127.0.0.n+1.
@@ -417,8 +405,8 @@ func devOnInstalledMesos(t testing.TB, dir string, ports *Ports, flags []string)
 	etcd := StartEtcd(t, ports, func(c *embed.Config) { c.Dir = filepath.Join(data, "etcd") })
 	args := []string{"server", "--master", "127.0.0.1:" + port, "--etcd_endpoints", etcd.Endpoint,
 		"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1",
-		"--etcd_lease_ttl", "60", "--task_exec", "--mesos_authentication_principal", "stadion",
-		"--secrets_in_process_arguments", "--secrets_on_open_mesos", "--secrets_refresh", "2000",
+		"--etcd_lease_ttl", "60s", "--task_exec", "--mesos_authentication_principal", "stadion",
+		"--secrets_in_process_arguments", "--secrets_on_open_mesos", "--secrets_refresh", "2s",
 		"--audit_log_file", filepath.Join(data, "audit.log")}
 	return Start(t, append(args, serverFlags...)...)
 }

@@ -55,7 +55,7 @@ const idle = "trap exit TERM; sleep 100000 & wait"
 // cluster whose Corefile cannot be edited.
 func (r *row) sharedValues() string {
 	return "--values " + r.writeFile("shared.yaml", fmt.Sprintf(`
-flags: {task_exec: true, backup_interval: %.0f, backup_retention: %d}
+flags: {task_exec: true, backup_interval: %s, backup_retention: %d}
 gateway: {dnsClusterIP: %s, flags: {resolvers: %s}}
 apps:
   podSecurity: %s
@@ -64,7 +64,7 @@ apps:
       spec:
         dnsPolicy: None
         dnsConfig: {nameservers: [%[3]s], searches: [marathon.svc.cluster.local, svc.cluster.local, cluster.local]}
-`, backupInterval.Seconds(), backupRetention, gatewayDNSAddress, harness.FirstNodeAddress, *podSecurity))
+`, backupInterval, backupRetention, gatewayDNSAddress, harness.FirstNodeAddress, *podSecurity))
 }
 
 // helm runs Helm with arguments that are separated by spaces, followed by the paths of files with values.

@@ -36,7 +36,7 @@ func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t}
 	c.Cluster = harness.StartCluster(t, harness.ClusterOptions{
 		Servers: 3,
-		MesosFlags: []string{"--agents", "3", "--allocation_interval", "100", "--resources", "cpus:100;mem:100000",
+		MesosFlags: []string{"--agents", "3", "--allocation_interval", "100ms", "--resources", "cpus:100;mem:100000",
 			fmt.Sprint("--simulated=", *simulated), "--simulation", "duration=100ms"},
 		ServerFlags: []string{"--test_settings", "job_max_runs=1000"},
 	})

@@ -94,7 +94,7 @@ func startComparison(t *testing.T) *comparison {
 	c.startMesos(dir)
 	kubeconfig := writeFile(t, dir, "kubeconfig",
 		strings.Replace(kubectl(t, "config", "view", "--raw"), "127.0.0.1", nodeAddress, 1))
-	startOnMesosSide(t, "server", "--etcd_endpoints", "http://127.0.0.1:2379", "--etcd_lease_ttl", "60",
+	startOnMesosSide(t, "server", "--etcd_endpoints", "http://127.0.0.1:2379", "--etcd_lease_ttl", "60s",
 		"--hostname", mesosAddress, "--http_address", mesosAddress, "--master", "127.0.0.1:5050",
 		"--kubeconfig", kubeconfig, "--kubernetes_namespace", c.namespace, "--move_assumes", "gateway")
 	startOnMesosSide(t, "gateway", "--marathon", url, "--group", "internal", "--dns", mesosAddress+":53", "--http=",

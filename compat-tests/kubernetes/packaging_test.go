@@ -59,7 +59,7 @@ func TestLeastPrivilege(t *testing.T) {
 	}
 	s := harness.Dev(t, append(secrets.Flags(), "--kubeconfig", config, "--kubernetes_default_image", "busybox",
 		"--default_engine", "kubernetes", "--kubernetes_waiting_namespace", "stadion", "--agent_hostname", nodeAddress,
-		"--usage_interval", "1000")...)
+		"--usage_interval", "1s")...)
 	checkMesosEndpoint(t, s)
 	secrets.Put("key")
 	s.Must("POST", "/v2/apps", object{"id": "/web", "cmd": "exec sleep 1000", "cpus": 0.01, "mem": 16, "instances": 2,

@@ -94,7 +94,7 @@ const logStart = `if [ -n "$KUBERNETES_SERVICE_HOST" ]; then echo kubernetes; el
 // K-45, K-46: an app with two instances moves to Kubernetes with its data and back, by the commands of the manual. A copy
 // that fails first does no harm.
 func TestMovePersistentVolumes(t *testing.T) {
-	s := dev(t, "--default_engine", "mesos", "--orphaned_volume_retention", "1")
+	s := dev(t, "--default_engine", "mesos", "--orphaned_volume_retention", "1ms")
 	p, claims := openPage(t, s), createVolumes(t, 2)
 	db := object{"id": "/shop/db", "role": "shop", "cpus": 0.01, "mem": 32, "instances": 2, "user": "root",
 		"cmd": "cd data; " + fillVolume + "; " + logStart + "; exec sleep 1000",

@@ -46,7 +46,7 @@ spec:
 // With a real metrics-server, a task that uses one core and 200 MiB is reported within 20%.
 func TestLongUsageFromMetricsServer(t *testing.T) {
 	needLong(t)
-	s := dev(t, "--usage_interval", "1000")
+	s := dev(t, "--usage_interval", "1s")
 	harness.RequireProgram(t, "metrics-server")
 	startMetricsServer(t)
 	harness.CheckUsage(t, s, nil, metricsResolution)

@@ -419,7 +419,7 @@ func TestFaultDomain(t *testing.T) {
 // TestOfferTimeout checks that a master with --offer_timeout rescinds offers that are held for too long (source:
 // master.cpp).
 func TestOfferTimeout(t *testing.T) {
-	m := newMasterWith(t, agentResources, agentAttributes, "--offer_timeout", "300")
+	m := newMasterWith(t, agentResources, agentAttributes, "--offer_timeout", "300ms")
 	onlyMinimesos(t, "none (source)", "a master with --offer_timeout is needed")
 	f := m.framework(nil).subscribe()
 	for _, o := range f.offers(t, agentCount) {

@@ -57,7 +57,7 @@ func (c *cluster) start() *cluster {
 	c.workDir, c.ports = c.TempDir(), harness.NewPorts(c)
 	c.host = cmp.Or(c.host, "127.0.0.1")
 	harness.KillLeftovers(c, c.workDir)
-	_, c.master = harness.Minimesos(c, c.workDir, append(c.mesosFlags, "--allocation_interval", "100")...)
+	_, c.master = harness.Minimesos(c, c.workDir, append(c.mesosFlags, "--allocation_interval", "100ms")...)
 	c.etcd = harness.StartEtcd(c, c.ports)
 	if c.zooKeeper == "" {
 		return c

@@ -60,7 +60,7 @@ func newTeams(t *testing.T) *teams {
 		return name
 	}
 	c.server = harness.Start(t, "server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--hostname", "127.0.0.1",
-		"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--etcd_lease_ttl", "60",
+		"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--etcd_lease_ttl", "60s",
 		"--http_credentials_file", write(fmt.Sprintf("admin:%[1]s\nalice:%[1]s\nbob:%[1]s\n", passwordHash)),
 		"--http_permissions_file", write(permissions), "--audit_log_file", os.DevNull)
 	c.url = c.server.Ready()

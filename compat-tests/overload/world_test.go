@@ -42,8 +42,8 @@ func newWorld(t *testing.T, agents int, flags ...string) *world {
 	w := &world{T: t, faults: harness.NewAPI(t, "http://127.0.0.1:"+side)}
 	c := harness.StartCluster(t, harness.ClusterOptions{
 		MesosFlags: append([]string{"--simulated", "--agents", strconv.Itoa(agents), "--resources", resources,
-			"--allocation_interval", "100", "--faults_port", side}, flags...),
-		ServerFlags: []string{"--etcd_lease_ttl", "60"},
+			"--allocation_interval", "100ms", "--faults_port", side}, flags...),
+		ServerFlags: []string{"--etcd_lease_ttl", "60s"},
 	})
 	w.master = harness.NewAPI(t, "http://"+c.Master)
 	w.history = harness.FollowMaster(t, c.Master, "steady.")

@@ -77,10 +77,10 @@ func TestChartValuesSelectObjects(t *testing.T) {
 
 func TestChartPassesFlagsUnchanged(t *testing.T) {
 	out := mustRender(t, "apps.podSecurity=restricted,gateway.flags.domain=example.com", "--set-json",
-		`flags={"kubernetes_volume_retention": 604800000, "checkpoint": false,
+		`flags={"task_launch_timeout": 604800000, "checkpoint": false,
 			"enable_features": ["vips", "secrets"], "mesos_user": "a: \"b\""}`)
 	for _, want := range []string{
-		`MARATHON_KUBERNETES_VOLUME_RETENTION, value: "604800000"`,
+		`MARATHON_TASK_LAUNCH_TIMEOUT, value: "604800000"`,
 		`MARATHON_CHECKPOINT, value: "false"`,
 		`MARATHON_ENABLE_FEATURES, value: "vips,secrets"`,
 		`MARATHON_MESOS_USER, value: "a: \"b\""`,
@@ -104,6 +104,8 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		"flags.task_exe=true":            "flags.task_exe is not a flag",
 		"flags.task_exec=yes":            "expected a boolean",
 		"flags.backup_interval=often":    "expected a duration",
+		"flags.backup_interval=30":       "expected a duration with a unit",
+		"gateway.flags.dns_ttl=30":       "expected a duration with a unit",
 		"flags.backup_retention=-1":      "expected a whole number",
 		"flags.kubernetes_namespace=a":   "use the value apps.namespace",
 		"flags.https_port=443":           "flags.https_port cannot be set",

@@ -39,7 +39,7 @@ func newWorld(t *testing.T, binary string) *world {
 	w.Cluster = harness.StartCluster(t, harness.ClusterOptions{
 		Servers:     2,
 		MesosFlags:  []string{"--simulated", "--agents", "2", "--resources", "cpus:100;mem:100000;disk:100000;ports:[31000-31999]"},
-		ServerFlags: []string{"--etcd_lease_ttl", "5"},
+		ServerFlags: []string{"--etcd_lease_ttl", "5s"},
 		Binary:      binary,
 	})
 	for n := range w.Nodes {

@@ -71,7 +71,7 @@ func TestTakeOver(t *testing.T) {
 	serve := func(endpoint, port string) (*harness.Process, *harness.API) {
 		p := harness.Start(t, "server", "--master", master, "--etcd_endpoints", endpoint, "--http_address",
 			"127.0.0.1", "--http_port", port,
-			"--hostname", "127.0.0.1", "--etcd_lease_ttl", "5", "--mesos_leader_ui_url", "http://"+master)
+			"--hostname", "127.0.0.1", "--etcd_lease_ttl", "5s", "--mesos_leader_ui_url", "http://"+master)
 		return p, harness.NewAPI(t, p.Ready())
 	}
 	oldEtcd, newEtcd := harness.StartEtcd(t, ports).Endpoint, harness.StartEtcd(t, ports).Endpoint

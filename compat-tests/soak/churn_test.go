@@ -122,7 +122,7 @@ func newWorld(t *testing.T, agents int, mesosFlags, serverFlags []string) *world
 	w.Cluster = harness.StartCluster(t, harness.ClusterOptions{
 		Servers:     2,
 		MesosFlags:  append([]string{"--agents", fmt.Sprint(agents), "--faults_port", faults}, mesosFlags...),
-		ServerFlags: append([]string{"--etcd_lease_ttl", "10", "--zk_max_versions", fmt.Sprint(maxVersions)}, serverFlags...),
+		ServerFlags: append([]string{"--etcd_lease_ttl", "10s", "--zk_max_versions", fmt.Sprint(maxVersions)}, serverFlags...),
 	})
 	for _, n := range w.Nodes {
 		api := harness.NewAPI(t, strings.Replace(n.URL, "//", "//"+adminLogin+"@", 1))

@@ -12,8 +12,8 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// leaseTTL is in seconds. No test waits for the lease to expire, and it must not expire on a busy machine.
-const leaseTTL = "60"
+// leaseTTL is long, because no test waits for the lease to expire, and it must not expire on a busy machine.
+const leaseTTL = "60s"
 
 const limit = 2 * time.Minute
 

@@ -51,7 +51,7 @@ func TestMasterThroughZooKeeper(t *testing.T) {
 	publish(t, c, second)
 	server := harness.Start(t, "server", "--master", "zk://"+addr+"/mesos", "--etcd_endpoints", etcd.Endpoint,
 		"--http_address", "127.0.0.1", "--hostname", "127.0.0.1",
-		"--http_port", strconv.Itoa(ports.Next(t)), "--etcd_lease_ttl", "60")
+		"--http_port", strconv.Itoa(ports.Next(t)), "--etcd_lease_ttl", "60s")
 	api := harness.NewAPI(t, server.Ready())
 	running := func(id string) {
 		t.Helper()

@@ -63,6 +63,18 @@ func NegatedBoolVar(field *bool, name string, defaultValue bool, help string) Fl
 	return f
 }
 
+// DurationVar returns a [Duration] flag that is stored in a time.Duration, or as a number of milliseconds.
+func DurationVar[T time.Duration | int64](field *T, name, defaultValue, help string) Flag {
+	unit := time.Millisecond
+	if _, isDuration := any(field).(*time.Duration); isDuration {
+		unit = time.Nanosecond
+	}
+
+	f := Duration(name, defaultValue, help)
+	f.assign = func(value string) { *field = T(parseDuration(value) / unit) }
+	return f
+}
+
 // durationField is the type of a duration flag's field. The plain numbers count the flag's unit.
 type durationField interface {
 	time.Duration | int | int64 | float64
@@ -97,6 +109,12 @@ func (f Flag) recordSet(field *bool) Flag {
 func parseNumber(value string) float64 {
 	n, _ := strconv.ParseFloat(value, 64)
 	return n
+}
+
+// parseDuration returns the value of a [Duration] flag, which normalize has already validated.
+func parseDuration(value string) time.Duration {
+	d, _ := time.ParseDuration(value)
+	return d
 }
 
 // Check returns f with a function that validates its value, or each element if f is a list. The default is always valid.
@@ -141,6 +159,27 @@ func (f Flag) checkNumber(expected string, isValid func(int64) bool) Flag {
 		return nil
 	})
 }
+
+// checkDuration restricts a [Duration] flag to the values that the expected argument describes.
+func (f Flag) checkDuration(expected string, isValid func(time.Duration) bool) Flag {
+	return f.Check(func(value string) error {
+		if !isValid(parseDuration(value)) {
+			return errors.New("expected " + expected)
+		}
+		return nil
+	})
+}
+
+func (f Flag) atLeastOneSecond() Flag {
+	return f.checkDuration("at least 1s", func(d time.Duration) bool { return d >= time.Second })
+}
+
+func (f Flag) inWholeSeconds() Flag {
+	return f.checkDuration("whole seconds", func(d time.Duration) bool { return d%time.Second == 0 })
+}
+
+// isPollingInterval reports whether d is long enough to limit the load, and short enough to follow changes.
+func isPollingInterval(d time.Duration) bool { return d >= 100*time.Millisecond && d <= time.Minute }
 
 // validate applies the flag's check to a normalized value. The error omits a value that may contain a password.
 func (f Flag) validate(value string) error {

@@ -9,14 +9,15 @@ import (
 )
 
 func TestFlagsSetTheirFields(t *testing.T) {
-	v := mustParse(t, Server, "--failover_timeout 10m --kill_retry_timeout 2s --etcd_lease_ttl 3 --mesos_task_cpu 0.5 "+
-		"--disable_http_compression --disable_checkpoint --etcd_endpoints a,,b --test_settings job_max_runs=7",
+	v := mustParse(t, Server, "--failover_timeout 10m --kill_retry_timeout 2s --etcd_lease_ttl 3s --mesos_task_cpu 0.5 "+
+		"--disable_http_compression --disable_checkpoint --etcd_endpoints a,,b --test_settings job_max_runs=7 --kill_delay 2s",
 		"MARATHON_HTTP_PORT=81")
 	defaults := mustParse(t, Server, "")
 	for name, c := range map[string]struct{ got, want any }{
 		"seconds as a number":      {v.Mesos.Framework.FailoverTimeout, 600.0},
 		"milliseconds as a number": {v.Machine.KillRetryMs, int64(2000)},
 		"seconds as a duration":    {v.Store.LeaseTTL, 3 * time.Second},
+		"duration as a number":     {v.Machine.KillDelayMs, int64(2000)},
 		"fraction":                 {float64(v.API.Chronos.CPUs), 0.5},
 		"negated":                  {v.API.NoCompression, true},
 		"disabled":                 {v.Mesos.Framework.Checkpoint, false},
@@ -57,6 +58,8 @@ func checkOwnFields(t *testing.T, command Command) {
 				other.assign(other.Default)
 			case f.Kind == KindBool && f.Default == "false":
 				other.assign("true")
+			case f.RequiresUnit():
+				other.assign("4321s")
 			default:
 				other.assign("4321")
 			}
@@ -72,8 +75,8 @@ func checkOwnFields(t *testing.T, command Command) {
 func TestInvalidValuesAreRejected(t *testing.T) {
 	for arg, want := range map[string]string{
 		"--http_port=65536":                        "expected 0 to 65535",
-		"--usage_interval=15":                      "expected 0, or 100 to 60000 milliseconds",
-		"--secrets_refresh=0":                      "expected at least 1000 milliseconds",
+		"--usage_interval=15ms":                    "expected 0, or 100ms to 1m",
+		"--secrets_refresh=0":                      "expected at least 1s",
 		"--gpu_scheduling_behavior=free":           "expected one of restricted, unrestricted",
 		"--new_group_enforce_role=maybe":           "expected one of off, top",
 		"--kubernetes_binding=us":                  "expected one of scheduler, direct",

@@ -104,8 +104,8 @@ var ExportKubernetes = define(func(s *Settings) Command {
 				BoolVar(&s.Export.IsHandover, "hand_over", false,
 					"Apply the manifests, move the traffic, and delete the apps from Stadion"),
 				StringVar(&s.Export.Kubeconfig, "kubeconfig", "", "Kubeconfig file with which the manifests are applied"),
-				SecondsVar(&s.Export.HandoverTimeout, "hand_over_timeout", 600,
-					"Seconds that the pods of an app may take to become ready").AtLeast(1)}},
+				DurationVar(&s.Export.HandoverTimeout, "hand_over_timeout", "10m",
+					"Time that the pods of an app may take to become ready").atLeastOneSecond()}},
 			secretAccessFlags(s),
 			translationFlags(s),
 		}}
@@ -171,11 +171,11 @@ var devDefaults = map[string]string{
 	// Persistent volumes require a principal.
 	"mesos_authentication_principal": "stadion",
 	// Use a long lease, so that the server does not lose its leadership and exit when the machine is busy.
-	"etcd_lease_ttl": "60",
+	"etcd_lease_ttl": "60s",
 	"task_exec":      "true",
 	// Secret variables are safe here, because the emulator never passes variables as process arguments. The refresh
 	// interval is short, so that the next task sees a secret that the user has just edited.
-	"secrets_in_process_arguments": "true", "secrets_on_open_mesos": "true", "secrets_refresh": "2000",
+	"secrets_in_process_arguments": "true", "secrets_on_open_mesos": "true", "secrets_refresh": "2s",
 }
 
 // devServerGroups returns the server's flags with the defaults of stadion dev.

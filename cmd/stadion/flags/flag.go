@@ -39,7 +39,7 @@ const (
 // Flag is one row of a flag table.
 type Flag struct {
 	Name    string // without the leading dashes
-	Default string // written as on the command line; a plain number for durations
+	Default string // written as on the command line
 	Kind    Kind
 	Unit    string // the unit of a plain number, such as "milliseconds" or "bytes"; empty if there is none
 	Support Support
@@ -81,7 +81,13 @@ func Bool(name string, defaultValue bool, help string) Flag {
 	return Flag{Name: name, Default: strconv.FormatBool(defaultValue), Kind: KindBool, Help: help}
 }
 
-// Milliseconds returns a duration flag for which a plain number means milliseconds.
+// Duration returns a flag whose value is 0 or has a unit, such as 30s.
+func Duration(name, defaultValue, help string) Flag {
+	return Flag{Name: name, Default: defaultValue, Kind: KindDuration, Help: help}
+}
+
+// Milliseconds returns a duration flag for which a plain number means milliseconds. Use it only for a flag that Marathon
+// or Chronos has.
 func Milliseconds(name string, defaultValue int64, help string) Flag {
 	f := Int(name, defaultValue, help)
 	f.Kind = KindDuration
@@ -89,7 +95,7 @@ func Milliseconds(name string, defaultValue int64, help string) Flag {
 	return f
 }
 
-// Seconds returns a duration flag for which a plain number means seconds.
+// Seconds is like Milliseconds, but a plain number means seconds.
 func Seconds(name string, defaultValue int64, help string) Flag {
 	return Milliseconds(name, defaultValue, help).WithUnit(unitSeconds)
 }
@@ -136,6 +142,9 @@ func (f Flag) Ignored() Flag {
 	return f
 }
 
+// RequiresUnit reports whether f is a duration flag that rejects a plain number.
+func (f Flag) RequiresUnit() bool { return f.Kind == KindDuration && f.Unit == "" }
+
 // durationUnit returns the unit in which a duration flag interprets a plain number.
 func (f Flag) durationUnit() time.Duration {
 	if f.Unit == unitSeconds {
@@ -145,12 +154,20 @@ func (f Flag) durationUnit() time.Duration {
 }
 
 // normalize validates a flag value and returns its canonical form. It converts keywords to lower case, and it converts
-// durations to plain numbers in the flag's unit.
+// a duration to a plain number if the flag has a unit.
 func (f Flag) normalize(value string) (string, error) {
 	if f.IsKeyword {
 		return strings.ToLower(value), nil
 	}
 	if f.Kind == KindString || f.Kind == KindBool {
+		return value, nil
+	}
+
+	if f.RequiresUnit() {
+		if d, err := time.ParseDuration(value); err != nil || d < 0 || d%time.Millisecond != 0 {
+			return "", fmt.Errorf("invalid value %q of --%s: expected a duration with the unit ms, s, m or h, such as 30s or 24h",
+				value, f.Name)
+		}
 		return value, nil
 	}
 

@@ -54,7 +54,10 @@ func (c Command) Help(width int, all bool) string {
 func (c Command) footer(listed []Flag) string {
 	notes := "Every flag can also be set with the environment variable MARATHON_<NAME>."
 	if slices.ContainsFunc(listed, func(f Flag) bool { return f.Kind == KindDuration }) {
-		notes += " A DURATION is a plain number in the flag's unit, or a value such as 500ms, 30s, 5m or 24h."
+		notes += " A DURATION is a value such as 500ms, 30s, 5m or 24h."
+	}
+	if slices.ContainsFunc(listed, func(f Flag) bool { return f.Kind == KindDuration && !f.RequiresUnit() }) {
+		notes += " If the description of a flag names a unit, a plain number has that unit."
 	}
 
 	visible := slices.DeleteFunc(c.Flags(), func(f Flag) bool { return f.IsHidden })
@@ -98,7 +101,7 @@ func (f Flag) description() string {
 	return f.Help + " [default: " + f.FormatDefault() + "]"
 }
 
-// FormatDefault returns the default for display. It adds the short form of a duration, as in "300000 = 5m".
+// FormatDefault returns the default for display. It adds the short form of a duration that is a plain number, as in "300000 = 5m".
 func (f Flag) FormatDefault() string {
 	n, _ := strconv.ParseInt(f.Default, 10, 64)
 	if f.Kind != KindDuration || n == 0 {

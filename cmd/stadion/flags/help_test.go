@@ -58,10 +58,10 @@ Own
       300000 = 5m]
 
 Every flag can also be set with the environment variable
-MARATHON_<NAME>. A DURATION is a plain number in the flag's
-unit, or a value such as 500ms, 30s, 5m or 24h. Use
---help-all to also list the flags that are accepted but have
-no effect.
+MARATHON_<NAME>. A DURATION is a value such as 500ms, 30s,
+5m or 24h. If the description of a flag names a unit, a
+plain number has that unit. Use --help-all to also list the
+flags that are accepted but have no effect.
 `
 	if got := c.Help(60, false); got != want {
 		t.Errorf("Help(60, false) =\n%s\nwant\n%s", got, want)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,7 +53,6 @@ func TestDurations(t *testing.T) {
 		{"task_launch_timeout", "1.5m", 90 * time.Second, 90000},
 		{"failover_timeout", "600", 10 * time.Minute, 600},
 		{"failover_timeout", "1h30m", 90 * time.Minute, 5400},
-		{"etcd_lease_ttl", "5000ms", 5 * time.Second, 5},
 		{"draining_seconds", "5m", 5 * time.Minute, 300},
 	} {
 		for _, v := range []*Values{mustParse(t, Server, "--"+c.name+" "+c.value),
@@ -67,9 +67,50 @@ func TestDurations(t *testing.T) {
 	}
 }
 
+// A plain number is ambiguous, so only the flags that Stadion has taken over accept one.
+func TestOwnDurationsRequireUnit(t *testing.T) {
+	inherited := []string{"failure_retry", "task_epsilon"} // Chronos has these flags.
+	for _, file := range []string{"testdata/marathon-1.11-flags.txt", "testdata/marathon-older-flags.txt"} {
+		list, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		inherited = append(inherited, strings.Fields(string(list))...)
+	}
+
+	for _, c := range Commands {
+		var operands []string
+		if c.Operand != "" {
+			operands = []string{"operand"}
+		}
+		for _, f := range c.Flags() {
+			if f.Kind != KindDuration || f.Support == NoEffect {
+				continue
+			}
+
+			_, flagErr := c.Parse(append(operands, "--"+f.Name+"=30000"), nil)
+			_, variableErr := c.Parse(operands, []string{"MARATHON_" + strings.ToUpper(f.Name) + "=30000"})
+			for _, err := range []error{flagErr, variableErr} {
+				isRejected := err != nil && strings.Contains(err.Error(), "with the unit")
+				if isRejected == slices.Contains(inherited, f.Name) {
+					t.Errorf("stadion %s --%s=30000: error = %v, want an error only for a flag of Stadion's own", c.Name, f.Name, err)
+				}
+			}
+		}
+	}
+}
+
+// The command "stadion setup" stores the given flags, and the server must accept them.
+func TestGivenDurationKeepsItsUnit(t *testing.T) {
+	if got := mustParse(t, Server, "--backup_interval 90s").Given()["backup_interval"]; got != "90s" {
+		t.Errorf("backup_interval = %q, want 90s", got)
+	}
+}
+
 func TestInvalidNumbers(t *testing.T) {
 	for _, arg := range []string{"--task_launch_timeout=-5s", "--task_launch_timeout=500us",
 		"--task_launch_timeout=1.5", "--task_launch_timeout=", "--etcd_lease_ttl=1500ms", "--failover_timeout=soon",
+		"--kill_delay=-1s", "--kill_delay=500us",
 		"--http_port=30s", "--http_port=1e30", "--mesos_task_cpu=NaN", "--mesos_task_cpu=Inf"} {
 		name, _, _ := strings.Cut(arg, "=")
 		if _, err := Server.Parse([]string{arg}, nil); err == nil || !strings.Contains(err.Error(), name) {

@@ -39,14 +39,14 @@ func minimesosFlags(s *Settings) Group {
 			"Delays and failure rates of simulated tasks, such as "+
 				"start=10ms,run=1s,health=1s,kill=1s,duration=5m,launch_failures=0.01,task_failures=0.01,seed=7"),
 
-		MillisecondsVar(&s.Emulator.AllocationInterval, "allocation_interval", 1000,
-			"Milliseconds between rounds of offers"),
-		MillisecondsVar(&s.Emulator.OfferTimeout, "offer_timeout", 0,
-			"Milliseconds after which an unused offer is rescinded, or 0 to never rescind offers"),
-		MillisecondsVar(&s.Emulator.PingTimeout, "agent_ping_timeout", 75000,
-			"Milliseconds after which an unresponsive agent is marked unreachable"),
-		MillisecondsVar(&s.Emulator.ReregisterSpread, "agent_return_spread", 0,
-			"Milliseconds over which agents reregister after a master failover"),
+		DurationVar(&s.Emulator.AllocationInterval, "allocation_interval", "1s",
+			"Time between rounds of offers"),
+		DurationVar(&s.Emulator.OfferTimeout, "offer_timeout", "0",
+			"Time after which an unused offer is rescinded, or 0 to never rescind offers"),
+		DurationVar(&s.Emulator.PingTimeout, "agent_ping_timeout", "75s",
+			"Time after which an unresponsive agent is marked unreachable"),
+		DurationVar(&s.Emulator.ReregisterSpread, "agent_return_spread", "0",
+			"Time over which agents reregister after a master failover"),
 
 		StringVar(&s.Emulator.CredentialsFile, "credentials", "",
 			"File with one \"principal secret\" pair per line. If it is set, frameworks must authenticate"),

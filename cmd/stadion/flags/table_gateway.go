@@ -94,9 +94,9 @@ func gatewayProxyFlags(s *Settings) Group {
 			"Comma-separated networks from which X-Forwarded headers and the PROXY protocol are accepted").Repeatable(),
 		BoolVar(&s.Gateway.AcceptProxy, "accept_proxy", false, "Require a PROXY protocol header on the HTTP and HTTPS ports"),
 
-		SecondsVar(&s.Gateway.ResponseTimeout, "response_timeout", 60,
-			"Seconds for which an app may send nothing before the request fails with 504"),
-		SecondsVar(&s.Gateway.DrainTimeout, "drain_timeout", 30, "Seconds after SIGTERM at which the remaining connections are closed"),
+		DurationVar(&s.Gateway.ResponseTimeout, "response_timeout", "60s",
+			"Time for which an app may send nothing before the request fails with 504"),
+		DurationVar(&s.Gateway.DrainTimeout, "drain_timeout", "30s", "Time after SIGTERM at which the remaining connections are closed"),
 		IntVar(&s.Gateway.MaxConnections, "max_connections", 50000, "Maximum number of client connections"),
 		StringVar(&s.Gateway.AccessLog, "access_log", "", "File to which the JSON access log is appended, or - for standard output"),
 
@@ -121,7 +121,7 @@ func gatewayDNSFlags(s *Settings) Group {
 		StringVar(&s.Gateway.DNS, "dns", ":53", "Address for DNS over UDP and TCP"),
 		StringVar(&s.Gateway.DNSHTTP, "dns_http", ":8123", "Address for the HTTP API of Mesos-DNS"),
 		StringVar(&s.Gateway.DNSDomain, "dns_domain", "mesos", "Domain of the Mesos-DNS names, like the setting domain of Mesos-DNS"),
-		SecondsVar(&s.Gateway.DNSTTL, "dns_ttl", 5, "Seconds for which clients may cache the gateway's records"),
+		DurationVar(&s.Gateway.DNSTTL, "dns_ttl", "5s", "Time for which clients may cache the gateway's records").inWholeSeconds(),
 		ListVar(&s.Gateway.Resolvers, "resolvers", "",
 			"Comma-separated DNS servers for all other names (default: those in /etc/resolv.conf, "+
 				"without the gateway itself)").Repeatable(),

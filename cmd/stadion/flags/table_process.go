@@ -1,14 +1,16 @@
 package flags
 
+import "time"
+
 func processFlags(s *Settings) Group {
 	return Group{Name: "Process", Flags: []Flag{
 		StringVar(&s.LoggingLevel, "logging_level", "info", "Log level: off, error, warn, info, debug, trace or all"),
 		MillisecondsVar(&s.StopTimeout, "graceful_shutdown_timeout", 45000, "Milliseconds to wait for a graceful shutdown"),
 		MillisecondsVar(&s.PrepareTimeout, "on_elected_prepare_timeout", 180000,
 			"Milliseconds a newly elected leader may take to become ready"),
-		MillisecondsVar(&s.UsageInterval, "usage_interval", 15000,
-			"Milliseconds between measurements of the CPU and memory usage of instances; 0 disables them").
-			ZeroOrBetween(100, 60000),
+		DurationVar(&s.UsageInterval, "usage_interval", "15s",
+			"Time between measurements of the CPU and memory usage of instances; 0 disables them").
+			checkDuration("0, or 100ms to 1m", func(d time.Duration) bool { return d == 0 || isPollingInterval(d) }),
 		testSettingsFlag(s),
 
 		StringVar(&s.Metrics.Prefix, "metrics_name_prefix", "marathon", "Prefix of metric names"),

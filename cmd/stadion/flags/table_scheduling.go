@@ -71,11 +71,11 @@ func launchFlags(s *Settings) Group {
 			"Milliseconds a task may take to start before it is killed"),
 		MillisecondsVar(&s.Machine.Offers.ReservationTimeoutMs, "task_reservation_timeout", 20000,
 			"Milliseconds to wait for a new reservation to be offered before it is abandoned"),
-		MillisecondsVar(&s.Machine.OrphanRetentionMs, "orphaned_volume_retention", 0,
-			"Milliseconds after which persistent volumes that belong to no instance are destroyed, or 0 to keep them "+
+		DurationVar(&s.Machine.OrphanRetentionMs, "orphaned_volume_retention", "0",
+			"Time after which persistent volumes that belong to no instance are destroyed, or 0 to keep them "+
 				"until a user destroys them. Each new leader restarts the period"),
-		MillisecondsVar(&s.Machine.SafeModeTimeoutMs, "safe_mode_timeout", 300000,
-			"Milliseconds that safe mode may last after most instances or health checks fail at once, or 0 to disable "+
+		DurationVar(&s.Machine.SafeModeTimeoutMs, "safe_mode_timeout", "5m",
+			"Time that safe mode may last after most instances or health checks fail at once, or 0 to disable "+
 				"safe mode"),
 
 		Milliseconds("task_lost_expunge_initial_delay", 300000,
@@ -111,7 +111,7 @@ func launchFlags(s *Settings) Group {
 }
 
 func killDelayFlag(s *Settings) Flag {
-	return MillisecondsVar(&s.Machine.KillDelayMs, "kill_delay", 200,
-		"Milliseconds between removing an instance from the gateways and killing it, or 0 for no delay. An instance "+
+	return DurationVar(&s.Machine.KillDelayMs, "kill_delay", "200ms",
+		"Time between removing an instance from the gateways and killing it, or 0 for no delay. An instance "+
 			"behind a Kubernetes Service gets at least 3 seconds")
 }

@@ -9,8 +9,8 @@ func secretFlags(s *Settings) Group {
 		StringVar(&s.SecretPolicy.Default, "secrets_provider", "",
 			"Provider for sources without a prefix: stadion, file, vault or kubernetes (default: the one that the cluster has "+
 				"used so far)"),
-		MillisecondsVar(&s.Secrets.Refresh, "secrets_refresh", 300000,
-			"Milliseconds after which a secret is read again").AtLeast(1000),
+		DurationVar(&s.Secrets.Refresh, "secrets_refresh", "5m",
+			"Time after which a secret is read again").atLeastOneSecond(),
 		BoolVar(&s.SecretPolicy.AllowsProcessArguments, "secrets_in_process_arguments", false,
 			"Allow secret variables for apps on Mesos, although every user on the agent can see them"),
 		BoolVar(&s.SecretPolicy.AllowsOpenMesos, "secrets_on_open_mesos", false,

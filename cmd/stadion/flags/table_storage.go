@@ -20,15 +20,15 @@ func storageFlags(s *Settings) Group {
 		IntVar(&s.Budget.UserPercent, "state_budget_user_percent", 50,
 			"Percentage of the state budget available to a user whose permissions cover only some groups").
 			WithUnit("percent").Between(1, 100),
-		SecondsVar(&s.Store.LeaseTTL, "etcd_lease_ttl", 10,
-			"Lifetime of the leader's lease in seconds. An unresponsive leader is replaced when its lease expires"),
+		DurationVar(&s.Store.LeaseTTL, "etcd_lease_ttl", "10s",
+			"Lifetime of the leader's lease. An unresponsive leader is replaced when its lease expires").inWholeSeconds(),
 		BoolVar(&s.Store.Compaction, "etcd_compaction", true,
 			"Compact the history of the entire etcd cluster at least once a minute. Disable this if etcd is shared "+
 				"and has its own compaction"),
 
 		StringVar(&s.Backups.Dir, "backup_dir", "",
 			"Directory in which this server saves scheduled backups (default: no scheduled backups)"),
-		SecondsVar(&s.Backups.Interval, "backup_interval", 3600, "Seconds between scheduled backups").AtLeast(1),
+		DurationVar(&s.Backups.Interval, "backup_interval", "1h", "Time between scheduled backups").atLeastOneSecond(),
 		IntVar(&s.Backups.Retention, "backup_retention", 48, "Number of scheduled backups to keep").AtLeast(1),
 		StringVar(&s.Store.BackupLocation, "backup_location", "",
 			"Location (file:// URI) of the backup that is written before stored data is migrated"),

@@ -105,6 +105,8 @@ func (v *Values) WithoutSecrets() map[string]any {
 			continue
 		case f.Kind == KindBool:
 			values[f.Name] = v.isOn(f)
+		case f.RequiresUnit():
+			values[f.Name] = parseDuration(v.value(f)).String()
 		case f.Kind == KindInt || f.Kind == KindDuration:
 			values[f.Name] = int(parseNumber(v.value(f)))
 		case v.value(f) == "" && f.Name != "enable_features":

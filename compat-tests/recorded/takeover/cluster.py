@@ -215,7 +215,7 @@ def rebuild(cluster, recording):
     """Starts Mesos and acts as Marathon until the recorded tasks run. Returns the localized recording."""
     ports = f"[{cluster.first_port}-{cluster.first_port + TASK_PORTS - 1}]"
     cluster.start("minimesos", "--port", str(cluster.master_port), "--work_dir", cluster.directory + "/mesos",
-                  "--agents", "3", "--allocation_interval", "100", "--attributes", "rack:r%d",
+                  "--agents", "3", "--allocation_interval", "100ms", "--attributes", "rack:r%d",
                   "--resources", "cpus:8;mem:8192;disk:10000;ports:" + ports,
                   *(["--simulated"] if recording["simulated"] else []))
     started = wait_until(lambda: len((request(cluster.master + "/master/slaves")[1] or {}).get("slaves", [])) == 3)

@@ -57,7 +57,7 @@ func servers(t *testing.T, auditLog string) (standby *harness.API, restart func(
 	start := func() (*harness.Process, *harness.API) {
 		port := strconv.Itoa(ports.Next(t))
 		p := harness.Start(t, "server", "--master", master, "--etcd_endpoints", etcd.Endpoint,
-			"--etcd_lease_ttl", "60", "--hostname", "127.0.0.1", "--http_address", "127.0.0.1", "--http_port", port,
+			"--etcd_lease_ttl", "60s", "--hostname", "127.0.0.1", "--http_address", "127.0.0.1", "--http_port", port,
 			"--initial_compat_version", "1.4", "--audit_log_file", auditLog)
 		api := harness.NewAPI(t, "http://127.0.0.1:"+port)
 		harness.Await(t, timeout, "the start of the server", func() (bool, string) {

@@ -5,6 +5,7 @@ patterns:
   whole number: '^[0-9]+$'
   number: '^[0-9]*\.?[0-9]+$'
   duration: '^([0-9]+|([0-9.]+(ms|s|m|h))+)$'
+  duration with a unit: '^(0|([0-9.]+(ms|s|m|h))+)$'
 server:
   master: string
   mesos_leader_ui_url: string
@@ -42,7 +43,7 @@ server:
   kubernetes_host_ports: string
   kubernetes_limits: string
   kubernetes_storage_class: string
-  kubernetes_volume_retention: duration
+  kubernetes_volume_retention: duration with a unit
   etcd_endpoints: string
   etcd_prefix: string
   etcd_username: string
@@ -53,10 +54,10 @@ server:
   etcd_quota_bytes: whole number
   state_budget_bytes: whole number
   state_budget_user_percent: whole number
-  etcd_lease_ttl: duration
+  etcd_lease_ttl: duration with a unit
   etcd_compaction: boolean
   backup_dir: string
-  backup_interval: duration
+  backup_interval: duration with a unit
   backup_retention: whole number
   backup_location: string
   zk: string
@@ -127,7 +128,7 @@ server:
   secrets_key_file: string
   secrets_dir: string
   secrets_provider: string
-  secrets_refresh: duration
+  secrets_refresh: duration with a unit
   secrets_in_process_arguments: boolean
   secrets_on_open_mesos: boolean
   vault_path: string
@@ -162,8 +163,8 @@ server:
   task_launch_confirm_timeout: duration
   task_launch_timeout: duration
   task_reservation_timeout: duration
-  orphaned_volume_retention: duration
-  safe_mode_timeout: duration
+  orphaned_volume_retention: duration with a unit
+  safe_mode_timeout: duration with a unit
   task_lost_expunge_initial_delay: duration
   task_lost_expunge_interval: duration
   reconciliation_initial_delay: duration
@@ -171,7 +172,7 @@ server:
   scale_apps_initial_delay: duration
   scale_apps_interval: duration
   kill_chunk_size: whole number
-  kill_delay: duration
+  kill_delay: duration with a unit
   kill_retry_timeout: duration
   max_concurrent_marathon_health_checks: whole number
   max_parallel_offers: whole number
@@ -182,11 +183,11 @@ server:
   mesos_offer_constraints: boolean
   min_mesos_offer_constraints_update_interval: duration
   autoscale_queries_file: string
-  autoscale_interval: duration
+  autoscale_interval: duration with a unit
   logging_level: string
   graceful_shutdown_timeout: duration
   on_elected_prepare_timeout: duration
-  usage_interval: duration
+  usage_interval: duration with a unit
   metrics_name_prefix: string
   metrics_prometheus: boolean
   metrics_statsd: boolean
@@ -300,8 +301,8 @@ gateway:
   ssl_certs: string
   trusted_proxies: string
   accept_proxy: boolean
-  response_timeout: duration
-  drain_timeout: duration
+  response_timeout: duration with a unit
+  drain_timeout: duration with a unit
   max_connections: whole number
   access_log: string
   sse: boolean
@@ -312,7 +313,7 @@ gateway:
   dns: string
   dns_http: string
   dns_domain: string
-  dns_ttl: duration
+  dns_ttl: duration with a unit
   resolvers: string
   mesos_dns: string
   consul: string
