@@ -141,7 +141,8 @@ func TestPackagingFlags(t *testing.T) {
 			known[flag.Name] = true
 		}
 	}
-	for _, file := range []string{"compose.yaml", "stadion.default", "../docs/migrate-from-marathon.md"} {
+	files := []string{"compose.yaml", "stadion.default", "../docs/migrate-from-marathon.md", "../docs/reference-takeover.md"}
+	for _, file := range files {
 		text, err := os.ReadFile("packaging/" + file)
 		if err != nil {
 			t.Fatal(err)

@@ -52,7 +52,7 @@ var LabelGroups = []LabelGroup{
 				"`instances` must be `1` (on) or `0` (off)."},
 		{"STADION_ENGINE", "`mesos`, `kubernetes`",
 			"The engine that runs the instances. It overrides `--default_engine`. " +
-				"It has no effect after `stadion move`, which [stores the engine](kubernetes.md#how-the-engine-is-selected)."},
+				"It has no effect after `stadion move`, which [stores the engine](reference-kubernetes.md#how-the-engine-is-selected)."},
 	}},
 	{"Kubernetes", "These labels have no effect on Mesos.", []Label{
 		{"STADION_SERVICE", "A name, `headless`, `none`",

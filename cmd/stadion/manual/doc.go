@@ -12,7 +12,11 @@ the repository is not embedded. All served links are relative, so the manual wor
 The search ranks sections by their words, with stemming and the synonyms in words.go. If readers know a section's topic
 by other terms, list them in a line "<!-- search: TERMS -->" below the heading.
 
+A guide begins with the common case, and its tables of rules belong in a page whose name starts with "reference-". The
+search ranks those pages below the guides. Diagrams are hand-written SVG files with their own background and dark colors.
+
 To add a page, write it and list it in README.md. The tests of this package check the index and all links, and
-compat-tests/manual runs the commands on the page. The subpackage reference generates the reference pages.
+compat-tests/manual runs the commands on the page. The subpackage reference generates the reference pages that
+are derived from the code.
 */
 package manual

@@ -17,6 +17,7 @@ func sampleFiles(guide string) fstest.MapFS {
 		"docs/ports.md": {Data: []byte("# Ports\nCanaries use a port.\n## Host ports\nSet `<b>` and the HTTP port.\n\n" +
 			"| Flag | Description |\n|---|--:|\n| `--http_port` | Listens |\n")},
 		"docs/shot.png":         {Data: []byte("\x89PNG")},
+		"docs/diagram.svg":      {Data: []byte("<svg/>")},
 		"packaging/alerts.yaml": {Data: []byte("groups: []")},
 	}
 }
@@ -36,6 +37,7 @@ func TestPaths(t *testing.T) {
 		{"/docs/", 200, "Content-Type", typeHTML},
 		{"/docs/guide", 200, "X-Content-Type-Options", "nosniff"},
 		{"/docs/shot.png", 200, "Content-Type", "image/png"},
+		{"/docs/diagram.svg", 200, "Content-Type", "image/svg+xml"},
 		{"/docs/static/manual.css", 200, "Content-Type", "text/css; charset=utf-8"},
 		{"/docs/static/stadion.css", 200, "Content-Type", "text/css; charset=utf-8"},
 		{"/docs/packaging/alerts.yaml", 200, "Content-Type", "text/plain; charset=utf-8"},
