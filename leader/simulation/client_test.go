@@ -30,6 +30,7 @@ type client struct {
 	killRequested map[core.InstanceID]bool
 	commands      int           // number of commands that newCommand has returned
 	repeats       []core.PathID // specs whose definition is sent again at the end, as a deploy script would
+	hasTraffic    bool          // a gateway has begun to report responses
 }
 
 // expectedSpec is the state of a spec that the client read after its last change was answered (R1, R11).

@@ -73,6 +73,8 @@ people with the tasks and volumes on the agents, and they measure true time inst
 	                 listed it as an orphan for the configured retention. (checker.checkDestroy)
 	I15, I18         A deadline causes a rollback only after one leader has watched it pass outside safe mode.
 	                 (checker.checkAutomaticRollback)
+	I15              Failed requests cause a rollback only of a protected candidate that fails them, despite shared
+	                 outages and lost, late or repeated reports. (checker.checkResponseRollback)
 	I16              An unpromoted release never has more instances than canaries, and the old version regains its
 	                 count. (checker.checkCanaryLaunch, checkWaitingCanaries)
 	I17              A daemon release takes down no more agents than it may upgrade at once. An app that becomes a

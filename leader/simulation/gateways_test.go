@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"math/rand/v2"
 
 	"stadion/leader/machine"
 )
@@ -19,4 +20,9 @@ func (c *client) changeGateway() {
 		return
 	}
 	c.submit(l, machine.ReportGateway{ID: id, Applied: new(l.snap.Gauges().LastStop)}, nil, nil)
+
+	if !c.hasTraffic {
+		c.hasTraffic = true
+		c.reportResponses(id, rand.New(rand.NewPCG(uint64(c.w.clock.now), 0)))
+	}
 }

@@ -57,6 +57,10 @@ func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment)
 	if !isKnown || d.IsMove() {
 		return
 	}
+	if strings.Contains(ended.Reason, " requests") {
+		j.checkResponseRollback(l, ended)
+		return
+	}
 	if !strings.Contains(ended.Reason, "deadline") {
 		w.Seen[seenFailureRollback]++
 		return
