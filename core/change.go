@@ -57,8 +57,8 @@ type Change struct {
 	Separately bool
 	// Canaries is the number of canaries for each configuration that the change creates, or 0 to use the specs' labels.
 	Canaries int
-	// RollbackPolicy applies to the change's releases. If it is zero, the labels of the specs apply.
-	RollbackPolicy RollbackPolicy
+	// RollbackPolicy applies to the change's releases. If it is nil, the labels of the specs apply.
+	RollbackPolicy *RollbackPolicy
 	// IsRestricted is set if the author is not an operator. The changes of such users may use only some of the allowed
 	// number of running deployments.
 	IsRestricted bool

@@ -1,6 +1,6 @@
 package core
 
-// Responses counts HTTP responses. A response has failed if its status is 500 or higher.
+// Responses counts the results of HTTP requests. A request has failed if its status is 500 or higher, or if it got no response.
 type Responses struct {
 	Succeeded uint64 `json:"succeeded,omitempty"`
 	Failed    uint64 `json:"failed,omitempty"`
@@ -17,8 +17,8 @@ func (r Responses) Plus(other Responses) Responses {
 	return Responses{Succeeded: r.Succeeded + other.Succeeded, Failed: r.Failed + other.Failed}
 }
 
-// InstanceResponses counts the responses that a gateway has received from one instance since its previous report. Responses that
-// the gateway itself creates, for example because it cannot connect, are not included.
+// InstanceResponses counts the results of the requests that a gateway has sent to one instance since its previous report. It omits
+// the requests that could not reach the instance, and those that the client has abandoned.
 type InstanceResponses struct {
 	Instance InstanceID `json:"instance"`
 	Version  Timestamp  `json:"version"`

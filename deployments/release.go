@@ -1,7 +1,6 @@
 package deployments
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -162,25 +161,28 @@ func (p *preparer) keepsRelease(old, s core.RunSpec) bool {
 	return s.InstanceCount() > 0 && actionFor(old, s) != core.ActionRestart
 }
 
-// policyFor returns the rollback policy for a new candidate. An invalid label, which only an import can store, disables it.
-func (p *preparer) policyFor(s core.RunSpec) core.RollbackPolicy {
-	policy := p.change.RollbackPolicy
+// policyFor returns the rollback policy for a new candidate, and whether the request or a label states one. An invalid label, which
+// only an import can store, disables the policy.
+func (p *preparer) policyFor(s core.RunSpec) (policy core.RollbackPolicy, isStated bool) {
+	requested := p.change.RollbackPolicy
 	label, hasLabel := s.SpecLabels()[LabelRollback]
 
 	// A client's default yields to the label, and does not apply to resident specs or to specs without a stable version.
 	rejectsDefault := hasLabel || s.IsResident() || p.current.Stable(s.SpecID()).Stable == 0
-	isOverridden := policy.IsDefault && rejectsDefault
-	if !policy.IsEnabled() || isOverridden {
+	if requested == nil || (requested.IsDefault && rejectsDefault) {
 		policy, _ = ParseRollbackPolicy(label)
+		policy.IsDefault = false
+		return policy, hasLabel
 	}
 
 	// A timeout includes the wait for a promotion, which a client that only limits its own wait does not intend.
+	policy = *requested
 	if policy.IsDefault && p.canaryAfter(s.SpecID()) != nil {
 		policy.TimeoutSeconds = 0
 	}
 	policy.IsDefault = false
 
-	return policy
+	return policy, true
 }
 
 // planReleases sets u.Releases, and the baselines in u.Changes. A new version gets a release if it has canaries or a rollback
@@ -272,7 +274,8 @@ func (p *preparer) planDependentReleases(u *Update, candidates map[core.PathID]*
 
 // newRelease returns the release of the candidate s, which replaces the definition old and its release, if it has one.
 func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.Release {
-	r := &core.Release{State: core.ReleaseWaiting, Baseline: p.baselineOf(old), Policy: p.policyFor(s)}
+	policy, isPolicyStated := p.policyFor(s)
+	r := &core.Release{State: core.ReleaseWaiting, Baseline: p.baselineOf(old), Policy: policy}
 	r.Canary = p.canaryAfter(s.SpecID())
 	if s.InstanceCount() == 0 {
 		r.Count = 0
@@ -286,8 +289,9 @@ func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.
 	r.RestartedAt = current.RestartedAt
 
 	// The policy of the earlier release is the default if the candidate stays the same, or was never promoted.
-	if HasSameConfig(old, s) || current.NeedsPromotion() {
-		r.Policy = cmp.Or(r.Policy, current.Policy)
+	inheritsPolicy := HasSameConfig(old, s) || current.NeedsPromotion()
+	if inheritsPolicy && !isPolicyStated {
+		r.Policy = current.Policy
 	}
 	return r
 }

@@ -109,7 +109,9 @@ func (p *preparer) resumesUpgrade(s core.RunSpec) bool {
 	if p.change.Kind == core.ChangeScaling || isCancellation {
 		return false
 	}
-	return p.unchanged[id] != nil || p.change.Separately || p.change.RollbackPolicy.IsEnabled()
+
+	requestsRollback := p.change.RollbackPolicy != nil && p.change.RollbackPolicy.IsEnabled()
+	return p.unchanged[id] != nil || p.change.Separately || requestsRollback
 }
 
 // ActionsIn returns the kind of the last action on each spec in the steps.

@@ -33,6 +33,8 @@ func TestFlagsMeanTheSameAsLabels(t *testing.T) {
 	s.run(broken+"--rollback=failures=1", 1, `exited with code 9`, `\| no config`, `The change was rolled back`)
 	s.run(broken+"labels.STADION_ROLLBACK=failures=1 --wait", 1, `exited with code 9`, `\| no config`, `rolled back`)
 	s.run("stadion deployment wait /web --steady 0s", 1, `rolled`)
+	s.run(broken+"labels.STADION_ROLLBACK=true --rollback=false", 1, `The server keeps retrying`, `!rolled back`)
+	s.run("stadion deploy web.json --force"+wait, 0)
 	s.run("stadion deploy web.json --diff", 0)
 	s.run("stadion set /web mem=9999999 --rollback=timeout=1s", 1, `deadline has passed`, `The change was rolled back`)
 

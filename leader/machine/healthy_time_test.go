@@ -58,12 +58,12 @@ func TestReplacedReleaseStaysProtected(t *testing.T) {
 	}
 	for name, change := range map[string]core.Change{
 		"by scaling":         {Put: []core.RunSpec{define("bad").WithInstances(2)}, Force: true},
-		"by another release": {Put: []core.RunSpec{define("worse")}, Force: true, RollbackPolicy: policy},
+		"by another release": {Put: []core.RunSpec{define("worse")}, Force: true, RollbackPolicy: &policy},
 	} {
 		r := newRig(t)
 		old := r.deployRunning(`{"id":"/web","cmd":"good"}`)
 		r.wait(time.Second)
-		r.change(core.Change{Put: []core.RunSpec{define("bad")}, RollbackPolicy: policy})
+		r.change(core.Change{Put: []core.RunSpec{define("bad")}, RollbackPolicy: &policy})
 		r.launchAndRun("/web", "b")
 		r.change(change)
 		r.crashEarly(old)
@@ -173,7 +173,7 @@ func TestReleaseStaysProtectedWhenItsSiblingChanges(t *testing.T) {
 		old := r.deployRunning(`{"id":"/web","cmd":"good"}`)
 		r.deployRunning(`{"id":"/api","cmd":"good"}`)
 		r.wait(time.Second)
-		r.change(core.Change{RollbackPolicy: core.RollbackPolicy{Failures: 3, HealthySeconds: 10},
+		r.change(core.Change{RollbackPolicy: &core.RollbackPolicy{Failures: 3, HealthySeconds: 10},
 			Put: []core.RunSpec{testApp(t, `{"id":"/api","cmd":"new"}`), testApp(t, `{"id":"/web","cmd":"bad"}`)}})
 		change := core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/api","cmd":"good"}`)}, Force: name == "forced change"}
 		if name == "rollback" {

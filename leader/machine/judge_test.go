@@ -167,7 +167,7 @@ func TestIdleStepKeepsTheInstancesOfTheNextStep(t *testing.T) {
 	started := r.otherInstances("/web", old)[0]
 
 	r.change(core.Change{Put: []core.RunSpec{db, testApp(t, web).WithInstances(2)}, Force: true,
-		RollbackPolicy: core.RollbackPolicy{Failures: 1}})
+		RollbackPolicy: &core.RollbackPolicy{Failures: 1}})
 	r.wait(time.Second)
 	r.wantKept("after the steps of /db", started, true)
 }

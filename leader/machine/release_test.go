@@ -156,10 +156,25 @@ func TestDefaultPolicyYieldsToTheLabel(t *testing.T) {
 	for labels, want := range map[string]bool{``: true, `"STADION_ROLLBACK":"false"`: false} {
 		r, _ := newReleaseRig(t, 1)
 		r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","labels":{`+labels+`}}`)},
-			RollbackPolicy: core.RollbackPolicy{Failures: 1, IsDefault: true}})
+			RollbackPolicy: &core.RollbackPolicy{Failures: 1, IsDefault: true}})
 		if got := r.m.state.Release("/web") != nil; got != want {
 			t.Errorf("labels {%s}: has a release = %t, want %t", labels, got, want)
 		}
+	}
+}
+
+func TestRequestDisablesTheRollback(t *testing.T) {
+	for name, labels := range map[string]string{"of the label": `,"STADION_ROLLBACK":"true"`, "of the replaced canary": ``} {
+		t.Run(name, func(t *testing.T) {
+			r, _ := newReleaseRig(t, 2)
+			r.put(`{"id":"/web","cmd":"first","instances":2,"labels":{"STADION_CANARY":"1","STADION_ROLLBACK":"true"}}`)
+
+			next := testApp(t, `{"id":"/web","cmd":"second","instances":2,"labels":{"STADION_CANARY":"1"`+labels+`}}`)
+			r.change(core.Change{Put: []core.RunSpec{next}, Force: true, RollbackPolicy: &core.RollbackPolicy{}})
+			if got := r.m.state.Release("/web").Policy; got.IsEnabled() {
+				t.Errorf("policy = %+v, want none", got)
+			}
+		})
 	}
 }
 

@@ -148,11 +148,6 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 // describeFailedRequests returns the reason for a rollback. It names the way to release a version that fails requests on purpose,
 // such as a maintenance page.
 func describeFailedRequests(r core.ReleaseResponses, candidate, stable core.RunSpec) string {
-	remedy := "--rollback=false"
-	if _, hasLabel := candidate.SpecLabels()[deployments.LabelRollback]; hasLabel {
-		remedy = "the label " + deployments.LabelRollback + "=false"
-	}
-
-	return fmt.Sprintf("%s, and %s (if the errors are intended, deploy with %s)",
-		format.Responses(format.Version(candidate), r.Candidate), format.Responses(format.Version(stable), r.Stable), remedy)
+	return fmt.Sprintf("%s, and %s (if the errors are intended, deploy with --rollback=false)",
+		format.Responses(format.Version(candidate), r.Candidate), format.Responses(format.Version(stable), r.Stable))
 }

@@ -20,7 +20,7 @@ func newTrafficRig(t *testing.T, fields string, policy core.RollbackPolicy) *tra
 	r.catchUp("edge")
 	r.deployRunning(`{"id":"/web","cmd":"old",` + fields + `}`)
 	r.wait(time.Minute)
-	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","cmd":"new",`+fields+`}`)}, RollbackPolicy: policy})
+	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","cmd":"new",`+fields+`}`)}, RollbackPolicy: &policy})
 	r.launchAndRun("/web", "b")
 	return r
 }
@@ -103,7 +103,7 @@ func TestRepeatedReportIsNoEvidence(t *testing.T) {
 func TestEvidenceEndsWithItsRelease(t *testing.T) {
 	r := newTrafficRig(t, `"instances":2`, protectingPolicy)
 	r.serve(3, 20)
-	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","cmd":"fix","instances":2}`)}, RollbackPolicy: protectingPolicy,
+	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","cmd":"fix","instances":2}`)}, RollbackPolicy: &protectingPolicy,
 		Force: true})
 
 	r.last.SampledAt++ // The report is late instead of repeated.

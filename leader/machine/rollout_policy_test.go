@@ -16,7 +16,8 @@ func TestRollbackPolicyOfRequestAndLabel(t *testing.T) {
 			if isLabel {
 				ch.Put[0] = core.WithLabel(ch.Put[0], deployments.LabelRollback, policy)
 			} else {
-				ch.RollbackPolicy, _ = deployments.ParseRollbackPolicy(policy)
+				parsed, _ := deployments.ParseRollbackPolicy(policy)
+				ch.RollbackPolicy = &parsed
 			}
 			r.change(ch)
 			r.crash()

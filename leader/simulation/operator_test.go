@@ -153,7 +153,7 @@ func (c *client) releaseSpec(l *server, current core.RunSpec) {
 	policy, _ := deployments.ParseRollbackPolicy(spec.SpecLabels()[deployments.LabelRollback])
 	if policy != (core.RollbackPolicy{}) && ch.Force && spec.InstanceCount()%2 == 0 {
 		delete(spec.SpecLabels(), deployments.LabelRollback)
-		ch.RollbackPolicy = policy
+		ch.RollbackPolicy = &policy
 	}
 	c.change(l, ch, map[core.PathID]expectedSpec{spec.SpecID(): readSpec(spec, true)})
 }

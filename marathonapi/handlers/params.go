@@ -66,14 +66,18 @@ func (r *request) namedApp() (core.PathID, error) {
 	return id, nil
 }
 
-// rollbackPolicy returns the value of the rollback parameter, which is zero if the request has none.
-func (r *request) rollbackPolicy() (core.RollbackPolicy, error) {
+// rollbackPolicy returns the value of the rollback parameter, or nil if the request has none.
+func (r *request) rollbackPolicy() (*core.RollbackPolicy, error) {
 	value := r.QueryParam(paramRollback)
-	policy, err := deployments.ParseRollbackPolicy(value)
-	if value != "" && err != nil {
-		return policy, invalidQuery("The query parameter rollback %v, not %q.", err, value)
+	if value == "" {
+		return nil, nil
 	}
-	return policy, nil
+
+	policy, err := deployments.ParseRollbackPolicy(value)
+	if err != nil {
+		return nil, invalidQuery("The query parameter rollback %v, not %q.", err, value)
+	}
+	return &policy, nil
 }
 
 // checkQuery rejects a write request whose query parameters are probably mistyped, and reports whether the request is a

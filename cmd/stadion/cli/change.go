@@ -29,7 +29,7 @@ type changeOptions struct {
 
 	// Only releaseOptions has flags for these fields.
 	canaries int
-	rollback string // the policy as the server receives it; empty for no automatic rollback
+	rollback string // the policy as the server receives it
 }
 
 func (o *changeOptions) addFlags(f *pflag.FlagSet) {
@@ -69,8 +69,6 @@ func (o *releaseOptions) validate(f *pflag.FlagSet) error {
 
 	if policy.IsEnabled() {
 		o.steady = time.Duration(policy.HealthySeconds) * time.Second
-	} else {
-		o.rollback = ""
 	}
 	return o.waitOptions.validate(f)
 }

@@ -40,7 +40,7 @@ func (c brokenAgentCase) play(broken ...int) *run {
 	}
 	v := r.nextVersion("good")
 	ch := core.Change{Put: []core.RunSpec{r.definition(dbID, v, c.count)},
-		RollbackPolicy: core.RollbackPolicy{Failures: 1, HealthySeconds: 10}}
+		RollbackPolicy: &core.RollbackPolicy{Failures: 1, HealthySeconds: 10}}
 	r.startRelease(ch, &release{version: v, isProtected: true})
 	r.finishBatch()
 	r.runTicks(1)

@@ -115,7 +115,7 @@ func (r *run) deploy(p proposal) bool {
 		ch.Put = append(ch.Put, r.definition(webID, r.nextVersion("good"), r.web.count))
 	}
 	if r.isRequested && !p.isPlain {
-		ch.RollbackPolicy = rollbackPolicy
+		ch.RollbackPolicy = &rollbackPolicy
 	}
 	isProtected := r.isProtected() && !p.isPlain && r.db.count > 0
 	r.startRelease(ch, &release{version: v, isProtected: isProtected, needsPromotion: isProtected && r.hasCanary})
