@@ -18,6 +18,13 @@ type Engine struct {
 	Unsupported func(core.RunSpec) []string
 	// HasPreflight is set if the engine has admission control, and responds to the call Preflight.
 	HasPreflight bool
+	// HasAutoscaler is set if the server requests new agents of this engine for instances that do not fit.
+	HasAutoscaler bool
+}
+
+// HasAutoscaler reports whether the server requests new agents of the named engine for instances that do not fit.
+func (c *Config) HasAutoscaler(name core.Engine) bool {
+	return slices.ContainsFunc(c.Engines, func(e Engine) bool { return e.Name == name && e.HasAutoscaler })
 }
 
 // HasPreflight reports whether the named engine responds to the call Preflight. Any other engine rejects no instance in advance.

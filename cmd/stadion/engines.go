@@ -25,7 +25,12 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 		cfg.Engines = nil
 	}
 	for _, e := range engines {
-		cfg.Engines = append(cfg.Engines, offers.Engine{Name: e.Name, Unsupported: e.Unsupported, HasPreflight: e.HasPreflight})
+		cfg.Engines = append(cfg.Engines, offers.Engine{
+			Name:          e.Name,
+			Unsupported:   e.Unsupported,
+			HasPreflight:  e.HasPreflight,
+			HasAutoscaler: hasAutoscaler(f, e.Name),
+		})
 		if e.PolicyOf != nil {
 			cfg.PolicyOf = e.PolicyOf
 		}
@@ -68,6 +73,14 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 		}
 	}
 	return nil
+}
+
+// hasAutoscaler reports whether the flags make the server request new agents of an engine.
+func hasAutoscaler(f *flags.Values, engine core.Engine) bool {
+	if engine == core.Mesos {
+		return f.CapacityFile != ""
+	}
+	return f.Kubernetes.WaitingNamespace != ""
 }
 
 // isDefaultEngineSet reports whether --default_engine names an engine for the root group.

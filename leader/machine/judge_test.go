@@ -77,6 +77,25 @@ func TestReleaseFailsOnlyIfItCannotFit(t *testing.T) {
 	}
 }
 
+func TestChangeWaitsForAnAutoscalerUntilTheDeadline(t *testing.T) {
+	for _, policy := range []string{"true", "false"} {
+		r := newRig(t, func(c *Config) { c.Offers.Engines[0].HasAutoscaler = true })
+		r.deployRunning(`{"id":"/web","cmd":"old","cpus":1}`)
+		r.wait(time.Minute)
+
+		r.put(`{"id":"/web","cmd":"new","cpus":3,"labels":{"STADION_ROLLBACK":"` + policy + `"}}`)
+		r.offerCPUs("a", 0.5, 290)
+		if verdict := r.failureOf("/web") + r.obstacleOf("/web"); verdict != "" {
+			t.Errorf("policy %s: verdict before the deadline = %q, want none", policy, verdict)
+		}
+
+		r.offerCPUs("a", 0.5, 30)
+		if verdict := r.failureOf("/web") + r.obstacleOf("/web"); verdict != observed.ReasonNoProgress {
+			t.Errorf("policy %s: verdict after the deadline = %q, want %q", policy, verdict, observed.ReasonNoProgress)
+		}
+	}
+}
+
 func TestUnhealthyCandidateFailsAfterItsGracePeriod(t *testing.T) {
 	const check = `"healthChecks":[{"gracePeriodSeconds":20,"intervalSeconds":10,"maxConsecutiveFailures":0}]`
 	for _, policy := range []string{"true", "false"} {

@@ -152,6 +152,8 @@ func observedSince(cluster *state.View, engine core.Engine) (core.Timestamp, boo
 
 // FindMisfit returns a reason if the wanted number of instances of a spec's current definition would not fit, even after all
 // running deployments and job runs have freed their resources. If it is too early to tell, it returns the time to ask again.
+//
+// It never finds a reason if the engine has an autoscaler. The progress deadline then limits the wait for new agents.
 func FindMisfit(cluster *state.View, cfg *offers.Config, spec core.RunSpec, wanted int, now core.Timestamp) (string, core.Timestamp) {
 	id := spec.SpecID()
 	stats := cluster.Stats(id)
@@ -159,7 +161,12 @@ func FindMisfit(cluster *state.View, cfg *offers.Config, spec core.RunSpec, want
 		return "", 0
 	}
 
-	since, isObserved := observedSince(cluster, LaunchEngine(cluster, cfg, spec))
+	engine := LaunchEngine(cluster, cfg, spec)
+	if cfg.HasAutoscaler(engine) {
+		return "", 0
+	}
+
+	since, isObserved := observedSince(cluster, engine)
 	since = max(since, stats.LastUsed)
 	if delay, isDelayed := cluster.Delay(core.ConfigRefOf(spec)); isDelayed {
 		since = max(since, delay.Deadline())
