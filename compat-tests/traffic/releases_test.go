@@ -66,6 +66,14 @@ func (c *cluster) testAllFail(t *testing.T, name string) {
 	}
 }
 
+func (c *cluster) testAborts(t *testing.T, name string) {
+	output, code := c.startSite(t, name, 0).deploy(t, "new", behavior{errorPercent: 100, aborts: true})
+	if code != 1 {
+		t.Errorf("deploy exits with %d, want 1", code)
+	}
+	wantMatch(t, "the output of deploy", output, `v2 failed [1-9]\d* of \d+ requests, and v1 failed 0 of`)
+}
+
 // Without a comparison, the release succeeds with a warning, and the app then needs attention.
 func (c *cluster) testStopsFirst(t *testing.T, name string) {
 	s := c.startSite(t, name, 0)
@@ -125,6 +133,7 @@ func TestReleasesOnMesos(t *testing.T) {
 	c := startCluster(t)
 	tests := map[string]func(*testing.T, string){
 		"all-fail":           c.testAllFail,
+		"aborts":             c.testAborts,
 		"stops-first":        c.testStopsFirst,
 		"unprotected-canary": c.testUnprotectedCanary,
 		"cold-start":         c.testGoodRelease(behavior{coldSeconds: 1}, false),

@@ -58,6 +58,7 @@ type behavior struct {
 	errorPercent int
 	coldSeconds  float64
 	stopsFirst   bool
+	aborts       bool // closes the connection instead of responding with an error
 }
 
 // site is an app with a client that sends requests to it through the gateway.
@@ -93,7 +94,7 @@ func (s *site) define(release string, b behavior) object {
 	app := object{
 		"id": "/" + s.name, "cmd": `exec python3 -S -c "$PROGRAM"`, "instances": 2, "cpus": 0.01, "mem": 32,
 		"env": object{"PROGRAM": program, "BIND": s.bind, "RELEASE": release, "ERROR_PERCENT": fmt.Sprint(b.errorPercent),
-			"COLD_SECONDS": fmt.Sprint(b.coldSeconds)},
+			"COLD_SECONDS": fmt.Sprint(b.coldSeconds), "ABORTS": fmt.Sprint(b.aborts)},
 		"portDefinitions": []object{{"port": 0}},
 		"healthChecks":    []object{{"protocol": "HTTP", "path": "/health", "intervalSeconds": 1, "delaySeconds": 0}},
 	}

@@ -151,6 +151,7 @@ func (x *exchange) failForward(out *http.Request, err error) {
 		x.fail(http.StatusRequestTimeout, cause.Error())
 	case errors.Is(cause, errServerTimeout):
 		x.fail(http.StatusGatewayTimeout, cause.Error())
+		x.countMissingResponse(err)
 	case errors.Is(bodyErr, errBodyTooLarge):
 		x.fail(http.StatusRequestEntityTooLarge, bodyErr.Error())
 	case bodyErr != nil:
@@ -166,6 +167,7 @@ func (x *exchange) failForward(out *http.Request, err error) {
 		// The error contains internal addresses, so write it to the access log but do not send it to the client.
 		x.fail(http.StatusBadGateway, "the connection to the app failed")
 		x.reason = err.Error()
+		x.countMissingResponse(err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -31,7 +32,7 @@ func (m *member) inheritWarmUp(previous *member) {
 	}
 }
 
-// countResponse counts a response that the app itself has sent to a request that arrived at the given time.
+// countResponse counts the response to a request that arrived at the given time.
 func (m *member) countResponse(arrivedAt time.Time, status int) {
 	counters := &m.warm
 	if arrivedAt.Before(m.warmAt) {
@@ -43,6 +44,16 @@ func (m *member) countResponse(arrivedAt time.Time, status int) {
 	} else {
 		counters.succeeded.Add(1)
 	}
+}
+
+// countMissingResponse counts a request as failed if the app has accepted the connection, and has then closed it or stayed silent.
+// An error that shows that the instance was not reached says nothing about its version.
+func (x *exchange) countMissingResponse(err error) {
+	_, isUnsent := errors.AsType[*dialError](err)
+	if x.member == nil || isUnsent || isHostDown(err) {
+		return
+	}
+	x.member.countResponse(x.start, http.StatusBadGateway)
 }
 
 // TakeResponses returns the responses that the instances of the given apps have sent since the last call, in at most limit

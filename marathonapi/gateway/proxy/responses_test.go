@@ -18,26 +18,38 @@ func instanceTarget(t *testing.T, name string, handler http.HandlerFunc) routing
 }
 
 // T-52.
-func TestOnlyResponsesOfTheAppAreCounted(t *testing.T) {
+func TestRequestsThatReachTheAppAreCounted(t *testing.T) {
 	target := instanceTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/abort":
 			panic(http.ErrAbortHandler)
+		case "/hang":
+			<-r.Context().Done()
 		case "/error":
 			w.WriteHeader(http.StatusServiceUnavailable)
 		case "/missing":
 			w.WriteHeader(http.StatusNotFound)
 		}
 	})
-	f := start(t, tableOf(backendOf("web", target)))
+	f := start(t, tableOf(backendOf("web", target)), func(c *Config, _ *limits) { c.ResponseTimeout = time.Second })
 
-	for path, status := range map[string]int{"/": 200, "/missing": 404, "/error": 503, "/abort": 502} {
+	for path, status := range map[string]int{"/": 200, "/missing": 404, "/error": 503, "/abort": 502, "/hang": 504} {
 		expect(t, "status of "+path, f.get("web", path).StatusCode, status)
 	}
 
 	taken := f.TakeResponses(webOnly, 1)["/web"][0]
-	expect(t, "responses", taken.Cold.Plus(taken.Warm), core.Responses{Succeeded: 2, Failed: 1})
+	expect(t, "responses", taken.Cold.Plus(taken.Warm), core.Responses{Succeeded: 2, Failed: 3})
 	expect(t, "apps in the next call", len(f.TakeResponses(webOnly, 1)), 0)
+}
+
+// T-52.
+func TestFailedConnectionIsNotCounted(t *testing.T) {
+	target := targetAt("a", unusedAddress().String())
+	target.Instance = "a"
+	f := start(t, tableOf(backendOf("web", target)))
+
+	expect(t, "the request has failed", f.get("web", "/").StatusCode >= http.StatusInternalServerError, true)
+	expect(t, "apps with responses", len(f.TakeResponses(webOnly, 1)), 0)
 }
 
 func TestTakenResponsesAreLimited(t *testing.T) {

@@ -171,9 +171,13 @@ func (t *target) dial(ctx context.Context, client *clientConn) (net.Conn, error)
 
 // backOffIfHostDown puts the target into backoff if err shows that its machine has stopped acknowledging packets.
 func (t *target) backOffIfHostDown(err error) {
-	if errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) {
+	if isHostDown(err) {
 		t.markFailed(err)
 	}
+}
+
+func isHostDown(err error) bool {
+	return errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH)
 }
 
 func (t *target) markFailed(err error) {
