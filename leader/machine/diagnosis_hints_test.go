@@ -51,6 +51,14 @@ func TestDiagnosisPrefersFailureOfCurrentVersion(t *testing.T) {
 	}
 }
 
+func TestNoRollbackIsAdvisedForTheFailureOfAnOldInstance(t *testing.T) {
+	r, old := newReleaseRig(t, 1)
+	r.put(`{"id":"/web","cmd":"new","labels":{"STADION_ROLLBACK":"true"}}`)
+	r.launchAndRun("/web", "b")
+	r.status(old[0], "TASK_FAILED", message("Command exited with status 1"))
+	r.wantDiagnosis("The task of the old version v1 exited", "!Roll back to")
+}
+
 func TestDiagnosisOfRefusedConnection(t *testing.T) {
 	const tcpCause = "ConnectException: Connection refused (Connection refused)"
 	for _, c := range []struct{ name, check, cause, address, hint string }{

@@ -36,6 +36,23 @@ func TestNotesNameHoldsAndKills(t *testing.T) {
 	}
 }
 
+func TestRollbackIsNotedUntilTheNextRelease(t *testing.T) {
+	const note = "Stadion rolled back a deployment"
+	r, _ := newReleaseRig(t, 1)
+	r.put(`{"id":"/web","cmd":"slow","labels":{"STADION_ROLLBACK":"timeout=30s"}}`)
+	r.wait(time.Minute)
+	r.converge("a", "/web")
+	r.scale("/web", 2, core.Author{})
+	r.converge("a", "/web")
+	r.wantNote("/web", note)
+
+	r.put(`{"id":"/web","cmd":"fix"}`)
+	r.converge("a", "/web")
+	if notes := r.explain("/web").Notes; strings.Contains(strings.Join(notes, " "), note) {
+		t.Errorf("notes after a successful release = %q, want none about the rollback", notes)
+	}
+}
+
 func TestOrphanIsReportedAndWipedOnlyByName(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)

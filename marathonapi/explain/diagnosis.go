@@ -338,6 +338,15 @@ func (s *situation) rollbackAdvice() []core.Advice {
 	return advice
 }
 
+// rollbackAdviceFor is like rollbackAdvice for the problem of one instance. The problem of an outdated instance is no reason to
+// abandon the current version.
+func (s *situation) rollbackAdviceFor(i *core.Instance) []core.Advice {
+	if s.isOutdated(i) {
+		return nil
+	}
+	return s.rollbackAdvice()
+}
+
 // versionArgument returns the argument that selects a stored version in a rollback. This is normally the version's
 // number, such as "v3". If a user has named another version "v3", the number is ambiguous, so the result is the
 // version's timestamp.

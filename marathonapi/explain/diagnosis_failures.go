@@ -132,7 +132,7 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 	spec, _ := s.view.SpecOf(i)
 	spec = cmp.Or(spec, s.spec)
 
-	a := core.Diagnosis{Advice: append(s.rollbackAdvice(), s.newAdvice("Edit", core.AdviceEdit, ""))}
+	a := core.Diagnosis{Advice: append(s.rollbackAdviceFor(i), s.newAdvice("Edit", core.AdviceEdit, ""))}
 	if len(failure.Tasks) > 0 {
 		a.Task = failure.Tasks[0]
 	}
@@ -140,10 +140,10 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 
 	if isPullFailure(spec, failure) {
 		a.Task = ""
-		a.Advice = append([]core.Advice{s.newAdvice("Edit image", core.AdviceEdit, "image")}, s.rollbackAdvice()...)
+		a.Advice = append([]core.Advice{s.newAdvice("Edit image", core.AdviceEdit, "image")}, s.rollbackAdviceFor(i)...)
 	}
 	if app, ok := spec.(*core.App); ok && isOutOfMemory(failure) {
-		a.Advice = append([]core.Advice{s.resizeAdvice("mem", 2*float64(app.Mem))}, s.rollbackAdvice()...)
+		a.Advice = append([]core.Advice{s.resizeAdvice("mem", 2*float64(app.Mem))}, s.rollbackAdviceFor(i)...)
 	}
 
 	if failure.Failures > 1 {
@@ -251,7 +251,7 @@ func (s *situation) diagnoseCheck(i *core.Instance, text string, since core.Time
 	// Suggest a rollback only if a new configuration may be at fault. If the last change was scaling or a rollback, the
 	// instance is probably still starting.
 	if s.isStoppedRelease(i) || s.isDeployingNewConfig() {
-		a.Advice = append(s.rollbackAdvice(), a.Advice...)
+		a.Advice = append(s.rollbackAdviceFor(i), a.Advice...)
 	}
 	return a
 }

@@ -54,6 +54,7 @@ func (s *situation) addNotes() {
 	s.noteFailingAgents()
 	s.noteRejections()
 	s.noteRecentKills()
+	s.noteRecentRollback()
 	s.noteOrphans()
 }
 
@@ -128,7 +129,7 @@ func (s *situation) describeStop(i *core.Instance) string {
 	return fmt.Sprintf("Stadion is killing instance %s because %s", format.ShortID(i.ID), cause)
 }
 
-// noteRecentKills reports the latest kill for each cause, and the latest automatic rollback.
+// noteRecentKills reports the latest kill for each cause.
 func (s *situation) noteRecentKills() {
 	var reported []string
 	for _, e := range s.view.EndedInstances(s.Spec) {
@@ -144,17 +145,28 @@ func (s *situation) noteRecentKills() {
 				format.Ago(e.EndedAt, s.now), cause))
 		}
 	}
+}
 
+// noteRecentRollback reports the latest automatic rollback, unless the current configuration has been released since.
+func (s *situation) noteRecentRollback() {
 	for d := range s.view.EndedDeploymentsOf(s.Spec) {
-		if d.Result != core.ResultRolledBack || d.EndedBy.Client != core.ClientServer || s.now.Sub(d.EndedAt) > killNoteWindow {
+		change, _ := d.ChangeOf(s.Spec)
+		isRelease := !d.IsRollback && change.To == s.spec.SpecVersionInfo().LastConfigChangeAt
+		if isRelease && d.Result == core.ResultDone {
+			return
+		}
+
+		isAutomaticRollback := d.Result == core.ResultRolledBack && d.EndedBy.Client == core.ClientServer
+		if !isAutomaticRollback || s.now.Sub(d.EndedAt) > killNoteWindow {
 			continue
 		}
+
 		rollback := "Stadion rolled back a deployment " + format.Ago(d.EndedAt, s.now)
 		if !slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool { return !s.canView(c.ID) }) {
 			rollback += ": " + d.Reason // The reason may name any spec of the deployment.
 		}
 		s.addNote(rollback)
-		break
+		return
 	}
 }
 

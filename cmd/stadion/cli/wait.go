@@ -327,6 +327,8 @@ func progressOf(d *types.DeploymentStatus) *progress {
 	isWaitingForChecks := d.Diagnosis.Reason == "health" || d.Diagnosis.Reason == "readiness"
 	if d.Diagnosis.HasProblem || isWaitingForChecks {
 		p.reason = d.Diagnosis.Sentence
+	} else if d.Diagnosis.Reason == "kill" {
+		p.reason = "Waiting for old instances to finish their requests and stop."
 	}
 	if d.Diagnosis.HasProblem {
 		p.fix = suggestionOf(cmp.Or(d.Diagnosis.FindAdvice(core.AdvicePromote), d.Diagnosis.FindAdvice(core.AdviceRollback)))
