@@ -60,7 +60,8 @@ func Revert(d *core.Deployment, current Cluster) (core.Change, error) {
 	return ch, nil
 }
 
-// undoOf returns the version and count to which a cancellation returns a spec. It does not undo later scaling.
+// undoOf returns the version and the instance count that a spec gets if its deployment is canceled. A spec that has been scaled
+// since the deployment began keeps its current count.
 func undoOf(c core.SpecChange, current Cluster) core.Baseline {
 	undo := core.Baseline{Fallback: c.From}
 	if c.Undo != nil {
@@ -69,14 +70,16 @@ func undoOf(c core.SpecChange, current Cluster) core.Baseline {
 		undo.Count = from.InstanceCount()
 	}
 
-	if spec, exists := current.Spec(c.ID); exists && c.To != 0 && spec.SpecVersionInfo().LastScalingAt > c.To {
+	spec, exists := current.Spec(c.ID)
+	isScaledSince := exists && c.To != 0 && spec.SpecVersionInfo().LastScalingAt > c.To
+	if isScaledSince {
 		undo.Count = spec.InstanceCount()
 	}
 	return undo
 }
 
-// revertGroups undoes the changes to groups. It handles the innermost groups first, so that it can tell whether a
-// parent will be empty.
+// revertGroups undoes the changes to groups. It handles the innermost groups first, because their removal may leave a
+// parent empty.
 func revertGroups(changes []core.GroupChange, current core.Tree, removedIDs map[core.PathID]bool, ch *core.Change) {
 	innermostFirst := slices.Clone(changes)
 	slices.SortStableFunc(innermostFirst, func(a, b core.GroupChange) int {
@@ -99,7 +102,8 @@ func revertGroups(changes []core.GroupChange, current core.Tree, removedIDs map[
 
 		isCreated := c.From == nil && c.ID != core.Root
 		switch {
-		case c.To == nil: // the deployment removed the group
+		case c.To == nil:
+			// The deployment removed the group. If a later change has created it again, the settings of both are merged.
 			restored := core.Group{ID: c.ID, EnforceRole: c.From.EnforceRole, Dependencies: union(nil, c.From.Dependencies)}
 			if exists {
 				restored.EnforceRole = g.EnforceRole
@@ -110,9 +114,11 @@ func revertGroups(changes []core.GroupChange, current core.Tree, removedIDs map[
 			removedIDs[c.ID] = true
 			ch.RemoveGroups = append(ch.RemoveGroups, c.ID)
 		case c.From == nil:
+			// The deployment created the group, but later changes use it, so only its original dependencies are removed.
 			g.Dependencies = difference(g.Dependencies, c.To.Dependencies)
 			ch.PutGroups = append(ch.PutGroups, g)
 		default:
+			// The deployment changed the group. Later changes of its settings are kept.
 			added := difference(c.To.Dependencies, c.From.Dependencies)
 			removed := difference(c.From.Dependencies, c.To.Dependencies)
 			g.Dependencies = union(difference(g.Dependencies, added), removed)
@@ -151,6 +157,7 @@ func union(list, added []core.PathID) []core.PathID {
 	return out
 }
 
+// difference returns the given list without the removed IDs.
 func difference(list, removed []core.PathID) []core.PathID {
 	return slices.DeleteFunc(append([]core.PathID{}, list...), func(id core.PathID) bool {
 		return slices.Contains(removed, id)

@@ -7,12 +7,18 @@ import "stadion/core"
 // roomTimeoutMs is the time after which a new instance that has not been launched is assumed to lack room.
 const roomTimeoutMs = 15000
 
+// isUpgrade reports whether the rollout replaces instances for a new version, and not for a drain or a move to another engine.
+func (v *SpecView) isUpgrade() bool { return v.IsDraining == nil && v.Move == nil }
+
 // blockingInstances returns the old instances that have never been available and may occupy the room that a new instance
 // lacks. An upgrade does not stop them earlier, because a task with a misconfigured health check may still serve.
 func blockingInstances(v *SpecView) (blocking []core.InstanceID) {
-	isUpgrade := v.IsDraining == nil && v.Move == nil
+	if !v.isUpgrade() {
+		return nil
+	}
+
 	waiting := firstWithoutRoom(v)
-	if waiting == nil || !isUpgrade || !v.canLaunchTarget() {
+	if waiting == nil || !v.canLaunchTarget() {
 		return nil
 	}
 
@@ -59,8 +65,12 @@ func nextRoomTimeout(v *SpecView) (next core.Timestamp) {
 // protects no more instances than the spec had before.
 func (r *rolloutCounts) killFloor(v *SpecView) int {
 	hasGrown := 0 < v.PriorCount && v.PriorCount < r.minHealthy
-	isUpgrade := v.IsDraining == nil && v.Move == nil
-	if hasGrown && isUpgrade && r.available > 0 && firstWithoutRoom(v) != nil {
+	if !hasGrown || !v.isUpgrade() {
+		return r.minHealthy
+	}
+
+	isNewVersionWorking := r.available > 0
+	if isNewVersionWorking && firstWithoutRoom(v) != nil {
 		return v.PriorCount
 	}
 	return r.minHealthy

@@ -64,7 +64,7 @@ func newBindingTracker(s *shared, machine machineForBindings) *bindingTracker {
 type targetApp struct {
 	boundApps ordered.Set[core.PathID]
 	available map[core.TaskID]targetChoice
-	ranking   *btree.BTreeG[targetChoice] // the values of available, best choice first
+	ranking   *btree.BTreeG[targetChoice] // holds the same tasks as available, with the best choice first
 }
 
 // targetChoice is an available task together with the values that determine its rank.
@@ -74,6 +74,7 @@ type targetChoice struct {
 	followers  int
 }
 
+// isBetterChoice reports whether a ranks before b. Up-to-date tasks come first, and among them those with the fewest followers.
 func isBetterChoice(a, b targetChoice) bool {
 	if a.isOutdated != b.isOutdated {
 		return b.isOutdated
@@ -256,7 +257,7 @@ func (b *bindingTracker) settle(id core.PathID) {
 	if b.rankTargetTasks(id, t) {
 		for _, app := range t.boundApps.Keys() {
 			b.machine.resetBackoff(app)
-			b.machine.markDirty(app) // Its upgrade may have waited for the target.
+			b.machine.markDirty(app) // An upgrade of the bound app may have been waiting for an available target task.
 		}
 	} else if hadTask && len(t.available) == 0 {
 		b.holdBoundApps(t)
@@ -281,14 +282,17 @@ func (b *bindingTracker) killBoundInstances(app core.PathID) {
 
 		id, _ := toKill.Min()
 		i, _ := b.state.Instance(id)
-		if !b.hasLostTarget(i) { // the task has returned, or safe mode has restored it
+		if !b.hasLostTarget(i) {
+			// The target task has become reachable again, or safe mode has restored it.
 			removeFromSet(b.toKill, app, id)
 			continue
 		}
 
 		killed := i.Clone()
 		killed.KillReason = core.KilledWithTarget
-		b.machine.putInstance(killed) // removes the instance from toKill
+
+		// Storing the instance removes it from toKill, so the loop advances.
+		b.machine.putInstance(killed)
 		b.machine.killQueueOf(killed).add(killed)
 	}
 }

@@ -295,7 +295,7 @@ func (m *Machine) resumeInstance(i *core.Instance) {
 	}
 }
 
-// handleRequest dispatches a command.
+// handleRequest dispatches a command. A handler that receives the request's ID sends the reply itself.
 func (m *Machine) handleRequest(r Request) {
 	switch c := r.Command.(type) {
 	case Scoped:
@@ -303,47 +303,43 @@ func (m *Machine) handleRequest(r Request) {
 		m.handleRequest(Request{ID: r.ID, Command: c.Command})
 		m.scope = core.WholeTree
 		m.budget.watchUsage(c.Scope)
+
+	// Definitions and releases
 	case UpdateTree:
 		m.updateTree(r.ID, c)
 	case ReportFailedChange:
 		m.publishFailedChange(c.Group, c.Reason)
 		m.reply(r.ID, nil, nil)
-	case PublishEvent:
-		m.publish(c.Type, c.Spec, c.Body)
-		m.reply(r.ID, nil, nil)
-	case KillInstances:
-		m.killInstances(r.ID, c)
 	case CancelDeployment:
 		result, err := m.cancelDeployment(c)
 		m.reply(r.ID, result, err)
-	case ResetDelay:
-		m.resetDelay(r.ID, c)
 	case Promote:
 		m.reply(r.ID, nil, m.promote(c))
 	case SetCanaryWeight:
 		m.reply(r.ID, nil, m.setCanaryWeight(c))
+	case Restore:
+		result, err := m.restore(c)
+		m.reply(r.ID, result, err)
+
+	// Instances and volumes
+	case KillInstances:
+		m.killInstances(r.ID, c)
+	case KillUnknownTask:
+		m.reply(r.ID, nil, m.killUnknownTask(c.ID))
+	case ResetDelay:
+		m.resetDelay(r.ID, c)
 	case DeleteVolume:
 		m.volumes.deleteVolume(r.ID, c)
 	case SwitchVolumes:
 		m.reply(r.ID, nil, m.volumes.switchVolumes(c))
-	case Restore:
-		result, err := m.restore(c)
-		m.reply(r.ID, result, err)
-	case KillUnknownTask:
-		m.reply(r.ID, nil, m.killUnknownTask(c.ID))
-	case BeginDrain:
-		m.reply(r.ID, nil, m.beginDrain(c.Drain))
-	case EndDrain:
-		m.reply(r.ID, nil, m.endDrain(c))
-	case UpdateAlerts:
-		m.updateAlerts(c)
-		m.reply(r.ID, nil, nil)
-	case LeaveSafeMode:
-		m.leaveSafeMode(r.ID, c)
-	case SetEventCallback:
-		m.reply(r.ID, nil, m.setEventCallback(c))
-	case SetCompatVersion:
-		m.setCompatVersion(r.ID, c)
+
+	// Jobs
+	case JobCommand:
+		m.applyJobCommand(r, c)
+	case SetJobEngines:
+		m.reply(r.ID, nil, m.handleSetJobEngines(c))
+
+	// Gateways
 	case ReportGateway:
 		m.reply(r.ID, nil, m.heldKills.reportGateway(c))
 	case ReportResponses:
@@ -352,6 +348,18 @@ func (m *Machine) handleRequest(r Request) {
 	case RemoveGateway:
 		m.heldKills.removeGateway(c.ID)
 		m.reply(r.ID, nil, nil)
+
+	// Events and alerts
+	case PublishEvent:
+		m.publish(c.Type, c.Spec, c.Body)
+		m.reply(r.ID, nil, nil)
+	case SetEventCallback:
+		m.reply(r.ID, nil, m.setEventCallback(c))
+	case UpdateAlerts:
+		m.updateAlerts(c)
+		m.reply(r.ID, nil, nil)
+
+	// Tokens and secrets
 	case ChangeTokens:
 		m.reply(r.ID, nil, m.changeTokens(c))
 	case PutSecret:
@@ -360,10 +368,17 @@ func (m *Machine) handleRequest(r Request) {
 	case DeleteSecret:
 		m.deleteSecret(c.Path)
 		m.reply(r.ID, nil, nil)
-	case SetJobEngines:
-		m.reply(r.ID, nil, m.handleSetJobEngines(c))
-	case JobCommand:
-		m.applyJobCommand(r, c)
+
+	// Operation of the cluster
+	case BeginDrain:
+		m.reply(r.ID, nil, m.beginDrain(c.Drain))
+	case EndDrain:
+		m.reply(r.ID, nil, m.endDrain(c))
+	case LeaveSafeMode:
+		m.leaveSafeMode(r.ID, c)
+	case SetCompatVersion:
+		m.setCompatVersion(r.ID, c)
+
 	default:
 		panic(fmt.Sprintf("unexpected command type %T", r.Command))
 	}

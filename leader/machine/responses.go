@@ -45,9 +45,15 @@ func (m *Machine) reportResponses(c ReportResponses) {
 	for _, reported := range c.Specs {
 		id := reported.ID
 		release := m.state.Release(id)
+		hasStarted := release != nil && release.State != core.ReleaseWaiting
+		if !hasStarted {
+			continue
+		}
+
 		candidate, exists := m.state.Spec(id)
 		stable := observed.Fallback(&m.state.View, id)
-		if release == nil || release.Is(core.ReleaseWaiting) || !exists || stable == nil {
+		hasBothVersions := exists && stable != nil
+		if !hasBothVersions {
 			continue
 		}
 

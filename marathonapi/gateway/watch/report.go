@@ -122,7 +122,7 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 			w.config.Member.OnReachedElsewhere(ctx)
 		}
 		return r.intervalAfter(report)
-	case hasKind(err, core.TooLarge) && (report.URLs != nil || report.Traffic != nil || len(report.Responses) > 0):
+	case hasKind(err, core.TooLarge) && hasDetails(report):
 		// Kills wait for the reports, so the details must not keep them from arriving.
 		w.config.Log.Warn("the URLs and rates of the apps exceed the server's request size limit; reporting without them")
 		r.omitUntil = time.Now().Add(w.intervals.stadion)
@@ -141,6 +141,11 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 		return w.intervals.report
 	}
 	return jitter(w.intervals.report / 2)
+}
+
+// hasDetails reports whether a report has parts whose size grows with the number of apps.
+func hasDetails(report types.GatewayReport) bool {
+	return report.URLs != nil || report.Traffic != nil || len(report.Responses) > 0
 }
 
 // intervalAfter returns the time from a report that has succeeded to the next one.
@@ -210,7 +215,8 @@ func (r *reporter) setRejection(reason string) {
 // isRejection reports whether a server has declined a report for a reason that says nothing about the server's health or
 // the validity of the credentials.
 func isRejection(err error) bool {
-	return isAbsent(err) || hasKind(err, core.BadRequest) || hasKind(err, core.Invalid) || hasKind(err, core.TooLarge)
+	isUnacceptable := hasKind(err, core.BadRequest) || hasKind(err, core.Invalid) || hasKind(err, core.TooLarge)
+	return isUnacceptable || isAbsent(err)
 }
 
 // onReceipt handles the response of a working server to a report that was sent at sentAt. It abandons the requests that
