@@ -63,6 +63,27 @@ func TestBoundAppWithoutInstancesKeepsItsCapacity(t *testing.T) {
 	}
 }
 
+// Seed 14: a drain has given the place of an inactive instance to another one when the agent of the former is declared gone.
+func TestReplacedInstanceIsNotRelaunchedAboveTheCapacity(t *testing.T) {
+	r := newRig(t)
+	lost := r.deployRunning(`{"id":"/web","instances":2,"upgradeStrategy":{"minimumHealthCapacity":1,"maximumOverCapacity":0.5},
+		"unreachableStrategy":{"inactiveAfterSeconds":10,"expungeAfterSeconds":3600}}`)[0]
+	r.wait(time.Minute)
+	r.status(lost, "TASK_UNREACHABLE")
+	r.wait(2 * time.Minute)
+	r.launchAndRun("/web", "a")
+	r.drain("a")
+	r.wait(5 * time.Second)
+	if ids := r.ids("/web"); len(ids) != 4 {
+		t.Fatalf("instances during the drain = %v, want the lost one, two that run and one that waits", ids)
+	}
+
+	r.status(lost, "TASK_GONE_BY_OPERATOR")
+	if !r.isExpunged(lost) {
+		t.Errorf("the lost instance is %+v, want it to be expunged", r.get(lost))
+	}
+}
+
 // Seed 4863 shows a limit of the checker: it cannot verify the configuration of an instance whose version is no longer stored. The
 // scheduler must keep such an instance, and must replace it in the next release.
 func TestInstanceWithoutStoredVersionIsUpgraded(t *testing.T) {

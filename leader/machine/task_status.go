@@ -424,6 +424,8 @@ func (m *Machine) handleNewCondition(old, i *core.Instance, spec core.RunSpec) {
 	switch {
 	case hasEnded && i.Goal == core.GoalDecommissioned && i.Reservation == nil:
 		m.expunge(i)
+	case hasEnded && m.hasLostItsPlace(old):
+		m.expunge(i)
 	case hasEnded && i.Reservation != nil && isGoneByOperator(i):
 		m.abandonReservation(i)
 	case hasBecomeTerminal(old, i) && !hasEnded:

@@ -171,13 +171,33 @@ func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 	if isUpgrading {
 		_, capacity = deployments.UpgradeLimits(target)
 	}
-	for other := range m.state.InstancesOf(i.Spec) {
-		if other.Goal == core.GoalRunning && other.Condition != core.UnreachableInactive {
-			capacity--
-		}
+	return m.countOthers(i) < capacity
+}
+
+// hasLostItsPlace reports whether an instance has been replaced as inactive, so that its relaunch would exceed the maximum capacity.
+func (m *Machine) hasLostItsPlace(i *core.Instance) bool {
+	if i.Condition != core.UnreachableInactive || i.Reservation != nil {
+		return false
 	}
 
-	return capacity > 0
+	target, exists := m.state.Spec(i.Spec)
+	if !exists || core.IsDaemon(target) {
+		return false
+	}
+
+	_, capacity := deployments.UpgradeLimits(target)
+	return m.countOthers(i) >= capacity
+}
+
+// countOthers returns the number of the other instances of a spec that count toward its capacity.
+func (m *Machine) countOthers(i *core.Instance) (n int) {
+	for other := range m.state.InstancesOf(i.Spec) {
+		isCounted := other.Goal == core.GoalRunning && other.Condition != core.UnreachableInactive
+		if isCounted && other.ID != i.ID {
+			n++
+		}
+	}
+	return n
 }
 
 func (m *Machine) onUnreachableTimer(id core.InstanceID) {
