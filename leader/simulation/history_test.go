@@ -459,6 +459,9 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 	} else if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) && !now.IsUnpromoted(s) { // K-39
 		least = s.InstanceCount()
 	}
+	if isStoppedForResponses(l, id, victims) {
+		least = min(least, 1)
+	}
 	if good < least {
 		j.w.fail("R7: an upgrade of %s leaves %d healthy instances, at least %d must stay", id, good, least)
 	}

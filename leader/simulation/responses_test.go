@@ -3,6 +3,8 @@ package simulation
 import (
 	"hash/crc32"
 	"math/rand/v2"
+	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/leader/machine"
@@ -69,4 +71,23 @@ func (j *checker) checkResponseRollback(l *server, ended *core.EndedDeployment) 
 		}
 	}
 	j.w.fail("I15 responses: deployment %s is rolled back, but no protected candidate fails its requests: %s", ended.ID, ended.Reason)
+}
+
+// isAboutResponses reports whether the reason for a rollback names failed requests.
+func isAboutResponses(reason string) bool { return strings.Contains(reason, " requests") }
+
+// isStoppedForResponses reports whether this batch has failed the release of a spec for its responses, and stops only instances
+// that fail every request. They pass their checks, but provide no capacity.
+func isStoppedForResponses(l *server, id core.PathID, victims []*core.Instance) bool {
+	now := l.m.State()
+	failed, hasFailed := now.FailedDeploymentOf(id)
+	hasJustFailed := hasFailed && l.history.prev.Release(id) != nil
+	if !hasJustFailed || !isAboutResponses(failed.Failure) {
+		return false
+	}
+
+	return !slices.ContainsFunc(victims, func(i *core.Instance) bool {
+		own, _ := now.SpecOf(i)
+		return !failsRequests(own)
+	})
 }

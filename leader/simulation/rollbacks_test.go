@@ -57,7 +57,7 @@ func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment)
 	if !isKnown || d.IsMove() {
 		return
 	}
-	if strings.Contains(ended.Reason, " requests") {
+	if isAboutResponses(ended.Reason) {
 		j.checkResponseRollback(l, ended)
 		return
 	}

@@ -73,7 +73,7 @@ func TestSwarm(t *testing.T) {
 		return
 	}
 	sum.wantSeen(t, seenDestroyed, seenRestore, seenLostStore, seenDeadline, seenFailureRollback, seenCanary,
-		seenWaitingGate,
+		seenResponseRollback, seenWaitingGate,
 		seenDaemonTask, seenLostAgent, seenDaemonLabel, seenAutomaticWork, seenRejectedWork,
 		seenRejectedPreflight, seenAdmittedStop,
 		seenBoundLaunch, seenBoundKill, "instances moved", "states skipped", "deletions reported", "connections lost",
