@@ -1,6 +1,7 @@
 package minimesos
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -27,8 +28,8 @@ type Cluster struct {
 	kinds          *resourceKinds
 	nodes          []*node
 	registry       registry
-	master         *master                    // nil while there is no leader
-	previousAgents map[string]registeredAgent // agents of the previous cluster in WorkDir, by hostname
+	master         *master                  // nil while there is no leader
+	previousAgents map[string]previousAgent // agents of the previous cluster in WorkDir, by hostname
 	faults         faults
 	callLog        callLog
 	simulatedUsage map[string]TaskUsage // keyed by task ID prefix; see SetUsage
@@ -117,37 +118,54 @@ func (c *Cluster) startMaster() error {
 	return nil
 }
 
-// addNodes creates the configured agents and their directories.
+// addNodes creates the agents and their directories.
 func (c *Cluster) addNodes() error {
 	for i, a := range c.cfg.Agents {
-		if a.Hostname == "" {
-			a.Hostname = fmt.Sprintf("agent%d", i+1)
+		a.Hostname = cmp.Or(a.Hostname, fmt.Sprintf("agent%d", i+1))
+		name := a.Hostname
+		if c.nodeByHost(name) != nil {
+			name = fmt.Sprintf("%s-%d", a.Hostname, i+1)
 		}
-		if a.IP == "" {
-			a.IP = "127.0.0.1"
-		}
-
-		n := newNode(c, a, i)
-		if err := n.restore(); err != nil {
-			return fmt.Errorf("minimesos: %w", err)
-		}
-		if c.cfg.Simulated != nil {
-			n.runner = newSimRunner(n, *c.cfg.Simulated, uint64(i))
-		} else if err := n.startProcessRunner(); err != nil {
+		if err := c.addNode(name, a); err != nil {
 			return err
 		}
+	}
 
-		c.nodes = append(c.nodes, n)
-		if r, ok := n.runner.(*processRunner); ok {
-			if err := r.recover(); err != nil {
-				return fmt.Errorf("minimesos: agent %s: %w", a.Hostname, err)
+	if c.cfg.KeepsVolumes {
+		for _, name := range c.missingAgentsWithVolumes() {
+			if err := c.addNode(name, c.previousAgents[name].cfg); err != nil {
+				return err
 			}
-			n.killInheritedTasks()
 		}
 	}
 
 	if c.cfg.Simulated != nil {
 		return c.listenForSimulatedAgents()
+	}
+	return nil
+}
+
+// addNode creates an agent and recovers the state of the previous agent with the same name.
+func (c *Cluster) addNode(name string, cfg AgentConfig) error {
+	cfg.IP = cmp.Or(cfg.IP, "127.0.0.1")
+	n := newNode(c, name, cfg)
+	if c.cfg.KeepsVolumes {
+		n.total = n.total.minus(c.previouslyReservedPorts())
+	}
+	n.restore()
+
+	if c.cfg.Simulated != nil {
+		n.runner = newSimRunner(n, *c.cfg.Simulated, uint64(len(c.nodes)))
+	} else if err := n.startProcessRunner(); err != nil {
+		return err
+	}
+	c.nodes = append(c.nodes, n)
+
+	if r, ok := n.runner.(*processRunner); ok {
+		if err := r.recover(); err != nil {
+			return fmt.Errorf("minimesos: agent %s: %w", cfg.Hostname, err)
+		}
+		n.killInheritedTasks()
 	}
 	return nil
 }

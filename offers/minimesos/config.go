@@ -6,6 +6,8 @@ import (
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	processes "stadion/offers/minimesos/agent"
 )
 
 // Config describes a Cluster. A zero duration selects the default. Settings that also exist in Apache Mesos have the
@@ -21,10 +23,15 @@ type Config struct {
 	Agents []AgentConfig
 	// WorkDir holds the registry and, in subdirectories, the agents' sandboxes.
 	WorkDir string
+	// KeepsVolumes keeps the volumes of the previous cluster in WorkDir usable if Agents has changed. An agent that holds
+	// a volume stays in the cluster with only its reserved resources, and no other agent offers a reserved port.
+	KeepsVolumes bool
 	// Helper is the command line that starts a task shim. See agent.Config.
 	Helper []string
 	// SecretsDir contains the secrets that agents resolve. See agent.Config.
 	SecretsDir string
+	// NameServer provides the DNS server of containers. See agent.Config.
+	NameServer processes.NameServerFunc
 	// Simulated, if set, keeps tasks in memory instead of starting processes for them.
 	Simulated *Simulation
 

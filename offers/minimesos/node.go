@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -95,11 +94,11 @@ type nodeFramework struct {
 	tasks int
 }
 
-func newNode(c *Cluster, cfg AgentConfig, index int) *node {
+func newNode(c *Cluster, name string, cfg AgentConfig) *node {
 	n := &node{
 		c:                       c,
 		cfg:                     cfg,
-		name:                    cfg.Hostname,
+		name:                    name,
 		process:                 "slave(1)",
 		ip:                      cfg.IP,
 		tasks:                   map[taskKey]*nodeTask{},
@@ -107,9 +106,6 @@ func newNode(c *Cluster, cfg AgentConfig, index int) *node {
 		operations:              map[string]*nodeOperation{},
 		exitingCommandExecutors: map[taskKey]bool{},
 		exitingDefaultExecutors: map[taskKey]bool{},
-	}
-	if c.nodeByHost(n.name) != nil {
-		n.name = fmt.Sprintf("%s-%d", cfg.Hostname, index+1)
 	}
 
 	n.total = c.kinds.fromProto(cfg.Resources).inOfferOrder()

@@ -46,6 +46,7 @@ func newProcessRunner(n *node) (*processRunner, error) {
 		ExecutorStartDelay: n.c.cfg.ExecutorStartDelay,
 		DiskWatchInterval:  n.c.cfg.DiskWatchInterval,
 		SecretsDir:         n.c.cfg.SecretsDir,
+		NameServer:         n.c.cfg.NameServer,
 	}, r.handleStatus, r.onExecutorExit)
 	if err != nil {
 		return nil, err

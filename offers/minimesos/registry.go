@@ -1,11 +1,13 @@
 package minimesos
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -19,27 +21,33 @@ type registryFile struct {
 	Gone        map[string]time.Time
 }
 
-// registeredAgent is an agent's saved ID and resources. Configured holds the resources from the agent's configuration.
-// Total holds the same resources with their reservations and volumes. Total is restored only if the configured
-// resources have not changed.
+// registeredAgent is an agent's saved identity and resources.
 type registeredAgent struct {
 	Hostname, ID string // Hostname is the agent's unique name (node.name)
-	Configured   []json.RawMessage
-	Total        []json.RawMessage
+	Host, IP     string // as in AgentConfig
+	Attributes   []json.RawMessage
+	Total        []json.RawMessage // the resources with their reservations and volumes
 }
 
-func encodeResources(rs []mesos.Resource) []json.RawMessage {
-	out := make([]json.RawMessage, len(rs))
-	for i := range rs {
-		out[i] = appendJSON(nil, &rs[i])
+// previousAgent is an agent of the previous cluster in WorkDir.
+type previousAgent struct {
+	id       string
+	cfg      AgentConfig // has no resources
+	reserved resources   // the dynamic reservations and volumes
+}
+
+func encodeMessages[T any](messages []T) []json.RawMessage {
+	out := make([]json.RawMessage, len(messages))
+	for i := range messages {
+		out[i] = appendJSON(nil, &messages[i])
 	}
 	return out
 }
 
-func decodeResources(raw []json.RawMessage) ([]mesos.Resource, error) {
-	out := make([]mesos.Resource, len(raw))
+func decodeMessages[T any](raw []json.RawMessage, typeName string) ([]T, error) {
+	out := make([]T, len(raw))
 	for i := range raw {
-		if err := parseJSON(raw[i], &out[i], "Resource"); err != nil {
+		if err := parseJSON(raw[i], &out[i], typeName); err != nil {
 			return nil, err
 		}
 	}
@@ -88,8 +96,10 @@ func (c *Cluster) writeRegistry() error {
 		f.Agents = append(f.Agents, registeredAgent{
 			Hostname:   n.name,
 			ID:         n.id,
-			Configured: encodeResources(n.cfg.Resources),
-			Total:      encodeResources(n.total.toProto("")),
+			Host:       n.cfg.Hostname,
+			IP:         n.cfg.IP,
+			Attributes: encodeMessages(n.cfg.Attributes),
+			Total:      encodeMessages(n.total.toProto("")),
 		})
 	}
 	data, err := json.Marshal(f)
@@ -133,38 +143,94 @@ func (c *Cluster) loadRegistry() error {
 	for id, at := range f.Gone {
 		c.registry.gone[id] = at
 	}
-	c.previousAgents = map[string]registeredAgent{}
+
+	c.previousAgents = map[string]previousAgent{}
 	for _, a := range f.Agents {
-		c.previousAgents[a.Hostname] = a
+		c.previousAgents[a.Hostname], err = c.decodeAgent(a)
+		if err != nil {
+			return fmt.Errorf("registry %s: agent %s: %w", path, a.Hostname, err)
+		}
 	}
 	return nil
 }
 
-// restore gives the agent the ID and the resources that it had in the previous cluster with the same WorkDir.
-func (n *node) restore() error {
+func (c *Cluster) decodeAgent(a registeredAgent) (previousAgent, error) {
+	attributes, err := decodeMessages[mesos.Attribute](a.Attributes, "Attribute")
+	if err != nil {
+		return previousAgent{}, err
+	}
+	total, err := decodeMessages[mesos.Resource](a.Total, "Resource")
+	if err != nil {
+		return previousAgent{}, err
+	}
+
+	isCreatedByFramework := func(k *resourceKind) bool {
+		return k.isPersistent() || slices.ContainsFunc(k.template.Reservations, isDynamicReservation)
+	}
+	return previousAgent{
+		id:       a.ID,
+		cfg:      AgentConfig{Hostname: cmp.Or(a.Host, a.Hostname), IP: a.IP, Attributes: attributes},
+		reserved: c.kinds.fromProto(total).filter(isCreatedByFramework),
+	}, nil
+}
+
+func isDynamicReservation(r mesos.Resource_ReservationInfo) bool {
+	return r.GetType() == mesos.Resource_ReservationInfo_DYNAMIC
+}
+
+// asConfigured returns the resources as they were before a framework reserved them and created volumes on them.
+func (kinds *resourceKinds) asConfigured(b resources) resources {
+	list := b.toProto("")
+	for i := range list {
+		r := &list[i]
+		r.Reservations = slices.DeleteFunc(slices.Clone(r.Reservations), isDynamicReservation)
+		r.Shared = nil
+
+		source := r.Disk.GetSource()
+		r.Disk = nil
+		if source != nil {
+			r.Disk = &mesos.Resource_DiskInfo{Source: source}
+		}
+	}
+	return kinds.fromProto(list)
+}
+
+// restore gives the agent the ID, the reservations and the volumes that it had in the previous cluster with the same
+// WorkDir. It keeps them even if they exceed the configured resources, because a volume would otherwise be lost.
+func (n *node) restore() {
 	a, ok := n.c.previousAgents[n.name]
 	if !ok {
-		return nil
+		return
 	}
-	if _, gone := n.c.registry.gone[a.ID]; gone {
+	if _, gone := n.c.registry.gone[a.id]; gone {
 		n.replacesGone = true
-		return nil
-	}
-	n.id = a.ID
-
-	configured, err := decodeResources(a.Configured)
-	if err != nil {
-		return fmt.Errorf("registry: agent %s: %w", n.cfg.Hostname, err)
-	}
-	previous, current := n.c.kinds.fromProto(configured), n.c.kinds.fromProto(n.cfg.Resources)
-	if !previous.contains(current) || !current.contains(previous) {
-		return nil
+		return
 	}
 
-	total, err := decodeResources(a.Total)
-	if err != nil {
-		return fmt.Errorf("registry: agent %s: %w", n.cfg.Hostname, err)
+	n.id = a.id
+	n.total = n.total.minus(n.c.kinds.asConfigured(a.reserved)).plus(a.reserved).inOfferOrder()
+}
+
+// previouslyReservedPorts returns the ports that were reserved on any agent of the previous cluster.
+func (c *Cluster) previouslyReservedPorts() resources {
+	var ports resources
+	for _, a := range c.previousAgents {
+		ports = ports.plus(a.reserved.filter(func(k *resourceKind) bool { return k.name == "ports" }))
 	}
-	n.total = n.c.kinds.fromProto(total)
-	return nil
+	return c.kinds.asConfigured(ports)
+}
+
+// missingAgentsWithVolumes returns the sorted names of the previous agents that hold volumes and have no node.
+func (c *Cluster) missingAgentsWithVolumes() []string {
+	var names []string
+	for name, a := range c.previousAgents {
+		_, isGone := c.registry.gone[a.id]
+		hasVolumes := len(a.reserved.filter((*resourceKind).isPersistent)) > 0
+		if hasVolumes && !isGone && c.nodeByHost(name) == nil {
+			names = append(names, name)
+		}
+	}
+
+	slices.Sort(names)
+	return names
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync"
@@ -58,7 +59,13 @@ type Config struct {
 	// DiskWatchInterval is the interval between disk usage measurements for a task with disk resources. The default is
 	// 1 second. The agent uses a longer interval after a slow measurement.
 	DiskWatchInterval time.Duration
+	// NameServer provides the DNS server of the containers that do not set their own. If it is nil, Docker chooses.
+	NameServer NameServerFunc
 }
+
+// NameServerFunc returns the address of a DNS server that is reachable from a Docker network, or false if there is none.
+// The image is that of the container which needs the server, so it is known to be available.
+type NameServerFunc func(ctx context.Context, network, image string) (netip.Addr, bool)
 
 // Emit receives every status update, with all fields set except uuid and agent_id. It is called from several
 // goroutines, but the updates of one task arrive in order. It must not block for long. If an update has to survive a

@@ -19,6 +19,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
 )
@@ -92,6 +93,7 @@ func (t *task) startContainer() (*dockerRunner, error) {
 
 // runContainer creates and starts a container. If the container cannot be started, it is removed.
 func (a *Agent) runContainer(ctx context.Context, name string, s *containerSpec) error {
+	a.setNameServer(ctx, s)
 	if err := a.createContainer(ctx, name, s); err != nil {
 		return err
 	}
@@ -100,6 +102,23 @@ func (a *Agent) runContainer(ctx context.Context, name string, s *containerSpec)
 		return err
 	}
 	return nil
+}
+
+// setNameServer applies Config.NameServer to a container.
+func (a *Agent) setNameServer(ctx context.Context, s *containerSpec) {
+	mode := s.host.NetworkMode
+	usesOwnResolver := !mode.IsNone() && !mode.IsContainer()
+	if a.cfg.NameServer == nil || !usesOwnResolver || len(s.host.DNS) > 0 {
+		return
+	}
+
+	name := mode.NetworkName()
+	if mode.IsHost() { // The host is a member of the default bridge.
+		name = network.NetworkBridge
+	}
+	if addr, ok := a.cfg.NameServer(ctx, name, s.config.Image); ok {
+		s.host.DNS = append(s.host.DNS, addr)
+	}
 }
 
 // connectAndStart connects a created container to its additional networks and starts it. The error lists every network
