@@ -22,8 +22,8 @@ TOOL_TESTS = $(patsubst %/doc.go,stadion/%,$(sort $(shell grep -rlxF --include=d
 
 .PHONY: run help build install release image check-clients docs test-unit test test-e2e test-long compat lint vulncheck bench clean FORCE
 
-run: build ## Start etcd, an emulated Mesos and the server on this machine
-	bin/stadion dev $(ARGS)
+run: build ## Run an example shop on a local cluster; ARGS adds flags of "stadion dev"
+	@bin/stadion dev --demo $(ARGS)
 
 help: ## List the main targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -31,7 +31,7 @@ help: ## List the main targets
 # The compiler needs less CPU time if it collects garbage less often.
 build: ## Build bin/stadion
 	@test -e bin/stadion || echo "Downloading and compiling Stadion and its dependencies, including etcd. The first build takes a few minutes."
-	GOGC=600 GOMEMLIMIT=1500MiB $(GO) build -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
+	@GOGC=600 GOMEMLIMIT=1500MiB $(GO) build -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
 
 PREFIX ?= /usr/local
 install: build ## Install the binary in PREFIX/bin (default /usr/local/bin)

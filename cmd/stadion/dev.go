@@ -19,8 +19,10 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/relay"
 	"stadion/cmd/stadion/server"
 	"stadion/core/atomicfile"
+	"stadion/marathonapi/gateway"
 	"stadion/offers/minimesos"
 )
 
@@ -36,12 +38,20 @@ const (
 // runDev implements stadion dev. It runs everything in one process until ctx is canceled, and then stops the server,
 // the tasks and etcd, in that order.
 func runDev(ctx context.Context, f *flags.Values) error {
+	dirName := "dev"
+	if f.IsDemo {
+		dirName = "demo" // The shop must not appear in a plain stadion dev.
+		if err := setDemoFlags(f); err != nil {
+			return err
+		}
+	}
+
 	log, err := newLogger(f.LoggingLevel)
 	if err != nil {
 		return err
 	}
 
-	dir, err := ensureDataDir(f.Emulator.Dir)
+	dir, err := ensureDataDir(f.Emulator.Dir, dirName)
 	if err != nil {
 		return err
 	}
@@ -86,9 +96,20 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	defer etcd.Close()
 	log.Info("embedded etcd is listening", zap.String("endpoint", endpoint))
 
-	emulator := f.Emulator
+	embedded, stopGateway, err := startDevGateway(ctx, f, listeners, log)
+	if err != nil {
+		return err
+	}
+	defer stopGateway()
+
+	emulator := minimesosOptions{Emulator: f.Emulator, log: log, keepsVolumes: true}
 	emulator.Dir = filepath.Join(dir, "mesos")
-	cluster, err := startMinimesos(minimesosOptions{Emulator: emulator, log: log})
+	if relays := newRelays(embedded, dir, log); relays != nil {
+		defer relays.Close()
+		emulator.nameServer = relays.NameServer
+	}
+
+	cluster, err := startMinimesos(emulator)
 	if err != nil {
 		return err
 	}
@@ -115,11 +136,10 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	o.Access.AllowedHost = f.Hostname
 	o.Machine.MassLossMin = 0 // Disable safe mode, because all tasks are expected to be lost at each restart.
 
-	stopGateway, err := startDevGateway(ctx, f, listeners, &o)
-	if err != nil {
-		return err
+	if embedded != nil {
+		o.API.AppURL = embedded.AppURL
+		o.API.RenderGateway = embedded.RenderStatus
 	}
-	defer stopGateway()
 
 	if f.Kubeconfig != "" {
 		o.API.Kubectl = kubectlCommand(f)
@@ -127,7 +147,22 @@ func runDev(ctx context.Context, f *flags.Values) error {
 		defer fmt.Fprint(os.Stderr, describeLeftovers(f))
 	}
 
+	if f.IsDemo {
+		return serveDemo(ctx, f, listeners, o, dir)
+	}
 	return serve(ctx, f, listeners, o)
+}
+
+// newRelays returns the relays through which containers use the gateway's names, or nil if no gateway serves DNS.
+func newRelays(g *gateway.Gateway, dir string, log *zap.Logger) *relay.Set {
+	if g == nil {
+		return nil
+	}
+	addr, ok := g.DNSAddr()
+	if !ok {
+		return nil
+	}
+	return relay.NewSet(relay.Gateway{DNS: addr, Table: g.Table}, dir, log)
 }
 
 // useDevSecretsKey makes a key in the data directory the default of --secrets_key_file, and creates that key if it is missing.
@@ -159,9 +194,9 @@ func stopTasks(cluster *minimesos.Cluster, log *zap.Logger) {
 	_ = cluster.Close(true)
 }
 
-// ensureDataDir returns the absolute path of the data directory and creates it if necessary. The default is below the user's
-// state directory.
-func ensureDataDir(configured string) (string, error) {
+// ensureDataDir returns the absolute path of the data directory and creates it if necessary. The default is a directory
+// with the given name below the user's state directory.
+func ensureDataDir(configured, defaultName string) (string, error) {
 	dir := configured
 	if dir == "" {
 		base := os.Getenv("XDG_STATE_HOME")
@@ -172,7 +207,7 @@ func ensureDataDir(configured string) (string, error) {
 			}
 			base = filepath.Join(home, ".local", "state")
 		}
-		dir = filepath.Join(base, "stadion", "dev")
+		dir = filepath.Join(base, "stadion", defaultName)
 	}
 
 	dir, err := filepath.Abs(dir)

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
@@ -158,39 +159,39 @@ func readAppsToCheck(ctx context.Context, f *flags.Values,
 	return apps, skipped, err
 }
 
-// startDevGateway starts the gateway of stadion dev, unless the gateway is disabled or cannot use the server's API. It
-// also updates o so that the server reports each app's gateway URL. The returned function stops the gateway and waits
-// for it to exit.
-func startDevGateway(ctx context.Context, f *flags.Values, l *server.Listeners, o *server.Options) (func(), error) {
+// startDevGateway starts the gateway of stadion dev. The gateway is nil if it is disabled or cannot use the server's API.
+// The returned function stops the gateway and waits for it to exit.
+func startDevGateway(ctx context.Context, f *flags.Values, l *server.Listeners, log *zap.Logger) (*gateway.Gateway, func(), error) {
 	if f.Gateway.HTTP+f.Gateway.HTTPS+f.Gateway.DNS == "" && !f.Gateway.ServicePorts {
-		return func() {}, nil
+		return nil, func() {}, nil
 	}
-
-	hasOnlyCredentialsFile := f.Access.CredentialsFile != "" && f.Access.Credentials == ""
-	if !f.HTTP.Plain || hasOnlyCredentialsFile {
-		o.Log.Info("the embedded gateway is off, because it cannot use --disable_http or --http_credentials_file; " +
+	if !canEmbedGateway(f) {
+		log.Info("the embedded gateway is off, because it cannot use --disable_http or --http_credentials_file; " +
 			"run stadion gateway separately")
-		return func() {}, nil
+		return nil, func() {}, nil
 	}
 
 	config, err := flags.DevGatewayConfig(f, "http://"+l.Addr().String())
 	if err != nil {
-		return nil, exitWith(exitFlag, "%w", err)
+		return nil, nil, exitWith(exitFlag, "%w", err)
 	}
 	config.DNS.Version = version.String()
-	g, err := gateway.New(config, o.Log.Named("gateway"))
+	g, err := gateway.New(config, log.Named("gateway"))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-
-	o.API.AppURL = g.AppURL
-	o.API.GatewayPage = g.StatusPage()
 
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { g.Run(ctx) })
-	return func() {
+	return g, func() {
 		cancel()
 		running.Wait()
 	}, nil
+}
+
+// canEmbedGateway reports whether a gateway in the process of stadion dev can use the server's API.
+func canEmbedGateway(f *flags.Values) bool {
+	hasOnlyCredentialsFile := f.Access.CredentialsFile != "" && f.Access.Credentials == ""
+	return f.HTTP.Plain && !hasOnlyCredentialsFile
 }

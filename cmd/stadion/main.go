@@ -14,9 +14,11 @@ import (
 	"golang.org/x/term"
 
 	"stadion/cmd/stadion/cli"
+	"stadion/cmd/stadion/demo"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/member"
+	"stadion/cmd/stadion/relay"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/setup"
 	"stadion/cmd/stadion/version"
@@ -33,6 +35,9 @@ const shimCommand = "task-shim"
 var hiddenCommands = map[string]func(args []string) (code int){
 	shimCommand: agent.ShimMain,
 	"fetch":     fetch.Main, // fetches artifacts in Kubernetes pods
+
+	demo.Command:  demo.Main,
+	relay.Command: relay.Main,
 
 	installation.EtcdCommand:    serviceMain(runEtcdMember),
 	installation.MachineCommand: serviceMain(runMachineService),

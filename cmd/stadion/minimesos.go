@@ -18,6 +18,7 @@ import (
 
 	"stadion/cmd/stadion/flags"
 	"stadion/offers/minimesos"
+	"stadion/offers/minimesos/agent"
 )
 
 // runMinimesos runs the Mesos emulator until ctx is canceled. As with a real Mesos agent, tasks keep running after the
@@ -57,8 +58,12 @@ const taskUmask = 0o022
 // minimesosOptions holds the settings of the Mesos emulator.
 type minimesosOptions struct {
 	flags.Emulator
-	abortsOnReusedTaskID bool // see minimesos.Config
-	log                  *zap.Logger
+	log *zap.Logger
+
+	// These fields are described in minimesos.Config.
+	abortsOnReusedTaskID bool
+	keepsVolumes         bool
+	nameServer           agent.NameServerFunc
 }
 
 func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
@@ -85,6 +90,8 @@ func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
 		Addr:                  net.JoinHostPort("127.0.0.1", strconv.Itoa(o.Port)),
 		Agents:                agents,
 		WorkDir:               dir,
+		KeepsVolumes:          o.keepsVolumes,
+		NameServer:            o.nameServer,
 		SecretsDir:            o.SecretsDir,
 		AbortsOnReusedTaskID:  o.abortsOnReusedTaskID,
 		AuthenticatesReads:    o.AuthenticatesReads,
@@ -203,8 +210,7 @@ const (
 )
 
 // shareOfMachine returns agent n's share of this machine in the syntax of --resources. Like a Mesos agent, it uses the
-// total size of the disk and not the free space. The free space would vary between starts, and an agent loses its
-// reservations if its resources change.
+// total size of the disk and not the free space. The free space would vary between starts.
 func shareOfMachine(dir string, n, agents int) string {
 	var fs syscall.Statfs_t
 	disk := uint64(10000)

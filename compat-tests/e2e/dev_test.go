@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -272,6 +273,46 @@ func TestDevVolume(t *testing.T) {
 			"volumes": []any{map[string]any{"containerPath": "data", "mode": "RW",
 				"persistent": map[string]any{"size": 16}}}}})
 	awaitTask(t, srv, "/team/db", "data/log", "kept\n")
+}
+
+// TestDevKeepsVolumesWhenAgentsChange restarts stadion dev with other agents. Two databases must find their data each time,
+// although one of them is on the third agent.
+func TestDevKeepsVolumesWhenAgentsChange(t *testing.T) {
+	t.Parallel()
+	d := newDev(t)
+	common := d.args[:slices.Index(d.args, "--resources")]
+	usual := strings.Join(d.args[len(common):], " ")
+	start := func(flags string) *harness.Server {
+		d.args = slices.Concat(common, strings.Fields(flags))
+		return d.start()
+	}
+
+	hosts := map[string]string{"/team/first": "127.0.0.1", "/team/third": "127.0.0.3"}
+	awaitStarts := func(srv *harness.Server, starts int) {
+		harness.Await(t, deployLimit, "both databases run", func() (bool, string) {
+			pids := harness.TaskPids(t, d.dir)
+			return len(pids) == len(hosts), fmt.Sprint(pids)
+		})
+		for id := range hosts {
+			awaitTask(t, srv, id, "data/log", strings.Repeat("started\n", starts))
+		}
+	}
+
+	srv := start(usual + " --agents 3")
+	for id, host := range hosts {
+		srv.Must("POST", "/v2/apps", map[string]any{"id": id, "role": "team", "cpus": 0.1, "mem": 16,
+			"cmd":         "echo started >> data/log; exec sleep 1000",
+			"constraints": [][]string{{"hostname", "CLUSTER", host}},
+			"container": map[string]any{"type": "MESOS", "volumes": []any{
+				map[string]any{"containerPath": "data", "mode": "RW", "persistent": map[string]any{"size": 16}}}}})
+	}
+	awaitStarts(srv, 1)
+
+	for n, flags := range []string{usual, "--agents 2 --resources cpus:0.05;disk:1", "--agent_hostname other", usual + " --agents 3"} {
+		srv.Stop()
+		srv = start(flags)
+		awaitStarts(srv, n+2)
+	}
 }
 
 // awaitTask waits until a task of the app is running and has written text to a file in its sandbox.

@@ -46,6 +46,13 @@ $ stadion scale /team/pair/a 2 # exits with 5`, link+"troubleshooting#deployment
 	runConsole(t, sh, `$ curl -so /dev/null -w '%{http_code}' 127.0.0.1:8080/docs/`, "^401$")
 }
 
+func TestGatewayPageIsPartOfTheWebUI(t *testing.T) {
+	t.Parallel()
+	server := harness.Dev(t, "--gateway_http", "127.0.0.1:0")
+	runConsole(t, startShell(t, t.TempDir(), server.URL), "$ curl -s 127.0.0.1:8080/ui/gateway",
+		`(?s)>Apps</a>.*aria-current="page">Gateway</a>.*<h2>Routes`)
+}
+
 // T-50: The gateway's status page lists all apps, so a user who may view only some of them does not get it.
 func TestGatewayPageRequiresViewOfAllApps(t *testing.T) {
 	t.Parallel()

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"html/template"
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"slices"
 	"strconv"
@@ -123,9 +125,24 @@ func (g *Gateway) adminSources() admin.Sources {
 	return sources
 }
 
-// StatusPage returns a handler that serves the status page at any path. It does not restrict access.
-func (g *Gateway) StatusPage() http.Handler {
-	return http.HandlerFunc(g.adminSources().ServeStatusPage)
+// RenderStatus returns the tables of the status page, filtered by a query, for the page of the web UI.
+func (g *Gateway) RenderStatus(query string) (template.HTML, error) {
+	return g.adminSources().RenderStatus(query)
+}
+
+// Table returns the current routing table, or nil before the gateway has read the apps.
+func (g *Gateway) Table() *routing.Table { return g.table.Load() }
+
+// DNSAddr returns an address on which the gateway serves DNS, or false if there is none.
+func (g *Gateway) DNSAddr() (netip.AddrPort, bool) {
+	if g.dns == nil {
+		return netip.AddrPort{}, false
+	}
+	addrs := g.dns.Addrs()
+	if len(addrs) == 0 {
+		return netip.AddrPort{}, false
+	}
+	return addrs[0], true
 }
 
 func (g *Gateway) openAccessLog() (io.Writer, error) {

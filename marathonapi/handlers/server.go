@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"context"
+	"html/template"
 	"math"
 	"net/http"
 	"regexp"
@@ -85,8 +86,8 @@ type Config struct {
 	AppURL func(core.PathID) string
 	// Kubectl starts the kubectl commands that the API suggests. The default is "kubectl".
 	Kubectl string
-	// GatewayPage serves the embedded gateway's status page in the web UI. It is nil if there is no embedded gateway.
-	GatewayPage http.Handler
+	// RenderGateway renders the embedded gateway's status for the web UI. It is nil if there is no embedded gateway.
+	RenderGateway func(query string) (template.HTML, error)
 	// AlertReceivers checks the alert receivers that labels name. It is nil if alerts are disabled.
 	AlertReceivers AlertReceivers
 	// OrphanRetention is how long orphaned volumes are kept, or 0 for no limit. GET /v2/volumes reports when they expire.

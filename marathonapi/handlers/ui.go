@@ -18,11 +18,11 @@ func (s *Server) newUI() http.Handler {
 	api.Any("/*", s.dispatch)
 
 	return &ui.Handler{
-		API:         api,
-		Secret:      s.cfg.SecretPattern,
-		Exec:        s.cfg.Exec,
-		LogError:    s.handlePageError,
-		GatewayPage: s.cfg.GatewayPage,
+		API:           api,
+		Secret:        s.cfg.SecretPattern,
+		Exec:          s.cfg.Exec,
+		LogError:      s.handlePageError,
+		RenderGateway: s.cfg.RenderGateway,
 	}
 }
 

@@ -3,6 +3,7 @@ package ui
 import (
 	"cmp"
 	"errors"
+	"html/template"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -30,8 +31,8 @@ type Handler struct {
 	Exec   bool           // whether commands may be run in tasks
 	// LogError logs an error. It returns the HTTP status for the error and the ID that identifies it in the log.
 	LogError func(*http.Request, error) (code int, id string)
-	// GatewayPage serves the status page of an embedded gateway. It may be nil.
-	GatewayPage http.Handler
+	// RenderGateway renders the status of an embedded gateway, filtered by a query. It may be nil.
+	RenderGateway func(query string) (template.HTML, error)
 }
 
 // pages maps the first segment of the path to its handler, which receives the rest of the path.

@@ -54,6 +54,7 @@ type Settings struct {
 	LoggingLevel         string
 	MoveAssumptions      []string
 	NewGroupEnforceRole  string
+	IsDemo               bool // stadion dev runs the example shop
 	PluginConf           string
 	PrefersKubernetes    bool // a new cluster with both engines runs apps on Kubernetes; set by stadion dev
 	ResetsHistograms     bool

@@ -8,9 +8,12 @@ func devFlags(s *Settings) Group {
 		StringVar(&s.Emulator.Dir, "data_dir", "",
 			"Directory for etcd data, Mesos state and task sandboxes (default: $XDG_STATE_HOME/stadion/dev or "+
 				"~/.local/state/stadion/dev)"),
+		BoolVar(&s.IsDemo, "demo", false,
+			"Run an example shop and log only warnings. The default data directory is then named demo instead of dev"),
 		IntVar(&s.Emulator.Port, "mesos_port", 0, "Port of the emulated Mesos master, or 0 for any free port"),
 		IntVar(&s.Emulator.Agents, "agents", 1,
-			"Number of agents to divide this machine into, or 0 for a cluster without offers"),
+			"Number of agents to divide this machine into, or 0 for a cluster without offers. "+
+				"An agent of an earlier start remains while it holds a volume"),
 		StringVar(&s.Emulator.Resources, "resources", "",
 			"Resources of each agent, in Mesos agent syntax (default: an equal share of this machine)"),
 		StringVar(&s.Emulator.Attributes, "attributes", "",

@@ -23,6 +23,8 @@ type Options struct {
 	Hostname string // the host name that other machines use to reach this server
 	Log      *zap.Logger
 	LogLevel zap.AtomicLevel // level of Log, which POST /logging changes
+	// OnReady is called with the local URL when the server starts to lead. If it is nil, the server prints "ready: URL".
+	OnReady func(url string)
 
 	Store         Store
 	Budget        Budget

@@ -125,7 +125,11 @@ func (t *term) startServing(ctx, leading context.Context) {
 
 	t.phases.endPhase("start")
 	t.log.Info("leading", t.phases.fields...)
-	fmt.Println("ready:", t.listeners.localURL())
+	if t.opts.OnReady != nil {
+		t.opts.OnReady(t.listeners.localURL())
+	} else {
+		fmt.Println("ready:", t.listeners.localURL())
+	}
 
 	if t.opts.Store.Compaction {
 		_ = t.store.Compact(ctx) // The first call compacts nothing. It only records the revision for the next call.
