@@ -1,4 +1,5 @@
-// Package manual runs the commands in the user manual (cmd/stadion/docs) and deploys its examples.
+// Package manual runs the commands in the user manual (cmd/stadion/docs) and deploys its examples. It also runs
+// the README's quick start against "make run".
 //
 // Each page gets a fresh stadion dev, an empty directory and one bash process, so variables and files carry over from
 // block to block. The binary is in the PATH, STADION_URL points to the server, and 127.0.0.1:8080 and localhost:8080

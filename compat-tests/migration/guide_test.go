@@ -24,6 +24,8 @@ type guide struct {
 	blocks           []string // code blocks that have not been run yet
 }
 
+var shellBlock = regexp.MustCompile("(?ms)^```sh\n(.*?)^```$")
+
 // openGuide loads the commands of one section of the guide. The test fails if it finishes without running all of them.
 func (c *cluster) openGuide(section, marathonURL string) *guide {
 	for _, name := range []string{"bash", "curl", "jq"} {
@@ -34,7 +36,7 @@ func (c *cluster) openGuide(section, marathonURL string) *guide {
 	_, text, _ := strings.Cut(string(page), "\n## "+section+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")
 	g := &guide{cluster: c, dir: c.TempDir(), marathonURL: marathonURL, port: c.ports.Next(c)}
-	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
+	for _, block := range shellBlock.FindAllStringSubmatch(text, -1) {
 		g.blocks = append(g.blocks, block[1])
 	}
 	c.must(os.Symlink(harness.Binary(c), filepath.Join(g.dir, "stadion")))
@@ -45,6 +47,18 @@ func (c *cluster) openGuide(section, marathonURL string) *guide {
 		}
 	})
 	return g
+}
+
+// prependReadme makes the README's commands that only read a Marathon the next block.
+func (g *guide) prependReadme() {
+	page, err := os.ReadFile("../../README.md")
+	g.must(err)
+	_, text, _ := strings.Cut(string(page), "\n## Migrate\n")
+	block := shellBlock.FindStringSubmatch(text)
+	if block == nil {
+		g.Fatal("the README's section Migrate has no sh block")
+	}
+	g.blocks = slices.Insert(g.blocks, 0, block[1])
 }
 
 // next returns the next code block with the test's addresses substituted. The block must start with prefix.
@@ -108,6 +122,9 @@ func testGuideTakeOver(c *cluster) {
 	deployFixtures(c.T, leader.API)
 	before, defined := c.processes(furnishedTasks), definitions(c.T, leader.API)
 	g := c.openGuide("Take over", "http://"+standby.address)
+
+	g.prependReadme()
+	c.expectPhrases(g.run("stadion assess"), "Assessed 7 definitions", "found no problems")
 
 	rehearsal := g.run("stadion takeover rehearse")
 	c.expectPhrases(rehearsal, "5 apps, 2 pods, 7 tasks, 1 volume", "GET /v2/pods", "found no problems")
