@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"stadion/core"
@@ -17,6 +18,8 @@ type AppQuery struct {
 	Embed []string // optional fields to include, such as "apps.tasks" and "apps.readiness"
 	ID    string   // a substring of the app's ID
 	Label string   // a label selector, such as "team==shop"
+	// ExactIDs selects the apps with these absolute IDs. Marathon ignores it.
+	ExactIDs []core.PathID
 }
 
 // AppList is a list of apps, with an ETag that identifies the server state at the time of the request.
@@ -38,9 +41,18 @@ func (c *Client) Apps(ctx context.Context, q AppQuery) (AppList, error) {
 	if q.Label != "" {
 		query.Set("label", q.Label)
 	}
+	for _, id := range q.ExactIDs {
+		query.Add("exactId", string(id))
+	}
+
+	header := http.Header{}
+	if len(q.ExactIDs) > 0 {
+		// Compressing the response for a few apps would cost the leader as much as encoding it.
+		header.Set("Accept-Encoding", "identity")
+	}
 
 	path := requestURI("/v2/apps", query)
-	res, err := c.Send(ctx, http.MethodGet, path, nil)
+	res, err := c.sendWithHeader(ctx, http.MethodGet, path, header, nil)
 	if err != nil {
 		return AppList{}, err
 	}
@@ -49,7 +61,7 @@ func (c *Client) Apps(ctx context.Context, q AppQuery) (AppList, error) {
 	}
 
 	list := AppList{ETag: res.Header.Get("ETag")}
-	if err := json.Unmarshal(res.Body, &list); err != nil {
+	if err := list.decode(res.Body); err != nil {
 		return AppList{}, fmt.Errorf("GET %s: decode response: %w", path, err)
 	}
 
@@ -58,6 +70,27 @@ func (c *Client) Apps(ctx context.Context, q AppQuery) (AppList, error) {
 		return AppList{}, fmt.Errorf("GET %s: the response has no apps field", path)
 	}
 	return list, nil
+}
+
+// decode decodes the body of a list. It bypasses App.UnmarshalJSON unless the list comes from Marathon 1.4, because that
+// method makes encoding/json scan each app twice as often.
+func (l *AppList) decode(body []byte) error {
+	type currentApp types.App
+	var current struct{ Apps []currentApp }
+	if err := json.Unmarshal(body, &current); err != nil {
+		return err
+	}
+
+	isLegacy := func(app currentApp) bool { return len(app.Networks) == 0 }
+	if len(current.Apps) == 0 || slices.ContainsFunc(current.Apps, isLegacy) {
+		return json.Unmarshal(body, l)
+	}
+
+	l.Apps = make([]types.App, len(current.Apps))
+	for n, app := range current.Apps {
+		l.Apps[n] = types.App(app)
+	}
+	return nil
 }
 
 // App returns the app with the given absolute ID. Each embed value, such as "app.readiness", selects additional fields.

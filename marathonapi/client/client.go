@@ -200,12 +200,17 @@ func (c *Client) Do(ctx context.Context, method, path string, body, out any) err
 // Send sends a request and returns the response regardless of its status. A body of type string or []byte is sent
 // unchanged, a nil body is omitted, and any other body is encoded as JSON.
 func (c *Client) Send(ctx context.Context, method, path string, body any) (*Response, error) {
+	return c.sendWithHeader(ctx, method, path, http.Header{}, body)
+}
+
+// sendWithHeader is like Send with further header fields. It modifies header.
+func (c *Client) sendWithHeader(ctx context.Context, method, path string, header http.Header, body any) (*Response, error) {
 	data, err := encodeBody(body)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: encode request body: %w", method, path, err)
 	}
 
-	header := http.Header{"Accept": {"application/json, */*;q=0.1"}} // /ping serves only plain text
+	header.Set("Accept", "application/json, */*;q=0.1") // /ping serves only plain text
 	if body != nil {
 		header.Set("Content-Type", "application/json")
 	}

@@ -20,6 +20,7 @@ import (
 const (
 	eventsPath         = types.EventsPath
 	maxRedirects       = 10
+	streamBufferBytes  = 64 << 10               // the size of the server's largest write
 	defaultIdleTimeout = time.Minute            // the server sends an empty keep-alive line every 10 s
 	initialBackoff     = 100 * time.Millisecond // initial reconnect backoff, which doubles each time
 	maxBackoff         = 10 * time.Second       // maximum reconnect backoff
@@ -131,7 +132,7 @@ func (c *Client) OpenStream(ctx context.Context, query url.Values, header http.H
 
 	s.Server = res.Request.URL.Scheme + "://" + res.Request.URL.Host
 	s.body = res.Body
-	s.lines = bufio.NewReader(res.Body)
+	s.lines = bufio.NewReaderSize(res.Body, streamBufferBytes)
 	if res.StatusCode != http.StatusOK {
 		defer s.Close()
 		data, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))

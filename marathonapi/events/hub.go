@@ -60,6 +60,9 @@ type Hub struct {
 	largeBytes    int    // total size of the large events in the ring
 	dropScanStart uint64 // dropLargeEvents resumes at this event number; earlier events are small or dropped
 
+	subscribers        map[string]int // number of streams that name each event type
+	defaultSubscribers int            // number of streams that name no event type
+
 	streams map[*stream]struct{}
 	closed  bool
 	waiting []*stream // streams waiting for events, oldest first; may include closed ones
@@ -96,6 +99,7 @@ func NewHub(cfg Config) *Hub {
 		keepAlive:    keepAliveInterval,
 		writeTimeout: writeTimeout,
 		ring:         make([]event, ringSize),
+		subscribers:  map[string]int{},
 		streams:      map[*stream]struct{}{},
 	}
 }
@@ -107,11 +111,12 @@ func (h *Hub) Publish(term int64, seq uint64, events []core.Event) error {
 		return nil
 	}
 
-	var payloads [][]byte // nil if there are no subscribers; encoding is then deferred until a stream needs it
+	// The encoding of an event without subscribers is deferred until a stream needs it.
+	isSubscribed := h.findSubscribed(events)
+	payloads := make([][]byte, len(events))
 	var errs error
-	if h.Count() > 0 {
-		payloads = make([][]byte, len(events))
-		for i := range events {
+	for i := range events {
+		if isSubscribed[i] {
 			var err error
 			payloads[i], err = encode(&events[i])
 			errs = errors.Join(errs, err)
@@ -125,7 +130,7 @@ func (h *Hub) Publish(term int64, seq uint64, events []core.Event) error {
 	seq = max(seq, h.seq)
 	for i := range events {
 		switch {
-		case payloads == nil:
+		case !isSubscribed[i]:
 			slot := h.appendEvent(seq, event{kind: events[i].Type, subject: subjectOf(&events[i])})
 			h.storeUnencoded(slot, events[i])
 		case payloads[i] != nil:
@@ -138,6 +143,33 @@ func (h *Hub) Publish(term int64, seq uint64, events []core.Event) error {
 	errs = errors.Join(errs, h.deferredErr)
 	h.deferredErr = nil
 	return errs
+}
+
+// findSubscribed reports for each event whether an open stream has subscribed to its type.
+func (h *Hub) findSubscribed(events []core.Event) []bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	isSubscribed := make([]bool, len(events))
+	for i := range events {
+		kind := events[i].Type
+		isSentByDefault := h.defaultSubscribers > 0 && marathonTypes[kind]
+		isSubscribed[i] = isSentByDefault || h.subscribers[kind] > 0
+	}
+	return isSubscribed
+}
+
+// countSubscriptions adds delta to the number of subscribers of each of a stream's event types.
+func (h *Hub) countSubscriptions(s *stream, delta int) {
+	if len(s.kinds) == 0 {
+		h.defaultSubscribers += delta
+	}
+	for kind := range s.kinds {
+		h.subscribers[kind] += delta
+		if h.subscribers[kind] == 0 {
+			delete(h.subscribers, kind)
+		}
+	}
 }
 
 // Count returns the number of open streams.
@@ -221,7 +253,7 @@ func (h *Hub) buildFrame(ev *event, payload []byte) {
 	ev.frame = h.buffer[ev.offset:]
 }
 
-// frameOf returns the frame of an event. If the event was published while there were no subscribers, it has no frame
+// frameOf returns the frame of an event. If the event was published while its type had no subscribers, it has no frame
 // yet and frameOf encodes it. The result is empty if the event was dropped or cannot be encoded.
 func (h *Hub) frameOf(ev *event) []byte {
 	if ev.frame != nil || ev.dropped {
@@ -301,6 +333,7 @@ func (h *Hub) attach(s *stream, term int64, lastID string, attached core.Event) 
 	s.cursor = h.next
 	hasGap := lastID != "" && !h.rewind(s, lastID)
 	h.streams[s] = struct{}{}
+	h.countSubscriptions(s, 1)
 	h.appendEncoded(h.seq, attached.Type, subject{attached: s}, payload)
 	if hasGap {
 		s.cursor = h.afterLastDropped(s, h.first)
@@ -362,6 +395,7 @@ func (h *Hub) detach(s *stream, detached core.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.streams, s)
+	h.countSubscriptions(s, -1)
 	if err == nil && !h.closed {
 		h.appendEncoded(h.seq, detached.Type, subject{}, payload)
 		h.wakeAll()

@@ -70,10 +70,11 @@ func (c countingEvent) MarshalJSON() ([]byte, error) {
 	return []byte(`{"appId":"/a"}`), nil
 }
 
-// An event is encoded once regardless of the number of streams, and not at all if there are none (P19).
+// An event is encoded once regardless of the number of streams, and not at all if none has subscribed to its type.
 func TestEncodedOnce(t *testing.T) {
 	r, times := newRig(t, 64, 0), 0
 	event := core.Event{Type: "app_terminated_event", At: start, Body: countingEvent{&times}}
+	r.open(1, "", "status_update_event")
 	r.publish(1, 1, event)
 	if times != 0 {
 		t.Errorf("encoded the event %d times without a subscriber, want 0", times)
@@ -94,7 +95,7 @@ func TestEncodedOnce(t *testing.T) {
 	}
 }
 
-// Only a few waiting streams are woken at a time, longest waiting first, and none is starved (P19, PG10).
+// Only a few waiting streams are woken at a time, longest waiting first, and none is starved.
 func TestStreamsTakeTurns(t *testing.T) {
 	const streams = 10 * wakeGroupSize
 	r := newRig(t, 64, 0)
@@ -145,7 +146,7 @@ func TestWait(t *testing.T) {
 }
 
 // Unfiltered streams share the same bytes, and a filtered stream receives an identical copy, regardless of chunk
-// boundaries and of when the frames were encoded (PG10, D-33).
+// boundaries and of when the frames were encoded (D-33).
 func TestSharedFrames(t *testing.T) {
 	const events = 300
 	r := newRig(t, 1024, 1000)
@@ -252,7 +253,7 @@ func TestSlowReader(t *testing.T) {
 	}
 }
 
-// BenchmarkPublish measures the loop's share of P19: encoding an event once and waking 1,000 streams.
+// BenchmarkPublish measures the loop's share of an event's delay: encoding an event once and waking 1,000 streams.
 func BenchmarkPublish(b *testing.B) {
 	h := NewHub(Config{})
 	for range 1000 {

@@ -208,6 +208,7 @@ func (g *Gateway) Run(ctx context.Context) {
 	defer stopWatching()
 	go tuneGarbageCollector(watchCtx)
 	go g.probeTasks(watchCtx)
+	go g.probePartition(watchCtx)
 	if g.traefik != nil {
 		go g.traefik.Run(watchCtx)
 	}

@@ -39,15 +39,16 @@ type partition struct {
 	isLeftBehind atomic.Bool
 }
 
-// probe updates the result. It takes the addresses of the servers, or nil while the gateway follows a leader.
-func (p *partition) probe(ctx context.Context, servers []string, backends []*routing.Backend) {
+// probe updates the result. It takes the addresses of the servers, or nil while the gateway follows a leader. It calls
+// backends only if most servers are silent.
+func (p *partition) probe(ctx context.Context, servers []string, backends func() []watchedBackend) {
 	if !isMajoritySilent(ctx, servers) {
 		p.hasResponded = nil
 		p.isLeftBehind.Store(false)
 		return
 	}
 
-	vanished := p.countVanished(ctx, backends)
+	vanished := p.countVanished(ctx, backends())
 	isLeftBehind := vanished > 0 && 100*vanished >= minVanishedPercent*len(p.hasResponded)
 	if wasLeftBehind := p.isLeftBehind.Swap(isLeftBehind); isLeftBehind && !wasLeftBehind {
 		p.log.Error("the gateway is cut off from most servers and its routes are outdated; check its network and the firewalls",
@@ -70,9 +71,8 @@ func isMajoritySilent(ctx context.Context, servers []string) bool {
 	return silent > 1 && silent > len(servers)/2
 }
 
-// countVanished probes a sample of the backends, and returns how many of them have responded before but no longer do.
-func (p *partition) countVanished(ctx context.Context, backends []*routing.Backend) (vanished int) {
-	watched := listWatched(backends)
+// countVanished probes the backends, and returns how many of them have responded before but no longer do.
+func (p *partition) countVanished(ctx context.Context, watched []watchedBackend) (vanished int) {
 	responds := make([]bool, len(watched))
 	var probes sync.WaitGroup
 	for i, backend := range watched {

@@ -60,21 +60,22 @@ func TestGatewayFailsOnlyIfClusterContinuesWithoutIt(t *testing.T) {
 				stop()
 			}
 
+			watched := func() []watchedBackend { return listWatched(backends) }
 			p := &partition{log: zap.NewNop()}
-			p.probe(t.Context(), c.servers, backends)
+			p.probe(t.Context(), c.servers, watched)
 			if err := p.err(); err != nil {
 				t.Fatalf("err() before the app's tasks vanish = %v", err)
 			}
 
 			stop()
 			for range 2 {
-				p.probe(t.Context(), c.servers, backends)
+				p.probe(t.Context(), c.servers, watched)
 				if err := p.err(); !errors.Is(err, c.want) {
 					t.Fatalf("err() = %v, want %v", err, c.want)
 				}
 			}
 
-			p.probe(t.Context(), nil, backends)
+			p.probe(t.Context(), nil, watched)
 			if err := p.err(); err != nil {
 				t.Errorf("err() after the leader has returned = %v", err)
 			}

@@ -153,8 +153,44 @@ func (r *reachability) err(api watch.Status) error {
 	return nil
 }
 
-// probeTasks keeps g.reach and g.partition current until ctx is canceled.
+// probeTasks keeps g.reach current until ctx is canceled.
 func (g *Gateway) probeTasks(ctx context.Context) {
+	currentTargets := sampleOf(g, listTargets)
+	g.repeatProbe(ctx, func() {
+		if g.reach.probe(ctx, currentTargets()) {
+			g.watcher.RequestReport()
+		}
+	})
+}
+
+// probePartition keeps g.partition current until ctx is canceled. Its rounds are slow during a partition, so they must not
+// delay those of probeTasks.
+func (g *Gateway) probePartition(ctx context.Context) {
+	currentBackends := sampleOf(g, listWatched)
+	g.repeatProbe(ctx, func() {
+		var servers []string
+		if g.watcher.Status().Error != "" {
+			servers = g.config.Client.Addresses()
+		}
+		g.partition.probe(ctx, servers, currentBackends)
+	})
+}
+
+// sampleOf returns a function that applies list to the served backends. It reuses the result until the table changes.
+func sampleOf[T any](g *Gateway, list func([]*routing.Backend) []T) func() []T {
+	var table *routing.Table
+	var sample []T
+	return func() []T {
+		if current := g.table.Load(); current != table {
+			table = current
+			sample = list(g.config.servedBackends(table))
+		}
+		return sample
+	}
+}
+
+// repeatProbe waits for the first table, and then calls probe once per probeInterval until ctx is canceled.
+func (g *Gateway) repeatProbe(ctx context.Context, probe func()) {
 	select {
 	case <-g.hasTable:
 	case <-ctx.Done():
@@ -163,24 +199,8 @@ func (g *Gateway) probeTasks(ctx context.Context) {
 
 	ticker := time.NewTicker(probeInterval)
 	defer ticker.Stop()
-	var table *routing.Table
-	var backends []*routing.Backend
-	var targets []types.GatewayTarget
 	for ctx.Err() == nil {
-		if current := g.table.Load(); current != table {
-			table = current
-			backends = g.config.servedBackends(table)
-			targets = listTargets(backends)
-		}
-		if g.reach.probe(ctx, targets) {
-			g.watcher.RequestReport()
-		}
-
-		var servers []string
-		if g.watcher.Status().Error != "" {
-			servers = g.config.Client.Addresses()
-		}
-		g.partition.probe(ctx, servers, backends)
+		probe()
 
 		select {
 		case <-ticker.C:

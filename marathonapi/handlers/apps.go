@@ -23,6 +23,7 @@ type appFilter struct {
 	id, cmd string
 	hasCmd  bool
 	label   selector
+	exactID map[core.PathID]bool // nil if the request names no apps
 }
 
 func (r *request) appFilter() (f appFilter, err error) {
@@ -30,11 +31,21 @@ func (r *request) appFilter() (f appFilter, err error) {
 	f.id = strings.ToLower(q.Get("id"))
 	f.cmd = strings.ToLower(q.Get("cmd"))
 	f.hasCmd = q.Has("cmd")
+	for _, id := range q["exactId"] {
+		if f.exactID == nil {
+			f.exactID = make(map[core.PathID]bool)
+		}
+		f.exactID[core.PathID(id)] = true
+	}
+
 	f.label, err = parseSelector(q.Get("label"))
 	return f, err
 }
 
 func (f *appFilter) matches(a *core.App) bool {
+	if f.exactID != nil && !f.exactID[a.ID] {
+		return false
+	}
 	if f.id != "" && !strings.Contains(string(a.ID), f.id) {
 		return false
 	}
@@ -45,7 +56,9 @@ func (f *appFilter) matches(a *core.App) bool {
 }
 
 // isEmpty reports whether the filter is empty, so that every app matches.
-func (f *appFilter) isEmpty() bool { return f.id == "" && !f.hasCmd && len(f.label) == 0 }
+func (f *appFilter) isEmpty() bool {
+	return f.id == "" && f.exactID == nil && !f.hasCmd && len(f.label) == 0
+}
 
 // listApps handles GET /v2/apps.
 func (s *Server) listApps(r *request) error {

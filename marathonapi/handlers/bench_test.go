@@ -20,7 +20,7 @@ func (s *sink) WriteHeader(int)             {}
 func (s *sink) Write(b []byte) (int, error) { s.n += len(b); return len(b), nil }
 
 // BenchmarkList measures GET /v2/apps with 5,000 apps of 10 tasks over a real connection, and compares it with a plain
-// handler that writes the same bytes (P15).
+// handler that writes the same bytes.
 func BenchmarkList(b *testing.B) {
 	s, _ := staticServer(populatedState(5000, 10))
 	for _, path := range []string{"/v2/apps", "/v2/apps?embed=apps.tasks", "/v2/tasks",
@@ -61,7 +61,7 @@ func BenchmarkList(b *testing.B) {
 	}
 }
 
-// BenchmarkUnchanged measures a conditional GET of an unchanged list (P18).
+// BenchmarkUnchanged measures a conditional GET of an unchanged list.
 func BenchmarkUnchanged(b *testing.B) {
 	s, _ := staticServer(populatedState(5000, 10))
 	req := httptest.NewRequest("GET", "/v2/apps?embed=apps.tasks", nil)

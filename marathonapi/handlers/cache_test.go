@@ -12,7 +12,7 @@ import (
 )
 
 // TestCachedListsAreFresh checks that after any change, a server with cached apps and list segments returns the same
-// response as a server with empty caches (P15, D-39). Small cache limits force constant eviction.
+// response as a server with empty caches (D-39). Small cache limits force constant eviction.
 func TestCachedListsAreFresh(t *testing.T) {
 	paths := []string{"/v2/apps", "/v2/apps?embed=apps.tasks&embed=apps.readiness",
 		"/v2/apps?label=env==prod&id=app-1", "/v2/tasks", "/v2/tasks?status=running",

@@ -17,7 +17,7 @@ import (
 	"stadion/marathonapi/auth"
 )
 
-// BenchmarkPost measures the server's share of P11: the cost of one app POST, excluding the network and the store.
+// BenchmarkPost measures the cost of one app POST, excluding the network and the store.
 func BenchmarkPost(b *testing.B) {
 	for _, apps := range []int{10, 1000} {
 		b.Run(fmt.Sprintf("apps=%d", apps), func(b *testing.B) {

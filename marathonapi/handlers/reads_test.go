@@ -216,7 +216,7 @@ func TestStats(t *testing.T) {
 	}
 }
 
-// TestETag checks that an unchanged list is not sent again (D-59, P18).
+// TestETag checks that an unchanged list is not sent again (D-59).
 func TestETag(t *testing.T) {
 	s, l := staticServer(populatedState(1, 1))
 	for _, path := range []string{"/v2/apps", "/v2/apps/group-0/app-0", "/v2/groups", "/v2/tasks", "/v2/deployments",

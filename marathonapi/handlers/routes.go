@@ -131,7 +131,7 @@ var (
 
 var appRoutes = []Route{
 	{
-		Method: "GET", Pattern: "/v2/apps", Query: []string{"cmd", "id", "label", "embed"}, Produces: jsonOnly,
+		Method: "GET", Pattern: "/v2/apps", Query: []string{"cmd", "id", "exactId", "label", "embed"}, Produces: jsonOnly,
 		Summary: "list apps", Response: objectWith("apps", arrayOf(ref("AppInfo"))), Needs: needFilter,
 		handle: (*Server).listApps,
 	},

@@ -43,6 +43,12 @@ func TestClientReadsAppsAndDeployments(t *testing.T) {
 			if none, err := c.Apps(ctx, client.AppQuery{Label: "env==test"}); err != nil || len(none.Apps) != 0 {
 				t.Errorf("Apps(env==test) = %+v, %v, want no apps", none, err)
 			}
+			if named, err := c.Apps(ctx, client.AppQuery{ExactIDs: []core.PathID{"/absent", id}}); err != nil || len(named.Apps) != 1 {
+				t.Errorf("Apps(exactId=%s) = %+v, %v, want one app", id, named, err)
+			}
+			if none, err := c.Apps(ctx, client.AppQuery{ExactIDs: []core.PathID{"/group-0/app"}}); err != nil || len(none.Apps) != 0 {
+				t.Errorf("Apps(exactId=/group-0/app) = %+v, %v, want no apps", none, err)
+			}
 			if app, err := c.App(ctx, id, "app.readiness"); err != nil || len(app.Readiness) != 2 {
 				t.Errorf("App() = %+v, %v, want 2 readiness results", app, err)
 			}

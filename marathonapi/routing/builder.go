@@ -23,7 +23,13 @@ type Builder struct {
 	shared      map[string]sharedBackend // the combined backends of the previous table, by name
 	table       *Table                   // the previous table
 
-	rebuiltTasks int
+	work Work // of the last Build
+}
+
+// Work is the amount of work in a call of Build, which determines its cost.
+type Work struct {
+	Tasks int // the tasks of the apps that have changed
+	Apps  int // the apps whose conflicts were resolved again; 0 if only tasks have changed
 }
 
 // entry holds the state of an app, together with the part of the table that was computed from that state.
@@ -32,6 +38,7 @@ type entry struct {
 	editor  *TaskEditor // nil until a task is edited
 	group   string      // key of the blue/green deployment group, if there is one
 	isStale bool
+	labels  *parsedLabels // nil until the first build
 
 	app      *App
 	services []*service
@@ -143,7 +150,7 @@ func (b *Builder) resolve(e *entry, host string) []netip.Addr {
 // Build returns the table for the current state.
 func (b *Builder) Build() *Table {
 	changes := newPatch()
-	b.rebuiltTasks = 0
+	b.work = Work{}
 	if b.sorted == nil {
 		changes.needsMerge = true
 		b.sorted = slices.SortedFunc(maps.Values(b.entries), func(x, y *entry) int {
@@ -171,6 +178,7 @@ func (b *Builder) Build() *Table {
 
 	if changes.needsMerge {
 		b.table = b.merge()
+		b.work.Apps = len(b.sorted)
 	} else {
 		changes.recombine(b.shared)
 		b.table = changes.apply(b.table)
@@ -179,8 +187,8 @@ func (b *Builder) Build() *Table {
 	return b.withoutGatewayTargets(b.table)
 }
 
-// RebuiltTasks returns the number of tasks that the last Build has processed, which determines its cost.
-func (b *Builder) RebuiltTasks() int { return b.rebuiltTasks }
+// LastWork returns the amount of work in the last call of Build.
+func (b *Builder) LastWork() Work { return b.work }
 
 // rebuild recomputes a single app, or all members of a deployment group. In a group, the marathon-lb labels of the
 // oldest member apply to the tasks of all members. The differences from the previous values are recorded in changes.
@@ -188,17 +196,20 @@ func (b *Builder) rebuild(members []*entry, changes *patch) {
 	before := make(map[*entry]entry, len(members))
 	for _, e := range members {
 		before[e] = *e
-		*e = entry{state: e.state, editor: e.editor, group: e.group}
+		*e = entry{state: e.state, editor: e.editor, group: e.group, labels: e.labels}
 		b.buildApp(e)
-		b.rebuiltTasks += len(e.state.Tasks)
+		b.work.Tasks += len(e.state.Tasks)
 	}
 
 	sortOldestFirst(members)
 	drained := selectDrainedTasks(members)
 	for n, e := range members {
-		services, problems := parseLabels(e.state, &b.options)
-		e.problems = append(e.problems, problems...)
-		for _, s := range services {
+		if !e.labels.isCurrent(e.state) {
+			e.labels = newParsedLabels(e.state, &b.options)
+		}
+
+		e.problems = append(e.problems, e.labels.problems...)
+		for _, s := range e.labels.copyServices() {
 			switch {
 			case s.kind != marathonLBService:
 				b.addService(e, s, []*entry{e}, nil)

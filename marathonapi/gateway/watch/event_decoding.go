@@ -7,10 +7,11 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/marathonapi/types"
 )
 
-// decodeEvent decodes the body of an event. For the events that are sent for each task, it extracts only the fields that
-// the Watcher uses. Decoding these events with encoding/json took a third of the CPU time of following a large launch.
+// decodeEvent decodes the body of an event. For the events that are sent for each task or contain a definition, it extracts
+// only the fields that the Watcher uses. With encoding/json, decoding took a third of the CPU time of following a launch.
 func decodeEvent(data []byte, body any) error {
 	if !gjson.ValidBytes(data) {
 		return json.Unmarshal(data, body) // This describes the syntax error.
@@ -33,6 +34,9 @@ func decodeEvent(data []byte, body any) error {
 		return nil
 	case *core.InstanceHealthChanged:
 		e.RunSpecID = core.PathID(gjson.GetBytes(data, "runSpecId").Str)
+		return nil
+	case *types.AppPosted:
+		e.App.ID = core.PathID(gjson.GetBytes(data, "appDefinition.id").Str)
 		return nil
 	}
 	return json.Unmarshal(data, body)

@@ -214,11 +214,7 @@ func (w *Watcher) onGroupChange(e *core.GroupChanged) {
 func (w *Watcher) onDeploymentStep(e *core.DeploymentStep) {
 	if steps := e.Plan.Steps; len(steps) > 0 && slices.Equal(steps[0].Actions, e.CurrentStep.Actions) {
 		w.readPlan(e.Plan)
-
-		// The next receipt says whether the deployment is a release, whose responses must be reported.
-		if w.reports.gateways > 0 {
-			w.RequestReport()
-		}
+		w.hasNewDeployment = true
 	}
 	w.readStep(e.CurrentStep)
 }

@@ -20,6 +20,7 @@ import (
 const (
 	defaultFramework   = "marathon"
 	concurrentRequests = 4
+	appsPerBatch       = 50 // keeps the URL within the limits of common proxies
 )
 
 var embeds = []string{"apps.tasks", "apps.readiness", "apps.stopping", "apps.deployments", "apps.serving"}
@@ -47,7 +48,7 @@ type result struct {
 	clusterIPs map[core.PathID][]netip.Addr      // nil if the Services were not read
 	handedOver map[core.PathID]*routing.AppState // set together with clusterIPs
 	handBack   handBack                          // updated only by a listing
-	needsList  bool                              // Marathon has replaced Stadion, so single apps were not accepted
+	needsList  bool                              // the requested apps were not read, and a listing must follow
 	err        error
 }
 
@@ -56,6 +57,8 @@ type fetcher struct {
 	client     *client.Client
 	lookupHost func(context.Context, string) ([]netip.Addr, error)
 	inCluster  bool
+	canBatch   bool                              // see readState.canBatch
+	startedAt  position                          // the last event before the read
 	known      map[core.PathID]*routing.AppState // previous app states, used as a cache of old definitions
 
 	mu sync.Mutex // guards result during concurrent requests
@@ -118,12 +121,50 @@ func (f *fetcher) fetchList(ctx context.Context) error {
 	return nil
 }
 
-// fetchApps reads apps and pods individually. A failure to read one app does not affect the others.
+// isStale reports whether a response with the given event ID is older than the events that the gateway has applied.
+func (f *fetcher) isStale(eventID string) bool { return parsePosition(eventID).isBefore(f.startedAt) }
+
+// fetchBatches reads the wanted apps with few requests. It returns the apps that it has received and the remaining IDs.
+//
+// An omitted app may be a pod, or be hidden from the gateway, so only a request of its own shows that it has been deleted.
+// Those requests also report the errors, which this function therefore ignores.
+func (f *fetcher) fetchBatches(ctx context.Context, wanted map[core.PathID]bool) (apps []types.App, remaining []core.PathID) {
+	unread := maps.Clone(wanted)
+	isPod := func(id core.PathID) bool { return f.known[id] != nil && f.known[id].IsPod }
+	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), isPod)
+	if !f.canBatch || len(ids) < 2 {
+		return nil, slices.Collect(maps.Keys(unread))
+	}
+
+	for batch := range slices.Chunk(ids, appsPerBatch) {
+		list, err := f.client.Apps(ctx, client.AppQuery{ExactIDs: batch, Embed: embeds})
+		if err != nil || f.isStale(list.EventID()) {
+			break
+		}
+
+		for _, app := range list.Apps {
+			if unread[app.ID] {
+				delete(unread, app.ID)
+				apps = append(apps, app)
+			}
+		}
+		if hasIgnoredFilter := len(list.Apps) > len(batch); hasIgnoredFilter {
+			break
+		}
+	}
+	return apps, slices.Collect(maps.Keys(unread))
+}
+
+// fetchApps reads the wanted apps and pods. A failure to read one app does not affect the others.
 func (f *fetcher) fetchApps(ctx context.Context, wanted map[core.PathID]bool) {
-	ids := slices.Collect(maps.Keys(wanted))
-	var apps []types.App
+	apps, remaining := f.fetchBatches(ctx, wanted)
+	if len(remaining) > maxSingleReads {
+		f.needsList = true
+		return
+	}
+
 	var pods []types.PodStatus
-	forEach(ids, concurrentRequests, func(id core.PathID) {
+	forEach(remaining, concurrentRequests, func(id core.PathID) {
 		app, err := f.fetchApp(ctx, id)
 		var pod types.PodStatus
 		if hasKind(err, core.NotFound) {
@@ -147,7 +188,7 @@ func (f *fetcher) fetchApps(ctx context.Context, wanted map[core.PathID]bool) {
 	})
 
 	if err := f.convert(ctx, apps, pods); err != nil {
-		f.failed = ids
+		f.failed = slices.Collect(maps.Keys(wanted))
 		f.err = err
 	}
 }
@@ -178,11 +219,14 @@ func (f *fetcher) fail(id core.PathID, err error) {
 	f.err = fmt.Errorf("read %s: %w", id, err)
 }
 
-// convert converts apps and pods to AppStates and adds them to the result. It first fetches the deployments if pods is
-// not empty or if one of the apps has a deployment.
+// convert converts apps and pods to AppStates and adds them to the result. It first fetches the deployments if
+// they are needed.
 func (f *fetcher) convert(ctx context.Context, apps []types.App, pods []types.PodStatus) error {
+	// The server's verdicts replace everything that the gateway would derive from an app's deployment.
+	needsDeployments := func(app types.App) bool { return len(app.Deployments) > 0 && app.Serving == nil }
+
 	var deployments []types.Deployment
-	if len(pods) > 0 || slices.ContainsFunc(apps, func(app types.App) bool { return len(app.Deployments) > 0 }) {
+	if len(pods) > 0 || slices.ContainsFunc(apps, needsDeployments) {
 		var err error
 		deployments, err = f.client.Deployments(ctx, "weight")
 		if err != nil && !isAbsent(err) {

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	maxSingleReads  = 50    // If more apps than this have changed, all apps are listed instead.
+	maxSingleReads  = 50    // If more apps than this need a request of their own, all apps are listed instead.
+	maxBatchedReads = 2000  // If more apps than this have changed, all apps are listed instead.
 	maxReplayEvents = 65536 // If more task events than this arrive during a read, the result of the read is discarded.
 	readTimeout     = 2 * time.Minute
 )
@@ -48,6 +49,7 @@ type readState struct {
 
 	position    position // the position of the last event or app list
 	isStreaming bool     // the goroutine that reads the event stream has been started
+	canBatch    bool     // the last list came from Stadion, which can return several named apps at once
 	// changedVersion is the version of the last group change, and plannedVersion is the version of the last deployment
 	// plan. A group change is normally followed by a deployment that identifies the changed apps. If no deployment
 	// follows by the time groupsAt, all apps are listed.
@@ -98,8 +100,13 @@ func (w *Watcher) scheduleRead(id core.PathID) {
 		return
 	}
 
+	limit := maxSingleReads
+	if w.reads.canBatch {
+		limit = maxBatchedReads
+	}
+
 	switch {
-	case len(pending.apps) >= maxSingleReads:
+	case len(pending.apps) >= limit:
 		w.scheduleList(0)
 	case pending.apps == nil:
 		pending.apps = map[core.PathID]bool{id: true}
@@ -151,21 +158,30 @@ func hasUnreadyTask(state *routing.AppState) bool {
 	return slices.ContainsFunc(state.Tasks, func(t routing.TaskState) bool { return t.IsUnready() })
 }
 
-// startRead starts the pending reads in the background, unless a read is running or has failed recently.
-func (w *Watcher) startRead(ctx context.Context) {
+// startRead starts the pending reads in the background, unless a read is running or has failed recently. If it
+// postpones them to collect more changes, it returns the time at which they are due.
+func (w *Watcher) startRead(ctx context.Context) (batchAt time.Time) {
 	r := &w.reads
 	now := time.Now()
 	req := r.pending
 	req.isList = r.isListDue(now)
 	hasWork := req.isList || req.hasCluster || req.hasServices || len(req.apps) > 0
 	if r.isRunning || now.Before(r.retryAt) || !hasWork {
-		return
+		return time.Time{}
+	}
+
+	// A kill may be waiting for the read.
+	isUrgent := req.isList || len(req.stops) > 0
+	if due := r.startedAt.Add(w.intervals.batch); r.canBatch && !isUrgent && now.Before(due) {
+		return due
 	}
 
 	f := &fetcher{
 		client:     w.config.Client,
 		lookupHost: w.config.LookupHost,
 		inCluster:  w.config.InCluster,
+		canBatch:   r.canBatch,
+		startedAt:  r.position,
 		known:      make(map[core.PathID]*routing.AppState),
 		result:     result{handBack: w.handBack},
 	}
@@ -197,19 +213,19 @@ func (w *Watcher) startRead(ctx context.Context) {
 	r.cancel = abandon
 	r.isAbandoned = false
 	r.startedAt = now
-	startedAt := r.position
 	w.workers.Go(func() {
 		defer abandon(nil)
 		readCtx, cancel := context.WithTimeout(abandonCtx, readTimeout)
 		defer cancel()
 		f.fetch(readCtx, req)
-		if f.hasList && parsePosition(f.eventID).isBefore(startedAt) {
+		if f.hasList && f.isStale(f.eventID) {
 			f.result = result{err: errStaleList}
 		}
 		if ctx.Err() == nil {
 			w.post(ctx, func() { w.finishRead(ctx, req, &f.result) })
 		}
 	})
+	return time.Time{}
 }
 
 // abandonRead cancels the running read, if there is one. The read is then retried like any failed read.
@@ -257,7 +273,7 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 	for _, stop := range req.stops {
 		isUnread := hasListFailed || slices.Contains(res.failed, stop.AppID)
 		switch {
-		case r.hasGap:
+		case r.hasGap || res.needsList:
 			w.deferStop(stop)
 			w.scheduleList(0)
 		case isUnread && w.isAwaited():
@@ -268,7 +284,9 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 	}
 
 	if res.err == nil {
-		r.covered = r.covering
+		if !res.needsList {
+			r.covered = r.covering
+		}
 		w.readError = nil
 		r.backoff = 0
 		return
@@ -337,6 +355,7 @@ func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent
 	w.reconcileOmissions(previous, res.apps)
 
 	r := &w.reads
+	r.canBatch = res.eventID != ""
 	listed := parsePosition(res.eventID)
 	if r.position == (position{}) || r.position.isBefore(listed) {
 		r.position = listed

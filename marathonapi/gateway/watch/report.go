@@ -100,6 +100,14 @@ func (w *Watcher) RequestReport() {
 	}
 }
 
+// reportNewDeployments requests a report if a deployment has started since the last call.
+func (w *Watcher) reportNewDeployments() {
+	if w.hasNewDeployment && w.reports.gateways > 0 {
+		w.RequestReport()
+	}
+	w.hasNewDeployment = false
+}
+
 // send sends one report and returns the time until the next one.
 func (r *reporter) send(ctx context.Context) time.Duration {
 	w := r.watcher

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,8 @@ import (
 const (
 	version    = "2026-01-02T00:00:00.000Z"
 	oldVersion = "2026-01-01T00:00:00.000Z"
+	// batchPath represents the requests for several named apps in fakeAPI.requests and fakeAPI.responses.
+	batchPath = "/v2/apps?exactId"
 )
 
 type object = map[string]any
@@ -49,6 +52,10 @@ func newFakeAPI(t *testing.T, apps ...object) *fakeAPI {
 
 func (api *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	api.mu.Lock()
+	named := r.URL.Query()["exactId"]
+	if len(named) > 0 {
+		r.URL.Path = batchPath
+	}
 	api.requests[r.URL.Path]++
 	if r.URL.Path == "/v2/events" && api.responses[r.URL.Path] == nil {
 		api.lastID = r.Header.Get("Last-Event-ID")
@@ -59,6 +66,10 @@ func (api *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var response any = http.StatusNotFound
 	if r.URL.Path == "/v2/apps" {
 		response = object{"apps": append([]object{}, api.apps...)}
+	}
+	if r.URL.Path == batchPath {
+		isOmitted := func(app object) bool { return !slices.Contains(named, app["id"].(string)) }
+		response = object{"apps": slices.DeleteFunc(append([]object{}, api.apps...), isOmitted)}
 	}
 	for _, app := range api.apps {
 		if r.URL.Path == fmt.Sprint("/v2/apps", app["id"]) {

@@ -31,6 +31,13 @@ const (
 	maxRebuildPause     = 100 * time.Millisecond
 )
 
+// After a change of a definition, a rebuild also resolves the conflicts between all apps, and the next one waits in
+// proportion to their number. The maximum leaves time to apply a task's event within 100 ms.
+const (
+	mergePausePerApp = 100 * time.Microsecond
+	maxMergePause    = 50 * time.Millisecond
+)
+
 // intervals holds the delays and periods that a Watcher uses. Tests shorten them.
 type intervals struct {
 	tick     time.Duration // resolution of the other intervals
@@ -52,6 +59,8 @@ type intervals struct {
 	probe       time.Duration
 	save        time.Duration
 	lookup      time.Duration
+	// batch is the minimum time between the starts of two reads from Stadion, so that one request covers many changes.
+	batch time.Duration
 
 	report        time.Duration // time between reports to the leader
 	reportTimeout time.Duration
@@ -74,6 +83,7 @@ var defaultIntervals = intervals{
 	probe:         2 * time.Second,
 	save:          10 * time.Second,
 	lookup:        30 * time.Second,
+	batch:         25 * time.Millisecond,
 	report:        2 * time.Second,
 	reportTimeout: 3 * time.Second,
 	describe:      10 * time.Second,
@@ -138,6 +148,9 @@ type Watcher struct {
 	applied     checkpoint // the last event that the published table reflects
 	hasNewStops bool       // the leader may be waiting for a report of applied
 	wasStale    bool       // the table has been stale and has not recovered yet
+	// hasNewDeployment is set until the next tick, which requests one report for all deployments that have started. The
+	// receipt says whether they are releases, whose responses must be reported.
+	hasNewDeployment bool
 
 	hasState     bool
 	isChanged    bool // the builder has changed since the last table was built
@@ -200,15 +213,19 @@ func (w *Watcher) Run(ctx context.Context) {
 	ticker := time.NewTicker(w.intervals.tick)
 	defer ticker.Stop()
 	for {
-		w.startRead(ctx)
+		batchAt := w.startRead(ctx)
 		w.publish(ctx)
 
-		var rebuild <-chan time.Time
+		var batch, rebuild <-chan time.Time
+		if !batchAt.IsZero() {
+			batch = time.After(time.Until(batchAt))
+		}
 		if w.hasState && w.isChanged {
 			rebuild = time.After(time.Until(w.rebuildAt))
 		}
 
 		select {
+		case <-batch:
 		case <-rebuild:
 		case <-ctx.Done():
 			w.workers.Wait()
@@ -221,6 +238,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			w.startLookups(ctx, now)
 			w.startProbes(ctx, now)
 			w.startSave(ctx, now)
+			w.reportNewDeployments()
 		case handle := <-w.inbox:
 			handle()
 			for range len(w.inbox) { // Drain the inbox, so that the table is rebuilt once for the whole batch.
@@ -247,7 +265,7 @@ func (w *Watcher) publish(ctx context.Context) {
 		w.table = w.builder.Build()
 		w.isChanged = false
 		w.saving.isDirty = true
-		w.rebuildAt = time.Now().Add(min(time.Duration(w.builder.RebuiltTasks())*rebuildPausePerTask, maxRebuildPause))
+		w.rebuildAt = time.Now().Add(pauseAfter(w.builder.LastWork()))
 		w.trackHosts()
 		w.startLookups(ctx, now)
 	}
@@ -258,6 +276,13 @@ func (w *Watcher) publish(ctx context.Context) {
 	}
 
 	w.publishStatus(now)
+}
+
+// pauseAfter returns the time between a rebuild and the next one.
+func pauseAfter(work routing.Work) time.Duration {
+	forTasks := min(time.Duration(work.Tasks)*rebuildPausePerTask, maxRebuildPause)
+	forApps := min(time.Duration(work.Apps)*mergePausePerApp, maxMergePause)
+	return max(forTasks, forApps)
 }
 
 // shouldPublishTable reports whether the last table must be published now. isNew means that it has just been built.

@@ -86,22 +86,6 @@ func TestDefinitionEvents(t *testing.T) {
 	w.waitFor("/b 2 /c")
 }
 
-func TestLargeDeploymentUsesList(t *testing.T) {
-	api := newFakeAPI(t)
-	w := startWatcher(t, api)
-	var actions []object
-	for n := range maxSingleReads + 1 {
-		actions = append(actions, object{"app": fmt.Sprint("/app", n)})
-	}
-	w.waitFor("")
-	api.setApps(newApp("/a"))
-	api.send("deployment_info", object{"currentStep": object{"actions": actions}})
-	w.waitFor("/a")
-	if reads := api.count("/v2/apps/app0"); reads != 0 {
-		t.Errorf("an app was read %d times in addition to the list", reads)
-	}
-}
-
 // T-03, T-26: One passing check does not make a task healthy while another fails.
 func TestHealthEvents(t *testing.T) {
 	app := func(isAlive bool) object {
