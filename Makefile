@@ -98,13 +98,17 @@ vulncheck: ## Check the dependencies for known vulnerabilities; needs access to 
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
 
 # Measures the whole system against its performance targets, at small sizes. BENCH=full selects the full sizes, and
-# MEASURES="P1 PG1" selects measurements.
+# MEASURES="launch-rate list-apps" selects measurements. Those on Kubernetes need runs of their own.
+ON_KUBERNETES_API  = $(filter kubernetes-%,$(MEASURES))
+ON_KUBERNETES_NODE = $(filter versus-deployment-%,$(MEASURES))
+WITHOUT_KUBERNETES = $(filter-out $(ON_KUBERNETES_API) $(ON_KUBERNETES_NODE),$(MEASURES))
+ALL_MEASURES       = $(if $(MEASURES),,all)
 bench: build ## Run the benchmarks
 	cd compat-tests && mkdir -p ../bin && $(GO) build -o ../bin/bench ./bench
 	export STADION_BINARY=$(CURDIR)/bin/stadion; code=0; \
-	$(if $(filter-out PK%,$(or $(MEASURES),P)),bin/bench $(MEASURES) || code=1;) \
-	$(if $(filter PK1 PK2 PK3 PK4,$(or $(MEASURES),PK1)),KUBERNETES_PARTS=api .ci/kubernetes bin/bench $(MEASURES) || code=1;) \
-	$(if $(filter PK5 PK6 PK7,$(or $(MEASURES),PK5)),.ci/kubernetes bin/bench $(MEASURES) || code=1;) exit $$code
+	$(if $(ALL_MEASURES)$(WITHOUT_KUBERNETES),bin/bench $(MEASURES) || code=1;) \
+	$(if $(ALL_MEASURES)$(ON_KUBERNETES_API),KUBERNETES_PARTS=api .ci/kubernetes bin/bench $(MEASURES) || code=1;) \
+	$(if $(ALL_MEASURES)$(ON_KUBERNETES_NODE),.ci/kubernetes bin/bench $(MEASURES) || code=1;) exit $$code
 
 clean:
 	rm -rf bin dist

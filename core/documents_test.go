@@ -22,7 +22,7 @@ var documents = map[string]string{
 }
 
 const (
-	ruleForm    = `[DJKTU]-\d\d|(?:UP|P[GK]|[FIRSPH])[1-9]\d?`
+	ruleForm    = `[DJKTU]-\d\d|(?:UP|[FIRS])[1-9]\d?`
 	sectionForm = `(?:[A-E](?:\.\d+)+|\d+(?:\.\d+)*[a-z]?)`
 )
 

@@ -15,7 +15,7 @@ import (
 )
 
 // Of three servers on one etcd, one leads and the others proxy requests. Abdication and SIGTERM hand over cleanly.
-func TestThreeServers(t *testing.T) { // behaviour 9.1, 9.3; http-api 10.2; F6, P26
+func TestThreeServers(t *testing.T) { // behaviour 9.1, 9.3; http-api 10.2; F6
 	const lease = 60 // seconds; the test never waits for it to expire
 	c := newCluster(t, lease, 3)
 	lead, others := c.leader()
@@ -100,7 +100,7 @@ func measureWriteGap(s *process, f func()) time.Duration {
 
 // After kill -9, another server accepts writes long before the dead leader's lease expires, even if a supervisor
 // restarts the dead server immediately. With early takeover disabled, it does so soon after the lease expires.
-func TestKilledLeader(t *testing.T) { // P25, R1
+func TestKilledLeader(t *testing.T) { // R1
 	const halfLease = 30 * time.Second
 	for name, row := range map[string]struct {
 		ttl, servers int

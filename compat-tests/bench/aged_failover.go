@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// The size of the aged cluster in P33.
+// The size of the aged cluster.
 const (
 	agedApps       = 1000
 	agedVersions   = 50
@@ -20,7 +20,7 @@ const (
 	agedRunsPerJob = 300
 )
 
-// measureAgedFailover measures P33, which compares planned failovers before and after a cluster has collected history.
+// measureAgedFailover compares planned failovers before and after a cluster has collected history.
 func (b *bench) measureAgedFailover() error {
 	w, err := newCluster(100)
 	if err != nil {
@@ -41,11 +41,9 @@ func (b *bench) measureAgedFailover() error {
 	if err != nil {
 		return err
 	}
-	m := measurement{ID: "P33", Description: "planned failover with history ÷ without", Must: 3, Moonshot: 1.5, Enforced: true,
-		Size: fmt.Sprintf("%d apps, %d versions each, %d runs: %s s ÷ %s s", agedApps, agedVersions, agedJobs*agedRunsPerJob,
-			formatNumber(median(aged)), formatNumber(median(fresh)))}
-	m.setFromRounds(scaled(aged, 1/median(fresh)))
-	b.add(m)
+	details := fmt.Sprintf("%s s with %d apps of %d versions each and %d job runs, and %s s without the history",
+		formatNumber(median(aged)), agedApps, agedVersions, agedJobs*agedRunsPerJob, formatNumber(median(fresh)))
+	b.record("failover-with-history", details, scaled(aged, 1/median(fresh))...)
 	return nil
 }
 

@@ -63,7 +63,7 @@ func (c *changeTimer) edit(id string, k int) error {
 	return err
 }
 
-// growthOfVersions measures PG8, the time to update an app as its number of versions grows.
+// growthOfVersions measures the time to update an app as its number of versions grows.
 func (b *bench) growthOfVersions() error {
 	most := b.versions[len(b.versions)-1]
 	c, err := b.newChangeTimer("--zk_max_versions", strconv.Itoa(2*most))
@@ -93,12 +93,11 @@ func (b *bench) growthOfVersions() error {
 		}
 		x, y, ms = append(x, float64(n)), append(y, ratio), append(ms, t)
 	}
-	b.add(measurement{ID: "PG8", Description: "slope: versions kept → time of one update (in puts)", Must: 0.05, Moonshot: 0,
-		Value: slope(x, y), Enforced: true, Size: formatPoints(x, ms, "ms")})
+	b.record("update-growth-versions", formatPoints(x, "versions", ms, "ms"), slope(x, y))
 	return nil
 }
 
-// growthOfGroups measures PG9, the time of a change deep in the tree and in a group with many apps. It reports the
+// growthOfGroups measures the time of a change deep in the tree and in a group with many apps. It reports the
 // steeper of the two slopes.
 func (b *bench) growthOfGroups() error {
 	c, err := b.newChangeTimer()
@@ -132,10 +131,7 @@ func (b *bench) growthOfGroups() error {
 		}
 		sizes, many, manyMs = append(sizes, float64(n)), append(many, ratio), append(manyMs, t)
 	}
-	b.add(measurement{ID: "PG9", Description: "slope: depth, apps in one group → time of one change (in puts)", Must: 0.1,
-		Moonshot: 0, Enforced: true,
-		Value: max(slope(depths, deep), slope(sizes, many)),
-		Size: fmt.Sprintf("depth %s (%s); apps %s (%s)", formatPoints(depths, deepMs, "ms"), formatNumber(slope(depths, deep)),
-			formatPoints(sizes, manyMs, "ms"), formatNumber(slope(sizes, many)))})
+	details := formatPoints(depths, "levels", deepMs, "ms") + "; " + formatPoints(sizes, "apps", manyMs, "ms")
+	b.record("update-growth-groups", details, max(slope(depths, deep), slope(sizes, many)))
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 const checkInterval = 10 // seconds
 
-// measureHealthChecks measures H1, the server's total CPU use for the health checks of many instances. All agents have addresses on
+// measureHealthChecks measures the server's total CPU use for the health checks of many instances. All agents have addresses on
 // this machine, so one listener responds for all instances.
 func (b *bench) measureHealthChecks() error {
 	l, err := net.Listen("tcp4", "0.0.0.0:0")
@@ -47,10 +47,8 @@ func (b *bench) measureHealthChecks() error {
 		maxRate, minRate, last = max(maxRate, now-last), min(minRate, now-last), now
 	}
 	took := time.Since(began).Seconds()
-	b.add(measurement{ID: "H1", Description: "10,000 HTTP health checks at 10 s, the whole server", Unit: "% core", Must: 40,
-		Moonshot: 20, Enforced: true,
-		Value: 100 * (w.server.cpu() - startCPU).Seconds() / took,
-		Size: fmt.Sprintf("%d checks: %.0f probes/s, in single seconds %d to %d (jitter)", b.checked,
-			float64(probes.Load()-before)/took, minRate, maxRate)})
+	details := fmt.Sprintf("%d instances; %.0f checks per second, and %d to %d in single seconds", b.checked,
+		float64(probes.Load()-before)/took, minRate, maxRate)
+	b.record("health-check-cpu", details, 100*(w.server.cpu()-startCPU).Seconds()/took)
 	return nil
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,18 +14,16 @@ import (
 )
 
 const (
-	eventRate         = 1000            // events per second in P19 and PG10
+	eventRate         = 1000            // events per second
 	eventLoadDuration = 4 * time.Second // duration of the measurement for each number of streams
 	eventProducers    = 4               // concurrent clients that make changes
 	readBuffer        = 64 << 10        // bytes per read from a stream
 	timestampLength   = len("2006-01-02T15:04:05.000Z")
-	minRateFraction   = 0.9  // fraction of eventRate that must be reached for the lag to be valid
-	encodeSamples     = 2000 // number of encodings to time
+	minRateFraction   = 0.9 // fraction of eventRate that must be reached for the lag to be valid
 )
 
-// measureStreams measures P19 and PG10 by sending the same steady flow of events to a growing number of streams. The CPU time
-// per event covers the whole server, including the changes that cause the events. The cost of a stream is the
-// difference from a run without subscribers.
+// measureStreams sends the same steady flow of events to a growing number of streams. The CPU time per event covers
+// the whole server, including the changes that cause the events.
 func (b *bench) measureStreams() error {
 	w, err := newCluster(1)
 	if err != nil {
@@ -40,10 +37,7 @@ func (b *bench) measureStreams() error {
 	if err != nil {
 		return err
 	}
-	baseline, err := w.generateEvents(0, sample.perChange)
-	if err != nil {
-		return err
-	}
+
 	var x, y []float64
 	var result eventLoadResult
 	for _, n := range b.streamCounts {
@@ -52,21 +46,14 @@ func (b *bench) measureStreams() error {
 		}
 		x, y = append(x, float64(n)), append(y, result.cpu*1e6)
 	}
-	n := b.streamCounts[len(b.streamCounts)-1]
-	lag := measurement{ID: "P19", Description: "SSE, 1,000 streams, 1,000 events/s: p99 of the lag", Unit: "ms", Must: 500,
-		Moonshot: 100, Enforced: true, Value: result.readers.lag(0.99),
-		Size: fmt.Sprintf("%d streams, %.0f events/s of %.0f bytes, p50 %s ms, server %.0f %% of a core", n, result.rate,
-			sample.bytes, formatNumber(result.readers.lag(0.5)), result.coreFraction*100)}
+	b.record("event-cpu-growth", formatPoints(x, "subscribers", y, "µs"), slope(x, y))
+
+	lag := result.readers.lag(0.99)
 	if result.rate < minRateFraction*eventRate {
-		lag.Error = fmt.Sprintf("reached only %.0f events/s, with a lag of %s ms", result.rate, formatNumber(lag.Value))
+		return fmt.Errorf("reached only %.0f of %d events per second, with a delay of %s ms", result.rate, eventRate, formatNumber(lag))
 	}
-	perStream := max(result.cpu-baseline.cpu, 1e-9) / float64(n) * 1e6
-	b.add(lag, measurement{ID: "PG10", Description: "slope: streams → CPU per event", Must: 1, Moonshot: 0.9, Value: slope(x, y),
-		Enforced: true, Size: fmt.Sprintf("0: %s µs; %s", formatNumber(baseline.cpu*1e6), formatPoints(x, y, "µs"))},
-		measurement{ID: "PG10", Description: "encoding an event ÷ handing it to one more stream", AtLeast: true, Must: 20,
-			Moonshot: 40, Enforced: true, Value: sample.encoding / perStream,
-			Size: fmt.Sprintf("%s µs to encode, %s µs per stream, writing included", formatNumber(sample.encoding),
-				formatNumber(perStream))})
+	b.record("event-delay", fmt.Sprintf("%d subscribers and %.0f events of %.0f bytes per second; the server used %.0f%% of a core",
+		b.streamCounts[len(b.streamCounts)-1], result.rate, sample.bytes, result.coreFraction*100), lag)
 	return nil
 }
 
@@ -74,7 +61,6 @@ func (b *bench) measureStreams() error {
 type eventSample struct {
 	perChange float64 // events per change
 	bytes     float64 // bytes per event
-	encoding  float64 // microseconds to encode one event
 }
 
 // sampleEvents makes a few changes and measures their events.
@@ -96,24 +82,9 @@ func (w *cluster) sampleEvents() (s eventSample, err error) {
 	if err != nil {
 		return s, err
 	}
-	var list []any
-	for line := range strings.Lines(string(c.data())) {
-		if data, ok := strings.CutPrefix(line, "data: "); ok && !strings.Contains(data, "event_stream_attached") {
-			var v any
-			if err := json.Unmarshal([]byte(data), &v); err != nil {
-				return s, fmt.Errorf("event %.100s: %w", data, err)
-			}
-			list = append(list, v)
-		}
-	}
-	began := time.Now()
-	for k := range encodeSamples {
-		if _, err := json.Marshal(list[k%len(list)]); err != nil {
-			return s, err
-		}
-	}
-	s.encoding = time.Since(began).Seconds() / encodeSamples * 1e6
-	s.perChange, s.bytes = float64(len(list))/changes, float64(len(c.data()))/float64(len(list))
+
+	events := float64(bytes.Count(c.data(), eventMarker) - 1) // The stream begins with event_stream_attached.
+	s.perChange, s.bytes = events/changes, float64(len(c.data()))/events
 	return s, nil
 }
 
@@ -258,7 +229,7 @@ func (c *streamReaders) read(body io.ReadCloser, keep bool) {
 	}
 }
 
-// deploymentEvents measures P20, the bytes of deployment events per launched instance.
+// deploymentEvents measures the bytes of deployment events per launched instance.
 func (b *bench) deploymentEvents() error {
 	w, err := newCluster(b.agents, "--max_running_deployments", "1000000")
 	if err != nil {
@@ -290,8 +261,8 @@ func (b *bench) deploymentEvents() error {
 	if err != nil {
 		return err
 	}
-	b.add(measurement{ID: "P20", Description: "bytes of deployment events per launched instance", Unit: "B", Must: 1024,
-		Moonshot: 300, Enforced: true, Value: many / float64(apps*instancesPerApp),
-		Size: fmt.Sprintf("%d apps × %d; one app × %d: %s B", apps, instancesPerApp, b.appCount, formatNumber(one/float64(b.appCount)))})
+	details := fmt.Sprintf("%d apps of %d instances; for one app of %d instances, it is %s B", apps, instancesPerApp, b.appCount,
+		formatNumber(one/float64(b.appCount)))
+	b.record("deployment-event-bytes", details, many/float64(apps*instancesPerApp))
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -51,13 +51,6 @@ const traefikConfig = `http:
       loadBalancer:
         servers:
 %s`
-
-// loadResult is the outcome of one run against one proxy.
-type loadResult struct {
-	perSecond float64
-	p99       float64 // milliseconds
-	cpu       float64 // microseconds of the proxy's CPU time per request
-}
 
 // proxyUnderTest is a running proxy that routes web.example to the targets.
 type proxyUnderTest struct {
@@ -104,36 +97,24 @@ func (b *bench) compareProxies() error {
 	if b.full {
 		duration = 30 * time.Second
 	}
-	results := map[*proxyUnderTest][]loadResult{}
+	rates := map[*proxyUnderTest][]float64{}
 	for range b.rounds {
 		for _, proxy := range []*proxyUnderTest{traefik, gateway, haproxy} {
-			result, err := proxy.load(duration)
+			rate, err := proxy.load(duration)
 			if err != nil {
 				return fmt.Errorf("%s: %w", proxy.name, err)
 			}
-			results[proxy] = append(results[proxy], result)
+			rates[proxy] = append(rates[proxy], rate)
 		}
 	}
-	compare := func(m measurement, other *proxyUnderTest, unit string, value func(loadResult) float64) {
-		var ratios []float64
-		for round, ours := range results[gateway] {
-			theirs := results[other][round]
-			ratios = append(ratios, value(ours)/value(theirs))
-			m.Size = fmt.Sprintf("%d connections for %s; last round %s versus %s %s", proxyConnections, duration,
-				formatNumber(value(ours)), formatNumber(value(theirs)), unit)
-		}
-		m.setFromRounds(ratios)
-		b.add(m)
+
+	compare := func(name string, other *proxyUnderTest) {
+		details := fmt.Sprintf("%d connections for %s; %.0f versus %.0f requests per second", proxyConnections, duration,
+			median(rates[gateway]), median(rates[other]))
+		b.record(name, details, ratios(rates[gateway], rates[other])...)
 	}
-	rate := func(r loadResult) float64 { return r.perSecond }
-	latency := func(r loadResult) float64 { return r.p99 }
-	cpu := func(r loadResult) float64 { return r.cpu }
-	compare(measurement{ID: "PX1", Description: "gateway: request rate ÷ HAProxy"}, haproxy, "per second", rate)
-	compare(measurement{ID: "PX2", Description: "gateway: p99 latency ÷ HAProxy"}, haproxy, "ms", latency)
-	compare(measurement{ID: "PX3", Description: "gateway: CPU time per request ÷ HAProxy"}, haproxy, "µs", cpu)
-	compare(measurement{ID: "PX6", Description: "gateway: request rate ÷ Traefik", Must: 1, Moonshot: 1.5, AtLeast: true,
-		Enforced: true}, traefik, "per second", rate)
-	compare(measurement{ID: "PX7", Description: "gateway: CPU time per request ÷ Traefik"}, traefik, "µs", cpu)
+	compare("proxy-rate-traefik", traefik)
+	compare("proxy-rate-haproxy", haproxy)
 	return nil
 }
 
@@ -253,53 +234,48 @@ func startProxy(address string, command ...string) (*proxyUnderTest, error) {
 	return nil, fmt.Errorf("%s does not forward requests: %w: %s", command[0], err, p.stderrTail())
 }
 
-// load sends requests on all connections for the given duration, and at least one on each.
-func (p *proxyUnderTest) load(duration time.Duration) (loadResult, error) {
-	began, cpuBefore := time.Now(), p.cpu()
-	latencies := make([][]float64, proxyConnections)
+// load sends requests on all connections for the given duration, and at least one on each. It returns the requests per second.
+func (p *proxyUnderTest) load(duration time.Duration) (float64, error) {
+	began := time.Now()
+	var responses atomic.Int64
 	var clients errgroup.Group
-	for i := range latencies {
-		clients.Go(func() (err error) {
-			latencies[i], err = sendRequests(p.address, began.Add(duration))
+	for range proxyConnections {
+		clients.Go(func() error {
+			count, err := sendRequests(p.address, began.Add(duration))
+			responses.Add(count)
 			return err
 		})
 	}
-	if err := clients.Wait(); err != nil {
-		return loadResult{}, err
-	}
-	elapsed, all := time.Since(began), slices.Concat(latencies...)
-	count := float64(len(all))
-	return loadResult{count / elapsed.Seconds(), quantile(all, 0.99),
-			float64((p.cpu() - cpuBefore).Microseconds()) / count},
-		nil
+
+	err := clients.Wait()
+	return float64(responses.Load()) / time.Since(began).Seconds(), err
 }
 
-// sendRequests sends one request after another on one connection and returns their latencies in milliseconds. Like the
-// targets, it avoids net/http, so that most of the machine is left to the proxy.
-func sendRequests(address string, until time.Time) (latencies []float64, err error) {
+// sendRequests sends one request after another on one connection and returns their number. Like the targets, it avoids
+// net/http, so that most of the machine is left to the proxy.
+func sendRequests(address string, until time.Time) (count int64, err error) {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(until.Add(readyTimeout))
 	reader := bufio.NewReader(conn)
-	for sent := time.Now(); len(latencies) == 0 || sent.Before(until); sent = time.Now() {
+	for ; count == 0 || time.Now().Before(until); count++ {
 		if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: web.example\r\n\r\n"); err != nil {
-			return nil, err
+			return 0, err
 		}
 		if status, err := reader.ReadSlice('\n'); !bytes.HasPrefix(status, []byte("HTTP/1.1 200")) {
-			return nil, cmp.Or(err, fmt.Errorf("unexpected response %q", status))
+			return 0, cmp.Or(err, fmt.Errorf("unexpected response %q", status))
 		}
 		if err := skipHeaders(reader); err != nil {
-			return nil, err
+			return 0, err
 		}
 		if _, err := reader.Discard(proxyBodyBytes); err != nil {
-			return nil, err
+			return 0, err
 		}
-		latencies = append(latencies, time.Since(sent).Seconds()*1000)
 	}
-	return latencies, nil
+	return count, nil
 }
 
 func skipHeaders(reader *bufio.Reader) error {

@@ -82,19 +82,89 @@ func (b *bench) measureGatewayFollowing() error {
 		launches = append(launches, launch)
 		deletions = append(deletions, deletion)
 	}
-	b.add(compareFollowing("PX8", "gateway: CPU time to follow a launch ÷ server", launches, gateway),
-		compareFollowing("PX9", "gateway: CPU time to follow a deletion ÷ server", deletions, gateway))
+	b.recordFollowing("gateway-cpu-launch", launches)
+	b.recordFollowing("gateway-cpu-deletion", deletions)
 	return nil
 }
 
-func compareFollowing(id, description string, costs []followingCost, gateway *process) measurement {
-	m := measurement{ID: id, Description: description, Must: 1, Moonshot: 0.5, Enforced: true}
-	var ratios []float64
+func (b *bench) recordFollowing(name string, costs []followingCost) {
+	var gateway, server []float64
 	for _, cost := range costs {
-		ratios = append(ratios, cost.gateway.Seconds()/cost.server.Seconds())
-		m.Size = fmt.Sprintf("%d instances; last round %s versus %s; %s MiB afterwards", followedInstances, cost.gateway,
-			cost.server, formatNumber(gateway.rss()/1024))
+		gateway = append(gateway, cost.gateway.Seconds())
+		server = append(server, cost.server.Seconds())
 	}
-	m.setFromRounds(ratios)
-	return m
+	details := fmt.Sprintf("%d instances; %.2f s versus %.2f s", followedInstances, median(gateway), median(server))
+	b.record(name, details, ratios(gateway, server)...)
+}
+
+// measureGatewayOverhead compares the CPU time of launching many apps with and without a gateway. "stadion dev" runs all
+// components in one process, so its CPU time includes the work that the gateway causes in the server.
+func (b *bench) measureGatewayOverhead() error {
+	var with, without []float64
+	for range b.rounds {
+		cpu, err := b.launchInDev("")
+		if err != nil {
+			return err
+		}
+		without = append(without, cpu)
+
+		dnsAddress, err := freeAddress()
+		if err != nil {
+			return err
+		}
+		cpu, err = b.launchInDev(dnsAddress)
+		if err != nil {
+			return err
+		}
+		with = append(with, cpu)
+	}
+
+	details := fmt.Sprintf("%d apps of %d instances from %d clients; %.2f s versus %.2f s", b.routedApps, instancesPerApp, clients,
+		median(with), median(without))
+	b.record("gateway-cpu-many-apps", details, ratios(with, without)...)
+	return nil
+}
+
+// launchInDev launches many apps in "stadion dev" and returns its CPU time in seconds. The gateway is off if dnsAddress is empty.
+func (b *bench) launchInDev(dnsAddress string) (float64, error) {
+	hasGateway := dnsAddress != ""
+	httpAddress := ""
+	if hasGateway {
+		httpAddress = "127.0.0.1:0"
+	}
+	c, err := newDevCluster(followedAgents, "--gateway_http="+httpAddress, "--gateway_dns="+dnsAddress,
+		"--max_running_deployments", "1000000")
+	if err != nil {
+		return 0, err
+	}
+	defer c.close()
+
+	before := c.server.cpu()
+	err = c.postEach("/v2/apps", b.routedApps, func(n int) object {
+		definition := app(fmt.Sprint("/app", n), instancesPerApp)
+		definition["portDefinitions"] = []object{{"port": 0}}
+		return definition
+	})
+	if err != nil {
+		return 0, err
+	}
+
+	// Poll rarely, so that the polling does not inflate the CPU time.
+	err = c.await("all apps run", func() (bool, error) {
+		time.Sleep(quietPeriod)
+		return c.isIdle()
+	})
+	if err != nil {
+		return 0, err
+	}
+	time.Sleep(quietPeriod)
+	cpu := c.server.cpu() - before
+
+	// The result counts only if the gateway has learned of all apps.
+	for n := 0; hasGateway && n < b.routedApps; n++ {
+		if err := awaitName(dnsAddress, fmt.Sprint("app", n), dnsmessage.RCodeSuccess); err != nil {
+			return 0, err
+		}
+	}
+	return cpu.Seconds(), nil
 }

@@ -96,20 +96,18 @@ func (b *bench) measureGatewayTable() error {
 	if err != nil {
 		return err
 	}
-	b.add(measurement{ID: "PX4", Description: "gateway: DNS responses per CPU second", Must: 30_000, Moonshot: 100_000,
-		AtLeast: true, Enforced: true, Value: float64(responses) / (gateway.cpu() - cpuBefore).Seconds(),
-		Size: fmt.Sprintf("%d UDP responses with %d records", responses, smallAppTasks)})
+	b.record("gateway-dns-rate", fmt.Sprintf("%d UDP responses with %d records each", responses, smallAppTasks),
+		float64(responses)/(gateway.cpu()-cpuBefore).Seconds())
 
 	cpuBefore = gateway.cpu()
 	latencies, err := api.changeTasks(address, int(changeTime/changeInterval))
 	if err != nil {
 		return err
 	}
-	b.add(measurement{ID: "PX5", Description: "gateway: p99 from a task's event to its effect", Unit: "ms", Must: 100,
-		Moonshot: 20, Enforced: true, Value: quantile(latencies, 0.99),
-		Size: fmt.Sprintf("10,000 targets, %d changes in %s, p50 %s ms, %s ms of CPU time per change", len(latencies),
-			changeTime, formatNumber(median(latencies)),
-			formatNumber((gateway.cpu()-cpuBefore).Seconds()*1000/float64(len(latencies))))})
+	cpuPerChange := (gateway.cpu() - cpuBefore).Seconds() * 1000 / float64(len(latencies))
+	details := fmt.Sprintf("%d targets and %d changes in %s; the median is %s ms, and a change takes %s ms of CPU time",
+		largeAppTasks+smallApps*smallAppTasks, len(latencies), changeTime, formatNumber(median(latencies)), formatNumber(cpuPerChange))
+	b.record("gateway-update-delay", details, quantile(latencies, 0.99))
 	return nil
 }
 

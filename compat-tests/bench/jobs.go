@@ -48,12 +48,7 @@ func timings(n int, call func(k int) error) (took []float64, err error) {
 	return took, err
 }
 
-func (b *bench) addJobResult(id, what, unit string, value, target float64) {
-	b.add(measurement{ID: id, Description: what, Unit: unit, Value: value, Must: target, Moonshot: target / 2, Enforced: true,
-		Size: fmt.Sprint(b.jobs, " jobs")})
-}
-
-// manyJobs measures a server that holds many jobs (jobs.md 12).
+// manyJobs measures a server that holds many jobs.
 func (b *bench) manyJobs() error {
 	w, err := newClusterWith([]string{"--simulation", "run=1s"}, 200) // typical start time when the image is cached
 	if err != nil {
@@ -80,9 +75,11 @@ func (b *bench) manyJobs() error {
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return err
 	}
-	b.addJobResult("A7", "CPU while no job is due", "%", 100*cpu.Seconds()/float64(b.seconds), 1)
-	b.addJobResult("A9", "list with all embeds, per 10,000 jobs", "s", median(lists)*10_000/float64(b.jobs), 0.5)
-	b.addJobResult("A9", "POST p99 among many jobs ÷ among few", "", quantile(many, 0.99)/quantile(few, 0.99), 1.5)
+
+	size := fmt.Sprint(b.jobs, " jobs")
+	b.record("jobs-idle-cpu", size, 100*cpu.Seconds()/float64(b.seconds))
+	b.record("jobs-list", size, median(lists)*10_000/float64(b.jobs))
+	b.record("jobs-create-slowdown", size, quantile(many, 0.99)/quantile(few, 0.99))
 	return b.measureJobBurst(w)
 }
 
@@ -135,9 +132,13 @@ func (b *bench) measureJobBurst(w *cluster) error {
 			return fmt.Errorf("%s started before its scheduled time", j.Name)
 		}
 	}
-	b.addJobResult("A3", "1,000 due at once: the last run is created", "s", last.Sub(due).Seconds(), 0.5)
-	b.addJobResult("A3", "1,000 due at once: all tasks run", "s", running.Seconds(), 3)
-	b.addJobResult("A10", fmt.Sprintf("a deployment at that time ÷ alone (%.2f s)", alone), "", concurrent/alone, 2)
+
+	size := fmt.Sprintf("%d runs among %d other jobs", dueAtOnce, b.jobs)
+	b.record("jobs-burst-created", size, last.Sub(due).Seconds())
+	b.record("jobs-burst-running", size, running.Seconds())
+	size += fmt.Sprintf("; the deployment takes %.2f s alone", alone)
+	b.record("deploy-during-jobs", size, concurrent/alone)
+
 	if _, err := w.awaitDue("too-large", dueAtOnce, "work", 1000); err != nil {
 		return err
 	}
@@ -145,11 +146,11 @@ func (b *bench) measureJobBurst(w *cluster) error {
 	if concurrent, err = w.deploy("/beside-waiting"); err != nil {
 		return err
 	}
-	b.addJobResult("A10", "a deployment while 1,000 runs wait ÷ alone", "", concurrent/alone, 1.5)
+	b.record("deploy-with-waiting-jobs", size, concurrent/alone)
 	return nil
 }
 
-// measureProcessBurst measures A4, in which many jobs with real processes are due at once. Each job writes one byte.
+// measureProcessBurst makes many jobs with real processes due at once. Each job writes one byte.
 func (b *bench) measureProcessBurst() error {
 	const n = 200
 	w, err := newClusterWith([]string{"--simulated=false"}, 3)
@@ -168,8 +169,7 @@ func (b *bench) measureProcessBurst() error {
 	if err != nil {
 		return err
 	}
-	b.add(measurement{ID: "A4", Description: "due at once: all commands have run", Unit: "s", Must: 10, Moonshot: 5, Enforced: true,
-		Value: time.Since(due.Time()).Seconds(), Size: fmt.Sprint(n, " real processes")})
+	b.record("jobs-burst-processes", fmt.Sprint(n, " real processes"), time.Since(due.Time()).Seconds())
 	time.Sleep(settleTime) // the task shims are still writing to the directory
 	return nil
 }

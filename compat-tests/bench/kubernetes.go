@@ -34,14 +34,14 @@ func (w *cluster) awaitEngines() error {
 	})
 }
 
-// measurePodCreation measures PK1, the rate at which the server creates pods after a POST, relative to a client that only creates
+// measurePodCreation measures the rate at which the server creates pods after a POST, relative to a client that only creates
 // the same pods.
 func (b *bench) measurePodCreation() error {
 	k, err := connectKubernetes(b.racePods / 10)
 	if err != nil {
 		return err
 	}
-	var ratios, rates []float64
+	var shares, rates []float64
 	for round := range b.rounds {
 		serverNamespace, baselineNamespace := fmt.Sprint("server-", round), fmt.Sprint("bare-", round)
 		w, err := newKubernetesCluster(os.Getenv("KUBECONFIG"), serverNamespace)
@@ -59,17 +59,14 @@ func (b *bench) measurePodCreation() error {
 		if err := errors.Join(err, k.deletePods(serverNamespace), k.deletePods(baselineNamespace)); err != nil {
 			return err
 		}
-		ratios = append(ratios, baseline.Seconds()/took.Seconds())
+		shares = append(shares, baseline.Seconds()/took.Seconds())
 		rates = append(rates, float64(b.racePods)/took.Seconds())
 	}
-	m := measurement{ID: "PK1", Description: "launch rate on Kubernetes ÷ plain client", Must: 0.8, Moonshot: 0.95, AtLeast: true,
-		Enforced: true, Size: fmt.Sprintf("%d pods, %.0f/s", b.racePods, median(rates))}
-	m.setFromRounds(ratios)
-	b.add(m)
+	b.record("kubernetes-launch-rate", fmt.Sprintf("%d pods at %.0f per second", b.racePods, median(rates)), shares...)
 	return nil
 }
 
-// largeCluster measures PK2 to PK4: the memory and CPU use with a cluster full of running pods, and the time that the
+// largeCluster measures the memory and CPU use with a cluster full of running pods, and the time that the
 // next leader needs to load that cluster.
 func (b *bench) largeCluster() error {
 	nodes := b.pods / 10
@@ -100,11 +97,11 @@ func (b *bench) largeCluster() error {
 	if err != nil {
 		return err
 	}
-	size := fmt.Sprintf("%d nodes, %d pods", nodes, b.pods)
-	b.add(measurement{ID: "PK2", Description: "RSS per pod, more than per task on Mesos", Unit: "KiB", Must: 4, Moonshot: 1,
-		Enforced: b.full, Value: (rss - base) / float64(b.pods),
-		Size: fmt.Sprintf("%s: %.0f MiB, on Mesos %.0f", size, rss/1024, base/1024)})
-	b.add(measurement{ID: "PK3", Description: "idle CPU on Kubernetes", Unit: "% core", Value: cpu, Size: size})
+	size := fmt.Sprintf("%d pods on %d nodes", b.pods, nodes)
+	details := fmt.Sprintf("%s; %.0f MiB versus %.0f MiB", size, rss/1024, base/1024)
+	b.record("kubernetes-memory", details, (rss-base)/float64(b.pods))
+	b.record("kubernetes-idle-cpu", size, cpu)
+
 	w.server.stop()
 	began := time.Now()
 	if err := w.startServer(); err != nil {
@@ -118,8 +115,7 @@ func (b *bench) largeCluster() error {
 	if n, err := w.runningCount("/large"); n != b.pods || strings.Contains(w.server.output(), "killing") {
 		return errors.Join(err, fmt.Errorf("%d pods run under the next leader: %s", n, w.server.stderrTail()))
 	}
-	b.add(measurement{ID: "PK4", Description: "start of a server until it knows all nodes and pods", Unit: "s",
-		Value: took.Seconds(), Size: size})
+	b.record("kubernetes-start-time", size, took.Seconds())
 	return nil
 }
 

@@ -191,7 +191,7 @@ func (c *comparison) timeOperations(of controller) (seconds [3]float64, err erro
 	return seconds, c.awaitPodCount(0)
 }
 
-// compareWithDeployment measures PK5 to PK7 on a cluster with a real node.
+// compareWithDeployment compares an app with a Deployment on a cluster with a real node.
 func (b *bench) compareWithDeployment() error {
 	k, err := connectKubernetes(0)
 	if err != nil {
@@ -231,20 +231,9 @@ func (b *bench) compareWithDeployment() error {
 			own[n], baseline[n] = append(own[n], ofApp[n]), append(baseline[n], ofDeployment[n])
 		}
 	}
-	for n, operation := range []string{"rolling update with 20% surge", "replacement of a deleted pod", "launch"} {
-		b.addComparison(fmt.Sprint("PK", 5+n), operation, own[n], baseline[n])
+	for n, name := range []string{"versus-deployment-update", "versus-deployment-replacement", "versus-deployment-launch"} {
+		details := fmt.Sprintf("%d instances; %.2f s versus %.2f s", comparedInstances, median(own[n]), median(baseline[n]))
+		b.record(name, details, ratios(own[n], baseline[n])...)
 	}
 	return nil
-}
-
-// addComparison reports the ratios of the app's seconds to those of the Deployment in the same round.
-func (b *bench) addComparison(id, operation string, own, baseline []float64) {
-	ratios := make([]float64, len(own))
-	for n := range own {
-		ratios[n] = own[n] / baseline[n]
-	}
-	m := measurement{ID: id, Description: operation + " ÷ Deployment", Must: 1.3, Moonshot: 1, Enforced: true,
-		Size: fmt.Sprintf("%d instances: %.2f s, Deployment %.2f s", comparedInstances, median(own), median(baseline))}
-	m.setFromRounds(ratios)
-	b.add(m)
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -13,16 +14,13 @@ import (
 type launchResult struct {
 	seconds     float64
 	cpu         float64 // CPU seconds of the process under test
-	masterCPU   float64 // CPU seconds of the emulated Mesos
-	etcdCPU     float64 // CPU seconds of etcd
-	clientCPU   float64 // CPU seconds of this program
 	memory      float64 // memory growth of the process under test, in KiB per instance
 	killSeconds float64 // seconds to kill all instances
 	idleCPU     float64 // fraction of a core used while idle
 }
 
 // launchWithNoop lets the no-op framework launch n tasks on a new master.
-func (b *bench) launchWithNoop(mode string, n int) (l launchResult, err error) {
+func (b *bench) launchWithNoop(n int) (l launchResult, err error) {
 	dir, err := os.MkdirTemp(os.Getenv("BENCH_DIR"), "stadion-bench-")
 	if err != nil {
 		return l, err
@@ -37,14 +35,13 @@ func (b *bench) launchWithNoop(mode string, n int) (l launchResult, err error) {
 	if err != nil {
 		return l, err
 	}
-	before := master.cpu()
 	// The framework prints "ready" when it has finished, and then stays alive so that its CPU time can be read.
-	p, err := start(subjectCore, self, mode, master.readyText, strconv.Itoa(n))
+	p, err := start(subjectCore, self, noopMode, master.readyText, strconv.Itoa(n))
 	if err != nil {
 		return l, err
 	}
 	defer p.stop()
-	l.cpu, l.masterCPU = p.cpu().Seconds(), (master.cpu() - before).Seconds()
+	l.cpu = p.cpu().Seconds()
 	l.seconds, err = strconv.ParseFloat(p.readyText, 64)
 	return l, err
 }
@@ -67,14 +64,11 @@ func (b *bench) launchWithServer(n int, afterLaunch func(w *cluster, l *launchRe
 	return l, err
 }
 
-// timed runs work and returns the elapsed time and the CPU time of each process.
+// timed runs work and returns the elapsed time and the server's CPU time.
 func (w *cluster) timed(work func() error) (launchResult, error) {
-	self := os.Getpid()
-	server, master, store, client, began := w.server.cpu(), w.master.cpu(), w.etcd.cpu(), cpuOf(self), time.Now()
+	before, began := w.server.cpu(), time.Now()
 	err := work()
-	return launchResult{seconds: time.Since(began).Seconds(), cpu: (w.server.cpu() - server).Seconds(),
-		masterCPU: (w.master.cpu() - master).Seconds(), etcdCPU: (w.etcd.cpu() - store).Seconds(),
-		clientCPU: (cpuOf(self) - client).Seconds()}, err
+	return launchResult{seconds: time.Since(began).Seconds(), cpu: (w.server.cpu() - before).Seconds()}, err
 }
 
 // launch posts one app and waits until all its instances are running.
@@ -88,82 +82,37 @@ func (w *cluster) launch(id string, n int) error {
 	})
 }
 
-// measureLaunch measures P1, P2 and P5, and uses the same server for P7, P21 and P30.
+// measureLaunch compares the launch of one large app with the no-op framework. It then uses the same server to measure the
+// memory, the idle CPU use and scaling down.
 func (b *bench) measureLaunch() error {
-	var ours, baseline, piped []launchResult
+	per100k := 1e5 / float64(b.instances)
+	var rate, cpu, seconds, killSeconds, memory, idleCPU []float64
 	for range b.rounds {
-		q, err := b.launchWithNoop(pipelinedMode, b.instances)
+		baseline, err := b.launchWithNoop(b.instances)
 		if err != nil {
 			return err
 		}
-		piped = append(piped, q)
-		t, err := b.launchWithNoop(plainMode, b.instances)
+		own, err := b.launchWithServer(b.instances, b.afterLaunch)
 		if err != nil {
 			return err
 		}
-		o, err := b.launchWithServer(b.instances, b.afterLaunch)
-		if err != nil {
-			return err
-		}
-		ours, baseline = append(ours, o), append(baseline, t)
-	}
-	b.reportLaunch(ours, baseline, piped)
-	return nil
-}
 
-func (b *bench) reportLaunch(ours, baseline, piped []launchResult) {
-	against := func(others []launchResult, f func(o, t launchResult) float64) (out []float64) {
-		for i := range ours {
-			out = append(out, f(ours[i], others[i]))
-		}
-		return out
+		rate = append(rate, baseline.seconds/own.seconds)
+		cpu = append(cpu, own.cpu/baseline.cpu)
+		seconds = append(seconds, own.seconds*per100k)
+		killSeconds = append(killSeconds, own.killSeconds*per100k)
+		memory = append(memory, own.memory)
+		idleCPU = append(idleCPU, own.idleCPU*100)
 	}
-	each := func(f func(o, t launchResult) float64) []float64 { return against(baseline, f) }
-	n, size := float64(b.instances), fmt.Sprintf("1 app × %d, %d agents", b.instances, b.agents)
-	list := []measurement{
-		{ID: "P1", Description: "launch rate ÷ no-op framework", Must: 0.5, Moonshot: 0.8, AtLeast: true, Enforced: true,
-			Size: size},
-		{ID: "P2", Description: "POST → all TASK_RUNNING, per 100,000 instances", Unit: "s", Must: 60, Moonshot: 25,
-			Enforced: b.full, Size: size},
-		{ID: "P5", Description: "CPU per launch ÷ no-op framework", Must: 2, Moonshot: 1.3, Enforced: true, Size: size},
-		{ID: "P7", Description: "scale to 0, all gone, per 100,000 instances", Unit: "s", Must: 60, Moonshot: 25,
-			Enforced: b.full, Size: size},
-		{ID: "P21", Description: "RSS per instance", Unit: "KiB", Must: 2, Moonshot: 0.7, Enforced: b.full, Size: size},
-		{ID: "P30", Description: "idle CPU, nothing pending, offers suppressed", Unit: "% core", Must: 2, Moonshot: 0.2,
-			Enforced: true, Size: size},
-		{ID: "P1w", Description: "launch rate ÷ pipelined no-op framework", AtLeast: true, Size: size},
-		{ID: "P5w", Description: "CPU per launch ÷ pipelined no-op framework", Size: size},
-		{ID: "raw", Description: "launches of the no-op framework", Unit: "1/s", AtLeast: true, Size: size},
-		{ID: "raw", Description: "launches of the server", Unit: "1/s", AtLeast: true, Size: size},
-		{ID: "raw", Description: "CPU per launch, no-op framework", Unit: "µs", Size: size},
-		{ID: "raw", Description: "CPU per launch, master of the no-op framework", Unit: "µs", Size: size},
-		{ID: "raw", Description: "CPU per launch, server", Unit: "µs", Size: size},
-		{ID: "raw", Description: "CPU per launch, master of the server", Unit: "µs", Size: size},
-		{ID: "raw", Description: "CPU per launch, etcd", Unit: "µs", Size: size},
-		{ID: "raw", Description: "time per launch, pipelined no-op framework", Unit: "µs", Size: size},
-	}
-	const perLap = 100_000
-	for i, v := range [][]float64{
-		each(func(o, t launchResult) float64 { return t.seconds / o.seconds }),
-		each(func(o, _ launchResult) float64 { return o.seconds * perLap / n }),
-		each(func(o, t launchResult) float64 { return o.cpu / t.cpu }),
-		each(func(o, _ launchResult) float64 { return o.killSeconds * perLap / n }),
-		each(func(o, _ launchResult) float64 { return o.memory }),
-		each(func(o, _ launchResult) float64 { return o.idleCPU * 100 }),
-		against(piped, func(o, t launchResult) float64 { return t.seconds / o.seconds }),
-		against(piped, func(o, t launchResult) float64 { return o.cpu / t.cpu }),
-		each(func(_, t launchResult) float64 { return n / t.seconds }),
-		each(func(o, _ launchResult) float64 { return n / o.seconds }),
-		each(func(_, t launchResult) float64 { return t.cpu / n * 1e6 }),
-		each(func(_, t launchResult) float64 { return t.masterCPU / n * 1e6 }),
-		each(func(o, _ launchResult) float64 { return o.cpu / n * 1e6 }),
-		each(func(o, _ launchResult) float64 { return o.masterCPU / n * 1e6 }),
-		each(func(o, _ launchResult) float64 { return o.etcdCPU / n * 1e6 }),
-		against(piped, func(_, t launchResult) float64 { return t.seconds / n * 1e6 }),
-	} {
-		list[i].setFromRounds(v)
-	}
-	b.add(list...)
+
+	size := fmt.Sprintf("%d instances on %d agents", b.instances, b.agents)
+	b.record("launch-rate", size, rate...)
+	b.record("launch-cpu", size, cpu...)
+	b.record("launch-time", size, seconds...)
+	b.record("scale-down-time", size, killSeconds...)
+	b.record("memory-per-instance", size, memory...)
+	b.record("idle-cpu", size, idleCPU...)
+	return nil
 }
 
 const settleTime = 3 * time.Second // time to release memory before idle measurements
@@ -189,7 +138,7 @@ func (b *bench) afterLaunch(w *cluster, l *launchResult) error {
 	return nil
 }
 
-// growthOfLaunch measures PG1, the launch time as the number of instances grows.
+// growthOfLaunch measures the launch time as the number of instances grows.
 func (b *bench) growthOfLaunch() error {
 	var x, y []float64
 	for _, n := range b.instanceCounts {
@@ -203,19 +152,21 @@ func (b *bench) growthOfLaunch() error {
 		}
 		x, y = append(x, float64(n)), append(y, median(took))
 	}
-	b.add(measurement{ID: "PG1", Description: "slope: instances → time to all RUNNING", Must: 1.05, Moonshot: 1,
-		Value: slope(x, y), Enforced: true, Size: formatPoints(x, y, "s")})
+	b.record("launch-time-growth", formatPoints(x, "instances", y, "s"), slope(x, y))
 	return nil
 }
 
-func formatPoints(x, y []float64, unit string) (text string) {
+// formatPoints describes the steps of a growth measurement, as in "1 s, 2 s for 10, 100 apps".
+func formatPoints(x []float64, xUnit string, y []float64, yUnit string) string {
+	var sizes, costs []string
 	for i := range x {
-		text += fmt.Sprintf("%.0f: %s %s; ", x[i], formatNumber(y[i]), unit)
+		sizes = append(sizes, formatNumber(x[i]))
+		costs = append(costs, formatQuantity(y[i], yUnit))
 	}
-	return text[:max(len(text)-2, 0)]
+	return fmt.Sprintf("%s for %s %s", strings.Join(costs, ", "), strings.Join(sizes, ", "), xUnit)
 }
 
-// measureDuringLaunch measures P6 and P16, the effect of a large launch on other apps and clients.
+// measureDuringLaunch measures the effect of a large launch on other apps and clients.
 func (b *bench) measureDuringLaunch() error {
 	w, err := newCluster(b.agents)
 	if err != nil {
@@ -256,14 +207,11 @@ func (b *bench) measureDuringLaunch() error {
 	if err != nil {
 		return err
 	}
-	b.add(measurement{ID: "P6", Description: "app × 3 beside a huge launch ÷ alone, POST → RUNNING", Must: 5, Moonshot: 2,
-		Enforced: true,
-		Value:    median(busy) / median(idle), Size: fmt.Sprintf("alone %s s, beside %s s; launch of %d",
-			formatNumber(median(idle)), formatNumber(median(busy)), b.instances)},
-		measurement{ID: "P16", Description: "GET app with 100 tasks during a launch, p99", Unit: "ms", Must: 20, Moonshot: 5,
-			Enforced: true,
-			Value:    quantile(reads, 0.99) * 1000, Size: fmt.Sprintf("%d reads at %.0f launches/s, p50 %s ms",
-				len(reads), rate, formatNumber(median(reads)*1000))})
+
+	b.record("small-launch-delay", fmt.Sprintf("3 instances took %s s during a launch of %d, and %s s alone",
+		formatNumber(median(busy)), b.instances, formatNumber(median(idle))), median(busy)/median(idle))
+	b.record("read-during-launch", fmt.Sprintf("%d reads at %.0f launches per second; the median is %s ms",
+		len(reads), rate, formatNumber(median(reads)*1000)), quantile(reads, 0.99)*1000)
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/signal"
@@ -26,23 +25,16 @@ const (
 	streamHeader  = "Mesos-Stream-Id"
 	tasksPerOffer = 100 // tasks per offer, as in the server's default
 	schedulerPath = "/api/v1/scheduler"
-	plainMode     = "-noop"
-	pipelinedMode = "-noop-piped"
-	stormMode     = "-noop-storm"
-	ackSenders    = 8   // connections for acknowledgments
-	ackWindow     = 256 // acknowledgments per write in the pipelined variant
+	noopMode      = "-noop"
+	ackSenders    = 8 // connections for acknowledgments
 	ackQueue      = 1 << 16
 	recordsBuffer = 1 << 20
 )
 
 // noop is a framework that only launches tasks, which shows the highest rate that this machine and this codec allow. It
-// tracks no tasks, stores nothing and makes no decisions. The plain variant uses Go's standard HTTP client. The
-// pipelined variant writes many acknowledgments to a connection before it reads their responses.
+// tracks no tasks, stores nothing and makes no decisions.
 type noop struct {
 	url          string
-	host         string
-	pipelined    bool
-	storm        bool // print "ready" when all tasks are launched, and exit when all are running
 	wanted       int
 	client       *http.Client
 	id           *mesos.FrameworkID
@@ -57,13 +49,12 @@ type noop struct {
 
 // runNoop launches the requested number of tasks and prints the seconds from the subscription to the last
 // acknowledgment.
-func runNoop(mode, url, wanted string) error {
+func runNoop(url, wanted string) error {
 	n, err := strconv.Atoi(wanted)
 	if err != nil {
 		return err
 	}
-	f := &noop{url: url + schedulerPath, host: strings.TrimPrefix(url, "http://"), pipelined: mode == pipelinedMode,
-		storm: mode == stormMode, wanted: n, acks: make(chan *mesos.TaskStatus, ackQueue),
+	f := &noop{url: url + schedulerPath, wanted: n, acks: make(chan *mesos.TaskStatus, ackQueue),
 		failed: make(chan error, ackSenders+1), done: make(chan struct{}),
 		client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: ackSenders + 1, DisableCompression: true}}}
 	began := time.Now()
@@ -74,18 +65,14 @@ func runNoop(mode, url, wanted string) error {
 	defer res.Body.Close()
 	var senders sync.WaitGroup
 	for range ackSenders {
-		if f.pipelined {
-			senders.Go(f.acknowledgePipelined)
-		} else {
-			senders.Go(f.acknowledge)
-		}
+		senders.Go(f.acknowledge)
 	}
 	go func() { f.failed <- f.listen(res.Body) }()
 	select {
 	case err = <-f.failed:
 	case <-f.done:
 	}
-	if err != nil || f.storm {
+	if err != nil {
 		return err
 	}
 	fmt.Printf("ready: %f\n", time.Since(began).Seconds())
@@ -192,9 +179,6 @@ func (f *noop) handleEvent(e *scheduler.Event) error {
 			if err := f.launch(&e.Offers.Offers[i]); err != nil {
 				return err
 			}
-			if f.storm && f.launched == f.wanted {
-				fmt.Println("ready: all are launched")
-			}
 		}
 	}
 	return nil
@@ -257,72 +241,6 @@ func (f *noop) countAck(st *mesos.TaskStatus) error {
 		}
 	default:
 		return fmt.Errorf("task %s is %s: %s", st.TaskID.Value, st.GetState(), st.GetMessage())
-	}
-	return nil
-}
-
-// acknowledgePipelined repeatedly sends the pending acknowledgments in one write and then reads the responses.
-func (f *noop) acknowledgePipelined() {
-	conn, err := net.Dial("tcp", f.host)
-	if err != nil {
-		f.failed <- err
-		return
-	}
-	defer conn.Close()
-	responses, window, buf := bufio.NewReaderSize(conn, recordsBuffer), []*mesos.TaskStatus(nil), []byte(nil)
-	head := "POST " + schedulerPath + " HTTP/1.1\r\nHost: " + f.host + "\r\nContent-Type: " + mediaType + "\r\n" +
-		streamHeader + ": " + f.stream + "\r\nContent-Length: "
-	for {
-		window, buf = window[:0], buf[:0]
-		select {
-		case st := <-f.acks:
-			window = append(window, st)
-		case <-f.done:
-			return
-		}
-		for len(window) < ackWindow && len(f.acks) > 0 {
-			select {
-			case st := <-f.acks:
-				window = append(window, st)
-			default:
-			}
-		}
-		for _, st := range window {
-			b, err := f.ackOf(st).Marshal()
-			if err != nil {
-				f.failed <- err
-				return
-			}
-			buf = append(buf, head...)
-			buf = strconv.AppendInt(buf, int64(len(b)), 10)
-			buf = append(append(buf, "\r\n\r\n"...), b...)
-		}
-		if _, err = conn.Write(buf); err == nil {
-			err = f.readAckResponses(responses, window)
-		}
-		if err != nil {
-			f.failed <- err
-			return
-		}
-	}
-}
-
-// readAckResponses reads the responses to a window of acknowledgments. Each must have status 202.
-func (f *noop) readAckResponses(r *bufio.Reader, window []*mesos.TaskStatus) error {
-	for _, st := range window {
-		res, err := http.ReadResponse(r, nil)
-		if err != nil {
-			return err
-		}
-		if _, err := io.Copy(io.Discard, res.Body); err != nil {
-			return err
-		}
-		if res.StatusCode != http.StatusAccepted {
-			return fmt.Errorf("ACKNOWLEDGE: status %s", res.Status)
-		}
-		if err := f.countAck(st); err != nil {
-			return err
-		}
 	}
 	return nil
 }

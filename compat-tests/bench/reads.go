@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// deploymentsAndQueue measures P17, the time to read the deployments and the launch queue while many deployments are
+// deploymentsAndQueue measures the time to read the deployments and the launch queue while many deployments are
 // waiting. Dashboards and release tools poll both lists. One deployment is replaced between reads, so that no response
 // can come from a cache.
 func (b *bench) deploymentsAndQueue() error {
@@ -36,22 +36,21 @@ func (b *bench) deploymentsAndQueue() error {
 			took[k], size[k] = append(took[k], time.Since(began).Seconds()*1000), len(text)
 		}
 	}
-	m := measurement{ID: "P17", Description: "GET /v2/deployments and /v2/queue, slower one's p99", Unit: "ms", Must: 100,
-		Moonshot: 20, Enforced: true,
-		Size: fmt.Sprintf("%d running deployments, %d reads each, a change before each", b.deployments, 2*b.samples)}
+
+	slowest := 0.0
+	details := fmt.Sprintf("%d running deployments, which change between the reads", b.deployments)
 	for k, path := range paths {
 		p99 := quantile(took[k], 0.99)
-		m.Value = max(m.Value, p99)
-		m.Size += fmt.Sprintf("; %s: %d KiB, p50 %s ms, p99 %s ms", path, size[k]>>10, formatNumber(median(took[k])),
-			formatNumber(p99))
+		slowest = max(slowest, p99)
+		details += fmt.Sprintf("; %s has %d KiB and takes %s ms", path, size[k]>>10, formatNumber(p99))
 	}
-	b.add(m)
+	b.record("list-deployments", details, slowest)
 	return nil
 }
 
 const minCPUTime = 300 * time.Millisecond // enough server CPU time to hide the 10 ms resolution
 
-// growthOfList measures PG4, the CPU time per byte of the app list as the list grows.
+// growthOfList measures the CPU time per byte of the app list as the list grows.
 func (b *bench) growthOfList() error {
 	w, err := newCluster(1)
 	if err != nil {
@@ -75,7 +74,6 @@ func (b *bench) growthOfList() error {
 		}
 		x, y = append(x, float64(n)), append(y, float64((w.server.cpu()-spent).Nanoseconds())/float64(bytes))
 	}
-	b.add(measurement{ID: "PG4", Description: "slope: apps → CPU per byte of GET /v2/apps", Must: 0.05, Moonshot: 0,
-		Value: slope(x, y), Enforced: true, Size: formatPoints(x, y, "ns")})
+	b.record("list-apps-growth", formatPoints(x, "apps", y, "ns"), slope(x, y))
 	return nil
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -14,53 +15,63 @@ import (
 	"time"
 )
 
-// measurement is one row of the table. Value is compared with the targets Must and Moonshot. Smaller values are better
-// unless AtLeast is set.
+// The verdicts on a measurement.
+const (
+	verdictOK       = "ok"
+	verdictMissed   = "MISSED"
+	verdictError    = "ERROR"
+	verdictUnjudged = "info" // there is no target, or the target applies only to the full sizes
+)
+
+// measurement is the result for one goal.
 type measurement struct {
-	ID          string  `json:"id"`
-	Description string  `json:"description"`
-	Unit        string  `json:"unit,omitempty"`
-	Must        float64 `json:"must,omitempty"`
-	Moonshot    float64 `json:"moonshot,omitempty"`
-	AtLeast     bool    `json:"atLeast,omitempty"`
-	Value       float64 `json:"value"`
-	Low         float64 `json:"low,omitempty"`
-	High        float64 `json:"high,omitempty"`
-	Rounds      int     `json:"rounds,omitempty"`
-	Size        string  `json:"size"` // the workload that was actually run
-	Enforced    bool    `json:"judged"`
-	Error       string  `json:"error,omitempty"`
+	Name    string    `json:"name"`
+	Verdict string    `json:"verdict"`
+	Value   float64   `json:"value"` // the median of Rounds
+	Unit    string    `json:"unit,omitempty"`
+	Target  float64   `json:"target,omitempty"`
+	Rounds  []float64 `json:"rounds,omitempty"`
+	Details string    `json:"details"` // the size that ran and the underlying figures, or the error
 }
 
-// verdict compares the value with the targets. A measurement that is meaningful only at full size is not judged at
-// smaller sizes.
-func (m *measurement) verdict() string {
-	meets := func(target float64) bool {
-		if m.AtLeast {
-			return m.Value >= target
-		}
-		return m.Value <= target
+// judge compares a value with the goal's target.
+func (g goal) judge(value float64, isFullSize bool) string {
+	isMet := value <= g.target
+	if g.isMinimum {
+		isMet = value >= g.target
 	}
+
 	switch {
-	case m.Error != "":
-		return "error"
-	case !m.Enforced:
-		return "shown"
-	case meets(m.Moonshot):
-		return "moonshot"
-	case meets(m.Must):
-		return "ok"
+	case g.target == 0, g.needsFullSize && !isFullSize:
+		return verdictUnjudged
+	case isMet:
+		return verdictOK
 	}
-	return "MISSED"
+	return verdictMissed
 }
 
-// setFromRounds sets Value, Low and High to the median, minimum and maximum of the rounds.
-func (m *measurement) setFromRounds(rounds []float64) {
-	if len(rounds) == 0 {
-		m.Error = "nothing measured"
-		return
+// describeTarget returns the goal's target in words.
+func (g goal) describeTarget() string {
+	if g.target == 0 {
+		return "no target"
 	}
-	m.Value, m.Low, m.High, m.Rounds = median(rounds), slices.Min(rounds), slices.Max(rounds), len(rounds)
+
+	text := "target: at most "
+	if g.isMinimum {
+		text = "target: at least "
+	}
+	text += formatQuantity(g.target, g.unit)
+	if g.needsFullSize {
+		text += " with BENCH=full"
+	}
+	return text
+}
+
+func formatQuantity(value float64, unit string) string {
+	if unit == "" || unit[0] == '%' {
+		return formatNumber(value) + unit
+	}
+	return formatNumber(value) + " " + unit
 }
 
 func median(v []float64) float64 { return quantile(v, 0.5) }
@@ -78,6 +89,15 @@ func quantile(v []float64, q float64) float64 {
 	return s[min(int(q*float64(len(s))), len(s)-1)]
 }
 
+// ratios divides each value of one series by the value of another series in the same round.
+func ratios(own, baseline []float64) []float64 {
+	result := make([]float64, len(own))
+	for round := range own {
+		result[round] = own[round] / baseline[round]
+	}
+	return result
+}
+
 // slope returns the slope of the least-squares line through the points on logarithmic axes.
 func slope(x, y []float64) float64 {
 	var sx, sy, sxx, sxy float64
@@ -89,8 +109,9 @@ func slope(x, y []float64) float64 {
 	return (n*sxy - sx*sy) / (n*sxx - sx*sx)
 }
 
-// report prints the table and writes the JSON lines.
+// report prints the measurements and writes the JSON lines.
 type report struct {
+	goals map[string]goal // by name
 	full  bool
 	file  *os.File
 	lines *json.Encoder
@@ -98,22 +119,23 @@ type report struct {
 	began time.Time
 }
 
-func newReport(full bool) (*report, error) {
+func newReport(goals map[string]goal, full bool) (*report, error) {
 	name := os.Getenv("BENCH_OUT")
 	if name == "" {
 		name = filepath.Join(os.TempDir(), "stadion-bench.jsonl")
 	}
-	if os.Getenv("KUBERNETES_TESTS") != "" { // the Kubernetes part of make bench
+	switch currentEnvironment() {
+	case kubernetesAPI:
 		name += ".kubernetes"
+	case kubernetesNode:
+		name += ".kubernetes-node"
 	}
-	if hasRealNode() {
-		name += "-node"
-	}
+
 	f, err := os.Create(name)
 	if err != nil {
 		return nil, err
 	}
-	r := &report{full: full, file: f, lines: json.NewEncoder(f), began: time.Now()}
+	r := &report{goals: goals, full: full, file: f, lines: json.NewEncoder(f), began: time.Now()}
 	fmt.Printf("writing results to %s\n", name)
 	return r, nil
 }
@@ -143,45 +165,53 @@ func (r *report) recordEnvironment() error {
 	fmt.Printf("%s, %d cores, load %s; %s; commit %s; fsync p50 %.2f ms, p99 %.2f ms; "+
 		"%d operations per transaction; full sizes: %t; pinned: %t\n\n",
 		c.CPU, c.Cores, c.Load, c.Go, c.Commit, c.FsyncP50, c.FsyncP99, c.TxnOps, c.Full, c.Pinned)
+	fmt.Print("A growth is the exponent of a cost: 0 means that the cost is constant, and 1 that it is linear.\n\n")
 	return r.lines.Encode(c)
 }
 
-// add records measurements and prints them immediately.
-func (r *report) add(list ...measurement) {
-	for _, m := range list {
-		if math.IsNaN(m.Value) || math.IsInf(m.Value, 0) {
-			m.Value, m.Error = 0, "no number"
+// record prints the median of the rounds as the result of the named goal. The details must state the size that ran.
+func (r *report) record(name, details string, rounds ...float64) {
+	isInvalid := func(v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) }
+	if len(rounds) == 0 || slices.ContainsFunc(rounds, isInvalid) {
+		r.recordError(name, errors.New("the result is not a number: "+details))
+		return
+	}
+
+	g, exists := r.goals[name]
+	if !exists {
+		panic("no suite lists the measurement " + name)
+	}
+	value := median(rounds)
+	verdict := g.judge(value, r.full)
+	r.write(measurement{Name: name, Verdict: verdict, Value: value, Unit: g.unit, Target: g.target, Rounds: rounds, Details: details})
+
+	if len(rounds) > 1 {
+		details += fmt.Sprintf("; %d rounds from %s to %s", len(rounds), formatNumber(slices.Min(rounds)), formatNumber(slices.Max(rounds)))
+	}
+	fmt.Printf("%-7s %s: %s (%s)\n", verdict, name, formatQuantity(value, g.unit), g.describeTarget())
+	fmt.Printf("        %s\n        %s\n", g.description, details)
+}
+
+// recordError prints why the named goal has no result.
+func (r *report) recordError(name string, err error) {
+	r.write(measurement{Name: name, Verdict: verdictError, Details: err.Error()})
+	fmt.Printf("%-7s %s: %v\n", verdictError, name, err)
+}
+
+// recordSuiteError records an error for each goal of a suite that has no result yet.
+func (r *report) recordSuiteError(s suite, err error) {
+	for _, g := range s.goals {
+		if !slices.ContainsFunc(r.all, func(m measurement) bool { return m.Name == g.name }) {
+			r.recordError(g.name, err)
 		}
-		r.all = append(r.all, m)
-		if err := r.lines.Encode(struct {
-			measurement
-			Verdict string `json:"verdict"`
-		}{m, m.verdict()}); err != nil {
-			fmt.Fprintln(os.Stderr, "bench:", err)
-		}
-		fmt.Fprintf(os.Stderr, "%6.0fs %s\n", time.Since(r.began).Seconds(), m.line())
 	}
 }
 
-func (m *measurement) line() string {
-	sign := "≤"
-	if m.AtLeast {
-		sign = "≥"
+func (r *report) write(m measurement) {
+	r.all = append(r.all, m)
+	if err := r.lines.Encode(m); err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
 	}
-	rounds := ""
-	if m.Rounds > 1 {
-		rounds = fmt.Sprintf("%s…%s, %d rounds; ", formatNumber(m.Low), formatNumber(m.High), m.Rounds)
-	}
-	text := rounds + m.Size
-	if m.Error != "" {
-		text = m.Error
-	}
-	must, moonshot := sign+formatNumber(m.Must), sign+formatNumber(m.Moonshot)
-	if m.Must == 0 && !m.Enforced {
-		must, moonshot = "", ""
-	}
-	return fmt.Sprintf("%-4s %-58s %9s %9s %10s %-8s %-8s %s", m.ID, m.Description, must, moonshot, formatNumber(m.Value), m.Unit,
-		m.verdict(), text)
 }
 
 func formatNumber(v float64) string {
@@ -194,19 +224,20 @@ func formatNumber(v float64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.2f", v), ".00")
 }
 
-// printTable prints all measurements. It returns false if any of them failed or missed its required target.
-func (r *report) printTable() bool {
-	fmt.Printf("%-4s %-58s %9s %9s %10s %-8s %-8s %s\n", "id", "measure", "must", "moonshot", "measured", "unit",
-		"verdict", "rounds; size")
-	good := true
-	for i := range r.all {
-		fmt.Println(r.all[i].line())
-		v := r.all[i].verdict()
-		good = good && v != "MISSED" && v != "error"
+// summarize prints the totals. It returns an error that names the measurements that have failed or missed their targets.
+func (r *report) summarize() error {
+	fmt.Printf("\n%d measurements in %.0f s; the load is now %s\n", len(r.all), time.Since(r.began).Seconds(), loadAverage())
+
+	var failed []string
+	for _, m := range r.all {
+		if m.Verdict == verdictMissed || m.Verdict == verdictError {
+			failed = append(failed, m.Name)
+		}
 	}
-	fmt.Printf("\n%.0f s in all, load now %s; \"shown\": no target, or the target needs full size\n",
-		time.Since(r.began).Seconds(), loadAverage())
-	return good
+	if len(failed) > 0 {
+		return fmt.Errorf("repeat the failed measurements with: make bench MEASURES=%q", strings.Join(failed, " "))
+	}
+	return nil
 }
 
 type diskProbe struct{ p50, p99 float64 } // milliseconds

@@ -9,7 +9,7 @@ import (
 
 const (
 	offerCycle        = 1.0 // seconds between the master's offer rounds
-	minHealthCapacity = 0.9 // minimumHealthCapacity in P8
+	minHealthCapacity = 0.9
 )
 
 // timeRestarts repeatedly restarts an app, with at most a tenth of its instances down and no extra instances. It returns
@@ -43,21 +43,19 @@ func (b *bench) timeRestarts(agents, instances, backoffSeconds int) (took, cpu [
 	return took, cpu, nil
 }
 
-// measureWaves measures P8w, in which each wave immediately uses the resources that the previous wave freed. It sets
+// measureWaves measures a rolling restart in which each wave immediately uses the resources that the previous wave freed. It sets
 // backoffSeconds to 0, because the first wave of an app without checks is otherwise observed for that long.
 func (b *bench) measureWaves() error {
-	took, _, err := b.timeRestarts(100, 1000, 0)
+	const agents, instances = 100, 1000
+	took, _, err := b.timeRestarts(agents, instances, 0)
 	if err != nil {
 		return err
 	}
-	m := measurement{ID: "P8w", Description: "rolling restart in ten waves", Unit: "s", Must: 1, Moonshot: 0.5, Enforced: true,
-		Size: "1000 instances, 100 agents"}
-	m.setFromRounds(took)
-	b.add(m)
+	b.record("rolling-restart-small", fmt.Sprintf("%d instances on %d agents", instances, agents), took...)
 	return nil
 }
 
-// measureRollingRestart measures P8, the duration of a rolling restart. A wave is a tenth of the instances. It needs one offer round,
+// measureRollingRestart measures the duration of a rolling restart. A wave is a tenth of the instances. It needs one offer round,
 // and the next wave can start once it is running.
 func (b *bench) measureRollingRestart() error {
 	took, cpu, err := b.timeRestarts(b.agents, b.replaced, 1)
@@ -66,14 +64,8 @@ func (b *bench) measureRollingRestart() error {
 	}
 	waves := math.Ceil(float64(b.replaced) / (float64(b.replaced) - math.Ceil(float64(b.replaced)*minHealthCapacity)))
 	ideal := waves * offerCycle
-	m := measurement{ID: "P8", Description: "rolling restart ÷ (waves × offer cycle)", Must: 1.5, Moonshot: 1.1, Enforced: true,
-		Size: fmt.Sprintf("%d instances, minimumHealthCapacity %s: %s s, ideal %.0f waves × %.0f s; %s s of CPU",
-			b.replaced, formatNumber(minHealthCapacity), formatNumber(median(took)), waves, offerCycle, formatNumber(median(cpu)))}
-	var ratio []float64
-	for _, s := range took {
-		ratio = append(ratio, s/ideal)
-	}
-	m.setFromRounds(ratio)
-	b.add(m)
+	details := fmt.Sprintf("%d instances took %s s and %s s of CPU time; %.0f offer cycles take %.0f s",
+		b.replaced, formatNumber(median(took)), formatNumber(median(cpu)), waves, ideal)
+	b.record("rolling-restart-large", details, scaled(took, 1/ideal)...)
 	return nil
 }

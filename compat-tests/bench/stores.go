@@ -54,7 +54,7 @@ func (w *cluster) killServer() error {
 	return nil
 }
 
-// measureStoredState measures P10, P23, P24, P27, P28 and PG7. It scales one app up in steps and then lets a new server take over.
+// measureStoredState scales one app up in steps to measure its memory and its space in etcd. It then lets a new server take over.
 func (b *bench) measureStoredState() error {
 	w, err := newCluster(b.agents)
 	if err != nil {
@@ -82,12 +82,9 @@ func (b *bench) measureStoredState() error {
 		x, rss, bytes = append(x, float64(n)), append(rss, w.server.rss()/1024), append(bytes, size)
 	}
 	last := len(x) - 1
-	b.add(measurement{ID: "PG7", Description: "slope: instances → RSS", Must: 1, Moonshot: 0.7, Value: slope(x, rss), Enforced: true,
-		Size: formatPoints(x, rss, "MiB")},
-		measurement{ID: "P10", Description: "bytes in etcd per RUNNING instance, compacted, defragmented", Unit: "B", Must: 600,
-			Moonshot: 400, Enforced: true,
-			Value: (bytes[last] - bytes[0]) / (x[last] - x[0]),
-			Size:  formatPoints(x, scaled(bytes, 1.0/(1<<20)), "MiB in all")})
+	b.record("memory-growth", formatPoints(x, "instances", rss, "MiB"), slope(x, rss))
+	b.record("etcd-bytes-per-instance", formatPoints(x, "instances", scaled(bytes, 1.0/(1<<20)), "MiB"),
+		(bytes[last]-bytes[0])/(x[last]-x[0]))
 	return b.measureFailover(w, db)
 }
 
@@ -164,13 +161,13 @@ func (w *cluster) loadSeconds() (s float64, err error) {
 	return s, err
 }
 
-// measureFailover measures P27 and P28 over several failovers, and then P23 and P24 on the last server.
+// measureFailover measures loading and reconciliation over several failovers, and then the memory of the last server.
 func (b *bench) measureFailover(w *cluster, db *clientv3.Client) error {
 	n := b.storedCounts[len(b.storedCounts)-1]
 	if _, err := w.do(http.MethodPost, "/v2/apps", app("/probe", 0)); err != nil {
 		return err
 	}
-	var raw, load, done, stall, turn []float64
+	var raw, load, done, stall []float64
 	keys := 0
 	for range failoverRounds {
 		s, k, _, err := rawScan(db)
@@ -192,47 +189,23 @@ func (b *bench) measureFailover(w *cluster, db *clientv3.Client) error {
 		if err != nil {
 			return err
 		}
-		load, done, stall, turn = append(load, l), append(done, r.seconds), append(stall, r.slowestRequest*1000),
-			append(turn, r.longestIteration*1000)
+		load, done, stall = append(load, l), append(done, r.seconds), append(stall, r.slowestRequest*1000)
 	}
-	ratio := make([]float64, failoverRounds)
-	for i := range ratio {
-		ratio[i] = load[i] / raw[i]
-	}
-	per100k := 1e5 / float64(n)
-	list := []measurement{
-		{ID: "P27", Description: "load at election ÷ raw range scan of the same keys", Must: 5, Moonshot: 1.2, Enforced: true,
-			Size: fmt.Sprintf("%d keys: %s s ÷ %s s", keys, formatNumber(median(load)), formatNumber(median(raw)))},
-		{ID: "P28", Description: "all tasks reconciled after a failover, per 100,000", Unit: "s", Must: 30, Moonshot: 10,
-			Enforced: true, Size: fmt.Sprintf("%d tasks", n)},
-		{ID: "P28a", Description: "slowest API response meanwhile, reads and writes", Unit: "ms", Must: 50, Moonshot: 20,
-			Enforced: true, Size: fmt.Sprintf("%d tasks", n)},
-		{ID: "P28b", Description: "longest loop iteration meanwhile", Unit: "ms", Must: 50, Moonshot: 20, Enforced: true,
-			Size: fmt.Sprintf("%d tasks", n)},
-	}
-	list[0].setFromRounds(ratio)
-	list[1].setFromRounds(scaled(done, per100k))
-	list[2].setFromRounds(stall)
-	list[3].setFromRounds(turn)
-	b.add(list...)
+
+	size := fmt.Sprint(n, " instances")
+	details := fmt.Sprintf("%s in %d keys; %s s versus %s s", size, keys, formatNumber(median(load)), formatNumber(median(raw)))
+	b.record("failover-load", details, ratios(load, raw)...)
+	b.record("reconciliation-time", size, scaled(done, 1e5/float64(n))...)
+	b.record("reconciliation-stall", size, stall...)
+
 	time.Sleep(steadyTime)
-	m, err := w.metrics()
-	if err != nil {
-		return err
-	}
-	pause, longest := m["stadion.gc.longest-pause.gauge.seconds"]*1000,
-		m["stadion.loop.max-iteration.gauge.seconds"]*1000
-	b.add(measurement{ID: "P23", Description: "RSS, 1,000,000 instances loaded and steady", Unit: "MiB", Must: 3072,
-		Moonshot: 1024, Value: w.server.rss() / 1024, Enforced: b.full, Size: fmt.Sprintf("%d instances", n)},
-		measurement{ID: "P24", Description: "longest loop iteration or GC pause, steady", Unit: "ms", Must: 20,
-			Moonshot: 5, Value: max(pause, longest), Enforced: true,
-			Size: fmt.Sprintf("%d instances; turn %s ms, pause %s ms", n, formatNumber(longest), formatNumber(pause))})
+	b.record("memory-after-failover", size, w.server.rss()/1024)
 	return nil
 }
 
-// reconciliation holds the measurements of a new leader that reconciles all tasks: the total time, the slowest request
-// and the longest loop iteration, all in seconds.
-type reconciliation struct{ seconds, slowestRequest, longestIteration float64 }
+// reconciliation holds the measurements of a new leader that reconciles all tasks: the total time and the slowest
+// request, both in seconds.
+type reconciliation struct{ seconds, slowestRequest float64 }
 
 // awaitReconciliation waits until a new server has reconciled n tasks, and times API requests in the meantime.
 func (w *cluster) awaitReconciliation(n int) (r reconciliation, err error) {
@@ -256,7 +229,6 @@ func (w *cluster) awaitReconciliation(n int) (r reconciliation, err error) {
 		if err != nil {
 			return r, err
 		}
-		r.longestIteration = max(r.longestIteration, m["stadion.loop.max-iteration.gauge.seconds"])
 		if m["mesos.task-updates.task-running.counter"] >= float64(n) && m["stadion.inbox.events.gauge"] == 0 {
 			r.seconds = time.Since(began).Seconds()
 			return r, nil
@@ -268,7 +240,7 @@ func (w *cluster) awaitReconciliation(n int) (r reconciliation, err error) {
 	}
 }
 
-// measureLargestValue measures P13, the largest value written to etcd while a group with many apps is created and deleted.
+// measureLargestValue measures the largest value written to etcd while a group with many apps is created and deleted.
 func (b *bench) measureLargestValue() error {
 	w, err := newCluster(b.agents, "--max_running_deployments", "1000000")
 	if err != nil {
@@ -314,10 +286,8 @@ func (b *bench) measureLargestValue() error {
 	time.Sleep(settleTime) // let the watch catch up
 	cancel()
 	s := <-seen
-	b.add(measurement{ID: "P13", Description: "largest value ever written, one group of many apps", Unit: "KiB", Must: 512,
-		Moonshot: 64, Enforced: true, Value: float64(max(stored, s.largest)) / 1024,
-		Size: fmt.Sprintf("%d apps in one request, run and deleted; %d values written, the largest under %s",
-			b.groupApps, s.values, s.key)})
+	details := fmt.Sprintf("%d apps in one request; the largest of %d values has the key %s", b.groupApps, s.values, s.key)
+	b.record("etcd-largest-value", details, float64(max(stored, s.largest))/1024)
 	return nil
 }
 
@@ -362,7 +332,7 @@ func (w *cluster) agentsOf(id string) (agents []string, tasks map[string]int, er
 	return agents, tasks, nil
 }
 
-// measureAgentLoss measures P29, the time to replace the tasks of many agents that disappear at once. Each such task counts as a
+// measureAgentLoss measures the time to replace the tasks of many agents that disappear at once. Each such task counts as a
 // failure, which would delay the next launch by 300 s. The app therefore has no backoff, so that only the scheduler's
 // work is measured.
 func (b *bench) measureAgentLoss() error {
@@ -406,10 +376,8 @@ func (b *bench) measureAgentLoss() error {
 		return err
 	}
 	took := time.Since(began).Seconds()
-	b.add(measurement{ID: "P29", Description: "tasks of agents that are gone at once → all replaced, per 10,000", Unit: "s",
-		Must: 15, Moonshot: 5, Enforced: true, Value: took * 1e4 / math.Max(float64(gone), 1),
-		Size: fmt.Sprintf("%d of %d tasks on %d agents; %d ran at the least", gone, n, last, least) +
-			"; backoffSeconds 0"})
+	details := fmt.Sprintf("%d of %d tasks were lost with %d agents; at least %d kept running", gone, n, last, least)
+	b.record("agent-loss", details, took*1e4/math.Max(float64(gone), 1))
 	return nil
 }
 

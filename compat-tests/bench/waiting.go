@@ -17,7 +17,7 @@ func unplaceableApp(id string, instances, shape int) map[string]any {
 // reofferFlags holds the server flags that make the master offer all resources again in each round.
 var reofferFlags = []string{"--decline_offer_duration", "1", "--max_running_deployments", "1000000"}
 
-// measureUnplaceable measures P31, the CPU use while instances cannot be placed.
+// measureUnplaceable measures the CPU use while instances cannot be placed.
 func (b *bench) measureUnplaceable() error {
 	w, err := newCluster(b.agents, reofferFlags...)
 	if err != nil {
@@ -31,9 +31,7 @@ func (b *bench) measureUnplaceable() error {
 	if err != nil {
 		return err
 	}
-	b.add(measurement{ID: "P31", Description: "CPU with unplaceable instances and all offers each second", Unit: "% core",
-		Must: 20, Moonshot: 5, Value: share * 100, Enforced: true,
-		Size: fmt.Sprintf("%d instances, %.0f offers/s", b.unplaced, offers/float64(b.seconds))})
+	b.record("unplaceable-cpu", fmt.Sprintf("%d instances and %.0f offers per second", b.unplaced, offers/float64(b.seconds)), share*100)
 	return nil
 }
 
@@ -81,7 +79,7 @@ func (w *cluster) processedOffers(id string) (int, error) {
 	return 0, fmt.Errorf("%s is not in the launch queue", id)
 }
 
-// growthOfAgents measures PG5, the CPU time per offer for one waiting app as the number of agents grows.
+// growthOfAgents measures the CPU time per offer for one waiting app as the number of agents grows.
 func (b *bench) growthOfAgents() error {
 	var x, y []float64
 	for _, n := range b.agentCounts {
@@ -105,8 +103,7 @@ func (b *bench) growthOfAgents() error {
 			return err
 		}
 	}
-	b.add(measurement{ID: "PG5", Description: "slope: agents → CPU per offer", Must: 0.1, Moonshot: 0, Value: slope(x, y),
-		Enforced: true, Size: formatPoints(x, y, "µs")})
+	b.record("offer-cpu-growth-agents", formatPoints(x, "agents", y, "µs"), slope(x, y))
 	return nil
 }
 
@@ -115,7 +112,7 @@ const (
 	agentsForQueue = 1000
 )
 
-// growthOfPending measures PG6, the CPU time per offer round for a growing number of waiting apps with few distinct
+// growthOfPending measures the CPU time per offer for a growing number of waiting apps with few distinct
 // resource requirements.
 func (b *bench) growthOfPending() error {
 	w, err := newCluster(agentsForQueue, reofferFlags...)
@@ -137,11 +134,10 @@ func (b *bench) growthOfPending() error {
 			return err
 		}
 		if offers > 0 {
-			x, y = append(x, float64(n)), append(y, share*float64(b.seconds)/offers*agentsForQueue*1000)
+			x, y = append(x, float64(n)), append(y, share*float64(b.seconds)/offers*1e6)
 		}
 	}
-	b.add(measurement{ID: "PG6", Description: "slope: waiting apps of 20 shapes → CPU per offer round", Must: 0.3, Moonshot: 0.1,
-		Value: slope(x, y), Enforced: true,
-		Size: formatPoints(x, y, "ms per 1,000 offers")})
+	details := fmt.Sprintf("%s with %d different requirements", formatPoints(x, "apps", y, "µs"), shapes)
+	b.record("offer-cpu-growth-waiting", details, slope(x, y))
 	return nil
 }

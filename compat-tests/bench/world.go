@@ -58,7 +58,7 @@ func newCluster(agents int, flags ...string) (*cluster, error) {
 
 // newClusterWith is like newCluster, but passes masterFlags to the emulated Mesos.
 func newClusterWith(masterFlags []string, agents int, flags ...string) (w *cluster, err error) {
-	w = &cluster{}
+	w = &cluster{client: newHTTPClient()}
 	defer func() {
 		if err != nil {
 			w.close()
@@ -81,9 +81,28 @@ func newClusterWith(masterFlags []string, agents int, flags ...string) (w *clust
 		"--etcd_endpoints", w.etcd.readyText, "--http_address", "127.0.0.1",
 		"--http_port", "0", "--hostname", "127.0.0.1", "--test_settings", "etcd_max_txn_ops=" + strconv.Itoa(txnOps()),
 		"--etcd_lease_ttl", "5s", "--usage_interval", "0"}, flags...)
-	w.client = &http.Client{Timeout: requestTimeout,
-		Transport: &http.Transport{MaxIdleConnsPerHost: 256, DisableCompression: true}}
 	return w, w.startServer()
+}
+
+// newDevCluster starts "stadion dev", which runs etcd, the emulated Mesos and the server in one process.
+func newDevCluster(agents int, flags ...string) (*cluster, error) {
+	dir, err := os.MkdirTemp(os.Getenv("BENCH_DIR"), "stadion-bench-")
+	if err != nil {
+		return nil, err
+	}
+
+	w := &cluster{dir: dir, client: newHTTPClient()}
+	w.serverArguments = append([]string{"dev", "--simulated", "--agents", strconv.Itoa(agents), "--resources", agentResources,
+		"--data_dir", dir, "--http_port", "0", "--usage_interval", "0"}, flags...)
+	if err := w.startServer(); err != nil {
+		w.close()
+		return nil, err
+	}
+	return w, nil
+}
+
+func newHTTPClient() *http.Client {
+	return &http.Client{Timeout: requestTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: 256, DisableCompression: true}}
 }
 
 // startServer starts the server and waits until it is connected to the master.

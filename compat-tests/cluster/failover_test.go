@@ -36,7 +36,7 @@ const (
 )
 
 // TestFailoverUnderLoad repeatedly kills the leader while apps are continuously scaled up and down. Another server must
-// accept writes soon (P25), and sooner after a planned handover (P26). Throughout the test, no task ID may be reused,
+// accept writes soon, and sooner after a planned handover. Throughout the test, no task ID may be reused,
 // no instance may have two tasks, and the unchanged app must keep running and appear in every read. At the end, the
 // API, Mesos and the acknowledged writes must agree on the tasks, with none lost, duplicated or orphaned.
 //

@@ -43,7 +43,7 @@ var guarded = []mutation{
 		"pr.Out.Header.Add(types.ViaHeader, p.via)\n\tpr.Out.Header.Del(\"Authorization\")", []string{forward}},
 	{"let a standby's rules decide", "S6", "marathonapi/auth/guard.go",
 		"if wasLeading || g.IsLeader() ||", "if wasLeading || !g.IsLeader() ||", []string{access}},
-	{"take what comes back to the elected for a loop", "P26 D-55", "marathonapi/forward/forward.go",
+	{"take what comes back to the elected for a loop", "failover D-55", "marathonapi/forward/forward.go",
 		"if p.hasForwarded(r) && !p.isElected() {", "if p.hasForwarded(r) {", []string{forward}},
 	{"let requests go round in a loop", "D-55", "marathonapi/forward/forward.go",
 		"if strings.TrimSpace(v) == p.via {", "if v == p.via+p.via {", []string{forward}},

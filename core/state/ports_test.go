@@ -7,8 +7,7 @@ import (
 	"stadion/core"
 )
 
-// BenchmarkPutSpecPorts shows that the cost of replacing an app is independent of the number of apps with service ports
-// (PG3, PG8).
+// BenchmarkPutSpecPorts shows that the cost of replacing an app is independent of the number of apps with service ports.
 func BenchmarkPutSpecPorts(b *testing.B) {
 	for _, apps := range []int{10, 10_000} {
 		b.Run(fmt.Sprint(apps), func(b *testing.B) {

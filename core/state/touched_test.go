@@ -29,7 +29,7 @@ func visibleState(s *Snapshot, id core.PathID) string {
 }
 
 // TestRevisionChangesWithSpec checks that a spec gets a new, unique revision whenever its visible state changes, and that untouched
-// specs keep theirs. The cache of encoded lists depends on this (P15).
+// specs keep theirs. The cache of encoded lists depends on this.
 func TestRevisionChangesWithSpec(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()

@@ -22,7 +22,7 @@ import (
 const longLease = 60 * time.Second // longer than any test waits
 
 // A dead leader is replaced long before its lease expires.
-func TestEarlyTakeOver(t *testing.T) { // P25
+func TestEarlyTakeOver(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t).Client(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -52,7 +52,7 @@ func TestEarlyTakeOver(t *testing.T) { // P25
 
 // Inconclusive probes cause no takeover. Examples are an address that was never reachable, a silent host, and a single
 // refused connection.
-func TestNoTakeOverWithoutProof(t *testing.T) { // P25
+func TestNoTakeOverWithoutProof(t *testing.T) {
 	for name, answer := range map[string]func(n int64) error{
 		"never reached":                      func(int64) error { return syscall.ECONNREFUSED },
 		"another process from the beginning": func(int64) error { return ErrDifferentProcess },
@@ -107,7 +107,7 @@ func TestNoTakeOverWithoutProof(t *testing.T) { // P25
 }
 
 // A takeover deletes only the key that was probed, not a key that has replaced it.
-func TestTakeOverLeavesOtherKeys(t *testing.T) { // P25, R8
+func TestTakeOverLeavesOtherKeys(t *testing.T) { // R8
 	c := etcdtest.Start(t).Client(t)
 	ctx := etcdtest.Context(t)
 	e := New(c, Options{TTL: longLease, Probe: func() func(context.Context, string, string) error {

@@ -131,7 +131,7 @@ func TestHandOver(t *testing.T) { // behaviour 9.1, F6
 	awaitCandidates(t, c, 0)
 }
 
-func TestLeaderCutOffFromEtcd(t *testing.T) { // F5, P25
+func TestLeaderCutOffFromEtcd(t *testing.T) { // F5
 	t.Parallel()
 	srv := etcdtest.Start(t)
 	proxy := etcdtest.NewProxy(t, srv.Endpoint)

@@ -51,7 +51,7 @@ func signalingProbe() (probe func(ctx context.Context, identity, candidacy strin
 }
 
 // A leader that was killed does not count as alive when a supervisor immediately restarts it at the same address.
-func TestTakeOverFromARestartedProcess(t *testing.T) { // P25
+func TestTakeOverFromARestartedProcess(t *testing.T) {
 	c := etcdtest.Start(t).Client(t)
 	l := listenAt(t, "127.0.0.1:0")
 	addr := l.Addr().String()
@@ -81,7 +81,7 @@ func TestTakeOverFromARestartedProcess(t *testing.T) { // P25
 
 // A process that restarts with the same listen ID removes its old candidate key. A process with the same identity but
 // another listen ID is treated as a duplicate.
-func TestRestartRemovesOldCandidateKey(t *testing.T) { // P25, F7
+func TestRestartRemovesOldCandidateKey(t *testing.T) { // F7
 	c := etcdtest.Start(t).Client(t)
 	dead := campaign(t, New(c, Options{TTL: longLease, ListenID: "here"}), "a:1")
 	again := campaign(t, New(c, Options{TTL: longLease, ListenID: "here"}), "a:1")
@@ -117,7 +117,7 @@ func TestIdentityStaysReadable(t *testing.T) { // UP1
 }
 
 // TestProbe checks the result of a probe for each kind of process that may listen at the leader's address.
-func TestProbe(t *testing.T) { // P25, UP1
+func TestProbe(t *testing.T) { // UP1
 	e := New(nil, Options{})
 	e.candidacy.Store("1.here")
 	older := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("pong")) })

@@ -7,7 +7,7 @@ import (
 	"stadion/leader/machine"
 )
 
-// TestLongestIterationExpires checks that the longest loop iteration is remembered for one to two periods (P24).
+// TestLongestIterationExpires checks that the longest loop iteration is remembered for one to two periods.
 func TestLongestIterationExpires(t *testing.T) {
 	var all iterationTracker
 	start := time.Unix(1000, 0)
@@ -28,7 +28,7 @@ func TestLongestIterationExpires(t *testing.T) {
 	}
 }
 
-// TestIterationIncludesMachineTime checks that time spent in the machine counts toward the duration of an iteration (P24).
+// TestIterationIncludesMachineTime checks that time spent in the machine counts toward the duration of an iteration.
 func TestIterationIncludesMachineTime(t *testing.T) {
 	const slow = 20 * time.Millisecond
 	b := start(t, func(b *rig, _ *Config) {
@@ -54,7 +54,7 @@ func (a replyMeter) Settled(b *machine.Batch, events int, _ time.Duration) {
 	}
 }
 
-// A command that arrives when the inbox is full is answered after only a small part of the queued events (P28).
+// A command that arrives when the inbox is full is answered after only a small part of the queued events.
 func TestACommandDoesNotWaitForAllEvents(t *testing.T) {
 	held, release, meter := make(chan bool), make(chan bool), replyMeter{events: make(chan int, 1)}
 	b := start(t, func(b *rig, c *Config) {

@@ -111,7 +111,7 @@ func BenchmarkMassKill(b *testing.B) {
 }
 
 // BenchmarkTakeOver measures a new leader with 100,000 running tasks as it begins its term, requests reconciliation and
-// processes the responses (P28). The longest loop iteration matters because all other work waits for it.
+// processes the responses. The longest loop iteration matters because all other work waits for it.
 func BenchmarkTakeOver(b *testing.B) {
 	const tasks, batch = 100_000, 4096
 	m, refs := deployOnSimulatedOffers(b, tasks)

@@ -150,7 +150,7 @@ func TestIdenticalSpecsArePlaced(t *testing.T) {
 	}
 }
 
-// BenchmarkWaitingSpecs measures curve PG6, the cost of an offer that fits none of the waiting specs. The specs have 20
+// BenchmarkWaitingSpecs measures the cost of an offer that fits none of the waiting specs. The specs have 20
 // distinct requirements.
 func BenchmarkWaitingSpecs(b *testing.B) {
 	for _, n := range []int{20, 1000, 10000} {

@@ -378,7 +378,7 @@ func TestFullBatchDefersRemainingWork(t *testing.T) {
 }
 
 // One Settle schedules a limited number of instances, whether of one spec or of many. A million instances must not
-// block the loop for longer than a lease (P24).
+// block the loop for longer than a lease.
 func TestSettleSchedulesInChunks(t *testing.T) {
 	for name, specs := range map[string]int{"one spec": 1, "many specs": 16} {
 		r := newRig(t, func(c *Config) { c.MaxRows = 1 << 30 })

@@ -9,7 +9,7 @@ import (
 	"stadion/offers"
 )
 
-// A large reconciliation is spread over several batches, so that other events are handled in between (P28, D-23). Each
+// A large reconciliation is spread over several batches, so that other events are handled in between (D-23). Each
 // task is requested once, the implicit reconciliation comes last, and a new connection restarts the process.
 func TestReconciliationInSteps(t *testing.T) {
 	const tasks = 2*reconcileBatchSize + 500

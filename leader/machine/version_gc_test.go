@@ -101,7 +101,7 @@ func (r *rig) agedSpecs() (all []core.PathID) {
 }
 
 // TestRetentionExaminesOnlyChangedSpecs checks that a retention run examines only the specs that changed since the previous run,
-// and yields to other work after a limited number of them (P24).
+// and yields to other work after a limited number of them.
 func TestRetentionExaminesOnlyChangedSpecs(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxVersions, c.MaxRows = 3, 1<<20 })
 	var many []core.RunSpec
@@ -131,7 +131,7 @@ func TestRetentionExaminesOnlyChangedSpecs(t *testing.T) {
 }
 
 // BenchmarkRetention measures the cost of one change, including its share of the retention runs, with few and with many
-// apps (P24).
+// apps.
 func BenchmarkRetention(b *testing.B) {
 	for _, apps := range []int{100, 10_000} {
 		b.Run(fmt.Sprint(apps), func(b *testing.B) {

@@ -194,7 +194,7 @@ func TestLoadTenThousandRows(t *testing.T) {
 	}
 }
 
-// A running instance takes at most 400 bytes, not counting etcd's overhead (performance P10).
+// A running instance takes at most 400 bytes, not counting etcd's overhead.
 func TestInstanceRowIsSmall(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -247,7 +247,7 @@ func TestNoSpace(t *testing.T) {
 	})
 }
 
-// Compaction discards only old revisions (F11, P14).
+// Compaction discards only old revisions (F11).
 func TestCompaction(t *testing.T) {
 	c := etcdtest.Start(t).Client(t)
 	s := New(c, createLeaderKey(t, c), Options{})
@@ -330,7 +330,7 @@ func TestCompactionLeavesAnInterval(t *testing.T) {
 	}
 }
 
-// A compaction is due after CompactBytes were written, and each compaction resets the count (P14, F11).
+// A compaction is due after CompactBytes were written, and each compaction resets the count (F11).
 func TestCompactionIsDueAfterWrites(t *testing.T) {
 	s := NewMemory().Open(Options{})
 	st := load(t, s)

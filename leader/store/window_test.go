@@ -48,7 +48,7 @@ func TestWindowReadsAll(t *testing.T) {
 	})
 }
 
-// The cost of a load is linear in the number of rows, not quadratic (P23, P27).
+// The cost of a load is linear in the number of rows, not quadratic.
 func TestLoadCostIsLinear(t *testing.T) {
 	const rows, limit = 200_000, 1000
 	for name, x := range map[string]struct {

@@ -242,7 +242,7 @@ func TestRecord(t *testing.T) { // S7, S8
 }
 
 // The response does not wait for the audit entry, because computing the diff would double the latency of a small
-// request (P11).
+// request.
 func TestResponsePrecedesAuditEntry(t *testing.T) {
 	answered, asked := make(chan struct{}), make(chan bool, 1)
 	g := &Guard{Authenticator: func() Authenticator {

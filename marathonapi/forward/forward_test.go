@@ -344,7 +344,7 @@ func TestProxyReleasesRequestsOfHungLeader(t *testing.T) { // behaviour 9.3, D-5
 
 // A request forwarded to an outgoing leader comes back if the sender is elected next. The sender holds the request
 // until it leads instead of treating it as a proxy loop.
-func TestProxyRequestReturnsToNewLeader(t *testing.T) { // P26, D-55
+func TestProxyRequestReturnsToNewLeader(t *testing.T) { // D-55
 	base, l := standby(t, standbySelf)
 	polls := l.polls.Load()
 	got := make(chan string, 1)

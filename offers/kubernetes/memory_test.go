@@ -13,7 +13,7 @@ import (
 )
 
 // BenchmarkMemory measures the memory per running pod, excluding its instance: the driver's record and the cached pod
-// object. PK2 in "make bench" measures the whole process.
+// object. kubernetes-memory in "make bench" measures the whole process.
 func BenchmarkMemory(b *testing.B) {
 	const pods = 10000
 	heap := func() uint64 {

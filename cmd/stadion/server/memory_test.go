@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestIsIdle(t *testing.T) { // P22
+func TestIsIdle(t *testing.T) {
 	const mib = 1 << 20
 	for name, x := range map[string]struct {
 		allocated, held, unused uint64

@@ -105,7 +105,7 @@ func TestMeterOfBatches(t *testing.T) {
 	}
 }
 
-// TestLongestRecentGCPause checks that only recent garbage collection pauses count (P24).
+// TestLongestRecentGCPause checks that only recent garbage collection pauses count.
 func TestLongestRecentGCPause(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	s := debug.GCStats{PauseEnd: []time.Time{at(30), at(20), at(10)}, Pause: []time.Duration{1, 3, 9}}

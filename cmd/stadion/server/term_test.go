@@ -6,7 +6,7 @@ import (
 )
 
 // etcd is compacted every minute, or sooner after heavy writes. A shared etcd is never compacted.
-func TestCompactionDue(t *testing.T) { // F11, P14, D-22
+func TestCompactionDue(t *testing.T) { // F11, D-22
 	for _, c := range []struct {
 		on          bool
 		age         time.Duration

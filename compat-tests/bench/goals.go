@@ -1,0 +1,211 @@
+package main
+
+// goal describes a measurement and its target. performance.md lists the same goals.
+type goal struct {
+	name        string
+	description string
+	unit        string  // empty for a ratio, a growth or a count
+	target      float64 // 0 if there is none
+	isMinimum   bool    // the value must be at least the target instead of at most
+	// needsFullSize is set if fixed costs distort the value at the small sizes. The target then applies only with BENCH=full.
+	needsFullSize bool
+}
+
+// environment is the kind of cluster that runs next to the benchmark. Each kind needs a run of its own, because
+// Kubernetes would disturb the other measurements.
+type environment int
+
+const (
+	local          environment = iota // no Kubernetes
+	kubernetesAPI                     // an API server without kubelets
+	kubernetesNode                    // a complete cluster with one real node
+)
+
+// suite is a group of measurements that share their setup.
+type suite struct {
+	needs environment
+	run   func(*bench) error
+	goals []goal
+}
+
+// suites lists all measurements. The Makefile recognizes those that need Kubernetes by the prefixes of their names.
+var suites = []suite{
+	{local, (*bench).measureLaunch, []goal{
+		{name: "launch-rate", target: 0.5, isMinimum: true,
+			description: "Launch rate of one large app, relative to a framework that does nothing but launch"},
+		{name: "launch-cpu", target: 2,
+			description: "CPU time of that launch, relative to the same framework"},
+		{name: "launch-time", target: 60, unit: "s", needsFullSize: true,
+			description: "Time from the POST until all instances run, per 100,000 instances"},
+		{name: "scale-down-time", target: 60, unit: "s", needsFullSize: true,
+			description: "Time to scale an app to zero, per 100,000 instances"},
+		{name: "memory-per-instance", target: 2, unit: "KiB", needsFullSize: true,
+			description: "Resident memory per running instance"},
+		{name: "idle-cpu", target: 2, unit: "% of a core",
+			description: "CPU use while nothing changes"},
+	}},
+	{local, (*bench).growthOfLaunch, []goal{
+		{name: "launch-time-growth", target: 1.05,
+			description: "Growth of the launch time with the number of instances"},
+	}},
+	{local, (*bench).measureDuringLaunch, []goal{
+		{name: "small-launch-delay", target: 5,
+			description: "Time to launch a small app during a large launch, relative to an idle server"},
+		{name: "read-during-launch", target: 20, unit: "ms",
+			description: "p99 latency of reading an app with 100 tasks during a large launch"},
+	}},
+	{local, (*bench).measureRollingRestart, []goal{
+		{name: "rolling-restart-large", target: 1.5,
+			description: "Time for a rolling restart in ten waves, relative to one offer cycle per wave"},
+	}},
+	{local, (*bench).measureWaves, []goal{
+		{name: "rolling-restart-small", target: 1, unit: "s",
+			description: "Time for a rolling restart in ten waves, with backoffSeconds 0"},
+	}},
+	{local, (*bench).measureAgentLoss, []goal{
+		{name: "agent-loss", target: 15, unit: "s",
+			description: "Time to replace the tasks of lost agents, per 10,000 tasks"},
+	}},
+	{local, (*bench).measureHealthChecks, []goal{
+		{name: "health-check-cpu", target: 40, unit: "% of a core",
+			description: "CPU use while the server runs HTTP health checks every 10 s"},
+	}},
+	{local, (*bench).measureMemory, []goal{
+		{name: "memory-many-apps", target: 400, unit: "MiB", needsFullSize: true,
+			description: "Resident memory with many apps of ten instances each"},
+	}},
+	{local, (*bench).measureUnplaceable, []goal{
+		{name: "unplaceable-cpu", target: 20, unit: "% of a core",
+			description: "CPU use while instances fit on no agent and each agent sends an offer per second"},
+	}},
+	{local, (*bench).growthOfAgents, []goal{
+		{name: "offer-cpu-growth-agents", target: 0.1,
+			description: "Growth of the CPU time per offer with the number of agents"},
+	}},
+	{local, (*bench).growthOfPending, []goal{
+		{name: "offer-cpu-growth-waiting", target: 0.3,
+			description: "Growth of the CPU time per offer with the number of waiting apps"},
+	}},
+	{local, (*bench).measurePosts, []goal{
+		{name: "create-app-slowdown", target: 1.5,
+			description: "Latency of creating an app among many apps, relative to the latency among few"},
+		{name: "list-apps", target: 2,
+			description: "Time to list all apps, relative to a plain HTTP handler with the same bytes"},
+		{name: "list-apps-unchanged", target: 1, unit: "ms",
+			description: "Latency of a conditional request for the unchanged list of apps"},
+	}},
+	{local, (*bench).growthOfList, []goal{
+		{name: "list-apps-growth", target: 0.05,
+			description: "Growth of the CPU time per byte of the list with the number of apps"},
+	}},
+	{local, (*bench).deploymentsAndQueue, []goal{
+		{name: "list-deployments", target: 100, unit: "ms",
+			description: "p99 latency of listing the deployments or the launch queue, whichever is slower"},
+	}},
+	{local, (*bench).growthOfVersions, []goal{
+		{name: "update-growth-versions", target: 0.05,
+			description: "Growth of the time to update an app with the number of its versions"},
+	}},
+	{local, (*bench).growthOfGroups, []goal{
+		{name: "update-growth-groups", target: 0.1,
+			description: "Growth of the time to update an app with the depth or the size of its group"},
+	}},
+	{local, (*bench).measureStreams, []goal{
+		{name: "event-delay", target: 500, unit: "ms",
+			description: "p99 delay of events with many subscribers"},
+		{name: "event-cpu-growth", target: 1,
+			description: "Growth of the CPU time per event with the number of subscribers"},
+	}},
+	{local, (*bench).deploymentEvents, []goal{
+		{name: "deployment-event-bytes", target: 1024, unit: "B",
+			description: "Size of the deployment events per launched instance"},
+	}},
+	{local, (*bench).measureStoredState, []goal{
+		{name: "memory-growth", target: 1,
+			description: "Growth of the resident memory with the number of instances"},
+		{name: "etcd-bytes-per-instance", target: 600, unit: "B",
+			description: "Space in etcd per running instance"},
+		{name: "failover-load", target: 5,
+			description: "Time for a new leader to load the state, relative to only reading its keys"},
+		{name: "reconciliation-time", target: 30, unit: "s",
+			description: "Time for a new leader to reconcile all tasks, per 100,000 tasks"},
+		{name: "reconciliation-stall", target: 200, unit: "ms",
+			description: "Slowest API response during that reconciliation"},
+		{name: "memory-after-failover", target: 3072, unit: "MiB", needsFullSize: true,
+			description: "Resident memory of the new leader once it is idle"},
+	}},
+	{local, (*bench).measureAgedFailover, []goal{
+		{name: "failover-with-history", target: 3,
+			description: "Time of a planned failover with a long history, relative to one without"},
+	}},
+	{local, (*bench).measureLargestValue, []goal{
+		{name: "etcd-largest-value", target: 512, unit: "KiB",
+			description: "Largest value in etcd while a group of many apps is created and deleted"},
+	}},
+	{local, (*bench).measureEtcdGrowth, []goal{
+		{name: "etcd-file-increase", target: 64, unit: "MiB",
+			description: "Increase in the size of etcd's database while instances start and stop"},
+	}},
+	{local, (*bench).manyJobs, []goal{
+		{name: "jobs-idle-cpu", target: 1, unit: "% of a core",
+			description: "CPU use while no job is due"},
+		{name: "jobs-list", target: 0.5, unit: "s",
+			description: "Time to list the jobs with all embed options, per 10,000 jobs"},
+		{name: "jobs-create-slowdown", target: 1.5,
+			description: "p99 latency of creating a job among many jobs, relative to the latency among few"},
+		{name: "jobs-burst-created", target: 0.5, unit: "s",
+			description: "Time until the last run is created when many jobs are due at once"},
+		{name: "jobs-burst-running", target: 3, unit: "s",
+			description: "Time until the tasks of all those runs are running"},
+		{name: "deploy-during-jobs", target: 2,
+			description: "Time of a deployment while those runs start, relative to an idle server"},
+		{name: "deploy-with-waiting-jobs", target: 1.5,
+			description: "Time of a deployment while many runs fit on no agent, relative to an idle server"},
+	}},
+	{local, (*bench).measureProcessBurst, []goal{
+		{name: "jobs-burst-processes", target: 10, unit: "s",
+			description: "Time until all commands have run when many jobs are due at once"},
+	}},
+	{local, (*bench).compareProxies, []goal{
+		{name: "proxy-rate-traefik",
+			description: "Request rate of the gateway's proxy, relative to Traefik 3"},
+		{name: "proxy-rate-haproxy",
+			description: "Request rate of the gateway's proxy, relative to HAProxy"},
+	}},
+	{local, (*bench).measureGatewayTable, []goal{
+		{name: "gateway-dns-rate", target: 30000, isMinimum: true,
+			description: "DNS responses per second of the gateway's CPU time"},
+		{name: "gateway-update-delay", target: 100, unit: "ms",
+			description: "p99 delay from a task's event until the gateway has applied it"},
+	}},
+	{local, (*bench).measureGatewayFollowing, []goal{
+		{name: "gateway-cpu-launch", target: 1,
+			description: "CPU time of a gateway while one large app is launched, relative to the server"},
+		{name: "gateway-cpu-deletion", target: 1,
+			description: "CPU time of a gateway while that app is deleted, relative to the server"},
+	}},
+	{local, (*bench).measureGatewayOverhead, []goal{
+		{name: "gateway-cpu-many-apps", target: 1.25,
+			description: "CPU time of launching many apps in stadion dev with a gateway, relative to none"},
+	}},
+	{kubernetesAPI, (*bench).measurePodCreation, []goal{
+		{name: "kubernetes-launch-rate", target: 0.8, isMinimum: true,
+			description: "Rate of creating pods with direct binding, relative to a minimal client"},
+	}},
+	{kubernetesAPI, (*bench).largeCluster, []goal{
+		{name: "kubernetes-memory", target: 4, unit: "KiB", needsFullSize: true,
+			description: "Resident memory per pod beyond that of a task on Mesos"},
+		{name: "kubernetes-idle-cpu", unit: "% of a core",
+			description: "CPU use while nothing changes in a large cluster"},
+		{name: "kubernetes-start-time", unit: "s",
+			description: "Time from the start of a server until it knows all nodes and pods"},
+	}},
+	{kubernetesNode, (*bench).compareWithDeployment, []goal{
+		{name: "versus-deployment-update", target: 1.3,
+			description: "Time for a rolling update with 20% surge, relative to a Kubernetes Deployment"},
+		{name: "versus-deployment-replacement", target: 1.3,
+			description: "Time to replace a deleted pod, relative to a Kubernetes Deployment"},
+		{name: "versus-deployment-launch", target: 1.3,
+			description: "Time to launch an app, relative to a Kubernetes Deployment"},
+	}},
+}
