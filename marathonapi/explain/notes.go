@@ -166,6 +166,10 @@ func (s *situation) noteRecentRollback() {
 			rollback += ": " + d.Reason // The reason may name any spec of the deployment.
 		}
 		s.addNote(rollback)
+
+		if s.LastFailure != nil && s.LastFailure.Version == change.To {
+			s.RolledBackTask = s.LastFailure.TaskID
+		}
 		return
 	}
 }

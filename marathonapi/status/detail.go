@@ -23,6 +23,7 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 
 	e := r.explain(spec, r.CanView)
 	d := &types.StatusDetail{Row: r.specRow(spec), Diagnosis: r.diagnosisOf(e), Notes: e.Notes, Resident: spec.IsResident()}
+	d.RolledBackTask = e.RolledBackTask
 	d.Version = format.Version(spec)
 	d.Versions = r.countVersions(spec)
 	if d.Diagnosis != nil {

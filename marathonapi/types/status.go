@@ -142,6 +142,9 @@ type StatusDetail struct {
 	Tunnel  *Tunnel          `json:"tunnel,omitempty"` // set if the app or pod has a Kubernetes Service with a TCP port
 	// TrafficHistory is set with embed=traffic if there were requests in the last hour.
 	TrafficHistory *TrafficHistory `json:"trafficHistory,omitempty"`
+
+	// RolledBackTask is a failed task of the version whose automatic rollback Notes reports.
+	RolledBackTask core.TaskID `json:"rolledBackTask,omitempty"`
 }
 
 // Tunnel holds shell commands that reach an app from a machine that can connect only to the Kubernetes API server.

@@ -280,6 +280,12 @@ func (c *invocation) why(args []string) error {
 	for _, note := range d.Notes {
 		c.out.printLine("%s", note)
 	}
+	if excerpt := c.logExcerpt(d.RolledBackTask); len(excerpt) > 0 {
+		c.out.printLine("The failed instance logged:")
+		for _, line := range excerpt {
+			c.out.printLine("%s", line)
+		}
+	}
 	if link := c.manualLink(d.Diagnosis.ManualPath()); link != "" {
 		c.out.printLine("%s", link)
 	}
