@@ -200,10 +200,15 @@ func (m *Machine) completeDaemonView(v *deployments.SpecView) {
 		v.Daemon.DiscoverySince = m.now
 	}
 
-	need := offers.Need{Spec: v.Target, Instance: &core.Instance{Spec: v.Target.SpecID()}}
-	v.Daemon.AllowsAgent = func(agent *core.AgentInfo) bool {
+	v.Daemon.AllowsAgent = m.agentFilterOf(v.Target)
+}
+
+// agentFilterOf returns a function that reports whether the constraints and the engine of a daemon allow an agent.
+func (m *Machine) agentFilterOf(daemon core.RunSpec) func(*core.AgentInfo) bool {
+	need := offers.Need{Spec: daemon, Instance: &core.Instance{Spec: daemon.SpecID()}}
+	return func(agent *core.AgentInfo) bool {
 		if need.Compiled == nil { // Compile on first use, because only upgrades call this function.
-			need.Compiled = offers.Compile(&m.cfg.Offers, v.Target)
+			need.Compiled = offers.Compile(&m.cfg.Offers, daemon)
 			need.Counts = offers.NewCounts(need.Compiled, nil)
 		}
 		return need.AllowsAgent(agent, need.Instance)
