@@ -34,6 +34,9 @@ type releaseEvidence struct {
 	log       deployments.ResponseLog
 	summary   core.ReleaseResponses
 	sampledAt map[string]core.Timestamp // of the latest report, by the ID of a registered gateway
+
+	// substitutes counts the responses of unfinished versions that were compared in place of those of the stable version.
+	substitutes core.Responses
 }
 
 // reportResponses adds a report to the evidence of the running releases, and fails those whose candidates are worse than
@@ -93,10 +96,12 @@ func (m *Machine) forgetEvidence(id core.PathID) {
 	}
 }
 
-// addEvidence records the responses of the candidate and of the stable version. It ignores those of other versions, which
-// come from an earlier release.
+// addEvidence records the responses of the candidate and of the stable version. An unfinished earlier release may have replaced
+// the stable instances. Its responses then serve for the comparison, but are otherwise ignored, because it may be broken too.
 func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec, reported []core.InstanceResponses) {
 	isStable := make(map[core.Timestamp]bool) // Many instances share a version, and comparing configurations is expensive.
+	hasStable := false
+	var others []core.InstanceResponses
 
 	for _, r := range reported {
 		i, exists := m.state.Instance(r.Instance)
@@ -114,10 +119,22 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 			spec, isStored := m.state.SpecAt(i.Spec, r.Version)
 			isStable[r.Version] = isStored && deployments.HasSameConfig(spec, stable)
 		}
-		if isStable[r.Version] {
-			e.log.AddStable(m.now, r)
-			e.summary.Stable = e.summary.Stable.Plus(r.Cold).Plus(r.Warm)
+		if !isStable[r.Version] {
+			others = append(others, r)
+			continue
 		}
+
+		hasStable = true
+		e.log.AddStable(m.now, r)
+		e.summary.Stable = e.summary.Stable.Plus(r.Cold).Plus(r.Warm)
+	}
+
+	if hasStable {
+		return
+	}
+	for _, r := range others {
+		e.log.AddStable(m.now, r)
+		e.substitutes = e.substitutes.Plus(r.Cold).Plus(r.Warm)
 	}
 }
 
@@ -144,7 +161,7 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 	minHealthy, _ := deployments.UpgradeLimits(stable.WithInstances(m.state.Release(id).Count))
 	canSpareCandidates := othersServing >= minHealthy || e.log.IsFailingMostRequests()
 
-	m.failRelease(id, describeFailedRequests(e.summary, candidate, stable))
+	m.failRelease(id, e.describeFailure(candidate, stable))
 
 	isWithdrawn := m.state.Release(id) == nil
 	if isWithdrawn && othersServing > 0 && canSpareCandidates {
@@ -173,9 +190,14 @@ func (m *Machine) stopWithdrawn(candidate core.RunSpec, ids []core.InstanceID) {
 	m.replaceDaemonInstances(restored, slices.DeleteFunc(instances, func(i *core.Instance) bool { return !allowsAgent(i.Agent) }))
 }
 
-// describeFailedRequests returns the reason for a rollback. It names the way to release a version that fails requests on purpose,
-// such as a maintenance page.
-func describeFailedRequests(r core.ReleaseResponses, candidate, stable core.RunSpec) string {
+// describeFailure returns the reason for a rollback. It names the way to release a version that fails requests on purpose, such as
+// a maintenance page.
+func (e *releaseEvidence) describeFailure(candidate, stable core.RunSpec) string {
+	baseline := format.Version(stable)
+	if e.substitutes.Total() > 0 {
+		baseline = "the earlier versions"
+	}
+
 	return fmt.Sprintf("%s, and %s (if the errors are intended, deploy with --rollback=false)",
-		format.Responses(format.Version(candidate), r.Candidate), format.Responses(format.Version(stable), r.Stable))
+		format.Responses(format.Version(candidate), e.summary.Candidate), format.Responses(baseline, e.summary.Stable.Plus(e.substitutes)))
 }

@@ -45,6 +45,7 @@ func TestLongerSequences(t *testing.T) {
 		"plain-pair":     "both-good again cancel web-up",
 		"protected-pair": "good wait both-good original",
 		"canary-pair":    "good promote both-good original",
+		"canary-traffic": "good wait promote errors",
 		"daemon-traffic": "errors repeat repeat good",
 	}
 	for _, s := range scenarios {

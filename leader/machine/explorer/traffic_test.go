@@ -28,11 +28,11 @@ type gateway struct {
 	comparedReports int                       // consecutive reports to this leader in which the candidate failed beside a working task
 }
 
-// deployErroring releases a version that fails every request. The promises hold only if a working stable version serves beside it.
-// That is not certain after an unprotected bad release, or if an upgrade in place is already replacing the stable instances.
+// deployErroring releases a version that fails every request. The promises hold only if a working version serves beside it. That is
+// not certain after an unprotected bad release, or if an upgrade in place replaces a version that passes its checks but fails requests.
 func (r *run) deployErroring(isPlain bool) bool {
-	mayLoseStable := r.strategy == inPlace && !r.hasCanary && !r.isConverged()
-	if mayLoseStable || slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
+	mayLoseWorking := r.strategy == inPlace && !r.hasCanary && r.db.version.isErroring()
+	if mayLoseWorking || slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
 		return false
 	}
 	return r.deploy(proposal{behavior: "errors", isPlain: isPlain})
