@@ -97,14 +97,15 @@ type Network struct {
 	Labels map[string]string `json:"labels,omitempty"`
 }
 
-// AppVolume is a volume of an app. Exactly one of HostPath, Persistent, External and Secret is set.
+// AppVolume is a volume of an app. Exactly one of HostPath, Persistent, External, Secret and Content is set.
 type AppVolume struct {
 	ContainerPath string            `json:"containerPath" validate:"min=1"`
 	HostPath      *string           `json:"hostPath,omitempty" validate:"omitnil,min=1"`
 	Persistent    *PersistentVolume `json:"persistent,omitempty"`
 	External      *ExternalVolume   `json:"external,omitempty"`
 	Secret        *string           `json:"secret,omitempty" validate:"omitnil,min=1"`
-	Mode          string            `json:"mode,omitempty"` // RO or RW; empty for secrets
+	Content       *string           `json:"content,omitempty"` // text of a configuration file
+	Mode          string            `json:"mode,omitempty"`    // RO or RW; empty for secrets and configuration files
 }
 
 // PersistentVolume is a request for reserved disk space. Sizes are in MiB.

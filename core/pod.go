@@ -119,11 +119,12 @@ type PodLifecycle struct {
 	KillGracePeriodSeconds *Num `json:"killGracePeriodSeconds,omitempty" validate:"omitnil,min=0"`
 }
 
-// PodVolume is a volume of a pod. It is ephemeral if none of Host, Secret and Persistent is set.
+// PodVolume is a volume of a pod. It is ephemeral if none of Host, Secret, Content and Persistent is set.
 type PodVolume struct {
 	Name       string            `json:"name"`
 	Host       *string           `json:"host,omitempty" validate:"omitnil,min=1,max=1024"`
 	Secret     *string           `json:"secret,omitempty" validate:"omitnil,min=1"`
+	Content    *string           `json:"content,omitempty"` // text of a configuration file
 	Persistent *PersistentVolume `json:"persistent,omitempty"`
 }
 

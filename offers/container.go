@@ -136,8 +136,8 @@ func mesosNetworks(cfg *Config, nets []core.Network, ports []TaskPort) []Network
 	return out
 }
 
-// appVolumes returns the host and external volumes of an app. Persistent volumes are passed as resources, and secret
-// volumes are added by the engine's driver.
+// appVolumes returns the host volumes, external volumes and configuration files of an app. Persistent volumes are passed
+// as resources, and secret volumes are added by the engine's driver.
 func appVolumes(list []core.AppVolume) []VolumeInfo {
 	var out []VolumeInfo
 	for i := range list {
@@ -148,6 +148,9 @@ func appVolumes(list []core.AppVolume) []VolumeInfo {
 			info.HostPath = v.HostPath
 		case v.External != nil:
 			setExternalSource(&info, v.External)
+		case v.Content != nil:
+			info.Content = v.Content
+			info.Mode = "RO"
 		default:
 			continue
 		}

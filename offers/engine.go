@@ -108,6 +108,10 @@ func (c *Compiled) selectEngines(cfg *Config) {
 
 	for _, e := range cfg.Engines {
 		f := engineSupport{name: e.Name, selected: anyEngine || e.Name == c.engine}
+		if e.Name == core.Mesos {
+			f.unsupported = unsupportedOnMesos(c.spec)
+		}
+
 		// Resident instances may remain on an engine that is no longer selected, so a spec with volumes is checked
 		// against all engines.
 		if e.Unsupported != nil && (f.selected || len(c.volumes) > 0) {

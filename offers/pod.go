@@ -205,6 +205,9 @@ func (l *podLaunch) volumes(ctr *core.PodContainer) []VolumeInfo {
 			info.HostPath = v.Host
 		case v.Secret != nil:
 			continue
+		case v.Content != nil:
+			info.Content = v.Content
+			info.Mode = "RO"
 		case v.Persistent != nil:
 			info.SandboxParent = v.Name
 		default:

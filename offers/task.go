@@ -128,7 +128,8 @@ type VolumeInfo struct {
 	DockerName    string
 	DockerOptions []Label
 	CSI           *CSIVolume
-	Secret        string // name of the secret, for a SECRET source
+	Secret        string  // name of the secret, for a SECRET source
+	Content       *string // text of a configuration file, which Mesos receives as the value of a SECRET source
 }
 
 // CSIVolume mirrors the CSI_VOLUME source.

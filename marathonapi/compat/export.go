@@ -83,22 +83,24 @@ func removeDefaults(o *object, defaultRole string) {
 
 // unsupportedVolumes returns the kinds of volumes that a definition uses but the release does not support.
 func unsupportedVolumes(spec core.RunSpec, version core.CompatVersion) (paths []string) {
-	report := func(isUsed bool, since core.CompatVersion, path string) {
-		if isUsed && version.Before(since) && !slices.Contains(paths, path) {
+	report := func(isUnsupported bool, path string) {
+		if isUnsupported && !slices.Contains(paths, path) {
 			paths = append(paths, path)
 		}
 	}
 
 	if pod, ok := spec.(*core.Pod); ok {
 		for _, v := range pod.Volumes {
-			report(v.Secret != nil, core.Compat1_5, "volumes.secret")
-			report(v.Persistent != nil, core.Compat1_6, "volumes.persistent")
+			report(v.Secret != nil && version.Before(core.Compat1_5), "volumes.secret")
+			report(v.Persistent != nil && version.Before(core.Compat1_6), "volumes.persistent")
+			report(v.Content != nil, "volumes.content")
 		}
 	} else if container := spec.(*core.App).Container; container != nil {
 		for _, v := range container.Volumes {
-			report(v.Secret != nil, core.Compat1_5, "container.volumes.secret")
-			report(v.External != nil && v.External.Provider == core.ProviderCSI, core.Compat1_11,
-				"container.volumes.external (CSI)")
+			isCSI := v.External != nil && v.External.Provider == core.ProviderCSI
+			report(v.Secret != nil && version.Before(core.Compat1_5), "container.volumes.secret")
+			report(isCSI && version.Before(core.Compat1_11), "container.volumes.external (CSI)")
+			report(v.Content != nil, "container.volumes.content")
 		}
 	}
 	return paths

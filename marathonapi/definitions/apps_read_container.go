@@ -80,7 +80,7 @@ func readVolumes(o object, name string) []core.AppVolume {
 // the real problem. readVolume therefore records the violations for the kind that the user intended in decoder.hints.
 func readVolume(o object) core.AppVolume {
 	var cause violations
-	for _, kind := range []string{"persistent", "external", "secret"} {
+	for _, kind := range []string{"persistent", "external", "secret", "content"} {
 		if !o.has(kind) {
 			continue
 		}
@@ -125,6 +125,9 @@ func readVolumeKind(o object, kind string) core.AppVolume {
 		}
 	case "secret":
 		v.Secret = new(o.str(kind, ""))
+		return v
+	case "content":
+		v.Content = new(o.str(kind, ""))
 		return v
 	default:
 		v.HostPath = new(o.requiredString(kind))

@@ -101,7 +101,7 @@ func checkContainerSchema(o object) {
 // violations in decoder.ignored, so that the request is rejected later.
 func readPodVolume(o object) core.PodVolume {
 	name := o.requiredString("name")
-	for _, kind := range []string{"persistent", "secret", "host"} {
+	for _, kind := range []string{"persistent", "secret", "host", "content"} {
 		if !o.has(kind) {
 			continue
 		}
@@ -131,6 +131,8 @@ func readPodVolumeKind(o object, kind string, v *core.PodVolume) {
 	switch kind {
 	case "secret":
 		v.Secret = o.optString(kind)
+	case "content":
+		v.Content = o.optString(kind)
 	case "host":
 		v.Host = o.optString(kind)
 	default:

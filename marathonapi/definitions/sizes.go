@@ -26,6 +26,45 @@ const (
 	MaxVolumes           = 200
 )
 
+// maxConfigFileBytes limits the total size of the configuration files of one instance. On Kubernetes, the files are
+// annotations of the pod, and all annotations together are limited to 256 KiB.
+const maxConfigFileBytes = 128 << 10
+
+// checkConfigFileBytes checks the total size of the configuration files in the list of volumes at the given path.
+func checkConfigFileBytes(size int, at string, v *violations) {
+	if size > maxConfigFileBytes {
+		v.Add(at, limitMessage(size, "bytes of content", maxConfigFileBytes)+"; put large files into the image, or download them")
+	}
+}
+
+// appConfigFileBytes returns the total size of an app's configuration files.
+func appConfigFileBytes(a *core.App) (size int) {
+	for _, volume := range volumesOf(a) {
+		if volume.Content != nil {
+			size += len(*volume.Content)
+		}
+	}
+	return size
+}
+
+// podConfigFileBytes returns the total size of a pod's configuration files. A launch on Mesos contains a copy of a file for
+// each mount, so each mount counts.
+func podConfigFileBytes(p *core.Pod) (size int) {
+	sizes := map[string]int{}
+	for _, volume := range p.Volumes {
+		if volume.Content != nil {
+			sizes[volume.Name] = len(*volume.Content)
+		}
+	}
+
+	for i := range p.Containers {
+		for _, mount := range p.Containers[i].VolumeMounts {
+			size += sizes[mount.Name]
+		}
+	}
+	return size
+}
+
 func limitMessage(n int, unit string, limit int) string {
 	return fmt.Sprintf("has %d %s, more than the allowed %d", n, unit, limit)
 }
@@ -92,6 +131,7 @@ func ruleSizes(_ *Config, a appUnderCheck, v *violations) {
 			sizeCheck{"/container/volumes", "constraints", countVolumeConstraints(a.App), MaxConstraints})
 	}
 	checkSizes(list, v)
+	checkConfigFileBytes(appConfigFileBytes(a.App), "/container/volumes", v)
 
 	if n := probesPerSecond(a.App); n > MaxProbesPerSecond {
 		v.Add("/healthChecks", limitMessage(n, "probes per second", MaxProbesPerSecond)+"; increase intervalSeconds")
@@ -130,4 +170,5 @@ func rulePodSizes(_ *Config, p *core.Pod, v *violations) {
 		{"/volumes", "volumes", len(p.Volumes), MaxVolumes},
 		{"/volumes", "constraints", countVolumeConstraints(p), MaxConstraints},
 	}, v)
+	checkConfigFileBytes(podConfigFileBytes(p), "/volumes", v)
 }

@@ -36,13 +36,14 @@ func (s *Server) admissionRules(r *request) []admissionRule {
 			checkJob:        func(_ *state.View, old, job *core.Job) error { return r.actor.CheckJob(old, job, s.volumeOwner) },
 			checksRollbacks: true,
 		},
-		// The next three rules depend on the server's settings, and a changed setting must not block a rollback. Each
+		// The next four rules depend on the server's settings, and a changed setting must not block a rollback. Each
 		// setting is enforced again where it is used. Jobs are not autoscaled.
 		{check: s.checkAlertReceivers, checkJob: s.checkJobAlertReceivers},
 		{
 			check:    s.checkSecrets,
 			checkJob: func(v *state.View, _, job *core.Job) error { return dialect.CheckSecrets(&s.cfg.Offers, v, job) },
 		},
+		{check: s.checkConfigFiles, checkJob: s.checkJobConfigFiles},
 		{check: s.checkAutoscaleQueries},
 		{check: s.checkNotHandedOver, checkJob: s.checkJobNotHandedOver, checksRollbacks: true},
 		// The names that a rollback restores are reserved. Jobs have neither Services nor routes.
@@ -57,6 +58,34 @@ func (s *Server) admit(r *request, tree core.Tree, ch core.Change) error {
 		if err := rule.check(tree, ch); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkChangedSpecs applies a check that depends on the engine to the new and changed definitions in a change. It accepts
+// a definition whose configuration is unchanged, so that a stored definition can always be scaled.
+func checkChangedSpecs(tree core.Tree, ch core.Change, check func(core.RunSpec) core.Violations) error {
+	for _, spec := range ch.Put {
+		old, exists := tree.Spec(spec.SpecID())
+		engine := core.InheritedEngine(tree, spec)
+		if exists {
+			engine = old.SpecVersionInfo().Engine
+		}
+
+		violations := check(core.WithEngine(spec, engine))
+		if len(violations) == 0 {
+			continue
+		}
+		if exists && old.SameConfig(spec) {
+			continue
+		}
+
+		if len(ch.Put) > 1 {
+			for i := range violations {
+				violations[i].Path = string(spec.SpecID()) + violations[i].Path
+			}
+		}
+		return violations.Err(core.ValidationFailedMessage)
 	}
 	return nil
 }

@@ -13,38 +13,11 @@ import (
 // sandboxMountPoint is the path at which the sandbox is mounted in a container that has an image.
 const sandboxMountPoint = "/mnt/mesos/sandbox"
 
-// checkSecrets checks the new and changed definitions in a change against the secret policy. It skips a definition
-// whose configuration is unchanged, so that a stored definition can always be scaled.
+// checkSecrets checks the new and changed definitions in a change against the secret policy.
 func (s *Server) checkSecrets(tree core.Tree, ch core.Change) error {
-	if s.cfg.Offers.Secrets == nil {
-		return nil
-	}
-
-	for _, spec := range ch.Put {
-		old, exists := tree.Spec(spec.SpecID())
-		if len(offers.SecretsOf(spec)) == 0 {
-			continue
-		}
-		if exists && old.SameConfig(spec) {
-			continue
-		}
-
-		engine := core.InheritedEngine(tree, spec)
-		if exists {
-			engine = old.SpecVersionInfo().Engine
-		}
-
-		violations := s.cfg.Offers.CheckSecrets(spec.SpecID(), core.WithEngine(spec, engine))
-		if len(ch.Put) > 1 {
-			for i := range violations {
-				violations[i].Path = string(spec.SpecID()) + violations[i].Path
-			}
-		}
-		if err := violations.Err(core.ValidationFailedMessage); err != nil {
-			return err
-		}
-	}
-	return nil
+	return checkChangedSpecs(tree, ch, func(spec core.RunSpec) core.Violations {
+		return s.cfg.Offers.CheckSecrets(spec.SpecID(), spec)
+	})
 }
 
 // checkSecretsAfterMove returns an error if a stored definition could not get its secrets on its new engine.

@@ -115,9 +115,10 @@ app:
             protocol: *portProtocol
             servicePort: *servicePort
         volumes:
-          doc: The volumes, each with one of hostPath, persistent, external and secret.
+          doc: The volumes, each with one of hostPath, persistent, external, secret and content.
           fields:
             containerPath: {doc: The path at which the volume appears in the container., required: true}
+            content: &configFile The text of a configuration file, which is mounted read-only.
             external:
               doc: A volume on a storage system outside the agent.
               fields:
@@ -149,7 +150,7 @@ app:
                 shared: {doc: Whether several apps may mount the same dvdi volume., default: false}
                 size: The size with which the provider creates the volume if it does not exist.
             hostPath: The path on the agent, or the containerPath of a persistent volume of this app.
-            mode: {doc: "Whether the volume is read-only or writable, required except for secrets.", enum: [RO, RW]}
+            mode: {doc: "Whether the volume is read-only or writable, required except with secret or content.", enum: [RO, RW]}
             persistent: &persistent
               doc: A volume on the agent's disk that keeps its data when the instance restarts.
               fields:
@@ -427,8 +428,9 @@ pod:
     user: The Unix user that runs the containers.
     version: {doc: The timestamp of this version., readOnly: true}
     volumes:
-      doc: The volumes that containers can mount, which are temporary unless they have host, persistent or secret.
+      doc: The volumes that containers can mount, which are temporary unless they have host, persistent, secret or content.
       fields:
+        content: *configFile
         host: The path on the agent.
         name: {doc: The name by which volumeMounts refer to the volume., required: true}
         persistent: *persistent

@@ -84,9 +84,10 @@ job:
             privileged: A setting of Metronome that has no effect.
         user: &user The Unix user that runs the task.
         volumes:
-          doc: The volumes, each with either hostPath and mode, or secret.
+          doc: The volumes, each with either hostPath and mode, secret, or content.
           fields:
             containerPath: &containerPath The path at which the volume appears in the container.
+            content: The text of a configuration file, which is mounted read-only.
             hostPath: &hostPath The path on the agent.
             mode: Whether the volume is read-only or writable.
             secret: The name of the entry in secrets whose value is mounted as a file.

@@ -140,6 +140,8 @@ func (e *encoder) volume(v *offers.VolumeInfo) (mesos.Volume, error) {
 		out.Source = &mesos.Volume_Source{Type: mesos.Volume_Source_DOCKER_VOLUME, DockerVolume: docker}
 	case v.Secret != "":
 		out.Source = &mesos.Volume_Source{Type: mesos.Volume_Source_SECRET, Secret: secretReference(v.Secret)}
+	case v.Content != nil:
+		out.Source = &mesos.Volume_Source{Type: mesos.Volume_Source_SECRET, Secret: secretValue([]byte(*v.Content))}
 	case v.CSI != nil:
 		csi, err := encodeCSI(v.CSI)
 		if err != nil {

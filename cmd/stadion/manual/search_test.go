@@ -37,6 +37,7 @@ var questions = [][2]string{
 	{"How do I monitor Stadion with Prometheus?", "monitoring#collect-metrics-with-prometheus"},
 	{"How do I uninstall it?", "installation#uninstall-the-package"},
 	{"My deployment is stuck, what should I do?", "troubleshooting#a-deployment-is-stuck"},
+	{"config file", "variables#give-an-app-a-configuration-file"},
 	{"How do I limit how much CPU a team can use?", "placement#limit-a-team-with-a-quota"},
 }
 

@@ -85,10 +85,23 @@ type ucr struct {
 }
 
 type volume struct {
-	ContainerPath string `json:"containerPath" need:"" min:"1"`
-	HostPath      string `json:"hostPath,omitempty"`
-	Mode          string `json:"mode,omitempty" enum:"RO|RW"`
-	Secret        string `json:"secret,omitempty"`
+	ContainerPath string  `json:"containerPath" need:"" min:"1"`
+	HostPath      string  `json:"hostPath,omitempty"`
+	Mode          string  `json:"mode,omitempty" enum:"RO|RW"`
+	Secret        string  `json:"secret,omitempty"`
+	Content       *string `json:"content,omitempty"` // an extension of Stadion
+}
+
+// isValid reports whether the volume is exactly one of a host volume, a secret volume and a configuration file.
+func (v volume) isValid() bool {
+	hasHostFields := v.HostPath != "" || v.Mode != ""
+	switch {
+	case v.Content != nil:
+		return v.Secret == "" && !hasHostFields
+	case v.Secret != "":
+		return !hasHostFields
+	}
+	return v.HostPath != "" && v.Mode != ""
 }
 
 type restart struct {
@@ -109,7 +122,7 @@ type network struct {
 // Labels that configure Stadion's extensions to Metronome.
 const (
 	labelAttempts = "STADION_JOB_MAX_ATTEMPTS"
-	labelTimeout  = "STADION_JOB_TIMEOUT_SECONDS"
+	LabelTimeout  = "STADION_JOB_TIMEOUT_SECONDS"
 	labelCatchUp  = "STADION_JOB_CATCH_UP"
 )
 
@@ -136,7 +149,7 @@ func (r *RunSpec) ToTask(cfg *definitions.Config, labels map[string]string, path
 		Secrets:   mapValues(r.Secrets, func(s secret) core.Secret { return core.Secret(s) }),
 		Labels:    mapValues(labels, strings.Clone),
 		Retry:     r.retryPolicy(intLabel(labels, labelAttempts, violations)),
-		TimeoutMs: 1000 * int64(intLabel(labels, labelTimeout, violations)),
+		TimeoutMs: 1000 * int64(intLabel(labels, LabelTimeout, violations)),
 	}
 
 	for n := range r.Placement.Constraints {
@@ -241,6 +254,7 @@ func (r *RunSpec) container() *core.Container {
 			HostPath:      nilIfEmpty(v.HostPath),
 			Mode:          v.Mode,
 			Secret:        nilIfEmpty(v.Secret),
+			Content:       v.Content,
 		})
 	}
 
@@ -276,9 +290,7 @@ func (r *RunSpec) validate(at string, violations *core.Violations) {
 		"/volumes", "File based secrets are only supported by UCR")
 
 	for n, v := range r.Volumes {
-		isHostVolume := v.Secret == "" && v.HostPath != "" && v.Mode != ""
-		isSecretVolume := v.Secret != "" && v.HostPath == "" && v.Mode == ""
-		if !isHostVolume && !isSecretVolume {
+		if !v.isValid() {
 			got, _ := json.Marshal(v) // cannot fail: v contains only strings
 			violations.Add(fmt.Sprintf("%s/volumes(%d)", at, n),
 				"expected HostVolume or SecretVolume object but got "+string(got))

@@ -26,6 +26,9 @@ const (
 	// annotationIgnored lists the fields of the definition that were ignored because they have no Kubernetes
 	// equivalent.
 	annotationIgnored = "stadion.io/ignored"
+	// annotationConfigFile is the prefix of the annotations that hold configuration files. A hash of the file follows the
+	// prefix. It lacks Stadion's domain, because exported manifests keep these annotations.
+	annotationConfigFile = "config-file-"
 )
 
 // AppContainer is the name of the container that runs an app. Containers of Marathon's pods keep their names.

@@ -70,6 +70,8 @@ func (c *containerBuilder) setVolumes() {
 			c.mountHostPath(*v.HostPath, v.ContainerPath, readOnly)
 		case v.HostPath != nil:
 			relative = append(relative, v)
+		case v.Content != nil:
+			c.mountConfigFile(*v.Content, v.ContainerPath)
 		case v.DockerName != "":
 			c.mountExternal(c.fields.volumes, v.DockerName, v.ContainerPath, readOnly)
 		case v.CSI != nil:
@@ -156,6 +158,17 @@ func (c *containerBuilder) mountHostPath(source, target string, readOnly bool) {
 	source = path.Clean(source)
 	c.mount(c.addVolume("host", source, corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: source}}),
 		target, "", readOnly)
+}
+
+// mountConfigFile mounts a text as a read-only file. The text is an annotation of the pod, which the kubelet writes to a
+// volume. Unlike a ConfigMap, an annotation cannot be missing or belong to another version, and it needs no cleanup.
+func (c *containerBuilder) mountConfigFile(content, target string) {
+	name := annotationConfigFile + ShortHash(content)
+	c.pod.Annotations[name] = content
+
+	field := &corev1.ObjectFieldSelector{FieldPath: "metadata.annotations['" + name + "']"}
+	source := &corev1.DownwardAPIVolumeSource{Items: []corev1.DownwardAPIVolumeFile{{Path: name, FieldRef: field}}}
+	c.mount(c.addVolume("file", name, corev1.VolumeSource{DownwardAPI: source}), target, name, true)
 }
 
 // mountExternal mounts an external or named volume by mounting the claim of the same name. If the volume's name is not

@@ -26,16 +26,17 @@ func secretTarget(dir string, v mesos.Volume, acc account) (string, error) {
 		return "", errors.New("this agent cannot resolve secret references")
 	}
 
-	if err := os.MkdirAll(dir, dirMode); err != nil {
+	// As in Mesos, every user of the container can read the file. The directory hides it from the other users of the host.
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
 	file := filepath.Join(dir, fmt.Sprintf("%x", sha256.Sum256([]byte(v.ContainerPath))))
-	if err := os.WriteFile(file, value.Data, 0o600); err != nil {
+	if err := os.WriteFile(file, value.Data, 0o644); err != nil {
 		return "", err
 	}
 
 	if acc.switchUser {
-		return file, os.Lchown(file, int(acc.uid), int(acc.gid))
+		return file, os.Lchown(dir, int(acc.uid), int(acc.gid))
 	}
 	return file, nil
 }
