@@ -89,7 +89,14 @@ type Job struct {
 	HighPriority     bool    `json:"highPriority,omitempty"` // its runs get offers before other runs
 	IsChronos2       bool    `json:"chronos2,omitempty"`     // defined through the API of Chronos 2; see Rules
 
+	OneOff *OneOff `json:"oneOff,omitempty"` // set only when the job is created
+
 	Edits []JobEdit `json:"edits,omitempty"` // the latest changes by users, newest first
+}
+
+// OneOff marks the temporary job of a one-off command. The scheduler deletes such a job soon after its run has finished.
+type OneOff struct {
+	Role string `json:"role"` // Mesos role of the app whose settings the command uses
 }
 
 // JobEdit records that a user created or changed a job.
@@ -105,6 +112,9 @@ type FieldChange struct {
 	Name string `json:"name"` // such as "image", "env.PORT" or "healthChecks[0].path"
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
+	// Lines is the unified diff of a value that From and To cannot show in full, such as a configuration file. A line that
+	// starts with "-" is removed, and a line that starts with "+" is added.
+	Lines []string `json:"lines,omitempty"`
 }
 
 // CatchUp is the policy that decides which missed scheduled times of a job still start a run.

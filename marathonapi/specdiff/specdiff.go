@@ -13,7 +13,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/core/redact"
 	"stadion/marathonapi/types"
 )
 
@@ -98,7 +97,7 @@ func DisplayValue(secret *regexp.Regexp, name, value string) string {
 	if value != "" && isSecret(secret, name, value) {
 		return Hidden
 	}
-	return format.Truncate(redact.StringWith(secret, value), MaxValueLength)
+	return format.Truncate(redactValue(secret, value), MaxValueLength)
 }
 
 // isSecret reports whether a value must be hidden. The pattern may be nil.

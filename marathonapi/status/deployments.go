@@ -355,7 +355,7 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 
 		from, hasFrom := r.View.SpecAt(c.ID, c.From)
 		if to, hasTo := r.View.SpecAt(c.ID, c.To); hasFrom && hasTo {
-			s.Fields = r.changedFields(from, to)
+			s.Fields = r.changedFields(from, to, summaryLines)
 			minimum, maximum := deployments.UpgradeLimits(to)
 			if d.running != nil && d.running.Move != nil {
 				minimum, maximum = deployments.MoveLimits(to)

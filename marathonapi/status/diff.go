@@ -5,8 +5,6 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/format"
-	"stadion/core/redact"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -18,47 +16,41 @@ const maxFields = 12
 // definition shows only its first changed field.
 const maxFieldBytes = 48 << 10
 
+// lineBudget limits the size of the line-by-line differences, in bytes.
+type lineBudget struct{ perField, perResponse int }
+
+var (
+	// summaryLines applies to the pages that clients poll, such as the history and the status of a deployment.
+	summaryLines = lineBudget{perField: 8 << 10, perResponse: 32 << 10}
+
+	// completeLines applies to previews and comparisons. It only protects the server's memory.
+	completeLines = lineBudget{perField: 8 << 20, perResponse: 8 << 20}
+)
+
 // displayFields prepares changed fields for display. It keeps at most limit fields and replaces the rest with a count.
-func (r *Reader) displayFields(fields []types.Field, limit int) []types.Field {
+// Values with several lines, such as configuration files, are exempt from that limit while the budget lasts.
+func (r *Reader) displayFields(fields []types.Field, limit int, budget lineBudget) (shown []types.Field) {
 	for n, f := range fields {
-		isOverBudget := n > 0 && r.fieldBytes > maxFieldBytes
-		if n == limit || isOverBudget {
-			return append(fields[:n], types.Field{Name: fmt.Sprintf("and %d more", len(fields)-n)})
+		isOverLimit := n >= limit || (n > 0 && r.fieldBytes > maxFieldBytes)
+		isExempt := specdiff.HasLines(f) && r.fieldBytes+r.lineBytes < budget.perResponse
+		if isOverLimit && !isExempt {
+			continue
 		}
 
-		// Redact passwords before trimming the common prefix. The prefix may contain the text by which a password is
-		// recognized.
-		from, to := trimCommonPrefix(redact.StringWith(r.SecretPattern, f.From), redact.StringWith(r.SecretPattern, f.To))
-		if specdiff.DisplayValue(r.SecretPattern, f.Name, f.From+f.To) == specdiff.Hidden {
-			from, to = f.From, f.To
-		}
-
-		fields[n] = types.Field{
-			Name: format.Truncate(f.Name, specdiff.MaxValueLength),
-			From: specdiff.DisplayValue(r.SecretPattern, f.Name, from),
-			To:   specdiff.DisplayValue(r.SecretPattern, f.Name, to),
-		}
-		r.fieldBytes += len(fields[n].Name) + len(fields[n].From) + len(fields[n].To)
+		f = specdiff.DisplayField(r.SecretPattern, f)
+		r.fieldBytes += len(f.Name) + len(f.From) + len(f.To)
+		r.lineBytes += specdiff.LimitLines(&f, min(budget.perField, budget.perResponse-r.lineBytes))
+		shown = append(shown, f)
 	}
-	return fields
+
+	if omitted := len(fields) - len(shown); omitted > 0 {
+		shown = append(shown, types.Field{Name: fmt.Sprintf("and %d more", omitted)})
+	}
+	return shown
 }
 
-// trimCommonPrefix removes most of the common prefix of two long strings, so that truncation does not hide their
-// difference.
-func trimCommonPrefix(a, b string) (string, string) {
-	x, y := []rune(a), []rune(b)
-	same := 0
-	for same < min(len(x), len(y)) && x[same] == y[same] {
-		same++
-	}
-	if skip := same - specdiff.MaxValueLength/4; skip > specdiff.MaxValueLength/2 {
-		return "…" + string(x[skip:]), "…" + string(y[skip:])
-	}
-	return a, b
-}
-
-func (r *Reader) changedFields(from, to core.RunSpec) []types.Field {
-	return r.displayFields(specdiff.DiffFields(specdiff.Definition(from), specdiff.Definition(to)), maxFields)
+func (r *Reader) changedFields(from, to core.RunSpec, budget lineBudget) []types.Field {
+	return r.displayFields(specdiff.DiffFields(specdiff.Definition(from), specdiff.Definition(to)), maxFields, budget)
 }
 
 // Diff compares two versions, apps, pods or groups. Each argument has the form ID or ID@VERSION.
@@ -76,7 +68,7 @@ func (r *Reader) Diff(a, b string) (*types.Diff, error) {
 	d := &types.Diff{Same: same}
 	d.Rows, d.Page = paginate(r, all)
 	for n := range d.Rows {
-		d.Rows[n].Fields = r.displayFields(d.Rows[n].Fields, max(maxFields, types.DefaultLimit*maxFields/len(d.Rows)))
+		d.Rows[n].Fields = r.displayFields(d.Rows[n].Fields, max(maxFields, types.DefaultLimit*maxFields/len(d.Rows)), completeLines)
 	}
 	return d, nil
 }

@@ -101,7 +101,7 @@ func (r *Reader) changeEvent(from, to core.RunSpec) types.HistoryEvent {
 		Version:    format.Version(to),
 		Stamp:      to.SpecVersion(),
 		Before:     from.SpecVersion(),
-		Fields:     r.changedFields(from, to),
+		Fields:     r.changedFields(from, to, summaryLines),
 	}
 	switch {
 	case to.SpecVersionInfo().RestoredFrom != 0:

@@ -89,7 +89,7 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 			if earlier := r.describeEarlierCandidate(from, e); earlier != "" {
 				earlierCandidates = append(earlierCandidates, earlier)
 			}
-			if fields := r.changedFields(from, e.To); len(fields) > 0 {
+			if fields := r.changedFields(from, e.To, completeLines); len(fields) > 0 {
 				p.Title += " " + describeTransition(from, e.To)
 				p.Differences = append(p.Differences, types.Difference{A: e.ID, B: e.ID, Fields: fields})
 				t.fields = append(t.fields, fields...)
@@ -137,7 +137,7 @@ func (r *Reader) describeEarlierCandidate(from core.RunSpec, e Effect) string {
 
 	stable := core.PromotedVersion(r.View, from)
 	var names []string
-	for _, field := range r.changedFields(stable, to) {
+	for _, field := range r.changedFields(stable, to, summaryLines) {
 		names = append(names, field.Name)
 	}
 	if len(names) == 0 {

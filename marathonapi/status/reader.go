@@ -34,7 +34,8 @@ type Reader struct {
 	Traffic map[core.PathID][]types.VersionTraffic // the recent traffic through all gateways; must not be modified
 
 	offersMatched int // offers matched so far
-	fieldBytes    int // bytes of changed fields returned so far
+	fieldBytes    int // bytes of changed fields returned so far, without their lines
+	lineBytes     int // bytes of line-by-line differences returned so far
 
 	alertExplanations map[core.PathID]*explain.Explanation // at most maxExplainedSpecs
 }

@@ -124,6 +124,7 @@ var templateFuncs = template.FuncMap{
 	"stepClass":    stepClass,
 	"stepSpan":     stepSpan,
 	"resourceBars": resourceBars,
+	"diffLine":     diffLine,
 	"markChanges":  markChanges,
 	"lastTask":     lastTaskID,
 }

@@ -27,3 +27,16 @@ func markChanges(value, other string) template.HTML {
 	}
 	return template.HTML(out.String())
 }
+
+// diffLine escapes a line of a unified diff and marks it as removed, added or unchanged. The style sheet restores the sign.
+func diffLine(line string) template.HTML {
+	element := "div"
+	if text, isRemoved := strings.CutPrefix(line, "-"); isRemoved {
+		element, line = "del", text
+	} else if text, isAdded := strings.CutPrefix(line, "+"); isAdded {
+		element, line = "ins", text
+	} else if strings.HasPrefix(line, " ") {
+		line = " " + line // A sign is followed by a space.
+	}
+	return template.HTML("<" + element + ">" + template.HTMLEscapeString(line) + "</" + element + ">")
+}

@@ -105,11 +105,20 @@ func statusColor(s core.Status) int {
 // table holds rows of cells. The header field lists the column names, separated by spaces. A table without a header is
 // printed indented.
 type table struct {
-	header string
-	rows   [][]any
+	header  string
+	rows    [][]any
+	details map[int][]string // lines that are written verbatim below the row with that index
 }
 
 func (t *table) addRow(cells ...any) { t.rows = append(t.rows, cells) }
+
+// addDetails adds lines below the last row. They are neither aligned nor wrapped.
+func (t *table) addDetails(lines []string) {
+	if t.details == nil {
+		t.details = map[int][]string{}
+	}
+	t.details[len(t.rows)-1] = lines
+}
 
 // printTable writes a table. If the last cell of a row does not fit in the terminal, it is written on separate lines
 // below the row.
@@ -160,11 +169,19 @@ func (s *stream) printTable(t *table) {
 		for _, wrapped := range wrapWords(overflow, s.columns-len(overflowIndent)) {
 			fmt.Fprintln(out, overflowIndent+wrapped)
 		}
+
+		headerRows := len(rows) - len(t.rows)
+		for _, detail := range t.details[r-headerRows] {
+			fmt.Fprintln(out, detailIndent+oneLine(detail))
+		}
 	}
 }
 
 // overflowIndent distinguishes the continuation of a row from the next row.
 const overflowIndent = "  "
+
+// detailIndent precedes the lines that table.addDetails has added.
+const detailIndent = "    "
 
 // wrapWords breaks text into lines of at most width characters. A longer word gets a line of its own.
 func wrapWords(text string, width int) (lines []string) {

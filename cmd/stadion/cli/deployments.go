@@ -149,6 +149,7 @@ func stepTable(d *types.DeploymentStatus) *table {
 		}
 		for _, f := range s.Fields {
 			t.addRow("", "", "", "", "  "+f.Name+" "+formatFieldChange(f))
+			t.addDetails(f.Lines)
 		}
 	}
 	return t

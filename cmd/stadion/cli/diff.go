@@ -19,14 +19,14 @@ var secretNamePattern = regexp.MustCompile(auth.DefaultMask)
 
 func maskSecrets(fields []types.Field) []types.Field {
 	for n, f := range fields {
-		fields[n].From = specdiff.DisplayValue(secretNamePattern, f.Name, f.From)
-		fields[n].To = specdiff.DisplayValue(secretNamePattern, f.Name, f.To)
+		fields[n] = specdiff.DisplayField(secretNamePattern, f)
 	}
 	return fields
 }
 
+// formatFieldChange returns the old and the new value of a field, or "" if the field is compared by line.
 func formatFieldChange(f types.Field) string {
-	if f.From+f.To == "" {
+	if f.From+f.To == "" || len(f.Lines) > 0 {
 		return ""
 	}
 	return cmp.Or(f.From, "(not set)") + " → " + cmp.Or(f.To, "(not set)")
@@ -36,6 +36,7 @@ func fieldTable(fields []types.Field) *table {
 	t := &table{}
 	for _, f := range fields {
 		t.addRow(f.Name, formatFieldChange(f))
+		t.addDetails(f.Lines)
 	}
 	return t
 }

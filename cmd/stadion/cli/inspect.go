@@ -381,6 +381,7 @@ func (c *invocation) historyTable(events []types.HistoryEvent) *table {
 			// counts.
 			if f.Name != "instances" || len(e.Fields) > 1 || e.Text == "" {
 				t.addRow("", "", "", "  "+f.Name+" "+formatFieldChange(f))
+				t.addDetails(f.Lines)
 			}
 		}
 	}

@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	maxEdits      = 20 // edits that are kept for each job
-	maxEditFields = 10 // fields that are kept for each edit
-	maxNameLength = 100
+	maxEdits         = 20      // edits that are kept for each job
+	maxEditFields    = 10      // fields that are kept for each edit
+	maxEditLineBytes = 4 << 10 // size of the line-by-line differences that are kept for each edit
+	maxNameLength    = 100
 )
 
 // Preview runs the handler of a dry run and discards its response. It returns the job that would be stored, which is nil if the
@@ -56,6 +57,11 @@ func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job
 		}
 		edit.Text = "changed " + format.Count(len(fields), "field")
 		edit.Fields = c.maskFields(fields[:min(len(fields), maxEditFields)])
+
+		remaining := maxEditLineBytes
+		for n := range edit.Fields {
+			remaining -= specdiff.LimitLines(&edit.Fields[n], remaining)
+		}
 	}
 
 	j.Edits = append([]core.JobEdit{edit}, j.Edits[:min(len(j.Edits), maxEdits-1)]...)
@@ -65,11 +71,10 @@ func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job
 // maskFields hides secret values. It copies the strings, which would otherwise keep both definitions in memory.
 func (c *Call) maskFields(fields []types.Field) (masked []types.Field) {
 	for _, f := range fields {
-		masked = append(masked, types.Field{
-			Name: strings.Clone(format.Truncate(f.Name, maxNameLength)),
-			From: strings.Clone(specdiff.DisplayValue(c.SecretPattern, f.Name, f.From)),
-			To:   strings.Clone(specdiff.DisplayValue(c.SecretPattern, f.Name, f.To)),
-		})
+		shown := specdiff.DisplayField(c.SecretPattern, f)
+		shown.Name = strings.Clone(format.Truncate(shown.Name, maxNameLength))
+		shown.From, shown.To = strings.Clone(shown.From), strings.Clone(shown.To)
+		masked = append(masked, shown)
 	}
 	return masked
 }
