@@ -63,6 +63,21 @@ func TestOneOffCommand(t *testing.T) {
 	s.run("stadion job list", 0, "No jobs")
 }
 
+func TestStreamsAndFilesOfOneOffCommand(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("web.json", `{"id":"/shop/web","cmd":"sleep 999","mem":32,"cpus":0.1,"role":"shop",
+		"container":{"type":"MESOS","volumes":[{"containerPath":"web.conf","content":"color = blue\n"}]}}`)
+	const run = "stadion run --from web.json -- "
+
+	s.run(run+"'echo notice >&2; cat web.conf; echo $MESOS_ALLOCATION_ROLE' >out 2>err", 0)
+	s.run("cat out", 0, "^color = blue$", "^shop$", "!notice")
+	s.run("cat err", 0, "^notice$", "!color")
+
+	s.run("echo row | "+run+"echo started", 2, "stdin", "!^started$")
+	s.run(run+"echo started <web.json", 2, "stdin", "!^started$")
+	s.run("true | "+run+"echo started", 0, "^started$")
+}
+
 // A crashing version is available part of the time, which must not let the rerun of its build pass.
 func TestRerunOfCrashingRelease(t *testing.T) {
 	s, _ := startServerAndShell(t)

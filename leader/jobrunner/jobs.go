@@ -8,12 +8,13 @@ import (
 	"stadion/core/state"
 )
 
-// settleJob starts the runs of a job that are due, and trims its history.
+// settleJob starts the runs of a job that are due, and trims its history. It deletes an expired one-off job.
 func (jr *Runner) settleJob(key core.JobKey) {
 	if _, ok := jr.state.Job(key); ok {
 		jr.runSchedule(key)
 		jr.startIfParentsSucceeded(key)
 		jr.trimHistory(key)
+		jr.expireOneOff(key)
 	}
 }
 

@@ -76,7 +76,7 @@ type Scheduler interface {
 // rebuilt when a term begins. It is not safe for concurrent use.
 type Runner struct {
 	cfg        Config
-	role       string // Mesos role of the instances of runs
+	role       string // Mesos role of the instances of runs, except those of one-off jobs
 	state      *state.State
 	batchLimit *state.BatchLimit
 	random     *rand.Rand

@@ -111,6 +111,8 @@ func (jr *Runner) settleWaitingRun(r *core.Run, j *core.Job, task *core.JobTask,
 	case hasStartingDeadline(r, j) && jr.hasTimePassed(r, r.ScheduledAt.Add(ms(j.Schedule.DeadlineMs))):
 		jr.finishRun(*r, core.StateFailed,
 			fmt.Sprintf("it was not launched within its starting deadline of %v", ms(j.Schedule.DeadlineMs)))
+	case j.OneOff != nil && jr.hasTimePassed(r, r.CreatedAt.Add(oneOffStartTimeout)):
+		jr.finishRun(*r, core.StateFailed, fmt.Sprintf("it was not launched within %v", oneOffStartTimeout))
 	case jr.state.BlockingTask(r.Job) != "":
 		if i != nil {
 			jr.scheduler.Decommission(i, killReasonStopped)
@@ -190,7 +192,7 @@ func (jr *Runner) enqueueRun(r *core.Run, t *core.JobTask) {
 		ID:          cmp.Or(r.Instance, core.NewInstanceID(path, jr.scheduler.NewUUID())),
 		Spec:        path,
 		Version:     r.Version,
-		Role:        jr.role,
+		Role:        jr.roleOf(r.Job),
 		Incarnation: r.Launches,
 		Since:       jr.now(),
 		QueuedAt:    jr.now(),

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -40,4 +41,15 @@ func (c *Config) CheckTask(t *core.JobTask) core.Violations {
 		v.Add("/", limitMessage(len(text), "bytes", c.maxBytes()))
 	}
 	return v
+}
+
+// OneOffRole returns the role of a one-off command of an app, which need not exist yet. The requested role must be one
+// that the app may have. If it is empty, the result is the role that the app would get by default.
+func (c *Config) OneOffRole(app core.PathID, requested string, tree core.Tree) (string, error) {
+	roles := c.rolesFor(app, tree, nil)
+	role := cmp.Or(requested, roles.defaultRole)
+
+	var v violations
+	checkRole(role, roles, &v)
+	return role, v.Err(core.ValidationFailedMessage)
 }

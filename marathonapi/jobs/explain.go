@@ -148,12 +148,23 @@ func (r *Reader) describeWait(run *core.Run) string {
 	case i.Condition.IsLaunching():
 		return cmp.Or(explain.Postponement(i), "its task is starting on "+i.Agent.Host)
 	case i.IsScheduled():
-		if x := r.explainOffers(i); x != nil && (x.WaitingFor != "offers" || r.Now.Sub(i.QueuedAt) >= usualOfferWait) {
-			return x.Text
-		}
-		return "it is waiting for an offer"
+		return r.describeWaitForOffer(run, i)
 	}
 	return ""
+}
+
+// describeWaitForOffer is like describeWait, but for a run whose instance is in the launch queue.
+func (r *Reader) describeWaitForOffer(run *core.Run, i *core.Instance) string {
+	text := "it is waiting for an offer"
+	if x := r.explainOffers(i); x != nil && (x.WaitingFor != "offers" || r.Now.Sub(i.QueuedAt) >= usualOfferWait) {
+		text = x.Text
+	}
+
+	// All other jobs have the server's role.
+	if e, exists := r.View.Job(run.Job); exists && e.OneOff != nil && i.Role != "*" {
+		text += "; the command has the role " + i.Role
+	}
+	return text
 }
 
 // describeWaitForLaunch is like describeWait, but for a run that has no instance.

@@ -55,6 +55,10 @@ func TestJobsBelongToTheirGroup(t *testing.T) {
 	r.expectContains(r.must(200, "GET /v2/jobs", ""), "shop.report")
 	r.expectContains(r.must(403, "POST /v1/jobs", `{"id":"bank.report",`+run), `\"create\" on /bank/report`)
 	r.expectContains(r.must(403, "DELETE /v1/jobs/shop.report", ""), `\"delete\" on /shop/report`)
+	r.send("PUT /v1/jobs/shop.report?oneOff=true", `{"id":"shop.report",`+run)
+	r.must(403, "DELETE /v1/jobs/shop.report?stopCurrentJobRuns=true", "")
+	r.must(201, "POST /v1/jobs?oneOff=true", `{"id":"shop.web.run",`+run)
+	r.must(200, "DELETE /v1/jobs/shop.web.run", "")
 	r.expectContains(r.must(403, "POST /v2/apps", `{"id":"/jobs/shop/app","cmd":"true"}`), `\"create\"`)
 	r.expectContains(r.must(403, "GET /config", ""), `\"system\" on the server`)
 }

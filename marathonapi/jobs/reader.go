@@ -91,6 +91,7 @@ func (r *Reader) Summary(e *state.JobEntry) types.JobSummary {
 		Description: definition.Description,
 		Parents:     Names(e.Parents),
 		Paused:      e.Paused,
+		IsOneOff:    e.OneOff != nil,
 		NextRunAt:   nextRunAt(e),
 		Active:      len(e.Active()),
 		LastResult:  LastResult(e),

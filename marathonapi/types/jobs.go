@@ -27,6 +27,7 @@ type JobSummary struct {
 	TimeZone    string         `json:"timeZone,omitempty"`
 	Parents     []string       `json:"parents,omitempty"`
 	Paused      bool           `json:"paused"`
+	IsOneOff    bool           `json:"oneOff,omitempty"`     // the temporary job of a one-off command
 	NextRunAt   core.Timestamp `json:"nextRunAt,omitzero"`   // omitted while the job is paused
 	Active      int            `json:"active"`               // number of runs that are waiting or in progress
 	LastResult  core.RunState  `json:"lastResult,omitempty"` // omitted until a run has finished

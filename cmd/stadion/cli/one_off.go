@@ -1,19 +1,25 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/jobs/metronome"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
@@ -24,9 +30,15 @@ const (
 	minJobMem  = 32
 
 	jobCleanupTimeout = 10 * time.Second
+
+	// serverTimeoutMargin lets --timeout expire in this process before it expires on the server.
+	serverTimeoutMargin = 2 * time.Second
+
+	droppedInputHint = "Let the command download its data, or add </dev/null if it needs no input."
 )
 
-// runOneOff implements "run --from". It runs a command in a temporary job, and deletes the job afterward.
+// runOneOff implements "run --from". It runs a command in a temporary job, and deletes the job afterward. If this process
+// is killed, the server deletes the job when the command has finished.
 func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	if !o.wait || c.output != "" {
 		return exitErrorf(exitUsage, "--wait=false and --output cannot be used with --from.")
@@ -35,6 +47,11 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	app, err := c.readSourceApp(o)
 	if err != nil {
 		return err
+	}
+
+	if c.awaitInput() {
+		return exitErrorf(exitUsage, "A one-off command cannot read input, so the data on stdin would be lost. Nothing was started.").
+			withHint(droppedInputHint)
 	}
 
 	job, omitted := buildOneOffJob(app, command)
@@ -52,7 +69,11 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 		}
 	}
 
-	err = c.putJob(job, false, false)
+	if o.timeout > 0 { // The server stops the command if this process is killed.
+		job.Set("labels."+metronome.LabelTimeout, fmt.Sprintf("%.0f", (o.timeout+serverTimeoutMargin).Seconds()))
+	}
+
+	err = c.createOneOffJob(job, app.Role)
 	if err != nil {
 		return err
 	}
@@ -66,6 +87,8 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	}
 	err = bounded.followOneOff(key)
 	switch {
+	case err == nil && hasPendingInput(c.in):
+		err = exitErrorf(exitFailed, "The command has run without the data that has since arrived on stdin.").withHint(droppedInputHint)
 	case err == nil:
 		// The command has succeeded.
 	case c.ctx.Err() != nil:
@@ -86,7 +109,20 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	return err
 }
 
-// readSourceApp returns the app that --from names, either from a file or from the cluster.
+// createOneOffJob creates a job that the server deletes after its run. If the role is empty, the server chooses the app's default.
+func (c *invocation) createOneOffJob(job definition, role string) error {
+	query := url.Values{"oneOff": {"true"}}
+	if role != "" {
+		query.Set("role", role)
+	}
+
+	r := request{body: jobfile.Complete(job)}
+	r.method, r.path = jobfile.SaveRequest(job, false)
+	_, err := c.send(r, query.Encode())
+	return err
+}
+
+// readSourceApp returns the app that --from names, either from a file or from the cluster. The role is empty if a file omits it.
 func (c *invocation) readSourceApp(o *runJobOptions) (*core.App, error) {
 	notAnApp := exitErrorf(exitUsage, "%s is not a single app. --from does not support pods, groups and jobs.", o.from)
 	if namesFile(o.from) {
@@ -98,7 +134,11 @@ func (c *invocation) readSourceApp(o *runJobOptions) (*core.App, error) {
 			return nil, notAnApp
 		}
 		app, err := docs[0].offlineConfig().CreateApp(docs[0].JSON(), emptyTree{})
-		return app, docs[0].explain(err)
+		if err != nil {
+			return nil, docs[0].explain(err)
+		}
+		app.Role = docs[0].Get("role").Str
+		return app, nil
 	}
 
 	d, err := c.resolveExact(o.from)
@@ -197,7 +237,7 @@ func copyContainer(container *core.Container, run *definition) (omitted []string
 	var volumes []core.AppVolume
 	for _, v := range container.Volumes {
 		isHostVolume := v.HostPath != nil && strings.HasPrefix(*v.HostPath, "/")
-		if v.Secret != nil || isHostVolume {
+		if v.Secret != nil || v.Content != nil || isHostVolume {
 			volumes = append(volumes, v)
 		} else {
 			omitted = append(omitted, "the volume "+v.ContainerPath)
@@ -246,15 +286,40 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 		return err
 	}
 
+	// The result is read while the log is being copied. The server might delete the job before a slow reader has received the log.
+	var copies sync.WaitGroup
+	defer copies.Wait()
 	for _, attempt := range lastAttempt(run.Tasks) {
-		r := &logReader{invocation: c, logOptions: &logOptions{followLogs: true}}
-		err = r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{attempt.TaskID}}, 0, false)
-		if err != nil && c.ctx.Err() == nil {
-			c.log.printLine("warning: the log may be incomplete: %v", toError(err).Err)
+		c.copyOutput(&copies, attempt)
+	}
+
+	quiet := *c
+	quiet.log = newStream(io.Discard) // Progress would mix with the command's own stderr.
+	return quiet.poll(0, "", func() (*progress, error) { return quiet.runProgress(key, id) })
+}
+
+// copyOutput starts copying the stdout and stderr of a task to those of this process, until the task has terminated.
+func (c *invocation) copyOutput(copies *sync.WaitGroup, attempt core.Attempt) {
+	destinations := map[string]*stream{"stdout": c.out, "stderr": c.log}
+	if attempt.Engine != core.Mesos {
+		destinations = map[string]*stream{"": c.out}
+		if isRedirected := c.out.columns == 0; isRedirected {
+			c.log.printLine("warning: Kubernetes keeps only one log, so stdout also receives the command's stderr.")
 		}
 	}
 
-	return c.poll(0, "", func() (*progress, error) { return c.runProgress(key, id) })
+	for name, destination := range destinations {
+		copier := *c
+		copier.out, copier.log = destination, newStream(c.log.Writer)
+		r := &logReader{invocation: &copier, logOptions: &logOptions{followLogs: true, stream: name}}
+
+		copies.Go(func() {
+			err := r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{attempt.TaskID}}, 0, false)
+			if err != nil && r.ctx.Err() == nil {
+				r.log.printLine("warning: %s may be incomplete: %v", cmp.Or(name, "the log"), toError(err).Err)
+			}
+		})
+	}
 }
 
 // deleteOneOffJob stops and deletes a temporary job, even after Ctrl-C. A failure is only a warning, because a pipeline
@@ -264,6 +329,6 @@ func (c *invocation) deleteOneOffJob(key core.JobKey) {
 	defer cancel()
 	err := c.api.Do(ctx, http.MethodDelete, jobfile.Path(key)+"?stopCurrentJobRuns=true", nil, nil)
 	if err != nil && !isNotFound(err) {
-		c.suggest("warning: the temporary job remains. %v   Stop and delete it: stadion delete %s --force", toError(err).Err, key)
+		c.log.printLine("warning: %s remains until its command has finished: %v", key, toError(err).Err)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"os/signal"
 	"runtime"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // keyboardDevice is the file that reads from the terminal even if stdin is redirected.
@@ -29,4 +31,17 @@ func browserCommand(url string) *exec.Cmd {
 		opener = "open"
 	}
 	return exec.Command(cmp.Or(os.Getenv("BROWSER"), opener), url)
+}
+
+// pipeHasData reports whether a pipe or socket has unread data.
+func pipeHasData(pipe *os.File) bool {
+	// Package unix does not define the request FIONREAD.
+	const linuxFIONREAD, bsdFIONREAD = 0x541b, 0x4004667f
+	request := uint(bsdFIONREAD)
+	if runtime.GOOS == "linux" {
+		request = linuxFIONREAD
+	}
+
+	unread, err := unix.IoctlGetInt(int(pipe.Fd()), request)
+	return err == nil && unread != 0
 }

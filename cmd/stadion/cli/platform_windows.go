@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+	"unsafe"
 )
 
 // keyboardDevice is the file that reads from the console even if stdin is redirected.
@@ -28,4 +29,13 @@ func browserCommand(url string) *exec.Cmd {
 		return exec.Command(browser, url)
 	}
 	return exec.Command("rundll32", "url.dll,FileProtocolHandler", url)
+}
+
+var peekNamedPipe = syscall.NewLazyDLL("kernel32.dll").NewProc("PeekNamedPipe")
+
+// pipeHasData reports whether a pipe has unread data.
+func pipeHasData(pipe *os.File) bool {
+	var unread uint32
+	succeeded, _, _ := peekNamedPipe.Call(pipe.Fd(), 0, 0, 0, uintptr(unsafe.Pointer(&unread)), 0)
+	return succeeded != 0 && unread > 0
 }

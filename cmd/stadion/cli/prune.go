@@ -95,7 +95,7 @@ func (c *invocation) findObsoleteJobs(p pruning) (keys []core.JobKey, err error)
 	var defs []definition
 	for _, job := range list.Jobs {
 		key := jobKeyOf(job)
-		if !p.containsJob(key) || p.defined[string(key)] {
+		if !p.containsJob(key) || p.defined[string(key)] || job.IsOneOff {
 			continue
 		}
 		if job.Active > 0 {

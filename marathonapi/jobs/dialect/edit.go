@@ -75,7 +75,7 @@ func (c *Call) Update(key core.JobKey, change func(v *state.View, j *core.Job) e
 // block its deletion by adding a dependent job.
 func (c *Call) authorizeChange(v *state.View, ch jobrunner.JobChange) error {
 	if ch.Remove != nil {
-		return c.Authorize(auth.Delete, ch.Remove.Key)
+		return c.AuthorizeDeletion(v, ch.Remove.Key)
 	}
 
 	for _, j := range ch.Put {
@@ -88,6 +88,15 @@ func (c *Call) authorizeChange(v *state.View, ch jobrunner.JobChange) error {
 		}
 	}
 	return nil
+}
+
+// AuthorizeDeletion returns a core.Forbidden error unless the client may delete a job. A client that may stop the run of a
+// one-off job may also delete the job, because the scheduler would delete it soon afterward.
+func (c *Call) AuthorizeDeletion(v *state.View, key core.JobKey) error {
+	if e, exists := v.Job(key); exists && e.OneOff != nil && c.Allowed(auth.Update, key) {
+		return nil
+	}
+	return c.Authorize(auth.Delete, key)
 }
 
 // checkDefinitions applies the server's admission rules to the jobs that a change stores.
@@ -148,6 +157,7 @@ func auditFields(j *core.Job) (fields map[string]json.RawMessage) {
 
 // CheckParents returns the names of a job's unknown parents, and reports whether the job would be its own ancestor. A
 // parent that does not exist is unknown. A newly added parent also counts as unknown if the client may not view it.
+// A one-off job is unknown too, because it is about to be deleted.
 func (c *Call) CheckParents(v *state.View, j *core.Job) (unknown []string, cycle bool) {
 	if c.IsOffline {
 		return nil, slices.Contains(j.Parents, j.Key)
@@ -155,10 +165,10 @@ func (c *Call) CheckParents(v *state.View, j *core.Job) (unknown []string, cycle
 
 	old, exists := v.Job(j.Key)
 	for _, key := range j.Parents {
-		_, parentExists := v.Job(key)
+		parent, parentExists := v.Job(key)
 		isAlreadyParent := exists && slices.Contains(old.Parents, key)
 		mayUse := isAlreadyParent || c.Allowed(auth.View, key)
-		if !parentExists || !mayUse {
+		if !parentExists || !mayUse || parent.OneOff != nil {
 			unknown = append(unknown, key.Name())
 		}
 	}

@@ -111,10 +111,42 @@ func createJob(c *dialect.Call) error {
 	if err != nil {
 		return err
 	}
+	if j.OneOff, err = readOneOff(c, j); err != nil {
+		return err
+	}
 	if err := Create(c, j); err != nil {
 		return err
 	}
 	return respondJob(c, http.StatusCreated, j)
+}
+
+// The query parameters with which "stadion run --from" creates the job of a one-off command.
+const (
+	paramOneOff = "oneOff"
+	paramRole   = "role"
+)
+
+var createQuery = append([]string{paramOneOff, paramRole}, dialect.DryRunQuery...)
+
+// readOneOff returns the settings of a new one-off job, or nil if the request creates an ordinary job. A one-off job is named
+// after its app, with one additional segment.
+func readOneOff(c *dialect.Call, j *core.Job) (*core.OneOff, error) {
+	isOneOff, err := boolParam(c, paramOneOff)
+	if err != nil || !isOneOff {
+		return nil, err
+	}
+
+	// The error about a role lists the roles of the app.
+	if err := c.Authorize(auth.Create, j.Key); err != nil {
+		return nil, err
+	}
+
+	app := core.PathInGroup(j.Key.Path()).Parent()
+	role, err := c.Definitions.OneOffRole(app, c.Query(paramRole), c.View)
+	if err != nil {
+		return nil, err
+	}
+	return &core.OneOff{Role: role}, nil
 }
 
 func putJob(withSchedules bool) handler {
@@ -126,6 +158,7 @@ func putJob(withSchedules bool) handler {
 
 		j, err := c.Update(key, func(v *state.View, j *core.Job) error {
 			oldTrigger := Trigger{j.Schedule, j.ForbidConcurrent, j.Paused}
+			submitted.OneOff = j.OneOff
 			*j = *submitted
 			if !withSchedules {
 				oldTrigger.ApplyTo(j)
@@ -154,7 +187,7 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.Authorize(auth.Delete, key); err != nil {
+	if err := c.AuthorizeDeletion(c.View, key); err != nil {
 		return nil, err
 	}
 

@@ -18,7 +18,7 @@ func Routes() []dialect.Route {
 
 	return []dialect.Route{
 		{Method: "GET", Pattern: "/v1/jobs", Handle: listJobs, Summary: "list jobs", Response: "[]Job", Query: []string{"embed"}},
-		{Method: "POST", Pattern: "/v1/jobs", Query: dry, Handle: createJob,
+		{Method: "POST", Pattern: "/v1/jobs", Query: createQuery, Handle: createJob,
 			Summary: "create a job", Body: "Job", Response: "Job", Status: 201},
 		{Method: "GET", Pattern: job, Handle: withJob(getJob), Summary: "get a job", Response: "Job", Query: []string{"embed"}},
 		{Method: "PUT", Pattern: job, Query: dry, Handle: withJob(putJob(false)),
