@@ -1,14 +1,18 @@
 id: /${var.stage}/shop/web
-# To run your own image, replace cmd and PROGRAM with:
-#   container: {docker: {image: "registry.example.com/shop:${var.tag}"}}
-cmd: printf %s "$CONF" > web.conf && exec python3 -uc "$PROGRAM" web
+# To run your own image, remove cmd and PROGRAM, and add this to container:
+#   docker: {image: "registry.example.com/shop:${var.tag}"}
+cmd: exec python3 -uc "$PROGRAM" web
+container:
+  type: MESOS
+  volumes:
+    - containerPath: web.conf
+      content: ${var.conf}
 instances: ${var.web_instances}
 cpus: 0.1
 mem: 64
 env:
   PROGRAM: ${var.program}
   DATABASE: ${var.db_host}:${var.db_port}
-  CONF: ${var.conf}
   TAG: ${var.tag}
 labels:
   STADION_VERSION: ${var.tag}
