@@ -139,6 +139,9 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 		if f.Name == "uri" || isInURIList {
 			m.warnAboutValue(namesOf(path), relativeURIWarning(value))
 		}
+		if isImageName(f, path) {
+			m.warnAboutValue(namesOf(path), imageWarning(value))
+		}
 		if f.Name == "cron" {
 			m.warnAboutValue(namesOf(path), CronWarning(value))
 		}

@@ -1,10 +1,13 @@
 package schema
 
 import (
+	_ "crypto/sha256" // The package reference accepts a digest only if its algorithm is linked.
 	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/distribution/reference"
 
 	"stadion/core/format"
 )
@@ -38,6 +41,30 @@ func relativeURIWarning(uri string) string {
 	}
 	return fmt.Sprintf("%q is a relative path, but the agent cannot fetch files from your machine; use a URL, or pass the file "+
 		"with --var NAME=@FILE", format.Truncate(uri, maxQuotedLength))
+}
+
+// imageWarning returns a warning if no registry or Docker daemon can have an image with this name, and "" otherwise.
+func imageWarning(name string) string {
+	const maxQuotedLength = 100
+	if _, err := reference.ParseAnyReference(name); err == nil || name == "" {
+		return ""
+	}
+
+	subject := fmt.Sprintf("%q", format.Truncate(name, maxQuotedLength))
+	if strings.Contains(name, "@") { // The name may contain a password.
+		subject = "the value"
+	}
+	advice := "use the form [REGISTRY/]NAME[:TAG][@DIGEST], with NAME in lower case"
+	if strings.ContainsAny(name, "${") {
+		advice = "the command line replaces only ${var.NAME}, with the value of --var NAME=VALUE"
+	}
+	return subject + " is not a valid image name; " + advice
+}
+
+// isImageName reports whether the string at a path names a container image.
+func isImageName(f *Field, path []step) bool {
+	isInImage := len(path) > 1 && path[len(path)-2].name == "image"
+	return f.Name == "image" || (f.Name == "id" && isInImage)
 }
 
 // warnAboutValue adds a warning about the value at a path, unless the message is empty.

@@ -29,6 +29,16 @@ func TestWarningsAboutValues(t *testing.T) {
 		{Pod, pod("PORT0=80; serve $PORT0", "", ""), ""},
 		{Pod, pod("serve ${PORT0:-80} $PORT0_NAME $PORT", "", ""), ""},
 		{App, `{"cmd": "serve $PORT0"}`, ""},
+		{App, `{"container": {"docker": {"image": "web:${TAG}"}}}`, "replaces only ${var.NAME}"},
+		{App, `{"container": {"docker": {"image": "web:"}}}`, `"web:" is not a valid image name`},
+		{App, `{"container": {"docker": {"image": "ann:secret@registry.example/web"}}}`, "the value is not a valid image name"},
+		{App, `{"container": {"docker": {"image": "Registry:5000/shop/web:V1@sha256:` + strings.Repeat("a", 64) + `"}}}`, ""},
+		{App, `{"env": {"image": "A B"}, "labels": {"image": "A B"}}`, ""},
+		{Group, `{"apps": [{"container": {"docker": {"image": "shop/Web"}}}]}`, "in lower case"},
+		{Pod, pod("serve", `, "image": {"kind": "DOCKER", "id": "web:{{tag}}"}`, ""), "not a valid image name"},
+		{Job, `{"run": {"docker": {"image": "web:feature/a"}}}`, "not a valid image name"},
+		{Job, `{"run": {"ucr": {"image": {"id": "https://registry.example/web"}}}}`, "not a valid image name"},
+		{ChronosJob, `{"container": {"image": "web 1"}}`, "not a valid image name"},
 		{Pod, `{"containers": [{"cmd": "serve"}]}`, `did you mean "exec.command.shell"?`},
 	} {
 		got := findMistakes(t, test.kind, test.text).Warnings
