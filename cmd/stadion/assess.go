@@ -24,7 +24,8 @@ import (
 
 // runAssess implements stadion assess.
 func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) error {
-	estate, err := cli.ReadEstate(ctx, f.Operands(), connection)
+	sources := cli.Sources{Names: f.Operands(), Variables: f.Assess.Variables, VariableFiles: f.Assess.VariableFiles}
+	estate, err := cli.ReadEstate(ctx, sources, connection)
 	if err != nil {
 		return err
 	}

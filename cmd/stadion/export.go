@@ -135,7 +135,7 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 		e.options.ReadSecret = e.readSecret
 	}
 
-	e.estate, err = cli.ReadEstate(ctx, nil, connection)
+	e.estate, err = cli.ReadEstate(ctx, cli.Sources{}, connection)
 	if err != nil {
 		return nil, err
 	}

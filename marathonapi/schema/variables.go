@@ -63,6 +63,16 @@ func EscapeReferences(definition []byte) json.RawMessage {
 	return json.RawMessage(strings.ReplaceAll(string(definition), referencePrefix, "$"+referencePrefix))
 }
 
+// ReferencedNames returns the names of the variables that a definition refers to.
+func ReferencedNames(definition string) (names []string) {
+	for _, match := range referencePattern.FindAllString(definition, -1) {
+		if name, isReference := strings.CutPrefix(match, referencePrefix); isReference {
+			names = append(names, strings.TrimSuffix(name, "}"))
+		}
+	}
+	return names
+}
+
 // Substitute replaces each ${var.NAME} in the strings and keys of a definition, which must be valid JSON. It does not
 // search the values for further references, and it turns $${var.NAME} into ${var.NAME}. A reference that fills a field takes
 // the field's type. The error lists all undefined and malformed references.

@@ -28,6 +28,16 @@ type Estate struct {
 	Framework   string         // the framework name of a running server, or empty
 	Settings    map[string]any // the flags of a running server, if it reports them
 	Remarks     []string       // notes about definitions that could not be read from a server
+
+	variables  schema.Variables // the values for references in files
+	referenced []string         // the names of the variables that the files refer to
+}
+
+// Sources selects the definitions that ReadEstate reads.
+type Sources struct {
+	Names         []string // files, directories and URLs of servers
+	Variables     []string // the values of --var
+	VariableFiles []string
 }
 
 // ReadEstate reads apps, pods and jobs from files, directories and the URLs of servers. If no sources are given, it
@@ -35,14 +45,22 @@ type Estate struct {
 //
 // An invalid file or definition is not an error. It is returned as a Definition whose Invalid field describes the
 // problem. ReadEstate returns an error only if a source is missing or unreachable.
-func ReadEstate(ctx context.Context, sources []string, connection Connection) (*Estate, error) {
-	e := &Estate{}
-	if len(sources) == 0 {
-		return e, e.readServer(ctx, connection)
+func ReadEstate(ctx context.Context, sources Sources, connection Connection) (*Estate, error) {
+	c := &invocation{ctx: ctx, in: os.Stdin, log: newStream(os.Stderr)}
+	options := variableOptions{sources.Variables, sources.VariableFiles}
+	variables, err := c.readVariables(options)
+	if err != nil {
+		return nil, err
 	}
 
-	for _, source := range sources {
-		var err error
+	e := &Estate{variables: variables}
+	if len(sources.Names) == 0 {
+		if err := e.readServer(ctx, connection); err != nil {
+			return nil, err
+		}
+	}
+
+	for _, source := range sources.Names {
 		if strings.HasPrefix(source, "http://") || strings.HasPrefix(source, "https://") {
 			err = e.readServer(ctx, Connection{urls: source, caFile: connection.caFile})
 		} else {
@@ -52,13 +70,15 @@ func ReadEstate(ctx context.Context, sources []string, connection Connection) (*
 			return nil, err
 		}
 	}
+
+	c.warnAboutUnusedVariables(options, e.referenced)
 	return e, nil
 }
 
 func (e *Estate) readFiles(source string) error {
 	if source == "-" {
 		data, err := io.ReadAll(os.Stdin)
-		e.addDocuments(stdinName, data, err)
+		e.addFile(stdinName, data, err)
 		return nil
 	}
 
@@ -68,7 +88,7 @@ func (e *Estate) readFiles(source string) error {
 	}
 	for _, file := range files {
 		data, err := os.ReadFile(file)
-		e.addDocuments(file, data, err)
+		e.addFile(file, data, err)
 	}
 	return nil
 }
@@ -104,7 +124,9 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 
 			switch {
 			case err == nil:
-				e.addDocuments(target.Server, data, nil)
+				for _, d := range e.parse(target.Server, data, nil) {
+					e.add(target.Server, d, core.Root, nil)
+				}
 			case !hasLists:
 				return toError(err)
 			default:
@@ -132,13 +154,26 @@ func (e *Estate) readSettings(ctx context.Context, api *client.Client) {
 	}
 }
 
-// addDocuments adds the definitions in a file or response. If readErr is not nil or the data cannot be parsed, it adds
+// addFile substitutes the variables in the definitions of a file, and adds the definitions.
+func (e *Estate) addFile(name string, data []byte, readErr error) {
+	for _, d := range e.parse(name, data, readErr) {
+		e.referenced = append(e.referenced, schema.ReferencedNames(string(d))...)
+		substituted, err := e.variables.Substitute(schema.KindOf(d.Map()), string(d))
+		if err != nil {
+			e.addInvalidFile(name, err.Error()+"; pass --var NAME=VALUE or --var_file FILE")
+			continue
+		}
+		e.add(name, definition(substituted), core.Root, nil)
+	}
+}
+
+// parse returns the definitions in a file or response. If readErr is not nil or the data cannot be parsed, it adds
 // an invalid definition that describes the error.
-func (e *Estate) addDocuments(source string, data []byte, readErr error) {
+func (e *Estate) parse(source string, data []byte, readErr error) []definition {
 	data = bytes.TrimPrefix(data, []byte("\ufeff"))
 	// An empty list is valid here, because a server without pods or jobs returns one.
 	if string(bytes.Join(bytes.Fields(data), nil)) == "[]" {
-		return
+		return nil
 	}
 
 	defs, err := parseDefinitions(data)
@@ -147,10 +182,7 @@ func (e *Estate) addDocuments(source string, data []byte, readErr error) {
 		message, _, _ := strings.Cut(err.Error(), "map[")
 		e.addInvalidFile(source, "the file cannot be read: "+message)
 	}
-
-	for _, d := range defs {
-		e.add(source, d, core.Root, nil)
-	}
+	return defs
 }
 
 // addInvalidFile records a problem of a source that concerns no single definition.

@@ -62,14 +62,14 @@ func TestReadEstateFromFiles(t *testing.T) {
 		}
 		want = append(want, strings.FieldsFunc(files[name][1], func(r rune) bool { return r == '|' })...)
 	}
-	e, err := ReadEstate(t.Context(), []string{filepath.Dir(dir)}, Connection{})
+	e, err := ReadEstate(t.Context(), Sources{Names: []string{filepath.Dir(dir)}}, Connection{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := describeEstate(e); !slices.Equal(got, want) {
 		t.Errorf("ReadEstate() =\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if _, err := ReadEstate(t.Context(), []string{filepath.Join(dir, "missing.json")}, Connection{}); err == nil {
+	if _, err := ReadEstate(t.Context(), Sources{Names: []string{filepath.Join(dir, "missing.json")}}, Connection{}); err == nil {
 		t.Error("ReadEstate() of a missing file succeeded, want an error")
 	}
 }
@@ -95,7 +95,7 @@ func TestReadEstateFromServer(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	e, err := ReadEstate(t.Context(), []string{strings.Replace(server.URL, "//", "//me:hunter2@", 1)}, Connection{})
+	e, err := ReadEstate(t.Context(), Sources{Names: []string{strings.Replace(server.URL, "//", "//me:hunter2@", 1)}}, Connection{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,6 +119,23 @@ func TestMoveGate(t *testing.T) {
 		gate.anyway = anyway
 		if got := [3]bool{gate.blocker("/ok") != "", gate.blocker("/jobs/a-b") != "", gate.blocker("/no") != ""}; got != want {
 			t.Errorf("with anyway = %t, the gate blocks %v of /ok, /jobs/a-b and /no, want %v", anyway, got, want)
+		}
+	}
+}
+
+func TestReadEstateSubstitutesVariables(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "web.json")
+	if err := os.WriteFile(file, []byte(`{"id": "/web", "cmd": "run", "instances": "${var.n}"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	for want, variables := range map[string][]string{
+		"": {"n=2"},
+		"the variable n is not defined; pass --var NAME=VALUE or --var_file FILE": nil,
+	} {
+		e, err := ReadEstate(t.Context(), Sources{Names: []string{file}, Variables: variables}, Connection{})
+		if err != nil || len(e.Definitions) != 1 || e.Definitions[0].Invalid != want {
+			t.Errorf("ReadEstate() with %q = %+v, %v; want one definition with the problem %q", variables, e, err, want)
 		}
 	}
 }

@@ -251,6 +251,9 @@ func parseDefinitions(data []byte) (defs []definition, err error) {
 		}
 		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 			line := 1 + bytes.Count(data[:syntax.Offset], []byte("\n"))
+			if isPlaceholderAt(data, int(syntax.Offset)-1) {
+				return nil, fmt.Errorf("line %d: %s", line, placeholderAdvice)
+			}
 			return nil, fmt.Errorf("line %d: %w", line, err)
 		}
 		if err != nil {
@@ -273,6 +276,13 @@ func parseDefinitions(data []byte) (defs []definition, err error) {
 	return defs, nil
 }
 
+const placeholderAdvice = `write a placeholder in quotes, as in "${var.NAME}"; it becomes a number, Boolean or list if its field needs one`
+
+// isPlaceholderAt reports whether the invalid character at index n belongs to a placeholder such as ${var.N}, $N or {{N}}.
+func isPlaceholderAt(data []byte, n int) bool {
+	return bytes.HasPrefix(data[n:], []byte("$")) || bytes.HasSuffix(data[:n+1], []byte("{{"))
+}
+
 func convertToJSON(data []byte) (out []byte, err error) {
 	if schema.IsJSON(data) {
 		return data, nil
@@ -282,6 +292,10 @@ func convertToJSON(data []byte) (out []byte, err error) {
 	for _, part := range yamlSeparator.Split(string(data), -1) {
 		converted, err := yaml.YAMLToJSONStrict([]byte(padding + part))
 		if err != nil {
+			// Within [] and {}, the braces of a placeholder are YAML syntax.
+			if strings.Contains(err.Error(), "did not find expected ','") && strings.Contains(part, "${") {
+				return nil, fmt.Errorf("%w; %s", err, placeholderAdvice)
+			}
 			return nil, err
 		}
 		out = append(append(out, converted...), '\n')

@@ -49,3 +49,22 @@ func TestIgnoredInputCausesAWarning(t *testing.T) {
 	}
 	expectOutput(t, valid, validate, 0, `did you mean "caFile"`)
 }
+
+func TestUnusedVariableCausesAWarning(t *testing.T) {
+	isolateConfig(t)
+	const validate = "validate --offline --strict - --var tag=1"
+	const app = `{"id": "a", "cmd": "run ${var.tag} $${var.literal} ${REGION}"}`
+	expectOutput(t, app, validate, 0, "is valid")
+	expectOutput(t, app, validate+" --var TAG=2", exitUsage, `no definition contains ${var.TAG}; did you mean "tag"?`)
+	expectOutput(t, app, validate+" --var REGION=2", exitUsage, "no definition contains ${var.REGION}\n")
+	expectOutput(t, app, validate+" --var literal=2", exitUsage, "no definition contains ${var.literal}")
+	expectOutput(t, `{"id": "b", "cmd": "run"}`+app, validate, 0, "is valid")
+}
+
+func TestUnquotedPlaceholderGetsAdvice(t *testing.T) {
+	isolateConfig(t)
+	for _, app := range []string{`{"instances": ${var.n}}`, `{"instances": $N}`, `{"instances": {{n}}}`, "id: a\nports: [${var.n}]"} {
+		expectOutput(t, app, "validate --offline --var n=2 -", exitUsage, "write a placeholder in quotes")
+	}
+	expectOutput(t, `{"cmd": "$A",}`, "validate --offline -", exitUsage, "invalid character '}'")
+}

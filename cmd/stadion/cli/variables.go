@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -72,8 +74,9 @@ func (c *invocation) readWithVariables(o variableOptions, names []string) ([]doc
 		return nil, err
 	}
 
-	var problems []string
+	var problems, referenced []string
 	for n, d := range docs {
+		referenced = append(referenced, schema.ReferencedNames(string(d.definition))...)
 		substituted, err := variables.Substitute(d.schemaKind, string(d.definition))
 		if err != nil {
 			problems = append(problems, d.file+": "+err.Error())
@@ -81,11 +84,33 @@ func (c *invocation) readWithVariables(o variableOptions, names []string) ([]doc
 		docs[n].definition = definition(substituted)
 	}
 
+	c.warnAboutUnusedVariables(o, referenced)
 	if len(problems) > 0 {
 		return nil, exitErrorf(exitUsage, "%s", strings.Join(problems, "\n")).
 			withHint("Nothing was changed. Pass --var NAME=VALUE or --var-file FILE, or write $${var.NAME} for the literal string.")
 	}
 	return docs, nil
+}
+
+// warnAboutUnusedVariables warns about each --var whose name is not referenced. A --var-file may have unused names, because
+// several definitions share it.
+func (c *invocation) warnAboutUnusedVariables(o variableOptions, referenced []string) {
+	for _, assignment := range o.assignments {
+		name, _, _ := strings.Cut(assignment, "=")
+		if slices.Contains(referenced, name) {
+			continue
+		}
+
+		const maxEdits = 2
+		message := fmt.Sprintf("the variable has no effect, because no definition contains ${var.%s}", name)
+		isSimilar := func(other string) bool {
+			return core.EditDistance(strings.ToLower(name), strings.ToLower(other)) <= maxEdits
+		}
+		if n := slices.IndexFunc(referenced, isSimilar); n >= 0 {
+			message += fmt.Sprintf("; did you mean %q?", referenced[n])
+		}
+		c.warn("--var "+name, 0, message)
+	}
 }
 
 // printDefinition prints one or more definitions so that deploying the output changes nothing.

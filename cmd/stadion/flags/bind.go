@@ -35,6 +35,14 @@ func ListVar(field *[]string, name, defaultValue, help string) Flag {
 	return f
 }
 
+// ArrayVar returns a repeatable [String] flag whose values are stored in a field. The values may contain commas.
+func ArrayVar(field *[]string, name, help string) Flag {
+	f := String(name, "", help).Repeatable()
+	f.separator = "\x00" // No argument or environment variable can contain it.
+	f.assign = func(value string) { *field = strings.FieldsFunc(value, func(r rune) bool { return r == 0 }) }
+	return f
+}
+
 // IntVar returns an [Int] flag that is stored in a field.
 func IntVar(field *int, name string, defaultValue int64, help string) Flag {
 	f := Int(name, defaultValue, help)

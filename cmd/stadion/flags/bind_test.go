@@ -22,6 +22,7 @@ func TestFlagsSetTheirFields(t *testing.T) {
 		"negated":                  {v.API.NoCompression, true},
 		"disabled":                 {v.Mesos.Framework.Checkpoint, false},
 		"list":                     {v.Store.Etcd.Endpoints, []string{"a", "b"}},
+		"array":                    {mustParse(t, Assess, "--var a=1,2 --var b=3").Assess.Variables, []string{"a=1,2", "b=3"}},
 		"test setting":             {v.Machine.Jobs.MaxRuns, 7},
 		"variable":                 {v.HTTP.Port, 81},
 		"default of a later parse": {defaults.HTTP.Port, 8080},

@@ -49,16 +49,17 @@ type Flag struct {
 	IsSecret bool
 	// IsKeyword reports whether the value is converted to lower case.
 	IsKeyword bool
-	// IsRepeatable reports whether the flag can be given several times. Its values are joined with commas.
+	// IsRepeatable reports whether the flag can be given several times.
 	IsRepeatable bool
 	// IsCommon reports whether the short help lists the flag. See Command.Help.
 	IsCommon bool
 	IsHidden bool // appears neither in the help nor in the manual
 
-	isList bool                     // check applies to each comma-separated element
-	check  func(value string) error // validates a value other than the default; may be nil
-	assign func(value string)       // stores a valid value in the flag's field; nil if the flag has no field
-	isSet  *bool                    // receives whether the flag is set; may be nil
+	separator string                   // joins the values of a repeatable flag
+	isList    bool                     // check applies to each comma-separated element
+	check     func(value string) error // validates a value other than the default; may be nil
+	assign    func(value string)       // stores a valid value in the flag's field; nil if the flag has no field
+	isSet     *bool                    // receives whether the flag is set; may be nil
 }
 
 // String returns a flag whose value is any string.
@@ -121,6 +122,7 @@ func (f Flag) Keyword() Flag {
 // Repeatable returns f marked as a list flag that can be given more than once.
 func (f Flag) Repeatable() Flag {
 	f.IsRepeatable = true
+	f.separator = ","
 	return f
 }
 

@@ -68,7 +68,7 @@ func newValues(c Command) *Values {
 			v.set.Bool(f.Name, f.Default == "true", "")
 			v.set.Bool(disablePrefix+f.Name, false, "")
 		case f.IsRepeatable:
-			v.set.Var(&listValue{value: f.Default}, f.Name, "")
+			v.set.Var(&listValue{value: f.Default, separator: f.separator}, f.Name, "")
 		case f.Name == "output":
 			v.set.StringP(f.Name, "o", f.Default, "")
 		default:
@@ -84,8 +84,9 @@ func newValues(c Command) *Values {
 
 // listValue is the value of a repeatable flag. The first occurrence replaces the default.
 type listValue struct {
-	value string
-	isSet bool
+	value     string
+	separator string
+	isSet     bool
 }
 
 func (l *listValue) String() string { return l.value }
@@ -93,7 +94,7 @@ func (l *listValue) Type() string   { return "string" }
 
 func (l *listValue) Set(value string) error {
 	if l.isSet {
-		value = l.value + "," + value
+		value = l.value + l.separator + value
 	}
 	l.value = value
 	l.isSet = true

@@ -70,6 +70,9 @@ type AssessSettings struct {
 	HasConsul   bool // applies only with HasGateway
 	IsRouted    bool
 	ClusterDNS  string // HOST:PORT
+
+	Variables     []string // NAME=VALUE
+	VariableFiles []string
 }
 
 // ExportSettings holds the flags of stadion export kubernetes.

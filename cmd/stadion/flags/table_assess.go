@@ -20,6 +20,8 @@ var Assess = define(func(s *Settings) Command {
 				StringVar(&s.Assess.ClusterDNS, "cluster_dns", "",
 					"Address of the cluster's DNS server as HOST:PORT (default: the Service kube-dns)"),
 				StringVar(&s.Mesos.Framework.Name, "framework_name", "marathon", "Framework name in the DNS names of the apps"),
+				ArrayVar(&s.Assess.Variables, "var", "Value of ${var.NAME} in the files, as NAME=VALUE or NAME=@FILE; can be repeated"),
+				ArrayVar(&s.Assess.VariableFiles, "var_file", "YAML or JSON file with variables; can be repeated"),
 			}},
 			translationFlags(s),
 		}}
