@@ -60,6 +60,9 @@ func TestSandboxThroughStandby(t *testing.T) {
 	if !regexp.MustCompile(`^last words\n(complaint|I.* process\.cpp:.*)\n$`).MatchString(lastLines) {
 		t.Errorf("of a task that was replaced: %q", lastLines)
 	}
+	if _, err := c.Logs(t.Context(), second, client.LogOptions{Since: 1}); !strings.Contains(fmt.Sprint(err), "without timestamps") {
+		t.Errorf("log since a time: error = %v, want it to say that Mesos has no timestamps", err)
+	}
 	for origin, want := range map[string]int{s.URL: 101, "http://elsewhere.example": 403, "null": 403} {
 		conn, res, err := websocket.Dial(t.Context(), s.URL+"/v2/tasks/"+second.ID+"/exec?command=env&command=TOKEN=x"+
 			"&command=cat", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {origin}}})

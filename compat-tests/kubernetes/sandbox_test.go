@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"stadion/compat-tests/harness"
+	"stadion/core"
 	"stadion/marathonapi/client"
 )
 
@@ -18,6 +20,16 @@ func TestSandbox(t *testing.T) {
 	if a := list.Agents; err != nil || len(a) != 1 || a[0].Instances != 1 || a[0].Total.CPUs != 16 ||
 		a[0].Used.CPUs < 0.25 {
 		t.Errorf("agents = %+v, %v; want one with 1 instance and 16 CPUs, at least 0.25 of them used", list, err)
+	}
+	logSince := func(offset time.Duration) string {
+		since := core.NewTimestamp(time.Now().Add(offset))
+		return harness.ReadAll(s.Client().Logs(t.Context(), task, client.LogOptions{Since: since}))
+	}
+	harness.Await(t, quietLimit, "the lines of the last hour", func() (bool, string) {
+		return strings.Contains(logSince(-time.Hour), "this is line 1\n"), ""
+	})
+	if log := logSince(time.Hour); log != "" {
+		t.Errorf("the log since a future time is %.200q, want it empty", log)
 	}
 	harness.CheckSandbox(t, s.Client(), task)
 	harness.CheckPodSandbox(t, s.API)

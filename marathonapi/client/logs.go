@@ -30,9 +30,10 @@ func (t TaskRef) path(resource string, q url.Values) string {
 
 // LogOptions selects part of a log. The zero value selects everything written so far.
 type LogOptions struct {
-	Stream string // "stdout", "stderr" or "" for both; Kubernetes always returns both
-	Tail   int    // number of trailing lines per stream; 0 for all, negative for none (use with Follow)
-	Follow bool   // keep reading until the task terminates
+	Stream string         // "stdout", "stderr" or "" for both; Kubernetes always returns both
+	Tail   int            // number of trailing lines per stream; 0 for all, negative for none (use with Follow)
+	Since  core.Timestamp // omits earlier lines unless it is zero; only Kubernetes supports it
+	Follow bool           // keep reading until the task terminates
 }
 
 // Logs opens a task's log. The caller must close the result. A read returns an error if the transfer is interrupted,
@@ -44,6 +45,9 @@ func (c *Client) Logs(ctx context.Context, task TaskRef, o LogOptions) (io.ReadC
 	}
 	if o.Tail != 0 {
 		q.Set("tail", strconv.Itoa(max(o.Tail, 0)))
+	}
+	if o.Since != 0 {
+		q.Set("since", o.Since.String())
 	}
 	return c.openBody(ctx, task.path("logs", q))
 }

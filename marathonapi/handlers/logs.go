@@ -35,6 +35,13 @@ func (s *Server) taskLog(ctx context.Context, r *request, box sandbox) (err erro
 	if err != nil {
 		return err
 	}
+	if since := r.QueryParam("since"); since != "" {
+		t, err := time.Parse(time.RFC3339, since)
+		if err != nil {
+			return badRequest(fmt.Sprintf("The query parameter since must be a time such as 2026-01-31T12:00:00Z, not %q.", since))
+		}
+		opts.Since = core.NewTimestamp(t)
+	}
 
 	out := &taskOutput{r: r, contentType: typeText + "; charset=utf-8"}
 	if r.boolParam("follow") && r.Request().Method == http.MethodGet {

@@ -87,6 +87,9 @@ const AllLines = -1
 type LogOptions struct {
 	Streams []string // stdout, stderr or both
 	Tail    int      // number of lines from the end of each stream, or AllLines
+	// Since, unless it is zero, omits the lines that were written earlier. An engine that does not know the times of the
+	// lines returns an error of the kind core.BadRequest.
+	Since core.Timestamp
 	// Follow, if set, reports whether the task may still produce output. The log is streamed until Follow returns
 	// false.
 	Follow func() bool

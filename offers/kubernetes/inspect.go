@@ -107,6 +107,9 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 	if o.Tail != inspect.AllLines {
 		options.TailLines = new(int64(o.Tail))
 	}
+	if o.Since != 0 {
+		options.SinceTime = new(metav1.NewTime(o.Since.Time()))
+	}
 	log, err := d.api.core.Pods(d.cfg.Namespace).GetLogs(translate.PodName(t.ID), options).Stream(ctx)
 	if err != nil {
 		return err

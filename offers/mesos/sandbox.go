@@ -143,6 +143,11 @@ func (s sandbox) tailOffset(ctx context.Context, file string, lines int) (int64,
 // lines have no timestamps, so the two files cannot be merged in chronological order. Log therefore writes the existing
 // content of one file and then that of the other.
 func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, w io.Writer) error {
+	if o.Since != 0 {
+		return core.Errorf(core.BadRequest, "Mesos stores logs without timestamps, so lines cannot be selected by time. "+
+			"Select the last lines with --tail instead.")
+	}
+
 	s, err := d.findSandbox(ctx, t)
 	if err != nil {
 		return err

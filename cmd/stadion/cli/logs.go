@@ -62,17 +62,40 @@ type logOptions struct {
 	followLogs bool
 	tail       int
 	stream     string
+	since      string
+	sinceTime  core.Timestamp // the time that since names, on the server's clock
 }
 
 func (o *logOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVarP(&o.followLogs, "follow", "f", false, "Keep printing new log lines")
 	f.IntVarP(&o.tail, "tail", "n", 100, "Print the last `N` lines of each stream, or 0 for all lines")
+	f.StringVar(&o.since, "since", "", "Print the lines since a `TIME`, such as 10m or 2026-01-31T12:00:00Z (only on Kubernetes)")
 	f.StringVar(&o.stream, "stream", "", "Print only this `STREAM`: stdout or stderr")
 	o.sandboxOptions.addFlags(f)
 }
 
+// parseSince returns the time that a value of --since names. The value is a timestamp, or a duration that ends now.
+func parseSince(value string, now core.Timestamp) (core.Timestamp, error) {
+	if age, err := time.ParseDuration(value); err == nil && age > 0 {
+		return core.NewTimestamp(now.Time().Add(-age)), nil
+	}
+	if t, err := time.Parse(time.RFC3339, value); err == nil {
+		return core.NewTimestamp(t), nil
+	}
+	return 0, exitErrorf(exitUsage, "--since must be a duration such as 90s, 10m or 24h, or a time such as 2026-01-31T12:00:00Z.")
+}
+
 // logs prints or follows the logs of an app, pod, task or job.
-func (c *invocation) logs(o *logOptions, args []string) error {
+func (c *invocation) logs(o *logOptions, args []string) (err error) {
+	if o.since != "" {
+		if o.sinceTime, err = parseSince(o.since, c.now()); err != nil {
+			return err
+		}
+		if !c.command.Flags().Changed("tail") {
+			o.tail = 0
+		}
+	}
+
 	key, err := c.resolveJobWithRun(args)
 	if err != nil {
 		return err
@@ -125,7 +148,8 @@ func (r *logReader) printContainerHint(i types.InstanceStatus) {
 
 // copyLog writes the log of one instance to stdout. If withPrefix is set, it prefixes each line with the instance's name.
 func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) error {
-	body, err := r.api.Logs(r.ctx, r.taskRef(i), client.LogOptions{Stream: r.stream, Tail: tail, Follow: r.followLogs})
+	selection := client.LogOptions{Stream: r.stream, Tail: tail, Since: r.sinceTime, Follow: r.followLogs}
+	body, err := r.api.Logs(r.ctx, r.taskRef(i), selection)
 	if err != nil {
 		return err
 	}
@@ -160,7 +184,11 @@ func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 	if i.ID != "" { // Only the task is known for a job run.
 		owner = "of " + shortName(i)
 	}
-	r.log.printLine("%s", joinWords("The", r.stream, "log", owner, "is empty."))
+	state := "is empty."
+	if r.since != "" {
+		state = "has no lines in that period."
+	}
+	r.log.printLine("%s", joinWords("The", r.stream, "log", owner, state))
 	if i.Status == core.StatusStarting || i.Status == core.StatusUnhealthy {
 		r.suggest("If a health check fails, try its command in the task: stadion exec %s COMMAND", taskName(i))
 	}
