@@ -16,6 +16,7 @@ import (
 	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/status"
@@ -461,10 +462,37 @@ func (c *changeBuilder) parseDefinition(tree core.Tree, definition []byte) (spec
 
 	current, exists := tree.Spec(id)
 	hasCount := gjson.GetBytes(definition, countField).Type != gjson.Null
-	if !exists || hasCount {
+	if !exists {
+		return spec, nil
+	}
+
+	spec = c.omitDefaultPort(tree, current, spec, definition)
+	if hasCount {
 		return spec, nil
 	}
 	return c.parseDefinition(tree, specdiff.Definition(spec.WithInstances(current.InstanceCount())))
+}
+
+// omitDefaultPort returns spec without the default port if adding that port would be the only reason to restart the current app,
+// or if the app cannot change its ports. PUT /v2/apps adds no default port, so the same definition may have created the app.
+func (c *changeBuilder) omitDefaultPort(tree core.Tree, current, spec core.RunSpec, definition []byte) core.RunSpec {
+	app, isApp := current.(*core.App)
+	listsPorts := gjson.GetBytes(definition, "portDefinitions").IsArray() || gjson.GetBytes(definition, "ports").IsArray()
+	if !isApp || !app.HostNetworking() || len(app.PortDefinitions) > 0 || listsPorts {
+		return spec
+	}
+
+	portless := editable.Definition(definition)
+	portless.Set("portDefinitions", []any{})
+	alternative, err := c.r.definitions.PutApp(app.ID, portless.JSON(), false, tree)
+	if err != nil { // The definition needs the port, for example for a health check.
+		return spec
+	}
+
+	if app.IsResident() || app.SameDefinition(alternative.WithInstances(app.InstanceCount())) {
+		return alternative
+	}
+	return spec
 }
 
 func (c *changeBuilder) kill() error {
