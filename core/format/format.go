@@ -177,8 +177,8 @@ func VersionName(spec core.RunSpec) string {
 // Time formats t in UTC for use as a version name.
 func Time(t core.Timestamp) string { return t.Time().Format("2 Jan 15:04:05") }
 
-// violationReplacer translates Marathon's validation error keys to plain English. It is used only for display, because
-// the API must return the keys unchanged.
+// violationReplacer translates Marathon's validation error keys to plain English, and adds remedies. It is used only for
+// display, because the API must return Marathon's messages unchanged.
 var violationReplacer = strings.NewReplacer(
 	"error.expected.jsarray", "must be a list",
 	"error.expected.jsobject", "must be an object",
@@ -194,7 +194,12 @@ var violationReplacer = strings.NewReplacer(
 	"error.pattern", "contains invalid characters",
 	"error.path.missing", "is missing",
 	"error.unknown.enum.literal", "is not one of the allowed values",
+	"Resident apps cannot have the role *", residentRoleAdvice,
+	"Resident pods cannot have the role *", residentRoleAdvice,
 )
+
+const residentRoleAdvice = `persistent volumes need a role other than *; use an ID in a group, such as /shop/db, and set "role" to ` +
+	`the name of the top-level group, such as "shop", or start the servers with --mesos_role`
 
 // Violation returns a validation message from the API with Marathon's error keys replaced by plain English.
 func Violation(text string) string { return violationReplacer.Replace(text) }
