@@ -33,7 +33,8 @@ first.`},
 		long: `Use ID@VERSION to show an earlier version, as in /shop/web@v3. Read-only
 commands also accept the last segment of an ID if it is unique, such as web.
 
-With --diff, the exit code is 0 if there are no differences, and 1 otherwise:
+With --diff, the exit code is 0 if there are no differences, 1 if there are any,
+and 2 or higher if the comparison fails:
 
   stadion show /shop/web@2.41.0 --diff /shop/web        Compare versions
   stadion show /shop@staging --diff /shop@production    Compare contexts`},

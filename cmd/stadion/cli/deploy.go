@@ -26,7 +26,8 @@ func (o *deployOptions) addFlags(f *pflag.FlagSet) {
 	o.addVariableFlags(f)
 	f.StringVar(&o.prune, "prune", "", "After the release, delete the apps, pods and jobs in `GROUP` that no file defines")
 	f.BoolVar(&o.strict, "strict", false, "Fail if there are warnings, such as unknown fields")
-	f.BoolVar(&o.diff, "diff", false, "Only print the differences from the cluster, and exit with 1 if there are any")
+	f.BoolVar(&o.diff, "diff", false, "Only print the differences from the cluster. Exit with 1 if there are any, and with 2 or "+
+		"higher if the comparison fails")
 }
 
 // deploy implements "stadion deploy". Jobs are saved last, because they may call the apps.

@@ -44,18 +44,21 @@ func fieldTable(fields []types.Field) *table {
 // reportDiff prints the result of a comparison, whose two sides have the given labels. Exit code 1 is reserved for
 // differences, so errors use 2 or higher.
 func (c *invocation) reportDiff(d *types.Diff, err error, labels ...string) error {
-	if err != nil {
+	if err == nil {
+		d.Rows = append([]types.Difference{}, d.Rows...)
+		d.Total = len(d.Rows)
+		err = c.printDiff(d, labels)
+	}
+
+	switch {
+	case err != nil:
 		e := c.userError(err)
 		e.Code = max(e.Code, exitUsage)
 		return e
+	case d.Total > 0:
+		return &Error{Code: exitFailed}
 	}
-
-	d.Rows = append([]types.Difference{}, d.Rows...)
-	d.Total = len(d.Rows)
-	if err := c.printDiff(d, labels); err != nil || d.Total == 0 {
-		return err
-	}
-	return &Error{Code: exitFailed}
+	return nil
 }
 
 func (c *invocation) printDiff(d *types.Diff, labels []string) error {

@@ -134,3 +134,12 @@ func TestSetAllowsValuesThatCauseWarnings(t *testing.T) {
 		t.Errorf("applyEdit() = %v, want nil", err)
 	}
 }
+
+// A pipeline accepts the exit code of a difference, so no failure may have that code.
+func TestFailedDiffDoesNotExitLikeDifference(t *testing.T) {
+	startFakeServer(t, `{}`, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "broken", http.StatusInternalServerError) })
+	const app = `{"id": "/web", "cmd": "run"}`
+	expectOutput(t, app, "deploy -", exitFailed, "broken")
+	expectOutput(t, app, "deploy - --diff", exitUsage, "broken")
+	expectOutput(t, "", "show /web --diff /api", exitUsage, "broken")
+}

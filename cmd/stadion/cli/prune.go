@@ -58,7 +58,11 @@ func (c *invocation) planPruning(o *deployOptions, apps []document, jobs []plann
 	if err != nil {
 		return p, err
 	}
-	p.jobs, err = c.findObsoleteJobs(p)
+	p.specs, err = c.omitNeededSpecs(p, apps)
+	if err != nil {
+		return p, err
+	}
+	p.jobs, err = c.findObsoleteJobs(p, jobs)
 	return p, err
 }
 
@@ -86,7 +90,7 @@ func (c *invocation) findObsoleteSpecs(p pruning) (ids []string, err error) {
 	return ids, nil
 }
 
-func (c *invocation) findObsoleteJobs(p pruning) (keys []core.JobKey, err error) {
+func (c *invocation) findObsoleteJobs(p pruning, planned []plannedJob) (keys []core.JobKey, err error) {
 	list, err := c.fetchJobs("")
 	if err != nil {
 		return nil, err
@@ -109,6 +113,11 @@ func (c *invocation) findObsoleteJobs(p pruning) (keys []core.JobKey, err error)
 		defs = append(defs, d)
 	}
 
+	defs, err = c.omitNeededJobs(p, defs, planned)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, d := range slices.Backward(sortParentsFirst(defs)) {
 		keys = append(keys, jobfile.Key(d))
 	}
@@ -123,7 +132,7 @@ func (c *invocation) confirmPruning(o *deployOptions, p pruning) error {
 
 	if len(p.specs) > 0 {
 		_, err := c.fetchPreview(change{request: changeRequest(types.Change{Verb: "delete", IDs: p.specs})})
-		if isKind(err, core.Forbidden) { // The release may resolve other errors, such as a binding to an obsolete app.
+		if isKind(err, core.Forbidden) { // The release may resolve other errors, such as a binding that the files remove.
 			return err
 		}
 	}

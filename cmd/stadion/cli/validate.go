@@ -258,7 +258,7 @@ func (d document) members(base core.PathID) []member {
 	id := cmp.Or(d.ID(base), base)
 
 	if d.schemaKind != schema.Group {
-		return []member{{d, id, id.Parent()}}
+		return []member{{d, id, base}}
 	}
 	all := []member{{d, id, id}}
 	for _, kind := range []schema.Kind{schema.App, schema.Group} {
