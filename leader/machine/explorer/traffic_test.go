@@ -29,10 +29,12 @@ type gateway struct {
 }
 
 // deployErroring releases a version that fails every request. The promises hold only if a working version serves beside it. That is
-// not certain after an unprotected bad release, or if an upgrade in place replaces a version that passes its checks but fails requests.
+// not certain after an unprotected bad release, or if the previous candidate also fails requests and may outlast the working tasks.
 func (r *run) deployErroring(isPlain bool) bool {
-	mayLoseWorking := r.strategy == inPlace && !r.hasCanary && r.db.version.isErroring()
-	if mayLoseWorking || slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
+	stopsWorking := r.strategy == inPlace && !r.hasCanary
+	mayLackWorking := stopsWorking || r.countTasks(r.db.id, (*task).isWorking) == 0
+	mayCompareOnlyErrors := r.db.version.isErroring() && mayLackWorking
+	if mayCompareOnlyErrors || slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
 		return false
 	}
 	return r.deploy(proposal{behavior: "errors", isPlain: isPlain})
