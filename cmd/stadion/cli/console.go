@@ -60,6 +60,15 @@ func stripControls(text string) string {
 
 func oneLine(text string) string { return strings.ReplaceAll(stripControls(text), "\n", " ") }
 
+// oneLineWithTabs is like oneLine, but keeps tabs, so that a diff shows a change from tabs to spaces.
+func oneLineWithTabs(text string) string {
+	parts := strings.Split(text, "\t")
+	for n := range parts {
+		parts[n] = oneLine(parts[n])
+	}
+	return strings.Join(parts, "\t")
+}
+
 // printLine writes a permanent line, after erasing the lines drawn by redraw.
 func (s *stream) printLine(format string, args ...any) {
 	s.redraw()
@@ -172,7 +181,7 @@ func (s *stream) printTable(t *table) {
 
 		headerRows := len(rows) - len(t.rows)
 		for _, detail := range t.details[r-headerRows] {
-			fmt.Fprintln(out, detailIndent+oneLine(detail))
+			fmt.Fprintln(out, detailIndent+oneLineWithTabs(detail))
 		}
 	}
 }
