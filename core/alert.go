@@ -54,11 +54,16 @@ type Alert struct {
 	Receivers []Receiver `json:"receivers,omitempty"`
 }
 
-// Subject returns the ID of the app or pod, the key of the job, or "/" for the cluster.
-func (a *Alert) Subject() string { return cmp.Or(string(a.Job), string(a.Path)) }
+// Subject returns the ID of the app, pod or job, or "/" for the cluster.
+func (a *Alert) Subject() PathID {
+	if a.Job != "" {
+		return a.Job.ID()
+	}
+	return a.Path
+}
 
 // Key identifies the alert among all firing alerts.
-func (a *Alert) Key() string { return string(a.Name) + ":" + a.Subject() }
+func (a *Alert) Key() string { return string(a.Name) + ":" + cmp.Or(string(a.Job), string(a.Path)) }
 
 // AlertsPage is the path of the list of alerts in the web UI.
 const AlertsPage = "/ui/alerts"

@@ -37,15 +37,15 @@ func (k JobKey) Name() string {
 	return name
 }
 
-// JobsRoot is the path below which permissions for jobs are granted.
+// JobsRoot is the path below which permissions that apply only to jobs are granted.
 const JobsRoot PathID = "/jobs"
 
 // Path returns the path against which permissions for the job are checked, for example /jobs/reports/daily for the job
-// reports.daily.
-func (k JobKey) Path() PathID { return JobsRoot + k.relativePath() }
+// /reports/daily. Unlike the job's ID, it is not shown to users.
+func (k JobKey) Path() PathID { return JobsRoot + k.ID() }
 
-// PathInGroup converts the path of a job to the ID that an app with the same name would have, for example /jobs/shop/report to
-// /shop/report. The permissions and secrets of that ID also apply to the job. Any other path is returned unchanged.
+// PathInGroup converts the Path of a job to its ID, for example /jobs/shop/report to /shop/report.
+// The permissions and secrets of that ID also apply to the job. Any other path is returned unchanged.
 func PathInGroup(job PathID) PathID {
 	if !job.IsBelow(JobsRoot) || job.IsWithin(JobsRoot+JobsRoot) {
 		return job
@@ -56,11 +56,37 @@ func PathInGroup(job PathID) PathID {
 // jobPathReplacer replaces the characters that are valid in the name of a Chronos job but not in a path.
 var jobPathReplacer = strings.NewReplacer("_", "-", " ", "-", "#", "-")
 
-// relativePath converts the job's name to a valid path. Different names can have the same path.
-func (k JobKey) relativePath() PathID {
+// literalDot represents a dot within one segment of a job's ID in the job's name, where a plain dot separates segments. Neither
+// Metronome nor Chronos allows the character, so it changes the meaning of no existing name.
+const literalDot = "~"
+
+// JobNameOf returns the name in the job APIs of the job with a valid ID, for example shop~example.report for
+// /shop.example/report. JobKey.ID reverses the conversion, so a name cannot claim the permissions of another group.
+func JobNameOf(id PathID) string {
+	escaped := PathID(strings.ReplaceAll(string(id), ".", literalDot))
+	return strings.Join(escaped.Segments(), ".")
+}
+
+// PlainJobName returns the form of a name to which the naming rules of Metronome and Chronos apply. It restores the dots in a
+// result of JobNameOf, and returns any other name unchanged.
+func PlainJobName(name string) string {
+	if !strings.Contains(name, literalDot) {
+		return name
+	}
+
+	id, err := ParsePath(string(Metronome.Key(name).ID()), Root)
+	if err != nil || JobNameOf(id) != name {
+		return name
+	}
+	return strings.ReplaceAll(name, literalDot, ".")
+}
+
+// ID returns the path by which users know the job, for example /reports/daily for the name reports.daily. Jobs of different
+// dialects, and Chronos jobs with similar names, can have the same ID.
+func (k JobKey) ID() PathID {
 	parts := strings.Split(jobPathReplacer.Replace(strings.ToLower(k.Name())), ".")
 	for n, part := range parts {
-		parts[n] = strings.Trim(part, "-")
+		parts[n] = strings.ReplaceAll(strings.Trim(part, "-"), literalDot, ".")
 		if parts[n] == "" {
 			parts[n] = "0"
 		}

@@ -77,7 +77,7 @@ func hasExternalVolume(spec RunSpec) bool {
 
 // Group returns the group that corresponds to the job's name, for example /reports for the job reports.daily. The group
 // need not exist.
-func (k JobKey) Group() PathID { return k.relativePath().Parent() }
+func (k JobKey) Group() PathID { return k.ID().Parent() }
 
 // Apps returns the job's tasks as app definitions. The result is never empty. If all steps of a workflow refer to other
 // jobs, the result holds one empty definition.

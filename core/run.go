@@ -123,7 +123,7 @@ func (r *Run) Path() PathID {
 }
 
 // RunPath returns the Path of the job's run with the given ID.
-func (k JobKey) RunPath(id string) PathID { return k.relativePath().Child(id) }
+func (k JobKey) RunPath(id string) PathID { return k.ID().Child(id) }
 
 const (
 	runIDTimeLayout   = "20060102150405"

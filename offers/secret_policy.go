@@ -98,6 +98,11 @@ func (p *SecretPolicy) check(owner core.PathID, spec core.RunSpec, isOnMesos, is
 		return v
 	}
 
+	ownerID := owner
+	if isJob := owner != spec.SpecID(); isJob {
+		ownerID = core.PathInGroup(owner)
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		field := "/secrets/" + name + "/source"
 		source, err := p.Parse(secrets[name].Source)
@@ -107,14 +112,13 @@ func (p *SecretPolicy) check(owner core.PathID, spec core.RunSpec, isOnMesos, is
 		}
 
 		isKubernetes := source.Provider == ProviderKubernetes
-		isOfJobsGroup := owner != spec.SpecID() && source.IsInScopeOf(core.PathInGroup(owner))
-		isInScope := source.IsInScopeOf(owner) || isOfJobsGroup
+		isInScope := source.IsInScopeOf(owner) || source.IsInScopeOf(ownerID)
 		switch {
 		case isKubernetes && isOnMesos:
 			v.Add(field, "a task on Mesos cannot use a Kubernetes Secret; start the source with stadion:, file: or vault:")
 		case !isInScope && (isNew || !isKubernetes): // CheckLaunch explains the exception.
 			v.Add(field, fmt.Sprintf("the secret is in the directory %s; %s can use only secrets in its own directory, "+
-				"in the directory of a parent group, or outside any directory", source.directory(), owner))
+				"in the directory of a parent group, or outside any directory", source.directory(), ownerID))
 		}
 	}
 

@@ -88,7 +88,7 @@ func TestHandOverChronosJobs(t *testing.T) {
 		`{"name":"child","parents":["morning","evening"],"successCount":7,"lastSuccess":"2024-01-01T20:01:00.000Z"}`,
 		`{"name":"lost","schedule":"R0/2024-01-02T00:00:00.000Z/P1D"}`,
 		`{"name":"off",`+later+`,"disabled":true}`)
-	s.run("stadion job import --dry-run --from "+old.url, 0, `child: next run after chronos/evening\.`, `morning: next run at 2099`,
+	s.run("stadion job import --dry-run --from "+old.url, 0, `child: next run after /evening\.`, `morning: next run at 2099`,
 		`lost: no next run`)
 	s.run("stadion job handover --from "+old.url, 1, `2 jobs could not`, `lost: .* no result for the run for 2024-01-01T00`)
 	s.run("stadion why evening", 0, `stadion job handover`)
@@ -112,7 +112,7 @@ func TestRejectedJobPreventsTheHandover(t *testing.T) {
 	s, _ := startServerAndShell(t, "--simulated")
 	old := startChronos(t, "", `{"name":"good","schedule":"R0//P1D"}`, `{"name":"bad","schedule":"soon"}`, `{"name":"child","parents":["bad"]}`)
 	for _, command := range []string{"import --dry-run", "handover"} {
-		s.run("stadion job "+command+" --from "+old.url, 1, `chronos/bad: .*soon`, `chronos/child: .*does not exist`)
+		s.run("stadion job "+command+" --from "+old.url, 1, `/bad: .*soon`, `/child: .*does not exist`)
 	}
 	old.expect(t, "disabled", "map[] []")
 }
@@ -126,7 +126,7 @@ func TestHandOverMetronomeJobs(t *testing.T) {
 	old.write("jobs.yaml", "id: parent\n"+run+"\nschedules: [{id: leap, cron: 0 8/4 29 2 * 2096}]\n"+
 		"---\nid: child\ndependencies: [{id: parent}]\n"+run)
 	old.run("stadion deploy jobs.yaml", 0)
-	s.run("stadion job handover --from "+url+" && stadion job list", 0, `took over 2 jobs`, `warning: metronome/parent: .*8/4`, `!paused`)
+	s.run("stadion job handover --from "+url+" && stadion job list", 0, `took over 2 jobs`, `warning: /parent: .*8/4`, `!paused`)
 	old.run("stadion job list", 0, `parent .*paused`)
 	s.run("stadion job handover --to "+url+" && stadion job list | grep -c paused", 0, `^2$`)
 	old.run("stadion job list", 0, `!paused`)

@@ -29,7 +29,7 @@ run: {cpus: 0.01, mem: 9999999, disk: 0, cmd: "true"}
 func TestJobs(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("jobs.yaml", threeDialects)
-	s.run("stadion deploy jobs.yaml && stadion deploy jobs.yaml", 0, `workflow/flow is created`, `after is unchanged`)
+	s.run("stadion deploy jobs.yaml && stadion deploy jobs.yaml", 0, `: /flow is created`, `after is unchanged`)
 	s.run("stadion run report", 2, `metronome/report or chronos/report`)
 	s.run("stadion run metronome/report --wait && stadion logs metronome/report", 0, `Succeeded`, `^reported`)
 	s.run("stadion run chronos/report --wait", 1, `Failed`, `\| no disk`)
@@ -45,7 +45,7 @@ func TestJobs(t *testing.T) {
 		`flow +Failed +✗ +paused +0 3 29 2 \* Europe/Berlin`, `report +Succeeded +■+ +in .* 0 4 29`, `P2D`, `huge +- +-$`)
 
 	run = s.run("stadion run huge --wait --timeout 1s", 3)
-	s.run("stadion job queue && stadion why huge", 0, `^metronome/huge +`+run, `^Run `+run)
+	s.run("stadion job queue && stadion why huge", 0, `^/huge +`+run, `^Run `+run)
 	s.run("stadion delete huge -y", 5, `--force`)
 	s.run("stadion job kill huge && stadion history huge", 0, "^"+run+` +Stopped`)
 	s.run("stadion delete huge", 2, `--yes`)
@@ -93,7 +93,7 @@ func TestImportJobs(t *testing.T) {
 
 	s.run(metronome+" --dry-run && stadion job list", 0, `3 jobs would be imported`, `No jobs found`,
 		`also has workflows`)
-	s.run(chronos, 1, `chronos/bad: .*soon`, `2 jobs imported`)
+	s.run(chronos, 1, `^/bad: .*soon`, `2 jobs imported`)
 	s.run(metronome+" > enabled && stadion job list | grep -c paused", 0, `^5$`)
 	s.run(metronome+" --force && stadion history on -o name | wc -l", 0, `3 jobs imported`, `^ *1$`)
 	s.run("stadion show on && stadion show on -o yaml", 0, `^20240229020000aB3dE +Succeeded .* 9 s`, `successCount: 41`)

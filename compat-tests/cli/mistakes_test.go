@@ -25,7 +25,7 @@ func TestPruningKeepsDependencies(t *testing.T) {
 	s.run(deploy, 0)
 	s.run("stadion list", 0, "/shop/cache", "/shop/disk", "/shop/shared", "/shop/queues/only", "/shop/target",
 		"!/shop/former", "!/shop/workers/old")
-	s.run("stadion job list", 0, "shop.parent", "shop.step", "!unused")
+	s.run("stadion job list", 0, "/shop/parent", "/shop/step", "!unused")
 }
 
 // Marathon adds no default port to the apps in a list.

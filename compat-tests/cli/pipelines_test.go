@@ -9,7 +9,7 @@ func TestDirectoryWithAppsAndJobs(t *testing.T) {
 	s.write("apps/stuck.json", app("/stuck", nowhere))
 	s.write("apps/web.json", app("/web", ""))
 	s.write("apps/batch/jobs.yaml", threeDialects)
-	s.run("stadion deploy apps --diff", 1, `chronos/after is only in the files`, `huge fits no agent`)
+	s.run("stadion deploy apps --diff", 1, `^/after is only in the files`, `huge fits no agent`)
 	s.run("stadion deploy apps"+noWait+" && stadion deploy apps --diff", 0)
 	s.run("stadion deploy apps --diff --strict", 2)
 	s.run("stadion deploy apps --timeout 1s", 3)
@@ -17,7 +17,7 @@ func TestDirectoryWithAppsAndJobs(t *testing.T) {
 
 	s.run(`sed -i -e 's/echo reported/echo broken; exit 7/' -e 's/parents:/environmentVariables: [{name: PASSWORD, value: hunter2}], &/' apps/batch/jobs.yaml`, 0)
 	const edit = `run.cmd +echo reported → echo broken`
-	s.run("stadion deploy apps --diff", 1, edit, `PASSWORD .*hidden`, `!hunter2`, `!workflow/flow`)
+	s.run("stadion deploy apps --diff", 1, edit, `PASSWORD .*hidden`, `!hunter2`, `!/flow`)
 	s.run("stadion deploy apps && stadion deploy apps --diff", 0)
 	s.run("stadion run metronome/report", 1)
 	s.run("stadion why metronome/report", 0, `\ARun \w+ failed.* 7(?s:.*)\| broken(?s:.*)ben changed`)

@@ -23,7 +23,7 @@ func TestVariablesAndPruning(t *testing.T) {
 	s.run(deploy+" --dry-run", 0, "Deletes /shop/old")
 	s.run(deploy, 2, "requires --yes", "--var 'cmd=sleep 999'")
 	s.run(deploy+" --var cmd=false --yes", 1)
-	s.run(deploy+" --diff", 1, "/shop/old is only in the cluster", "shop.a is only in the cluster")
+	s.run(deploy+" --diff", 1, "/shop/old is only in the cluster", "^/shop/a is only in the cluster")
 	s.run(deploy+" --yes --force", 0, "/shop/db is not pruned")
 	s.run("stadion list; stadion job list", 0, "/shop/web", "/shop/db", "/shopping/other", "!/shop/old", "No jobs")
 	s.run("stadion show /shop/web --definition | stadion deploy - --diff", 0)

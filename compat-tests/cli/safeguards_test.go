@@ -83,7 +83,7 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 	s.run("stadion deploy bad.json", 2, `^error: bad.json: job nightly_report: `, `lowercase letters`,
 		`^  .*the field "cpus" is required`, `unknown fields are not allowed: 'cmd'`, `!metronome/`, `!a-z`)
 	s.run("stadion init --job report | stadion deploy - && stadion run report"+noWait, 0,
-		`stadion show metronome/report \w+ `)
+		`stadion show /report \w+ `)
 	s.run("stadion job schedule report never", 2, `/docs/jobs#change-the-schedule$`)
 	s.run("stadion backup b.tgz && head -c 100 b.tgz > cut.tgz && stadion restore cut.tgz --yes", 2, `/docs/backup$`)
 	s.run("echo s3cret | stadion login -u ben "+url, 0)

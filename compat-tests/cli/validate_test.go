@@ -47,20 +47,20 @@ func TestWarningsAboutMistakes(t *testing.T) {
 func TestJobFiles(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.run("stadion init --job reports.daily > job.json && stadion validate job.json --strict", 0,
-		`the job reports.daily is valid`)
+		`the job /reports/daily is valid`)
 	s.run(`echo '{"id":"a","cmd":"date","run":{}}' | stadion deploy -`, 2, `did you mean "run.cmd"`)
 	s.write("jobs.yaml", threeDialects)
 	s.run("stadion validate jobs.yaml --strict", 2, `huge fits no agent`, `Found 1 warning`,
-		`workflow flow is valid`, `Chronos job after is valid`)
+		`workflow /flow is valid`, `Chronos job /after is valid`)
 	s.write("child.yaml", "id: child\nrun: {cmd: date, cpus: 0.01, mem: 32}\ndependencies: [{id: reports.daily}]\n")
 	s.run("stadion validate child.yaml --strict", 2,
-		`child.yaml:3: child depends on the job reports.daily, which does not`)
+		`child.yaml:3: /child depends on the job /reports/daily, which does not`)
 	s.run("stadion deploy job.json child.yaml && stadion show child --definition", 0, `"disk": 0`)
 	s.run("stadion cluster api '/v1/jobs/child?embed=history,activeRuns' | stadion deploy - --strict", 0,
 		`child is unchanged`)
-	s.run("stadion list report", 0, `matches 1 job: stadion job list report`)
-	s.run("stadion show /reports/daily", 2, `stadion show reports.daily`)
-	s.run("stadion logs reports.daily", 1, `reports.daily has not run yet`)
+	s.run("stadion list report", 0, `^/reports/daily +- `)
+	s.run("stadion show daily", 2, `Did you mean /reports/daily`)
+	s.run("stadion logs reports.daily", 1, `/reports/daily has not run yet`)
 	s.run("stadion job schedule reports.daily '0 */5 * * * *'", 0, `^warning: .*the sixth field is the year`)
 	s.run("stadion show reports.daily --definition | stadion deploy - --strict", 2, `the sixth field is the year`)
 	s.run("stadion job schedule reports.daily '0 2 * * *'", 0, `!warning`)

@@ -186,7 +186,7 @@ func TestFailedJobRaisesAlert(t *testing.T) {
 	s.Must("POST", "/v1/jobs", `{"id":"shop.report","run":{"cmd":"exit 1","cpus":0.01,"mem":32,"disk":0}}`)
 	s.Must("POST", "/v1/jobs/shop.report/runs", nil)
 	hook.await(t, `^firing JobFailed webhook:shop .*"group":"/shop","job_id":"metronome/shop.report"`)
-	awaitResponse(t, s, "/ui/alerts", `jobs/metronome/shop.report">shop.report</a>`)
+	awaitResponse(t, s, "/ui/alerts", `jobs/metronome/shop.report">/shop/report</a>`)
 	awaitResponse(t, s, "/ui/jobs/metronome/shop.report", `>JobFailed</a>`)
 }
 

@@ -99,7 +99,7 @@ func TestForbiddenSecretsAreRejected(t *testing.T) {
 			"/shop/b/secrets/s/source"},
 		{"/v2/pods", `{"id":"/shop/pod",` + containers + `,` + bank + `}`, "in the directory /bank"},
 		{"/v1/jobs", `{"id":"shop.report","run":{"cmd":"true","cpus":1,"mem":32,"disk":0,` + bank +
-			`,"volumes":[{"containerPath":"f","secret":"s"}]}}`, "/jobs/shop/report can use only"},
+			`,"volumes":[{"containerPath":"f","secret":"s"}]}}`, "/shop/report can use only"},
 		{"/v2/apps", `{"id":"/web","cmd":"true","secrets":{"s":{"source":"vault:db"}}}`, "is not configured"},
 		{"/v2/apps", `{"id":"/web","cmd":"true",` + own + `,"env":{"A":{"secret":"s"}}}`, "use a secret volume or a pod"},
 		{"/v2/apps", `{"id":"/web",` + own + `,"container":{"type":"DOCKER","docker":{"image":"i"},

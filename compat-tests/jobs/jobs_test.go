@@ -67,7 +67,7 @@ func TestOwnPorts(t *testing.T) {
 	}
 	s.Stop()
 	text, err := os.ReadFile(audit)
-	if err != nil || !strings.Contains(string(text), `"/jobs/b-1"`) || strings.Contains(string(text), "hunter2") {
+	if err != nil || !strings.Contains(string(text), `"/b-1"`) || strings.Contains(string(text), "hunter2") {
 		t.Errorf("audit log: %v %s", err, text)
 	}
 }

@@ -209,8 +209,8 @@ func TestSwitchingMesosOffEarly(t *testing.T) {
 	if got := taskIDs(m.API); !slices.Equal(got, onMesos) {
 		t.Errorf("the tasks after adding --master again are %v, want %v", got, onMesos)
 	}
-	m.expectOutput("move /shop --to kubernetes --anyway --dry-run", 0, "/jobs/shop/report would be moved (later runs)")
-	m.expectOutput("move shop.report --to kubernetes --anyway", 0, "/jobs/shop/report is on kubernetes")
+	m.expectOutput("move /shop --to kubernetes --anyway --dry-run", 0, "/shop/report would be moved (later runs)")
+	m.expectOutput("move /shop/report --to kubernetes --anyway", 0, "/shop/report is on kubernetes")
 	m.expectOutput("move /shop --to kubernetes --anyway --watch 1s", 0, "2 moved, 1 already on the engine")
 	m.expectOutput("run shop.report --wait", 0)
 	m.Must("POST", "/v2/apps", object{"id": "/shop/new", "cmd": idleCommand, "cpus": 0.01, "mem": 32}, 201)

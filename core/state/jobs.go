@@ -51,6 +51,8 @@ type jobTables struct {
 	live     ordered.Map[core.PathID, *core.Run] // live runs and elements
 	steps    ordered.Map[string, *core.StepRun]
 	elements ordered.Map[string, *core.Run]
+	releases ordered.Map[core.JobKey, *core.JobRelease]
+	awaiting ordered.Map[string, core.JobKey] // index of the pending jobs, by awaitingKey
 	totals   JobTotals
 }
 
@@ -64,7 +66,7 @@ type JobTotals struct {
 
 func (t *jobTables) copy() jobTables {
 	return jobTables{t.entries.Copy(), t.children.Copy(), t.byPath.Copy(), t.live.Copy(), t.steps.Copy(),
-		t.elements.Copy(), t.totals}
+		t.elements.Copy(), t.releases.Copy(), t.awaiting.Copy(), t.totals}
 }
 
 // JobTotals returns the counts over all jobs.
@@ -141,13 +143,52 @@ func childKey(parent, child core.JobKey) string { return string(parent + "\n" + 
 
 // JobsAt iterates over the jobs whose core.JobKey.Path equals the given path.
 func (v *View) JobsAt(path core.PathID) iter.Seq[*JobEntry] {
+	return v.jobsWithPrefix(string(path) + " ")
+}
+
+// JobsBelow iterates over the jobs whose IDs are below a group.
+func (v *View) JobsBelow(group core.PathID) iter.Seq[*JobEntry] {
+	return v.jobsWithPrefix(string(core.JobsRoot) + groupPrefix(group))
+}
+
+func (v *View) jobsWithPrefix(prefix string) iter.Seq[*JobEntry] {
 	return func(yield func(*JobEntry) bool) {
-		for key := range valuesWithPrefix(&v.jobs.byPath, string(path)+" ") {
+		for key := range valuesWithPrefix(&v.jobs.byPath, prefix) {
 			if e, ok := v.Job(key); ok && !yield(e) {
 				return
 			}
 		}
 	}
+}
+
+// JobName returns the name by which users refer to a job. That is its ID, unless an app, a pod, a group of the tree or another
+// job has the same ID. Only the job's key is unambiguous then.
+func (v *View) JobName(key core.JobKey) string {
+	id := key.ID()
+	_, isSpec := v.Spec(id)
+	_, isGroup := v.Group(id)
+	if isSpec || isGroup {
+		return string(key)
+	}
+
+	for e := range v.JobsAt(key.Path()) {
+		if e.Key != key {
+			return string(key)
+		}
+	}
+	return string(id)
+}
+
+// IsOwnAncestor reports whether storing a job would create a cycle of parents.
+func (v *View) IsOwnAncestor(j *core.Job) bool {
+	seen := map[core.JobKey]bool{}
+	for queue := slices.Clone(j.Parents); len(queue) > 0; queue = queue[1:] {
+		if e, ok := v.Job(queue[0]); ok && !seen[e.Key] {
+			seen[e.Key] = true
+			queue = append(queue, e.Parents...)
+		}
+	}
+	return seen[j.Key]
 }
 
 // Children returns the keys of the jobs that depend on the given job, in sorted order.

@@ -89,6 +89,7 @@ func (s *State) RemoveJob(key core.JobKey) {
 	}
 
 	s.unindexJob(e.Job)
+	s.PutJobRelease(core.JobRelease{Key: key})
 	s.record(TableJobState, string(key), nil)
 	s.record(TableJob, string(key), nil)
 }

@@ -53,6 +53,8 @@ func ownerOf(value any) (owner core.PathID, reserved int) {
 		return SecretDirectory(v.Path), 0
 	case *core.Job:
 		return v.Key.Path(), jobPatternBytes(v)
+	case *core.JobRelease:
+		return v.Key.Path(), 0
 	case *core.StepRun:
 		return core.JobKey(core.PathID(v.Run).Parent()).Path(), 0
 	case *core.Run:

@@ -30,6 +30,11 @@ type JobChange struct {
 	Remove   *core.Job        // job to delete; its runs are stopped
 	Counters core.JobCounters // initial counters of new jobs
 	Resume   bool             // set if a user is resuming the jobs in Put, even if they are not paused
+	IsPause  bool             // set if the change only pauses or resumes the jobs, which keeps their pending definitions
+	// Release is set if the jobs in Put are saved only once that release has succeeded. IsRollback is set if they are the
+	// definitions before their last release.
+	Release    *Release
+	IsRollback bool
 }
 
 // StartRun starts a run manually. The result is the *core.Run, or nil if the run was skipped because of SkipIfBusy.
@@ -132,8 +137,7 @@ func (edit EditJobs) apply(jr *Runner) (any, error) {
 	}
 
 	for _, j := range change.Put {
-		jr.putJob(*j, &change)
-		jr.chargeJobToUser(j.Key)
+		jr.applyEdit(j, &change)
 	}
 	if change.Remove != nil {
 		jr.removeJob(change.Remove.Key)
@@ -190,8 +194,13 @@ func (jr *Runner) removeJob(key core.JobKey) {
 	jr.evictable.remove(key)
 }
 
-// Restore replaces all jobs with those of a backup. The caller must have checked that the budget has room for them.
+// Restore replaces all jobs with those of a backup, and forgets their releases. The caller must have checked that the budget has
+// room for the jobs.
 func (jr *Runner) Restore(backup *state.View) {
+	for _, r := range slices.Collect(jr.state.JobReleases()) {
+		jr.state.PutJobRelease(core.JobRelease{Key: r.Key})
+	}
+
 	for _, e := range slices.Collect(jr.state.Jobs("")) {
 		if _, isKept := backup.Job(e.Key); !isKept {
 			jr.removeJob(e.Key)

@@ -8,13 +8,19 @@ import (
 	"stadion/core/state"
 )
 
-// settleJob starts the runs of a job that are due, and trims its history. It deletes an expired one-off job.
+// settleJob saves the pending definition of a job if it may, starts the runs that are due, and trims the history. It deletes an
+// expired one-off job.
 func (jr *Runner) settleJob(key core.JobKey) {
+	recheckAt := jr.settlePending(key)
 	if _, ok := jr.state.Job(key); ok {
 		jr.runSchedule(key)
 		jr.startIfParentsSucceeded(key)
 		jr.trimHistory(key)
 		jr.expireOneOff(key)
+	}
+
+	if recheckAt != 0 {
+		jr.scheduler.SettleJobBy(key, recheckAt)
 	}
 }
 
@@ -116,7 +122,7 @@ func (jr *Runner) disableJob(j *core.Job, reason string) {
 	jr.storeJob(&paused)
 
 	jr.publishJob(core.JobDisabled, j.Key, core.JobEvent{Message: reason})
-	jr.scheduler.Log(false, j.Key.Path(), "job %s is disabled: %s", j.Key, reason)
+	jr.scheduler.Log(false, j.Key.Path(), "job %s is disabled: %s", j.Key.ID(), reason)
 }
 
 // storeJob stores a job's definition, and queues the runs that the change can affect.

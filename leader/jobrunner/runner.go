@@ -130,7 +130,7 @@ func (jr *Runner) BeginTerm(unreadable map[core.InstanceID]bool) {
 		jr.scheduler.Log(true, furthestAhead.Key.Path(),
 			"clock skew: the schedule of job %s has advanced to %s, but this server's time is %s, and other jobs may be "+
 				`affected. Check the servers' clocks. If this one is correct, run "stadion job resume" for each affected job`,
-			furthestAhead.Key, furthestAhead.State.HandledUntil, jr.now())
+			furthestAhead.Key.ID(), furthestAhead.State.HandledUntil, jr.now())
 	}
 
 	// The state rows of these jobs are unreadable. Skip their past scheduled times, because runs may already have been
@@ -139,6 +139,9 @@ func (jr *Runner) BeginTerm(unreadable map[core.InstanceID]bool) {
 		jr.state.PutJobState(key, core.JobState{HandledUntil: jr.now(), StartedTick: jr.tick()})
 	}
 
+	for r := range jr.state.JobReleases() {
+		jr.dirtyJobs.Add(r.Key)
+	}
 	for r := range jr.state.LiveRunsBelow(core.Root) {
 		jr.dirtyRuns.Add(r.Path())
 	}

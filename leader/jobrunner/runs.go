@@ -381,7 +381,7 @@ func (jr *Runner) failAttempt(r core.Run, t *core.JobTask, reason string, lost b
 	for n := failureReportBase; n <= r.Attempts; n *= failureReportBase {
 		if n == r.Attempts {
 			jr.publishRun(core.RunFailing, &r, core.JobEvent{Attempt: n, Message: reason})
-			jr.scheduler.Log(true, r.Job.Path(), "run %s of job %s has failed %d times in a row: %s", r.ID, r.Job, n, reason)
+			jr.scheduler.Log(true, r.Job.Path(), "run %s of job %s has failed %d times in a row: %s", r.ID, r.Job.ID(), n, reason)
 		}
 	}
 

@@ -268,7 +268,7 @@ func (jr *Runner) startStep(w *core.Workflow, r *core.Run, step *core.WorkflowSt
 	if jr.state.TaskOfStep(w, r, step) == nil {
 		s.State = core.StateFailed
 		s.Message = fmt.Sprintf("job %s does not exist, or the jobs that the steps refer to exceed %d bytes in total",
-			step.Job.Name(), maxPinnedBytes)
+			step.Job.ID(), maxPinnedBytes)
 		return
 	}
 

@@ -13,6 +13,7 @@ import (
 // setRelease stores a new release of a spec, or ends the release if r is nil. The deadlines start again.
 func (m *Machine) setRelease(id core.PathID, r *core.Release) {
 	m.state.PutRelease(id, r)
+	m.jobs.MarkSpecDirty(id)
 	m.forgetEvidence(id)
 	m.cancelCountdown(timerDeadline, string(id))
 	m.cancelCountdown(timerProgress, string(id))

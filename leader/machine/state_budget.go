@@ -209,7 +209,11 @@ func (b *budgetKeeper) AdmitJobChange(change jobrunner.JobChange) error {
 	replaced := 0
 	for _, j := range change.Put {
 		d.written += state.RowSize(j)
-		if e, ok := b.state.Job(j.Key); ok {
+		e, exists := b.state.Job(j.Key)
+		if exists && change.Release != nil && jobrunner.IsEdited(j, e.Job) {
+			// The stored definition is kept for a rollback, and replaces the one that was kept before.
+			replaced += state.RowSize(new(b.state.JobRelease(j.Key)))
+		} else if exists {
 			// The list of edits has its own limit. Its growth must not keep a user from pausing a job.
 			replaced += state.RowSize(e.Job) + core.Footprint(j.Edits) - core.Footprint(e.Edits)
 		}

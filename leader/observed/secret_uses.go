@@ -84,3 +84,11 @@ func FallbackVersion(st *state.View, spec core.RunSpec) core.RunSpec {
 	}
 	return core.PromotedVersion(st, spec)
 }
+
+// OwnerID returns the ID of the app, pod or job that uses the secret.
+func (u SecretUse) OwnerID() core.PathID {
+	if u.IsJob {
+		return core.PathInGroup(u.Owner)
+	}
+	return u.Owner
+}

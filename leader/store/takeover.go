@@ -40,7 +40,8 @@ func (a *Archive) withJobs(current map[string][]byte) map[string][]byte {
 	for key, value := range current {
 		_, isReplaced := pairs[key]
 		row := strings.TrimPrefix(key, dirParts)
-		belongsToJob := isInTable(row, state.TableJob, state.TableJobVersion, state.TableJobState, state.TableRun, state.TableStep)
+		belongsToJob := isInTable(row, state.TableJob, state.TableJobVersion, state.TableJobState, state.TableJobRelease,
+			state.TableRun, state.TableStep)
 		isKept := belongsToJob || isInTable(row, state.TableSecret) || strings.HasPrefix(key, keyFramework) || isInstanceOfRun(key, value)
 		if isKept && !isReplaced {
 			pairs[key] = value

@@ -22,13 +22,14 @@ const (
 // DefaultMask matches the names of variables, labels and options whose values are kept out of audit records.
 const DefaultMask = redact.DefaultNames
 
-// Entry describes a change that a request made, or tried to make, to one app, pod or group.
+// Entry describes a change that a request made, or tried to make, to one app, pod, group or job.
 type Entry struct {
 	ID        core.PathID            `json:"id"`
 	Change    string                 `json:"change"` // create, update, restart, remove, kill, exec, group or remove-group
 	Diff      map[string]FieldChange `json:"diff,omitempty"`
 	Instances []string               `json:"instances,omitempty"`
 	Command   []string               `json:"command,omitempty"`
+	Job       core.JobKey            `json:"job,omitempty"`    // set if ID is that of a job
 	Run       string                 `json:"run,omitempty"`    // ID of a job run, for changes such as start-run and stop-run
 	Token     *types.Token           `json:"token,omitempty"`  // for create-token and revoke-token; never includes the secret
 	Secret    string                 `json:"secret,omitempty"` // the path, for create-secret, update-secret and remove-secret

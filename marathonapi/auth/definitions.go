@@ -70,7 +70,7 @@ func (a *Actor) CheckJobCommand(perm Permission, job core.PathID, task *core.App
 	if a.AllowedOnJob(Privileged, job) {
 		return nil
 	}
-	return a.CheckCommand(job, task)
+	return a.CheckCommand(core.PathInGroup(job), task)
 }
 
 // CheckJobSecrets returns a core.Forbidden error if a job's task has a secret that is beyond the actor's permission.
@@ -128,7 +128,7 @@ func (r *requirements) isEmpty() bool { return len(r.privileged)+len(r.reference
 // definition already has it. For a job, inGroup is its core.PathInGroup. For an app or pod, it equals id.
 func (a *Actor) checkRequirements(id, inGroup core.PathID, previous, needs requirements, ownerOf VolumeOwner) error {
 	isPrivileged := a.Allowed(Privileged, id) || a.Allowed(Privileged, inGroup)
-	if err := a.checkPrivileged(id, needs.privileged); err != nil && !isPrivileged {
+	if err := a.checkPrivileged(inGroup, needs.privileged); err != nil && !isPrivileged {
 		return err
 	}
 
@@ -146,8 +146,12 @@ func (a *Actor) checkRequirements(id, inGroup core.PathID, previous, needs requi
 			return err
 		}
 		if !allowed {
+			directoryOwner := inGroup
+			if ref.isVolume { // A job shares only the secrets of its group.
+				directoryOwner = id
+			}
 			violations.Add(ref.field, fmt.Sprintf("%q belongs to another group; %s can use shared names and names in its own "+
-				"or a parent directory, such as %s.NAME on Kubernetes", ref.name, id, flattenID(ownDirectory(id), ".")))
+				"or a parent directory, such as %s.NAME on Kubernetes", ref.name, inGroup, flattenID(ownDirectory(directoryOwner), ".")))
 		}
 	}
 	return violations.Err(core.ValidationFailedMessage)

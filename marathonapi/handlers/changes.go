@@ -52,8 +52,10 @@ func (s *Server) applyChange(r *request) error {
 		action = c.restart
 	case "delete":
 		action = c.remove
+		err = c.planJobDeletion()
 	case "rollback":
 		action = c.rollback
+		err = c.planGroupRollbacks()
 	case "scale":
 		action = c.editEach(c.scale)
 	case "set":
@@ -62,11 +64,18 @@ func (s *Server) applyChange(r *request) error {
 		return core.NewValidationError("/verb",
 			"must be deploy, scale, restart, delete, rollback, move, set, kill, kill-scale or wipe")
 	}
+	if err != nil {
+		return err
+	}
 
+	r.otherEffects = c.members.describe(&r.snap.View)
 	r.isScaling = c.Verb == "scale"
 	r.hasCounts = c.Verb == "deploy"
 	res, err := s.update(r, r.boolParam("force"), c.origin(), action)
 	if err != nil {
+		return err
+	}
+	if err := dialectHandler(c.changeJobs)(s, r); err != nil {
 		return err
 	}
 
@@ -95,6 +104,8 @@ type changeBuilder struct {
 	types.Change
 	s *Server
 	r *request
+
+	members memberChanges // set for the verbs delete and rollback
 }
 
 // validate checks that the fields of the request suit its verb.
@@ -144,7 +155,9 @@ func (c *changeBuilder) parseIDs(perm auth.Permission) (ids []core.PathID, err e
 		if err != nil || isAccidentalRoot {
 			return nil, core.NewValidationError(fmt.Sprintf("/ids(%d)", n), "is not a valid app, pod or group ID")
 		}
-		if !c.r.actor.Allowed(perm, id) {
+		// The rollback of a group covers the members that the client may change.
+		isPartlyAllowed := c.Verb == "rollback" && c.r.actor.AllowedBelow(perm, id) && c.isGroupOrJob(id)
+		if !c.r.actor.Allowed(perm, id) && !isPartlyAllowed {
 			return nil, auth.Denied(perm, string(id))
 		}
 
@@ -303,7 +316,7 @@ func (c *changeBuilder) remove(tree core.Tree) (core.Change, error) {
 		}
 
 		part, err := c.r.definitions.RemoveGroup(id, tree)
-		if err != nil {
+		if err != nil && !c.members.deletesJobsBelow(id) {
 			return ch, notFound("There is no app, pod or group " + string(id) + ".")
 		}
 		ch.Remove = append(ch.Remove, part.Remove...)
@@ -321,31 +334,34 @@ func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 		return core.Change{}, err
 	}
 
-	var specs []core.RunSpec
-	for _, id := range ids {
+	specs := slices.Clone(c.members.restoredSpecs)
+	for _, id := range slices.DeleteFunc(ids, c.isGroupOrJob) {
 		current, exists := tree.Spec(id)
 		old, err := c.rollbackTarget(id, current)
 		if err != nil {
 			return core.Change{}, err
 		}
-
-		if release := c.r.snap.Release(id); release != nil && release.Fallback != 0 && exists {
-			current = cmp.Or(observed.Fallback(&c.r.snap.View, id), current).WithInstances(release.Count)
-		}
 		if exists {
-			old = old.WithInstances(countAfterRollback(current, old))
+			old = c.withCountAfterRollback(current, old)
 		}
 		specs = append(specs, old)
 	}
 
 	ch := c.r.definitions.SpecChange(tree, specs...)
 	ch.Kind = core.ChangeRollback
+	ch.Remove = c.members.removedSpecs
+
+	changed := slices.Clone(ch.Remove)
 	for _, spec := range specs {
 		id := spec.SpecID()
-		current, exists := tree.Spec(id)
-		isChanged := !exists || !current.SameDefinition(spec) || c.r.snap.Release(id) != nil
+		if current, exists := tree.Spec(id); !exists || !current.SameDefinition(spec) || c.r.snap.Release(id) != nil {
+			changed = append(changed, id)
+		}
+	}
+
+	for _, id := range changed {
 		d, isLocked := c.r.snap.DeploymentOf(id)
-		if !isChanged || !isLocked || slices.Contains(ch.Replaces, d.ID) {
+		if !isLocked || slices.Contains(ch.Replaces, d.ID) {
 			continue
 		}
 		if c.r.authorizeDeployment(d.ID, false) == nil {
@@ -353,6 +369,15 @@ func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 		}
 	}
 	return ch, nil
+}
+
+// withCountAfterRollback returns an old version of a spec with the instance count that it gets when it replaces current.
+func (c *changeBuilder) withCountAfterRollback(current, old core.RunSpec) core.RunSpec {
+	id := current.SpecID()
+	if release := c.r.snap.Release(id); release != nil && release.Fallback != 0 {
+		current = cmp.Or(observed.Fallback(&c.r.snap.View, id), current).WithInstances(release.Count)
+	}
+	return old.WithInstances(countAfterRollback(current, old))
 }
 
 // countAfterRollback returns the instance count of a spec that is rolled back to an old version. The spec normally
@@ -371,7 +396,7 @@ func (c *changeBuilder) rollbackTarget(id core.PathID, current core.RunSpec) (co
 	versions := view.SpecVersions(id)
 	switch {
 	case len(versions) == 0:
-		return nil, notFound("There is no app or pod " + string(id) + ". To roll back a group, list its apps.")
+		return nil, notFound("There is no app, pod, group or job " + string(id) + ".")
 	case c.Value != "":
 		return status.FindVersion(view, id, c.Value)
 	case current == nil:

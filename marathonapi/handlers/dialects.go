@@ -12,6 +12,7 @@ import (
 	"stadion/leader/jobrunner"
 	"stadion/leader/machine"
 	"stadion/leader/observed"
+	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"
@@ -55,6 +56,8 @@ func dialectRoutes(cfg chronos.Config) []Route {
 			Response: schemaByName(r.Response),
 			Success:  []int{cmp.Or(r.Status, http.StatusOK)},
 			handle:   dialectHandler(r.Handle),
+
+			handleCall: r.Handle,
 		})
 	}
 	return all
@@ -85,6 +88,7 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 				Offers:       s.cfg.Offers,
 				Now:          core.NewTimestamp(s.now()),
 				CanView:      r.mayView,
+				CanViewJob:   func(key core.JobKey) bool { return r.actor.AllowedOnJob(auth.View, key.Path()) },
 				AgentsNeeded: s.agentsNeeded,
 			},
 			Definitions:   &s.definitions,
@@ -109,6 +113,19 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 	}
 }
 
+// forward performs a request to a job API as part of another request, and discards its response.
+func (s *Server) forward(c *dialect.Call, method, target string, body []byte) error {
+	request, err := http.NewRequestWithContext(c.Request.Context(), method, target, nil)
+	if err != nil {
+		return err
+	}
+	route, vars, _ := s.findRoute(request)
+	if route == nil || route.handleCall == nil {
+		return errNoRoute
+	}
+	return c.Forward(route.handleCall, request, vars, body)
+}
+
 // previewJob responds with the plan of a dry run that saves a job. With anyway=true, the jobs that it refers to need not exist.
 func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Call) error) error {
 	c.IsOffline = r.boolParam(paramAnyway)
@@ -120,7 +137,7 @@ func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Ca
 		return badRequest("Only a request that saves a job supports embed=plan.")
 	}
 
-	plan := &types.Plan{Title: string(job.Key), Effects: []string{}, Differences: differences}
+	plan := &types.Plan{Title: c.View.JobName(job.Key), Effects: []string{}, Differences: differences}
 	engine := core.InheritedEngine(c.View, job.Apps()[0])
 	if stored, exists := c.View.Job(job.Key); exists {
 		engine = stored.State.Engine
@@ -131,7 +148,7 @@ func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Ca
 	for _, app := range job.Apps() {
 		spec := core.WithEngine(app, engine)
 		if _, reason := explainNoFit(spec, offers.Compile(&s.cfg.Offers, spec), agents, &effort); reason != "" {
-			plan.Warnings = []types.Warning{{ID: job.Key.Path(), Message: job.Key.Name() + " fits no agent: " + reason, Unplaced: 1}}
+			plan.Warnings = []types.Warning{{ID: job.Key.ID(), Message: plan.Title + " fits no agent: " + reason, Unplaced: 1}}
 			break
 		}
 	}

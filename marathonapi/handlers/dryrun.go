@@ -99,7 +99,7 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 		Locks:      []types.DeploymentRef{},
 		rolledBack: ch.Replaces,
 		releases:   update.Releases,
-		groups:     status.GroupEffects{Stored: update.Groups, Removed: update.RemovedGroups},
+		groups:     status.GroupEffects{Stored: update.Groups, Removed: update.RemovedGroups, Other: r.otherEffects},
 	}
 	locks := map[string]bool{}
 	for n := range result.Specs {

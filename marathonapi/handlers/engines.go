@@ -58,18 +58,15 @@ func selectSpecs(tree core.Tree, id core.PathID) []core.RunSpec {
 }
 
 // selectJobs returns the jobs that an ID selects and that the client may view. An ID selects every job whose path is
-// equal to the ID or below it. The ID of a group also selects the jobs that are named after the group. For example,
-// /shop selects the job shop.report.
+// equal to the ID or below it. The ID of a group also selects the jobs in the group.
 func (r *request) selectJobs(id core.PathID) (jobs []*state.JobEntry) {
 	if _, isSpec := r.snap.Spec(id); isSpec {
 		return nil
 	}
 
-	_, isGroup := r.snap.Group(id)
 	for e := range r.snap.Jobs("") {
 		path := e.Key.Path()
-		isNamedAfterGroup := isGroup && e.Key.Group().IsWithin(id)
-		if (path.IsWithin(id) || isNamedAfterGroup) && r.mayView(path) {
+		if (path.IsWithin(id) || e.Key.ID().IsBelow(id)) && r.mayView(path) {
 			jobs = append(jobs, e)
 		}
 	}
@@ -405,7 +402,11 @@ func (s *Server) checkInstancesMovable(r *request, target core.RunSpec) error {
 // definition in the error message.
 func (s *Server) checkSupportedOnEngine(r *request, id core.PathID, target core.RunSpec) error {
 	if reason := s.unsupportedReason(r.Request().Context(), target); reason != "" {
-		return core.NewValidationError("/engine", fmt.Sprintf("%s cannot be moved: %s", id, reason))
+		name := id
+		if isJob := id != target.SpecID(); isJob {
+			name = core.PathInGroup(id)
+		}
+		return core.NewValidationError("/engine", fmt.Sprintf("%s cannot be moved: %s", name, reason))
 	}
 	return s.checkSecretsAfterMove(id, target)
 }
@@ -441,7 +442,7 @@ func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Mov
 
 		move.Jobs = append(move.Jobs, e.Key)
 		if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil && !r.dryRun {
-			rec.Add(newEngineAuditEntry(e.Key.Path(), e.State.Engine, move.JobEngine))
+			rec.Add(newEngineAuditEntry(e.Key.ID(), e.State.Engine, move.JobEngine))
 		}
 	}
 	return nil

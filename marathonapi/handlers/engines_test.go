@@ -127,7 +127,7 @@ func TestInvalidMovesAreRejected(t *testing.T) {
 		{"/shop/web", `{"engine":"kubernetes","timeoutSeconds":0}`, 422, "/timeoutSeconds"},
 		{"/missing", toKubernetes, 404, "There is no app, pod, group or job /missing"},
 		{"/shop", toKubernetes, 422, "/shop/user cannot be moved: kubernetes does not support user"},
-		{"/jobs", toKubernetes, 422, "/jobs/report cannot be moved: kubernetes does not support user"},
+		{"/jobs", toKubernetes, 422, "/report cannot be moved: kubernetes does not support user"},
 		{"/shop?dryRun=true", toKubernetes, 200, `"unsupported":"kubernetes does not support user"`},
 	} {
 		if got := r.must(c.status, "PUT", "/v2/engines"+c.path, c.body).body; !strings.Contains(got, c.want) {

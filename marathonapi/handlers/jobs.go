@@ -11,8 +11,10 @@ import (
 	"stadion/core/state"
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
+	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/types"
 )
 
@@ -21,15 +23,26 @@ const jobPattern = "/v2/jobs/{dialect}/{name}"
 var (
 	jobSchema = schemaOf(reflect.TypeFor[types.JobSummary](), true)
 	runSchema = schemaOf(reflect.TypeFor[types.Run](), true)
+
+	jobReleaseSchema = schemaOf(reflect.TypeFor[types.JobRelease](), true)
 )
 
-// jobRoutes provide one API to view and control the jobs of all dialects. Job definitions are changed through each
-// dialect's own API.
+// jobRoutes provide one API to deploy, view and control the jobs of all dialects.
 var jobRoutes = []Route{
 	{
-		Method: "GET", Pattern: "/v2/jobs", Query: []string{"q", "dialect", "offset", "limit"}, Produces: jsonOnly,
+		Method: "GET", Pattern: "/v2/jobs", Query: []string{"q", "dialect", "within", "offset", "limit"}, Produces: jsonOnly,
 		IsExtension: true, Summary: "list the jobs of all dialects, failed jobs first",
 		Response: schemaOf(reflect.TypeFor[types.JobList](), true), Needs: needFilter, handle: dialectHandler(listJobs),
+	},
+	{
+		Method: "POST", Pattern: "/v2/jobs", Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
+		Summary: "save a job of any dialect once the release of its apps has succeeded", Response: jobReleaseSchema,
+		Body: schemaOf(reflect.TypeFor[types.JobDeployment](), false), Needs: needAny, handle: (*Server).deployJob,
+	},
+	{
+		Method: "GET", Pattern: jobPattern + "/release", Produces: jsonOnly, IsExtension: true,
+		Summary: "get the state of the definition that was deployed last", Response: jobReleaseSchema, Needs: needAny,
+		handle: dialectHandler(getJobRelease),
 	},
 	{
 		Method: "GET", Pattern: jobPattern, Query: []string{"offset", "limit"}, Produces: jsonOnly, IsExtension: true,
@@ -101,7 +114,60 @@ func listJobs(c *dialect.Call) error {
 	if !slices.Contains([]core.Dialect{"", core.Metronome, core.Chronos, core.Workflows}, d) {
 		return badRequest("The query parameter dialect must be metronome, chronos or workflow.")
 	}
-	return c.JSON(http.StatusOK, c.List(d, c.Query("q"), page))
+
+	filter := jobs.Filter{Dialect: d, Search: c.Query("q")}
+	if within := c.Query("within"); within != "" {
+		filter.Within, err = core.ParsePath(within, core.Root)
+		if err != nil {
+			return badRequest("The query parameter within must be the ID of a job or group, such as /shop.")
+		}
+	}
+	return c.JSON(http.StatusOK, c.List(filter, page))
+}
+
+// deployJob handles POST /v2/jobs. The job's own API checks the definition and the client's permissions.
+func (s *Server) deployJob(r *request) error {
+	body, err := r.readBody()
+	if err != nil {
+		return err
+	}
+	var in types.JobDeployment
+	if err := decodeBody(body, &in); err != nil {
+		return err
+	}
+
+	definition, err := editable.Parse(in.Definition)
+	if err != nil {
+		return core.NewValidationError("/definition", "must be the definition of a job")
+	}
+	latest := max(core.NewTimestamp(s.now()), r.snap.TreeVersion()).Add(time.Minute)
+	if in.Version <= 0 || in.Version > latest {
+		return core.NewValidationError("/version", "must be the version of the deployment of the apps, or the current time")
+	}
+	for _, id := range in.Apps {
+		if !r.actor.Allowed(auth.View|auth.Create|auth.Update, id) {
+			return auth.Denied(auth.View, string(id))
+		}
+	}
+
+	key := jobfile.Key(definition)
+	_, exists := r.snap.Job(key)
+	method, path := jobfile.SaveRequest(definition, exists)
+	return dialectHandler(func(c *dialect.Call) error {
+		c.Release = &jobrunner.Release{Version: in.Version, Specs: in.Apps}
+		if err := s.forward(c, method, path, jobfile.Complete(definition).JSON()); err != nil {
+			return err
+		}
+		return c.JSON(http.StatusOK, c.ReleaseOf(key))
+	})(s, r)
+}
+
+func getJobRelease(c *dialect.Call) error {
+	key := core.Dialect(c.Vars["dialect"]).Key(c.Vars["name"])
+	if err := c.Authorize(auth.View, key); err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, c.ReleaseOf(key))
 }
 
 func getJob(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
@@ -117,7 +183,7 @@ func pauseJob(paused bool) jobHandler {
 			}
 			j := *current.Job
 			j.Paused = paused
-			return jobrunner.JobChange{Put: []*core.Job{&j}, Resume: !paused}, nil
+			return jobrunner.JobChange{Put: []*core.Job{&j}, Resume: !paused, IsPause: true}, nil
 		})
 		if err != nil {
 			return err

@@ -3,6 +3,7 @@ package handlers
 import (
 	"slices"
 
+	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/types"
 )
 
@@ -34,6 +35,8 @@ type Route struct {
 	Final  bool
 	Exact  bool // the pattern does not match a path with a trailing slash
 	handle func(*Server, *request) error
+	// handleCall is set for a route of a job API. It is the handler that handle adapts.
+	handleCall func(*dialect.Call) error
 }
 
 var jsonOnly = []string{typeJSON}

@@ -75,8 +75,8 @@ func (s *Server) secretWarnings(r *request, uses []observed.SecretUse, limit int
 			problems[use.Source] = s.sourceProblem(r, use.Source)
 		}
 		if problem := problems[use.Source]; problem != "" {
-			message := fmt.Sprintf("%s cannot start a task while the secret %s is unavailable: %s", use.Owner, use.Source, problem)
-			warnings = append(warnings, types.Warning{ID: use.Owner, Field: "secrets", Message: message})
+			message := fmt.Sprintf("%s cannot start a task while the secret %s is unavailable: %s", use.OwnerID(), use.Source, problem)
+			warnings = append(warnings, types.Warning{ID: use.OwnerID(), Field: "secrets", Message: message})
 		}
 	}
 	return warnings

@@ -244,7 +244,7 @@ func (r *request) visibleOwners(uses []observed.SecretUse) []core.PathID {
 	owners := []core.PathID{}
 	for _, use := range uses {
 		if r.mayView(use.Owner) {
-			owners = append(owners, use.Owner)
+			owners = append(owners, use.OwnerID())
 		}
 	}
 

@@ -52,6 +52,8 @@ func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 			r.create("team.x", map[bool]string{true: eachMinute("")}[has("{schedule}")], "")
 			if has("/runs") || has("queue") {
 				run = filepath.Base(r.start("team.x"))
+			} else if p == "/v2/jobs" {
+				body = `{"definition":` + body + `,"version":"` + r.now.String() + `"}`
 			} else if has("/progress") {
 				body = `{"stage":"heldNew"}`
 			} else if has("/schedules") {

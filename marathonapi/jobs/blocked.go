@@ -89,7 +89,7 @@ func (r *Reader) describeObstruction(e *state.JobEntry, run *core.Run) string {
 	if run.Version != e.Version {
 		text += " and uses an earlier version of the job"
 	}
-	return fmt.Sprintf("%s. To free the job, stop that run: stadion job kill %s %s", text, format.ShellQuote(string(e.Key)), run.ID)
+	return fmt.Sprintf("%s. To free the job, stop that run: stadion job kill %s %s", text, format.ShellQuote(r.View.JobName(e.Key)), run.ID)
 }
 
 func (r *Reader) describeBlockingTask(key core.JobKey) string {

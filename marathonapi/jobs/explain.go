@@ -115,7 +115,7 @@ func (r *Reader) describeNextStart(job *state.JobEntry) string {
 	case job.Schedule != nil:
 		return fmt.Sprintf("The next run starts at %s.", nextRunAt(job))
 	case len(missing) > 0:
-		return "The job starts after the next successful run of " + strings.Join(Names(missing), " and ") + "."
+		return "The job starts after the next successful run of " + strings.Join(IDs(missing), " and ") + "."
 	case len(job.Parents) > 0:
 		return "The parent jobs have succeeded. The next run starts when an active run finishes."
 	}

@@ -139,7 +139,7 @@ func TestBlockedJobIsReported(t *testing.T) {
 			r := newRig(t, func(c *jobrunner.Config) { c.MaxRuns = 2 })
 			c.create(r)
 			r.wait(3 * time.Minute)
-			command := fmt.Sprint("stadion job kill ", key, " ", r.eventsOfType(core.RunStarted)[0].RunID)
+			command := fmt.Sprint("stadion job kill ", string(key.ID()), " ", r.eventsOfType(core.RunStarted)[0].RunID)
 			r.expectContains(r.must(200, "GET "+c.path+key.Name()+"/explain", "").Get("text"), command)
 			r.expectContains(r.missedAlerts(), command)
 		})

@@ -20,6 +20,8 @@ type Reader struct {
 	Offers  offers.Config
 	Now     core.Timestamp
 	CanView func(core.PathID) bool
+	// CanViewJob also applies to a job that does not exist yet. Only List needs it.
+	CanViewJob func(core.JobKey) bool
 
 	AgentsNeeded explain.AgentsNeeded // may be nil
 
@@ -35,14 +37,40 @@ func Paginate[T any](list []T, p Page) []T {
 	return list[:min(p.Limit, len(list))]
 }
 
-// List returns a page of the jobs whose names contain all of the space-separated words in search. An empty dialect
-// selects all dialects.
-func (r *Reader) List(dialect core.Dialect, search string, p Page) types.JobList {
+// Filter selects jobs. Its zero value selects all jobs.
+type Filter struct {
+	Dialect core.Dialect
+	Search  string      // space-separated words that the job's ID or its name in its API must contain
+	Within  core.PathID // the job's ID, or a group that contains the job
+}
+
+// matcher returns a function that reports whether a job passes the filter, and whether the client may view it.
+func (r *Reader) matcher(f Filter) func(core.JobKey) bool {
+	terms := strings.Fields(strings.ToLower(f.Search))
+	return func(key core.JobKey) bool {
+		id := key.ID()
+		isMissing := func(word string) bool {
+			return !strings.Contains(string(id), word) && !strings.Contains(strings.ToLower(key.Name()), word)
+		}
+
+		hasDialect := f.Dialect == "" || key.Dialect() == f.Dialect
+		isWithin := id.IsWithin(cmp.Or(f.Within, core.Root))
+		return hasDialect && isWithin && !slices.ContainsFunc(terms, isMissing) && r.CanViewJob(key)
+	}
+}
+
+// List returns a page of the jobs that pass a filter.
+func (r *Reader) List(f Filter, p Page) types.JobList {
+	candidates := r.View.Jobs(f.Dialect)
+	if f.Within != "" {
+		all := slices.Collect(r.View.JobsAt(core.JobsRoot + f.Within))
+		candidates = slices.Values(slices.AppendSeq(all, r.View.JobsBelow(f.Within)))
+	}
+
 	var failed, others []*state.JobEntry
-	terms := strings.Fields(strings.ToLower(search))
-	for job := range r.View.Jobs(dialect) {
-		isMissing := func(word string) bool { return !strings.Contains(strings.ToLower(job.Key.Name()), word) }
-		if slices.ContainsFunc(terms, isMissing) || !r.CanView(job.Key.Path()) {
+	matches := r.matcher(f)
+	for job := range candidates {
+		if !matches(job.Key) {
 			continue
 		}
 		if LastResult(job) == core.StateFailed {
@@ -60,6 +88,7 @@ func (r *Reader) List(dialect core.Dialect, search string, p Page) types.JobList
 	for _, job := range Paginate(append(failed, others...), p) {
 		list.Jobs = append(list.Jobs, r.Summary(job))
 	}
+	list.Pending = r.pendingJobs(matches)
 	return list
 }
 
@@ -85,6 +114,7 @@ func (r *Reader) Summary(e *state.JobEntry) types.JobSummary {
 	_ = json.Unmarshal(e.Definition, &definition) // on error the description stays empty
 
 	s := types.JobSummary{
+		ID:          r.View.JobName(e.Key),
 		Dialect:     e.Key.Dialect(),
 		Name:        e.Key.Name(),
 		Path:        e.Key.Path(),
@@ -128,6 +158,14 @@ func Names(keys []core.JobKey) []string {
 	return names
 }
 
+// IDs returns the IDs of the jobs with the given keys.
+func IDs(keys []core.JobKey) (ids []string) {
+	for _, k := range keys {
+		ids = append(ids, string(k.ID()))
+	}
+	return ids
+}
+
 // RunsNewestFirst returns a job's active runs followed by its finished runs, each newest first.
 func RunsNewestFirst(e *state.JobEntry) []*core.Run {
 	all := slices.Concat(e.History, e.Active())
@@ -145,6 +183,7 @@ func (r *Reader) Detail(e *state.JobEntry, p Page) types.JobDetail {
 		Definition: e.Definition,
 		Children:   Names(children),
 		Progress:   r.progress(e),
+		Notice:     r.ReleaseOf(e.Key).Text,
 		Edits:      e.Edits,
 		Skipped:    e.State.Skipped,
 		LastSkip:   e.State.LastSkip,

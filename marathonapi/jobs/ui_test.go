@@ -58,7 +58,7 @@ func TestUIChecksPermissionsOnJobs(t *testing.T) {
 			{"new-job", "save", "", "json", job("team.new", "", "")},
 			{"edit-job/metronome/team.old", "save", "", "json", job("team.old", `, "description": "edited"`, "")},
 			{"jobs?ask=retry-run&id=metronome/team.old/1"},
-			{"jobs?ask=delete-job&id=metronome/team.new", "typed", "team.new"},
+			{"jobs?ask=delete-job&id=metronome/team.new", "typed", "new"},
 		} {
 			before := r.writes
 			code, _ := r.submitForm(form[0], form[1:]...)

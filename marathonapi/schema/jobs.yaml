@@ -4,11 +4,11 @@ job:
   doc: A job is a task that runs to completion, on a schedule, after other jobs or on demand, in Metronome's format.
   fields:
     $schema: &schemaURL {doc: "The location of this JSON Schema, which only editors use.", type: string, readOnly: true}
-    id: The name of the job, such as reports.daily, made of lowercase letters, digits, hyphens and dots.
+    id: The ID of the job, such as /reports/daily. Metronome's API takes the name reports.daily instead.
     dependencies:
       doc: The jobs that must all succeed before this job starts, as an alternative to schedules.
       fields:
-        id: The name of the other job.
+        id: The ID of the other job.
     description: &description A description for people.
     labels: &labels Metadata for other tools, and the STADION_ labels that enable extensions.
     run: &run
@@ -110,7 +110,7 @@ workflow:
   doc: A workflow is a graph of steps that run to completion, on a schedule or on demand.
   fields:
     $schema: *schemaURL
-    id: The name of the workflow, made of lowercase letters, digits, hyphens and dots.
+    id: The ID of the workflow, written like that of a job.
     description: *description
     labels: *labels
     parallelism: The maximum number of tasks of one run that are active at the same time.
@@ -131,7 +131,7 @@ workflow:
         after: The IDs of the steps that must finish first.
         forEach: The parameter or <step>.<output> that holds a list, for each item of which one task runs.
         id: The name of the step, which is unique in the workflow.
-        job: The name of a job whose task the step runs.
+        job: The ID of a job whose task the step runs.
         maxFailures: The number of forEach items that may fail, or their fraction if it is below 1.
         retry:
           doc: How a failed task is attempted again.

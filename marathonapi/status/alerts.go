@@ -35,7 +35,8 @@ const (
 func (r *Reader) Alerts(group core.PathID) *types.AlertList {
 	var visible []*core.Alert
 	for a := range r.View.Alerts() {
-		if a.Path.IsWithin(group) && r.CanView(a.Path) {
+		isWithin := a.Path.IsWithin(group) || a.Subject().IsWithin(group)
+		if isWithin && r.CanView(a.Path) {
 			visible = append(visible, a)
 		}
 	}

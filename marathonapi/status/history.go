@@ -12,8 +12,8 @@ import (
 )
 
 // History returns a page of events, newest first. For an app or pod, the events are its changes and failures. For a
-// group, they are its deployments and the latest failure of each of its apps and pods. History returns a NotFound error
-// for an unknown ID.
+// group, they are its deployments, the edits of its jobs and the latest failure of each of its apps and pods. History
+// returns a NotFound error for an unknown ID.
 func (r *Reader) History(id core.PathID) (*types.History, error) {
 	h := &types.History{}
 	if r.hasGroup(id) {
@@ -21,7 +21,8 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 		for _, d := range r.deploymentsIn(id) {
 			events = append(events, types.HistoryEvent{ChangeInfo: d.Started, Text: r.describeDeployment(d), Deployment: d.ID})
 		}
-		h.Events, h.Page = paginate(r, sortNewestFirst(append(events, r.lastFailureEvents(id)...)))
+		events = slices.Concat(events, r.jobEvents(id), r.lastFailureEvents(id))
+		h.Events, h.Page = paginate(r, sortNewestFirst(events))
 		return h, nil
 	}
 
@@ -55,6 +56,17 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 
 	h.Events, h.Page = paginate(r, sortNewestFirst(events))
 	return h, nil
+}
+
+// jobEvents returns the edits of the jobs in a group.
+func (r *Reader) jobEvents(group core.PathID) (events []types.HistoryEvent) {
+	for job := range r.jobsBelow(group) {
+		prefix := r.View.JobName(job.Key) + ": "
+		for _, edit := range job.Edits {
+			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(edit.At, edit.By), Text: prefix + edit.Text})
+		}
+	}
+	return events
 }
 
 // canaryEvents returns the promotions of an app or pod, and the last request that set the canary weight of each candidate.

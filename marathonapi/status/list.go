@@ -216,12 +216,24 @@ func (r *Reader) children(group core.PathID, all []*listEntry) (children []*list
 		}
 	}
 
-	for _, e := range all {
-		child := e.ID
-		for child.Parent() != group {
-			child = child.Parent()
+	for job := range r.jobsBelow(group) {
+		id := job.Key.ID()
+		child := childContaining(group, id)
+		if child == id {
+			continue
+		}
+
+		if groups[child] == nil && r.hasGroup(child) {
+			groups[child] = &listEntry{Row: types.Row{ID: child, Kind: types.KindGroup}, rank: -1}
+			children = append(children, groups[child])
 		}
 		if sum := groups[child]; sum != nil {
+			sum.Jobs++
+		}
+	}
+
+	for _, e := range all {
+		if sum := groups[childContaining(group, e.ID)]; sum != nil {
 			addRow(&sum.Row, &e.Row)
 			sum.members = append(sum.members, e)
 		} else {
@@ -229,6 +241,14 @@ func (r *Reader) children(group core.PathID, all []*listEntry) (children []*list
 		}
 	}
 	return children
+}
+
+// childContaining returns the direct child of a group that equals or contains an ID below that group.
+func childContaining(group, id core.PathID) core.PathID {
+	for id.Parent() != group {
+		id = id.Parent()
+	}
+	return id
 }
 
 // expandGroups inserts the sorted members of each group after the group.

@@ -107,6 +107,10 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 	if len(p.Effects) == 0 {
 		p.Effects = r.groupSentences(groups)
 	}
+	for _, sentence := range groups.Other {
+		p.Effects = append(p.Effects, sentence)
+		fmt.Fprintln(digest, sentence)
+	}
 	if len(p.Effects) == 0 {
 		p.Effects = []string{"No changes."}
 	}

@@ -11,6 +11,7 @@ import (
 type GroupEffects struct {
 	Stored  []core.Group
 	Removed []core.PathID
+	Other   []string // sentences about the members of the groups that are not part of the change, such as jobs
 }
 
 // groupSentences describes the groups that a change creates, updates and deletes.

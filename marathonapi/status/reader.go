@@ -1,6 +1,7 @@
 package status
 
 import (
+	"iter"
 	"regexp"
 
 	"stadion/core"
@@ -64,9 +65,30 @@ func (r *Reader) specsBelow(group core.PathID) (all []core.RunSpec) {
 	return all
 }
 
+// jobsBelow iterates over the jobs below a group that the client may view, except for one-off jobs.
+func (r *Reader) jobsBelow(group core.PathID) iter.Seq[*state.JobEntry] {
+	return func(yield func(*state.JobEntry) bool) {
+		for job := range r.View.JobsBelow(group) {
+			if job.OneOff == nil && r.CanView(job.Key.Path()) && !yield(job) {
+				return
+			}
+		}
+	}
+}
+
+// hasGroup reports whether an ID is that of a visible group. A group that has only jobs is not part of the tree.
 func (r *Reader) hasGroup(id core.PathID) bool {
-	_, ok := r.View.Group(id)
-	return ok && (id == core.Root || r.CanViewBelow(id))
+	if _, ok := r.View.Group(id); ok && (id == core.Root || r.CanViewBelow(id)) {
+		return true
+	}
+	if _, isSpec := r.visibleSpec(id); isSpec {
+		return false
+	}
+
+	for range r.jobsBelow(id) {
+		return true
+	}
+	return false
 }
 
 // explain returns the explanation of a spec. It mentions only other specs for which canView returns true.

@@ -15,12 +15,41 @@ type JobList struct {
 	Total  int          `json:"total"`  // matching jobs on all pages
 	Failed int          `json:"failed"` // matching jobs whose last run failed
 	Jobs   []JobSummary `json:"jobs"`
+	// Pending lists up to MaxLimit matching jobs whose new definitions wait for a release, including jobs that do not exist yet.
+	Pending []JobRelease `json:"pending,omitempty"`
+}
+
+// JobDeployment is the body of POST /v2/jobs, which saves a job once the release of its apps has succeeded.
+type JobDeployment struct {
+	Definition json.RawMessage `json:"definition"` // in the format of any dialect
+	// Version is the version of the deployment of the apps and pods. If none has changed, it is the current time.
+	Version core.Timestamp `json:"version"`
+	Apps    []core.PathID  `json:"apps,omitempty"` // the apps and pods that were deployed with the job, changed or not
+}
+
+// The values of JobRelease.State.
+const (
+	JobSaved     = "saved"
+	JobPending   = "pending"
+	JobDiscarded = "discarded"
+)
+
+// JobRelease is the state of the definition of a job that was deployed last.
+type JobRelease struct {
+	ID       string         `json:"id"` // see JobSummary.ID
+	Key      core.JobKey    `json:"key"`
+	State    string         `json:"state"`
+	Version  core.Timestamp `json:"version,omitzero"`   // of the release for which a pending definition waits
+	WaitsFor []core.PathID  `json:"waitsFor,omitempty"` // the apps and pods that are not stable yet
+	Text     string         `json:"text,omitempty"`     // a sentence about a definition that is pending or was discarded
 }
 
 // JobSummary is a job as shown in a list.
 type JobSummary struct {
+	// ID is the name by which users refer to the job, such as /shop/report. If something else has that path too, it is the key.
+	ID          string         `json:"id"`
 	Dialect     core.Dialect   `json:"dialect"`
-	Name        string         `json:"name"`
+	Name        string         `json:"name"` // in the API of its dialect, such as shop.report
 	Path        core.PathID    `json:"path"` // path to which permissions for the job apply
 	Description string         `json:"description,omitempty"`
 	Schedule    string         `json:"schedule,omitempty"` // cron expression or ISO 8601 interval
@@ -34,6 +63,17 @@ type JobSummary struct {
 	LastMessage string         `json:"lastMessage,omitempty"`
 	core.JobCounters
 	Recent []RunSummary `json:"recent"` // active runs, then finished runs, newest first
+}
+
+// Key returns the key of the job.
+func (j JobSummary) Key() core.JobKey { return j.Dialect.Key(j.Name) }
+
+// IDsOf returns the IDs of the job's parents or children, given their names.
+func (j JobSummary) IDsOf(names []string) (ids []string) {
+	for _, name := range names {
+		ids = append(ids, string(j.Dialect.Key(name).ID()))
+	}
+	return ids
 }
 
 // RunSummary is the short form of a run.
@@ -53,9 +93,10 @@ type JobDetail struct {
 	Skipped    int             `json:"skippedCount"`
 	LastSkip   *core.Skip      `json:"lastSkip,omitempty"`
 	Progress   JobProgress     `json:"progress"`
-	TotalRuns  int             `json:"totalRuns"`       // number of stored runs on all pages
-	Runs       []Run           `json:"runs"`            // one page of runs, in the same order as Recent
-	Edits      []core.JobEdit  `json:"edits,omitempty"` // the latest changes, newest first
+	Notice     string          `json:"notice,omitempty"` // see JobRelease.Text
+	TotalRuns  int             `json:"totalRuns"`        // number of stored runs on all pages
+	Runs       []Run           `json:"runs"`             // one page of runs, in the same order as Recent
+	Edits      []core.JobEdit  `json:"edits,omitempty"`  // the latest changes, newest first
 }
 
 // JobProgress is the state of a job's triggers that a migration carries over. It is also the body of

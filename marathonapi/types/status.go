@@ -47,6 +47,7 @@ type Row struct {
 	Status   core.Status  `json:"status,omitempty"`   // for a group, the worst status of its apps and pods
 	Sentence string       `json:"sentence,omitempty"` // explanation of the status, if it needs attention
 	Apps     int          `json:"apps"`               // number of apps and pods in this row
+	Jobs     int          `json:"jobs,omitempty"`     // number of jobs; set only for a subgroup in a list
 	Serving  int          `json:"serving"`            // number of serving instances, capped at Desired
 	Desired  int          `json:"desired"`
 	Tally    core.Tally   `json:"tally"`
@@ -412,7 +413,8 @@ type Change struct {
 	// Value is the argument of the verb:
 	//   - For scale, it is a count such as "30", "+5", "-2" or "3x".
 	//   - For rollback, it is a version's number (such as v3), name or timestamp. If it is empty, the last version that
-	//     is known to have worked is restored.
+	//     is known to have worked is restored. For a group or job, it is the timestamp of the release to undo, or empty
+	//     for the latest release.
 	//   - For move, it is the name of an engine.
 	//   - For set, it is an assignment such as "mem=1024".
 	Value string `json:"value,omitempty"`

@@ -47,12 +47,12 @@ var actions = map[string]action{
 	"revert":     {"Roll back", "update", "deployment rollback ID", "", rollBackDeployment},
 	"drain":      {"Drain", "drain", "agent drain ID", "", drainAction(true)},
 	"end-drain":  {"End drain", "drain", "agent drain ID --end", "", drainAction(false)},
-	"run":        {"Run", "update", "run ID", "", runJob},
+	"run":        {"Run", "update", "", "", runJob},
 	"retry-run":  {"Retry", "update", "", "", retryRun},
-	"delete-job": {"Delete", "delete", "job delete ID", "", deleteJob},
-	"pause-job": {"Pause", "update", "job pause ID", "",
+	"delete-job": {"Delete", "delete", "", "", deleteJob},
+	"pause-job": {"Pause", "update", "", "",
 		requestAction("POST", "/v2/jobs/ID/pause", "Stops starting runs automatically. Active runs continue.")},
-	"resume-job": {"Resume", "update", "job resume ID", "",
+	"resume-job": {"Resume", "update", "", "",
 		requestAction("POST", "/v2/jobs/ID/resume", "Starts runs automatically again. Missed runs are skipped.")},
 	"stop-run": {"Stop", "update", "", "",
 		requestAction("POST", "/v2/jobs/ID/stop", "Kills the run's tasks. The run is not retried.")},
@@ -152,15 +152,24 @@ func (q *dialog) setHeadingAndCommand(a action) {
 		q.Heading = "Create a group in " + q.targetNames()
 	case "weight":
 		q.Heading = "Set the canary weight"
+	case "stop-run":
+		q.Heading = "Stop this run?"
+	case "pause-job", "resume-job":
+		q.Heading = a.label + " " + string(core.JobKey(q.IDs[0]).ID()) + "?"
 	}
 
 	lacksValue := a.input != "" && q.Value == ""
 	if a.command == "" || lacksValue {
 		return
 	}
+
+	value := ""
+	if q.Value != "" {
+		value = format.ShellQuote(q.Value)
+	}
 	for _, id := range q.IDs[:min(len(q.IDs), types.DefaultLimit)] {
 		// The values come from the URL. Without quotes, a crafted link could inject a command that the user copies.
-		line := strings.NewReplacer("ID", format.ShellQuote(id), "VALUE", format.ShellQuote(q.Value)).Replace(a.command)
+		line := strings.NewReplacer("ID", format.ShellQuote(id), "VALUE", value).Replace(a.command)
 		q.Command += "stadion " + strings.TrimSpace(line) + "\n"
 	}
 }

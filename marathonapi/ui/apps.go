@@ -47,7 +47,7 @@ type listPage struct {
 	types.StatusList
 	Group  core.PathID
 	Search string
-	Jobs   types.JobList // the first jobs that match the search
+	Jobs   types.JobList // the first jobs of the group that match the search
 	Graph  *graph        // nil if the group has no dependencies
 }
 
@@ -86,8 +86,7 @@ func (p *page) redirectToResult(l *listPage) error {
 	case !isSingleMatch:
 		return p.redirect("apps" + strings.TrimSuffix(string(l.Group), "/") + p.URLWith("go", ""))
 	case l.Jobs.Total == 1:
-		job := l.Jobs.Jobs[0]
-		return p.redirect(escapePath("jobs/" + string(job.Dialect.Key(job.Name))))
+		return p.redirect(escapePath("jobs/" + string(l.Jobs.Jobs[0].Key())))
 	}
 	return p.redirect("apps" + string(l.Rows[0].ID))
 }

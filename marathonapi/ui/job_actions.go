@@ -19,18 +19,19 @@ func deleteJob(p *page, q *dialog, dryRun bool) error {
 		return err
 	}
 
-	q.Heading = "Delete the job " + job.Name + "?"
-	q.ConfirmText = job.Name
+	q.Heading = "Delete the job " + job.ID + "?"
+	q.Command = "stadion delete " + format.ShellQuote(job.ID)
+	q.ConfirmText = job.Key().ID().Name()
 	q.redirectTo = "jobs"
 	q.Effects = []string{"Permanently deletes the definition and the history of its runs."}
 	if job.Active > 0 {
 		q.Effects = append(q.Effects, "Stops "+format.Count(job.Active, "active run")+".")
-		q.Command = strings.TrimSpace(q.Command) + " --force"
+		q.Command += " --force"
 		// Change the digest, so that the user must confirm again if a run starts while the dialog is open.
 		q.Digest = "active"
 	}
 
-	path := fmt.Sprint(jobfile.Path(job.Dialect.Key(job.Name)), "?dryRun=", dryRun)
+	path := fmt.Sprint(jobfile.Path(job.Key()), "?dryRun=", dryRun)
 	if job.Dialect != core.Chronos {
 		path += "&stopCurrentJobRuns=true"
 	}
@@ -43,17 +44,18 @@ func retryRun(p *page, q *dialog, dryRun bool) error {
 	split := max(0, strings.LastIndex(q.IDs[0], "/"))
 	key := core.JobKey(q.IDs[0][:split])
 	run := strings.TrimPrefix(q.IDs[0][split:], "/")
-	if _, err := p.jobDetail(string(key)); err != nil {
+	job, err := p.jobDetail(string(key))
+	if err != nil {
 		return err
 	}
 
-	q.Heading = "Retry " + key.Name() + "?"
+	q.Heading = "Retry " + job.ID + "?"
 	q.Effects = []string{"Starts a new run with the current definition. The schedule is not affected."}
-	q.Command = "stadion run " + format.ShellQuote(string(key))
+	q.Command = "stadion run " + format.ShellQuote(job.ID)
 	path := escapePath("/v2/jobs/" + string(key) + "/runs")
 	if key.Dialect() == core.Workflows {
 		q.Effects = []string{"Continues this run with the steps that have not succeeded, as originally defined."}
-		q.Command = "stadion job retry " + format.ShellQuote(string(key)) + " " + format.ShellQuote(run)
+		q.Command = "stadion job retry " + format.ShellQuote(job.ID) + " " + format.ShellQuote(run)
 		path = jobfile.Path(key) + "/runs/" + url.PathEscape(run) + "/actions/retry"
 	}
 
@@ -62,20 +64,21 @@ func retryRun(p *page, q *dialog, dryRun bool) error {
 	}
 
 	var started types.Run
-	err := p.api.Do(p.r.Context(), http.MethodPost, path, nil, &started)
+	err = p.api.Do(p.r.Context(), http.MethodPost, path, nil, &started)
 	q.redirectTo = escapePath("jobs/" + string(key) + "/" + started.ID)
 	return err
 }
 
-// maxJobsInSearch is the maximum number of jobs shown in the results of an app search.
-const maxJobsInSearch = 10
+// maxListedJobs is the maximum number of jobs shown below a list of apps.
+const maxListedJobs = 50
 
-// findJobs returns the first jobs that match a search in the list of apps. It returns no jobs if the search is limited
-// to a group or uses a filter.
+// findJobs returns the first jobs of a group that match a search in the list of apps. It returns no jobs if the search uses a
+// filter, or for the plain list of the root group, whose jobs have their own page.
 func (p *page) findJobs(group core.PathID, search string) (list types.JobList, err error) {
-	if group != core.Root || search == "" || strings.Contains(search, ":") {
+	isWholeCluster := group == core.Root && search == ""
+	if isWholeCluster || strings.Contains(search, ":") {
 		return list, nil
 	}
-	err = p.get("/v2/jobs", &list, "q", search, "limit", fmt.Sprint(maxJobsInSearch))
+	err = p.get("/v2/jobs", &list, "q", search, "within", string(group), "limit", fmt.Sprint(maxListedJobs))
 	return list, err
 }

@@ -34,7 +34,7 @@ var jobTemplates = map[core.Dialect]definition{
 // jobSections defines the form for a Metronome job.
 var jobSections = []formSection{
 	{"General", []field{
-		textField("id", "Name", "reports.daily"),
+		textField("id", "Name", "/reports/daily"),
 		{Name: "run.cmd", Label: "Command", Hint: "optional if an image is set", Lines: true,
 			paths: errorPath("run.cmd"), read: stringReader("run.cmd"), write: textField("run.cmd", "", "").write},
 		{Name: "image", Label: "Image", Hint: "optional, such as alpine:3.20",
@@ -97,19 +97,19 @@ func (p *page) serveEditJob(key string) error {
 		return err
 	}
 	if !p.May("update", job.Path) {
-		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("update", nil, string(job.Path))}
+		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("update", nil, string(job.Key().ID()))}
 	}
 
 	var stored json.RawMessage
-	if err := p.api.Get(p.r.Context(), jobfile.Path(job.Dialect.Key(job.Name)), &stored); err != nil {
+	if err := p.api.Get(p.r.Context(), jobfile.Path(job.Key()), &stored); err != nil {
 		return err
 	}
 
 	e := &jobEditor{editor: editor{ID: job.Path, Stamp: cmp.Or(p.r.PostForm.Get("stamp"), jobDigest(job))}, Job: job}
-	d := definition(stored)
+	d := jobfile.WithIDs(definition(stored))
 	d.Set("schedules.0.nextRunAt", nil)
 	d.Set("schedule.nextRunAt", nil)
-	return p.serveJobEditor(e, d, "Edit "+job.Name)
+	return p.serveJobEditor(e, d, "Edit "+job.ID)
 }
 
 // jobDetail returns the job identified by key, including its latest run.
@@ -208,11 +208,11 @@ func (p *page) saveJob(e *jobEditor, job definition, isDryRun bool) error {
 
 	switch {
 	case e.Job == nil:
-		e.Summary = "Creates " + key.Name() + "."
+		e.Summary = "Creates " + string(key.ID()) + "."
 	case key.Dialect() == core.Chronos:
-		e.Summary = "Replaces the definition of " + key.Name() + ". Waiting runs and retries use the new definition."
+		e.Summary = "Replaces the definition of " + e.Job.ID + ". Waiting runs and retries use the new definition."
 	default:
-		e.Summary = "Replaces the definition of " + key.Name() + ". Active runs keep the previous definition."
+		e.Summary = "Replaces the definition of " + e.Job.ID + ". Active runs keep the previous definition."
 	}
 
 	method, path := jobfile.SaveRequest(job, e.Job != nil)
@@ -234,20 +234,20 @@ func (p *page) checkJobName(e *jobEditor, key core.JobKey) error {
 	}
 
 	switch {
-	case e.Job != nil && key != e.Job.Dialect.Key(e.Job.Name):
+	case e.Job != nil && key != e.Job.Key():
 		return core.NewValidationError(path, "the name and the format of a job cannot be changed; create another job instead")
 	case e.Job != nil:
 		return nil
 	case key.Name() == "":
 		return core.NewValidationError(path, "enter a name")
 	case !p.May("create", key.Path()):
-		return core.NewValidationError(path, permissionMessage("create", nil, string(key.Path())))
+		return core.NewValidationError(path, permissionMessage("create", nil, string(key.ID())))
 	}
 
 	// Check for an existing job here, because the Chronos API would replace it without an error.
 	_, err := p.jobDetail(string(key))
 	if err == nil {
-		return core.NewValidationError(path, key.Name()+" already exists; choose another name")
+		return core.NewValidationError(path, string(key.ID())+" already exists; choose another name")
 	}
 	rejection, ok := errors.AsType[*core.Error](err)
 	if ok && (rejection.Kind == core.NotFound || rejection.Kind == core.Forbidden) {

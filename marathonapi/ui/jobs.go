@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
@@ -28,7 +29,7 @@ func (p *page) serveJobs(rest string) error {
 	parts := strings.SplitN(rest, "/", 3)
 	if len(parts) < 2 {
 		var list types.JobList
-		if err := p.getPage("/v2/jobs", &list, "q", p.Query.Get("find"), "dialect", rest); err != nil {
+		if err := p.getPage("/v2/jobs", &list, "q", p.Query.Get("find"), "dialect", rest, "within", p.Query.Get("within")); err != nil {
 			return err
 		}
 		return p.render("jobs", "Jobs", list)
@@ -61,7 +62,7 @@ func (p *page) serveJob(j *jobPage) error {
 			return err
 		}
 	}
-	return p.render("job", j.Name, j)
+	return p.render("job", j.JobSummary.ID, j)
 }
 
 // serveRun shows a run of a job, with the log of the selected task or of its last task.
@@ -76,7 +77,7 @@ func (p *page) serveRun(j *jobPage, id string) error {
 		p.loadLog(&j.instancePage)
 	}
 	j.Graph = runGraph(j.Run.Steps, "")
-	return p.render("run", j.Name+" "+j.Run.ID, j)
+	return p.render("run", j.JobSummary.ID+" "+j.Run.ID, j)
 }
 
 // loadWorkflowGraph sets the graph of a workflow's page, which shows the states of the latest run.
@@ -151,7 +152,8 @@ func runJob(p *page, q *dialog, dryRun bool) error {
 	if dryRun {
 		var job types.JobDetail
 		err := p.get(path, &job, "limit", "1")
-		q.Heading = "Run " + job.Name + " now?"
+		q.Heading = "Run " + job.ID + " now?"
+		q.Command = "stadion run " + format.ShellQuote(job.ID)
 		q.Effects = []string{"Starts one run. The schedule is not affected."}
 		if job.Active > 0 {
 			q.Effects = append(q.Effects, "Runs that are already active: "+strconv.Itoa(job.Active)+".")

@@ -10,7 +10,7 @@ import (
 
 var alertsCommand = command{use: "alerts [ID]", short: "List the firing alerts, critical ones first",
 	run: (*invocation).listAlerts, hasOutput: true, complete: completeApps,
-	long: "ID is the full ID of an app, pod or group, the name of a job, or a path of jobs\nsuch as /jobs/shop."}
+	long: "ID is the full ID of an app, pod, group or job."}
 
 // listAlerts implements stadion cluster alerts.
 func (c *invocation) listAlerts(args []string) error {
@@ -21,7 +21,7 @@ func (c *invocation) listAlerts(args []string) error {
 			return err
 		}
 		if key != "" {
-			ref = string(key.Path())
+			ref = string(key.ID())
 		}
 	}
 	id, err := parseID(ref)
@@ -46,7 +46,7 @@ func (c *invocation) listAlerts(args []string) error {
 
 	t := &table{header: "SUBJECT ALERT SEVERITY STARTED SUMMARY"}
 	for _, a := range list.Alerts {
-		t.addRow(a.Subject(), string(a.Name), string(a.Severity), c.formatAge(a.StartedAt), a.Summary)
+		t.addRow(string(a.Subject()), string(a.Name), string(a.Severity), c.formatAge(a.StartedAt), a.Summary)
 	}
 
 	if !list.Enabled {

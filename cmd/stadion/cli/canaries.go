@@ -41,22 +41,94 @@ func (o *promoteOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.force, "force", false, "Promote even if a canary is not ready")
 }
 
+// promotion is a request to promote the canaries of a deployment, or only those of one of its apps.
+type promotion struct {
+	deployment *types.DeploymentStatus // with only the steps that the promotion continues
+	app        core.PathID             // empty for all canaries
+	released   []core.PathID
+	// hasLaterCanaries is set if a later step of the deployment needs its own promotion.
+	hasLaterCanaries bool
+}
+
+func newPromotion(d *types.DeploymentStatus, app core.PathID) promotion {
+	p := promotion{deployment: d, app: app}
+	p.hasLaterCanaries = slices.ContainsFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Canary != nil && s.State == "Next" })
+	p.released, d.Steps = d.Promotion(app)
+	return p
+}
+
+// planPromotions returns the promotions that an argument selects. The group is empty unless the argument is a group.
+func (c *invocation) planPromotions(name string) (all []promotion, group core.PathID, err error) {
+	if target, err := c.resolveExact(name); err == nil && target.Kind == types.KindGroup {
+		all, err := c.promotionsInGroup(target.ID)
+		return all, target.ID, err
+	}
+
+	d, app, err := c.findCanaries(name)
+	if err != nil {
+		return nil, "", err
+	}
+	return []promotion{newPromotion(d, app)}, "", nil
+}
+
+// promotionsInGroup returns the promotions of all waiting canaries in a group.
+func (c *invocation) promotionsInGroup(group core.PathID) (all []promotion, err error) {
+	list, err := c.backend.listDeployments()
+	if err != nil {
+		return nil, err
+	}
+
+	for _, row := range list.Rows {
+		overlapsGroup := row.Title.IsWithin(group) || group.IsWithin(row.Title)
+		if row.Ended != 0 || !overlapsGroup {
+			continue
+		}
+		d, err := c.backend.getDeployment(row.ID, "")
+		if err != nil {
+			return nil, err
+		}
+
+		members := slices.DeleteFunc(slices.Clone(d.Candidates), func(id core.PathID) bool { return !id.IsBelow(group) })
+		if len(members) > 0 && len(members) == len(d.Candidates) {
+			all = append(all, newPromotion(d, ""))
+			continue
+		}
+		for _, app := range members {
+			part, err := c.backend.getDeployment(d.ID, app)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, newPromotion(part, app))
+		}
+	}
+
+	if len(all) == 0 {
+		return nil, exitErrorf(exitUsage, "No canaries in %s are waiting for a promotion.", group).
+			withHint("List active deployments: stadion deployment list")
+	}
+	return all, nil
+}
+
+// promoteDeployment implements "stadion promote". It promotes nothing unless all selected canaries are ready.
 func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
-	d, app, err := c.findCanaries(args[0])
+	promotions, group, err := c.planPromotions(args[0])
 	if err != nil {
 		return err
 	}
 
-	hasLaterCanaries := slices.ContainsFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Canary != nil && s.State == "Next" })
-	released, steps := d.Promotion(app)
-	d.Steps = steps
-	if !o.force {
-		if err := c.checkCanariesReady(d); err != nil {
-			return err
+	var released []core.PathID
+	var combined types.DeploymentStatus
+	for _, p := range promotions {
+		if !o.force {
+			if err := c.checkCanariesReady(p.deployment); err != nil {
+				return err
+			}
 		}
+		released = append(released, p.released...)
+		combined.Steps = append(combined.Steps, p.deployment.Steps...)
 	}
 
-	c.log.printTable(stepTable(d))
+	c.log.printTable(stepTable(&combined))
 	if len(released) > 1 {
 		c.log.printLine("The promotion releases %s.", strings.Join(toStrings(released), ", "))
 	}
@@ -64,30 +136,66 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 		return err
 	}
 
-	err = c.api.Promote(c.ctx, d.ID, app)
-	if err != nil {
-		return err
+	jobs := c.jobsWaitingFor(released)
+	err = c.promoteAll(o, promotions, released)
+	for _, job := range jobs {
+		job = *c.refreshJobRelease(job)
+		c.log.printLine("%s", cmp.Or(job.Text, job.ID+" has its new definition."))
 	}
-	c.log.printLine("%s: deployment %s of %s is promoted.", c.clusterName(), shortID(d.ID), cmp.Or(app, d.Title))
 
-	waiting := slices.DeleteFunc(d.Candidates, func(id core.PathID) bool { return slices.Contains(released, id) })
-	if len(waiting) > 0 {
-		c.log.printLine("The canaries of %s keep waiting.", strings.Join(toStrings(waiting), ", "))
+	if err != nil && len(promotions) > 1 {
+		return c.explainPartialRelease(err, group, "", nil)
+	}
+	return err
+}
+
+// jobsWaitingFor returns the jobs whose pending definitions wait for one of the given apps or pods. The result is only an
+// addition to other output, so it is empty if the request fails.
+func (c *invocation) jobsWaitingFor(ids []core.PathID) []types.JobRelease {
+	var list types.JobList
+	if c.api.Get(c.ctx, "/v2/jobs?limit=0", &list) != nil {
+		return nil
+	}
+
+	isListed := func(id core.PathID) bool { return slices.Contains(ids, id) }
+	return slices.DeleteFunc(list.Pending, func(job types.JobRelease) bool { return !slices.ContainsFunc(job.WaitsFor, isListed) })
+}
+
+// promoteAll sends the promotions and waits for all of them. It returns the first error.
+func (c *invocation) promoteAll(o *promoteOptions, promotions []promotion, released []core.PathID) (err error) {
+	isReleased := func(id core.PathID) bool { return slices.Contains(released, id) }
+	for _, p := range promotions {
+		d := p.deployment
+		if err := c.api.Promote(c.ctx, d.ID, p.app); err != nil {
+			return err
+		}
+		c.log.printLine("%s: deployment %s of %s is promoted.", c.clusterName(), shortID(d.ID), cmp.Or(p.app, d.Title))
+
+		d.Candidates = slices.DeleteFunc(d.Candidates, isReleased)
+		if len(d.Candidates) > 0 {
+			c.log.printLine("The canaries of %s keep waiting.", strings.Join(toStrings(d.Candidates), ", "))
+		}
 	}
 
 	if !o.wait {
 		return nil
 	}
+	for _, p := range promotions {
+		err = cmp.Or(err, c.awaitPromotion(o, p))
+	}
+	return err
+}
 
+func (c *invocation) awaitPromotion(o *promoteOptions, p promotion) error {
 	// While other canaries wait for a promotion, the deployment cannot finish, so wait only for this app.
-	isLastPromotion := len(waiting) == 0 && !hasLaterCanaries
-	if app == "" || isLastPromotion {
-		return c.awaitDeployment(o.waitOptions, d.ID, true)
+	isLastPromotion := len(p.deployment.Candidates) == 0 && !p.hasLaterCanaries
+	if p.app == "" || isLastPromotion {
+		return c.awaitDeployment(o.waitOptions, p.deployment.ID, true)
 	}
 
-	w := c.newWatcher(&changeOptions{waitOptions: o.waitOptions}, change{ids: []core.PathID{app}}, &preview{})
-	w.deployment = d.ID
-	w.onlyApp = app
+	w := c.newWatcher(&changeOptions{waitOptions: o.waitOptions}, change{ids: []core.PathID{p.app}}, &preview{})
+	w.deployment = p.deployment.ID
+	w.onlyApp = p.app
 	return w.await()
 }
 

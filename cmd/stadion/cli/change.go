@@ -107,6 +107,9 @@ type change struct {
 	isStrict          bool          // warnings about the documents are errors
 	mayChangeOnlyJobs bool          // the command has changed jobs, so it is not a rerun even if no app changes
 	kills             []core.TaskID // the tasks that the change kills
+
+	// onAccepted is called with the version of the accepted change, before the wait begins. It may be nil.
+	onAccepted func(w *changeWatcher, p *preview, version core.Timestamp)
 }
 
 // preview is the response to a dry run.
@@ -235,6 +238,9 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	}
 	w.ignoreUnchanged(ch, p)
 	w.recordParts(res)
+	if ch.onAccepted != nil {
+		ch.onAccepted(w, p, parseTimestamp(gjson.GetBytes(res.Body, "version")))
+	}
 
 	c.log.timestamps = o.wait && !c.log.ansi
 	if !prompted {

@@ -23,7 +23,8 @@ var inspectCommands = []command{
 		hasOutput: true, complete: completeFilters, suggestFor: []string{"status", "ps", "apps", "ls", "get"},
 		long: `Each WORD filters the list. A plain word matches any part of an ID, and
 team:shop matches a label. You can also filter by status (is:failing), kind
-(is:pod), image (image:web), agent (host:node-07) or user (by:ben).
+(is:pod), image (image:web), agent (host:node-07) or user (by:ben). Jobs
+that match the plain words are listed too.
 
 With --watch, CPUS and MEMORY show the measured usage and the amount that the
 running instances request. --sort cpus and --sort mem list the largest users
@@ -40,13 +41,14 @@ and 2 or higher if the comparison fails:
   stadion show /shop@staging --diff /shop@production    Compare contexts`},
 	{use: "why ID", short: "Explain a problem and how to fix it", run: (*invocation).why, hasOutput: true,
 		complete: completeAppsAndJobs},
-	{use: "logs ID [RUN]", short: "Print the logs of an app, pod, task or job", bind: withOptions((*invocation).logs),
+	{use: "logs ID [RUN]", short: "Print the logs of an app, pod, group, task or job", bind: withOptions((*invocation).logs),
 		complete: completeAppsAndJobs, suggestFor: []string{"task logs", "job logs"},
 		long: `For an app, this prints the logs of up to 10 instances, least healthy first.
 With -f, it waits for the first instance and also follows those that start
 later. Use --ended to read the logs of a task that has terminated.
 
-For a job, this prints the logs of RUN. The default is the latest run.`},
+For a job, this prints the logs of RUN. The default is the latest run. For a
+group, it prints the logs of its apps and pods and the latest run of each job.`},
 	{use: "history [ID]", short: "Show past changes and runs, or follow events", bind: withOptions((*invocation).history),
 		hasOutput: true, complete: completeAppsAndJobs},
 }
@@ -68,10 +70,12 @@ then returns to its stable version, unless it is new or has persistent volumes.
 A group file deletes the apps that it omits. That requires a confirmation, or
 --yes if there is no terminal.
 
-Jobs are saved after the apps, one at a time and parents first. A definition
-with a "steps" field is a workflow, one with a "run" field is a Metronome job,
-and one with a "name" instead of an "id" is a Chronos job. A Metronome job keeps
-its schedule unless the file has a "schedules" field.
+The server saves the jobs when all changed apps have been promoted and have
+succeeded, even if the command has exited by then.
+
+A definition with a "steps" field is a workflow, one with a "run" field is a
+Metronome job, and one with a "name" instead of an "id" is a Chronos job. A
+Metronome job keeps its schedule unless the file has a "schedules" field.
 
 Exit codes
   0    Success
@@ -99,22 +103,25 @@ An index selects an element of a list. The next unused index adds an element:
 		hasOutput: true, complete: completeApps},
 	{use: "promote ID", short: "Continue a release whose canaries are ready", bind: withOptions((*invocation).promoteDeployment),
 		complete: completeDeployments, suggestFor: []string{"deployment promote"},
-		long: `ID is the full ID of an app, such as /shop/web, or a prefix of a deployment ID.`},
+		long: `ID is the full ID of an app, such as /shop/web, or a prefix of a deployment ID.
+For a group, the command promotes all of its canaries, or none if one of them is
+not ready. The jobs of the release are saved when all of its apps succeed.`},
 	{use: "rollback ID [VERSION]", short: "Return to an earlier version, or undo a deployment",
 		bind: withOptions((*invocation).rollback), hasOutput: true, complete: completeApps,
 		long: `For an app or pod, VERSION is a number (v3), a name or a timestamp. The default
 is the last healthy version. A rollback replaces a running deployment of the app
 and keeps the current number of instances. It can also restore a deleted app.
 
-If ID is a running deployment, or a group that has one, the command cancels the
-deployment and undoes all of its changes. It deletes the apps that the
-deployment has created.`},
-	{use: "delete ID…", short: "Delete apps, pods, groups or jobs", bind: withOptions((*invocation).delete),
+For a group, the command undoes the running deployments, or else the latest
+release, for all apps, pods and jobs. VERSION selects a release by the timestamp
+that "stadion deploy" prints. For a running deployment, the command undoes all
+of its changes. In both cases, it deletes the apps and jobs that are new.`},
+	{use: "delete ID…", short: "Delete apps, pods, jobs or whole groups", bind: withOptions((*invocation).delete),
 		hasOutput: true, complete: completeAppsAndJobs},
 	{use: "move ID --to ENGINE", short: "Move apps and jobs between Mesos and Kubernetes",
 		bind: withOptions((*invocation).move), complete: completeAppsAndJobs,
-		long: `ID is an app, pod or group, the name of a job, or a path such as /jobs/reports.
-A group includes the jobs that are named after it, such as shop.report in /shop.
+		long: `ID is an app, pod, job or group. A group includes its jobs. Use /jobs to move
+all jobs and nothing else.
 
 New instances start on the target engine before the old ones stop. Dependencies
 move first and jobs move last. The server rolls an app back if a new instance

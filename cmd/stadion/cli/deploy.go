@@ -30,7 +30,7 @@ func (o *deployOptions) addFlags(f *pflag.FlagSet) {
 		"higher if the comparison fails")
 }
 
-// deploy implements "stadion deploy". Jobs are saved last, because they may call the apps.
+// deploy implements "stadion deploy".
 func (c *invocation) deploy(o *deployOptions, args []string) error {
 	if o.diff {
 		d, err := c.diffFiles(o, args)
@@ -49,30 +49,9 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 		return err
 	}
 
-	changesJobs := slices.ContainsFunc(jobs, func(j plannedJob) bool { return len(j.differences) > 0 })
-	if changesJobs && o.canaries > 0 {
-		c.log.printLine("--canary does not apply to jobs.")
-	}
-	if len(apps) > 0 {
-		err = c.deployApps(o, apps, changesJobs)
-	} else {
-		err = c.enforceStrict(o.strict)
-	}
-	if err != nil {
-		if changesJobs {
-			c.log.printLine("The jobs were not saved.")
-		}
+	r := &release{invocation: c, deployOptions: o, apps: apps, jobs: jobs}
+	if err := r.run(); err != nil {
 		return err
-	}
-
-	saved, err := c.saveJobs(jobs, o.dryRun)
-	if err != nil {
-		return err
-	}
-	if len(apps) == 0 && c.output != "" {
-		if err := c.printResponse(map[string]any{"jobs": saved}, saved...); err != nil {
-			return err
-		}
 	}
 
 	if o.dryRun {
@@ -134,11 +113,12 @@ func checkUniqueIDs(docs []document) error {
 	files := map[string]string{}
 	for _, d := range docs {
 		id := string(d.ID(core.Root))
+		name := id
 		if d.schemaKind.IsJob() {
-			id = string(d.jobKey())
+			id, name = string(d.jobKey()), d.jobTitle()
 		}
 		if first := files[id]; first != "" && id != "" {
-			return exitErrorf(exitUsage, "%s is defined in both %s and %s. Remove one of the definitions.", id, first, d.file)
+			return exitErrorf(exitUsage, "%s is defined in both %s and %s. Remove one of the definitions.", name, first, d.file)
 		}
 		files[id] = d.file
 	}
@@ -150,6 +130,7 @@ type plannedJob struct {
 	document
 	exists      bool
 	differences []types.Difference // empty if the job is unchanged
+	state       *types.JobRelease  // nil until the server has received the job
 }
 
 // planJob requests a dry run for a job and prints its warnings. The pending argument holds the keys of the jobs that would be
@@ -179,35 +160,6 @@ func (c *invocation) planJob(d document, pending map[string]bool) (plannedJob, e
 	return plannedJob{document: d, exists: old != nil, differences: p.Plan.Differences}, err
 }
 
-// saveJobs creates or replaces jobs one at a time. It returns the keys of the jobs.
-func (c *invocation) saveJobs(jobs []plannedJob, dryRun bool) (keys []string, err error) {
-	for _, job := range jobs {
-		verb := "would be"
-		if !dryRun {
-			err := c.putJob(job.definition, job.exists, false)
-			if err != nil {
-				return nil, c.jobError(job.document, err)
-			}
-			c.isApplied = true
-			verb = "is"
-		}
-
-		result := "replaced"
-		if !job.exists {
-			result = "created"
-		} else if len(job.differences) == 0 {
-			result = "unchanged"
-		}
-		c.log.printLine("%s: %s %s %s.", c.clusterName(), job.jobKey(), verb, result)
-		for _, d := range job.differences {
-			c.log.printTable(fieldTable(d.Fields))
-		}
-
-		keys = append(keys, string(job.jobKey()))
-	}
-	return keys, nil
-}
-
 // jobError adds a job's file and name to the error with which the server rejected the job.
 func (c *invocation) jobError(d document, err error) error {
 	e := toError(d.explain(err))
@@ -216,25 +168,6 @@ func (c *invocation) jobError(d document, err error) error {
 		e.Code = exitFailed
 	}
 	return e
-}
-
-func (c *invocation) deployApps(o *deployOptions, docs []document, changesJobs bool) error {
-	ch, err := c.buildDeployChange(docs)
-	if err != nil {
-		return err
-	}
-
-	ch.isStrict = o.strict
-	ch.mayChangeOnlyJobs = changesJobs
-	err = c.applyChange(&o.changeOptions, ch)
-	if !isKind(err, core.Invalid, core.BadRequest) {
-		return err
-	}
-
-	if len(docs) == 1 {
-		err = docs[0].explain(err)
-	}
-	return toError(err).withHint("Nothing was changed. Fix the definition and try again: %s", c.commandLine())
 }
 
 // buildDeployChange returns a single change that deploys all of the documents. Stadion starts separate deployments for

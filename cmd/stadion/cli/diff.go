@@ -149,7 +149,7 @@ func (c *invocation) diffApps(docs []document) (*types.Diff, error) {
 }
 
 // jobStateField matches the fields of a job's response that are not settings.
-var jobStateField = regexp.MustCompile(`^(name|successCount|errorCount|errorsSinceLastSuccess|lastSuccess|lastError)$|\.nextRunAt$`)
+var jobStateField = regexp.MustCompile(`^(id|name|successCount|errorCount|errorsSinceLastSuccess|lastSuccess|lastError)$|\.nextRunAt$`)
 
 func (c *invocation) diffIDs(refA, refB string) (*types.Diff, error) {
 	left, right := *c, *c
@@ -178,7 +178,7 @@ func (c *invocation) diffIDs(refA, refB string) (*types.Diff, error) {
 	for _, row := range d.Rows {
 		maskSecrets(row.Fields)
 	}
-	return d, nil
+	return d, diffJobsOfGroups(d, &left, &right, rootA, rootB)
 }
 
 // diffJobs compares the settings of job A on the left server with those of job B on the right server.
@@ -194,7 +194,7 @@ func diffJobs(left, right *invocation, jobA, jobB core.JobKey) (*types.Diff, err
 	})
 	d := &types.Diff{}
 	if len(fields) > 0 {
-		d.Rows = []types.Difference{{A: core.PathID(jobA), B: core.PathID(jobB), Fields: maskSecrets(fields)}}
+		d.Rows = []types.Difference{{A: core.PathID(left.jobName(jobA)), B: core.PathID(right.jobName(jobB)), Fields: maskSecrets(fields)}}
 	}
 	return d, nil
 }
@@ -236,6 +236,6 @@ func (c *invocation) resolveDiffArg(ref string) (core.PathID, []core.RunSpec, er
 		return "", nil, err
 	}
 
-	specs, err := Find(c.ctx, c.api, d.ID)
+	specs, err := c.specsInGroup(d)
 	return d.ID, specs, err
 }

@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-
-	"stadion/core"
 )
 
 // serveByPath starts a fake server that responds to each path with the given JSON, and to other paths with 404.
@@ -85,12 +83,12 @@ func TestHintsForApps(t *testing.T) {
 
 // serveJobs starts a fake server with the app /web and the Metronome jobs report and web.
 func serveJobs(t *testing.T) {
-	const job = `{"name": %q, "dialect": "metronome", "text": "It is idle."}`
+	const job = `{"id": %q, "name": %q, "dialect": "metronome", "text": "It is idle."}`
 	serveByPath(t, map[string]string{
 		"/v2/status/apps/web":       webStatus,
-		"/v2/jobs":                  `{"jobs": [` + fmt.Sprintf(job, "report") + `]}`,
-		"/v2/jobs/metronome/report": fmt.Sprintf(job, "report"),
-		"/v2/jobs/metronome/web":    fmt.Sprintf(job, "web"),
+		"/v2/jobs":                  `{"jobs": [` + fmt.Sprintf(job, "/report", "report") + `]}`,
+		"/v2/jobs/metronome/report": fmt.Sprintf(job, "/report", "report"),
+		"/v2/jobs/metronome/web":    fmt.Sprintf(job, "metronome/web", "web"),
 		"/v1/jobs/report/explain":   `{"text": "It has no schedule."}`,
 		"/v1/jobs/report":           `{}`,
 	})
@@ -98,7 +96,7 @@ func serveJobs(t *testing.T) {
 
 func TestAppCommandsWorkForJobs(t *testing.T) {
 	serveJobs(t)
-	for _, ref := range []string{"report", "metronome/report", string(core.Metronome.Key("report").Path())} {
+	for _, ref := range []string{"report", "metronome/report", "/report"} {
 		expectOutput(t, "", "show "+ref, 0, "It is idle.")
 		expectOutput(t, "", "why "+ref, 0, "It has no schedule.")
 		expectOutput(t, "", "logs "+ref, exitFailed, "has not run yet")

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"net/url"
 	"slices"
@@ -12,7 +11,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
 
@@ -80,12 +78,24 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 	for _, problem := range c.cluster.Problems {
 		c.log.printLine("%s", problem)
 	}
-	if err := c.printList(list, c.appTable(list.Rows), emptyMessage); err != nil || c.output != "" {
-		return err
+	if c.output != "" {
+		return c.printList(list, c.appTable(list.Rows), "")
 	}
 
+	jobs := c.matchingJobs(search)
+	c.out.printTable(c.appTable(list.Rows))
+	if len(list.Rows) > 0 {
+		c.out.printSection(c.jobTable(jobs.Jobs...))
+	} else if jobs.Total > 0 {
+		c.out.printTable(c.jobTable(jobs.Jobs...))
+	} else {
+		c.suggest("%s", emptyMessage)
+	}
+
+	if more := jobs.Total - len(jobs.Jobs); more > 0 {
+		c.suggest("%s not shown. List them all: stadion job list %s", format.Count(more, "more job"), format.ShellQuote(search))
+	}
 	c.suggestReleaseActions(list.Rows)
-	c.suggestJobs(args)
 	return nil
 }
 
@@ -108,37 +118,6 @@ func suggestionOf(a *core.Advice) string {
 		return ""
 	}
 	return a.Label + ": " + commandForAdvice(*a)
-}
-
-// appsInGroup returns the apps and pods below a group that match a search.
-func (c *invocation) appsInGroup(group core.PathID, search string) ([]types.Row, error) {
-	list, err := c.backend.listApps(string(group)+" "+search, "", 0)
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(list.Rows, func(r types.Row) bool { return !r.ID.IsBelow(group) }), nil
-}
-
-func (c *invocation) listGroups() error {
-	var response json.RawMessage
-	var root group
-	if err := c.api.Get(c.ctx, "/v2/groups", &response); err != nil {
-		return err
-	}
-	if err := json.Unmarshal(response, &root); err != nil {
-		return err
-	}
-
-	t := &table{header: "GROUP APPS"}
-	var walk func(*group)
-	walk = func(g *group) {
-		for _, child := range g.Groups {
-			t.addRow(child.ID, len(child.allSpecs(nil)))
-			walk(child)
-		}
-	}
-	walk(&root)
-	return c.printList(response, t, "There are no groups yet. Deploying an app such as /shop/web creates its group.")
 }
 
 func (c *invocation) printTitle(d *types.StatusDetail) {
@@ -201,26 +180,16 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	case d.Kind == types.KindNone:
 		return c.notFoundError(d)
 	case o.definition:
-		specs, err := Find(c.ctx, c.api, d.ID)
-		if err != nil {
-			return err
-		}
-		defs := []json.RawMessage{}
-		for _, s := range specs {
-			defs = append(defs, specdiff.Definition(s))
-		}
-		return c.printDefinition(defs, string(d.ID))
+		return c.printGroupDefinitions(d)
 	case c.output != "":
 		return c.printResponse(d, string(d.ID))
 	}
 
-	c.printTitle(d)
 	if d.Kind == types.KindGroup {
-		rows, err := c.appsInGroup(d.ID, "")
-		c.out.printSection(c.appTable(rows))
-		return err
+		return c.showGroup(d, false)
 	}
 
+	c.printTitle(d)
 	c.printDiagnosis(d.Diagnosis, d.Cause)
 	c.out.printSection(factTable(d.Facts))
 	c.printAutoscaler(d.Autoscaler)
@@ -268,13 +237,11 @@ func (c *invocation) why(args []string) error {
 		return c.printResponse(d, string(d.ID))
 	}
 
-	c.printTitle(d)
 	if d.Kind == types.KindGroup {
-		rows, err := c.appsInGroup(d.ID, strings.Join(core.FiltersUpTo(core.StatusDeploying), " "))
-		c.out.printSection(c.appTable(rows))
-		return err
+		return c.showGroup(d, true)
 	}
 
+	c.printTitle(d)
 	c.printDiagnosis(d.Diagnosis, d.Cause)
 	c.printRequests(d)
 	for _, note := range d.Notes {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -293,11 +294,14 @@ func (c *invocation) notFoundError(d *types.StatusDetail) error {
 			cmp.Or(d.Deleted.By, "an unknown user")).
 			withHint("Restore it: stadion rollback %s", d.ID)
 	}
-	if name := strings.Join(d.ID.Segments(), "."); c.hasJobNamed(name) {
-		return exitErrorf(exitUsage, "There is no app, pod or group %s, but there is a job %s.", d.ID, name).
-			withHint("Show the job: stadion show %s", name)
+
+	jobs := c.similarJobs(d.ID)
+	if slices.Contains(jobs, string(d.ID)) {
+		return exitErrorf(exitUsage, "%s is a job, which this command does not support.", d.ID).
+			withHint("Show the job: stadion show %s", d.ID)
 	}
-	return exitErrorf(exitUsage, "%s", joinWords("There is no app, pod or group "+string(d.ID)+".", didYouMean(d.Similar))).
+	similar := append(toStrings(d.Similar), jobs...)
+	return exitErrorf(exitUsage, "%s", joinWords("There is no app, pod or group "+string(d.ID)+".", didYouMean(similar))).
 		withHint("List all apps: stadion list")
 }
 

@@ -114,11 +114,11 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 	}
 	switch dialect := key.Dialect(); {
 	case len(job.Parents) > 0:
-		return exitErrorf(exitUsage, "%s is triggered by its parent jobs and cannot have a schedule.", key).
-			withHint("Show its definition: stadion show %s --definition", key)
+		return exitErrorf(exitUsage, "%s is triggered by its parent jobs and cannot have a schedule.", job.ID).
+			withHint("Show its definition: stadion show %s --definition", job.ID)
 	case dialect == core.Chronos && newSchedule == "none":
 		return exitErrorf(exitUsage, "The schedule of a Chronos job cannot be removed.").
-			withHint("Pause the job instead: stadion job pause %s", key)
+			withHint("Pause the job instead: stadion job pause %s", job.ID)
 	case dialect == core.Chronos:
 		d.Set("schedule", newSchedule)
 		d.Set("scheduleTimeZone", zone)
@@ -144,35 +144,35 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 	if err != nil {
 		return err
 	}
-	c.log.printLine("%s: %s. %s", c.clusterName(), key, job.Text)
+	c.log.printLine("%s: %s. %s", c.clusterName(), job.ID, job.Text)
 	return nil
 }
 
 // pauseOrResumeJobs returns the implementation of the pause or resume command. The command changes nothing unless all of the
 // named jobs exist.
 func pauseOrResumeJobs(action string) func(*invocation, []string) error {
-	return func(c *invocation, names []string) (err error) {
-		keys := make([]core.JobKey, len(names))
-		before := make([]*types.JobDetail, len(names))
-		for n, name := range names {
-			keys[n], before[n], err = c.findJob(name, 1)
+	return func(c *invocation, names []string) error {
+		var jobs []*types.JobDetail
+		for _, name := range names {
+			found, err := c.findJobOrGroup(name)
 			if err != nil {
 				return err
 			}
+			jobs = append(jobs, found...)
 		}
 
-		for n, key := range keys {
+		for _, before := range jobs {
 			var summary types.JobSummary
-			if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/"+action, nil, &summary); err != nil {
+			if err := c.api.Do(c.ctx, http.MethodPost, jobPath(before.Key())+"/"+action, nil, &summary); err != nil {
 				return err
 			}
-			c.log.printLine("%s: %s is %sd.", c.clusterName(), key, action)
+			c.log.printLine("%s: %s is %sd.", c.clusterName(), before.ID, action)
 
 			if action == "resume" && summary.Schedule != "" && summary.NextRunAt == 0 {
 				c.log.printLine("Its schedule has no future runs, so the job will not start automatically.")
 			}
-			if action == "resume" && before[n].Progress.Stage != "" {
-				if err := c.reportResumedCopy(key, before[n].Progress); err != nil {
+			if action == "resume" && before.Progress.Stage != "" {
+				if err := c.reportResumedCopy(before.Key(), before.Progress); err != nil {
 					return err
 				}
 			}
@@ -191,10 +191,10 @@ func (c *invocation) reportResumedCopy(key core.JobKey, before types.JobProgress
 	if skip := job.LastSkip; skip != nil && skip.Last > before.HandledUntil {
 		c.log.printLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. "+
 			"If it did not, use \"stadion run %s\".",
-			key, describeRuns(skip.First, skip.Last), format.ShellQuote(string(key)))
+			job.ID, describeRuns(skip.First, skip.Last), format.ShellQuote(job.ID))
 	}
 	if len(job.Parents) > 1 && before.Stage == core.StageCopied {
-		c.log.printLine("%s: successes of its parents since the import are unknown. %s", key, job.Text)
+		c.log.printLine("%s: successes of its parents since the import are unknown. %s", job.ID, job.Text)
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func (c *invocation) reportResumedCopy(key core.JobKey, before types.JobProgress
 func (c *invocation) checkJobIsIdle(key core.JobKey, force bool) error {
 	_, job, err := c.findJob(string(key), 1)
 	if err == nil && job.Active > 0 && !force {
-		return exitErrorf(exitConflict, "%s has %s. Nothing was changed.", key, format.Count(job.Active, "active run")).
+		return exitErrorf(exitConflict, "%s has %s. Nothing was changed.", job.ID, format.Count(job.Active, "active run")).
 			withHint("Stop the runs and delete the job: %s --force", c.commandLine())
 	}
 	return err
@@ -211,12 +211,13 @@ func (c *invocation) checkJobIsIdle(key core.JobKey, force bool) error {
 
 // deleteJob deletes a job together with its history.
 func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
+	name := c.jobName(key)
 	if o.dryRun {
-		c.out.printLine("%s: %s would be deleted.", c.clusterName(), key)
+		c.out.printLine("%s: %s would be deleted.", c.clusterName(), name)
 		return nil
 	}
 
-	if err := o.confirm(c, "Delete", key.Name()); err != nil {
+	if err := o.confirm(c, "Delete", name); err != nil {
 		return err
 	}
 
@@ -228,7 +229,7 @@ func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 		return err
 	}
 
-	c.log.printLine("%s: %s is deleted.", c.clusterName(), key)
+	c.log.printLine("%s: %s is deleted.", c.clusterName(), name)
 	return nil
 }
 
@@ -245,10 +246,10 @@ func (c *invocation) killRuns(o *confirmation, args []string) error {
 		}
 	}
 	if len(runs) == 0 {
-		return exitErrorf(exitUsage, "%s has no matching active run.", key).withHint("List its runs: stadion history %s", key)
+		return exitErrorf(exitUsage, "%s has no matching active run.", job.ID).withHint("List its runs: stadion history %s", job.ID)
 	}
 
-	if err := o.confirm(c, fmt.Sprintf("Kill %s of %s", format.Count(len(runs), "run"), key), ""); err != nil {
+	if err := o.confirm(c, fmt.Sprintf("Kill %s of %s", format.Count(len(runs), "run"), job.ID), ""); err != nil {
 		return err
 	}
 
@@ -265,9 +266,9 @@ func (c *invocation) killRuns(o *confirmation, args []string) error {
 		case stopped.EndedAt == 0:
 			c.log.printLine("%s: run %s of %s is stopping and running its cleanup steps. "+
 				"Repeat the command to kill those steps too.",
-				c.clusterName(), run.ID, key)
+				c.clusterName(), run.ID, job.ID)
 		default:
-			c.log.printLine("%s: run %s of %s is stopped.", c.clusterName(), run.ID, key)
+			c.log.printLine("%s: run %s of %s is stopped.", c.clusterName(), run.ID, job.ID)
 		}
 	}
 	return nil
@@ -324,13 +325,13 @@ func (c *invocation) runJob(o *runJobOptions, args []string) error {
 }
 
 func (c *invocation) retryRun(o *runOptions, args []string) error {
-	key, _, err := c.findJob(args[0], 1)
+	key, job, err := c.findJob(args[0], 1)
 	if err != nil {
 		return err
 	}
 
 	if key.Dialect() != core.Workflows {
-		return exitErrorf(exitUsage, "%s is not a workflow.", key).withHint("Start a new run: stadion run %s", key)
+		return exitErrorf(exitUsage, "%s is not a workflow.", job.ID).withHint("Start a new run: stadion run %s", job.ID)
 	}
 	return c.startRun(o, key, jobfile.Path(key)+"/runs/"+url.PathEscape(args[1])+"/actions/retry",
 		map[string]any{"from": args[2:]})
@@ -350,12 +351,12 @@ func (c *invocation) startRun(o *runOptions, key core.JobKey, path string, body 
 		return err
 	}
 
+	name := format.ShellQuote(c.jobName(key))
 	if !o.wait {
-		c.suggest("Check the run: stadion show %s %s   Show its logs: stadion logs %[1]s %[2]s",
-			format.ShellQuote(string(key)), run.ID)
+		c.suggest("Check the run: stadion show %s %s   Show its logs: stadion logs %[1]s %[2]s", name, run.ID)
 		return nil
 	}
-	return c.poll(c.waitTimeout(o.timeout), fmt.Sprintf("stadion show %s %s", key, run.ID), func() (*progress, error) {
+	return c.poll(c.waitTimeout(o.timeout), fmt.Sprintf("stadion show %s %s", name, run.ID), func() (*progress, error) {
 		return c.runProgress(key, run.ID)
 	})
 }
@@ -366,7 +367,7 @@ func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) 
 		return nil, err
 	}
 
-	text := fmt.Sprintf("%s: %s", key, runStatus(run.State))
+	text := fmt.Sprintf("%s: %s", key.ID(), runStatus(run.State))
 	if run.EndedAt == 0 {
 		for _, s := range run.Steps {
 			if s.State == core.StateRunning {
@@ -386,5 +387,6 @@ func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) 
 	for _, a := range firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), 1) {
 		lines = append(lines, c.logExcerpt(a.TaskID)...)
 	}
-	return nil, exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).withHint("Show the logs: stadion logs %s %s", key, id)
+	return nil, exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).
+		withHint("Show the logs: stadion logs %s %s", format.ShellQuote(c.jobName(key)), id)
 }

@@ -11,7 +11,7 @@ var jobViolations = []struct {
 	replacement string
 }{
 	{regexp.MustCompile(`does not match pattern '\^\(\[a-z0-9\]\+\(\\-\+\S*'\.`),
-		"must consist of lowercase letters, digits, hyphens and dots, as in reports.nightly"},
+		"must be a path of lowercase letters, digits, hyphens and dots, as in /reports/nightly"},
 	{regexp.MustCompile(`Property (\S+) missing\.`), `the field "$1" is required`},
 	{regexp.MustCompile(`Additional properties are not allowed, but found properties ('.*?')\.(;|$| \(line)`),
 		"unknown fields are not allowed: $1$2"},

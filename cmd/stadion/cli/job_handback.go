@@ -49,17 +49,17 @@ func (h *jobHandover) findFamilies() (families [][]*movingJob, err error) {
 
 	var defs []definition
 	for _, summary := range list.Jobs {
-		j := &movingJob{key: jobKeyOf(summary)}
+		j := &movingJob{key: summary.Key()}
 		_, isKnown := h.old.jobs[j.key]
 		for _, name := range summary.Parents {
 			if _, isParentKnown := h.old.jobs[summary.Dialect.Key(name)]; isParentKnown != isKnown {
 				return nil, exitErrorf(exitFailed, "The old scheduler has only one of %s and its parent %s. "+
-					"Create the other job there in a disabled state. Nothing was changed.", j.key, name)
+					"Create the other job there in a disabled state. Nothing was changed.", j.key.ID(), name)
 			}
 		}
 		if !isKnown {
 			if summary.Dialect == h.old.keys[0].Dialect() {
-				h.log.printLine("%s stays in Stadion, because the old scheduler does not have it.", j.key)
+				h.log.printLine("%s stays in Stadion, because the old scheduler does not have it.", j.key.ID())
 			}
 			continue
 		}
@@ -191,7 +191,7 @@ func (h *jobHandover) restoreDependencies(family []*movingJob) error {
 	if family[0].key.Dialect() != core.Chronos || slices.ContainsFunc(family, isEnabledInOld) {
 		for _, j := range children {
 			h.report(j.key, "the old scheduler cannot be given the progress of its parents. These have succeeded since its last run: %s.",
-				cmp.Or(strings.Join(toStrings(j.stored.Progress.SucceededParents), ", "), "none"))
+				cmp.Or(strings.Join(idsOfJobs(j.stored.Progress.SucceededParents), ", "), "none"))
 		}
 		return nil
 	}

@@ -136,14 +136,14 @@ func (h *jobHandover) repeat(round func() error) error {
 func (h *jobHandover) failOn(j *movingJob, err error) {
 	if err != nil && h.ctx.Err() == nil {
 		j.hasFailed = true
-		h.log.printLine("%s: %v", j.key, toError(err).Err)
+		h.log.printLine("%s: %v", j.key.ID(), toError(err).Err)
 	}
 }
 
 // report names runs about which the operator has to decide.
 func (h *jobHandover) report(key core.JobKey, message string, args ...any) {
 	h.named++
-	h.out.printLine("%s: %s", key, fmt.Sprintf(message, args...))
+	h.out.printLine("%s: %s", key.ID(), fmt.Sprintf(message, args...))
 }
 
 func describeRuns(first, last core.Timestamp) string {
@@ -181,7 +181,7 @@ func (h *jobHandover) takeJobs() error {
 	for _, key := range h.old.keys {
 		rejection := h.prepareCopy(key, isRepeated)
 		if rejection != nil {
-			err = errors.Join(err, fmt.Errorf("%s: %w", key, toError(rejection).Err))
+			err = errors.Join(err, fmt.Errorf("%s: %w", key.ID(), toError(rejection).Err))
 		}
 	}
 	if err != nil {
@@ -232,7 +232,7 @@ func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
 		return err
 	case existing == nil && isRepeated && !needsDisabling(d):
 		h.log.printLine("%s was skipped, because it may have been deleted since an earlier handover. "+
-			`To move it, run "stadion job import --from URL" and repeat the handover.`, key)
+			`To move it, run "stadion job import --from URL" and repeat the handover.`, key.ID())
 		return nil
 	}
 
@@ -297,7 +297,7 @@ func (h *jobHandover) takeJob(j *movingJob, activity string, readAt time.Time) e
 			continue
 		}
 		if parent.hasFailed {
-			return fmt.Errorf("its parent %s was not handed over", key)
+			return fmt.Errorf("its parent %s was not handed over", key.ID())
 		}
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"stadion/core/format"
+	"stadion/core"
 	"stadion/marathonapi/types"
 )
 
@@ -24,9 +24,12 @@ const exampleJob = `{
 }
 `
 
-// printExampleJob implements init --job. It converts an ID such as /reports/daily to the form reports.daily.
+// printExampleJob implements init --job.
 func (c *invocation) printExampleJob(o *initOptions, name string) error {
 	id, err := parseID(cmp.Or(name, "hello"))
+	if !strings.Contains(name, "/") { // As in a file, a name without a slash is a name in Metronome's API.
+		id = core.PathID(strings.ReplaceAll(string(id), ".", "/"))
+	}
 	if err != nil || len(id.Segments()) == 0 {
 		return exitErrorf(exitUsage, "%q is not a valid job name. Use lowercase letters, digits, hyphens and dots.", name)
 	}
@@ -35,12 +38,12 @@ func (c *invocation) printExampleJob(o *initOptions, name string) error {
 	if o.image != "" {
 		task = fmt.Sprintf(`"docker": {"image": %q}`, o.image)
 	}
-	_, err = fmt.Fprintf(c.out, exampleJob, strings.Join(id.Segments(), "."), task)
+	_, err = fmt.Fprintf(c.out, exampleJob, id, task)
 	return err
 }
 
-// matchingJobs returns the first page of jobs whose names contain all words of a search. The result is used only for a
-// hint, so it returns an empty list if the request fails.
+// matchingJobs returns the first page of jobs whose names contain all words of a search. The result is only an addition
+// to other output, so it returns an empty list if the request fails.
 func (c *invocation) matchingJobs(search string) (list types.JobList) {
 	if search == "" || c.api.Get(c.ctx, "/v2/jobs?q="+url.QueryEscape(search), &list) != nil {
 		return types.JobList{}
@@ -48,26 +51,14 @@ func (c *invocation) matchingJobs(search string) (list types.JobList) {
 	return list
 }
 
-// suggestJobs prints a hint if the words of an app search also match jobs.
-func (c *invocation) suggestJobs(words []string) {
-	list := c.matchingJobs(strings.Join(words, " "))
-	if list.Total == 0 {
-		return
-	}
-
-	command := "stadion job list"
-	for _, word := range words {
-		command += " " + format.ShellQuote(word)
-	}
-	c.suggest("The search matches %s: %s", format.Count(list.Total, "job"), command)
-}
-
-// hasJobNamed reports whether a job with exactly this name exists.
-func (c *invocation) hasJobNamed(name string) bool {
-	for _, job := range c.matchingJobs(name).Jobs {
-		if job.Name == name {
-			return true
+// similarJobs returns the names of the first jobs that have the same last segment as an ID.
+func (c *invocation) similarJobs(id core.PathID) (names []string) {
+	for _, job := range c.matchingJobs(id.Name()).Jobs {
+		if job.Key().ID().Name() == id.Name() {
+			names = append(names, job.ID)
 		}
 	}
-	return false
+	return firstN(names, maxSimilarJobs)
 }
+
+const maxSimilarJobs = 3

@@ -37,6 +37,7 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 
 	var imported, skipped, rejected int
 	previewed := map[core.JobKey]bool{}
+	var enabled []core.JobKey
 	for _, key := range old.keys {
 		d := old.jobs[key]
 		job, err := c.importJob(o, old, d, previewed)
@@ -45,20 +46,25 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 			return err
 		case err != nil:
 			rejected++
-			c.log.printLine("%s: %v", key, toError(err).Err)
+			c.log.printLine("%s: %v", key.ID(), toError(err).Err)
 			continue
 		case job == nil:
 			skipped++
-			c.log.printLine("%s already exists and was skipped.", key)
+			c.log.printLine("%s already exists and was skipped.", key.ID())
 		default:
 			imported++
-			c.log.printLine("%s: %s", key, job.describeNextRun(old.now()))
+			c.log.printLine("%s: %s", key.ID(), job.describeNextRun(old.now()))
 			c.warnAboutDifferences(d)
 		}
 
 		if isJobEnabled(d) {
-			c.out.printLine("%s", format.ShellQuote(string(key))) // quoted so that xargs can handle names with spaces
+			enabled = append(enabled, key)
 		}
+	}
+
+	// The names are final only now, because a later job can have the ID of an earlier one.
+	for _, key := range enabled {
+		c.out.printLine("%s", format.ShellQuote(c.jobName(key))) // quoted so that xargs can handle names with spaces
 	}
 
 	outcome := "imported"
@@ -195,7 +201,7 @@ func (j *jobCopy) describeNextRun(now core.Timestamp) string {
 		missing := slices.DeleteFunc(jobfile.Parents(d), func(k core.JobKey) bool {
 			return slices.Contains(j.progress.SucceededParents, k)
 		})
-		text := "next run after " + strings.Join(toStrings(missing), " and ") + "."
+		text := "next run after " + strings.Join(idsOfJobs(missing), " and ") + "."
 		if j.isTriggered {
 			text += " The old scheduler has no result for the run after the latest success. Stadion will not start that run."
 		}
@@ -220,11 +226,12 @@ func (j *jobCopy) describeNextRun(now core.Timestamp) string {
 func (c *invocation) warnAboutDifferences(d definition) {
 	if s := scheduleOf(d, c.now()); s != nil {
 		for _, difference := range calendar.Differences(s.Calendar, c.now().Time()) {
-			c.log.printLine("warning: %s: the schedule %q may run at different times. %s", jobfile.Key(d), s.Cron+s.Interval, difference)
+			c.log.printLine("warning: %s: the schedule %q may run at different times. %s",
+				jobfile.Key(d).ID(), s.Cron+s.Interval, difference)
 		}
 	}
 	if d.Has("run.volumes.0") && !d.Has("run.docker") && !d.Has("run.ucr") {
 		c.log.printLine("warning: %s: Stadion mounts the volumes of a job without an image, whereas Metronome ignores them.",
-			jobfile.Key(d))
+			jobfile.Key(d).ID())
 	}
 }

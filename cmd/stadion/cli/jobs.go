@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -19,8 +18,7 @@ var jobCommand = command{use: "job", short: "List and schedule jobs and workflow
 	long: `The commands deploy, run, show, why, logs, history and delete work for jobs too.
 To try an example, run: stadion init --job | stadion deploy -
 
-JOB is the name of a job. If an app or a job of another type has the same name,
-write metronome/NAME, chronos/NAME or workflow/NAME.`,
+JOB is a path like that of an app, such as /shop/report.`,
 	subcommands: []command{
 		{use: "list [WORD…]", short: "List jobs, failed ones first", run: (*invocation).listJobs, hasOutput: true},
 		{use: "queue [WORD…]", short: "List the runs that are waiting to start", run: (*invocation).jobQueue, hasOutput: true},
@@ -34,8 +32,8 @@ write metronome/NAME, chronos/NAME or workflow/NAME.`,
 			bind: withOptions((*invocation).scheduleJob), complete: completeJobs,
 			long: `WHEN is a cron expression such as "0 2 * * *", or an ISO 8601 repeating interval
 such as R/START/P1D for a Chronos job. Use "none" to remove the schedule.`},
-		{use: "pause JOB…", short: "Stop starting runs automatically", run: pauseOrResumeJobs("pause"), complete: completeJobs},
-		{use: "resume JOB…", short: "Resume starting runs automatically", run: pauseOrResumeJobs("resume"),
+		{use: "pause JOB|GROUP…", short: "Stop starting runs automatically", run: pauseOrResumeJobs("pause"), complete: completeJobs},
+		{use: "resume JOB|GROUP…", short: "Resume starting runs automatically", run: pauseOrResumeJobs("resume"),
 			complete: completeJobs},
 		{use: "import --from URL", short: "Import jobs from a running Metronome or Chronos",
 			bind: withOptions((*invocation).importJobs), long: `This copies definitions, schedules and counters, and from Metronome also the
@@ -54,167 +52,10 @@ repeats such a run. If the command is interrupted, run it again. For a preview,
 use "stadion job import --dry-run".`},
 	}}
 
-func jobPath(key core.JobKey) string { return urlPath("/v2/jobs/", core.PathID(key)) }
-
-func runPath(key core.JobKey, run string) string {
-	return jobPath(key) + "/runs/" + url.PathEscape(run)
-}
-
-func jobKeyOf(j types.JobSummary) core.JobKey { return j.Dialect.Key(j.Name) }
-
-var completeJobs = withConnection(func(c *invocation, _ string) (all []string, _ error) {
-	list, err := c.fetchJobs("")
-	if err != nil {
-		return nil, err
-	}
-	for _, j := range list.Jobs {
-		all = append(all, j.Name)
-	}
-	return all, nil
-})
-
-func (c *invocation) fetchJobs(search string) (*types.JobList, error) {
-	return getAllPages(backend{c.ctx, c.api}, "/v2/jobs", url.Values{"q": {search}}, 0,
-		func(l *types.JobList) *[]types.JobSummary { return &l.Jobs })
-}
-
-// lookUpJobs returns the jobs that a reference matches. The reference is a name, DIALECT/NAME, or a path below /jobs. Each
-// job includes at most maxRuns runs, or all runs if maxRuns is 0. If there is no match, the error may be a denial.
-func (c *invocation) lookUpJobs(ref string, maxRuns int) (found []*types.JobDetail, err error) {
-	keys, err := c.candidateJobKeys(ref)
-	if err != nil {
-		return nil, err
-	}
-
-	var denial error
-	for _, key := range keys {
-		d, err := getAllPages(backend{c.ctx, c.api}, jobPath(key), url.Values{}, maxRuns,
-			func(d *types.JobDetail) *[]types.Run { return &d.Runs })
-		switch {
-		case err == nil:
-			found = append(found, d)
-		case isKind(err, core.Forbidden):
-			denial = err
-		case !isNotFound(err):
-			return nil, err
-		}
-	}
-
-	if len(found) == 0 {
-		return nil, denial
-	}
-	return found, nil
-}
-
-func (c *invocation) candidateJobKeys(ref string) (keys []core.JobKey, err error) {
-	if path := core.PathID(ref); strings.HasPrefix(ref, "/") && path.IsBelow(core.JobsRoot) {
-		list, err := c.fetchJobs("")
-		if err != nil {
-			return nil, err
-		}
-		for _, j := range list.Jobs {
-			if jobKeyOf(j).Path() == path {
-				keys = append(keys, jobKeyOf(j))
-			}
-		}
-		return keys, nil
-	}
-
-	for _, dialect := range []core.Dialect{core.Metronome, core.Chronos, core.Workflows} {
-		if !strings.Contains(ref, "/") {
-			keys = append(keys, dialect.Key(ref))
-		} else if strings.HasPrefix(ref, string(dialect.Key(""))) {
-			keys = append(keys, core.JobKey(ref))
-		}
-	}
-	return keys, nil
-}
-
-// findJob returns the only job that a reference matches. The arguments are those of lookUpJobs.
-func (c *invocation) findJob(ref string, maxRuns int) (core.JobKey, *types.JobDetail, error) {
-	found, err := c.lookUpJobs(ref, maxRuns)
-	switch {
-	case err != nil:
-		return "", nil, err
-	case len(found) == 0:
-		return "", nil, exitErrorf(exitUsage, "There is no job %s.", ref).withHint("List all jobs: stadion job list")
-	case len(found) > 1:
-		return "", nil, ambiguousNameError(ref, "", found)
-	}
-	return jobKeyOf(found[0].JobSummary), found[0], nil
-}
-
-// resolveJob decides whether the argument of a command that accepts both apps and jobs is a job. It returns the job's key,
-// or "" if the argument names no job. It returns an error if the argument names several jobs, or both a job and an app.
-func (c *invocation) resolveJob(ref string) (core.JobKey, error) {
-	if strings.Contains(ref, "@") {
-		return "", nil
-	}
-
-	found, err := c.lookUpJobs(ref, 1)
-	if isKind(err, core.Forbidden) && c.mayNameAppOrTask(ref) {
-		return "", nil
-	}
-	if err != nil || len(found) == 0 {
-		return "", err
-	}
-
-	key := jobKeyOf(found[0].JobSummary)
-	var app core.PathID
-	if id, err := parseID(ref); err == nil && ref != string(key) {
-		d, err := c.backend.getDetail(id, "")
-		if err != nil && !isKind(err, core.NotFound, core.Forbidden) {
-			return "", err
-		}
-		if err == nil && d.Kind != types.KindNone {
-			app = d.ID
-		}
-	}
-
-	switch {
-	case string(app) == ref:
-		return "", nil
-	case app != "" || len(found) > 1:
-		return "", ambiguousNameError(ref, app, found)
-	}
-	return key, nil
-}
-
-// mayNameAppOrTask reports whether an argument that the user may not view as a job may still name an app or a task.
-func (c *invocation) mayNameAppOrTask(ref string) bool {
-	if _, err := c.resolve(ref); err == nil {
-		return true
-	}
-
-	_, taskErr := core.ParseTaskID(core.TaskID(ref))
-	_, isInstance := core.ParseInstanceID(ref)
-	isShortName := !strings.ContainsAny(ref, "./")
-	return taskErr == nil || isInstance || isShortName
-}
-
-// resolveJobWithRun is like resolveJob for the arguments ID [RUN]. With a run, it returns an error unless ID is a job.
-func (c *invocation) resolveJobWithRun(args []string) (core.JobKey, error) {
-	if len(args) == 1 {
-		return c.resolveJob(args[0])
-	}
-	key, _, err := c.findJob(args[0], 1)
-	return key, err
-}
-
-// ambiguousNameError returns the error for a name that matches several of the jobs and the app, which may be empty.
-func ambiguousNameError(name string, app core.PathID, jobs []*types.JobDetail) error {
-	choices := strings.Fields(string(app))
-	for _, j := range jobs {
-		choices = append(choices, format.ShellQuote(string(jobKeyOf(j.JobSummary))))
-	}
-	return exitErrorf(exitUsage, "The name %s is ambiguous. Use %s.", name, strings.Join(choices, " or ")).
-		withHint("List the jobs: stadion job list %s", format.ShellQuote(jobs[0].Name))
-}
-
 func (c *invocation) fetchRun(key core.JobKey, id string) (run types.Run, err error) {
 	err = c.api.Get(c.ctx, runPath(key, id), &run)
 	if isNotFound(err) {
-		return run, toError(err).withHint("List its runs: stadion history %s", key)
+		return run, toError(err).withHint("List its runs: stadion history %s", c.jobName(key))
 	}
 	return run, err
 }
@@ -244,7 +85,7 @@ func (c *invocation) jobTable(summaries ...types.JobSummary) *table {
 
 		schedule := joinWords(j.Schedule, j.TimeZone)
 		if len(j.Parents) > 0 {
-			schedule = "after " + format.List(j.Parents, 2)
+			schedule = "after " + format.List(j.IDsOf(j.Parents), 2)
 		}
 
 		reason := ""
@@ -252,7 +93,7 @@ func (c *invocation) jobTable(summaries ...types.JobSummary) *table {
 			reason = j.LastMessage
 		}
 
-		t.addRow(jobKeyOf(j), runStatus(j.LastResult), runs, next, schedule, reason)
+		t.addRow(j.ID, runStatus(j.LastResult), runs, next, schedule, reason)
 	}
 	return t
 }
@@ -289,13 +130,13 @@ func (c *invocation) showJob(o *showOptions, key core.JobKey) error {
 		if err != nil {
 			return err
 		}
-		return c.printDefinition(def, string(key))
+		return c.printDefinition(jobfile.WithIDs(def), d.ID)
 	case c.output != "":
-		return c.printResponse(d, string(key))
+		return c.printResponse(d, d.ID)
 	}
 
 	c.out.printTable(c.jobTable(d.JobSummary))
-	c.out.printLine("%s", joinWords(format.Sentence(d.Description), d.Text))
+	c.out.printLine("%s", joinWords(format.Sentence(d.Description), d.Text, d.Notice))
 	c.out.printSection(c.runTable(d.Runs...))
 	return nil
 }
@@ -364,10 +205,10 @@ func (c *invocation) whyJob(key core.JobKey) error {
 	}
 
 	if c.output != "" {
-		return c.printResponse(json.RawMessage(explanation.Raw), string(key))
+		return c.printResponse(json.RawMessage(explanation.Raw), d.ID)
 	}
 	c.printLatestFailure(d)
-	c.out.printLine("%s", explanation.Get("text").Str)
+	c.out.printLine("%s", joinWords(explanation.Get("text").Str, d.Notice))
 	c.out.printSection(c.runTable(firstN(d.Runs, 1)...))
 	return nil
 }
@@ -383,8 +224,7 @@ func (c *invocation) printLatestFailure(d *types.JobDetail) {
 		return
 	}
 
-	key := jobKeyOf(d.JobSummary)
-	run, err := c.fetchRun(key, d.Runs[n].ID) // Only this response has the steps of a workflow.
+	run, err := c.fetchRun(d.Key(), d.Runs[n].ID) // Only this response has the steps of a workflow.
 	if err != nil {
 		run = d.Runs[n]
 	}
@@ -426,7 +266,7 @@ func (c *invocation) jobHistory(key core.JobKey, maxRuns int) error {
 		return err
 	}
 
-	err = c.printList(d.Runs, c.runTable(d.Runs...), "The job has not run yet. Run it now: stadion run "+string(key))
+	err = c.printList(d.Runs, c.runTable(d.Runs...), "The job has not run yet. Run it now: stadion run "+d.ID)
 	if c.output == "" {
 		c.out.printSection(c.historyTable(firstN(editEvents(d), maxRuns)))
 	}
@@ -440,20 +280,20 @@ func (c *invocation) jobQueue(args []string) error {
 	}
 
 	t := &table{header: "JOB RUN SINCE WHY"}
-	waiting := map[core.JobKey][]types.Run{}
+	waiting := map[string][]types.Run{}
 	for _, j := range list.Jobs {
 		if j.Active == 0 {
 			continue
 		}
 
-		key, d, err := c.findJob(string(jobKeyOf(j)), j.Active)
+		_, d, err := c.findJob(string(j.Key()), j.Active)
 		if err != nil {
 			return err
 		}
 		for _, run := range d.Runs {
 			if run.State == core.StateWaiting {
-				waiting[key] = append(waiting[key], run)
-				t.addRow(key, run.ID, c.formatAge(run.CreatedAt), run.WaitsFor)
+				waiting[j.ID] = append(waiting[j.ID], run)
+				t.addRow(j.ID, run.ID, c.formatAge(run.CreatedAt), run.WaitsFor)
 			}
 		}
 	}
@@ -472,7 +312,7 @@ func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error
 		return err
 	}
 	if len(d.Runs) == 0 {
-		return exitErrorf(exitFailed, "%s has not run yet.", key).withHint("Run it now: stadion run %s", key)
+		return exitErrorf(exitFailed, "%s has not run yet.", d.ID).withHint("Run it now: stadion run %s", d.ID)
 	}
 
 	run, err := c.fetchRun(key, cmp.Or(runID, d.Runs[0].ID))
@@ -482,7 +322,7 @@ func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error
 
 	tasks := firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), maxLogs)
 	if len(tasks) == 0 {
-		return exitErrorf(exitFailed, "Run %s has no tasks.", run.ID).withHint("Find out why: stadion why %s", key)
+		return exitErrorf(exitFailed, "Run %s has no tasks.", run.ID).withHint("Find out why: stadion why %s", d.ID)
 	}
 
 	for _, a := range tasks {

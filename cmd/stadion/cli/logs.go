@@ -54,7 +54,8 @@ func (c *invocation) logExcerpt(task core.TaskID) (lines []string) {
 type logReader struct {
 	*invocation
 	*logOptions
-	mu sync.Mutex
+	isGroup bool // the tasks belong to several apps, pods and jobs
+	mu      sync.Mutex
 }
 
 type logOptions struct {
@@ -85,7 +86,7 @@ func parseSince(value string, now core.Timestamp) (core.Timestamp, error) {
 	return 0, exitErrorf(exitUsage, "--since must be a duration such as 90s, 10m or 24h, or a time such as 2026-01-31T12:00:00Z.")
 }
 
-// logs prints or follows the logs of an app, pod, task or job.
+// logs prints or follows the logs of an app, pod, group, task or job.
 func (c *invocation) logs(o *logOptions, args []string) (err error) {
 	if o.since != "" {
 		if o.sinceTime, err = parseSince(o.since, c.now()); err != nil {
@@ -102,6 +103,10 @@ func (c *invocation) logs(o *logOptions, args []string) (err error) {
 	}
 	if key != "" {
 		return c.jobLogs(o, key, optionalArg(args, 1))
+	}
+
+	if d, err := c.resolveExisting(args[0]); err == nil && d.Kind == types.KindGroup {
+		return c.groupLogs(o, d.ID)
 	}
 
 	r := &logReader{invocation: c, logOptions: o}
@@ -158,7 +163,7 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) e
 	log := bufio.NewReader(body)
 	_, err = log.Peek(1)
 	if errors.Is(err, io.EOF) {
-		if !r.followLogs {
+		if !r.followLogs && !r.isGroup {
 			r.reportEmptyLog(i)
 		}
 		return nil
@@ -173,7 +178,7 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) e
 	return forEachLine(log, func(line []byte) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return r.out.copyUntrusted(bytes.NewReader(fmt.Appendf(nil, "%s %s\n", shortName(i), line)))
+		return r.out.copyUntrusted(bytes.NewReader(fmt.Appendf(nil, "%s %s\n", r.prefixOf(i), line)))
 	})
 }
 
@@ -223,13 +228,13 @@ func (r *logReader) followApp(id core.PathID, instances []types.InstanceStatus) 
 	}
 	start := r.now()
 	active := 0
-	results := make(chan result, maxLogs)
+	results := make(chan result, r.limit())
 	started := map[core.TaskID]bool{}
 	resumed := map[core.TaskID]bool{}
 
 	for {
 		for _, i := range instances {
-			if task := slices.Min(i.Tasks); !started[task] && active < maxLogs {
+			if task := slices.Min(i.Tasks); !started[task] && active < r.limit() {
 				tail := r.tail
 				if resumed[task] {
 					tail = -1
@@ -264,6 +269,9 @@ func (r *logReader) followApp(id core.PathID, instances []types.InstanceStatus) 
 		}
 
 		instances = r.launchedSince(id, start)
+		if r.isGroup {
+			instances = append(instances, r.recentJobTasks(id)...)
+		}
 	}
 }
 

@@ -29,6 +29,8 @@ func TestSinceSelectsAllLinesOfThePeriod(t *testing.T) {
 			query = r.URL.Query()
 		case strings.HasSuffix(r.URL.Path, "/instances"):
 			fmt.Fprint(w, `{"rows": [{"id": "i", "host": "a", "tasks": ["t"]}]}`)
+		case r.URL.Path == "/v2/jobs":
+			fmt.Fprint(w, `{}`)
 		case r.URL.Path == "/v2/status/apps/web":
 			fmt.Fprint(w, webStatus)
 		default:

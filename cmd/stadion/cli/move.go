@@ -68,9 +68,13 @@ func (c *invocation) move(o *moveOptions, args []string) error {
 	return m.run(c.ctx, id)
 }
 
-// resolveMoveTarget returns the ID of an app, pod or group, or the path of a job. The user can specify a job by its
-// name or by its path below /jobs. A path below /jobs may also select several jobs whose paths start with it.
+// resolveMoveTarget returns the ID of an app, pod or group, or the path of a job. A path within /jobs selects
+// only jobs.
 func (c *invocation) resolveMoveTarget(ref string) (core.PathID, error) {
+	if key, err := c.resolveJob(ref); err != nil || key != "" {
+		return key.Path(), err
+	}
+
 	d, err := c.resolveExact(ref)
 	if err == nil {
 		return d.ID, nil
@@ -79,9 +83,6 @@ func (c *invocation) resolveMoveTarget(ref string) (core.PathID, error) {
 	if id := core.PathID(ref); id.IsWithin(core.JobsRoot) {
 		_, err := c.api.Engines(c.ctx, id)
 		return id, err
-	}
-	if key, _, jobErr := c.findJob(ref, 1); jobErr == nil {
-		return key.Path(), nil
 	}
 	return "", err
 }
@@ -113,6 +114,14 @@ type movePlan struct {
 }
 
 func (p *movePlan) isJob() bool { return p.member.Kind == types.MemberJob }
+
+// name returns the ID by which the user knows the app, pod or job.
+func (p *movePlan) name() core.PathID {
+	if p.isJob() {
+		return core.PathInGroup(p.SpecID())
+	}
+	return p.SpecID()
+}
 
 // describe returns a phrase for the things that the move affects, such as "2 instances" for an app or "later runs" for
 // a job.
@@ -172,7 +181,7 @@ func (m *mover) run(ctx context.Context, id core.PathID) error {
 
 	moved := 0
 	if !m.dryRun {
-		if err := m.confirm(fmt.Sprintf("Move %s to %s", id, m.target)); err != nil {
+		if err := m.confirm(fmt.Sprintf("Move %s to %s", core.PathInGroup(id), m.target)); err != nil {
 			return err
 		}
 		moved = m.moveAll(ctx, todo)
@@ -221,14 +230,14 @@ func (m *mover) planAll(ctx context.Context, plans []*movePlan) (todo []*movePla
 
 		switch {
 		case p.onTarget:
-			fmt.Fprintf(m.out, "%s is on %s\n", p.SpecID(), m.target)
+			fmt.Fprintf(m.out, "%s is on %s\n", p.name(), m.target)
 		case p.blocker != "":
 			blocked++
-			fmt.Fprintf(m.out, "%s was not moved: %s\n%s", p.SpecID(), p.blocker, m.gate.findings(p.SpecID()))
+			fmt.Fprintf(m.out, "%s was not moved: %s\n%s", p.name(), p.blocker, m.gate.findings(p.SpecID()))
 		default:
 			todo = append(todo, p)
 			if m.dryRun {
-				fmt.Fprintf(m.out, "%s would be moved (%s)\n%s", p.SpecID(), p.describe(), m.gate.findings(p.SpecID()))
+				fmt.Fprintf(m.out, "%s would be moved (%s)\n%s", p.name(), p.describe(), m.gate.findings(p.SpecID()))
 			}
 			for _, warning := range p.erasedData {
 				fmt.Fprintln(m.log, "Warning:", warning)
@@ -333,7 +342,7 @@ func (m *mover) moveAll(ctx context.Context, todo []*movePlan) (moved int) {
 				waiting = slices.Delete(waiting, n, n+1)
 				n--
 				active = append(active, p)
-				fmt.Fprintf(m.log, "Moving %s (%s)\n", p.SpecID(), m.describeStart(p))
+				fmt.Fprintf(m.log, "Moving %s (%s)\n", p.name(), m.describeStart(p))
 				go func() { results <- result{p, m.move(ctx, p)} }()
 			}
 		}
@@ -346,12 +355,12 @@ func (m *mover) moveAll(ctx context.Context, todo []*movePlan) (moved int) {
 		active = slices.DeleteFunc(active, func(p *movePlan) bool { return p == r.movePlan })
 		if r.err != nil {
 			failures++
-			fmt.Fprintf(m.out, "%s was not moved: %v\n", r.SpecID(), r.err)
+			fmt.Fprintf(m.out, "%s was not moved: %v\n", r.name(), r.err)
 			continue
 		}
 		moved++
 		r.onTarget = true
-		fmt.Fprintf(m.out, "%s is on %s\n", r.SpecID(), m.target)
+		fmt.Fprintf(m.out, "%s is on %s\n", r.name(), m.target)
 	}
 }
 

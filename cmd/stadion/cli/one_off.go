@@ -96,7 +96,7 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	case errors.Is(bounded.ctx.Err(), context.DeadlineExceeded):
 		err = exitErrorf(exitFailed, "Timed out after %s. The command is being stopped.", format.Duration(o.timeout))
 	case toError(err).Code == exitNoServer:
-		return toError(err).withHint("The command may still be running. Check: stadion show %s", key)
+		return toError(err).withHint("The command may still be running. Check: stadion show %s", key.ID())
 	default:
 		e := toError(err)
 		if e.Code == exitTimeout { // That code would mean that the command continues.
@@ -176,7 +176,7 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 		}
 	}
 
-	job.Set("id", strings.Join(app.ID.Segments(), ".")+".run-"+strings.ToLower(rand.Text()[:6]))
+	job.Set("id", core.JobNameOf(app.ID.Child("run-"+strings.ToLower(rand.Text()[:6]))))
 	job.Set("description", "One-off command of "+app.ID)
 	job.Set("labels."+core.LabelAlert, "none")
 	if app.Labels[core.LabelEngine] != "" {
@@ -280,7 +280,7 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 		if isRunning || run.EndedAt != 0 {
 			return nil, nil
 		}
-		return &progress{text: "Starting " + string(key), reason: format.Sentence(run.WaitsFor)}, nil
+		return &progress{text: "Starting " + string(key.ID()), reason: format.Sentence(run.WaitsFor)}, nil
 	})
 	if err != nil {
 		return err
@@ -329,6 +329,6 @@ func (c *invocation) deleteOneOffJob(key core.JobKey) {
 	defer cancel()
 	err := c.api.Do(ctx, http.MethodDelete, jobfile.Path(key)+"?stopCurrentJobRuns=true", nil, nil)
 	if err != nil && !isNotFound(err) {
-		c.log.printLine("warning: %s remains until its command has finished: %v", key, toError(err).Err)
+		c.log.printLine("warning: %s remains until its command has finished: %v", key.ID(), toError(err).Err)
 	}
 }

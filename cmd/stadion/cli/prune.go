@@ -16,15 +16,10 @@ type pruning struct {
 	group   core.PathID
 	defined map[string]bool // see definedIDs
 	specs   []string        // the IDs of the apps and pods to delete
-	jobs    []core.JobKey   // the jobs to delete, children first
+	jobs    []string        // the names of the jobs to delete, children first
 }
 
-func (p pruning) names() []string { return slices.Concat(p.specs, toStrings(p.jobs)) }
-
-// containsJob reports whether a job is named after the group, such as shop.report in /shop.
-func (p pruning) containsJob(key core.JobKey) bool {
-	return core.PathInGroup(key.Path()).IsBelow(p.group) || key.Path().IsBelow(p.group)
-}
+func (p pruning) names() []string { return slices.Concat(p.specs, p.jobs) }
 
 // planPruning finds the apps, pods and jobs that the files no longer define. The plan is empty without --prune.
 func (c *invocation) planPruning(o *deployOptions, apps []document, jobs []plannedJob) (p pruning, err error) {
@@ -41,7 +36,7 @@ func (c *invocation) planPruning(o *deployOptions, apps []document, jobs []plann
 	isGroupUsed := slices.ContainsFunc(apps, func(d document) bool { return d.ID(core.Root).IsBelow(p.group) })
 	for _, job := range jobs {
 		docs = append(docs, job.document)
-		isGroupUsed = isGroupUsed || p.containsJob(job.jobKey())
+		isGroupUsed = isGroupUsed || job.jobKey().ID().IsBelow(p.group)
 	}
 	switch {
 	case !o.wait:
@@ -90,20 +85,20 @@ func (c *invocation) findObsoleteSpecs(p pruning) (ids []string, err error) {
 	return ids, nil
 }
 
-func (c *invocation) findObsoleteJobs(p pruning, planned []plannedJob) (keys []core.JobKey, err error) {
-	list, err := c.fetchJobs("")
+func (c *invocation) findObsoleteJobs(p pruning, planned []plannedJob) (names []string, err error) {
+	list, err := c.jobsInGroup(p.group)
 	if err != nil {
 		return nil, err
 	}
 
 	var defs []definition
 	for _, job := range list.Jobs {
-		key := jobKeyOf(job)
-		if !p.containsJob(key) || p.defined[string(key)] || job.IsOneOff {
+		key := job.Key()
+		if p.defined[string(key)] || job.IsOneOff {
 			continue
 		}
 		if job.Active > 0 {
-			c.log.printLine("%s is not pruned, because it has %s.", key, format.Count(job.Active, "active run"))
+			c.log.printLine("%s is not pruned, because it has %s.", job.ID, format.Count(job.Active, "active run"))
 			continue
 		}
 		d, err := c.fetchJobDefinition(key)
@@ -119,9 +114,14 @@ func (c *invocation) findObsoleteJobs(p pruning, planned []plannedJob) (keys []c
 	}
 
 	for _, d := range slices.Backward(sortParentsFirst(defs)) {
-		keys = append(keys, jobfile.Key(d))
+		key := jobfile.Key(d)
+		if p.defined[string(key.ID())] { // The release may create an app with the job's ID.
+			names = append(names, string(key))
+		} else {
+			names = append(names, c.jobName(key))
+		}
 	}
-	return keys, nil
+	return names, nil
 }
 
 // confirmPruning prints the plan and prompts for confirmation. It returns an error if the user may not delete the apps.

@@ -102,7 +102,7 @@ func (c *invocation) omitNeededJobs(p pruning, obsolete []definition, planned []
 	for _, d := range obsolete {
 		keys = append(keys, string(jobfile.Key(d)))
 	}
-	keys = c.omitDependencies(keys, dependencies, func(key string) string { return key })
+	keys = c.omitDependencies(keys, dependencies, func(key string) string { return c.jobName(core.JobKey(key)) })
 	return slices.DeleteFunc(obsolete, func(d definition) bool { return !slices.Contains(keys, string(jobfile.Key(d))) }), nil
 }
 
@@ -119,10 +119,10 @@ func (c *invocation) findJobDependencies(p pruning, planned []plannedJob) (depen
 	}
 	for _, job := range list.Jobs {
 		mayNeedJobs := len(job.Parents) > 0 || job.Dialect == core.Workflows
-		if !mayNeedJobs || p.defined[string(jobKeyOf(job))] {
+		if !mayNeedJobs || p.defined[string(job.Key())] {
 			continue
 		}
-		d, err := c.fetchJobDefinition(jobKeyOf(job))
+		d, err := c.fetchJobDefinition(job.Key())
 		if err != nil {
 			return nil, err
 		}

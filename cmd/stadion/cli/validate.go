@@ -103,9 +103,18 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 // title returns the kind and the ID of a definition, such as "app /shop/web".
 func (d document) title() string {
 	if d.schemaKind.IsJob() {
-		return strings.Replace(string(d.schemaKind), "chronos-", "Chronos ", 1) + " " + d.jobKey().Name()
+		return strings.Replace(string(d.schemaKind), "chronos-", "Chronos ", 1) + " " + d.jobTitle()
 	}
 	return fmt.Sprint(d.schemaKind, " ", d.ID(core.Root))
+}
+
+// jobTitle returns the ID of a job. If the ID does not determine the name, it returns the name as it was written.
+func (d document) jobTitle() string {
+	key := d.jobKey()
+	if core.JobNameOf(key.ID()) != key.Name() {
+		return key.Name()
+	}
+	return string(key.ID())
 }
 
 func (d document) mistakes() *schema.Mistakes {
@@ -422,7 +431,7 @@ func (c *invocation) warnAboutParents(d document, defined map[string]bool) error
 		}
 		if job == nil {
 			c.warn(d.file, d.location.At(field[d.schemaKind]).Line(),
-				fmt.Sprintf("%s depends on the job %s, which does not exist", d.jobKey().Name(), parent.Name()))
+				fmt.Sprintf("%s depends on the job %s, which does not exist", d.jobTitle(), parent.ID()))
 		}
 	}
 	return nil

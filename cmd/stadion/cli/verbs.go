@@ -62,7 +62,14 @@ func (c *invocation) delete(o *deleteOptions, args []string) error {
 		}
 	}
 
-	for _, key := range jobs {
+	// The server deletes the jobs of a group together with its apps.
+	jobsOfGroups, err := c.jobsOfGroups(apps)
+	if err != nil {
+		return err
+	}
+	jobs = slices.DeleteFunc(jobs, func(key core.JobKey) bool { return slices.Contains(jobsOfGroups, key) })
+
+	for _, key := range slices.Concat(jobs, jobsOfGroups) {
 		if err := c.checkJobIsIdle(key, o.force); err != nil {
 			return err
 		}
@@ -81,6 +88,25 @@ func (c *invocation) delete(o *deleteOptions, args []string) error {
 	return nil
 }
 
+// jobsOfGroups returns the jobs in the groups that the arguments name. It skips any other argument.
+func (c *invocation) jobsOfGroups(refs []string) (keys []core.JobKey, err error) {
+	for _, ref := range refs {
+		d, err := c.resolveExact(ref)
+		if err != nil || d.Kind != types.KindGroup {
+			continue
+		}
+
+		list, err := c.jobsInGroup(d.ID)
+		if err != nil {
+			return nil, err
+		}
+		for _, job := range list.Jobs {
+			keys = append(keys, job.Key())
+		}
+	}
+	return keys, nil
+}
+
 func (c *invocation) scale(o *changeOptions, args []string) error {
 	count := args[len(args)-1]
 	if _, err := definitions.ScaledCount(1, count); err != nil {
@@ -94,29 +120,80 @@ func (c *invocation) scale(o *changeOptions, args []string) error {
 	return c.applyVerb(o, label, "scale", count, args[:len(args)-1])
 }
 
-// rollBackGroup rolls back the only running deployment within a group.
-func (c *invocation) rollBackGroup(o *changeOptions, group core.PathID) error {
+// groupRollback returns the change that undoes a release of a group or job. An empty version selects the latest release.
+func groupRollback(id core.PathID, version string) change {
+	return change{
+		verb:    "Roll back",
+		ids:     []core.PathID{id},
+		request: changeRequest(types.Change{Verb: "rollback", Value: version, IDs: []string{string(id)}}),
+
+		// The members that the rollback leaves unchanged do not affect its result.
+		onAccepted: func(w *changeWatcher, _ *preview, _ core.Timestamp) { delete(w.specs, id) },
+	}
+}
+
+// rollBackGroup undoes a release of a group, or cancels the group's running deployments.
+func (c *invocation) rollBackGroup(o *changeOptions, group core.PathID, version string) error {
+	ch := groupRollback(group, version)
+	if version != "" {
+		return c.applyChange(o, ch)
+	}
+
 	list, err := c.backend.listDeployments()
 	if err != nil {
 		return err
 	}
-
-	running := slices.DeleteFunc(list.Rows, func(d types.DeploymentStatus) bool { return d.Ended != 0 || !d.Title.IsWithin(group) })
-	if len(running) != 1 {
-		return exitErrorf(exitUsage, "The group %s has %d running deployments. Roll back an app or a deployment.", group, len(running)).
-			withHint("List active deployments: stadion deployment list")
+	running := slices.DeleteFunc(list.Rows, func(d types.DeploymentStatus) bool {
+		isAutomaticRollback := d.Started.With == string(core.ClientServer)
+		return d.Ended != 0 || !d.Title.IsWithin(group) || isAutomaticRollback
+	})
+	if len(running) == 0 || !c.isCancelingEnough(ch, running) {
+		return c.applyChange(o, ch)
 	}
-	return c.rollBackDeployment(o, running[0].ID)
+
+	for _, d := range running {
+		if err := c.rollBackDeployment(o, d.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isCancelingEnough reports whether canceling the running deployments of a group should replace the rollback of its release.
+// That is the case if they release nothing, as with scaling, or if one of them is the whole release. Canceling then also
+// restores the apps that a group file has deleted.
+func (c *invocation) isCancelingEnough(rollback change, running []types.DeploymentStatus) bool {
+	p, err := c.fetchPreview(rollback)
+	if err != nil {
+		return isNotFound(err)
+	}
+	if len(p.Plan.Conflicts) == 0 {
+		return true
+	}
+	if len(running) > 1 {
+		return false
+	}
+
+	for _, s := range p.Changes {
+		if d, err := c.backend.getDetail(s.ID, ""); err != nil || d.Deployment != running[0].ID {
+			return false
+		}
+	}
+	return true
 }
 
 // rollback implements "stadion rollback". An app or pod takes precedence over a deployment whose ID starts with its name.
 func (c *invocation) rollback(o *changeOptions, args []string) error {
 	d, _ := c.resolveExact(args[0]) // applyVerb reports the error.
-	if d != nil && len(args) == 1 {
-		if d.Kind == types.KindGroup {
-			return c.rollBackGroup(o, d.ID)
+	if d != nil && d.Kind == types.KindGroup {
+		return c.rollBackGroup(o, d.ID, optionalArg(args, 1))
+	}
+
+	if d != nil && d.Kind == types.KindNone {
+		if key, err := c.resolveJob(args[0]); err == nil && key != "" && c.jobName(key) == string(key.ID()) {
+			return c.applyChange(o, groupRollback(key.ID(), optionalArg(args, 1)))
 		}
-		if d.Kind == types.KindNone && d.Deleted == nil && deploymentRefPattern.MatchString(args[0]) {
+		if len(args) == 1 && d.Deleted == nil && deploymentRefPattern.MatchString(args[0]) {
 			return c.rollBackDeployment(o, args[0])
 		}
 	}

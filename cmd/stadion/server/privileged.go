@@ -28,7 +28,7 @@ func logPrivilegedDefinitions(view *state.View, rules *auth.Rules, log *zap.Logg
 	}
 	for _, dialect := range []core.Dialect{core.Metronome, core.Chronos, core.Workflows} {
 		for job := range view.Jobs(dialect) {
-			report(job.Key.Path(), rules.PrivilegedJobFields(job.Job))
+			report(job.Key.ID(), rules.PrivilegedJobFields(job.Job))
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestPrivilegedDefinitionsAreLogged(t *testing.T) {
 	for _, entry := range seen.All() {
 		ids = append(ids, entry.ContextMap()["id"].(string))
 	}
-	if want := []string{"/shop/agent", "/shop/pod", "/jobs/shop/backup"}; !slices.Equal(ids, want) {
+	if want := []string{"/shop/agent", "/shop/pod", "/shop/backup"}; !slices.Equal(ids, want) {
 		t.Errorf("logged %q, want %q", ids, want)
 	}
 }

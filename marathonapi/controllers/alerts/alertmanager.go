@@ -53,8 +53,8 @@ func (c *Controller) toWire(a *core.Alert, receiver core.Receiver) wireAlert {
 		"job_id":    string(a.Job),
 	}
 	if a.Path != "" && a.Path != core.Root {
-		labels["app"] = string(a.Path)
-		labels["group"] = string(treePath(a).Parent())
+		labels["app"] = string(a.Subject())
+		labels["group"] = string(a.Subject().Parent())
 	}
 	maps.DeleteFunc(labels, func(_, value string) bool { return value == "" })
 

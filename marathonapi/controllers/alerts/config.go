@@ -201,18 +201,9 @@ func (c *Config) receiversOf(a *core.Alert) []core.Receiver {
 		return usable
 	}
 
-	for path := treePath(a); ; path = path.Parent() {
+	for path := a.Subject(); ; path = path.Parent() {
 		if receivers, hasRoute := c.routes[path]; hasRoute || path == core.Root {
 			return receivers
 		}
 	}
-}
-
-// treePath returns the path in the group tree of the app, pod or job that an alert is about. For example, the job
-// shop.report has the path /shop/report.
-func treePath(a *core.Alert) core.PathID {
-	if a.Job != "" {
-		return core.PathID(strings.TrimPrefix(string(a.Path), string(core.JobsRoot)))
-	}
-	return a.Path
 }

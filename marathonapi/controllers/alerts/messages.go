@@ -97,7 +97,7 @@ func (c *Controller) text(m *message, maxBytes int) string {
 	var text strings.Builder
 	all := slices.Concat(m.firing[:m.changed], m.resolved, m.firing[m.changed:])
 	for n, a := range all {
-		subject := a.Subject()
+		subject := string(a.Subject())
 		if a.Path == core.Root || a.Path == "" {
 			subject = "Cluster"
 		}

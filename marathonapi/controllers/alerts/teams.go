@@ -23,7 +23,7 @@ func teamOf(snap *state.Snapshot, a *core.Alert) core.Team {
 	} else if versions := snap.SpecVersions(a.Path); len(versions) > 0 {
 		owner = versions[len(versions)-1].SpecVersionInfo().Owner.Scope
 	}
-	return core.TeamAt(treePath(a), owner)
+	return core.TeamAt(a.Subject(), owner)
 }
 
 // teamsOf returns the teams for whose sake a message is sent. These are the teams of the alerts that have changed or

@@ -62,7 +62,7 @@ var (
 const DefaultEpsilon = "PT60S"
 
 // IsChronos3Name reports whether Chronos 3 accepts the name for a new job.
-func IsChronos3Name(name string) bool { return chronos3Name.MatchString(name) }
+func IsChronos3Name(name string) bool { return chronos3Name.MatchString(core.PlainJobName(name)) }
 
 // isChronos3 reports whether a request uses the routes of Chronos 3.
 func isChronos3(c *dialect.Call) bool { return strings.HasPrefix(c.Request.URL.Path, "/v1/") }
@@ -78,7 +78,7 @@ func isValidName(c *dialect.Call, name string) bool {
 	if isChronos3(c) && !isVisibleJob {
 		pattern = chronos3Name
 	}
-	return pattern.MatchString(name) && strings.Trim(name, ". ") != ""
+	return pattern.MatchString(core.PlainJobName(name)) && strings.Trim(name, ". ") != ""
 }
 
 // appToJobPaths converts the paths in an app's validation errors to the corresponding paths in a job.

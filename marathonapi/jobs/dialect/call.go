@@ -60,8 +60,35 @@ type Call struct {
 	ReserveMemory func(response any) error
 	// Submit submits a command and waits until its result is durable. Afterwards, View includes the change.
 	Submit func(jobrunner.Command) (any, error)
+	// Release is set if Edit has to hold its jobs back until that release has succeeded.
+	Release *jobrunner.Release
 
 	previewed jobrunner.JobChange // the result of the last dry run of Edit
+}
+
+// Forward runs the handler of another request on behalf of this one, and discards its response.
+func (c *Call) Forward(handle func(*Call) error, request *http.Request, vars map[string]string, body []byte) error {
+	original := *c
+	defer func() {
+		c.Request, c.Response, c.Vars, c.Body = original.Request, original.Response, original.Vars, original.Body
+	}()
+
+	request.Header.Set("Content-Type", "application/json")
+	c.Request, c.Response, c.Vars = request, discardedResponse{}, vars
+	c.Body = func() ([]byte, error) { return body, nil }
+	return handle(c)
+}
+
+// Prerequisite returns the job that another job refers to, or nil if there is none. A job that is deployed with a release may
+// refer to one that is still pending.
+func (c *Call) Prerequisite(v *state.View, key core.JobKey) *core.Job {
+	if e, exists := v.Job(key); exists {
+		return e.Job
+	}
+	if pending := v.JobRelease(key).Pending; pending != nil && c.Release != nil {
+		return pending.Job
+	}
+	return nil
 }
 
 // Query returns the value of a query parameter.
@@ -184,7 +211,7 @@ func (c *Call) SubmitRunCommand(action string, key core.JobKey, cmd jobrunner.Co
 	}
 
 	result, err := c.Submit(cmd)
-	entry := auth.Entry{ID: key.Path(), Change: action}
+	entry := auth.Entry{ID: key.ID(), Job: key, Change: action}
 	run, _ := result.(*core.Run)
 	if run != nil {
 		entry.Run = run.ID

@@ -32,7 +32,12 @@ const (
 var ErrMediaType = errors.New("the request body is not JSON")
 
 // Patterned is implemented by string types whose values must match a regular expression.
-type Patterned interface{ Pattern() *regexp.Regexp }
+type Patterned interface {
+	// Pattern returns the regular expression that errors quote.
+	Pattern() *regexp.Regexp
+	// Matches reports whether the value is valid.
+	Matches() bool
+}
 
 // AllowUnknownFields can be embedded in a struct to make Decode ignore unknown properties.
 type AllowUnknownFields struct{}
@@ -269,7 +274,7 @@ func (d *decoder) setString(s string, dst reflect.Value, tag reflect.StructTag, 
 	if minLen, _ := strconv.Atoi(tag.Get("min")); len(s) < minLen {
 		d.addf(path, "'%s' does not match minimum length of %d.", s, minLen)
 	}
-	if p, ok := dst.Interface().(Patterned); ok && !p.Pattern().MatchString(s) {
+	if p, ok := dst.Interface().(Patterned); ok && !p.Matches() {
 		d.addf(path, "'%s' does not match pattern '%s'.", s, p.Pattern())
 	}
 	if enum := tag.Get("enum"); enum != "" && !slices.Contains(strings.Split(enum, "|"), s) {

@@ -30,7 +30,7 @@ func (c *Call) Preview(handle func(*Call) error) (*core.Job, []types.Difference,
 	}
 
 	job := c.previewed.Put[0]
-	id := core.PathID(job.Key)
+	id := core.PathID(c.View.JobName(job.Key))
 	old, exists := c.View.Job(job.Key)
 	if !exists {
 		return job, []types.Difference{{B: id}}, nil

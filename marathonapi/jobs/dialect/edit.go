@@ -27,6 +27,7 @@ func (c *Call) Edit(edit jobrunner.EditJobs) (jobrunner.JobChange, error) {
 			return ch, err
 		}
 
+		ch.Release = c.Release
 		if !c.DryRun {
 			for n, j := range ch.Put {
 				ch.Put[n] = c.withEdit(v, *j, now)
@@ -114,11 +115,11 @@ func (c *Call) checkDefinitions(v *state.View, ch jobrunner.JobChange) error {
 
 func addAuditEntries(record *auth.AuditRecord, before *state.View, ch jobrunner.JobChange) {
 	if ch.Remove != nil {
-		record.Add(auth.Entry{ID: ch.Remove.Key.Path(), Change: "remove"})
+		record.Add(auth.Entry{ID: ch.Remove.Key.ID(), Job: ch.Remove.Key, Change: "remove"})
 	}
 
 	for _, j := range ch.Put {
-		entry := auth.Entry{ID: j.Key.Path(), Change: "create", Diff: map[string]auth.FieldChange{}}
+		entry := auth.Entry{ID: j.Key.ID(), Job: j.Key, Change: "create", Diff: map[string]auth.FieldChange{}}
 		var from map[string]json.RawMessage
 		if old, ok := before.Job(j.Key); ok {
 			entry.Change = "update"
@@ -165,20 +166,13 @@ func (c *Call) CheckParents(v *state.View, j *core.Job) (unknown []string, cycle
 
 	old, exists := v.Job(j.Key)
 	for _, key := range j.Parents {
-		parent, parentExists := v.Job(key)
+		parent := c.Prerequisite(v, key)
 		isAlreadyParent := exists && slices.Contains(old.Parents, key)
 		mayUse := isAlreadyParent || c.Allowed(auth.View, key)
-		if !parentExists || !mayUse || parent.OneOff != nil {
+		if parent == nil || !mayUse || parent.OneOff != nil {
 			unknown = append(unknown, key.Name())
 		}
 	}
 
-	seen := map[core.JobKey]bool{}
-	for queue := slices.Clone(j.Parents); exists && len(queue) > 0; queue = queue[1:] {
-		if e, ok := v.Job(queue[0]); ok && !seen[e.Key] {
-			seen[e.Key] = true
-			queue = append(queue, e.Parents...)
-		}
-	}
-	return unknown, seen[j.Key]
+	return unknown, exists && v.IsOwnAncestor(j)
 }

@@ -1,8 +1,10 @@
 package jobfile
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -35,14 +37,59 @@ func Path(key core.JobKey) string { return apis[key.Dialect()].path + "/" + url.
 // field is a workflow. A definition with a "name" field and no "run" field is a Chronos job. Any other definition is a
 // Metronome job.
 func Key(d editable.Definition) core.JobKey {
-	name := d.Get("name").Str
+	name := nameInAPI(d.Get("name").Str)
 	switch {
 	case d.Has("steps"):
-		return core.Workflows.Key(d.Get("id").Str)
+		return core.Workflows.Key(nameInAPI(d.Get("id").Str))
 	case !d.Has("run") && name != "":
 		return core.Chronos.Key(name)
 	}
-	return core.Metronome.Key(d.Get("id").Str)
+	return core.Metronome.Key(nameInAPI(d.Get("id").Str))
+}
+
+// nameInAPI converts an ID such as /shop/report to the job's name in its API. It returns any other string unchanged.
+func nameInAPI(ref string) string {
+	if !strings.Contains(ref, "/") {
+		return ref
+	}
+
+	id, err := core.ParsePath(ref, core.Root)
+	if err != nil || id == core.Root {
+		return ref
+	}
+	return core.JobNameOf(id)
+}
+
+// WithIDs returns a definition from the API in which IDs replace the names of jobs. It keeps a name that its ID does not
+// determine, such as the Chronos name Daily_Report.
+func WithIDs(d editable.Definition) editable.Definition {
+	return rename(d, func(name string) string {
+		if id := string(core.Metronome.Key(name).ID()); nameInAPI(id) == name {
+			return id
+		}
+		return name
+	})
+}
+
+// rename converts the name of a job and all of its references to other jobs.
+func rename(d editable.Definition, convert func(string) string) editable.Definition {
+	paths := []string{"id"}
+	if Key(d).Dialect() == core.Chronos {
+		paths = []string{"name"}
+	}
+	for _, pattern := range []string{"parents.%d", "dependencies.%d.id", "steps.%d.job"} {
+		list, _, _ := strings.Cut(pattern, ".")
+		for n := range d.List(list) {
+			paths = append(paths, fmt.Sprintf(pattern, n))
+		}
+	}
+
+	for _, path := range paths {
+		if old := d.Get(path).Str; old != "" && convert(old) != old {
+			d.Set(path, convert(old))
+		}
+	}
+	return d
 }
 
 // Kind returns the kind of schema that describes a job's definition.
@@ -53,7 +100,7 @@ func Parents(d editable.Definition) (keys []core.JobKey) {
 	add := func(parentDialect core.Dialect, path string) {
 		for _, name := range d.List(path) {
 			if name.Type == gjson.String {
-				keys = append(keys, parentDialect.Key(name.Str))
+				keys = append(keys, parentDialect.Key(nameInAPI(name.Str)))
 			}
 		}
 	}
@@ -67,9 +114,10 @@ func Parents(d editable.Definition) (keys []core.JobKey) {
 	return keys
 }
 
-// Complete returns the definition prepared for the API. It sets a missing disk to 0, as "dcos job add" does, and removes
-// the read-only fields, which Metronome's API rejects.
+// Complete returns the definition prepared for the API. It converts IDs to names, sets a missing disk to 0, as "dcos job add"
+// does, and removes the read-only fields, which Metronome's API rejects.
 func Complete(d editable.Definition) editable.Definition {
+	d = rename(d, nameInAPI)
 	fields := schema.Of(Kind(d))
 	for name := range d.Map() {
 		if f := fields.Field(name); f != nil && f.ReadOnly {

@@ -197,7 +197,7 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 			return ch, jobrunner.ErrJobNotFound
 		}
 
-		children := slices.DeleteFunc(dependents(v, key), func(k core.JobKey) bool { return !c.Allowed(auth.Update, k) })
+		children := slices.DeleteFunc(Dependents(v, key), func(k core.JobKey) bool { return !c.Allowed(auth.Update, k) })
 		if len(children) > 0 {
 			names := jobs.Names(slices.DeleteFunc(children, func(k core.JobKey) bool { return !c.Allowed(auth.View, k) }))
 			if len(names) < len(children) {
@@ -223,8 +223,8 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 	return ch.Remove, err
 }
 
-// dependents returns a job's children and the workflows that run the job in a step.
-func dependents(v *state.View, key core.JobKey) []core.JobKey {
+// Dependents returns a job's children and the workflows that run the job in a step.
+func Dependents(v *state.View, key core.JobKey) []core.JobKey {
 	list := v.Children(key)
 	for e := range v.Jobs(core.Workflows) {
 		if slices.ContainsFunc(e.Workflow.Steps, func(s core.WorkflowStep) bool { return s.Job == key }) {

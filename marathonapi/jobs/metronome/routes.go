@@ -56,6 +56,9 @@ var idPattern = regexp.MustCompile(`^([a-z0-9]+(\-+[a-z0-9]+)*)(\.([a-z0-9]+(\-+
 // Pattern returns the regular expression that job IDs must match.
 func (ID) Pattern() *regexp.Regexp { return idPattern }
 
+// Matches reports whether the ID is valid.
+func (id ID) Matches() bool { return idPattern.MatchString(core.PlainJobName(string(id))) }
+
 type handler func(*dialect.Call, core.JobKey) error
 
 type object = map[string]any
@@ -65,7 +68,7 @@ type object = map[string]any
 func withJob(h handler) func(*dialect.Call) error {
 	return func(c *dialect.Call) error {
 		id := c.Vars["id"]
-		if !idPattern.MatchString(id) {
+		if !ID(id).Matches() {
 			return core.Errorf(core.BadRequest, "Not a valid id: %s", id)
 		}
 

@@ -37,6 +37,8 @@ var scheduleIDPattern = regexp.MustCompile(`^([a-z0-9][a-z0-9\-]*[a-z0-9]+)$`)
 
 func (scheduleID) Pattern() *regexp.Regexp { return scheduleIDPattern }
 
+func (id scheduleID) Matches() bool { return scheduleIDPattern.MatchString(string(id)) }
+
 // ScheduleResponse is a schedule in a response.
 type ScheduleResponse struct {
 	ID string `json:"id,omitempty"`

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/jobs/metronome"
@@ -82,6 +83,8 @@ var (
 )
 
 func (stepID) Pattern() *regexp.Regexp { return stepIDPattern }
+
+func (id stepID) Matches() bool { return stepIDPattern.MatchString(string(id)) }
 
 // readWorkflow decodes and validates the workflow in the request body. An ID in the URL path overrides the ID in the
 // body.
@@ -196,10 +199,14 @@ func (s *step) compile(c *dialect.Call, labels map[string]string, path string, v
 
 // checkStepJob returns an error unless the job exists and the client may run it as a step.
 func checkStepJob(c *dialect.Call, key core.JobKey) error {
-	job, err := c.Job(auth.Update, key)
-	if err != nil {
+	if err := c.Authorize(auth.Update, key); err != nil {
 		return err
 	}
+	job := c.Prerequisite(c.View, key)
+	if job == nil {
+		return jobrunner.ErrJobNotFound
+	}
+
 	// The workflow's parameters become variables of the job's task.
 	return c.Actor.CheckJobSecrets(auth.Update, key.Path(), job.Apps()[0])
 }

@@ -1,4 +1,4 @@
-id: ${var.stage}.shop.report
+id: /${var.stage}/shop/report
 run:
   cmd: python3 -uc "$PROGRAM" report
   cpus: 0.1

@@ -1,0 +1,167 @@
+package cli
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/types"
+)
+
+// appsInGroup returns the apps and pods below a group that match a search.
+func (c *invocation) appsInGroup(group core.PathID, search string) ([]types.Row, error) {
+	list, err := c.backend.listApps(string(group)+" "+search, "", 0)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(list.Rows, func(r types.Row) bool { return !r.ID.IsBelow(group) }), nil
+}
+
+// specsInGroup returns the definitions of the apps and pods below a group, which may have only jobs.
+func (c *invocation) specsInGroup(d *types.StatusDetail) ([]core.RunSpec, error) {
+	if d.Apps == 0 {
+		return nil, nil
+	}
+	return Find(c.ctx, c.api, d.ID)
+}
+
+func (c *invocation) listGroups() error {
+	var response json.RawMessage
+	var root group
+	if err := c.api.Get(c.ctx, "/v2/groups", &response); err != nil {
+		return err
+	}
+	if err := json.Unmarshal(response, &root); err != nil {
+		return err
+	}
+	list, err := c.fetchJobs("")
+	if err != nil {
+		return err
+	}
+
+	type counts struct{ apps, jobs int }
+	groups := map[core.PathID]counts{}
+	var walk func(*group)
+	walk = func(g *group) {
+		for _, child := range g.Groups {
+			groups[child.ID] = counts{apps: len(child.allSpecs(nil))}
+			walk(child)
+		}
+	}
+	walk(&root)
+	for _, job := range list.Jobs {
+		for id := job.Key().Group(); id != core.Root; id = id.Parent() {
+			groups[id] = counts{groups[id].apps, groups[id].jobs + 1}
+		}
+	}
+
+	t := &table{header: "GROUP APPS JOBS"}
+	for _, id := range slices.Sorted(maps.Keys(groups)) {
+		t.addRow(id, groups[id].apps, groups[id].jobs)
+	}
+	return c.printList(response, t, "There are no groups yet. Deploying an app such as /shop/web creates its group.")
+}
+
+// showGroup prints the apps, pods and jobs of a group, or only those that need attention.
+func (c *invocation) showGroup(d *types.StatusDetail, onlyProblems bool) error {
+	search := ""
+	if onlyProblems {
+		search = strings.Join(core.FiltersUpTo(core.StatusDeploying), " ")
+	}
+	rows, err := c.appsInGroup(d.ID, search)
+	if err != nil {
+		return err
+	}
+	list, err := c.jobsInGroup(d.ID)
+	if err != nil {
+		return err
+	}
+
+	if d.Apps == 0 && len(list.Jobs) > 0 {
+		c.out.printLine("%s   %s", d.ID, format.Count(len(list.Jobs), "job"))
+	} else {
+		c.printTitle(d)
+	}
+
+	if onlyProblems {
+		list.Jobs = slices.DeleteFunc(list.Jobs, func(j types.JobSummary) bool {
+			isWaiting := slices.ContainsFunc(j.Recent, func(r types.RunSummary) bool { return r.State == core.StateWaiting })
+			return j.LastResult != core.StateFailed && !isWaiting
+		})
+	}
+	c.out.printSection(c.appTable(rows))
+	c.out.printSection(c.jobTable(list.Jobs...))
+	for _, job := range list.Pending {
+		c.out.printLine("%s", job.Text)
+	}
+	return nil
+}
+
+// printGroupDefinitions prints the definitions of the apps, pods and jobs of a group as one list.
+func (c *invocation) printGroupDefinitions(d *types.StatusDetail) error {
+	specs, err := c.specsInGroup(d)
+	if err != nil {
+		return err
+	}
+	list, err := c.jobsInGroup(d.ID)
+	if err != nil {
+		return err
+	}
+
+	defs := []json.RawMessage{}
+	for _, s := range specs {
+		defs = append(defs, specdiff.Definition(s))
+	}
+	for _, job := range list.Jobs {
+		if job.IsOneOff {
+			continue
+		}
+
+		def, err := c.fetchJobDefinition(job.Key())
+		if err != nil {
+			return err
+		}
+		defs = append(defs, jobfile.WithIDs(def).JSON())
+	}
+	return c.printDefinition(defs, string(d.ID))
+}
+
+// diffJobsOfGroups adds the differences between the jobs of two groups to d. It matches jobs by their paths within the groups.
+func diffJobsOfGroups(d *types.Diff, left, right *invocation, groupA, groupB core.PathID) error {
+	a, err := left.jobsInGroup(groupA)
+	if err != nil {
+		return err
+	}
+	b, err := right.jobsInGroup(groupB)
+	if err != nil {
+		return err
+	}
+
+	relativeName := func(j types.JobSummary, group core.PathID) core.JobKey {
+		return j.Dialect.Key(strings.Join(j.Key().ID().Segments()[len(group.Segments()):], "/"))
+	}
+	for _, job := range a.Jobs {
+		n := slices.IndexFunc(b.Jobs, func(o types.JobSummary) bool { return relativeName(o, groupB) == relativeName(job, groupA) })
+		if n < 0 {
+			d.Rows = append(d.Rows, types.Difference{A: core.PathID(job.ID)})
+			continue
+		}
+
+		pair, err := diffJobs(left, right, job.Key(), b.Jobs[n].Key())
+		if err != nil {
+			return err
+		}
+		d.Rows = append(d.Rows, pair.Rows...)
+		b.Jobs = slices.Delete(b.Jobs, n, n+1)
+	}
+
+	for _, job := range b.Jobs {
+		d.Rows = append(d.Rows, types.Difference{B: core.PathID(job.ID)})
+	}
+	return nil
+}

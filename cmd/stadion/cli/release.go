@@ -1,0 +1,274 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// followUpTimeout limits a request that is sent even after Ctrl-C.
+	followUpTimeout = 10 * time.Second
+	// maxNamedChanges is the number of apps and jobs that the report of a partial release names.
+	maxNamedChanges = 20
+)
+
+// release deploys the apps, pods and jobs of one "stadion deploy". It sends the jobs as soon as the server has accepted the apps,
+// and the server saves them when the apps have succeeded. The outcome therefore does not depend on this process.
+type release struct {
+	*invocation
+	*deployOptions
+	apps []document
+	jobs []plannedJob // parents first
+
+	version core.Timestamp // identifies the release; 0 until the server has accepted it
+	watcher *changeWatcher // nil until the server has accepted the apps
+	jobErr  error          // the error that has stopped the sending of jobs
+}
+
+func (r *release) run() error {
+	var err error
+	if len(r.apps) > 0 {
+		err = r.deployApps()
+	} else if err = r.enforceStrict(r.strict); err == nil && !r.dryRun {
+		r.version = r.now()
+		r.sendJobs(nil)
+	}
+
+	if !r.dryRun {
+		r.refreshJobs(err == nil)
+	}
+	err = cmp.Or(r.reportJobs(err), r.jobErr)
+
+	isDirectory := len(r.apps)+len(r.jobs) > 1
+	if err == nil && r.hasSeparateCanaries() && r.group() != core.Root {
+		r.suggest("Promote the whole group: stadion promote %s   Undo the release: stadion rollback %[1]s %s", r.group(), r.version)
+	}
+	if err != nil && isDirectory && r.version != 0 {
+		return r.explainPartialRelease(err, r.group(), r.version.String(), r.savedJobs())
+	}
+	if err != nil || len(r.apps) > 0 || r.output == "" {
+		return err
+	}
+
+	var names []string
+	for _, job := range r.jobs {
+		names = append(names, r.jobName(job.jobKey()))
+	}
+	return r.printResponse(map[string]any{"jobs": names}, names...)
+}
+
+// hasSeparateCanaries reports whether canaries are ready to promote in more than one deployment.
+func (r *release) hasSeparateCanaries() bool {
+	if r.watcher == nil {
+		return false
+	}
+	return len(slices.DeleteFunc(slices.Clone(r.watcher.parts), func(p *watchedPart) bool { return p.canaryDiagnosis == nil })) > 1
+}
+
+func (j plannedJob) isChanged() bool { return len(j.differences) > 0 }
+
+func (j plannedJob) is(state string) bool { return j.state != nil && j.state.State == state }
+
+func (r *release) deployApps() error {
+	ch, err := r.buildDeployChange(r.apps)
+	if err != nil {
+		return err
+	}
+
+	ch.isStrict = r.strict
+	ch.mayChangeOnlyJobs = slices.ContainsFunc(r.jobs, plannedJob.isChanged)
+	ch.onAccepted = r.onAppsAccepted
+	err = r.applyChange(&r.changeOptions, ch)
+	if !isKind(err, core.Invalid, core.BadRequest) {
+		return err
+	}
+
+	if len(r.apps) == 1 {
+		err = r.apps[0].explain(err)
+	}
+	return toError(err).withHint("Nothing was changed. Fix the definition and try again: %s", r.commandLine())
+}
+
+func (r *release) onAppsAccepted(w *changeWatcher, p *preview, version core.Timestamp) {
+	r.watcher = w
+	r.version = version
+	if w.unchanged { // The version is that of an earlier change.
+		r.version = max(r.now(), version+1)
+	}
+
+	// A new app is never promoted or rolled back, so a user who does not wait for it gets its jobs at once.
+	awaited := definedIDs(r.apps)
+	for _, s := range p.Changes {
+		if s.Change == "create" && !r.wait {
+			delete(awaited, string(s.ID))
+		}
+	}
+
+	var ids []core.PathID
+	for _, id := range slices.Sorted(maps.Keys(awaited)) {
+		ids = append(ids, core.PathID(id))
+	}
+	r.sendJobs(ids)
+}
+
+// sendJobs sends the jobs one at a time, and stops at the first error.
+func (r *release) sendJobs(awaited []core.PathID) {
+	for n := range r.jobs {
+		if r.jobErr = r.sendJob(&r.jobs[n], r.version, awaited); r.jobErr != nil {
+			return
+		}
+		r.isApplied = true
+	}
+}
+
+func (r *release) sendJob(job *plannedJob, version core.Timestamp, awaited []core.PathID) error {
+	body := types.JobDeployment{Definition: job.JSON(), Version: version, Apps: awaited}
+	if err := r.api.Do(r.ctx, http.MethodPost, "/v2/jobs", body, &job.state); err != nil {
+		return r.jobError(job.document, err)
+	}
+	return nil
+}
+
+// refreshJobs reads the state of the pending jobs after the wait. The server needs 10 seconds to trust a version without a
+// rollback policy, whereas --steady can be shorter. So refreshJobs saves the jobs whose apps the command has proven itself.
+func (r *release) refreshJobs(hasSucceeded bool) {
+	isUnproven := func(id core.PathID) bool {
+		d, err := r.backend.getDetail(id, "")
+		return err != nil || d.Release != nil || r.watcher.specs[id] == nil
+	}
+
+	for n := range r.jobs {
+		job := &r.jobs[n]
+		if !r.wait || !job.is(types.JobPending) {
+			continue
+		}
+
+		job.state = r.refreshJobRelease(*job.state)
+		if hasSucceeded && job.is(types.JobPending) && !slices.ContainsFunc(job.state.WaitsFor, isUnproven) {
+			r.jobErr = cmp.Or(r.jobErr, r.sendJob(job, job.state.Version, nil))
+		}
+	}
+}
+
+// refreshJobRelease returns the current state of a deployed job, or the last known state if the request fails.
+func (c *invocation) refreshJobRelease(last types.JobRelease) *types.JobRelease {
+	var current types.JobRelease
+	if c.api.Get(c.ctx, jobPath(last.Key)+"/release", &current) != nil {
+		return &last
+	}
+	return &current
+}
+
+// reportJobs prints the fate of each job, given the result of the apps. It returns that result, or an error if the apps have
+// succeeded but a job was discarded.
+func (r *release) reportJobs(appsErr error) error {
+	var notes []string
+	isLost := false
+	for _, job := range r.jobs {
+		switch {
+		case appsErr != nil && !job.isChanged():
+		case job.is(types.JobSaved):
+			r.printSavedJob(job, "is")
+		case r.dryRun && appsErr == nil:
+			r.printSavedJob(job, "would be")
+		case job.state != nil:
+			notes = append(notes, job.state.Text)
+			isLost = isLost || job.is(types.JobDiscarded)
+		case job.isChanged():
+			isLost = true
+		}
+	}
+
+	if isLost {
+		r.log.printLine("%s", joinWords("The jobs were not saved.", strings.Join(notes, " ")))
+	} else if len(notes) > 0 {
+		r.log.printLine("The jobs were not saved yet. %s", strings.Join(notes, " "))
+	}
+
+	if isLost && appsErr == nil && r.jobErr == nil {
+		return exitErrorf(exitFailed, "Another change has interrupted the release.").withHint("Try again: %s", r.commandLine())
+	}
+	return appsErr
+}
+
+func (r *release) printSavedJob(job plannedJob, verb string) {
+	result := "replaced"
+	if !job.exists {
+		result = "created"
+	} else if !job.isChanged() {
+		result = "unchanged"
+	}
+
+	r.log.printLine("%s: %s %s %s.", r.clusterName(), r.jobName(job.jobKey()), verb, result)
+	for _, d := range job.differences {
+		r.log.printTable(fieldTable(d.Fields))
+	}
+}
+
+// savedJobs returns the names of the jobs that the release has changed.
+func (r *release) savedJobs() (names []string) {
+	for _, job := range r.jobs {
+		if job.isChanged() && job.is(types.JobSaved) {
+			names = append(names, job.state.ID)
+		}
+	}
+	return names
+}
+
+// group returns the smallest group that contains all definitions.
+func (r *release) group() core.PathID {
+	var ids []core.PathID
+	for _, d := range r.apps {
+		ids = append(ids, d.ID(core.Root))
+	}
+	for _, job := range r.jobs {
+		ids = append(ids, job.jobKey().ID())
+	}
+
+	group := ids[0].Parent()
+	for _, id := range ids {
+		for group != core.Root && !id.IsBelow(group) {
+			group = group.Parent()
+		}
+	}
+	return group
+}
+
+// explainPartialRelease adds the remaining changes of a failed release to its error, and the command that undoes them. It
+// learns the apps from a dry run of that command. The version may be empty for the latest release.
+func (c *invocation) explainPartialRelease(cause error, group core.PathID, version string, savedJobs []string) error {
+	uninterrupted := *c
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), followUpTimeout)
+	defer cancel()
+	uninterrupted.ctx = ctx
+
+	p, err := uninterrupted.fetchPreview(groupRollback(group, version))
+	if isNotFound(err) {
+		return cause
+	}
+
+	summary := "The release may have been applied in part."
+	if err == nil {
+		var changed []string
+		for _, s := range p.Changes {
+			changed = append(changed, string(s.ID))
+		}
+		if changed = append(changed, savedJobs...); len(changed) == 0 {
+			return cause
+		}
+		summary = "The release is incomplete, but has changed " + format.List(changed, maxNamedChanges) + "."
+	}
+
+	e := toError(cause)
+	undo := summary + " Undo it: " + joinWords("stadion rollback", string(group), version)
+	return e.withHint("%s", strings.TrimSpace(e.Hint+"\n"+undo))
+}

@@ -1,0 +1,39 @@
+package core
+
+// JobRelease ties the definitions of a job to the releases of the apps with which they were deployed. Only a job that was
+// deployed through Stadion's own API has one. It is immutable once stored.
+type JobRelease struct {
+	Key JobKey `json:"key"`
+	// Version identifies the last release that has changed the job, and is 0 if there is none to undo. Previous is the
+	// definition before that release, or nil if the release has created the job.
+	Version  Timestamp `json:"version,omitzero"`
+	Previous *Job      `json:"previous,omitempty"`
+
+	Pending *PendingJob `json:"pending,omitempty"`
+	// Discarded is the reason why the latest pending definition was not saved. The job's next deployment clears it.
+	Discarded string `json:"discarded,omitempty"`
+}
+
+// PendingJob is a definition that is saved once a release of apps has succeeded. The job need not exist yet.
+type PendingJob struct {
+	Job      *Job        `json:"job"` // its first edit describes the change
+	Counters JobCounters `json:"counters,omitzero"`
+	Scope    Scope       `json:"scope,omitempty"` // see JobState.Scope
+	Version  Timestamp   `json:"version"`         // of the release
+	Awaits   []ConfigRef `json:"awaits"`          // the configurations that must become stable
+}
+
+// Prerequisites returns the jobs that must exist for the job to work: its parents, or the jobs that its steps run.
+func (j *Job) Prerequisites() []JobKey {
+	if j.Workflow == nil {
+		return j.Parents
+	}
+
+	var keys []JobKey
+	for _, step := range j.Workflow.Steps {
+		if step.Job != "" {
+			keys = append(keys, step.Job)
+		}
+	}
+	return keys
+}

@@ -1,0 +1,81 @@
+package state
+
+import (
+	"errors"
+	"iter"
+
+	"stadion/core"
+)
+
+// TableJobRelease holds the pending and the previous definitions of jobs, by job key.
+var TableJobRelease = declareTable("job-releases", schema[*core.JobRelease]{
+	key:   func(r *core.JobRelease) string { return string(r.Key) },
+	check: checkJobRelease,
+	load:  func(s *State, _ string, r *core.JobRelease) { s.setJobRelease(r) },
+	rows:  func(v *View, add func(string, *core.JobRelease)) { addAll(&v.jobs.releases, add) },
+})
+
+func checkJobRelease(r *core.JobRelease) error {
+	if r.Previous != nil {
+		if err := checkJob(r.Previous); err != nil {
+			return err
+		}
+	}
+
+	if r.Pending == nil {
+		return nil
+	}
+	if r.Pending.Job == nil {
+		return errors.New("pending job has no definition")
+	}
+	return checkJob(r.Pending.Job)
+}
+
+// JobRelease returns a copy of the release record of a job. Only its key is set if there is no such record.
+func (v *View) JobRelease(key core.JobKey) core.JobRelease {
+	if r, exists := v.jobs.releases.Get(key); exists {
+		return *r
+	}
+	return core.JobRelease{Key: key}
+}
+
+// JobReleases iterates over the release records of all jobs, ordered by key.
+func (v *View) JobReleases() iter.Seq[*core.JobRelease] {
+	return valuesWithPrefix(&v.jobs.releases, "")
+}
+
+// JobsAwaiting iterates over the jobs whose pending definitions wait for an app or pod.
+func (v *View) JobsAwaiting(id core.PathID) iter.Seq[core.JobKey] {
+	if v.jobs.awaiting.Len() == 0 { // The scheduler calls this for every spec that it reconciles.
+		return func(func(core.JobKey) bool) {}
+	}
+	return valuesWithPrefix(&v.jobs.awaiting, awaitingKey(id, ""))
+}
+
+func awaitingKey(id core.PathID, job core.JobKey) string { return string(id) + " " + string(job) }
+
+// PutJobRelease stores the release record of a job, or deletes it if only its key is set.
+func (s *State) PutJobRelease(r core.JobRelease) {
+	old, existed := s.jobs.releases.Delete(r.Key)
+	if existed && old.Pending != nil {
+		for _, config := range old.Pending.Awaits {
+			s.jobs.awaiting.Delete(awaitingKey(config.Spec, r.Key))
+		}
+	}
+
+	if r != (core.JobRelease{Key: r.Key}) {
+		s.setJobRelease(&r)
+		s.record(TableJobRelease, string(r.Key), &r)
+	} else if existed {
+		s.record(TableJobRelease, string(r.Key), nil)
+	}
+}
+
+func (s *State) setJobRelease(r *core.JobRelease) {
+	s.jobs.releases.Set(r.Key, r)
+	if r.Pending != nil {
+		for _, config := range r.Pending.Awaits {
+			s.jobs.awaiting.Set(awaitingKey(config.Spec, r.Key), r.Key)
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package handlers
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/leader/jobrunner"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/jobs/dialect"
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/jobs/metronome"
+)
+
+// maxNamedMembers is the number of jobs or apps that one sentence of a plan names.
+const maxNamedMembers = 10
+
+// memberChanges holds the effects of deleting or rolling back groups through /v2/changes on their members. Marathon's routes
+// for groups never change a job.
+type memberChanges struct {
+	restoredSpecs []core.RunSpec
+	removedSpecs  []core.PathID
+	keptSpecs     []core.PathID // new apps and pods that a rollback must not delete
+
+	discardedJobs []core.JobKey // jobs that lose their pending definition
+	restoredJobs  []core.JobKey
+	pausedJobs    []core.JobKey // new jobs that the client may not delete
+	deletedJobs   []core.JobKey
+	keptJobs      []core.JobKey // jobs that were released with an app that is rolled back alone
+}
+
+func (m *memberChanges) deletesJobsBelow(group core.PathID) bool {
+	return slices.ContainsFunc(m.deletedJobs, func(key core.JobKey) bool { return key.ID().IsBelow(group) })
+}
+
+// describe returns sentences about the effects that are not part of the change of the tree.
+func (m *memberChanges) describe(v *state.View) (sentences []string) {
+	add := func(template string, keys []core.JobKey) {
+		var names []string
+		for _, key := range keys {
+			names = append(names, v.JobName(key))
+		}
+
+		noun := "the job "
+		if len(names) > 1 {
+			noun = "the jobs "
+		}
+		if len(names) > 0 {
+			sentences = append(sentences, fmt.Sprintf(template, noun+format.List(names, maxNamedMembers)))
+		}
+	}
+	add("Discards the pending change of %s.", m.discardedJobs)
+	add("Rolls back %s.", m.restoredJobs)
+	add("Pauses %s, which the release has created and which you may not delete.", m.pausedJobs)
+	add("Deletes %s, including all active and past runs.", m.deletedJobs)
+	add("Does not roll back %s, which the same release has changed. The rollback of a group includes its jobs.", m.keptJobs)
+
+	if len(m.keptSpecs) > 0 {
+		sentences = append(sentences, "Keeps "+listIDs(m.keptSpecs)+", which the release has created. A rollback deletes no "+
+			"persistent volumes, and no apps without the permission delete.")
+	}
+	return sentences
+}
+
+// planJobDeletion finds the jobs in the groups that the request deletes. It returns an error if another job needs one of them.
+func (c *changeBuilder) planJobDeletion() error {
+	ids, err := c.parseIDs(auth.Delete)
+	if err != nil {
+		return err
+	}
+
+	view := &c.r.snap.View
+	isDeleted := map[core.JobKey]bool{}
+	for _, id := range ids {
+		if _, isSpec := view.Spec(id); isSpec {
+			continue
+		}
+		for job := range view.JobsBelow(id) {
+			c.members.deletedJobs = append(c.members.deletedJobs, job.Key)
+			isDeleted[job.Key] = true
+		}
+		for r := range view.JobReleases() {
+			if r.Pending != nil && r.Key.ID().IsBelow(id) && !isDeleted[r.Key] {
+				c.members.discardedJobs = append(c.members.discardedJobs, r.Key)
+			}
+		}
+	}
+
+	// This is the rule of metronome.Delete, which must not fail after the apps have been deleted.
+	for _, key := range c.members.deletedJobs {
+		if key.Dialect() != core.Metronome {
+			continue
+		}
+		for _, other := range metronome.Dependents(view, key) {
+			if !isDeleted[other] && c.r.actor.AllowedOnJob(auth.Update, other.Path()) {
+				return core.Errorf(core.Conflict, "The job %s depends on %s. Change or delete it first.",
+					view.JobName(other), view.JobName(key))
+			}
+		}
+	}
+	return nil
+}
+
+// changeJobs applies the planned changes of jobs. It continues after an error, because the apps have already been changed.
+func (c *changeBuilder) changeJobs(call *dialect.Call) error {
+	var failures []string
+	apply := func(keys []core.JobKey, change func(core.JobKey) error) {
+		for _, key := range keys {
+			if err := change(key); err != nil && !errors.Is(err, jobrunner.ErrJobNotFound) {
+				failures = append(failures, fmt.Sprintf("%s: %v", key.ID(), err))
+			}
+		}
+	}
+
+	apply(c.members.discardedJobs, func(key core.JobKey) error {
+		_, err := call.Submit(jobrunner.DiscardPending{Job: key, Reason: "its release was rolled back"})
+		return err
+	})
+	apply(c.members.restoredJobs, func(key core.JobKey) error { return rollBackJob(call, key) })
+	apply(c.members.pausedJobs, func(key core.JobKey) error { return rollBackJob(call, key) })
+	apply(sortDependentsFirst(call.View, c.members.deletedJobs), func(key core.JobKey) error {
+		return c.s.forward(call, http.MethodDelete, jobfile.Path(key)+"?stopCurrentJobRuns=true", nil)
+	})
+
+	if len(failures) > 0 {
+		return core.Errorf(core.Conflict, "The apps and pods were changed, but %s failed. %s",
+			format.Count(len(failures), "job"), strings.Join(failures[:min(len(failures), maxNamedMembers)], "; "))
+	}
+	return nil
+}
+
+// rollBackJob restores the definition that a job had before its last release. It pauses a job that the release has created.
+func rollBackJob(call *dialect.Call, key core.JobKey) error {
+	_, err := call.Edit(func(v *state.View, _ core.Timestamp) (jobrunner.JobChange, error) {
+		current, exists := v.Job(key)
+		release := v.JobRelease(key)
+		if !exists || release.Version == 0 {
+			return jobrunner.JobChange{}, nil // A concurrent request has done the work.
+		}
+
+		j := *current.Job
+		if release.Previous != nil {
+			j = *release.Previous
+		}
+		j.Paused = j.Paused || current.Paused || release.Previous == nil
+
+		isMissing := func(parent core.JobKey) bool { return call.Prerequisite(v, parent) == nil }
+		if slices.ContainsFunc(j.Parents, isMissing) || v.IsOwnAncestor(&j) {
+			j.Parents, j.Schedule = current.Parents, current.Schedule
+		}
+		return jobrunner.JobChange{Put: []*core.Job{&j}, IsRollback: true}, nil
+	})
+	return err
+}
+
+// sortDependentsFirst returns jobs in an order in which they can be deleted.
+func sortDependentsFirst(v *state.View, keys []core.JobKey) (sorted []core.JobKey) {
+	remaining := map[core.JobKey]bool{}
+	for _, key := range keys {
+		remaining[key] = true
+	}
+
+	var visit func(core.JobKey)
+	visit = func(key core.JobKey) {
+		job, exists := v.Job(key)
+		if !exists || !remaining[key] {
+			return
+		}
+
+		delete(remaining, key)
+		for _, other := range job.Prerequisites() {
+			visit(other)
+		}
+		sorted = append(sorted, key)
+	}
+
+	for _, key := range keys {
+		visit(key)
+	}
+	slices.Reverse(sorted)
+	return sorted
+}

@@ -1,0 +1,258 @@
+package handlers
+
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/explain"
+)
+
+// The rollback of a group undoes a release, which consists of everything that one request has changed. The version of the tree
+// identifies the release: apps and pods store it as the time of their configuration, and jobs in their core.JobRelease.
+
+// specRelease describes the last release that has changed the configuration of an app or pod.
+type specRelease struct {
+	current      core.RunSpec
+	before       core.RunSpec // nil if no earlier configuration is stored
+	version      core.Timestamp
+	isCreation   bool
+	isUndone     bool // the current configuration is the result of a rollback
+	isUnfinished bool
+}
+
+func lastReleaseOf(v *state.View, current core.RunSpec) specRelease {
+	id := current.SpecID()
+	versions := v.SpecVersions(id)
+
+	// Scaling and restarts do not start a new configuration.
+	startOfConfig := func(n int) int {
+		for n > 0 && deployments.HasSameConfig(versions[n-1], versions[n]) {
+			n--
+		}
+		return n
+	}
+	first := startOfConfig(len(versions) - 1)
+	info := versions[first].SpecVersionInfo()
+
+	r := specRelease{current: current, version: info.LastConfigChangeAt, isUndone: info.RestoredFrom != 0}
+	if first == 0 {
+		r.isCreation = info.Number == 1
+	} else {
+		r.before = versions[first-1]
+	}
+
+	if r.isUndone && first > 0 {
+		r.version = versions[startOfConfig(first-1)].SpecVersionInfo().LastConfigChangeAt
+	}
+	if d, isHeld := v.HolderOf(id); isHeld && !r.isUndone {
+		r.isUnfinished = v.Release(id) != nil || d.Version == r.version
+	}
+	return r
+}
+
+// isGroupOrJob reports whether an ID is that of a job, or of a group that may have only jobs.
+func (c *changeBuilder) isGroupOrJob(id core.PathID) bool {
+	if _, isSpec := c.r.snap.Spec(id); isSpec {
+		return false
+	}
+	if _, isGroup := c.r.snap.Group(id); isGroup {
+		return true
+	}
+
+	for range c.r.snap.JobsAt(core.JobsRoot + id) {
+		return true
+	}
+	for job := range c.r.snap.JobsBelow(id) {
+		if job.OneOff == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// planGroupRollbacks plans the rollback of each group and job that the request names.
+func (c *changeBuilder) planGroupRollbacks() error {
+	ids, err := c.parseIDs(auth.Update | auth.Create)
+	if err != nil {
+		return err
+	}
+
+	for _, id := range ids {
+		if !c.isGroupOrJob(id) {
+			c.findJobsReleasedWith(id)
+		} else if err := c.planGroupRollback(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findJobsReleasedWith records the jobs that keep the code of a release of which the request undoes only one app or pod.
+func (c *changeBuilder) findJobsReleasedWith(id core.PathID) {
+	spec, exists := c.r.snap.Spec(id)
+	if !exists {
+		return
+	}
+
+	release := lastReleaseOf(&c.r.snap.View, spec)
+	for job := range c.r.snap.JobReleases() {
+		if !release.isUndone && job.Version == release.version && c.r.actor.AllowedOnJob(auth.View, job.Key.Path()) {
+			c.members.keptJobs = append(c.members.keptJobs, job.Key)
+		}
+	}
+}
+
+func (c *changeBuilder) planGroupRollback(group core.PathID) error {
+	view := &c.r.snap.View
+	var specs []specRelease
+	for spec := range view.SpecsBelow(group) {
+		if c.r.actor.Allowed(auth.Update, spec.SpecID()) {
+			specs = append(specs, lastReleaseOf(view, spec))
+		}
+	}
+
+	var jobs []*core.JobRelease
+	for r := range view.JobReleases() {
+		if selectsJob(view, group, r.Key) && c.r.actor.AllowedOnJob(auth.Update, r.Key.Path()) {
+			jobs = append(jobs, r)
+		}
+	}
+
+	versions, err := c.selectReleases(group, specs, jobs)
+	if err != nil {
+		return err
+	}
+
+	for _, r := range specs {
+		if err := c.planSpecRollback(r, versions); err != nil {
+			return err
+		}
+	}
+	for _, r := range jobs {
+		c.planJobRollback(r, versions)
+	}
+	return nil
+}
+
+// selectsJob reports whether an ID selects a job. As in state.View.JobName, a group of the tree takes precedence over a job with
+// the same ID, and a job over a group that has only jobs.
+func selectsJob(v *state.View, id core.PathID, key core.JobKey) bool {
+	if _, isGroup := v.Group(id); !isGroup {
+		for range v.JobsAt(core.JobsRoot + id) {
+			return key.ID() == id
+		}
+	}
+	return key.ID().IsBelow(id)
+}
+
+// selectReleases returns the versions of the releases to undo: the one in the request, or else all unfinished releases, or else
+// the latest release. A release that has been undone still counts as the latest one, so a repeated request changes nothing.
+func (c *changeBuilder) selectReleases(group core.PathID, specs []specRelease, jobs []*core.JobRelease) ([]core.Timestamp, error) {
+	if c.Value != "" {
+		version, err := core.ParseTimestamp(c.Value)
+		if err != nil || version == 0 {
+			return nil, core.NewValidationError("/value", "must be empty or the timestamp of a release, because "+string(group)+
+				" is a group or a job")
+		}
+		return []core.Timestamp{version}, nil
+	}
+
+	var unfinished []core.Timestamp
+	var latest core.Timestamp
+	hasWayBack := map[core.Timestamp]bool{}
+	for _, r := range specs {
+		latest = max(latest, r.version)
+		hasWayBack[r.version] = hasWayBack[r.version] || r.before != nil
+		if r.isUnfinished {
+			unfinished = append(unfinished, r.version)
+		}
+	}
+	for _, r := range jobs {
+		latest = max(latest, r.Version)
+		hasWayBack[r.Version] = hasWayBack[r.Version] || r.Previous != nil
+		if r.Pending != nil {
+			unfinished = append(unfinished, r.Pending.Version)
+		}
+	}
+
+	switch {
+	case len(unfinished) > 0:
+		return unfinished, nil
+	case latest == 0:
+		return nil, notFound(string(group) + " has no release to roll back.")
+	case !hasWayBack[latest]:
+		return nil, notFound("The latest release of " + string(group) + " replaced nothing, so there is no earlier version. " +
+			"Delete the new apps and jobs instead.")
+	}
+	return []core.Timestamp{latest}, nil
+}
+
+// planSpecRollback undoes the effect of the given releases on one app or pod, unless it has been changed again since.
+func (c *changeBuilder) planSpecRollback(r specRelease, versions []core.Timestamp) error {
+	view := &c.r.snap.View
+	id := r.current.SpecID()
+	count, wasScaled := countBeforeReleases(view, r.current, versions)
+
+	if r.isUndone || !slices.Contains(versions, r.version) {
+		if wasScaled {
+			c.members.restoredSpecs = append(c.members.restoredSpecs, r.current.WithInstances(count))
+		}
+		return nil
+	}
+
+	target, hasGoodVersion := explain.LastGoodVersion(view, r.current)
+	switch {
+	case r.isCreation && !r.current.IsResident() && c.r.actor.Allowed(auth.Delete, id):
+		c.members.removedSpecs = append(c.members.removedSpecs, id)
+		return nil
+	case r.isCreation:
+		c.members.keptSpecs = append(c.members.keptSpecs, id)
+		return nil
+	case !hasGoodVersion && r.before == nil:
+		return notFound(string(id) + " has no earlier version. Roll back the other members of the group one by one.")
+	case !hasGoodVersion:
+		target = r.before
+	}
+
+	target = c.withCountAfterRollback(r.current, target)
+	if wasScaled {
+		target = target.WithInstances(count)
+	}
+	c.members.restoredSpecs = append(c.members.restoredSpecs, target)
+	return nil
+}
+
+// countBeforeReleases returns the earlier instance count of a spec whose current count was set by one of the given releases.
+// An unfinished release stores that count itself.
+func countBeforeReleases(v *state.View, current core.RunSpec, releases []core.Timestamp) (count int, wasScaled bool) {
+	versions := v.SpecVersions(current.SpecID())
+	n := len(versions) - 1
+	for n > 0 && versions[n-1].InstanceCount() == current.InstanceCount() {
+		n--
+	}
+
+	if n == 0 || !slices.Contains(releases, versions[n].SpecVersion()) || v.Release(current.SpecID()) != nil {
+		return 0, false
+	}
+	return versions[n-1].InstanceCount(), true
+}
+
+func (c *changeBuilder) planJobRollback(r *core.JobRelease, versions []core.Timestamp) {
+	m := &c.members
+	if r.Pending != nil && slices.Contains(versions, r.Pending.Version) {
+		m.discardedJobs = append(m.discardedJobs, r.Key)
+	}
+
+	switch {
+	case !slices.Contains(versions, r.Version):
+	case r.Previous != nil:
+		m.restoredJobs = append(m.restoredJobs, r.Key)
+	case c.r.actor.AllowedOnJob(auth.Delete, r.Key.Path()):
+		m.deletedJobs = append(m.deletedJobs, r.Key)
+	default:
+		m.pausedJobs = append(m.pausedJobs, r.Key)
+	}
+}
