@@ -81,25 +81,36 @@ func installTenTimes(r *row) {
 	}
 }
 
+// foreignPod is a pod in a namespace that has nothing to do with Stadion.
+type foreignPod struct{ pid string }
+
+// startForeignPod runs a foreign pod until the row ends.
+func (r *row) startForeignPod() foreignPod {
+	r.Helper()
+	r.Cleanup(func() { r.kubectl("-n default delete pod stranger") })
+	r.apply(`{apiVersion: v1, kind: Pod, metadata: {name: stranger, namespace: default}, spec: {nodeName: node1,
+		terminationGracePeriodSeconds: 1, containers: [{name: c, image: busybox, imagePullPolicy: Never, command: [sleep, "424242"]}]}}`)
+	r.kubectl(fmt.Sprint("-n default wait --for=condition=Ready pod/stranger --timeout=", timeout))
+	return foreignPod{pid: harness.Run(r, "", "pgrep", "-xf", "sleep 424242")}
+}
+
+// status runs curl in the pod's network, and returns the HTTP status. The status of a failed connection is 000.
+func (p foreignPod) status(url string, flags ...string) string {
+	args := append([]string{"-t", p.pid, "-n", "curl", "-skm10", "-o/dev/null", "-w%{http_code}", url}, flags...)
+	output, _ := try(exec.Command("nsenter", args...), "")
+	return output
+}
+
 // attackFromForeignPod sends requests from the network of a pod in another namespace.
 func attackFromForeignPod(r *row) {
 	r.needShop()
 	traffic := r.startTraffic(viaGateway, viaService)
-	r.Cleanup(func() { r.kubectl("-n default delete pod stranger --wait=false") })
-	r.apply(`{apiVersion: v1, kind: Pod, metadata: {name: stranger, namespace: default}, spec: {nodeName: node1,
-		terminationGracePeriodSeconds: 1, containers: [{name: c, image: busybox, imagePullPolicy: Never, command: [sleep, "424242"]}]}}`)
-	r.kubectl(fmt.Sprint("-n default wait --for=condition=Ready pod/stranger --timeout=", timeout))
-	pid := harness.Run(r, "", "pgrep", "-xf", "sleep 424242")
+	stranger := r.startForeignPod()
 	token := r.kubectl("-n default exec stranger -- cat /var/run/secrets/kubernetes.io/serviceaccount/token")
 
-	status := func(url string, flags ...string) string {
-		args := append([]string{"-t", pid, "-n", "curl", "-skm10", "-o/dev/null", "-w%{http_code}", url}, flags...)
-		output, _ := try(exec.Command("nsenter", args...), "") // The status of a failed connection is 000.
-		return output
-	}
 	expect := func(want, url string, flags ...string) {
 		r.Helper()
-		if got := status(url, flags...); got != want {
+		if got := stranger.status(url, flags...); got != want {
 			r.Errorf("the status of %s is %s, want %s", url, got, want)
 		}
 	}

@@ -167,6 +167,18 @@ func recoverFromOwnBackups(r *row) {
 	traffic.expectClean()
 }
 
+// awaitWaitingServers waits until new servers have noticed that the tasks belong to an earlier installation.
+func (r *row) awaitWaitingServers() {
+	r.Helper()
+	r.awaitServerContainers()
+	r.await("the new servers wait for a recovery", func() error {
+		if output, _ := r.tryInPod("stadion-0", "list", ""); !strings.Contains(output, "stadion recover BACKUP") {
+			return errors.New(output)
+		}
+		return nil
+	})
+}
+
 // reinstall uninstalls the chart twice. The first installation afterward finds the old volumes, and the second has only a backup.
 func reinstall(r *row) {
 	r.needShop()
@@ -186,15 +198,7 @@ func reinstall(r *row) {
 	r.removeServers()
 	r.prepareNamespace()
 	r.install()
-	r.await("the new servers wait for a recovery", func() error {
-		if err := r.checkReady("server", 3); err != nil {
-			return err
-		}
-		if output, _ := r.tryInPod("stadion-0", "list", ""); !strings.Contains(output, "waiting") {
-			return errors.New(output)
-		}
-		return nil
-	})
+	r.awaitWaitingServers()
 	r.expectNoNewBackups()
 
 	r.Log(r.runInPod("stadion-0", "recover - --yes", string(contents)))

@@ -36,6 +36,7 @@ var rows = []struct {
 	{"10_old_volumes_return", returnOldVolumes},
 	{"25_drain_without_servers", drainWithoutServers},
 	{"08_leader_node_dies", powerOffLeader},
+	{"26_default_deny", releaseUnderDefaultDeny},
 	{"12_waiting_servers", recoverFromOwnBackups},
 	{"11_reinstallation", reinstall},
 	{"13_new_cluster", recoverInNewCluster},

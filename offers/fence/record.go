@@ -56,7 +56,8 @@ func (r Record) WaitError() error {
 	if r.Winner == nil {
 		return nil
 	}
-	return fmt.Errorf(`%w, because the installation at %s has taken control of the tasks. Join this machine to that installation. `+
-		`To use this one instead, stop the other one and run "stadion recover" here`,
+	return fmt.Errorf(`%w, because the installation at %s has taken control of the tasks. Join this server to that installation. `+
+		`If it is lost, run "stadion recover BACKUP" here. To use this server's data instead, stop the other installation and run `+
+		`"stadion recover" here`,
 		ErrWaiting, cmp.Or(r.Winner.Address, "another address"))
 }

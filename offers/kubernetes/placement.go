@@ -176,10 +176,14 @@ func (c *cluster) excludeUnsuitableNodes(s *corev1.PodSpec, scope *offers.Scope,
 
 	avoidsGPUs := scope.AvoidsGPUs()
 	isUnsuitable := func(n *node) bool {
+		if n == chosen {
+			return false
+		}
+
 		// A new node has no addresses until its kubelet reports, and the pod would exclude it for good.
 		hasOtherHostField := needsHostField && n.ready && n.hostField != chosen.hostField
 		isKeptForGPUs := avoidsGPUs && n.allocatable.gpus > 0 && len(n.taints) == 0
-		return n != chosen && (hasOtherHostField || isKeptForGPUs || scope.IsDrained(n.agent.ID))
+		return hasOtherHostField || isKeptForGPUs || scope.IsDrained(n.agent.ID)
 	}
 
 	// A pod can tolerate the taint of a reserved node, but it cannot require the taint.

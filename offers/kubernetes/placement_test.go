@@ -165,6 +165,9 @@ func TestRulesOfTheServer(t *testing.T) {
 		"two keys for field": {change: label(2, "rack", "r1"), fields: `,"constraints":[["rack","IS","r1"]]`, want: "n1"},
 		"daemon": {change: func(*fakeCluster) {}, want: "n1",
 			fields: `,"instances":1,"labels":{"STADION_DAEMON":"true"}`},
+		"node that has not reported": {want: "n1 n2 n3 n4 new", change: func(s *fakeCluster) {
+			s.onNodeUpdate(rackNode(2, "r1", func(o *corev1.Node) { o.Status = corev1.NodeStatus{} }))
+		}},
 		"short work": {want: "n1 n2 n3 new", change: func(s *fakeCluster) {
 			s.cfg.ShortWorkAgents = offers.ShortWorkAgents{Name: "rack", Value: "s1"}
 		}},
