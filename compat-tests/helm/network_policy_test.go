@@ -2,6 +2,8 @@ package helm
 
 import (
 	"fmt"
+	"net"
+	"net/url"
 	"os"
 	"regexp"
 	"strings"
@@ -30,20 +32,29 @@ func (r *row) enforceNetworkPolicies() {
 	}
 }
 
+// awaitStatus waits until a pod gets an HTTP status from the URL of a Service.
+func (r *row) awaitStatus(pod foreignPod, want, rawURL string) {
+	r.Helper()
+	target, err := url.Parse(rawURL)
+	r.must(err)
+	addresses, err := net.LookupHost(target.Hostname()) // curl cannot reach this machine's resolver from the pod's network.
+	r.must(err)
+
+	r.await(fmt.Sprintf("a foreign pod gets the status %s from %s", want, rawURL), func() error {
+		if got := pod.status(rawURL, "--connect-to", "::"+addresses[0]+":", "-HHost:"+virtualHost); got != want {
+			return fmt.Errorf("the status is %s", got)
+		}
+		return nil
+	})
+}
+
 // releaseUnderDefaultDeny repeats row 16 while both namespaces deny all traffic that no policy allows.
 func releaseUnderDefaultDeny(r *row) {
 	r.needShop()
 	r.enforceNetworkPolicies()
 	stranger := r.startForeignPod()
-	awaitStatus := func(want, url string) {
-		r.Helper()
-		r.await(fmt.Sprintf("a foreign pod gets the status %s from %s", want, url), func() error {
-			if got := stranger.status(url, "-HHost:"+virtualHost); got != want {
-				return fmt.Errorf("the status is %s", got)
-			}
-			return nil
-		})
-	}
+	r.awaitStatus(stranger, "401", apiURL+"/v2/apps")
+	r.awaitStatus(stranger, "200", viaService)
 
 	manual, err := os.ReadFile("../../cmd/stadion/docs/helm.md")
 	r.must(err)
@@ -58,13 +69,14 @@ func releaseUnderDefaultDeny(r *row) {
 
 	// The firewall's rules outlast its process, so they must be gone before it stops.
 	r.Cleanup(func() {
-		r.kubectl("delete networkpolicies --all --all-namespaces")
-		awaitStatus("401", apiURL+"/v2/apps")
-		awaitStatus("200", viaService)
+		r.kubectl("delete networkpolicies --all")
+		r.kubectl("-n marathon delete networkpolicies --all")
+		r.awaitStatus(stranger, "401", apiURL+"/v2/apps")
+		r.awaitStatus(stranger, "200", viaService)
 	})
-	awaitStatus("000", apiURL+"/v2/apps")
-	awaitStatus("000", viaService)
-	awaitStatus("200", viaGateway)
+	r.awaitStatus(stranger, "000", apiURL+"/v2/apps")
+	r.awaitStatus(stranger, "000", viaService)
+	r.awaitStatus(stranger, "200", viaGateway)
 
 	// The servers form their cluster again behind the firewall.
 	r.kubectl("rollout restart statefulset/stadion deployment/stadion-gateway")
