@@ -26,16 +26,20 @@ func Run(t testing.TB, dir, program string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// StartClusterNetwork runs kube-proxy and CoreDNS on the first node until the test finishes. CoreDNS resolves the names of
-// Services, and also serves the given blocks. It returns the path of the Corefile, which CoreDNS reloads.
-func StartClusterNetwork(t testing.TB, blocks string) (corefile string) {
+// ClusterNetwork consists of kube-proxy and CoreDNS on the first node.
+type ClusterNetwork struct {
+	Corefile  string // the path of CoreDNS's configuration, which it reloads
+	processes []*Process
+}
+
+// StartClusterNetwork runs a ClusterNetwork until the test finishes. CoreDNS resolves the names of Services, and also serves the
+// given blocks.
+func StartClusterNetwork(t testing.TB, blocks string) *ClusterNetwork {
 	t.Helper()
 	RequireProgram(t, "coredns")
-	StartBinary(t, "kube-proxy", nil, "--kubeconfig", os.Getenv("KUBECONFIG"), "--hostname-override=node1",
-		"--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0")
 
-	corefile = filepath.Join(t.TempDir(), "Corefile")
-	must(t, os.WriteFile(corefile, fmt.Appendf(nil, `
+	n := &ClusterNetwork{Corefile: filepath.Join(t.TempDir(), "Corefile")}
+	must(t, os.WriteFile(n.Corefile, fmt.Appendf(nil, `
 cluster.local:53 {
     errors
     reload 2s 1s
@@ -44,8 +48,22 @@ cluster.local:53 {
     }
 }
 %s`, os.Getenv("KUBECONFIG"), blocks), 0o600))
-	StartBinary(t, "coredns", nil, "-conf", corefile)
-	return corefile
+	n.Restart(t)
+	return n
+}
+
+// Restart replaces the processes, so that they forget all Services.
+func (n *ClusterNetwork) Restart(t testing.TB) {
+	t.Helper()
+	for _, p := range n.processes {
+		p.Kill()
+	}
+
+	n.processes = []*Process{
+		StartBinary(t, "kube-proxy", nil, "--kubeconfig", os.Getenv("KUBECONFIG"), "--hostname-override=node1",
+			"--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0"),
+		StartBinary(t, "coredns", nil, "-conf", n.Corefile),
+	}
 }
 
 // KubernetesNode is a further node of the cluster of .ci/kubernetes, with its own kubelet, container runtime, kube-proxy and network.

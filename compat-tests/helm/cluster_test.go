@@ -33,13 +33,13 @@ const (
 
 // cluster is the Kubernetes cluster, with the state that the rows share.
 type cluster struct {
-	owner    *testing.T
-	dir      string // is removed with the cluster
-	chart    string // the path of the packaged chart
-	nodes    map[string]*harness.KubernetesNode
-	corefile string
-	client   *http.Client // verifies no certificate
-	volumes  int          // the number of volumes that have been created
+	owner   *testing.T
+	dir     string // is removed with the cluster
+	chart   string // the path of the packaged chart
+	nodes   map[string]*harness.KubernetesNode
+	network *harness.ClusterNetwork
+	client  *http.Client // verifies no certificate
+	volumes int          // the number of volumes that have been created
 
 	installations int    // the number of fresh installations that have become ready
 	hasShop       bool   // the shared installation exists
@@ -63,7 +63,7 @@ func startCluster(t *testing.T) *cluster {
 			"node2": harness.StartKubernetesNode(t, 2),
 			"node3": harness.StartKubernetesNode(t, 3),
 		},
-		corefile: harness.StartClusterNetwork(t, gatewayBlock),
+		network: harness.StartClusterNetwork(t, gatewayBlock),
 		client: &http.Client{Timeout: time.Minute, Transport: &http.Transport{
 			TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 		}},
@@ -219,7 +219,7 @@ func (r *row) replaceCluster() {
 		node.PowerOff(r)
 	}
 
-	// The programs of .ci/kubernetes restart when they exit. CoreDNS and kube-proxy list all objects again by themselves.
+	// The programs of .ci/kubernetes restart when they exit.
 	programs := []string{"kubelet", "kube-scheduler", "kube-controller", "kube-apiserver", "etcd"}
 	for _, program := range programs {
 		harness.SignalKubernetes(r, program, syscall.SIGSTOP)
@@ -233,6 +233,8 @@ func (r *row) replaceCluster() {
 	if r.kubectl("get namespace kube-system -o jsonpath={.metadata.uid}") == oldUID {
 		r.Fatal("the cluster has kept its data")
 	}
+
+	r.network.Restart(lasting{r, r.owner})
 	for _, node := range r.nodes {
 		node.PowerOn(lasting{r, r.owner})
 	}

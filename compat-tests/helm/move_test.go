@@ -59,7 +59,7 @@ func moveFromMachine(r *row) {
 
 	// The values lack --default_engine, which the servers must adopt from the backup.
 	r.helm("upgrade stadion "+r.chart+" --reset-values "+r.sharedValues(), `{usersSecret: users, mountedSecrets: [old-key],
-		flags: {master: "`+mesosMaster+`", secrets_key_file: /secrets/old-key/secrets.key}}`)
+		flags: {master: "`+mesosMaster+`", mesos_authentication_principal: stadion, secrets_key_file: /secrets/old-key/secrets.key}}`)
 	r.awaitWaitingServers()
 	r.Log(r.runInPod("stadion-0", "recover - --yes", copyFile("/run/backup.tar.gz")))
 

@@ -40,7 +40,7 @@ func startClusterNetwork(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return harness.StartClusterNetwork(t, corefileBlock.FindString(string(instructions)))
+	return harness.StartClusterNetwork(t, corefileBlock.FindString(string(instructions))).Corefile
 }
 
 // writeFile writes a file that all users can read, and returns its path.
