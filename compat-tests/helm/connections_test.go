@@ -75,6 +75,15 @@ api: {ingress: {enabled: true, className: traefik, hosts: [ingress.example.org]}
 gateway: {ingress: {enabled: true, className: traefik, hosts: ["*.example.com"]}}`)
 	l.useStadion("ingress.example.org")
 
+	// Traefik applies the two kinds of objects independently, so a response could otherwise still come from the Ingress.
+	r.upgrade()
+	r.await("Traefik has removed the Ingress", func() error {
+		if _, err := requestShop("http://" + harness.FirstNodeAddress + ":" + traefikPort); err == nil {
+			return errors.New("it still responds")
+		}
+		return nil
+	})
+
 	r.upgrade(`
 api: {httpRoute: {enabled: true, parentRefs: [{name: traefik}], hosts: [route.example.org]}}
 gateway: {httpRoute: {enabled: true, parentRefs: [{name: traefik}], hosts: ["*.example.com"]}}`)
