@@ -14,6 +14,7 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/member"
+	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/setup"
 	"stadion/core/envproxy"
 	"stadion/leader/election"
@@ -102,6 +103,14 @@ func awaitQuorum(ctx context.Context, f *flags.Values, log *zap.Logger) bool {
 		}
 	}
 	return false
+}
+
+// canRestartInPod reports whether a server that has stopped with an error can start again in the same process. A leader may stop
+// when etcd loses its quorum, and the exit of its container would kill a "stadion recover" that runs there.
+func canRestartInPod(err error) bool {
+	code := exitCodeOf(err)
+	hasLostContact := code == server.ExitLeadershipLost || code == server.ExitStoreUnreachable
+	return hasLostContact && !errors.Is(err, server.ErrStalled)
 }
 
 // recoverPod implements stadion recover in a pod of the Helm chart.

@@ -33,7 +33,8 @@ func runServer(ctx context.Context, f *flags.Values) error {
 		}
 
 		err := runServerOnce(ctx, f, log)
-		if !errors.Is(err, server.ErrRestart) {
+		mustRestart := errors.Is(err, server.ErrRestart) || (isInChartPod(f) && canRestartInPod(err))
+		if !mustRestart {
 			return err
 		}
 		log.Info("restarting the server", zap.Error(err))

@@ -81,9 +81,16 @@ func loseTwoVolumes(r *row) {
 	checkTasks := r.expectSameTasks()
 	checkMarker := r.writeMarker("before-two-losses")
 
-	r.deleteVolumes("stadion-0", "stadion-2")
-	r.Log(r.runInPod("stadion-1", "recover --yes", ""))
+	// The survivor loses its leadership. An exit of its container could kill the command.
+	survivor := r.leader()
+	r.deleteVolumes(slices.DeleteFunc(slices.Clone(serverNames), func(name string) bool { return name == survivor.Name })...)
+	r.Log(r.runInPod(survivor.Name, "recover --yes", ""))
 	r.awaitHealthy()
+	for _, pod := range r.servers() {
+		if pod.Name == survivor.Name && countRestarts(pod) != countRestarts(survivor) {
+			r.Errorf("%s has restarted", pod.Name)
+		}
+	}
 	checkMarker()
 	checkTasks()
 	traffic.expectClean()

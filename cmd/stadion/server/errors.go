@@ -24,6 +24,9 @@ const (
 // caller should call Run again with new listeners and options.
 var ErrRestart = errors.New("the server must start again")
 
+// ErrStalled means that the scheduler's loop is blocked. Only the exit of the process stops it.
+var ErrStalled = errors.New("scheduler loop stalled")
+
 // Error is an error that stops a server, with the exit code of the process.
 type Error struct {
 	Code int

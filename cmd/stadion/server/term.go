@@ -161,7 +161,7 @@ func (t *term) superviseUntilHandover(ctx context.Context, stop func(), loopDone
 			if stalledFor := time.Since(t.loop.LastIteration()); stalledFor < t.opts.Store.LeaseTTL {
 				continue
 			}
-			err = Errorf(ExitLeadershipLost, "leadership resigned: scheduler loop stalled for %s",
+			err = Errorf(ExitLeadershipLost, "leadership resigned: %w for %s", ErrStalled,
 				t.opts.Store.LeaseTTL)
 		case <-ctx.Done():
 			// Exit with code 0 after a signal. Marathon's JVM exits with 143 on SIGTERM, but supervisors would report
