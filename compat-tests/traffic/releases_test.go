@@ -155,8 +155,12 @@ func TestFifthFailsInNineOfTenReleases(t *testing.T) {
 		t.Skip("measures a rate: make test-long LONG=release-traffic")
 	}
 
+	startCluster(t).testFifthFails(t)
+}
+
+// testFifthFails checks how often a version that fails a fifth of its requests is rolled back.
+func (c *cluster) testFifthFails(t *testing.T) {
 	const releases, minCaught = 10, 9
-	c := startCluster(t)
 	var caught atomic.Int32
 	tests := map[string]func(*testing.T, string){}
 	for n := range releases {
@@ -190,4 +194,8 @@ func TestReleasesOnKubernetes(t *testing.T) {
 		"outage":   c.testGoodRelease(behavior{}, true),
 	})
 	wantMatch(t, "the list of instances", string(c.Must(http.MethodGet, "/v2/status/instances", nil).Body), `(?i)"engine":"kubernetes"`)
+
+	if *isLong {
+		c.testFifthFails(t)
+	}
 }
