@@ -108,9 +108,14 @@ func awaitQuorum(ctx context.Context, f *flags.Values, log *zap.Logger) bool {
 // canRestartInPod reports whether a server that has stopped with an error can start again in the same process. A leader may stop
 // when etcd loses its quorum, and the exit of its container would kill a "stadion recover" that runs there.
 func canRestartInPod(err error) bool {
+	if errors.Is(err, server.ErrStalled) {
+		return false
+	}
+
 	code := exitCodeOf(err)
 	hasLostContact := code == server.ExitLeadershipLost || code == server.ExitStoreUnreachable
-	return hasLostContact && !errors.Is(err, server.ErrStalled)
+	hasNoticedRecovery := errors.Is(err, election.ErrRolledBack)
+	return hasLostContact || hasNoticedRecovery
 }
 
 // recoverPod implements stadion recover in a pod of the Helm chart.

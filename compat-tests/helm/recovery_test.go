@@ -88,7 +88,7 @@ func loseTwoVolumes(r *row) {
 	r.awaitHealthy()
 	for _, pod := range r.servers() {
 		if pod.Name == survivor.Name && countRestarts(pod) != countRestarts(survivor) {
-			r.Errorf("%s has restarted", pod.Name)
+			r.Errorf("%s has restarted:\n%s", pod.Name, r.kubectl("logs -c server --previous --tail=5 "+pod.Name))
 		}
 	}
 	checkMarker()

@@ -26,6 +26,8 @@ const (
 	PasswordFile    = ConfigDir + "/admin-password" // only on the first machine
 	// ServiceNamesFile lists further host names for CertificateFile. Only a pod of the Helm chart has it.
 	ServiceNamesFile = ConfigDir + "/service-names"
+	// PeersFile lists the hosts of the other servers, whether or not they are members. Only a pod of the Helm chart has it.
+	PeersFile = ConfigDir + "/peers"
 	// OwnCertificateFile and OwnKeyFile are the copies of the operator's own certificate for the API.
 	OwnCertificateFile = ConfigDir + "/api.crt"
 	OwnKeyFile         = ConfigDir + "/api.key"

@@ -33,7 +33,7 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	contents, err := l.Read(EndpointsFile)
+	endpoints, clusterID, err := l.endpointsToQuery()
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,6 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 		return err
 	}
 
-	endpoints, clusterID := election.ParseEndpoints(contents)
 	verdicts := make([]verdict, len(endpoints))
 	var queries sync.WaitGroup
 	for n, endpoint := range endpoints {
@@ -56,6 +55,29 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	}
 	return fmt.Errorf(`%w, because the cluster at %s has removed it or has been recovered without it; %s, and run that `+
 		"command on this machine", ErrNotMember, endpoints[n], NewTokenAdvice)
+}
+
+// endpointsToQuery returns the members that CheckMembership queries, and the ID of this machine's cluster or "".
+func (l Layout) endpointsToQuery() (endpoints []string, clusterID string, err error) {
+	contents, err := l.Read(EndpointsFile)
+	if err != nil {
+		return nil, "", err
+	}
+
+	// A pod learns its cluster's ID and members only as a voter. The cluster may be recovered without it before that.
+	endpoints, clusterID = election.ParseEndpoints(contents)
+	if clusterID != "" || !l.Has(PeersFile) {
+		return endpoints, clusterID, nil
+	}
+
+	peers, err := l.Read(PeersFile)
+	if err != nil {
+		return nil, "", err
+	}
+	for host := range strings.FieldsSeq(string(peers)) {
+		endpoints = append(endpoints, ClientURL(host))
+	}
+	return endpoints, "", nil
 }
 
 // CheckInControl returns an error unless the cluster of the member on a host has taken control of an engine.

@@ -32,7 +32,6 @@ const (
 // The files that a pod has in addition to those of a machine.
 const (
 	volumeIDFile = installation.PrivateDir + "/volume-id"
-	peersFile    = installation.ConfigDir + "/peers" // the hosts of the other pods
 	// discardedDir holds the last data that was set aside. Like the data from before a recovery, it is kept for diagnosis.
 	discardedDir = installation.EtcdDir + ".discarded"
 )
@@ -114,7 +113,7 @@ func (m *member) prepareVolume() error {
 	}
 
 	files := map[string]string{
-		peersFile:                     strings.Join(m.Peers, "\n"),
+		installation.PeersFile:        strings.Join(m.Peers, "\n"),
 		installation.ServiceNamesFile: strings.Join(m.ServiceNames, "\n"),
 		installation.MachineEnvFile:   m.Settings.Encode(),
 	}

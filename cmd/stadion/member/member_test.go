@@ -308,6 +308,22 @@ func TestRecoveryAfterTwoLostVolumes(t *testing.T) {
 	}
 }
 
+// The second volume is lost while the replacement of the first is a learner, which has data but does not know the members yet.
+func TestLearnerJoinsTheRecoveredCluster(t *testing.T) {
+	pods, _ := startCluster(t)
+	pods[1].stop()
+	check(t, pods[1].forgetCluster())
+	pods[2].loseVolume()
+
+	check(t, pods[0].recover(""))
+	awaitCluster(t, pods[:1])
+	pods[0].takeControl()
+
+	pods[1].start()
+	awaitCluster(t, pods[:2])
+	pods[1].checkData()
+}
+
 func TestLostVolumesWaitForABackup(t *testing.T) {
 	pods, secret := startCluster(t)
 	backup := filepath.Join(t.TempDir(), "backup.tar.gz")

@@ -57,7 +57,7 @@ func checkQuorumLost(ctx context.Context, l installation.Layout, host string) er
 		return err
 	}
 
-	peers, err := l.Read(peersFile)
+	peers, err := l.Read(installation.PeersFile)
 	if err != nil {
 		return err
 	}
