@@ -19,7 +19,7 @@ var outage = flag.Duration("cluster.outage", 12*time.Second, "duration of the et
 // steadyLease is shorter than half of the outage, but long enough for the leader to keep it until the outage begins. On
 // a busy machine, a shorter lease expires while the members are stopping, and then there is no leader to keep serving
 // reads.
-const steadyLease = "5" // seconds
+const steadyLease = "5s"
 
 // TestQuorumLost stops two of the three etcd members for longer than the lease. No task may terminate and no write may
 // be accepted. Reads must keep showing the earlier state throughout the outage, both directly and through standbys.

@@ -21,7 +21,7 @@ type components struct {
 	ports    *harness.Ports
 	etcd     *harness.Etcd
 	endpoint string // etcd endpoint that the servers use
-	lease    string // lease TTL of the servers, in seconds
+	lease    string // --etcd_lease_ttl of the servers
 	mesos    *harness.Process
 	master   string
 }
