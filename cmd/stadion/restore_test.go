@@ -83,7 +83,7 @@ func TestBackupAndRestoreThroughStandby(t *testing.T) { // behaviour 1.11
 		return deployments == "[]"
 	})
 	standby.wantCommand("restore --dry-run "+file, 0, "create app /deleted update app /scaled instances "+
-		"remove app /team/later remove group /team remove job metronome/report create job metronome/saved")
+		"remove app /team/later remove group /team remove job /report create job /saved")
 	standby.wantCommand("restore "+file, 2, "requires --yes")
 	lead.wantApps("/kept", "/scaled", "/team/later")
 

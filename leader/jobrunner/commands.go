@@ -122,7 +122,7 @@ func (edit EditJobs) apply(jr *Runner) (any, error) {
 	}
 
 	for _, j := range change.Put {
-		if _, ok := jr.state.Job(j.Key); !ok && jr.state.JobTotals().Jobs >= jr.cfg.MaxJobs {
+		if jr.exceedsJobLimit(j.Key, &change) {
 			return nil, conflictError("The limit of %d jobs has been reached. Delete the jobs that are no longer needed.",
 				jr.cfg.MaxJobs)
 		}

@@ -49,8 +49,7 @@ func (jr *Runner) applyEdit(j *core.Job, change *JobChange) {
 	before := jr.state.JobRelease(j.Key)
 	r := before
 	switch {
-	case change.IsRollback:
-		r.Version, r.Previous = 0, nil
+	case change.IsRollback: // The record stays, so that a repeated request does not undo an earlier release.
 	case change.Release != nil: // The user has deployed the current definition again.
 		r.Pending, r.Discarded = nil, ""
 	case r.Pending == nil:
@@ -126,7 +125,7 @@ func (jr *Runner) settlePending(key core.JobKey) (recheckAt core.Timestamp) {
 		if _, exists := jr.state.Job(other); exists {
 			continue
 		}
-		if jr.state.JobRelease(other).Pending != nil {
+		if jr.state.JobRelease(other).Pending != nil && !jr.waitsForItself(p.Job) {
 			return jr.now() + prerequisiteRetryMs
 		}
 		jr.discardPending(key, "it needs the job "+string(other.ID())+", which does not exist")
@@ -143,6 +142,45 @@ func (jr *Runner) settlePending(key core.JobKey) (recheckAt core.Timestamp) {
 		jr.savePending(p)
 	}
 	return 0
+}
+
+// waitsForItself reports whether a pending definition is part of a cycle of jobs that wait for each other's creation.
+func (jr *Runner) waitsForItself(j *core.Job) bool {
+	seen := map[core.JobKey]bool{}
+	for queue := slices.Clone(j.Prerequisites()); len(queue) > 0; queue = queue[1:] {
+		key := queue[0]
+		if p := jr.pendingCreation(key); p != nil && !seen[key] {
+			seen[key] = true
+			queue = append(queue, p.Job.Prerequisites()...)
+		}
+	}
+	return seen[j.Key]
+}
+
+// pendingCreation returns the pending definition of a job that does not exist yet, or nil.
+func (jr *Runner) pendingCreation(key core.JobKey) *core.PendingJob {
+	if _, exists := jr.state.Job(key); exists {
+		return nil
+	}
+	return jr.state.JobRelease(key).Pending
+}
+
+// exceedsJobLimit reports whether a change would add a job beyond the limit. For a release, the limit includes the jobs that
+// wait for their creation.
+func (jr *Runner) exceedsJobLimit(key core.JobKey, change *JobChange) bool {
+	if _, exists := jr.state.Job(key); exists {
+		return false
+	}
+
+	count := jr.state.JobTotals().Jobs
+	if change.Release != nil {
+		for r := range jr.state.JobReleases() {
+			if r.Pending != nil && r.Key != key && jr.pendingCreation(r.Key) != nil {
+				count++
+			}
+		}
+	}
+	return count >= jr.cfg.MaxJobs
 }
 
 // savePending replaces a job with its pending definition, and keeps the replaced definition for a rollback.

@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/redact"
+	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
 
@@ -53,7 +54,7 @@ type AuditRecord struct {
 	mu       sync.Mutex
 	entries  []Entry
 	omitted  int
-	deferred func()
+	deferred []func()
 }
 
 // Defer registers a function that adds the entries to the record. Collect calls it after the response has been sent.
@@ -70,7 +71,17 @@ func (r *AuditRecord) Defer(write func()) {
 	defer r.mu.Unlock()
 	r.entries = nil
 	r.omitted = 0
-	r.deferred = write
+	r.deferred = []func(){write}
+}
+
+// DeferMore is like Defer, but keeps the earlier entries. It is meant for a request that makes several changes.
+func (r *AuditRecord) DeferMore(write func()) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.deferred = append(r.deferred, write)
 }
 
 // HasCapacity reports whether the record can hold another entry. When the record is full, Add counts further entries
@@ -134,14 +145,13 @@ func (r *AuditRecord) SetAPICall(method, path string) {
 	}
 }
 
-// Collect runs the function that was passed to Defer, if any. It returns the entries and the number of entries that did
-// not fit.
+// Collect runs the deferred functions. It returns the entries and the number of entries that did not fit.
 func (r *AuditRecord) Collect() ([]Entry, int) {
 	r.mu.Lock()
-	write := r.deferred
+	deferred := r.deferred
 	r.deferred = nil
 	r.mu.Unlock()
-	if write != nil {
+	for _, write := range deferred {
 		write()
 	}
 
@@ -201,7 +211,7 @@ func (r *AuditRecord) maskValue(v any) any {
 	case string:
 		// Only the first maxValueBytes are recorded. Scan twice as many, so that a credential that spans the truncation
 		// point is still recognized.
-		return redact.StringWith(r.mask, x[:min(len(x), 2*maxValueBytes)])
+		return specdiff.RedactValue(r.mask, x[:min(len(x), 2*maxValueBytes)])
 	}
 	return v
 }

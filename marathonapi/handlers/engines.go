@@ -442,7 +442,9 @@ func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Mov
 
 		move.Jobs = append(move.Jobs, e.Key)
 		if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil && !r.dryRun {
-			rec.Add(newEngineAuditEntry(e.Key.ID(), e.State.Engine, move.JobEngine))
+			entry := newEngineAuditEntry(e.Key.ID(), e.State.Engine, move.JobEngine)
+			entry.Job = e.Key
+			rec.Add(entry)
 		}
 	}
 	return nil

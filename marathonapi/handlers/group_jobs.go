@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -91,6 +92,13 @@ func (c *changeBuilder) planJobDeletion() error {
 		}
 	}
 
+	// The permission on a group below /jobs does not imply the permission on the jobs in that group.
+	for _, key := range slices.Concat(c.members.deletedJobs, c.members.discardedJobs) {
+		if err := c.r.actor.CheckOnJob(auth.Delete, key.Path()); err != nil {
+			return err
+		}
+	}
+
 	// This is the rule of metronome.Delete, which must not fail after the apps have been deleted.
 	for _, key := range c.members.deletedJobs {
 		if key.Dialect() != core.Metronome {
@@ -117,10 +125,7 @@ func (c *changeBuilder) changeJobs(call *dialect.Call) error {
 		}
 	}
 
-	apply(c.members.discardedJobs, func(key core.JobKey) error {
-		_, err := call.Submit(jobrunner.DiscardPending{Job: key, Reason: "its release was rolled back"})
-		return err
-	})
+	apply(c.members.discardedJobs, func(key core.JobKey) error { return call.DiscardPending(key, "its release was rolled back") })
 	apply(c.members.restoredJobs, func(key core.JobKey) error { return rollBackJob(call, key) })
 	apply(c.members.pausedJobs, func(key core.JobKey) error { return rollBackJob(call, key) })
 	apply(sortDependentsFirst(call.View, c.members.deletedJobs), func(key core.JobKey) error {
@@ -134,28 +139,42 @@ func (c *changeBuilder) changeJobs(call *dialect.Call) error {
 	return nil
 }
 
-// rollBackJob restores the definition that a job had before its last release. It pauses a job that the release has created.
+// rollBackJob stores the result of jobBeforeRelease.
 func rollBackJob(call *dialect.Call, key core.JobKey) error {
 	_, err := call.Edit(func(v *state.View, _ core.Timestamp) (jobrunner.JobChange, error) {
-		current, exists := v.Job(key)
-		release := v.JobRelease(key)
-		if !exists || release.Version == 0 {
-			return jobrunner.JobChange{}, nil // A concurrent request has done the work.
+		j := jobBeforeRelease(v, key)
+		if j == nil { // A concurrent request has done the work.
+			return jobrunner.JobChange{}, nil
 		}
-
-		j := *current.Job
-		if release.Previous != nil {
-			j = *release.Previous
-		}
-		j.Paused = j.Paused || current.Paused || release.Previous == nil
-
-		isMissing := func(parent core.JobKey) bool { return call.Prerequisite(v, parent) == nil }
-		if slices.ContainsFunc(j.Parents, isMissing) || v.IsOwnAncestor(&j) {
-			j.Parents, j.Schedule = current.Parents, current.Schedule
-		}
-		return jobrunner.JobChange{Put: []*core.Job{&j}, IsRollback: true}, nil
+		return jobrunner.JobChange{Put: []*core.Job{j}, IsRollback: true}, nil
 	})
 	return err
+}
+
+// jobBeforeRelease returns the definition that a job had before its last release. If the release has created the job, it returns
+// the paused job. It returns nil if there is nothing to undo.
+func jobBeforeRelease(v *state.View, key core.JobKey) *core.Job {
+	current, exists := v.Job(key)
+	release := v.JobRelease(key)
+	if !exists || release.Version == 0 {
+		return nil
+	}
+
+	j := *cmp.Or(release.Previous, current.Job)
+	j.Paused = j.Paused || current.Paused || release.Previous == nil
+
+	isMissing := func(parent core.JobKey) bool {
+		_, exists := v.Job(parent)
+		return !exists
+	}
+	if slices.ContainsFunc(j.Parents, isMissing) || v.IsOwnAncestor(&j) {
+		j.Parents, j.Schedule = current.Parents, current.Schedule
+	}
+
+	if dialect.HasSameDefinition(&j, current.Job) {
+		return nil
+	}
+	return &j
 }
 
 // sortDependentsFirst returns jobs in an order in which they can be deleted.

@@ -97,9 +97,15 @@ func (c *changeBuilder) findJobsReleasedWith(id core.PathID) {
 		return
 	}
 
-	release := lastReleaseOf(&c.r.snap.View, spec)
-	for job := range c.r.snap.JobReleases() {
-		if !release.isUndone && job.Version == release.version && c.r.actor.AllowedOnJob(auth.View, job.Key.Path()) {
+	view := &c.r.snap.View
+	release := lastReleaseOf(view, spec)
+	if release.isUndone {
+		return
+	}
+
+	for job := range view.JobReleases() {
+		keepsRelease := job.Version == release.version && jobBeforeRelease(view, job.Key) != nil
+		if keepsRelease && c.r.actor.AllowedOnJob(auth.View, job.Key.Path()) {
 			c.members.keptJobs = append(c.members.keptJobs, job.Key)
 		}
 	}
@@ -246,12 +252,17 @@ func (c *changeBuilder) planJobRollback(r *core.JobRelease, versions []core.Time
 		m.discardedJobs = append(m.discardedJobs, r.Key)
 	}
 
+	if !slices.Contains(versions, r.Version) {
+		return
+	}
+
+	isCreation := r.Previous == nil
 	switch {
-	case !slices.Contains(versions, r.Version):
-	case r.Previous != nil:
-		m.restoredJobs = append(m.restoredJobs, r.Key)
-	case c.r.actor.AllowedOnJob(auth.Delete, r.Key.Path()):
+	case isCreation && c.r.actor.AllowedOnJob(auth.Delete, r.Key.Path()):
 		m.deletedJobs = append(m.deletedJobs, r.Key)
+	case jobBeforeRelease(&c.r.snap.View, r.Key) == nil: // The job has already been rolled back.
+	case !isCreation:
+		m.restoredJobs = append(m.restoredJobs, r.Key)
 	default:
 		m.pausedJobs = append(m.pausedJobs, r.Key)
 	}

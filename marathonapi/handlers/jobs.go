@@ -144,6 +144,10 @@ func (s *Server) deployJob(r *request) error {
 	if in.Version <= 0 || in.Version > latest {
 		return core.NewValidationError("/version", "must be the version of the deployment of the apps, or the current time")
 	}
+
+	// The pending job stores a reference to each of these apps.
+	slices.Sort(in.Apps)
+	in.Apps = slices.Compact(in.Apps)
 	for _, id := range in.Apps {
 		if !r.actor.Allowed(auth.View|auth.Create|auth.Update, id) {
 			return auth.Denied(auth.View, string(id))

@@ -82,6 +82,9 @@ func tokenWarnings(current, backup *state.View, withTokens bool, now core.Timest
 	return warnings
 }
 
+// kindJob is the kind of a definitionKey whose ID is a core.JobKey.
+const kindJob = "job"
+
 type definitionKey struct{ kind, id string }
 
 // definitionsIn returns every app, pod, group and job of a state. The values have the type core.RunSpec for apps and
@@ -108,7 +111,7 @@ func definitionsIn(v *state.View) map[definitionKey]any {
 		definition := *job.Job
 		definition.Created = 0
 		definition.Version = 0
-		all[definitionKey{"job", string(job.Key)}] = &definition
+		all[definitionKey{kindJob, string(job.Key)}] = &definition
 	}
 	return all
 }
@@ -121,6 +124,10 @@ func compareDefinitions(current, restored map[definitionKey]any) ([]types.Restor
 
 	for key := range all {
 		change := types.RestoreChange{Kind: key.kind, ID: key.id, Action: actionUpdate}
+		if key.kind == kindJob {
+			change.ID = string(core.JobKey(key.id).ID())
+		}
+
 		from, to := current[key], restored[key]
 		switch {
 		case from == nil:

@@ -49,3 +49,15 @@ func TestOneOffJobHasARoleOfItsApp(t *testing.T) {
 	run := r.must(201, "POST /v1/jobs/shop.web.run/runs", "").Get("id").String()
 	r.expectContains(r.must(200, "GET /v2/jobs/metronome/shop.web.run/runs/"+run, "").Get("waitsFor"), "the role shop")
 }
+
+func TestPermissionOnJobsGrantsNoRoleOfGroup(t *testing.T) {
+	r := newRig(t)
+	rules := r.readRules("batch * /jobs/shop\nteam * /shop\n")
+
+	r.actor = rules.ActorFor("batch")
+	r.must(422, "POST /v1/jobs?oneOff=true&role=shop", job("shop.web.a", "", ""))
+	r.must(201, "POST /v1/jobs?oneOff=true", job("shop.web.a", "", ""))
+
+	r.actor = rules.ActorFor("team")
+	r.must(201, "POST /v1/jobs?oneOff=true&role=shop", job("shop.web.b", "", ""))
+}

@@ -5,10 +5,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"stadion/core"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/offers"
 )
@@ -20,8 +22,8 @@ type releaseRig struct {
 	running             []*offers.TaskInfo
 }
 
-func newReleaseRig(t *testing.T) *releaseRig {
-	r := &releaseRig{rig: newRig(t)}
+func newReleaseRig(t *testing.T, settings ...func(*jobrunner.Config)) *releaseRig {
+	r := &releaseRig{rig: newRig(t, settings...)}
 	r.deployApp("one", "")
 	r.deployJob("/shop/report", "one", "")
 	r.startTasks()
@@ -40,8 +42,12 @@ func (r *releaseRig) deployApp(text, query string) {
 }
 
 func (r *releaseRig) deployJob(id, text, fields string) {
-	definition := job(id, `,"description":"`+text+`"`+fields, "")
-	r.must(200, "POST /v2/jobs", fmt.Sprintf(`{"definition":%s,"version":%q,"apps":["/shop/web"]}`, definition, r.version))
+	r.deployDefinition(200, job(id, `,"description":"`+text+`"`+fields, ""))
+}
+
+func (r *releaseRig) deployDefinition(status int, definition string) {
+	r.Helper()
+	r.must(status, "POST /v2/jobs", fmt.Sprintf(`{"definition":%s,"version":%q,"apps":["/shop/web"]}`, definition, r.version))
 }
 
 // startTasks starts the waiting instances, and confirms the kills that follow.
@@ -81,6 +87,26 @@ func (r *releaseRig) promote() {
 func (r *releaseRig) expectJob(text string) {
 	r.Helper()
 	r.expectField("/v1/jobs/shop.report", "description", text)
+}
+
+func (r *rig) readRules(text string) *auth.Rules {
+	file := filepath.Join(r.TempDir(), "rules")
+	r.check(os.WriteFile(file, []byte(text), 0o600))
+	rules, err := auth.ReadRules(file)
+	r.check(err)
+	return rules
+}
+
+// auditedChanges returns the sorted audit entries of the last request.
+func (r *rig) auditedChanges() string {
+	var changes []string
+	entries, _ := r.audit.Collect()
+	for _, e := range entries {
+		changes = append(changes, e.Change+" "+string(e.ID))
+	}
+
+	slices.Sort(changes)
+	return strings.Join(changes, ", ")
 }
 
 const rollBackShop = `{"verb":"rollback","ids":["/shop"]}`
@@ -160,11 +186,8 @@ func TestOnlyOurOwnRouteDeletesJobsOfGroup(t *testing.T) {
 }
 
 func TestNameOfJobGrantsNoOtherGroup(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "rules")
 	r := newRig(t)
-	r.check(os.WriteFile(file, []byte("plain * /shop\ndotted * /shop.example\n"), 0o600))
-	rules, err := auth.ReadRules(file)
-	r.check(err)
+	rules := r.readRules("plain * /shop\ndotted * /shop.example\n")
 
 	for _, c := range []struct {
 		user, id string
@@ -185,4 +208,81 @@ func TestNameOfJobGrantsNoOtherGroup(t *testing.T) {
 	r.expectField("/v2/jobs", "jobs.#.id", `["/shop/example/report"]`)
 	r.must(400, "POST /v1/scheduler/iso8601", `{"name":"shop.~~.other","command":"true"}`)
 	r.must(422, "POST /v1/jobs", job("/shop/report", "", ""))
+}
+
+func TestAuditLogHasEveryMemberOfGroup(t *testing.T) {
+	r := newReleaseRig(t)
+	r.deployJob("/shop/backup", "one", "")
+	r.equal(r.auditedChanges(), "create /shop/backup")
+
+	r.deployApp("two", "?canary=1")
+	r.deployJob("/shop/report", "two", "")
+	r.equal(r.auditedChanges(), "update-pending /shop/report")
+
+	r.must(200, "POST /v2/changes", rollBackShop)
+	r.equal(r.auditedChanges(), "discard-pending /shop/report, update /shop/web")
+
+	r.must(200, "POST /v2/changes?force=true", `{"verb":"delete","ids":["/shop"]}`)
+	r.equal(r.auditedChanges(), "remove /shop/backup, remove /shop/report, remove /shop/web, remove-group /shop")
+}
+
+func TestRepeatedRollbackOfJobKeepsEarlierRelease(t *testing.T) {
+	r := newReleaseRig(t)
+	r.startCanary()
+	r.promote()
+
+	r.version = r.now.String()
+	r.deployJob("/shop/report", "three", "")
+	r.expectJob("three")
+
+	for range 2 {
+		r.must(200, "POST /v2/changes", rollBackShop)
+		r.expectJob("two")
+		r.expectField("/v2/apps/shop/web", "app.cmd", "two")
+	}
+	r.equal(r.auditedChanges(), "")
+}
+
+func TestPendingJobsDoNotWaitForEachOtherForever(t *testing.T) {
+	r := newReleaseRig(t)
+	r.startCanary()
+	r.deployJob("/shop/parent", "two", `,"dependencies":[{"id":"/shop/child"}]`)
+	r.promote()
+	r.expectField("/v2/jobs", "[total,pending]", "[1]")
+}
+
+func TestPendingJobsAreLimited(t *testing.T) {
+	r := newReleaseRig(t, func(c *jobrunner.Config) { c.MaxJobs = 3 })
+	r.startCanary()
+	r.deployDefinition(409, job("/shop/fourth", "", ""))
+
+	r.must(200, "POST /v2/jobs",
+		fmt.Sprintf(`{"definition":%s,"version":%q,"apps":["/shop/web","/shop/web"]}`, job("/shop/parent", "", ""), r.version))
+	r.equal(len(r.snap.JobRelease("metronome/shop.parent").Pending.Awaits), 1)
+}
+
+func TestGroupCoversJobsOfAllDialects(t *testing.T) {
+	r := newReleaseRig(t)
+	r.create("shop2.report", "", "")
+	r.startCanary()
+	r.deployDefinition(200, `{"name":"shop.Old Job #1","command":"work"`+never+`}`)
+	r.deployDefinition(200, `{"name":"/shop/next","command":"work","parents":["shop.Old Job #1"]}`)
+	r.deployDefinition(200, `{"id":"/shop/flow","steps":[{"id":"a","job":"/shop/parent"}]}`)
+	r.expectField("/v2/jobs", "[total,pending.#]", "[2,6]")
+
+	r.promote()
+	r.expectField("/v2/jobs", "[total,pending]", "[7]")
+
+	r.must(200, "POST /v2/changes", `{"verb":"delete","ids":["/shop"]}`)
+	r.expectField("/v2/jobs", "jobs.#.id", `["/shop2/report"]`)
+}
+
+func TestDeletionOfGroupRequiresPermissionOnItsJobs(t *testing.T) {
+	r := newReleaseRig(t)
+	r.deployApp("two", "?canary=1")
+	r.deployJob("/jobs/team/new", "two", "")
+	r.must(201, "POST /v2/groups", `{"id":"/jobs/team"}`)
+
+	r.actor = r.readRules("team * /jobs/team\n").ActorFor("team")
+	r.must(403, "POST /v2/changes?force=true", `{"verb":"delete","ids":["/jobs/team"]}`)
 }

@@ -25,7 +25,7 @@ func DisplayField(secret *regexp.Regexp, f types.Field) types.Field {
 
 	// Redact passwords before trimming the common prefix. The prefix may contain the text by which a password is
 	// recognized.
-	redactedFrom, redactedTo := redactValue(secret, f.From), redactValue(secret, f.To)
+	redactedFrom, redactedTo := RedactValue(secret, f.From), RedactValue(secret, f.To)
 	from, to := trimCommonPrefix(redactedFrom, redactedTo)
 	shown.From, shown.To = format.Truncate(from, MaxValueLength), format.Truncate(to, MaxValueLength)
 
@@ -44,9 +44,9 @@ func HasLines(f types.Field) bool {
 // settingPattern matches a line such as "name = value" or "name: value". Its groups are the text before the value and the name.
 var settingPattern = regexp.MustCompile(`(?m)^([ \t-]*([\w.-]+)[ \t]*[:=][ \t]+)\S.*$`)
 
-// redactValue replaces the credentials in a value, including the settings of a configuration file whose names match the
+// RedactValue replaces the credentials in a value, including the settings of a configuration file whose names match the
 // secret pattern. The pattern may be nil.
-func redactValue(secret *regexp.Regexp, value string) string {
+func RedactValue(secret *regexp.Regexp, value string) string {
 	value = redact.StringWith(secret, value)
 	if secret == nil || !strings.Contains(value, "\n") {
 		return value

@@ -97,7 +97,7 @@ func DisplayValue(secret *regexp.Regexp, name, value string) string {
 	if value != "" && isSecret(secret, name, value) {
 		return Hidden
 	}
-	return format.Truncate(redactValue(secret, value), MaxValueLength)
+	return format.Truncate(RedactValue(secret, value), MaxValueLength)
 }
 
 // isSecret reports whether a value must be hidden. The pattern may be nil.

@@ -47,8 +47,17 @@ func (c *Call) Edit(edit jobrunner.EditJobs) (jobrunner.JobChange, error) {
 	ch, _ := result.(jobrunner.JobChange)
 
 	record := auth.AuditRecordFrom(c.Request.Context())
-	record.Defer(func() { addAuditEntries(record, before, ch) })
+	after := c.View
+	record.DeferMore(func() { addAuditEntries(record, before, after, ch) })
 	return ch, err
+}
+
+// DiscardPending discards the pending definition of a job, and records that in the audit log. The caller must have checked the
+// client's permission. The reason completes the sentence "It was discarded, because".
+func (c *Call) DiscardPending(key core.JobKey, reason string) error {
+	_, err := c.Submit(jobrunner.DiscardPending{Job: key, Reason: reason})
+	auth.AuditRecordFrom(c.Request.Context()).Add(auth.Entry{ID: key.ID(), Job: key, Change: "discard-pending"})
+	return err
 }
 
 // Update calls Edit to modify one existing job. The change function receives a shallow copy of the job.
@@ -113,7 +122,7 @@ func (c *Call) checkDefinitions(v *state.View, ch jobrunner.JobChange) error {
 	return nil
 }
 
-func addAuditEntries(record *auth.AuditRecord, before *state.View, ch jobrunner.JobChange) {
+func addAuditEntries(record *auth.AuditRecord, before, after *state.View, ch jobrunner.JobChange) {
 	if ch.Remove != nil {
 		record.Add(auth.Entry{ID: ch.Remove.Key.ID(), Job: ch.Remove.Key, Change: "remove"})
 	}
@@ -124,6 +133,11 @@ func addAuditEntries(record *auth.AuditRecord, before *state.View, ch jobrunner.
 		if old, ok := before.Job(j.Key); ok {
 			entry.Change = "update"
 			from = auditFields(old.Job)
+		}
+
+		stored, exists := after.Job(j.Key)
+		if isSaved := exists && HasSameDefinition(stored.Job, j); ch.Release != nil && !isSaved {
+			entry.Change += "-pending"
 		}
 
 		to := auditFields(j)
@@ -148,6 +162,9 @@ func encodeJob(j *core.Job) []byte {
 	}{j.Schedule, jobs.Names(j.Parents), j.Paused, j.ForbidConcurrent}}.MarshalJSON()
 	return data
 }
+
+// HasSameDefinition reports whether two versions of a job have the same definition and triggers.
+func HasSameDefinition(a, b *core.Job) bool { return bytes.Equal(encodeJob(a), encodeJob(b)) }
 
 func auditFields(j *core.Job) (fields map[string]json.RawMessage) {
 	if json.Unmarshal(encodeJob(j), &fields) != nil {

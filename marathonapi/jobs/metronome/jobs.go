@@ -141,7 +141,12 @@ func readOneOff(c *dialect.Call, j *core.Job) (*core.OneOff, error) {
 		return nil, err
 	}
 
-	app := core.PathInGroup(j.Key.Path()).Parent()
+	// A permission that applies only to jobs does not grant the quota and reservations of the group's role.
+	app := core.Root
+	if c.Actor.Allowed(auth.Create, j.Key.ID()) {
+		app = j.Key.Group()
+	}
+
 	role, err := c.Definitions.OneOffRole(app, c.Query(paramRole), c.View)
 	if err != nil {
 		return nil, err
