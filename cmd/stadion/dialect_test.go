@@ -136,8 +136,12 @@ func TestHelpFitsOnOneScreenAndNamesEveryCommand(t *testing.T) {
 	}
 	full, _ := execute(t, root, "--help-all")
 	for _, c := range slices.DeleteFunc(slices.Clone(root.Commands()), isVersionSynonym) {
-		if !slices.Contains(strings.Fields(help), c.Name()) || !strings.Contains(full, c.Short) {
-			t.Errorf("stadion --help does not name %s, or --help-all does not describe it", c.Name())
+		isNamed := slices.Contains(strings.Fields(help), c.Name())
+		if want := c.Name() != "minimesos"; isNamed != want {
+			t.Errorf("stadion --help names %s: %t, want %t", c.Name(), isNamed, want)
+		}
+		if !strings.Contains(full, c.Short) {
+			t.Errorf("stadion --help-all does not describe %s", c.Name())
 		}
 	}
 }

@@ -17,7 +17,8 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 	optsOut := regexp.MustCompile(`envproxy\.Never|grpc\.WithNoProxy|IsInCluster: +true`)
 	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/controllers/autoscale/queries.go",
 		"marathonapi/gateway/consul/registrar.go", "leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
-		"marathonapi/metrics/report.go", "marathonapi/sso/provider.go", "offers/fetch/fetch.go", "offers/minimesos/agent/docker.go"}
+		"marathonapi/metrics/report.go", "marathonapi/sso/provider.go", "offers/fetch/fetch.go", "offers/minimesos/agent/docker.go",
+		"cmd/stadion/relay/set.go"}
 	comments := regexp.MustCompile(`(?m)^\s*//.*`)
 	root := os.DirFS("../..")
 	err := fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, _ error) error {

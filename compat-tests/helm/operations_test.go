@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,13 @@ func upgradeServers(r *row) {
 	for _, pod := range r.pods(namespace, "") {
 		if image := pod.Spec.Containers[0].Image; image != nextImage {
 			r.Errorf("%s runs %s, want %s", pod.Name, image, nextImage)
+		}
+	}
+
+	for _, mistake := range []string{"replicas=1", "storage.size=20Gi"} {
+		command := exec.Command("helm", "upgrade", "stadion", r.chart, "-n", namespace, "--reuse-values", "--set", mistake)
+		if output, err := try(command, ""); err == nil || !strings.Contains(output, " cannot be ") {
+			r.Fatalf("an upgrade with %s returned %v, want the chart to reject it:\n%s", mistake, err, output)
 		}
 	}
 

@@ -12,8 +12,7 @@ var helpSections = []struct {
 	commands []command
 }{
 	{"Inspect apps and jobs", inspectCommands},
-	{"Change apps and jobs", changeCommands},
-	{"Run jobs and commands", runCommands},
+	{"Change and run apps and jobs", changeCommands},
 	{"Get started", setupCommands},
 	{clusterSection, clusterCommands},
 }
@@ -131,9 +130,6 @@ are not moved. Running the command again resumes a move.
 The server stores the engine beside the definition, so deploying your unchanged
 files moves nothing back. New apps in a moved group start on its engine.`},
 	secretCommand,
-}
-
-var runCommands = []command{
 	{use: "run JOB [NAME=VALUE…]", short: "Run a job now, or a one-off command (--from)", bind: withOptions((*invocation).runJob),
 		hasOutput: true, complete: completeJobs, suggestFor: []string{"job run"},
 		long: `Each NAME=VALUE argument sets a parameter of a workflow.

@@ -34,8 +34,7 @@ func printHelp(c *cobra.Command, _ []string) {
 	isBrief := !c.HasParent() && !c.Flags().Changed(helpAllFlag)
 	printSubcommands(out, c, isBrief)
 	if isBrief {
-		fmt.Fprintln(out, "\nRun \"stadion COMMAND --help\" for details. \"stadion --help-all\" describes all\n"+
-			"commands, and the flags --version and --completion.")
+		fmt.Fprintln(out, "\nSee \"stadion COMMAND --help\", or \"stadion --help-all\" for everything else.")
 		return
 	}
 

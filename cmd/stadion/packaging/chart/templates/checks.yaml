@@ -41,6 +41,17 @@
   {{- fail "backup.upload must be a container with an image, which uploads /backup/stadion.tar.gz" }}
 {{- end }}
 
+{{- /* lookup finds nothing in a new installation, and under "helm template". */}}
+{{- with and .Values.replicas (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "stadion.name" .)) }}
+  {{- if gt (int .status.readyReplicas) (int $.Values.replicas) }}
+    {{- fail "replicas cannot be lowered, because the remaining server would have no quorum; keep replicas=3" }}
+  {{- end }}
+  {{- $size := (first .spec.volumeClaimTemplates).spec.resources.requests.storage }}
+  {{- if ne $size (toString $.Values.storage.size) }}
+    {{- fail (printf "storage.size cannot be changed; keep storage.size=%s, and resize the claims with kubectl" $size) }}
+  {{- end }}
+{{- end }}
+
 {{- $needServers := dict "backup" .Values.backup "serviceMonitor" .Values.serviceMonitor
   "api.ingress" .Values.api.ingress "api.httpRoute" .Values.api.httpRoute }}
 {{- range $path, $option := $needServers }}
