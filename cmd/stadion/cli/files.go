@@ -283,8 +283,11 @@ func isPlaceholderAt(data []byte, n int) bool {
 	return bytes.HasPrefix(data[n:], []byte("$")) || bytes.HasSuffix(data[:n+1], []byte("{{"))
 }
 
+// yamlFlowStart matches YAML that begins like JSON, but has no quotes around its first key.
+var yamlFlowStart = regexp.MustCompile(`^[\s\[]*\{\s*\w+: `)
+
 func convertToJSON(data []byte) (out []byte, err error) {
-	if schema.IsJSON(data) {
+	if schema.IsJSON(data) && !yamlFlowStart.Match(data) {
 		return data, nil
 	}
 

@@ -66,5 +66,6 @@ func TestUnquotedPlaceholderGetsAdvice(t *testing.T) {
 	for _, app := range []string{`{"instances": ${var.n}}`, `{"instances": $N}`, `{"instances": {{n}}}`, "id: a\nports: [${var.n}]"} {
 		expectOutput(t, app, "validate --offline --var n=2 -", exitUsage, "write a placeholder in quotes")
 	}
+	expectOutput(t, `{id: /flow, cmd: sleep 9}`, "validate --offline -", 0, "/flow is valid")
 	expectOutput(t, `{"cmd": "$A",}`, "validate --offline -", exitUsage, "invalid character '}'")
 }

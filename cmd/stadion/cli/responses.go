@@ -40,8 +40,8 @@ func (w *changeWatcher) printResponses() {
 		w.log.printLine("%s: %s", id, r)
 		hasUnjudgedErrors := !r.HasComparison && r.Candidate.Failed > 0
 		if hasUnjudgedErrors || r.IsCandidateWorse || r.Candidate.HaveMostlyFailed() {
-			w.log.printLine("warning: %s of %s has failed %s and was not rolled back. Details: stadion why %[2]s", r.Candidate.Version, id,
-				format.Count(float64(r.Candidate.Failed), "request"))
+			w.log.printLine("warning: %s of %s has failed %s and was not rolled back. Details: stadion why %[2]s. To undo the release: "+
+				"stadion rollback %[2]s", r.Candidate.Version, id, format.Count(float64(r.Candidate.Failed), "request"))
 		}
 	}
 }
