@@ -103,7 +103,7 @@ func TestHandOverChronosJobs(t *testing.T) {
 		old.expect(t, "successCount", "map[child:8 evening:8 lost:0 morning:9] [morning]")
 	}
 	s.run("stadion job handover --from "+old.url+" && stadion why child && stadion show lost --definition", 0, `took over 4 jobs`,
-		`run of evening\.`, `R2/2120-01-01`)
+		`run of /evening\.`, `R2/2120-01-01`)
 	s.run("stadion delete lost --yes --force && stadion job handover --from "+old.url, 0, `lost was skipped`, `took over 0 jobs`)
 	s.run("stadion job list", 0, `!lost`)
 }

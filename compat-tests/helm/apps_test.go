@@ -63,8 +63,8 @@ func runEverydayCommands(r *row) {
 	r.deploy(app+job, variable)
 	r.awaitOutput("hunter2 swordfish color=blue", "logs", "/blog/app")
 
-	r.stadion("run", "blog.report", "--timeout=5m")
-	r.awaitOutput("reported", "logs", "blog.report")
+	r.stadion("run", "/blog/report", "--timeout=5m")
+	r.awaitOutput("reported", "logs", "/blog/report")
 	if output := r.stadion("run", "--from=/blog/app", "--timeout=5m", "--", "echo migrated with $DB"); !strings.Contains(output,
 		"migrated with hunter2") {
 		r.Errorf("the one-off command printed:\n%s", output)
@@ -74,7 +74,7 @@ func runEverydayCommands(r *row) {
 	r.submit(busyboxDefinition("/blog/stuck", idle, `"healthChecks": [{"protocol": "TCP", "portIndex": 0, "gracePeriodSeconds": 3600}],`))
 	r.deploy(app, variable, "--prune=/blog", "--yes")
 	left := r.stadion("list", "--output=name") + r.stadion("job", "list", "--output=name")
-	if !strings.Contains(left, "/blog/app") || strings.Contains(left, "/blog/stuck") || strings.Contains(left, "blog.report") {
+	if !strings.Contains(left, "/blog/app") || strings.Contains(left, "/blog/stuck") || strings.Contains(left, "/blog/report") {
 		r.Errorf("after pruning, there are:\n%s\nwant only /blog/app in /blog", left)
 	}
 	traffic.expectClean()
