@@ -17,7 +17,8 @@ import (
 // jobPage is the template data for a job, or for one of its runs with the log of a task.
 type jobPage struct {
 	types.JobDetail
-	instancePage
+	instancePage `json:"-"` // Both embedded types have an ID.
+
 	Key   string // dialect/name
 	Run   types.Run
 	JSON  string
