@@ -4,7 +4,7 @@ job:
   doc: A job is a task that runs to completion, on a schedule, after other jobs or on demand, in Metronome's format.
   fields:
     $schema: &schemaURL {doc: "The location of this JSON Schema, which only editors use.", type: string, readOnly: true}
-    id: The ID of the job, such as /reports/daily. Metronome's API takes the name reports.daily instead.
+    id: The ID of the job, such as /reports/daily, for which Metronome's API takes the name reports.daily instead.
     dependencies:
       doc: The jobs that must all succeed before this job starts, as an alternative to schedules.
       fields:
