@@ -36,7 +36,12 @@ func dev(t *testing.T, flags ...string) *harness.Server {
 	if out, err := exec.Command("kubectl", "create", "namespace", namespace).CombinedOutput(); err != nil {
 		t.Fatalf("creating the namespace: %v: %s", err, out)
 	}
-	t.Cleanup(func() { _ = exec.Command("kubectl", "delete", "namespace", namespace, "--wait=false").Run() })
+	t.Cleanup(func() {
+		// The pod of an unfinished run has a finalizer, with which it would block the drains of later tests.
+		const script = `kubectl -n "$0" get pods -o name | xargs -r kubectl -n "$0" patch --type=merge -p '{"metadata":{"finalizers":null}}'
+			kubectl delete namespace "$0" --wait=false`
+		_ = exec.Command("sh", "-c", script, namespace).Run()
+	})
 	return harness.Dev(t, append(flags, "--kubeconfig", os.Getenv("KUBECONFIG"), "--kubernetes_namespace", namespace,
 		"--kubernetes_default_image", "busybox")...)
 }
