@@ -2,8 +2,11 @@ package main
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"path/filepath"
+	"strconv"
 	"time"
 
 	"golang.org/x/net/dns/dnsmessage"
@@ -30,6 +33,13 @@ func (b *bench) measureGatewayFollowing() error {
 		return err
 	}
 	defer c.close()
+
+	listener, err := c.launchReachableTask()
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+
 	address, err := freeAddress()
 	if err != nil {
 		return err
@@ -65,9 +75,7 @@ func (b *bench) measureGatewayFollowing() error {
 	}
 	var launches, deletions []followingCost
 	for round := range b.rounds {
-		definition := app("/large", followedInstances)
-		definition["portDefinitions"] = []any{map[string]any{"port": 0}}
-		definition["labels"] = map[string]string{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "large.example"}
+		definition := routedApp("large", followedInstances)
 		if round%2 == 1 {
 			definition["healthChecks"] = []any{map[string]any{"protocol": "MESOS_HTTP", "path": "/"}}
 		}
@@ -85,6 +93,45 @@ func (b *bench) measureGatewayFollowing() error {
 	b.recordFollowing("gateway-cpu-launch", launches)
 	b.recordFollowing("gateway-cpu-deletion", deletions)
 	return nil
+}
+
+// routedApp returns the definition of an app with a virtual host.
+func routedApp(name string, instances int) object {
+	definition := app("/"+name, instances)
+	definition["portDefinitions"] = []object{{"port": 0}}
+	definition["labels"] = map[string]string{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": name + ".example"}
+	return definition
+}
+
+// launchReachableTask launches an app with one task, and serves the task's port until the result is closed. Simulated
+// tasks open no ports, and a gateway that reaches no task never becomes idle, because it keeps trying the others.
+func (w *cluster) launchReachableTask() (io.Closer, error) {
+	if _, err := w.do(http.MethodPost, "/v2/apps", routedApp("reachable", 1)); err != nil {
+		return nil, err
+	}
+	if err := w.await("the reachable task runs", w.isIdle); err != nil {
+		return nil, err
+	}
+
+	var list struct {
+		Tasks []struct {
+			Host  string
+			Ports []int
+		}
+	}
+	if err := w.get("/v2/apps/reachable/tasks", &list); err != nil {
+		return nil, err
+	}
+
+	task := list.Tasks[0]
+	listener, err := net.Listen("tcp", net.JoinHostPort(task.Host, strconv.Itoa(task.Ports[0])))
+	if err != nil {
+		return nil, fmt.Errorf("listen on the port of the reachable task: %w", err)
+	}
+
+	server := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: quietPeriod}
+	go func() { _ = server.Serve(listener) }() // returns when the server is closed
+	return server, nil
 }
 
 func (b *bench) recordFollowing(name string, costs []followingCost) {

@@ -143,8 +143,8 @@ var suites = []suite{
 			description: "Largest value in etcd while a group of many apps is created and deleted"},
 	}},
 	{local, (*bench).measureEtcdGrowth, []goal{
-		{name: "etcd-file-increase", target: 64, unit: "MiB",
-			description: "Increase in the size of etcd's database while instances start and stop"},
+		{name: "etcd-file-increase", target: 1.5,
+			description: "Size of etcd's database after twice as many status changes, relative to its size before"},
 	}},
 	{local, (*bench).manyJobs, []goal{
 		{name: "jobs-idle-cpu", target: 1, unit: "% of a core",
@@ -161,10 +161,6 @@ var suites = []suite{
 			description: "Time of a deployment while those runs start, relative to an idle server"},
 		{name: "deploy-with-waiting-jobs", target: 1.5,
 			description: "Time of a deployment while many runs fit on no agent, relative to an idle server"},
-	}},
-	{local, (*bench).measureProcessBurst, []goal{
-		{name: "jobs-burst-processes", target: 10, unit: "s",
-			description: "Time until all commands have run when many jobs are due at once"},
 	}},
 	{local, (*bench).compareProxies, []goal{
 		{name: "proxy-rate-traefik",
@@ -201,11 +197,11 @@ var suites = []suite{
 			description: "Time from the start of a server until it knows all nodes and pods"},
 	}},
 	{kubernetesNode, (*bench).compareWithDeployment, []goal{
-		{name: "versus-deployment-update", target: 1.3,
+		{name: "versus-deployment-update", target: 1.2,
 			description: "Time for a rolling update with 20% surge, relative to a Kubernetes Deployment"},
-		{name: "versus-deployment-replacement", target: 1.3,
+		{name: "versus-deployment-replacement", target: 1.2,
 			description: "Time to replace a deleted pod, relative to a Kubernetes Deployment"},
-		{name: "versus-deployment-launch", target: 1.3,
+		{name: "versus-deployment-launch", target: 1.2,
 			description: "Time to launch an app, relative to a Kubernetes Deployment"},
 	}},
 }

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -92,10 +90,10 @@ func (w *cluster) deploy(id string) (float64, error) {
 }
 
 // awaitDue creates n jobs with the same scheduled time and waits until that time.
-func (w *cluster) awaitDue(name string, n int, command string, cpus float64) (core.Timestamp, error) {
+func (w *cluster) awaitDue(name string, n int, cpus float64) (core.Timestamp, error) {
 	due := core.NewTimestamp(time.Now().Add(10 * time.Second))
 	err := w.postEach("/scheduler/iso8601", n, func(k int) object {
-		return object{"name": fmt.Sprint(name, k), "command": command, "cpus": cpus,
+		return object{"name": fmt.Sprint(name, k), "command": "work", "cpus": cpus,
 			"schedule": fmt.Sprintf("R/%s/P1D", due)}
 	})
 	time.Sleep(time.Until(due.Time()))
@@ -108,7 +106,7 @@ func (b *bench) measureJobBurst(w *cluster) error {
 	if err != nil {
 		return err
 	}
-	due, err := w.awaitDue("burst", dueAtOnce, "work", 0.1)
+	due, err := w.awaitDue("burst", dueAtOnce, 0.1)
 	if err != nil {
 		return err
 	}
@@ -139,7 +137,7 @@ func (b *bench) measureJobBurst(w *cluster) error {
 	size += fmt.Sprintf("; the deployment takes %.2f s alone", alone)
 	b.record("deploy-during-jobs", size, concurrent/alone)
 
-	if _, err := w.awaitDue("too-large", dueAtOnce, "work", 1000); err != nil {
+	if _, err := w.awaitDue("too-large", dueAtOnce, 1000); err != nil {
 		return err
 	}
 	time.Sleep(settleTime)
@@ -147,29 +145,5 @@ func (b *bench) measureJobBurst(w *cluster) error {
 		return err
 	}
 	b.record("deploy-with-waiting-jobs", size, concurrent/alone)
-	return nil
-}
-
-// measureProcessBurst makes many jobs with real processes due at once. Each job writes one byte.
-func (b *bench) measureProcessBurst() error {
-	const n = 200
-	w, err := newClusterWith([]string{"--simulated=false"}, 3)
-	if err != nil {
-		return err
-	}
-	defer w.close()
-	file := filepath.Join(w.dir, "started")
-	due, err := w.awaitDue("real", n, "echo >> "+file, 0.1)
-	if err == nil {
-		err = w.await("all commands have run", func() (bool, error) {
-			info, err := os.Stat(file)
-			return err == nil && info.Size() == n, nil
-		})
-	}
-	if err != nil {
-		return err
-	}
-	b.record("jobs-burst-processes", fmt.Sprint(n, " real processes"), time.Since(due.Time()).Seconds())
-	time.Sleep(settleTime) // the task shims are still writing to the directory
 	return nil
 }

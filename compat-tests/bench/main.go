@@ -30,7 +30,7 @@ type sizes struct {
 	streamCounts   []int // event streams
 	versions       []int // versions of an app
 	samples        int   // timed reads or updates per step
-	changes        int   // status changes that etcd stores
+	changes        int   // status changes before each of two measurements of etcd
 	jobs           int   // scheduled jobs
 	racePods       int   // pods that are created by the server and by a minimal client
 	pods           int   // pods of the large Kubernetes cluster, ten per node
@@ -53,7 +53,7 @@ func fullSizes() sizes {
 		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
 		storedCounts: []int{1000, 10_000, 100_000, 1_000_000}, groupApps: 10_000, lostTasks: 10_000,
 		deployments: 1000, streamCounts: []int{1, 10, 100, 1000}, versions: []int{1, 10, 100, 1000}, samples: 120,
-		changes: 1_000_000, jobs: 100_000, racePods: 3000, pods: 50_000}
+		changes: 500_000, jobs: 100_000, racePods: 3000, pods: 50_000}
 }
 
 // selectSizes returns the small or the full sizes, with the changes that the environment variables request.
