@@ -16,17 +16,17 @@ LDFLAGS := -s -w -X stadion/cmd/stadion/version.linked=$(VERSION)
 export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dwarf=false
 
-# A package of black-box tests belongs to test-e2e if its package comment has this line, and otherwise to test.
-TOOL_TESTS = $(patsubst %/doc.go,stadion/%,$(sort $(shell grep -rlxF --include=doc.go \
-	'// These tests need tools other than Go.' compat-tests)))
+# "make test" leaves out the simulations, and runs only these black-box tests. "make test-e2e" runs all others.
+SIMULATIONS     = stadion/leader/machine/explorer stadion/leader/simulation
+QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster badinput fixtures scenarios)
 
-.PHONY: run help build install release image check-clients docs test-unit test test-e2e test-long compat lint vulncheck bench clean FORCE
+.PHONY: run help build install release image check-clients docs test-unit test test-simulation test-e2e test-long compat lint vulncheck bench clean FORCE
 
 run: build ## Run an example shop on a local cluster; ARGS adds flags of "stadion dev"
 	@bin/stadion dev --demo $(ARGS)
 
 help: ## List the main targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 # The compiler needs less CPU time if it collects garbage less often.
 build: ## Build bin/stadion
@@ -68,15 +68,17 @@ test-unit: ## Run the unit tests of the scheduling logic
 		./deployments ./offers ./offers/queue ./marathonapi/definitions ./leader/jobrunner
 
 # The unit tests use the same timeout in both targets, so that "go test" reuses their cached results. Its cache
-# does not know that the black-box tests depend on the binary, hence -count=1.
-test: test-unit build ## Run all tests that need only Go; installs nothing
-	$(GO) test -timeout 30m ./...
-	STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -C compat-tests -count=1 -p 3 -timeout 30m \
-		$$($(GO) list -C compat-tests ./... | grep -vxF $(TOOL_TESTS:%=-e %))
+# does not know that the black-box tests depend on the binary, hence -count=1. Many packages mostly wait, hence -p.
+test: test-unit build ## Run the quick tests, including a deployment and a failover with the binary; needs only Go
+	$(GO) test -p 4 -timeout 30m $$($(GO) list ./... | grep -vxF $(SIMULATIONS:%=-e %))
+	STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -C compat-tests -count=1 -p 4 -timeout 30m $(QUICK_BLACK_BOX)
+
+test-simulation: ## Run the fault simulation and the explorer of releases; needs only Go
+	$(GO) test -timeout 90m $(SIMULATIONS)
 
 E2E ?= tools containers race
-test-e2e: build ## Run the tests with clients, a browser, Docker and Kubernetes; needs root and installs packages
-	TOOL_TESTS='$(TOOL_TESTS)' .ci/e2e $(E2E)
+test-e2e: build ## Run the other tests of the binary, with clients, a browser, Docker and Kubernetes; needs root and installs packages
+	QUICK_BLACK_BOX='$(QUICK_BLACK_BOX)' .ci/e2e $(E2E)
 
 test-long: build ## Run the soak, overload, fuzz and mutation tests; LONG selects rows of the table in .ci/long
 	.ci/long $(LONG)
