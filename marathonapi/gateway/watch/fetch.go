@@ -37,6 +37,13 @@ type request struct {
 	stops map[core.InstanceID]*instanceStopping
 }
 
+// isEmpty reports whether the request covers nothing.
+func (r *request) isEmpty() bool {
+	coversApps := r.isList || len(r.apps) > 0
+	coversEnvironment := r.hasCluster || r.hasServices
+	return !coversApps && !coversEnvironment
+}
+
 // result is the outcome of a read. If err is set, the other fields hold the parts that were read successfully.
 type result struct {
 	apps       []*routing.AppState

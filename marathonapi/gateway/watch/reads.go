@@ -165,8 +165,8 @@ func (w *Watcher) startRead(ctx context.Context) (batchAt time.Time) {
 	now := time.Now()
 	req := r.pending
 	req.isList = r.isListDue(now)
-	hasWork := req.isList || req.hasCluster || req.hasServices || len(req.apps) > 0
-	if r.isRunning || now.Before(r.retryAt) || !hasWork {
+	isBackingOff := now.Before(r.retryAt)
+	if r.isRunning || isBackingOff || req.isEmpty() {
 		return time.Time{}
 	}
 
