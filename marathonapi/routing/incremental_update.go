@@ -2,7 +2,6 @@ package routing
 
 import (
 	"maps"
-	"reflect"
 	"slices"
 )
 
@@ -24,8 +23,9 @@ func (p *patch) record(before entry, after *entry) {
 		return
 	}
 
-	hasOnlyTaskChanges := before.app != nil && slices.Equal(before.problems, after.problems) &&
-		slices.EqualFunc(before.services, after.services, hasSameSettings)
+	hasSameLabels := before.labels == after.labels
+	hasOnlyTaskChanges := hasSameLabels && slices.Equal(before.problems, after.problems) &&
+		slices.EqualFunc(before.services, after.services, hasSamePrecedence)
 	if !hasOnlyTaskChanges {
 		p.needsMerge = true
 		return
@@ -37,15 +37,10 @@ func (p *patch) record(before entry, after *entry) {
 	}
 }
 
-// hasSameSettings reports whether two services are equal apart from their targets and canary weights.
-func hasSameSettings(a, b *service) bool {
-	withoutTargets := func(s service) service {
-		backend := *s.backend
-		backend.Targets, backend.Canary = nil, nil
-		s.backend = &backend
-		return s
-	}
-	return reflect.DeepEqual(withoutTargets(*a), withoutTargets(*b))
+// hasSamePrecedence reports whether a merge treats two copies of one parsed service alike. It compares the fields that
+// Builder.addService derives from the state of the app.
+func hasSamePrecedence(a, b *service) bool {
+	return a.isSuspended == b.isSuspended && a.isNew == b.isNew && a.isStarting == b.isStarting
 }
 
 // recombine rebuilds each shared backend in which one of the parts has been replaced.

@@ -36,6 +36,7 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 			default:
 				app = app.Clone()
 				app.Instances, app.ScaledAt = random.IntN(8), core.Timestamp(step)
+				app.IsNew = random.IntN(4) == 0
 				app.Canary = []*Canary{nil, {Percent: step % 100}}[random.IntN(2)]
 				app.Tasks = []TaskState{newTask("1", 1+step), newTask("2", 2+step)}[:random.IntN(3)]
 				b.SetApp(app)

@@ -423,6 +423,10 @@ func sortPasswords(passwords []Password) []Password {
 // inheritPasswords returns a copy of each password for every other app that has a route within its host and path.
 // marathon-lb checks passwords before it selects a backend, and such apps rely on that.
 func (m *merger) inheritPasswords() []Password {
+	if len(m.passwords) == 0 {
+		return nil
+	}
+
 	byHost := make(map[string][]Password)
 	byEnclosingHost := make(map[string][]Password)
 	for _, password := range m.passwords {

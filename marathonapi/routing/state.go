@@ -176,6 +176,7 @@ func NewAppState(app *types.App, deployments []types.Deployment) *AppState {
 	}
 
 	isChecking := s.Definition.HasReadinessChecks && isDeploying(app, deployments)
+	s.Tasks = slices.Grow(s.Tasks, len(app.Tasks))
 	for _, task := range app.Tasks {
 		t := TaskState{
 			ID:         string(task.ID),
