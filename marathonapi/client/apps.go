@@ -2,12 +2,13 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/segmentio/encoding/json"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
@@ -73,7 +74,7 @@ func (c *Client) Apps(ctx context.Context, q AppQuery) (AppList, error) {
 }
 
 // decode decodes the body of a list. It bypasses App.UnmarshalJSON unless the list comes from Marathon 1.4, because that
-// method makes encoding/json scan each app twice as often.
+// method uses encoding/json, which is several times slower.
 func (l *AppList) decode(body []byte) error {
 	type currentApp types.App
 	var current struct{ Apps []currentApp }

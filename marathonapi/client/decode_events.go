@@ -1,8 +1,9 @@
 package client
 
 import (
-	"encoding/json"
 	"fmt"
+
+	"github.com/segmentio/encoding/json"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
@@ -45,7 +46,7 @@ var eventBodies = map[string]func([]byte) (any, error){
 
 // Decode returns a pointer to the event's body, such as *core.StatusUpdated for status_update_event or *types.AppPosted
 // for api_post_event. Servers may add event types, so an unknown type is not an error: Decode returns nil, nil. The
-// caller can then decode e.Data directly.
+// caller can then use DecodeInto.
 func (e Event) Decode() (any, error) {
 	decode, ok := eventBodies[e.Type]
 	if !ok {
@@ -57,6 +58,10 @@ func (e Event) Decode() (any, error) {
 	}
 	return body, nil
 }
+
+// DecodeInto decodes the event's body into the value that body points to. It is several times faster than encoding/json,
+// which matters to a client that receives the events of all tasks.
+func (e Event) DecodeInto(body any) error { return json.Unmarshal(e.Data, body) }
 
 func decodeAs[T any](data []byte) (any, error) {
 	body := new(T)

@@ -3,10 +3,13 @@ package client
 import (
 	"compress/gzip"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -129,6 +132,28 @@ func TestRecordedDefinitions(t *testing.T) {
 				t.Errorf("App(/ip-per-task) has networking %q, want %q", got, want)
 			}
 		})
+	}
+}
+
+// Lists are decoded by another library than single apps, and both must give the same result.
+func TestListDecodingAgreesWithEncodingJSON(t *testing.T) {
+	uri := requestURI("/v2/apps", url.Values{"embed": allEmbeds})
+	for _, version := range recordedVersions {
+		for _, kind := range []string{"processes", "images"} {
+			c, _ := replay(t, "takeover/"+version+"-"+kind)
+			var body json.RawMessage
+			if err := c.Get(t.Context(), uri, &body); err != nil {
+				t.Fatal(err)
+			}
+
+			var got, want AppList
+			if err := errors.Join(got.decode(body), json.Unmarshal(body, &want)); err != nil {
+				t.Fatalf("%s-%s: %v", version, kind, err)
+			}
+			if !reflect.DeepEqual(got, want) {
+				t.Errorf("%s-%s: decode() = %+v, want %+v", version, kind, got, want)
+			}
+		}
 	}
 }
 

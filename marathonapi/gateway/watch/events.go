@@ -16,7 +16,6 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/routing"
-	"stadion/marathonapi/types"
 )
 
 // instanceStopping is the body of instance_stopping_event.
@@ -24,6 +23,13 @@ type instanceStopping struct {
 	AppID      core.PathID     `json:"appId"`
 	InstanceID core.InstanceID `json:"instanceId"`
 	TaskIDs    []core.TaskID   `json:"taskIds"`
+}
+
+// appPosted holds the only field of api_post_event that the gateway uses.
+type appPosted struct {
+	App struct {
+		ID core.PathID `json:"id"`
+	} `json:"appDefinition"`
 }
 
 // taskEvent is an event that changes the tasks of an app.
@@ -40,13 +46,13 @@ type streamState struct {
 }
 
 // eventHandlers holds the handler for each event type that the gateway subscribes to.
-var eventHandlers = map[string]func(*Watcher, []byte) error{
+var eventHandlers = map[string]func(*Watcher, client.Event) error{
 	"status_update_event":           decodeFor((*Watcher).onStatusUpdate),
 	"health_status_changed_event":   decodeFor((*Watcher).onHealthChange),
 	"instance_health_changed_event": decodeFor((*Watcher).onInstanceHealthChange),
 	"instance_stopping_event":       decodeFor((*Watcher).onInstanceStopping),
 	"instance_availability_event":   decodeFor((*Watcher).onAvailabilityChange),
-	"api_post_event":                decodeFor(func(w *Watcher, e *types.AppPosted) { w.scheduleRead(e.App.ID) }),
+	"api_post_event":                decodeFor(func(w *Watcher, e *appPosted) { w.scheduleRead(e.App.ID) }),
 	"app_terminated_event":          decodeFor(func(w *Watcher, e *core.AppTerminated) { w.scheduleRead(e.AppID) }),
 	"group_change_success":          decodeFor((*Watcher).onGroupChange),
 	"deployment_info":               decodeFor((*Watcher).onDeploymentStep),
@@ -56,10 +62,10 @@ var eventHandlers = map[string]func(*Watcher, []byte) error{
 	"scheduler_reregistered_event":  decodeFor((*Watcher).onReregistration),
 }
 
-func decodeFor[T any](handle func(*Watcher, *T)) func(*Watcher, []byte) error {
-	return func(w *Watcher, data []byte) error {
+func decodeFor[T any](handle func(*Watcher, *T)) func(*Watcher, client.Event) error {
+	return func(w *Watcher, event client.Event) error {
 		body := new(T)
-		if err := decodeEvent(data, body); err != nil {
+		if err := event.DecodeInto(body); err != nil {
 			return err
 		}
 		handle(w, body)
@@ -174,7 +180,7 @@ func (w *Watcher) onEvent(event client.Event) {
 	w.stream.activeAt = time.Now()
 
 	if handle := eventHandlers[event.Type]; handle != nil {
-		if err := handle(w, event.Data); err != nil {
+		if err := handle(w, event); err != nil {
 			w.config.Log.Warn("cannot decode an event", zap.String("type", event.Type), zap.Error(err))
 			w.reads.hasGap = true
 			w.scheduleList(w.intervals.maxRetry)

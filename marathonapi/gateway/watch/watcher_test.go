@@ -44,6 +44,23 @@ func TestTaskEvents(t *testing.T) {
 	}
 }
 
+// T-03: A task without checks serves as soon as it runs, unless its engine reports that it is not ready.
+func TestUnreadyPodReceivesNoTraffic(t *testing.T) {
+	app := newApp("/a")
+	app["serving"] = object{}
+	api := newFakeAPI(t, app)
+	w := startWatcher(t, api)
+	w.waitFor("/a")
+
+	api.send("status_update_event", object{"appId": "/a", "taskId": taskID(1), "taskStatus": "TASK_RUNNING",
+		"host": "127.0.0.1", "ports": []int{1}, "version": version, "message": core.NotReadyPrefix})
+	api.sendStatus("/a", 2, "TASK_RUNNING")
+	w.waitUntil("both tasks are known", func() bool { return len(w.latest.Load().Apps[0].Tasks) == 2 })
+	if got := describe(w.latest.Load()); got != "/a 2" {
+		t.Errorf("table = %q, want /a 2", got)
+	}
+}
+
 // T-06: With Marathon, the list is read after the stream has opened, and events in between are not lost.
 func TestMarathonEventsDuringList(t *testing.T) {
 	api := newFakeAPI(t, newApp("/a", 1, 2))
