@@ -3,12 +3,17 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
 )
+
+// podRestartInterval is the minimum time between two starts of a server that fails in a pod. Kubernetes does not see these
+// restarts, so its backoff does not apply. A server that has run for longer restarts at once.
+const podRestartInterval = 5 * time.Second
 
 // runServer implements stadion server.
 func runServer(ctx context.Context, f *flags.Values) error {
@@ -27,17 +32,36 @@ func runServer(ctx context.Context, f *flags.Values) error {
 		return exitWith(exitFlag, "flag --etcd_endpoints is required, because Stadion stores its state in etcd")
 	}
 
-	for {
-		if isInChartPod(f) && !awaitQuorum(ctx, f, log) {
+	isInPod := isInChartPod(f)
+	return runWithRestarts(ctx, log, isInPod, func() error {
+		if isInPod && !awaitQuorum(ctx, f, log) {
 			return nil
 		}
+		return runServerOnce(ctx, f, log)
+	})
+}
 
-		err := runServerOnce(ctx, f, log)
-		mustRestart := errors.Is(err, server.ErrRestart) || (isInChartPod(f) && canRestartInPod(err))
-		if !mustRestart {
+// runWithRestarts calls run again after each error that the server can survive in the same process.
+func runWithRestarts(ctx context.Context, log *zap.Logger, isInPod bool, run func() error) error {
+	for {
+		start := time.Now()
+		err := run()
+
+		var pause time.Duration
+		switch {
+		case errors.Is(err, server.ErrRestart):
+		case isInPod && canRestartInPod(err):
+			pause = max(0, podRestartInterval-time.Since(start))
+		default:
 			return err
 		}
-		log.Info("restarting the server", zap.Error(err))
+
+		log.Info("restarting the server", zap.Duration("pause", pause), zap.Error(err))
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
 	}
 }
 
