@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/user"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"stadion/core/atomicfile"
@@ -167,6 +168,18 @@ func (l Layout) setAccess(path string, access Access) error {
 	}
 
 	return os.Chown(path, uid, gid)
+}
+
+// Peers returns the hosts in PeersFile, or nil if the machine has no such file.
+func (l Layout) Peers() ([]string, error) {
+	contents, err := l.Read(PeersFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return strings.Fields(string(contents)), nil
 }
 
 // Machine describes the role of a machine in its cluster.

@@ -66,15 +66,15 @@ func (l Layout) endpointsToQuery() (endpoints []string, clusterID string, err er
 
 	// A pod learns its cluster's ID and members only as a voter. The cluster may be recovered without it before that.
 	endpoints, clusterID = election.ParseEndpoints(contents)
-	if clusterID != "" || !l.Has(PeersFile) {
+	if clusterID != "" {
 		return endpoints, clusterID, nil
 	}
 
-	peers, err := l.Read(PeersFile)
+	peers, err := l.Peers()
 	if err != nil {
 		return nil, "", err
 	}
-	for host := range strings.FieldsSeq(string(peers)) {
+	for _, host := range peers {
 		endpoints = append(endpoints, ClientURL(host))
 	}
 	return endpoints, "", nil

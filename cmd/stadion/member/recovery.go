@@ -57,11 +57,11 @@ func checkQuorumLost(ctx context.Context, l installation.Layout, host string) er
 		return err
 	}
 
-	peers, err := l.Read(installation.PeersFile)
+	peers, err := l.Peers()
 	if err != nil {
 		return err
 	}
-	if running := runningMembers(ctx, strings.Fields(string(peers))); len(running) > 0 {
+	if running := runningMembers(ctx, peers); len(running) > 0 {
 		pod, _, _ := strings.Cut(running[0], ".")
 		return fmt.Errorf("the volume of this pod is empty, but %s has data; run the command there", pod)
 	}
