@@ -38,6 +38,7 @@ func setDemoFlags(f *flags.Values) error {
 		return err
 	}
 
+	// This overrides nothing, because only stadion minimesos has the flag --allocation_interval.
 	f.Emulator.AllocationInterval = demoOfferInterval
 
 	// The shop is this binary, which only the emulator can run.

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"errors"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -20,6 +21,11 @@ const (
 	vipTTL      = 5 // seconds
 	vipZone     = "l4lb.thisdcos.directory."
 	dialTimeout = 5 * time.Second
+
+	// maxConnections limits the connections to all VIPs of one network, because they use the file descriptors of the server.
+	maxConnections = 1000
+	// acceptRetryDelay is the pause after a failed accept, for example when the file descriptors have run out.
+	acceptRetryDelay = 50 * time.Millisecond
 )
 
 // relay serves DNS and VIPs in one Docker network.
@@ -28,6 +34,7 @@ type relay struct {
 	log        *zap.Logger
 	host       netip.Addr // the address of this machine in the network
 	nameServer netip.Addr
+	slots      chan struct{} // holds one element for each forwarded connection
 
 	mu        sync.Mutex // guards the following fields
 	helper    helper
@@ -169,16 +176,35 @@ func (r *relay) openPort(name string, port uint16) (netip.Addr, error) {
 	r.sockets[socket] = true
 	r.closers = append(r.closers, listener)
 
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go r.forward(conn.(*net.TCPConn), name, port)
-		}
-	}()
+	go r.serveVIP(listener, name, port)
 	return addr, nil
+}
+
+// serveVIP forwards the connections to one port of a VIP until the listener is closed. It closes a new connection if the relay
+// has no free slot.
+func (r *relay) serveVIP(listener net.Listener, name string, port uint16) {
+	for {
+		conn, err := listener.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil {
+			time.Sleep(acceptRetryDelay)
+			continue
+		}
+
+		select {
+		case r.slots <- struct{}{}:
+			go func() {
+				defer func() { <-r.slots }()
+				r.forward(conn.(*net.TCPConn), name, port)
+			}()
+		default:
+			r.log.Warn("closing a container's connection to a VIP, because too many are open",
+				zap.String("name", name), zap.Int("limit", cap(r.slots)))
+			_ = conn.Close()
+		}
+	}
 }
 
 // forward connects a client to a random healthy task of a VIP. If there is none, it closes the connection.
@@ -210,7 +236,13 @@ func (r *relay) forward(client *net.TCPConn, name string, port uint16) {
 	sending.Wait()
 }
 
+// copyUntilEOF copies one direction of a connection. After an error it closes both sides, because the other direction could
+// otherwise wait forever and keep its slot.
 func copyUntilEOF(to, from *net.TCPConn) {
-	_, _ = io.Copy(to, from)
+	if _, err := io.Copy(to, from); err != nil {
+		_ = to.Close()
+		_ = from.Close()
+		return
+	}
 	_ = to.CloseWrite()
 }

@@ -109,6 +109,7 @@ func (s *Set) startRelay(ctx context.Context, networkName, image string) (*relay
 		gateway:   s.gateway,
 		log:       s.log,
 		host:      subnets[i].Gateway,
+		slots:     make(chan struct{}, maxConnections),
 		helper:    h,
 		addresses: newAddressPool(subnets[i].Subnet, s.dir),
 		sockets:   map[netip.AddrPort]bool{},
