@@ -81,18 +81,18 @@ func (c RetryRun) apply(jr *Runner) (any, error) {
 			MaxManualRuns)
 	}
 
-	if err := jr.budget.AdmitRequest(state.LiveRunSize, state.RowSize(&r)); err != nil {
-		return nil, err
-	}
-	jr.chargeJobToUser(c.Job)
-
 	for _, id := range c.From {
 		if w.Step(id) == nil {
 			return nil, core.Violations{{Path: "/from", Errors: []string{"the run has no step " + id}}}.Err("Object is not valid")
 		}
 	}
-	jr.resetSteps(w, &r, c.From)
 
+	if err := jr.budget.AdmitRequest(state.LiveRunSize, state.RowSize(&r)); err != nil {
+		return nil, err
+	}
+	jr.chargeJobToUser(c.Job)
+
+	jr.resetSteps(w, &r, c.From)
 	r.EndedAt = 0
 	r.Result = ""
 	r.Message = ""

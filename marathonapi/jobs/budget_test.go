@@ -158,6 +158,18 @@ func TestScheduledRunsCountAgainstTheUsersShare(t *testing.T) {
 	r.equal(bobsJob.State.ScheduledRuns, 60)
 }
 
+func TestRejectedRetryChargesNobody(t *testing.T) {
+	r, alice, _ := withBudget(t)
+	r.must(201, "POST /v1/workflows", namedWorkflow("team-a.w", "", step("s", "")))
+	run := r.must(201, "POST /v1/workflows/team-a.w/runs", "").Get("id").String()
+	r.finish("FINISHED")
+
+	r.actor = alice
+	r.must(422, "POST /v1/workflows/team-a.w/runs/"+run+"/actions/retry", `{"from":["other"]}`)
+	stored, _ := r.snap.Job(core.Workflows.Key("team-a.w"))
+	r.equal(stored.State.Scope == aliceOwn, false)
+}
+
 func TestDependentJobStartsWhenTheBudgetHasRoomAgain(t *testing.T) {
 	r, _, _ := withBudget(t)
 	r.must(201, "POST /v2/apps", largeApp("/large", 0, 0))
