@@ -138,23 +138,37 @@ func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Ca
 	}
 
 	plan := &types.Plan{Title: c.View.JobName(job.Key), Effects: []string{}, Differences: differences}
-	engine := core.InheritedEngine(c.View, job.Apps()[0])
-	if stored, exists := c.View.Job(job.Key); exists {
+	plan.Warnings = slices.Concat(s.jobLaunchWarnings(r, c.View, job),
+		s.secretWarnings(r, observed.SecretUsesOfJob(job, s.cfg.Offers.Secrets), maxWarnings))
+	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
+}
+
+// jobLaunchWarnings returns a warning about the first task of a job that its engine cannot run or that fits no agent.
+func (s *Server) jobLaunchWarnings(r *request, v *state.View, job *core.Job) []types.Warning {
+	isOwnTask := func(step core.WorkflowStep) bool { return step.Task != nil }
+	if job.Workflow != nil && !slices.ContainsFunc(job.Workflow.Steps, isOwnTask) {
+		return nil
+	}
+
+	engine := core.InheritedEngine(v, job.Apps()[0])
+	if stored, exists := v.Job(job.Key); exists {
 		engine = stored.State.Engine
 	}
 
+	name := v.JobName(job.Key)
 	agents := s.currentAgents(r)
 	effort := 0
 	for _, app := range job.Apps() {
 		spec := core.WithEngine(app, engine)
-		if _, reason := explainNoFit(spec, offers.Compile(&s.cfg.Offers, spec), agents, &effort); reason != "" {
-			plan.Warnings = []types.Warning{{ID: job.Key.ID(), Message: plan.Title + " fits no agent: " + reason, Unplaced: 1}}
-			break
+		compiled := offers.Compile(&s.cfg.Offers, spec)
+		if reason := compiled.Unsupported(&core.Instance{}); reason != "" {
+			return []types.Warning{{ID: job.Key.ID(), Message: name + " cannot run: " + reason}}
+		}
+		if _, reason := explainNoFit(spec, compiled, agents, &effort); reason != "" {
+			return []types.Warning{{ID: job.Key.ID(), Message: name + " fits no agent: " + reason, Unplaced: 1}}
 		}
 	}
-
-	plan.Warnings = append(plan.Warnings, s.secretWarnings(r, observed.SecretUsesOfJob(job, s.cfg.Offers.Secrets), maxWarnings)...)
-	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
+	return nil
 }
 
 // findRoute is like router.find, but it also covers the routes of the job APIs. As in Metronome, a Metronome route

@@ -253,6 +253,9 @@ func (s *Server) move(r *request, ids []core.PathID, req types.EngineRequest) (r
 		return res, err
 	}
 
+	// The jobs are audited last, because s.update replaces the earlier entries. As for apps, a rejected change is recorded too.
+	defer r.auditMovedJobs(r.snap, move)
+
 	for _, id := range ids {
 		jobs := r.selectJobs(id)
 		if !isInTree(r.snap, id) && len(jobs) == 0 {
@@ -411,8 +414,8 @@ func (s *Server) checkSupportedOnEngine(r *request, id core.PathID, target core.
 	return s.checkSecretsAfterMove(id, target)
 }
 
-// addMovedJobs adds each job whose stored engine would change to move.Jobs and to the audit record. It returns an error
-// if the client may not update one of the jobs, or if the new engine cannot run one of them.
+// addMovedJobs adds each job whose stored engine would change to move.Jobs. It returns an error if the client may not
+// update one of the jobs, or if the new engine cannot run one of them.
 func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Move) error {
 	for _, e := range jobs {
 		for _, app := range e.Apps() {
@@ -441,13 +444,25 @@ func (s *Server) addMovedJobs(r *request, jobs []*state.JobEntry, move *core.Mov
 		}
 
 		move.Jobs = append(move.Jobs, e.Key)
-		if rec := auth.AuditRecordFrom(r.Request().Context()); rec != nil && !r.dryRun {
-			entry := newEngineAuditEntry(e.Key.ID(), e.State.Engine, move.JobEngine)
-			entry.Job = e.Key
-			rec.Add(entry)
-		}
 	}
 	return nil
+}
+
+// auditMovedJobs adds the jobs of a move to the request's audit record. The snapshot is the one from before the move.
+func (r *request) auditMovedJobs(before *state.Snapshot, move *core.Move) {
+	if r.dryRun {
+		return
+	}
+
+	rec := auth.AuditRecordFrom(r.Request().Context())
+	rec.DeferMore(func() {
+		for _, key := range move.Jobs {
+			job, _ := before.Job(key)
+			entry := newEngineAuditEntry(key.ID(), job.State.Engine, move.JobEngine)
+			entry.Job = key
+			rec.Add(entry)
+		}
+	})
 }
 
 func newEngineAuditEntry(id core.PathID, from, to string) auth.Entry {

@@ -150,7 +150,9 @@ func TestMoveOfTooManyJobsIsRejected(t *testing.T) {
 }
 
 func TestMoveIsAudited(t *testing.T) {
-	s, _ := staticServer(twoTeams())
+	st := twoTeams()
+	st.PutJob(&core.Job{Key: core.Metronome.Key("team.report"), Task: &core.JobTask{}})
+	s, _ := staticServer(st)
 	s.cfg.Offers = machine.DefaultConfig().Offers
 	var record auth.AuditRecord
 	h := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -162,7 +164,8 @@ func TestMoveIsAudited(t *testing.T) {
 	for _, e := range entries {
 		got = append(got, fmt.Sprintf("%s %s %s", e.Change, e.ID, e.Diff["engine"].To))
 	}
-	if want := `engine /team "mesos", engine /team/pod "mesos", engine /team/web "mesos"`; strings.Join(got, ", ") != want {
+	const want = `engine /team "mesos", engine /team/pod "mesos", engine /team/web "mesos", engine /team/report "mesos"`
+	if strings.Join(got, ", ") != want {
 		t.Errorf("audit entries = %v, want %s", got, want)
 	}
 }
@@ -195,6 +198,23 @@ func TestOverriddenEngineLabelCausesAWarning(t *testing.T) {
 	r.must(200, "PUT", "/v2/engines/web", toKubernetes)
 	if got := r.must(200, "PUT", path, web).body; !strings.Contains(got, want) {
 		t.Errorf("PUT %s = %s, want it to contain %q", path, got, want)
+	}
+}
+
+func TestJobThatItsEngineCannotRunCausesAWarning(t *testing.T) {
+	r := newRig(t, Config{}, func(c *machine.Config) {
+		c.Offers.Engines[0].Unsupported = func(core.RunSpec) []string { return []string{"image: an image is required"} }
+	})
+	const job = `{"id":"shop.report","run":{"cmd":"true","cpus":0.1,"mem":32,"disk":0}}`
+	const want = "/shop/report cannot run: mesos does not support image: an image is required"
+	if got := r.must(200, "POST", "/v1/jobs?dryRun=true&embed=plan", job).body; !strings.Contains(got, want) {
+		t.Errorf("the plan of the job is %s, want the warning %q", got, want)
+	}
+
+	r.must(201, "POST", "/v1/jobs", job)
+	const workflow = `{"id":"all","steps":[{"id":"report","job":"shop.report"}]}`
+	if got := r.must(200, "POST", "/v1/workflows?dryRun=true&embed=plan", workflow).body; strings.Contains(got, "cannot run") {
+		t.Errorf("the plan of a workflow without a task of its own is %s, want no warning", got)
 	}
 }
 

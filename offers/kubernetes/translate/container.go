@@ -16,12 +16,13 @@ import (
 // SandboxDir is the path of the sandbox in a container, as on Mesos.
 const SandboxDir = "/mnt/mesos/sandbox"
 
-// fieldNames holds the field paths to quote in error messages. Apps and pod containers have different names for the
-// same settings.
+// fieldNames holds the field paths to quote in error messages. Apps, jobs and pod containers have different names for
+// the same settings.
 type fieldNames struct{ image, fetch, volumes, env string }
 
 var (
 	appFields = fieldNames{"container.docker.image", "fetch", "container.volumes", "env"}
+	jobFields = fieldNames{"image", "artifacts", "volumes", "env"} // without a path, which depends on the job's dialect
 	podFields = fieldNames{"image", "artifacts", "volumeMounts", "environment"}
 )
 
@@ -55,7 +56,12 @@ func (t *translation) translateApp(a *core.App, task *offers.TaskInfo) {
 		task = withoutPortMapping(task)
 	}
 
-	c := t.newContainer(AppContainer, appFields, task)
+	fields := appFields
+	if a.ID.IsRun() {
+		fields = jobFields
+	}
+
+	c := t.newContainer(AppContainer, fields, task)
 	if a.Container != nil {
 		for _, v := range a.Container.Volumes {
 			if v.Secret != nil {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"stadion/core"
 	"stadion/offers/kubernetes/spectest"
 )
 
@@ -68,6 +69,16 @@ func TestUnsupported(t *testing.T) {
 				t.Errorf("got\n%q, expected\n%q", got, c.want)
 			}
 		})
+	}
+}
+
+func TestMessageAboutJobNamesNoFieldOfApps(t *testing.T) {
+	cfg := testConfig()
+	cfg.DefaultImage = ""
+	job := core.Job{Key: core.Metronome.Key("shop.report"), Task: &core.JobTask{Cmd: new("true")}}
+	want := []string{"image: an image is required on Kubernetes; specify one or set --kubernetes_default_image"}
+	if got := cfg.Unsupported(job.Apps()[0]); !slices.Equal(got, want) {
+		t.Errorf("Unsupported() = %q, want %q", got, want)
 	}
 }
 
