@@ -117,6 +117,13 @@ func TestRejectedJobPreventsTheHandover(t *testing.T) {
 	old.expect(t, "disabled", "map[] []")
 }
 
+func TestHandOverJobWhoseParentExistsOnlyInStadion(t *testing.T) {
+	s, _ := startServerAndShell(t, "--simulated")
+	s.write("parent.json", `{"name":"parent","command":"true","schedule":"R/2099-01-01T00:00:00Z/P1D"}`)
+	old := startChronos(t, "", `{"name":"child","parents":["parent"]}`)
+	s.run("stadion deploy parent.json && stadion job handover --from "+old.url, 0, `took over 1 job`)
+}
+
 // A second Stadion server takes the role of Metronome.
 func TestHandOverMetronomeJobs(t *testing.T) {
 	s, _ := startServerAndShell(t, "--simulated")

@@ -485,20 +485,25 @@ func (h *jobHandover) resumeJob(j *movingJob) error {
 	return nil
 }
 
-// countTriggers returns how often all parents of a job have run since they moved to Stadion. Each
-// parent in succeeded has one more success from the old scheduler.
+// countTriggers returns how often all parents of a job have run since they moved to Stadion. Each parent in succeeded has one
+// more success from the old scheduler. The result is 0 if either scheduler lacks a parent, because its runs cannot be compared.
 func (h *jobHandover) countTriggers(key core.JobKey, succeeded []core.JobKey) (triggers int, err error) {
 	for n, parentKey := range jobfile.Parents(h.old.jobs[key]) {
-		parent := &movingJob{key: parentKey}
-		old, err := h.old.readHistory(h.old.jobs[parentKey])
+		parent, err := h.fetchJobIfExists(parentKey)
 		if err != nil {
 			return 0, err
 		}
-		if err := h.reload(parent); err != nil {
+		oldParent, isInOldScheduler := h.old.jobs[parentKey]
+		if parent == nil || !isInOldScheduler {
+			return 0, nil
+		}
+
+		old, err := h.old.readHistory(oldParent)
+		if err != nil {
 			return 0, err
 		}
 
-		runs := parent.stored.Successes + parent.stored.Failures + parent.stored.Active - old.Successes - old.Failures
+		runs := parent.Successes + parent.Failures + parent.Active - old.Successes - old.Failures
 		if slices.Contains(succeeded, parentKey) {
 			runs++
 		}
