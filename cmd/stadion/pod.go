@@ -128,9 +128,14 @@ func recoverPod(ctx context.Context, f *flags.Values, r setup.Recovery) error {
 		return withSetupExitCode(err)
 	}
 
+	restored, err := loadSelectedData(ctx, archive)
+	if err != nil {
+		return withSetupExitCode(err)
+	}
+
 	fmt.Println("This pod will start a new etcd cluster. The other pods will set their data aside and join it.")
 	err = r.Approve(os.Stdout, func() (err error) {
-		archive.EngineCheck, err = checkEngines(ctx, f, archive, f.Force, 0)
+		archive.EngineCheck, err = checkEngines(ctx, f, restored, f.Force, 0)
 		return err
 	})
 	if err != nil || r.IsDryRun {

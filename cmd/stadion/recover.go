@@ -129,8 +129,13 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 		return exitWith(exitStoreLost, "%w", err)
 	}
 	target.isInPod = isInChartPod(f)
+
+	restored, err := loadSelectedData(ctx, archive)
+	if err != nil {
+		return withSetupExitCode(err)
+	}
 	if target.isUnrelated {
-		printUnreadableSecrets(ctx, os.Stdout, archive, secretsKeyFile(f))
+		printUnreadableSecrets(os.Stdout, restored, secretsKeyFile(f))
 	}
 	if target.isUnused {
 		fmt.Println("This cluster has no definitions, so its servers may keep running. They will restart with the selected data.")
@@ -145,7 +150,7 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 				return err
 			}
 		}
-		check, err := checkEngines(ctx, f, archive, f.Force, target.replacedGeneration())
+		check, err := checkEngines(ctx, f, restored, f.Force, target.replacedGeneration())
 		archive.EngineCheck = check
 		return err
 	})
@@ -261,16 +266,26 @@ func previewStoreRecovery(ctx context.Context, s *store.Store, backup *store.Arc
 	return backup, hasData, nil
 }
 
-// printUnreadableSecrets warns about the secrets in an archive that the key in a file cannot decrypt. It prints nothing if the key
+// loadSelectedData loads an archive as a server would, and prints the result.
+func loadSelectedData(ctx context.Context, archive *store.Archive) (*state.View, error) {
+	restored, unreadable, err := archive.Load(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, row := range unreadable {
+		fmt.Printf("Warning: the servers will skip the unreadable row %s: %v\n", row.Key, row.Err)
+	}
+	fmt.Printf("The selected data can be loaded. Apps and pods: %d. Jobs: %d.\n", restored.SpecCount(), restored.JobTotals().Jobs)
+	return &restored.View, nil
+}
+
+// printUnreadableSecrets warns about the secrets in a state that the key in a file cannot decrypt. It prints nothing if the key
 // is unknown, because the command may run on another machine than the servers.
-func printUnreadableSecrets(ctx context.Context, out io.Writer, archive *store.Archive, keyFile string) {
+func printUnreadableSecrets(out io.Writer, restored *state.View, keyFile string) {
 	key, err := secrets.ReadKey(keyFile)
 	if err != nil {
 		return
-	}
-	restored, _, err := archive.Load(ctx)
-	if err != nil {
-		return // checkEngines reports this error.
 	}
 
 	unreadable := 0
@@ -296,27 +311,22 @@ func runCheckEngines(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	check, err := checkEngines(ctx, f, archive, slices.Contains(os.Args, "--force=true"), 0)
+	restored, err := loadSelectedData(ctx, archive)
+	if err != nil {
+		return err
+	}
+
+	check, err := checkEngines(ctx, f, restored, slices.Contains(os.Args, "--force=true"), 0)
 	if err != nil {
 		return err
 	}
 	return json.NewEncoder(os.NewFile(setup.CheckResultFD, "result")).Encode(check)
 }
 
-// checkEngines returns an error if a scheduler controls the tasks in an archive or, unless isForced is set, if an engine cannot
+// checkEngines returns an error if a scheduler controls the tasks in a state or, unless isForced is set, if an engine cannot
 // rule that out. The result is nil if the flags name no engine. It changes nothing and takes up to 35 seconds. A scheduler
 // of the replaced generation is ignored, unless that number is 0.
-func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, isForced bool, replaced uint64) (*fence.Check, error) {
-	restored, unreadable, err := archive.Load(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, row := range unreadable {
-		fmt.Printf("Warning: the servers will skip the unreadable row %s: %v\n", row.Key, row.Err)
-	}
-	fmt.Printf("The selected data can be loaded. Apps and pods: %d. Jobs: %d.\n", restored.SpecCount(), restored.JobTotals().Jobs)
-
+func checkEngines(ctx context.Context, f *flags.Values, restored *state.View, isForced bool, replaced uint64) (*fence.Check, error) {
 	engines, err := enabledEngines(f, f.Hostname, &machine.Config{}, &translate.PodPatches{})
 	if err != nil {
 		return nil, err
@@ -326,11 +336,11 @@ func checkEngines(ctx context.Context, f *flags.Values, archive *store.Archive, 
 		return nil, nil
 	}
 
-	if err := printNewerTasks(ctx, f, &restored.View); err != nil {
+	if err := printNewerTasks(ctx, f, restored); err != nil {
 		fmt.Printf("Warning: cannot compare the data with the tasks on Mesos: %v\n", err)
 	}
 
-	newFramework, err := checkKubernetesCluster(ctx, f, &restored.View, isForced)
+	newFramework, err := checkKubernetesCluster(ctx, f, restored, isForced)
 	if err != nil {
 		return nil, err
 	}
