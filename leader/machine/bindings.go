@@ -64,14 +64,14 @@ func newBindingTracker(s *shared, machine machineForBindings) *bindingTracker {
 type targetApp struct {
 	boundApps ordered.Set[core.PathID]
 	available map[core.TaskID]targetChoice
-	ranking   *btree.BTreeG[targetChoice] // holds the same tasks as available, with the best choice first
+	ranking   *btree.BTreeG[targetChoice] // the tasks of available, ordered by isBetterChoice
 }
 
 // targetChoice is an available task together with the values that determine its rank.
 type targetChoice struct {
 	task       *offers.TargetTask
 	isOutdated bool // the task does not run the current configuration of its app
-	followers  int
+	followers  int  // the number of instances that are bound to the task
 }
 
 // isBetterChoice reports whether a ranks before b. Up-to-date tasks come first, and among them those with the fewest followers.
@@ -82,11 +82,13 @@ func isBetterChoice(a, b targetChoice) bool {
 	return cmp.Or(cmp.Compare(a.followers, b.followers), cmp.Compare(a.task.ID, b.task.ID)) < 0
 }
 
+// addChoice makes a task available. The task must not be in the ranking yet.
 func (t *targetApp) addChoice(c targetChoice) {
 	t.available[c.task.ID] = c
 	t.ranking.Set(c)
 }
 
+// removeChoice removes a task from the available tasks, and returns its former entry.
 func (t *targetApp) removeChoice(id core.TaskID) (c targetChoice, wasAvailable bool) {
 	c, wasAvailable = t.available[id]
 	if wasAvailable {
@@ -102,7 +104,8 @@ func (b *bindingTracker) chooseTargetTask(app, target core.PathID) *offers.Targe
 	return best.task
 }
 
-// trackTarget records that an app is bound to a target, and returns the target's entry.
+// trackTarget records that an app is bound to a target, and returns the target's entry. For a new entry, it also ranks the
+// target's available tasks.
 func (b *bindingTracker) trackTarget(app, target core.PathID) *targetApp {
 	t := b.targets[target]
 	if t == nil {
@@ -135,6 +138,7 @@ func (b *bindingTracker) rankTargetTasks(id core.PathID, t *targetApp) (hasNewTa
 	return hasNewTask
 }
 
+// countFollowers returns the number of instances that are bound to a task.
 func (b *bindingTracker) countFollowers(task core.TaskID) int {
 	if followers := b.followers[task]; followers != nil {
 		return followers.Len()
@@ -236,7 +240,7 @@ func (b *bindingTracker) holdBoundApps(t *targetApp) {
 	}
 }
 
-// requestBoundKill queues a bound instance for killBoundInstances.
+// requestBoundKill queues a bound instance whose target task is lost. The next reconciliation of its app kills it.
 func (b *bindingTracker) requestBoundKill(id core.InstanceID) {
 	addToSet(b.toKill, id.Spec(), id)
 	b.machine.markDirty(id.Spec())
@@ -310,7 +314,8 @@ func (b *bindingTracker) sweepTargets() {
 	})
 }
 
-// appsBoundTo returns the apps that may have instances that are bound to one of the targets.
+// appsBoundTo returns the apps that are bound to one of the targets. The result can include an app that is no longer bound,
+// because only sweepTargets removes such apps from the index.
 func (b *bindingTracker) appsBoundTo(targets []core.PathID) iter.Seq[core.RunSpec] {
 	var apps []core.RunSpec
 	for _, target := range targets {
@@ -345,6 +350,7 @@ func (b *bindingTracker) isBoundTo(app, target core.PathID) bool {
 	return false
 }
 
+// addToSet adds an ID to the set with the given key, and creates the set if necessary.
 func addToSet[K comparable](sets map[K]*ordered.Set[core.InstanceID], key K, id core.InstanceID) {
 	if sets[key] == nil {
 		sets[key] = &ordered.Set[core.InstanceID]{}

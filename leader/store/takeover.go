@@ -38,16 +38,20 @@ func (s *Store) IsTakeoverConfirmed(ctx context.Context) (bool, error) {
 func (a *Archive) withJobs(current map[string][]byte) map[string][]byte {
 	pairs := a.pairsToRestore(current)
 	for key, value := range current {
-		_, isReplaced := pairs[key]
-		row := strings.TrimPrefix(key, dirParts)
-		belongsToJob := isInTable(row, state.TableJob, state.TableJobVersion, state.TableJobState, state.TableJobRelease,
-			state.TableRun, state.TableStep)
-		isKept := belongsToJob || isInTable(row, state.TableSecret) || strings.HasPrefix(key, keyFramework) || isInstanceOfRun(key, value)
-		if isKept && !isReplaced {
+		if _, isReplaced := pairs[key]; !isReplaced && survivesTakeover(key, value) {
 			pairs[key] = value
 		}
 	}
 	return pairs
+}
+
+// survivesTakeover reports whether a key holds a job's data, a secret or a framework's record.
+func survivesTakeover(key string, value []byte) bool {
+	row := strings.TrimPrefix(key, dirParts)
+	isInJobTable := isInTable(row, state.TableJob, state.TableJobVersion, state.TableJobState, state.TableJobRelease,
+		state.TableRun, state.TableStep)
+	belongsToJob := isInJobTable || isInstanceOfRun(key, value)
+	return belongsToJob || isInTable(row, state.TableSecret) || strings.HasPrefix(key, keyFramework)
 }
 
 func isInstanceOfRun(key string, value []byte) bool {

@@ -57,7 +57,9 @@ func (f *appFilter) matches(a *core.App) bool {
 
 // isEmpty reports whether the filter is empty, so that every app matches.
 func (f *appFilter) isEmpty() bool {
-	return f.id == "" && f.exactID == nil && !f.hasCmd && len(f.label) == 0
+	selectsByID := f.id != "" || f.exactID != nil
+	selectsByDefinition := f.hasCmd || len(f.label) > 0
+	return !selectsByID && !selectsByDefinition
 }
 
 // listApps handles GET /v2/apps.

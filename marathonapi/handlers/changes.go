@@ -502,8 +502,9 @@ func (c *changeBuilder) parseDefinition(tree core.Tree, definition []byte) (spec
 // or if the app cannot change its ports. PUT /v2/apps adds no default port, so the same definition may have created the app.
 func (c *changeBuilder) omitDefaultPort(tree core.Tree, current, spec core.RunSpec, definition []byte) core.RunSpec {
 	app, isApp := current.(*core.App)
+	isPortlessHostApp := isApp && app.HostNetworking() && len(app.PortDefinitions) == 0
 	listsPorts := gjson.GetBytes(definition, "portDefinitions").IsArray() || gjson.GetBytes(definition, "ports").IsArray()
-	if !isApp || !app.HostNetworking() || len(app.PortDefinitions) > 0 || listsPorts {
+	if !isPortlessHostApp || listsPorts {
 		return spec
 	}
 

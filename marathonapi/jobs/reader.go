@@ -55,7 +55,8 @@ func (r *Reader) matcher(f Filter) func(core.JobKey) bool {
 
 		hasDialect := f.Dialect == "" || key.Dialect() == f.Dialect
 		isWithin := id.IsWithin(cmp.Or(f.Within, core.Root))
-		return hasDialect && isWithin && !slices.ContainsFunc(terms, isMissing) && r.CanViewJob(key)
+		isSelected := hasDialect && isWithin && !slices.ContainsFunc(terms, isMissing)
+		return isSelected && r.CanViewJob(key)
 	}
 }
 
