@@ -80,7 +80,7 @@ func timedOutStatuses(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate
 	case waitErr != "":
 		u.Message = waitErr
 	case podCondition(p, corev1.PodReadyToStartContainers).Status == corev1.ConditionFalse:
-		u.Message = "The node cannot set up the pod's volumes or network; see the pod's events"
+		u.Message = describeFailedSetup(p)
 	default:
 		return nil
 	}
@@ -89,6 +89,24 @@ func timedOutStatuses(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate
 		return nil
 	}
 	return updatesForTasks(p, func(*corev1.Container) offers.StatusUpdate { return u })
+}
+
+// describeFailedSetup explains why a pod's containers have not been created. Only the pod's events have the cause, and the driver
+// may not read events or Secrets. The message therefore names the mounted Secrets, because a missing one is a common cause.
+func describeFailedSetup(p *corev1.Pod) string {
+	const failure = "The node cannot set up the pod's volumes or network; "
+
+	var secrets []string
+	for _, v := range p.Spec.Volumes {
+		if v.Secret != nil && !slices.Contains(secrets, v.Secret.SecretName) {
+			secrets = append(secrets, v.Secret.SecretName)
+		}
+	}
+	if len(secrets) == 0 {
+		return failure + "see the pod's events"
+	}
+	return failure + "check the Secret " + strings.Join(secrets, " and the Secret ") +
+		", because a missing Secret or key has this effect, and see the pod's events"
 }
 
 // updatesForTasks builds one status update for each task of a pod by calling build with the task's container.

@@ -55,7 +55,7 @@ var podLives = []podScenario{
 	}, wantUpdates: "STAGING STARTING STARTING/CONTAINER_LAUNCH_FAILED", late: "60 FAILED/CONTAINER_LAUNCH_FAILED",
 		message: `CreateContainerConfigError: secret "none" not found`},
 	{name: "volume missing", pod: volume(corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "none"}}),
-		wantUpdates: "STAGING STARTING", late: "60 FAILED/CONTAINER_LAUNCH_FAILED", message: "volumes or network"},
+		wantUpdates: "STAGING STARTING", late: "60 FAILED/CONTAINER_LAUNCH_FAILED", message: "check the Secret none"},
 	{name: "program missing", pod: func(p *corev1.Pod) { p.Spec.Containers[0].Command = []string{"/none"} },
 		wantUpdates: "STAGING STARTING FAILED/CONTAINER_LAUNCH_FAILED", message: `"/none": stat /none: no such file`},
 	{name: "fetched", pod: fetch("sleep 1"), wantUpdates: "STAGING STARTING RUNNING"}, // K-10
@@ -214,9 +214,9 @@ func newupdateRecorder(t *testing.T) *updateRecorder {
 }
 
 func (w *updateRecorder) observe(t *testing.T, kind watch.EventType, p *corev1.Pod) {
-	w.last = p.DeepCopy()
 	pinByAffinity(p) // recordings omit the affinity
 	trimPod(p)
+	w.last = p.DeepCopy()
 	if kind == watch.Deleted {
 		w.driver.onPodDelete(p)
 	} else {

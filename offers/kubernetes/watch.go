@@ -196,7 +196,8 @@ func trimPod(o *corev1.Pod) {
 		Containers:     trimContainers(o.Spec.Containers),
 	}
 	for _, v := range o.Spec.Volumes {
-		if v.PersistentVolumeClaim != nil {
+		mayDelayStart := v.Secret != nil && o.Status.Phase == corev1.PodPending
+		if v.PersistentVolumeClaim != nil || mayDelayStart {
 			spec.Volumes = append(spec.Volumes, v)
 		}
 	}
