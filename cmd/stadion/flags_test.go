@@ -59,7 +59,7 @@ func TestFlagUsageErrors(t *testing.T) {
 			}
 		})
 	}
-	for _, args := range [][]string{{"--enable_features", "flying"},
+	for _, args := range [][]string{
 		{"--default_engine", "kubernetes"}, {"--default_engine", "mesos,/=mesos"},
 		{"--etcd_prefix", "relative"},
 		{"--local_port_min", "5", "--local_port_max", "4"}, {"--default_engine", "=mesos"},
@@ -199,7 +199,8 @@ func TestFallbackVariables(t *testing.T) { // http-api 1.1
 func TestMarathonLoggingLevels(t *testing.T) {
 	defer logLevel.SetLevel(logLevel.Level())
 	for level, logsErrors := range map[string]bool{"OFF": false, "trace": true, "all": true, "Warn": true} {
-		if log, err := newLogger(level); err != nil || log.Core().Enabled(zap.ErrorLevel) != logsErrors {
+		f := parseServerFlags(t, []string{"--logging_level", level})
+		if log, err := newLogger(f.LoggingLevel); err != nil || log.Core().Enabled(zap.ErrorLevel) != logsErrors {
 			t.Errorf("--logging_level %s: errors should be logged: %v; error: %v", level, logsErrors, err)
 		}
 	}

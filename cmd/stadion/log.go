@@ -1,8 +1,6 @@
 package main
 
 import (
-	"strings"
-
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 )
@@ -16,14 +14,10 @@ var logLevels = map[string]zapcore.Level{
 	"warn": zap.WarnLevel, "error": zap.ErrorLevel, "fatal": zap.FatalLevel, "off": zap.FatalLevel,
 }
 
-// newLogger returns the logger of the process, which writes one line per entry to standard error.
+// newLogger returns the logger of the process, which writes one line per entry to standard error. The level is a key of
+// logLevels.
 func newLogger(level string) (*zap.Logger, error) {
-	l, known := logLevels[strings.ToLower(level)]
-	if !known {
-		return nil, exitWith(exitFlag,
-			"invalid value %q of --logging_level: expected off, error, warn, info, debug, trace or all", level)
-	}
-	logLevel.SetLevel(l)
+	logLevel.SetLevel(logLevels[level])
 
 	cfg := zap.NewProductionConfig()
 	cfg.Encoding = "console"

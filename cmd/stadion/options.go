@@ -29,13 +29,6 @@ import (
 	"stadion/offers/kubernetes/translate"
 )
 
-// knownFeatures lists the valid values of --enable_features.
-var knownFeatures = map[string]bool{"vips": true, "task_killing": true, "external_volumes": true, "secrets": true,
-	"gpu_resources": true}
-
-// maintenanceFeature is the value of --enable_features that --maintenance_mode has replaced. That flag is on by default.
-const maintenanceFeature = "maintenance_mode"
-
 // serverOptions completes the options that the flags have set: it reads files, checks combinations of flags, and adds
 // the derived settings. Its errors name the invalid flag and have the exit code exitFlag.
 func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
@@ -245,14 +238,9 @@ func machineConfig(f *flags.Values) (machine.Config, error) {
 
 	c.Features = map[string]bool{}
 	for _, feature := range f.Features {
-		if feature == maintenanceFeature {
-			continue
+		if feature != flags.MaintenanceFeature {
+			c.Features[feature] = true
 		}
-		if !knownFeatures[feature] {
-			return c, exitWith(exitFlag, "invalid value %q of --enable_features: "+
-				"valid features are vips, task_killing, external_volumes, secrets, gpu_resources", feature)
-		}
-		c.Features[feature] = true
 	}
 	if c.Offers.Secrets != nil {
 		c.Features["secrets"] = true

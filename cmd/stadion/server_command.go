@@ -80,10 +80,11 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 		case "new_group_enforce_role":
 			value = strings.ToLower(value)
 		case "enable_features":
-			value = strings.Join(slices.DeleteFunc(slices.Clone(features), func(f string) bool { return !knownFeatures[f] }), ",")
+			isUnknown := func(feature string) bool { return !slices.Contains(flags.Features(), feature) }
+			value = strings.Join(slices.DeleteFunc(slices.Clone(features), isUnknown), ",")
 		case "maintenance_mode":
 			if value == "" && version.Before(core.Compat1_8) {
-				value = strconv.FormatBool(slices.Contains(features, maintenanceFeature))
+				value = strconv.FormatBool(slices.Contains(features, flags.MaintenanceFeature))
 			}
 		case "gpu_scheduling_behavior":
 			if version.Before(core.Compat1_8) && slices.Contains(features, "gpu_resources") {

@@ -77,7 +77,7 @@ func TestChartValuesSelectObjects(t *testing.T) {
 
 func TestChartPassesFlagsUnchanged(t *testing.T) {
 	out := mustRender(t, "apps.podSecurity=restricted,gateway.flags.domain=example.com", "--set-json",
-		`flags={"task_launch_timeout": 604800000, "checkpoint": false,
+		`flags={"task_launch_timeout": 604800000, "checkpoint": false, "logging_level": "WARN", "placement_strategy": "",
 			"enable_features": ["vips", "secrets"], "mesos_user": "a: \"b\""}`)
 	for _, want := range []string{
 		`MARATHON_TASK_LAUNCH_TIMEOUT, value: "604800000"`,
@@ -115,6 +115,13 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		"backup.enabled=true":            "backup.upload must be a container",
 		"api.ingress.enabled=true":       "api.ingress.hosts must name",
 		"gateway.httpRoute.enabled=true": "gateway.httpRoute.parentRefs must name",
+
+		"flags.kubernetes_binding=fast":       "expected one of scheduler, direct",
+		"flags.kubernetes_limits={cpu,mem}":   "expected a list of cpu, disk",
+		"flags.enable_features=vipssecrets":   "expected a list of vips",
+		"flags.secrets_provider=vaults":       "expected one of stadion",
+		"flags.logging_level=verbose":         "expected one of off",
+		"gateway.flags.logging_level=verbose": "expected one of off",
 
 		"gateway.enabled=false,gateway.ingress.enabled=true":           "requires gateway.enabled",
 		"replicas=0,gateway.enabled=false,serviceMonitor.enabled=true": "requires servers",

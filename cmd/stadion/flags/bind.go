@@ -133,6 +133,7 @@ func (f Flag) Check(check func(value string) error) Flag {
 
 // OneOf returns f restricted to the given values.
 func (f Flag) OneOf(allowed ...string) Flag {
+	f.Choices = allowed
 	return f.Check(func(value string) error {
 		if !slices.Contains(allowed, value) {
 			return fmt.Errorf("expected one of %s", strings.Join(allowed, ", "))

@@ -54,6 +54,8 @@ type Flag struct {
 	// IsCommon reports whether the short help lists the flag. See Command.Help.
 	IsCommon bool
 	IsHidden bool // appears neither in the help nor in the manual
+	// Choices lists the valid values other than the default. It is nil unless OneOf has restricted the flag.
+	Choices []string
 
 	separator string                   // joins the values of a repeatable flag
 	isList    bool                     // check applies to each comma-separated element
@@ -143,6 +145,9 @@ func (f Flag) Ignored() Flag {
 	f.Support = NoEffect
 	return f
 }
+
+// IsList reports whether the value of f is a comma-separated list.
+func (f Flag) IsList() bool { return f.isList }
 
 // RequiresUnit reports whether f is a duration flag that rejects a plain number.
 func (f Flag) RequiresUnit() bool { return f.Kind == KindDuration && f.Unit == "" }

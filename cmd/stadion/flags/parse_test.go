@@ -136,7 +136,7 @@ func TestMarathonsFlags(t *testing.T) {
 			t.Errorf("Lookup(%q) found no flag", name)
 			continue
 		}
-		value := cmp.Or(f.Default, "1")
+		value := cmp.Or(f.Default, cmp.Or(f.Choices...), "1")
 		arg, variable := "--"+name+"="+value, "MARATHON_"+strings.ToUpper(name)+"="+value
 		if f.Kind == KindBool {
 			arg, variable = "--"+name, "MARATHON_"+strings.ToUpper(name)+"="

@@ -64,6 +64,6 @@ func minimesosFlags(s *Settings) Group {
 		IntVar(&s.Emulator.FaultsPort, "faults_port", 0,
 			"Loopback port of the fault injection API for tests, or 0 for any free port. The API runs only if this "+
 				"flag is given"),
-		StringVar(&s.LoggingLevel, "logging_level", "info", "Log level: debug, info, warn or error"),
+		loggingLevelFlag(s),
 	}}
 }

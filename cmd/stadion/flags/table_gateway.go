@@ -139,7 +139,7 @@ func gatewayProcessFlags(s *Settings) Group {
 		StringVar(&s.Gateway.Admin, "admin", ":9090", "Address for the status page, the metrics and the endpoints of marathon-lb"),
 		StringVar(&s.Gateway.StateDir, "state_dir", "/var/lib/stadion/gateway",
 			"Directory for the state that the gateway serves if the API is down at startup, or empty to save nothing"),
-		StringVar(&s.LoggingLevel, "logging_level", "info", "Log level: debug, info, warn or error"),
+		loggingLevelFlag(s),
 	}}
 }
 

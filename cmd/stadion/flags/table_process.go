@@ -2,9 +2,14 @@ package flags
 
 import "time"
 
+func loggingLevelFlag(s *Settings) Flag {
+	return StringVar(&s.LoggingLevel, "logging_level", "info", "Log level: off, error, warn, info, debug, trace or all").
+		Keyword().OneOf("off", "fatal", "error", "warn", "info", "debug", "trace", "all")
+}
+
 func processFlags(s *Settings) Group {
 	return Group{Name: "Process", Flags: []Flag{
-		StringVar(&s.LoggingLevel, "logging_level", "info", "Log level: off, error, warn, info, debug, trace or all"),
+		loggingLevelFlag(s),
 		MillisecondsVar(&s.StopTimeout, "graceful_shutdown_timeout", 45000, "Milliseconds to wait for a graceful shutdown"),
 		MillisecondsVar(&s.PrepareTimeout, "on_elected_prepare_timeout", 180000,
 			"Milliseconds a newly elected leader may take to become ready"),

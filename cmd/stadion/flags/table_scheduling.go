@@ -2,11 +2,19 @@ package flags
 
 import "stadion/offers"
 
+// MaintenanceFeature is the value of --enable_features that --maintenance_mode has replaced. That flag is on by default.
+const MaintenanceFeature = "maintenance_mode"
+
+// Features returns the values of --enable_features that have an effect.
+func Features() []string {
+	return []string{"vips", "task_killing", "external_volumes", "secrets", "gpu_resources"}
+}
+
 func appFlags(s *Settings) Group {
 	return Group{Name: "Apps", Flags: []Flag{
 		ListVar(&s.Features, "enable_features", "",
 			"Comma-separated optional features to enable: vips, task_killing, external_volumes, secrets, "+
-				"gpu_resources. A provider of secrets also enables secrets"),
+				"gpu_resources. A provider of secrets also enables secrets").OneOf(append(Features(), MaintenanceFeature)...),
 		String("deprecated_features", "", "Stadion has no deprecated features to enable").Ignored(),
 		StringVar(&s.InitialCompatVersion, "initial_compat_version", "1.11",
 			"Marathon release (1.4 to 1.11) that a new cluster imitates; an existing cluster keeps its stored version"),

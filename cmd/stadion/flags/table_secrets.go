@@ -1,5 +1,7 @@
 package flags
 
+import "stadion/offers"
+
 func secretFlags(s *Settings) Group {
 	return Group{Name: "Secrets", Flags: []Flag{
 		StringVar(&s.Secrets.KeyFile, "secrets_key_file", "",
@@ -8,7 +10,7 @@ func secretFlags(s *Settings) Group {
 		StringVar(&s.Secrets.Dir, "secrets_dir", "", "Directory with one file per secret. It enables the provider file"),
 		StringVar(&s.SecretPolicy.Default, "secrets_provider", "",
 			"Provider for sources without a prefix: stadion, file, vault or kubernetes (default: the one that the cluster has "+
-				"used so far)"),
+				"used so far)").OneOf(offers.ProviderStadion, offers.ProviderFile, offers.ProviderVault, offers.ProviderKubernetes),
 		DurationVar(&s.Secrets.Refresh, "secrets_refresh", "5m",
 			"Time after which a secret is read again").atLeastOneSecond(),
 		BoolVar(&s.SecretPolicy.AllowsProcessArguments, "secrets_in_process_arguments", false,

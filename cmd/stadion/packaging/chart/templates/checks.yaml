@@ -9,7 +9,7 @@
     {{- if not $kind }}
       {{- fail (printf "%s.%s is not a flag; \"stadion %s\" lists the flags" $section.path $name $section.command) }}
     {{- else if not (regexMatch (get $known.patterns $kind) $text) }}
-      {{- fail (printf "invalid value %q of %s.%s: expected a %s" $text $section.path $name $kind) }}
+      {{- fail (printf "invalid value %q of %s.%s: expected %s" $text $section.path $name $kind) }}
     {{- end }}
   {{- end }}
 {{- end }}
