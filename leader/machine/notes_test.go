@@ -45,6 +45,7 @@ func TestRollbackIsNotedUntilTheNextRelease(t *testing.T) {
 	r.scale("/web", 2, core.Author{})
 	r.converge("a", "/web")
 	r.wantNote("/web", note)
+	r.wantNote("/web", "The current version, v3, restores v1.")
 
 	r.put(`{"id":"/web","cmd":"fix"}`)
 	r.converge("a", "/web")

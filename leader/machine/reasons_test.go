@@ -171,7 +171,7 @@ var inLaunching = []situationCase{
 	}, "delay", "another 18.5s; the last attempt failed on a: exit 1; to retry now, use DELETE /v2/queue/web/delay"},
 	{"between two attempts", func(r *rig) {
 		r.status(r.deployRunning(`{"id":"/web","backoffSeconds":1}`)[0], "TASK_FAILED", message("exit 1"))
-	}, "delay", "is waiting for an offer; the last attempt failed on a: exit 1"},
+	}, "delay", "is waiting for an agent; the last attempt failed on a: exit 1"},
 	{"launch tokens", func(r *rig) {
 		r.cfg.LaunchTokens = 1
 		r.m = New(r.cfg, r.m.state)
@@ -183,7 +183,7 @@ var inLaunching = []situationCase{
 	{"the agent with its volumes", func(r *rig) {
 		r.status(r.resident(db), "TASK_KILLED")
 		r.sendOffers(r.dbOffer("b"))
-	}, "agent", "agent a holds its volumes but is sending no offers"},
+	}, "agent", "agent a holds its volumes but is not available"},
 	{"volumes that were destroyed", func(r *rig) {
 		r.status(r.resident(db), "TASK_KILLED")
 		r.sendOffers(r.dbOffer("a"))
@@ -224,7 +224,7 @@ var inLaunching = []situationCase{
 		r.m.confirmMaster(r.m.connection("other"))
 		r.put(`{"id":"/web","labels":{"STADION_ENGINE":"other"}}`)
 		r.offer("a")
-	}, "offers", "no offers have been received from other for role *; check that a node is ready"},
+	}, "offers", "no node is available; check that a node is ready"},
 	{"too little memory", func(r *rig) {
 		r.put(`{"id":"/web","mem":512}`)
 		r.offer("small", ampleResources()[0], offers.Resource{Name: "mem", Value: 64}, ampleResources()[3])

@@ -151,14 +151,14 @@ func (s *situation) daemonAwaitsOffers() string {
 	lacksEligibleAgents := s.inCurrentStep && s.fullAgents == 0 && s.next.Missing > 0
 	switch {
 	case s.firstWaiting != nil:
-		return fmt.Sprintf("it is waiting for offers from %s, including %s",
+		return fmt.Sprintf("it is waiting to be placed on %s, including %s",
 			format.Count(s.Daemon.MissingCount-s.fullAgents, "agent"), s.firstWaiting.Agent.Host)
 	case isDaemonWithoutAgents(s.spec, s.Instances) && s.defect != "":
 		return "its definition cannot be launched: " + s.defect
 	case isDaemonWithoutAgents(s.spec, s.Instances):
-		return "no agent that its constraints and role allow has sent an offer; it will start when such an agent joins"
+		return "no agent that its constraints and role allow is available; it will start when such an agent joins"
 	case lacksEligibleAgents && s.isAnyOutdated():
-		return "no agent that the new version allows has sent an offer, so the old instances keep running; " +
+		return "no agent that the new version allows is available, so the old instances keep running; " +
 			"check its constraints, or roll back with DELETE /v2/deployments/" + s.deployment.ID
 	}
 	return ""

@@ -224,7 +224,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		}
 	case reason == "agent" && s.agentAbsent:
 		return core.Diagnosis{
-			Sentence: fmt.Sprintf("Its volumes are on agent %s, which has sent no offers for %s.", s.ReservedOn,
+			Sentence: fmt.Sprintf("Its volumes are on agent %s, which has not been available for %s.", s.ReservedOn,
 				s.elapsedSince(s.firstWaiting.QueuedAt)),
 			Outlook: "It will start automatically when that agent is back and has free resources.",
 			Advice: []core.Advice{{Label: "Show " + s.ReservedOn, Verb: core.AdviceShowAgent, Target: s.ReservedOn},

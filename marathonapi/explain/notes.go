@@ -166,12 +166,25 @@ func (s *situation) noteRecentRollback() {
 			rollback += ": " + d.Reason // The reason may name any spec of the deployment.
 		}
 		s.addNote(rollback)
+		s.addNote(s.describeRestoredVersion())
 
 		if s.LastFailure != nil && s.LastFailure.Version == change.To {
 			s.RolledBackTask = s.LastFailure.TaskID
 		}
 		return
 	}
+}
+
+// describeRestoredVersion names the version that the current configuration restores, or returns "" if no rollback has created it.
+func (s *situation) describeRestoredVersion() string {
+	// A later version that only scales the spec does not record the rollback.
+	first, isStored := s.view.SpecAt(s.Spec, s.spec.SpecVersionInfo().LastConfigChangeAt)
+	if !isStored || first.SpecVersionInfo().RestoredFrom == 0 {
+		return ""
+	}
+
+	info := first.SpecVersionInfo()
+	return fmt.Sprintf("the current version, %s, restores %s", format.VersionNumber(info.Number), format.VersionNumber(info.RestoredFrom))
 }
 
 // noteOrphans reports the spec's own orphaned volumes. If the spec lacks resources, it also reports those of other specs

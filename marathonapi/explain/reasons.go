@@ -234,7 +234,7 @@ func (s *situation) betweenAttempts() string {
 	if !isRetrying || hasOtherReason {
 		return ""
 	}
-	return "its tasks keep exiting, and the next launch is waiting for an offer" + s.lastFailureClause()
+	return "its tasks keep exiting, and the next launch is waiting for an agent" + s.lastFailureClause()
 }
 
 func (s *situation) rateLimited() string {
@@ -253,7 +253,7 @@ func (s *situation) volumeAgentAbsent() string {
 	if wasDrained(s.firstWaiting) {
 		return fmt.Sprintf("agent %s holds its volumes but was drained; put the agent back into service", s.ReservedOn)
 	}
-	return fmt.Sprintf("agent %s holds its volumes but is sending no offers; restore the agent, "+
+	return fmt.Sprintf("agent %s holds its volumes but is not available; restore the agent, "+
 		"or abandon the volumes with %s", s.ReservedOn, state.WipeRequest(s.firstWaiting))
 }
 
@@ -322,22 +322,29 @@ func (s *situation) noOffers() string {
 		return ""
 	}
 
+	// Users of Kubernetes know no offers, although its driver creates them for the scheduler.
+	usesMesos := slices.Contains(s.Engines, core.Mesos.String())
+
+	var text string
 	switch {
+	case len(s.FittingHosts) > 0 && usesMesos:
+		text = fmt.Sprintf("it fits on %s and is waiting for that agent's next offer", s.FittingHosts[0])
 	case len(s.FittingHosts) > 0:
-		return fmt.Sprintf("it fits on %s and is waiting for that agent's next offer", s.FittingHosts[0]) +
-			s.lastFailureClause()
-	case s.Agents == 0:
+		text = fmt.Sprintf("it fits on %s and is waiting to be placed there", s.FittingHosts[0])
+	case s.Agents > 0:
+		return ""
+	case usesMesos:
 		from := ""
 		if len(s.cfg.Engines) > 1 {
 			from = " from " + strings.Join(s.Engines, " or ")
 		}
-		hint := "check that agents are registered and that other frameworks or a quota do not hold their resources"
-		if !slices.Contains(s.Engines, core.Mesos.String()) {
-			hint = "check that a node is ready and is not cordoned or full; a node that joins the cluster is used after 30 s"
-		}
-		return fmt.Sprintf("no offers have been received%s for role %s; %s", from, s.Role, hint) + s.lastFailureClause()
+		text = fmt.Sprintf("no offers have been received%s for role %s; check that agents are registered and that other "+
+			"frameworks or a quota do not hold their resources", from, s.Role)
+	default:
+		text = "no node is available; check that a node is ready and is not cordoned or full; " +
+			"a node that joins the cluster is used after 30 s"
 	}
-	return ""
+	return text + s.lastFailureClause()
 }
 
 func (s *situation) noMatchingAgent() string {

@@ -155,7 +155,7 @@ func (r *Reader) describeWait(run *core.Run) string {
 
 // describeWaitForOffer is like describeWait, but for a run whose instance is in the launch queue.
 func (r *Reader) describeWaitForOffer(run *core.Run, i *core.Instance) string {
-	text := "it is waiting for an offer"
+	text := "it is waiting for an agent"
 	if x := r.explainOffers(i); x != nil && (x.WaitingFor != "offers" || r.Now.Sub(i.QueuedAt) >= usualOfferWait) {
 		text = x.Text
 	}

@@ -12,7 +12,7 @@ func TestLackOfOffersIsNotReportedAtOnce(t *testing.T) {
 	r := newRig(t)
 	r.create("a", "", "")
 	r.start("a")
-	r.expectField("/v1/jobs/a/explain", "runs.0.waitsFor", "it is waiting for an offer")
+	r.expectField("/v1/jobs/a/explain", "runs.0.waitsFor", "it is waiting for an agent")
 	r.wait(5 * time.Second)
 	r.expectContains(r.must(200, "GET /v1/jobs/a/explain", "").Get("runs.0.waitsFor"), "no offers have been received")
 }
