@@ -196,7 +196,7 @@ var severityRank = map[types.Severity]int{types.SeverityBlocker: 0, types.Severi
 // assess runs the checks on each spec of an entry and derives the verdict.
 func (e *entry) assess(env *Environment, g *graph) types.AssessedItem {
 	item := types.AssessedItem{
-		ID:       sanitize(e.ID),
+		ID:       e.name,
 		Kind:     e.Kind,
 		Path:     e.Path,
 		Source:   sanitize(e.Source),

@@ -400,16 +400,31 @@ func TestPodsAndJobs(t *testing.T) {
 		FromJob(&core.Job{Key: core.Workflows.Key("etl"), Workflow: &core.Workflow{
 			Steps: []core.WorkflowStep{{Task: task}, {Task: task}, {Job: core.Chronos.Key("report")}}}})}, Environment{})
 	for id, want := range map[string]string{"/pod": "mesos-api! host-path! no-image! vip! no-health-check",
-		"chronos/report": "no-image! dcos-name!", "workflow/etl": "no-image! dcos-name!"} {
+		"/report": "no-image! dcos-name!", "/etl": "no-image! dcos-name!"} {
 		if got := summary(a, id); got != want {
 			t.Errorf("Assess() found %q for %s, want %q", got, id, want)
 		}
 	}
-	if got := itemOf(a, "chronos/report").Findings[1].Field; got != "environmentVariables.API" {
+	if got := itemOf(a, "/report").Findings[1].Field; got != "environmentVariables.API" {
 		t.Errorf("the field of a Chronos finding is %q, want environmentVariables.API", got)
 	}
-	if want := [][]string{{"/pod"}, {"chronos/report"}, {"workflow/etl"}}; !reflect.DeepEqual(a.Order, want) {
+	if want := [][]string{{"/pod"}, {"/report"}, {"/etl"}}; !reflect.DeepEqual(a.Order, want) {
 		t.Errorf("Order = %v, want %v", a.Order, want)
+	}
+}
+
+func TestJobWithAmbiguousIDIsNamedByItsKey(t *testing.T) {
+	all := []Definition{app(t, "/web", noPorts)}
+	for _, key := range []core.JobKey{"chronos/dump", "metronome/dump", "metronome/shop.report", "metronome/web"} {
+		all = append(all, FromJob(&core.Job{Key: key, Task: &core.JobTask{}}))
+	}
+
+	var got []string
+	for _, item := range Assess(all, Environment{}).Items {
+		got = append(got, item.ID)
+	}
+	if want := []string{"/web", "chronos/dump", "metronome/dump", "/shop/report", "metronome/web"}; !slices.Equal(got, want) {
+		t.Errorf("the items are %q, want %q", got, want)
 	}
 }
 

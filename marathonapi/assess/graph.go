@@ -62,6 +62,7 @@ type reference struct {
 // entry is a definition with its place in the call graph.
 type entry struct {
 	*Definition
+	name            string // the ID that the result shows; see assignNames
 	subjects        []*subject
 	calls, callers  []*entry // including dependencies; either list can contain duplicates
 	callersByKind   map[nameKind][]*entry
@@ -120,7 +121,32 @@ func newGraph(definitions []Definition, framework string) *graph {
 		}
 		g.linkDependencies(e)
 	}
+
+	g.assignNames()
 	return g
+}
+
+// assignNames names each job by its ID, such as /shop/report. A job keeps its key if an app, a pod or another job has that ID.
+func (g *graph) assignNames() {
+	nameOf := func(e *entry) string {
+		if e.Job != nil {
+			return string(e.Job.Key.ID())
+		}
+		return e.ID
+	}
+
+	uses := make(map[string]int)
+	for _, sameID := range g.byID {
+		uses[nameOf(sameID[0])]++
+	}
+
+	for _, e := range g.entries {
+		name := nameOf(e)
+		if uses[name] > 1 {
+			name = e.ID
+		}
+		e.name = sanitize(name)
+	}
 }
 
 func (g *graph) linkReferences(caller *entry, references []reference) {
@@ -163,7 +189,7 @@ func link(caller, callee *entry) {
 func visibleIDs(entries []*entry) (ids []string) {
 	for _, e := range entries {
 		if !e.IsHidden {
-			ids = append(ids, sanitize(e.ID))
+			ids = append(ids, e.name)
 		}
 	}
 	return sortedSet(ids)

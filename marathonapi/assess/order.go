@@ -31,7 +31,7 @@ func (g *graph) proposeOrder() [][]string {
 	var stateful []string
 	for _, e := range g.entries {
 		if e.needsVolumeMove {
-			stateful = append(stateful, sanitize(e.ID))
+			stateful = append(stateful, e.name)
 		}
 		if !e.isMovable() {
 			continue
@@ -44,7 +44,7 @@ func (g *graph) proposeOrder() [][]string {
 		if len(c.ids) == 0 {
 			all = append(all, c)
 		}
-		c.ids = append(c.ids, sanitize(e.ID))
+		c.ids = append(c.ids, e.name)
 	}
 	slices.SortStableFunc(all, compareComponents)
 

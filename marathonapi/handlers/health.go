@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -52,13 +53,22 @@ func (s *Server) storageStatus(snap *state.Snapshot) types.Storage {
 	}
 }
 
-// largestUsage lists the top-level groups, apps and job prefixes that use the most of the state budget.
-func largestUsage(snap *state.Snapshot) []core.PathUsage {
-	list := slices.DeleteFunc(snap.UsageByPath(core.WholeTree), func(u core.PathUsage) bool {
-		parent := u.Path.Parent()
+// largestUsage lists the top-level groups, apps and jobs that use the most of the state budget. A group includes its jobs.
+func largestUsage(snap *state.Snapshot) (list []core.PathUsage) {
+	bytesByID := map[core.PathID]int{}
+	for _, u := range snap.UsageByPath(core.WholeTree) {
+		id := core.PathInGroup(u.Path)
 		isRoot := u.Path == core.Root || u.Path == core.JobsRoot
-		isTopLevel := parent == core.Root || parent == core.JobsRoot
-		return isRoot || !isTopLevel
+		if !isRoot && id.Parent() == core.Root {
+			bytesByID[id] += u.Bytes
+		}
+	}
+
+	for id, bytes := range bytesByID {
+		list = append(list, core.PathUsage{Path: id, Bytes: bytes})
+	}
+	slices.SortFunc(list, func(a, b core.PathUsage) int {
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Path, b.Path))
 	})
 	return list[:min(len(list), maxLargestPaths)]
 }

@@ -35,7 +35,7 @@ type Finding struct {
 
 // AssessedItem is the verdict for one app, pod or job.
 type AssessedItem struct {
-	ID       string      `json:"id"`               // the ID of an app or pod, or the key of a job
+	ID       string      `json:"id"`               // the ID of an app, pod or job, or the key of a job whose ID is ambiguous
 	Kind     string      `json:"kind"`             // app, pod or job; "file" for a file that cannot be parsed
 	Path     core.PathID `json:"path,omitempty"`   // the path that selects the item; jobs are below /jobs
 	Source   string      `json:"source,omitempty"` // the file or URL that the definition was read from
