@@ -37,6 +37,16 @@ func TestGroupCoversItsJobs(t *testing.T) {
 	s.run("stadion delete /shop.example --yes && stadion job list", 0, `Deletes the job /shop.example/report`, `No jobs`)
 }
 
+func TestTaskListOfGroupShowsItsRuns(t *testing.T) {
+	s, _ := startServerAndShell(t, "--simulated")
+	s.write("report.json", `{"id":"/shop/report","run":{"cmd":"sleep 999","cpus":0.01,"mem":32}}`)
+	s.run("stadion deploy report.json && stadion cluster api POST /v1/jobs/shop.report/runs", 0)
+	s.until("stadion task list /shop", `/shop/report +\w+ +Running`)
+	s.run("stadion task list /shop", 0, `!No tasks`)
+	s.run("stadion task list /shop --host elsewhere", 0, `No tasks`)
+	s.run("stadion task list /shop -o name", 0, `!report`) // "stadion task kill" rejects the task of a run.
+}
+
 func TestPartialReleaseCanBeUndone(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("shop.json", shopFiles)

@@ -68,7 +68,7 @@ func TestWaitDoesNotJudgeLaterVersion(t *testing.T) {
 	s.until("stadion logs /web", `up$`)
 	deletion := s.start("stadion delete /web --yes --wait").await("waiting for the instances of /web to stop")
 	s.write("stop", "")
-	deletion.expectExit(0)
+	deletion.expectExit(0, `!Waiting for old instances`)
 	s.run(waitForFirst, 1, `/web has been changed since`)
 
 	s.write("api.json", app("/api", ""))

@@ -83,7 +83,56 @@ func (c *invocation) listTasks(o *listTasksOptions, args []string) error {
 	if o.ended {
 		rows = list.Ended
 	}
-	return c.printList(list, c.instanceTable(rows, taskName), "No tasks found. Show details: stadion show "+string(d.ID))
+
+	// Scripts get no runs, because the other commands for tasks do not accept them.
+	runs := &table{}
+	if d.Kind == types.KindGroup && c.output == "" {
+		runs, err = c.runTaskTable(d.ID, o.host)
+		if err != nil {
+			return err
+		}
+	}
+	if len(rows) == 0 && len(runs.rows) > 0 {
+		c.out.printTable(runs)
+		return nil
+	}
+
+	err = c.printList(list, c.instanceTable(rows, taskName), "No tasks found. Show details: stadion show "+string(d.ID))
+	c.out.printSection(runs)
+	return err
+}
+
+// runTaskTable lists the active tasks of the jobs in a group, filtered by host unless it is empty.
+func (c *invocation) runTaskTable(group core.PathID, host string) (*table, error) {
+	list, err := c.jobsInGroup(group)
+	if err != nil {
+		return nil, err
+	}
+
+	t := &table{header: "JOB RUN STATUS HOST SINCE TASK"}
+	for _, job := range list.Jobs {
+		if job.Active == 0 {
+			continue
+		}
+
+		found, err := c.lookUpJobs(string(job.Key()), job.Active)
+		if err != nil {
+			return nil, err
+		}
+		if len(found) == 0 { // The job has just been deleted.
+			continue
+		}
+
+		for _, run := range found[0].Runs {
+			for _, a := range append(stepTasks(run), lastAttempt(run.Tasks)...) {
+				isOnHost := host == "" || a.Host == host
+				if a.EndedAt == 0 && isOnHost {
+					t.addRow(job.ID, run.ID, runStatus(run.State), a.Host, c.formatAge(a.StartedAt), a.TaskID)
+				}
+			}
+		}
+	}
+	return t, nil
 }
 
 // isRunTask reports whether id is the ID of a task that belongs to a run of a job.

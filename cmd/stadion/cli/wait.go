@@ -327,7 +327,7 @@ func progressOf(d *types.DeploymentStatus) *progress {
 	isWaitingForChecks := d.Diagnosis.Reason == "health" || d.Diagnosis.Reason == "readiness"
 	if d.Diagnosis.HasProblem || isWaitingForChecks {
 		p.reason = d.Diagnosis.Sentence
-	} else if d.Diagnosis.Reason == "kill" {
+	} else if d.Diagnosis.Reason == "kill" && d.Desired > 0 { // Without new instances, p.text already says this.
 		p.reason = "Waiting for old instances to finish their requests and stop."
 	}
 	if d.Diagnosis.HasProblem {
