@@ -11,6 +11,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/machine"
+	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
 )
 
@@ -98,7 +99,11 @@ func (g *gatewayReports) sumTraffic(now core.Timestamp) trafficBySpec {
 func (t trafficBySpec) byName(snap *state.Snapshot, id core.PathID) []types.VersionTraffic {
 	sums := map[string]types.VersionTraffic{}
 	for _, v := range t[id] {
-		name := versionName(snap, id, v.Version)
+		name := ""
+		if v.Version != 0 {
+			name = status.VersionName(&snap.View, id, v.Version)
+		}
+
 		sum := sums[name]
 		sum.Name = name
 		sum.Version = max(sum.Version, v.Version)
@@ -108,19 +113,6 @@ func (t trafficBySpec) byName(snap *state.Snapshot, id core.PathID) []types.Vers
 
 	newestFirst := func(a, b types.VersionTraffic) int { return cmp.Compare(b.Version, a.Version) }
 	return slices.SortedFunc(maps.Values(sums), newestFirst)
-}
-
-// versionName returns the name under which users know a version, or "" for version 0. Versions that differ only in their
-// number of instances have the same name.
-func versionName(snap *state.Snapshot, id core.PathID, version core.Timestamp) string {
-	if version == 0 {
-		return ""
-	}
-	spec, isStored := snap.SpecAt(id, version)
-	if !isStored {
-		return version.String()
-	}
-	return format.Version(spec)
 }
 
 // trafficHistory holds the traffic of the last hour. A minute in which no gateway has reported is omitted.

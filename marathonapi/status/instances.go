@@ -83,10 +83,8 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 	c := explain.NewClassifier(r.View, &r.Offers, i.Spec, r.Now)
 	out := r.baseInstance(i.ID, i.Spec, i.Version)
 	out.Outdated = out.Outdated || i.IsInherited
-	if current, ok := r.View.Spec(i.Spec); ok && !out.Outdated {
-		// Show the current version. After a rollback, an instance can be up to date although it was launched with an
-		// older version.
-		out.Version = format.Version(current)
+	if !i.IsInherited {
+		out.Version = VersionName(r.View, i.Spec, i.Version)
 	}
 
 	out.Status = c.Status(i)

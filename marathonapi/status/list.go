@@ -277,11 +277,10 @@ func (r *Reader) countVersions(spec core.RunSpec) []types.VersionTally {
 			continue
 		}
 
-		own, isStored := r.View.SpecOf(i)
-		if !isStored {
+		if _, isStored := r.View.SpecOf(i); !isStored {
 			continue
 		}
-		name := format.Version(own)
+		name := VersionName(r.View, spec.SpecID(), i.Version)
 		entry := cmp.Or(outdated[name], types.VersionTally{Version: name, Stamp: i.Version})
 		entry.Tally.Count(classifier.Status(i))
 		if entry.Tally.Total() > 0 {

@@ -7,6 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/state"
 	"stadion/leader/observed"
 	"stadion/marathonapi/types"
 )
@@ -43,6 +44,22 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 		d.Notes = append(d.Notes, fmt.Sprintf(`The last release was rolled back: %s. Marathon's clients see its deployment `+
 			`until you deploy again or run "stadion rollback %s".`, failed.Failure, id))
 	}
+}
+
+// VersionName returns the name under which users know the version of a running instance. Versions that differ only in their
+// number of instances have the same name. An instance that a rollback has kept gets the name of the rollback's version, for as
+// long as that version is the current or the stable one.
+func VersionName(view *state.View, id core.PathID, version core.Timestamp) string {
+	if current, ok := view.Spec(id); ok && current.SpecVersionInfo().IsUpToDate(version) {
+		return format.Version(current)
+	}
+	if stable, ok := view.StableSpec(id); ok && slices.Contains(stable.SpecVersionInfo().SameConfigAs, version) {
+		return format.Version(stable)
+	}
+	if own, ok := view.SpecAt(id, version); ok {
+		return format.Version(own)
+	}
+	return format.Time(version)
 }
 
 // versionRefOf returns the reference to a version, or nil if the version is not stored.
