@@ -35,7 +35,7 @@ func TestJobLifecycle(t *testing.T) {
 	v.click("Retry…", "Retry in production")
 	v.expectText("Succeeded", "49th")
 
-	v.click("/reports/daily", "Delete…")
+	v.click("daily", "Delete…")
 	v.fill("Type daily", "daily")
 	v.click("Delete in production")
 	v.expectText("There are no jobs yet.")

@@ -61,9 +61,13 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 // jobEvents returns the edits of the jobs in a group.
 func (r *Reader) jobEvents(group core.PathID) (events []types.HistoryEvent) {
 	for job := range r.jobsBelow(group) {
-		prefix := r.View.JobName(job.Key) + ": "
+		name := r.View.JobName(job.Key)
 		for _, edit := range job.Edits {
-			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(edit.At, edit.By), Text: prefix + edit.Text})
+			text := "created the job " + name
+			if len(edit.Fields) > 0 {
+				text = edit.Text + " of the job " + name
+			}
+			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(edit.At, edit.By), Text: text})
 		}
 	}
 	return events

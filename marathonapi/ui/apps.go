@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/marathonapi/client"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -156,6 +157,7 @@ type appPage struct {
 	JSON      string
 	Logs      *appLogs
 
+	RolledBackLog *logExcerpt // the log of RolledBackTask; nil if there is no such task or the page has a diagnosis
 	UsagePanel    *usagePanel
 	TrafficCharts []chart
 }
@@ -215,6 +217,10 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 		if text := value.Str; len(a.Labels) < maxLabels && specdiff.DisplayValue(p.Secret, name.Str, text) == text {
 			a.Labels = append(a.Labels, types.Fact{Name: name.Str, Text: text})
 		}
+	}
+
+	if d.RolledBackTask != "" && a.Panel == nil {
+		a.RolledBackLog = p.readExcerpt(client.TaskRef{ID: string(d.RolledBackTask)}, diagnosisLogLines)
 	}
 
 	switch a.Tab {

@@ -69,7 +69,10 @@ func newTrafficCharts(d *types.StatusDetail, now core.Timestamp) []chart {
 	}
 
 	errorChart := draw("Errors", errors, current.ErrorsPerSecond, rateScale)
-	errorChart.Tone = core.ToneBroken
+	if current.ErrorsPerSecond > 0 || slices.ContainsFunc(errors, func(p point) bool { return p.value > 0 }) {
+		errorChart.Tone = core.ToneBroken
+	}
+
 	latencyChart := draw("Mean latency", latencies, current.MeanLatencyMs, latencyScale)
 	if current.RequestsPerSecond == 0 {
 		latencyChart.Current = "no requests"

@@ -9,6 +9,16 @@ import (
 	"stadion/marathonapi/types"
 )
 
+func TestErrorChartIsRedOnlyWithErrors(t *testing.T) {
+	for errors, want := range map[float64]core.Tone{0: "", 0.5: core.ToneBroken} {
+		d := &types.StatusDetail{TrafficHistory: &types.TrafficHistory{}, Traffic: make([]types.VersionTraffic, 1)}
+		d.Traffic[0].RequestsPerSecond, d.Traffic[0].ErrorsPerSecond = 1, errors
+		if got := newTrafficCharts(d, 0)[1].Tone; got != want {
+			t.Errorf("the chart of %v errors per second has the tone %q, want %q", errors, got, want)
+		}
+	}
+}
+
 func TestReleaseMarks(t *testing.T) {
 	minute := core.NewTimestamp(time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
 	releases := []types.VersionRef{

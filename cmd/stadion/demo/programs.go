@@ -85,6 +85,10 @@ func runDatabase(string) error {
 
 	var mu sync.Mutex
 	mux := http.NewServeMux()
+	// The web UI links to this page.
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintln(w, "This is the shop's database. It serves /orders to clients that have the password.")
+	})
 	mux.HandleFunc("/orders", func(w http.ResponseWriter, r *http.Request) {
 		_, password, _ := r.BasicAuth()
 		if subtle.ConstantTimeCompare([]byte(password), []byte(os.Getenv("DB_PASSWORD"))) != 1 {
