@@ -14,6 +14,7 @@ by other terms, list them in a line "<!-- search: TERMS -->" below the heading.
 
 A guide begins with the common case, and its tables of rules belong in a page whose name starts with "reference-". The
 search ranks those pages below the guides. Diagrams are hand-written SVG files with their own background and dark colors.
+Screenshots are taken by hand at the step that they show, and reduced with pngquant, because the binary embeds them.
 
 To add a page, write it and list it in README.md. The tests of this package check the index and all links, and
 compat-tests/manual runs the commands on the page. The subpackage reference generates the reference pages that
