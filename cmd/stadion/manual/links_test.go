@@ -93,6 +93,22 @@ func TestLinksWorkInTheBinary(t *testing.T) {
 	}
 }
 
+// The manual shares the style sheet of the web UI, whose rule for an element must not move a heading with the same ID.
+func TestHeadingsAreNotStyledByID(t *testing.T) {
+	styles := get(repositoryManual, urlPrefix+"/static/stadion.css")
+	if styles.Code != http.StatusOK {
+		t.Fatalf("the style sheet has the status %d", styles.Code)
+	}
+
+	for _, rule := range regexp.MustCompile(`(?m)^#([\w-]+) \{`).FindAllStringSubmatch(styles.Body.String(), -1) {
+		for name, p := range repositorySite(t).pages {
+			if strings.Contains(string(p.Body), ` id="`+rule[1]+`"`) {
+				t.Errorf("the rule for #%s applies to a heading in %s.md; add the element's name to the selector", rule[1], name)
+			}
+		}
+	}
+}
+
 func TestBrokenLinksAreFound(t *testing.T) {
 	links := []string{"missing.md", "ports.md#missing", "#missing", "../../../README.md", "/v2/apps", "../packaging"}
 	markdown := "![image](https://example.com/a.png) [good](ports.md#host-ports) [good](https://example.com)"
