@@ -1,6 +1,7 @@
 package mesos
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -169,12 +170,15 @@ func (e endpoint) readCounters(ctx context.Context, framework string) (map[strin
 		return nil, fmt.Errorf("read /monitor/statistics: %w", err)
 	}
 
+	receivedAt := float64(time.Now().UnixNano()) / float64(time.Second)
 	counters := make(map[string]executorCounters, len(entries))
 	for _, entry := range entries {
 		s := entry.Statistics
 		isMeasured := s.UserSeconds != nil && s.RSSBytes != nil
 		if entry.FrameworkID == framework && isMeasured {
-			counters[entry.ExecutorID] = executorCounters{s.Timestamp, *s.UserSeconds + s.SystemSeconds, *s.RSSBytes}
+			// ClusterD 1.11.0-0.7 reports no timestamp for Docker containers on cgroups v2.
+			timestamp := cmp.Or(s.Timestamp, receivedAt)
+			counters[entry.ExecutorID] = executorCounters{timestamp, *s.UserSeconds + s.SystemSeconds, *s.RSSBytes}
 		}
 	}
 	return counters, nil

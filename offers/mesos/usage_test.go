@@ -3,6 +3,7 @@ package mesos
 import (
 	"context"
 	"fmt"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -107,6 +108,29 @@ func TestUsageRates(t *testing.T) {
 		if ok != (test.want >= 0) || ok && (got.CPUs != test.want || got.MemoryBytes != 5105614848) {
 			t.Errorf("%s: Usage() = %+v, %v; want %v cores", test.name, got, ok, test.want)
 		}
+	}
+}
+
+// ClusterD 1.11.0-0.7 omits the timestamp from the statistics of Docker containers on cgroups v2. The interval between
+// two such samples is measured with the server's clock.
+func TestUsageWithoutTimestamp(t *testing.T) {
+	const task = "shop_web.instance-6f1d2c3e-0000-11f0-8000-000000000001._app.1"
+	const counters = `"cpus_user_time_secs": %d, "cpus_system_time_secs": 1, "mem_rss_bytes": 4096`
+	r, i := newUsageRig(t), instanceOnAgent("a", task)
+
+	start := time.Now()
+	r.measure(t.Context(), statisticsOf("ours", task, fmt.Sprintf(counters, 5)), i)
+	got, ok := r.measure(t.Context(), statisticsOf("ours", task, fmt.Sprintf(counters, 7)), i)[0].Usage[i.ID]
+	elapsed := time.Since(start)
+
+	if !ok || got.MemoryBytes != 4096 {
+		t.Fatalf("Usage() = %+v, %v; want 4096 bytes", got, ok)
+	}
+	if got.Window < usageRequestSpacing || got.Window > elapsed {
+		t.Errorf("the window is %s, want between %s and %s", got.Window, usageRequestSpacing, elapsed)
+	}
+	if cpuSeconds := got.CPUs * got.Window.Seconds(); math.Abs(cpuSeconds-2) > 0.001 {
+		t.Errorf("%v cores for %s are %v CPU seconds, want 2", got.CPUs, got.Window, cpuSeconds)
 	}
 }
 
