@@ -118,6 +118,16 @@ func TestErrorsOmitHTMLPages(t *testing.T) {
 	}
 }
 
+// TestUnknownRouteOfMarathon checks that the 500 response of Marathon 1.6 and later to an unknown route means "not found".
+func TestUnknownRouteOfMarathon(t *testing.T) {
+	for message, want := range map[string]core.ErrorKind{"URI not found": core.NotFound, "Futures timed out": core.Internal} {
+		err := (&Response{Status: http.StatusInternalServerError, Body: []byte(`{"message":"` + message + `"}`)}).Err()
+		if e, ok := errors.AsType[*core.Error](err); !ok || e.Kind != want {
+			t.Errorf("status 500 with %q: error = %#v, want kind %v", message, err, want)
+		}
+	}
+}
+
 // TestNonAPIErrorResponses checks that error responses that do not come from the API also get a kind and a message.
 func TestNonAPIErrorResponses(t *testing.T) {
 	for status, kind := range map[int]core.ErrorKind{

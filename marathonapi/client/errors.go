@@ -27,6 +27,9 @@ var kindByStatus = map[int]core.ErrorKind{
 	http.StatusGatewayTimeout:        core.Unavailable,
 }
 
+// unknownRouteMessage is the message of the response to an unknown route. Marathon 1.6 and later send it with status 500.
+const unknownRouteMessage = "URI not found"
+
 const maxQuotedBytes = 200 // maximum number of bytes quoted from a non-API response, such as a proxy's error text
 
 // Err returns nil for a 2xx response. Otherwise it returns a *core.Error with the server's message.
@@ -50,6 +53,10 @@ func (r *Response) Err() error {
 		}
 		e.Message = strings.TrimSuffix(fmt.Sprintf("%d %s: %s", r.Status, http.StatusText(r.Status), excerpt), ": ")
 		return e
+	}
+
+	if body.Message == unknownRouteMessage {
+		e.Kind = core.NotFound
 	}
 
 	e.Message = body.Message

@@ -81,8 +81,7 @@ func (c *invocation) readStatus() error {
 		c.clockSkew = time.Until(c.cluster.Now.Time())
 	}
 
-	// Marathon responds to an unknown path with one of these two errors.
-	if isKind(err, core.NotFound, core.Internal) {
+	if isNotFound(err) {
 		return exitErrorf(exitNoServer, "This command requires Stadion, but %s does not serve /v2/status: %w", c.endpoint.Server, err).
 			withHint("Use another server: stadion login URL   Migrate from Marathon: stadion takeover --help")
 	}
