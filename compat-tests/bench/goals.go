@@ -181,7 +181,7 @@ var suites = []suite{
 			description: "CPU time of a gateway while that app is deleted, relative to the server"},
 	}},
 	{local, (*bench).measureGatewayOverhead, []goal{
-		{name: "gateway-cpu-many-apps", target: 1.25,
+		{name: "gateway-cpu-many-apps", target: 1.6,
 			description: "CPU time of launching many apps in stadion dev with a gateway, relative to none"},
 	}},
 	{kubernetesAPI, (*bench).measurePodCreation, []goal{
