@@ -2,6 +2,9 @@ package mesos
 
 import (
 	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -33,5 +36,25 @@ func TestFirstTerminalSize(t *testing.T) {
 		if got := call.AttachContainerInput.ProcessIO.Control.GetTTYInfo(); !got.Equal(want) {
 			t.Errorf("tty %v: the input begins with the size %v, want %v", tty, got, want)
 		}
+	}
+}
+
+// ClusterD rejects exec unless the agent has a certain flag. The error names that flag instead of blaming the ACLs.
+func TestExecDisabledOnAgent(t *testing.T) {
+	// This response was recorded from ClusterD at commit 5ce2c80b.
+	const response = "Remote container execution is disabled; enable it with --agent_subsystems=container_exec"
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, response, http.StatusForbidden)
+	}))
+	defer server.Close()
+
+	d := New(Config{}, nil)
+	defer d.client.close()
+	target, _ := url.Parse(server.URL)
+	s := nestedSession{agent: endpoint{client: d.client, url: *target}}
+
+	_, err := s.launch(t.Context(), core.Process{Command: []string{"sh"}})
+	if err == nil || !strings.HasSuffix(err.Error(), response) {
+		t.Errorf("launch() = %v, want an error that ends with %q", err, response)
 	}
 }

@@ -37,7 +37,8 @@ type statusError struct {
 
 func (e *statusError) Error() string {
 	msg := e.body
-	if e.status == http.StatusUnauthorized || e.status == http.StatusForbidden {
+	isDeniedWithoutReason := e.status == http.StatusForbidden && e.body == ""
+	if e.status == http.StatusUnauthorized || isDeniedWithoutReason {
 		msg = "check that its credentials and ACLs allow this request for --mesos_authentication_principal"
 	}
 	return fmt.Sprintf("Mesos at %s responded with %d %s: %s", e.host, e.status, http.StatusText(e.status), msg)
