@@ -329,7 +329,7 @@ func TestJobPages(t *testing.T) { // U-57
 	v.visitPath("jobs")
 	v.click("/report", "Run now…", "Run in production")
 	v.expectText("Failed", "no 42")
-	v.click("/report", "Pause")
+	v.click("report", "Pause")
 	v.expectText("The last run failed", "no 42", "Next run Paused")
 	v.auditAccessibility("job")
 	v.click("Resume")

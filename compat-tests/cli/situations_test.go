@@ -90,7 +90,7 @@ var situations = map[string]func(*follower){
 		f.follow("stadion set /canary mem=17 --canary 1"+wait, "Roll back to v1")
 		f.awaitRunning("/canary", "v3")
 		f.run("stadion set /canary mem=18 --canary 1"+wait, 0)
-		f.run("stadion task list /canary", 0, ` Running +v1 `, ` Running +v4 `)
+		f.run("stadion task list /canary", 0, ` Running +v3 `, ` Running +v4 `)
 		f.follow("stadion why /canary", "Promote")
 		f.awaitRunning("/canary", "v4")
 		f.run("stadion deployment wait /canary --steady 0s && stadion set /canary mem=19 --canary 1"+wait, 0)
