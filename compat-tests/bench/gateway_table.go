@@ -89,17 +89,13 @@ func (b *bench) measureGatewayTable() error {
 
 	queryTime, changeTime := 3*time.Second, 5*time.Second
 	if b.full {
-		queryTime, changeTime = 30*time.Second, time.Minute
+		queryTime, changeTime = 5*time.Second, time.Minute
 	}
-	cpuBefore := gateway.cpu()
-	responses, err := floodDNS(address, "app1", queryTime)
-	if err != nil {
+	if err := b.compareDNSRate(gateway, address, queryTime); err != nil {
 		return err
 	}
-	b.record("gateway-dns-rate", fmt.Sprintf("%d UDP responses with %d records each", responses, smallAppTasks),
-		float64(responses)/(gateway.cpu()-cpuBefore).Seconds())
 
-	cpuBefore = gateway.cpu()
+	cpuBefore := gateway.cpu()
 	latencies, err := api.changeTasks(address, int(changeTime/changeInterval))
 	if err != nil {
 		return err

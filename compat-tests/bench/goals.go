@@ -169,8 +169,8 @@ var suites = []suite{
 			description: "Request rate of the gateway's proxy, relative to HAProxy"},
 	}},
 	{local, (*bench).measureGatewayTable, []goal{
-		{name: "gateway-dns-rate", target: 30000, isMinimum: true,
-			description: "DNS responses per second of the gateway's CPU time"},
+		{name: "gateway-dns-rate", target: 0.2, isMinimum: true,
+			description: "DNS responses per second of the gateway's CPU time, relative to a server that only echoes the query"},
 		{name: "gateway-update-delay", target: 100, unit: "ms",
 			description: "p99 delay from a task's event until the gateway has applied it"},
 	}},

@@ -86,6 +86,8 @@ func main() {
 		err = runEtcd(os.Args[2])
 	case len(os.Args) == 4 && os.Args[1] == noopMode:
 		err = runNoop(os.Args[2], os.Args[3])
+	case len(os.Args) == 2 && os.Args[1] == echoMode:
+		err = runEcho()
 	default:
 		err = runSuites(os.Args[1:])
 	}
