@@ -170,12 +170,9 @@ func (l Layout) setAccess(path string, access Access) error {
 	return os.Chown(path, uid, gid)
 }
 
-// Peers returns the hosts in PeersFile, or nil if the machine has no such file.
+// Peers returns the hosts in PeersFile. The error matches fs.ErrNotExist if the machine has no such file.
 func (l Layout) Peers() ([]string, error) {
 	contents, err := l.Read(PeersFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -66,7 +66,7 @@ func (l Layout) endpointsToQuery() (endpoints []string, clusterID string, err er
 
 	// A pod learns its cluster's ID and members only as a voter. The cluster may be recovered without it before that.
 	endpoints, clusterID = election.ParseEndpoints(contents)
-	if clusterID != "" {
+	if clusterID != "" || !l.Has(PeersFile) {
 		return endpoints, clusterID, nil
 	}
 
