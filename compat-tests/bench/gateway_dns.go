@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"net"
-	"os"
 	"time"
 )
 
@@ -32,11 +31,7 @@ func runEcho() error {
 
 // compareDNSRate compares the gateway's DNS server with runEcho, by the responses per second of their CPU time.
 func (b *bench) compareDNSRate(gateway *process, address string, duration time.Duration) error {
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	echo, err := start(subjectCore, self, echoMode)
+	echo, err := startSelf(subjectCore, echoMode)
 	if err != nil {
 		return err
 	}

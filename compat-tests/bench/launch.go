@@ -31,12 +31,9 @@ func (b *bench) launchWithNoop(n int) (l launchResult, err error) {
 		return l, err
 	}
 	defer master.stop()
-	self, err := os.Executable()
-	if err != nil {
-		return l, err
-	}
+
 	// The framework prints "ready" when it has finished, and then stays alive so that its CPU time can be read.
-	p, err := start(subjectCore, self, noopMode, master.readyText, strconv.Itoa(n))
+	p, err := startSelf(subjectCore, noopMode, master.readyText, strconv.Itoa(n))
 	if err != nil {
 		return l, err
 	}

@@ -31,6 +31,15 @@ type process struct {
 	stderr    bytes.Buffer
 }
 
+// startSelf is like start, but runs this command in one of its helper modes.
+func startSelf(core int, args ...string) (*process, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	return start(core, self, args...)
+}
+
 // start runs a program and waits for its line "ready: …". If BENCH_PIN is set, it pins the process to core.
 func start(core int, program string, args ...string) (*process, error) {
 	if os.Getenv("BENCH_PIN") != "" {

@@ -70,11 +70,7 @@ func newClusterWith(masterFlags []string, agents int, flags ...string) (w *clust
 	if w.master, err = newMaster(w.dir, agents, masterFlags...); err != nil {
 		return w, err
 	}
-	self, err := os.Executable()
-	if err != nil {
-		return w, err
-	}
-	if w.etcd, err = start(otherCore, self, "-etcd", filepath.Join(w.dir, "etcd")); err != nil {
+	if w.etcd, err = startSelf(otherCore, "-etcd", filepath.Join(w.dir, "etcd")); err != nil {
 		return w, err
 	}
 	w.serverArguments = append([]string{"server", "--master", strings.TrimPrefix(w.master.readyText, "http://"),
