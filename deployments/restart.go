@@ -516,7 +516,9 @@ func (r *rolloutCounts) breakDeadlock(v *SpecView, quota *stopQuota, d *Decision
 // limitToReplaced lowers the quota to the old instances that have already been replaced if the target cannot launch. The
 // room that any other instance left would stay empty.
 func (r *rolloutCounts) limitToReplaced(v *SpecView, quota *stopQuota) {
-	replaced := max(0, r.old+r.available-r.desired)
+	// Unlike r.old, this count leaves out the instances that only keep their places, because they do not serve.
+	onAgents := r.oldHealthy + r.oldUnhealthy
+	replaced := max(0, onAgents+r.available-r.desired)
 	if quota.old > replaced && !v.canLaunchTarget() {
 		quota.old = replaced
 		r.progress.waitForLaunch()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/offers"
 )
 
 // Seed 2790 shows a known fault: an old instance of a daemon that a user kills is replaced in the new version, although that
@@ -102,4 +103,22 @@ func TestInstanceWithoutStoredVersionIsUpgraded(t *testing.T) {
 		t.Error("the release has kept the instance")
 	}
 	r.wantCommands("after the release", "/web", "map[new:2]")
+}
+
+// Seeds 425, 526 and 1326: an old instance that waits for its relaunch is no replacement for a running one.
+func TestBlockedUpgradeDoesNotCountAnExitedInstance(t *testing.T) {
+	const fields = `"id":"/web","instances":3,"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":1}`
+	r := newRig(t, func(c *Config) { c.Offers.Engines = []offers.Engine{{HasPreflight: true}} })
+	old := r.deployRunning(`{` + fields + `}`)
+
+	// The dry run gets no response, and only one new instance starts.
+	r.put(`{"cmd":"new",` + fields + `}`)
+	r.status(old[0], "TASK_FAILED")
+	r.offer("a")
+	r.status(r.otherInstances("/web", old)[0], "TASK_RUNNING")
+	r.wait(2 * time.Second)
+
+	for _, id := range old[1:] {
+		r.wantKept("with one new instance", id, true)
+	}
 }
