@@ -233,6 +233,7 @@ func (m *Machine) clampFutureTimes(i *core.Instance) *core.Instance {
 	}
 
 	clamped := i.Clone()
+	clamped.QueuedAt = min(clamped.QueuedAt, m.now)
 	clamped.ActiveSince = min(clamped.ActiveSince, m.now)
 	if clamped.Reservation != nil {
 		r := *clamped.Reservation
@@ -257,7 +258,7 @@ func (m *Machine) clampFutureTimes(i *core.Instance) *core.Instance {
 
 // hasTimeAfter reports whether a timestamp that starts one of an instance's timers lies after now.
 func hasTimeAfter(i *core.Instance, now core.Timestamp) bool {
-	latest := i.ActiveSince
+	latest := max(i.QueuedAt, i.ActiveSince)
 	if i.Reservation != nil {
 		latest = max(latest, i.Reservation.OrphanedAt)
 	}

@@ -122,3 +122,24 @@ func TestBlockedUpgradeDoesNotCountAnExitedInstance(t *testing.T) {
 		r.wantKept("with one new instance", id, true)
 	}
 }
+
+// Seeds 499 and 588: the wait for a better agent lasts a few seconds, even if the previous leader's clock was ahead.
+func TestRetryIsNotDelayedByLeaderWithClockAhead(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/web","instances":2}`)
+	r.offerAgents("bad")
+	r.wait(time.Second)
+	ids := r.ids("/web")
+	r.status(ids[0], "TASK_FAILED")
+
+	r.now = r.now.Add(-time.Hour)
+	r.crash()
+	r.status(ids[1], "TASK_FAILED")
+	r.sendOffers(r.offerOf("small", ampleResources()[0]))
+	r.wait(time.Minute)
+
+	r.offerAgents("bad")
+	r.wait(5 * time.Second)
+	r.offerAgents("bad")
+	r.wantLaunchedOn("bad", 2)
+}
