@@ -70,7 +70,11 @@ func (j *checker) checkAdmission(l *server, id core.PathID, victims []*core.Inst
 			launched++
 		}
 	}
-	if launched >= target.InstanceCount() {
+	wanted := target.InstanceCount()
+	if release := now.Release(id); release.Is(core.ReleaseWaiting) { // The stable version keeps its own count.
+		wanted = release.Count
+	}
+	if launched >= wanted {
 		return
 	}
 

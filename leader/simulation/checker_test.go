@@ -22,6 +22,7 @@ type checker struct {
 	vouched         map[core.InstanceID]core.TaskID
 	everUnreachable map[core.InstanceID]bool // instances that were unreachable at some time
 	allowed         map[core.PathID]int      // launch limit at the last check (R5)
+	priorCounts     map[core.PathID]int      // launched instances before the latest deployment (R7)
 	volumes         volumeLedger
 	gates           gateLedger
 	lostAgents      map[core.ConfigRef][]*agent // agents that each release of a daemon has taken down
@@ -32,7 +33,7 @@ func newChecker(w *World) *checker {
 	j := &checker{w: w, versions: map[string]core.RunSpec{}, completed: map[string]bool{},
 		ready:           map[core.TaskID]bool{},
 		vouched:         map[core.InstanceID]core.TaskID{},
-		everUnreachable: map[core.InstanceID]bool{}, allowed: map[core.PathID]int{},
+		everUnreachable: map[core.InstanceID]bool{}, allowed: map[core.PathID]int{}, priorCounts: map[core.PathID]int{},
 		volumes: newVolumeLedger(), gates: newGateLedger(), lostAgents: map[core.ConfigRef][]*agent{}}
 	w.disk.Watch = func(ops, bytes int) {
 		if ops > store.DefaultMaxTxnOps || bytes > 3<<19 {

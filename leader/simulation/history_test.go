@@ -113,6 +113,9 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 				j.checkAutomaticRollback(l, ended)
 			}
 		case state.TableDeployment:
+			if d, ok := wr.Value.(*core.Deployment); ok {
+				j.recordPriorCounts(k.prev, d)
+			}
 			if p := k.phase[wr.Key]; (wr.Value == nil) != (p == "end") {
 				j.w.fail("E.1.14: deployment %s is at %q and its row is %v", wr.Key, p, wr.Value)
 			}
@@ -462,9 +465,42 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 	if isStoppedForResponses(l, id, victims) {
 		least = min(least, 1)
 	}
+	if prior := j.priorCounts[id]; prior > 0 && lacksRoom(l, s) {
+		least = min(least, prior)
+	}
 	if good < least {
 		j.w.fail("R7: an upgrade of %s leaves %d healthy instances, at least %d must stay", id, good, least)
 	}
+}
+
+// recordPriorCounts records how many instances each spec of a new deployment had launched before it.
+func (j *checker) recordPriorCounts(before *state.Snapshot, d *core.Deployment) {
+	if _, isKnown := before.Deployment(d.ID); isKnown {
+		return
+	}
+
+	for _, change := range d.Specs {
+		launched := 0
+		for i := range before.InstancesOf(change.ID) {
+			if i.Goal == core.GoalRunning && i.Incarnation > 0 {
+				launched++
+			}
+		}
+		j.priorCounts[change.ID] = launched
+	}
+}
+
+// lacksRoom reports whether a new instance of an upgrade has waited 15 seconds for its first launch. The upgrade then keeps only
+// as many instances available as the spec had before, as reference-deployments.md specifies.
+func lacksRoom(l *server, target core.RunSpec) bool {
+	now := l.m.State()
+	for i := range now.InstancesOf(target.SpecID()) {
+		awaitsFirstLaunch := i.IsScheduled() && i.Incarnation == 0
+		if awaitsFirstLaunch && runsConfig(&now.View, i, target) && l.now() >= i.QueuedAt+15_000 {
+			return true
+		}
+	}
+	return false
 }
 
 // checkMaxCapacity checks that launches do not exceed the capacity that the upgrade strategy allows (R5, I5, E.1.8). Unreachable

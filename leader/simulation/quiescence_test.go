@@ -111,12 +111,10 @@ func (j *checker) checkReservations() {
 	w, st := j.w, j.w.leader.m.State()
 	held := map[string]bool{} // by agent ID and reservation ID; true while the reservation lacks an instance that it must have
 	for _, m := range w.masters {
-		// Without the store, a reservation can be found only after an app has used its role again.
-		_, isSubscribed := m.roles["db"]
 		for _, a := range m.agents {
 			for _, r := range a.total {
 				if id := reservationID(r); id != "" && !a.gone {
-					held[a.info.ID+" "+id] = !j.isCorrupted(core.InstanceID(id)) && (isSubscribed || w.Seen[seenLostStore] == 0)
+					held[a.info.ID+" "+id] = !j.isCorrupted(core.InstanceID(id))
 				}
 			}
 		}

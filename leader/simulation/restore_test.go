@@ -131,6 +131,30 @@ func (c *client) wipeMissingVolumes() {
 	}
 }
 
+// reuseForgottenRole defines a database if a restore has made the servers forget the role of a reservation. Mesos offers a
+// reservation only to its role, so it is found only when an app uses that role again.
+func (c *client) reuseForgottenRole() {
+	c.w.clock.after(20_000, c.reuseForgottenRole)
+	l := c.w.leader
+	if !l.isServing() || c.w.Seen[seenRestore] == 0 {
+		return
+	}
+
+	hasReservation := func(a *agent) bool {
+		return !a.gone && slices.ContainsFunc(a.total, func(r offers.Resource) bool { return reservationID(r) != "" })
+	}
+	for _, m := range c.w.masters {
+		if _, isSubscribed := m.roles["db"]; isSubscribed || !slices.ContainsFunc(m.agents, hasReservation) {
+			continue
+		}
+
+		db := c.database("/db-after-restore")
+		db.Labels = map[string]string{offers.LabelEngine: m.engine.String()}
+		c.change(l, core.Change{Put: []core.RunSpec{db}, Force: true}, nil)
+		return
+	}
+}
+
 // killForeignTasks kills the unknown tasks that no surviving record can account for. Any other task must have a kill record.
 func (c *client) killForeignTasks() {
 	c.w.clock.after(20_000, c.killForeignTasks)

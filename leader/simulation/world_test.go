@@ -277,6 +277,7 @@ func (w *World) heal() {
 	w.client.killForeignTasks()
 	if w.opt.Restores {
 		w.client.wipeMissingVolumes()
+		w.client.reuseForgottenRole()
 	}
 	if w.opt.Drains {
 		w.client.endDrains()
