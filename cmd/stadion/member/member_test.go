@@ -346,6 +346,14 @@ func TestLostVolumesWaitForABackup(t *testing.T) {
 		p.awaitLog("waits for a quorum")
 	}
 
+	// Without its list of peers, an empty pod cannot know whether another pod has data.
+	peers := pods[1].Layout.Path(installation.PeersFile)
+	check(t, os.Rename(peers, peers+".hidden"))
+	if err := pods[1].recover(backup); !errors.Is(err, os.ErrNotExist) {
+		t.Fatalf("a recovery without the list of peers returned %v, want %v", err, os.ErrNotExist)
+	}
+	check(t, os.Rename(peers+".hidden", peers))
+
 	check(t, pods[1].recover(backup))
 	awaitCluster(t, pods)
 	pods[2].checkData()
