@@ -193,7 +193,8 @@ func reinstall(r *row) {
 	checkTasks := r.expectSameTasks()
 	checkMarker := r.writeMarker("before-the-uninstallation")
 
-	r.helm("uninstall stadion --wait --cascade=foreground")
+	// Helm 4.2's default strategy sometimes stops waiting at once, and reports the objects that are still terminating.
+	r.helm("uninstall stadion --wait=legacy --cascade=foreground")
 	r.install()
 	r.awaitHealthy()
 	checkTasks()
