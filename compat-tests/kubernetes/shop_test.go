@@ -377,7 +377,7 @@ func migrateShop(t *testing.T, hasPolicies bool) {
 	s.expect("stadion move /shop/api --to kubernetes", true, "/shop/api is on kubernetes")
 	s.expect("stadion move /shop --to kubernetes", false, "3 moved, 1 already on the engine, 1 cannot be moved")
 	s.moveDatabase()
-	s.expect("stadion run shop.report", true, "Succeeded")
+	s.expect("stadion run /shop/report", true, "Succeeded")
 	s.expect("stadion move /shop --to kubernetes", true, "5 already on the engine")
 
 	pods := s.listPods()
