@@ -71,8 +71,8 @@ func (j *checker) checkAdmission(l *server, id core.PathID, victims []*core.Inst
 		}
 	}
 	wanted := target.InstanceCount()
-	if release := now.Release(id); release.Is(core.ReleaseWaiting) { // The stable version keeps its own count.
-		wanted = release.Count
+	if restarted := restartTarget(&now.View, id); restarted != nil {
+		wanted = restarted.InstanceCount()
 	}
 	if launched >= wanted {
 		return

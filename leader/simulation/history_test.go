@@ -423,6 +423,7 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		}
 	}
 	good, left := 0, 0
+	isNewVersionWorking := false
 	for i := range now.InstancesOf(id) {
 		if i.Goal != core.GoalRunning {
 			continue
@@ -433,6 +434,7 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		if l.history.isHealthy(now, i) {
 			if own, _ := now.SpecOf(i); !own.HasReadinessChecks() || j.ready[i.Tasks[0].ID] {
 				good++
+				isNewVersionWorking = isNewVersionWorking || fresh(i)
 			}
 		}
 	}
@@ -465,8 +467,8 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 	if isStoppedForResponses(l, id, victims) {
 		least = min(least, 1)
 	}
-	if prior := j.priorCounts[id]; prior > 0 && lacksRoom(l, s) {
-		least = min(least, prior)
+	if isNewVersionWorking && upgradeLacksRoom(l, s) && j.priorCounts[id] > 0 {
+		least = min(least, j.priorCounts[id])
 	}
 	if good < least {
 		j.w.fail("R7: an upgrade of %s leaves %d healthy instances, at least %d must stay", id, good, least)
@@ -490,11 +492,16 @@ func (j *checker) recordPriorCounts(before *state.Snapshot, d *core.Deployment) 
 	}
 }
 
-// lacksRoom reports whether a new instance of an upgrade has waited 15 seconds for its first launch. The upgrade then keeps only
-// as many instances available as the spec had before, as reference-deployments.md specifies.
-func lacksRoom(l *server, target core.RunSpec) bool {
-	now := l.m.State()
-	for i := range now.InstancesOf(target.SpecID()) {
+// upgradeLacksRoom reports whether a new instance of an upgrade has waited 15 seconds for its first launch. If the new version
+// works, the upgrade then keeps only as many instances available as the spec had before, as reference-deployments.md specifies.
+// That rule applies to neither drains nor moves.
+func upgradeLacksRoom(l *server, target core.RunSpec) bool {
+	now, id := l.m.State(), target.SpecID()
+	if !isRestarting(&now.View, id) || isMoving(&now.View, id) {
+		return false
+	}
+
+	for i := range now.InstancesOf(id) {
 		awaitsFirstLaunch := i.IsScheduled() && i.Incarnation == 0
 		if awaitsFirstLaunch && runsConfig(&now.View, i, target) && l.now() >= i.QueuedAt+15_000 {
 			return true
