@@ -54,7 +54,11 @@ func runEverydayCommands(r *row) {
 	r.deleteLater("/blog")
 
 	// A later row loses the key of the secrets, and then expects a healthy cluster.
-	r.Cleanup(func() { r.stadion("secret", "delete", "blog/db", "--force", "--yes") })
+	r.Cleanup(func() {
+		if r.hasShop {
+			r.stadion("secret", "delete", "blog/db", "--force", "--yes")
+		}
+	})
 	r.run(r.stadionCommand("secret", "set", "blog/db"), "hunter2")
 	r.apply("{apiVersion: v1, kind: Secret, metadata: {name: blog.mail, namespace: marathon}, stringData: {password: swordfish}}")
 	app := busyboxDefinition("/blog/app", `cd $MESOS_SANDBOX; printf %s "$CONF" >app.conf; echo $DB $MAIL $(cat app.conf); `+idle,
