@@ -11,6 +11,4 @@
 // ID, and the old location of port mappings that TaskEndpoints reads. For these, the tests expect Marathon's response.
 // marathon-python passes every key of a response to a constructor, so it fails on a few keys that Marathon 1.8 and 1.9
 // added. The test script makes it ignore exactly those keys.
-//
-// These tests need tools other than Go.
 package clients

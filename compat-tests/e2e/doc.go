@@ -2,6 +2,4 @@
 // deploy the app, connect to it, scale it, upgrade it under load, lose tasks, let it crash, roll it back, restart it,
 // nest it in groups and delete it. This package covers the main use cases, and the other packages in compat-tests cover
 // the edge cases.
-//
-// These tests need tools other than Go.
 package e2e

@@ -6,6 +6,4 @@
 //	the test process                     three machines (harness.Machine)           stadion minimesos
 //	  writes and reads         --------> server and etcd member           --------> the master
 //	  HTTP, HTTPS, TCP and DNS --------> gateway                          --------> tasks on three agents
-//
-// These tests need tools other than Go.
 package faults

@@ -1,5 +1,3 @@
 // Package jobs runs scheduled jobs and workflows with real processes on the built binary, including while leaders are
 // killed.
-//
-// These tests need tools other than Go.
 package jobs

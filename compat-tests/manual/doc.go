@@ -21,6 +21,4 @@
 // To run one page and see the real output of its commands:
 //
 //	go test ./manual -v -run TestGuides/tutorial
-//
-// These tests need tools other than Go.
 package manual

@@ -23,6 +23,4 @@
 //     a real master, the tests run one at a time.
 //   - A test that must manipulate an agent or the master process is skipped against a real master, and it names the
 //     recording that covers it. No test is skipped against minimesos.
-//
-// These tests need tools other than Go.
 package mesosproto

@@ -3,6 +3,4 @@
 //
 // Marathon is replaced by a stand-in (marathon_test.go). The stand-in follows Curator's leader latch and Marathon's
 // forwarding rules, and it runs a Stadion server with its own state as its scheduler.
-//
-// These tests need tools other than Go.
 package migration

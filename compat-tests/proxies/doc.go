@@ -1,6 +1,4 @@
 // Package proxies sends the requests of load balancers, service discovery, the web UI and deployment scripts, and
 // checks the parts of the responses that these clients rely on (http-api.md 15). The tests use a service with real
 // processes, health checks and readiness checks.
-//
-// These tests need tools other than Go.
 package proxies

@@ -1,4 +1,2 @@
 // Package setup tests "stadion setup" on machines that consist of Linux namespaces (see harness.Machine). The tests need root.
-//
-// These tests need tools other than Go.
 package setup

@@ -1,6 +1,4 @@
 // Package sso tests single sign-on with real servers: the browser login behind a load balancer, sessions, provider
 // outages, and "stadion login". The identity provider is mockoidc, or Glewlwyd for the device flow. The package browser
 // has the tests that need Chromium.
-//
-// These tests need tools other than Go.
 package sso

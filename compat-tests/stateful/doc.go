@@ -10,6 +10,4 @@
 //   - The data is checked directly. The counter's numbers must have no gaps or repetitions, and a second writer would
 //     have left a marker file.
 //   - Reservations and volumes are checked at the master, not through the server's API.
-//
-// These tests need tools other than Go.
 package stateful

@@ -9,6 +9,4 @@
 //
 // The web service shuts down gracefully. After SIGTERM it reports itself as unhealthy, keeps serving until the proxy
 // has noticed, and then exits. See Load and web.py in the harness package for the protocol.
-//
-// These tests need tools other than Go.
 package upgrade

@@ -1,5 +1,3 @@
 // Package zookeeper tests the discovery of the leading Mesos master through a real ZooKeeper. It uses Debian's package,
 // which .ci/setup installs.
-//
-// These tests need tools other than Go.
 package zookeeper

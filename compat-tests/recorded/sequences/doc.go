@@ -1,5 +1,3 @@
 // Package sequences replays sequences of deployments and faults, and checks that none ends worse than it did in Marathon
 // 1.11. README.md describes the recordings.
-//
-// These tests need tools other than Go.
 package sequences

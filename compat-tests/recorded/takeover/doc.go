@@ -3,6 +3,4 @@
 // Each recording holds the responses of a Marathon and the state of its Mesos master. The runner, run.py, rebuilds that
 // cluster on minimesos, takes it over with import, recover and server, and runs the checks in checks.py. It accepts no
 // difference.
-//
-// These tests need tools other than Go.
 package takeover

@@ -3,6 +3,4 @@
 //
 // Each file in testdata holds the definitions that were sent to a real Marathon, its responses to every read route and
 // to some writes, and one event of each type. differences.txt summarizes how each release differs from 1.11.
-//
-// These tests need tools other than Go.
 package versions
