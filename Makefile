@@ -107,7 +107,7 @@ WITHOUT_KUBERNETES = $(filter-out $(ON_KUBERNETES_API) $(ON_KUBERNETES_NODE),$(M
 ALL_MEASURES       = $(if $(MEASURES),,all)
 bench: build ## Run the benchmarks
 	cd compat-tests && mkdir -p ../bin && $(GO) build -o ../bin/bench ./bench
-	export STADION_BINARY=$(CURDIR)/bin/stadion; code=0; \
+	@export STADION_BINARY=$(CURDIR)/bin/stadion; code=0; \
 	$(if $(ALL_MEASURES)$(WITHOUT_KUBERNETES),bin/bench $(MEASURES) || code=1;) \
 	$(if $(ALL_MEASURES)$(ON_KUBERNETES_API),KUBERNETES_PARTS=api .ci/kubernetes bin/bench $(MEASURES) || code=1;) \
 	$(if $(ALL_MEASURES)$(ON_KUBERNETES_NODE),.ci/kubernetes bin/bench $(MEASURES) || code=1;) exit $$code

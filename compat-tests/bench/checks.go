@@ -1,54 +1,124 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/http"
+	"strconv"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
-const checkInterval = 10 // seconds
+const (
+	checkInterval = 10 * time.Second
+	checkTimeout  = 5 * time.Second
+	// minCheckedFraction is the fraction of the due checks that must run. Skipping checks must not count as a saving.
+	minCheckedFraction = 0.9
 
-// measureHealthChecks measures the server's total CPU use for the health checks of many instances. All agents have addresses on
+	// pollMode is the argument with which the command runs runPoller.
+	pollMode = "-poll"
+)
+
+// measureHealthChecks compares the server's CPU time per health check with that of runPoller. All agents have addresses on
 // this machine, so one listener responds for all instances.
 func (b *bench) measureHealthChecks() error {
-	l, err := net.Listen("tcp4", "0.0.0.0:0")
+	listener, err := net.Listen("tcp4", "0.0.0.0:0")
 	if err != nil {
 		return err
 	}
-	var probes atomic.Int64
-	target := &http.Server{ReadHeaderTimeout: readyTimeout,
-		Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { probes.Add(1) })}
-	go func() { _ = target.Serve(l) }()
+	port := listener.Addr().(*net.TCPAddr).Port
+
+	counter := &requestCounter{}
+	target := &http.Server{ReadHeaderTimeout: readyTimeout, Handler: counter}
+	go func() { _ = target.Serve(listener) }()
 	defer target.Close()
+
+	own, err := b.checkWithServer(port, counter)
+	if err != nil {
+		return err
+	}
+	if due := float64(b.checked) / checkInterval.Seconds(); own.rate < minCheckedFraction*due {
+		return fmt.Errorf("the server ran only %.0f of %.0f checks per second", own.rate, due)
+	}
+
+	poller, err := startSelf(subjectCore, pollMode, fmt.Sprint("http://127.0.0.1:", port), strconv.Itoa(b.checked))
+	if err != nil {
+		return err
+	}
+	defer poller.stop()
+	baseline := counter.observe(poller)
+
+	details := fmt.Sprintf("%d instances and %.0f checks per second; %.0f µs versus %.0f µs; the server used %.0f%% of a core",
+		b.checked, own.rate, own.cpu*1e6, baseline.cpu*1e6, own.cpu*own.rate*100)
+	b.record("health-check-cpu", details, own.cpu/baseline.cpu)
+	return nil
+}
+
+// checkWithServer launches an app whose health checks use the given port, and returns the cost of those checks.
+func (b *bench) checkWithServer(port int, counter *requestCounter) (requestCost, error) {
 	w, err := newCluster(b.agents)
 	if err != nil {
-		return err
+		return requestCost{}, err
 	}
 	defer w.close()
-	a := app("/checked", b.checked)
-	a["healthChecks"] = []any{map[string]any{"protocol": "HTTP", "path": "/", "port": l.Addr().(*net.TCPAddr).Port,
-		"intervalSeconds": checkInterval,
-		"timeoutSeconds":  5, "gracePeriodSeconds": 60, "maxConsecutiveFailures": 3}}
-	if _, err := w.do(http.MethodPost, "/v2/apps", a); err != nil {
+
+	definition := app("/checked", b.checked)
+	definition["healthChecks"] = []object{{"protocol": "HTTP", "path": "/", "port": port, "gracePeriodSeconds": 60,
+		"intervalSeconds": checkInterval.Seconds(), "timeoutSeconds": checkTimeout.Seconds()}}
+	if _, err := w.do(http.MethodPost, "/v2/apps", definition); err != nil {
+		return requestCost{}, err
+	}
+	if err := w.await("all are healthy", w.isIdle); err != nil {
+		return requestCost{}, err
+	}
+
+	time.Sleep(checkInterval) // let the checks spread over the interval
+	return counter.observe(w.server), nil
+}
+
+// requestCounter is an HTTP handler that only counts its requests.
+type requestCounter struct{ count atomic.Int64 }
+
+func (c *requestCounter) ServeHTTP(http.ResponseWriter, *http.Request) { c.count.Add(1) }
+
+// requestCost describes the requests that a process has sent.
+type requestCost struct {
+	rate float64 // requests per second
+	cpu  float64 // CPU seconds of the process per request
+}
+
+// observe measures the only client of the handler for one check interval.
+func (c *requestCounter) observe(client *process) requestCost {
+	cpuBefore, countBefore := client.cpu(), c.count.Load()
+	time.Sleep(checkInterval)
+
+	requests := float64(c.count.Load() - countBefore)
+	return requestCost{rate: requests / checkInterval.Seconds(), cpu: (client.cpu() - cpuBefore).Seconds() / requests}
+}
+
+// runPoller requests a URL count times per check interval, until a request fails. Like a health check, each request has its
+// own connection.
+func runPoller(url, count string) error {
+	n, err := strconv.Atoi(count)
+	if err != nil {
 		return err
 	}
-	if err := w.await("all are healthy", w.isIdle); err != nil { // the deployment finishes when all are healthy
-		return err
+	fmt.Println("ready: ")
+
+	client := &http.Client{Timeout: checkTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	requests, ctx := errgroup.WithContext(context.Background())
+	for due := time.Now(); ctx.Err() == nil; due = due.Add(checkInterval / time.Duration(n)) {
+		time.Sleep(time.Until(due))
+		requests.Go(func() error {
+			response, err := client.Get(url)
+			if err != nil {
+				return err
+			}
+			return response.Body.Close()
+		})
 	}
-	time.Sleep(checkInterval * time.Second) // let the checks spread over the interval
-	seconds := 2 * checkInterval
-	startCPU, before, began := w.server.cpu(), probes.Load(), time.Now()
-	maxRate, minRate := int64(0), int64(1<<62)
-	for k, last := 0, before; k < seconds; k++ {
-		time.Sleep(time.Until(began.Add(time.Duration(k+1) * time.Second)))
-		now := probes.Load()
-		maxRate, minRate, last = max(maxRate, now-last), min(minRate, now-last), now
-	}
-	took := time.Since(began).Seconds()
-	details := fmt.Sprintf("%d instances; %.0f checks per second, and %d to %d in single seconds", b.checked,
-		float64(probes.Load()-before)/took, minRate, maxRate)
-	b.record("health-check-cpu", details, 100*(w.server.cpu()-startCPU).Seconds()/took)
-	return nil
+	return requests.Wait()
 }

@@ -16,7 +16,7 @@ import (
 const (
 	eventRate         = 1000            // events per second
 	eventLoadDuration = 4 * time.Second // duration of the measurement for each number of streams
-	eventProducers    = 4               // concurrent clients that make changes
+	eventProducers    = 32              // concurrent clients; each waits for its writes, so a few would not reach eventRate
 	readBuffer        = 64 << 10        // bytes per read from a stream
 	timestampLength   = len("2006-01-02T15:04:05.000Z")
 	minRateFraction   = 0.9 // fraction of eventRate that must be reached for the lag to be valid

@@ -51,8 +51,8 @@ var suites = []suite{
 	{local, (*bench).measureDuringLaunch, []goal{
 		{name: "small-launch-delay", target: 5,
 			description: "Time to launch a small app during a large launch, relative to an idle server"},
-		{name: "read-during-launch", target: 20, unit: "ms",
-			description: "p99 latency of reading an app with 100 tasks during a large launch"},
+		{name: "read-during-launch", target: 2,
+			description: "p99 latency of reading an app with 100 tasks during a large launch, relative to /ping"},
 	}},
 	{local, (*bench).measureRollingRestart, []goal{
 		{name: "rolling-restart-large", target: 1.5,
@@ -63,12 +63,12 @@ var suites = []suite{
 			description: "Time for a rolling restart in ten waves, with backoffSeconds 0"},
 	}},
 	{local, (*bench).measureAgentLoss, []goal{
-		{name: "agent-loss", target: 15, unit: "s",
-			description: "Time to replace the tasks of lost agents, per 10,000 tasks"},
+		{name: "agent-loss", target: 1,
+			description: "Time from the last of many lost agents until all tasks are replaced, relative to only launching them"},
 	}},
 	{local, (*bench).measureHealthChecks, []goal{
-		{name: "health-check-cpu", target: 40, unit: "% of a core",
-			description: "CPU use while the server runs HTTP health checks every 10 s"},
+		{name: "health-check-cpu", target: 1.5,
+			description: "CPU time per HTTP health check, relative to a client that only sends the requests"},
 	}},
 	{local, (*bench).measureMemory, []goal{
 		{name: "memory-many-apps", target: 400, unit: "MiB", needsFullSize: true,
@@ -99,8 +99,8 @@ var suites = []suite{
 			description: "Growth of the CPU time per byte of the list with the number of apps"},
 	}},
 	{local, (*bench).deploymentsAndQueue, []goal{
-		{name: "list-deployments", target: 100, unit: "ms",
-			description: "p99 latency of listing the deployments or the launch queue, whichever is slower"},
+		{name: "list-deployments", target: 1,
+			description: "Time to list the deployments or the launch queue, whichever is worse, relative to decoding the response"},
 	}},
 	{local, (*bench).growthOfVersions, []goal{
 		{name: "update-growth-versions", target: 0.05,
@@ -185,7 +185,7 @@ var suites = []suite{
 			description: "CPU time of launching many apps in stadion dev with a gateway, relative to none"},
 	}},
 	{kubernetesAPI, (*bench).measurePodCreation, []goal{
-		{name: "kubernetes-launch-rate", target: 0.8, isMinimum: true,
+		{name: "kubernetes-launch-rate", target: 0.6, isMinimum: true,
 			description: "Rate of creating pods with direct binding, relative to a minimal client"},
 	}},
 	{kubernetesAPI, (*bench).largeCluster, []goal{

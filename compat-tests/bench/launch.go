@@ -173,7 +173,7 @@ func (b *bench) measureDuringLaunch() error {
 	if err := w.launch("/hundred", 100); err != nil {
 		return err
 	}
-	var idle, busy, reads []float64
+	var idle, busy, reads, pings []float64
 	for i := range 5 {
 		s, err := w.timeSmall(fmt.Sprintf("/idle-%d", i))
 		if err != nil {
@@ -186,7 +186,7 @@ func (b *bench) measureDuringLaunch() error {
 	}
 	began, stop, failed := time.Now(), make(chan struct{}), error(nil)
 	var reader sync.WaitGroup
-	reader.Go(func() { failed = w.timeReads(stop, &reads) })
+	reader.Go(func() { reads, pings, failed = w.timeReads(stop) })
 	k := 0
 	for ; k < b.instances*9/10 && err == nil; k, err = w.runningCount("/big") {
 		s, err := w.timeSmall(fmt.Sprintf("/busy-%d", len(busy)))
@@ -207,8 +207,10 @@ func (b *bench) measureDuringLaunch() error {
 
 	b.record("small-launch-delay", fmt.Sprintf("3 instances took %s s during a launch of %d, and %s s alone",
 		formatNumber(median(busy)), b.instances, formatNumber(median(idle))), median(busy)/median(idle))
-	b.record("read-during-launch", fmt.Sprintf("%d reads at %.0f launches per second; the median is %s ms",
-		len(reads), rate, formatNumber(median(reads)*1000)), quantile(reads, 0.99)*1000)
+
+	read, ping := quantile(reads, 0.99)*1000, quantile(pings, 0.99)*1000
+	b.record("read-during-launch", fmt.Sprintf("%d reads at %.0f launches per second; %s ms versus %s ms",
+		len(reads), rate, formatNumber(read), formatNumber(ping)), read/ping)
 	return nil
 }
 
@@ -219,20 +221,33 @@ func (w *cluster) timeSmall(id string) (float64, error) {
 	return time.Since(began).Seconds(), err
 }
 
-const readPause = 5 * time.Millisecond // about 200 reads per second
+const readPause = 2 * time.Millisecond // about 200 reads and 200 pings per second
 
-// timeReads repeatedly reads an app with its tasks and records each duration, until stop is closed.
-func (w *cluster) timeReads(stop chan struct{}, took *[]float64) error {
+// timeReads alternately reads an app with its tasks and /ping until stop is closed, and returns the durations in seconds.
+// /ping needs no state, so it shows how long any request waits for a core.
+func (w *cluster) timeReads(stop chan struct{}) (reads, pings []float64, err error) {
+	timeRead := func(path string) (float64, error) {
+		time.Sleep(readPause)
+		began := time.Now()
+		_, err := w.do(http.MethodGet, path, nil)
+		return time.Since(began).Seconds(), err
+	}
+
 	for {
+		read, err := timeRead("/v2/apps/hundred?embed=app.tasks")
+		if err != nil {
+			return nil, nil, err
+		}
+		ping, err := timeRead("/ping")
+		if err != nil {
+			return nil, nil, err
+		}
+		reads, pings = append(reads, read), append(pings, ping)
+
 		select {
 		case <-stop:
-			return nil
-		case <-time.After(readPause):
+			return reads, pings, nil
+		default:
 		}
-		began := time.Now()
-		if _, err := w.do(http.MethodGet, "/v2/apps/hundred?embed=app.tasks", nil); err != nil {
-			return err
-		}
-		*took = append(*took, time.Since(began).Seconds())
 	}
 }

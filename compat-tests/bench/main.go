@@ -88,6 +88,8 @@ func main() {
 		err = runNoop(os.Args[2], os.Args[3])
 	case len(os.Args) == 2 && os.Args[1] == echoMode:
 		err = runEcho()
+	case len(os.Args) == 4 && os.Args[1] == pollMode:
+		err = runPoller(os.Args[2], os.Args[3])
 	default:
 		err = runSuites(os.Args[1:])
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -20,31 +21,52 @@ func (b *bench) deploymentsAndQueue() error {
 			return err
 		}
 	}
-	paths := []string{"/v2/deployments", "/v2/queue"}
-	took, size := make([][]float64, len(paths)), make([]int, len(paths))
-	for i := range 2 * b.samples {
-		if _, err := w.do(http.MethodPut, fmt.Sprintf("/v2/apps/never/app-%d?force=true", i),
-			map[string]any{"instances": 2}); err != nil {
+
+	lists := []*listTimer{{path: "/v2/deployments"}, {path: "/v2/queue"}}
+	for i := range b.samples {
+		if _, err := w.do(http.MethodPut, fmt.Sprintf("/v2/apps/never/app-%d?force=true", i), object{"instances": 2}); err != nil {
 			return err
 		}
-		for k, path := range paths {
-			began := time.Now()
-			text, err := w.do(http.MethodGet, path, nil)
-			if err != nil {
+		for _, list := range lists {
+			if err := list.read(w); err != nil {
 				return err
 			}
-			took[k], size[k] = append(took[k], time.Since(began).Seconds()*1000), len(text)
 		}
 	}
 
-	slowest := 0.0
+	worst := 0.0
 	details := fmt.Sprintf("%d running deployments, which change between the reads", b.deployments)
-	for k, path := range paths {
-		p99 := quantile(took[k], 0.99)
-		slowest = max(slowest, p99)
-		details += fmt.Sprintf("; %s has %d KiB and takes %s ms", path, size[k]>>10, formatNumber(p99))
+	for _, list := range lists {
+		worst = max(worst, median(ratios(list.readMs, list.decodeMs)))
+		details += fmt.Sprintf("; %s has %d KiB and takes %s ms versus %s ms", list.path, list.bytes>>10,
+			formatNumber(median(list.readMs)), formatNumber(median(list.decodeMs)))
 	}
-	b.record("list-deployments", details, slowest)
+	b.record("list-deployments", details, worst)
+	return nil
+}
+
+// listTimer collects how long it takes to read a list, and how long a client then needs to decode it.
+type listTimer struct {
+	path     string
+	bytes    int // size of the latest response
+	readMs   []float64
+	decodeMs []float64
+}
+
+func (l *listTimer) read(w *cluster) error {
+	began := time.Now()
+	body, err := w.do(http.MethodGet, l.path, nil)
+	if err != nil {
+		return err
+	}
+	l.readMs = append(l.readMs, time.Since(began).Seconds()*1000)
+	l.bytes = len(body)
+
+	began = time.Now()
+	if err := json.Unmarshal(body, new(any)); err != nil {
+		return err
+	}
+	l.decodeMs = append(l.decodeMs, time.Since(began).Seconds()*1000)
 	return nil
 }
 

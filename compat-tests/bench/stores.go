@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"regexp"
 	"slices"
@@ -336,6 +335,11 @@ func (w *cluster) agentsOf(id string) (agents []string, tasks map[string]int, er
 // failure, which would delay the next launch by 300 s. The app therefore has no backoff, so that only the scheduler's
 // work is measured.
 func (b *bench) measureAgentLoss() error {
+	baseline, err := b.launchWithNoop(b.lostTasks)
+	if err != nil {
+		return err
+	}
+
 	w, err := newCluster(b.agents)
 	if err != nil {
 		return err
@@ -363,6 +367,9 @@ func (b *bench) measureAgentLoss() error {
 		}
 		gone += tasks[agents[last]]
 	}
+
+	// The emulated master needs longer to remove the agents than the server needs to replace their tasks.
+	lastLoss := time.Now()
 	least := n
 	if err := w.await("the lost tasks are replaced", func() (bool, error) {
 		m, err := w.metrics()
@@ -375,9 +382,11 @@ func (b *bench) measureAgentLoss() error {
 	}); err != nil {
 		return err
 	}
-	took := time.Since(began).Seconds()
-	details := fmt.Sprintf("%d of %d tasks were lost with %d agents; at least %d kept running", gone, n, last, least)
-	b.record("agent-loss", details, took*1e4/math.Max(float64(gone), 1))
+
+	took := time.Since(lastLoss).Seconds()
+	details := fmt.Sprintf("%d of %d tasks were lost with %d agents within %.1f s, after which %d were running; %.2f s versus %.2f s",
+		gone, n, last, lastLoss.Sub(began).Seconds(), least, took, baseline.seconds)
+	b.record("agent-loss", details, took/baseline.seconds)
 	return nil
 }
 
