@@ -49,6 +49,8 @@ func open(t testing.TB) *page {
 		"--no-default-browser-check",
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic",
 		"--disable-gpu", "--disable-dev-shm-usage",
+		// Even without a window, Chromium would render its own address bar, which takes half of the CPU time of a start.
+		"--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,PreloadTopChromeWebUI",
 		"--disable-breakpad", "--no-proxy-server", "about:blank"}
 	if os.Geteuid() == 0 {
 		args = append([]string{"--no-sandbox"}, args...)

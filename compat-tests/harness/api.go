@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	requestTimeout = time.Minute
-	pollInterval   = 25 * time.Millisecond // polling interval
+	requestTimeout  = time.Minute
+	pollInterval    = 25 * time.Millisecond  // polling interval
+	maxPollInterval = 500 * time.Millisecond // longest pause after an expensive poll
 )
 
 // API is a test client for one server.
@@ -92,12 +93,13 @@ func (a *API) Get(path string, out any) {
 	}
 }
 
-// Await polls done until it returns true. If limit elapses first, Await fails the test and prints the state that done
+// Await polls done until it returns true. If timeout elapses first, Await fails the test and prints the state that done
 // reported last.
 func Await(t testing.TB, timeout time.Duration, description string, done func() (ok bool, seen string)) {
 	t.Helper()
 	deadline := time.Now().Add(timeout)
 	for {
+		began := time.Now()
 		ok, seen := done()
 		if ok {
 			return
@@ -105,6 +107,8 @@ func Await(t testing.TB, timeout time.Duration, description string, done func() 
 		if time.Now().After(deadline) {
 			t.Fatalf("%s: timed out after %s; last seen: %s", description, timeout, seen)
 		}
-		time.Sleep(pollInterval)
+
+		// An expensive poll, such as one that starts a process, must leave CPU time for the work that it waits for.
+		time.Sleep(min(max(time.Since(began), pollInterval), maxPollInterval))
 	}
 }

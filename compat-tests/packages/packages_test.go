@@ -109,9 +109,14 @@ func TestPackageLifecycle(t *testing.T) {
 // testLifecycle installs and configures a package, deploys an app, upgrades the package, removes it and installs it again.
 func testLifecycle(t *testing.T, manager packageManager) {
 	m := newMachine(t)
+	directories := map[string]string{} // by version
+	for _, version := range []string{"1.0.0", "1.1.0"} {
+		directories[version] = harness.BuildRelease(t, version, manager.format)
+	}
+
 	install := func(version string, callsPerUnit ...string) {
 		name := fmt.Sprintf("stadion_%s_linux_%s.%s", version, runtime.GOARCH, manager.format)
-		m.run(manager.install + filepath.Join(harness.BuildRelease(t, version, manager.format), name))
+		m.run(manager.install + filepath.Join(directories[version], name))
 		m.expect(manager.printVersion, version)
 		calls := []string{"daemon-reload"}
 		for _, unit := range units {
