@@ -30,6 +30,8 @@ const (
 	exitInterrupt  = 130
 )
 
+const noServerHint = "Start a local server: stadion dev   Use another server: stadion login URL"
+
 // Error is a command's failure together with its exit code.
 type Error struct {
 	Code int
@@ -86,7 +88,7 @@ func toError(err error) *Error {
 			withHint("Use the server's HTTPS port, or a URL that starts with http://.")
 	case isConnectionFailure(err):
 		return exitErrorf(exitNoServer, "Cannot reach the server: %w", err).
-			withHint("Start a local server: stadion dev   Use another server: stadion login URL")
+			withHint(noServerHint)
 	}
 	return &Error{Code: exitFailed, Err: err}
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -62,7 +63,7 @@ func ReadEstate(ctx context.Context, sources Sources, connection Connection) (*E
 
 	for _, source := range sources.Names {
 		if strings.HasPrefix(source, "http://") || strings.HasPrefix(source, "https://") {
-			err = e.readServer(ctx, Connection{urls: source, caFile: connection.caFile})
+			err = e.readURL(ctx, source, connection.caFile)
 		} else {
 			err = e.readFiles(source)
 		}
@@ -75,11 +76,24 @@ func ReadEstate(ctx context.Context, sources Sources, connection Connection) (*E
 	return e, nil
 }
 
+// readURL reads from a server that the user has named. That is usually a Marathon, so starting Stadion is no remedy.
+func (e *Estate) readURL(ctx context.Context, url, caFile string) error {
+	err := e.readServer(ctx, Connection{urls: url, caFile: caFile})
+	if cliErr, ok := errors.AsType[*Error](err); ok && cliErr.Hint == noServerHint {
+		return cliErr.withHint("Check the URL, and that this machine can reach its host and port.")
+	}
+	return err
+}
+
 func (e *Estate) readFiles(source string) error {
 	if source == "-" {
 		data, err := io.ReadAll(os.Stdin)
 		e.addFile(stdinName, data, err)
 		return nil
+	}
+
+	if _, err := os.Stat(source); err != nil {
+		return exitErrorf(exitUsage, "%w", err).withHint("Name a file, a directory, or a URL that starts with http:// or https://.")
 	}
 
 	files, err := findFiles([]string{source}, newStream(os.Stderr))

@@ -139,3 +139,18 @@ func TestReadEstateSubstitutesVariables(t *testing.T) {
 		}
 	}
 }
+
+func TestReadEstateSuggestsHowToReachMarathon(t *testing.T) {
+	closed := httptest.NewServer(http.NotFoundHandler())
+	closed.Close()
+
+	for source, want := range map[string]string{
+		closed.URL:      "Check the URL",
+		"marathon:8080": "starts with http://",
+	} {
+		_, err := ReadEstate(t.Context(), Sources{Names: []string{source}}, Connection{})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("ReadEstate(%q) = %v, want an error with %q", source, err, want)
+		}
+	}
+}
