@@ -208,7 +208,8 @@ func (c *serverCommand) print(out io.Writer) {
 		endpoints = takeover.ShellQuote(c.etcdEndpoints)
 	}
 
-	fmt.Fprint(out, "To take over, run this command on each Stadion host:\n\n  stadion server \\\n")
+	fmt.Fprintln(out, `To take over, create a cluster with "sudo stadion setup --takeover_from URL", which copies Marathon's settings.`)
+	fmt.Fprint(out, "If you run your own etcd, use this command on each Stadion host instead:\n\n  stadion server \\\n")
 	for _, flag := range c.flags {
 		fmt.Fprint(out, "   ")
 		for _, word := range flag {
