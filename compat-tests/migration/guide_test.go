@@ -124,7 +124,7 @@ func testGuideTakeOver(c *cluster) {
 	g := c.openGuide("Take over", "http://"+standby.address)
 
 	g.prependReadme()
-	c.expectPhrases(g.run("stadion assess"), "Assessed 7 definitions", "found no problems")
+	c.expectPhrases(g.run("stadion takeover rehearse"), "Assessed 7 definitions", "found no problems")
 
 	rehearsal := g.run("stadion takeover rehearse")
 	c.expectPhrases(rehearsal, "5 apps, 2 pods, 7 tasks, 1 volume", "GET /v2/pods", "found no problems")
