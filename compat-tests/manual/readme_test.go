@@ -123,7 +123,7 @@ func TestMakeRunKeepsChanges(t *testing.T) {
 	c.run("what went wrong\n")
 	runConsole(t, c.sh, "$ curl -s http://web-shop.localhost:8090", `costs \$7\.`, `Tickets sold`)
 	runConsole(t, c.sh, "$ stadion logs /shop/db", `Found [1-9]\d* orders`)
-	runConsole(t, c.sh, "$ stadion delete /shop --yes")
+	runConsole(t, c.sh, "$ stadion delete /shop --yes --force") // The job runs every minute, so it may be active.
 	c.interrupt()
 
 	c.run("was deleted")
