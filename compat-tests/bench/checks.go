@@ -49,7 +49,11 @@ func (b *bench) measureHealthChecks() error {
 		return err
 	}
 	defer poller.stop()
-	baseline := counter.observe(poller)
+
+	baseline, err := counter.observe(poller)
+	if err != nil {
+		return err
+	}
 
 	details := fmt.Sprintf("%d instances and %.0f checks per second; %.0f µs versus %.0f µs; the server used %.0f%% of a core",
 		b.checked, own.rate, own.cpu*1e6, baseline.cpu*1e6, own.cpu*own.rate*100)
@@ -76,7 +80,7 @@ func (b *bench) checkWithServer(port int, counter *requestCounter) (requestCost,
 	}
 
 	time.Sleep(checkInterval) // let the checks spread over the interval
-	return counter.observe(w.server), nil
+	return counter.observe(w.server)
 }
 
 // requestCounter is an HTTP handler that only counts its requests.
@@ -90,13 +94,18 @@ type requestCost struct {
 	cpu  float64 // CPU seconds of the process per request
 }
 
-// observe measures the only client of the handler for one check interval.
-func (c *requestCounter) observe(client *process) requestCost {
+// observe measures the only client of the handler for one check interval. It returns an error if the client exits, because
+// its CPU time is then unknown.
+func (c *requestCounter) observe(client *process) (requestCost, error) {
 	cpuBefore, countBefore := client.cpu(), c.count.Load()
-	time.Sleep(checkInterval)
+	select {
+	case <-time.After(checkInterval):
+	case <-client.exited:
+		return requestCost{}, fmt.Errorf("%s exited during the measurement: %s", client.name, client.stderrTail())
+	}
 
 	requests := float64(c.count.Load() - countBefore)
-	return requestCost{rate: requests / checkInterval.Seconds(), cpu: (client.cpu() - cpuBefore).Seconds() / requests}
+	return requestCost{rate: requests / checkInterval.Seconds(), cpu: (client.cpu() - cpuBefore).Seconds() / requests}, nil
 }
 
 // runPoller requests a URL count times per check interval, until a request fails. Like a health check, each request has its
