@@ -221,7 +221,7 @@ func (w *cluster) timeSmall(id string) (float64, error) {
 	return time.Since(began).Seconds(), err
 }
 
-const readPause = 2 * time.Millisecond // about 200 reads and 200 pings per second
+const readPause = 2 * time.Millisecond // pause before each timed request
 
 // timeReads alternately reads an app with its tasks and /ping until stop is closed, and returns the durations in seconds.
 // /ping needs no state, so it shows how long any request waits for a core.
