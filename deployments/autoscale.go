@@ -25,6 +25,7 @@ func (p *preparer) withScalingInfo(s core.RunSpec) core.RunSpec {
 			s = kept
 		}
 
+		// The autoscaler respects a user's count for a while, so automatic changes must not look like manual ones.
 		isByUser := !p.change.By.IsAutoscaler() && p.change.By.Client != core.ClientServer
 		if isByUser && old.InstanceCount() != s.InstanceCount() {
 			info.ManuallyScaledAt = p.version

@@ -15,6 +15,7 @@ import (
 // If the tree has a dependency cycle, checkTargets also adds a violation for each new binding. Marathon's message about
 // cycles does not mention bindings, so the user might otherwise overlook them.
 func (p *preparer) checkTargets(v *core.Violations, hasCycle bool) {
+	// A rollback must not fail, even if a pod or group has taken the ID of its target in the meantime.
 	if p.change.Kind == core.ChangeRevert {
 		return
 	}

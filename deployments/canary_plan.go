@@ -69,6 +69,7 @@ func (p *preparer) newCanary(old, s core.RunSpec) *core.Canary {
 		c.Count = cmp.Or(c.Count, abandoned.Count)
 	}
 
+	// Canaries run beside a stable version. Without instances of both versions, there is nothing to compare.
 	isSuspended := old.InstanceCount() == 0 || s.InstanceCount() == 0
 	if c.Count == 0 || p.baselineOf(old).Fallback == 0 || isSuspended {
 		return nil
@@ -108,6 +109,8 @@ const ResidentCanaryMessage = "canaries cannot be combined with persistent volum
 func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 	for _, s := range changed {
 		id := s.SpecID()
+
+		// A rollback must not fail, even if it brings back a version that was never promoted.
 		if p.canaries[id] == nil || p.change.Kind == core.ChangeRevert {
 			continue
 		}

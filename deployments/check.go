@@ -166,6 +166,7 @@ func (p *preparer) checkVolumeNames(v *core.Violations) {
 				continue
 			}
 
+			// The path would reveal the position of a hidden app in the tree, so it is omitted together with the ID.
 			path := "/container"
 			id := hiddenApp
 			if !isHidden(string(a.ID)) {
@@ -262,6 +263,7 @@ func (p *preparer) checkResidents(v *core.Violations) {
 			continue
 		}
 
+		// Existing reservations keep their role, so the spec would run under two roles. The user must confirm that.
 		oldRole, newRole := old.SpecRole(), s.SpecRole()
 		mayChangeRole := !old.IsResident() || p.change.Force || p.change.Kind == core.ChangeRevert
 		if oldRole != newRole && !mayChangeRole {
@@ -279,6 +281,7 @@ func (p *preparer) checkResidents(v *core.Violations) {
 			checkResidentPod(old.(*core.Pod), next, p.keepsPorts(old, s), path, v)
 		}
 
+		// An extra instance would start on new, empty volumes instead of those of the instance that it replaces.
 		if over := s.UpgradePolicy().MaximumOverCapacity; over != 0 {
 			v.Add(path+"/upgradeStrategy/maximumOverCapacity", "got "+string(over.Append(nil))+", expected 0.0")
 		}

@@ -16,6 +16,7 @@ func dependenciesOf(tree core.Tree, id core.PathID) (ids []core.PathID) {
 			ids = append(ids, member.SpecID())
 		}
 	case !spec.IsPod():
+		// An app inherits the dependencies of all groups above it.
 		for id != core.Root {
 			id = id.Parent()
 			group, _ := tree.Group(id)
@@ -64,6 +65,7 @@ func (w *layerResolver) layerOf(id core.PathID) int {
 		layer = max(layer, n)
 	}
 
+	// A group only represents its apps, so it adds no layer.
 	if _, isSpec := w.tree.Spec(id); isSpec {
 		layer++
 	}

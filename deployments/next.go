@@ -23,6 +23,7 @@ func decideAction(a core.Action, v *SpecView) Decision {
 		return Decision{Done: true} // The action only announces the new spec.
 	}
 
+	// A release that waits for a dependency must not start its candidate, whichever action the plan has for it.
 	if v.Release.Is(core.ReleaseWaiting) {
 		return nextWaiting(v)
 	}

@@ -120,6 +120,7 @@ func (p *preparer) releaseTakenPorts(puts []core.RunSpec) []core.RunSpec {
 			continue
 		}
 
+		// Finding the taken ports scans the whole tree, which a change without restored versions must not pay for.
 		if taken == nil {
 			taken = p.portsOfOtherApps(puts)
 			out = slices.Clone(puts)
@@ -206,6 +207,8 @@ func (p *preparer) newPortAllocator(puts []core.RunSpec) *portAllocator {
 // specifies it explicitly.
 func (b *portAllocator) assign(app *core.App, old []int, f Flags) (*core.App, error) {
 	requested := app.ServicePorts()
+
+	// Without the reuse, submitting the same definition again would change its ports and restart its instances.
 	reusable := slices.DeleteFunc(slices.Clone(old), func(port int) bool {
 		return port <= 0 || !f.isInPortRange(port) || slices.Contains(requested, port)
 	})

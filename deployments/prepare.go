@@ -173,6 +173,7 @@ func (p *preparer) applySpecs() error {
 		}
 	}
 
+	// Ports are assigned before definitions are compared, so that a repeated port 0 does not count as a change.
 	puts, err := p.assignPorts(p.change.Put)
 	if err != nil {
 		return err
@@ -201,6 +202,7 @@ func (p *preparer) applySpecs() error {
 			return core.Errorf(core.NotFound, "App '%s' does not exist", id)
 		}
 		if s.SpecVersion() == p.version {
+			// The change also has a definition for this spec, and versionInfoFor has recorded the restart in it.
 			continue
 		}
 
@@ -278,6 +280,7 @@ func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.Ru
 		}
 	}
 
+	// The canary is recorded first, because it determines whose autoscaling policy withScalingInfo applies.
 	p.canaries[s.SpecID()] = p.canaryFor(s)
 	return p.withScalingInfo(s.WithVersion(p.version, info))
 }
@@ -319,6 +322,7 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 		restartedAt = stable.SpecVersionInfo().RestartedAt
 	}
 
+	// As in Marathon, a new configuration also counts as scaling.
 	configChanged := !HasSameConfig(old, s)
 	if configChanged || old.InstanceCount() != s.InstanceCount() {
 		info.LastScalingAt = p.version

@@ -10,6 +10,8 @@ import (
 // baselineOf returns the version and count that a spec returns to if a change of its current definition is withdrawn.
 func (p *preparer) baselineOf(current core.RunSpec) core.Baseline {
 	id := current.SpecID()
+
+	// The current definition of a release is an unproven candidate, so the next candidate inherits the baseline.
 	if r := p.current.Release(id); r != nil {
 		return r.Baseline
 	}
@@ -52,6 +54,7 @@ func WaitingFor(current Cluster, ids []core.PathID) []core.PathID {
 	// The list grows during the loop, so that the specs that wait for a waiting spec are found too.
 	all := slices.Clone(ids)
 	for n := 0; n < len(all); n++ {
+		// A release that waits for a group waits for every app in it.
 		for id := all[n]; id != core.Root; id = id.Parent() {
 			all = append(all, waiting[id]...)
 			delete(waiting, id)
@@ -89,9 +92,12 @@ func (p *preparer) addWithdrawals(puts []core.RunSpec) []core.RunSpec {
 			continue
 		}
 
+		// The withdrawal follows from the requested change, so it needs no force to replace the waiting deployment.
 		Withdraw(p.current, id, ch)
 		p.returning[id] = true
 		p.unlocked[id] = true
+
+		// applySpecs has already applied the removals of the request, but not the one that Withdraw may have added.
 		if slices.Contains(ch.Remove, id) {
 			p.target.specs[id] = nil
 		}
@@ -130,7 +136,8 @@ func (p *preparer) classifyAbandonment(s core.RunSpec) (isAbandoned bool) {
 		return true
 	}
 
-	// A return to a version before the baseline abandons the candidate as well.
+	// A return to a version before the baseline abandons the candidate as well. The releases that wait for the candidate
+	// would otherwise begin without it.
 	return release != nil && isNewConfig && p.predates(s, release.Fallback)
 }
 
@@ -167,7 +174,8 @@ func (p *preparer) policyFor(s core.RunSpec) (policy core.RollbackPolicy, isStat
 	requested := p.change.RollbackPolicy
 	label, hasLabel := s.SpecLabels()[LabelRollback]
 
-	// A client's default yields to the label, and does not apply to resident specs or to specs without a stable version.
+	// A client's default yields to the label. It also does not apply without a stable version to return to, or to a
+	// resident spec, whose new version may have migrated the data.
 	rejectsDefault := hasLabel || s.IsResident() || p.current.Stable(s.SpecID()).Stable == 0
 	if requested == nil || (requested.IsDefault && rejectsDefault) {
 		policy, _ = ParseRollbackPolicy(label)
@@ -209,6 +217,7 @@ func (p *preparer) planOwnReleases(u *Update) (candidates map[core.PathID]*core.
 		case current != nil && action == "":
 			u.Releases[c.ID] = p.adjustRelease(*current, old, s)
 		case !existed && !p.redeploysKnownVersions():
+			// A new spec has no version to return to, so it needs a release only to wait for a dependency.
 			candidates[c.ID] = &core.Release{State: core.ReleaseWaiting}
 		case exists && p.isCandidate(s, action):
 			release := p.newRelease(current, old, s)
@@ -263,6 +272,8 @@ func (p *preparer) planDependentReleases(u *Update, candidates map[core.PathID]*
 			continue
 		}
 
+		// If a dependency is rolled back, the specs that need its new version must be withdrawn too. They need a release
+		// for that, even if they have requested no protection.
 		needsRelease := u.Releases[c.ID] != nil || len(protectedDependencies(c.ID)) > 0
 		if needsRelease {
 			release.WaitsFor = union(release.WaitsFor, unfinishedDependencies(c.ID))
@@ -277,6 +288,8 @@ func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.
 	policy, isPolicyStated := p.policyFor(s)
 	r := &core.Release{State: core.ReleaseWaiting, Baseline: p.baselineOf(old), Policy: policy}
 	r.Canary = p.canaryAfter(s.SpecID())
+
+	// The release maintains Count stable instances, which would keep a suspended spec running.
 	if s.InstanceCount() == 0 {
 		r.Count = 0
 	}
@@ -285,6 +298,7 @@ func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.
 		return r
 	}
 
+	// Replacing the candidate neither finishes its dependencies nor cancels a restart of the stable instances.
 	r.WaitsFor = current.WaitsFor
 	r.RestartedAt = current.RestartedAt
 
@@ -299,6 +313,8 @@ func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.
 // adjustRelease returns a release after a change for which keepsRelease is true.
 func (p *preparer) adjustRelease(r core.Release, old, s core.RunSpec) *core.Release {
 	r.Canary = p.canaryAfter(s.SpecID())
+
+	// Scaling is not part of the candidate, so it must survive a withdrawal.
 	if s.InstanceCount() != old.InstanceCount() {
 		r.Count = s.InstanceCount()
 

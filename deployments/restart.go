@@ -124,6 +124,7 @@ func nextRestart(v *SpecView) Decision {
 
 	r.makeRoom(v, &d)
 
+	// No event reports that an instance has found no room, so the decision must be repeated when the timeout expires.
 	d.RecheckAt = earliest(d.RecheckAt, nextRoomTimeout(v))
 	if d.Start+d.StartStable+len(d.Stop) == 0 {
 		r.progress.setWaitReason(&d)
@@ -375,6 +376,7 @@ func (r *rolloutCounts) stableGap(v *SpecView) int {
 		return 0
 	}
 
+	// The stable version gets no more instances than it had, even if the candidate has raised the count.
 	_, maxCap := UpgradeLimits(v.Target)
 	room := maxCap - r.stopping - r.updated
 	wanted := min(r.minHealthy, v.Release.Count, room)

@@ -35,6 +35,7 @@ func Revert(d *core.Deployment, current Cluster) (core.Change, error) {
 	for _, c := range d.Specs {
 		undo := undoOf(c, current)
 		if undo.Fallback == 0 {
+			// The deployment created the spec. If the ID now belongs to a spec of the other kind, a later change created that spec.
 			if s, ok := current.Spec(c.ID); ok && s.IsPod() == c.Pod {
 				removed[c.ID] = true
 				ch.Remove = append(ch.Remove, c.ID)

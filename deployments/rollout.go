@@ -68,6 +68,8 @@ func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 	if !hasHealthyTime {
 		return withDefaultHealthyTime(policy), nil
 	}
+
+	// No instance could complete the healthy time before the deadline, so every release would be rolled back.
 	if policy.TimeoutSeconds > 0 && policy.HealthySeconds >= policy.TimeoutSeconds {
 		return core.RollbackPolicy{}, ErrInvalidRollbackPolicy
 	}

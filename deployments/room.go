@@ -42,6 +42,7 @@ func blockingInstances(v *SpecView) (blocking []core.InstanceID) {
 func firstWithoutRoom(v *SpecView) *core.Instance {
 	info := v.Target.SpecVersionInfo()
 	for _, i := range v.Instances {
+		// A relaunch may be waiting for its backoff, which says nothing about room.
 		awaitsFirstLaunch := i.IsScheduled() && i.Incarnation == 0
 		if awaitsFirstLaunch && info.IsUpToDate(i.Version) && v.Now >= i.QueuedAt+roomTimeoutMs {
 			return i
@@ -69,8 +70,8 @@ func (r *rolloutCounts) killFloor(v *SpecView) int {
 		return r.minHealthy
 	}
 
-	isNewVersionWorking := r.available > 0
-	if isNewVersionWorking && firstWithoutRoom(v) != nil {
+	// The minimum is lowered only for a version that works. A broken version must not cost the spec any capacity.
+	if r.available > 0 && firstWithoutRoom(v) != nil {
 		return v.PriorCount
 	}
 	return r.minHealthy

@@ -53,8 +53,7 @@ func ScaleCheck(target int, v *SpecView) Decision {
 		Done:  plan.start == 0 && len(plan.stop) == 0,
 	}
 
-	forbidsExtraInstances := v.Target != nil && v.Target.UpgradePolicy().MaximumOverCapacity == 0
-	if d.Start > 0 && forbidsExtraInstances {
+	if d.Start > 0 && v.Target != nil && v.Target.UpgradePolicy().MaximumOverCapacity == 0 {
 		isReplaced := func(i *core.Instance) bool {
 			return i.KillReason == KilledForUpgrade && isStopping(i) && !v.isReleased(i)
 		}

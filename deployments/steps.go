@@ -65,6 +65,7 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 		isReplaced := held && slices.Contains(replaced, d.ID) && p.change.Kind != core.ChangeScaling
 		switch {
 		case isReplaced && p.current.Release(id) != nil:
+			// The release outlives its deployment, and needs an action in the new plan to carry it out.
 			kind = core.ActionRestart
 		case p.change.Kind == core.ChangeRevert, p.returning[id], isReplaced && (p.change.Separately || p.change.Kind.IsReturnByUser()):
 			kind = core.ActionScale
@@ -93,10 +94,13 @@ func (p *preparer) hasUnfinishedUpgrade(s core.RunSpec) bool {
 // configuration. Deploying the definition again does. Scaling and its cancellation only continue a return to the stable version.
 func (p *preparer) resumesUpgrade(s core.RunSpec) bool {
 	id := s.SpecID()
+
+	// A new spec may find instances of an earlier spec with its ID, which a scale action would keep.
 	if _, existed := p.current.Spec(id); !existed {
 		return true
 	}
 
+	// If the change interrupted a rollback without continuing it, the instances of the bad version would stay.
 	d, isLocked := p.current.DeploymentOf(id)
 	isUpgrading := isLocked && !d.IsMove()
 	isRestart := s.SpecVersionInfo().RestartedAt == s.SpecVersionInfo().LastConfigChangeAt
@@ -105,6 +109,7 @@ func (p *preparer) resumesUpgrade(s core.RunSpec) bool {
 		return true
 	}
 
+	// Resuming an abandoned upgrade would spread a version that the user may have stopped on purpose.
 	isCancellation := p.change.Kind == core.ChangeRevert && p.change.Move == nil
 	if p.change.Kind == core.ChangeScaling || isCancellation {
 		return false
@@ -131,6 +136,7 @@ func actionFor(old, s core.RunSpec) core.ActionKind {
 	switch {
 	case s.SpecVersionInfo().LastConfigChangeAt != old.SpecVersionInfo().LastConfigChangeAt:
 		if s.InstanceCount() == 0 {
+			// A suspended spec has no instances to start, so the old ones only have to stop.
 			return core.ActionScale
 		}
 		return core.ActionRestart
