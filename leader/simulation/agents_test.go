@@ -15,16 +15,22 @@ type agent struct {
 	total         []offers.Resource
 	tasks         []*Task // tasks that hold resources, in launch order
 	offer         *sentOffer
-	upgradedTo    map[core.PathID]core.ConfigRef // the release for which an upgrade last stopped each daemon here
-	filteredUntil map[string]core.Timestamp      // expiry of the decline filters, by role
-	partitioned   bool                           // partitioned off from the network
-	lost          bool                           // the master reports it as unreachable
-	recovering    bool                           // a new master waits for it to reregister
-	gone          bool                           // permanently removed
-	wasDrained    bool                           // a person has drained it at some time
-	isCordoned    bool                           // Kubernetes places no pods on it
-	isForgiven    bool                           // a person has killed one of its instances while it was cut off
-	abandoned     bool                           // it never returns, and the master is never told so
+	filteredUntil map[string]core.Timestamp // expiry of the decline filters, by role
+	partitioned   bool                      // partitioned off from the network
+	lost          bool                      // the master reports it as unreachable
+	recovering    bool                      // a new master waits for it to reregister
+	gone          bool                      // permanently removed
+	wasDrained    bool                      // a person has drained it at some time
+	isCordoned    bool                      // Kubernetes places no pods on it
+	abandoned     bool                      // it never returns, and the master is never told so
+}
+
+// addFilter records that a role has declined the agent's resources for a number of seconds.
+func (a *agent) addFilter(role string, now core.Timestamp, seconds float64) {
+	if a.filteredUntil == nil {
+		a.filteredUntil = map[string]core.Timestamp{}
+	}
+	a.filteredUntil[role] = now + core.Timestamp(seconds*1000)
 }
 
 func (a *agent) reachable() bool { return !a.partitioned && !a.recovering && !a.gone }
@@ -96,7 +102,7 @@ func (m *master) addAgent() {
 	id := fmt.Sprintf("%sS%d", m.engine, m.hosts)
 	m.hosts++
 	m.agents = append(m.agents, &agent{info: &core.AgentInfo{Engine: m.engine, ID: id, Host: "host-" + id,
-		Attributes: m.attributesOfNewAgent()}, upgradedTo: map[core.PathID]core.ConfigRef{},
+		Attributes: m.attributesOfNewAgent()},
 		total: []offers.Resource{
 			{Name: "cpus", Value: agentTotal}, {Name: "mem", Value: 16384}, {Name: "disk", Value: 10000},
 			{Name: "ports", Type: offers.Ranges, Ranges: []offers.Range{{Begin: 31000, End: 31999}}}}})
@@ -190,13 +196,9 @@ func (m *master) scheduleLifecycle(t *Task) {
 		case w.chance(w.opt.Failing, 60):
 			return // hangs: the launch becomes overdue
 		}
-		isFatal := w.faults && strings.HasPrefix(t.command, fatalCommand)
-		t.isSick = isFatal || w.faults && strings.HasPrefix(t.command, sickCommand)
+		t.isSick = w.faults && strings.HasPrefix(t.command, sickCommand)
 		t.unhealthy = t.unhealthy || t.isSick
 		m.update(t, "TASK_RUNNING", "", core.HealthUnknown)
-		if isFatal {
-			w.clock.after(w.rnd.Int64N(3000), func() { m.takeDownAgent(t) })
-		}
 		if t.checked {
 			w.clock.after(w.rnd.Int64N(3000), func() { m.reportHealth(t) })
 		}

@@ -147,9 +147,6 @@ func (j *checker) checkWaitingCanaries() {
 		}
 		w.Seen[seenWaitingGate]++
 		want := oldInstancesKept(spec, canaries)
-		if core.IsDaemon(spec) {
-			want = w.wantedTasks(spec) - canaries
-		}
 		unpromoted := j.countServing(id, func(t *Task) bool { return t.command == commandOf(spec) })
 		old := j.countServing(id, func(*Task) bool { return true }) - unpromoted
 		if old < want || unpromoted > canaries {

@@ -25,7 +25,6 @@ type checker struct {
 	priorCounts     map[core.PathID]int      // launched instances before the latest deployment (R7)
 	volumes         volumeLedger
 	gates           gateLedger
-	lostAgents      map[core.ConfigRef][]*agent // agents that each release of a daemon has taken down
 	corruptedKeys   []string
 }
 
@@ -34,7 +33,7 @@ func newChecker(w *World) *checker {
 		ready:           map[core.TaskID]bool{},
 		vouched:         map[core.InstanceID]core.TaskID{},
 		everUnreachable: map[core.InstanceID]bool{}, allowed: map[core.PathID]int{}, priorCounts: map[core.PathID]int{},
-		volumes: newVolumeLedger(), gates: newGateLedger(), lostAgents: map[core.ConfigRef][]*agent{}}
+		volumes: newVolumeLedger(), gates: newGateLedger()}
 	w.disk.Watch = func(ops, bytes int) {
 		if ops > store.DefaultMaxTxnOps || bytes > 3<<19 {
 			w.fail("I12: a transaction of %d operations and %d bytes", ops, bytes)
@@ -198,7 +197,6 @@ func (j *checker) checkRejection(err error) {
 
 // checkLaunch checks that the launch of a task was stored first (R3, I2).
 func (j *checker) checkLaunch(t *Task) {
-	j.checkDaemonLaunch(t)
 	// The row may become corrupt while the launch is in flight.
 	if why := j.intent(t.ID, t.agent.info.ID); why != "" && !j.isCorrupted(t.Name.Instance) {
 		j.w.fail("%s", why)
@@ -210,7 +208,10 @@ func (j *checker) checkLaunch(t *Task) {
 // recordRequest records what a person asks for with a command that a server is about to handle. It returns a function
 // that must be called if the server rejects the command.
 func (j *checker) recordRequest(l *server, cmd machine.Command) (withdraw func()) {
-	j.recordForgivenAgents(l, cmd)
+	if drain, ok := cmd.(machine.BeginDrain); ok {
+		j.w.agent(drain.Drain.AgentID).wasDrained = true
+	}
+
 	withdrawVolumes := j.volumes.recordRequest(l, cmd)
 	withdrawGates := j.gates.recordRequest(l, cmd)
 	return func() {

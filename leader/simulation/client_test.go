@@ -152,7 +152,6 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 	c.bindRandomly(a)
 	c.setRollbackLabels(a.Labels)
 	c.addControllerLabels(a)
-	c.asRandomDaemon(a)
 	return a
 }
 
@@ -235,9 +234,6 @@ func (c *client) scale(l *server, id core.PathID, n int, force bool) {
 		if isLimitedToTwo(s) {
 			n = min(n, 2)
 		}
-		if core.IsDaemon(s) {
-			n = min(n, 1)
-		}
 		return core.Change{Put: []core.RunSpec{s.WithInstances(n)}, Force: force, GroupID: id.Parent()}, nil
 	}
 	ch, err := onto(l.snap)
@@ -312,7 +308,6 @@ func (c *client) resident(l *server, force bool) {
 // database returns a random definition of an app with a persistent volume.
 func (c *client) database(id core.PathID) *core.App {
 	a := c.app("/g9/app9", 1+c.w.rnd.IntN(3))
-	delete(a.Labels, core.LabelDaemon)
 	delete(a.Labels, core.LabelAutoscale)
 	a.ID = id
 	a.Role = "db"

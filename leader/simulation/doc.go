@@ -61,25 +61,23 @@ TestDisasters uses a second, smaller world with several stores and package fence
 	          conflicts over capacity and names, rejected requests, pods deleted by other clients, and dry runs
 	          whose responses are slow or missing. The driver has its own tests.
 	U-25      Agents are drained.
-	I15–I18   A new version crashes, never becomes healthy, or takes down its agent. All tasks of one app fail their
+	I15–I17   A new version crashes or never becomes healthy. All tasks of one app fail their
 	          health checks. The provider of a secret is unavailable. An old backup is restored.
 
 # Checks
 
-Each entry gives the rules, the property, and the code that checks it. The checks of I15 to I18 compare the requests of
+Each entry gives the rules, the property, and the code that checks it. The checks of I15 to I17 compare the requests of
 people with the tasks and volumes on the agents, and they measure true time instead of the time of a server.
 
 	I15, I6          A volume with data is destroyed only at a person's request for it, or after one leader has
 	                 listed it as an orphan for the configured retention. (checker.checkDestroy)
-	I15, I18         A deadline causes a rollback only after one leader has watched it pass outside safe mode.
+	I15, I17         A deadline causes a rollback only after one leader has watched it pass outside safe mode.
 	                 (checker.checkAutomaticRollback)
 	I15              Failed requests cause a rollback only of a protected candidate that fails them, despite shared
 	                 outages and lost, late or repeated reports. (checker.checkResponseRollback)
 	I16              An unpromoted release never has more instances than canaries, and the old version regains its
 	                 count. (checker.checkCanaryLaunch, checkWaitingCanaries)
-	I17              A daemon release takes down no more agents than it may upgrade at once. An app that becomes a
-	                 daemon keeps its instances until the daemon is healthy. (checker.checkLostAgent, checkDaemonLabel)
-	I18              Tasks that respond never start safe mode, and neither does a single app. Automatic changes stay
+	I17              Tasks that respond never start safe mode, and neither does a single app. Automatic changes stay
 	                 within the shares of the app's owner. (checker.checkOutageCause, checkShares)
 	R1, R2, I1, I13  A new term loads exactly the committed state. An open batch is stored completely or not at all.
 	                 (checker.checkLoaded)
@@ -114,7 +112,7 @@ people with the tasks and volumes on the agents, and they measure true time inst
 	                 has accepted that replacement. (checker.checkAdmission)
 	Bound apps       A bound launch has an available target, and every instance whose target task is gone is being
 	                 killed. (checker.checkBindings, checkFinalBindings)
-	Short work       Runs are launched only on dedicated agents, which accept nothing else but daemons.
+	Short work       Runs are launched only on dedicated agents, which accept nothing else.
 	                 (checker.checkSeparation)
 	I14              The same seed produces the same trace. (TestSameSeedSameTrace)
 	F14              Tasks and volumes of unreadable rows are left untouched. (checker.checkKill, checkDestroy)

@@ -83,16 +83,6 @@ func (j *checker) checkDrains(l *server, old, i *core.Instance) {
 	if !isLeaving(&now.View, i) {
 		return
 	}
-	spec, exists := now.Spec(i.Spec)
-	if versions := now.SpecVersions(i.Spec); !exists && len(versions) > 0 {
-		spec = versions[len(versions)-1]
-	}
-	if core.IsDaemon(spec) {
-		if i.KillReason == "Draining" && old != nil && old.Goal != i.Goal {
-			j.w.fail("a drain moves the daemon instance %s", i.ID)
-		}
-		return
-	}
 	launched := i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation)
 	// otherwise the launch may have preceded the drain
 	if launched && i.Reservation == nil && l.history.prev.Drain(i.Agent.ID) != nil {

@@ -105,8 +105,6 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 				i.KillReason == "Upgrading" && k.isHealthy(now, i) {
 				specs = append(specs, i.Spec)
 				victims[i.Spec] = append(victims[i.Spec], i)
-				j.recordDaemonUpgrade(l, i)
-				j.checkDaemonLabel(l, i)
 			}
 		case state.TableEndedDeployment:
 			if ended, ok := wr.Value.(*core.EndedDeployment); ok {
@@ -123,9 +121,6 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 	}
 	slices.Sort(specs)
 	for _, id := range slices.Compact(specs) {
-		if j.w.opt.Daemons && involvesDaemon(id, &k.prev.View, &now.View) {
-			continue
-		}
 		if launches[id] {
 			j.checkMaxCapacity(l, id)
 		}
@@ -266,8 +261,6 @@ func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
 	switch i.KillReason {
 	case "Upgrading":
 		return works(core.ActionRestart)
-	case "AgentLost": // This reason only marks a waiting instance of a daemon.
-		return i.IsScheduled() && works(core.ActionRestart)
 	case core.KilledWithTarget:
 		return j.isBoundKillJustified(l, i)
 	case "Draining":
@@ -571,9 +564,6 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 		if i.Goal == core.GoalRunning {
 			there++
 		}
-	}
-	if j.w.opt.Daemons && involvesDaemon(id, &now.View) {
-		bound = max(bound, there) // These instances may be relaunched after the last task of the daemon has terminated.
 	}
 	j.allowed[id] = max(bound, min(there, j.allowed[id]))
 	return j.allowed[id]

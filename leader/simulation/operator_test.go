@@ -16,7 +16,6 @@ const (
 	soundCommand = "run"
 	crashCommand = "crash" // the task fails when it starts
 	sickCommand  = "sick"  // the task never passes a health check
-	fatalCommand = "fatal" // the task never passes a health check and takes down its agent
 )
 
 // newCommand returns a command that no other definition has. The command therefore identifies a release on the agents.
@@ -48,7 +47,6 @@ func (c *client) operate() {
 		{opt.Rollbacks, 1, c.rollBack},
 		{opt.Databases, 2, c.releaseWithDatabase},
 		{opt.Databases, 1, c.deleteOrphan},
-		{opt.Daemons, 1, c.toggleDaemon},
 		{opt.Compat, 1, c.setCompatVersion},
 	} {
 		for n := 0; operation.isEnabled && n < operation.weight; n++ {
@@ -179,9 +177,6 @@ func (c *client) nextVersion(current core.RunSpec) core.RunSpec {
 	if c.w.opt.BadReleases && r.IntN(2) == 0 {
 		kind = []string{crashCommand, sickCommand}[r.IntN(2)]
 	}
-	if c.w.opt.BadReleases && core.IsDaemon(current) && r.IntN(2) == 0 {
-		kind = fatalCommand
-	}
 	spec := withCommand(current, c.newCommand(kind))
 	if app, isApp := spec.(*core.App); isApp && kind != soundCommand && len(app.HealthChecks) == 0 {
 		app.HealthChecks = c.healthChecks()
@@ -303,23 +298,6 @@ func (c *client) deleteVolumes(l *server, orphan *core.Instance) {
 	for _, v := range orphan.Reservation.Volumes {
 		c.submit(l, machine.DeleteVolume{Instance: orphan.ID, Volume: v.ID}, nil, nil)
 	}
-}
-
-// toggleDaemon turns a running app into a daemon, or a daemon into an ordinary app.
-func (c *client) toggleDaemon(l *server) {
-	current := c.pickSpec(l, func(s core.RunSpec) bool { return !s.IsPod() && !s.IsResident() })
-	if current == nil {
-		return
-	}
-	app := c.nextVersion(current).(*core.App)
-	if core.IsDaemon(app) {
-		delete(app.Labels, core.LabelDaemon)
-		app.Cmd = c.newCommand(soundCommand)
-		app.Instances = 2
-	} else {
-		makeDaemon(app)
-	}
-	c.put(l, app, true)
 }
 
 func (c *client) setCompatVersion(l *server) {

@@ -68,8 +68,8 @@ func (j *checker) checkFinalState() {
 		}
 	}
 	for s := range st.SpecsBelow(core.Root) {
-		if n := len(living[s.SpecID()]); n != w.wantedTasks(s) {
-			w.fail("R5: %d tasks of %s live, wanted %d (%+v)", n, s.SpecID(), w.wantedTasks(s), st.Counts(s.SpecID()))
+		if n := len(living[s.SpecID()]); n != s.InstanceCount() {
+			w.fail("R5: %d tasks of %s live, wanted %d (%+v)", n, s.SpecID(), s.InstanceCount(), st.Counts(s.SpecID()))
 			for i := range st.InstancesOf(s.SpecID()) {
 				w.Failure += "\n    " + describeInstance(i)
 			}

@@ -46,7 +46,7 @@ func (j *checker) watchDeployments(l *server) {
 }
 
 // checkAutomaticRollback checks that a deadline rolls a deployment back only after this leader has watched the whole
-// deadline pass outside safe mode (I15, I18).
+// deadline pass outside safe mode (I15, I17).
 func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment) {
 	w := j.w
 	if ended.Result != core.ResultRolledBack || ended.EndedBy.Client != core.ClientServer {

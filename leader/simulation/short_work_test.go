@@ -13,7 +13,7 @@ var dedicatedAttribute = core.Attribute{Name: "pool", Value: "batch"}
 // dedicatedAgents is the number of dedicated agents of each engine. They are part of Options.Agents.
 const dedicatedAgents = 2
 
-const seenDedicatedRun, seenDedicatedDaemon = "runs on dedicated agents", "daemons on dedicated agents"
+const seenDedicatedRun = "runs on dedicated agents"
 
 // shortWorkAgents returns the world's value of --short_work_agents.
 func (w *World) shortWorkAgents() offers.ShortWorkAgents {
@@ -37,7 +37,7 @@ func (m *master) attributesOfNewAgent() []core.Attribute {
 	return []core.Attribute{dedicatedAttribute}
 }
 
-// checkSeparation checks that runs are launched only on dedicated agents, and that only runs and daemons are launched there.
+// checkSeparation checks that runs are launched only on dedicated agents, and that nothing else is launched there.
 func (j *checker) checkSeparation(t *Task) {
 	if !j.w.opt.ShortWork {
 		return
@@ -48,8 +48,6 @@ func (j *checker) checkSeparation(t *Task) {
 		j.w.Seen[seenDedicatedRun]++
 	case isRun:
 		j.w.fail("the run %s is launched on %s, which is not dedicated", t.ID, t.agent.info.ID)
-	case isDedicated && core.IsDaemon(t.spec):
-		j.w.Seen[seenDedicatedDaemon]++
 	case isDedicated:
 		j.w.fail("%s is launched on the dedicated agent %s", t.ID, t.agent.info.ID)
 	default:

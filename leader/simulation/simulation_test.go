@@ -36,7 +36,7 @@ var worlds = map[string]Options{
 	"jobs": {Agents: 4, Actions: 6, Span: 300_000, Quiet: 300_000, Jobs: true, Crashes: true, Store: true,
 		Zombies: true, Losses: true, Network: true, Updates: true, Failing: true},
 	"short-work": {Agents: 4 + dedicatedAgents, Actions: 12, Span: 300_000, Quiet: 300_000, Jobs: true, ShortWork: true,
-		Daemons: true, Crashes: true, Losses: true, Network: true, Failing: true},
+		Crashes: true, Losses: true, Network: true, Failing: true},
 	"jobs-clocks": {Agents: 4, Actions: 2, Span: 300_000, Quiet: 300_000, Jobs: true, Crashes: true, Store: true,
 		Zombies: true, Losses: true, Clocks: true},
 	// All faults at once, which the swarm rarely chooses
@@ -73,7 +73,7 @@ func TestWorlds(t *testing.T) {
 				sum.wantSeen(t, seenSafeMode+"mass-loss", seenSafeMode+"health-checks")
 			}
 			if opt.ShortWork {
-				sum.wantSeen(t, seenDedicatedRun, seenDedicatedDaemon)
+				sum.wantSeen(t, seenDedicatedRun)
 			}
 		})
 	}

@@ -16,7 +16,7 @@ func swarmOptions(seed uint64) Options {
 	r := rand.New(rand.NewPCG(seed, 7))
 	opt := Options{Agents: 4 + r.IntN(2), Actions: 15, Operations: 35, Span: 300_000, Quiet: 400_000}
 	for _, feature := range []*bool{&opt.Engines, &opt.Kubernetes, &opt.Moves, &opt.Canaries, &opt.Deadlines, &opt.Rollbacks,
-		&opt.Databases, &opt.Daemons, &opt.BadReleases, &opt.Autoscaling, &opt.Teams} {
+		&opt.Databases, &opt.BadReleases, &opt.Autoscaling, &opt.Teams} {
 		*feature = r.IntN(2) == 0
 	}
 	for _, rare := range []*bool{&opt.Bindings, &opt.Drains, &opt.Secrets, &opt.Compat, &opt.Restores, &opt.Retention,
@@ -74,7 +74,7 @@ func TestSwarm(t *testing.T) {
 	}
 	sum.wantSeen(t, seenDestroyed, seenRestore, seenLostStore, seenDeadline, seenFailureRollback, seenCanary,
 		seenResponseRollback, seenWaitingGate,
-		seenDaemonTask, seenLostAgent, seenDaemonLabel, seenAutomaticWork, seenRejectedWork,
+		seenAutomaticWork, seenRejectedWork,
 		seenRejectedPreflight, seenAdmittedStop,
 		seenBoundLaunch, seenBoundKill, "instances moved", "states skipped", "deletions reported", "connections lost",
 		"conflicts over room", "names in use", "refusals", "deletions by others", "pods brought back", "instances moved by a cordon")

@@ -79,7 +79,7 @@ func (c *client) authorize(cmd machine.Command, touched []core.PathID) machine.C
 	return machine.Scoped{Command: update, Scope: owner.scope()}
 }
 
-// checkShares checks that a controller's change has left the owner of the app within the owner's shares (I18).
+// checkShares checks that a controller's change has left the owner of the app within the owner's shares (I17).
 func (j *checker) checkShares(l *server, cmd machine.Command, touched []core.PathID, reply machine.Reply) {
 	update, isUpdate := cmd.(machine.UpdateTree)
 	if !isUpdate || !isController(update.Change.By) {
@@ -100,7 +100,7 @@ func (j *checker) checkShares(l *server, cmd machine.Command, touched []core.Pat
 	w.Seen[seenAutomaticWork]++
 	// Work that was accepted earlier may exceed a share by a quarter.
 	if used := l.snap.Usage(owner.scope()); used > teamBudget*5/4 {
-		w.fail("I18 budget: %s has raised the usage of %s to %d bytes, but the share is %d", update.Change.By.User,
+		w.fail("I17 budget: %s has raised the usage of %s to %d bytes, but the share is %d", update.Change.By.User,
 			owner.user, used, teamBudget)
 	}
 	running := map[string]bool{} // The parts of one change count as one deployment.
@@ -110,7 +110,7 @@ func (j *checker) checkShares(l *server, cmd machine.Command, touched []core.Pat
 		}
 	}
 	if share := fair.UnreservedSlots(w.deploymentLimit()); len(running) > share {
-		w.fail("I18 deployments: %s has given %s %d running deployments, but the share is %d", update.Change.By.User,
+		w.fail("I17 deployments: %s has given %s %d running deployments, but the share is %d", update.Change.By.User,
 			owner.user, len(running), share)
 	}
 }
@@ -135,7 +135,7 @@ func (w *World) startOutbreak() {
 	}
 }
 
-// checkOutageCause checks that health checks start safe mode only if the leader gets no response from several apps (I18).
+// checkOutageCause checks that health checks start safe mode only if the leader gets no response from several apps (I17).
 func (j *checker) checkOutageCause(l *server, mode state.SafeMode) {
 	if mode.Cause != state.CauseHealthChecks || isInSafeMode(&l.history.prev.View, mode.Engine) {
 		return
@@ -147,7 +147,7 @@ func (j *checker) checkOutageCause(l *server, mode state.SafeMode) {
 		}
 	}
 	if len(apps) < 2 {
-		j.w.fail("I18 safe mode: health checks have started safe mode, but only these apps did not respond: %v", apps)
+		j.w.fail("I17 safe mode: health checks have started safe mode, but only these apps did not respond: %v", apps)
 	}
 }
 

@@ -36,7 +36,6 @@ type Options struct {
 	Kubernetes bool     // the second engine is Kubernetes, with the faults of kubernetes_test.go
 	Drains     bool     // clients drain agents (U-25)
 	ShortWork  bool     // some agents are dedicated to runs
-	Daemons    bool     // some apps are daemons
 	PoolLoss   poolLoss // most agents of each engine are lost permanently
 
 	// The remaining features are used by the operator of operator_test.go.
@@ -271,9 +270,6 @@ func (w *World) heal() {
 		m.heal()
 	}
 	w.client.cleanUp()
-	if w.opt.Daemons {
-		w.client.wipeLostDaemons()
-	}
 	w.client.killForeignTasks()
 	if w.opt.Restores {
 		w.client.wipeMissingVolumes()

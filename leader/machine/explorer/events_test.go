@@ -66,7 +66,6 @@ var events = map[string]func(*run) bool{
 	"exit":     func(r *run) bool { return r.exitWorkingTasks(r.db) },
 	"web-exit": func(r *run) bool { return r.exitWorkingTasks(r.web) },
 	"drain":    (*run).drainAgent,
-	"join":     (*run).joinAgent,
 	"wait":     (*run).wait,
 	failover:   (*run).failOver,
 }
@@ -303,7 +302,7 @@ func (r *run) promote() bool {
 func (r *run) exitWorkingTasks(a *app) bool {
 	working := r.countTasks(a.id, (*task).isWorking)
 	if len(r.deployments()) == 0 && working == r.countTasks(a.id, (*task).isHealthy) {
-		a.minWorking = min(working, r.desiredTasks(a))
+		a.minWorking = min(working, a.count)
 	}
 	if r.rollsBack {
 		r.expectedVersion = "" // The exits count against the release.
@@ -327,11 +326,6 @@ func (r *run) drainAgent() bool {
 	expected := r.expectedVersion
 	r.mustSend(machine.BeginDrain{Drain: core.Drain{AgentID: a.info.ID, Host: a.info.Host}})
 	r.expectedVersion = expected
-	return true
-}
-
-func (r *run) joinAgent() bool {
-	r.addAgent(ampleRoom)
 	return true
 }
 

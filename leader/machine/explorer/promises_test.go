@@ -258,8 +258,6 @@ func (r *run) checkLaunch(t *task) {
 	switch {
 	case t.agent.isDrained:
 		r.fail("launch-on-drained-agent", "%s is drained", t.agent.info.Host)
-	case r.isDaemon && r.countTasks(a.id, func(other *task) bool { return other.agent == t.agent }) > 1:
-		r.fail("duplicate-daemon", "%s has two tasks", t.agent.info.Host)
 	case a.isOnlyScaling && r.countTasks(a.id, anyTask) > a.count:
 		r.fail("scaling-replaces", "scaling launched %q beyond the count", t.version)
 	case isOld && a.hasKilledOldTasks:
@@ -290,7 +288,7 @@ func (r *run) checkKill(t *task) {
 	if a == nil || !t.isHealthy() || slices.Contains(r.requestedKills, t) {
 		return
 	}
-	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(r.desiredTasks(a))))
+	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(a.count)))
 	if a.countBeforeGrowth > 0 {
 		minHealthy = min(minHealthy, a.countBeforeGrowth)
 	}
@@ -324,7 +322,7 @@ func (r *run) checkOutcome() {
 		if working < a.minWorking {
 			r.fail("lost-instance", "%d of %d working tasks of %s returned after an exit", working, a.minWorking, a.id)
 		}
-		if working < r.desiredTasks(a) && !slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
+		if working < a.count && !slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
 			r.fail("stays-degraded", "%s has %d working tasks", a.id, working)
 		}
 	}

@@ -57,13 +57,9 @@ func newRun(s *scenario) *run {
 		r.web = newApp(webID)
 		r.apps = append(r.apps, r.web)
 	}
-	count := initialCount
-	if s.isDaemon {
-		count = 1
-	}
 	var ch core.Change
 	for _, a := range r.apps {
-		ch.Put = append(ch.Put, s.definition(a.id, firstVersion, count))
+		ch.Put = append(ch.Put, s.definition(a.id, firstVersion, initialCount))
 	}
 	r.submit(ch)
 	r.finishBatch()
@@ -189,18 +185,10 @@ func (r *run) settle() {
 	}
 }
 
-// desiredTasks returns the number of tasks that an app's definition asks for.
-func (r *run) desiredTasks(a *app) int {
-	if r.isDaemon {
-		return a.count * len(r.agents)
-	}
-	return a.count
-}
-
 // runsDefinition reports whether an app has exactly the desired tasks, and whether they all work.
 func (r *run) runsDefinition(a *app) bool {
 	current := r.countTasks(a.id, func(t *task) bool { return t.version == a.version && t.isWorking() && !t.agent.isDrained })
-	return current == r.desiredTasks(a) && current == r.countTasks(a.id, anyTask)
+	return current == a.count && current == r.countTasks(a.id, anyTask)
 }
 
 // isConverged reports whether every app runs its definition, and only the deployments of failed releases are listed.

@@ -21,7 +21,6 @@ type scenario struct {
 
 	isPod        bool
 	isResident   bool
-	isDaemon     bool
 	isAutoscaled bool
 	strategy     *core.UpgradeStrategy // nil for Marathon's default
 
@@ -67,15 +66,12 @@ var scenarios = []scenario{
 	{name: "traffic", events: trafficEvents + "crash plain-errors stop exit up rollback", hasTraffic: true, rollsBack: true,
 		isRequested: true},
 	{name: "canary-traffic", events: trafficEvents + "promote", hasTraffic: true, rollsBack: true, hasCanary: true, strategy: inPlace},
-	{name: "daemon-traffic", events: trafficEvents, hasTraffic: true, rollsBack: true, isDaemon: true, strategy: inPlace, agentCount: 2},
 	{name: "resident-traffic", events: trafficEvents, hasTraffic: true, rollsBack: true, isResident: true, strategy: inPlace},
 
 	{name: "pod", events: basicEvents + "up rollback", isPod: true, rollsBack: true},
 	{name: "resident", events: basicEvents + "down suspend replace", isResident: true, strategy: inPlace, room: 2},
 	{name: "protected-resident", events: basicEvents + "up down rollback", isResident: true, strategy: inPlace, rollsBack: true},
 	{name: "new-resident", events: "cancel-new good wait", isResident: true, strategy: inPlace},
-	{name: "daemon", events: basicEvents + "join", isDaemon: true, strategy: inPlace, agentCount: 2},
-	{name: "protected-daemon", events: basicEvents + "join rollback", isDaemon: true, strategy: inPlace, agentCount: 2, rollsBack: true},
 	{name: "autoscaled", events: basicEvents + "autoscale down", isAutoscaled: true, rollsBack: true},
 
 	{name: "drain", events: basicEvents + "drain", agentCount: 2},
@@ -95,9 +91,6 @@ func (s *scenario) labels(id core.PathID) map[string]string {
 	}
 	if s.hasCanary && id != webID {
 		labels["STADION_CANARY"] = "1"
-	}
-	if s.isDaemon {
-		labels["STADION_DAEMON"] = "true"
 	}
 	if s.isAutoscaled {
 		labels["STADION_AUTOSCALE"] = "1-20 cpu=70%"

@@ -46,7 +46,6 @@ func TestLongerSequences(t *testing.T) {
 		"protected-pair": "good wait both-good original",
 		"canary-pair":    "good promote both-good original",
 		"canary-traffic": "good wait promote errors",
-		"daemon-traffic": "errors repeat repeat good",
 	}
 	for _, s := range scenarios {
 		if sequences[s.name] != "" {
