@@ -81,6 +81,7 @@ func (m *Machine) promote(cmd Promote) error {
 		before := m.state.Release(id)
 		m.recordPromotion(spec, cmd.By)
 
+		// A timeout includes the wait for the promotion, so this avoids setRelease, which would restart it.
 		release := *before
 		release.State = core.ReleaseRolling
 		release.Canary = nil

@@ -42,6 +42,7 @@ func (m *Machine) cancelDeployment(c CancelDeployment) (UpdateResult, error) {
 // dismissFailedDeployment removes a deployment from the list that the server has already rolled back. The client expects
 // a deployment that performs the rollback, so it gets the running one or an empty one.
 func (m *Machine) dismissFailedDeployment(d *core.Deployment, by core.Author) (UpdateResult, error) {
+	// The rest of the deployment may have continued under other IDs and failed as well. The client knows only the original ID.
 	for _, failed := range slices.Collect(m.state.FailedDeployments()) {
 		if failed.ID == d.ID || failed.Origin == d.ID {
 			m.state.RemoveFailedDeploymentOf(failed.Specs[0].ID)
@@ -128,7 +129,7 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 			rest = deployments.Remaining(d, &m.state.View, isTaken, func(id core.PathID) bool { return !m.state.HasFinished(d, id) })
 			rest.ID = m.newUUID()
 			rest.Origin = cmp.Or(d.Origin, d.ID)
-			rest.Slot = slotOf(d)
+			rest.Slot = slotOf(d) // The parts of one request count once against the limit on deployments.
 			rest.Autoscaled = nil
 		}
 
@@ -162,6 +163,7 @@ func (m *Machine) abandonDeployment(id string, outcome deploymentOutcome) {
 	m.publishDeployment("deployment_failed", d,
 		core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: cancelledReason})
 
+	// The specs may now remain partially upgraded, which users must be able to see.
 	for _, a := range d.AffectedSpecs() {
 		m.recheckOutdated(a.Spec)
 	}

@@ -100,6 +100,8 @@ func (m *Machine) settleSpecs() {
 
 			m.specs.dirty.Delete(id)
 			m.specs.unlaunchable.Delete(id)
+
+			// A skipped spec is not forgotten. The arrival of the list or the timer of the rate limit marks it as dirty again.
 			if m.isAwaitingTaskList(id) || m.isRateLimited(id) {
 				continue
 			}
@@ -132,7 +134,7 @@ func (m *Machine) isRateLimited(id core.PathID) bool {
 
 // settleSpec reconciles one spec with its definition.
 func (m *Machine) settleSpec(id core.PathID) {
-	m.jobs.MarkSpecDirty(id)
+	m.jobs.MarkSpecDirty(id) // The new definition of a job may be waiting for this spec to become stable.
 
 	// The spec may have finished its part under the previous leader, or its step may be waiting to be closed.
 	if d, isLocked := m.state.DeploymentOf(id); isLocked && m.state.HasFinished(d, id) {
@@ -206,6 +208,7 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 		return
 	}
 
+	// A stuck action may receive no further input, so only a timer can detect that it has stalled.
 	m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)
 	if decision.RecheckAt != 0 {
 		m.timers.setIfEarlier(timerSpec, string(a.Spec), decision.RecheckAt)
@@ -299,7 +302,7 @@ func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, rea
 		if n == maxStopsPerBatch {
 			m.markDirty(spec)
 			delete(m.specs.lastReconciled, spec)
-			m.batchLimit.Spend(state.MaxEffort)
+			m.batchLimit.Spend(state.MaxEffort) // Otherwise, the next round of settleSpecs could continue in this batch.
 			return false
 		}
 
@@ -350,6 +353,7 @@ func (m *Machine) scaleCheck(id core.PathID) {
 		return
 	}
 
+	// A drain starts replacements before it stops instances, and the scale check would take them for a surplus.
 	if m.moveOffDrainedAgents(spec) {
 		return
 	}
@@ -447,6 +451,7 @@ func (m *Machine) finishStep(id string) bool {
 	m.recordEndedDeployment(d, deploymentOutcome{result: core.ResultDone})
 	m.publishDeployment("deployment_success", d, core.DeploymentEnd{ID: id, Plan: core.PlanOf(d)})
 
+	// The scale check has skipped these specs for as long as the deployment held them.
 	for _, a := range d.AffectedSpecs() {
 		m.markDirty(a.Spec)
 	}

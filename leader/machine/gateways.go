@@ -64,6 +64,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 		return nil
 	}
 
+	// A report alone does not end the lateness. A gateway that reports but still lags would delay the next kill again.
 	hasCaughtUp := c.Applied != nil && !c.Applied.IsBefore(h.lastStop)
 	g.IsLate = old.IsLate && !hasCaughtUp
 	if old.IsLate && hasCaughtUp {
@@ -140,6 +141,8 @@ func (h *killHolder) settle() {
 	}
 
 	h.startHoldTimeouts()
+
+	// Gateways apply events in order, so the first kill that must wait also holds back all later ones.
 	slowest, isAwaited := h.slowestGateway()
 	for len(h.held) > 0 {
 		next := h.held[0]
@@ -217,6 +220,8 @@ func (h *killHolder) releaseKill(kill heldKill) {
 // isAwaitingRequests reports whether the kill of an instance must wait, because a gateway has requests in flight to it.
 func (h *killHolder) isAwaitingRequests(id core.InstanceID) bool {
 	waited := h.now.Sub(h.announcedAt[id])
+
+	// A request such as an open stream may never finish.
 	if waited >= requestDrainTimeout {
 		return false
 	}

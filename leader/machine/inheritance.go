@@ -66,12 +66,14 @@ func (m *Machine) deferMissingTask(c *connection, i *core.Instance, u *offers.St
 		return false
 	}
 
+	// The engine must report the task again after the list has arrived, because this update is ignored.
 	c.reconciling.pending.Set(u.TaskID, u.AgentID)
 	return true
 }
 
 // handleTaskList applies a requested list, and resumes the work that has waited for it.
 func (m *Machine) handleTaskList(c *connection, running []offers.RunningTask) {
+	// A launch in the same millisecond as the request may have reached the engine after it.
 	m.applyTaskList(c, running, c.listing.requestedAt-1)
 
 	for _, id := range c.listing.heldSpecs.Keys() {
@@ -96,6 +98,7 @@ func (m *Machine) applyTaskList(c *connection, running []offers.RunningTask, unt
 			continue
 		}
 
+		// A task whose row cannot be read only seems to have no instance. Inheriting it would overwrite the quarantined row.
 		if !m.hasKillCause(t.ID, name) && !m.cfg.UnreadableInstances[name.Instance] {
 			strays = append(strays, t)
 		}
@@ -168,11 +171,14 @@ func newestLaunches(tasks []offers.RunningTask) map[core.InstanceID]*runningLaun
 // inheritLaunches makes launches that the state lacks into instances of their spec. A launch that the scheduler could have
 // started itself becomes an ordinary instance, and any other launch is marked as inherited.
 func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*runningLaunch, isMissing func(*core.Instance) bool) {
+	// Without a definition, the tasks keep running and the caller lists them as unknown.
 	spec, isDefined := m.state.Spec(id)
 	if !isDefined {
 		return
 	}
 
+	// A deployment that a user has started in this term is newer than the launches, so it must replace them. A deployment
+	// that was loaded with the state may be older than they are, and the autoscaler does not speak for a user.
 	d, isDeploying := m.state.HolderOf(id)
 	isUserDeploying := isDeploying && d.StartedAt > m.termStartedAt && !d.By.IsAutoscaler()
 	room, missing := m.roomForLaunches(spec, isDeploying, isMissing)
@@ -190,9 +196,12 @@ func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*run
 			version, _ = m.specFor(i)
 		}
 		hasRoom := room > 0 || core.IsDaemon(spec)
+
+		// During a release, a free place could belong to either version, so the launch cannot be taken for the candidate.
 		fillsFreePlace := hasRoom && m.state.Release(id) == nil && !isUserDeploying
 		isOrdinary := (isRelaunch || fillsFreePlace) && launch.matches(version)
 		if !isOrdinary {
+			// The real version is unknown. Recording an unpromoted candidate would spread it beyond its canaries at the next relaunch.
 			version = core.PromotedVersion(&m.state.View, spec)
 		}
 		if !canInherit(i, version, launch) {
@@ -200,15 +209,20 @@ func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*run
 		}
 
 		m.storeLaunch(c, i, version, launch, !isOrdinary)
+
+		// A relaunch takes the place of its instance's earlier launch, if there is one.
 		if !isRelaunch || !i.IsLaunched() {
 			room--
 		}
+
+		// The launch counts as the successor of a missing instance, which would otherwise be replaced a second time.
 		if !isRelaunch && len(missing) > 0 {
 			m.discardMissingInstance(missing[0])
 			missing = missing[1:]
 		}
 	}
 
+	// The deployment would replace tasks that may be newer than its own target, which only a user may decide.
 	if isDeploying && !isUserDeploying && m.hasInherited(id) {
 		m.stopOutdatedDeployment(d)
 	}
@@ -260,6 +274,8 @@ func (m *Machine) stopOutdatedDeployment(d *core.Deployment) {
 	if len(ch.Put) > 0 {
 		withdrawal, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, isStop: true})
 		m.logRollback(d, outcome.reason, err)
+
+		// Only the restored definitions are needed. The deployment of the withdrawal would stop the inherited instances.
 		m.abandonDeployment(withdrawal.Deployment, outcome)
 	}
 
@@ -281,6 +297,7 @@ func canInherit(i *core.Instance, spec core.RunSpec, l *runningLaunch) bool {
 		return false
 	}
 
+	// A launch can be using an instance's volumes only if it runs on their agent.
 	if i.Reservation == nil {
 		return !spec.IsResident()
 	}
@@ -305,7 +322,7 @@ func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSp
 	i.Since = m.now
 	i.Version = spec.SpecVersion()
 	i.Agent = l.agent
-	i.Incarnation = max(l.name.Incarnation, old.Incarnation, 1)
+	i.Incarnation = max(l.name.Incarnation, old.Incarnation, 1) // It never decreases, so that no task ID is used twice.
 	i.Tasks = nil
 
 	ports, _ := offers.RecoverHostPorts(spec, l.tasks) // A task with unknown ports counts, but gets no traffic.

@@ -162,6 +162,7 @@ func (m *Machine) rollBackFailedMove(i *core.Instance, status *core.TaskStatus) 
 		return
 	}
 
+	// The limit may cut a character in half.
 	message := status.Message[:min(len(status.Message), maxCauseBytes)]
 	cause := strings.TrimSpace(strings.ToValidUTF8(message, ""))
 	switch {

@@ -45,6 +45,7 @@ func readinessTarget(app *core.App, i *core.Instance, name string) (string, int)
 
 // handleReadinessReport records the result of a readiness probe. Probing stops at the first ready result.
 func (h *healthChecker) handleReadinessReport(r ReadinessReport) {
+	// A result can arrive after its probe was stopped, and must not apply to a later launch of the instance.
 	key := probeKey{instance: r.Instance, check: 0, readiness: true}
 	i, ok := h.state.Instance(r.Instance)
 	if !ok || !h.activeProbes[key] || !isCurrentTask(i, r.Task) {
@@ -66,6 +67,8 @@ func (h *healthChecker) handleReadinessReport(r ReadinessReport) {
 	}
 
 	h.stopProbe(key)
+
+	// The result is stored with the instance, so that it keeps serving after a failover without another check.
 	ready := i.Clone()
 	ready.IsReady = true
 	h.machine.putInstance(ready)

@@ -13,7 +13,7 @@ import (
 // setRelease stores a new release of a spec, or ends the release if r is nil. The deadlines start again.
 func (m *Machine) setRelease(id core.PathID, r *core.Release) {
 	m.state.PutRelease(id, r)
-	m.jobs.MarkSpecDirty(id)
+	m.jobs.MarkSpecDirty(id) // The new definition of a job may be waiting for this release.
 	m.forgetEvidence(id)
 	m.cancelCountdown(timerDeadline, string(id))
 	m.cancelCountdown(timerProgress, string(id))
@@ -31,6 +31,7 @@ func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) (before m
 			m.recordAbandonedCanary(c.ID, s)
 		}
 
+		// A change without an action, such as scaling, continues the running release, so its deadlines and evidence must stay.
 		if actions[c.ID] == "" {
 			m.state.PutRelease(c.ID, u.Releases[c.ID])
 		} else {
@@ -67,6 +68,8 @@ func (m *Machine) dismissFailuresOf(ch core.Change) {
 // settleRelease starts the timeout of a spec's release, and lets a Waiting release begin when its turn has come in d.
 func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 	r := *m.state.Release(id)
+
+	// The timeout includes all waiting, so it runs even before the release's turn has come.
 	if r.Policy.TimeoutSeconds > 0 {
 		m.startCountdown(timerDeadline, string(id), 1000*int64(r.Policy.TimeoutSeconds), m.appendEnginesOf(nil, id)...)
 	}
@@ -81,7 +84,7 @@ func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 		r.State = core.ReleaseCanary
 	}
 	m.state.PutRelease(id, &r)
-	delete(m.deploys.stalls, stallKey{d.ID, id})
+	delete(m.deploys.stalls, stallKey{d.ID, id}) // The time spent waiting does not count toward a stall.
 
 	if r.Fallback == 0 { // A new spec has nothing to return to.
 		m.setRelease(id, nil)
@@ -102,6 +105,7 @@ func (m *Machine) watchProgress(v *deployments.SpecView, decision deployments.De
 		m.cancelCountdown(timerProgress, string(id))
 	}
 
+	// An instance replaces no old one during its minimum healthy time, so that time is added.
 	deadlineMs := max(observed.ProgressDeadlineMs, m.cfg.LaunchTimeoutMs, 1000*int64(core.LongestGraceSeconds(v.Target)))
 	m.startCountdown(timerProgress, string(id), deadlineMs+int64(v.HealthyTimeMs), m.appendEnginesOf(nil, id)...)
 }
@@ -118,6 +122,8 @@ func (m *Machine) judgeCandidate(id core.PathID) {
 	candidate, _ := view.Spec(id)
 	misfit, misfitAt := observed.FindMisfit(view, &m.cfg.Offers, candidate, m.requestedCount(candidate, r), m.now)
 	unhealthy, unhealthyAt := observed.UnhealthyAfterGrace(view, candidate, m.now)
+
+	// Both verdicts can change through the passage of time alone, without an input that would mark the spec as dirty.
 	for _, at := range []core.Timestamp{misfitAt, unhealthyAt} {
 		if at != 0 {
 			m.timers.setIfEarlier(timerSpec, string(id), at)
@@ -188,7 +194,7 @@ func (m *Machine) mayRetryElsewhere(i *core.Instance, spec core.RunSpec) bool {
 // retryElsewhere kills an instance of a candidate without counting a failure, and restarts the progress deadline.
 func (m *Machine) retryElsewhere(i *core.Instance) {
 	r := *m.state.Release(i.Spec)
-	r.FailedOn = i.Agent.ID
+	r.FailedOn = i.Agent.ID // If the candidate is also stuck on another agent, this one was not the cause.
 	m.setRelease(i.Spec, &r)
 	m.killToRestart(i, deployments.KilledForRetry)
 }
@@ -243,6 +249,7 @@ func (m *Machine) countFailure(i *core.Instance) {
 	m.state.PutRelease(i.Spec, &r)
 
 	if r.FailedOn != "" && m.mayBlameAgent(i, spec) {
+		// The retry gets a full deadline, because the time on a broken agent says nothing about the candidate.
 		if m.mayRetryElsewhere(i, spec) {
 			m.cancelCountdown(timerProgress, string(i.Spec))
 		}

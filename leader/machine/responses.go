@@ -42,6 +42,7 @@ type releaseEvidence struct {
 // reportResponses adds a report to the evidence of the running releases, and fails those whose candidates are worse than
 // their stable versions.
 func (m *Machine) reportResponses(c ReportResponses) {
+	// The evidence has an entry for each gateway, and only the number of registered gateways is limited.
 	if _, isRegistered := m.state.Gateway(c.Gateway); !isRegistered {
 		return
 	}
@@ -49,18 +50,17 @@ func (m *Machine) reportResponses(c ReportResponses) {
 	for _, reported := range c.Specs {
 		id := reported.ID
 		release := m.state.Release(id)
-		hasStarted := release != nil && release.State != core.ReleaseWaiting
-		if !hasStarted {
+		if release == nil || release.State == core.ReleaseWaiting {
 			continue
 		}
 
 		candidate, exists := m.state.Spec(id)
 		stable := observed.Fallback(&m.state.View, id)
-		hasBothVersions := exists && stable != nil
-		if !hasBothVersions {
+		if !exists || stable == nil {
 			continue
 		}
 
+		// A repeated report would count the same errors twice, so that one burst could look persistent.
 		e := m.evidenceOf(candidate)
 		if c.SampledAt <= e.sampledAt[c.Gateway] {
 			continue
@@ -158,11 +158,14 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 		}
 	}
 
+	// The minimum is that of the version and the count that the rollback restores.
 	minHealthy, _ := deployments.UpgradeLimits(stable.WithInstances(m.state.Release(id).Count))
 	canSpareCandidates := othersServing >= minHealthy || e.log.IsFailingMostRequests()
 
 	m.failRelease(id, e.describeFailure(candidate, stable))
 
+	// The release continues if the spec has no stable version or the rollback was rejected. If no other instance serves,
+	// stopping the candidates would fail the remaining requests too.
 	isWithdrawn := m.state.Release(id) == nil
 	if isWithdrawn && othersServing > 0 && canSpareCandidates {
 		m.stopWithdrawn(candidate, candidates)

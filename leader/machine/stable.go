@@ -37,6 +37,7 @@ func (m *Machine) advanceStable(id core.PathID, isDelivered bool) {
 	case provenAt <= m.now || hasPassedHealthyTime:
 		m.state.PutStable(id, after)
 	case isDelivered && !m.hasConfigurationFailed(spec):
+		// The deployment reports success now, so a release that follows at once must be able to return to this version.
 		after.TrialEndsAt = provenAt
 		after.BeforeTrial = &before
 		m.state.PutStable(id, after)
@@ -59,6 +60,7 @@ func (m *Machine) timeOfProof(spec core.RunSpec) core.Timestamp {
 			return 0
 		}
 
+		// Since lies in the future if the previous leader's clock was ahead.
 		at := min(i.Since, m.now) + stableAfterMs
 		isEarlier := earliest == 0 || at < earliest
 		if isEarlier && i.Condition == core.Running && m.availabilityOf(i) == core.Available {
@@ -103,6 +105,7 @@ func (m *Machine) carryStable(old, s core.RunSpec, isRollback bool) {
 		versions = core.StableVersions{Stable: old.SpecVersion(), Previous: versions.Previous}
 	}
 
+	// A copy that has a release, such as a protected restart, is a candidate and must prove itself first.
 	isCopyOf := func(version core.Timestamp) bool {
 		original, isStored := m.state.SpecAt(id, version)
 		return isStored && m.state.Release(id) == nil && deployments.HasSameConfig(original, s)

@@ -19,6 +19,7 @@ const usersOnlyFraction = 8
 
 // updateTree handles an UpdateTree command.
 func (m *Machine) updateTree(id uint64, c UpdateTree) {
+	// The change was computed from a snapshot. If the tree has changed since, applying it as it is could undo the other update.
 	ch := c.Change
 	if c.Base != m.state.TreeVersion() && c.Rebase != nil {
 		rebased, err := c.Rebase(&m.state.View)
@@ -71,6 +72,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		m.applyChangeToUnknownTasks(c, ch.By)
 	}
 
+	// As in Marathon, this event follows the start of the deployment.
 	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: update.Version})
 	m.publishOrigin(origin, ch, update, isCreation)
 
@@ -105,6 +107,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 	d := m.newDeployment(ch, update, reverts, payer)
 	joinedID := m.joinedDeployment(ch, update)
 
+	// A change that joins a running deployment starts none of its own, so it needs neither a slot nor a lock.
 	if joinedID == "" {
 		if err := m.admitDeployment(ch, d, payer, m.conflictsOf(ch, update.Steps, update.Unlocked)); err != nil {
 			return admittedChange{}, err
@@ -207,6 +210,7 @@ func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, c
 	}
 
 	if len(blocking) > 0 {
+		// As in Marathon, a plan that is rejected for a conflict is published as failed, although it never started.
 		err := &core.Error{Kind: core.Locked, Message: core.LockedMessage, Deployments: blocking}
 		m.publishDeployment("deployment_failed", d, core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: err.Message})
 		return err
@@ -219,12 +223,15 @@ func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, c
 // replaces are not counted, and deployments that share a slot count once.
 func (m *Machine) checkDeploymentLimit(p payer, replaced []string) error {
 	limit := m.cfg.MaxRunningDeployments
+
+	// Counting the slots visits every deployment, and no share applies until the unreserved slots are taken.
 	if m.state.DeploymentCount() < fair.UnreservedSlots(limit) {
 		return nil
 	}
 
 	running, own := m.budget.countSlots(p.account, replaced)
 	if running >= limit {
+		// This is Marathon's message, including its missing space.
 		return &core.Error{Kind: core.LimitReached,
 			Message: fmt.Sprintf("Max number (%d) of running deployments is achieved. "+
 				"Wait for existing deployments to complete or cancel oneusing force=true parameter. "+
@@ -320,6 +327,7 @@ func (m *Machine) storeSpec(s core.RunSpec, treeVersion core.Timestamp) {
 	}
 	m.state.PutSpec(s)
 
+	// During a release, a restart can apply to the stable version too, which may use other secrets.
 	if isRestart := s.SpecVersionInfo().RestartedAt == treeVersion; isRestart {
 		m.rereadSecrets(s)
 		m.rereadSecrets(cmp.Or(observed.Fallback(&m.state.View, id), s))
