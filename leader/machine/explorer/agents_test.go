@@ -35,9 +35,11 @@ func (c brokenAgentCase) play(broken ...int) *run {
 	r.scale(r.db, c.count, core.Change{})
 	r.finishBatch()
 	r.settle()
+
 	for _, n := range broken {
 		r.agents[n].fault = c.fault
 	}
+
 	v := r.nextVersion("good")
 	ch := core.Change{Put: []core.RunSpec{r.definition(dbID, v, c.count)},
 		RollbackPolicy: &core.RollbackPolicy{Failures: 1, HealthySeconds: 10}}
@@ -47,6 +49,8 @@ func (c brokenAgentCase) play(broken ...int) *run {
 	if c.hasFailover {
 		r.failOver()
 	}
+
+	// A failed check must lead to a decision long before the progress deadline does.
 	isOverdue := func(t *task) bool {
 		return t.version == v && t.fault == failsCheck && r.now > t.startedAt+unhealthyAfterMs+tickMs
 	}

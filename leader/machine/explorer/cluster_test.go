@@ -43,6 +43,9 @@ type task struct {
 func (t *task) isHealthy() bool { return t.startedAt != 0 && !t.version.isSick() && t.fault == "" }
 func (t *task) isWorking() bool { return t.isHealthy() && t.version.isGood() }
 
+// isWorkingFor reports whether a task works, belongs to an app and is not being killed.
+func (t *task) isWorkingFor(a *app) bool { return t.app == a.id && t.isWorking() && !t.isKilled }
+
 // fault describes how new tasks fail on a broken agent. It is empty for a working agent.
 type fault string
 
@@ -68,8 +71,11 @@ func (a *agent) exchange(removed, added []offers.Resource) {
 	a.free = offers.Subtract(a.free, removed)
 	for _, r := range added {
 		a.hasGrown = true
+
+		// Like Mesos, merge resources with the same reservations, but keep each volume separate.
 		n := slices.IndexFunc(a.free, func(other offers.Resource) bool {
-			return other.Name == r.Name && other.Disk == nil && r.Disk == nil && reflect.DeepEqual(other.Reservations, r.Reservations)
+			isVolume := other.Disk != nil || r.Disk != nil
+			return other.Name == r.Name && !isVolume && reflect.DeepEqual(other.Reservations, r.Reservations)
 		})
 		if n < 0 {
 			a.free = append(a.free, r)
@@ -115,6 +121,7 @@ func (c *cluster) subscribe() {
 		a.offerID = ""
 		known[a.info.ID] = true
 	}
+
 	c.revive()
 	c.outbox = append(c.outbox, offers.Subscribed{FrameworkID: "fw", MasterURL: url}, offers.KnownAgents{MasterURL: url, IDs: known})
 }
@@ -129,14 +136,17 @@ func (c *cluster) revive() {
 func (c *cluster) sendOffers() {
 	var list []offers.Offer
 	for _, a := range c.agents {
-		if c.isSuppressed || a.offerID != "" || c.now < a.filteredUntil && !a.hasGrown {
+		isFiltered := c.now < a.filteredUntil && !a.hasGrown
+		if c.isSuppressed || a.offerID != "" || isFiltered {
 			continue
 		}
+
 		c.offersSent++
 		a.offerID = strconv.Itoa(c.offersSent)
 		a.hasGrown = false
 		list = append(list, offers.Offer{ID: a.offerID, FrameworkID: "fw", Agent: a.info, Role: role, Resources: a.free})
 	}
+
 	if len(list) > 0 {
 		c.outbox = append(c.outbox, offers.ResourceOffers{Offers: list})
 	}
@@ -157,14 +167,16 @@ func (c *cluster) handleCall(call offers.Call, checker callChecker) {
 		for _, op := range call.Operations {
 			c.applyOperation(a, op, checker)
 		}
+
 	case offers.Decline:
-		seconds := 5.0
+		seconds := 5.0 // the default of Mesos
 		if call.RefuseSeconds != nil {
 			seconds = *call.RefuseSeconds
 		}
 		for _, id := range call.OfferIDs {
 			c.closeOffer(id, seconds)
 		}
+
 	case offers.Kill:
 		for _, t := range c.tasks {
 			if !t.isKilled && slices.Contains(t.ids, call.TaskID) {
@@ -172,6 +184,7 @@ func (c *cluster) handleCall(call offers.Call, checker callChecker) {
 				checker.checkKill(t)
 			}
 		}
+
 	case offers.Reconcile:
 		for _, t := range c.tasks {
 			if t.startedAt != 0 {
@@ -180,6 +193,7 @@ func (c *cluster) handleCall(call offers.Call, checker callChecker) {
 				c.report(t, "TASK_STAGING", "RECONCILIATION")
 			}
 		}
+
 	case offers.Revive:
 		c.revive()
 	case offers.Suppress:
@@ -205,21 +219,28 @@ func (c *cluster) applyOperation(a *agent, op offers.Operation, checker callChec
 			}
 		}
 	default:
-		t := &task{app: op.Spec.SpecID(), agent: a, fault: a.fault}
-		for _, info := range op.Tasks() {
-			t.ids = append(t.ids, core.TaskID(info.TaskID))
-			t.version = version(*info.Command.Value)
-			t.resources = append(t.resources, info.Resources...)
-		}
-		for _, r := range t.resources {
-			if r.Disk != nil {
-				c.usedVolumes = append(c.usedVolumes, r.Disk.PersistenceID)
-			}
-		}
-		a.exchange(t.resources, nil)
-		c.tasks = append(c.tasks, t)
-		checker.checkLaunch(t)
+		checker.checkLaunch(c.launch(a, op))
 	}
+}
+
+// launch returns a new staging task for a launch operation.
+func (c *cluster) launch(a *agent, op offers.Operation) *task {
+	t := &task{app: op.Spec.SpecID(), agent: a, fault: a.fault}
+	for _, info := range op.Tasks() {
+		t.ids = append(t.ids, core.TaskID(info.TaskID))
+		t.version = version(*info.Command.Value)
+		t.resources = append(t.resources, info.Resources...)
+	}
+
+	for _, r := range t.resources {
+		if r.Disk != nil {
+			c.usedVolumes = append(c.usedVolumes, r.Disk.PersistenceID)
+		}
+	}
+
+	a.exchange(t.resources, nil)
+	c.tasks = append(c.tasks, t)
+	return t
 }
 
 func withoutReservations(resources []offers.Resource) []offers.Resource {
@@ -252,6 +273,7 @@ func (c *cluster) report(t *task, state core.TaskState, reason string) {
 }
 
 func (c *cluster) terminate(t *task, state core.TaskState) {
+	// The slice is copied because the callers iterate over it.
 	c.tasks = slices.DeleteFunc(slices.Clone(c.tasks), func(other *task) bool { return other == t })
 	t.agent.exchange(nil, t.resources)
 	c.report(t, state, "")
@@ -260,10 +282,11 @@ func (c *cluster) terminate(t *task, state core.TaskState) {
 // terminateDueTasks terminates the tasks that were killed or are due to crash.
 func (c *cluster) terminateDueTasks() {
 	for _, t := range c.tasks {
+		isDueToCrash := t.version.isCrashing() && t.startedAt != 0 && c.now >= t.startedAt+crashAfterMs
 		switch {
 		case t.isKilled:
 			c.terminate(t, "TASK_KILLED")
-		case t.fault == exits, t.version.isCrashing() && t.startedAt != 0 && c.now >= t.startedAt+crashAfterMs:
+		case t.fault == exits, isDueToCrash:
 			c.terminate(t, "TASK_FAILED")
 		}
 	}
@@ -275,6 +298,7 @@ func (c *cluster) startStagingTasks() {
 			t.startedAt = c.now
 			c.report(t, "TASK_RUNNING", "")
 		} else if t.fault == failsCheck && !t.isKilled {
+			// Mesos sends an update for every failed check.
 			c.report(t, "TASK_RUNNING", "")
 		}
 	}

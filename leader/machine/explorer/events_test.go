@@ -79,6 +79,7 @@ func (r *run) sendChange(ch core.Change) (deploymentID string, isAccepted bool) 
 		r.recordRequest(ch.Force)
 		return reply.Result.(machine.UpdateResult).Deployment, true
 	case ch.By.IsAutoscaler():
+		// A rejection of the autoscaler breaks no promise.
 	case !ch.Force && len(r.deployments()) > 0:
 		ch.Force = true
 		return r.sendChange(ch)
@@ -116,6 +117,8 @@ func (r *run) deploy(p proposal) bool {
 	if r.isRequested && !p.isPlain {
 		ch.RollbackPolicy = &rollbackPolicy
 	}
+
+	// A suspended app has no instances to protect.
 	isProtected := r.isProtected() && !p.isPlain && r.db.count > 0
 	r.startRelease(ch, &release{version: v, isProtected: isProtected, needsPromotion: isProtected && r.hasCanary})
 	return true
@@ -125,6 +128,7 @@ func (r *run) startRelease(ch core.Change, rel *release) {
 	r.releases = append(r.releases, rel)
 	rel.specs = ch.Put
 	rel.requestedAt = r.now
+
 	rel.deploymentID = r.submit(ch)
 	rel.isPolled = true
 	r.expectDelivery(rel.version)
@@ -135,6 +139,7 @@ func (r *run) replaceApp() bool {
 	if r.db.id != dbID {
 		return false
 	}
+
 	v := r.nextVersion("good")
 	*r.db = *newApp("/successor")
 	r.startRelease(core.Change{Put: []core.RunSpec{r.definition(r.db.id, v, initialCount)}, Remove: []core.PathID{dbID},
@@ -149,6 +154,8 @@ func (r *run) cancelNewApp() bool {
 	id := r.submit(core.Change{Put: []core.RunSpec{r.definition(a.id, "sick 0", 1)}})
 	r.finishBatch()
 	r.runTicks(waitTicks)
+
+	// The cancellation deletes the app, so the checks must stop expecting it.
 	r.apps = r.apps[:len(r.apps)-1]
 	r.mustSend(machine.CancelDeployment{ID: id})
 	return true
@@ -176,6 +183,8 @@ func (r *run) rollBack() bool {
 	if !exists {
 		return false
 	}
+
+	// A rollback also undoes a count that came with the release.
 	count := r.db.count
 	if running := r.view().Release(r.db.id); running != nil {
 		count = running.Count
@@ -184,26 +193,34 @@ func (r *run) rollBack() bool {
 	if d, isLocked := r.view().DeploymentOf(r.db.id); isLocked {
 		ch.Replaces = []string{d.ID}
 	}
+
 	r.submit(ch)
 	r.checkManualRollback()
 	r.expectDelivery(r.db.version)
 	return true
 }
 
+// scale requests a count for an app. The change carries the author and the instances to kill, if any.
 func (r *run) scale(a *app, count int, ch core.Change) bool {
 	before := a.version
 	isAtRest := r.isConverged() || len(r.deployments()) == 0
 	isReturning := r.isReturning(a)
+
 	ch.Put = []core.RunSpec{r.definition(a.id, a.version, count)}
 	ch.Kind = core.ChangeScaling
 	_, isAccepted := r.sendChange(ch)
 	if !isAccepted {
 		return r.violation != nil
 	}
+
 	r.checkScaling(a, before, count)
 	a.keepCount()
-	a.isOnlyScaling = isAtRest || !r.isProtected() && !isReturning
+
+	// Scaling replaces a plain upgrade, as in Marathon. A protected release or a rollback continues, and still replaces tasks.
+	continuesRollout := r.isProtected() || isReturning
+	a.isOnlyScaling = isAtRest || !continuesRollout
 	a.mustReturn = isReturning && !r.isProtected()
+
 	if count == 0 {
 		r.excuseRemovedDeployments()
 		r.endProtection()
@@ -214,14 +231,16 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 // isReturning reports whether a rollback to the first version has yet to replace any task of an app.
 func (r *run) isReturning(a *app) bool {
 	d, isLocked := r.view().DeploymentOf(a.id)
-	return isLocked && d.Kind.GoesBack() && a.version == firstVersion &&
-		r.countTasks(a.id, func(t *task) bool { return t.version != a.version }) >= a.count
+	if !isLocked || !d.Kind.GoesBack() || a.version != firstVersion {
+		return false
+	}
+	return r.countTasks(a.id, a.isOutdated) >= a.count
 }
 
 // markWorkingTasksAsKilled returns the instances of up to limit working tasks, and exempts their kills from the checks.
 func (r *run) markWorkingTasksAsKilled(limit int) (ids []core.InstanceID) {
 	for _, t := range r.tasks {
-		if t.app == r.db.id && t.isWorking() && !t.isKilled && len(ids) < limit {
+		if t.isWorkingFor(r.db) && len(ids) < limit {
 			id, _ := t.ids[0].Instance()
 			ids = append(ids, id)
 			r.requestedKills = append(r.requestedKills, t)
@@ -240,6 +259,7 @@ func (r *run) killWorkingTasks() bool {
 	if len(ids) == 0 {
 		return false
 	}
+
 	r.mustSend(machine.KillInstances{IDs: ids})
 	rel := r.releaseOf(r.db.version)
 	r.db.hasKilledOldTasks = !r.isProtected() && rel.isPolled && len(ids) == r.db.count
@@ -265,13 +285,20 @@ func (r *run) deploymentOf(a *app) *core.Deployment {
 }
 
 func (r *run) cancel(d *core.Deployment, force bool) bool {
-	if d == nil || r.db.id != dbID && !force { // The checks do not follow an app that returns after its deletion.
+	if d == nil {
 		return false
 	}
+
+	// Without force, the cancellation could bring back the replaced app. The checks do not follow an app after its deletion.
+	if r.db.id != dbID && !force {
+		return false
+	}
+
 	before := *r.db
 	r.mustSend(machine.CancelDeployment{ID: d.ID, Force: force})
 	r.excuseRemovedDeployments()
 	r.checkCancellation(d.ID, &before)
+
 	if force {
 		r.endProtection()
 		if r.db.version == before.version && d.Failure == "" {
@@ -285,9 +312,11 @@ func (r *run) cancel(d *core.Deployment, force bool) bool {
 
 // promote promotes the canaries. The user promotes a bad version only if an automatic rollback can still withdraw it.
 func (r *run) promote() bool {
-	if !r.hasCanary || !r.db.version.isGood() && !r.rollsBack {
+	isSafe := r.db.version.isGood() || r.rollsBack
+	if !r.hasCanary || !isSafe {
 		return false
 	}
+
 	for _, d := range r.deployments() {
 		reply := r.send(machine.Promote{ID: d.ID})
 		if reply.Err == nil {
@@ -300,6 +329,7 @@ func (r *run) promote() bool {
 
 // exitWorkingTasks lets all working tasks of an app exit once, as after a reboot.
 func (r *run) exitWorkingTasks(a *app) bool {
+	// During a deployment or beside a bad version, a task may return with a version that does not work.
 	working := r.countTasks(a.id, (*task).isWorking)
 	if len(r.deployments()) == 0 && working == r.countTasks(a.id, (*task).isHealthy) {
 		a.minWorking = min(working, a.count)
@@ -307,8 +337,9 @@ func (r *run) exitWorkingTasks(a *app) bool {
 	if r.rollsBack {
 		r.expectedVersion = "" // The exits count against the release.
 	}
+
 	for _, t := range r.tasks {
-		if t.app == a.id && t.isWorking() && !t.isKilled {
+		if t.isWorkingFor(a) {
 			r.terminate(t, "TASK_FAILED")
 			r.deliverEvents()
 		}
@@ -321,8 +352,11 @@ func (r *run) drainAgent() bool {
 	if len(r.tasks) == 0 || slices.ContainsFunc(r.agents, func(a *agent) bool { return a.isDrained }) {
 		return false
 	}
+
 	a := r.tasks[0].agent
 	a.isDrained = true
+
+	// Unlike other requests, a drain does not excuse the scheduler from delivering the release.
 	expected := r.expectedVersion
 	r.mustSend(machine.BeginDrain{Drain: core.Drain{AgentID: a.info.ID, Host: a.info.Host}})
 	r.expectedVersion = expected
@@ -330,10 +364,13 @@ func (r *run) drainAgent() bool {
 }
 
 func (r *run) wait() bool {
+	// Time changes nothing once the app has converged and its version is proven.
 	if r.isConverged() && len(r.db.stableVersions) == 1 {
 		return false
 	}
 	r.runTicks(waitTicks)
+
+	// The timeout includes the wait for a promotion, so even a good release may now be rolled back.
 	rel := r.releaseOf(r.db.version)
 	if r.rollsBack && rel.needsPromotion && r.now > rel.requestedAt+latestPromotionMs {
 		r.expectedVersion = ""
@@ -345,12 +382,12 @@ func (r *run) wait() bool {
 func (r *run) failOver() bool {
 	st := state.New()
 	for _, row := range r.view().DurableRows() {
-		err := st.Load(row)
-		if err != nil {
+		if err := st.Load(row); err != nil {
 			r.fail("unreadable-row", "%v", err)
 		}
 	}
 	st.FinishLoad()
+
 	for _, a := range r.apps {
 		a.workingSince = 0 // A failover restarts the healthy time.
 	}

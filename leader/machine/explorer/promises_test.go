@@ -48,6 +48,9 @@ type app struct {
 
 func newApp(id core.PathID) *app { return &app{id: id, restoredCounts: map[version]int{}} }
 
+// isOutdated reports whether a task runs a version other than that of the current definition.
+func (a *app) isOutdated(t *task) bool { return t.version != a.version }
+
 // keepCount records that the current count must survive a rollback to any version.
 func (a *app) keepCount() {
 	for v := range a.restoredCounts {
@@ -93,6 +96,8 @@ func (r *run) recordRequest(isForced bool) {
 		a.minWorking = 0
 		a.workingSince = 0
 	}
+
+	// A forced request cancels the deployments in its way, so their disappearance claims no success.
 	if isForced {
 		r.excuseRemovedDeployments()
 	}
@@ -137,12 +142,15 @@ func (r *run) recordWorkingVersions() {
 			a.stableVersions = append(a.stableVersions, a.version)
 			a.workedVersions = append(a.workedVersions, a.version)
 		}
+
 		if slices.Contains(a.stableVersions, a.version) {
 			a.restoredCounts[a.version] = a.count
 			if !r.releaseOf(a.version).isProtected { // The count of a candidate does not apply to its predecessor.
 				a.keepCount()
 			}
 		}
+
+		// A version that has worked without interruption for long enough becomes the only valid target of a rollback.
 		switch {
 		case a.count == 0 || !r.runsDefinition(a) || r.releaseOf(a.version).needsPromotion:
 			a.workingSince = 0
@@ -154,12 +162,16 @@ func (r *run) recordWorkingVersions() {
 	}
 }
 
+// hasReplacedPredecessors reports whether only the current version of an app runs, and may count as having worked.
 func (r *run) hasReplacedPredecessors(a *app) bool {
 	rel := r.releaseOf(a.version)
-	if rel.isProtected && !a.version.isGood() || rel.needsPromotion && a == r.db {
+	mustBeWithdrawn := rel.isProtected && !a.version.isGood()
+	awaitsPromotion := rel.needsPromotion && a == r.db // Only /db has canaries.
+	if mustBeWithdrawn || awaitsPromotion {
 		return false
 	}
-	return r.countTasks(a.id, (*task).isHealthy) > 0 && r.countTasks(a.id, func(t *task) bool { return t.version != a.version }) == 0
+
+	return r.countTasks(a.id, (*task).isHealthy) > 0 && r.countTasks(a.id, a.isOutdated) == 0
 }
 
 // checkAutomaticChanges checks the definitions that have changed without a request. Only a rollback may do that. It
@@ -174,13 +186,17 @@ func (r *run) checkAutomaticChanges() {
 		if versionOf(spec) == a.version && spec.InstanceCount() == a.count {
 			continue
 		}
+
 		rel := r.releaseOf(a.version)
 		rel.hasFailed = true
 		a.version = versionOf(spec)
 		a.count = spec.InstanceCount()
 		r.trace("  rolled back")
+
+		// A label protects every release, but a parameter protects only the release that it was sent with.
+		hasRollbackPolicy := r.rollsBack && (!r.isRequested || rel.isProtected)
 		switch {
-		case !r.rollsBack || r.isRequested && !rel.isProtected:
+		case !hasRollbackPolicy:
 			r.fail("unrequested-rollback", "a change without a rollback policy was rolled back")
 		case !slices.Contains(a.stableVersions, a.version):
 			r.fail("wrong-rollback", "an automatic rollback installed %q, want one of %q", a.version, a.stableVersions)
@@ -190,14 +206,18 @@ func (r *run) checkAutomaticChanges() {
 	}
 }
 
+// checkManualRollback checks that "stadion rollback" has chosen a version that has worked.
 func (r *run) checkManualRollback() {
 	if !slices.Contains(r.db.workedVersions, r.db.version) {
 		r.fail("wrong-manual-rollback", "the rollback installed %q, which has never worked", r.db.version)
 	}
 }
 
+// checkScaling checks that a scaling request has changed the count and nothing else.
 func (r *run) checkScaling(a *app, before version, count int) {
-	if a.count != count || count > 0 && a.version != before {
+	// After a suspension, no version runs, so only the count is checked.
+	hasWrongVersion := count > 0 && a.version != before
+	if a.count != count || hasWrongVersion {
 		r.fail("wrong-scaling", "the request was for %d x %q", count, before)
 	}
 }
@@ -205,13 +225,14 @@ func (r *run) checkScaling(a *app, before version, count int) {
 // checkCancellation checks that a deleted deployment is gone, and that the deletion of a failed one keeps its rollback.
 func (r *run) checkCancellation(deploymentID string, before *app) {
 	isChanged := r.db.version != before.version || r.db.count != before.count
-	rel := r.releaseOf(before.version)
+	withdrawsProtected := r.releaseOf(before.version).isProtected && r.db.version != before.version
+
 	switch {
 	case r.isListed(deploymentID):
 		r.fail("cancel-ignored", "the deleted deployment is still listed")
 	case isChanged && !r.hasWeb && r.isFailedDeployment(deploymentID):
 		r.fail("cancel-undoes-rollback", "deleting a failed deployment changed the app from %d x %q", before.count, before.version)
-	case r.db.version != before.version && rel.isProtected && !slices.Contains(r.db.workedVersions, r.db.version):
+	case withdrawsProtected && !slices.Contains(r.db.workedVersions, r.db.version):
 		r.fail("wrong-withdrawal", "canceling a protected release installed %q, which has never worked", r.db.version)
 	}
 }
@@ -229,8 +250,10 @@ func (r *run) checkClients(published []core.Event) {
 		if !hasDisappeared && !slices.ContainsFunc(published, isSuccess) {
 			continue
 		}
+
 		rel.isPolled = false
 		for _, spec := range rel.specs {
+			// A deleted or suspended app has nothing to deliver.
 			a := r.findApp(spec.SpecID())
 			if a != nil && a.count > 0 && !r.isDelivered(a, versionOf(spec)) {
 				r.fail("false-success", "a client concludes that %s runs %q", a.id, versionOf(spec))
@@ -244,17 +267,25 @@ func (r *run) isDelivered(a *app, v version) bool {
 	return a.version == v && slices.Contains(a.workedVersions, v)
 }
 
+// checkLaunch checks that the user's requests allow a new task, with its version and on its agent.
 func (r *run) checkLaunch(t *task) {
 	r.trace("  launch")
 	r.recordWorkingVersions()
+
 	a := r.findApp(t.app)
 	if a == nil {
 		r.fail("launch-after-deletion", "%s was deleted", t.app)
 		return
 	}
+
 	rel := r.releaseOf(t.version)
 	current := r.releaseOf(a.version)
-	isOld := t.version != a.version
+	isOld := a.isOutdated(t)
+
+	// A protected release may relaunch the version that it would return to, but no candidate that it has superseded.
+	isReleasing := current.isProtected && current.isPolled
+	isSuperseded := isOld && !slices.Contains(a.stableVersions, t.version)
+
 	switch {
 	case t.agent.isDrained:
 		r.fail("launch-on-drained-agent", "%s is drained", t.agent.info.Host)
@@ -262,7 +293,7 @@ func (r *run) checkLaunch(t *task) {
 		r.fail("scaling-replaces", "scaling launched %q beyond the count", t.version)
 	case isOld && a.hasKilledOldTasks:
 		r.fail("killed-task-returns", "%q was relaunched after the user had killed it", t.version)
-	case isOld && current.isProtected && current.isPolled && !slices.Contains(a.stableVersions, t.version):
+	case isReleasing && isSuperseded:
 		r.fail("superseded-launch", "a release launched %q, which is neither stable nor its candidate", t.version)
 	case a == r.db && rel.needsPromotion && r.countCanaries(t.version) > 1:
 		r.fail("unpromoted-spreads", "%q has more than one canary", t.version)
@@ -288,13 +319,17 @@ func (r *run) checkKill(t *task) {
 	if a == nil || !t.isHealthy() || slices.Contains(r.requestedKills, t) {
 		return
 	}
+
 	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(a.count)))
 	if a.countBeforeGrowth > 0 {
+		// On a full cluster, a minimum based on the new count would leave no room to replace the old tasks.
 		minHealthy = min(minHealthy, a.countBeforeGrowth)
 	}
 	if r.isResident {
 		minHealthy = min(minHealthy, a.count-1) // The replacement needs the volume.
 	}
+
+	// The counts already exclude the killed task.
 	switch {
 	case a.isOnlyScaling && r.countTasks(a.id, anyTask) < a.count:
 		r.fail("scaling-replaces", "scaling killed a healthy task of %q below the count", t.version)
@@ -303,6 +338,7 @@ func (r *run) checkKill(t *task) {
 	}
 }
 
+// checkDestroy checks that a volume with data is destroyed only after the user has deleted its app.
 func (r *run) checkDestroy(volumeID string) {
 	isDeleted := strings.HasPrefix(volumeID, "db#") && r.findApp(dbID) == nil
 	if !isDeleted {
@@ -315,26 +351,38 @@ func (r *run) checkOutcome() {
 	isRepair := r.expectedVersion != "" && r.expectedVersion.number() == len(r.releases)-1
 	r.checkDelivery("request-unfinished")
 	for _, a := range r.apps {
-		working := r.countTasks(a.id, (*task).isWorking)
-		if a.mustReturn && !r.runsDefinition(a) {
-			r.fail("scaling-stops-rollback", "%s has not returned to %q", a.id, a.version)
-		}
-		if working < a.minWorking {
-			r.fail("lost-instance", "%d of %d working tasks of %s returned after an exit", working, a.minWorking, a.id)
-		}
-		if working < a.count && !slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
-			r.fail("stays-degraded", "%s has %d working tasks", a.id, working)
-		}
+		r.checkSettledApp(a)
 	}
-	if r.violation != nil || isRepair && r.isConverged() {
+
+	// A sequence that ends with a good release has already shown the repair.
+	if r.violation != nil || (isRepair && r.isConverged()) {
 		return
 	}
+
 	r.deploy(proposal{behavior: "good", includesWeb: r.hasWeb, isPlain: r.isRequested})
 	r.finishBatch()
 	r.trace("(repair)")
+
 	r.checkDelivery("repair-fails")
 	if !r.isConverged() || len(r.deployments()) > 0 {
 		r.fail("repair-fails", "a good release did not finish")
+	}
+}
+
+// checkSettledApp checks that an app has recovered as far as the scheduler can achieve without the user.
+func (r *run) checkSettledApp(a *app) {
+	if a.mustReturn && !r.runsDefinition(a) {
+		r.fail("scaling-stops-rollback", "%s has not returned to %q", a.id, a.version)
+	}
+
+	working := r.countTasks(a.id, (*task).isWorking)
+	if working < a.minWorking {
+		r.fail("lost-instance", "%d of %d working tasks of %s returned after an exit", working, a.minWorking, a.id)
+	}
+
+	// Nothing withdraws a bad version that has no protection, so such a release excuses missing tasks.
+	if working < a.count && !slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
+		r.fail("stays-degraded", "%s has %d working tasks", a.id, working)
 	}
 }
 
@@ -349,9 +397,16 @@ func (r *run) checkDelivery(kind string) {
 		r.promote()
 		r.finishBatch()
 	}
+
 	r.settle()
 	r.trace("(settled)")
-	if want != "" && (r.db.version != want || !r.runsDefinition(r.db) || r.releaseOf(want).isPolled) {
+	if want == "" {
+		return
+	}
+
+	// Running tasks are not enough, because a client waits until the deployment has disappeared.
+	isRunning := r.db.version == want && r.runsDefinition(r.db)
+	if !isRunning || r.releaseOf(want).isPolled {
 		r.fail(kind, "the request for %q did not finish", want)
 	}
 }

@@ -47,22 +47,26 @@ type violation struct{ kind, detail string }
 // newRun returns a run in the starting state of a scenario.
 func newRun(s *scenario) *run {
 	r := &run{scenario: s, cluster: cluster{now: startTime}, db: newApp(dbID)}
-	r.releases = []*release{{}}
+	r.releases = []*release{{}} // the release of firstVersion
 	for range cmp.Or(s.agentCount, 1) {
 		r.addAgent(cmp.Or(s.room, ampleRoom))
 	}
 	r.startTerm(state.New())
+
 	r.apps = []*app{r.db}
 	if s.hasWeb {
 		r.web = newApp(webID)
 		r.apps = append(r.apps, r.web)
 	}
+
 	var ch core.Change
 	for _, a := range r.apps {
 		ch.Put = append(ch.Put, s.definition(a.id, firstVersion, initialCount))
 	}
 	r.submit(ch)
 	r.finishBatch()
+
+	// The extra wait proves the first version, so that every sequence starts with a stable version.
 	r.settle()
 	r.runTicks(waitTicks)
 	if !r.isConverged() {
@@ -79,6 +83,7 @@ func (r *run) play(sequence []string) bool {
 			return false
 		}
 		r.finishBatch()
+
 		if n+1 == len(sequence) || sequence[n+1] != failover {
 			r.runTicks(1)
 		}
@@ -108,6 +113,7 @@ func (r *run) startTerm(st *state.State) {
 	r.machine = machine.New(cfg, st)
 	r.terms++
 	r.comparedReports = 0
+
 	r.machine.Step(r.now, machine.Begin{Seed: r.terms}, &r.batch)
 	r.finishBatch()
 	r.subscribe()
@@ -133,12 +139,15 @@ func (r *run) finishBatch() {
 			r.fail("busy-loop", "the scheduler does not become idle")
 		}
 	}
+
+	// A rollback is recorded first, because the calls of its batch are judged by the restored definition.
 	r.checkAutomaticChanges()
 	for call := range b.AllCalls() {
 		r.handleCall(call, r)
 	}
 	r.recordWorkingVersions()
 	r.checkClients(b.Events)
+
 	*b = machine.Batch{Seq: b.Seq + 1, Writes: b.Writes[:0], Events: b.Events[:0], Measurements: b.Measurements[:0]}
 }
 
@@ -159,12 +168,14 @@ func (r *run) runTicks(ticks int) {
 		r.deliverEvents()
 		r.advanceClock(tickMs / 2)
 		r.reportResponses()
+
 		r.sendOffers()
 		r.deliverEvents()
 		r.startStagingTasks()
 		r.deliverEvents()
 		r.advanceClock(tickMs / 2)
 		r.reportResponses()
+
 		r.recordWorkingVersions()
 	}
 }
@@ -198,6 +209,7 @@ func (r *run) isConverged() bool {
 			return false
 		}
 	}
+
 	for _, d := range r.deployments() {
 		if !r.isFailedDeployment(d.ID) {
 			return false
@@ -206,6 +218,7 @@ func (r *run) isConverged() bool {
 	return true
 }
 
+// fail records a broken promise. It keeps only the first, because later ones are usually its consequences.
 func (r *run) fail(kind, format string, args ...any) {
 	if r.violation == nil {
 		r.violation = &violation{kind, fmt.Sprintf(format, args...) + "; " + r.describe()}

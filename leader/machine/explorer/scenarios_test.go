@@ -103,10 +103,12 @@ func (s *scenario) definition(id core.PathID, v version, count int) core.RunSpec
 	if s.isPod {
 		return s.podDefinition(id, v).WithInstances(count)
 	}
+
 	app := *appTemplate
 	if s.isResident {
 		app = *residentTemplate
 	}
+
 	app.ID = id
 	app.Cmd = new(string(v))
 	app.Instances = count

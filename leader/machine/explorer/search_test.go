@@ -30,6 +30,7 @@ func TestExplore(t *testing.T) {
 				replaySequence(t, &s, strings.Split(*replay, ","))
 				return
 			}
+
 			search := &search{scenario: &s, failures: map[string][]failure{}, usedEvents: map[string]bool{}}
 			search.explore(maxDepth())
 			search.report(t)
@@ -70,11 +71,13 @@ func replaySequence(t *testing.T, s *scenario, sequence []string) {
 			t.Skipf("the scenario has no event %q; its events are: %s", name, s.events)
 		}
 	}
+
 	r := newRun(s)
 	r.logf = t.Logf
 	if !r.play(sequence) {
 		t.Fatal("the next event is impossible")
 	}
+
 	r.checkOutcome()
 	if r.violation != nil {
 		t.Errorf("%s: %s", r.violation.kind, r.violation.detail)
@@ -126,6 +129,7 @@ func (s *search) tryFailovers(sequence []string, isExhaustive bool) {
 	if hasPassed && !isExhaustive {
 		return
 	}
+
 	for subset := 1; subset < all; subset++ {
 		s.try(withFailovers(sequence, subset))
 	}
@@ -142,11 +146,13 @@ func withFailovers(sequence []string, positions int) (out []string) {
 	return out
 }
 
+// try runs one sequence from the starting state, and records its violation, if any.
 func (s *search) try(sequence []string) (isPossible, hasPassed bool) {
 	r := newRun(s.scenario)
 	if !r.play(sequence) && r.violation == nil {
 		return false, false
 	}
+
 	s.runs++
 	r.checkOutcome()
 	if v := r.violation; v != nil {
@@ -164,6 +170,8 @@ func (s *search) report(t *testing.T) {
 		}
 		t.Errorf("%s in %d runs:\n%s", kind, len(s.failures[kind]), strings.Join(lines, "\n"))
 	}
+
+	// Some events need two others before them, and a failure stops the search early.
 	for event := range strings.FieldsSeq(s.scenario.events) {
 		if !s.usedEvents[event] && maxDepth() >= 3 && !t.Failed() {
 			t.Errorf("the event %q was never possible, so it tests nothing", event)

@@ -72,7 +72,8 @@ func (r *run) reportResponses() {
 	reported := machine.SpecResponses{ID: r.db.id}
 	for _, t := range r.tasks {
 		id, _ := t.ids[0].Instance()
-		if i, exists := r.view().Instance(id); exists && t.app == r.db.id && t.isHealthy() && !t.isKilled {
+		isServing := t.app == r.db.id && t.isHealthy() && !t.isKilled
+		if i, exists := r.view().Instance(id); exists && isServing {
 			reported.Instances = append(reported.Instances, r.respond(t, i))
 		}
 	}
@@ -108,6 +109,7 @@ func (r *run) checkVerdict(candidate version) {
 		return
 	}
 
+	// A changed version means that the release was rolled back, and yet one of its tasks still serves.
 	r.comparedReports++
 	if r.db.version != candidate || r.comparedReports > maxComparedReports {
 		r.fail("errors-keep-traffic", "%q still serves after %d reports", candidate, r.comparedReports)
