@@ -121,6 +121,8 @@ func (m *Machine) rateAgent(old, i *core.Instance, k int, u offers.StatusUpdate)
 	if !isEnding || old.Condition.IsTerminal() {
 		return
 	}
+
+	// The agent has not seen such a launch, so it cannot be the cause.
 	if neverReachedAgent(old.Tasks[k], u) || u.Reason == "INVALID_OFFERS" {
 		return
 	}

@@ -76,6 +76,7 @@ type targetChoice struct {
 
 // isBetterChoice reports whether a ranks before b. Up-to-date tasks come first, and among them those with the fewest followers.
 func isBetterChoice(a, b targetChoice) bool {
+	// An upgrade of the target will replace an outdated task, and its followers would be killed with it.
 	if a.isOutdated != b.isOutdated {
 		return b.isOutdated
 	}
@@ -223,6 +224,7 @@ func (b *bindingTracker) indexTargetChange(old, i *core.Instance) {
 		}
 	}
 
+	// The task may have become available. Machine.putInstance does not mark the spec as dirty for every start of a task.
 	if !isLost && i.Condition == core.Running {
 		b.machine.markDirty(i.Spec)
 		return

@@ -189,7 +189,7 @@ func (m *Machine) canKillUnhealthy(i *core.Instance, k probeKey, hc core.HealthC
 		return false
 	case !m.canLaunch(m.withCurrentEngine(spec, i)): // the task may still recover
 		return false
-	case outcome != ProbeUnanswered:
+	case outcome != ProbeUnanswered: // any response shows that the leader's network is not the cause
 		return true
 	case t.outageSince != 0:
 		return false

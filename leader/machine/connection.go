@@ -99,6 +99,7 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 	case offers.Quotas:
 		m.state.SetQuotas(c.engine, e)
 	case offers.AccessChecked:
+		// The check may have finished after another master took over.
 		if e.MasterURL == m.state.Connection(c.engine).MasterURL {
 			m.setAccess(c, &e.Access)
 		}
@@ -118,7 +119,7 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	c.connected = true
 	c.rolesSent = false
 	c.registeredAt = m.now
-	m.queue.RescindAll(c.engine)
+	m.queue.RescindAll(c.engine) // Offers do not outlive the subscription that received them.
 
 	storedID := m.state.Connection(c.engine).FrameworkID
 	m.state.SetConnection(c.engine, true, e.MasterURL, e.HomeRegion)

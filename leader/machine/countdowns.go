@@ -65,8 +65,7 @@ func (m *Machine) settleCountdowns() {
 	var buffer [2]core.Engine // avoids an allocation in every batch
 	watched := buffer[:0]
 	for _, c := range m.connections {
-		isWatching := c.connected && !c.master.unconfirmed && !m.state.InSafeMode(c.engine)
-		if isWatching {
+		if c.connected && !c.master.unconfirmed && !m.state.InSafeMode(c.engine) {
 			watched = append(watched, c.engine)
 		}
 	}
@@ -102,6 +101,8 @@ func (m *Machine) advanceClock(now core.Timestamp) {
 	}
 
 	m.countdowns.restartedAt = now
+
+	// The skipped time must not count toward the minimum healthy time of new instances either.
 	for _, c := range m.connections {
 		if c.connected {
 			m.state.SetObservedSince(c.engine, now)

@@ -73,7 +73,7 @@ func (m *Machine) recheckInstancesOn(agentIDs map[string]bool) {
 	for i := range m.state.Instances() {
 		if i.Agent != nil && agentIDs[i.Agent.ID] {
 			m.markDirty(i.Spec)
-			m.queue.Recount(i)
+			m.queue.Recount(i) // Constraints ignore instances on drained agents, which could otherwise block their replacements.
 		}
 	}
 }
@@ -112,8 +112,7 @@ func (m *Machine) moveUnprovenInstances(id core.PathID) {
 	}
 
 	for _, i := range slices.Collect(m.state.InstancesOf(id)) {
-		isNew := spec.SpecVersionInfo().IsUpToDate(i.Version)
-		if !isNew || !m.state.MustLeaveAgent(i) {
+		if !spec.SpecVersionInfo().IsUpToDate(i.Version) || !m.state.MustLeaveAgent(i) {
 			continue
 		}
 

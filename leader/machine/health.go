@@ -297,6 +297,8 @@ func (h *healthChecker) passesEngineCheck(i *core.Instance) bool {
 	if i.Agent.Engine == core.Mesos {
 		return false
 	}
+
+	// While the engine is disconnected, its last report may be outdated.
 	isPassing := i.Healthy == core.Healthy && i.NotReadyStatus() == nil
 	if !isPassing || !h.machine.isConnected(i.Agent.Engine) {
 		return false
@@ -307,6 +309,7 @@ func (h *healthChecker) passesEngineCheck(i *core.Instance) bool {
 		return false
 	}
 
+	// If the app has a check for the executor, the reported health is the result of that check and not of a copy.
 	app, isApp := h.appFor(i)
 	return isApp && app.HasHealthChecks() &&
 		!slices.ContainsFunc(app.HealthChecks, func(hc core.HealthCheck) bool { return !hc.IsRunByServer() })
@@ -378,6 +381,7 @@ func (h *healthChecker) recordHealthResult(i *core.Instance, app *core.App, r He
 		h.machine.markDirty(i.Spec)
 	}
 
+	// The next leader can restore the executor's results from the task's status, but the server's results need a record.
 	if slices.ContainsFunc(app.HealthChecks, core.HealthCheck.IsRunByServer) {
 		h.state.SetLastAlive(i.ID, results.Aggregate() == core.Healthy)
 	}
@@ -389,6 +393,8 @@ func (h *healthChecker) recordHealthResult(i *core.Instance, app *core.App, r He
 	if r.IsInDoubt { // The decision is made again at the next failure.
 		return
 	}
+
+	// As in Marathon, maxConsecutiveFailures failures are still tolerated. Existing definitions are tuned for that.
 	hasFailedTooOften := hc.MaxConsecutiveFailures > 0 && result.ConsecutiveFailures > hc.MaxConsecutiveFailures
 	key := probeKey{instance: i.ID, check: check}
 	if hasFailedTooOften && !h.isFirstCheckInterval(hc) && h.machine.canKillUnhealthy(i, key, hc, outcome) {
@@ -514,6 +520,8 @@ func (h *healthChecker) publishCheckEvents(d *core.Deployment) {
 			h.publishRemovedChecks(a.Spec)
 			continue
 		}
+
+		// A new app has both a Start and a Scale action, but its checks are announced only once.
 		if hasEarlierAction(d, a.Spec) {
 			continue
 		}

@@ -85,6 +85,7 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 		ended.Message = truncateMiddle(status.Message)
 	}
 
+	// An agent is suspected only as long as a release would wait, so that it cannot excuse a broken version forever.
 	if countsAsFailure(i) {
 		previous := m.countConsecutiveFailures(ended, spec.BackoffPolicy())
 		isOnlyAgent := previous == nil || (previous.IsAgentSuspected && previous.AgentID == ended.AgentID)

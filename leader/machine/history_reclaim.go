@@ -42,6 +42,8 @@ func (b *budgetKeeper) watchUsage(scope core.Scope) {
 func (b *budgetKeeper) reclaimHistory() {
 	r := &b.reclaim
 	b.watchUsage(core.WholeTree)
+
+	// Any write may add history or free a version. Without a write, another pass would find nothing new to delete.
 	if b.state.PendingRows() > 0 {
 		r.pendingPasses = r.watched.Len()
 	}

@@ -180,6 +180,8 @@ func (m *Machine) expunge(i *core.Instance) {
 
 	for _, t := range i.Tasks {
 		m.state.DropReadiness(t.ID)
+
+		// The task may still be alive. Without a kill record, its app would inherit it when it returns.
 		if i.IsLaunched() && !t.Condition.IsTerminal() {
 			m.recordKill(i, t.ID)
 		}

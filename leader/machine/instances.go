@@ -20,6 +20,7 @@ func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
 	}
 	m.specs.scheduledInSettle += n
 
+	// A new instance would start on empty volumes, so a place is kept for each instance that is still stopping on its data.
 	if spec.IsResident() {
 		n -= m.restartStopped(spec, n)
 		n -= m.countStoppingResidents(spec.SpecID())
@@ -181,7 +182,7 @@ func (m *Machine) storeGoal(i *core.Instance, goal core.Goal, reason string) {
 	updated := i.Clone()
 	updated.Goal = goal
 	updated.KillReason = reason
-	m.forgetLoss(m.connectionOf(i), lossKey(i))
+	m.forgetLoss(m.connectionOf(i), lossKey(i)) // An instance that is no longer wanted must not prolong safe mode.
 	m.putInstance(updated)
 
 	holdsNothing := updated.Reservation == nil && !updated.IsLaunched()

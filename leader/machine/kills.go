@@ -59,6 +59,8 @@ func (q *killQueue) add(i *core.Instance) {
 // next removes and returns the first instance of the next agent in round-robin order.
 func (q *killQueue) next() (core.InstanceID, bool) {
 	agent, found := "", false
+
+	// The zero byte yields the smallest key after the agent that was served last.
 	q.byAgent.Ascend(q.lastServedAgent+"\x00", func(a string, _ *ordered.Set[core.InstanceID]) bool {
 		agent, found = a, true
 		return false
@@ -123,9 +125,8 @@ func (q *killQueue) isPending(id core.InstanceID) bool {
 	_, isQueued := q.agents[id]
 	_, isInFlight := q.inFlight.Get(id)
 	_, isRetrying := q.retrying.Get(id)
-	isSent := isInFlight || isRetrying
 
-	return q.delayed[id] || isQueued || isSent
+	return q.delayed[id] || isQueued || isInFlight || isRetrying
 }
 
 // killQueueOf returns the kill queue of the engine that an instance runs on.
@@ -218,6 +219,7 @@ func (m *Machine) killToRestart(i *core.Instance, reason string) {
 		return
 	}
 
+	// The goal stays Running, so only the stored reason lets the next leader resume the kill.
 	if i.KillReason != reason {
 		updated := i.Clone()
 		updated.KillReason = reason

@@ -11,6 +11,7 @@ func (m *Machine) receiveOffers(c *connection, list []offers.Offer) {
 		o.ReceivedAt = m.now
 		o.Drained = m.state.Drain(o.Agent.ID) != nil
 
+		// Both checks precede the matching, which must know about orphaned data and send no secret to an unchecked agent.
 		m.volumes.discoverOrphans(&o)
 		m.requireAccessCheck(c, o.Agent.ID)
 		c.master.recordOffer(o.Agent.ID)
@@ -95,6 +96,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 		}
 	}
 
+	// With a compatibility version before 1.8, an instance without a reservation gets a new ID at every launch.
 	placed.ID = res.Instance
 	m.putInstance(placed)
 	if placed.ID != i.ID {

@@ -208,7 +208,7 @@ func (m *Machine) beginTerm(e Begin) {
 
 	for s := range m.state.SpecsBelow(core.Root) {
 		m.addRole(s.SpecRole())
-		m.recheckOutdated(s.SpecID())
+		m.recheckOutdated(s.SpecID()) // This also recreates the waiting instances that were never placed, and thus not stored.
 	}
 	for _, d := range slices.Collect(m.state.Deployments()) {
 		m.markActionsDirty(d)
@@ -285,6 +285,8 @@ func (m *Machine) resumeInstance(i *core.Instance) {
 	if i.Reservation != nil && i.Reservation.IsUnused && !i.IsLaunched() {
 		m.volumes.armReservation(i)
 	}
+
+	// beginTerm marks only the specs in the tree as dirty, but an instance can outlive its spec.
 	if _, ok := m.state.Spec(i.Spec); !ok {
 		m.markDirty(i.Spec)
 	}

@@ -92,6 +92,7 @@ func (m *Machine) recordLoss(c *connection, i *core.Instance) {
 		return
 	}
 
+	// The count must be the one before this loss, but an unreachable instance has been subtracted already.
 	running := m.state.RunningOn(c.engine)
 	if i.Condition != core.Running {
 		running++
@@ -229,7 +230,7 @@ func (m *Machine) reinstateLost(c *connection) {
 	bySpec := map[core.PathID][]*core.Instance{}
 	for _, l := range c.losses.lost {
 		i, stored := m.state.Instance(l.instance)
-		if !stored {
+		if !stored { // The default unreachable strategy expunges an instance at once.
 			i = m.limiter.expunged[l.instance].instance
 		}
 		if i != nil && i.Condition == core.UnreachableInactive {
@@ -237,6 +238,7 @@ func (m *Machine) reinstateLost(c *connection) {
 		}
 	}
 
+	// The losses come from a map, so both levels are sorted to keep the machine deterministic.
 	for _, id := range slices.Sorted(maps.Keys(bySpec)) {
 		if spec, ok := m.state.Spec(id); ok {
 			slices.SortFunc(bySpec[id], func(a, b *core.Instance) int { return cmp.Compare(a.ID, b.ID) })

@@ -69,6 +69,7 @@ func (m *Machine) deferUnknownStatus(c *connection, i *core.Instance, t *core.Ta
 		return false
 	}
 
+	// Counting losses that have been accepted would start the safe mode again that has just been ended.
 	if isRunning && !c.losses.accepted {
 		m.recordLoss(c, i)
 	}
@@ -117,6 +118,8 @@ func (m *Machine) settleReconciliation(c *connection) {
 		r.collecting = false
 		m.confirmIfNothingAtRisk(c)
 		r.restartRequests()
+
+		// Without a task to request, the engine may never send a response.
 		if r.pending.Len() == 0 {
 			m.markEngineResponded(c)
 		}

@@ -86,6 +86,7 @@ func (m *Machine) restoreExpunged(id core.InstanceID, task core.TaskID, cond cor
 	i := expunged.instance
 	delete(m.limiter.expunged, id)
 
+	// An instance of an earlier configuration must not displace a replacement that would run the current one.
 	spec, ok := m.state.Spec(i.Spec)
 	if !ok || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		return nil

@@ -226,6 +226,8 @@ func (vm *volumeManager) checkMissingReservations(o *offers.Offer, offered []str
 		}
 
 		i, ok := vm.state.Instance(release.id)
+
+		// An offer for another role never contains the reservation, so its absence proves nothing.
 		isOtherRole := o.Role != "" && release.role != o.Role
 		if !ok || isOtherRole || slices.Contains(offered, i.Reservation.ID) {
 			return true
@@ -271,6 +273,7 @@ func (vm *volumeManager) onUnreserveTimer(key string) {
 		deadline = release.since + unofferedOrphanTimeoutMs
 	}
 
+	// A disconnected engine sends no offers, so their absence says nothing about the agent.
 	if canForget && vm.now >= deadline && vm.machine.isConnected(vm.machine.engineOf(i)) {
 		vm.machine.expunge(i)
 		return

@@ -70,6 +70,7 @@ func DefinitionToRestore(backup *state.View, spec core.RunSpec) core.RunSpec {
 
 // restore handles a Restore command. On an error, it changes nothing.
 func (m *Machine) restore(r Restore) (UpdateResult, error) {
+	// The jobs are admitted first, because the change of the tree could not be undone if they did not fit.
 	var jobs jobrunner.JobChange
 	for e := range r.Backup.Jobs("") {
 		jobs.Put = append(jobs.Put, e.Job)

@@ -146,6 +146,7 @@ func (m *Machine) needsOffers(role string) bool {
 // updateRoles sends the list of roles to an engine if the list has changed. It suppresses the roles that need no offers
 // and revives the roles that need offers.
 func (m *Machine) updateRoles(c *connection) {
+	// Until all waiting specs are classified, a role that needs offers could look idle and be suppressed.
 	if !c.connected || !m.queue.Classify() {
 		return
 	}

@@ -66,7 +66,7 @@ func (m *Machine) storeSecretVersion(source string, r SecretReport) {
 		m.state.PutSecretVersion(source, &state.SecretVersion{Number: r.Version})
 	case r.Change == SecretChanged, r.Change == SecretNotCompared && r.Version > stored.Number:
 		m.state.PutSecretVersion(source, &state.SecretVersion{Number: r.Version, ChangedAt: m.now})
-	case r.Version > stored.Number:
+	case r.Version > stored.Number: // The value is the same, but the next leader would take the higher number for a change.
 		m.state.PutSecretVersion(source, &state.SecretVersion{Number: r.Version, ChangedAt: stored.ChangedAt})
 	}
 }
@@ -85,6 +85,7 @@ func (m *Machine) rereadSecrets(spec core.RunSpec) {
 
 // sweepSecretVersions deletes the stored versions of the secrets that are no longer in use.
 func (m *Machine) sweepSecretVersions() {
+	// A new leader starts with an empty cache, so every secret looks unused at first.
 	if m.now.Sub(m.termStartedAt) < secretVersionRetention {
 		return
 	}

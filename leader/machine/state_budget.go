@@ -93,6 +93,8 @@ func (b *budgetKeeper) exceedsBudget(scope core.Scope, growth, percent int) bool
 // checkBudget returns an error if a demand does not fit into the scope's share or into the whole budget.
 func (b *budgetKeeper) checkBudget(scope core.Scope, d storageDemand) error {
 	b.watchUsage(scope)
+
+	// Freeing space must remain possible, however far the budget is exceeded.
 	if d.growth < 0 {
 		return nil
 	}

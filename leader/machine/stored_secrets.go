@@ -31,7 +31,7 @@ func (m *Machine) putSecret(secret state.Secret) (*state.Secret, error) {
 	demand := storageDemand{growth: size, written: size, percent: requestPercent}
 
 	if old, exists := m.state.Secret(secret.Path); exists {
-		secret.UpdatedAt = max(m.now, old.UpdatedAt+1)
+		secret.UpdatedAt = max(m.now, old.UpdatedAt+1) // It is also the version of the value, so it must increase.
 		demand.growth -= state.RowSize(old)
 		demand.percent = recoveryPercent // A full budget must not prevent the replacement of a leaked value.
 	}
@@ -87,6 +87,7 @@ func (m *Machine) deleteSecret(path string) {
 // rereadStoredSecret requests the sources that a stored secret provides, as far as the cache knows them. Launches wait for
 // the result, so that no task receives the previous value.
 func (m *Machine) rereadStoredSecret(path string) {
+	// A stored secret also takes the place of a file with the same path.
 	for _, provider := range []string{offers.ProviderStadion, offers.ProviderFile} {
 		source := offers.SecretSource{Provider: provider, Path: path}
 		status, isKnown := m.state.SecretStatus(source.String())

@@ -131,6 +131,7 @@ func (m *Machine) updateTask(conn *connection, i *core.Instance, k int, u offers
 		cond = core.Unknown // nothing failed, so the launch delay must not increase
 	}
 
+	// Every reconciliation repeats this status. Storing it would turn an inactive instance back into an unreachable one.
 	if cond == core.Unreachable && old.Condition.IsUnreachable() {
 		m.armUnreachable(i)
 		return
@@ -394,6 +395,7 @@ func (m *Machine) prepareNextLaunch(i *core.Instance) {
 		i.QueuedAt = m.now
 	}
 
+	// The task may have written data, so the volumes must no longer be released as unused.
 	if i.Reservation != nil && i.Reservation.IsUnused {
 		reservation := *i.Reservation
 		reservation.IsUnused = false
@@ -521,7 +523,7 @@ func (m *Machine) publishStatus(i *core.Instance, k int, u offers.StatusUpdate) 
 		body.Host = i.Address()
 		body.SlaveID = i.Agent.ID
 	}
-	if body.IPAddresses == nil {
+	if body.IPAddresses == nil { // The event must have an empty list instead of null.
 		body.IPAddresses = []core.IPAddress{}
 	}
 

@@ -63,6 +63,8 @@ func newTimerSet() timerSet {
 			if a.due != b.due {
 				return a.due < b.due
 			}
+
+			// The tree keeps only one of two equal items, and timers that are due together must fire in a reproducible order.
 			if a.kind != b.kind {
 				return a.kind < b.kind
 			}

@@ -64,6 +64,7 @@ func (m *Machine) handleTaskWithoutInstance(c *connection, name core.TaskIDParts
 	m.continueAfterTask(name)
 	record, isAbandoned := m.state.KillRecord(u.TaskID)
 
+	// Each reconciliation requests the abandoned tasks again, and must not publish their termination every time.
 	_, hasInstance := m.state.Instance(name.Instance)
 	isGone := cond.IsTerminal() || cond == core.Unreachable
 	isRepeated := isAbandoned && u.Reason == "RECONCILIATION"
@@ -223,6 +224,7 @@ func (m *Machine) killUnknownTask(id core.TaskID) error {
 	requested.KillRequested = true
 	m.state.PutUnknownTask(requested)
 
+	// If the engine is disconnected, the reconciliation after the next subscription leads to the kill.
 	if c := m.connection(t.Engine); c.connected {
 		m.call(c, offers.Kill{TaskID: t.ID, AgentID: t.AgentID})
 	}

@@ -97,6 +97,7 @@ func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) 
 	}
 
 	if i.Condition == core.Unreachable {
+		// An instance that is being stopped gets no replacement, so the limit does not apply to it.
 		if i.Goal == core.GoalRunning && !m.allowReplacement() {
 			m.timers.set(timerUnreachable, string(i.ID), m.limiter.resetAt)
 			return
@@ -234,6 +235,8 @@ func (m *Machine) killOverdue() {
 			limit = m.cfg.LaunchConfirmMs
 		}
 
+		// An unconfirmed master may belong to another cluster, which cannot report the task. The timeout of a postponed
+		// launch starts only when the engine admits it.
 		isLate := m.now >= i.Tasks[0].StagedAt+core.Timestamp(limit)
 		if isLate && !m.connectionOf(i).master.unconfirmed && !isPostponed(i.Tasks[0]) {
 			m.launches.overdue++

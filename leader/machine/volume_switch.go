@@ -140,6 +140,7 @@ func (vm *volumeManager) findCopies(spec core.RunSpec, cmd SwitchVolumes, leavin
 			return nil, err
 		}
 
+		// This row is not stored. It only lets FitsOrphan compare the reserved resources with the spec.
 		reserved := vm.asOrphan(target)
 		reserved.Tasks = nil
 		if !offers.FitsOrphan(spec, reserved) {

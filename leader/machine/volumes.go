@@ -115,7 +115,7 @@ func (vm *volumeManager) createOrphan(o *offers.Offer, r *core.Reservation, role
 		Agent:       o.Agent,
 		Reservation: r,
 		KillReason:  core.ReasonUnknownVolume,
-		Incarnation: core.IncarnationAt(vm.now),
+		Incarnation: core.IncarnationAt(vm.now), // Its earlier launches are unknown, and no task ID may be used twice.
 	}
 	spec, exists := vm.state.Spec(i.Spec)
 	if exists {
@@ -236,6 +236,7 @@ func (vm *volumeManager) indexOrphan(id core.InstanceID, i *core.Instance) {
 	vm.orphaned.volumeCounts[id] = newCount
 	vm.orphaned.totalVolumes += newCount - oldCount
 
+	// Volumes that were missing from the state never expire, because no user has removed their app.
 	if vm.cfg.OrphanRetentionMs > 0 && i.KillReason != core.ReasonUnknownVolume {
 		vm.startCountdown(timerOrphan, string(id), vm.cfg.OrphanRetentionMs, vm.machine.engineOf(i))
 	}
