@@ -18,7 +18,10 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dw
 
 # "make test" leaves out the simulations, and runs only these black-box tests. "make test-e2e" runs all others.
 SIMULATIONS     = stadion/leader/machine/explorer stadion/leader/simulation
-QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster badinput fixtures scenarios)
+QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster badinput scenarios)
+
+# A test whose name ends in _Slow runs only in "make test-long".
+GO_TEST = $(GO) test -skip _Slow -timeout 30m
 
 .PHONY: run help build install release image check-clients docs test-unit test test-simulation test-e2e test-long compat lint vulncheck bench clean FORCE
 
@@ -64,23 +67,23 @@ docs: ## Regenerate the reference pages of the manual and the chart's list of fl
 	$(GO) test ./cmd/stadion -run 'TestReferencePagesAreCurrent|TestChartKnowsAllFlags' -rewrite
 
 test-unit: ## Run the unit tests of the scheduling logic
-	$(GO) test -timeout 30m ./core ./core/calendar ./marathonapi/explain ./core/fair ./leader/machine ./core/state \
+	$(GO_TEST) ./core ./core/calendar ./marathonapi/explain ./core/fair ./leader/machine ./core/state \
 		./deployments ./offers ./offers/queue ./marathonapi/definitions ./leader/jobrunner
 
-# The unit tests use the same timeout in both targets, so that "go test" reuses their cached results. Its cache
+# The unit tests use the same flags in both targets, so that "go test" reuses their cached results. Its cache
 # does not know that the black-box tests depend on the binary, hence -count=1. Many packages mostly wait, hence -p.
 test: test-unit build ## Run the quick tests, including a deployment and a failover with the binary; needs only Go
-	$(GO) test -p 4 -timeout 30m $$($(GO) list ./... | grep -vxF $(SIMULATIONS:%=-e %))
-	STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -C compat-tests -count=1 -p 4 -timeout 30m $(QUICK_BLACK_BOX)
+	$(GO_TEST) -p 4 $$($(GO) list ./... | grep -vxF $(SIMULATIONS:%=-e %))
+	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO_TEST) -count=1 -p 4 $(QUICK_BLACK_BOX)
 
 test-simulation: ## Run the fault simulation and the explorer of releases; needs only Go
-	$(GO) test -timeout 90m $(SIMULATIONS)
+	$(GO_TEST) -timeout 90m $(SIMULATIONS)
 
 E2E ?= tools containers race
 test-e2e: build ## Run the other tests of the binary, with clients, a browser, Docker and Kubernetes; needs root and installs packages
 	QUICK_BLACK_BOX='$(QUICK_BLACK_BOX)' .ci/e2e $(E2E)
 
-test-long: build ## Run the soak, overload, fuzz and mutation tests; LONG selects rows of the table in .ci/long
+test-long: build ## Run the slow, soak, overload, fuzz and mutation tests; LONG selects rows of the table in .ci/long
 	.ci/long $(LONG)
 
 # The clients run against stadion dev and a cluster, or only against MARATHON_URL=http://host:port if it is set.

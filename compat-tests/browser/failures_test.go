@@ -24,9 +24,9 @@ func writeTempFile(t *testing.T, text string) string {
 	return file
 }
 
-// TestBehindAProxy uses the UI with users and permissions, under a path prefix and through a standby (U-07). The
+// TestBehindAProxy_Slow uses the UI with users and permissions, under a path prefix and through a standby (U-07). The
 // connection, the leader, the engine and the store then fail in turn (U-14, U-18).
-func TestBehindAProxy(t *testing.T) {
+func TestBehindAProxy_Slow(t *testing.T) {
 	p, ports := open(t), harness.NewPorts(t)
 	mesos, master := harness.Minimesos(t, t.TempDir(), "--simulated")
 	store := harness.NewLink(t, ports, strings.TrimPrefix(harness.StartEtcd(t, ports).Endpoint, "http://"))

@@ -41,7 +41,7 @@ func TestJobLifecycle(t *testing.T) {
 	v.expectText("There are no jobs yet.")
 }
 
-func TestRetryingAWorkflowKeepsSucceededSteps(t *testing.T) {
+func TestRetryingAWorkflowKeepsSucceededSteps_Slow(t *testing.T) {
 	v := visitDev(t)
 	marker := t.TempDir() + "/marker"
 	v.visitPath("jobs")
@@ -55,7 +55,7 @@ func TestRetryingAWorkflowKeepsSucceededSteps(t *testing.T) {
 	v.expectText("Succeeded once", "Succeeded flaky")
 }
 
-func TestEditorWarnsAboutMistakes(t *testing.T) {
+func TestEditorWarnsAboutMistakes_Slow(t *testing.T) {
 	v := visitDev(t)
 	v.visitPath("new")
 	const start = "{\"id\": \"/web\", \"cmd\": \"sleep 1000\", \"cpus\": 5000, " +

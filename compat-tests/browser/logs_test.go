@@ -2,7 +2,7 @@ package browser
 
 import "testing"
 
-func TestLogsOfAllInstances(t *testing.T) { // U-51
+func TestLogsOfAllInstances_Slow(t *testing.T) { // U-51
 	v := visitDev(t)
 	v.put("/shop/web", `"mem":16,"instances":3,"cmd":"echo listening on port $PORT0; `+
 		`echo cache is $((6*7))% full >&2; exec sleep 1000"`)

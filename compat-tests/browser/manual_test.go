@@ -29,7 +29,7 @@ func (p *page) checkAccessibility(name string) {
 	p.setViewport(1280, "light")
 }
 
-func TestSearchingTheManual(t *testing.T) {
+func TestSearchingTheManual_Slow(t *testing.T) {
 	v := visitDev(t, "--simulated")
 	v.visitPath("apps")
 	v.click("Manual")

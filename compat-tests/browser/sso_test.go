@@ -19,9 +19,9 @@ func secureSite(t *testing.T, name string, h http.Handler) string {
 	return "https://" + name + s.URL[strings.LastIndex(s.URL, ":"):]
 }
 
-// TestSingleSignOn logs in and out behind a proxy that adds a path prefix. In between, a task on another host of the same
+// TestSingleSignOn_Slow logs in and out behind a proxy that adds a path prefix. In between, a task on another host of the same
 // site attacks the session.
-func TestSingleSignOn(t *testing.T) {
+func TestSingleSignOn_Slow(t *testing.T) {
 	t.Parallel()
 	p, provider := open(t), harness.StartIdentityProvider(t)
 	proxy := &httputil.ReverseProxy{}

@@ -54,9 +54,9 @@ func (v *visitor) awaitRunning(id string, instances int) {
 
 const sleeps = `"cmd":"sleep 1000","mem":16`
 
-// TestAnAppThatDoesNotStart performs the single-app tasks of U-40 within the allowed number of clicks, and then with
+// TestAnAppThatDoesNotStart_Slow performs the single-app tasks of U-40 within the allowed number of clicks, and then with
 // only the keyboard.
-func TestAnAppThatDoesNotStart(t *testing.T) {
+func TestAnAppThatDoesNotStart_Slow(t *testing.T) {
 	v := visitDev(t)
 	v.visitPath("")
 	v.expectText("No apps yet.", "stadion init | stadion deploy -") // U-18
@@ -116,8 +116,8 @@ func TestAnAppThatDoesNotStart(t *testing.T) {
 	v.expectText("2 of 2")
 }
 
-// TestFindingAndComparing performs the remaining tasks of U-40 with only the keyboard.
-func TestFindingAndComparing(t *testing.T) {
+// TestFindingAndComparing_Slow performs the remaining tasks of U-40 with only the keyboard.
+func TestFindingAndComparing_Slow(t *testing.T) {
 	v := visitDev(t, "--simulated")
 	long := "/" + strings.Repeat("averylongname", 4) + "/" + strings.Repeat("averylongname", 4)
 	v.put(long, sleeps+`,"constraints":[["rack","IS","r9"]]`)
@@ -238,8 +238,8 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.expectText("Creates /hello-copy.")
 }
 
-// TestActions clicks the buttons for deployments (U-55), instances and lists.
-func TestActions(t *testing.T) {
+// TestActions_Slow clicks the buttons for deployments (U-55), instances and lists.
+func TestActions_Slow(t *testing.T) {
 	v := visitDev(t, "--simulated")
 	v.put("/a/web", sleeps+`,"instances":3`)
 	canary := func(version string) {
@@ -308,7 +308,7 @@ func TestActions(t *testing.T) {
 	v.auditAccessibility("deleted")
 }
 
-func TestDependencyGraphShowsLiveStatuses(t *testing.T) { // U-50
+func TestDependencyGraphShowsLiveStatuses_Slow(t *testing.T) { // U-50
 	v := visitDev(t, "--simulated")
 	v.api.Must("PUT", "/v2/groups/shop", `{"apps":[{"id":"db","cmd":"sleep 1000","cpus":0.01,"constraints":[["rack","IS","r9"]]},
 		{"id":"web","cmd":"sleep 1000","cpus":0.01,"dependencies":["/shop/db"]}]}`)
@@ -319,7 +319,7 @@ func TestDependencyGraphShowsLiveStatuses(t *testing.T) { // U-50
 	v.expectText("order of deployment db Running 1 of 1")
 }
 
-func TestJobPages(t *testing.T) { // U-57
+func TestJobPages_Slow(t *testing.T) { // U-57
 	v := visitDev(t)
 	const run = `"run":{"cpus":0.01,"mem":32,"disk":0,"cmd":`
 	v.api.Must("POST", "/v0/scheduled-jobs", `{"id":"report",`+run+`"echo no $((6*7)); exit 3"},

@@ -18,11 +18,11 @@ import (
 )
 
 var (
-	kills    = flag.Int("containers.kills", 3, "processes to kill in TestDockerKills")
+	kills    = flag.Int("containers.kills", 3, "processes to kill in TestDockerKills_Slow")
 	killSeed = flag.Uint64("containers.seed", 0, "seed for the kill times; 0 picks a random seed")
 	// A daemon that is killed while starting a container can leave the container's interface on the bridge and assign
 	// its address to a later container, which then loses connections. No other test may use that daemon afterwards.
-	killDaemon = flag.Bool("containers.daemon", false, "TestDockerKills also kills a daemon that .ci/docker has started")
+	killDaemon = flag.Bool("containers.daemon", false, "TestDockerKills_Slow also kills a daemon that .ci/docker has started")
 )
 
 // maxKillDelay is the longest delay from the start of an upgrade to a kill. An upgrade takes about this long.
@@ -146,9 +146,9 @@ func (c *cluster) awaitSettled(version string) (steady string) {
 	return steady
 }
 
-// TestDockerKills kills the server, the agent and the Docker daemon at random points during upgrades. Afterwards,
+// TestDockerKills_Slow kills the server, the agent and the Docker daemon at random points during upgrades. Afterwards,
 // exactly the expected containers must be running.
-func TestDockerKills(t *testing.T) {
+func TestDockerKills_Slow(t *testing.T) {
 	needDocker(t)
 	victims := []string{"server", "agent"}
 	if *killDaemon && os.Getenv("DOCKER_TESTS_DIR") != "" {

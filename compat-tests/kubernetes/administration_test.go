@@ -105,7 +105,7 @@ func serveArtifact(t *testing.T) string {
 }
 
 // K-49 to K-52: patched pods run in a restricted namespace and are reachable in every way that the server publishes.
-func TestRestrictedNamespace(t *testing.T) {
+func TestRestrictedNamespace_Slow(t *testing.T) {
 	s := startRestrictedServer(t)
 	const serve = `cd $MESOS_SANDBOX && echo $HOST:$PORT0 $(cat artifact /certificates/ca.pem) >index.html && exec httpd -f -p `
 	artifacts := []object{{"uri": serveArtifact(t)}}
@@ -183,7 +183,7 @@ func TestDeletedPodIsReplacedAtOnce(t *testing.T) {
 }
 
 // K-11: an app whose load balancer terminates TLS redirects its HTTP check to HTTPS, which the pod does not serve.
-func TestCheckThatRedirectsToHTTPSPasses(t *testing.T) {
+func TestCheckThatRedirectsToHTTPSPasses_Slow(t *testing.T) {
 	s := startServer(t)
 	// busybox runs a script in cgi-bin for each request.
 	const script = "#!/bin/sh\n" + `printf 'HTTP/1.0 301 Moved\r\nLocation: https://%s/\r\n\r\n' "$HTTP_HOST"`

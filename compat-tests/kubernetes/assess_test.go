@@ -86,7 +86,7 @@ func assessFiles(t *testing.T, args ...string) (findings map[string]string, comm
 
 // K-31: stadion assess compares definitions with a real API server, and the commands that it prints resolve the findings.
 // The test brings its own nodes, which a selector keeps apart from those of other tests.
-func TestAssessAgainstCluster(t *testing.T) {
+func TestAssessAgainstCluster_Slow(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
 	}
@@ -161,7 +161,7 @@ func TestAssessAgainstCluster(t *testing.T) {
 }
 
 // K-31: stadion move uses the same checks with the nodes that the server knows, and needs --anyway to ignore them.
-func TestMoveNeedsAnyway(t *testing.T) {
+func TestMoveNeedsAnyway_Slow(t *testing.T) {
 	s := dev(t, "--default_engine", "mesos")
 	s.Must("POST", "/v2/apps", object{"id": "/rack", "instances": 0, "constraints": [][]string{{"rack", "CLUSTER", "none"}},
 		"container": object{"docker": object{"image": "busybox"}}}, 201)

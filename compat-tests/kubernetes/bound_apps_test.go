@@ -8,7 +8,7 @@ import (
 
 // On Kubernetes, ten workers follow their server through a crash and an upgrade. They then move to Mesos and
 // stay bound to the server on Kubernetes.
-func TestWorkersFollowTheirServer(t *testing.T) {
+func TestWorkersFollowTheirServer_Slow(t *testing.T) {
 	s := dev(t)
 	pool := harness.StartWorkerPool(t, s.API, object{"container": webService(t.TempDir())["container"]})
 	pool.CheckCrashAndUpgrade()

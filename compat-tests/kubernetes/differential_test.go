@@ -40,7 +40,7 @@ const (
 var bothEngines = []string{mesosEngine, kubernetesEngine}
 
 // The verdict "moves" is given only to definitions that behave alike on Mesos with Docker and on Kubernetes.
-func TestVerdictsOfSample(t *testing.T) {
+func TestVerdictsOfSample_Slow(t *testing.T) {
 	var apps []comparedApp
 	for _, names := range differentialSample {
 		apps = append(apps, combineTraits(t, names))

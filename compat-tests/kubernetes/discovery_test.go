@@ -111,7 +111,7 @@ func awaitService(t *testing.T, name string) {
 
 // T-60 to T-66, acceptance criterion 2 of the gateway: an app moves to Kubernetes and back while a Mesos task and a pod
 // call its .mesos name and its VIP. The app exits immediately on SIGTERM. No request fails.
-func TestNamesFollowMove(t *testing.T) {
+func TestNamesFollowMove_Slow(t *testing.T) {
 	s := startBothSides(t)
 	if out, err := exec.Command("nsenter", enterMesosNetwork, "ip", "route", "get", "10.88.0.2").CombinedOutput(); err == nil {
 		t.Fatalf("route from Mesos to a pod IP = %s, want none", out)

@@ -19,7 +19,7 @@ import (
 
 const quietLimit = 3 * time.Minute // timeout for converging after the last fault
 
-var seed = flag.Uint64("kubernetes.seed", 0, "seed for the kills in TestKills; 0 picks a random seed")
+var seed = flag.Uint64("kubernetes.seed", 0, "seed for the kills in TestKills_Slow; 0 picks a random seed")
 
 // server is a server whose only engine is Kubernetes. It can be stopped and restarted.
 type server struct {
@@ -141,7 +141,7 @@ func (s *server) awaitDesiredState() (pods map[string]pod) {
 
 // Kubernetes components and the server are killed at random times while one app is upgraded repeatedly and another is
 // scaled up. At the end, each task has one pod, and no pod was replaced unnecessarily.
-func TestKills(t *testing.T) {
+func TestKills_Slow(t *testing.T) {
 	const rounds, pause = 12, 4 * time.Second
 	if *seed == 0 {
 		*seed = uint64(time.Now().UnixNano())
@@ -186,7 +186,7 @@ func TestKills(t *testing.T) {
 // K-28: a node is drained and returns while no server is running. The apps' namespace is deleted and recreated, both
 // with and without a running server. Afterwards, all apps are in their desired state and unaffected pods are still
 // running.
-func TestDisruptions(t *testing.T) {
+func TestDisruptions_Slow(t *testing.T) {
 	s := startServer(t)
 	for n := range 3 {
 		// Allow all instances to be evicted at once. No server is running to replace them, so a disruption budget would

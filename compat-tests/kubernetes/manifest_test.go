@@ -14,7 +14,7 @@ import (
 )
 
 // K-10: the released image fetches the artifact of an app.
-func TestReleasedImageFetches(t *testing.T) {
+func TestReleasedImageFetches_Slow(t *testing.T) {
 	s := startServer(t, "--kubernetes_image", "stadion:1.0.0")
 	dist := harness.BuildRelease(t, "1.0.0", "image")
 	run(t, dist, "ctr", "-n", "k8s.io", "images", "import", "stadion_1.0.0_linux_"+runtime.GOARCH+".oci.tar")

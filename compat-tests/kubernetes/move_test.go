@@ -168,7 +168,7 @@ const idleCommand = "trap exit TERM; sleep 1000 & wait"
 
 // K-39, K-40: an app without health checks that exits on Kubernetes keeps its Mesos task, although its upgrade strategy
 // would allow stopping that task first.
-func TestFailedMoveIsRolledBack(t *testing.T) {
+func TestFailedMoveIsRolledBack_Slow(t *testing.T) {
 	m := startMigration(t)
 	m.Must("POST", "/v2/apps", object{"id": "/worker", "cpus": 0.01, "mem": 32,
 		"cmd":             `test -z "$KUBERNETES_SERVICE_HOST" || { sleep 2; exit 3; }; ` + idleCommand,
@@ -186,7 +186,7 @@ func TestFailedMoveIsRolledBack(t *testing.T) {
 
 // K-38, K-41, K-42: a group with an app, a pod and a job moves as the manual describes. A server that starts without
 // --master before the move warns about the instances on Mesos and keeps them.
-func TestSwitchingMesosOffEarly(t *testing.T) {
+func TestSwitchingMesosOffEarly_Slow(t *testing.T) {
 	m := startMigration(t)
 	web := object{"id": "/shop/web", "cmd": idleCommand, "cpus": 0.01, "mem": 32, "instances": 2}
 	m.Must("POST", "/v2/apps", web, 201)

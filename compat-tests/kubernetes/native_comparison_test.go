@@ -17,7 +17,7 @@ import (
 // clusterCondition is a condition under which an app runs beside a Deployment, and a job beside a Job.
 type clusterCondition struct {
 	name        string
-	isSampled   bool // CI runs it
+	isSampled   bool // part of the shorter test
 	isExclusive bool // it changes the nodes, so no other condition may run at the same time
 	flags       []string
 	before      func(*pairing) // applies the condition before the workloads exist
@@ -95,7 +95,7 @@ var clusterConditions = []clusterCondition{
 }
 
 // K-53: wherever a Deployment serves or a Job finishes, an app or a job does too. Otherwise, Stadion quotes Kubernetes.
-func TestSampleBesideNativeWorkloads(t *testing.T) { compareWithNative(t, true) }
+func TestSampleBesideNativeWorkloads_Slow(t *testing.T) { compareWithNative(t, true) }
 
 func TestLongBesideNativeWorkloads(t *testing.T) {
 	needLong(t)

@@ -13,7 +13,7 @@ import (
 
 // K-34, K-35: translated parameters take effect in a real pod. A published port from 30000 up is used as soon as no Service
 // has it as a node port.
-func TestPublishedPortWaitsForNodePort(t *testing.T) {
+func TestPublishedPortWaitsForNodePort_Slow(t *testing.T) {
 	s := dev(t)
 	kubectl(t, "create", "service", "nodeport", "holder", "--tcp=80", "--node-port=31555")
 	t.Cleanup(func() { kubectl(t, "delete", "service", "holder", "--ignore-not-found") })

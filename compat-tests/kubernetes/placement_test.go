@@ -138,7 +138,7 @@ func TestPodSpecsDescribeUsableNodes(t *testing.T) {
 }
 
 // K-16: if Kubernetes binds a pod to another node than the chosen one, the API, $HOST and the health checks follow it.
-func TestPodOnAnotherNodeThanChosen(t *testing.T) {
+func TestPodOnAnotherNodeThanChosen_Slow(t *testing.T) {
 	s := startServer(t)
 	nodes := simulateKubelets(t, s.namespace)
 	nodes.create("/api/v1/nodes", simulatedNode("decoy", object{}))

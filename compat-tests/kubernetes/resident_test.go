@@ -69,7 +69,7 @@ func TestResident(t *testing.T) {
 
 // K-12: a user other than root finds a new claim empty and writable, although the kubelet creates its directory as
 // root.
-func TestClaimLayout(t *testing.T) {
+func TestClaimLayout_Slow(t *testing.T) {
 	s := dev(t)
 	dir := t.TempDir()
 	run(t, dir, "sh", "-ec", "chmod 755 .; mkdir -m 700 lost+found")

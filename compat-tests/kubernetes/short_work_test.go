@@ -13,7 +13,7 @@ import (
 )
 
 // A node label dedicates the node to runs, and changing the label takes effect without a restart.
-func TestDedicatedNodes(t *testing.T) {
+func TestDedicatedNodes_Slow(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
 	}

@@ -93,7 +93,7 @@ const logStart = `if [ -n "$KUBERNETES_SERVICE_HOST" ]; then echo kubernetes; el
 
 // K-45, K-46: an app with two instances moves to Kubernetes with its data and back, by the commands of the manual. A copy
 // that fails first does no harm.
-func TestMovePersistentVolumes(t *testing.T) {
+func TestMovePersistentVolumes_Slow(t *testing.T) {
 	s := dev(t, "--default_engine", "mesos", "--orphaned_volume_retention", "1ms")
 	p, claims := openPage(t, s), createVolumes(t, 2)
 	db := object{"id": "/shop/db", "role": "shop", "cpus": 0.01, "mem": 32, "instances": 2, "user": "root",
@@ -174,7 +174,7 @@ func TestMovePersistentVolumes(t *testing.T) {
 }
 
 // K-45: a pod with two volumes and a host port moves to Kubernetes, and finds the data of each volume.
-func TestMovePodVolumes(t *testing.T) {
+func TestMovePodVolumes_Slow(t *testing.T) {
 	s := dev(t, "--default_engine", "mesos")
 	p := openPage(t, s)
 	createVolumes(t, 2)
@@ -201,7 +201,7 @@ func TestMovePodVolumes(t *testing.T) {
 }
 
 // K-46: a host directory is copied into a claim, and the app starts on it, by the commands of the manual.
-func TestMoveHostDirectory(t *testing.T) {
+func TestMoveHostDirectory_Slow(t *testing.T) {
 	s := dev(t, "--default_engine", "mesos", "--enable_features", "external_volumes")
 	p, claims, original, scratch := openPage(t, s), createVolumes(t, 1), t.TempDir(), t.TempDir()
 	run(t, original, "sh", "-ec", fillVolume)

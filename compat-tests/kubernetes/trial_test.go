@@ -12,7 +12,7 @@ import (
 
 // On a machine that reaches only the API server, stadion dev runs an app with a volume, the printed commands reach that app,
 // and the printed cleanup removes it.
-func TestTrialFromLaptop(t *testing.T) {
+func TestTrialFromLaptop_Slow(t *testing.T) {
 	s := dev(t)
 	createVolumes(t, 1)
 	const rule = " OUTPUT -p tcp -m conntrack --ctorigdstport 8078 -j DROP"

@@ -77,7 +77,7 @@ func importBusybox(t *testing.T) {
 
 // K-12: with every way of declaring a persistent volume, a restarted instance finds the same data on Mesos with Docker
 // and on Kubernetes.
-func TestPersistentVolumesOnBothEngines(t *testing.T) {
+func TestPersistentVolumesOnBothEngines_Slow(t *testing.T) {
 	importBusybox(t)
 	const inSandbox = "/mnt/mesos/sandbox/d"
 	persistent := object{"containerPath": "d", "mode": "RW", "persistent": object{"size": 10}}

@@ -259,7 +259,7 @@ func TestPodsShareTheirCredentials(t *testing.T) {
 	}
 }
 
-func TestFounderRejoinsAfterLosingItsVolume(t *testing.T) {
+func TestFounderRejoinsAfterLosingItsVolume_Slow(t *testing.T) {
 	pods, secret := startCluster(t)
 	founder := founderOf(pods, secret)
 	oldVolume := founder.loseVolume()
@@ -276,7 +276,7 @@ func TestFounderRejoinsAfterLosingItsVolume(t *testing.T) {
 	founder.checkData()
 }
 
-func TestRecoveryAfterTwoLostVolumes(t *testing.T) {
+func TestRecoveryAfterTwoLostVolumes_Slow(t *testing.T) {
 	pods, _ := startCluster(t)
 	pods[0].takeControl()
 	oldVolumes := []installation.Layout{pods[1].loseVolume(), pods[2].loseVolume()}
@@ -309,7 +309,7 @@ func TestRecoveryAfterTwoLostVolumes(t *testing.T) {
 }
 
 // The second volume is lost while the replacement of the first is a learner, which has data but does not know the members yet.
-func TestLearnerJoinsTheRecoveredCluster(t *testing.T) {
+func TestLearnerJoinsTheRecoveredCluster_Slow(t *testing.T) {
 	pods, _ := startCluster(t)
 	pods[1].stop()
 	check(t, pods[1].forgetCluster())
@@ -324,7 +324,7 @@ func TestLearnerJoinsTheRecoveredCluster(t *testing.T) {
 	pods[1].checkData()
 }
 
-func TestLostVolumesWaitForABackup(t *testing.T) {
+func TestLostVolumesWaitForABackup_Slow(t *testing.T) {
 	pods, secret := startCluster(t)
 	backup := filepath.Join(t.TempDir(), "backup.tar.gz")
 	pods[0].withEtcd(func(c *installation.Cluster) {
