@@ -21,6 +21,8 @@ func Claim(cfg *Config, now core.Timestamp, offer *Offer, remaining []Resource, 
 	t.prepare()
 	f := t.filter()
 	reasons := t.rejectReasons(&f, true)
+
+	// Keeping room on an agent that is unsuitable for another reason than its free amounts would only block jobs.
 	if reasons&^scalarReasons != 0 || !t.portsFit(&f) {
 		return nil, false
 	}
@@ -39,6 +41,7 @@ func Claim(cfg *Config, now core.Timestamp, offer *Offer, remaining []Resource, 
 		t.required = t.required.plus(each)
 	}
 
+	// The offer may hold less than the instances need. All that it holds is then claimed, so that released resources add up.
 	taken := t.takeScalars(&f)
 	if len(t.c.volumes) > 0 {
 		if _, allFit := t.takeVolumes(&f, &taken); !allFit {

@@ -74,6 +74,7 @@ const cachedPatternSteps = 500
 func compileFullMatch(pattern string, onTimeout bool, cost *int) func(string) bool {
 	parsed, err := syntax.Parse(pattern, syntax.Perl)
 	if err != nil {
+		// Marathon accepts Java's regular expressions, which have features that RE2 lacks.
 		return compileBacktracking(pattern, onTimeout, cost)
 	}
 
@@ -127,6 +128,8 @@ func compileBacktracking(pattern string, onTimeout bool, cost *int) func(string)
 		if matches, ok := cache[s]; ok {
 			return matches
 		}
+
+		// Matching blocks the scheduler, so a slow pattern must not cost one timeout for every agent of the cluster.
 		if timeouts == maxTimeouts {
 			return onTimeout
 		}

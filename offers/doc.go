@@ -25,8 +25,8 @@ if everything else fits. Amounts are integer thousandths (scalar.go), as in Meso
 # Choosing among offers
 
 TryMatch reports whether an offer fits. Score rates how well it fits under the spec's placement strategy, which comes
-from a label or else from the server's flag. The caller tries the best offer first. Without a strategy, the first offer
-that fits is used, as in Marathon.
+from a label or else from the server's flag. The caller tries the best offer first. Without a strategy, package queue
+spreads the instances over the agents of the offers that it holds.
 
 # Adding a constraint operator
 

@@ -142,6 +142,7 @@ func appendPortEnv(env []EnvVar, prefix string, ports []TaskPort, rnd *rand.Rand
 		}
 	}
 
+	// As in Marathon, PORTS lists the host ports and then the generated ports, but no fixed container port.
 	listed = append(listed, generated...)
 	env = append(env, EnvVar{Name: prefix + "PORTS", Value: strings.Join(listed, ",")})
 	if len(listed) > 0 {

@@ -211,6 +211,8 @@ func (t *attempt) rejectReasons(f *resourceFilter, protectGPUs bool) reasonSet {
 	if !t.allowsAgent() {
 		reasons.add(UnfulfilledConstraint)
 	}
+
+	// Marathon reports both reasons, so /v2/queue counts such an offer as an unfulfilled constraint.
 	if t.inMaintenance() {
 		reasons.add(UnfulfilledConstraint)
 		reasons.add(AgentMaintenance)
@@ -219,6 +221,7 @@ func (t *attempt) rejectReasons(f *resourceFilter, protectGPUs bool) reasonSet {
 		reasons.add(AgentMaintenance)
 	}
 
+	// A task without GPUs could take the CPUs and memory that a task with GPUs needs on this agent.
 	leavesGPUsUnused := hasGPUs && want.gpus == 0
 	if protectGPUs && leavesGPUsUnused && t.restrictsGPUs() {
 		reasons.add(DeclinedScarceResources)

@@ -46,6 +46,7 @@ func ReconcileReservations(isOwn OwnershipFunc, offer *Offer, owner func(reserva
 		isUnclaimed := i == nil || i.Reservation == nil
 		switch {
 		case isDestructionDue && (isEmpty || i.Reservation.HasVolumeOf(offered.Volumes)):
+			// The ID alone is not enough, because the request does not cover a reservation that holds only other volumes.
 			volumes := c.release(isOwn, offer, id)
 			c.Released = append(c.Released, Released{i, hasAllVolumes(i.Reservation, volumes)})
 		case isEmpty && isUnclaimed:
@@ -113,6 +114,7 @@ func FitsOrphan(spec core.RunSpec, orphan *core.Instance) bool {
 		return false
 	}
 
+	// The tasks on an agent with private ports record the ports that they listened on, and not the reserved ones.
 	arePortsKnown := len(orphan.Tasks) > 0 && (orphan.Agent == nil || !orphan.Agent.HasPrivatePorts)
 	if arePortsKnown && !hasEnoughPorts(spec, orphan.Tasks) {
 		return false
@@ -192,6 +194,8 @@ func (c *Cleanup) release(isOwn OwnershipFunc, offer *Offer, id string) []Resour
 	}
 
 	c.Consumed = append(c.Consumed, reserved...)
+
+	// Mesos applies the operations in order, and does not unreserve a disk that still holds a volume.
 	for _, g := range groupByProvider(volumes) {
 		c.Operations = append(c.Operations, Operation{Destroy: g})
 	}

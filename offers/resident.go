@@ -26,6 +26,7 @@ func (t *attempt) launchReserved() Match {
 		return rejected(NoCorrespondingReservationFound)
 	}
 
+	// The instance can run only where its volumes are, so it is not kept off an agent with GPUs.
 	f := t.filter()
 	if reasons := t.rejectReasons(&f, false); reasons != 0 {
 		return Match{Reasons: reasons.list()}
@@ -54,6 +55,8 @@ func (t *attempt) offeredVolumes() ([]Resource, bool) {
 func (t *attempt) reserve() Match {
 	f := t.filter()
 	reasons := t.rejectReasons(&f, true)
+
+	// The volumes are checked even if the offer is already rejected, because the queue reports all reasons.
 	taken := t.takeScalars(&f)
 	disks, ok := t.takeVolumes(&f, &taken)
 	if !ok {
@@ -92,6 +95,7 @@ func (t *attempt) reserve() Match {
 		reserved = append(reserved, t.asReserved(m.Consumed[i], m.Reservation))
 	}
 	for i := range disks {
+		// A volume gets the whole of a mount disk, which may be more than it requested.
 		m.Reservation.Volumes[i].Size = disks[i].Value
 		created = append(created, t.asVolume(reserved[len(others)+i], i, m.Reservation))
 	}
@@ -271,6 +275,8 @@ func (v *volumeRequest) fits(r *Resource) bool {
 	if size < v.size || profile != v.profile {
 		return false
 	}
+
+	// A claim is provisioned for the volume, so it has no disk type or path to compare.
 	if diskKind(r) == diskClaim {
 		return true
 	}

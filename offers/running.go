@@ -113,6 +113,7 @@ func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports ma
 		return recorded, true
 	}
 
+	// Every task of a pod reports the ports of the shared executor.
 	slices.Sort(unassigned)
 	unassigned = slices.Compact(unassigned)
 
@@ -143,6 +144,8 @@ func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports ma
 		}
 		return numbers
 	})
+
+	// A pod endpoint without a protocol is not announced. Its port is certain only if no other port is left.
 	if len(unassigned) == 1 {
 		assign(func(portSlot) []int { return slices.Clone(unassigned) })
 	}

@@ -83,6 +83,8 @@ func (p *SecretPolicy) Parse(source string) (SecretSource, error) {
 
 	if provider == ProviderKubernetes {
 		name, key := core.KubernetesSecret(ProviderKubernetes + ":" + rest)
+
+		// These Secrets hold the values of other apps, so a reference to them would bypass the scope of those values.
 		if strings.HasPrefix(name, AppSecretPrefix) {
 			return SecretSource{}, fmt.Errorf("the Secrets named %s* belong to the server; use another Secret", AppSecretPrefix)
 		}

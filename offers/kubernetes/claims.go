@@ -137,6 +137,7 @@ func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
 		return
 	}
 
+	// A marked claim is no longer offered, but a further update of it must not restart its retention period.
 	if mark, isMarked := claim.Annotations[annotationMarkedForDeletion]; isMarked {
 		watchedSince := c.markedClaims[claim.Name]
 		c.onClaimDelete(claim)

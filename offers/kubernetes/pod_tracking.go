@@ -448,6 +448,7 @@ func (c *cluster) kill(k offers.Kill) {
 		return
 	}
 
+	// The scheduler only lacks the final status. Deleting the pod would also delete its logs.
 	if p.observed != nil && p.observed.terminated {
 		c.reconcile([]offers.TaskRef{{TaskID: k.TaskID}})
 		return

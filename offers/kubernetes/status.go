@@ -70,6 +70,7 @@ func timedOutStatuses(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate
 	waitErr := waitingError(p)
 	switch {
 	case scheduled.Reason == corev1.PodReasonUnschedulable && p.Status.NominatedNodeName == "":
+		// A pod with a nominated node is exempt, because Kubernetes is preempting other pods to make room for it.
 		u.State = core.TaskDropped
 		u.Reason = offers.LaunchPostponed
 		u.Message = "Kubernetes cannot schedule the pod: " + scheduled.Message
@@ -260,6 +261,8 @@ func describeExitedSidecar(p *corev1.Pod) string {
 func exitedStatus(p *corev1.Pod, t *corev1.ContainerStateTerminated) offers.StatusUpdate {
 	u := offers.StatusUpdate{State: core.TaskFailed, Timestamp: toTimestamp(t.FinishedAt)}
 	stop, isStopping := stopStatus(p)
+
+	// A container that exited before the pod was stopped keeps its own result, so that a crash is not reported as a kill.
 	wasStoppedFirst := stop.Timestamp <= u.Timestamp || t.FinishedAt.IsZero()
 	if isStopping && wasStoppedFirst {
 		stop.Timestamp = max(stop.Timestamp, u.Timestamp, lastReadinessChange(p))

@@ -399,6 +399,8 @@ func (w *writer) deleteOne(name string) error {
 	defer cancel()
 	err := w.deletePod(ctx, name, del)
 	w.d.recordWrite(app, writeDeletion, err)
+
+	// A conflict means that the name belongs to a pod with another UID, so the pod to delete is gone.
 	if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 		w.d.cfg.Log.Warn("failed to delete a pod; retrying", zap.String("pod", name), zap.Error(err))
 		return err

@@ -298,8 +298,8 @@ func (d *Driver) run() {
 			return
 		}
 
-		hasLastedLong := time.Since(start) >= d.cfg.BackoffMax
-		if hasLastedLong || showsAvailableMaster(err) {
+		// The backoff is for a master that fails in quick succession, and must not slow down the negotiation of roles.
+		if time.Since(start) >= d.cfg.BackoffMax || showsAvailableMaster(err) {
 			backoff = d.cfg.BackoffMin
 		}
 

@@ -173,6 +173,7 @@ func (s *session) verifyStream() error {
 	p := s.newPipeline()
 	defer p.close()
 
+	// A DECLINE without offers changes nothing, but the master still checks its stream ID.
 	body, err := s.encoder.encode(offers.Decline{})
 	if err != nil {
 		return err
@@ -201,6 +202,8 @@ func (s *session) scheduleHeartbeat() {
 // A heartbeat must not change the FrameworkInfo. The agents store each change on disk, and abort if that fails.
 func (s *session) sendHeartbeat(p *pipeline) error {
 	s.scheduleHeartbeat()
+
+	// A leader that has lost etcd must not look alive, or it would block the installation that recovers from the loss.
 	if !s.d.cfg.Gate.HasQuorum() {
 		return nil
 	}

@@ -49,6 +49,7 @@ func (s *session) enqueue(calls []offers.Call) (unsent []offers.Call) {
 		}
 	}
 
+	// Send must not block. Ending the stream limits the queues, and the reconciliation of the next stream repairs the loss.
 	if len(s.ordered) > maxQueuedCalls || len(s.acks) > maxQueuedAcks {
 		s.abort(ErrQueueFull)
 	}
@@ -163,6 +164,8 @@ func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
 		return nil
 	}
 
+	// A launch without a response may have been executed, so it is neither repeated nor reported as dropped.
+	// Reconciliation determines its outcome.
 	_, err := p.exchange(s.ctx, bodies, func(i int, respErr *responseError) { s.handleResponse(batch[i], respErr) })
 	if err != nil {
 		return fmt.Errorf("send calls: %w", err)

@@ -144,15 +144,20 @@ func (q *Queue) addClaimants(p *pendingSpec) {
 		if examined > maxCandidatesExamined {
 			return
 		}
-		hasAllVersions := added != nil && !p.mixedVersions
-		if hasAllVersions {
+
+		// One claimant represents all waiting instances of its version.
+		if added != nil && !p.mixedVersions {
 			return
 		}
 
 		need, isKnown := q.needFor(p, i)
+
+		// A reservation already keeps the instance's resources from the runs.
 		if !isKnown || i.Reservation != nil {
 			continue
 		}
+
+		// Room would not let such an instance launch, so a claim would only block jobs.
 		if q.lacksSecrets(p, i, need) || q.lacksTarget(p.spec, need) {
 			continue
 		}
@@ -164,6 +169,7 @@ func (q *Queue) addClaimants(p *pendingSpec) {
 			added = append(added, need)
 			q.claimants.anywhere = append(q.claimants.anywhere, claimant{p, i, need})
 		case remaining > 0 && remaining <= maxClaimDelayMs && i.Agent != nil:
+			// Runs would otherwise take the room of a crashed instance before its relaunch.
 			q.claimants.delayed[i.Agent.ID] = append(q.claimants.delayed[i.Agent.ID], claimant{p, i, need})
 		}
 	}

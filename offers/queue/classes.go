@@ -97,6 +97,8 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 
 	q.leaveClass(pending)
 	key := classKey(role, name, scored)
+
+	// Runs share one turn per round, so they cannot be in a class with apps, which get one turn each.
 	if pending.spec.IsRun() {
 		key += "\x00runs"
 	}
@@ -240,6 +242,7 @@ func (t *turnHeap) popLast() turn {
 
 // advance moves to the next member of the class. It returns false if the class is empty.
 func (t *turn) advance() bool {
+	// Every turn of the runs goes to the first run in rank order, so that priority and age decide instead of the rotation.
 	if t.class.jobRuns {
 		if t.spec >= firstRunRank {
 			t.round++
@@ -331,6 +334,7 @@ func (q *Queue) offerInTurns(held *heldOffer, candidates turnHeap) {
 			continue
 		}
 
+		// A later pass would be wasted on an offer that no longer fits the class.
 		if t.hasSkipped && held.rejectionFor(t.class) == nil {
 			held.skippedBy = append(held.skippedBy, *t)
 		}

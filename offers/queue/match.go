@@ -51,6 +51,7 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 			continue
 		}
 
+		// Offers that were skipped stay held. If they counted again, a pass over many of them would never be complete.
 		if len(held.skippedBy) == 0 {
 			examined++
 		}
@@ -58,9 +59,12 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 		q.pass.remaining = list[n:]
 		q.matchReservations(held)
 		q.offerToAll(held, scoringDone)
+
+		// If the batch has filled up, some specs may not have had their turn, so the offer must not be declined.
 		held.isTried = q.batchLimit.HasCapacity()
 	}
 
+	// A retry raises the limits per agent, which is premature while an offer that has not been tried may have room.
 	if isComplete {
 		q.retrySkippedOffers(list)
 	} else if examined == offersPerBatch {
@@ -256,6 +260,8 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 	}
 
 	q.markStatsDirty(p)
+
+	// The launch shows that the service uses its room, and it changes how much the services still have to claim.
 	if !isRun {
 		p.claimUse = claimUse{}
 		held.claims.isCurrent = false

@@ -30,6 +30,7 @@ func (q *Queue) nextCandidate(p *pendingSpec, role string, held *heldOffer, skip
 			return inst, need, awaitsReservation
 		}
 		if i.Role != role || slices.Contains(skip, i.Version) {
+			// This instance is not examined, so it may be able to launch. The spec must stay ready for it.
 			anyUndelayed = true
 			continue
 		}

@@ -70,6 +70,7 @@ func (q *Queue) RecordFailedLaunch(i *core.Instance, hasServed bool) {
 		return
 	}
 
+	// Penalties are only preferences, so losing them costs no more than some retries on a bad agent.
 	if q.penaltyCount >= maxPenalties {
 		clear(q.penalties)
 		q.penaltyCount = 0
@@ -77,6 +78,8 @@ func (q *Queue) RecordFailedLaunch(i *core.Instance, hasServed bool) {
 
 	owner := q.penaltyOwner(i, spec)
 	penalty, exists := q.penalties[owner][i.Agent.ID]
+
+	// Launches that were on the agent together may have failed for one cause, so they count once.
 	if i.Tasks[0].StagedAt < penalty.lastFailure {
 		return
 	}
@@ -122,6 +125,7 @@ func (q *Queue) RecordSuccessfulRun(i *core.Instance) {
 // shouldAvoidAgent reports whether an instance should skip an agent in favor of an agent with fewer failures. It does so if
 // a held offer of such an agent fits. It also waits up to offerWaitMs for such an agent to send an offer.
 func (q *Queue) shouldAvoidAgent(p *pendingSpec, i *core.Instance, need *offers.Need, agent *core.AgentInfo) bool {
+	// An instance with a reservation has no other agent to go to.
 	if q.penaltyCount == 0 || i.Reservation != nil {
 		return false
 	}
@@ -140,6 +144,7 @@ func (q *Queue) shouldAvoidAgent(p *pendingSpec, i *core.Instance, need *offers.
 		return false
 	}
 
+	// A run has no instances to keep spread out, so it avoids the agent without further evidence.
 	key.isBlamed = i.Spec.IsRun() || q.isAgentToBlame(need.Spec, penalties, agent.ID)
 	if !key.isBlamed {
 		key.placed = q.countsOf(i.Spec).total

@@ -79,6 +79,7 @@ func (q *Queue) placeScored(specs []*pendingSpec, hasUnscored bool) (done bool) 
 		pl.maxRows = max(1, pl.maxRows/2)
 	}
 
+	// Reservations come first, because an offer that releases one must not be used for launches.
 	for _, held := range q.held {
 		if !q.batchLimit.HasCapacity() {
 			return false
@@ -158,6 +159,8 @@ func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 
 	if len(ranked.list) == 0 {
 		pending.scoredUpTo = q.lastOfferNumber
+
+		// Penalties belong to one configuration, so an agent that this spec has avoided may still suit the rest of its class.
 		if placed == 0 && pending.class != nil && q.pass.avoided == avoided {
 			a.exhausted[pending.class] = true
 		}

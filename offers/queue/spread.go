@@ -103,6 +103,8 @@ func (q *Queue) prefersOtherAgent(p *pendingSpec, i *core.Instance, need *offers
 		limit.counts = q.countsOf(p.spec)
 	}
 	count := limit.counts.on(held.offer.Agent.ID, i.Version)
+
+	// No agent can have fewer instances, so the limit need not be computed.
 	if count == 0 {
 		return false
 	}
@@ -154,6 +156,8 @@ func (q *Queue) evenLimit(i *core.Instance, need *offers.Need, list []*heldOffer
 	if waiting >= bulkAgents {
 		minimum = max(1, need.Spec.InstanceCount()/bulkAgents)
 	}
+
+	// The agents without instances can take all waiting ones, which saves counting and sorting the offers.
 	if floor == 0 && waiting <= minimum*(len(list)-len(placed.byAgent)) {
 		return minimum
 	}

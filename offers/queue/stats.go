@@ -100,6 +100,7 @@ func (q *Queue) PublishStats() (nextCall core.Timestamp) {
 			return false
 		}
 
+		// Publishing copies the last offer of every agent, so the interval grows with the queue and the cluster.
 		at := published + core.Timestamp(statsPublishIntervalMs*(1+entries*offerCount/offerCopiesPerSecond))
 		if q.planner.Now() >= at {
 			return true
