@@ -19,7 +19,7 @@ import (
 	"stadion/offers"
 )
 
-// statusRoutes are the routes that the web UI and the command line are built on. See ui.md.
+// statusRoutes are the routes that the web UI and the command line are built on.
 var statusRoutes = []Route{
 	statusRoute("", "get a summary of the cluster", (*Server).getCluster, "embed"),
 	statusRoute("/apps", "search apps, pods and groups and list their status",

@@ -1,5 +1,5 @@
 /*
-Package ui implements the web UI, which is specified in ui.md. The server renders the pages, and they work with plain
+Package ui implements the web UI, whose design rules are in ui.md. The server renders the pages, and they work with plain
 links and forms.
 
 	GET  ─► a page (see the table in ui.go) reads the API ─► its template
