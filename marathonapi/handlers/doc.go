@@ -1,7 +1,8 @@
 /*
-Package handlers serves Marathon's HTTP API, as specified in http-api.md, on top of the scheduler loop.
+Package handlers serves Marathon's HTTP API, as specified in http-api.md, on top of the scheduler loop. The server
+authenticates a request with auth.Guard before it reaches this package.
 
-	request ─► middleware: basic auth, concurrency limit, CORS, headers, gzip, body limit
+	request ─► middleware: metrics, concurrency limit, CORS and other headers, body and memory limits, gzip
 	        ─► route table (routes.go): pattern, method, content types
 	        ─► read:  stream the response from one snapshot, with an ETag
 	           write: build a core.Change from the snapshot ─► Submit(UpdateTree) ─► respond from the newer snapshot
