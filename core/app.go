@@ -188,7 +188,7 @@ type ResourceLimits struct {
 
 // Artifact is a file that the Mesos fetcher downloads into the sandbox.
 type Artifact struct {
-	URI        string  `json:"uri" need:"text"`
+	URI        string  `json:"uri" need:"value"`
 	Extract    bool    `json:"extract" default:"true"`
 	Executable bool    `json:"executable"`
 	Cache      bool    `json:"cache"`

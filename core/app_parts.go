@@ -24,26 +24,26 @@ type Docker struct {
 	Credential     *Credential `json:"credential,omitempty"`
 	PullConfig     *PullConfig `json:"pullConfig,omitempty"`
 	ForcePullImage bool        `json:"forcePullImage"`
-	Image          string      `json:"image" need:"text" validate:"min=1"`
+	Image          string      `json:"image" need:"value" validate:"min=1"`
 	Parameters     []Parameter `json:"parameters" validate:"dive"`
 	Privileged     bool        `json:"privileged"`
 }
 
 // Credential is the legacy registry credential.
 type Credential struct {
-	Principal string  `json:"principal" need:"text"`
+	Principal string  `json:"principal" need:"value"`
 	Secret    *string `json:"secret,omitempty"`
 }
 
 // PullConfig names the secret that holds a registry's configuration.
 type PullConfig struct {
-	Secret string `json:"secret" need:"text" validate:"min=1"`
+	Secret string `json:"secret" need:"value" validate:"min=1"`
 }
 
 // Parameter is a docker command line parameter.
 type Parameter struct {
-	Key   string `json:"key" need:"text" validate:"min=1"`
-	Value string `json:"value" need:"text"`
+	Key   string `json:"key" need:"value" validate:"min=1"`
+	Value string `json:"value" need:"value"`
 }
 
 // LinuxInfo holds kernel-level settings of MESOS containers.
@@ -201,7 +201,7 @@ func (o *ExternalOption) UnmarshalJSON(b []byte) error {
 
 // CSIOptions configures a CSI volume.
 type CSIOptions struct {
-	PluginName        string            `json:"pluginName" need:"text" validate:"min=1"`
+	PluginName        string            `json:"pluginName" need:"value" validate:"min=1"`
 	Capability        CSICapability     `json:"capability"`
 	NodeStageSecret   map[string]string `json:"nodeStageSecret,omitempty"`
 	NodePublishSecret map[string]string `json:"nodePublishSecret,omitempty"`
@@ -240,7 +240,7 @@ func (h HealthCheck) IsRunByServer() bool {
 
 // CommandValue is a shell command.
 type CommandValue struct {
-	Value string `json:"value" need:"text"`
+	Value string `json:"value" need:"value"`
 }
 
 // Check is a Mesos general check of an app; exactly one of Exec, HTTP and TCP is set.

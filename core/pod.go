@@ -31,7 +31,7 @@ type Pod struct {
 
 // PodContainer is one container of a pod.
 type PodContainer struct {
-	Name           string              `json:"name" need:"text" validate:"name"`
+	Name           string              `json:"name" need:"value" validate:"name"`
 	Exec           *PodExec            `json:"exec,omitempty"`
 	Resources      PodResources        `json:"resources" need:"value"`
 	ResourceLimits *ResourceLimits     `json:"resourceLimits,omitempty"`
@@ -65,7 +65,7 @@ type PodResources struct {
 // PodImage names a container image.
 type PodImage struct {
 	Kind       string            `json:"kind" need:"value" default:"DOCKER" enum:"DOCKER"`
-	ID         string            `json:"id" need:"text" validate:"min=1,max=1024"`
+	ID         string            `json:"id" need:"value" validate:"min=1,max=1024"`
 	PullConfig *PullConfig       `json:"pullConfig,omitempty"`
 	ForcePull  *bool             `json:"forcePull,omitempty"`
 	Labels     map[string]string `json:"labels,omitempty"`
@@ -73,7 +73,7 @@ type PodImage struct {
 
 // Endpoint is a named port of a container of a pod.
 type Endpoint struct {
-	Name          string `json:"name" need:"text" validate:"name"`
+	Name          string `json:"name" need:"value" validate:"name"`
 	ContainerPort *int   `json:"containerPort,omitempty" validate:"omitnil,min=1,max=65535"`
 	// HostPort is the requested port on the agent. The value 0 requests any port in the offer.
 	HostPort *int `json:"hostPort,omitempty" validate:"omitnil,min=0,max=65535"`
@@ -97,20 +97,20 @@ type PodHealthCheck struct {
 
 // PodHTTPCheck is a health check that sends an HTTP request to an endpoint.
 type PodHTTPCheck struct {
-	Endpoint string  `json:"endpoint" need:"text" validate:"name"`
+	Endpoint string  `json:"endpoint" need:"value" validate:"name"`
 	Path     *string `json:"path,omitempty" validate:"omitnil,min=1,max=1024"`
 	Scheme   *string `json:"scheme,omitempty" default:"HTTP" enum:"HTTP|HTTPS"`
 }
 
 // PodTCPCheck is a health check that opens a TCP connection to an endpoint.
 type PodTCPCheck struct {
-	Endpoint string `json:"endpoint" need:"text" validate:"name"`
+	Endpoint string `json:"endpoint" need:"value" validate:"name"`
 }
 
 // VolumeMount makes a volume of the pod visible in a container.
 type VolumeMount struct {
-	Name      string `json:"name" need:"text" validate:"name"`
-	MountPath string `json:"mountPath" need:"text" validate:"min=1,max=1024"`
+	Name      string `json:"name" need:"value" validate:"name"`
+	MountPath string `json:"mountPath" need:"value" validate:"min=1,max=1024"`
 	ReadOnly  bool   `json:"readOnly"`
 }
 

@@ -39,7 +39,7 @@ func readContainer(o object, d *draft) {
 // discoveryPort is an element of the deprecated field ipAddress.discovery.ports.
 type discoveryPort struct {
 	Number   int               `json:"number"`
-	Name     string            `json:"name" need:"text"`
+	Name     string            `json:"name" need:"value"`
 	Protocol string            `json:"protocol" default:"tcp" enum:"tcp|udp|udp,tcp"`
 	Labels   map[string]string `json:"labels"`
 }

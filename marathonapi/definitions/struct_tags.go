@@ -15,7 +15,7 @@ import (
 //	json      name of the field in the body; with omitempty, an empty value is stored as if the field were absent
 //	default   value to use if the body omits the field
 //	enum      allowed values, compared without regard to case
-//	need      the field is required; null is reported as a value of the wrong type
+//	need      the field is required (written need:"value"); null is reported as a value of the wrong type
 //	set       the list is a set, so duplicates are removed
 //	validate  limits, in the syntax of the validator package (see bounds.go)
 //
@@ -193,7 +193,7 @@ func hasCustomJSON(t reflect.Type) bool {
 // the field is tagged omitempty, an empty value is stored as if the field were absent.
 func newFieldReader(f reflect.StructField, name string, dropEmpty bool) func(object, reflect.Value) {
 	value := newValueReader(f, name, dropEmpty)
-	if f.Tag.Get("need") == "" {
+	if _, isRequired := f.Tag.Lookup("need"); !isRequired {
 		return value
 	}
 

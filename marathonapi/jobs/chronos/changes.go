@@ -382,7 +382,7 @@ func submitReport(c *dialect.Call, cmd jobrunner.ReportTask, accepts func(*core.
 
 func reportTask(c *dialect.Call) error {
 	var in struct {
-		StatusCode int `json:"statusCode" need:""`
+		StatusCode int `json:"statusCode" need:"value"`
 	}
 	if err := c.DecodeLenient(&in); err != nil {
 		return err
@@ -393,7 +393,7 @@ func reportTask(c *dialect.Call) error {
 
 func reportProgress(c *dialect.Call, e *state.JobEntry) error {
 	var in struct {
-		More int `json:"numAdditionalElementsProcessed" need:"" min:"0" max:"1e15"`
+		More int `json:"numAdditionalElementsProcessed" need:"value" min:"0" max:"1e15"`
 	}
 	if err := c.DecodeLenient(&in); err != nil {
 		return err

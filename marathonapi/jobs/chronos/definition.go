@@ -14,7 +14,7 @@ import (
 
 // definition is the part of a job that is stored as the client sent it.
 type definition struct {
-	Name              string     `json:"name" need:"" max:"170"`
+	Name              string     `json:"name" need:"value" max:"170"`
 	Command           string     `json:"command"`
 	Shell             bool       `json:"shell" default:"true"`
 	Epsilon           string     `json:"epsilon,omitempty"`
@@ -44,7 +44,7 @@ type definition struct {
 }
 
 type fetch struct {
-	URI        string `json:"uri" need:""`
+	URI        string `json:"uri" need:"value"`
 	Executable bool   `json:"executable"`
 	Cache      bool   `json:"cache"`
 	Extract    bool   `json:"extract" default:"true"`
@@ -52,7 +52,7 @@ type fetch struct {
 }
 
 type variable struct {
-	Name  string `json:"name" need:"" min:"1"`
+	Name  string `json:"name" need:"value" min:"1"`
 	Value string `json:"value"`
 }
 
@@ -68,7 +68,7 @@ type container struct {
 }
 
 type networkInfo struct {
-	Name         string           `json:"name" need:""`
+	Name         string           `json:"name" need:"value"`
 	Protocol     string           `json:"protocol,omitempty" enum:"IPv4|IPv6"`
 	Labels       []core.Parameter `json:"labels"`
 	PortMappings []struct {
@@ -80,11 +80,11 @@ type networkInfo struct {
 
 type volume struct {
 	HostPath      string `json:"hostPath,omitempty"`
-	ContainerPath string `json:"containerPath" need:"" min:"1"`
+	ContainerPath string `json:"containerPath" need:"value" min:"1"`
 	Mode          string `json:"mode,omitempty"`
 	External      *struct {
-		Name     string           `json:"name" need:""`
-		Provider string           `json:"provider" need:""`
+		Name     string           `json:"name" need:"value"`
+		Provider string           `json:"provider" need:"value"`
 		Options  []core.Parameter `json:"options"`
 	} `json:"external,omitempty"`
 }

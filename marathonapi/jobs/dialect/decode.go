@@ -52,7 +52,7 @@ func HasJSONBody(r *http.Request) bool {
 // ErrMediaType if the content type is not JSON. A null value is treated as absent. Absent lists and maps become empty
 // unless they are tagged omitzero. These struct tags apply in addition to json:
 //
-//	need:""        the property is required
+//	need:"value"   the property is required
 //	default:"…"    the value to use if the property is absent
 //	enum:"a|b"     the allowed strings
 //	min:"n"        the minimum of a number, or the minimum length of a string

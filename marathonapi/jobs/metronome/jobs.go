@@ -17,10 +17,10 @@ import (
 // definition is the part of a job that is stored as the client sent it. The length of the ID is limited so that it fits
 // in a directory name together with the run and task IDs.
 type definition struct {
-	ID          ID                `json:"id" need:"" max:"170"`
+	ID          ID                `json:"id" need:"value" max:"170"`
 	Description *string           `json:"description,omitempty" max:"65536"`
 	Labels      map[string]string `json:"labels"`
-	Run         RunSpec           `json:"run" need:""`
+	Run         RunSpec           `json:"run" need:"value"`
 }
 
 // jobRequest is the body of a request that creates or replaces a job.
@@ -34,7 +34,7 @@ type jobRequest struct {
 var RequestType = reflect.TypeFor[jobRequest]()
 
 type dependency struct {
-	ID ID `json:"id" need:""`
+	ID ID `json:"id" need:"value"`
 }
 
 const msgBothTriggers = "Jobs may not have both dependencies and schedules specified"

@@ -15,7 +15,7 @@ import (
 
 // Schedule is a Metronome schedule without its ID.
 type Schedule struct {
-	Cron     string `json:"cron" need:""`
+	Cron     string `json:"cron" need:"value"`
 	Zone     string `json:"timezone" max:"100"`
 	CLIZone  string `json:"timeZone,omitempty" max:"100"` // alternative spelling, used by the DC/OS CLI
 	Deadline int    `json:"startingDeadlineSeconds" default:"900" min:"1"`
@@ -27,7 +27,7 @@ type Schedule struct {
 // schedule have different ID patterns.
 type scheduleBody[T ID | scheduleID] struct {
 	dialect.AllowUnknownFields
-	ID T `json:"id" need:"" max:"200"`
+	ID T `json:"id" need:"value" max:"200"`
 	Schedule
 }
 

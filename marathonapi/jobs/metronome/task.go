@@ -16,9 +16,9 @@ import (
 
 // RunSpec is the "run" object of a job or of a workflow step.
 type RunSpec struct {
-	CPUs           float64             `json:"cpus" need:"" min:"0.01"`
-	Mem            float64             `json:"mem" need:"" min:"32"`
-	Disk           float64             `json:"disk" need:"" min:"0"`
+	CPUs           float64             `json:"cpus" need:"value" min:"0.01"`
+	Mem            float64             `json:"mem" need:"value" min:"32"`
+	Disk           float64             `json:"disk" need:"value" min:"0"`
 	GPUs           int                 `json:"gpus" min:"0"`
 	Cmd            string              `json:"cmd,omitempty"`
 	Args           []string            `json:"args,omitzero"`
@@ -56,20 +56,20 @@ type placement struct {
 }
 
 type constraint struct {
-	Attribute string  `json:"attribute" need:""`
-	Operator  string  `json:"operator" need:"" enum:"IS|EQ|LIKE|UNLIKE"`
+	Attribute string  `json:"attribute" need:"value"`
+	Operator  string  `json:"operator" need:"value" enum:"IS|EQ|LIKE|UNLIKE"`
 	Value     *string `json:"value,omitempty"`
 }
 
 type artifact struct {
-	URI        string `json:"uri" need:""`
+	URI        string `json:"uri" need:"value"`
 	Extract    bool   `json:"extract" default:"true"`
 	Executable bool   `json:"executable"`
 	Cache      bool   `json:"cache"`
 }
 
 type docker struct {
-	Image          string           `json:"image" need:"" min:"1"`
+	Image          string           `json:"image" need:"value" min:"1"`
 	ForcePullImage bool             `json:"forcePullImage"`
 	Privileged     bool             `json:"privileged"`
 	Parameters     []core.Parameter `json:"parameters"`
@@ -77,15 +77,15 @@ type docker struct {
 
 type ucr struct {
 	Image struct {
-		ID        string `json:"id" need:"" min:"1"`
+		ID        string `json:"id" need:"value" min:"1"`
 		Kind      string `json:"kind" default:"docker" enum:"docker|appc"`
 		ForcePull bool   `json:"forcePull"`
-	} `json:"image" need:""`
+	} `json:"image" need:"value"`
 	Privileged bool `json:"privileged"`
 }
 
 type volume struct {
-	ContainerPath string  `json:"containerPath" need:"" min:"1"`
+	ContainerPath string  `json:"containerPath" need:"value" min:"1"`
 	HostPath      string  `json:"hostPath,omitempty"`
 	Mode          string  `json:"mode,omitempty" enum:"RO|RW"`
 	Secret        string  `json:"secret,omitempty"`
@@ -105,17 +105,17 @@ func (v volume) isValid() bool {
 }
 
 type restart struct {
-	Policy   string `json:"policy" need:"" enum:"NEVER|ON_FAILURE"`
+	Policy   string `json:"policy" need:"value" enum:"NEVER|ON_FAILURE"`
 	Deadline *int   `json:"activeDeadlineSeconds,omitempty" min:"0"`
 }
 
 type secret struct {
-	Source string `json:"source" need:"" min:"1"`
+	Source string `json:"source" need:"value" min:"1"`
 }
 
 type network struct {
 	Name   string            `json:"name,omitempty"`
-	Mode   string            `json:"mode" need:"" enum:"host|container/bridge|container"`
+	Mode   string            `json:"mode" need:"value" enum:"host|container/bridge|container"`
 	Labels map[string]string `json:"labels,omitempty"`
 }
 

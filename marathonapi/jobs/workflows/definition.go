@@ -22,12 +22,12 @@ import (
 // definition is the part of a workflow that is stored as the client sent it. The lengths of the workflow and step IDs
 // are limited so that they fit in a directory name together with the run, element and task IDs.
 type definition struct {
-	ID          metronome.ID          `json:"id" need:"" max:"100"`
+	ID          metronome.ID          `json:"id" need:"value" max:"100"`
 	Description string                `json:"description,omitempty" max:"65536"`
 	Labels      map[string]string     `json:"labels" max:"100"`
 	Parameters  map[string]core.Value `json:"parameters" max:"100"`
 	Parallelism int                   `json:"parallelism" default:"100" min:"1" max:"1000"`
-	Steps       []step                `json:"steps" need:"" max:"200"`
+	Steps       []step                `json:"steps" need:"value" max:"200"`
 }
 
 // workflowRequest is the body of a request that creates or replaces a workflow.
@@ -43,7 +43,7 @@ type workflowRequest struct {
 var RequestType = reflect.TypeFor[workflowRequest]()
 
 type step struct {
-	ID          stepID             `json:"id" need:"" max:"40"`
+	ID          stepID             `json:"id" need:"value" max:"40"`
 	After       []string           `json:"after" max:"200"`
 	Trigger     string             `json:"trigger" default:"allSucceeded" enum:"allSucceeded|allDone|anyFailed|anySucceeded"`
 	When        *condition         `json:"when,omitempty"`
@@ -58,12 +58,12 @@ type step struct {
 type condition struct {
 	Output    string     `json:"output,omitempty"`
 	Parameter string     `json:"parameter,omitempty"`
-	Op        string     `json:"op" need:"" enum:"==|!=|<|<=|>|>=|in"`
-	Value     core.Value `json:"value" need:""`
+	Op        string     `json:"op" need:"value" enum:"==|!=|<|<=|>|>=|in"`
+	Value     core.Value `json:"value" need:"value"`
 }
 
 type retry struct {
-	Attempts int     `json:"attempts" need:"" min:"1"`
+	Attempts int     `json:"attempts" need:"value" min:"1"`
 	Pause    float64 `json:"pauseSeconds" default:"1" min:"0.1" max:"86400"`
 	Factor   float64 `json:"factor" default:"1" min:"1" max:"10"`
 }
